@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
@@ -168,6 +169,20 @@ func TestServeDrainsACallInFlightBeforeItEnds(t *testing.T) {
 	finish()
 	require.Equal(t, 0, s.end(t, 10*time.Second), "it ends within its drain time; stderr:\n%s", s.stderr)
 	requireState(t, database, id, approvals.Succeeded)
+}
+
+func TestServeThatIsStoppedWhileItsWorkersStartHasNotFailed(t *testing.T) {
+	t.Parallel()
+	database := dbtest.Database(t)
+	conn, err := pgx.Connect(t.Context(), database)
+	require.NoError(t, err)
+	defer conn.Close(t.Context())                                            //nolint:errcheck // with its lock
+	_, err = conn.Exec(t.Context(), `BEGIN; LOCK workers IN EXCLUSIVE MODE`) // no first heartbeat
+	require.NoError(t, err)
+	r := launch(t, servingEnv(database), "serve", "--config", settings{upstream: "http://127.0.0.1:1"}.file(t), "--listen", "127.0.0.1:0")
+	r.logged(t, "serving")
+	r.stop()
+	require.Equal(t, 0, r.end(t, commandLimit), "stderr:\n%s", r.stderr)
 }
 
 func TestServeAnswersLongPollsWhenItDrains(t *testing.T) {

@@ -326,6 +326,9 @@ func (s *service) run(ctx context.Context) error {
 		background.Go(func() { s.ledger.run(listening) })
 		background.Go(func() { s.tellChannel(listening) })
 		if err := s.runner.Start(ctx); err != nil {
+			if ctx.Err() != nil {
+				return nil // told to stop before anything was begun
+			}
 			return err
 		}
 	}
