@@ -2,7 +2,7 @@ package main
 
 import (
 	"context"
-	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -60,14 +60,45 @@ func (b *bench) large(ctx context.Context) error {
 	if err := p.stop(); err != nil {
 		return fmt.Errorf("the service did not stop cleanly: %w", err)
 	}
-	if p, err = b.serve(ctx, true); err != nil {
+	return b.workBeside(ctx, have)
+}
+
+// workBeside measures timers and latencies among so many tickets, once the workers have caught up with the submits before.
+func (b *bench) workBeside(ctx context.Context, tickets int) error {
+	p, err := b.serve(ctx, true)
+	if err != nil {
 		return err
 	}
-	fmt.Fprintf(b.out, "# with %d timers pending:\n", pendingTickets)
-	if err := b.timers(ctx, p); err != nil {
+	began := time.Now()
+	size, err := b.caughtUp(ctx)
+	if err != nil {
 		return err
 	}
-	return p.stop()
+	fmt.Fprintf(b.out, "# %d tickets in %s, %d with a timer; the workers have caught up after %.0f s\n", tickets, size, pendingTickets, time.Since(began).Seconds())
+	if err := b.timers(ctx, p, "_large"); err != nil {
+		return err
+	}
+	stop := b.startApproving(ctx, p)
+	defer stop()
+	return errors.Join(b.latencies(ctx, p, "_large"), p.stop())
+}
+
+// caughtUp waits until no card is left to plan, and returns the size of the database.
+func (b *bench) caughtUp(ctx context.Context) (size string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
+	defer cancel()
+	conn, err := pgx.Connect(ctx, b.postgres.URL.Reveal())
+	if err != nil {
+		return "", err
+	}
+	defer conn.Close(ctx)
+	for behind := true; behind; time.Sleep(time.Second) {
+		if err := conn.QueryRow(ctx, `SELECT EXISTS (SELECT FROM river_job WHERE queue = 'notify' AND finalized_at IS NULL)
+			OR EXISTS (SELECT FROM audit_pending OFFSET 100), pg_size_pretty(pg_database_size(current_database()))`).Scan(&behind, &size); err != nil {
+			return "", fmt.Errorf("wait for the workers to catch up: %w", err)
+		}
+	}
+	return size, nil
 }
 
 // sizedRates are rates as multiples of pgbench's just before.
@@ -78,8 +109,14 @@ func (b *bench) sized(ctx context.Context, p *process, ids []string, label strin
 	if err != nil {
 		return sizedRates{}, err
 	}
+	if _, err := b.warming().submits(ctx, p, b.conns, "warm-"+label); err != nil {
+		return sizedRates{}, err
+	}
 	submits, err := b.submits(ctx, p, b.conns, "sized-"+label)
 	if err != nil {
+		return sizedRates{}, err
+	}
+	if _, err := b.warming().reads(ctx, p, ids, ""); err != nil {
 		return sizedRates{}, err
 	}
 	reads, err := b.reads(ctx, p, ids, "")
@@ -91,7 +128,8 @@ func (b *bench) sized(ctx context.Context, p *process, ids []string, label strin
 	return sizedRates{submits: submits.rate / y.tps, reads: reads.rate / y.tps}, nil
 }
 
-// templates submits two tickets through the API, one that waits for somebody and one that was withdrawn.
+// templates submits two tickets through the API, one that waits for somebody and one that was withdrawn. They ask three people:
+// with all forty of the benchmark in each plan, ten million would take 75 GB.
 func (b *bench) templates(ctx context.Context, p *process) (open, ended string, err error) {
 	c, err := dial(ctx, p.addr)
 	if err != nil {
@@ -100,12 +138,8 @@ func (b *bench) templates(ctx context.Context, p *process) (open, ended string, 
 	defer c.c.Close()
 	ids := make([]string, 2)
 	for i := range ids {
-		status, body, err := c.roundTrip(p.submitRequest(fmt.Sprintf("template-%d", i), b.world.receiver))
-		if err != nil || status != 202 {
-			return "", "", fmt.Errorf("submit: %d %s: %w", status, body, err)
-		}
-		var ticket opened
-		if err := json.Unmarshal(body, &ticket); err != nil {
+		ticket, err := c.open(p.submitMethod("PUT", fmt.Sprintf("template-%d", i), b.world.receiver))
+		if err != nil {
 			return "", "", err
 		}
 		ids[i] = ticket.ID
@@ -150,7 +184,11 @@ func (b *bench) fill(ctx context.Context, template string, n int, pending bool) 
 			fmt.Fprintf(b.out, "# %d of %d tickets after %.0f s\n", from+fillAtOnce, n, time.Since(began).Seconds())
 		}
 	}
-	_, err = conn.Exec(ctx, `VACUUM ANALYZE`) // as autovacuum has done by the time there are so many
+	// Both have long been done by the time there are so many.
+	if _, err := conn.Exec(ctx, `VACUUM ANALYZE`); err != nil {
+		return err
+	}
+	_, err = conn.Exec(ctx, `CHECKPOINT`)
 	return err
 }
 

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -13,58 +12,54 @@ import (
 
 // lifecycle measures whole lives at a steady rate: submit, two approvals, upstream, callback. Every duration ends with a byte that this process saw arrive.
 func (b *bench) lifecycle(ctx context.Context) error {
-	// What earlier measurements left would be worked off in the middle of this one.
-	if err := b.emptyQueues(ctx); err != nil {
-		return err
-	}
 	p, err := b.serve(ctx, true)
 	if err != nil {
 		return err
 	}
-	submitted := make(map[string]time.Time)
-	if err := b.timers(ctx, p); err != nil {
+	if err := b.timers(ctx, p, ""); err != nil {
 		return err
 	}
-	approvals := b.startApproving(ctx, p)
-	if err := b.paced(ctx, p, submitted); err != nil {
+	stop := b.startApproving(ctx, p)
+	defer stop()
+	if err := b.latencies(ctx, p, ""); err != nil {
 		return err
 	}
-	finished := b.awaitCallbacks(submitted)
 	complete, err := b.costed(ctx, p)
 	if err != nil {
 		return err
 	}
-	close(approvals.stop)
-	approvals.wg.Wait()
-	if err := p.stop(); err != nil {
-		return fmt.Errorf("the service did not stop cleanly: %w", err)
-	}
-	approved, err := b.approvedAt(ctx)
+	busy, err := b.lives(ctx, p, complete*3/4, "busy")
 	if err != nil {
 		return err
 	}
-	b.reportLifecycle(submitted, approved, finished)
+	if err := p.stop(); err != nil {
+		return fmt.Errorf("the service did not stop cleanly: %w", err)
+	}
 	y, err := b.yardstick(ctx, 32)
 	if err != nil {
 		return err
 	}
 	atLeast(b.out, "complete_ratio", complete/y.tps, 0.12, fmt.Sprintf("%.0f whole tickets a second, %d in flight: submit, two approvals, call, callback", complete, b.conns))
+	atMost(b.out, "submit_to_callback_p99", ms(quantile(busy.whole, .99)), 1000, "ms", fmt.Sprintf("%d tickets at three quarters of that rate", len(busy.whole)))
 	return nil
 }
 
 // timers measures how late deadlines fire: tickets that nobody decides, by the audit
 // trail's own times.
-func (b *bench) timers(ctx context.Context, p *process) error {
+func (b *bench) timers(ctx context.Context, p *process, suffix string) error {
 	c, err := dial(ctx, p.addr)
 	if err != nil {
 		return err
 	}
 	defer c.c.Close()
 	const tickets = 200
+	var ids []string
 	for i := range tickets {
-		if status, body, err := c.roundTrip(p.submitMethod("POST", fmt.Sprintf("timer-%d", i), b.world.receiver)); err != nil || status != 202 {
-			return fmt.Errorf("submit: %d %s: %w", status, body, err)
+		t, err := c.open(p.submitMethod("POST", fmt.Sprintf("timer-%d%s", i, suffix), b.world.receiver))
+		if err != nil {
+			return err
 		}
+		ids = append(ids, t.ID)
 	}
 	conn, err := pgx.Connect(ctx, b.postgres.URL.Reveal())
 	if err != nil {
@@ -73,7 +68,7 @@ func (b *bench) timers(ctx context.Context, p *process) error {
 	defer conn.Close(ctx)
 	var late []time.Duration
 	for deadline := time.Now().Add(20 * time.Second); len(late) < tickets && time.Now().Before(deadline); time.Sleep(200 * time.Millisecond) {
-		rows, err := conn.Query(ctx, `SELECT e.at - t.expires_at FROM audit_events e JOIN tickets t ON t.id = e.ticket_id WHERE e.type = 'ticket.expired'`)
+		rows, err := conn.Query(ctx, `SELECT e.at - t.expires_at FROM audit_events e JOIN tickets t ON t.id = e.ticket_id WHERE t.id = ANY($1) AND e.type = 'ticket.expired'`, ids)
 		if err != nil {
 			return err
 		}
@@ -81,7 +76,10 @@ func (b *bench) timers(ctx context.Context, p *process) error {
 			return err
 		}
 	}
-	atMost(b.out, "timer_late_p99", ms(quantile(sorted(late), .99)), 1500, "ms", fmt.Sprintf("%d of %d deadlines fired", len(late), tickets))
+	if len(late) < tickets {
+		return fmt.Errorf("only %d of %d deadlines fired", len(late), tickets)
+	}
+	atMost(b.out, "timer_late_p99"+suffix, ms(quantile(sorted(late), .99)), 1500, "ms", fmt.Sprintf("%d deadlines", tickets))
 	// Their callbacks would be in the way of what is measured next.
 	for owed, deadline := 1, time.Now().Add(20*time.Second); owed > 0 && time.Now().Before(deadline); time.Sleep(200 * time.Millisecond) {
 		if err := conn.QueryRow(ctx, `SELECT count(*) FROM deliveries WHERE state = 'pending'`).Scan(&owed); err != nil {
@@ -93,6 +91,9 @@ func (b *bench) timers(ctx context.Context, p *process) error {
 
 // costed is sustained, and says what each ticket has cost.
 func (b *bench) costed(ctx context.Context, p *process) (float64, error) {
+	if _, _, err := b.warming().sustained(ctx, p, "warm"); err != nil {
+		return 0, err
+	}
 	if err := b.resetStatements(ctx); err != nil {
 		return 0, err
 	}
@@ -100,7 +101,7 @@ func (b *bench) costed(ctx context.Context, p *process) (float64, error) {
 	if err != nil {
 		return 0, err
 	}
-	lives, took, err := b.sustained(ctx, p)
+	lives, took, err := b.sustained(ctx, p, "sustained")
 	if err != nil {
 		return 0, err
 	}
@@ -115,7 +116,7 @@ func (b *bench) costed(ctx context.Context, p *process) (float64, error) {
 // sustained keeps as many tickets in flight as there are connections, each submitted when
 // the callback of the one before it has come, and returns how many there were until the last
 // was completed, and how long that took.
-func (b *bench) sustained(ctx context.Context, p *process) (int, time.Duration, error) {
+func (b *bench) sustained(ctx context.Context, p *process, label string) (int, time.Duration, error) {
 	var wg sync.WaitGroup
 	var mu sync.Mutex
 	var firstErr error
@@ -124,7 +125,7 @@ func (b *bench) sustained(ctx context.Context, p *process) (int, time.Duration, 
 	end := began.Add(b.duration)
 	for n := range b.conns {
 		wg.Go(func() {
-			completed, err := b.liveUntil(ctx, p, end, fmt.Sprintf("sustained-%d", n))
+			completed, err := b.liveUntil(ctx, p, end, fmt.Sprintf("%s-%d", label, n))
 			mu.Lock()
 			defer mu.Unlock()
 			done += completed
@@ -144,12 +145,8 @@ func (b *bench) liveUntil(ctx context.Context, p *process, end time.Time, label 
 	}
 	defer c.c.Close()
 	for i := 0; time.Now().Before(end) && ctx.Err() == nil; i++ {
-		status, body, err := c.roundTrip(p.submitRequest(fmt.Sprintf("%s-%d", label, i), b.world.receiver))
-		if err != nil || status != 202 {
-			return completed, fmt.Errorf("submit: %d %s: %w", status, body, err)
-		}
-		var ticket opened
-		if err := json.Unmarshal(body, &ticket); err != nil {
+		ticket, err := c.open(p.submitRequest(fmt.Sprintf("%s-%d", label, i), b.world.receiver))
+		if err != nil {
 			return completed, err
 		}
 		b.world.opened <- ticket
@@ -166,9 +163,6 @@ func (b *bench) liveUntil(ctx context.Context, p *process, end time.Time, label 
 // withWorkers measures submits while every card, timer and update is worked in the same
 // process.
 func (b *bench) withWorkers(ctx context.Context) error {
-	if err := b.emptyQueues(ctx); err != nil { // of what was submitted while nobody worked
-		return err
-	}
 	y, err := b.yardstick(ctx, 32)
 	if err != nil {
 		return err
@@ -177,62 +171,38 @@ func (b *bench) withWorkers(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if _, err := b.warming().submits(ctx, p, b.conns, "warm"); err != nil {
+		return err
+	}
+	if err := b.resetStatements(ctx); err != nil {
+		return err
+	}
 	got, err := b.submits(ctx, p, b.conns, "workers")
 	if err != nil {
 		return err
 	}
-	others, err := b.atOther(ctx, p, y.tps)
+	if err := b.reportStatements(ctx, "A submit and its card", float64(len(got.latencies))); err != nil {
+		return err
+	}
+	others, err := b.atOther(ctx, p, y.tps, 1, 8, 256)
 	if err != nil {
 		return err
 	}
 	atLeast(b.out, "submit_ratio_all_workers", got.rate/y.tps, 0.9, fmt.Sprintf("%.0f submits/s, p99 %.1f ms, %d refused", got.rate, ms(quantile(got.latencies, .99)), got.failed))
 	fmt.Fprint(b.out, others)
+	atMost(b.out, "memory_with_workers", got.memory, 160, "MiB", fmt.Sprintf("CPU per submit: the service %d us, Postgres %d us", got.own.Microseconds(), got.cpu.Microseconds()))
 	_ = p.stop() // cards in flight may be cut off; nothing is measured any more
 	return nil
 }
 
-// paced submits at the rate, on one connection per ten a second.
-func (b *bench) paced(ctx context.Context, p *process, submitted map[string]time.Time) error {
-	ticker := time.NewTicker(time.Second / time.Duration(b.rate))
-	defer ticker.Stop()
-	c, err := dial(ctx, p.addr)
-	if err != nil {
-		return err
-	}
-	defer c.c.Close()
-	for i := range int(b.duration.Seconds()) * b.rate {
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-ticker.C:
-		}
-		began := time.Now()
-		status, body, err := c.roundTrip(p.submitRequest(fmt.Sprintf("life-%d", i), b.world.receiver))
-		if err != nil || status != 202 {
-			return fmt.Errorf("submit: %d %s: %w", status, body, err)
-		}
-		var ticket opened
-		if err := json.Unmarshal(body, &ticket); err != nil {
-			return err
-		}
-		b.world.opened <- ticket
-		submitted[ticket.ID] = began
-	}
-	return nil
-}
-
-type approving struct {
-	stop chan struct{}
-	wg   sync.WaitGroup
-}
-
 // startApproving has every ticket approved by two people, one after the other, as soon as it is
 // opened.
-func (b *bench) startApproving(ctx context.Context, p *process) *approving {
-	c := &approving{stop: make(chan struct{})}
+func (b *bench) startApproving(ctx context.Context, p *process) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var all sync.WaitGroup
 	var turn atomic.Int64
 	for range people {
-		c.wg.Go(func() {
+		all.Go(func() {
 			conn, err := dial(ctx, p.addr)
 			if err != nil {
 				return
@@ -240,7 +210,7 @@ func (b *bench) startApproving(ctx context.Context, p *process) *approving {
 			defer conn.c.Close()
 			for {
 				select {
-				case <-c.stop:
+				case <-ctx.Done():
 					return
 				case t := <-b.world.opened:
 					first := int(turn.Add(2))
@@ -254,7 +224,7 @@ func (b *bench) startApproving(ctx context.Context, p *process) *approving {
 			}
 		})
 	}
-	return c
+	return func() { cancel(); all.Wait() }
 }
 
 func (p *process) approval(t opened, by person) string {
@@ -283,13 +253,13 @@ func (b *bench) awaitCallbacks(tickets map[string]time.Time) int {
 
 // approvedAt reads when each ticket was approved: the database's clock under the row
 // lock, which is before the commit, so that what is measured from it is never too kind.
-func (b *bench) approvedAt(ctx context.Context) (map[string]time.Time, error) {
+func (b *bench) approvedAt(ctx context.Context, ids []string) (map[string]time.Time, error) {
 	conn, err := pgx.Connect(ctx, b.postgres.URL.Reveal())
 	if err != nil {
 		return nil, err
 	}
 	defer conn.Close(ctx)
-	rows, err := conn.Query(ctx, `SELECT ticket_id, at FROM audit_events WHERE type = 'ticket.approved'`)
+	rows, err := conn.Query(ctx, `SELECT ticket_id, at FROM audit_events WHERE ticket_id = ANY($1) AND type = 'ticket.approved'`, ids)
 	if err != nil {
 		return nil, err
 	}
@@ -301,42 +271,4 @@ func (b *bench) approvedAt(ctx context.Context) (map[string]time.Time, error) {
 		return nil
 	})
 	return out, err
-}
-
-func (b *bench) emptyQueues(ctx context.Context) error {
-	conn, err := pgx.Connect(ctx, b.postgres.URL.Reveal())
-	if err != nil {
-		return err
-	}
-	defer conn.Close(ctx)
-	// Not DELETE: its dead rows would be in the way of every fetch until a vacuum.
-	if _, err := conn.Exec(ctx, `TRUNCATE river_job`); err != nil {
-		return err
-	}
-	_, err = conn.Exec(ctx, `VACUUM ANALYZE`)
-	return err
-}
-
-func (b *bench) reportLifecycle(submitted, approved map[string]time.Time, finished int) {
-	w := b.world
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	var decision, callback, whole []time.Duration
-	for id, began := range submitted {
-		at, reached := w.arrived[id]
-		done, told := w.called[id]
-		if ok, known := approved[id]; known && reached {
-			decision = append(decision, at.Sub(ok))
-		}
-		if reached && told {
-			callback = append(callback, done.Sub(w.answered[id]))
-			whole = append(whole, done.Sub(began))
-		}
-	}
-	note := fmt.Sprintf("%d of %d tickets finished at %d/s", finished, len(submitted), b.rate)
-	atMost(b.out, "decision_to_upstream_p50", ms(quantile(sorted(decision), .5)), 10, "ms", note)
-	atMost(b.out, "decision_to_upstream_p99", ms(quantile(decision, .99)), 50, "ms", "")
-	atMost(b.out, "answer_to_callback_p50", ms(quantile(sorted(callback), .5)), 10, "ms", "")
-	atMost(b.out, "answer_to_callback_p99", ms(quantile(callback, .99)), 50, "ms", "")
-	atMost(b.out, "submit_to_callback_p99", ms(quantile(sorted(whole), .99)), 1000, "ms", "two approvals as soon as it is opened")
 }

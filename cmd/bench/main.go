@@ -10,6 +10,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -24,7 +25,6 @@ import (
 	"syscall"
 	"time"
 
-	"countersign/db"
 	"countersign/db/embedded"
 )
 
@@ -37,6 +37,8 @@ type options struct {
 	profile  string
 	waiters  int
 	only     string
+	// binary is the service; "": it is built from this tree.
+	binary string
 	// statements is how many of the dearest are shown; zero: none are counted.
 	statements int
 	// sizes are numbers of tickets at which to measure, the smallest first.
@@ -45,8 +47,8 @@ type options struct {
 
 func main() {
 	embedded.RunChildIfAsked()
-	if len(os.Args) == 4 && os.Args[1] == plainCommand {
-		if err := servePlain(os.Args[2], os.Args[3]); err != nil {
+	if len(os.Args) == 5 && os.Args[1] == plainCommand {
+		if err := servePlain(way(os.Args[2]), os.Args[3], os.Args[4]); err != nil {
 			fmt.Fprintln(os.Stderr, "bench:", err)
 			os.Exit(1)
 		}
@@ -58,7 +60,8 @@ func main() {
 	flag.IntVar(&o.rate, "rate", 50, "tickets per second in the lifecycle measurement")
 	flag.StringVar(&o.profile, "profile", "", "write CPU profiles of the service to this directory")
 	flag.IntVar(&o.waiters, "waiters", 10_000, "clients that wait at one process at the same time; 0: leave that out")
-	flag.StringVar(&o.only, "only", "", "run this measurement alone: lifecycle, waiters, submit, workers, log or large")
+	flag.StringVar(&o.only, "only", "", "run these measurements alone, such as submit,poll: "+strings.Join(stepNames(), ", "))
+	flag.StringVar(&o.binary, "binary", "", "measure this build of countersign, such as that of another commit, instead of this tree")
 	flag.Func("tickets", "also measure with so many tickets in the database, such as 1000000,10000000 (with -only large: that alone)", func(list string) error {
 		for _, word := range strings.Split(list, ",") {
 			n, err := strconv.Atoi(word)
@@ -87,12 +90,12 @@ type bench struct {
 	options
 	out      io.Writer
 	dir      string
-	binary   string
 	pgbench  string
 	postgres *embedded.Database
 	world    *world
-	served   int // processes started so far
-	filled   int // times that tickets were copied
+	step     string // the name of the one under way
+	served   int    // processes started so far
+	filled   int    // times that tickets were copied
 }
 
 func run(ctx context.Context, o options, out io.Writer) error {
@@ -101,27 +104,24 @@ func run(ctx context.Context, o options, out io.Writer) error {
 		level = slog.LevelInfo
 	}
 	slog.SetDefault(slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: level})))
+	chosen, err := choose(o)
+	if err != nil {
+		return err
+	}
 	b := &bench{options: o, out: out}
-	defer b.close(ctx)
+	defer b.close()
 	if err := b.prepare(ctx); err != nil {
 		return err
 	}
-	// First what is disturbed by what others leave behind: cards that are owed for thousands of tickets.
-	for _, step := range []struct {
-		name string
-		run  func(context.Context) error
-	}{{"lifecycle", b.lifecycle}, {"waiters", b.waiting}, {"submit", b.yardstickAndSubmit}, {"workers", b.withWorkers}, {"log", b.auditLog}, {"large", b.large}} {
-		if o.only != "" && o.only != step.name {
-			continue
-		}
-		if err := step.run(ctx); err != nil {
-			return fmt.Errorf("%s: %w", step.name, err)
+	for _, s := range chosen {
+		if err := b.take(ctx, s); err != nil {
+			return fmt.Errorf("%s: %w", s.name, err)
 		}
 	}
 	return nil
 }
 
-// prepare builds the service and starts Postgres and the world around it.
+// prepare builds the service and starts the world around it.
 func (b *bench) prepare(ctx context.Context) (err error) {
 	if b.dir, err = os.MkdirTemp("", "countersign-bench-"); err != nil {
 		return err
@@ -137,12 +137,20 @@ func (b *bench) prepare(ctx context.Context) (err error) {
 	if b.pgbench, err = findPgbench(); err != nil {
 		return err
 	}
+	if b.world, err = newWorld(ctx); err != nil || b.binary != "" {
+		return err
+	}
 	b.binary = filepath.Join(b.dir, "countersign")
-	build := exec.CommandContext(ctx, "go", "build", "-o", b.binary, "./cmd/countersign")
+	build := exec.CommandContext(ctx, "go", "build", "-ldflags", "-s -w", "-o", b.binary, "./cmd/countersign")
 	build.Stdout, build.Stderr = os.Stderr, os.Stderr
 	if err := build.Run(); err != nil {
 		return fmt.Errorf("build the service: %w", err)
 	}
+	return nil
+}
+
+// startPostgres starts an empty one, with the schema of the build that is measured.
+func (b *bench) startPostgres(ctx context.Context) (err error) {
 	preload := ""
 	if b.statements > 0 {
 		preload = "pg_stat_statements"
@@ -159,19 +167,25 @@ func (b *bench) prepare(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if _, _, err := db.Migrate(ctx, b.postgres.URL.Reveal()); err != nil {
-		return err
+	migrate := exec.CommandContext(ctx, b.binary, "migrate")
+	migrate.Env = append(os.Environ(), "DATABASE_URL="+b.postgres.URL.Reveal())
+	if said, err := migrate.CombinedOutput(); err != nil {
+		return fmt.Errorf("migrate: %w: %s", err, said)
 	}
-	b.world, err = newWorld(ctx)
-	return err
+	return nil
 }
 
-func (b *bench) close(ctx context.Context) {
-	if b.postgres != nil {
-		if err := b.postgres.Stop(context.WithoutCancel(ctx)); err != nil {
-			fmt.Fprintln(os.Stderr, "bench: stop Postgres:", err)
-		}
+// dropPostgres stops it, and removes its files.
+func (b *bench) dropPostgres(ctx context.Context) error {
+	if b.postgres == nil {
+		return nil
 	}
+	err := b.postgres.Stop(context.WithoutCancel(ctx))
+	b.postgres = nil
+	return errors.Join(err, os.RemoveAll(filepath.Join(b.dir, "data")))
+}
+
+func (b *bench) close() {
 	if b.dir != "" {
 		_ = os.RemoveAll(b.dir)
 	}

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"runtime/debug"
 	"syscall"
 	"time"
 
@@ -35,25 +36,48 @@ type plainArgs struct {
 // Kind names the job.
 func (plainArgs) Kind() string { return plainQueue }
 
-// servePlain answers on an address until it is told to stop. databaseURL may be "".
-func servePlain(addr, databaseURL string) error {
+// way is what such a service does with a submit.
+type way string
+
+const (
+	answersOnly way = "parses and answers, without a database"
+	oneEach     way = "writes pgbench's three rows, a transaction each"
+	grouped     way = "writes them in shared transactions"
+	signed      way = "does so, and encrypts the body and signs the event"
+)
+
+// writer keeps a submit.
+type writer func(ctx context.Context, id string, body json.RawMessage) error
+
+func (w way) writer(ctx context.Context, pool *pgxpool.Pool) (writer, error) {
+	client, err := river.NewClient(riverpgxv5.New(pool), &river.Config{})
+	switch {
+	case err != nil:
+		return nil, err
+	case w == answersOnly:
+		return func(context.Context, string, json.RawMessage) error { return nil }, nil
+	case w == oneEach:
+		return func(ctx context.Context, id string, body json.RawMessage) error {
+			return plainWrite(ctx, pool, client, id, body)
+		}, nil
+	}
+	return groupCommit(ctx, pool, w == signed)
+}
+
+// servePlain answers on an address until it is told to stop.
+func servePlain(how way, addr, databaseURL string) error {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	write := func(context.Context, string, json.RawMessage) error { return nil }
-	if databaseURL != "" {
-		pool, err := pgxpool.New(ctx, databaseURL+"&pool_max_conns=20")
-		if err != nil {
-			return err
-		}
-		defer pool.Close()
-		client, err := river.NewClient(riverpgxv5.New(pool), &river.Config{})
-		if err != nil {
-			return err
-		}
-		write = func(ctx context.Context, id string, body json.RawMessage) error {
-			return plainWrite(ctx, pool, client, id, body)
-		}
+	pool, err := pgxpool.New(ctx, databaseURL+"&pool_max_conns=20")
+	if err != nil {
+		return err
 	}
+	defer pool.Close()
+	write, err := how.writer(ctx, pool)
+	if err != nil {
+		return err
+	}
+	debug.SetGCPercent(400) // as ours does
 	e := echo.New()
 	e.GET("/readyz", func(c echo.Context) error { return c.NoContent(http.StatusOK) })
 	e.POST("/v1/tickets", func(c echo.Context) error {
@@ -93,51 +117,48 @@ func plainWrite(ctx context.Context, pool *pgxpool.Pool, client *river.Client[pg
 	})
 }
 
-// plain measures submits to such a service.
-func (b *bench) plain(ctx context.Context, databaseURL string) (load, error) {
+// plain measures submits to such a service, over one connection and over many.
+func (b *bench) plain(ctx context.Context, how way) (one, many load, err error) {
 	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", "127.0.0.1:0")
 	if err != nil {
-		return load{}, err
+		return one, many, err
 	}
 	self, err := os.Executable()
 	if err != nil {
-		return load{}, err
+		return one, many, err
 	}
 	p := &process{addr: l.Addr().String()}
 	_ = l.Close() // the port is the service's now
-	p.cmd = exec.CommandContext(ctx, self, plainCommand, p.addr, databaseURL)
+	p.cmd = exec.CommandContext(ctx, self, plainCommand, string(how), p.addr, b.postgres.URL.Reveal())
 	p.cmd.Stderr = os.Stderr
 	if err := p.cmd.Start(); err != nil {
-		return load{}, err
+		return one, many, err
 	}
 	if err := p.ready(ctx); err != nil {
-		return load{}, errors.Join(err, p.stop())
+		return one, many, errors.Join(err, p.stop())
 	}
-	out, err := b.submits(ctx, p, b.conns, "plain")
-	return out, errors.Join(err, p.stop())
+	one, failed := b.warming().submits(ctx, p, 1, "one")
+	many, err = b.submits(ctx, p, b.conns, "plain")
+	return one, many, errors.Join(failed, err, p.stop())
 }
 
-// beside says what services of others' making reach under the same load as ours.
-func (b *bench) beside(ctx context.Context, yardstick, ours float64) error {
-	nothing, err := b.plain(ctx, "")
-	if err != nil {
-		return fmt.Errorf("a service that only answers: %w", err)
-	}
-	plain, err := b.plain(ctx, b.postgres.URL.Reveal())
-	if err != nil {
-		return fmt.Errorf("a plain service: %w", err)
-	}
-	fmt.Fprintf(b.out, "# the same load on an echo server that only parses and answers: %.2fx, %.0f a second; on one that also writes a ticket, an event and a River job, a transaction each: %.2fx, %.0f a second, p99 %.1f ms. Countersign takes %.2f times as many as that\n",
-		nothing.rate/yardstick, nothing.rate, plain.rate/yardstick, plain.rate, ms(quantile(plain.latencies, .99)), ours/plain.rate)
-	conn, err := pgx.Connect(ctx, b.postgres.URL.Reveal())
+// others says what services that do less reach under the same load as ours: none has keys, a policy, idempotency or constraints.
+func (b *bench) others(ctx context.Context) error {
+	y, err := b.yardstick(ctx, 32)
 	if err != nil {
 		return err
 	}
-	defer conn.Close(ctx)
-	for _, tidy := range []string{`DELETE FROM river_job WHERE queue = '` + plainQueue + `'`, `VACUUM river_job`} {
-		if _, err := conn.Exec(ctx, tidy); err != nil {
-			return err
+	y1, err := b.warming().yardstick(ctx, 1)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(b.out, "# %-60s %8s %14s %14s\n", "the same submits, against pgbench, to an echo server that", "rate", "Postgres CPU", "1 connection")
+	for _, how := range []way{answersOnly, oneEach, grouped, signed} {
+		one, many, err := b.plain(ctx, how)
+		if err != nil {
+			return fmt.Errorf("a service that %s: %w", how, err)
 		}
+		fmt.Fprintf(b.out, "#   %-58s %7.2fx %13.2fx %13.2fx\n", how, many.rate/y.tps, float64(many.cpu)/float64(y.cpu), ms(quantile(one.latencies, .5))/ms(y1.latency))
 	}
 	return nil
 }

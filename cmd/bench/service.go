@@ -47,7 +47,7 @@ func (b *bench) serve(ctx context.Context, workers bool) (*process, error) {
 		args = append(args, "--no-workers")
 	}
 	if b.profile != "" {
-		args = append(args, "--cpu-profile", filepath.Join(b.profile, fmt.Sprintf("serve-%d-workers-%t.pprof", b.served, workers)))
+		args = append(args, "--cpu-profile", filepath.Join(b.profile, fmt.Sprintf("%s-%d.pprof", b.step, b.served)))
 	}
 	p.cmd = exec.CommandContext(ctx, b.binary, args...)
 	p.cmd.Cancel = func() error { return p.cmd.Process.Signal(syscall.SIGTERM) }

@@ -2,10 +2,13 @@ package main
 
 import (
 	"bufio"
+	"bytes"
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -28,7 +31,7 @@ func dial(ctx context.Context, addr string) (*conn, error) {
 	return &conn{c: c, r: bufio.NewReader(c)}, nil
 }
 
-// roundTrip sends a request and returns the status and body of the answer.
+// roundTrip sends a request and returns the status and body of the answer, which is good until the next.
 func (c *conn) roundTrip(request string) (int, []byte, error) {
 	c.buf = append(c.buf[:0], request...)
 	if _, err := c.c.Write(c.buf); err != nil {
@@ -40,20 +43,31 @@ func (c *conn) roundTrip(request string) (int, []byte, error) {
 		if err != nil {
 			return 0, nil, err
 		}
-		text := strings.TrimRight(string(line), "\r\n")
-		if text == "" {
+		if line = bytes.TrimRight(line, "\r\n"); len(line) == 0 {
 			break
 		}
-		if status == 0 && len(text) > 12 {
-			status, _ = strconv.Atoi(text[9:12])
+		if status == 0 && len(line) > 12 {
+			status, _ = strconv.Atoi(string(line[9:12]))
 		}
-		if name, value, ok := strings.Cut(text, ":"); ok && strings.EqualFold(name, "content-length") {
-			length, _ = strconv.Atoi(strings.TrimSpace(value))
+		if value, ok := bytes.CutPrefix(line, []byte("Content-Length: ")); ok {
+			length, _ = strconv.Atoi(string(value))
 		}
 	}
-	body := make([]byte, length)
-	_, err := io.ReadFull(c.r, body)
-	return status, body, err
+	c.buf = slices.Grow(c.buf[:0], length)[:length]
+	_, err := io.ReadFull(c.r, c.buf)
+	return status, c.buf, err
+}
+
+// open sends a submit that has to be taken.
+func (c *conn) open(request string) (t opened, err error) {
+	status, body, err := c.roundTrip(request)
+	if err != nil {
+		return t, err
+	}
+	if status != 202 {
+		return t, fmt.Errorf("a submit was answered %d: %s", status, body)
+	}
+	return t, json.Unmarshal(body, &t)
 }
 
 // submitRequest is a submit of about the size that the yardstick's ticket has.
@@ -133,9 +147,9 @@ func (b *bench) submitUntil(ctx context.Context, p *process, end time.Time, labe
 }
 
 // atOther says what submits do over fewer and more connections than those that there is a goal for.
-func (b *bench) atOther(ctx context.Context, p *process, yardstick float64) (string, error) {
+func (b *bench) atOther(ctx context.Context, p *process, yardstick float64, counts ...int) (string, error) {
 	var out strings.Builder
-	for _, conns := range []int{8, 256} {
+	for _, conns := range counts {
 		got, err := b.submits(ctx, p, conns, fmt.Sprintf("at-%d-%d", b.served, conns))
 		if err != nil {
 			return "", err
@@ -155,6 +169,9 @@ func (b *bench) yardstickAndSubmit(ctx context.Context) error {
 	}
 	p, err := b.serve(ctx, false)
 	if err != nil {
+		return err
+	}
+	if _, err := b.warming().submits(ctx, p, b.conns, "warm"); err != nil {
 		return err
 	}
 	if err := b.resetStatements(ctx); err != nil {
@@ -180,7 +197,7 @@ func (b *bench) yardstickAndSubmit(ctx context.Context) error {
 		return err
 	}
 	y := (y32.tps + again.tps) / 2
-	others, err := b.atOther(ctx, p, y)
+	others, err := b.atOther(ctx, p, y, 8, 256)
 	if err != nil {
 		return err
 	}
@@ -193,13 +210,9 @@ func (b *bench) yardstickAndSubmit(ctx context.Context) error {
 		many.own.Microseconds(), many.cpu.Microseconds(), ((y32.cpu + again.cpu) / 2).Microseconds())
 	atLeast(b.out, "submit_ratio_no_workers", many.rate/y, 1.3, note)
 	fmt.Fprint(b.out, others)
-	if err := b.beside(ctx, y, many.rate); err != nil {
-		return err
-	}
 	atMost(b.out, "submit_p99_over_p50", ms(quantile(many.latencies, .99))/ms(quantile(many.latencies, .5)), 4, "x", "")
 	atMost(b.out, "submit_postgres_cpu", float64(many.cpu)/float64((y32.cpu+again.cpu)/2), 0.35, "x", "per request, against pgbench's")
 	atMost(b.out, "submit_latency_1_connection", ms(quantile(one.latencies, .5))/ms(y1.latency), 1.5, "x", fmt.Sprintf("p50 %.2f ms", ms(quantile(one.latencies, .5))))
 	atMost(b.out, "memory_under_submits", many.memory, 160, "MiB", "")
-	atMost(b.out, "serve_ready", ms(p.start), 500, "ms", "from exec to the first 200 of /readyz")
 	return nil
 }

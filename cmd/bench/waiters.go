@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -25,27 +26,8 @@ func (b *bench) waiting(ctx context.Context) error {
 	if b.waiters == 0 {
 		return nil
 	}
-	p, err := b.serve(ctx, false)
+	p, ids, err := b.serveOpened(ctx, b.waiters)
 	if err != nil {
-		return err
-	}
-	ids, err := b.openMany(ctx, p, b.waiters)
-	if err != nil {
-		return err
-	}
-	if err := p.stop(); err != nil {
-		return err
-	}
-	if p, err = b.serve(ctx, false); err != nil { // fresh, so that its memory is that of the waiters
-		return err
-	}
-	if err := b.polls(ctx, p, ids); err != nil {
-		return err
-	}
-	if err := p.stop(); err != nil {
-		return err
-	}
-	if p, err = b.serve(ctx, false); err != nil {
 		return err
 	}
 	other, err := b.serve(ctx, false)
@@ -59,6 +41,28 @@ func (b *bench) waiting(ctx context.Context) error {
 		return fmt.Errorf("the second process did not stop cleanly: %w", err)
 	}
 	return nil
+}
+
+// serveOpened starts a process beside tickets that another has opened: it knows none of them, and they have taken none of its memory.
+func (b *bench) serveOpened(ctx context.Context, tickets int) (*process, []string, error) {
+	p, err := b.serve(ctx, false)
+	if err != nil {
+		return nil, nil, err
+	}
+	ids, err := b.openMany(ctx, p, tickets)
+	if err := errors.Join(err, p.stop()); err != nil {
+		return nil, nil, err
+	}
+	p, err = b.serve(ctx, false)
+	return p, ids, err
+}
+
+func (b *bench) polling(ctx context.Context) error {
+	p, ids, err := b.serveOpened(ctx, polledTickets)
+	if err != nil {
+		return err
+	}
+	return errors.Join(b.polls(ctx, p, ids), p.stop())
 }
 
 // openMany submits tickets that nobody decides on.
@@ -115,6 +119,10 @@ func (b *bench) polls(ctx context.Context, p *process, ids []string) error {
 	if err != nil {
 		return err
 	}
+	first, err := b.warming().reads(ctx, p, ids, "")
+	if err != nil {
+		return err
+	}
 	whole, err := b.reads(ctx, p, ids, "")
 	if err != nil {
 		return err
@@ -131,6 +139,7 @@ func (b *bench) polls(ctx context.Context, p *process, ids []string) error {
 	fmt.Fprintf(b.out, "# yardstick: pgbench, one row of 1 kB by its key, %d clients: %.0f and %.0f per second\n", b.conns, before, after)
 	atLeast(b.out, "poll_ratio", whole.rate/y, 0.8, fmt.Sprintf("%.0f tickets read a second, p99 %.1f ms, CPU of the service %d us each, of Postgres %d us",
 		whole.rate, ms(quantile(whole.latencies, .99)), whole.own.Microseconds(), whole.cpu.Microseconds()))
+	fmt.Fprintf(b.out, "# in the first %s, when the process knows none of the tickets: %.2fx; its memory afterwards %.0f MiB\n", warmFor, first.rate/y, residentMiB(p.cmd.Process.Pid))
 	atLeast(b.out, "not_modified", same.rate/y, 0.8, fmt.Sprintf("%.0f answers of 304 a second, p99 %.1f ms, CPU of the service %d us each, of Postgres %d us",
 		same.rate, ms(quantile(same.latencies, .99)), same.own.Microseconds(), same.cpu.Microseconds()))
 	return nil

@@ -195,6 +195,9 @@ rules:
   - name: two
     match: {upstream: billing, methods: [DELETE]}
     stages: [{name: security, need: [{from: [security], approvals: 2}]}]
+  - name: few
+    match: {upstream: billing, methods: [PUT]}
+    stages: [{name: peers, need: [{from: [p00, p01, p02], approvals: 2}]}]
   - name: short
     match: {upstream: billing, methods: [POST]}
     expires_in: 2s
