@@ -1,6 +1,7 @@
 package approvals
 
 import (
+	"iter"
 	"slices"
 	"strings"
 	"time"
@@ -93,6 +94,17 @@ func (d Directory) away(person string) bool {
 	return ok && !d.moment.IsZero() && d.moment.Before(absent.Until)
 }
 
+// NextReturn is when the next of those who are away at a time is back; zero when nobody is away. Until then [Directory.At] gives the
+// same answers.
+func (d Directory) NextReturn(after time.Time) (next time.Time) {
+	for _, absent := range d.Away {
+		if absent.Until.After(after) && (next.IsZero() || absent.Until.Before(next)) {
+			next = absent.Until
+		}
+	}
+	return next
+}
+
 // maxDelegates bounds a chain of people who are all away.
 const maxDelegates = 10
 
@@ -140,35 +152,52 @@ func (d Directory) body(person string) string {
 }
 
 // bodies are those who can take the places of the people from names stand for. Nobody in
-// self has a place, and so none to lend; nor has anybody whose vote is spent.
-func (d Directory) bodies(from []string, self, spent map[string]bool) map[string]bool {
-	members := d.Members(from)
-	out := make(map[string]bool, len(members))
-	for person := range members {
-		to := d.body(person)
-		if to != "" && !self[person] && !self[to] && !spent[person] && !spent[to] {
-			out[to] = true
+// self has a place, and so none to lend; nor has anybody whose vote is spent. Somebody may come twice.
+func (d Directory) bodies(from []string, self, spent map[string]bool) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for person := range d.members(from) {
+			to := d.body(person)
+			if to != "" && !self[person] && !self[to] && !spent[person] && !spent[to] && !yield(to) {
+				return
+			}
 		}
 	}
-	return out
 }
 
 // Members resolves names of people and groups to the set of people. Unknown names
 // resolve to nobody: fail closed.
 func (d Directory) Members(from []string) map[string]bool {
-	most := 0 // a map that grows costs twice one that is made at once
-	for _, name := range from {
-		most += len(d.behind(name))
+	out := make(map[string]bool, d.most(from))
+	for person := range d.members(from) {
+		out[person] = true
 	}
-	out := make(map[string]bool, most)
-	for _, name := range from {
-		for _, m := range d.behind(name) {
-			if d.belongs(name, m) {
-				out[m] = true
+	return out
+}
+
+// members goes through the Members, for whoever needs no set of them. Somebody may come twice.
+func (d Directory) members(from []string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for _, name := range from {
+			for _, person := range d.behind(name) {
+				if d.belongs(name, person) && !yield(person) {
+					return
+				}
 			}
 		}
 	}
-	return out
+}
+
+// most is how many people names stand for at most.
+func (d Directory) most(from []string) (n int) {
+	for _, name := range from {
+		n += len(d.behind(name))
+	}
+	return n
+}
+
+// among reports whether a person is among the Members, without resolving the others.
+func (d Directory) among(from []string, person string) bool {
+	return slices.ContainsFunc(from, func(name string) bool { return d.has(name, person) })
 }
 
 // has reports whether a person is among the Members of one name, without resolving the others.
@@ -179,7 +208,13 @@ func (d Directory) has(name, person string) bool {
 // belongs reports whether somebody counts, and was behind the name when that was frozen.
 func (d Directory) belongs(name, person string) bool {
 	frozen, bounded := d.roster[name]
-	return d.counts(person) && (!bounded || slices.Contains(frozen, person))
+	return d.counts(person) && (!bounded || listed(frozen, person))
+}
+
+// listed is slices.Contains for a roster. Those are written sorted, which makes it quick, and nothing depends on that.
+func listed(roster []string, person string) bool {
+	_, found := slices.BinarySearch(roster, person)
+	return found || slices.Contains(roster, person)
 }
 
 // behind lists whom a name stands for, known or not. A live group stands for somebody only
@@ -250,4 +285,11 @@ func Names(set map[string]bool) []string {
 	}
 	slices.Sort(out)
 	return out
+}
+
+// distinct adds people to a list, and returns it sorted and with each of them once.
+func distinct(list []string, people iter.Seq[string]) []string {
+	list = slices.AppendSeq(list, people)
+	slices.Sort(list)
+	return slices.Compact(list)
 }

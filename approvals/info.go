@@ -1,6 +1,9 @@
 package approvals
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // MaxQuestions bounds how often a ticket's timers can be held up.
 const MaxQuestions = 20
@@ -74,4 +77,9 @@ func (t Ticket) Answer(actor Actor, text string, now time.Time) (Transition, err
 	c.updateCard()
 	c.arm()
 	return c.done(), nil
+}
+
+// Answering lists, sorted, the people of whom [Ticket.MayAnswer] is true.
+func (t Ticket) Answering(dir Directory) []string {
+	return slices.DeleteFunc(Names(t.self(dir)), func(person string) bool { return !dir.counts(person) })
 }

@@ -465,7 +465,7 @@ func (p Plan) enrol(dir Directory, asked []string, live map[string]string) (rost
 		}
 		people := []string{}
 		if dir.Live[name] == live[name] {
-			people = Names(dir.Members([]string{name}))
+			people = distinct(make([]string, 0, len(dir.behind(name))), dir.members([]string{name}))
 		}
 		if live[name] == "" {
 			if roster == nil {

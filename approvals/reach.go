@@ -102,9 +102,12 @@ func (r reach) lack(stages []int, options [][]outlook, chosen []int) *missing {
 	dir := r.enrolled(options, chosen)
 	for i, option := range options {
 		for _, set := range option[chosen[i]].sets {
-			a.room = append(a.room, set.Approvals)
-			a.fits = append(a.fits, r.fit(set, stages[i], dir))
-			a.taken = append(a.taken, nil)
+			a.room, a.taken = append(a.room, set.Approvals), append(a.taken, nil)
+		}
+	}
+	for i, option := range options {
+		for _, set := range option[chosen[i]].sets {
+			a.fits = append(a.fits, r.fit(set, stages[i], a.needed(), dir))
 		}
 	}
 	return a.fill()
@@ -132,19 +135,22 @@ func (r reach) enrolled(options [][]outlook, chosen []int) Directory {
 }
 
 // fit is who may take a place in a set of a stage: those who approved it, and those who
-// have a vote left.
-func (r reach) fit(set ApproverSet, stage int, dir Directory) map[string]bool {
+// have a vote left. Of these it names no more than there are places in all sets together: however
+// the others are filled, enough of so many are left for this one.
+func (r reach) fit(set ApproverSet, stage, places int, dir Directory) map[string]bool {
 	votes := r.votes
 	if r.alone { // a no is no reason to ask others sooner
 		votes = slices.DeleteFunc(slices.Clone(votes), func(d Decision) bool { return d.Verdict == Deny })
 	}
-	out := dir.bodies(set.From, r.self, r.plan.spent(votes, stage))
-	member := func(person string) bool {
-		return slices.ContainsFunc(set.From, func(name string) bool { return dir.has(name, person) })
+	out := make(map[string]bool)
+	for person := range dir.bodies(set.From, r.self, r.plan.spent(votes, stage)) {
+		if out[person] = true; len(out) >= places {
+			break
+		}
 	}
 	for _, d := range r.votes {
 		known := dir.counts(d.Person) && (d.For == "" || dir.acts(d.Person, d.For))
-		if d.Verdict == Approve && d.Stage == stage && known && member(d.principal()) && !r.self[d.Person] && !r.self[d.For] {
+		if d.Verdict == Approve && d.Stage == stage && known && dir.among(set.From, d.principal()) && !r.self[d.Person] && !r.self[d.For] {
 			out[d.Person] = true
 		}
 	}

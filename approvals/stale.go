@@ -138,7 +138,7 @@ func (t Ticket) pooled(today Plan, dir Directory) bool {
 	dir = t.standing(dir)
 	a := &assignment{}
 	for _, s := range today.Stages {
-		a.add(s.Need, dir)
+		a.add(s.Need, t.Decisions, dir)
 	}
 	t.placeAll(a, today, self, dir)
 	return len(a.room) > 0 && a.have() >= a.needed() && t.Denied() == 0

@@ -2,7 +2,6 @@ package approvals
 
 import (
 	"fmt"
-	"maps"
 )
 
 // Tally is how far a stage has come.
@@ -44,10 +43,18 @@ type assignment struct {
 	taken [][]string        // per set: who holds a place
 }
 
-// add adds the places of approver sets.
-func (a *assignment) add(sets []ApproverSet, dir Directory) {
+// add adds the places of approver sets, for those who have given votes and those in whose place they have. A group may have
+// thousands of other members.
+func (a *assignment) add(sets []ApproverSet, votes []Decision, dir Directory) {
 	for _, set := range sets {
-		a.fits = append(a.fits, dir.Members(set.From))
+		fits := make(map[string]bool, len(votes))
+		for _, d := range votes {
+			fits[d.Person] = dir.among(set.From, d.Person)
+			if d.For != "" {
+				fits[d.For] = dir.among(set.From, d.For)
+			}
+		}
+		a.fits = append(a.fits, fits)
 		a.room = append(a.room, set.Approvals)
 		a.taken = append(a.taken, nil)
 	}
@@ -142,7 +149,7 @@ func (t Ticket) tally(stage int, dir Directory, self map[string]bool) Tally {
 	}
 	s := t.Plan.Stages[stage]
 	a := &assignment{}
-	a.add(t.setsOf(stage), t.standing(dir))
+	a.add(t.setsOf(stage), t.Decisions, t.standing(dir))
 	out := Tally{DenialsNeeded: max(s.Denials, 1), Needed: a.needed()}
 	for _, d := range t.Decisions {
 		if d.Stage != stage || self[d.Person] || self[d.For] {
@@ -184,9 +191,10 @@ func (t Ticket) WaitingFor(dir Directory) []string {
 	if !t.State.Open() || t.Stage >= len(t.Plan.Stages) {
 		return nil
 	}
-	out, self, spent := make(map[string]bool), t.self(dir), t.Plan.spent(t.Decisions, t.Stage)
+	var from []string
 	for _, set := range t.setsOf(t.Stage) {
-		maps.Copy(out, t.standing(dir).bodies(set.From, self, spent))
+		from = append(from, set.From...)
 	}
-	return Names(out)
+	self, spent := t.self(dir), t.Plan.spent(t.Decisions, t.Stage)
+	return distinct(make([]string, 0, dir.most(from)), t.standing(dir).bodies(from, self, spent))
 }

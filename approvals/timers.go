@@ -185,7 +185,7 @@ func (c *change) escalate(dir Directory, reason string) {
 		data.Roster, data.Delegates = asks.Plan.enrol(dir, fired.names(), asks.Plan.Live)
 		asks.Plan.Roster, asks.Plan.Delegates = data.Roster, data.Delegates
 	}
-	data.Asked = Names(asks.standing(dir).bodies(fired.names(), asks.self(dir), nil))
+	data.Asked = distinct([]string{}, asks.standing(dir).bodies(fired.names(), asks.self(dir), nil))
 	c.record(EventEscalated, c.ticket.State, data)
 	c.notify()
 	c.updateCard()

@@ -123,19 +123,9 @@ func (r *Runner) reassess(ctx context.Context, p *pass) error {
 
 // passed ends a pass and says when the next one is due.
 func (r *Runner) passed(ctx context.Context, p *pass) {
-	p.over, p.next = true, nextReturn(p.config.Directory(), p.began.Add(-unsure))
+	p.over, p.next = true, p.config.Directory().NextReturn(p.began.Add(-unsure))
 	r.log.InfoContext(ctx, "looked at open tickets again", slog.String("policy", p.config.Digest), slog.Int("looked", p.looked),
 		slog.Int("changed", p.changed), slog.Int("failed", p.failed), slog.Float64("duration_ms", milliseconds(r.c.Store.Now().Sub(p.began))))
-}
-
-// nextReturn is when the next of those who are away is back; zero when nobody is away.
-func nextReturn(dir approvals.Directory, after time.Time) (next time.Time) {
-	for _, absent := range dir.Away {
-		if absent.Until.After(after) && (next.IsZero() || absent.Until.Before(next)) {
-			next = absent.Until
-		}
-	}
-	return next
 }
 
 // reassessPage looks at some tickets. One that cannot be written is passed over and said; a

@@ -3,7 +3,6 @@ package notify
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 
 	"countersign/approvals"
@@ -24,18 +23,7 @@ const maxRequesters = 20
 func (s situation) behalf() []string {
 	t := s.ticket
 	t.Caller, t.Plan.Excluded = "", nil // whom it acts for, and not who acts
-	return s.answering(t)
-}
-
-// answering are the people who may answer for a ticket, sorted.
-func (s situation) answering(t approvals.Ticket) []string {
-	var out []string
-	for _, name := range slices.Sorted(maps.Keys(s.dir.People)) {
-		if t.MayAnswer(name, s.dir) {
-			out = append(out, name)
-		}
-	}
-	return out
+	return t.Answering(s.dir)
 }
 
 // addresses are the Slack ids of some people, each once.
@@ -55,7 +43,7 @@ func (s situation) questioned(e approvals.Event) []wish {
 		return nil
 	}
 	var out []wish
-	for _, id := range s.addresses(s.answering(s.ticket)) {
+	for _, id := range s.addresses(s.ticket.Answering(s.dir)) {
 		out = append(out, wish{
 			name: fmt.Sprintf("question/%s/%d/%s", s.ticket.ID, e.Seq, id), kind: db.PostQuestion, destination: id,
 			seq: e.Seq, priority: priorityNew,
@@ -124,7 +112,7 @@ func (s situation) ended() []wish {
 	}
 	who := s.behalf()
 	if len(s.addresses(who)) == 0 && t.State != approvals.Succeeded {
-		who = s.answering(t)
+		who = t.Answering(s.dir)
 	}
 	var out []wish
 	for _, id := range s.addresses(who) {
@@ -155,7 +143,7 @@ func (p *Planner) outcomePost(_ context.Context, s situation, post db.Post) (Out
 // concerned are the people in whose home tab a ticket may be.
 func (s situation) concerned() []string {
 	t := s.ticket
-	people := s.answering(t)
+	people := t.Answering(s.dir)
 	people = append(people, t.WaitingFor(s.dir)...)
 	for _, members := range t.Plan.Roster {
 		people = append(people, members...)
