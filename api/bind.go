@@ -1,6 +1,7 @@
 package api
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"io"
@@ -27,7 +28,7 @@ func (b binder) Bind(dst any, c echo.Context) error {
 	if err := checkMediaType(r.Header); err != nil {
 		return err
 	}
-	raw, err := io.ReadAll(r.Body) // bounded by the body limit in front
+	raw, err := readAnnounced(r)
 	if err != nil {
 		return readFailure(err)
 	}
@@ -44,6 +45,16 @@ func (b binder) Bind(dst any, c echo.Context) error {
 	}
 	x.body = doc
 	return nil
+}
+
+// readAnnounced is bounded by the body limit in front. Of the length that a request announces only little is believed beforehand.
+func readAnnounced(r *http.Request) ([]byte, error) {
+	if r.ContentLength < 0 || r.ContentLength > 8<<10 {
+		return io.ReadAll(r.Body)
+	}
+	raw := bytes.NewBuffer(make([]byte, 0, r.ContentLength+bytes.MinRead))
+	_, err := raw.ReadFrom(r.Body)
+	return raw.Bytes(), err
 }
 
 func emptyBody() error {

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/gowebpki/jcs"
+	"github.com/go-json-experiment/json/jsontext"
 	"github.com/labstack/echo/v4"
 
 	"countersign/approvals"
@@ -111,8 +111,8 @@ func quotedKey(text string) (string, bool) {
 // idempotencyKey binds a key to what was sent with it: SHA-256 over the route and the
 // canonical form (RFC 8785) of the body.
 func idempotencyKey(key string, body document) (db.IdempotencyKey, error) {
-	canonical, err := jcs.Transform(body.distinct())
-	if err != nil {
+	canonical := jsontext.Value(body.distinct()).Clone()
+	if err := canonical.Canonicalize(); err != nil {
 		return db.IdempotencyKey{}, fail(codeMalformedJSON, "the request body has no canonical form").because(err)
 	}
 	return db.IdempotencyKey{

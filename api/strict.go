@@ -9,6 +9,9 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	jsonv2 "github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
 )
 
 const (
@@ -34,18 +37,23 @@ func decodeStrict(raw []byte, dst any) (document, error) {
 	if !utf8.Valid(raw) {
 		return document{}, fail(codeMalformedJSON, "the request body is not valid UTF-8")
 	}
-	if !json.Valid(raw) {
+	doc, err := decodeWalked(raw, dst)
+	if err != nil && !json.Valid(raw) { // that is said before whatever else was found on the way there
 		return document{}, syntaxFailure(json.Unmarshal(raw, new(json.RawMessage)))
 	}
-	w := &walker{dec: json.NewDecoder(bytes.NewReader(raw)), raw: raw}
-	w.dec.UseNumber()
+	return doc, err
+}
+
+func decodeWalked(raw []byte, dst any) (document, error) {
+	// What is allowed here the walker refuses itself, and says where it is.
+	w := &walker{dec: jsontext.NewDecoder(bytes.NewBuffer(raw), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))}
 	if err := w.value(reflect.TypeOf(dst).Elem(), "#", 0); err != nil {
 		return document{}, err
 	}
 	if len(w.items) > 0 {
 		return document{}, failItems(codeInvalidBody, w.items)
 	}
-	if err := json.Unmarshal(raw, dst); err != nil {
+	if err := jsonv2.Unmarshal(raw, dst); err != nil {
 		return document{}, fail(codeInvalidBody, "the request body does not fit the schema").because(err)
 	}
 	return document{raw: raw, inexact: w.inexact}, nil
@@ -61,41 +69,47 @@ func syntaxFailure(err error) *failure {
 
 // walker compares a document, token by token, with the type it is to be decoded into.
 type walker struct {
-	dec     *json.Decoder
-	raw     []byte
+	dec     *jsontext.Decoder
 	items   []ProblemItem
 	inexact [][2]int
 }
 
 // A nil type stands for any JSON.
 func (w *walker) value(t reflect.Type, at string, depth int) error {
-	before := w.dec.InputOffset()
-	token, err := w.dec.Token()
+	next := w.dec.PeekKind()
+	if next != '{' && next != '[' {
+		return w.scalar(t, at)
+	}
+	if depth++; depth > maxDepth {
+		return &failure{code: codeMalformedJSON, detail: fmt.Sprintf("nested deeper than %d levels", maxDepth)}
+	}
+	if _, err := w.dec.ReadToken(); err != nil {
+		return syntaxFailure(err)
+	}
+	if next == '{' {
+		return w.object(w.expect(t, isObject, at), at, depth)
+	}
+	return w.array(w.expect(t, isArray, at), at, depth)
+}
+
+func (w *walker) scalar(t reflect.Type, at string) error {
+	text, err := w.dec.ReadValue()
 	if err != nil {
 		return syntaxFailure(err)
 	}
-	switch token := token.(type) {
-	case json.Delim:
-		if depth++; depth > maxDepth {
-			return &failure{code: codeMalformedJSON, detail: fmt.Sprintf("nested deeper than %d levels", maxDepth)}
-		}
-		if token == '{' {
-			return w.object(w.expect(t, isObject, at), at, depth)
-		}
-		return w.array(w.expect(t, isArray, at), at, depth)
-	case string:
+	switch text[0] {
+	case '"':
 		w.expect(t, isString, at)
-		return w.checkString(token, before, at)
-	case json.Number:
-		w.expect(t, isNumber(token), at)
-		if !exact(token.String()) {
-			end := int(w.dec.InputOffset())
-			w.inexact = append(w.inexact, [2]int{end - len(token), end})
-		}
-	case bool:
+		return checkString(text, at)
+	case 't', 'f':
 		w.expect(t, isBool, at)
-	case nil:
+	case 'n':
 		w.expect(t, isNull, at)
+	default:
+		w.expect(t, isNumber(json.Number(text)), at)
+		if end := int(w.dec.InputOffset()); !exact(string(text)) {
+			w.inexact = append(w.inexact, [2]int{end - len(text), end})
+		}
 	}
 	return nil
 }
@@ -103,15 +117,15 @@ func (w *walker) value(t reflect.Type, at string, depth int) error {
 func (w *walker) object(t reflect.Type, at string, depth int) error {
 	fields := fieldsOf(t)
 	seen := make(map[string]bool)
-	for w.dec.More() {
-		before := w.dec.InputOffset()
-		token, err := w.dec.Token()
+	for w.dec.PeekKind() != '}' {
+		text, err := w.dec.ReadValue()
 		if err != nil {
 			return syntaxFailure(err)
 		}
-		name, _ := token.(string)
+		unquoted, _ := jsontext.AppendUnquote(nil, text) // what is wrong with it is said next
+		name := string(unquoted)
 		place := below(at, name)
-		if err := w.checkString(name, before, place); err != nil {
+		if err := checkString(text, place); err != nil {
 			return err
 		}
 		if seen[name] {
@@ -122,7 +136,7 @@ func (w *walker) object(t reflect.Type, at string, depth int) error {
 			return err
 		}
 	}
-	_, err := w.dec.Token()
+	_, err := w.dec.ReadToken()
 	for _, f := range fields {
 		if f.required && !seen[f.name] {
 			w.report(at, "missing field "+quote(f.name))
@@ -164,18 +178,18 @@ func (w *walker) array(t reflect.Type, at string, depth int) error {
 	if t != nil {
 		elem = t.Elem()
 	}
-	for i := 0; w.dec.More(); i++ {
+	for i := 0; w.dec.PeekKind() != ']'; i++ {
 		if err := w.value(elem, below(at, strconv.Itoa(i)), depth); err != nil {
 			return err
 		}
 	}
-	_, err := w.dec.Token()
+	_, err := w.dec.ReadToken()
 	return err
 }
 
 // checkString refuses escapes of half a surrogate pair, which Go replaces silently.
-func (w *walker) checkString(s string, before int64, at string) error {
-	if !strings.ContainsRune(s, utf8.RuneError) || !loneSurrogate(w.raw[before:w.dec.InputOffset()]) {
+func checkString(quoted []byte, at string) error {
+	if bytes.IndexByte(quoted, '\\') < 0 || !loneSurrogate(quoted) {
 		return nil
 	}
 	return failItems(codeMalformedJSON, []ProblemItem{{Pointer: cut(at, maxEcho), Detail: "holds half a surrogate pair"}})
