@@ -32,7 +32,12 @@ func Genesis(ticketID string) Hash {
 // Leaf is the hash of a canonical form (the leaf hash of RFC 6962, so that the chain
 // and a later Merkle tree share one family of hashes).
 func Leaf(canon []byte) Hash {
-	return sha256.Sum256(append([]byte{0x00}, canon...))
+	h := sha256.New()
+	_, _ = h.Write([]byte{0x00}) // a hash never fails
+	_, _ = h.Write(canon)
+	var sum Hash
+	h.Sum(sum[:0])
+	return sum
 }
 
 // Seal gives an event its bytes, its hash after prev and its signature. Without a signer it is

@@ -59,6 +59,7 @@ func (s *Store) shareClaims(ctx context.Context) {
 	for {
 		select {
 		case a := <-s.claims:
+			letOthersJoin()
 			if asks := s.gatherClaims(a); len(asks) > 0 {
 				s.tellClaims(ctx, asks, s.commitClaims(asks)) //nolint:contextcheck // the claims bring theirs
 			}

@@ -1,6 +1,7 @@
 package db
 
 import (
+	"runtime"
 	"slices"
 	"sync"
 	"time"
@@ -122,3 +123,7 @@ func (l *line) done() {
 	defer l.mu.Unlock()
 	l.atWork--
 }
+
+// letOthersJoin comes before a batch is taken. Go runs whoever was woken next, before all that are ready to hand in theirs, and the
+// batch would be of one. Where nobody else is ready it takes no time.
+func letOthersJoin() { runtime.Gosched() }

@@ -77,6 +77,8 @@ func Open(ctx context.Context, c PoolConfig) (*pgxpool.Pool, error) {
 	}
 	if c.Generic {
 		settings["plan_cache_mode"] = "force_generic_plan"
+		// A bitmap scan visits each dead row of an index again every time, until a vacuum; a plain one marks them.
+		settings["enable_bitmapscan"] = "off"
 	}
 	if c.Standby {
 		settings["default_transaction_read_only"] = "on"

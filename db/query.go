@@ -153,15 +153,20 @@ func (s *Store) Happened(ctx context.Context, wanted []approvals.Notify) ([]appr
 	for i, w := range wanted {
 		ids[i], seqs[i] = w.TicketID, w.Seq
 	}
-	rows, err := s.shared.Query(ctx, `SELECT `+entryColumns+` FROM unnest($1::text[], $2::bigint[]) AS w(ticket_id, seq) JOIN audit_events USING (ticket_id, seq)`, ids, seqs)
+	rows, err := s.shared.Query(ctx, `SELECT ticket_id, seq, type, at, actor_kind, actor_name, actor_via, actor_ref, state, data
+		FROM unnest($1::text[], $2::bigint[]) AS w(ticket_id, seq) JOIN audit_events USING (ticket_id, seq)`, ids, seqs)
 	if err != nil {
 		return nil, classify(fmt.Errorf("read %d events: %w", len(wanted), err))
 	}
-	entries, err := pgx.CollectRows(rows, scanEntry)
+	events, err := pgx.CollectRows(rows, func(r pgx.CollectableRow) (e approvals.Event, err error) {
+		err = r.Scan(&e.TicketID, &e.Seq, &e.Type, &e.At, &e.Actor.Kind, &e.Actor.Name, &e.Actor.Via, &e.Actor.Ref, &e.State, &e.Data)
+		e.At = e.At.UTC()
+		return e, err
+	})
 	if err != nil {
 		return nil, classify(fmt.Errorf("read %d events: %w", len(wanted), err))
 	}
-	return eventsOf(entries)
+	return events, nil
 }
 
 func eventsOf(entries []audit.Entry) ([]approvals.Event, error) {

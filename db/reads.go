@@ -95,6 +95,7 @@ func (t *together[V]) serve(ctx context.Context, log *slog.Logger) {
 	for {
 		select {
 		case a := <-t.asks:
+			letOthersJoin()
 			t.answer(ctx, log, t.gather(a))
 		case <-ctx.Done():
 			return

@@ -175,6 +175,7 @@ func (s *Store) commitSubmits(ctx context.Context) {
 // emptyLine commits whoever is in line, until nobody is.
 func (s *Store) emptyLine(ctx context.Context) {
 	for {
+		letOthersJoin()
 		batch, wait := s.submits.take(maxBatch)
 		switch {
 		case len(batch) > 0:

@@ -118,6 +118,7 @@ func (s *Store) shareTurns(ctx context.Context) {
 	for {
 		select {
 		case c := <-s.turns:
+			letOthersJoin()
 			if turns := s.gatherTurns(c); len(turns) > 0 {
 				s.commitTurns(turns) //nolint:contextcheck // the changes bring theirs
 			}
