@@ -10,7 +10,6 @@ import (
 	"net/netip"
 	"net/url"
 	"os"
-	"runtime/debug"
 	"runtime/pprof"
 
 	"countersign/db"
@@ -74,7 +73,7 @@ func (c serveCmd) Run(env environment) (err error) {
 		return err
 	}
 	setDefault(log)
-	collectLess(env.getenv)
+	defer collectLess(env.ctx, env.getenv)()
 	stopProfile, err := profile(c.CPUProfile)
 	if err != nil {
 		return err
@@ -145,19 +144,6 @@ func report(w io.Writer, name string, config *policy.Config) error {
 	}
 	_, err := io.WriteString(w, text)
 	return err
-}
-
-// collectLess trades some memory for CPU: the live heap is a few megabytes, and collecting
-// it each time it doubles took a tenth of the time of a submit. Many large bodies at once would
-// then take gigabytes, so that from a gigabyte on it collects as often as it takes. GOGC and
-// GOMEMLIMIT, when set, are obeyed.
-func collectLess(getenv func(string) string) {
-	if getenv("GOGC") == "" {
-		debug.SetGCPercent(400)
-	}
-	if getenv("GOMEMLIMIT") == "" {
-		debug.SetMemoryLimit(1 << 30)
-	}
 }
 
 // profile samples the CPU until the returned function is called; with no file it does

@@ -1,0 +1,53 @@
+package main
+
+import (
+	"context"
+	"runtime/debug"
+	"runtime/metrics"
+	"time"
+)
+
+const (
+	// garbageRoom is how much garbage may pile up between two collections, in bytes.
+	garbageRoom = 48 << 20
+	// memoryLimit is from where on it is collected as often as it takes, as when many large bodies come at once.
+	memoryLimit = 1 << 30
+)
+
+// collectLess trades some memory for CPU until stop is called: the live heap is a few megabytes as a rule, and collecting it each time
+// it doubles took a tenth of the time of a submit. A fixed GOGC would multiply whatever is kept besides, such as waiting clients.
+// GOGC and GOMEMLIMIT, when set, are obeyed.
+func collectLess(ctx context.Context, getenv func(string) string) (stop func()) {
+	if getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(memoryLimit)
+	}
+	ctx, stop = context.WithCancel(ctx)
+	if getenv("GOGC") == "" {
+		go followHeap(ctx)
+	}
+	return stop
+}
+
+func followHeap(ctx context.Context) {
+	tick := time.NewTicker(250 * time.Millisecond)
+	defer tick.Stop()
+	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/stack:bytes"}}
+	for set := 0; ; {
+		metrics.Read(live)
+		if want := gcPercent(live[0].Value.Uint64() + live[1].Value.Uint64()); want != set {
+			set = want
+			debug.SetGCPercent(want)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+	}
+}
+
+// gcPercent leaves garbageRoom beside so many live bytes, between Go's default and four times that. It moves in steps, since setting
+// it stops the world.
+func gcPercent(live uint64) int {
+	return int(min(max(100*garbageRoom/max(live, 1), 100), 400)) / 25 * 25
+}
