@@ -1,10 +1,13 @@
 package api
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
+	"maps"
 	"net/http"
 	"strconv"
+	"sync"
 
 	"countersign/approvals"
 	"countersign/db"
@@ -24,23 +27,36 @@ type answer struct {
 	body   any // nil: none
 }
 
+// buffers are what answers are rendered into; one that has grown beyond largestBuffer is not used again.
+var buffers = sync.Pool{New: func() any { return new(bytes.Buffer) }}
+
+const largestBuffer = 64 << 10
+
 func (a answer) write(w http.ResponseWriter) error {
-	var body []byte
+	body := buffers.Get().(*bytes.Buffer) //nolint:forcetypeassert // nothing else is put there
+	defer func() {
+		if body.Reset(); body.Cap() <= largestBuffer {
+			buffers.Put(body)
+		}
+	}()
 	if a.body != nil {
-		var err error
-		if body, err = json.Marshal(a.body); err != nil {
+		if err := a.render(body); err != nil {
 			return err
 		}
-		body = append(body, '\n')
 		w.Header().Set("Content-Type", "application/json")
-		w.Header().Set("Content-Length", strconv.Itoa(len(body))) // else what is long goes out in chunks
+		w.Header().Set("Content-Length", strconv.Itoa(body.Len())) // else what is long goes out in chunks
 	}
-	for name, values := range a.header {
-		w.Header()[name] = values
-	}
+	maps.Copy(w.Header(), a.header)
 	w.WriteHeader(a.status)
-	_, err := w.Write(body)
+	_, err := w.Write(body.Bytes())
 	return err
+}
+
+func (a answer) render(to *bytes.Buffer) error {
+	if r, ok := a.body.(*repeated); ok {
+		return r.render(to)
+	}
+	return json.NewEncoder(to).Encode(a.body)
 }
 
 // VisitSubmitTicketResponse writes the answer.
@@ -88,11 +104,11 @@ func (a answer) VisitExplainCallResponse(w http.ResponseWriter) error { return a
 // ticketAnswer renders a ticket for whoever asks, with the headers that every answer about
 // one has.
 func (s *Server) ticketAnswer(ctx context.Context, x *exchange, status int, t approvals.Ticket) (answer, error) {
-	details := s.details(t, x.config.Directory().At(s.now()))
-	var err error
-	if details.Notification, err = s.notification(ctx, x, t); err != nil {
+	told, err := s.notification(ctx, x, t)
+	if err != nil {
 		return answer{}, err
 	}
+	details := &TicketDetails{s.facts(t, x.config.Directory().At(s.now())), s.news(t, told)}
 	if t.Question == nil && t.Questions > 0 {
 		last, err := s.answered(ctx, t.ID)
 		if err != nil {
@@ -104,10 +120,14 @@ func (s *Server) ticketAnswer(ctx context.Context, x *exchange, status int, t ap
 		x.hide(&details.TicketSummary, t)
 		details.Call = shownCall(t)
 	}
-	a := answer{status: status, header: make(http.Header), body: details}
+	return s.about(t, status, details), nil
+}
+
+func (s *Server) about(t approvals.Ticket, status int, body any) answer {
+	a := answer{status: status, header: make(http.Header), body: body}
 	a.revalidate(t.Version)
 	a.retryAfter(retryAfter(t, s.now()))
-	return a, nil
+	return a
 }
 
 // revalidate marks an answer as private to the caller and valid for one version.

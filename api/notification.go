@@ -30,7 +30,7 @@ const (
 // notification says whether the people of a ticket's current stage are told of it. Nobody
 // is, once it waits for nobody.
 func (s *Server) notification(ctx context.Context, x *exchange, t approvals.Ticket) (Notification, error) {
-	if !t.State.Open() || t.Stage >= len(t.Plan.Stages) || !x.config.Slack.Configured() {
+	if !awaitsPeople(t) || !x.config.Slack.Configured() {
 		return Notification{Status: notificationNone}, nil
 	}
 	if t.Version == 1 && s.now().Sub(t.CreatedAt) < fresh {
@@ -66,3 +66,5 @@ func notified(n db.Notified, since time.Time) Notification {
 	}
 	return Notification{Status: notificationQueued}
 }
+
+func awaitsPeople(t approvals.Ticket) bool { return t.State.Open() && t.Stage < len(t.Plan.Stages) }

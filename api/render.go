@@ -12,12 +12,22 @@ import (
 
 // TicketDetails is a ticket as its caller sees it.
 type TicketDetails struct {
+	ticketFacts
+	ticketNews
+}
+
+// ticketFacts change with the ticket, the configuration, and who is away.
+type ticketFacts struct {
 	TicketSummary
 	Stage      *StageProgress `json:"stage"`
 	WaitingFor []string       `json:"waiting_for"`
 	Question   *Question      `json:"question"`
 	Decisions  []Decision     `json:"decisions"`
 	BreakGlass *GlassBroken   `json:"break_glass"`
+}
+
+// ticketNews may be others in each answer.
+type ticketNews struct {
 	// Notification is looked up for each answer.
 	Notification Notification `json:"notification"`
 	// Evidence is what a caller keeps, against a log that is altered later.
@@ -42,12 +52,15 @@ func shownCall(t approvals.Ticket) *ShownCall {
 	return out
 }
 
-func (s *Server) details(t approvals.Ticket, dir approvals.Directory) TicketDetails {
-	out := TicketDetails{
+func (s *Server) news(t approvals.Ticket, n Notification) ticketNews {
+	return ticketNews{Notification: n, Evidence: s.store.Evidence(t), MayHaveBeenMade: t.MayHaveBeenMade(s.store.SetBack()), OnHold: t.OnHold(s.store.Hold())}
+}
+
+func (s *Server) facts(t approvals.Ticket, dir approvals.Directory) ticketFacts {
+	out := ticketFacts{
 		TicketSummary: s.summary(t), Stage: progress(t, dir),
 		WaitingFor: orEmpty(t.WaitingFor(dir)), Question: question(t.Question),
-		Decisions: make([]Decision, 0, len(t.Decisions)), Evidence: s.store.Evidence(t), MayHaveBeenMade: t.MayHaveBeenMade(s.store.SetBack()),
-		OnHold: t.OnHold(s.store.Hold()),
+		Decisions: make([]Decision, 0, len(t.Decisions)),
 	}
 	for _, d := range t.Decisions {
 		out.Decisions = append(out.Decisions, decision(d))

@@ -141,6 +141,7 @@ type Server struct {
 	catching       chan struct{} // a place for each stream that reads of the past
 	tokens         pageTokens
 	places         places
+	polled         polled
 	echo           *echo.Echo
 }
 

@@ -40,11 +40,7 @@ func (o operations) GetTicket(ctx context.Context, r GetTicketRequestObject) (Ge
 			return a, nil
 		}
 	}
-	t, err := o.store.Ticket(ctx, ref)
-	if err != nil {
-		return nil, fmt.Errorf("read ticket %s: %w", ref.ID, err)
-	}
-	a, err := o.ticketAnswer(ctx, x, http.StatusOK, t)
+	a, err := o.poll(ctx, x, ref)
 	if err != nil {
 		return nil, err
 	}

@@ -56,7 +56,7 @@ func TestTheMessagesOfAStageAreCounted(t *testing.T) {
 	require.NoError(t, err)
 	require.False(t, none.Now.IsZero())
 	none.Now = time.Time{}
-	require.Equal(t, db.Notified{}, none)
+	require.Equal(t, db.Notified{Head: x.Head}, none)
 	for i, name := range []string{"a", "b", "c", "d"} {
 		card, err := f.store.PrepareCard(t.Context(), newCard(x, i/3, "#"+name))
 		require.NoError(t, err)

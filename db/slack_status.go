@@ -3,6 +3,7 @@ package db
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -21,6 +22,10 @@ type Notified struct {
 	Held bool
 	// Now is the database's time.
 	Now time.Time
+	// Head is the hash of the ticket's last event then; zero when there is no such ticket.
+	Head [32]byte
+
+	died time.Time // the latest of Dead
 }
 
 // Notified says how far the messages are by which people are asked to decide in a stage of a
@@ -34,33 +39,53 @@ func (s *Store) readNotified(ctx context.Context, place string) (Notified, error
 	return found[place], classify(err)
 }
 
-// readAllNotified looks at several stages, each as ticket/stage.
+// readAllNotified looks at several stages, each as ticket/stage. They are counted here: as a rule there is one message, and Postgres
+// takes longer to set up its counting than to find it.
 func (s *Store) readAllNotified(ctx context.Context, places []string) (map[string]Notified, error) {
-	rows, err := s.shared.Query(ctx, `SELECT w.place, n.*, coalesce((SELECT value -> 'open' = 'true' FROM slack_state WHERE name = $2), false), clock_timestamp()
-		FROM unnest($1::text[]) AS w (place) CROSS JOIN LATERAL (SELECT
-			count(*) FILTER (WHERE o.state = 'sent'),
-			count(*) FILTER (WHERE o.state IN ('queued', 'sending', 'unknown')),
-			count(*) FILTER (WHERE o.state = 'dead'),
-			min(o.created_at) FILTER (WHERE o.state IN ('queued', 'sending', 'unknown')),
-			coalesce((array_agg(o.reason ORDER BY o.done_at DESC) FILTER (WHERE o.state = 'dead'))[1], '')
-			FROM slack_outbox o JOIN cards c ON c.handle = o.handle
-			WHERE o.ticket_id = split_part(w.place, '/', 1) AND o.kind = 'card' AND c.stage = split_part(w.place, '/', 2)::int) n`, places, senderTask)
+	places = slices.Compact(slices.Sorted(slices.Values(places))) // or its messages would be counted for each who asks
+	rows, err := s.shared.Query(ctx, `SELECT w.n, t.head_hash, coalesce(m.state, ''), coalesce(m.done_at, m.created_at, 'epoch'), coalesce(m.reason, ''),
+			coalesce((SELECT value -> 'open' = 'true' FROM slack_state WHERE name = $2), false), statement_timestamp()
+		FROM unnest($1::text[]) WITH ORDINALITY AS w (place, n) LEFT JOIN tickets t ON t.id = split_part(w.place, '/', 1)
+		LEFT JOIN LATERAL (SELECT o.state, o.done_at, o.created_at, o.reason FROM slack_outbox o WHERE o.ticket_id = t.id AND o.kind = 'card'
+			AND (SELECT c.stage FROM cards c WHERE c.handle = o.handle) = split_part(w.place, '/', 2)::int OFFSET 0) m ON true`, places, senderTask)
 	if err != nil {
 		return nil, fmt.Errorf("count the messages about %d tickets: %w", len(places), err)
 	}
 	out := make(map[string]Notified, len(places))
-	var place string
-	var n Notified
-	var since *time.Time
-	_, err = pgx.ForEachRow(rows, []any{&place, &n.Sent, &n.Owed, &n.Dead, &since, &n.Reason, &n.Held, &n.Now}, func() error {
-		if n.OwedSince = (time.Time{}); since != nil {
-			n.OwedSince = since.UTC()
-		}
-		out[place] = n
+	var (
+		place         int
+		head          []byte
+		state, reason string
+		at, now       time.Time
+		held          bool
+	)
+	_, err = pgx.ForEachRow(rows, []any{&place, &head, &state, &at, &reason, &held, &now}, func() error {
+		n := out[places[place-1]]
+		n.Held, n.Now = held, now
+		copy(n.Head[:], head)
+		n.count(PostState(state), at.UTC(), reason)
+		out[places[place-1]] = n
 		return nil
 	})
 	if err != nil {
 		return nil, fmt.Errorf("count the messages about %d tickets: %w", len(places), err)
 	}
 	return out, nil
+}
+
+// count adds a message; at is when it was done with or, until then, written down.
+func (n *Notified) count(state PostState, at time.Time, reason string) {
+	switch state {
+	case PostSent:
+		n.Sent++
+	case PostQueued, PostSending, PostUnknown:
+		if n.Owed++; n.Owed == 1 || at.Before(n.OwedSince) {
+			n.OwedSince = at
+		}
+	case PostDead:
+		if n.Dead++; at.After(n.died) {
+			n.died, n.Reason = at, reason
+		}
+	case PostDropped:
+	}
 }

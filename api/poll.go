@@ -1,0 +1,92 @@
+package api
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"time"
+
+	"countersign/approvals"
+	"countersign/db"
+)
+
+// poll answers with a ticket as it is now. Most that are asked for wait for people, and are as they were seconds ago: their facts
+// are rendered once, and one query says whether those still hold and what else is new.
+func (s *Server) poll(ctx context.Context, x *exchange, ref db.Ref) (answer, error) {
+	now := s.now()
+	if p := s.polled.find(ref.ID, x.config); p != nil && p.serves(x, now) {
+		n, err := s.store.Notified(ctx, ref.ID, p.stage)
+		if err != nil {
+			return answer{}, fmt.Errorf("read ticket %s: %w", ref.ID, err)
+		}
+		if n.Head == p.head {
+			return s.repeat(x, p, n), nil
+		}
+	}
+	t, err := s.store.Ticket(ctx, ref)
+	if err != nil {
+		return answer{}, fmt.Errorf("read ticket %s: %w", ref.ID, err)
+	}
+	a, err := s.ticketAnswer(ctx, x, http.StatusOK, t)
+	details, ok := a.body.(*TicketDetails)
+	if !ok || x.person.Name != "" || !awaitsPeople(t) {
+		s.polled.drop(t)
+		return a, err
+	}
+	facts, err := json.Marshal(&details.ticketFacts)
+	if err != nil {
+		return answer{}, err
+	}
+	s.polled.keep(t.ID, x.config, &rendering{
+		facts: facts, caller: t.Caller, head: t.Head, version: t.Version, state: t.State, stage: t.Stage,
+		created: t.CreatedAt, stageSince: t.StageSince, until: x.config.Directory().NextReturn(now),
+	})
+	a.body = &repeated{facts, details.ticketNews}
+	return a, nil
+}
+
+// rendering is the [ticketFacts] of an open ticket as its caller is shown them, and as much of the ticket as its news are made from.
+// Nothing in it is stored encrypted.
+type rendering struct {
+	facts               []byte
+	caller              string
+	head                [32]byte
+	version             int64
+	state               approvals.State
+	stage               int
+	created, stageSince time.Time
+	// until is when somebody is back who is away; zero: nobody is.
+	until time.Time
+}
+
+func (p *rendering) serves(x *exchange, now time.Time) bool {
+	return x.person.Name == "" && x.caller.Name == p.caller && (p.until.IsZero() || now.Before(p.until))
+}
+
+func (s *Server) repeat(x *exchange, p *rendering, n db.Notified) answer {
+	told := Notification{Status: notificationNone}
+	if x.config.Slack.Configured() {
+		told = notified(n, p.stageSince)
+	}
+	t := approvals.Ticket{Head: p.head, Version: p.version, State: p.state, CreatedAt: p.created}
+	return s.about(t, http.StatusOK, &repeated{p.facts, s.news(t, told)})
+}
+
+// repeated is [TicketDetails] whose facts are rendered already.
+type repeated struct {
+	facts []byte
+	news  ticketNews
+}
+
+// render makes one object of the two.
+func (r *repeated) render(to *bytes.Buffer) error {
+	to.Write(r.facts[:len(r.facts)-1])
+	seam := to.Len()
+	if err := json.NewEncoder(to).Encode(&r.news); err != nil {
+		return err
+	}
+	to.Bytes()[seam] = ','
+	return nil
+}
