@@ -90,7 +90,7 @@ func (o operations) front(c echo.Context) error {
 func (o operations) open(ctx context.Context, x *exchange, request db.SubmitRequest) (db.SubmitResult, error) {
 	bounded, cancel := context.WithTimeout(ctx, o.timeout)
 	defer cancel()
-	result, err := o.store.Submit(bounded, request)
+	result, err := o.commit(bounded, x, request)
 	if err == nil {
 		return result, nil
 	}

@@ -117,6 +117,9 @@ func (s *Server) limited(of class) echo.MiddlewareFunc {
 			g := s.limiter.take(b, limit, s.now())
 			announce(c, b.class, limit, g)
 			if !g.ok {
+				if ctx := c.Request().Context(); of == submits {
+					s.tooMuch(ctx, exchangeOf(ctx))
+				}
 				return tooMany(b.class, limit, g)
 			}
 			if g.left == 0 {

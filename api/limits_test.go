@@ -197,3 +197,33 @@ func TestACallerWithTooManyOpenTicketsIsToldSo(t *testing.T) {
 	require.Equal(t, 200, b.do(t, call{method: "POST", path: "/v1/tickets/" + first + "/cancel"}).status, "cancel one")
 	eventually(t, "there is room, and the key is free", func() bool { return submit(deletion).status == http.StatusAccepted })
 }
+
+func TestACallerThatFloodsComesAfterOthersUntilItWaitsAsItIsTold(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	submit := func(who, key string) reply {
+		return b.do(t, call{method: "POST", path: "/v1/tickets", body: orderedCall, key: who, header: headers("Idempotency-Key", key)})
+	}
+	require.Equal(t, 202, submit(b.other, "before").status)
+	b.limit(policy.Limits{Submit: policy.Rate{N: 1, Per: time.Minute}})
+	for range 250 {
+		submit(b.key, "flood")
+	}
+	b.limit(policy.Limits{})
+	require.Equal(t, 202, submit(b.key, "its-share").status)
+	r := submit(b.key, "more")
+	requireProblem(t, r, http.StatusTooManyRequests, "quota_exceeded")
+	require.Equal(t, []any{"fair-share"}, r.field(t, "violated-policies"))
+	require.Equal(t, 200, b.get(t, "/v1/tickets").status, "it may still read")
+	require.Equal(t, 1, strings.Count(b.logs.String(), "others come first"), "operators are told once")
+	for _, key := range []string{"one", "two"} {
+		require.Equal(t, 202, submit(b.other, key).status)
+	}
+	wait, err := time.ParseDuration(r.header.Get("Retry-After") + "s")
+	require.NoError(t, err)
+	b.clock.move(wait)
+	for _, key := range []string{"more", "and-more"} {
+		r = submit(b.key, key)
+		require.Equal(t, []any{202, ""}, []any{r.status, r.header.Get("Idempotent-Replayed")})
+	}
+}

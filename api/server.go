@@ -134,6 +134,7 @@ type Server struct {
 	refusals       refusals
 	limiter        *limiter
 	crowds         *crowds
+	brake          brake
 	heavy          chan struct{} // a place for each large body that is worked on
 	waiters        *waiters
 	heartbeat      time.Duration
