@@ -27,6 +27,10 @@ import (
 
 func main() {
 	embedded.RunChildIfAsked()
+	if len(os.Args) == 3 && os.Args[1] == stubCommand {
+		_, _ = fmt.Fprintln(os.Stderr, "crash:", serveStub(os.Args[2]))
+		os.Exit(1)
+	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	code := run(ctx, os.Args[1:], os.Stdout, os.Stderr)
 	stop()
@@ -48,7 +52,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	flags.IntVar(&o.cycles, "cycles", 20, "how many cycles")
 	flags.IntVar(&o.tickets, "tickets", 24, "tickets submitted in each")
 	flags.Uint64Var(&o.seed, "seed", 0, "draws the faults; 0: another one each time")
-	flags.StringVar(&o.faults, "faults", "", "only these, by the first word that is printed, such as kill,zombie")
+	flags.StringVar(&o.faults, "faults", "", "only these, by the first word that is printed, such as kill,zombie, or of overload flood,disk")
 	flags.StringVar(&o.measure, "measure", "", "no faults at random, but figures: overload or replicas")
 	flags.BoolVar(&o.hold, "hold", false, "when something is broken, keep everything running until Ctrl-C")
 	flags.BoolVar(&o.keep, "keep", false, "leave the directory in any case")
@@ -113,7 +117,7 @@ type campaign struct {
 
 func newCampaign(ctx context.Context, o options, out io.Writer) (c *campaign, err error) {
 	c = &campaign{options: o, out: out, random: rand.New(rand.NewPCG(o.seed, 0)), reached: make(map[string]int)}
-	if c.faultSet, err = chosen(strings.FieldsFunc(o.faults, func(r rune) bool { return r == ',' })); err != nil {
+	if c.faultSet, err = chosen(strings.FieldsFunc(o.faults, func(r rune) bool { return r == ',' })); err != nil && o.measure == "" {
 		return nil, err
 	}
 	if c.dir, err = os.MkdirTemp("", "countersign-crash-"); err != nil {

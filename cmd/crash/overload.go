@@ -9,8 +9,10 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime/debug"
 	"slices"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -27,7 +29,9 @@ const (
 	// times is by how much the rate that can be kept up is exceeded.
 	times = 10
 	// overFor is how long, quietFor how long nothing is wrong before.
-	overFor, quietFor = 8 * time.Second, 5 * time.Second
+	overFor, quietFor = 20 * time.Second, 15 * time.Second
+	// onset is the beginning of that, of which it is told apart how it went; strikeFor is how long something is taken away.
+	onset, strikeFor = 2 * time.Second, 8 * time.Second
 	// calmRate is how many calls a second the other caller submits.
 	calmRate = 20
 	// recoversWithin is how soon the service has to answer as before.
@@ -40,35 +44,44 @@ const (
 	openAtOnce = 500
 )
 
+// scenario is what one caller sends, and what strikes meanwhile.
+type scenario struct {
+	name   string
+	method string
+	limits string // of that caller; "": as before
+	rate   float64
+	strike func(context.Context) (end func(), err error) // nil: nothing
+}
+
 // overload submits ten times what the service can keep up, and takes the database's connections and its disk away.
 func (c *campaign) overload(ctx context.Context) error {
-	if err := c.enlist(ctx, 1, c.postgres.login); err != nil {
+	debug.SetGCPercent(1000) // while this process collects it holds up the answers that it is timing
+	if err := c.enlist(ctx, 1, c.postgres.direct); err != nil {
 		return err
 	}
 	rate, err := c.capacity(ctx)
 	if err != nil {
 		return err
 	}
-	quiet := p99(c.world.send(ctx, "quiet", c.world.calm, allowed, calmRate, quietFor).took)
-	_, _ = fmt.Fprintf(c.out, "one process, a caller's calls from submit to callback: %.0f/s; another caller's answers: p99 %s\n", rate, brief(quiet))
-	nothing := func(context.Context) (func(), error) { return func() {}, nil }
-	for _, s := range []struct {
-		name   string
-		method string
-		limits string // of the caller that sends so much; "": as before
-		rate   float64
-		strike func(context.Context) (end func(), err error)
-	}{
-		{"flood", allowed, fmt.Sprintf("{open: %d}", openAtOnce), times * rate, nothing},
-		{"waiting", waiting, fmt.Sprintf("{open: %d}", openAtOnce), times * rate, nothing},
-		{"limited", allowed, fmt.Sprintf("{open: %d, submit: %d/s}", openAtOnce, max(1, int(rate/4))), times * rate, nothing},
+	beside, err := c.besideStub(ctx, times*rate)
+	if err != nil {
+		return err
+	}
+	_, _ = fmt.Fprintf(c.out, "one process, a caller's calls from submit to callback: %.0f/s; another caller's p99 while ten times that goes to a stub: %s\n", rate, brief(beside))
+	for _, s := range []scenario{
+		{"flood", allowed, fmt.Sprintf("{open: %d}", openAtOnce), times * rate, nil},
+		{"waiting", waiting, fmt.Sprintf("{open: %d}", openAtOnce), times * rate, nil},
+		{"limited", allowed, fmt.Sprintf("{open: %d, submit: %d/s}", openAtOnce, max(1, int(rate/4))), times * rate, nil},
 		{"connections", allowed, "", rate / 4, c.exhaust},
 		{"disk", allowed, "", rate / 4, c.fillDisk},
 	} {
+		if c.faults != "" && !slices.Contains(strings.Split(c.faults, ","), s.name) {
+			continue
+		}
 		if err := c.limit(ctx, s.limits); err != nil {
 			return err
 		}
-		if err := c.under(ctx, s.name, s.method, s.rate, quiet, s.strike); err != nil {
+		if err := c.under(ctx, s); err != nil {
 			return fmt.Errorf("%s: %w", s.name, err)
 		}
 	}
@@ -91,7 +104,7 @@ func (c *campaign) limit(ctx context.Context, limits string) error {
 	if err := c.world.configure(limits); err != nil {
 		return err
 	}
-	return c.enlist(ctx, 1, c.postgres.login)
+	return c.enlist(ctx, 1, c.postgres.direct)
 }
 
 // capacity measures how many calls a second come to their end.
@@ -121,10 +134,17 @@ func (c *campaign) callbacks(ctx context.Context, many int) error {
 }
 
 // under lets one caller send at a rate while something strikes, and says how all are answered.
-func (c *campaign) under(ctx context.Context, name, method string, rate float64, quiet time.Duration, strike func(context.Context) (func(), error)) error {
-	end, err := strike(ctx)
+func (c *campaign) under(ctx context.Context, s scenario) (err error) {
+	before, during, end := quietFor, overFor, func() {}
+	if s.strike != nil {
+		before, during = strikeFor/2, strikeFor
+	}
+	quiet := p99(c.world.send(ctx, s.name+"-quiet", c.world.calm, allowed, calmRate, onset+before).settled) // of this process, and this minute
+	if s.strike != nil {
+		end, err = s.strike(ctx)
+	}
 	if errors.Is(err, errCannot) {
-		_, _ = fmt.Fprintf(c.out, "%-12s skipped: %v\n", name, err)
+		_, _ = fmt.Fprintf(c.out, "%-12s skipped: %v\n", s.name, err)
 		return nil
 	}
 	if err != nil {
@@ -134,21 +154,23 @@ func (c *campaign) under(ctx context.Context, name, method string, rate float64,
 	watching, stop := context.WithCancel(ctx)
 	go c.watchMemory(watching, &most)
 	calm := make(chan *traffic, 1)
-	go func() { calm <- c.world.send(ctx, name+"-calm", c.world.calm, allowed, calmRate, overFor) }()
-	crowded := c.world.send(ctx, name, c.world.key, method, rate, overFor)
+	go func() { calm <- c.world.send(ctx, s.name+"-calm", c.world.calm, allowed, calmRate, during) }()
+	crowded := c.world.send(ctx, s.name, c.world.key, s.method, s.rate, during)
 	other := <-calm
 	end()
-	recovered, err := c.recovers(ctx, name, quiet)
+	recovered, err := c.recovers(ctx, s.name, quiet)
 	stop()
 	if err != nil {
 		return err
 	}
 	good := crowded.clean() && other.clean() && recovered <= recoversWithin && most.Load() <= mostMemory
-	if slices.Contains([]string{"flood", "waiting", "limited"}, name) { // where nothing is taken away, others are not to notice
-		good = good && p99(other.took) <= 2*quiet
+	if s.strike == nil { // where nothing is taken away, others are not to notice
+		good = good && p99(other.took) <= 2*quiet && other.answers[202] == len(other.took)
+	} else if crowded.answers[503] == 0 {
+		return errors.New("nobody was refused: what was to be taken away was not missed, and nothing is shown")
 	}
-	c.say(good, name, "rate=%.0f/s %s | other caller: %s p99=%s calls_p99=%s | recovery=%s memory=%dMiB",
-		rate, crowded, other, brief(p99(other.took)), brief(p99(c.world.calls(other))), brief(recovered), most.Load())
+	c.say(good, s.name, "rate=%.0f/s %s | other caller: %s quiet_p99=%s p99=%s after_%s=%s calls_p99=%s | recovery=%s memory=%dMiB",
+		s.rate, crowded, other, brief(quiet), brief(p99(other.took)), onset, brief(p99(other.settled)), brief(p99(c.world.calls(other))), brief(recovered), most.Load())
 	return nil
 }
 
@@ -156,7 +178,8 @@ func (c *campaign) under(ctx context.Context, name, method string, rate float64,
 func (c *campaign) recovers(ctx context.Context, name string, quiet time.Duration) (time.Duration, error) {
 	began, row, n := time.Now(), 0, 0
 	err := until(ctx, func() (bool, error) {
-		t := &traffic{answers: make(map[int]int), sent: make(map[string]time.Time)}
+		t := newTraffic("")
+		defer t.wires.close()
 		c.world.sendOne(ctx, t, c.world.calm, allowed, fmt.Sprintf("%s-after-%d", name, n), n)
 		n++
 		if row++; t.answers[202] == 0 || t.took[0] > 2*quiet {
@@ -245,10 +268,13 @@ func (c *campaign) fillDisk(ctx context.Context) (func(), error) {
 		return nil, err
 	}
 	filling, enough := context.WithCancel(ctx)
-	done := make(chan struct{})
+	done, block := make(chan struct{}), make([]byte, 1<<20)
+	for err == nil { // which takes seconds
+		_, err = file.Write(block)
+	}
 	go func() { // also what others let go of
 		defer close(done)
-		for block := make([]byte, 1<<20); filling.Err() == nil; {
+		for filling.Err() == nil {
 			if _, err := file.Write(block); err != nil {
 				time.Sleep(10 * time.Millisecond)
 			}

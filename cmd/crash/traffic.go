@@ -1,11 +1,10 @@
 package main
 
 import (
-	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
 	"slices"
 	"sync"
@@ -15,15 +14,17 @@ import (
 // answerWithin is how long callers wait for an answer. None is to take so long.
 const answerWithin = 10 * time.Second
 
-// crowd keeps its connections, as callers do.
-var crowd = &http.Client{Timeout: answerWithin, Transport: &http.Transport{MaxIdleConnsPerHost: 4096, IdleConnTimeout: 30 * time.Second}}
-
 // traffic is what one caller has sent at a steady rate, whatever became of it.
 type traffic struct {
+	to    string // an address; "": the replicas in turn
+	wires wires
+	began time.Time
+
 	mu      sync.Mutex
 	answers map[int]int // by status; 0: none
 	bare    int         // 429 and 503 that do not say when to come again
 	took    []time.Duration
+	settled []time.Duration      // likewise, of what was sent after the onset
 	sent    map[string]time.Time // by path, what was taken
 	why     string               // of one that had no answer
 }
@@ -35,7 +36,16 @@ const (
 
 // send submits calls of a method, so many a second, and returns when each has its answer.
 func (w *world) send(ctx context.Context, name, key, method string, rate float64, during time.Duration) *traffic {
-	t := &traffic{answers: make(map[int]int), sent: make(map[string]time.Time)}
+	return w.sendTo(ctx, "", name, key, method, rate, during)
+}
+
+func newTraffic(to string) *traffic {
+	return &traffic{to: to, began: time.Now(), answers: make(map[int]int), sent: make(map[string]time.Time)}
+}
+
+func (w *world) sendTo(ctx context.Context, to, name, key, method string, rate float64, during time.Duration) *traffic {
+	t := newTraffic(to)
+	defer t.wires.close()
 	var all sync.WaitGroup
 	began := time.Now()
 	for n := 0; ctx.Err() == nil && time.Since(began) < during; n++ {
@@ -53,32 +63,20 @@ func (w *world) sendOne(ctx context.Context, t *traffic, key, method, name strin
 	w.mu.Lock()
 	w.submissions = append(w.submissions, s)
 	w.mu.Unlock()
-	call := map[string]any{"upstream": "billing", "method": s.Method, "path": "/ok/" + name}
+	call := fmt.Sprintf(`"upstream":"billing","method":%q,"path":"/ok/%s"`, method, name)
 	if method == waiting {
-		call["body"] = map[string]any{}
+		call += `,"body":{}`
 	}
 	if key == w.key {
-		call["callback"] = map[string]string{"url": w.receiver + "/hook"}
+		call += `,"callback":{"url":"` + w.receiver + `/hook"}`
 	}
-	body, err := json.Marshal(call)
-	if err != nil {
-		panic(err)
-	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+w.replicas[n%len(w.replicas)].addr+"/v1/tickets", bytes.NewReader(body))
-	if err != nil {
-		panic(err)
-	}
-	req.GetBody = nil
-	req.Header = http.Header{"Content-Type": {"application/json"}, "Authorization": {"Bearer " + key}, "Idempotency-Key": {name}}
 	began := time.Now()
 	var status int
 	var again string
 	var taken opened
-	resp, err := crowd.Do(req)
+	resp, text, err := t.wires.submit(ctx, cmp.Or(t.to, w.replicas[n%len(w.replicas)].addr), key, name, "{"+call+"}") //nolint:bodyclose // read and closed there
 	if err == nil {
 		status, again = resp.StatusCode, resp.Header.Get("Retry-After")
-		text, _ := io.ReadAll(resp.Body)
-		_ = resp.Body.Close()
 		if status == http.StatusAccepted {
 			err = json.Unmarshal(text, &taken)
 		} else if status != http.StatusTooManyRequests && status != http.StatusServiceUnavailable {
@@ -95,6 +93,9 @@ func (w *world) sendOne(ctx context.Context, t *traffic, key, method, name strin
 	defer t.mu.Unlock()
 	t.answers[status]++
 	t.took = append(t.took, took)
+	if began.Sub(t.began) > onset {
+		t.settled = append(t.settled, took)
+	}
 	if err != nil {
 		t.why = err.Error()
 	}
