@@ -3,12 +3,15 @@ package db_test
 import (
 	"context"
 	"io"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
@@ -89,6 +92,7 @@ func TestWhatIsLookedAtAllTheTimeReadsNoBacklog(t *testing.T) {
 		"messages to send":                     func(ctx context.Context) error { _, err := f.store.DuePosts(ctx, 2, 10); return err },
 		"messages that nobody goes on with":    func(ctx context.Context) error { _, err := f.store.AbandonedPosts(ctx); return err },
 		"calls in line whose time is over":     func(ctx context.Context) error { _, err := f.store.TakeOverdue(ctx, 10); return err },
+		"cards to bring up to date":            func(ctx context.Context) error { _, err := f.store.DuePlaces(ctx, 10); return err },
 		"lines":                                func(ctx context.Context) error { _, _, err := f.store.Lines(ctx); return err },
 		"tickets that wait for a person":       func(ctx context.Context) error { _, err := f.store.OpenNaming(ctx, "ana", 10); return err },
 		"tickets that a person asked about":    func(ctx context.Context) error { _, err := f.store.OpenAskedBy(ctx, "ana", 10); return err },
@@ -110,6 +114,92 @@ func TestWhatIsLookedAtAllTheTimeReadsNoBacklog(t *testing.T) {
 			require.Less(t, rowsRead(t, pool, q), 1500.0, "%s: %s", what, q.SQL)
 		}
 	}
+}
+
+// Postgres keeps plans that it made while nothing was owed, when an index of what is owed was the quickest way to any row.
+func TestPlansFromBeforeABacklogDoNotReadIt(t *testing.T) {
+	t.Parallel()
+	for name, history := range map[string]int{"a new database": 0, "an old one": 10_000} {
+		t.Run(name, func(t *testing.T) { t.Parallel(); planBeforeABacklog(t, history) })
+	}
+}
+
+func planBeforeABacklog(t *testing.T, history int) {
+	t.Helper()
+	f, _ := listed(t)
+	open, owner := f.submit(t, plan(stage(1))), superuser(t, f.url)
+	fill(t, owner, open.ID)
+	for _, sql := range []string{
+		`CREATE TEMP TABLE later_cards AS TABLE cards`,
+		`SET plan_cache_mode = force_generic_plan; SET enable_seqscan = off; SET enable_hashjoin = off; SET enable_mergejoin = off; SET enable_material = off`,
+	} {
+		exec(t, owner, sql)
+	}
+	list := statementsOfTelling(t, f, open)
+	read := func(q pgx.QueuedQuery) (rows int) {
+		const sofar = `SELECT sum(pg_stat_get_xact_tuples_returned(oid))::int FROM pg_class WHERE relnamespace = 'public'::regnamespace`
+		var before int
+		exec(t, owner, `BEGIN`)
+		defer exec(t, owner, `ROLLBACK`)
+		require.NoError(t, owner.QueryRow(t.Context(), sofar).Scan(&before))
+		exec(t, owner, q.SQL, q.Arguments...)
+		require.NoError(t, owner.QueryRow(t.Context(), sofar).Scan(&rows))
+		return rows - before
+	}
+	exec(t, owner, `TRUNCATE cards CASCADE`)
+	exec(t, owner, `INSERT INTO slack_outbox (id, name, kind, destination, priority, state, done_at, reason)
+		SELECT gen_random_uuid(), n, 'notice', 'C1', 2, 'dropped', now(), 'long ago' FROM generate_series(1, $1::int) n`, history)
+	exec(t, owner, `VACUUM ANALYZE`)
+	for _, q := range list {
+		read(q) // which has it planned
+	}
+	exec(t, owner, `UPDATE deliveries SET state = 'pending', next_attempt_at = now()`)
+	exec(t, owner, `INSERT INTO cards TABLE later_cards`)
+	exec(t, owner, `INSERT INTO slack_outbox (id, name, ticket_id, handle, kind, destination, priority)
+		SELECT gen_random_uuid(), handle, ticket_id, handle, 'card', 'C1', 8 FROM cards`)
+	for _, q := range list {
+		assert.Less(t, read(q), 1500, q.SQL)
+	}
+}
+
+// statementsOfTelling are those by which a ticket gets its card and its callback.
+func statementsOfTelling(t *testing.T, f fixture, x approvals.Ticket) (list []pgx.QueuedQuery) {
+	t.Helper()
+	ctx := context.WithValue(t.Context(), made{}, &list)
+	card, err := f.store.PrepareCard(ctx, newCard(x, 0, "C1"))
+	require.NoError(t, err)
+	post := db.Post{ID: uuid.New(), Name: "card", TicketID: x.ID, Kind: db.PostCard, Handle: card.Handle, Destination: "C1", Priority: 2}
+	require.NoError(t, f.store.Owe(ctx, db.Owed{TicketID: x.ID, Version: 1, Posts: []db.Post{post}, Over: []uuid.UUID{post.ID}}))
+	_, _, err = f.store.Messages(ctx, []string{x.ID})
+	require.NoError(t, err)
+	_, err = f.store.DuePosts(ctx, 2, 10)
+	require.NoError(t, err)
+	_, err = f.store.DuePlaces(ctx, 10)
+	require.NoError(t, err)
+	_, _, err = f.store.ClaimPost(ctx, post, time.Minute)
+	require.NoError(t, err)
+	require.NoError(t, f.store.ReturnPost(ctx, post, db.PostQueued, 0, ""))
+	require.NoError(t, f.store.AbsentPost(ctx, post, 0))
+	require.NoError(t, f.store.GiveUpPost(ctx, post, db.PostDead, ""))
+	require.NoError(t, f.store.SentPost(ctx, post, db.Shown{Channel: "C1", TS: "1.1"}, nil))
+	_, err = f.store.ClaimDelivery(ctx, db.Wanted{TicketID: x.ID, Seq: 1}, "worker", func(db.Delivery) db.Terms { return db.Terms{} })
+	require.NoError(t, err)
+	return slices.DeleteFunc(list, func(q pgx.QueuedQuery) bool { return len(q.Arguments) == 0 }) // begin and commit
+}
+
+// Starting another process takes Postgres longer than any of our statements does, and it decides by guesses.
+func TestNoStatementIsSharedOutAmongProcesses(t *testing.T) {
+	t.Parallel()
+	f, pool := listed(t)
+	fill(t, superuser(t, f.url), f.submit(t, plan(stage(1))).ID)
+	var planned string
+	b := &pgx.Batch{}
+	for _, cheap := range []string{"parallel_setup_cost", "parallel_tuple_cost", "min_parallel_table_scan_size", "min_parallel_index_scan_size"} {
+		b.Queue(`SELECT set_config($1, '0', true)`, cheap)
+	}
+	b.Queue(`EXPLAIN (FORMAT JSON) SELECT count(*) FROM cards c JOIN calls USING (ticket_id) WHERE c.handle > ''`).QueryRow(func(row pgx.Row) error { return row.Scan(&planned) })
+	require.NoError(t, pool.SendBatch(t.Context(), b).Close())
+	require.NotContains(t, planned, "Gather")
 }
 
 func TestAnExportOfOneTicketReadsNoOthers(t *testing.T) {

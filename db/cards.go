@@ -285,7 +285,7 @@ const places = `
 // DuePlaces lists messages that show an older version than they should, those of finished
 // tickets first, then those that wait longest; without those that somebody is updating.
 func (s *Store) DuePlaces(ctx context.Context, limit int) ([]Place, error) {
-	rows, err := s.pool.Query(ctx, `SELECT p.copy, p.place, p.at, p.tries, p.why, t.finished_at IS NOT NULL, `+prefixed(cardColumns)+`
+	rows, err := s.shared.Query(ctx, `SELECT p.copy, p.place, p.at, p.tries, p.why, t.finished_at IS NOT NULL, `+prefixed(cardColumns)+`
 		FROM (`+places+`) p JOIN cards c ON c.handle = p.handle JOIN tickets t ON t.id = c.ticket_id
 		WHERE p.due <= clock_timestamp() AND (p.lease IS NULL OR p.lease < clock_timestamp())
 		ORDER BY t.finished_at IS NULL, p.due LIMIT $1`, limit)

@@ -206,7 +206,7 @@ func candidate(ctx context.Context, tx pgx.Tx, w Wanted) (c DeliveryClaim, known
 	b := &pgx.Batch{}
 	b.Queue(`SELECT `+endpointColumns+` FROM callback_endpoints e
 		WHERE e.id = coalesce(nullif($1, ''), (SELECT endpoint_id FROM deliveries
-			WHERE ticket_id = $2 AND seq = $3 AND state = 'pending' AND (claimed_until IS NULL OR claimed_until <= clock_timestamp()))) FOR NO KEY UPDATE`,
+			WHERE ticket_id = $2 AND seq = $3 AND `+stateOfRow+` = 'pending' AND (claimed_until IS NULL OR claimed_until <= clock_timestamp()))) FOR NO KEY UPDATE`,
 		w.EndpointID, w.TicketID, w.Seq)
 	if w.EndpointID == "" {
 		b.Queue(wantedDelivery+`WHERE d.ticket_id = $1 AND d.seq = $2`, w.TicketID, w.Seq)

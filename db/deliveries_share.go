@@ -229,7 +229,7 @@ func findWanted(ctx context.Context, tx pgx.Tx, asks []*claiming, locked *Endpoi
 	} else {
 		b.Queue(`SELECT `+endpointColumns+` FROM callback_endpoints e WHERE e.id IN (
 			SELECT unnest($1::text[]) UNION SELECT d.endpoint_id FROM unnest($2::text[], $3::bigint[]) AS w(ticket_id, seq) JOIN deliveries d USING (ticket_id, seq)
-			WHERE d.state = 'pending' AND (d.claimed_until IS NULL OR d.claimed_until <= clock_timestamp())) FOR NO KEY UPDATE SKIP LOCKED`,
+			WHERE `+stateOfRow+` = 'pending' AND (d.claimed_until IS NULL OR d.claimed_until <= clock_timestamp())) FOR NO KEY UPDATE SKIP LOCKED`,
 			endpoints, tickets, seqs).Query(eachRow(scanEndpoint, func(e Endpoint) { f.endpoints[e.ID] = e }))
 	}
 	if len(tickets) > 0 {

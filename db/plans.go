@@ -40,3 +40,8 @@ func renewPlans(conn *pgx.Conn) bool {
 	data[key] = p
 	return true
 }
+
+// stateOfRow is the column state, for a statement that finds its rows by their keys. Asked for plainly it fits the indexes of what is
+// owed, which are empty as a rule and so look quicker than any key: when Slack or a receiver is away, the whole backlog is then read
+// for each row.
+const stateOfRow = `(state || '')`

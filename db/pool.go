@@ -72,6 +72,8 @@ func Open(ctx context.Context, c PoolConfig) (*pgxpool.Pool, error) {
 		"enable_seqscan": "off", "jit": "off",
 		// Whoever joins here has few rows in hand and wants those that belong to them: these read a whole table once instead.
 		"enable_hashjoin": "off", "enable_mergejoin": "off", "enable_material": "off",
+		// Starting another process takes longer than a statement of ours: with many cards, 23 ms to find that none is due.
+		"max_parallel_workers_per_gather": "0",
 		// A peer that vanished without a word must not hold its locks for hours.
 		"tcp_keepalives_idle": "15", "tcp_keepalives_interval": "5", "tcp_keepalives_count": "3",
 	}

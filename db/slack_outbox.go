@@ -12,6 +12,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgxpool"
 
 	"countersign/approvals"
 )
@@ -150,7 +151,7 @@ func (s *Store) Owe(ctx context.Context, all ...Owed) error {
 		}
 		if len(over) > 0 {
 			b.Queue(`UPDATE slack_outbox SET state = 'dropped', done_at = clock_timestamp(), reason = $2
-				WHERE id = ANY (ARRAY(SELECT id FROM slack_outbox WHERE id = ANY ($1) AND state = 'queued' AND attempts = 0 FOR UPDATE SKIP LOCKED))`, over, Pointless)
+				WHERE id = ANY (ARRAY(SELECT id FROM slack_outbox WHERE id = ANY ($1) AND `+stateOfRow+` = 'queued' AND attempts = 0 FOR UPDATE SKIP LOCKED))`, over, Pointless)
 		}
 		if b.Len() == 0 {
 			return nil
@@ -187,12 +188,13 @@ func queuePosts(b *pgx.Batch, posts []Post) error {
 	column(c, posts, func(p Post) string { return p.Destination })
 	column(c, posts, func(p Post) int { return p.Priority })
 	column(c, posts, func(p Post) *time.Time { return null(p.DueAt) })
+	// Whose the waiting posts are is no join: Postgres would begin with all tickets of the caller, where most callers have few.
 	b.Queue(`WITH added AS MATERIALIZED (SELECT u.*, t.caller
 			FROM unnest($1::uuid[], $2::text[], $3::text[], $4::bigint[], $5::text[], $6::text[], $7::text[], $8::int[], $9::timestamptz[])
 			AS u (id, name, ticket_id, seq, kind, handle, destination, priority, due_at) LEFT JOIN tickets t ON t.id = u.ticket_id
 		), waiting AS MATERIALIZED (SELECT a.destination, a.priority, a.caller, (SELECT count(*) FROM (
-				SELECT FROM slack_outbox o JOIN tickets x ON x.id = o.ticket_id WHERE o.state IN ('queued', 'unknown')
-				AND o.destination = a.destination AND o.priority = a.priority AND x.caller = a.caller LIMIT $10) few) AS n
+				SELECT FROM slack_outbox o WHERE o.state IN ('queued', 'unknown')
+				AND o.destination = a.destination AND o.priority = a.priority AND (SELECT x.caller FROM tickets x WHERE x.id = o.ticket_id) = a.caller LIMIT $10) few) AS n
 			FROM (SELECT DISTINCT destination, priority, caller FROM added WHERE kind IN ('card', 'outcome') AND priority < $11) a)
 		INSERT INTO slack_outbox (id, name, ticket_id, seq, kind, handle, destination, priority, due_at)
 		SELECT a.id, a.name, a.ticket_id, a.seq, a.kind, a.handle, a.destination, CASE WHEN a.kind IN ('card', 'outcome') AND a.priority < $11 AND $10 <
@@ -257,7 +259,7 @@ func eachRow[T any](scan pgx.RowToFunc[T], keep func(T)) func(pgx.Rows) error {
 // It looks at the first of each destination only, along an index, however much is owed: what Slack takes of a long backlog is little at
 // a time.
 func (s *Store) DuePosts(ctx context.Context, each, limit int) ([]Post, error) {
-	return s.readPosts(ctx, duePosts, each, limit)
+	return readPosts(ctx, s.shared, duePosts, each, limit) // where it is planned once, which takes longer than asking
 }
 
 // duePosts asks for the card of a note by the index of its ticket: without OFFSET Postgres reads all cards that are owed, for the first note.
@@ -276,11 +278,11 @@ const duePosts = `WITH RECURSIVE rooms (room) AS (
 	ORDER BY priority, created_at, seq, name LIMIT $2`
 
 func (s *Store) posts(ctx context.Context, which string, args ...any) ([]Post, error) {
-	return s.readPosts(ctx, `SELECT `+postColumns+` FROM slack_outbox `+which, args...)
+	return readPosts(ctx, s.pool, `SELECT `+postColumns+` FROM slack_outbox `+which, args...)
 }
 
-func (s *Store) readPosts(ctx context.Context, sql string, args ...any) ([]Post, error) {
-	rows, err := s.pool.Query(ctx, sql, args...)
+func readPosts(ctx context.Context, pool *pgxpool.Pool, sql string, args ...any) ([]Post, error) {
+	rows, err := pool.Query(ctx, sql, args...)
 	if err != nil {
 		return nil, classify(fmt.Errorf("list posts: %w", err))
 	}
@@ -296,7 +298,7 @@ func (s *Store) readPosts(ctx context.Context, sql string, args ...any) ([]Post,
 func (s *Store) ClaimPost(ctx context.Context, p Post, lease time.Duration) (Post, bool, error) {
 	rows, err := s.pool.Query(ctx, `UPDATE slack_outbox SET state = 'sending', lease_until = clock_timestamp() + $3::interval,
 			attempts = attempts + 1, sent_from = coalesce(sent_from, clock_timestamp()), sent_last = clock_timestamp()
-		WHERE id = (SELECT id FROM slack_outbox WHERE id = $1 AND attempts = $2 AND state IN ('queued', 'unknown')
+		WHERE id = (SELECT id FROM slack_outbox WHERE id = $1 AND attempts = $2 AND `+stateOfRow+` IN ('queued', 'unknown')
 			AND due_at <= clock_timestamp() FOR UPDATE SKIP LOCKED)
 		RETURNING `+postColumns, p.ID, p.Attempts, lease)
 	if err != nil {
@@ -317,7 +319,7 @@ func (s *Store) ClaimPost(ctx context.Context, p Post, lease time.Duration) (Pos
 func (s *Store) ReturnPost(ctx context.Context, p Post, state PostState, wait time.Duration, reason string) error {
 	_, err := s.pool.Exec(ctx, `UPDATE slack_outbox SET state = $3, lease_until = NULL, due_at = clock_timestamp() + $4::interval, reason = left($5, 500),
 		sent_from = CASE WHEN $3 = 'unknown' THEN sent_from END, sent_last = CASE WHEN $3 = 'unknown' THEN sent_last END
-		WHERE id = $1 AND attempts = $2 AND state IN ('sending', 'queued', 'unknown')`, p.ID, p.Attempts, state, wait, reason)
+		WHERE id = $1 AND attempts = $2 AND `+stateOfRow+` IN ('sending', 'queued', 'unknown')`, p.ID, p.Attempts, state, wait, reason)
 	if err != nil {
 		return classify(fmt.Errorf("return post: %w", err))
 	}
@@ -330,7 +332,7 @@ func (s *Store) ReturnPost(ctx context.Context, p Post, state PostState, wait ti
 func (s *Store) AbsentPost(ctx context.Context, p Post, settle time.Duration) error {
 	_, err := s.pool.Exec(ctx, `UPDATE slack_outbox SET due_at = sent_last + $3::interval,
 		state = CASE WHEN sent_last + $3::interval <= clock_timestamp() THEN 'queued' ELSE 'unknown' END
-		WHERE id = $1 AND attempts = $2 AND state = 'unknown'`, p.ID, p.Attempts, settle)
+		WHERE id = $1 AND attempts = $2 AND `+stateOfRow+` = 'unknown'`, p.ID, p.Attempts, settle)
 	if err != nil {
 		return classify(fmt.Errorf("return post: %w", err))
 	}
@@ -341,7 +343,7 @@ func (s *Store) AbsentPost(ctx context.Context, p Post, settle time.Duration) er
 // somebody else has taken it up since.
 func (s *Store) GiveUpPost(ctx context.Context, p Post, state PostState, reason string) error {
 	_, err := s.pool.Exec(ctx, `UPDATE slack_outbox SET state = $3, lease_until = NULL, done_at = clock_timestamp(), reason = left($4, 500)
-		WHERE id = $1 AND attempts = $2 AND state IN ('sending', 'queued', 'unknown')`,
+		WHERE id = $1 AND attempts = $2 AND `+stateOfRow+` IN ('sending', 'queued', 'unknown')`,
 		p.ID, p.Attempts, state, cmp.Or(reason, "for no reason given"))
 	if err != nil {
 		return classify(fmt.Errorf("give up post: %w", err))
@@ -384,7 +386,7 @@ func (s *Store) SentPost(ctx context.Context, p Post, at Shown, record Decide) e
 }
 
 const postSent = `UPDATE slack_outbox SET state = 'sent', lease_until = NULL, done_at = clock_timestamp(), channel = $2, ts = $3, reason = ''
-	WHERE id = $1 AND state IN ('queued', 'sending', 'unknown')`
+	WHERE id = $1 AND ` + stateOfRow + ` IN ('queued', 'sending', 'unknown')`
 
 // notePost notes where a post is. first: nobody had done so.
 func notePost(ctx context.Context, tx pgx.Tx, p Post, at Shown) (first bool, err error) {

@@ -61,7 +61,8 @@ const (
 		GROUP BY k.kind
 		UNION ALL
 		SELECT 'slack', count(*), coalesce(clock_timestamp() - min(created_at), '0') FROM (
-			SELECT created_at FROM slack_outbox WHERE state IN ('queued', 'sending', 'unknown') LIMIT 50000) s
+			SELECT created_at FROM slack_outbox WHERE state = 'sending'
+			UNION ALL SELECT created_at FROM slack_outbox WHERE state IN ('queued', 'unknown') LIMIT 50000) s
 		UNION ALL
 		SELECT 'callbacks', count(*), coalesce(clock_timestamp() - min(next_attempt_at), '0') FROM (
 			SELECT d.next_attempt_at FROM deliveries d LEFT JOIN callback_endpoints e ON e.id = d.endpoint_id
