@@ -16,6 +16,9 @@ const (
 	// may take. What is left then is the next turn's.
 	openPage    = 50
 	reassessFor = 20 * time.Second
+	// hurriedPages are read one after the other. After each further one a pass rests for pageRest times as long as it took, a second at
+	// most: with a million open tickets it would otherwise keep a processor from calls and callbacks for minutes, after each start.
+	hurriedPages, pageRest = 200, 9
 	// settleFor is how long after a change a submit may still be judged by the policy before
 	// it, here or in a process that has yet to see the change. One more pass finds those.
 	settleFor = time.Minute
@@ -42,6 +45,7 @@ type pass struct {
 	began   time.Time // by the database's clock, as all others: it decides who is away
 	settle  time.Time // when a pass is due once more because of a change; zero: it is not
 	next    time.Time // when the next is due; zero: when the policy changes
+	pages   int
 	looked  int
 	changed int
 	failed  int
@@ -102,6 +106,7 @@ func reached(at, now time.Time) bool { return !at.IsZero() && !now.Before(at) }
 // reassess is one turn.
 func (r *Runner) reassess(ctx context.Context, p *pass) error {
 	for turn := r.c.Now(); r.c.Now().Sub(turn) < reassessFor && r.c.Policy() == p.config; {
+		began := r.c.Now()
 		page, last, err := r.c.Store.Open(ctx, p.after, openPage)
 		if err != nil {
 			return err
@@ -114,11 +119,23 @@ func (r *Runner) reassess(ctx context.Context, p *pass) error {
 			return err
 		}
 		p.after = last
-		if p.looked%(50*openPage) == 0 {
+		if p.pages++; p.pages%50 == 0 {
 			r.log.InfoContext(ctx, "looking at open tickets again", slog.Int("looked", p.looked), slog.Int("changed", p.changed))
 		}
+		p.rest(ctx, r.c.Now().Sub(began))
 	}
 	return nil
+}
+
+// rest follows a page that has taken so long. Those that end soonest came first, and whoever decides on a ticket or makes its
+// call judges by the people of that moment, whether a pass has been there or not.
+func (p *pass) rest(ctx context.Context, took time.Duration) {
+	if p.pages <= hurriedPages {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, min(pageRest*took, time.Second))
+	defer cancel()
+	<-ctx.Done()
 }
 
 // passed ends a pass and says when the next one is due.
