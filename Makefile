@@ -121,7 +121,7 @@ bench: ## Measure against pgbench in the same run: NAME value goal ok|short
 	go run ./cmd/bench $(ARGS)
 
 .PHONY: bench-large
-bench-large: ## Measure submits, reads and timers with so many TICKETS in the database (default 1000000,10000000, which takes 75 GB)
+bench-large: ## Measure submits, reads and timers with so many TICKETS in the database (default 1000000,10000000, which takes 70 GB and half an hour)
 	@scripts/ensure-postgres
 	go run ./cmd/bench -only large -tickets $(or $(TICKETS),1000000,10000000) $(ARGS)
 

@@ -69,18 +69,27 @@ func (b *bench) workBeside(ctx context.Context, tickets int) error {
 	if err != nil {
 		return err
 	}
+	if err := b.resetStatements(ctx); err != nil {
+		return err
+	}
 	began := time.Now()
 	size, err := b.caughtUp(ctx)
 	if err != nil {
 		return err
 	}
 	fmt.Fprintf(b.out, "# %d tickets in %s, %d with a timer; the workers have caught up after %.0f s\n", tickets, size, pendingTickets, time.Since(began).Seconds())
+	if err := b.reportStatements(ctx, "A second of catching up", time.Since(began).Seconds()); err != nil {
+		return err
+	}
 	if err := b.timers(ctx, p, "_large"); err != nil {
 		return err
 	}
 	stop := b.startApproving(ctx, p)
 	defer stop()
-	return errors.Join(b.latencies(ctx, p, "_large"), p.stop())
+	if err := errors.Join(b.resetStatements(ctx), b.latencies(ctx, p, "_large")); err != nil {
+		return err
+	}
+	return errors.Join(b.reportStatements(ctx, "A whole ticket", float64(b.rate)*(warmFor+b.duration).Seconds()), p.stop())
 }
 
 // caughtUp waits until no card is left to plan, and returns the size of the database.
@@ -129,7 +138,7 @@ func (b *bench) sized(ctx context.Context, p *process, ids []string, label strin
 }
 
 // templates submits two tickets through the API, one that waits for somebody and one that was withdrawn. They ask three people:
-// with all forty of the benchmark in each plan, ten million would take 75 GB.
+// with all forty of the benchmark in each plan, ten million would take 75 GB instead of 65.
 func (b *bench) templates(ctx context.Context, p *process) (open, ended string, err error) {
 	c, err := dial(ctx, p.addr)
 	if err != nil {

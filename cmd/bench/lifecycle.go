@@ -32,6 +32,9 @@ func (b *bench) lifecycle(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := b.checkpointLag(ctx); err != nil {
+		return err
+	}
 	if err := p.stop(); err != nil {
 		return fmt.Errorf("the service did not stop cleanly: %w", err)
 	}

@@ -138,3 +138,21 @@ func (b *bench) stage(ctx context.Context, on bool) error {
 	_, err = conn.Exec(ctx, "ALTER TABLE audit_events "+verb+" TRIGGER stage")
 	return err
 }
+
+// checkpointLag says how long the events so far have waited for a signed checkpoint. Those that still wait count until now.
+func (b *bench) checkpointLag(ctx context.Context) error {
+	conn, err := pgx.Connect(ctx, b.postgres.URL.Reveal())
+	if err != nil {
+		return err
+	}
+	defer conn.Close(ctx)
+	var lag time.Duration
+	var events int
+	if err := conn.QueryRow(ctx, `SELECT count(*), percentile_disc(0.99) WITHIN GROUP (ORDER BY
+			coalesce((SELECT at FROM audit_checkpoints WHERE size > l.leaf_index ORDER BY size LIMIT 1), now()) - e.at)
+		FROM audit_events e LEFT JOIN audit_leaves l ON l.stream = e.ticket_id AND l.seq = e.seq`).Scan(&events, &lag); err != nil {
+		return err
+	}
+	atMost(b.out, "checkpoint_lag_p99", ms(lag), 5000, "ms", fmt.Sprintf("%d events", events))
+	return nil
+}
