@@ -2,10 +2,13 @@ package api
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"math/rand/v2"
 	"sync"
 	"time"
+
+	"github.com/labstack/echo/v4"
 
 	"countersign/db"
 )
@@ -16,14 +19,16 @@ const (
 	floodFor  = 2 * time.Second
 	// companyFor is for how long after its last submit a caller is one to be considerate of.
 	companyFor = time.Minute
-	// leastShare and mostShare bound how many submits a second are taken of a caller that floods.
+	// leastShare and mostShare bound how many submits a second are taken of a caller that floods; at the most all are.
 	leastShare, mostShare = 10, 1000
 	// slowFrom is how many times its usual time a submit takes that was held up; firstUsual is the usual time of a caller that is new.
 	slowFrom   = 3
 	firstUsual = 3 * time.Millisecond
 	// The share shrinks with each submit of another caller that was held up, and grows with each that was not: it comes to rest
-	// where one in thirty is.
+	// where one in thirty is. It grows likewise with each silence without any, or a steady caller that a stall has had refused would
+	// be kept a flood by the brake's own refusals: from the least to the most takes 23 seconds.
 	shrinks, grows = 0.75, 1.01
+	silence        = 50 * time.Millisecond
 )
 
 // brake keeps a caller that floods from slowing the others down. Taking turns is not enough for that: each submit that is taken brings
@@ -34,8 +39,9 @@ type brake struct {
 	mu      sync.Mutex
 	callers map[string]*habit
 	// share is in submits a second, for each that floods, and holds until the last of them has stopped.
-	share float64
-	until time.Time
+	share  float64
+	until  time.Time
+	judged time.Time // when share was last set
 }
 
 // habit is how one caller submits.
@@ -71,7 +77,7 @@ func (b *brake) refused(caller string, now time.Time) (begun bool) {
 		return false
 	}
 	if !now.Before(b.until) {
-		b.share = leastShare
+		b.share, b.judged = leastShare, now
 	}
 	begun = !now.Before(h.floods)
 	h.floods, b.until = now.Add(floodFor), now.Add(floodFor)
@@ -91,10 +97,16 @@ func (b *brake) took(caller string, d time.Duration, now time.Time) {
 		h.usual = max(h.usual-h.usual/20, time.Millisecond)
 	case now.Before(h.floods):
 	case d > slowFrom*h.usual:
-		b.share = max(b.share*shrinks, leastShare)
+		if b.scale(shrinks, now); b.share == leastShare { // at which the flood is hardly why
+			h.usual += h.usual / 100
+		}
 	default:
-		b.share = min(b.share*grows, mostShare)
+		b.scale(grows, now)
 	}
+}
+
+func (b *brake) scale(by float64, now time.Time) {
+	b.share, b.judged = min(max(b.share*by, leastShare), mostShare), now
 }
 
 // admits reports whether a submit is to be worked on.
@@ -105,10 +117,13 @@ func (b *brake) admits(caller string, now time.Time) bool {
 	if h == nil || !now.Before(h.floods) {
 		return true
 	}
+	if now.Sub(b.judged) > silence {
+		b.scale(grows, now)
+	}
 	if now.Before(h.next) {
 		return false
 	}
-	if b.hasCompany(now) {
+	if b.share < mostShare && b.hasCompany(now) {
 		h.next = now.Add(time.Duration(float64(time.Second) / b.share))
 	}
 	return true
@@ -121,6 +136,26 @@ func (b *brake) hasCompany(now time.Time) bool {
 		}
 	}
 	return false
+}
+
+// braked is crowded for what opens tickets. The brake comes after the line: who stood there when a flood began is part of it.
+func (s *Server) braked(next echo.HandlerFunc) echo.HandlerFunc {
+	inside := s.crowded(func(c echo.Context) error {
+		ctx := c.Request().Context()
+		if x := exchangeOf(ctx); !s.brake.admits(x.who(), s.now()) {
+			s.tooMuch(ctx, x)
+			return overShare()
+		}
+		return next(c)
+	})
+	return func(c echo.Context) error {
+		ctx := c.Request().Context()
+		err := inside(c)
+		if _, full := errors.AsType[*db.QuotaError](err); full || errors.Is(err, db.ErrOverloaded) {
+			s.tooMuch(ctx, exchangeOf(ctx))
+		}
+		return err
+	}
 }
 
 // overShare is what a caller is told that is braked. Its clients are asked back at different times, so that those who do as they
@@ -143,7 +178,7 @@ func (s *Server) tooMuch(ctx context.Context, x *exchange) {
 func (s *Server) commit(ctx context.Context, x *exchange, r db.SubmitRequest) (db.SubmitResult, error) {
 	began := s.now()
 	result, err := s.store.Submit(ctx, r)
-	if now := s.now(); err == nil {
+	if now := s.now(); err == nil && len(r.Submission.Call.Body) < heavyBody { // a large one takes long by itself
 		s.brake.took(x.who(), now.Sub(began), now)
 	}
 	return result, err

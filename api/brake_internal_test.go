@@ -46,9 +46,39 @@ func TestAFloodGetsAsMuchAsOthersDoNotNotice(t *testing.T) {
 	}
 	require.Less(t, s.after(2, usual), 2*leastShare, "at first")
 	require.Greater(t, s.after(20, usual), 300, "nobody is held up")
-	require.Equal(t, leastShare, s.after(2, 4*usual), "somebody is")
-	require.Equal(t, leastShare, s.after(60, 4*usual), "and that does not become usual")
-	require.Equal(t, 1000, s.after(62, 0), "the other has gone")
+	require.InDelta(t, leastShare, s.after(2, 10*usual), 1, "somebody is")
+}
+
+// What the brake refuses is refused too, and must not be what keeps it on.
+func TestTheBrakeLetsGoOfASteadyCallerAfterAStall(t *testing.T) {
+	t.Parallel()
+	for name, other := range map[string]struct {
+		everyMS int
+		takes   time.Duration
+	}{
+		"beside one that submits seldom":          {30_000, time.Millisecond},
+		"beside one that is seldom and slow":      {10_000, time.Second},
+		"beside a new one, far from the database": {50, 20 * time.Millisecond},
+	} {
+		var b brake
+		now := time.Unix(1_700_000_000, 0)
+		for range floodFrom {
+			b.refused("steady", now)
+		}
+		last := 0
+		for ms := range 60_000 {
+			if now = now.Add(time.Millisecond); ms%other.everyMS == 0 {
+				b.took("other", other.takes, now)
+			}
+			for range 3 {
+				if !b.admits("steady", now) {
+					b.refused("steady", now)
+					last = ms
+				}
+			}
+		}
+		require.Less(t, last, 35_000, name)
+	}
 }
 
 func TestWhoIsRefusedNowAndThenIsNoFlood(t *testing.T) {

@@ -140,19 +140,12 @@ func (s *Server) crowded(next echo.HandlerFunc) echo.HandlerFunc {
 		x := exchangeOf(ctx)
 		who := x.who()
 		if !s.crowds.enter(ctx, who) {
-			s.tooMuch(ctx, x)
 			return db.ErrOverloaded
 		}
 		x.done = sync.OnceFunc(func() { s.crowds.leave(who) })
-		if !s.brake.admits(who, s.now()) { // after the line: who stood there when the flood began is part of it
-			s.tooMuch(ctx, x)
-			return overShare()
-		}
 		err := next(c)
-		_, full := errors.AsType[*db.QuotaError](err)
-		if s.crowds.heard(who, !full); full {
-			s.tooMuch(ctx, x)
-		}
+		var over *db.QuotaError
+		s.crowds.heard(who, !errors.As(err, &over))
 		return err
 	}
 }

@@ -105,7 +105,7 @@ func TestACallerWithoutRoomIsHeardAFewAtATime(t *testing.T) {
 // Who is refused for another reason has room.
 func TestOnlyWhoHasTooManyOpenTicketsIsFull(t *testing.T) {
 	t.Parallel()
-	s := &Server{crowds: newCrowds(), now: func() time.Time { return time.Time{} }}
+	s := &Server{crowds: newCrowds()}
 	x := &exchange{caller: policy.Caller{Name: "bot"}}
 	require.True(t, s.crowds.enter(t.Context(), x.who()))
 	ctx := context.WithValue(t.Context(), exchangeKey{}, x)

@@ -41,7 +41,7 @@ func (s *Server) poll(ctx context.Context, x *exchange, ref db.Ref) (answer, err
 	}
 	s.polled.keep(t.ID, x.config, &rendering{
 		facts: facts, caller: t.Caller, head: t.Head, version: t.Version, state: t.State, stage: t.Stage,
-		created: t.CreatedAt, stageSince: t.StageSince, until: x.config.Directory().NextReturn(now),
+		created: t.CreatedAt, stageSince: t.StageSince, from: now.UTC(), until: x.config.Directory().NextReturn(now),
 	})
 	a.body = &repeated{facts, details.ticketNews}
 	return a, nil
@@ -57,12 +57,12 @@ type rendering struct {
 	state               approvals.State
 	stage               int
 	created, stageSince time.Time
-	// until is when somebody is back who is away; zero: nobody is.
-	until time.Time
+	// It holds from when it was made, by a clock that may be set back, until somebody is back who is away; zero: nobody is.
+	from, until time.Time
 }
 
 func (p *rendering) serves(x *exchange, now time.Time) bool {
-	return x.person.Name == "" && x.caller.Name == p.caller && (p.until.IsZero() || now.Before(p.until))
+	return x.person.Name == "" && x.caller.Name == p.caller && !now.Before(p.from) && (p.until.IsZero() || now.Before(p.until))
 }
 
 func (s *Server) repeat(x *exchange, p *rendering, n db.Notified) answer {

@@ -79,7 +79,7 @@ var queryParameters = map[string][]string{
 // been forgotten here.
 func (s *Server) operationMiddlewares() map[string][]echo.MiddlewareFunc {
 	return map[string][]echo.MiddlewareFunc{
-		"submitTicket":     s.guarded("submitTicket", s.crowded, needKey),
+		"submitTicket":     s.guarded("submitTicket", s.braked, needKey),
 		"listTickets":      s.guarded("listTickets"),
 		"getTicket":        s.guarded("getTicket"),
 		"getTicketResult":  s.guarded("getTicketResult"),
