@@ -170,7 +170,7 @@ func overShare() *failure {
 // tooMuch notes that a submit is refused for being one too many.
 func (s *Server) tooMuch(ctx context.Context, x *exchange) {
 	if s.brake.refused(x.who(), s.now()) {
-		s.log.WarnContext(ctx, "a caller goes on submitting although it is refused: others come first", slog.String("caller", x.who()))
+		s.log.WarnContext(ctx, "a caller goes on submitting although it is refused: others come first", slog.String("caller", x.caller.Name))
 	}
 }
 

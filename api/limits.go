@@ -117,7 +117,7 @@ func (s *Server) limited(of class) echo.MiddlewareFunc {
 			g := s.limiter.take(b, limit, s.now())
 			announce(c, b.class, limit, g)
 			if !g.ok {
-				if ctx := c.Request().Context(); of == submits {
+				if ctx := c.Request().Context(); b.class == submits {
 					s.tooMuch(ctx, exchangeOf(ctx))
 				}
 				return tooMany(b.class, limit, g)
