@@ -1,7 +1,10 @@
-# Builds, archives, checksums and an SBOM for a tag: goreleaser release. Builds are reproducible: the
-# same commit gives the same bytes.
+# Builds, archives, checksums and SBOMs. make release writes them to out/release; goreleaser release
+# publishes them for a tag. The same commit and the same Go give the same archives, byte for byte.
 version: 2
 project_name: countersign
+dist: out/release
+before:
+  hooks: [make bin/cyclonedx-gomod]
 builds:
   - main: ./cmd/countersign
     binary: countersign
@@ -15,7 +18,23 @@ builds:
 archives:
   - formats: [tar.gz]
     format_overrides: [{goos: windows, formats: [zip]}]
-    files: [LICENSE, README.md, CHANGELOG.md, docs/*, deploy/**/*]
+    builds_info: {owner: root, group: root, mode: 0755, mtime: "{{ .CommitDate }}"}
+    files: # by name: beside compose.yaml lie the secrets of whoever has tried it
+      - {src: LICENSE, info: &plain {owner: root, group: root, mode: 0644, mtime: "{{ .CommitDate }}"}}
+      - {src: README.md, info: *plain}
+      - {src: CHANGELOG.md, info: *plain}
+      - {src: openapi.yaml, info: *plain}
+      - {src: docs/*, info: *plain}
+      - {src: deploy/init.sql, info: *plain}
+      - {src: deploy/grafana/countersign.json, info: *plain}
+      - {src: deploy/kubernetes/countersign.yaml, info: *plain}
+      - {src: deploy/kubernetes/migrate.yaml, info: *plain}
+      - {src: deploy/prometheus/alerts.yaml, info: *plain}
 checksum: {name_template: SHA256SUMS}
-sboms: [{artifacts: archive, cmd: cyclonedx-gomod, args: [app, -json, -output, "$document", -main, cmd/countersign, .]}]
+sboms: # of each binary: systems differ in what they link
+  - artifacts: binary
+    documents: ["{{ .ProjectName }}_{{ .Version }}_{{ .Os }}_{{ .Arch }}.sbom.json"]
+    cmd: ../../bin/cyclonedx-gomod # from dist
+    args: [bin, -json, -std, -version, "v{{ .Version }}", -output, "$document", "$artifact"]
+snapshot: {version_template: "0.0.0-{{ .Env.VERSION }}"} # without a remote GoReleaser knows no commit
 changelog: {disable: true}

@@ -157,6 +157,13 @@ cross: ## Build for every system that there are releases for
 		echo "build $$t"; CGO_ENABLED=0 GOOS=$${t%/*} GOARCH=$${t#*/} go build -trimpath -o /dev/null ./cmd/countersign || exit 1; done
 
 .PHONY: sbom
-sbom: ## Write out/sbom.json, what the binary is made of (CycloneDX)
+sbom: bin/cyclonedx-gomod ## Write out/sbom.json, what the binary is made of (CycloneDX)
 	@mkdir -p out
-	go run github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod@v1.10.0 app -json -output out/sbom.json -main cmd/countersign .
+	bin/cyclonedx-gomod app -json -output out/sbom.json -main cmd/countersign .
+
+bin/cyclonedx-gomod:
+	GOBIN="$(CURDIR)/bin" go install github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod@v1.10.0
+
+.PHONY: release
+release: ## Build the archives, SBOMs and checksums of a release into out/release and check them; nothing is published
+	@VERSION=$(VERSION) scripts/release
