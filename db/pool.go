@@ -89,6 +89,9 @@ func Open(ctx context.Context, c PoolConfig) (*pgxpool.Pool, error) {
 	for name, value := range settings { // a pooler refuses connections that ask for them as they are opened
 		begin += fmt.Sprintf("; SET %s = '%s'", name, value)
 	}
+	if !c.Standby { // whose address may lead to several servers, and who is only read from while it answers
+		lookOut(cfg.ConnConfig, c.Logger)
+	}
 	var once sync.Once
 	cfg.AfterRelease = renewPlans
 	cfg.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"countersign/approvals"
 )
@@ -202,7 +203,7 @@ func (s *Store) listen(ctx context.Context) error {
 	}
 	s.watch.hub.doubt() // nobody told us what happened while we were not listening
 	for {
-		n, err := conn.WaitForNotification(ctx)
+		n, err := nextNotification(ctx, conn)
 		if err != nil {
 			return fmt.Errorf("wait for notification: %w", err)
 		}
@@ -225,5 +226,22 @@ func pause(ctx context.Context, d time.Duration) {
 	select {
 	case <-t.C:
 	case <-ctx.Done():
+	}
+}
+
+// pingAfter is how long the connection that listens may be quiet: only who says something finds out that nobody is there.
+const pingAfter = 5 * time.Second
+
+func nextNotification(ctx context.Context, conn *pgx.Conn) (*pgconn.Notification, error) {
+	for {
+		quiet, cancel := context.WithTimeout(ctx, pingAfter)
+		n, err := conn.WaitForNotification(quiet)
+		cancel()
+		if !pgconn.Timeout(err) || ctx.Err() != nil {
+			return n, err
+		}
+		if err := conn.Ping(ctx); err != nil {
+			return nil, err
+		}
 	}
 }

@@ -47,19 +47,6 @@ func faults() []fault {
 			c.moment()
 			return c.postgres.failOver(ctx)
 		}},
-		{name: "cut: one in ten connections while it commits", during: func(_ context.Context, c *campaign) error {
-			c.postgres.proxy.cutting.Store(100)
-			time.Sleep(2 * time.Second)
-			c.postgres.proxy.cutting.Store(0)
-			return nil
-		}},
-		{name: "cut: all connections to postgres, ten times", during: func(_ context.Context, c *campaign) error {
-			for range 10 {
-				time.Sleep(150 * time.Millisecond)
-				c.postgres.proxy.cutAll()
-			}
-			return nil
-		}},
 		{name: "slack: away", during: func(_ context.Context, c *campaign) error {
 			c.world.slack.SetOutage(true)
 			time.Sleep(2 * time.Second)
@@ -73,6 +60,7 @@ func faults() []fault {
 			return nil
 		}},
 	}
+	all = append(all, networkFaults()...)
 	for _, point := range points {
 		all = append(all, dying(point))
 	}

@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	toxiproxy "github.com/Shopify/toxiproxy/v2"
 	"github.com/jackc/pgx/v5"
 
 	"countersign/db"
@@ -24,7 +25,9 @@ import (
 type postgres struct {
 	dir   string
 	db    *embedded.Database
-	proxy *proxy
+	proxy *dbtest.Proxy
+	// toxiproxy stands before proxy.
+	toxiproxy *toxiproxy.Proxy
 	// login is as whom the service logs in, through the proxy; direct the same past it.
 	login, direct string
 	// standby follows it until it takes over; nil: there is none.
@@ -45,10 +48,13 @@ func startPostgres(ctx context.Context, dir string) (*postgres, error) {
 	if p.direct, err = db.ServiceLogin(ctx, p.owner()); err != nil {
 		return p, err
 	}
-	if p.proxy, err = newProxy(ctx, hostOf(p.direct)); err != nil {
+	if p.proxy, err = dbtest.NewProxy(ctx, hostOf(p.direct)); err != nil {
 		return p, err
 	}
-	p.login = strings.Replace(p.direct, hostOf(p.direct), p.proxy.addr, 1)
+	if p.toxiproxy, err = startToxiproxy(p.proxy.Addr); err != nil {
+		return p, err
+	}
+	p.login = strings.Replace(p.direct, hostOf(p.direct), p.toxiproxy.Listen, 1)
 	return p, nil
 }
 
@@ -66,7 +72,7 @@ func (p *postgres) start(ctx context.Context) (err error) {
 		return fmt.Errorf("start postgres: %w", err)
 	}
 	if p.proxy != nil {
-		p.proxy.leadTo(hostOf(p.owner()))
+		p.proxy.LeadTo(hostOf(p.owner()))
 	}
 	return nil
 }
@@ -120,7 +126,7 @@ func (p *postgres) failOver(ctx context.Context) error {
 		return err
 	}
 	p.dir, p.db, p.standby = p.standby.dir, p.standby.db, nil
-	p.proxy.leadTo(hostOf(p.owner()))
+	p.proxy.LeadTo(hostOf(p.owner()))
 	return nil
 }
 
