@@ -134,10 +134,12 @@ func (s *Store) claimed(ctx context.Context, c DeliveryClaim) (there bool) {
 	ctx, cancel := context.WithTimeout(ctx, claimedFor)
 	defer cancel()
 	for ctx.Err() == nil {
-		err := s.pool.QueryRow(ctx, `SELECT EXISTS (SELECT FROM deliveries WHERE ticket_id = $1 AND seq = $2
+		b := &pgx.Batch{}
+		b.Queue(`SELECT FROM callback_endpoints WHERE id = $1 FOR SHARE`, c.EndpointID) // which that transaction holds until it is over
+		b.Queue(`SELECT EXISTS (SELECT FROM deliveries WHERE ticket_id = $1 AND seq = $2
 			AND claimed_by = $3 AND claimed_until = $4 AND claimed_until > clock_timestamp())`, // not one of ours that is over
-			c.TicketID, c.Seq, c.ClaimedBy, c.ClaimedUntil).Scan(&there)
-		if err == nil {
+			c.TicketID, c.Seq, c.ClaimedBy, c.ClaimedUntil).QueryRow(func(row pgx.Row) error { return row.Scan(&there) })
+		if s.pool.SendBatch(ctx, b).Close() == nil {
 			return there
 		}
 		pause(ctx, claimedFor/50)

@@ -54,3 +54,32 @@ func TestClaimsAtAnEndpointThatAnotherProcessHasAreServedTogether(t *testing.T) 
 	rows := rowsOf(t, watch, `SELECT DISTINCT xmin::text FROM deliveries WHERE claimed_by = 'w1' AND ticket_id <> $1`, first.TicketID)
 	require.Less(t, len(rows), many/2, "transactions")
 }
+
+// Postgres may still be at work on a commit whose connection is gone. Taken for absent, the claim would be nobody's until it is over.
+func TestAClaimThatIsCommittedAfterItsConnectionBrokeIsFound(t *testing.T) {
+	t.Parallel()
+	f := setup(t)
+	free := terms(4, health.Rate{})
+	f.claimDelivery(t, f.owed(t), "w1", free) // which makes the endpoint known
+	wanted := f.owed(t)
+	proxy, through := proxied(t, f.url)
+	store := dbtest.Store(t, dbtest.PoolOf(t, through), &dbtest.Outbox{})
+	slow := dbtest.Hold(t, dbtest.PoolOf(t, f.url), `SELECT FROM deliveries FOR UPDATE`)
+	defer proxy.AtCommit(func() dbtest.Fate {
+		proxy.LeadTo("") // or pgx would cancel the statement
+		return dbtest.Unanswered
+	})()
+
+	claimed := make(chan error, 1)
+	go func() {
+		_, err := store.ClaimDelivery(t.Context(), wanted, "w2", free)
+		claimed <- err
+	}()
+	watch := superuser(t, f.url)
+	dbtest.Eventually(t, "the question what became of the commit", func() bool {
+		return len(claimed) > 0 || len(rowsOf(t, watch, `SELECT FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'`)) > 1
+	})
+	require.NoError(t, slow.Rollback(t.Context()))
+	require.NoError(t, <-claimed)
+	require.Len(t, rowsOf(t, watch, `SELECT FROM deliveries WHERE claimed_by = 'w2'`), 1)
+}
