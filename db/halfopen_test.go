@@ -66,3 +66,21 @@ func TestTheProxyRecognisesTheCommitOfATicket(t *testing.T) {
 		require.Equal(t, fate == dbtest.Unanswered, again.Replayed)
 	}
 }
+
+// The kernel of a process that is frozen keeps its connections alive, and nobody else would sign the log.
+func TestATurnEndsAlthoughWhoHasItStandsStill(t *testing.T) {
+	t.Parallel()
+	f := setup(t)
+	ctx, cancel := context.WithTimeout(t.Context(), dbtest.Stretch(time.Second))
+	defer cancel()
+	taken := false
+	require.NoError(t, f.store.Exclusively(ctx, "turn", func(context.Context) error {
+		dbtest.Eventually(t, "another to have the turn", func() bool {
+			require.NoError(t, f.store.Exclusively(t.Context(), "turn", func(context.Context) error { taken = true; return nil }))
+			return taken
+		})
+		require.Error(t, ctx.Err(), "not before its time")
+		return nil
+	}))
+	require.True(t, taken)
+}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strconv"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -128,7 +129,8 @@ func (s *Store) Promote(ctx context.Context, queue string, after time.Duration, 
 }
 
 // Exclusively runs f unless another process is running it under the same name on this
-// database; then it returns nil at once.
+// database; then it returns nil at once. Where ctx has a deadline, Postgres takes the turn away soon after it,
+// so that a process that stands still does not keep it.
 func (s *Store) Exclusively(ctx context.Context, name string, f func(context.Context) error) error {
 	return exclusively(ctx, s.pool, name, f)
 }
@@ -141,7 +143,8 @@ func exclusively(ctx context.Context, pool *pgxpool.Pool, name string, f func(co
 	defer conn.Release()
 	var mine bool
 	key := "countersign/" + name
-	if err := conn.QueryRow(ctx, `SELECT pg_try_advisory_lock(hashtextextended($1, 0))`, key).Scan(&mine); err != nil || !mine {
+	if err := conn.QueryRow(ctx, `SELECT CASE WHEN pg_try_advisory_lock(hashtextextended($1, 0))
+		THEN set_config('idle_session_timeout', $2, false) IS NOT NULL ELSE false END`, key, longestTurn(ctx)).Scan(&mine); err != nil || !mine {
 		return classify(err)
 	}
 	// Unlocked even when ctx has ended; should that fail, the connection goes and the
@@ -150,11 +153,20 @@ func exclusively(ctx context.Context, pool *pgxpool.Pool, name string, f func(co
 	defer func() {
 		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), unlockTimeout)
 		defer cancel()
-		if _, err := conn.Exec(last, `SELECT pg_advisory_unlock(hashtextextended($1, 0))`, key); err != nil {
+		if _, err := conn.Exec(last, `SELECT pg_advisory_unlock(hashtextextended($1, 0)), set_config('idle_session_timeout', NULL, false)`, key); err != nil {
 			_ = conn.Conn().Close(last)
 		}
 	}()
 	return f(ctx)
+}
+
+// longestTurn is in milliseconds; "0": no end.
+func longestTurn(ctx context.Context) string {
+	end, bounded := ctx.Deadline()
+	if !bounded {
+		return "0"
+	}
+	return strconv.FormatInt((max(time.Until(end), 0) + unlockTimeout).Milliseconds(), 10) //nolint:forbidigo // the clock of contexts
 }
 
 // unlockTimeout bounds giving back a lock.
