@@ -4,6 +4,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -119,8 +120,40 @@ func TestACallAfterAnEventThatIsNotGenuineIsFound(t *testing.T) {
 	var fault *audit.Fault
 	require.ErrorAs(t, err, &fault)
 	require.Equal(t, audit.ClassInvariant, fault.Class)
+	require.Equal(t, "the call was made, and an event before that is not genuine", fault.Detail)
 	_, err = audit.VerifyAnswered(s.ticket.ID, s.entries[:len(s.entries)-1], keys, known)
 	require.NoError(t, err, "before the call, all was well")
 	require.ErrorAs(t, s.verify(), &fault)
 	require.Equal(t, audit.ClassSignature, fault.Class, "what is done on the word of a trail heeds no acknowledgement")
+}
+
+func TestNothingElseIsAnAcknowledgement(t *testing.T) {
+	t.Parallel()
+	hash := `{"hash":"` + strings.Repeat("0", 64) + `"`
+	for name, e := range map[string]audit.BundleEvent{
+		"":               opening("audit", "audit.acknowledged", hash+"}", signer),
+		"no event":       {},
+		"another stream": opening("config", "audit.acknowledged", hash+"}", signer),
+		"another type":   opening("audit", "audit.retained", hash+"}", signer),
+		"a thief's":      opening("audit", "audit.acknowledged", hash+"}", thief),
+		"a short hash":   opening("audit", "audit.acknowledged", `{"hash":"00"}`, signer),
+		"half readable":  opening("audit", "audit.acknowledged", hash+`,"seq":"x"}`, signer),
+	} {
+		known := make(audit.Acknowledgements)
+		require.Equal(t, name == "", known.Add(keys, e.Canon, e.Signature), name)
+		require.Equal(t, name == "", len(known) == 1, name)
+	}
+}
+
+func TestOnlyTheStepAfterAnAcknowledgedEventIsTakenOnTrust(t *testing.T) {
+	t.Parallel()
+	s, known := agreedOn(), make(audit.Acknowledgements)
+	require.Equal(t, 5, must(audit.VerifyAnswered(s.ticket.ID, s.entries, keys, known)))
+	said := acknowledge(t, row(s.entries[0]), signer)
+	require.True(t, known.Add(keys, said.Canon, said.Signature))
+	require.Zero(t, must(audit.VerifyAnswered(s.ticket.ID, s.entries, keys, known)))
+	s.entries[2].Event.State = approvals.Denied
+	s.reseal(2)
+	_, err := audit.VerifyAnswered(s.ticket.ID, s.entries, keys, known)
+	requireFault(t, err, audit.ClassReplay, 3, "the step after that")
 }

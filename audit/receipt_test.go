@@ -1,7 +1,11 @@
 package audit_test
 
 import (
+	"crypto/sha256"
+	"encoding/base64"
 	"encoding/json"
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -121,5 +125,133 @@ func TestAReceiptInAHeaderStaysWithinItsBound(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, decisions > 10, got.Decisions == nil, "%d decisions", decisions)
 		require.Equal(t, got.Decisions == nil, got.Shortened)
+	}
+}
+
+func TestAReceiptSaysWhatStoodWhenItsEventWasWritten(t *testing.T) {
+	t.Parallel()
+	sum := func(text string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(text))) }
+	ticket, e := executed(1)
+	want := audit.Receipt{
+		TicketID: ticket.ID, Event: e.Type, Sequence: 7, Leaf: fmt.Sprintf("%x", leafOf(3)), At: e.At, Caller: "payroll-bot",
+		Call:          audit.ReceiptCall{Upstream: "billing", Method: "POST", TargetSHA256: sum("/refunds?dry=false"), BodySHA256: sum(`{"amount":42}`)},
+		RequestDigest: "d1", PolicyDigest: "p1", Rule: "refund", Action: approvals.ActionApprove,
+		Stages:    []audit.ReceiptStage{{Name: "peers", Need: ticket.Plan.Stages[0].Need}},
+		Decisions: []audit.ReceiptDecision{{Person: "bo", Verdict: approvals.Approve, Stage: 1, At: e.At, Method: "slack", Rendered: strings.Repeat("ab", 32)}},
+		Result:    &audit.ReceiptResult{State: approvals.Succeeded, Status: 200, Digest: "r1", ExecutedAt: &e.At},
+	}
+	require.Equal(t, want, audit.NewReceipt(ticket, e, leafOf(3)))
+	ticket.Call.Query, want.Call.TargetSHA256 = "", sum("/refunds")
+	require.Equal(t, want, audit.NewReceipt(ticket, e, leafOf(3)), "without a query")
+	ticket.ShreddedAt, want.Call.BodySHA256 = at, ""
+	require.Equal(t, want, audit.NewReceipt(ticket, e, leafOf(3)), "shredded")
+	ticket.Result, want.Result = nil, &audit.ReceiptResult{State: approvals.Succeeded}
+	require.Equal(t, want, audit.NewReceipt(ticket, e, leafOf(3)), "without an answer")
+	e.State, want.Result = approvals.Executing, nil
+	require.Equal(t, want, audit.NewReceipt(ticket, e, leafOf(3)), "before the call")
+}
+
+func TestAReceiptMayLackOnlyWhatItSaysThatItLacks(t *testing.T) {
+	t.Parallel()
+	s := full(1)
+	end := len(s.entries) - 2 // before the callback
+	for name, c := range map[string]struct {
+		change func(*audit.Receipt)
+		agrees bool
+	}{
+		"shortened by its stages":     {func(r *audit.Receipt) { r.Stages, r.Shortened = nil, true }, true},
+		"its own digest of an answer": {func(r *audit.Receipt) { r.Result.Digest = "x" }, true},
+		"without stages, unsaid":      {func(r *audit.Receipt) { r.Stages = nil }, false},
+		"without a result":            {func(r *audit.Receipt) { r.Result = nil }, false},
+		"another status":              {func(r *audit.Receipt) { r.Result.Status++ }, false},
+	} {
+		e, receipt := evidenceOfLives(s), audit.NewReceipt(s.ticket, s.entries[end].Event, s.entries[end].Hash)
+		c.change(&receipt)
+		e.keep(end)
+		e.against.Kept[0].Receipt = &receipt
+		want := map[audit.Class]int64{}
+		if !c.agrees {
+			want["receipt_contradicted"] = 1
+		}
+		require.Equal(t, want, e.verify(t).Counts, name)
+	}
+}
+
+func TestAHeaderGivesUpStagesBeforeDecisionsAndOnlyBeyondItsBound(t *testing.T) {
+	t.Parallel()
+	ticket, e := executed(1)
+	r := audit.NewReceipt(ticket, e, leafOf(3))
+	r.Rule += padded("", (6<<10-len(must(r.Sign(signer, ""))))*3/4-1)
+	for len(must(r.Sign(signer, ""))) < 6<<10 {
+		r.Rule += " "
+	}
+	require.Len(t, must(r.SignHeader(signer, "")), 6<<10)
+	r.Rule += " "
+	got := must(audit.VerifyReceipt([]byte(must(r.SignHeader(signer, ""))), public(signer)))
+	require.True(t, got.Shortened)
+	require.Empty(t, got.Stages)
+	require.Equal(t, r.Decisions, got.Decisions)
+	r.Rule = padded("", 6<<10)
+	require.Empty(t, must(r.SignHeader(signer, "")), "nothing helps")
+}
+
+// jws signs any header and payload with the key for events.
+func jws(header, payload string) string {
+	encode := base64.RawURLEncoding.EncodeToString
+	text := encode([]byte(header)) + "." + encode([]byte(payload))
+	return text + "." + encode(signer.Sign([]byte(text)))
+}
+
+func TestASignatureMakesNoReceiptOfWhatIsMalformed(t *testing.T) {
+	t.Parallel()
+	header := func(more string) string {
+		return fmt.Sprintf(`{"alg":"EdDSA","typ":"countersign-receipt+json","kid":%q,"cert":%q%s}`, signer.ID(), certified, more)
+	}
+	good := jws(header(""), "{}")
+	document := func(size int) string { return padded(`{"receipt":"`+good+`"`, size-1) + "}" }
+	require.Equal(t, signer.ID(), must(audit.VerifyReceipt([]byte(" "+document(1<<20)), public(gate))).SignedBy)
+	for _, c := range []struct{ text, why string }{
+		{document(1<<20 + 1), "it is too long"},
+		{"{", "unexpected end of JSON input"},
+		{good + ".", "it is no compact JWS"},
+		{good + "=", "it is no compact JWS"},
+		{jws(header(`,"alg":"none"`), "{}"), "its header is not that of a receipt"},
+		{jws(header(`,"typ":"JWT"`), "{}"), "its header is not that of a receipt"},
+		{jws(header(`,"kid":1`), "{}"), "its header is not that of a receipt"},
+		{jws(header(`,"kid":"x"`), "{}"), `the key "x", which signed it, is not certified`},
+		{jws(header(""), "[]"), "cannot unmarshal array"},
+	} {
+		_, err := audit.VerifyReceipt([]byte(c.text), public(gate))
+		require.ErrorIs(t, err, audit.ErrReceipt, c.why)
+		require.ErrorContains(t, err, c.why)
+	}
+	_, err := audit.VerifyReceipt([]byte(good), audit.PublicKey{})
+	require.ErrorContains(t, err, "there is no key")
+}
+
+func TestAMalformedProofIsRefusedByWhoeverCanCheckIt(t *testing.T) {
+	t.Parallel()
+	const malformed = "the proof is malformed"
+	leaf, checkpoint := strings.Repeat("00", 32), signedNote("gate/1", "1", zeros(32))
+	for _, c := range []struct {
+		leaf, checkpoint string
+		hashes           []string
+		why              string
+	}{
+		{leaf, "", nil, audit.ErrCheckpoint.Error()},
+		{leaf[2:], checkpoint, nil, malformed},
+		{leaf + "x", checkpoint, nil, malformed},
+		{leaf, checkpoint, []string{zeros(31)}, malformed},
+		{leaf, checkpoint, []string{zeros(32) + "!"}, malformed},
+		{leaf, checkpoint, slices.Repeat([]string{zeros(32)}, 65), malformed},
+		{leaf, checkpoint, slices.Repeat([]string{zeros(32)}, 64), audit.ErrTree.Error()},
+	} {
+		document := must(json.Marshal(audit.ReceiptDocument{
+			Receipt: must(audit.Receipt{Leaf: c.leaf}.Sign(signer, certified)), Proof: &audit.ReceiptProof{Hashes: c.hashes, Checkpoint: c.checkpoint},
+		}))
+		_, err := audit.VerifyReceipt(document, public(gate))
+		require.ErrorIs(t, err, audit.ErrReceipt, "%+v", c)
+		require.ErrorContains(t, err, c.why, "%+v", c)
+		require.Nil(t, must(audit.VerifyReceipt(document, public(signer))).Proven, "the key for events proves nothing")
 	}
 }

@@ -2,8 +2,10 @@ package audit_test
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
+	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -97,4 +99,100 @@ func TestTheTreeInTilesIsThatOfRFC6962AtEverySize(t *testing.T) {
 	require.ErrorIs(t, err, audit.ErrTree, "a leaf that no tile has")
 	_, err = audit.ProveLeaf(5, 5, tiles.read)
 	require.ErrorIs(t, err, audit.ErrTree)
+}
+
+// grown has the tiles of a tree, and its checkpoint at every size.
+func grown(t *testing.T, size int64) (forest, []audit.Checkpoint) {
+	t.Helper()
+	var tree audit.Tree
+	tiles, edge := forest{}, must(audit.ReadEdge(0, nil))
+	checkpoints := []audit.Checkpoint{{Root: tree.Root()}}
+	for n := range size {
+		edge.Append(leafOf(n))
+		tree.Add(leafOf(n))
+		checkpoints = append(checkpoints, audit.Checkpoint{Size: tree.Size(), Root: tree.Root()})
+	}
+	tiles.keep(t, edge.Grown())
+	return tiles, checkpoints
+}
+
+func TestAnEdgeIsReadAsItWasAtAnySize(t *testing.T) {
+	t.Parallel()
+	tiles, checkpoints := grown(t, 515)
+	require.EqualValues(t, sha256.Sum256(nil), checkpoints[0].Root)
+	for _, size := range []int64{0, 1, 255, 256, 257, 515} {
+		edge := must(audit.ReadEdge(size, tiles.read))
+		require.Equal(t, checkpoints[size], audit.Checkpoint{Size: edge.Size(), Root: edge.Root()})
+	}
+	require.Equal(t, []audit.TileID{{Level: 1, N: 1, Width: 2}, {Level: 2, Width: 1}}, audit.EdgeTiles(258<<8))
+}
+
+func TestOnlyTilesThatHaveGrownAreHandedOutAndOnce(t *testing.T) {
+	t.Parallel()
+	tiles, _ := grown(t, 511)
+	edge := must(audit.ReadEdge(511, tiles.read))
+	for _, want := range [][]audit.TileID{{{N: 1, Width: 256}, {Level: 1, Width: 2}}, {{N: 2, Width: 1}}} {
+		edge.Append(leafOf(0))
+		var got []audit.TileID
+		for _, tile := range edge.Grown() {
+			got = append(got, tile.TileID)
+		}
+		require.Equal(t, want, got)
+		require.Empty(t, edge.Grown())
+	}
+}
+
+func TestAProofAsksForEachTileOnceAndAsFarAsItNeeds(t *testing.T) {
+	t.Parallel()
+	tiles, checkpoints := grown(t, 515)
+	proof := must(audit.ProveLeaf(515, 0, func(ids []audit.TileID) ([]audit.Tile, error) {
+		require.ElementsMatch(t, []audit.TileID{{Width: 256}, {N: 2, Width: 3}, {Level: 1, Width: 2}}, ids)
+		return tiles.read(ids)
+	}))
+	require.NoError(t, audit.CheckLeaf(proof, checkpoints[515], 0, leafOf(0)))
+	require.ErrorIs(t, audit.CheckLeaf(proof, checkpoints[515], 0, leafOf(1)), audit.ErrTree)
+}
+
+func TestThereIsNoProofOfALeafOutsideOfTheTree(t *testing.T) {
+	t.Parallel()
+	for _, index := range []int64{-1, 3} {
+		want := fmt.Sprintf("%v: there is no leaf %d among 3", audit.ErrTree, index)
+		_, err := audit.ProveLeaf(3, index, nil)
+		require.EqualError(t, err, want)
+		require.EqualError(t, audit.CheckLeaf(nil, audit.Checkpoint{Size: 3}, index, audit.Hash{}), want)
+	}
+}
+
+func TestTilesThatAreDamagedAreToldFromThoseThatCannotBeRead(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		tiles []audit.Tile
+		err   error
+	}{
+		"none":         {},
+		"a byte short": {tiles: []audit.Tile{{Hashes: make([]byte, 3*32-1)}}},
+		"unreadable":   {err: errDisk},
+	} {
+		read, want := func([]audit.TileID) ([]audit.Tile, error) { return c.tiles, c.err }, cmp.Or(c.err, audit.ErrTree)
+		_, err := audit.ReadEdge(3, read)
+		require.ErrorIs(t, err, want, name)
+		_, err = audit.ProveLeaf(3, 0, read)
+		require.ErrorIs(t, err, want, name)
+		require.ErrorIs(t, audit.CheckExtends(audit.Checkpoint{Size: 1}, audit.Checkpoint{Size: 3}, read), want, name)
+	}
+}
+
+func TestATreeExtendsOnlyWhatItBeginsWith(t *testing.T) {
+	t.Parallel()
+	tiles, checkpoints := grown(t, 3)
+	for _, older := range checkpoints {
+		require.NoError(t, audit.CheckExtends(older, checkpoints[3], tiles.read))
+	}
+	for size, why := range map[int64]string{
+		1: "that of 3 leaves does not begin with that of 1", 3: "there are two roots of 3 leaves", 4: "it had 4 leaves and has 3",
+	} {
+		err := audit.CheckExtends(audit.Checkpoint{Size: size}, checkpoints[3], tiles.read)
+		require.ErrorIs(t, err, audit.ErrTree)
+		require.ErrorContains(t, err, why)
+	}
 }

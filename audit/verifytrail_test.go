@@ -1,0 +1,239 @@
+package audit_test
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"countersign/approvals"
+	"countersign/audit"
+)
+
+const (
+	unlinked     = ": the event does not follow the one before it"
+	unsignedLate = ": it has no signature, and stands in the log after events that have one"
+	badSignature = `: the signature is not that of key "KEY"`
+)
+
+func TestAnEventIsJudgedByItself(t *testing.T) {
+	t.Parallel()
+	elsewhere := func(i int64) func(*evidence) {
+		return func(e *evidence) { e.events[0].Index, e.manifest.Selection = &i, "a day" }
+	}
+	tamperings{
+		"another hash":   {func(e *evidence) { e.events[0].Hash[0]++ }, findings{"hash_mismatch a#1 @0: the stored hash is not that of the bytes"}},
+		"no bytes":       {func(e *evidence) { e.events[0].Canon = nil }, findings{"canon_unreadable a#1 @0: parse canonical event: cut short"}},
+		"no signature":   {func(e *evidence) { e.events[0].Signature = nil }, findings{"signature_invalid a#1 @0" + badSignature}},
+		"another stream": {func(e *evidence) { e.events[0].Stream = "b" }, findings{`sequence_gap b#1 @0: the bytes speak of event 1 of "a"`}},
+		"another number": {func(e *evidence) { e.events[0].Seq = 2 }, findings{`sequence_gap a#2 @0: the bytes speak of event 1 of "a"`}},
+		"before the log": {elsewhere(-1), findings{"leaf_mismatch a#1 @-1: entry -1 of the log is another one"}},
+		"after the log":  {elsewhere(1), findings{"leaf_mismatch a#1 @1: entry 1 of the log is another one"}},
+		"far after it":   {elsewhere(1 << 20), findings{"leaf_mismatch a#1 @1048576: entry 1048576 of the log is another one"}},
+		"another entry":  {func(e *evidence) { e.leaves[0][0]++; e.log() }, findings{"leaf_mismatch a#1 @0: entry 0 of the log is another one"}},
+		"a signature of no key": {func(e *evidence) {
+			*e = *evidenceOf(streamOf("a", nil)...)
+			e.events[0].Signature = []byte{1}
+		}, findings{"signature_invalid a#1 @0: the bytes name no key"}},
+		"another spelling": {func(e *evidence) { e.log(opening("b", "noted", `{"b":1,"a":2}`, signer)) }, findings{
+			"canon_unreadable b#1 @1: parse canonical event: the data is not in canonical form",
+		}},
+	}.try(t, func() *evidence { return plain(1) })
+}
+
+func TestAnEventIsHeldAgainstTheOneBeforeItUnlessThatIsInDoubt(t *testing.T) {
+	t.Parallel()
+	stray := func(seq int64) audit.BundleEvent {
+		return noted(audit.Record{Stream: "a", Seq: seq, Data: []byte("{}")}, signer)
+	}
+	tamperings{
+		"a gap":                {func(e *evidence) { e.log(stray(5)) }, findings{"sequence_gap a#5 @2: 2 events before it are gone, from 3 on"}},
+		"no link":              {func(e *evidence) { e.log(stray(3)) }, findings{"chain_broken a#3 @2" + unlinked}},
+		"after a number twice": {func(e *evidence) { e.log(stray(2), stray(3)) }, findings{"sequence_gap a#2 @2: it comes after event 2"}},
+		"after a forged one":   {func(e *evidence) { e.log(stray(3)); e.events[1].Signature = nil }, findings{"signature_invalid a#2 @1" + badSignature}},
+		"after an edited column": {func(e *evidence) { e.log(stray(3)); e.events[1].Type = "x" }, findings{
+			"columns_edited a#2 @1: the column type says something else than the bytes", "chain_broken a#3 @2" + unlinked,
+		}},
+		"earlier in the log": {func(e *evidence) { e.swapFirst(1) }, findings{
+			"leaf_mismatch a#2 @0: it stands in the log before the event that it follows, which is entry 1",
+		}},
+		"in one place": {func(e *evidence) { e.events[0].Index = e.events[1].Index }, findings{
+			"event_missing @0" + eventGone,
+			"leaf_mismatch a#1 @1: entry 1 of the log is another one",
+			"leaf_mismatch a#2 @1: two events claim to be this entry of the log",
+		}},
+	}.try(t, func() *evidence { return plain(2) })
+}
+
+func TestEventsWithoutSignaturesOnlyBeginALog(t *testing.T) {
+	t.Parallel()
+	streams := func(e *evidence, by ...*audit.Signer) {
+		for i, name := range []string{"a", "b", "c"} {
+			e.log(streamOf(name, by[i])...)
+		}
+	}
+	tamperings{
+		"at the beginning": {func(e *evidence) { e.log(streamOf("a", nil, nil, signer)...) }, nil},
+		"under no checkpoint": {func(e *evidence) { e.log(streamOf("a", nil, nil)...); e.signAt(1) }, findings{
+			"signature_invalid a#2 @1: it has no signature, and no checkpoint stands for it",
+		}},
+		"later in a stream": {func(e *evidence) { e.log(streamOf("a", signer, nil, nil)...) }, findings{
+			"signature_invalid a#2 @1: the bytes name no key, and those of an event before it do",
+			"signature_invalid a#3 @2: the bytes name no key, and those of an event before it do",
+			"signature_invalid a#3 @2" + unsignedLate,
+		}},
+		"between signed ones":            {func(e *evidence) { streams(e, signer, nil, signer) }, findings{"signature_invalid b#1 @1" + unsignedLate}},
+		"between signed ones, backwards": {func(e *evidence) { streams(e, signer, nil, signer); e.swapFirst(2) }, findings{"signature_invalid b#1 @1" + unsignedLate}},
+		"around a signed one":            {func(e *evidence) { streams(e, nil, signer, nil) }, findings{"signature_invalid c#1 @2" + unsignedLate}},
+		"around a signed one, backwards": {func(e *evidence) { streams(e, nil, signer, nil); e.swapFirst(2) }, findings{"signature_invalid a#1 @2" + unsignedLate}},
+	}.try(t, func() *evidence { return evidenceOf() })
+}
+
+func TestStreamsComeByNameTicketsFirstAndEachWithItsRow(t *testing.T) {
+	t.Parallel()
+	const (
+		scattered = ": its events are not in one place of the bundle"
+		noRow     = ": the ticket is gone, and its events are there"
+		noEvents  = "#1: the ticket is there, and its events are gone"
+	)
+	order := func(events ...int) func(*evidence) {
+		return func(e *evidence) {
+			all := e.events
+			e.events, e.manifest.Selection = nil, "a day"
+			for _, i := range events {
+				e.events = append(e.events, all[i])
+			}
+		}
+	}
+	tamperings{
+		"streams backwards":       {order(0, 1, 3, 2), findings{"sequence_gap a" + scattered}},
+		"a ticket after a stream": {order(0, 2, 1), findings{"sequence_gap T2" + scattered}},
+		"tickets backwards":       {order(1, 0), findings{"event_missing T1" + noEvents, "sequence_gap T1" + scattered, "ticket_edited T1" + noRow}},
+		"no events of the last":   {order(0), findings{"event_missing T2" + noEvents}},
+		"no row of the first":     {func(e *evidence) { e.tickets = e.tickets[1:] }, findings{"ticket_edited T1" + noRow}},
+	}.try(t, func() *evidence {
+		e := evidenceOfLives(named(1), named(2))
+		e.log(slices.Concat(streamOf("a", signer), streamOf("b", signer))...)
+		return e
+	})
+}
+
+// editsOfARow are found in the row of agreedOn whether or not its events can be replayed to their end.
+var editsOfARow = tamperings{
+	"nothing":      {func(*evidence) {}, nil},
+	"more events":  {func(e *evidence) { e.tickets[0].Version++ }, findings{"sequence_gap T1#5: the ticket has had 6 events, and the last that is there is number 5"}},
+	"fewer events": {func(e *evidence) { e.tickets[0].Version-- }, findings{"ticket_edited T1#5: the ticket says that it has had 4 events, and there are 5"}},
+	"head":         {func(e *evidence) { e.tickets[0].Head = nil }, findings{"ticket_edited T1#5: the ticket says that another event was its last"}},
+	"digest":       {func(e *evidence) { e.tickets[0].Digest = "x" }, findings{"ticket_edited T1#5: the ticket has another request digest than was decided on"}},
+	"contents":     {func(e *evidence) { e.tickets[0].Contents = "replaced" }, findings{"contents_replaced T1#5: what is stored of the call is not what people decided on"}},
+}
+
+func TestTheRowOfATicketSaysWhatItsEventsDo(t *testing.T) {
+	t.Parallel()
+	s := agreedOn()
+	fresh := func() *evidence { return evidenceOfLives(s) }
+	editsOfARow.try(t, fresh)
+	tamperings{
+		"state": {func(e *evidence) { e.tickets[0].State = "denied" }, findings{`ticket_edited T1#5: the ticket is "denied", and by its events "approved"`}},
+		"key":   {func(e *evidence) { e.tickets[0].Key = false }, findings{"key_destroyed T1#5: its key was destroyed, and with it what it carried, and no event says so"}},
+		"plan": {func(e *evidence) { e.tickets[0].Plan = nil }, findings{
+			"ticket_edited T1#5: the ticket has another plan than was frozen when it was made: who has to approve it was changed",
+		}},
+	}.try(t, fresh)
+}
+
+func TestATicketLacksItsKeyIfItWasShreddedOrNeverHadOne(t *testing.T) {
+	t.Parallel()
+	s, old := full(1), named(2)
+	s.must(s.ticket.Shred(approvals.Actor{Kind: approvals.ActorPerson, Name: "ana"}, "asked to", at))
+	old.entries[0].Event.Data.Created.BodyCommitment = ""
+	old.reseal(0)
+	e := evidenceOfLives(s, old)
+	e.tickets[1].Key = false
+	require.Empty(t, findingsOf(e.verify(t)))
+	e.tickets[0].Key = true
+	require.Equal(t, []audit.Finding{{
+		Class: audit.ClassKey, Stream: s.ticket.ID, Seq: s.ticket.Version, Detail: "its events say that its key was destroyed, and it is there",
+	}}, e.verify(t).Findings)
+}
+
+func TestContentsAreHeldAgainstTheDigest(t *testing.T) {
+	t.Parallel()
+	ticket := named(1).ticket
+	require.EqualValues(t, "kept", audit.ContentsOf(ticket))
+	ticket.Call.Body = []byte("[]")
+	require.EqualValues(t, "replaced", audit.ContentsOf(ticket))
+}
+
+func TestAReplayGoesOnAfterABrokenRuleAndEndsAtAStepThatThereIsNot(t *testing.T) {
+	t.Parallel()
+	second := func(change func(*approvals.Event)) func(*evidence) {
+		return func(e *evidence) {
+			s := agreedOn()
+			change(&s.entries[1].Event)
+			s.reseal(1)
+			*e = *evidenceOfLives(s)
+			e.tickets[0].Digest = "x"
+		}
+	}
+	tamperings{
+		"a broken rule": {second(func(e *approvals.Event) { e.At = at.Add(time.Hour) }), findings{
+			"rule_broken T1#2 @1: the decision came after the deadline", "ticket_edited T1#5: the ticket has another request digest than was decided on",
+		}},
+		"no such step": {second(func(e *approvals.Event) { e.State = approvals.Denied }), findings{
+			`illegal_transition T1#2 @1: ticket.decided cannot take a ticket from "pending" to "denied"`,
+		}},
+		"no decision": {second(func(e *approvals.Event) { e.Data.Decision = nil }), findings{"illegal_transition T1#2 @1: ticket.decided lacks what it speaks of"}},
+	}.try(t, func() *evidence { return evidenceOf() })
+}
+
+func TestOfAnAcknowledgedTicketAllIsHeldThatStillCanBe(t *testing.T) {
+	t.Parallel()
+	s := agreedOn()
+	answered := func(i int) func() *evidence {
+		return func() *evidence {
+			e := evidenceOfLives(s)
+			e.events[i].Canon = []byte("nonsense")
+			e.acknowledged = []audit.BundleAcknowledged{acknowledge(t, e.events[i], signer)}
+			return e
+		}
+	}
+	editsOfARow.try(t, answered(1))
+	tamperings{
+		"without its first event no digest is known": {func(e *evidence) { e.tickets[0].Digest = "x" }, nil},
+		"nor a head after a forged last one":         {func(e *evidence) { e.events[4].Signature, e.tickets[0].Head = nil, nil }, findings{"signature_invalid T1#5 @4" + badSignature}},
+		"its entry is another":                       {func(e *evidence) { e.leaves[0][0]++; e.log() }, findings{"leaf_mismatch T1#1 @0: entry 0 of the log is another one"}},
+		"nobody signed a second one": {func(e *evidence) { e.acknowledged = append(e.acknowledged, audit.BundleAcknowledged{}) }, findings{
+			"signature_invalid audit: somebody answers for an event, and no certified key has signed that",
+		}},
+	}.try(t, answered(0))
+	tamperings{
+		"the row need not know of it": {func(e *evidence) { e.tickets[0].Version, e.tickets[0].Head = 4, e.events[3].Hash }, nil},
+		"nor the log":                 {func(e *evidence) { e.events[4].Index, e.leaves = nil, e.leaves[:4]; e.log() }, nil},
+	}.try(t, answered(4))
+}
+
+func TestAQuickLookLeavesOutSignaturesColumnsAndReplay(t *testing.T) {
+	t.Parallel()
+	e := evidenceOfLives(agreedOn())
+	e.against.Quick = true
+	e.events[0].Signature, e.events[1].Type = nil, "x"
+	e.tickets[0].Head, e.tickets[0].Contents = nil, audit.ContentsReplaced
+	e.keep(4)
+	e.against.Kept[0].Receipt = &audit.Receipt{}
+	f := e.files()
+	f["events/00000001.ndjson"] = `{"more":1,` + f["events/00000001.ndjson"][1:]
+	r := f.verify(t, e.against)
+	require.Empty(t, findingsOf(r))
+	require.True(t, r.Quick)
+}
+
+// The hash of such an event is the word of its row alone, and may be what a place that there is not reads as.
+func TestAnAcknowledgedEventHasNoPlaceOutsideOfTheLog(t *testing.T) {
+	t.Parallel()
+	e := plain(1)
+	e.events = append(e.events, audit.BundleEvent{Index: new(int64(1)), Stream: "b", Seq: 1, Hash: make([]byte, 32)})
+	e.acknowledged = []audit.BundleAcknowledged{acknowledge(t, e.events[1], signer)}
+	require.Equal(t, findings{"leaf_mismatch b#1 @1: entry 1 of the log is another one"}, findingsOf(e.verify(t)))
+}
