@@ -44,6 +44,10 @@ func (v *verification) follow(x *examined) {
 		f.Class, f.Detail = v.pass(x)
 	}
 	first := v.place(x, known)
+	if f.Class == ClassColumns { // its bytes are genuine: they are judged, and count for what follows
+		v.found(f)
+		f.Class = ""
+	}
 	if f.Class == "" {
 		f.Class, f.Detail = v.judge(x, first, known)
 	}
@@ -53,7 +57,7 @@ func (v *verification) follow(x *examined) {
 	switch {
 	case f.Class != "":
 		v.found(f)
-		t.lost = t.lost || (f.Class != ClassColumns && f.Class != ClassInvariant)
+		t.lost = t.lost || f.Class != ClassInvariant
 	case !known:
 		v.excuse(x)
 	}
