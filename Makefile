@@ -54,6 +54,12 @@ replicas: ## Measure 1, 2 and 4 processes on one database, and what happens when
 	@go build -o bin/crash ./cmd/crash
 	@bin/crash -measure replicas $(ARGS)
 
+.PHONY: upgrade
+upgrade: ## Migrate and replace two replicas under load, FROM a git revision (default: the last one before the newest migration)
+	@scripts/ensure-postgres
+	@go build -o bin/crash ./cmd/crash
+	@bin/crash -measure upgrade -from '$(FROM)' $(ARGS)
+
 .PHONY: crashpoints
 crashpoints: ## Kill a worker at every named point, N times each (default 1), and look at what is left of one ticket
 	@scripts/ensure-postgres

@@ -42,6 +42,7 @@ type options struct {
 	cycles, tickets int
 	seed            uint64
 	faults, measure string
+	from            string
 	hold, keep      bool
 }
 
@@ -53,7 +54,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	flags.IntVar(&o.tickets, "tickets", 24, "tickets submitted in each")
 	flags.Uint64Var(&o.seed, "seed", 0, "draws the faults; 0: another one each time")
 	flags.StringVar(&o.faults, "faults", "", "only these, by the first word that is printed, such as kill,zombie, or of overload flood,disk")
-	flags.StringVar(&o.measure, "measure", "", "no faults at random, but figures: overload or replicas")
+	flags.StringVar(&o.measure, "measure", "", "no faults at random, but figures: overload, replicas or upgrade")
+	flags.StringVar(&o.from, "from", "", "the git revision that upgrade begins with; without it the last one before the newest migration")
 	flags.BoolVar(&o.hold, "hold", false, "when something is broken, keep everything running until Ctrl-C")
 	flags.BoolVar(&o.keep, "keep", false, "leave the directory in any case")
 	if err := flags.Parse(args); err != nil || flags.NArg() > 0 || (o.measure != "" && measures[o.measure] == nil) {
@@ -111,8 +113,9 @@ type campaign struct {
 	judge    *judge
 	done     int
 	binary   string
-	short    bool  // a goal was missed
-	cramped  error // why the database's disk cannot be filled
+	older    string // the binary that is upgraded from
+	short    bool   // a goal was missed
+	cramped  error  // why the database's disk cannot be filled
 }
 
 func newCampaign(ctx context.Context, o options, out io.Writer) (c *campaign, err error) {
@@ -138,7 +141,12 @@ func newCampaign(ctx context.Context, o options, out io.Writer) (c *campaign, er
 	if o.measure == "overload" {
 		c.cramped = small(ctx, postgresDir(c.dir))
 	}
-	if c.postgres, err = startPostgres(ctx, c.dir); err != nil {
+	if o.measure == "upgrade" {
+		if err := c.buildOlder(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if c.postgres, err = startPostgres(ctx, c.dir, c.migrate); err != nil {
 		return nil, err
 	}
 	if c.world, err = newWorld(ctx, c.dir); err != nil {

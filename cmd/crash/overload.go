@@ -22,7 +22,7 @@ import (
 // measures are what -measure runs in place of faults. Each prints a line for each scenario, with its figures and ok
 // or short.
 var measures = map[string]func(*campaign, context.Context) error{
-	"overload": (*campaign).overload, "replicas": (*campaign).compareReplicas,
+	"overload": (*campaign).overload, "replicas": (*campaign).compareReplicas, "upgrade": (*campaign).upgrade,
 }
 
 const (

@@ -1,0 +1,99 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"countersign/db"
+)
+
+// output runs a program in a directory and returns what it prints.
+func output(ctx context.Context, dir string, env []string, command ...string) (string, error) {
+	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
+	cmd.Dir, cmd.Env = dir, append(os.Environ(), env...)
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		return "", fmt.Errorf("%s: %w\n%s", strings.Join(command, " "), err, out)
+	}
+	return strings.TrimSpace(string(out)), nil
+}
+
+// buildOlder compiles the revision that is upgraded from: unless one is named, the last one without the newest migration.
+func (c *campaign) buildOlder(ctx context.Context) error {
+	if c.from == "" {
+		added, err := output(ctx, "", nil, "git", "log", "-1", "--format=%h", "--diff-filter=A", "--", "migrations/*.up.sql")
+		if err != nil {
+			return err
+		}
+		c.from = added + "^"
+	}
+	tree := filepath.Join(c.dir, "older")
+	if _, err := output(ctx, "", nil, "git", "archive", "--prefix=older/", "--output", tree+".tar", c.from); err != nil {
+		return fmt.Errorf("this takes a clone with its history: %w", err)
+	}
+	if _, err := output(ctx, c.dir, nil, "tar", "-xf", tree+".tar"); err != nil {
+		return err
+	}
+	c.older = filepath.Join(tree, "countersign")
+	_, err := output(ctx, tree, nil, "go", "build", "-o", c.older, "./cmd/countersign")
+	return err
+}
+
+// migrate gives a new database the schema of the program that runs first.
+func (c *campaign) migrate(ctx context.Context, owner string) (err error) {
+	if c.older == "" {
+		_, _, err = db.Migrate(ctx, owner)
+	} else {
+		_, err = output(ctx, "", []string{"MIGRATE_DATABASE_URL=" + owner}, c.older, "migrate")
+	}
+	return err
+}
+
+// upgrade goes the way of docs/operations.md under load, with a step back, and judges after each.
+func (c *campaign) upgrade(ctx context.Context) error {
+	began, newer := time.Now(), c.binary
+	defer func() { c.summarise(time.Since(began)) }()
+	c.binary = c.older
+	if err := c.enlist(ctx, 2, c.postgres.direct); err != nil {
+		return err
+	}
+	for _, step := range []fault{
+		{name: "migrated while two older replicas run", during: migrating},
+		replacing("the first is replaced", 0, newer),
+		replacing("it is rolled back", 0, c.older),
+		replacing("the second is replaced", 1, newer),
+		replacing("the last older one is replaced", 0, newer),
+	} {
+		if err := c.cycle(ctx, c.done+1, step); err != nil {
+			return fmt.Errorf("%s: %w", step.name, err)
+		}
+		c.done++
+	}
+	return c.judge.lastly(ctx, c.dir)
+}
+
+func migrating(ctx context.Context, c *campaign) error {
+	c.moment()
+	from, to, err := db.Migrate(ctx, c.postgres.owner())
+	if err == nil {
+		_, _ = fmt.Fprintf(c.out, "from %s, schema %d, to this tree, schema %d\n", c.from, from, to)
+	}
+	return err
+}
+
+func replacing(name string, n int, binary string) fault {
+	return fault{name: name, during: func(ctx context.Context, c *campaign) error {
+		c.moment()
+		r := c.replicas[n]
+		if err := r.drain(ctx); err != nil {
+			return err
+		}
+		r.binary = binary
+		return r.start(ctx)
+	}}
+}
