@@ -103,7 +103,9 @@ func checkHost(name string, policy Policy) (host string, local bool, err error) 
 	if addr, err := netip.ParseAddr(name); err == nil {
 		return checkLiteral(addr, policy)
 	}
-	host, err = hostNames.ToASCII(name)
+	if host, err = hostNames.ToASCII(name); err == nil && host != name {
+		_, err = hostNames.ToASCII(host) // bytes that are no text are encoded without complaint, and only refused like this
+	}
 	if err != nil || strings.HasSuffix(host, ".") {
 		return "", false, refuseURL("host must be a valid name that does not end in a dot")
 	}
