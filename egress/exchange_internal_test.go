@@ -1,0 +1,143 @@
+package egress
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"os"
+	"strings"
+	"testing"
+	"testing/iotest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// pipe is a connection whose other end has said something, and hung up.
+func pipe(t *testing.T, said string) net.Conn {
+	t.Helper()
+	ours, theirs := net.Pipe()
+	t.Cleanup(func() { _ = ours.Close() })
+	go func() {
+		_, _ = io.Copy(theirs, strings.NewReader(said))
+		_ = theirs.Close()
+	}()
+	return ours
+}
+
+func TestAnExchangeDialsOnceAndWritesNothingOnceItIsSealed(t *testing.T) {
+	t.Parallel()
+	x := &exchange{ready: listen(pipe(t, "x"), func() time.Time { return time.Time{} })}
+	conn, err := x.dial(t.Context(), "tcp", "", false)
+	require.NoError(t, err)
+	_, err = x.dial(t.Context(), "tcp", "", false)
+	require.ErrorIs(t, err, errSecondDial)
+	require.True(t, x.seal())
+	n, err := conn.Write([]byte("POST"))
+	require.ErrorIs(t, err, errSealed)
+	require.Zero(t, n)
+}
+
+func TestAConnectionStandsForTwoSecondsAndLosesNothingItHeard(t *testing.T) {
+	t.Parallel()
+	for _, said := range []string{"", "early"} {
+		var at time.Time
+		conn := listen(pipe(t, said), func() time.Time { return at })
+		got, err := io.ReadAll(conn)
+		require.NoError(t, err)
+		require.Equal(t, said, string(got))
+		at = at.Add(2*time.Second - 1)
+		require.Equal(t, said != "", conn.stands())
+		at = at.Add(1)
+		require.False(t, conn.stands())
+	}
+}
+
+func TestEachFailureHasItsClass(t *testing.T) {
+	t.Parallel()
+	alert := func(a tls.AlertError) error { return &net.OpError{Op: "remote error", Err: a} }
+	for class, errs := range map[string][]error{
+		ErrorTLS: {
+			&handshakeError{io.EOF}, &tls.CertificateVerificationError{}, tls.RecordHeaderError{},
+			alert(42), alert(43), alert(44), alert(45), alert(46), alert(48), alert(116),
+		},
+		ErrorProtocol: {alert(47), &net.OpError{Op: "local error", Err: tls.AlertError(42)}},
+		ErrorTimeout:  {os.ErrDeadlineExceeded, &handshakeError{os.ErrDeadlineExceeded}, errors.Join(alert(47), context.DeadlineExceeded)},
+		ErrorCanceled: {&proxyError{context.Canceled}},
+		ErrorConnect:  {errTargetUnreached},
+		ErrorReset:    {errSealed},
+	} {
+		for i, err := range errs {
+			require.Equal(t, class, failureClass(err), i)
+		}
+	}
+}
+
+func TestAFailureSaysOnceThatItsContextEnded(t *testing.T) {
+	t.Parallel()
+	ctx, cancel := context.WithCancel(t.Context())
+	require.EqualError(t, withCause(ctx, io.EOF), "EOF")
+	cancel()
+	require.EqualError(t, withCause(ctx, io.EOF), "context canceled: EOF")
+	require.EqualError(t, withCause(ctx, context.Canceled), "context canceled")
+}
+
+func TestAProxyIsBlamedForATimeoutOnlyWhileItIsWaitedFor(t *testing.T) {
+	t.Parallel()
+	var w tunnelWatch
+	through := watchTunnel(w.attach(t.Context()))
+	require.EqualError(t, w.blame(w.blame(os.ErrDeadlineExceeded)), "egress proxy: i/o timeout")
+	require.EqualError(t, w.blame(io.EOF), "EOF")
+	through()
+	watchTunnel(t.Context())()
+	require.EqualError(t, w.blame(os.ErrDeadlineExceeded), "i/o timeout")
+}
+
+func TestADialFailsClosedOnWhatItCannotRead(t *testing.T) {
+	t.Parallel()
+	g := newUpstreamGuard(Policy{})
+	require.ErrorContains(t, errors.Unwrap(g.control("tcp4", "nowhere", nil)), "parse address")
+	require.NoError(t, g.control("tcp6", "[::1]:1", nil))
+	_, err := g.targets(t.Context(), "nowhere")
+	require.ErrorContains(t, err, "split")
+	_, err = g.targets(t.Context(), "127.0.0.1:http")
+	require.ErrorContains(t, errors.Unwrap(err), "parse address")
+	require.ErrorContains(t, g.connect(pipe(t, ""), "a.example:443"), "egress proxy: ask for a tunnel")
+}
+
+func TestOnlySlacksOwnNamesAreSlack(t *testing.T) {
+	t.Parallel()
+	client, _ := SlackClient(SlackConfig{}).Transport.(*guardedTransport)
+	for host, want := range map[string]bool{"slack.com": true, "wss.slack-gov.com": true, "notslack.com": false, "slack.com.example": false} {
+		require.Equal(t, want, isSlackHost(host), host)
+		require.Equal(t, want, client.check(&http.Request{URL: &url.URL{Scheme: "https", Host: host}}) == nil, host)
+	}
+}
+
+func TestWhatComesBehindTheRecordingEndsAStreamAsItEnds(t *testing.T) {
+	t.Parallel()
+	stream := func(w io.Writer, rest string, end error) error {
+		s := startStream(t.Context(), scrubbing("abcdefghijkl"), func() io.Writer { return w }, func() {})
+		s.end(nil, io.MultiReader(strings.NewReader(rest), iotest.ErrReader(end)))
+		return s.Wait()
+	}
+	for _, c := range []struct {
+		rest, want string
+		end, err   error
+	}{
+		{"-", "-", io.EOF, nil},
+		{"a", "a", io.EOF, nil},
+		{"abcdefgh", "abcdefgh", io.EOF, nil},
+		{"abcdefgh", "[redacted]", io.ErrUnexpectedEOF, errCutShort},
+	} {
+		var got strings.Builder
+		require.ErrorIs(t, stream(&got, c.rest, c.end), c.err)
+		require.Equal(t, c.want, got.String())
+		require.ErrorIs(t, stream(pipe(t, ""), c.rest, c.end), io.ErrClosedPipe, "to somebody who has left")
+	}
+	require.NoError(t, stream(pipe(t, ""), "", io.EOF), "nothing is not written")
+}
