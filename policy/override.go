@@ -39,7 +39,9 @@ func overridden(c approvals.Call) bool {
 		}
 	}
 	switch {
-	case media == "" || media == "application/x-www-form-urlencoded":
+	case media == "": // none, or one that we cannot read and others may
+		return hasOverride(string(c.Body)) || inJSON(c.Body) || namedPart.Match(c.Body)
+	case media == "application/x-www-form-urlencoded":
 		return hasOverride(string(c.Body)) || inJSON(c.Body)
 	case strings.HasPrefix(media, "multipart/"):
 		return namedPart.Match(c.Body)

@@ -50,3 +50,15 @@ func TestACallIsNoOtherMethodInDisguise(t *testing.T) {
 		require.Equal(t, row.denied, plan.Action == approvals.ActionDeny, "%s: %s", name, plan.Reason)
 	}
 }
+
+// Lenient servers end the type at the first comma or semicolon, and take a boundary where they find one.
+func TestATypeThatCannotBeReadHidesNoMethodInParts(t *testing.T) {
+	t.Parallel()
+	c := ruled(t, "{name: posts, action: allow, match: {}}")
+	for _, media := range []string{"multipart/form-data; boundary=x; a=1; a=2", "multipart/form-data, boundary=x"} {
+		for name, want := range map[string]approvals.Action{"_method": approvals.ActionDeny, "note": approvals.ActionAllow} {
+			call := withBody("--x\r\nContent-Disposition: form-data; name=\""+name+"\"\r\n\r\nDELETE\r\n--x--", media)
+			require.Equal(t, want, conditionalPlan(t, c, call).Action, "%s in %s", name, media)
+		}
+	}
+}
