@@ -234,14 +234,15 @@ func (b *Backtest) direction(before, after approvals.Plan) (Direction, bool) {
 // its times, in a form that can be compared.
 func asks(p approvals.Plan) string {
 	type stage struct {
-		Need     []approvals.ApproverSet
-		Denials  int
-		Comment  approvals.CommentRule
-		Escalate []approvals.Tier
+		Need      []approvals.ApproverSet
+		Denials   int
+		Comment   approvals.CommentRule
+		Escalate  []approvals.Tier
+		Assurance approvals.Assurance
 	}
 	var stages []stage
 	for _, s := range p.Stages {
-		one := stage{Need: sortedSets(s.Need), Denials: max(s.Denials, 1), Comment: s.Comment}
+		one := stage{Need: sortedSets(s.Need), Denials: max(s.Denials, 1), Comment: s.Comment, Assurance: s.Assurance}
 		for _, tier := range s.Escalate {
 			tier.After, tier.OffHours, tier.Need, tier.To = 0, false, sortedSets(tier.Need), sorted(tier.To)
 			one.Escalate = append(one.Escalate, tier)
