@@ -1,0 +1,152 @@
+package policy
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+
+	"cel.dev/cel-go/common/types"
+	"cel.dev/cel-go/common/types/ref"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"countersign/approvals"
+)
+
+func TestABodyThatIsDamagedAnywhereIsJSONOnlyIfItIsToOthers(t *testing.T) {
+	t.Parallel()
+	const whole = ` { "a" : [ -10.9e+1 , 0, 2E-1, true, false, null, { }, [ ] ] , "bcd" : "x \n \u0041\"" } `
+	for i := range len(whole) {
+		texts := []string{whole[:i], whole[i:], whole[:i] + whole[i+1:]}
+		for _, c := range "\x1f \"\\,:0/]}" {
+			texts = append(texts, whole[:i]+string(c)+whole[i+1:])
+		}
+		for _, text := range texts {
+			_, err := parseJSON(text)
+			require.Equal(t, json.Valid([]byte(text)), err == nil, "%q", text)
+		}
+	}
+}
+
+func TestABodyHasOneValueOrNone(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string]any{
+		`false`: false, `1e1`: 10.0, `0e1`: 0.0, `19`: int64(19), `"a\"\uffff\ud83d\ude00b"`: "a\"\uffff😀b",
+		`1e999`: nil, `1e-999`: nil, `"\ud83d"`: nil, `"\ud83dde00"`: nil, `"\ud83d\u0041"`: nil, `"\x0041"`: nil, `"\n`: nil, `"\u`: nil, `"`: nil, "\"\\n\x1f": nil,
+	} {
+		got, err := parseJSON(text)
+		require.Equal(t, want, got, text)
+		require.Equal(t, want == nil, err != nil, text)
+	}
+	nested := strings.Repeat("[", 63) + strings.Repeat("]", 63)
+	_, err := parseJSON("[" + nested + "," + nested + "]")
+	require.NoError(t, err)
+	_, err = parseJSON("[[" + nested + "]]")
+	require.ErrorIs(t, err, errJSON)
+}
+
+func TestACallCostsWhatItHasToRead(t *testing.T) {
+	t.Parallel()
+	text := strings.Repeat("a", 100)
+	p := prices{patterns: map[ref.Val]uint64{types.String("known"): 6}}
+	for _, c := range []struct {
+		functions string
+		args      []any
+		want      uint64 // 0: as CEL has it
+	}{
+		{"_<_ _<=_ _>_ _>=_ startsWith", []any{text, []byte(text)}, 21},
+		{"size bytes string bool double duration dyn int timestamp type uint", []any{text}, 11},
+		{"int", []any{1}, 1},
+		{"_==_ _!=_", []any{text, text + text}, 31},
+		{"_==_", []any{text, 1}, 1},
+		{"_==_", []any{text, []byte(text)}, 1},
+		{"_==_", []any{[]any{text, 1}, []any{1, 1}}, 13},
+		{"_==_", []any{[]any{text}, []any{1, 1}}, 1},
+		{"_==_", []any{map[string]any{text: text + text}, map[string]any{"a": 1}}, 32},
+		{"@in", []any{text, []any{text, text}}, 33},
+		{"@in", []any{text, map[string]any{text: 1}}, 11},
+		{"matches", []any{text, "known"}, 201},
+		{"matches", []any{text, "unknown"}, 666_667},
+		{"matches", []any{1, "known"}, 1},
+		{"getDate getDayOfMonth getDayOfWeek getDayOfYear getFullYear getHours getMilliseconds getMinutes getMonth getSeconds", []any{1, "UTC"}, 200},
+		{"getHours", []any{1}, 0},
+		{"_+_", []any{1, 1}, 0},
+	} {
+		var args []ref.Val
+		for _, a := range c.args {
+			args = append(args, types.DefaultTypeAdapter.NativeToValue(a))
+		}
+		for function := range strings.FieldsSeq(c.functions) {
+			var got uint64
+			if n := p.CallCost(function, "", args, nil); n != nil {
+				got = *n
+			}
+			assert.Equal(t, c.want, got, "%s of %.10v", function, c.args)
+		}
+	}
+}
+
+func TestAConditionMeetsWhatItDoesNotExpectWithAnError(t *testing.T) {
+	t.Parallel()
+	const mistyped = "a value is not of the type that the condition expects"
+	for _, c := range []struct{ when, query, body, why string }{
+		{`body.matches("a")`, "", "1", mistyped},
+		{`query[body] == ""`, "", "1", mistyped},
+		{`body in query`, "", "1", mistyped},
+		{`body != 1`, "", "{}", ""},
+		{`body == 1`, "", strings.Repeat(" ", 1<<20-1) + "1", ""},
+		{`body == 1`, "", strings.Repeat(" ", 1<<20) + "1", "the body is too large for a condition"},
+		{`size(query) == 1`, "&a" + strings.Repeat("[]", 8), "", ""},
+		{`size(query) == 1`, "a" + strings.Repeat("[]", 9), "", "the query can be read in more than one way"},
+		{`query.a == ""`, "a[]=1", "", "query.a: it is given in another spelling"},
+		{`query.ab == ""`, "a[b=1", "", "query.ab: it is given in another spelling"},
+		{`query.b == "" && query["ab]"] == ""`, "[b=1&a[b]=1", "", ""},
+	} {
+		when, faults := compile(c.when)
+		require.Empty(t, faults)
+		yes, err := when.evaluate(&question{call: approvals.Call{Query: c.query, Body: []byte(c.body)}}, nil, nil)
+		assert.Equal(t, c.why == "", yes, c.when)
+		if c.why != "" && assert.Error(t, err, c.when) {
+			assert.Contains(t, when.why(err), c.why)
+		}
+	}
+}
+
+func TestNoConditionIsBegunOnceTheBudgetOfACallIsSpent(t *testing.T) {
+	t.Parallel()
+	when, _ := compile("true")
+	for spent, want := range map[uint64]error{1_999_999: nil, 2_000_000: errTooDear} {
+		yes, err := when.evaluate(&question{spent: spent}, nil, nil)
+		require.ErrorIs(t, err, want)
+		require.Equal(t, want == nil, yes)
+	}
+}
+
+func TestACommentBeginsOutsideOfTextsOnly(t *testing.T) {
+	t.Parallel()
+	for _, code := range []string{``, `""`, `'//'`, `"\"//"`, `"'"`, `r"\"`, `bR'\'`, `b"\"//"`, `rrr"\"//"`, `"""a"//"""`, `''''//'''`, `""""""`} {
+		require.Equal(t, -1, comment(code), code)
+		require.Equal(t, len(code), comment(code+"//"), code)
+	}
+	require.Equal(t, -1, comment(`"//`))
+}
+
+func TestEveryCaseOfALetterFoldsToOne(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string]string{"A": "a", "Z": "z", "@[A": "@[a", "İ": "i", "ı": "i", "\u212a": "k", "ä": "Ä"} {
+		require.Equal(t, want, fold(text))
+	}
+}
+
+func TestOnlyWhatFollowsADotInsideANameIsAFormat(t *testing.T) {
+	t.Parallel()
+	for pair, want := range map[[2]string]bool{
+		{"a", "A.x"}: true, {"a.a", "a.b"}: true, {"v1", "v1.2"}: true,
+		{"v1.1", "v1.2"}: false, {"v1.1", "v1.x"}: false, {"a", "a."}: false, {"", ".x"}: false, {"a.x", "b.x"}: false, {"a", "b.x"}: false,
+	} {
+		require.Equal(t, want, formatted(pair[0], pair[1]), pair)
+		require.Equal(t, want, formatted(pair[1], pair[0]), pair)
+	}
+	require.True(t, dotted("a.x"))
+	require.False(t, dotted(".x"))
+}
