@@ -19,7 +19,11 @@ func TestWordsThatAreStoredOrSentKeepTheirSpelling(t *testing.T) {
 	t.Parallel()
 	var text []byte
 	for _, words := range [][]any{
-		{approvals.States()}, {approvals.CallbackStates()}, {approvals.EventTypes()}, {approvals.Verdicts()}, {approvals.Confirms()},
+		{approvals.States()},
+		{approvals.CallbackStates()},
+		{approvals.EventTypes()},
+		{approvals.Verdicts()},
+		{approvals.Confirms()},
 		{approvals.HoldNone, approvals.Holds},
 		{approvals.AssuranceNone, approvals.AssurancePasskey},
 		{approvals.PayloadFull, approvals.PayloadThin},

@@ -62,7 +62,8 @@ func TestEachFailureHasItsClass(t *testing.T) {
 	alert := func(a tls.AlertError) error { return &net.OpError{Op: "remote error", Err: a} }
 	for class, errs := range map[string][]error{
 		ErrorTLS: {
-			&handshakeError{io.EOF}, &tls.CertificateVerificationError{}, tls.RecordHeaderError{},
+			&handshakeError{io.EOF}, &tls.CertificateVerificationError{},
+			tls.RecordHeaderError{},
 			alert(42), alert(43), alert(44), alert(45), alert(46), alert(48), alert(116),
 		},
 		ErrorProtocol: {alert(47), &net.OpError{Op: "local error", Err: tls.AlertError(42)}},
@@ -140,4 +141,58 @@ func TestWhatComesBehindTheRecordingEndsAStreamAsItEnds(t *testing.T) {
 		require.ErrorIs(t, stream(pipe(t, ""), c.rest, c.end), io.ErrClosedPipe, "to somebody who has left")
 	}
 	require.NoError(t, stream(pipe(t, ""), "", io.EOF), "nothing is not written")
+}
+
+// hearing is a connection that takes whatever is written to it.
+type hearing struct{ net.Conn }
+
+func (hearing) Write(b []byte) (int, error) { return len(b), nil }
+
+func TestATunnelIsOpenAfterA2xxAndNothingElse(t *testing.T) {
+	t.Parallel()
+	connect := func(status, behind string) error {
+		return newGuard(Policy{}).connect(hearing{pipe(t, "HTTP/1.1 "+status+" X\r\nContent-Length: 0\r\n\r\n"+behind)}, "a.example:443")
+	}
+	require.NoError(t, connect("299", ""))
+	require.EqualError(t, connect("199", ""), "egress proxy: status 199 to CONNECT")
+	require.EqualError(t, connect("300", ""), "egress proxy: status 300 to CONNECT")
+	require.EqualError(t, connect("200", "x"), "egress proxy: bytes behind the answer to CONNECT")
+	require.ErrorIs(t, connect("504", ""), errTargetUnreached)
+}
+
+func TestAnAnswerIsEncodedIfAnyOfItsCodingsIsOne(t *testing.T) {
+	t.Parallel()
+	for value, want := range map[string]bool{"": false, "identity , IDENTITY,": false, "identity, gzip": true} {
+		require.Equal(t, want, encoded(http.Header{"Content-Encoding": {value}}), value)
+	}
+}
+
+func TestHeadersOfAnAnswerAreKeptUpToTheirBounds(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ times, size, want int }{{1, 8192, 1}, {1, 8193, 0}, {4, 8188, 4}, {4, 8189, 3}, {65, 1, 64}} {
+		resp := &http.Response{Request: &http.Request{}, Header: http.Header{"Set-Cookie": {"a"}}}
+		for range c.times {
+			resp.Header.Add("Link", strings.Repeat("a", c.size))
+		}
+		kept, _ := keptHeaders(resp, []string{"link", "set-cookie", "Link"}, scrubber{})
+		require.Len(t, kept, c.want, c)
+	}
+}
+
+func TestOfAReceiversAnswerLittleIsKeptAndNotMuchMoreIsRead(t *testing.T) {
+	t.Parallel()
+	body := strings.NewReader(strings.Repeat("a", 64<<10+1))
+	require.Len(t, snippet(body), 4<<10)
+	require.Equal(t, 1, body.Len())
+}
+
+func TestAStreamWritesNothingOnceItsTimeIsOver(t *testing.T) {
+	t.Parallel()
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	for _, queue := range [][][]byte{nil, {[]byte("late")}} {
+		var got strings.Builder
+		require.ErrorIs(t, (&Stream{ctx: ctx, queue: queue}).run(&got), context.Canceled)
+		require.Zero(t, got.Len())
+	}
 }

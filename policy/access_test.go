@@ -138,3 +138,8 @@ func TestASlackAccountIsKnownOnlyUnderItsOwnID(t *testing.T) {
 		require.Equal(t, id == "U0ANA", ok, id)
 	}
 }
+
+func TestTheSecretsOfAConfigurationAreThoseThatAreSet(t *testing.T) {
+	t.Parallel()
+	require.Equal(t, []string{getenv("DATABASE_URL")}, parse(t, map[string]string{"database": "database: {url: env:DATABASE_URL}\n"}).Secrets())
+}

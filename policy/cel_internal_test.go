@@ -150,3 +150,20 @@ func TestOnlyWhatFollowsADotInsideANameIsAFormat(t *testing.T) {
 	require.True(t, dotted("a.x"))
 	require.False(t, dotted(".x"))
 }
+
+func TestEveryPatternOfAConditionHasItsPrice(t *testing.T) {
+	t.Parallel()
+	when, _ := compile(`path.matches("a") && path.matches("ab") && 1 < 1.5`)
+	require.Equal(t, map[ref.Val]uint64{types.String("a"): 3, types.String("ab"): 4}, when.patterns)
+	require.EqualValues(t, 2_000_000, sizeOf("("), "one that cannot be read costs all there is")
+}
+
+func TestFaultsOfAConditionComeInTheOrderOfItsText(t *testing.T) {
+	t.Parallel()
+	_, faults := compile("path.reverse()\n.reverse().reverse()\n.reverse() == ''")
+	var places [][2]int
+	for _, f := range faults {
+		places = append(places, [2]int{f.line, f.col})
+	}
+	require.Equal(t, [][2]int{{1, 12}, {2, 8}, {2, 18}, {3, 8}}, places)
+}

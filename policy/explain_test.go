@@ -232,3 +232,11 @@ func drawCall(t *rapid.T, c *policy.Config) (policy.Caller, approvals.Call) {
 	}
 	return caller, call
 }
+
+func TestATierThatFiresAtOnceIsNotExplainedAsStillToCome(t *testing.T) {
+	t.Parallel()
+	c := ruled(t, "{name: r, match: {}, stages: [{name: s, need: [{from: [ana], approvals: 1}], escalate: [{after: 1h, to: [bo]}, {after: 2h, to: [chen]}]}]}")
+	tiers := explain(t, c, customer()).Stages[0].Tiers
+	require.Len(t, tiers, 1)
+	require.Equal(t, []string{"chen"}, tiers[0].To)
+}

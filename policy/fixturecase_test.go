@@ -85,3 +85,10 @@ func TestACaseThatFailsIsToldWhatThePolicySays(t *testing.T) {
 		}
 	}
 }
+
+func TestAnEmptyExpectationOfACallThatAsksNobodyIsFilledWithoutStages(t *testing.T) {
+	t.Parallel()
+	f, err := oneCase("", "expect: {}")
+	require.NoError(t, err)
+	require.Equal(t, "{rule: r, action: allow}", f.Run(ruled(t, "{name: r, match: {}, action: allow}"))[0].Differences[0].Got)
+}

@@ -80,7 +80,7 @@ func TestAFileIsReadUpToItsBounds(t *testing.T) {
 // ➤ is where the caret stands, before and after.
 func TestSecretsAreBlankedAndTheCaretKeepsItsPlace(t *testing.T) {
 	t.Parallel()
-	for text, want := range map[string]string{
+	for text, want := range map[string]string{ //nolint:gosec // made up
 		"➤token: abcdef":                "➤token: ***",
 		"token: abc➤def":                "token: ➤***",
 		"{token: abcdef➤, a: b}":        "{token: ***➤, a: b}",
@@ -124,8 +124,12 @@ func TestAnExcerptIsOfTheColumnsAroundTheCaret(t *testing.T) {
 		line, want string
 		col, caret int
 	}{
-		{"a\x1b", "a\ufffd", 0, 0}, {"a", "a", 9, 1}, {a(120), a(120), 100, 99}, {a(121), a(120) + "…", 1, 0},
-		{a(101), "…" + a(100), 101, 100}, {a(200), "…" + a(119) + "…", 150, 100},
+		{"a\x1b", "a\ufffd", 0, 0},
+		{"a", "a", 9, 1},
+		{a(120), a(120), 100, 99},
+		{a(121), a(120) + "…", 1, 0},
+		{a(101), "…" + a(100), 101, 100},
+		{a(200), "…" + a(119) + "…", 150, 100},
 	} {
 		assert.Equal(t, "    1 | "+c.want+"\n      | "+strings.Repeat(" ", c.caret)+"^", pos{newSource("f", c.line), 1, c.col}.excerpt())
 	}
@@ -221,10 +225,40 @@ func TestAnUpdateThatChangesWhatACaseAsksIsNoticed(t *testing.T) {
 	before := Fixture{Cases: []Case{{}}}
 	assert.True(t, before.asks(before))
 	for _, c := range []Case{
-		{Name: "a"}, {Caller: "a"}, {OnBehalfOf: "a"}, {At: FixtureTime}, {Decisions: []CaseDecision{{}}},
-		{Call: approvals.Call{Body: []byte("a")}}, {Call: approvals.Call{Path: "a"}}, {Call: approvals.Call{Query: "a"}}, {Call: approvals.Call{Headers: []approvals.Header{{}}}},
+		{Name: "a"},
+		{Caller: "a"},
+		{OnBehalfOf: "a"},
+		{At: FixtureTime},
+		{Decisions: []CaseDecision{{}}},
+		{Call: approvals.Call{Body: []byte("a")}},
+		{Call: approvals.Call{Path: "a"}},
+		{Call: approvals.Call{Query: "a"}},
+		{Call: approvals.Call{Headers: []approvals.Header{{}}}},
 	} {
 		assert.False(t, before.asks(Fixture{Cases: []Case{c}}), c)
 	}
 	assert.Equal(t, 2, failures([]CaseResult{{}, {OK: true}, {}}))
+}
+
+func TestOnlyWordsThatTouchAColonInAListAreOne(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string]string{
+		"{a: [env:A, b]}": "{ a : [ env:A , b ] }", "{a: [b: c]}": "{ a : [ b : c ] }", "{a: [b:'c']}": "{ a : [ b : c ] }",
+		"{a: ['b':c]}": "{ a : [ b : c ] }", "{a: [], b:c}": "{ a : [ ] , b : c }", "{a: [b:c": "{ a : [ b:c", "][a": "] [ a",
+	} {
+		var got []string
+		tokens := rejoin(lexer.Tokenize(text))
+		for i, tk := range tokens {
+			got = append(got, tk.Value)
+			assert.True(t, i == 0 || tk.Prev == tokens[i-1] && tk.Prev.Next == tk, "%s: token %d is in the chain", text, i)
+		}
+		assert.Equal(t, want, strings.Join(got, " "))
+	}
+}
+
+func TestOnlyAPlainAddressOfAListedDomainIsTrusted(t *testing.T) {
+	t.Parallel()
+	for email, want := range map[string]bool{"~@A.example": true, "@a.example": false, "a.example": false, "b @a.example": false, "\x7f@a.example": false} {
+		assert.Equal(t, want, Slack{EmailDomains: []string{"a.example"}}.trusts(email), email)
+	}
 }
