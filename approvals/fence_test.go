@@ -193,3 +193,28 @@ func TestAStricterPolicyKeepsWhatBothSayAndHidesWhatEitherDoes(t *testing.T) {
 	tr, _ = tk.Claim(worker, office(), today, after(time.Minute))
 	require.Equal(t, why+", and those who may decide could not give it, or were asked too often; nothing was sent", tr.Ticket.Problem.Detail)
 }
+
+func TestATicketIsBoundToWhereItsCallbackGoes(t *testing.T) {
+	t.Parallel()
+	tk := approved(t, nil)
+	tk.Callback = &approvals.Callback{URL: "https://elsewhere.example"}
+	require.NotEqual(t, tk.Digest, tk.Binding(upstream).Digest())
+}
+
+func TestAnOutcomeOfNoKnownKindIsADoubt(t *testing.T) {
+	t.Parallel()
+	tr, err := executing(t, idempotent).FinishExecution(1, worker, outcome("odd"), after(3*time.Minute))
+	require.NoError(t, err)
+	require.Equal(t, []approvals.EventType{approvals.EventClaimReleased}, types(tr.Events))
+}
+
+func TestEveryStageStandsUnderThePolicyThatItWasMetUnder(t *testing.T) {
+	t.Parallel()
+	plan := planOf(stage("one", set(1, "ana")), stage("two", set(1, "ana")))
+	plan.Distinct = approvals.DistinctStage
+	tk := submit(t, plan, office())
+	for range plan.Stages {
+		tk = must(t)(vote(tk, "ana", approvals.Approve, office(), start))
+	}
+	must(t)(tk.Claim(worker, office(), now(plan), start))
+}

@@ -141,3 +141,43 @@ func TestAnAttemptSaysHowLongEachStepTook(t *testing.T) {
 	}
 	require.Less(t, got.Timing.FirstByte, got.Duration)
 }
+
+func TestATimestampMayBeOffByTheToleranceEitherWay(t *testing.T) {
+	t.Parallel()
+	secrets, at := attempt(t, "").Secrets, time.Unix(1000, 0)
+	header := http.Header{"Webhook-Id": {"id"}, "Webhook-Timestamp": {"1000"}, "Webhook-Signature": {egress.Sign(secrets, "id", at, nil)}}
+	for tolerance, most := range map[time.Duration]time.Duration{0: 5 * time.Minute, 1: 1} {
+		for off, want := range map[time.Duration]error{most: nil, -most: nil, most + 1: egress.ErrSignatureTime, -most - 1: egress.ErrSignatureTime} {
+			require.ErrorIs(t, egress.Verify(secrets, header, nil, at.Add(off), tolerance), want, off)
+		}
+	}
+}
+
+func TestAHandshakeNamesARateOnlyIfThereIsOneAndIsGrantedABoundedOne(t *testing.T) {
+	t.Parallel()
+	deliverer := newDeliverer(t, egress.DelivererConfig{Policy: loopback()})
+	asked := make(chan string, 1)
+	target := receiver(t, says(200, ""), func(w http.ResponseWriter, r *http.Request) {
+		rate := r.Header.Get("Webhook-Request-Rate")
+		asked <- rate
+		says(200, "", "Webhook-Allowed-Origin", "*", "Webhook-Allowed-Rate", rate)(w, r)
+	})
+	for rate, want := range map[int]string{0: "", 1: "1", 1_000_001: "1000001"} {
+		c := challenge(t, target)
+		c.Rate = rate
+		got := deliverer.Challenge(t.Context(), c)
+		require.True(t, got.Verified)
+		require.Equal(t, want, <-asked)
+		require.Equal(t, min(rate, 1_000_000), got.AllowedRate)
+	}
+}
+
+func TestEachKeySignsAMessageUnderTheNextLabel(t *testing.T) {
+	t.Parallel()
+	server, key := serveRaw(t, answer(okAnswer)), signingKey(t, make([]byte, 32))
+	a := attempt(t, server.url("/").String())
+	a.MessageKeys = []egress.SigningKey{key, {}, key}
+	require.NoError(t, newDeliverer(t, egress.DelivererConfig{Policy: loopback()}).Do(t.Context(), a).Cause)
+	require.Regexp(t, `^sig1=:[^:]+:, sig2=:[^:]+:$`, server.last(t).header("Signature"))
+	require.Equal(t, "*** ***", fmt.Sprint(key, a.Secrets[0]))
+}

@@ -3,6 +3,7 @@ package egress
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"io"
 	"net"
@@ -12,6 +13,7 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -195,4 +197,47 @@ func TestAStreamWritesNothingOnceItsTimeIsOver(t *testing.T) {
 		require.ErrorIs(t, (&Stream{ctx: ctx, queue: queue}).run(&got), context.Canceled)
 		require.Zero(t, got.Len())
 	}
+}
+
+func TestClosingAConnectionFreesWhoWaitsToReadIt(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		conn := new(exchange).watch(pipe(t, "unasked"))
+		read := make(chan error)
+		go func() {
+			_, err := conn.Read(make([]byte, 1))
+			read <- err
+		}()
+		synctest.Wait()
+		require.NoError(t, conn.Close())
+		require.ErrorIs(t, <-read, io.ErrClosedPipe)
+	})
+}
+
+func TestOnlyASessionTicketSaysThatOurCertificateWasTaken(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		now := time.Now //nolint:forbidigo // the clock of the bubble
+		for ticket, wait := range map[*tls.ClientSessionState]time.Duration{nil: 100 * time.Millisecond, {}: 0} {
+			content, begun := &contentment{known: make(chan struct{})}, now()
+			content.Put("", ticket)
+			require.NoError(t, new(quietConn).end(t.Context(), certificateVerdict, content.known))
+			require.Equal(t, wait, now().Sub(begun))
+		}
+	})
+}
+
+func TestAnAttemptTakesAMinuteAtMostAndKeepsNoConnectionOfItsOwn(t *testing.T) {
+	t.Parallel()
+	roots := x509.NewCertPool()
+	d, err := NewDeliverer(DelivererConfig{
+		Timeout: time.Hour, Now: func() time.Time { return time.Time{} }, Policy: Policy{RootCAs: roots, ClientCertificates: make([]tls.Certificate, 1)},
+	})
+	require.NoError(t, err)
+	own := d.ownTransport(Attempt{})
+	require.Equal(t, time.Minute, d.timeout)
+	require.Equal(t, time.Minute, own.ResponseHeaderTimeout)
+	require.True(t, own.DisableKeepAlives)
+	require.Same(t, roots, own.TLSClientConfig.RootCAs, "what it does not bring is the policy's")
+	require.Len(t, own.TLSClientConfig.Certificates, 1)
 }

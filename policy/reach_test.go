@@ -219,3 +219,19 @@ func everyCall() func(func(callOf) bool) {
 		}
 	}
 }
+
+func TestOnlyTheRulesThatHideAnotherAreBlamedForIt(t *testing.T) {
+	t.Parallel()
+	for second, want := range map[string]string{"POST": `the rules "a" (line 11) and "b" (line 13) before it`, "GET, POST": `rule "b" before it`} {
+		found := problems(t, sections(map[string]string{
+			"upstreams": "upstreams: [{name: other, base_url: 'https://a'}, {name: billing, base_url: 'https://b', methods: [GET, POST]}]\n",
+			"rules": `rules:
+- {name: a, action: allow, match: {methods: [GET]}}
+- {name: apart, action: allow, match: {methods: [PUT]}}
+- {name: b, action: allow, match: {methods: [` + second + `]}}
+- {name: later, action: deny, match: {upstream: billing}}
+`,
+		}))
+		require.ErrorContains(t, found, `rule "later" can never match: `+want)
+	}
+}

@@ -89,7 +89,9 @@ func TestSecretsAreBlankedAndTheCaretKeepsItsPlace(t *testing.T) {
 		"{keys: [a, [b], c], d: ➤e}":    "{keys: [***, [***], ***], d: ➤e}",
 		"➤auth: {header: a, b: c}":      "➤auth: {header: a, b: ***}",
 		"➤keys: [env:A, file:a, env:-]": "➤keys: [env:A, file:a, ***]",
+
 		"➤{URL: a, read_url: a, valu: a, vlaeu: a, val: a, vaxxx: a}": "➤{URL: ***, read_url: ***, valu: ***, vlaeu: ***, val: a, vaxxx: a}",
+
 		"➤a: b # c":                  "➤a: b",
 		"keys:\n- a\n- ➤b\nc: d":     "- ➤***",
 		"keys:\n- a\nc: ➤d":          "c: ➤d",
