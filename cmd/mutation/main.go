@@ -3,6 +3,8 @@
 //
 //	go run ./cmd/mutation -n 30 -seed 1 ./approvals ./slack/verify.go
 //
+// A mutant of egress connects to what the guard would refuse: run those under scripts/loopback-only, as make mutation does.
+//
 // What lies in functions is built once, all changes together, and an environment variable says which of
 // them counts. Each is met by the quick tests first, and by the slow ones only if it outlives those.
 package main

@@ -62,6 +62,8 @@ func mutants(path string) ([]mutant, error) {
 		if fn, ok := d.(*ast.FuncDecl); ok && fn.Body != nil {
 			f.in = &function{from: f.at(fn.Body.Lbrace + 1), to: f.at(fn.Body.Rbrace), returns: fn.Type.Results != nil}
 			f.errors(fn.Type, fn.Body)
+			ast.Inspect(fn.Body, f.visit) // a number in its signature is part of a type
+			continue
 		}
 		ast.Inspect(d, f.visit)
 	}
