@@ -18,6 +18,7 @@ type Own struct {
 	mu   sync.Mutex
 	made map[audit.Hash]own
 	ring []audit.Hash
+	size int
 	next int
 }
 
@@ -27,21 +28,23 @@ type own struct {
 	signature [ed25519.SignatureSize]byte
 }
 
-// newOwn remembers size events. The map grows with them: making room for all at once took most of
-// a start.
+// newOwn remembers size events, and grows with them: the collector would leave four times the room for all of them to garbage.
 func newOwn(size int) *Own {
-	return &Own{made: make(map[audit.Hash]own), ring: make([]audit.Hash, size)}
+	return &Own{made: make(map[audit.Hash]own), size: size}
 }
 
 func (o *Own) add(hash, prev audit.Hash, signature []byte) {
-	if o == nil || len(o.ring) == 0 { // a command writes an event or two, and ends
+	if o == nil || o.size == 0 { // a command writes an event or two, and ends
 		return
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	if o.next == len(o.ring) {
+		o.ring = append(o.ring, audit.Hash{})
+	}
 	delete(o.made, o.ring[o.next])
 	o.ring[o.next], o.made[hash] = hash, own{prev, [ed25519.SignatureSize]byte(signature)}
-	o.next = (o.next + 1) % len(o.ring)
+	o.next = (o.next + 1) % o.size
 }
 
 // signed reports whether bytes with this hash were signed here, and what they follow.
