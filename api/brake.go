@@ -48,6 +48,8 @@ type brake struct {
 type habit struct {
 	usual time.Duration // about the median of how long its submits take while nobody floods
 	taken time.Time     // the last of them
+	burst time.Time     // when it last had many under way
+	held  time.Time     // until when those wait
 
 	refused int
 	since   time.Time // when refused began to count
@@ -81,6 +83,7 @@ func (b *brake) refused(caller string, now time.Time) (begun bool) {
 	}
 	begun = !now.Before(h.floods)
 	h.floods, b.until = now.Add(floodFor), now.Add(floodFor)
+	h.burst = time.Time{}
 	return begun
 }
 
@@ -123,15 +126,15 @@ func (b *brake) admits(caller string, now time.Time) bool {
 	if now.Before(h.next) {
 		return false
 	}
-	if b.share < mostShare && b.hasCompany(now) {
+	if b.share < mostShare && b.hasCompany(h, now) {
 		h.next = now.Add(time.Duration(float64(time.Second) / b.share))
 	}
 	return true
 }
 
-func (b *brake) hasCompany(now time.Time) bool {
+func (b *brake) hasCompany(of *habit, now time.Time) bool {
 	for _, h := range b.callers {
-		if !now.Before(h.floods) && now.Sub(h.taken) < companyFor {
+		if h != of && !now.Before(h.floods) && now.Sub(h.taken) < companyFor {
 			return true
 		}
 	}
@@ -142,7 +145,11 @@ func (b *brake) hasCompany(now time.Time) bool {
 func (s *Server) braked(next echo.HandlerFunc) echo.HandlerFunc {
 	inside := s.crowded(func(c echo.Context) error {
 		ctx := c.Request().Context()
-		if x := exchangeOf(ctx); !s.brake.admits(x.who(), s.now()) {
+		x := exchangeOf(ctx)
+		if err := s.holdBurst(ctx, x.who()); err != nil {
+			return err
+		}
+		if !s.brake.admits(x.who(), s.now()) {
 			s.tooMuch(ctx, x)
 			return overShare()
 		}

@@ -119,6 +119,13 @@ func (c *crowds) leave(caller string) {
 	}
 }
 
+// underWay is how many requests of a caller are worked on, for one of them to ask.
+func (c *crowds) underWay(caller string) int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.callers[caller].inside
+}
+
 // heard notes whether a request that was worked on found its caller to have room for another ticket.
 func (c *crowds) heard(caller string, room bool) {
 	c.mu.Lock()

@@ -134,7 +134,7 @@ func (s *Server) logRequests() echo.MiddlewareFunc {
 		LogResponseSize: true, HandleError: true,
 		LogValuesFunc: func(c echo.Context, v middleware.RequestLoggerValues) error {
 			ctx := c.Request().Context()
-			s.log.LogAttrs(ctx, levelOf(ctx, v), "request", requestAttrs(c, v, exchangeOf(ctx))...)
+			s.log.LogAttrs(ctx, levelOf(ctx, v), "request", requestAttrs(make([]slog.Attr, 0, 12), c, v, exchangeOf(ctx))...)
 			if ctx.Err() != nil && v.Status >= http.StatusInternalServerError {
 				v.Status = statusLeft
 			}
@@ -158,13 +158,13 @@ func levelOf(ctx context.Context, v middleware.RequestLoggerValues) slog.Level {
 	return slog.LevelInfo
 }
 
-func requestAttrs(c echo.Context, v middleware.RequestLoggerValues, x *exchange) []slog.Attr {
-	attrs := []slog.Attr{
+func requestAttrs(attrs []slog.Attr, c echo.Context, v middleware.RequestLoggerValues, x *exchange) []slog.Attr {
+	attrs = append(attrs,
 		slog.String("request_id", requestID(c)),
 		slog.String("method", cut(v.Method, 16)), slog.String("route", cut(v.RoutePath, 128)),
 		slog.Int("status", v.Status), slog.Float64("duration_ms", float64(v.Latency.Microseconds())/1000),
 		slog.Int64("bytes_out", v.ResponseSize), slog.String("remote_ip", v.RemoteIP),
-	}
+	)
 	for _, a := range []slog.Attr{
 		slog.String("caller", x.caller.Name), slog.String("person", x.person.Name), slog.String("ticket_id", x.ticket),
 		slog.String("caller_trace_id", traceOf(x.trace)),
