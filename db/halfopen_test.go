@@ -75,7 +75,7 @@ func TestATurnEndsAlthoughWhoHasItStandsStill(t *testing.T) {
 	defer cancel()
 	taken := false
 	require.NoError(t, f.store.Exclusively(ctx, "turn", func(context.Context) error {
-		dbtest.Eventually(t, "another to have the turn", func() bool {
+		dbtest.Eventually(t, "another to have the turn", func() bool { //nolint:contextcheck // that of the first is over
 			require.NoError(t, f.store.Exclusively(t.Context(), "turn", func(context.Context) error { taken = true; return nil }))
 			return taken
 		})
