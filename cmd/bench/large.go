@@ -54,8 +54,9 @@ func (b *bench) large(ctx context.Context) error {
 			return err
 		}
 		name := fmt.Sprintf("at_%.0f_million", float64(size)/1e6)
-		atLeast(b.out, "submit_"+name, full.submits/empty.submits, 0.85, "submits a second against an empty database, both by pgbench's rate then")
-		atLeast(b.out, "poll_"+name, full.reads/empty.reads, 0.85, "tickets read a second, the same way")
+		drift := max(full.pgbench/empty.pgbench, 1) // a pgbench that is slowed by the disk after the filling excuses nothing
+		atLeast(b.out, "submit_"+name, full.submits/empty.submits/drift, 0.85, "submits a second against an empty database, less if pgbench has become faster")
+		atLeast(b.out, "poll_"+name, full.reads/empty.reads/drift, 0.85, "tickets read a second, the same way")
 	}
 	if err := p.stop(); err != nil {
 		return fmt.Errorf("the service did not stop cleanly: %w", err)
@@ -110,8 +111,8 @@ func (b *bench) caughtUp(ctx context.Context) (size string, err error) {
 	return size, nil
 }
 
-// sizedRates are rates as multiples of pgbench's just before.
-type sizedRates struct{ submits, reads float64 }
+// sizedRates are in a second.
+type sizedRates struct{ pgbench, submits, reads float64 }
 
 func (b *bench) sized(ctx context.Context, p *process, ids []string, label string) (sizedRates, error) {
 	y, err := b.yardstick(ctx, 32)
@@ -134,7 +135,7 @@ func (b *bench) sized(ctx context.Context, p *process, ids []string, label strin
 	}
 	fmt.Fprintf(b.out, "# %s: pgbench %.0f/s, submits %.0f/s with p99 %.1f ms, reads %.0f/s with p99 %.1f ms\n", label, y.tps,
 		submits.rate, ms(quantile(submits.latencies, .99)), reads.rate, ms(quantile(reads.latencies, .99)))
-	return sizedRates{submits: submits.rate / y.tps, reads: reads.rate / y.tps}, nil
+	return sizedRates{pgbench: y.tps, submits: submits.rate, reads: reads.rate}, nil
 }
 
 // templates submits two tickets through the API, one that waits for somebody and one that was withdrawn. They ask three people:
