@@ -7,7 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// planAge is how long a connection keeps its first plans; each time after it is twice as long.
+// planAge is how long a connection keeps its first plans; each time after it is twice as long, but see [PoolConfig.Replan].
 const planAge = time.Second
 
 type plans struct {
@@ -18,7 +18,7 @@ type plans struct {
 // renewPlans has Postgres forget the plans of a connection that was given back, if they are due. A plan is only as good as what the
 // tables held when it was made, and Postgres itself makes new ones only once it has analysed a table, which is a minute after
 // it has grown. In that minute an index that looked as good as another can be read from end to end, for each ticket.
-func renewPlans(conn *pgx.Conn) bool {
+func (c PoolConfig) renewPlans(conn *pgx.Conn) bool {
 	const key = "countersign plans"
 	data := conn.PgConn().CustomData()
 	p, known := data[key].(plans)
@@ -34,7 +34,9 @@ func renewPlans(conn *pgx.Conn) bool {
 		if _, err := conn.Exec(ctx, "DISCARD PLANS"); err != nil {
 			return false
 		}
-		p.every *= 2
+		if !c.Replan {
+			p.every *= 2
+		}
 	}
 	p.until = now.Add(p.every)
 	data[key] = p

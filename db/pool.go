@@ -36,6 +36,8 @@ type PoolConfig struct {
 	// Generic has plans made once, for whatever the parameters are. That is for statements that are the same every time: those with
 	// arrays are otherwise planned anew for each length.
 	Generic bool
+	// Replan has plans made anew every second. That is for few statements on a table that may go from empty to full at any time.
+	Replan bool
 	// MaxConns bounds the connections; 0 means 20.
 	MaxConns int32
 	// Tracer sees every statement. Nil: nobody does.
@@ -93,7 +95,7 @@ func Open(ctx context.Context, c PoolConfig) (*pgxpool.Pool, error) {
 		lookOut(cfg.ConnConfig, c.Logger)
 	}
 	var once sync.Once
-	cfg.AfterRelease = renewPlans
+	cfg.AfterRelease = c.renewPlans
 	cfg.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
 		return actAs(ctx, conn, c.Role, begin, &once, c.Logger)
 	}

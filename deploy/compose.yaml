@@ -20,6 +20,7 @@ x-countersign: &countersign
 services:
   postgres:
     image: postgres:17
+    command: [postgres, -c, max_connections=200] # a replica takes up to 64
     environment: {POSTGRES_DB: countersign, POSTGRES_PASSWORD_FILE: /run/secrets/postgres_password}
     volumes: ["data:/var/lib/postgresql/data", "./owner:/run/secrets:ro", "./init.sql:/docker-entrypoint-initdb.d/init.sql:ro"]
     # While init.sql runs the server is on its socket alone, and gone again after that: ready is who takes connections.

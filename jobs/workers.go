@@ -42,11 +42,17 @@ const (
 	softStop = 60 * time.Second
 )
 
+// RiverPool is how [Config.River] is best connected. Planning a fetch takes longer than making it, but a plan from when there were no
+// jobs reads all of them. The connections are for calls, callbacks, completions and the rest.
+func RiverPool() db.PoolConfig { return db.PoolConfig{MaxConns: 4, Generic: true, Replan: true} }
+
 // Config says what the workers work with.
 type Config struct {
 	// Pool and Store are required, on the same database.
 	Pool  *pgxpool.Pool
 	Store *db.Store
+	// River is what jobs are fetched and completed through, see [RiverPool]. Nil: Pool.
+	River *pgxpool.Pool
 	// Outbox inserts the jobs a sweep finds missing. Required.
 	Outbox *Outbox
 	// Policy is the configuration in force, with what is known of Slack's people. It must
@@ -148,7 +154,7 @@ func New(c Config) (*Runner, error) {
 		r.shown.rest = cardsRest
 		r.shown.work = func(ctx context.Context, ids []string) error { return c.Notifier.Changed(ctx, ids...) }
 	}
-	r.river, err = river.NewClient(riverpgxv5.New(c.Pool), r.riverConfig())
+	r.river, err = river.NewClient(riverpgxv5.New(cmp.Or(c.River, c.Pool)), r.riverConfig())
 	if err != nil {
 		return nil, fmt.Errorf("make River client: %w", err)
 	}

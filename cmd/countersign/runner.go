@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"net/url"
 
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -10,7 +11,7 @@ import (
 	"countersign/policy"
 )
 
-func (s *service) newRunner(outbox *jobs.Outbox, current func() *policy.Config, pool *pgxpool.Pool) (*jobs.Runner, error) {
+func (s *service) newRunner(ctx context.Context, outbox *jobs.Outbox, current func() *policy.Config, pool *pgxpool.Pool) (*jobs.Runner, error) {
 	c := s.cfg
 	executor, err := egress.NewExecutor(egress.ExecutorConfig{Version: version, Now: c.now})
 	if err != nil {
@@ -27,6 +28,11 @@ func (s *service) newRunner(outbox *jobs.Outbox, current func() *policy.Config, 
 	}
 	if s.slack != nil {
 		config.Notifier, config.Fresh = s.slack.planner, s.slack.freshFor
+	}
+	if c.workers {
+		if config.River, err = s.connect(ctx, jobs.RiverPool()); err != nil {
+			return nil, err
+		}
 	}
 	return jobs.New(config)
 }

@@ -146,7 +146,7 @@ func newService(ctx context.Context, c serviceConfig) (_ *service, err error) {
 	} else {
 		c.log.WarnContext(ctx, "no slack section in the configuration: people are not asked, and have to look for what waits for them")
 	}
-	s.runner, err = s.newRunner(outbox, current, pool)
+	s.runner, err = s.newRunner(ctx, outbox, current, pool)
 	if err != nil {
 		return nil, err
 	}
