@@ -70,12 +70,12 @@ func TestAClaimThatIsCommittedAfterItsConnectionBrokeIsFound(t *testing.T) {
 		return dbtest.Unanswered
 	})()
 
+	watch := superuser(t, f.url)
 	claimed := make(chan error, 1)
 	go func() {
 		_, err := store.ClaimDelivery(t.Context(), wanted, "w2", free)
 		claimed <- err
 	}()
-	watch := superuser(t, f.url)
 	dbtest.Eventually(t, "the question what became of the commit", func() bool {
 		return len(claimed) > 0 || len(rowsOf(t, watch, `SELECT FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'`)) > 1
 	})

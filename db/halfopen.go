@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -71,6 +72,7 @@ func (l *lookout) enlist(ctx context.Context, c *pgconn.PgConn) error {
 	// A login that may not see its own sessions goes unwatched.
 	if w, ok := conn.(*wire); ok && len(r.Rows) == 1 && len(r.Rows[0][0]) > 0 {
 		w.session = session(r.Rows[0][0])
+		w.pooled = !strings.HasPrefix(w.session, fmt.Sprint(c.PID(), " "))
 		w.watch(func() { l.suspect(context.WithoutCancel(ctx)) })
 		l.add(w)
 	}
@@ -118,6 +120,9 @@ func (l *lookout) inquire(ctx context.Context) error {
 		AND (wait_event_type IS DISTINCT FROM 'Client' OR state_change > clock_timestamp() - $1::interval))`, answerDue/2).Scan(&busy); err != nil {
 		return err
 	}
+	if len(busy) == 0 {
+		return errors.New("the login does not even see the session that asks")
+	}
 	var silent []*wire
 	for w, before := range heard {
 		if w.heard.Load() == before && !slices.Contains(busy, w.session) {
@@ -136,7 +141,9 @@ func (l *lookout) heard() map[*wire]int64 {
 	defer l.mu.Unlock()
 	heard := make(map[*wire]int64, len(l.wires))
 	for _, w := range l.wires {
-		heard[w] = w.heard.Load()
+		if !w.pooled || !w.closed.Load() {
+			heard[w] = w.heard.Load()
+		}
 	}
 	return heard
 }

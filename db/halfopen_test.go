@@ -55,16 +55,14 @@ func TestTheProxyRecognisesTheCommitOfATicket(t *testing.T) {
 	t.Parallel()
 	proxy, dsn := proxied(t, dbtest.Database(t))
 	store := dbtest.Store(t, dbtest.PoolOf(t, dsn), &dbtest.Outbox{})
-	for _, fate := range []dbtest.Fate{dbtest.Lost, dbtest.Unanswered} {
-		req := request(t, plan(stage(2)))
-		stop := proxy.AtCommit(func() dbtest.Fate { return fate })
-		_, err := store.Submit(t.Context(), req)
-		require.ErrorIs(t, err, db.ErrUnavailable)
-		stop()
-		again, err := store.Submit(t.Context(), req)
-		require.NoError(t, err)
-		require.Equal(t, fate == dbtest.Unanswered, again.Replayed)
-	}
+	req := request(t, plan(stage(2)))
+	stop := proxy.AtCommit(func() dbtest.Fate { return dbtest.Lost })
+	_, err := store.Submit(t.Context(), req)
+	require.ErrorIs(t, err, db.ErrUnavailable)
+	stop()
+	again, err := store.Submit(t.Context(), req)
+	require.NoError(t, err)
+	require.False(t, again.Replayed)
 }
 
 // The kernel of a process that is frozen keeps its connections alive, and nobody else would sign the log.

@@ -1,11 +1,15 @@
 package db_test
 
 import (
+	"context"
 	"maps"
 	"net"
 	"slices"
+	"sync/atomic"
 	"testing"
+	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/stretchr/testify/require"
 
@@ -50,3 +54,29 @@ func first(conn net.Conn) pgproto3.FrontendMessage {
 	}
 	return m
 }
+
+func TestPlansThatAreToStayYoungAreRenewedEverySecond(t *testing.T) {
+	t.Parallel()
+	var said discards
+	pool, err := db.Open(t.Context(), db.PoolConfig{URL: dbtest.Database(t), MaxConns: 1, Replan: true, Tracer: &said})
+	require.NoError(t, err)
+	defer pool.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), 14*time.Second) // others are for the fourth time after 15
+	defer cancel()
+	dbtest.Eventually(t, "four renewals", func() bool {
+		require.NoError(t, pool.Ping(ctx))
+		return said.Load() >= 4
+	})
+}
+
+// discards counts how often plans are thrown away.
+type discards struct{ atomic.Int32 }
+
+func (d *discards) TraceQueryStart(ctx context.Context, _ *pgx.Conn, q pgx.TraceQueryStartData) context.Context {
+	if q.SQL == "DISCARD PLANS" {
+		d.Add(1)
+	}
+	return ctx
+}
+
+func (*discards) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndData) {}

@@ -10,8 +10,9 @@ import (
 type wire struct {
 	net.Conn
 
-	// Both are set before the connection is handed out. One that only cancels a statement has neither.
+	// These are set before the connection is handed out. One that only cancels a statement has none.
 	session session
+	pooled  bool // a pooler lends the session, and to somebody else after us
 	overdue *time.Timer
 
 	owed, reading atomic.Bool  // nothing has come since the last write; somebody waits for it
