@@ -88,7 +88,7 @@ func (l *ledger) calls(tickets map[string]ticket, asked map[string]*submission, 
 		times[a.Ticket]++
 		t, s := tickets[a.Ticket], asked[a.Path]
 		switch {
-		case s == nil || a.Method != s.Method || a.Body != s.Body || t.Path != a.Path:
+		case s == nil || a.Method != s.Method || !a.carries(s.Body) || t.Path != a.Path:
 			add(audit.Altered, a.Ticket, "the upstream got %s %s %s, which nobody has submitted so", a.Method, a.Path, a.Body)
 		case s.Method == "PATCH" || s.Method == "PUT" || (s.Method != "GET" && !s.Approved):
 			add(audit.Unapproved, a.Ticket, "the upstream got it, and nobody had said yes")

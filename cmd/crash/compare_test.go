@@ -40,6 +40,8 @@ func TestLedgersInWhichAllIsWellBreakNoPromise(t *testing.T) {
 	t.Parallel()
 	l, tickets := sound()
 	require.Empty(t, l.compare(tickets))
+	l.arrivals[1].Body, l.arrivals[1].Missing = "", 2
+	require.Empty(t, l.compare(tickets), "a call that is seen to have broken off")
 }
 
 func TestWhatTheWorldOutsideKnowsBetterIsFound(t *testing.T) {
@@ -65,6 +67,8 @@ func TestWhatTheWorldOutsideKnowsBetterIsFound(t *testing.T) {
 		{"a second call", audit.Doubled, func(l *ledger, _ map[string]ticket) { l.arrivals = append(l.arrivals, l.arrivals[0]) }},
 		{"a call that nobody has approved", audit.Unapproved, func(l *ledger, _ map[string]ticket) { l.submissions[0].Approved = false }},
 		{"another body", audit.Altered, func(l *ledger, _ map[string]ticket) { l.arrivals[0].Body = `{"n":2}` }},
+		{"half a body that passes for whole", audit.Altered, func(l *ledger, _ map[string]ticket) { l.arrivals[0].Body = "{" }},
+		{"half of another body", audit.Altered, func(l *ledger, _ map[string]ticket) { l.arrivals[0].Body, l.arrivals[0].Missing = "[", 1 }},
 		{"a call before its record", invariants.Unrecorded, func(l *ledger, _ map[string]ticket) { l.arrivals[0].At = time.Unix(0, 0) }},
 		{"a success that was none", audit.Guessed, func(l *ledger, tickets map[string]ticket) {
 			change(tickets, "b", func(t *ticket) { t.State = "succeeded" })

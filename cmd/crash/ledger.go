@@ -18,6 +18,13 @@ type arrival struct {
 	Path   string    `json:"path"`
 	Body   string    `json:"body"`
 	At     time.Time `json:"at"`
+	// Missing is how many bytes of the announced body never came: its sender died between two writes.
+	Missing int `json:"missing,omitempty"`
+}
+
+// carries reports whether a body is what was announced, and what came as far as it did.
+func (a arrival) carries(body string) bool {
+	return len(a.Body)+a.Missing == len(body) && strings.HasPrefix(body, a.Body)
 }
 
 // callback is a message that the receiver got. Taken says that it was answered with 204.
@@ -73,6 +80,7 @@ func newLedger(dir string) (l ledger, err error) {
 func (w *world) serveUpstream(rw http.ResponseWriter, r *http.Request) {
 	body, _ := io.ReadAll(r.Body)
 	a := arrival{Ticket: r.Header.Get("Idempotency-Key"), Method: r.Method, Path: r.URL.Path, Body: string(body), At: time.Now()}
+	a.Missing = max(int(r.ContentLength)-len(body), 0)
 	w.mu.Lock()
 	w.arrivals = append(w.arrivals, a)
 	_ = w.files["upstream"].Encode(a)

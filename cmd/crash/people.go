@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"net/http"
 	"slices"
@@ -15,7 +16,9 @@ import (
 // against it, or one in Slack.
 func (w *world) decide(ctx context.Context, s *submission, t opened, n int) error {
 	if n%8 == 3 && w.click(ctx, s, t) {
-		return nil
+		if counted, err := w.counted(ctx, t, n); counted || err != nil {
+			return err
+		}
 	}
 	var racing sync.WaitGroup
 	voters := w.people[:3]
@@ -77,4 +80,14 @@ func (w *world) click(ctx context.Context, s *submission, t opened) bool {
 		return clicked, nil
 	})
 	return clicked && s.Method == "DELETE"
+}
+
+// counted waits until the trail says what became of a click. Where it cannot be found out who has clicked they are refused, and told
+// to try again. A click that leaves no trace is waited for in vain.
+func (w *world) counted(ctx context.Context, t opened, n int) (counted bool, err error) {
+	err = w.insist(ctx, n, http.MethodGet, "/v1/tickets/"+t.ID+"/events", w.people[0].key, "", nil, func(_ int, events []byte) (bool, error) {
+		counted = bytes.Contains(events, []byte(`"ticket.decided"`))
+		return counted || bytes.Contains(events, []byte(`"ticket.refused"`)), nil
+	})
+	return counted, err
 }
