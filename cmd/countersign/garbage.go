@@ -31,10 +31,14 @@ func collectLess(ctx context.Context, getenv func(string) string) (stop func()) 
 func followHeap(ctx context.Context) {
 	tick := time.NewTicker(250 * time.Millisecond)
 	defer tick.Stop()
-	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/stack:bytes"}}
+	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/stack:bytes"}, {Name: "/gc/heap/allocs:bytes"}}
+	metrics.Read(live)
+	var recent uint64 // about what the last four seconds have allocated: an idle process needs no room
 	for set := 0; ; {
+		before := live[2].Value.Uint64()
 		metrics.Read(live)
-		if want := gcPercent(live[0].Value.Uint64() + live[1].Value.Uint64()); want != set {
+		recent = recent*15/16 + live[2].Value.Uint64() - before
+		if want := gcPercent(live[0].Value.Uint64()+live[1].Value.Uint64(), min(recent, garbageRoom)); want != set {
 			set = want
 			debug.SetGCPercent(want)
 		}
@@ -46,8 +50,8 @@ func followHeap(ctx context.Context) {
 	}
 }
 
-// gcPercent leaves garbageRoom beside so many live bytes, between Go's default and four times that. It moves in steps, since setting
+// gcPercent leaves room beside so many live bytes, between Go's default and four times that. It moves in steps, since setting
 // it stops the world.
-func gcPercent(live uint64) int {
-	return int(min(max(100*garbageRoom/max(live, 1), 100), 400)) / 25 * 25
+func gcPercent(live, room uint64) int {
+	return int(min(max(100*room/max(live, 1), 100), 400)) / 25 * 25
 }
