@@ -83,7 +83,9 @@ func answered(ctx context.Context, up Upstream, answer answerFunc, scrub scrubbe
 	if answer == nil || withheld {
 		defer release()
 	} else {
-		outcome.startStream(ctx, answer, scrub, resp, release)
+		recorded := make(chan struct{}) // a stream whose writer fails ends before that
+		defer close(recorded)
+		outcome.startStream(ctx, answer, scrub, resp, func() { <-recorded; release() })
 	}
 	outcome.readBody(up, scrub, resp, withheld)
 	return outcome

@@ -308,6 +308,23 @@ func TestAWriterThatFailsStopsTheStreamAndNotTheRecording(t *testing.T) {
 	require.Error(t, outcome.Stream.Wait(), "nobody took it")
 }
 
+func TestWhatComesAfterTheWriterHasFailedIsStillRecorded(t *testing.T) {
+	t.Parallel()
+	server, s := serveRaw(t, func(server *rawServer, conn net.Conn, r *bufio.Reader) {
+		_, _ = server.read(r)
+		_, _ = io.WriteString(conn, "HTTP/1.1 200 OK\r\nContent-Length: 10\r\n\r\n01234")
+		// Time to hang up, which is not to happen and so has no signal.
+		late := time.AfterFunc(200*time.Millisecond, func() { _, _ = io.WriteString(conn, "56789") })
+		defer late.Stop()
+		_, _ = r.ReadByte()
+	}), newSink()
+	s.fail = errors.New("client is gone")
+	outcome, err := streamed(t, egress.Upstream{BaseURL: server.url("")}, s)
+	require.ErrorIs(t, err, s.fail)
+	require.Equal(t, "0123456789", string(outcome.Body))
+	require.False(t, outcome.Truncated)
+}
+
 func TestABrokenAnswerIsNotAWholeStream(t *testing.T) {
 	t.Parallel()
 	long := strings.Repeat("y", 100_000)
