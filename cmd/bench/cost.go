@@ -27,11 +27,28 @@ func (b *bench) spentBy(ctx context.Context, pid int) (s spent, err error) {
 		Scan(&s.commits, &s.wal)
 }
 
-// reportCost says what one of n whole tickets has cost between two moments.
-func (b *bench) reportCost(before, after spent, n float64) {
-	fmt.Fprintf(b.out, "# one whole ticket: the service %d us, Postgres %d us of a processor, %.1f commits, %.1f KiB of write-ahead log\n",
+// costOf says what each has cost of those that a load reports to have done.
+func (b *bench) costOf(ctx context.Context, p *process, what string, load func() (int, error)) error {
+	if err := b.resetStatements(ctx); err != nil {
+		return err
+	}
+	before, err := b.spentBy(ctx, p.cmd.Process.Pid)
+	if err != nil {
+		return err
+	}
+	done, err := load()
+	if err != nil {
+		return err
+	}
+	after, err := b.spentBy(ctx, p.cmd.Process.Pid)
+	if err != nil {
+		return err
+	}
+	n := float64(done)
+	fmt.Fprintf(b.out, "# %s: the service %d us, Postgres %d us of a processor, %.1f commits, %.1f KiB of write-ahead log\n", what,
 		perRequest(after.service-before.service, n).Microseconds(), perRequest(after.postgres-before.postgres, n).Microseconds(),
 		(after.commits-before.commits)/n, (after.wal-before.wal)/n/1024)
+	return b.reportStatements(ctx, what, n)
 }
 
 // resetStatements begins counting statements anew.

@@ -87,10 +87,7 @@ func (b *bench) workBeside(ctx context.Context, tickets int) error {
 	}
 	stop := b.startApproving(ctx, p)
 	defer stop()
-	if err := errors.Join(b.resetStatements(ctx), b.latencies(ctx, p, "_large")); err != nil {
-		return err
-	}
-	return errors.Join(b.reportStatements(ctx, "A whole ticket", float64(b.rate)*(warmFor+b.duration).Seconds()), p.stop())
+	return errors.Join(b.latencies(ctx, p, "_large"), p.stop())
 }
 
 // caughtUp waits until no card is left to plan, and returns the size of the database.

@@ -93,27 +93,16 @@ func (b *bench) timers(ctx context.Context, p *process, suffix string) error {
 }
 
 // costed is sustained, and says what each ticket has cost.
-func (b *bench) costed(ctx context.Context, p *process) (float64, error) {
+func (b *bench) costed(ctx context.Context, p *process) (rate float64, err error) {
 	if _, _, err := b.warming().sustained(ctx, p, "warm"); err != nil {
 		return 0, err
 	}
-	if err := b.resetStatements(ctx); err != nil {
-		return 0, err
-	}
-	before, err := b.spentBy(ctx, p.cmd.Process.Pid)
-	if err != nil {
-		return 0, err
-	}
-	lives, took, err := b.sustained(ctx, p, "sustained")
-	if err != nil {
-		return 0, err
-	}
-	after, err := b.spentBy(ctx, p.cmd.Process.Pid)
-	if err != nil {
-		return 0, err
-	}
-	b.reportCost(before, after, float64(lives))
-	return float64(lives) / took.Seconds(), b.reportStatements(ctx, "A whole ticket", float64(lives))
+	err = b.costOf(ctx, p, "one whole ticket", func() (int, error) {
+		lives, took, err := b.sustained(ctx, p, "sustained")
+		rate = float64(lives) / took.Seconds()
+		return lives, err
+	})
+	return rate, err
 }
 
 // sustained keeps as many tickets in flight as there are connections, each submitted when
