@@ -18,8 +18,8 @@ const (
 	fillAtOnce    = 100_000
 )
 
-// large measures how much slower submits and reads are, and how late timers fire, when there are many tickets: the same service, the same
-// load and the same Postgres as with none. Between two sizes pgbench says how the machine has changed.
+// large measures how much slower submits and reads are, and how late timers fire, when there are many tickets: by turns with the
+// same service on a Postgres that has only those of the measurement.
 func (b *bench) large(ctx context.Context) error {
 	if len(b.sizes) == 0 {
 		return nil
@@ -36,10 +36,6 @@ func (b *bench) large(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	empty, err := b.sized(ctx, p, ids, "empty")
-	if err != nil {
-		return err
-	}
 	if err := b.fill(ctx, open, pendingTickets, true); err != nil {
 		return err
 	}
@@ -49,14 +45,10 @@ func (b *bench) large(ctx context.Context) error {
 			return err
 		}
 		have = max(have, size)
-		full, err := b.sized(ctx, p, ids, fmt.Sprint(size))
+		err := b.beside(ctx, b.binary, func(ctx context.Context, empty *bench) error { return b.sized(ctx, p, ids, empty, size) })
 		if err != nil {
 			return err
 		}
-		name := fmt.Sprintf("at_%.0f_million", float64(size)/1e6)
-		drift := max(full.pgbench/empty.pgbench, 1) // a pgbench that is slowed by the disk after the filling excuses nothing
-		atLeast(b.out, "submit_"+name, full.submits/empty.submits/drift, 0.85, "submits a second against an empty database, less if pgbench has become faster")
-		atLeast(b.out, "poll_"+name, full.reads/empty.reads/drift, 0.85, "tickets read a second, the same way")
 	}
 	if err := p.stop(); err != nil {
 		return fmt.Errorf("the service did not stop cleanly: %w", err)
@@ -108,31 +100,36 @@ func (b *bench) caughtUp(ctx context.Context) (size string, err error) {
 	return size, nil
 }
 
-// sizedRates are in a second.
-type sizedRates struct{ pgbench, submits, reads float64 }
-
-func (b *bench) sized(ctx context.Context, p *process, ids []string, label string) (sizedRates, error) {
-	y, err := b.yardstick(ctx, 32)
+// sized holds a process whose database has so many tickets against one whose database is empty.
+func (b *bench) sized(ctx context.Context, p *process, ids []string, empty *bench, size int) (err error) {
+	q, err := empty.serve(ctx, false)
 	if err != nil {
-		return sizedRates{}, err
+		return err
 	}
-	if _, err := b.warming().submits(ctx, p, b.conns, "warm-"+label); err != nil {
-		return sizedRates{}, err
-	}
-	submits, err := b.submits(ctx, p, b.conns, "sized-"+label)
+	defer func() { err = errors.Join(err, q.stop()) }()
+	few, err := empty.openMany(ctx, q, polledTickets)
 	if err != nil {
-		return sizedRates{}, err
+		return err
 	}
-	if _, err := b.warming().reads(ctx, p, ids, ""); err != nil {
-		return sizedRates{}, err
+	report := func(what string, probes [2]probe) error {
+		name := fmt.Sprintf("%s_at_%.0f_million", what, float64(size)/1e6)
+		got, err := byTurns(ctx, fmt.Sprint(what, size), b.turns(), probes)
+		if err != nil {
+			return err
+		}
+		rate := got[perSecond]
+		ratio, low, high := rate.ratio()
+		atLeast(b.out, name, ratio, 0.85, fmt.Sprintf("%.2f to %.2f: %.0f a second against %.0f with an empty database, p50 %.1f against %.1f ms",
+			low, high, rate.mean(1), rate.mean(0), got[medianMS].mean(1), got[medianMS].mean(0)))
+		return nil
 	}
-	reads, err := b.reads(ctx, p, ids, "")
-	if err != nil {
-		return sizedRates{}, err
+	for _, read := range []probe{empty.reading(q, few), b.reading(p, ids)} { // until both know their tickets
+		if _, err := byTurns(ctx, "", 1, [2]probe{read, read}); err != nil {
+			return err
+		}
 	}
-	fmt.Fprintf(b.out, "# %s: pgbench %.0f/s, submits %.0f/s with p99 %.1f ms, reads %.0f/s with p99 %.1f ms\n", label, y.tps,
-		submits.rate, ms(quantile(submits.latencies, .99)), reads.rate, ms(quantile(reads.latencies, .99)))
-	return sizedRates{pgbench: y.tps, submits: submits.rate, reads: reads.rate}, nil
+	return errors.Join(report("poll", [2]probe{empty.reading(q, few), b.reading(p, ids)}),
+		report("submit", [2]probe{empty.submitting(q, b.conns), b.submitting(p, b.conns)}))
 }
 
 // templates submits two tickets through the API, one that waits for somebody and one that was withdrawn. They ask three people:

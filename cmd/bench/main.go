@@ -39,6 +39,8 @@ type options struct {
 	only     string
 	// binary is the service; "": it is built from this tree.
 	binary string
+	// against is another build to compare it with; "": none.
+	against string
 	// statements is how many of the dearest are shown; zero: none are counted.
 	statements int
 	// sizes are numbers of tickets at which to measure, the smallest first.
@@ -62,6 +64,7 @@ func main() {
 	flag.IntVar(&o.waiters, "waiters", 10_000, "clients that wait at one process at the same time; 0: leave that out")
 	flag.StringVar(&o.only, "only", "", "run these measurements alone, such as submit,poll: "+strings.Join(stepNames(), ", "))
 	flag.StringVar(&o.binary, "binary", "", "measure this build of countersign, such as that of another commit, instead of this tree")
+	flag.StringVar(&o.against, "against", "", "also measure this build of countersign, by turns with the other (with -only compare: that alone)")
 	flag.Func("tickets", "also measure with so many tickets in the database, such as 1000000,10000000 (with -only large: that alone)", func(list string) error {
 		for _, word := range strings.Split(list, ",") {
 			n, err := strconv.Atoi(word)

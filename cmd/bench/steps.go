@@ -26,6 +26,7 @@ var steps = []step{
 	{"workers", (*bench).withWorkers},
 	{"log", (*bench).auditLog},
 	{"large", (*bench).large},
+	{"compare", (*bench).compare},
 }
 
 func stepNames() (names []string) {

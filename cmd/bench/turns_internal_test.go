@@ -1,0 +1,27 @@
+package main
+
+import (
+	"context"
+	"math"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestAMachineThatSlowsDownFavoursNeitherSide(t *testing.T) {
+	t.Parallel()
+	speed := 1000.0
+	at := func(share float64) probe {
+		return func(context.Context, string) (figures, error) {
+			speed *= 0.95
+			return figures{perSecond: share * speed}, nil
+		}
+	}
+	got, err := byTurns(t.Context(), "", 10, [2]probe{at(1), at(0.8)})
+	require.NoError(t, err)
+	require.Len(t, got[perSecond], 10)
+	ratio, low, high := got[perSecond].ratio()
+	require.InDelta(t, 0.8, ratio, 1e-9)
+	require.InDelta(t, 0.8*math.Pow(0.95, 2.0/3), low, 1e-9)
+	require.InDelta(t, 0.8/math.Pow(0.95, 2.0/3), high, 1e-9)
+}
