@@ -20,6 +20,7 @@ type late struct {
 	pool *pgxpool.Pool
 	conn *pgxpool.Conn // nil until it has begun, and once it is over
 	kept []*pgx.QueuedQuery
+	then []func()
 	over bool
 }
 
@@ -39,6 +40,9 @@ func within(ctx context.Context, pool *pgxpool.Pool, do func(pgx.Tx) error) (err
 
 // Later has statements sent with the next ones. Their errors are those of what is sent then.
 func (t *late) Later(b *pgx.Batch) { t.kept = append(t.kept, b.QueuedQueries...) }
+
+// AfterCommit has something done once the commit is known to have succeeded. It must not wait.
+func (t *late) AfterCommit(do func()) { t.then = append(t.then, do) }
 
 // SendBatch sends what has been kept, and b.
 func (t *late) SendBatch(ctx context.Context, b *pgx.Batch) pgx.BatchResults {
@@ -105,6 +109,9 @@ func (t *late) Commit(ctx context.Context) error {
 		return err
 	}
 	t.end()
+	for _, do := range t.then {
+		do()
+	}
 	return nil
 }
 

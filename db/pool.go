@@ -38,6 +38,8 @@ type PoolConfig struct {
 	Generic bool
 	// Replan has plans made anew every second. That is for few statements on a table that may go from empty to full at any time.
 	Replan bool
+	// Hasty has commits return before they are on the disk, or on a standby: a crash of Postgres may undo those that no other has followed.
+	Hasty bool
 	// MaxConns bounds the connections; 0 means 20.
 	MaxConns int32
 	// Tracer sees every statement. Nil: nobody does.
@@ -83,6 +85,9 @@ func Open(ctx context.Context, c PoolConfig) (*pgxpool.Pool, error) {
 		settings["plan_cache_mode"] = "force_generic_plan"
 		// A bitmap scan visits each dead row of an index again every time, until a vacuum; a plain one marks them.
 		settings["enable_bitmapscan"] = "off"
+	}
+	if c.Hasty {
+		settings["synchronous_commit"] = "off"
 	}
 	if c.Standby {
 		settings["default_transaction_read_only"] = "on"

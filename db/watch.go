@@ -23,6 +23,8 @@ const (
 	// all. A notification per transaction would take a lock that is global to Postgres
 	// at each commit.
 	announceEvery = 10 * time.Millisecond
+	// announceRest is the pause after one: each wakes two backends for every process.
+	announceRest = 20 * time.Millisecond
 	// maxPayload keeps a notification below Postgres's limit of 8,000 bytes.
 	maxPayload = 7900
 	// lookAgain is how often all that is waited for is read again, should a notification be
@@ -145,6 +147,7 @@ func (s *Store) announce(ctx context.Context) {
 				s.log.WarnContext(ctx, "cannot announce changes; other processes will look for themselves", slog.Any("error", err))
 			}
 		}
+		pause(ctx, announceRest)
 	}
 }
 

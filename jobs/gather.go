@@ -16,6 +16,14 @@ const unhurriedCooldown = 50 * time.Millisecond
 // gatherWorkers is how many of those jobs are taken at once, and so worked with a few statements.
 const gatherWorkers = 128
 
+// updateCooldown and updateWorkers are the same for changes to cards, of which a ticket has several within moments. The first after a
+// pause is shown at once. updatesAtOnce is how many tickets are read for them at a time.
+const (
+	updateCooldown = 4 * unhurriedCooldown
+	updateWorkers  = 4 * gatherWorkers
+	updatesAtOnce  = 1024
+)
+
 // cardsRest and longestRest bound how busy bringing cards up to date may keep a process: it rests for four times as long as it has worked.
 // What changes meanwhile is shown in one go, and Slack takes no more than about a change a second of a channel anyway.
 const (

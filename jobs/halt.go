@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/jackc/pgx/v5"
+
 	"countersign/approvals"
 	"countersign/db"
 )
@@ -17,7 +19,7 @@ func (r *Runner) Halted(ctx context.Context) (bool, error) {
 // Halt throws the kill switch: no process begins another upstream call until [Runner.Resume], whoever resumes the queue in the database.
 // Those under way end as they may. What is approved waits until its time to execute is over.
 func (r *Runner) Halt(ctx context.Context, by approvals.Actor, why string) error {
-	if err := r.river.QueuePause(ctx, kindExecute, nil); err != nil {
+	if err := pgx.BeginFunc(ctx, r.c.Pool, func(tx pgx.Tx) error { return r.river.QueuePauseTx(ctx, tx, kindExecute, nil) }); err != nil {
 		return fmt.Errorf("halt all calls: %w", err)
 	}
 	return r.c.Store.NoteServiceEvent(ctx, db.CallsStream, db.CallsHalted, by, map[string]string{"reason": why})
@@ -28,7 +30,7 @@ func (r *Runner) Resume(ctx context.Context, by approvals.Actor, why string) err
 	if err := r.c.Store.NoteServiceEvent(ctx, db.CallsStream, db.CallsResumed, by, map[string]string{"reason": why}); err != nil {
 		return err
 	}
-	if err := r.river.QueueResume(ctx, kindExecute, nil); err != nil {
+	if err := pgx.BeginFunc(ctx, r.c.Pool, func(tx pgx.Tx) error { return r.river.QueueResumeTx(ctx, tx, kindExecute, nil) }); err != nil {
 		return fmt.Errorf("make calls again: %w", err)
 	}
 	return nil

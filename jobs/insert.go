@@ -11,16 +11,24 @@ import (
 	"github.com/riverqueue/river/rivertype"
 )
 
-// patient is a transaction that sends statements with whatever it sends next.
-type patient interface{ Later(b *pgx.Batch) }
+// patient is a transaction that sends statements with whatever it sends next, and says when it is committed.
+type patient interface {
+	Later(b *pgx.Batch)
+	AfterCommit(do func())
+}
 
 // insert has River insert jobs in one round trip, or in that of what the transaction sends next. River by itself takes two or three.
 func (o *Outbox) insert(ctx context.Context, tx pgx.Tx, params []river.InsertManyParams) error {
-	g := &gathering{Tx: tx}
-	if _, err := o.client.InsertManyFastTx(context.WithValue(ctx, gathered{}, g), g, params); err != nil {
+	g, client := &gathering{Tx: tx}, o.client
+	p, waits := tx.(patient)
+	if waits && o.bell.heard.Load() {
+		client = o.sparing
+		p.AfterCommit(func() { o.bell.ring(g.ready) })
+	}
+	if _, err := client.InsertManyFastTx(context.WithValue(ctx, gathered{}, g), g, params); err != nil {
 		return err
 	}
-	if p, ok := tx.(patient); ok {
+	if waits {
 		p.Later(&g.batch)
 		return nil
 	}
@@ -33,6 +41,7 @@ type gathering struct {
 
 	batch pgx.Batch
 	jobs  int64
+	ready []string // the queue of each that is due at once
 }
 
 // gathered is the key of a gathering.
@@ -83,6 +92,9 @@ func (g *gathering) queue(params []*rivertype.JobInsertParams) {
 	for i, p := range params {
 		args[i], metadata[i], kinds[i], queues[i], states[i] = string(p.EncodedArgs), string(p.Metadata), p.Kind, p.Queue, string(p.State)
 		attempts[i], priorities[i], at[i] = p.MaxAttempts, p.Priority, p.ScheduledAt
+		if p.State == rivertype.JobStateAvailable {
+			g.ready = append(g.ready, p.Queue)
+		}
 	}
 	g.batch.Queue(`INSERT INTO river_job (args, metadata, kind, queue, state, max_attempts, priority, scheduled_at)
 		SELECT args, coalesce(nullif(metadata, '')::jsonb, '{}'), kind, queue, state::river_job_state, max_attempts, priority, coalesce(at, now())

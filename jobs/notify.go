@@ -2,6 +2,8 @@ package jobs
 
 import (
 	"context"
+	"errors"
+	"slices"
 
 	"countersign/approvals"
 )
@@ -43,4 +45,12 @@ func (r *Runner) updateCards(ctx context.Context, args UpdateCardsArgs) error {
 		return nil
 	}
 	return r.shown.do(ctx, args.TicketIDs...)
+}
+
+// show is one round of updateCards.
+func (r *Runner) show(ctx context.Context, ids []string) (err error) {
+	for some := range slices.Chunk(ids, updatesAtOnce) {
+		err = errors.Join(err, r.c.Notifier.Changed(ctx, some...))
+	}
+	return err
 }

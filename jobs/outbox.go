@@ -15,18 +15,33 @@ import (
 )
 
 // Outbox turns effects into River jobs inside the transaction that caused them.
-type Outbox struct{ client *river.Client[pgx.Tx] }
+type Outbox struct {
+	// client tells all processes of new jobs; sparing does so less often, where the bell tells this one.
+	client, sparing *river.Client[pgx.Tx]
+	bell            bell
+}
+
+// othersEvery is how often at most a process that works its own jobs tells the others of them, for each queue. It knows their tickets
+// and has signed their events, so that they cost it least; others take what it has no room for.
+const othersEvery = 250 * time.Millisecond
 
 // NewOutbox makes an outbox. It only inserts and needs no connection of its own.
-func NewOutbox() (*Outbox, error) {
-	// The cooldown decides how often an insert may wake the workers of any process.
-	client, err := river.NewClient(riverpgxv5.New(nil), &river.Config{
-		FetchCooldown: fetchCooldown, Middleware: []rivertype.Middleware{river.JobInsertMiddlewareFunc(atOnce)},
-	})
+func NewOutbox() (_ *Outbox, err error) {
+	o := &Outbox{}
+	if o.client, err = inserter(fetchCooldown); err == nil {
+		o.sparing, err = inserter(othersEvery)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("make insert-only River client: %w", err)
 	}
-	return &Outbox{client: client}, nil
+	return o, nil
+}
+
+// inserter wakes the workers of a queue at most once in so long.
+func inserter(every time.Duration) (*river.Client[pgx.Tx], error) {
+	return river.NewClient(riverpgxv5.New(nil), &river.Config{
+		FetchCooldown: every, Middleware: []rivertype.Middleware{river.JobInsertMiddlewareFunc(atOnce)},
+	})
 }
 
 // Enqueue inserts a job for each effect. People

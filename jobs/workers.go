@@ -43,8 +43,11 @@ const (
 )
 
 // RiverPool is how [Config.River] is best connected. Planning a fetch takes longer than making it, but a plan from when there were no
-// jobs reads all of them. The connections are for calls, callbacks, completions and the rest.
-func RiverPool() db.PoolConfig { return db.PoolConfig{MaxConns: 4, Generic: true, Replan: true} }
+// jobs reads all of them. The connections are for calls, callbacks, completions and the rest. Should Postgres forget that a job was
+// fetched or completed it is worked again, as any may be: what is done once is so by its ticket's row.
+func RiverPool() db.PoolConfig {
+	return db.PoolConfig{MaxConns: 4, Generic: true, Replan: true, Hasty: true}
+}
 
 // Config says what the workers work with.
 type Config struct {
@@ -53,7 +56,7 @@ type Config struct {
 	Store *db.Store
 	// River is what jobs are fetched and completed through, see [RiverPool]. Nil: Pool.
 	River *pgxpool.Pool
-	// Outbox inserts the jobs a sweep finds missing. Required.
+	// Outbox inserts the jobs a sweep finds missing. Required, and best that of Store: the workers then hear of its jobs at once.
 	Outbox *Outbox
 	// Policy is the configuration in force, with what is known of Slack's people. It must
 	// return the same pointer until that is another. Required.
@@ -74,6 +77,8 @@ type Config struct {
 	// Lease is how long a worker may be silent before its claims are taken from it; 0
 	// means 10 s. SweepEvery is the pause between two sweeps; 0 means 1 s.
 	Lease, SweepEvery time.Duration
+	// PollEvery is the pause between two looks for jobs that nobody has told of; 0 means 500 ms.
+	PollEvery time.Duration
 	// AlarmEvery is the pause between two looks for due timers; 0 means 250 ms.
 	AlarmEvery time.Duration
 	// OverdueGrace is how late a timer may be before the sweeper fires it itself; 0 means
@@ -152,9 +157,9 @@ func New(c Config) (*Runner, error) {
 	if c.Notifier != nil {
 		r.told.work = func(ctx context.Context, events []approvals.Notify) error { return c.Notifier.Notify(ctx, events...) }
 		r.shown.rest = cardsRest
-		r.shown.work = func(ctx context.Context, ids []string) error { return c.Notifier.Changed(ctx, ids...) }
+		r.shown.work = r.show
 	}
-	r.river, err = river.NewClient(riverpgxv5.New(cmp.Or(c.River, c.Pool)), r.riverConfig())
+	r.river, err = river.NewClient(belled{riverpgxv5.New(cmp.Or(c.River, c.Pool)), &c.Outbox.bell}, r.riverConfig())
 	if err != nil {
 		return nil, fmt.Errorf("make River client: %w", err)
 	}
@@ -170,6 +175,7 @@ func (c Config) withDefaults() Config {
 	}
 	c.Lease = cmp.Or(c.Lease, crashpoint.Lease(10*time.Second))
 	c.SweepEvery = cmp.Or(c.SweepEvery, time.Second)
+	c.PollEvery = cmp.Or(c.PollEvery, fetchPoll)
 	c.AlarmEvery = cmp.Or(c.AlarmEvery, 250*time.Millisecond)
 	c.OverdueGrace = cmp.Or(c.OverdueGrace, 8*time.Second)
 	c.UnstartedGrace = cmp.Or(c.UnstartedGrace, 15*time.Second)
@@ -184,7 +190,7 @@ func (c Config) withDefaults() Config {
 func (r *Runner) riverConfig() *river.Config {
 	return &river.Config{
 		ID: r.id, Logger: slog.New(quieter{r.log.Handler()}), Workers: r.workers(),
-		FetchCooldown: fetchCooldown, FetchPollInterval: fetchPoll, FetchOnlyKnownKinds: true,
+		FetchCooldown: fetchCooldown, FetchPollInterval: r.c.PollEvery, FetchOnlyKnownKinds: true,
 		JobTimeout: jobTimeout, RescueStuckJobsAfter: neverRescue, SoftStopTimeout: softStop,
 		// Short retention: finished jobs say nothing that the audit trail does not, and
 		// dead rows slow every fetch.
@@ -195,7 +201,7 @@ func (r *Runner) riverConfig() *river.Config {
 		Middleware:        r.around(),
 		Test:              river.TestConfig{Time: riverTime{r.c.Store.Now}}, // there is no other field for a clock
 		Queues: map[string]river.QueueConfig{
-			kindNotify: {MaxWorkers: gatherWorkers, FetchCooldown: unhurriedCooldown}, kindUpdateCard: {MaxWorkers: gatherWorkers, FetchCooldown: unhurriedCooldown}, kindRemind: {MaxWorkers: 4},
+			kindNotify: {MaxWorkers: gatherWorkers, FetchCooldown: unhurriedCooldown}, kindUpdateCard: {MaxWorkers: updateWorkers, FetchCooldown: updateCooldown}, kindRemind: {MaxWorkers: 4},
 			kindEscalate: {MaxWorkers: 4}, kindExpire: {MaxWorkers: 4}, kindRelease: {MaxWorkers: 4}, kindExecute: {MaxWorkers: r.c.Executions},
 			kindDeliver: {MaxWorkers: deliverWorkers}, kindReencrypt: {MaxWorkers: 1},
 		},
@@ -248,6 +254,7 @@ func (r *Runner) Start(ctx context.Context) error {
 		return fmt.Errorf("start River: %w", err)
 	}
 	r.directs.begin()
+	r.c.Outbox.bell.heard.Store(true)
 	return nil
 }
 
@@ -260,6 +267,7 @@ func (r *Runner) Stop(ctx context.Context) error {
 		return nil
 	}
 	r.directs.refuse()
+	r.c.Outbox.bell.heard.Store(false)
 	err := r.river.Stop(ctx)
 	if err != nil {
 		cut, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
