@@ -18,6 +18,7 @@ import (
 	"countersign/audit"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/health"
 )
 
 // made is under which a context has the list of the statements that were made with it.
@@ -129,36 +130,75 @@ func planBeforeABacklog(t *testing.T, history int) {
 	f, _ := listed(t)
 	open, owner := f.submit(t, plan(stage(1))), superuser(t, f.url)
 	fill(t, owner, open.ID)
-	for _, sql := range []string{
-		`CREATE TEMP TABLE later_cards AS TABLE cards`,
-		`SET plan_cache_mode = force_generic_plan; SET enable_seqscan = off; SET enable_hashjoin = off; SET enable_mergejoin = off; SET enable_material = off`,
-	} {
-		exec(t, owner, sql)
-	}
+	exec(t, owner, `CREATE TEMP TABLE later_cards AS TABLE cards`)
+	exec(t, owner, plannedOnce)
 	list := statementsOfTelling(t, f, open)
-	read := func(q pgx.QueuedQuery) (rows int) {
-		const sofar = `SELECT sum(pg_stat_get_xact_tuples_returned(oid))::int FROM pg_class WHERE relnamespace = 'public'::regnamespace`
-		var before int
-		exec(t, owner, `BEGIN`)
-		defer exec(t, owner, `ROLLBACK`)
-		require.NoError(t, owner.QueryRow(t.Context(), sofar).Scan(&before))
-		exec(t, owner, q.SQL, q.Arguments...)
-		require.NoError(t, owner.QueryRow(t.Context(), sofar).Scan(&rows))
-		return rows - before
-	}
 	exec(t, owner, `TRUNCATE cards CASCADE`)
 	exec(t, owner, `INSERT INTO slack_outbox (id, name, kind, destination, priority, state, done_at, reason)
 		SELECT gen_random_uuid(), n, 'notice', 'C1', 2, 'dropped', now(), 'long ago' FROM generate_series(1, $1::int) n`, history)
 	exec(t, owner, `VACUUM ANALYZE`)
 	for _, q := range list {
-		read(q) // which has it planned
+		readAsPlanned(t, owner, q, returned) // which has it planned
 	}
 	exec(t, owner, `UPDATE deliveries SET state = 'pending', next_attempt_at = now()`)
 	exec(t, owner, `INSERT INTO cards TABLE later_cards`)
 	exec(t, owner, `INSERT INTO slack_outbox (id, name, ticket_id, handle, kind, destination, priority)
 		SELECT gen_random_uuid(), handle, ticket_id, handle, 'card', 'C1', 8 FROM cards`)
 	for _, q := range list {
-		assert.Less(t, read(q), 1500, q.SQL)
+		assert.Less(t, readAsPlanned(t, owner, q, returned), 1500, q.SQL)
+	}
+}
+
+// plannedOnce has a connection plan as those of shared transactions do.
+const plannedOnce = `SET plan_cache_mode = force_generic_plan; SET enable_seqscan = off; SET enable_hashjoin = off; SET enable_mergejoin = off; SET enable_material = off`
+
+// What Postgres counts: entries of indexes, dead ones too, and live rows that they led to.
+const returned, fetched = "returned", "fetched"
+
+// readAsPlanned says how much a statement looks at by the plan that a connection has for it, and undoes it.
+func readAsPlanned(t *testing.T, owner *pgx.Conn, q pgx.QueuedQuery, counted string) (rows int) {
+	t.Helper()
+	sofar := `SELECT sum(pg_stat_get_xact_tuples_` + counted + `(oid))::int FROM pg_class WHERE relnamespace = 'public'::regnamespace`
+	var before int
+	exec(t, owner, `BEGIN`)
+	defer exec(t, owner, `ROLLBACK`)
+	require.NoError(t, owner.QueryRow(t.Context(), sofar).Scan(&before))
+	exec(t, owner, q.SQL, q.Arguments...)
+	require.NoError(t, owner.QueryRow(t.Context(), sofar).Scan(&rows))
+	return rows - before
+}
+
+// While there are few callbacks, the index of all that an endpoint ever had looks as good as any.
+func TestPlansFromAmongFewCallbacksDoNotReadAllThatFollow(t *testing.T) {
+	t.Parallel()
+	f, _ := listed(t)
+	owner := superuser(t, f.url)
+	first := f.owed(t)
+	exec(t, owner, `VACUUM ANALYZE`)
+	_, err := f.record(t, f.claimDelivery(t, first, "worker", terms(8, health.Rate{})), true)
+	require.NoError(t, err)
+	var list []pgx.QueuedQuery
+	ctx := context.WithValue(t.Context(), made{}, &list)
+	c, err := f.store.ClaimDelivery(ctx, f.owed(t), "worker", terms(8, health.Rate{}))
+	require.NoError(t, err)
+	_, err = recordOn(ctx, f.store, c, true)
+	require.NoError(t, err)
+	list = slices.DeleteFunc(list, func(q pgx.QueuedQuery) bool { return !strings.HasPrefix(q.SQL, "SELECT") || len(q.Arguments) == 0 })
+	require.NotEmpty(t, list)
+	exec(t, owner, plannedOnce+`; SET enable_bitmapscan = off; SET session_replication_role = replica`)
+	for round, more := range []int{0, 100, 400, 5000} {
+		exec(t, owner, `INSERT INTO deliveries (ticket_id, seq, message_id, event_type, url, payload, state, attempts, created_at, next_attempt_at, endpoint_id)
+			SELECT 'tkt_' || id, 1, 'msg_' || id, 'ticket.denied', '', '', 'pending', 1, now(), now(), $1
+			FROM generate_series(1, $2::int) n, lpad((10 * n + $3)::text, 26, '0') id`, c.EndpointID, more, round)
+		exec(t, owner, `UPDATE deliveries SET claimed_by = 'worker', claimed_until = now() WHERE state = 'pending'`)
+		exec(t, owner, `UPDATE deliveries SET claimed_by = NULL, claimed_until = NULL, state = 'delivered', next_attempt_at = NULL WHERE state = 'pending'`)
+		for _, q := range list {
+			assert.Less(t, readAsPlanned(t, owner, q, fetched), 50, "by a plan from before %d more: %s", more, q.SQL)
+		}
+		exec(t, owner, `DISCARD PLANS`)
+		for _, q := range list {
+			readAsPlanned(t, owner, q, fetched)
+		}
 	}
 }
 

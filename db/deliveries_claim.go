@@ -95,8 +95,13 @@ type DeliveryClaim struct {
 	stored stored // what Payload is made of
 }
 
-// claimedNow counts what is being sent to the endpoint $1.
-const claimedNow = `(SELECT count(*) FROM deliveries c WHERE c.endpoint_id = $1 AND c.claimed_by IS NOT NULL AND c.claimed_until > clock_timestamp())`
+// claimedAt, an endpoint and claimedEnd count what is being sent there. Asking for them in the order of their own index keeps Postgres
+// from taking that of all which the endpoint ever had.
+const (
+	claimedAt  = `(SELECT count(*) FROM (SELECT FROM deliveries c WHERE c.endpoint_id = `
+	claimedEnd = ` AND c.claimed_by IS NOT NULL AND c.claimed_until > (SELECT clock_timestamp()) ORDER BY c.claimed_until) claimed)`
+	claimedNow = claimedAt + `$1` + claimedEnd
+)
 
 // ClaimDelivery takes up a delivery, to send it, if its endpoint takes it now: it is enabled
 // and has agreed, it did not ask to be left alone, its breaker is closed, fewer than it takes
@@ -195,7 +200,7 @@ func putOff(ctx context.Context, tx pgx.Tx, d Delivery) error {
 const (
 	wantedDelivery = `SELECT ` + deliveryColumns + storedPayload + `, clock_timestamp(),
 		coalesce((SELECT traceparent FROM traces WHERE ticket_id = d.ticket_id), ''),
-		(SELECT count(*) FROM deliveries c WHERE c.endpoint_id = d.endpoint_id AND c.claimed_by IS NOT NULL AND c.claimed_until > clock_timestamp())` + fromDeliveries
+		` + claimedAt + `d.endpoint_id` + claimedEnd + fromDeliveries
 	nextAt = `WHERE d.endpoint_id = $1 AND d.state = 'pending' AND d.next_attempt_at <= statement_timestamp()
 		AND (d.claimed_until IS NULL OR d.claimed_until <= clock_timestamp()) ORDER BY d.next_attempt_at LIMIT $2`
 )

@@ -228,12 +228,14 @@ func findWanted(ctx context.Context, tx pgx.Tx, asks []*claiming, locked *Endpoi
 		f.endpoints[locked.ID] = *locked
 	} else {
 		b.Queue(`SELECT `+endpointColumns+` FROM callback_endpoints e WHERE e.id IN (
-			SELECT unnest($1::text[]) UNION SELECT d.endpoint_id FROM unnest($2::text[], $3::bigint[]) AS w(ticket_id, seq) JOIN deliveries d USING (ticket_id, seq)
-			WHERE `+stateOfRow+` = 'pending' AND (d.claimed_until IS NULL OR d.claimed_until <= clock_timestamp())) FOR NO KEY UPDATE SKIP LOCKED`,
+			SELECT unnest($1::text[]) UNION SELECT (SELECT d.endpoint_id FROM deliveries d WHERE d.ticket_id = w.ticket_id AND d.seq = w.seq
+				AND `+stateOfRow+` = 'pending' AND (d.claimed_until IS NULL OR d.claimed_until <= clock_timestamp()))
+			FROM unnest($2::text[], $3::bigint[]) AS w(ticket_id, seq)) FOR NO KEY UPDATE SKIP LOCKED`,
 			endpoints, tickets, seqs).Query(eachRow(scanEndpoint, func(e Endpoint) { f.endpoints[e.ID] = e }))
 	}
 	if len(tickets) > 0 {
-		b.Queue(wantedDelivery+`JOIN unnest($1::text[], $2::bigint[]) AS w(ticket_id, seq) ON w.ticket_id = d.ticket_id AND w.seq = d.seq`, tickets, seqs).Query(
+		b.Queue(`SELECT one.* FROM unnest($1::text[], $2::bigint[]) AS w(ticket_id, seq),
+			LATERAL (`+wantedDelivery+`WHERE d.ticket_id = w.ticket_id AND d.seq = w.seq OFFSET 0) one`, tickets, seqs).Query(
 			f.read(func(c DeliveryClaim) { f.named[Wanted{TicketID: c.TicketID, Seq: c.Seq}] = c }))
 	}
 	for _, id := range endpoints { // more than are wanted: some of them may be named as well

@@ -133,9 +133,9 @@ func (w *writes) queueWaiting() {
 		if asked[x.endpointID] = append(asked[x.endpointID], x.answer); len(asked[x.endpointID]) > 1 {
 			continue // one look answers all who ask
 		}
-		w.Queue(`SELECT EXISTS (SELECT FROM deliveries d WHERE d.endpoint_id = $1 AND d.state = 'pending'
-			AND d.next_attempt_at <= statement_timestamp() - CASE WHEN 2 * `+claimedNow+` >= $2 THEN interval '0' ELSE $3 END
-			AND (d.claimed_until IS NULL OR d.claimed_until <= statement_timestamp()))`, x.endpointID, x.concurrency, jobFor).QueryRow(func(row pgx.Row) error {
+		w.Queue(`SELECT coalesce((SELECT d.next_attempt_at FROM deliveries d WHERE d.endpoint_id = $1 AND d.state = 'pending'
+			AND (d.claimed_until IS NULL OR d.claimed_until <= statement_timestamp()) ORDER BY d.next_attempt_at LIMIT 1)
+			<= statement_timestamp() - CASE WHEN 2 * `+claimedNow+` >= $2 THEN interval '0' ELSE $3 END, false)`, x.endpointID, x.concurrency, jobFor).QueryRow(func(row pgx.Row) error {
 			var waiting bool
 			if err := row.Scan(&waiting); err != nil {
 				return fmt.Errorf("look who waits at the endpoint: %w", err)
