@@ -2,44 +2,50 @@ package db
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 )
 
-// planAge is how long a connection keeps its first plans; each time after it is twice as long, but see [PoolConfig.Replan].
-const planAge = time.Second
+const (
+	// planAge is how long a connection keeps its plans at least, planGrowth how many times as much its pool has to have done by then
+	// as when they were made; but see [PoolConfig.Replan].
+	planAge    = time.Second
+	planGrowth = 3
+)
 
-type plans struct {
-	every time.Duration
-	until time.Time
+// planner renews the plans of one pool.
+type planner struct {
+	always bool
+	uses   atomic.Int64
 }
 
-// renewPlans has Postgres forget the plans of a connection that was given back, if they are due. A plan is only as good as what the
+// plans says when those of a connection were made.
+type plans struct {
+	at   time.Time
+	uses int64
+}
+
+// renew has Postgres forget the plans of a connection that was given back, if they are due. A plan is only as good as what the
 // tables held when it was made, and Postgres itself makes new ones only once it has analysed a table, which is a minute after
-// it has grown. In that minute an index that looked as good as another can be read from end to end, for each ticket.
-func (c PoolConfig) renewPlans(conn *pgx.Conn) bool {
+// it has grown. In that minute an index that looked as good as another can be read from end to end, for each ticket. Tables grow with
+// what is done, not with time: a connection that a burst has just opened keeps its plans.
+func (p *planner) renew(conn *pgx.Conn) bool {
 	const key = "countersign plans"
 	data := conn.PgConn().CustomData()
-	p, known := data[key].(plans)
-	now := time.Now() //nolint:forbidigo // an age, which decides nothing
-	switch {
-	case !known:
-		p.every = planAge
-	case now.Before(p.until):
-		return true
-	default:
+	now := plans{time.Now(), p.uses.Add(1)} //nolint:forbidigo // an age, which decides nothing
+	if made, known := data[key].(plans); known {
+		if now.at.Sub(made.at) < planAge || !p.always && now.uses < planGrowth*made.uses {
+			return true
+		}
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		defer cancel()
 		if _, err := conn.Exec(ctx, "DISCARD PLANS"); err != nil {
 			return false
 		}
-		if !c.Replan {
-			p.every *= 2
-		}
 	}
-	p.until = now.Add(p.every)
-	data[key] = p
+	data[key] = now
 	return true
 }
 

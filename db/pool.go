@@ -42,6 +42,8 @@ type PoolConfig struct {
 	Hasty bool
 	// MaxConns bounds the connections; 0 means 20.
 	MaxConns int32
+	// MinConns are kept open. To open one costs as much as ten submits, which a burst would otherwise pay when it can least afford to.
+	MinConns int32
 	// Tracer sees every statement. Nil: nobody does.
 	Tracer pgx.QueryTracer
 	// Logger: nil means slog.Default().
@@ -64,6 +66,7 @@ func Open(ctx context.Context, c PoolConfig) (*pgxpool.Pool, error) {
 	if cfg.MaxConns == 0 {
 		cfg.MaxConns = 20
 	}
+	cfg.MinConns, cfg.MaxConnLifetimeJitter = c.MinConns, cfg.MaxConnLifetime/4 // not all anew at once
 	cfg.MaxConnIdleTime = 5 * time.Minute
 	cfg.ConnConfig.Tracer = c.Tracer
 	cfg.ConnConfig.ConnectTimeout = 5 * time.Second
@@ -100,7 +103,7 @@ func Open(ctx context.Context, c PoolConfig) (*pgxpool.Pool, error) {
 		lookOut(cfg.ConnConfig, c.Logger)
 	}
 	var once sync.Once
-	cfg.AfterRelease = c.renewPlans
+	cfg.AfterRelease = (&planner{always: c.Replan}).renew
 	cfg.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
 		return actAs(ctx, conn, c.Role, begin, &once, c.Logger)
 	}

@@ -61,12 +61,32 @@ func TestPlansThatAreToStayYoungAreRenewedEverySecond(t *testing.T) {
 	pool, err := db.Open(t.Context(), db.PoolConfig{URL: dbtest.Database(t), MaxConns: 1, Replan: true, Tracer: &said})
 	require.NoError(t, err)
 	defer pool.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), 14*time.Second) // others are for the fourth time after 15
+	ctx, cancel := context.WithTimeout(t.Context(), 12*time.Second) // others are for the fourth time after 27
 	defer cancel()
 	dbtest.Eventually(t, "four renewals", func() bool {
 		require.NoError(t, pool.Ping(ctx))
 		return said.Load() >= 4
 	})
+}
+
+func TestPlansAreRenewedAsWorkIsDoneAndNotAsTimeGoesBy(t *testing.T) {
+	t.Parallel()
+	var said discards
+	pool, err := db.Open(t.Context(), db.PoolConfig{URL: dbtest.Database(t), MaxConns: 1, Tracer: &said})
+	require.NoError(t, err)
+	defer pool.Close()
+	after := func(uses int, seconds float64) int32 {
+		for range uses {
+			require.NoError(t, pool.Ping(t.Context()))
+		}
+		_, err := pool.Exec(t.Context(), `SELECT pg_sleep($1)`, seconds)
+		require.NoError(t, err)
+		require.NoError(t, pool.Ping(t.Context())) // it has been given back by then
+		return said.Swap(0)
+	}
+	require.NotZero(t, after(10, 1.1))
+	require.Zero(t, after(0, 2.1))
+	require.NotZero(t, after(30, 0))
 }
 
 // discards counts how often plans are thrown away.

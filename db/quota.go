@@ -17,6 +17,9 @@ const (
 	// long one without is refused without being counted again.
 	recountEvery = 20 * retryFull
 	retryFull    = 500 * time.Millisecond
+	// countedEach is for how many unfinished tickets a count is relied upon once more for recountEvery. Submits wait for it, and so many
+	// take it a millisecond.
+	countedEach = 1000
 	// share is the part of what a caller has left that a process may use up without counting
 	// again. Up to as many processes can do so at the same time.
 	share = 16
@@ -24,7 +27,7 @@ const (
 
 // quotas keeps count of callers' unfinished tickets, or rather keeps from counting them: as
 // long as a caller is far from its quota, its submits cost no statement more. Each process
-// counts when it has used up its share of what was left, and at least every recountEvery.
+// counts when it has used up its share of what was left, and every recountEvery while there are few.
 //
 // When nothing is left to share, each transaction counts, one at a time for each caller
 // across all processes, so that the quota is exact there. It can be overshot only by shares
@@ -40,6 +43,7 @@ type headroom struct {
 	quota int
 	free  int  // it may open so many more without being counted
 	full  bool // it may open none
+	keep  int  // so many times that it would be forgotten
 }
 
 func newQuotas() *quotas { return &quotas{callers: make(map[string]*headroom)} }
@@ -58,11 +62,16 @@ func (q *quotas) forget(ctx context.Context) {
 	}
 }
 
-// drop forgets all callers, or those without room.
+// drop forgets callers without room, or also those whose count is old.
 func (q *quotas) drop(all bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	maps.DeleteFunc(q.callers, func(_ string, h *headroom) bool { return all || h.full })
+	maps.DeleteFunc(q.callers, func(_ string, h *headroom) bool {
+		if all {
+			h.keep--
+		}
+		return h.keep < 0 || h.full
+	})
 }
 
 // near returns those members of a batch whose callers may be close to their quota. The
@@ -95,7 +104,7 @@ func (q *quotas) counted(g group, open, opening int) {
 	defer q.mu.Unlock()
 	left := g.quota - open - opening
 	// What is being opened may yet fail, so that only what was there makes it full.
-	q.callers[g.caller] = &headroom{quota: g.quota, free: max(0, left/share), full: open >= g.quota}
+	q.callers[g.caller] = &headroom{quota: g.quota, free: max(0, left/share), full: open >= g.quota, keep: open / countedEach}
 }
 
 // group is the members of a batch that one caller's quota is for.

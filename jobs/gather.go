@@ -31,10 +31,13 @@ const (
 	longestRest = 500 * time.Millisecond
 )
 
+// gatherFor is how long the first job of a fetch waits for the others, or it would have a round to itself.
+const gatherFor = time.Millisecond
+
 // errPanicked is how a round ended whose work panicked.
 var errPanicked = errors.New("working several jobs together panicked")
 
-// gatherer works jobs of one kind together: whoever comes while some are at work waits and goes with the next. One that is alone waits for nobody.
+// gatherer works jobs of one kind together: whoever comes while some are at work waits and goes with the next.
 type gatherer[T any] struct {
 	work func(context.Context, []T) error
 	// rest is how many times as long as a round took nobody begins the next. Zero: it begins at once.
@@ -85,7 +88,7 @@ func (g *gatherer[T]) run(ctx context.Context, r *round[T]) {
 		<-r.before
 	}
 	defer close(r.done)
-	<-time.After(time.Until(g.free)) //nolint:forbidigo // how long work took is no fact that anybody keeps
+	<-time.After(max(time.Until(g.free), gatherFor)) //nolint:forbidigo // how long work took is no fact that anybody keeps
 	g.mu.Lock()
 	g.next = nil
 	g.mu.Unlock()

@@ -106,11 +106,11 @@ func newService(ctx context.Context, c serviceConfig) (_ *service, err error) {
 		return nil, err
 	}
 	s.closes = append(s.closes, s.closeTelemetry)
-	pool, err := s.connect(ctx, db.PoolConfig{MaxConns: ownConns()})
+	pool, err := s.connect(ctx, db.PoolConfig{MaxConns: ownConns(), MinConns: 4})
 	if err != nil {
 		return nil, err
 	}
-	shared, err := s.connect(ctx, db.PoolConfig{MaxConns: db.SharedConns, Generic: true})
+	shared, err := s.connect(ctx, db.PoolConfig{MaxConns: db.SharedConns, MinConns: db.SharedConns / 2, Generic: true})
 	if err != nil {
 		return nil, err
 	}
