@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"math"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -14,21 +15,25 @@ import (
 )
 
 const (
-	// floodFrom is how many submits of a caller are refused within a second until it counts as flooding, floodFor for how long after.
+	// floodFrom is how many submits of a caller are refused within a second until it counts as flooding, besides twice its pace: so a steady
+	// one that a stall has had refused is no flood, and the brake's own refusals cannot keep it one. floodFor is for how long after.
 	floodFrom = 200
 	floodFor  = 2 * time.Second
 	// companyFor is for how long after its last submit a caller is one to be considerate of.
 	companyFor = time.Minute
 	// leastShare and mostShare bound how many submits a second are taken of a caller that floods; at the most all are.
-	leastShare, mostShare = 10, 1000
+	leastShare, mostShare = 5, 1000
 	// slowFrom is how many times its usual time a submit takes that was held up; firstUsual is the usual time of a caller that is new.
 	slowFrom   = 3
 	firstUsual = 3 * time.Millisecond
-	// The share shrinks with each submit of another caller that was held up, and grows with each that was not: it comes to rest
-	// where one in thirty is. It grows likewise with each silence without any, or a steady caller that a stall has had refused would
-	// be kept a flood by the brake's own refusals: from the least to the most takes 23 seconds.
-	shrinks, grows = 0.75, 1.01
-	silence        = 50 * time.Millisecond
+	// The share shrinks with each submit of another caller that was held up. It grows with each that was not, once so many in a row as
+	// trustAfter: that keeps those that are below one in a hundred. While nobody else has submitted for a silence it grows with each step of
+	// time, from the least to the most in 14 seconds.
+	shrinks, grows = 0.25, 1.02
+	trustAfter     = 300
+	silence, step  = time.Second, 50 * time.Millisecond
+	// paceKept is how much of a caller's pace is left after a second.
+	paceKept = 0.9
 )
 
 // brake keeps a caller that floods from slowing the others down. Taking turns is not enough for that: each submit that is taken brings
@@ -42,6 +47,8 @@ type brake struct {
 	share  float64
 	until  time.Time
 	judged time.Time // when share was last set
+	heard  time.Time // the last submit of somebody who does not flood
+	unheld int       // how many of those in a row were not held up
 }
 
 // habit is how one caller submits.
@@ -51,10 +58,11 @@ type habit struct {
 	burst time.Time     // when it last had many under way
 	held  time.Time     // until when those wait
 
-	refused int
-	since   time.Time // when refused began to count
-	floods  time.Time // until when
-	next    time.Time // when its share allows another
+	pace          float64 // submits a second, in those seconds in which none was refused
+	sent, refused int
+	since         time.Time // when those began to count
+	floods        time.Time // until when
+	next          time.Time // when its share allows another
 }
 
 func (b *brake) of(caller string) *habit {
@@ -67,19 +75,68 @@ func (b *brake) of(caller string) *habit {
 	return b.callers[caller]
 }
 
+// count begins anew after a second.
+func (h *habit) count(now time.Time) {
+	over := now.Sub(h.since).Abs().Seconds()
+	if over <= 1 {
+		return
+	}
+	if h.refused > 0 {
+		h.pace *= math.Pow(paceKept, over-1)
+	} else {
+		kept := math.Pow(paceKept, over)
+		h.pace = kept*h.pace + (1-kept)*float64(h.sent)/over
+	}
+	h.sent, h.refused, h.since = 0, 0, now
+}
+
+// standing is how a submit finds the brake.
+type standing int
+
+const (
+	unbraked    standing = iota // nobody floods
+	besideFlood                 // somebody else does
+	withinShare                 // its caller does
+	beyondShare                 // and has had as much as it gets for now
+)
+
+// arrives notes a submit before anything is done about it.
+func (b *brake) arrives(caller string, now time.Time) standing {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	h := b.of(caller)
+	h.count(now)
+	h.sent++
+	switch {
+	case !now.Before(b.until):
+		return unbraked
+	case !now.Before(h.floods):
+		return besideFlood
+	case b.spent(h, now):
+		return beyondShare
+	}
+	return withinShare
+}
+
+// spent reports whether a flood has had its share.
+func (b *brake) spent(h *habit, now time.Time) bool {
+	if now.Sub(b.heard) > silence && now.Sub(b.judged) > step {
+		b.scale(grows, now)
+	}
+	return now.Before(h.next)
+}
+
 // refused notes a submit that was one too many, for whatever limit, and reports whether a flood has begun with it.
 func (b *brake) refused(caller string, now time.Time) (begun bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	h := b.of(caller)
-	if now.Sub(h.since) > time.Second {
-		h.refused, h.since = 0, now
-	}
-	if h.refused++; h.refused < floodFrom {
+	h.count(now)
+	if h.refused++; h.refused < floodFrom+int(2*h.pace) {
 		return false
 	}
 	if !now.Before(b.until) {
-		b.share, b.judged = leastShare, now
+		b.share, b.judged, b.unheld = leastShare, now, 0
 	}
 	begun = !now.Before(h.floods)
 	h.floods, b.until = now.Add(floodFor), now.Add(floodFor)
@@ -92,17 +149,22 @@ func (b *brake) took(caller string, d time.Duration, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	h := b.of(caller)
-	h.taken = now
+	if h.taken = now; now.Before(h.floods) {
+		return
+	}
+	b.heard = now
 	switch quiet := !now.Before(b.until); {
 	case quiet && d > h.usual:
 		h.usual += h.usual / 20
 	case quiet:
 		h.usual = max(h.usual-h.usual/20, time.Millisecond)
-	case now.Before(h.floods):
 	case d > slowFrom*h.usual:
+		b.unheld = 0
 		if b.scale(shrinks, now); b.share == leastShare { // at which the flood is hardly why
 			h.usual += h.usual / 100
 		}
+	case b.unheld < trustAfter:
+		b.unheld++
 	default:
 		b.scale(grows, now)
 	}
@@ -120,10 +182,7 @@ func (b *brake) admits(caller string, now time.Time) bool {
 	if h == nil || !now.Before(h.floods) {
 		return true
 	}
-	if now.Sub(b.judged) > silence {
-		b.scale(grows, now)
-	}
-	if now.Before(h.next) {
+	if b.spent(h, now) {
 		return false
 	}
 	if b.share < mostShare && b.hasCompany(h, now) {
@@ -150,8 +209,7 @@ func (s *Server) braked(next echo.HandlerFunc) echo.HandlerFunc {
 			return err
 		}
 		if !s.brake.admits(x.who(), s.now()) {
-			s.tooMuch(ctx, x)
-			return overShare()
+			return s.turnAway(ctx, x)
 		}
 		return next(c)
 	})

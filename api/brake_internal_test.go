@@ -45,7 +45,7 @@ func TestAFloodGetsAsMuchAsOthersDoNotNotice(t *testing.T) {
 		s.took("calm", usual, s.now)
 	}
 	require.Less(t, s.after(2, usual), 2*leastShare, "at first")
-	require.Greater(t, s.after(20, usual), 300, "nobody is held up")
+	require.Greater(t, s.after(30, usual), 300, "nobody is held up")
 	require.InDelta(t, leastShare, s.after(2, 10*usual), 1, "somebody is")
 }
 
@@ -89,4 +89,46 @@ func TestWhoIsRefusedNowAndThenIsNoFlood(t *testing.T) {
 		now = now.Add(2 * time.Second / floodFrom)
 		require.False(t, b.refused("busy", now))
 	}
+}
+
+func TestAFloodHoldsUpLessThanOneInAHundred(t *testing.T) {
+	t.Parallel()
+	const seconds, bearable = 600, 100
+	s := &street{now: time.Unix(1_700_000_000, 0)}
+	held, taken := 0, 0
+	for ms := range seconds * 1000 {
+		s.now = s.now.Add(time.Millisecond)
+		if s.refused("wild", s.now); s.admits("wild", s.now) {
+			taken++
+		}
+		if took := firstUsual; ms%50 == 0 {
+			if s.share > bearable {
+				took, held = 10*took, held+1
+			}
+			s.took("calm", took, s.now)
+		}
+	}
+	require.Less(t, held, seconds*20/200)
+	require.Greater(t, taken, seconds*bearable/5, "and is not shut out")
+}
+
+func TestACallerThatKeepsItsPaceIsNoFlood(t *testing.T) {
+	t.Parallel()
+	var b brake
+	now := time.Unix(1_700_000_000, 0)
+	floods := func(seconds, rate int, refused bool) bool {
+		for range seconds * rate {
+			now = now.Add(time.Second / time.Duration(rate))
+			if b.arrives("busy", now); refused {
+				b.refused("busy", now)
+			}
+		}
+		return b.arrives("other", now) == besideFlood
+	}
+	require.False(t, floods(10, 1000, false))
+	require.False(t, floods(120, 1000, true), "through a stall")
+	require.True(t, floods(120, 3000, true), "what is refused makes no habit")
+	require.False(t, floods(4, 1000, true), "back at its pace")
+	now = now.Add(time.Minute)
+	require.True(t, floods(1, 1000, true), "which is forgotten")
 }

@@ -149,7 +149,7 @@ func (s *Server) crowded(next echo.HandlerFunc) echo.HandlerFunc {
 		if !s.crowds.enter(ctx, who) {
 			return db.ErrOverloaded
 		}
-		x.done = sync.OnceFunc(func() { s.crowds.leave(who) })
+		x.whenDone(func() { s.crowds.leave(who) })
 		err := next(c)
 		var over *db.QuotaError
 		s.crowds.heard(who, !errors.As(err, &over))
@@ -169,10 +169,6 @@ func (s *Server) lift(ctx context.Context, x *exchange, body []byte) error {
 	case <-patience.Done():
 		return db.ErrOverloaded
 	}
-	before := x.done
-	x.done = sync.OnceFunc(func() {
-		<-s.heavy
-		before()
-	})
+	x.whenDone(func() { <-s.heavy })
 	return nil
 }

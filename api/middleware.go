@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/google/uuid"
 	"github.com/labstack/echo/v4"
@@ -55,6 +56,15 @@ type exchange struct {
 // without a problem of ours, but for the ticket, which is no error.
 func (x *exchange) relayed(route string) bool {
 	return strings.HasPrefix(route, frontPath) && x.code == "" && x.cause == nil
+}
+
+// whenDone has something done once, as soon as the request is in nobody's way any more.
+func (x *exchange) whenDone(do func()) {
+	before := x.done
+	x.done = sync.OnceFunc(func() {
+		do()
+		before()
+	})
 }
 
 type exchangeKey struct{}

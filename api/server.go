@@ -135,6 +135,7 @@ type Server struct {
 	limiter        *limiter
 	crowds         *crowds
 	brake          brake
+	crossing       crossing
 	heavy          chan struct{} // a place for each large body that is worked on
 	waiters        *waiters
 	heartbeat      time.Duration
