@@ -54,6 +54,12 @@ replicas: ## Measure 1, 2 and 4 processes on one database, and what happens when
 	@go build -o bin/crash ./cmd/crash
 	@bin/crash -measure replicas $(ARGS)
 
+.PHONY: soak
+soak: ## Keep the real program at 50 tickets a second for T (default 30m); its memory must not grow, and no promise break
+	@scripts/ensure-postgres
+	@go build -o bin/crash ./cmd/crash
+	@bin/crash -measure soak -for $(or $(T),30m) $(ARGS)
+
 .PHONY: upgrade
 upgrade: ## Migrate and replace two replicas under load, FROM a git revision (default: the last one before the newest migration)
 	@scripts/ensure-postgres

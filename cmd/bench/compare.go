@@ -47,7 +47,7 @@ func (t trial) run(ctx context.Context, before, now *bench) (err error) {
 			return failed
 		}
 		stop := b.startApproving(ctx, p)
-		defer func() { //nolint:revive // both run until the trial is over
+		defer func() { // both run until the trial is over
 			stop()
 			err = errors.Join(err, p.stop())
 		}()

@@ -2,9 +2,9 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
-	"sync"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -74,24 +74,20 @@ func (b *bench) auditLog(ctx context.Context) error {
 	if err := b.backlog(ctx, k); err != nil {
 		return err
 	}
-	var with, without float64
-	var spent, spared time.Duration
-	for round := range 3 {
-		off, err := b.submitsLogged(ctx, p, k, false, fmt.Sprintf("off-%d", round))
-		if err != nil {
-			return err
+	logged := func(on bool) probe {
+		return func(ctx context.Context, label string) (figures, error) {
+			got, err := b.briefly().submitsLogged(ctx, p, k, on, label)
+			return got.figures(err)
 		}
-		on, err := b.submitsLogged(ctx, p, k, true, fmt.Sprintf("on-%d", round))
-		if err != nil {
-			return err
-		}
-		fmt.Fprintf(b.out, "# submits/s without the log %.0f, with it %.0f; CPU of the service and Postgres per submit %d and %d us\n",
-			off.rate, on.rate, (off.cpu + off.own).Microseconds(), (on.cpu + on.own).Microseconds())
-		without, with = without+off.rate, with+on.rate
-		spared, spent = spared+off.cpu+off.own, spent+on.cpu+on.own
 	}
-	atMost(b.out, "audit_submit_cost", 1-with/without, 0.10, "", "of submits, for the queue, the tree and checkpoints")
-	atMost(b.out, "audit_cpu_cost", float64(spent)/float64(spared)-1, 0.10, "", "of the processor time of a submit, which a busy machine blurs less")
+	got, err := byTurns(ctx, "log", 2*b.turns(), [2]probe{logged(false), logged(true)})
+	if err != nil {
+		return err
+	}
+	ratio, low, high := got[perSecond].ratio()
+	atMost(b.out, "audit_submit_cost", 1-ratio, 0.10, "", fmt.Sprintf("%.2f to %.2f of submits, for the queue, the tree and checkpoints", 1-high, 1-low))
+	ratio, low, high = got[processorUS].ratio()
+	atMost(b.out, "audit_cpu_cost", ratio-1, 0.10, "", fmt.Sprintf("%.2f to %.2f of what a submit costs the service and Postgres", low-1, high-1))
 	return nil
 }
 
@@ -116,16 +112,24 @@ func (b *bench) submitsLogged(ctx context.Context, p *process, k keepers, logged
 	if err := b.stage(ctx, logged); err != nil {
 		return got, err
 	}
-	keeping, stop := context.WithCancel(ctx)
-	var running sync.WaitGroup
-	if logged {
-		running.Go(func() { k.integrator.Run(keeping) })
-		running.Go(func() { k.signer.Run(keeping) })
+	if !logged {
+		return b.submits(ctx, p, b.conns, label)
 	}
+	kept := make(chan error, 1)
+	go func() { kept <- k.keep(ctx) }()
 	got, err = b.submits(ctx, p, b.conns, label)
-	stop()
-	running.Wait()
-	return got, err
+	return got, errors.Join(err, <-kept)
+}
+
+// keep does during one turn what the one before it has left, and signs that. A round that was called off with its turn would be done twice.
+func (k keepers) keep(ctx context.Context) error {
+	for before := 0; ; {
+		n, err := k.integrator.Round(ctx)
+		if err != nil || n == 0 || n < before { // one that was not full
+			return errors.Join(err, k.signer.Round(ctx))
+		}
+		before = n
+	}
 }
 
 func (b *bench) stage(ctx context.Context, on bool) error {

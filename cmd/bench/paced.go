@@ -17,9 +17,11 @@ func (b *bench) latencies(ctx context.Context, p *process, suffix string) error 
 	if _, err := b.warming().lives(ctx, p, float64(b.rate), "first"+suffix); err != nil {
 		return err
 	}
+	long := *b
+	long.duration *= 3 // of 400 tickets, one stall of a tenth of a second would be the p99
 	var s spans
 	err := b.costOf(ctx, p, fmt.Sprintf("one whole ticket at %d/s", b.rate), func() (n int, err error) {
-		s, err = b.lives(ctx, p, float64(b.rate), "life"+suffix)
+		s, err = long.lives(ctx, p, float64(b.rate), "life"+suffix)
 		return len(s.whole), err
 	})
 	if err != nil {

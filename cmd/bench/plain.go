@@ -5,12 +5,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"net/http"
 	"os"
 	"os/exec"
 	"os/signal"
 	"runtime/debug"
+	"strings"
 	"syscall"
 	"time"
 
@@ -64,6 +66,20 @@ func (w way) writer(ctx context.Context, pool *pgxpool.Pool) (writer, error) {
 	return groupCommit(ctx, pool, w == signed)
 }
 
+// reader answers a poll with one of the rows that pgbench reads, or with as much from memory.
+func (w way) reader(pool *pgxpool.Pool) echo.HandlerFunc {
+	fixed := strings.Repeat("x", 900)
+	return func(c echo.Context) error {
+		body := fixed
+		if w != answersOnly {
+			if err := pool.QueryRow(c.Request().Context(), `SELECT body FROM yardstick.polled WHERE id = $1`, 1+rand.IntN(polledTickets)).Scan(&body); err != nil {
+				return err
+			}
+		}
+		return c.String(http.StatusOK, body)
+	}
+}
+
 // servePlain answers on an address until it is told to stop.
 func servePlain(how way, addr, databaseURL string) error {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -91,6 +107,7 @@ func servePlain(how way, addr, databaseURL string) error {
 		}
 		return c.JSON(http.StatusAccepted, map[string]any{"id": id, "state": "pending", "created_at": time.Now()})
 	})
+	e.GET("/v1/tickets/:id", how.reader(pool))
 	server := &http.Server{Addr: addr, Handler: e, ReadHeaderTimeout: time.Second}
 	go func() {
 		<-ctx.Done()
@@ -117,25 +134,53 @@ func plainWrite(ctx context.Context, pool *pgxpool.Pool, client *river.Client[pg
 	})
 }
 
-// plain measures submits to such a service, over one connection and over many.
-func (b *bench) plain(ctx context.Context, how way) (one, many load, err error) {
+func (b *bench) startPlain(ctx context.Context, how way) (*process, error) {
 	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", "127.0.0.1:0")
 	if err != nil {
-		return one, many, err
+		return nil, err
 	}
 	self, err := os.Executable()
 	if err != nil {
-		return one, many, err
+		return nil, err
 	}
 	p := &process{addr: l.Addr().String()}
 	_ = l.Close() // the port is the service's now
 	p.cmd = exec.CommandContext(ctx, self, plainCommand, string(how), p.addr, b.postgres.URL.Reveal())
 	p.cmd.Stderr = os.Stderr
 	if err := p.cmd.Start(); err != nil {
-		return one, many, err
+		return nil, err
 	}
 	if err := p.ready(ctx); err != nil {
-		return one, many, errors.Join(err, p.stop())
+		return nil, errors.Join(err, p.stop())
+	}
+	return p, nil
+}
+
+// othersPolled holds polls against those of such services, which ask for no key and have nothing to render.
+func (b *bench) othersPolled(ctx context.Context, p *process, ids []string, yardstick float64) error {
+	for _, other := range []struct {
+		how  way
+		does string
+	}{{answersOnly, "answers 1 kB from memory"}, {oneEach, "reads pgbench's row for each"}} {
+		q, err := b.startPlain(ctx, other.how)
+		if err != nil {
+			return err
+		}
+		got, err := byTurns(ctx, "", 4, [2]probe{b.reading(q, ids), b.reading(p, ids)})
+		if err := errors.Join(err, q.stop()); err != nil {
+			return err
+		}
+		ratio, _, _ := got[perSecond].ratio()
+		fmt.Fprintf(b.out, "# an echo server that %s: %.2fx; by turns with it, ours answers %.2f times as many\n", other.does, got[perSecond].mean(0)/yardstick, ratio)
+	}
+	return nil
+}
+
+// plain measures submits to such a service, over one connection and over many.
+func (b *bench) plain(ctx context.Context, how way) (one, many load, err error) {
+	p, err := b.startPlain(ctx, how)
+	if err != nil {
+		return one, many, err
 	}
 	one, failed := b.warming().submits(ctx, p, 1, "one")
 	many, err = b.submits(ctx, p, b.conns, "plain")

@@ -142,7 +142,7 @@ func (b *bench) polls(ctx context.Context, p *process, ids []string) error {
 	fmt.Fprintf(b.out, "# in the first %s, when the process knows none of the tickets: %.2fx; its memory afterwards %.0f MiB\n", warmFor, first.rate/y, residentMiB(p.cmd.Process.Pid))
 	atLeast(b.out, "not_modified", same.rate/y, 0.8, fmt.Sprintf("%.0f answers of 304 a second, p99 %.1f ms, CPU of the service %d us each, of Postgres %d us",
 		same.rate, ms(quantile(same.latencies, .99)), same.own.Microseconds(), same.cpu.Microseconds()))
-	return nil
+	return b.othersPolled(ctx, p, ids, y)
 }
 
 const selectsSchema = `

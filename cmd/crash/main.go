@@ -43,7 +43,16 @@ type options struct {
 	seed            uint64
 	faults, measure string
 	from            string
+	lasts           time.Duration
 	hold, keep      bool
+}
+
+// limit bounds a measurement.
+func (o options) limit() time.Duration {
+	if o.measure == "soak" {
+		return measureLimit + 2*o.lasts
+	}
+	return measureLimit
 }
 
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
@@ -54,7 +63,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	flags.IntVar(&o.tickets, "tickets", 24, "tickets submitted in each")
 	flags.Uint64Var(&o.seed, "seed", 0, "draws the faults; 0: another one each time")
 	flags.StringVar(&o.faults, "faults", "", "only these, by the first word that is printed, such as kill,zombie, or of overload flood,disk")
-	flags.StringVar(&o.measure, "measure", "", "no faults at random, but figures: overload, replicas or upgrade")
+	flags.StringVar(&o.measure, "measure", "", "no faults at random, but figures: overload, replicas, upgrade or soak")
+	flags.DurationVar(&o.lasts, "for", 30*time.Minute, "how long a soak lasts")
 	flags.StringVar(&o.from, "from", "", "the git revision that upgrade begins with; without it the last one before the newest migration")
 	flags.BoolVar(&o.hold, "hold", false, "when something is broken, keep everything running until Ctrl-C")
 	flags.BoolVar(&o.keep, "keep", false, "leave the directory in any case")
@@ -73,7 +83,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	defer c.end()
 	began := time.Now()
 	if m := measures[o.measure]; m != nil {
-		measuring, cancel := context.WithTimeout(ctx, measureLimit)
+		measuring, cancel := context.WithTimeout(ctx, o.limit())
 		err = m(c, measuring)
 		cancel()
 	} else {

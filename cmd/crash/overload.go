@@ -22,7 +22,7 @@ import (
 // measures are what -measure runs in place of faults. Each prints a line for each scenario, with its figures and ok
 // or short.
 var measures = map[string]func(*campaign, context.Context) error{
-	"overload": (*campaign).overload, "replicas": (*campaign).compareReplicas, "upgrade": (*campaign).upgrade,
+	"overload": (*campaign).overload, "replicas": (*campaign).compareReplicas, "upgrade": (*campaign).upgrade, "soak": (*campaign).soak,
 }
 
 const (
@@ -37,12 +37,16 @@ const (
 	// recoversWithin is how soon the service has to answer as before.
 	recoversWithin = 5 * time.Second
 	// measureLimit bounds all measurements together, on a busy machine.
-	measureLimit = 10 * time.Minute
+	measureLimit = 15 * time.Minute
 	// mostMemory is what a process may take, in MiB: twice what it may under a load that it keeps up.
 	mostMemory = 320
 	// openAtOnce is how many tickets the caller that sends so much may have.
 	openAtOnce = 500
 )
+
+// cold is the scenario in which the flood is the first that a new process sees of its caller: most of its connections to the database
+// have yet to plan their statements.
+const cold = "cold"
 
 // scenario is what one caller sends, and what strikes meanwhile.
 type scenario struct {
@@ -50,6 +54,7 @@ type scenario struct {
 	method string
 	limits string // of that caller; "": as before
 	rate   float64
+	lasts  time.Duration
 	strike func(context.Context) (end func(), err error) // nil: nothing
 }
 
@@ -69,11 +74,13 @@ func (c *campaign) overload(ctx context.Context) error {
 	}
 	_, _ = fmt.Fprintf(c.out, "one process, a caller's calls from submit to callback: %.0f/s; another caller's p99 while ten times that goes to a stub: %s\n", rate, brief(beside))
 	for _, s := range []scenario{
-		{"flood", allowed, fmt.Sprintf("{open: %d}", openAtOnce), times * rate, nil},
-		{"waiting", waiting, fmt.Sprintf("{open: %d}", openAtOnce), times * rate, nil},
-		{"limited", allowed, fmt.Sprintf("{open: %d, submit: %d/s}", openAtOnce, max(1, int(rate/4))), times * rate, nil},
-		{"connections", allowed, "", rate / 4, c.exhaust},
-		{"disk", allowed, "", rate / 4, c.fillDisk},
+		{cold, allowed, fmt.Sprintf("{open: %d}", openAtOnce), times * rate, overFor, nil},
+		{"flood", allowed, fmt.Sprintf("{open: %d}", openAtOnce), times * rate, overFor, nil},
+		{"lasting", allowed, fmt.Sprintf("{open: %d}", openAtOnce), times * rate, 4 * overFor, nil}, // the brake tries several times how much is too much
+		{"waiting", waiting, fmt.Sprintf("{open: %d}", openAtOnce), times * rate, overFor, nil},
+		{"limited", allowed, fmt.Sprintf("{open: %d, submit: %d/s}", openAtOnce, max(1, int(rate/4))), times * rate, overFor, nil},
+		{"connections", allowed, "", rate / 4, strikeFor, c.exhaust},
+		{"disk", allowed, "", rate / 4, strikeFor, c.fillDisk},
 	} {
 		if c.faults != "" && !slices.Contains(strings.Split(c.faults, ","), s.name) {
 			continue
@@ -81,6 +88,7 @@ func (c *campaign) overload(ctx context.Context) error {
 		if err := c.limit(ctx, s.limits); err != nil {
 			return err
 		}
+		c.accustom(ctx, s)
 		if err := c.under(ctx, s); err != nil {
 			return fmt.Errorf("%s: %w", s.name, err)
 		}
@@ -105,6 +113,18 @@ func (c *campaign) limit(ctx context.Context, limits string) error {
 		return err
 	}
 	return c.enlist(ctx, 1, c.postgres.direct)
+}
+
+// accustom has a caller do, a few at a time, what it is going to do too much of.
+func (c *campaign) accustom(ctx context.Context, s scenario) {
+	if s.name == cold || s.strike != nil {
+		return
+	}
+	for round := range 12 {
+		c.world.send(ctx, fmt.Sprintf("%s-before-%d", s.name, round), c.world.key, s.method, 2000, 4*time.Millisecond)
+		time.Sleep(250 * time.Millisecond)
+	}
+	time.Sleep(onset) // until those have ended, or they would make what is called quiet slower
 }
 
 // capacity measures how many calls a second come to their end.
@@ -135,9 +155,9 @@ func (c *campaign) callbacks(ctx context.Context, many int) error {
 
 // under lets one caller send at a rate while something strikes, and says how all are answered.
 func (c *campaign) under(ctx context.Context, s scenario) (err error) {
-	before, during, end := quietFor, overFor, func() {}
+	before, during, end := quietFor, s.lasts, func() {}
 	if s.strike != nil {
-		before, during = strikeFor/2, strikeFor
+		before = strikeFor / 2
 	}
 	quiet := p99(c.world.send(ctx, s.name+"-quiet", c.world.calm, allowed, calmRate, onset+before).settled) // of this process, and this minute
 	if s.strike != nil {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"math/rand/v2"
 	"net/http"
 	"slices"
 	"sync"
@@ -48,8 +49,9 @@ func (w *world) sendTo(ctx context.Context, to, name, key, method string, rate f
 	defer t.wires.close()
 	var all sync.WaitGroup
 	began := time.Now()
-	for n := 0; ctx.Err() == nil && time.Since(began) < during; n++ {
-		if due := time.Duration(float64(n) / rate * float64(time.Second)); due > time.Since(began) {
+	for n := 0; ctx.Err() == nil && n < int(rate*during.Seconds()); n++ {
+		// Anywhere within its turn: at even steps a caller meets what the service does every second each time, or never.
+		if due := time.Duration((float64(n) + rand.Float64()) / rate * float64(time.Second)); due > time.Since(began) {
 			time.Sleep(due - time.Since(began))
 		}
 		all.Go(func() { w.sendOne(ctx, t, key, method, fmt.Sprintf("%s-%d", name, n), n) })
