@@ -42,6 +42,8 @@ type gatherer[T any] struct {
 	work func(context.Context, []T) error
 	// rest is how many times as long as a round took nobody begins the next. Zero: it begins at once.
 	rest int
+	// linger is how long a round waits for more at least.
+	linger time.Duration
 
 	mu   sync.Mutex
 	next *round[T]
@@ -88,7 +90,7 @@ func (g *gatherer[T]) run(ctx context.Context, r *round[T]) {
 		<-r.before
 	}
 	defer close(r.done)
-	<-time.After(max(time.Until(g.free), gatherFor)) //nolint:forbidigo // how long work took is no fact that anybody keeps
+	<-time.After(max(time.Until(g.free), g.linger)) //nolint:forbidigo // how long work took is no fact that anybody keeps
 	g.mu.Lock()
 	g.next = nil
 	g.mu.Unlock()

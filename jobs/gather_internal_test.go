@@ -132,3 +132,21 @@ func TestWorkThatPanicsLeavesNobodyWaiting(t *testing.T) {
 	require.Panics(t, func() { _ = g.do(t.Context(), 1) })
 	require.Panics(t, func() { _ = g.do(t.Context(), 2) }, "and the next is not held up")
 }
+
+func TestTheJobsOfOneFetchAreOneRound(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var rounds [][]int
+		g := gatherer[int]{linger: gatherFor, work: func(_ context.Context, some []int) error {
+			rounds = append(rounds, some)
+			return nil
+		}}
+		var all sync.WaitGroup
+		for n := range 3 {
+			all.Go(func() { _ = g.do(t.Context(), n) })
+			synctest.Wait()
+		}
+		all.Wait()
+		require.Equal(t, [][]int{{0, 1, 2}}, rounds)
+	})
+}

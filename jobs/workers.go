@@ -156,7 +156,7 @@ func New(c Config) (*Runner, error) {
 	}
 	if c.Notifier != nil {
 		r.told.work = func(ctx context.Context, events []approvals.Notify) error { return c.Notifier.Notify(ctx, events...) }
-		r.shown.rest = cardsRest
+		r.told.linger, r.shown.linger, r.shown.rest = gatherFor, gatherFor, cardsRest
 		r.shown.work = r.show
 	}
 	r.river, err = river.NewClient(belled{riverpgxv5.New(cmp.Or(c.River, c.Pool)), &c.Outbox.bell}, r.riverConfig())
