@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"math"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -15,10 +14,13 @@ import (
 )
 
 const (
-	// floodFrom is how many submits of a caller are refused within a second until it counts as flooding, besides twice its pace: so a steady
-	// one that a stall has had refused is no flood, and the brake's own refusals cannot keep it one. floodFor is for how long after.
-	floodFrom = 200
-	floodFor  = 2 * time.Second
+	// floodFrom is how many submits of a caller are refused within a second until it counts as flooding, floodFor for how long after.
+	// stillFrom are enough from then on: who is made to wait sends fewer.
+	floodFrom, stillFrom = 200, 50
+	floodFor             = 2 * time.Second
+	// retrialAfter is when it has to show anew that it is one, or a steady caller that a stall has had refused would be kept a flood by
+	// the brake's own refusals. A true one does so while its burst is held.
+	retrialAfter = 30 * time.Second
 	// companyFor is for how long after its last submit a caller is one to be considerate of.
 	companyFor = time.Minute
 	// leastShare and mostShare bound how many submits a second are taken of a caller that floods; at the most all are.
@@ -32,8 +34,6 @@ const (
 	shrinks, grows = 0.25, 1.02
 	trustAfter     = 300
 	silence, step  = time.Second, 50 * time.Millisecond
-	// paceKept is how much of a caller's pace is left after a second.
-	paceKept = 0.9
 )
 
 // brake keeps a caller that floods from slowing the others down. Taking turns is not enough for that: each submit that is taken brings
@@ -58,11 +58,11 @@ type habit struct {
 	burst time.Time     // when it last had many under way
 	held  time.Time     // until when those wait
 
-	pace          float64 // submits a second, in those seconds in which none was refused
-	sent, refused int
-	since         time.Time // when those began to count
-	floods        time.Time // until when
-	next          time.Time // when its share allows another
+	refused int
+	since   time.Time // when refused began to count
+	began   time.Time // its last flood
+	floods  time.Time // until when
+	next    time.Time // when its share allows another
 }
 
 func (b *brake) of(caller string) *habit {
@@ -75,21 +75,6 @@ func (b *brake) of(caller string) *habit {
 	return b.callers[caller]
 }
 
-// count begins anew after a second.
-func (h *habit) count(now time.Time) {
-	over := now.Sub(h.since).Abs().Seconds()
-	if over <= 1 {
-		return
-	}
-	if h.refused > 0 {
-		h.pace *= math.Pow(paceKept, over-1)
-	} else {
-		kept := math.Pow(paceKept, over)
-		h.pace = kept*h.pace + (1-kept)*float64(h.sent)/over
-	}
-	h.sent, h.refused, h.since = 0, 0, now
-}
-
 // standing is how a submit finds the brake.
 type standing int
 
@@ -100,13 +85,11 @@ const (
 	beyondShare                 // and has had as much as it gets for now
 )
 
-// arrives notes a submit before anything is done about it.
-func (b *brake) arrives(caller string, now time.Time) standing {
+// stands takes nothing of a share.
+func (b *brake) stands(caller string, now time.Time) standing {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	h := b.of(caller)
-	h.count(now)
-	h.sent++
 	switch {
 	case !now.Before(b.until):
 		return unbraked
@@ -131,15 +114,22 @@ func (b *brake) refused(caller string, now time.Time) (begun bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	h := b.of(caller)
-	h.count(now)
-	if h.refused++; h.refused < floodFrom+int(2*h.pace) {
+	begun = !now.Before(h.floods)
+	if now.Sub(h.since) > time.Second || begun && h.since.Before(h.floods) {
+		h.refused, h.since = 0, now
+	}
+	if h.refused++; h.refused < stillFrom || begun && h.refused < floodFrom {
 		return false
 	}
-	if !now.Before(b.until) {
+	if now.Sub(b.until) >= floodFor { // else it is known how much is too much
 		b.share, b.judged, b.unheld = leastShare, now, 0
 	}
-	begun = !now.Before(h.floods)
-	h.floods, b.until = now.Add(floodFor), now.Add(floodFor)
+	if begun {
+		h.began = now
+	}
+	if h.floods = now.Add(min(floodFor, retrialAfter-now.Sub(h.began))); h.floods.After(b.until) {
+		b.until = h.floods
+	}
 	h.burst = time.Time{}
 	return begun
 }
@@ -232,10 +222,13 @@ func overShare() *failure {
 	return f.retryAfter(floodFor + rand.N(4*floodFor)) //nolint:gosec // no secret
 }
 
-// tooMuch notes that a submit is refused for being one too many.
+// tooMuch notes that a submit is refused for being one too many. That of a flood is answered when no other is under way.
 func (s *Server) tooMuch(ctx context.Context, x *exchange) {
 	if s.brake.refused(x.who(), s.now()) {
 		s.log.WarnContext(ctx, "a caller goes on submitting although it is refused: others come first", slog.String("caller", x.caller.Name))
+	}
+	if s.brake.stands(x.who(), s.now()) >= withinShare {
+		x.whenDone(s.crossing.giveWay(giveWayFor))
 	}
 }
 

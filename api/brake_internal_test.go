@@ -40,13 +40,13 @@ func TestAFloodGetsAsMuchAsOthersDoNotNotice(t *testing.T) {
 	const usual = 20 * time.Millisecond // a database far away
 	s := &street{now: time.Unix(1_700_000_000, 0)}
 	require.Equal(t, 1000, s.after(2, 0), "alone")
-	s.now = s.now.Add(floodFor)
+	s.now = s.now.Add(2 * floodFor)
 	for range 100 {
 		s.took("calm", usual, s.now)
 	}
 	require.Less(t, s.after(2, usual), 2*leastShare, "at first")
-	require.Greater(t, s.after(30, usual), 300, "nobody is held up")
-	require.InDelta(t, leastShare, s.after(2, 10*usual), 1, "somebody is")
+	require.Greater(t, s.after(27, usual), 300, "nobody is held up")
+	require.InDelta(t, leastShare, s.after(4, 10*usual), 1, "somebody is")
 }
 
 // What the brake refuses is refused too, and must not be what keeps it on.
@@ -58,6 +58,7 @@ func TestTheBrakeLetsGoOfASteadyCallerAfterAStall(t *testing.T) {
 	}{
 		"beside one that submits seldom":          {30_000, time.Millisecond},
 		"beside one that is seldom and slow":      {10_000, time.Second},
+		"beside one that is always slow":          {500, time.Second},
 		"beside a new one, far from the database": {50, 20 * time.Millisecond},
 	} {
 		var b brake
@@ -112,23 +113,16 @@ func TestAFloodHoldsUpLessThanOneInAHundred(t *testing.T) {
 	require.Greater(t, taken, seconds*bearable/5, "and is not shut out")
 }
 
-func TestACallerThatKeepsItsPaceIsNoFlood(t *testing.T) {
+func TestAFloodThatIsSlowedByWaitingIsStillOne(t *testing.T) {
 	t.Parallel()
 	var b brake
 	now := time.Unix(1_700_000_000, 0)
-	floods := func(seconds, rate int, refused bool) bool {
-		for range seconds * rate {
-			now = now.Add(time.Second / time.Duration(rate))
-			if b.arrives("busy", now); refused {
-				b.refused("busy", now)
-			}
-		}
-		return b.arrives("other", now) == besideFlood
+	for range floodFrom {
+		b.refused("wild", now)
 	}
-	require.False(t, floods(10, 1000, false))
-	require.False(t, floods(120, 1000, true), "through a stall")
-	require.True(t, floods(120, 3000, true), "what is refused makes no habit")
-	require.False(t, floods(4, 1000, true), "back at its pace")
-	now = now.Add(time.Minute)
-	require.True(t, floods(1, 1000, true), "which is forgotten")
+	for range 1000 {
+		now = now.Add(giveWayFor / 4) // four connections
+		b.refused("wild", now)
+		require.Equal(t, besideFlood, b.stands("other", now))
+	}
 }

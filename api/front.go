@@ -32,7 +32,7 @@ const (
 func (s *Server) routeFront(e *echo.Echo) {
 	for _, method := range policy.Methods() {
 		who := accessOf(frontOperation(method))
-		e.Add(method, frontPath+":upstream/*", operations{s}.front, noStore, s.authenticate, s.othersFirst, s.limited(who.class), who.admit, s.braked)
+		e.Add(method, frontPath+":upstream/*", operations{s}.front, noStore, s.authenticate, s.limited(who.class), who.admit, s.othersFirst, s.braked)
 	}
 	for _, short := range []string{strings.TrimSuffix(frontPath, "/"), frontPath, frontPath + ":upstream"} {
 		e.RouteNotFound(short, pathless)

@@ -17,7 +17,7 @@ func (s *Server) othersFirst(next echo.HandlerFunc) echo.HandlerFunc {
 	return func(c echo.Context) error {
 		ctx := c.Request().Context()
 		x := exchangeOf(ctx)
-		switch s.brake.arrives(x.who(), s.now()) {
+		switch s.brake.stands(x.who(), s.now()) {
 		case unbraked:
 		case besideFlood:
 			x.whenDone(s.crossing.goFirst())
@@ -33,7 +33,6 @@ func (s *Server) othersFirst(next echo.HandlerFunc) echo.HandlerFunc {
 // turnAway refuses a submit of a flood.
 func (s *Server) turnAway(ctx context.Context, x *exchange) error {
 	s.tooMuch(ctx, x)
-	x.whenDone(s.crossing.giveWay(giveWayFor))
 	return overShare()
 }
 

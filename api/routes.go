@@ -119,11 +119,11 @@ func (s *Server) operationMiddlewares() map[string][]echo.MiddlewareFunc {
 // order: who asks, how often they may, whether they may that at all, and the form of it.
 func (s *Server) guarded(operation string, more ...echo.MiddlewareFunc) []echo.MiddlewareFunc {
 	who := accessOf(operation)
-	first := []echo.MiddlewareFunc{noStore, s.authenticate}
+	first := []echo.MiddlewareFunc{noStore, s.authenticate, s.limited(who.class), who.admit}
 	if who.class == submits {
 		first = append(first, s.othersFirst)
 	}
 	return slices.Concat(first, []echo.MiddlewareFunc{
-		s.limited(who.class), who.admit, joinLists, s.accepted(operation), onlyQuery(queryParameters[operation]...), s.deadline,
+		joinLists, s.accepted(operation), onlyQuery(queryParameters[operation]...), s.deadline,
 	}, more)
 }
