@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// planAge is how long a connection keeps its plans at least, planGrowth how many times as much its pool has to have done by then
-	// as when they were made; but see [PoolConfig.Replan].
+	// planAge is how long a connection keeps its plans at least, planGrowth how many times as much its pool has to have done since it was
+	// opened as when they were made; but see [PoolConfig.Replan].
 	planAge    = time.Second
 	planGrowth = 3
 )
@@ -21,22 +21,28 @@ type planner struct {
 	uses   atomic.Int64
 }
 
-// plans says when those of a connection were made.
+// plans says when those of a connection were made, zero for not yet, and how often its pool had been used then and when it was opened.
 type plans struct {
-	at   time.Time
-	uses int64
+	at           time.Time
+	uses, opened int64
+}
+
+const plansKey = "countersign plans"
+
+func (p *planner) open(conn *pgx.Conn) {
+	conn.PgConn().CustomData()[plansKey] = plans{opened: p.uses.Load()}
 }
 
 // renew has Postgres forget the plans of a connection that was given back, if they are due. A plan is only as good as what the
 // tables held when it was made, and Postgres itself makes new ones only once it has analysed a table, which is a minute after
 // it has grown. In that minute an index that looked as good as another can be read from end to end, for each ticket. Tables grow with
-// what is done, not with time: a connection that a burst has just opened keeps its plans.
+// what is done, not with time: a connection that has long waited for a burst keeps the plans that it makes then.
 func (p *planner) renew(conn *pgx.Conn) bool {
-	const key = "countersign plans"
 	data := conn.PgConn().CustomData()
-	now := plans{time.Now(), p.uses.Add(1)} //nolint:forbidigo // an age, which decides nothing
-	if made, known := data[key].(plans); known {
-		if now.at.Sub(made.at) < planAge || !p.always && now.uses < planGrowth*made.uses {
+	made, _ := data[plansKey].(plans)
+	now := plans{time.Now(), p.uses.Add(1), made.opened} //nolint:forbidigo // an age, which decides nothing
+	if !made.at.IsZero() {
+		if now.at.Sub(made.at) < planAge || !p.always && now.uses-made.opened < planGrowth*(made.uses-made.opened) {
 			return true
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
@@ -45,7 +51,7 @@ func (p *planner) renew(conn *pgx.Conn) bool {
 			return false
 		}
 	}
-	data[key] = now
+	data[plansKey] = now
 	return true
 }
 

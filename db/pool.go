@@ -103,8 +103,10 @@ func Open(ctx context.Context, c PoolConfig) (*pgxpool.Pool, error) {
 		lookOut(cfg.ConnConfig, c.Logger)
 	}
 	var once sync.Once
-	cfg.AfterRelease = (&planner{always: c.Replan}).renew
+	planner := &planner{always: c.Replan}
+	cfg.AfterRelease = planner.renew
 	cfg.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
+		planner.open(conn)
 		return actAs(ctx, conn, c.Role, begin, &once, c.Logger)
 	}
 	pool, err := pgxpool.NewWithConfig(ctx, cfg)

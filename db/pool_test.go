@@ -87,6 +87,8 @@ func TestPlansAreRenewedAsWorkIsDoneAndNotAsTimeGoesBy(t *testing.T) {
 	require.NotZero(t, after(10, 1.1))
 	require.Zero(t, after(0, 2.1))
 	require.NotZero(t, after(30, 0))
+	pool.Reset()
+	require.NotZero(t, after(10, 1.1), "a new connection of a pool that has done much")
 }
 
 // discards counts how often plans are thrown away.

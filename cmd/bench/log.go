@@ -115,10 +115,14 @@ func (b *bench) submitsLogged(ctx context.Context, p *process, k keepers, logged
 	if !logged {
 		return b.submits(ctx, p, b.conns, label)
 	}
-	kept := make(chan error, 1)
+	kept, began := make(chan error, 1), time.Now()
 	go func() { kept <- k.keep(ctx) }()
 	got, err = b.submits(ctx, p, b.conns, label)
-	return got, errors.Join(err, <-kept)
+	spent := b.postgresCPU()
+	err = errors.Join(err, <-kept) // what outlasts the turn is paid for too
+	n := float64(len(got.latencies))
+	got.rate, got.cpu = n/time.Since(began).Seconds(), got.cpu+perRequest(b.postgresCPU()-spent, n)
+	return got, err
 }
 
 // keep does during one turn what the one before it has left, and signs that. A round that was called off with its turn would be done twice.

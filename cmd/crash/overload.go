@@ -190,7 +190,7 @@ func (c *campaign) under(ctx context.Context, s scenario) (err error) {
 		return errors.New("nobody was refused: what was to be taken away was not missed, and nothing is shown")
 	}
 	c.say(good, s.name, "rate=%.0f/s %s | other caller: %s quiet_p99=%s p99=%s after_%s=%s calls_p99=%s | recovery=%s memory=%dMiB",
-		s.rate, crowded, other, brief(quiet), brief(p99(other.took)), onset, brief(p99(other.settled)), brief(p99(c.world.calls(other))), brief(recovered), most.Load())
+		crowded.rate, crowded, other, brief(quiet), brief(p99(other.took)), onset, brief(p99(other.settled)), brief(p99(c.world.calls(other))), brief(recovered), most.Load())
 	return nil
 }
 

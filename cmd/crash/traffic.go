@@ -20,6 +20,7 @@ type traffic struct {
 	to    string // an address; "": the replicas in turn
 	wires wires
 	began time.Time
+	rate  float64 // at which it was sent in fact
 
 	mu      sync.Mutex
 	answers map[int]int // by status; 0: none
@@ -56,6 +57,7 @@ func (w *world) sendTo(ctx context.Context, to, name, key, method string, rate f
 		}
 		all.Go(func() { w.sendOne(ctx, t, key, method, fmt.Sprintf("%s-%d", name, n), n) })
 	}
+	t.rate = rate * during.Seconds() / max(time.Since(began), during).Seconds()
 	all.Wait()
 	return t
 }
