@@ -85,7 +85,7 @@ func (c *campaign) overload(ctx context.Context) error {
 		if c.faults != "" && !slices.Contains(strings.Split(c.faults, ","), s.name) {
 			continue
 		}
-		if err := c.limit(ctx, s.limits); err != nil {
+		if err := c.limit(ctx, s); err != nil {
 			return err
 		}
 		c.accustom(ctx, s)
@@ -102,14 +102,17 @@ func (c *campaign) overload(ctx context.Context) error {
 }
 
 // limit starts the service anew with other limits for the caller that sends much, once what it has sent is done.
-func (c *campaign) limit(ctx context.Context, limits string) error {
-	if limits == "" {
+func (c *campaign) limit(ctx context.Context, s scenario) error {
+	if s.name == "disk" { // Postgres may end of it, and has another port afterwards, which the proxy follows
+		return c.enlist(ctx, 1, c.postgres.login)
+	}
+	if s.limits == "" {
 		return nil
 	}
 	if _, err := c.judge.rest(ctx, 0); err != nil {
 		return err
 	}
-	if err := c.world.configure(limits); err != nil {
+	if err := c.world.configure(s.limits); err != nil {
 		return err
 	}
 	return c.enlist(ctx, 1, c.postgres.direct)
@@ -196,6 +199,8 @@ func (c *campaign) under(ctx context.Context, s scenario) (err error) {
 
 // recovers returns how long it takes until five calls in a row are answered as before.
 func (c *campaign) recovers(ctx context.Context, name string, quiet time.Duration) (time.Duration, error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
 	began, row, n := time.Now(), 0, 0
 	err := until(ctx, func() (bool, error) {
 		t := newTraffic("")
@@ -307,6 +312,7 @@ func (c *campaign) fillDisk(ctx context.Context) (func(), error) {
 		_ = os.Remove(path)
 		select {
 		case <-c.postgres.db.Done():
+			_, _ = fmt.Fprintln(c.out, "Postgres has ended for want of room, and is started again")
 			c.postgres.end()
 			if err := c.postgres.start(ctx); err != nil {
 				_, _ = fmt.Fprintln(c.out, "the database does not start again:", err)
