@@ -287,6 +287,7 @@ func (c *campaign) fillDisk(ctx context.Context) (func(), error) {
 	if c.cramped != nil {
 		return nil, c.cramped
 	}
+	ended := c.postgres.db.Done() // only from now on is it waited for
 	path := filepath.Join(c.postgres.dir, "ballast")
 	file, err := os.Create(path)
 	if err != nil {
@@ -311,7 +312,7 @@ func (c *campaign) fillDisk(ctx context.Context) (func(), error) {
 		_ = file.Close()
 		_ = os.Remove(path)
 		select {
-		case <-c.postgres.db.Done():
+		case <-ended:
 			_, _ = fmt.Fprintln(c.out, "Postgres has ended for want of room, and is started again")
 			c.postgres.end()
 			if err := c.postgres.start(ctx); err != nil {
