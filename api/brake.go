@@ -19,7 +19,7 @@ const (
 	floodFrom, stillFrom = 200, 50
 	floodFor             = 2 * time.Second
 	// retrialAfter is when it has to show anew that it is one, or a steady caller that a stall has had refused would be kept a flood by
-	// the brake's own refusals. A true one does so while its burst is held.
+	// the brake's own refusals. A heavy one does so while its burst is held; a lighter one is let in until it is refused again.
 	retrialAfter = 30 * time.Second
 	// companyFor is for how long after its last submit a caller is one to be considerate of.
 	companyFor = time.Minute
@@ -29,7 +29,7 @@ const (
 	slowFrom   = 3
 	firstUsual = 3 * time.Millisecond
 	// The share shrinks with each submit of another caller that was held up. It grows with each that was not, once so many in a row as
-	// trustAfter: that keeps those that are below one in a hundred. While nobody else has submitted for a silence it grows with each step of
+	// trustAfter: fewer than one in a hundred are to be held up. While nobody else has submitted for a silence it grows with each step of
 	// time, from the least to the most in 14 seconds.
 	shrinks, grows = 0.25, 1.02
 	trustAfter     = 300

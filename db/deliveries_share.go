@@ -233,7 +233,7 @@ func findWanted(ctx context.Context, tx pgx.Tx, asks []*claiming, locked *Endpoi
 			FROM unnest($2::text[], $3::bigint[]) AS w(ticket_id, seq)) FOR NO KEY UPDATE SKIP LOCKED`,
 			endpoints, tickets, seqs).Query(eachRow(scanEndpoint, func(e Endpoint) { f.endpoints[e.ID] = e }))
 	}
-	if len(tickets) > 0 {
+	if len(tickets) > 0 { // each by its key: a join that was planned among few reads the whole table
 		b.Queue(`SELECT one.* FROM unnest($1::text[], $2::bigint[]) AS w(ticket_id, seq),
 			LATERAL (`+wantedDelivery+`WHERE d.ticket_id = w.ticket_id AND d.seq = w.seq OFFSET 0) one`, tickets, seqs).Query(
 			f.read(func(c DeliveryClaim) { f.named[Wanted{TicketID: c.TicketID, Seq: c.Seq}] = c }))

@@ -15,8 +15,8 @@ const (
 	planGrowth = 3
 )
 
-// planner renews the plans of one pool.
-type planner struct {
+// replanner renews the plans of one pool.
+type replanner struct {
 	always bool
 	uses   atomic.Int64
 }
@@ -29,7 +29,7 @@ type plans struct {
 
 const plansKey = "countersign plans"
 
-func (p *planner) open(conn *pgx.Conn) {
+func (p *replanner) open(conn *pgx.Conn) {
 	conn.PgConn().CustomData()[plansKey] = plans{opened: p.uses.Load()}
 }
 
@@ -37,7 +37,7 @@ func (p *planner) open(conn *pgx.Conn) {
 // tables held when it was made, and Postgres itself makes new ones only once it has analysed a table, which is a minute after
 // it has grown. In that minute an index that looked as good as another can be read from end to end, for each ticket. Tables grow with
 // what is done, not with time: a connection that has long waited for a burst keeps the plans that it makes then.
-func (p *planner) renew(conn *pgx.Conn) bool {
+func (p *replanner) renew(conn *pgx.Conn) bool {
 	data := conn.PgConn().CustomData()
 	made, _ := data[plansKey].(plans)
 	now := plans{time.Now(), p.uses.Add(1), made.opened} //nolint:forbidigo // an age, which decides nothing

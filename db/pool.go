@@ -42,7 +42,7 @@ type PoolConfig struct {
 	Hasty bool
 	// MaxConns bounds the connections; 0 means 20.
 	MaxConns int32
-	// MinConns are kept open. To open one costs as much as ten submits, which a burst would otherwise pay when it can least afford to.
+	// MinConns are kept open. A burst would otherwise have to open them when it can least afford to.
 	MinConns int32
 	// Tracer sees every statement. Nil: nobody does.
 	Tracer pgx.QueryTracer
@@ -103,10 +103,10 @@ func Open(ctx context.Context, c PoolConfig) (*pgxpool.Pool, error) {
 		lookOut(cfg.ConnConfig, c.Logger)
 	}
 	var once sync.Once
-	planner := &planner{always: c.Replan}
-	cfg.AfterRelease = planner.renew
+	replanner := &replanner{always: c.Replan}
+	cfg.AfterRelease = replanner.renew
 	cfg.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
-		planner.open(conn)
+		replanner.open(conn)
 		return actAs(ctx, conn, c.Role, begin, &once, c.Logger)
 	}
 	pool, err := pgxpool.NewWithConfig(ctx, cfg)

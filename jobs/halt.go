@@ -19,6 +19,7 @@ func (r *Runner) Halted(ctx context.Context) (bool, error) {
 // Halt throws the kill switch: no process begins another upstream call until [Runner.Resume], whoever resumes the queue in the database.
 // Those under way end as they may. What is approved waits until its time to execute is over.
 func (r *Runner) Halt(ctx context.Context, by approvals.Actor, why string) error {
+	// Not through River's own pool, whose commits a crash may undo; nor in Resume.
 	if err := pgx.BeginFunc(ctx, r.c.Pool, func(tx pgx.Tx) error { return r.river.QueuePauseTx(ctx, tx, kindExecute, nil) }); err != nil {
 		return fmt.Errorf("halt all calls: %w", err)
 	}

@@ -46,6 +46,9 @@ func choose(o options) (chosen []step, err error) {
 		if at < 0 {
 			return nil, fmt.Errorf("-only: there is no measurement %q, but %s", name, strings.Join(stepNames(), ", "))
 		}
+		if name == "compare" && o.against == "" {
+			return nil, errors.New("-only compare: say with -against PATH which build to compare with")
+		}
 		chosen = append(chosen, steps[at])
 	}
 	return chosen, nil

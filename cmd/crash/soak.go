@@ -33,6 +33,9 @@ func (c *campaign) soak(ctx context.Context) error {
 		if stop(); err != nil {
 			return err
 		}
+		if most.Load() == 0 {
+			return fmt.Errorf("%w: the memory of the process cannot be read from /proc; a soak needs Linux", errCannot)
+		}
 		memory, clean = append(memory, most.Load()), clean && t.answers[202] == len(t.took)
 		_, _ = fmt.Fprintf(c.out, "%2d of %d  %s p99=%s memory=%dMiB\n", part+1, soakParts, t, brief(p99(t.took)), most.Load())
 	}
