@@ -23,7 +23,7 @@ func (e *EventError) Error() string {
 	return fmt.Sprintf("event %d of %s cannot be let into the log: %s", e.Seq, e.Stream, e.Why)
 }
 
-// ErrTurnTaken means that another process gives events their places at this moment.
+// ErrTurnTaken means that another process gives events their places, or signs the log, at this moment.
 var ErrTurnTaken = errors.New("another process is at the log")
 
 // staged is an event that has no place in the log yet.

@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"countersign/audit"
-	"countersign/db"
 )
 
 // ErrNotHeld means that nothing keeps the log from being signed.
@@ -19,12 +18,13 @@ var ErrNotHeld = errors.New("the audit log is not held: there is nothing to cont
 // record writes the event that says so, and sees to its place in the log, before anything is
 // signed. A database that contradicts itself is refused: it has to be restored first.
 func (s *Signer) Continue(ctx context.Context, by, reason string, record func(context.Context, audit.Continuation) error) (c audit.Continuation, err error) {
-	err = errors.New("another process is signing the log at this moment: try again")
-	outer := s.c.Log.Exclusively(ctx, "log-signer", func(ctx context.Context) error {
-		c, err = s.proceed(ctx, by, reason, record)
-		return nil
+	err = inTurn(ctx, func() error {
+		return s.alone(ctx, func(ctx context.Context) error {
+			c, err = s.proceed(ctx, by, reason, record)
+			return err
+		})
 	})
-	return c, errors.Join(outer, err)
+	return c, err
 }
 
 func (s *Signer) proceed(ctx context.Context, by, reason string, record func(context.Context, audit.Continuation) error) (c audit.Continuation, err error) {
@@ -60,33 +60,4 @@ func (s *Signer) proceed(ctx context.Context, by, reason string, record func(con
 		return c, err
 	}
 	return c, s.c.Log.Continue(ctx, c.Origin, note)
-}
-
-// Settle gives every event that waits its place.
-func (i *Integrator) Settle(ctx context.Context) error {
-	for {
-		n, err := i.Round(ctx)
-		if err != nil || n == 0 {
-			return err
-		}
-	}
-}
-
-// Stopped gives every event that waits its place, like [Integrator.Settle], and returns the one at
-// which the log has stopped, nil when there is none. It waits for its turn, and reports nothing.
-func (i *Integrator) Stopped(ctx context.Context) (*db.EventError, error) {
-	for {
-		n, err := i.c.Log.Integrate(ctx, i.keys, batch)
-		var refused *db.EventError
-		switch {
-		case errors.Is(err, db.ErrTurnTaken):
-			pause(ctx, busyPause)
-		case errors.As(err, &refused):
-			if !i.learn(ctx) {
-				return refused, nil
-			}
-		case err != nil || n == 0:
-			return nil, err
-		}
-	}
 }

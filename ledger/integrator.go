@@ -79,7 +79,14 @@ func (i *Integrator) Run(ctx context.Context) {
 }
 
 // Round gives the events that wait their places, a batch at most, and reports how the log is.
+// It does nothing while another process is at it.
 func (i *Integrator) Round(ctx context.Context) (int, error) {
+	n, err := i.try(ctx)
+	return n, unlessTaken(err)
+}
+
+// try is a round, or db.ErrTurnTaken.
+func (i *Integrator) try(ctx context.Context) (int, error) {
 	ctx, cancel := context.WithTimeout(ctx, roundFor)
 	defer cancel()
 	n, err := i.c.Log.Integrate(ctx, i.keys, batch)
@@ -89,10 +96,7 @@ func (i *Integrator) Round(ctx context.Context) (int, error) {
 		more, err = i.c.Log.Integrate(ctx, i.keys, batch)
 		n += more
 	}
-	switch {
-	case errors.Is(err, db.ErrTurnTaken):
-		return n, nil
-	case ctx.Err() != nil || errors.Is(err, db.ErrUnavailable): // nothing is known of the log then
+	if ctx.Err() != nil || errors.Is(err, db.ErrTurnTaken) || errors.Is(err, db.ErrUnavailable) { // nothing is known of the log then
 		return n, err
 	}
 	reason := ""

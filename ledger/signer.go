@@ -108,16 +108,32 @@ func (s *Signer) Run(ctx context.Context) {
 // Round signs the log if it has grown, and publishes that. It does nothing while another
 // process is at it. When something contradicts what was signed before, nothing is signed, and
 // the log is held. The error is a *Doubt then.
-func (s *Signer) Round(ctx context.Context) error {
+func (s *Signer) Round(ctx context.Context) error { return unlessTaken(s.try(ctx)) }
+
+// try is a round, or db.ErrTurnTaken.
+func (s *Signer) try(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, roundFor)
 	defer cancel()
-	return s.c.Log.Exclusively(ctx, "log-signer", func(ctx context.Context) error {
+	return s.alone(ctx, func(ctx context.Context) error {
 		err := s.round(ctx)
 		if ctx.Err() != nil || errors.Is(err, db.ErrUnavailable) || errors.Is(err, db.ErrNotNext) {
 			return err // it says nothing of the log
 		}
 		return errors.Join(err, s.report(ctx, err))
 	})
+}
+
+// alone runs f as the only signer, or is db.ErrTurnTaken.
+func (s *Signer) alone(ctx context.Context, f func(context.Context) error) error {
+	ran := false
+	err := s.c.Log.Exclusively(ctx, "log-signer", func(ctx context.Context) error {
+		ran = true
+		return f(ctx)
+	})
+	if err == nil && !ran {
+		return db.ErrTurnTaken
+	}
+	return err
 }
 
 func (s *Signer) report(ctx context.Context, err error) error {

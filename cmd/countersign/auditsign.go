@@ -68,7 +68,7 @@ func (c auditSignCmd) Run(env environment) error {
 		return err
 	}
 	if c.Once {
-		return signer.Round(env.ctx)
+		return signer.Settle(env.ctx)
 	}
 	log.InfoContext(env.ctx, "signing", slog.String("log_key", keys.log.Text), slog.String("file", c.File))
 	signer.Run(env.ctx)
@@ -162,7 +162,7 @@ func (c auditContinueCmd) Run(env environment) error {
 	if err != nil {
 		return err
 	}
-	if err := signer.Round(env.ctx); err != nil {
+	if err := signer.Settle(env.ctx); err != nil {
 		return err
 	}
 	if _, err = fmt.Fprintf(env.stdout, "the log goes on as %s; the last that was known of %s were %d events\n", done.Origin, done.Known.Origin, done.Known.Size); err != nil {

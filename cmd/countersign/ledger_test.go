@@ -17,6 +17,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/audit"
+	"countersign/db"
 	"countersign/db/dbtest"
 	"countersign/ledger"
 	"countersign/slack/emulator"
@@ -237,4 +238,39 @@ func TestACallOfBeforeAnotherEventKeyWaitsUntilTheOldOneIsNamed(t *testing.T) {
 	require.NoError(t, os.WriteFile(config, []byte(named), 0o600)) //nolint:gosec // of this test
 	launch(t, env, "serve", "--config", config, "--listen", "127.0.0.1:0")
 	require.Equal(t, id, arrival(t, calls, "the upstream call").header.Get("Idempotency-Key"))
+}
+
+func TestAProcessThatEndsWhileAnotherIsAtTheLogLeavesNothingUnsigned(t *testing.T) {
+	t.Parallel()
+	for _, turn := range []string{"log", "log-signer"} {
+		t.Run(turn, func(t *testing.T) {
+			t.Parallel()
+			database := dbtest.Database(t)
+			pool := dbtest.PoolOf(t, database)
+			other, err := pool.Begin(t.Context())
+			require.NoError(t, err)
+			defer other.Rollback(t.Context()) //nolint:errcheck // a test's
+			_, err = other.Exec(t.Context(), `SELECT pg_advisory_xact_lock(hashtextextended($1, 0))`, "countersign/"+turn)
+			require.NoError(t, err)
+
+			s := serve(t, database, settings{}.file(t))
+			s.stop()
+			busy, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			select {
+			case <-s.done: // it has not waited
+			case <-busy.Done():
+			}
+			require.NoError(t, other.Rollback(t.Context()))
+			require.Equal(t, 0, s.end(t, startLimit), s.stderr)
+
+			bundle := filepath.Join(t.TempDir(), "evidence.tar")
+			require.Equal(t, 0, command(t, nil, "audit", "export", "--unrecorded", "--database", database, "--out", bundle).code)
+			r := command(t, nil, "audit", "verify", bundle, "--key", checkpointKey(t))
+			require.Equal(t, 0, r.code, "%s%s", r.stdout, s.stderr)
+			lag, err := db.NewLog(pool, nil).Lag(t.Context())
+			require.NoError(t, err)
+			require.Zero(t, lag.Unsigned)
+		})
+	}
 }

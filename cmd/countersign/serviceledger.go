@@ -19,6 +19,8 @@ const (
 	tellEvery = 5 * time.Second
 	// endWithin bounds the signing of what was written last.
 	endWithin = 5 * time.Second
+	// placeWithin is the integrator's part of that: what has its place is signed even if the rest gets none.
+	placeWithin = 4 * time.Second
 )
 
 // keepers keep the log over all events. Each acts as a role of its own in the database, which
@@ -125,13 +127,15 @@ func (k *keepers) run(ctx context.Context) {
 func (k *keepers) end(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, endWithin)
 	defer cancel()
-	if err := k.integrator.Settle(ctx); err != nil {
+	placing, placed := context.WithTimeout(ctx, placeWithin)
+	defer placed()
+	if err := k.integrator.Settle(placing); err != nil {
 		k.log.WarnContext(ctx, "what was written last has no place in the log yet", slog.Any("error", err))
 	}
 	if k.signer == nil {
 		return
 	}
-	if err := k.signer.Round(ctx); err != nil {
+	if err := k.signer.Settle(ctx); err != nil {
 		k.log.WarnContext(ctx, "the log could not be signed at the end", slog.Any("error", err))
 	}
 }

@@ -1,0 +1,59 @@
+package ledger_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"countersign/approvals"
+	"countersign/db/dbtest"
+)
+
+// A round that is cancelled returns before Postgres has ended its session, which has the turn until then.
+func TestWhatWasWrittenLastIsSignedWhereverTheRoundBeforeWasCutOff(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.happen(1)
+	require.NoError(t, w.signer.Round(t.Context()))
+	for n := range int64(40) {
+		after := time.Duration(n) * 100 * time.Microsecond
+		w.write()
+		_, _ = w.integrator.Round(within(t, after))
+		require.NoError(t, w.integrator.Settle(t.Context()))
+		_ = w.signer.Round(within(t, after))
+		require.NoError(t, w.signer.Settle(t.Context()))
+		require.Equal(t, n+2, w.last().Size, "cut off after %s", after)
+	}
+}
+
+func TestWhoeverDidNotGetATurnDoesNotSayThatAllIsSettled(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.write()
+	other, err := dbtest.PoolOf(t, w.url).Begin(t.Context())
+	require.NoError(t, err)
+	defer other.Rollback(t.Context()) //nolint:errcheck // a test's
+	_, err = other.Exec(t.Context(), `SELECT pg_advisory_xact_lock(hashtextextended(turn, 0)) FROM unnest(ARRAY['countersign/log', 'countersign/log-signer']) turn`)
+	require.NoError(t, err)
+
+	require.Error(t, w.integrator.Settle(within(t, 200*time.Millisecond)))
+	require.Error(t, w.signer.Settle(within(t, 200*time.Millisecond)))
+	_, err = w.integrator.Round(t.Context())
+	require.NoError(t, err, "a round comes again anyway")
+	require.NoError(t, w.signer.Round(t.Context()))
+}
+
+// write writes an event, which waits for its place.
+func (w *world) write() {
+	w.t.Helper()
+	require.NoError(w.t, w.store.NoteServiceEvent(w.t.Context(), "config", "config.loaded", approvals.Actor{Kind: approvals.ActorWorker}, nil))
+}
+
+func within(t *testing.T, d time.Duration) context.Context {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), d)
+	t.Cleanup(cancel)
+	return ctx
+}
