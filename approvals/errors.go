@@ -23,6 +23,8 @@ const (
 	CodeDigestMismatch Code = "digest_mismatch"
 	// CodeNotApprover means that the person is in no approver set of this stage.
 	CodeNotApprover Code = "not_approver"
+	// CodeUnchecked means that it could not be found out whether the person may decide. It says nothing against them.
+	CodeUnchecked Code = "unchecked"
 	// CodeSelfApproval means that the person asked for this call, or owns its caller.
 	CodeSelfApproval Code = "self_approval"
 	// CodeNotOperator means that only operators may do that.

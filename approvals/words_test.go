@@ -42,6 +42,7 @@ func TestWordsThatAreStoredOrSentKeepTheirSpelling(t *testing.T) {
 			approvals.CodeNotApprover, approvals.CodeSelfApproval, approvals.CodeNotOperator, approvals.CodeNotRequester, approvals.CodeNeededLater,
 			approvals.CodeNotNeeded, approvals.CodeAway, approvals.CodeCommentRequired, approvals.CodeAssuranceRequired, approvals.CodeStalePolicy,
 			approvals.CodeExpired, approvals.CodeNotDue, approvals.CodeInvalid, approvals.CodeUnsatisfiable, approvals.CodeNotFound, approvals.CodeShredded,
+			approvals.CodeUnchecked,
 		},
 	} {
 		text = fmt.Appendf(text, "%q\n", words)

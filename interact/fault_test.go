@@ -232,7 +232,7 @@ func TestNobodyDecidesWhenSlackCannotBeAskedWhoTheyAre(t *testing.T) {
 			o.emu.AddFault(fault)
 			o.clickWell(t, bo, c, slack.ActionApprove)
 			o.requireTold(t, bo, "Slack could not be asked whether you may decide; your click was not counted")
-			o.requireRefused(t, c.ticket, approvals.ActorStranger, bo, approvals.CodeNotApprover)
+			o.requireRefused(t, c.ticket, approvals.ActorStranger, bo, approvals.CodeUnchecked)
 			require.Contains(t, o.last(t, c.ticket, approvals.EventRefused).Data.Refusal.Message, "could not be asked")
 			o.emu.ClearFaults()
 			o.emu.ReleaseHangs()

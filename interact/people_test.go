@@ -167,6 +167,7 @@ func TestNobodyDecidesWhenAGroupCannotBeRead(t *testing.T) {
 	o.trail(t, c.ticket, approvals.EventRefused)
 	e := o.last(t, c.ticket, approvals.EventRefused)
 	require.Equal(t, []any{approvals.ActorPerson, "bo"}, []any{e.Actor.Kind, e.Actor.Name}, "the click is kept for the audit")
+	require.Equal(t, approvals.CodeUnchecked, e.Data.Refusal.Code, "bo is an approver, and the record does not say otherwise")
 }
 
 // On Enterprise Grid people are at home in some workspace of the organisation.

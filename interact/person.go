@@ -43,7 +43,7 @@ func (d *Desk) who(ctx context.Context, user slack.User, bound time.Duration, ne
 	w := who{config: config, dir: config.Directory()}
 	w.identify(user)
 	if err != nil {
-		w.refusal = &approvals.Error{Code: approvals.CodeNotApprover, Message: "Slack could not be asked whether they may decide"}
+		w.refusal = &approvals.Error{Code: approvals.CodeUnchecked, Message: "Slack could not be asked whether they may decide"}
 		w.say = "Slack could not be asked whether you may decide; your click was not counted. Please try again."
 	}
 	return w

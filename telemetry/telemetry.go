@@ -119,7 +119,7 @@ func (t *Telemetry) makeMetrics(version string) {
 	for _, typ := range approvals.EventTypes() {
 		t.events.WithLabelValues(string(typ)) // there at 0, or no rate sees the first one
 	}
-	t.refusals = counter("refusals_total", "Refusals on record, by code: not_approver, own_request, stale and so on.", "code")
+	t.refusals = counter("refusals_total", "Refusals on record, by code: not_approver, self_approval, unchecked and so on.", "code")
 	t.approval = histogram("approval_seconds", "From submit to the last approval, for tickets that people approved.", people, "rule")
 	t.finished = counter("tickets_finished_total", "Tickets that ended, by rule and how.", "rule", "state")
 	t.upstream = histogram("upstream_seconds", "Calls that were made, by upstream and how they ended.", machines, "upstream", "state")
