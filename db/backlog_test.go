@@ -197,9 +197,22 @@ func TestPlansFromAmongFewCallbacksDoNotReadAllThatFollow(t *testing.T) {
 		}
 		exec(t, owner, `DISCARD PLANS`)
 		for _, q := range list {
-			readAsPlanned(t, owner, q, fetched)
+			assert.Less(t, readAsPlanned(t, owner, q, fetched), 50, "by a new plan after %d more: %s", more, q.SQL)
 		}
 	}
+}
+
+func TestTheCallbacksOfAQuietEndpointAreListedWithoutReadingThoseOfOthers(t *testing.T) {
+	t.Parallel()
+	f, pool := listed(t)
+	fill(t, superuser(t, f.url), f.submit(t, plan(stage(1))).ID)
+	quiet := f.claimDelivery(t, f.owed(t), "worker", terms(8, health.Rate{})).EndpointID
+
+	var list []pgx.QueuedQuery
+	got, err := f.store.Deliveries(context.WithValue(t.Context(), made{}, &list), db.DeliveryFilter{EndpointID: quiet, Limit: 50})
+	require.NoError(t, err)
+	require.Len(t, got, 1)
+	require.Less(t, rowsRead(t, pool, list[0]), 50.0)
 }
 
 // statementsOfTelling are those by which a ticket gets its card and its callback.

@@ -126,7 +126,8 @@ type DeliveryFilter struct {
 func (s *Store) Deliveries(ctx context.Context, f DeliveryFilter) ([]Delivery, error) {
 	rows, err := s.pool.Query(ctx, `SELECT `+deliveryColumns+fromDeliveries+`
 		WHERE ($1 = '' OR t.caller = $1) AND ($2 = '' OR d.endpoint_id = $2) AND ($3 = '' OR d.ticket_id = $3) AND ($4 = '' OR d.state = $4)
-		AND ($5::timestamptz IS NULL OR d.created_at >= $5) AND ($6::timestamptz IS NULL OR d.created_at < $6)
+		AND d.created_at >= coalesce($5::timestamptz, '-infinity') -- deliveries_since is only for those who ask by time
+		AND ($6::timestamptz IS NULL OR d.created_at < $6)
 		AND d.message_id < coalesce(nullif($7, ''), 'n') -- behind every id
 		ORDER BY d.message_id DESC LIMIT $8`,
 		f.Caller, f.EndpointID, f.TicketID, string(f.State), null(f.Since), null(f.Until), f.After, f.Limit)
