@@ -6,6 +6,8 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"io"
+	"strings"
 	"time"
 
 	"github.com/golang-migrate/migrate/v4"
@@ -122,11 +124,24 @@ func migrator(conn *sql.DB) (*migrate.Migrate, error) {
 	if err != nil {
 		return nil, fmt.Errorf("prepare migrations: %w", err)
 	}
-	m, err := migrate.NewWithInstance("iofs", source, "pgx5", target)
+	m, err := migrate.NewWithInstance("iofs", source, "pgx5", rollingBack{target})
 	if err != nil {
 		return nil, fmt.Errorf("prepare migrations: %w", err)
 	}
 	return m, nil
+}
+
+// rollingBack ends the transaction that a failed step has begun itself. The library leaves it open, and can then
+// neither give back its lock nor take back the step's mark.
+type rollingBack struct{ database.Driver }
+
+// Run carries out a step.
+func (d rollingBack) Run(step io.Reader) error {
+	err := d.Driver.Run(step)
+	if err != nil {
+		_ = d.Driver.Run(strings.NewReader("ROLLBACK")) // where this fails the connection is gone, and the transaction with it
+	}
+	return err
 }
 
 // brief leaves out the text of the whole step, which the library puts into its errors.

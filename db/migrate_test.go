@@ -210,8 +210,16 @@ func TestAFailedMigrationSaysWhatIsWrongAndHowToGoOn(t *testing.T) {
 // statements otherwise is no bound for it.
 func TestAMigrationKeepsNobodyWaitingForABackup(t *testing.T) {
 	t.Parallel()
+	t.Run("a step that is one transaction", func(t *testing.T) { t.Parallel(); migrateBesideABackup(t, 30) })
+	t.Run("a step that begins its own", func(t *testing.T) { t.Parallel(); migrateBesideABackup(t, 14) })
+	t.Run("a step of which a part is done by then", func(t *testing.T) { t.Parallel(); migrateBesideABackup(t, 39) })
+}
+
+// migrateBesideABackup begins at a version whose next step changes deliveries.
+func migrateBesideABackup(t *testing.T, from int) {
+	t.Helper()
 	url := dbtest.Empty(t)
-	migrateTo(t, url, 30, 0, 30) // the next step changes deliveries
+	migrateTo(t, url, from, 0, from)
 	exec(t, superuser(t, url), `DO $$ BEGIN EXECUTE format('ALTER DATABASE %I SET statement_timeout = 1000', current_database()); END $$`)
 	backup, err := superuser(t, url).Begin(t.Context())
 	require.NoError(t, err)
