@@ -28,6 +28,9 @@ type made struct{}
 type listing struct{}
 
 func keep(ctx context.Context, sql string, args []any) {
+	if strings.HasPrefix(sql, "SET ROLE ") { // the pool opens a connection with the context of whoever finds none idle
+		return
+	}
 	if list, ok := ctx.Value(made{}).(*[]pgx.QueuedQuery); ok {
 		*list = append(*list, pgx.QueuedQuery{SQL: sql, Arguments: args})
 	}
@@ -88,6 +91,7 @@ func TestWhatIsLookedAtAllTheTimeReadsNoBacklog(t *testing.T) {
 	f.queue(t, note("first", "C1", 1))
 	open := f.submit(t, plan(stage(1)))
 	fill(t, superuser(t, f.url), open.ID)
+	pool.Reset() // a look may have to open its connection
 
 	for what, look := range map[string]func(ctx context.Context) error{
 		"messages to send":                     func(ctx context.Context) error { _, err := f.store.DuePosts(ctx, 2, 10); return err },
