@@ -353,11 +353,9 @@ func (s *Store) PassDelivery(ctx context.Context, d Delivery, lease time.Duratio
 	return passed && err == nil, err
 }
 
-// FreeDeliveries frees the claims of workers that have been silent for longer than lease, and
-// returns how many.
-func (s *Store) FreeDeliveries(ctx context.Context, lease time.Duration) (int64, error) {
+// FreeDeliveries frees the claims of workers that are gone, and returns how many.
+func (s *Store) FreeDeliveries(ctx context.Context) (int64, error) {
 	tag, err := s.pool.Exec(ctx, `UPDATE deliveries d SET claimed_by = NULL, claimed_until = NULL
-		WHERE d.claimed_by IS NOT NULL AND NOT EXISTS (
-			SELECT FROM workers w WHERE w.id = d.claimed_by AND `+heard+`)`, lease)
+		WHERE d.claimed_by IS NOT NULL AND NOT EXISTS (SELECT FROM workers w WHERE w.id = d.claimed_by)`)
 	return tag.RowsAffected(), classify(err)
 }

@@ -17,13 +17,6 @@ import (
 
 // What a sweeper looks for: each takes how long it has been so, and how many there are to be at most.
 const (
-	// heard is whether a worker w was, within so long. A time that is further ahead is from before the clock was set back: the living say
-	// soon that they are there, and the dead would be taken for alive until that time has come.
-	heard    = `w.heartbeat_at BETWEEN clock_timestamp() - $1::interval AND clock_timestamp() + $1::interval`
-	orphaned = `SELECT t.id, t.epoch FROM tickets t LEFT JOIN workers w ON w.id = t.claimed_by
-		WHERE t.state IN ('approved', 'executing') AND t.claimed_by IS NOT NULL
-		AND (w.id IS NULL OR NOT ` + heard + `)
-		ORDER BY t.updated_at LIMIT $2`
 	overdue = `SELECT id FROM tickets WHERE wake_at < statement_timestamp() - $1::interval ORDER BY wake_at LIMIT $2`
 	// Sets are taken from each other: with a job looked up for each ticket, a line of calls that are halted would cost its square. No job of
 	// a call is put off for longer than minutes, but by a process whose clock is ahead: River goes by that.
@@ -37,36 +30,16 @@ const (
 		ORDER BY t.updated_at LIMIT $2`
 )
 
-// Heartbeat says that a worker process is alive. A worker that has not said so for
-// longer than the sweeper's lease loses its claims.
-func (s *Store) Heartbeat(ctx context.Context, worker string) error {
-	_, err := s.pool.Exec(ctx, `INSERT INTO workers (id) VALUES ($1)
-		ON CONFLICT (id) DO UPDATE SET heartbeat_at = clock_timestamp()`, worker)
-	return classify(err)
-}
-
-// Silence is how long ago a worker said that it is alive, by the database's clock: less than nothing when that was set back since.
-// Zero for one that never did.
-func (s *Store) Silence(ctx context.Context, worker string) (silent time.Duration, err error) {
-	err = s.pool.QueryRow(ctx, `SELECT coalesce((SELECT clock_timestamp() - heartbeat_at FROM workers WHERE id = $1), interval '0')`, worker).Scan(&silent)
-	return silent, classify(err)
-}
-
-// Retire forgets a worker that has stopped in good order.
-func (s *Store) Retire(ctx context.Context, worker string) error {
-	_, err := s.pool.Exec(ctx, `DELETE FROM workers WHERE id = $1`, worker)
-	return classify(err)
-}
-
 // Claim is a ticket held by a worker.
 type Claim struct {
 	TicketID string
 	Epoch    int64
 }
 
-// Orphans lists claims whose worker has been silent for longer than lease.
-func (s *Store) Orphans(ctx context.Context, lease time.Duration, limit int) ([]Claim, error) {
-	rows, err := s.pool.Query(ctx, orphaned, lease, limit)
+// Orphans lists claims whose worker is gone: retired, dismissed or never heard.
+func (s *Store) Orphans(ctx context.Context, limit int) ([]Claim, error) {
+	rows, err := s.pool.Query(ctx, `SELECT t.id, t.epoch FROM tickets t LEFT JOIN workers w ON w.id = t.claimed_by
+		WHERE t.state IN ('approved', 'executing') AND t.claimed_by IS NOT NULL AND w.id IS NULL ORDER BY t.updated_at LIMIT $1`, limit)
 	if err != nil {
 		return nil, classify(fmt.Errorf("list orphans: %w", err))
 	}
@@ -89,14 +62,14 @@ func (s *Store) ClaimsOf(ctx context.Context, worker string) ([]Claim, error) {
 const putBack = `scheduled_at = clock_timestamp(), state = CASE WHEN attempt < max_attempts THEN 'available' ELSE 'discarded' END::river_job_state,
 	finalized_at = CASE WHEN attempt >= max_attempts THEN clock_timestamp() END`
 
-// RescueJobs puts jobs back that were running on workers that have been silent for
-// longer than lease, whatever their kind, and jobs of the kinds that have been running for longer than any
+// RescueJobs puts jobs back that were running on workers that are
+// gone, whatever their kind, and jobs of the kinds that have been running for longer than any
 // of them may: what came of them was not written down. It returns how many. Their attempts stay counted, so that a
 // job that kills its process does not come for ever: after the last it is discarded.
-func (s *Store) RescueJobs(ctx context.Context, lease, longest time.Duration, kinds []string) (int64, error) {
+func (s *Store) RescueJobs(ctx context.Context, longest time.Duration, kinds []string) (int64, error) {
 	tag, err := s.pool.Exec(ctx, `UPDATE river_job j SET `+putBack+`
-		WHERE j.state = 'running' AND (j.kind = ANY($3) AND j.attempted_at < clock_timestamp() - $2::interval OR NOT EXISTS (
-			SELECT 1 FROM workers w WHERE w.id = j.attempted_by[array_upper(j.attempted_by, 1)] AND `+heard+`))`, lease, longest, kinds)
+		WHERE j.state = 'running' AND (j.kind = ANY($2) AND j.attempted_at < clock_timestamp() - $1::interval OR NOT EXISTS (
+			SELECT 1 FROM workers w WHERE w.id = j.attempted_by[array_upper(j.attempted_by, 1)]))`, longest, kinds)
 	return tag.RowsAffected(), classify(err)
 }
 
@@ -244,15 +217,13 @@ func (s *Store) ids(ctx context.Context, sql string, args ...any) ([]string, err
 const KeysKept = 24 * time.Hour
 
 // Forget drops what is kept only for a while: replay keys and idempotency keys of
-// tickets that ended long enough ago, recoveries of a month ago, trace
-// contexts that no callback is tried with any more, and workers long dead.
+// tickets that ended long enough ago, recoveries of a month ago, and trace
+// contexts that no callback is tried with any more.
 func (s *Store) Forget(ctx context.Context, replay, key time.Duration) error {
 	return errors.Join(
 		s.forget(ctx, "slack_inbound", `WHERE x.at < clock_timestamp() - $2::interval`, replay),
 		s.forget(ctx, "idempotency_keys", `JOIN tickets t ON t.id = x.ticket_id
 			WHERE x.created_at < clock_timestamp() - $2::interval AND t.finished_at < clock_timestamp() - $2::interval`, key),
-		s.forget(ctx, "workers", `WHERE x.heartbeat_at < clock_timestamp() - $2::interval
-			AND NOT EXISTS (SELECT 1 FROM tickets t WHERE t.claimed_by = x.id AND t.state IN ('approved', 'executing'))`, 24*time.Hour),
 		s.forget(ctx, "recoveries", `WHERE x.finished_at < clock_timestamp() - $2::interval`, 30*24*time.Hour),
 		s.forget(ctx, "traces", `WHERE x.ticket_id < $2`, firstTicketID(time.Now().Add(-tracesKept))), //nolint:forbidigo // a day more or less does not matter
 	)

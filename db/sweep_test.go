@@ -49,7 +49,7 @@ func TestAClaimIsOrphanedWhenItsWorkerFallsSilent(t *testing.T) {
 	both := []db.Claim{{TicketID: claimed, Epoch: 1}, {TicketID: executing, Epoch: 1}}
 	orphans := func() []db.Claim {
 		t.Helper()
-		got, err := f.store.Orphans(ctx, time.Hour, 10)
+		got, err := f.store.Orphans(ctx, 10)
 		require.NoError(t, err)
 		return got
 	}
@@ -57,8 +57,10 @@ func TestAClaimIsOrphanedWhenItsWorkerFallsSilent(t *testing.T) {
 	require.NoError(t, f.store.Heartbeat(ctx, "w1"))
 	require.Empty(t, orphans(), "of a worker that is alive")
 	past(t, f)(`UPDATE workers SET heartbeat_at = heartbeat_at - interval '61 minutes'`)
-	require.Equal(t, both, orphans(), "of a worker that has fallen silent")
-	one, err := f.store.Orphans(ctx, time.Hour, 1)
+	require.Empty(t, orphans(), "of a worker whose heartbeat only looks old")
+	require.True(t, dismiss(t, f.store, beatOf(t, f.store, "w1")))
+	require.Equal(t, both, orphans(), "of a worker that was dismissed")
+	one, err := f.store.Orphans(ctx, 1)
 	require.NoError(t, err)
 	require.Equal(t, both[:1], one)
 	require.NoError(t, f.store.Heartbeat(ctx, "w1"))
@@ -155,7 +157,7 @@ func TestJobsOfTheSilentAreRescued(t *testing.T) {
 	conn := superuser(t, f.url)
 	require.NoError(t, f.store.Heartbeat(t.Context(), "alive"))
 	require.NoError(t, f.store.Heartbeat(t.Context(), "silent"))
-	exec(t, conn, `UPDATE workers SET heartbeat_at = now() - interval '2 minutes' WHERE id = 'silent'`)
+	require.True(t, dismiss(t, f.store, beatOf(t, f.store, "silent")))
 	lost := []int64{
 		job(t, conn, "execute", "running", `{}`, "alive", "silent"), job(t, conn, "execute", "running", `{}`, "never known"),
 	}
@@ -176,7 +178,7 @@ func TestJobsOfTheSilentAreRescued(t *testing.T) {
 		return out
 	}
 	before := states(kept)
-	n, err := f.store.RescueJobs(t.Context(), time.Minute, time.Minute, []string{"execute", "notify"})
+	n, err := f.store.RescueJobs(t.Context(), time.Minute, []string{"execute", "notify"})
 	require.NoError(t, err)
 	require.EqualValues(t, 4, n)
 	require.Equal(t, []string{"available 1", "available 1", "available 1"}, states(lost), "the attempt stays counted")
@@ -254,13 +256,6 @@ func TestForgetDropsOnlyWhatIsOver(t *testing.T) {
 	}
 	back(`UPDATE slack_inbound SET at = at - interval '11 minutes' WHERE replay_key = $1`, old)
 
-	prepare(t, f.store, verb{after: []string{"Decide", "Claim"}}) // w1 holds a claim
-	for _, worker := range []string{"w1", "dead", "silent"} {
-		require.NoError(t, f.store.Heartbeat(ctx, worker))
-	}
-	back(`UPDATE workers SET heartbeat_at = now() - interval '25 hours' WHERE id <> 'silent'`)
-	back(`UPDATE workers SET heartbeat_at = now() - interval '23 hours' WHERE id = 'silent'`)
-
 	for range 2 {
 		require.NoError(t, f.store.Forget(ctx, 10*time.Minute, 24*time.Hour))
 	}
@@ -277,11 +272,6 @@ func TestForgetDropsOnlyWhatIsOver(t *testing.T) {
 	taken, err = f.store.TakeInbound(ctx, inbound(young))
 	require.NoError(t, err)
 	require.False(t, taken)
-	rows, err := superuser(t, f.url).Query(ctx, `SELECT id FROM workers ORDER BY id`)
-	require.NoError(t, err)
-	workers, err := pgx.CollectRows(rows, pgx.RowTo[string])
-	require.NoError(t, err)
-	require.Equal(t, []string{"silent", "w1"}, workers)
 	requireChain(t, f.store, over.Submission.ID)
 }
 

@@ -49,26 +49,25 @@ func Trails(ctx context.Context, tx pgx.Tx, box *envelope.Box, after string, lim
 	return out, nil
 }
 
+// unattended goes by heartbeats, unlike [Store.Orphans]: there may be no sweeper left to dismiss anybody.
+const unattended = `SELECT t.id FROM tickets t LEFT JOIN workers w ON w.id = t.claimed_by
+	WHERE t.state IN ('approved', 'executing') AND t.claimed_by IS NOT NULL AND (w.id IS NULL OR NOT ` + heard + `)
+	ORDER BY t.updated_at LIMIT $2`
+
 // Stuck lists tickets that nobody goes on with: whose timer should have fired longer than grace ago,
 // whose worker has been silent for that long, or which have been ready for that long without a job.
 func Stuck(ctx context.Context, tx pgx.Tx, grace time.Duration, limit int) (map[string]string, error) {
 	out := make(map[string]string)
 	for why, sql := range map[string]string{
 		"its timer has not fired":                               overdue,
-		"the process that held it is gone, and it is not freed": orphaned,
+		"the process that held it is gone, and it is not freed": unattended,
 		"it is ready to be made, and there is no job for it":    unstarted,
 	} {
 		rows, err := tx.Query(ctx, sql, grace, limit)
 		if err != nil {
 			return nil, classify(fmt.Errorf("list tickets that are stuck: %w", err))
 		}
-		ids, err := pgx.CollectRows(rows, func(r pgx.CollectableRow) (id string, err error) {
-			var epoch int64
-			if len(r.FieldDescriptions()) > 1 {
-				return id, r.Scan(&id, &epoch)
-			}
-			return id, r.Scan(&id)
-		})
+		ids, err := pgx.CollectRows(rows, pgx.RowTo[string])
 		if err != nil {
 			return nil, classify(fmt.Errorf("list tickets that are stuck: %w", err))
 		}

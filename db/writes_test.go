@@ -135,6 +135,16 @@ func writes(t *testing.T) map[string]write {
 		// Who is at work.
 		"Heartbeat": does(func(ctx context.Context, s *db.Store, name string) error { return s.Heartbeat(ctx, name) }),
 		"Retire":    after(func(ctx context.Context, s *db.Store, name string) error { return s.Heartbeat(ctx, name) }, func(ctx context.Context, s *db.Store, name string) error { return s.Retire(ctx, name) }),
+		"Dismiss": func(t *testing.T, s *stand) func(context.Context, *db.Store) (any, error) {
+			t.Helper()
+			name := s.name()
+			require.NoError(t, s.store.Heartbeat(t.Context(), name))
+			last := beatOf(t, s.store, name)
+			return func(ctx context.Context, l *db.Store) (any, error) {
+				_, err := l.Dismiss(ctx, last)
+				return nil, err
+			}
+		},
 		"ReportProcess": does(func(ctx context.Context, s *db.Store, name string) error {
 			return s.ReportProcess(ctx, db.Process{ID: "prc_" + keyOf(name)[:32]})
 		}),

@@ -69,6 +69,12 @@ var seeds = []struct {
 		w.sql(`DELETE FROM workers`)
 		return w.open
 	}},
+	{invariants.Lost, "a claim of a silent process that nobody dismisses", func(w *world) string {
+		w.approve(w.open)
+		w.claim(w.open)
+		w.sql(`UPDATE workers SET heartbeat_at = heartbeat_at - interval '1 day'`)
+		return w.open
+	}},
 	{invariants.Lost, "a ticket that is not there any more", func(w *world) string {
 		w.sql(`DELETE FROM calls WHERE ticket_id = $1`, w.open)
 		w.sql(`DELETE FROM tickets WHERE id = $1`, w.open)

@@ -38,9 +38,9 @@ func (r *Runner) ringDeliveries(ctx context.Context, list func(context.Context) 
 	return pgx.BeginFunc(ctx, r.c.Pool, func(tx pgx.Tx) error { return r.c.Outbox.ring(ctx, tx, effects) })
 }
 
-// freeDeliveries takes claims on deliveries from workers that have fallen silent.
+// freeDeliveries takes claims on deliveries from workers that are gone.
 func (r *Runner) freeDeliveries(ctx context.Context) error {
-	n, err := r.c.Store.FreeDeliveries(ctx, r.c.Lease)
+	n, err := r.c.Store.FreeDeliveries(ctx)
 	if n > 0 {
 		r.log.WarnContext(ctx, "took deliveries from a worker that is gone", slog.Int64("deliveries", n))
 	}

@@ -8,19 +8,19 @@ import (
 )
 
 // pulse remembers when this process was last heard by the database. One that has itself
-// been silent does not judge the silence of others: after an outage of the database, a pause
-// of the whole machine, or a jump of the database's clock, everybody looks dead for a moment.
+// been silent does not judge the silence of others: after an outage of the database, or a pause
+// of the whole machine, everybody looks dead for a moment.
 type pulse struct {
 	mu    sync.Mutex
 	last  time.Time
 	since time.Time // when the latest gap ended; zero: there was none
 }
 
-// heard notes a heartbeat. silent is how long after the last one it came by the clock of the database.
-func (p *pulse) heard(now time.Time, silent, lease time.Duration) {
+// heard notes a heartbeat.
+func (p *pulse) heard(now time.Time, lease time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.last.IsZero() && max(now.Sub(p.last), silent.Abs()) > lease/2 {
+	if !p.last.IsZero() && now.Sub(p.last) > lease/2 {
 		p.since = now
 	}
 	p.last = now
@@ -34,9 +34,12 @@ func (p *pulse) steady(now time.Time, lease time.Duration) bool {
 	return now.Sub(p.last) <= lease/2 && (p.since.IsZero() || now.Sub(p.since) >= lease)
 }
 
-// beat says that this process is alive, five times a lease.
+// beatsALease is how often in a lease a process says that it is alive.
+const beatsALease = 5
+
+// beat says that this process is alive.
 func (r *Runner) beat(ctx context.Context) {
-	every(ctx, r.c.Lease/5, func() {
+	every(ctx, r.c.Lease/beatsALease, func() {
 		if err := r.heartbeat(ctx); err != nil && ctx.Err() == nil {
 			r.log.WarnContext(ctx, "heartbeat failed", slog.String("worker", r.id), slog.Any("error", err))
 		}
@@ -55,14 +58,10 @@ func (r *Runner) heartbeat(ctx context.Context) error {
 func (r *Runner) heartbeatWithin(ctx context.Context, limit time.Duration) error {
 	bounded, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	silent, err := r.c.Store.Silence(bounded, r.id)
-	if err != nil {
-		return err
-	}
 	if err := r.c.Store.Heartbeat(bounded, r.id); err != nil {
 		return err
 	}
-	r.pulse.heard(r.c.Now(), silent, r.c.Lease)
+	r.pulse.heard(r.c.Now(), r.c.Lease)
 	return nil
 }
 

@@ -84,26 +84,23 @@ func (r *Runner) forgetForever(ctx context.Context) {
 
 func (r *Runner) sweep(ctx context.Context) error {
 	errs := []error{r.sweepOverdue(ctx), r.sweepLost(ctx), r.sweepLines(ctx), r.sweepDeliveries(ctx), r.c.Store.Promote(ctx, kindExecute, overtakenFor, promoted)}
-	errs = append(errs, r.heartbeat(ctx)) // which finds out whether the clock has just jumped that others are judged by
-	if r.pulse.steady(r.c.Now(), r.c.Lease) {
+	errs = append(errs, r.dismissSilent(ctx))
+	if r.pulse.steady(r.c.Now(), r.c.Lease) { // a database that comes back from a backup may have yet to hear of the living
 		errs = append(errs, r.sweepOrphans(ctx), r.rescueJobs(ctx), r.freeDeliveries(ctx))
 	}
 	return errors.Join(errs...)
 }
 
-// sweepOrphans takes claims from workers that have fallen silent.
+// sweepOrphans takes claims from workers that are gone.
 func (r *Runner) sweepOrphans(ctx context.Context) error {
-	claims, err := r.c.Store.Orphans(ctx, r.c.Lease, sweepBatch)
-	if !r.pulse.steady(r.c.Now(), r.c.Lease) {
-		return err // the database kept us waiting, and everybody else with us
-	}
+	claims, err := r.c.Store.Orphans(ctx, sweepBatch)
 	return errors.Join(err, r.abandon(ctx, r.idle(claims)))
 }
 
-// rescueJobs gives the jobs of workers that have fallen silent to others. River would do so after minutes, and discard
+// rescueJobs gives the jobs of workers that are gone to others. River would do so after minutes, and discard
 // those of a kind that this release does not know, which another process may well.
 func (r *Runner) rescueJobs(ctx context.Context) error {
-	n, err := r.c.Store.RescueJobs(ctx, r.c.Lease, longestJob, kinds)
+	n, err := r.c.Store.RescueJobs(ctx, longestJob, kinds)
 	if n > 0 {
 		r.log.InfoContext(ctx, "rescued jobs that nobody was at", slog.Int64("jobs", n))
 	}

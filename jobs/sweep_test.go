@@ -210,6 +210,47 @@ func TestAJumpOfTheDatabasesClockTakesNoCallFromTheLiving(t *testing.T) {
 	require.Zero(t, count(w.requireWhole(id), approvals.EventOutcomeUnknown))
 }
 
+// TestWhoeverKeepsBeatingKeepsTheirCall has the clock jump at the worst moment, every time: behind the heartbeat of the worker, and
+// unseen by that of the sweeper.
+func TestWhoeverKeepsBeatingKeepsTheirCall(t *testing.T) {
+	t.Parallel()
+	for name, jump := range map[string]string{"ahead": "1 hour", "back": "-1 hour"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := setup(t)
+			dead := w.claimedByTheDead(true)
+			release := w.upstream.hangs()
+			w.run(shortLease, func(c *jobs.Config) { c.SweepEvery = time.Hour })
+			id := w.approved(call{}).ID
+			receive(t, "the call", w.upstream.got)
+			_, err := superuser(t, w.url).Exec(t.Context(), `
+				CREATE FUNCTION jump() RETURNS trigger LANGUAGE plpgsql AS $$
+					BEGIN NEW.heartbeat_at = NEW.heartbeat_at - interval '`+jump+`'; RETURN NEW; END $$;
+				CREATE TRIGGER jump BEFORE UPDATE ON workers FOR EACH ROW WHEN (NEW.id = '`+w.ticket(id).Worker+`') EXECUTE FUNCTION jump()`)
+			require.NoError(t, err)
+			w.second(shortLease, sweeping)
+			w.awaitState(dead, approvals.OutcomeUnknown) // so the sweeper has had the time to judge
+			require.Equal(t, approvals.Executing, w.ticket(id).State)
+			release()
+			w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
+			require.Equal(t, 1, w.upstream.callsOf(id))
+		})
+	}
+}
+
+// TestANewProcessGivesTheOthersTimeToBeHeard: it has not seen the outage, or the jump of the clock, after which it starts.
+func TestANewProcessGivesTheOthersTimeToBeHeard(t *testing.T) {
+	t.Parallel()
+	w := setup(t)
+	id := w.claimedByTheDead(true)
+	w.sql(`UPDATE workers SET heartbeat_at = heartbeat_at - interval '1 hour'`)
+	w.run(sweeping, func(c *jobs.Config) { c.Lease, c.AlarmEvery = 10*time.Minute, time.Hour })
+	for range 2 { // only a sweep ends them, and the first sweep is over when the second does
+		w.awaitState(w.submit(call{plan: func(p *approvals.Plan) { p.ExpiresIn = 50 * time.Millisecond }}).ID, approvals.Expired)
+	}
+	require.Equal(t, approvals.Executing, w.ticket(id).State)
+}
+
 func TestADeadWorkerIsFoundAlthoughTheDatabasesClockWasSetBack(t *testing.T) {
 	t.Parallel()
 	w := setup(t)

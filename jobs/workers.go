@@ -133,6 +133,7 @@ type Runner struct {
 	credentials *credential.Source
 	trusts      trusts
 	pulse       pulse
+	silences    silences
 	changed     chan struct{} // another policy is in force
 	stop        context.CancelFunc
 	running     sync.WaitGroup
