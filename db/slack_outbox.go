@@ -226,15 +226,18 @@ func (s *Store) PostsOf(ctx context.Context, ticketID string) ([]Post, error) {
 
 const postsOf = `WHERE ticket_id = $1 ORDER BY created_at, name LIMIT 1000`
 
-// Messages lists the cards of tickets, as [Store.Cards] does, and their posts, as [Store.PostsOf] does.
+// Messages lists the cards of tickets, as [Store.Cards] does, and their posts, as [Store.PostsOf] does, both as they were at one
+// moment: a card without a place whose post is sent would seem lost, and be posted again.
 func (s *Store) Messages(ctx context.Context, ticketIDs []string) (cards map[string][]Card, posts map[string][]Post, err error) {
 	cards, posts = make(map[string][]Card), make(map[string][]Post)
 	b := &pgx.Batch{}
+	b.Queue(`BEGIN ISOLATION LEVEL REPEATABLE READ, READ ONLY`) // the pool closes a connection that an error leaves in it
 	b.Queue(`SELECT `+prefixed(cardColumns)+` FROM unnest($1::text[]) AS w(id) JOIN cards c ON c.ticket_id = w.id ORDER BY c.stage, c.created_at`, ticketIDs).Query(
 		eachRow(scanCard, func(c Card) { cards[c.TicketID] = append(cards[c.TicketID], c) }))
 	b.Queue(`SELECT p.* FROM unnest($1::text[]) AS w(id) CROSS JOIN LATERAL (SELECT `+postColumns+` FROM slack_outbox WHERE ticket_id = w.id
 		ORDER BY created_at, name LIMIT 1000) p`, ticketIDs).Query(
 		eachRow(scanPost, func(p Post) { posts[p.TicketID] = append(posts[p.TicketID], p) }))
+	b.Queue(`COMMIT`)
 	if err := s.shared.SendBatch(ctx, b).Close(); err != nil {
 		return nil, nil, classify(fmt.Errorf("list what was said of %d tickets: %w", len(ticketIDs), err))
 	}

@@ -13,6 +13,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/db/dbtest"
 )
 
 // note is a post without a ticket.
@@ -279,4 +280,34 @@ func TestNobodySendsForNoLongerThanALeaseAfterTheClockWasSetBack(t *testing.T) {
 		held, err := f.store.HoldSender(t.Context(), "next", lease)
 		return err == nil && held
 	}, 20*time.Second, lease/5)
+}
+
+// TestCardsAndPostsAreReadAtOneMoment has a card recorded between the two: one without a place whose post is sent would seem lost.
+func TestCardsAndPostsAreReadAtOneMoment(t *testing.T) {
+	t.Parallel()
+	f := setup(t)
+	c := f.prepareCard(t, f.submit(t, plan(stage(1))))
+	p := note("card", "C0X", 2)
+	p.Kind, p.TicketID, p.Handle = db.PostCard, c.TicketID, c.Handle
+	f.queue(t, p)
+	_, _, err := f.store.Messages(t.Context(), []string{c.TicketID}) // or it would wait where its statements are prepared, before both
+	require.NoError(t, err)
+
+	sender, watch := superuser(t, f.url), superuser(t, f.url)
+	exec(t, sender, `BEGIN; LOCK slack_outbox; UPDATE cards SET posted_to = 'C0X', ts = '1.1';
+		UPDATE slack_outbox SET state = 'sent', done_at = now(), channel = 'C0X', ts = '1.1'`)
+	var cards map[string][]db.Card
+	var posts map[string][]db.Post
+	read := make(chan error, 1)
+	go func() {
+		var err error
+		cards, posts, err = f.store.Messages(t.Context(), []string{c.TicketID})
+		read <- err
+	}()
+	dbtest.Eventually(t, "it waits for the posts", func() bool {
+		return len(rowsOf(t, watch, `SELECT FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'`)) > 0
+	})
+	exec(t, sender, `COMMIT`)
+	require.NoError(t, <-read)
+	require.Equal(t, posts[c.TicketID][0].TS, cards[c.TicketID][0].TS)
 }

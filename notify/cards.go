@@ -114,6 +114,9 @@ func (s *Sender) reopened(ctx context.Context, channel string) {
 	}
 }
 
+// repostPrefix begins the name of a post that takes the place of a deleted message.
+const repostPrefix = "again/"
+
 // repost posts a card again that people can decide on and that somebody has deleted.
 func (s *Sender) repost(ctx context.Context, p db.Place) error {
 	s.log.WarnContext(ctx, "a card was deleted in slack and is posted again", slog.String("ticket_id", p.Card.TicketID),
@@ -121,7 +124,7 @@ func (s *Sender) repost(ctx context.Context, p db.Place) error {
 	defer s.Wake()
 	return s.persist(ctx, func() error {
 		return s.c.Store.RepostCard(ctx, p, db.Post{
-			Name: "again/" + p.Card.Handle + "/" + p.TS, TicketID: p.Card.TicketID, Kind: db.PostCard,
+			Name: repostPrefix + p.Card.Handle + "/" + p.TS, TicketID: p.Card.TicketID, Kind: db.PostCard,
 			Handle: p.Card.Handle, Destination: p.Channel, Priority: priorityNew,
 		})
 	})

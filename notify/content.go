@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"countersign/approvals"
@@ -102,7 +103,7 @@ func urgency(t approvals.Ticket) int {
 // cardPost is the first message of a card. Nobody is asked about what is decided.
 func (p *Planner) cardPost(ctx context.Context, s situation, post db.Post) (Outgoing, error) {
 	card, ok := s.card(post.Handle)
-	if !ok || !s.asks(card) {
+	if !ok || !s.asks(card) || s.overtaken(post, card) {
 		return Outgoing{}, ErrOver
 	}
 	if card.SlackUser != "" && !s.awaited(card.SlackUser) {
@@ -111,6 +112,14 @@ func (p *Planner) cardPost(ctx context.Context, s situation, post db.Post) (Outg
 	out, err := p.stageCard(ctx, s, card)
 	out.Priority = post.Priority
 	return out, err
+}
+
+// overtaken reports whether another post has brought a card to Slack. It has two where an event was told of before the first was written
+// down. A repost knows better: the message of that other post is no more.
+func (s situation) overtaken(post db.Post, card db.Card) bool {
+	return !strings.HasPrefix(post.Name, repostPrefix) && slices.ContainsFunc(s.posts, func(p db.Post) bool {
+		return p.Kind == db.PostCard && p.Handle == card.Handle && p.State == db.PostSent && p.TS == card.TS
+	})
 }
 
 // awaited reports whether somebody with a Slack id may still decide.

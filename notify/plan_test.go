@@ -2,6 +2,7 @@ package notify_test
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -276,4 +277,30 @@ func TestACardThatNobodyHasPostedYetIsDroppedOnceItsTicketIsDecided(t *testing.T
 	require.Equal(t, db.PostDropped, dropped.State)
 	require.Equal(t, db.Pointless, dropped.Reason)
 	require.Equal(t, db.PostSending, b.posts(ids[1])[0].State)
+}
+
+// TestACardIsPostedOnceWhenItsTicketIsToldOfTogetherWithALaterEvent, as after a backlog: to that event there seems to be no card.
+func TestACardIsPostedOnceWhenItsTicketIsToldOfTogetherWithALaterEvent(t *testing.T) {
+	t.Parallel()
+	b := newDrawingBoard(t, "")
+	id := b.submit(inChannel).ID
+	_, err := b.store.Advance(t.Context(), db.Ref{ID: id}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		asker := approvals.Actor{Kind: approvals.ActorPerson, Name: "p01", Via: "console"}
+		return x.Ask(asker, approvals.Question{Person: "p01", Text: "Which?"}, b.config.Directory(), now)
+	})
+	require.NoError(t, err)
+	require.NoError(t, b.planner.Notify(t.Context(), approvals.Notify{TicketID: id, Seq: 1}, approvals.Notify{TicketID: id, Seq: 2}))
+	sent := 0
+	for _, post := range slices.DeleteFunc(b.posts(id), func(p db.Post) bool { return p.Kind != db.PostCard }) {
+		out, err := b.planner.Post(t.Context(), post)
+		if errors.Is(err, notify.ErrOver) {
+			continue
+		}
+		require.NoError(t, err)
+		post, _, err = b.store.ClaimPost(t.Context(), post, time.Minute)
+		require.NoError(t, err)
+		sent++
+		require.NoError(t, b.store.SentPost(t.Context(), post, db.Shown{Channel: "C0X", TS: fmt.Sprintf("1.%d", sent), Version: out.Version}, nil))
+	}
+	require.Equal(t, 1, sent)
 }
