@@ -19,6 +19,7 @@ dev: ## Try everything on this machine: database, Slack emulator, demo upstream 
 
 # The long tests: random campaigns, model checking, builds of the program, browser tours, and drills that wait on real timeouts.
 # `make test` skips these and `make test-long` runs them, so each test runs in exactly one of the two.
+# Name a new one TestE2E… instead of listing it here.
 LONG_TESTS := TestCampaign TestEveryLifeKeepsTheInvariants TestAcceptedPlanIsNeverStuck TestReplacementThatHasNotFiredStrandsNobody \
 	TestNoInterleavingBreaksAPromise TestReadingTheCallChangesNothingElse TestEveryMutantIsCaught \
 	TestTenThousandReplaysDoNothing TestAsMuchAsFitsOn400PagesCanBeApproved TestEventsGetTheirPlacesHoweverMuchTheServiceHasNoted \
@@ -28,7 +29,7 @@ LONG_TESTS := TestCampaign TestEveryLifeKeepsTheInvariants TestAcceptedPlanIsNev
 	TestRestoreOnAuroraDoesNotRepeatACall TestFreshStartsOverButNeverUnderARunningDev TestTheServiceDoesNotOutliveItsEmbeddedDatabase \
 	TestAfterAnOutageOnlyWhatIsStillTrueIsSaid TestAStormOfTooManyRequestsLosesAndDoublesNothing \
 	TestAWaitOutlastsAConnectionThatHasDied TestAnHTTP2ConnectionThatHasDiedIsNotKept TestBrowser TestBrowserConsole
-LONG := ^($(subst $() ,|,$(strip $(LONG_TESTS))))$$
+LONG := ^(TestE2E.*|$(subst $() ,|,$(strip $(LONG_TESTS))))$$
 
 .PHONY: test
 test: ## Run the test suite, without the long tests
