@@ -1,0 +1,108 @@
+package api
+
+import (
+	"context"
+	"io"
+	"net/http"
+
+	"github.com/labstack/echo/v4"
+
+	"countersign/api/internal/proxy"
+	"countersign/approvals"
+	"countersign/db"
+	"countersign/policy"
+)
+
+// readProxyRequest turns an HTTP request into a submission.
+func (o operations) readProxyRequest(c echo.Context, x *exchange) (proxyRequest, error) {
+	r := c.Request()
+	if ids, unfit := r.Context().Value(rejectedRequestID{}).([]string); unfit {
+		r.Header[echo.HeaderXRequestID] = ids
+	}
+	name, path, query, err := proxy.ParseTarget(r.RequestURI)
+	if err != nil {
+		return proxyRequest{}, targetFailure(err)
+	}
+	upstream, err := upstreamOf(x.config, x.caller, name, r.Method)
+	if err != nil {
+		return proxyRequest{}, err
+	}
+	options, err := readOptions(r.Header)
+	if err != nil {
+		return proxyRequest{}, err
+	}
+	call := approvals.Call{Upstream: upstream.Name, Method: r.Method, Path: path, Query: query}
+	if call.Body, err = readBody(r); err != nil {
+		return proxyRequest{}, err
+	}
+	if err := o.acquireLargeBody(r.Context(), x, call.Body); err != nil {
+		return proxyRequest{}, err
+	}
+	if call.Headers, err = o.proxiedHeaders(c, upstream, call, options.OnBehalfOf); err != nil {
+		return proxyRequest{}, err
+	}
+	wait, err := o.waitOf("", proxy.PreferredWait(r.Header))
+	if err != nil {
+		return proxyRequest{}, err
+	}
+	request, err := o.proxySubmit(x, r, call, options)
+	return proxyRequest{request: request, upstream: upstream, wait: wait}, err
+}
+
+// proxiedHeaders returns the headers of the call and checks that the call can be sent with them.
+// It names the dropped headers in the response.
+func (o operations) proxiedHeaders(c echo.Context, upstream policy.Upstream, call approvals.Call, onBehalfOf string) ([]approvals.Header, error) {
+	x := exchangeOf(c.Request().Context())
+	read, readsAny := x.config.ConditionHeaders(upstream.Name)
+	filter := proxy.HeaderFilter{Allowed: upstream.Allowlist(), ReadByRules: read, Method: call.Method, HasBody: len(call.Body) > 0}
+	headers := filter.Apply(c.Request())
+	call.Headers = headers.Kept
+	if readsAny {
+		now := o.now()
+		plan := func(call approvals.Call) approvals.Plan { return x.config.Plan(x.caller, onBehalfOf, call, now) }
+		headers.Refused = append(headers.Refused, proxy.DecidingHeader(call, headers.Dropped, plan)...)
+	}
+	var items []ProblemItem
+	for _, r := range headers.Refused {
+		items = append(items, item(headerPointer+r.Header, r.Err))
+	}
+	if err := o.checkSendable(upstream, call, items, nil); err != nil {
+		return nil, err
+	}
+	if len(headers.Dropped) > 0 {
+		c.Response().Header().Set(proxy.DroppedHeaders, proxy.DroppedNames(headers.Dropped))
+	}
+	return headers.Kept, nil
+}
+
+func (o operations) proxySubmit(x *exchange, r *http.Request, call approvals.Call, options SubmitRequest) (db.SubmitRequest, error) {
+	var key string
+	if values := r.Header.Values("Idempotency-Key"); len(values) > 0 {
+		var err error
+		if key, err = parseKey(values); err != nil {
+			return db.SubmitRequest{}, err
+		}
+	}
+	bounded, cancel := context.WithTimeout(r.Context(), o.timeout)
+	defer cancel()
+	submission, err := o.submission(bounded, x, call, options)
+	if err != nil {
+		return db.SubmitRequest{}, err
+	}
+	request := o.planSubmit(x, submission, proxyKey(key, submission))
+	if key == "" && x.config.KeyRequired(request.Plan.Rule) {
+		return db.SubmitRequest{}, noKey("the rule for this call requires")
+	}
+	// An HTTP/1.0 client cannot detect a stream that breaks off, so it gets the stored response.
+	// So does a sensitive call, because reading its result must be audited first.
+	request.Direct = o.direct != nil && request.Plan.Action == approvals.ActionAllow && !request.Plan.Sensitive && r.ProtoAtLeast(1, 1)
+	return request, nil
+}
+
+func readBody(r *http.Request) ([]byte, error) {
+	body, err := io.ReadAll(r.Body) // the body limit middleware bounds this
+	if err != nil {
+		return nil, readFailure(err)
+	}
+	return body, nil
+}
