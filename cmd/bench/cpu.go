@@ -82,6 +82,12 @@ func residentMiB(pid int) float64 {
 	return float64(pages) * float64(os.Getpagesize()) / (1 << 20)
 }
 
+// peakResidentMiB is the most resident memory that a process has had; zero where there is no /proc.
+func peakResidentMiB(pid int) float64 {
+	raw, _ := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), "status"))
+	return number(raw, `VmHWM:\s+([0-9]+) kB`) / 1024
+}
+
 // processCPU is the CPU time a process has used.
 func processCPU(pid int) time.Duration {
 	_, _, used := readStat(filepath.Join("/proc", strconv.Itoa(pid), "stat"))

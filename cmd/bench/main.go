@@ -49,6 +49,7 @@ type options struct {
 
 func main() {
 	embedded.RunChildIfAsked()
+	runPlainProxyIfAsked()
 	var o options
 	flag.DurationVar(&o.duration, "duration", 8*time.Second, "length of each measurement")
 	flag.IntVar(&o.conns, "conns", 64, "connections of the submit load")

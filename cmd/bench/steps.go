@@ -24,6 +24,7 @@ var steps = []step{
 	{"waiters", (*bench).waiting},
 	{"submit", (*bench).yardstickAndSubmit},
 	{"workers", (*bench).withWorkers},
+	{"proxy", (*bench).proxying},
 	{"log", (*bench).auditLog},
 	{"large", (*bench).large},
 }

@@ -22,6 +22,8 @@ type world struct {
 	upstream, receiver, slack string
 	// keyset is one for all processes on the database.
 	keyset, eventKey, checkpointKey string
+	// extraRules are appended to the rules. Only the step that needs them sets them, because the release may not load them.
+	extraRules string
 
 	mu       sync.Mutex
 	arrived  map[string]time.Time // ticket → first byte at the upstream
@@ -94,6 +96,9 @@ func (w *world) serveUpstream(rw http.ResponseWriter, r *http.Request) {
 	id, now := r.Header.Get("Idempotency-Key"), time.Now()
 	rw.Header().Set("Content-Type", "application/json")
 	_, _ = rw.Write([]byte(`{"ok":true}`))
+	if r.Method == http.MethodGet { // only the proxy step sends GETs, and it needs no times
+		return
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.arrived[id], w.answered[id] = now, time.Now()
@@ -202,5 +207,5 @@ rules:
     match: {upstream: billing, methods: [POST]}
     expires_in: 2s
     stages: [{name: security, need: [{from: [security], approvals: 2}]}]
-`, listen, listen, w.slack, team, app, strings.Join(everybody, ", "), strings.Join(names, ", "), w.receiver, w.upstream), env
+`, listen, listen, w.slack, team, app, strings.Join(everybody, ", "), strings.Join(names, ", "), w.receiver, w.upstream) + w.extraRules, env
 }
