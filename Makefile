@@ -43,7 +43,7 @@ test: ## Run the test suite, without the long tests
 test-long: ## Run the long tests, the crash-point tests and the smoke test
 	@scripts/ensure-postgres
 	@scripts/ensure-chromium
-	@scripts/ensure-tools
+	@scripts/ensure-tools pgbouncer
 	@go run ./db/dbtest/testcluster -- go test -vet=off -timeout 15m -run '$(LONG)' $(PKGS)
 	@$(MAKE) --no-print-directory crashpoints smoke
 

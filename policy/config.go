@@ -86,6 +86,8 @@ type Database struct {
 	URL Secret
 	// ReadURL is the URL of a standby. It is zero if none is configured.
 	ReadURL Secret
+	// MaxConnections is the most connections that one process opens. Zero means a default that fits the server.
+	MaxConnections int `json:",omitempty"`
 }
 
 // Slack configures the Slack app through which approvers are asked.

@@ -132,7 +132,10 @@ func plainPort(u *url.URL) bool {
 }
 
 func (d *decoder) database(n ast.Node) {
-	d.Object(n, "database", yamlfile.Fields{"url": d.secret(&d.draft.database.URL, nil), "read_url": d.secret(&d.draft.database.ReadURL, nil)}, "url")
+	d.Object(n, "database", yamlfile.Fields{
+		"url": d.secret(&d.draft.database.URL, nil), "read_url": d.secret(&d.draft.database.ReadURL, nil),
+		"max_connections": d.Number(&d.draft.database.MaxConnections, new(yamlfile.Pos), 10, 1000),
+	})
 }
 
 var (

@@ -12,6 +12,7 @@ server:
 database:
   url: env:DATABASE_URL
   read_url: env:READ_DATABASE_URL             # a standby, for lists and searches
+  max_connections: 32                         # per process
 
 encryption:
   keyset: env:COUNTERSIGN_KEYSET              # results and callbacks are kept encrypted

@@ -3,14 +3,23 @@ package pg
 import (
 	"context"
 	"fmt"
+	"runtime"
 	"strconv"
+	"sync"
 	"time"
+	"weak"
 
 	"github.com/jackc/pgx/v5/pgxpool"
+	"golang.org/x/sync/semaphore"
 )
 
 // Exclusively runs f under the advisory lock with this name. If the lock is taken, it skips f and returns nil.
 func Exclusively(ctx context.Context, pool *pgxpool.Pool, name string, f func(context.Context) error) error {
+	holders := lockHolders(pool)
+	if err := holders.Acquire(ctx, 1); err != nil {
+		return fmt.Errorf("wait for a connection to hold the lock %s: %w", name, err)
+	}
+	defer holders.Release(1)
 	conn, err := pool.Acquire(ctx)
 	if err != nil {
 		return Classify(fmt.Errorf("acquire connection: %w", err))
@@ -32,6 +41,21 @@ func Exclusively(ctx context.Context, pool *pgxpool.Pool, name string, f func(co
 		}
 	}()
 	return f(ctx)
+}
+
+// lockSemaphores maps a weak pointer to a pool to the result of lockHolders.
+var lockSemaphores sync.Map
+
+// lockHolders limits how many of a pool's connections hold a lock. The work under a lock needs other connections, so
+// a small pool that is full of lock holders would deadlock.
+func lockHolders(pool *pgxpool.Pool) *semaphore.Weighted {
+	key := weak.Make(pool)
+	holders, found := lockSemaphores.Load(key)
+	if !found {
+		holders, _ = lockSemaphores.LoadOrStore(key, semaphore.NewWeighted(int64(max(pool.Stat().MaxConns()-2, 1))))
+		runtime.AddCleanup(pool, lockSemaphores.Delete, any(key))
+	}
+	return holders.(*semaphore.Weighted)
 }
 
 // lockIdleTimeout returns the idle_session_timeout, in milliseconds, that releases the lock soon after ctx's deadline. It

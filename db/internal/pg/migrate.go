@@ -19,6 +19,7 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"countersign/internal/dbaccess"
+	"countersign/internal/dbconns"
 	"countersign/internal/pgurl"
 	"countersign/migrations"
 )
@@ -38,6 +39,9 @@ func MigrateTo(ctx context.Context, url string, version int) (from, to int, err 
 	cfg, err := pgx.ParseConfig(url)
 	if err != nil {
 		return 0, 0, fmt.Errorf("parse the database URL: %w", err)
+	}
+	if err := dbconns.CheckPooler(ctx, cfg); err != nil {
+		return 0, 0, fmt.Errorf("connect to the database: %w", err)
 	}
 	conn := stdlib.OpenDB(*cfg, stdlib.OptionAfterConnect(func(ctx context.Context, conn *pgx.Conn) error {
 		// The operator's timeouts do not suit migrations: building an index is slow, and the lock's session is idle meanwhile.

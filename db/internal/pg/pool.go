@@ -3,7 +3,6 @@ package pg
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
@@ -12,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"countersign/internal/dbconns"
 	"countersign/internal/pgurl"
 )
 
@@ -107,6 +107,9 @@ func Open(ctx context.Context, c PoolConfig) (*pgxpool.Pool, error) {
 		setup += fmt.Sprintf("; SET %s = '%s'", name, value)
 	}
 	if !c.Standby { // a standby's address may lead to several servers, and reads fall back to the primary
+		if err := dbconns.CheckPooler(ctx, cfg.ConnConfig); err != nil {
+			return nil, fmt.Errorf("connect to the database: %w", err)
+		}
 		installWatchdog(cfg.ConnConfig, c.Logger)
 	}
 	var once sync.Once
@@ -123,39 +126,11 @@ func Open(ctx context.Context, c PoolConfig) (*pgxpool.Pool, error) {
 	if c.Standby {
 		return pool, nil
 	}
-	err = pool.Ping(ctx)
-	if err == nil && cfg.MaxConns > 1 {
-		err = checkSessionMode(ctx, pool)
-	}
-	if err != nil {
+	if err := pool.Ping(ctx); err != nil {
 		pool.Close()
 		return nil, fmt.Errorf("connect to the database: %w", err)
 	}
 	return pool, nil
-}
-
-// checkSessionMode detects a pooler in transaction mode, which breaks notifications, advisory locks and session settings.
-// With such a pooler, another transaction takes over the first connection's backend, so that connection's pid changes.
-func checkSessionMode(ctx context.Context, pool *pgxpool.Pool) error {
-	const session = `SELECT pg_backend_pid()`
-	var before, after int
-	return pool.AcquireFunc(ctx, func(conn *pgxpool.Conn) error {
-		if err := conn.QueryRow(ctx, session).Scan(&before); err != nil {
-			return err
-		}
-		other, err := pool.Begin(ctx)
-		if err != nil {
-			return err
-		}
-		defer other.Rollback(ctx) //nolint:errcheck // it wrote nothing
-		if err := conn.QueryRow(ctx, session).Scan(&after); err != nil {
-			return err
-		}
-		if before != after {
-			return errors.New("the connection pooler is in transaction mode: switch it to session mode")
-		}
-		return nil
-	})
 }
 
 // setUpSession runs setup, which switches from the login to role and applies the session settings.

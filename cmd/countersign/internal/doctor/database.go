@@ -16,6 +16,7 @@ import (
 	"countersign/cmd/countersign/internal/service"
 	"countersign/db"
 	"countersign/envelope"
+	"countersign/internal/dbconns"
 	"countersign/migrations"
 )
 
@@ -32,8 +33,7 @@ func (d *doctor) checkDatabase(ctx context.Context, where string) {
 	defer cancel()
 	pool, err := db.Open(ctx, db.PoolConfig{URL: where, MaxConns: 1, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
-		// pgx prints one line per attempt; join them.
-		d.fail(strings.Join(strings.Fields(err.Error()), " "), connectAdvice(err))
+		d.fail(oneLine(err), connectAdvice(err))
 		return
 	}
 	defer pool.Close()
@@ -53,10 +53,17 @@ func (d *doctor) checkDatabase(ctx context.Context, where string) {
 	d.checkProcesses(ctx, pool)
 	d.checkWaitingTickets(ctx, pool)
 	d.checkStandby(ctx, pool)
+	d.checkConnections(ctx, pool)
 }
+
+// oneLine joins the lines of an error. pgx prints one for each attempt to connect.
+func oneLine(err error) string { return strings.Join(strings.Fields(err.Error()), " ") }
 
 // connectAdvice returns advice for a connection error, based on its SQLSTATE.
 func connectAdvice(err error) string {
+	if errors.Is(err, dbconns.ErrTransactionMode) || errors.Is(err, dbconns.ErrPoolerFull) {
+		return "" // the error says what to do
+	}
 	var pgErr *pgconn.PgError
 	if !errors.As(err, &pgErr) {
 		return "no Postgres server responded: check the address in DATABASE_URL, that Postgres runs there, and the network"
@@ -67,7 +74,7 @@ func connectAdvice(err error) string {
 	case "3D000": // no such database
 		return "correct the name in DATABASE_URL, or create the database and run countersign migrate"
 	case "53300": // too many connections
-		return "raise max_connections, or run fewer processes"
+		return "lower database.max_connections, raise the server's max_connections, or run fewer processes"
 	case "42501": // the login lacks CONNECT, or is not a member of the role
 		if pgErr.SeverityUnlocalized == "FATAL" {
 			return "let the login connect: countersign migrate --login NAME"
@@ -92,7 +99,7 @@ func (d *doctor) checkStandby(ctx context.Context, pool *pgxpool.Pool) {
 		behind, err = db.Behind(ctx, pool, standby)
 	}
 	if err != nil {
-		d.warn("lists and searches are read from the primary because the standby is unusable: "+strings.Join(strings.Fields(err.Error()), " "),
+		d.warn("lists and searches are read from the primary because the standby is unusable: "+oneLine(err),
 			"check READ_DATABASE_URL, and that the standby is replicating")
 		return
 	}

@@ -34,7 +34,7 @@ type logWorkers struct {
 // newLogWorkers builds the workers without starting them.
 func (s *Service) newLogWorkers(ctx context.Context) (*logWorkers, error) {
 	c := s.cfg
-	entries, err := s.openLog(ctx, db.IntegratorRole, s.Store.Own())
+	entries, err := s.openLog(ctx, db.IntegratorRole, s.conns.Integrator, s.Store.Own())
 	if err != nil {
 		return nil, err
 	}
@@ -45,7 +45,7 @@ func (s *Service) newLogWorkers(ctx context.Context) (*logWorkers, error) {
 	if err != nil || c.AuditKeys.Checkpoint == nil {
 		return k, err
 	}
-	checkpoints, err := s.openLog(ctx, db.SignerRole, nil)
+	checkpoints, err := s.openLog(ctx, db.SignerRole, s.conns.Signer, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -58,8 +58,8 @@ func (s *Service) newLogWorkers(ctx context.Context) (*logWorkers, error) {
 	return k, s.Store.LookAtLog(ctx)
 }
 
-func (s *Service) openLog(ctx context.Context, role string, own *db.Own) (*db.Log, error) {
-	pool, err := db.Open(ctx, db.PoolConfig{URL: s.cfg.DatabaseURL, Role: role, MaxConns: 3, Logger: s.cfg.Log})
+func (s *Service) openLog(ctx context.Context, role string, conns int32, own *db.Own) (*db.Log, error) {
+	pool, err := db.Open(ctx, db.PoolConfig{URL: s.cfg.DatabaseURL, Role: role, MaxConns: conns, Logger: s.cfg.Log})
 	if err != nil {
 		return nil, err
 	}

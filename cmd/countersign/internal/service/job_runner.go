@@ -29,8 +29,10 @@ func (s *Service) newRunner(ctx context.Context, outbox *jobs.Outbox, current fu
 	if s.slack != nil {
 		config.Notifier, config.Fresh = s.slack.planner, s.slack.freshFor
 	}
-	if c.Workers {
-		if config.River, err = s.connect(ctx, jobs.RiverPool()); err != nil {
+	if s.conns.River > 0 {
+		river := jobs.RiverPool()
+		river.MaxConns = s.conns.River
+		if config.River, err = s.connect(ctx, river); err != nil {
 			return nil, err
 		}
 	}

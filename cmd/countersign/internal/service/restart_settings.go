@@ -25,6 +25,7 @@ func needRestart(start, next *policy.Config) (out []string) {
 		{"server.max_body", start.Server.MaxBody, next.Server.MaxBody},
 		{"database.url", start.Database.URL.Reveal(), next.Database.URL.Reveal()},
 		{"database.read_url", start.Database.ReadURL.Reveal(), next.Database.ReadURL.Reveal()},
+		{"database.max_connections", start.Database.MaxConnections, next.Database.MaxConnections},
 		{"audit.event_key", keyIdentity(start.Audit.EventKey), keyIdentity(next.Audit.EventKey)},
 		{"audit.checkpoint_key", keyIdentity(start.Audit.CheckpointKey), keyIdentity(next.Audit.CheckpointKey)},
 		{"audit.log_key", start.Audit.LogKey, next.Audit.LogKey},

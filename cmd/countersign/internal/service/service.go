@@ -11,12 +11,9 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"runtime"
 	"strings"
 	"sync"
 	"time"
-
-	"github.com/jackc/pgx/v5/pgxpool"
 
 	"countersign/api"
 	"countersign/approvals"
@@ -24,6 +21,7 @@ import (
 	"countersign/db"
 	"countersign/egress"
 	"countersign/envelope"
+	"countersign/internal/dbconns"
 	"countersign/jobs"
 	"countersign/policy"
 	"countersign/slack"
@@ -78,6 +76,7 @@ func (c Config) consoleURL() string { return cmp.Or(c.ConsoleURL, c.Policy.Serve
 type Service struct {
 	cfg        Config
 	config     *reloader
+	conns      dbconns.Budget
 	Store      *db.Store
 	slack      *slackApp // nil without a slack section
 	runner     *jobs.Runner
@@ -107,15 +106,7 @@ func New(ctx context.Context, c Config) (_ *Service, err error) {
 		return nil, err
 	}
 	s.cleanups = append(s.cleanups, s.closeTelemetry)
-	pool, err := s.connect(ctx, db.PoolConfig{MaxConns: mainPoolSize(), MinConns: 4})
-	if err != nil {
-		return nil, err
-	}
-	shared, err := s.connect(ctx, db.PoolConfig{MaxConns: db.SharedConns, MinConns: db.SharedConns / 2, Generic: true})
-	if err != nil {
-		return nil, err
-	}
-	standby, err := s.standby(ctx)
+	pool, shared, standby, err := s.openPools(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -160,33 +151,6 @@ func New(ctx context.Context, c Config) (_ *Service, err error) {
 	}
 	s.config.prepare, s.config.changed, s.config.record = s.recordUpstreams, s.reloaded, s.recordEvent
 	return s, s.buildHandlers(ctx, current)
-}
-
-// mainPoolSize sizes the pool for unbatched queries. More connections than the CPUs can serve only add contention.
-func mainPoolSize() int32 {
-	return int32(min(max(8, 4*runtime.GOMAXPROCS(0)), 40))
-}
-
-// connect opens a pool that is closed with the service.
-func (s *Service) connect(ctx context.Context, c db.PoolConfig) (*pgxpool.Pool, error) {
-	c.URL, c.Tracer, c.Logger = s.cfg.DatabaseURL, s.telemetry.QueryTracer(), s.cfg.Log
-	pool, err := db.Open(ctx, c)
-	if err == nil {
-		s.cleanups = append(s.cleanups, pool.Close)
-	}
-	return pool, err
-}
-
-// standby opens the pool for lists and searches. It returns nil if no standby is configured.
-func (s *Service) standby(ctx context.Context) (*pgxpool.Pool, error) {
-	if s.cfg.ReadURL == "" {
-		return nil, nil //nolint:nilnil // no standby is configured
-	}
-	pool, err := db.Open(ctx, db.PoolConfig{URL: s.cfg.ReadURL, Standby: true, MaxConns: 10, Tracer: s.telemetry.QueryTracer(), Logger: s.cfg.Log})
-	if err == nil {
-		s.cleanups = append(s.cleanups, pool.Close)
-	}
-	return pool, err
 }
 
 // reloaded applies a new configuration to the running components.
