@@ -73,6 +73,8 @@ type Plan struct {
 	Success []StatusRange `json:"success,omitempty"`
 	// Sensitive keeps the result out of callbacks, so that every read of it is recorded.
 	Sensitive bool `json:"sensitive,omitempty"`
+	// Grants says which standing approvals the rule offers for this call. It is nil if it offers none.
+	Grants *GrantOffer `json:"grants,omitempty"`
 }
 
 // StatusRange is a range of HTTP statuses, ends included.

@@ -114,6 +114,9 @@ type Accepted struct {
 	short bool
 }
 
+// Plan returns the frozen plan that the ticket will have.
+func (a Accepted) Plan() Plan { return a.plan }
+
 // Accept is the part of [Submit] that does not need the database's clock. A refusal therefore costs no round trip, and
 // a submission is checked only once. Pass dir through [Directory.At] first, so that it knows who is away.
 func Accept(s Submission, plan Plan, dir Directory) (Accepted, error) {

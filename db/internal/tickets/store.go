@@ -48,6 +48,7 @@ type Store struct {
 	quotas     *quotas
 	cache      ticketCache
 	hooks      []Hook // run for every transition
+	choosers   []PlanChooser
 
 	submits *submitQueue
 	changes *batch.Batcher[*Change]

@@ -44,6 +44,9 @@ type SubmitRequest struct {
 	Plan       approvals.Plan
 	Directory  approvals.Directory
 	Key        IdempotencyKey
+	// Candidates are plans that the ticket gets instead of Plan if their condition holds. The store checks and counts
+	// the conditions in order, in the transaction that opens the ticket.
+	Candidates []approvals.Plan
 	// Direct means that the submitting process executes an allowed call itself, so the ticket gets
 	// no execute job. If that process dies, the sweeper finds the ticket.
 	Direct bool
@@ -63,8 +66,11 @@ type SubmitResult struct {
 
 // submission is a submit in progress, and its outcome.
 type submission struct {
-	req      SubmitRequest
-	accepted approvals.Accepted
+	req        SubmitRequest
+	accepted   approvals.Accepted
+	unmet      error // why req.Plan cannot be met; accepted is then zero
+	candidates []approvals.Accepted
+	opening    Opening
 	// lowPriority puts its execute job behind those of other callers.
 	lowPriority bool
 
@@ -74,7 +80,7 @@ type submission struct {
 
 // open returns the first transition of the ticket.
 func (p *submission) open(now time.Time) approvals.Transition {
-	tr := p.accepted.Open(now)
+	tr := p.opening.Chosen.Open(now)
 	if p.req.Direct {
 		tr.Effects = slices.DeleteFunc(tr.Effects, func(e approvals.Effect) bool {
 			_, executes := e.(approvals.Execute)
@@ -103,11 +109,10 @@ func (p *submission) open(now time.Time) approvals.Transition {
 func (s *Store) Submit(ctx context.Context, req SubmitRequest) (SubmitResult, error) {
 	req.Submission.Call.Key = encryption.NewKey(req.Submission.Caller)
 	// Accept does not depend on the time, so a refusal costs no round trip and leaves the key unused.
-	accepted, err := approvals.Accept(req.Submission, req.Plan, req.Directory)
+	p, err := accept(req)
 	if err != nil {
 		return SubmitResult{}, err
 	}
-	p := &submission{req: req, accepted: accepted}
 	done, err := s.submits.start(context.WithoutCancel(ctx), p)
 	if err != nil {
 		return SubmitResult{}, err
@@ -149,14 +154,19 @@ func (s *Store) writeSubmits(ctx context.Context, tx *Tx, submits []*submission)
 	if err != nil {
 		return err
 	}
+	if err := s.choosePlans(ctx, tx, admitted, fresh); err != nil {
+		return err
+	}
 	for _, p := range admitted {
-		switch now, ok := fresh[p.req.Submission.ID]; {
+		switch _, ok := fresh[p.req.Submission.ID]; {
 		case !ok:
 			p.res, p.err = s.replayed(ctx, tx, p.req)
+		case p.opening.Chosen.Plan().Action == "":
+			refuseUnmet(tx, p)
 		case p.req.Submission.Supersedes != "":
 			err = s.supersede(ctx, tx, p)
 		default:
-			err = s.insertTicket(ctx, tx, p, p.open(now))
+			err = s.insertTicket(ctx, tx, p, p.open(p.opening.Now))
 		}
 		if err != nil {
 			return err

@@ -1,0 +1,63 @@
+package approvals
+
+import (
+	"slices"
+	"strconv"
+	"time"
+)
+
+// Limits of a standing approval.
+const (
+	MinGrantDuration = time.Second
+	MaxGrantDuration = 7 * 24 * time.Hour
+	MaxGrantCalls    = 1000
+)
+
+const commitGrantScope = "countersign-grant-scope/v1"
+
+// GrantOffer is what a rule lets approvers approve in advance: further calls of the same caller under the same rule,
+// with the same pinned values.
+type GrantOffer struct {
+	MaxDuration time.Duration `json:"max_duration"`
+	MaxCalls    int           `json:"max_calls"`
+	// Same names the pinned fields, such as "body.customer".
+	Same []string `json:"same,omitempty"`
+	// Values are the call's values of Same, as JSON. They are part of the call, so they are never stored: [Accept]
+	// replaces them with Scope.
+	Values []string `json:"-"`
+	// Scope is the digest of Same and Values under the ticket's key.
+	Scope string `json:"scope,omitempty"`
+}
+
+// scope returns the digest of the pinned fields and their values under a key.
+func (o GrantOffer) scope(key Key) string {
+	var text []byte
+	for _, s := range slices.Concat(o.Same, o.Values) {
+		text = strconv.AppendQuote(text, s)
+	}
+	return key.Commit(commitGrantScope, text)
+}
+
+// GrantTerms is how much an approver approves in advance.
+type GrantTerms struct {
+	// Duration counts from the last approval.
+	Duration time.Duration `json:"duration"`
+	// Calls is the number of further calls.
+	Calls int `json:"calls"`
+}
+
+// allows reports whether terms are within the offer.
+func (o GrantOffer) allows(terms GrantTerms) bool {
+	return terms.Duration >= MinGrantDuration && terms.Duration <= o.MaxDuration && terms.Calls >= 1 && terms.Calls <= o.MaxCalls
+}
+
+// Choices lists the terms that forms offer, shortest first. Each allows the maximum number of calls.
+func (o GrantOffer) Choices() []GrantTerms {
+	var out []GrantTerms
+	for _, d := range []time.Duration{10 * time.Minute, 30 * time.Minute, time.Hour, 4 * time.Hour, 24 * time.Hour} {
+		if d < o.MaxDuration {
+			out = append(out, GrantTerms{Duration: d, Calls: o.MaxCalls})
+		}
+	}
+	return append(out, GrantTerms{Duration: o.MaxDuration, Calls: o.MaxCalls})
+}

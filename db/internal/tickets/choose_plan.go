@@ -1,0 +1,80 @@
+package tickets
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"countersign/approvals"
+)
+
+// PlanChooser chooses the plans of new tickets inside their transaction. It locks the rows that decide, counts what the
+// tickets use, and sets Opening.Chosen. It must lock rows in a fixed order. An error rolls the transaction back.
+//
+// It gets only submits that open a ticket and that have candidates or a rule with grants. It never sees a replay, and
+// other submits cost nothing.
+type PlanChooser func(ctx context.Context, tx *Tx, openings []*Opening) error
+
+// AddPlanChoosers adds choosers, which run in order. Call it before s is used.
+func AddPlanChoosers(s *Store, choosers ...PlanChooser) { s.choosers = append(s.choosers, choosers...) }
+
+// Opening is a submit whose idempotency key is new, and whose plan is still to be chosen.
+type Opening struct {
+	Request *SubmitRequest
+	// Candidates are Request.Candidates, checked and ready to be opened.
+	Candidates []approvals.Accepted
+	// Chosen is what the ticket is opened with. It starts as Request.Plan, or as the zero value if no approvers can
+	// meet that plan. The submit is refused if it stays zero.
+	Chosen approvals.Accepted
+	// Now is the ticket's creation time, by the database's clock. A chooser that waited for a lock may move it forward.
+	Now time.Time
+}
+
+// accept checks a submit under each of its plans. A plan that cannot be met refuses the submit only if no candidate is
+// chosen instead.
+func accept(req SubmitRequest) (*submission, error) {
+	p := &submission{req: req}
+	p.accepted, p.unmet = approvals.Accept(req.Submission, req.Plan, req.Directory)
+	if p.unmet != nil && len(req.Candidates) == 0 {
+		return nil, p.unmet
+	}
+	for _, plan := range req.Candidates {
+		candidate, err := approvals.Accept(req.Submission, plan, req.Directory)
+		if err != nil {
+			return nil, err
+		}
+		p.candidates = append(p.candidates, candidate)
+	}
+	return p, nil
+}
+
+// conditional reports whether the submit's plan depends on rows in the database.
+func (p *submission) conditional() bool { return len(p.candidates) > 0 || p.req.Plan.Grants != nil }
+
+// choosePlans sets the opening of each submit in fresh, which has the creation times by ticket id.
+func (s *Store) choosePlans(ctx context.Context, tx *Tx, submits []*submission, fresh map[string]time.Time) error {
+	var conditional []*Opening
+	for _, p := range submits {
+		now, ok := fresh[p.req.Submission.ID]
+		p.opening = Opening{Request: &p.req, Candidates: p.candidates, Chosen: p.accepted, Now: now}
+		if ok && p.conditional() {
+			conditional = append(conditional, &p.opening)
+		}
+	}
+	if len(conditional) == 0 {
+		return nil
+	}
+	for _, choose := range s.choosers {
+		if err := choose(ctx, tx, slices.Clone(conditional)); err != nil {
+			return fmt.Errorf("choose plans: %w", err)
+		}
+	}
+	return nil
+}
+
+// refuseUnmet refuses a submit for which no plan was chosen, and frees its idempotency key.
+func refuseUnmet(tx *Tx, p *submission) {
+	p.err = p.unmet
+	tx.Queue(`DELETE FROM idempotency_keys WHERE caller = $1 AND route = $2 AND key = $3`, p.req.Submission.Caller, p.req.Key.Route, p.req.Key.Key)
+}
