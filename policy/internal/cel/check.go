@@ -29,7 +29,7 @@ var zoneFunctions = map[string]bool{
 type checker struct {
 	*Condition
 	faults []Fault
-	// looked holds the node IDs of query and headers where they are used for a lookup.
+	// looked holds the node IDs of query, form and headers where they are used for a lookup.
 	looked map[int64]bool
 	// ranges maps the variable of a macro to the expression it iterates over.
 	ranges map[string]celast.Expr
@@ -92,7 +92,7 @@ func (k *checker) keys(e celast.Expr) {
 func (k *checker) shadows(e celast.Expr) {
 	for _, name := range []string{e.AsComprehension().IterVar(), e.AsComprehension().IterVar2()} {
 		for _, known := range conditionNames {
-			if root, _, _ := strings.Cut(known, "."); name == root {
+			if root, _, _ := strings.Cut(known, "."); name == root && !shadowable[name] {
 				k.fault(e, "give the variable another name", "the variable "+quoted(name)+" hides a built-in variable")
 				break
 			}
@@ -106,14 +106,14 @@ func (k *checker) ident(e celast.Expr) {
 		k.anyPath = true
 	case "vars":
 		k.AnyVars, k.anyPath = true, true
-	case "query", "headers":
-		if !k.looked[e.ID()] {
+	case "query", "form", "headers":
+		if !k.looked[e.ID()] && (!shadowable[name] || k.ranges[name] == nil) {
 			k.fault(e, "write "+name+`.NAME or `+name+`["name"]`, name+" can only be read by key")
 		}
 	}
 }
 
-// lookup records a lookup in vars, query or headers. named is set when the key is a literal.
+// lookup records a lookup in vars, query, form or headers. named is set when the key is a literal.
 func (k *checker) lookup(in celast.Expr, name string, named bool) {
 	if in == nil || in.Kind() != celast.IdentKind {
 		return
@@ -124,7 +124,7 @@ func (k *checker) lookup(in celast.Expr, name string, named bool) {
 			line, col := k.where(in.ID())
 			k.Vars = append(k.Vars, varUse{Name: name, Line: line, Col: col})
 		}
-	case "query":
+	case "query", "form":
 		k.looked[in.ID()] = true
 	case "headers":
 		k.looked[in.ID()] = true
@@ -181,7 +181,7 @@ func (k *checker) call(e celast.Expr) {
 	}
 }
 
-// never reports a literal that no method or path can equal, so that the rule would never match.
+// never reports a literal that no method, path or GraphQL operation can equal, so that the rule would never match.
 func (k *checker) never(subject, other celast.Expr) {
 	text, literal := literalText(other)
 	if !literal || text == "" || subject.Kind() != celast.IdentKind {
@@ -191,6 +191,10 @@ func (k *checker) never(subject, other celast.Expr) {
 	case "method":
 		if capitals := strings.ToUpper(text); text != capitals {
 			k.fault(other, "write "+quoted(capitals), "methods must be in upper case")
+		}
+	case "graphql.operation":
+		if !slices.ContainsFunc([]string{"query", "mutation", "subscription"}, func(op string) bool { return strings.HasPrefix(op, text) }) {
+			k.fault(other, `write "query", "mutation" or "subscription"`, "graphql.operation is the type of the operation, in lower case")
 		}
 	case "path":
 		if !strings.HasPrefix(text, "/") {

@@ -64,8 +64,12 @@ type Fault struct {
 
 // conditionNames are the variables that a condition can use.
 var conditionNames = []string{
-	"body", "caller.name", "caller.owners", "headers", "method", "now", "on_behalf_of", "path", "query", "query_all", "vars",
+	"body", "caller.name", "caller.owners", "form", "form_all", "graphql.fields", "graphql.operation", "headers", "method", "now",
+	"on_behalf_of", "path", "query", "query_all", "vars",
 }
+
+// shadowable are the variables that a macro's variable may hide, because released configurations could use their names.
+var shadowable = map[string]bool{"form": true, "form_all": true, "graphql": true}
 
 // conditions returns the shared CEL environment.
 var conditions = sync.OnceValues(func() (*cel.Env, error) {
@@ -77,6 +81,10 @@ var conditions = sync.OnceValues(func() (*cel.Env, error) {
 		cel.Variable("vars", text),
 		cel.Variable("query", text),
 		cel.Variable("query_all", cel.MapType(cel.StringType, cel.ListType(cel.StringType))),
+		cel.Variable("form", text),
+		cel.Variable("form_all", cel.MapType(cel.StringType, cel.ListType(cel.StringType))),
+		cel.Variable("graphql.operation", cel.StringType),
+		cel.Variable("graphql.fields", cel.ListType(cel.StringType)),
 		cel.Variable("headers", text),
 		cel.Variable("body", cel.DynType),
 		cel.Variable("caller.name", cel.StringType),
@@ -159,6 +167,8 @@ func reword(message string) (text, hint string) {
 	switch {
 	case undeclared && name == "caller":
 		return "a condition can read only the caller's name and owners", "write caller.name or caller.owners"
+	case undeclared && name == "graphql":
+		return "a condition can read only the operation and fields of GraphQL", "write graphql.operation or graphql.fields"
 	case undeclared:
 		return fmt.Sprintf("unknown name %q in the condition", phrase.Shorten(name)), phrase.DidYouMean(name, conditionNames)
 	}

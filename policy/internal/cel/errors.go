@@ -16,7 +16,7 @@ import (
 )
 
 // fieldErrors are the input errors that concern one field, which the message then names.
-var fieldErrors = []inputError{errTwice, errSpelling, errNoField, errNumberRange, errSurrogate, errMixedTypes}
+var fieldErrors = []inputError{errTwice, errSpelling, errNoField, errNumberRange, errSurrogate, errMixedTypes, errInForm, errInQuery}
 
 // classes translate the library's errors, matched by a substring. The library's message is
 // never shown because it may quote the call.

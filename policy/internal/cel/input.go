@@ -1,9 +1,6 @@
 package cel
 
 import (
-	"bytes"
-	"mime"
-	"slices"
 	"strings"
 	"time"
 
@@ -32,7 +29,9 @@ type Input struct {
 	// results caches results after CacheResults has been called. Otherwise it is nil.
 	results map[resultKey]result
 
-	query, queryAll, headers, body, behalf any
+	query, queryAll, form, formAll, headers, body, behalf, graphqlFields any
+
+	graphql *graphqlCall
 }
 
 // CacheResults makes later evaluations of the same condition reuse the first result.
@@ -75,6 +74,20 @@ const (
 	errSurrogate   = inputError("a string has an unpaired surrogate, which servers read in different ways")
 	errTooCostly   = inputError("it costs too much to evaluate")
 	errNoAnswer    = inputError("it is neither true nor false")
+
+	errProtobuf   = inputError("the body is Kubernetes protobuf, which conditions cannot read; send it as JSON")
+	errNoForm     = inputError("the body needs a single Content-Type that declares a URL-encoded form in UTF-8")
+	errForm       = inputError("the form can be read in more than one way")
+	errHiddenForm = inputError("the body is a form that cannot be read, and servers may merge it with the query")
+	errInForm     = inputError("the parameter may be in the form instead, which servers may merge with the query")
+	errInQuery    = inputError("the parameter may be in the query instead, which servers may merge with the form")
+
+	errGraphQLRequest   = inputError("the call is not a GraphQL request with a single query text")
+	errGraphQLPlace     = inputError("a GraphQL query must be either in the URL or in the body of a POST")
+	errGraphQLPersisted = inputError("the call may select a persisted GraphQL query; send only query, operationName and variables")
+	errGraphQLSyntax    = inputError("the GraphQL document is invalid or too large")
+	errGraphQLName      = inputError("the GraphQL document has no operation to run; check operationName")
+	errGraphQLMixed     = inputError("the call has both a GraphQL mutation and a subscription; send them separately")
 )
 
 // Eval reports whether a rule's condition is true for a call that matches the rule's path. The error may quote the
@@ -128,9 +141,17 @@ func (q *Input) ResolveName(name string) (any, bool) {
 	case "vars":
 		return q.route.Values(q.segments), true
 	case "query":
-		return once(&q.query, q.singleQuery), true
+		return once(&q.query, func() any { return q.queryVariable((*params).single) }), true
 	case "query_all":
-		return once(&q.queryAll, q.all), true
+		return once(&q.queryAll, func() any { return q.queryVariable((*params).lists) }), true
+	case "form":
+		return once(&q.form, func() any { return q.formVariable((*params).single) }), true
+	case "form_all":
+		return once(&q.formAll, func() any { return q.formVariable((*params).lists) }), true
+	case "graphql.operation":
+		return q.parsedGraphQL().operation(), true
+	case "graphql.fields":
+		return once(&q.graphqlFields, q.parsedGraphQL().fieldList), true
 	case "headers":
 		return once(&q.headers, q.fields), true
 	case "body":
@@ -166,77 +187,10 @@ func (q *Input) person() any {
 	return q.OnBehalfOf
 }
 
-func (q *Input) singleQuery() any {
-	values, err := parseQuery(q.Call.Query)
-	if err != nil {
-		return types.WrapErr(err)
-	}
-	return values.single()
-}
-
-func (q *Input) all() any {
-	values, err := parseQuery(q.Call.Query)
-	if err != nil {
-		return types.WrapErr(err)
-	}
-	return values.lists()
-}
-
 func (q *Input) fields() any {
 	out := newParams()
 	for _, h := range q.Call.Headers {
 		out.add(strings.ToLower(h.Name), h.Value)
 	}
 	return out.single()
-}
-
-// maxConditionBody bounds the bodies that conditions look into, in bytes.
-const maxConditionBody = 1 << 20
-
-// declaresJSON reports whether the Content-Type is JSON in UTF-8, or absent. Without a Content-Type
-// some servers parse a form, in which & or ; starts a field even inside a JSON string.
-func (q *Input) declaresJSON() bool {
-	var said []string
-	for _, h := range q.Call.Headers {
-		if strings.EqualFold(h.Name, "Content-Type") {
-			said = append(said, h.Value)
-		}
-	}
-	if len(said) == 0 {
-		return !bytes.ContainsAny(q.Call.Body, "&;")
-	}
-	if len(said) > 1 {
-		return false
-	}
-	media, params, err := mime.ParseMediaType(said[0])
-	charset, named := params["charset"]
-	return err == nil && !strings.Contains(said[0], ",") && (media == "application/json" || strings.HasSuffix(media, "+json")) &&
-		(!named || strings.EqualFold(charset, "utf-8"))
-}
-
-// encoded reports whether the body has a Content-Encoding, which the upstream would decode.
-func (q *Input) encoded() bool {
-	return slices.ContainsFunc(q.Call.Headers, func(h approvals.Header) bool {
-		return strings.EqualFold(h.Name, "Content-Encoding") && !strings.EqualFold(h.Value, "identity")
-	})
-}
-
-func (q *Input) parsed() any {
-	switch {
-	case len(q.Call.Body) == 0:
-		return jsonNull{}
-	case len(q.Call.Body) > maxConditionBody:
-		return types.WrapErr(errLarge)
-	}
-	switch {
-	case q.encoded():
-		return types.WrapErr(errCoded)
-	case !q.declaresJSON():
-		return types.WrapErr(errType)
-	}
-	v, err := parseJSON(string(q.Call.Body))
-	if err != nil {
-		return types.WrapErr(err)
-	}
-	return v
 }

@@ -9,7 +9,7 @@ import (
 	"cel.dev/cel-go/common/types/traits"
 )
 
-// lookup is a CEL map with string keys: a JSON object, the query or the headers. An ambiguous
+// lookup is a CEL map with string keys: a JSON object, the query, the form or the headers. An ambiguous
 // entry fails only when a condition reads it. lookup is not a traits.Mapper, because a Mapper
 // cannot report that a key is present while its value is unreadable.
 type lookup struct {
@@ -22,6 +22,8 @@ type lookup struct {
 	ambiguity func(name string) error
 	// incomplete is set when servers may disagree about the set of names.
 	incomplete error
+	// unlisted is set when servers may merge further names from another part of the call.
+	unlisted error
 }
 
 // celMap is what lookup and the library's maps have in common.
@@ -73,9 +75,17 @@ func (l *lookup) Contains(key ref.Val) ref.Val {
 }
 
 // Iterator implements traits.Iterable. It yields the names, or one error if they are incomplete.
+// Unlisted names add one error after the names.
 func (l *lookup) Iterator() traits.Iterator {
 	if l.incomplete != nil {
 		return types.NewRefValList(types.DefaultTypeAdapter, []ref.Val{types.WrapErr(l.incomplete)}).Iterator()
+	}
+	if l.unlisted != nil {
+		items := make([]ref.Val, 0, len(l.names)+1)
+		for _, name := range l.names {
+			items = append(items, types.String(name))
+		}
+		return types.NewRefValList(types.DefaultTypeAdapter, append(items, types.WrapErr(l.unlisted))).Iterator()
 	}
 	return types.NewStringList(types.DefaultTypeAdapter, l.names).Iterator()
 }

@@ -9,17 +9,19 @@ import (
 	"cel.dev/cel-go/common/types/ref"
 )
 
-// params collects query parameters or headers for conditions.
+// params collects query parameters, form fields or headers for conditions.
 type params struct {
 	names    []string
 	values   map[string][]string
 	variants variantSet
 	// unreadable holds the names of parameters that servers decode differently or drop.
 	unreadable variantSet
+	// unclear is the error for reading one of them.
+	unclear error
 }
 
 func newParams() *params {
-	return &params{values: make(map[string][]string), variants: newRelatives(), unreadable: newRelatives()}
+	return &params{values: make(map[string][]string), variants: newRelatives(), unreadable: newRelatives(), unclear: errQuery}
 }
 
 func (p *params) add(name, value string) {
@@ -61,12 +63,17 @@ func (p *params) markUnreadable(pair string) bool {
 		if !ok {
 			return false
 		}
-		if parts := strings.SplitN(name, "[", maxBrackets+2); len(parts) > maxBrackets+1 {
-			name = strings.Join(parts[:maxBrackets+1], "[") // a prefix covers all longer names
-		}
-		p.unreadable.add(name)
+		p.unreadable.add(cutBrackets(name))
 	}
 	return true
+}
+
+// cutBrackets cuts a name after maxBrackets brackets. The prefix covers all longer names.
+func cutBrackets(name string) string {
+	if parts := strings.SplitN(name, "[", maxBrackets+2); len(parts) > maxBrackets+1 {
+		return strings.Join(parts[:maxBrackets+1], "[")
+	}
+	return name
 }
 
 func unescapeQuery(raw string) (string, bool) {
@@ -79,10 +86,21 @@ func (p *params) anyUnreadable() bool { return len(p.unreadable.same) > 0 }
 // ambiguity returns why servers may disagree about a name, or nil.
 func (p *params) ambiguity(name string) error {
 	_, present := p.values[name]
+	if p.anyUnreadable() && p.unreadable.others(name, false) {
+		return p.unclear
+	}
+	return spellingError(p.variants.others(name, present), present)
+}
+
+// mayHave reports whether a server could find a name among the parameters, in any spelling.
+func (p *params) mayHave(name string) bool {
+	return p.variants.others(name, false) || p.unreadable.others(name, false)
+}
+
+// spellingError returns the error for a name that has other spellings in the call, or nil if it has none.
+func spellingError(others, present bool) error {
 	switch {
-	case p.anyUnreadable() && p.unreadable.others(name, false):
-		return errQuery
-	case !p.variants.others(name, present):
+	case !others:
 		return nil
 	case present:
 		return errTwice
@@ -113,7 +131,7 @@ func (p *params) lookup(convert func([]string) ref.Val) *lookup {
 		out.values[name] = convert(values)
 	}
 	if p.anyUnreadable() {
-		out.incomplete = errQuery
+		out.incomplete = p.unclear
 	}
 	return out
 }
