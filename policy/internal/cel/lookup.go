@@ -1,6 +1,7 @@
 package cel
 
 import (
+	"cmp"
 	"errors"
 	"reflect"
 
@@ -92,8 +93,8 @@ func (l *lookup) Iterator() traits.Iterator {
 
 // Size implements traits.Sizer.
 func (l *lookup) Size() ref.Val {
-	if l.incomplete != nil {
-		return types.WrapErr(l.incomplete)
+	if err := cmp.Or(l.incomplete, l.unlisted); err != nil {
+		return types.WrapErr(err)
 	}
 	return types.Int(len(l.names))
 }
