@@ -35,6 +35,10 @@ type Upstream struct {
 	BaseURL *url.URL
 	// Credentials are set last and win over everything. Nil: none.
 	Credentials []Credential
+	// Auth signs the final request, after Credentials are set. Nil: none.
+	Auth Authenticator
+	// ObjectStore says that a successful response with an ETag is a stored object, which is not decompressed.
+	ObjectStore bool
 	// Timeout bounds the whole exchange, from the dial to the last byte of the answer. Zero: 30 s.
 	Timeout time.Duration
 	// MaxResponseBytes of the body are kept, at most 64 MiB. Zero: 1 MiB.
@@ -215,7 +219,12 @@ func (e *Executor) do(ctx context.Context, up Upstream, r Request, beforeDial fu
 	for _, c := range up.Credentials { // last, and with Set: nothing that was there before is left
 		req.Header.Set(c.Name, c.Value.reveal())
 	}
-	scrub, x := scrubberOf(up), e.exchange(up)
+	scrub, err := authenticate(up, req, r.Body)
+	if err != nil {
+		cancel()
+		return notSent(ErrorInvalid, err)
+	}
+	x := e.exchange(up)
 	x.ready = r.Over.take()                      // here, since a dial may outlive its exchange
 	resp, err := x.transport(ctx).RoundTrip(req) // not a Client: it would follow redirects and rewrite headers
 	if err != nil {

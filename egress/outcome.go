@@ -78,7 +78,14 @@ func answered(ctx context.Context, up Upstream, answer answerFunc, scrub scrubbe
 		success = func(status int) bool { return status >= 200 && status <= 299 }
 	}
 	outcome := Outcome{Kind: Answered, Status: resp.StatusCode, Success: success(resp.StatusCode)}
-	withheld := len(scrub.needles) > 0 && !decodeBody(ctx, resp)
+	if up.Auth != nil {
+		up.Auth.Responded(resp.StatusCode)
+	}
+	object := storedObject(up, resp)
+	withheld := len(scrub.needles) > 0 && !object && !decodeBody(ctx, resp)
+	if len(scrub.needles) > 0 && !object {
+		resp.ContentLength = -1 // scrubbing may change it
+	}
 	outcome.Headers, outcome.Scrubbed = keptHeaders(resp, up.ResponseHeaders, scrub)
 	if answer == nil || withheld {
 		defer release()
@@ -95,9 +102,6 @@ type answerFunc func(status int, headers []Header, length int64) io.Writer
 
 func (o *Outcome) startStream(ctx context.Context, answer answerFunc, scrub scrubber, resp *http.Response, release func()) {
 	status, headers, length := o.Status, slices.Clone(o.Headers), resp.ContentLength
-	if len(scrub.needles) > 0 {
-		length = -1
-	}
 	o.Stream = startStream(ctx, scrub, func() io.Writer { return answer(status, headers, length) }, release)
 }
 
