@@ -16,6 +16,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/identity"
+	"countersign/internal/preset"
 	"countersign/policy"
 )
 
@@ -24,7 +25,7 @@ import (
 func (s *Server) authenticate(next echo.HandlerFunc) echo.HandlerFunc {
 	return func(c echo.Context) error {
 		x := exchangeOf(c.Request().Context())
-		key := bearer(c.Request().Header)
+		key := requestKey(c.Request())
 		config := s.policy()
 		if config == nil {
 			return fail(codeNotReady, "the configuration is not loaded yet").retryAfter(time.Second)
@@ -145,6 +146,14 @@ func (s *Server) resolveToken(ctx context.Context, x *exchange, token string) er
 	return nil
 }
 
+// requestKey returns the key or token of a request. The preset of a proxied request says where it is.
+func requestKey(r *http.Request) string {
+	if sources := presetRouteOf(r).upstream.KeyFrom; len(sources) > 0 {
+		return preset.Key(r.Header, sources)
+	}
+	return bearer(r.Header)
+}
+
 // bearer returns the credential in the Authorization header (RFC 6750 section 2.1), or "" unless there is exactly one.
 func bearer(h http.Header) string {
 	values := h.Values(echo.HeaderAuthorization)
@@ -163,7 +172,7 @@ func bearer(h http.Header) string {
 func (s *Server) authFailure(ip, key string) error {
 	if !s.authFailures.Take(network(ip), authFailureBurst, authFailureBurst*authFailureInterval, s.now()).Allowed {
 		f := fail(codeQuotaExceeded, "too many failed authentications from this address; send a valid key or token").retryAfter(authFailureInterval)
-		f.violated = []string{"auth-failures"}
+		f.violated = []string{authFailuresPolicy}
 		return f.with("RateLimit-Policy", `"auth-failures";q=10;w=60`).with("RateLimit", `"auth-failures";r=0;t=`+seconds(authFailureInterval))
 	}
 	challenge := `Bearer realm="countersign"`
@@ -174,6 +183,7 @@ func (s *Server) authFailure(ip, key string) error {
 }
 
 const (
+	authFailuresPolicy = "auth-failures"
 	// authFailureBurst and authFailureInterval limit failed authentications per network.
 	authFailureBurst    = 10
 	authFailureInterval = 6 * time.Second

@@ -3,6 +3,7 @@ package api
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/http"
 
 	"github.com/labstack/echo/v4"
@@ -11,7 +12,7 @@ import (
 // maxEcho bounds how much of the client's input a problem repeats, in bytes.
 const maxEcho = 256
 
-// handleError is echo's error handler. It writes every error as a problem document.
+// handleError is echo's error handler. It writes every error.
 func (s *Server) handleError(err error, c echo.Context) {
 	f := failureOf(err)
 	if f.code == codeBodyTooLarge {
@@ -25,31 +26,44 @@ func (s *Server) handleError(err error, c echo.Context) {
 	x.writeErr = writeProblem(c, f)
 }
 
+// writeProblem writes a failure as a problem document, or in the error format of a proxied request's preset.
 func writeProblem(c echo.Context, f *failure) error {
+	if upstream := presetRouteOf(c.Request()).upstream; upstream.Preset != "" {
+		return writePresetError(c, f, upstream)
+	}
+	setFailureHeaders(c.Response().Header(), f)
+	return writeProblemBody(c, f, problemKinds[f.code].status)
+}
+
+func setFailureHeaders(h http.Header, f *failure) {
+	h.Set("Cache-Control", "no-store") // some error statuses are cacheable by default (RFC 9110 section 15.1)
+	maps.Copy(h, f.header)
+}
+
+func writeProblemBody(c echo.Context, f *failure, status int) error {
 	kind := problemKinds[f.code]
 	instance := f.instance
 	if instance == "" {
 		instance = truncate(c.Request().URL.EscapedPath(), maxEcho)
 	}
 	body, err := json.Marshal(Problem{
-		Type: kind.uri(f.code), Title: kind.title, Status: kind.status, Code: f.code, Detail: f.detail,
+		Type: kind.uri(f.code), Title: kind.title, Status: status, Code: f.code, Detail: f.detail,
 		Instance: instance, RequestID: requestID(c),
 		Errors: f.errors, Allowed: f.allowed, State: f.state, ViolatedPolicies: f.violated,
 	})
 	if err != nil {
 		return err
 	}
-	header := c.Response().Header()
-	header.Set("Cache-Control", "no-store") // some error statuses are cacheable by default (RFC 9110 section 15.1)
-	for name, values := range f.header {
-		header[name] = values
-	}
-	header.Set(echo.HeaderContentType, "application/problem+json")
+	c.Response().Header().Set(echo.HeaderContentType, "application/problem+json")
+	return writeErrorBody(c, status, append(body, '\n'))
+}
+
+func writeErrorBody(c echo.Context, status int, body []byte) error {
 	if c.Request().Method == http.MethodHead {
-		return c.NoContent(kind.status)
+		return c.NoContent(status)
 	}
-	c.Response().WriteHeader(kind.status)
-	_, err = c.Response().Write(append(body, '\n'))
+	c.Response().WriteHeader(status)
+	_, err := c.Response().Write(body)
 	return err
 }
 

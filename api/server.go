@@ -212,7 +212,7 @@ func (c Config) withDefaults() Config {
 }
 
 // Handler serves the API.
-func (s *Server) Handler() http.Handler { return headAsGet(s.echo) }
+func (s *Server) Handler() http.Handler { return s.routePresets(headAsGet(s.echo)) }
 
 // Drain ends all long polls and streams, prevents new waits and makes /readyz respond with 503. Long polls get the
 // ticket's current state. Call it before shutting the HTTP server down. It does not block.

@@ -14,7 +14,9 @@ import (
 // The digests are among what is compared: tickets that wait during an upgrade are bound to them.
 func TestTheCompleteExampleIsReadAsItAlwaysWas(t *testing.T) {
 	t.Parallel()
-	c, _ := complete(t)
+	// This is the complete example of the release. Do not add fields to it.
+	c, err := policy.Load("testdata/released.yaml", getenv)
+	require.NoError(t, err)
 	var text []byte
 	for _, part := range []any{c.Digest, c.Server, c.Audit, c.Operations, c.Slack, c.Egress, c.Logins(), c.People, c.Groups, c.Callers, c.Upstreams[0].Digest, c.Rules} {
 		line, err := json.Marshal(part)

@@ -19,6 +19,7 @@ func (d *decoder) check() {
 	d.checkGroups()
 	d.checkOperators()
 	d.checkUpstreams()
+	d.checkHosts()
 	d.checkCallers()
 	d.checkRules()
 	d.checkQuorums()

@@ -183,6 +183,18 @@ type Upstream struct {
 	// content-type, etag, last-modified, link, location, retry-after, x-request-id.
 	// In both lists, * in a name stands for any characters.
 	ResponseHeaders []string
+	// Preset names the kind of API, such as "stripe", so that its own SDK can use the proxy. It is "" for none. A preset
+	// supplies the defaults of both header lists and of the next four fields, which are empty without one.
+	Preset string
+	// KeyFrom lists where a proxy client may put its key. ErrorFormat is the format of Countersign's errors.
+	KeyFrom     []string
+	ErrorFormat string
+	// IgnoreHeaders are request headers that the proxy drops as noise, even if RequestHeaders matches them.
+	IgnoreHeaders []string
+	// Paths lists what a path may contain beyond the strict default, such as "encoded_slash".
+	Paths []string
+	// Hosts are the values of the Host header, in lower case, that select this upstream without the /proxy prefix.
+	Hosts []string
 	// responseHeadersOmitted is set when ResponseHeaders is the default.
 	responseHeadersOmitted bool
 	// Digest is the hex SHA-256 of a canonical form of all of the above, with references

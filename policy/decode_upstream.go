@@ -12,6 +12,8 @@ import (
 
 	"github.com/goccy/go-yaml/ast"
 
+	"countersign/internal/callcheck"
+	"countersign/internal/preset"
 	"countersign/policy/internal/phrase"
 	"countersign/policy/internal/yamlfile"
 )
@@ -68,6 +70,12 @@ func (d *decoder) upstream(n ast.Node) {
 		"success":             d.List("success", d.status(&u.Success)),
 		"request_headers":     d.headerNames("request_headers", &u.RequestHeaders, callersHeader),
 		"response_headers":    d.headerNames("response_headers", &u.ResponseHeaders, nil),
+		"preset":              d.OneOf(&u.preset.name, preset.Names()),
+		"hosts":               d.Words("hosts", &u.preset.hosts),
+		"key_from":            d.options("key_from", &u.KeyFrom, preset.KeySources()),
+		"error_format":        d.OneOf(&u.preset.format, preset.ErrorFormats()),
+		"ignore_headers":      d.headerNames("ignore_headers", &u.IgnoreHeaders, nil),
+		"paths":               d.options("paths", &u.Paths, callcheck.PathOptionNames()),
 		"concurrency":         d.Number(&u.Concurrency, new(yamlfile.Pos), 1, maxUpstreamConcurrency),
 		"rate":                d.rate(&u.Rate),
 		"breaker":             d.breaker(&u.Breaker),
@@ -80,6 +88,7 @@ func (d *decoder) upstream(n ast.Node) {
 		d.Problem(u.proxyAuthAt, "set proxy", "proxy_authorization is set, but there is no proxy")
 	}
 	u.Methods = d.methods(methods)
+	d.applyPreset(n, &u)
 	d.finishUpstream(&u)
 	d.draft.upstreams = append(d.draft.upstreams, u)
 }

@@ -110,6 +110,7 @@ type upstreamDraft struct {
 	base yamlfile.Word
 	// proxyAuthAt is the position of proxy_authorization, or zero.
 	proxyAuthAt yamlfile.Pos
+	preset      presetDraft
 }
 
 type ruleDraft struct {

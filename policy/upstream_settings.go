@@ -17,12 +17,17 @@ type upstreamSettings struct {
 	Success         []StatusRange
 	RequestHeaders  []string
 	ResponseHeaders []string
+	// Fields added later are omitted when unset, so that stored digests stay valid.
+	Preset, ErrorFormat                  string   `json:",omitempty"`
+	KeyFrom, IgnoreHeaders, Paths, Hosts []string `json:",omitempty"`
 }
 
 func (u Upstream) settings() upstreamSettings {
 	s := upstreamSettings{
 		Methods: sorted(u.Methods), Timeout: u.Timeout, Idempotent: u.Idempotent, MaxResponse: u.MaxResponseBytes,
 		Success: slices.Clone(u.Success), RequestHeaders: sorted(u.RequestHeaders), ResponseHeaders: sorted(u.ResponseHeaders),
+		Preset: u.Preset, ErrorFormat: u.ErrorFormat,
+		KeyFrom: sorted(u.KeyFrom), IgnoreHeaders: sorted(u.IgnoreHeaders), Paths: sorted(u.Paths), Hosts: sorted(u.Hosts),
 	}
 	if u.responseHeadersOmitted && slices.Equal(u.ResponseHeaders, defaultResponseHeaders) {
 		s.ResponseHeaders = sorted(digestResponseHeaders)

@@ -183,6 +183,12 @@ upstreams:
     success: [2xx, 404]
     request_headers: [accept, content-type]
     response_headers: [content-type, etag]
+    preset: generic                           # for an SDK at the proxy; the next four override parts of it
+    key_from: [bearer, x-api-key]
+    error_format: problem
+    ignore_headers: [preset, x-attempt]
+    paths: [pipe]
+    hosts: [billing.countersign.example.com]
     concurrency: 20
     rate: 600/m
     breaker: {failures: 5, within: 1m, for: 30s}

@@ -1,0 +1,70 @@
+package api
+
+import (
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/labstack/echo/v4"
+
+	"countersign/internal/preset"
+	"countersign/policy"
+)
+
+// Every error for an upstream with a preset names its code in errorHeader. A response to HEAD has no body, so it also
+// has the percent-encoded message in messageHeader.
+const errorHeader, messageHeader = "Countersign-Error", "Countersign-Message"
+
+// maxMessageHeader bounds the message in messageHeader before it is encoded, in bytes.
+const maxMessageHeader = 600
+
+// retryableCodes are the errors that an SDK should retry by itself: the cause may pass, and no ticket has ended.
+var retryableCodes = []string{codeQuotaExceeded, codeOverloaded, codeUnavailable, codeNotReady, codeKeyInProgress}
+
+// writePresetError writes an error of a proxied request in the format of the upstream's API.
+func writePresetError(c echo.Context, f *failure, upstream policy.Upstream) error {
+	if f.code == codeUnauthenticated {
+		f.detail = "send a valid Countersign key as " + preset.KeyUsage(upstream.KeyFrom)
+	}
+	e, format := presetError(f, requestID(c)), upstream.ErrorFormat
+	h := c.Response().Header()
+	setFailureHeaders(h, f)
+	h.Set(errorHeader, f.code)
+	if !e.Retry && e.Status != http.StatusTooManyRequests {
+		h.Del("Retry-After") // some SDKs retry whenever they see it
+	}
+	if c.Request().Method == http.MethodHead {
+		h.Set(messageHeader, url.PathEscape(truncate(e.Message, maxMessageHeader)))
+	}
+	if format == preset.ProblemFormat {
+		return writeProblemBody(c, f, e.Status)
+	}
+	return writeErrorBody(c, e.Status, preset.Render(format, h, e, c.Request()))
+}
+
+// presetError puts all that a problem says into one message, because most SDKs show nothing else.
+func presetError(f *failure, requestID string) preset.Error {
+	kind := problemKinds[f.code]
+	title := kind.title + ": "
+	if f.code == codeNoResult { // the detail says whether the ticket is still open
+		title = ""
+	}
+	details := []string{f.detail}
+	for _, it := range f.errors[min(1, len(f.errors)):] { // the detail describes the first
+		details = append(details, describeItem(it))
+	}
+	e := preset.Error{
+		Status: kind.status, Code: f.code, RequestID: requestID,
+		Message: "Countersign: " + title + strings.Join(details, "; "),
+		Retry:   slices.Contains(retryableCodes, f.code) && !slices.Contains(f.violated, authFailuresPolicy),
+	}
+	// SDKs retry a 409, and programs read it as "already exists".
+	switch {
+	case e.Status == http.StatusConflict && e.Retry:
+		e.Status = http.StatusServiceUnavailable
+	case e.Status == http.StatusConflict:
+		e.Status = http.StatusFailedDependency
+	}
+	return e
+}

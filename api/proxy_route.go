@@ -1,0 +1,85 @@
+package api
+
+import (
+	"context"
+	"net"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"countersign/api/internal/proxy"
+	"countersign/policy"
+)
+
+// presetRoute says which upstream with a preset a request is for. It is known before authentication, because the
+// preset says where the key is and how an error looks.
+type presetRoute struct {
+	upstream policy.Upstream
+	// byHost is set if the Host header selected the upstream.
+	byHost bool
+}
+
+type presetRouteKey struct{}
+
+// presetRouteOf returns the request's route. Its upstream has no preset if the request is for anything else.
+func presetRouteOf(r *http.Request) presetRoute {
+	route, _ := r.Context().Value(presetRouteKey{}).(presetRoute)
+	return route
+}
+
+// routePresets finds the upstream with a preset that a request is for, and gives the request the usual form
+// /proxy/{upstream}/{path}.
+func (s *Server) routePresets(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if route, target, found := findPresetRoute(s.policy(), r); found {
+			r = r.WithContext(context.WithValue(r.Context(), presetRouteKey{}, route))
+			prefix := proxy.Prefix + route.upstream.Name
+			// The router needs only the prefix. The call is read from RequestURI.
+			r.URL = &url.URL{Path: prefix + "/" + strings.TrimPrefix(pathOf(target), "/"), RawQuery: r.URL.RawQuery}
+			r.RequestURI = prefix + target
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// findPresetRoute also returns the request's raw path and query below the upstream.
+func findPresetRoute(config *policy.Config, r *http.Request) (route presetRoute, target string, found bool) {
+	if config == nil || !strings.HasPrefix(r.RequestURI, "/") {
+		return presetRoute{}, "", false
+	}
+	if upstream, ok := upstreamByHost(config, r.Host); ok {
+		return presetRoute{upstream: upstream, byHost: true}, r.RequestURI, true
+	}
+	rest, proxied := strings.CutPrefix(r.RequestURI, proxy.Prefix)
+	if !proxied {
+		return presetRoute{}, "", false
+	}
+	name := rest[:strings.IndexAny(rest+"/", "/?")]
+	upstream, _ := config.Upstream(name)
+	return presetRoute{upstream: upstream}, rest[len(name):], upstream.Preset != ""
+}
+
+// upstreamByHost prefers an upstream that lists the host with its port.
+func upstreamByHost(config *policy.Config, host string) (policy.Upstream, bool) {
+	host = strings.ToLower(host)
+	name := host
+	if _, port, err := net.SplitHostPort(host); err == nil {
+		name = strings.TrimSuffix(host, ":"+port)
+	}
+	for _, want := range []string{host, strings.TrimSuffix(name, ".")} {
+		for i := range config.Upstreams {
+			if slices.Contains(config.Upstreams[i].Hosts, want) {
+				return config.Upstreams[i], true
+			}
+		}
+	}
+	return policy.Upstream{}, false
+}
+
+// pathOf returns the decoded path of a request target that net/http has accepted.
+func pathOf(target string) string {
+	escaped, _, _ := strings.Cut(target, "?")
+	path, _ := url.PathUnescape(escaped)
+	return path
+}

@@ -1,0 +1,31 @@
+package callcheck
+
+import "slices"
+
+// PathOptions says what the paths of one upstream may contain beyond what [Path] accepts. The zero value adds nothing.
+type PathOptions struct {
+	// EncodedSlash allows %2F, and EncodedDot allows %2E.
+	EncodedSlash, EncodedDot bool
+	// EmptySegment allows //, except at the start.
+	EmptySegment bool
+	// Pipe allows an unencoded |.
+	Pipe bool
+	// Semicolon allows ; and %3B.
+	Semicolon bool
+	// ExactRouting says that the upstream selects the operation before it decodes the path.
+	ExactRouting bool
+}
+
+// PathOptionNames lists the options as the configuration names them.
+func PathOptionNames() []string {
+	return []string{"empty_segment", "encoded_dot", "encoded_slash", "exact_routing", "pipe", "semicolon"}
+}
+
+// ParsePathOptions converts names of [PathOptionNames].
+func ParsePathOptions(names []string) PathOptions {
+	return PathOptions{
+		EncodedSlash: slices.Contains(names, "encoded_slash"), EncodedDot: slices.Contains(names, "encoded_dot"),
+		EmptySegment: slices.Contains(names, "empty_segment"), Pipe: slices.Contains(names, "pipe"),
+		Semicolon: slices.Contains(names, "semicolon"), ExactRouting: slices.Contains(names, "exact_routing"),
+	}
+}

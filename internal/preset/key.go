@@ -1,0 +1,110 @@
+package preset
+
+import (
+	"cmp"
+	"encoding/base64"
+	"net/http"
+	"slices"
+	"strings"
+)
+
+// The places where a client may put its key, as the configuration names them.
+const (
+	Bearer       = "bearer"
+	Token        = "token"
+	Basic        = "basic"
+	APIKey       = "x-api-key"
+	PrivateToken = "private-token"
+	SigV4        = "sigv4"
+)
+
+const authorization = "Authorization"
+
+// keySource reads a key from one header.
+type keySource struct {
+	header string
+	// usage tells a client how to send the key.
+	usage string
+	// parse returns the key in the header's value, or "".
+	parse func(value string) string
+}
+
+var keySources = map[string]keySource{
+	Bearer:       {authorization, "Authorization: Bearer …", func(v string) string { return afterScheme(v, "Bearer") }},
+	Token:        {authorization, "Authorization: token …", func(v string) string { return afterScheme(v, "token") }},
+	Basic:        {authorization, "the password of Basic authentication", basicKey},
+	APIKey:       {"X-Api-Key", "X-Api-Key", strings.TrimSpace},
+	PrivateToken: {"Private-Token", "PRIVATE-TOKEN", strings.TrimSpace},
+	SigV4:        {authorization, "the access key id of a SigV4 Authorization header", func(v string) string { return sigV4Credential(v)[0] }},
+}
+
+// KeySources lists the places where a client may put its key.
+func KeySources() []string { return []string{Bearer, Token, Basic, APIKey, PrivateToken, SigV4} }
+
+// Key returns the key of a request. It returns "" if the sources hold no key, or two different ones.
+func Key(h http.Header, sources []string) string {
+	var found string
+	for _, name := range sources {
+		source := keySources[name]
+		for _, value := range h.Values(source.header) {
+			key := source.parse(value)
+			if key != "" && found != "" && key != found {
+				return ""
+			}
+			found = cmp.Or(found, key)
+		}
+	}
+	return found
+}
+
+// KeyHeaders returns the headers that the sources read.
+func KeyHeaders(sources []string) []string {
+	var out []string
+	for _, name := range sources {
+		if header := keySources[name].header; !slices.Contains(out, header) {
+			out = append(out, header)
+		}
+	}
+	return out
+}
+
+// KeyUsage tells a client where to put its key.
+func KeyUsage(sources []string) string {
+	var out []string
+	for _, name := range sources {
+		out = append(out, keySources[name].usage)
+	}
+	return strings.Join(out, " or ")
+}
+
+func afterScheme(value, scheme string) string {
+	got, rest, _ := strings.Cut(value, " ")
+	if !strings.EqualFold(got, scheme) {
+		return ""
+	}
+	return strings.TrimSpace(rest)
+}
+
+// basicKey returns the password. Without one it returns the user name, as in `curl -u KEY:`.
+func basicKey(value string) string {
+	decoded, err := base64.StdEncoding.DecodeString(afterScheme(value, "Basic"))
+	if err != nil {
+		return ""
+	}
+	user, password, _ := strings.Cut(string(decoded), ":")
+	if password == "" || password == "x-oauth-basic" { // GitHub's placeholder
+		return user
+	}
+	return password
+}
+
+// sigV4Credential splits "Credential=id/date/region/service/aws4_request". The result has at least one element.
+func sigV4Credential(value string) []string {
+	fields := cmp.Or(afterScheme(value, "AWS4-HMAC-SHA256"), afterScheme(value, "AWS4-ECDSA-P256-SHA256"))
+	for field := range strings.SplitSeq(fields, ",") {
+		if credential, ok := strings.CutPrefix(strings.TrimSpace(field), "Credential="); ok {
+			return strings.Split(credential, "/")
+		}
+	}
+	return []string{""}
+}

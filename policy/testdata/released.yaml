@@ -1,0 +1,248 @@
+# A configuration that uses every field. Most fields are optional.
+# docs/configuration.md and docs/policy.md explain them.
+server:
+  listen: 0.0.0.0:8443
+  public_url: https://countersign.example.com
+  data_dir: /var/lib/countersign
+  trusted_proxies: [10.1.4.0/24]
+  drain: 30s
+  keep_tickets: 30d                           # how long finished tickets stay readable
+  max_body: 1MiB
+
+database:
+  url: env:DATABASE_URL
+  read_url: env:READ_DATABASE_URL             # a standby, for lists and searches
+
+encryption:
+  keyset: env:COUNTERSIGN_KEYSET              # results and callbacks are kept encrypted
+
+audit:
+  event_key: env:COUNTERSIGN_EVENT_KEY        # every event is signed
+  checkpoint_key: env:COUNTERSIGN_CHECKPOINT_KEY
+  log_key: countersign.example.com/1+8e2a5c1d+AY5uJ2nSk0QGn0yS4l1F8Jv3a6KZf0mT7b9cWq2xNn1P
+  event_keys: [worker-2.example.com+f00b6c7e+AUMv5xqkXr8bOe0v5o7lQYc4T1sWm2gJ6dZpHn9aKf3R]
+  publish:
+    file: /var/log/countersign/checkpoints.txt
+    url: https://witness.example.com/countersign
+    channel: "#audit"
+    every: 1h
+
+operations:
+  listen: 10.0.0.5:9090                       # /metrics and /debug/pprof/
+  token: env:OPERATIONS_TOKEN
+
+signing:
+  keys: [env:COUNTERSIGN_SIGNING_KEY]         # newest first, while one is rotated
+
+slack:
+  bot_token: env:SLACK_BOT_TOKEN
+  signing_secrets: [env:SLACK_SIGNING_SECRET]
+  api_url: https://slack.com/api/
+  team_ids: [T0123ABCD]
+  enterprise_ids: [E0123ABCD]
+  app_id: A0123ABCD
+  channel: "#approvals"                       # for stages that name none
+  fallback_channel: "#security-alerts"        # when a card cannot be posted where it belongs
+  mode: socket                                # needs no inbound connection
+  app_token: env:SLACK_APP_TOKEN
+  client_id: "1234567890.1234567890123"       # with the next two: the bot token expires
+  client_secret: env:SLACK_CLIENT_SECRET
+  refresh_token: env:SLACK_REFRESH_TOKEN
+  match_email: true                           # read docs/configuration.md first
+  email_domains: [example.com]
+  allow_external: false
+  tell_requesters: outcomes
+  response_hosts: [hooks.slack-gov.com]
+
+egress:
+  callbacks:
+    allow_loopback: false
+    allow_http: false
+    allow_prefixes: [10.20.0.0/16]
+    allow_ports: [9443]
+    proxy: http://egress.internal:3128
+
+# Who people are.
+logins:
+  - issuer: "https://login.example.com"
+    audience: countersign
+    email: true
+    client_id: countersign-console                  # people log in to the console there
+    client_secret: env:CONSOLE_CLIENT_SECRET
+    roles: {claim: groups, scope: groups, operators: [platform-oncall], auditors: [audit]}    # from the token's groups
+  - {issuer: "https://id.vendor.example/", audience: "api://countersign"}
+
+people:
+  - name: ana
+    slack: U02ANA
+    email: ana@example.com
+  - name: bo
+    slack: [U02BO, W07BO]                     # cards name the first; all of them are bo
+    email: [bo@example.com, bo@old.example.com]
+    key_sha256: env:BO_KEY_SHA256             # a personal API key; keys for several
+    login: {issuer: "https://login.example.com", subject: 7d4c1f0e}
+    away: {until: 2026-12-07, delegate: chen} # until the start of that day in UTC
+  - {name: chen, slack: U02CHEN, email: chen@example.com}
+  - {name: dee, email: dee@example.com}       # decides over the API, found by e-mail
+  - name: eli
+    slack: U02ELI
+    login:
+      - {issuer: "https://login.example.com", subject: 19aa52c3}
+      - {issuer: "https://id.vendor.example/", subject: eli}
+    away: {until: "2026-11-30T08:00:00+01:00"}
+  - name: fay
+    slack: U02FAY
+    keys: [{name: laptop, sha256: env:FAY_KEY_SHA256, expires: 2027-06-30}]
+  - {name: gus, slack: U02GUS}
+
+groups:
+  - name: billing-team
+    members: [ana, dee, fay]
+    hours:
+      timezone: Europe/Berlin
+      days: [mon, tue, wed, thu, fri]
+      from: "09:00"
+      to: "17:30"
+      holidays: ["2026-12-25", "2027-01-01"]
+  - name: security
+    members: [ana, bo, chen]
+  - name: oncall
+    members: [eli, gus]
+  - name: incident-crew
+    slack_usergroup: S0INCIDENT               # members are read from Slack
+
+operators: [oncall, ana]                      # may resolve unknown outcomes
+auditors: [gus]                               # may read everything, and change nothing
+
+# Callers and upstreams.
+callers:
+  - name: payroll-bot
+    key_sha256: env:PAYROLL_KEY_SHA256
+    owners: [ana]                             # they count as the bot, and so cannot approve
+    upstreams: [billing]
+    callbacks:
+      origins: ["https://payroll.example.com"]
+      secret: env:PAYROLL_CALLBACK_SECRET
+  - name: cleanup-job
+    keys:                                     # several: one is rotated, one is for reading only
+      - {name: ci-2026, sha256: 60303ae22b998861bce3b28f33eec1be758a213c86c93c076dbe9f558c11c752, expires: "2027-01-01T00:00:00Z"}
+      - name: dashboard
+        sha256: env:DASHBOARD_KEY_SHA256
+        scopes: [read, callbacks]
+        networks: [10.20.0.0/16]
+      - name: probe
+        sha256: env:PROBE_KEY_SHA256
+        scopes: [submit, read]
+        upstreams: [billing]
+        methods: [GET]
+    upstreams: [billing]
+    limits: {submit: 100/m, read: 1000/m, open: 500, submitting: 32, executing: 16, waiting: 1000}
+    callbacks:
+      verification: required
+      alert: "#jobs-alerts"
+      origins:
+        - https://jobs.example.com:8443
+        - origin: https://hooks.example.com
+          verify: /countersign/verify
+          verification: waived                # for this one
+          payload: thin
+          signature: ed25519                  # in addition to the HMAC
+          message_signature: rfc9421          # and over the whole request
+          schedule: [0s, 5s, 5m, 2h]
+          concurrency: 4
+          rate: 120/m
+          timeout: 15s
+          headers: {header: X-Auth, value: env:HOOKS_TOKEN}
+          ca: env:PRIVATE_CA
+          certificate: {certificate: env:CLIENT_CERTIFICATE, key: env:CLIENT_KEY}
+          disable_after: 5d
+      secrets:                                # while one is rotated
+        - env:NEW_CALLBACK_SECRET
+        - {secret: env:PAYROLL_CALLBACK_SECRET, until: 2026-12-01}
+  - name: deploy
+    login:                                    # tokens of the CI, no key
+      issuer: "https://login.example.com"
+      claims: {repository: acme/pay, ref: refs/heads/main}
+    upstreams: [billing]
+
+upstreams:
+  - name: billing
+    base_url: https://billing.internal/v1
+    credentials:
+      - {header: X-Tenant, value: env:BILLING_TENANT}
+      - header: Authorization
+        prefix: "Bearer "
+        value: exec:/bin/sh /etc/countersign/token --for billing
+        cache: 1m
+    methods: [GET, HEAD, POST, DELETE]
+    timeout: 30s
+    idempotent: false
+    receipt: true                             # send a signed receipt with each call
+    max_response: 1MiB
+    success: [2xx, 404]
+    request_headers: [accept, content-type]
+    response_headers: [content-type, etag]
+    concurrency: 20
+    rate: 600/m
+    breaker: {failures: 5, within: 1m, for: 30s}
+    ca: env:PRIVATE_CA
+    certificate: {certificate: env:CLIENT_CERTIFICATE, key: env:CLIENT_KEY}
+    proxy: http://egress.internal:3128
+    proxy_authorization: env:PROXY_AUTHORIZATION
+
+# The first rule that matches decides. A call that matches none is denied.
+rules:
+  - name: read-only
+    match: {upstream: billing, methods: [GET, HEAD]}
+    action: allow
+
+  - name: no-accounts-by-jobs
+    match: {caller: cleanup-job, path: "/accounts/{rest...}"}
+    action: deny
+    reason: accounts are closed by the finance team, never by jobs
+
+  - name: hard-delete
+    match:
+      upstream: billing
+      methods: [DELETE]
+      path: "/customers/{id}"
+      callers: [payroll-bot, cleanup-job]
+      when: 'query.hard == "true"'
+    redact: [body.ssn, headers.x-token]
+    expires_in: 3d
+    execute_within: 15m
+    distinct: stage                           # one person may approve both stages
+    on_stale: end                             # a stale approval ends the ticket
+    success: [2xx, 404, 410]                  # already deleted counts as success
+    idempotency_key: required
+    sensitive: true                           # callbacks never carry the result
+    confirm: code                             # compare the fingerprint, and type its last four digits
+    assurance: passkey                        # and sign with a passkey, on the ticket's page
+    break_glass: {from: [oncall], announce: "#security-alerts"}
+    stages:
+      - name: peer
+        need:
+          - {from: [billing-team], approvals: 1}
+        comment: both
+        remind: {every: 30m, backoff: 2, at_most: 4h}
+        escalate:
+          - {after: 2h, to: [fay, dee], mode: add}
+          - {after: 1d, to: [oncall], mode: replace, off_hours: true}
+        notify: {channel: "#billing-approvals", fallback: "#approvals", direct: true}
+      - name: security
+        need:
+          - {from: [security], approvals: 2}
+          - {from: [billing-team, oncall, incident-crew], approvals: 1}
+        denials: 2
+        comment: deny
+        escalate:
+          - after: 1h
+            mode: replace
+            need:
+              - {from: [security, oncall], approvals: 3}
+
+  - name: delete-customer
+    match: {upstream: billing, methods: [DELETE], path: "/customers/{id}"}
+    stages:
+      - name: security
+        need: [{from: [security], approvals: 1}]
