@@ -1,4 +1,4 @@
-# Builds, archives, checksums and SBOMs. make release writes them to out/release; goreleaser release
+# Builds, archives, Debian packages, checksums and SBOMs. make release writes them to out/release; goreleaser release
 # publishes them for a tag. The same commit and the same Go give the same archives, byte for byte.
 version: 2
 project_name: countersign
@@ -19,7 +19,7 @@ archives:
   - formats: [tar.gz]
     format_overrides: [{goos: windows, formats: [zip]}]
     builds_info: {owner: root, group: root, mode: 0755, mtime: "{{ .CommitDate }}"}
-    files: # by name: beside compose.yaml lie the secrets of whoever has tried it
+    files: # by name, because deploy/ may hold secrets from trying compose.yaml
       - {src: LICENSE, info: &plain {owner: root, group: root, mode: 0644, mtime: "{{ .CommitDate }}"}}
       - {src: README.md, info: *plain}
       - {src: CHANGELOG.md, info: *plain}
@@ -30,6 +30,21 @@ archives:
       - {src: deploy/kubernetes/countersign.yaml, info: *plain}
       - {src: deploy/kubernetes/migrate.yaml, info: *plain}
       - {src: deploy/prometheus/alerts.yaml, info: *plain}
+nfpms:
+  - formats: [deb]
+    file_name_template: "{{ .ConventionalFileName }}"
+    maintainer: The Countersign authors
+    description: Approval gate for privileged APIs
+    section: net
+    dependencies: [ca-certificates, passwd]
+    suggests: [postgresql]
+    mtime: "{{ .CommitDate }}"
+    contents:
+      - {src: deploy/debian/countersign.service, dst: /lib/systemd/system/countersign.service, file_info: {mode: 0644}}
+      - {src: LICENSE, dst: /usr/share/doc/countersign/copyright, file_info: {mode: 0644}}
+      - {src: "*.md", dst: /usr/share/doc/countersign/, file_info: {mode: 0644}}
+      - {src: docs/*, dst: /usr/share/doc/countersign/docs/, file_info: {mode: 0644}}
+    scripts: {postinstall: deploy/debian/postinst, preremove: deploy/debian/prerm}
 checksum: {name_template: SHA256SUMS}
 sboms: # of each binary: systems differ in what they link
   - artifacts: binary

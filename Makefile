@@ -4,6 +4,7 @@ SHELL := /bin/bash
 
 GOLANGCI := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 PKGS     ?= ./...
+PREFIX   ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
 VERSION  ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 
 .PHONY: help
@@ -196,6 +197,22 @@ verify: generate ## Fail when generated files or go.mod are not current
 build: ## Build a stripped binary into bin/
 	CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X main.version=$(VERSION)" -o bin/countersign ./cmd/countersign
 
+.PHONY: install
+install: build ## Install the binary into PREFIX/bin (default: /usr/local for root, else ~/.local)
+	mkdir -p "$(DESTDIR)$(PREFIX)/bin"
+	install -m 755 bin/countersign "$(DESTDIR)$(PREFIX)/bin/countersign"
+	@case ":$$PATH:" in *":$(PREFIX)/bin:"*) ;; *) echo "Add $(PREFIX)/bin to your PATH." ;; esac
+
+.PHONY: publish
+publish: ## Write out/publish, a copy tagged VERSION whose module path is MODULE, for go install and go get
+	go run ./cmd/publish -module '$(MODULE)' -version '$(VERSION)'
+
+.PHONY: check-install
+check-install: ## Install by make, go install and .deb, and run a ticket through each; ONLY selects (make go deb)
+	@scripts/ensure-postgres
+	@scripts/ensure-tools
+	@scripts/check-install $(ONLY)
+
 .PHONY: cross
 cross: ## Build for every system that there are releases for
 	@for t in linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64; do \
@@ -210,5 +227,5 @@ bin/cyclonedx-gomod:
 	GOBIN="$(CURDIR)/bin" go install github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod@v1.10.0
 
 .PHONY: release
-release: ## Build the archives, SBOMs and checksums of a release into out/release and check them; nothing is published
+release: ## Build the archives, Debian packages, SBOMs and checksums of a release into out/release and check them; nothing is published
 	@VERSION=$(VERSION) scripts/release
