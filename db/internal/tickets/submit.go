@@ -55,6 +55,8 @@ type SubmitRequest struct {
 	// Quota is how many unfinished tickets the caller may have; zero means no limit. A submit above it gets a
 	// [*QuotaError]. A ticket that supersedes another, or that its rule denies at once, is always accepted.
 	Quota int
+	// Join, if set, makes a repeat of the request join its ticket, with or without the same Key.
+	Join *Join
 }
 
 // SubmitResult is the ticket that a submit opened or found.
@@ -113,7 +115,7 @@ func (s *Store) Submit(ctx context.Context, req SubmitRequest) (SubmitResult, er
 	if err != nil {
 		return SubmitResult{}, err
 	}
-	done, err := s.submits.start(context.WithoutCancel(ctx), p)
+	done, err := s.startSubmit(ctx, p)
 	if err != nil {
 		return SubmitResult{}, err
 	}
@@ -146,7 +148,11 @@ func (s *Store) writeSubmits(ctx context.Context, tx *Tx, submits []*submission)
 	for _, p := range submits {
 		p.res, p.err = SubmitResult{}, nil
 	}
-	admitted, err := s.admit(ctx, tx, submits)
+	opening, err := s.joinEarlier(ctx, tx, submits)
+	if err != nil {
+		return err
+	}
+	admitted, err := s.admit(ctx, tx, opening)
 	if err != nil || len(admitted) == 0 {
 		return err
 	}
@@ -189,6 +195,7 @@ func (s *Store) insertTicket(ctx context.Context, tx *Tx, p *submission, opened 
 		return err
 	}
 	queueTrace(tx, p.res.Ticket, p.req.Traceparent)
+	queueJoin(tx, p)
 	return s.record(ctx, tx, c)
 }
 

@@ -37,7 +37,7 @@ type submitQueue struct {
 
 	mu     sync.Mutex
 	closed bool
-	keys   map[[3]string]bool // caller, route and key of each submit in progress
+	keys   map[[3]string]bool // the queueKey of each submit in progress
 	rates  submitRates
 }
 
@@ -60,7 +60,7 @@ func submitDelay(l batch.Load) time.Duration {
 
 // start admits a submit. The channel receives the result of its transaction.
 func (q *submitQueue) start(ctx context.Context, p *submission) (<-chan error, error) {
-	key := [3]string{p.req.Submission.Caller, p.req.Key.Route, p.req.Key.Key}
+	key := p.req.queueKey()
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	switch {

@@ -1,0 +1,17 @@
+package db
+
+import "countersign/db/internal/tickets"
+
+type (
+	// Join is [tickets.Join].
+	Join = tickets.Join
+	// JoinMode is [tickets.JoinMode].
+	JoinMode = tickets.JoinMode
+)
+
+// These values are documented in package [tickets].
+const (
+	JoinByKey       = tickets.JoinByKey
+	JoinUnknown     = tickets.JoinUnknown
+	JoinUncollected = tickets.JoinUncollected
+)
