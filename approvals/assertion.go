@@ -43,13 +43,16 @@ type Assertion struct {
 const maxAssertion = 4096
 
 // Challenge returns what a passkey signs for a decision. It covers the request digest, ticket, stage, verdict, person,
-// comment and a nonce, so the signature cannot be used for anything else.
+// comment, grant terms and a nonce, so the signature cannot be used for anything else.
 func (d Decision) Challenge(ticketID string, nonce []byte) []byte {
 	h := sha256.New()
 	for _, s := range []string{
 		"countersign decision/v1", ticketID, d.Digest, strconv.Itoa(d.Stage), string(d.Verdict), d.Person, d.Comment, string(nonce),
 	} {
 		writeField(h, s)
+	}
+	if d.Grant != nil {
+		writeField(h, fmt.Sprintf("grant %d %d", d.Grant.Duration, d.Grant.Calls))
 	}
 	return h.Sum(nil)
 }

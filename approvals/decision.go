@@ -43,6 +43,8 @@ type Decision struct {
 	Rendered string `json:"rendered,omitempty"`
 	// Assertion is the passkey signature over the decision, or nil.
 	Assertion *Assertion `json:"assertion,omitempty"`
+	// Grant is set if the approval also covers similar calls, within the plan's [GrantOffer].
+	Grant *GrantTerms `json:"grant,omitempty"`
 }
 
 // principal is whose place in an approver set the vote takes.
@@ -85,6 +87,9 @@ func (t Ticket) Decide(actor Actor, d Decision, dir Directory, now time.Time) (T
 	place, why := t.mayDecide(d, dir)
 	if why != nil {
 		return t.refused(actor, string(d.Verdict), why, now)
+	}
+	if why := t.checkGrantTerms(d); why != nil {
+		return Transition{}, why
 	}
 	switch why := t.Unassured(d); {
 	case why != nil && d.Assertion == nil: // they are told where to go
@@ -154,7 +159,7 @@ func (c *change) settle(dir Directory) {
 		case stage+1 < len(c.ticket.Plan.Stages):
 			c.record(EventStageCompleted, Pending, Data{Stage: &stage, Tally: &tally})
 		default:
-			c.approve("quorum of the last stage")
+			c.approveWith("quorum of the last stage", c.ticket.newGrant(dir, c.now))
 		}
 	}
 }
@@ -175,9 +180,12 @@ func (c *change) deny(stage int, dir Directory) {
 	})
 }
 
-func (c *change) approve(reason string) {
+func (c *change) approve(reason string) { c.approveWith(reason, nil) }
+
+// approveWith approves the ticket. grant is the standing approval that the approval creates or comes from, or nil.
+func (c *change) approveWith(reason string, grant *Grant) {
 	by := later(c.now, c.ticket.NotBefore).Add(c.ticket.Plan.ExecuteWithin)
-	c.record(EventApproved, Approved, Data{ExecuteBy: &by, Reason: reason})
+	c.record(EventApproved, Approved, Data{ExecuteBy: &by, Reason: reason, Grant: grant})
 	if !c.ticket.held() {
 		c.then(Execute{TicketID: c.ticket.ID})
 	}

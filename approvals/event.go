@@ -41,6 +41,8 @@ const (
 
 	EventRedeliveryRequested EventType = "ticket.redelivery_requested"
 	EventShredded            EventType = "ticket.shredded"
+	EventGrantUsed           EventType = "ticket.grant_used"
+	EventGrantEnded          EventType = "ticket.grant_ended"
 )
 
 // EventTypes lists every type of event.
@@ -162,6 +164,12 @@ type Data struct {
 	Refusal *Refusal `json:"refusal,omitempty"`
 	// ticket.callback_*; ticket.redelivery_requested: the attempt that was asked for
 	Delivery *DeliveryAttempt `json:"delivery,omitempty"`
+	// ticket.approved: the grant that this approval creates, or that it comes from
+	Grant *Grant `json:"grant,omitempty"`
+	// ticket.grant_used
+	GrantUse *GrantUse `json:"grant_use,omitempty"`
+	// ticket.grant_ended
+	GrantEnd *GrantEnd `json:"grant_end,omitempty"`
 	// free text where a person or rule gave one
 	Reason string `json:"reason,omitempty"`
 }

@@ -97,6 +97,8 @@ func situations(t *testing.T) []situation {
 		{"needs_info, last stage", moot, at},
 		{"approved", free, at},
 		{"approved, held", held, at},
+		{"approved, with a grant", granted(t), at},
+		{"approved, by a grant", grantUse(t, nil), at},
 		{"approved, released", ok(held.Release(after(time.Hour))), after(61 * m)},
 		{"approved, claimed", ok(free.Claim(worker, dir, free.Plan, at)), at},
 		{"approved, idempotent, claimed", ok(again.Claim(worker, dir, again.Plan, at)), at},
@@ -246,6 +248,13 @@ func actions() []action {
 			return t.Supersede(client(), "tkt_01kmkc3e8q2h5v7n4c6d0x1r7r", now)
 		}},
 		{"EndStranded", approvals.Ticket.EndStranded},
+		{"UseGrant", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+			tr, _, err := t.UseGrant(similarCall(nil), now)
+			return tr, err
+		}},
+		{"EndGrant", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+			return t.EndGrant(person("ana"), approvals.GrantEnd{State: approvals.GrantRevoked, By: "ana"}, dir, now)
+		}},
 		{"Cancel", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 			return t.Cancel(client(), "never mind", now)
 		}},

@@ -38,6 +38,14 @@ func (o GrantOffer) scope(key Key) string {
 	return key.Commit(commitGrantScope, text)
 }
 
+// freeze returns the offer as a ticket with this key stores it. o may be nil.
+func (o *GrantOffer) freeze(key Key) *GrantOffer {
+	if o == nil {
+		return nil
+	}
+	return &GrantOffer{MaxDuration: o.MaxDuration, MaxCalls: o.MaxCalls, Same: o.Same, Scope: o.scope(key)}
+}
+
 // GrantTerms is how much an approver approves in advance.
 type GrantTerms struct {
 	// Duration counts from the last approval.

@@ -190,7 +190,7 @@ func everything() approvals.Plan {
 	p.Reason, p.Idempotent, p.Excluded, p.Redact = "a reason", true, []string{"gus"}, []string{"body.ssn"}
 	p.Distinct, p.OnStale = approvals.DistinctStage, approvals.StaleEnd
 	p.BreakGlass = &approvals.BreakGlass{From: []string{"fay", "watch"}, Announce: "#incidents", Assurance: approvals.AssurancePasskey}
-	p.Confirm = approvals.ConfirmCode
+	p.Confirm, p.Grants = approvals.ConfirmCode, grantPlan("cus_1").Grants
 	p.Success, p.Sensitive = []approvals.StatusRange{{From: 200, To: 299}, {From: 404, To: 404}}, true
 	s := &p.Stages[0]
 	s.RemindEvery, s.RemindBackoff, s.RemindMax = 15*time.Minute, 2, time.Hour

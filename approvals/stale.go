@@ -34,6 +34,12 @@ func (t Ticket) fallen(dir Directory) (int, bool) {
 func (t Ticket) lapsed(actor Actor, dir Directory, today Plan, now time.Time) (Transition, error) {
 	stage, fallen := t.fallen(dir)
 	more := t.demandsMore(today, dir)
+	if t.UsesGrant() { // it has no decisions of its own
+		if tr, err := t.grantLapsed(actor, dir, today, now); err != nil && !t.late(today, now) {
+			return tr, err
+		}
+		fallen, more = false, ""
+	}
 	switch late := t.late(today, now); {
 	case late && t.State == Approved:
 		return t.stale(now), refuse(CodeExpired, "this request has expired")
@@ -174,7 +180,11 @@ func (t Ticket) Denied() int {
 // withdrawn reopens a ticket at a stage that is no longer met, or ends it, as its rule
 // says. Past the deadline nobody could be asked any more.
 func (t Ticket) withdrawn(actor Actor, stage int, dir Directory, now time.Time) Transition {
-	reason := "an approval is no longer valid" + t.missed(stage, dir)
+	return t.reopen(actor, stage, "an approval is no longer valid"+t.missed(stage, dir), dir, now)
+}
+
+// reopen asks the approvers of a stage again, or fails the ticket.
+func (t Ticket) reopen(actor Actor, stage int, reason string, dir Directory, now time.Time) Transition {
 	if t.Plan.OnStale == StaleEnd || t.Plan.Reopened >= MaxReopenings || !now.Before(t.ExpiresAt) {
 		return t.failed(actor, "approval_withdrawn", reason+"; nothing was sent", now)
 	}

@@ -112,6 +112,9 @@ type Accepted struct {
 	dir        Directory
 	// short is set when those who are asked first cannot complete the first stage.
 	short bool
+	// offer is the plan's offer with the call's pinned values. grant is set if a standing approval covers the call.
+	offer *GrantOffer
+	grant *Grant
 }
 
 // Plan returns the frozen plan that the ticket will have.
@@ -140,7 +143,9 @@ func Accept(s Submission, plan Plan, dir Directory) (Accepted, error) {
 	if err := plan.checkTimes(); err != nil {
 		return Accepted{}, err
 	}
-	return Accepted{submission: s, plan: plan, dir: dir, short: plan.short(dir)}, nil
+	offer := plan.Grants
+	plan.Grants = offer.freeze(s.Call.Key)
+	return Accepted{submission: s, plan: plan, dir: dir, short: plan.short(dir), offer: offer}, nil
 }
 
 // Open opens the ticket.
@@ -155,6 +160,11 @@ func (a Accepted) Open(now time.Time) Transition {
 	c := Ticket{Call: s.Call}.change(actor, now)
 	c.ticket.ID = s.ID
 	c.record(EventCreated, Pending, Data{Created: s.created(plan, expires)})
+	if a.grant != nil {
+		c.actor = Actor{Kind: ActorPolicy, Name: plan.Rule}
+		c.approveWith("covered by the standing approval "+a.grant.ID, a.grant)
+		return c.done()
+	}
 	c.begin(plan)
 	if a.short {
 		c.reassess(a.dir.At(now))

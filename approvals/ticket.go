@@ -73,6 +73,8 @@ type Ticket struct {
 	Refusals    int
 	// Viewers are the people who were shown the whole call, in order, up to [MaxViewers].
 	Viewers []string
+	// Grant is the standing approval that was approved on this ticket or that it used, or nil.
+	Grant *Grant
 }
 
 // Transition is what a verb decided: the events, the ticket after them, and what must
@@ -172,6 +174,9 @@ func (t Ticket) apply(e Event) Ticket {
 		t = t.enterStage(*e.Data.Stage+1, e.At)
 	case EventApproved:
 		t.ApprovedAt, t.ExecuteBy, t.Question, t.Stalled = e.At, *e.Data.ExecuteBy, nil, nil
+		t = t.applyGrant(e)
+	case EventGrantUsed, EventGrantEnded:
+		t = t.applyGrant(e)
 	case EventReopened:
 		t = t.enterStage(*e.Data.Stage, e.At)
 		t.ApprovedAt, t.ExecuteBy, t.Worker = time.Time{}, time.Time{}, ""
