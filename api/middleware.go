@@ -41,16 +41,17 @@ type exchange struct {
 	export         *exportFormat // nil unless the request is an export
 	reauthenticate func(ctx context.Context) (*exchange, error)
 
-	release    func() // frees the request's concurrency slots
-	ticket     string
-	requestID  string // the request id, when the response carries the upstream's instead
-	replayed   bool
-	abort      bool   // abort the connection, so that a partial response does not look complete
-	code       string // the code of the problem that was sent
-	tokenError string // why a token was rejected; logged, not sent
-	cause      error
-	writeErr   error
-	stack      string
+	release      func() // frees the request's concurrency slots
+	ticket       string
+	accessRecord string // the ID of the record, for a call without a ticket
+	requestID    string // the request id, when the response carries the upstream's instead
+	replayed     bool
+	abort        bool   // abort the connection, so that a partial response does not look complete
+	code         string // the code of the problem that was sent
+	tokenError   string // why a token was rejected; logged, not sent
+	cause        error
+	writeErr     error
+	stack        string
 }
 
 // relayed reports whether a 5xx response came from an upstream. Countersign's own errors always set code.
@@ -174,7 +175,7 @@ func requestAttrs(attrs []slog.Attr, c echo.Context, v middleware.RequestLoggerV
 	)
 	for _, a := range []slog.Attr{
 		slog.String("caller", x.caller.Name), slog.String("person", x.person.Name), slog.String("ticket_id", x.ticket),
-		slog.String("caller_trace_id", traceOf(x.trace)),
+		slog.String("access_record", x.accessRecord), slog.String("caller_trace_id", traceOf(x.trace)),
 		slog.String("problem", x.code), slog.String("token_refused", x.tokenError), slog.String("stack", x.stack),
 	} {
 		if a.Value.String() != "" {

@@ -17,15 +17,19 @@ func (x *exchange) isRequester(t approvals.Ticket) bool { return x.config.Reques
 // redacted replaces a value that people may not see.
 const redacted = "[redacted]"
 
-// redact removes what people may not see. The query is hidden unless every redaction of the rule is clearly about
-// headers or the body. The callback URL is reduced to its origin, because callers put tokens in the rest.
-func (x *exchange) redact(s *TicketSummary, t approvals.Ticket) {
-	about := func(rule string) bool {
+// hidesQuery is true unless every redaction of the rule is clearly about headers or the body.
+func hidesQuery(plan approvals.Plan) bool {
+	return slices.ContainsFunc(plan.Redact, func(rule string) bool {
 		root, _, _ := strings.Cut(rule, ".")
 		root, _, _ = strings.Cut(root, "[")
 		return !slices.Contains([]string{"headers", "header", "body"}, strings.ToLower(root))
-	}
-	if s.RawQuery != "" && slices.ContainsFunc(t.Plan.Redact, about) {
+	})
+}
+
+// redact removes what people may not see. The callback URL is reduced to its origin, because callers put tokens in the
+// rest.
+func (x *exchange) redact(s *TicketSummary, t approvals.Ticket) {
+	if s.RawQuery != "" && hidesQuery(t.Plan) {
 		s.RawQuery = redacted
 	}
 	if s.Callback.URL == nil {

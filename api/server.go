@@ -19,6 +19,7 @@ import (
 	"countersign/api/internal/stream"
 	"countersign/approvals"
 	"countersign/identity"
+	"countersign/internal/accesscall"
 	"countersign/internal/ratelimit"
 	"countersign/policy"
 )
@@ -74,6 +75,8 @@ type Config struct {
 	// was not sent here or got no response. An error afterwards means that sink did not get the whole body. Nil:
 	// workers send proxied calls, and the client gets the stored response.
 	Direct func(ctx context.Context, ticketID string, sink AnswerSink) error
+	// BeginAccess starts a proxied call that gets an access record and no ticket. Nil: every call gets a ticket.
+	BeginAccess accesscall.Begin
 	// VerifyEndpoint sends the verification challenge to a callback endpoint and records the result. TestEndpoint posts
 	// a test event to address, or to the verification URL if address is "". ErrEndpointGone and ErrEndpointUnverified
 	// become 409. Nil: this process makes no outbound calls and responds with 503.
@@ -124,6 +127,7 @@ type Server struct {
 	fingerprint    []byte
 	identify       func(ctx context.Context, token string) (identity.Identity, error)
 	direct         func(ctx context.Context, ticketID string, sink AnswerSink) error
+	beginAccess    accesscall.Begin
 	keySet         func() []byte
 	verifyEndpoint func(ctx context.Context, id string) error
 	testEndpoint   func(ctx context.Context, id, address string) (EndpointTest, error)
@@ -152,7 +156,7 @@ func New(c Config) (*Server, error) {
 		tickets: c.Store, events: c.Store, callbacks: c.Store, audit: c.Store, status: c.Store,
 		policy: c.Policy, checkCall: c.CheckCall, checkCallback: c.CheckCallbackURL,
 		publicURL: strings.TrimSuffix(c.PublicURL, "/"), maxBody: c.MaxBody, maxWait: c.MaxWait, timeout: c.RequestTimeout,
-		now: c.Now, log: c.Logger, observe: c.Observe, version: c.Version, fingerprint: c.FingerprintKey, identify: c.Identify, direct: c.Direct,
+		now: c.Now, log: c.Logger, observe: c.Observe, version: c.Version, fingerprint: c.FingerprintKey, identify: c.Identify, direct: c.Direct, beginAccess: c.BeginAccess,
 		keySet: c.KeySet, verifyEndpoint: c.VerifyEndpoint, testEndpoint: c.TestEndpoint,
 		authFailures: ratelimit.New[netip.Prefix](maxFailingNetworks), limiter: ratelimit.New[bucket](maxBuckets),
 		largeBodies: make(chan struct{}, max(2, runtime.GOMAXPROCS(0))), responses: newResponseCache(), verified: newVerifiedCache(),

@@ -11,7 +11,7 @@ import (
 // A bundle holds everything that an auditor needs to check the log without the database. It is a
 // tar archive, or the unpacked directory, with these files:
 //
-//	events/…         rows of audit_events, then of service_events, by stream and number, as JSON lines
+//	events/…         rows of audit_events, access_events and service_events, by stream and number, as JSON lines
 //	tickets/…        the row of each of those tickets, as JSON lines
 //	leaves/…         all hashes of the log, in order, 32 bytes each
 //	checkpoints/…    every checkpoint, by size, as JSON lines

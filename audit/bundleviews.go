@@ -18,9 +18,10 @@ const (
 	deliveriesView = "deliveries"
 	timelineView   = "timeline"
 	loadView       = "approver_load"
+	accessView     = "access"
 )
 
-var viewNames = []string{ticketsView, decisionsView, executionsView, deliveriesView, timelineView, loadView}
+var viewNames = []string{ticketsView, decisionsView, executionsView, deliveriesView, timelineView, loadView, accessView}
 
 // viewPart is the directory of a bundle that holds the rows of a view.
 func viewPart(view string) string { return "views/" + view }
@@ -34,9 +35,9 @@ func viewParts() (out []string) {
 
 // BundleViewRow is a row of an audit.* view, as the exporting login saw it.
 type BundleViewRow struct {
-	// Key is the row's ticket; in audit.timeline its stream, and in audit.approver_load its person.
+	// Key is the row's ticket; in audit.timeline and audit.access its stream, and in audit.approver_load its person.
 	Key string `json:"key"`
-	// Seq is the event number in audit.timeline, and 0 elsewhere.
+	// Seq is the event number in audit.timeline and audit.access, and 0 elsewhere.
 	Seq int64 `json:"seq,omitempty"`
 	// Columns holds every column. Times are written by [BundleTime] and intervals are microseconds.
 	Columns map[string]json.RawMessage `json:"columns,omitempty"`

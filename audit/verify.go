@@ -143,6 +143,8 @@ type Report struct {
 	// ViewsChecked reports whether the audit.* views were compared with the events. They are not with
 	// Quick, or when the bundle does not hold them.
 	ViewsChecked bool `json:"views_checked"`
+	// AccessRecords counts the calls without a ticket that were compared with the view audit.access.
+	AccessRecords int64 `json:"access_records,omitempty"`
 	// UnsignedMessages counts the callbacks whose message ID no event has signed.
 	UnsignedMessages int64 `json:"unsigned_messages,omitempty"`
 	// Findings are the earliest findings in the log. Counts counts all findings by class.

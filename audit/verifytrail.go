@@ -228,6 +228,9 @@ func follows(before, stream string) bool {
 
 // endTrail holds the ticket that was followed against what the tables say of it.
 func (v *verification) endTrail() {
+	if isAccess(v.trail.stream) {
+		v.views.accessStream(&v.trail)
+	}
 	if !isTicket(v.trail.stream) {
 		return
 	}

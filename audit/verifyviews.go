@@ -18,6 +18,7 @@ type viewCheck struct {
 	v       *verification
 	readers map[string]*viewReader
 	events  []approvals.Event // of the current ticket
+	access  accessTrail       // of the current access stream
 	loads   approverLoads
 	// incomplete means that a ticket could not be replayed, so totals over all tickets are unknown.
 	incomplete bool
@@ -40,6 +41,10 @@ func newViewCheck(v *verification) *viewCheck {
 // already, and its row is skipped.
 func (c *viewCheck) event(x *examined, t *trail, faulty bool) {
 	if c == nil {
+		return
+	}
+	if isAccess(x.row.Stream) { // not in the timeline
+		c.access.add(x, faulty || t.lost)
 		return
 	}
 	key, timeline := rowKey{x.row.Stream, x.row.Seq}, c.readers[timelineView]

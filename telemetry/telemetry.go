@@ -44,6 +44,7 @@ type Telemetry struct {
 	approval *prometheus.HistogramVec
 	finished *prometheus.CounterVec
 	upstream *prometheus.HistogramVec
+	access   *prometheus.CounterVec
 }
 
 // New makes one. Traces are sent where OTEL_EXPORTER_OTLP_ENDPOINT (or …_TRACES_ENDPOINT)
@@ -124,6 +125,8 @@ func (t *Telemetry) makeMetrics(version string) {
 	t.approval = histogram("approval_seconds", "From submit to the last approval, for tickets that people approved.", people, "rule")
 	t.finished = counter("tickets_finished_total", "Tickets that ended, by rule and outcome.", "rule", "state")
 	t.upstream = histogram("upstream_seconds", "Duration of upstream calls, by upstream and outcome.", machines, "upstream", "state")
+	t.access = counter("access_calls_total", "Calls that get an access record and no ticket. outcome is responded, failed (no response) or refused "+
+		"(not started).", "upstream", "rule", "outcome")
 
 	build := prometheus.NewGaugeVec(prometheus.GaugeOpts{Namespace: namespace, Name: "build_info", Help: "The build, as a label; always 1."}, []string{"version"})
 	build.WithLabelValues(version).Set(1)

@@ -196,6 +196,9 @@ func (v verifyReport) views(line func(mark, format string, args ...any)) {
 	default:
 		line(v.Good("ok  "), "the audit.* views match the signed events")
 	}
+	if r.AccessRecords > 0 {
+		line(v.Good("ok  "), "%s signed and in audit.access", term.Plural(int(r.AccessRecords), "access record is", "access records are"))
+	}
 	if r.UnsignedMessages > 0 {
 		line(v.Alert("open"), "audit.deliveries.message is unproven for %s: no signed attempt names the ID", term.Plural(int(r.UnsignedMessages), "callback", "callbacks"))
 	}
