@@ -486,6 +486,8 @@ var privileges = []string{
 	"countersign_app: DELETE INSERT SELECT UPDATE on slack_users",
 	"countersign_app: INSERT SELECT UPDATE on tickets",
 	"countersign_app: DELETE INSERT SELECT on traces",
+	"countersign_app: DELETE INSERT SELECT on held_requests",
+	"countersign_app: DELETE INSERT SELECT UPDATE on ticket_joins",
 	"countersign_app: INSERT SELECT UPDATE on upstream_lanes",
 	"countersign_app: INSERT SELECT on upstream_settings",
 	"countersign_app: DELETE INSERT SELECT UPDATE on workers",

@@ -13,13 +13,16 @@ import (
 // KeysKept is how long an Idempotency-Key stays valid after its ticket has ended.
 const KeysKept = 24 * time.Hour
 
-// Forget deletes expired rows: Slack replay records older than replay, the idempotency keys of tickets that ended more
-// than key ago, recoveries that finished 30 days ago, and trace contexts that no callback needs.
+// Forget deletes expired rows: Slack replay records older than replay, the idempotency keys and joins of tickets that
+// ended more than key ago, held requests of dead processes, recoveries that finished 30 days ago, and trace contexts that
+// no callback needs.
 func (s *Store) Forget(ctx context.Context, replay, key time.Duration) error {
 	return errors.Join(
 		s.deleteExpired(ctx, "slack_inbound", `WHERE x.at < clock_timestamp() - $2::interval`, replay),
 		s.deleteExpired(ctx, "idempotency_keys", `JOIN tickets t ON t.id = x.ticket_id
 			WHERE x.created_at < clock_timestamp() - $2::interval AND t.finished_at < clock_timestamp() - $2::interval`, key),
+		s.deleteExpired(ctx, "ticket_joins", `JOIN tickets t ON t.id = x.ticket_id WHERE t.finished_at < clock_timestamp() - $2::interval`, key),
+		s.deleteExpired(ctx, "held_requests", `WHERE x.expires_at < clock_timestamp() - $2::interval`, time.Minute),
 		s.deleteExpired(ctx, "recoveries", `WHERE x.finished_at < clock_timestamp() - $2::interval`, 30*24*time.Hour),
 		s.deleteExpired(ctx, "traces", `WHERE x.ticket_id < $2`, tickets.FirstTicketID(time.Now().Add(-tickets.TraceRetention))), //nolint:forbidigo // a day more or less does not matter
 	)
