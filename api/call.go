@@ -45,7 +45,7 @@ func (o operations) checkSendable(upstream policy.Upstream, call approvals.Call,
 		items = append(items, item(pointer, p.Err))
 	}
 	if len(items) == 0 {
-		if err := o.checkCall(call.Path, call.Query, call.Headers); err != nil {
+		if err := o.checkCall(upstream.Allowlist().HookPath(call.Path), call.Query, call.Headers); err != nil {
 			items = append(items, item("#", err))
 		}
 	}

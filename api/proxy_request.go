@@ -2,14 +2,17 @@ package api
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net/http"
+	"strings"
 
 	"github.com/labstack/echo/v4"
 
 	"countersign/api/internal/proxy"
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/preset"
 	"countersign/policy"
 )
 
@@ -19,7 +22,7 @@ func (o operations) readProxyRequest(c echo.Context, x *exchange) (proxyRequest,
 	if ids, unfit := r.Context().Value(rejectedRequestID{}).([]string); unfit {
 		r.Header[echo.HeaderXRequestID] = ids
 	}
-	name, path, query, err := proxy.ParseTarget(r.RequestURI)
+	name, path, query, err := readTarget(r)
 	if err != nil {
 		return proxyRequest{}, targetFailure(err)
 	}
@@ -33,6 +36,9 @@ func (o operations) readProxyRequest(c echo.Context, x *exchange) (proxyRequest,
 	}
 	call := approvals.Call{Upstream: upstream.Name, Method: r.Method, Path: path, Query: query}
 	if call.Body, err = readBody(r); err != nil {
+		return proxyRequest{}, err
+	}
+	if call.Body, err = decodeAWSBody(r, upstream, call.Body); err != nil {
 		return proxyRequest{}, err
 	}
 	if err := o.acquireLargeBody(r.Context(), x, call.Body); err != nil {
@@ -49,12 +55,56 @@ func (o operations) readProxyRequest(c echo.Context, x *exchange) (proxyRequest,
 	return proxyRequest{request: request, upstream: upstream, wait: wait}, err
 }
 
+// readTarget returns the upstream's name and the call's raw path and query.
+func readTarget(r *http.Request) (name, path, query string, err error) {
+	upstream := presetRouteOf(r).upstream
+	if upstream.Preset == "" {
+		return proxy.ParseTarget(r.RequestURI)
+	}
+	path, query = proxy.ParsePresetTarget(strings.TrimPrefix(r.RequestURI, proxy.Prefix+upstream.Name), upstream.BaseURL)
+	return upstream.Name, path, query, nil
+}
+
+// decodeAWSBody removes the framing of a streamed upload to an upstream with the preset aws.
+func decodeAWSBody(r *http.Request, upstream policy.Upstream, body []byte) ([]byte, error) {
+	if upstream.Preset != "aws" {
+		return body, nil
+	}
+	decoded, err := proxy.DecodeAWSChunked(r.Header, body)
+	if err != nil {
+		return nil, fail(codeBadRequest, "%v", err)
+	}
+	return decoded, nil
+}
+
+// misplacedKey refuses a call that repeats the client's key in its query or in a forwarded header, as a presigned URL
+// does. The key would reach approvers and the upstream.
+func misplacedKey(r *http.Request, upstream policy.Upstream, call approvals.Call) []ProblemItem {
+	key := preset.Key(r.Header, upstream.KeyFrom)
+	if key == "" {
+		return nil
+	}
+	var items []ProblemItem
+	if strings.Contains(call.Query, key) {
+		items = append(items, item("#/query", errors.New("the query contains your Countersign key; leave it out")))
+	}
+	for _, h := range call.Headers {
+		if strings.Contains(h.Value, key) {
+			items = append(items, item(headerPointer+h.Name, errors.New("contains your Countersign key; leave it out")))
+		}
+	}
+	return items
+}
+
 // proxiedHeaders returns the headers of the call and checks that the call can be sent with them.
 // It names the dropped headers in the response.
 func (o operations) proxiedHeaders(c echo.Context, upstream policy.Upstream, call approvals.Call, onBehalfOf string) ([]approvals.Header, error) {
 	x := exchangeOf(c.Request().Context())
 	read, readsAny := x.config.ConditionHeaders(upstream.Name)
-	filter := proxy.HeaderFilter{Allowed: upstream.Allowlist(), ReadByRules: read, Method: call.Method, HasBody: len(call.Body) > 0}
+	filter := proxy.HeaderFilter{
+		Allowed: upstream.Allowlist(), ReadByRules: read, KeyHeaders: preset.KeyHeaders(upstream.KeyFrom), Preset: upstream.Preset,
+		Method: call.Method, HasBody: len(call.Body) > 0,
+	}
 	headers := filter.Apply(c.Request())
 	call.Headers = headers.Kept
 	if readsAny {
@@ -62,7 +112,7 @@ func (o operations) proxiedHeaders(c echo.Context, upstream policy.Upstream, cal
 		plan := func(call approvals.Call) approvals.Plan { return x.config.Plan(x.caller, onBehalfOf, call, now) }
 		headers.Refused = append(headers.Refused, proxy.DecidingHeader(call, headers.Dropped, plan)...)
 	}
-	var items []ProblemItem
+	items := misplacedKey(c.Request(), upstream, call)
 	for _, r := range headers.Refused {
 		items = append(items, item(headerPointer+r.Header, r.Err))
 	}

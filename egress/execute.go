@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"golang.org/x/net/http/httpguts"
+
+	"countersign/internal/callcheck"
 )
 
 const (
@@ -47,6 +49,8 @@ type Upstream struct {
 	SuccessStatus func(status int) bool
 	// RequestHeaders may be sent besides those that AllowedRequestHeader knows. Wildcards are allowed. Nil: none.
 	RequestHeaders []string
+	// Paths names what a path may contain beyond what CheckPath accepts, as the configuration does. Nil: nothing.
+	Paths []string
 	// ResponseHeaders are kept instead of the default list, besides what says how the body is to be read. Nil: the default,
 	// ordinary metadata; empty: none.
 	ResponseHeaders []string
@@ -262,7 +266,7 @@ func (e *Executor) build(ctx context.Context, up Upstream, r Request) (*http.Req
 	if err := errors.Join(CheckUpstream(up), CheckMethod(r.Method), CheckQuery(r.RawQuery), checkRequestHeaders(up, r)); err != nil {
 		return nil, err
 	}
-	target, err := JoinURL(up.BaseURL, r.Path, r.RawQuery)
+	target, err := joinURL(up.BaseURL, r.Path, r.RawQuery, callcheck.ParsePathOptions(up.Paths))
 	if err != nil {
 		return nil, err
 	}
@@ -299,20 +303,27 @@ func checkRequestHeaders(up Upstream, r Request) error {
 // JoinURL puts an escaped path and a raw query under a base URL, by string. It checks the path and the query, and that
 // the request line will carry exactly base path + path: net/url falls back to an encoding of its own if it disagrees.
 func JoinURL(base *url.URL, path, rawQuery string) (*url.URL, error) {
-	if err := errors.Join(CheckPath(path), CheckQuery(rawQuery)); err != nil {
+	return joinURL(base, path, rawQuery, callcheck.PathOptions{})
+}
+
+func joinURL(base *url.URL, path, rawQuery string, options callcheck.PathOptions) (*url.URL, error) {
+	if err := errors.Join(options.Check(path), CheckQuery(rawQuery)); err != nil {
 		return nil, err
 	}
-	want := strings.TrimSuffix(base.EscapedPath(), "/") + path
+	want := cmp.Or(strings.TrimSuffix(base.EscapedPath(), "/")+path, "/")
 	decoded, err := url.PathUnescape(want)
 	if err != nil {
 		return nil, refuse("path has an invalid escape")
 	}
 	u := &url.URL{Scheme: base.Scheme, Host: base.Host, Path: decoded, RawPath: want, RawQuery: rawQuery}
+	if strings.Contains(want, "|") {
+		u.Opaque = want // or net/url would encode the whole path in its own way
+	}
 	line := want
 	if rawQuery != "" {
 		line += "?" + rawQuery
 	}
-	if u.EscapedPath() != want || u.RequestURI() != line {
+	if u.RequestURI() != line {
 		return nil, refuse("path would not be sent as it is written")
 	}
 	return u, nil

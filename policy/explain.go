@@ -80,10 +80,10 @@ func (c *Config) Explain(caller Caller, onBehalfOf string, call approvals.Call, 
 	q := c.input(caller, onBehalfOf, call, now)
 	q.CacheResults()
 	out := Explanation{Steps: []Step{}, Plan: c.plan(caller, q), Stages: []StageExplanation{}}
-	path, plain := urlpath.Split(call.Path)
 	u, known := c.Upstream(call.Upstream)
+	path, plain := u.splitPath(call.Path)
 	if known && plain && c.MayUse(caller, call.Upstream) && slices.Contains(u.Methods, call.Method) {
-		out.Steps = c.walk(q, path)
+		out.Steps = c.walk(q, c.matchRule(q, u, path), path)
 	}
 	out.Unknown = c.unknownGroups(out.Plan)
 	if out.Plan.Action != approvals.ActionDeny {
@@ -93,8 +93,11 @@ func (c *Config) Explain(caller Caller, onBehalfOf string, call approvals.Call, 
 }
 
 // walk evaluates the rules like [Config.Plan] and records a step for each.
-func (c *Config) walk(q *cel.Input, path []string) []Step {
-	decides, unclear := c.ruleFor(q, path)
+func (c *Config) walk(q *cel.Input, m ruleMatch, written []string) []Step {
+	if m.ambiguous != "" && slices.Equal(m.path, written) {
+		return []Step{} // no single rule decides; the plan's reason says why
+	}
+	decides, unclear, path := m.rule, m.err, m.path
 	rules := c.Rules
 	if decides >= 0 {
 		rules = rules[:decides]
@@ -111,6 +114,9 @@ func (c *Config) walk(q *cel.Input, path []string) []Step {
 		return out
 	}
 	last := Step{Rule: c.Rules[decides].Name, Matched: true, Why: c.why(decides, q, path)}
+	if !slices.Equal(path, written) {
+		last.Why = "it matches " + shownPath(path) + ", which is how a server may read the path"
+	}
 	if unclear != nil {
 		last.Matched = false
 		part, words := c.rules.when[decides].SplitError(unclear)

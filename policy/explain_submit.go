@@ -43,9 +43,9 @@ func (c *Config) refusedPlan(why string) approvals.Plan {
 	return approvals.Plan{Action: approvals.ActionDeny, Reason: why, PolicyDigest: c.Digest}
 }
 
-// Allowlist says which headers callers may send to the upstream.
+// Allowlist says which headers and paths callers may send to the upstream.
 func (u Upstream) Allowlist() callcheck.Allowlist {
-	out := callcheck.Allowlist{Names: u.RequestHeaders}
+	out := callcheck.Allowlist{Names: u.RequestHeaders, Ignored: u.IgnoreHeaders, Paths: u.pathOptions()}
 	for _, c := range u.Credentials {
 		out.Credentials = append(out.Credentials, c.Header)
 	}

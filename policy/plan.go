@@ -41,7 +41,7 @@ func (c *Config) plan(caller Caller, q *cel.Input) approvals.Plan {
 	}
 	upstream, known := c.Upstream(call.Upstream)
 	plan.UpstreamDigest, plan.Idempotent = upstream.Digest, upstream.Idempotent
-	path, plain := urlpath.Split(call.Path)
+	path, plain := upstream.splitPath(call.Path)
 	switch {
 	case !known || !c.MayUse(caller, call.Upstream):
 		plan.Reason = noAccess
@@ -52,10 +52,11 @@ func (c *Config) plan(caller Caller, q *cel.Input) approvals.Plan {
 	case hasMethodOverride(call):
 		plan.Reason = methodOverride
 	default:
-		i, err := c.ruleFor(q, path)
-		c.fill(&plan, i, now)
-		if err != nil {
-			c.refuse(&plan, i, err)
+		m := c.matchRule(q, upstream, path)
+		c.fill(&plan, m.rule, now)
+		plan.Reason = cmp.Or(m.ambiguous, plan.Reason)
+		if m.err != nil {
+			c.refuse(&plan, m.rule, m.err)
 		}
 	}
 	return plan
@@ -183,7 +184,8 @@ type ruleIndex struct {
 	loose bool               // some path has capitals, a trailing slash or a format suffix
 	when  []*cel.Condition   // by rule, nil: always
 
-	readHeaders []int // the rules whose conditions read headers
+	readHeaders  []int // the rules whose conditions read headers
+	encodedSlash []int // the rules whose paths have %2F
 }
 
 type ruleKey struct{ upstream, method string }
@@ -204,6 +206,9 @@ func newRuleIndex(rules []ruleDraft) ruleIndex {
 		x.paths, x.when = append(x.paths, entry.path), append(x.when, entry.when)
 		if entry.when != nil && (entry.when.AnyHeader || len(entry.when.Headers) > 0) {
 			x.readHeaders = append(x.readHeaders, i)
+		}
+		if entry.path.HasEncodedSlash() {
+			x.encodedSlash = append(x.encodedSlash, i)
 		}
 		x.loose = x.loose || entry.path.NeedsLooseMatch()
 		for _, name := range r.Match.Callers {

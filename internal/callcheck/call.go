@@ -5,6 +5,7 @@ package callcheck
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"countersign/approvals"
@@ -53,7 +54,7 @@ func Call(call approvals.Call, allowed Allowlist) []Problem {
 			out = append(out, Problem{Part: PartHeaders, Err: err})
 		}
 	}
-	if err := Path(call.Path); err != nil {
+	if err := allowed.Paths.Check(call.Path); err != nil {
 		out = append(out, Problem{Part: PartPath, Err: err})
 	}
 	if err := Query(call.Query); err != nil {
@@ -62,16 +63,35 @@ func Call(call approvals.Call, allowed Allowlist) []Problem {
 	return out
 }
 
-// Allowlist says which headers callers may send to one upstream.
+// Allowlist says which headers and paths callers may send to one upstream.
 type Allowlist struct {
 	// Names is the upstream's request_headers.
 	Names []string
 	// Credentials are the headers that carry the upstream's credentials.
 	Credentials []string
+	// Ignored is the upstream's ignore_headers. It overrides Names.
+	Ignored []string
+	Paths   PathOptions
 }
 
 // Accepts reports whether callers may send the header.
-func (a Allowlist) Accepts(name string) bool { return Listed(a.Names, name) && !a.IsCredential(name) }
+func (a Allowlist) Accepts(name string) bool {
+	return Listed(a.Names, name) && !a.IsCredential(name) && !a.Ignores(name)
+}
+
+// Ignores reports whether the header is noise, which the proxy drops.
+func (a Allowlist) Ignores(name string) bool {
+	return slices.Contains(a.Ignored, strings.ToLower(name)) || MatchesWildcard(a.Ignored, name)
+}
+
+// HookPath returns the path to pass to a CheckCall hook, which knows only the strict default. It returns "/" for a path
+// that the upstream's own options accept.
+func (a Allowlist) HookPath(path string) string {
+	if a.Paths != (PathOptions{}) && a.Paths.Check(path) == nil {
+		return "/"
+	}
+	return path
+}
 
 // IsCredential reports whether the header carries one of the upstream's credentials.
 func (a Allowlist) IsCredential(name string) bool {

@@ -51,18 +51,24 @@ func Method(method string) error {
 //   - control characters, and letters that some servers fold into a dot, slash, percent or semicolon;
 //   - an encoded letter, digit, or one of -._~ (a second spelling of the same path, which a rule could miss);
 //   - an escape that decodes to another escape.
-func Path(path string) error {
+func Path(path string) error { return PathOptions{}.Check(path) }
+
+// Check is [Path] with the options. No option admits a path that some reading turns into a dot segment or into a
+// leading //, which URL parsers take for a host.
+func (o PathOptions) Check(path string) error {
 	switch {
+	case path == "" && o.BaseURL:
+		return nil
 	case len(path) > maxPathBytes:
 		return refuse("path is longer than %d bytes", maxPathBytes)
 	case !strings.HasPrefix(path, "/"):
 		return refuse("path must start with a slash")
-	case strings.Contains(path, "//"):
+	case strings.Contains(path, "//") && !o.EmptySegment:
 		return refuse("path has an empty segment")
 	case strings.Contains(path, "?"): // encoded, it would be part of a name
 		return refuse("path has a question mark: parameters are given apart from it, as the query")
 	}
-	if err := checkPathBytes(path); err != nil {
+	if err := o.checkBytes(path); err != nil {
 		return err
 	}
 	decoded, err := url.PathUnescape(path)
@@ -72,20 +78,28 @@ func Path(path string) error {
 	if err := checkDecodedPath(decoded); err != nil {
 		return err
 	}
+	return checkSegments(decoded)
+}
+
+// checkSegments looks at the segments of a decoded path, without their ";parameters".
+func checkSegments(decoded string) error {
+	if strings.HasPrefix(decoded, "//") || strings.HasPrefix(decoded, "/;") {
+		return refuse("path starts with an empty segment; if the client's base URL ends in a slash, remove it")
+	}
 	for segment := range strings.SplitSeq(decoded[1:], "/") {
-		if segment != "" && strings.Trim(segment, ". \u00a0\u3000") == "" {
+		if name, _, _ := strings.Cut(segment, ";"); name != "" && strings.Trim(name, ". \u00a0\u3000") == "" {
 			return refuse("path has a dot segment")
 		}
 	}
 	return nil
 }
 
-// checkPathBytes looks at the path as it is written.
-func checkPathBytes(path string) error {
+// checkBytes looks at the path as it is written.
+func (o PathOptions) checkBytes(path string) error {
 	for i := 0; i < len(path); i++ {
 		c := path[i]
 		if c != '%' {
-			if !isUnreserved(c) && strings.IndexByte(pathExtra, c) < 0 {
+			if !isUnreserved(c) && strings.IndexByte(pathExtra, c) < 0 && !o.allowsPlain(c) {
 				return refuse("path has a character that must be percent-encoded or is not allowed")
 			}
 			continue
@@ -94,6 +108,7 @@ func checkPathBytes(path string) error {
 		switch {
 		case !ok:
 			return refuse("path has an invalid escape")
+		case o.allowsEncoded(b):
 		case isUnreserved(b):
 			return refuse("path encodes a letter, a digit or one of -._~")
 		case b < ' ' || b == 0x7f:

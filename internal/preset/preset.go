@@ -27,8 +27,8 @@ type Preset struct {
 // Headers that every preset has.
 var (
 	commonRequest = []string{
-		"accept", "content-encoding", "content-type", "idempotency-key", "if-match", "if-modified-since", "if-none-match",
-		"if-range", "if-unmodified-since", "range",
+		"accept", "accept-language", "content-encoding", "content-type", "idempotency-key", "if-match", "if-modified-since",
+		"if-none-match", "if-range", "if-unmodified-since", "range",
 	}
 	commonIgnore = []string{
 		"accept-encoding", "b3", "baggage", "date", "newrelic", "request-id", "sec-fetch-*", "sentry-trace", "traceparent",
@@ -49,7 +49,7 @@ var presets = map[string]Preset{
 		KeyFrom: []string{Bearer, Token, Basic, APIKey, PrivateToken}, ErrorFormat: "problem",
 		Paths: []string{"empty_segment", "encoded_slash", "pipe", "semicolon"},
 		RequestHeaders: []string{
-			"accept-language", "api-version", "cache-control", "content-digest", "content-disposition", "content-language",
+			"api-version", "cache-control", "content-digest", "content-disposition", "content-language",
 			"content-md5", "content-range", "prefer", "x-api-version", "x-idempotency-key",
 		},
 		ResponseHeaders: []string{"preference-applied", "ratelimit*", "x-ratelimit-*", "x-total-count"},
@@ -111,7 +111,7 @@ func Named(name string) Preset {
 	if !known {
 		return Preset{}
 	}
-	p.KeyFrom, p.Paths = slices.Clone(p.KeyFrom), slices.Clone(p.Paths)
+	p.KeyFrom, p.Paths = slices.Clone(p.KeyFrom), slices.Concat([]string{"base_url"}, p.Paths)
 	p.RequestHeaders = slices.Concat(commonRequest, p.RequestHeaders)
 	p.IgnoreHeaders = slices.Concat(commonIgnore, p.IgnoreHeaders)
 	p.ResponseHeaders = slices.Concat(commonResponse, p.ResponseHeaders)

@@ -11,6 +11,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/callcheck"
+	"countersign/internal/preset"
 )
 
 const (
@@ -26,6 +27,7 @@ const (
 	isPrecondition = "makes the call depend on a condition"
 	isSelector     = "selects an account, a target, a version of an object or a mode"
 	readByRule     = "is read by the condition of a rule"
+	hasMeaning     = "has a meaning for this API"
 	isCredential   = "looks like a credential, which no wildcard matches" //nolint:gosec // a message, not a secret
 )
 
@@ -52,8 +54,12 @@ type HeaderFilter struct {
 	Allowed callcheck.Allowlist
 	// ReadByRules are the headers that the upstream's rules read, in lower case.
 	ReadByRules []string
-	Method      string
-	HasBody     bool
+	// KeyHeaders may carry the client's Countersign key, so they are never part of the call.
+	KeyHeaders []string
+	// Preset is the upstream's preset, or "".
+	Preset  string
+	Method  string
+	HasBody bool
 }
 
 // Filtered is the result of a HeaderFilter. Each list is sorted by name.
@@ -76,7 +82,7 @@ func (f HeaderFilter) Apply(r *http.Request) Filtered {
 	for _, name := range slices.Sorted(maps.Keys(r.Header)) {
 		lines := r.Header[name]
 		h, consumed := callHeader(name, lines)
-		if consumed {
+		if consumed || slices.Contains(f.KeyHeaders, h.Name) {
 			continue
 		}
 		var err error
@@ -120,6 +126,8 @@ func (f HeaderFilter) refusal(h approvals.Header) error {
 	switch {
 	case name == "upgrade" && h.Value == "h2c":
 		return nil // Java's client offers this on every plain HTTP request; it may be ignored (RFC 9110 section 7.8)
+	case f.Allowed.Ignores(h.Name) && !f.readByRule(name):
+		return nil
 	case f.Allowed.IsCredential(name):
 		return errors.New("carries the upstream's credential, which Countersign adds itself; leave it out")
 	case callcheck.Sensitive(name) != "":
@@ -140,7 +148,7 @@ func unlistedHeader(name, why string) error {
 // changesCall says why the call would be a different one without the header, or returns "".
 func (f HeaderFilter) changesCall(name string) string {
 	switch {
-	case slices.ContainsFunc(f.ReadByRules, func(read string) bool { return callcheck.Normalize(read) == name }):
+	case f.readByRule(name):
 		return readByRule
 	case slices.Contains(preconditionHeaders, name) && !f.onlySavesTransfer(name):
 		return isPrecondition
@@ -150,8 +158,14 @@ func (f HeaderFilter) changesCall(name string) string {
 		return isCredential
 	case callcheck.Selector(name):
 		return isSelector
+	case callcheck.Listed(preset.Named(f.Preset).RequestHeaders, name):
+		return hasMeaning
 	}
 	return ""
+}
+
+func (f HeaderFilter) readByRule(name string) bool {
+	return slices.ContainsFunc(f.ReadByRules, func(read string) bool { return callcheck.Normalize(read) == name })
 }
 
 // onlySavesTransfer reports whether dropping a precondition just yields the whole response.

@@ -22,6 +22,10 @@ type Origins struct {
 	HTTPS     bool
 	// Upstream is the upstream's base URL, or nil if it was removed from the configuration.
 	Upstream *url.URL
+	// Paths are the upstream's path options.
+	Paths callcheck.PathOptions
+	// ByHost is set if the Host header selected the upstream. Links then keep that host, and have no prefix.
+	ByHost bool
 }
 
 // RewriteLinks points the URLs in the response's headers at the proxy. A client sends its Countersign key to the URLs
@@ -61,7 +65,9 @@ func isRedirect(status int) bool {
 
 // linkRewriter rewrites the URLs of one response header.
 type linkRewriter struct {
-	upstream string
+	// prefix is the path below which the client reaches the upstream.
+	prefix string
+	paths  callcheck.PathOptions
 	// called is the URL of the call at the upstream. It is nil if the upstream is not configured any more.
 	called   *url.URL
 	basePath string
@@ -78,7 +84,10 @@ func newLinkRewriter(call approvals.Call, at Origins) *linkRewriter {
 	if at.HTTPS {
 		scheme = "https"
 	}
-	r := &linkRewriter{upstream: call.Upstream, origin: cmp.Or(at.PublicURL, scheme+"://"+host)}
+	r := &linkRewriter{prefix: Prefix + call.Upstream, paths: at.Paths, origin: cmp.Or(at.PublicURL, scheme+"://"+host)}
+	if at.ByHost {
+		r.prefix, r.origin = "", scheme+"://"+host
+	}
 	if name, _, err := net.SplitHostPort(host); err == nil {
 		host = name
 	}
@@ -138,11 +147,13 @@ func (r *linkRewriter) url(target string) string {
 // proxied returns the proxy's path and query for a URL below the upstream's base URL, or "".
 func (r *linkRewriter) proxied(to *url.URL) string {
 	path, below := strings.CutPrefix(to.EscapedPath(), r.basePath)
-	path = cmp.Or(path, "/")
-	if !below || !r.atUpstream(to) || to.User != nil || callcheck.Path(path) != nil {
+	if !r.paths.BaseURL || r.prefix == "" {
+		path = cmp.Or(path, "/")
+	}
+	if !below || !r.atUpstream(to) || to.User != nil || r.paths.Check(path) != nil {
 		return ""
 	}
-	out := Prefix + r.upstream + path
+	out := r.prefix + path
 	if to.RawQuery != "" {
 		out += "?" + to.RawQuery
 	}

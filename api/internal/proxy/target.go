@@ -4,6 +4,7 @@ package proxy
 
 import (
 	"errors"
+	"net/url"
 	"strings"
 )
 
@@ -26,4 +27,14 @@ func ParseTarget(target string) (upstream, path, query string, err error) {
 	}
 	upstream, path, _ = strings.Cut(address, "/")
 	return upstream, "/" + path, query, nil
+}
+
+// ParsePresetTarget is ParseTarget for an upstream with a preset, given what follows its name. It accepts an empty
+// query as none. The path is empty only if that differs from "/", which is when the base URL has a path.
+func ParsePresetTarget(target string, base *url.URL) (path, query string) {
+	path, query, _ = strings.Cut(target, "?")
+	if path == "" && base.Path == "" {
+		path = "/"
+	}
+	return path, query
 }
