@@ -148,7 +148,7 @@ func compose(c Config, standby *pg.Standby, trusted audit.Keyring) *Store {
 		Committers: cmp.Or(c.Committers, 2), Queue: cmp.Or(c.Queue, 1024),
 	})
 	s.executionStore = execution.New(execution.Config{
-		Pool: c.Pool, Tickets: s.ticketStore, Signer: c.Signer, Signatures: s.own, Trusted: trusted, LogKey: c.LogKey,
+		Pool: c.Pool, Shared: shared, Tickets: s.ticketStore, Signer: c.Signer, Signatures: s.own, Trusted: trusted, LogKey: c.LogKey,
 		Now: c.Now, Logger: c.Logger,
 	})
 	s.callbackStore = callbacks.New(callbacks.Config{

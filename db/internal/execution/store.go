@@ -16,6 +16,7 @@ import (
 // Config configures a Store. All fields but LogKey are required.
 type Config struct {
 	Pool       *pgxpool.Pool
+	Shared     *pgxpool.Pool // for batches
 	Tickets    *tickets.Store
 	Signer     *audit.Signer
 	Signatures *auditlog.Own
