@@ -89,9 +89,10 @@ func (x *execution) decideClaim(ctx context.Context, t approvals.Ticket, unprove
 	return tr.Then(begun), true, nil
 }
 
-// readyToSend reports whether the call needs no new connection and no credential program.
+// readyToSend reports whether the call needs no new connection, no token request and no credential program.
 func (x *execution) readyToSend() bool {
-	if x.conn != nil && !x.conn.Stands() {
+	var cached bool
+	if x.auth, cached = x.r.auth.Cached(x.upstream); !cached || x.conn != nil && !x.conn.Stands() {
 		return false
 	}
 	return !slices.ContainsFunc(x.upstream.Credentials, func(c policy.Credential) bool {

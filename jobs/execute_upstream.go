@@ -7,12 +7,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"time"
 
 	lru "github.com/hashicorp/golang-lru/v2"
 
 	"countersign/approvals"
 	"countersign/credential"
 	"countersign/egress"
+	"countersign/internal/upstreamauth"
 	"countersign/policy"
 )
 
@@ -27,11 +29,20 @@ func CheckUpstreams(config *policy.Config) error {
 		for _, c := range u.Credentials {
 			up.Credentials = append(up.Credentials, egress.Credential{Name: c.Header, Value: credentialOrPlaceholder(c)})
 		}
-		if err := errors.Join(err, egress.CheckUpstream(up)); err != nil {
+		if err := errors.Join(err, egress.CheckUpstream(up), upstreamauth.Check(u.Auth)); err != nil {
 			errs = append(errs, fmt.Errorf("upstream %q: %w", u.Name, err))
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// CheckSignIn fetches a token for an upstream, as a call would. It does not make a call.
+func CheckSignIn(ctx context.Context, executor *egress.Executor, u policy.Upstream, now func() time.Time) error {
+	keys, err := parseTLS(u)
+	if err == nil {
+		_, err = upstreamauth.New(executor, now).Get(ctx, u, upstreamOf(u, keys))
+	}
+	return err
 }
 
 // credentialOrPlaceholder returns a credential's value, or a placeholder if a program prints it.
@@ -47,7 +58,7 @@ func upstreamOf(u policy.Upstream, keys tlsMaterial) egress.Upstream {
 	out := egress.Upstream{
 		Name: u.Name, BaseURL: u.BaseURL, Timeout: u.Timeout, MaxResponseBytes: u.MaxResponseBytes,
 		RequestHeaders: u.RequestHeaders, ResponseHeaders: u.ResponseHeaders,
-		RootCAs: keys.authorities, ClientCertificates: keys.certificates, Proxy: u.Proxy,
+		RootCAs: keys.authorities, ClientCertificates: keys.certificates, Proxy: u.Proxy, ObjectStore: upstreamauth.ObjectStore(u.Auth),
 	}
 	if !u.ProxyAuthorization.IsZero() {
 		out.ProxyAuthorization = egress.NewSecret(u.ProxyAuthorization.Reveal())
@@ -55,8 +66,8 @@ func upstreamOf(u policy.Upstream, keys tlsMaterial) egress.Upstream {
 	return out
 }
 
-// upstreamFor returns the ticket's upstream with its credentials. Credential programs run here: after the claim, so the
-// audit trail shows why they ran, and before the send intent.
+// upstreamFor returns the ticket's upstream with its credentials. Credential programs and token requests run here: after
+// the claim, so the audit trail shows why they ran, and before the send intent.
 func (x *execution) upstreamFor(ctx context.Context, t approvals.Ticket) (egress.Upstream, error) {
 	keys, err := x.r.tlsCache.of(x.upstream)
 	if err != nil {
@@ -78,7 +89,10 @@ func (x *execution) upstreamFor(ctx context.Context, t approvals.Ticket) (egress
 		}
 		up.Credentials = append(up.Credentials, egress.Credential{Name: c.Header, Value: value})
 	}
-	return up, nil
+	if up.Auth = x.auth; up.Auth == nil {
+		up.Auth, err = x.r.auth.Get(ctx, x.upstream, up)
+	}
+	return up, err
 }
 
 func ranges(of []policy.StatusRange) []approvals.StatusRange {

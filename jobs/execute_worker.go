@@ -45,13 +45,14 @@ type execution struct {
 	epoch         int64
 	config        *policy.Config // the configuration at the time of the claim
 	upstream      policy.Upstream
-	lanes         []db.Lane          // the limits that the call counts against
-	sink          AnswerSink         // nil unless the call is direct
-	earlierIntent time.Time          // time of an earlier attempt's send intent, or zero
-	verdict       db.Verdict         // for the upstream's circuit breaker
-	conn          *egress.Connection // opened before the claim; may be nil
-	unreachable   *unreachableError  // set if that connection failed
-	staleConfig   *staleConfigError  // set if other processes have a newer configuration
+	lanes         []db.Lane            // the limits that the call counts against
+	sink          AnswerSink           // nil unless the call is direct
+	earlierIntent time.Time            // time of an earlier attempt's send intent, or zero
+	verdict       db.Verdict           // for the upstream's circuit breaker
+	conn          *egress.Connection   // opened before the claim; may be nil
+	unreachable   *unreachableError    // set if that connection failed
+	staleConfig   *staleConfigError    // set if other processes have a newer configuration
+	auth          egress.Authenticator // set if the upstream's token was cached at the claim
 	stream        *egress.Stream
 	begun         bool
 	commitInDoubt bool   // a commit of the send intent may have succeeded unseen
@@ -203,7 +204,7 @@ func (x *execution) failInvalidRequest(ctx context.Context, got egress.Outcome) 
 
 // failNoCredential fails a ticket whose credential could not be read in any attempt.
 func (x *execution) failNoCredential(ctx context.Context, err error) approvals.Outcome {
-	x.r.log.ErrorContext(ctx, "cannot read the upstream's credential; check its credentials setting", slog.String("ticket_id", x.id),
+	x.r.log.ErrorContext(ctx, "cannot read the upstream's credential; check its credentials and auth settings", slog.String("ticket_id", x.id),
 		slog.String("upstream", x.upstream.Name), slog.Any("error", err))
 	return x.failUnsent(ctx, "credential_unavailable", "the upstream's credential could not be read; nothing was sent")
 }

@@ -17,6 +17,7 @@ import (
 	"countersign/credential"
 	"countersign/db"
 	"countersign/internal/ratelimit"
+	"countersign/internal/upstreamauth"
 )
 
 // Runner runs the jobs and the background loops of one worker process.
@@ -27,6 +28,7 @@ type Runner struct {
 	river       *river.Client[pgx.Tx]
 	riverNow    func() time.Time // the clock that River uses
 	credentials *credential.Source
+	auth        *upstreamauth.Source
 
 	// Upstream calls.
 	executing   ticketLocks
@@ -64,6 +66,7 @@ func New(c Config) (*Runner, error) {
 		cfg: c, id: "worker_" + id.String(), log: c.Logger,
 		postponed:     postponedTickets{since: newCache[string, time.Time](maxPostponed), longest: maxPostpone},
 		tlsCache:      tlsCache{newCache[tlsKey, tlsMaterial](tlsCacheSize)},
+		auth:          upstreamauth.New(c.Executor, c.Now),
 		queueTimer:    newQueueTimer(),
 		queueLog:      ratelimit.New[string](maxLoggedLanes),
 		failureSlots:  make(semaphore, maxFailureWrites),

@@ -152,6 +152,8 @@ type Upstream struct {
 	BaseURL *url.URL
 	// Credentials are set on every call, after all other headers.
 	Credentials []Credential
+	// Auth says how Countersign signs in, or is nil.
+	Auth *Auth
 	// Methods that may be called. Default all of [Methods].
 	Methods []string
 	// Timeout of one whole exchange. Default 30 s, at most 50 s.

@@ -62,6 +62,7 @@ func (d *decoder) upstream(n ast.Node) {
 		"name":                d.name(&u.name),
 		"base_url":            d.Word(&u.base),
 		"credentials":         d.credentials("credentials", &u.Credentials, nil),
+		"auth":                d.auth(&u.Auth),
 		"methods":             d.Words("methods", &methods),
 		"timeout":             d.Duration(&u.Timeout, 100*time.Millisecond, maxTimeout),
 		"idempotent":          d.Boolean(&u.Idempotent),
@@ -90,6 +91,7 @@ func (d *decoder) upstream(n ast.Node) {
 	u.Methods = d.methods(methods)
 	d.applyPreset(n, &u)
 	d.finishUpstream(&u)
+	d.finishAuth(&u)
 	d.draft.upstreams = append(d.draft.upstreams, u)
 }
 

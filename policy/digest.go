@@ -34,16 +34,17 @@ type canonicalUpstream struct {
 	Credentials   [][2]string // header, reference
 	upstreamSettings
 	// Fields added later are omitted when unset, so that stored digests stay valid.
-	Prefixes                        [][2]string `json:",omitempty"` // header, prefix
-	CA, Certificate, CertificateKey string      `json:",omitempty"`
-	Proxy, ProxyAuthorization       string      `json:",omitempty"`
+	Prefixes                        [][2]string    `json:",omitempty"` // header, prefix
+	CA, Certificate, CertificateKey string         `json:",omitempty"`
+	Proxy, ProxyAuthorization       string         `json:",omitempty"`
+	Auth                            *canonicalAuth `json:",omitempty"`
 }
 
 func (u Upstream) digest() string { return u.digestWith(u.settings()) }
 
 func (u Upstream) digestWith(settings upstreamSettings) string {
 	c := canonicalUpstream{
-		Name: u.Name, BaseURL: u.BaseURL.String(), upstreamSettings: settings,
+		Name: u.Name, BaseURL: u.BaseURL.String(), upstreamSettings: settings, Auth: u.Auth.canonical(),
 		CA: u.CA.ref, Certificate: u.Certificate.ref, CertificateKey: u.CertificateKey.ref, ProxyAuthorization: u.ProxyAuthorization.ref,
 	}
 	if u.Proxy != nil {

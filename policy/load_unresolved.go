@@ -75,6 +75,16 @@ var forms = map[string]func(sum [32]byte) string{
 	"app_token":           placeholderText,
 	"client_secret":       placeholderText,
 	"refresh_token":       placeholderText,
+	"client_id":           placeholderText,
+	"access_key_id":       placeholderText,
+	"secret_access_key":   placeholderText,
+	"session_token":       placeholderText,
+	"web_identity_token":  placeholderText,
+	"container_path":      placeholderText,
+	"container_token":     placeholderText,
+	"private_key":         placeholderText,
+	"username":            placeholderText,
+	"password":            placeholderText,
 	"url":                 func([32]byte) string { return "postgres://placeholder" },
 	"read_url":            func([32]byte) string { return "postgres://placeholder" },
 }
@@ -161,6 +171,9 @@ func (u *unresolved) restore() {
 		up := &draft.upstreams[i]
 		all = append(all, &up.CA, &up.Certificate, &up.CertificateKey, &up.ProxyAuthorization)
 		credentials(up.Credentials)
+		for _, s := range up.Auth.secrets() {
+			all = append(all, s)
+		}
 	}
 	for _, s := range all {
 		if ref, ok := u.refs[s.ref]; ok {

@@ -83,7 +83,7 @@ func secretsIn(v reflect.Value, out []string) []string {
 		}
 	case reflect.Struct:
 		if s, ok := v.Interface().(Secret); ok {
-			if s.Reveal() != "" {
+			if s.Reveal() != "" && !s.literal() {
 				out = append(out, s.Reveal())
 			}
 			return out

@@ -39,7 +39,8 @@ var environment = map[string]string{
 	"OPERATIONS_TOKEN":     "canary-operations-0123456789", "COUNTERSIGN_KEYSET": "canary-keyset", "COUNTERSIGN_EVENT_KEY": "canary-event-key", "COUNTERSIGN_CHECKPOINT_KEY": "canary-checkpoint-key", "COUNTERSIGN_SIGNING_KEY": "whsk_MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=",
 	"HOOKS_TOKEN": "canary-hooks", "BILLING_TENANT": "canary-tenant", "PROXY_AUTHORIZATION": "Basic canary-proxy",
 	"PRIVATE_CA": certificatePEM, "CLIENT_CERTIFICATE": certificatePEM, "CLIENT_KEY": certificateKey,
-	"NOT_A_HASH": "canary-hash", "NOT_SIGNING": "canary-callback", "TWO_LINES": "canary\r\nline",
+	"UPSTREAM_SECRET": "canary-upstream",
+	"NOT_A_HASH":      "canary-hash", "NOT_SIGNING": "canary-callback", "TWO_LINES": "canary\r\nline",
 }
 
 // A certificate of nobody, with its key.

@@ -197,6 +197,60 @@ upstreams:
     proxy: http://egress.internal:3128
     proxy_authorization: env:PROXY_AUTHORIZATION
 
+  # Each way to sign in to an upstream.
+  - name: crm
+    base_url: https://crm.internal
+    auth:
+      oauth2:
+        token_url: https://login.internal/oauth/token
+        client_id: countersign
+        client_secret: env:UPSTREAM_SECRET
+        client_auth: body
+        scopes: [contacts.read, contacts.write]
+        params: {audience: "https://crm.internal"}
+  - name: objects
+    base_url: https://objects.internal
+    auth:
+      aws:
+        region: eu-west-1
+        service: s3
+        access_key_id: AKIAEXAMPLE
+        secret_access_key: env:UPSTREAM_SECRET
+        session_token: env:UPSTREAM_SECRET
+        role: arn:aws:iam::123456789012:role/objects
+        external_id: countersign
+        sts_url: https://sts.internal
+  - name: queues
+    base_url: https://queues.internal
+    auth:
+      aws: {region: eu-west-1, service: sqs, role: "arn:aws:iam::123456789012:role/queues", web_identity_token: env:UPSTREAM_SECRET}
+  - name: tables
+    base_url: https://tables.internal
+    auth:
+      aws: {region: eu-west-1, service: dynamodb, metadata_url: "http://127.0.0.1:9911", container_path: /v1/credentials, container_token: env:UPSTREAM_SECRET}
+  - name: directory
+    base_url: https://directory.internal
+    auth:
+      gcp: {key: env:UPSTREAM_SECRET, subject: admin@example.com}
+  - name: code
+    base_url: https://code.internal/api/v3
+    auth:
+      github_app:
+        app_id: 1234
+        installation_id: 5678
+        private_key: env:UPSTREAM_SECRET
+        repositories: [website]
+        permissions: {contents: write}
+        api_url: https://code.internal/api/v3
+  - name: tracker
+    base_url: https://tracker.internal
+    auth:
+      basic: {username: countersign, password: env:UPSTREAM_SECRET}
+  - name: maps
+    base_url: https://maps.internal
+    auth:
+      query: {name: api_key, value: env:UPSTREAM_SECRET}
+
 # The first rule that matches decides. A call that matches none is denied.
 rules:
   - name: read-only
