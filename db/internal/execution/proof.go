@@ -37,18 +37,15 @@ func (s *Store) AdvanceProven(ctx context.Context, ref tickets.Ref, decide func(
 // under the ticket lock, and refuses a transition while calls are held. Refusals are still recorded.
 func (s *Store) provenChange(ref tickets.Ref, decide func(t approvals.Ticket, unproven func() error, hold *holdState, now time.Time) (approvals.Transition, error)) *tickets.Change {
 	var events ticketEvents
-	var hold holdState
+	var hold *holdState
 	return &tickets.Change{
 		Ref: ref, Uncached: true,
 		Hook: tickets.Hook{Read: func(tx *tickets.Tx) {
 			events.queueRead(tx, ref.ID)
-			tx.Queue(holdsSQL).QueryRow(func(row pgx.Row) (err error) {
-				hold, err = s.readHolds(row)
-				return err
-			})
+			hold = tickets.QueueShared(tx, holdsSQL, s.readHolds)
 		}},
 		Decide: func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-			tr, err := decide(t, func() error { return s.verifyTicket(t, events) }, &hold, now)
+			tr, err := decide(t, func() error { return s.verifyTicket(t, events) }, hold, now)
 			if err == nil && !tr.Empty() && hold.check() != nil {
 				return approvals.Transition{}, hold.check()
 			}

@@ -15,7 +15,7 @@ import (
 )
 
 // Tx is a transaction that opens or changes tickets. The methods of pgx.Tx run at once. Queue and AddRow collect
-// statements, which Flush sends in one round trip.
+// statements, which Flush sends in one round trip. BEGIN goes with the first of them.
 type Tx struct {
 	pgx.Tx
 
@@ -24,6 +24,7 @@ type Tx struct {
 
 	queued   pgx.Batch
 	bulks    []bulkRows
+	shared   map[string]any // the results of QueueShared, by SQL
 	recorded []*Change
 }
 
@@ -33,8 +34,8 @@ func (s *Store) inTicketTx(ctx context.Context, pool *pgxpool.Pool, exclusive bo
 	return pg.Retry(ctx, func() error {
 		ctx, committed := aftercommit.Begin(ctx)
 		tx := &Tx{Exclusive: exclusive}
-		err := pgx.BeginFunc(ctx, pool, func(begun pgx.Tx) error {
-			tx.Tx = begun
+		err := pg.InLazyTx(ctx, pool, func(lazy *pg.LazyTx) error {
+			tx.Tx = lazy
 			if err := write(ctx, tx); err != nil {
 				return err
 			}
@@ -76,6 +77,24 @@ func (tx *Tx) Queue(sql string, args ...any) *pgx.QueuedQuery {
 	return tx.queued.Queue(sql, args...)
 }
 
+// QueueShared queues a query for one row, unless the next flush already has it. The changes of a batch thus share the
+// query. The result is set by that flush. The same sql must always come with the same scan.
+func QueueShared[T any](tx *Tx, sql string, scan func(pgx.Row) (T, error)) *T {
+	if result, ok := tx.shared[sql].(*T); ok {
+		return result
+	}
+	if tx.shared == nil {
+		tx.shared = make(map[string]any)
+	}
+	result := new(T)
+	tx.shared[sql] = result
+	tx.Queue(sql).QueryRow(func(row pgx.Row) (err error) {
+		*result, err = scan(row)
+		return err
+	})
+	return result
+}
+
 // AddRow adds a row to a bulk statement of the next flush.
 func (tx *Tx) AddRow(statement *pg.Bulk, values ...any) {
 	i := slices.IndexFunc(tx.bulks, func(b bulkRows) bool { return b.statement == statement })
@@ -91,7 +110,7 @@ func (tx *Tx) Flush(ctx context.Context) error {
 	for _, rows := range tx.bulks {
 		rows.statement.Queue(&b, rows.rows)
 	}
-	tx.queued, tx.bulks = pgx.Batch{}, nil
+	tx.queued, tx.bulks, tx.shared = pgx.Batch{}, nil, nil
 	if b.Len() == 0 {
 		return nil
 	}

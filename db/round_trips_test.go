@@ -1,0 +1,41 @@
+package db_test
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"countersign/approvals"
+	"countersign/db"
+	"countersign/db/dbtest"
+)
+
+// The outbox of this test sends no SQL, so the round trips are: BEGIN with the reads, the writes, and COMMIT.
+func TestTicketTransactionTakesThreeRoundTrips(t *testing.T) {
+	t.Parallel()
+	store := dbtest.Store(t, sawedPool(t, dbtest.Database(t)), &dbtest.Outbox{})
+	count := func(do func(context.Context) error) {
+		t.Helper()
+		trips := &cut{}
+		require.NoError(t, do(context.WithValue(t.Context(), cutKey{}, trips)))
+		require.Equal(t, []int64{3}, trips.commits, "only the third round trip leaves no transaction open")
+	}
+	var id string
+	count(func(ctx context.Context) error {
+		res, err := store.Submit(ctx, request(t, eventful()))
+		id = res.Ticket.ID
+		return err
+	})
+	count(func(ctx context.Context) error {
+		_, err := store.Advance(ctx, db.Ref{ID: id}, verbs["Decide"].do)
+		return err
+	})
+	count(func(ctx context.Context) error {
+		_, err := store.AdvanceProven(ctx, db.Ref{ID: id}, func(x approvals.Ticket, _ error, now time.Time) (approvals.Transition, error) {
+			return verbs["Claim"].do(x, now)
+		})
+		return err
+	})
+}
