@@ -211,7 +211,15 @@ func (c *change) finish(epoch int64, o Outcome) {
 	}
 	data := Data{Epoch: epoch, Problem: o.Problem, Result: c.ticket.summary(o.Result)}
 	c.record(typ, state, data)
-	c.updateCard()
+	if c.ticket.shownInSlack() {
+		c.updateCard()
+	}
+}
+
+// shownInSlack reports whether the ticket can have a card, or be listed on a Home tab. An allowed call has no card, and
+// is listed only for its caller's owners and the person it was made for.
+func (t Ticket) shownInSlack() bool {
+	return t.Plan.Action != ActionAllow || len(t.Plan.Stages) > 0 || len(t.Plan.Excluded) > 0 || t.OnBehalfOf != ""
 }
 
 // summary is what the audit trail keeps of an answer; nil of none.
