@@ -20,6 +20,9 @@ const (
 	offerEvery = 300 * time.Millisecond
 )
 
+// maxPreviewAge is how long after its last change a cached ticket is assumed to be current.
+const maxPreviewAge = time.Second
+
 // unreachableError means that this process cannot connect to the upstream.
 type unreachableError struct {
 	egress.Outcome
@@ -36,10 +39,19 @@ func (x *execution) prepare(ctx context.Context) *freshness {
 	}
 	bounded, cancel := context.WithTimeout(ctx, freshTimeout)
 	defer cancel()
-	t, err := x.r.cfg.Store.Ticket(bounded, db.Ref{ID: x.id}) // on an error, the claim reports it
+	t, err := x.previewTicket(bounded) // on an error, the claim reports it
 	x.staleConfig = x.r.checkStaleConfig(bounded, t)
 	x.connect(ctx, t)
 	return x.r.checkFreshness(ctx, t, err)
+}
+
+// previewTicket returns the ticket to prepare for. A ticket that this process has just approved needs no query, because
+// the claim reads it again under its lock.
+func (x *execution) previewTicket(ctx context.Context) (approvals.Ticket, error) {
+	if t, ok := x.r.cfg.Store.CachedTicket(x.id); ok && claimable(t) && x.r.cfg.Store.Now().Sub(t.UpdatedAt) < maxPreviewAge {
+		return t, nil
+	}
+	return x.r.cfg.Store.Ticket(ctx, db.Ref{ID: x.id})
 }
 
 // connect opens the connection before the claim. While the upstream is unreachable, no send intent is committed.

@@ -22,7 +22,7 @@ const (
 )
 
 // ticketCache holds the tickets that this process read or wrote last. It saves decoding and
-// decrypting them. It is never stale: every read compares the version and the head hash with the row.
+// decrypting them. Every read but CachedTicket compares the version and the head hash with the row.
 //
 // Readers share the cached values, so they must not modify what a ticket points to.
 type ticketCache struct {
@@ -46,6 +46,10 @@ func (c ticketCache) add(t approvals.Ticket) {
 		c.Remove(t.ID)
 	}
 }
+
+// CachedTicket returns a ticket as this process last read or wrote it, without asking the database. The ticket may have
+// changed since, so use it only to prepare work that is checked again under the ticket's lock.
+func (s *Store) CachedTicket(id string) (approvals.Ticket, bool) { return s.cache.Get(id) }
 
 // purgeLoop empties the cache periodically until ctx ends.
 func (c ticketCache) purgeLoop(ctx context.Context) {
