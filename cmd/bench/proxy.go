@@ -108,18 +108,15 @@ func (b *bench) measureProxyRow(ctx context.Context, row proxyRow, base proxyBas
 	if err != nil {
 		return err
 	}
-	var many load
-	if err := b.costOf(ctx, p, "An allowed GET ("+row.name+")", func() (_ int, err error) {
-		many, err = b.gets(ctx, target, proxyConns)
-		return len(many.latencies), err
-	}); err != nil {
+	many, err := b.getsWithCost(ctx, p, target, proxyConns)
+	if err != nil {
 		return err
 	}
 	after, err := b.tableSizes(ctx)
 	if err != nil {
 		return err
 	}
-	one, err := b.gets(ctx, target, 1)
+	one, err := b.getsWithCost(ctx, p, target, 1)
 	if err != nil {
 		return err
 	}
@@ -129,6 +126,15 @@ func (b *bench) measureProxyRow(ctx context.Context, row proxyRow, base proxyBas
 	atMost(b.out, name+"_stored", stored, row.maxStoredKB, "KB", tables)
 	atMost(b.out, name+"_peak_memory", peakResidentMiB(p.cmd.Process.Pid), maxProxyMemory, "MiB", "")
 	return nil
+}
+
+// getsWithCost is gets, and prints what each GET has cost.
+func (b *bench) getsWithCost(ctx context.Context, p *process, target getTarget, conns int) (got load, err error) {
+	err = b.costOf(ctx, p, fmt.Sprintf("A GET, %d at once", conns), func() (int, error) {
+		got, err = b.gets(ctx, target, conns)
+		return len(got.latencies), err
+	})
+	return got, err
 }
 
 // added returns how much a proxy adds to the median latency.
