@@ -75,6 +75,10 @@ type Plan struct {
 	Sensitive bool `json:"sensitive,omitempty"`
 	// Grants says which standing approvals the rule offers for this call. It is nil if it offers none.
 	Grants *GrantOffer `json:"grants,omitempty"`
+	// Budget is the budget that the call is counted against. It is nil unless the rule allows calls within one.
+	Budget *Budget `json:"budget,omitempty"`
+	// OverBudget is the budget of an earlier rule that would have allowed the call, had it not been used up.
+	OverBudget *Budget `json:"over_budget,omitempty"`
 }
 
 // StatusRange is a range of HTTP statuses, ends included.
