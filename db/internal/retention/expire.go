@@ -14,7 +14,8 @@ import (
 const KeysKept = 24 * time.Hour
 
 // Forget deletes expired rows: Slack replay records older than replay, the idempotency keys and joins of tickets that
-// ended more than key ago, held requests of dead processes, recoveries that finished 30 days ago, and trace contexts that
+// ended more than key ago, held requests of dead processes, budget uses a day after their window,
+// recoveries that finished 30 days ago, and trace contexts that
 // no callback needs.
 func (s *Store) Forget(ctx context.Context, replay, key time.Duration) error {
 	return errors.Join(
@@ -23,6 +24,7 @@ func (s *Store) Forget(ctx context.Context, replay, key time.Duration) error {
 			WHERE x.created_at < clock_timestamp() - $2::interval AND t.finished_at < clock_timestamp() - $2::interval`, key),
 		s.deleteExpired(ctx, "ticket_joins", `JOIN tickets t ON t.id = x.ticket_id WHERE t.finished_at < clock_timestamp() - $2::interval`, key),
 		s.deleteExpired(ctx, "held_requests", `WHERE x.expires_at < clock_timestamp() - $2::interval`, time.Minute),
+		s.deleteExpired(ctx, "budget_uses", `WHERE x.expires_at < statement_timestamp() - $2::interval`, 24*time.Hour),
 		s.deleteExpired(ctx, "recoveries", `WHERE x.finished_at < clock_timestamp() - $2::interval`, 30*24*time.Hour),
 		s.deleteExpired(ctx, "traces", `WHERE x.ticket_id < $2`, tickets.FirstTicketID(time.Now().Add(-tickets.TraceRetention))), //nolint:forbidigo // a day more or less does not matter
 	)
