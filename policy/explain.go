@@ -20,6 +20,8 @@ type Explanation struct {
 	Steps []Step `json:"steps"`
 	// Plan is the result of [Config.Plan].
 	Plan approvals.Plan `json:"plan"`
+	// Record is "access" if the call gets an access record instead of a ticket through the proxy. Otherwise it is "".
+	Record string `json:"record,omitempty"`
 	// Stages explain the stages of the plan.
 	Stages []StageExplanation `json:"stages"`
 	// Problem says why no ticket could be opened with this plan, for example too few approvers. Otherwise it is "".
