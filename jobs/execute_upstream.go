@@ -57,7 +57,7 @@ func credentialOrPlaceholder(c policy.Credential) egress.Secret {
 func upstreamOf(u policy.Upstream, keys tlsMaterial) egress.Upstream {
 	out := egress.Upstream{
 		Name: u.Name, BaseURL: u.BaseURL, Timeout: u.Timeout, MaxResponseBytes: u.MaxResponseBytes,
-		RequestHeaders: u.RequestHeaders, ResponseHeaders: u.ResponseHeaders,
+		RequestHeaders: u.RequestHeaders, ResponseHeaders: u.ResponseHeaders, Paths: u.Paths,
 		RootCAs: keys.authorities, ClientCertificates: keys.certificates, Proxy: u.Proxy, ObjectStore: upstreamauth.ObjectStore(u.Auth),
 	}
 	if !u.ProxyAuthorization.IsZero() {
