@@ -18,6 +18,7 @@ import (
 
 	"countersign"
 	"countersign/api"
+	"countersign/api/internal/stream"
 	"countersign/approvals"
 )
 
@@ -207,7 +208,7 @@ func TestEnumsAreThoseOfTheDomain(t *testing.T) {
 	for name, want := range map[string][]string{
 		"State":             words(approvals.States()),
 		"CallbackState":     words(approvals.CallbackStates()),
-		"EventType":         words(approvals.EventTypes()),
+		"EventType":         words(slices.DeleteFunc(approvals.EventTypes(), func(e approvals.EventType) bool { return stream.EventName(e) != e })),
 		"CallbackEventType": words(approvals.CallbackEvents()),
 	} {
 		require.ElementsMatch(t, want, words(spec.doc.Components.Schemas[name].Value.Enum), "enum %s", name)

@@ -54,6 +54,7 @@ func EventTypes() []EventType {
 		EventReopened, EventTightened, EventExecuting,
 		EventSucceeded, EventFailed, EventOutcomeUnknown, EventResolved, EventRefused,
 		EventCallbackDelivered, EventCallbackFailed, EventCallbackExhausted, EventRedeliveryRequested, EventShredded,
+		EventGrantUsed, EventGrantEnded,
 	}
 }
 

@@ -438,6 +438,9 @@ func TestEveryKindOfEventVerifies(t *testing.T) {
 			seen[e.Event.Type] = true
 		}
 	}
+	for _, e := range newGrantStory(t).owner.entries {
+		seen[e.Event.Type] = true
+	}
 	require.ElementsMatch(t, approvals.EventTypes(), slices.Collect(maps.Keys(seen)))
 }
 

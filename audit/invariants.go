@@ -73,6 +73,9 @@ func strayed(before approvals.State, to approvals.EventType) Promise {
 // What the verbs promise is judged here anew, from the events alone: an auditor need not believe
 // that the code of the service did what it says.
 func breach(t approvals.Ticket, e approvals.Event, sends int) Breach {
+	if detail := grantBreach(t, e); detail != "" {
+		return Breach{Seq: e.Seq, Promise: Unapproved, Detail: detail}
+	}
 	var b Breach
 	switch e.Type { //nolint:exhaustive // the others promise nothing besides being legal
 	case approvals.EventDecided, approvals.EventGlassBroken:
@@ -143,7 +146,7 @@ func decided(t approvals.Ticket, e approvals.Event) Breach {
 // approved judges an approval: by the rule itself, by breaking the glass, or by the people whom
 // every stage demands.
 func approved(t approvals.Ticket, e approvals.Event) string {
-	if t.Plan.Action == approvals.ActionAllow {
+	if g := e.Data.Grant; t.Plan.Action == approvals.ActionAllow || g != nil && g.ID != t.ID { // grantBreach has checked a use
 		return ""
 	}
 	dir := witnessed(t)

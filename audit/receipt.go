@@ -49,6 +49,8 @@ type Receipt struct {
 	// Stages are the plan's requirements. They are omitted from a header that would be too long.
 	Stages    []ReceiptStage    `json:"stages,omitempty"`
 	Decisions []ReceiptDecision `json:"decisions"`
+	// Grant is the standing approval that covered the call, or nil. With one, Decisions is empty.
+	Grant *ReceiptGrant `json:"grant,omitempty"`
 	// Shortened reports that fields were omitted to fit a header.
 	Shortened bool           `json:"shortened,omitempty"`
 	Result    *ReceiptResult `json:"result,omitempty"`
@@ -111,18 +113,13 @@ func NewReceipt(t approvals.Ticket, e approvals.Event, leaf Hash) Receipt {
 			Upstream: t.Call.Upstream, Method: t.Call.Method, TargetSHA256: hexSum([]byte(target)), BodySHA256: hexSum(t.Call.Body),
 		},
 		RequestDigest: t.Digest, PolicyDigest: t.Plan.PolicyDigest, Rule: t.Plan.Rule, Action: t.Plan.Action,
-		Decisions: make([]ReceiptDecision, 0, len(t.Decisions)),
+		Decisions: receiptDecisions(t.Decisions), Grant: receiptGrant(t),
 	}
 	if !t.ShreddedAt.IsZero() {
 		r.Call.BodySHA256 = ""
 	}
 	for _, s := range t.Plan.Stages {
 		r.Stages = append(r.Stages, ReceiptStage{Name: s.Name, Need: s.Need})
-	}
-	for _, d := range t.Decisions {
-		r.Decisions = append(r.Decisions, ReceiptDecision{
-			Person: d.Person, For: d.For, Verdict: d.Verdict, Stage: d.Stage + 1, At: d.At.UTC(), Method: d.Via, Rendered: d.Rendered,
-		})
 	}
 	if e.State.Final() {
 		r.Result = &ReceiptResult{State: e.State}
@@ -132,6 +129,16 @@ func NewReceipt(t approvals.Ticket, e approvals.Event, leaf Hash) Receipt {
 		}
 	}
 	return r
+}
+
+func receiptDecisions(decisions []approvals.Decision) []ReceiptDecision {
+	out := make([]ReceiptDecision, 0, len(decisions))
+	for _, d := range decisions {
+		out = append(out, ReceiptDecision{
+			Person: d.Person, For: d.For, Verdict: d.Verdict, Stage: d.Stage + 1, At: d.At.UTC(), Method: d.Via, Rendered: d.Rendered,
+		})
+	}
+	return out
 }
 
 // agrees reports whether a receipt says what one says that was made of the events. They do not hold the body
@@ -144,7 +151,7 @@ func (r Receipt) agrees(made Receipt) bool {
 	if r.Shortened {
 		made.Stages = nil
 		if r.Decisions == nil {
-			made.Decisions = nil
+			made.Decisions, made.Grant = nil, made.Grant.withoutDecisions()
 		}
 	}
 	if r.Result != nil && made.Result != nil {
@@ -190,7 +197,7 @@ func (r Receipt) SignHeader(s *Signer, certificate string) (string, error) {
 	for _, shorten := range []func(){
 		func() {},
 		func() { r.Stages, r.Shortened = nil, true },
-		func() { r.Decisions = nil },
+		func() { r.Decisions, r.Grant = nil, r.Grant.withoutDecisions() },
 	} {
 		shorten()
 		text, err := r.Sign(s, certificate)

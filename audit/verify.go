@@ -147,6 +147,10 @@ type Report struct {
 	AccessRecords int64 `json:"access_records,omitempty"`
 	// UnsignedMessages counts the callbacks whose message ID no event has signed.
 	UnsignedMessages int64 `json:"unsigned_messages,omitempty"`
+	// GrantUses counts the calls that were checked against their standing approval. GrantsAbsent counts those whose
+	// standing approval is outside the selection, or was deleted by retention.
+	GrantUses    int64 `json:"grant_uses,omitempty"`
+	GrantsAbsent int64 `json:"grants_absent,omitempty"`
 	// Findings are the earliest findings in the log. Counts counts all findings by class.
 	Findings []Finding       `json:"findings"`
 	Counts   map[Class]int64 `json:"counts"`
@@ -175,6 +179,9 @@ type verification struct {
 	rows   *lines
 	row    *BundleTicket
 	views  *viewCheck
+	grants grantLedger
+	// firstTicket is the lowest id of the tickets that were replayed.
+	firstTicket string
 }
 
 // VerifyBundle checks a bundle against the log's key and any evidence kept elsewhere. It needs no database or network,
@@ -213,6 +220,7 @@ func VerifyBundle(ctx context.Context, b *Bundle, c VerifyConfig) (Report, error
 		return v.report, err
 	}
 	v.views.finish()
+	v.checkGrantUses()
 	return v.report, v.missing()
 }
 

@@ -110,6 +110,9 @@ func (v *verification) judge(x *examined, first, known bool) (Class, string) {
 		return "", ""
 	}
 	class, broken := t.replay(x.event)
+	if class != ClassReplay {
+		v.grants.note(t.ticket, x.event)
+	}
 	return class, broken.Detail
 }
 
@@ -234,6 +237,7 @@ func (v *verification) endTrail() {
 	if !isTicket(v.trail.stream) {
 		return
 	}
+	v.noteTrail()
 	defer v.views.ticket(&v.trail) // its findings come after those about the ticket's row
 	if row := v.peekRow(); row == nil || row.ID != v.trail.stream {
 		v.found(Finding{Class: ClassTicket, Stream: v.trail.stream, Detail: "the ticket is missing, but its events exist"})

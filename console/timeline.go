@@ -78,6 +78,19 @@ func momentOf(e approvals.Event) moment {
 		m.Text = fmt.Sprintf("Stage %d is complete", stageNumber(d))
 	case approvals.EventApproved:
 		m.Who, m.Text, m.Tone = "", "Approved", "good"
+		if d.Grant != nil && d.Grant.ID != e.TicketID {
+			m.Text = "Approved by the standing approval of " + listed(d.Grant.Approvers())
+		}
+	case approvals.EventGrantUsed:
+		m.Text = "used the standing approval"
+		if d.GrantUse != nil {
+			m.Text += fmt.Sprintf(" (call %d)", d.GrantUse.Number)
+		}
+	case approvals.EventGrantEnded:
+		m.Who, m.Text = "", "The standing approval is over"
+		if d.GrantEnd != nil {
+			m.Quote = d.GrantEnd.String()
+		}
 	case approvals.EventDenied:
 		m.Who, m.Text, m.Tone = "", "Denied; nothing is sent", "bad"
 		if e.Actor.Kind != approvals.ActorPerson { // theirs stands with their decision
@@ -165,6 +178,9 @@ func (m *moment) decided(d approvals.Data) {
 	m.Text += fmt.Sprintf(" stage %d", d.Decision.Stage+1)
 	if d.Decision.For != "" {
 		m.Text += " in place of " + d.Decision.For
+	}
+	if g := d.Decision.Grant; g != nil {
+		m.Text += fmt.Sprintf(", and similar calls for %s (at most %d)", span(g.Duration), g.Calls)
 	}
 	m.comment(d)
 }

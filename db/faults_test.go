@@ -185,6 +185,9 @@ var verbs = map[string]verb{
 		return x.Cancel(approvals.Actor{Kind: approvals.ActorCaller, Name: "payroll-bot", Via: "api"}, "no longer needed", now)
 	}},
 	"EndStranded": {do: approvals.Ticket.EndStranded},
+	"EndGrant": {with: granted, do: func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		return x.EndGrant(person("ana"), approvals.GrantEnd{State: approvals.GrantRevoked, By: "ana"}, directory, now)
+	}},
 	"Release": {with: scheduled, after: []string{"Decide"}, do: func(x approvals.Ticket, _ time.Time) (approvals.Transition, error) {
 		return x.Release(x.NotBefore)
 	}},

@@ -161,6 +161,7 @@ func compose(c Config, standby *pg.Standby, trusted audit.Keyring) *Store {
 	s.keyStore = keys.New(c.Pool, c.Box, s.auditStore)
 	s.reportStore = reports.New(c.Pool, standby, c.Box)
 	tickets.AddHooks(s.ticketStore, callbacks.Hook(s.callbackStore), tickets.Hook{Write: retention.ShredHook})
+	tickets.AddPlanChoosers(s.ticketStore, tickets.GrantChooser(s.ticketStore, execution.Prover(s.executionStore)))
 	return s
 }
 

@@ -51,7 +51,11 @@ func (s *Source) need(t approvals.Ticket) (users, groups []string) {
 			}
 		}
 	}
-	for _, d := range t.Decisions {
+	decisions := t.Decisions
+	if t.UsesGrant() {
+		decisions = t.Grant.Approvals
+	}
+	for _, d := range decisions {
 		// A delegate's decision also depends on the person they stood in for.
 		if p, known := dir.People[d.For]; known && p.Slack != "" {
 			users = append(users, p.Slack)

@@ -14,20 +14,20 @@ import (
 
 var insertTickets = pg.NewBulk(`INSERT INTO tickets
 	(id, version, state, caller, created_at, updated_at, expires_at, stage, stage_since, paused_us, tiers, reminders,
-	 wake_at, approved_at, execute_by, epoch, finished_at, problem, callback_state, callback_seq, refusals, head_hash, stalled, amended_plan)
+	 wake_at, approved_at, execute_by, epoch, finished_at, problem, callback_state, callback_seq, refusals, head_hash, stalled, amended_plan, grant_state)
 	SELECT id, version, state, caller, created_at, created_at, expires_at, 0, created_at, 0, tiers::int[], 0,
-	 wake_at, approved_at, execute_by, 0, finished_at, problem, callback_state, callback_seq, 0, head_hash, stalled, amended_plan
+	 wake_at, approved_at, execute_by, 0, finished_at, problem, callback_state, callback_seq, 0, head_hash, stalled, amended_plan, grant_state
 	FROM $rows`, `
 	id text, version bigint, state text, caller text, created_at timestamptz, expires_at timestamptz, tiers text,
 	wake_at timestamptz, approved_at timestamptz, execute_by timestamptz, finished_at timestamptz, problem jsonb,
-	callback_state text, callback_seq bigint, head_hash bytea, stalled jsonb, amended_plan jsonb`)
+	callback_state text, callback_seq bigint, head_hash bytea, stalled jsonb, amended_plan jsonb, grant_state jsonb`)
 
 // queueTicketInsert inserts a new ticket. submitted is its plan before any escalation at opening.
 func queueTicketInsert(tx *Tx, t approvals.Ticket, submitted approvals.Plan) {
 	tx.AddRow(insertTickets,
 		t.ID, t.Version, string(t.State), t.Caller, t.CreatedAt, t.ExpiresAt, pg.IntArray(t.Tiers),
 		pg.Null(t.WakeAt), pg.Null(t.ApprovedAt), pg.Null(t.ExecuteBy), pg.Null(t.FinishedAt), pg.OptionalJSON(t.Problem),
-		string(t.CallbackState), t.CallbackSeq, t.Head[:], pg.OptionalJSON(t.Stalled), changedPlan(submitted, t.Plan))
+		string(t.CallbackState), t.CallbackSeq, t.Head[:], pg.OptionalJSON(t.Stalled), changedPlan(submitted, t.Plan), pg.OptionalJSON(t.Grant))
 }
 
 var updateTickets = pg.NewBulk(`UPDATE tickets t SET
@@ -38,7 +38,8 @@ var updateTickets = pg.NewBulk(`UPDATE tickets t SET
 	execution_started_at = u.execution_started_at, finished_at = u.finished_at, cancel_requested_at = u.cancel_requested_at,
 	result = u.result, problem = u.problem, callback_state = u.callback_state, callback_seq = u.callback_seq, refusals = u.refusals,
 	superseded_by = u.superseded_by, shredded_at = u.shredded_at,
-	amended_plan = coalesce(u.amended_plan, t.amended_plan), viewers = coalesce(u.viewers, t.viewers)
+	amended_plan = coalesce(u.amended_plan, t.amended_plan), viewers = coalesce(u.viewers, t.viewers),
+	grant_state = coalesce(u.grant_state, t.grant_state)
 	FROM $rows WHERE t.id = u.id AND t.version = u.old_version`, `
 	id text, old_version bigint,
 	version bigint, state text, updated_at timestamptz, head_hash bytea,
@@ -48,7 +49,7 @@ var updateTickets = pg.NewBulk(`UPDATE tickets t SET
 	execution_started_at timestamptz, finished_at timestamptz, cancel_requested_at timestamptz,
 	result jsonb, problem jsonb, callback_state text, callback_seq bigint, refusals int,
 	superseded_by text, shredded_at timestamptz,
-	amended_plan jsonb, viewers jsonb`).Guard("tickets")
+	amended_plan jsonb, viewers jsonb, grant_state jsonb`).Guard("tickets")
 
 // queueTicketUpdate writes t, provided that its row still has the version of before.
 func queueTicketUpdate(tx *Tx, before, t approvals.Ticket) {
@@ -61,7 +62,7 @@ func queueTicketUpdate(tx *Tx, before, t approvals.Ticket) {
 		pg.Null(t.ExecutionStartedAt), pg.Null(t.FinishedAt), pg.Null(t.CancelRequestedAt),
 		pg.OptionalJSON(t.Result), pg.OptionalJSON(t.Problem), string(t.CallbackState), t.CallbackSeq, t.Refusals,
 		pg.NullText(t.SupersededBy), pg.Null(t.ShreddedAt),
-		changedPlan(before.Plan, t.Plan), changedViewers(before, t))
+		changedPlan(before.Plan, t.Plan), changedViewers(before, t), changedGrant(before, t))
 }
 
 // changedPlan returns the new plan, or nil if it is unchanged, so that most updates do not rewrite
@@ -140,18 +141,18 @@ func queueEvent(tx *Tx, entry audit.Entry) {
 }
 
 var insertDecisions = pg.NewBulk(`INSERT INTO decisions
-	(ticket_id, seq, person, in_place_of, stage, verdict, comment, digest, groups, via, ref, message_ts, at, channel, rendered, assertion)
+	(ticket_id, seq, person, in_place_of, stage, verdict, comment, digest, groups, via, ref, message_ts, at, channel, rendered, assertion, grant_terms)
 	SELECT ticket_id, seq, person, in_place_of, stage, verdict, comment, digest, ARRAY(SELECT jsonb_array_elements_text(groups)),
-	 via, ref, message_ts, at, channel, rendered, assertion
+	 via, ref, message_ts, at, channel, rendered, assertion, grant_terms
 	FROM $rows`, `
 	ticket_id text, seq bigint, person text, in_place_of text, stage int, verdict text, comment text, digest text, groups jsonb,
-	via text, ref text, message_ts text, at timestamptz, channel text, rendered text, assertion jsonb`)
+	via text, ref text, message_ts text, at timestamptz, channel text, rendered text, assertion jsonb, grant_terms jsonb`)
 
 func queueDecision(tx *Tx, e approvals.Event) {
 	d := e.Data.Decision
 	tx.AddRow(insertDecisions,
 		e.TicketID, e.Seq, d.Person, d.For, d.Stage, string(d.Verdict), d.Comment, d.Digest, pg.MustJSON(pg.List(d.Groups)),
-		d.Via, d.Ref, d.MessageTS, d.At, d.Channel, d.Rendered, pg.OptionalJSON(d.Assertion))
+		d.Via, d.Ref, d.MessageTS, d.At, d.Channel, d.Rendered, pg.OptionalJSON(d.Assertion), pg.OptionalJSON(d.Grant))
 }
 
 var insertResults = pg.NewBulk(`INSERT INTO results ($names, headers, body) SELECT *, '[]', '' FROM $rows`, `

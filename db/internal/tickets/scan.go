@@ -16,7 +16,7 @@ const Columns = `
 	t.id, t.version, t.state, t.caller, t.created_at, t.updated_at, t.expires_at, t.stage, t.stage_since, t.paused_us,
 	t.paused_hours_us, t.tiers, t.reminders, t.wake_at, t.question, t.questions, t.stalled, t.approved_at, t.execute_by,
 	t.released_at, t.epoch, t.claimed_by, t.execution_started_at, t.finished_at, t.cancel_requested_at, t.superseded_by, t.shredded_at,
-	t.result, t.problem, t.callback_state, t.callback_seq, t.refusals, t.viewers, t.head_hash,
+	t.result, t.problem, t.callback_state, t.callback_seq, t.refusals, t.viewers, t.grant_state, t.head_hash,
 	c.upstream, c.method, c.path, c.query, c.digest, c.on_behalf_of, c.justification, c.metadata, c.callback_url,
 	c.callback_events, c.callback_payload, c.not_before, c.supersedes, coalesce(t.amended_plan, c.plan)`
 
@@ -25,7 +25,7 @@ const FullColumns = Columns + `, c.headers, c.body, c.sealed, ` + encryption.Key
 	coalesce((SELECT json_agg(json_build_object(
 		'person', d.person, 'for', d.in_place_of, 'verdict', d.verdict, 'stage', d.stage, 'comment', d.comment, 'digest', d.digest,
 		'at', d.at, 'groups', d.groups, 'via', d.via, 'ref', d.ref, 'message_ts', d.message_ts,
-		'channel', d.channel, 'rendered', d.rendered, 'assertion', d.assertion) ORDER BY d.seq)
+		'channel', d.channel, 'rendered', d.rendered, 'assertion', d.assertion, 'grant', d.grant_terms) ORDER BY d.seq)
 		FROM decisions d WHERE d.ticket_id = t.id), '[]')`
 
 // From joins a ticket t with its call c.
@@ -50,7 +50,7 @@ func (r *Row) Targets() []any {
 		&t.ID, &t.Version, &t.State, &t.Caller, &t.CreatedAt, &t.UpdatedAt, &t.ExpiresAt, &t.Stage, &t.StageSince, &r.paused,
 		&r.pausedHours, &t.Tiers, &t.Reminders, &r.times[0], &t.Question, &t.Questions, &t.Stalled, &r.times[1], &r.times[2],
 		&r.times[3], &t.Epoch, &r.texts[0], &r.times[4], &r.times[5], &r.times[6], &r.texts[1], &r.times[8],
-		&t.Result, &t.Problem, &t.CallbackState, &t.CallbackSeq, &t.Refusals, &t.Viewers, &r.head,
+		&t.Result, &t.Problem, &t.CallbackState, &t.CallbackSeq, &t.Refusals, &t.Viewers, &t.Grant, &r.head,
 		&t.Call.Upstream, &t.Call.Method, &t.Call.Path, &t.Call.Query, &t.Digest, &t.OnBehalfOf, &t.Justification,
 		&t.Metadata, &r.callbackURL, &r.events, &r.callbackPayload, &r.times[7], &r.texts[2], &t.Plan,
 	}

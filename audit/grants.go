@@ -1,0 +1,191 @@
+package audit
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"slices"
+	"time"
+
+	"countersign/approvals"
+)
+
+// ReceiptGrant is the standing approval that covered a call.
+type ReceiptGrant struct {
+	// ID is the ticket on which it was approved.
+	ID string `json:"id"`
+	// Use is this call's number, from 1 to MaxCalls.
+	Use       int       `json:"use"`
+	MaxCalls  int       `json:"max_calls"`
+	ExpiresAt time.Time `json:"expires_at"`
+	// Same names the fields that had to equal those of the approved call.
+	Same []string `json:"same,omitempty"`
+	// Decisions are its approvals. They are omitted from a header that would be too long.
+	Decisions []ReceiptDecision `json:"decisions,omitempty"`
+}
+
+// receiptGrant returns the grant that a ticket uses, or nil.
+func receiptGrant(t approvals.Ticket) *ReceiptGrant {
+	if !t.UsesGrant() {
+		return nil
+	}
+	g := t.Grant
+	return &ReceiptGrant{ID: g.ID, Use: g.Used, MaxCalls: g.Terms.Calls, ExpiresAt: g.ExpiresAt.UTC(), Same: g.Same, Decisions: receiptDecisions(g.Approvals)}
+}
+
+// withoutDecisions returns a copy for a shortened receipt. g may be nil.
+func (g *ReceiptGrant) withoutDecisions() *ReceiptGrant {
+	if g == nil {
+		return nil
+	}
+	short := *g
+	short.Decisions = nil
+	return &short
+}
+
+// grantBreach checks the grant data of an event against its own ticket. t is the ticket before the event.
+func grantBreach(t approvals.Ticket, e approvals.Event) string {
+	g := e.Data.Grant
+	switch {
+	case e.Type == approvals.EventApproved && g != nil && g.ID == t.ID:
+		return checkNewGrant(t, *g, e.At)
+	case e.Type == approvals.EventApproved && g != nil:
+		return checkGrantUse(t, *g, e.At)
+	case e.Type == approvals.EventGrantUsed && (!t.OwnsGrant() || t.Grant.State(e.At) != approvals.GrantActive || e.Data.GrantUse.Number != t.Grant.Used+1):
+		return "a standing approval was used although it had ended, or its uses are miscounted"
+	case e.Type == approvals.EventExecuting && t.UsesGrant() && e.Data.Reason == "" && (t.Grant.Ended != nil || !e.At.Before(t.Grant.ExpiresAt)):
+		return "the call was sent after its standing approval had ended"
+	}
+	return ""
+}
+
+// checkNewGrant checks that the full quorum approved at least what a grant allows.
+func checkNewGrant(t approvals.Ticket, g approvals.Grant, at time.Time) string {
+	offer := t.Plan.Grants
+	if offer == nil || t.Grant != nil || g.Used != 0 || g.Scope != offer.Scope || !slices.Equal(g.Same, offer.Same) ||
+		g.Terms.Calls > offer.MaxCalls || g.Terms.Duration > offer.MaxDuration || g.ExpiresAt.After(at.Add(g.Terms.Duration)) {
+		return "the standing approval goes beyond what the rule offers"
+	}
+	for _, d := range g.Approvals {
+		given := slices.ContainsFunc(t.Decisions, func(o approvals.Decision) bool { return reflect.DeepEqual(o, d) })
+		if !given || d.Grant == nil || d.Grant.Calls < g.Terms.Calls || d.Grant.Duration < g.Terms.Duration {
+			return fmt.Sprintf("%s did not approve the standing approval's terms", d.Person)
+		}
+	}
+	t.Decisions = g.Approvals
+	for i, stage := range t.Plan.Stages {
+		if !t.Tally(i, witnessed(t)).Met() {
+			return fmt.Sprintf("the standing approval lacks the quorum of stage %q", stage.Name)
+		}
+	}
+	return ""
+}
+
+// checkGrantUse checks what a ticket says about the grant that covers it. grantLedger checks that the grant agrees.
+func checkGrantUse(t approvals.Ticket, g approvals.Grant, at time.Time) string {
+	offer := t.Plan.Grants
+	switch {
+	case t.Version != 1 || offer == nil || !slices.Equal(g.Same, offer.Same) || len(g.Approvals) == 0:
+		return "the rule does not let a standing approval cover this call"
+	case g.Ended != nil || !at.Before(g.ExpiresAt) || g.Used < 1 || g.Used > g.Terms.Calls:
+		return "the call was approved by a standing approval that had ended"
+	}
+	for _, d := range g.Approvals {
+		if slices.Contains(t.Plan.Excluded, d.Person) || d.For != "" && slices.Contains(t.Plan.Excluded, d.For) {
+			return fmt.Sprintf("%s counts as the requester, and approved the standing approval", d.Person)
+		}
+	}
+	return ""
+}
+
+// grantLedger collects the grants and uses in a bundle, and compares them once all tickets are read.
+type grantLedger struct {
+	grants map[string]*grantRecord
+	uses   []*useRecord
+}
+
+type grantRecord struct {
+	scope   [sha256.Size]byte
+	uses    []string // ticket ids, in order
+	endedAt time.Time
+	// unproven is set if the ticket's events failed verification. That is already a finding.
+	unproven bool
+}
+
+type useRecord struct {
+	ticket, grant string
+	number        int
+	scope         [sha256.Size]byte
+	sentAt        time.Time // of the last send intent under the grant
+}
+
+// grantScope hashes what a use and its grant must have in common.
+func grantScope(t approvals.Ticket) [sha256.Size]byte {
+	g := *t.Grant
+	g.Used = 0
+	text, _ := json.Marshal([]any{g, t.Caller, t.Plan.Rule, t.Call.Upstream}) // these types always encode
+	return sha256.Sum256(text)
+}
+
+// note records a replayed event. t is the ticket after it.
+func (l *grantLedger) note(t approvals.Ticket, e approvals.Event) {
+	if t.Grant == nil {
+		return
+	}
+	own := l.grants[t.ID]
+	switch {
+	case e.Type == approvals.EventApproved && e.Data.Grant != nil && t.OwnsGrant():
+		l.add(t.ID, &grantRecord{scope: grantScope(t)})
+	case e.Type == approvals.EventApproved && e.Data.Grant != nil:
+		l.uses = append(l.uses, &useRecord{ticket: t.ID, grant: t.Grant.ID, number: t.Grant.Used, scope: grantScope(t)})
+	case e.Type == approvals.EventGrantUsed && own != nil:
+		own.uses = append(own.uses, e.Data.GrantUse.TicketID)
+	case e.Type == approvals.EventGrantEnded && own != nil:
+		own.endedAt = e.At
+	case e.Type == approvals.EventExecuting && t.UsesGrant() && e.Data.Reason == "":
+		l.uses[len(l.uses)-1].sentAt = e.At
+	}
+}
+
+func (l *grantLedger) add(id string, r *grantRecord) {
+	if l.grants == nil {
+		l.grants = make(map[string]*grantRecord)
+	}
+	l.grants[id] = r
+}
+
+// noteTrail records what the end of a ticket's trail means for the uses of its grant.
+func (v *verification) noteTrail() {
+	switch t := &v.trail; {
+	case t.lost:
+		v.grants.add(t.stream, &grantRecord{unproven: true})
+	case v.firstTicket == "":
+		v.firstTicket = t.stream
+	}
+}
+
+// checkGrantUses compares every use with its grant. A grant may be absent from a selection, or deleted by retention.
+func (v *verification) checkGrantUses() {
+	for _, use := range v.grants.uses {
+		var detail string
+		switch g := v.grants.grants[use.grant]; {
+		case g == nil && (v.b.Manifest.Selection != "" || v.report.Retained > 0 && use.grant < v.firstTicket):
+			v.report.GrantsAbsent++
+		case g == nil:
+			detail = "does not exist"
+		case g.unproven:
+		case g.scope != use.scope:
+			detail = "has another scope"
+		case use.number < 1 || use.number > len(g.uses) || g.uses[use.number-1] != use.ticket:
+			detail = "did not count it"
+		case !g.endedAt.IsZero() && use.sentAt.After(g.endedAt):
+			detail = "had ended when the call was sent"
+		default:
+			v.report.GrantUses++
+		}
+		if detail != "" {
+			v.found(Finding{Class: ClassInvariant, Stream: use.ticket, Detail: fmt.Sprintf("its standing approval %.40q %s", use.grant, detail)})
+		}
+	}
+}

@@ -1,0 +1,156 @@
+package tickets
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"countersign/approvals"
+	"countersign/db/internal/encryption"
+	"countersign/db/internal/pg"
+)
+
+// unendedGrant selects the tickets t that own a grant whose end is not recorded. It matches a partial index.
+const unendedGrant = `t.grant_state->>'id' = t.id AND t.grant_state->'ended' IS NULL`
+
+// Prover queues the reads that prove a ticket against its signed events. The returned function checks the ticket after
+// the flush.
+type Prover func(tx *Tx, id string) func(approvals.Ticket) error
+
+// GrantChooser returns the chooser that covers new calls with standing approvals. A use is an event of the grant's
+// ticket, so that ticket's lock makes the count exact. A grant whose ticket fails prove covers nothing.
+func GrantChooser(s *Store, prove Prover) PlanChooser {
+	return func(ctx context.Context, tx *Tx, openings []*Opening) error {
+		openings = slices.DeleteFunc(openings, func(o *Opening) bool { return o.Chosen.Plan().Grants == nil })
+		if len(openings) == 0 {
+			return nil
+		}
+		ids, err := s.coveringGrants(ctx, tx, openings)
+		if err != nil || len(ids) == 0 {
+			return err
+		}
+		// A shared transaction skips locked tickets. A use must not miss its grant because of another use, so wait here.
+		tx.Queue(`SELECT FROM tickets WHERE id = ANY($1) ORDER BY id FOR NO KEY UPDATE`, ids)
+		changes := make([]*Change, 0, len(ids))
+		for _, id := range ids {
+			var check func(approvals.Ticket) error
+			changes = append(changes, &Change{
+				Ref: Ref{ID: id}, Uncached: true, Hook: Hook{Read: func(tx *Tx) { check = prove(tx, id) }},
+				Decide: func(t approvals.Ticket, now time.Time) (tr approvals.Transition, _ error) {
+					if err := check(t); err != nil {
+						s.log.ErrorContext(ctx, "a standing approval is not used because its ticket cannot be verified; run countersign audit verify",
+							slog.String("ticket_id", id), slog.Any("error", err))
+						return tr, err
+					}
+					tr, openings = useGrant(t, openings, now)
+					return tr, nil
+				},
+			})
+		}
+		return s.apply(ctx, tx, changes)
+	}
+}
+
+// useGrant covers as many openings as t's grant allows, and returns the others.
+func useGrant(t approvals.Ticket, openings []*Opening, now time.Time) (all approvals.Transition, left []*Opening) {
+	for _, o := range openings {
+		tr, covered, err := t.UseGrant(o.Chosen, now)
+		if err != nil {
+			left = append(left, o)
+			continue
+		}
+		o.Chosen, o.Now, t, all = covered, now, tr.Ticket, all.Then(tr)
+	}
+	return all, left
+}
+
+// coveringGrants returns the ids of the grants that cover at least one opening, oldest first. It locks nothing.
+func (s *Store) coveringGrants(ctx context.Context, tx *Tx, openings []*Opening) (ids []string, err error) {
+	var callers, rules []string
+	for _, o := range openings {
+		callers, rules = append(callers, o.Request.Submission.Caller), append(rules, o.Chosen.Plan().Rule)
+	}
+	tx.Queue(`SELECT`+Columns+`, `+encryption.KeyOf+From+`WHERE `+unendedGrant+` AND t.caller = ANY($1) AND c.plan->>'rule' = ANY($2) ORDER BY t.id`,
+		callers, rules).Query(func(rows pgx.Rows) error {
+		for rows.Next() {
+			var row Row
+			var wrapped encryption.KeptKey
+			if err := rows.Scan(append(row.Targets(), &wrapped)...); err != nil {
+				return err
+			}
+			t := row.Ticket()
+			t.Call.Key, _ = encryption.Unwrap(s.box, wrapped, t.ID) // without its key, a grant covers nothing
+			if slices.ContainsFunc(openings, func(o *Opening) bool { return t.GrantCovers(o.Chosen, o.Now) }) {
+				ids = append(ids, t.ID)
+			}
+		}
+		return rows.Err()
+	})
+	if err := tx.Flush(ctx); err != nil {
+		return nil, fmt.Errorf("find standing approvals: %w", err)
+	}
+	return ids, nil
+}
+
+// Grants returns the tickets whose standing approval has not been recorded as ended, oldest first. It returns those of
+// one caller, or of all if caller is "". The tickets have no headers and no body.
+func (s *Store) Grants(ctx context.Context, caller string) ([]approvals.Ticket, error) {
+	return s.queryOutlines(ctx, "list standing approvals", From+`WHERE `+unendedGrant+` AND $1 IN ('', t.caller) ORDER BY t.id`, caller)
+}
+
+// grantUses selects the ids of the tickets that used the grant $1.
+const grantUses = `SELECT data->'grant_use'->>'ticket_id' FROM audit_events WHERE ticket_id = $1 AND type = 'ticket.grant_used'`
+
+// GrantUses returns the tickets that used a standing approval, oldest first. They have no headers and no body.
+func (s *Store) GrantUses(ctx context.Context, id string) ([]approvals.Ticket, error) {
+	return s.queryOutlines(ctx, "list the uses of a standing approval", From+`WHERE t.id = ANY(ARRAY(`+grantUses+`)) ORDER BY t.created_at, t.id`, id)
+}
+
+// EndGrant ends the standing approval that was approved on a ticket, and withdraws it from every use that has not
+// finished. After it returns, no further send intent is committed under the grant. Ending a grant again changes
+// nothing. It returns the ticket as it is afterwards.
+//
+// Errors: an *approvals.Error with CodeNotFound, CodeInvalid, or CodeConflict if the ticket owns no grant;
+// ErrUnavailable.
+func (s *Store) EndGrant(ctx context.Context, ref Ref, actor approvals.Actor, end approvals.GrantEnd, dir approvals.Directory) (approvals.Ticket, error) {
+	owner := &Change{Ref: ref, Decide: func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		if !t.OwnsGrant() {
+			return approvals.Transition{}, &approvals.Error{Code: approvals.CodeConflict, Message: "no standing approval was approved on this ticket"}
+		}
+		return t.EndGrant(actor, end, dir, now)
+	}}
+	withdraw := func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		if owner.Transition.Empty() {
+			return approvals.Transition{}, nil
+		}
+		return t.EndGrant(actor, end, dir, now)
+	}
+	err := s.inTicketTx(ctx, s.pool, true, func(ctx context.Context, tx *Tx) error {
+		changes := []*Change{owner}
+		// The lock comes first, so that no use is added after the list is read.
+		tx.Queue(`SELECT FROM tickets WHERE id = $1 FOR NO KEY UPDATE`, ref.ID)
+		tx.Queue(`SELECT id FROM tickets WHERE id = ANY(ARRAY(`+grantUses+`)) AND finished_at IS NULL`, ref.ID).Query(pg.EachRow(pgx.RowTo[string], func(id string) {
+			changes = append(changes, &Change{Ref: Ref{ID: id}, Decide: withdraw})
+		}))
+		if err := tx.Flush(ctx); err != nil {
+			return err
+		}
+		return s.apply(ctx, tx, changes)
+	})
+	if err != nil {
+		return approvals.Ticket{}, pg.Classify(fmt.Errorf("end the standing approval %s: %w", ref.ID, err))
+	}
+	return owner.after(), owner.Refusal
+}
+
+// changedGrant returns the grant, or nil if it is unchanged. A grant is replaced, never modified.
+func changedGrant(before, after approvals.Ticket) *string {
+	if after.Grant == before.Grant {
+		return nil
+	}
+	return pg.OptionalJSON(after.Grant)
+}
