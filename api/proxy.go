@@ -2,8 +2,8 @@ package api
 
 import (
 	"context"
-	"fmt"
 	"strings"
+	"time"
 
 	"github.com/labstack/echo/v4"
 
@@ -50,7 +50,7 @@ type proxyRequest struct {
 }
 
 // serveProxy handles a proxied request. A call that a rule allows is sent at once and gets the upstream's response. Any
-// other call gets the response of a submit.
+// other call is held if its upstream has a preset, and otherwise gets the response of a submit.
 func (o operations) serveProxy(c echo.Context) error {
 	ctx, x := c.Request().Context(), exchangeOf(c.Request().Context())
 	f, err := o.readProxyRequest(c, x)
@@ -59,22 +59,50 @@ func (o operations) serveProxy(c echo.Context) error {
 	}
 	// Each wait below has its own timeout.
 	proxy.ExtendWriteDeadline(c.Response())
-	result, err := o.submitOrFind(ctx, x, f.request)
+	if f.upstream.Preset != "" {
+		return o.serveHeld(c, x, f)
+	}
+	result, err := o.submitRaw(ctx, x, f.request)
 	if err != nil {
-		return proxyFailure(fmt.Errorf("submit a ticket: %w", refusedSubmit(err, false)))
+		return proxyFailure(err)
 	}
-	x.release() // a waiting request does not count as load
 	t := result.Ticket
-	if result.Replayed && t.ShreddedAt.IsZero() && !proxy.SameSelectors(t.Call, f.request.Submission.Call) {
-		return &db.KeyReusedError{Ticket: t.ID} // the key's fingerprint does not cover headers
-	}
-	x.ticket, x.replayed = t.ID, result.Replayed
-	if f.request.Direct && !result.Replayed && t.State == approvals.Approved {
-		if answered, err := o.relay(c, x, t, f); answered || err != nil {
-			return err
-		}
+	if f.request.Direct && !result.Replayed && t.State == approvals.Approved && o.relay(c, x, t, f.upstream, o.sendTicket(t.ID)) {
+		return nil
 	}
 	return o.awaitAndRespond(c, x, t, f)
+}
+
+// serveHeld holds a request until its call has ended or the hold is over. The response is 2xx only if the upstream's is.
+func (o operations) serveHeld(c echo.Context, x *exchange, f proxyRequest) error {
+	ctx, hold := c.Request().Context(), 45*time.Second
+	if f.wait.preferred {
+		hold = f.wait.length
+	}
+	var send sendFunc
+	var sendFor time.Duration
+	if o.direct != nil && !f.request.Plan.Sensitive && c.Request().ProtoAtLeast(1, 1) { // see proxySubmit
+		send = func(t approvals.Ticket) bool { return !t.Plan.Sensitive && o.relay(c, x, t, f.upstream, o.sendTicket(t.ID)) }
+		if !f.request.Direct {
+			sendFor = hold
+		}
+	}
+	h, err := o.submitOrJoin(ctx, x, f.upstream, f.request, sendFor)
+	if err != nil {
+		return proxyFailure(err)
+	}
+	if o.awaitOutcome(ctx, x, h, hold, send) {
+		if !x.abort {
+			x.writeErr = o.collect(ctx, h, true)
+			x.abort = x.writeErr != nil
+		}
+		return nil
+	}
+	proxy.ExtendWriteDeadline(c.Response())
+	if !h.ticket.Done() {
+		return o.stillWaiting(h.ticket)
+	}
+	return o.respondStored(c, x, h.ticket, func(whole bool) error { return o.collect(ctx, h, whole) })
 }
 
 // submitOrFind opens a ticket. If that fails, it looks for a ticket under the same key, with a timeout of its own: the
@@ -106,8 +134,9 @@ func (o operations) awaitAndRespond(c echo.Context, x *exchange, t approvals.Tic
 	if length > 0 && !t.Done() {
 		t, _ = o.waitAfterSubmit(ctx, x, t, waitOption{length: length})
 	}
+	proxy.ExtendWriteDeadline(c.Response())
 	if t.Done() {
-		return o.respondStored(c, x, t)
+		return o.respondStored(c, x, t, func(bool) error { return nil })
 	}
 	a, err := o.submitResponse(ctx, x, t, x.replayed, f.wait)
 	if err != nil {

@@ -10,52 +10,69 @@ import (
 
 	"countersign/api/internal/proxy"
 	"countersign/approvals"
+	"countersign/policy"
 )
 
 // recordingGrace is how long relay waits for a call beyond the upstream's timeout.
 const recordingGrace = 30 * time.Second
 
-// relay sends a call that needs no approval and streams the upstream's response to the client. It reports whether a
-// response was started. If not, the ticket says what happened.
+// directCall sends a call from this process and streams its response to sink. The end of ctx does not cancel the call.
+// It only says that a stream need not outlast the upstream's timeout.
+type directCall func(ctx context.Context, sink AnswerSink) error
+
+// sendTicket returns the directCall of an approved ticket.
+func (o operations) sendTicket(id string) directCall {
+	return func(ctx context.Context, sink AnswerSink) error { return o.direct(ctx, id, sink) }
+}
+
+// relay sends a call and streams the upstream's response to the client. It reports whether a response was started. If
+// not, the ticket says what happened.
 //
 // The call runs in its own goroutine, so a client that leaves or reads slowly cannot keep it from being recorded. The
 // response ends only after the call is recorded. An incomplete response aborts the connection, so that the client
 // cannot mistake it for a complete one.
-func (o operations) relay(c echo.Context, x *exchange, t approvals.Ticket, f proxyRequest) (answered bool, err error) {
-	ctx, cancel := context.WithTimeout(c.Request().Context(), f.upstream.Timeout+recordingGrace)
+func (o operations) relay(c echo.Context, x *exchange, t approvals.Ticket, upstream policy.Upstream, send directCall) (responded bool) {
+	ctx, cancel := context.WithCancel(c.Request().Context())
 	defer cancel()
+	patience := upstream.Timeout + recordingGrace
+	silence := time.AfterFunc(patience, cancel)
+	defer silence.Stop()
 	s := proxy.NewBuffer()
 	defer s.Close()
 	made := make(chan error, 1)
-	go func() { made <- o.sendDirect(context.WithoutCancel(ctx), t.ID, s) }()
+	go func() { made <- o.sendDirect(ctx, t.ID, send, s) }()
 	for {
 		select {
 		case <-s.Ready():
+			silence.Reset(patience)
 			if !o.forward(c, x, t, s) {
-				return true, nil
+				return true
 			}
 		case err := <-made:
 			if !o.forward(c, x, t, s) {
-				return true, nil
+				return true
 			}
 			x.abort = s.Started() && err != nil
-			return s.Started(), nil
+			if s.Started() {
+				proxy.ExtendWriteDeadline(c.Response()) // the last write may be long ago
+			}
+			return s.Started()
 		case <-ctx.Done():
 			x.abort = s.Started()
-			return x.abort, nil
+			return x.abort
 		}
 	}
 }
 
 // sendDirect sends the call and turns a panic into an error. The recovery middleware does not cover this goroutine.
-func (o operations) sendDirect(ctx context.Context, id string, s *proxy.Buffer) (err error) {
+func (o operations) sendDirect(ctx context.Context, id string, send directCall, s *proxy.Buffer) (err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			err = fmt.Errorf("panic: %v", r)
 			o.log.ErrorContext(ctx, "a direct call panicked", slog.String("ticket_id", id), slog.Any("error", err))
 		}
 	}()
-	return o.direct(ctx, id, s)
+	return send(ctx, s)
 }
 
 // forward writes what has arrived to the client. If that fails, it marks the response to be aborted and returns false.

@@ -1,7 +1,9 @@
 package api
 
 import (
+	"cmp"
 	"fmt"
+	"io"
 	"net/http"
 	"strconv"
 
@@ -12,31 +14,49 @@ import (
 	"countersign/db"
 )
 
-// respondStored responds with the stored response of a finished ticket, or the reason why there is none.
-func (o operations) respondStored(c echo.Context, x *exchange, t approvals.Ticket) error {
+// respondStored responds with the stored response of a finished ticket, or the reason why there is none. It calls
+// collect before the client can see the end of the response.
+func (o operations) respondStored(c echo.Context, x *exchange, t approvals.Ticket, collect func(whole bool) error) error {
 	result, err := o.tickets.ReadResult(c.Request().Context(), db.Ref{ID: t.ID, Caller: x.caller.Name}, x.actor())
 	switch {
 	case approvals.ErrorCode(err) == approvals.CodeNotFound:
-		return noResponse(t)
+		return cmp.Or(collect(true), noResponse(t))
 	case err != nil:
 		return fmt.Errorf("read the result of ticket %s: %w", t.ID, err)
 	case result.Truncated:
-		return aboutTicket(fail(codeAnswerTruncated, "the upstream responded with %d, but its response is incomplete; read the stored part at %s/result",
-			result.Status, ticketPath(t.ID)), t)
+		return cmp.Or(collect(false), aboutTicket(fail(codeAnswerTruncated,
+			"the upstream responded with %d, but its response is incomplete; read the stored part at %s/result", result.Status, ticketPath(t.ID)), t))
 	}
 	h := o.upstreamHeader(c, x, t, result.Status, result.Headers)
 	if x.replayed {
 		h.Set("Idempotent-Replayed", "true")
 	}
-	if !proxy.Bodiless(c.Request().Method, result.Status) {
-		h.Set("Content-Length", strconv.Itoa(len(result.Body)))
+	body := result.Body
+	if proxy.Bodiless(c.Request().Method, result.Status) {
+		body = nil
+	} else {
+		h.Set("Content-Length", strconv.Itoa(len(body)))
 	}
 	c.Response().WriteHeader(result.Status)
-	if proxy.Bodiless(c.Request().Method, result.Status) {
-		return nil
-	}
-	_, x.writeErr = c.Response().Write(result.Body)
+	x.writeErr = writeCollected(c.Response(), body, func() error { return collect(true) })
+	x.abort = x.writeErr != nil
 	return nil
+}
+
+// writeCollected writes a body, and calls collect before its last byte.
+func writeCollected(w io.Writer, body []byte, collect func() error) error {
+	if len(body) == 0 {
+		return collect() // the headers go out when the handler returns
+	}
+	last := len(body) - 1
+	if _, err := w.Write(body[:last]); err != nil {
+		return err
+	}
+	if err := collect(); err != nil {
+		return err
+	}
+	_, err := w.Write(body[last:])
+	return err
 }
 
 // upstreamHeader replaces Countersign's usual response headers with the upstream's. It rewrites
@@ -69,6 +89,9 @@ func noResponse(t approvals.Ticket) error {
 	if t.Problem != nil {
 		code = proxyProblemCodes[t.Problem.Code]
 		detail = t.Problem.Detail
+	}
+	if reason := denialReason(t); reason != "" {
+		detail += ": " + reason
 	}
 	switch {
 	case code != "":

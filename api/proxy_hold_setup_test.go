@@ -1,0 +1,156 @@
+package api_test
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/stretchr/testify/require"
+
+	"countersign/api"
+	"countersign/approvals"
+	"countersign/db"
+	"countersign/db/dbtest"
+	"countersign/jobs"
+	"countersign/policy"
+)
+
+const holdConfiguration = `
+callers:
+  - {name: payroll, key_sha256: KEY_HASH, owners: [ana], upstreams: [api, stripe, plain, watch]}
+  - {name: other, key_sha256: OTHER_HASH, owners: [ana], upstreams: [api]}
+people:
+  - {name: ana, email: ana@example.com}
+  - {name: bo, email: bo@example.com}
+upstreams:
+  - {name: api, base_url: "UPSTREAM", preset: generic, max_response: 1KiB}
+  - {name: stripe, base_url: "UPSTREAM", preset: stripe}
+  - {name: plain, base_url: "UPSTREAM"}
+  - {name: watch, base_url: "UPSTREAM", preset: generic, timeout: 500ms}
+rules:
+  - {name: allowed, match: {path: "/allowed/{rest...}"}, action: allow}
+  - name: change
+    match: {}
+    stages: [{name: peer, need: [{from: [bo], approvals: 1}], notify: {channel: "#c"}}]
+`
+
+// holdWorld is two processes with workers on one database, and an upstream that counts its calls by path.
+type holdWorld struct {
+	a, b     *frontWorld
+	upstream *httptest.Server
+	pool     *pgxpool.Pool
+
+	mu       sync.Mutex
+	calls    map[string]int
+	handlers map[string]http.HandlerFunc
+}
+
+func setupHold(t *testing.T) *holdWorld {
+	t.Helper()
+	w := &holdWorld{pool: dbtest.Pool(t), calls: make(map[string]int), handlers: make(map[string]http.HandlerFunc)}
+	upstream := httptest.NewServer(http.HandlerFunc(w.serve))
+	t.Cleanup(upstream.Close)
+	w.upstream = upstream
+	key, hash, err := policy.NewKey()
+	require.NoError(t, err)
+	other, otherHash, err := policy.NewKey()
+	require.NoError(t, err)
+	config := parseConfig(t, strings.NewReplacer("KEY_HASH", hash, "OTHER_HASH", otherHash, "UPSTREAM", upstream.URL).Replace(holdConfiguration))
+	w.a, w.b = w.startProcess(t, config), w.startProcess(t, config)
+	for _, p := range []*frontWorld{w.a, w.b} {
+		p.key, p.other = key, other
+	}
+	return w
+}
+
+func (w *holdWorld) startProcess(t *testing.T, config *policy.Config) *frontWorld {
+	t.Helper()
+	outbox, err := jobs.NewOutbox()
+	require.NoError(t, err)
+	store := dbtest.Store(t, w.pool, outbox)
+	ctx, stop := context.WithCancel(context.WithoutCancel(t.Context()))
+	var listening sync.WaitGroup
+	listening.Go(func() { store.Listen(ctx) })
+	t.Cleanup(func() { stop(); listening.Wait() })
+	runner := startRunner(t, jobs.Config{Pool: w.pool, Store: store, Outbox: outbox, Policy: func() *policy.Config { return config }})
+	b := setupOn(t, store, func(c *api.Config) {
+		c.Now = wallClock
+		c.Direct = func(ctx context.Context, id string, sink api.AnswerSink) error { return runner.Direct(ctx, id, sink) }
+	})
+	b.pool, b.config = w.pool, config
+	return &frontWorld{bundle: b}
+}
+
+func (w *holdWorld) serve(rw http.ResponseWriter, r *http.Request) {
+	_, _ = io.Copy(io.Discard, r.Body)
+	w.mu.Lock()
+	w.calls[r.URL.Path]++
+	handler := w.handlers[r.URL.Path]
+	w.mu.Unlock()
+	if handler != nil {
+		handler(rw, r)
+		return
+	}
+	_, _ = io.WriteString(rw, "done")
+}
+
+func (w *holdWorld) handle(path string, handler http.HandlerFunc) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.handlers[path] = handler
+}
+
+func (w *holdWorld) sent(path string) int {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.calls[path]
+}
+
+// tickets lists the tickets for a path, oldest first.
+func (w *holdWorld) tickets(t *testing.T, path string) (ids []string) {
+	t.Helper()
+	require.NoError(t, w.pool.QueryRow(t.Context(), `SELECT ARRAY(SELECT ticket_id FROM calls WHERE path = $1 ORDER BY 1)`, path).Scan(&ids))
+	return ids
+}
+
+// awaitHeld waits until n requests for a path are held, and returns their ticket.
+func (w *holdWorld) awaitHeld(t *testing.T, path string, n int) (id string) {
+	t.Helper()
+	eventually(t, "requests to be held", func() bool {
+		var held int
+		err := w.pool.QueryRow(t.Context(), `SELECT count(*), coalesce(min(ticket_id), '') FROM held_requests JOIN calls USING (ticket_id) WHERE path = $1`,
+			path).Scan(&held, &id)
+		return err == nil && held == n
+	})
+	return id
+}
+
+// postAsync sends a request and returns a channel for its response.
+func postAsync(t *testing.T, p *frontWorld, path string, pairs ...string) <-chan reply {
+	t.Helper()
+	out := make(chan reply, 1)
+	go func() { out <- p.send(t, "POST", path, "amount=5", pairs...) }()
+	return out
+}
+
+// askOnce sends a request that is not held, and returns the ticket that it still waits for.
+func askOnce(t *testing.T, p *frontWorld, path string, pairs ...string) string {
+	t.Helper()
+	r := p.send(t, "POST", path, "amount=5", append(pairs, "Prefer", "wait=0")...)
+	require.Equal(t, http.StatusFailedDependency, r.status, "%s", r.raw)
+	return requireOurs(t, r, approvals.Pending)
+}
+
+func (w *holdWorld) cancel(t *testing.T, id string) {
+	t.Helper()
+	r := w.a.send(t, "POST", "/v1/tickets/"+id+"/cancel", "{}", "Content-Type", "application/json")
+	require.Less(t, r.status, 300, "%s", r.raw)
+	_, state, err := w.a.store.Version(t.Context(), db.Ref{ID: id})
+	require.NoError(t, err)
+	require.Equal(t, approvals.Cancelled, state)
+}

@@ -1,0 +1,267 @@
+package api_test
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"countersign/approvals"
+)
+
+var longBody = strings.Repeat("0123456789", 300_000)
+
+func writeLongBody(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, longBody) }
+
+func dropConnection(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }
+
+func TestHold(t *testing.T) {
+	t.Parallel()
+	w := setupHold(t)
+	for name, test := range map[string]func(*testing.T, *holdWorld){
+		"StreamsWholeResponseWhenApprovedElsewhere": streamsWhenApproved,
+		"SaysStillWaitingAndJoinsUntilCollected":    joinsUntilCollected,
+		"ConcurrentRepeatsShareOneTicket":           joinsConcurrentRepeats,
+		"DifferentRequestsDoNotJoin":                keepsDifferentRequestsApart,
+		"DenialHasTheReason":                        deniesWithReason,
+		"DisconnectCancelsNothing":                  survivesDisconnect,
+		"TruncatedResponseIsAnError":                refusesTruncatedResponse,
+		"UnknownOutcomeIsJoinedForAWindow":          joinsUnknownOutcome,
+		"GeneratedKeysJoin":                         joinsGeneratedKeys,
+		"AllowedCallsWithGeneratedKeysAreSeparate":  keepsAllowedCallsApart,
+		"UnsentCallFreesItsKey":                     retriesUnsentCall,
+		"MultipartBoundaryIsIgnored":                ignoresBoundary,
+		"UpstreamWithoutPresetAnswers202":           answers202WithoutPreset,
+		"StreamOutlastsTheTimeout":                  streamsPastTimeout,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			test(t, w)
+		})
+	}
+}
+
+func streamsWhenApproved(t *testing.T, w *holdWorld) {
+	w.handle("/long", writeLongBody)
+	response := postAsync(t, w.a, "/proxy/api/long")
+	id := w.awaitHeld(t, "/long", 1)
+	w.b.approve(t, id, "bo")
+	r := receive(t, response)
+	require.Equal(t, id, requireTheirs(t, r))
+	require.Len(t, r.raw, len(longBody))
+	require.Equal(t, 1, w.sent("/long"))
+	require.NotEqual(t, id, askOnce(t, w.b, "/proxy/api/long"), "the response was delivered, so this is a new call")
+}
+
+func joinsUntilCollected(t *testing.T, w *holdWorld) {
+	r := w.a.send(t, "POST", "/proxy/api/later", "amount=5", "Prefer", "wait=0")
+	id := requireOurs(t, r, approvals.Pending)
+	require.Equal(t, http.StatusFailedDependency, r.status)
+	for _, want := range []string{"still waiting", "will be sent if approved", publicURL + "/console/t/" + id} {
+		require.Contains(t, string(r.raw), want)
+	}
+	require.Equal(t, id, askOnce(t, w.b, "/proxy/api/later", "X-Request-Id", "second", "Countersign-Justification", "please"))
+	w.a.approve(t, id, "bo")
+	w.a.until(t, id, approvals.Succeeded)
+	r = receive(t, postAsync(t, w.b, "/proxy/api/later"))
+	require.Equal(t, id, requireTheirs(t, r))
+	require.Equal(t, "done", string(r.raw))
+	require.NotEqual(t, id, askOnce(t, w.a, "/proxy/api/later"))
+	require.Equal(t, 1, w.sent("/later"))
+}
+
+func joinsConcurrentRepeats(t *testing.T, w *holdWorld) {
+	var responses []<-chan reply
+	for range 6 {
+		responses = append(responses, postAsync(t, w.a, "/proxy/api/many"), postAsync(t, w.b, "/proxy/api/many"))
+	}
+	id := w.awaitHeld(t, "/many", len(responses))
+	require.Equal(t, []string{id}, w.tickets(t, "/many"))
+	w.a.approve(t, id, "bo")
+	for _, response := range responses {
+		r := receive(t, response)
+		require.Equal(t, id, requireTheirs(t, r))
+		require.Equal(t, "done", string(r.raw))
+	}
+	require.Equal(t, 1, w.sent("/many"))
+}
+
+func keepsDifferentRequestsApart(t *testing.T, w *holdWorld) {
+	const path = "/proxy/api/different"
+	askOnce(t, w.a, path)
+	askOnce(t, w.a, path+"?x=1")
+	askOnce(t, w.a, path, "If-Match", `"7"`)
+	askOnce(t, w.a, path, "Authorization", "Bearer "+w.a.other)
+	askOnce(t, w.a, path, "Idempotency-Key", "order-1")
+	askOnce(t, w.a, path, "Idempotency-Key", "order-2")
+	w.a.send(t, "POST", path, "amount=6", "Prefer", "wait=0")
+	require.Len(t, w.tickets(t, "/different"), 7)
+	r := w.a.send(t, "POST", path, "amount=6", "Idempotency-Key", "order-1")
+	require.Equal(t, http.StatusUnprocessableEntity, r.status, "a key that is reused for another request")
+}
+
+func deniesWithReason(t *testing.T, w *holdWorld) {
+	id := askOnce(t, w.a, "/proxy/api/denied")
+	w.a.decide(t, id, "bo", approvals.Deny)
+	r := receive(t, postAsync(t, w.b, "/proxy/api/denied"))
+	require.Equal(t, http.StatusForbidden, r.status)
+	require.Equal(t, id, requireOurs(t, r, approvals.Denied))
+	require.Contains(t, string(r.raw), "denied by bo: looks right")
+	require.NotEqual(t, id, askOnce(t, w.a, "/proxy/api/denied"), "the denial was delivered")
+}
+
+func survivesDisconnect(t *testing.T, w *holdWorld) {
+	ctx, leave := context.WithCancel(t.Context())
+	defer leave()
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, w.a.url+"/proxy/api/left", strings.NewReader("amount=5"))
+	require.NoError(t, err)
+	request.Header.Set("Authorization", "Bearer "+w.a.key)
+	go func() {
+		if response, err := (&http.Transport{}).RoundTrip(request); err == nil {
+			_ = response.Body.Close()
+		}
+	}()
+	id := w.awaitHeld(t, "/left", 1)
+	leave()
+	w.awaitHeld(t, "/left", 0)
+	w.a.approve(t, id, "bo")
+	w.a.until(t, id, approvals.Succeeded)
+	require.Equal(t, id, requireTheirs(t, receive(t, postAsync(t, w.b, "/proxy/api/left"))))
+	require.Equal(t, 1, w.sent("/left"))
+}
+
+func refusesTruncatedResponse(t *testing.T, w *holdWorld) {
+	w.handle("/truncated", writeLongBody)
+	id := askOnce(t, w.a, "/proxy/api/truncated")
+	w.a.approve(t, id, "bo")
+	w.a.until(t, id, approvals.Succeeded)
+	for range 2 { // clients retry a 502
+		r := receive(t, postAsync(t, w.a, "/proxy/api/truncated"))
+		require.Equal(t, http.StatusBadGateway, r.status)
+		require.Equal(t, id, requireOurs(t, r, approvals.Succeeded))
+	}
+}
+
+func joinsUnknownOutcome(t *testing.T, w *holdWorld) {
+	w.handle("/allowed/lost", dropConnection)
+	var id string
+	for _, p := range []*frontWorld{w.a, w.b, w.a} {
+		r := receive(t, postAsync(t, p, "/proxy/api/allowed/lost"))
+		require.Equal(t, http.StatusGatewayTimeout, r.status)
+		id = requireOurs(t, r, approvals.OutcomeUnknown)
+	}
+	require.Equal(t, 1, w.sent("/allowed/lost"))
+	_, err := w.pool.Exec(t.Context(), `UPDATE ticket_joins SET expires_at = expires_at - interval '1 hour' WHERE ticket_id = $1`, id)
+	require.NoError(t, err)
+	receive(t, postAsync(t, w.a, "/proxy/api/allowed/lost"))
+	require.Equal(t, 2, w.sent("/allowed/lost"), "after the window")
+}
+
+func joinsGeneratedKeys(t *testing.T, w *holdWorld) {
+	const path, key = "/proxy/stripe/refunds", "Idempotency-Key"
+	id := askOnce(t, w.a, path, key, "stripe-node-retry-1")
+	require.Equal(t, id, askOnce(t, w.b, path, key, "0b5e2f6a-8c1d-4e3f-9a7b-5c6d7e8f9a0b"))
+	w.a.approve(t, id, "bo")
+	w.a.until(t, id, approvals.Succeeded)
+	for _, k := range []string{"stripe-node-retry-2", "stripe-node-retry-2", "stripe-node-retry-1"} { // a key replays after the delivery
+		require.Equal(t, id, requireTheirs(t, receive(t, postAsync(t, w.b, path, key, k))))
+	}
+	require.NotEqual(t, id, askOnce(t, w.a, path, key, "stripe-node-retry-3"))
+	require.Equal(t, 1, w.sent("/refunds"))
+}
+
+func keepsAllowedCallsApart(t *testing.T, w *holdWorld) {
+	both := newSignal()
+	w.handle("/allowed/intents", func(_ http.ResponseWriter, r *http.Request) {
+		if w.sent("/allowed/intents") == 2 {
+			both.fire()
+		}
+		select {
+		case <-both.c:
+		case <-r.Context().Done():
+		}
+	})
+	first := postAsync(t, w.a, "/proxy/stripe/allowed/intents", "Idempotency-Key", "stripe-node-retry-a")
+	second := postAsync(t, w.a, "/proxy/stripe/allowed/intents", "Idempotency-Key", "stripe-node-retry-b")
+	require.NotEqual(t, requireTheirs(t, receive(t, first)), requireTheirs(t, receive(t, second)))
+
+	w.handle("/allowed/intents", dropConnection)
+	for _, key := range []string{"stripe-node-retry-c", "stripe-node-retry-d"} {
+		requireOurs(t, receive(t, postAsync(t, w.a, "/proxy/stripe/allowed/intents", "Idempotency-Key", key)), approvals.OutcomeUnknown)
+	}
+	require.Equal(t, 3, w.sent("/allowed/intents"))
+}
+
+func retriesUnsentCall(t *testing.T, w *holdWorld) {
+	const path = "/proxy/api/unsent"
+	first := askOnce(t, w.a, path, "Idempotency-Key", "unsent")
+	w.cancel(t, first)
+	second := askOnce(t, w.b, path, "Idempotency-Key", "unsent")
+	require.NotEqual(t, first, second)
+	w.a.decide(t, second, "bo", approvals.Deny)
+	for range 2 {
+		require.Equal(t, second, requireOurs(t, receive(t, postAsync(t, w.a, path, "Idempotency-Key", "unsent")), approvals.Denied))
+	}
+}
+
+func ignoresBoundary(t *testing.T, w *holdWorld) {
+	for _, upload := range [][2]string{{"aaa", "one"}, {"bbb", "one"}, {"ccc", "two"}} {
+		boundary := upload[0]
+		w.a.send(t, "POST", "/proxy/api/files", "--"+boundary+"\r\n\r\n"+upload[1]+"\r\n--"+boundary+"--\r\n",
+			"Content-Type", "multipart/form-data; boundary="+boundary, "Prefer", "wait=0")
+	}
+	require.Len(t, w.tickets(t, "/files"), 2)
+}
+
+func answers202WithoutPreset(t *testing.T, w *holdWorld) {
+	for range 2 {
+		require.Equal(t, http.StatusAccepted, receive(t, postAsync(t, w.a, "/proxy/plain/plain")).status)
+	}
+	require.Len(t, w.tickets(t, "/plain"), 2)
+}
+
+func streamsPastTimeout(t *testing.T, w *holdWorld) {
+	w.handle("/allowed/watch", func(rw http.ResponseWriter, r *http.Request) {
+		_, _ = io.WriteString(rw, "first ")
+		_ = http.NewResponseController(rw).Flush()
+		time.Sleep(time.Second) // twice the timeout
+		_, _ = io.WriteString(rw, "second")
+		_ = http.NewResponseController(rw).Flush()
+		<-r.Context().Done()
+	})
+	response := w.a.stream(t, "GET", "/proxy/watch/allowed/watch", "")
+	got := make([]byte, len("first second"))
+	_, err := io.ReadFull(response.Body, got)
+	require.NoError(t, err)
+	require.NoError(t, response.Body.Close())
+	w.a.until(t, ticketOf(t, response.Header), approvals.Succeeded) // the stream ends with its client
+}
+
+// The holder's row stays behind when its process dies. A worker waits for the grace period and sends the call.
+func TestE2EHoldOfDeadProcessOnlyDelaysTheCall(t *testing.T) {
+	t.Parallel()
+	w := setupHold(t)
+	id := askOnce(t, w.a, "/proxy/api/orphan")
+	_, err := w.pool.Exec(t.Context(), `INSERT INTO held_requests VALUES ($1, $1, now() + interval '1 hour')`, id)
+	require.NoError(t, err)
+	w.b.approve(t, id, "bo")
+	w.b.until(t, id, approvals.Succeeded)
+	require.Equal(t, 1, w.sent("/orphan"))
+}
+
+func TestE2EHoldRetriesUnreachableUpstreamUnderTheSameKey(t *testing.T) {
+	t.Parallel()
+	w := setupHold(t)
+	w.upstream.Close()
+	var ids []string
+	for range 2 {
+		r := receive(t, postAsync(t, w.a, "/proxy/api/allowed/down", "Idempotency-Key", "down"))
+		require.Equal(t, http.StatusBadGateway, r.status)
+		ids = append(ids, requireOurs(t, r, approvals.Failed))
+	}
+	require.NotEqual(t, ids[0], ids[1])
+}

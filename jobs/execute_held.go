@@ -1,0 +1,32 @@
+package jobs
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"time"
+
+	"countersign/policy"
+)
+
+const (
+	// heldGrace is how long after the approval a job leaves a call to the process that holds its request. That process
+	// may have died.
+	heldGrace = 5 * time.Second
+	// heldSnooze is how soon the job checks again.
+	heldSnooze = 500 * time.Millisecond
+)
+
+// leftToHolder reports whether a client is waiting for this call, at a process that will send it and stream the
+// response. Only requests to upstreams with a preset wait that way. The claim decides who sends, so a wrong result
+// cannot send the call twice.
+func (r *Runner) leftToHolder(ctx context.Context, id string) bool {
+	if !slices.ContainsFunc(r.cfg.Policy().Upstreams, func(u policy.Upstream) bool { return u.Preset != "" }) {
+		return false
+	}
+	held, err := r.cfg.Store.Held(ctx, id, heldGrace)
+	if err != nil {
+		r.log.WarnContext(ctx, "cannot tell whether a client is waiting for a call", slog.String("ticket_id", id), slog.Any("error", err))
+	}
+	return held
+}
