@@ -75,7 +75,7 @@ func (o operations) serveProxy(c echo.Context) error {
 
 // serveHeld holds a request until its call has ended or the hold is over. The response is 2xx only if the upstream's is.
 func (o operations) serveHeld(c echo.Context, x *exchange, f proxyRequest) error {
-	ctx, hold := c.Request().Context(), 45*time.Second
+	ctx, hold := c.Request().Context(), f.upstream.Hold
 	if f.wait.preferred {
 		hold = f.wait.length
 	}

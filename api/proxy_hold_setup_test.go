@@ -28,10 +28,10 @@ people:
   - {name: ana, email: ana@example.com}
   - {name: bo, email: bo@example.com}
 upstreams:
-  - {name: api, base_url: "UPSTREAM", preset: generic, max_response: 1KiB}
+  - {name: api, base_url: "UPSTREAM", preset: generic, max_response: 1KiB, hold: 1m}
   - {name: stripe, base_url: "UPSTREAM", preset: stripe}
   - {name: plain, base_url: "UPSTREAM"}
-  - {name: watch, base_url: "UPSTREAM", preset: generic, timeout: 500ms}
+  - {name: watch, base_url: "UPSTREAM", preset: generic, timeout: 500ms, idle_timeout: 1m}
 rules:
   - {name: allowed, match: {path: "/allowed/{rest...}"}, action: allow}
   - name: change

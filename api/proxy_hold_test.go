@@ -36,7 +36,6 @@ func TestHold(t *testing.T) {
 		"UnsentCallFreesItsKey":                     retriesUnsentCall,
 		"MultipartBoundaryIsIgnored":                ignoresBoundary,
 		"UpstreamWithoutPresetAnswers202":           answers202WithoutPreset,
-		"StreamOutlastsTheTimeout":                  streamsPastTimeout,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

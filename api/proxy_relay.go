@@ -34,7 +34,7 @@ func (o operations) sendTicket(id string) directCall {
 func (o operations) relay(c echo.Context, x *exchange, t approvals.Ticket, upstream policy.Upstream, send directCall) (responded bool) {
 	ctx, cancel := context.WithCancel(c.Request().Context())
 	defer cancel()
-	patience := upstream.Timeout + recordingGrace
+	patience := max(upstream.Timeout, upstream.IdleTimeout) + recordingGrace
 	silence := time.AfterFunc(patience, cancel)
 	defer silence.Stop()
 	s := proxy.NewBuffer()

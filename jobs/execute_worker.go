@@ -62,6 +62,9 @@ type execution struct {
 
 // execute is the worker of the execute job. It makes the ticket's call, then the calls that were queued for its slot.
 func (r *Runner) execute(ctx context.Context, args ExecuteArgs) error {
+	if r.leftToHolder(ctx, args.TicketID) {
+		return river.JobSnooze(heldSnooze)
+	}
 	until := r.cfg.Now().Add(runQueuedFor)
 	freed, err := r.executeLocked(ctx, args.TicketID, nil)
 	r.runQueued(ctx, freed, until)

@@ -138,7 +138,9 @@ func slotsOfPeople() []slot {
 func slotsOfUpstreams() []slot {
 	return []slot{
 		{baseURL("§"), "'https://a:1'|'https://a:65535'|'https://" + letters(253) + "'", "'https://a:0'|'https://a:01'|'https://a:65536'|'https://a:'|'https://a.0x1'|'https://a.1'|'https://[::ffff:1.1.1.1]'|'https:///a'|'https://" + letters(254) + "'"},
-		{upstream("timeout: §"), "100ms|50s", "99ms|51s"},
+		{upstream("timeout: §"), "100ms|15m", "99ms|901s"},
+		{upstream("idle_timeout: §"), "100ms|1h", "99ms|61m"},
+		{upstream("hold: §"), "0s|15m", "901s"},
 		{upstream("max_response: §"), "1|8MiB", "0|8388609"},
 		{upstream("concurrency: §"), "1|10000", "0|10001"},
 		{upstream("breaker: {within: 1s, for: 1s, failures: §}"), "1|1000", "0|1001"},

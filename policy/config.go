@@ -64,7 +64,7 @@ type Server struct {
 	DataDir string
 	// TrustedProxies are the networks of proxies whose X-Forwarded-For header is trusted. Default none.
 	TrustedProxies []netip.Prefix
-	// Drain bounds the wait for work in progress at shutdown. Default one minute.
+	// Drain bounds the wait for work in progress at shutdown. Default one minute; see [Config.DrainTimeout].
 	Drain time.Duration
 	// KeepTickets is how long a ticket can be read after it ended. Default 30 days.
 	KeepTickets time.Duration
@@ -156,8 +156,13 @@ type Upstream struct {
 	Auth *Auth
 	// Methods that may be called. Default all of [Methods].
 	Methods []string
-	// Timeout of one whole exchange. Default 30 s, at most 50 s.
+	// Timeout of one whole exchange. Default 30 s, at most 15 minutes.
 	Timeout time.Duration
+	// IdleTimeout replaces Timeout for a response of unknown length while it is streamed to a client. The default is
+	// Timeout if that is set, and otherwise 5 minutes.
+	IdleTimeout time.Duration
+	// Hold is how long a request waits for its approval, if its client cannot follow a ticket. Default 45 s.
+	Hold time.Duration
 	// Idempotent says that a call may be sent again when its outcome is unknown.
 	Idempotent bool
 	// Receipt sends the upstream a record of who approved each call.

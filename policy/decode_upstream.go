@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"errors"
 	"net/textproto"
 	"net/url"
@@ -20,7 +21,11 @@ import (
 
 const (
 	defaultTimeout  = 30 * time.Second
-	maxTimeout      = 50 * time.Second
+	maxTimeout      = 15 * time.Minute
+	defaultIdle     = 5 * time.Minute
+	maxIdle         = time.Hour
+	defaultHold     = 45 * time.Second
+	maxHold         = 15 * time.Minute
 	defaultResponse = 1 << 20
 	maxResponse     = 8 << 20
 	maxCredentials  = 8
@@ -56,7 +61,7 @@ var (
 
 func (d *decoder) upstream(n ast.Node) {
 	u := upstreamDraft{at: d.At(n)}
-	u.Timeout, u.MaxResponseBytes = defaultTimeout, defaultResponse
+	u.Hold, u.MaxResponseBytes = defaultHold, defaultResponse
 	var methods []yamlfile.Word
 	d.Object(n, "an upstream", yamlfile.Fields{
 		"name":                d.name(&u.name),
@@ -65,6 +70,8 @@ func (d *decoder) upstream(n ast.Node) {
 		"auth":                d.auth(&u.Auth),
 		"methods":             d.Words("methods", &methods),
 		"timeout":             d.Duration(&u.Timeout, 100*time.Millisecond, maxTimeout),
+		"idle_timeout":        d.Duration(&u.IdleTimeout, 100*time.Millisecond, maxIdle),
+		"hold":                d.Duration(&u.Hold, 0, maxHold),
 		"idempotent":          d.Boolean(&u.Idempotent),
 		"receipt":             d.Boolean(&u.Receipt),
 		"max_response":        d.Size(&u.MaxResponseBytes, 1, maxResponse),
@@ -97,6 +104,7 @@ func (d *decoder) upstream(n ast.Node) {
 
 func (d *decoder) finishUpstream(u *upstreamDraft) {
 	u.Name = u.name.Text
+	u.Timeout, u.IdleTimeout = cmp.Or(u.Timeout, defaultTimeout), cmp.Or(u.IdleTimeout, u.Timeout, defaultIdle)
 	if u.base.Text != "" {
 		if text := d.baseURL(u.base, "base_url"); text != "" {
 			u.BaseURL, _ = url.Parse(text) // it has just been parsed

@@ -185,7 +185,7 @@ func mistakesOfUpstreams() []mistake {
 		of("too many credentials", "credentials: ➤["+credentialList(9)+"]", `at most 8 credentials are allowed`),
 		of("status that is a list", "success: [➤[200]]", `a status must be 404, 200-204 or 2xx, not a list`),
 		of("unknown method", "methods: [GET, ➤DELTE]", `unknown method "DELTE" (did you mean "DELETE"?)`),
-		of("timeout too long", "timeout: ➤51s", `timeout must be between 100ms and 50s`),
+		of("timeout too long", "timeout: ➤16m", `timeout must be between 100ms and 15m`),
 		of("answer too large", "max_response: ➤9MiB", `max_response must be between 1 and 8MiB`),
 		of("status out of range", "success: [2xx, ➤600]", `a status must be 404, 200-204 or 2xx`),
 		of("status range upside down", "success: [➤204-200]", `a status must be 404, 200-204 or 2xx`),

@@ -177,6 +177,8 @@ upstreams:
         cache: 1m
     methods: [GET, HEAD, POST, DELETE]
     timeout: 30s
+    idle_timeout: 5m                          # replaces timeout for a watch or an event stream
+    hold: 45s                                 # how long a request waits for its approval
     idempotent: false
     receipt: true                             # send a signed receipt with each call
     max_response: 1MiB

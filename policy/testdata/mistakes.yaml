@@ -35,7 +35,7 @@ upstreams:
   - name: billing
     base_url: https://admin:hunter2@billing.internal/v1
     credentials: {header: Transfer-Encoding, value: env:BILLING_TOKEN, vlaue: hunter2}
-    timeout: 2m
+    timeout: 2h
     timeout: 30s
     idempotent: maybe
   - name: files
