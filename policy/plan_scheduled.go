@@ -22,7 +22,7 @@ func (c *Config) PlanAt(caller Caller, onBehalfOf string, call approvals.Call, n
 	}
 	plan.Reason = fmt.Sprintf("the policy says something else at not_before: %s now, %s then; submit the call closer to that time",
 		c.decider(plan), c.decider(then))
-	plan.Action, plan.Stages, plan.BreakGlass = approvals.ActionDeny, nil, nil
+	plan.Action, plan.Stages, plan.BreakGlass, plan.Grants = approvals.ActionDeny, nil, nil, nil
 	return plan
 }
 
