@@ -14,6 +14,9 @@ import (
 	"countersign/db"
 )
 
+// accessHeader replaces ticketHeader for a call that has an access record. Only the upstream's responses have it.
+const accessHeader = "Countersign-Access-Record"
+
 // respondStored responds with the stored response of a finished ticket, or the reason why there is none. It calls
 // collect before the client can see the end of the response.
 func (o operations) respondStored(c echo.Context, x *exchange, t approvals.Ticket, collect func(whole bool) error) error {
@@ -70,7 +73,11 @@ func (o operations) upstreamHeader(c echo.Context, x *exchange, t approvals.Tick
 		at.Upstream = up.BaseURL
 	}
 	proxy.RewriteLinks(h, status, t.Call, at)
-	h.Set(ticketHeader, t.ID)
+	if x.accessRecord != "" {
+		h.Set(accessHeader, x.accessRecord)
+	} else {
+		h.Set(ticketHeader, t.ID)
+	}
 	return h
 }
 
