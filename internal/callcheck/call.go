@@ -59,6 +59,8 @@ func Call(call approvals.Call, allowed Allowlist) []Problem {
 	}
 	if err := Query(call.Query); err != nil {
 		out = append(out, Problem{Part: PartQuery, Err: err})
+	} else if allowed.Parameter != "" && HasParameter(call.Query, allowed.Parameter) {
+		out = append(out, Problem{Part: PartQuery, Err: fmt.Errorf("the query parameter %s carries the upstream's credential; leave it out", allowed.Parameter)})
 	}
 	return out
 }
@@ -69,6 +71,8 @@ type Allowlist struct {
 	Names []string
 	// Credentials are the headers that carry the upstream's credentials.
 	Credentials []string
+	// Parameter is the query parameter that carries the upstream's credential, or "".
+	Parameter string
 	// Ignored is the upstream's ignore_headers. It overrides Names.
 	Ignored []string
 	Paths   PathOptions

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"net/http"
+	"net/url"
 	"strings"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -36,9 +37,7 @@ func (s *Source) awsSigner(c *policy.AWSAuth, keys aws.Credentials) signer {
 		req.Header.Set(payloadHashHeader, hash)
 		req.Header.Del("X-Amz-Security-Token")
 		signed := req.Clone(req.Context()) // the SDK rewrites the query of the request that it signs
-		if isS3(c.Service) {               // S3 verifies against its own encoding of the path
-			signed.URL.RawPath = httpbinding.EscapePath(signed.URL.Path, false)
-		}
+		signed.URL.Opaque = "//" + req.URL.Host + signedPath(req.URL, c.Service)
 		err = v4.NewSigner().SignHTTP(req.Context(), keys, signed, hash, c.Service, c.Region, s.now(), func(o *v4.SignerOptions) {
 			o.DisableURIPathEscaping = isS3(c.Service)
 		})
@@ -49,6 +48,16 @@ func (s *Source) awsSigner(c *policy.AWSAuth, keys aws.Credentials) signer {
 		_, signature, _ := strings.Cut(req.Header.Get("Authorization"), "Signature=")
 		return secrets(signature, keys.SessionToken, keys.SecretAccessKey), nil
 	}
+}
+
+// signedPath returns the path to sign. S3 verifies against its own encoding of the path, and other services against the
+// path as it is sent.
+func signedPath(u *url.URL, service string) string {
+	if isS3(service) {
+		return httpbinding.EscapePath(u.Path, false)
+	}
+	path, _, _ := strings.Cut(u.RequestURI(), "?")
+	return path
 }
 
 // payloadHash returns the hash of the body. A body in the aws-chunked encoding has a fixed marker instead, by which S3

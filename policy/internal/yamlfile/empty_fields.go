@@ -13,6 +13,10 @@ var mustNotBeEmpty = map[string][]string{
 	"an upstream": {"methods"},
 	"a key":       {"scopes", "networks", "upstreams", "methods"},
 	"login":       {"subject"},
+	"aws":         {"role"},
+	"oauth2":      {"scopes"},
+	"gcp":         {"scopes"},
+	"github_app":  {"repositories", "permissions"},
 	"hours":       {"days"},
 	"an origin":   {"schedule"},
 }
