@@ -1,6 +1,11 @@
 package policy
 
-import "countersign/policy/internal/backtest"
+import (
+	"time"
+
+	"countersign/approvals"
+	"countersign/policy/internal/backtest"
+)
 
 // BacktestConfig says which policies a [Backtest] compares.
 type BacktestConfig struct {
@@ -11,7 +16,7 @@ type BacktestConfig struct {
 }
 
 // Backtest replays recorded calls against a candidate policy. It keeps counts and a few ticket IDs,
-// never the calls. It is not safe for concurrent use.
+// never the calls. The plans of calls that match a budget wait in memory for the report. It is not safe for concurrent use.
 type Backtest struct{ run backtest.Comparison }
 
 // NewBacktest starts a comparison.
@@ -81,9 +86,17 @@ func (c *Config) forBacktest() *backtest.Policy {
 	if c == nil {
 		return nil
 	}
-	out := &backtest.Policy{Plan: c.today, UnknownGroups: c.unknownGroups, Directory: c.directory}
+	out := &backtest.Policy{Plan: c.today, BudgetPlans: c.recordedBudgetPlans, UnknownGroups: c.unknownGroups, Directory: c.directory}
 	for _, r := range c.Rules {
 		out.Rules = append(out.Rules, r.Name)
 	}
 	return out
+}
+
+func (c *Config) recordedBudgetPlans(r Recorded) []approvals.Plan {
+	caller, ok := c.Caller(r.Caller)
+	if !ok {
+		return nil
+	}
+	return c.BudgetPlans(caller, r.OnBehalfOf, r.Call, r.CreatedAt, time.Time{})
 }

@@ -29,7 +29,9 @@ func (d *decoder) checkReach() {
 				before = append(before, r)
 			}
 		}
-		earlier.add(later, j)
+		if later.Budget == nil { // calls beyond a budget reach later rules
+			earlier.add(later, j)
+		}
 		switch by := d.hidden(later, before, &left); len(by) {
 		case 0:
 		case 1:

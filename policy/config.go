@@ -50,6 +50,7 @@ type Config struct {
 	callers     map[string]int
 	upstreams   map[string]int
 	rules       ruleIndex
+	budgetsUsed map[string]string // by rule; what explanations assume
 }
 
 // Server says how the service is reached and run.
@@ -272,6 +273,8 @@ type Rule struct {
 	BreakGlass *approvals.BreakGlass
 	// Confirm is the confirmation that an approval in Slack needs. The default is a dialog.
 	Confirm approvals.Confirm `json:",omitempty"`
+	// Budget limits what an allow rule lets each caller do. Nil means no limit.
+	Budget *Budget `json:",omitempty"`
 	// Success are the statuses that count as success. Nil means the upstream's.
 	Success []StatusRange `json:",omitempty"`
 	// KeyRequired requires an Idempotency-Key, through both the API and the proxy.

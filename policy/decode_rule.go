@@ -29,6 +29,7 @@ func (d *decoder) rule(n ast.Node) {
 	r := ruleDraft{at: d.At(n)}
 	r.ExpiresIn, r.ExecuteWithin = defaultExpires, defaultExecute
 	var distinct, stale, confirm, idempotency, assurance yamlfile.Word
+	var budgetAt yamlfile.Pos
 	d.Object(n, "a rule", yamlfile.Fields{
 		"name":           d.name(&r.name),
 		"match":          d.match(&r),
@@ -43,6 +44,7 @@ func (d *decoder) rule(n ast.Node) {
 		"break_glass":    d.breakGlass(&r),
 		"confirm":        d.Choice(&confirm, "none", "dialog", "modal", "code"),
 
+		"budget":          d.WithPos(&budgetAt, d.budget(&r)),
 		"assurance":       d.Choice(&assurance, "none", "passkey"),
 		"success":         d.WithPos(&r.successAt, d.List("success", d.status(&r.Success))),
 		"idempotency_key": d.WithPos(&r.keyAt, d.Choice(&idempotency, "optional", "required")),
@@ -64,6 +66,7 @@ func (d *decoder) rule(n ast.Node) {
 	if assurance.Text != "" && len(r.stages) == 0 && r.Action != approvals.ActionApprove {
 		d.Problem(assurance.At, "", "assurance applies only to rules with stages")
 	}
+	d.checkBudget(r, budgetAt)
 	d.checkApplies(r, distinct, stale, confirm)
 	r.broken = len(d.Problems) > before
 	d.draft.rules = append(d.draft.rules, r)

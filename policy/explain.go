@@ -18,7 +18,7 @@ type Explanation struct {
 	// Steps are the rules in order, up to the one that decides. It is empty if the call is denied before any rule is
 	// evaluated.
 	Steps []Step `json:"steps"`
-	// Plan is the result of [Config.Plan].
+	// Plan is the result of [Config.Plan], or one of [Config.BudgetPlans].
 	Plan approvals.Plan `json:"plan"`
 	// Record is "access" if the call gets an access record instead of a ticket through the proxy. Otherwise it is "".
 	Record string `json:"record,omitempty"`
@@ -38,8 +38,8 @@ type Step struct {
 	Matched bool `json:"matched"`
 	// Why says why the rule does or does not match. It never quotes the condition.
 	Why string `json:"why"`
-	// Condition is the condition that is false, or the part that cannot be evaluated. Otherwise it is "". Show it only
-	// to people who may read the policy.
+	// Condition is the condition that is false, the part that cannot be evaluated, or the state of the rule's budget.
+	// Otherwise it is "". Show it only to people who may read the policy.
 	Condition string `json:"condition,omitempty"`
 }
 
@@ -78,14 +78,21 @@ type StageExplanation struct {
 const maxSteps = 1000
 
 // Explain returns the plan for a call, the rules evaluated on the way, and who could approve the call now.
+// Budgets count as unused; see [Config.WithBudgetsUsed].
 func (c *Config) Explain(caller Caller, onBehalfOf string, call approvals.Call, now time.Time) Explanation {
+	return c.explain(caller, onBehalfOf, call, now, time.Time{})
+}
+
+func (c *Config) explain(caller Caller, onBehalfOf string, call approvals.Call, now, notBefore time.Time) Explanation {
 	q := c.input(caller, onBehalfOf, call, now)
 	q.CacheResults()
-	out := Explanation{Steps: []Step{}, Plan: c.plan(caller, q), Stages: []StageExplanation{}}
+	plan, budgeted := c.explainBudgets(caller, q, notBefore)
+	out := Explanation{Steps: []Step{}, Plan: plan, Stages: []StageExplanation{}}
 	u, known := c.Upstream(call.Upstream)
 	path, plain := u.splitPath(call.Path)
 	if known && plain && c.MayUse(caller, call.Upstream) && slices.Contains(u.Methods, call.Method) {
 		out.Steps = c.walk(q, c.matchRule(q, u, path), path)
+		c.describeBudgets(out.Steps, budgeted)
 	}
 	out.Unknown = c.unknownGroups(out.Plan)
 	if out.Plan.Action != approvals.ActionDeny {
@@ -178,7 +185,7 @@ func (c *Config) whyNot(i int, q *cel.Input, path []string) (why, condition stri
 func (c *Config) whyFalse(i int, q *cel.Input, template *urlpath.Template, path []string) (why, condition string) {
 	when := c.rules.when[i]
 	if when == nil {
-		return "it does not match this path", ""
+		return c.whyNoMatch(i, q, path)
 	}
 	yes, err := when.Eval(q, i, template, path)
 	switch {
@@ -186,7 +193,7 @@ func (c *Config) whyFalse(i int, q *cel.Input, template *urlpath.Template, path 
 		part, words := when.SplitError(err)
 		return isError + words, part
 	case yes:
-		return "it does not match this path", ""
+		return c.whyNoMatch(i, q, path)
 	}
 	return isFalse, phrase.OneLine(when.Text)
 }

@@ -15,7 +15,7 @@ func (c *Config) ExplainSubmit(caller Caller, onBehalfOf string, call approvals.
 	if why := c.refusal(call); why != "" {
 		return Explanation{Steps: []Step{}, Plan: c.refusedPlan(why), Stages: []StageExplanation{}, Problem: why}
 	}
-	out := c.Explain(caller, onBehalfOf, call, now)
+	out := c.explain(caller, onBehalfOf, call, now, notBefore)
 	if notBefore.After(now) {
 		if plan := c.PlanAt(caller, onBehalfOf, call, now, notBefore); plan.Action == approvals.ActionDeny {
 			return Explanation{Steps: out.Steps, Plan: plan, Stages: []StageExplanation{}}

@@ -34,6 +34,7 @@ type Fixture struct {
 //   - At: the submission time, [FixtureTime] by default.
 //   - Decisions: the [CaseDecision] values to apply to the ticket, in order.
 //   - UserGroups: members of Slack user groups. They replace the fixture's for the same group.
+//   - BudgetUsed: what the caller has already used of each rule's budget.
 type Case = fixtures.Case
 
 // CaseDecision is a Person's Verdict and Comment on the ticket of a [Case]. After is the time since
@@ -119,6 +120,12 @@ func (f Fixture) run(c *Config, one Case) CaseResult {
 	maps.Copy(groups, one.UserGroups)
 	one.UserGroups = groups
 	c = c.withGroupMembers(groups)
+	withUse, err := c.WithBudgetsUsed(one.BudgetUsed)
+	if err != nil {
+		wrong := Difference{Field: "budget_used", Line: one.Line, Want: "an amount for each rule with a budget", Got: err.Error()}
+		return CaseResult{File: f.Name, Line: one.Line, Name: one.Name, Differences: []Difference{wrong}}
+	}
+	c = withUse
 	o := c.outcomeOf(one)
 	out := CaseResult{File: f.Name, Line: one.Line, Name: one.Name, Rule: o.Plan.Rule, Action: o.Plan.Action}
 	out.Differences = o.Compare(one)

@@ -2,6 +2,7 @@ package policy
 
 import (
 	"strings"
+	"time"
 
 	"countersign/policy/internal/fixtures"
 	"countersign/policy/internal/phrase"
@@ -21,7 +22,7 @@ func (c *Config) outcomeOf(one Case) *fixtures.Outcome {
 		o.Refuse(why)
 		return o
 	}
-	o.Plan = c.Plan(caller, o.OnBehalfOf, one.Call, one.At)
+	o.Plan, _ = c.explainBudgets(caller, c.input(caller, o.OnBehalfOf, one.Call, one.At), time.Time{})
 	o.CheckGroups(one, c.unknownGroups(o.Plan))
 	o.Simulate(one, c.directory)
 	return o

@@ -71,6 +71,9 @@ var harmless = map[string][]string{
 		"Rule.Confirm", "Rule.BreakGlass.Announce", "Rule.Stages.Channel", "Rule.Stages.Fallback", "Rule.Stages.Direct", "Rule.Stages.RemindEvery",
 		"Rule.Stages.RemindBackoff", "Rule.Stages.RemindMax", "Rule.Stages.Hours[]", "Rule.Stages.Hours.From", "Rule.Stages.Hours.To",
 	},
+	"only an allow rule has a budget; TestBudgetIsRecheckedBeforeTheSend covers that": {
+		"Rule.Budget", "Rule.Budget.Sum", "Rule.Budget.Max", "Rule.Budget.Per",
+	},
 	"only a ticket has rounds": {"Rule.Stages.Round"},
 	"the caller was who it was when it handed in the call": {
 		"Caller.Keys[]", "Caller.Keys.Name", "Caller.Keys.Hash", "Caller.Keys.Expires", "Caller.Keys.Scopes", "Caller.Keys.Upstreams", "Caller.Keys.Methods",

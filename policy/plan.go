@@ -27,7 +27,7 @@ const (
 // rule matches. onBehalfOf is the person the caller acts for, by name, Slack ID or e-mail address,
 // or "". Like the caller's owners, that person may not decide. Plan also denies an upstream or
 // method that is not allowed, an ambiguous path, and a method override. now is the time of
-// submission, used for conditions and working hours.
+// submission, used for conditions and working hours. Plan skips rules with a budget; see [Config.BudgetPlans].
 func (c *Config) Plan(caller Caller, onBehalfOf string, call approvals.Call, now time.Time) approvals.Plan {
 	return c.plan(caller, c.input(caller, onBehalfOf, call, now))
 }
@@ -76,7 +76,8 @@ func (c *Config) refuse(plan *approvals.Plan, i int, err error) {
 // Today returns what this configuration requires of a ticket's call, which may have been submitted
 // under an older one. It denies the call when its caller is gone. It also denies it when the person
 // it is made for is gone, because under a new name that person could approve it. Time conditions
-// use the ticket's submission time and not_before, as in [Config.PlanAt].
+// use the ticket's submission time and not_before, as in [Config.PlanAt]. A rule with a budget applies
+// only to a ticket that was counted against it.
 func (c *Config) Today(t approvals.Ticket) approvals.Plan {
 	if _, known := PersonOf(c.directory, t.OnBehalfOf); !known {
 		return approvals.Plan{Action: approvals.ActionDeny, Reason: noPerson, PolicyDigest: c.Digest}
@@ -90,7 +91,11 @@ func (c *Config) today(t approvals.Ticket) approvals.Plan {
 	if !ok {
 		return approvals.Plan{Action: approvals.ActionDeny, Reason: noCaller, PolicyDigest: c.Digest}
 	}
-	return c.PlanAt(caller, t.OnBehalfOf, t.Call, t.CreatedAt, t.NotBefore)
+	plan := c.PlanAt(caller, t.OnBehalfOf, t.Call, t.CreatedAt, t.NotBefore)
+	if t.Plan.Budget == nil {
+		return plan
+	}
+	return t.RecheckBudget(c.BudgetPlans(caller, t.OnBehalfOf, t.Call, t.CreatedAt, time.Time{}), plan)
 }
 
 // ruleFor returns the index of the rule that decides a call, or -1, and the error of its condition.
@@ -184,6 +189,8 @@ type ruleIndex struct {
 	loose bool               // some path has capitals, a trailing slash or a format suffix
 	when  []*cel.Condition   // by rule, nil: always
 
+	budgets bool // some rule has a budget
+
 	readHeaders  []int // the rules whose conditions read headers
 	encodedSlash []int // the rules whose paths have %2F
 }
@@ -197,6 +204,7 @@ type route struct {
 	path    urlpath.Template
 	when    *cel.Condition // nil: always
 	allows  bool
+	budget  *Budget // nil: none
 }
 
 func newRuleIndex(rules []ruleDraft) ruleIndex {
@@ -210,6 +218,7 @@ func newRuleIndex(rules []ruleDraft) ruleIndex {
 		if entry.path.HasEncodedSlash() {
 			x.encodedSlash = append(x.encodedSlash, i)
 		}
+		entry.budget, x.budgets = r.Budget, x.budgets || r.Budget != nil
 		x.loose = x.loose || entry.path.NeedsLooseMatch()
 		for _, name := range r.Match.Callers {
 			if entry.callers == nil {
@@ -258,12 +267,14 @@ func (r *route) matches(q *cel.Input, path []string, loose bool) (bool, error) {
 	if r.callers != nil && !r.callers[q.Caller] || !r.path.Fits(path, loose && !r.allows) {
 		return false, nil
 	}
-	if r.when == nil {
-		return true, nil
+	if r.when != nil {
+		yes, err := r.when.Eval(q, r.rule, &r.path, path)
+		if err != nil && r.allows {
+			return false, nil
+		}
+		if !yes {
+			return false, err
+		}
 	}
-	yes, err := r.when.Eval(q, r.rule, &r.path, path)
-	if err != nil && r.allows {
-		return false, nil
-	}
-	return yes, err
+	return r.budget == nil || r.withinBudget(q, path), nil
 }

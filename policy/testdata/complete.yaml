@@ -259,6 +259,16 @@ rules:
     match: {upstream: billing, methods: [GET, HEAD]}
     action: allow
 
+  - name: small-credits                       # calls beyond a budget go on to the next rule
+    match: {upstream: billing, methods: [POST], path: /credits}
+    action: allow
+    budget: {sum: body.amount, max: 5000, per: 24h}
+
+  - name: few-reminders
+    match: {upstream: billing, methods: [POST], path: /reminders}
+    action: allow
+    budget: {calls: 20, per: 1h}
+
   - name: no-accounts-by-jobs
     match: {caller: cleanup-job, path: "/accounts/{rest...}"}
     action: deny

@@ -27,14 +27,17 @@ type Recorded struct {
 type Policy struct {
 	// Plan returns what the configuration requires of a ticket's call at its submission time.
 	Plan func(approvals.Ticket) approvals.Plan
+	// BudgetPlans returns the plans that come before that one if their budget covers the call.
+	BudgetPlans func(Recorded) []approvals.Plan
 	// UnknownGroups lists the Slack user groups that a plan asks and whose members are not known.
 	UnknownGroups func(approvals.Plan) []string
 	Directory     approvals.Directory
 	Rules         []string
 }
 
-func (c *Policy) planRecorded(r Recorded) approvals.Plan {
-	return c.Plan(approvals.Ticket{Caller: r.Caller, OnBehalfOf: r.OnBehalfOf, Call: r.Call, CreatedAt: r.CreatedAt})
+func (c *Policy) planRecorded(r Recorded) options {
+	t := approvals.Ticket{Caller: r.Caller, OnBehalfOf: r.OnBehalfOf, Call: r.Call, CreatedAt: r.CreatedAt}
+	return options{budgeted: c.BudgetPlans(r), next: c.Plan(t)}
 }
 
 // Comparison replays recorded calls. It keeps counts and a few ticket IDs, never the calls. It is not safe for
@@ -47,6 +50,9 @@ type Comparison struct {
 	reached            map[string]bool
 	loads              map[string]*Workload
 	demands            map[demandKey]demand
+
+	budgeted              []*budgetedCall
+	usedBefore, usedAfter windows
 }
 
 // Report is the result of a comparison.
@@ -141,15 +147,26 @@ func New(candidate, current *Policy) *Comparison {
 		candidate: candidate, current: current,
 		changes: make(map[changeKey]*Change), impossible: make(map[[2]string]*Impossible),
 		reached: make(map[string]bool), loads: make(map[string]*Workload), demands: make(map[demandKey]demand),
+		usedBefore: make(windows), usedAfter: make(windows),
 	}
 }
 
 // Add replays one call.
 func (b *Comparison) Add(r Recorded) {
-	before, after := r.Plan, b.candidate.planRecorded(r)
+	before, after := options{next: r.Plan}, b.candidate.planRecorded(r)
 	if b.current != nil {
 		before = b.current.planRecorded(r)
 	}
+	if len(before.budgeted)+len(after.budgeted) > 0 {
+		r.Call = approvals.Call{}
+		b.budgeted = append(b.budgeted, &budgetedCall{recorded: r, before: before, after: after})
+		return
+	}
+	b.addPlans(r, before.next, after.next)
+}
+
+// addPlans counts a call with its plans under both policies.
+func (b *Comparison) addPlans(r Recorded, before, after approvals.Plan) {
 	b.count(r)
 	b.reached[after.Rule] = true
 	if unknown := b.candidate.UnknownGroups(after); len(unknown) > 0 {
@@ -341,6 +358,7 @@ func bareSubmission(r Recorded) approvals.Submission {
 
 // Report summarizes the calls added so far.
 func (b *Comparison) Report() Report {
+	b.settleBudgets()
 	out := b.report
 	out.Changes, out.Impossible, out.Approvals, out.Unreached = []Change{}, []Impossible{}, []Workload{}, []string{}
 	for _, c := range b.changes {

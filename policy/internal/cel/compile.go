@@ -111,13 +111,16 @@ func settle() {
 }
 
 // Compile compiles a condition, or returns its faults.
-func Compile(text string) (c *Condition, faults []Fault) {
+func Compile(text string) (*Condition, []Fault) { return compile(conditions, text, true) }
+
+// compile compiles an expression in an environment. boolean requires that its result is true or false.
+func compile(environment func() (*cel.Env, error), text string, boolean bool) (c *Condition, faults []Fault) {
 	defer func() {
 		if recover() != nil { // a compiler panic is reported as a fault
 			c, faults = nil, []Fault{{Line: 1, Message: "the condition cannot be compiled"}}
 		}
 	}()
-	env, err := conditions()
+	env, err := environment()
 	if err != nil {
 		panic(err) // the environment does not depend on input
 	}
@@ -129,7 +132,7 @@ func Compile(text string) (c *Condition, faults []Fault) {
 	if faults := c.check(); len(faults) > 0 {
 		return nil, faults
 	}
-	if !tree.OutputType().IsExactType(cel.BoolType) {
+	if boolean && !tree.OutputType().IsExactType(cel.BoolType) {
 		message := "the condition must be true or false, it is of type " + cel.FormatCELType(tree.OutputType())
 		return nil, []Fault{{Line: 1, Message: message, Hint: "compare it with something"}}
 	}

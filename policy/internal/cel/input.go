@@ -6,6 +6,7 @@ import (
 
 	"cel.dev/cel-go/cel"
 	"cel.dev/cel-go/common/types"
+	"cel.dev/cel-go/common/types/ref"
 
 	"countersign/approvals"
 	"countersign/policy/internal/urlpath"
@@ -20,6 +21,8 @@ type Input struct {
 	Now        time.Time
 	// PeopleNamed returns the people who have a name or an account.
 	PeopleNamed func(string) []string
+	// WithinBudget reports whether a rule's budget covers an amount. If it is nil, no rule with a budget matches.
+	WithinBudget func(rule int, amount string) bool
 	// route is the template of the rule whose condition is being evaluated, and segments the
 	// path that it matched.
 	route    *urlpath.Template
@@ -109,14 +112,7 @@ func (c *Condition) Eval(q *Input, rule int, route *urlpath.Template, path []str
 }
 
 func (c *Condition) evaluate(q *Input, route *urlpath.Template, path []string) (bool, error) {
-	if q.spent >= maxCostOfCall {
-		return false, errTooCostly
-	}
-	q.route, q.segments = route, path
-	out, details, err := c.program.Eval(q)
-	if cost := details.ActualCost(); cost != nil {
-		q.spent += *cost
-	}
+	out, err := c.run(q, route, path)
 	switch {
 	case err != nil:
 		return false, err
@@ -126,6 +122,19 @@ func (c *Condition) evaluate(q *Input, route *urlpath.Template, path []string) (
 		return false, nil
 	}
 	return false, errNoAnswer
+}
+
+// run evaluates the program and adds its cost to the call's.
+func (c *Condition) run(q *Input, route *urlpath.Template, path []string) (ref.Val, error) {
+	if q.spent >= maxCostOfCall {
+		return nil, errTooCostly
+	}
+	q.route, q.segments = route, path
+	out, details, err := c.program.Eval(q)
+	if cost := details.ActualCost(); cost != nil {
+		q.spent += *cost
+	}
+	return out, err
 }
 
 // Parent implements [cel.Activation]: there is none.

@@ -1,0 +1,68 @@
+package cel
+
+import (
+	"regexp"
+	"strconv"
+
+	"cel.dev/cel-go/common/types"
+	"cel.dev/cel-go/common/types/ref"
+
+	"countersign/policy/internal/urlpath"
+)
+
+const errAmount = inputError("the amount is negative or not a plain number")
+
+// amountForm matches a decimal number that is not negative and that every server reads in the same way.
+var amountForm = regexp.MustCompile(`^(0|[1-9][0-9]{0,23})(\.[0-9]{1,24})?$`)
+
+// IsAmount reports whether a text is an amount of a budget, such as 5000 or 19.99.
+func IsAmount(text string) bool { return amountForm.MatchString(text) }
+
+// Sum is the compiled expression of a budget. It is safe for concurrent use.
+type Sum struct {
+	*Condition
+	// text is set if the expression is always a string, as form.amount is. A string in a JSON body is not an amount.
+	text bool
+}
+
+// CompileSum compiles the expression of a budget, or returns its faults.
+func CompileSum(text string) (*Sum, []Fault) {
+	c, faults := compile(conditions, text, false)
+	if c == nil {
+		return nil, faults
+	}
+	switch kind := c.tree.GetType(c.tree.Expr().ID()).Kind(); kind { //nolint:exhaustive // all others are faults
+	case types.IntKind, types.UintKind, types.DoubleKind, types.DynKind, types.StringKind:
+		return &Sum{Condition: c, text: kind == types.StringKind}, nil
+	}
+	return nil, []Fault{{Line: 1, Message: "the expression must give a number", Hint: "write a field such as body.amount or form.amount"}}
+}
+
+// Amount evaluates the expression to a decimal number that is not negative. Show the error only through
+// [Condition.SplitError].
+func (s *Sum) Amount(q *Input, route *urlpath.Template, path []string) (string, error) {
+	out, err := s.run(q, route, path)
+	if err != nil {
+		return "", err
+	}
+	if amount := s.decimal(out); IsAmount(amount) {
+		return amount, nil
+	}
+	return "", errAmount
+}
+
+func (s *Sum) decimal(v ref.Val) string {
+	switch v := v.(type) {
+	case types.Int:
+		return strconv.FormatInt(int64(v), 10)
+	case types.Uint:
+		return strconv.FormatUint(uint64(v), 10)
+	case types.Double:
+		return strconv.FormatFloat(float64(v), 'f', -1, 64)
+	case types.String:
+		if s.text {
+			return string(v)
+		}
+	}
+	return ""
+}
