@@ -46,6 +46,7 @@ type exchange struct {
 	accessRecord string // the ID of the record, for a call without a ticket
 	requestID    string // the request id, when the response carries the upstream's instead
 	replayed     bool
+	unlogged     bool   // write no log line; see loggedRefusals
 	abort        bool   // abort the connection, so that a partial response does not look complete
 	code         string // the code of the problem that was sent
 	tokenError   string // why a token was rejected; logged, not sent
@@ -142,7 +143,9 @@ func (s *Server) logRequests() echo.MiddlewareFunc {
 		LogResponseSize: true, HandleError: true,
 		LogValuesFunc: func(c echo.Context, v middleware.RequestLoggerValues) error {
 			ctx := c.Request().Context()
-			s.log.LogAttrs(ctx, levelOf(ctx, v), "request", requestAttrs(make([]slog.Attr, 0, 12), c, v, exchangeOf(ctx))...)
+			if x := exchangeOf(ctx); !x.unlogged {
+				s.log.LogAttrs(ctx, levelOf(ctx, v), "request", requestAttrs(make([]slog.Attr, 0, 12), c, v, x)...)
+			}
 			if ctx.Err() != nil && v.Status >= http.StatusInternalServerError {
 				v.Status = statusClientClosed
 			}

@@ -34,6 +34,10 @@ func (c class) name() string {
 // personRate limits the requests of one person. It leaves room for a script that polls.
 var personRate = policy.Rate{N: 1200, Per: time.Minute}
 
+// loggedRefusals limits the log lines for one client's requests over its rate limit. A flood would otherwise fill the
+// log, and other requests would wait for the log's lock. Metrics count every refusal.
+var loggedRefusals = policy.Rate{N: 10, Per: time.Second}
+
 // maxBuckets bounds the rate limit buckets of callers, people and endpoints. Each process counts for itself.
 const maxBuckets = 100_000
 
@@ -52,13 +56,15 @@ func (s *Server) take(b bucket, limit policy.Rate) ratelimit.Result {
 func (s *Server) rateLimit(of class) echo.MiddlewareFunc {
 	return func(next echo.HandlerFunc) echo.HandlerFunc {
 		return func(c echo.Context) error {
-			b, limit := exchangeOf(c.Request().Context()).rateLimitFor(of)
+			x := exchangeOf(c.Request().Context())
+			b, limit := x.rateLimitFor(of)
 			if limit.IsZero() {
 				return next(c)
 			}
 			g := s.take(b, limit)
 			setRateLimitHeaders(c, b.class, limit, g)
 			if !g.Allowed {
+				x.unlogged = !s.take(bucket{"logged refusals", x.principal()}, loggedRefusals).Allowed
 				return rateLimited(b.class, limit, g)
 			}
 			if g.Remaining == 0 {

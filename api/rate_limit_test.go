@@ -187,3 +187,17 @@ func TestConcurrencyLimitRefusesOnlyThatCaller(t *testing.T) {
 	require.NoError(t, conn.Close())
 	eventually(t, "the slot is free again", func() bool { return submit(b.key, "second").status == http.StatusAccepted })
 }
+
+func TestOnlyTenRefusalsASecondAreLogged(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.limit(policy.Limits{Read: policy.Rate{N: 1, Per: time.Hour}})
+	require.Equal(t, http.StatusOK, b.get(t, "/v1/tickets").status)
+	for _, want := range []int{10, 20} {
+		for range 30 {
+			requireProblem(t, b.get(t, "/v1/tickets"), http.StatusTooManyRequests, "quota_exceeded")
+		}
+		require.Equal(t, want, strings.Count(b.logs.String(), `"status":429`))
+		b.clock.move(time.Second)
+	}
+}
