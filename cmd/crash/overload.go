@@ -53,6 +53,11 @@ const cold = "cold"
 // limited is the scenario in which the flooding caller has limits.submit.
 const limited = "limited"
 
+// limitedShare is that limit, as a share of the top rate. The top rate needs full batches. At a low rate a call costs
+// about twice as much, so a tenth of the rate takes a fifth of the processors. The load generator and the refusals take
+// another third.
+const limitedShare = 0.1
+
 // p99Goal is the most that another caller's p99 may be during a flood.
 func (s scenario) p99Goal(quiet time.Duration) time.Duration {
 	if s.name == limited {
@@ -90,7 +95,7 @@ func (c *campaign) overload(ctx context.Context) error {
 		{cold, allowed, fmt.Sprintf("{open: %d}", openAtOnce), times * rate, overFor, nil},
 		{"flood", allowed, fmt.Sprintf("{open: %d}", openAtOnce), times * rate, overFor, nil},
 		{"waiting", waiting, fmt.Sprintf("{open: %d}", openAtOnce), times * rate, overFor, nil},
-		{limited, allowed, fmt.Sprintf("{open: %d, submit: %d/s}", openAtOnce, max(1, int(rate/4))), times * rate, overFor, nil},
+		{limited, allowed, fmt.Sprintf("{open: %d, submit: %d/s}", openAtOnce, max(1, int(rate*limitedShare))), times * rate, overFor, nil},
 		{"connections", allowed, "", rate / 4, strikeFor, c.exhaust},
 		{"disk", allowed, "", rate / 4, strikeFor, c.fillDisk},
 	} {
