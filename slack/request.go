@@ -6,6 +6,7 @@ import (
 	"unicode/utf8"
 
 	"countersign/approvals"
+	"countersign/internal/redact"
 )
 
 // exhibit is the request as approvers see it, with a summary of what is not shown.
@@ -42,8 +43,8 @@ func orEllipsis(text string) string {
 
 // begin renders the request line.
 func (v View) begin(room int) *exhibiting {
-	r := newRedaction(v.Ticket.Plan.Redact)
-	e := &exhibiting{screen: screen{room: room, ordered: true}, call: v.Ticket.Call, redaction: r, clear: !r.unclear}
+	r := redact.New(v.Ticket.Plan.Redact)
+	e := &exhibiting{screen: screen{room: room, ordered: true}, call: v.Ticket.Call, redaction: r, clear: !r.Unclear}
 	e.requestLine(v.address())
 	if e.line = e.out.String(); e.full {
 		e.line += "…"
@@ -110,7 +111,7 @@ type exhibiting struct {
 	// line is the request line, with an ellipsis if that is not all of it.
 	line      string
 	call      approvals.Call
-	redaction redaction
+	redaction redact.Rules
 	clear     bool
 
 	headersShown, headersHidden, queryHidden int
@@ -129,11 +130,11 @@ func (e *exhibiting) requestLine(address string) {
 		return
 	}
 	e.put("?")
-	for _, p := range e.redaction.queryParts(e.call.Query) {
+	for _, p := range e.redaction.QueryParts(e.call.Query) {
 		switch {
-		case !p.hidden:
-			e.write(p.text, asciiLine)
-		case e.put(hiddenValue):
+		case !p.Hidden:
+			e.write(p.Text, asciiLine)
+		case e.put(redact.Marker):
 			e.queryHidden++
 		}
 	}
@@ -144,14 +145,14 @@ func (e *exhibiting) headers() {
 		e.put("\n")
 		e.write(h.Name, asciiLine)
 		e.put(": ")
-		if e.redaction.hidesHeader(h.Name) {
-			e.put(hiddenValue)
+		if e.redaction.HidesHeader(h.Name) {
+			e.put(redact.Marker)
 		} else {
 			e.write(h.Value, oneLine)
 		}
 		switch {
 		case e.full:
-		case e.redaction.hidesHeader(h.Name):
+		case e.redaction.HidesHeader(h.Name):
 			e.headersHidden++
 		default:
 			e.headersShown++
@@ -163,19 +164,19 @@ func (e *exhibiting) body() {
 	if len(e.call.Body) == 0 {
 		return
 	}
-	parts, understood := e.redaction.bodyParts(e.call)
+	parts, understood := e.redaction.BodyParts(e.call)
 	e.clear = e.clear && understood
 	e.put("\n\n")
 	for _, p := range parts {
 		switch {
-		case p.hidden:
-			if e.put(`"` + hiddenValue + `"`) {
+		case p.Hidden:
+			if e.put(`"` + redact.Marker + `"`) {
 				e.bodyHidden++
 			}
-		case !e.literal && isJSON(e.call):
-			e.bodyShown += e.writeJSON(p.text)
+		case !e.literal && redact.IsJSON(e.call):
+			e.bodyShown += e.writeJSON(p.Text)
 		default:
-			e.bodyShown += e.write(p.text, lines)
+			e.bodyShown += e.write(p.Text, lines)
 		}
 	}
 }

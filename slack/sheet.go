@@ -7,6 +7,7 @@ import (
 	"unicode/utf8"
 
 	"countersign/approvals"
+	"countersign/internal/redact"
 )
 
 // Sheet is a whole call and the requester's texts, in parts for a web page to lay out. It is redacted and escaped by
@@ -26,7 +27,7 @@ type Sheet struct {
 	// Obstacle is why the call cannot be approved, or "". It completes "it cannot be approved, because …".
 	Obstacle string
 
-	body []part
+	body []redact.Part
 }
 
 // Piece is a run of text, or a redacted value if Hidden is true.
@@ -58,17 +59,17 @@ func NewSheet(v View) Sheet {
 		BodyBytes: len(call.Body), Account: e.account(), Obstacle: v.defect(e),
 	}
 	if call.Query != "" {
-		out.Query = pieces(e.redaction.queryParts(call.Query), asciiLine)
+		out.Query = pieces(e.redaction.QueryParts(call.Query), asciiLine)
 	}
 	for _, h := range call.Headers {
-		value := Piece{Hidden: e.redaction.hidesHeader(h.Name)}
+		value := Piece{Hidden: e.redaction.HidesHeader(h.Name)}
 		if !value.Hidden {
 			value.Text = inOrder(h.Value, oneLine)
 		}
 		out.Headers = append(out.Headers, SheetHeader{Name: spelled(h.Name, asciiLine), Value: value})
 	}
 	if len(call.Body) > 0 {
-		out.body, _ = e.redaction.bodyParts(call)
+		out.body, _ = e.redaction.BodyParts(call)
 		out.Body = pieces(out.body, lines)
 	}
 	for _, w := range v.writings() {
@@ -79,9 +80,9 @@ func NewSheet(v View) Sheet {
 
 // Readable returns a JSON body with its \u escapes decoded; see [Letters].
 func (s Sheet) Readable() []Piece {
-	read := make([]part, 0, len(s.body))
+	read := make([]redact.Part, 0, len(s.body))
 	for _, p := range s.body {
-		read = append(read, part{text: Letters(p.text), hidden: p.hidden})
+		read = append(read, redact.Part{Text: Letters(p.Text), Hidden: p.Hidden})
 	}
 	return pieces(read, lines)
 }
@@ -102,14 +103,14 @@ func Letters(text string) string {
 	})
 }
 
-func pieces(parts []part, keep charset) []Piece {
+func pieces(parts []redact.Part, keep charset) []Piece {
 	out := make([]Piece, 0, len(parts))
 	for _, p := range parts {
 		switch {
-		case p.hidden:
+		case p.Hidden:
 			out = append(out, Piece{Hidden: true})
-		case p.text != "":
-			out = append(out, Piece{Text: inOrder(p.text, keep)})
+		case p.Text != "":
+			out = append(out, Piece{Text: inOrder(p.Text, keep)})
 		}
 	}
 	return out

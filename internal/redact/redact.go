@@ -1,4 +1,5 @@
-package slack
+// Package redact hides the parts of a call that a rule says people may not see.
+package redact
 
 import (
 	"encoding/json"
@@ -9,23 +10,23 @@ import (
 	"countersign/approvals"
 )
 
-// hiddenValue replaces a redacted value. The card states the number of redactions, so a caller cannot fake one by
+// Marker replaces a redacted value. The card states the number of redactions, so a caller cannot fake one by
 // sending this text.
-const hiddenValue = "[redacted]"
+const Marker = "[redacted]"
 
-// redaction is the parsed form of a plan's Redact rules. Names are case-insensitive.
-type redaction struct {
+// Rules is the parsed form of a plan's Redact rules. Names are case-insensitive.
+type Rules struct {
 	headers, query []string
 	// body holds paths of member names into a JSON body. An empty path is all of it.
 	body [][]string
-	// unclear is set if a rule cannot be parsed. Everything it might cover is then hidden.
-	unclear bool
+	// Unclear is set if a rule cannot be parsed. Everything it might cover is then hidden.
+	Unclear bool
 }
 
-// newRedaction reads rules such as "headers.x-token", "query.token", "body.users.ssn" or
+// New reads rules such as "headers.x-token", "query.token", "body.users.ssn" or
 // "body". A "*" stands for every name; list indexes may be left out.
-func newRedaction(rules []string) redaction {
-	var r redaction
+func New(rules []string) Rules {
+	var r Rules
 	for _, rule := range rules {
 		root, rest, _ := strings.Cut(rule, ".")
 		if i := strings.IndexByte(root, '['); i >= 0 {
@@ -39,7 +40,7 @@ func newRedaction(rules []string) redaction {
 		case "body":
 			r.body = append(r.body, path(rest))
 		default:
-			r.unclear = true
+			r.Unclear = true
 		}
 	}
 	return r
@@ -64,31 +65,32 @@ func path(s string) []string {
 // sensitive are the words that make a header's value a secret whatever the plan says.
 var sensitive = []string{"authorization", "cookie", "token", "secret", "key", "password", "credential"}
 
-func (r redaction) hidesHeader(name string) bool {
+// HidesHeader reports whether the value of a header is hidden.
+func (r Rules) HidesHeader(name string) bool {
 	low := strings.ToLower(name)
-	return r.unclear || slices.ContainsFunc(sensitive, func(word string) bool { return strings.Contains(low, word) }) ||
+	return r.Unclear || slices.ContainsFunc(sensitive, func(word string) bool { return strings.Contains(low, word) }) ||
 		slices.ContainsFunc(r.headers, func(rule string) bool { return rule == "*" || strings.EqualFold(rule, name) })
 }
 
-// part is a run of bytes that is either shown or hidden.
-type part struct {
-	text   string
-	hidden bool
+// Part is a run of bytes that is either shown or hidden.
+type Part struct {
+	Text   string
+	Hidden bool
 }
 
-// queryParts splits a raw query. It hides the value of a name that cannot be decoded, because a rule might cover it.
-func (r redaction) queryParts(raw string) []part {
-	if r.unclear && raw != "" {
-		return []part{{raw, true}}
+// QueryParts splits a raw query. It hides the value of a name that cannot be decoded, because a rule might cover it.
+func (r Rules) QueryParts(raw string) []Part {
+	if r.Unclear && raw != "" {
+		return []Part{{raw, true}}
 	}
 	return pairs(raw, r.query)
 }
 
-func pairs(raw string, names []string) []part {
+func pairs(raw string, names []string) []Part {
 	if len(names) == 0 {
-		return []part{{raw, false}}
+		return []Part{{raw, false}}
 	}
-	var out []part
+	var out []Part
 	for raw != "" {
 		end := strings.IndexAny(raw, "&;") + 1
 		if end == 0 {
@@ -99,10 +101,10 @@ func pairs(raw string, names []string) []part {
 		value := strings.TrimRight(pair, "&;")
 		name, _, found := strings.Cut(value, "=")
 		if !found || !matchesName(name, names) {
-			out = append(out, part{pair, false})
+			out = append(out, Part{pair, false})
 			continue
 		}
-		out = append(out, part{pair[:len(name)+1], false}, part{value[len(name)+1:], true}, part{pair[len(value):], false})
+		out = append(out, Part{pair[:len(name)+1], false}, Part{value[len(name)+1:], true}, Part{pair[len(value):], false})
 	}
 	return out
 }
@@ -119,32 +121,34 @@ func matchesName(raw string, names []string) bool {
 	})
 }
 
-// bodyParts splits a body. If a rule covers the body but the body cannot be parsed, it hides all of it and returns
+// BodyParts splits a body. If a rule covers the body but the body cannot be parsed, it hides all of it and returns
 // false.
-func (r redaction) bodyParts(call approvals.Call) ([]part, bool) {
+func (r Rules) BodyParts(call approvals.Call) ([]Part, bool) {
 	body := string(call.Body)
 	switch {
-	case body == "" || (len(r.body) == 0 && !r.unclear):
-		return []part{{body, false}}, true
-	case r.unclear:
-		return []part{{body, true}}, false
+	case body == "" || (len(r.body) == 0 && !r.Unclear):
+		return []Part{{body, false}}, true
+	case r.Unclear:
+		return []Part{{body, true}}, false
 	case slices.ContainsFunc(r.body, func(p []string) bool { return len(p) == 0 }):
-		return []part{{body, true}}, true
+		return []Part{{body, true}}, true
 	}
 	if spans, ok := jsonSpans(call.Body, r.body); ok {
 		return cutSpans(body, spans), true
 	}
-	if !json.Valid(call.Body) && isForm(call) {
+	if !json.Valid(call.Body) && IsForm(call) {
 		return pairs(body, firsts(r.body)), true
 	}
-	return []part{{body, true}}, false
+	return []Part{{body, true}}, false
 }
 
-func isForm(call approvals.Call) bool {
+// IsForm reports whether a call declares a URL-encoded form.
+func IsForm(call approvals.Call) bool {
 	return contentType(call) == "application/x-www-form-urlencoded"
 }
 
-func isJSON(call approvals.Call) bool {
+// IsJSON reports whether a call declares JSON.
+func IsJSON(call approvals.Call) bool {
 	kind := contentType(call)
 	return kind == "application/json" || strings.HasSuffix(kind, "+json")
 }
@@ -175,12 +179,39 @@ func firsts(paths [][]string) []string {
 
 type span struct{ from, to int }
 
-func cutSpans(body string, spans []span) []part {
-	var out []part
+func cutSpans(body string, spans []span) []Part {
+	var out []Part
 	at := 0
 	for _, s := range spans {
-		out = append(out, part{body[at:s.from], false}, part{body[s.from:s.to], true})
+		out = append(out, Part{body[at:s.from], false}, Part{body[s.from:s.to], true})
 		at = s.to
 	}
-	return append(out, part{body[at:], false})
+	return append(out, Part{body[at:], false})
+}
+
+// Call returns a copy of a call with [Marker] in place of each hidden value. complete is false if a value could not be
+// located, so that more was hidden.
+func (r Rules) Call(call approvals.Call) (out approvals.Call, complete bool) {
+	out = call
+	out.Query, out.Headers = join(r.QueryParts(call.Query), Marker), nil
+	for _, h := range call.Headers {
+		if r.HidesHeader(h.Name) {
+			h.Value = Marker
+		}
+		out.Headers = append(out.Headers, h)
+	}
+	parts, understood := r.BodyParts(call)
+	out.Body = []byte(join(parts, `"`+Marker+`"`))
+	return out, understood && !r.Unclear
+}
+
+func join(parts []Part, marker string) string {
+	var b strings.Builder
+	for _, p := range parts {
+		if p.Hidden {
+			p.Text = marker
+		}
+		b.WriteString(p.Text)
+	}
+	return b.String()
 }

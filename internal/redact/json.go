@@ -1,4 +1,4 @@
-package slack
+package redact
 
 import (
 	"bytes"
@@ -17,6 +17,9 @@ type walker struct {
 	dec   *json.Decoder
 	spans []span
 }
+
+// maxDepth bounds the nesting of a body.
+const maxDepth = 100
 
 var errUnreadable = errors.New("not JSON that can be redacted")
 
