@@ -197,6 +197,8 @@ type CreatedData struct {
 	ExpiresAt      time.Time         `json:"expires_at"`
 	NotBefore      time.Time         `json:"not_before,omitzero"`
 	Supersedes     string            `json:"supersedes,omitempty"`
+	// SummaryDigest is the [Summary.Digest] of the ticket's summary, if its rule has one.
+	SummaryDigest string `json:"summary_hmac,omitempty"`
 }
 
 // Amendment is what a stricter policy adds to a ticket's plan. Roster, Delegates, Live, Excluded and Redact replace the

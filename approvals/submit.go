@@ -82,6 +82,8 @@ type Submission struct {
 	Justification string
 	Metadata      map[string]string
 	Callback      *Callback
+	// Summary is the evaluated summary of the call's rule, or nil.
+	Summary *Summary
 	// NotBefore is the earliest time to send the call. Zero means as soon as it is approved.
 	NotBefore time.Time
 	// Supersedes is the same caller's ticket that this one replaces. The transaction that stores this ticket must close
@@ -157,7 +159,7 @@ func (a Accepted) Open(now time.Time) Transition {
 	if actor == (Actor{}) {
 		actor = Actor{Kind: ActorCaller, Name: s.Caller, Via: "api", Ref: s.Ref}
 	}
-	c := Ticket{Call: s.Call}.change(actor, now)
+	c := Ticket{Call: s.Call, Summary: s.Summary}.change(actor, now)
 	c.ticket.ID = s.ID
 	c.record(EventCreated, Pending, Data{Created: s.created(plan, expires)})
 	if a.grant != nil {
@@ -213,6 +215,7 @@ func (s Submission) created(plan Plan, expires time.Time) *CreatedData {
 		Method: s.Call.Method, Path: s.Call.Path, Query: s.Call.Query,
 		BodyBytes:     len(s.Call.Body),
 		Digest:        s.binding(plan.UpstreamDigest, expires).Digest(),
+		SummaryDigest: s.Summary.Digest(s.Call.Key),
 		Justification: s.Justification, Metadata: s.Metadata, Callback: s.Callback,
 		Plan: plan, ExpiresAt: expires, NotBefore: s.NotBefore, Supersedes: s.Supersedes,
 	}

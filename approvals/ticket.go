@@ -17,6 +17,10 @@ type Ticket struct {
 	Justification string
 	Metadata      map[string]string
 	Callback      *Callback
+	// Summary is what the call does, in its rule's words. Read it with [Ticket.ShownSummary]. SummaryDigest is its
+	// [Summary.Digest], which outlives shredding. Both are zero if the rule has no summary.
+	Summary       *Summary
+	SummaryDigest string
 	// Plan is the plan frozen at submit, plus what escalation tiers and stricter policies have added since.
 	Plan      Plan
 	CreatedAt time.Time
@@ -238,6 +242,7 @@ func (t Ticket) applyCreated(e Event) Ticket {
 	t.Justification, t.Metadata, t.Callback = c.Justification, maps.Clone(c.Metadata), c.Callback
 	t.Call.Upstream, t.Call.Method, t.Call.Path, t.Call.Query = c.Upstream, c.Method, c.Path, c.Query
 	t.Plan, t.ExpiresAt, t.NotBefore, t.Supersedes = c.Plan, c.ExpiresAt, c.NotBefore, c.Supersedes
+	t.SummaryDigest = c.SummaryDigest
 	t.Tiers = make([]int, len(c.Plan.Stages))
 	t.CallbackState = CallbackNone
 	if c.Callback != nil {
@@ -302,10 +307,11 @@ func (t Ticket) refused(actor Actor, tried string, why *Error, now time.Time) (T
 	return c.done(), why
 }
 
-// Folded returns the ticket without the fields that its events do not contain: header and body bytes, the key and the
-// head hash. The result equals the [Replay] of its events.
+// Folded returns the ticket without the fields that its events do not contain: header and body bytes, the summary, the
+// key and the head hash. The result equals the [Replay] of its events.
 func (t Ticket) Folded() Ticket {
 	t.Call.Headers, t.Call.Body, t.Call.Key, t.Head = nil, nil, Key{}, [32]byte{}
+	t.Summary = nil
 	return t
 }
 

@@ -38,8 +38,8 @@ func Trails(ctx context.Context, tx pgx.Tx, box *envelope.Box, after string, lim
 		if err := r.Scan(append(x.Targets(), &x.T.Call.Headers, &x.T.Call.Body, &sealed, &stored, &x.T.Decisions)...); err != nil {
 			return Trail{}, err
 		}
-		openErr := encryption.OpenCall(box, sealed, stored, x.T.ID, &x.T.Call)
-		return Trail{Ticket: x.Ticket(), Sealed: openErr}, nil
+		t, openErr := x.Decrypt(box, sealed, stored)
+		return Trail{Ticket: t, Sealed: openErr}, nil
 	})
 	if err != nil {
 		return nil, pg.Classify(fmt.Errorf("read tickets: %w", err))

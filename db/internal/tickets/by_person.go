@@ -21,11 +21,11 @@ func (s *Store) DecidedBy(ctx context.Context, person string, limit int) ([]appr
 }
 
 // outlineColumns select a ticket with its decisions. They omit the call's headers and body, and the comments.
-const outlineColumns = Columns + `,
+const outlineColumns = listColumns + `,
 	coalesce((SELECT json_agg(json_build_object(
 		'person', d.person, 'for', d.in_place_of, 'verdict', d.verdict, 'stage', d.stage, 'digest', d.digest,
 		'at', d.at, 'groups', d.groups, 'via', d.via, 'ref', d.ref, 'message_ts', d.message_ts,
-		'assertion', CASE WHEN d.assertion IS NOT NULL THEN '{}'::jsonb END) ORDER BY d.seq)
+		'assertion', CASE WHEN d.assertion IS NOT NULL THEN '{}'::jsonb END, 'grant', d.grant_terms) ORDER BY d.seq)
 		FROM decisions d WHERE d.ticket_id = t.id), '[]')`
 
 // fromOpenTickets selects the open tickets. Its condition matches a partial index.
@@ -36,11 +36,7 @@ func (s *Store) queryOutlines(ctx context.Context, op, sql string, args ...any) 
 	if err != nil {
 		return nil, pg.Classify(fmt.Errorf("%s: %w", op, err))
 	}
-	out, err := pgx.CollectRows(rows, func(r pgx.CollectableRow) (approvals.Ticket, error) {
-		var x Row
-		err := r.Scan(append(x.Targets(), &x.T.Decisions)...)
-		return x.Ticket(), err
-	})
+	out, err := pgx.CollectRows(rows, s.scanListed)
 	return out, pg.Classify(err)
 }
 

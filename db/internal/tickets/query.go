@@ -85,9 +85,9 @@ func endedSinceSQL(argument string) string {
 // Tickets lists tickets without the headers and bodies of their calls and without
 // their decisions.
 func (s *Store) Tickets(ctx context.Context, f Filter) (out []approvals.Ticket, err error) {
-	list := listByCaller
+	list := s.listByCaller
 	if f.Caller == "" {
-		list = listAll
+		list = s.listAll
 	}
 	if !f.MayLag {
 		return list(ctx, s.pool, f)
@@ -99,8 +99,8 @@ func (s *Store) Tickets(ctx context.Context, f Filter) (out []approvals.Ticket, 
 	return out, err
 }
 
-func listByCaller(ctx context.Context, pool *pgxpool.Pool, f Filter) ([]approvals.Ticket, error) {
-	rows, err := pool.Query(ctx, `SELECT`+Columns+From+`
+func (s *Store) listByCaller(ctx context.Context, pool *pgxpool.Pool, f Filter) ([]approvals.Ticket, error) {
+	rows, err := pool.Query(ctx, `SELECT`+listColumns+From+`
 		WHERE t.caller = $1 AND ($2::text[] IS NULL OR t.state = ANY($2))
 		AND ($3::timestamptz IS NULL OR t.created_at > $3) AND ($4::timestamptz IS NULL OR t.created_at < $4)
 		AND ($5::timestamptz IS NULL OR (t.created_at, t.id) < ($5, $6))`+endedSinceSQL("$8")+`
@@ -109,13 +109,13 @@ func listByCaller(ctx context.Context, pool *pgxpool.Pool, f Filter) ([]approval
 	if err != nil {
 		return nil, pg.Classify(fmt.Errorf("list tickets: %w", err))
 	}
-	out, err := pgx.CollectRows(rows, scanSummary)
+	out, err := pgx.CollectRows(rows, s.scanListed)
 	return out, pg.Classify(err)
 }
 
 // listAll scans the primary key, because another index would slow every submit.
-func listAll(ctx context.Context, pool *pgxpool.Pool, f Filter) ([]approvals.Ticket, error) {
-	rows, err := pool.Query(ctx, `SELECT`+Columns+From+`
+func (s *Store) listAll(ctx context.Context, pool *pgxpool.Pool, f Filter) ([]approvals.Ticket, error) {
+	rows, err := pool.Query(ctx, `SELECT`+listColumns+From+`
 		WHERE ($1::text[] IS NULL OR t.state = ANY($1))
 		AND ($2::timestamptz IS NULL OR t.created_at > $2) AND ($3::timestamptz IS NULL OR t.created_at < $3)
 		AND t.id < coalesce(nullif($4, ''), '~')`+endedSinceSQL("$6")+` -- behind every id
@@ -124,15 +124,8 @@ func listAll(ctx context.Context, pool *pgxpool.Pool, f Filter) ([]approvals.Tic
 	if err != nil {
 		return nil, pg.Classify(fmt.Errorf("list tickets: %w", err))
 	}
-	out, err := pgx.CollectRows(rows, scanSummary)
+	out, err := pgx.CollectRows(rows, s.scanListed)
 	return out, pg.Classify(err)
-}
-
-// scanSummary scans [Columns].
-func scanSummary(r pgx.CollectableRow) (approvals.Ticket, error) {
-	var x Row
-	err := r.Scan(x.Targets()...)
-	return x.Ticket(), err
 }
 
 // Events reads, in order, up to limit events of a ticket whose sequence number is above after. The error has

@@ -14,20 +14,29 @@ import (
 
 var insertTickets = pg.NewBulk(`INSERT INTO tickets
 	(id, version, state, caller, created_at, updated_at, expires_at, stage, stage_since, paused_us, tiers, reminders,
-	 wake_at, approved_at, execute_by, epoch, finished_at, problem, callback_state, callback_seq, refusals, head_hash, stalled, amended_plan, grant_state)
+	 wake_at, approved_at, execute_by, epoch, finished_at, problem, callback_state, callback_seq, refusals, head_hash, stalled, amended_plan,
+	 grant_state, summary_hmac, summary)
 	SELECT id, version, state, caller, created_at, created_at, expires_at, 0, created_at, 0, tiers::int[], 0,
-	 wake_at, approved_at, execute_by, 0, finished_at, problem, callback_state, callback_seq, 0, head_hash, stalled, amended_plan, grant_state
+	 wake_at, approved_at, execute_by, 0, finished_at, problem, callback_state, callback_seq, 0, head_hash, stalled, amended_plan,
+	 grant_state, summary_hmac, summary
 	FROM $rows`, `
 	id text, version bigint, state text, caller text, created_at timestamptz, expires_at timestamptz, tiers text,
 	wake_at timestamptz, approved_at timestamptz, execute_by timestamptz, finished_at timestamptz, problem jsonb,
-	callback_state text, callback_seq bigint, head_hash bytea, stalled jsonb, amended_plan jsonb, grant_state jsonb`)
+	callback_state text, callback_seq bigint, head_hash bytea, stalled jsonb, amended_plan jsonb,
+	grant_state jsonb, summary_hmac text, summary bytea`)
 
 // queueTicketInsert inserts a new ticket. submitted is its plan before any escalation at opening.
-func queueTicketInsert(tx *Tx, t approvals.Ticket, submitted approvals.Plan) {
+func (s *Store) queueTicketInsert(tx *Tx, t approvals.Ticket, submitted approvals.Plan) error {
+	summary, err := encryption.SealSummary(s.box, t)
+	if err != nil {
+		return err
+	}
 	tx.AddRow(insertTickets,
 		t.ID, t.Version, string(t.State), t.Caller, t.CreatedAt, t.ExpiresAt, pg.IntArray(t.Tiers),
 		pg.Null(t.WakeAt), pg.Null(t.ApprovedAt), pg.Null(t.ExecuteBy), pg.Null(t.FinishedAt), pg.OptionalJSON(t.Problem),
-		string(t.CallbackState), t.CallbackSeq, t.Head[:], pg.OptionalJSON(t.Stalled), changedPlan(submitted, t.Plan), pg.OptionalJSON(t.Grant))
+		string(t.CallbackState), t.CallbackSeq, t.Head[:], pg.OptionalJSON(t.Stalled), changedPlan(submitted, t.Plan),
+		pg.OptionalJSON(t.Grant), pg.NullText(t.SummaryDigest), summary)
+	return nil
 }
 
 var updateTickets = pg.NewBulk(`UPDATE tickets t SET

@@ -18,7 +18,10 @@ const Columns = `
 	t.released_at, t.epoch, t.claimed_by, t.execution_started_at, t.finished_at, t.cancel_requested_at, t.superseded_by, t.shredded_at,
 	t.result, t.problem, t.callback_state, t.callback_seq, t.refusals, t.viewers, t.grant_state, t.head_hash,
 	c.upstream, c.method, c.path, c.query, c.digest, c.on_behalf_of, c.justification, c.metadata, c.callback_url,
-	c.callback_events, c.callback_payload, c.not_before, c.supersedes, coalesce(t.amended_plan, c.plan)`
+	c.callback_events, c.callback_payload, c.not_before, c.supersedes, coalesce(t.amended_plan, c.plan), t.summary_hmac, t.summary`
+
+// listColumns add the key of a ticket that has a summary to Columns. scanListed reads them.
+const listColumns = Columns + `, CASE WHEN t.summary IS NOT NULL THEN ` + encryption.KeyOf + ` END`
 
 // FullColumns add the headers, the body and the decisions to Columns. ScanFull reads them.
 const FullColumns = Columns + `, c.headers, c.body, c.sealed, ` + encryption.KeyOf + `,
@@ -40,7 +43,8 @@ type Row struct {
 	callbackPayload     string
 	events              []approvals.EventType
 	times               [9]*time.Time
-	texts               [3]*string
+	texts               [4]*string
+	summary             []byte // encrypted
 }
 
 // Targets returns the scan targets for Columns.
@@ -53,6 +57,7 @@ func (r *Row) Targets() []any {
 		&t.Result, &t.Problem, &t.CallbackState, &t.CallbackSeq, &t.Refusals, &t.Viewers, &t.Grant, &r.head,
 		&t.Call.Upstream, &t.Call.Method, &t.Call.Path, &t.Call.Query, &t.Digest, &t.OnBehalfOf, &t.Justification,
 		&t.Metadata, &r.callbackURL, &r.events, &r.callbackPayload, &r.times[7], &r.texts[2], &t.Plan,
+		&r.texts[3], &r.summary,
 	}
 }
 
@@ -69,7 +74,7 @@ func (r *Row) Ticket() approvals.Ticket {
 			*to = r.times[i].UTC()
 		}
 	}
-	for i, to := range []*string{&t.Worker, &t.SupersededBy, &t.Supersedes} {
+	for i, to := range []*string{&t.Worker, &t.SupersededBy, &t.Supersedes, &t.SummaryDigest} {
 		if r.texts[i] != nil {
 			*to = *r.texts[i]
 		}
@@ -103,7 +108,7 @@ func (r *Row) Ticket() approvals.Ticket {
 	return t
 }
 
-// ScanFull scans FullColumns followed by more, and decrypts the call's headers and body.
+// ScanFull scans FullColumns followed by more, and decrypts the call's headers and body and the summary.
 func ScanFull(box *envelope.Box, r pgx.Row, more ...any) (approvals.Ticket, audit.Hash, error) {
 	var x Row
 	var sealed []byte
@@ -112,8 +117,35 @@ func ScanFull(box *envelope.Box, r pgx.Row, more ...any) (approvals.Ticket, audi
 	if err := r.Scan(append(targets, more...)...); err != nil {
 		return approvals.Ticket{}, audit.Hash{}, err
 	}
-	if err := encryption.OpenCall(box, sealed, wrappedKey, x.T.ID, &x.T.Call); err != nil {
+	t, err := x.Decrypt(box, sealed, wrappedKey)
+	if err != nil {
 		return approvals.Ticket{}, audit.Hash{}, err
 	}
-	return x.Ticket(), audit.Hash(x.head), nil
+	return t, audit.Hash(x.head), nil
+}
+
+// Decrypt is [Row.Ticket] with the call and the summary decrypted. With an error, it returns the rest of the ticket.
+func (r *Row) Decrypt(box *envelope.Box, sealedCall []byte, wrappedKey encryption.KeptKey) (approvals.Ticket, error) {
+	err := encryption.OpenCall(box, sealedCall, wrappedKey, r.T.ID, &r.T.Call)
+	t := r.Ticket()
+	if err == nil {
+		err = encryption.OpenSummary(r.summary, t.Call.Key, &t)
+	}
+	return t, err
+}
+
+// scanListed scans listColumns, followed by the decisions if the query selects them. A summary that cannot be decrypted
+// is left out, so that one damaged row does not fail a list. Reading that ticket reports the damage.
+func (s *Store) scanListed(r pgx.CollectableRow) (approvals.Ticket, error) {
+	var x Row
+	var wrappedKey encryption.KeptKey
+	targets := append(x.Targets(), &wrappedKey, &x.T.Decisions)
+	if err := r.Scan(targets[:len(r.FieldDescriptions())]...); err != nil {
+		return approvals.Ticket{}, err
+	}
+	t := x.Ticket()
+	if key, err := encryption.Unwrap(s.box, wrappedKey, t.ID); err == nil {
+		_ = encryption.OpenSummary(x.summary, key, &t)
+	}
+	return t, nil
 }

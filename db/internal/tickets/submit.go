@@ -190,7 +190,9 @@ func (s *Store) insertTicket(ctx context.Context, tx *Tx, p *submission, opened 
 	c := &Change{outcome: outcome{Transition: opened, Entries: entries}}
 	p.res.Ticket = c.after()
 	plan := opened.Events[0].Data.Created.Plan
-	queueTicketInsert(tx, p.res.Ticket, plan)
+	if err := s.queueTicketInsert(tx, p.res.Ticket, plan); err != nil {
+		return err
+	}
 	if err := s.queueCall(tx, p.res.Ticket, plan); err != nil {
 		return err
 	}

@@ -1,0 +1,1 @@
+ALTER TABLE tickets DROP COLUMN IF EXISTS summary, DROP COLUMN IF EXISTS summary_hmac;
