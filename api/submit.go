@@ -125,10 +125,11 @@ func (o operations) prepare(ctx context.Context, x *exchange, body SubmitRequest
 // planSubmit evaluates the policy for a submission from the API or the proxy.
 func (o operations) planSubmit(x *exchange, submission approvals.Submission, key db.IdempotencyKey) db.SubmitRequest {
 	now := o.now()
+	plan := x.config.PlanAt(x.caller, submission.OnBehalfOf, submission.Call, now, submission.NotBefore)
+	submission.Summary = x.config.Summarize(plan, submission, now)
 	return db.SubmitRequest{
 		Submission: submission, Key: key, Directory: x.config.Directory().At(now),
-		Plan:  x.config.PlanAt(x.caller, submission.OnBehalfOf, submission.Call, now, submission.NotBefore),
-		Quota: x.caller.Limits.Open, Traceparent: x.trace,
+		Plan: plan, Quota: x.caller.Limits.Open, Traceparent: x.trace,
 	}
 }
 

@@ -74,6 +74,7 @@ func (v *visit) changed(t approvals.Ticket, typed draft) (db.SubmitRequest, erro
 			plan.Excluded = append(slices.Clone(plan.Excluded), name)
 		}
 	}
+	s.Summary = v.config.Summarize(plan, s, v.now)
 	return db.SubmitRequest{Submission: s, Plan: plan, Directory: v.dir(), Key: changeKey(t, typed)}, nil
 }
 
@@ -112,7 +113,7 @@ func (v *visit) rewritten(t approvals.Ticket, typed draft) (policy.Caller, appro
 			return refuse(approvals.CodeInvalid, "the body is not valid JSON: "+why)
 		}
 	}
-	if err := v.c.CheckCall(call.Path, call.Query, call.Headers); err != nil {
+	if err := v.c.CheckCall(upstream.Allowlist().HookPath(call.Path), call.Query, call.Headers); err != nil {
 		return refuse(approvals.CodeInvalid, err.Error())
 	}
 	return caller, call, nil

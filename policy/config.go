@@ -259,6 +259,8 @@ type Rule struct {
 	Reason string
 	// Redact lists the parts of a call that are hidden from people; see [approvals.Plan].
 	Redact []string
+	// Summary tells people what a call does. Nil means that they see only the call.
+	Summary *Summary `json:",omitempty"`
 	// ExpiresIn bounds the time for all decisions. Default 24 h; 1 s to 30 d.
 	ExpiresIn time.Duration
 	// ExecuteWithin bounds the time between approval and call. Default 15 m; 1 s to 24 h.

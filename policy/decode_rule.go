@@ -30,11 +30,13 @@ func (d *decoder) rule(n ast.Node) {
 	r.ExpiresIn, r.ExecuteWithin = defaultExpires, defaultExecute
 	var distinct, stale, confirm, idempotency, assurance yamlfile.Word
 	var budgetAt yamlfile.Pos
+	summary := summaryDecoder{decoder: d}
 	d.Object(n, "a rule", yamlfile.Fields{
 		"name":           d.name(&r.name),
 		"match":          d.match(&r),
 		"action":         d.Word(&r.action),
 		"reason":         d.reason(&r.Reason),
+		"summary":        summary.decode,
 		"redact":         d.redact(&r.Redact),
 		"expires_in":     d.Duration(&r.ExpiresIn, time.Second, maxExpires),
 		"execute_within": d.Duration(&r.ExecuteWithin, time.Second, maxExecute),
@@ -51,7 +53,7 @@ func (d *decoder) rule(n ast.Node) {
 		"sensitive":       d.WithPos(&r.sensitiveAt, d.Boolean(&r.Sensitive)),
 	}, "name", "match")
 	r.KeyRequired = idempotency.Text == "required"
-	r.Name = r.name.Text
+	r.Name, r.Summary = r.name.Text, summary.finish(&r)
 	if distinct.Text == "stage" {
 		r.Distinct = approvals.DistinctStage
 	}

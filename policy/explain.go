@@ -22,6 +22,8 @@ type Explanation struct {
 	Plan approvals.Plan `json:"plan"`
 	// Record is "access" if the call gets an access record instead of a ticket through the proxy. Otherwise it is "".
 	Record string `json:"record,omitempty"`
+	// Summary is the result of [Config.Summarize].
+	Summary *approvals.Summary `json:"summary,omitempty"`
 	// Stages explain the stages of the plan.
 	Stages []StageExplanation `json:"stages"`
 	// Problem says why no ticket could be opened with this plan, for example too few approvers. Otherwise it is "".
@@ -94,9 +96,11 @@ func (c *Config) explain(caller Caller, onBehalfOf string, call approvals.Call, 
 		out.Steps = c.walk(q, c.matchRule(q, u, path), path)
 		c.describeBudgets(out.Steps, budgeted)
 	}
+	s := approvals.Submission{Caller: caller.Name, OnBehalfOf: onBehalfOf, Call: call}
+	out.Summary = c.Summarize(out.Plan, s, now)
 	out.Unknown = c.unknownGroups(out.Plan)
 	if out.Plan.Action != approvals.ActionDeny {
-		c.explainStages(&out, approvals.Submission{Caller: caller.Name, OnBehalfOf: onBehalfOf, Call: call}, now)
+		c.explainStages(&out, s, now)
 	}
 	return out
 }

@@ -74,6 +74,9 @@ var harmless = map[string][]string{
 	"only an allow rule has a budget; TestBudgetIsRecheckedBeforeTheSend covers that": {
 		"Rule.Budget", "Rule.Budget.Sum", "Rule.Budget.Max", "Rule.Budget.Per",
 	},
+	"a ticket keeps the summary that people were shown": {
+		"Rule.Summary", "Rule.Summary.Title", "Rule.Summary.Fields[]", "Rule.Summary.Fields.Label", "Rule.Summary.Fields.Value",
+	},
 	"only a ticket has rounds": {"Rule.Stages.Round"},
 	"the caller was who it was when it handed in the call": {
 		"Caller.Keys[]", "Caller.Keys.Name", "Caller.Keys.Hash", "Caller.Keys.Expires", "Caller.Keys.Scopes", "Caller.Keys.Upstreams", "Caller.Keys.Methods",

@@ -191,8 +191,9 @@ type ruleIndex struct {
 
 	budgets bool // some rule has a budget
 
-	readHeaders  []int // the rules whose conditions read headers
-	encodedSlash []int // the rules whose paths have %2F
+	readHeaders  []int          // the rules whose conditions read headers
+	encodedSlash []int          // the rules whose paths have %2F
+	summaries    map[string]int // the rules that have a summary, by name
 }
 
 type ruleKey struct{ upstream, method string }
@@ -208,7 +209,7 @@ type route struct {
 }
 
 func newRuleIndex(rules []ruleDraft) ruleIndex {
-	x := ruleIndex{named: make(map[ruleKey][]route), any: make(map[string][]route)}
+	x := ruleIndex{named: make(map[ruleKey][]route), any: make(map[string][]route), summaries: make(map[string]int)}
 	for i, r := range rules {
 		entry := route{rule: i, path: r.route, when: r.when.Condition, allows: r.Action == approvals.ActionAllow}
 		x.paths, x.when = append(x.paths, entry.path), append(x.when, entry.when)
@@ -219,6 +220,9 @@ func newRuleIndex(rules []ruleDraft) ruleIndex {
 			x.encodedSlash = append(x.encodedSlash, i)
 		}
 		entry.budget, x.budgets = r.Budget, x.budgets || r.Budget != nil
+		if r.Summary != nil {
+			x.summaries[r.Name] = i
+		}
 		x.loose = x.loose || entry.path.NeedsLooseMatch()
 		for _, name := range r.Match.Callers {
 			if entry.callers == nil {

@@ -282,6 +282,9 @@ rules:
       callers: [payroll-bot, cleanup-job]
       when: 'query.hard == "true"'
     redact: [body.ssn, headers.x-token]
+    summary:                                  # what approvers read first
+      title: "Erase customer {{ vars.id }}"
+      fields: {Reason: body.reason}
     expires_in: 3d
     execute_within: 15m
     distinct: stage                           # one person may approve both stages

@@ -23,10 +23,11 @@ const variableHint = "variables and templates are not expanded: fill in the valu
 var placeholderPattern = regexp.MustCompile(`\$\{[^}]{1,64}\}|\$\(\w{1,64}\)|\$env:\w+|\$[A-Z_][A-Z0-9_]+\b|\{\{[^}]{1,64}\}\}|%[A-Z_]{4,64}%`)
 
 // warnVariable warns about a value that has a placeholder in it. If the value turns out to be
-// invalid, the problem's hint names the placeholder instead. Paths and conditions have their own checks.
+// invalid, the problem's hint names the placeholder instead. Paths, conditions and the titles of
+// summaries have their own checks.
 func (d *Decoder) warnVariable(n ast.Node) {
 	text, ok := n.(*ast.StringNode)
-	if !ok || d.Fixture || d.Label == "path" || d.Label == conditionField || !strings.ContainsAny(text.Value, "${%") {
+	if !ok || d.Fixture || d.Label == "path" || d.Label == "title" || d.Label == conditionField || !strings.ContainsAny(text.Value, "${%") {
 		return
 	}
 	if mayBeSecret(d.Label) && !strings.HasPrefix(text.Value, ExecPrefix) {

@@ -1,0 +1,143 @@
+package policy
+
+import (
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/goccy/go-yaml/ast"
+
+	"countersign/approvals"
+	"countersign/policy/internal/cel"
+	"countersign/policy/internal/phrase"
+	"countersign/policy/internal/yamlfile"
+)
+
+const (
+	maxSummaryFields = 10
+	maxSummaryLabel  = 40 // characters
+)
+
+// summaryDecoder decodes the summary of one rule.
+type summaryDecoder struct {
+	*decoder
+	out *Summary
+	// vars are the path variables that the expressions name.
+	vars []yamlfile.Word
+}
+
+func (d *summaryDecoder) decode(n ast.Node) {
+	d.out = &Summary{}
+	d.Object(n, "summary", yamlfile.Fields{"title": d.title, "fields": d.fields}, "title")
+}
+
+// finish checks the path variables, which are known only once the whole rule is read, and returns the summary.
+func (d *summaryDecoder) finish(r *ruleDraft) *Summary {
+	if r.path.Text != "" && !r.route.IsSet {
+		return d.out // the path is invalid
+	}
+	known := r.route.Variables()
+	for _, use := range d.vars {
+		if !slices.Contains(known, use.Text) {
+			d.Problem(use.At, phrase.DidYouMean(use.Text, known), "the rule's path has no variable %q", phrase.Shorten(use.Text))
+		}
+	}
+	return d.out
+}
+
+// source returns the text of a title or an expression.
+func (d *summaryDecoder) source(n ast.Node) (string, bool) {
+	text, ok := d.TextOf(n)
+	switch {
+	case !ok:
+	case strings.TrimSpace(text) == "":
+		d.Problem(d.At(n), "", "%s is empty", d.Label)
+	case len(text) > cel.MaxCondition:
+		d.Problem(d.At(n), "", "%s is longer than %s", d.Label, yamlfile.FormatSize(cel.MaxCondition))
+	default:
+		d.WarnCutAtHash(n)
+		return text, true
+	}
+	return "", false
+}
+
+func (d *summaryDecoder) title(n ast.Node) {
+	if m, ok := n.(*ast.MappingNode); ok && m.IsFlowStyle {
+		d.Problem(d.At(n), "put the title in quotes", "YAML reads a title that begins with { as a mapping")
+		return
+	}
+	text, ok := d.source(n)
+	if !ok {
+		return
+	}
+	d.out.Title = text
+	place := d.Locate(n, text)
+	for at := 0; ; {
+		literal, rest, found := strings.Cut(text[at:], "{{")
+		d.out.texts = append(d.out.texts, strings.ReplaceAll(literal, "\n", " "))
+		if !found {
+			break
+		}
+		at = len(text) - len(rest)
+		end := indexOutsideLiterals(rest, func(s string) bool { return strings.HasPrefix(s, "}}") })
+		if end < 0 {
+			d.Problem(positionIn(place, text[:at-2], 1, 0), "close it with }}", "the title has an unclosed {{")
+			return
+		}
+		d.out.title = append(d.out.title, d.expression(place, text[:at], rest[:end]))
+		at += end + 2
+	}
+	if utf8.RuneCountInString(strings.Join(d.out.texts, "")) > maxTitle {
+		d.Problem(d.At(n), "move details to fields", "the title has more than %d characters besides its expressions", maxTitle)
+	}
+}
+
+func (d *summaryDecoder) fields(n ast.Node) {
+	d.Mapping(n, func(label string, at yamlfile.Pos, value ast.Node) {
+		if strings.TrimSpace(label) == "" || utf8.RuneCountInString(label) > maxSummaryLabel || strings.ContainsFunc(label, unicode.IsControl) {
+			d.Problem(at, "", "a label is one line of 1 to %d characters", maxSummaryLabel)
+			return
+		}
+		d.Label = "the field " + label
+		text, ok := d.source(value)
+		if !ok {
+			return
+		}
+		if strings.HasPrefix(text, "{{") {
+			d.Problem(d.At(value), "remove {{ and }}", "the value of a field is an expression, not a template")
+			return
+		}
+		d.out.Fields = append(d.out.Fields, approvals.SummaryField{Label: label, Value: text})
+		d.out.fields = append(d.out.fields, d.expression(d.Locate(value, text), "", text))
+	})
+	if len(d.out.Fields) > maxSummaryFields {
+		d.Problem(d.At(n), "", "the summary has %d fields, at most %d are allowed", len(d.out.Fields), maxSummaryFields)
+	}
+}
+
+// expression compiles the text that follows before in a YAML string. It returns nil if it reports a problem.
+func (d *summaryDecoder) expression(place yamlfile.StringPos, before, text string) *cel.Expression {
+	if strings.TrimSpace(text) == "" {
+		d.Problem(positionIn(place, before, 1, 0), "", "there is no expression between {{ and }}")
+		return nil
+	}
+	e, faults := cel.CompileExpression(text)
+	for _, f := range faults {
+		d.Problem(positionIn(place, before, f.Line, f.Col), f.Hint, "%s", f.Message)
+	}
+	if e != nil {
+		for _, use := range e.Vars {
+			d.vars = append(d.vars, yamlfile.Word{Text: use.Name, At: positionIn(place, before, use.Line, use.Col)})
+		}
+	}
+	return e
+}
+
+// positionIn locates a line and column of the text that follows before in a YAML string.
+func positionIn(place yamlfile.StringPos, before string, line, col int) yamlfile.Pos {
+	if line == 1 {
+		col += utf8.RuneCountInString(before[strings.LastIndex(before, "\n")+1:])
+	}
+	return place.Pos(line+strings.Count(before, "\n"), col)
+}

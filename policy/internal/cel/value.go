@@ -1,0 +1,130 @@
+package cel
+
+import (
+	"errors"
+	"strconv"
+	"strings"
+	"sync"
+
+	"cel.dev/cel-go/cel"
+	celast "cel.dev/cel-go/common/ast"
+	"cel.dev/cel-go/common/operators"
+	"cel.dev/cel-go/common/types"
+
+	"countersign/policy/internal/urlpath"
+)
+
+// Expression is a compiled expression of a summary. It is safe for concurrent use.
+type Expression struct {
+	*Condition
+	// Shows lists the values of the call that the result shows unchanged or only reformatted, such as ["body", "amount"].
+	Shows [][]string
+	// field is set if the expression only names a field. money is set if its result always comes from money().
+	field, money bool
+}
+
+// Value is the result of an [Expression].
+type Value struct {
+	Text string
+	// Whole is false if Text was cut, or is a list or an object.
+	Whole bool
+	// Number is the decimal value of a number or of money, and otherwise "". Currency is set for money.
+	Number, Currency string
+}
+
+// summaries returns the environment of summaries: that of conditions, and the formatting functions.
+var summaries = sync.OnceValues(func() (*cel.Env, error) {
+	env, err := conditions()
+	if err != nil {
+		return nil, err
+	}
+	return env.Extend(formatFunctions()...)
+})
+
+// asExpression rewords a message about a condition.
+var asExpression = strings.NewReplacer("a condition", "an expression", "condition", "expression")
+
+// CompileExpression compiles an expression of a summary, or returns its faults.
+func CompileExpression(text string) (*Expression, []Fault) {
+	c, faults := compile(summaries, text, false)
+	if c != nil {
+		faults = c.checkCurrencies()
+	}
+	for i := range faults {
+		faults[i].Message = asExpression.Replace(faults[i].Message)
+	}
+	if len(faults) > 0 {
+		return nil, faults
+	}
+	root := c.tree.Expr()
+	return &Expression{Condition: c, Shows: shownFields(root), field: fieldPath(root) != nil, money: isMoney(root)}, nil
+}
+
+// Format evaluates the expression, and returns its result as text of at most limit characters. Show the error only
+// through [Expression.Explain].
+func (e *Expression) Format(q *Input, route *urlpath.Template, path []string, limit int) (Value, error) {
+	out, err := e.run(q, route, path)
+	if err != nil {
+		return Value{}, err
+	}
+	v, err := formatValue(out, limit)
+	if amount, currency, ok := strings.Cut(v.Text, " "); e.money && ok && v.Whole {
+		v.Number, v.Currency = strings.ReplaceAll(amount, ",", ""), currency
+	}
+	return v, err
+}
+
+// Absent reports whether an error only means that the call lacks the field which the expression names.
+func (e *Expression) Absent(err error) bool { return e.field && errors.Is(err, errNoField) }
+
+// Explain describes an error of [Expression.Format] without quoting the call.
+func (e *Expression) Explain(err error) string { return asExpression.Replace(e.Describe(err)) }
+
+// fieldPath returns the steps of an expression such as body.items[0]["sku"], or nil for any other expression.
+func fieldPath(e celast.Expr) []string {
+	var operand celast.Expr
+	var step string
+	switch call := e.AsCall(); {
+	case e.Kind() == celast.IdentKind:
+		return []string{e.AsIdent()}
+	case e.Kind() == celast.SelectKind && !e.AsSelect().IsTestOnly():
+		operand, step = e.AsSelect().Operand(), e.AsSelect().FieldName()
+	case call.FunctionName() == operators.Index && call.Args()[1].Kind() == celast.LiteralKind:
+		switch key := call.Args()[1].AsLiteral().(type) {
+		case types.String:
+			operand, step = call.Args()[0], string(key)
+		case types.Int:
+			operand, step = call.Args()[0], strconv.FormatInt(int64(key), 10)
+		}
+	}
+	if operand == nil {
+		return nil
+	}
+	if parent := fieldPath(operand); parent != nil {
+		return append(parent, step)
+	}
+	return nil
+}
+
+// shownFields returns the fields whose values can be read from an expression's result. That is so for a field itself,
+// and for the amount and currency of money() and the time of date(). Any other function may lose information.
+func shownFields(e celast.Expr) (out [][]string) {
+	args := []celast.Expr{e}
+	if call := e.AsCall(); call.FunctionName() == "money" && len(call.Args()) == 2 || call.FunctionName() == "date" {
+		args = call.Args()
+	}
+	for _, arg := range args {
+		if path := fieldPath(arg); len(path) > 1 {
+			out = append(out, path)
+		}
+	}
+	return out
+}
+
+func isMoney(e celast.Expr) bool {
+	call := e.AsCall()
+	if call.FunctionName() == operators.Conditional {
+		return isMoney(call.Args()[1]) && isMoney(call.Args()[2])
+	}
+	return call.FunctionName() == "money"
+}

@@ -1,0 +1,179 @@
+package cel
+
+import (
+	"math"
+	"math/big"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"cel.dev/cel-go/cel"
+	celast "cel.dev/cel-go/common/ast"
+	"cel.dev/cel-go/common/types"
+	"cel.dev/cel-go/common/types/ref"
+	"cel.dev/cel-go/common/types/traits"
+
+	"countersign/internal/redact"
+)
+
+const (
+	errMinorUnits = inputError("money() needs a whole number of minor units")
+	errCurrency   = inputError("money() needs a three-letter currency code")
+	errDigits     = inputError("money() takes 0 to 18 decimal places")
+	errDate       = inputError("date() needs an RFC 3339 time, a date, or Unix seconds")
+	errCount      = inputError("count() needs a whole number, a list or an object")
+)
+
+// formatFunctions declares money, date and count.
+func formatFunctions() []cel.EnvOption {
+	overload := func(id string, format func([]ref.Val) (string, error), more ...*cel.Type) cel.FunctionOpt {
+		return cel.Overload(id, append([]*cel.Type{cel.DynType}, more...), cel.StringType, cel.FunctionBinding(func(args ...ref.Val) ref.Val {
+			for _, arg := range args {
+				if text, ok := arg.(types.String); ok && strings.Trim(string(text), `"`) == redact.Marker {
+					return types.String(redact.Marker)
+				}
+			}
+			text, err := format(args)
+			if err != nil {
+				return types.WrapErr(err)
+			}
+			return types.String(text)
+		}))
+	}
+	return []cel.EnvOption{
+		cel.Function("money", overload("money_code", money, cel.StringType), overload("money_digits", money, cel.StringType, cel.IntType)),
+		cel.Function("date", overload("date_utc", date)),
+		cel.Function("count", overload("count_bare", count), overload("count_noun", count, cel.StringType),
+			overload("count_nouns", count, cel.StringType, cel.StringType)),
+	}
+}
+
+var currencyPattern = regexp.MustCompile(`^[A-Za-z]{3}$`)
+
+// decimalPlaces returns the digits of a currency's minor unit in ISO 4217. The tables of x/text are not used: they say
+// how amounts are usually displayed, which for some currencies is a hundred times off.
+func decimalPlaces(code string) int64 {
+	switch code {
+	case "BIF", "CLP", "DJF", "GNF", "ISK", "JPY", "KMF", "KRW", "PYG", "RWF", "UGX", "UYI", "VND", "VUV", "XAF", "XOF", "XPF":
+		return 0
+	case "BHD", "IQD", "JOD", "KWD", "LYD", "OMR", "TND":
+		return 3
+	case "CLF", "UYW":
+		return 4
+	}
+	return 2
+}
+
+// money formats an amount in minor units, such as "9,900.00 EUR".
+func money(args []ref.Val) (string, error) {
+	amount, ok := wholeNumber(args[0])
+	if !ok {
+		return "", errMinorUnits
+	}
+	code, _ := args[1].Value().(string)
+	if !currencyPattern.MatchString(code) {
+		return "", errCurrency
+	}
+	code = strings.ToUpper(code)
+	places := decimalPlaces(code)
+	if len(args) > 2 {
+		if places, ok = wholeNumber(args[2]); !ok || places < 0 || places > 18 {
+			return "", errDigits
+		}
+	}
+	scale := new(big.Int).Exp(big.NewInt(10), big.NewInt(places), nil)
+	return groupDigits(new(big.Rat).SetFrac(big.NewInt(amount), scale).FloatString(int(places))) + " " + code, nil
+}
+
+// wholeNumber accepts an integer, a double without a fraction, and the digits that a form carries. It refuses leading
+// zeros, which some servers read as octal.
+func wholeNumber(v ref.Val) (int64, bool) {
+	switch v := v.(type) {
+	case types.Int:
+		return int64(v), true
+	case types.Double:
+		return int64(v), math.Abs(float64(v)) < maxExactInteger && float64(v) == math.Trunc(float64(v))
+	case types.String:
+		n, err := strconv.ParseInt(string(v), 10, 64)
+		return n, err == nil && strconv.FormatInt(n, 10) == string(v)
+	}
+	return 0, false
+}
+
+// groupDigits puts commas between the thousands of a decimal number.
+func groupDigits(number string) string {
+	whole, _, _ := strings.Cut(number, ".")
+	for i := len(whole) - 3; i > 0 && number[i-1] != '-'; i -= 3 {
+		number = number[:i] + "," + number[i:]
+	}
+	return number
+}
+
+// lastSecond is the end of the year 9999. A larger number is probably in milliseconds.
+const lastSecond = 253_402_300_799
+
+// date formats a time in UTC. A date without a time stays as it is.
+func date(args []ref.Val) (string, error) {
+	if seconds, ok := wholeNumber(args[0]); ok && seconds >= 0 && seconds <= lastSecond {
+		return formatTime(time.Unix(seconds, 0)), nil
+	}
+	switch v := args[0].Value().(type) {
+	case time.Time:
+		return formatTime(v), nil
+	case string:
+		if t, err := time.Parse(time.RFC3339, v); err == nil {
+			return formatTime(t), nil
+		}
+		if t, err := time.Parse(time.DateOnly, v); err == nil {
+			return t.Format("2 Jan 2006"), nil
+		}
+	}
+	return "", errDate
+}
+
+// formatTime omits the seconds only if they are zero.
+func formatTime(t time.Time) string {
+	if t.Second() == 0 && t.Nanosecond() == 0 {
+		return t.UTC().Format("2 Jan 2006 15:04 UTC")
+	}
+	return t.UTC().Format("2 Jan 2006 15:04:05.999999999 UTC")
+}
+
+// count formats a number, or the size of a list or an object, with an optional noun: "1,200 items".
+func count(args []ref.Val) (string, error) {
+	v := args[0]
+	if sized, ok := v.(traits.Sizer); ok && v.Type() != types.StringType {
+		v = sized.Size()
+	}
+	n, ok := wholeNumber(v)
+	if !ok {
+		return "", errCount
+	}
+	text := groupDigits(strconv.FormatInt(n, 10))
+	if len(args) == 1 {
+		return text, nil
+	}
+	noun, _ := args[1].Value().(string)
+	switch {
+	case n == 1:
+	case len(args) > 2:
+		noun, _ = args[2].Value().(string)
+	default:
+		noun += "s"
+	}
+	return text + " " + noun, nil
+}
+
+// checkCurrencies reports literal currencies that money() would refuse.
+func (c *Condition) checkCurrencies() []Fault {
+	k := checker{Condition: c}
+	celast.PreOrderVisit(c.tree.Expr(), celast.NewExprVisitor(func(e celast.Expr) {
+		if call := e.AsCall(); call.FunctionName() == "money" {
+			if code, literal := literalText(call.Args()[1]); literal && !currencyPattern.MatchString(code) {
+				k.fault(call.Args()[1], `write a code such as "EUR"`, string(errCurrency))
+			}
+		}
+	}))
+	return k.faults
+}

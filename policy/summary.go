@@ -1,0 +1,115 @@
+package policy
+
+import (
+	"errors"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"countersign/approvals"
+	"countersign/internal/redact"
+	"countersign/policy/internal/cel"
+	"countersign/policy/internal/urlpath"
+)
+
+// Limits of an evaluated summary, in characters. A value in the title is short, so that it cannot push the operator's
+// words out of sight.
+const (
+	maxTitle      = 120
+	maxTitleValue = 60
+	maxFieldValue = 200
+)
+
+// Summary is a rule's description of the calls that it matches, as written.
+type Summary struct {
+	// Title is text with CEL expressions between {{ and }}.
+	Title string
+	// Fields have a CEL expression as their Value.
+	Fields []approvals.SummaryField `json:",omitempty"`
+
+	// texts are the literal parts of the title, one before each expression and one at the end.
+	texts         []string
+	title, fields []*cel.Expression
+}
+
+// Summarize evaluates the summary of the rule that made plan. It returns nil if the rule has none. Expressions see the
+// call only after the plan's redactions, so a summary cannot reveal a hidden value. If an expression fails, the result
+// has only an Error.
+func (c *Config) Summarize(plan approvals.Plan, s approvals.Submission, now time.Time) *approvals.Summary {
+	i, ok := c.rules.summaries[plan.Rule]
+	if !ok {
+		return nil
+	}
+	caller, _ := c.Caller(s.Caller)
+	call, _ := redact.New(plan.Redact).Call(s.Call)
+	path, _ := urlpath.Split(call.Path)
+	b := summaryBuilder{input: c.input(caller, s.OnBehalfOf, call, now), route: &c.rules.paths[i], path: path}
+	if err := b.build(c.Rules[i].Summary); err != nil {
+		b.out = approvals.Summary{Error: err.Error()}
+	}
+	b.out.Redactions = len(plan.Redact)
+	return &b.out
+}
+
+// summaryBuilder evaluates one summary for one call.
+type summaryBuilder struct {
+	input *cel.Input
+	route *urlpath.Template
+	path  []string
+	out   approvals.Summary
+}
+
+func (b *summaryBuilder) build(s *Summary) error {
+	if err := b.title(s); err != nil {
+		return err
+	}
+	for i, e := range s.fields {
+		label := s.Fields[i].Label
+		text, err := b.value(e, label, maxFieldValue)
+		switch {
+		case e.Absent(err):
+			text = "(not set)"
+		case err != nil:
+			return errors.New(e.Explain(err))
+		}
+		b.out.Fields = append(b.out.Fields, approvals.SummaryField{Label: label, Value: text})
+	}
+	return nil
+}
+
+func (b *summaryBuilder) title(s *Summary) error {
+	title := s.texts[0]
+	for i, e := range s.title {
+		text, err := b.value(e, "", maxTitleValue)
+		if err != nil {
+			return errors.New(e.Explain(err))
+		}
+		title += text + s.texts[i+1]
+	}
+	if utf8.RuneCountInString(title) > maxTitle {
+		title, b.out.Shows = string([]rune(title)[:maxTitle-1])+"…", nil
+	}
+	if b.out.Title = title; strings.TrimSpace(title) == "" {
+		return errors.New("the title is empty")
+	}
+	return nil
+}
+
+// value evaluates an expression, and records the number and the fields that its text shows.
+func (b *summaryBuilder) value(e *cel.Expression, label string, limit int) (string, error) {
+	v, err := e.Format(b.input, b.route, b.path, limit)
+	if err != nil {
+		return "", err
+	}
+	if v.Text == `"`+redact.Marker+`"` { // a form keeps the quotes
+		v.Text = redact.Marker
+	}
+	// A redacted result shows nothing: money() hides its amount even if only the currency is redacted.
+	if v.Whole && v.Text != redact.Marker {
+		b.out.Shows = append(b.out.Shows, e.Shows...)
+	}
+	if v.Number != "" {
+		b.out.Numbers = append(b.out.Numbers, approvals.SummaryNumber{Label: label, Value: v.Number, Currency: v.Currency})
+	}
+	return v.Text, nil
+}
