@@ -122,7 +122,7 @@ func TestLimitedAuditorCannotExportOrReadTheExportViews(t *testing.T) {
 	require.ErrorContains(t, err, "is limited to some callers")
 	for _, view := range queryTexts(t, w.conn, `SELECT viewname::text FROM pg_views WHERE schemaname = 'audit_export' AND viewname <> 'access'`) {
 		require.Empty(t, rowsOf(t, conn, `SELECT * FROM audit_export.`+view), view)
-		refused(t, conn, insufficientPrivilege, `DELETE FROM audit_export.`+view)
+		require.Empty(t, rowsOf(t, conn, `SELECT WHERE has_table_privilege($1, 'INSERT, UPDATE, DELETE')`, "audit_export."+view), view)
 	}
 }
 

@@ -60,6 +60,7 @@ func newTamperWorld(t *testing.T) tamperWorld {
 	}
 	w.open, w.failing = prepare(t, w.store, verb{after: []string{"Ask"}}), failCallback(t, w.fixture)
 	require.NoError(t, w.store.NoteServiceEvent(t.Context(), "config", "config.refused", person("ana"), map[string]any{"error": "no rules"}))
+	recordAccesses(t, w.fixture)
 	w.conn, w.pool = superuser(t, w.url), dbtest.PoolOf(t, w.url)
 	entered(t, w.conn)
 	exec(t, w.conn, `SET session_replication_role = replica`)
@@ -95,11 +96,11 @@ func (w tamperWorld) viewContents(t *testing.T) string {
 	return strings.Join(all, "\n\n")
 }
 
-// tablesBehindViews returns the tables that the audit views read, according to the catalog.
+// tablesBehindViews returns the tables whose data the audit views show, according to the catalog.
 func (w tamperWorld) tablesBehindViews(t *testing.T) []string {
 	t.Helper()
 	return queryTexts(t, w.conn, `SELECT DISTINCT table_name::text FROM information_schema.view_column_usage
-		WHERE view_schema = 'audit' AND table_schema = 'public' ORDER BY 1`)
+		WHERE view_schema = 'audit' AND table_schema = 'public' AND table_name NOT IN ('auditor_limits', 'first_access_stream') ORDER BY 1`)
 }
 
 func queryTexts(t *testing.T, conn *pgx.Conn, sql string, args ...any) []string {
@@ -298,6 +299,7 @@ func (c catalogColumn) edited(t *testing.T) string {
 		"bytea":                    `sha256(%s)`,
 		"interval":                 `coalesce(%s, '0') + interval '1 microsecond'`,
 		"timestamp with time zone": `coalesce(%s, now()) + interval '1 microsecond'`,
+		"json":                     `regexp_replace(%s::text, '"ms":|"rule":"', '\&1')::json`,
 		"jsonb":                    `coalesce(%s, '{}') || '{"rule": "x", "text": "x", "reason": "x", "code": "x"}'`,
 	}[c.typ]
 	require.True(t, known, "add an edit for the type %s of %s", c.typ, c.name)

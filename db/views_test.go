@@ -41,6 +41,7 @@ func eventfulWorld(t *testing.T, f fixture) {
 	f.advance(t, f.submit(t, glass).ID, votes("bo", approvals.GlassBroken, directory))
 	f.open(t, eventful(), func(r *db.SubmitRequest) { r.Submission.Caller = "ci" })
 	require.NoError(t, f.store.NoteServiceEvent(t.Context(), "config", "config.loaded", approvals.Actor{Kind: approvals.ActorWorker, Name: "w1"}, nil))
+	recordAccesses(t, f)
 }
 
 func rowsOf(t *testing.T, conn *pgx.Conn, sql string, args ...any) []map[string]any {
@@ -74,7 +75,7 @@ func auditViews(t *testing.T, conn *pgx.Conn) (out []string) {
 	for _, row := range rowsOf(t, conn, `SELECT 'audit.' || viewname AS name FROM pg_views WHERE schemaname = 'audit' ORDER BY 1`) {
 		out = append(out, row["name"].(string)) //nolint:forcetypeassert // text
 	}
-	require.Len(t, out, 6)
+	require.Len(t, out, 7)
 	return out
 }
 

@@ -116,7 +116,7 @@ const guarding = `SELECT w.tab || ': ' || w.name FROM (VALUES
 		('calls', 'no_change'), ('decisions', 'no_change'), ('results', 'no_change'), ('delivery_attempts', 'no_change'),
 		('service_events', 'no_change'), ('service_events', 'stage'), ('audit_leaves', 'no_change'), ('audit_checkpoints', 'no_change'),
 		('audit_tiles', 'guard'), ('audit_tiles', 'no_delete'), ('retentions', 'no_change'),
-		('ticket_keys', 'shredding')) w(tab, name)
+		('access_batches', 'no_change'), ('access_batches', 'stage'), ('ticket_keys', 'shredding')) w(tab, name)
 	WHERE NOT EXISTS (SELECT FROM pg_trigger g WHERE g.tgrelid = w.tab::regclass AND g.tgname = w.name AND g.tgenabled IN ('O', 'A'))
 	UNION ALL
 	SELECT i.inhrelid::regclass || ': no_change' FROM pg_inherits i WHERE i.inhparent = 'audit_events'::regclass

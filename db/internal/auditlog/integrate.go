@@ -102,10 +102,11 @@ func (l *Log) lockPending(ctx context.Context, tx pgx.Tx, limit int) (size int64
 	// Force one index lookup per row: the statistics of a queue table are unreliable.
 	b.Queue(`SET LOCAL enable_hashjoin = off`)
 	b.Queue(`SET LOCAL enable_mergejoin = off`)
-	b.Queue(`SELECT p.id, p.stream, p.seq, coalesce(e.hash, s.hash), l.hash, EXISTS (SELECT FROM retentions r WHERE r.before > e.ticket_id AND r.at > e.at)
+	b.Queue(`SELECT p.id, p.stream, p.seq, coalesce(e.hash, s.hash, a.hash), l.hash, EXISTS (SELECT FROM retentions r WHERE r.before > e.ticket_id AND r.at > e.at)
 		FROM (SELECT id, stream, seq FROM audit_pending ORDER BY id LIMIT $1) p
 		LEFT JOIN audit_events e ON p.stream LIKE 'tkt\_%' AND e.ticket_id = p.stream AND e.seq = p.seq
 		LEFT JOIN service_events s ON p.stream NOT LIKE 'tkt\_%' AND s.stream = p.stream COLLATE "default" AND s.seq = p.seq
+		LEFT JOIN access_events a ON p.stream LIKE 'acc\_%' AND a.stream = p.stream AND a.seq = p.seq
 		LEFT JOIN audit_leaves l ON p.seq > 1 AND l.stream = p.stream AND l.seq = p.seq - 1
 		ORDER BY p.id`, limit).Query(func(rows pgx.Rows) error {
 		var e pendingEvent
@@ -215,10 +216,12 @@ func (l *Log) readUncached(ctx context.Context, tx pgx.Tx, batch []pendingEvent)
 	if len(at) == 0 {
 		return nil
 	}
-	rows, err := tx.Query(ctx, `SELECT u.place, coalesce(e.canon, s.canon), coalesce(e.key_id, s.key_id), coalesce(e.signature, s.signature)
+	rows, err := tx.Query(ctx, `SELECT u.place, coalesce(e.canon, s.canon, a.canon), coalesce(e.key_id, s.key_id, a.key_id),
+		coalesce(e.signature, s.signature, a.signature)
 		FROM unnest($1::text[], $2::bigint[]) WITH ORDINALITY AS u(stream, seq, place)
 		LEFT JOIN audit_events e ON u.stream LIKE 'tkt\_%' AND e.ticket_id = u.stream AND e.seq = u.seq
-		LEFT JOIN service_events s ON u.stream NOT LIKE 'tkt\_%' AND s.stream = u.stream AND s.seq = u.seq`, streams, seqs)
+		LEFT JOIN service_events s ON u.stream NOT LIKE 'tkt\_%' AND s.stream = u.stream AND s.seq = u.seq
+		LEFT JOIN access_events a ON u.stream LIKE 'acc\_%' AND a.stream = u.stream AND a.seq = u.seq`, streams, seqs)
 	if err != nil {
 		return err
 	}

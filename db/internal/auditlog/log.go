@@ -194,8 +194,9 @@ func (l *Log) Lag(ctx context.Context) (lag Lag, err error) {
 }
 
 // UnsignedSince selects the time of the oldest event that no checkpoint covers, in the log or still pending.
-const UnsignedSince = `SELECT min(coalesce(e.at, s.at)) FROM (
+const UnsignedSince = `SELECT min(coalesce(e.at, s.at, a.at)) FROM (
 		(SELECT stream, seq FROM audit_leaves WHERE leaf_index >= coalesce((SELECT max(size) FROM audit_checkpoints), 0) ORDER BY leaf_index LIMIT 1)
 		UNION ALL (SELECT stream, seq FROM audit_pending ORDER BY id LIMIT 1)) n
 	LEFT JOIN audit_events e ON e.ticket_id = n.stream AND e.seq = n.seq
-	LEFT JOIN service_events s ON s.stream = n.stream COLLATE "default" AND s.seq = n.seq`
+	LEFT JOIN service_events s ON s.stream = n.stream COLLATE "default" AND s.seq = n.seq
+	LEFT JOIN access_events a ON a.stream = n.stream AND a.seq = n.seq`

@@ -147,8 +147,10 @@ func (k laneSnapshot) claimed(l Lane) (n int) {
 	return n
 }
 
-const claimedByLane = `SELECT c.upstream, t.caller, count(*) FROM tickets t JOIN calls c ON c.ticket_id = t.id
-	WHERE t.claimed_by IS NOT NULL`
+// claimedByLane counts the running calls, with and without a ticket.
+const claimedByLane = `SELECT upstream, caller, count(*) FROM (
+	SELECT c.upstream, t.caller FROM tickets t JOIN calls c ON c.ticket_id = t.id WHERE t.claimed_by IS NOT NULL
+	UNION ALL SELECT upstream, caller FROM access_slots) running`
 
 // lockLanes locks lanes in the order of their names, and then counts their claimed calls. It
 // creates the rows of new lanes.
@@ -180,7 +182,7 @@ func lockExistingLanes(ctx context.Context, tx pgx.Tx, names []string, lanes []L
 		for _, l := range lanes {
 			upstream, caller = cmp.Or(upstream, l.Upstream), cmp.Or(caller, l.Caller)
 		}
-		b.Queue(claimedByLane+` AND (c.upstream = $1 OR t.caller = $2) GROUP BY 1, 2`, upstream, caller).Query(snapshot.readCalls)
+		b.Queue(claimedByLane+` WHERE upstream = $1 OR caller = $2 GROUP BY 1, 2`, upstream, caller).Query(snapshot.readCalls)
 	}
 	b.Queue(`SELECT clock_timestamp()`).QueryRow(func(row pgx.Row) error { return row.Scan(&snapshot.now) })
 	if err := tx.SendBatch(ctx, b).Close(); err != nil {
@@ -243,7 +245,7 @@ func (v Verdict) apply(state health.State, now time.Time, l health.Limits) healt
 // EndCall is Advance for the transition that ends a claimed call. It also records the verdict in the
 // lanes that have a circuit breaker.
 func (s *Store) EndCall(ctx context.Context, id string, lanes []Lane, v Verdict, decide tickets.Decide) (approvals.Ticket, error) {
-	watched := slices.DeleteFunc(slices.Clone(lanes), func(l Lane) bool { return l.Limits.Breaker.Failures == 0 && l.Limits.Breaker.Percent == 0 })
+	watched := withBreaker(lanes)
 	if len(watched) == 0 {
 		return s.tickets.Advance(ctx, tickets.Ref{ID: id}, decide)
 	}
@@ -255,6 +257,11 @@ func (s *Store) EndCall(ctx context.Context, id string, lanes []Lane, v Verdict,
 			return nil
 		},
 	}})
+}
+
+// withBreaker returns a copy of the lanes that have a circuit breaker.
+func withBreaker(lanes []Lane) []Lane {
+	return slices.DeleteFunc(slices.Clone(lanes), func(l Lane) bool { return l.Limits.Breaker.Failures == 0 && l.Limits.Breaker.Percent == 0 })
 }
 
 func recordVerdict(ctx context.Context, tx pgx.Tx, lanes []Lane, v Verdict) error {
@@ -354,7 +361,7 @@ func (s *Store) Lines(ctx context.Context) (out []Line, now time.Time, err error
 		out, err = pgx.CollectRows(rows, pgx.RowToStructByPos[Line])
 		return err
 	})
-	b.Queue(claimedByLane + ` AND EXISTS (SELECT FROM lane_waiting) GROUP BY 1, 2`).Query(snapshot.readCalls)
+	b.Queue(claimedByLane + ` WHERE EXISTS (SELECT FROM lane_waiting) GROUP BY 1, 2`).Query(snapshot.readCalls)
 	b.Queue(`SELECT clock_timestamp()`).QueryRow(func(row pgx.Row) error { return row.Scan(&now) })
 	if err := s.pool.SendBatch(ctx, b).Close(); err != nil {
 		return nil, time.Time{}, pg.Classify(fmt.Errorf("list lane queues: %w", err))

@@ -29,6 +29,7 @@ type Config struct {
 // Store claims and ends calls, and tracks workers and processes.
 type Store struct {
 	pool       *pgxpool.Pool
+	shared     *pgxpool.Pool
 	tickets    *tickets.Store
 	signer     *audit.Signer
 	signatures *auditlog.Own
@@ -39,15 +40,20 @@ type Store struct {
 	status     atomic.Pointer[cachedStatus]
 	config     atomic.Pointer[string] // the configuration digest that this process last reported, or nil
 	upstreams  upstreamHistory
+	access     *accessLog
 }
 
 // New returns a Store.
 func New(c Config) *Store {
-	return &Store{
-		pool: c.Pool, tickets: c.Tickets, signer: c.Signer, signatures: c.Signatures, trusted: c.Trusted, log: c.Logger,
+	s := &Store{
+		pool: c.Pool, shared: c.Shared, tickets: c.Tickets, signer: c.Signer, signatures: c.Signatures, trusted: c.Trusted, log: c.Logger,
 		clock: newClock(c.Now), killSwitch: &killSwitch{trusted: c.Trusted, log: c.LogKey},
 	}
+	s.access = newAccessLog(s)
+	return s
 }
 
 // Loops returns the background loops of s. Each runs until its context ends.
-func Loops(s *Store) []func(context.Context) { return []func(context.Context){s.statusLoop} }
+func Loops(s *Store) []func(context.Context) {
+	return []func(context.Context){s.statusLoop, s.access.flushLoop}
+}

@@ -52,8 +52,8 @@ const (
 	maxUnbound = 10_000
 )
 
-// The queries of an export. Events are copied as they are stored, without parsing: first those of tickets, then those
-// of the service.
+// The queries of an export. Events are copied as they are stored, without parsing: first those of tickets, then access
+// events, then those of the service.
 const (
 	exportedEvents = `SELECT l.leaf_index, e.ticket_id, e.seq, e.type, e.at, e.actor_kind, e.actor_name, e.actor_via, e.actor_ref, e.state,
 		e.data::text, e.canon, e.prev_hash, e.hash, coalesce(e.key_id, ''), e.signature
@@ -65,6 +65,10 @@ const (
 		e.data::text, e.canon, e.prev_hash, e.hash, coalesce(e.key_id, ''), e.signature
 		FROM service_events e LEFT JOIN audit_leaves l ON l.stream = e.stream COLLATE "C" AND l.seq = e.seq
 		WHERE e.seq IS NOT NULL AND ` + selectedStream + ` ORDER BY e.stream COLLATE "C", e.seq`
+	exportedAccessEvents = `SELECT l.leaf_index, e.stream, e.seq, e.type, e.at, e.actor_kind, e.actor_name, e.actor_via, e.actor_ref, '',
+		e.data, e.canon, e.prev_hash, e.hash, e.key_id, e.signature
+		FROM access_events e LEFT JOIN audit_leaves l ON l.stream = e.stream AND l.seq = e.seq
+		WHERE ` + selectedStream + ` ORDER BY e.stream, e.seq`
 	// selectedStream is true for the service events e of a selection; see streamArgs. The stream
 	// "audit" records retentions, so every bundle made after one needs it.
 	selectedStream = `($1 OR e.stream = $2 OR e.stream COLLATE "C" IN (SELECT stream FROM audit_leaves WHERE leaf_index >= $3 AND leaf_index < $4)
@@ -76,6 +80,7 @@ const (
 	exportedUnbound = `SELECT l.leaf_index, l.stream, l.seq FROM audit_leaves l WHERE l.leaf_index >= $1 AND l.leaf_index < $2
 		AND NOT EXISTS (SELECT FROM audit_events e WHERE e.ticket_id = l.stream AND e.seq = l.seq)
 		AND NOT EXISTS (SELECT FROM service_events e WHERE e.stream = l.stream COLLATE "default" AND e.seq = l.seq)
+		AND NOT EXISTS (SELECT FROM access_events e WHERE e.stream = l.stream AND e.seq = l.seq)
 		ORDER BY l.leaf_index LIMIT $3`
 )
 
@@ -144,7 +149,9 @@ func (x *export) findRange(ctx context.Context, s Selection) error {
 	err = x.tx.QueryRow(ctx, `SELECT min(leaf_index), max(leaf_index) FROM (
 		SELECT l.leaf_index FROM audit_events e JOIN audit_leaves l ON l.stream = e.ticket_id AND l.seq = e.seq WHERE e.at >= $1 AND e.at < $2
 		UNION ALL
-		SELECT l.leaf_index FROM service_events e JOIN audit_leaves l ON l.stream = e.stream COLLATE "C" AND l.seq = e.seq WHERE e.at >= $1 AND e.at < $2) x`,
+		SELECT l.leaf_index FROM service_events e JOIN audit_leaves l ON l.stream = e.stream COLLATE "C" AND l.seq = e.seq WHERE e.at >= $1 AND e.at < $2
+		UNION ALL
+		SELECT l.leaf_index FROM access_events e JOIN audit_leaves l ON l.stream = e.stream AND l.seq = e.seq WHERE e.at >= $1 AND e.at < $2) x`,
 		s.From, to).Scan(&first, &last)
 	if err != nil {
 		return err
@@ -169,6 +176,7 @@ func (x *export) writeAll(ctx context.Context, s Selection) error {
 		row  func(pgx.Rows) error
 	}{
 		{fmt.Sprintf(exportedEvents, ticketIDs), which, x.event},
+		{exportedAccessEvents, x.streamArgs(s), x.event},
 		{exportedServiceEvents, x.streamArgs(s), x.event},
 		{`SELECT` + columns + fmt.Sprintf(exportedTickets, ticketIDs), which, x.ticket},
 		{`SELECT size, prev_size, root, note, at FROM audit_checkpoints ORDER BY size`, nil, x.checkpoint},

@@ -24,6 +24,7 @@ var exportedViews = []exportedView{
 	{"deliveries", "v.ticket", "NULL"},
 	{"timeline", "v.stream", "v.sequence"},
 	{"approver_load", "v.person", "NULL"},
+	{"access", "v.stream", "v.sequence"},
 }
 
 // statement is SQL with its arguments.
@@ -50,6 +51,9 @@ func (x *export) views(ctx context.Context, s Selection) error {
 func (x *export) viewQueries(view exportedView, s Selection) []statement {
 	columns := fmt.Sprintf(`SELECT coalesce(%s, ''), coalesce(%s, 0)::bigint, v.* FROM `, view.key, view.seq)
 	sorted := fmt.Sprintf(` ORDER BY starts_with(%[1]s, 'tkt_') IS NOT TRUE, coalesce(%[1]s, '') COLLATE "C", 2`, view.key)
+	if view.name == "access" { // the calls of an event in their order, which is the one that verification expects
+		sorted += `, length(v.record), v.record COLLATE "C"`
+	}
 	if s == (Selection{}) {
 		return []statement{{sql: columns + `audit.` + view.name + ` v` + sorted}}
 	}
@@ -62,6 +66,9 @@ func (x *export) viewQueries(view exportedView, s Selection) []statement {
 	switch view.name {
 	case "approver_load": // totals over all tickets cannot be checked against a selection
 		return nil
+	case "access":
+		return []statement{{columns + `(SELECT DISTINCT e.stream FROM access_events e WHERE ` + selectedStream + `) s,
+			LATERAL (SELECT * FROM audit.access v WHERE v.stream = s.stream OFFSET 0) v` + sorted, x.streamArgs(s)}}
 	case "timeline":
 		// Only the events of tickets have a state, so each query reads one half of the view.
 		service := columns + `audit.timeline v WHERE v.state IS NULL

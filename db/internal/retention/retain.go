@@ -143,7 +143,8 @@ const (
 )
 
 // DeleteRetained deletes the tickets that Retain marked, in small transactions, and can resume an interrupted run. It
-// then drops their events with the monthly partitions, and last deletes their log entries. The Merkle tree stays.
+// then drops their events with the monthly partitions, and deletes the access records of those months and
+// the log entries of both. The Merkle tree stays.
 // progress receives a label and a running count, and may be nil.
 func DeleteRetained(ctx context.Context, pool *pgxpool.Pool, progress func(what string, n int64)) (total int64, err error) {
 	if progress == nil {
@@ -166,7 +167,26 @@ func DeleteRetained(ctx context.Context, pool *pgxpool.Pool, progress func(what 
 			progress("months of events deleted", months)
 		}
 	}
+	if err := deleteAccess(ctx, pool, progress); err != nil {
+		return total, err
+	}
 	return total, deleteEntries(ctx, pool, progress)
+}
+
+// deleteAccess deletes the access records of the marked months with their log entries, one stream per transaction.
+func deleteAccess(ctx context.Context, pool *pgxpool.Pool, progress func(string, int64)) error {
+	for total := int64(0); ; {
+		var n int64
+		var more bool
+		err := pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error {
+			return asShredder(ctx, tx, `SELECT * FROM delete_retained_access()`, nil, &n, &more)
+		})
+		if err != nil || !more {
+			return retentionError(err)
+		}
+		total += n
+		progress("access records deleted", total)
+	}
 }
 
 // deleteEntries deletes the log entries of tickets that this run or an earlier one marked.

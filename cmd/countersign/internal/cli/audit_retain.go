@@ -27,9 +27,9 @@ type auditRetainCmd struct {
 
 // Help is shown below the flags.
 func (auditRetainCmd) Help() string {
-	return `Deletes the tickets of whole months, with all their data. The log keeps the hashes of their events,
-so all other tickets still verify. A signed event records who deleted which entries. Export first
-what you want to keep:
+	return `Deletes the tickets and access records of whole months, with all their data. The log keeps the
+hashes of their events, so everything else still verifies. A signed event records who deleted which
+entries. Export first what you want to keep:
 
   countersign audit export --out until-2025.tar --to 2025-01-01
   countersign audit retain --before 2025-01-01 --dry-run
