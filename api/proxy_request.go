@@ -140,12 +140,12 @@ func (o operations) proxySubmit(x *exchange, r *http.Request, call approvals.Cal
 		return db.SubmitRequest{}, err
 	}
 	request := o.planSubmit(x, submission, proxyKey(key, submission))
-	if key == "" && x.config.KeyRequired(request.Plan.Rule) {
+	if key == "" && anyPlan(request, func(p approvals.Plan) bool { return x.config.KeyRequired(p.Rule) }) {
 		return db.SubmitRequest{}, noKey("the rule for this call requires")
 	}
 	// An HTTP/1.0 client cannot detect a stream that breaks off, so it gets the stored response.
 	// So does a sensitive call, because reading its result must be audited first.
-	request.Direct = o.direct != nil && request.Plan.Action == approvals.ActionAllow && !request.Plan.Sensitive && r.ProtoAtLeast(1, 1)
+	request.Direct = o.direct != nil && sendsAtOnce(x, request) && !anyPlan(request, isSensitive) && r.ProtoAtLeast(1, 1)
 	return request, nil
 }
 

@@ -127,10 +127,12 @@ func (o operations) planSubmit(x *exchange, submission approvals.Submission, key
 	now := o.now()
 	plan := x.config.PlanAt(x.caller, submission.OnBehalfOf, submission.Call, now, submission.NotBefore)
 	submission.Summary = x.config.Summarize(plan, submission, now)
-	return db.SubmitRequest{
+	request := db.SubmitRequest{
 		Submission: submission, Key: key, Directory: x.config.Directory().At(now),
 		Plan: plan, Quota: x.caller.Limits.Open, Traceparent: x.trace,
 	}
+	addBudgetPlans(x, &request, now)
+	return request
 }
 
 // submission validates the fields of body other than the call, and builds the submission.

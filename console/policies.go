@@ -81,7 +81,15 @@ func (v *visit) try(a attempt) (*policy.Explanation, string) {
 		return nil, fmt.Sprintf("There is no person %q.", a.OnBehalfOf)
 	}
 	call := callcheck.Typed(a.Upstream, a.Method, a.Path, nil, []byte(a.Body))
-	told := v.config.ExplainSubmit(caller, person, call, v.now, time.Time{})
+	config := v.config
+	used, err := v.c.Store.BudgetsUsed(v.ctx(), caller.Name, config.BudgetPlans(caller, person, call, v.now, time.Time{}))
+	if err == nil {
+		config, err = config.WithBudgetsUsed(used)
+	}
+	if err != nil {
+		return nil, "The caller's budgets could not be read. Try again."
+	}
+	told := config.ExplainSubmit(caller, person, call, v.now, time.Time{})
 	return &told, ""
 }
 

@@ -15,6 +15,7 @@ import (
 	"countersign/approvals"
 	"countersign/audit"
 	"countersign/db/internal/auditlog"
+	"countersign/db/internal/budgets"
 	"countersign/db/internal/callbacks"
 	"countersign/db/internal/execution"
 	"countersign/db/internal/feed"
@@ -161,7 +162,7 @@ func compose(c Config, standby *pg.Standby, trusted audit.Keyring) *Store {
 	s.keyStore = keys.New(c.Pool, c.Box, s.auditStore)
 	s.reportStore = reports.New(c.Pool, standby, c.Box)
 	tickets.AddHooks(s.ticketStore, callbacks.Hook(s.callbackStore), tickets.Hook{Write: retention.ShredHook})
-	tickets.AddPlanChoosers(s.ticketStore, tickets.GrantChooser(s.ticketStore, execution.Prover(s.executionStore)))
+	tickets.AddPlanChoosers(s.ticketStore, budgets.Choose, tickets.GrantChooser(s.ticketStore, execution.Prover(s.executionStore)))
 	return s
 }
 

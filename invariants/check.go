@@ -146,6 +146,9 @@ func (x *examination) page(ctx context.Context, tx pgx.Tx, after string) (string
 		x.report.Tickets++
 		x.report.Events += int64(len(t.Entries))
 		x.trail(t)
+		if err := x.budget(ctx, tx, t); err != nil {
+			return "", err
+		}
 	}
 	return to, x.rows(ctx, tx, after, to)
 }

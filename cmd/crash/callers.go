@@ -35,6 +35,9 @@ var kinds = []struct{ upstream, method, path string }{
 	{"repeatable", "GET", "/slow/"},
 	{"billing", "PATCH", "/ok/"},
 	{"billing", "PUT", "/ok/"},
+	{"billing", "GET", budgetPath},
+	{"billing", "GET", budgetPath},
+	{"billing", "GET", budgetPath},
 }
 
 // load is what happens in a cycle besides the fault: so many tickets are submitted, a few at the same

@@ -128,7 +128,7 @@ func misjudged(t ticket, arrived int, s *submission) string {
 		return "it is said to have succeeded, and the upstream has not said so"
 	case t.State == "failed" && arrived > 0 && !strings.Contains(t.Path, "/error/"):
 		return "it is said to have failed, and the upstream has not said so"
-	case t.State == "denied" && t.Method != "PATCH" && s != nil && !s.Denied:
+	case t.State == "denied" && t.Method != "PATCH" && !strings.Contains(t.Path, budgetPath) && s != nil && !s.Denied:
 		return "it is said to be denied, and nobody has done so"
 	}
 	return ""

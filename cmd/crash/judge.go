@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -103,7 +104,11 @@ func (j *judge) look(ctx context.Context, since time.Time) (found []invariants.F
 	if err != nil {
 		return nil, err
 	}
-	return j.note(append(report.Findings, j.world.compare(tickets)...)), nil
+	overspent, err := j.world.overspent(ctx, pool)
+	if err != nil {
+		return nil, err
+	}
+	return j.note(slices.Concat(report.Findings, j.world.compare(tickets), overspent)), nil
 }
 
 func (j *judge) note(all []invariants.Finding) (found []invariants.Finding) {

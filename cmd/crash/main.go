@@ -159,7 +159,7 @@ func newCampaign(ctx context.Context, o options, out io.Writer) (c *campaign, er
 	if c.postgres, err = startPostgres(ctx, c.dir, c.migrate); err != nil {
 		return nil, err
 	}
-	if c.world, err = newWorld(ctx, c.dir); err != nil {
+	if c.world, err = newWorld(ctx, c.dir, c.older != ""); err != nil {
 		return nil, err
 	}
 	if c.judge, err = newJudge(ctx, c.postgres, c.world); err != nil {

@@ -21,6 +21,9 @@ import (
 // world is what Countersign works with: an upstream, a receiver of callbacks, a Slack, callers and
 // people. It keeps ledgers of its own, which no fault touches.
 type world struct {
+	// upgrading is set when an older release must load the configuration.
+	upgrading bool
+
 	ledger
 	upstream, receiver string
 	slack              *emulator.Server
@@ -47,7 +50,7 @@ const (
 // canaries are secrets that must turn up nowhere.
 var canaries = []string{"xoxb-canary-bot", signingSecret, "canary-upstream-token", base64.StdEncoding.EncodeToString([]byte(strings.Repeat("canary", 6)))}
 
-func newWorld(ctx context.Context, dir string) (*world, error) {
+func newWorld(ctx context.Context, dir string, upgrading bool) (*world, error) {
 	w := &world{slack: emulator.New(emulator.Config{
 		Workspace: emulator.Demo(), BotToken: emulator.Secret(canaries[0]), SigningSecret: emulator.Secret(signingSecret),
 	})}
@@ -80,7 +83,7 @@ func newWorld(ctx context.Context, dir string) (*world, error) {
 		}
 		w.people = append(w.people, person{name: strings.ToLower(id[3:]), slack: id, key: key, hash: hash})
 	}
-	w.config = filepath.Join(dir, "countersign.yaml")
+	w.config, w.upgrading = filepath.Join(dir, "countersign.yaml"), upgrading
 	return w, w.configure("{waiting: 20000, open: 1000000}")
 }
 
@@ -134,7 +137,7 @@ upstreams:
   - {name: billing, base_url: "%s/billing", timeout: 10s, credentials: {header: Authorization, value: env:TOKEN}}
   - {name: repeatable, base_url: "%s/repeatable", timeout: 10s, idempotent: true, credentials: {header: X-Printed, value: "exec:/bin/echo printed"}}
 egress: {callbacks: {allow_loopback: true, allow_http: true}}
-rules:
+rules:%s
   - {name: outright, match: {methods: [GET]}, action: allow}
   - {name: refused, match: {methods: [PATCH]}, action: deny, reason: never}
   - name: short
@@ -147,7 +150,7 @@ rules:
   - name: one
     match: {methods: [DELETE]}
     stages: [{name: one, need: [{from: [security], approvals: 1}]}]
-`, w.slack.APIURL(), approvalsChannel, strings.Join(people, ", "), limits, w.receiver, w.upstream, w.upstream), 0o600)
+`, w.slack.APIURL(), approvalsChannel, strings.Join(people, ", "), limits, w.receiver, w.upstream, w.upstream, w.budgetRules()), 0o600)
 }
 
 // knows tells callers, people and Slack where the replicas are.

@@ -47,6 +47,8 @@ type SubmitRequest struct {
 	// Candidates are plans that the ticket gets instead of Plan if their condition holds. The store checks and counts
 	// the conditions in order, in the transaction that opens the ticket.
 	Candidates []approvals.Plan
+	// Summaries has the summary for each candidate, by rule. Submission.Summary belongs to Plan and obeys its redactions.
+	Summaries map[string]*approvals.Summary
 	// Direct means that the submitting process executes an allowed call itself, so the ticket gets
 	// no execute job. If that process dies, the sweeper finds the ticket.
 	Direct bool

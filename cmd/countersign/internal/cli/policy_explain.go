@@ -18,15 +18,16 @@ import (
 
 type policyExplainCmd struct {
 	checkedPolicyFlags
-	Caller     string   `help:"Caller that would submit the call." required:"" placeholder:"NAME"`
-	OnBehalfOf string   `help:"Person it would act for: name, e-mail address or Slack id." placeholder:"PERSON"`
-	At         string   `help:"Submit time in RFC 3339 format. Default: now." placeholder:"TIME"`
-	Header     []string `help:"Header of the call, as name:value. May be repeated." placeholder:"K:V" sep:"none"`
-	Data       []string `help:"Body of the call: text, @FILE, or - for standard input. Several are joined with &." placeholder:"TEXT" sep:"none"`
-	JSON       bool     `help:"Print one JSON object."`
-	Upstream   string   `arg:"" help:"Name of the upstream."`
-	Method     string   `arg:"" help:"HTTP method."`
-	Path       string   `arg:"" help:"Path below the upstream's base URL, with an optional ?QUERY."`
+	Caller     string            `help:"Caller that would submit the call." required:"" placeholder:"NAME"`
+	OnBehalfOf string            `help:"Person it would act for: name, e-mail address or Slack id." placeholder:"PERSON"`
+	At         string            `help:"Submit time in RFC 3339 format. Default: now." placeholder:"TIME"`
+	Header     []string          `help:"Header of the call, as name:value. May be repeated." placeholder:"K:V" sep:"none"`
+	Data       []string          `help:"Body of the call: text, @FILE, or - for standard input. Several are joined with &." placeholder:"TEXT" sep:"none"`
+	BudgetUsed map[string]string `help:"What the caller has already used of a rule's budget. May be repeated. Default: nothing." placeholder:"RULE=AMOUNT"`
+	JSON       bool              `help:"Print one JSON object."`
+	Upstream   string            `arg:"" help:"Name of the upstream."`
+	Method     string            `arg:"" help:"HTTP method."`
+	Path       string            `arg:"" help:"Path below the upstream's base URL, with an optional ?QUERY."`
 }
 
 // Help is shown below the flags.
@@ -46,6 +47,9 @@ func (c policyExplainCmd) Run(env environment) error {
 	q, err := c.question(env, config)
 	if err != nil {
 		return usageError{err}
+	}
+	if config, err = config.WithBudgetsUsed(c.BudgetUsed); err != nil {
+		return usageError{fmt.Errorf("--budget-used: %w", err)}
 	}
 	e := config.ExplainSubmit(q.caller, q.person, q.call, q.at, time.Time{})
 	if c.JSON {

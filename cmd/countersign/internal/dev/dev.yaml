@@ -84,6 +84,18 @@ rules:
       - name: treasury
         need: [{from: [bo, dev], approvals: 1}]
 
+  - name: small-credit                    # (g) allowed within a budget; calls beyond it reach the next rule
+    match: {upstream: billing, methods: [POST], path: /credits}
+    action: allow
+    budget: {sum: body.amount, max: 10000, per: 1h}
+
+  - name: credit
+    match: {upstream: billing, methods: [POST], path: /credits}
+    expires_in: 1h
+    stages:
+      - name: security
+        need: [{from: [security], approvals: 1}]
+
   - name: close-account                   # (d) denied by rule
     match: {upstream: billing, methods: [DELETE], path: "/accounts/{id}"}
     action: deny

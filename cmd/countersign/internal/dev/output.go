@@ -52,6 +52,7 @@ Try:
 		{"(d) denied by rule", "DELETE", "/accounts/7", "clean-up"},
 		{"(e) also sent by direct message, approved by typing the fingerprint: chen or dev", "POST", "/transfers", "invoice 12 is due"},
 		{"(f) approved in the console with a passkey, which chen must confirm first: bo or dev", "POST", "/payouts", "salaries of March"},
+		{"(g) run it three times: two calls are within the budget, and the third asks bo or chen", "POST", "/credits", "goodwill for a late delivery"},
 	} {
 		_, _ = fmt.Fprintf(w, "\n# %s\n%s\n", e.title, p.curl(e.method, e.path, e.why))
 	}
