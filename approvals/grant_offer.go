@@ -69,3 +69,41 @@ func (o GrantOffer) Choices() []GrantTerms {
 	}
 	return append(out, GrantTerms{Duration: o.MaxDuration, Calls: o.MaxCalls})
 }
+
+// PinnedValue is a field that similar calls must have in common.
+type PinnedValue struct {
+	Field string `json:"field"`
+	// Value is JSON text, or "" if it is unknown.
+	Value string `json:"value,omitempty"`
+}
+
+// String returns text such as `body.customer = "cus_42"`.
+func (p PinnedValue) String() string {
+	if p.Value == "" {
+		return p.Field + " as in the approved call"
+	}
+	return p.Field + " = " + p.Value
+}
+
+// Pinned pairs the pinned fields with their values.
+func (o GrantOffer) Pinned() []PinnedValue {
+	out := make([]PinnedValue, len(o.Same))
+	for i, field := range o.Same {
+		if out[i].Field = field; i < len(o.Values) {
+			out[i].Value = o.Values[i]
+		}
+	}
+	return out
+}
+
+// Pinned returns the pinned fields of the ticket's plan. today is the current policy's plan for the call. The values
+// are taken from it, and are unknown unless they match the frozen digest.
+func (t Ticket) Pinned(today Plan) []PinnedValue {
+	switch {
+	case t.Plan.Grants == nil:
+		return nil
+	case today.Grants != nil && today.Grants.scope(t.Call.Key) == t.Plan.Grants.Scope:
+		return today.Grants.Pinned()
+	}
+	return t.Plan.Grants.Pinned()
+}

@@ -283,6 +283,8 @@ type Rule struct {
 	KeyRequired bool `json:",omitempty"`
 	// Sensitive keeps the result out of callbacks, so that every read of it is recorded.
 	Sensitive bool `json:",omitempty"`
+	// Grants are the standing approvals that approvers may give. Nil means none.
+	Grants *Grants `json:",omitempty"`
 }
 
 // Match selects the calls that a rule applies to. An empty field matches everything.

@@ -31,6 +31,7 @@ func (d *decoder) rule(n ast.Node) {
 	var distinct, stale, confirm, idempotency, assurance yamlfile.Word
 	var budgetAt yamlfile.Pos
 	summary := summaryDecoder{decoder: d}
+	var grants grantsDraft
 	d.Object(n, "a rule", yamlfile.Fields{
 		"name":           d.name(&r.name),
 		"match":          d.match(&r),
@@ -50,6 +51,7 @@ func (d *decoder) rule(n ast.Node) {
 		"assurance":       d.Choice(&assurance, "none", "passkey"),
 		"success":         d.WithPos(&r.successAt, d.List("success", d.status(&r.Success))),
 		"idempotency_key": d.WithPos(&r.keyAt, d.Choice(&idempotency, "optional", "required")),
+		"grants":          d.grants(&r.Grants, &grants),
 		"sensitive":       d.WithPos(&r.sensitiveAt, d.Boolean(&r.Sensitive)),
 	}, "name", "match")
 	r.KeyRequired = idempotency.Text == "required"
@@ -70,6 +72,7 @@ func (d *decoder) rule(n ast.Node) {
 	}
 	d.checkBudget(r, budgetAt)
 	d.checkApplies(r, distinct, stale, confirm)
+	d.checkGrants(r, grants)
 	r.broken = len(d.Problems) > before
 	d.draft.rules = append(d.draft.rules, r)
 }

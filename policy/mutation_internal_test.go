@@ -77,7 +77,8 @@ var harmless = map[string][]string{
 	"a ticket keeps the summary that people were shown": {
 		"Rule.Summary", "Rule.Summary.Title", "Rule.Summary.Fields[]", "Rule.Summary.Fields.Label", "Rule.Summary.Fields.Value",
 	},
-	"only a ticket has rounds": {"Rule.Stages.Round"},
+	"it matters only to calls that use a standing approval": {"Rule.Grants", "Rule.Grants.MaxDuration", "Rule.Grants.MaxCalls", "Rule.Grants.Same"},
+	"only a ticket has rounds":                              {"Rule.Stages.Round"},
 	"the caller was who it was when it handed in the call": {
 		"Caller.Keys[]", "Caller.Keys.Name", "Caller.Keys.Hash", "Caller.Keys.Expires", "Caller.Keys.Scopes", "Caller.Keys.Upstreams", "Caller.Keys.Methods",
 		"Caller.Keys.Networks", "Caller.Logins[]", "Caller.Logins.Issuer", "Caller.Logins.Subject", "Caller.Logins.Claims",

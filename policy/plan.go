@@ -55,6 +55,7 @@ func (c *Config) plan(caller Caller, q *cel.Input) approvals.Plan {
 		m := c.matchRule(q, upstream, path)
 		c.fill(&plan, m.rule, now)
 		plan.Reason = cmp.Or(m.ambiguous, plan.Reason)
+		plan.Grants, _ = c.grantOffer(m, q, path) // a call whose values cannot be pinned is approved by itself
 		if m.err != nil {
 			c.refuse(&plan, m.rule, m.err)
 		}

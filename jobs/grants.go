@@ -1,0 +1,82 @@
+package jobs
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+
+	"countersign/approvals"
+	"countersign/db"
+	"countersign/policy"
+)
+
+// grantWatch records the end of standing approvals that have expired or become invalid. Submits and send intents check
+// a grant themselves. The record makes the end permanent, tells the approvers, and reopens scheduled uses.
+type grantWatch struct {
+	r *Runner
+	// idle is the configuration under which no grant was left and none can be created. The database is then not asked.
+	idle *policy.Config
+	// valid maps each grant to the configuration under which it was last found valid.
+	valid map[string]*policy.Config
+}
+
+func (w *grantWatch) run(ctx context.Context) error {
+	config := w.r.cfg.Policy()
+	if config == w.idle {
+		return nil
+	}
+	owners, err := w.r.cfg.Store.Grants(ctx, "")
+	if err != nil {
+		return err
+	}
+	if len(owners) == 0 && !slices.ContainsFunc(config.Rules, func(r policy.Rule) bool { return r.Grants != nil }) {
+		w.idle = config
+	}
+	valid := make(map[string]*policy.Config, len(owners))
+	for _, t := range owners {
+		if w.valid[t.ID] != config || !t.ShreddedAt.IsZero() || !w.r.cfg.Store.Now().Before(t.Grant.ExpiresAt) {
+			if failed := w.endIfOver(ctx, t.ID); failed != nil {
+				err = errors.Join(err, failed)
+				continue
+			}
+		}
+		valid[t.ID] = config
+	}
+	w.valid = valid
+	return err
+}
+
+func (w *grantWatch) endIfOver(ctx context.Context, id string) error {
+	store := w.r.cfg.Store
+	t, err := store.Ticket(ctx, db.Ref{ID: id})
+	if err != nil {
+		return err
+	}
+	over := func() (*approvals.GrantEnd, approvals.Directory) {
+		config := w.r.cfg.Policy()
+		return t.GrantOver(config.Directory(), config.Today(t), store.Now()), config.Directory()
+	}
+	end, dir := over()
+	if end != nil && end.State == approvals.GrantInvalid && w.r.cfg.Fresh != nil {
+		// A Slack user group is empty until it has been fetched, which must not end a grant.
+		if err := w.r.cfg.Fresh(ctx, t); err != nil {
+			return err
+		}
+		end, dir = over()
+	}
+	if end == nil {
+		return nil
+	}
+	if end.State == approvals.GrantInvalid {
+		newer, err := store.NewerConfigs(ctx, w.r.cfg.Policy().Digest)
+		if err != nil || slices.Contains(newer, t.Plan.PolicyDigest) { // this process's configuration is out of date
+			return err
+		}
+	}
+	if _, err := store.EndGrant(ctx, db.Ref{ID: id}, approvals.Actor{Kind: approvals.ActorTimer, Name: "timer", Via: "job"}, *end, dir); err != nil {
+		return err
+	}
+	w.r.log.InfoContext(ctx, "a standing approval ended", slog.String("ticket_id", id), slog.String("cause", end.String()))
+	return nil
+}
