@@ -2,9 +2,11 @@ package policy_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"countersign/approvals"
 	"countersign/policy"
 )
 
@@ -64,6 +66,17 @@ func TestAuthDefaults(t *testing.T) {
 	require.Equal(t, []string{"canary-upstream"}, c.Secrets(), "an id that is written out is not a secret")
 	require.Equal(t, "https://billing.internal/api/v3", parse(t, withAuth(`github_app: {`+githubApp+`}`)).Upstreams[0].Auth.GitHubApp.APIURL)
 	require.Equal(t, "https://login.internal/token/?p=1", parse(t, withAuth(`oauth2: {`+oauth2+`}`)).Upstreams[0].Auth.OAuth2.TokenURL)
+}
+
+func TestCallerCannotSetTheAuthParameter(t *testing.T) {
+	t.Parallel()
+	c := parse(t, withAuth(`query: {name: api_key, value: env:UPSTREAM_SECRET}`))
+	bot, _ := c.Caller("bot")
+	problem := func(query string) string {
+		return c.ExplainSubmit(bot, "", approvals.Call{Upstream: "billing", Method: "GET", Path: "/a", Query: query}, noon, time.Time{}).Problem
+	}
+	require.Contains(t, problem("a=1&api_key=mine"), "api_key carries the upstream's credential")
+	require.Empty(t, problem("api_keys=1&b=api_key"))
 }
 
 func TestAuthMistakes(t *testing.T) {

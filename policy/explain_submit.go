@@ -46,6 +46,9 @@ func (c *Config) refusedPlan(why string) approvals.Plan {
 // Allowlist says which headers and paths callers may send to the upstream.
 func (u Upstream) Allowlist() callcheck.Allowlist {
 	out := callcheck.Allowlist{Names: u.RequestHeaders, Ignored: u.IgnoreHeaders, Paths: u.pathOptions()}
+	if u.Auth != nil && u.Auth.Query != nil {
+		out.Parameter = u.Auth.Query.Name
+	}
 	for _, c := range u.Credentials {
 		out.Credentials = append(out.Credentials, c.Header)
 	}

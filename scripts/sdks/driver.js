@@ -2,6 +2,7 @@
 // its result. The tests prepend the recipe from docs/sdks.md, which builds the client.
 import { createInterface } from "node:readline";
 import { Readable } from "node:stream";
+import { s3Server } from "./s3-server.js";
 
 // Each SDK has a `write` that puts the name into the path and returns the id in the upstream's response.
 const calls = {
@@ -24,6 +25,7 @@ const calls = {
     write: async (c, name) => (await c.messages.batches.cancel(name)).id,
   },
   aws: {
+    ...s3Server,
     write: async (c, name) => (await c.putObject({ Bucket: "docs", Key: `a//b;c|${name}`, Body: "text", Metadata: { case: "991" } })).VersionId,
     stream: async (c, name) => {
       const parts = [Buffer.alloc(1 << 20, "a"), Buffer.alloc(1 << 20, "b"), Buffer.alloc(8192, "c")];
