@@ -246,7 +246,7 @@ func TestAStricterPolicyAsksAgainOnACardOfItsOwnAndSaysWhy(t *testing.T) {
 	card := saying(t, all, "Approval needed: ")
 	require.Contains(t, card.Text, "the policy became stricter: approval needed again")
 	require.Empty(t, card.ThreadTS)
-	require.Len(t, card.Buttons, 4)
+	require.Len(t, card.Buttons, 3)
 	note := saying(t, all, "The approval of this request no longer counts: the policy has changed")
 	require.Equal(t, []any{first.TS, true}, []any{note.ThreadTS, note.Broadcast})
 	require.Contains(t, note.Text, "Stage 2 of 2 needs approval")

@@ -8,6 +8,8 @@ import (
 const (
 	blockHeader  = "hdr"
 	blockWho     = "who"
+	blockSummary = "sum"
+	blockCall    = "call"
 	blockRequest = "req"
 	blockNotes   = "notes"
 	blockFacts   = "facts"
@@ -40,16 +42,15 @@ func section(id, text string) slackgo.Block {
 	return newSection(id, ours(text), nil)
 }
 
-func fields(id string, texts ...string) slackgo.Block {
-	var objects []*slackgo.TextBlockObject
-	for _, t := range texts {
-		objects = append(objects, ours(t))
-	}
-	return newSection(id, nil, objects)
-}
+// contextLine is small print. Slack puts several texts side by side.
+func contextLine(id string, texts ...string) slackgo.Block { return smallPrint(id, ours, texts) }
 
-func contextLine(id, text string) slackgo.Block {
-	return slackgo.NewContextBlock(id, ours(text))
+func smallPrint(id string, as func(string) *slackgo.TextBlockObject, texts []string) slackgo.Block {
+	var elements []slackgo.MixedElement
+	for _, text := range texts {
+		elements = append(elements, as(text))
+	}
+	return slackgo.NewContextBlock(id, elements...)
 }
 
 func rich(id string, elements ...slackgo.RichTextElement) slackgo.Block {

@@ -1,6 +1,9 @@
 package slack
 
 import (
+	"cmp"
+	"slices"
+
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
@@ -11,7 +14,7 @@ func CommentRequired(t approvals.Ticket, stage int, verdict approvals.Verdict) b
 	return stage >= 0 && stage < len(t.Plan.Stages) && t.Plan.Stages[stage].Comment.Demands(verdict)
 }
 
-// Offers reports whether the card has a button for action and shows enough for that action. It is false for Approve and
+// Offers reports whether the card has a button or a menu item for action and shows enough for that action. It is false for Approve and
 // Break glass if the card does not show the whole request. Approve then only opens the full view.
 func Offers(v View, action string) bool {
 	if (action == ActionApprove || action == ActionBreakGlass) && !ShowsAll(v) {
@@ -26,12 +29,18 @@ func Offers(v View, action string) bool {
 			if button, ok := e.(*slackgo.ButtonBlockElement); ok && button.ActionID == action {
 				return true
 			}
+			if menu, ok := e.(*slackgo.OverflowBlockElement); ok && slices.ContainsFunc(menu.Options, func(o *slackgo.OptionBlockObject) bool {
+				offered, _ := parseOption(o.Value)
+				return offered == action
+			}) {
+				return true
+			}
 		}
 	}
 	return false
 }
 
-// buttons returns the buttons of an open card. Approve and Break glass are omitted if even the full view cannot show
+// buttons returns the buttons and the menu of an open card. Approve and Break glass are omitted if even the full view cannot show
 // the request.
 func (v View) buttons(shown exhibit) slackgo.Block {
 	if !ValidHandle(v.Handle) {
@@ -45,11 +54,7 @@ func (v View) buttons(shown exhibit) slackgo.Block {
 	if v.Ticket.State == approvals.Pending && v.Ticket.Questions < approvals.MaxQuestions {
 		out = append(out, slackgo.NewButtonBlockElement(ActionAsk, v.carried(v.Handle), plainText("Ask for details…")))
 	}
-	out = append(out, v.viewButton())
-	if shown.obstacle == "" && v.Ticket.Plan.BreakGlass != nil {
-		out = append(out, slackgo.NewButtonBlockElement(ActionBreakGlass, v.carried(v.Handle), plainText("Break glass…")).WithStyle(slackgo.StyleDanger))
-	}
-	return slackgo.NewActionBlock(blockActions, out...)
+	return slackgo.NewActionBlock(blockActions, append(out, v.menu(shown))...)
 }
 
 // approveButton has a confirmation dialog, unless the rule turns that off or the button opens the full view.
@@ -66,7 +71,7 @@ func (v View) approveButton(shown exhibit) slackgo.BlockElement {
 		text += "…"
 	}
 	b := slackgo.NewButtonBlockElement(ActionApprove, v.carried(v.Handle), plainText(text)).WithStyle(slackgo.StylePrimary)
-	b.AccessibilityLabel = shorten(word+" "+c.Method+" "+c.Path+" on "+c.Upstream, 75, oneLine)
+	b.AccessibilityLabel = shorten(word+" "+cmp.Or(v.Ticket.ShownSummary().Title, c.Method+" "+c.Path+" on "+c.Upstream), 75, oneLine)
 	if review || v.confirm() == approvals.ConfirmNone {
 		return b
 	}
@@ -87,7 +92,11 @@ func (v View) viewButton() slackgo.BlockElement {
 
 // confirmation is the text of the confirmation dialog. A long target may be cut, because the card shows all of it.
 func (v View) confirmation() string {
-	text := shorten(v.Ticket.Call.Method, 10, asciiLine) + " " + shorten(v.target(), roomConfirm, asciiLine) +
+	text := v.summaryTitle(roomConfirm * 2 / 3)
+	if text != "" {
+		text += "\n"
+	}
+	text += shorten(v.Ticket.Call.Method, 10, asciiLine) + " " + shortPath(v.target(), roomConfirm-units(text)) +
 		"\nfingerprint " + shorten(v.shownFingerprint(), 64, asciiLine)
 	if v.Now.Before(v.Ticket.NotBefore) {
 		return text + "\nThe call is sent after the last approval, but not before " + v.Ticket.NotBefore.UTC().Format("2006-01-02 15:04 UTC") + "."

@@ -22,7 +22,7 @@ func Card(v View) Message {
 	}
 	m.Blocks = []slackgo.Block{
 		header(v.headline()), section(blockOutcome, v.outcome()),
-		rich(blockRequest, preformatted(v.line(roomLine))),
+		rich(blockRequest, append(v.summaryFields(), preformatted(v.line(roomLine)))...),
 	}
 	if notes := v.notes(); len(notes) > 0 {
 		m.Blocks = append(m.Blocks, rich(blockNotes, notes...))
@@ -37,10 +37,8 @@ func (v View) askingBlocks() []slackgo.Block {
 	return v.layOut(shown, notes)
 }
 
-// face returns the request as the card shows it, and the notes. It lays the card out twice: the first pass measures how
-// much room the other blocks leave for the request. Room for answers is reserved from the first question on, so the
-// visible part of the request does not depend on whether the answers were loaded. A request that does not fit gets a
-// preview and must be read in the full view.
+// face returns the request as the card shows it, and the notes. Room for answers is reserved from the first question on,
+// so the visible part of the request does not depend on whether the answers were loaded.
 func (v View) face() (exhibit, []slackgo.RichTextElement) {
 	v = v.checked()
 	notes, kept := v.notes(), 0
@@ -50,14 +48,11 @@ func (v View) face() (exhibit, []slackgo.RichTextElement) {
 			kept -= sizeOf(e)
 		}
 	}
-	rest := linter{ids: map[string]bool{}}
-	rest.blocks(v.layOut(v.exhibit(1), notes))
-	room := max(roomCard-rest.text-max(kept, 0), 1)
-	shown := v.exhibit(room)
-	if !shown.complete && shown.obstacle == "" {
-		shown = v.exhibit(min(room, roomPreview))
+	shown, ok := v.compact()
+	if !ok {
+		shown = v.plainCall(notes, max(kept, 0))
 	}
-	if _, whole := v.words(); !whole {
+	if _, whole := v.words(shown); !whole {
 		shown.complete = false
 	}
 	if !shown.complete && shown.obstacle == "" {
@@ -66,20 +61,53 @@ func (v View) face() (exhibit, []slackgo.RichTextElement) {
 	return shown, notes
 }
 
+// plainCall shows the call in the room that the other blocks leave, less what is reserved. A call that does not fit
+// gets a preview and must be read in the full view.
+func (v View) plainCall(notes []slackgo.RichTextElement, reserved int) exhibit {
+	rest := linter{ids: map[string]bool{}}
+	rest.blocks(v.layOut(v.exhibit(1, 1), notes))
+	room := max(roomCard-rest.text-reserved, 1)
+	shown := v.exhibit(room, maxCardLines)
+	if !shown.complete && shown.obstacle == "" {
+		shown = v.exhibit(min(room, roomPreview), maxPreviewLines)
+	}
+	return shown
+}
+
+// layOut arranges an open card. What needs attention is in normal type, and what is routine is in small print.
 func (v View) layOut(shown exhibit, notes []slackgo.RichTextElement) []slackgo.Block {
-	words, _ := v.words()
-	blocks := []slackgo.Block{
-		header(v.headline()), section(blockWho, v.who()),
-		rich(blockRequest, append([]slackgo.RichTextElement{preformatted(shown.text)}, words...)...),
+	request, call := v.summaryFields(), v.smallCall(shown)
+	if shown.text != "" {
+		request = append(request, preformatted(shown.text))
+	}
+	words, _ := v.words(shown)
+	request = joinShort(append(request, words...))
+	if len(request) == 0 { // Slack refuses an edit that removes the rich text of a message
+		request, call = append(request, preformatted(call[0])), call[1:]
+	}
+	blocks := []slackgo.Block{header(v.headline()), rich(blockRequest, request...)}
+	if len(call) > 0 {
+		blocks = append(blocks, smallPrint(blockCall, plainText, call))
 	}
 	if len(notes) > 0 {
 		blocks = append(blocks, rich(blockNotes, notes...))
 	}
-	blocks = append(blocks, v.facts(), section(blockOutcome, v.effect(shown)), contextLine(blockHash, v.account(shown)))
+	if text := v.notices(shown); text != "" {
+		blocks = append(blocks, section(blockOutcome, text))
+	}
+	blocks = append(blocks, contextLine(blockFacts, v.who(), v.progress()), contextLine(blockHash, v.account(shown)...))
 	if buttons := v.buttons(shown); buttons != nil {
 		blocks = append(blocks, buttons)
 	}
 	return blocks
+}
+
+// smallCall returns the request line, the headers and the callback URL of a compact card.
+func (v View) smallCall(shown exhibit) []string {
+	if callback := v.Ticket.Callback; shown.call != nil && callback != nil {
+		return append(slices.Clone(shown.call), resultTo+shorten(callback.URL, roomCallback, asciiLine))
+	}
+	return shown.call
 }
 
 // Plain renders a minimal card, for when Slack rejects the normal one with invalid_blocks. It shows only the request
@@ -126,20 +154,26 @@ func (v View) title() string {
 
 func (v View) headline() string { return v.headlineOf(v.title()) }
 
-// headlineOf returns the plain-text header: title, method, upstream and path.
+// headlineOf returns the plain-text header: title, and the summary's title or else method, upstream and path.
 func (v View) headlineOf(title string) string {
+	if summary := v.summaryTitle(min(roomTitle, maxHeaderText-units(title+": "))); summary != "" {
+		return title + ": " + summary
+	}
 	c := v.Ticket.Call
 	text := title + ": " + shorten(c.Method, 10, asciiLine) + " · " + shorten(c.Upstream, 30, oneLine) + " "
-	return text + shorten(c.Path, min(roomTitlePath, maxHeaderText-units(text)), asciiLine)
+	return text + shortPath(c.Path, min(roomTitlePath, maxHeaderText-units(text)))
 }
 
 // sentence is the fallback text for notifications and screen readers.
 func (v View) sentence() string { return v.sentenceOf(v.title()) }
 
 func (v View) sentenceOf(title string) string {
+	if summary := v.summaryTitle(roomTitle); summary != "" {
+		return fmt.Sprintf("%s: %s, requested by %s", title, entities.Replace(summary), mrkdwn(v.Ticket.Caller, roomName))
+	}
 	c := v.Ticket.Call
 	return fmt.Sprintf("%s: %s %s on %s, requested by %s", title, entities.Replace(shorten(c.Method, 10, asciiLine)),
-		entities.Replace(shorten(c.Path, 200, asciiLine)), mrkdwn(c.Upstream, roomName), mrkdwn(v.Ticket.Caller, roomName))
+		entities.Replace(shortPath(c.Path, 200)), mrkdwn(c.Upstream, roomName), mrkdwn(v.Ticket.Caller, roomName))
 }
 
 func (v View) who() string {
@@ -149,8 +183,10 @@ func (v View) who() string {
 		text += " for <@" + id + ">"
 	}
 	stage, _ := v.stage()
-	text += " · rule " + code(t.Plan.Rule, roomName) + " · *" + v.place() + "*"
-	text += " (" + mrkdwn(stage.Name, roomName) + ", " + v.quorum() + ")"
+	text += " · rule " + code(t.Plan.Rule, roomName)
+	if len(t.Plan.Stages) > 1 || v.Tally.Needed > 1 {
+		text += " · *" + v.place() + "* (" + mrkdwn(stage.Name, roomName) + ", " + v.quorum() + ")"
+	}
 	if stage.Round > 0 {
 		text += " · the policy became stricter: *approval needed again*"
 	}
@@ -206,7 +242,10 @@ type writing struct {
 	quoted bool
 }
 
-const onBehalf = "On behalf of (from the requester): "
+const (
+	onBehalf = "On behalf of (from the requester): "
+	resultTo = "The result is sent to: "
+)
 
 // writings returns the requester's non-empty texts.
 func (v View) writings() []writing {
@@ -214,13 +253,13 @@ func (v View) writings() []writing {
 	all := []writing{{"Why (from the requester): ", t.Justification, roomJustification, lines, true}}
 	all = append(all, writing{onBehalf, t.OnBehalfOf, roomOnBehalf, oneLine, true})
 	if t.Callback != nil {
-		all = append(all, writing{"The result is sent to: ", t.Callback.URL, roomCallback, asciiLine, false})
+		all = append(all, writing{resultTo, t.Callback.URL, roomCallback, asciiLine, false})
 	}
 	return slices.DeleteFunc(all, func(w writing) bool { return w.text == "" })
 }
 
 // words renders the requester's texts. whole is false if any was cut.
-func (v View) words() (out []slackgo.RichTextElement, whole bool) {
+func (v View) words(shown exhibit) (out []slackgo.RichTextElement, whole bool) {
 	whole = true
 	for _, w := range v.writings() {
 		if w.heading == onBehalf && v.behalf() != "" {
@@ -231,32 +270,22 @@ func (v View) words() (out []slackgo.RichTextElement, whole bool) {
 			whole = false
 			s.out.WriteString("… (cut)")
 		}
-		in := preformatted
-		if w.quoted {
-			in = quote
+		switch text := s.out.String(); {
+		case w.heading == resultTo && shown.call != nil: // it is in the small print
+		case units(text) <= roomInline && !strings.Contains(text, "\n"):
+			out = append(out, slackgo.NewRichTextSection(bold(w.heading), literal(text)))
+		case w.quoted:
+			out = append(out, label(w.heading), quote(text))
+		default:
+			out = append(out, label(w.heading), preformatted(text))
 		}
-		out = append(out, label(w.heading), in(s.out.String()))
 	}
 	return out, whole
 }
 
-func (v View) facts() slackgo.Block {
-	waiting := "no eligible approver"
-	if who := v.deciders(); len(who) > 0 {
-		waiting = list(who, "")
-	}
-	return fields(
-		blockFacts,
-		"*Ticket*\n"+v.ticketLink(),
-		"*Expires*\n"+date(v.Ticket.ExpiresAt),
-		"*Approvals*\n"+v.progress(),
-		"*Waiting for*\n"+waiting,
-	)
-}
-
-// progress is "1 of 2: @bo (15:16)", and each set on a line where there are several.
+// progress is "Approvals 1 of 2: @bo (15:16) · waiting for @chen · expires …". It lists each set if there are several.
 func (v View) progress() string {
-	lines := []string{fmt.Sprintf("%d of %d", v.Tally.Have, v.Tally.Needed)}
+	lines := []string{fmt.Sprintf("Approvals %d of %d", v.Tally.Have, v.Tally.Needed)}
 	if by := v.votes(approvals.Approve); len(by) > 0 {
 		lines[0] += ": " + list(by, "")
 	}
@@ -268,7 +297,11 @@ func (v View) progress() string {
 			lines = append(lines, fmt.Sprintf("%d of %d from %s", len(set.By), set.Approvals, mrkdwn(strings.Join(set.From, " or "), 40)))
 		}
 	}
-	return strings.Join(lines, "\n")
+	waiting := "no eligible approver"
+	if who := v.deciders(); len(who) > 0 {
+		waiting = "waiting for " + list(who, "")
+	}
+	return strings.Join(append(lines, waiting, "expires "+date(v.Ticket.ExpiresAt)), " · ")
 }
 
 // votes lists who gave a verdict in this stage, and when. It marks an approval that no longer counts because its
@@ -295,13 +328,16 @@ func (v View) orPage() string {
 	return ", or view it on " + v.link("its page")
 }
 
-// effect explains what approving does and where to do it, or why it is not offered.
-func (v View) effect(shown exhibit) string {
-	text := v.stalled() + v.standing() + v.unsent() + " " + v.warnOfGap()
+// notices returns what an approver should know beyond the routine, or "".
+func (v View) notices(shown exhibit) string {
+	text := v.stalled() + v.standing() + v.summaryFailure() + v.warnOfGap()
+	if v.Ticket.MayHaveBeenMade(v.SetBack) {
+		text += v.unsent() + " "
+	}
 	if shown.obstacle != "" {
 		return text + "*This request cannot be approved from here:* " + shown.obstacle + ". You can deny it" + v.orPage() + "."
 	}
-	return text + v.consequence() + v.reviewing(shown) + v.wanted()
+	return strings.TrimSpace(text + strings.TrimSpace(v.reviewing(shown)+v.wanted()))
 }
 
 // unsent says that nothing has been sent, or warns if a database restore makes that uncertain.
@@ -360,7 +396,11 @@ func (v View) consequence() (text string) {
 func (v View) reviewing(shown exhibit) (text string) {
 	switch {
 	case !shown.complete:
-		text = " *This request is too long to show here.* Click Review… to read all of it and approve."
+		text = " *This request is too long to show here.*"
+		if shown.omitted > 0 {
+			text = " *The summary leaves out " + plural(shown.omitted, "field", "fields") + ".*"
+		}
+		text += " Click Review… to read all of it and approve."
 		if v.Ticket.Plan.BreakGlass != nil {
 			text += " You must also read it there before you can break the glass."
 		}
@@ -415,9 +455,16 @@ func (v View) wanted() string {
 	return ""
 }
 
-// account is the footer with the fingerprint and a summary of how much of the request is shown.
-func (v View) account(shown exhibit) string {
-	return "Request fingerprint " + v.fingerprint() + " · " + strings.Join(shown.account, " · ")
+// account is the footer: the ticket, its fingerprint, how much of the request is shown, and what approving does.
+func (v View) account(shown exhibit) []string {
+	var effect []string
+	if !v.Ticket.MayHaveBeenMade(v.SetBack) { // otherwise it is among the notices
+		effect = append(effect, v.unsent())
+	}
+	if shown.obstacle == "" {
+		effect = append(effect, v.consequence())
+	}
+	return []string{strings.Join(append([]string{v.footer()}, shown.account...), " · "), orDash(strings.Join(effect, " "))}
 }
 
 // fingerprint formats View.Fingerprint. This package never has the key to compute one.

@@ -186,13 +186,25 @@ func TestTheEffectIsSaidInPlainWords(t *testing.T) {
 			"Nothing has been sent. 1 more approval is needed after yours. The call is sent after the last one.",
 		"asked_again_elsewhere": ":white_check_mark: Stage 1 is complete, approved by <@U02BO> and <@U02CHEN>. " +
 			"The policy became stricter: *approval needed again*. Stage 2 of 3 (security) is waiting for approval. Nothing has been sent.",
-		"comment_to_approve": "Nothing has been sent. The call is sent as soon as you approve. Click Review… to read the whole request and approve. Approving needs a comment.",
-		"comment_to_deny":    "Nothing has been sent. The call is sent as soon as you approve. Denying needs a reason.",
-		"comment_always":     "Nothing has been sent. The call is sent as soon as you approve. Click Review… to read the whole request and approve. Either decision needs a comment.",
+		"comment_to_approve": "Click Review… to read the whole request and approve. Approving needs a comment. Nothing has been sent. The call is sent as soon as you approve.",
+		"comment_to_deny":    "Denying needs a reason. Nothing has been sent. The call is sent as soon as you approve.",
+		"comment_always":     "Click Review… to read the whole request and approve. Either decision needs a comment. Nothing has been sent. The call is sent as soon as you approve.",
 		"stage_complete":     ":white_check_mark: Stage 1 is complete, approved by <@U02DEV>. Stage 2 of 2 (security) is waiting for approval. Nothing has been sent.",
 	} {
-		require.Equal(t, want, block(slack.Card(all[name]), "out").(*slackgo.SectionBlock).Text.Text, name)
+		require.Equal(t, want, effectOf(slack.Card(all[name])), name)
 	}
+}
+
+// effectOf returns a card's notices or outcome, followed by what the small print of an open card says about approving.
+func effectOf(m slack.Message) string {
+	var texts []string
+	if out, ok := block(m, "out").(*slackgo.SectionBlock); ok {
+		texts = append(texts, out.Text.Text)
+	}
+	if block(m, "facts") != nil {
+		texts = append(texts, smallPrint(m, "hash", 1))
+	}
+	return strings.Join(texts, " ")
 }
 
 func TestTheConfirmationNamesVerbTargetAndFingerprint(t *testing.T) {
@@ -226,13 +238,12 @@ func TestWhoeverIsMentionedInsteadIsMentioned(t *testing.T) {
 	t.Parallel()
 	v := pendingView(t, nil)
 	v.Mention = []string{"S0SECURITY", "U02BO", "<!channel>", "everyone"}
-	facts := block(slack.Card(v), "facts").(*slackgo.SectionBlock)
-	require.Equal(t, "*Waiting for*\n<!subteam^S0SECURITY>, <@U02BO>", facts.Fields[3].Text)
+	require.Equal(t, "<!subteam^S0SECURITY>, <@U02BO>", waitingFor(slack.Card(v)))
 }
 
 func TestCardSectionsAreExpanded(t *testing.T) {
 	t.Parallel()
-	card := string(slack.Card(pendingView(t, nil)).JSON())
+	card := string(slack.Card(states(t)["stalled"]).JSON())
 	require.Contains(t, card, `"expand":true`)
 	require.Equal(t, strings.Count(card, `"type":"section"`), strings.Count(card, `"expand":true`))
 }

@@ -13,8 +13,11 @@ import (
 	"countersign/slack"
 )
 
-func accountOf(m slack.Message) string {
-	return block(m, "hash").(*slackgo.ContextBlock).ContextElements.Elements[0].(*slackgo.TextBlockObject).Text
+func accountOf(m slack.Message) string { return smallPrint(m, "hash", 0) }
+
+// smallPrint returns text i of a context block.
+func smallPrint(m slack.Message, id string, i int) string {
+	return block(m, id).(*slackgo.ContextBlock).ContextElements.Elements[i].(*slackgo.TextBlockObject).Text
 }
 
 func withBody(body string) func(*approvals.Submission, *approvals.Plan) {
@@ -34,9 +37,10 @@ func TestABodyOf40kBIsApprovedFromTheFullViewAloneAndSaysSo(t *testing.T) {
 	requireReviewed(t, pendingView(t, withBody(body)))
 	require.Contains(t, textsOf(t, m.Blocks).all(), "*This request is too long to show here.* Click Review… to read all of it and approve.")
 	_, shown, _ := strings.Cut(shownRequest(m), "\n\n")
+	shown = strings.Replace(shown, "\n  \"note\": ", `"note":`, 1)
 	require.Contains(t, accountOf(m), "body "+thousands(len(shown))+" of 40,011 bytes shown")
 	require.True(t, strings.HasPrefix(body, shown))
-	golden(t, "card_too_long", map[string]any{"text": m.Text, "blocks": m.Blocks[3:]})
+	golden(t, "card_too_long", map[string]any{"text": m.Text, "blocks": m.Blocks[2:]})
 }
 
 // thousands writes a number of four digits as cards do.

@@ -2,6 +2,8 @@ package slack
 
 import (
 	"regexp"
+	"slices"
+	"unicode"
 	"unicode/utf8"
 )
 
@@ -28,4 +30,25 @@ func emojiPrefix(text string) string {
 		return ""
 	}
 	return emoji.FindString(text[:min(len(text), maxEmoji)])
+}
+
+// joiningScripts use U+200C and U+200D in ordinary spelling, to choose the shapes of letters.
+var joiningScripts = []*unicode.RangeTable{
+	unicode.Arabic, unicode.Syriac, unicode.Nko, unicode.Mongolian, unicode.Devanagari, unicode.Bengali, unicode.Gurmukhi, unicode.Gujarati,
+	unicode.Oriya, unicode.Tamil, unicode.Telugu, unicode.Kannada, unicode.Malayalam, unicode.Sinhala, unicode.Myanmar, unicode.Khmer,
+}
+
+// joinerPrefix returns the joiner or non-joiner that text begins with, if it stands between two letters of a script
+// that uses it, as in Persian. Otherwise it returns "".
+func joinerPrefix(before rune, text string) string {
+	r, n := utf8.DecodeRuneInString(text)
+	if r != '\u200c' && r != '\u200d' {
+		return ""
+	}
+	after, _ := utf8.DecodeRuneInString(text[n:])
+	if !unicode.In(before, unicode.L, unicode.M) || !unicode.In(after, unicode.L, unicode.M) ||
+		!slices.ContainsFunc(joiningScripts, func(s *unicode.RangeTable) bool { return unicode.Is(s, before) && unicode.Is(s, after) }) {
+		return ""
+	}
+	return text[:n]
 }

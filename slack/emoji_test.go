@@ -53,5 +53,5 @@ func TestCardShowsAHeartAndALineBreakInTheJustification(t *testing.T) {
 	v := pendingView(t, func(s *approvals.Submission, _ *approvals.Plan) { s.Justification, s.Call.Body = text, []byte(text) })
 	card := textsOf(t, slack.Card(v).Blocks).all()
 	require.Contains(t, card, "one \u2764\ufe0f\ntwo")
-	require.Contains(t, card, "one \u2764"+`\ufe0f\u000d`+"\ntwo", "the body is shown byte for byte")
+	require.Contains(t, card, "one \u2764\ufe0f"+`\u000d`+"\ntwo", "a carriage return in the body is spelled out")
 }

@@ -38,6 +38,8 @@ type screen struct {
 	ordered bool
 	// leftward says that the last letter is written from right to left.
 	leftward bool
+	// last is the character that was written last, if it is not ASCII.
+	last rune
 }
 
 // write shows text, which may be any bytes, and returns how many of its bytes are shown. A
@@ -57,18 +59,22 @@ func (s *screen) write(text string, keep charset) (shown int) {
 	return shown
 }
 
-// writeProse shows a leading CRLF as a line break and a leading emoji as itself. It applies to
-// prose only: in the call itself every byte matters, so these stay spelled out. ok is false if
-// text begins with neither.
+// writeProse shows what is invisible alone but ordinary in its place: a leading emoji sequence, a joiner inside a word,
+// and CRLF as a line break. In the call itself every byte matters, so CR stays spelled out there. ok is false if text
+// begins with none of them.
 func (s *screen) writeProse(text string, keep charset) (n int, ok bool) {
-	if s.ordered || keep == asciiLine {
+	if keep == asciiLine {
 		return 0, false
 	}
-	var piece string
-	if keep == lines && strings.HasPrefix(text, "\r\n") {
+	piece := emojiPrefix(text)
+	switch {
+	case piece != "":
+		n = len(piece)
+		s.keepOrder(piece)
+	case !s.ordered && keep == lines && strings.HasPrefix(text, "\r\n"):
 		piece, n = "\n", 2
-	} else {
-		piece = emojiPrefix(text)
+	default:
+		piece = joinerPrefix(s.last, text)
 		n = len(piece)
 	}
 	if n == 0 {
@@ -100,6 +106,7 @@ func (s *screen) writePlain(text string, keep charset) (n int) {
 	}
 	s.room -= n
 	s.out.WriteString(text[:n])
+	s.last = 0
 	return n
 }
 
@@ -155,6 +162,7 @@ func (s *screen) put(piece string) bool {
 	}
 	s.room -= n
 	s.out.WriteString(piece)
+	s.last, _ = utf8.DecodeLastRuneInString(piece)
 	return true
 }
 
@@ -189,7 +197,7 @@ func plain(r rune, keep charset) bool {
 		return r >= ' ' && r != 0x7f
 	case keep == asciiLine:
 		return false
-	case r == '\u3000': // the space of Chinese and Japanese text
+	case r == '\u3000' || r == '\u00a0' || r == '\u202f': // the space of Chinese and Japanese text, and no-break spaces
 		return true
 	case r == '\u2800' || r == '\U0001d159' || unicode.In(r, unicode.Other_Default_Ignorable_Code_Point, unicode.Variation_Selector):
 		return false
@@ -210,12 +218,19 @@ func units(s string) (n int) {
 }
 
 // shorten shows a text in at most room units, with an ellipsis when that is not all of it.
-func shorten(text string, room int, keep charset) string {
-	s := screen{room: room}
+func shorten(text string, room int, keep charset) string { return fit(text, room, keep, false) }
+
+// shortenInOrder is shorten for one line that mixes values with other text; see [screen.keepOrder].
+func shortenInOrder(text string, room int) string {
+	return fit(text, room, oneLine, true)
+}
+
+func fit(text string, room int, keep charset, ordered bool) string {
+	s := screen{room: room, ordered: ordered}
 	if s.write(text, keep); !s.full {
 		return s.out.String()
 	}
-	s = screen{room: room - 1}
+	s = screen{room: room - 1, ordered: ordered}
 	s.write(text, keep)
 	return s.out.String() + "…"
 }

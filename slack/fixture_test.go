@@ -86,6 +86,7 @@ func submitted(t *testing.T, s approvals.Submission, p approvals.Plan) approvals
 	require.NoError(t, err)
 	ticket := tr.Ticket
 	ticket.Call, ticket.OnBehalfOf, ticket.Justification, ticket.Callback = s.Call, s.OnBehalfOf, s.Justification, s.Callback
+	ticket.Summary = s.Summary
 	ticket.Digest = ticket.Binding(p.UpstreamDigest).Digest()
 	return ticket
 }
@@ -212,13 +213,22 @@ func block(m slack.Message, id string) slackgo.Block {
 	return nil
 }
 
-func buttons(m slack.Message) (ids []string) {
-	if b, ok := block(m, "act").(*slackgo.ActionBlock); ok {
-		for _, e := range b.Elements.ElementSet {
-			ids = append(ids, e.(*slackgo.ButtonBlockElement).ActionID)
+func buttons(m slack.Message) (out []string) {
+	act, ok := block(m, "act").(*slackgo.ActionBlock)
+	if !ok {
+		return nil
+	}
+	for _, e := range act.Elements.ElementSet {
+		switch e := e.(type) {
+		case *slackgo.ButtonBlockElement:
+			out = append(out, e.ActionID)
+		case *slackgo.OverflowBlockElement:
+			for _, o := range e.Options {
+				out = append(out, strings.Fields(o.Value)[0])
+			}
 		}
 	}
-	return ids
+	return out
 }
 
 // workspace starts a Slack emulator and a client for it.

@@ -98,7 +98,7 @@ func (i HomeItem) blocks(id string, now time.Time) []slackgo.Block {
 		review.AccessibilityLabel = shorten("Review "+v.Ticket.Call.Method+" "+v.Ticket.Call.Path, 75, asciiLine)
 		facts.Accessory = slackgo.NewAccessory(review)
 	}
-	return []slackgo.Block{rich(id+":req", append([]slackgo.RichTextElement{preformatted(v.line(roomItem))}, v.gist()...)...), facts}
+	return []slackgo.Block{rich(id+":req", append(v.titled(preformatted(v.line(roomItem))), v.gist()...)...), facts}
 }
 
 // gist quotes the start of the justification, because many requests have the same URL.

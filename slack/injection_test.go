@@ -6,7 +6,6 @@ import (
 	"testing"
 	"unicode/utf8"
 
-	slackgo "github.com/slack-go/slack"
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
@@ -92,8 +91,8 @@ func mrkdwnOf(t *testing.T, views []slack.View) (out []string) {
 		for _, m := range messagesOf(v) {
 			for _, text := range textsOf(t, m.Blocks).mrkdwn {
 				text = strings.ReplaceAll(text, v.Fingerprint, "F")
-				if account, ok := strings.CutPrefix(text, "Request fingerprint"); ok {
-					require.Regexp(t, `^[ F·a-z0-9,:\x60\\…]*$`, account)
+				if _, account, ok := strings.Cut(text, "fingerprint `F` · "); ok && strings.Contains(account, "body") {
+					require.Regexp(t, `^[ ·a-zURL0-9,:\\…]*$`, account)
 					continue
 				}
 				out = append(out, text)
@@ -137,7 +136,7 @@ func TestNothingInvisibleIsShownAsItIs(t *testing.T) {
 
 func invisible(r rune) bool {
 	switch {
-	case r == '\n' || r == '\t':
+	case r == '\n' || r == '\t' || r == 0xa0 || r == 0x202f: // no-break spaces show as spaces
 		return false
 	case r < 0x20, r >= 0x7f && r <= 0xa0, r == 0xad, r == 0x61c, r == 0x115f, r == 0x1160, r == 0x3164, r == 0x2800:
 		return true
@@ -154,7 +153,7 @@ func TestInvisibleCharactersAreSpelledOutAndCounted(t *testing.T) {
 	for text, want := range map[string]string{
 		"a\u202eb": `a\u202eb`, "\u200b": `\u200b`, "\x1b": `\u001b`, "\u0085": `\u0085`, "\r\n": `\u000d` + "\n", "\xff": `\xff`,
 		"\U000e0041": `\U000e0041`, "e\u0301": "e\u0301", "\u0301\u0301\u0301\u0301": "\u0301\u0301\u0301" + `\u0301`, "日本\u3000語": "日本\u3000語",
-		"👍": "👍", "\ufffd": "\ufffd", "\u00a0": `\u00a0`,
+		"👍": "👍", "\ufffd": "\ufffd", "\u00a0": "\u00a0", "\u2009": `\u2009`,
 	} {
 		v := pendingView(t, func(s *approvals.Submission, _ *approvals.Plan) { s.Call.Body = []byte(text) })
 		x := textsOf(t, slack.Card(v).Blocks)
@@ -192,7 +191,7 @@ func TestConfiguredNamesAreEscapedInMrkdwn(t *testing.T) {
 	v := pendingView(t, func(s *approvals.Submission, p *approvals.Plan) {
 		s.Caller, p.Rule, p.Stages[0].Name = "<!channel>&", "r`<x>`", strings.Repeat("&", 200)
 	})
-	who := block(slack.Card(v), "who").(*slackgo.SectionBlock).Text.Text
+	who := smallPrint(slack.Card(v), "facts", 0)
 	require.Contains(t, who, "*&lt;!channel&gt;&amp;*")
 	require.Contains(t, who, "`r'&lt;x&gt;'`")
 	require.Contains(t, who, "("+strings.Repeat("&amp;", 11)+"…,")
@@ -213,8 +212,7 @@ func TestALinkIsOnlyMadeOfAnAddressThatCanBeOne(t *testing.T) {
 	for _, public := range []string{"", "https://x.example/|a", "https://x.example/><!channel>", "https://x.example/ y", "https://x/" + strings.Repeat("a", 300)} {
 		v := pendingView(t, nil)
 		v.PublicURL = public
-		facts := block(slack.Card(v), "facts").(*slackgo.SectionBlock)
-		require.Equal(t, "*Ticket*\ntkt_01k9…r7q4", facts.Fields[0].Text, public)
+		require.Regexp(t, "^tkt_01k9…r7q4 · fingerprint", accountOf(slack.Card(v)), public)
 	}
 }
 

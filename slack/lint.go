@@ -19,6 +19,8 @@ const (
 	maxContext     = 10
 	maxButtonText  = 75
 	maxButtonValue = 2000
+	maxOptions     = 5
+	maxOptionValue = 150
 	maxID          = 255
 	maxMessageText = 4000
 	maxModalLabel  = 24
@@ -190,6 +192,10 @@ func (l *linter) actions(b *slackgo.ActionBlock) {
 	l.items("actions", len(b.Elements.ElementSet), 1, maxActions)
 	seen := map[string]bool{}
 	for _, e := range b.Elements.ElementSet {
+		if menu, ok := e.(*slackgo.OverflowBlockElement); ok {
+			l.menu(menu)
+			continue
+		}
 		button, ok := e.(*slackgo.ButtonBlockElement)
 		if !ok {
 			l.fail("actions hold something other than buttons")
@@ -200,6 +206,15 @@ func (l *linter) actions(b *slackgo.ActionBlock) {
 			l.fail("action_id %q is used twice", button.ActionID)
 		}
 		seen[button.ActionID] = true
+	}
+}
+
+func (l *linter) menu(m *slackgo.OverflowBlockElement) {
+	l.length("action_id", m.ActionID, 1, maxID)
+	l.items("menu options", len(m.Options), 1, maxOptions)
+	for _, o := range m.Options {
+		l.object("menu option", o.Text, maxButtonText)
+		l.length("option value", o.Value, 1, maxOptionValue)
 	}
 }
 

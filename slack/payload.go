@@ -36,6 +36,9 @@ type payload struct {
 	Actions     []struct {
 		ActionID string `json:"action_id"`
 		Value    string `json:"value"`
+		Option   struct {
+			Value string `json:"value"`
+		} `json:"selected_option"`
 	} `json:"actions"`
 	View *struct {
 		ID              string `json:"id"`
@@ -106,15 +109,18 @@ func (p payload) common() Interaction {
 	}
 }
 
-// click reads a pressed button. Slack sends one action at a time; more would leave open
+// click reads a pressed button or a chosen menu item. Slack sends one action at a time; more would leave open
 // which of them is meant.
 func (p payload) click() (Interaction, error) {
 	if len(p.Actions) != 1 {
 		return Interaction{}, malformed("%d actions", len(p.Actions))
 	}
 	out := p.common()
-	out.ActionID = p.Actions[0].ActionID
-	if !out.carries(p.Actions[0].Value) {
+	action, value := p.Actions[0].ActionID, p.Actions[0].Value
+	if action == actionMenu {
+		action, value = parseOption(p.Actions[0].Option.Value)
+	}
+	if out.ActionID = action; !out.carries(value) {
 		return Interaction{}, malformed("no handle in the button")
 	}
 	if p.Container.Type == "view" {

@@ -1,6 +1,7 @@
 package slack_test
 
 import (
+	"strings"
 	"testing"
 
 	slackgo "github.com/slack-go/slack"
@@ -11,14 +12,16 @@ import (
 )
 
 func waitingFor(m slack.Message) string {
-	return block(m, "facts").(*slackgo.SectionBlock).Fields[3].Text
+	_, rest, _ := strings.Cut(smallPrint(m, "facts", 1), "waiting for ")
+	who, _, _ := strings.Cut(rest, " · ")
+	return who
 }
 
 func TestAUserGroupIsMentionedAsOneAndNotPersonByPerson(t *testing.T) {
 	t.Parallel()
 	ticket := asksUserGroup(t)
 	require.Equal(t, map[string]string{"oncall": "S0ONCALL"}, ticket.Plan.Live)
-	require.Equal(t, "*Waiting for*\n<!subteam^S0ONCALL>, <@U02BO>", waitingFor(slack.Card(viewIn(ticket, live()))))
+	require.Equal(t, "<!subteam^S0ONCALL>, <@U02BO>", waitingFor(slack.Card(viewIn(ticket, live()))))
 	require.Contains(t, said(slack.Reminder(viewIn(ticket, live()), 1)), "from <!subteam^S0ONCALL> or <@U02BO>")
 	e := approvals.Data{Number: 1, Asked: []string{"dev", "dan", "eve"}}
 	require.Contains(t, said(slack.Escalation(viewIn(ticket, live()), e)), "<!subteam^S0ONCALL>, please review")
@@ -32,7 +35,7 @@ func TestAUserGroupCountsOnlyWhileTheConfigurationSaysSoToo(t *testing.T) {
 	for name, today := range map[string]map[string]string{"no group": nil, "another": {"oncall": "S0OTHER"}, "no id": {"oncall": "!channel"}} {
 		dir := live()
 		dir.Live = today
-		require.Equal(t, "*Waiting for*\n<@U02BO>", waitingFor(slack.Card(viewIn(ticket, dir))), name)
+		require.Equal(t, "<@U02BO>", waitingFor(slack.Card(viewIn(ticket, dir))), name)
 	}
 	odd := ticket
 	odd.Plan.Live = map[string]string{"oncall": "!channel"}
@@ -49,7 +52,7 @@ func TestAUserGroupOfWhichNobodyIsLeftIsNotMentioned(t *testing.T) {
 	tr, err := ticket.Decide(approvals.Actor{Kind: approvals.ActorPerson, Name: "dev", Via: "slack"}, approvals.Decision{
 		Person: "dev", Verdict: approvals.Approve, Digest: ticket.Digest,
 	}, dir, start)
-	require.Equal(t, "*Waiting for*\n<@U02BO>", waitingFor(slack.Card(viewIn(next(t, tr, err), dir))))
+	require.Equal(t, "<@U02BO>", waitingFor(slack.Card(viewIn(next(t, tr, err), dir))))
 }
 
 func TestADirectMessageSaysWhetherItsReaderHasDecided(t *testing.T) {
@@ -58,9 +61,9 @@ func TestADirectMessageSaysWhetherItsReaderHasDecided(t *testing.T) {
 	effect := func(name string) string {
 		return block(slack.Card(all[name]), "out").(*slackgo.SectionBlock).Text.Text
 	}
-	require.Equal(t, "*Your decision is needed.* Nothing has been sent. The call is sent as soon as you approve.", effect("direct_message"))
-	require.Equal(t, "*You approved this request* (<!date^1795446960^{time}|15:16 UTC>). Nothing has been sent. The call is sent as soon as you approve.", effect("direct_message_after"))
-	require.Equal(t, slack.Card(all["progress"]).Blocks[2], slack.Card(all["direct_message"]).Blocks[2], "the request is the same")
+	require.Equal(t, "*Your decision is needed.*", effect("direct_message"))
+	require.Equal(t, "*You approved this request* (<!date^1795446960^{time}|15:16 UTC>).", effect("direct_message_after"))
+	require.Equal(t, slack.Card(all["progress"]).Blocks[1], slack.Card(all["direct_message"]).Blocks[1], "the request is the same")
 }
 
 func TestAMessageHasOneHashForWhatItShows(t *testing.T) {

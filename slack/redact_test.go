@@ -42,8 +42,8 @@ func TestBodyValuesAreRedactedAndTheRestIsShownAsItIs(t *testing.T) {
 			}
 		})
 		m := slack.Card(v)
-		_, shown, _ := strings.Cut(shownRequest(m), "\n\n")
-		require.Equal(t, c.want, shown, c.body)
+		require.Contains(t, textsOf(t, slack.NewReview(v).Modal(reviewHandle, 1, slack.ReviewOnly)).all(), "\n\n"+c.want+"\n", c.body)
+		require.Contains(t, shownRequest(m), `"[redacted]"`, c.body)
 		require.NotContains(t, pretty(t, m), "canary", c.body)
 		require.Contains(t, accountOf(m), "redacted")
 	}
@@ -86,7 +86,7 @@ func TestQueryValuesAreRedacted(t *testing.T) {
 		"token=canary":                          "?token=[redacted]",
 		"a=1&TOKEN=canary&b=2":                  "?a=1&TOKEN=[redacted]&b=2",
 		"a=1;token=canary":                      "?a=1;token=[redacted]",
-		"t%6fken=canary":                        "?t%6fken=[redacted]",
+		"t%6fken=canary":                        "?token=[redacted]",
 		"token[]=canary&token[a]=canary":        "?token[]=[redacted]&token[a]=[redacted]",
 		"%zz=canary":                            "?%zz=[redacted]",
 		"token=canary&token=can=ary&x":          "?token=[redacted]&token=[redacted]&x",
@@ -186,7 +186,7 @@ func TestNamesInJSONAreReadInSlackAsLetters(t *testing.T) {
 	}
 	const body = `{"name":"M\u00fcller \u6771\u4eac \ud83d\ude80","odd":"\u202e \u0022 \\u00fc \ud83d"}`
 	request, account := show("application/json; charset=utf-8", body)
-	require.Contains(t, request, `{"name":"Müller 東京 🚀","odd":"\u202e \u0022 \\u00fc \ud83d"}`, "what has no ink, or would be something else, stays")
+	require.Contains(t, request, `"name": "Müller 東京 🚀",`+"\n"+`  "odd": "\u202e \u0022 \\u00fc \ud83d"`, "what has no ink, or would be something else, stays")
 	require.Contains(t, account, fmt.Sprintf("body %d of %d bytes shown", len(body), len(body)))
 	require.Contains(t, account, `4 letters sent as \u…`)
 	require.NotContains(t, account, "spelled out")

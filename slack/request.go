@@ -11,8 +11,13 @@ import (
 
 // exhibit is the request as approvers see it, with a summary of what is not shown.
 type exhibit struct {
-	// text is the request line, the headers, and after an empty line the body.
+	// text is the request line, the headers, and after an empty line the body. On a compact card it is only the fields
+	// that the summary leaves out, and may be empty.
 	text string
+	// call holds the request line and the headers of a compact card. It is nil on a card that shows the plain call.
+	call []string
+	// omitted counts the fields of the body that a compact card does not show.
+	omitted int
 	// account summarises how much is shown.
 	account []string
 	// complete is true if everything except redacted values is shown.
@@ -22,9 +27,9 @@ type exhibit struct {
 	obstacle string
 }
 
-// exhibit shows the call in at most room units.
-func (v View) exhibit(room int) exhibit {
-	e := v.reveal(room)
+// exhibit shows the call in at most room units, with its body laid out in at most so many lines.
+func (v View) exhibit(room, lines int) exhibit {
+	e := v.reveal(room, lines)
 	out := exhibit{text: orEllipsis(e.out.String()), account: e.account(), obstacle: v.defect(e)}
 	out.complete = out.obstacle == "" && !e.full
 	return out
@@ -32,7 +37,7 @@ func (v View) exhibit(room int) exhibit {
 
 // line is the request line alone, with an ellipsis if that is not all of it. It does not
 // look at the rest of the call.
-func (v View) line(room int) string { return orEllipsis(v.begin(room).line) }
+func (v View) line(room int) string { return orEllipsis(v.begin(room, 1).line) }
 
 func orEllipsis(text string) string {
 	if text == "" { // no room for as much as the method
@@ -41,10 +46,13 @@ func orEllipsis(text string) string {
 	return text
 }
 
+// exactly is the number of lines that turns the layout off, so that a call is shown as it is sent.
+const exactly = 0
+
 // begin renders the request line.
-func (v View) begin(room int) *exhibiting {
+func (v View) begin(room, lines int) *exhibiting {
 	r := redact.New(v.Ticket.Plan.Redact)
-	e := &exhibiting{screen: screen{room: room, ordered: true}, call: v.Ticket.Call, redaction: r, clear: !r.Unclear}
+	e := &exhibiting{screen: screen{room: room, ordered: true}, call: v.Ticket.Call, redaction: r, clear: !r.Unclear, lines: lines}
 	e.requestLine(v.address())
 	if e.line = e.out.String(); e.full {
 		e.line += "…"
@@ -53,8 +61,8 @@ func (v View) begin(room int) *exhibiting {
 }
 
 // reveal writes out the call as far as there is room.
-func (v View) reveal(room int) *exhibiting {
-	e := v.begin(room)
+func (v View) reveal(room, lines int) *exhibiting {
+	e := v.begin(room, lines)
 	e.headers()
 	e.body()
 	return e
@@ -119,13 +127,17 @@ type exhibiting struct {
 	// letters counts the \u escapes of the body that are shown decoded. literal turns that decoding off.
 	letters int
 	literal bool
+	// lines limits the lines of a body that is laid out for reading; see [exactly]. decoded is set once percent escapes
+	// were decoded.
+	lines, linesUsed int
+	decoded          bool
 }
 
 // requestLine shows the whole address, as it will be called.
 func (e *exhibiting) requestLine(address string) {
 	e.write(e.call.Method, asciiLine)
 	e.put(" ")
-	e.write(address, asciiLine)
+	e.writeURL(address)
 	if e.call.Query == "" {
 		return
 	}
@@ -133,7 +145,7 @@ func (e *exhibiting) requestLine(address string) {
 	for _, p := range e.redaction.QueryParts(e.call.Query) {
 		switch {
 		case !p.Hidden:
-			e.write(p.Text, asciiLine)
+			e.writeURL(p.Text)
 		case e.put(redact.Marker):
 			e.queryHidden++
 		}
@@ -167,6 +179,9 @@ func (e *exhibiting) body() {
 	parts, understood := e.redaction.BodyParts(e.call)
 	e.clear = e.clear && understood
 	e.put("\n\n")
+	if e.lines != exactly && e.layOutBody(parts) {
+		return
+	}
 	for _, p := range parts {
 		switch {
 		case p.Hidden:
@@ -218,6 +233,14 @@ func (e *exhibiting) account() []string {
 	}
 	if e.queryHidden > 0 {
 		out = append(out, "query: "+plural(e.queryHidden, "value", "values")+" redacted")
+	}
+	return append(out, e.changes()...)
+}
+
+// changes says how the text that is shown differs from the bytes that are sent.
+func (e *exhibiting) changes() (out []string) {
+	if e.decoded {
+		out = append(out, "URL encoding decoded")
 	}
 	if e.letters > 0 {
 		out = append(out, plural(e.letters, "letter", "letters")+` sent as \u…`)

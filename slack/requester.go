@@ -12,7 +12,7 @@ func OutcomeNotice(v View) Message {
 		header(v.headlineOf(title)),
 		section(blockOutcome, "Your request, made by *"+mrkdwn(v.Ticket.Caller, roomName)+"* under rule "+
 			code(v.Ticket.Plan.Rule, roomName)+". "+v.outcome()),
-		rich(blockRequest, preformatted(v.line(roomLine))),
+		rich(blockRequest, append(v.summaryFields(), preformatted(v.line(roomLine)))...),
 	}}
 	if notes := v.notes(); len(notes) > 0 {
 		m.Blocks = append(m.Blocks, rich(blockNotes, notes...))

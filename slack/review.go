@@ -48,9 +48,14 @@ type reviewPage struct {
 
 // NewReview lays out the whole request of a view.
 func NewReview(v View) Review {
-	e := v.reveal(MaxReviewPages * pageBytes)
+	e := v.reveal(MaxReviewPages*pageBytes, exactly)
 	r := Review{view: v, account: e.account()}
-	passages := append([]passage{{text: e.out.String()}}, v.passages()...)
+	exact := passage{text: e.out.String()}
+	laidOut := v.laidOut(exact.text)
+	if laidOut != nil {
+		exact.heading = "Exactly as it is sent: "
+	}
+	passages := slices.Concat(laidOut, []passage{exact}, v.passages())
 	cut := e.full
 	for _, p := range passages {
 		r.total += len(p.text)
@@ -127,6 +132,9 @@ func (r Review) content(at int) []slackgo.Block {
 	if at == 0 {
 		blocks = append(blocks, section(blockWho, "Requested by *"+mrkdwn(r.view.Ticket.Caller, roomName)+"* · rule "+
 			code(r.view.Ticket.Plan.Rule, roomName)+" · "+r.view.ticketLink()))
+		if summary := r.view.titled(r.view.summaryFields()...); summary != nil {
+			blocks = append(blocks, rich(blockSummary, summary...))
+		}
 	}
 	for i, part := range p.parts {
 		for j, chunk := range part.chunks() {

@@ -115,7 +115,7 @@ func TestWhatIsWrittenFromRightToLeftTurnsNothingElseRound(t *testing.T) {
 	apart := func(name string) string { return leftToRight + name + leftToRight }
 	v := pendingView(t, withBody(`["`+alon+`", 1, 9000, "`+dana+`"]`))
 	want := `["` + apart(alon) + `", 1, 9000, "` + apart(dana) + `"]`
-	require.Contains(t, shownRequest(slack.Card(v)), want)
+	require.Contains(t, shownRequest(slack.Card(v)), `"`+apart(alon)+"\",\n  1,\n  9000,\n  \""+apart(dana))
 	read, _ := readOf(slack.NewReview(v))
 	require.Contains(t, read, want)
 	require.Equal(t, []slack.Piece{{Text: want}}, slack.NewSheet(v).Body)

@@ -50,7 +50,7 @@ const maxSheet = 12 * (approvals.MaxBody + 1<<20)
 
 // NewSheet lays out the call of v.Ticket. It also uses v.BaseURL and v.Moved.
 func NewSheet(v View) Sheet {
-	e, call := v.begin(maxSheet), v.Ticket.Call
+	e, call := v.begin(maxSheet, exactly), v.Ticket.Call
 	e.literal = true // a page has room for both
 	e.headers()
 	e.body()

@@ -33,11 +33,13 @@ func spoofs(t *testing.T) (out []string) {
 }
 
 // gapWarning is all that a text of others can have us say.
-var gapWarning = regexp.MustCompile(`:warning: \*This request contains a long run of whitespace\.\* [^.]+\. `)
+var gapWarning = regexp.MustCompile(`:warning: \*This request contains a long run of whitespace\.\* [^.]+\. ?`)
 
 func withoutGaps(texts []string) (out []string) {
 	for _, text := range texts {
-		out = append(out, gapWarning.ReplaceAllString(text, ""))
+		if text = gapWarning.ReplaceAllString(text, ""); text != "" {
+			out = append(out, text)
+		}
 	}
 	return out
 }
@@ -79,7 +81,7 @@ func TestNoSpoofHidesAnythingOrLooksLikeAnother(t *testing.T) {
 		v.Fingerprint = "" // the rest has to do it alone
 		card, page := textsOf(t, slack.Card(v).Blocks).all(), textsOf(t, slack.NewReview(v).Modal(reviewHandle, 1, slack.ReviewApprove).Blocks.BlockSet).all()
 		card, page = strings.ReplaceAll(card, leftToRight, ""), strings.ReplaceAll(page, leftToRight, "")
-		for _, r := range card + page {
+		for _, r := range withoutEmoji(card + page) {
 			require.False(t, invisible(r), "%q shows %U", text, r)
 		}
 		require.True(t, utf8.ValidString(card+page))

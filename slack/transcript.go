@@ -34,7 +34,7 @@ func paragraphs(part any) (out []string) {
 	case map[string]any:
 		typ, _ := x["type"].(string)
 		if text, ok := x["text"].(string); ok {
-			return []string{readable(typ, text)}
+			return []string{withoutMarkup(typ, text)}
 		}
 		if typ == "actions" || typ == "input" {
 			return nil
@@ -58,7 +58,7 @@ func paragraphs(part any) (out []string) {
 // labelled is a link or a date, of which people see the label.
 var labelled = regexp.MustCompile(`<[^<>|]*\|([^<>]*)>`)
 
-func readable(typ, text string) string {
+func withoutMarkup(typ, text string) string {
 	if typ != "mrkdwn" {
 		return text
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // Errors of the driver: a person cannot do what was asked of them.
@@ -22,7 +23,8 @@ type Action struct {
 	Channel string `json:"channel"`
 	TS      string `json:"ts"`
 	ViewID  string `json:"view_id"`
-	// ActionID names the element; BlockID is needed only when several have that ActionID.
+	// ActionID names the element; BlockID is needed only when several have that ActionID. In a message it may also be
+	// the first word of the value of an option in an overflow menu.
 	ActionID string `json:"action_id"`
 	BlockID  string `json:"block_id"`
 	// Value is what was chosen, for elements other than buttons: an option's value (several
@@ -118,6 +120,7 @@ func (s *Server) pressInMessage(u *User, a Action) (pressed, error) {
 	if err != nil {
 		return pressed{}, err
 	}
+	a = menuChoice(m.blocks, a)
 	el, block, err := findElement(m.blocks, a)
 	if err != nil {
 		return pressed{}, err
@@ -227,6 +230,26 @@ func findElement(blocks []any, a Action) (el object, block string, err error) {
 		}
 	}
 	return nil, "", fmt.Errorf("%w: nothing there has action_id %q", ErrNotFound, a.ActionID)
+}
+
+// menuChoice turns an action that names no element into the choice of an overflow option, if the first word of that
+// option's value is the ActionID. A test then does not depend on whether an action is a button or a menu item.
+func menuChoice(blocks []any, a Action) Action {
+	if _, _, err := findElement(blocks, a); err == nil {
+		return a
+	}
+	for _, b := range blocks {
+		o, _ := b.(object)
+		for _, el := range interactive(o) {
+			for _, option := range optionsOf(el) {
+				if value := str(option, "value"); el["type"] == "overflow" && strings.HasPrefix(value, a.ActionID+" ") {
+					a.ActionID, a.Value = str(el, "action_id"), value
+					return a
+				}
+			}
+		}
+	}
+	return a
 }
 
 // actionOf returns the entry of the payload's actions.

@@ -123,7 +123,7 @@ function openMenu(anchor, ...items) {
   menu.replaceChildren(...items.flat());
   menu.hidden = false;
   const box = anchor.getBoundingClientRect();
-  menu.style.left = Math.max(8, box.left) + "px";
+  menu.style.left = Math.max(8, Math.min(box.left, window.innerWidth - menu.offsetWidth - 8)) + "px";
   menu.style.bottom = window.innerHeight - box.top + 6 + "px";
   menu.querySelector("button")?.focus();
 }
@@ -155,6 +155,7 @@ function context(place, errors) {
     me: here.me, groups: state.user_groups.filter((g) => g.members.includes(here.me)).map((g) => g.id), people: people(), errors,
     go: (id) => visibleChannels().some((c) => c.id === id) && go({ channel: id, thread: "" }), follow,
     act: (e, node, value) => act(place, e, node, value),
+    menu: (anchor, options, choose) => openMenu(anchor, options.map((o) => item(o.label, () => choose(o.value)))),
   };
 }
 

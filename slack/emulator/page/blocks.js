@@ -52,6 +52,14 @@ function button(e, ctx) {
   return node;
 }
 
+function overflow(e, ctx, options) {
+  const node = el("button.btn", {
+    type: "button", "data-action": e.action_id, "aria-label": "More actions", "aria-haspopup": "menu",
+    onclick: (ev) => { ev.stopPropagation(); ctx.menu(node, options, (value) => ctx.act(e, node, value)); },
+  }, "•••");
+  return node;
+}
+
 function select(e, ctx, options, onchange) {
   return el("select", { "data-action": e.action_id, "data-block": e.block_id, onchange },
     el("option", { value: "" }, e.text || "Choose…"),
@@ -79,7 +87,7 @@ export function element(e, ctx, inInput) {
   switch (e.type) {
     case "button": return button(e, ctx);
     case "static_select": return select(e, ctx, options, send);
-    case "overflow": return select({ ...e, text: "⋯" }, ctx, options, send);
+    case "overflow": return overflow(e, ctx, options);
     case "users_select": return select(e, ctx, ctx.people.map((u) => ({ value: u.id, label: u.real_name })), send);
     case "checkboxes": return boxes(e, "checkbox", send);
     case "radio_buttons": return boxes(e, "radio", send);

@@ -69,7 +69,7 @@ func card(t *testing.T, s *emulator.Server, want func(emulator.Message) bool) em
 	return found
 }
 
-func hasButtons(m emulator.Message) bool { return len(m.Buttons) == 4 }
+func hasButtons(m emulator.Message) bool { return len(m.Buttons) == 3 }
 
 func TestACallIsApprovedInSlackMadeOnceAndItsResultDelivered(t *testing.T) {
 	t.Parallel()
@@ -83,7 +83,7 @@ func TestACallIsApprovedInSlackMadeOnceAndItsResultDelivered(t *testing.T) {
 		"callback": map[string]any{"url": hook + "/hook"},
 	})
 	asking := card(t, slack, hasButtons)
-	require.Contains(t, asking.Text, `{"amount":42}`)
+	require.Contains(t, asking.Text, `"amount": 42`)
 	require.Empty(t, calls, "nothing is sent before the approval")
 	require.Eventually(t, func() bool {
 		return bytes.Contains(s.get(t, "/v1/tickets/"+id+"/events").body, []byte("ticket.notified"))
