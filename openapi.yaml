@@ -2693,6 +2693,10 @@ components:
           x-go-type-import: {path: countersign/approvals}
         reason: {type: string, description: "The reason for a `deny`."}
         problem: {type: string, description: "Why a submit would be refused although a rule matches, such as that no one could approve it. Otherwise empty."}
+        summary:
+          x-go-type: "*CallSummary"
+          description: What the call does, in the words of its rule. Absent if the rule has no summary.
+          allOf: [{$ref: "#/components/schemas/CallSummary"}]
         steps:
           type: array
           description: The rules in order, up to the first that matches.
@@ -2863,6 +2867,22 @@ components:
         comment: {type: string}
         via: {type: string, description: "Where the decision was made, such as `slack` or `api`."}
         at: {$ref: "#/components/schemas/Time"}
+    CallSummary:
+      type: object
+      description: Its texts quote the call and are not escaped. Redacted values read `[redacted]`.
+      required: [title, fields, error]
+      properties:
+        title: {type: string, description: "Empty if `error` is set."}
+        fields:
+          type: array
+          items: {$ref: "#/components/schemas/SummaryField"}
+        error: {type: string, description: "Why the summary could not be evaluated. Otherwise empty."}
+    SummaryField:
+      type: object
+      required: [label, value]
+      properties:
+        label: {type: string}
+        value: {type: string}
     TicketSummary:
       type: object
       required:
@@ -2911,6 +2931,10 @@ components:
         metadata: {type: object, additionalProperties: {type: string}}
         callback: {$ref: "#/components/schemas/Callback"}
         rule: {type: string, description: "The matching rule, or empty if none matched."}
+        summary:
+          x-go-type: "*CallSummary"
+          description: What the call does, in the words of its rule. Absent if the rule has no summary, or the ticket was shredded.
+          allOf: [{$ref: "#/components/schemas/CallSummary"}]
         digest: {type: string, description: "An HMAC-SHA256, in hex, over everything that an approval is bound to. Each ticket has its own key."}
         fingerprint: {type: string, description: "The short form of the digest that approvers see."}
         error:

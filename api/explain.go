@@ -104,6 +104,9 @@ func explanation(caller string, e policy.Explanation) Explanation {
 		Caller: caller, Rule: e.Plan.Rule, Action: e.Plan.Action, Reason: e.Plan.Reason, Problem: e.Problem,
 		Steps: make([]ExplanationStep, 0, len(e.Steps)), Stages: make([]ExplanationStage, 0, len(e.Stages)),
 	}
+	if e.Summary != nil {
+		out.Summary = callSummary(*e.Summary)
+	}
 	for _, s := range e.Steps {
 		out.Steps = append(out.Steps, ExplanationStep{Rule: s.Rule, Matched: s.Matched, Why: s.String()})
 	}

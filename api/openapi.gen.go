@@ -219,6 +219,16 @@ type BulkRequest struct {
 	Until  string `json:"until,omitempty"`
 }
 
+// CallSummary Its texts quote the call and are not escaped. Redacted values read `[redacted]`.
+type CallSummary struct {
+	// Error Why the summary could not be evaluated. Otherwise empty.
+	Error  string         `json:"error"`
+	Fields []SummaryField `json:"fields"`
+
+	// Title Empty if `error` is set.
+	Title string `json:"title"`
+}
+
 // Callback defines model for Callback.
 type Callback struct {
 	Events []CallbackEventType `json:"events"`
@@ -769,6 +779,9 @@ type Explanation struct {
 
 	// Steps The rules in order, up to the first that matches.
 	Steps []ExplanationStep `json:"steps"`
+
+	// Summary What the call does, in the words of its rule. Absent if the rule has no summary.
+	Summary *CallSummary `json:"summary,omitempty"`
 }
 
 // ExplanationStage defines model for ExplanationStage.
@@ -1282,6 +1295,12 @@ type SubmitRequest struct {
 	Upstream string `json:"upstream"`
 }
 
+// SummaryField defines model for SummaryField.
+type SummaryField struct {
+	Label string `json:"label"`
+	Value string `json:"value"`
+}
+
 // TestEndpointRequest defines model for TestEndpointRequest.
 type TestEndpointRequest struct {
 	// URL A URL under the endpoint's origin. Defaults to the verification URL, then to the URL of the newest delivery. If neither exists, the response is 422.
@@ -1393,6 +1412,9 @@ type TicketSummary struct {
 
 	// State The state of a ticket. See the table in the introduction.
 	State State `json:"state"`
+
+	// Summary What the call does, in the words of its rule. Absent if the rule has no summary, or the ticket was shredded.
+	Summary *CallSummary `json:"summary,omitempty"`
 
 	// SupersededBy The ticket that replaced this one.
 	SupersededBy *string `json:"superseded_by"`

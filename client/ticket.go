@@ -41,6 +41,8 @@ type Ticket struct {
 	Callback      Callback          `json:"callback"`
 	// Rule is the one that decided what is needed; empty when none matched.
 	Rule string `json:"rule"`
+	// Summary says what the call does. It is nil if the rule has no summary.
+	Summary *Summary `json:"summary,omitempty"`
 	// Digest is SHA-256 in hex over everything an approval is bound to; Fingerprint is its short form.
 	Digest      string `json:"digest"`
 	Fingerprint string `json:"fingerprint"`
@@ -82,6 +84,21 @@ type Ticket struct {
 
 	// Raw is the JSON as received.
 	Raw json.RawMessage `json:"-"`
+}
+
+// Summary is a rule's description of a call. Its texts quote the call and are not escaped.
+type Summary struct {
+	// Title is empty if Error is set.
+	Title  string         `json:"title"`
+	Fields []SummaryField `json:"fields"`
+	// Error says why the summary could not be evaluated.
+	Error string `json:"error"`
+}
+
+// SummaryField is a labelled value of a [Summary].
+type SummaryField struct {
+	Label string `json:"label"`
+	Value string `json:"value"`
 }
 
 // Evidence is a ticket's latest event in the audit log, and the log's latest checkpoint.

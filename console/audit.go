@@ -35,6 +35,8 @@ type record struct {
 	db.AuditEvent
 	Said string
 	Hash string
+	// Title is that of the summary of the event's ticket, or "".
+	Title string
 	// Place is where it stands in the log; nil: nowhere yet.
 	Place *db.LogPlace
 }
@@ -68,8 +70,12 @@ func (v *visit) records() error {
 	if err != nil {
 		return err
 	}
+	summaries, err := v.summariesOf(found)
+	if err != nil {
+		return err
+	}
 	for i, e := range found {
-		page.Events = append(page.Events, record{AuditEvent: e, Said: said(e), Hash: hex.EncodeToString(e.Hash), Place: places[i]})
+		page.Events = append(page.Events, record{AuditEvent: e, Said: said(e), Hash: hex.EncodeToString(e.Hash), Place: places[i], Title: summaries[e.Stream].Title})
 	}
 	if next != nil {
 		older := cloned(kept)

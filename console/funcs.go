@@ -19,7 +19,7 @@ var funcs = template.FuncMap{
 	"asset": assetURL, "clock": clock, "exact": exact, "iso": iso, "grouped": grouped, "bytes": inBytes, "bytes64": func(n int) string { return inBytes(int64(n)) }, "state": stateWord, "tone": toneOf,
 	"seal": seal, "hue": hue, "plural": plural, "spelled": slack.Spelled, "short": short, "dict": dict, "rings": rings, "initial": initial,
 	"grouped64": func(n int64) string { return grouped(int(n)) }, "plural64": func(n int64, one, many string) string { return plural(int(n), one, many) },
-	"noun": noun,
+	"noun": noun, "path": shortPath, "line": inline,
 	"list": func(items ...any) []any { return items }, "about": aboutRule, "span": span, "share": share, "slowest": slowest, "tones": toneWord, "differ": db.Differ, "browser": browserName, "within": within, "tier": tierWords, "spaced": func(code string) string { return strings.ReplaceAll(code, "_", " ") }, "sentence": sentence,
 }
 

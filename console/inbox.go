@@ -37,6 +37,8 @@ type item struct {
 	ID, Method, Path, Upstream, Caller, Why, Fingerprint string
 	State                                                approvals.State
 	Stage, Stages, Have, Needed                          int
+	// Title is that of the ticket's summary, or "".
+	Title string
 	// At is when it was decided on, or was made; Due when it expires, zero once that does
 	// not matter.
 	At, Due time.Time
@@ -136,7 +138,7 @@ func (v *visit) items(tickets []approvals.Ticket) []item {
 func (v *visit) item(t approvals.Ticket) item {
 	i := item{
 		ID: t.ID, Method: t.Call.Method, Path: t.Call.Path, Upstream: t.Call.Upstream, Caller: t.Caller, Why: t.Justification,
-		Fingerprint: approvals.Fingerprint(v.c.FingerprintKey, t.Digest), State: t.State, At: t.CreatedAt,
+		Fingerprint: approvals.Fingerprint(v.c.FingerprintKey, t.Digest), State: t.State, At: t.CreatedAt, Title: t.ShownSummary().Title,
 	}
 	if t.State.Open() && t.Stage < len(t.Plan.Stages) {
 		tally := t.Tally(t.Stage, v.dir())

@@ -26,7 +26,7 @@ func (v *visit) shown() error {
 	if err != nil {
 		return err
 	}
-	page := shownPage{ID: t.ID, Hash: v.r.PathValue("hash"), Call: t.Call.Method + " " + short(100, t.Call.Path)}
+	page := shownPage{ID: t.ID, Hash: v.r.PathValue("hash"), Call: t.Call.Method + " " + shortPath(100, t.Call.Path)}
 	for _, d := range t.Decisions {
 		if d.Rendered == page.Hash {
 			page.Decisions = append(page.Decisions, d)

@@ -16,6 +16,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/readable"
 	"countersign/slack"
 )
 
@@ -33,6 +34,8 @@ type ticketPage struct {
 	Supersedes, SupersededBy                   string
 	Metadata                                   map[string]string
 
+	// Title is that of the ticket's summary, or "".
+	Title string
 	// Call is what people judge, as it is kept on record; see [sheet]. Folded says that it is
 	// its beginning only, by which nobody can approve.
 	Call     template.HTML
@@ -187,9 +190,9 @@ func (v *visit) ticketPage(t approvals.Ticket) (page ticketPage, body []byte, er
 	sheet := slack.NewSheet(v.view(t))
 	page = ticketPage{
 		ID: t.ID, Fingerprint: approvals.Fingerprint(v.c.FingerprintKey, t.Digest), Digest: t.Digest, Rule: t.Plan.Rule, Caller: t.Caller, OnBehalf: t.OnBehalfOf, Upstream: t.Call.Upstream,
-		State: t.State, OnHold: t.OnHold(v.c.Store.Hold()), Version: t.Version, Method: sheet.Method, Path: slack.Spelled(t.Call.Path), Problem: t.Problem, Stalled: t.Stalled,
+		State: t.State, OnHold: t.OnHold(v.c.Store.Hold()), Version: t.Version, Method: sheet.Method, Path: t.Call.Path, Problem: t.Problem, Stalled: t.Stalled,
 		CreatedAt: t.CreatedAt, ExpiresAt: t.ExpiresAt, ExecuteBy: t.ExecuteBy, NotBefore: t.NotBefore, Supersedes: t.Supersedes, SupersededBy: t.SupersededBy,
-		Metadata: t.Metadata, Question: t.Question, Result: t.Result, Callback: t.CallbackState, Because: because(t),
+		Metadata: t.Metadata, Question: t.Question, Result: t.Result, Callback: t.CallbackState, Because: because(t), Title: t.ShownSummary().Title,
 		MayRead: t.Result != nil && (v.config.Own(v.name, t) || v.roles.Operator),
 		Stages:  v.stages(t), People: v.people(t), Form: v.form(t, sheet),
 	}
@@ -230,6 +233,10 @@ type sheetView struct {
 	slack.Sheet
 	Tree        []node
 	Fingerprint string
+	// Summary, the Decoded path and query and the fields of a Form are not escaped yet; see [sheetView.describe].
+	Summary approvals.Summary
+	Decoded string
+	Form    []readable.Field
 	// Folded says that the rest of the body is left out, Lined that it is laid out in lines.
 	Folded, Lined bool
 }
@@ -255,6 +262,7 @@ func (s *sheetView) lay(t approvals.Ticket) {
 func (v *visit) sheet(t approvals.Ticket, s slack.Sheet) (part template.HTML, body []byte, hash string, err error) {
 	model := sheetView{Sheet: s, Fingerprint: approvals.Fingerprint(v.c.FingerprintKey, t.Digest)}
 	model.lay(t)
+	model.describe(t)
 	var b bytes.Buffer
 	if err := v.pages["ticket"].ExecuteTemplate(&b, "sheet", model); err != nil {
 		return "", nil, "", fmt.Errorf("render the call of ticket %s: %w", t.ID, err)
@@ -285,6 +293,7 @@ func heavy(s slack.Sheet) bool {
 func (v *visit) begins(t approvals.Ticket, s slack.Sheet) (template.HTML, error) {
 	model := sheetView{Sheet: s, Folded: true}
 	model.lay(t)
+	model.describe(t)
 	s = model.Sheet
 	var short []slack.Piece
 	for left := firstShown; left > 0 && len(s.Body) > 0; s.Body = s.Body[1:] {

@@ -28,7 +28,7 @@ func (x explanation) text() string {
 	if x.e.Problem != "" && x.e.Plan.Action == approvals.ActionDeny {
 		return b.String() + x.Bad("Refused") + " without a ticket: " + x.e.Problem + "\n"
 	}
-	b.WriteString(x.verdict() + "\n")
+	b.WriteString(x.summary() + x.verdict() + "\n")
 	for _, line := range x.terms() {
 		b.WriteString("  " + line + "\n")
 	}
@@ -51,6 +51,22 @@ func (x explanation) title() string {
 		out += " for " + x.q.person
 	}
 	return out + ", on " + x.q.at.Format("Mon 2006-01-02 15:04 MST")
+}
+
+// summary returns what approvers would read first, or "" if the rule has no summary.
+func (x explanation) summary() string {
+	s := x.e.Summary
+	switch {
+	case s == nil:
+		return ""
+	case s.Error != "":
+		return x.Alert("The summary cannot be evaluated: ") + s.Error + ". Approvers see the plain call.\n\n"
+	}
+	out := x.Bold("Summary") + "\n  " + term.Line(s.Title) + "\n"
+	for _, f := range s.Fields {
+		out += "  " + term.Line(f.Label+": "+f.Value) + "\n"
+	}
+	return out + "\n"
 }
 
 // notes lists what cannot be known offline.

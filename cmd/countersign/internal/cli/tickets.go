@@ -131,8 +131,12 @@ func stateMark(p term.Style, s client.State, text string) string {
 }
 
 func ticketRow(t client.Ticket, now time.Time) []string {
+	call := t.Target()
+	if t.Summary != nil {
+		call = cmp.Or(t.Summary.Title, call)
+	}
 	return []string{
-		term.Line(t.ID), term.Line(string(t.State)), age(now.Sub(t.CreatedAt)), term.Truncate(t.Caller, 24), term.Truncate(t.Target(), 60), term.Truncate(t.Justification, 50),
+		term.Line(t.ID), term.Line(string(t.State)), age(now.Sub(t.CreatedAt)), term.Truncate(t.Caller, 24), term.Truncate(call, 60), term.Truncate(t.Justification, 50),
 	}
 }
 
@@ -156,6 +160,13 @@ func formatTicket(p term.Style, t client.Ticket) string {
 		if text != "" {
 			rows = append(rows, []string{name, term.Line(text)})
 		}
+	}
+	if s := t.Summary; s != nil {
+		add("Summary", s.Title)
+		for _, f := range s.Fields {
+			add("", f.Label+": "+f.Value)
+		}
+		add("No summary", s.Error)
 	}
 	if t.MayHaveBeenMade {
 		add("Warning", "the database was restored to an earlier state, so this call may already have been sent. Check the upstream first.")

@@ -1,0 +1,44 @@
+package console
+
+import (
+	"strings"
+
+	"countersign/approvals"
+	"countersign/db"
+	"countersign/internal/readable"
+	"countersign/internal/redact"
+	"countersign/slack"
+)
+
+// shortPath is [short] for a path, with its percent escapes decoded.
+func shortPath(most int, path string) string { return short(most, readable.URL(path)) }
+
+// describe adds the summary to a sheet, and the address and a form decoded where that differs from what is sent.
+func (s *sheetView) describe(t approvals.Ticket) {
+	s.Summary = t.ShownSummary()
+	call, _ := redact.New(t.Plan.Redact).Call(t.Call)
+	target := call.Path
+	if call.Query != "" {
+		target += "?" + call.Query
+	}
+	if decoded := readable.URL(target); decoded != target {
+		s.Decoded = decoded
+	}
+	if redact.IsForm(call) && len(call.Body) <= maxFolded {
+		s.Form, _ = readable.Form(call.Body)
+	}
+}
+
+// inline escapes a value that stands among other text. It keeps right-to-left words from reordering that text.
+func inline(text string) string { return slack.Data(lineBreaks.Replace(text)) }
+
+var lineBreaks = strings.NewReplacer("\n", `\u000a`, "\t", `\u0009`)
+
+// summariesOf returns the summaries of the tickets that events are about.
+func (v *visit) summariesOf(events []db.AuditEvent) (map[string]approvals.Summary, error) {
+	ids := make([]string, 0, len(events))
+	for _, e := range events {
+		ids = append(ids, e.Stream)
+	}
+	return v.c.Store.Summaries(v.ctx(), ids)
+}
