@@ -59,6 +59,9 @@ func (o operations) serveProxy(c echo.Context) error {
 	}
 	// Each wait below has its own timeout.
 	proxy.ExtendWriteDeadline(c.Response())
+	if o.recordsAccess(c, x, f) {
+		return o.serveAccess(c, x, f)
+	}
 	if f.upstream.Preset != "" {
 		return o.serveHeld(c, x, f)
 	}

@@ -283,6 +283,8 @@ type Rule struct {
 	KeyRequired bool `json:",omitempty"`
 	// Sensitive keeps the result out of callbacks, so that every read of it is recorded.
 	Sensitive bool `json:",omitempty"`
+	// Record is [RecordAccess] if proxied calls get an access record instead of a ticket. Otherwise it is "".
+	Record string `json:",omitempty"`
 	// Grants are the standing approvals that approvers may give. Nil means none.
 	Grants *Grants `json:",omitempty"`
 }

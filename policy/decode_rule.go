@@ -28,7 +28,7 @@ func (d *decoder) rule(n ast.Node) {
 	before := len(d.Problems)
 	r := ruleDraft{at: d.At(n)}
 	r.ExpiresIn, r.ExecuteWithin = defaultExpires, defaultExecute
-	var distinct, stale, confirm, idempotency, assurance yamlfile.Word
+	var distinct, record, stale, confirm, idempotency, assurance yamlfile.Word
 	var budgetAt yamlfile.Pos
 	summary := summaryDecoder{decoder: d}
 	var grants grantsDraft
@@ -52,6 +52,7 @@ func (d *decoder) rule(n ast.Node) {
 		"success":         d.WithPos(&r.successAt, d.List("success", d.status(&r.Success))),
 		"idempotency_key": d.WithPos(&r.keyAt, d.Choice(&idempotency, "optional", "required")),
 		"grants":          d.grants(&r.Grants, &grants),
+		"record":          d.Choice(&record, "ticket", RecordAccess),
 		"sensitive":       d.WithPos(&r.sensitiveAt, d.Boolean(&r.Sensitive)),
 	}, "name", "match")
 	r.KeyRequired = idempotency.Text == "required"
@@ -66,6 +67,7 @@ func (d *decoder) rule(n ast.Node) {
 		r.Confirm = approvals.ConfirmDialog
 	}
 	d.finishRule(&r, n)
+	d.setRecord(&r, record)
 	r.requireAssurance(assurance)
 	if assurance.Text != "" && len(r.stages) == 0 && r.Action != approvals.ActionApprove {
 		d.Problem(assurance.At, "", "assurance applies only to rules with stages")

@@ -98,6 +98,9 @@ func (c *Config) explain(caller Caller, onBehalfOf string, call approvals.Call, 
 	}
 	s := approvals.Submission{Caller: caller.Name, OnBehalfOf: onBehalfOf, Call: call}
 	out.Summary = c.Summarize(out.Plan, s, now)
+	if c.RecordsAccess(out.Plan, call) {
+		out.Record = RecordAccess
+	}
 	out.Unknown = c.unknownGroups(out.Plan)
 	if out.Plan.Action != approvals.ActionDeny {
 		c.explainStages(&out, s, now)

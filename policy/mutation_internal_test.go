@@ -62,7 +62,7 @@ var harmless = map[string][]string{
 	"the credential is the same, whenever it was printed":                       {"Upstream.Credentials.Cache"},
 	"the upstream is told of the approval besides, and gets the same call":      {"Upstream.Receipt"},
 	"it is made of all the others":                                              {"Upstream.Digest"},
-	"it is judged when a call is handed in":                                     {"Rule.KeyRequired"},
+	"it is judged when a call is handed in":                                     {"Rule.KeyRequired", "Rule.Record"},
 	"a ticket keeps what its plan says of its result":                           {"Rule.Sensitive", "Rule.Success[]", "Rule.Success.From", "Rule.Success.To"},
 	"a ticket keeps what its plan says of an approval that stands no more":      {"Rule.OnStale"},
 	"people were shown what the plan said, and their decisions are bound to it": {"Rule.Redact"},

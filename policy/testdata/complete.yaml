@@ -258,6 +258,7 @@ rules:
   - name: read-only
     match: {upstream: billing, methods: [GET, HEAD]}
     action: allow
+    record: ticket                            # access: a signed record, without a ticket or a stored response
 
   - name: small-credits                       # calls beyond a budget go on to the next rule
     match: {upstream: billing, methods: [POST], path: /credits}

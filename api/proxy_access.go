@@ -1,0 +1,97 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/labstack/echo/v4"
+
+	"countersign/approvals"
+	"countersign/audit"
+	"countersign/db"
+	"countersign/internal/accesscall"
+)
+
+// recordsAccess reports whether a proxied call gets an access record instead of a ticket. It needs a ticket if it
+// asks for a callback, supersedes a ticket or may count against a budget, and if this process cannot stream its response.
+func (o operations) recordsAccess(c echo.Context, x *exchange, f proxyRequest) bool {
+	s := &f.request.Submission
+	return o.beginAccess != nil && s.Callback == nil && s.Supersedes == "" && len(f.request.Candidates) == 0 &&
+		c.Request().ProtoAtLeast(1, 1) && x.config.RecordsAccess(f.request.Plan, s.Call)
+}
+
+// serveAccess commits the access record, then sends the call and streams the response.
+func (o operations) serveAccess(c echo.Context, x *exchange, f proxyRequest) error {
+	s := f.request.Submission
+	call, err := o.beginAccess(c.Request().Context(), accesscall.Request{Config: x.config, Call: s.Call, Record: accessRecord(s, f.request.Plan)})
+	if err != nil {
+		return refusedAccess(err)
+	}
+	x.release() // a request that waits for the upstream does not count as load
+	x.accessRecord = call.ID
+	ended := make(chan error, 1)
+	send := func(ctx context.Context, sink AnswerSink) error {
+		err := call.Send(ctx, sink)
+		ended <- err
+		return err
+	}
+	if o.relay(c, x, approvals.Ticket{ID: call.ID, Call: s.Call}, f.upstream, send) {
+		return nil
+	}
+	select {
+	case err = <-ended:
+	default: // the client has left, or the call hangs
+	}
+	return failedAccess(err)
+}
+
+// accessRecord describes a call for the audit log. A record cannot be edited later, so it leaves out a query that the
+// rule redacts.
+func accessRecord(s approvals.Submission, plan approvals.Plan) audit.AccessRecord {
+	r := audit.AccessRecord{
+		Caller: s.Caller, Ref: s.Ref, OnBehalfOf: s.OnBehalfOf, Justification: s.Justification, Metadata: s.Metadata,
+		Upstream: s.Call.Upstream, Method: s.Call.Method, Path: s.Call.Path, Query: s.Call.Query,
+		Rule: plan.Rule, PolicyDigest: plan.PolicyDigest,
+	}
+	if r.Query != "" && hidesQuery(plan) {
+		r.Query = redacted
+	}
+	return r
+}
+
+// refusedAccess returns the problem for a call that was not started. Without a ticket it cannot be queued, so the client
+// has to retry.
+func refusedAccess(err error) error {
+	full, isFull := errors.AsType[*db.NoRoomError](err)
+	switch {
+	case isFull && full.Open:
+		return fail(codeUnavailable, "the circuit breaker of %s is open, so the call was not sent; try again later", full.Lane).retryAfter(full.Wait)
+	case isFull:
+		return fail(codeQuotaExceeded, "%s is at its limit, so the call was not sent; try again later", full.Lane).retryAfter(full.Wait)
+	case errors.Is(err, db.ErrHalted):
+		return fail(codeUnavailable, "an operator has halted all calls, so this one was not sent; try again later").retryAfter(10 * time.Second).because(err)
+	case errors.Is(err, db.ErrLogHeld), errors.Is(err, db.ErrUnseen):
+		return fail(codeUnavailable, "calls are held while the audit log is checked, so this one was not sent; try again later").retryAfter(2 * time.Second).because(err)
+	case errors.Is(err, accesscall.ErrBusy):
+		return fail(codeOverloaded, "this server cannot start another call now; try again").retryAfter(time.Second)
+	}
+	return fmt.Errorf("record a call: %w", err)
+}
+
+// failedAccess returns the problem for a recorded call that has no response.
+func failedAccess(err error) error {
+	f, known := errors.AsType[*accesscall.Failure](err)
+	switch {
+	case !known:
+		return fail(codeOutcomeUnknown, "no response arrived from the upstream; try again").because(err)
+	case f.Class == accesscall.NoCredential:
+		return fail(codeCallFailed, "the upstream's credential could not be read, so nothing was sent; tell an operator")
+	case !f.Sent:
+		return fail(codeUpstreamUnreachable, "the upstream could not be reached, so nothing was sent (%s); try again later", f.Class)
+	case f.Responded:
+		return fail(codeAnswerTruncated, "the upstream responded, but its response cannot be passed on (%s); tell an operator", f.Class)
+	}
+	return fail(codeOutcomeUnknown, "the request was sent, but no response arrived (%s); try again", f.Class)
+}
