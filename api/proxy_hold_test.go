@@ -35,6 +35,7 @@ func TestHold(t *testing.T) {
 		"AllowedCallsWithGeneratedKeysAreSeparate":  keepsAllowedCallsApart,
 		"UnsentCallFreesItsKey":                     retriesUnsentCall,
 		"MultipartBoundaryIsIgnored":                ignoresBoundary,
+		"StreamOutlastsTheTimeout":                  streamsPastTimeout,
 		"UpstreamWithoutPresetAnswers202":           answers202WithoutPreset,
 	} {
 		t.Run(name, func(t *testing.T) {

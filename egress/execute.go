@@ -43,6 +43,9 @@ type Upstream struct {
 	ObjectStore bool
 	// Timeout bounds the whole exchange, from the dial to the last byte of the answer. Zero: 30 s.
 	Timeout time.Duration
+	// IdleTimeout replaces Timeout for a response of unknown length that is streamed to Request.Answer. It bounds the wait
+	// for each part of the body. Zero: Timeout applies.
+	IdleTimeout time.Duration
 	// MaxResponseBytes of the body are kept, at most 64 MiB. Zero: 1 MiB.
 	MaxResponseBytes int64
 	// SuccessStatus decides Outcome.Success. Nil: 2xx.
@@ -88,6 +91,8 @@ type Request struct {
 	// because a credential is taken out. It and the writer are used by a goroutine of their own, until Outcome.Stream.Wait
 	// returns. A body in an unsupported encoding (ErrorEncoded) is not streamed. Nil: not streamed.
 	Answer func(status int, headers []Header, length int64) io.Writer
+	// StreamEnd is closed when a stream must no longer outlast Upstream.Timeout; see Upstream.IdleTimeout. It may be nil.
+	StreamEnd <-chan struct{}
 }
 
 // ExecutorConfig configures NewExecutor.
@@ -218,29 +223,30 @@ func (e *Executor) do(ctx context.Context, up Upstream, r Request, beforeDial fu
 			req.Header.Set("Countersign-Receipt", receipt)
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(up.Timeout, defaultUpstreamTimeout))
+	ctx, deadline := startDeadline(ctx, up, r)
 	req = req.WithContext(ctx)
 	for _, c := range up.Credentials { // last, and with Set: nothing that was there before is left
 		req.Header.Set(c.Name, c.Value.reveal())
 	}
 	scrub, err := authenticate(up, req, r.Body)
 	if err != nil {
-		cancel()
+		deadline.stop()
 		return notSent(ErrorInvalid, err)
 	}
 	x := e.exchange(up)
 	x.ready = r.Over.take()                      // here, since a dial may outlive its exchange
 	resp, err := x.transport(ctx).RoundTrip(req) // not a Client: it would follow redirects and rewrite headers
 	if err != nil {
-		defer cancel()
+		defer deadline.stop()
 		if x.ready != nil {
 			defer func() { _ = x.ready.Close() }() // it may not have come to a dial
 		}
 		return failed(x, up, scrub, x.tunnel.blame(withCause(ctx, err)))
 	}
+	deadline.watch(resp)
 	return answered(ctx, up, r.Answer, scrub, resp, func() {
 		_ = resp.Body.Close()
-		cancel()
+		deadline.stop()
 	})
 }
 

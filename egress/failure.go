@@ -58,7 +58,7 @@ func failureClass(err error) string {
 
 // withCause adds that the context had ended: net/http may report what the end of the connection did to its parser instead.
 func withCause(ctx context.Context, err error) error {
-	if cause := ctx.Err(); cause != nil && !errors.Is(err, cause) {
+	if cause := context.Cause(ctx); cause != nil && !errors.Is(err, cause) {
 		return fmt.Errorf("%w: %w", cause, err)
 	}
 	return err

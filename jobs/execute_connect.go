@@ -35,7 +35,9 @@ func (e *unreachableError) Error() string { return e.Err.Error() }
 // prepare does the slow work that may fail, before anything is locked or committed.
 func (x *execution) prepare(ctx context.Context) *freshness {
 	if x.sink != nil && x.r.cfg.Fresh == nil {
-		return &freshness{notNeeded: true}
+		if t, ok := x.r.cfg.Store.CachedTicket(x.id); ok && t.Plan.Action == approvals.ActionAllow {
+			return &freshness{notNeeded: true}
+		}
 	}
 	bounded, cancel := context.WithTimeout(ctx, freshTimeout)
 	defer cancel()
@@ -57,7 +59,7 @@ func (x *execution) previewTicket(ctx context.Context) (approvals.Ticket, error)
 // connect opens the connection before the claim. While the upstream is unreachable, no send intent is committed.
 // Another process can then try, and the approval is not used up.
 func (x *execution) connect(ctx context.Context, t approvals.Ticket) {
-	if x.sink != nil || t.State != approvals.Approved || t.Worker != "" {
+	if x.sink != nil && t.Plan.Action == approvals.ActionAllow || t.State != approvals.Approved || t.Worker != "" {
 		return
 	}
 	x.config = x.r.cfg.Policy()

@@ -35,14 +35,18 @@ type AnswerSink interface {
 
 // Direct makes an approved ticket's call in this process, without a job, and streams the response to sink. It commits
 // the same claim and send intent as a job, and has the same timeout. Cancelling ctx does not cancel the call: a caller
-// that disconnects finds the result in the ticket.
+// that disconnects finds the result in the ticket. It only limits a stream to the upstream's timeout.
 //
 // Direct returns nil once the outcome is recorded. If there was no response, sink was not called. ErrIncomplete means
 // that the outcome is recorded but the body was cut short. ErrNotDirect means that the call was not made here and sink
 // was not called.
 func (r *Runner) Direct(ctx context.Context, ticketID string, sink AnswerSink) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), executeTimeout)
+	streaming, endStream := context.WithCancel(ctx)
+	defer endStream()
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
+	timeout := time.AfterFunc(executeTimeout+r.longCallExtra(), cancel)
+	defer timeout.Stop()
 	leave, ok := r.directCalls.enter(cancel, r.cfg.Executions)
 	if ok && r.callsHalted(ctx) {
 		leave()
@@ -53,7 +57,8 @@ func (r *Runner) Direct(ctx context.Context, ticketID string, sink AnswerSink) e
 		return ErrNotDirect
 	}
 	defer leave()
-	freed, err := r.executeLocked(ctx, ticketID, sink)
+	defer context.AfterFunc(r.directCalls.accepting(), endStream)() //nolint:contextcheck // it ends with the process
+	freed, err := r.executeLocked(ctx, ticketID, directSink{AnswerSink: sink, timeout: timeout, streamEnd: streaming.Done()})
 	if len(freed) > 0 {
 		r.runQueued(ctx, freed, time.Time{}) // as jobs, because the caller is waiting
 	}
@@ -78,6 +83,8 @@ func (r *Runner) directError(ctx context.Context, id string, err error) error {
 type directCalls struct {
 	mu      sync.Mutex
 	open    bool
+	life    context.Context //nolint:containedctx // ends when new calls are refused
+	end     context.CancelFunc
 	next    int
 	cancels map[int]context.CancelFunc
 	running sync.WaitGroup
@@ -87,6 +94,14 @@ func (d *directCalls) accept() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.open, d.cancels = true, make(map[int]context.CancelFunc)
+	d.life, d.end = context.WithCancel(context.Background())
+}
+
+// accepting returns a context that ends when new calls are refused. Only a call that has entered may use it.
+func (d *directCalls) accepting() context.Context {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.life
 }
 
 // enter reports whether another call may start. The caller must call leave when it ends.
@@ -118,6 +133,9 @@ func (d *directCalls) stopping() bool {
 func (d *directCalls) refuse() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if d.open {
+		d.end()
+	}
 	d.open = false
 }
 

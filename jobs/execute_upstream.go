@@ -56,7 +56,7 @@ func credentialOrPlaceholder(c policy.Credential) egress.Secret {
 // upstreamOf converts a configured upstream for package egress, without its credentials.
 func upstreamOf(u policy.Upstream, keys tlsMaterial) egress.Upstream {
 	out := egress.Upstream{
-		Name: u.Name, BaseURL: u.BaseURL, Timeout: u.Timeout, MaxResponseBytes: u.MaxResponseBytes,
+		Name: u.Name, BaseURL: u.BaseURL, Timeout: u.Timeout, IdleTimeout: u.IdleTimeout, MaxResponseBytes: u.MaxResponseBytes,
 		RequestHeaders: u.RequestHeaders, ResponseHeaders: u.ResponseHeaders, Paths: u.Paths,
 		RootCAs: keys.authorities, ClientCertificates: keys.certificates, Proxy: u.Proxy, ObjectStore: upstreamauth.ObjectStore(u.Auth),
 	}
@@ -128,6 +128,7 @@ func (x *execution) requestOf(call approvals.Call) egress.Request {
 		out.Receipt = func() string { return x.receipt }
 	}
 	if x.sink != nil {
+		out.StreamEnd = x.streamEnd()
 		out.Answer = func(status int, headers []egress.Header, length int64) io.Writer {
 			return x.sink.Head(status, headersOf(headers), length)
 		}

@@ -32,8 +32,8 @@ const (
 	// deliverWorkers is how many callbacks this process posts at once. They only wait for the network. Delivery claims
 	// limit how many go to one endpoint.
 	deliverWorkers = 512
-	// softStop is longer than the longest upstream timeout, so a shutdown does not cancel a call in flight.
-	softStop = 60 * time.Second
+	// softStop is longer than any drain, so only the context of Stop cancels a call in flight.
+	softStop = time.Hour
 )
 
 func (r *Runner) riverDriver() riverdriver.Driver[pgx.Tx] {
@@ -81,8 +81,8 @@ func (r *Runner) workers() *river.Workers {
 	river.AddWorker(w, work(r, timers.expire))
 	river.AddWorker(w, work(r, timers.release))
 	river.AddWorker(w, work(r, keys.reencrypt))
-	river.AddWorker(w, river.Worker[ExecuteArgs](&slowWorker[ExecuteArgs]{*work(r, r.execute)}))
-	river.AddWorker(w, river.Worker[DeliverArgs](&slowWorker[DeliverArgs]{*work(r, r.deliver)}))
+	river.AddWorker(w, river.Worker[ExecuteArgs](&slowWorker[ExecuteArgs]{worker: *work(r, r.execute), extra: r.longCallExtra}))
+	river.AddWorker(w, river.Worker[DeliverArgs](&slowWorker[DeliverArgs]{worker: *work(r, r.deliver)}))
 	return w
 }
 
@@ -131,10 +131,18 @@ func (w *worker[A]) recordDue(ctx context.Context, d time.Duration) time.Time {
 }
 
 // slowWorker is a worker with the longer timeout.
-type slowWorker[A river.JobArgs] struct{ worker[A] }
+type slowWorker[A river.JobArgs] struct {
+	worker[A]
+	extra func() time.Duration // added to the timeout; may be nil
+}
 
 // Timeout implements river.Worker.
-func (w *slowWorker[A]) Timeout(*river.Job[A]) time.Duration { return executeTimeout }
+func (w *slowWorker[A]) Timeout(*river.Job[A]) time.Duration {
+	if w.extra == nil {
+		return executeTimeout
+	}
+	return executeTimeout + w.extra()
+}
 
 // maxRetryWait is the longest wait before a failed job is retried.
 const maxRetryWait = 5 * time.Minute

@@ -18,7 +18,8 @@ import (
 
 const (
 	defaultListen   = "127.0.0.1:8080"
-	defaultDrain    = time.Minute // longer than the longest upstream call
+	defaultDrain    = time.Minute
+	drainMargin     = 10 * time.Second // the default drain exceeds every upstream's timeout by this much
 	defaultKeep     = 30 * day
 	maxKeep         = 3650 * day
 	defaultBody     = 1 << 20
@@ -33,7 +34,7 @@ func (d *decoder) server(n ast.Node) {
 		"listen":          d.Word(&d.draft.listen),
 		"public_url":      d.Word(&d.draft.publicURL),
 		"data_dir":        d.Word(&dir),
-		"drain":           d.Duration(&s.Drain, time.Second, 10*time.Minute),
+		"drain":           d.Duration(&s.Drain, time.Second, 20*time.Minute),
 		"keep_tickets":    d.Duration(&s.KeepTickets, day, maxKeep),
 		"max_body":        d.Size(&s.MaxBody, 1<<10, 16<<20),
 		"trusted_proxies": d.Words("trusted_proxies", &proxies),
@@ -242,4 +243,16 @@ func (d *decoder) network(w yamlfile.Word) (netip.Prefix, bool) {
 		return p, true
 	}
 	return netip.Prefix{}, false
+}
+
+// serverWithDrain returns the server's settings. By default, a drain outlasts the longest call.
+func (d *draft) serverWithDrain() Server {
+	s := d.server
+	if s.Drain == 0 {
+		s.Drain = defaultDrain
+		for _, u := range d.upstreams {
+			s.Drain = max(s.Drain, u.Timeout+drainMargin)
+		}
+	}
+	return s
 }

@@ -83,7 +83,7 @@ func newDecoder(getenv func(string) string) *decoder {
 func (d *decoder) reset() {
 	d.sections, d.first = make(map[string]bool), make(map[string]yamlfile.Pos)
 	s := &d.draft.server
-	s.Drain, s.KeepTickets, s.MaxBody = defaultDrain, defaultKeep, defaultBody
+	s.KeepTickets, s.MaxBody = defaultKeep, defaultBody
 }
 
 // configFile is the content of one file of a configuration.
@@ -190,7 +190,7 @@ func (d *decoder) finish(order map[string]int) (*Config, error) {
 func (d *decoder) build() *Config {
 	draft := &d.draft
 	c := &Config{
-		Server: draft.server, Database: draft.database, Slack: draft.slack.Slack, Egress: draft.egress,
+		Server: draft.serverWithDrain(), Database: draft.database, Slack: draft.slack.Slack, Egress: draft.egress,
 		directory: d.directory(), rules: newRuleIndex(draft.rules),
 		Operators: yamlfile.Texts(draft.operators), Auditors: yamlfile.Texts(draft.auditors),
 		Encryption: draft.encryption, Audit: draft.audit, Operations: draft.operations, Signing: draft.signing, hours: d.groupHours(),

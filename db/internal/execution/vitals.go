@@ -74,9 +74,15 @@ const (
 	approvedVitals = `SELECT coalesce(clock_timestamp() - min(due), '0') FROM (
 		SELECT greatest(t.approved_at, c.not_before) AS due FROM tickets t JOIN calls c ON c.ticket_id = t.id
 		WHERE t.state = 'approved' LIMIT 50000) a WHERE due <= clock_timestamp()`
+	// stuckCalls allows three minutes, plus what an upstream's timeout has above 50 s. A live worker's allowed GET may be a
+	// watch, which has no total timeout.
+	stuckCalls = `SELECT count(*) FROM tickets t JOIN calls c ON c.ticket_id = t.id
+		WHERE t.state = 'executing' AND t.updated_at < clock_timestamp() - interval '3 minutes' - make_interval(secs => greatest(0, (
+			SELECT substring(s.settings FROM '"Timeout":([0-9]{1,15})')::bigint / 1e9 - 50 FROM upstream_settings s WHERE s.digest = c.plan->>'upstream_digest')))
+		AND NOT (c.method = 'GET' AND c.plan->>'action' = 'allow' AND EXISTS (SELECT FROM workers w WHERE w.id = t.claimed_by))`
 	otherVitals = `SELECT
 		(SELECT count(*) FROM (SELECT FROM tickets WHERE state = 'outcome_unknown' LIMIT 50000) u),
-		(SELECT count(*) FROM tickets WHERE state = 'executing' AND updated_at < clock_timestamp() - interval '3 minutes'),
+		(` + stuckCalls + `),
 		(SELECT count(*) FROM callback_endpoints WHERE disabled_at IS NOT NULL),
 		(SELECT count(*) FROM callback_endpoints WHERE disabled_at IS NULL AND failing_since IS NOT NULL),
 		(SELECT count(*) FROM (SELECT FROM audit_pending LIMIT 50000) p),

@@ -274,8 +274,8 @@ func checkCall(path, rawQuery string, headers []approvals.Header) error {
 	return egress.CheckHeaders(out, names...)
 }
 
-// Run serves until ctx ends, then drains within server.drain: it answers long polls, finishes requests, and finishes
-// running jobs, in that order.
+// Run serves until ctx ends, then drains within server.drain: it answers long polls, and finishes requests and running
+// jobs.
 func (s *Service) Run(ctx context.Context) error {
 	defer s.close()
 	listening, stopListening := context.WithCancel(context.WithoutCancel(ctx))
@@ -324,18 +324,10 @@ func (s *Service) drain(ctx context.Context) error {
 	defer cancel()
 	s.api.Drain()
 	s.console.Drain()
-	var errs []error
-	if err := s.http.Shutdown(ctx); err != nil {
-		errs = append(errs, fmt.Errorf("requests did not finish within server.drain: %w", err))
-	}
-	if s.cfg.Workers {
-		if err := s.runner.Stop(ctx); err != nil {
-			errs = append(errs, fmt.Errorf("jobs did not finish within server.drain: %w", err))
-		}
-	}
+	err := s.finishWork(ctx)
 	s.api.Settle(ctx)
-	s.recordEvent(ctx, processStream, processStopped, map[string]any{"pid": os.Getpid(), "whole": len(errs) == 0})
-	return errors.Join(errs...)
+	s.recordEvent(ctx, processStream, processStopped, map[string]any{"pid": os.Getpid(), "whole": err == nil})
+	return err
 }
 
 // Listen opens a TCP listener. If the address is in use, the error names how to choose another one.
