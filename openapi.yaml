@@ -90,6 +90,8 @@ info:
     * Without an `Idempotency-Key`, every request opens a new ticket. Some rules require a key. A request with the same key,
       method, upstream, path, query and body gets the stored response, with `Idempotent-Replayed: true`. The key is forwarded
       if the upstream accepts `Idempotency-Key`.
+    * An upstream with a `preset` never gets you a 202. The request is held for the upstream's `hold`, and then gets the
+      upstream's response or an error. A repeat joins its ticket, even without a key, until the outcome has been delivered.
 
     | request header | handling |
     |---|---|
