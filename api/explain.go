@@ -32,7 +32,12 @@ func (o operations) ExplainCall(ctx context.Context, r ExplainCallRequestObject)
 	if err != nil {
 		return nil, err
 	}
-	e := x.config.ExplainSubmit(caller, person, call, o.now(), notBefore)
+	now := o.now()
+	config, err := o.withBudgetsUsed(ctx, x.config, caller.Name, x.config.BudgetPlans(caller, person, call, now, notBefore))
+	if err != nil {
+		return nil, err
+	}
+	e := config.ExplainSubmit(caller, person, call, now, notBefore)
 	if !x.isOperator() {
 		e.Steps = visibleSteps(x.config, caller, e.Steps)
 	}

@@ -31,6 +31,7 @@ type ticketPage struct {
 	Problem                                    *approvals.Problem
 	Stalled                                    *approvals.Stall
 	CreatedAt, ExpiresAt, ExecuteBy, NotBefore time.Time
+	OverBudget                                 *approvals.Budget
 	Supersedes, SupersededBy                   string
 	Metadata                                   map[string]string
 
@@ -192,7 +193,7 @@ func (v *visit) ticketPage(t approvals.Ticket) (page ticketPage, body []byte, er
 		ID: t.ID, Fingerprint: approvals.Fingerprint(v.c.FingerprintKey, t.Digest), Digest: t.Digest, Rule: t.Plan.Rule, Caller: t.Caller, OnBehalf: t.OnBehalfOf, Upstream: t.Call.Upstream,
 		State: t.State, OnHold: t.OnHold(v.c.Store.Hold()), Version: t.Version, Method: sheet.Method, Path: t.Call.Path, Problem: t.Problem, Stalled: t.Stalled,
 		CreatedAt: t.CreatedAt, ExpiresAt: t.ExpiresAt, ExecuteBy: t.ExecuteBy, NotBefore: t.NotBefore, Supersedes: t.Supersedes, SupersededBy: t.SupersededBy,
-		Metadata: t.Metadata, Question: t.Question, Result: t.Result, Callback: t.CallbackState, Because: because(t), Title: t.ShownSummary().Title,
+		OverBudget: t.Plan.OverBudget, Metadata: t.Metadata, Question: t.Question, Result: t.Result, Callback: t.CallbackState, Because: because(t), Title: t.ShownSummary().Title,
 		MayRead: t.Result != nil && (v.config.Own(v.name, t) || v.roles.Operator),
 		Stages:  v.stages(t), People: v.people(t), Form: v.form(t, sheet),
 	}

@@ -330,7 +330,7 @@ func (v View) orPage() string {
 
 // notices returns what an approver should know beyond the routine, or "".
 func (v View) notices(shown exhibit) string {
-	text := v.stalled() + v.standing() + v.summaryFailure() + v.warnOfGap()
+	text := v.stalled() + v.overBudget() + v.standing() + v.summaryFailure() + v.warnOfGap()
 	if v.Ticket.MayHaveBeenMade(v.SetBack) {
 		text += v.unsent() + " "
 	}
