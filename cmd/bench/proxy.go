@@ -31,6 +31,7 @@ type proxyRow struct {
 
 var proxyRows = []proxyRow{
 	{name: "ticket", rule: "action: allow", minRate: 0.15, maxLatency: 12, maxStoredKB: 6},
+	{name: "access", rule: "action: allow, record: access", minRate: 0.5, maxLatency: 4, maxStoredKB: 1},
 }
 
 // proxyRules returns the rules of proxyRows as items of a YAML list.

@@ -117,9 +117,15 @@ func approvalsIn(p approvals.Plan) (n int) {
 	return n
 }
 
-// terms lists the conditions of a plan that needs approval.
+// terms lists the conditions of a plan that needs approval, or says that an allowed call gets no ticket.
 func (x explanation) terms() []string {
 	p := x.e.Plan
+	if x.e.Record == policy.RecordAccess {
+		return []string{
+			"Through /proxy, it gets a signed access record. There is no ticket, and the response is not stored.",
+			"Through POST /v1/tickets, it gets a ticket.",
+		}
+	}
 	if p.Action != approvals.ActionApprove {
 		return nil
 	}

@@ -235,7 +235,7 @@ func (s *Service) buildHandlers(ctx context.Context, current func() *policy.Conf
 		},
 		MaxBody: c.Policy.Server.MaxBody, Now: c.Now, Logger: c.Log, Version: c.Version,
 		Slack: clicks, Console: s.console, FingerprintKey: key, Identify: providers.verifier.Verify,
-		Observe: s.telemetry.Request, Direct: s.direct(), VerifyEndpoint: s.verifyEndpoint(), TestEndpoint: s.testEndpoint(), KeySet: s.keySet(current),
+		Observe: s.telemetry.Request, Direct: s.direct(), BeginAccess: s.beginAccess(), VerifyEndpoint: s.verifyEndpoint(), TestEndpoint: s.testEndpoint(), KeySet: s.keySet(current),
 	})
 	if err != nil {
 		return err
