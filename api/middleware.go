@@ -48,6 +48,7 @@ type exchange struct {
 	replayed     bool
 	unlogged     bool   // write no log line; see loggedRefusals
 	abort        bool   // abort the connection, so that a partial response does not look complete
+	lastByte     []byte // of a streamed response with a Content-Length; it is written when the handler has returned
 	code         string // the code of the problem that was sent
 	tokenError   string // why a token was rejected; logged, not sent
 	cause        error
@@ -87,6 +88,9 @@ func newExchange(next echo.HandlerFunc) echo.HandlerFunc {
 		err := next(c)
 		if x.abort { // the request has been logged by now
 			panic(http.ErrAbortHandler)
+		}
+		if x.lastByte != nil {
+			_, _ = c.Response().Write(x.lastByte) // if the client has left, there is nothing more to do
 		}
 		return err
 	}

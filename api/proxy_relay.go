@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"strconv"
 	"time"
 
 	"github.com/labstack/echo/v4"
@@ -39,8 +40,12 @@ func (o operations) relay(c echo.Context, x *exchange, t approvals.Ticket, upstr
 	defer silence.Stop()
 	s := proxy.NewBuffer()
 	defer s.Close()
+	sink, sized := AnswerSink(s), &proxy.SizedSink{Buffer: s, Method: t.Call.Method}
+	if upstream.Preset != "" {
+		sink = sized
+	}
 	made := make(chan error, 1)
-	go func() { made <- o.sendDirect(ctx, t.ID, send, s) }()
+	go func() { made <- o.sendDirect(ctx, t.ID, send, sink) }()
 	for {
 		select {
 		case <-s.Ready():
@@ -52,7 +57,11 @@ func (o operations) relay(c echo.Context, x *exchange, t approvals.Ticket, upstr
 			if !o.forward(c, x, t, s) {
 				return true
 			}
-			x.abort = s.Started() && err != nil
+			whole := err == nil
+			if whole {
+				x.lastByte, whole = sized.Finish()
+			}
+			x.abort = s.Started() && !whole
 			if s.Started() {
 				proxy.ExtendWriteDeadline(c.Response()) // the last write may be long ago
 			}
@@ -65,14 +74,14 @@ func (o operations) relay(c echo.Context, x *exchange, t approvals.Ticket, upstr
 }
 
 // sendDirect sends the call and turns a panic into an error. The recovery middleware does not cover this goroutine.
-func (o operations) sendDirect(ctx context.Context, id string, send directCall, s *proxy.Buffer) (err error) {
+func (o operations) sendDirect(ctx context.Context, id string, send directCall, sink AnswerSink) (err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			err = fmt.Errorf("panic: %v", r)
 			o.log.ErrorContext(ctx, "a direct call panicked", slog.String("ticket_id", id), slog.Any("error", err))
 		}
 	}()
-	return send(ctx, s)
+	return send(ctx, sink)
 }
 
 // forward writes what has arrived to the client. If that fails, it marks the response to be aborted and returns false.
@@ -80,8 +89,10 @@ func (o operations) forward(c echo.Context, x *exchange, t approvals.Ticket, s *
 	head, body := s.Take()
 	w, method := c.Response(), c.Request().Method
 	if head != nil {
-		// No Content-Length: the client must not see the end before the call is recorded.
 		o.upstreamHeader(c, x, t, head.Status, head.Headers)
+		if head.Length > 0 { // otherwise the body is chunked, so the client cannot see the end before the call is recorded
+			w.Header().Set("Content-Length", strconv.FormatInt(head.Length, 10))
+		}
 		w.WriteHeader(head.Status)
 	}
 	if !w.Committed || proxy.Bodiless(method, w.Status) {

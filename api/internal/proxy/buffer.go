@@ -14,6 +14,8 @@ const maxBuffered = 1 << 20
 type Head struct {
 	Status  int
 	Headers []approvals.Header
+	// Length is the Content-Length to announce, or 0 for none.
+	Length int64
 }
 
 // Buffer carries a response from the goroutine that reads the upstream to the one that writes to the client. Write
@@ -38,11 +40,15 @@ func NewBuffer() *Buffer {
 
 // Head stores the status and headers, and returns the writer for the body.
 func (b *Buffer) Head(status int, headers []approvals.Header, _ int64) io.Writer {
+	b.start(&Head{Status: status, Headers: headers})
+	return b
+}
+
+func (b *Buffer) start(head *Head) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.head, b.started = &Head{Status: status, Headers: headers}, true
+	b.head, b.started = head, true
 	b.signal()
-	return b
 }
 
 // Write appends to the body. It fails after Close.
