@@ -45,6 +45,7 @@ test-long: ## Run the long tests, the crash-point tests and the smoke test
 	@scripts/ensure-postgres
 	@scripts/ensure-chromium
 	@scripts/ensure-tools pgbouncer
+	@scripts/ensure-sdks
 	@go run ./db/dbtest/testcluster -- go test -vet=off -timeout 15m -run '$(LONG)' $(PKGS)
 	@$(MAKE) --no-print-directory crashpoints smoke
 

@@ -31,6 +31,9 @@ func writePresetError(c echo.Context, f *failure, upstream policy.Upstream) erro
 	h := c.Response().Header()
 	setFailureHeaders(h, f)
 	h.Set(errorHeader, f.code)
+	if presetRouteOf(c.Request()).byHost {
+		h.Del("Link") // on this host, a link to Countersign's API would be a call to the upstream
+	}
 	if !e.Retry && e.Status != http.StatusTooManyRequests {
 		h.Del("Retry-After") // some SDKs retry whenever they see it
 	}

@@ -68,9 +68,9 @@ func (o operations) upstreamHeader(c echo.Context, x *exchange, t approvals.Tick
 	h := c.Response().Header()
 	x.requestID = requestID(c)
 	proxy.SetResponseHeaders(h, c.Request().Method, headers)
-	at := proxy.Origins{PublicURL: o.publicURL, Host: c.Request().Host, HTTPS: c.Scheme() == "https"}
+	at := proxy.Origins{PublicURL: o.publicURL, Host: c.Request().Host, HTTPS: c.Scheme() == "https", ByHost: presetRouteOf(c.Request()).byHost}
 	if up, known := x.config.Upstream(t.Call.Upstream); known {
-		at.Upstream = up.BaseURL
+		at.Upstream, at.Paths = up.BaseURL, up.Allowlist().Paths
 	}
 	proxy.RewriteLinks(h, status, t.Call, at)
 	if x.accessRecord != "" {

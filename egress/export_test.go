@@ -11,3 +11,6 @@ func SignatureBase(parameters string, fields ...string) string {
 
 // TargetURI is how a signature names an address.
 var TargetURI = targetURI
+
+// JoinURLWith is JoinURL for an upstream with path options.
+var JoinURLWith = joinURL

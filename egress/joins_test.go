@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"regexp"
 	"runtime"
 	"strconv"
 	"strings"
@@ -18,14 +19,17 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/egress"
+	"countersign/internal/callcheck"
 )
 
 // joiner joins addresses and has what is written to the wire read back.
 type joiner struct {
 	prefix string
 	base   *url.URL
-	wire   bytes.Buffer
-	reader *bufio.Reader
+	// options are those of a preset.
+	options callcheck.PathOptions
+	wire    bytes.Buffer
+	reader  *bufio.Reader
 }
 
 const joinHost = "upstream.example:8080"
@@ -40,12 +44,12 @@ func newJoiner(prefix string) *joiner {
 // join builds a request for a path and query and has it read by net/http's server side, by a parser that knows nothing of it,
 // and by the rules of RFC 3986. differs says what is not as it was approved; refused, that there is no such request.
 func (j *joiner) join(path, query string) (refused bool, differs string) {
-	u, err := egress.JoinURL(j.base, path, query)
+	u, err := egress.JoinURLWith(j.base, path, query, j.options)
 	if err != nil {
 		return true, ""
 	}
 	want := j.prefix + path
-	if u.Scheme != "http" || u.Host != joinHost || u.User != nil || u.EscapedPath() != want {
+	if u.Scheme != "http" || u.Host != joinHost || u.User != nil {
 		return false, "the URL is " + u.String()
 	}
 	j.wire.Reset()
@@ -61,14 +65,30 @@ func (j *joiner) join(path, query string) (refused bool, differs string) {
 	switch {
 	case err != nil:
 		return false, "net/http cannot read it: " + err.Error()
-	case parsed.URL.EscapedPath() != want || parsed.URL.RawQuery != query || parsed.Host != joinHost || parsed.URL.Host != "" || j.reader.Buffered() > 0:
+	case !samePath(parsed.URL, want) || parsed.URL.RawQuery != query || parsed.Host != joinHost || parsed.URL.Host != "" || j.reader.Buffered() > 0:
 		return false, "net/http reads " + parsed.Host + " " + parsed.URL.String()
 	}
 	resolved, err := j.base.Parse(want)
-	if err != nil || resolved.EscapedPath() != want || resolved.Host != joinHost {
+	if err != nil || !samePath(resolved, want) || resolved.Host != joinHost {
 		return false, "by RFC 3986 it is another path"
 	}
+	if climbs(parsed.URL.Path) {
+		return false, "a server that decodes it and drops ;parameters finds a dot segment or a host"
+	}
 	return false, ""
+}
+
+// samePath compares a parsed path with an escaped one. net/url encodes a path with a vertical bar in its own way.
+func samePath(u *url.URL, escaped string) bool {
+	decoded, _ := url.PathUnescape(escaped)
+	return u.EscapedPath() == escaped || strings.Contains(escaped, "|") && u.Path == decoded
+}
+
+var pathParameters = regexp.MustCompile(`;[^/]*`)
+
+func climbs(decoded string) bool {
+	bare := pathParameters.ReplaceAllString(decoded, "") + "/"
+	return strings.Contains(bare, "/../") || strings.Contains(bare, "/./") || strings.HasPrefix(bare, "//") && bare != "//"
 }
 
 // What paths are made of: parts that do no harm, and those by which others were led astray.
@@ -134,9 +154,11 @@ func TestJoinsAreReadAsTheyWereApproved(t *testing.T) {
 // joinMany takes cases by the thousand until none are left, or somebody has found one that differs.
 func joinMany(r *rand.Rand, left, joins, refused *atomic.Int64, found chan string) {
 	const batch = 1000
-	joiners := make([]*joiner, len(joinPrefixes))
-	for i, prefix := range joinPrefixes {
-		joiners[i] = newJoiner(prefix)
+	var joiners []*joiner
+	for _, prefix := range joinPrefixes {
+		withPreset := newJoiner(prefix)
+		withPreset.options = callcheck.ParsePathOptions(callcheck.PathOptionNames())
+		joiners = append(joiners, newJoiner(prefix), withPreset)
 	}
 	var path, query []byte
 	for len(found) == 0 && left.Add(-batch) > -batch {

@@ -106,7 +106,12 @@ func (d *decoder) checkHosts() {
 
 func (d *decoder) isPublicHost(host string) bool {
 	public, err := url.Parse(d.draft.server.PublicURL)
-	return err == nil && (strings.EqualFold(host, public.Host) || strings.EqualFold(strings.Trim(host, "[]"), public.Hostname()))
+	if err != nil {
+		return false
+	}
+	listed := url.URL{Host: host}
+	port := cmp.Or(public.Port(), map[string]string{"http": "80", "https": "443"}[public.Scheme])
+	return strings.EqualFold(listed.Hostname(), public.Hostname()) && (listed.Port() == "" || listed.Port() == port)
 }
 
 // pathOptions returns what the upstream's paths may contain.

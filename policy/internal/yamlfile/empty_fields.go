@@ -22,7 +22,7 @@ var mustNotBeEmpty = map[string][]string{
 }
 
 // emptyListMeansNone lists the fields where [] replaces a default with nothing.
-var emptyListMeansNone = []string{"request_headers", "response_headers"}
+var emptyListMeansNone = []string{"request_headers", "response_headers", "ignore_headers", "key_from", "paths"}
 
 // omitted reports whether an optional field is empty in a way that means the same as leaving it out.
 func (d *Decoder) omitted(what, key string, at Pos, n ast.Node) bool {
