@@ -65,7 +65,7 @@ type Server struct {
 	DataDir string
 	// TrustedProxies are the networks of proxies whose X-Forwarded-For header is trusted. Default none.
 	TrustedProxies []netip.Prefix
-	// Drain bounds the wait for work in progress at shutdown. Default one minute; see [Config.DrainTimeout].
+	// Drain bounds the wait for work in progress at shutdown. Default one minute, or more if an upstream's timeout needs it.
 	Drain time.Duration
 	// KeepTickets is how long a ticket can be read after it ended. Default 30 days.
 	KeepTickets time.Duration
