@@ -49,6 +49,13 @@ test-long: ## Run the long tests, the crash-point tests and the smoke test
 	@go run ./db/dbtest/testcluster -- go test -vet=off -timeout 15m -run '$(LONG)' $(PKGS)
 	@$(MAKE) --no-print-directory crashpoints smoke
 
+.PHONY: test-servers
+test-servers: ## Run the AWS SDK against seaweedfs, and kubectl against kube-apiserver; needs micromamba
+	@scripts/ensure-postgres
+	@scripts/ensure-sdks
+	@scripts/ensure-servers
+	go run ./db/dbtest/testcluster -- go test -vet=off -tags servers -timeout 15m -count 1 -v -run 'Server$$' ./internal/sdktest
+
 .PHONY: race
 race: ## Run the test suite under the race detector
 	@scripts/ensure-postgres
