@@ -57,6 +57,9 @@ func presetError(f *failure, requestID string) preset.Error {
 	for _, it := range f.errors[min(1, len(f.errors)):] { // the detail describes the first
 		details = append(details, describeItem(it))
 	}
+	if id := f.header.Get(ticketHeader); id != "" && !strings.Contains(f.detail, id) {
+		details = append(details, "see ticket "+id)
+	}
 	e := preset.Error{
 		Status: kind.status, Code: f.code, RequestID: requestID,
 		Message: "Countersign: " + title + strings.Join(details, "; "),
