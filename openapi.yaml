@@ -1085,6 +1085,86 @@ paths:
         "500": {$ref: "#/components/responses/Internal"}
         "503": {$ref: "#/components/responses/Unavailable"}
 
+  /v1/grants:
+    get:
+      operationId: listGrants
+      x-access: {callers: read, people: [anybody]}
+      tags: [tickets]
+      summary: List standing approvals
+      description: |
+        Lists the standing approvals that have not expired or ended, oldest first. A caller sees its own. A person sees
+        those whose ticket they may see. To read one that has ended, get its ticket.
+      security:
+        - apiKey: []
+        - person: []
+      parameters:
+        - name: page_size
+          in: query
+          description: The page size. 0 means the default, values above 200 mean 200, and negative values are refused.
+          schema: {type: integer, minimum: 0, default: 50, x-go-type: string}
+        - name: page_token
+          in: query
+          description: The previous page's `next_page_token`. Empty for the first page.
+          allowEmptyValue: true
+          schema: {type: string, maxLength: 512}
+      responses:
+        "200":
+          description: One page.
+          headers:
+            Cache-Control: {$ref: "#/components/headers/CacheControl"}
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/GrantList"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "406": {$ref: "#/components/responses/NotAcceptable"}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "500": {$ref: "#/components/responses/Internal"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+
+  /v1/grants/{id}/revoke:
+    parameters:
+      - {$ref: "#/components/parameters/TicketID"}
+    post:
+      operationId: revokeGrant
+      x-access: {callers: cancel, people: [requester, approver, operator]}
+      tags: [people]
+      summary: Revoke a standing approval
+      description: |
+        `id` is the ticket on which the standing approval was approved. Calls that it covers and that were not sent yet
+        need approval again. Revoking one that has ended changes nothing. A ticket that has none gives 409 `conflict`.
+      security:
+        - apiKey: []
+        - person: []
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/CancelRequest"}
+            example: {reason: the migration is finished}
+      responses:
+        "200":
+          description: The standing approval has ended.
+          headers:
+            Cache-Control: {$ref: "#/components/headers/CacheControl"}
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Grant"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "406": {$ref: "#/components/responses/NotAcceptable"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "410": {$ref: "#/components/responses/Gone"}
+        "413": {$ref: "#/components/responses/ContentTooLarge"}
+        "415": {$ref: "#/components/responses/UnsupportedMediaType"}
+        "422": {$ref: "#/components/responses/Unprocessable"}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "500": {$ref: "#/components/responses/Internal"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+
   /v1/explain:
     post:
       operationId: explainCall
@@ -2624,6 +2704,59 @@ components:
           description: The stage to decide on, counted from 1. Defaults to the current stage.
           x-go-type: "*int"
         comment: {type: string, maxLength: 1000, description: "The reason. At most 1,000 characters. Some rules require it."}
+        grant:
+          x-go-type-skip-optional-pointer: false
+          $ref: "#/components/schemas/GrantTerms"
+    GrantTerms:
+      type: object
+      description: |
+        Makes an approval cover similar calls too, within the ticket's `grant_offer`. A standing approval is created only
+        if every approver does so. It gets the lowest values that they chose.
+      additionalProperties: false
+      required: [duration_seconds, calls]
+      properties:
+        duration_seconds: {type: integer, format: int64, minimum: 1, description: "Counted from the last approval."}
+        calls: {type: integer, minimum: 1, description: "The number of further calls."}
+    GrantOffer:
+      type: object
+      description: The most that an approver may approve in advance.
+      required: [max_duration_seconds, max_calls, same]
+      properties:
+        max_duration_seconds: {type: integer, format: int64}
+        max_calls: {type: integer}
+        same: {type: array, items: {$ref: "#/components/schemas/PinnedValue"}}
+    PinnedValue:
+      type: object
+      description: A field that similar calls must have in common.
+      required: [field]
+      properties:
+        field: {type: string, examples: [body.customer]}
+        value: {type: string, description: "JSON text. Absent if the current policy does not pin this field, or the call's data was destroyed."}
+    Grant:
+      type: object
+      description: |
+        A standing approval. A ticket that it covers shows it with `use`. Otherwise it has `state` and `used`.
+      required: [id, caller, rule, upstream, same, approvers, max_calls, expires_at]
+      properties:
+        id: {type: string, description: "The ticket on which it was approved."}
+        caller: {type: string}
+        rule: {type: string}
+        upstream: {type: string}
+        same: {type: array, items: {$ref: "#/components/schemas/PinnedValue"}}
+        approvers: {type: array, items: {type: string}}
+        max_calls: {type: integer}
+        expires_at: {$ref: "#/components/schemas/Time"}
+        use: {type: integer, minimum: 1, description: "This ticket's number among the calls that it covered."}
+        state: {type: string, description: "`active`, `exhausted`, `expired`, `revoked` or `invalid`."}
+        used: {type: integer, description: "The number of calls that it has covered.", x-go-type: "*int"}
+        revoked_by: {type: string}
+        reason: {type: string, description: "Why it was revoked, or why it is invalid."}
+    GrantList:
+      type: object
+      required: [items, next_page_token]
+      properties:
+        items: {type: array, items: {$ref: "#/components/schemas/Grant"}}
+        next_page_token: {type: string, description: "Empty at the end."}
     QuestionRequest:
       type: object
       additionalProperties: false
@@ -2707,6 +2840,9 @@ components:
           type: array
           description: The stages that the rule requires.
           items: {$ref: "#/components/schemas/ExplanationStage"}
+        grant_offer:
+          x-go-type-skip-optional-pointer: false
+          $ref: "#/components/schemas/GrantOffer"
     ExplanationStep:
       type: object
       required: [rule, matched, why]
@@ -2868,6 +3004,9 @@ components:
           items: {type: string}
         comment: {type: string}
         via: {type: string, description: "Where the decision was made, such as `slack` or `api`."}
+        grant:
+          x-go-type-skip-optional-pointer: false
+          $ref: "#/components/schemas/GrantTerms"
         at: {$ref: "#/components/schemas/Time"}
     CallSummary:
       type: object
@@ -2975,7 +3114,7 @@ components:
           properties:
             stage:
               x-go-type: "*StageProgress"
-              description: Null if the rule requires no approval.
+              description: Null if the rule requires no approval, or a standing approval covers the call.
               oneOf:
                 - {$ref: "#/components/schemas/StageProgress"}
                 - {type: "null"}
@@ -3001,6 +3140,8 @@ components:
             notification: {$ref: "#/components/schemas/Notification"}
             evidence: {$ref: "#/components/schemas/Evidence"}
             call: {$ref: "#/components/schemas/ShownCall"}
+            grant: {$ref: "#/components/schemas/Grant"}
+            grant_offer: {$ref: "#/components/schemas/GrantOffer"}
             may_have_been_made:
               type: boolean
               description: |
@@ -3454,6 +3595,7 @@ components:
         ticket_id: {type: string}
         sequence: {type: integer, format: int64, minimum: 1, description: "The ticket's version after the event."}
         type: {$ref: "#/components/schemas/EventType"}
+        subtype: {type: string, description: "The event's name in the audit log if `type` has no value for it: `ticket.grant_used` or `ticket.grant_ended`. `type` is then `ticket.notified`."}
         at: {$ref: "#/components/schemas/Time"}
         state: {$ref: "#/components/schemas/State"}
         done: {type: boolean}
@@ -3487,6 +3629,7 @@ components:
         stage: {type: integer, minimum: 1, description: "Counted from 1."}
         round: {type: integer, minimum: 1, description: "How often a stricter policy has added stages, this time included."}
         asked: {type: array, items: {type: string}, description: "The people whom an escalation notifies."}
+        used_by: {type: string, description: "The ticket that used this ticket's standing approval."}
         superseded_by: {type: string, description: "The ticket that replaced this one."}
         number: {type: integer, minimum: 1, description: "The number of the reminder or escalation tier."}
         execute_by:

@@ -60,6 +60,8 @@ var accessTable = map[string]access{
 	"askTicket":        {people: []role{approver}},
 	"answerTicket":     {scope: policy.ScopeAnswer, people: []role{requester}},
 	"resolveTicket":    {people: []role{operator}},
+	"listGrants":       {scope: policy.ScopeRead, people: []role{anyPerson}},
+	"revokeGrant":      {scope: policy.ScopeCancel, people: []role{requester, approver, operator}},
 	"shredTicket":      {people: []role{operator}},
 	"proxyGet":         {scope: policy.ScopeSubmit, class: submits},
 	"proxyHead":        {scope: policy.ScopeSubmit, class: submits},

@@ -157,6 +157,8 @@ var matrix = map[string]cell{
 	"answerTicket":     {body: `{"answer":"because"}`, prepare: asked, want: 200},
 	"resolveTicket":    {body: `{"outcome":"succeeded","reason":"seen"}`, prepare: doubt, want: 200},
 	"shredTicket":      {body: `{"reason":"erasure"}`, prepare: ended, want: 200},
+	"listGrants":       {about: nothing, want: 200},
+	"revokeGrant":      {make: newGrant, want: 200},
 	"explainCall": {
 		about: aCaller, body: `{"caller":"CALLER","upstream":"billing","method":"DELETE","path":"/x"}`, want: 200, absent: 422,
 	},
@@ -277,7 +279,7 @@ func TestEveryOperationAnswersEverybodyAboutEverythingAsItShould(t *testing.T) {
 	spec, err := loadContract()
 	require.NoError(t, err, "load openapi.yaml")
 	b := setup(t, func(c *api.Config) { c.Identify = tokens }, quiet)
-	b.config = parseConfig(t, b.text(t, `
+	b.config = parseConfig(t, b.text(t, grantRule+`
   - name: by-hand
     match: {upstream: billing, path: /by-hand}
     stages: [{name: peer, need: [{from: [security], approvals: 1}], notify: {channel: "#c"}}]

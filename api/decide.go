@@ -19,6 +19,7 @@ func (o operations) DecideTicket(ctx context.Context, r DecideTicketRequestObjec
 	}
 	d := approvals.Decision{
 		Person: x.person.Name, Verdict: approvals.Verdict(r.Body.Verdict), Comment: r.Body.Comment, Digest: r.Body.Digest,
+		Grant: parseTerms(r.Body.Grant),
 	}
 	return o.advance(ctx, x, r.ID, "decide on", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		d.Stage = t.Stage

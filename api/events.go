@@ -49,10 +49,14 @@ func (o operations) ListTicketEvents(ctx context.Context, r ListTicketEventsRequ
 // renderEvent renders an event for clients. It omits internal details: the worker, the Slack message and people's Slack
 // ids.
 func renderEvent(e approvals.Event) Event {
-	return Event{
-		TicketID: e.TicketID, Sequence: e.Seq, Type: e.Type, At: Timestamp{e.At}, State: e.State, Done: e.State.Final(),
+	out := Event{
+		TicketID: e.TicketID, Sequence: e.Seq, Type: stream.EventName(e.Type), At: Timestamp{e.At}, State: e.State, Done: e.State.Final(),
 		Actor: actorOf(e.Actor), Data: renderData(e.Data),
 	}
+	if out.Type != e.Type {
+		out.Subtype = string(e.Type)
+	}
+	return out
 }
 
 func actorOf(a approvals.Actor) Actor {
@@ -82,6 +86,12 @@ func renderData(d approvals.Data) EventData {
 	}
 	if d.Stage != nil {
 		out.Stage = *d.Stage + 1
+	}
+	if d.GrantUse != nil {
+		out.UsedBy, out.Number = d.GrantUse.TicketID, d.GrantUse.Number
+	}
+	if d.GrantEnd != nil {
+		out.Reason = d.GrantEnd.String()
 	}
 	if d.Amendment != nil {
 		out.Round = d.Amendment.Round

@@ -311,6 +311,10 @@ type Decision struct {
 	// For The absent person for whom they decided.
 	For string `json:"for,omitempty"`
 
+	// Grant Makes an approval cover similar calls too, within the ticket's `grant_offer`. A standing approval is created only
+	// if every approver does so. It gets the lowest values that they chose.
+	Grant *GrantTerms `json:"grant,omitempty"`
+
 	// Groups The groups through which the person could decide.
 	Groups []string `json:"groups,omitempty"`
 	Person string   `json:"person"`
@@ -330,6 +334,10 @@ type DecisionRequest struct {
 
 	// Digest The `digest` of the ticket that the person reviewed.
 	Digest string `json:"digest"`
+
+	// Grant Makes an approval cover similar calls too, within the ticket's `grant_offer`. A standing approval is created only
+	// if every approver does so. It gets the lowest values that they chose.
+	Grant *GrantTerms `json:"grant,omitempty"`
 
 	// Stage The stage to decide on, counted from 1. Defaults to the current stage.
 	Stage   *int   `json:"stage,omitempty"`
@@ -643,7 +651,10 @@ type Event struct {
 	Sequence int64 `json:"sequence"`
 
 	// State The state of a ticket. See the table in the introduction.
-	State    State  `json:"state"`
+	State State `json:"state"`
+
+	// Subtype The event's name in the audit log if `type` has no value for it: `ticket.grant_used` or `ticket.grant_ended`. `type` is then `ticket.notified`.
+	Subtype  string `json:"subtype,omitempty"`
 	TicketID string `json:"ticket_id"`
 
 	// Type What happened.
@@ -692,6 +703,9 @@ type EventData struct {
 
 	// SupersededBy The ticket that replaced this one.
 	SupersededBy string `json:"superseded_by,omitempty"`
+
+	// UsedBy The ticket that used this ticket's standing approval.
+	UsedBy string `json:"used_by,omitempty"`
 }
 
 // EventList defines model for EventList.
@@ -765,6 +779,9 @@ type Explanation struct {
 	Action approvals.Action `json:"action"`
 	Caller string           `json:"caller"`
 
+	// GrantOffer The most that an approver may approve in advance.
+	GrantOffer *GrantOffer `json:"grant_offer,omitempty"`
+
 	// Problem Why a submit would be refused although a rule matches, such as that no one could approve it. Otherwise empty.
 	Problem string `json:"problem"`
 
@@ -815,6 +832,62 @@ type GlassBroken struct {
 	At      Time   `json:"at"`
 	Comment string `json:"comment"`
 	Person  string `json:"person"`
+}
+
+// Grant A standing approval. A ticket that it covers shows it with `use`. Otherwise it has `state` and `used`.
+type Grant struct {
+	Approvers []string `json:"approvers"`
+	Caller    string   `json:"caller"`
+
+	// ExpiresAt RFC 3339 in UTC with milliseconds.
+	//
+	// Examples: 2026-03-02T09:00:00.000Z
+	ExpiresAt Time `json:"expires_at"`
+
+	// ID The ticket on which it was approved.
+	ID       string `json:"id"`
+	MaxCalls int    `json:"max_calls"`
+
+	// Reason Why it was revoked, or why it is invalid.
+	Reason    string        `json:"reason,omitempty"`
+	RevokedBy string        `json:"revoked_by,omitempty"`
+	Rule      string        `json:"rule"`
+	Same      []PinnedValue `json:"same"`
+
+	// State `active`, `exhausted`, `expired`, `revoked` or `invalid`.
+	State    string `json:"state,omitempty"`
+	Upstream string `json:"upstream"`
+
+	// Use This ticket's number among the calls that it covered.
+	Use int `json:"use,omitempty"`
+
+	// Used The number of calls that it has covered.
+	Used *int `json:"used,omitempty"`
+}
+
+// GrantList defines model for GrantList.
+type GrantList struct {
+	Items []Grant `json:"items"`
+
+	// NextPageToken Empty at the end.
+	NextPageToken string `json:"next_page_token"`
+}
+
+// GrantOffer The most that an approver may approve in advance.
+type GrantOffer struct {
+	MaxCalls           int           `json:"max_calls"`
+	MaxDurationSeconds int64         `json:"max_duration_seconds"`
+	Same               []PinnedValue `json:"same"`
+}
+
+// GrantTerms Makes an approval cover similar calls too, within the ticket's `grant_offer`. A standing approval is created only
+// if every approver does so. It gets the lowest values that they chose.
+type GrantTerms struct {
+	// Calls The number of further calls.
+	Calls int `json:"calls"`
+
+	// DurationSeconds Counted from the last approval.
+	DurationSeconds int64 `json:"duration_seconds"`
 }
 
 // Header defines model for Header.
@@ -932,6 +1005,15 @@ type Notification struct {
 //
 // Examples: 2026-03-02T09:00:00.000Z
 type NullableTime = Timestamp
+
+// PinnedValue A field that similar calls must have in common.
+type PinnedValue struct {
+	// Field Examples: body.customer
+	Field string `json:"field"`
+
+	// Value JSON text. Absent if the current policy does not pin this field, or the call's data was destroyed.
+	Value string `json:"value,omitempty"`
+}
 
 // Problem A problem document (RFC 9457).
 type Problem struct {
@@ -1601,6 +1683,15 @@ type ListEventsParams struct {
 	LastEventID LastEventID `json:"Last-Event-ID,omitempty"`
 }
 
+// ListGrantsParams defines parameters for ListGrants.
+type ListGrantsParams struct {
+	// PageSize The page size. 0 means the default, values above 200 mean 200, and negative values are refused.
+	PageSize string `form:"page_size,omitempty" json:"page_size,omitempty"`
+
+	// PageToken The previous page's `next_page_token`. Empty for the first page.
+	PageToken string `form:"page_token,omitempty" json:"page_token,omitempty"`
+}
+
 // ListTicketsParams defines parameters for ListTickets.
 type ListTicketsParams struct {
 	// State Only tickets in these states. Repeat the parameter, or separate states with commas.
@@ -1698,6 +1789,9 @@ type RedeliverDeliveriesJSONRequestBody = BulkRequest
 // ExplainCallJSONRequestBody defines body for ExplainCall for application/json ContentType.
 type ExplainCallJSONRequestBody = ExplainRequest
 
+// RevokeGrantJSONRequestBody defines body for RevokeGrant for application/json ContentType.
+type RevokeGrantJSONRequestBody = CancelRequest
+
 // SubmitTicketJSONRequestBody defines body for SubmitTicket for application/json ContentType.
 type SubmitTicketJSONRequestBody = SubmitRequest
 
@@ -1781,6 +1875,12 @@ type ServerInterface interface {
 	// ExplainCall Explain what the policy would do with a call
 	// (POST /v1/explain)
 	ExplainCall(ctx echo.Context) error
+	// ListGrants List standing approvals
+	// (GET /v1/grants)
+	ListGrants(ctx echo.Context, params ListGrantsParams) error
+	// RevokeGrant Revoke a standing approval
+	// (POST /v1/grants/{id}/revoke)
+	RevokeGrant(ctx echo.Context, id TicketID) error
 	// GetRecovery Read a recovery's progress
 	// (GET /v1/recoveries/{id})
 	GetRecovery(ctx echo.Context, id string) error
@@ -2337,6 +2437,47 @@ func (w *ServerInterfaceWrapper) ExplainCall(ctx echo.Context) error {
 	return err
 }
 
+// ListGrants converts echo context to params.
+func (w *ServerInterfaceWrapper) ListGrants(ctx echo.Context) error {
+	var err error
+
+	// Parameter object where we will unmarshal all parameters from the context
+	var params ListGrantsParams
+	// ------------- Optional query parameter "page_size" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "page_size", ctx.QueryParams(), &params.PageSize, runtime.BindQueryParameterOptions{Type: "integer", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter page_size: %s", err))
+	}
+
+	// ------------- Optional query parameter "page_token" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "page_token", ctx.QueryParams(), &params.PageToken, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter page_token: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.ListGrants(ctx, params)
+	return err
+}
+
+// RevokeGrant converts echo context to params.
+func (w *ServerInterfaceWrapper) RevokeGrant(ctx echo.Context) error {
+	var err error
+	// ------------- Path parameter "id" -------------
+	var id TicketID
+
+	err = runtime.BindStyledParameterWithOptions("simple", "id", ctx.Param("id"), &id, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationPath, Explode: false, Required: true, Type: "string", Format: "", ValueIsUnescaped: ctx.Request().URL.RawPath == ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter id: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.RevokeGrant(ctx, id)
+	return err
+}
+
 // GetRecovery converts echo context to params.
 func (w *ServerInterfaceWrapper) GetRecovery(ctx echo.Context) error {
 	var err error
@@ -2845,6 +2986,8 @@ func RegisterHandlersWithOptions(router EchoRouter, si ServerInterface, options 
 	router.POST(options.BaseURL+"/v1/deliveries\\:bulk", wrapper.RedeliverDeliveries, options.OperationMiddlewares["redeliverDeliveries"]...)
 	router.GET(options.BaseURL+"/v1/events", wrapper.ListEvents, options.OperationMiddlewares["listEvents"]...)
 	router.POST(options.BaseURL+"/v1/explain", wrapper.ExplainCall, options.OperationMiddlewares["explainCall"]...)
+	router.GET(options.BaseURL+"/v1/grants", wrapper.ListGrants, options.OperationMiddlewares["listGrants"]...)
+	router.POST(options.BaseURL+"/v1/grants/:id/revoke", wrapper.RevokeGrant, options.OperationMiddlewares["revokeGrant"]...)
 	router.GET(options.BaseURL+"/v1/recoveries/:id", wrapper.GetRecovery, options.OperationMiddlewares["getRecovery"]...)
 	router.GET(options.BaseURL+"/v1/tickets", wrapper.ListTickets, options.OperationMiddlewares["listTickets"]...)
 	router.POST(options.BaseURL+"/v1/tickets", wrapper.SubmitTicket, options.OperationMiddlewares["submitTicket"]...)
@@ -3569,6 +3712,67 @@ func (response ExplainCall200JSONResponse) VisitExplainCallResponse(w http.Respo
 	return err
 }
 
+type ListGrantsRequestObject struct {
+	Params ListGrantsParams
+}
+
+type ListGrantsResponseObject interface {
+	VisitListGrantsResponse(w http.ResponseWriter) error
+}
+
+type ListGrants200ResponseHeaders struct {
+	CacheControl string
+}
+
+type ListGrants200JSONResponse struct {
+	Body    GrantList
+	Headers ListGrants200ResponseHeaders
+}
+
+func (response ListGrants200JSONResponse) VisitListGrantsResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.Header().Set("Cache-Control", fmt.Sprint(response.Headers.CacheControl))
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
+type RevokeGrantRequestObject struct {
+	ID   TicketID `json:"id"`
+	Body *RevokeGrantJSONRequestBody
+}
+
+type RevokeGrantResponseObject interface {
+	VisitRevokeGrantResponse(w http.ResponseWriter) error
+}
+
+type RevokeGrant200ResponseHeaders struct {
+	CacheControl string
+}
+
+type RevokeGrant200JSONResponse struct {
+	Body    Grant
+	Headers RevokeGrant200ResponseHeaders
+}
+
+func (response RevokeGrant200JSONResponse) VisitRevokeGrantResponse(w http.ResponseWriter) error {
+
+	var buf bytes.Buffer
+	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
+		return err
+	}
+	w.Header().Set("Content-Type", "application/json")
+	w.Header().Set("Cache-Control", fmt.Sprint(response.Headers.CacheControl))
+	w.WriteHeader(200)
+	_, err := buf.WriteTo(w)
+	return err
+}
+
 type GetRecoveryRequestObject struct {
 	ID string `json:"id"`
 }
@@ -4280,6 +4484,12 @@ type StrictServerInterface interface {
 	// ExplainCall Explain what the policy would do with a call
 	// (POST /v1/explain)
 	ExplainCall(ctx context.Context, request ExplainCallRequestObject) (ExplainCallResponseObject, error)
+	// ListGrants List standing approvals
+	// (GET /v1/grants)
+	ListGrants(ctx context.Context, request ListGrantsRequestObject) (ListGrantsResponseObject, error)
+	// RevokeGrant Revoke a standing approval
+	// (POST /v1/grants/{id}/revoke)
+	RevokeGrant(ctx context.Context, request RevokeGrantRequestObject) (RevokeGrantResponseObject, error)
 	// GetRecovery Read a recovery's progress
 	// (GET /v1/recoveries/{id})
 	GetRecovery(ctx context.Context, request GetRecoveryRequestObject) (GetRecoveryResponseObject, error)
@@ -4900,6 +5110,75 @@ func (sh *strictHandler) ExplainCall(ctx echo.Context) error {
 		return err
 	} else if validResponse, ok := response.(ExplainCallResponseObject); ok {
 		return validResponse.VisitExplainCallResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// ListGrants operation middleware
+func (sh *strictHandler) ListGrants(ctx echo.Context, params ListGrantsParams) error {
+	var request ListGrantsRequestObject
+
+	request.Params = params
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.ListGrants(ctx.Request().Context(), request.(ListGrantsRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "ListGrants")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(ListGrantsResponseObject); ok {
+		return validResponse.VisitListGrantsResponse(ctx.Response())
+	} else if response != nil {
+		return fmt.Errorf("unexpected response type: %T", response)
+	}
+	return nil
+}
+
+// RevokeGrant operation middleware
+func (sh *strictHandler) RevokeGrant(ctx echo.Context, id TicketID) error {
+	var request RevokeGrantRequestObject
+
+	request.ID = id
+
+	var body RevokeGrantJSONRequestBody
+	var err error
+	if binder, ok := ctx.Echo().Binder.(*echo.DefaultBinder); ok {
+		// Bind only the request body, so that path and query parameters
+		// are not also bound into the body struct.
+		err = binder.BindBody(ctx, &body)
+	} else {
+		// A custom binder is installed on the Echo instance; defer to it
+		// entirely, since echo.Binder does not expose body-only binding.
+		err = ctx.Bind(&body)
+	}
+	if err != nil {
+		if !errors.Is(err, io.EOF) {
+			return err
+		}
+	} else {
+		request.Body = &body
+	}
+
+	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
+		return sh.ssi.RevokeGrant(ctx.Request().Context(), request.(RevokeGrantRequestObject))
+	}
+	for _, middleware := range sh.middlewares {
+		handler = middleware(handler, "RevokeGrant")
+	}
+
+	response, err := handler(ctx, request)
+
+	if err != nil {
+		return err
+	} else if validResponse, ok := response.(RevokeGrantResponseObject); ok {
+		return validResponse.VisitRevokeGrantResponse(ctx.Response())
 	} else if response != nil {
 		return fmt.Errorf("unexpected response type: %T", response)
 	}

@@ -37,6 +37,9 @@ type liveFields struct {
 	MayHaveBeenMade bool `json:"may_have_been_made"`
 	// OnHold is why an approved call is not being sent.
 	OnHold approvals.Hold `json:"on_hold"`
+	// Grant is the standing approval that was approved on the ticket or that covers it. Only people get GrantOffer.
+	Grant      *Grant      `json:"grant,omitempty"`
+	GrantOffer *GrantOffer `json:"grant_offer,omitempty"`
 }
 
 // shownCall renders the call as an approver sees it.
@@ -116,7 +119,7 @@ func callback(t approvals.Ticket) Callback {
 
 // progress renders the current stage. The API counts stages from 1.
 func progress(t approvals.Ticket, dir approvals.Directory) *StageProgress {
-	if t.Stage >= len(t.Plan.Stages) {
+	if t.Stage >= len(t.Plan.Stages) || t.UsesGrant() {
 		return nil
 	}
 	tally := t.Tally(t.Stage, dir)
@@ -129,7 +132,7 @@ func progress(t approvals.Ticket, dir approvals.Directory) *StageProgress {
 func decision(d approvals.Decision) Decision {
 	return Decision{
 		Person: d.Person, For: d.For, Verdict: d.Verdict, Stage: d.Stage + 1, Groups: d.Groups,
-		Comment: d.Comment, Via: d.Via, At: Timestamp{d.At},
+		Comment: d.Comment, Via: d.Via, At: Timestamp{d.At}, Grant: renderTerms(d.Grant),
 	}
 }
 

@@ -106,6 +106,7 @@ func (s *Server) ticketResponse(ctx context.Context, x *exchange, status int, t 
 		return response{}, err
 	}
 	details := &TicketDetails{s.renderCacheable(t, x.config.Directory().At(s.now())), s.renderLive(t, told)}
+	s.addGrant(x, t, details)
 	if t.Question == nil && t.Questions > 0 {
 		last, err := s.lastAnsweredQuestion(ctx, t.ID)
 		if err != nil {

@@ -65,6 +65,7 @@ var queryParameters = map[string][]string{
 	"getTicketResult":  {"raw"},
 	"listTicketEvents": {"after", "page_size"},
 	"listEvents":       {"after", "page_size"},
+	"listGrants":       {"page_size", "page_token"},
 	"listAuditEvents":  {"since", "until", "caller", "person", "upstream", "type", "state", "ticket", "stream", "text", "order", "page_size", "page_token"},
 
 	"listCallbackEndpoints":          {"caller", "disabled", "page_size", "page_token"},
@@ -90,6 +91,8 @@ func (s *Server) operationMiddlewares() map[string][]echo.MiddlewareFunc {
 		"askTicket":        s.guarded("askTicket"),
 		"answerTicket":     s.guarded("answerTicket"),
 		"resolveTicket":    s.guarded("resolveTicket"),
+		"listGrants":       s.guarded("listGrants"),
+		"revokeGrant":      s.guarded("revokeGrant"),
 		"shredTicket":      s.guarded("shredTicket"),
 		"explainCall":      s.guarded("explainCall", s.limitConcurrency),
 		"jwks":             {},

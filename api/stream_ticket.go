@@ -97,7 +97,7 @@ func (t *ticketStream) send(ctx context.Context, out *httpstream.Events, version
 			}
 		}
 		for _, e := range events {
-			if err := out.Event(strconv.FormatInt(e.Seq, 10), string(e.Type), renderEvent(e)); err != nil {
+			if err := out.Event(strconv.FormatInt(e.Seq, 10), string(stream.EventName(e.Type)), renderEvent(e)); err != nil {
 				return true, err
 			}
 			t.after, done = e.Seq, e.State.Final()

@@ -82,6 +82,11 @@ type Ticket struct {
 	// "log_held" or "log_unseen". Otherwise it is "".
 	OnHold string `json:"on_hold"`
 
+	// Grant is the standing approval that was approved on this ticket or that covers it. GrantOffer is set for people
+	// if an approval may cover similar calls.
+	Grant      *Grant      `json:"grant"`
+	GrantOffer *GrantOffer `json:"grant_offer"`
+
 	// Raw is the JSON as received.
 	Raw json.RawMessage `json:"-"`
 }

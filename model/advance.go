@@ -15,6 +15,7 @@ type call struct {
 	clock       int8
 	policy      int8
 	gone        bool
+	revoked     bool
 }
 
 // answer is what Advance made of a call: the ticket after it, if it was changed, and
@@ -34,7 +35,7 @@ type verb func(t approvals.Ticket, s scene) (approvals.Transition, error)
 // advance is what db.Store.Advance does: it locks the ticket, calls the verb and commits what it
 // returns, all in one step.
 func (e *explorer) advance(w world, name, who string, epoch int8, do verb) answer {
-	key := call{name, w.ticket, w.old, who, epoch, w.clock, w.policy, w.gone}
+	key := call{name, w.ticket, w.old, who, epoch, w.clock, w.policy, w.gone, w.revoked}
 	if got, known := e.memory[key]; known {
 		return got
 	}
@@ -87,8 +88,11 @@ func judge(w world, before approvals.Ticket, tr approvals.Transition, who string
 func judgeEvent(w world, before approvals.Ticket, e approvals.Event, who string, epoch int8) string {
 	switch e.Type { //nolint:exhaustive // those that say what a worker does
 	case approvals.EventExecuting:
-		if missing := lacks(before, w.policy, w.gone); missing != "" {
+		if missing := lacks(before, w.policy, w.gone); missing != "" && !before.UsesGrant() {
 			return "the door opened, and " + missing
+		}
+		if why := uncovered(w); why != "" && before.UsesGrant() {
+			return "the send intent was committed, and " + why
 		}
 		if now := at(w.clock); !now.Before(before.ExecuteBy) || now.Before(before.NotBefore) {
 			return "the door opened too late or too early"

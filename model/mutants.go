@@ -22,7 +22,7 @@ func (m Mutant) Config() Config {
 
 // Mutants lists the mistakes that have to be caught.
 func Mutants() []Mutant {
-	return []Mutant{
+	return append(grantMutants(), []Mutant{
 		{Name: "the door does not check the epoch", needs: Config{Faults: 1}, apply: func(m *machine) {
 			begin := m.begin
 			m.begin = func(t approvals.Ticket, _ int64, _ string, s scene) (approvals.Transition, error) {
@@ -131,5 +131,5 @@ func Mutants() []Mutant {
 				return tr, err
 			}
 		}},
-	}
+	}...)
 }

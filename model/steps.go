@@ -15,6 +15,7 @@ func (e *explorer) next(w world) []edge {
 	e.sweep(w)
 	e.timers(w)
 	e.people(w)
+	e.revocation(w)
 	if int(w.clock) < e.machine.config.Ticks {
 		to := w
 		to.clock++

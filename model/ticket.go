@@ -35,8 +35,12 @@ func people(gone bool) approvals.Directory {
 
 // plan asks two of the team, and fay as well from the first tick on.
 func plan(c Config) approvals.Plan {
+	var offer *approvals.GrantOffer
+	if c.Granted {
+		offer = grantOffer()
+	}
 	return approvals.Plan{
-		Rule: "rule", Action: approvals.ActionApprove, PolicyDigest: "then", UpstreamDigest: "upstream",
+		Grants: offer, Rule: "rule", Action: approvals.ActionApprove, PolicyDigest: "then", UpstreamDigest: "upstream",
 		ExpiresIn: 3 * tick, ExecuteWithin: 2 * tick, Idempotent: c.Idempotent,
 		Stages: []approvals.Stage{{
 			Name: "peer", Need: []approvals.ApproverSet{{From: []string{"team"}, Approvals: 2}}, Denials: 1,
@@ -64,6 +68,9 @@ func submitted(c Config) (approvals.Ticket, error) {
 	if c.Delayed {
 		s.NotBefore = at(1)
 	}
+	if c.Granted {
+		return coveredByGrant(s, plan(c))
+	}
 	tr, err := approvals.Submit(s, plan(c), people(false), start)
 	return tr.Ticket, err
 }
@@ -81,6 +88,9 @@ func essence(t approvals.Ticket) string {
 		}
 	}
 	fmt.Fprintf(&b, " %d %d %d %d", t.Plan.Round, t.Plan.Reopened, len(t.Plan.Stages), len(t.Viewers))
+	if t.Grant != nil && t.Grant.Ended != nil {
+		b.WriteString(" revoked")
+	}
 	for _, d := range t.Decisions {
 		fmt.Fprintf(&b, " %s:%s:%d", d.Person, d.Verdict, d.Stage)
 	}

@@ -42,6 +42,7 @@ type world struct {
 	clock   int8
 	policy  int8
 	gone    bool
+	revoked bool // the grant
 	workers [2]process
 	seen    int8 // the epoch of a claim that the sweeper is about to take away
 	sends   int8

@@ -41,6 +41,7 @@ type Recorded = backtest.Recorded
 //   - Votes: whether the recorded approvals would still be enough; see [Votes].
 //   - Approvals: the [Workload] of each person.
 //   - Impossible: the calls that could never be approved; see [Impossible].
+//   - Grants: a [GrantEstimate] for each rule that offers standing approvals.
 //   - Unreached: the candidate's rules that matched no call.
 //   - Unknown, Unjudged: the Slack user groups whose members are not known, and how many calls ask
 //     them. Those calls are not checked for approvers or workload.
@@ -49,6 +50,10 @@ type BacktestReport = backtest.Report
 // Demand is what a policy requires of a call: the Action, the Rule ("" if none matched) and the
 // number of Approvals over all stages.
 type Demand = backtest.Demand
+
+// GrantEstimate counts, for one Rule, the Calls for which it offers a grant, how many grants could cover AtMost, and how
+// many they really Covered.
+type GrantEstimate = backtest.GrantEstimate
 
 // Direction says how a requirement changed: [Looser], [Stricter] or [Different].
 type Direction = backtest.Direction

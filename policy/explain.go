@@ -28,6 +28,8 @@ type Explanation struct {
 	Stages []StageExplanation `json:"stages"`
 	// Problem says why no ticket could be opened with this plan, for example too few approvers. Otherwise it is "".
 	Problem string `json:"problem,omitempty"`
+	// NoGrant says why a rule with grants offers none for this call. Otherwise it is "".
+	NoGrant string `json:"no_grant,omitempty"`
 	// Unknown lists the plan's groups whose members have not been fetched from Slack. They count as empty here.
 	Unknown []string `json:"unknown,omitempty"`
 }
@@ -102,6 +104,11 @@ func (c *Config) explain(caller Caller, onBehalfOf string, call approvals.Call, 
 		out.Record = RecordAccess
 	}
 	out.Unknown = c.unknownGroups(out.Plan)
+	if out.Plan.Action == approvals.ActionApprove && out.Plan.Grants == nil {
+		i := slices.IndexFunc(c.Rules, func(r Rule) bool { return r.Name == out.Plan.Rule })
+		_, err := c.grantOffer(ruleMatch{rule: i, path: path}, q, path)
+		out.NoGrant = trial.Message(err)
+	}
 	if out.Plan.Action != approvals.ActionDeny {
 		c.explainStages(&out, s, now)
 	}

@@ -25,6 +25,7 @@ func (c *Config) outcomeOf(one Case) *fixtures.Outcome {
 	o.Plan, _ = c.explainBudgets(caller, c.input(caller, o.OnBehalfOf, one.Call, one.At), time.Time{})
 	o.CheckGroups(one, c.unknownGroups(o.Plan))
 	o.Simulate(one, c.directory)
+	c.submitSimilar(o, one)
 	return o
 }
 

@@ -72,3 +72,77 @@ func TestGrantsMistakes(t *testing.T) {
 	_, err := grantsConfig(limits + ", same: [body.to.name]}\n    redact: [body.to.ssn]" + grantStages)
 	require.NoError(t, err)
 }
+
+const customerGrants = "grants: {max_duration: 1h, max_calls: 2, same: [body.customer]}" + grantStages
+
+func TestFixturesUnderstandGrants(t *testing.T) {
+	t.Parallel()
+	c, err := grantsConfig(customerGrants)
+	require.NoError(t, err)
+	call := func(customer, more string) string {
+		return "call: {caller: bot, upstream: billing, method: POST, path: /customers/42/refunds, body: {customer: " + customer + "}" + more + "}"
+	}
+	f, err := policy.ParseFixture("grants.yaml", []byte(`
+cases:
+  - name: covered
+    `+call("a", "")+`
+    decisions: [{person: ana, verdict: approve, grant: 1h}, {person: bo, verdict: approve, grant: 30m, after: 5m}]
+    expect: {grants: {max_duration: 1h, max_calls: 2, same: [body.customer]}, verdict: approved}
+    similar:
+      - {`+call("b", "")+`, covered: false}
+      - {`+call("a", ", on_behalf_of: ana")+`, covered: false}
+      - {`+call("a", "")+`, after: 34m, covered: true}
+      - {`+call("a", "")+`, after: 35m, covered: false}
+  - name: exhausted
+    `+call("a", "")+`
+    decisions: [{person: ana, verdict: approve, grant: 1h, grant_calls: 1}, {person: bo, verdict: approve, grant: 1h}]
+    expect: {verdict: approved}
+    similar: [{`+call("a", "")+`, covered: true}, {`+call("a", "")+`, covered: false}]
+  - name: wrong
+    `+call("a", "")+`
+    decisions: [{person: ana, verdict: approve, grant: 1h}, {person: bo, verdict: approve}]
+    expect: {grants: none}
+    similar: [{`+call("a", "")+`, covered: true}]
+`))
+	require.NoError(t, err)
+	var failed []string
+	for _, r := range f.Run(c) {
+		for _, d := range r.Differences {
+			failed = append(failed, r.Name+" "+d.Field+": "+d.Got)
+		}
+	}
+	require.Equal(t, []string{"wrong grants: {max_duration: 1h, max_calls: 2, same: [body.customer]}", "wrong similar[0].covered: false"}, failed)
+}
+
+func TestExplainSaysWhyNoGrantIsOffered(t *testing.T) {
+	t.Parallel()
+	c, err := grantsConfig(customerGrants)
+	require.NoError(t, err)
+	bot, _ := c.Caller("bot")
+	require.Equal(t, "body.customer cannot be pinned: there is no such field", c.Explain(bot, "", refundCall(`{}`), time.Time{}).NoGrant)
+	require.Empty(t, c.Explain(bot, "", refundCall(`{"customer":"a"}`), time.Time{}).NoGrant)
+}
+
+func TestBacktestUnderstandsGrants(t *testing.T) {
+	t.Parallel()
+	with, err := grantsConfig(customerGrants)
+	require.NoError(t, err)
+	without, err := grantsConfig(strings.TrimSpace(grantStages))
+	require.NoError(t, err)
+	bot, _ := with.Caller("bot")
+	run := func(candidate, recorded *policy.Config) policy.BacktestReport {
+		b := policy.NewBacktest(policy.BacktestConfig{Candidate: candidate})
+		for i, customer := range []string{"a", "a", "a", "a", "a", "b"} {
+			at, call := time.Date(2026, 3, 2, 9, 59-i, 0, 0, time.UTC), refundCall(`{"customer":"`+customer+`"}`)
+			b.Add(policy.Recorded{CreatedAt: at, Caller: "bot", Call: call, Plan: recorded.Plan(bot, "", call, at), State: approvals.Succeeded})
+		}
+		return b.Report()
+	}
+	added := run(with, without)
+	require.Equal(t, []policy.GrantEstimate{{Rule: "refund", Calls: 6, AtMost: 3}}, added.Grants)
+	require.Equal(t, policy.Looser, added.Changes[0].Direction)
+	require.Equal(t, "2 in 1h, same body.customer", added.Changes[0].After.Grants)
+	require.Equal(t, policy.Stricter, run(without, with).Changes[0].Direction)
+	same := run(with, with)
+	require.Equal(t, []int{6, 6, 0}, []int{same.Same, same.Grants[0].Covered, same.Votes.Approved})
+}

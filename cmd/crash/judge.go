@@ -108,7 +108,7 @@ func (j *judge) look(ctx context.Context, since time.Time) (found []invariants.F
 	if err != nil {
 		return nil, err
 	}
-	return j.note(slices.Concat(report.Findings, j.world.compare(tickets), overspent)), nil
+	return j.note(slices.Concat(report.Findings, j.world.compare(tickets), overspent, j.world.overgranted())), nil
 }
 
 func (j *judge) note(all []invariants.Finding) (found []invariants.Finding) {

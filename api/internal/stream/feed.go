@@ -99,7 +99,7 @@ func (f *Feed) catchUp(ctx context.Context, out *httpstream.Events, mark db.Mark
 			}
 			f.noteTx(e.Tx)
 			id := f.cursors.Encode(db.Mark{Tx: e.Tx, TicketID: e.TicketID, Seq: e.Seq})
-			if err := out.Event(id, string(e.Type), f.feeds.render(e.Event)); err != nil {
+			if err := out.Event(id, string(EventName(e.Type)), f.feeds.render(e.Event)); err != nil {
 				return err
 			}
 		}
@@ -134,7 +134,7 @@ func (f *Feed) sendTickets(ctx context.Context, out *httpstream.Events, ids []st
 		if len(f.sent) < maxTracked || before.seq > 0 {
 			f.sent[e.TicketID] = progress{seq: e.Seq, tx: max(e.Tx, before.tx)}
 		}
-		if err := out.Event(id, string(e.Type), f.feeds.render(e.Event)); err != nil {
+		if err := out.Event(id, string(EventName(e.Type)), f.feeds.render(e.Event)); err != nil {
 			return err
 		}
 	}

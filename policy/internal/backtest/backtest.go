@@ -49,6 +49,7 @@ type Comparison struct {
 	impossible         map[[2]string]*Impossible
 	reached            map[string]bool
 	loads              map[string]*Workload
+	grants             map[grantScope]*grantSeries
 	demands            map[demandKey]demand
 
 	budgeted              []*budgetedCall
@@ -69,6 +70,8 @@ type Report struct {
 	Approvals []Workload `json:"approvals"`
 	// Impossible lists the calls that would be refused because they could never be approved.
 	Impossible []Impossible `json:"impossible"`
+	// Grants estimates what standing approvals could cover.
+	Grants []GrantEstimate `json:"grants,omitempty"`
 	// Unreached lists the candidate's rules that matched no call.
 	Unreached []string `json:"unreached_rules"`
 	// Unknown lists the Slack user groups whose members are not known. Unjudged counts the calls that ask them. Those
@@ -84,6 +87,8 @@ type Demand struct {
 	Rule string `json:"rule"`
 	// Approvals is how many are needed, over all stages.
 	Approvals int `json:"approvals,omitempty"`
+	// Grants describes the standing approvals on offer, or is "".
+	Grants string `json:"grants,omitempty"`
 }
 
 // Direction says how a requirement changed.
@@ -168,6 +173,7 @@ func (b *Comparison) Add(r Recorded) {
 // addPlans counts a call with its plans under both policies.
 func (b *Comparison) addPlans(r Recorded, before, after approvals.Plan) {
 	b.count(r)
+	b.noteGrant(r, after)
 	b.reached[after.Rule] = true
 	if unknown := b.candidate.UnknownGroups(after); len(unknown) > 0 {
 		b.report.Unjudged++
@@ -219,7 +225,7 @@ func sent(s approvals.State) bool {
 }
 
 func demandIn(p approvals.Plan) Demand {
-	out := Demand{Action: p.Action, Rule: p.Rule}
+	out := Demand{Grants: describeGrants(p.Grants), Action: p.Action, Rule: p.Rule}
 	for _, s := range p.Stages {
 		for _, set := range s.Need {
 			out.Approvals += set.Approvals
@@ -234,12 +240,16 @@ var rank = map[approvals.Action]int{approvals.ActionAllow: 0, approvals.ActionAp
 func (b *Comparison) direction(before, after approvals.Plan) (Direction, bool) {
 	more := cmp.Or(cmp.Compare(rank[after.Action], rank[before.Action]), cmp.Compare(demandIn(after).Approvals, demandIn(before).Approvals))
 	switch {
+	case more == 0 && widens(after.Grants, before.Grants):
+		return Looser, true
 	case more > 0:
 		return Stricter, true
 	case more < 0:
 		return Looser, true
 	case asks(before) != asks(after), !b.samePeople(before, after):
 		return Different, true
+	case widens(before.Grants, after.Grants):
+		return Stricter, true
 	}
 	return "", false
 }
@@ -328,7 +338,7 @@ func (b *Comparison) refused(r Recorded, after approvals.Plan, d demand) {
 // votes checks whether the recorded approvals would be enough under the candidate.
 func (b *Comparison) votes(r Recorded, after approvals.Plan, d demand) {
 	asked := r.Plan.Action == approvals.ActionApprove && after.Action == approvals.ActionApprove
-	if approved := sent(r.State) || r.State == approvals.Approved; !asked || !approved {
+	if !asked || !approved(r) || usedGrant(r) {
 		return
 	}
 	b.report.Votes.Approved++
@@ -385,6 +395,7 @@ func (b *Comparison) Report() Report {
 			out.Unreached = append(out.Unreached, rule)
 		}
 	}
+	out.Grants = b.grantEstimates()
 	if out.Votes.Examples == nil {
 		out.Votes.Examples = []string{}
 	}

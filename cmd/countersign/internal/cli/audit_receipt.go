@@ -73,6 +73,7 @@ func formatReceipt(p term.Style, r audit.Receipt) string {
 	for _, d := range r.Decisions {
 		rows = append(rows, []string{"Decision", term.Line(fmt.Sprintf("%s: %s at stage %d, by %s, %s", d.Person, d.Verdict, d.Stage, d.Method, formatUTC(d.At)))})
 	}
+	rows = append(rows, receiptGrantRows(r.Grant)...)
 	if r.Result != nil {
 		rows = append(rows, []string{"Result", term.Line(fmt.Sprintf("%s, status %d", r.Result.State, r.Result.Status))})
 	}

@@ -23,6 +23,7 @@ type decideFlags struct {
 
 type approveCmd struct {
 	decideFlags
+	similarFlags
 	BreakGlass bool `help:"Approve alone and skip all stages, if the rule allows it. Needs --comment, and is announced."`
 }
 
@@ -41,20 +42,25 @@ func (denyCmd) Help() string { return decideHelp + remoteHelp }
 
 // Run approves one call.
 func (c approveCmd) Run(env environment) error {
+	if err := c.similarFlags.check(c.BreakGlass); err != nil {
+		return usageError{err}
+	}
 	if !c.BreakGlass {
-		return c.decide(env, client.Approve, "Approve this call?")
+		return c.decide(env, client.Approve, "Approve this call?", c.similarFlags)
 	}
 	if c.Comment == "" {
 		return usageError{errors.New("--break-glass needs --comment: say why it cannot wait")}
 	}
-	return c.decide(env, client.BreakGlass, "Break the glass: approve alone and skip all stages? This is recorded and announced.")
+	return c.decide(env, client.BreakGlass, "Break the glass: approve alone and skip all stages? This is recorded and announced.", similarFlags{})
 }
 
 // Run denies one call.
-func (c denyCmd) Run(env environment) error { return c.decide(env, client.Deny, "Deny this call?") }
+func (c denyCmd) Run(env environment) error {
+	return c.decide(env, client.Deny, "Deny this call?", similarFlags{})
+}
 
 // decide shows the call, asks for confirmation, and sends a decision bound to the digest that was shown.
-func (f decideFlags) decide(env environment, verdict client.Verdict, question string) error {
+func (f decideFlags) decide(env environment, verdict client.Verdict, question string, similar similarFlags) error {
 	if err := f.check(env); err != nil {
 		return usageError{err}
 	}
@@ -72,6 +78,14 @@ func (f decideFlags) decide(env environment, verdict client.Verdict, question st
 	if f.Digest != "" && !strings.EqualFold(f.Digest, t.Digest) {
 		return fmt.Errorf("the digest of ticket %s is %s, not the one given: review the ticket again", term.Line(t.ID), term.Line(t.Digest))
 	}
+	var calls int
+	if similar.Similar > 0 {
+		var scope string
+		if calls, scope, err = similar.scope(t); err != nil {
+			return err
+		}
+		question = "Approve this call, and " + scope + "?"
+	}
 	if !f.Yes {
 		if _, err := io.WriteString(env.stderr, formatCall(styleFor(env, env.stderr), t)); err != nil {
 			return err
@@ -88,7 +102,12 @@ func (f decideFlags) decide(env environment, verdict client.Verdict, question st
 	if stage == 0 && t.Stage != nil {
 		stage = t.Stage.Index
 	}
-	after, err := remote.Decide(env.ctx, t.ID, verdict, t.Digest, stage, f.Comment)
+	var after client.Ticket
+	if calls > 0 {
+		after, err = remote.ApproveSimilar(env.ctx, t.ID, t.Digest, stage, f.Comment, similar.Similar, calls)
+	} else {
+		after, err = remote.Decide(env.ctx, t.ID, verdict, t.Digest, stage, f.Comment)
+	}
 	if err != nil {
 		return withExitCode(err)
 	}
@@ -117,6 +136,9 @@ func (f remoteFlags) printState(env environment, t client.Ticket) error {
 	line := p.Bold(term.Line(t.ID)) + "  " + styledState(p, t.State)
 	if s := t.Stage; s != nil && !t.Done && t.ApprovedAt == nil {
 		line += fmt.Sprintf(", stage %d of %d: %d of %d approvals", s.Index, s.Of, s.Have, s.Needed)
+	}
+	if t.Grant != nil {
+		line += "\nstanding approval: " + formatGrant(*t.Grant)
 	}
 	_, err := fmt.Fprintln(env.stdout, line)
 	return err

@@ -25,7 +25,7 @@ func (x backtestText) text() string {
 	if x.r.Calls == 0 {
 		return out
 	}
-	for _, part := range []string{x.unknownGroups(), x.changes(), x.votes(), x.impossible(), x.approvals()} {
+	for _, part := range []string{x.unknownGroups(), x.changes(), x.votes(), x.grants(), x.impossible(), x.approvals()} {
 		if part != "" {
 			out += "\n" + part
 		}
@@ -93,6 +93,9 @@ func describeDemand(d policy.Demand) string {
 	out := string(d.Action)
 	if d.Action == approvals.ActionApprove {
 		out = "approve ×" + strconv.Itoa(d.Approvals)
+	}
+	if d.Grants != "" {
+		out += " (grants " + d.Grants + ")"
 	}
 	return out + ", " + ruleName(d.Rule)
 }

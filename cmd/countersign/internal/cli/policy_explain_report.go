@@ -146,6 +146,7 @@ func (x explanation) terms() []string {
 		}
 		out = append(out, line+".")
 	}
+	out = append(out, x.grants()...)
 	if p.OnStale == approvals.StaleEnd {
 		out = append(out, "If an approval is no longer valid when the call is due, the ticket ends.")
 	}

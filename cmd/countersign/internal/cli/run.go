@@ -48,6 +48,7 @@ type commands struct {
 	Approve approveCmd `cmd:"" help:"Approve a call." group:"People"`
 	Deny    denyCmd    `cmd:"" help:"Deny a call." group:"People"`
 	Ask     askCmd     `cmd:"" help:"Ask the requester for details." group:"People"`
+	Grants  grantsCmd  `cmd:"" help:"List and revoke standing approvals." group:"People"`
 	Resolve resolveCmd `cmd:"" help:"Record the result of a call whose outcome is unknown." group:"People"`
 
 	Callbacks callbacksCmd `cmd:"" help:"Manage callback endpoints and list their deliveries." group:"Callbacks"`

@@ -186,6 +186,9 @@ func formatTicket(p term.Style, t client.Ticket) string {
 	for _, d := range t.Decisions {
 		add("Decision", fmt.Sprintf("%s: %s at stage %d, %s", d.Person, withReason(d.Verdict, d.Comment), d.Stage, formatLocal(d.At)))
 	}
+	if t.Grant != nil {
+		add("Grant", formatGrant(*t.Grant))
+	}
 	if q := t.Question; q != nil {
 		add("Question", q.Person+": "+q.Text)
 		add("Answer", q.Answer)

@@ -1,0 +1,172 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"countersign/approvals"
+	"countersign/db"
+)
+
+// grantStore lists and ends standing approvals. It is not part of [Store], whose methods are fixed.
+type grantStore interface {
+	Grants(ctx context.Context, caller string) ([]approvals.Ticket, error)
+	EndGrant(ctx context.Context, ref db.Ref, actor approvals.Actor, end approvals.GrantEnd, dir approvals.Directory) (approvals.Ticket, error)
+}
+
+var errNoGrantStore = errors.New("the store does not support standing approvals")
+
+// ListGrants lists the standing approvals that have not ended, oldest first.
+func (o operations) ListGrants(ctx context.Context, r ListGrantsRequestObject) (ListGrantsResponseObject, error) {
+	x := exchangeOf(ctx)
+	size, err := parsePage(r.Params.PageSize)
+	if err != nil {
+		return nil, err
+	}
+	if r.Params.PageToken != "" && !approvals.ValidTicketID(r.Params.PageToken) {
+		return nil, fail(codeBadPageToken, "page_token is not from this list; start again without it")
+	}
+	owners, err := o.visibleGrants(ctx, x)
+	if err != nil {
+		return nil, fmt.Errorf("list standing approvals: %w", err)
+	}
+	out := GrantList{Items: []Grant{}}
+	for _, id := range owners {
+		if id <= r.Params.PageToken {
+			continue
+		}
+		if len(out.Items) == size {
+			out.NextPageToken = out.Items[size-1].ID
+			break
+		}
+		t, err := o.tickets.Ticket(ctx, db.Ref{ID: id}) // the pinned values need the whole call
+		if err != nil {
+			return nil, fmt.Errorf("read ticket %s: %w", id, err)
+		}
+		out.Items = append(out.Items, *o.renderGrant(x, t))
+	}
+	return privateResponse(out), nil
+}
+
+// visibleGrants returns the ids of the unexpired grants that the client may see.
+func (o operations) visibleGrants(ctx context.Context, x *exchange) (ids []string, err error) {
+	store, ok := o.tickets.(grantStore)
+	if !ok {
+		return nil, errNoGrantStore
+	}
+	var caller string
+	if x.person.Name == "" {
+		if caller, err = x.owner(); err != nil {
+			return nil, err
+		}
+	}
+	owners, err := store.Grants(ctx, caller)
+	for _, t := range owners {
+		if (caller != "" || x.sees(t)) && o.now().Before(t.Grant.ExpiresAt) {
+			ids = append(ids, t.ID)
+		}
+	}
+	return ids, err
+}
+
+// RevokeGrant ends a standing approval, and withdraws it from the calls that were not sent yet.
+func (o operations) RevokeGrant(ctx context.Context, r RevokeGrantRequestObject) (RevokeGrantResponseObject, error) {
+	x := exchangeOf(ctx)
+	store, ok := o.tickets.(grantStore)
+	if !ok {
+		return nil, errNoGrantStore
+	}
+	ref, err := o.findTicket(ctx, x, r.ID)
+	if err != nil {
+		return nil, err
+	}
+	t, err := o.tickets.Ticket(ctx, ref)
+	switch {
+	case err != nil:
+		return nil, fmt.Errorf("read ticket %s: %w", ref.ID, err)
+	case t.Grant != nil && !t.OwnsGrant():
+		return nil, fail(codeConflict, "this ticket only used a standing approval; revoke %s instead", t.Grant.ID)
+	case t.OwnsGrant() && x.person.Name != "" && !x.config.MayRevoke(x.person.Name, t):
+		return nil, fail(codeNotApprover, "only the rule's approvers, the requester and operators can revoke a standing approval")
+	}
+	end := approvals.GrantEnd{State: approvals.GrantRevoked, By: x.actor().Name}
+	if r.Body != nil {
+		end.Reason = r.Body.Reason
+	}
+	if t, err = store.EndGrant(ctx, ref, x.actor(), end, x.config.Directory()); err != nil {
+		return nil, fmt.Errorf("revoke the standing approval %s: %w", ref.ID, err)
+	}
+	return privateResponse(o.renderGrant(x, t)), nil
+}
+
+// renderGrant renders the grant that was approved on a ticket or that covers it. It returns nil if there is none.
+func (s *Server) renderGrant(x *exchange, t approvals.Ticket) *Grant {
+	if !t.OwnsGrant() && !t.UsesGrant() {
+		return nil
+	}
+	g := t.Grant
+	out := &Grant{
+		ID: g.ID, Caller: t.Caller, Rule: t.Plan.Rule, Upstream: t.Call.Upstream, Same: pinnedValues(t.Pinned(x.config.Today(t))),
+		Approvers: g.Approvers(), MaxCalls: g.Terms.Calls, ExpiresAt: Timestamp{g.ExpiresAt},
+	}
+	if t.UsesGrant() {
+		out.Use = g.Used
+		return out
+	}
+	out.State, out.Used = string(g.State(s.now())), &g.Used
+	if g.Ended != nil {
+		out.RevokedBy, out.Reason = g.Ended.By, g.Ended.Reason
+	}
+	return out
+}
+
+// addGrant adds a ticket's grant to its details, and for a person what the next approver may choose.
+func (s *Server) addGrant(x *exchange, t approvals.Ticket, details *TicketDetails) {
+	details.Grant = s.renderGrant(x, t)
+	if x.person.Name == "" {
+		return
+	}
+	if offer, ok := x.config.GrantOffer(t); ok {
+		details.GrantOffer = renderOffer(&offer)
+	}
+}
+
+func renderOffer(o *approvals.GrantOffer) *GrantOffer {
+	if o == nil {
+		return nil
+	}
+	return &GrantOffer{MaxDurationSeconds: int64(o.MaxDuration / time.Second), MaxCalls: o.MaxCalls, Same: pinnedValues(o.Pinned())}
+}
+
+func pinnedValues(pinned []approvals.PinnedValue) []PinnedValue {
+	out := make([]PinnedValue, 0, len(pinned))
+	for _, p := range pinned {
+		out = append(out, PinnedValue{Field: p.Field, Value: p.Value})
+	}
+	return out
+}
+
+func renderTerms(terms *approvals.GrantTerms) *GrantTerms {
+	if terms == nil {
+		return nil
+	}
+	return &GrantTerms{DurationSeconds: int64(terms.Duration / time.Second), Calls: terms.Calls}
+}
+
+// parseTerms converts the terms of a request. The domain checks them against the rule's limits.
+func parseTerms(terms *GrantTerms) *approvals.GrantTerms {
+	if terms == nil {
+		return nil
+	}
+	seconds := min(max(terms.DurationSeconds, 0), int64(approvals.MaxGrantDuration/time.Second)+1) // so that it cannot overflow
+	return &approvals.GrantTerms{Duration: time.Duration(seconds) * time.Second, Calls: terms.Calls}
+}
+
+// VisitListGrantsResponse writes the response.
+func (a response) VisitListGrantsResponse(w http.ResponseWriter) error { return a.write(w) }
+
+// VisitRevokeGrantResponse writes the response.
+func (a response) VisitRevokeGrantResponse(w http.ResponseWriter) error { return a.write(w) }
