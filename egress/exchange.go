@@ -87,7 +87,12 @@ func (x *exchange) connect(ctx context.Context, network, addr string, secure boo
 		}
 		_ = x.ready.Close()
 	}
-	conn, err := x.guard.dial(x.tunnel.attach(ctx), network, addr)
+	return dialUpstream(x.tunnel.attach(ctx), x.guard, x.tls, network, addr, secure)
+}
+
+// dialUpstream connects through the guard, with TLS if secure is set.
+func dialUpstream(ctx context.Context, g *guard, config *tls.Config, network, addr string, secure bool) (net.Conn, error) {
+	conn, err := g.dial(ctx, network, addr)
 	if err != nil || !secure {
 		return conn, err
 	}
@@ -96,7 +101,7 @@ func (x *exchange) connect(ctx context.Context, network, addr string, secure boo
 		_ = conn.Close()
 		return nil, fmt.Errorf("split %q: %w", addr, err)
 	}
-	config := x.tls.Clone()
+	config = config.Clone()
 	config.ServerName, config.NextProtos = host, []string{"http/1.1"}
 	over := tls.Client(conn, config)
 	ctx, cancel := context.WithTimeout(ctx, tlsTimeout)

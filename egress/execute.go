@@ -86,6 +86,9 @@ type Request struct {
 	// Over is what the call is sent over, made anew before beforeDial if it does not stand any more. Nil: a connection that is
 	// made after beforeDial.
 	Over *Connection
+	// Reuse lets a GET or HEAD without a body use a pooled connection. If that connection turns out to be closed, the
+	// request is sent once more on another one, so the upstream may get it twice.
+	Reuse bool
 	// Answer is called at most once, when the head of the answer is there, and returns where the body is written as it
 	// comes, without credentials; see Stream. Headers are those of Outcome. Length is -1 if it is not known or may change
 	// because a credential is taken out. It and the writer are used by a goroutine of their own, until Outcome.Stream.Wait
@@ -109,6 +112,7 @@ type ExecutorConfig struct {
 // Executor makes approved calls. It is safe for concurrent use.
 type Executor struct {
 	guard     *guard
+	pools     *connectionPools
 	userAgent string
 	now       func() time.Time
 }
@@ -120,6 +124,7 @@ func NewExecutor(config ExecutorConfig) (*Executor, error) {
 	}
 	return &Executor{
 		guard:     newUpstreamGuard(config.Policy).through(nil, Secret{}),
+		pools:     newConnectionPools(),
 		userAgent: productName + cmp.Or(config.Version, defaultVersion),
 		now:       config.Now,
 	}, nil
@@ -233,21 +238,33 @@ func (e *Executor) do(ctx context.Context, up Upstream, r Request, beforeDial fu
 		deadline.stop()
 		return notSent(ErrorInvalid, err)
 	}
-	x := e.exchange(up)
-	x.ready = r.Over.take()                      // here, since a dial may outlive its exchange
-	resp, err := x.transport(ctx).RoundTrip(req) // not a Client: it would follow redirects and rewrite headers
-	if err != nil {
-		defer deadline.stop()
-		if x.ready != nil {
-			defer func() { _ = x.ready.Close() }() // it may not have come to a dial
-		}
-		return failed(x, up, scrub, x.tunnel.blame(withCause(ctx, err)))
+	resp, failure := e.send(req, up, r, scrub)
+	if resp == nil {
+		deadline.stop()
+		return failure
 	}
 	deadline.watch(resp)
 	return answered(ctx, up, r.Answer, scrub, resp, func() {
 		_ = resp.Body.Close()
 		deadline.stop()
 	})
+}
+
+// send returns the response, or the Outcome of a request that got none.
+func (e *Executor) send(req *http.Request, up Upstream, r Request, scrub scrubber) (*http.Response, Outcome) {
+	if r.reuses() {
+		return e.sendPooled(req, up, scrub)
+	}
+	ctx, x := req.Context(), e.exchange(up)
+	x.ready = r.Over.take()                      // here, since a dial may outlive its exchange
+	resp, err := x.transport(ctx).RoundTrip(req) // not a Client: it would follow redirects and rewrite headers
+	if err == nil {
+		return resp, Outcome{}
+	}
+	if x.ready != nil {
+		defer func() { _ = x.ready.Close() }() // it may not have come to a dial
+	}
+	return nil, failed(x, up, scrub, x.tunnel.blame(withCause(ctx, err)))
 }
 
 func (e *Executor) exchange(up Upstream) *exchange {

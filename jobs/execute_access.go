@@ -108,7 +108,9 @@ func (a *accessCall) send(ctx context.Context, sink accesscall.Sink) error {
 		return a.fail(ctx, &accesscall.Failure{Class: accesscall.NoCredential}, err)
 	}
 	up.MaxResponseBytes = accessBuffer
-	got := a.r.cfg.Executor.Do(ctx, up, x.requestOf(a.request.Call), nil)
+	request := x.requestOf(a.request.Call)
+	request.Reuse = true
+	got := a.r.cfg.Executor.Do(ctx, up, request, nil)
 	verdict, x.stream = verdictOf(got), got.Stream
 	if got.Status == http.StatusUnauthorized || got.Status == http.StatusForbidden {
 		x.credentialsRefused()
