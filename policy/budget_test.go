@@ -135,15 +135,16 @@ func TestBacktestCountsBudgetsInOrder(t *testing.T) {
 func TestBudgetMistakes(t *testing.T) {
 	t.Parallel()
 	for rule, want := range map[string]string{
-		budgetRule("a", "calls: 1"):                                                  "per",
-		budgetRule("a", "sum: body.amount, per: 1h"):                                 "needs calls, or sum and max",
-		budgetRule("a", dailySum+", calls: 1"):                                       "not both",
-		budgetRule("a", "sum: body.amount, max: -5, per: 1h"):                        "above 0",
-		budgetRule("a", "sum: body.amount > 1, max: 5, per: 1h"):                     "must give a number",
-		budgetRule("a", "sum: bdy.amount, max: 5, per: 1h"):                          "unknown name",
-		budgetRule("a", "sum: vars.n, max: 5, per: 1h"):                              `no variable "n"`,
-		strings.Replace(budgetRule("a", dailySum), "allow", "deny", 1):               "only to rules with action: allow",
-		strings.Replace(askRule, "stages", "budget: {calls: 1, per: 1h}, stages", 1): "only to rules with action: allow",
+		budgetRule("a", "calls: 1"):                                                                      "per",
+		budgetRule("a", "sum: body.amount, per: 1h"):                                                     "needs calls, or sum and max",
+		budgetRule("a", dailySum+", calls: 1"):                                                           "not both",
+		budgetRule("a", "sum: body.amount, max: -5, per: 1h"):                                            "above 0",
+		budgetRule("a", "sum: body.amount > 1, max: 5, per: 1h"):                                         "must give a number",
+		budgetRule("a", "sum: bdy.amount, max: 5, per: 1h"):                                              "unknown name",
+		budgetRule("a", "sum: vars.n, max: 5, per: 1h"):                                                  `no variable "n"`,
+		strings.Replace(budgetRule("a", dailySum), "allow", "deny", 1):                                   "only to rules with action: allow",
+		"{name: a, match: {methods: [GET]}, action: allow, record: access, budget: {calls: 1, per: 1h}}": "opens none",
+		strings.Replace(askRule, "stages", "budget: {calls: 1, per: 1h}, stages", 1):                     "only to rules with action: allow",
 	} {
 		_, err := policy.Parse("config.yaml", []byte(sections(ruledSections([]string{rule}))), getenv)
 		require.ErrorContains(t, err, want, rule)
