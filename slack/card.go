@@ -49,7 +49,7 @@ func (v View) face() (exhibit, []slackgo.RichTextElement) {
 		}
 	}
 	shown, ok := v.compact()
-	if !ok {
+	if !ok || v.size(shown, notes)+max(kept, 0) > roomCard {
 		shown = v.plainCall(notes, max(kept, 0))
 	}
 	if _, whole := v.words(shown); !whole {
@@ -64,14 +64,19 @@ func (v View) face() (exhibit, []slackgo.RichTextElement) {
 // plainCall shows the call in the room that the other blocks leave, less what is reserved. A call that does not fit
 // gets a preview and must be read in the full view.
 func (v View) plainCall(notes []slackgo.RichTextElement, reserved int) exhibit {
-	rest := linter{ids: map[string]bool{}}
-	rest.blocks(v.layOut(v.exhibit(1, 1), notes))
-	room := max(roomCard-rest.text-reserved, 1)
+	room := max(roomCard-v.size(v.exhibit(1, 1), notes)-reserved, 1)
 	shown := v.exhibit(room, maxCardLines)
 	if !shown.complete && shown.obstacle == "" {
 		shown = v.exhibit(min(room, roomPreview), maxPreviewLines)
 	}
 	return shown
+}
+
+// size returns the text of an open card, in units as [Lint] counts them.
+func (v View) size(shown exhibit, notes []slackgo.RichTextElement) int {
+	l := linter{ids: map[string]bool{}}
+	l.blocks(v.layOut(shown, notes))
+	return l.text
 }
 
 // layOut arranges an open card. What needs attention is in normal type, and what is routine is in small print.
@@ -337,7 +342,11 @@ func (v View) notices(shown exhibit) string {
 	if shown.obstacle != "" {
 		return text + "*This request cannot be approved from here:* " + shown.obstacle + ". You can deny it" + v.orPage() + "."
 	}
-	return strings.TrimSpace(text + strings.TrimSpace(v.reviewing(shown)+v.wanted()))
+	advice := v.reviewing(shown)
+	if CommentRequired(v.Ticket, v.Stage, approvals.Approve) { // that a denial needs a reason is left to its dialog
+		advice += v.wanted()
+	}
+	return strings.TrimSpace(text + strings.TrimSpace(advice))
 }
 
 // unsent says that nothing has been sent, or warns if a database restore makes that uncertain.
@@ -458,7 +467,7 @@ func (v View) wanted() string {
 // account is the footer: the ticket, its fingerprint, how much of the request is shown, and what approving does.
 func (v View) account(shown exhibit) []string {
 	var effect []string
-	if !v.Ticket.MayHaveBeenMade(v.SetBack) { // otherwise it is among the notices
+	if shown.call == nil && !v.Ticket.MayHaveBeenMade(v.SetBack) { // a compact card omits it, and a doubt is among the notices
 		effect = append(effect, v.unsent())
 	}
 	if shown.obstacle == "" {

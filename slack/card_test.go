@@ -187,7 +187,7 @@ func TestTheEffectIsSaidInPlainWords(t *testing.T) {
 		"asked_again_elsewhere": ":white_check_mark: Stage 1 is complete, approved by <@U02BO> and <@U02CHEN>. " +
 			"The policy became stricter: *approval needed again*. Stage 2 of 3 (security) is waiting for approval. Nothing has been sent.",
 		"comment_to_approve": "Click Review… to read the whole request and approve. Approving needs a comment. Nothing has been sent. The call is sent as soon as you approve.",
-		"comment_to_deny":    "Denying needs a reason. Nothing has been sent. The call is sent as soon as you approve.",
+		"comment_to_deny":    "Nothing has been sent. The call is sent as soon as you approve.",
 		"comment_always":     "Click Review… to read the whole request and approve. Either decision needs a comment. Nothing has been sent. The call is sent as soon as you approve.",
 		"stage_complete":     ":white_check_mark: Stage 1 is complete, approved by <@U02DEV>. Stage 2 of 2 (security) is waiting for approval. Nothing has been sent.",
 	} {

@@ -139,6 +139,21 @@ func TestSummaryValuesStayText(t *testing.T) {
 	}
 }
 
+func TestTheLargestSummaryFitsOnACard(t *testing.T) {
+	t.Parallel()
+	long := strings.Repeat("x", 5000)
+	v := refundView(t, `{"note":"`+long[:980]+`"}`, func(s *approvals.Submission, _ *approvals.Plan) {
+		s.Call.Path, s.Justification, s.OnBehalfOf, s.Callback.URL = "/"+long[:400], long, long, "https://"+long
+		s.Summary.Title, s.Summary.Fields = long[:120], nil
+		for range 10 {
+			s.Summary.Fields = append(s.Summary.Fields, approvals.SummaryField{Label: long[:40], Value: long[:200]})
+		}
+	})
+	v.Ticket.Questions, v.Answered = 2, []approvals.Question{{Person: "bo", Text: long, Answer: long}, {Person: "bo", Text: long, Answer: long}}
+	v.Ticket.Stalled = &approvals.Stall{Reason: long}
+	require.NoError(t, slack.Lint(slack.Card(v)))
+}
+
 func TestCallsAreLaidOutForReading(t *testing.T) {
 	t.Parallel()
 	const body = `{"a":[1,{"b":"x, {y}\""}],"a":{}}`

@@ -34,7 +34,7 @@ func (s *smoke) refundDenied(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.contains("the card shows all of the call", card.Text, "Approval needed: POST", s.demo.upstream+"/v1/refunds", refundBody,
+	s.contains("the card shows all of the call", card.Text, "Approval needed: Refund 42.00 EUR", s.demo.upstream+"/v1/refunds", "Charge: ch_1", `note: "a < b & c"`,
 		"customer was charged twice", "demo-bot", "0 of 1", "@bo, @chen", t.Fingerprint, "[Approve]", "[Deny…]")
 	if err := s.turnedAway(ctx, t.ID, card); err != nil {
 		return err
@@ -42,7 +42,7 @@ func (s *smoke) refundDenied(ctx context.Context) error {
 	if err := s.boDenies(ctx, card); err != nil {
 		return err
 	}
-	end, err := s.ends(ctx, expectation{id: t.ID, state: "denied", cards: 1, said: []string{"Denied: POST", "Denied by @bo", "was refunded in May"}})
+	end, err := s.ends(ctx, expectation{id: t.ID, state: "denied", cards: 1, said: []string{"Denied: Refund 42.00 EUR", "Denied by @bo", "was refunded in May"}})
 	if err != nil {
 		return err
 	}
@@ -160,7 +160,7 @@ func (s *smoke) refundApproved(ctx context.Context) error {
 	}
 	s.check(got.Done && got.took < pollWait*time.Second, "a long poll is answered when the ticket is done, not at its end (%.1f s)", got.took.Seconds())
 	s.equal("and says what wait it was granted", "wait="+strconv.Itoa(pollWait), got.header.Get("Preference-Applied"))
-	if _, err := s.ends(ctx, expectation{id: t.ID, state: "succeeded", calls: 1, cards: 1, said: []string{"Executed: POST", "Approved by @chen", "The upstream responded with 200"}}); err != nil {
+	if _, err := s.ends(ctx, expectation{id: t.ID, state: "succeeded", calls: 1, cards: 1, said: []string{"Executed: Refund 42.00 EUR", "Approved by @chen", "The upstream responded with 200"}}); err != nil {
 		return err
 	}
 	if err := s.asWritten(ctx, t.ID); err != nil {

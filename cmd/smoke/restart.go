@@ -105,7 +105,7 @@ func (s *smoke) halfWay(ctx context.Context, o open) error {
 func (s *smoke) goOn(ctx context.Context, o open) {
 	s.try(ctx, "the second start", func(ctx context.Context) error { return s.remembered(ctx, o) })
 	s.try(ctx, "(b) submitted before the restart, approved after it", func(ctx context.Context) error {
-		return s.resumed(ctx, o.refund, "0 of 1", "chen", []string{"Executed: POST", "Approved by @chen"})
+		return s.resumed(ctx, o.refund, "0 of 1", "chen", []string{"Executed: Refund 42.00 EUR", "Approved by @chen"})
 	})
 	s.try(ctx, "(c) one approval short before the restart", func(ctx context.Context) error {
 		return s.resumed(ctx, o.chain, "1 of 2: @bo", "chen", []string{"Executed: DELETE", "@dev, @bo and @chen"})

@@ -122,7 +122,7 @@ func (s *smoke) withdrawn(ctx context.Context) error {
 		return err
 	}
 	s.equal("and taken again", "200", statusCode(again))
-	if _, err := s.ends(ctx, expectation{id: t.ID, state: "cancelled", cards: s.cardsOf(ctx, t.ID), said: []string{"Cancelled: POST"}}); err != nil {
+	if _, err := s.ends(ctx, expectation{id: t.ID, state: "cancelled", cards: s.cardsOf(ctx, t.ID), said: []string{"Cancelled: Refund 42.00 EUR"}}); err != nil {
 		return err
 	}
 	return s.noResult(ctx, t.ID)

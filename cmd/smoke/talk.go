@@ -39,7 +39,7 @@ func (s *smoke) asked(ctx context.Context) error {
 	if err := s.press(ctx, "chen", card); err != nil {
 		return err
 	}
-	end, err := s.ends(ctx, expectation{id: t.ID, state: "succeeded", calls: 1, cards: 1, said: []string{"Executed: POST", "Approved by @chen"}})
+	end, err := s.ends(ctx, expectation{id: t.ID, state: "succeeded", calls: 1, cards: 1, said: []string{"Executed: Refund 42.00 EUR", "Approved by @chen"}})
 	if err != nil {
 		return err
 	}
@@ -128,7 +128,7 @@ func (s *smoke) superseded(ctx context.Context) error {
 	if err := s.press(ctx, "bo", card); err != nil {
 		return err
 	}
-	_, err = s.ends(ctx, expectation{id: t.ID, state: "succeeded", calls: 1, cards: 1, said: []string{"Executed: POST", "Approved by @bo"}})
+	_, err = s.ends(ctx, expectation{id: t.ID, state: "succeeded", calls: 1, cards: 1, said: []string{"Executed: Refund 42.00 EUR", "Approved by @bo"}})
 	return err
 }
 
@@ -163,7 +163,7 @@ func (s *smoke) scheduled(ctx context.Context) error {
 		return err
 	}
 	s.equal("approved, it is held back until its hour", "approved, 0 calls", fmt.Sprintf("%s, %d calls", t.State, len(calls)))
-	if _, err := s.ends(ctx, expectation{id: t.ID, state: "succeeded", calls: 1, cards: 1, said: []string{"Executed: POST"}}); err != nil {
+	if _, err := s.ends(ctx, expectation{id: t.ID, state: "succeeded", calls: 1, cards: 1, said: []string{"Executed: Refund 42.00 EUR"}}); err != nil {
 		return err
 	}
 	events, err := s.api.events(ctx, t.ID)
@@ -199,7 +199,7 @@ func (s *smoke) glass(ctx context.Context) error {
 	if err := s.dialog(ctx, "eva", card, breakGlass, comment, why); err != nil {
 		return err
 	}
-	end, err := s.ends(ctx, expectation{id: t.ID, state: "succeeded", calls: 1, cards: 1, said: []string{"Executed (glass broken): POST", "Glass broken by @eva", why}})
+	end, err := s.ends(ctx, expectation{id: t.ID, state: "succeeded", calls: 1, cards: 1, said: []string{"Executed (glass broken): Refund 42.00 EUR", "Glass broken by @eva", why}})
 	if err != nil {
 		return err
 	}

@@ -90,7 +90,7 @@ func (s *smoke) frontWaits(ctx context.Context) error {
 	s.contains("with its answer", string(end.got.body), "POST /v1/refunds")
 	s.equal("and the ticket's name", t.ID, end.got.header.Get("Countersign-Ticket"))
 	s.contains("its events came as they happened", strings.Join(<-followed, " "), "ticket.created", "ticket.approved", "ticket.succeeded")
-	_, err = s.ends(ctx, expectation{id: t.ID, state: "succeeded", calls: 1, cards: 1, said: []string{"Executed: POST", "The upstream responded with 200"}})
+	_, err = s.ends(ctx, expectation{id: t.ID, state: "succeeded", calls: 1, cards: 1, said: []string{"Executed: Refund 42.00 EUR", "The upstream responded with 200"}})
 	return err
 }
 

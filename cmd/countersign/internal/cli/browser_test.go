@@ -116,7 +116,7 @@ func browserDenies(d demo) {
 	id := d.ask("/refunds", "refund 4711 of the angry customer", map[string]any{"charge": "ch_1", "amount": 4200})
 	tab := d.look("U02BO", "C01BILLING", browsertest.Size{})
 	card := message(d.fingerprint(id))
-	shown := tab.Await(card, "Approval needed", "POST", "/refunds", `"amount":4200`, "Nothing has been sent.", "fingerprint")
+	shown := tab.Await(card, "Approval needed", "POST", "/refunds", "Refund 42.00 EUR", "fingerprint")
 	require.Contains(d.t, shown, "The call is sent as soon as you approve.")
 	tab.Screenshot("card-pending")
 	tab.Press(card, "Deny…")

@@ -48,6 +48,9 @@ rules:
 
   - name: refund                          # (b) one approver
     match: {upstream: billing, methods: [POST], path: /refunds}
+    summary:
+      title: "Refund {{`{{ money(body.amount, 'EUR') }}`}}"
+      fields: {Charge: body.charge}
     expires_in: 1h
     break_glass: {from: [oncall], announce: "#general"}   # eva may bypass the approval, which is announced in #general
     stages:

@@ -1,0 +1,126 @@
+package cli
+
+import (
+	"fmt"
+	"net/http"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"countersign/browsertest"
+)
+
+// menu is the open overflow menu of a card.
+const menu = `//*[@id="menu"]`
+
+// maxCardHeight is the most that the demo refund's card may take, in pixels.
+const maxCardHeight = 231
+
+var (
+	desktopSize = browsertest.Size{}
+	phoneSize   = browsertest.Size{Width: 390, Height: 844}
+)
+
+// The summary of the demo's refund rule, in the Slack page and the console.
+func TestE2EBrowserSummary(t *testing.T) { //nolint:tparallel // the subtests share one Slack
+	t.Parallel()
+	dev := launch(t, nil, "dev", "--json", "--port", "0", "--dir", openDir(t))
+	at := announced(t, dev)
+	for _, test := range []struct { //nolint:paralleltest // as above
+		name string
+		do   func(demo)
+	}{
+		{"the card is compact and leads to the exact bytes", summaryCard},
+		{"the console shows the summary", summaryConsole},
+		{"fields that are left out need the full view", summaryLeavesOut},
+		{"a failed summary falls back to the readable call", summaryFallsBack},
+	} {
+		t.Run(test.name, func(t *testing.T) { test.do(demo{t, at}) })
+	}
+}
+
+func summaryCard(d demo) {
+	status, out := d.post("/v1/tickets", d.at["api_key"], map[string]any{ // as the demo prints it
+		"upstream": "billing", "method": http.MethodPost, "path": "/refunds", "justification": "customer was charged twice",
+		"body": map[string]any{"charge": "ch_1", "amount": 4200}, "callback": map[string]string{"url": d.at["callback"] + "/hook"},
+	})
+	require.Equal(d.t, http.StatusAccepted, status, "%v", out)
+	card := message(out["fingerprint"].(string))
+	tab := d.look("U02BO", "C01BILLING", desktopSize)
+	tab.Await(card, "Approval needed: Refund 42.00 EUR", "Charge: ch_1", "/v1/refunds", "customer was charged twice", "/hook")
+	tab.Screenshot("summary-card")
+	tab.Run(fmt.Sprintf(`{ const card = document.evaluate(%q, document, null, XPathResult.FIRST_ORDERED_NODE_TYPE).singleNodeValue;
+		card.dataset.height = Math.ceil(card.getBoundingClientRect().height); }`, card))
+	var height int
+	_, err := fmt.Sscan(tab.Attribute("article[data-height]", "data-height"), &height)
+	require.NoError(d.t, err)
+	d.t.Logf("the card is %d px high", height)
+	require.LessOrEqual(d.t, height, maxCardHeight)
+
+	phone := d.look("U02CHEN", "C01BILLING", phoneSize)
+	phone.Press(card, "•••")
+	phone.Await(menu, "View full request", "Break glass…")
+	phone.Screenshot("summary-card-phone")
+	phone.Press(menu, "View full request")
+	phone.Await(modal, "Refund 42.00 EUR", `{"amount":4200,"charge":"ch_1"}`)
+	phone.Screenshot("summary-full-view-phone")
+	phone.Press(modal, "Close")
+
+	home := d.look("U02BO", "home", desktopSize)
+	home.Await("#log", "Waiting for you", "Refund 42.00 EUR")
+	home.Screenshot("summary-home")
+	tab = d.look("U02BO", "C01BILLING", desktopSize)
+	tab.Press(card, "Approve")
+	tab.Await(dialog, "Refund 42.00 EUR", "/v1/refunds")
+	tab.Screenshot("summary-confirm")
+	tab.Press(dialog, "Approve")
+	tab.Await(card, "Executed: Refund 42.00 EUR", "Charge: ch_1")
+}
+
+func summaryConsole(d demo) {
+	id := d.ask("/refunds", "a large one", map[string]any{"charge": "<b>ch_2</b>", "amount": 99000000})
+	for name, size := range map[string]browsertest.Size{"desktop": desktopSize, "phone": phoneSize} {
+		tab := d.be("bo", "/console/", size)
+		tab.Await("#waiting-list", "Refund 990,000.00 EUR")
+		tab.RequireWhole("the inbox")
+		tab.Screenshot("summary-inbox-" + name)
+		tab.Click(`a[href="/console/t/` + id + `"]`)
+		tab.Await("#sheet", "Refund 990,000.00 EUR", "Charge", "<b>ch_2</b>")
+		tab.RequireWhole("the ticket")
+		tab.Screenshot("summary-ticket-" + name)
+	}
+	audit := d.be("dev", "/console/audit?ticket="+id, desktopSize)
+	audit.Await("table.records", "Refund 990,000.00 EUR")
+	audit.Screenshot("summary-audit")
+}
+
+func summaryLeavesOut(d demo) {
+	body := map[string]any{"charge": "ch_3", "amount": 100}
+	for i := range 12 {
+		body[fmt.Sprintf("line_%02d", i)] = i
+	}
+	card := message(d.fingerprint(d.ask("/refunds", "many lines", body)))
+	tab := d.look("U02BO", "C01BILLING", desktopSize)
+	require.NotContains(d.t, tab.Await(card, "Refund 1.00 EUR", "The summary leaves out 12 fields."), "line_11")
+	tab.Press(card, "Review…")
+	tab.Await(modal, `"line_11": 11`)
+	tab.Screenshot("summary-review")
+	tab.Press(modal, "Approve")
+	tab.Await(card, "Executed")
+}
+
+func summaryFallsBack(d demo) {
+	const text = "Zoë 👩‍👩‍👧 می\u200cخواهم 10\u00a0€"
+	status, out := d.post("/v1/tickets", d.at["api_key"], map[string]any{
+		"upstream": "billing", "method": http.MethodPost, "path": "/refunds", "query": map[string]string{"name": "Müller"},
+		"body": map[string]any{"note": text, "file": "\u202egnp.exe"},
+	})
+	require.Equal(d.t, http.StatusAccepted, status, "%v", out)
+	want := []string{"The summary could not be shown", "body.amount", "name=Müller", "👩‍👩‍👧", "می\u200cخواهم", `\u202egnp.exe`}
+	tab := d.look("U02BO", "C01BILLING", desktopSize)
+	tab.Await(message(out["fingerprint"].(string)), want...)
+	tab.Screenshot("summary-fallback")
+	page := d.be("bo", "/console/t/"+out["id"].(string), phoneSize)
+	page.Await("#sheet", want...)
+	page.Screenshot("summary-fallback-console-phone")
+}
