@@ -26,7 +26,7 @@ const calls = {
   },
   aws: {
     ...s3Server,
-    write: async (c, name) => (await c.putObject({ Bucket: "docs", Key: `a//b;c|${name}`, Body: "text", Metadata: { case: "991" } })).VersionId,
+    write: async (c, name) => (await c.putObject({ Bucket: "docs", Key: `a//${name};b|c`, Body: "text", Metadata: { case: "991" } })).VersionId,
     stream: async (c, name) => {
       const parts = [Buffer.alloc(1 << 20, "a"), Buffer.alloc(1 << 20, "b"), Buffer.alloc(8192, "c")];
       const ContentLength = parts.reduce((sum, part) => sum + part.length, 0); // from 2 MiB on, the SDK expects 100 Continue
@@ -39,7 +39,7 @@ const calls = {
     write: async (c, name) => {
       const response = await c(`/users/auth0|${name}`, { method: "DELETE" });
       const body = await response.json();
-      if (!response.ok) throw Object.assign(new Error(body.detail), { status: response.status });
+      if (!response.ok) throw Object.assign(new Error(`${body.detail} (${body.instance})`), { status: response.status });
       return body.id;
     },
   },
