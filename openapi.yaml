@@ -92,6 +92,8 @@ info:
       if the upstream accepts `Idempotency-Key`.
     * An upstream with a `preset` never gets you a 202. The request is held for the upstream's `hold`, and then gets the
       upstream's response or an error. A repeat joins its ticket, even without a key, until the outcome has been delivered.
+      The preset also says where the key may be, which further headers and paths are accepted, and in which format
+      Countersign's errors come. Their code is in `Countersign-Error`, and 409 becomes 424. See docs/sdks.md.
 
     | request header | handling |
     |---|---|
