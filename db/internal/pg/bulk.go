@@ -35,7 +35,8 @@ func (c *Columns) Args(more ...any) []any {
 // Bulk is a statement that writes any number of rows. Postgres prepares the constraints of a
 // table once per statement, so this is much cheaper than one statement per row.
 type Bulk struct {
-	sql string
+	// many takes an array for each column. one takes the values of a single row, which saves unnesting the arrays.
+	many, one string
 	// guarded names the table of an UPDATE that must affect one row for each input row.
 	guarded string
 }
@@ -43,13 +44,17 @@ type Bulk struct {
 // NewBulk builds a statement. fields lists the input columns as "name type, ...". In sql, $rows
 // stands for the input table u, and $names for the names of its columns.
 func NewBulk(sql, fields string) *Bulk {
-	var names, arrays []string
+	var names, arrays, values []string
 	for i, field := range strings.Split(fields, ",") {
 		name, typ, _ := strings.Cut(strings.TrimSpace(field), " ")
-		names, arrays = append(names, name), append(arrays, fmt.Sprintf("$%d::%s[]", i+1, typ))
+		value := fmt.Sprintf("$%d::%s", i+1, typ)
+		names, arrays, values = append(names, name), append(arrays, value+"[]"), append(values, value)
 	}
 	list := strings.Join(names, ", ")
-	return &Bulk{sql: strings.NewReplacer("$names", list, "$rows", "unnest("+strings.Join(arrays, ", ")+") AS u("+list+")").Replace(sql)}
+	from := func(rows string) string {
+		return strings.NewReplacer("$names", list, "$rows", rows+" AS u("+list+")").Replace(sql)
+	}
+	return &Bulk{many: from("unnest(" + strings.Join(arrays, ", ") + ")"), one: from("(VALUES (" + strings.Join(values, ", ") + "))")}
 }
 
 // Guard makes the statement fail with a [ConflictError] unless it updates every input row.
@@ -60,7 +65,14 @@ func (s *Bulk) Guard(table string) *Bulk {
 
 // Queue adds the statement to b. rows must not be empty.
 func (s *Bulk) Queue(b *pgx.Batch, rows Columns) {
-	q := b.Queue(s.sql, rows.Args()...)
+	sql, args := s.many, rows.Args()
+	if len(rows[0]) == 1 {
+		sql = s.one
+		for i, column := range rows {
+			args[i] = column[0]
+		}
+	}
+	q := b.Queue(sql, args...)
 	if s.guarded != "" {
 		q.Exec(Affects(s.guarded, len(rows[0])))
 	}
