@@ -3,6 +3,7 @@ package tickets
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -176,7 +177,7 @@ func (s *Store) applyOne(ctx context.Context, tx *Tx, c *Change, t approvals.Tic
 	return s.record(ctx, tx, c)
 }
 
-// lockTickets locks and reads tickets, and runs the reads of their hooks, in one round trip. The
+// lockTickets locks and reads tickets, and runs the reads of their hooks, usually in one round trip. The
 // result leaves out tickets that are missing or, unless tx is exclusive, locked elsewhere.
 //
 // The lock has its own statement, so that the later ones see the state and the clock after the
@@ -192,17 +193,13 @@ func (s *Store) lockTickets(ctx context.Context, tx *Tx, changes []*Change) (map
 			cacheable = append(cacheable, c.Ref.ID)
 		}
 	}
-	lock := `SELECT t.id FROM tickets t WHERE t.id = ANY($1)
+	lock := selectVersions + `WHERE t.id = ANY($1)
 		AND ($2::text[])[array_position($1, t.id)] IN ('', t.caller) FOR NO KEY UPDATE`
 	if !tx.Exclusive {
 		lock += ` SKIP LOCKED`
 	}
-	var lockedIDs []string
-	tx.Queue(lock, ids, callers).Query(func(rows pgx.Rows) (err error) {
-		lockedIDs, err = pgx.CollectRows(rows, pgx.RowTo[string])
-		return err
-	})
-	tickets := s.queueTicketReads(&tx.queued, ids, cacheable)
+	read := s.newCachedRead(ids, cacheable)
+	read.queue(&tx.queued, lock, ids, callers)
 	var now time.Time
 	var firstKept string
 	tx.Queue(`SELECT clock_timestamp(), coalesce(max(before), '') FROM retentions`).QueryRow(func(row pgx.Row) error { return row.Scan(&now, &firstKept) })
@@ -214,12 +211,12 @@ func (s *Store) lockTickets(ctx context.Context, tx *Tx, changes []*Change) (map
 	if err := tx.Flush(ctx); err != nil {
 		return nil, now, fmt.Errorf("lock tickets: %w", err)
 	}
-	locked := make(map[string]approvals.Ticket, len(lockedIDs))
-	for _, id := range lockedIDs {
-		if t, ok := tickets[id]; ok && id >= firstKept { // a ticket past retention gets no new event: no range of the log would cover it
-			locked[id] = t
-		}
+	locked, err := read.finish(ctx, tx)
+	if err != nil {
+		return nil, now, fmt.Errorf("read locked tickets: %w", err)
 	}
+	// A ticket past retention gets no new event: no range of the log would cover it.
+	maps.DeleteFunc(locked, func(id string, _ approvals.Ticket) bool { return id < firstKept })
 	return locked, now.UTC(), nil
 }
 
