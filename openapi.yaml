@@ -87,6 +87,8 @@ info:
     * **Who sent the response?** With `Countersign-Ticket` and no `Countersign-State`, it is the upstream's, whatever its
       status. With both, it is Countersign's, about that ticket. With neither, it is Countersign's too. An upstream cannot
       set `Countersign-*` headers.
+    * A GET or HEAD under a rule with `record: access` has no ticket. The upstream's response then has
+      `Countersign-Access-Record` instead of `Countersign-Ticket`.
     * Without an `Idempotency-Key`, every request opens a new ticket. Some rules require a key. A request with the same key,
       method, upstream, path, query and body gets the stored response, with `Idempotent-Replayed: true`. The key is forwarded
       if the upstream accepts `Idempotency-Key`.
