@@ -55,6 +55,18 @@ func (c *Config) matchRule(q *cel.Input, u Upstream, path []string) ruleMatch {
 	return strictest
 }
 
+// matchedPath returns the reading of a call's path that a rule matched, which gives the rule's variables their values.
+func (c *Config) matchedPath(q *cel.Input, rule int) []string {
+	u, _ := c.Upstream(q.Call.Upstream)
+	path, plain := u.splitPath(q.Call.Path)
+	if plain && len(u.Paths) > 0 {
+		if m := c.matchRule(q, u, path); m.rule == rule {
+			return m.path
+		}
+	}
+	return path
+}
+
 // matchReading is [Config.ruleFor], but a rule whose path has %2F also matches a plain slash there. Of the rules that
 // allow, that holds only for the one that matched the path as it is written.
 func (c *Config) matchReading(q *cel.Input, path []string, written int) ruleMatch {

@@ -146,6 +146,21 @@ func TestNoSpellingOfAPathBypassesARule(t *testing.T) {
 	require.Greater(t, allowed, 10_000)
 }
 
+func TestASummaryReadsThePathThatItsRuleMatched(t *testing.T) {
+	t.Parallel()
+	config := parse(t, map[string]string{"upstreams": presetUpstream("preset: generic"), "rules": `rules:
+  - name: refund
+    match: {path: "/customers/{id}/refund"}
+    summary: {title: "Refund {{ vars.id }}"}
+    stages: [{name: one, need: [{from: [bo], approvals: 1}]}]
+  - {name: rest, match: {}, action: allow}
+`})
+	for _, target := range []string{"/customers//7/refund", "/customers/7%2Frefund"} {
+		s := approvals.Submission{Caller: "bot", Call: approvals.Call{Upstream: "billing", Method: "POST", Path: target}}
+		require.Equal(t, "Refund 7", config.Summarize(plan(t, config, "bot", "POST", target), s, noon).Title, target)
+	}
+}
+
 func TestEachPartOfAPresetCanBeOverridden(t *testing.T) {
 	t.Parallel()
 	u := parse(t, map[string]string{"upstreams": presetUpstream(`preset: openai, hosts: [AI.example.com], key_from: [preset, x-api-key],

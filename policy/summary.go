@@ -42,7 +42,7 @@ func (c *Config) Summarize(plan approvals.Plan, s approvals.Submission, now time
 	}
 	caller, _ := c.Caller(s.Caller)
 	call, _ := redact.New(plan.Redact).Call(s.Call)
-	path, _ := urlpath.Split(call.Path)
+	path := c.matchedPath(c.input(caller, s.OnBehalfOf, s.Call, now), i)
 	b := summaryBuilder{input: c.input(caller, s.OnBehalfOf, call, now), route: &c.rules.paths[i], path: path}
 	if err := b.build(c.Rules[i].Summary); err != nil {
 		b.out = approvals.Summary{Error: err.Error()}
