@@ -126,11 +126,9 @@ func (s *Server) renderGrant(x *exchange, t approvals.Ticket) *Grant {
 // addGrant adds a ticket's grant to its details, and for a person what the next approver may choose.
 func (s *Server) addGrant(x *exchange, t approvals.Ticket, details *TicketDetails) {
 	details.Grant = s.renderGrant(x, t)
-	if x.person.Name == "" {
-		return
-	}
-	if offer, ok := x.config.GrantOffer(t); ok {
-		details.GrantOffer = renderOffer(&offer)
+	if x.person.Name != "" {
+		_, offer := x.config.GrantScope(t)
+		details.GrantOffer = renderOffer(offer)
 	}
 }
 

@@ -85,7 +85,9 @@ func (o operations) serveHeld(c echo.Context, x *exchange, f proxyRequest) error
 	var send sendFunc
 	var sendFor time.Duration
 	if o.direct != nil && !f.request.Plan.Sensitive && c.Request().ProtoAtLeast(1, 1) { // see proxySubmit
-		send = func(t approvals.Ticket) bool { return !t.Plan.Sensitive && o.relay(c, x, t, f.upstream, o.sendTicket(t.ID)) }
+		send = func(t approvals.Ticket) bool {
+			return !t.Plan.Sensitive && o.relay(c, x, t, f.upstream, o.sendTicket(t.ID))
+		}
 		if !f.request.Direct {
 			sendFor = hold
 		}
@@ -131,7 +133,7 @@ func (o operations) submitOrFind(ctx context.Context, x *exchange, request db.Su
 func (o operations) awaitAndRespond(c echo.Context, x *exchange, t approvals.Ticket, f proxyRequest) error {
 	ctx := c.Request().Context()
 	length := f.wait.length
-	if t.Plan.Action == approvals.ActionAllow { // no approval is needed, so the call ends soon
+	if t.Plan.Action == approvals.ActionAllow || t.UsesGrant() { // no approval is needed, so the call ends soon
 		length = max(length, f.upstream.Timeout)
 	}
 	if length > 0 && !t.Done() {

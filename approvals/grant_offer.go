@@ -1,6 +1,7 @@
 package approvals
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"time"
@@ -106,4 +107,18 @@ func (t Ticket) Pinned(today Plan) []PinnedValue {
 		return today.Grants.Pinned()
 	}
 	return t.Plan.Grants.Pinned()
+}
+
+// Code returns the terms as the value of a form's option, such as "1800/50".
+func (t GrantTerms) Code() string { return fmt.Sprintf("%d/%d", t.Duration/time.Second, t.Calls) }
+
+// ParseGrantTerms reads a [GrantTerms.Code]. It returns nil for any other text, which means only this call.
+func ParseGrantTerms(code string) *GrantTerms {
+	var seconds int32
+	var terms GrantTerms
+	if _, err := fmt.Sscanf(code, "%d/%d", &seconds, &terms.Calls); err != nil {
+		return nil
+	}
+	terms.Duration = time.Duration(seconds) * time.Second
+	return &terms
 }

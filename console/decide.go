@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"crypto/subtle"
 	"errors"
 	"net/http"
@@ -26,7 +27,7 @@ func (v *visit) decide() error {
 	if d.Rendered, err = v.keepShown(); err != nil {
 		return err
 	}
-	return v.put(string(verdict), form{Comment: d.Comment}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	return v.put(string(verdict), form{Comment: d.Comment, Similar: v.r.PostFormValue("similar")}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		tr, err := t.Decide(v.actor(), d, v.config.Directory(), now)
 		if (err != nil && !correctable(err)) || verdict == approvals.Deny {
 			return tr, err
@@ -36,7 +37,7 @@ func (v *visit) decide() error {
 			return t.Refuse(v.actor(), string(verdict), why, now)
 		}
 		if err == nil {
-			err = v.checkCode(t)
+			err = cmp.Or(v.checkGrant(t), v.checkCode(t))
 		}
 		if err != nil {
 			return approvals.Transition{}, err

@@ -22,7 +22,7 @@ const (
 
 // inboxPage is what a person has to do with, in lists.
 type inboxPage struct {
-	Waiting, Asked, Requests, Decided []item
+	Waiting, Asked, Requests, Decided, Grants []item
 	// Total counts all that wait; of them those from number From on are listed, at most as many as a page holds.
 	Total, From int
 	// Older says that the last two lists reach further back, as was asked for.
@@ -50,11 +50,13 @@ type item struct {
 // they decided.
 func (v *visit) inbox() error {
 	var waiting, asked, requests, decided []approvals.Ticket
+	var grants []item
 	older, behind := v.r.URL.Query().Has("older"), maxListed
 	if older {
 		behind = maxOlder
 	}
 	err := atOnce(
+		func() (err error) { grants, err = v.activeGrants(v.ctx()); return err },
 		func() (err error) { waiting, err = v.waiting(v.ctx()); return err },
 		func() (err error) { asked, err = v.c.Store.OpenAskedBy(v.ctx(), v.name, maxListed); return err },
 		func() (err error) { requests, err = v.requests(v.ctx(), behind); return err },
@@ -69,7 +71,7 @@ func (v *visit) inbox() error {
 	}
 	return v.render(http.StatusOK, "inbox", inboxPage{
 		Waiting: v.items(waiting[from:min(len(waiting), from+maxListed)]), Total: len(waiting), From: from, Older: older,
-		Asked: v.items(asked), Requests: v.items(requests), Decided: v.items(decided),
+		Asked: v.items(asked), Requests: v.items(requests), Decided: v.items(decided), Grants: grants,
 	})
 }
 

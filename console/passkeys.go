@@ -221,6 +221,7 @@ func (v *visit) decision() (approvals.Decision, error) {
 	}
 	return approvals.Decision{
 		Person: v.name, Verdict: approvals.Verdict(v.r.PostFormValue("verdict")), Stage: stage - 1, Digest: v.r.PostFormValue("digest"), Comment: v.typed("comment"),
+		Grant: v.grantTerms(),
 	}, nil
 }
 

@@ -42,6 +42,7 @@ var routes = []route{
 	{http.MethodPost, "/console/t/{id}/ask", person, (*visit).ask, false},
 	{http.MethodPost, "/console/t/{id}/answer", person, (*visit).answer, false},
 	{http.MethodPost, "/console/t/{id}/cancel", person, (*visit).cancel, false},
+	{http.MethodPost, "/console/t/{id}/revoke", person, (*visit).revoke, false},
 	{http.MethodGet, "/console/t/{id}/change", person, (*visit).changing, false},
 	{http.MethodPost, "/console/t/{id}/change", person, (*visit).change, false},
 	{http.MethodPost, "/console/t/{id}/resolve", operator, (*visit).resolve, false},

@@ -52,6 +52,7 @@ type ticketPage struct {
 	Callback   approvals.CallbackState
 	Deliveries []db.Delivery
 	Form       form
+	Grant      grantView
 	// Notice is what came of a form just now, Trouble why it could not be.
 	Notice, Trouble string
 	// Decided says that the notice is about a decision: Next is what else waits for the visitor, nil for nothing, Left how
@@ -81,6 +82,8 @@ type form struct {
 	Comment, Text         string
 	Stage                 int
 	Consequence           string
+	// Similar is the code of the chosen terms of a standing approval.
+	Similar string
 	// MayHaveBeenMade says that it may have been approved and made before; see [approvals.Ticket.MayHaveBeenMade].
 	MayHaveBeenMade bool
 }
@@ -179,7 +182,7 @@ func (v *visit) show(status int, t approvals.Ticket, typed form, notice, trouble
 		}
 		page.Form.HasKey = len(h.keys) > 0
 	}
-	page.Form.Comment, page.Form.Text = typed.Comment, typed.Text
+	page.Form.Comment, page.Form.Text, page.Form.Similar = typed.Comment, typed.Text, typed.Similar
 	if err := v.render(status, "ticket", page); err != nil {
 		return err
 	}
@@ -203,6 +206,9 @@ func (v *visit) ticketPage(t approvals.Ticket) (page ticketPage, body []byte, er
 		page.Call, body, page.Rendered, err = v.sheet(t, sheet)
 	}
 	if err != nil {
+		return page, nil, err
+	}
+	if page.Grant, err = v.grantView(t); err != nil {
 		return page, nil, err
 	}
 	if page.Timeline, err = v.timeline(t); err != nil {
@@ -238,6 +244,8 @@ type sheetView struct {
 	Summary approvals.Summary
 	Decoded string
 	Form    []readable.Field
+	// Similar is the scope of the standing approvals that the rule offers, or nil.
+	Similar *grantScope
 	// Folded says that the rest of the body is left out, Lined that it is laid out in lines.
 	Folded, Lined bool
 }
@@ -261,7 +269,7 @@ func (s *sheetView) lay(t approvals.Ticket) {
 // sheet renders the part of the page that people judge a call by, with the bytes that are kept
 // of it and their hash.
 func (v *visit) sheet(t approvals.Ticket, s slack.Sheet) (part template.HTML, body []byte, hash string, err error) {
-	model := sheetView{Sheet: s, Fingerprint: approvals.Fingerprint(v.c.FingerprintKey, t.Digest)}
+	model := sheetView{Sheet: s, Fingerprint: approvals.Fingerprint(v.c.FingerprintKey, t.Digest), Similar: v.scopeOf(t)}
 	model.lay(t)
 	model.describe(t)
 	var b bytes.Buffer

@@ -1,6 +1,7 @@
 package interact
 
 import (
+	"cmp"
 	"context"
 	"crypto/subtle"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 // verdicts maps the buttons that decide to their verdicts.
 var verdicts = map[string]approvals.Verdict{
 	slack.ActionApprove: approvals.Approve, slack.ActionDeny: approvals.Deny, slack.ActionBreakGlass: approvals.GlassBroken,
+	slack.ActionSimilar: approvals.Approve,
 }
 
 // placeholder stands in for text that the user has not typed yet. It is never committed.
@@ -41,6 +43,9 @@ func (p *interaction) decision(verdict approvals.Verdict, text string) approvals
 	}
 	if r := p.review; r != nil {
 		out.Digest, out.Rendered = r.Digest, r.Rendered
+	}
+	if p.review != nil && p.Type == slack.ViewSubmission {
+		out.Grant = p.GrantTerms()
 	}
 	return out
 }
@@ -199,7 +204,7 @@ func (d *Desk) handleApprove(ctx context.Context, p *interaction) error {
 		tr, err := d.evaluate(p, t, "")
 		v := d.view(p, t)
 		allowed := err == nil || approvals.ErrorCode(err) == approvals.CodeCommentRequired
-		if reading = allowed && slack.NeedsReview(v); !reading {
+		if reading = allowed && (p.ActionID == slack.ActionSimilar || slack.NeedsReview(v)); !reading {
 			return tr, err
 		}
 		if obstacle := slack.NewReview(v).Obstacle(); obstacle != "" {
@@ -244,7 +249,7 @@ func (d *Desk) handleSubmit(ctx context.Context, p *interaction) error {
 			return t.Refuse(p.actor, p.auditAction(), why, p.now)
 		}
 		if err == nil {
-			err = d.checkCode(p, t)
+			err = cmp.Or(p.checkGrant(t), d.checkCode(p, t))
 		}
 		if err != nil {
 			return approvals.Transition{}, err
@@ -292,6 +297,7 @@ func (d *Desk) view(p *interaction, t approvals.Ticket) slack.View {
 		v.BaseURL = up.BaseURL.String()
 	}
 	v.Moved = d.store.Moved(t, up.Digest)
+	v.Pinned, v.GrantOffer = p.config.GrantScope(t)
 	reader, _ := p.dir.BySlack(p.card.SlackUser)
 	v.Reader = reader.Name
 	return v

@@ -85,6 +85,7 @@ func (d *Desk) lookupTimeout(p *interaction) time.Duration {
 var auditActions = map[string]string{
 	slack.ActionApprove: "approve", slack.ActionDeny: "deny", slack.ActionAsk: "ask", slack.ActionBreakGlass: "break_glass",
 	slack.ActionAnswer: "answer", slack.ActionView: "view", slack.ActionNext: "view", slack.ActionPrev: "view",
+	slack.ActionSimilar: "approve", slack.ActionRevoke: "revoke",
 }
 
 // action returns the button that was clicked, or that opened the modal.
@@ -118,6 +119,10 @@ func (d *Desk) dispatch(ctx context.Context, p *interaction) error {
 		return d.handleApprove(ctx, p)
 	case slack.ActionView:
 		return d.handleView(ctx, p)
+	case slack.ActionSimilar:
+		return d.handleApprove(ctx, p)
+	case slack.ActionRevoke:
+		return d.handleRevoke(ctx, p)
 	case slack.ActionNext, slack.ActionPrev:
 		p.outcome, p.now = "turned", p.ticket.UpdatedAt
 		return d.beyondAck(ctx, p, d.turnPage)
@@ -149,6 +154,8 @@ func (p *interaction) actionValid() bool {
 		return p.Surface == slack.SurfaceModal && (action == slack.ActionNext || action == slack.ActionPrev)
 	case p.Type == slack.ViewSubmission && (action == slack.CallbackApprove || action == slack.CallbackView):
 		return false // these need a review handle
+	case p.Type == slack.ViewSubmission && (action == slack.ActionSimilar || action == slack.ActionRevoke):
+		return false // these have no modal
 	case p.Surface == slack.SurfaceModal && p.Type == slack.BlockActions:
 		return false
 	}

@@ -17,6 +17,7 @@ type store interface {
 	CardByHandle(ctx context.Context, handle string) (db.Card, error)
 	CardsFor(ctx context.Context, tickets []string, user string) (map[string][]db.Card, error)
 	DueInbound(ctx context.Context, olderThan time.Duration, limit int) ([]db.Inbound, error)
+	EndGrant(ctx context.Context, ref db.Ref, actor approvals.Actor, end approvals.GrantEnd, dir approvals.Directory) (approvals.Ticket, error)
 	Events(ctx context.Context, ref db.Ref, after int64, limit int) ([]approvals.Event, error)
 	FinishInbound(ctx context.Context, key, outcome string) error
 	KeepRendering(ctx context.Context, ticketID string, body []byte) (hash string, err error)

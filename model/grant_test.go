@@ -10,7 +10,7 @@ import (
 	"countersign/model"
 )
 
-func TestNoInterleavingSendsWhatAGrantDoesNotCover(t *testing.T) {
+func TestE2ENoInterleavingSendsWhatAGrantDoesNotCover(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]model.Config{
 		"an approver leaves":         {Claims: 1, Leaves: 1},

@@ -24,6 +24,9 @@ func (s snapshot) planEvent(e approvals.Event) []plannedPost {
 	if e.Type == approvals.EventGlassBroken {
 		return s.planBreakGlass(e) // announced whatever the ticket's state is now
 	}
+	if isGrantEvent(e) {
+		return s.planGrantNotes(e)
+	}
 	if !s.ticket.State.Open() || s.ticket.Stage >= len(s.ticket.Plan.Stages) {
 		return nil // the ticket is already decided
 	}

@@ -166,6 +166,7 @@ func (p *Planner) view(s snapshot, card db.Card) slack.View {
 		v.BaseURL = up.BaseURL.String()
 	}
 	v.Moved = p.store.Moved(s.ticket, up.Digest)
+	v.Pinned, v.GrantOffer = config.GrantScope(s.ticket)
 	reader, _ := v.Directory.BySlack(card.SlackUser)
 	v.Reader = reader.Name
 	return v

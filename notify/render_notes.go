@@ -38,6 +38,9 @@ func (p *Planner) notePost(ctx context.Context, s snapshot, post db.Post) (Outgo
 	if err != nil {
 		return Outgoing{}, err
 	}
+	if card.TS != "" && isGrantEvent(e) {
+		return p.grantNotePost(ctx, s, card, e, post)
+	}
 	if card.TS == "" || (e.Type != approvals.EventGlassBroken && !s.noteRelevant(card, e)) {
 		return Outgoing{}, ErrOver // there is no card to reply to, or the note is obsolete
 	}

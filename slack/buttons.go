@@ -48,7 +48,7 @@ func (v View) buttons(shown exhibit) slackgo.Block {
 	}
 	var out []slackgo.BlockElement
 	if shown.obstacle == "" {
-		out = append(out, v.approveButton(shown))
+		out = append(append(out, v.approveButton(shown)), v.similarButton()...)
 	}
 	out = append(out, v.denyButton())
 	if v.Ticket.State == approvals.Pending && v.Ticket.Questions < approvals.MaxQuestions {

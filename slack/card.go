@@ -27,7 +27,7 @@ func Card(v View) Message {
 	if notes := v.notes(); len(notes) > 0 {
 		m.Blocks = append(m.Blocks, rich(blockNotes, notes...))
 	}
-	m.Blocks = append(m.Blocks, contextLine(blockHash, v.footer()))
+	m.Blocks = append(append(m.Blocks, v.grantBlocks()...), contextLine(blockHash, v.footer()))
 	return m
 }
 
@@ -335,7 +335,7 @@ func (v View) orPage() string {
 
 // notices returns what an approver should know beyond the routine, or "".
 func (v View) notices(shown exhibit) string {
-	text := v.stalled() + v.overBudget() + v.standing() + v.summaryFailure() + v.warnOfGap()
+	text := v.stalled() + v.overBudget() + v.grantNotice() + v.standing() + v.summaryFailure() + v.warnOfGap()
 	if v.Ticket.MayHaveBeenMade(v.SetBack) {
 		text += v.unsent() + " "
 	}

@@ -237,6 +237,13 @@ func (l *linter) input(b *slackgo.InputBlock, submit bool) {
 	if !submit {
 		l.fail("a modal with an input needs a submit button")
 	}
+	if choice, ok := b.Element.(*slackgo.RadioButtonsBlockElement); ok {
+		l.items("radio buttons", len(choice.Options), 1, 10)
+		for _, o := range choice.Options {
+			l.object("option text", o.Text, 75)
+		}
+		return
+	}
 	in, ok := b.Element.(*slackgo.PlainTextInputBlockElement)
 	if !ok {
 		l.fail("input %q is not a plain text input", b.BlockID)

@@ -13,6 +13,9 @@ const actionMenu = "cs.more"
 // menu returns the overflow menu of an open card. Slack allows five options.
 func (v View) menu(shown exhibit) slackgo.BlockElement {
 	options := []*slackgo.OptionBlockObject{v.option(ActionView, "View full request")}
+	if shown.obstacle == "" && v.offersGrant() && !v.grantBegun() {
+		options = append(options, v.option(ActionSimilar, "Approve similar calls…"))
+	}
 	if shown.obstacle == "" && v.Ticket.Plan.BreakGlass != nil {
 		options = append(options, v.option(ActionBreakGlass, "Break glass…"))
 	}

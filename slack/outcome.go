@@ -104,6 +104,8 @@ func (v View) approved() string {
 	by := v.approvers(func(approvals.Decision) bool { return true })
 	d, broken := v.bypass()
 	switch {
+	case v.Ticket.UsesGrant():
+		return v.grantApproved()
 	case broken && len(by) > 0:
 		return v.glass(d) + " Already approved by " + list(by, " and ") + "."
 	case broken:

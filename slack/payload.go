@@ -48,7 +48,10 @@ type payload struct {
 		PrivateMetadata string `json:"private_metadata"`
 		State           struct {
 			Values map[string]map[string]struct {
-				Value *string `json:"value"`
+				Value  *string `json:"value"`
+				Chosen struct {
+					Value string `json:"value"`
+				} `json:"selected_option"`
 			} `json:"values"`
 		} `json:"state"`
 	} `json:"view"`
@@ -182,6 +185,8 @@ func (p payload) state() ModalState {
 		for action, typed := range actions {
 			if typed.Value != nil {
 				out.State[block][action] = *typed.Value
+			} else if typed.Chosen.Value != "" {
+				out.State[block][action] = typed.Chosen.Value
 			}
 		}
 	}

@@ -141,7 +141,7 @@ func (r Review) content(at int) []slackgo.Block {
 			blocks = append(blocks, rich(fmt.Sprintf("p:%d:%d", i, j), chunk...))
 		}
 	}
-	return append(blocks, contextLine(blockHash, strings.Join(r.account, " · ")))
+	return append(append(blocks, contextLine(blockHash, strings.Join(r.account, " · "))), r.grantContent(at)...)
 }
 
 // fingerprint omits the digits that the approver must type. They come from the card, and a forged card would show
@@ -188,8 +188,8 @@ func (r Review) turning(handle string, at int) slackgo.Block {
 // inputs returns the inputs for an approval. They are all on the last page, because turning a page discards typed text.
 func (r Review) inputs() []slackgo.Block {
 	v := r.view
-	out := []slackgo.Block{written(CommentBlock, "Comment (kept in the audit log)", MaxReason,
-		CommentRequired(v.Ticket, v.Stage, approvals.Approve))}
+	out := append(v.grantInput(), written(CommentBlock, "Comment (kept in the audit log)", MaxReason,
+		CommentRequired(v.Ticket, v.Stage, approvals.Approve)))
 	if v.confirm() != approvals.ConfirmCode {
 		return out
 	}

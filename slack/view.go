@@ -55,6 +55,11 @@ type View struct {
 	// Zero: the people in Directory who may still decide.
 	Mention []string
 
+	// Pinned are the values that similar calls have in common. GrantOffer is what the next approver may approve in
+	// advance. Zero: only this call can be approved.
+	Pinned     []approvals.PinnedValue
+	GrantOffer *approvals.GrantOffer
+
 	// binding caches the digest check; see [View.checked].
 	binding verdictOnBinding
 }

@@ -24,7 +24,7 @@ if (new URLSearchParams(search).has("done")) history.replaceState(null, "", loca
 
 // What is marked data-live is taken over from the page as it is now, where that has changed; what somebody has typed, opened
 // or focused stays, and so does what they were told of their form.
-const live = "[data-live][id]", fields = "textarea[id], input[id]";
+const live = "[data-live][id]", fields = "textarea[id], input[id], select[id]";
 const was = new Map([...document.querySelectorAll(live)].map((e) => [e.id, e.innerHTML]));
 async function renew() {
   const answer = await fetch(here(), { headers: { Accept: "text/html" } });

@@ -161,6 +161,12 @@ func (v verifyReport) text() string {
 	if r.Contents > 0 {
 		line(ok, "%s: the exporter reports that the stored call matches the one that was decided on", term.Plural(int(r.Contents), "ticket", "tickets"))
 	}
+	if r.GrantUses > 0 {
+		line(ok, "%s checked against the standing approval that covered each", term.Plural(int(r.GrantUses), "call", "calls"))
+	}
+	if r.GrantsAbsent > 0 {
+		line(open, "%s covered by a standing approval that is not in this bundle", term.Plural(int(r.GrantsAbsent), "call was", "calls were"))
+	}
 	if r.Retained > 0 {
 		line(open, "%s deleted by a signed retention (audit.retained): only the hashes remain",
 			term.Plural(int(r.Retained), "entry was", "entries were"))

@@ -99,6 +99,16 @@ rules:
       - name: security
         need: [{from: [security], approvals: 1}]
 
+  - name: coupon                          # (h) two approvers, who may also approve more coupons for the same customer
+    match: {upstream: billing, methods: [POST], path: /coupons}
+    summary:
+      title: "Coupon of {{`{{ money(body.amount, 'EUR') }} for {{ body.customer }}`}}"
+    grants: {max_duration: 1h, max_calls: 20, same: [body.customer]}
+    expires_in: 1h
+    stages:
+      - name: finance
+        need: [{from: [bo, chen, dev], approvals: 2}]
+
   - name: close-account                   # (d) denied by rule
     match: {upstream: billing, methods: [DELETE], path: "/accounts/{id}"}
     action: deny

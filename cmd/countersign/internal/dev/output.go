@@ -53,6 +53,7 @@ Try:
 		{"(e) also sent by direct message, approved by typing the fingerprint: chen or dev", "POST", "/transfers", "invoice 12 is due"},
 		{"(f) approved in the console with a passkey, which chen must confirm first: bo or dev", "POST", "/payouts", "salaries of March"},
 		{"(g) run it three times: two calls are within the budget, and the third asks bo or chen", "POST", "/credits", "goodwill for a late delivery"},
+		{"(h) bo and chen choose Approve similar calls in the card's menu; run it again, and it is sent at once", "POST", "/coupons", "sorry for the outage"},
 	} {
 		_, _ = fmt.Fprintf(w, "\n# %s\n%s\n", e.title, p.curl(e.method, e.path, e.why))
 	}
@@ -86,6 +87,9 @@ func (p *demo) curl(method, path, why string) string {
 	}
 	if method == "POST" {
 		body["body"] = map[string]any{"charge": "ch_1", "amount": 4200}
+	}
+	if path == "/coupons" {
+		body["body"] = map[string]any{"customer": "cus_42", "amount": 500}
 	}
 	b, _ := json.Marshal(body) // plain strings always marshal
 	return fmt.Sprintf(`curl -s %s/v1/tickets -H 'Authorization: Bearer %s' -H 'Content-Type: application/json' \

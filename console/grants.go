@@ -1,0 +1,122 @@
+package console
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"countersign/approvals"
+	"countersign/db"
+)
+
+// grantScope is what counts as a similar call.
+type grantScope struct {
+	Caller, Upstream, Rule string
+	Pinned                 []approvals.PinnedValue
+}
+
+// grantChoice is an option of the decision form.
+type grantChoice struct {
+	Code, Duration string
+	Calls          int
+}
+
+// grantView is a ticket's standing approval as its page shows it.
+type grantView struct {
+	Scope grantScope
+	// Choices are what the visitor may approve in advance. Begun means that the earlier approvers all did.
+	Choices []grantChoice
+	Begun   bool
+
+	// Grant is the one that was approved on the ticket or that covers it, or nil. Covered is set in the second case.
+	Grant     *approvals.Grant
+	Covered   bool
+	State     approvals.GrantState
+	Approvers string
+	MayRevoke bool
+	// Uses are the latest calls that it covered, the newest first.
+	Uses []item
+}
+
+// scopeOf returns what counts as a call similar to a ticket's, or nil if its rule offers no standing approvals.
+func (v *visit) scopeOf(t approvals.Ticket) *grantScope {
+	if t.Plan.Grants == nil {
+		return nil
+	}
+	pinned, _ := v.config.GrantScope(t)
+	return &grantScope{Caller: t.Caller, Upstream: t.Call.Upstream, Rule: t.Plan.Rule, Pinned: pinned}
+}
+
+func (v *visit) grantView(t approvals.Ticket) (out grantView, err error) {
+	if t.Plan.Grants == nil {
+		return out, nil
+	}
+	out.Scope = *v.scopeOf(t)
+	if _, offer := v.config.GrantScope(t); offer != nil {
+		out.Begun = len(t.Decisions) > 0
+		for _, terms := range offer.Choices() {
+			out.Choices = append(out.Choices, grantChoice{Code: terms.Code(), Duration: span(terms.Duration), Calls: terms.Calls})
+		}
+	}
+	if out.Covered = t.UsesGrant(); out.Covered || t.OwnsGrant() {
+		out.Grant, out.State, out.Approvers = t.Grant, t.Grant.State(v.now), listed(t.Grant.Approvers())
+	}
+	if !t.OwnsGrant() {
+		return out, nil
+	}
+	out.MayRevoke = t.Grant.Ended == nil && v.now.Before(t.Grant.ExpiresAt) && v.config.MayRevoke(v.name, t)
+	uses, err := v.c.Store.GrantUses(v.ctx(), t.ID)
+	uses = slices.DeleteFunc(uses, func(use approvals.Ticket) bool { return !v.config.Sees(v.name, use) })
+	slices.Reverse(uses)
+	out.Uses = v.items(uses[:min(len(uses), maxListed)])
+	return out, err
+}
+
+// grantTerms returns the terms that a decision form chose, or nil. Only an approval has terms.
+func (v *visit) grantTerms() *approvals.GrantTerms {
+	if v.r.PostFormValue("verdict") != string(approvals.Approve) {
+		return nil
+	}
+	return approvals.ParseGrantTerms(v.r.PostFormValue("similar"))
+}
+
+// checkGrant returns an error if the visitor chose to approve similar calls, and no grant can result any more.
+func (v *visit) checkGrant(t approvals.Ticket) error {
+	if _, offer := v.config.GrantScope(t); offer == nil && v.grantTerms() != nil {
+		return &approvals.Error{Code: approvals.CodeInvalid, Message: "similar calls can no longer be approved with this request; approve only this call"}
+	}
+	return nil
+}
+
+// revoke revokes the standing approval that was approved on a ticket.
+func (v *visit) revoke() error {
+	t, err := v.ticketOf()
+	if err != nil {
+		return err
+	}
+	if !v.config.MayRevoke(v.name, t) {
+		return v.put("revoke", form{}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+			return t.Refuse(v.actor(), "revoke", &approvals.Error{
+				Code: approvals.CodeNotApprover, Message: "this ticket has no standing approval that you may revoke",
+			}, now)
+		})
+	}
+	end := approvals.GrantEnd{State: approvals.GrantRevoked, By: v.name, Reason: v.typed("text")}
+	if _, err := v.c.Store.EndGrant(v.ctx(), db.Ref{ID: t.ID}, v.actor(), end, v.config.Directory()); err != nil {
+		return err
+	}
+	return v.redirect("/console/t/" + t.ID + "#grant")
+}
+
+// activeGrants lists the standing approvals that the visitor may see and that can still be used.
+func (v *visit) activeGrants(ctx context.Context) (out []item, err error) {
+	owners, err := v.c.Store.Grants(ctx, "")
+	for _, t := range owners {
+		if t.Grant.State(v.now) == approvals.GrantActive && v.config.Sees(v.name, t) && len(out) < maxOlder {
+			i := v.item(t)
+			i.Due, i.Note = t.Grant.ExpiresAt, grouped(t.Grant.Used)+" of "+grouped(t.Grant.Terms.Calls)+" similar calls used"
+			out = append(out, i)
+		}
+	}
+	return out, err
+}
