@@ -35,7 +35,7 @@ func (w *grantWatch) run(ctx context.Context) error {
 	}
 	valid := make(map[string]*policy.Config, len(owners))
 	for _, t := range owners {
-		if w.valid[t.ID] != config || !t.ShreddedAt.IsZero() || !w.r.cfg.Store.Now().Before(t.Grant.ExpiresAt) {
+		if w.valid[t.ID] != config || !t.ShreddedAt.IsZero() || w.restoredSince(t) || !w.r.cfg.Store.Now().Before(t.Grant.ExpiresAt) {
 			if failed := w.endIfOver(ctx, t.ID); failed != nil {
 				err = errors.Join(err, failed)
 				continue
@@ -58,6 +58,9 @@ func (w *grantWatch) endIfOver(ctx context.Context, id string) error {
 		return t.GrantOver(config.Directory(), config.Today(t), store.Now()), config.Directory()
 	}
 	end, dir := over()
+	if w.restoredSince(t) {
+		return w.end(ctx, id, approvals.GrantEnd{State: approvals.GrantInvalid, Reason: "the database was restored to an earlier state"}, dir)
+	}
 	if end != nil && end.State == approvals.GrantInvalid && w.r.cfg.Fresh != nil {
 		// A Slack user group is empty until it has been fetched, which must not end a grant.
 		if err := w.r.cfg.Fresh(ctx, t); err != nil {
@@ -74,7 +77,17 @@ func (w *grantWatch) endIfOver(ctx context.Context, id string) error {
 			return err
 		}
 	}
-	if _, err := store.EndGrant(ctx, db.Ref{ID: id}, approvals.Actor{Kind: approvals.ActorTimer, Name: "timer", Via: "job"}, *end, dir); err != nil {
+	return w.end(ctx, id, *end, dir)
+}
+
+// restoredSince reports whether the database was restored after a grant was approved. Uses of the grant, or its
+// revocation, may then have been lost.
+func (w *grantWatch) restoredSince(t approvals.Ticket) bool {
+	return w.r.cfg.Store.SetBack().After(t.Grant.ExpiresAt.Add(-t.Grant.Terms.Duration))
+}
+
+func (w *grantWatch) end(ctx context.Context, id string, end approvals.GrantEnd, dir approvals.Directory) error {
+	if _, err := w.r.cfg.Store.EndGrant(ctx, db.Ref{ID: id}, approvals.Actor{Kind: approvals.ActorTimer, Name: "timer", Via: "job"}, end, dir); err != nil {
 		return err
 	}
 	w.r.log.InfoContext(ctx, "a standing approval ended", slog.String("ticket_id", id), slog.String("cause", end.String()))

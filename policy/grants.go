@@ -26,8 +26,8 @@ type Grants struct {
 
 const (
 	maxPinned = 10
-	// maxPinnedValue bounds a pinned value in bytes, so that approvers are always shown all of it.
-	maxPinnedValue = 200
+	// maxPinnedBytes bounds the pinned values of a call together, so that approvers are always shown all of them.
+	maxPinnedBytes = 400
 )
 
 var pinnedPattern = regexp.MustCompile(`^(method|path|on_behalf_of|(headers|query|form|vars)\.\S+|body(\.[^\s.\[\]]+)+)$`)
@@ -116,13 +116,14 @@ func (c *Config) grantOffer(m ruleMatch, q *cel.Input, path []string) (*approval
 	}
 	g := c.Rules[i].Grants
 	offer := approvals.GrantOffer{MaxDuration: g.MaxDuration, MaxCalls: g.MaxCalls, Same: g.Same}
+	size := 0
 	for _, name := range offer.Same {
 		value, err := q.Field(name, &c.rules.paths[i], path)
 		if err != nil {
 			return nil, fmt.Errorf("%s cannot be pinned: %w", name, err)
 		}
-		if len(value) > maxPinnedValue {
-			return nil, fmt.Errorf("%s cannot be pinned: it is longer than %d bytes", name, maxPinnedValue)
+		if size += len(value); size > maxPinnedBytes {
+			return nil, fmt.Errorf("%s cannot be pinned: the pinned values are longer than %d bytes in all", name, maxPinnedBytes)
 		}
 		offer.Values = append(offer.Values, value)
 	}

@@ -46,7 +46,7 @@ func TestGrantsPinValuesOfTheCall(t *testing.T) {
 	}
 	for _, body := range []string{
 		``, `not JSON`, `{}`, `{"to":[]}`, `{"to":"x"}`, `{"to":[{"name":{}}]}`, `{"to":[{"name":"a","name":"b"}]}`, `{"to":[{"name":"a","Name":"b"}]}`,
-		`{"to":[{"name":"` + strings.Repeat("x", 200) + `"}]}`,
+		`{"to":[{"name":"` + strings.Repeat("x", 400) + `"}]}`,
 	} {
 		require.Nil(t, offer(body), body)
 	}

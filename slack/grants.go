@@ -22,7 +22,7 @@ const (
 	blockGrantScope = "grant_scope"
 	onlyThisCall    = "once"
 	// roomPinned is enough for a field's name and its longest value with every character spelled out.
-	roomPinned = 2400
+	roomPinned = 2600
 )
 
 // GrantTerms returns the terms that were chosen in a full view, or nil for only this call.

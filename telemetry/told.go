@@ -20,7 +20,7 @@ func (t *Telemetry) Committed(tr approvals.Transition) {
 		if e.Data.Refusal != nil {
 			t.refusals.WithLabelValues(string(e.Data.Refusal.Code)).Inc()
 		}
-		if e.Type == approvals.EventApproved && len(ticket.Plan.Stages) > 0 {
+		if e.Type == approvals.EventApproved && len(ticket.Plan.Stages) > 0 && !ticket.UsesGrant() {
 			t.approval.WithLabelValues(ticket.Plan.Rule).Observe(e.At.Sub(ticket.CreatedAt).Seconds())
 		}
 		if e.State.Final() && e.At.Equal(ticket.FinishedAt) && ended(e.Type) {

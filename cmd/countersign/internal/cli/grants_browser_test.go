@@ -26,6 +26,7 @@ func TestE2EBrowserGrants(t *testing.T) { //nolint:tparallel // the subtests sha
 		{"Slack", grantInSlack},
 		{"console", grantInConsole},
 		{"CLI and evidence", grantInCLI},
+		{"it expires", grantExpires},
 		{"a stricter policy ends it", grantTightened},
 	} {
 		t.Run(test.name, func(t *testing.T) { test.do(demo{t, at}) })
@@ -105,7 +106,7 @@ func grantInSlack(d demo) {
 	chen.Await(card, "2 of 20 similar calls used", "2 replies")
 	chen.Screenshot("grant-card-phone")
 	bo = d.look("U02BO", "C01BILLING", desktopSize)
-	bo.Click(card + `//button[contains(., "2 replies")]`)
+	bo.Click("button.replies")
 	bo.Await("#thread", "Similar call 1 of 20", "Coupon of 6.00 EUR for cus_slack", "Similar call 2 of 20")
 	bo.Screenshot("grant-thread")
 
@@ -163,6 +164,15 @@ func grantInCLI(d demo) {
 	require.Contains(d.t, d.cli("audit", "verify", "receipt", "--key", d.at["log_key"], receipt), "call 1 of 20 under "+id)
 	d.cli("audit", "export", "--database-url", d.at["database_url"], "--unrecorded", "--out", bundle)
 	require.Regexp(d.t, `\d calls? checked against the standing approval`, d.cli("audit", "verify", "--key", d.at["log_key"], "--receipt", receipt, bundle))
+}
+
+func grantExpires(d demo) {
+	id, _ := d.coupon("cus_brief", 500, 0)
+	tab := d.approveSimilarInConsole("bo", id, desktopSize, "grant-console-choose")
+	d.cli("approve", id, "--yes", "--digest", d.ticket(id, "")["digest"].(string), "--similar", "1s")
+	tab.Await("#timeline", "The standing approval is over", "expired")
+	_, state := d.coupon("cus_brief", 600, 0)
+	require.Equal(d.t, "pending", state)
 }
 
 func grantTightened(d demo) {
