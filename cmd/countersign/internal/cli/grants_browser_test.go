@@ -150,7 +150,9 @@ func grantInCLI(d demo) {
 	require.Contains(d.t, d.approveSimilarInCLI(id), "standing approval: active; 0 of 20 calls used")
 	use, _ := d.coupon("cus_cli", 600, 0)
 	require.Equal(d.t, "succeeded", d.ticket(use, "?wait=20s")["state"])
-	require.Regexp(d.t, id+` +active +1 of 20 .*body.customer = "cus_cli"`, d.cli("grants"))
+	status, out := d.post("/proxy/billing/coupons", d.at["api_key"], map[string]any{"customer": "cus_cli", "amount": 700})
+	require.Equal(d.t, []any{http.StatusOK, "POST /v1/coupons"}, []any{status, out["done"]}, "the proxy waits for the upstream")
+	require.Regexp(d.t, id+` +active +2 of 20 .*body.customer = "cus_cli"`, d.cli("grants"))
 	require.Contains(d.t, d.cli("grants", "revoke", id, "-m", "done"), "revoked by dev: done")
 	require.NotContains(d.t, d.cli("grants"), id)
 

@@ -1,0 +1,47 @@
+package interact_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"countersign/approvals"
+	"countersign/slack"
+)
+
+func TestStandingApprovalsInSlack(t *testing.T) {
+	t.Parallel()
+	o := openOffice(t)
+	o.rewrite("  - name: two-people\n", "  - name: two-people\n    grants: {max_duration: 1h, max_calls: 5, same: [path]}\n")
+	const call = `{"upstream":"billing","method":"PUT","path":"/customers/42"}`
+	similar := map[string]string{slack.SimilarBlock: "1800/5"}
+
+	// chen approves only this call while bo's full view is open.
+	c := o.ask(t, call)
+	view := o.openModal(t, bo, c, slack.ActionView)
+	require.Contains(t, view.Text, `path = "/customers/42"`)
+	o.clickWell(t, chen, c, slack.ActionApprove)
+	require.Contains(t, o.approveFrom(t, bo, view.ID, similar).Errors[slack.CommentBlock], "choose Only this call")
+	require.True(t, o.approveFrom(t, bo, view.ID, map[string]string{slack.SimilarBlock: "once"}).Closed)
+	require.Equal(t, approvals.Approved, o.ticket(t, c.ticket).State)
+	require.Nil(t, o.ticket(t, c.ticket).Grant)
+
+	c = o.ask(t, call)
+	for _, user := range []string{bo, chen} {
+		require.True(t, o.approveFrom(t, user, o.openModal(t, user, c, slack.ActionView).ID, similar).Closed)
+	}
+	shown, err := o.store.Rendering(t.Context(), c.ticket, o.ticket(t, c.ticket).Decisions[0].Rendered)
+	require.NoError(t, err)
+	require.Contains(t, string(shown), "Similar calls: ", "the scope is part of the record")
+	use := o.submit(t, call)
+	require.True(t, o.ticket(t, use).UsesGrant())
+
+	c = o.show(t, c.ticket) // the closed card
+	o.rewrite("{name: fay, slack: U02FAY}", "{name: fay, slack: U02DEV}")
+	o.clickWell(t, dev, c, slack.ActionRevoke)
+	o.requireTold(t, dev, "can revoke this standing approval")
+	require.Nil(t, o.ticket(t, c.ticket).Grant.Ended)
+	o.clickWell(t, ana, c, slack.ActionRevoke)
+	require.Equal(t, "revoked by ana", o.ticket(t, c.ticket).Grant.Ended.String())
+	require.Equal(t, approvals.Pending, o.ticket(t, use).State)
+}
