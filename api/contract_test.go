@@ -235,6 +235,10 @@ func TestTicketHasExactlyTheDocumentedFields(t *testing.T) {
 			want[name] = true
 		}
 	}
+	for _, name := range []string{"summary", "grant", "grant_offer"} { // only under a rule that configures them
+		require.Contains(t, want, name)
+		delete(want, name)
+	}
 	id := b.submit(t, deletion).id(t)
 	fields := func(r reply) map[string]bool {
 		got := make(map[string]bool)
