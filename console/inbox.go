@@ -25,6 +25,10 @@ type inboxPage struct {
 	Waiting, Asked, Requests, Decided, Grants []item
 	// Total counts all that wait; of them those from number From on are listed, at most as many as a page holds.
 	Total, From int
+	// Batches are listed apart from Waiting. WithBatches is Total plus their tickets.
+	Batches     []batchList
+	WithBatches int
+	Result      batchResult
 	// Older says that the last two lists reach further back, as was asked for.
 	Older bool
 }
@@ -48,7 +52,10 @@ type item struct {
 
 // inbox lists what waits for a person, what they asked, what was requested for them and what
 // they decided.
-func (v *visit) inbox() error {
+func (v *visit) inbox() error { return v.showInbox(http.StatusOK, batchResult{}) }
+
+// showInbox shows the inbox, with the result of a decision on a batch if one was just made.
+func (v *visit) showInbox(status int, result batchResult) error {
 	var waiting, asked, requests, decided []approvals.Ticket
 	var grants []item
 	older, behind := v.r.URL.Query().Has("older"), maxListed
@@ -65,11 +72,17 @@ func (v *visit) inbox() error {
 	if err != nil {
 		return err
 	}
+	total := len(waiting)
+	batches, waiting, err := v.splitBatches(v.ctx(), waiting)
+	if err != nil {
+		return err
+	}
 	from, err := strconv.Atoi(v.r.URL.Query().Get("from"))
 	if err != nil || from < 0 || from >= len(waiting) {
 		from = 0 // there are fewer by now, or it was never a number
 	}
-	return v.render(http.StatusOK, "inbox", inboxPage{
+	return v.render(status, "inbox", inboxPage{
+		Batches: batches, Result: result, WithBatches: total,
 		Waiting: v.items(waiting[from:min(len(waiting), from+maxListed)]), Total: len(waiting), From: from, Older: older,
 		Asked: v.items(asked), Requests: v.items(requests), Decided: v.items(decided), Grants: grants,
 	})

@@ -34,6 +34,7 @@ type route struct {
 var routes = []route{
 	{http.MethodGet, "/console", anybody, (*visit).begin, false},
 	{http.MethodGet, "/console/{$}", person, (*visit).inbox, false},
+	{http.MethodPost, "/console/{$}", person, (*visit).decideBatch, false},
 	{http.MethodGet, "/console/t/{id}", person, (*visit).ticket, false},
 	{http.MethodGet, "/console/t/{id}/live", person, (*visit).live, true},
 	{http.MethodGet, "/console/t/{id}/result", person, (*visit).result, false},

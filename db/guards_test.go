@@ -415,6 +415,8 @@ var privileges = []string{
 	"countersign_app: UPDATE on card_copies.shown",
 	"countersign_app: INSERT SELECT on cards",
 	"countersign_app: UPDATE on cards.attempts",
+	"countersign_app: UPDATE on cards.batch",
+	"countersign_app: UPDATE on cards.batch_key",
 	"countersign_app: UPDATE on cards.channel",
 	"countersign_app: UPDATE on cards.desired",
 	"countersign_app: UPDATE on cards.due_at",

@@ -9,6 +9,8 @@ type (
 	Card = slackstate.Card
 	// NewCard is [slackstate.NewCard].
 	NewCard = slackstate.NewCard
+	// BatchCard is [slackstate.BatchCard].
+	BatchCard = slackstate.BatchCard
 	// Place is [slackstate.Place].
 	Place = slackstate.Place
 	// SlackFacts is [slackstate.SlackFacts].

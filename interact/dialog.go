@@ -18,7 +18,11 @@ func (d *Desk) openModal(ctx context.Context, p *interaction, modal slack.ModalV
 	}
 	p.outcome = "opened"
 	return d.beyondAck(ctx, p, func(ctx context.Context, p *interaction) error {
-		if err := d.c.Client.OpenView(ctx, p.TriggerID, modal); err != nil {
+		open := d.c.Client.OpenView
+		if p.InList() {
+			open = d.c.Client.PushView
+		}
+		if err := open(ctx, p.TriggerID, modal); err != nil {
 			return fmt.Errorf("%w: %w", errDialogFailed, err)
 		}
 		if opened != nil {

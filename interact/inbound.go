@@ -106,6 +106,9 @@ func (d *Desk) Handle(ctx context.Context, e Envelope) Ack {
 	if r.event.Kind == slack.EventURLVerification {
 		return Ack{Status: http.StatusOK, Body: challenge(r.event.Challenge)}
 	}
+	if r.interaction.ActionID == slack.ActionSelect {
+		return Ack{Status: http.StatusOK} // a checkbox counts only when its list is submitted
+	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), d.c.Budget)
 	defer cancel()
 	working, stop := context.WithTimeout(ctx, d.c.Budget*3/5)

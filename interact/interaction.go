@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"time"
 
 	"countersign/approvals"
@@ -86,6 +87,7 @@ var auditActions = map[string]string{
 	slack.ActionApprove: "approve", slack.ActionDeny: "deny", slack.ActionAsk: "ask", slack.ActionBreakGlass: "break_glass",
 	slack.ActionAnswer: "answer", slack.ActionView: "view", slack.ActionNext: "view", slack.ActionPrev: "view",
 	slack.ActionSimilar: "approve", slack.ActionRevoke: "revoke",
+	slack.ActionApproveBatch: "approve", slack.ActionDenyBatch: "deny",
 }
 
 // action returns the button that was clicked, or that opened the modal.
@@ -105,6 +107,9 @@ func (d *Desk) dispatch(ctx context.Context, p *interaction) error {
 		p.refusal = d.refuseButton(ctx, p, "a button that does not belong to its handle")
 		_, err := d.advance(ctx, p, nil)
 		return err
+	}
+	if batchVerdicts[p.action()] != "" {
+		return d.handleBatch(ctx, p)
 	}
 	if p.card.Kind == db.CardAnswer {
 		if err := d.findQuestion(ctx, p); err != nil {
@@ -157,7 +162,9 @@ func (p *interaction) actionValid() bool {
 	case p.Type == slack.ViewSubmission && (action == slack.ActionSimilar || action == slack.ActionRevoke):
 		return false // these have no modal
 	case p.Surface == slack.SurfaceModal && p.Type == slack.BlockActions:
-		return false
+		return p.InList() && p.card.Batch != "" && slices.Contains(rowActions, action)
+	case batchVerdicts[action] != "":
+		return p.card.Batch == p.card.Handle
 	}
 	switch p.card.Kind {
 	case db.CardStage:

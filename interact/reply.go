@@ -19,7 +19,7 @@ const stillChecking = "Countersign is still checking this. You will get the resu
 var buttonNames = map[string]string{
 	slack.ActionApprove: "Review", slack.ActionDeny: "Deny", slack.ActionAsk: "Ask for details", slack.ActionBreakGlass: "Break glass",
 	slack.ActionView: "View full request", slack.ActionAnswer: "Answer", slack.ActionNext: "Next page", slack.ActionPrev: "Previous page",
-	slack.ActionSimilar: "Approve similar calls",
+	slack.ActionSimilar: "Approve similar calls", slack.ActionApproveBatch: "Review and approve", slack.ActionDenyBatch: "Deny",
 }
 
 // isFinal reports whether err is a final result of an interaction. Any other error is retried.

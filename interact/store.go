@@ -13,6 +13,7 @@ type store interface {
 	AdoptCopy(ctx context.Context, handle, channel, ts string) error
 	Advance(ctx context.Context, ref db.Ref, decide db.Decide) (approvals.Ticket, error)
 	AdvanceInbound(ctx context.Context, key string, ref db.Ref, decide db.Decide) (approvals.Ticket, error)
+	BatchCards(ctx context.Context, batch string) ([]db.Card, error)
 	CardAt(ctx context.Context, channel, ts string) (handle string, err error)
 	CardByHandle(ctx context.Context, handle string) (db.Card, error)
 	CardsFor(ctx context.Context, tickets []string, user string) (map[string][]db.Card, error)
@@ -27,11 +28,13 @@ type store interface {
 	OpenNaming(ctx context.Context, person string, limit int) ([]approvals.Ticket, error)
 	OpenReview(ctx context.Context, r db.Review) (db.Review, error)
 	OpenedHome(ctx context.Context, team, user, person string) error
+	Outlines(ctx context.Context, ids []string) ([]approvals.Ticket, error)
 	PrepareCard(ctx context.Context, n db.NewCard) (db.Card, error)
 	RequestedBy(ctx context.Context, names, callers []string, limit int) ([]approvals.Ticket, error)
 	ReviewByHandle(ctx context.Context, handle string) (db.Review, error)
 	SetBack() time.Time
 	TakeInbound(ctx context.Context, in db.Inbound) (fresh bool, err error)
 	Ticket(ctx context.Context, ref db.Ref) (approvals.Ticket, error)
+	TicketsByID(ctx context.Context, ids []string) ([]approvals.Ticket, error)
 	TurnPage(ctx context.Context, handle string, from, to int) (db.Review, error)
 }

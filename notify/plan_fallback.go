@@ -56,6 +56,11 @@ func (p *Planner) Dead(ctx context.Context, post db.Post, reason string) error {
 	switch post.Kind {
 	case db.PostCard, db.PostNote:
 		card, ok := s.card(post.Handle)
+		if post.Kind == db.PostCard && (card.Batch != "" || card.Joinable) {
+			if batched, err := p.batchFallback(ctx, post, reason, attrs); batched || err != nil {
+				return err
+			}
+		}
 		if !ok || !s.decidable(card) {
 			return nil // the stage is over
 		}
@@ -167,7 +172,7 @@ func (s snapshot) fallbackChannel() string {
 // tried reports whether a card of the current stage was ever queued for a destination.
 func (s snapshot) tried(destination string) bool {
 	return slices.ContainsFunc(s.cards, func(c db.Card) bool {
-		return c.Stage == s.ticket.Stage && c.Kind == db.CardStage && c.Channel == destination && s.planned(c.Handle)
+		return c.Stage == s.ticket.Stage && c.Kind == db.CardStage && c.Channel == destination && (c.Shared() || s.planned(c.Handle))
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"countersign/approvals"
 	"countersign/db"
@@ -99,9 +100,9 @@ func (p *Planner) answerCard(ctx context.Context, s snapshot, card db.Card) (Out
 	}, nil
 }
 
-// planOutcome plans the direct messages about the outcome of a ticket that needed approval. The people on whose behalf
-// the call was made get every outcome. If there are none, the caller's owners get every outcome except success.
-func (s snapshot) planOutcome() []plannedPost {
+// outcomeRecipients returns the Slack users who are told the outcome of a ticket that needed approval. The people on whose
+// behalf the call was made get every outcome. If there are none, the caller's owners get every outcome except success.
+func (s snapshot) outcomeRecipients() []string {
 	t := s.ticket
 	if !t.State.Final() || t.Plan.Action != approvals.ActionApprove {
 		return nil
@@ -113,10 +114,19 @@ func (s snapshot) planOutcome() []plannedPost {
 	if len(s.slackIDs(who)) == 0 && t.State != approvals.Succeeded {
 		who = t.Answering(s.dir)
 	}
+	return s.slackIDs(who)
+}
+
+// planOutcome plans the direct messages about a ticket's outcome.
+func (s snapshot) planOutcome() []plannedPost {
 	var out []plannedPost
-	for _, id := range s.slackIDs(who) {
+	for _, id := range s.outcomeRecipients() {
+		if card, batched := s.outcomeCard(); batched {
+			out = append(out, sharedOutcome(card, s.ticket, id))
+			continue
+		}
 		out = append(out, plannedPost{
-			name: s.outcomeName(id), kind: db.PostOutcome, destination: id, seq: t.Version, priority: priorityFinal,
+			name: s.outcomeName(id), kind: db.PostOutcome, destination: id, seq: s.ticket.Version, priority: priorityFinal,
 		})
 	}
 	return out
@@ -128,15 +138,21 @@ func (s snapshot) outcomeName(slackUser string) string {
 }
 
 // outcomePost renders the direct message about a ticket's outcome.
-func (p *Planner) outcomePost(_ context.Context, s snapshot, post db.Post) (Outgoing, error) {
+func (p *Planner) outcomePost(ctx context.Context, s snapshot, post db.Post) (Outgoing, error) {
+	if strings.HasPrefix(post.Name, batchPrefix) {
+		return p.batchOutcomePost(ctx, s, post)
+	}
 	if post.Name != s.outcomeName(post.Destination) {
 		return Outgoing{}, ErrOver // the outcome changed, and the new one has its own post
 	}
-	stage := min(s.ticket.Stage, len(s.ticket.Plan.Stages)-1)
+	return p.outcomeNotice(s), nil
+}
+
+func (p *Planner) outcomeNotice(s snapshot) Outgoing {
 	return Outgoing{
-		Message: slack.OutcomeNotice(p.view(s, db.Card{TicketID: s.ticket.ID, Stage: stage})),
+		Message: slack.OutcomeNotice(p.view(s, db.Card{TicketID: s.ticket.ID, Stage: lastStage(s.ticket)})),
 		Version: s.ticket.Version, Priority: priorityFinal,
-	}, nil
+	}
 }
 
 // homeTabPeople returns the people whose Home tab may list the ticket.

@@ -1,6 +1,7 @@
 package notify
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -144,7 +145,7 @@ func (s snapshot) planNote(card db.Card, e approvals.Event) plannedPost {
 		priority = priorityNew
 	}
 	return plannedPost{
-		name: fmt.Sprintf("note/%s/%d", card.Handle, e.Seq), kind: db.PostNote, handle: card.Handle,
+		name: cmp.Or(s.sharedNote(card, e), fmt.Sprintf("note/%s/%d", card.Handle, e.Seq)), kind: db.PostNote, handle: card.Handle,
 		destination: cardDestination(card), seq: e.Seq, priority: priority,
 	}
 }
@@ -160,8 +161,13 @@ func cardDestination(card db.Card) string {
 // liveCards returns the approval cards of a stage that are posted or pending.
 func (s snapshot) liveCards(stage int) []db.Card {
 	return slices.DeleteFunc(slices.Clone(s.cards), func(c db.Card) bool {
-		return c.Stage != stage || c.Kind != db.CardStage || (c.TS == "" && !s.postPending(c.Handle))
+		return c.Stage != stage || c.Kind != db.CardStage || !s.live(c)
 	})
+}
+
+// live reports whether a card is posted or pending. A card in another card's message is pending until that post fails.
+func (s snapshot) live(c db.Card) bool {
+	return c.TS != "" || s.postPending(c.Handle) || (c.Shared() && c.Frozen == "")
 }
 
 // postedCards returns the approval cards of a stage that are posted.

@@ -181,6 +181,8 @@ type plannedPost struct {
 	// seq is the event that the post is about, or 0.
 	seq      int64
 	priority int
+	// due is when to send it. Zero means now.
+	due time.Time
 }
 
 // outboxUpdate is the Slack work to queue for one ticket.
@@ -194,13 +196,13 @@ type outboxUpdate struct {
 }
 
 // obsoleteCards returns the queued card posts whose stage is already decided. In a channel with a long backlog, that is
-// most of them.
+// most of them. The post of a batch is left to the sender, because other tickets may need it.
 func (s snapshot) obsoleteCards() (out []uuid.UUID) {
 	for _, p := range s.posts {
 		if p.Kind != db.PostCard || p.State != db.PostQueued {
 			continue
 		}
-		if card, ok := s.card(p.Handle); !ok || !s.decidable(card) {
+		if card, ok := s.card(p.Handle); !ok || (!s.decidable(card) && card.Batch == "" && !card.Joinable) {
 			out = append(out, p.ID)
 		}
 	}
@@ -214,6 +216,9 @@ func (p *Planner) enqueue(ctx context.Context, s snapshot, planned []plannedPost
 // enqueueAll creates the cards, queues the posts and marks Home tabs as stale. A crash between the two writes leaves
 // cards without posts, and the retry reuses those cards.
 func (p *Planner) enqueueAll(ctx context.Context, all []outboxUpdate) error {
+	if err := p.joinBatches(ctx, all); err != nil {
+		return err
+	}
 	var fresh []db.NewCard
 	for _, o := range all {
 		for _, w := range o.posts {
@@ -229,18 +234,29 @@ func (p *Planner) enqueueAll(ctx context.Context, all []outboxUpdate) error {
 	updates := make([]db.Owed, 0, len(all))
 	some := false
 	for _, o := range all {
-		posts := make([]db.Post, 0, len(o.posts))
-		for _, w := range o.posts {
-			if w.card != nil {
-				w.handle, cards = cards[0].Handle, cards[1:]
-			}
-			posts = append(posts, db.Post{
-				Name: w.name, TicketID: o.snapshot.ticket.ID, Seq: w.seq, Kind: w.kind, Handle: w.handle,
-				Destination: w.destination, Priority: w.priority,
-			})
+		update := db.Owed{TicketID: o.snapshot.ticket.ID, Version: o.version, Homes: o.snapshot.homeTabPeople(), Over: o.obsolete}
+		if o.version > 0 {
+			update.Batches = o.snapshot.batches()
 		}
-		some = some || len(posts) > 0
-		updates = append(updates, db.Owed{TicketID: o.snapshot.ticket.ID, Version: o.version, Posts: posts, Homes: o.snapshot.homeTabPeople(), Over: o.obsolete})
+		for _, w := range o.posts {
+			var card db.Card
+			if w.card != nil {
+				card, cards = cards[0], cards[1:]
+				w.handle = card.Handle
+			}
+			posts := []db.Post{{
+				Name: w.name, TicketID: o.snapshot.ticket.ID, Seq: w.seq, Kind: w.kind, Handle: w.handle,
+				Destination: w.destination, Priority: w.priority, DueAt: w.due,
+			}}
+			if card.Batch != "" {
+				if posts, err = p.batchPost(ctx, o.snapshot, card, posts[0]); err != nil {
+					return err
+				}
+			}
+			update.Posts = append(update.Posts, posts...)
+		}
+		some = some || len(update.Posts) > 0
+		updates = append(updates, update)
 	}
 	if err := p.store.Owe(ctx, updates...); err != nil {
 		return err

@@ -55,12 +55,18 @@ func (p *Planner) Card(ctx context.Context, card db.Card) (Outgoing, error) {
 	if card.Kind == db.CardAnswer {
 		return p.answerCard(ctx, s, card)
 	}
+	version := s.ticket.Version
+	if current, _ := s.card(card.Handle); current.Batch != "" {
+		card, version = current, current.Desired
+	}
 	var undeliverable *Undeliverable
 	switch err := p.checkChannel(ctx, db.Post{Destination: card.PostedTo}); {
 	case errors.As(err, &undeliverable): // the channel was shared after the card was posted
-		return Outgoing{Message: slack.Elsewhere(), Version: s.ticket.Version, Priority: updatePriority(s.ticket), Plain: slack.Elsewhere}, nil
+		return Outgoing{Message: slack.Elsewhere(), Version: version, Priority: updatePriority(s.ticket), Plain: slack.Elsewhere}, nil
 	case err != nil:
 		return Outgoing{}, err
+	case card.Batch != "":
+		return p.batchMessage(ctx, s, card)
 	}
 	return p.stageCard(ctx, s, card)
 }
@@ -103,7 +109,18 @@ func updatePriority(t approvals.Ticket) int {
 // cardPost renders a card for posting. The post is obsolete if the stage is already decided.
 func (p *Planner) cardPost(ctx context.Context, s snapshot, post db.Post) (Outgoing, error) {
 	card, ok := s.card(post.Handle)
-	if !ok || !s.decidable(card) || s.postedByAnother(post, card) {
+	switch {
+	case !ok:
+		return Outgoing{}, ErrOver
+	case card.Batch != "" || card.Joinable:
+		return p.batchCardPost(ctx, s, card, post)
+	}
+	return p.loneCardPost(ctx, s, card, post)
+}
+
+// loneCardPost is cardPost for a card that has a message to itself.
+func (p *Planner) loneCardPost(ctx context.Context, s snapshot, card db.Card, post db.Post) (Outgoing, error) {
+	if !s.decidable(card) || s.postedByAnother(post, card) {
 		return Outgoing{}, ErrOver
 	}
 	if card.SlackUser != "" && !s.awaits(card.SlackUser) {

@@ -38,6 +38,9 @@ func (p *Planner) notePost(ctx context.Context, s snapshot, post db.Post) (Outgo
 	if err != nil {
 		return Outgoing{}, err
 	}
+	if s.sharedNote(card, e) != "" {
+		return p.batchNotePost(ctx, s, card, e, post)
+	}
 	if card.TS != "" && isGrantEvent(e) {
 		return p.grantNotePost(ctx, s, card, e, post)
 	}

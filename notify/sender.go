@@ -48,6 +48,9 @@ type Outgoing struct {
 	Priority int
 	// Plain renders the message to send if Slack rejects the blocks. Nil: only the text is sent.
 	Plain func() slack.Message
+
+	// batch is set if the message is shared by a batch. Version is then the batch's revision.
+	batch *batchContent
 }
 
 // SenderConfig configures a [Sender].

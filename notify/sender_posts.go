@@ -66,6 +66,7 @@ func (s *Sender) post(ctx context.Context, due db.Post) (called bool) {
 	}
 	crashpoint.Hit("outbox.posted")
 	s.recordPost(ctx, p, db.Shown{Channel: ref.Channel, TS: ref.TS, Version: out.Version, Rendered: hash})
+	s.logPostError(ctx, "record the tickets of a batch", p, s.recordShared(ctx, out, ref.Channel, ref.TS))
 	s.reopenChannel(ctx, ref.Channel)
 	return true
 }
@@ -170,10 +171,14 @@ func plainOf(out Outgoing) slack.Message {
 // is reconciled later.
 func (s *Sender) recordPost(ctx context.Context, p db.Post, at db.Shown) {
 	card, err := s.cardOf(ctx, p)
+	version := at.Version
+	if card.Batch != "" {
+		version = 0 // schedules an update, which records the batch's other tickets if this process stops before it can
+	}
 	if err == nil {
 		err = s.persist(ctx, func() error {
 			return s.store.SentPost(ctx, p, at, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-				return t.Notified(s.c.Name, approvals.Card{Stage: card.Stage, Channel: at.Channel, TS: at.TS, Version: at.Version}, now)
+				return t.Notified(s.c.Name, approvals.Card{Stage: card.Stage, Channel: at.Channel, TS: at.TS, Version: version}, now)
 			})
 		})
 	}

@@ -79,8 +79,14 @@ func (s *Sender) recordUpdate(ctx context.Context, p db.Place, out Outgoing, has
 	switch {
 	case err == nil:
 		crashpoint.Hit("card.updated")
+		if !p.Copy {
+			if err = s.recordShared(ctx, out, p.Channel, p.TS); err != nil {
+				err = errors.Join(err, s.store.PlaceLater(ctx, p, backoff(p.Attempts)))
+				break
+			}
+		}
 		err = s.persist(ctx, func() error { return s.store.PlaceShown(ctx, p, out.Version, hash) })
-	case errors.As(err, &e) && e.Code == "message_not_found" && out.Keep && !p.Copy:
+	case errors.As(err, &e) && e.Class == slack.Permanent && needsRepost(p, out, e.Code):
 		err = s.repost(ctx, p)
 	case errors.As(err, &e) && e.Class == slack.Permanent:
 		s.log.WarnContext(ctx, "Slack refuses to update a card; it will not be retried", slog.String("ticket_id", p.Card.TicketID),

@@ -10,16 +10,21 @@ import (
 
 // plannerStore is the part of [db.Store] that a Planner uses. It cannot change a ticket.
 type plannerStore interface {
+	BatchCards(ctx context.Context, batch string) ([]db.Card, error)
+	CardByHandle(ctx context.Context, handle string) (db.Card, error)
 	Checkpoint() string
+	CloseBatch(ctx context.Context, handle, failure string) error
 	Deliveries(ctx context.Context, f db.DeliveryFilter) ([]db.Delivery, error)
 	EndpointByID(ctx context.Context, id string) (db.Endpoint, error)
 	Events(ctx context.Context, ref db.Ref, after int64, limit int) ([]approvals.Event, error)
 	Happened(ctx context.Context, wanted []approvals.Notify) ([]approvals.Event, error)
+	JoinBatches(ctx context.Context, all []db.BatchCard) error
 	LogTroubles(ctx context.Context) ([]db.Trouble, error)
 	Messages(ctx context.Context, ticketIDs []string) (cards map[string][]db.Card, posts map[string][]db.Post, err error)
 	MoveConversation(ctx context.Context, before, after string) error
 	Moved(t approvals.Ticket, upstream string) bool
 	OpenCardsIn(ctx context.Context, conversation string, limit int) ([]db.Card, error)
+	Outlines(ctx context.Context, ids []string) ([]approvals.Ticket, error)
 	Owe(ctx context.Context, all ...db.Owed) error
 	PrepareCards(ctx context.Context, all []db.NewCard) ([]db.Card, error)
 	QueuePosts(ctx context.Context, posts []db.Post) error
@@ -54,4 +59,5 @@ type senderStore interface {
 	RepostCard(ctx context.Context, p db.Place, again db.Post) error
 	ReturnPost(ctx context.Context, p db.Post, state db.PostState, wait time.Duration, reason string) error
 	SentPost(ctx context.Context, p db.Post, at db.Shown, record db.Decide) error
+	SharedCardShown(ctx context.Context, card db.Card, channel, ts string, record db.Decide) error
 }

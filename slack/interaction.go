@@ -69,9 +69,9 @@ const (
 // InputOf returns the block id of a modal's main input, or "" for an unknown callback id.
 func InputOf(callbackID string) string {
 	switch callbackID {
-	case CallbackDeny:
+	case CallbackDeny, ActionDenyBatch:
 		return ReasonBlock
-	case CallbackApprove, CallbackBreakGlass:
+	case CallbackApprove, CallbackBreakGlass, ActionApproveBatch:
 		return CommentBlock
 	case CallbackAsk:
 		return QuestionBlock

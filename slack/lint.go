@@ -196,6 +196,10 @@ func (l *linter) actions(b *slackgo.ActionBlock) {
 			l.menu(menu)
 			continue
 		}
+		if boxes, ok := e.(*slackgo.CheckboxGroupsBlockElement); ok {
+			l.checkboxes(boxes)
+			continue
+		}
 		button, ok := e.(*slackgo.ButtonBlockElement)
 		if !ok {
 			l.fail("actions hold something other than buttons")

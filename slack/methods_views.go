@@ -29,6 +29,15 @@ func (c *Client) UpdateView(ctx context.Context, viewID, hash string, view slack
 	return c.view(ctx, method, args, view)
 }
 
+// PushView opens a modal on top of the one in which the user clicked (views.push; no scope).
+func (c *Client) PushView(ctx context.Context, triggerID string, view slackgo.ModalViewRequest) error {
+	const method = "views.push"
+	if err := LintModal(view); err != nil {
+		return c.failed(ctx, refusedHere(method, fmt.Errorf("modal breaks block kit limits: %w", err)))
+	}
+	return c.view(ctx, method, map[string]any{"trigger_id": triggerID, "view": view}, view)
+}
+
 // PublishHome replaces a user's Home tab (views.publish; no scope). It is idempotent.
 func (c *Client) PublishHome(ctx context.Context, user string, view slackgo.HomeTabViewRequest) error {
 	const method = "views.publish"

@@ -52,6 +52,9 @@ type payload struct {
 				Chosen struct {
 					Value string `json:"value"`
 				} `json:"selected_option"`
+				Checked []struct {
+					Value string `json:"value"`
+				} `json:"selected_options"`
 			} `json:"values"`
 		} `json:"state"`
 	} `json:"view"`
@@ -120,6 +123,10 @@ func (p payload) click() (Interaction, error) {
 	}
 	out := p.common()
 	action, value := p.Actions[0].ActionID, p.Actions[0].Value
+	if action == ActionSelect {
+		out.ActionID = action
+		return out, nil
+	}
 	if action == actionMenu {
 		action, value = parseOption(p.Actions[0].Option.Value)
 	}
@@ -140,7 +147,8 @@ func (p payload) click() (Interaction, error) {
 	return out, nil
 }
 
-// clickInView parses a click in a modal or on a Home tab. A button in a modal must carry the same handle as the modal.
+// clickInView parses a click in a modal or on a Home tab. A button in a modal must carry the same handle as the modal,
+// except in the list of a batch.
 func (p payload) clickInView(out Interaction) (Interaction, error) {
 	if p.View == nil || p.View.ID == "" || (p.Container.ViewID != "" && p.Container.ViewID != p.View.ID) {
 		return Interaction{}, malformed("no view, or two different ones")
@@ -153,7 +161,7 @@ func (p payload) clickInView(out Interaction) (Interaction, error) {
 		if err != nil {
 			return Interaction{}, err
 		}
-		if carried != p.Actions[0].Value {
+		if carried != p.Actions[0].Value && !isList(p.View.CallbackID) {
 			return Interaction{}, malformed("two different handles")
 		}
 	}
@@ -183,10 +191,13 @@ func (p payload) state() ModalState {
 	for block, actions := range p.View.State.Values {
 		out.State[block] = map[string]string{}
 		for action, typed := range actions {
-			if typed.Value != nil {
+			switch {
+			case typed.Value != nil:
 				out.State[block][action] = *typed.Value
-			} else if typed.Chosen.Value != "" {
+			case typed.Chosen.Value != "":
 				out.State[block][action] = typed.Chosen.Value
+			case len(typed.Checked) == 1:
+				out.State[block][action] = typed.Checked[0].Value
 			}
 		}
 	}

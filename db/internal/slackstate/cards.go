@@ -53,9 +53,14 @@ type Card struct {
 	Rendered string
 	// Frozen is the reason why the message can no longer be updated, or empty.
 	Frozen string
+	// Batch is the handle of the first card of the batch whose message shows this card, or empty. For that first card,
+	// Shown and Desired count the changes of the whole batch.
+	Batch string
+	// Joinable is true while other cards may join this card's message.
+	Joinable bool
 }
 
-const cardColumns = `handle, ticket_id, stage, kind, slack_user, channel, digest, posted_to, ts, shown, desired, rendered, frozen`
+const cardColumns = `handle, ticket_id, stage, kind, slack_user, channel, digest, posted_to, ts, shown, desired, rendered, frozen, batch, batch_key <> ''`
 
 // prefixed qualifies a list of columns with the alias c.
 func prefixed(columns string) string { return "c." + strings.ReplaceAll(columns, ", ", ", c.") }
@@ -63,7 +68,7 @@ func prefixed(columns string) string { return "c." + strings.ReplaceAll(columns,
 func (c *Card) targets() []any {
 	return []any{
 		&c.Handle, &c.TicketID, &c.Stage, &c.Kind, &c.SlackUser, &c.Channel, &c.Digest, &c.PostedTo, &c.TS,
-		&c.Shown, &c.Desired, &c.Rendered, &c.Frozen,
+		&c.Shown, &c.Desired, &c.Rendered, &c.Frozen, &c.Batch, &c.Joinable,
 	}
 }
 
@@ -165,18 +170,20 @@ func (s *Store) WantCards(ctx context.Context, ticketID string, version int64) e
 }
 
 func queueCardUpdates(b *pgx.Batch, all []Owed) {
-	var ids []string
+	var ids, batches []string
 	var versions []int64
 	for _, o := range all {
+		batches = append(batches, o.Batches...)
 		if o.Version > 0 {
 			ids, versions = append(ids, o.TicketID), append(versions, o.Version)
 		}
 	}
+	queueBatchUpdates(b, slices.Compact(slices.Sorted(slices.Values(batches))))
 	if len(ids) == 0 {
 		return
 	}
 	b.Queue(`UPDATE cards c SET desired = w.version, due_at = clock_timestamp() FROM unnest($1::text[], $2::bigint[]) AS w(id, version)
-		WHERE c.ticket_id = w.id AND c.desired < w.version`, ids, versions)
+		WHERE c.ticket_id = w.id AND c.desired < w.version AND c.batch = ''`, ids, versions)
 	b.Queue(`UPDATE card_copies k SET desired = w.version, due_at = clock_timestamp()
 		FROM unnest($1::text[], $2::bigint[]) AS w(id, version) JOIN cards c ON c.ticket_id = w.id
 		WHERE c.handle = k.handle AND k.desired < w.version`, ids, versions)

@@ -34,7 +34,7 @@ func (s *Store) DoubtCards(ctx context.Context, idle time.Duration, limit int) e
 	_, err := s.pool.Exec(ctx, `UPDATE cards SET due_at = clock_timestamp(), desired = greatest(desired, 1), shown = least(shown, greatest(desired, 1) - 1)
 		WHERE handle IN (SELECT handle FROM cards
 			WHERE (ticket_id, stage) IN (SELECT id, stage FROM tickets WHERE state IN ('pending', 'needs_info') ORDER BY expires_at, id LIMIT $3)
-			AND kind = 'card' AND slack_user = '' AND ts <> '' AND frozen = '' AND desired <= shown AND due_at < clock_timestamp() - $1::interval
+			AND kind = 'card' AND batch IN ('', handle) AND slack_user = '' AND ts <> '' AND frozen = '' AND desired <= shown AND due_at < clock_timestamp() - $1::interval
 			ORDER BY due_at LIMIT $2)`, idle, limit, maxRecheckedTickets)
 	if err != nil {
 		return pg.Classify(fmt.Errorf("schedule card rechecks: %w", err))

@@ -122,6 +122,8 @@ type Owed struct {
 	Homes []string
 	// Over lists obsolete posts. Those that were never claimed are dropped. The sender handles the others.
 	Over []uuid.UUID
+	// Batches lists the batches whose messages are out of date; see [Card.Batch].
+	Batches []string
 }
 
 // Pointless is the Reason of a post that was dropped as obsolete.

@@ -40,7 +40,9 @@ func (s *Store) readNotified(ctx context.Context, places []string) (map[string]N
 			coalesce((SELECT value -> 'open' = 'true' FROM slack_state WHERE name = $2), false), statement_timestamp()
 		FROM unnest($1::text[]) WITH ORDINALITY AS w (place, n) LEFT JOIN tickets t ON t.id = split_part(w.place, '/', 1)
 		LEFT JOIN LATERAL (SELECT o.state, o.done_at, o.created_at, o.reason FROM slack_outbox o WHERE o.ticket_id = t.id AND o.kind = 'card'
-			AND (SELECT c.stage FROM cards c WHERE c.handle = o.handle) = split_part(w.place, '/', 2)::int OFFSET 0) m ON true`, places, senderTask)
+			AND (SELECT c.stage FROM cards c WHERE c.handle = o.handle) = split_part(w.place, '/', 2)::int
+			UNION ALL SELECT CASE WHEN c.ts <> '' THEN 'sent' WHEN c.frozen <> '' THEN 'dead' ELSE 'queued' END, NULL, c.created_at, c.frozen
+			FROM cards c WHERE c.ticket_id = t.id AND c.stage = split_part(w.place, '/', 2)::int AND c.batch NOT IN ('', c.handle) OFFSET 0) m ON true`, places, senderTask)
 	if err != nil {
 		return nil, fmt.Errorf("count the messages about %d tickets: %w", len(places), err)
 	}

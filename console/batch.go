@@ -1,0 +1,195 @@
+package console
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"countersign/approvals"
+	"countersign/db"
+	"countersign/internal/amounts"
+	"countersign/slack"
+)
+
+// maxBatchRows bounds the rows of one batch in the inbox, and maxBatches the batches that are listed with checkboxes.
+const maxBatchRows, maxBatches = 50, 5
+
+// batchList is the tickets of one caller that wait for the visitor at the same stage of a rule.
+type batchList struct {
+	Caller, Rule string
+	// Count and Totals cover all these tickets. Rows are the largest of them.
+	Count   int
+	Totals  []string
+	Without int
+	Rows    []batchRow
+}
+
+// batchRow is a ticket with a checkbox.
+type batchRow struct {
+	ID, Title, Notice string
+	Lines             []string
+	// Value is what the checkbox submits: the ticket, its stage, its digest and the row's proof.
+	Value      string
+	Approvable bool
+}
+
+// batchResult is the outcome of a decision on a list.
+type batchResult struct {
+	Notice, Trouble string
+	// Refused says for each ticket why the decision did not count.
+	Refused map[string]string
+	// Comment and Selected restore a form that must be corrected. Selected is nil otherwise.
+	Comment  string
+	Selected []string
+}
+
+// Checked reports whether a row's checkbox starts selected. After a decision, none does: the visitor left those out.
+func (r batchResult) Checked(row batchRow) bool {
+	if r.Notice != "" || r.Trouble != "" {
+		return slices.Contains(r.Selected, row.Value)
+	}
+	return row.Approvable
+}
+
+// splitBatches takes the batches out of the waiting tickets, and returns the other tickets too.
+func (v *visit) splitBatches(ctx context.Context, waiting []approvals.Ticket) (lists []batchList, rest []approvals.Ticket, err error) {
+	groups := make(map[string][]approvals.Ticket)
+	keyOf := func(t approvals.Ticket) string { return fmt.Sprintf("%q %q %d", t.Caller, t.Plan.Rule, t.Stage) }
+	for _, t := range waiting {
+		if v.config.Batches(t) {
+			groups[keyOf(t)] = append(groups[keyOf(t)], t)
+		}
+	}
+	listed := make(map[string]bool)
+	for _, t := range waiting {
+		key := keyOf(t)
+		if len(groups[key]) > 1 && !listed[key] && len(lists) < maxBatches {
+			list, err := v.batchList(ctx, groups[key])
+			if err != nil {
+				return nil, nil, err
+			}
+			listed[key], lists = true, append(lists, list)
+		}
+		if !listed[key] || !v.config.Batches(t) {
+			rest = append(rest, t)
+		}
+	}
+	return lists, rest, nil
+}
+
+func (v *visit) batchList(ctx context.Context, outlines []approvals.Ticket) (batchList, error) {
+	amounts.Sort(outlines)
+	list := batchList{Caller: outlines[0].Caller, Rule: outlines[0].Plan.Rule, Count: len(outlines)}
+	list.Totals, list.Without = amounts.Totals(outlines)
+	var ids []string
+	for _, t := range outlines[:min(len(outlines), maxBatchRows)] {
+		ids = append(ids, t.ID)
+	}
+	tickets, err := v.c.Store.TicketsByID(ctx, ids)
+	amounts.Sort(tickets)
+	for _, t := range tickets {
+		row := slack.NewRow(v.view(t))
+		lines, notice := row.Lines()
+		list.Rows = append(list.Rows, batchRow{
+			ID: t.ID, Title: row.Title, Lines: lines, Notice: notice, Approvable: row.Approvable,
+			Value: fmt.Sprintf("%s %d %s %s", t.ID, t.Stage, t.Digest, row.Proof()),
+		})
+	}
+	return list, err
+}
+
+// selection is a parsed checkbox value.
+type selection struct {
+	stage         int
+	digest, proof string
+}
+
+// selections returns the selected rows of the form, by ticket.
+func (v *visit) selections() (map[string]selection, error) {
+	out := make(map[string]selection)
+	for _, value := range v.r.PostForm["row"] {
+		var id string
+		var s selection
+		if _, err := fmt.Sscanf(value, "%s %d %s %s", &id, &s.stage, &s.digest, &s.proof); err != nil || !approvals.ValidTicketID(id) || len(out) == maxBatchRows {
+			return nil, &approvals.Error{Code: approvals.CodeInvalid, Message: "the selection is not valid; reload the inbox and select again"}
+		}
+		out[id] = s
+	}
+	return out, nil
+}
+
+// decideBatch makes one decision for each selected ticket, and shows the inbox with the result.
+func (v *visit) decideBatch() error {
+	verdict := approvals.Verdict(v.r.PostFormValue("verdict"))
+	selected, err := v.selections()
+	switch {
+	case err != nil:
+		return err
+	case verdict != approvals.Approve && verdict != approvals.Deny:
+		return &approvals.Error{Code: approvals.CodeInvalid, Message: "choose Approve selected or Deny selected"}
+	case len(selected) == 0:
+		return v.showInbox(http.StatusBadRequest, batchResult{Trouble: "Select at least one call.", Comment: v.typed("comment")})
+	}
+	ids := slices.Sorted(maps.Keys(selected))
+	errs := make([]error, len(ids))
+	var all sync.WaitGroup
+	for i, id := range ids {
+		d := approvals.Decision{Person: v.name, Verdict: verdict, Comment: v.typed("comment"), Stage: selected[id].stage, Digest: selected[id].digest}
+		all.Go(func() { errs[i] = v.decideRow(id, d, selected[id].proof) })
+	}
+	all.Wait()
+	return v.showDecided(verdict, ids, errs)
+}
+
+// decideRow stores the row that the visitor saw, and applies their verdict to its ticket.
+func (v *visit) decideRow(id string, d approvals.Decision, proof string) error {
+	t, err := v.c.Store.Ticket(v.ctx(), db.Ref{ID: id})
+	switch {
+	case errors.Is(err, &approvals.Error{Code: approvals.CodeNotFound}), err == nil && !v.sees(t):
+		return &approvals.Error{Code: approvals.CodeNotFound, Message: "there is no such ticket"}
+	case err != nil:
+		return err
+	}
+	if row := slack.NewRow(v.view(t)); row.Proof() == proof && t.State.Open() {
+		if d.Rendered, err = v.c.Store.KeepRendering(v.ctx(), id, row.Message().JSON()); err != nil {
+			return err
+		}
+	}
+	_, err = v.c.Store.Advance(v.ctx(), db.Ref{ID: id}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		view := v.view(t)
+		view.Now = now
+		return slack.NewRow(view).Decide(v.actor(), d, proof)
+	})
+	return err
+}
+
+// showDecided shows the inbox with the results of the decisions on the tickets ids.
+func (v *visit) showDecided(verdict approvals.Verdict, ids []string, errs []error) error {
+	result, status := batchResult{Refused: make(map[string]string)}, http.StatusOK
+	for i, err := range errs {
+		refusal, ok := errors.AsType[*approvals.Error](err)
+		switch {
+		case ok && correctable(err):
+			result.Trouble, status = "Not counted: "+refusal.Message+".", http.StatusBadRequest
+			result.Comment, result.Selected = v.typed("comment"), v.r.PostForm["row"]
+		case ok:
+			result.Refused[ids[i]], status = refusal.Message, http.StatusConflict
+		case err != nil:
+			return err
+		}
+	}
+	if len(result.Refused) > 0 {
+		result.Trouble = strings.TrimSpace(result.Trouble + " Your decision was not counted for these calls:")
+	}
+	if counted := len(slices.DeleteFunc(errs, func(err error) bool { return err != nil })); counted > 0 {
+		word := map[approvals.Verdict]string{approvals.Approve: "approval", approvals.Deny: "denial"}[verdict]
+		result.Notice = fmt.Sprintf("Your %s is counted for %d of %d selected.", word, counted, len(ids))
+	}
+	return v.showInbox(status, result)
+}

@@ -1,0 +1,164 @@
+package interact
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+	"unicode/utf8"
+
+	"countersign/approvals"
+	"countersign/db"
+	"countersign/slack"
+)
+
+// batchVerdicts maps the buttons of a batch's message, and their lists, to verdicts.
+var batchVerdicts = map[string]approvals.Verdict{slack.ActionApproveBatch: approvals.Approve, slack.ActionDenyBatch: approvals.Deny}
+
+// rowActions are the actions that a list offers for one ticket. Each opens a dialog.
+var rowActions = []string{slack.ActionView, slack.ActionAsk, slack.ActionBreakGlass, slack.ActionSimilar}
+
+// handleBatch opens the list of a batch, or decides on the tickets that were selected in it.
+func (d *Desk) handleBatch(ctx context.Context, p *interaction) error {
+	all, err := d.store.BatchCards(ctx, p.card.Handle)
+	if err != nil {
+		return err
+	}
+	cards := make(map[string]db.Card, len(all)) // by ticket
+	selected := p.Selected()
+	for _, c := range all {
+		if p.Type == slack.BlockActions || selected[c.Handle] != "" {
+			cards[c.TicketID] = c
+		}
+	}
+	if p.Type == slack.BlockActions {
+		return d.openList(ctx, p, cards)
+	}
+	if len(cards) == 0 {
+		return &approvals.Error{Code: approvals.CodeInvalid, Message: "please select at least one call"}
+	}
+	return d.decideSelected(ctx, p, cards, selected)
+}
+
+// forCard returns a copy of the interaction that concerns another card of the batch.
+func (p *interaction) forCard(card db.Card, now time.Time) *interaction {
+	own := *p
+	own.card, own.now = card, now
+	return &own
+}
+
+// openList lists the tickets that wait for the user, largest first.
+func (d *Desk) openList(ctx context.Context, p *interaction, cards map[string]db.Card) error {
+	p.now = d.c.Now()
+	outlines, err := d.store.Outlines(ctx, slices.Collect(maps.Keys(cards)))
+	if err != nil {
+		return err
+	}
+	first := d.view(p, p.ticket)
+	var ids []string
+	for _, t := range (slack.Batch{First: first, Tickets: outlines}).Waiting() {
+		if slices.Contains(t.WaitingFor(p.dir.At(p.now)), p.actor.Name) {
+			ids = append(ids, t.ID)
+		}
+	}
+	if len(ids) == 0 {
+		p.refusal = &approvals.Error{Code: approvals.CodeNotApprover, Message: "no call of the batch is waiting for this person"}
+		p.userText = "None of these calls is waiting for your decision."
+		_, err := d.advance(ctx, p, nil)
+		return err
+	}
+	tickets, err := d.store.TicketsByID(ctx, ids[:min(len(ids), slack.MaxRows)])
+	if err != nil {
+		return err
+	}
+	rows := make([]slack.Row, len(tickets))
+	for _, t := range tickets {
+		rows[slices.Index(ids, t.ID)] = slack.NewRow(d.view(p.forCard(cards[t.ID], p.now), t))
+	}
+	return d.openModal(ctx, p, slack.List(first, p.ActionID, rows, len(ids)), nil)
+}
+
+// decideSelected makes one decision for each selected ticket, each in that ticket's own transition. If it fails part of
+// the way, the stored request is retried and the decisions that were made are skipped.
+func (d *Desk) decideSelected(ctx context.Context, p *interaction, cards map[string]db.Card, proofs map[string]string) error {
+	tickets, err := d.store.TicketsByID(ctx, slices.Collect(maps.Keys(cards)))
+	if err != nil {
+		return err
+	}
+	if err := p.checkReason(tickets); err != nil {
+		return err
+	}
+	if p.identity = d.resolveUser(ctx, p.User, d.lookupTimeout(p), factsNeededForAll(tickets, p.dir)); p.refusal != nil {
+		_, err := d.advance(ctx, p, nil)
+		return err
+	}
+	errs := make([]error, len(tickets))
+	var all sync.WaitGroup
+	for i, t := range tickets {
+		card := cards[t.ID]
+		all.Go(func() { errs[i] = d.decideRow(ctx, p.forCard(card, d.c.Now()), t, proofs[card.Handle]) })
+	}
+	all.Wait()
+	return p.reportRefusals(errs)
+}
+
+// checkReason requires a reason for a denial if any of the tickets needs one.
+func (p *interaction) checkReason(tickets []approvals.Ticket) error {
+	required := slices.ContainsFunc(tickets, func(t approvals.Ticket) bool { return slack.CommentRequired(t, p.card.Stage, approvals.Deny) })
+	if p.action() != slack.ActionDenyBatch || !required || utf8.RuneCountInString(strings.TrimSpace(p.Typed())) >= slack.MinTyped {
+		return nil
+	}
+	return &approvals.Error{Code: approvals.CodeInvalid, Message: fmt.Sprintf("please give a reason of at least %d characters", slack.MinTyped)}
+}
+
+// decideRow stores the row that the user saw, and applies their verdict to its ticket.
+func (d *Desk) decideRow(ctx context.Context, p *interaction, t approvals.Ticket, proof string) (err error) {
+	decision := p.decision(batchVerdicts[p.action()], strings.TrimSpace(p.Typed()))
+	decision.Rendered = ""
+	if row := slack.NewRow(d.view(p, t)); row.Proof() == proof && t.State.Open() {
+		if decision.Rendered, err = d.store.KeepRendering(ctx, t.ID, row.Message().JSON()); err != nil {
+			return err
+		}
+	}
+	_, err = d.store.Advance(ctx, db.Ref{ID: t.ID}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		return slack.NewRow(d.view(p.forCard(p.card, now), t)).Decide(p.actor, decision, proof)
+	})
+	return err
+}
+
+// reportRefusals returns nil if every decision counted, an error to retry, or a refusal whose text says what counted.
+func (p *interaction) reportRefusals(errs []error) error {
+	reasons := make(map[string]int)
+	refused := 0
+	for _, err := range errs {
+		if refusal, ok := errors.AsType[*approvals.Error](err); ok {
+			refused++
+			reasons[refusal.Message]++
+		} else if err != nil {
+			return err
+		}
+	}
+	if refused == 0 {
+		return nil
+	}
+	p.userText = fmt.Sprintf("Your decision was counted for %d of the %d selected calls. It was not counted for the others:", len(errs)-refused, len(errs))
+	for _, reason := range slices.Sorted(maps.Keys(reasons)) {
+		p.userText += fmt.Sprintf("\n• %d × %s", reasons[reason], reason)
+	}
+	return &approvals.Error{Code: approvals.CodeConflict, Message: "some of the selected calls were refused"}
+}
+
+// factsNeededForAll is factsNeeded for several tickets.
+func factsNeededForAll(tickets []approvals.Ticket, dir approvals.Directory) (need FreshNeed) {
+	for _, t := range tickets {
+		one := factsNeeded(t, dir)
+		need.Users, need.Groups = append(need.Users, one.Users...), append(need.Groups, one.Groups...)
+	}
+	slices.Sort(need.Users)
+	slices.Sort(need.Groups)
+	return FreshNeed{Users: slices.Compact(need.Users), Groups: slices.Compact(need.Groups)}
+}

@@ -1,0 +1,161 @@
+package notify
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"countersign/approvals"
+	"countersign/db"
+)
+
+// The tickets of a batch plan their messages one by one. They give a shared message the same name, so the outbox keeps
+// one. The name ends in a period of time, so that a later event gets a new message.
+const (
+	batchPrefix = "batch/"
+	// notePeriod is the period of a batch's thread notes. For reminders, it is the stage's interval.
+	notePeriod = 5 * time.Minute
+	// outcomePeriod is the period of a batch's outcome messages. They are sent outcomeDelay after its end, so that the
+	// transactions of that period have committed.
+	outcomePeriod, outcomeDelay = 20 * time.Second, 3 * time.Second
+)
+
+// joinBatches creates the planned cards of batched tickets, each in its batch.
+func (p *Planner) joinBatches(ctx context.Context, all []outboxUpdate) error {
+	var cards []db.BatchCard
+	config := p.c.Policy()
+	for _, o := range all {
+		t := o.snapshot.ticket
+		for _, w := range o.posts {
+			if w.kind != db.PostCard || w.card == nil || !config.Batches(t) {
+				continue
+			}
+			key := sha256.Sum256(fmt.Appendf(nil, "%q %q %d %q", t.Caller, t.Plan.Rule, w.card.Stage, w.card.Channel))
+			cards = append(cards, db.BatchCard{Card: *w.card, Key: hex.EncodeToString(key[:]), Post: db.Post{
+				Name: w.name, TicketID: t.ID, Kind: w.kind, Destination: w.destination, Priority: w.priority,
+			}})
+		}
+	}
+	if len(cards) == 0 {
+		return nil
+	}
+	defer p.c.Wake()
+	return p.store.JoinBatches(ctx, cards)
+}
+
+// batchPost returns what to queue in place of the post of a batched card. That is nothing, because the batch has its
+// post, unless Slack rejected it. Then all its cards share one retry.
+func (p *Planner) batchPost(ctx context.Context, s snapshot, card db.Card, post db.Post) ([]db.Post, error) {
+	known, ok := s.card(card.Handle)
+	if !ok || s.live(known) {
+		return nil, nil
+	}
+	first, err := p.store.CardByHandle(ctx, card.Batch)
+	if err != nil {
+		return nil, err
+	}
+	post.Name = fmt.Sprintf("%s%s/retry/%d", batchPrefix, first.Handle, p.c.Now().Truncate(notePeriod).Unix())
+	post.TicketID, post.Handle = first.TicketID, first.Handle
+	return []db.Post{post}, nil
+}
+
+// batches returns the batches whose messages show the ticket.
+func (s snapshot) batches() (out []string) {
+	for _, c := range s.cards {
+		if c.Batch != "" {
+			out = append(out, c.Batch)
+		}
+	}
+	return out
+}
+
+// sharedNote returns the name of the note that stands for an event on all tickets of a card's batch. It returns "" if
+// the card is not in a batch, or the event concerns one ticket.
+func (s snapshot) sharedNote(card db.Card, e approvals.Event) string {
+	if card.Batch == "" {
+		return ""
+	}
+	switch e.Type { //nolint:exhaustive // the others concern one ticket
+	case approvals.EventReminded:
+		period := max(s.ticket.Plan.Stages[card.Stage].RemindEvery, time.Second)
+		return fmt.Sprintf("%s%s/%s/%d", batchPrefix, card.Batch, e.Type, e.At.Truncate(period).Unix())
+	case approvals.EventEscalated, approvals.EventStalled, approvals.EventReopened, approvals.EventTightened:
+		return fmt.Sprintf("%s%s/%s/%d/%d", batchPrefix, card.Batch, e.Type, e.Data.Number, e.At.Truncate(notePeriod).Unix())
+	}
+	return ""
+}
+
+// outcomeCard returns the batched card with whose tickets this ticket's outcome is reported. An unknown outcome, and its
+// resolution, need attention and get messages of their own.
+func (s snapshot) outcomeCard() (card db.Card, ok bool) {
+	t := s.ticket
+	doubted := fmt.Sprintf("outcome/%s/%s/", t.ID, approvals.OutcomeUnknown)
+	if t.State == approvals.OutcomeUnknown || slices.ContainsFunc(s.posts, func(p db.Post) bool { return strings.HasPrefix(p.Name, doubted) }) {
+		return card, false
+	}
+	for _, c := range s.cards {
+		if c.Batch != "" && c.Stage == lastStage(t) && (!ok || c.Channel < card.Channel) {
+			card, ok = c, true
+		}
+	}
+	return card, ok
+}
+
+// lastStage returns the last stage that a ticket reached.
+func lastStage(t approvals.Ticket) int { return min(t.Stage, len(t.Plan.Stages)-1) }
+
+// sharedOutcome plans the direct message about all tickets of a batch that finished in the same period.
+func sharedOutcome(card db.Card, t approvals.Ticket, slackUser string) plannedPost {
+	period := t.FinishedAt.Truncate(outcomePeriod)
+	return plannedPost{
+		name: fmt.Sprintf("%s%s/outcome/%s/%d", batchPrefix, card.Batch, slackUser, period.Unix()), kind: db.PostOutcome,
+		destination: slackUser, seq: t.Version, priority: priorityFinal, due: period.Add(outcomePeriod + outcomeDelay),
+	}
+}
+
+// batchFallback plans the fallback for every waiting ticket of a batch whose post Slack rejected. It returns false if
+// the card turns out to be alone.
+func (p *Planner) batchFallback(ctx context.Context, post db.Post, reason string, attrs []any) (bool, error) {
+	if err := p.store.CloseBatch(ctx, post.Handle, reason); err != nil {
+		return false, err
+	}
+	cards, err := p.store.BatchCards(ctx, post.Handle)
+	if err != nil || len(cards) == 0 {
+		return false, err
+	}
+	snapshots, err := p.loadSnapshots(ctx, ticketIDs(cards))
+	if err != nil {
+		return false, err
+	}
+	var updates []outboxUpdate
+	stranded := 0
+	for _, card := range cards {
+		s := snapshots[card.TicketID]
+		if s.dead = p.failed.posts; !s.decidable(card) || (card.SlackUser != "" && s.hasOtherCard(card)) {
+			continue
+		}
+		if planned := s.planFallback(card); len(planned) > 0 {
+			updates = append(updates, outboxUpdate{snapshot: s, posts: planned})
+		} else if !s.hasOtherCard(card) {
+			stranded++
+		}
+	}
+	p.log.WarnContext(ctx, "cannot post the message of a batch", append(slices.Clone(attrs), slog.Int("moved", len(updates)))...)
+	if stranded > 0 {
+		p.log.ErrorContext(ctx, "no approver can be reached in Slack; check the stage's channel and the approvers' Slack ids", attrs...)
+	}
+	return true, p.enqueueAll(ctx, updates)
+}
+
+func ticketIDs(cards []db.Card) []string {
+	ids := make([]string, 0, len(cards))
+	for _, c := range cards {
+		ids = append(ids, c.TicketID)
+	}
+	return ids
+}

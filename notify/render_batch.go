@@ -1,0 +1,111 @@
+package notify
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"countersign/approvals"
+	"countersign/db"
+	"countersign/slack"
+)
+
+// batchContent says what a rendered batch message shows.
+type batchContent struct {
+	// open is true if a ticket is waiting.
+	open bool
+	// shared are the cards of the waiting tickets, other than the first card. versions has their tickets' versions.
+	shared   []db.Card
+	versions map[string]int64
+}
+
+// loadBatch reads the batch of a card. s is the snapshot of that card's ticket.
+func (p *Planner) loadBatch(ctx context.Context, s snapshot, card db.Card) (slack.Batch, []db.Card, error) {
+	cards, err := p.store.BatchCards(ctx, card.Batch)
+	if err != nil {
+		return slack.Batch{}, nil, err
+	}
+	tickets, err := p.store.Outlines(ctx, ticketIDs(cards))
+	return slack.Batch{First: p.view(s, card), Tickets: tickets}, cards, err
+}
+
+// batchMessage renders the message of a batch. first must have been read before this call: its revision is then no
+// newer than the content, so no change is missed.
+func (p *Planner) batchMessage(ctx context.Context, s snapshot, first db.Card) (Outgoing, error) {
+	b, cards, err := p.loadBatch(ctx, s, first)
+	if err != nil {
+		return Outgoing{}, err
+	}
+	content := &batchContent{versions: make(map[string]int64)}
+	for _, t := range b.Waiting() {
+		content.open, content.versions[t.ID] = true, t.Version
+	}
+	content.shared = slices.DeleteFunc(cards, func(c db.Card) bool { return !c.Shared() || content.versions[c.TicketID] == 0 })
+	return Outgoing{Message: b.Message(), Version: first.Desired, Priority: priorityProgress, batch: content}, nil
+}
+
+// batchCardPost renders the post of a card that other cards have joined, or may join. Before it drops the post, it closes
+// the batch and looks again, so that a card that joins at that moment is not lost.
+func (p *Planner) batchCardPost(ctx context.Context, s snapshot, card db.Card, post db.Post) (out Outgoing, err error) {
+	switch {
+	case s.postedByAnother(post, card):
+		return Outgoing{}, ErrOver
+	case card.Batch == "":
+		out, err = p.loneCardPost(ctx, s, card, post)
+	default:
+		if out, err = p.batchMessage(ctx, s, card); err == nil && !out.batch.open {
+			err = ErrOver
+		}
+	}
+	if !card.Joinable || !errors.Is(err, ErrOver) {
+		return out, err
+	}
+	if err := p.store.CloseBatch(ctx, card.Handle, ""); err != nil {
+		return Outgoing{}, err
+	}
+	return p.Post(ctx, post)
+}
+
+// batchNotePost renders the note that stands for an event on all tickets of a batch.
+func (p *Planner) batchNotePost(ctx context.Context, s snapshot, card db.Card, e approvals.Event, post db.Post) (Outgoing, error) {
+	first, err := p.store.CardByHandle(ctx, card.Batch)
+	if err != nil {
+		return Outgoing{}, err
+	}
+	b, _, err := p.loadBatch(ctx, s, card)
+	if err != nil {
+		return Outgoing{}, err
+	}
+	relevant := slices.ContainsFunc(b.Waiting(), func(t approvals.Ticket) bool {
+		return card.SlackUser == "" || !isNudge(e) || snapshot{ticket: t, dir: s.dir}.awaits(card.SlackUser)
+	})
+	if first.TS == "" || !relevant {
+		return Outgoing{}, ErrOver
+	}
+	return Outgoing{Message: b.Note(e), ThreadTS: first.TS, Broadcast: e.Type != approvals.EventReminded, Priority: post.Priority}, nil
+}
+
+// batchOutcomePost renders the direct message about the tickets of a batch that finished in one period. It includes only
+// the tickets whose outcome the recipient is told.
+func (p *Planner) batchOutcomePost(ctx context.Context, s snapshot, post db.Post) (Outgoing, error) {
+	card, ok := s.outcomeCard()
+	if !ok {
+		return Outgoing{}, ErrOver
+	}
+	b, _, err := p.loadBatch(ctx, s, card)
+	if err != nil {
+		return Outgoing{}, err
+	}
+	b.Tickets = slices.DeleteFunc(b.Tickets, func(t approvals.Ticket) bool {
+		recipients := snapshot{ticket: t, dir: s.dir, slack: s.slack}.outcomeRecipients()
+		return t.State == approvals.OutcomeUnknown || lastStage(t) != card.Stage || !slices.Contains(recipients, post.Destination) ||
+			sharedOutcome(card, t, post.Destination).name != post.Name
+	})
+	switch {
+	case len(b.Tickets) == 0:
+		return Outgoing{}, ErrOver
+	case len(b.Tickets) == 1 && b.Tickets[0].ID == s.ticket.ID:
+		return p.outcomeNotice(s), nil
+	}
+	return Outgoing{Message: b.Outcome(), Priority: priorityFinal}, nil
+}
