@@ -83,7 +83,7 @@ func (x *execution) decideClaim(ctx context.Context, t approvals.Ticket, unprove
 		return tr, false, nil //nolint:nilerr // commitSendIntent reports it
 	case x.waitForUpstream(t, now):
 		return approvals.Transition{}, false, x.unreachable
-	case !x.readyToSend():
+	case x.needsHandshake(t) || !x.readyToSend():
 		return tr, false, nil
 	}
 	return tr.Then(begun), true, nil

@@ -13,6 +13,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/egress"
+	"countersign/internal/mcpclient"
 	"countersign/jobs/crashpoint"
 	"countersign/policy"
 )
@@ -53,6 +54,7 @@ type execution struct {
 	unreachable   *unreachableError    // set if that connection failed
 	staleConfig   *staleConfigError    // set if other processes have a newer configuration
 	auth          egress.Authenticator // set if the upstream's token was cached at the claim
+	catalog       *mcpclient.Catalog   // the tools of an MCP server, once they are known
 	stream        *egress.Stream
 	begun         bool
 	commitInDoubt bool   // a commit of the send intent may have succeeded unseen
@@ -136,11 +138,14 @@ func (r *Runner) executeOnce(ctx context.Context, id string, sink AnswerSink) (f
 	crashpoint.Hit("execute.answered")
 	x.finish(ctx, outcome)
 	crashpoint.Hit("execute.recorded")
-	return x.lanes, x.awaitStream()
+	return x.lanes, errors.Join(x.awaitStream(), x.passOnResult(outcome))
 }
 
 // call sends the request. It retries only what provably was not sent.
 func (x *execution) call(ctx context.Context, t approvals.Ticket) approvals.Outcome {
+	if x.upstream.Protocol == policy.ProtocolMCP {
+		return x.callTool(ctx, t)
+	}
 	req := x.requestOf(t.Call)
 	for try := 1; ; try++ {
 		up, err := x.upstreamFor(ctx, t)

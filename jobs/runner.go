@@ -16,6 +16,7 @@ import (
 
 	"countersign/credential"
 	"countersign/db"
+	"countersign/internal/mcpclient"
 	"countersign/internal/ratelimit"
 	"countersign/internal/upstreamauth"
 )
@@ -29,6 +30,7 @@ type Runner struct {
 	riverNow    func() time.Time // the clock that River uses
 	credentials *credential.Source
 	auth        *upstreamauth.Source
+	mcp         *mcpclient.Client
 
 	// Upstream calls.
 	executing   ticketLocks
@@ -67,6 +69,7 @@ func New(c Config) (*Runner, error) {
 		postponed:     postponedTickets{since: newCache[string, time.Time](maxPostponed), longest: maxPostpone},
 		tlsCache:      tlsCache{newCache[tlsKey, tlsMaterial](tlsCacheSize)},
 		auth:          upstreamauth.New(c.Executor, c.Now),
+		mcp:           mcpclient.New(c.Executor, c.Now),
 		queueTimer:    newQueueTimer(),
 		queueLog:      ratelimit.New[string](maxLoggedLanes),
 		failureSlots:  make(semaphore, maxFailureWrites),

@@ -245,6 +245,7 @@ func (d *decoder) checkRules() {
 		d.add(rules, "the rule", r.name)
 		if d.known("upstream", r.upstream, upstreams) {
 			d.checkMethods(*r)
+			d.checkTools(*r)
 		}
 		for _, w := range r.callers {
 			if d.known("caller", w, callers) {

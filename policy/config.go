@@ -149,7 +149,9 @@ type Group struct {
 // Upstream is an API behind the gate.
 type Upstream struct {
 	Name string
-	// BaseURL has no trailing slash, query or user information.
+	// Protocol is [ProtocolMCP] for an MCP server, and "" for an HTTP API.
+	Protocol string
+	// BaseURL has no query or user information. Only that of an MCP server may end in a slash.
 	BaseURL *url.URL
 	// Credentials are set on every call, after all other headers.
 	Credentials []Credential
@@ -296,6 +298,8 @@ type Match struct {
 	// Path is a template; see the package comment.
 	Path    string
 	Callers []string
+	// Tools are names of MCP tools, in which * stands for any characters. With them, no HTTP call matches.
+	Tools []string `json:",omitempty"`
 	// When is a CEL condition of at most 2 KiB, or "".
 	When string
 }

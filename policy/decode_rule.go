@@ -174,6 +174,7 @@ func (d *decoder) match(r *ruleDraft) yamlfile.Field {
 			"upstream": d.Word(&r.upstream),
 			"methods":  d.Words("methods", &r.methods),
 			"path":     d.Word(&r.path),
+			"tool":     d.tools(r),
 			"caller":   d.Word(&one),
 			"callers":  d.Words("callers", &r.callers),
 			"when":     d.condition(r),
@@ -221,7 +222,7 @@ func (d *decoder) redact(dst *[]string) yamlfile.Field {
 			d.Problem(d.At(n), "", "redact has %d items, at most %d are allowed", len(words), maxRedact)
 		}
 		for _, w := range words {
-			if !redactPattern.MatchString(w.Text) {
+			if w.Text = bodyField(w.Text); !redactPattern.MatchString(w.Text) {
 				d.Problem(w.At, "", "redact takes headers.NAME, query.NAME, body or body.FIELD.FIELD")
 				continue
 			}

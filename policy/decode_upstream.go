@@ -63,9 +63,11 @@ func (d *decoder) upstream(n ast.Node) {
 	u := upstreamDraft{at: d.At(n)}
 	u.Hold, u.MaxResponseBytes = defaultHold, defaultResponse
 	var methods []yamlfile.Word
+	var protocol yamlfile.Word
 	d.Object(n, "an upstream", yamlfile.Fields{
 		"name":                d.name(&u.name),
 		"base_url":            d.Word(&u.base),
+		"protocol":            d.Choice(&protocol, "http", ProtocolMCP),
 		"credentials":         d.credentials("credentials", &u.Credentials, nil),
 		"auth":                d.auth(&u.Auth),
 		"methods":             d.Words("methods", &methods),
@@ -98,6 +100,7 @@ func (d *decoder) upstream(n ast.Node) {
 	u.Methods = d.methods(methods)
 	d.applyPreset(n, &u)
 	d.finishUpstream(&u)
+	d.applyProtocol(n, &u, protocol)
 	d.finishAuth(&u)
 	d.draft.upstreams = append(d.draft.upstreams, u)
 }

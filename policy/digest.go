@@ -38,13 +38,14 @@ type canonicalUpstream struct {
 	CA, Certificate, CertificateKey string         `json:",omitempty"`
 	Proxy, ProxyAuthorization       string         `json:",omitempty"`
 	Auth                            *canonicalAuth `json:",omitempty"`
+	Protocol                        string         `json:",omitempty"`
 }
 
 func (u Upstream) digest() string { return u.digestWith(u.settings()) }
 
 func (u Upstream) digestWith(settings upstreamSettings) string {
 	c := canonicalUpstream{
-		Name: u.Name, BaseURL: u.BaseURL.String(), upstreamSettings: settings, Auth: u.Auth.canonical(),
+		Name: u.Name, BaseURL: u.BaseURL.String(), upstreamSettings: settings, Auth: u.Auth.canonical(), Protocol: u.Protocol,
 		CA: u.CA.ref, Certificate: u.Certificate.ref, CertificateKey: u.CertificateKey.ref, ProxyAuthorization: u.ProxyAuthorization.ref,
 	}
 	if u.Proxy != nil {

@@ -94,7 +94,7 @@ func (c *Config) explain(caller Caller, onBehalfOf string, call approvals.Call, 
 	out := Explanation{Steps: []Step{}, Plan: plan, Stages: []StageExplanation{}}
 	u, known := c.Upstream(call.Upstream)
 	path, plain := u.splitPath(call.Path)
-	if known && plain && c.MayUse(caller, call.Upstream) && slices.Contains(u.Methods, call.Method) {
+	if known && plain && c.MayUse(caller, call.Upstream) && slices.Contains(u.Methods, call.Method) && u.wrongProtocol(call) == "" {
 		out.Steps = c.walk(q, c.matchRule(q, u, path), path)
 		c.describeBudgets(out.Steps, budgeted)
 	}
@@ -185,6 +185,8 @@ func (c *Config) whyNot(i int, q *cel.Input, path []string) (why, condition stri
 		return fmt.Sprintf("the method is %s, the rule requires %s", q.Call.Method, phrase.List(m.Methods, "or")), ""
 	case len(m.Callers) > 0 && !slices.Contains(m.Callers, q.Caller):
 		return "the caller is not among " + phrase.List(m.Callers, "and"), ""
+	case !matchesTool(m.Tools, q.Tool):
+		return "the rule requires the tool " + phrase.List(m.Tools, "or"), ""
 	case !template.Matches(path):
 		shorter, slashed := urlpath.TrimSlash(path)
 		if slashed && c.Rules[i].Action == approvals.ActionAllow && template.Matches(shorter) {

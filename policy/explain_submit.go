@@ -30,6 +30,12 @@ func (c *Config) refusal(call approvals.Call) string {
 	if !known {
 		return "" // the plan denies it
 	}
+	if why := upstream.wrongProtocol(call); why != "" {
+		return why
+	}
+	if upstream.Protocol == ProtocolMCP {
+		call.Headers = nil // they are not the caller's
+	}
 	if problems := callcheck.Call(call, upstream.Allowlist()); len(problems) > 0 {
 		return problems[0].String()
 	}

@@ -30,7 +30,7 @@ const (
 	maxPinnedBytes = 400
 )
 
-var pinnedPattern = regexp.MustCompile(`^(method|path|on_behalf_of|(headers|query|form|vars)\.\S+|body(\.[^\s.\[\]]+)+)$`)
+var pinnedPattern = regexp.MustCompile(`^(method|path|tool|on_behalf_of|(headers|query|form|vars)\.\S+|(body|args)(\.[^\s.\[\]]+)+)$`)
 
 // grantsDraft is a rule's grants with the positions for later checks. at is zero if the rule has none.
 type grantsDraft struct {
@@ -74,10 +74,10 @@ func (d *decoder) checkGrants(r ruleDraft, draft grantsDraft) {
 		switch {
 		case !pinnedPattern.MatchString(w.Text):
 			d.Problem(w.At, "for an item of a list, write body.items.0.sku",
-				"same takes body.FIELD.FIELD, form.NAME, query.NAME, headers.NAME, vars.NAME, method, path or on_behalf_of")
+				"same takes body.FIELD.FIELD, form.NAME, query.NAME, headers.NAME, vars.NAME, method, path or on_behalf_of, and tool or args.FIELD for a tool")
 		case isVariable && !slices.Contains(r.route.Variables(), variable):
 			d.Problem(w.At, "", "the path has no variable %q", variable)
-		case hidesField(r.Redact, w.Text):
+		case hidesField(r.Redact, bodyField(w.Text)):
 			d.Problem(w.At, "pin another field", "approvers must see a pinned value, and %s is redacted", w.Text)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/internal/toolcall"
 	"countersign/policy/internal/cel"
 	"countersign/policy/internal/urlpath"
 )
@@ -47,9 +48,11 @@ func (c *Config) plan(caller Caller, q *cel.Input) approvals.Plan {
 		plan.Reason = noAccess
 	case !slices.Contains(upstream.Methods, call.Method):
 		plan.Reason = noMethod
+	case upstream.wrongProtocol(call) != "":
+		plan.Reason = upstream.wrongProtocol(call)
 	case !plain:
 		plan.Reason = badPath
-	case hasMethodOverride(call):
+	case q.Tool == "" && hasMethodOverride(call):
 		plan.Reason = methodOverride
 	default:
 		m := c.matchRule(q, upstream, path)
@@ -65,7 +68,7 @@ func (c *Config) plan(caller Caller, q *cel.Input) approvals.Plan {
 
 // input wraps a call as the input of conditions.
 func (c *Config) input(caller Caller, onBehalfOf string, call approvals.Call, now time.Time) *cel.Input {
-	return &cel.Input{Caller: caller.Name, Owners: caller.Owners, PeopleNamed: c.peopleNamed, OnBehalfOf: onBehalfOf, Call: call, Now: now}
+	return &cel.Input{Caller: caller.Name, Owners: caller.Owners, PeopleNamed: c.peopleNamed, OnBehalfOf: onBehalfOf, Call: call, Tool: toolcall.Name(call), Now: now}
 }
 
 // refuse turns a plan into a denial because its rule's condition cannot be evaluated.
@@ -204,6 +207,7 @@ type route struct {
 	rule    int
 	callers map[string]bool // nil: all
 	path    urlpath.Template
+	tools   []string       // nil: every call
 	when    *cel.Condition // nil: always
 	allows  bool
 	budget  *Budget // nil: none
@@ -212,7 +216,7 @@ type route struct {
 func newRuleIndex(rules []ruleDraft) ruleIndex {
 	x := ruleIndex{named: make(map[ruleKey][]route), any: make(map[string][]route), summaries: make(map[string]int)}
 	for i, r := range rules {
-		entry := route{rule: i, path: r.route, when: r.when.Condition, allows: r.Action == approvals.ActionAllow}
+		entry := route{rule: i, path: r.route, tools: r.Match.Tools, when: r.when.Condition, allows: r.Action == approvals.ActionAllow}
 		x.paths, x.when = append(x.paths, entry.path), append(x.when, entry.when)
 		if entry.when != nil && (entry.when.AnyHeader || len(entry.when.Headers) > 0) {
 			x.readHeaders = append(x.readHeaders, i)
@@ -266,10 +270,15 @@ func (x ruleIndex) first(q *cel.Input, path []string, loose bool) (int, error) {
 	return -1, nil
 }
 
+// selects reports whether the route matches a call's caller, tool and path.
+func (r *route) selects(q *cel.Input, path []string, loose bool) bool {
+	return (r.callers == nil || r.callers[q.Caller]) && matchesTool(r.tools, q.Tool) && r.path.Fits(path, loose && !r.allows)
+}
+
 // matches reports whether the route matches a call. If the condition cannot be evaluated, an allow rule does not match,
 // and any other rule returns the error.
 func (r *route) matches(q *cel.Input, path []string, loose bool) (bool, error) {
-	if r.callers != nil && !r.callers[q.Caller] || !r.path.Fits(path, loose && !r.allows) {
+	if !r.selects(q, path, loose) {
 		return false, nil
 	}
 	if r.when != nil {

@@ -71,7 +71,7 @@ func (v View) approveButton(shown exhibit) slackgo.BlockElement {
 		text += "…"
 	}
 	b := slackgo.NewButtonBlockElement(ActionApprove, v.carried(v.Handle), plainText(text)).WithStyle(slackgo.StylePrimary)
-	b.AccessibilityLabel = shorten(word+" "+cmp.Or(v.Ticket.ShownSummary().Title, c.Method+" "+c.Path+" on "+c.Upstream), 75, oneLine)
+	b.AccessibilityLabel = shorten(word+" "+cmp.Or(v.Ticket.ShownSummary().Title, verbOf(c)+" "+c.Path+" on "+c.Upstream), 75, oneLine)
 	if review || v.confirm() == approvals.ConfirmNone {
 		return b
 	}
@@ -96,7 +96,7 @@ func (v View) confirmation() string {
 	if text != "" {
 		text += "\n"
 	}
-	text += shorten(v.Ticket.Call.Method, 10, asciiLine) + " " + shortPath(v.target(), roomConfirm-units(text)) +
+	text += shorten(verbOf(v.Ticket.Call), 10, asciiLine) + " " + shortPath(v.target(), roomConfirm-units(text)) +
 		"\nfingerprint " + shorten(v.shownFingerprint(), 64, asciiLine)
 	if v.Now.Before(v.Ticket.NotBefore) {
 		return text + "\nThe call is sent after the last approval, but not before " + v.Ticket.NotBefore.UTC().Format("2006-01-02 15:04 UTC") + "."

@@ -165,8 +165,8 @@ func (v View) headlineOf(title string) string {
 		return title + ": " + summary
 	}
 	c := v.Ticket.Call
-	text := title + ": " + shorten(c.Method, 10, asciiLine) + " · " + shorten(c.Upstream, 30, oneLine) + " "
-	return text + shortPath(c.Path, min(roomTitlePath, maxHeaderText-units(text)))
+	text := title + ": " + shorten(verbOf(c), 10, asciiLine) + " · " + shorten(c.Upstream, 30, oneLine) + " "
+	return text + objectOf(c, min(roomTitlePath, maxHeaderText-units(text)))
 }
 
 // sentence is the fallback text for notifications and screen readers.
@@ -177,8 +177,8 @@ func (v View) sentenceOf(title string) string {
 		return fmt.Sprintf("%s: %s, requested by %s", title, entities.Replace(summary), mrkdwn(v.Ticket.Caller, roomName))
 	}
 	c := v.Ticket.Call
-	return fmt.Sprintf("%s: %s %s on %s, requested by %s", title, entities.Replace(shorten(c.Method, 10, asciiLine)),
-		entities.Replace(shortPath(c.Path, 200)), mrkdwn(c.Upstream, roomName), mrkdwn(v.Ticket.Caller, roomName))
+	return fmt.Sprintf("%s: %s %s on %s, requested by %s", title, entities.Replace(shorten(verbOf(c), 10, asciiLine)),
+		entities.Replace(objectOf(c, 200)), mrkdwn(c.Upstream, roomName), mrkdwn(v.Ticket.Caller, roomName))
 }
 
 func (v View) who() string {

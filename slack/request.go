@@ -135,7 +135,7 @@ type exhibiting struct {
 
 // requestLine shows the whole address, as it will be called.
 func (e *exhibiting) requestLine(address string) {
-	e.write(e.call.Method, asciiLine)
+	e.write(verbOf(e.call), asciiLine)
 	e.put(" ")
 	e.writeURL(address)
 	if e.call.Query == "" {
@@ -153,7 +153,7 @@ func (e *exhibiting) requestLine(address string) {
 }
 
 func (e *exhibiting) headers() {
-	for _, h := range e.call.Headers {
+	for _, h := range shownHeaders(e.call) {
 		e.put("\n")
 		e.write(h.Name, asciiLine)
 		e.put(": ")
@@ -221,7 +221,7 @@ func (e *exhibiting) writeJSON(text string) (shown int) {
 // account summarises what is shown, redacted and escaped.
 func (e *exhibiting) account() []string {
 	out := []string{e.bodyAccount()}
-	if n := len(e.call.Headers); n > 0 {
+	if n := len(shownHeaders(e.call)); n > 0 {
 		text := "headers: " + grouped(e.headersShown) + " shown"
 		if e.headersHidden > 0 {
 			text += ", " + grouped(e.headersHidden) + " redacted"
@@ -264,6 +264,9 @@ func (e *exhibiting) bodyAccount() string {
 
 // address is the full URL of the call without its query: base and path joined as they are.
 func (v View) address() string {
+	if address, ok := v.toolAddress(); ok {
+		return address
+	}
 	base, ok := v.base()
 	if !ok {
 		return v.Ticket.Call.Upstream + ":" + v.Ticket.Call.Path
@@ -274,7 +277,7 @@ func (v View) address() string {
 // target is address without the scheme, for a dialog.
 func (v View) target() string {
 	_, rest, found := strings.Cut(v.address(), "://")
-	if !found {
+	if _, tool := v.toolAddress(); tool || !found {
 		return v.address()
 	}
 	return rest

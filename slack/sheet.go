@@ -55,13 +55,13 @@ func NewSheet(v View) Sheet {
 	e.headers()
 	e.body()
 	out := Sheet{
-		Method: spelled(call.Method, asciiLine), Address: spelled(v.address(), asciiLine),
+		Method: spelled(verbOf(call), asciiLine), Address: spelled(v.address(), asciiLine),
 		BodyBytes: len(call.Body), Account: e.account(), Obstacle: v.defect(e),
 	}
 	if call.Query != "" {
 		out.Query = pieces(e.redaction.QueryParts(call.Query), asciiLine)
 	}
-	for _, h := range call.Headers {
+	for _, h := range shownHeaders(call) {
 		value := Piece{Hidden: e.redaction.HidesHeader(h.Name)}
 		if !value.Hidden {
 			value.Text = inOrder(h.Value, oneLine)

@@ -64,12 +64,12 @@ type Fault struct {
 
 // conditionNames are the variables that a condition can use.
 var conditionNames = []string{
-	"body", "caller.name", "caller.owners", "form", "form_all", "graphql.fields", "graphql.operation", "headers", "method", "now",
-	"on_behalf_of", "path", "query", "query_all", "vars",
+	"args", "body", "caller.name", "caller.owners", "form", "form_all", "graphql.fields", "graphql.operation", "headers", "method", "now",
+	"on_behalf_of", "path", "query", "query_all", "tool", "vars",
 }
 
 // shadowable are the variables that a macro's variable may hide, because released configurations could use their names.
-var shadowable = map[string]bool{"form": true, "form_all": true, "graphql": true}
+var shadowable = map[string]bool{"args": true, "tool": true, "form": true, "form_all": true, "graphql": true}
 
 // conditions returns the shared CEL environment.
 var conditions = sync.OnceValues(func() (*cel.Env, error) {
@@ -87,6 +87,8 @@ var conditions = sync.OnceValues(func() (*cel.Env, error) {
 		cel.Variable("graphql.fields", cel.ListType(cel.StringType)),
 		cel.Variable("headers", text),
 		cel.Variable("body", cel.DynType),
+		cel.Variable("tool", cel.StringType),
+		cel.Variable("args", cel.DynType),
 		cel.Variable("caller.name", cel.StringType),
 		cel.Variable("caller.owners", cel.ListType(cel.StringType)),
 		cel.Variable("on_behalf_of", cel.StringType),

@@ -24,7 +24,7 @@ func (q *Input) Field(name string, route *urlpath.Template, path []string) (stri
 	switch {
 	case root == "path": // as it is sent: two spellings may name two objects
 		value = types.String(q.Call.Path)
-	case root == "body" && nested:
+	case (root == "body" || root == "args") && nested:
 		for key := range strings.SplitSeq(rest, ".") {
 			value = member(value, key)
 		}

@@ -19,6 +19,10 @@ type Input struct {
 	OnBehalfOf string
 	Call       approvals.Call
 	Now        time.Time
+	// Tool is the MCP tool that Call names, or "" for an HTTP call.
+	Tool string
+	// ToolOnly says that only the caller and the tool are known. A condition that depends on anything else fails.
+	ToolOnly bool
 	// PeopleNamed returns the people who have a name or an account.
 	PeopleNamed func(string) []string
 	// WithinBudget reports whether a rule's budget covers an amount. If it is nil, no rule with a budget matches.
@@ -142,7 +146,14 @@ func (q *Input) Parent() cel.Activation { return nil }
 
 // ResolveName implements [cel.Activation].
 func (q *Input) ResolveName(name string) (any, bool) {
+	if q.ToolOnly && !knownWithTool[name] {
+		return types.WrapErr(errNotKnown), true
+	}
 	switch name {
+	case "tool":
+		return q.Tool, true
+	case "args":
+		return q.arguments(), true
 	case "method":
 		return q.Call.Method, true
 	case "path":

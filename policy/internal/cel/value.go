@@ -115,6 +115,9 @@ func shownFields(e celast.Expr) (out [][]string) {
 	}
 	for _, arg := range args {
 		if path := fieldPath(arg); len(path) > 1 {
+			if path[0] == "args" { // a tool's arguments are the body
+				path[0] = "body"
+			}
 			out = append(out, path)
 		}
 	}

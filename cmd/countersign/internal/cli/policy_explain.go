@@ -13,6 +13,7 @@ import (
 	"countersign/approvals"
 	"countersign/internal/callcheck"
 	"countersign/internal/lenient"
+	"countersign/internal/toolcall"
 	"countersign/policy"
 )
 
@@ -26,8 +27,8 @@ type policyExplainCmd struct {
 	BudgetUsed map[string]string `help:"What the caller has already used of a rule's budget. May be repeated. Default: nothing." placeholder:"RULE=AMOUNT"`
 	JSON       bool              `help:"Print one JSON object."`
 	Upstream   string            `arg:"" help:"Name of the upstream."`
-	Method     string            `arg:"" help:"HTTP method."`
-	Path       string            `arg:"" help:"Path below the upstream's base URL, with an optional ?QUERY."`
+	Method     string            `arg:"" help:"HTTP method, or the word tool for an MCP server."`
+	Path       string            `arg:"" help:"Path below the upstream's base URL, with an optional ?QUERY, or the name of the tool."`
 }
 
 // Help is shown below the flags.
@@ -35,7 +36,12 @@ func (policyExplainCmd) Help() string {
 	return `Nothing is submitted and no secret is read.
 
   countersign policy explain --config countersign.yaml --caller payroll-bot \
-    billing DELETE '/customers/42?hard=true'`
+    billing DELETE '/customers/42?hard=true'
+
+For an upstream with protocol: mcp, name the tool and give its arguments as --data:
+
+  countersign policy explain --config countersign.yaml --caller agent \
+    github tool merge_pull_request --data '{"repo":"api"}'`
 }
 
 // Run explains one call.
@@ -93,6 +99,9 @@ func (c policyExplainCmd) question(env environment, config *policy.Config) (ques
 func isMethod(word string) bool { return slices.Contains(policy.Methods(), strings.ToUpper(word)) }
 
 func (c policyExplainCmd) call(env environment, config *policy.Config) (approvals.Call, error) {
+	if strings.EqualFold(c.Method, "tool") {
+		return c.toolCall(env, config)
+	}
 	if isMethod(c.Upstream) && !isMethod(c.Method) {
 		c.Upstream, c.Method = c.Method, c.Upstream // METHOD UPSTREAM is accepted too
 	}
@@ -109,6 +118,23 @@ func (c policyExplainCmd) call(env environment, config *policy.Config) (approval
 	headers, err := headerFields(c.Header)
 	body, bodyErr := readData(c.Data, headers, env.stdin)
 	return callcheck.Typed(c.Upstream, c.Method, c.Path, headers, body), errors.Join(append(errs, err, bodyErr)...)
+}
+
+// toolCall builds the call of an MCP server's tool.
+func (c policyExplainCmd) toolCall(env environment, config *policy.Config) (approvals.Call, error) {
+	arguments, err := readData(c.Data, nil, env.stdin)
+	switch u, known := config.Upstream(c.Upstream); {
+	case err != nil:
+	case !known:
+		err = fmt.Errorf("there is no upstream %q; configured upstreams: %s", c.Upstream, upstreamNames(config))
+	case u.Protocol != policy.ProtocolMCP:
+		err = fmt.Errorf("the upstream %q is not an MCP server; give a method and a path", c.Upstream)
+	case len(c.Header) > 0:
+		err = errors.New("--header: a tool call has no headers")
+	case len(arguments) > 0 && json.Unmarshal(arguments, new(map[string]json.RawMessage)) != nil:
+		err = errors.New("--data: the arguments of a tool must be a JSON object")
+	}
+	return toolcall.New(c.Upstream, c.Path, toolcall.AnyDefinition, arguments), err
 }
 
 func headerFields(given []string) (out []approvals.Header, err error) {

@@ -7,6 +7,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/cmd/countersign/internal/term"
+	"countersign/internal/toolcall"
 	"countersign/policy"
 )
 
@@ -46,7 +47,11 @@ func (x explanation) title() string {
 	if x.q.call.Query != "" {
 		path += "?" + x.q.call.Query
 	}
-	out := x.Bold(x.q.call.Method+" "+path) + " on " + x.q.call.Upstream + ", by " + x.q.caller.Name
+	what := x.q.call.Method + " " + path
+	if tool := toolcall.Name(x.q.call); tool != "" {
+		what = "Tool " + tool
+	}
+	out := x.Bold(what) + " on " + x.q.call.Upstream + ", by " + x.q.caller.Name
 	if x.q.person != "" {
 		out += " for " + x.q.person
 	}

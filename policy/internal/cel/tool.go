@@ -1,0 +1,14 @@
+package cel
+
+const errNotKnown = inputError("it depends on more than the caller and the tool")
+
+// knownWithTool are the variables that have a value under [Input].ToolOnly.
+var knownWithTool = map[string]bool{"tool": true, "method": true, "path": true, "vars": true, "caller.name": true, "caller.owners": true}
+
+// arguments returns the variable args. A tool's arguments are the body of its call. An HTTP call has none.
+func (q *Input) arguments() any {
+	if q.Tool == "" {
+		return object(nil, nil)
+	}
+	return once(&q.body, q.parsed)
+}
