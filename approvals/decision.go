@@ -88,6 +88,9 @@ func (t Ticket) Decide(actor Actor, d Decision, dir Directory, now time.Time) (T
 	if why != nil {
 		return t.refused(actor, string(d.Verdict), why, now)
 	}
+	if t.AwaitsPreview() && d.Verdict != Deny {
+		return Transition{}, refuse(CodeConflict, "the preview is still being read; try again in a moment")
+	}
 	if why := t.checkGrantTerms(d); why != nil {
 		return Transition{}, why
 	}

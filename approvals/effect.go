@@ -40,6 +40,11 @@ type (
 		TicketID string
 		At       time.Time
 	}
+	// FetchPreview reads the ticket's preview. With a time, it is the timer that gives up on the preview.
+	FetchPreview struct {
+		TicketID string
+		At       time.Time
+	}
 	// Execute sends the upstream call. A zero At means now. Behind lets other calls go first.
 	Execute struct {
 		TicketID string
@@ -54,11 +59,12 @@ type (
 	}
 )
 
-func (Notify) effect()     {}
-func (UpdateCard) effect() {}
-func (RemindAt) effect()   {}
-func (EscalateAt) effect() {}
-func (ExpireAt) effect()   {}
-func (ReleaseAt) effect()  {}
-func (Execute) effect()    {}
-func (Deliver) effect()    {}
+func (Notify) effect()       {}
+func (UpdateCard) effect()   {}
+func (RemindAt) effect()     {}
+func (EscalateAt) effect()   {}
+func (ExpireAt) effect()     {}
+func (ReleaseAt) effect()    {}
+func (FetchPreview) effect() {}
+func (Execute) effect()      {}
+func (Deliver) effect()      {}

@@ -43,6 +43,7 @@ const (
 	EventShredded            EventType = "ticket.shredded"
 	EventGrantUsed           EventType = "ticket.grant_used"
 	EventGrantEnded          EventType = "ticket.grant_ended"
+	EventPreviewed           EventType = "ticket.previewed"
 )
 
 // EventTypes lists every type of event.
@@ -54,7 +55,7 @@ func EventTypes() []EventType {
 		EventReopened, EventTightened, EventExecuting,
 		EventSucceeded, EventFailed, EventOutcomeUnknown, EventResolved, EventRefused,
 		EventCallbackDelivered, EventCallbackFailed, EventCallbackExhausted, EventRedeliveryRequested, EventShredded,
-		EventGrantUsed, EventGrantEnded,
+		EventGrantUsed, EventGrantEnded, EventPreviewed,
 	}
 }
 
@@ -171,6 +172,8 @@ type Data struct {
 	GrantUse *GrantUse `json:"grant_use,omitempty"`
 	// ticket.grant_ended
 	GrantEnd *GrantEnd `json:"grant_end,omitempty"`
+	// ticket.previewed: the [Preview.Digest]. It does not reveal whether the preview succeeded.
+	PreviewDigest string `json:"preview_hmac,omitempty"`
 	// free text where a person or rule gave one
 	Reason string `json:"reason,omitempty"`
 }

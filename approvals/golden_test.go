@@ -87,7 +87,10 @@ func situations(t *testing.T) []situation {
 	denied := planOf()
 	denied.Action, denied.Reason = approvals.ActionDeny, "no rule matches this call"
 	at := after(4 * m)
+	previewed := twoStages()
+	previewed.Preview = &approvals.PreviewRequest{Path: "/customers/42"}
 	return []situation{
+		{"pending, awaits its preview", submit(t, previewed, dir), at},
 		{"pending, nobody voted", pending, at},
 		{"pending, one short", short, at},
 		{"pending, last stage", second, at},
@@ -246,6 +249,9 @@ func actions() []action {
 		{"Release, past execute_by", func(t approvals.Ticket, _ time.Time) (approvals.Transition, error) { return t.Release(t.ExecuteBy) }},
 		{"Supersede", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 			return t.Supersede(client(), "tkt_01kmkc3e8q2h5v7n4c6d0x1r7r", now)
+		}},
+		{"RecordPreview", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+			return t.RecordPreview(client(), approvals.Preview{}, now)
 		}},
 		{"EndStranded", approvals.Ticket.EndStranded},
 		{"UseGrant", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
@@ -420,7 +426,7 @@ func TestVerbsUseEveryEventTypeAndEffect(t *testing.T) {
 	for _, typ := range approvals.EventTypes() {
 		require.True(t, events[typ], "no verb records %s", typ)
 	}
-	require.Len(t, effects, 8, "Notify, UpdateCard, RemindAt, EscalateAt, ExpireAt, ReleaseAt, Execute, Deliver")
+	require.Len(t, effects, 9, "Notify, UpdateCard, RemindAt, EscalateAt, ExpireAt, ReleaseAt, FetchPreview, Execute, Deliver")
 }
 
 // TestTableHasEveryVerb: a verb that is added later is in the table, too.

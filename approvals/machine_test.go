@@ -702,7 +702,7 @@ func fire(t approvals.Ticket, e approvals.Effect, dir approvals.Directory, now t
 		return t.Escalate(e.Stage, e.Tier, dir, now)
 	case approvals.ReleaseAt:
 		return t.Release(now)
-	case approvals.ExpireAt, approvals.Notify, approvals.UpdateCard, approvals.Execute, approvals.Deliver:
+	case approvals.ExpireAt, approvals.FetchPreview, approvals.Notify, approvals.UpdateCard, approvals.Execute, approvals.Deliver:
 	}
 	return t.Expire(now)
 }
@@ -965,7 +965,7 @@ func (l *life) judgeEffects(before approvals.Ticket, tr approvals.Transition) {
 		case approvals.UpdateCard:
 			cards++
 			continue
-		case approvals.Notify:
+		case approvals.Notify, approvals.FetchPreview:
 			continue
 		}
 		timers++

@@ -73,6 +73,8 @@ type Plan struct {
 	Success []StatusRange `json:"success,omitempty"`
 	// Sensitive keeps the result out of callbacks, so that every read of it is recorded.
 	Sensitive bool `json:"sensitive,omitempty"`
+	// Preview is the GET that shows approvers the object of the call. It is nil if the rule has none.
+	Preview *PreviewRequest `json:"preview,omitempty"`
 	// Grants says which standing approvals the rule offers for this call. It is nil if it offers none.
 	Grants *GrantOffer `json:"grants,omitempty"`
 	// Budget is the budget that the call is counted against. It is nil unless the rule allows calls within one.

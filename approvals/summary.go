@@ -49,7 +49,11 @@ func (s *Summary) Digest(key Key) string {
 
 // ShownSummary returns the summary to show to people. It is zero if the ticket has none or was shredded. If a stricter
 // policy has since redacted more of the call, the summary may quote a hidden value, so only an Error is returned.
+// A summary that uses the preview is returned only after [Ticket.ForApprovers].
 func (t Ticket) ShownSummary() Summary {
+	if p := t.ShownPreview(); p != nil && p.Summary != nil {
+		t.Summary = p.Summary
+	}
 	switch {
 	case t.Summary == nil:
 		return Summary{}

@@ -21,6 +21,10 @@ type Ticket struct {
 	// [Summary.Digest], which outlives shredding. Both are zero if the rule has no summary.
 	Summary       *Summary
 	SummaryDigest string
+	// Preview is the object of the call before the change. Read it with [Ticket.ShownPreview]. PreviewDigest is its
+	// [Preview.Digest], which outlives shredding. Both are zero until the preview has been read or has failed.
+	Preview       *Preview
+	PreviewDigest string
 	// Plan is the plan frozen at submit, plus what escalation tiers and stricter policies have added since.
 	Plan      Plan
 	CreatedAt time.Time
@@ -151,6 +155,7 @@ func (c *change) updateCard() {
 }
 
 func (c *change) done() Transition {
+	c.requestPreview()
 	if e := c.ticket.next(); c.armed && e != nil {
 		c.then(e)
 	}
@@ -170,6 +175,8 @@ func (t Ticket) apply(e Event) Ticket {
 	switch e.Type {
 	case EventCreated:
 		t = t.applyCreated(e)
+	case EventPreviewed:
+		t.PreviewDigest = e.Data.PreviewDigest
 	case EventDecided:
 		t.Decisions = append(slices.Clone(t.Decisions), *e.Data.Decision)
 	case EventGlassBroken:
@@ -308,10 +315,10 @@ func (t Ticket) refused(actor Actor, tried string, why *Error, now time.Time) (T
 }
 
 // Folded returns the ticket without the fields that its events do not contain: header and body bytes, the summary, the
-// key and the head hash. The result equals the [Replay] of its events.
+// preview, the key and the head hash. The result equals the [Replay] of its events.
 func (t Ticket) Folded() Ticket {
 	t.Call.Headers, t.Call.Body, t.Call.Key, t.Head = nil, nil, Key{}, [32]byte{}
-	t.Summary = nil
+	t.Summary, t.Preview = nil, nil
 	return t
 }
 

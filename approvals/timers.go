@@ -9,6 +9,9 @@ const MaxReminders = 20
 // when it fires it arms the one after it, so that a ticket waits on one time however
 // many tiers it has.
 func (t Ticket) next() Effect {
+	if t.AwaitsPreview() {
+		return t.previewTimer()
+	}
 	switch t.State { //nolint:exhaustive // final tickets and those being executed have no timer
 	case Pending:
 		return t.nextPending()
@@ -112,6 +115,8 @@ func (t Ticket) wakeAt() time.Time {
 	case ExpireAt:
 		return e.At
 	case ReleaseAt:
+		return e.At
+	case FetchPreview:
 		return e.At
 	case nil, Notify, UpdateCard, Execute, Deliver:
 	}
@@ -224,6 +229,8 @@ func (t Ticket) Wake(dir Directory, now time.Time) (Transition, error) {
 		return t.Expire(now)
 	case ReleaseAt:
 		return t.Release(now)
+	case FetchPreview:
+		return t.abandonPreview(e.At, now)
 	case nil, Notify, UpdateCard, Execute, Deliver:
 	}
 	return Transition{}, refuse(CodeConflict, "no timer is running")

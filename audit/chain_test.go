@@ -441,6 +441,9 @@ func TestEveryKindOfEventVerifies(t *testing.T) {
 	for _, e := range newGrantStory(t).owner.entries {
 		seen[e.Event.Type] = true
 	}
+	for _, e := range previewedTrail(t) {
+		seen[e.Type] = true
+	}
 	require.ElementsMatch(t, approvals.EventTypes(), slices.Collect(maps.Keys(seen)))
 }
 

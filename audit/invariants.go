@@ -80,6 +80,10 @@ func breach(t approvals.Ticket, e approvals.Event, sends int) Breach {
 	switch e.Type { //nolint:exhaustive // the others promise nothing besides being legal
 	case approvals.EventDecided, approvals.EventGlassBroken:
 		b = decided(t, e)
+	case approvals.EventPreviewed:
+		if !t.AwaitsPreview() || e.Data.PreviewDigest == "" {
+			b = Breach{Promise: Altered, Detail: "a preview was recorded that the ticket did not await"}
+		}
 	case approvals.EventApproved:
 		b = Breach{Promise: Unapproved, Detail: approved(t, e)}
 	case approvals.EventDenied:
@@ -127,6 +131,8 @@ func decided(t approvals.Ticket, e approvals.Event) Breach {
 		return broken(Late, "the decision came after the deadline")
 	case d.Digest != t.Digest:
 		return broken(Altered, "the decision is on another call")
+	case t.AwaitsPreview() && d.Verdict != approvals.Deny:
+		return broken(Unapproved, "%s approved before the preview was recorded", d.Person)
 	case t.Unassured(*d) != nil:
 		return broken(Unapproved, "%s decided without the assurance that the rule requires: %s", d.Person, t.Unassured(*d).Message)
 	case slices.Contains(t.Plan.Excluded, d.Person) || (d.For != "" && slices.Contains(t.Plan.Excluded, d.For)):

@@ -64,6 +64,8 @@ func momentOf(e approvals.Event) moment {
 		}
 	case approvals.EventNotified:
 		m.Text = "Approvers were notified in Slack"
+	case approvals.EventPreviewed:
+		m.Text = "The preview for the approvers was recorded"
 	case approvals.EventViewed:
 		m.Text = "was shown the whole call"
 		if d.Viewing != nil {

@@ -15,12 +15,13 @@ const (
 	kindEscalate   = "escalate"
 	kindExpire     = "expire"
 	kindRelease    = "release"
+	kindPreview    = "preview"
 	kindExecute    = "execute"
 	kindDeliver    = "deliver"
 	kindReencrypt  = "reencrypt"
 )
 
-var kinds = []string{kindNotify, kindUpdateCard, kindRemind, kindEscalate, kindExpire, kindRelease, kindExecute, kindDeliver, kindReencrypt}
+var kinds = []string{kindNotify, kindUpdateCard, kindRemind, kindEscalate, kindExpire, kindRelease, kindPreview, kindExecute, kindDeliver, kindReencrypt}
 
 // NotifyArgs is the job that announces an event to people.
 type NotifyArgs struct {
@@ -66,6 +67,17 @@ type ExpireArgs struct {
 type ReleaseArgs struct {
 	TicketID string `json:"ticket_id"`
 }
+
+// previewArgs is the job that reads a ticket's preview.
+type previewArgs struct {
+	TicketID string `json:"ticket_id"`
+}
+
+// Kind implements river.JobArgs.
+func (previewArgs) Kind() string { return kindPreview }
+
+// InsertOpts sets the queue and the attempts. They cover database errors; a failed GET is not repeated.
+func (previewArgs) InsertOpts() river.InsertOpts { return opts(kindPreview, 8) }
 
 // ExecuteArgs is the job that makes the upstream call of an approved ticket.
 type ExecuteArgs struct {

@@ -129,6 +129,8 @@ func isScheduledTimer(effect approvals.Effect) bool {
 		return !e.At.IsZero()
 	case approvals.ReleaseAt:
 		return !e.At.IsZero()
+	case approvals.FetchPreview:
+		return !e.At.IsZero()
 	case approvals.Notify, approvals.UpdateCard, approvals.Execute, approvals.Deliver:
 	}
 	return false
@@ -174,6 +176,9 @@ func jobFor(effect approvals.Effect) river.InsertManyParams {
 		return river.InsertManyParams{Args: args, InsertOpts: scheduledAt(args.InsertOpts(), e.At)}
 	case approvals.ReleaseAt:
 		args := ReleaseArgs{TicketID: e.TicketID}
+		return river.InsertManyParams{Args: args, InsertOpts: scheduledAt(args.InsertOpts(), e.At)}
+	case approvals.FetchPreview:
+		args := previewArgs{TicketID: e.TicketID}
 		return river.InsertManyParams{Args: args, InsertOpts: scheduledAt(args.InsertOpts(), e.At)}
 	case approvals.Execute:
 		args := ExecuteArgs{TicketID: e.TicketID}

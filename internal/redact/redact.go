@@ -19,6 +19,8 @@ type Rules struct {
 	headers, query []string
 	// body holds paths of member names into a JSON body. An empty path is all of it.
 	body [][]string
+	// preview holds paths into the preview, which [Rules.Preview] applies.
+	preview [][]string
 	// Unclear is set if a rule cannot be parsed. Everything it might cover is then hidden.
 	Unclear bool
 }
@@ -39,6 +41,8 @@ func New(rules []string) Rules {
 			r.query = append(r.query, orAll(rest))
 		case "body":
 			r.body = append(r.body, path(rest))
+		case "preview":
+			r.preview = append(r.preview, path(rest))
 		default:
 			r.Unclear = true
 		}
@@ -203,6 +207,14 @@ func (r Rules) Call(call approvals.Call) (out approvals.Call, complete bool) {
 	parts, understood := r.BodyParts(call)
 	out.Body = []byte(join(parts, `"`+Marker+`"`))
 	return out, understood && !r.Unclear
+}
+
+// Preview returns the JSON of a previewed object with [Marker] in place of each hidden value. The rules for the body
+// apply too, because the object has the same fields. It returns false if it had to hide everything.
+func (r Rules) Preview(object []byte) ([]byte, bool) {
+	r.body = slices.Concat(r.body, r.preview)
+	parts, understood := r.BodyParts(approvals.Call{Body: object})
+	return []byte(join(parts, `"`+Marker+`"`)), understood
 }
 
 func join(parts []Part, marker string) string {

@@ -173,7 +173,9 @@ func (s *Store) applyOne(ctx context.Context, tx *Tx, c *Change, t approvals.Tic
 	if c.Transition.Empty() {
 		return nil
 	}
-	queueTicketUpdate(tx, t, c.after())
+	if err := s.queueTicketUpdate(tx, t, c.after()); err != nil {
+		return err
+	}
 	return s.record(ctx, tx, c)
 }
 

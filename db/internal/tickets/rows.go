@@ -48,7 +48,8 @@ var updateTickets = pg.NewBulk(`UPDATE tickets t SET
 	result = u.result, problem = u.problem, callback_state = u.callback_state, callback_seq = u.callback_seq, refusals = u.refusals,
 	superseded_by = u.superseded_by, shredded_at = u.shredded_at,
 	amended_plan = coalesce(u.amended_plan, t.amended_plan), viewers = coalesce(u.viewers, t.viewers),
-	grant_state = coalesce(u.grant_state, t.grant_state)
+	grant_state = coalesce(u.grant_state, t.grant_state),
+	preview_hmac = coalesce(u.preview_hmac, t.preview_hmac), preview = coalesce(u.preview, t.preview)
 	FROM $rows WHERE t.id = u.id AND t.version = u.old_version`, `
 	id text, old_version bigint,
 	version bigint, state text, updated_at timestamptz, head_hash bytea,
@@ -58,10 +59,17 @@ var updateTickets = pg.NewBulk(`UPDATE tickets t SET
 	execution_started_at timestamptz, finished_at timestamptz, cancel_requested_at timestamptz,
 	result jsonb, problem jsonb, callback_state text, callback_seq bigint, refusals int,
 	superseded_by text, shredded_at timestamptz,
-	amended_plan jsonb, viewers jsonb, grant_state jsonb`).Guard("tickets")
+	amended_plan jsonb, viewers jsonb, grant_state jsonb,
+	preview_hmac text, preview bytea`).Guard("tickets")
 
 // queueTicketUpdate writes t, provided that its row still has the version of before.
-func queueTicketUpdate(tx *Tx, before, t approvals.Ticket) {
+func (s *Store) queueTicketUpdate(tx *Tx, before, t approvals.Ticket) (err error) {
+	var preview []byte
+	if t.PreviewDigest != before.PreviewDigest {
+		if preview, err = encryption.SealPreview(s.box, t); err != nil {
+			return err
+		}
+	}
 	tx.AddRow(updateTickets,
 		before.ID, before.Version,
 		t.Version, string(t.State), t.UpdatedAt, t.Head[:],
@@ -71,7 +79,9 @@ func queueTicketUpdate(tx *Tx, before, t approvals.Ticket) {
 		pg.Null(t.ExecutionStartedAt), pg.Null(t.FinishedAt), pg.Null(t.CancelRequestedAt),
 		pg.OptionalJSON(t.Result), pg.OptionalJSON(t.Problem), string(t.CallbackState), t.CallbackSeq, t.Refusals,
 		pg.NullText(t.SupersededBy), pg.Null(t.ShreddedAt),
-		changedPlan(before.Plan, t.Plan), changedViewers(before, t), changedGrant(before, t))
+		changedPlan(before.Plan, t.Plan), changedViewers(before, t), changedGrant(before, t),
+		pg.NullText(t.PreviewDigest), preview)
+	return nil
 }
 
 // changedPlan returns the new plan, or nil if it is unchanged, so that most updates do not rewrite

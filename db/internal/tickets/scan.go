@@ -18,10 +18,11 @@ const Columns = `
 	t.released_at, t.epoch, t.claimed_by, t.execution_started_at, t.finished_at, t.cancel_requested_at, t.superseded_by, t.shredded_at,
 	t.result, t.problem, t.callback_state, t.callback_seq, t.refusals, t.viewers, t.grant_state, t.head_hash,
 	c.upstream, c.method, c.path, c.query, c.digest, c.on_behalf_of, c.justification, c.metadata, c.callback_url,
-	c.callback_events, c.callback_payload, c.not_before, c.supersedes, coalesce(t.amended_plan, c.plan), t.summary_hmac, t.summary`
+	c.callback_events, c.callback_payload, c.not_before, c.supersedes, coalesce(t.amended_plan, c.plan), t.summary_hmac, t.summary,
+	t.preview_hmac, t.preview`
 
-// listColumns add the key of a ticket that has a summary to Columns. scanListed reads them.
-const listColumns = Columns + `, CASE WHEN t.summary IS NOT NULL THEN ` + encryption.KeyOf + ` END`
+// listColumns add the key of a ticket that has a summary or a preview to Columns. scanListed reads them.
+const listColumns = Columns + `, CASE WHEN t.summary IS NOT NULL OR t.preview IS NOT NULL THEN ` + encryption.KeyOf + ` END`
 
 // FullColumns add the headers, the body and the decisions to Columns. ScanFull reads them.
 const FullColumns = Columns + `, c.headers, c.body, c.sealed, ` + encryption.KeyOf + `,
@@ -43,8 +44,8 @@ type Row struct {
 	callbackPayload     string
 	events              []approvals.EventType
 	times               [9]*time.Time
-	texts               [4]*string
-	summary             []byte // encrypted
+	texts               [5]*string
+	summary, preview    []byte // encrypted
 }
 
 // Targets returns the scan targets for Columns.
@@ -57,7 +58,7 @@ func (r *Row) Targets() []any {
 		&t.Result, &t.Problem, &t.CallbackState, &t.CallbackSeq, &t.Refusals, &t.Viewers, &t.Grant, &r.head,
 		&t.Call.Upstream, &t.Call.Method, &t.Call.Path, &t.Call.Query, &t.Digest, &t.OnBehalfOf, &t.Justification,
 		&t.Metadata, &r.callbackURL, &r.events, &r.callbackPayload, &r.times[7], &r.texts[2], &t.Plan,
-		&r.texts[3], &r.summary,
+		&r.texts[3], &r.summary, &r.texts[4], &r.preview,
 	}
 }
 
@@ -74,7 +75,7 @@ func (r *Row) Ticket() approvals.Ticket {
 			*to = r.times[i].UTC()
 		}
 	}
-	for i, to := range []*string{&t.Worker, &t.SupersededBy, &t.Supersedes, &t.SummaryDigest} {
+	for i, to := range []*string{&t.Worker, &t.SupersededBy, &t.Supersedes, &t.SummaryDigest, &t.PreviewDigest} {
 		if r.texts[i] != nil {
 			*to = *r.texts[i]
 		}
@@ -124,12 +125,15 @@ func ScanFull(box *envelope.Box, r pgx.Row, more ...any) (approvals.Ticket, audi
 	return t, audit.Hash(x.head), nil
 }
 
-// Decrypt is [Row.Ticket] with the call and the summary decrypted. With an error, it returns the rest of the ticket.
+// Decrypt is [Row.Ticket] with the call, the summary and the preview decrypted. With an error, it returns the rest of the ticket.
 func (r *Row) Decrypt(box *envelope.Box, sealedCall []byte, wrappedKey encryption.KeptKey) (approvals.Ticket, error) {
 	err := encryption.OpenCall(box, sealedCall, wrappedKey, r.T.ID, &r.T.Call)
 	t := r.Ticket()
 	if err == nil {
 		err = encryption.OpenSummary(r.summary, t.Call.Key, &t)
+	}
+	if err == nil {
+		err = encryption.OpenPreview(r.preview, t.Call.Key, &t)
 	}
 	return t, err
 }
@@ -146,6 +150,7 @@ func (s *Store) scanListed(r pgx.CollectableRow) (approvals.Ticket, error) {
 	t := x.Ticket()
 	if key, err := encryption.Unwrap(s.box, wrappedKey, t.ID); err == nil {
 		_ = encryption.OpenSummary(x.summary, key, &t)
+		_ = encryption.OpenPreview(x.preview, key, &t)
 	}
 	return t, nil
 }

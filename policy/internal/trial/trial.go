@@ -40,6 +40,11 @@ func Open(dir approvals.Directory, s approvals.Submission, plan approvals.Plan, 
 	if err != nil {
 		return nil, err
 	}
+	if tr.Ticket.AwaitsPreview() { // a simulation calls no upstream
+		if tr, err = tr.Ticket.RecordPreview(approvals.Actor{Kind: approvals.ActorWorker, Name: "test"}, approvals.Preview{}, now); err != nil {
+			return nil, err
+		}
+	}
 	return &Trial{dir: dir, Ticket: tr.Ticket}, nil
 }
 
