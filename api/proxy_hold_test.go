@@ -46,6 +46,7 @@ func TestHold(t *testing.T) {
 }
 
 func streamsWhenApproved(t *testing.T, w *holdWorld) {
+	t.Helper()
 	w.handle("/long", writeLongBody)
 	response := postAsync(t, w.a, "/proxy/api/long")
 	id := w.awaitHeld(t, "/long", 1)
@@ -58,6 +59,7 @@ func streamsWhenApproved(t *testing.T, w *holdWorld) {
 }
 
 func joinsUntilCollected(t *testing.T, w *holdWorld) {
+	t.Helper()
 	r := w.a.send(t, "POST", "/proxy/api/later", "amount=5", "Prefer", "wait=0")
 	id := requireOurs(t, r, approvals.Pending)
 	require.Equal(t, http.StatusFailedDependency, r.status)
@@ -75,6 +77,7 @@ func joinsUntilCollected(t *testing.T, w *holdWorld) {
 }
 
 func joinsConcurrentRepeats(t *testing.T, w *holdWorld) {
+	t.Helper()
 	var responses []<-chan reply
 	for range 6 {
 		responses = append(responses, postAsync(t, w.a, "/proxy/api/many"), postAsync(t, w.b, "/proxy/api/many"))
@@ -91,6 +94,7 @@ func joinsConcurrentRepeats(t *testing.T, w *holdWorld) {
 }
 
 func keepsDifferentRequestsApart(t *testing.T, w *holdWorld) {
+	t.Helper()
 	const path = "/proxy/api/different"
 	askOnce(t, w.a, path)
 	askOnce(t, w.a, path+"?x=1")
@@ -105,6 +109,7 @@ func keepsDifferentRequestsApart(t *testing.T, w *holdWorld) {
 }
 
 func deniesWithReason(t *testing.T, w *holdWorld) {
+	t.Helper()
 	id := askOnce(t, w.a, "/proxy/api/denied")
 	w.a.decide(t, id, "bo", approvals.Deny)
 	r := receive(t, postAsync(t, w.b, "/proxy/api/denied"))
@@ -115,6 +120,7 @@ func deniesWithReason(t *testing.T, w *holdWorld) {
 }
 
 func survivesDisconnect(t *testing.T, w *holdWorld) {
+	t.Helper()
 	ctx, leave := context.WithCancel(t.Context())
 	defer leave()
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, w.a.url+"/proxy/api/left", strings.NewReader("amount=5"))
@@ -135,6 +141,7 @@ func survivesDisconnect(t *testing.T, w *holdWorld) {
 }
 
 func refusesTruncatedResponse(t *testing.T, w *holdWorld) {
+	t.Helper()
 	w.handle("/truncated", writeLongBody)
 	id := askOnce(t, w.a, "/proxy/api/truncated")
 	w.a.approve(t, id, "bo")
@@ -147,6 +154,7 @@ func refusesTruncatedResponse(t *testing.T, w *holdWorld) {
 }
 
 func joinsUnknownOutcome(t *testing.T, w *holdWorld) {
+	t.Helper()
 	w.handle("/allowed/lost", dropConnection)
 	var id string
 	for _, p := range []*frontWorld{w.a, w.b, w.a} {
@@ -162,6 +170,7 @@ func joinsUnknownOutcome(t *testing.T, w *holdWorld) {
 }
 
 func joinsGeneratedKeys(t *testing.T, w *holdWorld) {
+	t.Helper()
 	const path, key = "/proxy/stripe/refunds", "Idempotency-Key"
 	id := askOnce(t, w.a, path, key, "stripe-node-retry-1")
 	require.Equal(t, id, askOnce(t, w.b, path, key, "0b5e2f6a-8c1d-4e3f-9a7b-5c6d7e8f9a0b"))
@@ -175,6 +184,7 @@ func joinsGeneratedKeys(t *testing.T, w *holdWorld) {
 }
 
 func keepsAllowedCallsApart(t *testing.T, w *holdWorld) {
+	t.Helper()
 	both := newSignal()
 	w.handle("/allowed/intents", func(_ http.ResponseWriter, r *http.Request) {
 		if w.sent("/allowed/intents") == 2 {
@@ -197,6 +207,7 @@ func keepsAllowedCallsApart(t *testing.T, w *holdWorld) {
 }
 
 func retriesUnsentCall(t *testing.T, w *holdWorld) {
+	t.Helper()
 	const path = "/proxy/api/unsent"
 	first := askOnce(t, w.a, path, "Idempotency-Key", "unsent")
 	w.cancel(t, first)
@@ -209,6 +220,7 @@ func retriesUnsentCall(t *testing.T, w *holdWorld) {
 }
 
 func ignoresBoundary(t *testing.T, w *holdWorld) {
+	t.Helper()
 	for _, upload := range [][2]string{{"aaa", "one"}, {"bbb", "one"}, {"ccc", "two"}} {
 		boundary := upload[0]
 		w.a.send(t, "POST", "/proxy/api/files", "--"+boundary+"\r\n\r\n"+upload[1]+"\r\n--"+boundary+"--\r\n",
@@ -218,6 +230,7 @@ func ignoresBoundary(t *testing.T, w *holdWorld) {
 }
 
 func answers202WithoutPreset(t *testing.T, w *holdWorld) {
+	t.Helper()
 	for range 2 {
 		require.Equal(t, http.StatusAccepted, receive(t, postAsync(t, w.a, "/proxy/plain/plain")).status)
 	}
@@ -225,10 +238,11 @@ func answers202WithoutPreset(t *testing.T, w *holdWorld) {
 }
 
 func streamsPastTimeout(t *testing.T, w *holdWorld) {
+	t.Helper()
 	w.handle("/allowed/watch", func(rw http.ResponseWriter, r *http.Request) {
 		_, _ = io.WriteString(rw, "first ")
 		_ = http.NewResponseController(rw).Flush()
-		time.Sleep(time.Second) // twice the timeout
+		time.Sleep(time.Second) //nolint:forbidigo // twice the timeout
 		_, _ = io.WriteString(rw, "second")
 		_ = http.NewResponseController(rw).Flush()
 		<-r.Context().Done()

@@ -107,7 +107,7 @@ func TestPresets(t *testing.T) { //nolint:tparallel // the subtests share one up
 	w := setupPresets(t)
 	bearer := "Authorization: Bearer " + w.key
 
-	t.Run("TakeTheKeyWhereTheSDKPutsIt", func(t *testing.T) {
+	t.Run("TakeTheKeyWhereTheSDKPutsIt", func(t *testing.T) { //nolint:paralleltest // the subtests share state
 		for preset := range errorShapes {
 			requireTheirs(t, w.sendLines(t, "GET", "/proxy/"+preset+"/a", keyLine(preset, w.key)))
 			got := w.arrival(t)
@@ -116,14 +116,14 @@ func TestPresets(t *testing.T) { //nolint:tparallel // the subtests share one up
 		}
 	})
 
-	t.Run("RefuseAKeyElsewhere", func(t *testing.T) {
+	t.Run("RefuseAKeyElsewhere", func(t *testing.T) { //nolint:paralleltest // the subtests share state
 		require.Equal(t, http.StatusUnauthorized, w.sendLines(t, "GET", "/v1/tickets", "X-Api-Key: "+w.key).status)
 		require.Equal(t, http.StatusUnauthorized, w.sendLines(t, "GET", "/proxy/anthropic/a", bearer, "X-Api-Key: "+w.other).status)
 		require.Contains(t, string(w.sendLines(t, "GET", "/proxy/gitlab/a?private_token="+w.key, bearer).raw), "contains your Countersign key")
 		w.requireNoCall(t)
 	})
 
-	t.Run("WriteEveryErrorInTheirFormat", func(t *testing.T) {
+	t.Run("WriteEveryErrorInTheirFormat", func(t *testing.T) { //nolint:paralleltest // the subtests share state
 		for preset, shape := range errorShapes {
 			key, at := keyLine(preset, w.key), "/proxy/"+preset
 			for status, r := range map[int]reply{
@@ -146,7 +146,7 @@ func TestPresets(t *testing.T) { //nolint:tparallel // the subtests share one up
 		w.requireNoCall(t)
 	})
 
-	t.Run("AskForARetryAfterARateLimit", func(t *testing.T) {
+	t.Run("AskForARetryAfterARateLimit", func(t *testing.T) { //nolint:paralleltest // the subtests share state
 		w.sendLines(t, "GET", "/proxy/stripe/closed", keyLine("stripe", w.other))
 		r := w.sendLines(t, "GET", "/proxy/stripe/closed", keyLine("stripe", w.other))
 		require.Equal(t, http.StatusTooManyRequests, r.status)
@@ -154,13 +154,13 @@ func TestPresets(t *testing.T) { //nolint:tparallel // the subtests share one up
 		require.NotEmpty(t, r.header.Get("Retry-After"))
 	})
 
-	t.Run("PutTheMessageOfAHeadErrorInAHeader", func(t *testing.T) {
+	t.Run("PutTheMessageOfAHeadErrorInAHeader", func(t *testing.T) { //nolint:paralleltest // the subtests share state
 		message, err := url.PathUnescape(w.sendLines(t, "HEAD", "/proxy/aws/closed", keyLine("aws", w.key)).header.Get("Countersign-Message"))
 		require.NoError(t, err)
 		require.Contains(t, message, "not today")
 	})
 
-	t.Run("SendPathsAsWritten", func(t *testing.T) {
+	t.Run("SendPathsAsWritten", func(t *testing.T) { //nolint:paralleltest // the subtests share state
 		for target, want := range map[string]string{
 			"/proxy/generic": "/graphql", "/proxy/generic?a=1": "/graphql?a=1", "/proxy/generic/": "/graphql/", "/proxy/github": "/",
 			"/proxy/generic/a%2fb//c|d;e=f?": "/graphql/a%2fb//c|d;e=f",
@@ -172,7 +172,7 @@ func TestPresets(t *testing.T) { //nolint:tparallel // the subtests share one up
 		require.Equal(t, http.StatusUnprocessableEntity, w.sendLines(t, "GET", "/proxy/narrow/a%2Fb", bearer).status)
 	})
 
-	t.Run("ForwardMeaningAndDropNoise", func(t *testing.T) {
+	t.Run("ForwardMeaningAndDropNoise", func(t *testing.T) { //nolint:paralleltest // the subtests share state
 		requireTheirs(t, w.sendLines(t, "GET", "/proxy/aws/a", keyLine("aws", w.key), "X-Amz-Acl: private", "X-Amz-Date: 1", "X-Amz-Security-Token: t"))
 		got := w.arrival(t).header
 		require.Equal(t, "private", got.Get("X-Amz-Acl"))
@@ -183,7 +183,7 @@ func TestPresets(t *testing.T) { //nolint:tparallel // the subtests share one up
 		w.requireNoCall(t)
 	})
 
-	t.Run("RouteByHost", func(t *testing.T) {
+	t.Run("RouteByHost", func(t *testing.T) { //nolint:paralleltest // the subtests share state
 		w.answers <- func(rw http.ResponseWriter, _ *http.Request) {
 			rw.Header().Set("Link", "<"+w.upstream+`/a%2Fb?page=2>; rel="next"`)
 			_, _ = io.WriteString(rw, "[]")

@@ -172,6 +172,9 @@ func (t Ticket) newGrant(dir Directory, now time.Time) *Grant {
 // fails says why the grant's approvals do not cover t's call under today's plan and people. It returns "" if they do.
 // It treats the approvals as if they had been given on t, so t's requester counts for nothing.
 func (g Grant) fails(t Ticket, dir Directory, today Plan) string {
+	if len(g.Stages) == 0 {
+		return "it has no stages"
+	}
 	approved := Ticket{
 		Caller: t.Caller, OnBehalfOf: t.OnBehalfOf, Decisions: g.Approvals, Tiers: g.Tiers,
 		Plan: Plan{Stages: g.Stages, Distinct: g.Distinct, Round: g.Stages[len(g.Stages)-1].Round, Excluded: t.Plan.Excluded},

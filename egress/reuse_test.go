@@ -29,7 +29,7 @@ func TestPooledConnections(t *testing.T) {
 			arrived.Done()
 			arrived.Wait()
 		}
-		_, _ = io.WriteString(w, r.RemoteAddr)
+		_, _ = io.WriteString(w, r.RemoteAddr) //nolint:gosec // a test server
 	}))
 	t.Cleanup(server.Close)
 	base, err := url.Parse(server.URL)

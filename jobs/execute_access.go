@@ -60,7 +60,7 @@ func (r *Runner) BeginAccess(ctx context.Context, request accesscall.Request) (a
 		a.record, err = r.cfg.Store.RecordAccess(ctx, request.Record)
 	}
 	if err != nil {
-		go a.release(db.Nothing) // the database may be down, and the client is waiting
+		go a.release(db.Nothing) //nolint:contextcheck // it outlives the request: the database may be down, and the client is waiting
 		return accesscall.Call{}, err
 	}
 	return accesscall.Call{ID: a.record.ID(), Send: a.send}, nil
@@ -99,7 +99,7 @@ func (a *accessCall) send(ctx context.Context, sink accesscall.Sink) error {
 	defer func() { a.release(verdict) }() //nolint:contextcheck // the slot is freed even if the client has left
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(a.stopped, cancel)()
+	defer context.AfterFunc(a.stopped, cancel)() //nolint:contextcheck // the call also ends when the Runner stops
 	a.began = a.r.cfg.Now()
 	x := &execution{r: a.r, config: a.request.Config, sink: statusRecorder{a, sink}}
 	x.upstream, _ = x.config.Upstream(a.request.Call.Upstream)

@@ -63,8 +63,8 @@ func (c *trips) take() []int {
 	return took
 }
 
-// The round trips are: begin, read, write, jobs and commit, without River's occasional NOTIFY. Each one lengthens the time that locks are held.
-func TestATicketIsOpenedAndChangedWithItsJobsInFiveRoundTrips(t *testing.T) {
+// The round trips are: begin with the read, write, jobs and commit, without River's occasional NOTIFY. Each one lengthens the time that locks are held.
+func TestATicketIsOpenedAndChangedWithItsJobsInFourRoundTrips(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	counted := &trips{open: make(map[*pgx.Conn]int)}
@@ -75,8 +75,8 @@ func TestATicketIsOpenedAndChangedWithItsJobsInFiveRoundTrips(t *testing.T) {
 	w.submit(call{}) // River asks once which Postgres it has
 	counted.take()
 	id := w.submit(call{}).ID
-	require.Equal(t, []int{5}, counted.take())
+	require.Equal(t, []int{4}, counted.take())
 	w.decide(id, "ana", approvals.Approve)
-	require.Equal(t, []int{5}, counted.take())
+	require.Equal(t, []int{4}, counted.take())
 	require.Equal(t, 1, w.number(`SELECT count(*) FROM river_job WHERE kind = 'execute'`))
 }

@@ -81,7 +81,7 @@ func TestCallerCannotSetTheAuthParameter(t *testing.T) {
 
 func TestAuthMistakes(t *testing.T) {
 	t.Parallel()
-	for auth, want := range map[string]string{
+	for auth, want := range map[string]string{ //nolint:gosec // not a real credential
 		`aws: {` + awsKeys + `}, oauth2: {` + oauth2 + `}`:                                                 "auth needs exactly one of",
 		`aws: {region: eu-west-1, service: s3}`:                                                            "aws needs exactly one of",
 		`aws: {region: eu-west-1, service: s3, role: "arn:aws:iam::1:role/a"}`:                             "aws needs exactly one of",

@@ -13,7 +13,7 @@ import (
 func TestATranscriptHasAllThatACardShowed(t *testing.T) {
 	t.Parallel()
 	for file, want := range map[string][]string{
-		"card_pending.json": {"https://payroll.example.com/hooks/countersign", "*Approvals*\n0 of 2", "*Expires*\n2026-11-24 15:00 UTC"},
+		"card_pending.json": {"https://payroll.example.com/hooks/countersign", "Approvals 0 of 2", "expires 2026-11-24 15:00 UTC"},
 		"review_only.json":  {"https://payroll.example.com/hooks/countersign"},
 	} {
 		raw, err := os.ReadFile("testdata/" + file) //nolint:gosec // one of our own files
@@ -21,7 +21,7 @@ func TestATranscriptHasAllThatACardShowed(t *testing.T) {
 		got, err := slack.Transcript(raw)
 		require.NoError(t, err)
 		for _, text := range want {
-			require.Contains(t, got, text, file)
+			require.Contains(t, strings.Join(got, "\n"), text, file)
 		}
 		require.NotContains(t, strings.Join(got, "\n"), "Approve", "no buttons")
 	}

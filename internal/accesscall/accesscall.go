@@ -48,7 +48,7 @@ type Failure struct {
 }
 
 // NoCredential is the class of a call whose credential could not be read.
-const NoCredential = "credential_unavailable"
+const NoCredential = "credential_unavailable" //nolint:gosec // not a real credential
 
 // Error implements error.
 func (f *Failure) Error() string { return "the call failed: " + f.Class }

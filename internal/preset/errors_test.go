@@ -1,3 +1,4 @@
+//nolint:staticcheck // AWS has deprecated its error parsers, but they are still the only ones that can be called alone
 package preset_test
 
 import (
@@ -22,7 +23,7 @@ func awsError(t *testing.T, service string, e preset.Error, headers ...string) *
 	r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/", nil)
 	r.Header.Set("Authorization", "AWS4-HMAC-SHA256 Credential=csk_1/20260101/eu-west-1/"+service+"/aws4_request, SignedHeaders=host, Signature=00")
 	for i := 0; i < len(headers); i += 2 {
-		r.Header.Set(headers[i], headers[i+1])
+		r.Header.Set(headers[i], headers[i+1]) //nolint:gosec // names and values come in pairs
 	}
 	w := httptest.NewRecorder()
 	w.Body.Write(preset.Render("aws", w.Header(), e, r))

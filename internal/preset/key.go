@@ -92,7 +92,7 @@ func basicKey(value string) string {
 		return ""
 	}
 	user, password, _ := strings.Cut(string(decoded), ":")
-	if password == "" || password == "x-oauth-basic" { // GitHub's placeholder
+	if password == "" || password == "x-oauth-basic" { //nolint:gosec // GitHub's placeholder
 		return user
 	}
 	return password

@@ -19,7 +19,7 @@ var presets = []string{"stripe", "github", "gitlab", "openai", "anthropic", "aws
 // scenario drives one SDK. Its calls must have the name in their path.
 type scenario func(t *testing.T, g *gate, s *sdk, name string)
 
-func TestE2ESDKs(t *testing.T) { //nolint:tparallel // the subtests share one process per SDK
+func TestE2ESDKs(t *testing.T) {
 	t.Parallel()
 	g := newGate(t)
 	sdks := make(map[string]*sdk)

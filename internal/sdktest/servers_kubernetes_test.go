@@ -25,7 +25,7 @@ type kubectl struct {
 
 func (k kubectl) command(t *testing.T, args ...string) *exec.Cmd {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), program(t, "kubectl"), append(args, k.flags...)...)
+	cmd := exec.CommandContext(t.Context(), program(t, "kubectl"), append(args, k.flags...)...) //nolint:gosec // a program of this test
 	cmd.Env = []string{"HOME=" + k.home}
 	return cmd
 }
@@ -112,7 +112,7 @@ func TestKubernetesServer(t *testing.T) { //nolint:paralleltest // the subtests 
 	}
 	g.serveRecipe(t, "kubernetes", "cluster", "hold: 1m")
 	runHeld(t, g, c)
-	t.Run("ApplyGetAndDelete", func(t *testing.T) {
+	t.Run("ApplyGetAndDelete", func(t *testing.T) { //nolint:paralleltest // the subtests share state
 		for _, color := range []string{"red", "blue"} {
 			c.gated.run(t, "apply", "--filename", writeFile(t, "manifest.yaml", []byte("# a ConfigMap\n"+strings.ReplaceAll(manifest, "COLOR", color))))
 			require.Equal(t, color, c.gated.run(t, "get", "configmap", "applied", "--namespace", "allowed-apply", "--output", "jsonpath={.data.color}"))
@@ -123,7 +123,7 @@ func TestKubernetesServer(t *testing.T) { //nolint:paralleltest // the subtests 
 
 	g.serveRecipe(t, "kubernetes", "cluster", "hold: 1s", "timeout: "+clusterTimeout.String(), "idle_timeout: 5m")
 	runApprovedLater(t, g, c)
-	t.Run("WatchOutlivesTheTimeout", func(t *testing.T) {
+	t.Run("WatchOutlivesTheTimeout", func(t *testing.T) { //nolint:paralleltest // the subtests share state
 		watch := c.gated.command(t, "get", "configmaps", "--namespace", "watched", "--watch", "--output", "name")
 		watch.Stderr = t.Output()
 		stdout, err := watch.StdoutPipe()

@@ -66,10 +66,10 @@ func TestS3Server(t *testing.T) { //nolint:paralleltest // the subtests share on
 	require.Empty(t, s3.wait(t).Error)
 
 	runHeld(t, g, s3)
-	t.Run("ServerChecksSignatures", func(t *testing.T) {
+	t.Run("ServerChecksSignatures", func(t *testing.T) { //nolint:paralleltest // the subtests share state
 		requireRaised(t, s3.call(t, "put", "allowed-tampered"), http.StatusForbidden, "signature")
 	})
-	t.Run("AwkwardKeys", func(t *testing.T) {
+	t.Run("AwkwardKeys", func(t *testing.T) { //nolint:paralleltest // the subtests share state
 		for _, key := range awkwardKeys {
 			key = "allowed/" + key
 			require.Empty(t, s3.write(t, key)(), key)
@@ -79,7 +79,7 @@ func TestS3Server(t *testing.T) { //nolint:paralleltest // the subtests share on
 			require.False(t, s3.exists(t, key), key)
 		}
 	})
-	for _, call := range []string{"list", "copy", "compressed", "multipart", "streamAndRead"} {
+	for _, call := range []string{"list", "copy", "compressed", "multipart", "streamAndRead"} { //nolint:paralleltest // the subtests share one bucket
 		t.Run(call, func(t *testing.T) {
 			require.Equal(t, result{Value: "same"}, s3.call(t, call, "allowed "+call+" a+b&ü"))
 		})

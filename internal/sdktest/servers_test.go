@@ -49,7 +49,7 @@ func writeFile(t *testing.T, name string, content []byte) (path string) {
 // launch runs a server until the test ends, and waits until it is ready. The server inherits no environment.
 func launch(t *testing.T, name string, ready func() bool, args ...string) {
 	t.Helper()
-	log, err := os.Create(filepath.Join(t.TempDir(), name+".log"))
+	log, err := os.Create(filepath.Join(t.TempDir(), name+".log")) //nolint:gosec // a file of this test
 	require.NoError(t, err)
 	server := &harness.Server{Name: name, Binary: program(t, name), Args: args, Env: []string{"HOME=" + t.TempDir()}, Log: log}
 	require.NoError(t, server.Launch())

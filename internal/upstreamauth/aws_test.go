@@ -18,7 +18,7 @@ import (
 	"countersign/internal/upstreamauth"
 )
 
-const awsKeys = `aws: {region: us-east-1, service: s3, access_key_id: AKIAIOSFODNN7EXAMPLE, secret_access_key: env:KEY`
+const awsKeys = `aws: {region: us-east-1, service: s3, access_key_id: AKIAIOSFODNN7EXAMPLE, secret_access_key: env:KEY` //nolint:gosec // not a real credential
 
 // The requests and signatures are the examples in Amazon's S3 API reference. They are signed, not sent.
 func TestAWSSignatureMatchesPublishedExamples(t *testing.T) {
@@ -101,7 +101,7 @@ func awsServices(t *testing.T) *mock {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /", func(w http.ResponseWriter, r *http.Request) {
 		_, _ = fmt.Fprintf(w, `<%sResponse><%[1]sResult><Credentials><AccessKeyId>ROLE</AccessKeyId><SecretAccessKey>ROLE-secret</SecretAccessKey>
-<SessionToken>ROLE-session</SessionToken><Expiration>2100-01-01T00:00:00Z</Expiration></Credentials></%[1]sResult></%[1]sResponse>`, r.FormValue("Action")) //nolint:gosec // a mock
+<SessionToken>ROLE-session</SessionToken><Expiration>2100-01-01T00:00:00Z</Expiration></Credentials></%[1]sResult></%[1]sResponse>`, r.FormValue("Action"))
 	})
 	mux.HandleFunc("PUT /latest/api/token", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("X-Aws-Ec2-Metadata-Token-Ttl-Seconds", "300")
@@ -143,7 +143,7 @@ func TestAWSKeySources(t *testing.T) {
 	}
 }
 
-func TestAWSDoesNotRetryOrFallBack(t *testing.T) {
+func TestAWSDoesNotRetryOrFallBack(t *testing.T) { //nolint:paralleltest // it sets environment variables
 	other := awsServices(t)
 	for name, value := range map[string]string{
 		"AWS_ACCESS_KEY_ID": "ENV", "AWS_SECRET_ACCESS_KEY": "env-secret", "AWS_ENDPOINT_URL": other.URL,

@@ -24,7 +24,7 @@ const gcpAccountPath = "/computeMetadata/v1/instance/service-accounts/default"
 type serviceAccount struct {
 	Type         string `json:"type"`
 	Email        string `json:"client_email"`
-	PrivateKey   string `json:"private_key"` //nolint:gosec // it is only decoded
+	PrivateKey   string `json:"private_key"`
 	PrivateKeyID string `json:"private_key_id"`
 	TokenURL     string `json:"token_uri"`
 }

@@ -50,7 +50,7 @@ func bearer(t *oauth2.Token, err error) (signer, time.Time, error) {
 
 // read sends a token request and returns the body of a successful response. The client bounds the body.
 func read(client *httpClient, req *http.Request) ([]byte, error) {
-	resp, err := client.Do(req) //nolint:gosec // the client reaches only the configured address
+	resp, err := client.Do(req)
 	if err != nil {
 		return nil, err
 	}

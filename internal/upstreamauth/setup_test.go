@@ -25,7 +25,7 @@ import (
 	"countersign/policy"
 )
 
-const secret = "s3cr3t/+ value" //nolint:gosec // made up
+const secret = "s3cr3t/+ value"
 
 var rsaKey = sync.OnceValue(func() *rsa.PrivateKey {
 	key, err := rsa.GenerateKey(rand.Reader, 2048)
@@ -87,7 +87,7 @@ func respond(status int, body string) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		w.WriteHeader(status)
-		_, _ = io.WriteString(w, body)
+		_, _ = io.WriteString(w, body) //nolint:gosec // a test server
 	}
 }
 

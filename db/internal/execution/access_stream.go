@@ -47,8 +47,8 @@ type accessStream struct {
 // newAccessStream names a stream as a ticket of that time would be named, which is what retention compares.
 func newAccessStream(now time.Time) *accessStream {
 	var id [16]byte
-	binary.BigEndian.PutUint64(id[:], uint64(now.UnixMilli())<<16) //nolint:gosec // after 1970
-	_, _ = rand.Read(id[6:])                                       // it never fails
+	binary.BigEndian.PutUint64(id[:], uint64(now.UnixMilli())<<16)
+	_, _ = rand.Read(id[6:]) // it never fails
 	name := audit.AccessPrefix + strings.TrimPrefix(approvals.TicketID(id), audit.TicketPrefix)
 	return &accessStream{name: name, hour: now.Truncate(time.Hour), head: audit.Genesis(name)}
 }

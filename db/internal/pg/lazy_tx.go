@@ -65,7 +65,7 @@ func (tx *LazyTx) Query(ctx context.Context, sql string, args ...any) (pgx.Rows,
 	if err := tx.begin(ctx); err != nil {
 		return pgx.FailedBatchResults(&pgx.Batch{}, err).Query()
 	}
-	return tx.Tx.Query(ctx, sql, args...) //nolint:sqlclosecheck // the caller closes the rows
+	return tx.Tx.Query(ctx, sql, args...)
 }
 
 // QueryRow implements [pgx.Tx].

@@ -61,7 +61,7 @@ func (s *Store) startSubmit(ctx context.Context, p *submission) (<-chan error, e
 			return done, err
 		}
 		select {
-		case <-time.After(joinRetry):
+		case <-time.After(joinRetry): //nolint:forbidigo // a pause before a retry
 		case <-ctx.Done():
 			return nil, err
 		}
@@ -184,7 +184,7 @@ func (s *Store) joinOne(ctx context.Context, tx *Tx, p *submission, candidates [
 		key, err := encryption.Unwrap(s.box, c.key, c.id)
 		if err != nil {
 			p.err = err
-			return nil
+			return nil //nolint:nilerr // only this submit fails, not its batch
 		}
 		digest := p.req.Key.Fingerprint
 		if c.found == foundByRequest {

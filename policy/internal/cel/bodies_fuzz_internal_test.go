@@ -3,6 +3,7 @@ package cel
 import (
 	"encoding/json"
 	"net/url"
+	"slices"
 	"testing"
 
 	"cel.dev/cel-go/common/types"
@@ -25,7 +26,7 @@ func FuzzForm(f *testing.F) {
 	f.Fuzz(func(t *testing.T, query, body, name string) {
 		fromQuery, _ := url.ParseQuery(query)
 		fromBody, _ := url.ParseQuery(body)
-		merged := append(fromQuery[name], fromBody[name]...)
+		merged := slices.Concat(fromQuery[name], fromBody[name])
 		for _, variable := range []string{"form", "query"} {
 			value, _ := postInput(mediaForm, query, body).ResolveName(variable)
 			fields, ok := value.(*lookup)

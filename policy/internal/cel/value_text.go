@@ -38,6 +38,8 @@ type textWriter struct {
 	nested bool
 }
 
+func (w *textWriter) write(s string) { _, _ = w.WriteString(s) }
+
 func (w *textWriter) full() bool { return w.Len() > w.limit }
 
 // value writes a value. Only a list inside another value gets brackets.
@@ -56,28 +58,28 @@ func (w *textWriter) value(v ref.Val, inner bool) error {
 		return w.items(v, "{", "}")
 	}
 	text, err := scalarText(v)
-	w.WriteString(text[:min(len(text), w.limit+utf8.UTFMax)])
+	w.write(text[:min(len(text), w.limit+utf8.UTFMax)])
 	return err
 }
 
 func (w *textWriter) items(container traits.Iterable, open, end string) error {
 	w.nested = true
-	w.WriteString(open)
+	w.write(open)
 	for it, separator := container.Iterator(), ""; it.HasNext() == types.True && !w.full(); separator = ", " {
 		item := it.Next()
-		w.WriteString(separator)
+		w.write(separator)
 		if open == "{" {
 			if err := w.value(item, true); err != nil {
 				return err
 			}
-			w.WriteString(": ")
+			w.write(": ")
 			item = container.(traits.Indexer).Get(item)
 		}
 		if err := w.value(item, true); err != nil {
 			return err
 		}
 	}
-	w.WriteString(end)
+	w.write(end)
 	return nil
 }
 

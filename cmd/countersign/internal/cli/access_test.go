@@ -55,7 +55,7 @@ func newAccessWorld(t *testing.T) accessWorld {
 			_ = pool.QueryRow(r.Context(), `SELECT count(*) FROM audit.access WHERE path = '/recorded' AND status IS NULL`).Scan(&n)
 			_, _ = fmt.Fprint(out, n)
 		case "/large":
-			_, _ = io.WriteString(out, strings.Repeat("x", 3<<20)+r.Header.Get("Authorization"))
+			_, _ = io.WriteString(out, strings.Repeat("x", 3<<20)+r.Header.Get("Authorization")) //nolint:gosec // a test server
 		case "/watch":
 			_, _ = io.WriteString(out, "first\n")
 			_ = http.NewResponseController(out).Flush()
@@ -103,7 +103,7 @@ func (w accessWorld) open(t *testing.T, path string, headers ...string) *http.Re
 	require.NoError(t, err)
 	req.Header.Set("Authorization", "Bearer "+apiKey)
 	for i := 0; i < len(headers); i += 2 {
-		req.Header.Set(headers[i], headers[i+1])
+		req.Header.Set(headers[i], headers[i+1]) //nolint:gosec // names and values come in pairs
 	}
 	resp, err := http.DefaultClient.Do(req)
 	require.NoError(t, err)

@@ -51,8 +51,8 @@ func TestE2ESummaryLifecycle(t *testing.T) {
 	require.Equal(t, http.StatusOK, status, "%v", out)
 	config, err := os.ReadFile(at["config"])
 	require.NoError(t, err)
-	require.NoError(t, os.WriteFile(at["config"], bytes.Replace(config, []byte("operators: ["), []byte("operators: [dev, "), 1), 0o600))
-	require.Eventually(t, func() bool { // once the reload has made dev an operator
+	require.NoError(t, os.WriteFile(at["config"], bytes.Replace(config, []byte("operators: ["), []byte("operators: [dev, "), 1), 0o600)) //nolint:gosec // a file of this test
+	require.Eventually(t, func() bool {                                                                                                  // once the reload has made dev an operator
 		status, _ := d.post("/v1/tickets/"+id+"/shred", at["person_key"], map[string]any{"reason": "erasure"})
 		return status == http.StatusOK
 	}, startLimit, startLimit/100)

@@ -61,6 +61,19 @@ cases:
     call: {caller: demo-bot, upstream: billing, method: POST, path: /payouts}
     expect: {rule: payout, can_approve: [bo, dev]}
 
+  - name: a credit within the budget is allowed
+    call: {caller: demo-bot, upstream: billing, method: POST, path: /credits, body: {amount: 4000}}
+    expect: {rule: small-credit, action: allow}
+
+  - name: a credit beyond the budget needs approval
+    budget_used: {small-credit: 8000}
+    call: {caller: demo-bot, upstream: billing, method: POST, path: /credits, body: {amount: 4000}}
+    expect: {rule: credit}
+
+  - name: a coupon needs two approvers
+    call: {caller: demo-bot, upstream: billing, method: POST, path: /coupons, body: {amount: 500, customer: cus_42}}
+    expect: {rule: coupon, can_approve: [bo, chen, dev]}
+
   - name: a slash at the end is no way round
     call: {caller: demo-bot, upstream: billing, method: DELETE, path: /customers/42/}
     expect: {rule: "", action: deny}
