@@ -18,6 +18,8 @@ import (
 var harmless = map[string]string{
 	"decisions.seq":          "it only puts decisions in their order, and there is one",
 	"ticket_keys.created_at": "nobody reads it",
+	"tickets.summary":        "it is read only if the ticket has a signed summary_hmac, and must match that",
+	"tickets.preview":        "it is read only if the ticket has a signed preview_hmac, and must match that",
 }
 
 // overwritten are the columns that the next event writes anew, by the number of steps after which

@@ -109,7 +109,7 @@ func hidesField(redact []string, field string) bool {
 func (c *Config) grantOffer(m ruleMatch, q *cel.Input, path []string) (*approvals.GrantOffer, error) {
 	i := m.rule
 	if i < 0 || m.err != nil || c.Rules[i].Grants == nil {
-		return nil, nil
+		return nil, nil //nolint:nilerr // the plan reports a condition that failed
 	}
 	if !slices.Equal(m.path, path) {
 		return nil, errors.New(badPath)

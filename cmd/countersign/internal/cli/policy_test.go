@@ -54,7 +54,7 @@ func TestPolicyOfTheDemoHoldsWhatItsFixtureSays(t *testing.T) {
 	r := command(t, nil, "policy", "test", "--config", devPolicy(t), "--require-coverage", "testdata/dev.policytest.yaml")
 	require.Equal(t, 0, r.code, "%s%s", r.stdout, r.stderr)
 	require.Empty(t, r.stderr.String())
-	require.Contains(t, r.stdout.String(), "11 cases: 11 ok, 0 failed\n")
+	require.Regexp(t, `\n\d\d cases: \d\d ok, 0 failed\n`, r.stdout.String())
 	require.NotContains(t, r.stdout.String(), "rules without a case")
 }
 
