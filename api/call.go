@@ -80,6 +80,11 @@ func upstreamOf(config *policy.Config, caller policy.Caller, name, method string
 		f.detail, f.allowed = "this caller may use: "+joinNames(allowed), allowed
 		return policy.Upstream{}, f
 	}
+	if upstream.Protocol == policy.ProtocolMCP { // raw JSON-RPC would bypass the rules for tools
+		f := failItems(codeUpstreamNotAllowed, []ProblemItem{{Pointer: "#/upstream", Detail: "this upstream is an MCP server"}})
+		f.detail = "this upstream is an MCP server; connect an MCP client to /mcp/" + name
+		return policy.Upstream{}, f
+	}
 	if !slices.Contains(upstream.Methods, method) {
 		f := failItems(codeUpstreamMethod, []ProblemItem{{
 			Pointer: "#/method", Detail: "this upstream allows only: " + joinNames(upstream.Methods),

@@ -21,6 +21,7 @@ import (
 	"countersign/identity"
 	"countersign/internal/accesscall"
 	"countersign/internal/ratelimit"
+	"countersign/internal/toolcall"
 	"countersign/policy"
 )
 
@@ -77,6 +78,8 @@ type Config struct {
 	Direct func(ctx context.Context, ticketID string, sink AnswerSink) error
 	// BeginAccess starts a proxied call that gets an access record and no ticket. Nil: every call gets a ticket.
 	BeginAccess accesscall.Begin
+	// ListTools returns the tools of an upstream with protocol mcp. Nil: /mcp/<name> is 404.
+	ListTools toolcall.Lister
 	// VerifyEndpoint sends the verification challenge to a callback endpoint and records the result. TestEndpoint posts
 	// a test event to address, or to the verification URL if address is "". ErrEndpointGone and ErrEndpointUnverified
 	// become 409. Nil: this process makes no outbound calls and responds with 503.
@@ -128,6 +131,7 @@ type Server struct {
 	identify       func(ctx context.Context, token string) (identity.Identity, error)
 	direct         func(ctx context.Context, ticketID string, sink AnswerSink) error
 	beginAccess    accesscall.Begin
+	listTools      toolcall.Lister
 	keySet         func() []byte
 	verifyEndpoint func(ctx context.Context, id string) error
 	testEndpoint   func(ctx context.Context, id, address string) (EndpointTest, error)
@@ -157,7 +161,7 @@ func New(c Config) (*Server, error) {
 		policy: c.Policy, checkCall: c.CheckCall, checkCallback: c.CheckCallbackURL,
 		publicURL: strings.TrimSuffix(c.PublicURL, "/"), maxBody: c.MaxBody, maxWait: c.MaxWait, timeout: c.RequestTimeout,
 		now: c.Now, log: c.Logger, observe: c.Observe, version: c.Version, fingerprint: c.FingerprintKey, identify: c.Identify, direct: c.Direct, beginAccess: c.BeginAccess,
-		keySet: c.KeySet, verifyEndpoint: c.VerifyEndpoint, testEndpoint: c.TestEndpoint,
+		listTools: c.ListTools, keySet: c.KeySet, verifyEndpoint: c.VerifyEndpoint, testEndpoint: c.TestEndpoint,
 		authFailures: ratelimit.New[netip.Prefix](maxFailingNetworks), limiter: ratelimit.New[bucket](maxBuckets),
 		largeBodies: make(chan struct{}, max(2, runtime.GOMAXPROCS(0))), responses: newResponseCache(), verified: newVerifiedCache(),
 		waiters: newWaiters(c.MaxWaitersPerCaller), heartbeat: c.Heartbeat, streamWrite: c.StreamWriteTimeout,

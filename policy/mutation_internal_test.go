@@ -47,7 +47,11 @@ var compiled = map[string][2]string{
 	"Rule.Match.Methods":  {"methods: [DELETE]", "methods: [PUT]"},
 	"Rule.Match.Path":     {"/customers/{id}", "/clients/{id}"},
 	"Rule.Match.Callers":  {"callers: [batch]", "callers: [other]"},
-	"Rule.Match.When":     {`== "true"`, `== "false"`},
+	"Rule.Match.Tools": {
+		"second.internal\"}\nrules:\n  - name: ask\n    match: {upstream: billing, methods: [DELETE], path: \"/customers/{id}\", callers: [batch],",
+		"second.internal\", protocol: mcp}\nrules:\n  - name: ask\n    match: {tool: delete,",
+	},
+	"Rule.Match.When": {`== "true"`, `== "false"`},
 }
 
 // harmless are the fields that may change between the approval and the call, by the reason. A

@@ -164,7 +164,7 @@ callers:
     login:                                    # tokens of the CI, no key
       issuer: "https://login.example.com"
       claims: {repository: acme/pay, ref: refs/heads/main}
-    upstreams: [billing]
+    upstreams: [billing, issues]
 
 upstreams:
   - name: billing
@@ -198,6 +198,10 @@ upstreams:
     certificate: {certificate: env:CLIENT_CERTIFICATE, key: env:CLIENT_KEY}
     proxy: http://egress.internal:3128
     proxy_authorization: env:PROXY_AUTHORIZATION
+
+  - name: issues                              # an MCP server, served at /mcp/issues
+    protocol: mcp
+    base_url: https://issues.internal/mcp
 
   # Each way to sign in to an upstream.
   - name: crm
@@ -259,6 +263,10 @@ rules:
     match: {upstream: billing, methods: [GET, HEAD]}
     action: allow
     record: ticket                            # access: a signed record, without a ticket or a stored response
+
+  - name: read-issues
+    match: {upstream: issues, tool: [get_issue, "search_*"]}
+    action: allow
 
   - name: small-credits                       # calls beyond a budget go on to the next rule
     match: {upstream: billing, methods: [POST], path: /credits}
