@@ -309,6 +309,9 @@ func (p Plan) vacant(dir Directory) string {
 	for _, name := range p.Asks() {
 		id, live := dir.Live[name]
 		text := fmt.Sprintf("; nobody is known to be in the Slack user group %s of %q", id, name)
+		if schedule, ok := strings.CutPrefix(id, "pagerduty:"); ok {
+			text = fmt.Sprintf("; no approver is known to be on call in the PagerDuty schedule %s of %q", schedule, name)
+		}
 		if live && !slices.Contains(out, text) && len(dir.Members([]string{name})) == 0 {
 			out = append(out, text)
 		}

@@ -6,6 +6,8 @@
 // use [Source.Fresh] or [Source.FreshFor]. These return facts at most [MaxAge] old, or [ErrStale], in which case
 // nothing may be decided.
 //
+// PagerDuty schedules are cached like user groups. [Source.FreshOnCall] refreshes them for a decision.
+//
 // The age of a fact is measured on the database's clock, from before the Slack call. A fact therefore never appears
 // newer than it is.
 package directory

@@ -136,6 +136,10 @@ func (s *Source) loadStored(ctx context.Context, within time.Duration) error {
 	if err != nil {
 		return err
 	}
+	if s.onlyPagerDuty() {
+		s.cacheRows(before, nil, groups)
+		return nil
+	}
 	s.cacheRows(before, users, groups)
 	return s.loadLinks(ctx)
 }

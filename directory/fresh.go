@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"countersign/approvals"
+	"countersign/internal/extid"
 	"countersign/policy"
 )
 
@@ -34,8 +35,14 @@ func (s *Source) Fresh(ctx context.Context, users, groups []string) (*policy.Con
 
 // FreshFor is [Source.Fresh] for everything that a ticket's approval depends on: the user groups of its plan and of the
 // current policy's plan, and the users who decided in Slack. It uses the longer Config.ClaimBudget, because no user is
-// waiting. If there are no such groups or users, it makes no call.
+// waiting. If there are no such groups or users, it makes no call. It includes [Source.FreshOnCall].
 func (s *Source) FreshFor(ctx context.Context, t approvals.Ticket) (*policy.Config, error) {
+	if _, err := s.FreshOnCall(ctx, t, ""); err != nil {
+		return nil, err
+	}
+	if s.onlyPagerDuty() {
+		return s.Known(), nil
+	}
 	users, groups := s.need(t)
 	return s.freshWithin(ctx, s.c.ClaimBudget, users, groups)
 }
@@ -51,11 +58,8 @@ func (s *Source) need(t approvals.Ticket) (users, groups []string) {
 			}
 		}
 	}
-	decisions := t.Decisions
-	if t.UsesGrant() {
-		decisions = t.Grant.Approvals
-	}
-	for _, d := range decisions {
+	users = enrolledApprovers(dir, t)
+	for _, d := range approvalsOf(t) {
 		// A delegate's decision also depends on the person they stood in for.
 		if p, known := dir.People[d.For]; known && p.Slack != "" {
 			users = append(users, p.Slack)
@@ -78,6 +82,9 @@ func (s *Source) need(t approvals.Ticket) (users, groups []string) {
 func (s *Source) freshWithin(ctx context.Context, budget time.Duration, users, groups []string) (*policy.Config, error) {
 	ctx, cancel := context.WithTimeout(ctx, budget)
 	defer cancel()
+	if len(users) > 0 { // these groups decide whether an account is a person at all
+		groups = slices.Concat(groups, enrollingGroups(s.c.Policy()))
+	}
 	if err := s.ensureFresh(ctx, needs(users, groups)); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrStale, err)
 	}
@@ -90,7 +97,9 @@ func needs(users, groups []string) []key {
 		out = append(out, key{ofUser, id})
 	}
 	for _, id := range groups {
-		out = append(out, key{ofGroup, id})
+		if _, schedule := extid.Schedule(id); !schedule { // FreshOnCall fetches those
+			out = append(out, key{ofGroup, id})
+		}
 	}
 	return out
 }

@@ -37,7 +37,7 @@ const (
 // Run keeps the facts current until ctx ends. The lease holder fetches them from Slack, and other processes load them
 // from the database. Every process must run it.
 func (s *Source) Run(ctx context.Context) {
-	if s.c.Client == nil {
+	if s.c.Client == nil && s.c.OnCall == nil {
 		return
 	}
 	tick := time.NewTicker(s.c.Every)
@@ -74,6 +74,7 @@ type refreshState struct {
 	notBefore time.Time                     // no Slack calls before this time
 	cleanupAt time.Time                     // when old facts are next deleted
 	tried     *lru.Cache[string, time.Time] // when each user id or email address was last looked up
+	scan      memberScan
 }
 
 // tick loads recently stored facts. The lease holder also refreshes from Slack and deletes old facts.
@@ -85,22 +86,23 @@ func (s *Source) tick(ctx context.Context) {
 		err = s.loadStored(ctx, overlap+s.c.Every)
 	}
 	if err == nil && mine {
-		err = errors.Join(s.refresh(ctx), s.deleteOld(ctx))
+		err = errors.Join(s.refresh(ctx), s.refreshSchedules(ctx), s.deleteOld(ctx))
 	}
 	if err != nil && ctx.Err() == nil {
 		s.c.Logger.WarnContext(ctx, "cannot refresh Slack user and group data", slog.Any("error", err))
 	}
 }
 
-// refresh fetches the user groups if they are due, and at most one user.
+// refresh fetches the user groups if they are due, their new members if they enroll them, and at most one other user.
 func (s *Source) refresh(ctx context.Context) error {
-	if s.c.Now().Before(s.state.notBefore) {
+	if s.c.Client == nil || s.c.Now().Before(s.state.notBefore) {
 		return nil
 	}
 	var errs []error
 	if s.groupsDue() {
 		errs = append(errs, s.fetchGroups(ctx))
 	}
+	errs = append(errs, s.fetchNewMembers(ctx))
 	if id := s.nextUser(); id != "" {
 		s.state.tried.Add(id, s.c.Now())
 		errs = append(errs, s.fetchUser(ctx, id))
@@ -140,11 +142,11 @@ func (s *Source) groupsDue() bool {
 
 var accountID = regexp.MustCompile(`^[UW][A-Z0-9]{1,63}$`)
 
-// watched returns the user ids to keep fresh: those of configured people and, with email matching, the members of user
-// groups, who may match a person.
+// watched returns the user ids to keep fresh: those of configured people, and the members of user groups who may be
+// enrolled or may match a person by email.
 func (s *Source) watched() []string {
 	config := s.Policy()
-	var out []string
+	out := s.enrollmentUsers()
 	for _, p := range config.People {
 		for _, id := range append([]string{p.Slack}, p.Accounts...) {
 			if accountID.MatchString(id) {

@@ -25,6 +25,6 @@ func (s *Source) shared(ctx context.Context, name string, lookup func(context.Co
 	case err := <-done:
 		return err
 	case <-ctx.Done():
-		return fmt.Errorf("wait for slack: %w", ctx.Err())
+		return fmt.Errorf("wait for the lookup: %w", ctx.Err())
 	}
 }

@@ -32,8 +32,10 @@ var ErrStale = errors.New("slack user data is stale and could not be refreshed")
 type Config struct {
 	// Store holds the facts. Required.
 	Store *db.Store
-	// Client calls Slack. Nil: Slack is not configured, and nothing is fetched.
+	// Client calls Slack. Nil: Slack is not configured, and nothing is fetched from it.
 	Client *slack.Client
+	// OnCall returns the e-mail addresses of the users who are on call in a PagerDuty schedule. It may be nil.
+	OnCall func(ctx context.Context, schedule string) ([]string, error)
 	// Policy returns the current configuration. It must return the same pointer until the configuration changes.
 	// Required.
 	Policy func() *policy.Config

@@ -10,6 +10,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	refusals "countersign/internal/refusal"
 	"countersign/policy"
 	"countersign/slack"
 )
@@ -50,6 +51,9 @@ func (d *Desk) loadViewer(config *policy.Config, team, user string) (v viewer, r
 	switch {
 	case !known:
 		v.unlinked = true
+		if config.Enrolls() {
+			return v, "Countersign cannot show you any requests. " + refusals.Unlisted(config, user)
+		}
 		return v, d.unlinked(team, user)
 	case v.dir.Inactive[person.Name] != "":
 		return v, "Countersign cannot show you any requests, because " + v.dir.Inactive[person.Name] + "."

@@ -57,16 +57,16 @@ func (w *identity) identify(user slack.User) {
 		facts = policy.SlackUser{}
 	}
 	if why := w.config.SlackRefusal(facts); why != "" {
-		w.refuse(why, "Your click was not counted, because "+why+".")
+		w.refuse(why, "Your click was not counted, because "+why+"."+accountAdvice(facts))
 		return
 	}
 	if !workspaceMatches(w.config.Slack, user.TeamID, facts) {
-		w.refuse("the user's workspace is not configured", "")
+		w.refuse("the user's workspace is not configured", slack.Refusal(approvals.CodeNotApprover, "")+" Your workspace is not configured."+accountAdvice(facts))
 		return
 	}
 	person, known := w.dir.BySlack(user.ID)
 	if !known {
-		w.refuse("the Slack account is not linked to a person in Countersign", "")
+		w.refuse("the Slack account is not linked to a person in Countersign", unlistedText(w.config, user.ID))
 		return
 	}
 	w.actor.Kind, w.actor.Name = approvals.ActorPerson, person.Name

@@ -99,9 +99,9 @@ func (d *Desk) errorText(ctx context.Context, p *interaction, err error) string 
 	case errors.As(err, &refusal) && p.userText != "":
 		return p.userText
 	case errors.As(err, &refusal) && p.action() == slack.ActionBreakGlass:
-		return slack.RefusalToBypass(refusal.Code, refusal.Message)
+		return p.withAdvice(slack.RefusalToBypass(refusal.Code, refusal.Message), refusal)
 	case errors.As(err, &refusal):
-		return slack.Refusal(refusal.Code, refusal.Message)
+		return p.withAdvice(slack.Refusal(refusal.Code, refusal.Message), refusal)
 	}
 	d.c.Logger.ErrorContext(ctx, "cannot handle a Slack interaction", slog.Any("error", err))
 	if errors.Is(err, errDialogFailed) {

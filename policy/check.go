@@ -17,6 +17,7 @@ func (d *decoder) check() {
 	d.checkLogins()
 	d.checkAway()
 	d.checkGroups()
+	d.checkEnroll()
 	d.checkOperators()
 	d.checkUpstreams()
 	d.checkHosts()
@@ -126,6 +127,7 @@ func (d *decoder) checkGroups() {
 				d.isPerson(m, people.List, "list people: groups cannot be nested")
 			}
 		}
+		d.checkSchedule(g)
 		if g.live.Text != "" && !d.draft.slack.present {
 			d.Problem(g.live.At, `add the section "slack"`, "slack_usergroup needs Slack to be configured")
 		}
@@ -306,7 +308,7 @@ func (d *decoder) reachable() map[string]bool {
 		out[p.name.Text] = len(p.slack) > 0 || d.draft.slack.MatchEmail && len(p.email) > 0
 	}
 	for _, g := range d.draft.groups {
-		out[g.name.Text] = g.live.Text != "" || slices.ContainsFunc(g.members, func(w yamlfile.Word) bool { return out[w.Text] })
+		out[g.name.Text] = g.liveID() != "" || slices.ContainsFunc(g.members, func(w yamlfile.Word) bool { return out[w.Text] })
 	}
 	return out
 }

@@ -28,11 +28,11 @@ func (d *decoder) directory() approvals.Directory {
 			continue
 		}
 		dir.Groups[g.name.Text] = yamlfile.Texts(g.members)
-		if g.live.Text != "" {
+		if g.liveID() != "" {
 			if dir.Live == nil {
 				dir.Live = make(map[string]string)
 			}
-			dir.Live[g.name.Text] = g.live.Text
+			dir.Live[g.name.Text] = g.liveID()
 		}
 	}
 	for _, c := range d.draft.callers {

@@ -34,6 +34,7 @@ type Config struct {
 	Audit      Audit
 	Signing    Signing
 	Operations Operations
+	PagerDuty  PagerDuty
 
 	warnings    Problems
 	base        *Config         // the configuration before With; nil if this is it
@@ -51,6 +52,7 @@ type Config struct {
 	upstreams   map[string]int
 	rules       ruleIndex
 	budgetsUsed map[string]string // by rule; what explanations assume
+	notEnrolled map[string]string // by Slack ID; see EnrollRefusal
 }
 
 // Server says how the service is reached and run.
@@ -136,12 +138,16 @@ type Slack struct {
 // Configured reports whether a bot token is set.
 func (s Slack) Configured() bool { return !s.BotToken.IsZero() }
 
-// Group is a named set of people: either Members or the members of a Slack user group.
+// Group is a named set of people: Members, the members of a Slack user group, or those on call in PagerDuty.
 type Group struct {
 	Name    string
 	Members []string
 	// SlackUsergroup is the ID of the user group, or "" if the group has Members.
 	SlackUsergroup string `json:",omitempty"`
+	// Enroll makes the members of the user group people, even if they are not listed.
+	Enroll bool `json:",omitempty"`
+	// PagerDutySchedule is the ID of the schedule whose on-call users are the members, or "".
+	PagerDutySchedule string `json:",omitempty"`
 	// Hours are the group's working hours. Nil means always.
 	Hours *Hours
 }

@@ -88,14 +88,21 @@ func (d *decoder) group(n ast.Node) {
 		"name":            d.name(&g.name),
 		"members":         d.Words("members", &g.members),
 		"slack_usergroup": d.Matching(&g.live, groupPattern, "slack_usergroup must be the id of a Slack user group, such as S0123ABCD, not its handle"),
+		"enroll":          d.Boolean(&g.enroll),
+		"pagerduty":       d.groupSchedule(&g),
 		"hours":           d.hours(&g),
 	}, "name")
 	if m, ok := n.(*ast.MappingNode); ok {
-		switch members, live := yamlfile.HasField(m, "members"), yamlfile.HasField(m, "slack_usergroup"); {
+		members, live, schedule := yamlfile.HasField(m, "members"), yamlfile.HasField(m, "slack_usergroup"), yamlfile.HasField(m, "pagerduty")
+		switch {
 		case members && live:
 			d.Problem(g.at, "remove one of them", "a group has members or slack_usergroup, not both")
-		case !members && !live:
-			d.Problem(g.at, "", `a group needs the field "members" or "slack_usergroup"`)
+		case schedule && (members || live):
+			d.Problem(g.at, "use two groups", "a group with pagerduty cannot have members or slack_usergroup")
+		case !members && !live && !schedule:
+			d.Problem(g.at, "", `a group needs the field "members" or "slack_usergroup" or "pagerduty"`)
+		case g.enroll && !live:
+			d.Problem(g.at, "remove enroll", "enroll applies only with slack_usergroup")
 		}
 	}
 	d.draft.groups = append(d.draft.groups, g)

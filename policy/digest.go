@@ -83,6 +83,8 @@ type canonicalConfig struct {
 	// Fields added later are omitted when unset, so that stored digests stay valid.
 	Auditors []string `json:",omitempty"`
 	Signing  []string `json:",omitempty"`
+
+	PagerDuty []string `json:",omitempty"`
 }
 
 // canonicalPerson omits API keys, as canonicalCaller does.
@@ -201,11 +203,12 @@ func (s Slack) canonical() canonicalSlack {
 func (c *Config) digest() string {
 	out := canonicalConfig{
 		People: c.canonicalPeople(), Rules: c.Rules, Egress: c.Egress, Logins: slices.Clone(c.logins), Operators: sorted(c.Operators),
-		Slack: c.Slack.canonical(), Auditors: sorted(c.Auditors), Signing: refs(c.Signing.Keys),
+		Slack: c.Slack.canonical(), Auditors: sorted(c.Auditors), Signing: refs(c.Signing.Keys), PagerDuty: c.PagerDuty.canonical(),
 	}
 	slices.SortFunc(out.Logins, func(a, b Login) int { return cmp.Compare(a.Issuer, b.Issuer) })
 	for _, g := range c.Groups {
-		out.Groups = append(out.Groups, Group{Name: g.Name, Members: sorted(g.Members), SlackUsergroup: g.SlackUsergroup, Hours: g.Hours})
+		g.Members = sorted(g.Members)
+		out.Groups = append(out.Groups, g)
 	}
 	slices.SortFunc(out.Groups, func(a, b Group) int { return cmp.Compare(a.Name, b.Name) })
 	for _, caller := range c.Callers {

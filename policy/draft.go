@@ -36,6 +36,7 @@ type draft struct {
 	audit      Audit
 	operations Operations
 	signing    Signing
+	pagerDuty  PagerDuty
 }
 
 type slackDraft struct {
@@ -101,6 +102,9 @@ type groupDraft struct {
 	members []yamlfile.Word
 	live    yamlfile.Word // the id of a Slack user group
 	hours   *Hours
+
+	enroll   bool
+	schedule yamlfile.Word // the id of a PagerDuty schedule
 }
 
 type upstreamDraft struct {
@@ -198,6 +202,7 @@ func (d *decoder) top(n ast.Node) {
 		"operations": d.once("operations", d.operations),
 		"signing":    d.once("signing", d.signing),
 		"slack":      d.once("slack", d.slack),
+		"pagerduty":  d.once("pagerduty", d.pagerDuty),
 		"egress":     d.once("egress", d.egress),
 		"callers":    d.List("callers", d.caller),
 		"people":     d.List("people", d.person),

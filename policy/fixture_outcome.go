@@ -33,7 +33,7 @@ func (c *Config) outcomeOf(one Case) *fixtures.Outcome {
 func (c *Config) checkCasePeople(o *fixtures.Outcome, one Case) {
 	for _, id := range phrase.SortedKeys(one.UserGroups) {
 		if len(c.userGroup(id)) == 0 {
-			o.ReportUnknown("usergroups", id, c.UserGroups(), one.Line)
+			o.ReportUnknown("usergroups", id, append(c.UserGroups(), c.Schedules()...), one.Line)
 		}
 		for _, person := range one.UserGroups[id] {
 			if _, ok := o.People[person]; !ok {

@@ -190,7 +190,7 @@ func (d *decoder) finish(order map[string]int) (*Config, error) {
 func (d *decoder) build() *Config {
 	draft := &d.draft
 	c := &Config{
-		Server: draft.serverWithDrain(), Database: draft.database, Slack: draft.slack.Slack, Egress: draft.egress,
+		Server: draft.serverWithDrain(), Database: draft.database, Slack: draft.slack.Slack, Egress: draft.egress, PagerDuty: draft.pagerDuty,
 		directory: d.directory(), rules: newRuleIndex(draft.rules),
 		Operators: yamlfile.Texts(draft.operators), Auditors: yamlfile.Texts(draft.auditors),
 		Encryption: draft.encryption, Audit: draft.audit, Operations: draft.operations, Signing: draft.signing, hours: d.groupHours(),
@@ -204,7 +204,9 @@ func (d *decoder) build() *Config {
 	}
 	c.identities(draft.people)
 	for _, g := range draft.groups {
-		c.Groups = append(c.Groups, Group{Name: g.name.Text, Members: yamlfile.Texts(g.members), SlackUsergroup: g.live.Text, Hours: g.hours})
+		c.Groups = append(c.Groups, Group{
+			Name: g.name.Text, Members: yamlfile.Texts(g.members), SlackUsergroup: g.live.Text, Enroll: g.enroll, PagerDutySchedule: g.schedule.Text, Hours: g.hours,
+		})
 	}
 	for i, caller := range draft.callers {
 		c.callers[caller.name.Text] = i

@@ -83,7 +83,7 @@ func (c *Config) refuse(plan *approvals.Plan, i int, err error) {
 // use the ticket's submission time and not_before, as in [Config.PlanAt]. A rule with a budget applies
 // only to a ticket that was counted against it.
 func (c *Config) Today(t approvals.Ticket) approvals.Plan {
-	if _, known := PersonOf(c.directory, t.OnBehalfOf); !known {
+	if !c.knowsRequester(t.OnBehalfOf) {
 		return approvals.Plan{Action: approvals.ActionDeny, Reason: noPerson, PolicyDigest: c.Digest}
 	}
 	return c.today(t)

@@ -7,11 +7,13 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/internal/extid"
 )
 
 // Facts are the data fetched from Slack about users and user groups. Anything absent is unknown.
 type Facts struct {
-	// Users and Groups are keyed by Slack ID.
+	// Users and Groups are keyed by Slack ID. Groups also holds PagerDuty schedules, keyed by "pagerduty:" and their
+	// ID. Their members are the e-mail addresses of the users on call.
 	Users  map[string]SlackUser  `json:"users,omitempty"`
 	Groups map[string]SlackGroup `json:"groups,omitempty"`
 	// Links maps a person's name to the Slack account that they linked themselves.
@@ -107,6 +109,7 @@ func (c *Config) With(f Facts) *Config {
 	out.match(f)
 	accounts := out.accounts()
 	out.link(f, accounts)
+	out.enroll(f)
 	dir := c.directory
 	dir.People = make(map[string]approvals.Person, len(out.People))
 	for _, p := range out.People {
@@ -116,9 +119,18 @@ func (c *Config) With(f Facts) *Config {
 	dir.Groups = maps.Clone(c.directory.Groups)
 	out.knownGroups = make(map[string]bool)
 	for _, g := range out.Groups {
-		if id := g.SlackUsergroup; id != "" {
-			dir.Groups[g.Name], out.knownGroups[id] = out.members(f, id, accounts), f.Groups[id].ID == id
+		id := dir.Live[g.Name]
+		switch _, schedule := extid.Schedule(id); {
+		case id == "":
+			continue
+		case schedule:
+			dir.Groups[g.Name] = out.onCall(f.Groups[id])
+		case g.Enroll: // enrolled and linked accounts count too
+			dir.Groups[g.Name] = out.members(f, id, out.accounts())
+		default:
+			dir.Groups[g.Name] = out.members(f, id, accounts)
 		}
+		out.knownGroups[id] = f.Groups[id].ID == id
 	}
 	out.directory = dir
 	return &out
@@ -129,6 +141,9 @@ func (c *Config) SlackUser(id string) (SlackUser, bool) {
 	u, known := c.facts.Users[id]
 	return u, known && u.ID == id && id != ""
 }
+
+// SlackGroup returns Slack's data about a user group. It is zero if there is none.
+func (c *Config) SlackGroup(id string) SlackGroup { return c.facts.Groups[id] }
 
 // match assigns Slack accounts by e-mail address to people who have none configured.
 func (c *Config) match(f Facts) {
@@ -142,7 +157,7 @@ func (c *Config) match(f Facts) {
 }
 
 // link assigns self-linked accounts to people who still have none, unless the account belongs to another person. A link
-// only identifies who clicks. It never adds a person to a user group.
+// only identifies who clicks. It adds a person only to a user group that enrolls its members.
 func (c *Config) link(f Facts, taken map[string]string) {
 	if len(f.Links) == 0 {
 		return

@@ -6,13 +6,14 @@ import (
 	"slices"
 
 	"countersign/approvals"
+	"countersign/internal/extid"
 )
 
-// userGroup returns the groups that refer to a Slack user group ID.
+// userGroup returns the groups that refer to the ID of a Slack user group or a PagerDuty schedule.
 func (c *Config) userGroup(id string) []string {
 	var out []string
 	for _, g := range c.Groups {
-		if g.SlackUsergroup == id {
+		if id != "" && (g.SlackUsergroup == id || g.PagerDutySchedule == id) {
 			out = append(out, g.Name)
 		}
 	}
@@ -26,6 +27,9 @@ func (c *Config) unknownGroups(p approvals.Plan) []string {
 	for _, name := range p.Asks() {
 		id := c.directory.Live[name]
 		text := fmt.Sprintf("%s (Slack user group %s)", name, id)
+		if schedule, ok := extid.Schedule(id); ok {
+			text = fmt.Sprintf("%s (PagerDuty schedule %s)", name, schedule)
+		}
 		if id != "" && !c.knownGroups[id] && !slices.Contains(out, text) {
 			out = append(out, text)
 		}
@@ -43,10 +47,24 @@ func (c *Config) withGroupMembers(groups map[string][]string) *Config {
 	out.directory.Groups, out.knownGroups = maps.Clone(c.directory.Groups), make(map[string]bool)
 	maps.Copy(out.knownGroups, c.knownGroups)
 	for id, people := range groups {
-		out.knownGroups[id] = true
 		for _, name := range out.userGroup(id) {
-			out.directory.Groups[name] = people
+			out.directory.Groups[name], out.knownGroups[out.directory.Live[name]] = people, true
 		}
+		out.assumeEnrolled(id, people)
 	}
 	return &out
+}
+
+// assumeEnrolled adds the people with enrolled names, if the user group enrolls its members.
+func (c *Config) assumeEnrolled(id string, people []string) {
+	if !slices.ContainsFunc(c.Groups, func(g Group) bool { return g.Enroll && g.SlackUsergroup == id }) {
+		return
+	}
+	c.People, c.directory.People = slices.Clone(c.People), maps.Clone(c.directory.People)
+	for _, name := range people {
+		if account, ok := extid.Account(name); ok && !c.directory.Members([]string{name})[name] {
+			p := approvals.Person{Name: name, Slack: account}
+			c.People, c.directory.People[name] = append(c.People, p), p
+		}
+	}
 }

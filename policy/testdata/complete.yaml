@@ -96,6 +96,11 @@ people:
     keys: [{name: laptop, sha256: env:FAY_KEY_SHA256, expires: 2027-06-30}]
   - {name: gus, slack: U02GUS}
 
+pagerduty:
+  token: env:UPSTREAM_SECRET
+  api_url: https://api.eu.pagerduty.com
+  proxy: http://proxy.internal:3128
+
 groups:
   - name: billing-team
     members: [ana, dee, fay]
@@ -111,6 +116,9 @@ groups:
     members: [eli, gus]
   - name: incident-crew
     slack_usergroup: S0INCIDENT               # members are read from Slack
+    enroll: true                              # they need not be listed under people
+  - name: primary
+    pagerduty: {schedule: P123ABC}            # the people who are on call now
 
 operators: [oncall, ana]                      # may resolve unknown outcomes
 auditors: [gus]                               # may read everything, and change nothing

@@ -61,6 +61,7 @@ func Run(ctx context.Context, o Options) error {
 		{"configuration", d.checkConfig},
 		{"database", func(ctx context.Context) { d.checkDatabase(ctx, o.databaseURL(config)) }},
 		{"slack", d.checkSlack},
+		{"pagerduty", d.checkPagerDuty},
 		{"logins", d.checkLogins},
 		{"upstreams", d.checkUpstreams},
 	} {
@@ -89,6 +90,8 @@ type doctor struct {
 	config *policy.Config
 	// usable is set once the database is reachable and its schema is recent enough.
 	usable bool
+	// slackFacts is what the Slack checks looked up. It is zero if they did not run.
+	slackFacts policy.Facts
 	reporter
 }
 

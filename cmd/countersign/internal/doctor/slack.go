@@ -38,7 +38,9 @@ func (d *doctor) checkSlack(ctx context.Context) {
 	x.checkChannels(ctx)
 	x.checkGroups(ctx)
 	x.checkPeople(ctx)
+	x.lookUpMembers(ctx)
 	x.checkQuorums()
+	d.slackFacts = x.facts
 }
 
 func (d *doctor) socketMode() bool { return d.config.Slack.Mode == "socket" }

@@ -9,6 +9,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/cmd/countersign/internal/term"
+	"countersign/internal/extid"
 	"countersign/policy"
 	"countersign/slack"
 )
@@ -136,6 +137,10 @@ func (x *slackChecker) checkQuorums() {
 			continue
 		}
 		members := approvals.Names(dir.Members([]string{g.Name}))
+		if g.Enroll {
+			x.reportEnrolled(with, g, len(members))
+			continue
+		}
 		what := fmt.Sprintf("group %s (@%s): %s in Slack, %d of them in the configuration", g.Name, facts.Handle, term.Plural(len(facts.Members), "person", "people"), len(members))
 		if len(members) < len(facts.Members) {
 			x.warn(what, "the others cannot decide: add them to people with their member id")
@@ -163,6 +168,9 @@ func (x *slackChecker) checkStage(dir approvals.Directory, rule string, s approv
 	for _, set := range sets {
 		if !slices.ContainsFunc(set.From, func(name string) bool { return dir.Live[name] != "" }) {
 			continue // static lists are checked when the configuration is loaded
+		}
+		if slices.ContainsFunc(set.From, func(name string) bool { _, schedule := extid.Schedule(dir.Live[name]); return schedule }) {
+			continue // checkPagerDuty reports who is on call
 		}
 		if have := len(dir.Members(set.From)); have < set.Approvals {
 			x.fail(fmt.Sprintf("rule %s, stage %s needs %s from %s, but %d can approve",

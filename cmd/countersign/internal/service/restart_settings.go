@@ -39,6 +39,9 @@ func needRestart(start, next *policy.Config) (out []string) {
 			out = append(out, f.name)
 		}
 	}
+	if !start.Slack.Configured() && start.PagerDuty.Token.IsZero() && !next.PagerDuty.Token.IsZero() {
+		out = append(out, "pagerduty")
+	}
 	if start.Slack.Configured() && next.Slack.Configured() {
 		out = append(out, slackRestart(start.Slack, next.Slack)...)
 	}

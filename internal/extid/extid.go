@@ -1,0 +1,22 @@
+// Package extid builds and parses the identifiers of people and groups that come from Slack or PagerDuty. They appear in
+// signed plans and events, so their form must not change. Each has a colon, which a configured name cannot have.
+package extid
+
+import "strings"
+
+const (
+	personPrefix   = "slack:"
+	schedulePrefix = "pagerduty:"
+)
+
+// Person returns the name of the person who is enrolled with a Slack account.
+func Person(account string) string { return personPrefix + account }
+
+// Account returns the Slack account in an enrolled person's name. It returns false for any other name.
+func Account(name string) (string, bool) { return strings.CutPrefix(name, personPrefix) }
+
+// Group returns the ID of a PagerDuty schedule as a live group. Slack user groups use their own IDs.
+func Group(schedule string) string { return schedulePrefix + schedule }
+
+// Schedule returns the PagerDuty schedule in the ID of a live group. It returns false for a Slack user group.
+func Schedule(group string) (string, bool) { return strings.CutPrefix(group, schedulePrefix) }

@@ -1,0 +1,181 @@
+package policy
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"countersign/approvals"
+	"countersign/internal/extid"
+	"countersign/policy/internal/yamlfile"
+)
+
+// Enrolls reports whether a group enrolls the members of its Slack user group as people.
+func (c *Config) Enrolls() bool {
+	return slices.ContainsFunc(c.Groups, func(g Group) bool { return g.Enroll })
+}
+
+// EnrollRefusal says why a full member of an enrolling user group is not enrolled, and what an operator must do. It
+// returns "" for any other account.
+func (c *Config) EnrollRefusal(account string) string { return c.notEnrolled[account] }
+
+// enroll adds a person for each unlisted member of an enrolling user group.
+//
+// An account that shares an e-mail address with another person is refused, so that one human has one vote. It is not
+// merged into that person, because a changed address would then give it that person's name and rights.
+func (c *Config) enroll(f Facts) {
+	if !c.Enrolls() {
+		return
+	}
+	c.People, c.byEmail, c.notEnrolled = slices.Clone(c.People), maps.Clone(c.byEmail), make(map[string]string)
+	holders, listed, needAddress := c.addressHolders(f), c.accounts(), c.needsAddresses()
+	for _, u := range c.unlistedMembers(f, listed) {
+		address := approvals.Address(u.Email)
+		holder, taken := holders[address]
+		switch {
+		case address == "" && needAddress:
+			c.notEnrolled[u.ID] = "Countersign cannot read this account's e-mail address, so it cannot rule out a second vote by one person. " +
+				"An operator must give the Slack app the scope users:read.email"
+		case taken:
+			c.notEnrolled[u.ID] = "This account has the same e-mail address as " + c.People[holder].Name + ", and one person has one vote. " +
+				"Use that account, or have an operator add " + u.ID + " to the person's slack accounts under people"
+		default:
+			if address != "" {
+				holders[address] = len(c.People)
+			}
+			c.addEnrolled(u)
+		}
+	}
+	c.addAliases(f, holders)
+}
+
+// addEnrolled adds the person of an account. An unconfirmed address identifies a requester, but cannot be used to log
+// in, be on call or receive mail.
+func (c *Config) addEnrolled(u SlackUser) {
+	p := approvals.Person{Name: extid.Person(u.ID), Slack: u.ID}
+	switch {
+	case u.Email == "":
+	case u.EmailConfirmed:
+		p.Email, c.byEmail[approvals.Address(u.Email)] = u.Email, len(c.People)
+	default:
+		p.Accounts = []string{u.Email}
+	}
+	c.People = append(c.People, p)
+}
+
+// unlistedMembers returns the members of enrolling user groups who may act and belong to no listed person. The order
+// decides which of two accounts with one address is enrolled, so it is the same in every process.
+func (c *Config) unlistedMembers(f Facts, listed map[string]string) []SlackUser {
+	found := make(map[string]SlackUser)
+	for _, g := range c.Groups {
+		facts := f.Groups[g.SlackUsergroup]
+		if !g.Enroll || facts.Disabled {
+			continue
+		}
+		for _, id := range facts.Members {
+			if _, taken := listed[id]; !taken && f.Users[id].ID == id && c.SlackRefusal(f.Users[id]) == "" {
+				found[id] = f.Users[id]
+			}
+		}
+	}
+	return slices.SortedFunc(maps.Values(found), func(a, b SlackUser) int {
+		if a.EmailConfirmed == b.EmailConfirmed {
+			return cmp.Compare(a.ID, b.ID)
+		}
+		if a.EmailConfirmed {
+			return -1
+		}
+		return 1
+	})
+}
+
+// addressHolders maps each identity of a listed person, and the addresses of their Slack accounts, to their index.
+func (c *Config) addressHolders(f Facts) map[string]int {
+	out := make(map[string]int)
+	for i, p := range c.People {
+		for _, id := range append([]string{p.Name, p.Slack, p.Email}, p.Accounts...) {
+			out[approvals.Address(id)], out[approvals.Address(f.Users[id].Email)] = i, i
+		}
+	}
+	delete(out, "")
+	return out
+}
+
+// needsAddresses reports whether only an address can show that an account belongs to another person. That is so if a
+// listed person has no Slack account, or if one human can have accounts in several workspaces.
+func (c *Config) needsAddresses() bool {
+	return len(c.Slack.TeamIDs) > 1 || len(c.Slack.EnterpriseIDs) > 0 ||
+		slices.ContainsFunc(c.People, func(p approvals.Person) bool { return p.Slack == "" })
+}
+
+// addAliases gives each person the enrolled names of their other accounts. A ticket that was submitted on behalf of such
+// a name then still excludes the same human, for example after they were added to people.
+func (c *Config) addAliases(f Facts, holders map[string]int) {
+	owners := make(map[string]int)
+	for id, u := range f.Users {
+		if i, held := holders[approvals.Address(u.Email)]; held {
+			owners[id] = i
+		}
+	}
+	for i, p := range c.People {
+		for _, id := range append([]string{p.Slack}, p.Accounts...) {
+			if userPattern.MatchString(id) {
+				owners[id] = i
+			}
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(owners)) {
+		if p := &c.People[owners[id]]; p.Name != extid.Person(id) {
+			p.Accounts = append(slices.Clip(p.Accounts), extid.Person(id))
+		}
+	}
+}
+
+// knowsRequester reports whether a ticket's on_behalf_of still excludes the right person. An enrolled name always does,
+// even after its account has left the group.
+func (c *Config) knowsRequester(name string) bool {
+	if _, enrolled := extid.Account(name); enrolled && c.Enrolls() {
+		return true
+	}
+	_, known := PersonOf(c.directory, name)
+	return known
+}
+
+// checkEnroll reports the listed people who could be enrolled a second time, because nothing ties them to a Slack
+// account. That is an error for a person who approves or owns a caller.
+func (d *decoder) checkEnroll() {
+	if !slices.ContainsFunc(d.draft.groups, func(g groupDraft) bool { return g.enroll }) {
+		return
+	}
+	involved := d.approversAndOwners()
+	for _, p := range d.draft.people {
+		if len(p.slack) > 0 || len(p.email) > 0 {
+			continue
+		}
+		report := d.Warn
+		if slices.Contains(involved, p.name.Text) {
+			report = d.Problem
+		}
+		report(p.at, "add their slack or email", "with enroll: true, the Slack account of %q would count as a second person", p.name.Text)
+	}
+}
+
+// approversAndOwners lists the names that own a caller or can be asked to approve.
+func (d *decoder) approversAndOwners() (names []string) {
+	for _, g := range d.draft.groups {
+		names = append(names, yamlfile.Texts(g.members)...)
+	}
+	for _, c := range d.draft.callers {
+		names = append(names, yamlfile.Texts(c.owners)...)
+	}
+	for _, r := range d.draft.rules {
+		asked, _ := r.demands()
+		names = append(names, asked...)
+	}
+	for _, p := range d.draft.people {
+		if p.away != nil {
+			names = append(names, p.away.delegate.Text)
+		}
+	}
+	return names
+}
