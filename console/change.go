@@ -80,7 +80,7 @@ func (v *visit) change() error {
 
 // changeable reports whether another call can still take the place of a ticket's.
 func (v *visit) changeable(t approvals.Ticket) bool {
-	return v.config.Own(v.name, t) && (t.State.Open() || t.State == approvals.Approved)
+	return v.mayManage(t) && (t.State.Open() || t.State == approvals.Approved)
 }
 
 func (v *visit) showChange(status int, t approvals.Ticket, typed draft, trouble string) error {

@@ -38,6 +38,9 @@ type Config struct {
 	// code for the identity. See [identity.Verifier]. If they are nil, provider logins are off.
 	Begin  func(ctx context.Context, issuer string, a identity.Attempt) (string, error)
 	Finish func(ctx context.Context, issuer string, a identity.Attempt, code string) (identity.Identity, error)
+	// SlackFacts returns the configuration with data at most 30 s old for the given Slack users. If Slack cannot be
+	// reached, it returns the last known data and an error. If it is nil, logins from Slack are off.
+	SlackFacts func(ctx context.Context, users ...string) (*policy.Config, error)
 	// Choice lets a visitor log in as any person. Use it only for the demo.
 	Choice bool
 	// Calls is the kill switch for upstream calls. If it is nil, the switch is not shown.

@@ -131,7 +131,7 @@ func (v *visit) still(id string) bool {
 
 // again is the same visit as it would be now, nil when its session is over.
 func (v *visit) again() *visit {
-	again := &visit{Console: v.Console, w: discard{}, r: v.r, config: v.c.Policy(), now: v.c.Now()}
+	again := &visit{Console: v.Console, w: discard{}, r: v.r, config: v.c.Policy(), now: v.c.Now(), streaming: true}
 	if again.config == nil || again.recognise() != nil || again.name != v.name {
 		return nil
 	}

@@ -23,6 +23,8 @@ type loginPage struct {
 	Providers []provider
 	// People can be chosen from, in the demo.
 	People []choice
+	// Slack is set if /approvals login works.
+	Slack bool
 }
 
 // choice is somebody to be in the demo.
@@ -34,7 +36,8 @@ func (v *visit) login() error {
 	if v.name != "" && v.r.URL.Query().Has("to") {
 		return v.redirect(to)
 	}
-	page := loginPage{To: to, Providers: v.providers()}
+	page := loginPage{To: to, Providers: v.providers(), Slack: v.c.SlackFacts != nil}
+	v.keepDestination(to)
 	if v.c.Choice {
 		page.People = v.choices()
 	}

@@ -53,6 +53,8 @@ type frame struct {
 	Path string
 	Demo bool
 	CSRF string
+	// FromSlack is set if the visitor logged in with a link from Slack.
+	FromSlack bool
 	// Page is the view model of the page.
 	Page any
 }
@@ -61,7 +63,7 @@ type frame struct {
 // anything was written.
 func (v *visit) render(status int, name string, model any) error {
 	var b bytes.Buffer
-	f := frame{Name: v.name, Path: v.r.URL.Path, Demo: v.c.Choice, CSRF: v.csrf(), Page: model}
+	f := frame{Name: v.name, Path: v.r.URL.Path, Demo: v.c.Choice, CSRF: v.csrf(), FromSlack: v.session.FromSlack(), Page: model}
 	if v.name != "" {
 		f.Menu = v.menuOf()
 	}

@@ -184,6 +184,9 @@ func (v *visit) addPasskey() error {
 	if label == "" {
 		label = "passkey"
 	}
+	if v.session.FromSlack() { // tells the confirming operator that only a Slack account vouches for it
+		label = "[Slack login] " + cut(label, 80)
+	}
 	if _, err := v.c.Store.AddPasskey(v.ctx(), db.Passkey{Person: v.name, Label: label, CredentialID: made.ID, Credential: raw}, v.actor()); err != nil {
 		return err
 	}

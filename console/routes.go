@@ -15,6 +15,8 @@ const (
 	// person is everybody whom the configuration knows. What they may see of tickets is found
 	// out for each one.
 	person who = "person"
+	// providerLogin is a person who did not log in from Slack. It guards actions that Slack does not offer.
+	providerLogin who = "provider login"
 	// overseer is an auditor or an operator: they may read everything.
 	overseer who = "overseer"
 	// operator may set right what went wrong.
@@ -37,15 +39,15 @@ var routes = []route{
 	{http.MethodPost, "/console/{$}", person, (*visit).decideBatch, false},
 	{http.MethodGet, "/console/t/{id}", person, (*visit).ticket, false},
 	{http.MethodGet, "/console/t/{id}/live", person, (*visit).live, true},
-	{http.MethodGet, "/console/t/{id}/result", person, (*visit).result, false},
+	{http.MethodGet, "/console/t/{id}/result", providerLogin, (*visit).result, false},
 	{http.MethodGet, "/console/t/{id}/shown/{hash}", overseer, (*visit).shown, false},
 	{http.MethodPost, "/console/t/{id}/decide", person, (*visit).decide, false},
 	{http.MethodPost, "/console/t/{id}/ask", person, (*visit).ask, false},
 	{http.MethodPost, "/console/t/{id}/answer", person, (*visit).answer, false},
-	{http.MethodPost, "/console/t/{id}/cancel", person, (*visit).cancel, false},
+	{http.MethodPost, "/console/t/{id}/cancel", providerLogin, (*visit).cancel, false},
 	{http.MethodPost, "/console/t/{id}/revoke", person, (*visit).revoke, false},
-	{http.MethodGet, "/console/t/{id}/change", person, (*visit).changing, false},
-	{http.MethodPost, "/console/t/{id}/change", person, (*visit).change, false},
+	{http.MethodGet, "/console/t/{id}/change", providerLogin, (*visit).changing, false},
+	{http.MethodPost, "/console/t/{id}/change", providerLogin, (*visit).change, false},
 	{http.MethodPost, "/console/t/{id}/resolve", operator, (*visit).resolve, false},
 	{http.MethodGet, "/console/audit", overseer, (*visit).records, false},
 	{http.MethodGet, "/console/audit/events.csv", overseer, (*visit).recordsFile, true},
@@ -66,17 +68,19 @@ var routes = []route{
 	{http.MethodPost, "/console/passkeys/begin", person, (*visit).beginPasskey, false},
 	{http.MethodPost, "/console/passkeys/add", person, (*visit).addPasskey, false},
 	{http.MethodPost, "/console/passkeys/confirm", operator, (*visit).confirmPasskey, false},
-	{http.MethodPost, "/console/passkeys/revoke", person, (*visit).revokePasskey, false},
+	{http.MethodPost, "/console/passkeys/revoke", providerLogin, (*visit).revokePasskey, false},
 	{http.MethodGet, "/console/slack", person, (*visit).slack, false},
-	{http.MethodGet, "/console/slack/link/{token}", person, (*visit).offered, false},
-	{http.MethodPost, "/console/slack/link/{token}", person, (*visit).link, false},
+	{http.MethodGet, "/console/slack/link/{token}", providerLogin, (*visit).offered, false},
+	{http.MethodPost, "/console/slack/link/{token}", providerLogin, (*visit).link, false},
 	{http.MethodPost, "/console/slack/confirm", operator, (*visit).confirmLink, false},
-	{http.MethodPost, "/console/slack/unlink", person, (*visit).unlink, false},
+	{http.MethodPost, "/console/slack/unlink", providerLogin, (*visit).unlink, false},
 	{http.MethodGet, "/console/you", person, (*visit).you, false},
 	{http.MethodPost, "/console/you/end", person, (*visit).endSession, false},
 	{http.MethodPost, "/console/logout", person, (*visit).logout, false},
 	{http.MethodGet, "/console/login", anybody, (*visit).login, false},
 	{http.MethodPost, "/console/login", anybody, (*visit).choose, false},
+	{http.MethodGet, "/console/login/slack", anybody, (*visit).showSlackLogin, false},
+	{http.MethodPost, "/console/login/slack", anybody, (*visit).useSlackLogin, false},
 	{http.MethodGet, "/console/login/at", anybody, (*visit).leave, false},
 	{http.MethodGet, "/console/login/return", anybody, (*visit).comeBack, false},
 }
@@ -108,6 +112,8 @@ func (v *visit) may(w who) bool {
 		return true
 	case person:
 		return v.name != ""
+	case providerLogin:
+		return v.name != "" && !v.session.FromSlack()
 	case overseer:
 		return v.name != "" && v.roles.Oversee()
 	case operator:

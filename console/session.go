@@ -1,6 +1,7 @@
 package console
 
 import (
+	"context"
 	"crypto/rand"
 	"crypto/sha256"
 	"crypto/subtle"
@@ -9,6 +10,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -81,6 +83,11 @@ func (v *visit) recognise() error {
 		v.setCookie("session", "", -time.Second)
 		return nil
 	}
+	if x.FromSlack() {
+		if err := v.loadSlackFacts(x); err != nil {
+			return err
+		}
+	}
 	if why := v.over(x); why != "" {
 		if newer, err := v.c.Store.NewerConfigs(v.ctx(), v.config.Digest); err != nil || len(newer) > 0 {
 			return err // they may have been added there: nobody here, and in again at the next process
@@ -126,6 +133,9 @@ func (v *visit) over(x db.Session) string {
 	if why := dir.Inactive[x.Person]; why != "" {
 		return "the person is inactive: " + why
 	}
+	if x.FromSlack() {
+		return v.slackRefusal(x)
+	}
 	if x.How == "dev" {
 		if !v.c.Choice {
 			return "the demo login is switched off"
@@ -140,7 +150,10 @@ func (v *visit) over(x db.Session) string {
 
 // open logs somebody in and leads them on. The token is new each time, so that nobody can have
 // put it there before.
-func (v *visit) open(x db.Session, to string) error {
+func (v *visit) open(x db.Session, to string) error { return v.openWith(x, to, v.c.Store.OpenSession) }
+
+// openWith is open with another way to store the session.
+func (v *visit) openWith(x db.Session, to string, store func(context.Context, db.Session, []byte, time.Duration) (db.Session, error)) error {
 	if v.name != "" {
 		if _, err := v.c.Store.EndSessions(v.ctx(), v.name, v.session.ID, v.actor(), "they logged in again"); err != nil {
 			return err
@@ -153,7 +166,7 @@ func (v *visit) open(x db.Session, to string) error {
 	token += "." + v.forms()
 	hash := sha256.Sum256([]byte(token))
 	x.Address, x.Browser = v.address(), browserOf(v.r.UserAgent())
-	if _, err := v.c.Store.OpenSession(v.ctx(), x, hash[:], sessionLife); err != nil {
+	if _, err := store(v.ctx(), x, hash[:], sessionLife); err != nil {
 		return fmt.Errorf("log in: %w", err)
 	}
 	v.setCookie("session", token, formsLife)
@@ -260,10 +273,31 @@ func (v *visit) endSession() error {
 	case "all":
 		id = ""
 	}
-	if _, err := v.c.Store.EndSessions(v.ctx(), v.name, id, v.actor(), "they ended it"); err != nil {
-		return err
+	ids := []string{id}
+	if v.session.FromSlack() {
+		own, err := v.sessions()
+		if err != nil {
+			return err
+		}
+		ids = nil
+		for _, x := range own {
+			if id == "" || id == x.ID {
+				ids = append(ids, x.ID)
+			}
+		}
+	}
+	for _, id := range ids {
+		if _, err := v.c.Store.EndSessions(v.ctx(), v.name, id, v.actor(), "they ended it"); err != nil {
+			return err
+		}
 	}
 	return v.redirect("/console/you")
+}
+
+// sessions lists the sessions that the visitor may see and end. A Slack session sees only Slack sessions.
+func (v *visit) sessions() ([]db.Session, error) {
+	all, err := v.c.Store.Sessions(v.ctx(), v.name, sessionIdle)
+	return slices.DeleteFunc(all, func(x db.Session) bool { return v.session.FromSlack() && !x.FromSlack() }), err
 }
 
 // logout ends the session that it comes with.

@@ -197,7 +197,7 @@ func (v *visit) ticketPage(t approvals.Ticket) (page ticketPage, body []byte, er
 		State: t.State, OnHold: t.OnHold(v.c.Store.Hold()), Version: t.Version, Method: sheet.Method, Path: t.Call.Path, Problem: t.Problem, Stalled: t.Stalled,
 		CreatedAt: t.CreatedAt, ExpiresAt: t.ExpiresAt, ExecuteBy: t.ExecuteBy, NotBefore: t.NotBefore, Supersedes: t.Supersedes, SupersededBy: t.SupersededBy,
 		OverBudget: t.Plan.OverBudget, Metadata: t.Metadata, Question: t.Question, Result: t.Result, Callback: t.CallbackState, Because: because(t), Title: t.ShownSummary().Title,
-		MayRead: t.Result != nil && (v.config.Own(v.name, t) || v.roles.Operator),
+		MayRead: t.Result != nil && (v.mayManage(t) || v.roles.Operator),
 		Stages:  v.stages(t), People: v.people(t), Form: v.form(t, sheet),
 	}
 	if page.Folded = heavy(sheet) && v.r.FormValue("all") == ""; page.Folded {
@@ -397,7 +397,7 @@ func (v *visit) form(t approvals.Ticket, s slack.Sheet) form {
 		Stage: t.Stage + 1, Obstacle: s.Obstacle, Code: v.config.Confirm(t) == approvals.ConfirmCode,
 		NeedApprove: slack.CommentRequired(t, t.Stage, approvals.Approve), NeedDeny: slack.CommentRequired(t, t.Stage, approvals.Deny),
 		Answer:  t.State == approvals.NeedsInfo && t.MayAnswer(v.name, dir.At(v.now)),
-		Cancel:  v.config.Own(v.name, t) && (t.State.Open() || t.State == approvals.Approved || t.State == approvals.Executing),
+		Cancel:  v.mayManage(t) && (t.State.Open() || t.State == approvals.Approved || t.State == approvals.Executing),
 		Change:  v.changeable(t),
 		Resolve: t.State == approvals.OutcomeUnknown && v.may(operator) && !v.config.Requester(v.name, t),
 	}

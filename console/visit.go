@@ -27,6 +27,8 @@ type visit struct {
 	token   string
 	// roles are theirs now, promised those that they would have after another login.
 	roles, promised policy.Roles
+	// streaming is set when a response that has already begun checks its session again.
+	streaming bool
 }
 
 func (v *visit) ctx() context.Context { return v.r.Context() }
@@ -77,6 +79,8 @@ func (v *visit) enter(r route) error {
 		return v.redirect("/console/login?to=" + url.QueryEscape(v.r.URL.RequestURI()))
 	case v.name == "":
 		return errNobody
+	case v.session.FromSlack():
+		return errSlackSession
 	}
 	again := *v // as after another login
 	if again.roles = v.promised; again.may(r.who) {

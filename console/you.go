@@ -31,7 +31,7 @@ func (v *visit) you() error {
 		page.Roles = append(page.Roles, "auditor")
 	}
 	var err error
-	if page.Sessions, err = v.c.Store.Sessions(v.ctx(), v.name, sessionIdle); err != nil {
+	if page.Sessions, err = v.sessions(); err != nil {
 		return err
 	}
 	return v.render(http.StatusOK, "you", page)

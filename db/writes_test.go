@@ -273,6 +273,12 @@ func writes(t *testing.T) map[string]write {
 			}),
 		"ForgetHome": after(func(ctx context.Context, s *db.Store, name string) error { return s.OpenedHome(ctx, "T0", name, name) },
 			func(ctx context.Context, s *db.Store, name string) error { return s.ForgetHome(ctx, name) }),
+		"OfferSlackLogin": does(offerLogin),
+		"OpenSlackSession": after(offerLogin, func(ctx context.Context, s *db.Store, name string) error {
+			x := db.Session{Person: name, How: "login", Issuer: "slack", Subject: name}
+			_, err := s.OpenSlackSession(ctx, hashOf(name), x, hashOf(name), time.Hour)
+			return err
+		}),
 		"OfferSlackLink": does(offerLink),
 		"LinkSlack": after(offerLink, func(ctx context.Context, s *db.Store, name string) error {
 			_, err := s.LinkSlack(ctx, hashOf(name), name, "", operatorOf(name))
@@ -438,6 +444,10 @@ func hashOf(name string) []byte {
 
 func offerLink(ctx context.Context, s *db.Store, name string) error {
 	return s.OfferSlackLink(ctx, db.SlackAccount{User: name, Team: "T0", Name: name}, hashOf(name), time.Hour)
+}
+
+func offerLogin(ctx context.Context, s *db.Store, name string) error {
+	return s.OfferSlackLogin(ctx, db.SlackAccount{User: name, Team: "T0"}, name, hashOf(name), time.Hour)
 }
 
 // onLink is a write about a link that waits to be confirmed.

@@ -1,6 +1,7 @@
 package interact
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
@@ -15,7 +16,19 @@ import (
 const linkTTL = 10 * time.Minute
 
 // linkable reports whether users can link their Slack account themselves.
-func (d *Desk) linkable() bool { return d.c.PublicURL != "" && d.c.Console != nil && d.c.Console() }
+func (d *Desk) linkable() bool { return d.linkURL() != "" && d.c.Console != nil && d.c.Console() }
+
+// linkURL returns the base URL for links that link an account.
+func (d *Desk) linkURL() string { return cmp.Or(d.c.LoginURL, d.c.PublicURL) }
+
+// newLinkToken returns the token of a one-time link, and the hash that is stored.
+func newLinkToken() (token string, hash []byte) {
+	var random [32]byte
+	rand.Read(random[:])
+	token = base64.RawURLEncoding.EncodeToString(random[:])
+	sum := sha256.Sum256([]byte(token))
+	return token, sum[:]
+}
 
 // offerLink creates a one-time link for an unlinked account. The person who opens it and logs in to the console claims
 // the account.
@@ -25,12 +38,9 @@ func (d *Desk) offerLink(ctx context.Context, v viewer, c slack.Command) (slack.
 	if facts.EmailConfirmed {
 		a.Email = facts.Email
 	}
-	var random [32]byte
-	rand.Read(random[:])
-	token := base64.RawURLEncoding.EncodeToString(random[:])
-	hash := sha256.Sum256([]byte(token))
-	if err := d.store.OfferSlackLink(ctx, a, hash[:], linkTTL); err != nil {
+	token, hash := newLinkToken()
+	if err := d.store.OfferSlackLink(ctx, a, hash, linkTTL); err != nil {
 		return slack.Message{}, "", err
 	}
-	return slack.LinkOffer(d.c.PublicURL + "/slack/link/" + token), outcomeTold, nil
+	return slack.LinkOffer(d.linkURL() + "/slack/link/" + token), outcomeTold, nil
 }

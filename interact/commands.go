@@ -65,6 +65,8 @@ func (d *Desk) command(ctx context.Context, c slack.Command) (m slack.Message, o
 		return slack.Saying(fmt.Sprintf("Your Slack account %s (workspace %s) is linked to %s.", c.User.ID, c.TeamID, v.person.Name)), outcomeTold, nil
 	case refusal != "":
 		return slack.Saying(refusal), outcomeRefused, nil
+	case verb == "login":
+		return d.offerLogin(ctx, v, c)
 	case len(words) == 0:
 		return d.list(ctx, v, "Waiting for you", noteForApprover, func() ([]approvals.Ticket, error) { return d.waiting(ctx, v) })
 	case verb == "mine" && len(words) == 1:

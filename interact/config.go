@@ -38,6 +38,8 @@ type Config struct {
 	FingerprintKey []byte
 	// PublicURL is the base URL for links. It must be the one that cards are rendered with. Empty: no links.
 	PublicURL string
+	// LoginURL is the console's base URL for one-time links. Empty: /approvals login is refused.
+	LoginURL string
 	// Console reports whether users can log in to the console at PublicURL to link their Slack account. Nil: they
 	// cannot.
 	Console func() bool

@@ -55,6 +55,7 @@ func Help() Message {
 		section("help", "`/approvals` lists the requests waiting for your decision.\n"+
 			"`/approvals mine` lists your requests and their status.\n"+
 			"`/approvals show tkt_…` shows one request.\n"+
+			"`/approvals login` gives you a link that logs you in to the console.\n"+
 			"`/approvals link` links your Slack account to Countersign, or shows the current link.\n"+
 			"`/approvals help` shows this help.\n\n"+
 			"Only you see the replies. To approve or deny a request, use its card or click *Review*."),

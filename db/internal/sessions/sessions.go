@@ -21,7 +21,7 @@ type Session struct {
 	// ID is set by [Store.OpenSession].
 	ID     string
 	Person string
-	// How is the login method: "login" for an identity provider, or "dev" for the demo's user list.
+	// How is the login method: "login" for an identity provider or Slack, or "dev" for the demo's user list.
 	How string
 	// Issuer, Subject and Email come from the identity provider. They are empty for "dev".
 	Issuer, Subject, Email string
@@ -40,10 +40,18 @@ const sessionRetention = "7 days"
 // OpenSession stores a session that expires after life, and records the login in the audit log. hash is the SHA-256 of
 // the browser's token.
 func (s *Store) OpenSession(ctx context.Context, x Session, hash []byte, life time.Duration) (Session, error) {
+	return s.openSession(ctx, x, hash, life, func(pgx.Tx) error { return nil })
+}
+
+// openSession runs first and stores the session, in one transaction.
+func (s *Store) openSession(ctx context.Context, x Session, hash []byte, life time.Duration, first func(pgx.Tx) error) (Session, error) {
 	var b [16]byte
 	rand.Read(b[:])
 	x.ID = "ses_" + hex.EncodeToString(b[:])
 	err := s.withEvent(ctx, x.stream(), "session.opened", x.actor(), x.eventData(), func(tx pgx.Tx) (err error) {
+		if err := first(tx); err != nil {
+			return err
+		}
 		if _, err = tx.Exec(ctx, `DELETE FROM console_sessions WHERE person = $1 AND coalesce(ended_at, expires_at) < now() - $2::interval`, x.Person, sessionRetention); err != nil {
 			return err
 		}

@@ -52,6 +52,11 @@ func (l SlackLink) eventData() map[string]string {
 	return map[string]string{"link": l.ID, "slack_user": l.User, "slack_team": l.Team, "confirmed_by": l.ConfirmedBy}
 }
 
+// upsertOffer stores an account's one-time link in place of its earlier one.
+const upsertOffer = `INSERT INTO slack_link_offers (slack_user, slack_team, name, email, token_hash, expires_at)
+	VALUES ($1, $2, $3, $4, $5, clock_timestamp() + $6) ON CONFLICT (slack_user) DO UPDATE SET
+	slack_team = excluded.slack_team, name = excluded.name, email = excluded.email, token_hash = excluded.token_hash, expires_at = excluded.expires_at`
+
 // OfferSlackLink stores a one-time link for an account, and replaces any earlier one. hash is the SHA-256 of its token.
 // The email address is encrypted and bound to the account and token, so a database writer cannot trick a person into
 // linking another account.
@@ -60,10 +65,7 @@ func (s *Store) OfferSlackLink(ctx context.Context, a SlackAccount, hash []byte,
 	if err != nil {
 		return fmt.Errorf("offer a one-time link: %w", err)
 	}
-	_, err = s.pool.Exec(ctx, `INSERT INTO slack_link_offers (slack_user, slack_team, name, email, token_hash, expires_at)
-		VALUES ($1, $2, $3, $4, $5, clock_timestamp() + $6) ON CONFLICT (slack_user) DO UPDATE SET
-		slack_team = excluded.slack_team, name = excluded.name, email = excluded.email, token_hash = excluded.token_hash, expires_at = excluded.expires_at`,
-		a.User, a.Team, a.Name, base64.StdEncoding.EncodeToString(email), hash, life)
+	_, err = s.pool.Exec(ctx, upsertOffer, a.User, a.Team, a.Name, base64.StdEncoding.EncodeToString(email), hash, life)
 	return pg.Classify(err)
 }
 

@@ -58,7 +58,7 @@ func (d *doctor) checkPublicURL() {
 		d.fail("server.public_url is "+d.config.Server.PublicURL+", and Slack calls https addresses only",
 			"set it to the address that Slack reaches, or set slack.mode to socket")
 	default: // the configuration allows http only for loopback addresses
-		d.warn("server.public_url is "+d.config.Server.PublicURL, "links work on this machine only, which is enough for testing")
+		d.warn("server.public_url is "+d.config.Server.PublicURL, "links work on this machine only, which is enough for testing; cards in a real Slack workspace do not link to the console")
 	}
 }
 

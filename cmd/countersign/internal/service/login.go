@@ -43,7 +43,7 @@ func verifierConfig(current func() *policy.Config, now func() time.Time, log *sl
 	}
 }
 
-// consoleLoginEnabled reports whether people can log in to the console.
+// consoleLoginEnabled reports whether people can log in to the console without Slack.
 func (s *Service) consoleLoginEnabled() bool {
 	return s.cfg.DemoLogin || slices.ContainsFunc(s.config.snapshot().Logins(), func(l policy.Login) bool { return l.ClientID != "" })
 }

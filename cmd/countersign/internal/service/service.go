@@ -61,14 +61,6 @@ type Config struct {
 	Getenv func(string) string
 }
 
-// pageURL returns the base of the ticket links on Slack cards, or "" if there is no public address to link to.
-func (c Config) pageURL() string {
-	if c.consoleURL() == "" {
-		return ""
-	}
-	return c.consoleURL() + "/console"
-}
-
 // consoleURL returns the origin at which people open the console.
 func (c Config) consoleURL() string { return cmp.Or(c.ConsoleURL, c.Policy.Server.PublicURL) }
 
@@ -216,7 +208,7 @@ func (s *Service) buildHandlers(ctx context.Context, current func() *policy.Conf
 	s.console, err = console.New(console.Config{
 		Store: s.Store, Policy: current, Now: c.Now, CheckCall: checkCall, PublicURL: c.consoleURL(), FingerprintKey: key,
 		Choice: c.DemoLogin, Calls: s.runner, Jobs: river, LogKey: c.AuditKeys.logKey(), Logger: c.Log,
-		Begin: providers.begin, Finish: providers.finish,
+		Begin: providers.begin, Finish: providers.finish, SlackFacts: s.slackFacts(),
 		Export: func(w http.ResponseWriter, r *http.Request, by approvals.Actor, f db.AuditFilter, filters any, still func() bool) error {
 			return s.api.ExportAudit(w, r, by, f, filters, still)
 		},

@@ -72,7 +72,7 @@ func (s *Service) newSlackApp(ctx context.Context) (_ *slackApp, err error) {
 	}
 	c.handler, err = interact.New(interact.Config{
 		Store: s.Store, Policy: c.people.Known, Fresh: c.fresh, Verifier: c.verifier, Client: c.client, FingerprintKey: key,
-		PublicURL: s.cfg.pageURL(), Console: s.consoleLoginEnabled, Facts: c.people, Channels: c, Alarm: func(_ context.Context, what string) { c.sender.Trip(what) },
+		PublicURL: s.cfg.pageURL(), LoginURL: s.cfg.loginURL(), Console: s.consoleLoginEnabled, Facts: c.people, Channels: c, Alarm: func(_ context.Context, what string) { c.sender.Trip(what) },
 		Now: s.cfg.Now, Logger: s.cfg.Log,
 	})
 	return c, err
