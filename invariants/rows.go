@@ -32,6 +32,8 @@ var ofPage = []struct {
 		JOIN tickets t ON t.id = k.ticket_id WHERE k.ticket_id > $1 AND k.ticket_id <= $2
 		GROUP BY k.ticket_id HAVING count(*) > 1 OR bool_or(k.caller <> t.caller)`},
 	{audit.Unapproved, "its standing approval does not cover it", uncoveredGrantUses},
+	{audit.Unapproved, "it is in a batch that it may not be in", wronglyBatched},
+	{Lost, "it waits in a batch that has no Slack message", batchedWithoutMessage},
 	{Forged, "the log has an entry for one of its events, but the event is missing", `SELECT DISTINCT l.stream FROM audit_leaves l
 		WHERE l.stream > $1 AND l.stream <= $2 AND l.stream LIKE 'tkt\_%' AND l.stream >= coalesce((SELECT max(before) FROM retentions), '')
 		AND NOT EXISTS (SELECT FROM audit_events e WHERE e.ticket_id = l.stream AND e.seq = l.seq)`},

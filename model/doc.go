@@ -13,6 +13,7 @@
 //   - nothing is sent but what was approved, by the policy of then and of that moment, in
 //     time, under a claim that is recorded and that is the sender's own;
 //   - nothing is sent under a standing approval that has expired, was revoked or is invalid;
+//   - an approval from the list of a batch counts only for the stage that the list showed;
 //   - a ticket that ended as cancelled, expired, denied or failed was never sent and never
 //     will be;
 //   - an end is the end, but for a doubt that is resolved;

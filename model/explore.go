@@ -23,6 +23,8 @@ type Config struct {
 	Cancels, Leaves, Reloads int
 	// Granted explores a call that a standing approval covers, and that may be revoked at any time.
 	Granted bool
+	// Listed lets fay approve from the list of a batch.
+	Listed bool
 	// Views says that ana may read the whole call before it is final.
 	Views bool
 	// Mutant is the mistake that is made; nil: none.

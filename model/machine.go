@@ -20,6 +20,7 @@ type machine struct {
 	expire   func(t approvals.Ticket, s scene) (approvals.Transition, error)
 	cancel   func(t approvals.Ticket, s scene) (approvals.Transition, error)
 	revoke   func(t approvals.Ticket, s scene) (approvals.Transition, error)
+	fromList func(t approvals.Ticket, stage int, s scene) (approvals.Transition, error)
 	// store is what Advance keeps of a transition.
 	store func(before approvals.Ticket, tr approvals.Transition) approvals.Transition
 	// early: the call is sent before the door is tried.
@@ -42,7 +43,7 @@ type scene struct {
 }
 
 func newMachine(c Config) *machine {
-	m := &machine{config: c, revoke: revoke}
+	m := &machine{config: c, revoke: revoke, fromList: decideFromList}
 	m.claim = func(t approvals.Ticket, worker string, s scene) (approvals.Transition, error) {
 		return t.Claim(worker, s.dir, s.today, s.now)
 	}

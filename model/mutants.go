@@ -23,6 +23,7 @@ func (m Mutant) Config() Config {
 // Mutants lists the mistakes that have to be caught.
 func Mutants() []Mutant {
 	return append(grantMutants(), []Mutant{
+		listMutant(),
 		{Name: "the door does not check the epoch", needs: Config{Faults: 1}, apply: func(m *machine) {
 			begin := m.begin
 			m.begin = func(t approvals.Ticket, _ int64, _ string, s scene) (approvals.Transition, error) {

@@ -16,6 +16,7 @@ func (e *explorer) next(w world) []edge {
 	e.timers(w)
 	e.people(w)
 	e.revocation(w)
+	e.list(w)
 	if int(w.clock) < e.machine.config.Ticks {
 		to := w
 		to.clock++

@@ -43,6 +43,7 @@ type world struct {
 	policy  int8
 	gone    bool
 	revoked bool // the grant
+	listed  int8 // 1 + the stage that an open list shows, or 0
 	workers [2]process
 	seen    int8 // the epoch of a claim that the sweeper is about to take away
 	sends   int8

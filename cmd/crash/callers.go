@@ -45,7 +45,8 @@ var kinds = []struct{ upstream, method, path string }{
 func (w *world) load(ctx context.Context, cycle, tickets int, seed uint64) error {
 	random := rand.New(rand.NewPCG(seed, 0))
 	var all sync.WaitGroup
-	failed := make(chan error, tickets+1)
+	failed := make(chan error, tickets+2)
+	all.Go(func() { failed <- w.loadBatch(ctx, cycle) })
 	all.Go(func() { failed <- w.loadGrant(ctx, cycle) })
 	for n := range tickets {
 		k := kinds[(n+cycle)%len(kinds)]

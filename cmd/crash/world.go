@@ -150,7 +150,7 @@ rules:%s
   - name: one
     match: {methods: [DELETE]}
     stages: [{name: one, need: [{from: [security], approvals: 1}]}]
-`, w.slack.APIURL(), approvalsChannel, strings.Join(people, ", "), limits, w.receiver, w.upstream, w.upstream, w.budgetRules()+w.grantRules()), 0o600)
+`, w.slack.APIURL(), approvalsChannel, strings.Join(people, ", "), limits, w.receiver, w.upstream, w.upstream, w.budgetRules()+w.grantRules()+w.batchRules()), 0o600)
 }
 
 // knows tells callers, people and Slack where the replicas are.

@@ -1,0 +1,93 @@
+package cli
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"countersign/browsertest"
+)
+
+// The demo's rebate rule, in the Slack page and the console.
+func TestE2EBrowserBatch(t *testing.T) { //nolint:tparallel // the subtests share one Slack
+	t.Parallel()
+	dev := launch(t, nil, "dev", "--json", "--port", "0", "--dir", openDir(t))
+	at := announced(t, dev)
+	t.Run("thirty calls in Slack", func(t *testing.T) { batchInSlack(demo{t, at}) }) //nolint:paralleltest // as above
+	t.Run("the console inbox", func(t *testing.T) { batchInConsole(demo{t, at}) })   //nolint:paralleltest // as above
+}
+
+func (d demo) rebate(euros int) string {
+	return d.ask("/rebates", "autumn campaign", map[string]any{"customer": fmt.Sprintf("cus_%d", euros), "amount": euros * 100})
+}
+
+func batchInSlack(d demo) {
+	var ids []string
+	for i := range 30 {
+		ids = append(ids, d.rebate(i+1))
+	}
+	shared := message("calls from demo-bot")
+	phone := d.look("U02CHEN", "C01BILLING", phoneSize)
+	phone.Await(shared, "Approval needed: 30 calls", "Total: 465.00 EUR")
+	phone.Screenshot("batch-message-phone")
+	phone.Press(shared, "Review and approve…")
+	phone.Await(modal, "Rebate of 30.00 EUR", "Rebate of 1.00 EUR")
+	phone.Screenshot("batch-list-phone")
+	phone.Press(modal, "Cancel")
+
+	tab := d.look("U02BO", "C01BILLING", desktopSize)
+	require.Regexp(d.t, `(?s)30\.00 EUR.*29\.00 EUR.*and 25 more`, tab.Await(shared, "30 calls"))
+	tab.AwaitNone("main article ~ article")
+	tab.Screenshot("batch-message")
+	tab.Press(shared, "Review and approve…")
+	tab.Await(modal, "30 calls", "autumn campaign")
+	late := d.rebate(5000)
+	tab.Await(shared, "31 calls")
+	tab.Click(`#modal [data-block="row:0"] input`)
+	tab.Screenshot("batch-list")
+	tab.Press(modal, "Approve selected")
+	tab.Await(shared, "Approval needed: 2 calls", "Executed: 29")
+	require.Equal(d.t, "succeeded", d.ticket(ids[0], "")["state"])
+	require.Equal(d.t, "pending", d.ticket(ids[29], "")["state"], "it was not selected")
+	require.Equal(d.t, "pending", d.ticket(late, "")["state"], "it arrived after the list was opened")
+
+	tab.Press(shared, "Deny…")
+	tab.Type("#modal textarea", "too large")
+	tab.Press(modal, "Deny selected")
+	tab.Await(shared, "No longer waiting: 31 calls", "Denied: 2")
+	tab.Screenshot("batch-closed")
+}
+
+func batchInConsole(d demo) {
+	small, large := d.rebate(100), d.rebate(200)
+	body := map[string]any{"customer": "<b>cus_x</b>", "amount": 100}
+	for i := range 12 {
+		body[fmt.Sprintf("line_%02d", i)] = i
+	}
+	hidden := d.ask("/rebates", "many lines", body)
+	var tab *browsertest.Tab
+	for name, size := range map[string]browsertest.Size{"desktop": desktopSize, "phone": phoneSize} {
+		tab = d.be("bo", "/console/", size)
+		tab.Await(".batch", "3 calls from demo-bot", "301.00 EUR", "<b>cus_x</b>", "approved only on its page")
+		tab.RequireWhole("the inbox")
+		tab.Screenshot("batch-inbox-" + name)
+	}
+	tab.RequireAccessible("the inbox")
+	late := d.rebate(300)
+	tab.Click("#row-" + large)
+	tab.Click("#row-" + hidden)
+	tab.Press(`//section[@class="batch"]`, "Approve selected")
+	tab.Await("main", "Your approval is counted for 1 of 2 selected.", "cannot be approved from a list")
+	tab.Screenshot("batch-inbox-result")
+	require.NotEqual(d.t, "pending", d.ticket(small, "")["state"])
+	for _, id := range []string{large, hidden, late} {
+		require.Equal(d.t, "pending", d.ticket(id, "")["state"])
+		tab.Click("#row-" + id)
+	}
+	tab.Press(`//section[@class="batch"]`, "Deny selected")
+	tab.Await(".trouble", "requires a comment")
+	tab.Type("#comment-0", "campaign is over")
+	tab.Press(`//section[@class="batch"]`, "Deny selected")
+	tab.Await("main", "Your denial is counted for 3 of 3 selected.", "Nothing is waiting for you")
+}

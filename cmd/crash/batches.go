@@ -1,0 +1,105 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+
+	"countersign/internal/harness"
+	"countersign/slack"
+	"countersign/slack/emulator"
+)
+
+// In each cycle, batchCalls calls below batchPath share a message.
+const (
+	batchPath     = "/ok/batch/"
+	batchCalls    = 6
+	batchApprover = "U02CHEN"
+)
+
+// batchRules returns the rule for batchPath. An older release cannot load it.
+func (w *world) batchRules() string {
+	if w.upgrading {
+		return ""
+	}
+	return fmt.Sprintf(`
+  - name: batched
+    match: {path: "%s{cycle}/{n}"}
+    batch: true
+    stages: [{name: one, need: [{from: [security], approvals: 1}]}]`, batchPath)
+}
+
+// loadBatch submits calls that share a message, and opens their list. One more call arrives, and then all listed calls but
+// the first are approved. Only those may reach the upstream. It denies the calls that are left waiting.
+func (w *world) loadBatch(ctx context.Context, cycle int) error {
+	if w.upgrading {
+		return nil
+	}
+	calls, tickets, errs := make([]*submission, batchCalls), make([]opened, batchCalls), make([]error, batchCalls)
+	for i := range calls {
+		calls[i] = &submission{
+			Key: fmt.Sprintf("cycle-%d-batch-%d", cycle, i), Method: http.MethodPost, Path: fmt.Sprintf("/billing%s%d/%d", batchPath, cycle, i),
+			Body: fmt.Sprintf(`{"n":%d}`, i), Tickets: make(map[string]bool),
+		}
+	}
+	w.mu.Lock()
+	w.submissions = append(w.submissions, calls...)
+	w.mu.Unlock()
+	var racing sync.WaitGroup
+	last := batchCalls - 1
+	for i := range last {
+		racing.Go(func() { tickets[i], errs[i] = w.submit(ctx, calls[i], "billing", i) })
+	}
+	racing.Wait()
+	list := w.openList(ctx, cycle)
+	tickets[last], errs[last] = w.submit(ctx, calls[last], "billing", last)
+	if list != nil {
+		w.approveList(ctx, list, calls)
+	}
+	for i := 0; i < len(calls) && errors.Join(errs...) == nil; i++ {
+		errs[i] = w.vote(ctx, calls[i], tickets[i], w.people[2], "deny", i)
+	}
+	return errors.Join(errs...)
+}
+
+// openList opens the list of a cycle's batch. It returns nil if a fault prevents that for too long.
+func (w *world) openList(ctx context.Context, cycle int) (list *emulator.View) {
+	ctx, cancel := context.WithTimeout(ctx, 2*patience)
+	defer cancel()
+	_ = harness.Until(ctx, func() (bool, error) {
+		for _, m := range w.slack.Messages(approvalsChannel) {
+			if strings.Contains(m.Text, fmt.Sprintf("%s%d/", batchPath, cycle)) {
+				if seen, err := w.slack.Click(ctx, batchApprover, approvalsChannel, m.TS, slack.ActionApproveBatch, true); err == nil {
+					list = seen.OpenedView
+				}
+			}
+		}
+		return list != nil, nil
+	})
+	return list
+}
+
+// approveList clears the first checkbox and submits the list. The calls that stay selected count as approved.
+func (w *world) approveList(ctx context.Context, list *emulator.View, calls []*submission) {
+	var titles []string
+	for _, part := range list.Parts {
+		for _, e := range part.Elements {
+			if e.ActionID == slack.ActionSelect && e.BlockID != "row:0" {
+				titles = append(titles, fmt.Sprint(e.Options[0].Text))
+			}
+		}
+	}
+	for _, s := range calls {
+		if slices.ContainsFunc(titles, func(title string) bool { return strings.Contains(title, strings.TrimPrefix(s.Path, "/billing")) }) {
+			w.votes(s, "approve")
+		}
+	}
+	_, _ = w.slack.SubmitView(ctx, batchApprover, list.ID, map[string]map[string]string{"row:0": {slack.ActionSelect: ""}}) // a fault may lose it
+	for _, v := range w.slack.OpenViews(batchApprover) {
+		_, _ = w.slack.CloseView(ctx, batchApprover, v.ID)
+	}
+}

@@ -1,0 +1,131 @@
+package interact_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"countersign/approvals"
+	"countersign/db"
+	"countersign/notify"
+	"countersign/slack"
+	"countersign/slack/emulator"
+)
+
+// batchOffice is an office whose rules have batch: true.
+type batchOffice struct {
+	*office
+	planner *notify.Planner
+}
+
+func openBatchOffice(t *testing.T) batchOffice {
+	t.Helper()
+	o := openOffice(t)
+	o.rewrite("name: one-person", "name: one-person\n    batch: true", "name: two-people", "name: two-people\n    batch: true")
+	planner, err := notify.NewPlanner(notify.PlannerConfig{Store: o.store, Policy: o.facts.Policy, Now: o.clock.now, FingerprintKey: fingerprintKey})
+	require.NoError(t, err)
+	return batchOffice{o, planner}
+}
+
+// join submits calls and plans their cards.
+func (o batchOffice) join(t *testing.T, calls ...string) (ids []string) {
+	t.Helper()
+	for _, call := range calls {
+		id := o.submit(t, call)
+		require.NoError(t, o.planner.Notify(t.Context(), approvals.Notify{TicketID: id, Seq: 1}))
+		ids = append(ids, id)
+	}
+	return ids
+}
+
+// postBatch sends the one queued post.
+func (o batchOffice) postBatch(t *testing.T) card {
+	t.Helper()
+	posts, err := o.store.DuePosts(t.Context(), 10, 10)
+	require.NoError(t, err)
+	require.Len(t, posts, 1)
+	out, err := o.planner.Post(t.Context(), posts[0])
+	require.NoError(t, err)
+	at, err := o.client.Post(t.Context(), posts[0].Destination, out.Message, slack.PostOptions{})
+	require.NoError(t, err)
+	require.NoError(t, o.store.SentPost(t.Context(), posts[0], db.Shown{Channel: at.Channel, TS: at.TS, Version: out.Version}, nil))
+	return card{channel: at.Channel, ts: at.TS}
+}
+
+func (o batchOffice) states(t *testing.T, ids ...string) (out []approvals.State) {
+	t.Helper()
+	for _, id := range ids {
+		out = append(out, o.ticket(t, id).State)
+	}
+	return out
+}
+
+func TestListDecidesOnlyWhatWasShownAndSelected(t *testing.T) {
+	t.Parallel()
+	o := openBatchOffice(t)
+	hidden := fmt.Sprintf(`{"upstream":"billing","method":"POST","path":"/refunds","body":%q}`, strings.Repeat("x", 20_000))
+	ids := o.join(t, oneApproval, oneApproval, oneApproval, hidden)
+	message := o.postBatch(t)
+
+	require.Nil(t, o.clickWell(t, ana, message, slack.ActionApproveBatch).OpenedView, "the requester gets no list")
+	o.requireTold(t, ana, "None of these calls is waiting for your decision.")
+
+	list := o.openModal(t, bo, message, slack.ActionApproveBatch)
+	require.Contains(t, list.Text, "too long to show here")
+	ids = append(ids, o.join(t, oneApproval)...) // arrives after the list was opened
+	seen, err := o.emu.Do(t.Context(), emulator.Action{User: bo, ViewID: list.ID, BlockID: "row:1", ActionID: slack.ActionSelect})
+	require.NoError(t, err)
+	require.Empty(t, seen.Warning)
+	o.writeWell(t, bo, list.ID, slack.CommentBlock, "checked")
+	const approved, pending = approvals.Approved, approvals.Pending
+	require.Equal(t, []approvals.State{approved, pending, approved, pending, pending}, o.states(t, ids...))
+
+	ticket := o.ticket(t, ids[2])
+	require.Equal(t, []string{"bo", "checked", ticket.Digest}, []string{ticket.Decisions[0].Person, ticket.Decisions[0].Comment, ticket.Decisions[0].Digest})
+	shown, err := o.store.Rendering(t.Context(), ids[2], ticket.Decisions[0].Rendered)
+	require.NoError(t, err)
+	require.Contains(t, string(shown), fingerprint(ticket))
+	require.NotContains(t, string(shown), fingerprint(o.ticket(t, ids[0])), "a ticket's record holds nothing of the others")
+
+	list = o.openModal(t, chen, message, slack.ActionApproveBatch)
+	seen, err = o.emu.Do(t.Context(), emulator.Action{User: chen, ViewID: list.ID, BlockID: "row:1", ActionID: slack.ActionView})
+	require.NoError(t, err)
+	require.NotNil(t, seen.OpenedView, "the hidden call opens in the full view")
+	require.Len(t, o.emu.OpenViews(chen), 2)
+
+	list = o.openModal(t, bo, message, slack.ActionDenyBatch)
+	o.writeWell(t, bo, list.ID, slack.ReasonBlock, "not these")
+	require.Equal(t, []approvals.State{approvals.Denied, approvals.Denied, approvals.Denied}, o.states(t, ids[1], ids[3], ids[4]))
+}
+
+func TestListKeepsEachQuorum(t *testing.T) {
+	t.Parallel()
+	o := openBatchOffice(t)
+	ids := o.join(t, twoApprovals, twoApprovals)
+	message := o.postBatch(t)
+	o.writeWell(t, bo, o.openModal(t, bo, message, slack.ActionApproveBatch).ID, slack.CommentBlock, "")
+	require.Equal(t, []approvals.State{approvals.Pending, approvals.Pending}, o.states(t, ids...))
+
+	list := o.openModal(t, chen, message, slack.ActionApproveBatch)
+	seen, err := o.emu.SubmitView(t.Context(), chen, list.ID, map[string]map[string]string{"row:0": {slack.ActionSelect: ""}, "row:1": {slack.ActionSelect: ""}})
+	require.NoError(t, err)
+	require.Contains(t, seen.Errors[slack.CommentBlock], "select at least one call")
+	_, err = o.emu.CloseView(t.Context(), chen, list.ID)
+	require.NoError(t, err)
+
+	o.writeWell(t, chen, o.openModal(t, chen, message, slack.ActionApproveBatch).ID, slack.CommentBlock, "")
+	require.Equal(t, []approvals.State{approvals.Approved, approvals.Approved}, o.states(t, ids...))
+}
+
+func TestListIsRefusedOnceItsRuleNeedsACode(t *testing.T) {
+	t.Parallel()
+	o := openBatchOffice(t)
+	ids := o.join(t, oneApproval, oneApproval)
+	list := o.openModal(t, bo, o.postBatch(t), slack.ActionApproveBatch)
+	o.rewrite("name: one-person", "name: one-person\n    confirm: code")
+	o.write(t, bo, list.ID, slack.CommentBlock, "")
+	require.Contains(t, o.shownTo(t, bo), "counted for 0 of the 2 selected calls")
+	require.Equal(t, []approvals.State{approvals.Pending, approvals.Pending}, o.states(t, ids...))
+}
