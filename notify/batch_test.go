@@ -95,7 +95,7 @@ func TestBatchSharesOneMessage(t *testing.T) {
 	require.NoError(t, err)
 	require.Contains(t, s.onlyMessage("approvals"), "Denied: 30")
 	require.LessOrEqual(t, s.calls.count("chat.postMessage"), posted+outcomes)
-	require.True(t, slices.ContainsFunc(s.space.Snapshot().Channels, func(c emulator.ChannelState) bool {
+	require.True(t, slices.ContainsFunc(s.space.Snapshot().Channels, func(c emulator.ChannelView) bool {
 		return slices.ContainsFunc(c.Messages, func(m emulator.Message) bool { return strings.Contains(m.Text, "Finished: ") })
 	}))
 

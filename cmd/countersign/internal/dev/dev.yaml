@@ -109,6 +109,16 @@ rules:
       - name: finance
         need: [{from: [bo, chen, dev], approvals: 2}]
 
+  - name: rebate                          # (i) calls that wait together share one message
+    match: {upstream: billing, methods: [POST], path: /rebates}
+    summary:
+      title: "Rebate of {{`{{ money(body.amount, 'EUR') }} for {{ body.customer }}`}}"
+    batch: true
+    expires_in: 1h
+    stages:
+      - name: security
+        need: [{from: [security], approvals: 1}]
+
   - name: close-account                   # (d) denied by rule
     match: {upstream: billing, methods: [DELETE], path: "/accounts/{id}"}
     action: deny

@@ -57,6 +57,7 @@ Try:
 	} {
 		_, _ = fmt.Fprintf(w, "\n# %s\n%s\n", e.title, p.curl(e.method, e.path, e.why))
 	}
+	_, _ = fmt.Fprintf(w, "\n# (i) thirty calls share one message; bo or chen decides them from a list\nfor n in $(seq 30); do %s; done\n", p.rebateCurl())
 	_, _ = fmt.Fprintf(w, `
 # then get a ticket by its id
 curl -s %[1]s/v1/tickets/<id> -H 'Authorization: Bearer %[2]s'
@@ -94,6 +95,13 @@ func (p *demo) curl(method, path, why string) string {
 	b, _ := json.Marshal(body) // plain strings always marshal
 	return fmt.Sprintf(`curl -s %s/v1/tickets -H 'Authorization: Bearer %s' -H 'Content-Type: application/json' \
   -H "Idempotency-Key: $(date +%%s%%N)" -d '%s'`, p.addresses.API, p.secrets.APIKey, b)
+}
+
+// rebateCurl returns a command that submits a rebate of $n euros.
+func (p *demo) rebateCurl() string {
+	return fmt.Sprintf(`curl -s -o /dev/null %s/v1/tickets -H 'Authorization: Bearer %s' -H 'Content-Type: application/json' \
+  -H "Idempotency-Key: $(date +%%s)-$n" -d '{"upstream":"billing","method":"POST","path":"/rebates","body":{"customer":"cus_'$n'","amount":'$n'00}}'`,
+		p.addresses.API, p.secrets.APIKey)
 }
 
 // printer writes one line per event. It is safe for concurrent use.
