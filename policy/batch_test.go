@@ -17,7 +17,7 @@ func TestBatches(t *testing.T) {
 		return policy.Parse("batch.yaml", []byte(`
 server: {listen: "127.0.0.1:8080", public_url: "https://countersign.example.com"}
 callers: [{name: bot, key_sha256: abababababababababababababababababababababababababababababababab, upstreams: [billing]}]
-people: [{name: bo}]
+people: [{name: bo, email: bo@example.com}]
 upstreams: [{name: billing, base_url: "https://billing.internal"}]
 rules: [{name: r, match: {upstream: billing}, `+rule+`}]`), func(string) string { return "" })
 	}
