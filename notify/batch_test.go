@@ -47,9 +47,12 @@ func (s *station) submitMany(channel string, n int) []string {
 func (s *station) onlyMessage(channel string) string {
 	s.tb.Helper()
 	s.settled()
-	cards := s.cardsIn(channel)
-	require.Len(s.tb, cards, 1)
-	return cards[0].Text
+	var texts []string
+	for _, m := range s.cardsIn(channel) {
+		texts = append(texts, m.Text)
+	}
+	require.Len(s.tb, texts, 1)
+	return texts[0]
 }
 
 func TestBatchSharesOneMessage(t *testing.T) {
@@ -75,7 +78,7 @@ func TestBatchSharesOneMessage(t *testing.T) {
 		})
 	}
 	s.settled()
-	notes := slices.DeleteFunc(s.channel("approvals"), func(m emulator.Message) bool { return m.ThreadTS == "" })
+	notes := slices.DeleteFunc(slices.Clone(s.channel("approvals")), func(m emulator.Message) bool { return m.ThreadTS == "" })
 	require.NotEmpty(t, notes)
 	require.LessOrEqual(t, len(notes), 2, "the reminders fall in at most two periods")
 	require.Contains(t, notes[0].Text, "30 calls")
