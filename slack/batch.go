@@ -130,12 +130,12 @@ func (b Batch) outcomes() string {
 		parts = append(parts, fmt.Sprintf("%s: *%s*", state, grouped(counts[state])))
 	}
 	if len(approvers) > 0 {
-		parts = append(parts, "approvals by "+list(approvers, " and "))
+		parts = append(parts, "Approvals by "+list(approvers, " and "))
 	}
 	if len(deniers) > 0 {
-		parts = append(parts, "denials by "+list(deniers, " and "))
+		parts = append(parts, "Denials by "+list(deniers, " and "))
 	}
-	return capital(strings.Join(parts, " · "))
+	return strings.Join(parts, " · ")
 }
 
 // facts names the rule and the stage, and says who is asked until when.

@@ -114,7 +114,7 @@ func listBlocks(rows []Row, verdict approvals.Verdict, common string) (out []sla
 // blocks renders a row: a checkbox and a menu, and the request below them. Each row has a checkbox element of its own,
 // because an option has no room for a request.
 func (r Row) blocks(i int, verdict approvals.Verdict, common string) []slackgo.Block {
-	v, detail := r.view, r.detail
+	v, detail := r.view, indented(r.detail)
 	title := r.Title
 	if units(title) > maxButtonText {
 		title, detail = title[:cutAt(title, len(title), maxButtonText-1)]+"…", append([]slackgo.RichTextElement{label(r.Title)}, detail...)
@@ -136,6 +136,23 @@ func (r Row) blocks(i int, verdict approvals.Verdict, common string) []slackgo.B
 		out = append(out, contextLine(fmt.Sprintf("note:%d", i), r.notice))
 	}
 	return out
+}
+
+// indented joins lines of text into one quote, which sets a row's details apart from the next row's title. It changes
+// nothing if there is anything but plain lines, so that the requester's quoted text stays distinct.
+func indented(elements []slackgo.RichTextElement) []slackgo.RichTextElement {
+	out := &slackgo.RichTextQuote{Type: slackgo.RTEQuote}
+	for i, e := range elements {
+		line, ok := e.(*slackgo.RichTextSection)
+		if !ok {
+			return elements
+		}
+		if i > 0 {
+			out.Elements = append(out.Elements, literal("\n"))
+		}
+		out.Elements = append(out.Elements, line.Elements...)
+	}
+	return []slackgo.RichTextElement{out}
 }
 
 // menu returns the card's menu, with Ask for details added.
