@@ -295,6 +295,8 @@ type Rule struct {
 	Record string `json:",omitempty"`
 	// Grants are the standing approvals that approvers may give. Nil means none.
 	Grants *Grants `json:",omitempty"`
+	// Batch lists the waiting calls of one caller together; see [Config.Batches].
+	Batch bool `json:",omitempty"`
 }
 
 // Match selects the calls that a rule applies to. An empty field matches everything.

@@ -29,7 +29,7 @@ func (d *decoder) rule(n ast.Node) {
 	r := ruleDraft{at: d.At(n)}
 	r.ExpiresIn, r.ExecuteWithin = defaultExpires, defaultExecute
 	var distinct, record, stale, confirm, idempotency, assurance yamlfile.Word
-	var budgetAt yamlfile.Pos
+	var batchAt, budgetAt yamlfile.Pos
 	summary := summaryDecoder{decoder: d}
 	var grants grantsDraft
 	d.Object(n, "a rule", yamlfile.Fields{
@@ -52,6 +52,7 @@ func (d *decoder) rule(n ast.Node) {
 		"success":         d.WithPos(&r.successAt, d.List("success", d.status(&r.Success))),
 		"idempotency_key": d.WithPos(&r.keyAt, d.Choice(&idempotency, "optional", "required")),
 		"grants":          d.grants(&r.Grants, &grants),
+		"batch":           d.WithPos(&batchAt, d.Boolean(&r.Batch)),
 		"record":          d.Choice(&record, "ticket", RecordAccess),
 		"sensitive":       d.WithPos(&r.sensitiveAt, d.Boolean(&r.Sensitive)),
 	}, "name", "match")
@@ -75,6 +76,7 @@ func (d *decoder) rule(n ast.Node) {
 	d.checkBudget(r, budgetAt)
 	d.checkApplies(r, distinct, stale, confirm)
 	d.checkGrants(r, grants)
+	d.checkBatch(r, batchAt, assurance)
 	r.broken = len(d.Problems) > before
 	d.draft.rules = append(d.draft.rules, r)
 }

@@ -82,6 +82,7 @@ var harmless = map[string][]string{
 		"Rule.Summary", "Rule.Summary.Title", "Rule.Summary.Fields[]", "Rule.Summary.Fields.Label", "Rule.Summary.Fields.Value",
 	},
 	"it matters only to calls that use a standing approval": {"Rule.Grants", "Rule.Grants.MaxDuration", "Rule.Grants.MaxCalls", "Rule.Grants.Same"},
+	"it changes only how approvers are asked":               {"Rule.Batch"},
 	"only a ticket has rounds":                              {"Rule.Stages.Round"},
 	"the caller was who it was when it handed in the call": {
 		"Caller.Keys[]", "Caller.Keys.Name", "Caller.Keys.Hash", "Caller.Keys.Expires", "Caller.Keys.Scopes", "Caller.Keys.Upstreams", "Caller.Keys.Methods",

@@ -337,6 +337,7 @@ rules:
 
   - name: delete-customer
     match: {upstream: billing, methods: [DELETE], path: "/customers/{id}"}
+    batch: true                               # one Slack message for the waiting calls of a caller
     stages:
       - name: security
         need: [{from: [security], approvals: 1}]
