@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
+	"io"
 	"time"
+
+	"github.com/labstack/echo/v4"
 
 	"countersign/approvals"
 	"countersign/db"
@@ -19,23 +21,31 @@ type grantStore interface {
 
 var errNoGrantStore = errors.New("the store does not support standing approvals")
 
-// ListGrants lists the standing approvals that have not ended, oldest first.
-func (o operations) ListGrants(ctx context.Context, r ListGrantsRequestObject) (ListGrantsResponseObject, error) {
-	x := exchangeOf(ctx)
-	size, err := parsePage(r.Params.PageSize)
+// routeGrants adds the routes of standing approvals. They are not generated, because that would add methods to
+// [ServerInterface], which released programs may implement.
+func (s *Server) routeGrants(e *echo.Echo, middlewares map[string][]echo.MiddlewareFunc) {
+	e.GET("/v1/grants", operations{s}.listGrants, middlewares["listGrants"]...)
+	e.POST("/v1/grants/:id/revoke", operations{s}.revokeGrant, middlewares["revokeGrant"]...)
+}
+
+// listGrants lists the standing approvals that have not ended, oldest first.
+func (o operations) listGrants(c echo.Context) error {
+	ctx, x := c.Request().Context(), exchangeOf(c.Request().Context())
+	size, err := parsePage(c.QueryParam("page_size"))
 	if err != nil {
-		return nil, err
+		return err
 	}
-	if r.Params.PageToken != "" && !approvals.ValidTicketID(r.Params.PageToken) {
-		return nil, fail(codeBadPageToken, "page_token is not from this list; start again without it")
+	after := c.QueryParam("page_token")
+	if after != "" && !approvals.ValidTicketID(after) {
+		return fail(codeBadPageToken, "page_token is not from this list; start again without it")
 	}
 	owners, err := o.visibleGrants(ctx, x)
 	if err != nil {
-		return nil, fmt.Errorf("list standing approvals: %w", err)
+		return fmt.Errorf("list standing approvals: %w", err)
 	}
 	out := GrantList{Items: []Grant{}}
 	for _, id := range owners {
-		if id <= r.Params.PageToken {
+		if id <= after {
 			continue
 		}
 		if len(out.Items) == size {
@@ -44,11 +54,11 @@ func (o operations) ListGrants(ctx context.Context, r ListGrantsRequestObject) (
 		}
 		t, err := o.tickets.Ticket(ctx, db.Ref{ID: id}) // the pinned values need the whole call
 		if err != nil {
-			return nil, fmt.Errorf("read ticket %s: %w", id, err)
+			return fmt.Errorf("read ticket %s: %w", id, err)
 		}
 		out.Items = append(out.Items, *o.renderGrant(x, t))
 	}
-	return privateResponse(out), nil
+	return privateResponse(out).write(c.Response())
 }
 
 // visibleGrants returns the ids of the unexpired grants that the client may see.
@@ -72,34 +82,35 @@ func (o operations) visibleGrants(ctx context.Context, x *exchange) (ids []strin
 	return ids, err
 }
 
-// RevokeGrant ends a standing approval, and withdraws it from the calls that were not sent yet.
-func (o operations) RevokeGrant(ctx context.Context, r RevokeGrantRequestObject) (RevokeGrantResponseObject, error) {
-	x := exchangeOf(ctx)
+// revokeGrant ends a standing approval, and withdraws it from the calls that were not sent yet.
+func (o operations) revokeGrant(c echo.Context) error {
+	ctx, x := c.Request().Context(), exchangeOf(c.Request().Context())
+	var body CancelRequest
+	if err := c.Bind(&body); err != nil && !errors.Is(err, io.EOF) { // the body is optional
+		return err
+	}
 	store, ok := o.tickets.(grantStore)
 	if !ok {
-		return nil, errNoGrantStore
+		return errNoGrantStore
 	}
-	ref, err := o.findTicket(ctx, x, r.ID)
+	ref, err := o.findTicket(ctx, x, c.Param("id"))
 	if err != nil {
-		return nil, err
+		return err
 	}
 	t, err := o.tickets.Ticket(ctx, ref)
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("read ticket %s: %w", ref.ID, err)
+		return fmt.Errorf("read ticket %s: %w", ref.ID, err)
 	case t.Grant != nil && !t.OwnsGrant():
-		return nil, fail(codeConflict, "this ticket only used a standing approval; revoke %s instead", t.Grant.ID)
+		return fail(codeConflict, "this ticket only used a standing approval; revoke %s instead", t.Grant.ID)
 	case t.OwnsGrant() && x.person.Name != "" && !x.config.MayRevoke(x.person.Name, t):
-		return nil, fail(codeNotApprover, "only the rule's approvers, the requester and operators can revoke a standing approval")
+		return fail(codeNotApprover, "only the rule's approvers, the requester and operators can revoke a standing approval")
 	}
-	end := approvals.GrantEnd{State: approvals.GrantRevoked, By: x.actor().Name}
-	if r.Body != nil {
-		end.Reason = r.Body.Reason
-	}
+	end := approvals.GrantEnd{State: approvals.GrantRevoked, By: x.actor().Name, Reason: body.Reason}
 	if t, err = store.EndGrant(ctx, ref, x.actor(), end, x.config.Directory()); err != nil {
-		return nil, fmt.Errorf("revoke the standing approval %s: %w", ref.ID, err)
+		return fmt.Errorf("revoke the standing approval %s: %w", ref.ID, err)
 	}
-	return privateResponse(o.renderGrant(x, t)), nil
+	return privateResponse(o.renderGrant(x, t)).write(c.Response())
 }
 
 // renderGrant renders the grant that was approved on a ticket or that covers it. It returns nil if there is none.
@@ -162,9 +173,3 @@ func parseTerms(terms *GrantTerms) *approvals.GrantTerms {
 	seconds := min(max(terms.DurationSeconds, 0), int64(approvals.MaxGrantDuration/time.Second)+1) // so that it cannot overflow
 	return &approvals.GrantTerms{Duration: time.Duration(seconds) * time.Second, Calls: terms.Calls}
 }
-
-// VisitListGrantsResponse writes the response.
-func (a response) VisitListGrantsResponse(w http.ResponseWriter) error { return a.write(w) }
-
-// VisitRevokeGrantResponse writes the response.
-func (a response) VisitRevokeGrantResponse(w http.ResponseWriter) error { return a.write(w) }

@@ -10,5 +10,6 @@ output-options:
   prefer-skip-optional-pointer: true
   name-normalizer: ToCamelCaseWithInitialisms
   # Slack signs the raw body, which the generated handler would consume as a form.
-  exclude-operation-ids: [slackInteraction, slackCommand, slackEvent, problemPage]
+  # A new operation is routed by hand too: generating it would add a method to the released ServerInterface.
+  exclude-operation-ids: [slackInteraction, slackCommand, slackEvent, problemPage, listGrants, revokeGrant]
   overlay: {path: api/oapi-overlay.yaml}

@@ -1683,15 +1683,6 @@ type ListEventsParams struct {
 	LastEventID LastEventID `json:"Last-Event-ID,omitempty"`
 }
 
-// ListGrantsParams defines parameters for ListGrants.
-type ListGrantsParams struct {
-	// PageSize The page size. 0 means the default, values above 200 mean 200, and negative values are refused.
-	PageSize string `form:"page_size,omitempty" json:"page_size,omitempty"`
-
-	// PageToken The previous page's `next_page_token`. Empty for the first page.
-	PageToken string `form:"page_token,omitempty" json:"page_token,omitempty"`
-}
-
 // ListTicketsParams defines parameters for ListTickets.
 type ListTicketsParams struct {
 	// State Only tickets in these states. Repeat the parameter, or separate states with commas.
@@ -1789,9 +1780,6 @@ type RedeliverDeliveriesJSONRequestBody = BulkRequest
 // ExplainCallJSONRequestBody defines body for ExplainCall for application/json ContentType.
 type ExplainCallJSONRequestBody = ExplainRequest
 
-// RevokeGrantJSONRequestBody defines body for RevokeGrant for application/json ContentType.
-type RevokeGrantJSONRequestBody = CancelRequest
-
 // SubmitTicketJSONRequestBody defines body for SubmitTicket for application/json ContentType.
 type SubmitTicketJSONRequestBody = SubmitRequest
 
@@ -1875,12 +1863,6 @@ type ServerInterface interface {
 	// ExplainCall Explain what the policy would do with a call
 	// (POST /v1/explain)
 	ExplainCall(ctx echo.Context) error
-	// ListGrants List standing approvals
-	// (GET /v1/grants)
-	ListGrants(ctx echo.Context, params ListGrantsParams) error
-	// RevokeGrant Revoke a standing approval
-	// (POST /v1/grants/{id}/revoke)
-	RevokeGrant(ctx echo.Context, id TicketID) error
 	// GetRecovery Read a recovery's progress
 	// (GET /v1/recoveries/{id})
 	GetRecovery(ctx echo.Context, id string) error
@@ -2437,47 +2419,6 @@ func (w *ServerInterfaceWrapper) ExplainCall(ctx echo.Context) error {
 	return err
 }
 
-// ListGrants converts echo context to params.
-func (w *ServerInterfaceWrapper) ListGrants(ctx echo.Context) error {
-	var err error
-
-	// Parameter object where we will unmarshal all parameters from the context
-	var params ListGrantsParams
-	// ------------- Optional query parameter "page_size" -------------
-
-	err = runtime.BindQueryParameterWithOptions("form", true, false, "page_size", ctx.QueryParams(), &params.PageSize, runtime.BindQueryParameterOptions{Type: "integer", Format: ""})
-	if err != nil {
-		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter page_size: %s", err))
-	}
-
-	// ------------- Optional query parameter "page_token" -------------
-
-	err = runtime.BindQueryParameterWithOptions("form", true, false, "page_token", ctx.QueryParams(), &params.PageToken, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
-	if err != nil {
-		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter page_token: %s", err))
-	}
-
-	// Invoke the callback with all the unmarshaled arguments
-	err = w.Handler.ListGrants(ctx, params)
-	return err
-}
-
-// RevokeGrant converts echo context to params.
-func (w *ServerInterfaceWrapper) RevokeGrant(ctx echo.Context) error {
-	var err error
-	// ------------- Path parameter "id" -------------
-	var id TicketID
-
-	err = runtime.BindStyledParameterWithOptions("simple", "id", ctx.Param("id"), &id, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationPath, Explode: false, Required: true, Type: "string", Format: "", ValueIsUnescaped: ctx.Request().URL.RawPath == ""})
-	if err != nil {
-		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter id: %s", err))
-	}
-
-	// Invoke the callback with all the unmarshaled arguments
-	err = w.Handler.RevokeGrant(ctx, id)
-	return err
-}
-
 // GetRecovery converts echo context to params.
 func (w *ServerInterfaceWrapper) GetRecovery(ctx echo.Context) error {
 	var err error
@@ -2986,8 +2927,6 @@ func RegisterHandlersWithOptions(router EchoRouter, si ServerInterface, options 
 	router.POST(options.BaseURL+"/v1/deliveries\\:bulk", wrapper.RedeliverDeliveries, options.OperationMiddlewares["redeliverDeliveries"]...)
 	router.GET(options.BaseURL+"/v1/events", wrapper.ListEvents, options.OperationMiddlewares["listEvents"]...)
 	router.POST(options.BaseURL+"/v1/explain", wrapper.ExplainCall, options.OperationMiddlewares["explainCall"]...)
-	router.GET(options.BaseURL+"/v1/grants", wrapper.ListGrants, options.OperationMiddlewares["listGrants"]...)
-	router.POST(options.BaseURL+"/v1/grants/:id/revoke", wrapper.RevokeGrant, options.OperationMiddlewares["revokeGrant"]...)
 	router.GET(options.BaseURL+"/v1/recoveries/:id", wrapper.GetRecovery, options.OperationMiddlewares["getRecovery"]...)
 	router.GET(options.BaseURL+"/v1/tickets", wrapper.ListTickets, options.OperationMiddlewares["listTickets"]...)
 	router.POST(options.BaseURL+"/v1/tickets", wrapper.SubmitTicket, options.OperationMiddlewares["submitTicket"]...)
@@ -3712,67 +3651,6 @@ func (response ExplainCall200JSONResponse) VisitExplainCallResponse(w http.Respo
 	return err
 }
 
-type ListGrantsRequestObject struct {
-	Params ListGrantsParams
-}
-
-type ListGrantsResponseObject interface {
-	VisitListGrantsResponse(w http.ResponseWriter) error
-}
-
-type ListGrants200ResponseHeaders struct {
-	CacheControl string
-}
-
-type ListGrants200JSONResponse struct {
-	Body    GrantList
-	Headers ListGrants200ResponseHeaders
-}
-
-func (response ListGrants200JSONResponse) VisitListGrantsResponse(w http.ResponseWriter) error {
-
-	var buf bytes.Buffer
-	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
-		return err
-	}
-	w.Header().Set("Content-Type", "application/json")
-	w.Header().Set("Cache-Control", fmt.Sprint(response.Headers.CacheControl))
-	w.WriteHeader(200)
-	_, err := buf.WriteTo(w)
-	return err
-}
-
-type RevokeGrantRequestObject struct {
-	ID   TicketID `json:"id"`
-	Body *RevokeGrantJSONRequestBody
-}
-
-type RevokeGrantResponseObject interface {
-	VisitRevokeGrantResponse(w http.ResponseWriter) error
-}
-
-type RevokeGrant200ResponseHeaders struct {
-	CacheControl string
-}
-
-type RevokeGrant200JSONResponse struct {
-	Body    Grant
-	Headers RevokeGrant200ResponseHeaders
-}
-
-func (response RevokeGrant200JSONResponse) VisitRevokeGrantResponse(w http.ResponseWriter) error {
-
-	var buf bytes.Buffer
-	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
-		return err
-	}
-	w.Header().Set("Content-Type", "application/json")
-	w.Header().Set("Cache-Control", fmt.Sprint(response.Headers.CacheControl))
-	w.WriteHeader(200)
-	_, err := buf.WriteTo(w)
-	return err
-}
-
 type GetRecoveryRequestObject struct {
 	ID string `json:"id"`
 }
@@ -4484,12 +4362,6 @@ type StrictServerInterface interface {
 	// ExplainCall Explain what the policy would do with a call
 	// (POST /v1/explain)
 	ExplainCall(ctx context.Context, request ExplainCallRequestObject) (ExplainCallResponseObject, error)
-	// ListGrants List standing approvals
-	// (GET /v1/grants)
-	ListGrants(ctx context.Context, request ListGrantsRequestObject) (ListGrantsResponseObject, error)
-	// RevokeGrant Revoke a standing approval
-	// (POST /v1/grants/{id}/revoke)
-	RevokeGrant(ctx context.Context, request RevokeGrantRequestObject) (RevokeGrantResponseObject, error)
 	// GetRecovery Read a recovery's progress
 	// (GET /v1/recoveries/{id})
 	GetRecovery(ctx context.Context, request GetRecoveryRequestObject) (GetRecoveryResponseObject, error)
@@ -5110,75 +4982,6 @@ func (sh *strictHandler) ExplainCall(ctx echo.Context) error {
 		return err
 	} else if validResponse, ok := response.(ExplainCallResponseObject); ok {
 		return validResponse.VisitExplainCallResponse(ctx.Response())
-	} else if response != nil {
-		return fmt.Errorf("unexpected response type: %T", response)
-	}
-	return nil
-}
-
-// ListGrants operation middleware
-func (sh *strictHandler) ListGrants(ctx echo.Context, params ListGrantsParams) error {
-	var request ListGrantsRequestObject
-
-	request.Params = params
-
-	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
-		return sh.ssi.ListGrants(ctx.Request().Context(), request.(ListGrantsRequestObject))
-	}
-	for _, middleware := range sh.middlewares {
-		handler = middleware(handler, "ListGrants")
-	}
-
-	response, err := handler(ctx, request)
-
-	if err != nil {
-		return err
-	} else if validResponse, ok := response.(ListGrantsResponseObject); ok {
-		return validResponse.VisitListGrantsResponse(ctx.Response())
-	} else if response != nil {
-		return fmt.Errorf("unexpected response type: %T", response)
-	}
-	return nil
-}
-
-// RevokeGrant operation middleware
-func (sh *strictHandler) RevokeGrant(ctx echo.Context, id TicketID) error {
-	var request RevokeGrantRequestObject
-
-	request.ID = id
-
-	var body RevokeGrantJSONRequestBody
-	var err error
-	if binder, ok := ctx.Echo().Binder.(*echo.DefaultBinder); ok {
-		// Bind only the request body, so that path and query parameters
-		// are not also bound into the body struct.
-		err = binder.BindBody(ctx, &body)
-	} else {
-		// A custom binder is installed on the Echo instance; defer to it
-		// entirely, since echo.Binder does not expose body-only binding.
-		err = ctx.Bind(&body)
-	}
-	if err != nil {
-		if !errors.Is(err, io.EOF) {
-			return err
-		}
-	} else {
-		request.Body = &body
-	}
-
-	handler := func(ctx echo.Context, request interface{}) (interface{}, error) {
-		return sh.ssi.RevokeGrant(ctx.Request().Context(), request.(RevokeGrantRequestObject))
-	}
-	for _, middleware := range sh.middlewares {
-		handler = middleware(handler, "RevokeGrant")
-	}
-
-	response, err := handler(ctx, request)
-
-	if err != nil {
-		return err
-	} else if validResponse, ok := response.(RevokeGrantResponseObject); ok {
-		return validResponse.VisitRevokeGrantResponse(ctx.Response())
 	} else if response != nil {
 		return fmt.Errorf("unexpected response type: %T", response)
 	}

@@ -40,9 +40,9 @@ func (s *Server) routes(c Config) *echo.Echo {
 			Skipper: func(c echo.Context) bool { return slices.Contains(slackPaths, c.Path()) },
 		}),
 	)
-	RegisterHandlersWithOptions(e, NewStrictHandler(operations{s}, nil), RegisterHandlersOptions{
-		OperationMiddlewares: s.operationMiddlewares(),
-	})
+	middlewares := s.operationMiddlewares()
+	RegisterHandlersWithOptions(e, NewStrictHandler(operations{s}, nil), RegisterHandlersOptions{OperationMiddlewares: middlewares})
+	s.routeGrants(e, middlewares)
 	s.routeProxy(e)
 	e.GET("/problems/:code", s.problemPage, noStore)
 	if c.Console != nil {
