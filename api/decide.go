@@ -8,6 +8,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/refusal"
 	"countersign/slack"
 )
 
@@ -21,12 +22,16 @@ func (o operations) DecideTicket(ctx context.Context, r DecideTicketRequestObjec
 		Person: x.person.Name, Verdict: approvals.Verdict(r.Body.Verdict), Comment: r.Body.Comment, Digest: r.Body.Digest,
 		Grant: parseTerms(r.Body.Grant),
 	}
+	config, err := o.configForDecision(ctx, x, r.ID)
+	if err != nil {
+		return nil, err
+	}
 	return o.advance(ctx, x, r.ID, "decide on", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		d.Stage = t.Stage
 		if r.Body.Stage != nil {
 			d.Stage = *r.Body.Stage - 1
 		}
-		tr, err := t.Decide(x.actor(), d, x.config.Directory(), now)
+		tr, err := t.Decide(x.actor(), d, config.Directory(), now)
 		if up, _ := x.config.Upstream(t.Call.Upstream); err == nil && d.Verdict != approvals.Deny && o.tickets.Moved(t, up.Digest) {
 			return t.Refuse(x.actor(), string(d.Verdict), &approvals.Error{Code: approvals.CodeConflict, Message: "this call cannot be approved: the upstream's configuration changed after it was submitted, so the caller must submit it again"}, now)
 		}
@@ -36,7 +41,7 @@ func (o operations) DecideTicket(ctx context.Context, r DecideTicketRequestObjec
 					"so approvers cannot see what would be sent",
 			}, now)
 		}
-		return tr, err
+		return tr, refusal.Explain(err, config, t, d)
 	})
 }
 

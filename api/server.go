@@ -37,6 +37,9 @@ type Config struct {
 	Store Store
 	// Policy returns the current configuration. Each request uses one snapshot of it. Required.
 	Policy func() *policy.Config
+	// OnCall refreshes the PagerDuty schedules that a decision depends on, and returns the configuration with the
+	// result. After an error, the decision is refused. It may be nil.
+	OnCall func(ctx context.Context, t approvals.Ticket, person string) (*policy.Config, error)
 	// CheckCall returns an error if a call cannot be sent. The path is escaped and the query has no "?". The error is
 	// shown to the caller. Required.
 	CheckCall func(path, rawQuery string, headers []approvals.Header) error
@@ -117,6 +120,7 @@ type Server struct {
 	audit          auditStore
 	status         statusStore
 	policy         func() *policy.Config
+	onCall         func(context.Context, approvals.Ticket, string) (*policy.Config, error)
 	checkCall      func(path, rawQuery string, headers []approvals.Header) error
 	checkCallback  func(raw string) (origin string, err error)
 	publicURL      string
@@ -158,7 +162,7 @@ func New(c Config) (*Server, error) {
 	c = c.withDefaults()
 	s := &Server{
 		tickets: c.Store, events: c.Store, callbacks: c.Store, audit: c.Store, status: c.Store,
-		policy: c.Policy, checkCall: c.CheckCall, checkCallback: c.CheckCallbackURL,
+		policy: c.Policy, onCall: c.OnCall, checkCall: c.CheckCall, checkCallback: c.CheckCallbackURL,
 		publicURL: strings.TrimSuffix(c.PublicURL, "/"), maxBody: c.MaxBody, maxWait: c.MaxWait, timeout: c.RequestTimeout,
 		now: c.Now, log: c.Logger, observe: c.Observe, version: c.Version, fingerprint: c.FingerprintKey, identify: c.Identify, direct: c.Direct, beginAccess: c.BeginAccess,
 		listTools: c.ListTools, keySet: c.KeySet, verifyEndpoint: c.VerifyEndpoint, testEndpoint: c.TestEndpoint,

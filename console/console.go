@@ -23,6 +23,9 @@ type Config struct {
 	Store *db.Store
 	// Policy returns the active configuration. Each request uses one snapshot. Required.
 	Policy func() *policy.Config
+	// OnCall refreshes the PagerDuty schedules that a decision depends on, and returns the configuration with the
+	// result. After an error, the decision is refused. It may be nil.
+	OnCall func(ctx context.Context, t approvals.Ticket, person string) (*policy.Config, error)
 	// Now is the clock. Required.
 	Now func() time.Time
 	// CheckCall returns an error, worded for users, if a call cannot be sent. It takes an escaped path, a raw query

@@ -10,6 +10,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	refusals "countersign/internal/refusal"
 	"countersign/slack"
 )
 
@@ -27,10 +28,17 @@ func (v *visit) decide() error {
 	if d.Rendered, err = v.keepShown(); err != nil {
 		return err
 	}
+	config, unchecked, err := v.configForDecision()
+	if err != nil {
+		return err
+	}
 	return v.put(string(verdict), form{Comment: d.Comment, Similar: v.r.PostFormValue("similar")}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-		tr, err := t.Decide(v.actor(), d, v.config.Directory(), now)
+		if unchecked != nil {
+			return t.Refuse(v.actor(), string(verdict), unchecked, now)
+		}
+		tr, err := t.Decide(v.actor(), d, config.Directory(), now)
 		if (err != nil && !correctable(err)) || verdict == approvals.Deny {
-			return tr, err
+			return tr, refusals.Explain(err, config, t, d)
 		}
 		// They may do it. What is left is whether they have seen what they approve.
 		if why := v.unseen(t); why != nil {

@@ -12,6 +12,7 @@ import (
 	lru "github.com/hashicorp/golang-lru/v2"
 	"golang.org/x/time/rate"
 
+	"countersign/approvals"
 	"countersign/db"
 	"countersign/policy"
 	"countersign/slack"
@@ -29,6 +30,8 @@ type Config struct {
 	// Fresh returns the configuration with data at most 30 s old for the users and groups in need. It returns an error
 	// if Slack does not respond in time. Required.
 	Fresh func(ctx context.Context, need FreshNeed) (*policy.Config, error)
+	// OnCall refreshes the PagerDuty schedules that a decision depends on, so that Policy has them. It may be nil.
+	OnCall func(ctx context.Context, t approvals.Ticket, person string) (*policy.Config, error)
 	// Verifier checks Slack's request signatures. Nil: HTTP requests are refused.
 	Verifier *slack.Verifier
 	// Client opens dialogs and replies to users. Required.

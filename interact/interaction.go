@@ -67,6 +67,9 @@ func (d *Desk) handleInteraction(ctx context.Context, p *interaction) error {
 	case refusal != nil:
 		p.refusal, p.userText = refusal, ""
 	}
+	if err := d.checkOnCall(ctx, p); err != nil {
+		return err
+	}
 	if p.refusal != nil {
 		_, err := d.advance(ctx, p, nil)
 		return err

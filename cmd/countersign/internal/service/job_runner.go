@@ -27,7 +27,10 @@ func (s *Service) newRunner(ctx context.Context, outbox *jobs.Outbox, current fu
 		Pool: pool, Store: s.Store, Outbox: outbox, Policy: current, Executor: executor, Deliverer: deliverer, Around: s.telemetry.Job, Now: c.Now, Logger: c.Log,
 	}
 	if s.slack != nil {
-		config.Notifier, config.Fresh = s.slack.planner, s.slack.freshFor
+		config.Notifier = s.slack.planner
+	}
+	if s.people != nil {
+		config.Fresh = s.freshFor
 	}
 	if s.conns.River > 0 {
 		river := jobs.RiverPool()

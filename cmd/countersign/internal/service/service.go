@@ -19,6 +19,7 @@ import (
 	"countersign/approvals"
 	"countersign/console"
 	"countersign/db"
+	"countersign/directory"
 	"countersign/egress"
 	"countersign/envelope"
 	"countersign/internal/dbconns"
@@ -70,7 +71,8 @@ type Service struct {
 	config     *reloader
 	conns      dbconns.Budget
 	Store      *db.Store
-	slack      *slackApp // nil without a slack section
+	slack      *slackApp         // nil without a slack section
+	people     *directory.Source // nil without a slack or pagerduty section
 	runner     *jobs.Runner
 	auditLog   *logWorkers // nil without workers
 	api        *api.Server
@@ -131,6 +133,12 @@ func New(ctx context.Context, c Config) (_ *Service, err error) {
 		current = s.slack.people.Policy // adds Slack's users and groups
 	} else {
 		c.Log.WarnContext(ctx, "no slack section in the configuration: approvers are not notified")
+	}
+	if s.slack == nil && !c.Policy.PagerDuty.Token.IsZero() {
+		if err := s.openDirectory(ctx, nil); err != nil {
+			return nil, err
+		}
+		current = s.people.Policy
 	}
 	s.runner, err = s.newRunner(ctx, outbox, current, pool)
 	if err != nil {
@@ -208,7 +216,7 @@ func (s *Service) buildHandlers(ctx context.Context, current func() *policy.Conf
 	s.console, err = console.New(console.Config{
 		Store: s.Store, Policy: current, Now: c.Now, CheckCall: checkCall, PublicURL: c.consoleURL(), FingerprintKey: key,
 		Choice: c.DemoLogin, Calls: s.runner, Jobs: river, LogKey: c.AuditKeys.logKey(), Logger: c.Log,
-		Begin: providers.begin, Finish: providers.finish, SlackFacts: s.slackFacts(),
+		OnCall: s.onCallCheck(), Begin: providers.begin, Finish: providers.finish, SlackFacts: s.slackFacts(),
 		Export: func(w http.ResponseWriter, r *http.Request, by approvals.Actor, f db.AuditFilter, filters any, still func() bool) error {
 			return s.api.ExportAudit(w, r, by, f, filters, still)
 		},
@@ -226,7 +234,7 @@ func (s *Service) buildHandlers(ctx context.Context, current func() *policy.Conf
 			return egress.Origin(u), nil
 		},
 		MaxBody: c.Policy.Server.MaxBody, Now: c.Now, Logger: c.Log, Version: c.Version,
-		Slack: clicks, Console: s.console, FingerprintKey: key, Identify: providers.verifier.Verify,
+		ListTools: s.runner.ListTools, OnCall: s.onCallCheck(), Slack: clicks, Console: s.console, FingerprintKey: key, Identify: providers.verifier.Verify,
 		Observe: s.telemetry.Request, Direct: s.direct(), BeginAccess: s.beginAccess(), VerifyEndpoint: s.verifyEndpoint(), TestEndpoint: s.testEndpoint(), KeySet: s.keySet(current),
 	})
 	if err != nil {
@@ -281,6 +289,8 @@ func (s *Service) Run(ctx context.Context) error {
 	background.Go(func() { s.watchKeys(listening) })
 	if s.slack != nil {
 		background.Go(func() { s.slack.run(listening, s.cfg.Workers) })
+	} else if s.people != nil {
+		background.Go(func() { s.people.Run(listening) })
 	}
 	if s.cfg.Workers {
 		s.auditLog.checkAtStart(ctx)

@@ -10,7 +10,6 @@ import (
 	"net/url"
 	"sync"
 
-	"countersign/approvals"
 	"countersign/db"
 	"countersign/directory"
 	"countersign/egress"
@@ -43,15 +42,10 @@ func (s *Service) newSlackApp(ctx context.Context) (_ *slackApp, err error) {
 	if err := c.connect(s); err != nil {
 		return nil, fmt.Errorf("slack: %w", err)
 	}
-	c.people, err = directory.New(directory.Config{
-		Store: s.Store, Client: c.client, Policy: s.config.snapshot, Now: s.cfg.Now, Logger: s.cfg.Log, Changed: s.recheckTickets,
-	})
-	if err != nil {
+	if err := s.openDirectory(ctx, c.client); err != nil {
 		return nil, err
 	}
-	if err := c.people.Load(ctx); err != nil {
-		return nil, err
-	}
+	c.people = s.people
 	key, err := s.Store.Secret(ctx, fingerprintSecret)
 	if err != nil {
 		return nil, err
@@ -71,7 +65,7 @@ func (s *Service) newSlackApp(ctx context.Context) (_ *slackApp, err error) {
 		return nil, err
 	}
 	c.handler, err = interact.New(interact.Config{
-		Store: s.Store, Policy: c.people.Known, Fresh: c.fresh, Verifier: c.verifier, Client: c.client, FingerprintKey: key,
+		Store: s.Store, Policy: c.people.Known, Fresh: c.fresh, OnCall: s.onCallCheck(), Verifier: c.verifier, Client: c.client, FingerprintKey: key,
 		PublicURL: s.cfg.pageURL(), LoginURL: s.cfg.loginURL(), Console: s.consoleLoginEnabled, Facts: c.people, Channels: c, Alarm: func(_ context.Context, what string) { c.sender.Trip(what) },
 		Now: s.cfg.Now, Logger: s.cfg.Log,
 	})
@@ -154,12 +148,6 @@ func (c *slackApp) home(ctx context.Context, h db.Home) (slack.HomeView, error) 
 
 func (c *slackApp) fresh(ctx context.Context, need interact.FreshNeed) (*policy.Config, error) {
 	return c.people.Fresh(ctx, need.Users, need.Groups)
-}
-
-// freshFor refreshes the users and groups that a ticket's execution depends on.
-func (c *slackApp) freshFor(ctx context.Context, t approvals.Ticket) error {
-	_, err := c.people.FreshFor(ctx, t)
-	return err
 }
 
 // isExternal reports whether a channel is shared with another organisation. A missing channel is not an error here: the

@@ -1,0 +1,35 @@
+package api
+
+import (
+	"context"
+	"time"
+
+	"countersign/approvals"
+	"countersign/db"
+	"countersign/internal/refusal"
+	"countersign/policy"
+)
+
+// configForDecision returns the configuration with current PagerDuty data for a decision on a ticket.
+func (o operations) configForDecision(ctx context.Context, x *exchange, id string) (*policy.Config, error) {
+	if o.onCall == nil || len(x.config.Schedules()) == 0 || !approvals.ValidTicketID(id) {
+		return x.config, nil
+	}
+	t, err := o.tickets.Ticket(ctx, db.Ref{ID: id})
+	switch {
+	case approvals.ErrorCode(err) == approvals.CodeNotFound, err == nil && !t.State.Open():
+		return x.config, nil // the decision reports it
+	case err != nil:
+		return nil, err
+	}
+	fresh, err := o.onCall(ctx, t, x.person.Name)
+	switch {
+	case err != nil && !x.sees(t):
+		return nil, noTicket()
+	case err != nil:
+		return nil, fail(codeUnavailable, "%s", refusal.OnCallUnknown).retryAfter(5 * time.Second).because(err)
+	case !x.sees(t):
+		x.config = fresh // the person's shift may just have begun
+	}
+	return fresh, nil
+}

@@ -1,0 +1,40 @@
+package service
+
+import (
+	"context"
+
+	"countersign/approvals"
+	"countersign/directory"
+	"countersign/internal/refusal"
+	"countersign/slack"
+)
+
+// openDirectory builds and fills the cache of users, user groups and on-call schedules. client is nil without Slack.
+func (s *Service) openDirectory(ctx context.Context, client *slack.Client) (err error) {
+	schedules := &onCallLookup{config: s.config.snapshot, now: s.cfg.Now}
+	s.people, err = directory.New(directory.Config{
+		Store: s.Store, Client: client, OnCall: schedules.onCall, Policy: s.config.snapshot, Now: s.cfg.Now, Logger: s.cfg.Log, Changed: s.recheckTickets,
+	})
+	if err != nil {
+		return err
+	}
+	if err := s.people.Load(ctx); err != nil {
+		return err
+	}
+	s.people.Warm(ctx)
+	return nil
+}
+
+// freshFor refreshes the users, groups and schedules that a ticket's execution depends on.
+func (s *Service) freshFor(ctx context.Context, t approvals.Ticket) error {
+	_, err := s.people.FreshFor(ctx, t)
+	return err
+}
+
+// onCallCheck returns the check that precedes a decision, or nil if there is no directory.
+func (s *Service) onCallCheck() refusal.OnCallCheck {
+	if s.people == nil {
+		return nil
+	}
+	return s.people.FreshOnCall
+}
