@@ -153,7 +153,7 @@ func (v *visit) items(tickets []approvals.Ticket) []item {
 func (v *visit) item(t approvals.Ticket) item {
 	i := item{
 		ID: t.ID, Method: t.Call.Method, Path: t.Call.Path, Upstream: t.Call.Upstream, Caller: t.Caller, Why: t.Justification,
-		Fingerprint: approvals.Fingerprint(v.c.FingerprintKey, t.Digest), State: t.State, At: t.CreatedAt, Title: t.ShownSummary().Title,
+		Fingerprint: approvals.Fingerprint(v.c.FingerprintKey, t.Digest), State: t.State, At: t.CreatedAt, Title: v.withPreview(t).ShownSummary().Title,
 	}
 	if t.State.Open() && t.Stage < len(t.Plan.Stages) {
 		tally := t.Tally(t.Stage, v.dir())

@@ -26,6 +26,9 @@ func (v *visit) shown() error {
 	if err != nil {
 		return err
 	}
+	if t.Plan.Preview != nil && v.config.Requester(v.name, t) { // approvers saw the preview
+		return errNoTicket
+	}
 	page := shownPage{ID: t.ID, Hash: v.r.PathValue("hash"), Call: t.Call.Method + " " + shortPath(100, t.Call.Path)}
 	for _, d := range t.Decisions {
 		if d.Rendered == page.Hash {

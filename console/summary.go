@@ -15,7 +15,7 @@ func shortPath(most int, path string) string { return short(most, readable.URL(p
 
 // describe adds the summary to a sheet, and the address and a form decoded where that differs from what is sent.
 func (s *sheetView) describe(t approvals.Ticket) {
-	s.Summary = t.ShownSummary()
+	s.Summary, s.Preview = t.ShownSummary(), previewOf(t)
 	call, _ := redact.New(t.Plan.Redact).Call(t.Call)
 	target := call.Path
 	if call.Query != "" {

@@ -196,7 +196,7 @@ func (v *visit) ticketPage(t approvals.Ticket) (page ticketPage, body []byte, er
 		ID: t.ID, Fingerprint: approvals.Fingerprint(v.c.FingerprintKey, t.Digest), Digest: t.Digest, Rule: t.Plan.Rule, Caller: t.Caller, OnBehalf: t.OnBehalfOf, Upstream: t.Call.Upstream,
 		State: t.State, OnHold: t.OnHold(v.c.Store.Hold()), Version: t.Version, Method: sheet.Method, Path: t.Call.Path, Problem: t.Problem, Stalled: t.Stalled,
 		CreatedAt: t.CreatedAt, ExpiresAt: t.ExpiresAt, ExecuteBy: t.ExecuteBy, NotBefore: t.NotBefore, Supersedes: t.Supersedes, SupersededBy: t.SupersededBy,
-		OverBudget: t.Plan.OverBudget, Metadata: t.Metadata, Question: t.Question, Result: t.Result, Callback: t.CallbackState, Because: because(t), Title: t.ShownSummary().Title,
+		OverBudget: t.Plan.OverBudget, Metadata: t.Metadata, Question: t.Question, Result: t.Result, Callback: t.CallbackState, Because: because(t), Title: v.withPreview(t).ShownSummary().Title,
 		MayRead: t.Result != nil && (v.mayManage(t) || v.roles.Operator),
 		Stages:  v.stages(t), People: v.people(t), Form: v.form(t, sheet),
 	}
@@ -244,6 +244,8 @@ type sheetView struct {
 	Summary approvals.Summary
 	Decoded string
 	Form    []readable.Field
+	// Preview is nil if the ticket has none or the visitor may not see it.
+	Preview *previewView
 	// Similar is the scope of the standing approvals that the rule offers, or nil.
 	Similar *grantScope
 	// Folded says that the rest of the body is left out, Lined that it is laid out in lines.
@@ -271,7 +273,7 @@ func (s *sheetView) lay(t approvals.Ticket) {
 func (v *visit) sheet(t approvals.Ticket, s slack.Sheet) (part template.HTML, body []byte, hash string, err error) {
 	model := sheetView{Sheet: s, Fingerprint: approvals.Fingerprint(v.c.FingerprintKey, t.Digest), Similar: v.scopeOf(t)}
 	model.lay(t)
-	model.describe(t)
+	model.describe(v.withPreview(t))
 	var b bytes.Buffer
 	if err := v.pages["ticket"].ExecuteTemplate(&b, "sheet", model); err != nil {
 		return "", nil, "", fmt.Errorf("render the call of ticket %s: %w", t.ID, err)
@@ -302,7 +304,7 @@ func heavy(s slack.Sheet) bool {
 func (v *visit) begins(t approvals.Ticket, s slack.Sheet) (template.HTML, error) {
 	model := sheetView{Sheet: s, Folded: true}
 	model.lay(t)
-	model.describe(t)
+	model.describe(v.withPreview(t))
 	s = model.Sheet
 	var short []slack.Piece
 	for left := firstShown; left > 0 && len(s.Body) > 0; s.Body = s.Body[1:] {

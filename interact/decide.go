@@ -300,5 +300,6 @@ func (d *Desk) view(p *interaction, t approvals.Ticket) slack.View {
 	v.Pinned, v.GrantOffer = p.config.GrantScope(t)
 	reader, _ := p.dir.BySlack(p.card.SlackUser)
 	v.Reader = reader.Name
+	v.Ticket = withPreviewFor(p.config, p.actor.Name, t)
 	return v
 }

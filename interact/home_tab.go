@@ -234,7 +234,7 @@ func (d *Desk) personalHandle(ctx context.Context, v viewer, t approvals.Ticket,
 func (d *Desk) listView(v viewer, t approvals.Ticket, handle string) slack.View {
 	stage := max(0, min(t.Stage, len(t.Plan.Stages)-1))
 	out := slack.View{
-		Ticket: t, Tally: t.Tally(stage, v.dir), Directory: v.dir, Now: v.now, Stage: stage, Handle: handle, PublicURL: d.c.PublicURL,
+		Ticket: withPreviewFor(v.config, v.person.Name, t), Tally: t.Tally(stage, v.dir), Directory: v.dir, Now: v.now, Stage: stage, Handle: handle, PublicURL: d.c.PublicURL,
 		Fingerprint: approvals.Fingerprint(d.c.FingerprintKey, t.Digest), SetBack: d.store.SetBack(),
 	}
 	if up, ok := v.config.Upstream(t.Call.Upstream); ok {

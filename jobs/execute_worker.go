@@ -131,7 +131,7 @@ func (r *Runner) executeOnce(ctx context.Context, id string, sink AnswerSink) (f
 	if !x.begun {
 		crashpoint.Hit("execute.claimed")
 	}
-	outcome := x.call(ctx, t)
+	outcome := x.explainChanged(t, x.call(ctx, t))
 	if !x.begun {
 		return x.lanes, x.handleNotBegun(ctx, t.Call.Upstream)
 	}
@@ -146,7 +146,7 @@ func (x *execution) call(ctx context.Context, t approvals.Ticket) approvals.Outc
 	if x.upstream.Protocol == policy.ProtocolMCP {
 		return x.callTool(ctx, t)
 	}
-	req := x.requestOf(t.Call)
+	req := x.requestOf(withIfMatch(t))
 	for try := 1; ; try++ {
 		up, err := x.upstreamFor(ctx, t)
 		if err != nil {

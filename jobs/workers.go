@@ -58,6 +58,7 @@ func (r *Runner) riverConfig() *river.Config {
 			kindEscalate:   {MaxWorkers: 4},
 			kindExpire:     {MaxWorkers: 4},
 			kindRelease:    {MaxWorkers: 4},
+			kindPreview:    {MaxWorkers: previewWorkers},
 			kindExecute:    {MaxWorkers: r.cfg.Executions},
 			kindDeliver:    {MaxWorkers: deliverWorkers},
 			kindReencrypt:  {MaxWorkers: 1},
@@ -80,6 +81,7 @@ func (r *Runner) workers() *river.Workers {
 	river.AddWorker(w, work(r, timers.escalate))
 	river.AddWorker(w, work(r, timers.expire))
 	river.AddWorker(w, work(r, timers.release))
+	river.AddWorker(w, work(r, r.preview))
 	river.AddWorker(w, work(r, keys.reencrypt))
 	river.AddWorker(w, river.Worker[ExecuteArgs](&slowWorker[ExecuteArgs]{worker: *work(r, r.execute), extra: r.longCallExtra}))
 	river.AddWorker(w, river.Worker[DeliverArgs](&slowWorker[DeliverArgs]{worker: *work(r, r.deliver)}))

@@ -31,8 +31,11 @@ func (s snapshot) planEvent(e approvals.Event) []plannedPost {
 	if !s.ticket.State.Open() || s.ticket.Stage >= len(s.ticket.Plan.Stages) {
 		return nil // the ticket is already decided
 	}
+	if s.ticket.AwaitsPreview() {
+		return nil // ticket.previewed asks the approvers
+	}
 	switch e.Type { //nolint:exhaustive // the others notify nobody
-	case approvals.EventCreated, approvals.EventStageCompleted:
+	case approvals.EventCreated, approvals.EventPreviewed, approvals.EventStageCompleted:
 		return s.planStage()
 	case approvals.EventReopened, approvals.EventTightened:
 		return append(s.planStage(), s.planReapproval(e)...)

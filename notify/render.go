@@ -87,6 +87,9 @@ func (p *Planner) stageCard(ctx context.Context, s snapshot, card db.Card) (Outg
 	}
 	v := p.view(s, card)
 	v.Answered = answered
+	if !p.c.Policy().Requester(v.Reader, s.ticket) { // no other message shows the preview
+		v.Ticket = s.ticket.ForApprovers()
+	}
 	return Outgoing{
 		Message: slack.Card(v), Version: s.ticket.Version, Keep: s.decidable(card), Priority: updatePriority(s.ticket),
 		Plain: func() slack.Message { return slack.Plain(v) },

@@ -269,6 +269,8 @@ type Rule struct {
 	Redact []string
 	// Summary tells people what a call does. Nil means that they see only the call.
 	Summary *Summary `json:",omitempty"`
+	// Preview reads the object of a call before people are asked. Nil means that nothing is read.
+	Preview *Preview `json:",omitempty"`
 	// ExpiresIn bounds the time for all decisions. Default 24 h; 1 s to 30 d.
 	ExpiresIn time.Duration
 	// ExecuteWithin bounds the time between approval and call. Default 15 m; 1 s to 24 h.

@@ -31,6 +31,7 @@ func (d *decoder) rule(n ast.Node) {
 	var distinct, record, stale, confirm, idempotency, assurance yamlfile.Word
 	var batchAt, budgetAt yamlfile.Pos
 	summary := summaryDecoder{decoder: d}
+	preview := previewDecoder{decoder: d}
 	var grants grantsDraft
 	d.Object(n, "a rule", yamlfile.Fields{
 		"name":           d.name(&r.name),
@@ -38,6 +39,7 @@ func (d *decoder) rule(n ast.Node) {
 		"action":         d.Word(&r.action),
 		"reason":         d.reason(&r.Reason),
 		"summary":        summary.decode,
+		"preview":        preview.decode,
 		"redact":         d.redact(&r.Redact),
 		"expires_in":     d.Duration(&r.ExpiresIn, time.Second, maxExpires),
 		"execute_within": d.Duration(&r.ExecuteWithin, time.Second, maxExecute),
@@ -68,6 +70,7 @@ func (d *decoder) rule(n ast.Node) {
 		r.Confirm = approvals.ConfirmDialog
 	}
 	d.finishRule(&r, n)
+	r.Preview = preview.finish(&r)
 	d.setRecord(&r, record)
 	r.requireAssurance(assurance)
 	if assurance.Text != "" && len(r.stages) == 0 && r.Action != approvals.ActionApprove {
@@ -214,7 +217,7 @@ func (d *decoder) reason(dst *string) yamlfile.Field {
 	}
 }
 
-var redactPattern = regexp.MustCompile(`^(headers\.[!#$%&'*+.^_|~0-9A-Za-z-]+|query\.\S+|body|body\.[^\s.]+(\.[^\s.]+)*)$`)
+var redactPattern = regexp.MustCompile(`^(headers\.[!#$%&'*+.^_|~0-9A-Za-z-]+|query\.\S+|body|(body|preview)\.[^\s.]+(\.[^\s.]+)*)$`)
 
 func (d *decoder) redact(dst *[]string) yamlfile.Field {
 	return func(n ast.Node) {

@@ -24,6 +24,8 @@ type Explanation struct {
 	Record string `json:"record,omitempty"`
 	// Summary is the result of [Config.Summarize].
 	Summary *approvals.Summary `json:"summary,omitempty"`
+	// Preview is the result of [Config.ReadPreview], for a command that was given the object. Explain leaves it nil.
+	Preview *approvals.Preview `json:"preview,omitempty"`
 	// Stages explain the stages of the plan.
 	Stages []StageExplanation `json:"stages"`
 	// Problem says why no ticket could be opened with this plan, for example too few approvers. Otherwise it is "".

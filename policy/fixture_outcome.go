@@ -1,9 +1,11 @@
 package policy
 
 import (
+	"cmp"
 	"strings"
 	"time"
 
+	"countersign/approvals"
 	"countersign/policy/internal/fixtures"
 	"countersign/policy/internal/phrase"
 )
@@ -23,6 +25,11 @@ func (c *Config) outcomeOf(one Case) *fixtures.Outcome {
 		return o
 	}
 	o.Plan, _ = c.explainBudgets(caller, c.input(caller, o.OnBehalfOf, one.Call, one.At), time.Time{})
+	o.Summary = c.Summarize(o.Plan, approvals.Submission{Caller: one.Caller, OnBehalfOf: o.OnBehalfOf, Call: one.Call}, one.At)
+	if o.Plan.Preview != nil && one.Preview != nil {
+		t := approvals.Ticket{Caller: one.Caller, OnBehalfOf: o.OnBehalfOf, Call: one.Call, Plan: o.Plan, CreatedAt: one.At}
+		o.Summary = cmp.Or(c.ReadPreview(t, one.Preview).Summary, o.Summary)
+	}
 	o.CheckGroups(one, c.unknownGroups(o.Plan))
 	o.Simulate(one, c.directory)
 	c.submitSimilar(o, one)

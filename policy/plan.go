@@ -59,6 +59,7 @@ func (c *Config) plan(caller Caller, q *cel.Input) approvals.Plan {
 		c.fill(&plan, m.rule, now)
 		plan.Reason = cmp.Or(m.ambiguous, plan.Reason)
 		plan.Grants, _ = c.grantOffer(m, q, path) // a call whose values cannot be pinned is approved by itself
+		plan.Preview = c.previewRequest(m, call, path)
 		if m.err != nil {
 			c.refuse(&plan, m.rule, m.err)
 		}

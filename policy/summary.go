@@ -35,15 +35,26 @@ type Summary struct {
 // Summarize evaluates the summary of the rule that made plan. It returns nil if the rule has none. Expressions see the
 // call only after the plan's redactions, so a summary cannot reveal a hidden value. If an expression fails, the result
 // has only an Error.
+//
+// The caller may see the result. It therefore lacks the fields that use the preview, and is nil if the title does; see
+// [Config.ReadPreview].
 func (c *Config) Summarize(plan approvals.Plan, s approvals.Submission, now time.Time) *approvals.Summary {
+	return c.summarize(plan, s, now, nil)
+}
+
+// summarize evaluates a summary with a redacted preview, or without one if it is nil.
+func (c *Config) summarize(plan approvals.Plan, s approvals.Submission, now time.Time, preview []byte) *approvals.Summary {
 	i, ok := c.rules.summaries[plan.Rule]
-	if !ok {
+	if !ok || preview == nil && anyUsesPreview(c.Rules[i].Summary.title) {
 		return nil
 	}
 	caller, _ := c.Caller(s.Caller)
 	call, _ := redact.New(plan.Redact).Call(s.Call)
 	path := c.matchedPath(c.input(caller, s.OnBehalfOf, s.Call, now), i)
 	b := summaryBuilder{input: c.input(caller, s.OnBehalfOf, call, now), route: &c.rules.paths[i], path: path}
+	if b.previewed = preview != nil; b.previewed {
+		b.input.SetPreview(preview)
+	}
 	if err := b.build(c.Rules[i].Summary); err != nil {
 		b.out = approvals.Summary{Error: err.Error()}
 	}
@@ -57,6 +68,8 @@ type summaryBuilder struct {
 	route *urlpath.Template
 	path  []string
 	out   approvals.Summary
+	// previewed is set if the input has a preview.
+	previewed bool
 }
 
 func (b *summaryBuilder) build(s *Summary) error {
@@ -64,6 +77,9 @@ func (b *summaryBuilder) build(s *Summary) error {
 		return err
 	}
 	for i, e := range s.fields {
+		if !b.previewed && e.UsesPreview() {
+			continue
+		}
 		label := s.Fields[i].Label
 		text, err := b.value(e, label, maxFieldValue)
 		switch {

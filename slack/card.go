@@ -55,6 +55,9 @@ func (v View) face() (exhibit, []slackgo.RichTextElement) {
 	if _, whole := v.words(shown); !whole {
 		shown.complete = false
 	}
+	if _, whole := v.cardPreview(); !whole {
+		shown.complete = false
+	}
 	if !shown.complete && shown.obstacle == "" {
 		shown.obstacle = NewReview(v).Obstacle()
 	}
@@ -91,6 +94,7 @@ func (v View) layOut(shown exhibit, notes []slackgo.RichTextElement) []slackgo.B
 		request, call = append(request, preformatted(call[0])), call[1:]
 	}
 	blocks := []slackgo.Block{header(v.headline()), rich(blockRequest, request...)}
+	blocks = append(blocks, v.previewBlocks()...)
 	if len(call) > 0 {
 		blocks = append(blocks, smallPrint(blockCall, plainText, call))
 	}
@@ -335,7 +339,7 @@ func (v View) orPage() string {
 
 // notices returns what an approver should know beyond the routine, or "".
 func (v View) notices(shown exhibit) string {
-	text := v.stalled() + v.overBudget() + v.grantNotice() + v.standing() + v.summaryFailure() + v.warnOfGap()
+	text := v.stalled() + v.overBudget() + v.grantNotice() + v.standing() + v.previewFailure() + v.summaryFailure() + v.warnOfGap()
 	if v.Ticket.MayHaveBeenMade(v.SetBack) {
 		text += v.unsent() + " "
 	}

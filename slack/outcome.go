@@ -135,7 +135,7 @@ func (v View) answer() string {
 	if v.Ticket.State == approvals.Failed {
 		text += ", which counts as a failure"
 	}
-	return text + "."
+	return text + "." + v.objectChanged()
 }
 
 func (v View) problemCode() string {

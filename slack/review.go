@@ -55,7 +55,7 @@ func NewReview(v View) Review {
 	if laidOut != nil {
 		exact.heading = "Exactly as it is sent: "
 	}
-	passages := slices.Concat(laidOut, []passage{exact}, v.passages())
+	passages := slices.Concat(v.previewPassages(), laidOut, []passage{exact}, v.passages())
 	cut := e.full
 	for _, p := range passages {
 		r.total += len(p.text)

@@ -39,6 +39,8 @@ type Input struct {
 	query, queryAll, form, formAll, headers, body, behalf, graphqlFields any
 
 	graphql *graphqlCall
+	// preview is set by [Input.SetPreview].
+	preview any
 }
 
 // CacheResults makes later evaluations of the same condition reuse the first result.
@@ -176,6 +178,8 @@ func (q *Input) ResolveName(name string) (any, bool) {
 		return once(&q.headers, q.fields), true
 	case "body":
 		return once(&q.body, q.parsed), true
+	case "preview":
+		return q.preview, q.preview != nil
 	case "caller.name":
 		return q.Caller, true
 	case "caller.owners":

@@ -38,7 +38,7 @@ var summaries = sync.OnceValues(func() (*cel.Env, error) {
 	if err != nil {
 		return nil, err
 	}
-	return env.Extend(formatFunctions()...)
+	return env.Extend(append(formatFunctions(), cel.Variable("preview", cel.DynType))...)
 })
 
 // asExpression rewords a message about a condition.

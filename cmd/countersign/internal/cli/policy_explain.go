@@ -25,6 +25,7 @@ type policyExplainCmd struct {
 	Header     []string          `help:"Header of the call, as name:value. May be repeated." placeholder:"K:V" sep:"none"`
 	Data       []string          `help:"Body of the call: text, @FILE, or - for standard input. Several are joined with &." placeholder:"TEXT" sep:"none"`
 	BudgetUsed map[string]string `help:"What the caller has already used of a rule's budget. May be repeated. Default: nothing." placeholder:"RULE=AMOUNT"`
+	Preview    string            `help:"JSON that the upstream would return for the rule's preview: text, @FILE, or - for standard input." placeholder:"JSON"`
 	JSON       bool              `help:"Print one JSON object."`
 	Upstream   string            `arg:"" help:"Name of the upstream."`
 	Method     string            `arg:"" help:"HTTP method, or the word tool for an MCP server."`
@@ -58,6 +59,9 @@ func (c policyExplainCmd) Run(env environment) error {
 		return usageError{fmt.Errorf("--budget-used: %w", err)}
 	}
 	e := config.ExplainSubmit(q.caller, q.person, q.call, q.at, time.Time{})
+	if err := c.addPreview(env, config, q, &e); err != nil {
+		return usageError{err}
+	}
 	if c.JSON {
 		return json.NewEncoder(env.stdout).Encode(e)
 	}

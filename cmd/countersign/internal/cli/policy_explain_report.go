@@ -29,7 +29,7 @@ func (x explanation) text() string {
 	if x.e.Problem != "" && x.e.Plan.Action == approvals.ActionDeny {
 		return b.String() + x.Bad("Refused") + " without a ticket: " + x.e.Problem + "\n"
 	}
-	b.WriteString(x.summary() + x.verdict() + "\n")
+	b.WriteString(x.summary() + x.preview() + x.verdict() + "\n")
 	for _, line := range x.terms() {
 		b.WriteString("  " + line + "\n")
 	}

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"strings"
 	"sync"
 	"time"
 
@@ -25,6 +26,8 @@ type demoUpstream struct {
 	token string
 	mu    sync.Mutex
 	calls []demoCall
+	// contacts is filled on first use.
+	contacts map[string]*demoContact
 }
 
 type demoCall struct {
@@ -58,6 +61,10 @@ func (u *demoUpstream) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	u.mu.Unlock()
 	if !call.Authorized {
 		reply(w, http.StatusUnauthorized, map[string]any{"error": "the upstream credential is missing"})
+		return
+	}
+	if strings.HasPrefix(r.URL.Path, "/v1/contacts/") {
+		u.serveContact(w, r, body)
 		return
 	}
 	reply(w, http.StatusOK, map[string]any{"done": call.Method + " " + call.Path, "call_number": n})

@@ -119,6 +119,17 @@ rules:
       - name: security
         need: [{from: [security], approvals: 1}]
 
+  - name: update-contact                  # (j) a preview shows the old and new values
+    match: {upstream: billing, methods: [PATCH], path: "/contacts/{id}"}
+    preview: {path: "/contacts/{id}"}
+    summary:
+      title: "Update {{`{{ preview.name }}`}}"
+    redact: [body.iban]
+    expires_in: 1h
+    stages:
+      - name: security
+        need: [{from: [security], approvals: 1}]
+
   - name: close-account                   # (d) denied by rule
     match: {upstream: billing, methods: [DELETE], path: "/accounts/{id}"}
     action: deny

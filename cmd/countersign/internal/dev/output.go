@@ -54,6 +54,7 @@ Try:
 		{"(f) approved in the console with a passkey, which chen must confirm first: bo or dev", "POST", "/payouts", "salaries of March"},
 		{"(g) run it three times: two calls are within the budget, and the third asks bo or chen", "POST", "/credits", "goodwill for a late delivery"},
 		{"(h) bo and chen choose Approve similar calls in the card's menu; run it again, and it is sent at once", "POST", "/coupons", "sorry for the outage"},
+		{"(j) the card shows old and new values; run it twice and approve both, and the second fails because the object changed", "PATCH", "/contacts/7", "they upgraded"},
 	} {
 		_, _ = fmt.Fprintf(w, "\n# %s\n%s\n", e.title, p.curl(e.method, e.path, e.why))
 	}
@@ -88,6 +89,9 @@ func (p *demo) curl(method, path, why string) string {
 	}
 	if method == "POST" {
 		body["body"] = map[string]any{"charge": "ch_1", "amount": 4200}
+	}
+	if method == "PATCH" {
+		body["body"] = map[string]any{"plan": "business", "seats": 50}
 	}
 	if path == "/coupons" {
 		body["body"] = map[string]any{"customer": "cus_42", "amount": 500}

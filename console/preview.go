@@ -1,0 +1,27 @@
+package console
+
+import "countersign/approvals"
+
+// withPreview returns a ticket with its preview visible, unless the visitor counts as its requester.
+func (v *visit) withPreview(t approvals.Ticket) approvals.Ticket {
+	if t.Preview == nil || v.config.Requester(v.name, t) {
+		return t
+	}
+	return t.ForApprovers()
+}
+
+// previewView is the preview on a ticket's sheet. Its texts are not escaped yet.
+type previewView struct {
+	*approvals.Preview
+	// Waiting is set until the preview has been read. Note says what happens if the object changes.
+	Waiting bool
+	Note    string
+}
+
+// previewOf returns the preview of a ticket that came from [visit.withPreview], or nil if there is none to show.
+func previewOf(t approvals.Ticket) *previewView {
+	if t.ShownPreview() == nil && !t.AwaitsPreview() {
+		return nil
+	}
+	return &previewView{Preview: t.ShownPreview(), Waiting: t.AwaitsPreview(), Note: t.PreviewNote()}
+}

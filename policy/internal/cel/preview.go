@@ -1,0 +1,25 @@
+package cel
+
+import (
+	celast "cel.dev/cel-go/common/ast"
+	"cel.dev/cel-go/common/types"
+)
+
+const errPreview = inputError("the preview is not strict JSON")
+
+// SetPreview sets the variable preview of summaries to a JSON object.
+func (q *Input) SetPreview(object []byte) {
+	if v, err := parseJSON(string(object)); err != nil {
+		q.preview = types.WrapErr(errPreview)
+	} else {
+		q.preview = v
+	}
+}
+
+// UsesPreview reports whether the expression names the variable preview.
+func (e *Expression) UsesPreview() (found bool) {
+	celast.PreOrderVisit(e.tree.Expr(), celast.NewExprVisitor(func(part celast.Expr) {
+		found = found || part.Kind() == celast.IdentKind && (part.AsIdent() == "preview" || part.AsIdent() == ".preview")
+	}))
+	return found
+}

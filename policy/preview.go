@@ -1,0 +1,88 @@
+package policy
+
+import (
+	"slices"
+	"unicode/utf8"
+
+	"countersign/approvals"
+	"countersign/internal/objectdiff"
+	"countersign/internal/redact"
+	"countersign/policy/internal/cel"
+	"countersign/policy/internal/urlpath"
+)
+
+// Limits of a stored preview: the fields and the changes that are kept, and the characters of a name.
+const (
+	maxPreviewFields = 40
+	maxPreviewName   = 80
+)
+
+// Preview is a rule's GET of the object that a call changes, as written.
+type Preview struct {
+	// Path is a template with variables of the rule's path.
+	Path string
+	// NoIfMatch is set by if_match: false.
+	NoIfMatch bool `json:",omitempty"`
+
+	route urlpath.Template
+}
+
+// previewRequest returns the preview of a call under the rule that it matched, or nil. written is the call's path.
+func (c *Config) previewRequest(m ruleMatch, call approvals.Call, written []string) *approvals.PreviewRequest {
+	if c.actionOf(m) != approvals.ActionApprove || c.Rules[m.rule].Preview == nil {
+		return nil
+	}
+	p := c.Rules[m.rule].Preview
+	out := &approvals.PreviewRequest{NoIfMatch: p.NoIfMatch}
+	if slices.Equal(m.path, written) || len(p.route.Variables()) == 0 { // another reading has other variables
+		u, _ := c.Upstream(call.Upstream)
+		out.Path, _ = p.route.Expand(c.rules.paths[m.rule], call.Path, u.pathOptions().ExactRouting)
+	}
+	return out
+}
+
+// ReadPreview turns the response to a ticket's preview request into what approvers see: the redacted fields, the
+// changes, and the rule's summary if it uses the preview. It is pure.
+func (c *Config) ReadPreview(t approvals.Ticket, response []byte) approvals.Preview {
+	rules := redact.New(t.Plan.Redact)
+	if _, ok := objectdiff.Fields(response); !ok {
+		return approvals.Preview{Error: "the response is not a JSON object or list that can be shown"}
+	}
+	object, _ := rules.Preview(response)
+	fields, ok := objectdiff.Fields(object)
+	if !ok {
+		return approvals.Preview{Error: "the rule redacts all of it"}
+	}
+	out := approvals.Preview{MoreFields: max(len(fields)-maxPreviewFields, 0)}
+	for _, f := range fields[:len(fields)-out.MoreFields] {
+		out.Fields = append(out.Fields, approvals.SummaryField{Label: cutText(f.Name, maxPreviewName), Value: cutText(f.Value, maxFieldValue)})
+	}
+	call, _ := rules.Call(t.Call)
+	changes, compared := objectdiff.Changes(fields, call)
+	out.Compared, out.MoreChanges = compared, max(len(changes)-maxPreviewFields, 0)
+	for _, x := range changes[:len(changes)-out.MoreChanges] {
+		out.Changes = append(out.Changes, approvals.FieldChange{
+			Name: cutText(x.Name, maxPreviewName), Old: cutText(x.Old, maxFieldValue), New: cutText(x.New, maxFieldValue),
+		})
+	}
+	if i, ok := c.rules.summaries[t.Plan.Rule]; ok && c.Rules[i].Summary.usesPreview() {
+		out.Summary = c.summarize(t.Plan, approvals.Submission{Caller: t.Caller, OnBehalfOf: t.OnBehalfOf, Call: t.Call}, t.CreatedAt, object)
+	}
+	return out
+}
+
+func cutText(text string, limit int) string {
+	if utf8.RuneCountInString(text) <= limit {
+		return text
+	}
+	return string([]rune(text)[:limit-1]) + "…"
+}
+
+// usesPreview reports whether any expression of a summary, which may be nil, needs the preview.
+func (s *Summary) usesPreview() bool {
+	return s != nil && (anyUsesPreview(s.title) || anyUsesPreview(s.fields))
+}
+
+func anyUsesPreview(expressions []*cel.Expression) bool {
+	return slices.ContainsFunc(expressions, func(e *cel.Expression) bool { return e != nil && e.UsesPreview() })
+}
