@@ -9,7 +9,8 @@ import (
 type devCmd struct {
 	Port     int    `help:"First of four ports on 127.0.0.1: API, Slack page, demo upstream, demo receiver. 0 picks free ones." default:"8080"`
 	Dir      string `help:"Data directory, kept between starts. Default: /var/lib/countersign/dev for root, else countersign/dev in the user's data directory." placeholder:"DIR"`
-	Fresh    bool   `help:"Delete the tickets and keys of earlier runs first."`
+	Upstream string `help:"Also gate this real API, with the local Slack. Its token is $NAME_TOKEN." placeholder:"NAME=URL"`
+	Fresh    bool   `help:"Delete the tickets and keys of earlier runs first, and set an edited demo policy aside."`
 	JSON     bool   `help:"Print the addresses and keys as one JSON line, then one JSON line per event."`
 	LogLevel string `help:"Minimum log level on stderr: debug, info, warn (default) or error (or $LOG_LEVEL)." placeholder:"LEVEL"`
 }
@@ -25,7 +26,8 @@ demo policy. Prints their addresses, an API key, and a curl command for each of
   (e) a call that is also sent by direct message, and approved by typing its fingerprint
   (f) a call that is approved with a passkey in the console
 
-and then one line for every event. Ctrl-C stops everything. Tickets are kept for the next start.`
+and then one line for every event. Ctrl-C stops everything. Tickets and your edits to the demo
+policy are kept for the next start.`
 }
 
 // Run runs the demo until the process is stopped.
@@ -36,7 +38,7 @@ func (c devCmd) Run(env environment) error {
 	}
 	setDefaultLogger(log)
 	return dev.Run(env.ctx, dev.Options{
-		Port: c.Port, Dir: c.Dir, Fresh: c.Fresh, JSON: c.JSON,
+		Port: c.Port, Dir: c.Dir, Fresh: c.Fresh, JSON: c.JSON, Upstream: c.Upstream,
 		Version: env.version, Getenv: env.getenv, Stdout: env.stdout, Now: env.now, Log: log,
 	})
 }

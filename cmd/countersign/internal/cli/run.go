@@ -31,6 +31,7 @@ const (
 )
 
 type commands struct {
+	Init    initCmd    `cmd:"" help:"Set up a directory for serve: configuration, keys, database and Slack."`
 	Dev     devCmd     `cmd:"" help:"Try everything on this machine: database, Slack emulator, demo upstream and receiver, demo policy. Nothing to configure."`
 	Serve   serveCmd   `cmd:"" help:"Run the service with a configuration file and a real Slack."`
 	Migrate migrateCmd `cmd:"" help:"Migrate a database to the schema of this build."`
@@ -78,7 +79,7 @@ const description = `A gate in front of privileged APIs. A caller submits an HTT
 people approve it in Slack; Countersign makes the call itself, once, and posts the signed
 result to the caller's callback.
 
-Start with:  countersign dev`
+Start with:  countersign init   (or countersign dev, for a local demo)`
 
 // Run executes one command line and returns the exit code. It prints errors to stderr, one line per problem.
 func Run(ctx context.Context, version string, args []string, getenv func(string) string, stdin io.Reader, stdout, stderr io.Writer) int {
@@ -98,6 +99,9 @@ func Run(ctx context.Context, version string, args []string, getenv func(string)
 	if err != nil {
 		_, _ = fmt.Fprintf(stderr, "countersign: %v\nSee %s --help.\n", err, parsedCommand(err))
 		return exitUsage
+	}
+	if getenv, err = withEnvFile(command, getenv); err != nil {
+		return exitCode(err, stderr)
 	}
 	env := environment{ctx: ctx, version: version, getenv: getenv, stdin: stdin, stdout: stdout, stderr: stderr, now: time.Now} //nolint:forbidigo // the one real clock
 	return exitCode(command.Run(env), stderr)

@@ -3,8 +3,8 @@
 package dev
 
 import (
+	"cmp"
 	"context"
-	_ "embed"
 	"errors"
 	"fmt"
 	"io"
@@ -12,27 +12,25 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
-	"text/template"
 	"time"
 
 	"countersign/cmd/countersign/internal/service"
+	"countersign/cmd/countersign/internal/setup"
 	"countersign/db/embedded"
 	"countersign/egress"
 	"countersign/policy"
 	"countersign/slack/emulator"
 )
 
-//go:embed dev.yaml
-var configTemplate string
-
 // demo holds everything that runs next to the service.
 type demo struct {
 	dir       string
 	secrets   secrets
-	logKey    string // the public key of the audit log
-	backup    string // backup of a demo policy that the user had edited
+	logKey    string          // the public key of the audit log
+	backup    string          // backup of a demo policy that the user had edited
+	fresh     bool            // start from the built-in policy
+	gated     *setup.Upstream // the API of --upstream, if any
 	listener  net.Listener
 	slack     *emulator.Server
 	upstream  *demoUpstream
@@ -45,15 +43,16 @@ type addresses struct{ Listen, API, Console, Slack, Upstream, Callback string }
 
 // Options configures the demo.
 type Options struct {
-	Port    int    // the first of four ports; 0 picks free ones
-	Dir     string // the data directory; "" for the default
-	Fresh   bool   // delete the data of earlier runs first
-	JSON    bool
-	Version string
-	Getenv  func(string) string
-	Stdout  io.Writer
-	Now     func() time.Time
-	Log     *slog.Logger
+	Port     int    // the first of four ports; 0 picks free ones
+	Dir      string // the data directory; "" for the default
+	Fresh    bool   // delete the data of earlier runs first
+	JSON     bool
+	Upstream string // NAME=URL of a real API to gate; "" for none
+	Version  string
+	Getenv   func(string) string
+	Stdout   io.Writer
+	Now      func() time.Time
+	Log      *slog.Logger
 }
 
 // Run starts the demo and runs it until ctx ends.
@@ -61,7 +60,12 @@ func Run(ctx context.Context, o Options) (err error) {
 	begun := o.Now()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	p := &demo{}
+	p := &demo{fresh: o.Fresh}
+	if o.Upstream != "" {
+		if p.gated, err = setup.ParseUpstream(o.Upstream, "", o.Getenv); err != nil {
+			return service.ConfigError{Err: err}
+		}
+	}
 	if p.dir, err = o.prepareDir(); err != nil {
 		return err
 	}
@@ -95,13 +99,14 @@ func Run(ctx context.Context, o Options) (err error) {
 		return err
 	}
 	defer p.close()
-	from := service.ConfigSource{Path: p.configPath(), Getenv: p.secrets.getenv}
+	getenv := func(name string) string { return cmp.Or(p.secrets.getenv(name), o.Getenv(name)) }
+	from := service.ConfigSource{Path: p.configPath(), Getenv: getenv}
 	if err := p.writePolicy(); err != nil {
 		return err
 	}
 	config, err := from.Load()
 	if err != nil {
-		return fmt.Errorf("demo configuration: %w", err)
+		return fmt.Errorf("demo configuration: %w\nCorrect %s, or delete it to get the built-in one", err, p.configPath())
 	}
 	out := newPrinter(o.Stdout, o.JSON)
 	s, err := service.New(ctx, service.Config{
@@ -115,6 +120,9 @@ func Run(ctx context.Context, o Options) (err error) {
 		return err
 	}
 	p.announce(o.Stdout, data.URL, o.JSON)
+	if p.gated != nil && !o.JSON {
+		p.announceUpstream(o.Stdout)
+	}
 	live := follow(ctx, s.Store, out, begun)
 	p.receiver.listen(live.received)
 	err = s.Run(ctx)
@@ -237,41 +245,6 @@ func listenAll(ctx context.Context, ports [4]int) (out []net.Listener, err error
 func (p *demo) close() {
 	p.slack.Close()
 	_ = p.listener.Close()
-}
-
-// writePolicy writes the demo configuration to the data directory, where the user can edit it.
-func (p *demo) writePolicy() error {
-	var b strings.Builder
-	t, err := template.New("dev.yaml").Parse(configTemplate)
-	if err == nil {
-		err = t.Execute(&b, p.addresses)
-	}
-	if err == nil {
-		err = p.backUpPolicy(b.String())
-	}
-	if err == nil {
-		err = os.WriteFile(p.configPath(), []byte(b.String()), 0o600)
-	}
-	if err != nil {
-		return fmt.Errorf("write the demo configuration: %w", err)
-	}
-	return nil
-}
-
-// demoPort matches the addresses that may differ between two starts.
-var demoPort = regexp.MustCompile(`(127\.0\.0\.1|localhost):\d+`)
-
-// backUpPolicy renames a demo configuration that the user has edited, before it is overwritten.
-func (p *demo) backUpPolicy(next string) error {
-	before, err := os.ReadFile(p.configPath())
-	if errors.Is(err, os.ErrNotExist) {
-		return nil
-	}
-	if err != nil || demoPort.ReplaceAllString(string(before), "") == demoPort.ReplaceAllString(next, "") {
-		return err
-	}
-	p.backup = p.configPath() + ".before"
-	return os.Rename(p.configPath(), p.backup)
 }
 
 // stateFile holds the demo's keys and ports.

@@ -15,35 +15,6 @@ import (
 	"countersign/policy"
 )
 
-func TestAChangedDemoPolicyIsKeptAndSaidNotToBeInForce(t *testing.T) {
-	t.Parallel()
-	dir, ports := t.TempDir(), 0
-	start := func() (*demo, string) {
-		ports++ // each start may have others
-		p := &demo{dir: dir, addresses: addresses{Listen: fmt.Sprintf("127.0.0.1:%d", ports), API: fmt.Sprintf("http://127.0.0.1:%d", ports)}}
-		require.NoError(t, p.writePolicy())
-		var said strings.Builder
-		p.announce(&said, "postgres://db", false)
-		return p, said.String()
-	}
-	first, said := start()
-	require.NotContains(t, said, "not in effect")
-	_, said = start()
-	require.NotContains(t, said, "not in effect", "nobody has changed anything")
-
-	text, err := os.ReadFile(first.configPath())
-	require.NoError(t, err)
-	changed := strings.Replace(string(text), "approvals: 1", "approvals: 2", 1)
-	require.NoError(t, os.WriteFile(first.configPath(), []byte(changed), 0o600)) //nolint:gosec // a directory of the test
-	_, said = start()
-	require.Contains(t, said, "your earlier edits are not in effect: they were moved to "+first.configPath()+".before")
-	kept, err := os.ReadFile(first.configPath() + ".before")
-	require.NoError(t, err)
-	require.Equal(t, changed, string(kept))
-	_, said = start()
-	require.NotContains(t, said, "not in effect", "it is said once")
-}
-
 func TestDevSaysWhatHappensInWords(t *testing.T) {
 	t.Parallel()
 	for _, typ := range []approvals.EventType{approvals.EventViewed, approvals.EventUnstalled, approvals.EventRedeliveryRequested} {

@@ -1,0 +1,127 @@
+package dev
+
+import (
+	_ "embed"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"regexp"
+	"strings"
+	"text/template"
+
+	"countersign/policy"
+)
+
+//go:embed dev.yaml
+var configTemplate string
+
+// generatedConfig is the configuration that the last start generated. A file that differs from it has been edited.
+type generatedConfig struct {
+	Text      string    `json:"text"`
+	Addresses addresses `json:"addresses"`
+}
+
+// writePolicy writes the demo configuration to the data directory. It keeps a file that the user has edited.
+func (p *demo) writePolicy() error {
+	var b strings.Builder
+	if err := template.Must(template.New("dev.yaml").Parse(configTemplate)).Execute(&b, p.addresses); err != nil {
+		return err
+	}
+	generated, err := p.addUpstream(b.String())
+	if err != nil {
+		return err
+	}
+	text, err := p.keepEdits(generated)
+	if err != nil {
+		return err
+	}
+	if err := replaceFile(p.configPath(), []byte(text)); err != nil {
+		return err
+	}
+	record, _ := json.Marshal(generatedConfig{Text: generated, Addresses: p.addresses}) // strings always marshal
+	return replaceFile(p.configPath()+".generated", record)
+}
+
+func replaceFile(path string, content []byte) error {
+	if err := os.WriteFile(path+".new", content, 0o600); err != nil { //nolint:gosec // in the data directory
+		return fmt.Errorf("write the demo configuration: %w", err)
+	}
+	return os.Rename(path+".new", path)
+}
+
+// demoPort matches the addresses that may differ between two starts.
+var demoPort = regexp.MustCompile(`(127\.0\.0\.1|localhost):\d+`)
+
+// keepEdits returns the edited configuration with this start's ports, or generated if there are no edits. With --fresh,
+// or without a record of the last start, it moves a differing file to a backup.
+func (p *demo) keepEdits(generated string) (string, error) {
+	current, err := os.ReadFile(p.configPath())
+	if errors.Is(err, os.ErrNotExist) {
+		return generated, nil
+	}
+	if err != nil {
+		return "", err
+	}
+	var last generatedConfig
+	record, err := os.ReadFile(p.configPath() + ".generated")
+	known := err == nil && json.Unmarshal(record, &last) == nil
+	switch text := string(current); {
+	case text == last.Text, !known && demoPort.ReplaceAllString(text, "") == demoPort.ReplaceAllString(generated, ""):
+		return generated, nil
+	case known && !p.fresh:
+		return p.addUpstream(movePorts(text, last.Addresses, p.addresses))
+	}
+	p.backup = p.configPath() + ".before"
+	return generated, os.Rename(p.configPath(), p.backup)
+}
+
+// movePorts replaces the demo's own addresses, and leaves other local ones alone.
+func movePorts(text string, from, to addresses) string {
+	host := demoPort.FindString
+	moved := map[string]string{
+		from.Listen: to.Listen, host(from.Console): host(to.Console), host(from.Slack): host(to.Slack),
+		host(from.Upstream): host(to.Upstream), host(from.Callback): host(to.Callback),
+	}
+	return demoPort.ReplaceAllStringFunc(text, func(old string) string {
+		if address, ok := moved[old]; ok {
+			return address
+		}
+		return old
+	})
+}
+
+// addUpstream adds the API of --upstream and two rules to a configuration, unless it has them already.
+func (p *demo) addUpstream(text string) (string, error) {
+	if p.gated == nil {
+		return text, nil
+	}
+	name := p.gated.Name
+	if config, err := policy.ParseUnresolved(p.configPath(), []byte(text)); err == nil {
+		if up, ok := config.Upstream(name); ok && strings.TrimRight(up.BaseURL.String(), "/") == p.gated.URL {
+			return text, nil
+		} else if ok {
+			return "", fmt.Errorf("--upstream: %s already has an upstream %s with another URL. Choose another name, or edit the file", p.configPath(), name)
+		}
+	}
+	rules := fmt.Sprintf(`  - {name: %[1]s-read, match: {upstream: %[1]q, methods: [GET, HEAD]}, action: allow}
+  - name: %[1]s-write
+    match: {upstream: %[1]q}
+    stages: [{name: security, need: [{from: [security], approvals: 1}]}]
+
+`, name)
+	for after, addition := range map[string]string{"\nupstreams:\n": p.gated.YAML(), "\nrules:\n": rules, "\n    upstreams: [": fmt.Sprintf("%q, ", name)} {
+		if !strings.Contains(text, after) {
+			return "", fmt.Errorf("--upstream: %s has no line %q. Add the upstream to the file yourself", p.configPath(), strings.TrimSpace(after))
+		}
+		text = strings.Replace(text, after, after+addition, 1)
+	}
+	return text, nil
+}
+
+// announceUpstream prints how to call the API of --upstream.
+func (p *demo) announceUpstream(w io.Writer) {
+	_, _ = fmt.Fprintf(w, "\n# your API, %s: reads are sent at once, and bo or chen approves the rest\ncurl -i %s/proxy/%s/PATH -H 'Authorization: Bearer %s'\n\n",
+		p.gated.URL, p.addresses.API, p.gated.Name, p.secrets.APIKey)
+}

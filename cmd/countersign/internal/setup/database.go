@@ -1,0 +1,135 @@
+package setup
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"regexp"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"countersign/db"
+	"countersign/internal/dbaccess"
+)
+
+// database is the external database to create, and the service's login for it.
+type database struct {
+	admin                 *url.URL
+	name, login, password string
+	exists                bool // an empty database has this name already
+}
+
+var databaseName = regexp.MustCompile(`^[a-z][a-z0-9_]{0,49}$`)
+
+func (in *installation) chooseDatabase(ctx context.Context) error {
+	raw, err := in.secret(ctx, "Postgres administrator's URL (empty for the embedded Postgres)", "MIGRATE_DATABASE_URL")
+	if err != nil || raw == "" {
+		return err
+	}
+	admin, err := url.Parse(raw)
+	if err != nil || (admin.Scheme != "postgres" && admin.Scheme != "postgresql") {
+		return errors.New("the administrator's URL is not a Postgres URL. Write postgres://user:password@host:5432/postgres")
+	}
+	if !databaseName.MatchString(in.DatabaseName) {
+		return errors.New("--database-name takes up to 50 lower-case letters, digits and underscores, and begins with a letter")
+	}
+	d := &database{admin: admin, name: in.DatabaseName, login: in.DatabaseName + "_gate", password: rand.Text()}
+	in.Database, in.env["DATABASE_URL"] = d, d.url(url.UserPassword(d.login, d.password))
+	return d.checkUnused(ctx)
+}
+
+// url returns the new database's URL for a login, or for the administrator if login is nil.
+func (d *database) url(login *url.Userinfo) string {
+	u := *d.admin
+	query := u.Query()
+	query.Del("dbname")
+	if u.Path, u.RawPath = "/"+d.name, ""; login != nil {
+		u.User = login
+		for _, key := range []string{"user", "password", "passfile", "sslcert", "sslkey", "sslpassword"} {
+			query.Del(key)
+		}
+	}
+	u.RawQuery = query.Encode()
+	return u.String()
+}
+
+func connect(ctx context.Context, address string, use func(*pgx.Conn) error) error {
+	limited, cancel := context.WithTimeout(ctx, 30*time.Second)
+	defer cancel()
+	conn, err := pgx.Connect(limited, address)
+	if err != nil {
+		return fmt.Errorf("connect as the Postgres administrator: %w", err)
+	}
+	defer conn.Close(ctx) //nolint:errcheck // the work is done
+	return use(conn)
+}
+
+// checkUnused refuses a login that exists and a database with tables. New keys could not read an installation's data.
+func (d *database) checkUnused(ctx context.Context) error {
+	var used bool
+	err := connect(ctx, d.admin.String(), func(conn *pgx.Conn) error {
+		return conn.QueryRow(ctx, `SELECT EXISTS (SELECT FROM pg_database WHERE datname = $1), EXISTS (SELECT FROM pg_roles WHERE rolname = $2)`,
+			d.name, d.login).Scan(&d.exists, &used)
+	})
+	if err == nil && d.exists && !used {
+		err = connect(ctx, d.url(nil), func(conn *pgx.Conn) error {
+			return conn.QueryRow(ctx, `SELECT EXISTS (SELECT FROM pg_stat_user_tables)`).Scan(&used)
+		})
+	}
+	if err == nil && used {
+		return fmt.Errorf("the database %s or the login %s is already in use. Choose another name with --database-name", d.name, d.login)
+	}
+	return err
+}
+
+// create makes the login and the database, and migrates. A failure drops what this call created, so init can run again.
+func (d *database) create(ctx context.Context, out io.Writer) error {
+	name, login := pgx.Identifier{d.name}.Sanitize(), pgx.Identifier{d.login}.Sanitize()
+	var undo []string
+	err := connect(ctx, d.admin.String(), func(conn *pgx.Conn) error {
+		if _, err := conn.Exec(ctx, `CREATE ROLE `+login+` LOGIN PASSWORD '`+d.password+`'`); err != nil {
+			return fmt.Errorf("create the login: %w. The administrator needs CREATEROLE", err)
+		}
+		if undo = []string{`DROP ROLE ` + login}; d.exists {
+			return nil
+		}
+		if _, err := conn.Exec(ctx, `CREATE DATABASE `+name); err != nil {
+			return fmt.Errorf("create the database: %w. The administrator needs CREATEDB", err)
+		}
+		undo = []string{`DROP DATABASE ` + name, undo[0]}
+		return nil
+	})
+	if err == nil {
+		err = d.migrate(ctx, login, out)
+	}
+	if err != nil {
+		ctx := context.WithoutCancel(ctx)
+		for _, sql := range undo {
+			err = errors.Join(err, connect(ctx, d.admin.String(), func(conn *pgx.Conn) error {
+				_, err := conn.Exec(ctx, sql)
+				return err
+			}))
+		}
+	}
+	return err
+}
+
+func (d *database) migrate(ctx context.Context, quotedLogin string, out io.Writer) error {
+	if _, _, err := db.Migrate(ctx, d.url(nil)); err != nil {
+		return err
+	}
+	return connect(ctx, d.url(nil), func(conn *pgx.Conn) error {
+		if _, err := conn.Exec(ctx, `GRANT countersign_app, countersign_integrator, countersign_signer, countersign_shredder TO `+quotedLogin); err != nil {
+			return fmt.Errorf("grant the service's roles: %w", err)
+		}
+		messages, err := dbaccess.Restrict(ctx, conn, []string{d.login}, true)
+		for _, message := range messages {
+			_, _ = fmt.Fprintln(out, message)
+		}
+		return err
+	})
+}

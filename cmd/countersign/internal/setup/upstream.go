@@ -1,0 +1,90 @@
+package setup
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+
+	"countersign/internal/preset"
+)
+
+// Upstream is the API to gate.
+type Upstream struct {
+	Name, URL string
+	preset    string
+	basePath  string
+	aws       []string          // the match of awsHost, with the aws preset
+	secrets   map[string]string // by variable
+}
+
+// presetURLs are the public addresses of the presets that have one.
+var presetURLs = map[string]string{
+	"github": "https://api.github.com", "stripe": "https://api.stripe.com", "gitlab": "https://gitlab.com",
+	"openai": "https://api.openai.com/v1", "anthropic": "https://api.anthropic.com",
+}
+
+var (
+	upstreamName = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_-]{0,39}$`)
+	awsHost      = regexp.MustCompile(`([a-z0-9-]+)\.([a-z]{2}(?:-[a-z]+)+-\d)\.amazonaws\.com$`)
+)
+
+// ParseUpstream reads NAME=URL, and the API's credentials from the environment. An empty preset is chosen by the host.
+func ParseUpstream(text, presetName string, getenv func(string) string) (*Upstream, error) {
+	if presetName != "" && !slices.Contains(preset.Names(), presetName) {
+		return nil, fmt.Errorf("there is no preset %q. Use one of %s", presetName, strings.Join(preset.Names(), ", "))
+	}
+	name, address, _ := strings.Cut(cmp.Or(text, presetName+"="+presetURLs[presetName]), "=")
+	u, err := url.Parse(strings.TrimRight(address, "/"))
+	if err != nil || !upstreamName.MatchString(name) || u.Host == "" || (u.Scheme != "https" && u.Scheme != "http") ||
+		u.User != nil || u.RawQuery != "" || u.Fragment != "" {
+		return nil, errors.New("write the upstream as NAME=URL without a password or query, such as --upstream github=https://api.github.com")
+	}
+	up := &Upstream{Name: name, URL: u.String(), preset: cmp.Or(presetName, presetFor(u)), basePath: u.Path, secrets: map[string]string{}}
+	if up.aws = awsHost.FindStringSubmatch(u.Hostname()); up.preset == "aws" && up.aws == nil {
+		return nil, errors.New("the aws preset needs a regional endpoint, such as https://s3.eu-west-1.amazonaws.com")
+	}
+	for _, variable := range up.variables() {
+		if value := strings.TrimSpace(getenv(variable)); value != "" {
+			up.secrets[variable] = value
+		}
+	}
+	return up, nil
+}
+
+func presetFor(u *url.URL) string {
+	for _, name := range slices.Sorted(maps.Keys(presetURLs)) {
+		if strings.HasPrefix(presetURLs[name]+"/", "https://"+u.Host+"/") {
+			return name
+		}
+	}
+	if awsHost.MatchString(u.Hostname()) && !strings.Contains(u.Host, ".execute-api.") {
+		return "aws"
+	}
+	return "generic"
+}
+
+// variables names the environment variables that hold the API's credentials.
+func (u *Upstream) variables() []string {
+	if u.preset == "aws" {
+		return []string{"AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"}
+	}
+	return []string{strings.ToUpper(strings.ReplaceAll(u.Name, "-", "_")) + "_TOKEN"}
+}
+
+// YAML returns the entry for the upstreams section. Without credentials, their line is a comment.
+func (u *Upstream) YAML() string {
+	header := cmp.Or(map[string]string{"gitlab": "Private-Token", "anthropic": "X-Api-Key"}[u.preset], `Authorization, prefix: "Bearer "`)
+	signIn := fmt.Sprintf("credentials: {header: %s, value: env:%s}", header, u.variables()[0])
+	if u.preset == "aws" {
+		signIn = fmt.Sprintf("auth: {aws: {service: %s, region: %s, access_key_id: env:AWS_ACCESS_KEY_ID, secret_access_key: env:AWS_SECRET_ACCESS_KEY}}", u.aws[1], u.aws[2])
+	}
+	if len(u.secrets) == 0 {
+		signIn = "# " + signIn
+	}
+	return fmt.Sprintf("  - name: %q\n    preset: %s\n    base_url: %q\n    %s\n", u.Name, u.preset, u.URL, signIn)
+}
