@@ -1,46 +1,106 @@
 package cli
 
 import (
+	"context"
+	"log/slog"
 	"net"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"countersign/db/embedded"
+	"countersign/slack/emulator"
 )
 
-// TestTutorial runs docs/tutorial.md with a loopback server in place of GitHub.
-func TestTutorial(t *testing.T) {
+// TestE2ETutorial runs the commands of docs/tutorial.md and types its answers. Only addresses and secrets are replaced.
+func TestE2ETutorial(t *testing.T) {
 	t.Parallel()
 	github, calls := recorder(t, http.StatusNoContent)
-	code := runnable(t, "tutorial.md")
-	for old, replacement := range map[string]string{"https://api.github.com": github, "127.0.0.1:8080": unusedAddress(t)} {
-		require.Contains(t, code, old)
-		code = strings.ReplaceAll(code, old, replacement)
-	}
-	dir := openDir(t)
-	t.Cleanup(func() { awaitPostgresExit(t, filepath.Join(dir, "data")) })
-
-	// The page stops the service with kill, which must reach the program and not a subshell around it.
-	// The trap stops the service if a step fails.
-	code = strings.Replace(code, "countersign serve --config countersign.yaml >", asCountersign+`=1 "$PROGRAM" serve --config countersign.yaml >`, 1)
-	code = `trap 'kill $(jobs -p) 2> /dev/null || true; cat serve.log' EXIT` + "\n" + code
-	program, err := os.Executable()
+	slack := socketWorkspace(t)
+	pg, err := embedded.Start(t.Context(), embedded.Config{
+		Dir: readableDir(t), Fast: true, Throwaway: true, MaxConnections: 25, Logger: slog.New(slog.DiscardHandler),
+	})
 	require.NoError(t, err)
-	out := typedIn(t, dir, code, "PROGRAM="+program, "GITHUB_TOKEN=github_pat_of_the_test", "REPO=acme/shop")
+	t.Cleanup(func() { require.NoError(t, pg.Stop(context.WithoutCancel(t.Context()))) })
+	local := strings.NewReplacer("https://api.github.com", github, "127.0.0.1:8080", unusedAddress(t), "github_pat_…", "github_pat_test",
+		"xoxb-…", "xoxb-test", "xapp-…", "xapp-test", "postgres://postgres:…@localhost/postgres", pg.URL.Reveal())
+	code := local.Replace(runnable(t, "tutorial.md"))
+	require.NotContains(t, code, ":8080/")
+	questions, answers := tutorialDialog(t)
 
-	require.Contains(t, out, "main must not be changed")
-	require.Contains(t, out, "status 202")
-	require.NotContains(t, out, "github_pat_of_the_test")
-	for _, want := range []string{"GET /repos/acme/shop/branches", "DELETE /repos/acme/shop/git/refs/heads/old-feature"} {
+	out := &buffer{}
+	shell := unprivilegedShell(t, code)
+	shell.Env = append(shell.Env, "SLACK_API_URL="+slack.BaseURL()+"/api/")
+	shell.Stdin, shell.Stdout, shell.Stderr = strings.NewReader(local.Replace(answers)), out, out
+	require.NoError(t, shell.Start())
+	t.Cleanup(func() { t.Log(out) })
+	require.Eventually(t, func() bool { return slack.Sockets() == 2 }, 2*startLimit, 10*time.Millisecond, "the service connects to Slack")
+	asking := card(t, slack, hasButtons)
+	require.Empty(t, calls, "nothing is sent before the approval")
+	(&hot{slack: slack}).approve(t, "U02BO", asking)
+	require.NoError(t, shell.Wait())
+
+	for _, want := range append(questions, "204 No Content") {
+		require.Contains(t, out.String(), want)
+	}
+	require.NotContains(t, out.String(), "github_pat_test")
+	for _, want := range []string{"DELETE /repos/acme/shop/git/refs/heads/old-feature", "GET /repos/acme/shop/branches"} {
 		got := arrival(t, calls, want)
 		require.Equal(t, want, got.method+" "+got.path)
-		require.Equal(t, "Bearer github_pat_of_the_test", got.header.Get("Authorization"))
+		require.Equal(t, "Bearer github_pat_test", got.header.Get("Authorization"))
 	}
 	require.Empty(t, calls, "each call is sent once")
+	config, err := os.ReadFile(filepath.Join(shell.Dir, "countersign.yaml"))
+	require.NoError(t, err)
+	t.Logf("the configuration has %d lines", strings.Count(string(config), "\n"))
+}
+
+func socketWorkspace(t *testing.T) *emulator.Server {
+	t.Helper()
+	s := emulator.New(emulator.Config{BotToken: "xoxb-test", AppToken: "xapp-test", Workspace: emulator.Demo(), SocketMode: true})
+	_, err := s.Start(context.WithoutCancel(t.Context()), "127.0.0.1:0")
+	require.NoError(t, err)
+	t.Cleanup(s.Close)
+	return s
+}
+
+// tutorialDialog returns the page's questions, and its answers with one on each line.
+func tutorialDialog(t *testing.T) (questions []string, answers string) {
+	t.Helper()
+	page, err := os.ReadFile("../../../../docs/tutorial.md")
+	require.NoError(t, err)
+	_, dialog, _ := strings.Cut(string(page), "```text\n")
+	dialog, _, _ = strings.Cut(dialog, "```")
+	for line := range strings.Lines(dialog) {
+		question, answer, _ := strings.Cut(line, ": ")
+		questions, answers = append(questions, question), answers+answer
+	}
+	return questions, answers
+}
+
+// unprivilegedShell prepares to run code in an empty directory, with countersign on the PATH. Root runs it as nobody.
+func unprivilegedShell(t *testing.T, code string) *exec.Cmd {
+	t.Helper()
+	self, err := os.Executable()
+	require.NoError(t, err)
+	bin := readableDir(t)
+	require.NoError(t, exec.CommandContext(t.Context(), "install", "-m", "755", self, filepath.Join(bin, "countersign")).Run()) //nolint:gosec // the test binary
+	args := []string{"bash", "--norc", "-c", `set -eu; test "$(id -u)" != 0; trap 'kill $(jobs -p) 2> /dev/null || true; cat serve.log' EXIT` + "\n" + code}
+	home := readableDir(t)
+	if os.Geteuid() == 0 {
+		require.NoError(t, os.Chown(home, 65534, 65534))
+		args = append([]string{"setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"}, args...)
+	}
+	cmd := exec.CommandContext(t.Context(), args[0], args[1:]...) //nolint:gosec // our own page
+	cmd.Dir, cmd.Env = home, []string{"PATH=" + bin + ":" + os.Getenv("PATH"), "HOME=" + home, asCountersign + "=1"}
+	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(os.Interrupt) }, commandLimit // lets the trap run
+	return cmd
 }
 
 // unusedAddress returns a loopback address whose port was free a moment ago.
@@ -50,13 +110,4 @@ func unusedAddress(t *testing.T) string {
 	require.NoError(t, err)
 	require.NoError(t, listener.Close())
 	return listener.Addr().String()
-}
-
-// awaitPostgresExit waits for an embedded Postgres, which stops shortly after its service.
-func awaitPostgresExit(t *testing.T, dataDir string) {
-	t.Helper()
-	require.Eventually(t, func() bool {
-		running, err := filepath.Glob(filepath.Join(dataDir, "pg*", "data", "postmaster.pid"))
-		return err == nil && len(running) == 0
-	}, startLimit, 50*time.Millisecond, "the embedded Postgres stops")
 }

@@ -1,0 +1,94 @@
+package cli
+
+import (
+	"net/http"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func namesIn(t *testing.T, dir string) (names []string) {
+	t.Helper()
+	entries, err := os.ReadDir(dir)
+	require.NoError(t, err)
+	for _, e := range entries {
+		names = append(names, e.Name())
+	}
+	return names
+}
+
+func TestInitCanBeRepeatedUntilItSucceeds(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	env := map[string]string{"SLACK_API_URL": socketWorkspace(t).BaseURL() + "/api/", "SHOP_TOKEN": `a"$b`}
+	run := func(flags ...string) *running {
+		return command(t, env, append([]string{
+			"init", "--dir", dir, "--upstream", "shop=http://127.0.0.1:9", "--channel", "#billing-approvals", "--approvers", "U02BO,U02CHEN",
+		}, flags...)...)
+	}
+	run().requireRefused(t, exitUsage, "SLACK_BOT_TOKEN", "again")
+	require.Equal(t, []string{"slack-manifest.yaml"}, namesIn(t, dir))
+	env["SLACK_BOT_TOKEN"], env["SLACK_APP_TOKEN"] = "xoxb-test", "xapp-test"
+	run("--channel", "nowhere").requireRefused(t, exitUsage, "/invite")
+	run("--approvers", "nobody").requireRefused(t, exitUsage, `"security"`)
+	require.Equal(t, exitUsage, run("--listen", "nonsense").code)
+	require.Equal(t, []string{"data", "slack-manifest.yaml"}, namesIn(t, dir))
+
+	done := run()
+	require.Equal(t, 0, done.code, "%s%s", done.stdout, done.stderr)
+	for _, name := range []string{"countersign.env", "keys/keyset.json", "keys/event.key", "keys/checkpoint.key", "keys/caller.key"} {
+		info, err := os.Stat(filepath.Join(dir, name))
+		require.NoError(t, err)
+		require.Equal(t, os.FileMode(0o600), info.Mode().Perm(), name)
+	}
+	run().requireRefused(t, exitUsage, "never overwrites")
+	config := filepath.Join(dir, "countersign.yaml")
+	for _, args := range [][]string{{"serve", "--check", "--strict"}, {"policy", "test", filepath.Join(dir, "policy-test.yaml")}} {
+		r := command(t, nil, append(args, "--config", config)...)
+		require.Equal(t, 0, r.code, "%s%s", r.stdout, r.stderr)
+	}
+}
+
+func TestE2EInitWithEmbeddedPostgresAndNoSlack(t *testing.T) {
+	t.Parallel()
+	dir, address := readableDir(t), unusedAddress(t)
+	upstream, calls := recorder(t, http.StatusOK)
+	r := command(t, nil, "init", "--dir", dir, "--upstream", "shop="+upstream, "--listen", address)
+	require.Equal(t, 0, r.code, r.stderr)
+	launch(t, nil, "serve", "--config", filepath.Join(dir, "countersign.yaml")).logged(t, "serving")
+	typedIn(t, dir, `ID=$(countersign submit shop POST /orders --why test --key-file keys/caller.key --json | grep -o 'tkt_[A-Za-z0-9]*' | sed -n 1p)
+DIGEST=$(countersign tickets "$ID" --key-file keys/approver.key --json | sed -E 's/.*"digest":"([^"]+)".*/\1/')
+countersign approve "$ID" --key-file keys/approver.key --yes --digest "$DIGEST"`, "COUNTERSIGN_URL=http://"+address)
+	require.Equal(t, "/orders", arrival(t, calls, "the approved call").path)
+}
+
+func TestE2EInitWithAManagedDatabase(t *testing.T) {
+	t.Parallel()
+	server, dir := newPrivateServer(t, `CREATE ROLE admin LOGIN CREATEROLE PASSWORD 'secret'`), t.TempDir()
+	run := func(dir string) *running {
+		r := launch(t, map[string]string{"MIGRATE_DATABASE_URL": server.url(t, "admin", "postgres")}, "init", "--dir", dir, "--upstream", "shop=http://127.0.0.1:9")
+		r.end(t, startLimit)
+		return r
+	}
+	run(dir).requireRefused(t, exitFailed, "CREATEDB")
+	runSQL(t, string(server), `ALTER ROLE admin CREATEDB`)
+	r := run(dir)
+	require.Equal(t, 0, r.code, "%s%s", r.stdout, r.stderr)
+	run(t.TempDir()).requireRefused(t, exitUsage, "--database-name")
+	r = command(t, nil, "doctor", "--config", filepath.Join(dir, "countersign.yaml"), "--only", "database")
+	require.Equal(t, 0, r.code, r.stdout)
+	require.NotContains(t, r.stdout.String(), "DATABASE_URL is not set")
+}
+
+func TestE2EDevGatesAnUpstreamOfTheUser(t *testing.T) {
+	t.Parallel()
+	upstream, calls := recorder(t, http.StatusOK)
+	at := announced(t, launch(t, map[string]string{"SHOP_TOKEN": "shop-secret"}, "dev", "--json", "--port", "0", "--dir", openDir(t), "--upstream", "shop="+upstream))
+	out := typedIn(t, t.TempDir(), `curl -s $COUNTERSIGN_URL/proxy/shop/orders -H "Authorization: Bearer $COUNTERSIGN_KEY"
+countersign submit shop DELETE /orders/1 --why test --json`, "COUNTERSIGN_URL="+at["api"], "COUNTERSIGN_KEY="+at["api_key"])
+	require.Equal(t, "Bearer shop-secret", arrival(t, calls, "the read").header.Get("Authorization"))
+	require.Contains(t, out, `"state":"pending"`)
+	require.Empty(t, calls)
+}
