@@ -1,7 +1,6 @@
 package dev
 
 import (
-	"fmt"
 	"net/netip"
 	"net/url"
 	"os"
