@@ -68,7 +68,8 @@ func TestE2EInitWithAManagedDatabase(t *testing.T) {
 	t.Parallel()
 	server, dir := newPrivateServer(t, `CREATE ROLE admin LOGIN CREATEROLE PASSWORD 'secret'`), t.TempDir()
 	run := func(dir string) *running {
-		r := launch(t, map[string]string{"MIGRATE_DATABASE_URL": server.url(t, "admin", "postgres")}, "init", "--dir", dir, "--upstream", "shop=http://127.0.0.1:9")
+		r := launch(t, map[string]string{"MIGRATE_DATABASE_URL": server.url(t, "admin", "postgres")},
+			"init", "--dir", dir, "--upstream", "shop=http://127.0.0.1:9", "--database-name", "shop")
 		r.end(t, startLimit)
 		return r
 	}
