@@ -3599,7 +3599,7 @@ components:
         ticket_id: {type: string}
         sequence: {type: integer, format: int64, minimum: 1, description: "The ticket's version after the event."}
         type: {$ref: "#/components/schemas/EventType"}
-        subtype: {type: string, description: "The event's name in the audit log if `type` has no value for it: `ticket.grant_used` or `ticket.grant_ended`. `type` is then `ticket.notified`."}
+        subtype: {type: string, description: "The event's name in the audit log if `type` has no value for it: `ticket.grant_used`, `ticket.grant_ended` or `ticket.previewed`. `type` is then `ticket.notified`."}
         at: {$ref: "#/components/schemas/Time"}
         state: {$ref: "#/components/schemas/State"}
         done: {type: boolean}

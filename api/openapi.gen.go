@@ -653,7 +653,7 @@ type Event struct {
 	// State The state of a ticket. See the table in the introduction.
 	State State `json:"state"`
 
-	// Subtype The event's name in the audit log if `type` has no value for it: `ticket.grant_used` or `ticket.grant_ended`. `type` is then `ticket.notified`.
+	// Subtype The event's name in the audit log if `type` has no value for it: `ticket.grant_used`, `ticket.grant_ended` or `ticket.previewed`. `type` is then `ticket.notified`.
 	Subtype  string `json:"subtype,omitempty"`
 	TicketID string `json:"ticket_id"`
 

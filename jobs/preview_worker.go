@@ -107,6 +107,8 @@ func (r *Runner) previewObstacle(config *policy.Config, t approvals.Ticket) stri
 	today := config.Today(t)
 	upstream, _ := config.Upstream(t.Call.Upstream)
 	switch {
+	case upstream.Protocol == policy.ProtocolMCP:
+		return "an MCP upstream has no objects to GET"
 	case t.Plan.Preview.Path == "":
 		return "servers may read the call's path in more than one way"
 	case today.Rule != t.Plan.Rule || today.Preview == nil || today.Preview.Path != t.Plan.Preview.Path,
