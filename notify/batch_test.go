@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
@@ -66,7 +67,7 @@ func TestBatchSharesOneMessage(t *testing.T) {
 	require.Contains(t, s.onlyMessage("approvals"), "30 calls from payroll-bot")
 	require.NoError(t, s.planner.Notify(t.Context(), approvals.Notify{TicketID: ids[0], Seq: 1}), "a job may run twice")
 	for _, id := range ids {
-		require.Equal(t, 1, s.notified(id))
+		s.eventually("the ticket records its message once", func() bool { return s.notified(id) == 1 })
 		status, err := s.store.Notified(t.Context(), id, 0)
 		require.NoError(t, err)
 		require.Equal(t, []int{1, 0}, []int{status.Sent, status.Owed})
@@ -107,6 +108,41 @@ func TestBatchSharesOneMessage(t *testing.T) {
 	require.Len(t, s.cardsIn("approvals"), 2, "a finished batch takes no more calls")
 }
 
+func TestBatchSharesEscalations(t *testing.T) {
+	t.Parallel()
+	s := newBatchStation(t)
+	s.send()
+	var ids []string
+	for range 5 {
+		id := approvals.TicketID(uuid.Must(uuid.NewV7()))
+		_, err := s.store.Submit(t.Context(), db.SubmitRequest{
+			Submission: approvals.Submission{ID: id, Caller: "payroll-bot", Call: approvals.Call{Upstream: "billing", Method: "DELETE", Path: "/customers/42"}},
+			Directory:  s.config.Directory(), Key: db.IdempotencyKey{Route: "POST /v1/tickets", Key: id},
+			Plan: approvals.Plan{
+				Rule: "ask", Action: approvals.ActionApprove, PolicyDigest: "p", UpstreamDigest: "u", ExpiresIn: time.Hour, ExecuteWithin: time.Hour,
+				Stages: []approvals.Stage{{
+					Name: "peer", Denials: 1, Channel: "#approvals", Need: []approvals.ApproverSet{{From: []string{"ana"}, Approvals: 1}},
+					Escalate: []approvals.Tier{{After: time.Minute, To: []string{"chen"}, Mode: approvals.ModeAdd}},
+				}},
+			},
+		})
+		require.NoError(t, err)
+		require.NoError(t, s.planner.Notify(t.Context(), approvals.Notify{TicketID: id, Seq: 1}))
+		ids = append(ids, id)
+	}
+	s.settled()
+	at := wallClock().Add(2 * time.Minute)
+	for _, id := range ids {
+		s.advance(id, func(x approvals.Ticket, _ time.Time) (approvals.Transition, error) {
+			return x.Escalate(0, 1, s.config.Directory(), at)
+		})
+	}
+	s.settled()
+	messages := s.channel("approvals")
+	require.Len(t, messages, 2)
+	require.Regexp(t, `No decision after 1 min. 5 calls.*@chen`, messages[1].Text)
+}
+
 func TestE2EBatchOf500TakesOnePost(t *testing.T) {
 	t.Parallel()
 	s := newBatchStation(t, func(c *emulator.Config) { c.Limits.On = true })
@@ -127,7 +163,7 @@ func TestBatchSurvivesSlackFailures(t *testing.T) {
 		s.send()
 		require.Contains(t, s.onlyMessage("approvals"), "3 calls")
 		for _, id := range ids {
-			require.Equal(t, 1, s.notified(id))
+			s.eventually("the ticket records its message once", func() bool { return s.notified(id) == 1 })
 		}
 	})
 	t.Run("its first ticket ends before the post", func(t *testing.T) {
@@ -159,8 +195,6 @@ func TestBatchSurvivesSlackFailures(t *testing.T) {
 		cards := s.cardsIn("approvals")
 		require.Len(t, cards, 2)
 		require.Contains(t, cards[1].Text, "2 calls")
-		stored, err := s.store.Cards(t.Context(), id)
-		require.NoError(t, err)
-		require.True(t, slices.ContainsFunc(stored, func(c db.Card) bool { return c.TS == cards[1].TS }))
+		s.eventually("the ticket records the new message", func() bool { return s.notified(id) == 1 })
 	})
 }

@@ -1,6 +1,7 @@
 package notify
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -57,8 +58,11 @@ func (p *Planner) batchCardPost(ctx context.Context, s snapshot, card db.Card, p
 			err = ErrOver
 		}
 	}
-	if !card.Joinable || !errors.Is(err, ErrOver) {
+	if !errors.Is(err, ErrOver) {
 		return out, err
+	}
+	if !card.Joinable { // the other cards get a new post if their tickets reopen
+		return Outgoing{}, cmp.Or(p.store.CloseBatch(ctx, card.Handle, db.Pointless), ErrOver)
 	}
 	if err := p.store.CloseBatch(ctx, card.Handle, ""); err != nil {
 		return Outgoing{}, err
