@@ -33,7 +33,8 @@ func Routes(s *Server) []string {
 				segments[i] = "{path}"
 			}
 		}
-		if r.Method != echo.RouteNotFound {
+		// The MCP endpoints follow their own specification.
+		if r.Method != echo.RouteNotFound && !strings.HasPrefix(r.Path, mcpPath) && !strings.HasPrefix(r.Path, resourceMetadataPath) {
 			out = append(out, r.Method+" "+strings.Join(segments, "/"))
 		}
 	}

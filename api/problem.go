@@ -26,8 +26,12 @@ func (s *Server) handleError(err error, c echo.Context) {
 	x.writeErr = writeProblem(c, f)
 }
 
-// writeProblem writes a failure as a problem document, or in the error format of a proxied request's preset.
+// writeProblem writes a failure as a problem document, as a JSON-RPC error, or in the error format of a proxied
+// request's preset.
 func writeProblem(c echo.Context, f *failure) error {
+	if isMCPRoute(c) {
+		return writeRPCError(c, f)
+	}
 	if upstream := presetRouteOf(c.Request()).upstream; upstream.Preset != "" {
 		return writePresetError(c, f, upstream)
 	}

@@ -44,6 +44,7 @@ func (s *Server) routes(c Config) *echo.Echo {
 	RegisterHandlersWithOptions(e, NewStrictHandler(operations{s}, nil), RegisterHandlersOptions{OperationMiddlewares: middlewares})
 	s.routeGrants(e, middlewares)
 	s.routeProxy(e)
+	s.routeMCP(e)
 	e.GET("/problems/:code", s.problemPage, noStore)
 	if c.Console != nil {
 		e.Any("/console", echo.WrapHandler(c.Console))

@@ -172,6 +172,8 @@ type Upstream struct {
 	IdleTimeout time.Duration
 	// Hold is how long a request waits for its approval, if its client cannot follow a ticket. Default 45 s.
 	Hold time.Duration
+	// MCP offers the upstream as tools at /mcp, or is nil. It is not part of the digest.
+	MCP *MCP
 	// Idempotent says that a call may be sent again when its outcome is unknown.
 	Idempotent bool
 	// Receipt sends the upstream a record of who approved each call.

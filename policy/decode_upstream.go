@@ -63,6 +63,7 @@ func (d *decoder) upstream(n ast.Node) {
 	u := upstreamDraft{at: d.At(n)}
 	u.Hold, u.MaxResponseBytes = defaultHold, defaultResponse
 	var methods []yamlfile.Word
+	var tools mcpDraft
 	var protocol yamlfile.Word
 	d.Object(n, "an upstream", yamlfile.Fields{
 		"name":                d.name(&u.name),
@@ -74,6 +75,7 @@ func (d *decoder) upstream(n ast.Node) {
 		"timeout":             d.Duration(&u.Timeout, 100*time.Millisecond, maxTimeout),
 		"idle_timeout":        d.Duration(&u.IdleTimeout, 100*time.Millisecond, maxIdle),
 		"hold":                d.Duration(&u.Hold, 0, maxHold),
+		"mcp":                 d.mcp(&tools),
 		"idempotent":          d.Boolean(&u.Idempotent),
 		"receipt":             d.Boolean(&u.Receipt),
 		"max_response":        d.Size(&u.MaxResponseBytes, 1, maxResponse),
@@ -102,6 +104,7 @@ func (d *decoder) upstream(n ast.Node) {
 	d.finishUpstream(&u)
 	d.applyProtocol(n, &u, protocol)
 	d.finishAuth(&u)
+	d.finishMCP(&u, tools)
 	d.draft.upstreams = append(d.draft.upstreams, u)
 }
 

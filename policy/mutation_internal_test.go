@@ -63,6 +63,7 @@ var harmless = map[string][]string{
 		"Caller.Limits.Submitting", "Caller.Limits.Executing", "Caller.Limits.Waiting",
 	},
 	"it says how long a client waits, not what is sent":                         {"Upstream.Hold", "Upstream.IdleTimeout"},
+	"it says how a call is submitted, not what is sent":                         {"Upstream.MCP"},
 	"the credential is the same, whenever it was printed":                       {"Upstream.Credentials.Cache"},
 	"the upstream is told of the approval besides, and gets the same call":      {"Upstream.Receipt"},
 	"it is made of all the others":                                              {"Upstream.Digest"},

@@ -1,0 +1,49 @@
+package api
+
+import (
+	"encoding/json"
+	"errors"
+	"strings"
+
+	jsonv2 "github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+)
+
+// canonicalJSON sorts names and removes spaces, so that a repeated call has the same bytes. Numbers keep their digits.
+func canonicalJSON(raw []byte) ([]byte, error) {
+	value := jsontext.Value(raw).Clone()
+	if err := value.Format(jsontext.ReorderRawObjects(true)); err != nil {
+		return nil, fail(codeMalformedJSON, "the arguments are not valid JSON").because(err)
+	}
+	return value, nil
+}
+
+// argumentObject returns a tool's arguments as a JSON object. A client may leave them out.
+func argumentObject(raw json.RawMessage) (json.RawMessage, error) {
+	switch {
+	case len(raw) == 0 || string(raw) == "null":
+		return json.RawMessage("{}"), nil
+	case jsontext.Value(raw).Kind() != '{':
+		return nil, invalidArguments("they must be an object")
+	}
+	return raw, nil
+}
+
+// decodeArguments refuses unknown arguments: ignoring one would send another call than the agent meant.
+func decodeArguments(raw json.RawMessage, into any) error {
+	err := jsonv2.Unmarshal(raw, into, jsonv2.RejectUnknownMembers(true))
+	wrong, located := errors.AsType[*jsonv2.SemanticError](err)
+	switch {
+	case err == nil:
+		return nil
+	case !located:
+		return invalidArguments("they are not valid JSON")
+	case errors.Is(err, jsonv2.ErrUnknownName):
+		return invalidArguments("there is no argument " + quote(wrong.JSONPointer.LastToken()))
+	}
+	return invalidArguments(quote(strings.TrimPrefix(string(wrong.JSONPointer), "/")) + " has the wrong type")
+}
+
+func invalidArguments(why string) error {
+	return invalidParams("The call was NOT made. The arguments do not fit the tool's schema: %s", why)
+}

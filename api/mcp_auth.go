@@ -1,0 +1,79 @@
+package api
+
+import (
+	"cmp"
+	"errors"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/labstack/echo/v4"
+	"github.com/modelcontextprotocol/go-sdk/oauthex"
+)
+
+// resourceMetadataPath is followed by the path of the resource (RFC 9728 section 3.1).
+const resourceMetadataPath = "/.well-known/oauth-protected-resource"
+
+// baseURL returns the address at which clients reach this server.
+func (s *Server) baseURL(c echo.Context) string {
+	return cmp.Or(s.publicURL, c.Scheme()+"://"+c.Request().Host)
+}
+
+// resourceMetadata tells a client which identity providers issue tokens for callers. The response is the same for
+// every name below /mcp, so it does not reveal which upstreams exist.
+func (s *Server) resourceMetadata(c echo.Context) error {
+	config := s.policy()
+	if config == nil {
+		return fail(codeNotReady, "the configuration is not loaded yet")
+	}
+	var issuers []string
+	for _, caller := range config.Callers {
+		for _, login := range caller.Logins {
+			issuers = append(issuers, login.Issuer)
+		}
+	}
+	slices.Sort(issuers)
+	return c.JSON(http.StatusOK, oauthex.ProtectedResourceMetadata{
+		Resource:     s.baseURL(c) + strings.TrimPrefix(c.Request().URL.EscapedPath(), resourceMetadataPath),
+		ResourceName: "Countersign", AuthorizationServers: slices.Compact(issuers), BearerMethodsSupported: []string{"header"},
+	})
+}
+
+// challengeWithMetadata adds the address of the resource metadata to the challenge of a 401.
+func (s *Server) challengeWithMetadata(next echo.HandlerFunc) echo.HandlerFunc {
+	return func(c echo.Context) error {
+		err := next(c)
+		if f, ok := errors.AsType[*failure](err); ok && f.code == codeUnauthenticated {
+			address := s.baseURL(c) + resourceMetadataPath + strings.TrimSuffix(c.Request().URL.EscapedPath(), "/")
+			return f.with(echo.HeaderWWWAuthenticate, f.header.Get(echo.HeaderWWWAuthenticate)+`, resource_metadata="`+address+`"`)
+		}
+		return err
+	}
+}
+
+// checkOrigin refuses requests from other sites' pages, as MCP requires against DNS rebinding.
+func (s *Server) checkOrigin(next echo.HandlerFunc) echo.HandlerFunc {
+	return func(c echo.Context) error {
+		if origin := c.Request().Header.Get(echo.HeaderOrigin); origin != "" && !trustedOrigin(origin, s.publicURL) {
+			return fail(codeDenied, "requests from the origin %s are not accepted; call from a program, not from a web page", quote(origin))
+		}
+		return next(c)
+	}
+}
+
+// trustedOrigin reports whether an origin is the public URL's. A server on a loopback address trusts all such addresses.
+func trustedOrigin(origin, publicURL string) bool {
+	from, err := url.Parse(origin)
+	own, ownErr := url.Parse(cmp.Or(publicURL, "http://localhost"))
+	if err != nil || ownErr != nil {
+		return false
+	}
+	return from.Scheme == own.Scheme && strings.EqualFold(from.Host, own.Host) || isLoopback(from.Hostname()) && isLoopback(own.Hostname())
+}
+
+func isLoopback(host string) bool {
+	addr, err := netip.ParseAddr(host)
+	return host == "localhost" || err == nil && addr.IsLoopback()
+}

@@ -1,0 +1,220 @@
+package api
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http"
+	"strings"
+
+	jsonv2 "github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+	"github.com/labstack/echo/v4"
+	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
+
+	"countersign/api/internal/proxy"
+	"countersign/policy"
+)
+
+const mcpPath = "/mcp"
+
+// routeMCP adds the MCP endpoints. They follow the Model Context Protocol, so openapi.yaml does not describe them.
+func (s *Server) routeMCP(e *echo.Echo) {
+	endpoint := newMCPEndpoint(operations{s})
+	for _, path := range []string{mcpPath, mcpPath + "/", mcpPath + "/:upstream"} {
+		e.Any(path, endpoint.serve, noStore, s.checkOrigin, s.challengeWithMetadata, s.authenticate, onlyCallers, s.limitConcurrency)
+	}
+	for _, resource := range []string{"", mcpPath, mcpPath + "/:upstream"} {
+		e.GET(resourceMetadataPath+resource, s.resourceMetadata, noStore)
+	}
+}
+
+func isMCPRoute(c echo.Context) bool { return strings.HasPrefix(c.Path(), mcpPath) }
+
+// mcpRequest is the state of one POST. The SDK passes it to the method handlers in their context.
+type mcpRequest struct {
+	// http ends when the client leaves or cancels the request. The SDK's own context does not.
+	http   context.Context //nolint:containedctx // see above
+	x      *exchange
+	source toolSource
+	header http.Header
+}
+
+type mcpRequestKey struct{}
+
+func mcpRequestOf(ctx context.Context) *mcpRequest {
+	r, _ := ctx.Value(mcpRequestKey{}).(*mcpRequest) // serve always sets it
+	return r
+}
+
+// rpcEnvelope is the part of a JSON-RPC message that is needed before the SDK reads it.
+type rpcEnvelope struct {
+	ID     jsontext.Value `json:"id"`
+	Method string         `json:"method"`
+	Params struct {
+		Name      string         `json:"name"`
+		RequestID jsontext.Value `json:"requestId"`
+		Meta      struct {
+			ProgressToken jsontext.Value `json:"progressToken"`
+		} `json:"_meta"`
+	} `json:"params"`
+}
+
+// rpcIDKey stores a request's JSON-RPC id in the echo context, for error responses.
+const rpcIDKey = "jsonrpc-id"
+
+// serve checks one JSON-RPC message, applies the caller's rate limit and hands the message to the SDK.
+func (m *mcpEndpoint) serve(c echo.Context) error {
+	r, x := c.Request(), exchangeOf(c.Request().Context())
+	source, err := m.sourceAt(x, c.Param("upstream"))
+	if err != nil {
+		return err
+	}
+	if r.Method != http.MethodPost {
+		return fail(codeMethodNotAllowed, "this endpoint has no sessions; send each message as a POST").with("Allow", http.MethodPost)
+	}
+	body, err := readBody(r)
+	if err != nil {
+		return err
+	}
+	if err := m.acquireLargeBody(r.Context(), x, body); err != nil {
+		return err
+	}
+	message, err := readEnvelope(body)
+	c.Set(rpcIDKey, message.ID)
+	if err != nil {
+		return err
+	}
+	r.Body = io.NopCloser(bytes.NewReader(body))
+	limit := reads
+	if message.Method == methodCallTool && ticketToolNamed(message.Params.Name) == nil {
+		limit = submits
+	}
+	return m.rateLimit(limit)(func(c echo.Context) error { return m.dispatch(c, x, source, message) })(c)
+}
+
+// readEnvelope refuses JSON that two parsers could read differently, such as an object that repeats a name.
+func readEnvelope(body []byte) (message rpcEnvelope, err error) {
+	err = jsonv2.Unmarshal(body, &message)
+	_, wrongType := errors.AsType[*jsonv2.SemanticError](err)
+	switch {
+	case err == nil:
+		return message, nil
+	case !wrongType:
+		return rpcEnvelope{}, fail(codeMalformedJSON, "the request is not valid JSON: %s", truncate(strings.TrimPrefix(err.Error(), "jsontext: "), maxEcho))
+	case jsontext.Value(body).Kind() == '[':
+		return message, fail(codeInvalidBody, "batches are not supported; send one JSON-RPC message in each request")
+	}
+	return message, fail(codeInvalidBody, "the request is not a JSON-RPC message: method and params.name must be strings, and params an object")
+}
+
+func (m *mcpEndpoint) dispatch(c echo.Context, x *exchange, source toolSource, message rpcEnvelope) error {
+	r := c.Request()
+	ctx, cancel := context.WithCancel(r.Context())
+	defer cancel()
+	switch message.Method {
+	case methodCallTool:
+		defer m.running.add(requestName{x.caller.Name, string(message.ID)}, cancel)()
+	case "notifications/cancelled":
+		m.running.cancel(requestName{x.caller.Name, string(message.Params.RequestID)})
+	}
+	handler := m.plain
+	if message.Params.Meta.ProgressToken != nil {
+		handler = m.streaming
+	}
+	request := &mcpRequest{http: ctx, x: x, source: source, header: r.Header}
+	w := &sdkResponse{Response: c.Response()}
+	handler.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), mcpRequestKey{}, request)))
+	if w.refused == 0 {
+		return nil
+	}
+	return w.refusal()
+}
+
+// sdkResponse keeps back the errors that the SDK writes as plain text, so that they can be sent as JSON-RPC errors.
+type sdkResponse struct {
+	*echo.Response
+	refused int // the status of such an error
+	reason  strings.Builder
+}
+
+func (w *sdkResponse) WriteHeader(status int) {
+	if status >= http.StatusBadRequest && strings.HasPrefix(w.Header().Get(echo.HeaderContentType), echo.MIMETextPlain) {
+		w.refused = status
+		return
+	}
+	proxy.ExtendWriteDeadline(w.Response)
+	w.Response.WriteHeader(status)
+}
+
+func (w *sdkResponse) Write(p []byte) (int, error) {
+	if w.refused != 0 {
+		return w.reason.Write(p)
+	}
+	proxy.ExtendWriteDeadline(w.Response) // a held call outlasts the server's write timeout
+	return w.Response.Write(p)
+}
+
+func (w *sdkResponse) refusal() error {
+	reason := truncate(strings.TrimSpace(w.reason.String()), maxEcho)
+	switch {
+	case w.refused >= http.StatusInternalServerError:
+		return internal(errors.New(reason))
+	case w.refused == http.StatusUnsupportedMediaType:
+		return fail(codeUnsupportedMediaType, "%s", reason)
+	case strings.HasPrefix(reason, "JSON RPC not handled"):
+		return fail(codeBadRequest, "this server does not have that method; it offers only tools").because(errNoSuchMethod)
+	}
+	return fail(codeInvalidBody, "%s", reason)
+}
+
+var errNoSuchMethod = errors.New("no such JSON-RPC method")
+
+// codeServerError is the JSON-RPC code of a refusal that the HTTP status explains, such as 401 or 429.
+const codeServerError = -32000
+
+// writeRPCError writes a failure as a JSON-RPC error. Its data has the code of the problem.
+func writeRPCError(c echo.Context, f *failure) error {
+	status, code := problemKinds[f.code].status, int64(codeServerError)
+	id, _ := c.Get(rpcIDKey).(jsontext.Value)
+	if kind := id.Kind(); kind != '"' && kind != '0' {
+		id = nil
+	}
+	switch {
+	case errors.Is(f, errNoSuchMethod):
+		if code = jsonrpc.CodeMethodNotFound; id != nil {
+			status = http.StatusOK // older clients read only the status of any other response
+		}
+	case f.code == codeMalformedJSON:
+		code = jsonrpc.CodeParseError
+	case f.code == codeInvalidBody, f.code == codeBodyTooLarge, f.code == codeUnsupportedMediaType:
+		code = jsonrpc.CodeInvalidRequest
+	case f.code == codeInternal:
+		code = jsonrpc.CodeInternalError
+	}
+	body, err := json.Marshal(map[string]any{
+		"jsonrpc": "2.0", "id": json.RawMessage(id),
+		"error": map[string]any{"code": code, "message": f.detail, "data": map[string]string{"code": f.code, "request_id": requestID(c)}},
+	})
+	if err != nil {
+		return err
+	}
+	setFailureHeaders(c.Response().Header(), f)
+	c.Response().Header().Set(echo.HeaderContentType, echo.MIMEApplicationJSON)
+	return writeErrorBody(c, status, append(body, '\n'))
+}
+
+// needScope refuses a key that lacks one of [policy.Scopes].
+func (x *exchange) needScope(scope string) error { return access{scope: scope}.check(x) }
+
+// onlyCallers refuses people. Each tool checks the scope that it needs.
+func onlyCallers(next echo.HandlerFunc) echo.HandlerFunc {
+	return func(c echo.Context) error {
+		if x := exchangeOf(c.Request().Context()); x.caller.Name == "" {
+			return x.needScope(policy.ScopeSubmit)
+		}
+		return next(c)
+	}
+}

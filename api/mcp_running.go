@@ -1,0 +1,45 @@
+package api
+
+import (
+	"context"
+	"slices"
+	"sync"
+)
+
+// requestName identifies a tool call by its caller and its JSON-RPC id.
+type requestName struct{ caller, id string }
+
+// runningCalls tracks the tool calls that this process is serving.
+//
+// Before the revision 2026-07-28, a client that gives up sends notifications/cancelled and may leave the response
+// open. The hold must end then, or the outcome would count as collected and the client's retry would be a new call.
+// Two clients of one caller can use the same id. Both holds end, which is safe: no ticket is cancelled.
+type runningCalls struct {
+	mu      sync.Mutex
+	cancels map[requestName][]*context.CancelFunc
+}
+
+func (r *runningCalls) add(name requestName, cancel context.CancelFunc) (remove func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.cancels == nil {
+		r.cancels = make(map[requestName][]*context.CancelFunc)
+	}
+	r.cancels[name] = append(r.cancels[name], &cancel)
+	return func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.cancels[name] = slices.DeleteFunc(r.cancels[name], func(other *context.CancelFunc) bool { return other == &cancel })
+		if len(r.cancels[name]) == 0 {
+			delete(r.cancels, name)
+		}
+	}
+}
+
+func (r *runningCalls) cancel(name requestName) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, cancel := range r.cancels[name] {
+		(*cancel)()
+	}
+}

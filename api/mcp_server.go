@@ -1,0 +1,124 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"runtime/debug"
+	"slices"
+
+	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
+	"github.com/modelcontextprotocol/go-sdk/mcp"
+)
+
+const methodCallTool = "tools/call"
+
+// mcpInstructions is what hosts tell their model about this server.
+const mcpInstructions = "Countersign is a gate in front of privileged APIs. Some calls need the approval of people, which can take minutes or hours. " +
+	"Give a justification where a tool takes one. If a result says that the call has NOT been made, do not report it as done. " +
+	"Use wait_for_ticket to get its outcome. You cannot approve a call."
+
+// mcpEndpoint serves all MCP endpoints with one stateless SDK server. The tools depend on the caller and on the current
+// configuration, so a middleware serves them and none is registered with the SDK.
+type mcpEndpoint struct {
+	operations
+	// plain responds with JSON. streaming responds with events, for a client that asks for progress.
+	plain, streaming http.Handler
+	running          runningCalls
+}
+
+func newMCPEndpoint(o operations) *mcpEndpoint {
+	m := &mcpEndpoint{operations: o}
+	server := mcp.NewServer(&mcp.Implementation{Name: "countersign", Title: "Countersign", Version: cmp.Or(o.version, "unknown")}, &mcp.ServerOptions{
+		Instructions: mcpInstructions,
+		Capabilities: &mcp.ServerCapabilities{Tools: &mcp.ToolCapabilities{}, Extensions: map[string]any{tasksExtension: struct{}{}}},
+	})
+	m.addTaskMethods(server)
+	server.AddReceivingMiddleware(m.serveMethods)
+	handler := func(plain bool) http.Handler {
+		return mcp.NewStreamableHTTPHandler(func(*http.Request) *mcp.Server { return server }, &mcp.StreamableHTTPOptions{
+			Stateless: true, JSONResponse: plain, MaxRequestBodyBytes: o.maxBody,
+			DisableLocalhostProtection: true, // it would refuse a reverse proxy on the same host; checkOrigin replaces it
+		})
+	}
+	m.plain, m.streaming = handler(true), handler(false)
+	return m
+}
+
+// serveMethods handles tools/list and tools/call, and leaves other methods to the SDK. It runs in a goroutine of the
+// SDK, which the HTTP handler waits for, so it recovers panics itself.
+func (m *mcpEndpoint) serveMethods(next mcp.MethodHandler) mcp.MethodHandler {
+	return func(ctx context.Context, method string, request mcp.Request) (result mcp.Result, err error) {
+		r := mcpRequestOf(ctx)
+		defer func() {
+			if p := recover(); p != nil {
+				err = fmt.Errorf("panic: %v\n%s", p, debug.Stack())
+			}
+			if err != nil {
+				result, err = nil, m.rpcError(ctx, r.x, err)
+			}
+		}()
+		switch request := request.(type) {
+		case *mcp.ListToolsRequest:
+			return m.listTools(ctx, r)
+		case *mcp.CallToolRequest:
+			ctx, cancel := context.WithCancel(context.WithValue(ctx, exchangeKey{}, r.x))
+			defer cancel()
+			defer context.AfterFunc(r.http, cancel)() //nolint:contextcheck // it ends with the HTTP request
+			return m.callTool(ctx, r, request)
+		}
+		return next(ctx, method, request)
+	}
+}
+
+func (m *mcpEndpoint) listTools(ctx context.Context, r *mcpRequest) (*mcp.ListToolsResult, error) {
+	offered, err := r.source.tools(ctx, r.x)
+	if err != nil {
+		return nil, err
+	}
+	tools := make([]*mcp.Tool, 0, len(offered)+len(ticketTools))
+	for _, t := range offered {
+		if ticketToolNamed(t.Name) == nil {
+			tools = append(tools, t)
+		}
+	}
+	for _, t := range ticketTools {
+		if r.x.apiKey.May(t.scope) {
+			tools = append(tools, t.Tool)
+		}
+	}
+	return &mcp.ListToolsResult{Tools: slices.Clip(tools), Cacheable: mcp.Cacheable{CacheScope: "private"}}, nil
+}
+
+// rpcError converts an error to a JSON-RPC error that does not reveal its cause.
+func (m *mcpEndpoint) rpcError(ctx context.Context, x *exchange, err error) error {
+	if rpc, ok := errors.AsType[*jsonrpc.Error](err); ok {
+		return rpc
+	}
+	f := m.noteFailure(ctx, x, err)
+	if status := problemKinds[f.code].status; status >= http.StatusInternalServerError || status == http.StatusTooManyRequests {
+		return &jsonrpc.Error{Code: jsonrpc.CodeInternalError, Message: f.detail}
+	}
+	return invalidParams("%s", f.detail)
+}
+
+// noteFailure classifies an error. It logs a fault of the server, which the request's status 200 would hide.
+func (m *mcpEndpoint) noteFailure(ctx context.Context, x *exchange, err error) *failure {
+	f := failureOf(err)
+	x.code = f.code
+	if f.cause != nil && ctx.Err() == nil && problemKinds[f.code].status >= http.StatusInternalServerError {
+		m.log.ErrorContext(ctx, "an MCP request failed", slog.String("caller", x.caller.Name), slog.String("ticket_id", x.ticket), slog.Any("error", f.cause))
+	}
+	return f
+}
+
+func invalidParams(format string, args ...any) error {
+	return &jsonrpc.Error{Code: jsonrpc.CodeInvalidParams, Message: truncate(fmt.Sprintf(format, args...), 4*maxEcho)}
+}
+
+func unknownTool(name string) error {
+	return invalidParams("unknown tool %s; tools/list has the tools that this caller may use", quote(name))
+}

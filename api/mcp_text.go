@@ -1,0 +1,170 @@
+package api
+
+import (
+	"encoding/base64"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/modelcontextprotocol/go-sdk/mcp"
+
+	"countersign/approvals"
+)
+
+// The texts in this file are read by models. Each starts by saying whether the call was made, because a model that
+// skims a polite refusal may report the call as done.
+
+// maxToolText is the most bytes of a response that one tool result carries.
+const maxToolText = 32 << 10
+
+func textResult(text string, isError bool) *mcp.CallToolResult {
+	return &mcp.CallToolResult{Content: []mcp.Content{&mcp.TextContent{Text: text}}, IsError: isError}
+}
+
+// withTicket names the ticket for programs. It does not use structuredContent, which some hosts show instead of the text.
+func withTicket(r *mcp.CallToolResult, t approvals.Ticket) *mcp.CallToolResult {
+	if r.Meta == nil {
+		r.Meta = mcp.Meta{}
+	}
+	r.Meta["countersign/ticket"], r.Meta["countersign/state"] = t.ID, t.State
+	return r
+}
+
+// excerpt returns up to maxToolText bytes of a body from an offset. If that is not the whole body as text, a second
+// text says so, and how to read on.
+func excerpt(ticketID string, body []byte, offset int) []mcp.Content {
+	start := min(offset, len(body))
+	end := min(start+maxToolText, len(body))
+	var part string
+	var notes []string
+	if isText(body) {
+		start, end = runeStart(body, start), runeStart(body, end)
+		part = strings.ToValidUTF8(string(body[start:end]), "\uFFFD")
+	} else {
+		end = min(end, start+maxToolText/4*3)
+		part, notes = base64.StdEncoding.EncodeToString(body[start:end]), []string{"The response is not text, so it is shown as base64."}
+	}
+	if start > 0 || end < len(body) {
+		notes = append(notes, fmt.Sprintf("The response is cut: these are bytes %d to %d of %d.", start, end, len(body)))
+	}
+	if end < len(body) {
+		notes = append(notes, fmt.Sprintf(`To read the rest, call wait_for_ticket with {"ticket": %q, "offset": %d}. Do not repeat the call.`, ticketID, end))
+	}
+	out := []mcp.Content{&mcp.TextContent{Text: part}}
+	if len(notes) > 0 {
+		out = append(out, &mcp.TextContent{Text: strings.Join(notes, " ")})
+	}
+	return out
+}
+
+// isText reports whether a body is UTF-8. Its last character may be incomplete, because max_response cuts anywhere.
+func isText(body []byte) bool {
+	last := runeStart(body, max(len(body)-1, 0))
+	return utf8.Valid(body) || last > 0 && utf8.Valid(body[:last]) && !utf8.FullRune(body[last:])
+}
+
+// runeStart moves an offset back to the start of its character.
+func runeStart(text []byte, offset int) int {
+	for offset > 0 && offset < len(text) && !utf8.RuneStart(text[offset]) {
+		offset--
+	}
+	return offset
+}
+
+// notSubmittedText describes a call that got no ticket.
+func notSubmittedText(f *failure) string {
+	switch status := problemKinds[f.code].status; {
+	case status == http.StatusTooManyRequests, f.code == codeOverloaded:
+		return "The call was NOT made: " + f.detail + ". You can retry it later."
+	case status >= http.StatusInternalServerError: // the submit may have been committed
+		return "The call has NOT been confirmed: " + f.detail + ". Retry it with the same arguments; that does not send it twice."
+	}
+	return "The call was NOT made: " + f.detail + ". Do not retry it unchanged."
+}
+
+// statusText says where an unfinished ticket stands.
+func (m *mcpEndpoint) statusText(x *exchange, t approvals.Ticket) string {
+	const notYet = "The call has NOT been made yet. "
+	switch {
+	case t.State == approvals.NeedsInfo && t.Question != nil:
+		return notYet + fmt.Sprintf("The approver %s asks: %q Reply with answer_question. Ticket: %s", t.Question.Person, t.Question.Text, t.ID)
+	case t.State.Open():
+		return notYet + neededText(t, x.config.Directory().At(m.now())) + " Ticket: " + t.ID
+	case t.OnHold(m.status.Hold()) != approvals.HoldNone:
+		return notYet + "It is approved, but all calls are on hold. Ticket: " + t.ID
+	case t.State == approvals.Approved:
+		return notYet + "It is approved and waits to be sent. Ticket: " + t.ID
+	}
+	return "The call has NOT finished yet. It is being sent, and the upstream has not responded. Ticket: " + t.ID
+}
+
+// neededText says whose approval an open ticket still needs.
+func neededText(t approvals.Ticket, dir approvals.Directory) string {
+	stage := progress(t, dir)
+	if stage == nil {
+		return "It is waiting for approval."
+	}
+	text := fmt.Sprintf("It is waiting for approval: stage %d of %d (%s) has %d of %d approvals.", stage.Index, stage.Of, stage.Name, stage.Have, stage.Needed)
+	if people := t.WaitingFor(dir); len(people) > 0 {
+		text += " Waiting for: " + truncate(strings.Join(people, ", "), 2*maxEcho) + "."
+	}
+	if t.Stalled != nil {
+		text += " It cannot be approved at present: " + t.Stalled.Reason + "."
+	}
+	return text
+}
+
+// unfinishedText is the result of a call whose hold has ended.
+func (m *mcpEndpoint) unfinishedText(x *exchange, t approvals.Ticket) string {
+	text := m.statusText(x, t) + "\nDo not report it as done. "
+	if t.State == approvals.NeedsInfo {
+		text += fmt.Sprintf(`Call answer_question with {"ticket": %q, "answer": "..."} first. `, t.ID)
+	}
+	text += fmt.Sprintf(`To get the outcome, call wait_for_ticket with {"ticket": %q}, as often as needed. `, t.ID) +
+		"Repeating this call with the same arguments also waits for this ticket, and does not send it twice."
+	if t.State.Open() {
+		text += " If it is approved before " + t.ExpiresAt.UTC().Format(time.RFC3339) + ", it is sent even if you stop waiting; cancel_ticket withdraws it."
+	}
+	return text + "\nPeople can follow it at " + m.ticketLink(t.ID)
+}
+
+// noResponseText describes a ticket that ended without a response: whether the call was made, why, and whether to retry.
+func noResponseText(t approvals.Ticket) string {
+	var code, reason string
+	if t.Problem != nil {
+		code, reason = t.Problem.Code, t.Problem.Detail
+	}
+	if comment := denialReason(t); comment != "" {
+		reason += ": " + comment
+	}
+	what, advice := "The call was NOT made. It could not be sent.", "You can retry it; a retry is a new call and may need a new approval."
+	switch {
+	case t.State == approvals.OutcomeUnknown:
+		what, advice = "The outcome is UNKNOWN: the call may or may not have been made.", "Do not retry it. Check the upstream, or ask an operator to resolve the ticket."
+	case t.State == approvals.Succeeded:
+		what, advice = "The call was made, but its response is not available.", "Do not retry it."
+	case code == "resolved_as_failed":
+		what = "The call FAILED. It may have been sent, and an operator found that it did not succeed."
+	case t.State == approvals.Denied:
+		what, advice = "The call was NOT made. It was denied.", "Do not retry it; tell the user why it was denied."
+	case t.State == approvals.Expired:
+		what = "The call was NOT made. Its ticket expired."
+	case t.State == approvals.Cancelled:
+		what, advice = "The call was NOT made. Its ticket was cancelled.", "Retry it only if it is still wanted; a retry needs a new approval."
+	}
+	if reason != "" {
+		what += " Reason: " + strings.TrimSuffix(reason, ".") + "."
+	}
+	return what + " " + advice + " Ticket: " + t.ID
+}
+
+// unreadText describes a finished call whose outcome could not be delivered.
+func unreadText(t approvals.Ticket, f *failure) string {
+	text := "The call may have been made, but its outcome could not be read: " + f.detail + ". Do not retry it."
+	if f.code == codeShredded {
+		return text + " Ticket " + t.ID + " ended as " + string(t.State) + "."
+	}
+	return text + fmt.Sprintf(` Call wait_for_ticket with {"ticket": %q}.`, t.ID)
+}

@@ -1,0 +1,148 @@
+package api
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/modelcontextprotocol/go-sdk/mcp"
+
+	"countersign/approvals"
+	"countersign/db"
+	"countersign/policy"
+)
+
+// ticketTool is a tool that works on one of the caller's tickets. None of them can approve.
+type ticketTool struct {
+	*mcp.Tool
+	scope string
+	run   func(m *mcpEndpoint, ctx context.Context, x *exchange, request *mcp.CallToolRequest, arguments []byte) (*mcp.CallToolResult, error)
+}
+
+var ticketProperty = property("string", "The ticket's id, which starts with tkt_.")
+
+// ticketTools are offered at every MCP endpoint.
+var ticketTools = []*ticketTool{
+	{scope: policy.ScopeRead, run: (*mcpEndpoint).waitForTicket, Tool: &mcp.Tool{
+		Name: "wait_for_ticket", Annotations: &mcp.ToolAnnotations{ReadOnlyHint: true, IdempotentHint: true},
+		Description: "Wait for a call that needs approval, and return its result. If the call has still not been made, call this again. " +
+			"It also reads the rest of a result that was cut.",
+		InputSchema: objectSchema(map[string]any{
+			"ticket": ticketProperty,
+			"offset": property("integer", "The byte of the response to start at. A result that was cut names it."),
+		}, "ticket"),
+	}},
+	{scope: policy.ScopeAnswer, run: (*mcpEndpoint).answerQuestion, Tool: &mcp.Tool{
+		Name: "answer_question", Annotations: &mcp.ToolAnnotations{DestructiveHint: new(false)},
+		Description: "Answer the question that an approver asked about a call. Then call wait_for_ticket.",
+		InputSchema: objectSchema(map[string]any{"ticket": ticketProperty, "answer": property("string", "Your answer. The approvers read it.")}, "ticket", "answer"),
+	}},
+	{scope: policy.ScopeCancel, run: (*mcpEndpoint).cancelTicket, Tool: &mcp.Tool{
+		Name: "cancel_ticket", Annotations: &mcp.ToolAnnotations{IdempotentHint: true},
+		Description: "Withdraw a call that has not been made yet.",
+		InputSchema: objectSchema(map[string]any{"ticket": ticketProperty, "reason": property("string", "Why the call is not needed.")}, "ticket"),
+	}},
+}
+
+// ticketToolNamed returns nil if there is no such tool.
+func ticketToolNamed(name string) *ticketTool {
+	for _, t := range ticketTools {
+		if t.Name == name {
+			return t
+		}
+	}
+	return nil
+}
+
+func (m *mcpEndpoint) callTicketTool(ctx context.Context, x *exchange, tool *ticketTool, request *mcp.CallToolRequest, arguments []byte) (*mcp.CallToolResult, error) {
+	if err := x.needScope(tool.scope); err != nil {
+		return nil, err
+	}
+	return tool.run(m, ctx, x, request, arguments)
+}
+
+func (m *mcpEndpoint) waitForTicket(ctx context.Context, x *exchange, request *mcp.CallToolRequest, arguments []byte) (*mcp.CallToolResult, error) {
+	var a struct {
+		Ticket string `json:"ticket"`
+		Offset int    `json:"offset"`
+	}
+	if err := decodeArguments(arguments, &a); err != nil {
+		return nil, err
+	}
+	if a.Offset < 0 {
+		return nil, invalidArguments("offset must not be negative")
+	}
+	h, err := m.resumeTicket(ctx, x, a.Ticket)
+	if err != nil {
+		return nil, err
+	}
+	x.release() // a waiting request does not count as load
+	m.holdTool(ctx, x, h, h.upstream.Hold, request)
+	return m.outcome(ctx, x, h, nil, a.Offset), nil
+}
+
+func (m *mcpEndpoint) answerQuestion(ctx context.Context, x *exchange, _ *mcp.CallToolRequest, arguments []byte) (*mcp.CallToolResult, error) {
+	var a struct {
+		Ticket string `json:"ticket"`
+		Answer string `json:"answer"`
+	}
+	if err := decodeArguments(arguments, &a); err != nil {
+		return nil, err
+	}
+	t, err := m.changeTicket(ctx, x, a.Ticket, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		return t.Answer(x.actor(), a.Answer, now)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return withTicket(textResult(fmt.Sprintf("The call has NOT been made yet. Your answer was passed to the approvers. "+
+		`To get the outcome, call wait_for_ticket with {"ticket": %q}.`, t.ID), false), t), nil
+}
+
+func (m *mcpEndpoint) cancelTicket(ctx context.Context, x *exchange, _ *mcp.CallToolRequest, arguments []byte) (*mcp.CallToolResult, error) {
+	var a struct {
+		Ticket string `json:"ticket"`
+		Reason string `json:"reason"`
+	}
+	if err := decodeArguments(arguments, &a); err != nil {
+		return nil, err
+	}
+	t, err := m.changeTicket(ctx, x, a.Ticket, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		return t.Cancel(x.actor(), a.Reason, now)
+	})
+	switch {
+	case err != nil:
+		return nil, err
+	case t.State != approvals.Cancelled:
+		return withTicket(textResult(fmt.Sprintf("The call was NOT cancelled: it is already being sent. "+
+			`To get the outcome, call wait_for_ticket with {"ticket": %q}.`, t.ID), true), t), nil
+	}
+	return withTicket(textResult("The call was NOT made and will not be made. Ticket "+t.ID+" is cancelled.", false), t), nil
+}
+
+// resumeTicket reads one of the caller's tickets, in order to wait for it or to collect its outcome.
+func (m *mcpEndpoint) resumeTicket(ctx context.Context, x *exchange, id string) (*heldCall, error) {
+	ctx, cancel := context.WithTimeout(ctx, m.timeout)
+	defer cancel()
+	ref, err := m.findTicket(ctx, x, id)
+	if err != nil {
+		return nil, err
+	}
+	t, err := m.tickets.Ticket(ctx, ref)
+	if err != nil {
+		return nil, fmt.Errorf("read ticket %s: %w", id, err)
+	}
+	upstream, _ := x.config.Upstream(t.Call.Upstream) // a ticket outlives its upstream
+	return m.resume(t, upstream)
+}
+
+// changeTicket applies an operation to one of the caller's tickets.
+func (m *mcpEndpoint) changeTicket(ctx context.Context, x *exchange, id string, change db.Decide) (approvals.Ticket, error) {
+	ctx, cancel := context.WithTimeout(ctx, m.timeout)
+	defer cancel()
+	ref, err := m.findTicket(ctx, x, id)
+	if err != nil {
+		return approvals.Ticket{}, err
+	}
+	return m.tickets.Advance(ctx, ref, change)
+}
