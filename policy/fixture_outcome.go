@@ -65,6 +65,9 @@ func (c *Config) checkCaseUpstream(o *fixtures.Outcome, one Case) {
 		o.ReportUnknown("call.upstream", one.Call.Upstream, phrase.SortedKeys(c.upstreams), one.Line)
 		return
 	}
+	if upstream.Protocol == ProtocolMCP {
+		return // a tool call has no headers of the caller's
+	}
 	for _, h := range one.Call.Headers {
 		if h.Name != "Content-Type" && !upstream.Allowlist().Accepts(h.Name) {
 			o.Invalid = append(o.Invalid, Difference{

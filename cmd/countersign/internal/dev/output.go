@@ -69,9 +69,9 @@ curl -s %[1]s/v1/tickets/<id>/answers -H 'Authorization: Bearer %[2]s' -H 'Conte
 # dev decides on the first stage of (c) without Slack; copy digest from the ticket
 curl -s %[1]s/v1/tickets/<id>/decisions -H 'Authorization: Bearer %[3]s' -H 'Content-Type: application/json' \
   -d '{"verdict":"approve","digest":"<digest>"}'
-
-Ctrl-C stops. Events:
 `, a.API, p.secrets.APIKey, p.secrets.PersonKey)
+	p.announceMCP(w)
+	_, _ = fmt.Fprint(w, "\nCtrl-C stops. Events:\n")
 }
 
 // backupNotice says where the user's edits to the demo policy went, if there were any.

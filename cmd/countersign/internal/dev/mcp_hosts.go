@@ -1,0 +1,37 @@
+package dev
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+)
+
+// announceMCP prints the configuration that connects common MCP hosts to the demo.
+func (p *demo) announceMCP(w io.Writer) {
+	program, err := os.Executable()
+	if err != nil {
+		program = "countersign"
+	}
+	command, _ := json.Marshal(program) // a string always marshals
+	_, _ = fmt.Fprintf(w, `
+Connect an AI agent, and ask it to refund charge ch_1:
+
+# Claude Code
+claude mcp add --transport http countersign %[1]s/mcp --header 'Authorization: Bearer %[2]s'
+
+# Cursor: .cursor/mcp.json
+{"mcpServers": {"countersign": {"url": "%[1]s/mcp", "headers": {"Authorization": "Bearer %[2]s"}}}}
+
+# VS Code: .vscode/mcp.json
+{"servers": {"countersign": {"type": "http", "url": "%[1]s/mcp", "headers": {"Authorization": "Bearer %[2]s"}}}}
+
+# Codex: ~/.codex/config.toml
+[mcp_servers.countersign]
+url = "%[1]s/mcp"
+http_headers = {Authorization = "Bearer %[2]s"}
+
+# Claude Desktop (claude_desktop_config.json), and other hosts that only start programs
+{"mcpServers": {"countersign": {"command": %[3]s, "args": ["mcp", "--server", "%[1]s"], "env": {"COUNTERSIGN_KEY": "%[2]s"}}}}
+`, p.addresses.API, p.secrets.APIKey, command)
+}
