@@ -31,12 +31,21 @@ type toolCall struct {
 }
 
 // sourceAt returns the tools served at /mcp/<name>, or at /mcp if name is "".
-func (o operations) sourceAt(_ *exchange, name string) (toolSource, error) {
-	if name != "" {
+func (o operations) sourceAt(x *exchange, name string) (toolSource, error) {
+	if name == "" {
+		return httpTools{o}, nil
+	}
+	upstream, _ := x.config.Upstream(name)
+	if upstream.Protocol != policy.ProtocolMCP || !x.config.MayUse(x.caller, name) || o.listTools == nil {
 		return nil, fail(codeNotFound, "this caller has no MCP server of that name; HTTP upstreams are at /mcp")
 	}
-	return httpTools{o}, nil
+	return o.sourceOf(upstream), nil
 }
 
 // sourceOf returns the source that can read an upstream's responses.
-func (o operations) sourceOf(policy.Upstream) toolSource { return httpTools{o} }
+func (o operations) sourceOf(upstream policy.Upstream) toolSource {
+	if upstream.Protocol == policy.ProtocolMCP {
+		return serverTools{list: o.listTools, upstream: upstream}
+	}
+	return httpTools{o}
+}

@@ -1,0 +1,135 @@
+package api
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
+	"github.com/modelcontextprotocol/go-sdk/mcp"
+
+	"countersign/approvals"
+	"countersign/internal/toolcall"
+	"countersign/policy"
+)
+
+// serverTools is the toolSource of an upstream with protocol mcp.
+type serverTools struct {
+	list     toolcall.Lister
+	upstream policy.Upstream
+}
+
+// tools passes on the server's list, without the tools that the rules always deny to this caller.
+func (s serverTools) tools(ctx context.Context, x *exchange) ([]*mcp.Tool, error) {
+	if !x.apiKey.MayCall(s.upstream.Name, toolcall.Method) {
+		return nil, nil
+	}
+	listed, err := s.fetch(ctx, x, "")
+	if err != nil {
+		return nil, err
+	}
+	var out []*mcp.Tool
+	for _, t := range listed {
+		if tool, ok := decodeTool(t.Definition); ok && !x.config.AlwaysDenies(x.caller, s.upstream.Name, t.Name) {
+			out = append(out, tool)
+		}
+	}
+	return out, nil
+}
+
+func (s serverTools) fetch(ctx context.Context, x *exchange, want string) ([]toolcall.Tool, error) {
+	listed, err := s.list(ctx, s.upstream.Name, x.caller.Name, want)
+	if err == nil {
+		return listed, nil
+	}
+	text := fmt.Sprintf("The tools of the MCP server %s cannot be listed: %v. Try again later.", s.upstream.Name, err)
+	if want != "" {
+		text = "This request sent nothing and opened no ticket. " + text
+	}
+	return nil, &jsonrpc.Error{Code: jsonrpc.CodeInternalError, Message: text}
+}
+
+// decodeTool keeps the schemas as the server wrote them. It returns false for a definition that clients would reject.
+func decodeTool(definition json.RawMessage) (*mcp.Tool, bool) {
+	var tool mcp.Tool
+	var schemas struct{ InputSchema, OutputSchema json.RawMessage }
+	if json.Unmarshal(definition, &tool) != nil || json.Unmarshal(definition, &schemas) != nil || tool.InputSchema == nil {
+		return nil, false
+	}
+	if tool.InputSchema = schemas.InputSchema; tool.OutputSchema != nil {
+		tool.OutputSchema = schemas.OutputSchema
+	}
+	return &tool, true
+}
+
+// call binds the arguments to the tool's current definition. A tool that is always denied gets its denied ticket.
+func (s serverTools) call(ctx context.Context, x *exchange, name string, arguments json.RawMessage) (toolCall, error) {
+	body, err := canonicalJSON(arguments)
+	if err != nil {
+		return toolCall{}, err
+	}
+	if !toolcall.ValidName(name) {
+		return toolCall{}, unknownTool(name)
+	}
+	listed, err := s.fetch(ctx, x, name)
+	if err != nil {
+		return toolCall{}, err
+	}
+	tool, found := toolcall.Find(listed, name)
+	if !found {
+		return toolCall{}, unknownTool(name)
+	}
+	return toolCall{upstream: s.upstream, call: toolcall.New(s.upstream.Name, name, tool.Digest, body)}, nil
+}
+
+// result passes on the tool's result. Anything else that the server sent becomes an error result.
+func (serverTools) result(_ policy.Upstream, t approvals.Ticket, r approvals.Result, offset int) *mcp.CallToolResult {
+	var sent mcp.CallToolResult
+	var other struct {
+		Error      json.RawMessage
+		ResultType string
+	}
+	var why string
+	switch {
+	case r.Status >= http.StatusMultipleChoices:
+		why = fmt.Sprintf("The call was sent and failed: the MCP server responded with status %d.", r.Status)
+	case r.Truncated:
+		why = fmt.Sprintf("The call WAS made, so do not repeat it. Its ticket is %s. Only the first %d bytes of its result were kept.", t.State, len(r.Body))
+	case json.Unmarshal(r.Body, &other) == nil && other.Error != nil:
+		why = "The call was sent and failed: the MCP server responded with an error."
+	case other.ResultType != "" && other.ResultType != "complete":
+		why = "The call was sent and did not finish: the tool needs more input or runs as a task, which Countersign does not pass on. Do not retry."
+	case json.Unmarshal(r.Body, &sent) != nil:
+		why = "The call WAS made, so do not repeat it. Its result is not a valid tool result."
+	default:
+		return cutText(t.ID, &sent, offset)
+	}
+	out := textResult(why, true)
+	out.Content = append(out.Content, excerpt(t.ID, r.Body, offset)...)
+	return out
+}
+
+// cutText replaces text that is too long with an excerpt. Other content comes whole, with the first excerpt.
+func cutText(ticketID string, sent *mcp.CallToolResult, offset int) *mcp.CallToolResult {
+	delete(sent.Meta, mcp.MetaKeyServerInfo)
+	out := &mcp.CallToolResult{Meta: sent.Meta, Content: append([]mcp.Content{}, sent.Content...), StructuredContent: sent.StructuredContent, IsError: sent.IsError}
+	var texts []string
+	var others []mcp.Content
+	for _, c := range sent.Content {
+		if text, ok := c.(*mcp.TextContent); ok {
+			texts = append(texts, text.Text)
+		} else {
+			others = append(others, c)
+		}
+	}
+	text := strings.Join(texts, "\n")
+	if offset > 0 {
+		return &mcp.CallToolResult{Content: excerpt(ticketID, []byte(text), offset), IsError: sent.IsError}
+	}
+	if len(text) > maxToolText {
+		out.Content = append(excerpt(ticketID, []byte(text), 0), others...)
+	}
+	return out
+}
