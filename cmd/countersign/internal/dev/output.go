@@ -37,7 +37,7 @@ Countersign is running.
   demo upstream        %s        calls it got: %s/calls
   demo receiver        %s        callbacks it got: %s/received
   demo policy          %s
-                       edits apply within seconds; the next start overwrites the file%s
+                       edits apply within seconds, and are kept for the next start%s
   database             %s
   API key              %s        (caller demo-bot, owned by ana)
   personal key         %s        (lets dev decide over the API)
