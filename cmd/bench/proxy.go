@@ -75,7 +75,7 @@ func (b *bench) proxying(ctx context.Context) error {
 			return fmt.Errorf("%s: %w", row.name, err)
 		}
 	}
-	return nil
+	return b.measureToolCalls(ctx)
 }
 
 func (b *bench) measureProxyBaseline(ctx context.Context) (proxyBaseline, error) {

@@ -24,6 +24,8 @@ type world struct {
 	keyset, eventKey, checkpointKey string
 	// extraRules are appended to the rules. Only the step that needs them sets them, because the release may not load them.
 	extraRules string
+	// withTools adds the upstreams of toolUpstreams, which the release cannot load either.
+	withTools bool
 
 	mu       sync.Mutex
 	arrived  map[string]time.Time // ticket → first byte at the upstream
@@ -93,6 +95,10 @@ func newWorld(ctx context.Context) (*world, error) {
 }
 
 func (w *world) serveUpstream(rw http.ResponseWriter, r *http.Request) {
+	if r.URL.Path == "/mcp" {
+		serveMCP(rw, r)
+		return
+	}
 	id, now := r.Header.Get("Idempotency-Key"), time.Now()
 	rw.Header().Set("Content-Type", "application/json")
 	_, _ = rw.Write([]byte(`{"ok":true}`))
@@ -186,6 +192,10 @@ func (w *world) configuration(listen, keyHash string) (yaml string, env []string
 		everybody = append(everybody, fmt.Sprintf(`{name: %s, slack: %s, key_sha256: %s}`, p.name, p.slack, p.hash))
 		names = append(names, p.name)
 	}
+	allowed, upstreams := "billing", ""
+	if w.withTools {
+		allowed, upstreams = "billing, tools, raw", w.toolUpstreams()
+	}
 	return fmt.Sprintf(`
 server: {listen: "%s", public_url: "http://%s", drain: 10s}
 encryption: {keyset: env:BENCH_KEYSET}
@@ -193,8 +203,8 @@ audit: {event_key: env:BENCH_EVENT_KEY, checkpoint_key: env:BENCH_CHECKPOINT_KEY
 slack: {bot_token: env:BENCH_TOKEN, signing_secrets: [env:BENCH_SIGNING], api_url: "%s/api/", team_ids: [%s], app_id: %s, channel: C0BENCH}
 people: [%s]
 groups: [{name: security, members: [%s]}]
-callers: [{name: bench, key_sha256: env:BENCH_KEY, limits: {waiting: 20000, open: 1000000}, upstreams: [billing], callbacks: {verification: waived, origins: [{origin: "%s", concurrency: 64}], secret: env:BENCH_CALLBACK}}]
-upstreams: [{name: billing, base_url: "%s/v1", timeout: 10s}]
+callers: [{name: bench, key_sha256: env:BENCH_KEY, limits: {waiting: 20000, open: 1000000}, upstreams: [%s], callbacks: {verification: waived, origins: [{origin: "%s", concurrency: 64}], secret: env:BENCH_CALLBACK}}]
+upstreams: [{name: billing, base_url: "%s/v1", timeout: 10s}%s]
 egress: {callbacks: {allow_loopback: true, allow_http: true}}
 rules:
   - name: two
@@ -207,5 +217,5 @@ rules:
     match: {upstream: billing, methods: [POST]}
     expires_in: 2s
     stages: [{name: security, need: [{from: [security], approvals: 2}]}]
-`, listen, listen, w.slack, team, app, strings.Join(everybody, ", "), strings.Join(names, ", "), w.receiver, w.upstream) + w.extraRules, env
+`, listen, listen, w.slack, team, app, strings.Join(everybody, ", "), strings.Join(names, ", "), allowed, w.receiver, w.upstream, upstreams) + w.extraRules, env
 }
