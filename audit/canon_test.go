@@ -84,7 +84,25 @@ func events() map[string]approvals.Event {
 	signed := *created
 	signed.Plan.Stages = []approvals.Stage{{Name: "vault", Denials: 1, Assurance: approvals.AssurancePasskey}}
 	signed.Plan.BreakGlass = &approvals.BreakGlass{From: []string{"chen"}, Assurance: approvals.AssurancePasskey}
+	budget := &approvals.Budget{Rule: "small", Sum: "body.amount", Max: "5000", Per: time.Hour, Commitment: "c"}
+	terms := approvals.GrantTerms{Duration: time.Hour, Calls: 5}
+	offered := *created
+	offered.SummaryDigest, offered.Plan.Budget, offered.Plan.OverBudget = "s", budget, budget
+	offered.Plan.Preview = &approvals.PreviewRequest{Path: "/customers/42", NoIfMatch: true}
+	offered.Plan.Grants = &approvals.GrantOffer{MaxDuration: time.Hour, MaxCalls: 50, Same: []string{"body.customer"}, Scope: "scope"}
+	ended := &approvals.GrantEnd{State: approvals.GrantRevoked, By: "ana", Reason: "enough"}
 	return map[string]approvals.Event{
+		"created_with_offers": event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &offered}),
+		"previewed":           event(2, approvals.EventPreviewed, approvals.Pending, approvals.Data{PreviewDigest: "p"}),
+		"granted": event(3, approvals.EventApproved, approvals.Approved, approvals.Data{Grant: &approvals.Grant{
+			ID: ticketID, Same: []string{"body.customer"}, Scope: "scope", Terms: terms, ExpiresAt: at.Add(time.Hour),
+			Approvals: []approvals.Decision{{Person: "ana", Verdict: approvals.Approve, Digest: "d", At: at, Via: "slack", Grant: &terms}},
+			Stages:    created.Plan.Stages, Tiers: []int{0}, Distinct: approvals.DistinctStage, Used: 1, Ended: ended,
+		}}),
+		"grant_used": event(4, approvals.EventGrantUsed, approvals.Succeeded, approvals.Data{
+			GrantUse: &approvals.GrantUse{TicketID: "tkt_01jd3f8k2m4n6p8q0r2s4t6v8y", Number: 1},
+		}),
+		"grant_ended":    event(5, approvals.EventGrantEnded, approvals.Succeeded, approvals.Data{GrantEnd: ended}),
 		"created_signed": event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &signed}),
 		"decided_signed": event(2, approvals.EventDecided, approvals.Pending, approvals.Data{Decision: &approvals.Decision{
 			Person: "ana", Verdict: approvals.Approve, Digest: "d", At: at, Via: "console", Assertion: &approvals.Assertion{
@@ -272,7 +290,7 @@ func fields(v reflect.Value, set map[string]bool) {
 		}
 	case reflect.Struct:
 		for i := range v.NumField() {
-			if f := v.Type().Field(i); f.IsExported() {
+			if f := v.Type().Field(i); f.IsExported() && f.Tag.Get("json") != "-" {
 				name := v.Type().Name() + "." + f.Name
 				set[name] = set[name] || !v.Field(i).IsZero()
 				fields(v.Field(i), set)

@@ -39,7 +39,7 @@ func (policyExplainCmd) Help() string {
   countersign policy explain --config countersign.yaml --caller payroll-bot \
     billing DELETE '/customers/42?hard=true'
 
-For an upstream with protocol: mcp, name the tool and give its arguments as --data:
+For an upstream with protocol: mcp, name the tool and give its arguments as the body:
 
   countersign policy explain --config countersign.yaml --caller agent \
     github tool merge_pull_request --data '{"repo":"api"}'`

@@ -74,6 +74,15 @@ cases:
     call: {caller: demo-bot, upstream: billing, method: POST, path: /coupons, body: {amount: 500, customer: cus_42}}
     expect: {rule: coupon, can_approve: [bo, chen, dev]}
 
+  - name: a rebate needs one of security
+    call: {caller: demo-bot, upstream: billing, method: POST, path: /rebates, body: {amount: 500, customer: cus_42}}
+    expect: {rule: rebate}
+
+  - name: a contact is read before it is changed
+    call: {caller: demo-bot, upstream: billing, method: PATCH, path: /contacts/7, body: {name: Acme Ltd}}
+    preview: {name: Acme}
+    expect: {rule: update-contact, preview: /contacts/7, summary: Update Acme}
+
   - name: a slash at the end is no way round
     call: {caller: demo-bot, upstream: billing, method: DELETE, path: /customers/42/}
     expect: {rule: "", action: deny}
