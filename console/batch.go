@@ -156,6 +156,10 @@ func (v *visit) decideRow(id string, d approvals.Decision, proof string) error {
 	case err != nil:
 		return err
 	}
+	config, unchecked := v.refreshOnCall(t)
+	if unchecked != nil {
+		return unchecked
+	}
 	if row := slack.NewRow(v.view(t)); row.Proof() == proof && t.State.Open() {
 		if d.Rendered, err = v.c.Store.KeepRendering(v.ctx(), id, row.Message().JSON()); err != nil {
 			return err
@@ -163,7 +167,7 @@ func (v *visit) decideRow(id string, d approvals.Decision, proof string) error {
 	}
 	_, err = v.c.Store.Advance(v.ctx(), db.Ref{ID: id}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		view := v.view(t)
-		view.Now = now
+		view.Now, view.Directory = now, config.Directory()
 		return slack.NewRow(view).Decide(v.actor(), d, proof)
 	})
 	return err

@@ -3,6 +3,7 @@ package console_test
 import (
 	"context"
 	"errors"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -25,7 +26,9 @@ func TestDecisionChecksWhoIsOnCall(t *testing.T) {
 			return nil, errors.New("status 500")
 		}
 	})
-	h.reload(t, strings.Replace(configuration, "members: [ana, bo, chen]}", "pagerduty: {schedule: P1}}\npagerduty: {token: env:T}", 1))
+	h.reload(t, strings.NewReplacer(
+		"members: [ana, bo, chen]}", "pagerduty: {schedule: P1}}\npagerduty: {token: env:T}", "confirm: code", "batch: true",
+	).Replace(configuration))
 	onCall := func(emails ...string) *policy.Config {
 		return h.policy().With(policy.Facts{Groups: map[string]policy.SlackGroup{"pagerduty:P1": {ID: "pagerduty:P1", Members: emails}}})
 	}
@@ -33,14 +36,22 @@ func TestDecisionChecksWhoIsOnCall(t *testing.T) {
 	h.mu.Lock()
 	h.config = cached
 	h.mu.Unlock()
+	h.submit(t, "/transfers", "") // a second call, so that the inbox lists a batch
 	id, bo := h.submit(t, "/transfers", "").ID, h.as(t, "bo")
 	deny := func() string {
 		return bo.post("/console/t/"+id+"/decide", with(bo.form(id), "verdict", "deny", "comment", "not needed")).body
 	}
 
+	row := regexp.MustCompile(`name="row" id="[^"]+" value="([^"]+)"`).FindStringSubmatch(bo.get("/console/").body)
+	require.NotNil(t, row, "the inbox lists the call")
+	denySelected := func() string {
+		return bo.post("/console/", with(bo.form(id), "verdict", "deny", "comment", "not needed", "row", row[1])).body
+	}
+	require.Contains(t, denySelected(), "PagerDuty did not say who is on call")
 	require.Contains(t, deny(), "PagerDuty did not say who is on call")
 	fresh.Store(onCall("chen@example.com"))
 	require.Contains(t, deny(), "bo@example.com is not on call")
+	require.Contains(t, denySelected(), "you are not an approver")
 	require.Empty(t, h.ticket(t, id).Decisions)
 	fresh.Store(cached)
 	deny()

@@ -11,15 +11,13 @@ import (
 
 // withAdvice appends why the user is not an approver, and who can change that, to the text of such a refusal.
 func (p *interaction) withAdvice(text string, refused *approvals.Error) string {
-	if refused.Code != approvals.CodeNotApprover || p.refusal != nil || p.ticket.ID == "" {
+	switch {
+	case refused.Code != approvals.CodeNotApprover || p.ticket.ID == "":
 		return text
+	case p.refusal != nil:
+		return strings.TrimSpace(text + " " + p.advice)
 	}
 	return strings.TrimSpace(text + " " + refusal.Advice(p.config, p.ticket, p.actor.Name, p.action() == slack.ActionBreakGlass))
-}
-
-// unlistedText is the refusal for a member of the workspace who is not a person in Countersign.
-func unlistedText(config *policy.Config, account string) string {
-	return slack.Refusal(approvals.CodeNotApprover, "") + " " + refusal.Unlisted(config, account)
 }
 
 // accountAdvice says who can help a user whose Slack account may not act. It names no one, because the user may be an

@@ -117,6 +117,9 @@ func (p *interaction) checkReason(tickets []approvals.Ticket) error {
 
 // decideRow stores the row that the user saw, and applies their verdict to its ticket.
 func (d *Desk) decideRow(ctx context.Context, p *interaction, t approvals.Ticket, proof string) (err error) {
+	if err := d.refreshOnCall(ctx, p, t); err != nil {
+		return err
+	}
 	decision := p.decision(batchVerdicts[p.action()], strings.TrimSpace(p.Typed()))
 	decision.Rendered = ""
 	if row := slack.NewRow(d.view(p, t)); row.Proof() == proof && t.State.Open() {

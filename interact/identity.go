@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/internal/refusal"
 	"countersign/policy"
 	"countersign/slack"
 )
@@ -23,6 +24,8 @@ type identity struct {
 	// [slack.Refusal] provides one.
 	refusal  *approvals.Error
 	userText string
+	// advice follows the text of a refusal that has no userText.
+	advice string
 }
 
 // lateLookupTimeout bounds the user lookup after Slack has been acknowledged.
@@ -61,12 +64,14 @@ func (w *identity) identify(user slack.User) {
 		return
 	}
 	if !workspaceMatches(w.config.Slack, user.TeamID, facts) {
-		w.refuse("the user's workspace is not configured", slack.Refusal(approvals.CodeNotApprover, "")+" Your workspace is not configured."+accountAdvice(facts))
+		w.refuse("the user's workspace is not configured", "")
+		w.advice = "Your workspace is not configured." + accountAdvice(facts)
 		return
 	}
 	person, known := w.dir.BySlack(user.ID)
 	if !known {
-		w.refuse("the Slack account is not linked to a person in Countersign", unlistedText(w.config, user.ID))
+		w.refuse("the Slack account is not linked to a person in Countersign", "")
+		w.advice = refusal.Unlisted(w.config, user.ID)
 		return
 	}
 	w.actor.Kind, w.actor.Name = approvals.ActorPerson, person.Name
