@@ -165,6 +165,8 @@ type Stage struct {
 	Fallback string `json:"fallback,omitempty"`
 	// Direct sends each approver their own card, in addition to any channel.
 	Direct bool `json:"direct,omitempty"`
+	// Email also mails each approver.
+	Email bool `json:"email,omitempty"`
 	// Comment says which verdicts need a comment.
 	Comment CommentRule `json:"comment,omitempty"`
 	// RemindBackoff multiplies the reminder interval after each reminder; 0 and 1 keep it constant. RemindMax caps the

@@ -21,7 +21,7 @@ const (
 	kindReencrypt  = "reencrypt"
 )
 
-var kinds = []string{kindNotify, kindUpdateCard, kindRemind, kindEscalate, kindExpire, kindRelease, kindPreview, kindExecute, kindDeliver, kindReencrypt}
+var kinds = []string{kindNotify, kindUpdateCard, kindRemind, kindEscalate, kindExpire, kindRelease, kindPreview, kindExecute, kindDeliver, kindReencrypt, kindMail}
 
 // NotifyArgs is the job that announces an event to people.
 type NotifyArgs struct {

@@ -61,6 +61,7 @@ func (r *Runner) riverConfig() *river.Config {
 			kindPreview:    {MaxWorkers: previewWorkers},
 			kindExecute:    {MaxWorkers: r.cfg.Executions},
 			kindDeliver:    {MaxWorkers: deliverWorkers},
+			kindMail:       {MaxWorkers: mailWorkers},
 			kindReencrypt:  {MaxWorkers: 1},
 		},
 	}
@@ -69,7 +70,7 @@ func (r *Runner) riverConfig() *river.Config {
 // workers registers a function for each job kind. A new kind also needs its arguments in args.go,
 // a case in jobFor and a queue in riverConfig.
 func (r *Runner) workers() *river.Workers {
-	notifier := newNotifyWorker(r.cfg.Notifier)
+	notifier := newNotifyWorker(mailingNotifier{r})
 	timers := timerWorker{store: r.cfg.Store, policy: r.cfg.Policy}
 	keys := reencryptWorker{store: r.cfg.Store, settled: r.cfg.KeysSettled, id: r.id, now: r.cfg.Now, log: r.log}
 	w := river.NewWorkers()
@@ -77,6 +78,7 @@ func (r *Runner) workers() *river.Workers {
 	river.AddWorker(w, work(r, notifier.notifyAll))
 	river.AddWorker(w, work(r, notifier.updateCard))
 	river.AddWorker(w, work(r, notifier.updateCards))
+	river.AddWorker(w, work(r, r.mail))
 	river.AddWorker(w, work(r, timers.remind))
 	river.AddWorker(w, work(r, timers.escalate))
 	river.AddWorker(w, work(r, timers.expire))

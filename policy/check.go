@@ -23,6 +23,7 @@ func (d *decoder) check() {
 	d.checkHosts()
 	d.checkCallers()
 	d.checkRules()
+	d.checkMail()
 	d.checkQuorums()
 	d.checkReach()
 }
@@ -316,7 +317,7 @@ func (d *decoder) reachable() map[string]bool {
 // checkDirect reports a stage that has no channel and no approver who can get a direct message.
 func (d *decoder) checkDirect(s stageDraft, approvers *phrase.NameSet, told map[string]bool) {
 	slack := d.draft.slack
-	if !slack.present || slack.channel.At.Src != nil || s.channel.At.Src != nil || s.fallback.Text != "" || slack.fallback.Text != "" {
+	if !slack.present || s.email || slack.channel.At.Src != nil || s.channel.At.Src != nil || s.fallback.Text != "" || slack.fallback.Text != "" {
 		return
 	}
 	for _, set := range s.need {

@@ -34,7 +34,9 @@ type Config struct {
 	Audit      Audit
 	Signing    Signing
 	Operations Operations
-	PagerDuty  PagerDuty
+	// SMTP is zero when the file has no such section.
+	SMTP      SMTP `json:",omitzero"`
+	PagerDuty PagerDuty
 
 	warnings    Problems
 	base        *Config         // the configuration before With; nil if this is it

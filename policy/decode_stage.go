@@ -90,6 +90,7 @@ func (d *decoder) notify(s *stageDraft) yamlfile.Field {
 			"channel":  d.channel(&s.channel),
 			"fallback": d.channel(&s.fallback),
 			"direct":   d.Boolean(&s.direct),
+			"email":    d.Boolean(&s.email),
 		})
 	}
 }
@@ -163,7 +164,7 @@ func (d *decoder) checkTiers(s stageDraft, expires time.Duration) {
 func (s stageDraft) stage() approvals.Stage {
 	out := approvals.Stage{
 		Name: s.name.Text, Need: sets(s.need), Denials: s.denials, Channel: s.channel.Text, Comment: s.comment,
-		Fallback: s.fallback.Text, Direct: s.direct, RemindEvery: s.remind.every, RemindMax: s.remind.most,
+		Fallback: s.fallback.Text, Direct: s.direct, Email: s.email, RemindEvery: s.remind.every, RemindMax: s.remind.most,
 	}
 	if s.remind.backoff > 1 {
 		out.RemindBackoff = s.remind.backoff

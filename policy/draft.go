@@ -21,6 +21,7 @@ type draft struct {
 	publicURL yamlfile.Word
 	database  Database
 	slack     slackDraft
+	smtp      SMTP
 	egress    Egress
 	callers   []callerDraft
 	people    []personDraft
@@ -149,6 +150,7 @@ type stageDraft struct {
 	channel  yamlfile.Word
 	fallback yamlfile.Word
 	direct   bool
+	email    bool
 }
 
 type remindDraft struct {
@@ -203,6 +205,7 @@ func (d *decoder) top(n ast.Node) {
 		"signing":    d.once("signing", d.signing),
 		"slack":      d.once("slack", d.slack),
 		"pagerduty":  d.once("pagerduty", d.pagerDuty),
+		"smtp":       d.once("smtp", d.smtp),
 		"egress":     d.once("egress", d.egress),
 		"callers":    d.List("callers", d.caller),
 		"people":     d.List("people", d.person),

@@ -190,7 +190,7 @@ func (d *decoder) finish(order map[string]int) (*Config, error) {
 func (d *decoder) build() *Config {
 	draft := &d.draft
 	c := &Config{
-		Server: draft.serverWithDrain(), Database: draft.database, Slack: draft.slack.Slack, Egress: draft.egress, PagerDuty: draft.pagerDuty,
+		Server: draft.serverWithDrain(), Database: draft.database, Slack: draft.slack.Slack, SMTP: draft.smtp, Egress: draft.egress, PagerDuty: draft.pagerDuty,
 		directory: d.directory(), rules: newRuleIndex(draft.rules),
 		Operators: yamlfile.Texts(draft.operators), Auditors: yamlfile.Texts(draft.auditors),
 		Encryption: draft.encryption, Audit: draft.audit, Operations: draft.operations, Signing: draft.signing, hours: d.groupHours(),

@@ -74,7 +74,7 @@ var harmless = map[string][]string{
 	"it is a word for people":                                                   {"Rule.Name", "Rule.Reason", "Rule.Stages.Name"},
 	"it says how, where and when people are asked, and they have answered": {
 		"Rule.Confirm", "Rule.BreakGlass.Announce", "Rule.Stages.Channel", "Rule.Stages.Fallback", "Rule.Stages.Direct", "Rule.Stages.RemindEvery",
-		"Rule.Stages.RemindBackoff", "Rule.Stages.RemindMax", "Rule.Stages.Hours[]", "Rule.Stages.Hours.From", "Rule.Stages.Hours.To",
+		"Rule.Stages.Email", "Rule.Stages.RemindBackoff", "Rule.Stages.RemindMax", "Rule.Stages.Hours[]", "Rule.Stages.Hours.From", "Rule.Stages.Hours.To",
 	},
 	"only an allow rule has a budget; TestBudgetIsRecheckedBeforeTheSend covers that": {
 		"Rule.Budget", "Rule.Budget.Sum", "Rule.Budget.Max", "Rule.Budget.Per",

@@ -35,6 +35,15 @@ operations:
 signing:
   keys: [env:COUNTERSIGN_SIGNING_KEY]         # newest first, while one is rotated
 
+smtp:
+  address: smtp.example.com:587
+  from: "Countersign <countersign@example.com>"
+  tls: starttls
+  ca: env:PRIVATE_CA
+  username: countersign
+  password: env:HOOKS_TOKEN
+  fallback_after: 5m
+
 slack:
   bot_token: env:SLACK_BOT_TOKEN
   signing_secrets: [env:SLACK_SIGNING_SECRET]
@@ -324,7 +333,7 @@ rules:
         escalate:
           - {after: 2h, to: [fay, dee], mode: add}
           - {after: 1d, to: [oncall], mode: replace, off_hours: true}
-        notify: {channel: "#billing-approvals", fallback: "#approvals", direct: true}
+        notify: {channel: "#billing-approvals", fallback: "#approvals", direct: true, email: true}
       - name: security
         need:
           - {from: [security], approvals: 2}

@@ -95,7 +95,7 @@ const (
 )
 
 // JobQueues are the job queues that [Store.Vitals] reports. Each job kind has its own queue.
-var JobQueues = []string{"notify", "update_card", "remind", "escalate", "expire", "release", "execute", "deliver", "reencrypt"}
+var JobQueues = []string{"notify", "update_card", "remind", "escalate", "expire", "release", "execute", "deliver", "reencrypt", "mail"}
 
 // Vitals reads the health of the installation, for operators and alerts. It takes several milliseconds, so keep it off
 // the request path.

@@ -11,7 +11,7 @@ type doctorCmd struct {
 	policyFlags
 	strictFlag
 	DatabaseURL string   `help:"Postgres to check, with the service's login (or $DATABASE_URL, or database.url in the configuration)." placeholder:"URL"`
-	Only        []string `help:"Check only this area: configuration, database, slack, pagerduty, logins or upstreams. May be repeated." placeholder:"AREA" enum:"configuration,database,slack,pagerduty,logins,upstreams"`
+	Only        []string `help:"Check only this area: configuration, database, slack, smtp, pagerduty, logins or upstreams. May be repeated." placeholder:"AREA" enum:"configuration,database,slack,smtp,pagerduty,logins,upstreams"`
 	Deep        bool     `help:"Also check every invariant on every ticket."`
 	Since       string   `help:"With --deep, check only tickets created since: a time, a date, or an age (12h, 7d)." placeholder:"TIME"`
 	JSON        bool     `help:"Print one JSON object per line."`

@@ -151,7 +151,7 @@ func checkDatabaseURLs(env environment, config *policy.Config) error {
 func printSummary(w io.Writer, name string, config *policy.Config) error {
 	text := fmt.Sprintf("%s is valid: rules %d, callers %d, upstreams %d, people %d\n",
 		name, len(config.Rules), len(config.Callers), len(config.Upstreams), len(config.People))
-	if !config.Slack.Configured() {
+	if !config.Slack.Configured() && !config.SMTP.Configured() {
 		text += "it has no slack section: " + service.NoSlackEffect + "\n"
 	}
 	_, err := io.WriteString(w, text)

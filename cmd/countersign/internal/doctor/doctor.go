@@ -62,6 +62,7 @@ func Run(ctx context.Context, o Options) error {
 		{"database", func(ctx context.Context) { d.checkDatabase(ctx, o.databaseURL(config)) }},
 		{"slack", d.checkSlack},
 		{"pagerduty", d.checkPagerDuty},
+		{"smtp", d.checkSMTP},
 		{"logins", d.checkLogins},
 		{"upstreams", d.checkUpstreams},
 	} {

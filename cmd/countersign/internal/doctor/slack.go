@@ -18,7 +18,11 @@ import (
 // checkSlack checks the token, channels, user groups and people that the configuration names.
 func (d *doctor) checkSlack(ctx context.Context) {
 	if !d.config.Slack.Configured() {
-		d.warn("there is no slack section", service.NoSlackEffect)
+		if d.config.SMTP.Configured() {
+			d.ok("there is no slack section; approvers are notified by e-mail")
+		} else {
+			d.warn("there is no slack section", service.NoSlackEffect)
+		}
 		return
 	}
 	d.checkSlackTransport()

@@ -131,7 +131,7 @@ func New(ctx context.Context, c Config) (_ *Service, err error) {
 			return nil, err
 		}
 		current = s.slack.people.Policy // adds Slack's users and groups
-	} else {
+	} else if !c.Policy.SMTP.Configured() {
 		c.Log.WarnContext(ctx, "no slack section in the configuration: approvers are not notified")
 	}
 	if s.slack == nil && !c.Policy.PagerDuty.Token.IsZero() {

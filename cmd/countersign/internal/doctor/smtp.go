@@ -1,0 +1,44 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"countersign/approvals"
+	"countersign/internal/mailer"
+	"countersign/policy"
+)
+
+// checkSMTP connects to the mail server, and checks that its notices can reach people and lead to a login.
+func (d *doctor) checkSMTP(ctx context.Context) {
+	c := d.config
+	if !c.SMTP.Configured() {
+		return
+	}
+	server := fmt.Sprintf("%s, port %d (tls: %s)", c.SMTP.Host, c.SMTP.Port, c.SMTP.TLS)
+	if err := mailer.Check(ctx, c.SMTP); err != nil {
+		d.fail(server+": "+err.Error(), "no mail can be sent; check smtp.address, tls, ca, username and password")
+	} else {
+		d.ok(server + " accepts the connection")
+	}
+	var missing []string
+	for _, p := range c.People {
+		if p.Email == "" {
+			missing = append(missing, p.Name)
+		}
+	}
+	if len(missing) > 0 {
+		d.warn("these people have no address and get no mail: "+strings.Join(missing, ", "), "set email under people")
+	}
+	if !slices.ContainsFunc(c.Logins(), func(l policy.Login) bool { return l.ClientID != "" }) {
+		d.warn("mails link to the console, but no one can log in there without Slack", "add an identity provider with a client_id under logins")
+	}
+	mailed := slices.ContainsFunc(c.Rules, func(r policy.Rule) bool {
+		return slices.ContainsFunc(r.Stages, func(s approvals.Stage) bool { return s.Email })
+	})
+	if c.Slack.Configured() && c.SMTP.FallbackAfter == 0 && !mailed {
+		d.warn("nothing is mailed", "set smtp.fallback_after, or notify.email on a stage")
+	}
+}

@@ -1,0 +1,47 @@
+// Package mailer decides which events are mailed to approvers, renders the notices and sends them over SMTP.
+package mailer
+
+import (
+	"slices"
+	"time"
+
+	"countersign/approvals"
+	"countersign/policy"
+)
+
+// requestEvents ask the approvers of a stage for the first time, or ask them again.
+var requestEvents = []approvals.EventType{
+	approvals.EventCreated, approvals.EventPreviewed, approvals.EventStageCompleted, approvals.EventReopened, approvals.EventTightened,
+}
+
+// Route says how an event is mailed.
+type Route struct {
+	// Fallback means that the mail is sent only if Slack has not delivered the event by Due.
+	Fallback bool
+	Due      time.Time
+}
+
+// Plan returns how to mail event e of a ticket, or false if it is not mailed or has become obsolete. later holds the
+// ticket's events after e.
+func Plan(c *policy.Config, t approvals.Ticket, e approvals.Event, later []approvals.Event, now time.Time) (Route, bool) {
+	reminder := e.Type == approvals.EventReminded
+	switch {
+	case !c.SMTP.Configured() || !t.State.Open() || t.Stage >= len(t.Plan.Stages) || t.AwaitsPreview():
+		return Route{}, false
+	case !reminder && e.Type != approvals.EventEscalated && !slices.Contains(requestEvents, e.Type):
+		return Route{}, false
+	case reminder && t.State != approvals.Pending:
+		return Route{}, false
+	}
+	var delay time.Duration
+	if c.Slack.Configured() && !t.Plan.Stages[t.Stage].Email {
+		if delay = c.SMTP.FallbackAfter; delay == 0 {
+			return Route{}, false
+		}
+	}
+	// A later reminder replaces this one only once it is due itself. Otherwise frequent reminders would never be mailed.
+	replaced := slices.ContainsFunc(later, func(x approvals.Event) bool {
+		return slices.Contains(requestEvents, x.Type) || (reminder && x.Type == e.Type && !x.At.Add(delay).After(now))
+	})
+	return Route{Fallback: delay > 0, Due: e.At.Add(delay)}, !replaced
+}

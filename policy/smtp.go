@@ -1,0 +1,98 @@
+package policy
+
+import (
+	"net"
+	"net/mail"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/goccy/go-yaml/ast"
+
+	"countersign/policy/internal/yamlfile"
+)
+
+// SMTP configures e-mail notices to approvers.
+type SMTP struct {
+	// Host and Port name the server. Host is "" if there is no smtp section.
+	Host string
+	Port int
+	// From is the sender, with or without a display name.
+	From string
+	// TLS is "starttls", "implicit" or "none". CA holds further certificate authorities to trust, as PEM.
+	TLS string
+	CA  Secret
+	// Username and Password are both set or both zero.
+	Username string
+	Password Secret
+	// FallbackAfter is how long Slack may fail to deliver a notice before it is mailed. Zero: never.
+	FallbackAfter time.Duration
+}
+
+// Configured reports whether there is an smtp section.
+func (s SMTP) Configured() bool { return s.Host != "" }
+
+// The values of smtp.tls.
+const (
+	smtpStartTLS = "starttls"
+	smtpImplicit = "implicit"
+	smtpNoTLS    = "none"
+)
+
+// smtpsPort is the port for implicit TLS (RFC 8314).
+const smtpsPort = 465
+
+func (d *decoder) smtp(n ast.Node) {
+	s := &d.draft.smtp
+	var address, from, mode, user yamlfile.Word
+	var passwordAt yamlfile.Pos
+	d.Object(n, "smtp", yamlfile.Fields{
+		"address":        d.Word(&address),
+		"from":           d.Word(&from),
+		"tls":            d.Choice(&mode, smtpStartTLS, smtpImplicit, smtpNoTLS),
+		"ca":             d.secret(&s.CA, authorities),
+		"username":       d.Word(&user),
+		"password":       d.WithPos(&passwordAt, d.secret(&s.Password, nil)),
+		"fallback_after": d.Duration(&s.FallbackAfter, time.Second, maxExpires),
+	}, "address", "from")
+	host, port, err := net.SplitHostPort(address.Text)
+	number, bad := strconv.ParseUint(port, 10, 16)
+	if address.Text != "" && (err != nil || bad != nil || host == "" || number == 0) {
+		d.Problem(address.At, "write host:port, such as smtp.example.com:587", "address needs a host and a port")
+	}
+	if _, err := mail.ParseAddress(from.Text); from.Text != "" && err != nil {
+		d.Problem(from.At, "write an address, such as countersign@example.com", "from is not an e-mail address")
+	}
+	s.Host, s.Port, s.From, s.Username, s.TLS = host, int(number), from.Text, user.Text, mode.Text
+	if s.TLS == "" {
+		s.TLS = s.defaultTLS()
+	}
+	switch {
+	case (user.Text != "") != (passwordAt.Src != nil):
+		d.Problem(d.At(n), "set both, or neither", "smtp has only one of username and password")
+	case user.Text != "" && s.TLS == smtpNoTLS && !isLoopback(host):
+		d.Problem(mode.At, "use TLS, or remove username and password", "with tls: none, the password would be sent unencrypted")
+	}
+}
+
+func (s SMTP) defaultTLS() string {
+	switch {
+	case s.Port == smtpsPort:
+		return smtpImplicit
+	case isLoopback(s.Host):
+		return smtpNoTLS
+	}
+	return smtpStartTLS
+}
+
+// checkMail reports stages that ask for e-mail when there is no server to send it.
+func (d *decoder) checkMail() {
+	if d.sections["smtp"] {
+		return
+	}
+	for _, r := range d.draft.rules {
+		if i := slices.IndexFunc(r.stages, func(s stageDraft) bool { return s.email }); i >= 0 {
+			d.Problem(r.stages[i].at, "add an smtp section, or remove notify.email", "the stage notifies by e-mail, but there is no mail server")
+		}
+	}
+}
