@@ -3,6 +3,7 @@ package api
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"io"
@@ -73,7 +74,7 @@ func (m *mcpEndpoint) serve(c echo.Context) error {
 		return err
 	}
 	if r.Method != http.MethodPost {
-		return fail(codeMethodNotAllowed, "this endpoint has no sessions; send each message as a POST").with("Allow", http.MethodPost)
+		return fail(codeMethodNotAllowed, "this endpoint keeps no sessions; send each message as a POST").with("Allow", http.MethodPost)
 	}
 	body, err := readBody(r)
 	if err != nil {
@@ -114,11 +115,13 @@ func (m *mcpEndpoint) dispatch(c echo.Context, x *exchange, source toolSource, m
 	r := c.Request()
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	switch message.Method {
-	case methodCallTool:
-		defer m.running.add(requestName{x.caller.Name, string(message.ID)}, cancel)()
-	case "notifications/cancelled":
-		m.running.cancel(requestName{x.caller.Name, string(message.Params.RequestID)})
+	switch client := r.Header.Get(sessionHeader); {
+	case message.Method == "initialize":
+		c.Response().Header().Set(sessionHeader, rand.Text())
+	case client != "" && message.Method == methodCallTool:
+		defer m.running.add(requestName{x.caller.Name, client, string(message.ID)}, cancel)()
+	case client != "" && message.Method == "notifications/cancelled":
+		m.running.cancel(requestName{x.caller.Name, client, string(message.Params.RequestID)})
 	}
 	handler := m.plain
 	if message.Params.Meta.ProgressToken != nil {

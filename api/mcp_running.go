@@ -6,14 +6,17 @@ import (
 	"sync"
 )
 
-// requestName identifies a tool call by its caller and its JSON-RPC id.
-type requestName struct{ caller, id string }
+// sessionHeader tells the clients of one caller apart, because each numbers its requests from the start. Its value is
+// random and is stored nowhere, so every replica accepts it.
+const sessionHeader = "Mcp-Session-Id"
+
+// requestName identifies a tool call by its caller, its sessionHeader and its JSON-RPC id.
+type requestName struct{ caller, client, id string }
 
 // runningCalls tracks the tool calls that this process is serving.
 //
 // Before the revision 2026-07-28, a client that gives up sends notifications/cancelled and may leave the response
 // open. The hold must end then, or the outcome would count as collected and the client's retry would be a new call.
-// Two clients of one caller can use the same id. Both holds end, which is safe: no ticket is cancelled.
 type runningCalls struct {
 	mu      sync.Mutex
 	cancels map[requestName][]*context.CancelFunc

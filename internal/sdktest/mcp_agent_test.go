@@ -28,13 +28,15 @@ people:
   - {name: bo, key_sha256: env:APPROVER_HASH}
   - {name: chen, key_sha256: SECOND_HASH}
 callers:
-  - {name: bot, key_sha256: env:CALLER_HASH, owners: [ana], upstreams: [billing, crm, plain]}
+  - {name: bot, key_sha256: env:CALLER_HASH, owners: [ana], upstreams: [billing, crm, plain, everything]}
   - {name: other, key_sha256: OTHER_HASH, owners: [ana], upstreams: [crm]}
 upstreams:
   - {name: billing, base_url: "UPSTREAM", mcp: true, hold: 2s, methods: [GET, POST], credentials: {header: Authorization, value: env:UPSTREAM_SECRET}}
   - {name: crm, base_url: "UPSTREAM", mcp: {openapi: "DOCUMENT", operations: [getContact]}}
   - {name: plain, base_url: "UPSTREAM"}
+  - {name: everything, protocol: mcp, base_url: "REFERENCE", hold: 2s, credentials: {header: Authorization, value: env:UPSTREAM_SECRET}}
 rules:
+  - {name: allowed-echo, match: {upstream: everything, tool: echo, when: 'args.message.contains("allowed")'}, action: allow}
   - {name: allowed, match: {when: 'path.contains("allowed")'}, action: allow}
   - {name: forbidden, match: {when: 'path.contains("forbidden")'}, action: deny, reason: agents never do this}
   - {name: ask, match: {}, stages: [{name: peers, need: [{from: [bo, chen], approvals: 2}]}]}
@@ -73,7 +75,7 @@ func (u *countingUpstream) received(text string) int {
 // TestE2EAgents runs scripts/sdks/mcp-agent.js, which has the scenarios, against the real binary.
 func TestE2EAgents(t *testing.T) {
 	t.Parallel()
-	g, upstream := newGate(t), &countingUpstream{}
+	g, upstream, reference := newGate(t), &countingUpstream{}, startReferenceServer(t)
 	api := httptest.NewServer(upstream)
 	t.Cleanup(api.Close)
 	secondKey, secondHash, err := policy.NewPersonKey()
@@ -82,7 +84,8 @@ func TestE2EAgents(t *testing.T) {
 	require.NoError(t, err)
 	document, err := filepath.Abs("../../policy/testdata/crm.openapi.json")
 	require.NoError(t, err)
-	config := strings.NewReplacer("ADDRESS", g.server.Addr, `"UPSTREAM"`, api.URL, "DOCUMENT", document, "SECOND_HASH", secondHash, "OTHER_HASH", otherHash)
+	config := strings.NewReplacer("ADDRESS", g.server.Addr, `"UPSTREAM"`, api.URL, "REFERENCE", reference.url,
+		"DOCUMENT", document, "SECOND_HASH", secondHash, "OTHER_HASH", otherHash)
 	require.NoError(t, os.WriteFile(g.config, []byte(config.Replace(agentConfiguration)), 0o600))
 	if err := g.server.Start(t.Context()); err != nil {
 		log, _ := os.ReadFile(g.server.Log.Name())
@@ -91,7 +94,7 @@ func TestE2EAgents(t *testing.T) {
 
 	control := http.NewServeMux()
 	control.HandleFunc("GET /received/{text}", func(w http.ResponseWriter, r *http.Request) {
-		_, _ = fmt.Fprint(w, upstream.received(r.PathValue("text")))
+		_, _ = fmt.Fprint(w, upstream.received(r.PathValue("text"))+reference.received(r.PathValue("text")))
 	})
 	control.HandleFunc("GET /kill-and-restart", func(http.ResponseWriter, *http.Request) {
 		g.server.Kill()

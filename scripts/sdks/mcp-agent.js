@@ -1,4 +1,4 @@
-// Drives /mcp with the official TypeScript client. TestE2EAgents in internal/sdktest starts the service and runs this.
+// Drives /mcp and /mcp/<name> with the official TypeScript client. TestE2EAgents in internal/sdktest starts the service and runs this.
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -11,7 +11,8 @@ const clientInfo = { name: "test-agent", version: "1" };
 
 // Each target makes a call that contains a name, and gets the name back.
 const http = { title: "HTTP upstream", path: "/mcp", call: (name) => ({ name: "billing_request", arguments: { method: "POST", path: `/${name}`, body: { amount: 5 } } }) };
-const targets = [http];
+const reference = { title: "reference server", path: "/mcp/everything", call: (name) => ({ name: "echo", arguments: { message: name } }) };
+const targets = [http, reference];
 
 let calls = 0;
 const unique = (word) => `${word}-${++calls}-end`;
@@ -52,10 +53,12 @@ async function eventually(check) {
 }
 
 async function assertMadeOnce(result, name) {
-  assert.ok(!result.isError, textOf(result));
+  assertOK(result);
   assert.ok(textOf(result).includes(name), textOf(result));
   assert.equal(await received(name), 1);
 }
+
+const assertOK = (result) => assert.ok(!result.isError, textOf(result));
 
 function assertError(result, pattern) {
   assert.equal(result.isError, true);
@@ -130,7 +133,7 @@ group("held calls", () => {
       const ticket = ticketOf(await client.callTool(call));
       await api(BO, `/${ticket}/questions`, { question: "Which case?" });
       assertError(await wait(client, ticket), /^The call has NOT been made yet\..*Which case\?.*answer_question/s);
-      assert.ok(!(await client.callTool({ name: "answer_question", arguments: { ticket, answer: "Case 991" } })).isError);
+      assertOK(await client.callTool({ name: "answer_question", arguments: { ticket, answer: "Case 991" } }));
       assert.match(JSON.stringify(await api(BO, `/${ticket}/events`)), /Case 991/);
       await approve(ticket);
       await assertMadeOnce(await wait(client, ticket), name);
@@ -145,7 +148,7 @@ group("held calls", () => {
 
     scenario("cancelled", "cancelled", async (client, call, name) => {
       const ticket = ticketOf(await client.callTool(call));
-      assert.ok(!(await client.callTool({ name: "cancel_ticket", arguments: { ticket } })).isError);
+      assertOK(await client.callTool({ name: "cancel_ticket", arguments: { ticket } }));
       assertError(await wait(client, ticket), /^The call was NOT made\. Its ticket was cancelled/);
       assert.equal(await received(name), 0);
     });
