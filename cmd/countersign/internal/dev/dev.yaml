@@ -36,6 +36,7 @@ upstreams:
   - name: billing
     base_url: "{{.Upstream}}/v1"
     credentials: {header: Authorization, value: env:BILLING_TOKEN}
+    mcp: true                             # AI agents get the tool billing_request at /mcp
     timeout: 10s
 
 egress:
