@@ -58,7 +58,7 @@ func (w *world) loadBatch(ctx context.Context, cycle int) error {
 	list := w.openList(ctx, cycle)
 	tickets[last], errs[last] = w.submit(ctx, calls[last], "billing", last)
 	if list != nil {
-		w.approveList(ctx, list, calls)
+		w.awaitDecisions(ctx, w.approveList(ctx, list, calls), tickets)
 	}
 	for i := 0; i < len(calls) && errors.Join(errs...) == nil; i++ {
 		errs[i] = w.vote(ctx, calls[i], tickets[i], w.people[2], "deny", i)
@@ -83,8 +83,9 @@ func (w *world) openList(ctx context.Context, cycle int) (list *emulator.View) {
 	return list
 }
 
-// approveList clears the first checkbox and submits the list. The calls that stay selected count as approved.
-func (w *world) approveList(ctx context.Context, list *emulator.View, calls []*submission) {
+// approveList clears the first checkbox and submits the list. The calls that stay selected count as approved, and
+// their indexes are returned.
+func (w *world) approveList(ctx context.Context, list *emulator.View, calls []*submission) (selected []int) {
 	var titles []string
 	for _, part := range list.Parts {
 		for _, e := range part.Elements {
@@ -93,13 +94,24 @@ func (w *world) approveList(ctx context.Context, list *emulator.View, calls []*s
 			}
 		}
 	}
-	for _, s := range calls {
+	for i, s := range calls {
 		if slices.ContainsFunc(titles, func(title string) bool { return strings.Contains(title, strings.TrimPrefix(s.Path, "/billing")) }) {
 			w.votes(s, "approve")
+			selected = append(selected, i)
 		}
 	}
 	_, _ = w.slack.SubmitView(ctx, batchApprover, list.ID, map[string]map[string]string{"row:0": {slack.ActionSelect: ""}}) // a fault may lose it
 	for _, v := range w.slack.OpenViews(batchApprover) {
 		_, _ = w.slack.CloseView(ctx, batchApprover, v.ID)
+	}
+	return selected
+}
+
+// awaitDecisions gives a submitted list time to be retried after a crash, so that the denials do not overtake it.
+func (w *world) awaitDecisions(ctx context.Context, selected []int, tickets []opened) {
+	ctx, cancel := context.WithTimeout(ctx, 4*patience)
+	defer cancel()
+	for _, i := range selected {
+		_, _ = w.counted(ctx, tickets[i], i) // Slack does not resend a submission that no replica received
 	}
 }
