@@ -93,3 +93,19 @@ func TestEnrollAndPagerDutyMistakes(t *testing.T) {
 		require.ErrorContains(t, err, c[2])
 	}
 }
+
+func TestFixtureNamesEnrolledAndOnCallPeople(t *testing.T) {
+	t.Parallel()
+	c, err := policy.Parse("config.yaml", []byte(enrollingConfig), getenv)
+	require.NoError(t, err)
+	f, err := policy.ParseFixture("f.yaml", []byte(`
+usergroups: {S0SEC: ["slack:U0BO"], P123ABC: [dee]}
+cases:
+  - name: both can approve
+    call: {caller: bot, upstream: billing, method: POST, path: /x}
+    expect: {rule: ask, can_approve: [dee, "slack:U0BO"]}
+`))
+	require.NoError(t, err)
+	got := f.Run(c)[0]
+	require.True(t, got.OK, "%+v", got)
+}

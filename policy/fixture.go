@@ -60,7 +60,7 @@ func LoadFixture(path string) (Fixture, error) {
 // and reports all problems at once.
 func ParseFixture(name string, src []byte) (Fixture, error) {
 	cases, groups, err := fixtures.Parse(name, src, fixtures.Schema{
-		DefaultTime: FixtureTime, Methods: Methods(), UserGroupID: groupPattern, Tiers: decodeTiers, Sets: decodeSets,
+		DefaultTime: FixtureTime, Methods: Methods(), UserGroupID: schedulePattern, Tiers: decodeTiers, Sets: decodeSets,
 		MaxExpires: maxExpires, MaxExecute: maxExecute, MaxApprovals: maxApprovals,
 	})
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 
 const defaultPagerDutyAPI = "https://api.pagerduty.com"
 
+// schedulePattern matches the ID of a schedule. It also matches that of a Slack user group, so fixtures use it for both.
 var schedulePattern = regexp.MustCompile(`^[A-Z0-9]{2,64}$`)
 
 // PagerDuty configures access to PagerDuty's REST API.
