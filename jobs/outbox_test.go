@@ -29,6 +29,7 @@ func oneOfEach(at time.Time) []approvals.Effect {
 		approvals.EscalateAt{TicketID: missing, Stage: 9, Tier: 10, At: at},
 		approvals.ExpireAt{TicketID: missing, At: at},
 		approvals.ReleaseAt{TicketID: missing, At: at},
+		approvals.FetchPreview{TicketID: missing, At: at},
 		approvals.Execute{TicketID: missing, At: at},
 		approvals.Deliver{TicketID: missing, Seq: 1 << 40, At: at},
 	}

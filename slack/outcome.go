@@ -135,7 +135,7 @@ func (v View) answer() string {
 	if v.Ticket.State == approvals.Failed {
 		text += ", which counts as a failure"
 	}
-	return text + "." + v.objectChanged()
+	return text + "."
 }
 
 func (v View) problemCode() string {

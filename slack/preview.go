@@ -136,11 +136,3 @@ func (v View) previewFailure() string {
 	}
 	return ""
 }
-
-// objectChanged explains a 412 to the If-Match that the preview added, or returns "".
-func (v View) objectChanged() string {
-	if t := v.Ticket; t.State != approvals.Failed || t.Result.Status != http.StatusPreconditionFailed || t.AddedIfMatch() == "" {
-		return ""
-	}
-	return " *The object changed* after the approvers saw it. The caller must submit the call again."
-}

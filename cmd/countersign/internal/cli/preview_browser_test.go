@@ -82,6 +82,11 @@ func previewChanges(d demo) {
 	}
 	require.NotRegexp(d.t, previewSecrets, d.be("ana", "/console/t/"+id, desktopSize).Await("main", "/contacts/7"), "ana owns the caller")
 	require.NotRegexp(d.t, previewSecrets, d.look("U02ANA", "home", desktopSize).Await("#log", "Your requests", "/contacts/7"))
+	requester := d.look("U02ANA", "C01BILLING", desktopSize)
+	requester.Press(card, "•••")
+	requester.Press(menu, "View full request")
+	require.NotRegexp(d.t, previewSecrets, requester.Await(modal, "/contacts/7"))
+	requester.Press(modal, "Close")
 
 	tab := d.look("U02BO", "C01BILLING", desktopSize)
 	tab.Press(card, "•••")
@@ -94,7 +99,7 @@ func previewChanges(d demo) {
 	tab.Await(card, "Executed: Update Example Trading Ltd")
 	page := d.be("bo", "/console/t/"+late, desktopSize)
 	page.Press(`//*[@id="act"]`, "Approve")
-	tab.Await(lateCard, "Failed", "412", "The object changed")
+	tab.Await(lateCard, "Failed", "412", "the object changed")
 	tab.Screenshot("preview-changed")
 	require.Contains(d.t, fmt.Sprint(d.ticket(late, "")["error"]), "the object changed after the approvers saw it")
 
