@@ -96,11 +96,14 @@ func (h *hot) loggedInFromSlack(t *testing.T, user string) consoleClient {
 func TestSlackLogin(t *testing.T) { //nolint:tparallel // the subtests share one service and its accounts
 	t.Parallel()
 	team := workspace(t)
-	for _, id := range []string{"U02FAY", "U02NEW"} {
+	for _, id := range []string{"U02FAY", "U02NEW", "U02ENR"} {
 		team.PutUser(emulator.User{ID: id, Name: strings.ToLower(id)})
 		team.UpdateChannel("C01BILLING", func(c *emulator.Channel) { c.Members = append(c.Members, id) })
 	}
-	h := serveWithSlack(t, team, "callers:", "operators: [fay]\nauditors: [fay]\ncallers:")
+	team.PutUserGroup(emulator.UserGroup{ID: "S0CREW", Handle: "crew", Members: []string{"U02ENR"}})
+	h := serveWithSlack(t, team, "groups:", "groups:\n  - {name: crew, slack_usergroup: S0CREW, enroll: true}",
+		"callers:", "operators: [fay]\nauditors: [fay]\ncallers:")
+	team.SetEventsURL(h.base + "/slack/events")
 	conn, err := pgx.Connect(t.Context(), h.database)
 	require.NoError(t, err)
 	defer func() { _ = conn.Close(t.Context()) }()
@@ -174,7 +177,6 @@ func TestSlackLogin(t *testing.T) { //nolint:tparallel // the subtests share one
 	t.Run("SessionEndsWhenTheAccountIsDeactivated", func(t *testing.T) {
 		c := h.loggedInFromSlack(t, "U02CHEN")
 		unused := h.loginToken(t, "U02CHEN")
-		h.slack.SetEventsURL(h.base + "/slack/events")
 		require.True(t, h.slack.UpdateUser("U02CHEN", func(u *emulator.User) { u.Deleted = true }))
 		require.Eventually(t, func() bool {
 			_, page := c.open("/console/", nil)
@@ -186,5 +188,30 @@ func TestSlackLogin(t *testing.T) { //nolint:tparallel // the subtests share one
 
 	t.Run("UnknownAccountGetsNoLink", func(t *testing.T) {
 		require.Empty(t, h.loginToken(t, "U02NEW"))
+	})
+
+	t.Run("EnrolledPersonIsLoggedInWhileInTheGroup", func(t *testing.T) {
+		c := h.loggedInFromSlack(t, "U02ENR")
+		_, page := c.open("/console/you", nil)
+		require.Contains(t, page, "slack:U02ENR")
+		require.True(t, team.UpdateUserGroup("S0CREW", func(g *emulator.UserGroup) { g.Members = []string{"U02BO"} }))
+		require.Eventually(t, func() bool {
+			_, page := c.open("/console/", nil)
+			return strings.Contains(page, "<h1>Log in</h1>")
+		}, startLimit, 20*time.Millisecond)
+	})
+
+	t.Run("SessionOnlyReadsWhileSlackIsDown", func(t *testing.T) {
+		c := h.loggedInFromSlack(t, "U02BO")
+		form := c.fields("/console/you")
+		form.Set("session", "none")
+		team.SetOutage(true)
+		require.True(t, team.UpdateUser("U02BO", func(u *emulator.User) { u.Title = "outdates the cached account" }))
+		require.Eventually(t, func() bool {
+			status, _ := c.open("/console/you/end", form)
+			return status == http.StatusServiceUnavailable
+		}, startLimit, 20*time.Millisecond)
+		_, page := c.open("/console/you", nil)
+		require.Contains(t, page, "<h1>bo</h1>")
 	})
 }

@@ -1,0 +1,36 @@
+package mailer_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"countersign/approvals"
+	"countersign/internal/mailer"
+	"countersign/policy"
+)
+
+func TestPlan(t *testing.T) {
+	t.Parallel()
+	now := time.Date(2026, 11, 23, 12, 0, 0, 0, time.UTC)
+	config := &policy.Config{SMTP: policy.SMTP{Host: "smtp.example.com"}}
+	event := func(typ approvals.EventType) approvals.Event { return approvals.Event{Type: typ, At: now} }
+	mailed := func(ticket approvals.Ticket, typ approvals.EventType, later ...approvals.Event) bool {
+		_, wanted := mailer.Plan(config, ticket, event(typ), later, now)
+		return wanted
+	}
+	ticket := approvals.Ticket{State: approvals.Pending, Plan: approvals.Plan{Stages: []approvals.Stage{{}}}}
+	require.True(t, mailed(ticket, approvals.EventCreated, event(approvals.EventReminded)))
+	require.False(t, mailed(ticket, approvals.EventReminded, event(approvals.EventReminded)), "only the latest reminder is sent")
+	require.False(t, mailed(ticket, approvals.EventEscalated, event(approvals.EventStageCompleted)), "its stage is over")
+
+	ticket.Plan.Preview = &approvals.PreviewRequest{}
+	require.False(t, mailed(ticket, approvals.EventCreated), "the first notice waits for the preview")
+	ticket.PreviewDigest = "read"
+	require.False(t, mailed(ticket, approvals.EventCreated, event(approvals.EventPreviewed)), "the request is mailed once")
+	require.True(t, mailed(ticket, approvals.EventPreviewed))
+
+	ticket.State = approvals.Approved
+	require.False(t, mailed(ticket, approvals.EventPreviewed))
+}
