@@ -93,7 +93,7 @@ func (h *hot) loggedInFromSlack(t *testing.T, user string) consoleClient {
 	return c
 }
 
-func TestSlackLogin(t *testing.T) { //nolint:tparallel // the subtests share one service and its accounts
+func TestE2ESlackLogin(t *testing.T) { //nolint:tparallel // the subtests share one service and its accounts
 	t.Parallel()
 	team := workspace(t)
 	for _, id := range []string{"U02FAY", "U02NEW", "U02ENR"} {
