@@ -87,7 +87,8 @@ func (o operations) endHold(ctx context.Context, h *heldCall) {
 }
 
 // stillWaiting returns the error for a ticket that has not finished while its request was held.
-func (o operations) stillWaiting(t approvals.Ticket) error {
+func (o operations) stillWaiting(h *heldCall) error {
+	t := h.ticket
 	var status string
 	switch {
 	case t.State == approvals.NeedsInfo && t.Question != nil:
@@ -99,8 +100,16 @@ func (o operations) stillWaiting(t approvals.Ticket) error {
 	default:
 		status = "the call is being sent, and is still waiting for the upstream's response"
 	}
-	return aboutTicket(fail(codeNoResult, "%s. Repeat the same request to get its result; that does not send it twice. Ticket: %s",
-		status, o.ticketLink(t.ID)), t)
+	return aboutTicket(fail(codeNoResult, "%s. %s Ticket: %s", status, h.repeatAdvice(), o.ticketLink(t.ID)), t)
+}
+
+// repeatAdvice tells the client how to get the result. An SDK generates a new key when its program repeats a call, and
+// that repeat does not join an allowed write.
+func (h *heldCall) repeatAdvice() string {
+	if h.ticket.Plan.Action == approvals.ActionAllow && allowedJoinMode(h.request) == db.JoinUnknown {
+		return "To get its result, repeat the request with the same Idempotency-Key; a new key would send it twice."
+	}
+	return "Repeat the same request to get its result; that does not send it twice."
 }
 
 // ticketLink returns the address at which a person can follow a ticket.

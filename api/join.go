@@ -101,20 +101,32 @@ func (o operations) collect(ctx context.Context, h *heldCall, whole bool) error 
 // joinOf decides which earlier tickets a request joins. It returns nil for an allowed read without a key: repeating it
 // does no harm, and its client wants a fresh response.
 func joinOf(upstream policy.Upstream, r db.SubmitRequest, sendFor time.Duration) *db.Join {
-	allowed, keyed := r.Plan.Action == approvals.ActionAllow, r.Key.Route != unkeyedRoute
-	join := &db.Join{Mode: db.JoinUncollected, Keyed: keyed, Hold: sendFor}
+	join := &db.Join{Mode: db.JoinUncollected, BudgetedMode: allowedJoinMode(r), Keyed: r.Key.Route != unkeyedRoute, Hold: sendFor}
 	switch {
-	case allowed && isRead(r.Submission.Call.Method) && !keyed:
-		return nil
-	case allowed && isRead(r.Submission.Call.Method), keyed && !generatedKey(upstream, r.Key.Key):
+	case join.Keyed && !generatedKey(upstream, r.Key.Key):
 		join.Mode = db.JoinByKey
-		return join
-	case allowed && keyed:
-		// The keys differ, so the program made two calls, and no approval kept it waiting for the first.
-		join.Mode = db.JoinUnknown
+	case r.Plan.Action == approvals.ActionAllow:
+		join.Mode = allowedJoinMode(r)
 	}
-	join.Request = requestDigest(r.Submission)
+	switch {
+	case join.Mode != db.JoinByKey:
+		join.Request = requestDigest(r.Submission)
+	case !join.Keyed:
+		return nil
+	}
 	return join
+}
+
+// allowedJoinMode says when a request with a generated key, or with none, joins a call that needed no approval.
+func allowedJoinMode(r db.SubmitRequest) db.JoinMode {
+	switch {
+	case isRead(r.Submission.Call.Method):
+		return db.JoinByKey
+	case r.Key.Route != unkeyedRoute:
+		// The keys differ, so the program made two calls, and no approval kept it waiting for the first.
+		return db.JoinUnknown
+	}
+	return db.JoinUncollected
 }
 
 func isRead(method string) bool {

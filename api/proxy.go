@@ -105,7 +105,7 @@ func (o operations) serveHeld(c echo.Context, x *exchange, f proxyRequest) error
 	}
 	proxy.ExtendWriteDeadline(c.Response())
 	if !h.ticket.Done() {
-		return o.stillWaiting(h.ticket)
+		return o.stillWaiting(h)
 	}
 	return o.respondStored(c, x, h.ticket, func(whole bool) error { return o.collect(ctx, h, whole) })
 }

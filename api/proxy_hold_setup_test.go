@@ -34,6 +34,7 @@ upstreams:
   - {name: watch, base_url: "UPSTREAM", preset: generic, timeout: 500ms, idle_timeout: 1m}
 rules:
   - {name: allowed, match: {path: "/allowed/{rest...}"}, action: allow}
+  - {name: budgeted, match: {path: "/budgeted/{rest...}"}, action: allow, budget: {calls: 100, per: 1h}}
   - name: change
     match: {}
     stages: [{name: peer, need: [{from: [bo], approvals: 1}], notify: {channel: "#c"}}]

@@ -33,6 +33,7 @@ func TestHold(t *testing.T) {
 		"UnknownOutcomeIsJoinedForAWindow":          joinsUnknownOutcome,
 		"GeneratedKeysJoin":                         joinsGeneratedKeys,
 		"AllowedCallsWithGeneratedKeysAreSeparate":  keepsAllowedCallsApart,
+		"BudgetedCallsJoinLikeAllowedCalls":         keepsBudgetedCallsApart,
 		"UnsentCallFreesItsKey":                     retriesUnsentCall,
 		"MultipartBoundaryIsIgnored":                ignoresBoundary,
 		"StreamOutlastsTheTimeout":                  streamsPastTimeout,
@@ -204,6 +205,41 @@ func keepsAllowedCallsApart(t *testing.T, w *holdWorld) {
 		requireOurs(t, receive(t, postAsync(t, w.a, "/proxy/stripe/allowed/intents", "Idempotency-Key", key)), approvals.OutcomeUnknown)
 	}
 	require.Equal(t, 3, w.sent("/allowed/intents"))
+}
+
+func keepsBudgetedCallsApart(t *testing.T, w *holdWorld) {
+	t.Helper()
+	// overlap sends a request, and repeats it while the upstream is handling it. It returns both tickets.
+	overlap := func(method, path, body string, first, second []string) (string, string) {
+		repeated, both := make(chan reply, 1), newSignal()
+		w.handle(path, func(_ http.ResponseWriter, r *http.Request) {
+			if w.sent(path) > 1 {
+				both.fire()
+				return
+			}
+			go func() { repeated <- w.b.send(t, method, "/proxy/stripe"+path, body, second...) }()
+			select {
+			case <-both.c:
+			case <-r.Context().Done():
+			}
+		})
+		return requireTheirs(t, w.a.send(t, method, "/proxy/stripe"+path, body, first...)), requireTheirs(t, receive(t, repeated))
+	}
+	key := func(name string) []string { return []string{"Idempotency-Key", "stripe-node-retry-budget-" + name} }
+
+	a, b := overlap("POST", "/budgeted/intents", "amount=5", key("a"), key("b"))
+	require.NotEqual(t, a, b, "two generated keys are two calls")
+	a, b = overlap("GET", "/budgeted/reads", "", nil, nil)
+	require.NotEqual(t, a, b, "a read gets a fresh response")
+
+	w.handle("/budgeted/lost", dropConnection)
+	for _, headers := range [][]string{key("c"), key("d"), nil} {
+		requireOurs(t, receive(t, postAsync(t, w.a, "/proxy/stripe/budgeted/lost", headers...)), approvals.OutcomeUnknown)
+	}
+	require.Equal(t, 1, w.sent("/budgeted/lost"))
+	var counted int
+	require.NoError(t, w.pool.QueryRow(t.Context(), `SELECT count(*) FROM budget_uses`).Scan(&counted))
+	require.Equal(t, 5, counted, "a joined repeat is not counted")
 }
 
 func retriesUnsentCall(t *testing.T, w *holdWorld) {

@@ -33,6 +33,9 @@ const (
 // without sending its call, unless the call was denied.
 type Join struct {
 	Mode JoinMode
+	// BudgetedMode replaces Mode for an earlier ticket that a budget covered. Whether a budget covers a call is known
+	// only once its ticket is opened.
+	BudgetedMode JoinMode
 	// Request is a digest of everything that makes two requests the same.
 	Request [32]byte
 	// Keyed means that the client sent the idempotency key. If the submit joins a ticket, that key replays the ticket.
@@ -107,6 +110,7 @@ type candidate struct {
 	id          string
 	state       approvals.State
 	sent        bool // the call was or may have been sent
+	budgeted    bool // a budget covered the call
 	fingerprint []byte
 	key         encryption.KeptKey
 }
@@ -116,15 +120,19 @@ func (c candidate) retryable() bool {
 	return c.state == approvals.Expired || c.state == approvals.Cancelled || c.state == approvals.Failed && !c.sent
 }
 
-// joinable reports whether a submit in this mode joins the ticket, given that the request is the same.
-func (c candidate) joinable(mode JoinMode) bool {
-	return !c.retryable() && (c.found != foundByRequest || mode == JoinUncollected || c.state == approvals.OutcomeUnknown)
+// joinable reports whether a submit joins the ticket, given that the request is the same.
+func (c candidate) joinable(join *Join) bool {
+	mode := join.Mode
+	if c.budgeted {
+		mode = join.BudgetedMode
+	}
+	return !c.retryable() && (c.found != foundByRequest || mode == JoinUncollected || mode == JoinUnknown && c.state == approvals.OutcomeUnknown)
 }
 
 // candidatesSQL lists the candidates of one submit. A failed ticket was sent if it has a response, or if an operator
 // resolved it after its outcome was unknown.
 const candidatesSQL = `SELECT f.found, t.id, t.state, t.result IS NOT NULL OR coalesce(t.problem->>'code', '') = 'resolved_as_failed',
-		f.fingerprint, ` + encryption.KeyOf + `
+		EXISTS (SELECT FROM budget_uses u WHERE u.ticket_id = t.id OFFSET 0), f.fingerprint, ` + encryption.KeyOf + `
 	FROM (SELECT 0 AS found, ticket_id, fingerprint FROM idempotency_keys WHERE caller = $1 AND route = $2 AND key = $3
 		UNION ALL SELECT CASE WHEN by_key THEN 1 ELSE 2 END, ticket_id, fingerprint FROM ticket_joins
 			WHERE bucket = ANY($4) AND (expires_at IS NULL OR expires_at > clock_timestamp())) f,
@@ -169,7 +177,7 @@ func readCandidates(ctx context.Context, tx *Tx, joining []*submission) ([][]can
 		}
 		tx.Queue(candidatesSQL, p.req.Submission.Caller, p.req.Key.Route, p.req.Key.Key, buckets).Query(func(rows pgx.Rows) (err error) {
 			out[i], err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (c candidate, err error) {
-				err = row.Scan(&c.found, &c.id, &c.state, &c.sent, &c.fingerprint, &c.key)
+				err = row.Scan(&c.found, &c.id, &c.state, &c.sent, &c.budgeted, &c.fingerprint, &c.key)
 				return c, err
 			})
 			return err
@@ -195,7 +203,7 @@ func (s *Store) joinOne(ctx context.Context, tx *Tx, p *submission, candidates [
 		case !same && c.found != foundByRequest:
 			p.err = &KeyReusedError{c.id}
 			return nil
-		case same && c.joinable(p.req.Join.Mode):
+		case same && c.joinable(p.req.Join):
 			return s.joinTicket(ctx, tx, p, c)
 		case same && c.found == foundByOwnKey:
 			tx.Queue(`DELETE FROM idempotency_keys WHERE caller = $1 AND route = $2 AND key = $3 AND ticket_id = $4`,
