@@ -56,6 +56,13 @@ test-servers: ## Run the AWS SDK against seaweedfs, and kubectl against kube-api
 	@scripts/ensure-servers
 	go run ./db/dbtest/testcluster -- go test -vet=off -tags servers -timeout 15m -count 1 -v -run 'Server$$' ./internal/sdktest
 
+.PHONY: test-conformance
+test-conformance: ## Run the official MCP conformance suite; needs Node.js 22 or micromamba
+	@scripts/ensure-postgres
+	@scripts/ensure-sdks
+	@scripts/ensure-conformance
+	PATH="$(CURDIR)/bin/node/bin:$$PATH" go run ./db/dbtest/testcluster -- go test -vet=off -tags conformance -timeout 15m -count 1 -v -run TestConformance ./internal/sdktest
+
 .PHONY: race
 race: ## Run the test suite under the race detector
 	@scripts/ensure-postgres

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"runtime/debug"
 	"slices"
+	"strings"
 
 	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
 	"github.com/modelcontextprotocol/go-sdk/mcp"
@@ -69,6 +70,10 @@ func (m *mcpEndpoint) serveMethods(next mcp.MethodHandler) mcp.MethodHandler {
 			defer cancel()
 			defer context.AfterFunc(r.http, cancel)() //nolint:contextcheck // it ends with the HTTP request
 			return m.callTool(ctx, r, request)
+		}
+		if feature, _, _ := strings.Cut(method, "/"); feature == "prompts" || feature == "resources" || feature == "logging" {
+			// The SDK would answer these, although the server does not declare them.
+			return nil, &jsonrpc.Error{Code: jsonrpc.CodeMethodNotFound, Message: "this server offers only tools"}
 		}
 		return next(ctx, method, request)
 	}
