@@ -8,6 +8,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/toolcall"
 	"countersign/slack"
 )
 
@@ -78,7 +79,8 @@ func (v *visit) change() error {
 	return v.redirect("/console/t/" + done.Ticket.ID + "?done=change")
 }
 
-// changeable reports whether another call can still take the place of a ticket's.
+// changeable reports whether another call can still take the place of a ticket's. The agent that waits for a
+// tool call would never learn of its replacement.
 func (v *visit) changeable(t approvals.Ticket) bool {
 	return v.mayManage(t) && (t.State.Open() || t.State == approvals.Approved)
 }
