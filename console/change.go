@@ -82,7 +82,7 @@ func (v *visit) change() error {
 // changeable reports whether another call can still take the place of a ticket's. The agent that waits for a
 // tool call would never learn of its replacement.
 func (v *visit) changeable(t approvals.Ticket) bool {
-	return v.mayManage(t) && (t.State.Open() || t.State == approvals.Approved)
+	return toolcall.Name(t.Call) == "" && v.mayManage(t) && (t.State.Open() || t.State == approvals.Approved)
 }
 
 func (v *visit) showChange(status int, t approvals.Ticket, typed draft, trouble string) error {

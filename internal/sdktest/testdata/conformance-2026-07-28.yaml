@@ -12,6 +12,9 @@ server:
   - resources-read-binary
   - resources-templates-read
   - sep-2164-resource-not-found
+  - caching:sep-2549-prompts-list-caching-hints
+  - caching:sep-2549-resources-list-caching-hints
+  - caching:sep-2549-resources-templates-list-caching-hints
   # A server's progress, log messages and requests are not passed on.
   - tools-call-with-progress
   - input-required-result-basic-elicitation
