@@ -397,6 +397,7 @@ func writes(t *testing.T) map[string]write {
 // the same. Who asks learns from it that it is so. Of the verbs, those are here that are called by
 // [db.Store.Advance] itself; the others have methods of their own, or record each time that somebody was refused.
 var repeats = map[string]string{
+	"OpenSlackSession": "not_found", // the link works once
 	// A passkey answers a challenge that counts once: the same one never comes again.
 	"AddPasskey": "duplicate key", "OpenSession": "duplicate key", // nor does a session
 	"RecordAttempt": "conflict", "RecordAttempt, in vain": "conflict",

@@ -35,7 +35,11 @@ func (s *Store) OfferSlackLogin(ctx context.Context, a SlackAccount, person stri
 	by := approvals.Actor{Kind: approvals.ActorPerson, Name: person, Via: "slack", Ref: a.Team + "/" + a.User}
 	data := map[string]string{"slack_user": a.User, "slack_team": a.Team}
 	return s.withEvent(ctx, "person/"+person, "login.link_issued", by, data, func(tx pgx.Tx) error {
-		_, err := tx.Exec(ctx, upsertOffer, a.User, a.Team, "", base64.StdEncoding.EncodeToString(sealed), hash, life)
+		tag, err := tx.Exec(ctx, upsertOffer+" WHERE slack_link_offers.token_hash <> excluded.token_hash",
+			a.User, a.Team, "", base64.StdEncoding.EncodeToString(sealed), hash, life)
+		if err == nil && tag.RowsAffected() == 0 {
+			return errNoChange // a retry of a call that had committed
+		}
 		return err
 	})
 }
