@@ -90,9 +90,12 @@ func events() map[string]approvals.Event {
 	offered.SummaryDigest, offered.Plan.Budget, offered.Plan.OverBudget = "s", budget, budget
 	offered.Plan.Preview = &approvals.PreviewRequest{Path: "/customers/42", NoIfMatch: true}
 	offered.Plan.Grants = &approvals.GrantOffer{MaxDuration: time.Hour, MaxCalls: 50, Same: []string{"body.customer"}, Scope: "scope"}
+	mailed := *created
+	mailed.Plan.Stages = []approvals.Stage{{Name: "finance", Denials: 1, Email: true}}
 	ended := &approvals.GrantEnd{State: approvals.GrantRevoked, By: "ana", Reason: "enough"}
 	return map[string]approvals.Event{
 		"created_with_offers": event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &offered}),
+		"created_mailed":      event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &mailed}),
 		"previewed":           event(2, approvals.EventPreviewed, approvals.Pending, approvals.Data{PreviewDigest: "p"}),
 		"granted": event(3, approvals.EventApproved, approvals.Approved, approvals.Data{Grant: &approvals.Grant{
 			ID: ticketID, Same: []string{"body.customer"}, Scope: "scope", Terms: terms, ExpiresAt: at.Add(time.Hour),

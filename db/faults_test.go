@@ -139,6 +139,10 @@ type verb struct {
 	do    db.Decide
 }
 
+func previewed(_ *testing.T, _ *db.Store, r *db.SubmitRequest) {
+	r.Plan.Preview = &approvals.PreviewRequest{Path: "/customers/42"}
+}
+
 // eventful is a plan with a place for every verb.
 func eventful() approvals.Plan {
 	s := stage(1)
@@ -187,6 +191,9 @@ var verbs = map[string]verb{
 	"EndStranded": {do: approvals.Ticket.EndStranded},
 	"EndGrant": {with: granted, do: func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.EndGrant(person("ana"), approvals.GrantEnd{State: approvals.GrantRevoked, By: "ana"}, directory, now)
+	}},
+	"RecordPreview": {with: previewed, do: func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		return x.RecordPreview(approvals.Actor{Kind: approvals.ActorSystem, Name: "preview"}, approvals.Preview{ETag: `"v1"`}, now)
 	}},
 	"Release": {with: scheduled, after: []string{"Decide"}, do: func(x approvals.Ticket, _ time.Time) (approvals.Transition, error) {
 		return x.Release(x.NotBefore)

@@ -145,12 +145,12 @@ func TestAnInstallThatRunsGetsItsMonthsWithoutLosingAnything(t *testing.T) {
 	migrateTo(t, f.url, 29, 28, 29)
 	require.Equal(t, before, rowsOf(t, super, all), "by months")
 	require.Equal(t, "audit_events_first", lies(t, super, open), "what was there stays where it is")
+	migrateTo(t, f.url, migrations.Latest, 29, migrations.Latest)
 	f.advance(t, open, verbs["Decide"].do)
 	for _, id := range []string{done, open} {
 		requireChain(t, f.store, id)
 	}
 	require.Equal(t, "audit_events_first", lies(t, super, open), "as does what comes after it")
-	migrateTo(t, f.url, migrations.Latest, 29, migrations.Latest)
 	entered(t, super)
 	report := verify(t, exported(t, f, db.Selection{}))
 	require.True(t, report.OK(), "%+v", report.Findings)
@@ -176,6 +176,7 @@ func TestMonthsComeWhileAServiceWrites(t *testing.T) {
 	require.NoError(t, err, "the writer goes on")
 	require.NoError(t, tx.Commit(t.Context()))
 	require.NoError(t, <-done)
+	migrateTo(t, f.url, migrations.Latest, 29, migrations.Latest)
 	f.of(t, time.Now(), "Decide") //nolint:forbidigo // as ids are
 }
 
