@@ -113,7 +113,7 @@ type selection struct {
 // selections returns the selected rows of the form, by ticket.
 func (v *visit) selections() (map[string]selection, error) {
 	out := make(map[string]selection)
-	for _, value := range v.r.PostForm["row"] {
+	for _, value := range v.r.PostForm["row"] { //nolint:forbidigo // a field of the request, not a call
 		var id string
 		var s selection
 		if _, err := fmt.Sscanf(value, "%s %d %s %s", &id, &s.stage, &s.digest, &s.proof); err != nil || !approvals.ValidTicketID(id) || len(out) == maxBatchRows {
@@ -181,7 +181,7 @@ func (v *visit) showDecided(verdict approvals.Verdict, ids []string, errs []erro
 		switch {
 		case ok && correctable(err):
 			result.Trouble, status = "Not counted: "+refusal.Message+".", http.StatusBadRequest
-			result.Comment, result.Selected = v.typed("comment"), v.r.PostForm["row"]
+			result.Comment, result.Selected = v.typed("comment"), v.r.PostForm["row"] //nolint:forbidigo // a field of the request, not a call
 		case ok:
 			result.Refused[ids[i]], status = refusal.Message, http.StatusConflict
 		case err != nil:

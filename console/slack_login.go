@@ -50,8 +50,10 @@ func (v *visit) useSlackLogin() error {
 		return errors.Join(errSlackUnreachable, err)
 	}
 	if why := v.over(x); why != "" {
-		return v.refuseLogin(stranger(x.Person), &failure{http.StatusForbidden, "You cannot log in with this Slack account",
-			"The login was refused, because " + why + ". Ask an operator."}, why)
+		return v.refuseLogin(stranger(x.Person), &failure{
+			http.StatusForbidden, "You cannot log in with this Slack account",
+			"The login was refused, because " + why + ". Ask an operator.",
+		}, why)
 	}
 	err = v.openWith(x, v.takeDestination(), func(ctx context.Context, x db.Session, hash []byte, life time.Duration) (db.Session, error) {
 		return v.c.Store.OpenSlackSession(ctx, link, x, hash, life)

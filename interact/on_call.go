@@ -13,7 +13,7 @@ import (
 // checkOnCall refreshes the PagerDuty schedules of the interaction's ticket, and refuses a decision if that fails.
 func (d *Desk) checkOnCall(ctx context.Context, p *interaction) error {
 	if p.refusal != nil {
-		return nil
+		return nil //nolint:nilerr // the refusal is the reply, not a failure
 	}
 	err := d.refreshOnCall(ctx, p, p.ticket)
 	if err == nil || !d.recordsVerdict(p) {

@@ -65,7 +65,7 @@ func (r Row) smallPrint() string {
 
 // Message returns the row's content, to store as the evidence of what an approver saw.
 func (r Row) Message() Message {
-	m := Message{Text: r.Title, Blocks: []slackgo.Block{newSection(blockHeader, plainText(r.Title), nil), rich(blockRequest, r.detail...)}}
+	m := Message{Text: r.Title, Blocks: []slackgo.Block{newSection(blockHeader, plainText(r.Title)), rich(blockRequest, r.detail...)}}
 	if r.notice != "" {
 		m.Blocks = append(m.Blocks, section(blockOutcome, r.notice))
 	}

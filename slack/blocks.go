@@ -34,12 +34,12 @@ func header(text string) slackgo.Block {
 
 // newSection makes an expanded section. Slack would fold a long one behind "see more", which
 // could hide a warning.
-func newSection(id string, text *slackgo.TextBlockObject, fields []*slackgo.TextBlockObject) *slackgo.SectionBlock {
-	return slackgo.NewSectionBlock(text, fields, nil, slackgo.SectionBlockOptionBlockID(id), slackgo.SectionBlockOptionExpand(true))
+func newSection(id string, text *slackgo.TextBlockObject) *slackgo.SectionBlock {
+	return slackgo.NewSectionBlock(text, nil, nil, slackgo.SectionBlockOptionBlockID(id), slackgo.SectionBlockOptionExpand(true))
 }
 
 func section(id, text string) slackgo.Block {
-	return newSection(id, ours(text), nil)
+	return newSection(id, ours(text))
 }
 
 // contextLine is small print. Slack puts several texts side by side.

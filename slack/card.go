@@ -123,7 +123,7 @@ func (v View) smallCall(shown exhibit) []string {
 // line, so it has no Approve button.
 func Plain(v View) Message {
 	m := Message{Text: v.sentence(), Blocks: []slackgo.Block{
-		newSection(blockOutcome, plainText(v.headline()), nil),
+		newSection(blockOutcome, plainText(v.headline())),
 		rich(blockRequest, preformatted(v.line(roomLine))),
 		contextLine(blockHash, v.footer()),
 	}}

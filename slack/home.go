@@ -50,7 +50,7 @@ type HomeItem struct {
 func Home(h HomeTab) slackgo.HomeTabViewRequest {
 	var blocks []slackgo.Block
 	if h.Notice != "" {
-		blocks = append(blocks, newSection("notice", plainText(shorten(h.Notice, 2900, lines)), nil))
+		blocks = append(blocks, newSection("notice", plainText(shorten(h.Notice, 2900, lines))))
 	}
 	if h.Notice == "" || len(h.Waiting)+len(h.Asked)+len(h.Requests) > 0 {
 		blocks = append(blocks, h.part("w", "Waiting for you", "No requests are waiting for you. Requests that you can approve or deny appear here.", h.Waiting, h.More.Waiting, MaxHomeWaiting)...)
@@ -92,7 +92,7 @@ func (i HomeItem) blocks(id string, now time.Time) []slackgo.Block {
 	if i.Permalink != "" {
 		v.Permalink = i.Permalink
 	}
-	facts := newSection(id, ours(v.summary(i.Note)), nil)
+	facts := newSection(id, ours(v.summary(i.Note)))
 	if ValidHandle(i.Handle) {
 		review := slackgo.NewButtonBlockElement(ActionView, i.Handle, plainText("Review"))
 		review.AccessibilityLabel = shorten("Review "+v.Ticket.Call.Method+" "+v.Ticket.Call.Path, 75, asciiLine)

@@ -112,7 +112,7 @@ func Notice(text string) slackgo.ModalViewRequest {
 	return slackgo.ModalViewRequest{
 		Type: slackgo.VTModal, Title: plainText("Countersign"), Close: plainText("Close"),
 		Blocks: slackgo.Blocks{BlockSet: []slackgo.Block{
-			newSection(blockOutcome, plainText(shorten(orDash(text), 2900, lines)), nil),
+			newSection(blockOutcome, plainText(shorten(orDash(text), 2900, lines))),
 		}},
 	}
 }

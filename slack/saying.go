@@ -7,7 +7,7 @@ func Saying(text string) Message {
 	text = shorten(orDash(text), 2500, lines)
 	return Message{
 		Text:   mrkdwn(text, 2500),
-		Blocks: []slackgo.Block{newSection("said", plainText(text), nil)},
+		Blocks: []slackgo.Block{newSection("said", plainText(text))},
 	}
 }
 

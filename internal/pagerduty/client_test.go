@@ -13,6 +13,8 @@ import (
 	"countersign/internal/pagerduty/pagerdutytest"
 )
 
+func realNow() time.Time { return time.Now() } //nolint:forbidigo // the test server answers by the real clock
+
 func client(url string, now *time.Time) *pagerduty.Client {
 	return &pagerduty.Client{APIURL: url, Token: pagerdutytest.Token, HTTP: http.DefaultClient, Now: func() time.Time { return *now }}
 }
@@ -22,7 +24,7 @@ func TestOnCallReadsAllPagesOfOneSchedule(t *testing.T) {
 	server := pagerdutytest.New(t)
 	server.SetOnCall("P1", "chen@example.com", "ana@example.com", "bo@example.com")
 	server.SetOnCall("P2", "dev@example.com")
-	c := client(server.URL, new(time.Now()))
+	c := client(server.URL, new(realNow()))
 
 	got, err := c.OnCall(t.Context(), "P1")
 	require.NoError(t, err)
@@ -43,7 +45,7 @@ func TestOnCallWaitsForTheRateLimitToReset(t *testing.T) {
 	for name, status := range map[string]int{"after a 429": http.StatusTooManyRequests, "when no requests remain": 0} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			server, now := pagerdutytest.New(t), time.Now()
+			server, now := pagerdutytest.New(t), realNow()
 			c := client(server.URL, &now)
 			server.Respond(status, http.Header{"Ratelimit-Remaining": {"0"}, "Ratelimit-Reset": {"30"}})
 			_, err := c.OnCall(t.Context(), "P1")
@@ -80,7 +82,7 @@ func TestOnCallResponses(t *testing.T) {
 			t.Parallel()
 			server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, c.body) }))
 			t.Cleanup(server.Close)
-			got, err := client(server.URL, new(time.Now())).OnCall(t.Context(), "P1")
+			got, err := client(server.URL, new(realNow())).OnCall(t.Context(), "P1")
 			require.Equal(t, c.want, got)
 			if c.err == "" {
 				require.NoError(t, err)

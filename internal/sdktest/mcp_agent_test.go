@@ -94,7 +94,7 @@ func TestE2EAgents(t *testing.T) {
 
 	control := http.NewServeMux()
 	control.HandleFunc("GET /received/{text}", func(w http.ResponseWriter, r *http.Request) {
-		_, _ = fmt.Fprint(w, upstream.received(r.PathValue("text"))+reference.received(r.PathValue("text")))
+		_, _ = fmt.Fprint(w, upstream.received(r.PathValue("text"))+reference.received(r.PathValue("text"))) //nolint:gosec // a test server
 	})
 	control.HandleFunc("GET /kill-and-restart", func(http.ResponseWriter, *http.Request) {
 		g.server.Kill()

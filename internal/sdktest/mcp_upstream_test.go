@@ -76,11 +76,11 @@ func TestE2EReferenceServerThroughBridge(t *testing.T) { //nolint:tparallel // t
 		require.Equal(t, 1, server.received(version+">"))
 	}
 
-	for name, run := range map[string]func(*testing.T, *gate, *referenceServer, *mcp.ClientSession){
+	for name, run := range map[string]func(*testing.T, *gate, *referenceServer, *mcp.ClientSession){ //nolint:paralleltest // the subtests share one server
 		"ApprovedAfterRetry": toolApproved, "Denied": toolDenied, "ErrorInside200": toolFails, "DefinitionChanged": toolChanged,
 		"LargeResult": toolResultIsCut, "NoRawHTTP": rawHTTPIsRefused,
 	} {
-		t.Run(name, func(t *testing.T) { run(t, g, server, s) }) //nolint:paralleltest // see above
+		t.Run(name, func(t *testing.T) { run(t, g, server, s) })
 	}
 	_, err := g.bridged(t, g.key+"x", "2025-06-18")
 	require.ErrorContains(t, err, "rejected the key")

@@ -15,7 +15,7 @@ import (
 )
 
 // Token is the API key that the server accepts.
-const Token = "pagerduty-test-token" //nolint:gosec // made up
+const Token = "pagerduty-test-token"
 
 // pageSize is small, so that two users on call already need paging.
 const pageSize = 2

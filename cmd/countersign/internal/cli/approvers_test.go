@@ -130,7 +130,7 @@ func TestE2EOnCallIsCheckedAtTheClickAndBeforeTheCall(t *testing.T) {
 	h.executed(t, id)
 
 	changeShift(pd, 0, "bo@example.com")
-	id = h.refund(t, map[string]any{"not_before": time.Now().Add(6 * time.Second).UTC().Format(time.RFC3339)})
+	id = h.refund(t, map[string]any{"not_before": time.Now().Add(6 * time.Second).UTC().Format(time.RFC3339)}) //nolint:forbidigo // the service uses the real clock
 	h.approve(t, "U02BO", h.asked(t, id, 1))
 	h.await(t, id, "ticket.approved", 1)
 	changeShift(pd, 0, "chen@example.com")
@@ -161,7 +161,7 @@ func TestE2EOnCallWithoutSlack(t *testing.T) {
 	h.policy.upstream, h.calls = recorder(t, http.StatusOK)
 	h.policy.origin, h.callbacks = recorder(t, http.StatusNoContent)
 	text := strings.NewReplacer(onCallEdits(t, pd)...).Replace(h.policy.yaml())
-	text = text[:strings.Index(text, "slack:\n")] + text[strings.Index(text, "callers:"):]
+	text = text[:strings.Index(text, "slack:\n")] + text[strings.Index(text, "callers:"):] //nolint:gocritic // a missing section fails the test
 	h.served = serve(t, dbtest.Database(t), write(t, "countersign.yaml", text))
 	id := h.refund(t, nil)
 

@@ -114,7 +114,7 @@ func TestE2ESlackLogin(t *testing.T) { //nolint:tparallel // the subtests share 
 	id := h.refund(t, nil)
 	ticket := "/console/t/" + id
 
-	t.Run("LinkWorksOnceAndLeadsToTheTicket", func(t *testing.T) {
+	t.Run("LinkWorksOnceAndLeadsToTheTicket", func(t *testing.T) { //nolint:paralleltest // the subtests share state
 		c := newConsoleClient(t, h.base)
 		_, page := c.open(ticket, nil)
 		require.Contains(t, page, "/approvals login")
@@ -131,7 +131,7 @@ func TestE2ESlackLogin(t *testing.T) { //nolint:tparallel // the subtests share 
 		require.Equal(t, 3, count(`SELECT count(*) FROM service_events WHERE type IN ('login.link_issued', 'session.opened', 'login.refused')`))
 	})
 
-	t.Run("ReplacedAndExpiredLinksFail", func(t *testing.T) {
+	t.Run("ReplacedAndExpiredLinksFail", func(t *testing.T) { //nolint:paralleltest // the subtests share state
 		replaced, expired := h.loginToken(t, "U02BO"), h.loginToken(t, "U02BO")
 		status, _ := newConsoleClient(t, h.base).logIn(replaced)
 		require.Equal(t, http.StatusNotFound, status)
@@ -140,7 +140,7 @@ func TestE2ESlackLogin(t *testing.T) { //nolint:tparallel // the subtests share 
 		require.Equal(t, http.StatusNotFound, status)
 	})
 
-	t.Run("OperatorGetsNoRole", func(t *testing.T) {
+	t.Run("OperatorGetsNoRole", func(t *testing.T) { //nolint:paralleltest // the subtests share state
 		c := h.loggedInFromSlack(t, "U02FAY")
 		status, _ := c.open(ticket, nil)
 		require.Equal(t, http.StatusNotFound, status)
@@ -154,7 +154,7 @@ func TestE2ESlackLogin(t *testing.T) { //nolint:tparallel // the subtests share 
 		}
 	})
 
-	t.Run("RequesterCannotChangeCancelOrReadTheResult", func(t *testing.T) {
+	t.Run("RequesterCannotChangeCancelOrReadTheResult", func(t *testing.T) { //nolint:paralleltest // the subtests share state
 		c := h.loggedInFromSlack(t, "U02ANA")
 		status, page := c.open(ticket, nil)
 		require.Equal(t, http.StatusOK, status)
@@ -165,7 +165,7 @@ func TestE2ESlackLogin(t *testing.T) { //nolint:tparallel // the subtests share 
 		}
 	})
 
-	t.Run("ApproverApproves", func(t *testing.T) {
+	t.Run("ApproverApproves", func(t *testing.T) { //nolint:paralleltest // the subtests share state
 		c := h.loggedInFromSlack(t, "U02BO")
 		form := c.fields(ticket)
 		form.Set("verdict", "approve")
@@ -174,7 +174,7 @@ func TestE2ESlackLogin(t *testing.T) { //nolint:tparallel // the subtests share 
 		arrival(t, h.calls, "the call")
 	})
 
-	t.Run("SessionEndsWhenTheAccountIsDeactivated", func(t *testing.T) {
+	t.Run("SessionEndsWhenTheAccountIsDeactivated", func(t *testing.T) { //nolint:paralleltest // the subtests share state
 		c := h.loggedInFromSlack(t, "U02CHEN")
 		unused := h.loginToken(t, "U02CHEN")
 		require.True(t, h.slack.UpdateUser("U02CHEN", func(u *emulator.User) { u.Deleted = true }))
@@ -186,7 +186,7 @@ func TestE2ESlackLogin(t *testing.T) { //nolint:tparallel // the subtests share 
 		require.Equal(t, http.StatusForbidden, status)
 	})
 
-	t.Run("UnknownAccountGetsNoLink", func(t *testing.T) {
+	t.Run("UnknownAccountGetsNoLink", func(t *testing.T) { //nolint:paralleltest // the subtests share state
 		require.Empty(t, h.loginToken(t, "U02NEW"))
 	})
 

@@ -37,6 +37,6 @@ func withEnvFile(command *kong.Context, getenv func(string) string) (func(string
 }
 
 func isFile(path string) bool {
-	info, err := os.Stat(path)
+	info, err := os.Stat(path) //nolint:gosec // the operator's own path
 	return err == nil && info.Mode().IsRegular()
 }

@@ -45,7 +45,7 @@ func (p *demo) writePolicy() error {
 }
 
 func replaceFile(path string, content []byte) error {
-	if err := os.WriteFile(path+".new", content, 0o600); err != nil { //nolint:gosec // in the data directory
+	if err := os.WriteFile(path+".new", content, 0o600); err != nil {
 		return fmt.Errorf("write the demo configuration: %w", err)
 	}
 	return os.Rename(path+".new", path)

@@ -34,7 +34,7 @@ func TestEditedConfigIsKeptAcrossStarts(t *testing.T) {
 	text := start(p)
 	require.NotContains(t, text, "shop-write", "an unedited file follows the flags")
 
-	require.NoError(t, os.WriteFile(p.configPath(), []byte(text+"# my edit\n"), 0o600)) //nolint:gosec // the test's directory
+	require.NoError(t, os.WriteFile(p.configPath(), []byte(text+"# my edit\n"), 0o600))
 	require.Contains(t, start(&demo{}), "# my edit")
 	for range 2 {
 		text = start(&demo{gated: gated})

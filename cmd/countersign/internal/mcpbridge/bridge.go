@@ -130,7 +130,7 @@ func (b *bridge) forward(ctx context.Context, request *jsonrpc.Request) (*jsonrp
 	transport := &mcp.StreamableClientTransport{
 		Endpoint: b.Endpoint, MaxRetries: -1, DisableStandaloneSSE: true,
 		HTTPClient: &http.Client{ //nolint:forbidigo // a command-line client of the user's own server
-			Transport:     authorizer{b, request},
+			Transport:     authorizer{b, request}, //nolint:forbidigo // the bridge is a client of the gate, like package client
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		},
 	}

@@ -22,7 +22,7 @@ type prompter struct {
 
 func newPrompter(in io.Reader, out io.Writer) *prompter {
 	p := &prompter{lines: bufio.NewScanner(in), out: out}
-	if file, ok := in.(*os.File); ok && term.IsTerminal(int(file.Fd())) { //nolint:gosec // descriptors are small
+	if file, ok := in.(*os.File); ok && term.IsTerminal(int(file.Fd())) {
 		p.terminal = file
 	}
 	return p
@@ -46,7 +46,7 @@ func (p *prompter) askSecret(ctx context.Context, question string) (string, erro
 	if p.terminal == nil {
 		return p.prompt(ctx, question, p.readLine)
 	}
-	fd := int(p.terminal.Fd()) //nolint:gosec // descriptors are small
+	fd := int(p.terminal.Fd())
 	state, err := term.GetState(fd)
 	if err != nil {
 		return "", err
