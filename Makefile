@@ -22,7 +22,7 @@ dev: ## Try everything on this machine: database, Slack emulator, demo upstream 
 # `make test` skips these and `make test-long` runs them, so each test runs in exactly one of the two.
 # Name a new one TestE2E… instead of listing it here.
 LONG_TESTS := TestCampaign TestEveryLifeKeepsTheInvariants TestAcceptedPlanIsNeverStuck TestReplacementThatHasNotFiredStrandsNobody \
-	TestNoInterleavingBreaksAPromise TestReadingTheCallChangesNothingElse TestEveryMutantIsCaught \
+	TestNoInterleavingBreaksAPromise TestNoInterleavingApprovesWhatAListDidNotShow TestReadingTheCallChangesNothingElse TestEveryMutantIsCaught \
 	TestTenThousandReplaysDoNothing TestAsMuchAsFitsOn400PagesCanBeApproved TestEventsGetTheirPlacesHoweverMuchTheServiceHasNoted \
 	TestUpDownAndUpAgainGivesTheSameSchema TestTheWayBackIsRefusedForWhatTheSchemaBeforeCannotHold TestCallbacksBesideReceiversThatHang \
 	TestAnOrdinaryBuildHoldsNoCrashPoint TestABuildForFaultInjectionDiesWhereItIsTold TestThereIsAProgramForEverySystemOfTheReleases \

@@ -3,6 +3,7 @@ package db_test
 import (
 	"testing"
 
+	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/require"
 
 	"countersign/db"
@@ -56,7 +57,10 @@ func TestAClaimThatIsCommittedAfterItsConnectionBrokeIsFound(t *testing.T) {
 	f.claimDelivery(t, f.owed(t), "w1", free) // which makes the endpoint known
 	wanted := f.owed(t)
 	proxy, through := proxied(t, f.url)
-	store := dbtest.Store(t, dbtest.PoolOf(t, through), &dbtest.Outbox{})
+	pool := dbtest.PoolOf(t, through)
+	// Open a second connection now, because the proxy will refuse new ones.
+	require.NoError(t, pool.AcquireFunc(t.Context(), func(*pgxpool.Conn) error { return pool.Ping(t.Context()) }))
+	store := dbtest.Store(t, pool, &dbtest.Outbox{})
 	exec(t, superuser(t, f.url), `CREATE FUNCTION slow_commit() RETURNS trigger LANGUAGE plpgsql AS $$
 			BEGIN PERFORM pg_advisory_xact_lock(7); RETURN NULL; END $$;
 		CREATE CONSTRAINT TRIGGER slow_commit AFTER UPDATE ON deliveries DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION slow_commit()`)

@@ -193,7 +193,7 @@ var verbs = map[string]verb{
 		return x.EndGrant(person("ana"), approvals.GrantEnd{State: approvals.GrantRevoked, By: "ana"}, directory, now)
 	}},
 	"RecordPreview": {with: previewed, do: func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
-		return x.RecordPreview(approvals.Actor{Kind: approvals.ActorSystem, Name: "preview"}, approvals.Preview{ETag: `"v1"`}, now)
+		return x.RecordPreview(approvals.Actor{Kind: approvals.ActorWorker, Name: "w1", Via: "job"}, approvals.Preview{ETag: `"v1"`}, now)
 	}},
 	"Release": {with: scheduled, after: []string{"Decide"}, do: func(x approvals.Ticket, _ time.Time) (approvals.Transition, error) {
 		return x.Release(x.NotBefore)
