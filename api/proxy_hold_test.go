@@ -217,7 +217,7 @@ func keepsBudgetedCallsApart(t *testing.T, w *holdWorld) {
 				both.fire()
 				return
 			}
-			go func() { repeated <- w.b.send(t, method, "/proxy/stripe"+path, body, second...) }()
+			go func() { repeated <- w.b.send(t, method, "/proxy/stripe"+path, body, second...) }() //nolint:contextcheck // a request of its own
 			select {
 			case <-both.c:
 			case <-r.Context().Done():

@@ -190,7 +190,7 @@ func TestE2ESlackLogin(t *testing.T) { //nolint:tparallel // the subtests share 
 		require.Empty(t, h.loginToken(t, "U02NEW"))
 	})
 
-	t.Run("EnrolledPersonIsLoggedInWhileInTheGroup", func(t *testing.T) {
+	t.Run("EnrolledPersonIsLoggedInWhileInTheGroup", func(t *testing.T) { //nolint:paralleltest // the subtests share state
 		c := h.loggedInFromSlack(t, "U02ENR")
 		_, page := c.open("/console/you", nil)
 		require.Contains(t, page, "slack:U02ENR")
@@ -201,7 +201,7 @@ func TestE2ESlackLogin(t *testing.T) { //nolint:tparallel // the subtests share 
 		}, startLimit, 20*time.Millisecond)
 	})
 
-	t.Run("SessionOnlyReadsWhileSlackIsDown", func(t *testing.T) {
+	t.Run("SessionOnlyReadsWhileSlackIsDown", func(t *testing.T) { //nolint:paralleltest // the subtests share state
 		c := h.loggedInFromSlack(t, "U02BO")
 		form := c.fields("/console/you")
 		form.Set("session", "none")
