@@ -59,6 +59,9 @@ linters:
   exclusions:
     rules:
       - {path: ^(egress|client)/|_test\.go$, linters: [forbidigo], text: calls go through egress}
+      # gosec's taint analysis (G70x) reports an unchanged line in some runs and not in others. Tests have no untrusted input.
+      - {path: _test\.go$, linters: [gosec], text: "^G70\\d"}
+      - {linters: [nolintlint], text: is unused for linter "gosec"}
       # Test programs are not part of the product. They use the real clock and plain HTTP clients.
       - {path: ^(cmd/(bench|compat|smoke|crash|mutation)|internal/harness)/, linters: [forbidigo, gosec, errcheck, noctx, contextcheck]}
       - {path: ^cmd/countersign/internal/dev/demo_servers\.go$, linters: [forbidigo], text: calls go through egress}

@@ -168,6 +168,6 @@ func (r *running) logged(t *testing.T, message string) map[string]any {
 func write(t *testing.T, name, text string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), name)
-	require.NoError(t, os.WriteFile(path, []byte(text), 0o600)) //nolint:gosec,nolintlint // a directory of the test; gosec's taint analysis reports it only in some runs
+	require.NoError(t, os.WriteFile(path, []byte(text), 0o600)) //nolint:gosec // a directory of the test
 	return path
 }
