@@ -137,9 +137,10 @@ func TestE2ESmallDatabase(t *testing.T) {
 		t.Parallel()
 		database := smallServer(t, 25).url(t, "gate", "gate")
 		h := workUnderLoad(t, database, "")
-		require.Contains(t, h.doctorSays(t, database), "the service may open 16 connections, and max_connections allows 22")
+		// 22 are not reserved. The doctor subtracts connections of this test that are still closing.
+		require.Regexp(t, `the service may open 16 connections, and max_connections allows (1[6-9]|2[0-2])\b`, h.doctorSays(t, database))
 		h.path = write(t, "large.yaml", h.policy.yaml()+"database: {max_connections: 40}\n")
-		require.Contains(t, h.doctorSays(t, database), "set database.max_connections to 22 or less")
+		require.Regexp(t, `set database.max_connections to (1[6-9]|2[0-2]) or less`, h.doctorSays(t, database))
 	})
 	t.Run("DefaultFitsPgBouncer", func(t *testing.T) {
 		t.Parallel()
