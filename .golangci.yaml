@@ -33,7 +33,7 @@ linters:
             {pkg: countersign/api, desc: below api}, {pkg: countersign/jobs, desc: below jobs; use Outbox},
             {pkg: countersign/slack, desc: no call out near a transaction}, {pkg: countersign/egress, desc: likewise}]}
         jobs-beside-api: {files: ["**/jobs/*.go", "!$test"], deny: [{pkg: countersign/api, desc: siblings}]}
-        api-beside-jobs: {files: ["**/api/*.go", "!$test"], deny: [
+        api-beside-jobs: {files: ["**/api/*.go", "**/api/internal/**/*.go", "**/internal/gate/*.go", "!$test"], deny: [
             {pkg: countersign/jobs, desc: siblings}, {pkg: countersign/egress, desc: handlers never call out}]}
         beside-each-other:
           {files: ["**/interact/*.go", "**/notify/*.go", "**/directory/*.go", "!$test"], deny: [
@@ -48,7 +48,7 @@ linters:
         slack-go-in-slack: {files: ["!**/slack/*.go", "!**/slack/**/*.go"], deny: [{pkg: github.com/slack-go/slack, desc: only slack}]}
         river-in-jobs: {files: ["!**/jobs/*.go", "!**/jobs/internal/riverx/*.go"], deny: [{pkg: riverqueue.com/riverui, desc: only jobs}, {pkg: github.com/riverqueue/river, desc: only jobs}]}
         oidc-in-identity: {files: ["!**/identity/*.go"], deny: [{pkg: github.com/coreos/go-oidc, desc: only identity}]}
-        echo-in-api: {files: ["!**/api/*.go"], deny: [{pkg: github.com/labstack/echo, desc: only api}]}
+        echo-in-api: {files: ["!**/api/*.go", "!**/api/internal/**/*.go"], deny: [{pkg: github.com/labstack/echo, desc: only api}]}
     forbidigo:
       analyze-types: true
       forbid:

@@ -6,6 +6,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"countersign/approvals"
+	"countersign/internal/problem"
 	"countersign/policy"
 )
 
@@ -110,13 +111,13 @@ func (a access) authorize(next echo.HandlerFunc) echo.HandlerFunc {
 func (a access) check(x *exchange) error {
 	switch {
 	case x.person.Name != "" && len(a.people) == 0:
-		return fail(codeNotACaller, "a personal key or token cannot do this; use a caller's key (csk_…)")
+		return problem.New(problem.NotACaller, "a personal key or token cannot do this; use a caller's key (csk_…)")
 	case x.person.Name != "":
 		return nil
 	case a.scope == "":
-		return fail(codeNotAPerson, "a caller cannot do this; use a personal key (csp_…) or token")
+		return problem.New(problem.NotAPerson, "a caller cannot do this; use a personal key (csp_…) or token")
 	case !x.apiKey.May(a.scope):
-		return fail(codeScopeMissing, "this key lacks the scope %q", a.scope)
+		return problem.New(problem.ScopeMissing, "this key lacks the scope %q", a.scope)
 	}
 	return nil
 }
@@ -158,10 +159,10 @@ func (x *exchange) mayCall(call approvals.Call) error {
 	if x.apiKey.MayCall(call.Upstream, call.Method) {
 		return nil
 	}
-	f := failItems(codeUpstreamMethod, []ProblemItem{{
+	f := problem.List(problem.UpstreamMethod, []problem.Item{{
 		Pointer: "#/method", Detail: "this key allows only: " + joinNames(x.apiKey.Methods),
 	}})
-	f.allowed = x.apiKey.Methods
+	f.Allowed = x.apiKey.Methods
 	return f
 }
 
@@ -170,5 +171,5 @@ func (x *exchange) maySupersede(ticket string) error {
 	if ticket == "" || x.apiKey.May(policy.ScopeCancel) {
 		return nil
 	}
-	return fail(codeScopeMissing, "this key lacks the scope %q, which superseding a ticket requires", policy.ScopeCancel)
+	return problem.New(problem.ScopeMissing, "this key lacks the scope %q, which superseding a ticket requires", policy.ScopeCancel)
 }

@@ -16,6 +16,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/httpstream"
+	"countersign/internal/problem"
 	"countersign/internal/termtext"
 )
 
@@ -46,7 +47,7 @@ func (s *Server) acceptExport(operation string) echo.MiddlewareFunc {
 			case table > 0 && table >= plain:
 				x.export = csv
 			case !accepts(accept, "application", "json"):
-				return fail(codeNotAcceptable, "this endpoint offers only application/json, application/x-ndjson and text/csv; change the Accept header")
+				return problem.New(problem.NotAcceptable, "this endpoint offers only application/json, application/x-ndjson and text/csv; change the Accept header")
 			}
 			x.stream = x.export != nil // an export has no overall deadline
 			x.reauthenticate = requireSeesAll(s.reauthenticator(c, x, operation))

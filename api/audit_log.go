@@ -12,13 +12,14 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/problem"
 )
 
 // ListAuditEvents searches or exports the events of all tickets and of the service.
 func (o operations) ListAuditEvents(ctx context.Context, r ListAuditEventsRequestObject) (ListAuditEventsResponseObject, error) {
 	x := exchangeOf(ctx)
 	if !x.seesAll() {
-		return nil, fail(codeNotOperator, "only auditors and operators can read the audit log")
+		return nil, problem.New(problem.NotOperator, "only auditors and operators can read the audit log")
 	}
 	f, err := auditFilter(r.Params, x.export != nil)
 	if err != nil {
@@ -93,9 +94,9 @@ func auditFilter(p ListAuditEventsParams, export bool) (db.AuditFilter, error) {
 	case p.State != "" && !slices.Contains(approvals.States(), f.State):
 		return f, badParameter("state", "%s", unknownState(p.State, approvals.States()))
 	case strings.HasPrefix(p.Type, "ticket.") && !slices.Contains(approvals.EventTypes(), approvals.EventType(p.Type)):
-		return f, badParameter("type", "there is no ticket event %s", quote(p.Type))
+		return f, badParameter("type", "there is no ticket event %s", problem.Quote(p.Type))
 	case p.Ticket != "" && !approvals.ValidTicketID(p.Ticket):
-		return f, badParameter("ticket", "%s is not a ticket id", quote(p.Ticket))
+		return f, badParameter("ticket", "%s is not a ticket id", problem.Quote(p.Ticket))
 	case p.Ticket != "" && p.Stream != "":
 		return f, badParameter("stream", "give a ticket or a stream, not both")
 	case p.Ticket != "":

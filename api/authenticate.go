@@ -17,6 +17,7 @@ import (
 	"countersign/db"
 	"countersign/identity"
 	"countersign/internal/preset"
+	"countersign/internal/problem"
 	"countersign/policy"
 )
 
@@ -28,7 +29,7 @@ func (s *Server) authenticate(next echo.HandlerFunc) echo.HandlerFunc {
 		key := requestKey(c.Request())
 		config := s.policy()
 		if config == nil {
-			return fail(codeNotReady, "the configuration is not loaded yet").retryAfter(time.Second)
+			return problem.New(problem.NotReady, "the configuration is not loaded yet").RetryAfter(time.Second)
 		}
 		x.config = config
 		if err := s.resolveIdentity(c.Request().Context(), x, key, c.RealIP()); err != nil {
@@ -89,7 +90,7 @@ func (s *Server) acceptCallerKey(ctx context.Context, x *exchange, caller policy
 	}
 	x.caller, x.apiKey = restrictToKey(caller, key), key
 	if key.Name != "" {
-		x.ref = truncate("key "+key.Name, maxRef)
+		x.ref = problem.Truncate("key "+key.Name, maxRef)
 	}
 }
 
@@ -122,10 +123,10 @@ func (s *Server) resolveToken(ctx context.Context, x *exchange, token string) er
 	who, err := s.identify(ctx, token)
 	switch {
 	case errors.Is(err, identity.ErrInvalid):
-		x.tokenError = truncate(err.Error(), maxRef)
+		x.tokenError = problem.Truncate(err.Error(), maxRef)
 		return nil
 	case err != nil:
-		return fail(codeUnavailable, "the identity provider cannot be reached; try again").retryAfter(5 * time.Second).because(err)
+		return problem.New(problem.Unavailable, "the identity provider cannot be reached; try again").RetryAfter(5 * time.Second).Because(err)
 	}
 	person, isPerson := x.config.PersonByLogin(who.Issuer, who.Subject, who.Email)
 	caller, isCaller := x.config.CallerByToken(who.Issuer, who.Subject, who.Claims)
@@ -134,7 +135,7 @@ func (s *Server) resolveToken(ctx context.Context, x *exchange, token string) er
 			slog.String("person", person.Name), slog.String("caller", caller.Name))
 		return nil
 	}
-	ref := truncate(who.Issuer+" "+who.Subject, maxRef)
+	ref := problem.Truncate(who.Issuer+" "+who.Subject, maxRef)
 	switch {
 	case isPerson:
 		x.person, x.ref = person, ref
@@ -171,15 +172,15 @@ func bearer(h http.Header) string {
 // keys are too long to guess, and behind a load balancer all callers may share an address.
 func (s *Server) authFailure(ip, key string) error {
 	if !s.authFailures.Take(network(ip), authFailureBurst, authFailureBurst*authFailureInterval, s.now()).Allowed {
-		f := fail(codeQuotaExceeded, "too many failed authentications from this address; send a valid key or token").retryAfter(authFailureInterval)
-		f.violated = []string{authFailuresPolicy}
-		return f.with("RateLimit-Policy", `"auth-failures";q=10;w=60`).with("RateLimit", `"auth-failures";r=0;t=`+seconds(authFailureInterval))
+		f := problem.New(problem.QuotaExceeded, "too many failed authentications from this address; send a valid key or token").RetryAfter(authFailureInterval)
+		f.Violated = []string{authFailuresPolicy}
+		return f.With("RateLimit-Policy", `"auth-failures";q=10;w=60`).With("RateLimit", `"auth-failures";r=0;t=`+problem.Seconds(authFailureInterval))
 	}
 	challenge := `Bearer realm="countersign"`
 	if key != "" {
 		challenge += `, error="invalid_token"`
 	}
-	return fail(codeUnauthenticated, "send a valid key or token as Authorization: Bearer …").with("WWW-Authenticate", challenge)
+	return problem.New(problem.Unauthenticated, "send a valid key or token as Authorization: Bearer …").With("WWW-Authenticate", challenge)
 }
 
 const (
@@ -214,7 +215,7 @@ func network(ip string) netip.Prefix {
 // caller.
 func (x *exchange) owner() (string, error) {
 	if x.caller.Name == "" {
-		return "", fail(codeUnauthenticated, "a valid API key is needed")
+		return "", problem.New(problem.Unauthenticated, "a valid API key is needed")
 	}
 	return x.caller.Name, nil
 }
@@ -223,7 +224,7 @@ func (x *exchange) owner() (string, error) {
 // retention period is a 410, except for auditors and operators.
 func (o operations) findTicket(ctx context.Context, x *exchange, id string) (db.Ref, error) {
 	if !approvals.ValidTicketID(id) {
-		return db.Ref{}, noTicket()
+		return db.Ref{}, problem.NoTicket()
 	}
 	x.ticket = id
 	if x.person.Name == "" {
@@ -241,7 +242,7 @@ func (o operations) findTicket(ctx context.Context, x *exchange, id string) (db.
 	case err != nil:
 		return db.Ref{}, fmt.Errorf("read ticket %s: %w", id, err)
 	case !x.sees(t):
-		return db.Ref{}, noTicket()
+		return db.Ref{}, problem.NoTicket()
 	case x.seesAll():
 		return db.Ref{ID: id}, nil
 	}

@@ -10,6 +10,9 @@ import (
 	"strings"
 
 	"github.com/labstack/echo/v4"
+
+	"countersign/api/internal/strictjson"
+	"countersign/internal/problem"
 )
 
 // binder decodes request bodies strictly. echo's own binder would also bind path and query parameters into the struct,
@@ -37,7 +40,7 @@ func (b binder) Bind(dst any, c echo.Context) error {
 	if err := b.s.acquireLargeBody(r.Context(), x, raw); err != nil {
 		return err
 	}
-	doc, err := decodeStrict(raw, dst)
+	doc, err := strictjson.Decode(raw, dst)
 	if err != nil {
 		return err
 	}
@@ -57,7 +60,7 @@ func readSized(r *http.Request) ([]byte, error) {
 }
 
 func emptyBody() error {
-	return fail(codeMalformedJSON, "the request body is empty").because(io.EOF)
+	return problem.New(problem.MalformedJSON, "the request body is empty").Because(io.EOF)
 }
 
 func readFailure(err error) error {
@@ -65,19 +68,19 @@ func readFailure(err error) error {
 	if errors.As(err, &framework) {
 		return err
 	}
-	return fail(codeBadRequest, "the request body could not be read").because(err)
+	return problem.New(problem.BadRequest, "the request body could not be read").Because(err)
 }
 
 func checkMediaType(h http.Header) error {
 	if coding := h.Get("Content-Encoding"); coding != "" && !strings.EqualFold(coding, "identity") {
-		return fail(codeUnsupportedMediaType, "the request body must not have a Content-Encoding")
+		return problem.New(problem.UnsupportedMediaType, "the request body must not have a Content-Encoding")
 	}
 	media, params, err := mime.ParseMediaType(h.Get(echo.HeaderContentType))
 	if err != nil || media != echo.MIMEApplicationJSON {
-		return fail(codeUnsupportedMediaType, "the request body must be application/json")
+		return problem.New(problem.UnsupportedMediaType, "the request body must be application/json")
 	}
 	if charset, given := params["charset"]; given && !strings.EqualFold(charset, "utf-8") {
-		return fail(codeUnsupportedMediaType, "the request body must be in UTF-8")
+		return problem.New(problem.UnsupportedMediaType, "the request body must be in UTF-8")
 	}
 	return nil
 }

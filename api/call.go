@@ -11,6 +11,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/callcheck"
+	"countersign/internal/problem"
 	"countersign/policy"
 )
 
@@ -22,7 +23,7 @@ func (o operations) buildCall(config *policy.Config, caller policy.Caller, body 
 		return approvals.Call{}, err
 	}
 	call := approvals.Call{Upstream: upstream.Name, Method: method, Path: body.Path, Query: rawQuery(body.Query)}
-	var items []ProblemItem
+	var items []problem.Item
 	call.Headers, items = headersOf(body.Headers)
 	items = append(items, setBody(&call, body)...)
 	slices.SortFunc(call.Headers, compareHeaders)
@@ -33,24 +34,24 @@ func compareHeaders(a, b approvals.Header) int { return strings.Compare(a.Name, 
 
 // checkSendable refuses a call that cannot be sent as it is. The error lists the items already
 // found, then those found here. Written has the header names as the caller spelled them.
-func (o operations) checkSendable(upstream policy.Upstream, call approvals.Call, items []ProblemItem, written map[string]string) error {
+func (o operations) checkSendable(upstream policy.Upstream, call approvals.Call, items []problem.Item, written map[string]string) error {
 	for _, p := range callcheck.Call(call, upstream.Allowlist()) {
-		if len(items) >= maxItems {
+		if len(items) >= problem.MaxItems {
 			break
 		}
 		pointer := "#/" + string(p.Part)
 		if p.Header != "" {
-			pointer = headerPointer + escapePointer(asWritten(p.Header, written))
+			pointer = problem.HeaderPointer + problem.EscapePointer(asWritten(p.Header, written))
 		}
-		items = append(items, item(pointer, p.Err))
+		items = append(items, problem.At(pointer, p.Err))
 	}
 	if len(items) == 0 {
 		if err := o.checkCall(upstream.Allowlist().HookPath(call.Path), call.Query, call.Headers); err != nil {
-			items = append(items, item("#", err))
+			items = append(items, problem.At("#", err))
 		}
 	}
 	if len(items) > 0 {
-		return failItems(codeCallInvalid, items[:min(len(items), maxItems)])
+		return problem.List(problem.CallInvalid, items[:min(len(items), problem.MaxItems)])
 	}
 	return nil
 }
@@ -64,32 +65,28 @@ func asWritten(canonical string, written map[string]string) string {
 	return canonical
 }
 
-func item(pointer string, err error) ProblemItem {
-	return ProblemItem{Pointer: truncate(pointer, maxEcho), Detail: truncate(err.Error(), maxEcho)}
-}
-
 // upstreamOf returns the same error for an upstream that the caller may not use and one that
 // does not exist, so that callers cannot discover the names of upstreams.
 func upstreamOf(config *policy.Config, caller policy.Caller, name, method string) (policy.Upstream, error) {
 	upstream, exists := config.Upstream(name)
 	if !exists || !config.MayUse(caller, name) {
 		allowed := slices.Sorted(slices.Values(caller.Upstreams))
-		f := failItems(codeUpstreamNotAllowed, []ProblemItem{{
+		f := problem.List(problem.UpstreamNotAllowed, []problem.Item{{
 			Pointer: "#/upstream", Detail: "this caller has no access to an upstream of that name",
 		}})
-		f.detail, f.allowed = "this caller may use: "+joinNames(allowed), allowed
+		f.Detail, f.Allowed = "this caller may use: "+joinNames(allowed), allowed
 		return policy.Upstream{}, f
 	}
 	if upstream.Protocol == policy.ProtocolMCP { // raw JSON-RPC would bypass the rules for tools
-		f := failItems(codeUpstreamNotAllowed, []ProblemItem{{Pointer: "#/upstream", Detail: "this upstream is an MCP server"}})
-		f.detail = "this upstream is an MCP server; connect an MCP client to /mcp/" + name
+		f := problem.List(problem.UpstreamNotAllowed, []problem.Item{{Pointer: "#/upstream", Detail: "this upstream is an MCP server"}})
+		f.Detail = "this upstream is an MCP server; connect an MCP client to /mcp/" + name
 		return policy.Upstream{}, f
 	}
 	if !slices.Contains(upstream.Methods, method) {
-		f := failItems(codeUpstreamMethod, []ProblemItem{{
+		f := problem.List(problem.UpstreamMethod, []problem.Item{{
 			Pointer: "#/method", Detail: "this upstream allows only: " + joinNames(upstream.Methods),
 		}})
-		f.allowed = upstream.Methods
+		f.Allowed = upstream.Methods
 		return policy.Upstream{}, f
 	}
 	return upstream, nil
@@ -119,17 +116,17 @@ func rawQuery(query map[string]QueryValues) string {
 func escape(s string) string { return strings.ReplaceAll(url.QueryEscape(s), "+", "%20") }
 
 // setBody sets the body of the call from body or body_base64.
-func setBody(call *approvals.Call, body SubmitRequest) []ProblemItem {
+func setBody(call *approvals.Call, body SubmitRequest) []problem.Item {
 	asJSON := len(body.Body) > 0 && string(body.Body) != "null"
 	switch {
 	case asJSON && body.BodyBase64 != nil:
-		return []ProblemItem{{Pointer: "#/body_base64", Detail: "give body or body_base64, not both"}}
+		return []problem.Item{{Pointer: "#/body_base64", Detail: "give body or body_base64, not both"}}
 	case asJSON:
 		callcheck.SetJSONBody(call, body.Body)
 	case body.BodyBase64 != nil:
 		raw, err := base64.StdEncoding.Strict().DecodeString(*body.BodyBase64)
 		if err != nil || strings.ContainsAny(*body.BodyBase64, "\r\n") {
-			return []ProblemItem{{Pointer: "#/body_base64", Detail: "must be standard base64 with padding"}}
+			return []problem.Item{{Pointer: "#/body_base64", Detail: "must be standard base64 with padding"}}
 		}
 		call.Body = raw
 	}
@@ -137,12 +134,12 @@ func setBody(call *approvals.Call, body SubmitRequest) []ProblemItem {
 }
 
 // headersOf returns the headers of a submit under their canonical names, and reports names that differ only in case.
-func headersOf(written map[string]string) (out []approvals.Header, items []ProblemItem) {
+func headersOf(written map[string]string) (out []approvals.Header, items []problem.Item) {
 	seen := make(map[string]bool)
 	for _, name := range slices.Sorted(maps.Keys(written)) {
 		canonical := http.CanonicalHeaderKey(name)
 		if seen[canonical] {
-			items = append(items, item(headerPointer+escapePointer(name), errors.New("is given more than once")))
+			items = append(items, problem.At(problem.HeaderPointer+problem.EscapePointer(name), errors.New("is given more than once")))
 			continue
 		}
 		seen[canonical] = true

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/internal/problem"
 )
 
 // CancelTicket cancels a ticket. If the call is already being sent, it only records the request.
@@ -45,18 +46,18 @@ func (o operations) CancelTicket(ctx context.Context, r CancelTicketRequestObjec
 }
 
 func versionMismatch(t approvals.Ticket) error {
-	f := fail(codePreconditionFailed, "the ticket is at version %d", t.Version)
-	f.state = t.State
-	f.header = http.Header{"ETag": {etag(t.Version)}}
+	f := problem.New(problem.PreconditionFailed, "the ticket is at version %d", t.Version)
+	f.State = t.State
+	f.Header = http.Header{"ETag": {etag(t.Version)}}
 	return f
 }
 
 // withState adds the ticket's state to errors that the state explains.
 func withState(err error, state approvals.State) error {
-	f := failureOf(err)
-	switch f.code {
-	case codeAlreadyFinal, codeConflict, codeExpired, codeStale:
-		f.state = state
+	f := problem.Of(err)
+	switch f.Code {
+	case problem.AlreadyFinal, problem.Conflict, problem.Expired, problem.Stale:
+		f.State = state
 		return f
 	}
 	return err

@@ -8,6 +8,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/problem"
 	"countersign/internal/refusal"
 	"countersign/slack"
 )
@@ -16,7 +17,7 @@ import (
 func (o operations) DecideTicket(ctx context.Context, r DecideTicketRequestObject) (DecideTicketResponseObject, error) {
 	x := exchangeOf(ctx)
 	if r.Body.Stage != nil && *r.Body.Stage < 1 {
-		return nil, failItems(codeValidationFailed, []ProblemItem{{Pointer: "#/stage", Detail: "stages are counted from 1"}})
+		return nil, problem.List(problem.ValidationFailed, []problem.Item{{Pointer: "#/stage", Detail: "stages are counted from 1"}})
 	}
 	d := approvals.Decision{
 		Person: x.person.Name, Verdict: approvals.Verdict(r.Body.Verdict), Comment: r.Body.Comment, Digest: r.Body.Digest,
@@ -72,8 +73,8 @@ func (o operations) ResolveTicket(ctx context.Context, r ResolveTicketRequestObj
 	x := exchangeOf(ctx)
 	outcome := approvals.State(r.Body.Outcome)
 	if outcome != approvals.Succeeded && outcome != approvals.Failed {
-		return nil, failItems(codeValidationFailed, []ProblemItem{{
-			Pointer: "#/outcome", Detail: "must be succeeded or failed, not " + quote(r.Body.Outcome),
+		return nil, problem.List(problem.ValidationFailed, []problem.Item{{
+			Pointer: "#/outcome", Detail: "must be succeeded or failed, not " + problem.Quote(r.Body.Outcome),
 		}})
 	}
 	return o.advance(ctx, x, r.ID, "resolve", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {

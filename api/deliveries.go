@@ -10,9 +10,10 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/lenient"
+	"countersign/internal/problem"
 )
 
-func noDelivery() *failure { return fail(codeNotFound, "there is no such delivery") }
+func noDelivery() *problem.Error { return problem.New(problem.NotFound, "there is no such delivery") }
 
 // deliveryStates returns the callback states that a delivery can have.
 func deliveryStates() []approvals.CallbackState {
@@ -149,7 +150,7 @@ func bodyTime(pointer, text string) (time.Time, error) {
 	}
 	t, valid := lenient.Time(text)
 	if !valid || t.Year() < 1970 {
-		return time.Time{}, failItems(codeValidationFailed, []ProblemItem{{Pointer: pointer, Detail: "must be a time such as 2026-03-02T09:00:00Z"}})
+		return time.Time{}, problem.List(problem.ValidationFailed, []problem.Item{{Pointer: pointer, Detail: "must be a time such as 2026-03-02T09:00:00Z"}})
 	}
 	return t.UTC(), nil
 }

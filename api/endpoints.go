@@ -11,6 +11,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/problem"
 	"countersign/policy"
 )
 
@@ -28,7 +29,9 @@ var (
 	messageID  = regexp.MustCompile(`^msg_[0-9a-hjkmnp-tv-z]{26}$`)
 )
 
-func noEndpoint() *failure { return fail(codeNotFound, "there is no such callback endpoint") }
+func noEndpoint() *problem.Error {
+	return problem.New(problem.NotFound, "there is no such callback endpoint")
+}
 
 // seesCaller reports whether the client may see a caller's endpoints and deliveries. The caller, its owners, operators
 // and auditors may.
@@ -44,7 +47,7 @@ func (x *exchange) mayManage(caller string) error {
 	if x.person.Name == "" || x.owns(caller) || x.isOperator() {
 		return nil
 	}
-	return fail(codeNotRequester, "only the caller's owners and operators can do that")
+	return problem.New(problem.NotRequester, "only the caller's owners and operators can do that")
 }
 
 // endpoint returns an endpoint that the client may see. Any other is a 404.
@@ -118,14 +121,14 @@ func (o operations) limitEndpoint(e db.Endpoint) error {
 	if g.Allowed {
 		return nil
 	}
-	f := fail(codeQuotaExceeded, "too many verifications, tests and recoveries of this endpoint; try again later").retryAfter(g.Reset)
-	f.violated = []string{"endpoint-asks"}
+	f := problem.New(problem.QuotaExceeded, "too many verifications, tests and recoveries of this endpoint; try again later").RetryAfter(g.Reset)
+	f.Violated = []string{"endpoint-asks"}
 	return f
 }
 
 // noOutboundCalls is the error of a process that is not set up to call endpoints.
 func noOutboundCalls() error {
-	return fail(codeUnavailable, "this process makes no outbound calls; send the request to another one").retryAfter(5 * time.Second)
+	return problem.New(problem.Unavailable, "this process makes no outbound calls; send the request to another one").RetryAfter(5 * time.Second)
 }
 
 // configured returns an endpoint's settings, or ErrEndpointGone.
@@ -175,7 +178,7 @@ func (o operations) DisableCallbackEndpoint(ctx context.Context, r DisableCallba
 		mistake = "is empty"
 	}
 	if mistake != "" {
-		return nil, failItems(codeValidationFailed, []ProblemItem{{Pointer: "#/reason", Detail: mistake}})
+		return nil, problem.List(problem.ValidationFailed, []problem.Item{{Pointer: "#/reason", Detail: mistake}})
 	}
 	if err := o.callbacks.DisableEndpoint(ctx, e.ID, x.actor(), why); err != nil {
 		return nil, fmt.Errorf("disable endpoint %s: %w", e.ID, err)
@@ -250,7 +253,7 @@ func (o operations) checkTest(x *exchange, e db.Endpoint, address string) error 
 	}
 	switch {
 	case why != "":
-		return failItems(codeValidationFailed, []ProblemItem{{Pointer: "#/url", Detail: truncate(why, maxEcho)}})
+		return problem.List(problem.ValidationFailed, []problem.Item{{Pointer: "#/url", Detail: problem.Truncate(why, problem.MaxEcho)}})
 	case o.testEndpoint == nil:
 		return noOutboundCalls()
 	}

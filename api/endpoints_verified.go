@@ -9,6 +9,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/problem"
 	"countersign/policy"
 )
 
@@ -59,7 +60,7 @@ func unverified(e policy.Endpoint, found db.Endpoint, wait time.Duration) error 
 	if found.VerifyError != "" {
 		detail += ". The last attempt failed: " + found.VerifyError
 	}
-	f := failItems(codeCallbackUnverified, []ProblemItem{{Pointer: "#/callback/url", Detail: truncate(detail, maxEcho)}})
-	f.detail = e.Origin + ": " + detail
+	f := problem.List(problem.CallbackUnverified, []problem.Item{{Pointer: "#/callback/url", Detail: problem.Truncate(detail, problem.MaxEcho)}})
+	f.Detail = e.Origin + ": " + detail
 	return f
 }

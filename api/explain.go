@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/internal/problem"
 	"countersign/policy"
 )
 
@@ -69,21 +70,21 @@ func (o operations) checkExplained(x *exchange, caller policy.Caller, body Submi
 func (x *exchange) callerToExplain(name string) (policy.Caller, error) {
 	if x.person.Name == "" {
 		if name != "" && name != x.caller.Name {
-			return policy.Caller{}, fail(codeCallerNotOpen, "a caller can explain only its own calls")
+			return policy.Caller{}, problem.New(problem.CallerNotOpen, "a caller can explain only its own calls")
 		}
 		return x.caller, nil
 	}
 	if name == "" {
-		return policy.Caller{}, failItems(codeValidationFailed, []ProblemItem{{
+		return policy.Caller{}, problem.List(problem.ValidationFailed, []problem.Item{{
 			Pointer: "#/caller", Detail: "is required with a personal key or token",
 		}})
 	}
 	caller, exists := x.config.Caller(name)
 	switch {
 	case x.isOperator() && !exists:
-		return policy.Caller{}, failItems(codeValidationFailed, []ProblemItem{{Pointer: "#/caller", Detail: "there is no such caller"}})
+		return policy.Caller{}, problem.List(problem.ValidationFailed, []problem.Item{{Pointer: "#/caller", Detail: "there is no such caller"}})
 	case !x.isOperator() && (!exists || !slices.Contains(caller.Owners, x.person.Name)):
-		return policy.Caller{}, fail(codeCallerNotOpen, "only operators and the caller's owners can explain its calls")
+		return policy.Caller{}, problem.New(problem.CallerNotOpen, "only operators and the caller's owners can explain its calls")
 	}
 	return caller, nil
 }

@@ -14,8 +14,10 @@ import (
 
 	"countersign/api/internal/proxy"
 	"countersign/api/internal/stream"
+	"countersign/api/internal/strictjson"
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/problem"
 	"countersign/internal/ratelimit"
 	"countersign/policy"
 )
@@ -46,7 +48,7 @@ func Routes(s *Server) []string {
 func QueryParameters() map[string][]string { return queryParameters }
 
 // ProblemCodes lists every code.
-func ProblemCodes() []string { return slices.Collect(maps.Keys(problemKinds)) }
+func ProblemCodes() []string { return slices.Collect(maps.Keys(problem.Kinds)) }
 
 // TicketProblemCodes lists the codes that tickets are known to end with.
 func TicketProblemCodes() []string {
@@ -54,12 +56,12 @@ func TicketProblemCodes() []string {
 }
 
 // ProblemStatus is the status of a code.
-func ProblemStatus(code string) string { return strconv.Itoa(problemKinds[code].status) }
+func ProblemStatus(code string) string { return strconv.Itoa(problem.Kinds[code].Status) }
 
 // DecodeSubmit decodes a submit strictly and returns the fingerprint of its body.
 func DecodeSubmit(raw []byte) (SubmitRequest, [32]byte, error) {
 	var dst SubmitRequest
-	doc, err := decodeStrict(raw, &dst)
+	doc, err := strictjson.Decode(raw, &dst)
 	if err != nil {
 		return dst, [32]byte{}, err
 	}
@@ -68,7 +70,7 @@ func DecodeSubmit(raw []byte) (SubmitRequest, [32]byte, error) {
 }
 
 // ErrorCode is the code of the problem that an error becomes.
-func ErrorCode(err error) string { return failureOf(err).code }
+func ErrorCode(err error) string { return classify(err).Code }
 
 // ParseKey reads an Idempotency-Key header.
 func ParseKey(values ...string) (string, error) { return parseKey(values) }
@@ -82,7 +84,7 @@ func Throttled(ips []string, n int) map[string]int {
 	out := make(map[string]int)
 	for range n {
 		for _, ip := range ips {
-			if failureOf(s.authFailure(ip, "")).code == codeUnauthenticated {
+			if problem.Of(s.authFailure(ip, "")).Code == problem.Unauthenticated {
 				out[ip]++
 			}
 		}

@@ -11,6 +11,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/problem"
 )
 
 // grantStore lists and ends standing approvals. It is not part of [Store], whose methods are fixed.
@@ -37,7 +38,7 @@ func (o operations) listGrants(c echo.Context) error {
 	}
 	after := c.QueryParam("page_token")
 	if after != "" && !approvals.ValidTicketID(after) {
-		return fail(codeBadPageToken, "page_token is not from this list; start again without it")
+		return problem.New(problem.BadPageToken, "page_token is not from this list; start again without it")
 	}
 	owners, err := o.visibleGrants(ctx, x)
 	if err != nil {
@@ -102,9 +103,9 @@ func (o operations) revokeGrant(c echo.Context) error {
 	case err != nil:
 		return fmt.Errorf("read ticket %s: %w", ref.ID, err)
 	case t.Grant != nil && !t.OwnsGrant():
-		return fail(codeConflict, "this ticket only used a standing approval; revoke %s instead", t.Grant.ID)
+		return problem.New(problem.Conflict, "this ticket only used a standing approval; revoke %s instead", t.Grant.ID)
 	case t.OwnsGrant() && x.person.Name != "" && !x.config.MayRevoke(x.person.Name, t):
-		return fail(codeNotApprover, "only the rule's approvers, the requester and operators can revoke a standing approval")
+		return problem.New(problem.NotApprover, "only the rule's approvers, the requester and operators can revoke a standing approval")
 	}
 	end := approvals.GrantEnd{State: approvals.GrantRevoked, By: x.actor().Name, Reason: body.Reason}
 	if t, err = store.EndGrant(ctx, ref, x.actor(), end, x.config.Directory()); err != nil {

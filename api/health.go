@@ -8,6 +8,7 @@ import (
 	"countersign"
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/problem"
 )
 
 // readyTimeout bounds the database queries of /readyz.
@@ -21,16 +22,16 @@ func (o operations) Healthz(context.Context, HealthzRequestObject) (HealthzRespo
 // Readyz reports whether the server can serve requests.
 func (o operations) Readyz(ctx context.Context, _ ReadyzRequestObject) (ReadyzResponseObject, error) {
 	if o.waiters.drained() {
-		return nil, fail(codeNotReady, "the server is shutting down").retryAfter(5 * time.Second)
+		return nil, problem.New(problem.NotReady, "the server is shutting down").RetryAfter(5 * time.Second)
 	}
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 	if err := o.status.Ready(ctx); err != nil {
-		return nil, fail(codeNotReady, "the database is not ready").retryAfter(5 * time.Second).because(err)
+		return nil, problem.New(problem.NotReady, "the database is not ready").RetryAfter(5 * time.Second).Because(err)
 	}
 	troubles, err := o.status.LogTroubles(ctx)
 	if err != nil {
-		return nil, fail(codeNotReady, "the database is not ready").retryAfter(5 * time.Second).because(err)
+		return nil, problem.New(problem.NotReady, "the database is not ready").RetryAfter(5 * time.Second).Because(err)
 	}
 	return Readyz200JSONResponse{Status: "ready", Version: o.version, AuditLog: logHealth(troubles), Calls: callHealth(o.status.Hold())}, nil
 }

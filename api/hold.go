@@ -9,6 +9,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/problem"
 )
 
 // startGrace is the least time for which a request waits for its approved call to start.
@@ -100,7 +101,7 @@ func (o operations) stillWaiting(h *heldCall) error {
 	default:
 		status = "the call is being sent, and is still waiting for the upstream's response"
 	}
-	return aboutTicket(fail(codeNoResult, "%s. %s Ticket: %s", status, h.repeatAdvice(), o.ticketLink(t.ID)), t)
+	return aboutTicket(problem.New(problem.NoResult, "%s. %s Ticket: %s", status, h.repeatAdvice(), o.ticketLink(t.ID)), t)
 }
 
 // repeatAdvice tells the client how to get the result. An SDK generates a new key when its program repeats a call, and

@@ -10,8 +10,10 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 	"github.com/labstack/echo/v4"
 
+	"countersign/api/internal/strictjson"
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/problem"
 )
 
 // An Idempotency-Key is scoped to a caller and a route. The proxy's route is prefixed with the method. Proxied calls
@@ -65,14 +67,14 @@ func parseKey(values []string) (string, error) {
 
 // noKey returns the error for a missing key. Who is the start of the sentence, such as "every submit needs".
 func noKey(who string) error {
-	return fail(codeKeyMissing, "%s an Idempotency-Key of 1 to %d characters, unique to each call; "+
+	return problem.New(problem.KeyMissing, "%s an Idempotency-Key of 1 to %d characters, unique to each call; "+
 		"see the section Idempotency of /openapi.yaml", who, maxKey).
-		with("Link", `</openapi.yaml>; rel="describedby"; type="application/yaml"`)
+		With("Link", `</openapi.yaml>; rel="describedby"; type="application/yaml"`)
 }
 
 func badKey(detail string) error {
-	f := fail(codeKeyInvalid, "the Idempotency-Key %s", detail)
-	f.errors = []ProblemItem{{Header: "Idempotency-Key", Detail: detail}}
+	f := problem.New(problem.KeyInvalid, "the Idempotency-Key %s", detail)
+	f.Items = []problem.Item{{Header: "Idempotency-Key", Detail: detail}}
 	return f
 }
 
@@ -110,10 +112,10 @@ func quotedKey(text string) (string, bool) {
 
 // idempotencyKey binds a key to what was sent with it: SHA-256 over the route and the
 // canonical form (RFC 8785) of the body.
-func idempotencyKey(key string, body document) (db.IdempotencyKey, error) {
-	canonical := jsontext.Value(body.distinct()).Clone()
+func idempotencyKey(key string, body strictjson.Document) (db.IdempotencyKey, error) {
+	canonical := jsontext.Value(body.Distinct()).Clone()
 	if err := canonical.Canonicalize(); err != nil {
-		return db.IdempotencyKey{}, fail(codeMalformedJSON, "the request body has no canonical form").because(err)
+		return db.IdempotencyKey{}, problem.New(problem.MalformedJSON, "the request body has no canonical form").Because(err)
 	}
 	return db.IdempotencyKey{
 		Route: submitRoute, Key: key,
@@ -150,22 +152,12 @@ func (o operations) checkUpstreamKey(ctx context.Context, x *exchange, call appr
 		_, _, err := o.tickets.Version(ctx, db.Ref{ID: id, Caller: x.caller.Name})
 		switch {
 		case approvals.ErrorCode(err) == approvals.CodeNotFound:
-			return failItems(codeCallInvalid, []ProblemItem{{
-				Pointer: headerPointer + h.Name, Detail: "is a ticket id that is not yours; use another key",
+			return problem.List(problem.CallInvalid, []problem.Item{{
+				Pointer: problem.HeaderPointer + h.Name, Detail: "is a ticket id that is not yours; use another key",
 			}})
 		case err != nil:
 			return fmt.Errorf("read ticket %s: %w", id, err)
 		}
 	}
 	return nil
-}
-
-// distinct returns the document with each number that may not fit a double turned into a string. RFC 8785 rounds
-// numbers to doubles, so two requests that differ only in the 17th digit of an account number would otherwise get the
-// same ticket.
-func (d document) distinct() []byte {
-	if len(d.inexact) == 0 {
-		return d.raw
-	}
-	return quoteRanges(d.raw, d.inexact, `\u0000`)
 }

@@ -6,6 +6,8 @@ import (
 
 	"github.com/gowebpki/jcs"
 	"github.com/stretchr/testify/require"
+
+	"countersign/api/internal/strictjson"
 )
 
 // FuzzFingerprintsStayAsTheyWere holds the canonical form against a second implementation of RFC 8785, the one that keys in
@@ -20,14 +22,14 @@ func FuzzFingerprintsStayAsTheyWere(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, body string) {
 		raw := `{"upstream":"u","method":"GET","path":"/","body":` + body + `}`
-		doc, err := decodeStrict([]byte(raw), new(SubmitRequest))
+		doc, err := strictjson.Decode([]byte(raw), new(SubmitRequest))
 		if err != nil {
 			return
 		}
 		key, err := idempotencyKey("k", doc)
 		require.NoError(t, err)
-		require.Equal(t, raw, string(doc.raw), "the request is left as it came")
-		want, err := jcs.Transform(doc.distinct())
+		require.Equal(t, raw, string(doc.Raw), "the request is left as it came")
+		want, err := jcs.Transform(doc.Distinct())
 		require.NoError(t, err)
 		require.Equal(t, sha256.Sum256(append([]byte(submitRoute+"\x00"), want...)), key.Fingerprint, "%s", want)
 	})

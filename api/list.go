@@ -11,6 +11,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/lenient"
+	"countersign/internal/problem"
 )
 
 const (
@@ -210,7 +211,7 @@ func unknownState[S ~string](given string, states []S) string {
 	for i, s := range states {
 		names[i] = string(s)
 	}
-	return "there is no state " + quote(given) + "; use one of: " + strings.Join(names, ", ")
+	return "there is no state " + problem.Quote(given) + "; use one of: " + strings.Join(names, ", ")
 }
 
 // parseStates parses repeated or comma-separated states into a sorted set.

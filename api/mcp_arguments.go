@@ -7,13 +7,15 @@ import (
 
 	jsonv2 "github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
+
+	"countersign/internal/problem"
 )
 
 // canonicalJSON sorts names and removes spaces, so that a repeated call has the same bytes. Numbers keep their digits.
 func canonicalJSON(raw []byte) ([]byte, error) {
 	value := jsontext.Value(raw).Clone()
 	if err := value.Format(jsontext.ReorderRawObjects(true)); err != nil {
-		return nil, fail(codeMalformedJSON, "the arguments are not valid JSON").because(err)
+		return nil, problem.New(problem.MalformedJSON, "the arguments are not valid JSON").Because(err)
 	}
 	return value, nil
 }
@@ -39,9 +41,9 @@ func decodeArguments(raw json.RawMessage, into any) error {
 	case !located:
 		return invalidArguments("they are not valid JSON")
 	case errors.Is(err, jsonv2.ErrUnknownName):
-		return invalidArguments("there is no argument " + quote(wrong.JSONPointer.LastToken()))
+		return invalidArguments("there is no argument " + problem.Quote(wrong.JSONPointer.LastToken()))
 	}
-	return invalidArguments(quote(strings.TrimPrefix(string(wrong.JSONPointer), "/")) + " has the wrong type")
+	return invalidArguments(problem.Quote(strings.TrimPrefix(string(wrong.JSONPointer), "/")) + " has the wrong type")
 }
 
 func invalidArguments(why string) error {

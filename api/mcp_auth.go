@@ -11,6 +11,8 @@ import (
 
 	"github.com/labstack/echo/v4"
 	"github.com/modelcontextprotocol/go-sdk/oauthex"
+
+	"countersign/internal/problem"
 )
 
 // resourceMetadataPath is followed by the path of the resource (RFC 9728 section 3.1).
@@ -26,7 +28,7 @@ func (s *Server) baseURL(c echo.Context) string {
 func (s *Server) resourceMetadata(c echo.Context) error {
 	config := s.policy()
 	if config == nil {
-		return fail(codeNotReady, "the configuration is not loaded yet")
+		return problem.New(problem.NotReady, "the configuration is not loaded yet")
 	}
 	var issuers []string
 	for _, caller := range config.Callers {
@@ -45,9 +47,9 @@ func (s *Server) resourceMetadata(c echo.Context) error {
 func (s *Server) challengeWithMetadata(next echo.HandlerFunc) echo.HandlerFunc {
 	return func(c echo.Context) error {
 		err := next(c)
-		if f, ok := errors.AsType[*failure](err); ok && f.code == codeUnauthenticated {
+		if f, ok := errors.AsType[*problem.Error](err); ok && f.Code == problem.Unauthenticated {
 			address := s.baseURL(c) + resourceMetadataPath + strings.TrimSuffix(c.Request().URL.EscapedPath(), "/")
-			return f.with(echo.HeaderWWWAuthenticate, f.header.Get(echo.HeaderWWWAuthenticate)+`, resource_metadata="`+address+`"`)
+			return f.With(echo.HeaderWWWAuthenticate, f.Header.Get(echo.HeaderWWWAuthenticate)+`, resource_metadata="`+address+`"`)
 		}
 		return err
 	}
@@ -57,7 +59,7 @@ func (s *Server) challengeWithMetadata(next echo.HandlerFunc) echo.HandlerFunc {
 func (s *Server) checkOrigin(next echo.HandlerFunc) echo.HandlerFunc {
 	return func(c echo.Context) error {
 		if origin := c.Request().Header.Get(echo.HeaderOrigin); origin != "" && !trustedOrigin(origin, s.publicURL) {
-			return fail(codeDenied, "requests from the origin %s are not accepted; call from a program, not from a web page", quote(origin))
+			return problem.New(problem.Denied, "requests from the origin %s are not accepted; call from a program, not from a web page", problem.Quote(origin))
 		}
 		return next(c)
 	}

@@ -14,6 +14,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/problem"
 	"countersign/policy"
 )
 
@@ -29,7 +30,7 @@ func (m *mcpEndpoint) callTool(ctx context.Context, r *mcpRequest, request *mcp.
 	if tool := ticketToolNamed(request.Params.Name); tool != nil {
 		result, err := m.callTicketTool(ctx, r.x, tool, request, arguments)
 		if err != nil {
-			return m.refusal(ctx, r.x, err, func(f *failure) string { return tool.Name + " failed: " + f.detail })
+			return m.refusal(ctx, r.x, err, func(f *problem.Error) string { return tool.Name + " failed: " + f.Detail })
 		}
 		return result, nil
 	}
@@ -48,7 +49,7 @@ func (m *mcpEndpoint) callTool(ctx context.Context, r *mcpRequest, request *mcp.
 	return m.outcome(ctx, r.x, h, direct, 0), nil
 }
 
-func (m *mcpEndpoint) refusal(ctx context.Context, x *exchange, err error, text func(*failure) string) (mcp.Result, error) {
+func (m *mcpEndpoint) refusal(ctx context.Context, x *exchange, err error, text func(*problem.Error) string) (mcp.Result, error) {
 	if _, malformed := errors.AsType[*jsonrpc.Error](err); malformed {
 		return nil, err
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
 
 	"countersign/api/internal/proxy"
+	"countersign/internal/problem"
 	"countersign/policy"
 )
 
@@ -74,7 +75,7 @@ func (m *mcpEndpoint) serve(c echo.Context) error {
 		return err
 	}
 	if r.Method != http.MethodPost {
-		return fail(codeMethodNotAllowed, "this endpoint keeps no sessions; send each message as a POST").with("Allow", http.MethodPost)
+		return problem.New(problem.MethodNotAllowed, "this endpoint keeps no sessions; send each message as a POST").With("Allow", http.MethodPost)
 	}
 	body, err := readBody(r)
 	if err != nil {
@@ -104,11 +105,11 @@ func readEnvelope(body []byte) (message rpcEnvelope, err error) {
 	case err == nil:
 		return message, nil
 	case !wrongType:
-		return rpcEnvelope{}, fail(codeMalformedJSON, "the request is not valid JSON: %s", truncate(strings.TrimPrefix(err.Error(), "jsontext: "), maxEcho))
+		return rpcEnvelope{}, problem.New(problem.MalformedJSON, "the request is not valid JSON: %s", problem.Truncate(strings.TrimPrefix(err.Error(), "jsontext: "), problem.MaxEcho))
 	case jsontext.Value(body).Kind() == '[':
-		return message, fail(codeInvalidBody, "batches are not supported; send one JSON-RPC message in each request")
+		return message, problem.New(problem.InvalidBody, "batches are not supported; send one JSON-RPC message in each request")
 	}
-	return message, fail(codeInvalidBody, "the request is not a JSON-RPC message: method and params.name must be strings, and params an object")
+	return message, problem.New(problem.InvalidBody, "the request is not a JSON-RPC message: method and params.name must be strings, and params an object")
 }
 
 func (m *mcpEndpoint) dispatch(c echo.Context, x *exchange, source toolSource, message rpcEnvelope) error {
@@ -161,16 +162,16 @@ func (w *sdkResponse) Write(p []byte) (int, error) {
 }
 
 func (w *sdkResponse) refusal() error {
-	reason := truncate(strings.TrimSpace(w.reason.String()), maxEcho)
+	reason := problem.Truncate(strings.TrimSpace(w.reason.String()), problem.MaxEcho)
 	switch {
 	case w.refused >= http.StatusInternalServerError:
-		return internal(errors.New(reason))
+		return problem.Unexpected(errors.New(reason))
 	case w.refused == http.StatusUnsupportedMediaType:
-		return fail(codeUnsupportedMediaType, "%s", reason)
+		return problem.New(problem.UnsupportedMediaType, "%s", reason)
 	case strings.HasPrefix(reason, "JSON RPC not handled"):
-		return fail(codeBadRequest, "this server does not have that method; it offers only tools").because(errNoSuchMethod)
+		return problem.New(problem.BadRequest, "this server does not have that method; it offers only tools").Because(errNoSuchMethod)
 	}
-	return fail(codeInvalidBody, "%s", reason)
+	return problem.New(problem.InvalidBody, "%s", reason)
 }
 
 var errNoSuchMethod = errors.New("no such JSON-RPC method")
@@ -179,8 +180,8 @@ var errNoSuchMethod = errors.New("no such JSON-RPC method")
 const codeServerError = -32000
 
 // writeRPCError writes a failure as a JSON-RPC error. Its data has the code of the problem.
-func writeRPCError(c echo.Context, f *failure) error {
-	status, code := problemKinds[f.code].status, int64(codeServerError)
+func writeRPCError(c echo.Context, f *problem.Error) error {
+	status, code := f.Status(), int64(codeServerError)
 	id, _ := c.Get(rpcIDKey).(jsontext.Value)
 	if kind := id.Kind(); kind != '"' && kind != '0' {
 		id = nil
@@ -190,16 +191,16 @@ func writeRPCError(c echo.Context, f *failure) error {
 		if code = jsonrpc.CodeMethodNotFound; id != nil {
 			status = http.StatusOK // older clients read only the status of any other response
 		}
-	case f.code == codeMalformedJSON:
+	case f.Code == problem.MalformedJSON:
 		code = jsonrpc.CodeParseError
-	case f.code == codeInvalidBody, f.code == codeBodyTooLarge, f.code == codeUnsupportedMediaType:
+	case f.Code == problem.InvalidBody, f.Code == problem.BodyTooLarge, f.Code == problem.UnsupportedMediaType:
 		code = jsonrpc.CodeInvalidRequest
-	case f.code == codeInternal:
+	case f.Code == problem.Internal:
 		code = jsonrpc.CodeInternalError
 	}
 	body, err := json.Marshal(map[string]any{
 		"jsonrpc": "2.0", "id": json.RawMessage(id),
-		"error": map[string]any{"code": code, "message": f.detail, "data": map[string]string{"code": f.code, "request_id": requestID(c)}},
+		"error": map[string]any{"code": code, "message": f.Detail, "data": map[string]string{"code": f.Code, "request_id": requestID(c)}},
 	})
 	if err != nil {
 		return err

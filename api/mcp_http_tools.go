@@ -16,6 +16,7 @@ import (
 	"countersign/approvals"
 	"countersign/internal/callcheck"
 	"countersign/internal/openapitool"
+	"countersign/internal/problem"
 	"countersign/policy"
 )
 
@@ -187,7 +188,7 @@ func queryArgument(inPath string, argument jsontext.Value) (url.Values, error) {
 			case isString:
 				query.Add(name, text)
 			case strings.ContainsRune("{[n", rune(item[0])):
-				return nil, invalidArguments("the query parameter " + quote(name) + " must be a string, a number, a boolean, or a list of them")
+				return nil, invalidArguments("the query parameter " + problem.Quote(name) + " must be a string, a number, a boolean, or a list of them")
 			default:
 				query.Add(name, string(item))
 			}

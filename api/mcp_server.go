@@ -13,6 +13,8 @@ import (
 
 	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
 	"github.com/modelcontextprotocol/go-sdk/mcp"
+
+	"countersign/internal/problem"
 )
 
 const methodCallTool = "tools/call"
@@ -104,26 +106,26 @@ func (m *mcpEndpoint) rpcError(ctx context.Context, x *exchange, err error) erro
 		return rpc
 	}
 	f := m.noteFailure(ctx, x, err)
-	if status := problemKinds[f.code].status; status >= http.StatusInternalServerError || status == http.StatusTooManyRequests {
-		return &jsonrpc.Error{Code: jsonrpc.CodeInternalError, Message: f.detail}
+	if status := f.Status(); status >= http.StatusInternalServerError || status == http.StatusTooManyRequests {
+		return &jsonrpc.Error{Code: jsonrpc.CodeInternalError, Message: f.Detail}
 	}
-	return invalidParams("%s", f.detail)
+	return invalidParams("%s", f.Detail)
 }
 
 // noteFailure classifies an error. It logs a fault of the server, which the request's status 200 would hide.
-func (m *mcpEndpoint) noteFailure(ctx context.Context, x *exchange, err error) *failure {
-	f := failureOf(err)
-	x.code = f.code
-	if f.cause != nil && ctx.Err() == nil && problemKinds[f.code].status >= http.StatusInternalServerError {
-		m.log.ErrorContext(ctx, "an MCP request failed", slog.String("caller", x.caller.Name), slog.String("ticket_id", x.ticket), slog.Any("error", f.cause))
+func (m *mcpEndpoint) noteFailure(ctx context.Context, x *exchange, err error) *problem.Error {
+	f := problem.Of(err)
+	x.code = f.Code
+	if f.Cause != nil && ctx.Err() == nil && f.Status() >= http.StatusInternalServerError {
+		m.log.ErrorContext(ctx, "an MCP request failed", slog.String("caller", x.caller.Name), slog.String("ticket_id", x.ticket), slog.Any("error", f.Cause))
 	}
 	return f
 }
 
 func invalidParams(format string, args ...any) error {
-	return &jsonrpc.Error{Code: jsonrpc.CodeInvalidParams, Message: truncate(fmt.Sprintf(format, args...), 4*maxEcho)}
+	return &jsonrpc.Error{Code: jsonrpc.CodeInvalidParams, Message: problem.Truncate(fmt.Sprintf(format, args...), 4*problem.MaxEcho)}
 }
 
 func unknownTool(name string) error {
-	return invalidParams("unknown tool %s; tools/list has the tools that this caller may use", quote(name))
+	return invalidParams("unknown tool %s; tools/list has the tools that this caller may use", problem.Quote(name))
 }

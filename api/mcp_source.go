@@ -7,6 +7,7 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"countersign/approvals"
+	"countersign/internal/problem"
 	"countersign/policy"
 )
 
@@ -37,7 +38,7 @@ func (o operations) sourceAt(x *exchange, name string) (toolSource, error) {
 	}
 	upstream, _ := x.config.Upstream(name)
 	if upstream.Protocol != policy.ProtocolMCP || !x.config.MayUse(x.caller, name) || o.listTools == nil {
-		return nil, fail(codeNotFound, "this caller has no MCP server of that name; HTTP upstreams are at /mcp")
+		return nil, problem.New(problem.NotFound, "this caller has no MCP server of that name; HTTP upstreams are at /mcp")
 	}
 	return o.sourceOf(upstream), nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"countersign/approvals"
+	"countersign/internal/problem"
 )
 
 // The texts in this file are read by models. Each starts by saying whether the call was made, because a model that
@@ -74,14 +75,14 @@ func runeStart(text []byte, offset int) int {
 }
 
 // notSubmittedText describes a call that got no ticket.
-func notSubmittedText(f *failure) string {
-	switch status := problemKinds[f.code].status; {
-	case status == http.StatusTooManyRequests, f.code == codeOverloaded:
-		return "The call was NOT made: " + f.detail + ". You can retry it later."
+func notSubmittedText(f *problem.Error) string {
+	switch status := f.Status(); {
+	case status == http.StatusTooManyRequests, f.Code == problem.Overloaded:
+		return "The call was NOT made: " + f.Detail + ". You can retry it later."
 	case status >= http.StatusInternalServerError: // the submit may have been committed
-		return "The call has NOT been confirmed: " + f.detail + ". Retry it with the same arguments; that does not send it twice."
+		return "The call has NOT been confirmed: " + f.Detail + ". Retry it with the same arguments; that does not send it twice."
 	}
-	return "The call was NOT made: " + f.detail + ". Do not retry it unchanged."
+	return "The call was NOT made: " + f.Detail + ". Do not retry it unchanged."
 }
 
 // statusText says where an unfinished ticket stands.
@@ -108,7 +109,7 @@ func neededText(t approvals.Ticket, dir approvals.Directory) string {
 	}
 	text := fmt.Sprintf("It is waiting for approval: stage %d of %d (%s) has %d of %d approvals.", stage.Index, stage.Of, stage.Name, stage.Have, stage.Needed)
 	if people := t.WaitingFor(dir); len(people) > 0 {
-		text += " Waiting for: " + truncate(strings.Join(people, ", "), 2*maxEcho) + "."
+		text += " Waiting for: " + problem.Truncate(strings.Join(people, ", "), 2*problem.MaxEcho) + "."
 	}
 	if t.Stalled != nil {
 		text += " It cannot be approved at present: " + t.Stalled.Reason + "."
@@ -161,9 +162,9 @@ func noResponseText(t approvals.Ticket) string {
 }
 
 // unreadText describes a finished call whose outcome could not be delivered.
-func unreadText(t approvals.Ticket, f *failure) string {
-	text := "The call may have been made, but its outcome could not be read: " + f.detail + ". Do not retry it."
-	if f.code == codeShredded {
+func unreadText(t approvals.Ticket, f *problem.Error) string {
+	text := "The call may have been made, but its outcome could not be read: " + f.Detail + ". Do not retry it."
+	if f.Code == problem.Shredded {
 		return text + " Ticket " + t.ID + " ended as " + string(t.State) + "."
 	}
 	return text + fmt.Sprintf(` Call wait_for_ticket with {"ticket": %q}.`, t.ID)

@@ -17,7 +17,9 @@ import (
 	"github.com/labstack/echo/v4/middleware"
 
 	"countersign/api/internal/proxy"
+	"countersign/api/internal/strictjson"
 	"countersign/approvals"
+	"countersign/internal/problem"
 	"countersign/policy"
 )
 
@@ -33,7 +35,7 @@ type exchange struct {
 	via    string           // the channel for the audit log, if it is not the API
 	key    string           // the Idempotency-Key
 	trace  string           // the traceparent, which callbacks repeat
-	body   document
+	body   strictjson.Document
 
 	// stream is true for an event stream or an export. Those call reauthenticate periodically to check that the client
 	// still has access.
@@ -131,7 +133,7 @@ func recoverPanics() echo.MiddlewareFunc {
 		LogErrorFunc: func(c echo.Context, err error, stack []byte) error {
 			exchangeOf(c.Request().Context()).stack = string(stack)
 			// Not wrapped: a panic must be a 500 even if its value is a client error.
-			return internal(fmt.Errorf("panic: %v", err)) //nolint:errorlint // see above
+			return problem.Unexpected(fmt.Errorf("panic: %v", err)) //nolint:errorlint // see above
 		},
 	})
 }
@@ -176,7 +178,7 @@ func levelOf(ctx context.Context, v middleware.RequestLoggerValues) slog.Level {
 func requestAttrs(attrs []slog.Attr, c echo.Context, v middleware.RequestLoggerValues, x *exchange) []slog.Attr {
 	attrs = append(attrs,
 		slog.String("request_id", requestID(c)),
-		slog.String("method", truncate(v.Method, 16)), slog.String("route", truncate(v.RoutePath, 128)),
+		slog.String("method", problem.Truncate(v.Method, 16)), slog.String("route", problem.Truncate(v.RoutePath, 128)),
 		slog.Int("status", v.Status), slog.Float64("duration_ms", float64(v.Latency.Microseconds())/1000),
 		slog.Int64("bytes_out", v.ResponseSize), slog.String("remote_ip", v.RemoteIP),
 	)
@@ -249,40 +251,40 @@ func onlyQuery(names ...string) echo.MiddlewareFunc {
 	return func(next echo.HandlerFunc) echo.HandlerFunc {
 		return func(c echo.Context) error {
 			if items := queryProblems(c.Request().URL.RawQuery, names); len(items) > 0 {
-				return failItems(codeInvalidParameter, items)
+				return problem.List(problem.InvalidParameter, items)
 			}
 			return next(c)
 		}
 	}
 }
 
-func queryProblems(raw string, names []string) []ProblemItem {
+func queryProblems(raw string, names []string) []problem.Item {
 	query, err := url.ParseQuery(raw)
 	if err != nil {
-		return []ProblemItem{{Detail: "the query string is malformed"}}
+		return []problem.Item{{Detail: "the query string is malformed"}}
 	}
-	var items []ProblemItem
+	var items []problem.Item
 	for _, name := range slices.Sorted(maps.Keys(query)) {
-		if len(items) == maxItems {
+		if len(items) == problem.MaxItems {
 			break
 		}
 		values := query[name]
 		switch {
 		case !slices.Contains(names, name):
-			detail := "unknown parameter " + quote(name)
-			if near := nearest(name, names); near != "" {
-				detail += " (did you mean " + quote(near) + "?)"
+			detail := "unknown parameter " + problem.Quote(name)
+			if near := problem.Nearest(name, names); near != "" {
+				detail += " (did you mean " + problem.Quote(near) + "?)"
 			}
-			items = append(items, ProblemItem{Parameter: truncate(name, 64), Detail: detail})
+			items = append(items, problem.Item{Parameter: problem.Truncate(name, 64), Detail: detail})
 		case values[0] == "" && name != "page_token": // an empty token is the first page
-			items = append(items, ProblemItem{Parameter: name, Detail: "parameter " + quote(name) + " is empty"})
+			items = append(items, problem.Item{Parameter: name, Detail: "parameter " + problem.Quote(name) + " is empty"})
 		case len(values) > 1 && name != "state":
-			items = append(items, ProblemItem{Parameter: name, Detail: "parameter " + quote(name) + " is given more than once"})
+			items = append(items, problem.Item{Parameter: name, Detail: "parameter " + problem.Quote(name) + " is given more than once"})
 		}
 	}
 	return items
 }
 
-func badParameter(name, format string, args ...any) *failure {
-	return failItems(codeInvalidParameter, []ProblemItem{{Parameter: name, Detail: fmt.Sprintf(format, args...)}})
+func badParameter(name, format string, args ...any) *problem.Error {
+	return problem.List(problem.InvalidParameter, []problem.Item{{Parameter: name, Detail: fmt.Sprintf(format, args...)}})
 }

@@ -8,13 +8,15 @@ import (
 	"strings"
 
 	"github.com/labstack/echo/v4"
+
+	"countersign/internal/problem"
 )
 
 // acceptJSON refuses requests that do not accept JSON (RFC 9110 section 12.5.1).
 func acceptJSON(next echo.HandlerFunc) echo.HandlerFunc {
 	return func(c echo.Context) error {
 		if !asksRaw(c) && !accepts(c.Request().Header.Get("Accept"), "application", "json") {
-			return fail(codeNotAcceptable, "this endpoint offers only application/json; change the Accept header")
+			return problem.New(problem.NotAcceptable, "this endpoint offers only application/json; change the Accept header")
 		}
 		return next(c)
 	}
@@ -131,6 +133,6 @@ func (e etags) match(version int64, ignored string) bool {
 	return false
 }
 
-func badHeader(name, detail string) *failure {
-	return failItems(codeInvalidHeader, []ProblemItem{{Header: http.CanonicalHeaderKey(name), Detail: name + " " + detail}})
+func badHeader(name, detail string) *problem.Error {
+	return problem.List(problem.InvalidHeader, []problem.Item{{Header: http.CanonicalHeaderKey(name), Detail: name + " " + detail}})
 }

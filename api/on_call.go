@@ -6,6 +6,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/problem"
 	"countersign/internal/refusal"
 	"countersign/policy"
 )
@@ -25,9 +26,9 @@ func (o operations) configForDecision(ctx context.Context, x *exchange, id strin
 	fresh, err := o.onCall(ctx, t, x.person.Name)
 	switch {
 	case err != nil && !x.sees(t):
-		return nil, noTicket()
+		return nil, problem.NoTicket()
 	case err != nil:
-		return nil, fail(codeUnavailable, "%s", refusal.OnCallUnknown).retryAfter(5 * time.Second).because(err)
+		return nil, problem.New(problem.Unavailable, "%s", refusal.OnCallUnknown).RetryAfter(5 * time.Second).Because(err)
 	case !x.sees(t):
 		x.config = fresh // the person's shift may just have begun
 	}

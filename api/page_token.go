@@ -12,6 +12,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/problem"
 )
 
 // pageTokens signs list positions. A token is bound to its list's filters and grants no access: the client still needs
@@ -103,7 +104,7 @@ func (p *pageTokens) load(ctx context.Context) ([]byte, error) {
 }
 
 func badToken() error {
-	f := fail(codeBadPageToken, "the page token does not belong to this list; start again without it, or use the filters it was issued for")
-	f.errors = []ProblemItem{{Parameter: "page_token", Detail: "not a token of this list"}}
+	f := problem.New(problem.BadPageToken, "the page token does not belong to this list; start again without it, or use the filters it was issued for")
+	f.Items = []problem.Item{{Parameter: "page_token", Detail: "not a token of this list"}}
 	return f
 }

@@ -2,24 +2,26 @@ package api
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
+	"time"
 
 	"github.com/labstack/echo/v4"
-)
 
-// maxEcho bounds how much of the client's input a problem repeats, in bytes.
-const maxEcho = 256
+	"countersign/approvals"
+	"countersign/internal/problem"
+)
 
 // handleError is echo's error handler. It writes every error.
 func (s *Server) handleError(err error, c echo.Context) {
-	f := failureOf(err)
-	if f.code == codeBodyTooLarge {
-		f.detail = fmt.Sprintf("the request body is over the limit of %d bytes", s.maxBody)
+	f := classify(err)
+	if f.Code == problem.BodyTooLarge {
+		f.Detail = fmt.Sprintf("the request body is over the limit of %d bytes", s.maxBody)
 	}
 	x := exchangeOf(c.Request().Context())
-	x.code, x.cause = f.code, f.cause
+	x.code, x.cause = f.Code, f.Cause
 	if c.Response().Committed {
 		return // part of a response was already sent
 	}
@@ -28,7 +30,7 @@ func (s *Server) handleError(err error, c echo.Context) {
 
 // writeProblem writes a failure as a problem document, as a JSON-RPC error, or in the error format of a proxied
 // request's preset.
-func writeProblem(c echo.Context, f *failure) error {
+func writeProblem(c echo.Context, f *problem.Error) error {
 	if isMCPRoute(c) {
 		return writeRPCError(c, f)
 	}
@@ -36,24 +38,38 @@ func writeProblem(c echo.Context, f *failure) error {
 		return writePresetError(c, f, upstream)
 	}
 	setFailureHeaders(c.Response().Header(), f)
-	return writeProblemBody(c, f, problemKinds[f.code].status)
+	return writeProblemBody(c, f, f.Status())
 }
 
-func setFailureHeaders(h http.Header, f *failure) {
+func setFailureHeaders(h http.Header, f *problem.Error) {
 	h.Set("Cache-Control", "no-store") // some error statuses are cacheable by default (RFC 9110 section 15.1)
-	maps.Copy(h, f.header)
+	maps.Copy(h, f.Header)
 }
 
-func writeProblemBody(c echo.Context, f *failure, status int) error {
-	kind := problemKinds[f.code]
-	instance := f.instance
+// problemDocument is the schema Problem of openapi.yaml (RFC 9457).
+type problemDocument struct {
+	Allowed          []string        `json:"allowed,omitempty"`
+	Code             string          `json:"code"`
+	Detail           string          `json:"detail"`
+	Errors           []problem.Item  `json:"errors,omitempty"`
+	Instance         string          `json:"instance"`
+	RequestID        string          `json:"request_id"`
+	State            approvals.State `json:"state,omitempty"`
+	Status           int             `json:"status"`
+	Title            string          `json:"title"`
+	Type             string          `json:"type"`
+	ViolatedPolicies []string        `json:"violated-policies,omitempty"`
+}
+
+func writeProblemBody(c echo.Context, f *problem.Error, status int) error {
+	instance := f.Instance
 	if instance == "" {
-		instance = truncate(c.Request().URL.EscapedPath(), maxEcho)
+		instance = problem.Truncate(c.Request().URL.EscapedPath(), problem.MaxEcho)
 	}
-	body, err := json.Marshal(Problem{
-		Type: kind.uri(f.code), Title: kind.title, Status: status, Code: f.code, Detail: f.detail,
+	body, err := json.Marshal(problemDocument{
+		Type: problem.TypeURI(f.Code), Title: f.Title(), Status: status, Code: f.Code, Detail: f.Detail,
 		Instance: instance, RequestID: requestID(c),
-		Errors: f.errors, Allowed: f.allowed, State: f.state, ViolatedPolicies: f.violated,
+		Errors: f.Items, Allowed: f.Allowed, State: f.State, ViolatedPolicies: f.Violated,
 	})
 	if err != nil {
 		return err
@@ -79,13 +95,37 @@ func requestID(c echo.Context) string {
 	return c.Response().Header().Get(echo.HeaderXRequestID)
 }
 
-// truncate shortens s to at most n bytes at a rune boundary, and adds an ellipsis if it did.
-func truncate(s string, n int) string {
-	if len(s) <= n {
-		return s
+// classify converts the errors of echo and of this package, and leaves the others to [problem.Of].
+func classify(err error) *problem.Error {
+	if f, ok := errors.AsType[*problem.Error](err); ok {
+		return f
 	}
-	for n > 0 && s[n]&0xC0 == 0x80 {
-		n--
+	if framework, ok := errors.AsType[*echo.HTTPError](err); ok {
+		return frameworkFailure(framework)
 	}
-	return s[:n] + "…"
+	for _, conflict := range []error{ErrEndpointGone, ErrEndpointUnverified} {
+		if errors.Is(err, conflict) {
+			return problem.New(problem.Conflict, "%v", conflict)
+		}
+	}
+	return problem.Of(err)
+}
+
+// frameworkFailure converts the errors of echo and of the generated code.
+func frameworkFailure(e *echo.HTTPError) *problem.Error {
+	switch e.Code {
+	case http.StatusNotFound:
+		return problem.New(problem.NotFound, "no such path; the API is under /v1 (see /openapi.yaml) and the console is at /console/")
+	case http.StatusMethodNotAllowed:
+		return problem.New(problem.MethodNotAllowed, "this path does not allow that method; see the Allow header")
+	case http.StatusRequestEntityTooLarge:
+		return problem.New(problem.BodyTooLarge, "the request body is over the limit")
+	case http.StatusUnsupportedMediaType:
+		return problem.New(problem.UnsupportedMediaType, "the request body must be application/json")
+	case http.StatusServiceUnavailable:
+		return problem.New(problem.Unavailable, "the request timed out; try again").RetryAfter(5 * time.Second).Because(e)
+	case http.StatusBadRequest:
+		return problem.New(problem.BadRequest, "a parameter of the request is malformed").Because(e)
+	}
+	return problem.Unexpected(e)
 }

@@ -10,6 +10,7 @@ import (
 	"countersign/api/internal/proxy"
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/problem"
 	"countersign/policy"
 )
 
@@ -33,10 +34,10 @@ func (s *Server) routeProxy(e *echo.Echo) {
 // mistake.
 func incompleteProxyURL(c echo.Context) error {
 	at := c.Request().URL.EscapedPath()
-	if name := strings.TrimPrefix(at, proxy.Prefix); name == "" || len(name) >= len(at) || len(name) > maxEcho {
-		return fail(codeNotFound, "the proxy takes calls at %s{upstream}/{path}", proxy.Prefix)
+	if name := strings.TrimPrefix(at, proxy.Prefix); name == "" || len(name) >= len(at) || len(name) > problem.MaxEcho {
+		return problem.New(problem.NotFound, "the proxy takes calls at %s{upstream}/{path}", proxy.Prefix)
 	}
-	return fail(codeNotFound, "the URL has no path after the upstream; write %s/ and the path", at)
+	return problem.New(problem.NotFound, "the URL has no path after the upstream; write %s/ and the path", at)
 }
 
 // proxyOperation returns the operation id in openapi.yaml for a method.

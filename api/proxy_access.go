@@ -12,6 +12,7 @@ import (
 	"countersign/audit"
 	"countersign/db"
 	"countersign/internal/accesscall"
+	"countersign/internal/problem"
 )
 
 // recordsAccess reports whether a proxied call gets an access record instead of a ticket. It needs a ticket if it
@@ -67,15 +68,15 @@ func refusedAccess(err error) error {
 	full, isFull := errors.AsType[*db.NoRoomError](err)
 	switch {
 	case isFull && full.Open:
-		return fail(codeUnavailable, "the circuit breaker of %s is open, so the call was not sent; try again later", full.Lane).retryAfter(full.Wait)
+		return problem.New(problem.Unavailable, "the circuit breaker of %s is open, so the call was not sent; try again later", full.Lane).RetryAfter(full.Wait)
 	case isFull:
-		return fail(codeQuotaExceeded, "%s is at its limit, so the call was not sent; try again later", full.Lane).retryAfter(full.Wait)
+		return problem.New(problem.QuotaExceeded, "%s is at its limit, so the call was not sent; try again later", full.Lane).RetryAfter(full.Wait)
 	case errors.Is(err, db.ErrHalted):
-		return fail(codeUnavailable, "an operator has halted all calls, so this one was not sent; try again later").retryAfter(10 * time.Second).because(err)
+		return problem.New(problem.Unavailable, "an operator has halted all calls, so this one was not sent; try again later").RetryAfter(10 * time.Second).Because(err)
 	case errors.Is(err, db.ErrLogHeld), errors.Is(err, db.ErrUnseen):
-		return fail(codeUnavailable, "calls are held while the audit log is checked, so this one was not sent; try again later").retryAfter(2 * time.Second).because(err)
+		return problem.New(problem.Unavailable, "calls are held while the audit log is checked, so this one was not sent; try again later").RetryAfter(2 * time.Second).Because(err)
 	case errors.Is(err, accesscall.ErrBusy):
-		return fail(codeOverloaded, "this server cannot start another call now; try again").retryAfter(time.Second)
+		return problem.New(problem.Overloaded, "this server cannot start another call now; try again").RetryAfter(time.Second)
 	}
 	return fmt.Errorf("record a call: %w", err)
 }
@@ -85,13 +86,13 @@ func failedAccess(err error) error {
 	f, known := errors.AsType[*accesscall.Failure](err)
 	switch {
 	case !known:
-		return fail(codeOutcomeUnknown, "no response arrived from the upstream; try again").because(err)
+		return problem.New(problem.OutcomeUnknown, "no response arrived from the upstream; try again").Because(err)
 	case f.Class == accesscall.NoCredential:
-		return fail(codeCallFailed, "the upstream's credential could not be read, so nothing was sent; tell an operator")
+		return problem.New(problem.CallFailed, "the upstream's credential could not be read, so nothing was sent; tell an operator")
 	case !f.Sent:
-		return fail(codeUpstreamUnreachable, "the upstream could not be reached, so nothing was sent (%s); try again later", f.Class)
+		return problem.New(problem.UpstreamUnreachable, "the upstream could not be reached, so nothing was sent (%s); try again later", f.Class)
 	case f.Responded:
-		return fail(codeAnswerTruncated, "the upstream responded, but its response cannot be passed on (%s); tell an operator", f.Class)
+		return problem.New(problem.AnswerTruncated, "the upstream responded, but its response cannot be passed on (%s); tell an operator", f.Class)
 	}
-	return fail(codeOutcomeUnknown, "the request was sent, but no response arrived (%s); try again", f.Class)
+	return problem.New(problem.OutcomeUnknown, "the request was sent, but no response arrived (%s); try again", f.Class)
 }

@@ -5,18 +5,19 @@ import (
 	"strings"
 
 	"countersign/api/internal/proxy"
+	"countersign/internal/problem"
 )
 
 // targetFailure converts an error of [proxy.ParseTarget].
 func targetFailure(err error) error {
 	if errors.Is(err, proxy.ErrEmptyQuery) {
-		return failItems(codeCallInvalid, []ProblemItem{item("#/query", err)})
+		return problem.List(problem.CallInvalid, []problem.Item{problem.At("#/query", err)})
 	}
-	return fail(codeBadRequest, "%v", err)
+	return problem.New(problem.BadRequest, "%v", err)
 }
 
 // proxyLocations maps each field of a submit to where a proxy client supplies it.
-var proxyLocations = map[string]ProblemItem{
+var proxyLocations = map[string]problem.Item{
 	"#/upstream":      {Parameter: "upstream"},
 	"#/path":          {Parameter: "path"},
 	"#/query":         {},
@@ -30,25 +31,25 @@ var proxyLocations = map[string]ProblemItem{
 
 // proxyFailure replaces the JSON pointers in a submit's failure with the headers and parameters of a proxy request.
 func proxyFailure(err error) error {
-	f, ok := errors.AsType[*failure](err)
+	f, ok := errors.AsType[*problem.Error](err)
 	if !ok {
 		return err
 	}
-	for i, it := range f.errors {
+	for i, it := range f.Items {
 		if it.Pointer == "" {
 			continue
 		}
-		f.errors[i] = relocate(it)
+		f.Items[i] = relocate(it)
 	}
 	return f
 }
 
-func relocate(it ProblemItem) ProblemItem {
-	if name, ok := strings.CutPrefix(it.Pointer, headerPointer); ok {
-		return ProblemItem{Header: name, Detail: it.Detail}
+func relocate(it problem.Item) problem.Item {
+	if name, ok := strings.CutPrefix(it.Pointer, problem.HeaderPointer); ok {
+		return problem.Item{Header: name, Detail: it.Detail}
 	}
 	if strings.HasPrefix(it.Pointer, "#/callback/events") {
-		return ProblemItem{Header: "Countersign-Callback-Events", Detail: it.Detail}
+		return problem.Item{Header: "Countersign-Callback-Events", Detail: it.Detail}
 	}
 	parts := strings.SplitN(it.Pointer, "/", 3)
 	at := proxyLocations[strings.Join(parts[:min(2, len(parts))], "/")]

@@ -10,7 +10,9 @@ import (
 	"unicode/utf8"
 
 	"countersign/api/internal/proxy"
+	"countersign/api/internal/strictjson"
 	"countersign/approvals"
+	"countersign/internal/problem"
 )
 
 // optionHeaders parse the Countersign-* request headers into the fields of a submit. Text is UTF-8. Any byte may be
@@ -29,7 +31,7 @@ var optionHeaders = map[string]func(options *SubmitRequest, value string) error{
 		return nil
 	},
 	"Countersign-Metadata": func(w *SubmitRequest, v string) error {
-		_, err := decodeStrict([]byte(v), &w.Metadata)
+		_, err := strictjson.Decode([]byte(v), &w.Metadata)
 		return metadataError(err)
 	},
 	"Countersign-Callback-Url": func(w *SubmitRequest, v string) error {
@@ -58,23 +60,23 @@ func ensureCallback(w *SubmitRequest) *CallbackRequest {
 // the client relies on it.
 func readOptions(h http.Header) (SubmitRequest, error) {
 	var options SubmitRequest
-	var items []ProblemItem
+	var items []problem.Item
 	for name, values := range h {
 		if !proxy.IsOwn(name) {
 			continue
 		}
 		if err := readOption(&options, name, values); err != nil {
-			items = append(items, ProblemItem{Header: truncate(name, 64), Detail: err.Error()})
+			items = append(items, problem.Item{Header: problem.Truncate(name, 64), Detail: err.Error()})
 		}
 	}
 	if options.Callback != nil && options.Callback.URL == "" && len(items) == 0 {
-		items = append(items, ProblemItem{Header: "Countersign-Callback-Events", Detail: "requires Countersign-Callback-Url"})
+		items = append(items, problem.Item{Header: "Countersign-Callback-Events", Detail: "requires Countersign-Callback-Url"})
 	}
 	if len(items) == 0 {
 		return options, nil
 	}
-	slices.SortFunc(items, func(a, b ProblemItem) int { return strings.Compare(a.Header, b.Header) })
-	return SubmitRequest{}, failItems(codeInvalidHeader, items[:min(len(items), maxItems)])
+	slices.SortFunc(items, func(a, b problem.Item) int { return strings.Compare(a.Header, b.Header) })
+	return SubmitRequest{}, problem.List(problem.InvalidHeader, items[:min(len(items), problem.MaxItems)])
 }
 
 func readOption(options *SubmitRequest, name string, values []string) error {
@@ -107,7 +109,7 @@ func nearestFold(name string, known []string) string {
 	for _, k := range known {
 		lower = append(lower, strings.ToLower(k))
 	}
-	if i := slices.Index(lower, nearest(name, lower)); i >= 0 {
+	if i := slices.Index(lower, problem.Nearest(name, lower)); i >= 0 {
 		return known[i]
 	}
 	return ""
@@ -126,12 +128,12 @@ func percentDecode(value string) (string, error) {
 
 // metadataError rewords a JSON decoding failure for the Countersign-Metadata header.
 func metadataError(err error) error {
-	f, ok := errors.AsType[*failure](err)
+	f, ok := errors.AsType[*problem.Error](err)
 	if !ok {
 		return err
 	}
-	if len(f.errors) > 0 && f.errors[0].Pointer != "#" {
-		return errors.New("must be a JSON object of strings: " + f.errors[0].Pointer + " " + f.errors[0].Detail)
+	if len(f.Items) > 0 && f.Items[0].Pointer != "#" {
+		return errors.New("must be a JSON object of strings: " + f.Items[0].Pointer + " " + f.Items[0].Detail)
 	}
-	return errors.New("must be a JSON object of strings: " + f.detail)
+	return errors.New("must be a JSON object of strings: " + f.Detail)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"countersign/internal/preset"
+	"countersign/internal/problem"
 	"countersign/policy"
 )
 
@@ -20,17 +21,17 @@ const errorHeader, messageHeader = "Countersign-Error", "Countersign-Message"
 const maxMessageHeader = 600
 
 // retryableCodes are the errors that an SDK should retry by itself: the cause may pass, and no ticket has ended.
-var retryableCodes = []string{codeQuotaExceeded, codeOverloaded, codeUnavailable, codeNotReady, codeKeyInProgress}
+var retryableCodes = []string{problem.QuotaExceeded, problem.Overloaded, problem.Unavailable, problem.NotReady, problem.KeyInProgress}
 
 // writePresetError writes an error of a proxied request in the format of the upstream's API.
-func writePresetError(c echo.Context, f *failure, upstream policy.Upstream) error {
-	if f.code == codeUnauthenticated {
-		f.detail = "send a valid Countersign key as " + preset.KeyUsage(upstream.KeyFrom)
+func writePresetError(c echo.Context, f *problem.Error, upstream policy.Upstream) error {
+	if f.Code == problem.Unauthenticated {
+		f.Detail = "send a valid Countersign key as " + preset.KeyUsage(upstream.KeyFrom)
 	}
 	e, format := presetError(f, requestID(c)), upstream.ErrorFormat
 	h := c.Response().Header()
 	setFailureHeaders(h, f)
-	h.Set(errorHeader, f.code)
+	h.Set(errorHeader, f.Code)
 	if presetRouteOf(c.Request()).byHost {
 		h.Del("Link") // on this host, a link to Countersign's API would be a call to the upstream
 	}
@@ -38,7 +39,7 @@ func writePresetError(c echo.Context, f *failure, upstream policy.Upstream) erro
 		h.Del("Retry-After") // some SDKs retry whenever they see it
 	}
 	if c.Request().Method == http.MethodHead {
-		h.Set(messageHeader, url.PathEscape(truncate(e.Message, maxMessageHeader)))
+		h.Set(messageHeader, url.PathEscape(problem.Truncate(e.Message, maxMessageHeader)))
 	}
 	if format == preset.ProblemFormat {
 		return writeProblemBody(c, f, e.Status)
@@ -47,23 +48,22 @@ func writePresetError(c echo.Context, f *failure, upstream policy.Upstream) erro
 }
 
 // presetError puts all that a problem says into one message, because most SDKs show nothing else.
-func presetError(f *failure, requestID string) preset.Error {
-	kind := problemKinds[f.code]
-	title := kind.title + ": "
-	if f.code == codeNoResult { // the detail says whether the ticket is still open
+func presetError(f *problem.Error, requestID string) preset.Error {
+	title := f.Title() + ": "
+	if f.Code == problem.NoResult { // the detail says whether the ticket is still open
 		title = ""
 	}
-	details := []string{f.detail}
-	for _, it := range f.errors[min(1, len(f.errors)):] { // the detail describes the first
-		details = append(details, describeItem(it))
+	details := []string{f.Detail}
+	for _, it := range f.Items[min(1, len(f.Items)):] { // the detail describes the first
+		details = append(details, problem.Describe(it))
 	}
-	if id := f.header.Get(ticketHeader); id != "" && !strings.Contains(f.detail, id) {
+	if id := f.Header.Get(ticketHeader); id != "" && !strings.Contains(f.Detail, id) {
 		details = append(details, "see ticket "+id)
 	}
 	e := preset.Error{
-		Status: kind.status, Code: f.code, RequestID: requestID,
+		Status: f.Status(), Code: f.Code, RequestID: requestID,
 		Message: "Countersign: " + title + strings.Join(details, "; "),
-		Retry:   slices.Contains(retryableCodes, f.code) && !slices.Contains(f.violated, authFailuresPolicy),
+		Retry:   slices.Contains(retryableCodes, f.Code) && !slices.Contains(f.Violated, authFailuresPolicy),
 	}
 	// SDKs retry a 409, and programs read it as "already exists".
 	switch {

@@ -13,6 +13,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/preset"
+	"countersign/internal/problem"
 	"countersign/policy"
 )
 
@@ -72,25 +73,25 @@ func decodeAWSBody(r *http.Request, upstream policy.Upstream, body []byte) ([]by
 	}
 	decoded, err := proxy.DecodeAWSChunked(r.Header, body)
 	if err != nil {
-		return nil, fail(codeBadRequest, "%v", err)
+		return nil, problem.New(problem.BadRequest, "%v", err)
 	}
 	return decoded, nil
 }
 
 // misplacedKey refuses a call that repeats the client's key in its query or in a forwarded header, as a presigned URL
 // does. The key would reach approvers and the upstream.
-func misplacedKey(r *http.Request, upstream policy.Upstream, call approvals.Call) []ProblemItem {
+func misplacedKey(r *http.Request, upstream policy.Upstream, call approvals.Call) []problem.Item {
 	key := preset.Key(r.Header, upstream.KeyFrom)
 	if key == "" {
 		return nil
 	}
-	var items []ProblemItem
+	var items []problem.Item
 	if strings.Contains(call.Query, key) {
-		items = append(items, item("#/query", errors.New("the query contains your Countersign key; leave it out")))
+		items = append(items, problem.At("#/query", errors.New("the query contains your Countersign key; leave it out")))
 	}
 	for _, h := range call.Headers {
 		if strings.Contains(h.Value, key) {
-			items = append(items, item(headerPointer+h.Name, errors.New("contains your Countersign key; leave it out")))
+			items = append(items, problem.At(problem.HeaderPointer+h.Name, errors.New("contains your Countersign key; leave it out")))
 		}
 	}
 	return items
@@ -114,7 +115,7 @@ func (o operations) proxiedHeaders(c echo.Context, upstream policy.Upstream, cal
 	}
 	items := misplacedKey(c.Request(), upstream, call)
 	for _, r := range headers.Refused {
-		items = append(items, item(headerPointer+r.Header, r.Err))
+		items = append(items, problem.At(problem.HeaderPointer+r.Header, r.Err))
 	}
 	if err := o.checkSendable(upstream, call, items, nil); err != nil {
 		return nil, err

@@ -12,6 +12,7 @@ import (
 	"countersign/api/internal/proxy"
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/problem"
 )
 
 // accessHeader replaces ticketHeader for a call that has an access record. Only the upstream's responses have it.
@@ -27,7 +28,7 @@ func (o operations) respondStored(c echo.Context, x *exchange, t approvals.Ticke
 	case err != nil:
 		return fmt.Errorf("read the result of ticket %s: %w", t.ID, err)
 	case result.Truncated:
-		return cmp.Or(collect(false), aboutTicket(fail(codeAnswerTruncated,
+		return cmp.Or(collect(false), aboutTicket(problem.New(problem.AnswerTruncated,
 			"the upstream responded with %d, but its response is incomplete; read the stored part at %s/result", result.Status, ticketPath(t.ID)), t))
 	}
 	h := o.upstreamHeader(c, x, t, result.Status, result.Headers)
@@ -83,10 +84,10 @@ func (o operations) upstreamHeader(c echo.Context, x *exchange, t approvals.Tick
 
 // proxyProblemCodes maps the error code of a ticket to the problem that a proxy client gets.
 var proxyProblemCodes = map[string]string{
-	"denied": codeDenied, "denied_by_policy": codeDenied,
-	"expired": codeExpired, "approval_stale": codeExpired,
-	"binding_violation": codeBindingViolation, "upstream_unreachable": codeUpstreamUnreachable,
-	"resolved_as_failed": codeNoResult,
+	"denied": problem.Denied, "denied_by_policy": problem.Denied,
+	"expired": problem.Expired, "approval_stale": problem.Expired,
+	"binding_violation": problem.BindingViolation, "upstream_unreachable": problem.UpstreamUnreachable,
+	"resolved_as_failed": problem.NoResult,
 }
 
 // noResponse returns the problem for a ticket that ended without an upstream response.
@@ -103,27 +104,27 @@ func noResponse(t approvals.Ticket) error {
 	switch {
 	case code != "":
 	case t.State == approvals.Denied:
-		code = codeDenied
+		code = problem.Denied
 	case t.State == approvals.Expired:
-		code = codeExpired
+		code = problem.Expired
 	case t.State == approvals.Cancelled:
-		code = codeCancelled
+		code = problem.Cancelled
 	case t.State == approvals.OutcomeUnknown:
-		code = codeOutcomeUnknown
+		code = problem.OutcomeUnknown
 	case t.State == approvals.Failed:
-		code = codeCallFailed
+		code = problem.CallFailed
 	default: // an operator resolved it as succeeded
-		code = codeNoResult
+		code = problem.NoResult
 	}
 	if t.State == approvals.OutcomeUnknown { // overrides the error of the last attempt
-		code = codeOutcomeUnknown
+		code = problem.OutcomeUnknown
 	}
-	return aboutTicket(fail(code, "%s", detail), t)
+	return aboutTicket(problem.New(code, "%s", detail), t)
 }
 
 // aboutTicket adds the ticket's id, state and link to a problem.
-func aboutTicket(f *failure, t approvals.Ticket) error {
-	f.state, f.instance = t.State, ticketPath(t.ID)
-	return f.with(ticketHeader, t.ID).with(stateHeader, string(t.State)).
-		with("Link", "<"+ticketPath(t.ID)+`>; rel="related"`)
+func aboutTicket(f *problem.Error, t approvals.Ticket) error {
+	f.State, f.Instance = t.State, ticketPath(t.ID)
+	return f.With(ticketHeader, t.ID).With(stateHeader, string(t.State)).
+		With("Link", "<"+ticketPath(t.ID)+`>; rel="related"`)
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/labstack/echo/v4"
 
+	"countersign/internal/problem"
 	"countersign/internal/ratelimit"
 	"countersign/policy"
 )
@@ -89,8 +90,8 @@ func (x *exchange) rateLimitFor(of class) (bucket, policy.Rate) {
 // setRateLimitHeaders follows draft-ietf-httpapi-ratelimit-headers of September 2025.
 func setRateLimitHeaders(c echo.Context, of class, limit policy.Rate, g ratelimit.Result) {
 	h := c.Response().Header()
-	h["RateLimit-Policy"] = []string{fmt.Sprintf(`%q;q=%d;w=%s`, of.name(), limit.N, seconds(limit.Per))}
-	h["RateLimit"] = []string{fmt.Sprintf(`%q;r=%d;t=%s`, of.name(), g.Remaining, seconds(g.Reset))}
+	h["RateLimit-Policy"] = []string{fmt.Sprintf(`%q;q=%d;w=%s`, of.name(), limit.N, problem.Seconds(limit.Per))}
+	h["RateLimit"] = []string{fmt.Sprintf(`%q;r=%d;t=%s`, of.name(), g.Remaining, problem.Seconds(g.Reset))}
 }
 
 // delayRetryAfter raises the response's Retry-After to the time when the rate limit allows the next request. For
@@ -104,26 +105,14 @@ func (s *Server) delayRetryAfter(c echo.Context, of class, at time.Time) {
 		}
 		after, err := strconv.Atoi(res.Header().Get("Retry-After"))
 		if left := at.Sub(s.now()); err == nil && left > time.Duration(after)*time.Second {
-			res.Header().Set("Retry-After", seconds(left))
+			res.Header().Set("Retry-After", problem.Seconds(left))
 		}
 	})
 }
 
 func rateLimited(of class, limit policy.Rate, g ratelimit.Result) error {
-	f := fail(codeQuotaExceeded, "more than %d requests in %s seconds; nothing was done, retry with the same Idempotency-Key",
-		limit.N, seconds(limit.Per)).retryAfter(g.Reset)
-	f.violated = []string{of.name()}
+	f := problem.New(problem.QuotaExceeded, "more than %d requests in %s seconds; nothing was done, retry with the same Idempotency-Key",
+		limit.N, problem.Seconds(limit.Per)).RetryAfter(g.Reset)
+	f.Violated = []string{of.name()}
 	return f
-}
-
-// openRetry is the Retry-After for a caller with too many open tickets.
-const openRetry = 10 * time.Second
-
-// tooManyOpen returns the error for a caller that has reached its limit of open tickets.
-func tooManyOpen(limit int) *failure {
-	n := strconv.Itoa(limit)
-	f := fail(codeQuotaExceeded, "this caller has reached its limit of %d open tickets; cancel some, or wait", limit)
-	f.violated = []string{"open-tickets"}
-	return f.retryAfter(openRetry).
-		with("RateLimit-Policy", `"open-tickets";q=`+n).with("RateLimit", `"open-tickets";r=0`)
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"countersign/db"
+	"countersign/internal/problem"
 )
 
 // GetTicketReceipt returns the receipt of a call that was sent.
@@ -16,7 +17,7 @@ func (o operations) GetTicketReceipt(ctx context.Context, r GetTicketReceiptRequ
 	}
 	doc, err := o.audit.Receipt(ctx, ref)
 	if errors.Is(err, db.ErrNoReceipt) {
-		return nil, fail(codeNoResult, "the ticket has no receipt, because its call has not been sent")
+		return nil, problem.New(problem.NoResult, "the ticket has no receipt, because its call has not been sent")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("make the receipt of ticket %s: %w", ref.ID, err)

@@ -7,6 +7,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/problem"
 )
 
 var recoveryID = regexp.MustCompile(`^rec_[0-9a-hjkmnp-tv-z]{26}$`)
@@ -40,7 +41,7 @@ func (o operations) RecoverCallbackEndpoint(ctx context.Context, r RecoverCallba
 
 // GetRecovery returns the progress of a recovery.
 func (o operations) GetRecovery(ctx context.Context, r GetRecoveryRequestObject) (GetRecoveryResponseObject, error) {
-	none := fail(codeNotFound, "there is no such recovery")
+	none := problem.New(problem.NotFound, "there is no such recovery")
 	if !recoveryID.MatchString(r.ID) {
 		return nil, none
 	}
@@ -52,7 +53,7 @@ func (o operations) GetRecovery(ctx context.Context, r GetRecoveryRequestObject)
 		return nil, fmt.Errorf("read recovery %s: %w", r.ID, err)
 	}
 	if _, err := o.endpoint(ctx, exchangeOf(ctx), found.EndpointID); err != nil {
-		if failureOf(err).code == codeNotFound {
+		if problem.Of(err).Code == problem.NotFound {
 			return nil, none
 		}
 		return nil, err

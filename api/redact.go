@@ -9,6 +9,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/problem"
 )
 
 // isRequester reports whether the person counts as the requester of a ticket.
@@ -53,7 +54,7 @@ func (o operations) mayReadResult(ctx context.Context, x *exchange, ref db.Ref) 
 		return fmt.Errorf("read ticket %s: %w", ref.ID, err)
 	}
 	if !x.config.Own(x.person.Name, t) {
-		return fail(codeNotRequester, "only the caller's owners, the person it acts for and operators can read results")
+		return problem.New(problem.NotRequester, "only the caller's owners, the person it acts for and operators can read results")
 	}
 	return nil
 }

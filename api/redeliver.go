@@ -9,6 +9,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/problem"
 )
 
 // maxBulk bounds the ids in one bulk request.
@@ -61,11 +62,11 @@ func (o operations) parseRange(since, until string, states []DeliveryState) (del
 		s.until = o.now()
 	}
 	if !s.until.After(s.since) {
-		return s, failItems(codeValidationFailed, []ProblemItem{{Pointer: "#/until", Detail: "must be later than since"}})
+		return s, problem.List(problem.ValidationFailed, []problem.Item{{Pointer: "#/until", Detail: "must be later than since"}})
 	}
 	for i, state := range states {
 		if !slices.Contains(deliveryStates(), state) {
-			return s, failItems(codeValidationFailed, []ProblemItem{{Pointer: fmt.Sprintf("#/states/%d", i), Detail: unknownState(string(state), deliveryStates())}})
+			return s, problem.List(problem.ValidationFailed, []problem.Item{{Pointer: fmt.Sprintf("#/states/%d", i), Detail: unknownState(string(state), deliveryStates())}})
 		}
 	}
 	if len(states) > 0 {
@@ -154,7 +155,7 @@ func checkBulk(body BulkRequest) error {
 	default:
 		return nil
 	}
-	return failItems(codeValidationFailed, []ProblemItem{{Pointer: pointer, Detail: why}})
+	return problem.List(problem.ValidationFailed, []problem.Item{{Pointer: pointer, Detail: why}})
 }
 
 // redeliverAll reschedules each delivery it can, and lists a problem for each of the others.
@@ -166,11 +167,11 @@ func (o operations) redeliverAll(ctx context.Context, x *exchange, ids []string)
 			out.Count++
 			continue
 		}
-		f := failureOf(err)
-		if problemKinds[f.code].status >= 500 {
+		f := classify(err)
+		if f.Status() >= 500 {
 			return response{}, err
 		}
-		out.Problems = append(out.Problems, RedeliveryProblem{ID: truncate(id, maxEcho), Code: f.code, Detail: f.detail})
+		out.Problems = append(out.Problems, RedeliveryProblem{ID: problem.Truncate(id, problem.MaxEcho), Code: f.Code, Detail: f.Detail})
 	}
 	return acceptedResponse(out), nil
 }
@@ -178,7 +179,7 @@ func (o operations) redeliverAll(ctx context.Context, x *exchange, ids []string)
 // redeliverTicket reschedules the matching deliveries of one ticket. There are few, so it reads a single page.
 func (o operations) redeliverTicket(ctx context.Context, x *exchange, ticket string, s deliveryRange) (response, error) {
 	if !approvals.ValidTicketID(ticket) {
-		return response{}, noTicket()
+		return response{}, problem.NoTicket()
 	}
 	found, err := o.callbacks.Deliveries(ctx, db.DeliveryFilter{TicketID: ticket, Since: s.since, Until: s.until, Limit: maxBulk})
 	if err != nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/internal/problem"
 	"countersign/slack"
 )
 
@@ -161,7 +162,7 @@ func ticketError(p *approvals.Problem) *TicketError {
 	if p == nil {
 		return nil
 	}
-	return &TicketError{Type: problemKind{}.uri(p.Code), Title: titleOf(p.Code), Code: p.Code, Detail: p.Detail}
+	return &TicketError{Type: problem.TypeURI(p.Code), Title: titleOf(p.Code), Code: p.Code, Detail: p.Detail}
 }
 
 func titleOf(code string) string {

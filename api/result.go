@@ -8,6 +8,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/problem"
 )
 
 // GetTicketResult returns the upstream's response, wrapped in JSON or raw.
@@ -44,8 +45,8 @@ func (o operations) GetTicketResult(ctx context.Context, r GetTicketResultReques
 	result, err := o.tickets.ReadResult(ctx, ref, x.actor())
 	switch {
 	case approvals.ErrorCode(err) == approvals.CodeNotFound:
-		f := fail(codeNoResult, "the ticket is %s and has no upstream response", state)
-		f.state = state
+		f := problem.New(problem.NoResult, "the ticket is %s and has no upstream response", state)
+		f.State = state
 		return nil, f
 	case err != nil:
 		return nil, fmt.Errorf("read the result of ticket %s: %w", ref.ID, err)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"countersign/db"
+	"countersign/internal/problem"
 )
 
 // retentionCutoff returns the earliest finish time of a readable ticket, or the zero time if tickets are kept forever.
@@ -32,9 +33,9 @@ func (o operations) checkRetention(ctx context.Context, x *exchange, ref db.Ref)
 		return nil
 	}
 	if stone.State == "" {
-		return fail(codeGone, "tickets from before %s are past their retention period", stone.FinishedAt.Format(time.DateOnly))
+		return problem.New(problem.Gone, "tickets from before %s are past their retention period", stone.FinishedAt.Format(time.DateOnly))
 	}
-	f := fail(codeGone, "the ticket ended on %s and is past its retention period", stone.FinishedAt.Format(time.DateOnly))
-	f.state = stone.State
+	f := problem.New(problem.Gone, "the ticket ended on %s and is past its retention period", stone.FinishedAt.Format(time.DateOnly))
+	f.State = stone.State
 	return f
 }

@@ -10,6 +10,7 @@ import (
 
 	"countersign/db"
 	"countersign/internal/httpstream"
+	"countersign/internal/problem"
 )
 
 // streams are the operations that offer server-sent events as well as JSON.
@@ -22,7 +23,7 @@ func (s *Server) acceptEvents(operation string) echo.MiddlewareFunc {
 			x, accept := exchangeOf(c.Request().Context()), c.Request().Header.Get("Accept")
 			x.stream = prefersStream(accept)
 			if !x.stream && !accepts(accept, "application", "json") {
-				return fail(codeNotAcceptable, "this endpoint offers only text/event-stream and application/json; change the Accept header")
+				return problem.New(problem.NotAcceptable, "this endpoint offers only text/event-stream and application/json; change the Accept header")
 			}
 			x.reauthenticate = s.reauthenticator(c, x, operation)
 			return next(c)

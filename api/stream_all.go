@@ -7,6 +7,7 @@ import (
 	"net/http"
 
 	"countersign/db"
+	"countersign/internal/problem"
 )
 
 // ListEvents lists or streams the events of a caller's tickets. Auditors and operators get the events of all tickets.
@@ -35,7 +36,7 @@ func (x *exchange) eventScope() (caller string, err error) {
 		return x.owner()
 	}
 	if !x.seesAll() {
-		return "", fail(codeNotOperator, "only callers, auditors and operators can follow all tickets; use /v1/tickets/{id}/events")
+		return "", problem.New(problem.NotOperator, "only callers, auditors and operators can follow all tickets; use /v1/tickets/{id}/events")
 	}
 	return "", nil
 }
@@ -44,8 +45,8 @@ func (x *exchange) eventScope() (caller string, err error) {
 func (o operations) listEvents(ctx context.Context, caller, after string, size int) (ListEventsResponseObject, error) {
 	found, next, more, err := o.feeds.Page(ctx, caller, after, size)
 	if errors.Is(err, db.ErrNoHistory) {
-		f := fail(codeBadPageToken, "the events after that cursor are not available; start again without it, and read the tickets again")
-		f.errors = []ProblemItem{{Parameter: "after", Detail: "not a cursor in the available history"}}
+		f := problem.New(problem.BadPageToken, "the events after that cursor are not available; start again without it, and read the tickets again")
+		f.Items = []problem.Item{{Parameter: "after", Detail: "not a cursor in the available history"}}
 		return nil, f
 	}
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/lenient"
+	"countersign/internal/problem"
 )
 
 // SubmitTicket opens a ticket for a call, or returns the one that the Idempotency-Key opened before.
@@ -66,11 +67,11 @@ func refusedSubmit(err error, late bool) error {
 	case late:
 		return tooLate()
 	}
-	return failItems(codeValidationFailed, []ProblemItem{{Pointer: "#/supersedes", Detail: "this caller has no such ticket"}})
+	return problem.List(problem.ValidationFailed, []problem.Item{{Pointer: "#/supersedes", Detail: "this caller has no such ticket"}})
 }
 
-func tooLate() *failure {
-	return failItems(codeValidationFailed, []ProblemItem{{Pointer: "#/not_before", Detail: "must be in the future"}})
+func tooLate() *problem.Error {
+	return problem.List(problem.ValidationFailed, []problem.Item{{Pointer: "#/not_before", Detail: "must be in the future"}})
 }
 
 // waitAfterSubmit waits for a new ticket to finish. If the wait fails, it returns the ticket as it was opened: the
@@ -172,8 +173,8 @@ func (o operations) submission(ctx context.Context, x *exchange, call approvals.
 // schedule validates not_before and supersedes, and returns not_before. It does not check that the time is in the
 // future.
 func (o operations) schedule(body SubmitRequest) (earliest time.Time, err error) {
-	var items []ProblemItem
-	refuse := func(pointer, detail string) { items = append(items, ProblemItem{Pointer: pointer, Detail: detail}) }
+	var items []problem.Item
+	refuse := func(pointer, detail string) { items = append(items, problem.Item{Pointer: pointer, Detail: detail}) }
 	if body.NotBefore != "" {
 		var valid bool
 		earliest, valid = lenient.Time(body.NotBefore)
@@ -188,7 +189,7 @@ func (o operations) schedule(body SubmitRequest) (earliest time.Time, err error)
 		refuse("#/supersedes", "is not a ticket id")
 	}
 	if len(items) > 0 {
-		return time.Time{}, failItems(codeValidationFailed, items)
+		return time.Time{}, problem.List(problem.ValidationFailed, items)
 	}
 	return earliest.UTC(), nil
 }

@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"countersign/approvals"
+	"countersign/internal/problem"
 	"countersign/policy"
 )
 
@@ -29,18 +30,18 @@ func (o operations) callbackOf(caller policy.Caller, c *CallbackRequest) (*appro
 	}
 	origin, err := o.checkCallback(c.URL)
 	if err != nil {
-		return nil, policy.Endpoint{}, failItems(codeCallbackRefused, []ProblemItem{item("#/callback/url", err)})
+		return nil, policy.Endpoint{}, problem.List(problem.CallbackRefused, []problem.Item{problem.At("#/callback/url", err)})
 	}
 	endpoint, listed := caller.Endpoint(origin)
 	if !listed {
-		return nil, policy.Endpoint{}, failItems(codeCallbackRefused, []ProblemItem{{
+		return nil, policy.Endpoint{}, problem.List(problem.CallbackRefused, []problem.Item{{
 			Pointer: "#/callback/url", Detail: "the URL is not under a callback origin of this caller",
 		}})
 	}
 	out := &approvals.Callback{URL: c.URL, Payload: endpoint.Payload}
 	for i, e := range c.Events {
 		if !slices.Contains(approvals.CallbackEvents(), e) {
-			return nil, policy.Endpoint{}, failItems(codeValidationFailed, []ProblemItem{{
+			return nil, policy.Endpoint{}, problem.List(problem.ValidationFailed, []problem.Item{{
 				Pointer: fmt.Sprintf("#/callback/events/%d", i), Detail: unknownEvent(e),
 			}})
 		}
@@ -52,13 +53,13 @@ func (o operations) callbackOf(caller policy.Caller, c *CallbackRequest) (*appro
 }
 
 func unknownEvent(e approvals.EventType) string {
-	detail := "there is no event " + quote(string(e))
+	detail := "there is no event " + problem.Quote(string(e))
 	known := make([]string, 0, len(approvals.CallbackEvents()))
 	for _, k := range approvals.CallbackEvents() {
 		known = append(known, string(k))
 	}
-	if near := nearest(string(e), known); near != "" {
-		detail += " (did you mean " + quote(near) + "?)"
+	if near := problem.Nearest(string(e), known); near != "" {
+		detail += " (did you mean " + problem.Quote(near) + "?)"
 	}
 	return detail
 }
@@ -66,20 +67,20 @@ func unknownEvent(e approvals.EventType) string {
 // checkAnnotations validates the justification and metadata, and resolves on_behalf_of. The domain enforces the same
 // limits; checking here adds the JSON pointers.
 func checkAnnotations(dir approvals.Directory, body SubmitRequest) (person string, err error) {
-	var items []ProblemItem
+	var items []problem.Item
 	note := func(pointer, why string) {
-		if why != "" && len(items) < maxItems {
-			items = append(items, ProblemItem{Pointer: truncate(pointer, maxEcho), Detail: why})
+		if why != "" && len(items) < problem.MaxItems {
+			items = append(items, problem.Item{Pointer: problem.Truncate(pointer, problem.MaxEcho), Detail: why})
 		}
 	}
 	note("#/justification", checkRunes(body.Justification, approvals.MaxJustification))
 	if n := len(body.Metadata); n > approvals.MaxMetadataKeys {
-		items = append(items, ProblemItem{
+		items = append(items, problem.Item{
 			Pointer: "#/metadata", Detail: fmt.Sprintf("has %d keys, at most %d are allowed", n, approvals.MaxMetadataKeys),
 		})
 	}
 	for _, k := range slices.Sorted(maps.Keys(body.Metadata)) {
-		pointer := "#/metadata/" + escapePointer(k)
+		pointer := "#/metadata/" + problem.EscapePointer(k)
 		note(pointer, checkText(k, approvals.MaxMetadataKey))
 		note(pointer, checkText(body.Metadata[k], approvals.MaxMetadataValue))
 	}
@@ -88,13 +89,13 @@ func checkAnnotations(dir approvals.Directory, body SubmitRequest) (person strin
 		items = append(items, unknownPerson())
 	}
 	if len(items) > 0 {
-		return "", failItems(codeValidationFailed, items[:min(len(items), maxItems)])
+		return "", problem.List(problem.ValidationFailed, items[:min(len(items), problem.MaxItems)])
 	}
 	return person, nil
 }
 
-func unknownPerson() ProblemItem {
-	return ProblemItem{Pointer: "#/on_behalf_of", Detail: "must be the name or e-mail address of a configured person"}
+func unknownPerson() problem.Item {
+	return problem.Item{Pointer: "#/on_behalf_of", Detail: "must be the name or e-mail address of a configured person"}
 }
 
 // checkRunes is checkText with a limit in characters.

@@ -10,6 +10,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/problem"
 )
 
 // waitOption is how long a client asked to wait.
@@ -191,9 +192,9 @@ func (w *waiters) drained() bool {
 
 func tooManyWaiters(limit int) error {
 	n := strconv.Itoa(limit)
-	f := fail(codeQuotaExceeded, "you already have %d requests waiting; poll without waiting, or close some", limit)
-	f.violated = []string{"waiting"}
-	return f.retryAfter(5*time.Second).
-		with("RateLimit-Policy", `"waiting";q=`+n+`;qu="concurrent-requests"`).
-		with("RateLimit", `"waiting";r=0`)
+	f := problem.New(problem.QuotaExceeded, "you already have %d requests waiting; poll without waiting, or close some", limit)
+	f.Violated = []string{"waiting"}
+	return f.RetryAfter(5*time.Second).
+		With("RateLimit-Policy", `"waiting";q=`+n+`;qu="concurrent-requests"`).
+		With("RateLimit", `"waiting";r=0`)
 }

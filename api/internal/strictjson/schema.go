@@ -1,4 +1,4 @@
-package api
+package strictjson
 
 import (
 	"encoding/json"
@@ -21,10 +21,12 @@ const (
 	isNull     jsonKind = "null"
 )
 
-var (
-	anyJSON     = reflect.TypeFor[json.RawMessage]()
-	queryValues = reflect.TypeFor[QueryValues]()
-)
+var anyJSON = reflect.TypeFor[json.RawMessage]()
+
+// isStringList reports whether a type is a list of strings that also decodes from one string, as api.QueryValues does.
+func isStringList(t reflect.Type) bool {
+	return t.Kind() == reflect.Slice && t.Elem().Kind() == reflect.String && reflect.PointerTo(t).Implements(reflect.TypeFor[json.Unmarshaler]())
+}
 
 func isNumber(n json.Number) jsonKind {
 	if strings.ContainsAny(n.String(), ".eE") {
@@ -46,11 +48,11 @@ func (w *walker) expect(t reflect.Type, got jsonKind, at string) reflect.Type {
 		return nil
 	}
 	want := kindOf(t)
-	if got == want || (t == queryValues && got == isString) {
+	if got == want || (isStringList(t) && got == isString) {
 		return t
 	}
 	detail := fmt.Sprintf("must be %s, not %s", want, got)
-	if t == queryValues {
+	if isStringList(t) {
 		detail = fmt.Sprintf("must be a string or an array of strings, not %s", got)
 	}
 	w.report(at, detail)
@@ -62,7 +64,7 @@ func takesString(t reflect.Type) bool {
 	if t != nil && t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
-	return t != nil && (t.Kind() == reflect.String || t == queryValues)
+	return t != nil && (t.Kind() == reflect.String || isStringList(t))
 }
 
 func kindOf(t reflect.Type) jsonKind {
@@ -106,39 +108,4 @@ func fieldsOf(t reflect.Type) []field {
 	}
 	fieldCache.Store(t, out)
 	return out
-}
-
-// nearest returns the known name closest to a misspelled one, or "" if none is close.
-func nearest(name string, known []string) string {
-	if len(name) > 64 {
-		return ""
-	}
-	best, limit := "", max(1, len(name)/3)+1
-	for _, k := range known {
-		if d := distance(strings.ToLower(name), k); d < limit {
-			best, limit = k, d
-		}
-	}
-	return best
-}
-
-// distance returns the Levenshtein distance.
-func distance(a, b string) int {
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(a) {
-		diagonal := row[0]
-		row[0] = i + 1
-		for j := range len(b) {
-			change := diagonal
-			if a[i] != b[j] {
-				change++
-			}
-			diagonal = row[j+1]
-			row[j+1] = min(change, row[j]+1, row[j+1]+1)
-		}
-	}
-	return row[len(b)]
 }

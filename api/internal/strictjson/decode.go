@@ -1,4 +1,5 @@
-package api
+// Package strictjson decodes request bodies, and refuses JSON that two parsers could read differently.
+package strictjson
 
 import (
 	"bytes"
@@ -14,23 +15,21 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 
 	"countersign/internal/lenient"
+	"countersign/internal/problem"
 )
 
-const (
-	// maxDepth bounds how deep a request body may nest.
-	maxDepth = 64
-	// maxItems bounds the problems that one response lists.
-	maxItems = 20
-)
+// maxDepth bounds how deep a request body may nest.
+const maxDepth = 64
 
-// document is a strictly decoded request body.
-type document struct {
-	raw []byte
+// Document is a strictly decoded request body.
+type Document struct {
+	// Raw is the body in UTF-8.
+	Raw []byte
 	// inexact are the byte ranges of numbers that may not fit a double.
 	inexact [][2]int
 }
 
-// decodeStrict decodes one JSON value into dst, which points at a struct. It refuses what
+// Decode decodes one JSON value into dst, which points at a struct. It refuses what
 // encoding/json accepts and another reader of the same bytes may read differently:
 // duplicate and unknown names, names in other case, data after the value, invalid UTF-8,
 // unpaired surrogates and deep nesting. Every unknown, missing and mistyped field is
@@ -38,34 +37,34 @@ type document struct {
 //
 // It accepts what has only one meaning: a byte order mark, UTF-16, null for an optional
 // field, and a number or boolean where a string is expected.
-func decodeStrict(raw []byte, dst any) (document, error) {
+func Decode(raw []byte, dst any) (Document, error) {
 	raw = lenient.UTF8(raw)
 	if !utf8.Valid(raw) {
-		return document{}, fail(codeMalformedJSON, "the request body is not valid UTF-8")
+		return Document{}, problem.New(problem.MalformedJSON, "the request body is not valid UTF-8")
 	}
 	doc, err := decodeWalked(raw, dst)
 	if err != nil && !json.Valid(raw) { // a syntax error takes precedence
-		return document{}, syntaxFailure(json.Unmarshal(raw, new(json.RawMessage)))
+		return Document{}, syntaxFailure(json.Unmarshal(raw, new(json.RawMessage)))
 	}
 	return doc, err
 }
 
-func decodeWalked(raw []byte, dst any) (document, error) {
+func decodeWalked(raw []byte, dst any) (Document, error) {
 	// The walker refuses duplicate names itself, so that it can report their position.
 	w := &walker{dec: jsontext.NewDecoder(bytes.NewBuffer(raw), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))}
 	if err := w.value(reflect.TypeOf(dst).Elem(), "#", 0); err != nil {
-		return document{}, err
+		return Document{}, err
 	}
 	if len(w.items) > 0 {
-		return document{}, failItems(codeInvalidBody, w.items)
+		return Document{}, problem.List(problem.InvalidBody, w.items)
 	}
 	if len(w.unquoted) > 0 {
 		return decodeWalked(quoteRanges(raw, w.unquoted, ""), dst)
 	}
 	if err := jsonv2.Unmarshal(raw, dst); err != nil {
-		return document{}, fail(codeInvalidBody, "the request body does not fit the schema").because(err)
+		return Document{}, problem.New(problem.InvalidBody, "the request body does not fit the schema").Because(err)
 	}
-	return document{raw: raw, inexact: w.inexact}, nil
+	return Document{Raw: raw, inexact: w.inexact}, nil
 }
 
 // quoteRanges turns the numbers and booleans at these byte ranges into strings that start with prefix.
@@ -80,18 +79,18 @@ func quoteRanges(raw []byte, ranges [][2]int, prefix string) []byte {
 	return append(out, raw[last:]...)
 }
 
-func syntaxFailure(err error) *failure {
+func syntaxFailure(err error) *problem.Error {
 	var syntax *json.SyntaxError
 	if errors.As(err, &syntax) {
-		return fail(codeMalformedJSON, "%s, at byte %d", syntax.Error(), syntax.Offset)
+		return problem.New(problem.MalformedJSON, "%s, at byte %d", syntax.Error(), syntax.Offset)
 	}
-	return fail(codeMalformedJSON, "the request body is not JSON").because(err)
+	return problem.New(problem.MalformedJSON, "the request body is not JSON").Because(err)
 }
 
 // walker compares a document, token by token, with the type it is to be decoded into.
 type walker struct {
 	dec     *jsontext.Decoder
-	items   []ProblemItem
+	items   []problem.Item
 	inexact [][2]int
 	// unquoted are the byte ranges of numbers and booleans that stand where a string is expected.
 	unquoted [][2]int
@@ -104,7 +103,7 @@ func (w *walker) value(t reflect.Type, at string, depth int) error {
 		return w.scalar(t, at)
 	}
 	if depth++; depth > maxDepth {
-		return &failure{code: codeMalformedJSON, detail: fmt.Sprintf("nested deeper than %d levels", maxDepth)}
+		return &problem.Error{Code: problem.MalformedJSON, Detail: fmt.Sprintf("nested deeper than %d levels", maxDepth)}
 	}
 	if _, err := w.dec.ReadToken(); err != nil {
 		return syntaxFailure(err)
@@ -156,7 +155,7 @@ func (w *walker) object(t reflect.Type, at string, depth int) error {
 			return err
 		}
 		if seen[name] {
-			return failItems(codeMalformedJSON, []ProblemItem{{Pointer: truncate(place, maxEcho), Detail: "duplicate name " + quote(name)}})
+			return problem.List(problem.MalformedJSON, []problem.Item{{Pointer: problem.Truncate(place, problem.MaxEcho), Detail: "duplicate name " + problem.Quote(name)}})
 		}
 		seen[name] = true
 		if err := w.value(w.member(t, fields, name, place), place, depth); err != nil {
@@ -166,7 +165,7 @@ func (w *walker) object(t reflect.Type, at string, depth int) error {
 	_, err := w.dec.ReadToken()
 	for _, f := range fields {
 		if f.required && !seen[f.name] {
-			w.report(at, "missing field "+quote(f.name))
+			w.report(at, "missing field "+problem.Quote(f.name))
 		}
 	}
 	return err
@@ -189,16 +188,16 @@ func (w *walker) member(t reflect.Type, fields []field, name, at string) reflect
 			return f.typ
 		}
 	}
-	if len(w.items) == maxItems {
+	if len(w.items) == problem.MaxItems {
 		return nil // the list is full, and finding a suggestion is slow
 	}
 	names := make([]string, 0, len(fields))
 	for _, f := range fields {
 		names = append(names, f.name)
 	}
-	detail := "unknown field " + quote(name)
-	if near := nearest(name, names); near != "" {
-		detail += " (did you mean " + quote(near) + "?)"
+	detail := "unknown field " + problem.Quote(name)
+	if near := problem.Nearest(name, names); near != "" {
+		detail += " (did you mean " + problem.Quote(near) + "?)"
 	}
 	w.report(at, detail)
 	return nil
@@ -223,26 +222,19 @@ func checkString(quoted []byte, at string) error {
 	if bytes.IndexByte(quoted, '\\') < 0 || !loneSurrogate(quoted) {
 		return nil
 	}
-	return failItems(codeMalformedJSON, []ProblemItem{{Pointer: truncate(at, maxEcho), Detail: "has an unpaired surrogate"}})
+	return problem.List(problem.MalformedJSON, []problem.Item{{Pointer: problem.Truncate(at, problem.MaxEcho), Detail: "has an unpaired surrogate"}})
 }
 
 func (w *walker) report(at, detail string) {
-	if len(w.items) < maxItems {
-		w.items = append(w.items, ProblemItem{Pointer: truncate(at, maxEcho), Detail: detail})
+	if len(w.items) < problem.MaxItems {
+		w.items = append(w.items, problem.Item{Pointer: problem.Truncate(at, problem.MaxEcho), Detail: detail})
 	}
 }
 
 // childPointer returns the JSON pointer of a member or element. It is truncated, or a huge name would be copied for
 // each of its children.
 func childPointer(at, name string) string {
-	return truncate(at+"/"+escapePointer(truncate(name, maxEcho)), maxEcho)
-}
-
-func quote(s string) string { return strconv.Quote(truncate(s, 64)) }
-
-// escapePointer escapes a name for a JSON pointer (RFC 6901).
-func escapePointer(name string) string {
-	return strings.ReplaceAll(strings.ReplaceAll(name, "~", "~0"), "/", "~1")
+	return problem.Truncate(at+"/"+problem.EscapePointer(problem.Truncate(name, problem.MaxEcho)), problem.MaxEcho)
 }
 
 // exact reports whether a number is certain to survive conversion to a double. Every decimal with at most 15 digits and
@@ -283,4 +275,14 @@ func loneSurrogate(raw []byte) bool {
 		high = unit >= 0xD800 && unit < 0xDC00
 	}
 	return high
+}
+
+// Distinct returns the document with each number that may not fit a double turned into a string. RFC 8785 rounds
+// numbers to doubles, so two requests that differ only in the 17th digit of an account number would otherwise get the
+// same ticket.
+func (d Document) Distinct() []byte {
+	if len(d.inexact) == 0 {
+		return d.Raw
+	}
+	return quoteRanges(d.Raw, d.inexact, `\u0000`)
 }

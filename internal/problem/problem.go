@@ -1,0 +1,174 @@
+// Package problem defines the errors that clients see: their codes, their HTTP statuses, and how any other error maps to
+// them. The REST API, the proxy and MCP each write an [Error] in their own format.
+package problem
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"strconv"
+	"time"
+
+	"countersign/approvals"
+	"countersign/db"
+)
+
+// Error is an error that becomes a problem document. Every field is shown to the client except Cause, which is only
+// logged.
+type Error struct {
+	Code     string
+	Detail   string
+	Items    []Item
+	Allowed  []string
+	State    approvals.State
+	Instance string // empty: the request's path
+	Violated []string
+	Header   http.Header
+	Cause    error
+}
+
+// Error implements error.
+func (f *Error) Error() string {
+	if f.Cause != nil {
+		return f.Code + ": " + f.Cause.Error()
+	}
+	return f.Code + ": " + f.Detail
+}
+
+// Unwrap returns the cause.
+func (f *Error) Unwrap() error { return f.Cause }
+
+// New returns a problem with a formatted detail.
+func New(code, format string, args ...any) *Error {
+	return &Error{Code: code, Detail: fmt.Sprintf(format, args...)}
+}
+
+// List returns an error that lists several problems. Its detail describes the first.
+func List(code string, items []Item) *Error {
+	return &Error{Code: code, Detail: Describe(items[0]), Items: items}
+}
+
+// With adds a response header.
+func (f *Error) With(name, value string) *Error {
+	if f.Header == nil {
+		f.Header = make(http.Header)
+	}
+	f.Header.Set(name, value)
+	return f
+}
+
+// RetryAfter tells the client when to try again.
+func (f *Error) RetryAfter(d time.Duration) *Error {
+	return f.With("Retry-After", Seconds(d))
+}
+
+// Because sets the cause.
+func (f *Error) Because(err error) *Error {
+	f.Cause = err
+	return f
+}
+
+// Seconds renders a duration in whole seconds, rounded up, at least 1.
+func Seconds(d time.Duration) string {
+	return strconv.FormatInt(max(1, int64((d+time.Second-1)/time.Second)), 10)
+}
+
+// Status returns the HTTP status of the error's code.
+func (f *Error) Status() int { return Kinds[f.Code].Status }
+
+// Title returns the title of the error's code.
+func (f *Error) Title() string { return Kinds[f.Code].Title }
+
+// Of classifies any error. An unknown error is an internal one.
+func Of(err error) *Error {
+	var f *Error
+	if errors.As(err, &f) {
+		return f
+	}
+	var domain *approvals.Error
+	if errors.As(err, &domain) {
+		return domainFailure(domain)
+	}
+	return storeFailure(err)
+}
+
+// domainCodes maps the domain errors that a client can cause to problem codes.
+var domainCodes = map[approvals.Code]string{
+	approvals.CodeAlreadyFinal:   AlreadyFinal,
+	approvals.CodeConflict:       Conflict,
+	approvals.CodeExpired:        Expired,
+	approvals.CodeAlreadyDecided: AlreadyDecided,
+	approvals.CodeNotNeeded:      NotNeeded,
+	approvals.CodeNeededLater:    NeededLater,
+
+	approvals.CodeAssuranceRequired: AssuranceRequired,
+
+	approvals.CodeStale:           Stale,
+	approvals.CodeDigestMismatch:  DigestMismatch,
+	approvals.CodeSelfApproval:    SelfApproval,
+	approvals.CodeNotOperator:     NotOperator,
+	approvals.CodeNotRequester:    NotRequester,
+	approvals.CodeNotApprover:     NotApprover,
+	approvals.CodeAway:            Away,
+	approvals.CodeCommentRequired: CommentRequired,
+	approvals.CodeInvalid:         ValidationFailed,
+	approvals.CodeShredded:        Shredded,
+	approvals.CodeUnsatisfiable:   PlanUnsatisfiable,
+}
+
+// domainFailure converts a domain error. One that a client cannot cause is an internal error.
+func domainFailure(e *approvals.Error) *Error {
+	if e.Code == approvals.CodeNotFound {
+		return NoTicket()
+	}
+	if code, known := domainCodes[e.Code]; known {
+		return New(code, "%s", e.Message)
+	}
+	return Unexpected(e)
+}
+
+func storeFailure(err error) *Error {
+	var over *db.QuotaError
+	var reused *db.KeyReusedError
+	switch {
+	case errors.As(err, &over):
+		return tooManyOpen(over.Open)
+	case errors.Is(err, db.ErrEndpointDisabled):
+		return New(EndpointDisabled, "this callback endpoint is disabled; enable it first")
+	case errors.Is(err, db.ErrMayNotShred):
+		return New(Conflict, "%v", db.ErrMayNotShred)
+	case errors.As(err, &reused):
+		return New(KeyReused, "this Idempotency-Key was used with a different request, which opened %s; check that ticket, "+
+			"and use a new key only if you want a second call", reused.Ticket)
+	case errors.Is(err, db.ErrKeyInProgress):
+		return New(KeyInProgress, "the first request with this Idempotency-Key is still running").RetryAfter(time.Second)
+	case errors.Is(err, db.ErrOverloaded):
+		return New(Overloaded, "too many submits are waiting; nothing was done, try again").RetryAfter(time.Second)
+	case errors.Is(err, db.ErrUnavailable):
+		return New(Unavailable, "the database cannot be reached").RetryAfter(5 * time.Second).Because(err)
+	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
+		return New(Unavailable, "the request timed out; try again").RetryAfter(5 * time.Second).Because(err)
+	}
+	return Unexpected(err)
+}
+
+// Unexpected returns the problem for a fault of the server. The cause is only logged.
+func Unexpected(err error) *Error {
+	return New(Internal, "the request could not be handled; quote the request id when you report it").Because(err)
+}
+
+// NoTicket returns the problem for a ticket that does not exist or that the client may not see.
+func NoTicket() *Error { return New(NotFound, "there is no such ticket") }
+
+// openRetry is the Retry-After for a caller with too many open tickets.
+const openRetry = 10 * time.Second
+
+// tooManyOpen returns the error for a caller that has reached its limit of open tickets.
+func tooManyOpen(limit int) *Error {
+	n := strconv.Itoa(limit)
+	f := New(QuotaExceeded, "this caller has reached its limit of %d open tickets; cancel some, or wait", limit)
+	f.Violated = []string{"open-tickets"}
+	return f.RetryAfter(openRetry).
+		With("RateLimit-Policy", `"open-tickets";q=`+n).With("RateLimit", `"open-tickets";r=0`)
+}
