@@ -5,27 +5,26 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/readable"
-	"countersign/internal/redact"
+	"countersign/internal/display"
 	"countersign/slack"
 )
 
 // shortPath is [short] for a path, with its percent escapes decoded.
-func shortPath(most int, path string) string { return short(most, readable.URL(path)) }
+func shortPath(most int, path string) string { return short(most, display.URL(path)) }
 
 // describe adds the summary to a sheet, and the address and a form decoded where that differs from what is sent.
 func (s *sheetView) describe(t approvals.Ticket) {
 	s.Summary, s.Preview = t.ShownSummary(), previewOf(t)
-	call, _ := redact.New(t.Plan.Redact).Call(t.Call)
+	call, _ := display.NewRedaction(t.Plan.Redact).Call(t.Call)
 	target := call.Path
 	if call.Query != "" {
 		target += "?" + call.Query
 	}
-	if decoded := readable.URL(target); decoded != target {
+	if decoded := display.URL(target); decoded != target {
 		s.Decoded = decoded
 	}
-	if redact.IsForm(call) && len(call.Body) <= maxFolded {
-		s.Form, _ = readable.Form(call.Body)
+	if display.IsForm(call) && len(call.Body) <= maxFolded {
+		s.Form, _ = display.FormFields(call.Body)
 	}
 }
 

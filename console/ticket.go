@@ -16,7 +16,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/readable"
+	"countersign/internal/display"
 	"countersign/slack"
 )
 
@@ -243,7 +243,7 @@ type sheetView struct {
 	// Summary, the Decoded path and query and the fields of a Form are not escaped yet; see [sheetView.describe].
 	Summary approvals.Summary
 	Decoded string
-	Form    []readable.Field
+	Form    []display.Field
 	// Preview is nil if the ticket has none or the visitor may not see it.
 	Preview *previewView
 	// Similar is the scope of the standing approvals that the rule offers, or nil.

@@ -5,8 +5,8 @@ import (
 	"unicode/utf8"
 
 	"countersign/approvals"
+	"countersign/internal/display"
 	"countersign/internal/objectdiff"
-	"countersign/internal/redact"
 	"countersign/policy/internal/cel"
 	"countersign/policy/internal/urlpath"
 )
@@ -44,7 +44,7 @@ func (c *Config) previewRequest(m ruleMatch, call approvals.Call, written []stri
 // ReadPreview turns the response to a ticket's preview request into what approvers see: the redacted fields, the
 // changes, and the rule's summary if it uses the preview. It is pure.
 func (c *Config) ReadPreview(t approvals.Ticket, response []byte) approvals.Preview {
-	rules := redact.New(t.Plan.Redact)
+	rules := display.NewRedaction(t.Plan.Redact)
 	if _, ok := objectdiff.Fields(response); !ok {
 		return approvals.Preview{Error: "the response is not a JSON object or list that can be shown"}
 	}

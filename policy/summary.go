@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 
 	"countersign/approvals"
-	"countersign/internal/redact"
+	"countersign/internal/display"
 	"countersign/policy/internal/cel"
 	"countersign/policy/internal/urlpath"
 )
@@ -49,7 +49,7 @@ func (c *Config) summarize(plan approvals.Plan, s approvals.Submission, now time
 		return nil
 	}
 	caller, _ := c.Caller(s.Caller)
-	call, _ := redact.New(plan.Redact).Call(s.Call)
+	call, _ := display.NewRedaction(plan.Redact).Call(s.Call)
 	path := c.matchedPath(c.input(caller, s.OnBehalfOf, s.Call, now), i)
 	b := summaryBuilder{input: c.input(caller, s.OnBehalfOf, call, now), route: &c.rules.paths[i], path: path}
 	if b.previewed = preview != nil; b.previewed {
@@ -117,11 +117,11 @@ func (b *summaryBuilder) value(e *cel.Expression, label string, limit int) (stri
 	if err != nil {
 		return "", err
 	}
-	if v.Text == `"`+redact.Marker+`"` { // a form keeps the quotes
-		v.Text = redact.Marker
+	if v.Text == `"`+display.Marker+`"` { // a form keeps the quotes
+		v.Text = display.Marker
 	}
 	// A redacted result shows nothing: money() hides its amount even if only the currency is redacted.
-	if v.Whole && v.Text != redact.Marker {
+	if v.Whole && v.Text != display.Marker {
 		b.out.Shows = append(b.out.Shows, e.Shows...)
 	}
 	if v.Number != "" {

@@ -4,8 +4,7 @@ import (
 	"encoding/json"
 	"strings"
 
-	"countersign/internal/readable"
-	"countersign/internal/redact"
+	"countersign/internal/display"
 )
 
 // Limits on the lines of a body that is laid out on a card. A longer one gets a preview and must be read in the full
@@ -18,7 +17,7 @@ const (
 // writeURL writes a part of a URL. It decodes percent escapes if the call is being laid out for reading.
 func (e *exhibiting) writeURL(text string) {
 	if e.lines != exactly {
-		if decoded := readable.URL(text); decoded != text {
+		if decoded := display.URL(text); decoded != text {
 			e.write(decoded, oneLine)
 			e.decoded = true
 			return
@@ -29,19 +28,19 @@ func (e *exhibiting) writeURL(text string) {
 
 // shortPath returns a path for a title, in at most room units.
 func shortPath(path string, room int) string {
-	if decoded := readable.URL(path); decoded != path {
+	if decoded := display.URL(path); decoded != path {
 		return shortenInOrder(decoded, room)
 	}
 	return shorten(path, room, asciiLine)
 }
 
 // layOutBody writes a JSON body indented, or a form decoded. It returns false for any other body.
-func (e *exhibiting) layOutBody(parts []redact.Part) bool {
+func (e *exhibiting) layOutBody(parts []display.Part) bool {
 	switch {
-	case redact.IsJSON(e.call) && json.Valid(e.call.Body):
+	case display.IsJSON(e.call) && json.Valid(e.call.Body):
 		e.indentJSON(parts)
 		return true
-	case redact.IsForm(e.call) && !json.Valid(e.call.Body):
+	case display.IsForm(e.call) && !json.Valid(e.call.Body):
 		return e.decodeForm(parts)
 	}
 	return false
@@ -56,12 +55,12 @@ func (e *exhibiting) newLine(depth int) {
 }
 
 // indentJSON changes only the white space between tokens, so the order and repeated names stay as they are sent.
-func (e *exhibiting) indentJSON(parts []redact.Part) {
+func (e *exhibiting) indentJSON(parts []display.Part) {
 	depth, previous := 0, byte(0)
 	for _, p := range parts {
 		text := p.Text
 		if p.Hidden {
-			text = `"` + redact.Marker + `"`
+			text = `"` + display.Marker + `"`
 		}
 		for text != "" && !e.full {
 			n := tokenLength(text)
@@ -124,9 +123,9 @@ func tokenLength(text string) int {
 }
 
 // decodeForm writes one field on each line.
-func (e *exhibiting) decodeForm(parts []redact.Part) bool {
+func (e *exhibiting) decodeForm(parts []display.Part) bool {
 	call, _ := e.redaction.Call(e.call)
-	fields, ok := readable.Form(call.Body)
+	fields, ok := display.FormFields(call.Body)
 	if !ok {
 		return false
 	}

@@ -6,7 +6,7 @@ import (
 	"unicode/utf8"
 
 	"countersign/approvals"
-	"countersign/internal/redact"
+	"countersign/internal/display"
 )
 
 // exhibit is the request as approvers see it, with a summary of what is not shown.
@@ -51,7 +51,7 @@ const exactly = 0
 
 // begin renders the request line.
 func (v View) begin(room, lines int) *exhibiting {
-	r := redact.New(v.Ticket.Plan.Redact)
+	r := display.NewRedaction(v.Ticket.Plan.Redact)
 	e := &exhibiting{screen: screen{room: room, ordered: true}, call: v.Ticket.Call, redaction: r, clear: !r.Unclear, lines: lines}
 	e.requestLine(v.address())
 	if e.line = e.out.String(); e.full {
@@ -119,7 +119,7 @@ type exhibiting struct {
 	// line is the request line, with an ellipsis if that is not all of it.
 	line      string
 	call      approvals.Call
-	redaction redact.Rules
+	redaction display.Redaction
 	clear     bool
 
 	headersShown, headersHidden, queryHidden int
@@ -146,7 +146,7 @@ func (e *exhibiting) requestLine(address string) {
 		switch {
 		case !p.Hidden:
 			e.writeURL(p.Text)
-		case e.put(redact.Marker):
+		case e.put(display.Marker):
 			e.queryHidden++
 		}
 	}
@@ -158,7 +158,7 @@ func (e *exhibiting) headers() {
 		e.write(h.Name, asciiLine)
 		e.put(": ")
 		if e.redaction.HidesHeader(h.Name) {
-			e.put(redact.Marker)
+			e.put(display.Marker)
 		} else {
 			e.write(h.Value, oneLine)
 		}
@@ -185,10 +185,10 @@ func (e *exhibiting) body() {
 	for _, p := range parts {
 		switch {
 		case p.Hidden:
-			if e.put(`"` + redact.Marker + `"`) {
+			if e.put(`"` + display.Marker + `"`) {
 				e.bodyHidden++
 			}
-		case !e.literal && redact.IsJSON(e.call):
+		case !e.literal && display.IsJSON(e.call):
 			e.bodyShown += e.writeJSON(p.Text)
 		default:
 			e.bodyShown += e.write(p.Text, lines)

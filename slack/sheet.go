@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 
 	"countersign/approvals"
-	"countersign/internal/redact"
+	"countersign/internal/display"
 )
 
 // Sheet is a whole call and the requester's texts, in parts for a web page to lay out. It is redacted and escaped by
@@ -27,7 +27,7 @@ type Sheet struct {
 	// Obstacle is why the call cannot be approved, or "". It completes "it cannot be approved, because …".
 	Obstacle string
 
-	body []redact.Part
+	body []display.Part
 }
 
 // Piece is a run of text, or a redacted value if Hidden is true.
@@ -80,9 +80,9 @@ func NewSheet(v View) Sheet {
 
 // Readable returns a JSON body with its \u escapes decoded; see [Letters].
 func (s Sheet) Readable() []Piece {
-	read := make([]redact.Part, 0, len(s.body))
+	read := make([]display.Part, 0, len(s.body))
 	for _, p := range s.body {
-		read = append(read, redact.Part{Text: Letters(p.Text), Hidden: p.Hidden})
+		read = append(read, display.Part{Text: Letters(p.Text), Hidden: p.Hidden})
 	}
 	return pieces(read, lines)
 }
@@ -103,7 +103,7 @@ func Letters(text string) string {
 	})
 }
 
-func pieces(parts []redact.Part, keep charset) []Piece {
+func pieces(parts []display.Part, keep charset) []Piece {
 	out := make([]Piece, 0, len(parts))
 	for _, p := range parts {
 		switch {

@@ -5,7 +5,7 @@ import (
 	"unicode/utf8"
 
 	"countersign/approvals"
-	"countersign/internal/redact"
+	"countersign/internal/display"
 )
 
 // Shown is a whole call with the same redactions as its card, but neither truncated nor escaped. It is for programs
@@ -23,7 +23,7 @@ type Shown struct {
 // Show returns a ticket's redacted call. If a redacted value cannot be located, the whole part that may contain it is
 // hidden.
 func Show(t approvals.Ticket) Shown {
-	call, complete := redact.New(t.Plan.Redact).Call(t.Call)
+	call, complete := display.NewRedaction(t.Plan.Redact).Call(t.Call)
 	out := Shown{Query: call.Query, Headers: call.Headers, Complete: complete}
 	if utf8.Valid(call.Body) {
 		out.Body = string(call.Body)

@@ -6,8 +6,7 @@ import (
 
 	slackgo "github.com/slack-go/slack"
 
-	"countersign/internal/readable"
-	"countersign/internal/redact"
+	"countersign/internal/display"
 )
 
 // Size limits of a summary on a card, in UTF-16 units.
@@ -99,7 +98,7 @@ func (v View) compact() (exhibit, bool) {
 		return exhibit{}, false
 	}
 	out := exhibit{call: strings.Split(e.out.String(), "\n")}
-	if i := slices.Index(out.call, "Content-Type: application/json"); i > 0 && redact.IsJSON(e.call) { // the fields imply it
+	if i := slices.Index(out.call, "Content-Type: application/json"); i > 0 && display.IsJSON(e.call) { // the fields imply it
 		out.call = slices.Delete(out.call, i, i+1)
 	}
 	others, count, ok := v.otherFields(e)
@@ -109,7 +108,7 @@ func (v View) compact() (exhibit, bool) {
 	s := exhibiting{screen: screen{room: roomOthers, ordered: true}}
 	for i, line := range others {
 		s.put(strings.Repeat("\n", min(i, 1)))
-		if redact.IsJSON(e.call) {
+		if display.IsJSON(e.call) {
 			s.writeJSON(line)
 		} else {
 			s.write(line, oneLine)
@@ -140,7 +139,7 @@ func (v View) otherFields(e *exhibiting) (lines []string, count int, ok bool) {
 		}
 	}
 	shows := v.summaryShows()
-	add := func(variable, separator string, f readable.Field) {
+	add := func(variable, separator string, f display.Field) {
 		if slices.ContainsFunc(shows, func(path []string) bool {
 			return len(path) > 1 && path[0] == variable && slices.Equal(path[1:], f.Path)
 		}) {
@@ -152,11 +151,11 @@ func (v View) otherFields(e *exhibiting) (lines []string, count int, ok bool) {
 	}
 	call, _ := e.redaction.Call(e.call)
 	switch {
-	case redact.IsJSON(call):
-		ok = readable.JSON(call.Body, func(f readable.Field) { add("body", ": ", f) })
-	case redact.IsForm(call):
-		var fields []readable.Field
-		fields, ok = readable.Form(call.Body)
+	case display.IsJSON(call):
+		ok = display.JSONFields(call.Body, func(f display.Field) { add("body", ": ", f) })
+	case display.IsForm(call):
+		var fields []display.Field
+		fields, ok = display.FormFields(call.Body)
 		for _, f := range fields {
 			add("form", " = ", f)
 		}

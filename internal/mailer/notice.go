@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"countersign/approvals"
-	"countersign/internal/readable"
+	"countersign/internal/display"
 	"countersign/internal/termtext"
 	"countersign/policy"
 )
@@ -31,7 +31,7 @@ func Render(c *policy.Config, t approvals.Ticket, e approvals.Event, to approval
 		t = t.ForApprovers()
 	}
 	summary := t.ShownSummary()
-	call := t.Call.Method + " " + t.Call.Upstream + " " + readable.URL(t.Call.Path)
+	call := t.Call.Method + " " + t.Call.Upstream + " " + display.URL(t.Call.Path)
 	prefix, opening := "Approval needed", "A request needs your decision."
 	if e.Type == approvals.EventReminded {
 		prefix, opening = "Reminder", "A request is still waiting for your decision."

@@ -7,16 +7,15 @@ import (
 	"strings"
 
 	"countersign/approvals"
-	"countersign/internal/readable"
-	"countersign/internal/redact"
+	"countersign/internal/display"
 )
 
-const redacted = `"` + redact.Marker + `"`
+const redacted = `"` + display.Marker + `"`
 
 // Fields returns the values of a JSON object or list. Strings are re-encoded, so that equal strings have equal text. It
 // returns false for anything else.
-func Fields(object []byte) (out []readable.Field, ok bool) {
-	ok = readable.JSON(object, func(f readable.Field) {
+func Fields(object []byte) (out []display.Field, ok bool) {
+	ok = display.JSONFields(object, func(f display.Field) {
 		var text string
 		if f.Value[0] == '"' && json.Unmarshal([]byte(f.Value), &text) == nil {
 			f.Value = quote(text)
@@ -36,7 +35,7 @@ func quote(text string) string {
 
 // Changes compares the body of a call with the fields of its object. Both must be redacted already. A redacted field of
 // the body counts as changed. It returns false unless the call is a PUT or PATCH of a JSON object or a form.
-func Changes(object []readable.Field, call approvals.Call) (out []approvals.FieldChange, ok bool) {
+func Changes(object []display.Field, call approvals.Call) (out []approvals.FieldChange, ok bool) {
 	sent, ok := sentFields(call)
 	if !ok {
 		return nil, false
@@ -49,7 +48,7 @@ func Changes(object []readable.Field, call approvals.Call) (out []approvals.Fiel
 	set, lists := make(map[string]bool), make(map[string]bool)
 	for _, f := range sent {
 		before, repeated := old[key(f.Path)], set[key(f.Path)]
-		same := before == f.Value || redact.IsForm(call) && quote(before) == f.Value // a form sends numbers as text
+		same := before == f.Value || display.IsForm(call) && quote(before) == f.Value // a form sends numbers as text
 		if !same || repeated || f.Value == redacted {
 			out = append(out, approvals.FieldChange{Name: f.Name, Old: before, New: f.Value})
 		}
@@ -66,12 +65,12 @@ func Changes(object []readable.Field, call approvals.Call) (out []approvals.Fiel
 
 var formSteps = strings.NewReplacer("][", "\x00", "[", "\x00", "]", "")
 
-func sentFields(call approvals.Call) ([]readable.Field, bool) {
+func sentFields(call approvals.Call) ([]display.Field, bool) {
 	switch {
 	case call.Method != "PUT" && call.Method != "PATCH":
 		return nil, false
-	case redact.IsForm(call):
-		fields, ok := readable.Form(call.Body)
+	case display.IsForm(call):
+		fields, ok := display.FormFields(call.Body)
 		for i, f := range fields {
 			fields[i].Path = strings.Split(formSteps.Replace(f.Name), "\x00")
 			if f.Value != redacted {
@@ -79,7 +78,7 @@ func sentFields(call approvals.Call) ([]readable.Field, bool) {
 			}
 		}
 		return fields, ok
-	case redact.IsJSON(call) && bytes.HasPrefix(bytes.TrimSpace(call.Body), []byte("{")):
+	case display.IsJSON(call) && bytes.HasPrefix(bytes.TrimSpace(call.Body), []byte("{")):
 		return Fields(call.Body)
 	}
 	return nil, false
@@ -88,7 +87,7 @@ func sentFields(call approvals.Call) ([]readable.Field, bool) {
 func key(path []string) string { return strings.Join(path, "\x00") }
 
 // listOf returns the name of the outermost list that contains a field, or "".
-func listOf(f readable.Field) string {
+func listOf(f display.Field) string {
 	if name, _, found := strings.Cut(f.Name, "["); found {
 		return name
 	}

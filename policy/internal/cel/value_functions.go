@@ -14,7 +14,7 @@ import (
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/common/types/traits"
 
-	"countersign/internal/redact"
+	"countersign/internal/display"
 )
 
 const (
@@ -30,8 +30,8 @@ func formatFunctions() []cel.EnvOption {
 	overload := func(id string, format func([]ref.Val) (string, error), more ...*cel.Type) cel.FunctionOpt {
 		return cel.Overload(id, append([]*cel.Type{cel.DynType}, more...), cel.StringType, cel.FunctionBinding(func(args ...ref.Val) ref.Val {
 			for _, arg := range args {
-				if text, ok := arg.(types.String); ok && strings.Trim(string(text), `"`) == redact.Marker {
-					return types.String(redact.Marker)
+				if text, ok := arg.(types.String); ok && strings.Trim(string(text), `"`) == display.Marker {
+					return types.String(display.Marker)
 				}
 			}
 			text, err := format(args)

@@ -1,5 +1,4 @@
-// Package redact hides the parts of a call that a rule says people may not see.
-package redact
+package display
 
 import (
 	"encoding/json"
@@ -14,21 +13,21 @@ import (
 // sending this text.
 const Marker = "[redacted]"
 
-// Rules is the parsed form of a plan's Redact rules. Names are case-insensitive.
-type Rules struct {
+// Redaction is the parsed form of a plan's Redact rules. Names are case-insensitive.
+type Redaction struct {
 	headers, query []string
 	// body holds paths of member names into a JSON body. An empty path is all of it.
 	body [][]string
-	// preview holds paths into the preview, which [Rules.Preview] applies.
+	// preview holds paths into the preview, which [Redaction.Preview] applies.
 	preview [][]string
 	// Unclear is set if a rule cannot be parsed. Everything it might cover is then hidden.
 	Unclear bool
 }
 
-// New reads rules such as "headers.x-token", "query.token", "body.users.ssn" or
+// NewRedaction reads rules such as "headers.x-token", "query.token", "body.users.ssn" or
 // "body". A "*" stands for every name; list indexes may be left out.
-func New(rules []string) Rules {
-	var r Rules
+func NewRedaction(rules []string) Redaction {
+	var r Redaction
 	for _, rule := range rules {
 		root, rest, _ := strings.Cut(rule, ".")
 		if i := strings.IndexByte(root, '['); i >= 0 {
@@ -70,7 +69,7 @@ func path(s string) []string {
 var sensitive = []string{"authorization", "cookie", "token", "secret", "key", "password", "credential"}
 
 // HidesHeader reports whether the value of a header is hidden.
-func (r Rules) HidesHeader(name string) bool {
+func (r Redaction) HidesHeader(name string) bool {
 	low := strings.ToLower(name)
 	return r.Unclear || slices.ContainsFunc(sensitive, func(word string) bool { return strings.Contains(low, word) }) ||
 		slices.ContainsFunc(r.headers, func(rule string) bool { return rule == "*" || strings.EqualFold(rule, name) })
@@ -83,7 +82,7 @@ type Part struct {
 }
 
 // QueryParts splits a raw query. It hides the value of a name that cannot be decoded, because a rule might cover it.
-func (r Rules) QueryParts(raw string) []Part {
+func (r Redaction) QueryParts(raw string) []Part {
 	if r.Unclear && raw != "" {
 		return []Part{{raw, true}}
 	}
@@ -127,7 +126,7 @@ func matchesName(raw string, names []string) bool {
 
 // BodyParts splits a body. If a rule covers the body but the body cannot be parsed, it hides all of it and returns
 // false.
-func (r Rules) BodyParts(call approvals.Call) ([]Part, bool) {
+func (r Redaction) BodyParts(call approvals.Call) ([]Part, bool) {
 	body := string(call.Body)
 	switch {
 	case body == "" || (len(r.body) == 0 && !r.Unclear):
@@ -195,7 +194,7 @@ func cutSpans(body string, spans []span) []Part {
 
 // Call returns a copy of a call with [Marker] in place of each hidden value. complete is false if a value could not be
 // located, so that more was hidden.
-func (r Rules) Call(call approvals.Call) (out approvals.Call, complete bool) {
+func (r Redaction) Call(call approvals.Call) (out approvals.Call, complete bool) {
 	out = call
 	out.Query, out.Headers = join(r.QueryParts(call.Query), Marker), nil
 	for _, h := range call.Headers {
@@ -211,7 +210,7 @@ func (r Rules) Call(call approvals.Call) (out approvals.Call, complete bool) {
 
 // Preview returns the JSON of a previewed object with [Marker] in place of each hidden value. The rules for the body
 // apply too, because the object has the same fields. It returns false if it had to hide everything.
-func (r Rules) Preview(object []byte) ([]byte, bool) {
+func (r Redaction) Preview(object []byte) ([]byte, bool) {
 	r.body = slices.Concat(r.body, r.preview)
 	parts, understood := r.BodyParts(approvals.Call{Body: object})
 	return []byte(join(parts, `"`+Marker+`"`)), understood

@@ -1,4 +1,4 @@
-package readable
+package display
 
 import (
 	"bytes"
@@ -29,8 +29,8 @@ type Field struct {
 	Bytes int
 }
 
-// Form decodes a URL-encoded form. It returns false if servers could read the form in different ways.
-func Form(body []byte) (out []Field, ok bool) {
+// FormFields decodes a URL-encoded form. It returns false if servers could read the form in different ways.
+func FormFields(body []byte) (out []Field, ok bool) {
 	if len(body) > maxBody || bytes.ContainsAny(body, ";\r\n") {
 		return nil, false
 	}
@@ -46,9 +46,9 @@ func Form(body []byte) (out []Field, ok bool) {
 	return out, true
 }
 
-// JSON calls visit for each value of a JSON object or list that has no value inside it, in order and including repeated
-// names. JSON returns false for any other body, possibly after some calls.
-func JSON(body []byte, visit func(Field)) bool {
+// JSONFields calls visit for each value of a JSON object or list that has no value inside it, in order and including repeated
+// names. It returns false for any other body, possibly after some calls.
+func JSONFields(body []byte, visit func(Field)) bool {
 	trimmed := bytes.TrimSpace(body)
 	if len(body) > maxBody || !json.Valid(body) || trimmed[0] != '{' && trimmed[0] != '[' {
 		return false

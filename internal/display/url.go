@@ -1,6 +1,4 @@
-// Package readable decodes the parts of a call for people to read. It leaves encoded whatever would be ambiguous or
-// deceptive once decoded. Its results are still untrusted text that must be escaped.
-package readable
+package display
 
 import (
 	"net/url"

@@ -1,4 +1,4 @@
-package redact
+package display
 
 import (
 	"bytes"
@@ -10,23 +10,23 @@ import (
 	"strings"
 )
 
-// walker finds the values that paths lead to in JSON, by their place in its bytes, so that
+// spanFinder finds the values that paths lead to in JSON, by their place in its bytes, so that
 // everything else can be shown exactly as it will be sent: order, spacing, repeated names.
-type walker struct {
+type spanFinder struct {
 	raw   []byte
 	dec   *json.Decoder
 	spans []span
 }
 
-// maxDepth bounds the nesting of a body.
-const maxDepth = 100
+// maxRedactDepth bounds the nesting of a body.
+const maxRedactDepth = 100
 
 var errUnreadable = errors.New("not JSON that can be redacted")
 
 // jsonSpans returns the values that the paths mean, in order. It is false when raw is not
 // one JSON value or is nested too deep to follow.
 func jsonSpans(raw []byte, paths [][]string) ([]span, bool) {
-	w := &walker{raw: raw, dec: json.NewDecoder(bytes.NewReader(raw))}
+	w := &spanFinder{raw: raw, dec: json.NewDecoder(bytes.NewReader(raw))}
 	w.dec.UseNumber()
 	if err := w.value(paths, 0); err != nil {
 		return nil, false
@@ -38,7 +38,7 @@ func jsonSpans(raw []byte, paths [][]string) ([]span, bool) {
 }
 
 // value reads one value. A path that is used up means all of it.
-func (w *walker) value(paths [][]string, depth int) error {
+func (w *spanFinder) value(paths [][]string, depth int) error {
 	from := w.start()
 	hide := false
 	for _, p := range paths {
@@ -56,9 +56,9 @@ func (w *walker) value(paths [][]string, depth int) error {
 	return nil
 }
 
-func (w *walker) read(paths [][]string, depth int) error {
+func (w *spanFinder) read(paths [][]string, depth int) error {
 	token, err := w.dec.Token()
-	if err != nil || depth > maxDepth {
+	if err != nil || depth > maxRedactDepth {
 		return errUnreadable
 	}
 	delim, nested := token.(json.Delim)
@@ -81,7 +81,7 @@ func (w *walker) read(paths [][]string, depth int) error {
 }
 
 // descend returns what of the paths is left for the next member or element.
-func (w *walker) descend(delim json.Delim, i int, paths [][]string) ([][]string, error) {
+func (w *spanFinder) descend(delim json.Delim, i int, paths [][]string) ([][]string, error) {
 	if delim == '[' {
 		return distinct(append(stepInto(paths, strconv.Itoa(i)), paths...)), nil
 	}
@@ -118,7 +118,7 @@ func stepInto(paths [][]string, name string) (out [][]string) {
 }
 
 // start is where the value begins that the decoder reads next.
-func (w *walker) start() int {
+func (w *spanFinder) start() int {
 	at := int(w.dec.InputOffset())
 	for at < len(w.raw) && strings.IndexByte(" \t\r\n:,", w.raw[at]) >= 0 {
 		at++
