@@ -76,7 +76,7 @@ smoke: ## Drive a real dev instance through its public API, without a person
 .PHONY: compat
 compat: ## Check compatibility with the last release; ONLY selects parts (api openapi cli config views metrics data)
 	@scripts/ensure-postgres
-	go run ./cmd/compat $(ONLY)
+	go run ./internal/testtools/compat $(ONLY)
 
 .PHONY: contract
 contract: ## Lint openapi.yaml, generate a TypeScript client from it and compile that
@@ -86,31 +86,31 @@ contract: ## Lint openapi.yaml, generate a TypeScript client from it and compile
 .PHONY: crash
 crash: ## Kill, stop and cut off the real program under load, CYCLES times (default 100), and look for what was lost or doubled
 	@scripts/ensure-postgres
-	@go build -o bin/crash ./cmd/crash # go run would call every Ctrl-C a failure
+	@go build -o bin/crash ./internal/testtools/crash # go run would call every Ctrl-C a failure
 	@bin/crash -cycles $(or $(CYCLES),100) -seed $(or $(SEED),0) $(ARGS)
 
 .PHONY: overload
 overload: ## Submit ten times what the real program can keep up, then take its database's connections and disk away
 	@scripts/ensure-postgres
-	@go build -o bin/crash ./cmd/crash
+	@go build -o bin/crash ./internal/testtools/crash
 	@bin/crash -measure overload $(ARGS)
 
 .PHONY: replicas
 replicas: ## Measure 1, 2 and 4 processes on one database, and what happens when one or the leader is killed
 	@scripts/ensure-postgres
-	@go build -o bin/crash ./cmd/crash
+	@go build -o bin/crash ./internal/testtools/crash
 	@bin/crash -measure replicas $(ARGS)
 
 .PHONY: soak
 soak: ## Keep the real program at 50 tickets a second for T (default 30m); its memory must not grow, and no promise break
 	@scripts/ensure-postgres
-	@go build -o bin/crash ./cmd/crash
+	@go build -o bin/crash ./internal/testtools/crash
 	@bin/crash -measure soak -for $(or $(T),30m) $(ARGS)
 
 .PHONY: upgrade
 upgrade: ## Migrate and replace two replicas under load, FROM a git revision (default: the last one before the newest migration)
 	@scripts/ensure-postgres
-	@go build -o bin/crash ./cmd/crash
+	@go build -o bin/crash ./internal/testtools/crash
 	@bin/crash -measure upgrade -from '$(FROM)' $(ARGS)
 
 .PHONY: crashpoints
@@ -179,17 +179,17 @@ model: ## Explore every interleaving of workers, sweeper, timers and people, and
 .PHONY: bench
 bench: ## Compare with the release by turns, and measure against pgbench; fails if this tree is too much slower
 	@scripts/ensure-postgres
-	go run ./cmd/bench $(ARGS)
+	go run ./internal/testtools/bench $(ARGS)
 
 .PHONY: bench-large
 bench-large: ## Measure submits, reads and timers with so many TICKETS in the database (default 1000000,10000000, which takes 70 GB and half an hour)
 	@scripts/ensure-postgres
-	go run ./cmd/bench -only large -tickets $(or $(TICKETS),1000000,10000000) $(ARGS)
+	go run ./internal/testtools/bench -only large -tickets $(or $(TICKETS),1000000,10000000) $(ARGS)
 
 .PHONY: profile
 profile: ## Measure likewise, and keep CPU profiles of the service in out/profiles for go tool pprof
 	@scripts/ensure-postgres
-	go run ./cmd/bench -profile out/profiles $(ARGS)
+	go run ./internal/testtools/bench -profile out/profiles $(ARGS)
 
 .PHONY: fuzz
 fuzz: ## Run every fuzz target for T each (default 30s)
@@ -220,7 +220,7 @@ install: build ## Install the binary into PREFIX/bin (default: /usr/local for ro
 
 .PHONY: publish
 publish: ## Write out/publish, a copy tagged VERSION whose module path is MODULE, for go install and go get
-	go run ./cmd/publish -module '$(MODULE)' -version '$(VERSION)'
+	go run ./internal/testtools/publish -module '$(MODULE)' -version '$(VERSION)'
 
 .PHONY: check-install
 check-install: ## Install by make, go install and .deb, and run a ticket through each; ONLY selects (make go deb)

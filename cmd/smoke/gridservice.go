@@ -15,7 +15,7 @@ import (
 
 	"countersign/db"
 	"countersign/db/embedded"
-	"countersign/internal/harness"
+	"countersign/internal/testtools/harness"
 	"countersign/policy"
 )
 

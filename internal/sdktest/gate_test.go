@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/db/dbtest"
-	"countersign/internal/harness"
+	"countersign/internal/testtools/harness"
 	"countersign/policy"
 )
 

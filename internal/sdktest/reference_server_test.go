@@ -17,7 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/db/dbtest"
-	"countersign/internal/harness"
+	"countersign/internal/testtools/harness"
 )
 
 const mcpPackages = "../../scripts/sdks/node_modules/@modelcontextprotocol/"

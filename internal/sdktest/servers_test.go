@@ -17,7 +17,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/internal/harness"
+	"countersign/internal/testtools/harness"
 )
 
 // The tests with the build tag "servers" run against real servers, which scripts/ensure-servers installs.

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"countersign/internal/harness"
+	"countersign/internal/testtools/harness"
 )
 
 // The goals of the comparison, as ratios of this tree to the other build.

@@ -25,7 +25,7 @@ import (
 	"time"
 
 	"countersign/db/embedded"
-	"countersign/internal/harness"
+	"countersign/internal/testtools/harness"
 )
 
 // options are the lengths of a run.

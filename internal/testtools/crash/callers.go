@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"countersign/internal/harness"
+	"countersign/internal/testtools/harness"
 )
 
 // impatient gives up soon: a replica that hangs is left for the other.

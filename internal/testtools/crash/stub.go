@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"countersign/internal/harness"
+	"countersign/internal/testtools/harness"
 )
 
 // stubCommand has this program refuse whatever comes to an address, until it is killed.

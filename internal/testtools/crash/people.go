@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"countersign/internal/harness"
+	"countersign/internal/testtools/harness"
 	"countersign/slack/emulator"
 )
 

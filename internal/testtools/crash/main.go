@@ -2,8 +2,8 @@
 // of it on a real Postgres, gives them work, and in every cycle kills, stops or cuts off something. When all
 // has come to rest it holds the database and what the world outside has seen against what must always be true.
 //
-//	go run ./cmd/crash -cycles 100
-//	go run ./cmd/crash -seed 42 -faults kill,zombie     the same faults at the same places again
+//	go run ./internal/testtools/crash -cycles 100
+//	go run ./internal/testtools/crash -seed 42 -faults kill,zombie     the same faults at the same places again
 //
 // It prints a line for each cycle and one in the end, and exits 0 only when nothing was broken. Otherwise
 // it leaves its directory, with logs, ledgers and the database.

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"countersign/internal/harness"
+	"countersign/internal/testtools/harness"
 )
 
 // lease is how long a replica may be silent before the other takes over. Only a build for fault

@@ -18,7 +18,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"countersign/internal/harness"
+	"countersign/internal/testtools/harness"
 )
 
 // measures are what -measure runs in place of faults. Each prints a line for each scenario, with its figures and ok

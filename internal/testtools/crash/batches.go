@@ -9,7 +9,7 @@ import (
 	"strings"
 	"sync"
 
-	"countersign/internal/harness"
+	"countersign/internal/testtools/harness"
 	"countersign/slack"
 	"countersign/slack/emulator"
 )

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"countersign/db"
-	"countersign/internal/harness"
+	"countersign/internal/testtools/harness"
 )
 
 // buildOlder compiles the revision that is upgraded from: unless one is named, the last one without the newest migration.

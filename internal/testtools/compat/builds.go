@@ -5,7 +5,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"countersign/internal/harness"
+	"countersign/internal/testtools/harness"
 )
 
 // build is a source tree and the countersign binary compiled from it.

@@ -17,7 +17,7 @@ import (
 	"countersign/db"
 	"countersign/db/dbtest"
 	"countersign/db/embedded"
-	"countersign/internal/harness"
+	"countersign/internal/testtools/harness"
 )
 
 // postgres is a durable one that can be killed. The replicas reach it through a proxy, which stays where

@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"countersign/db/embedded"
-	"countersign/internal/harness"
+	"countersign/internal/testtools/harness"
 )
 
 // database is a private Postgres with the logins that the release tells an operator to create.

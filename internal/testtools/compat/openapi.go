@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"countersign/internal/harness"
+	"countersign/internal/testtools/harness"
 )
 
 const oasdiff = "github.com/oasdiff/oasdiff@v1.39.0"

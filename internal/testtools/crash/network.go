@@ -12,7 +12,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"countersign/db/dbtest"
-	"countersign/internal/harness"
+	"countersign/internal/testtools/harness"
 )
 
 // healsWithin is how soon the replicas have to work again when their connections have gone silent.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"countersign/internal/harness"
+	"countersign/internal/testtools/harness"
 	"countersign/slack/emulator"
 )
 

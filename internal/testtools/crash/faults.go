@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"countersign/internal/harness"
+	"countersign/internal/testtools/harness"
 )
 
 // fault is something that happens to a running system. before, if there is one, prepares it while nothing

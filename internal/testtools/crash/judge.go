@@ -16,7 +16,7 @@ import (
 	"countersign/audit"
 	"countersign/db"
 	"countersign/envelope"
-	"countersign/internal/harness"
+	"countersign/internal/testtools/harness"
 	"countersign/invariants"
 )
 

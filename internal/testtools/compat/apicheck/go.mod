@@ -1,4 +1,4 @@
-module countersign/cmd/compat/apicheck
+module countersign/internal/testtools/compat/apicheck
 
 go 1.26.0
 

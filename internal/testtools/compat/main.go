@@ -21,7 +21,7 @@ import (
 	"syscall"
 
 	"countersign/db/embedded"
-	"countersign/internal/harness"
+	"countersign/internal/testtools/harness"
 )
 
 // release is the commit that the working tree must stay compatible with.

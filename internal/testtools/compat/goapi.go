@@ -6,12 +6,12 @@ import (
 	"slices"
 	"strings"
 
-	"countersign/internal/harness"
+	"countersign/internal/testtools/harness"
 )
 
 // checkGoAPI reports exported Go names that were removed or changed.
 func checkGoAPI(ctx context.Context, b *builds) ([]string, error) {
-	tool := filepath.Join(b.current.tree, "cmd", "compat", "apicheck")
+	tool := filepath.Join(b.current.tree, "internal", "testtools", "compat", "apicheck")
 	out, err := harness.Output(ctx, tool, nil, "go", "run", ".", b.released.tree, b.current.tree)
 	return slices.DeleteFunc(lines(out), func(change string) bool {
 		return strings.HasPrefix(change, "migrations.Latest: value changed ") // it grows with every migration

@@ -10,7 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"countersign/internal/harness"
+	"countersign/internal/testtools/harness"
 )
 
 const (
