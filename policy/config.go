@@ -180,6 +180,8 @@ type Upstream struct {
 	Idempotent bool
 	// Receipt sends the upstream a record of who approved each call.
 	Receipt bool
+	// MaxBody bounds the body of a call, in bytes. Zero means [Server.MaxBody]. It is not part of the digest.
+	MaxBody int64
 	// MaxResponseBytes is how much of a response body is kept. Default 1 MiB, at most 8 MiB.
 	MaxResponseBytes int64
 	// Success are the statuses that count as success. Default 200 to 299.

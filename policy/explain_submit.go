@@ -39,7 +39,10 @@ func (c *Config) refusal(call approvals.Call) string {
 	if problems := callcheck.Call(call, upstream.Allowlist()); len(problems) > 0 {
 		return problems[0].String()
 	}
-	if limit := c.Server.MaxBody; limit > 0 && int64(len(call.Body)) > limit {
+	if limit := upstream.MaxBody; limit > 0 && int64(len(call.Body)) > limit {
+		return fmt.Sprintf("the body is larger than the upstream's max_body, which is %d bytes", limit)
+	}
+	if limit := c.Server.MaxBody; limit > 0 && upstream.MaxBody == 0 && int64(len(call.Body)) > limit {
 		return fmt.Sprintf("the body is larger than server.max_body, which is %d bytes", limit)
 	}
 	return ""

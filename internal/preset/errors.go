@@ -28,7 +28,7 @@ type format func(h http.Header, e Error, r *http.Request) []byte
 
 var formats = map[string]format{
 	"stripe": stripeError, "github": githubError, "gitlab": gitlabError, "openai": openAIError,
-	"anthropic": anthropicError, "aws": awsError, "kubernetes": kubernetesError,
+	"anthropic": anthropicError, "aws": awsError, "kubernetes": kubernetesError, "vault": vaultError,
 }
 
 // ErrorFormats lists the error formats in alphabetical order.
@@ -83,6 +83,10 @@ func githubError(h http.Header, e Error, _ *http.Request) []byte {
 
 func gitlabError(h http.Header, e Error, _ *http.Request) []byte {
 	return jsonBody(h, object{"message": e.Message})
+}
+
+func vaultError(h http.Header, e Error, _ *http.Request) []byte {
+	return jsonBody(h, object{"errors": []string{e.Message}})
 }
 
 func openAIError(h http.Header, e Error, _ *http.Request) []byte {

@@ -38,14 +38,23 @@ var keySources = map[string]keySource{
 	SigV4:        {authorization, "the access key id of a SigV4 Authorization header", func(v string) string { return sigV4Credential(v)[0] }},
 }
 
-// KeySources lists the places where a client may put its key.
+// sourceNamed returns one of [KeySources]. Any other name is a header whose whole value is the key.
+func sourceNamed(name string) keySource {
+	if source, known := keySources[name]; known {
+		return source
+	}
+	header := http.CanonicalHeaderKey(name)
+	return keySource{header, header, strings.TrimSpace}
+}
+
+// KeySources lists the places for a key that have a name. A source may also be the name of any other header.
 func KeySources() []string { return []string{Bearer, Token, Basic, APIKey, PrivateToken, SigV4} }
 
 // Key returns the key of a request. It returns "" if the sources hold no key, or two different ones.
 func Key(h http.Header, sources []string) string {
 	var found string
 	for _, name := range sources {
-		source := keySources[name]
+		source := sourceNamed(name)
 		for _, value := range h.Values(source.header) {
 			key := source.parse(value)
 			if key != "" && found != "" && key != found {
@@ -61,7 +70,7 @@ func Key(h http.Header, sources []string) string {
 func KeyHeaders(sources []string) []string {
 	var out []string
 	for _, name := range sources {
-		if header := keySources[name].header; !slices.Contains(out, header) {
+		if header := sourceNamed(name).header; !slices.Contains(out, header) {
 			out = append(out, header)
 		}
 	}
@@ -72,7 +81,7 @@ func KeyHeaders(sources []string) []string {
 func KeyUsage(sources []string) string {
 	var out []string
 	for _, name := range sources {
-		out = append(out, keySources[name].usage)
+		out = append(out, sourceNamed(name).usage)
 	}
 	return strings.Join(out, " or ")
 }

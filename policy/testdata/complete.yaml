@@ -198,6 +198,7 @@ upstreams:
     hold: 45s                                 # how long a request waits for its approval
     idempotent: false
     receipt: true                             # send a signed receipt with each call
+    max_body: 8MiB                            # replaces server.max_body at the proxy
     max_response: 1MiB
     success: [2xx, 404]
     request_headers: [accept, content-type]
