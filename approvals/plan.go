@@ -81,6 +81,8 @@ type Plan struct {
 	Budget *Budget `json:"budget,omitempty"`
 	// OverBudget is the budget of an earlier rule that would have allowed the call, had it not been used up.
 	OverBudget *Budget `json:"over_budget,omitempty"`
+	// OnRepeat means that the approved call is sent only while a request waits for it. Otherwise the ticket expires.
+	OnRepeat bool `json:"on_repeat,omitempty"`
 }
 
 // StatusRange is a range of HTTP statuses, ends included.

@@ -23,6 +23,7 @@ func (d *decoder) check() {
 	d.checkHosts()
 	d.checkCallers()
 	d.checkRules()
+	d.checkLateApproval()
 	d.checkMail()
 	d.checkQuorums()
 	d.checkReach()

@@ -163,6 +163,8 @@ type Upstream struct {
 	BaseURL *url.URL
 	// Credentials are set on every call, after all other headers.
 	Credentials []Credential
+	// SetHeaders are set on every call, by canonical name, and replace the caller's. They are not secret.
+	SetHeaders map[string]string
 	// Auth says how Countersign signs in, or is nil.
 	Auth *Auth
 	// Methods that may be called. Default all of [Methods].
@@ -174,6 +176,9 @@ type Upstream struct {
 	IdleTimeout time.Duration
 	// Hold is how long a request waits for its approval, if its client cannot follow a ticket. Default 45 s.
 	Hold time.Duration
+	// LateApproval is "on_repeat" if an approved call is sent only while a request waits for it. Otherwise it is "send"
+	// or "". It is not part of the digest.
+	LateApproval string
 	// MCP offers the upstream as tools at /mcp, or is nil. It is not part of the digest.
 	MCP *MCP
 	// Idempotent says that a call may be sent again when its outcome is unknown.
@@ -305,6 +310,8 @@ type Rule struct {
 	Grants *Grants `json:",omitempty"`
 	// Batch lists the waiting calls of one caller together; see [Config.Batches].
 	Batch bool `json:",omitempty"`
+	// LateApproval overrides [Upstream.LateApproval], unless it is "".
+	LateApproval string `json:",omitempty"`
 }
 
 // Match selects the calls that a rule applies to. An empty field matches everything.

@@ -28,7 +28,7 @@ func (d *decoder) rule(n ast.Node) {
 	before := len(d.Problems)
 	r := ruleDraft{at: d.At(n)}
 	r.ExpiresIn, r.ExecuteWithin = defaultExpires, defaultExecute
-	var distinct, record, stale, confirm, idempotency, assurance yamlfile.Word
+	var distinct, record, stale, confirm, idempotency, assurance, late yamlfile.Word
 	var batchAt, budgetAt yamlfile.Pos
 	summary := summaryDecoder{decoder: d}
 	preview := previewDecoder{decoder: d}
@@ -55,6 +55,7 @@ func (d *decoder) rule(n ast.Node) {
 		"idempotency_key": d.WithPos(&r.keyAt, d.Choice(&idempotency, "optional", "required")),
 		"grants":          d.grants(&r.Grants, &grants),
 		"batch":           d.WithPos(&batchAt, d.Boolean(&r.Batch)),
+		"late_approval":   d.Choice(&late, lateSend, lateOnRepeat),
 		"record":          d.Choice(&record, "ticket", RecordAccess),
 		"sensitive":       d.WithPos(&r.sensitiveAt, d.Boolean(&r.Sensitive)),
 	}, "name", "match")
@@ -75,6 +76,9 @@ func (d *decoder) rule(n ast.Node) {
 	r.requireAssurance(assurance)
 	if assurance.Text != "" && len(r.stages) == 0 && r.Action != approvals.ActionApprove {
 		d.Problem(assurance.At, "", "assurance applies only to rules with stages")
+	}
+	if r.LateApproval = late.Text; late.Text != "" && r.Action != approvals.ActionApprove {
+		d.Problem(late.At, "", "late_approval applies only to rules with stages")
 	}
 	d.checkBudget(r, budgetAt)
 	d.checkApplies(r, distinct, stale, confirm)

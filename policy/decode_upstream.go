@@ -64,17 +64,19 @@ func (d *decoder) upstream(n ast.Node) {
 	u.Hold, u.MaxResponseBytes = defaultHold, defaultResponse
 	var methods []yamlfile.Word
 	var tools mcpDraft
-	var protocol yamlfile.Word
+	var protocol, late yamlfile.Word
 	d.Object(n, "an upstream", yamlfile.Fields{
 		"name":                d.name(&u.name),
 		"base_url":            d.Word(&u.base),
 		"protocol":            d.Choice(&protocol, "http", ProtocolMCP),
 		"credentials":         d.credentials("credentials", &u.Credentials, nil),
+		"set_headers":         d.setHeaders(&u.SetHeaders),
 		"auth":                d.auth(&u.Auth),
 		"methods":             d.Words("methods", &methods),
 		"timeout":             d.Duration(&u.Timeout, 100*time.Millisecond, maxTimeout),
 		"idle_timeout":        d.Duration(&u.IdleTimeout, 100*time.Millisecond, maxIdle),
 		"hold":                d.Duration(&u.Hold, 0, maxHold),
+		"late_approval":       d.Choice(&late, lateSend, lateOnRepeat),
 		"mcp":                 d.mcp(&tools),
 		"idempotent":          d.Boolean(&u.Idempotent),
 		"receipt":             d.Boolean(&u.Receipt),
@@ -100,10 +102,11 @@ func (d *decoder) upstream(n ast.Node) {
 	if m, ok := n.(*ast.MappingNode); ok && u.proxyAuthAt.Src != nil && !yamlfile.HasField(m, "proxy") {
 		d.Problem(u.proxyAuthAt, "set proxy", "proxy_authorization is set, but there is no proxy")
 	}
-	u.Methods = d.methods(methods)
+	u.Methods, u.LateApproval = d.methods(methods), late.Text
 	d.applyPreset(n, &u)
 	d.finishUpstream(&u)
 	d.applyProtocol(n, &u, protocol)
+	d.finishSetHeaders(&u)
 	d.finishAuth(&u)
 	d.finishMCP(&u, tools)
 	d.draft.upstreams = append(d.draft.upstreams, u)

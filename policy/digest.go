@@ -34,11 +34,12 @@ type canonicalUpstream struct {
 	Credentials   [][2]string // header, reference
 	upstreamSettings
 	// Fields added later are omitted when unset, so that stored digests stay valid.
-	Prefixes                        [][2]string    `json:",omitempty"` // header, prefix
-	CA, Certificate, CertificateKey string         `json:",omitempty"`
-	Proxy, ProxyAuthorization       string         `json:",omitempty"`
-	Auth                            *canonicalAuth `json:",omitempty"`
-	Protocol                        string         `json:",omitempty"`
+	Prefixes                        [][2]string       `json:",omitempty"` // header, prefix
+	CA, Certificate, CertificateKey string            `json:",omitempty"`
+	Proxy, ProxyAuthorization       string            `json:",omitempty"`
+	Auth                            *canonicalAuth    `json:",omitempty"`
+	Protocol                        string            `json:",omitempty"`
+	SetHeaders                      map[string]string `json:",omitempty"`
 }
 
 func (u Upstream) digest() string { return u.digestWith(u.settings()) }
@@ -47,6 +48,7 @@ func (u Upstream) digestWith(settings upstreamSettings) string {
 	c := canonicalUpstream{
 		Name: u.Name, BaseURL: u.BaseURL.String(), upstreamSettings: settings, Auth: u.Auth.canonical(), Protocol: u.Protocol,
 		CA: u.CA.ref, Certificate: u.Certificate.ref, CertificateKey: u.CertificateKey.ref, ProxyAuthorization: u.ProxyAuthorization.ref,
+		SetHeaders: u.SetHeaders,
 	}
 	if u.Proxy != nil {
 		c.Proxy = u.Proxy.String()

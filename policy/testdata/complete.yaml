@@ -192,10 +192,12 @@ upstreams:
         prefix: "Bearer "
         value: exec:/bin/sh /etc/countersign/token --for billing
         cache: 1m
+    set_headers: {X-Api-Version: "2022-06-28"}   # fixed headers that are not secret
     methods: [GET, HEAD, POST, DELETE]
     timeout: 30s
     idle_timeout: 5m                          # replaces timeout for a watch or an event stream
     hold: 45s                                 # how long a request waits for its approval
+    late_approval: on_repeat                  # send an approved call only while a request waits
     idempotent: false
     receipt: true                             # send a signed receipt with each call
     max_body: 8MiB                            # replaces server.max_body at the proxy
@@ -317,6 +319,7 @@ rules:
     expires_in: 3d
     execute_within: 15m
     distinct: stage                           # one person may approve both stages
+    late_approval: send                       # overrides the upstream's
     on_stale: end                             # a stale approval ends the ticket
     success: [2xx, 404, 410]                  # already deleted counts as success
     idempotency_key: required
