@@ -84,9 +84,9 @@ func (d *decoder) hidden(later *ruleDraft, before []*ruleDraft, left *int) []*ru
 	return d.together(before, later, callers, left)
 }
 
-// spans reports whether a rule's path, tools and condition match everything that a later rule's do.
+// spans reports whether a rule's path, tools, operations and condition match everything that a later rule's do.
 func (r *ruleDraft) spans(later *ruleDraft) bool {
-	if !r.route.Covers(later.route) || !coversTools(r.Match.Tools, later.Match.Tools) {
+	if !r.route.Covers(later.route) || !coversTools(r.Match.Tools, later.Match.Tools) || !r.Match.coversOperations(&later.Match) {
 		return false
 	}
 	if r.Match.When == "" {

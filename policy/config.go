@@ -323,6 +323,10 @@ type Match struct {
 	Callers []string
 	// Tools are names of MCP tools, in which * stands for any characters. With them, no HTTP call matches.
 	Tools []string `json:",omitempty"`
+	// Operations are names that an upstream's preset gives to calls, in which * stands for any characters.
+	Operations []string `json:",omitempty"`
+	// Reads selects the calls that are known to change nothing, or if it is false, all others.
+	Reads *bool `json:",omitempty"`
 	// When is a CEL condition of at most 2 KiB, or "".
 	When string
 }

@@ -187,6 +187,9 @@ func (d *decoder) match(r *ruleDraft) yamlfile.Field {
 			"caller":   d.Word(&one),
 			"callers":  d.Words("callers", &r.callers),
 			"when":     d.condition(r),
+
+			"operation": d.operationPatterns(r),
+			"reads":     d.reads(r),
 		})
 		if one.Text != "" {
 			r.callers = append(r.callers, one)

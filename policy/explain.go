@@ -165,6 +165,8 @@ func (c *Config) why(i int, q *cel.Input, path []string) string {
 	}
 	shorter, _ := urlpath.TrimSlash(path)
 	switch {
+	case !c.Rules[i].Match.matchesOperation(&q.Operation, false):
+		return c.Rules[i].Match.whyLoosely(&q.Operation)
 	case holds(path):
 		return "it is the first rule that matches"
 	case holds(shorter):
@@ -189,6 +191,8 @@ func (c *Config) whyNot(i int, q *cel.Input, path []string) (why, condition stri
 		return "the caller is not among " + phrase.List(m.Callers, "and"), ""
 	case !matchesTool(m.Tools, q.Tool):
 		return "the rule requires the tool " + phrase.List(m.Tools, "or"), ""
+	case !m.matchesOperation(&q.Operation, false):
+		return m.whyNotOperation(&q.Operation), ""
 	case !template.Matches(path):
 		shorter, slashed := urlpath.TrimSlash(path)
 		if slashed && c.Rules[i].Action == approvals.ActionAllow && template.Matches(shorter) {

@@ -51,7 +51,12 @@ var compiled = map[string][2]string{
 		"second.internal\"}\nrules:\n  - name: ask\n    match: {upstream: billing, methods: [DELETE], path: \"/customers/{id}\", callers: [batch],",
 		"second.internal\", protocol: mcp}\nrules:\n  - name: ask\n    match: {tool: delete,",
 	},
-	"Rule.Match.When": {`== "true"`, `== "false"`},
+	"Rule.Match.When":  {`== "true"`, `== "false"`},
+	"Rule.Match.Reads": {"methods: [DELETE]", "methods: [DELETE], reads: true"},
+	"Rule.Match.Operations": {
+		"second.internal\"}\nrules:\n  - name: ask\n    match: {upstream: billing,",
+		"second.internal\", preset: kubernetes}\nrules:\n  - name: ask\n    match: {operation: delete pods,",
+	},
 }
 
 // harmless are the fields that may change between the approval and the call, by the reason. A

@@ -69,7 +69,9 @@ func (c *Config) plan(caller Caller, q *cel.Input) approvals.Plan {
 
 // input wraps a call as the input of conditions.
 func (c *Config) input(caller Caller, onBehalfOf string, call approvals.Call, now time.Time) *cel.Input {
-	return &cel.Input{Caller: caller.Name, Owners: caller.Owners, PeopleNamed: c.peopleNamed, OnBehalfOf: onBehalfOf, Call: call, Tool: toolcall.Name(call), Now: now}
+	q := &cel.Input{Caller: caller.Name, Owners: caller.Owners, PeopleNamed: c.peopleNamed, OnBehalfOf: onBehalfOf, Call: call, Tool: toolcall.Name(call), Now: now}
+	q.Operation.Reads = call.Method == "GET" || call.Method == "HEAD"
+	return q
 }
 
 // refuse turns a plan into a denial because its rule's condition cannot be evaluated.
@@ -106,18 +108,19 @@ func (c *Config) today(t approvals.Ticket) approvals.Plan {
 // ruleFor returns the index of the rule that decides a call, or -1, and the error of its condition.
 // Many servers treat /customers/42/ and /Customers/42 as /customers/42. A rule that requires approval
 // or denies therefore also matches regardless of case, a trailing slash or a format suffix, when a
-// later rule would otherwise decide. A rule that allows matches only its exact path.
+// later rule would otherwise decide. So it does for an operation that the call includes or could be.
+// A rule that allows matches only its exact path and operation.
 func (c *Config) ruleFor(q *cel.Input, path []string) (int, error) {
 	capitals := urlpath.HasUpper(path)
 	shorter, slashed := urlpath.TrimSlash(path)
-	loose := c.rules.loose || capitals || urlpath.MayHaveFormat(shorter[len(shorter)-1])
+	loose := c.rules.loose || len(q.Operation.Includes) > 0 || q.Operation.AnyOf != "" || capitals || urlpath.MayHaveFormat(shorter[len(shorter)-1])
 	if loose {
 		q.CacheResults() // the same conditions are evaluated more than once
 	}
 	found, err := c.rules.first(q, path, false)
 	stricter := func(reading []string) {
 		i, unclear := c.rules.first(q, reading, loose)
-		if i >= 0 && i < found && c.Rules[i].Action != approvals.ActionAllow {
+		if i >= 0 && i < found && c.Rules[i].Action != approvals.ActionAllow && !c.liftsDenial(q, i, found) {
 			found, err = i, unclear
 		}
 	}
@@ -134,6 +137,12 @@ func (c *Config) ruleFor(q *cel.Input, path []string) (int, error) {
 		}
 	}
 	return found, err
+}
+
+// liftsDenial reports whether rule i, which fits only an operation that the call includes or could be, would ask about
+// a call that another rule denies.
+func (c *Config) liftsDenial(q *cel.Input, i, other int) bool {
+	return c.Rules[other].Action == approvals.ActionDeny && !c.Rules[i].Match.matchesOperation(&q.Operation, false)
 }
 
 // fill copies the requirements of rule i into a plan. i is negative if no rule matched.
@@ -208,7 +217,7 @@ type route struct {
 	rule    int
 	callers map[string]bool // nil: all
 	path    urlpath.Template
-	tools   []string       // nil: every call
+	match   *Match
 	when    *cel.Condition // nil: always
 	allows  bool
 	budget  *Budget // nil: none
@@ -217,7 +226,7 @@ type route struct {
 func newRuleIndex(rules []ruleDraft) ruleIndex {
 	x := ruleIndex{named: make(map[ruleKey][]route), any: make(map[string][]route), summaries: make(map[string]int)}
 	for i, r := range rules {
-		entry := route{rule: i, path: r.route, tools: r.Match.Tools, when: r.when.Condition, allows: r.Action == approvals.ActionAllow}
+		entry := route{rule: i, path: r.route, match: &rules[i].Match, when: r.when.Condition, allows: r.Action == approvals.ActionAllow}
 		x.paths, x.when = append(x.paths, entry.path), append(x.when, entry.when)
 		if entry.when != nil && (entry.when.AnyHeader || len(entry.when.Headers) > 0) {
 			x.readHeaders = append(x.readHeaders, i)
@@ -271,9 +280,11 @@ func (x ruleIndex) first(q *cel.Input, path []string, loose bool) (int, error) {
 	return -1, nil
 }
 
-// selects reports whether the route matches a call's caller, tool and path.
+// selects reports whether the route matches a call's caller, tool, operation and path.
 func (r *route) selects(q *cel.Input, path []string, loose bool) bool {
-	return (r.callers == nil || r.callers[q.Caller]) && matchesTool(r.tools, q.Tool) && r.path.Fits(path, loose && !r.allows)
+	loose = loose && !r.allows
+	return (r.callers == nil || r.callers[q.Caller]) && matchesTool(r.match.Tools, q.Tool) &&
+		r.match.matchesOperation(&q.Operation, loose) && r.path.Fits(path, loose)
 }
 
 // matches reports whether the route matches a call. If the condition cannot be evaluated, an allow rule does not match,

@@ -253,6 +253,7 @@ upstreams:
       aws: {region: eu-west-1, service: sqs, role: "arn:aws:iam::123456789012:role/queues", web_identity_token: env:UPSTREAM_SECRET}
   - name: tables
     base_url: https://tables.internal
+    preset: aws
     auth:
       aws: {region: eu-west-1, service: dynamodb, metadata_url: "http://127.0.0.1:9911", container_path: /v1/credentials, container_token: env:UPSTREAM_SECRET}
   - name: directory
@@ -356,3 +357,7 @@ rules:
     stages:
       - name: security
         need: [{from: [security], approvals: 1}]
+
+  - name: describe-tables
+    match: {upstream: tables, operation: ["dynamodb:Describe*", dynamodb:ListTables], reads: true}
+    action: allow

@@ -9,6 +9,7 @@ import (
 	"cel.dev/cel-go/common/types/ref"
 
 	"countersign/approvals"
+	"countersign/internal/preset"
 	"countersign/policy/internal/urlpath"
 )
 
@@ -21,6 +22,8 @@ type Input struct {
 	Now        time.Time
 	// Tool is the MCP tool that Call names, or "" for an HTTP call.
 	Tool string
+	// Operation is what the upstream's preset knows about Call.
+	Operation preset.Operation
 	// ToolOnly says that only the caller and the tool are known. A condition that depends on anything else fails.
 	ToolOnly bool
 	// PeopleNamed returns the people who have a name or an account.
