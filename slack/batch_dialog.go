@@ -2,7 +2,6 @@ package slack
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 
 	slackgo "github.com/slack-go/slack"
@@ -29,23 +28,9 @@ const (
 	maxRowBlocks = maxViewBlocks - 5
 )
 
-// isList reports whether a callback id is that of a batch's list.
-func isList(callbackID string) bool {
+// IsList reports whether a callback id is that of a batch's list.
+func IsList(callbackID string) bool {
 	return callbackID == ActionApproveBatch || callbackID == ActionDenyBatch
-}
-
-// InList reports whether the interaction happened in a batch's list.
-func (i Interaction) InList() bool { return i.Surface == SurfaceModal && isList(i.View.CallbackID) }
-
-// Selected returns the proof of each selected row of a list, by the handle of its card; see [Row.Proof].
-func (i Interaction) Selected() map[string]string {
-	out := make(map[string]string)
-	for _, block := range slices.Sorted(maps.Keys(i.View.State)) {
-		if m := carriedPattern.FindStringSubmatch(i.View.State[block][ActionSelect]); m != nil && len(out) < MaxRows {
-			out[m[1]] = m[2]
-		}
-	}
-	return out
 }
 
 // List renders the dialog that a button of a batch's message opens. first is the view of the batch's first card. rows are

@@ -30,7 +30,7 @@ func Offers(v View, action string) bool {
 				return true
 			}
 			if menu, ok := e.(*slackgo.OverflowBlockElement); ok && slices.ContainsFunc(menu.Options, func(o *slackgo.OptionBlockObject) bool {
-				offered, _ := parseOption(o.Value)
+				offered, _ := ParseOption(o.Value)
 				return offered == action
 			}) {
 				return true

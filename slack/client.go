@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net/http"
 	"net/url"
@@ -144,7 +145,7 @@ func (c *Client) postOptions(m Message, opts PostOptions) ([]slackgo.MsgOption, 
 	if opts.Metadata == nil {
 		return options, nil
 	}
-	if n := len(encode(opts.Metadata)); n > maxPostMetadata {
+	if n := len(marshal(opts.Metadata)); n > maxPostMetadata {
 		return nil, fmt.Errorf("metadata of %d bytes, at most %d are allowed", n, maxPostMetadata)
 	}
 	payload := map[string]any{}
@@ -261,3 +262,7 @@ func (c *Client) failed(ctx context.Context, e *Error) error {
 		slog.String("class", string(e.Class)), slog.String("code", e.Code), slog.Any("details", e.Details))
 	return e
 }
+
+// Format keeps fmt, which does not ask unexported fields how to print them, from showing
+// the token.
+func (Client) Format(f fmt.State, _ rune) { _, _ = io.WriteString(f, "slack.Client("+Masked+")") }

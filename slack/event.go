@@ -114,7 +114,7 @@ func ParseEvent(raw []byte) (Event, error) {
 	case string(EventRateLimited):
 	case "event_callback":
 		e.Kind, e.ID = n.Event.Type, n.EventID
-		if !idPattern.MatchString(e.ID) || e.Kind == "" || len(e.Kind) > 100 {
+		if !ValidID(e.ID) || e.Kind == "" || len(e.Kind) > 100 {
 			return Event{}, malformed("an event without an id or a type")
 		}
 		if n.EventTime > 0 {
@@ -131,7 +131,7 @@ func ParseEvent(raw []byte) (Event, error) {
 
 // fill reads what the kinds of events are about, and refuses those that do not say it.
 func (e *Event) fill(n notice) error {
-	if !idPattern.MatchString(e.AppID) || (e.TeamID == "" && e.EnterpriseID == "") {
+	if !ValidID(e.AppID) || (e.TeamID == "" && e.EnterpriseID == "") {
 		return malformed("no app, or no workspace and no organisation")
 	}
 	var ok, about bool

@@ -185,7 +185,7 @@ func withoutEcho(raw []byte) []byte {
 	}
 	delete(answer, "message")
 	delete(answer, "view")
-	return encode(answer)
+	return marshal(answer)
 }
 
 // Respond shows text to the person who made an interaction, and to nobody else, through
@@ -195,7 +195,7 @@ func withoutEcho(raw []byte) []byte {
 func (c *Client) Respond(ctx context.Context, responseURL, text string) error {
 	return c.respondWith(ctx, responseURL, map[string]any{
 		"response_type": "ephemeral", "replace_original": false,
-		"text": entities.Replace(shorten(orDash(text), 2500, lines)),
+		"text": ReplyText(text),
 	})
 }
 
@@ -228,7 +228,7 @@ func (c *Client) respondWith(ctx context.Context, responseURL string, body map[s
 	if err != nil {
 		return c.failed(ctx, refusedHere(methodRespond, errors.New("the response_url cannot be called")))
 	}
-	setBody(req, encode(body))
+	setBody(req, marshal(body))
 	req.Header.Set("Content-Type", "application/json; charset=utf-8")
 	if err := c.respond(req); err != nil {
 		return c.failed(ctx, classify(methodRespond, true, secretURL(err)))

@@ -207,9 +207,9 @@ func refusedHere(method string, cause error) *Error {
 func (e *Error) without(tokens []Secret) *Error {
 	clean := func(s string) string {
 		for _, token := range tokens {
-			s = strings.ReplaceAll(s, string(token), masked)
+			s = strings.ReplaceAll(s, string(token), Masked)
 		}
-		return tokenPattern.ReplaceAllString(s, masked)
+		return tokenPattern.ReplaceAllString(s, Masked)
 	}
 	if e.cause != nil && clean(e.cause.Error()) != e.cause.Error() {
 		e.cause = errors.New(clean(e.cause.Error()))

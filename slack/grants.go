@@ -25,11 +25,6 @@ const (
 	roomPinned = 2600
 )
 
-// GrantTerms returns the terms that were chosen in a full view, or nil for only this call.
-func (i Interaction) GrantTerms() *approvals.GrantTerms {
-	return approvals.ParseGrantTerms(i.View.State[SimilarBlock][InputAction])
-}
-
 // offersGrant reports whether the next approver can approve similar calls in Slack.
 func (v View) offersGrant() bool {
 	stage, _ := v.stage()

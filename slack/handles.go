@@ -1,6 +1,7 @@
 package slack
 
 import (
+	"encoding/json"
 	"regexp"
 	"strconv"
 
@@ -26,26 +27,40 @@ func (v View) carried(handle string) string {
 	if v.Ticket.Call.Key.IsZero() {
 		return handle
 	}
-	return handle + "." + proofOf(handle, v.Ticket, v.Stage)
+	return handle + "." + HandleProof(handle, v.Ticket, v.Stage)
 }
 
-// carries parses the result of carried into Handle and Proof. It returns false for any other text.
-func (i *Interaction) carries(text string) bool {
-	m := carriedPattern.FindStringSubmatch(text)
+// ParseHandle splits the value of a button or modal into its handle and its proof, which may be empty.
+func ParseHandle(value string) (handle, proof string, ok bool) {
+	m := carriedPattern.FindStringSubmatch(value)
 	if m == nil {
-		return false
+		return "", "", false
 	}
-	i.Handle, i.Proof = m[1], m[2]
-	return true
+	return m[1], m[2], true
 }
 
-func proofOf(handle string, t approvals.Ticket, stage int) string {
+// HandleProof binds a handle to a ticket and a stage. Only a holder of the ticket's key can compute it.
+func HandleProof(handle string, t approvals.Ticket, stage int) string {
 	return t.Call.Key.Commit(approvals.CommitButton, []byte(handle+"/"+strconv.Itoa(stage)))[:32]
 }
 
-// ShownWith reports whether the button was rendered for this ticket and stage. The database maps handles to tickets,
-// and this check stops an attacker with database access but no key from redirecting a click. It is true for older
-// messages, which have no proof.
-func (i Interaction) ShownWith(t approvals.Ticket, stage int) bool {
-	return i.Proof == "" || i.Proof == proofOf(i.Handle, t, stage)
+// pointer is all that a modal's private_metadata holds.
+type pointer struct {
+	Handle string `json:"h"`
+}
+
+func (p pointer) encode() string {
+	raw, _ := json.Marshal(p) // a struct of one string always marshals
+	return string(raw)
+}
+
+var pointerPattern = regexp.MustCompile(`^\{"h":"([hv]_[0-9a-f.]+)"\}$`)
+
+// ParseMetadata returns the value in a modal's private_metadata. It accepts only the exact bytes that a renderer writes.
+func ParseMetadata(metadata string) (value string, ok bool) {
+	m := pointerPattern.FindStringSubmatch(metadata)
+	if m == nil {
+		return "", false
+	}
+	return m[1], true
 }

@@ -4,8 +4,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/url"
+	"slices"
 	"strings"
+
+	"countersign/approvals"
 )
 
 // MaxInteraction is the largest body, in bytes, that [ParseInteraction] reads: 1 MiB, less the overhead of encrypting
@@ -27,59 +31,6 @@ const (
 	// ViewClosed is a modal closed without submitting.
 	ViewClosed InteractionType = "view_closed"
 )
-
-// The action ids of buttons. The action id selects the operation, and the handle alone selects the request.
-const (
-	ActionApprove    = "cs.approve"
-	ActionDeny       = "cs.deny"
-	ActionAsk        = "cs.ask"
-	ActionBreakGlass = "cs.break_glass"
-	// ActionView opens the full view of a request, and changes nothing.
-	ActionView = "cs.view"
-	// ActionAnswer opens the modal of [AnswerModal].
-	ActionAnswer = "cs.answer"
-	// ActionNext and ActionPrev turn the pages of the full view that they are in.
-	ActionNext = "cs.next"
-	ActionPrev = "cs.prev"
-)
-
-// The callback ids of the modals that buttons open, each that of its button.
-const (
-	CallbackApprove    = ActionApprove
-	CallbackDeny       = ActionDeny
-	CallbackAsk        = ActionAsk
-	CallbackBreakGlass = ActionBreakGlass
-	CallbackAnswer     = ActionAnswer
-	// CallbackView is the callback id of full view pages that cannot be submitted. The page that can has
-	// CallbackApprove.
-	CallbackView = ActionView
-)
-
-// The block ids of the modals' inputs; see [InputOf]. All inputs have the action id InputAction.
-const (
-	ReasonBlock   = "reason"
-	CommentBlock  = "comment"
-	QuestionBlock = "question"
-	AnswerBlock   = "answer"
-	// CodeBlock is a second input, on the last page of a full view; see [Interaction.Code].
-	CodeBlock   = "code"
-	InputAction = "v"
-)
-
-// InputOf returns the block id of a modal's main input, or "" for an unknown callback id.
-func InputOf(callbackID string) string {
-	switch callbackID {
-	case CallbackDeny, ActionDenyBatch:
-		return ReasonBlock
-	case CallbackApprove, CallbackBreakGlass, ActionApproveBatch:
-		return CommentBlock
-	case CallbackAsk:
-		return QuestionBlock
-	case CallbackAnswer:
-		return AnswerBlock
-	}
-	return ""
-}
 
 // Interaction holds the fields that Countersign reads from an authenticated interaction: the user, the location and the
 // handle. Fields that do not apply are empty.
@@ -140,6 +91,38 @@ func (i Interaction) Typed() string { return i.View.State[InputOf(i.View.Callbac
 // request whose rule wants them, without spaces.
 func (i Interaction) Code() string {
 	return strings.Join(strings.Fields(i.View.State[CodeBlock][InputAction]), "")
+}
+
+// GrantTerms returns the terms that were chosen in a full view, or nil for only this call.
+func (i Interaction) GrantTerms() *approvals.GrantTerms {
+	return approvals.ParseGrantTerms(i.View.State[SimilarBlock][InputAction])
+}
+
+// InList reports whether the interaction happened in a batch's list.
+func (i Interaction) InList() bool { return i.Surface == SurfaceModal && IsList(i.View.CallbackID) }
+
+// Selected returns the proof of each selected row of a list, by the handle of its card; see [Row.Proof].
+func (i Interaction) Selected() map[string]string {
+	out := make(map[string]string)
+	for _, block := range slices.Sorted(maps.Keys(i.View.State)) {
+		if handle, proof, ok := ParseHandle(i.View.State[block][ActionSelect]); ok && len(out) < MaxRows {
+			out[handle] = proof
+		}
+	}
+	return out
+}
+
+// carries sets Handle and Proof from the value of a button or modal. It returns false for any other text.
+func (i *Interaction) carries(text string) (ok bool) {
+	i.Handle, i.Proof, ok = ParseHandle(text)
+	return ok
+}
+
+// ShownWith reports whether the button was rendered for this ticket and stage. The database maps handles to tickets,
+// and this check stops an attacker with database access but no key from redirecting a click. It is true for older
+// messages, which have no proof.
+func (i Interaction) ShownWith(t approvals.Ticket, stage int) bool {
+	return i.Proof == "" || i.Proof == HandleProof(i.Handle, t, stage)
 }
 
 // ParseInteraction parses the body of an interaction that [Verifier.Verify] has accepted. It ignores the URL's query,

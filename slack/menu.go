@@ -6,9 +6,9 @@ import (
 	slackgo "github.com/slack-go/slack"
 )
 
-// actionMenu is the action id of a card's overflow menu. The value of an option is the action that it stands for, a
+// ActionMenu is the action id of a card's overflow menu. The value of an option is the action that it stands for, a
 // space, and the value that a button would carry. A choice is handled exactly like a click on such a button.
-const actionMenu = "cs.more"
+const ActionMenu = "cs.more"
 
 // menu returns the overflow menu of an open card. Slack allows five options.
 func (v View) menu(shown exhibit) slackgo.BlockElement {
@@ -19,15 +19,15 @@ func (v View) menu(shown exhibit) slackgo.BlockElement {
 	if shown.obstacle == "" && v.Ticket.Plan.BreakGlass != nil {
 		options = append(options, v.option(ActionBreakGlass, "Break glass…"))
 	}
-	return slackgo.NewOverflowBlockElement(actionMenu, options...)
+	return slackgo.NewOverflowBlockElement(ActionMenu, options...)
 }
 
 func (v View) option(action, text string) *slackgo.OptionBlockObject {
 	return slackgo.NewOptionBlockObject(action+" "+v.carried(v.Handle), plainText(text), nil)
 }
 
-// parseOption splits the value of an option.
-func parseOption(value string) (action, carried string) {
+// ParseOption splits the value of an option.
+func ParseOption(value string) (action, carried string) {
 	action, carried, _ = strings.Cut(value, " ")
 	return action, carried
 }

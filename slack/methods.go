@@ -50,7 +50,7 @@ func (c *Client) ask(ctx context.Context, method string, args url.Values, into a
 
 // askJSON is ask with a body of JSON, which is what methods with a view take.
 func (c *Client) askJSON(ctx context.Context, method string, args any, into answer) error {
-	_, err := c.exchange(ctx, method, "application/json; charset=utf-8", encode(args), into)
+	_, err := c.exchange(ctx, method, "application/json; charset=utf-8", marshal(args), into)
 	return err
 }
 
@@ -132,9 +132,14 @@ func (c *Client) notAnswered(ctx context.Context, method string) error {
 // checkID refuses malformed ids before anything is sent.
 func (c *Client) checkID(ctx context.Context, method string, ids ...string) error {
 	for _, id := range ids {
-		if !idPattern.MatchString(id) {
+		if !ValidID(id) {
 			return c.failed(ctx, refusedHere(method, errors.New("not a Slack id")))
 		}
 	}
 	return nil
+}
+
+func marshal(v any) []byte {
+	raw, _ := json.Marshal(v) // arguments and views are strings, maps and Block Kit types, which always marshal
+	return raw
 }

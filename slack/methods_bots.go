@@ -17,7 +17,7 @@ func (c *Client) AppID(ctx context.Context, botID string) (string, error) {
 	if _, err := c.ask(ctx, method, url.Values{"bot": {botID}}, &got); err != nil {
 		return "", err
 	}
-	if !idPattern.MatchString(got.Bot.AppID) {
+	if !ValidID(got.Bot.AppID) {
 		return "", c.notAnswered(ctx, method)
 	}
 	return got.Bot.AppID, nil

@@ -149,7 +149,9 @@ func (c *Client) OpenDirect(ctx context.Context, user string) (channel string, e
 	}
 	var got struct {
 		envelope
-		Channel identified `json:"channel"`
+		Channel struct {
+			ID string `json:"id"`
+		} `json:"channel"`
 	}
 	if _, err := c.ask(ctx, method, url.Values{"users": {user}}, &got); err != nil {
 		return "", err

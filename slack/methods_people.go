@@ -93,7 +93,7 @@ func (c *Client) UserByEmail(ctx context.Context, email string) (UserFacts, erro
 	if _, err := c.ask(ctx, method, url.Values{"email": {email}}, &got); err != nil {
 		return UserFacts{}, err
 	}
-	if !idPattern.MatchString(got.User.ID) || !strings.EqualFold(got.User.Profile.Email, email) {
+	if !ValidID(got.User.ID) || !strings.EqualFold(got.User.Profile.Email, email) {
 		return UserFacts{}, c.notAnswered(ctx, method)
 	}
 	return got.User.facts(got.User.ID), nil

@@ -48,7 +48,7 @@ func (c *Client) PublishHome(ctx context.Context, user string, view slackgo.Home
 }
 
 func (c *Client) view(ctx context.Context, method string, args map[string]any, view any) error {
-	if n := len(encode(view)); n > maxView {
+	if n := len(marshal(view)); n > maxView {
 		return c.failed(ctx, refusedHere(method, fmt.Errorf("a view of %d bytes, at most %d are allowed", n, maxView)))
 	}
 	var got struct{ envelope }

@@ -117,6 +117,9 @@ func Notice(text string) slackgo.ModalViewRequest {
 	}
 }
 
+// ReplyText escapes and shortens plain text for a message without blocks.
+func ReplyText(text string) string { return entities.Replace(shorten(orDash(text), 2500, lines)) }
+
 func orDash(text string) string {
 	if text == "" {
 		return "–"

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
-	"regexp"
 	"strings"
 	"unicode/utf8"
 )
@@ -71,8 +70,6 @@ func (o *identified) id() string {
 	return o.ID
 }
 
-var idPattern = regexp.MustCompile(`^[A-Za-z0-9]{1,64}$`)
-
 // check refuses a payload without a user or an app, so that authorisation never compares empty strings.
 func (p payload) check() error {
 	switch p.Type {
@@ -89,7 +86,7 @@ func (p payload) check() error {
 // identify requires a user, an app, and a workspace or organisation.
 func identify(user User, app, team, enterprise string) error {
 	switch {
-	case !idPattern.MatchString(user.ID) || !idPattern.MatchString(app):
+	case !ValidID(user.ID) || !ValidID(app):
 		return malformed("no user or no app")
 	case team == "" && enterprise == "":
 		return malformed("no workspace and no organisation")
@@ -100,7 +97,7 @@ func identify(user User, app, team, enterprise string) error {
 // possible refuses non-empty ids with an invalid format.
 func possible(ids ...string) error {
 	for _, id := range ids {
-		if id != "" && !idPattern.MatchString(id) {
+		if id != "" && !ValidID(id) {
 			return malformed("an invalid id")
 		}
 	}
@@ -127,8 +124,8 @@ func (p payload) click() (Interaction, error) {
 		out.ActionID = action
 		return out, nil
 	}
-	if action == actionMenu {
-		action, value = parseOption(p.Actions[0].Option.Value)
+	if action == ActionMenu {
+		action, value = ParseOption(p.Actions[0].Option.Value)
 	}
 	if out.ActionID = action; !out.carries(value) {
 		return Interaction{}, malformed("no handle in the button")
@@ -157,11 +154,11 @@ func (p payload) clickInView(out Interaction) (Interaction, error) {
 		return Interaction{}, malformed("an unknown view type")
 	}
 	if out.Surface == SurfaceModal {
-		carried, err := parsePointer(p.View.PrivateMetadata)
-		if err != nil {
-			return Interaction{}, err
+		carried, ok := ParseMetadata(p.View.PrivateMetadata)
+		if !ok {
+			return Interaction{}, malformed("no handle in the modal")
 		}
-		if carried != p.Actions[0].Value && !isList(p.View.CallbackID) {
+		if carried != p.Actions[0].Value && !IsList(p.View.CallbackID) {
 			return Interaction{}, malformed("two different handles")
 		}
 	}
@@ -173,10 +170,7 @@ func (p payload) modal() (Interaction, error) {
 	if p.View == nil || p.View.ID == "" {
 		return Interaction{}, malformed("no view")
 	}
-	carried, err := parsePointer(p.View.PrivateMetadata)
-	if err != nil {
-		return Interaction{}, err
-	}
+	carried, _ := ParseMetadata(p.View.PrivateMetadata)
 	out := p.common()
 	out.Surface, out.View = SurfaceModal, p.state()
 	if !out.carries(carried) {
@@ -202,27 +196,6 @@ func (p payload) state() ModalState {
 		}
 	}
 	return out
-}
-
-// pointer is all that a modal's private_metadata holds.
-type pointer struct {
-	Handle string `json:"h"`
-}
-
-func (p pointer) encode() string {
-	raw, _ := json.Marshal(p) // a struct of one string always marshals
-	return string(raw)
-}
-
-var pointerPattern = regexp.MustCompile(`^\{"h":"([hv]_[0-9a-f.]+)"\}$`)
-
-// parsePointer accepts only the exact bytes that encode produces.
-func parsePointer(metadata string) (string, error) {
-	m := pointerPattern.FindStringSubmatch(metadata)
-	if m == nil {
-		return "", malformed("no handle in the modal")
-	}
-	return m[1], nil
 }
 
 // maxDepth bounds the nesting of untrusted JSON.

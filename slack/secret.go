@@ -10,23 +10,17 @@ import (
 // shows as "***"; convert it to a string to use it.
 type Secret string
 
-const masked = "***"
+// Masked is printed in place of a secret.
+const Masked = "***"
 
 // String returns "***".
-func (Secret) String() string { return masked }
+func (Secret) String() string { return Masked }
 
 // Format writes "***" whatever the verb; without it, a mistaken %d would print the secret.
-func (Secret) Format(f fmt.State, _ rune) { _, _ = io.WriteString(f, masked) }
+func (Secret) Format(f fmt.State, _ rune) { _, _ = io.WriteString(f, Masked) }
 
 // LogValue returns "***", for slog.
-func (Secret) LogValue() slog.Value { return slog.StringValue(masked) }
+func (Secret) LogValue() slog.Value { return slog.StringValue(Masked) }
 
 // MarshalText returns "***", for JSON and other encoders.
-func (Secret) MarshalText() ([]byte, error) { return []byte(masked), nil }
-
-// Format keeps fmt, which does not ask unexported fields how to print them, from showing
-// the token.
-func (Client) Format(f fmt.State, _ rune) { _, _ = io.WriteString(f, "slack.Client("+masked+")") }
-
-// Format keeps fmt from showing the signing secrets.
-func (Verifier) Format(f fmt.State, _ rune) { _, _ = io.WriteString(f, "slack.Verifier("+masked+")") }
+func (Secret) MarshalText() ([]byte, error) { return []byte(Masked), nil }

@@ -238,7 +238,7 @@ func (l *link) acknowledge(ctx context.Context, e Envelope, ack Ack) error {
 	if err != nil || len(raw) >= maxAck {
 		l.s.c.Logger.ErrorContext(ctx, "dropped the payload of a Slack acknowledgement", slog.String("envelope_id", e.ID),
 			slog.Int("bytes", len(ack.Payload)), slog.Any("error", err))
-		raw = encode(map[string]any{"envelope_id": e.ID})
+		raw = marshal(map[string]any{"envelope_id": e.ID})
 	}
 	l.writing.Lock()
 	defer l.writing.Unlock()

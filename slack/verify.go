@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"slices"
 	"strconv"
@@ -132,3 +133,6 @@ func sign(secret Secret, stamp string, raw []byte) string {
 	_, _ = mac.Write(raw)
 	return "v0=" + hex.EncodeToString(mac.Sum(nil))
 }
+
+// Format keeps fmt from showing the signing secrets.
+func (Verifier) Format(f fmt.State, _ rune) { _, _ = io.WriteString(f, "slack.Verifier("+Masked+")") }
