@@ -26,7 +26,7 @@ linters:
         model-is-pure:
           {list-mode: strict, files: ["**/model/*.go", "!$test"], allow: [$gostd, countersign/approvals]}
         leaves-look-down:
-          {files: ["**/policy/*.go", "**/policy/**/*.go", "**/egress/*.go", "**/slack/*.go", "**/slack/**/*.go", "**/identity/*.go", "!$test"], deny: [
+          {files: ["**/policy/*.go", "**/policy/**/*.go", "**/egress/*.go", "**/slack/*.go", "**/slack/**/*.go", "**/internal/render/*.go", "**/identity/*.go", "!$test"], deny: [
             {pkg: countersign/db, desc: below db}, {pkg: countersign/jobs, desc: below jobs}, {pkg: countersign/api, desc: below api}]}
         db-looks-down:
           {files: ["**/db/*.go", "**/db/internal/**/*.go", "!$test"], deny: [
@@ -45,7 +45,8 @@ linters:
         interact-beside-notify: {files: ["**/interact/*.go", "!$test"], deny: [{pkg: countersign/notify, desc: siblings}]}
         notify-beside-interact: {files: ["**/notify/*.go", "!$test"], deny: [{pkg: countersign/interact, desc: siblings}]}
         cel-in-policy: {files: ["!**/policy/internal/cel/*.go"], deny: [{pkg: cel.dev/cel-go, desc: only policy/internal/cel}]}
-        slack-go-in-slack: {files: ["!**/slack/*.go", "!**/slack/**/*.go"], deny: [{pkg: github.com/slack-go/slack, desc: only slack}]}
+        slack-go-in-slack:
+          {files: ["!**/slack/*.go", "!**/slack/**/*.go", "!**/internal/render/*.go"], deny: [{pkg: github.com/slack-go/slack, desc: only slack and render}]}
         river-in-jobs: {files: ["!**/jobs/*.go", "!**/jobs/internal/riverx/*.go"], deny: [{pkg: riverqueue.com/riverui, desc: only jobs}, {pkg: github.com/riverqueue/river, desc: only jobs}]}
         oidc-in-identity: {files: ["!**/identity/*.go"], deny: [{pkg: github.com/coreos/go-oidc, desc: only identity}]}
         echo-in-api: {files: ["!**/api/*.go", "!**/api/internal/**/*.go"], deny: [{pkg: github.com/labstack/echo, desc: only api}]}

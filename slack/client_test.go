@@ -49,7 +49,7 @@ func saying(status int, body string, headers ...string) http.HandlerFunc {
 // calls make each call of the API once.
 func calls(t *testing.T, c *slack.Client) map[string]error {
 	t.Helper()
-	v := pendingView(t, nil)
+	v := pendingView(t)
 	_, posted := c.Post(t.Context(), channel, slack.Card(v), slack.PostOptions{})
 	_, asked := c.Auth(t.Context())
 	all := map[string]error{
@@ -164,7 +164,7 @@ func TestWhatNeverLeftThisMachineMayBeSentAgain(t *testing.T) {
 	}
 	done, cancel := context.WithCancel(t.Context())
 	cancel()
-	_, err = client.Post(done, channel, slack.Card(pendingView(t, nil)), slack.PostOptions{})
+	_, err = client.Post(done, channel, slack.Card(pendingView(t)), slack.PostOptions{})
 	var e *slack.Error
 	require.ErrorAs(t, err, &e)
 	require.Equal(t, slack.Retryable, e.Class)
@@ -206,7 +206,7 @@ func TestACallIsMadeOnceWhateverIsAnswered(t *testing.T) {
 			mu.Unlock()
 			answer(w, r)
 		})
-		_, err := client.Post(t.Context(), channel, slack.Card(pendingView(t, nil)), slack.PostOptions{})
+		_, err := client.Post(t.Context(), channel, slack.Card(pendingView(t)), slack.PostOptions{})
 		require.Error(t, err)
 		mu.Lock()
 		require.Equal(t, 1, n)
@@ -309,7 +309,7 @@ func TestPostSendsItsOptionsAndUnfurlsNothing(t *testing.T) {
 		forms <- r.PostForm
 		_, _ = io.WriteString(w, `{"ok":true,"channel":"D1","ts":"1.2"}`)
 	})
-	m := slack.Card(pendingView(t, nil))
+	m := slack.Card(pendingView(t))
 	ref, err := client.Post(t.Context(), "#billing", m, slack.PostOptions{
 		ThreadTS: "1.1", Broadcast: true, ClientMsgID: "c9a1", Metadata: &slack.Metadata{EventType: "card", Payload: map[string]string{"h": "x"}},
 	})
@@ -327,10 +327,10 @@ func TestPostSendsItsOptionsAndUnfurlsNothing(t *testing.T) {
 func TestWhatCouldOnlyFailIsNotSent(t *testing.T) {
 	t.Parallel()
 	client := answering(t, func(http.ResponseWriter, *http.Request) { t.Error("it was sent") })
-	good := slack.Card(pendingView(t, nil))
+	good := slack.Card(pendingView(t))
 	_, tooMuch := client.Post(t.Context(), channel, good, slack.PostOptions{Metadata: &slack.Metadata{Payload: map[string]string{"x": strings.Repeat("x", 500)}}})
 	_, bad := client.Post(t.Context(), channel, slack.Message{Text: "x"}, slack.PostOptions{})
-	view := slack.DenyModal(pendingView(t, nil))
+	view := slack.DenyModal(pendingView(t))
 	for name, err := range map[string]error{
 		"metadata": tooMuch, "no blocks": bad, "no trigger": client.OpenView(t.Context(), "", view),
 		"update": client.Update(t.Context(), slack.Ref{Channel: channel, TS: "1.1"}, slack.Message{Blocks: good.Blocks}),
@@ -438,7 +438,7 @@ func TestRespondSortsItsErrors(t *testing.T) {
 func TestAgainstTheEmulatorsFaults(t *testing.T) {
 	t.Parallel()
 	emu, client := workspace(t)
-	m := slack.Card(pendingView(t, nil))
+	m := slack.Card(pendingView(t))
 	for kind, want := range map[emulator.FaultKind]slack.Class{
 		emulator.RateLimited: slack.RateLimited, emulator.ServerError: slack.Ambiguous, emulator.ErrorReply: slack.Ambiguous,
 		emulator.SilentFailure: slack.Ambiguous, emulator.HTML: slack.Ambiguous, emulator.CommitThenDrop: slack.Ambiguous, emulator.Drop: slack.Ambiguous,

@@ -33,7 +33,7 @@ func TestEveryWordOfSlacksHasItsClass(t *testing.T) {
 			t.Run(word, func(t *testing.T) {
 				t.Parallel()
 				client := answering(t, saying(http.StatusOK, `{"ok":false,"error":"`+word+`"}`))
-				_, posted := client.Post(t.Context(), channel, slack.Card(pendingView(t, nil)), slack.PostOptions{})
+				_, posted := client.Post(t.Context(), channel, slack.Card(pendingView(t)), slack.PostOptions{})
 				_, asked := client.UserInfo(t.Context(), "U0ANA")
 				for i, err := range []error{posted, asked} {
 					var e *slack.Error
@@ -49,7 +49,7 @@ func TestEveryWordOfSlacksHasItsClass(t *testing.T) {
 func TestWhatIsNotSaidIsNotMadeUp(t *testing.T) {
 	t.Parallel()
 	yes := answering(t, saying(http.StatusOK, `{"ok":true}`))
-	view := pendingView(t, nil)
+	view := pendingView(t)
 	for method, f := range methods(view) {
 		if method == "views.update" || method == "views.publish" || method == "conversations.list" {
 			continue // a yes is all that they want

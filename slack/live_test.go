@@ -32,9 +32,9 @@ func TestLiveASecondTryOfAPostIsRecognised(t *testing.T) {
 	t.Parallel()
 	client, channel := workspaceClient(t)
 	opts := slack.PostOptions{ClientMsgID: uuid.NewString()}
-	first, err := client.Post(t.Context(), channel, slack.Card(pendingView(t, nil)), opts)
+	first, err := client.Post(t.Context(), channel, slack.Card(pendingView(t)), opts)
 	require.NoError(t, err)
-	second, err := client.Post(t.Context(), channel, slack.Card(pendingView(t, nil)), opts)
+	second, err := client.Post(t.Context(), channel, slack.Card(pendingView(t)), opts)
 	var said *slack.Error
 	switch {
 	case errors.As(err, &said):
@@ -64,7 +64,7 @@ func TestLiveAPostIsFoundByItsMetadata(t *testing.T) {
 func TestLiveACardCanBecomeWhatTakesItsPlace(t *testing.T) {
 	t.Parallel()
 	client, channel := workspaceClient(t)
-	posted, err := client.Post(t.Context(), channel, slack.Card(pendingView(t, nil)), slack.PostOptions{})
+	posted, err := client.Post(t.Context(), channel, slack.Card(pendingView(t)), slack.PostOptions{})
 	require.NoError(t, err)
 	require.NoError(t, client.Update(t.Context(), posted, slack.Elsewhere()), "no block_mismatch")
 }

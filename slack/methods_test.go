@@ -187,7 +187,7 @@ func TestOpenDirectAndPermalink(t *testing.T) {
 	dm, err := client.OpenDirect(t.Context(), "U0ANA")
 	require.NoError(t, err)
 	require.Equal(t, emu.DM("U0ANA"), dm)
-	ref, err := client.Post(t.Context(), dm, slack.Card(pendingView(t, nil)), slack.PostOptions{})
+	ref, err := client.Post(t.Context(), dm, slack.Card(pendingView(t)), slack.PostOptions{})
 	require.NoError(t, err)
 	link, err := client.Permalink(t.Context(), ref)
 	require.NoError(t, err)
@@ -208,7 +208,7 @@ func mark(id string) slack.PostOptions {
 func TestFindByMetadataFindsWhatWasPosted(t *testing.T) {
 	t.Parallel()
 	emu, client := company(t, emulator.Config{})
-	m := slack.Card(pendingView(t, nil))
+	m := slack.Card(pendingView(t))
 	start := emu.Now().Add(-time.Minute)
 	first, err := client.Post(t.Context(), "C0OPEN", m, mark("one"))
 	require.NoError(t, err)
@@ -287,7 +287,7 @@ func TestRespondMessageShowsAWholeMessage(t *testing.T) {
 	t.Cleanup(srv.Close)
 	client, err := slack.New(slack.Config{Token: canary, APIURL: srv.URL, HTTP: srv.Client()})
 	require.NoError(t, err)
-	m := slack.Card(pendingView(t, nil))
+	m := slack.Card(pendingView(t))
 	require.NoError(t, client.RespondMessage(t.Context(), srv.URL+"/actions/1", m, true))
 	got := <-bodies
 	require.Equal(t, "ephemeral", got["response_type"])

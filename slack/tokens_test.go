@@ -177,7 +177,7 @@ func TestExpiredTokenIsRenewedOnceAndTheCallMadeOnceMore(t *testing.T) {
 	require.NoError(t, err)
 	// Slack's clock is ahead of ours: the token expires before its time.
 	r.emu.AddFault(emulator.Fault{Method: "chat.postMessage", Kind: emulator.ErrorReply, Error: "token_expired"})
-	ref, err := client.Post(t.Context(), channel, slack.Card(pendingView(t, nil)), slack.PostOptions{})
+	ref, err := client.Post(t.Context(), channel, slack.Card(pendingView(t)), slack.PostOptions{})
 	require.NoError(t, err)
 	require.Len(t, r.emu.Messages(channel), 1)
 	require.NotEmpty(t, ref.TS)

@@ -1,0 +1,109 @@
+package render
+
+import (
+	"cmp"
+	"slices"
+
+	slackgo "github.com/slack-go/slack"
+
+	"countersign/approvals"
+)
+
+// CommentRequired reports whether a verdict on a stage needs a comment. It is false if the stage does not exist.
+func CommentRequired(t approvals.Ticket, stage int, verdict approvals.Verdict) bool {
+	return stage >= 0 && stage < len(t.Plan.Stages) && t.Plan.Stages[stage].Comment.Demands(verdict)
+}
+
+// Offers reports whether the card has a button or a menu item for action and shows enough for that action. It is false for Approve and
+// Break glass if the card does not show the whole request. Approve then only opens the full view.
+func Offers(v View, action string) bool {
+	if (action == ActionApprove || action == ActionBreakGlass) && !ShowsAll(v) {
+		return false
+	}
+	for _, b := range Card(v).Blocks {
+		actions, ok := b.(*slackgo.ActionBlock)
+		if !ok {
+			continue
+		}
+		for _, e := range actions.Elements.ElementSet {
+			if button, ok := e.(*slackgo.ButtonBlockElement); ok && button.ActionID == action {
+				return true
+			}
+			if menu, ok := e.(*slackgo.OverflowBlockElement); ok && slices.ContainsFunc(menu.Options, func(o *slackgo.OptionBlockObject) bool {
+				offered, _ := ParseOption(o.Value)
+				return offered == action
+			}) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// buttons returns the buttons and the menu of an open card. Approve and Break glass are omitted if even the full view cannot show
+// the request.
+func (v View) buttons(shown exhibit) slackgo.Block {
+	if !ValidHandle(v.Handle) {
+		return nil
+	}
+	var out []slackgo.BlockElement
+	if shown.obstacle == "" {
+		out = append(append(out, v.approveButton(shown)), v.similarButton()...)
+	}
+	out = append(out, v.denyButton())
+	if v.Ticket.State == approvals.Pending && v.Ticket.Questions < approvals.MaxQuestions {
+		out = append(out, slackgo.NewButtonBlockElement(ActionAsk, v.carried(v.Handle), plainText("Ask for details…")))
+	}
+	return slackgo.NewActionBlock(blockActions, append(out, v.menu(shown))...)
+}
+
+// approveButton has a confirmation dialog, unless the rule turns that off or the button opens the full view.
+func (v View) approveButton(shown exhibit) slackgo.BlockElement {
+	if stage, ok := v.stage(); ok && stage.Assurance != approvals.AssuranceNone {
+		return v.signButton()
+	}
+	c, word, review := v.Ticket.Call, "Approve", v.wantsReview() || !shown.complete
+	if review {
+		word = "Review"
+	}
+	text := word
+	if review {
+		text += "…"
+	}
+	b := slackgo.NewButtonBlockElement(ActionApprove, v.carried(v.Handle), plainText(text)).WithStyle(slackgo.StylePrimary)
+	b.AccessibilityLabel = shorten(word+" "+cmp.Or(v.Ticket.ShownSummary().Title, verbOf(c)+" "+c.Path+" on "+c.Upstream), 75, oneLine)
+	if review || v.confirm() == approvals.ConfirmNone {
+		return b
+	}
+	return b.WithConfirm(slackgo.NewConfirmationBlockObject(plainText("Approve this request?"), plainText(v.confirmation()),
+		plainText("Approve"), plainText("Go back")).WithStyle(slackgo.StylePrimary))
+}
+
+// signButton links to the page for approving with a passkey. If there is no page, a click gets an explanation.
+func (v View) signButton() slackgo.BlockElement {
+	b := slackgo.NewButtonBlockElement(ActionApprove, v.carried(v.Handle), plainText("Approve with a passkey…")).WithStyle(slackgo.StylePrimary)
+	b.URL = v.pageOf(v.Ticket.ID)
+	return b
+}
+
+func (v View) viewButton() slackgo.BlockElement {
+	return slackgo.NewButtonBlockElement(ActionView, v.carried(v.Handle), plainText("View full request"))
+}
+
+// confirmation is the text of the confirmation dialog. A long target may be cut, because the card shows all of it.
+func (v View) confirmation() string {
+	text := v.summaryTitle(roomConfirm * 2 / 3)
+	if text != "" {
+		text += "\n"
+	}
+	text += shorten(verbOf(v.Ticket.Call), 10, asciiLine) + " " + shortPath(v.target(), roomConfirm-units(text)) +
+		"\nfingerprint " + shorten(v.shownFingerprint(), 64, asciiLine)
+	if v.Now.Before(v.Ticket.NotBefore) {
+		return text + "\nThe call is sent after the last approval, but not before " + v.Ticket.NotBefore.UTC().Format("2006-01-02 15:04 UTC") + "."
+	}
+	return text + "\nThe call is sent right after the last approval."
+}
+
+func (v View) denyButton() slackgo.BlockElement {
+	return slackgo.NewButtonBlockElement(ActionDeny, v.carried(v.Handle), plainText("Deny…")).WithStyle(slackgo.StyleDanger)
+}

@@ -1,0 +1,161 @@
+package render
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	slackgo "github.com/slack-go/slack"
+
+	"countersign/approvals"
+)
+
+const (
+	// ActionSimilar opens the full view, in which an approval can also cover similar calls.
+	ActionSimilar = "cs.similar"
+	// ActionRevoke revokes the standing approval that was approved on a card's ticket.
+	ActionRevoke = "cs.revoke"
+	// SimilarBlock is the input of a full view that chooses the terms; see [Interaction.GrantTerms].
+	SimilarBlock = "similar"
+
+	blockGrant      = "grant"
+	blockGrantScope = "grant_scope"
+	onlyThisCall    = "once"
+	// roomPinned is enough for a field's name and its longest value with every character spelled out.
+	roomPinned = 2600
+)
+
+// offersGrant reports whether the next approver can approve similar calls in Slack.
+func (v View) offersGrant() bool {
+	stage, _ := v.stage()
+	return v.GrantOffer != nil && stage.Assurance == approvals.AssuranceNone
+}
+
+// grantBegun reports whether earlier approvers have approved similar calls, and the next one can complete that.
+func (v View) grantBegun() bool { return v.GrantOffer != nil && len(v.Ticket.Decisions) > 0 }
+
+// similarButton is on the card once a grant is begun. Before that, the choice is in the menu.
+func (v View) similarButton() []slackgo.BlockElement {
+	if !v.offersGrant() || !v.grantBegun() {
+		return nil
+	}
+	return []slackgo.BlockElement{slackgo.NewButtonBlockElement(ActionSimilar, v.carried(v.Handle), plainText("Approve similar calls…"))}
+}
+
+// grantNotice tells the next approver about a grant that is begun, or that ended before this call was sent.
+func (v View) grantNotice() string {
+	switch t := v.Ticket; {
+	case v.grantBegun():
+		return fmt.Sprintf("%s also approved up to %s for %s. That applies only if every approver does. ",
+			list(v.approvers(func(approvals.Decision) bool { return true }), " and "),
+			plural(v.GrantOffer.MaxCalls, "similar call", "similar calls"), spoken(v.GrantOffer.MaxDuration))
+	case t.Grant != nil && !t.OwnsGrant():
+		return "The standing approval " + v.otherLink(t.Grant.ID) + " ended before this call was sent. "
+	}
+	return ""
+}
+
+// grantScope says what counts as a similar call.
+func (v View) grantScope() slackgo.Block {
+	t := v.Ticket
+	text := fmt.Sprintf("calls from %s to %s under rule %s", shorten(t.Caller, roomName, oneLine),
+		shorten(t.Call.Upstream, roomName, oneLine), shorten(t.Plan.Rule, roomName, oneLine))
+	if len(v.Pinned) == 0 {
+		return rich(blockGrantScope, slackgo.NewRichTextSection(bold("Similar calls: "), literal("all "+text+", whatever they contain.")))
+	}
+	var lines []string
+	for _, p := range v.Pinned {
+		lines = append(lines, shorten(p.String(), roomPinned, oneLine))
+	}
+	return rich(blockGrantScope, slackgo.NewRichTextSection(bold("Similar calls: "), literal(text+" with these values. Everything else may differ.")),
+		preformatted(strings.Join(lines, "\n")))
+}
+
+// grantContent returns the scope for the last page of a full view, so that it is part of the record of what was shown.
+func (r Review) grantContent(at int) []slackgo.Block {
+	if t := r.view.Ticket; t.Plan.Grants == nil || t.Grant != nil || at != len(r.pages)-1 {
+		return nil
+	}
+	return []slackgo.Block{r.view.grantScope()}
+}
+
+// grantInput returns the choice between this call alone and the terms on offer.
+func (v View) grantInput() []slackgo.Block {
+	if !v.offersGrant() {
+		return nil
+	}
+	options := []*slackgo.OptionBlockObject{slackgo.NewOptionBlockObject(onlyThisCall, plainText("Only this call"), nil)}
+	for _, terms := range v.GrantOffer.Choices() {
+		text := fmt.Sprintf("Also up to %s for %s", plural(terms.Calls, "similar call", "similar calls"), spoken(terms.Duration))
+		options = append(options, slackgo.NewOptionBlockObject(terms.Code(), plainText(text), nil))
+	}
+	choice := slackgo.NewRadioButtonsBlockElement(InputAction, options...)
+	choice.InitialOption = options[0]
+	hint := plainText("Similar calls are sent without asking, if every approver chooses this. You can revoke it on the card.")
+	return []slackgo.Block{slackgo.NewInputBlock(SimilarBlock, plainText("Approve"), hint, choice)}
+}
+
+// grantBlocks returns the state of the grant for a closed card, with a button to revoke it.
+func (v View) grantBlocks() []slackgo.Block {
+	if !v.Ticket.OwnsGrant() {
+		return nil
+	}
+	g := v.Ticket.Grant
+	used := fmt.Sprintf("%s of %s used", grouped(g.Used), plural(g.Terms.Calls, "similar call", "similar calls"))
+	if g.Ended != nil || !v.Now.Before(g.ExpiresAt) {
+		return []slackgo.Block{section(blockGrant, "*Standing approval:* "+used+". "+v.grantEnd())}
+	}
+	blocks := []slackgo.Block{section(blockGrant, "*Standing approval* until "+date(g.ExpiresAt)+": "+used+"."), v.grantScope()}
+	if !ValidHandle(v.Handle) {
+		return blocks
+	}
+	revoke := slackgo.NewButtonBlockElement(ActionRevoke, v.carried(v.Handle), plainText("Revoke")).WithStyle(slackgo.StyleDanger)
+	return append(blocks, slackgo.NewActionBlock(blockActions, revoke.WithConfirm(slackgo.NewConfirmationBlockObject(
+		plainText("Revoke this standing approval?"), plainText("Similar calls need approval again, including those that were not sent yet."),
+		plainText("Revoke"), plainText("Go back")).WithStyle(slackgo.StyleDanger))))
+}
+
+// grantEnd says how the grant ended.
+func (v View) grantEnd() string {
+	end := v.Ticket.Grant.Ended
+	if end == nil || end.State == approvals.GrantExpired {
+		return "It has expired."
+	}
+	text := "It has ended"
+	if end.By != "" {
+		text = "It was revoked by " + v.person(end.By)
+	}
+	if end.Reason != "" {
+		text += ": " + mrkdwn(end.Reason, roomReason)
+	}
+	return text + "."
+}
+
+// grantApproved says who approved the grant that covers a ticket.
+func (v View) grantApproved() string {
+	g := v.Ticket.Grant
+	by := slices.Clone(g.Approvers())
+	for i, name := range by {
+		by[i] = v.person(name)
+	}
+	return "Covered by the standing approval " + v.otherLink(g.ID) + " of " + list(by, " and ") + "."
+}
+
+// GrantUsed renders a use of a standing approval for the thread of the card on which it was approved. use is the ticket
+// that it covered.
+func GrantUsed(v View, use approvals.Ticket, number int) Message {
+	covered := v
+	covered.Ticket = use
+	heading := fmt.Sprintf("Similar call %s of %s", grouped(number), grouped(v.Ticket.Grant.Terms.Calls))
+	return Message{Text: covered.sentenceOf(heading), Blocks: []slackgo.Block{
+		section(blockGrant, ":repeat: "+heading+" was approved without asking: "+v.otherLink(use.ID)),
+		rich(blockRequest, covered.titled(preformatted(covered.line(roomItem)))...),
+	}}
+}
+
+// GrantEnded renders the end of a standing approval for the thread of the card on which it was approved.
+func GrantEnded(v View) Message {
+	text := fmt.Sprintf(":lock: The standing approval covered %s. %s Similar calls need approval again.",
+		plural(v.Ticket.Grant.Used, "call", "calls"), v.grantEnd())
+	return v.threadMessage(blockGrant, text, "Standing approval ended")
+}

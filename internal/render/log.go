@@ -1,0 +1,29 @@
+package render
+
+import (
+	"fmt"
+
+	slackgo "github.com/slack-go/slack"
+)
+
+// LogCheckpoint renders the audit log's latest checkpoint, so that a copy exists outside the database.
+func LogCheckpoint(note string) Message {
+	const title = "Signed audit log checkpoint"
+	return Message{Text: title, Blocks: []slackgo.Block{header(title), section(blockOutcome, "```"+mrkdwn(note, roomReason)+"```")}}
+}
+
+// LogTrouble renders why the audit log has stopped. held means that upstream calls are blocked until an operator
+// resumes them. unseen means that they are blocked until the signer has checked the log.
+func LogTrouble(reason string, held, unseen bool) Message {
+	title, text := "The audit log has stopped", "An operator must investigate: "+mrkdwn(reason, roomReason)+"."
+	if held {
+		title = "The audit log contradicts its published checkpoint"
+		text = fmt.Sprintf("No upstream calls are sent: %s. An operator must find the cause, then run %s.",
+			mrkdwn(reason, roomReason), code("countersign audit continue", roomLine))
+	}
+	if unseen {
+		title = "Upstream calls are on hold until the audit log is checked"
+		text = fmt.Sprintf("%s. %s runs this check. Start it, or read its log if it is already running.", mrkdwn(reason, roomReason), code("countersign audit sign", roomLine))
+	}
+	return Message{Text: title, Blocks: []slackgo.Block{header(title), section(blockOutcome, text)}}
+}

@@ -1,0 +1,167 @@
+package render
+
+import (
+	"encoding/json"
+	"strings"
+
+	"countersign/internal/display"
+)
+
+// Limits on the lines of a body that is laid out on a card. A longer one gets a preview and must be read in the full
+// view.
+const (
+	maxCardLines    = 40
+	maxPreviewLines = 12
+)
+
+// writeURL writes a part of a URL. It decodes percent escapes if the call is being laid out for reading.
+func (e *exhibiting) writeURL(text string) {
+	if e.lines != exactly {
+		if decoded := display.URL(text); decoded != text {
+			e.write(decoded, oneLine)
+			e.decoded = true
+			return
+		}
+	}
+	e.write(text, asciiLine)
+}
+
+// shortPath returns a path for a title, in at most room units.
+func shortPath(path string, room int) string {
+	if decoded := display.URL(path); decoded != path {
+		return shortenInOrder(decoded, room)
+	}
+	return shorten(path, room, asciiLine)
+}
+
+// layOutBody writes a JSON body indented, or a form decoded. It returns false for any other body.
+func (e *exhibiting) layOutBody(parts []display.Part) bool {
+	switch {
+	case display.IsJSON(e.call) && json.Valid(e.call.Body):
+		e.indentJSON(parts)
+		return true
+	case display.IsForm(e.call) && !json.Valid(e.call.Body):
+		return e.decodeForm(parts)
+	}
+	return false
+}
+
+// newLine starts an indented line, if the limit allows another.
+func (e *exhibiting) newLine(depth int) {
+	if e.linesUsed++; e.linesUsed >= e.lines {
+		e.full = true
+	}
+	e.put("\n" + strings.Repeat("  ", depth))
+}
+
+// indentJSON changes only the white space between tokens, so the order and repeated names stay as they are sent.
+func (e *exhibiting) indentJSON(parts []display.Part) {
+	depth, previous := 0, byte(0)
+	for _, p := range parts {
+		text := p.Text
+		if p.Hidden {
+			text = `"` + display.Marker + `"`
+		}
+		for text != "" && !e.full {
+			n := tokenLength(text)
+			token := text[:n]
+			text = text[n:]
+			if strings.Contains(jsonSpace, token[:1]) {
+				e.bodyShown += n
+				continue
+			}
+			depth = e.spaceBetween(previous, token[0], depth)
+			previous = token[0]
+			if !p.Hidden {
+				e.bodyShown += e.writeJSON(token)
+			} else if e.put(token) {
+				e.bodyHidden++
+			}
+		}
+	}
+}
+
+// spaceBetween writes the white space between two tokens, given their first bytes, and returns the new depth.
+func (e *exhibiting) spaceBetween(previous, next byte, depth int) int {
+	opened, closes := previous == '{' || previous == '[', next == '}' || next == ']'
+	switch {
+	case opened && closes:
+	case opened:
+		depth++
+		e.newLine(depth)
+	case closes:
+		depth--
+		e.newLine(depth)
+	case previous == ',':
+		e.newLine(depth)
+	case previous == ':':
+		e.put(" ")
+	}
+	return depth
+}
+
+const jsonSpace = " \t\r\n"
+
+// tokenLength returns the length of the token or the white space that a piece of valid JSON begins with.
+func tokenLength(text string) int {
+	if n := len(text) - len(strings.TrimLeft(text, jsonSpace)); n > 0 {
+		return n
+	}
+	if text[0] == '"' {
+		for i := 1; i < len(text); i++ {
+			switch text[i] {
+			case '\\':
+				i++
+			case '"':
+				return i + 1
+			}
+		}
+	} else if n := strings.IndexAny(text, "{}[]:,"+jsonSpace); n >= 0 {
+		return max(n, 1)
+	}
+	return len(text)
+}
+
+// decodeForm writes one field on each line.
+func (e *exhibiting) decodeForm(parts []display.Part) bool {
+	call, _ := e.redaction.Call(e.call)
+	fields, ok := display.FormFields(call.Body)
+	if !ok {
+		return false
+	}
+	visible := 0
+	for _, p := range parts {
+		if p.Hidden {
+			e.bodyHidden++
+		} else {
+			visible += len(p.Text)
+		}
+	}
+	for i, f := range fields {
+		if i > 0 {
+			e.newLine(0)
+		}
+		if e.write(f.Name+" = "+f.Value, oneLine); e.full {
+			break
+		}
+		e.bodyShown = min(e.bodyShown+f.Bytes, visible)
+	}
+	e.decoded = true
+	return true
+}
+
+// maxLaidOut is the largest body, in bytes, that the full view shows laid out as well as exactly.
+const maxLaidOut = 8 << 10
+
+// laidOut returns the call as a card lays it out, but whole, for the top of the full view. It returns nothing if the
+// body is large, or if the layout would only repeat the exact bytes.
+func (v View) laidOut(exact string) []passage {
+	if len(v.Ticket.Call.Body) > maxLaidOut {
+		return nil
+	}
+	e := v.reveal(2*pageBytes, maxLaidOut)
+	if e.full || e.out.String() == exact {
+		return nil
+	}
+	return []passage{{heading: "Laid out for reading: ", text: e.out.String()}}
+}

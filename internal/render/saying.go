@@ -1,0 +1,21 @@
+package render
+
+import slackgo "github.com/slack-go/slack"
+
+// Saying returns a plain-text message without mentions or links. It has a block, so it can be the reply to a command.
+func Saying(text string) Message {
+	text = shorten(orDash(text), 2500, lines)
+	return Message{
+		Text:   mrkdwn(text, 2500),
+		Blocks: []slackgo.Block{newSection("said", plainText(text))},
+	}
+}
+
+// Elsewhere renders the text that replaces a card after its channel is shared with another organisation. It shows
+// nothing of the request. It uses a rich text block, because Slack refuses the update without one.
+func Elsewhere() Message {
+	const text = "This request is hidden here because this channel is now shared with another organisation."
+	return Message{Text: text, Blocks: []slackgo.Block{
+		rich(blockRequest, slackgo.NewRichTextSection(slackgo.NewRichTextSectionTextElement(text, nil))), // rich text, as the card had
+	}}
+}

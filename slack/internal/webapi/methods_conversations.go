@@ -1,0 +1,183 @@
+package webapi
+
+import (
+	"context"
+	"errors"
+	"net/url"
+)
+
+// ConversationFacts describes a channel or a direct message conversation.
+type ConversationFacts struct {
+	ID string `json:"id"`
+	// Name is without the #; "" for a direct message.
+	Name string `json:"name,omitempty"`
+	// The bot cannot post to a channel that is Archived or of which it is not a Member.
+	Archived bool `json:"archived,omitempty"`
+	Member   bool `json:"member,omitempty"`
+	// ExternallyShared is true if the channel is shared with another organisation, or an invitation is pending.
+	// OrgShared is true if it is shared with other workspaces of the same organisation.
+	ExternallyShared bool `json:"externally_shared,omitempty"`
+	OrgShared        bool `json:"org_shared,omitempty"`
+	Private          bool `json:"private,omitempty"`
+	Direct           bool `json:"direct,omitempty"`
+}
+
+type wireConversation struct {
+	ID              string   `json:"id"`
+	Name            string   `json:"name"`
+	Archived        bool     `json:"is_archived"`
+	Member          bool     `json:"is_member"`
+	ExtShared       bool     `json:"is_ext_shared"`
+	PendingExt      bool     `json:"is_pending_ext_shared"`
+	OrgShared       bool     `json:"is_org_shared"`
+	Private         bool     `json:"is_private"`
+	IM              bool     `json:"is_im"`
+	PendingInvitees []string `json:"pending_connected_team_ids"`
+}
+
+func (w wireConversation) facts() ConversationFacts {
+	return ConversationFacts{
+		ID: w.ID, Name: w.Name, Archived: w.Archived, Member: w.Member || w.IM, OrgShared: w.OrgShared,
+		ExternallyShared: w.ExtShared || w.PendingExt || len(w.PendingInvitees) > 0, Private: w.Private, Direct: w.IM,
+	}
+}
+
+// Conversation asks about a channel by its id (conversations.info; scopes channels:read and
+// groups:read). A private channel that the bot is not in is a [Permanent] error with the
+// code channel_not_found.
+func (c *Client) Conversation(ctx context.Context, id string) (ConversationFacts, error) {
+	const method = "conversations.info"
+	if err := c.checkID(ctx, method, id); err != nil {
+		return ConversationFacts{}, err
+	}
+	var got struct {
+		envelope
+		Channel wireConversation `json:"channel"`
+	}
+	if _, err := c.ask(ctx, method, url.Values{"channel": {id}}, &got); err != nil {
+		return ConversationFacts{}, err
+	}
+	if got.Channel.ID == "" {
+		return ConversationFacts{}, c.notAnswered(ctx, method)
+	}
+	return got.Channel.facts(), nil
+}
+
+// JoinedChannels returns one page of the channels that the bot is in, including archived ones
+// (users.conversations; scopes channels:read and groups:read). An org-wide token must pass team.
+// cursor is "" for the first page, and next is "" after the last. A workspace that the app was
+// not added to has no channels.
+func (c *Client) JoinedChannels(ctx context.Context, team, cursor string) (channels []ConversationFacts, next string, err error) {
+	args := url.Values{"types": {"public_channel,private_channel"}, "exclude_archived": {"false"}, "limit": {"999"}}
+	if team != "" {
+		args.Set("team_id", team)
+	}
+	if cursor != "" {
+		args.Set("cursor", cursor)
+	}
+	var got struct {
+		envelope
+		Channels []wireConversation `json:"channels"`
+	}
+	_, err = c.ask(ctx, "users.conversations", args, &got)
+	if failure, ok := errors.AsType[*Error](err); ok && team != "" && failure.Code == "team_access_not_granted" {
+		return nil, "", nil
+	}
+	if err != nil {
+		return nil, "", err
+	}
+	for _, w := range got.Channels {
+		w.Member = true // this method omits is_member
+		channels = append(channels, w.facts())
+	}
+	return channels, got.Metadata.Cursor, nil
+}
+
+// maxChannelPages bounds a list of channels: 50,000 of them.
+const maxChannelPages = 50
+
+// Conversations lists the public channels of the workspace and the private ones that the
+// bot is in, archived ones too (conversations.list; scopes channels:read and groups:read).
+// More than 50,000 are an error with the code too_many_pages.
+func (c *Client) Conversations(ctx context.Context) ([]ConversationFacts, error) {
+	var out []ConversationFacts
+	err := c.conversations(ctx, func(f ConversationFacts) bool {
+		out = append(out, f)
+		return false
+	})
+	return out, err
+}
+
+// ConversationNamed finds a channel by its name, without the #, among those that
+// [Client.Conversations] lists, preferring one that is not archived. It returns false if there
+// is none. In a large workspace it hits Slack's rate limit: prefer [Client.JoinedChannels].
+func (c *Client) ConversationNamed(ctx context.Context, name string) (ConversationFacts, bool, error) {
+	var found ConversationFacts
+	err := c.conversations(ctx, func(f ConversationFacts) bool {
+		if f.Name == name && (found.ID == "" || !f.Archived) {
+			found = f
+		}
+		return found.ID != "" && !found.Archived
+	})
+	return found, err == nil && found.ID != "", err
+}
+
+func (c *Client) conversations(ctx context.Context, each func(ConversationFacts) (enough bool)) error {
+	args := url.Values{"types": {"public_channel,private_channel"}, "exclude_archived": {"false"}, "limit": {"1000"}}
+	return c.pages(ctx, "conversations.list", args, maxChannelPages, func() (answer, func() bool) {
+		var got struct {
+			envelope
+			Channels []wireConversation `json:"channels"`
+		}
+		return &got, func() bool {
+			for _, w := range got.Channels {
+				if each(w.facts()) {
+					return true
+				}
+			}
+			return false
+		}
+	})
+}
+
+// OpenDirect opens the direct messages with a member and returns their id, which is where
+// messages can be updated (conversations.open; scope im:write).
+func (c *Client) OpenDirect(ctx context.Context, user string) (channel string, err error) {
+	const method = "conversations.open"
+	if err := c.checkID(ctx, method, user); err != nil {
+		return "", err
+	}
+	var got struct {
+		envelope
+		Channel struct {
+			ID string `json:"id"`
+		} `json:"channel"`
+	}
+	if _, err := c.ask(ctx, method, url.Values{"users": {user}}, &got); err != nil {
+		return "", err
+	}
+	if got.Channel.ID == "" {
+		return "", c.notAnswered(ctx, method)
+	}
+	return got.Channel.ID, nil
+}
+
+// Permalink returns the address of a message for people who may see it
+// (chat.getPermalink; no scope).
+func (c *Client) Permalink(ctx context.Context, ref Ref) (string, error) {
+	const method = "chat.getPermalink"
+	if err := c.checkID(ctx, method, ref.Channel); err != nil {
+		return "", err
+	}
+	var got struct {
+		envelope
+		Permalink string `json:"permalink"`
+	}
+	if _, err := c.ask(ctx, method, url.Values{"channel": {ref.Channel}, "message_ts": {ref.TS}}, &got); err != nil {
+		return "", err
+	}
+	if u, err := url.Parse(got.Permalink); err != nil || u.Host == "" || (u.Scheme != "https" && u.Scheme != c.base.Scheme) {
+		return "", c.notAnswered(ctx, method)
+	}
+	return got.Permalink, nil
+}
