@@ -2736,6 +2736,7 @@ components:
       properties:
         field: {type: string, examples: [body.customer]}
         value: {type: string, description: "JSON text. Absent if the current policy does not pin this field, or the call's data was destroyed."}
+        at_most: {type: boolean, description: "If true, the field may hold any number from 0 to that of the approved call. A covered ticket has no `value` for it."}
     Grant:
       type: object
       description: |

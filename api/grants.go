@@ -154,7 +154,7 @@ func renderOffer(o *approvals.GrantOffer) *GrantOffer {
 func pinnedValues(pinned []approvals.PinnedValue) []PinnedValue {
 	out := make([]PinnedValue, 0, len(pinned))
 	for _, p := range pinned {
-		out = append(out, PinnedValue{Field: p.Field, Value: p.Value})
+		out = append(out, PinnedValue{Field: p.Field, Value: p.Value, AtMost: p.AtMost})
 	}
 	return out
 }

@@ -10,7 +10,7 @@ import (
 
 const grantRule = `
   - name: refund
-    match: {upstream: billing, path: /granted}
+    match: {upstream: billing, methods: [POST], path: /granted}
     grants: {max_duration: 1h, max_calls: 5, same: [body.customer]}
     stages: [{name: peer, need: [{from: [security], approvals: 1}], notify: {channel: "#c"}}]
 `

@@ -1008,6 +1008,9 @@ type NullableTime = Timestamp
 
 // PinnedValue A field that similar calls must have in common.
 type PinnedValue struct {
+	// AtMost If true, the field may hold any number from 0 to that of the approved call. A covered ticket has no `value` for it.
+	AtMost bool `json:"at_most,omitempty"`
+
 	// Field Examples: body.customer
 	Field string `json:"field"`
 

@@ -106,8 +106,7 @@ func (t Ticket) UsesGrant() bool { return t.Grant != nil && t.Grant.ID != t.ID &
 // policy's plan for the call. It returns false if no grant can result, for example because an earlier approver approved
 // only this call. The limits are lowered to what earlier approvers chose.
 func (t Ticket) GrantOffer(today Plan) (GrantOffer, bool) {
-	if t.Plan.Grants == nil || today.Grants == nil || t.Grant != nil || !t.State.Open() || t.Denied() > 0 ||
-		today.Rule != t.Plan.Rule || today.Grants.scope(t.Call.Key) != t.Plan.Grants.Scope {
+	if t.Grant != nil || !t.State.Open() || t.Denied() > 0 || today.Rule != t.Plan.Rule || !t.sameScope(today) {
 		return GrantOffer{}, false
 	}
 	offer := *today.Grants
@@ -189,6 +188,15 @@ func (g Grant) fails(t Ticket, dir Directory, today Plan) string {
 		return "the policy has changed and no longer offers it"
 	}
 	return ""
+}
+
+// grantFails says why t's grant no longer covers t's own call under today's plan and people. It returns "" if it does.
+func (t Ticket) grantFails(dir Directory, today Plan) string {
+	why := t.Grant.fails(t, dir, today)
+	if why == "" && !t.sameScope(today) {
+		return "the policy has changed which calls it would cover"
+	}
+	return why
 }
 
 // applyGrant folds the grant data of an event into the ticket.

@@ -2,8 +2,6 @@ package approvals
 
 import (
 	"fmt"
-	"slices"
-	"strconv"
 	"time"
 )
 
@@ -14,8 +12,6 @@ const (
 	MaxGrantCalls    = 1000
 )
 
-const commitGrantScope = "countersign-grant-scope/v1"
-
 // GrantOffer is what a rule lets approvers approve in advance: further calls of the same caller under the same rule,
 // with the same pinned values.
 type GrantOffer struct {
@@ -23,28 +19,24 @@ type GrantOffer struct {
 	MaxCalls    int           `json:"max_calls"`
 	// Same names the pinned fields, such as "body.customer".
 	Same []string `json:"same,omitempty"`
-	// Values are the call's values of Same, as JSON. They are part of the call, so they are never stored: [Accept]
-	// replaces them with Scope.
+	// AtMost names the fields whose numbers must not exceed those of the approved call.
+	AtMost []string `json:"at_most,omitempty"`
+	// MayDiffer names what the rule exempts from Implied.
+	MayDiffer []string `json:"may_differ,omitempty"`
+
+	// Values are the call's values of Same, as JSON, and Limits are its values of AtMost, as decimal numbers. They are
+	// part of the call, so they are never stored as they are: [Accept] replaces them with Scope and EncryptedLimits.
 	Values []string `json:"-"`
-	// Scope is the digest of Same and Values under the ticket's key.
+	Limits []string `json:"-"`
+	// Implied are the values that are pinned although Same does not name them, such as the method.
+	Implied []PinnedValue `json:"-"`
+	// Reach changes when other calls could reach the rule.
+	Reach string `json:"-"`
+
+	// Scope is the digest of Same, Values, Reach, Implied and AtMost under the ticket's key.
 	Scope string `json:"scope,omitempty"`
-}
-
-// scope returns the digest of the pinned fields and their values under a key.
-func (o GrantOffer) scope(key Key) string {
-	var text []byte
-	for _, s := range slices.Concat(o.Same, o.Values) {
-		text = strconv.AppendQuote(text, s)
-	}
-	return key.Commit(commitGrantScope, text)
-}
-
-// freeze returns the offer as a ticket with this key stores it. o may be nil.
-func (o *GrantOffer) freeze(key Key) *GrantOffer {
-	if o == nil {
-		return nil
-	}
-	return &GrantOffer{MaxDuration: o.MaxDuration, MaxCalls: o.MaxCalls, Same: o.Same, Scope: o.scope(key)}
+	// EncryptedLimits are the Limits, encrypted with the ticket's key.
+	EncryptedLimits []byte `json:"encrypted_limits,omitempty"`
 }
 
 // GrantTerms is how much an approver approves in advance.
@@ -69,44 +61,6 @@ func (o GrantOffer) Choices() []GrantTerms {
 		}
 	}
 	return append(out, GrantTerms{Duration: o.MaxDuration, Calls: o.MaxCalls})
-}
-
-// PinnedValue is a field that similar calls must have in common.
-type PinnedValue struct {
-	Field string `json:"field"`
-	// Value is JSON text, or "" if it is unknown.
-	Value string `json:"value,omitempty"`
-}
-
-// String returns text such as `body.customer = "cus_42"`.
-func (p PinnedValue) String() string {
-	if p.Value == "" {
-		return p.Field + " as in the approved call"
-	}
-	return p.Field + " = " + p.Value
-}
-
-// Pinned pairs the pinned fields with their values.
-func (o GrantOffer) Pinned() []PinnedValue {
-	out := make([]PinnedValue, len(o.Same))
-	for i, field := range o.Same {
-		if out[i].Field = field; i < len(o.Values) {
-			out[i].Value = o.Values[i]
-		}
-	}
-	return out
-}
-
-// Pinned returns the pinned fields of the ticket's plan. today is the current policy's plan for the call. The values
-// are taken from it, and are unknown unless they match the frozen digest.
-func (t Ticket) Pinned(today Plan) []PinnedValue {
-	switch {
-	case t.Plan.Grants == nil:
-		return nil
-	case today.Grants != nil && today.Grants.scope(t.Call.Key) == t.Plan.Grants.Scope:
-		return today.Grants.Pinned()
-	}
-	return t.Plan.Grants.Pinned()
 }
 
 // Code returns the terms as the value of a form's option, such as "1800/50".

@@ -3,15 +3,16 @@ package approvals
 import "time"
 
 // GrantCovers reports whether the grant that was approved on t covers a new call. It must be active, and the call must
-// have the same caller, rule, upstream and pinned values. The grant's approvals must meet the new call's own plan, so
-// the grant never covers a call made on behalf of one of its approvers. A call that replaces another is never covered.
+// have the same caller, rule, upstream and pinned values, and stay within the limits. The grant's approvals must meet the
+// new call's own plan, so the grant never covers a call made on behalf of one of its approvers. A call that replaces
+// another is never covered.
 func (t Ticket) GrantCovers(a Accepted, now time.Time) bool {
 	s, plan := a.submission, a.plan
 	if !t.OwnsGrant() || t.Grant.State(now) != GrantActive || a.offer == nil || t.Call.Key.IsZero() {
 		return false
 	}
 	if s.Caller != t.Caller || plan.Rule != t.Plan.Rule || s.Call.Upstream != t.Call.Upstream || plan.UpstreamDigest != t.Plan.UpstreamDigest ||
-		s.Supersedes != "" || !s.NotBefore.Before(t.Grant.ExpiresAt) || a.offer.scope(t.Call.Key) != t.Grant.Scope {
+		s.Supersedes != "" || !s.NotBefore.Before(t.Grant.ExpiresAt) || !t.similar(a) {
 		return false
 	}
 	return t.Grant.fails(Ticket{Caller: s.Caller, OnBehalfOf: s.OnBehalfOf, Plan: plan}, a.dir.At(now), plan) == ""
@@ -43,7 +44,7 @@ func (t Ticket) GrantOver(dir Directory, today Plan, now time.Time) *GrantEnd {
 	case !t.ShreddedAt.IsZero():
 		return &GrantEnd{State: GrantInvalid, Reason: "the data of the approved call was destroyed"}
 	}
-	if why := t.Grant.fails(t, dir.At(now), today); why != "" {
+	if why := t.grantFails(dir.At(now), today); why != "" {
 		return &GrantEnd{State: GrantInvalid, Reason: clean(why)}
 	}
 	if today.UpstreamDigest != t.Plan.UpstreamDigest {
@@ -88,7 +89,7 @@ func (t Ticket) grantLapsed(actor Actor, dir Directory, today Plan, now time.Tim
 	if end == nil && !now.Before(t.Grant.ExpiresAt) {
 		end = &GrantEnd{State: GrantExpired}
 	}
-	if why := t.Grant.fails(t, dir, today); end == nil && why != "" && today.Action != ActionAllow {
+	if why := t.grantFails(dir, today); end == nil && why != "" && today.Action != ActionAllow {
 		end = &GrantEnd{State: GrantInvalid, Reason: clean(why)}
 	}
 	switch {

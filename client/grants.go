@@ -36,6 +36,8 @@ type Grant struct {
 type PinnedValue struct {
 	Field string `json:"field"`
 	Value string `json:"value"`
+	// AtMost means that the field may hold any number from 0 to Value.
+	AtMost bool `json:"at_most,omitempty"`
 }
 
 // GrantOffer is the most that the next approver of a ticket may approve in advance.

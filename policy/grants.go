@@ -12,6 +12,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/policy/internal/cel"
+	"countersign/policy/internal/phrase"
 	"countersign/policy/internal/yamlfile"
 )
 
@@ -22,6 +23,10 @@ type Grants struct {
 	MaxCalls    int
 	// Same names the fields that must equal those of the approved call, sorted.
 	Same []string
+	// AtMost names the fields whose numbers must not exceed those of the approved call, sorted.
+	AtMost []string `json:",omitempty"`
+	// MayDiffer names which of the method and the tool need not equal those of the approved call, sorted.
+	MayDiffer []string `json:",omitempty"`
 }
 
 const (
@@ -30,12 +35,16 @@ const (
 	maxPinnedBytes = 400
 )
 
-var pinnedPattern = regexp.MustCompile(`^(method|path|tool|on_behalf_of|(headers|query|form|vars)\.\S+|(body|args)(\.[^\s.\[\]]+)+)$`)
+// fieldPattern matches the name of one value in a call's path, query, headers or body.
+var fieldPattern = regexp.MustCompile(`^((headers|query|form|vars)\.\S+|(body|args)(\.[^\s.\[\]]+)+)$`)
+
+// impliedFields say what a call does. A grant pins them unless its rule lists them in may_differ.
+var impliedFields = []string{"method", "tool"}
 
 // grantsDraft is a rule's grants with the positions for later checks. at is zero if the rule has none.
 type grantsDraft struct {
-	at   yamlfile.Pos
-	same []yamlfile.Word
+	at                      yamlfile.Pos
+	same, atMost, mayDiffer []yamlfile.Word
 }
 
 // grants decodes the standing approvals that a rule offers.
@@ -48,20 +57,32 @@ func (d *decoder) grants(offer **Grants, draft *grantsDraft) yamlfile.Field {
 			"max_duration": d.Duration(&o.MaxDuration, approvals.MinGrantDuration, approvals.MaxGrantDuration),
 			"max_calls":    d.Number(&o.MaxCalls, &callsAt, 1, approvals.MaxGrantCalls),
 			"same":         d.Words("same", &draft.same),
+			"at_most":      d.Words("at_most", &draft.atMost),
+			"may_differ":   d.Words("may_differ", &draft.mayDiffer),
 		}, "max_duration", "max_calls")
-		if len(draft.same) > maxPinned {
-			d.Problem(draft.at, "", "same has %d items, at most %d are allowed", len(draft.same), maxPinned)
-		}
-		for _, w := range draft.same {
-			if strings.HasPrefix(w.Text, "headers.") {
-				w.Text = strings.ToLower(w.Text)
-			}
-			o.Same = append(o.Same, w.Text)
-		}
-		slices.Sort(o.Same) // so that reordering the list ends no grant
-		o.Same = slices.Compact(o.Same)
+		o.Same, o.AtMost = d.grantFields("same", draft.same, draft.at), d.grantFields("at_most", draft.atMost, draft.at)
+		o.MayDiffer = d.grantFields("may_differ", draft.mayDiffer, draft.at)
 		*offer = &o
 	}
+}
+
+// grantFields returns a list of fields in sorted order, so that reordering it ends no grant.
+func (d *decoder) grantFields(key string, words []yamlfile.Word, at yamlfile.Pos) (fields []string) {
+	if len(words) > maxPinned {
+		d.Problem(at, "", "%s has %d items, at most %d are allowed", key, len(words), maxPinned)
+	}
+	for _, w := range words {
+		fields = append(fields, canonicalField(w.Text))
+	}
+	slices.Sort(fields)
+	return slices.Compact(fields)
+}
+
+func canonicalField(name string) string {
+	if strings.HasPrefix(name, "headers.") {
+		return strings.ToLower(name)
+	}
+	return name
 }
 
 // checkGrants checks a rule's grants against the rest of the rule.
@@ -70,16 +91,36 @@ func (d *decoder) checkGrants(r ruleDraft, draft grantsDraft) {
 		d.Problem(draft.at, "", "grants applies only to rules with stages")
 	}
 	for _, w := range draft.same {
-		variable, isVariable := strings.CutPrefix(w.Text, "vars.")
-		switch {
-		case !pinnedPattern.MatchString(w.Text):
-			d.Problem(w.At, "for an item of a list, write body.items.0.sku",
+		if w.Text != "path" && w.Text != "on_behalf_of" && !slices.Contains(impliedFields, w.Text) {
+			d.checkGrantField(r, w,
 				"same takes body.FIELD.FIELD, form.NAME, query.NAME, headers.NAME, vars.NAME, method, path or on_behalf_of, and tool or args.FIELD for a tool")
-		case isVariable && !slices.Contains(r.route.Variables(), variable):
-			d.Problem(w.At, "", "the path has no variable %q", variable)
-		case hidesField(r.Redact, bodyField(w.Text)):
-			d.Problem(w.At, "pin another field", "approvers must see a pinned value, and %s is redacted", w.Text)
 		}
+	}
+	for _, w := range draft.atMost {
+		d.checkGrantField(r, w, "at_most takes body.FIELD.FIELD, form.NAME, query.NAME, headers.NAME or vars.NAME, and args.FIELD for a tool")
+	}
+	for _, w := range draft.mayDiffer {
+		if !slices.Contains(impliedFields, w.Text) {
+			d.Problem(w.At, "any other field may differ unless same or at_most names it", "may_differ takes %s", phrase.List(impliedFields, "and"))
+		}
+	}
+	for _, w := range slices.Concat(draft.atMost, draft.mayDiffer) {
+		if slices.Contains(r.Grants.Same, canonicalField(w.Text)) {
+			d.Problem(w.At, "remove it from one list", "%s is also in same, so it cannot differ", w.Text)
+		}
+	}
+}
+
+// checkGrantField checks that a rule's calls can have a field, and that approvers see it. usage lists the valid forms.
+func (d *decoder) checkGrantField(r ruleDraft, w yamlfile.Word, usage string) {
+	variable, isVariable := strings.CutPrefix(w.Text, "vars.")
+	switch {
+	case !fieldPattern.MatchString(w.Text):
+		d.Problem(w.At, "for an item of a list, write body.items.0.sku", "%s", usage)
+	case isVariable && !slices.Contains(r.route.Variables(), variable):
+		d.Problem(w.At, "", "the path has no variable %q", variable)
+	case hidesField(r.Redact, bodyField(w.Text)):
+		d.Problem(w.At, "pin another field", "approvers must see a pinned value, and %s is redacted", w.Text)
 	}
 }
 
@@ -115,7 +156,7 @@ func (c *Config) grantOffer(m ruleMatch, q *cel.Input, path []string) (*approval
 		return nil, errors.New(badPath)
 	}
 	g := c.Rules[i].Grants
-	offer := approvals.GrantOffer{MaxDuration: g.MaxDuration, MaxCalls: g.MaxCalls, Same: g.Same}
+	offer := approvals.GrantOffer{MaxDuration: g.MaxDuration, MaxCalls: g.MaxCalls, Same: g.Same, AtMost: g.AtMost, MayDiffer: g.MayDiffer}
 	size := 0
 	for _, name := range offer.Same {
 		value, err := q.Field(name, &c.rules.paths[i], path)
@@ -127,5 +168,28 @@ func (c *Config) grantOffer(m ruleMatch, q *cel.Input, path []string) (*approval
 		}
 		offer.Values = append(offer.Values, value)
 	}
+	for _, name := range offer.AtMost {
+		limit, err := q.Amount(name, &c.rules.paths[i], path)
+		if err != nil {
+			return nil, fmt.Errorf("%s cannot be capped: %w", name, err)
+		}
+		offer.Limits = append(offer.Limits, limit)
+	}
+	offer.Implied, offer.Reach = impliedPins(c.Rules[i], q), c.reach(i, q)
 	return &offer, nil
+}
+
+// impliedPins returns the values of impliedFields that a grant under a rule pins. It leaves out what the rule's match
+// already fixes, so that approvers read only what matters.
+func impliedPins(r Rule, q *cel.Input) (out []approvals.PinnedValue) {
+	pin := func(field, value string, matched []string) {
+		if value != "" && !slices.Equal(matched, []string{value}) && !slices.Contains(r.Grants.Same, field) && !slices.Contains(r.Grants.MayDiffer, field) {
+			out = append(out, approvals.PinnedValue{Field: field, Value: cel.QuoteJSON(value)})
+		}
+	}
+	if q.Tool == "" { // all tool calls have the same method
+		pin("method", q.Call.Method, r.Match.Methods)
+	}
+	pin("tool", q.Tool, r.Match.Tools)
+	return out
 }

@@ -37,7 +37,7 @@ func TestGrantsPinValuesOfTheCall(t *testing.T) {
 	bot, _ := c.Caller("bot")
 	offer := func(body string) *approvals.GrantOffer { return c.Plan(bot, "", refundCall(body), time.Time{}).Grants }
 	require.Equal(t, &approvals.GrantOffer{
-		MaxDuration: time.Hour, MaxCalls: 50,
+		MaxDuration: time.Hour, MaxCalls: 50, Reach: offer(`{"to":[{"name":"other"}]}`).Reach,
 		Same:   []string{"body.to.0.name", "method", "path", "query.mode", "vars.id"},
 		Values: []string{`"A & B"`, `"POST"`, `"/customers/42/refunds"`, `"live"`, `"42"`},
 	}, offer(`{"to":[{"name":"A \u0026 B"}]}`))
@@ -59,6 +59,11 @@ func TestGrantsMistakes(t *testing.T) {
 		"action: allow\n    " + limits + "}":                                      "grants applies only to rules with stages",
 		"grants: {max_calls: 5}" + grantStages:                                    "max_duration",
 		"grants: {max_duration: 1h, max_calls: 1001}" + grantStages:               "max_calls",
+		limits + ", at_most: [method]}" + grantStages:                             "at_most takes body.FIELD",
+		limits + ", at_most: [body.n], same: [body.n]}" + grantStages:             "body.n is also in same",
+		limits + ", at_most: [body.n]}\n    redact: [body.n]" + grantStages:       "is redacted",
+		limits + ", may_differ: [path]}" + grantStages:                            "may_differ takes method",
+		limits + ", may_differ: [method], same: [method]}" + grantStages:          "method is also in same",
 		limits + ", same: [customer]}" + grantStages:                              "same takes body.FIELD",
 		limits + ", same: [vars.customer]}" + grantStages:                         `the path has no variable "customer"`,
 		limits + ", same: [headers.X-Token]}" + grantStages:                       "is redacted",

@@ -88,7 +88,7 @@ var harmless = map[string][]string{
 	"a ticket keeps the summary that people were shown": {
 		"Rule.Summary", "Rule.Summary.Title", "Rule.Summary.Fields[]", "Rule.Summary.Fields.Label", "Rule.Summary.Fields.Value",
 	},
-	"it matters only to calls that use a standing approval": {"Rule.Grants", "Rule.Grants.MaxDuration", "Rule.Grants.MaxCalls", "Rule.Grants.Same"},
+	"it matters only to calls that use a standing approval": {"Rule.Grants", "Rule.Grants.MaxDuration", "Rule.Grants.MaxCalls", "Rule.Grants.Same", "Rule.Grants.AtMost", "Rule.Grants.MayDiffer"},
 	"it changes only how approvers are asked":               {"Rule.Batch"},
 	"only a ticket has rounds":                              {"Rule.Stages.Round"},
 	"the caller was who it was when it handed in the call": {

@@ -325,7 +325,7 @@ rules:
     success: [2xx, 404, 410]                  # already deleted counts as success
     idempotency_key: required
     sensitive: true                           # callbacks never carry the result
-    grants: {max_duration: 1h, max_calls: 50, same: [vars.id, body.reason]}
+    grants: {max_duration: 1h, max_calls: 50, same: [vars.id, body.reason], at_most: [body.refund], may_differ: [method]}
     confirm: code                             # compare the fingerprint, and type its last four digits
     assurance: passkey                        # and sign with a passkey, on the ticket's page
     break_glass: {from: [oncall], announce: "#security-alerts"}

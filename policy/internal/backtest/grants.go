@@ -18,6 +18,7 @@ type GrantEstimate struct {
 	// Calls counts the calls for which the rule offers a grant.
 	Calls int `json:"calls"`
 	// AtMost counts those that need no approval of their own if every approved call gets the largest grant at once.
+	// It ignores at_most.
 	AtMost int `json:"at_most"`
 	// Covered counts those that a grant really covered.
 	Covered int `json:"covered"`
@@ -51,7 +52,7 @@ func (b *Comparison) noteGrant(r Recorded, plan approvals.Plan) {
 	if offer == nil {
 		return
 	}
-	scope := grantScope{plan.Rule, r.Caller, plan.UpstreamDigest, sha256.Sum256(fmt.Appendf(nil, "%q", offer.Values))}
+	scope := grantScope{plan.Rule, r.Caller, plan.UpstreamDigest, sha256.Sum256(fmt.Appendf(nil, "%q %q", offer.Values, offer.Implied))}
 	if b.grants == nil {
 		b.grants = make(map[grantScope]*grantSeries)
 	}
@@ -97,14 +98,22 @@ func describeGrants(o *approvals.GrantOffer) string {
 		return ""
 	}
 	text := fmt.Sprintf("%d in %s", o.MaxCalls, yamlfile.FormatDuration(o.MaxDuration))
-	if len(o.Same) > 0 {
-		text += ", same " + strings.Join(o.Same, " ")
+	list := func(key string, fields []string) string {
+		if len(fields) == 0 {
+			return ""
+		}
+		return ", " + key + " " + strings.Join(fields, " ")
 	}
-	return text
+	return text + list("same", o.Same) + list("at_most", o.AtMost) + list("may_differ", o.MayDiffer)
 }
 
 // widens reports whether offer a allows a grant that b does not.
 func widens(a, b *approvals.GrantOffer) bool {
 	return a != nil && (b == nil || a.MaxDuration > b.MaxDuration || a.MaxCalls > b.MaxCalls ||
-		slices.ContainsFunc(b.Same, func(field string) bool { return !slices.Contains(a.Same, field) }))
+		lacksAny(a.Same, b.Same) || lacksAny(slices.Concat(a.Same, a.AtMost), b.AtMost) || lacksAny(b.MayDiffer, a.MayDiffer))
+}
+
+// lacksAny reports whether one of the fields is not in the list.
+func lacksAny(list, fields []string) bool {
+	return slices.ContainsFunc(fields, func(field string) bool { return !slices.Contains(list, field) })
 }

@@ -2,7 +2,6 @@ package cel
 
 import (
 	"regexp"
-	"strconv"
 
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
@@ -27,7 +26,7 @@ type Sum struct {
 
 // CompileSum compiles the expression of a budget, or returns its faults.
 func CompileSum(text string) (*Sum, []Fault) {
-	c, faults := compile(conditions, text, false)
+	c, faults := compile(conditions, text, false, exactConversions, exactDivision)
 	if c == nil {
 		return nil, faults
 	}
@@ -45,24 +44,17 @@ func (s *Sum) Amount(q *Input, route *urlpath.Template, path []string) (string, 
 	if err != nil {
 		return "", err
 	}
-	if amount := s.decimal(out); IsAmount(amount) {
-		return amount, nil
-	}
-	return "", errAmount
+	return amountOf(out, s.text)
 }
 
-func (s *Sum) decimal(v ref.Val) string {
-	switch v := v.(type) {
-	case types.Int:
-		return strconv.FormatInt(int64(v), 10)
-	case types.Uint:
-		return strconv.FormatUint(uint64(v), 10)
-	case types.Double:
-		return strconv.FormatFloat(float64(v), 'f', -1, 64)
-	case types.String:
-		if s.text {
-			return string(v)
-		}
+// amountOf returns a value as a decimal number that is not negative. text says whether a string may hold it.
+func amountOf(v ref.Val, text bool) (string, error) {
+	if !isNumber(v) && (!text || v.Type() != types.StringType) {
+		return "", errAmount
 	}
-	return ""
+	amount, err := scalarText(v)
+	if err == nil && !IsAmount(amount) {
+		return "", errAmount
+	}
+	return amount, err
 }

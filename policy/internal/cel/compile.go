@@ -12,6 +12,7 @@ import (
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/ext"
+	"cel.dev/cel-go/interpreter"
 
 	"countersign/policy/internal/phrase"
 )
@@ -115,8 +116,9 @@ func settle() {
 // Compile compiles a condition, or returns its faults.
 func Compile(text string) (*Condition, []Fault) { return compile(conditions, text, true) }
 
-// compile compiles an expression in an environment. boolean requires that its result is true or false.
-func compile(environment func() (*cel.Env, error), text string, boolean bool) (c *Condition, faults []Fault) {
+// compile compiles an expression in an environment. boolean requires that its result is true or false. checks
+// make some operations stricter.
+func compile(environment func() (*cel.Env, error), text string, boolean bool, checks ...interpreter.InterpretableDecoratorV2) (c *Condition, faults []Fault) {
 	defer func() {
 		if recover() != nil { // a compiler panic is reported as a fault
 			c, faults = nil, []Fault{{Line: 1, Message: "the condition cannot be compiled"}}
@@ -143,7 +145,11 @@ func compile(environment func() (*cel.Env, error), text string, boolean bool) (c
 		return nil, []Fault{{Line: 1, Message: "the condition may cost too much to evaluate", Hint: "use fewer nested loops"}}
 	}
 	// The library's optimizations stay off: they replace "in" with a lookup that has no cost.
-	c.program, err = env.Program(tree, matching(), cel.CustomDecoratorV2(strictOperators), cel.CostTracking(prices), cel.CostLimit(maxCost))
+	options := []cel.ProgramOption{matching(), cel.CustomDecoratorV2(strictOperators), cel.CostTracking(prices), cel.CostLimit(maxCost)}
+	for _, check := range checks {
+		options = append(options, cel.CustomDecoratorV2(check))
+	}
+	c.program, err = env.Program(tree, options...)
 	if err != nil {
 		return nil, []Fault{{Line: 1, Message: "the condition cannot be compiled: " + phrase.OneLine(err.Error())}}
 	}

@@ -46,7 +46,7 @@ var asExpression = strings.NewReplacer("a condition", "an expression", "conditio
 
 // CompileExpression compiles an expression of a summary, or returns its faults.
 func CompileExpression(text string) (*Expression, []Fault) {
-	c, faults := compile(summaries, text, false)
+	c, faults := compile(summaries, text, false, exactConversions)
 	if c != nil {
 		faults = c.checkCurrencies()
 	}

@@ -104,7 +104,7 @@ rules:
     match: {upstream: billing, methods: [POST], path: /coupons}
     summary:
       title: "Coupon of {{`{{ money(body.amount, 'EUR') }} for {{ body.customer }}`}}"
-    grants: {max_duration: 1h, max_calls: 20, same: [body.customer]}
+    grants: {max_duration: 1h, max_calls: 20, same: [body.customer], at_most: [body.amount]}
     expires_in: 1h
     stages:
       - name: finance

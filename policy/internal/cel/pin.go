@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
@@ -17,6 +18,21 @@ const errNotScalar = inputError("it is an object or a list, not a single value")
 // Field returns one value of a call as JSON. name is a variable with its keys, such as "body.customer.id",
 // "body.items.0.sku" or "vars.id". It reads the call as strictly as a condition does. The error never quotes the call.
 func (q *Input) Field(name string, route *urlpath.Template, path []string) (string, error) {
+	return scalarJSON(q.field(name, route, path))
+}
+
+// Amount is [Input.Field] for a number that is not negative, or for text that holds one. It returns a decimal number.
+func (q *Input) Amount(name string, route *urlpath.Template, path []string) (string, error) {
+	value := q.field(name, route, path)
+	if _, err := scalarJSON(value); err != nil {
+		return "", err
+	}
+	return amountOf(value, true)
+}
+
+// field returns one value of a call, or an error value. What the call lacks is an error, although a condition would read
+// it as "".
+func (q *Input) field(name string, route *urlpath.Template, path []string) ref.Val {
 	q.route, q.segments = route, path
 	root, rest, nested := strings.Cut(name, ".")
 	found, _ := q.ResolveName(root)
@@ -30,8 +46,10 @@ func (q *Input) Field(name string, route *urlpath.Template, path []string) (stri
 		}
 	case nested:
 		value = member(value, rest)
+	case found == "":
+		value = types.WrapErr(errNoField)
 	}
-	return scalarJSON(value)
+	return value
 }
 
 // member returns a field of an object or an item of a list. An error value stays one.
@@ -40,7 +58,7 @@ func member(of ref.Val, key string) ref.Val {
 		if i, err := strconv.Atoi(key); err == nil && i >= 0 && types.Int(i).Compare(list.Size()) == types.IntNegOne {
 			return list.Get(types.Int(i))
 		}
-	} else if object, ok := of.(traits.Indexer); ok {
+	} else if object, ok := of.(celMap); ok && object.Contains(types.String(key)) != types.False {
 		return object.Get(types.String(key))
 	}
 	if types.IsError(of) {
@@ -58,12 +76,22 @@ func scalarJSON(value ref.Val) (string, error) {
 		return "", errNoField
 	case jsonNull:
 		return "null", nil
-	case types.String, types.Int, types.Double, types.Bool:
-		var text strings.Builder
-		encoder := json.NewEncoder(&text)
-		encoder.SetEscapeHTML(false)
-		err := encoder.Encode(v.Value())
-		return strings.TrimSuffix(text.String(), "\n"), err
+	case types.String:
+		if !utf8.ValidString(string(v)) { // JSON would give different texts the same spelling
+			return "", errNoText
+		}
+		return QuoteJSON(string(v)), nil
+	case types.Int, types.Double, types.Bool:
+		return scalarText(v)
 	}
 	return "", errNotScalar
+}
+
+// QuoteJSON returns a text as a JSON string, without escaping it for HTML.
+func QuoteJSON(text string) string {
+	var out strings.Builder
+	encoder := json.NewEncoder(&out)
+	encoder.SetEscapeHTML(false)
+	_ = encoder.Encode(text) // a string always encodes
+	return strings.TrimSuffix(out.String(), "\n")
 }
