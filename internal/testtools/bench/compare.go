@@ -61,7 +61,7 @@ func (b *bench) otherBuild(ctx context.Context) (string, error) {
 	if b.against != "" {
 		return b.against, nil
 	}
-	tree, err := harness.Checkout(ctx, harness.Release)
+	tree, err := harness.Checkout(ctx, harness.FirstRelease)
 	if err != nil {
 		return "", err
 	}

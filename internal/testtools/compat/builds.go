@@ -20,35 +20,34 @@ func (b build) run(ctx context.Context, env []string, args ...string) (string, e
 
 // builds are the two sides of the comparison.
 type builds struct {
+	release           release
 	released, current build
-	dir               string // for binaries, databases and logs
+	dir               string // for the databases and logs of this comparison
 }
 
-func newBuilds(ctx context.Context) (b *builds, err error) {
-	b = &builds{released: build{name: "released"}, current: build{name: "current"}}
-	if b.released.tree, err = harness.Checkout(ctx, release); err != nil {
+// newBuilds prepares the comparison with a release in root. All comparisons share the current binary.
+func newBuilds(ctx context.Context, root string, r release) (b *builds, err error) {
+	b = &builds{release: r, dir: filepath.Join(root, r.commit)}
+	b.released = build{name: "released", binary: filepath.Join(b.dir, "released")}
+	b.current = build{name: "current", binary: filepath.Join(root, "current")}
+	if b.released.tree, err = harness.Checkout(ctx, r.commit); err != nil {
 		return nil, err
 	}
 	if b.current.tree, err = os.Getwd(); err != nil {
 		return nil, err
 	}
-	if b.dir, err = os.MkdirTemp("", "countersign-compat-"); err != nil {
-		return nil, err
-	}
-	return b, os.Chmod(b.dir, 0o711) // Postgres may run as another user
+	return b, os.Mkdir(b.dir, 0o711) // Postgres may run as another user
 }
 
 // compile builds both binaries, unless an earlier part has done so.
 func (b *builds) compile(ctx context.Context) error {
-	for _, side := range []*build{&b.released, &b.current} {
-		if side.binary != "" {
+	for _, side := range []build{b.released, b.current} {
+		if _, err := os.Stat(side.binary); err == nil {
 			continue
 		}
-		binary := filepath.Join(b.dir, side.name)
-		if err := harness.Build(ctx, side.tree, binary); err != nil {
+		if err := harness.Build(ctx, side.tree, side.binary); err != nil {
 			return err
 		}
-		side.binary = binary
 	}
 	return nil
 }

@@ -18,9 +18,18 @@ type call struct{ name, method string }
 // request sends a request as the caller and requires a status. It does not use package client,
 // because a program written for the release keeps sending the same bytes.
 func (in *installation) request(ctx context.Context, method, path, key, body string, status int) (string, error) {
-	req, err := http.NewRequestWithContext(ctx, method, "http://"+in.server.Addr+path, strings.NewReader(body))
+	req, err := in.newRequest(ctx, method, path, key, body)
 	if err != nil {
 		return "", err
+	}
+	response, _, err := send(req, status)
+	return response, err
+}
+
+func (in *installation) newRequest(ctx context.Context, method, path, key, body string) (*http.Request, error) {
+	req, err := http.NewRequestWithContext(ctx, method, "http://"+in.server.Addr+path, strings.NewReader(body))
+	if err != nil {
+		return nil, err
 	}
 	req.Header.Set("Authorization", "Bearer "+in.secrets.CallerKey)
 	if body != "" {
@@ -29,20 +38,20 @@ func (in *installation) request(ctx context.Context, method, path, key, body str
 	if key != "" {
 		req.Header.Set("Idempotency-Key", key)
 	}
-	return send(req, status)
+	return req, nil
 }
 
-func send(req *http.Request, status int) (string, error) {
+func send(req *http.Request, status int) (string, http.Header, error) {
 	resp, err := (&http.Client{Timeout: waitTimeout}).Do(req)
 	if err != nil {
-		return "", err
+		return "", nil, err
 	}
 	defer resp.Body.Close()
 	body, err := io.ReadAll(resp.Body)
 	if err == nil && resp.StatusCode != status {
 		err = fmt.Errorf("%s %s: got status %d, want %d: %.300s", req.Method, req.URL.Path, resp.StatusCode, status, body)
 	}
-	return string(body), err
+	return string(body), resp.Header, err
 }
 
 func (in *installation) get(ctx context.Context, path string, into any) error {
@@ -65,9 +74,9 @@ func (in *installation) submission(c call) string {
 
 // ticket is the part of a ticket that the checks wait for.
 type ticket struct {
-	ID, State string
-	Callback  struct{ State string }
-	Decisions []any
+	ID, State, Rule, Digest string
+	Callback                struct{ State string }
+	Decisions               []any
 }
 
 // submit returns the id of a call's ticket.

@@ -95,6 +95,8 @@ func sampleValue(placeholder string) string {
 		return ""
 	case "=TIME":
 		return " 1s"
+	case "=RULE=AMOUNT":
+		return " rule=1"
 	default:
 		return " 1"
 	}

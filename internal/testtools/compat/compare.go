@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 )
 
 // missing reports the items of the release that the current build lacks.
@@ -54,6 +55,14 @@ func lost(path string, before, after any, ignored ...string) (problems []string)
 		}
 	}
 	return []string{fmt.Sprintf("%s was %.200s and is %.200s", path, asJSON(before), asJSON(after))}
+}
+
+// asError joins problems into one error, which is nil if there are none.
+func asError(problems []string) error {
+	if len(problems) == 0 {
+		return nil
+	}
+	return errors.New(strings.Join(problems, "; "))
 }
 
 func asJSON(v any) string {

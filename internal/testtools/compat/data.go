@@ -20,12 +20,19 @@ var (
 // upgrade is an installation whose data the release wrote, and what the release said about that data.
 type upgrade struct {
 	*installation
-	builds    *builds
-	ids       map[string]string           // ticket ids by the name of the call
-	cards     map[string]emulator.Message // of pendingCalls, by name
-	documents map[string]any              // API responses about finished tickets
-	proxied   string                      // the response to a call through /proxy
-	problems  []string
+	builds        *builds
+	ids           map[string]string           // ticket ids by the name of the call
+	cards         map[string]emulator.Message // of pendingCalls, by name
+	documents     map[string]any              // API responses about finished tickets
+	proxied       string                      // the response to a call through /proxy
+	featureChecks []dataCheck
+	problems      []string
+}
+
+// dataCheck checks one kind of data after the upgrade.
+type dataCheck struct {
+	name string
+	run  func(context.Context) error
 }
 
 // checkData has the release write a database, upgrades the installation, and reports what does not
@@ -37,26 +44,25 @@ func checkData(ctx context.Context, b *builds) ([]string, error) {
 	return withInstallation(ctx, b, "data", b.released, func(in *installation) ([]string, error) {
 		u := &upgrade{installation: in, builds: b, cards: map[string]emulator.Message{}}
 		for _, step := range []func(context.Context) error{
-			u.writeFinished, u.writePending, u.keepEvidence, u.writeUndelivered, u.replaceRelease,
+			u.writeFinished, u.writePending, u.writeFeatures, u.keepEvidence, u.writeUndelivered, u.replaceRelease,
 		} {
 			if err := step(ctx); err != nil {
 				return u.problems, err
 			}
 		}
-		for _, check := range []struct {
-			name string
-			run  func(context.Context) error
-		}{
+		for _, c := range slices.Concat([]dataCheck{
 			{"finished tickets", u.checkFinished},
 			{"idempotency keys", u.checkIdempotency},
 			{"pending tickets", u.checkPending},
 			{"pending callback", u.checkUndelivered},
 			{"upstream", u.checkSentOnce},
+		}, u.featureChecks, []dataCheck{
 			{"the release's bundle and receipt", u.checkOldEvidence},
 			{"audit export", u.checkExport},
-		} {
-			if err := check.run(ctx); err != nil {
-				u.problems = append(u.problems, check.name+": "+err.Error())
+			{"invariants", u.checkInvariants},
+		}) {
+			if err := c.run(ctx); err != nil {
+				u.problems = append(u.problems, c.name+": "+err.Error())
 			}
 		}
 		return u.problems, nil
@@ -89,6 +95,13 @@ func (u *upgrade) writePending(ctx context.Context) (err error) {
 	return u.waitForTicket(ctx, u.ids["half-approved"], "the first of two approvals", func(t ticket) bool { return len(t.Decisions) == 1 })
 }
 
+func (u *upgrade) writeFeatures(ctx context.Context) (err error) {
+	if u.features {
+		u.featureChecks, err = u.useFeatures(ctx)
+	}
+	return err
+}
+
 func (u *upgrade) writeUndelivered(ctx context.Context) (err error) {
 	u.receiver.setDown(true)
 	if u.ids[undeliveredCall.name], err = u.submit(ctx, undeliveredCall); err != nil {
@@ -106,14 +119,14 @@ func (u *upgrade) replaceRelease(ctx context.Context) error {
 	if err := u.server.Drain(ctx); err != nil {
 		return err
 	}
-	before, err := u.database.viewRows(ctx)
+	before, err := u.database.viewRows(ctx, u.features)
 	if err != nil {
 		return err
 	}
 	if err := u.database.migrate(ctx, u.builds.current); err != nil {
 		return err
 	}
-	after, err := u.database.viewRows(ctx)
+	after, err := u.database.viewRows(ctx, u.features)
 	if err != nil {
 		return err
 	}
@@ -185,8 +198,8 @@ func (u *upgrade) checkPending(ctx context.Context) error {
 		if err := u.waitForEnd(ctx, u.ids[c.name], "succeeded"); err != nil {
 			return err
 		}
-		if got := u.upstream.received(c.name); !slices.Equal(got, []string{callBody}) {
-			return fmt.Errorf("the upstream received %q for call %q, want %q once", got, c.name, callBody)
+		if err := u.requireSent(c.name, 1); err != nil {
+			return err
 		}
 	}
 	return nil

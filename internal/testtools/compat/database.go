@@ -19,27 +19,27 @@ type database struct {
 }
 
 // newDatabase starts Postgres in dir and has the release create the schema.
-func newDatabase(ctx context.Context, dir string, release build) (*database, error) {
+func newDatabase(ctx context.Context, dir string, b *builds) (*database, error) {
 	postgres, err := embedded.Start(ctx, harness.PostgresConfig(filepath.Join(dir, "postgres")))
 	if err != nil {
 		return nil, err
 	}
 	d := &database{postgres: postgres, password: rand.Text()}
-	if err := d.initialize(ctx, release); err != nil {
+	if err := d.initialize(ctx, b); err != nil {
 		d.stop()
 		return nil, err
 	}
 	return d, nil
 }
 
-func (d *database) initialize(ctx context.Context, release build) error {
+func (d *database) initialize(ctx context.Context, b *builds) error {
 	login := " LOGIN PASSWORD '" + d.password + "'"
 	for _, statement := range []string{"CREATE ROLE migrator CREATEROLE" + login, "CREATE DATABASE compat OWNER migrator"} {
 		if _, err := query(ctx, d.postgres.URL.Reveal(), statement); err != nil {
 			return err
 		}
 	}
-	if err := d.migrate(ctx, release); err != nil {
+	if err := d.migrate(ctx, b.released); err != nil {
 		return err
 	}
 	for _, statement := range []string{
@@ -50,11 +50,14 @@ func (d *database) initialize(ctx context.Context, release build) error {
 			return err
 		}
 	}
-	return nil
+	if b.release.commit == harness.FirstRelease { // it lets every login connect
+		return nil
+	}
+	return d.migrate(ctx, b.released, "--login", "gate", "--login", "auditor")
 }
 
-func (d *database) migrate(ctx context.Context, with build) error {
-	_, err := with.run(ctx, []string{"MIGRATE_DATABASE_URL=" + d.url("migrator")}, "migrate")
+func (d *database) migrate(ctx context.Context, with build, flags ...string) error {
+	_, err := with.run(ctx, []string{"MIGRATE_DATABASE_URL=" + d.url("migrator")}, append([]string{"migrate"}, flags...)...)
 	return err
 }
 

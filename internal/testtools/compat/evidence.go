@@ -17,6 +17,9 @@ func (u *upgrade) file(name string) string { return filepath.Join(u.dir, name) }
 
 // keepEvidence saves a receipt, a checkpoint and a bundle of the release.
 func (u *upgrade) keepEvidence(ctx context.Context) error {
+	if err := u.waitForCheckpoint(ctx, "before-upgrade"); err != nil {
+		return err
+	}
 	receipt, err := u.receipt(ctx, u.ids["approved"])
 	if err != nil {
 		return err
@@ -39,13 +42,28 @@ func (u *upgrade) checkOldEvidence(ctx context.Context) error {
 
 // checkExport exports and verifies the whole log, which has events of both builds.
 func (u *upgrade) checkExport(ctx context.Context) error {
-	if _, err := u.receipt(ctx, u.ids["half-approved"]); err != nil { // a checkpoint must cover the new events
+	if err := u.waitForCheckpoint(ctx, "after-upgrade"); err != nil {
 		return err
 	}
 	if err := u.export(ctx, u.builds.current, "current.tar"); err != nil {
 		return err
 	}
 	return u.verify(ctx, "current.tar")
+}
+
+// waitForCheckpoint makes a call and waits until a checkpoint covers it, so that an export has the earlier events.
+func (u *upgrade) waitForCheckpoint(ctx context.Context, name string) error {
+	id, err := u.finish(ctx, finishedCall{call: call{name, "GET"}, state: "succeeded"})
+	if err == nil {
+		_, err = u.receipt(ctx, id)
+	}
+	return err
+}
+
+// checkInvariants checks the rows of both builds against their signed events.
+func (u *upgrade) checkInvariants(ctx context.Context) error {
+	_, err := u.builds.current.run(ctx, u.env, "doctor", "--config", u.config, "--only", "database", "--deep")
+	return err
 }
 
 func (u *upgrade) export(ctx context.Context, with build, bundle string) error {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	_ "embed"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"text/template"
 	"time"
 
 	"countersign/internal/testtools/harness"
@@ -30,6 +32,7 @@ const (
 type installation struct {
 	dir, config, operations string
 	env                     []string
+	features                bool // see release
 	secrets                 secrets
 	database                *database
 	server                  harness.Server
@@ -43,7 +46,7 @@ type installation struct {
 func withInstallation(ctx context.Context, b *builds, name string, first build, check func(*installation) ([]string, error)) ([]string, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	in := &installation{}
+	in := &installation{features: b.release.features}
 	defer in.close()
 	var err error
 	if in.dir, err = b.prepare(ctx, name); err != nil {
@@ -52,7 +55,7 @@ func withInstallation(ctx context.Context, b *builds, name string, first build, 
 	if in.secrets, err = newSecrets(ctx, b.released); err != nil {
 		return nil, err
 	}
-	if in.database, err = newDatabase(ctx, in.dir, b.released); err != nil {
+	if in.database, err = newDatabase(ctx, in.dir, b); err != nil {
 		return nil, err
 	}
 	in.cleanups = append(in.cleanups, in.database.stop)
@@ -105,9 +108,14 @@ func (in *installation) configure(ctx context.Context) (err error) {
 	in.slack.SetInteractionsURL("http://" + in.server.Addr + "/slack/interactions")
 	in.env = append(in.secrets.env(), "DATABASE_URL="+in.database.url("gate"))
 	in.config = filepath.Join(in.dir, "countersign.yaml")
-	text := strings.NewReplacer("$LISTEN", in.server.Addr, "$OPERATIONS", in.operations, "$SLACK", in.slack.APIURL(),
-		"$UPSTREAM", in.upstream.URL, "$RECEIVER", in.receiver.URL).Replace(configTemplate)
-	return os.WriteFile(in.config, []byte(text), 0o600)
+	var text bytes.Buffer
+	if err := template.Must(template.New("config").Parse(configTemplate)).Execute(&text, map[string]any{
+		"Listen": in.server.Addr, "Operations": in.operations, "Slack": in.slack.APIURL(), "Upstream": in.upstream.URL,
+		"Receiver": in.receiver.URL, "PersonKeyHash": in.secrets.personKeyHash, "Features": in.features,
+	}); err != nil {
+		return err
+	}
+	return os.WriteFile(in.config, text.Bytes(), 0o600)
 }
 
 // serve starts a build as the server. It gets no environment but the installation's.
@@ -134,7 +142,11 @@ func (in *installation) click(ctx context.Context, card emulator.Message, user s
 	return err
 }
 
-const approveButton = "cs.approve"
+// Cards that a release posted keep these action ids.
+const (
+	approveButton      = "cs.approve"
+	approveBatchButton = "cs.batch.approve"
+)
 
 // card waits until the channel shows a card with an Approve button for a ticket.
 func (in *installation) card(ctx context.Context, id string) (card emulator.Message, err error) {

@@ -1,18 +1,18 @@
-# The config of the installation that is upgraded. Both builds run with it. compat fills in the $NAMES.
-server: {listen: "$LISTEN", public_url: "http://$LISTEN"}
-operations: {listen: "$OPERATIONS"}
+# The config of the installation that is upgraded. Both builds run with it. It is a Go template.
+server: {listen: "{{.Listen}}", public_url: "http://{{.Listen}}"}
+operations: {listen: "{{.Operations}}"}
 encryption: {keyset: env:COUNTERSIGN_KEYSET}
 audit: {event_key: env:COUNTERSIGN_EVENT_KEY, checkpoint_key: env:COUNTERSIGN_CHECKPOINT_KEY}
 slack:
   bot_token: env:SLACK_BOT_TOKEN
   signing_secrets: [env:SLACK_SIGNING_SECRET]
-  api_url: "$SLACK"
+  api_url: "{{.Slack}}"
   team_ids: [T0EMULATOR]
   app_id: A0EMULATOR
   channel: C01BILLING
 people:
   - {name: ana, slack: U02ANA}
-  - {name: bo, slack: U02BO}
+  - {name: bo, slack: U02BO, key_sha256: "{{.PersonKeyHash}}"}
   - {name: chen, slack: U02CHEN}
 groups:
   - {name: security, members: [ana, bo, chen]}
@@ -20,23 +20,47 @@ callers:
   - name: payroll-bot
     key_sha256: env:PAYROLL_KEY_SHA256
     owners: [ana]
-    upstreams: [billing]
+    upstreams: [billing{{if .Features}}, sdk{{end}}]
     callbacks:
       verification: waived
       secret: env:PAYROLL_CALLBACK_SECRET
       origins:
-        - origin: "$RECEIVER"
+        - origin: "{{.Receiver}}"
           schedule: [0s, 5s, 5s, 5s, 5s, 10s, 10s, 10s, 10s, 30s, 30s, 30s]
 egress:
   callbacks: {allow_loopback: true, allow_http: true}
 upstreams:
   - name: billing
-    base_url: "$UPSTREAM"
+    base_url: "{{.Upstream}}"
     credentials: {header: Authorization, value: env:BILLING_TOKEN}
   - name: unused # never called; its certificate has a metric
-    base_url: "https://$LISTEN"
+    base_url: "https://{{.Listen}}"
     certificate: {certificate: env:CLIENT_CERTIFICATE, key: env:CLIENT_KEY}
+{{- if .Features}}
+  - name: sdk
+    base_url: "{{.Upstream}}"
+    credentials: {header: Authorization, value: env:BILLING_TOKEN}
+    preset: generic
+    hold: 1s
+    mcp: true
+{{- end}}
 rules:
+{{- if .Features}}
+  - {name: access, match: {methods: [GET], path: /access}, action: allow, record: access}
+  - {name: budget, match: {methods: [POST], path: /budget}, action: allow, budget: {sum: body.amount, max: 3000, per: 24h}}
+  - name: grant
+    match: {methods: [POST], path: /grant}
+    grants: {max_duration: 1h, max_calls: 10, same: [body.note]}
+    stages: [{name: security, need: [{from: [security], approvals: 1}]}]
+  - name: batch
+    match: {methods: [POST], path: /batch}
+    batch: true
+    stages: [{name: security, need: [{from: [security], approvals: 1}]}]
+  - name: preview
+    match: {methods: [PUT], path: /preview}
+    preview: {path: /previewed}
+    stages: [{name: security, need: [{from: [security], approvals: 1}]}]
+{{- end}}
   - {name: read, match: {methods: [GET]}, action: allow}
   - {name: never, match: {methods: [PATCH]}, action: deny, reason: records are immutable}
   - name: one-approval

@@ -1,5 +1,5 @@
-// Command compat checks that the working tree is compatible with the last release. Run it from the
-// root of the repository, with the names of the parts to run, or with none to run all:
+// Command compat checks that the working tree is compatible with each release. Run it from the
+// root of the repository. Its arguments select releases by commit, and these parts; the default is all:
 //
 //	api        exported Go names (apidiff)
 //	openapi    breaking changes in openapi.yaml (oasdiff)
@@ -14,18 +14,26 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/signal"
 	"slices"
+	"strings"
 	"syscall"
 
 	"countersign/db/embedded"
 	"countersign/internal/testtools/harness"
 )
 
-// release is the commit that the working tree must stay compatible with.
-const release = harness.Release
+// release is a commit that the working tree must stay compatible with.
+type release struct {
+	commit string
+	// features says that it has grants, budgets, batches, previews, held requests, access records and MCP.
+	features bool
+}
+
+var releases = []release{{commit: harness.FirstRelease}, {commit: harness.SecondRelease, features: true}}
 
 // part is one check. It returns the incompatibilities it found, and an error if it could not finish.
 type part struct {
@@ -55,46 +63,50 @@ func main() {
 }
 
 func run(ctx context.Context, names []string) error {
-	selected, err := selectParts(names)
+	selectedReleases, selectedParts, err := parseArgs(names)
 	if err != nil {
 		return err
 	}
-	b, err := newBuilds(ctx)
+	root, err := harness.TempDir("compat")
 	if err != nil {
 		return err
 	}
 	var failed []string
-	for _, p := range selected {
-		if !p.run(ctx, b) {
-			failed = append(failed, p.name)
+	for _, r := range selectedReleases {
+		b, err := newBuilds(ctx, root, r)
+		if err != nil {
+			return errors.Join(err, os.RemoveAll(root))
+		}
+		for _, p := range selectedParts {
+			if !p.run(ctx, b) {
+				failed = append(failed, r.commit+" "+p.name)
+			}
 		}
 	}
 	if len(failed) == 0 {
-		return os.RemoveAll(b.dir)
+		return os.RemoveAll(root)
 	}
-	if os.Remove(b.dir) != nil { // it is not empty
-		fmt.Printf("Binaries, databases and logs are in %s\n", b.dir)
-	}
-	return fmt.Errorf("not compatible with release %s: %v", release, failed)
+	return fmt.Errorf("not compatible: %s. Binaries, databases and logs are in %s", strings.Join(failed, ", "), root)
 }
 
-func selectParts(names []string) ([]part, error) {
-	if len(names) == 0 {
-		return parts, nil
-	}
-	var known []string
-	for _, p := range parts {
-		known = append(known, p.name)
-	}
-	var selected []part
+// parseArgs returns the named releases and parts. If it finds none of a kind, it returns all.
+func parseArgs(names []string) (selectedReleases []release, selectedParts []part, err error) {
 	for _, name := range names {
-		i := slices.Index(known, name)
-		if i < 0 {
-			return nil, fmt.Errorf("unknown part %q. Choose from %v", name, known)
+		if i := slices.IndexFunc(releases, func(r release) bool { return r.commit == name }); i >= 0 {
+			selectedReleases = append(selectedReleases, releases[i])
+		} else if i := slices.IndexFunc(parts, func(p part) bool { return p.name == name }); i >= 0 {
+			selectedParts = append(selectedParts, parts[i])
+		} else {
+			return nil, nil, fmt.Errorf("%q is neither a part nor a release. docs/compatibility.md lists them", name)
 		}
-		selected = append(selected, parts[i])
 	}
-	return selected, nil
+	if selectedReleases == nil {
+		selectedReleases = releases
+	}
+	if selectedParts == nil {
+		selectedParts = parts
+	}
+	return selectedReleases, selectedParts, nil
 }
 
 // run prints the result of the part and reports whether it passed.
@@ -104,10 +116,10 @@ func (p part) run(ctx context.Context, b *builds) bool {
 		problems = append(problems, err.Error())
 	}
 	for _, problem := range problems {
-		fmt.Printf("FAIL %s: %s\n", p.name, problem)
+		fmt.Printf("FAIL %s %s: %s\n", b.release.commit, p.name, problem)
 	}
 	if len(problems) == 0 {
-		fmt.Printf("ok   %s\n", p.name)
+		fmt.Printf("ok   %s %s\n", b.release.commit, p.name)
 	}
 	return len(problems) == 0
 }

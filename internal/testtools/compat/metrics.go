@@ -36,6 +36,11 @@ func metricsOf(ctx context.Context, b *builds, side build) ([]string, error) {
 		if err != nil {
 			return nil, err
 		}
+		if in.features {
+			if _, err := in.useFeatures(ctx); err != nil {
+				return nil, err
+			}
+		}
 		if _, err := in.receipt(ctx, ids["approved"]); err != nil { // the first checkpoint has a metric
 			return nil, err
 		}
@@ -43,7 +48,7 @@ func metricsOf(ctx context.Context, b *builds, side build) ([]string, error) {
 		if err != nil {
 			return nil, err
 		}
-		exposition, err := send(req, http.StatusOK)
+		exposition, _, err := send(req, http.StatusOK)
 		return describeMetrics(exposition), err
 	})
 }

@@ -20,6 +20,7 @@ type secrets struct {
 	EventPublic   string `json:"event_public"`
 	LogKey        string `json:"checkpoint_public"`
 
+	personKey, personKeyHash    string
 	keyset, callback            string
 	certificate, certificateKey string
 }
@@ -37,9 +38,22 @@ func newSecrets(ctx context.Context, release build) (s secrets, err error) {
 	if s.keyset, err = release.run(ctx, nil, "keys", "encryption"); err != nil {
 		return s, err
 	}
+	if s.personKey, s.personKeyHash, err = personKey(ctx, release); err != nil {
+		return s, err
+	}
 	s.callback = "whsec_" + base64.StdEncoding.EncodeToString(randomBytes())
 	s.certificate, s.certificateKey, err = selfSigned()
 	return s, err
+}
+
+func personKey(ctx context.Context, release build) (key, hash string, err error) {
+	out, err := release.run(ctx, nil, "keys", "new", "--person", "--json")
+	if err != nil {
+		return "", "", err
+	}
+	var printed map[string]string
+	err = json.Unmarshal([]byte(out), &printed)
+	return printed["key"], printed["key_sha256"], err
 }
 
 // env returns the secrets under the names that the release's example configuration uses.

@@ -10,6 +10,8 @@ import (
 	"countersign/client"
 )
 
+const previewETag = `"v1"`
+
 // upstream is the privileged API. It records the bodies that arrive with its credentials.
 type upstream struct {
 	*httptest.Server
@@ -40,11 +42,21 @@ func (u *upstream) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "out of order", http.StatusInternalServerError)
 	case "unknown":
 		panic(http.ErrAbortHandler) // closes the connection without a response
+	case "previewed":
+		w.Header().Set("ETag", previewETag)
+		w.Header().Set("Content-Type", "application/json")
+		io.WriteString(w, `{"amount": 700, "note": "grüße"}`)
+	case "preview":
+		if r.Header.Get("If-Match") != previewETag {
+			w.WriteHeader(http.StatusPreconditionRequired)
+		}
 	default:
 		w.Header().Set("Content-Type", "application/json")
-		io.WriteString(w, `{"name": "`+name+`", "note": "grüße"}`)
+		io.WriteString(w, upstreamResponse(name))
 	}
 }
+
+func upstreamResponse(name string) string { return `{"name": "` + name + `", "note": "grüße"}` }
 
 func (u *upstream) received(name string) []string {
 	u.mu.Lock()

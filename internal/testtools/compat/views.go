@@ -20,7 +20,7 @@ func checkViews(ctx context.Context, b *builds) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	d, err := newDatabase(ctx, dir, b.released)
+	d, err := newDatabase(ctx, dir, b)
 	if err != nil {
 		return nil, err
 	}
@@ -42,13 +42,16 @@ func checkViews(ctx context.Context, b *builds) ([]string, error) {
 // viewOrder gives each audit view a stable order.
 var viewOrder = map[string]string{
 	"tickets": "ticket", "decisions": "ticket, person", "executions": "ticket", "deliveries": "ticket",
-	"timeline": "stream, sequence", "approver_load": "person",
+	"timeline": "stream, sequence", "approver_load": "person", "access": "record",
 }
 
 // viewRows returns the rows that an auditor sees, by view, as decoded JSON.
-func (d *database) viewRows(ctx context.Context) (map[string]any, error) {
+func (d *database) viewRows(ctx context.Context, features bool) (map[string]any, error) {
 	views := map[string]any{}
 	for view, order := range viewOrder {
+		if view == "access" && !features {
+			continue
+		}
 		text, err := query(ctx, d.url("auditor"), "SELECT coalesce(jsonb_agg(v ORDER BY "+order+"), '[]')::text FROM audit."+view+" v")
 		if err != nil {
 			return nil, err

@@ -7,8 +7,11 @@ import (
 	"path/filepath"
 )
 
-// Release is the released commit that later versions are compared with.
-const Release = "1215b06"
+// The released commits. The working tree must stay compatible with each.
+const (
+	FirstRelease  = "1215b06" // schema 40
+	SecondRelease = "5142a22" // schema 50
+)
 
 // Checkout returns a directory with the source of a git revision. The directory is kept in the
 // user's cache, so later builds of the revision are quick.
