@@ -87,7 +87,7 @@ func TestABodyIsReadOnlyWhenItIsSaidToBeJSON(t *testing.T) {
 		{"application/json, text/plain"},
 		{"application/json", "application/json"},
 		{"application/json; charset*=utf-8''utf-16"},
-		{"application/json; charset=utf-8; charset=utf-7"},
+		{"application/json; charset=utf-8; charset=utf-16"},
 		{"application/jsonp"},
 		{"text/json"},
 	} {
@@ -139,7 +139,7 @@ func TestAQueryNameThatServersMayTakeForAnotherCountsAsThatOne(t *testing.T) {
 		"amount%5B%5D=9", "Amount=9", "amount%00=9", "%20amount=9", "amount+=9", "amount[0]=9", "amount[a][b]=9", "AMOUNT[]=9", "amount%00x=9", "amount[=9", "amount+[]=9",
 	} {
 		call := customer()
-		call.Query = "amount=1&" + more
+		call.Query, call.Body = "amount=1&"+more, nil
 		require.Equal(t, unclear+"query.amount"+twice, conditionalPlan(t, read, call).Reason, more)
 		require.Equal(t, unclear+"query_all.amount"+twice, conditionalPlan(t, list, call).Reason, more)
 		require.Equal(t, "guarded", conditionalPlan(t, has, call).Reason, more)
@@ -149,7 +149,7 @@ func TestAQueryNameThatServersMayTakeForAnotherCountsAsThatOne(t *testing.T) {
 	}
 	for _, more := range []string{"amounts=9", "amount.x=9", "x[amount]=9", "a[]=1&a[]=2", "A=1&a=2"} {
 		call := customer()
-		call.Query = "amount=1&" + more
+		call.Query, call.Body = "amount=1&"+more, nil
 		require.Equal(t, "guarded", conditionalPlan(t, read, call).Reason, more)
 	}
 }

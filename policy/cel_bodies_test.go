@@ -85,7 +85,7 @@ func TestConditionsOnOtherContentTypes(t *testing.T) {
 	)
 	for _, tt := range []struct{ when, contentType, body, want string }{
 		{`form.a == "1"`, formType + "; charset=UTF-8", "a=1", "true"},
-		{`form.a == "1"`, formType + "; charset=utf-16", "a=1", "declares a URL-encoded form"},
+		{`form.a == "1"`, formType + "; charset=iso-8859-1", "a=1", "declares a URL-encoded form"},
 		{`form.a == "1"`, "application/json", `{"a":"1"}`, "declares a URL-encoded form"},
 		{`form.a == "1"`, "", "a=1", "declares a URL-encoded form"},
 		{`query.hard == "true"`, "", "a=1&hard=true", "may be in the form instead"},
@@ -94,7 +94,7 @@ func TestConditionsOnOtherContentTypes(t *testing.T) {
 		{`query.hard == "true"`, formType + ", text/plain", "hard=true", "a form that cannot be read"},
 		{`query.hard == "true"`, multipart, part + "--b--\r\n", "may be in the form instead"},
 		{`query.soft == "true"`, multipart, part + "--b--\r\n", "false"},
-		{`query.soft == "true"`, multipart, part, "a form that cannot be read"},
+		{`query.hard == "true"`, multipart, part, "may be in the form instead"},
 		{`body.kind == "Secret"`, protobuf, "k8s\x00\n\x0c", "the body is Kubernetes protobuf"},
 		{`body.kind == "Secret"`, "", "k8s\x00\n\x0c", "the body is Kubernetes protobuf"},
 		{`form.kind == "Secret"`, protobuf, "k8s\x00\n\x0c", "the body is Kubernetes protobuf"},

@@ -1,7 +1,6 @@
 package cel
 
 import (
-	"encoding/json"
 	"strings"
 	"testing"
 
@@ -12,43 +11,6 @@ import (
 
 	"countersign/approvals"
 )
-
-func TestABodyThatIsDamagedAnywhereIsJSONOnlyIfItIsToOthers(t *testing.T) {
-	t.Parallel()
-	const whole = ` { "a" : [ -10.9e+1 , 0, 2E-1, true, false, null, { }, [ ] ] , "bcd" : "x \n \u0041\"" } `
-	for i := range len(whole) {
-		texts := []string{whole[:i], whole[i:], whole[:i] + whole[i+1:]}
-		for _, c := range "\x1f \"\\,:0/]}" {
-			texts = append(texts, whole[:i]+string(c)+whole[i+1:])
-		}
-		for _, text := range texts {
-			_, err := parseJSON(text)
-			require.Equal(t, json.Valid([]byte(text)), err == nil, "%q", text)
-		}
-	}
-}
-
-func TestABodyHasOneValueOrNone(t *testing.T) {
-	t.Parallel()
-	for text, want := range map[string]any{
-		`false`: false, `1e1`: 10.0, `0e1`: 0.0, `19`: int64(19), `"a\"\uffff\ud83d\ude00b"`: "a\"\uffff😀b",
-		`1e999`: errNumberRange, `1e-999`: errNumberRange, `9223372036854775808`: errNumberRange,
-		`"\ud83d"`: errSurrogate, `"\ud83dde00"`: errSurrogate, `"\ud83d\u0041"`: errSurrogate, `"\udc00\ud800"`: errSurrogate,
-	} {
-		got, err := parseJSON(text)
-		require.NoError(t, err, text)
-		require.Equal(t, want, got.Value(), text)
-	}
-	for _, text := range []string{`"\x0041"`, `"\n`, `"\u`, `"`, "\"\\n\x1f"} {
-		_, err := parseJSON(text)
-		require.ErrorIs(t, err, errJSON, text)
-	}
-	nested := strings.Repeat("[", maxJSONDepth-1) + strings.Repeat("]", maxJSONDepth-1)
-	_, err := parseJSON("[" + nested + "," + nested + "]")
-	require.NoError(t, err)
-	_, err = parseJSON("[[" + nested + "]]")
-	require.ErrorIs(t, err, errJSON)
-}
 
 func TestACallCostsWhatItHasToRead(t *testing.T) {
 	t.Parallel()
@@ -106,7 +68,10 @@ func TestAConditionMeetsWhatItDoesNotExpectWithAnError(t *testing.T) {
 		{`size(query) == 1`, "a" + strings.Repeat("[]", 9), "", "the query can be read in more than one way"},
 		{`query.a == ""`, "a[]=1", "", "query.a: the request has another spelling of this name"},
 		{`query.ab == ""`, "a[b=1", "", "query.ab: the request has another spelling of this name"},
-		{`query.b == "" && query["ab]"] == ""`, "[b=1&a[b]=1", "", ""},
+		{`body + body + [] == [1, [2], 1, [2]] && (body + [3]).map(x, x)[2] == 3 && body[1] + [] == [2] && type(body) == list`, "", "[1,[2]]", ""},
+		{`body[2] == 1`, "", "[1,2]", "there is no such element"},
+		{`query.b == ""`, "[b]=1", "", "the query can be read in more than one way"},
+		{`query["ab]"] == ""`, "a[b]=1", "", ""},
 	} {
 		when, faults := Compile(c.when)
 		require.Empty(t, faults)

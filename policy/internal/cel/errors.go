@@ -12,11 +12,15 @@ import (
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/interpreter"
 
+	"countersign/internal/request"
 	"countersign/policy/internal/phrase"
 )
 
 // fieldErrors are the input errors that concern one field, which the message then names.
-var fieldErrors = []inputError{errTwice, errSpelling, errNoField, errNumberRange, errSurrogate, errMixedTypes, errInForm, errInQuery}
+var fieldErrors = []inputError{
+	errNoField, errNumberRange, errMixedTypes, request.ErrRepeated, request.ErrSpelling, request.ErrSurrogate,
+	request.ErrInForm, request.ErrInBody, request.ErrInQuery,
+}
 
 // classes translate the library's errors, matched by a substring. The library's message is
 // never shown because it may quote the call.

@@ -1,7 +1,6 @@
 package cel
 
 import (
-	"strings"
 	"time"
 
 	"cel.dev/cel-go/cel"
@@ -10,6 +9,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/preset"
+	"countersign/internal/request"
 	"countersign/policy/internal/urlpath"
 )
 
@@ -30,6 +30,8 @@ type Input struct {
 	PeopleNamed func(string) []string
 	// WithinBudget reports whether a rule's budget covers an amount. If it is nil, no rule with a budget matches.
 	WithinBudget func(rule int, amount string) bool
+	// ExactNumbers makes it an error to read a JSON number whose digits do not fit a double.
+	ExactNumbers bool
 	// route is the template of the rule whose condition is being evaluated, and segments the
 	// path that it matched.
 	route    *urlpath.Template
@@ -39,11 +41,19 @@ type Input struct {
 	// results caches results after CacheResults has been called. Otherwise it is nil.
 	results map[resultKey]result
 
-	query, queryAll, form, formAll, headers, body, behalf, graphqlFields any
-
-	graphql *graphqlCall
+	reading *request.Reading
+	// The variables that have been read so far.
+	query, queryAll, form, formAll, headers, behalf any
 	// preview is set by [Input.SetPreview].
 	preview any
+}
+
+// Reading returns the reading of the call that conditions use.
+func (q *Input) Reading() *request.Reading {
+	if q.reading == nil {
+		q.reading = request.Read(q.Call)
+	}
+	return q.reading
 }
 
 // CacheResults makes later evaluations of the same condition reuse the first result.
@@ -67,39 +77,15 @@ type result struct {
 }
 
 // inputError is a reason why a condition cannot be evaluated. Its text never quotes the call.
-type inputError string
-
-func (e inputError) Error() string { return string(e) }
+type inputError = request.Reason
 
 const (
-	errTwice       = inputError("it appears more than once, so servers may read it differently")
-	errQuery       = inputError("the query can be read in more than one way")
-	errSpelling    = inputError("the request has another spelling of this name, which servers may treat as the same")
-	errType        = inputError("the body needs a single Content-Type that declares JSON in UTF-8")
-	errCoded       = inputError("the body has a Content-Encoding, which conditions cannot decode")
-	errJSON        = inputError("the body is not strict JSON")
-	errLarge       = inputError("the body is too large for a condition")
+	errNoField     = request.ErrAbsent
+	errNumberRange = request.ErrNumberRange
 	errMixedTypes  = inputError("a value is compared with one of another type")
-	errNoField     = inputError("there is no such field")
-	errNumberRange = inputError("a number is too large or too small to be handled exactly")
 	errDivision    = inputError("it divides by zero")
-	errSurrogate   = inputError("a string has an unpaired surrogate, which servers read in different ways")
 	errTooCostly   = inputError("it costs too much to evaluate")
 	errNoAnswer    = inputError("it is neither true nor false")
-
-	errProtobuf   = inputError("the body is Kubernetes protobuf, which conditions cannot read; send it as JSON")
-	errNoForm     = inputError("the body needs a single Content-Type that declares a URL-encoded form in UTF-8")
-	errForm       = inputError("the form can be read in more than one way")
-	errHiddenForm = inputError("the body is a form that cannot be read, and servers may merge it with the query")
-	errInForm     = inputError("the parameter may be in the form instead, which servers may merge with the query")
-	errInQuery    = inputError("the parameter may be in the query instead, which servers may merge with the form")
-
-	errGraphQLRequest   = inputError("the call is not a GraphQL request with a single query text")
-	errGraphQLPlace     = inputError("a GraphQL query must be either in the URL or in the body of a POST")
-	errGraphQLPersisted = inputError("the call may select a persisted GraphQL query; send only query, operationName and variables")
-	errGraphQLSyntax    = inputError("the GraphQL document is invalid or too large")
-	errGraphQLName      = inputError("the GraphQL document has no operation to run; check operationName")
-	errGraphQLMixed     = inputError("the call has both a GraphQL mutation and a subscription; send them separately")
 )
 
 // Eval reports whether a rule's condition is true for a call that matches the rule's path. The error may quote the
@@ -166,21 +152,21 @@ func (q *Input) ResolveName(name string) (any, bool) {
 	case "vars":
 		return q.route.Values(q.segments), true
 	case "query":
-		return once(&q.query, func() any { return q.queryVariable((*params).single) }), true
+		return once(&q.query, func() any { return q.texts(q.Reading().Query()) }), true
 	case "query_all":
-		return once(&q.queryAll, func() any { return q.queryVariable((*params).lists) }), true
+		return once(&q.queryAll, func() any { return q.convert(q.Reading().QueryAll()) }), true
 	case "form":
-		return once(&q.form, func() any { return q.formVariable((*params).single) }), true
+		return once(&q.form, func() any { return q.texts(q.Reading().Form()) }), true
 	case "form_all":
-		return once(&q.formAll, func() any { return q.formVariable((*params).lists) }), true
+		return once(&q.formAll, func() any { return q.convert(q.Reading().FormAll()) }), true
 	case "graphql.operation":
-		return q.parsedGraphQL().operation(), true
+		return q.convert(q.Reading().GraphQL().Operation), true
 	case "graphql.fields":
-		return once(&q.graphqlFields, q.parsedGraphQL().fieldList), true
+		return q.convert(q.Reading().GraphQL().Fields), true
 	case "headers":
-		return once(&q.headers, q.fields), true
+		return once(&q.headers, func() any { return q.texts(q.Reading().Headers()) }), true
 	case "body":
-		return once(&q.body, q.parsed), true
+		return q.convert(q.Reading().Body()), true
 	case "preview":
 		return q.preview, q.preview != nil
 	case "caller.name":
@@ -212,12 +198,4 @@ func (q *Input) person() any {
 		return named[0]
 	}
 	return q.OnBehalfOf
-}
-
-func (q *Input) fields() any {
-	out := newParams()
-	for _, h := range q.Call.Headers {
-		out.add(strings.ToLower(h.Name), h.Value)
-	}
-	return out.single()
 }

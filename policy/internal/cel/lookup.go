@@ -1,30 +1,69 @@
 package cel
 
 import (
-	"cmp"
 	"errors"
 	"reflect"
 
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/common/types/traits"
+
+	"countersign/internal/request"
 )
 
-// lookup is a CEL map with string keys: a JSON object, the query, the form or the headers. An ambiguous
-// entry fails only when a condition reads it. lookup is not a traits.Mapper, because a Mapper
-// cannot report that a key is present while its value is unreadable.
+// convert returns a value of the call as a CEL value. An absent or ambiguous value becomes an error value.
+func (q *Input) convert(v request.Value) ref.Val {
+	switch v.Kind() {
+	case request.Absent, request.Ambiguous:
+	case request.Null:
+		return jsonNull{of: &lookup{input: q, object: v}}
+	case request.Bool:
+		return types.Bool(v.Text() == "true")
+	case request.Int:
+		return types.Int(v.Int())
+	case request.Float:
+		if q.ExactNumbers && !v.Exact() {
+			return types.WrapErr(errNumberRange)
+		}
+		return types.Double(v.Float())
+	case request.String:
+		return types.String(v.Text())
+	case request.List:
+		return list{input: q, items: v}
+	case request.Object:
+		return &lookup{input: q, object: v}
+	}
+	return types.WrapErr(v.Err())
+}
+
+// texts is like convert for the query, the form or the headers, in which an absent name reads as "".
+func (q *Input) texts(v request.Value) ref.Val {
+	if v.Kind() != request.Object {
+		return q.convert(v)
+	}
+	return &lookup{input: q, object: v, missing: types.String("")}
+}
+
+// jsonNull is null in a body. It is the only scalar that has() accepts: has(body.a.b) is false when a is null and an
+// error when a is a string.
+type jsonNull struct {
+	types.Null
+	of *lookup
+}
+
+// IsSet implements traits.FieldTester.
+func (n jsonNull) IsSet(field ref.Val) ref.Val { return n.of.IsSet(field) }
+
+// Get implements traits.Indexer.
+func (n jsonNull) Get(key ref.Val) ref.Val { return n.of.Get(key) }
+
+// lookup is a CEL map with string keys: a JSON object, the query, the form or the headers. It is not a traits.Mapper,
+// because a Mapper cannot report that a key is present while its value is ambiguous.
 type lookup struct {
-	names  []string
-	values map[string]ref.Val
+	input  *Input
+	object request.Value
 	// missing is the value of an absent name. Nil makes reading one an error.
 	missing ref.Val
-	// ambiguity returns why servers may disagree about a name, or nil. errTwice means that the
-	// name is certainly present.
-	ambiguity func(name string) error
-	// incomplete is set when servers may disagree about the set of names.
-	incomplete error
-	// unlisted is set when servers may merge further names from another part of the call.
-	unlisted error
 }
 
 // celMap is what lookup and the library's maps have in common.
@@ -47,16 +86,11 @@ func (l *lookup) Get(key ref.Val) ref.Val {
 	if !ok {
 		return types.MaybeNoSuchOverloadErr(key)
 	}
-	if err := l.ambiguity(string(name)); err != nil {
-		return types.WrapErr(err)
+	v := l.object.Get(string(name))
+	if v.Kind() == request.Absent && l.missing != nil {
+		return l.missing
 	}
-	if v, found := l.values[string(name)]; found {
-		return v
-	}
-	if l.missing == nil {
-		return types.WrapErr(errNoField)
-	}
-	return l.missing
+	return l.input.convert(v)
 }
 
 // IsSet implements traits.FieldTester.
@@ -68,47 +102,42 @@ func (l *lookup) Contains(key ref.Val) ref.Val {
 	if !ok {
 		return types.MaybeNoSuchOverloadErr(key)
 	}
-	if err := l.ambiguity(string(name)); err != nil && !errors.Is(err, errTwice) {
+	found, err := l.object.Has(string(name))
+	if err != nil {
 		return types.WrapErr(err)
 	}
-	_, found := l.values[string(name)]
 	return types.Bool(found)
 }
 
-// Iterator implements traits.Iterable. It yields the names, or one error if they are incomplete.
-// Unlisted names add one error after the names.
+// Iterator implements traits.Iterable. It yields the names, and then an error if servers may see other names.
 func (l *lookup) Iterator() traits.Iterator {
-	if l.incomplete != nil {
-		return types.NewRefValList(types.DefaultTypeAdapter, []ref.Val{types.WrapErr(l.incomplete)}).Iterator()
+	names, err := l.object.Names()
+	out := types.NewStringList(types.DefaultTypeAdapter, names)
+	if err != nil {
+		out, _ = out.Add(types.NewRefValList(types.DefaultTypeAdapter, []ref.Val{types.WrapErr(err)})).(traits.Lister)
 	}
-	if l.unlisted != nil {
-		items := make([]ref.Val, 0, len(l.names)+1)
-		for _, name := range l.names {
-			items = append(items, types.String(name))
-		}
-		return types.NewRefValList(types.DefaultTypeAdapter, append(items, types.WrapErr(l.unlisted))).Iterator()
-	}
-	return types.NewStringList(types.DefaultTypeAdapter, l.names).Iterator()
+	return out.Iterator()
 }
 
 // Size implements traits.Sizer.
 func (l *lookup) Size() ref.Val {
-	if err := cmp.Or(l.incomplete, l.unlisted); err != nil {
+	names, err := l.object.Names()
+	if err != nil {
 		return types.WrapErr(err)
 	}
-	return types.Int(len(l.names))
+	return types.Int(len(names))
 }
 
 // Type implements ref.Val.
 func (l *lookup) Type() ref.Type { return types.MapType }
 
 // Value implements ref.Val.
-func (l *lookup) Value() any { return l.values }
+func (l *lookup) Value() any { return l.object }
 
 // Equal implements ref.Val.
 func (l *lookup) Equal(other ref.Val) ref.Val { return new(comparison).equal(l, other) }
 
-var errNoConversion = errors.New("a map of the call cannot be converted")
+var errNoConversion = errors.New("a map or list of the call cannot be converted")
 
 // ConvertToNative implements ref.Val. It always fails.
 func (l *lookup) ConvertToNative(reflect.Type) (any, error) { return nil, errNoConversion }

@@ -3,16 +3,18 @@ package cel
 import (
 	celast "cel.dev/cel-go/common/ast"
 	"cel.dev/cel-go/common/types"
+
+	"countersign/internal/request"
 )
 
 const errPreview = inputError("the preview is not strict JSON")
 
 // SetPreview sets the variable preview of summaries to a JSON object.
 func (q *Input) SetPreview(object []byte) {
-	if v, err := parseJSON(string(object)); err != nil {
+	if v := request.ParseJSON(object); v.Err() != nil {
 		q.preview = types.WrapErr(errPreview)
 	} else {
-		q.preview = v
+		q.preview = q.convert(v)
 	}
 }
 

@@ -1,5 +1,7 @@
 package cel
 
+import "countersign/internal/request"
+
 const errNotKnown = inputError("it depends on more than the caller and the tool")
 
 // knownWithTool are the variables that have a value under [Input].ToolOnly.
@@ -8,7 +10,7 @@ var knownWithTool = map[string]bool{"tool": true, "method": true, "path": true, 
 // arguments returns the variable args. A tool's arguments are the body of its call. An HTTP call has none.
 func (q *Input) arguments() any {
 	if q.Tool == "" {
-		return object(nil, nil)
+		return q.convert(request.ParseJSON([]byte("{}")))
 	}
-	return once(&q.body, q.parsed)
+	return q.convert(q.Reading().Body())
 }

@@ -3,32 +3,12 @@ package urlpath
 import (
 	"slices"
 	"strings"
-	"unicode"
+
+	"countersign/internal/request"
 )
 
-// Fold maps all case variants of a string to one form. It uses Unicode simple case folding and
-// also folds the Turkish dotted and dotless i.
-func Fold(text string) string {
-	plain := func(r rune) bool { return r < 'A' || r > 'Z' && r <= unicode.MaxASCII }
-	if strings.IndexFunc(text, func(r rune) bool { return !plain(r) }) < 0 {
-		return text
-	}
-	return strings.Map(foldRune, text)
-}
-
-func foldRune(r rune) rune {
-	least := r
-	for next := unicode.SimpleFold(r); next != r; next = unicode.SimpleFold(next) {
-		least = min(least, next)
-	}
-	switch {
-	case least >= 'A' && least <= 'Z':
-		return least + 'a' - 'A'
-	case least == 'İ' || least == 'ı':
-		return 'i'
-	}
-	return least
-}
+// Fold maps all case variants of a segment to one form, as for the names of parameters.
+func Fold(segment string) string { return request.Fold(segment) }
 
 // HasUpper reports whether case folding changes a path.
 func HasUpper(path []string) bool {

@@ -1,0 +1,172 @@
+// Package request reads a call as its upstream will. Conditions, guards, presets and the views for people share this
+// reading, so they cannot disagree.
+//
+// A [Value] is certain, absent, or ambiguous. It is ambiguous when common servers read it in different ways, as with a
+// repeated name. Only the values that are read can fail: a call may have ambiguous parts that nothing looks at.
+package request
+
+import (
+	"errors"
+	"strings"
+
+	"countersign/approvals"
+)
+
+// Reading is one call. Each part is parsed on first use. A Reading is not safe for concurrent use.
+type Reading struct {
+	call approvals.Call
+
+	query, form lazy[*params]
+	json, body  lazy[Value]
+	bodyNames   lazy[*bodyNames]
+	graphql     lazy[GraphQL]
+}
+
+// Read returns the reading of a call. It parses nothing yet.
+func Read(call approvals.Call) *Reading { return &Reading{call: call} }
+
+// lazy holds a result that is computed once.
+type lazy[T any] struct {
+	value T
+	err   error
+	done  bool
+}
+
+func (l *lazy[T]) get(compute func() (T, error)) (T, error) {
+	if !l.done {
+		l.value, l.err = compute()
+		l.done = true
+	}
+	return l.value, l.err
+}
+
+// Headers returns the headers by their lower-case names. A repeated header is ambiguous.
+func (r *Reading) Headers() Value {
+	p := newParams(errQuery)
+	for _, h := range r.call.Headers {
+		p.add(strings.ToLower(h.Name), h.Value)
+	}
+	return p.view(single).value()
+}
+
+// Many servers merge the query and the body into one set of parameters, and differ in which of them wins. So a name is
+// ambiguous in one of them whenever the other has it.
+
+// Query returns the query parameters. A repeated parameter is ambiguous.
+func (r *Reading) Query() Value { return r.mergedQuery(single) }
+
+// QueryAll is like [Reading.Query], but each parameter is the list of its values.
+func (r *Reading) QueryAll() Value { return r.mergedQuery(all) }
+
+// QueryAlone is like [Reading.Query], but ignores the body. Use it for an API that is known not to merge the two.
+func (r *Reading) QueryAlone() Value {
+	p, err := r.parsedQuery()
+	if err != nil {
+		return ambiguous(err)
+	}
+	return p.view(single).value()
+}
+
+func (r *Reading) parsedQuery() (*params, error) {
+	return r.query.get(func() (*params, error) { return parseParams(r.call.Query, errQuery) })
+}
+
+func (r *Reading) mergedQuery(convert func([]string) Value) Value {
+	p, err := r.parsedQuery()
+	if err != nil {
+		return ambiguous(err)
+	}
+	other, err := r.bodyNames.get(r.readBodyNames)
+	if err != nil {
+		return ambiguous(err)
+	}
+	out := p.view(convert).mergedWith(other.form.mayHave, ErrInForm).mergedWith(other.json.mayHave, ErrInBody)
+	if !other.form.empty() {
+		out.unlisted = ErrInForm
+	}
+	return out.value()
+}
+
+// Form returns the fields of a URL-encoded body. A call without a body has an empty form. Any other body is ambiguous,
+// because the server may take the same fields from it.
+func (r *Reading) Form() Value { return r.mergedForm(single) }
+
+// FormAll is like [Reading.Form], but each field is the list of its values.
+func (r *Reading) FormAll() Value { return r.mergedForm(all) }
+
+func (r *Reading) mergedForm(convert func([]string) Value) Value {
+	fields, err := r.form.get(r.parseForm)
+	if err != nil {
+		return ambiguous(err)
+	}
+	query, err := r.parsedQuery()
+	if err != nil {
+		return ambiguous(err)
+	}
+	out := fields.view(convert).checkIndexes().mergedWith(query.mayHave, ErrInQuery)
+	if !query.empty() {
+		out.unlisted = ErrInQuery
+	}
+	return out.value()
+}
+
+// Body returns the JSON body, or null if the call has no body.
+func (r *Reading) Body() Value {
+	v, _ := r.body.get(func() (Value, error) { return r.mergedBody(), nil })
+	return v
+}
+
+func (r *Reading) mergedBody() Value {
+	body := r.BodyAlone()
+	if r.call.Query == "" {
+		return body
+	}
+	query := newParams(errQuery)
+	r.scanQuery(func(name string) {
+		query.addName(name)
+		if root, _, dotted := strings.Cut(name, "."); dotted { // gRPC gateways read a.b as a field of a
+			query.addName(root)
+		}
+	})
+	switch {
+	case body.kind == Object:
+		return body.object.mergedWith(query.mayHave, ErrInQuery).value()
+	case body.kind == Null:
+		body.object = (&object{}).mergedWith(query.mayHave, ErrInQuery)
+	case body.kind == List && r.QuerySets("_json"): // Rails reads a list as this parameter
+		return ambiguous(ErrInQuery)
+	}
+	return body
+}
+
+// BodyAlone is like [Reading.Body], but ignores the query.
+func (r *Reading) BodyAlone() Value {
+	v, err := r.json.get(func() (Value, error) {
+		if len(r.call.Body) == 0 {
+			return Value{kind: Null}, nil
+		}
+		if err := r.unreadableBody(); err != nil {
+			return Value{}, err
+		}
+		if !r.declaresJSON() {
+			return Value{}, errType
+		}
+		return ParseJSON(r.call.Body), nil
+	})
+	if err != nil {
+		return ambiguous(err)
+	}
+	return v
+}
+
+// Param returns a parameter from wherever the call has it: the query, the form, or the top level of a JSON body.
+func (r *Reading) Param(name string) Value {
+	switch v := r.Query().Get(name); {
+	case errors.Is(v.err, ErrInForm):
+		return r.Form().Get(name)
+	case errors.Is(v.err, ErrInBody):
+		return r.Body().Get(name)
+	default:
+		return v
+	}
+}
