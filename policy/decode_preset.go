@@ -58,6 +58,9 @@ func (d *decoder) applyPreset(n ast.Node, u *upstreamDraft) {
 		return
 	}
 	p := preset.Named(u.Preset)
+	if u.Preset == "aws" && u.Auth != nil && u.Auth.AWS != nil && preset.IsS3(u.Auth.AWS.Service) {
+		p.Paths = append(p.Paths, callcheck.ObjectKeys)
+	}
 	u.ErrorFormat = cmp.Or(u.preset.format.Text, p.ErrorFormat)
 	u.KeyFrom, u.Paths = override(u.KeyFrom, p.KeyFrom), override(u.Paths, p.Paths)
 	// A header that the operator names is forwarded, even if the preset would ignore it.

@@ -53,8 +53,8 @@ func Method(method string) error {
 //   - an escape that decodes to another escape.
 func Path(path string) error { return PathOptions{}.Check(path) }
 
-// Check is [Path] with the options. No option admits a path that some reading turns into a dot segment or into a
-// leading //, which URL parsers take for a host.
+// Check is [Path] with the options. No option admits a path that some reading turns into a leading //, which URL parsers
+// take for a host. Only an object key may have a dot segment.
 func (o PathOptions) Check(path string) error {
 	switch {
 	case path == "" && o.BaseURL:
@@ -74,6 +74,9 @@ func (o PathOptions) Check(path string) error {
 	decoded, err := url.PathUnescape(path)
 	if err != nil {
 		return refuse("path has an invalid escape")
+	}
+	if o.ObjectKeys {
+		return checkObjectKey(decoded)
 	}
 	if err := checkDecodedPath(decoded); err != nil {
 		return err

@@ -36,9 +36,10 @@ var credentialEndings = []string{
 	"-jwt", "-key", "-password", "-secret", "-session", "-signature", "-token",
 }
 
-// LooksLikeCredential reports whether the name is that of a header that usually carries a secret.
+// LooksLikeCredential reports whether the name is that of a header that usually carries a secret. The names of
+// an S3 object's metadata are the user's own, so they say nothing.
 func LooksLikeCredential(name string) bool {
 	name = "-" + Normalize(name)
-	return !strings.Contains(name, "-idempotency-") &&
+	return !strings.Contains(name, "-idempotency-") && !strings.HasPrefix(name, "-x-amz-meta-") &&
 		slices.ContainsFunc(credentialEndings, func(ending string) bool { return strings.HasSuffix(name, ending) })
 }

@@ -32,3 +32,9 @@ func TestListed(t *testing.T) {
 		require.Equal(t, want, callcheck.Listed(list, name), name)
 	}
 }
+
+func TestObjectMetadataIsNotACredential(t *testing.T) {
+	t.Parallel()
+	require.True(t, callcheck.Listed([]string{"x-amz-*"}, "X-Amz-Meta-Cache-Key"))
+	require.False(t, callcheck.Listed([]string{"x-amz-*"}, "X-Amz-Server-Side-Encryption-Customer-Key"))
+}

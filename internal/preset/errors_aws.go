@@ -50,7 +50,7 @@ func awsXMLLayout(r *http.Request) string {
 		return ""
 	case service == "ec2":
 		return ec2Error
-	case service == "s3", service == "s3express", service == "s3-object-lambda", service == "s3-outposts":
+	case IsS3(service):
 		return s3Error
 	case service == "route53", service == "cloudfront", r.URL.Query().Has("Action"),
 		strings.HasPrefix(r.Header.Get("Content-Type"), "application/x-www-form-urlencoded"):

@@ -64,3 +64,25 @@ func TestAWSRateLimitHasACodeThatSDKsRetry(t *testing.T) {
 	require.Contains(t, awsError(t, "s3", limited).Body.String(), "<Code>SlowDown</Code>")
 	require.Equal(t, "Throttling", awsError(t, "lambda", limited).Header().Get("X-Amzn-Errortype"))
 }
+
+func TestGitGetsErrorsInItsOwnProtocol(t *testing.T) {
+	t.Parallel()
+	const push, fetch = "application/x-git-receive-pack-request", "application/x-git-upload-pack-request"
+	for name, c := range map[string]struct {
+		method, target, contentType string
+		status, wantStatus          int
+		want                        string
+	}{
+		"discovery":      {"GET", "/a.git/info/refs?service=git-receive-pack", "", 403, 403, "no [2J\n"},
+		"push":           {"POST", "/a.git/git-receive-pack", push, 403, 200, "000c\x03no [2J\n"},
+		"fetch":          {"POST", "/a.git/git-upload-pack", fetch, 403, 200, "000fERR no [2J\n"},
+		"sign-in":        {"POST", "/a.git/git-receive-pack", push, 401, 401, "no [2J\n"},
+		"another client": {"POST", "/a.git/git-receive-pack", "application/json", 403, 403, ""},
+		"another path":   {"POST", "/uploads", push, 403, 403, ""},
+	} {
+		r := httptest.NewRequestWithContext(t.Context(), c.method, c.target, nil)
+		r.Header.Set("Content-Type", c.contentType)
+		status, body := preset.RenderGit(http.Header{}, preset.Error{Status: c.status, Message: "no\x1b[2J"}, r)
+		require.Equal(t, []any{c.wantStatus, c.want}, []any{status, string(body)}, name)
+	}
+}

@@ -109,11 +109,36 @@ func basicKey(value string) string {
 
 // sigV4Credential splits "Credential=id/date/region/service/aws4_request". The result has at least one element.
 func sigV4Credential(value string) []string {
+	return strings.Split(sigV4Field(value, "Credential"), "/")
+}
+
+// SignedHeaders returns the headers that the client's SigV4 signature covers, in lower case.
+func SignedHeaders(h http.Header) []string {
+	return strings.FieldsFunc(strings.ToLower(sigV4Field(h.Get(authorization), "SignedHeaders")), func(r rune) bool { return r == ';' })
+}
+
+func sigV4Field(value, name string) string {
 	fields := cmp.Or(afterScheme(value, "AWS4-HMAC-SHA256"), afterScheme(value, "AWS4-ECDSA-P256-SHA256"))
 	for field := range strings.SplitSeq(fields, ",") {
-		if credential, ok := strings.CutPrefix(strings.TrimSpace(field), "Credential="); ok {
-			return strings.Split(credential, "/")
+		if text, ok := strings.CutPrefix(strings.TrimSpace(field), name+"="); ok {
+			return text
 		}
 	}
-	return []string{""}
+	return ""
+}
+
+// IsS3 reports whether a SigV4 signing name is that of S3 or one of its variants.
+func IsS3(service string) bool {
+	return service == "s3" || service == "s3express" || strings.HasPrefix(service, "s3-")
+}
+
+// KeySurvivesRedirect returns the header with the client's key, if clients keep that header when they follow a redirect
+// to another host. They remove only Authorization. It returns "" otherwise.
+func KeySurvivesRedirect(h http.Header, sources []string) string {
+	for _, header := range KeyHeaders(sources) {
+		if header != authorization && h.Get(header) != "" {
+			return header
+		}
+	}
+	return ""
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/aws/smithy-go/encoding/httpbinding"
 
 	"countersign/egress"
+	"countersign/internal/preset"
 	"countersign/policy"
 )
 
@@ -21,11 +22,7 @@ const payloadHashHeader = "X-Amz-Content-Sha256"
 var errSignedChunks = errors.New("the body has chunk signatures made with the caller's key; turn off chunked payload signing in the client")
 
 // ObjectStore reports whether a signs for S3. a may be nil.
-func ObjectStore(a *policy.Auth) bool { return a != nil && a.AWS != nil && isS3(a.AWS.Service) }
-
-func isS3(service string) bool {
-	return service == "s3" || service == "s3express" || strings.HasPrefix(service, "s3-")
-}
+func ObjectStore(a *policy.Auth) bool { return a != nil && a.AWS != nil && preset.IsS3(a.AWS.Service) }
 
 // awsSigner signs with Signature Version 4. It sets headers only; the path, the query and the body stay as approved.
 func (s *Source) awsSigner(c *policy.AWSAuth, keys aws.Credentials) signer {
@@ -39,7 +36,7 @@ func (s *Source) awsSigner(c *policy.AWSAuth, keys aws.Credentials) signer {
 		signed := req.Clone(req.Context()) // the SDK rewrites the query of the request that it signs
 		signed.URL.Opaque = "//" + req.URL.Host + signedPath(req.URL, c.Service)
 		err = v4.NewSigner().SignHTTP(req.Context(), keys, signed, hash, c.Service, c.Region, s.now(), func(o *v4.SignerOptions) {
-			o.DisableURIPathEscaping = isS3(c.Service)
+			o.DisableURIPathEscaping = preset.IsS3(c.Service)
 		})
 		if err != nil {
 			return nil, err
@@ -53,7 +50,7 @@ func (s *Source) awsSigner(c *policy.AWSAuth, keys aws.Credentials) signer {
 // signedPath returns the path to sign. S3 verifies against its own encoding of the path, and other services against the
 // path as it is sent.
 func signedPath(u *url.URL, service string) string {
-	if isS3(service) {
+	if preset.IsS3(service) {
 		return httpbinding.EscapePath(u.Path, false)
 	}
 	path, _, _ := strings.Cut(u.RequestURI(), "?")

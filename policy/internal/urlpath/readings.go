@@ -33,13 +33,13 @@ func Segments(escaped string) []string {
 }
 
 // OtherReadings returns how servers may read an accepted path, other than as [Segments] does. A server, or a chain of
-// them, may merge slashes, drop ";parameters" and decode before it routes, in any order. With exactRouting it does not
-// decode first. OtherReadings returns false if there are too many readings.
+// them, may merge slashes, drop ";parameters", resolve dot segments and decode before it routes, in any order. With
+// exactRouting it does not decode first. OtherReadings returns false if there are too many readings.
 func OtherReadings(escaped string, exactRouting bool) ([]Reading, bool) {
-	if !strings.ContainsAny(escaped, "%;") && !strings.Contains(escaped, "//") {
+	if !strings.ContainsAny(escaped, "%;") && !strings.Contains(escaped, "//") && !strings.Contains(escaped, "/.") {
 		return nil, true
 	}
-	steps := []func(string) string{mergeSlashes, dropParameters, cutAtSemicolon}
+	steps := []func(string) string{mergeSlashes, dropParameters, cutAtSemicolon, resolveDots}
 	if !exactRouting {
 		steps = append(steps, decodeSlashes, decodeSemicolons)
 	}
@@ -77,6 +77,21 @@ func mergeSlashes(path string) string {
 		path = strings.ReplaceAll(path, "//", "/")
 	}
 	return path
+}
+
+// resolveDots removes the dot segments that an object key may have (RFC 3986 section 5.2.4).
+func resolveDots(path string) string {
+	var kept []string
+	for part := range strings.SplitSeq(path, "/") {
+		switch name, _ := url.PathUnescape(part); name {
+		case ".":
+		case "..":
+			kept = kept[:max(1, len(kept)-1)]
+		default:
+			kept = append(kept, part)
+		}
+	}
+	return strings.Join(kept, "/")
 }
 
 // dropParameters removes ";name=value" from each segment, as Java servlet containers do.
