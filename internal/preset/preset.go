@@ -50,7 +50,7 @@ var presets = map[string]Preset{
 		Paths: []string{"empty_segment", "encoded_slash", "pipe", "semicolon"},
 		RequestHeaders: []string{
 			"api-version", "cache-control", "content-digest", "content-disposition", "content-language",
-			"content-md5", "content-range", "prefer", "x-api-version", "x-idempotency-key",
+			"content-md5", "content-range", "git-protocol", "prefer", "x-api-version", "x-idempotency-key",
 		},
 		ResponseHeaders: []string{"preference-applied", "ratelimit*", "x-ratelimit-*", "x-total-count"},
 	},
@@ -62,12 +62,13 @@ var presets = map[string]Preset{
 	},
 	"github": {
 		KeyFrom: []string{Bearer, Token, Basic}, ErrorFormat: "github", Paths: encodedNames,
-		RequestHeaders:  []string{"graphql-features", "time-zone", "x-github-*"},
+		RequestHeaders:  []string{"git-protocol", "graphql-features", "time-zone", "x-github-*"},
 		ResponseHeaders: []string{"deprecation", "sunset", "x-accepted-*", "x-github-*", "x-oauth-scopes", "x-poll-interval", "x-ratelimit-*"},
 	},
 	"gitlab": {
-		KeyFrom: []string{PrivateToken, Bearer}, ErrorFormat: "gitlab",
+		KeyFrom: []string{PrivateToken, Bearer, Basic}, ErrorFormat: "gitlab",
 		Paths:           []string{"encoded_dot", "encoded_slash", "exact_routing", "pipe", "semicolon"},
+		RequestHeaders:  []string{"git-protocol"},
 		ResponseHeaders: []string{"ratelimit-*", "x-gitlab-*", "x-next-*", "x-page", "x-per-page", "x-prev-*", "x-total", "x-total-pages"},
 	},
 	"openai": {
@@ -88,12 +89,24 @@ var presets = map[string]Preset{
 		RequestHeaders: []string{
 			"cache-control", "content-disposition", "content-language", "content-md5", "content-range", "expires", "smithy-protocol",
 			"x-amz-*", "x-amzn-*",
+			// Parameters of single services, from botocore's models. The tokens among them are not credentials.
+			"allow-revert", "client-token", "description", "graphidentifier", "inputsource", "instance-id", "latest-version-number",
+			"match-for-version-type", "mcp-method", "mcp-name", "mcp-protocol-version", "mcp-session-id", "response-content-type",
+			"responsecontenttype", "staging", "uniqueids", "useclientcertificateocspendpoint", "versionlabel",
+			"x-amz-bucket-object-lock-token", "x-amz-client-token", "x-amzn-client-token", "x-client-token",
 		},
 		// The client's signature is discarded, and so is what belongs to it.
 		IgnoreHeaders: []string{
 			"amz-sdk-*", "x-amz-content-sha256", "x-amz-date", "x-amz-region-set", "x-amz-security-token", "x-amz-te", "x-amz-user-agent",
 		},
-		ResponseHeaders: []string{"cache-control", "expires", "smithy-protocol", "x-amz-*", "x-amzn-*"},
+		ResponseHeaders: []string{
+			"cache-control", "expires", "smithy-protocol", "x-amz-*", "x-amzn-*",
+			// Results of single services, from botocore's models.
+			"application-id", "configuration-profile-id", "configuration-version", "created-at", "created-by", "description", "domain-id",
+			"ettag", "event-time", "id", "kmskeyarn", "mcp-protocol-version", "mcp-session-id", "next-poll-configuration-token",
+			"next-poll-interval-in-seconds", "processing-status", "version-label", "version-number", "versionlabel", "x-assetname",
+			"x-packageversion", "x-packageversionrevision",
+		},
 	},
 	"kubernetes": {
 		KeyFrom: []string{Bearer}, ErrorFormat: "kubernetes", Paths: []string{"pipe", "semicolon"},
