@@ -1,0 +1,150 @@
+// Package repeat decides whether a request repeats an earlier one, and what it gets if so. Every function is pure.
+//
+// Two rules hold:
+//
+//  1. One call is never two successes, and an old response never passes for a new one.
+//  2. A call that the gate did not delay behaves as it would without the gate.
+//
+// In doubt, a request opens a new ticket, whose card says what happened before.
+package repeat
+
+import (
+	"time"
+
+	"countersign/approvals"
+)
+
+const (
+	// RetryWindow is how long SDKs keep retrying an error by themselves.
+	RetryWindow = time.Minute
+	// StateWindow is how long the response of a call that reads or sets state counts as current.
+	StateWindow = 10 * time.Minute
+	// UnknownWindow is the least time for which a delayed call with an unknown outcome is not sent again.
+	UnknownWindow = time.Hour
+	// WriteWindow is how long the outcome of any other write waits for its client.
+	WriteWindow = 24 * time.Hour
+)
+
+// Key says where the idempotency key of a request came from.
+type Key int
+
+const (
+	// NoKey means that the request has none.
+	NoKey Key = iota
+	// GeneratedKey is made up by an SDK. The SDK keeps it for its own retries, and makes a new one each time the
+	// program repeats its call.
+	GeneratedKey
+	// ChosenKey is set by the program.
+	ChosenKey
+)
+
+// Effect says what a call does to its upstream.
+type Effect int
+
+const (
+	// Adds is any write that has its effect again each time it is sent, such as a refund.
+	Adds Effect = iota
+	// Sets is a write that sets state, which a later write can undo.
+	Sets
+	// Reads changes nothing.
+	Reads
+)
+
+// Request is a request that may repeat an earlier one.
+type Request struct {
+	Identity
+	Key    Key
+	Effect Effect
+	// Denied means that the current rules deny the request.
+	Denied bool
+	// MayRead means that the request's credential may read results, which a join requires.
+	MayRead bool
+}
+
+// Earlier is a ticket that the same caller opened for the same request.
+type Earlier struct {
+	State approvals.State
+	// SameKey means that the request's key opened or joined the ticket.
+	SameKey bool
+	// Delayed means that the call needed people's approval, or that a client was told that it was still waiting.
+	Delayed bool
+	// Connected means that a request still waits for the outcome. Keyed means that it has a key.
+	Connected, Keyed bool
+	// Sent is when the call was sent. It is zero if the call has certainly not reached the upstream.
+	Sent time.Time
+	// Ended is when the ticket ended, or zero.
+	Ended time.Time
+	// Delivered means that a client has the outcome, or is receiving it.
+	Delivered bool
+	// Incomplete means that a client was just given an error instead of the upstream's response.
+	Incomplete bool
+	// Overwritten means that another write may have reached the same path or tool after this call.
+	Overwritten bool
+}
+
+// Verdict is what a request gets. If several tickets qualify, the highest verdict counts.
+type Verdict int
+
+const (
+	// NewCall opens a new ticket.
+	NewCall Verdict = iota
+	// TakeOver gives the request an earlier ticket. The request that waited for that ticket gets an error.
+	TakeOver
+	// Join gives the request an earlier ticket that no other request waits for.
+	Join
+	// Replay gives the request the ticket of its key.
+	Replay
+)
+
+// Decide returns what a request gets, and the index of its ticket in earlier. The index is -1 for [NewCall]. Of two
+// tickets with the same verdict, the first counts.
+func Decide(r Request, earlier []Earlier, now time.Time) (verdict Verdict, index int) {
+	index = -1
+	for i, e := range earlier {
+		if v := decide(r, e, now); v > verdict {
+			verdict, index = v, i
+		}
+	}
+	return verdict, index
+}
+
+// decide is the table in docs/repeats.md. The first case that fits decides.
+func decide(r Request, e Earlier, now time.Time) Verdict {
+	ended, unknown := e.State.Final(), e.State == approvals.OutcomeUnknown
+	switch {
+	case r.Denied && (!e.SameKey || e.State != approvals.Denied):
+		return NewCall // its ticket records the denial
+	case ended && e.Sent.IsZero() && e.State != approvals.Denied:
+		return NewCall // nothing was sent, so there is no outcome to protect
+	case e.SameKey:
+		return Replay
+	case r.Key == ChosenKey:
+		return NewCall
+	case !e.Delayed:
+		return joinIf(r.Effect != Reads && (unknown || e.Incomplete) && now.Before(e.Ended.Add(RetryWindow)))
+	case e.Connected && e.Keyed && r.Key != NoKey:
+		return NewCall // an SDK keeps its key for its own retries, so the program made two calls
+	case unknown:
+		return joinIf(now.Before(e.Ended.Add(UnknownWindow)) || !e.Delivered && now.Before(e.Ended.Add(WriteWindow)))
+	case r.Effect != Adds && e.Overwritten:
+		return NewCall
+	case e.Connected:
+		return TakeOver
+	case e.Delivered:
+		return NewCall
+	case !ended:
+		return Join
+	case r.Effect == Adds:
+		return joinIf(now.Before(e.Ended.Add(WriteWindow)))
+	case e.Sent.IsZero(): // denied
+		return joinIf(now.Before(e.Ended.Add(StateWindow)))
+	}
+	return joinIf(now.Before(e.Sent.Add(StateWindow)))
+}
+
+func joinIf(joins bool) Verdict {
+	if joins {
+		return Join
+	}
+	return NewCall
+}

@@ -1,0 +1,128 @@
+package repeat
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/binary"
+	"mime"
+	"net/http"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"countersign/approvals"
+)
+
+// Identity is the same for a request and its repeats, except for Token.
+type Identity struct {
+	// Bucket narrows the search for the same request. It is stored without a key, so it covers only values that the
+	// database has unencrypted. The size of a body shows in its ciphertext.
+	Bucket [32]byte
+	// Digest covers everything that makes two requests the same. It leaves out the justification, the metadata and the
+	// callback: rewording those must not send a call twice.
+	Digest [32]byte
+	// Preset is that of the call's upstream.
+	Preset string
+	// Token is the idempotency token that an AWS SDK put into the call, or "".
+	Token string
+}
+
+// Identify returns the identity of a submission to an upstream with a preset, which may be "".
+//
+// Identities are stored. A change to them makes repeats miss the tickets that were opened before an upgrade.
+func Identify(s approvals.Submission, preset string) Identity {
+	id := Identity{Preset: preset}
+	if preset == "aws" {
+		s.Call, id.Token = withoutClientToken(s.Call)
+	}
+	call := s.Call
+	id.Bucket = Hash("request", s.Caller, call.Upstream, call.Method, call.Path, call.Query, strconv.Itoa(len(call.Body)))
+	body := [][]byte{call.Body}
+	var headers []string
+	for _, header := range call.Headers {
+		name, value := strings.ToLower(header.Name), header.Value
+		if boundary := boundaryOf(header); boundary != "" { // clients choose it at random
+			value, body = strings.ReplaceAll(value, boundary, ""), bytes.Split(call.Body, []byte("--"+boundary))
+		}
+		if !slices.Contains(attemptHeaders, name) {
+			headers = append(headers, name+": "+value)
+		}
+	}
+	slices.Sort(headers)
+	parts := []string{
+		call.Upstream, call.Method, call.Path, call.Query, s.OnBehalfOf, s.Supersedes, s.NotBefore.Format(time.RFC3339Nano),
+		strings.Join(headers, "\n"),
+	}
+	for _, part := range body {
+		parts = append(parts, string(part))
+	}
+	id.Digest = Hash(parts...)
+	return id
+}
+
+// IdentifyTicket returns the identity of the request that opened a ticket.
+func IdentifyTicket(t approvals.Ticket, preset string) Identity {
+	return Identify(approvals.Submission{Caller: t.Caller, OnBehalfOf: t.OnBehalfOf, Call: t.Call, Supersedes: t.Supersedes, NotBefore: t.NotBefore}, preset)
+}
+
+// Hash returns the SHA-256 of some texts, each preceded by its length.
+func Hash(parts ...string) [32]byte {
+	h := sha256.New()
+	for _, part := range parts {
+		_, _ = h.Write(binary.BigEndian.AppendUint64(nil, uint64(len(part)))) // a hash never fails
+		_, _ = h.Write([]byte(part))
+	}
+	return [32]byte(h.Sum(nil))
+}
+
+// attemptHeaders may be forwarded, but differ between repeats of one request.
+var attemptHeaders = []string{"idempotency-key", "x-request-id", "x-client-request-id", "x-correlation-id", "traceparent", "tracestate", "baggage"}
+
+// boundaryOf returns the boundary in the Content-Type of a multipart body, or "".
+func boundaryOf(h approvals.Header) string {
+	if !strings.EqualFold(h.Name, "Content-Type") {
+		return ""
+	}
+	kind, parameters, err := mime.ParseMediaType(h.Value)
+	if err != nil || !strings.HasPrefix(kind, "multipart/") {
+		return ""
+	}
+	return parameters["boundary"]
+}
+
+var (
+	// sdkKey matches the keys of SDKs that name themselves, such as stripe-node-retry-<UUID>.
+	sdkKey = regexp.MustCompile(`^(stripe|stainless)-[a-z]+-retry-`)
+	// stripeKey matches the keys of Stripe's other SDKs: a UUID, or the time in nanoseconds and a random suffix.
+	stripeKey = regexp.MustCompile(`^([0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|[0-9]{19}_[\w-]{6})$`)
+)
+
+// KeyOf classifies the key of a request. key is its Idempotency-Key, or "".
+func KeyOf(key string, id Identity) Key {
+	switch {
+	case key == "" && id.Token == "":
+		return NoKey
+	case key == "", sdkKey.MatchString(key), id.Preset == "stripe" && stripeKey.MatchString(key):
+		return GeneratedKey
+	}
+	return ChosenKey
+}
+
+// EffectOf classifies an HTTP call by its method and path.
+func EffectOf(call approvals.Call) Effect {
+	switch call.Method {
+	case http.MethodGet, http.MethodHead, http.MethodOptions:
+		return Reads
+	case http.MethodPut, http.MethodPatch, http.MethodDelete:
+		return Sets
+	}
+	switch {
+	case strings.HasSuffix(call.Path, "/git-upload-pack"):
+		return Reads
+	case strings.HasSuffix(call.Path, "/git-receive-pack"):
+		return Sets
+	}
+	return Adds
+}

@@ -1,0 +1,38 @@
+package repeat
+
+import (
+	"errors"
+	"time"
+)
+
+const (
+	// Lease is how long a request counts as connected after its process last said so.
+	Lease = 10 * time.Second
+	// RenewEvery is how often a waiting request renews its lease, and learns whether it was taken over.
+	RenewEvery = time.Second
+)
+
+// ErrMayNotJoin means that a request repeats an earlier one, but its credential may not read results. Nothing was
+// opened, because that would send the call twice.
+var ErrMayNotJoin = errors.New("the request repeats an earlier one, and may not read its result")
+
+// Waiter is a request that waits for the outcome of a ticket. A ticket has one waiter at a time, and only that waiter
+// may be given a success. That is why one call is never two successes.
+type Waiter struct {
+	TicketID  string
+	RequestID string
+	// Name is what the ticket knows its waiter by. Requests with the same key share it, because they are one call.
+	Name string
+}
+
+// Departure says how a waiter's request ended.
+type Departure int
+
+const (
+	// Left means that the client got no outcome, or only a part of the response.
+	Left Departure = iota
+	// ToldToRepeat means that the client is told that the call is still waiting.
+	ToldToRepeat
+	// Served means that the client got the outcome of a call that was not delayed.
+	Served
+)
