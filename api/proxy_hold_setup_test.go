@@ -1,6 +1,7 @@
 package api_test
 
 import (
+	"bytes"
 	"context"
 	"io"
 	"net/http"
@@ -88,7 +89,8 @@ func (w *holdWorld) startProcess(t *testing.T, config *policy.Config) *frontWorl
 }
 
 func (w *holdWorld) serve(rw http.ResponseWriter, r *http.Request) {
-	_, _ = io.Copy(io.Discard, r.Body)
+	body, _ := io.ReadAll(r.Body)
+	r.Body = io.NopCloser(bytes.NewReader(body))
 	w.mu.Lock()
 	w.calls[r.URL.Path]++
 	handler := w.handlers[r.URL.Path]

@@ -164,10 +164,7 @@ func joinsUnknownOutcome(t *testing.T, w *holdWorld) {
 		id = requireOurs(t, r, approvals.OutcomeUnknown)
 	}
 	require.Equal(t, 1, w.sent("/allowed/lost"))
-	_, err := w.pool.Exec(t.Context(), `UPDATE ticket_joins SET expires_at = expires_at - interval '1 hour' WHERE ticket_id = $1`, id)
-	require.NoError(t, err)
-	receive(t, postAsync(t, w.a, "/proxy/api/allowed/lost"))
-	require.Equal(t, 2, w.sent("/allowed/lost"), "after the window")
+	require.Equal(t, []string{id}, w.tickets(t, "/allowed/lost"))
 }
 
 func joinsGeneratedKeys(t *testing.T, w *holdWorld) {

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
+	"maps"
 	"net/url"
 	"testing"
 	"time"
@@ -377,6 +378,7 @@ func writes(t *testing.T) map[string]write {
 			}
 		},
 	}
+	maps.Copy(out, waiterWrites())
 	for name, v := range verbs {
 		if _, once := repeats["Advance, "+name]; !once {
 			continue

@@ -2,30 +2,34 @@ package tickets
 
 import (
 	"bytes"
+	"cmp"
 	"context"
-	"crypto/sha256"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"countersign/approvals"
+	"countersign/db/internal/auditlog"
 	"countersign/db/internal/encryption"
 	"countersign/db/internal/pg"
+	"countersign/internal/repeat"
+	"countersign/internal/toolcall"
 )
 
-// JoinMode says which earlier tickets of the same request a submit joins. The ticket of its own key always counts.
+// JoinMode says which earlier tickets of the same request a submit may join. The ticket of its own key always counts.
 type JoinMode int
 
 const (
 	// JoinByKey joins no other ticket.
 	JoinByKey JoinMode = iota
-	// JoinUnknown joins a ticket whose outcome is unknown.
+	// JoinUnknown joins only a ticket whose outcome is unknown.
 	JoinUnknown
-	// JoinUncollected joins a ticket until [Store.Collect] is called for it.
+	// JoinUncollected joins as docs/repeats.md describes.
 	JoinUncollected
 )
 
@@ -33,8 +37,9 @@ const (
 // without sending its call, unless the call was denied.
 type Join struct {
 	Mode JoinMode
-	// BudgetedMode replaces Mode for an earlier ticket that a budget covered. Whether a budget covers a call is known
-	// only once its ticket is opened.
+	// BudgetedMode has no effect.
+	//
+	// Deprecated: The store knows whether a budget let the earlier call pass.
 	BudgetedMode JoinMode
 	// Request is a digest of everything that makes two requests the same.
 	Request [32]byte
@@ -42,15 +47,37 @@ type Join struct {
 	Keyed bool
 	// Hold, if positive, is how long the request waits to send the call itself. See [Store.Held].
 	Hold time.Duration
+	// Waiting describes a request that waits for the outcome. It replaces Request, and makes the request its ticket's
+	// waiter. Only the service sets it.
+	Waiting *repeat.Request
+}
+
+// RequestJoined is the type of the service event that records a request which got an earlier ticket.
+const RequestJoined = "request.joined"
+
+// unkeyedRoute is the route of a submit whose key is its ticket's id.
+const unkeyedRoute = "no key"
+
+// repeatRequest describes a submit that has a Join.
+func (r SubmitRequest) repeatRequest() repeat.Request {
+	if r.Join.Waiting != nil {
+		return *r.Join.Waiting
+	}
+	out := repeat.Request{Identity: repeat.Identify(r.Submission, ""), Effect: repeat.EffectOf(r.Submission.Call), MayRead: true}
+	if out.Digest = r.Join.Request; r.Join.Keyed {
+		out.Key = repeat.GeneratedKey
+	}
+	return out
 }
 
 // joinRetry is the pause of a submit while this process commits the same request.
 const joinRetry = 5 * time.Millisecond
 
 // queueKey identifies a submit in the submit queue, which admits one at a time for each value. Repeats of a request
-// therefore never share a transaction, in which they could not see each other.
+// that may need approval therefore never share a transaction, in which they could not see each other. Equal requests
+// that a rule decides are separate calls, and do not wait for each other.
 func (r SubmitRequest) queueKey() [3]string {
-	if r.Join != nil && r.Join.Mode != JoinByKey {
+	if r.Join != nil && r.Join.Mode != JoinByKey && len(r.Plan.Stages) > 0 {
 		return [3]string{r.Submission.Caller, "", string(r.Join.Request[:])}
 	}
 	return [3]string{r.Submission.Caller, r.Key.Route, r.Key.Key}
@@ -58,6 +85,9 @@ func (r SubmitRequest) queueKey() [3]string {
 
 // startSubmit queues a submit. A submit that joins waits for an identical one instead of failing.
 func (s *Store) startSubmit(ctx context.Context, p *submission) (<-chan error, error) {
+	if p.req.Join != nil {
+		p.repeat = p.req.repeatRequest()
+	}
 	for {
 		done, err := s.submits.start(context.WithoutCancel(ctx), p)
 		if p.req.Join == nil || !errors.Is(err, ErrKeyInProgress) {
@@ -71,30 +101,29 @@ func (s *Store) startSubmit(ctx context.Context, p *submission) (<-chan error, e
 	}
 }
 
-// requestBucket narrows the search for the same request. It is stored without a key, so it covers only values that the
-// database has unencrypted. The size of a body shows in its ciphertext.
-func (r SubmitRequest) requestBucket() []byte {
-	call := r.Submission.Call
-	return hashOf("request", r.Submission.Caller, call.Upstream, call.Method, call.Path, call.Query, fmt.Sprint(len(call.Body)))
-}
-
 // keyBucket finds the ticket that a request with this key has joined.
 func (r SubmitRequest) keyBucket() []byte {
-	return hashOf("key", r.Submission.Caller, r.Key.Route, r.Key.Key)
-}
-
-func hashOf(parts ...string) []byte {
-	var text []byte
-	for _, part := range parts {
-		text = append(binary.BigEndian.AppendUint64(text, uint64(len(part))), part...)
-	}
-	sum := sha256.Sum256(text)
+	sum := repeat.Hash("key", r.Submission.Caller, r.Key.Route, r.Key.Key)
 	return sum[:]
 }
 
 // joinFingerprint keys a request's digest with a ticket's key.
 func joinFingerprint(digest [32]byte, key approvals.Key) []byte {
 	return IdempotencyKey{Fingerprint: digest}.keyedFingerprint(key)
+}
+
+// keyedWaiter starts the name of a waiter that has a key.
+const keyedWaiter = "key:"
+
+// waiterName returns the name under which a submit waits for the ticket with this key.
+func (p *submission) waiterName(key approvals.Key) string {
+	switch {
+	case p.req.Join.Keyed:
+		return keyedWaiter + key.Commit(approvals.CommitRequest, p.req.keyBucket())
+	case p.repeat.Token != "":
+		return keyedWaiter + key.Commit(approvals.CommitRequest, []byte(p.repeat.Token))
+	}
+	return p.req.Submission.ID
 }
 
 // How a candidate was found, in order of precedence.
@@ -108,36 +137,81 @@ const (
 type candidate struct {
 	found       int
 	id          string
-	state       approvals.State
-	sent        bool // the call was or may have been sent
-	budgeted    bool // a budget covered the call
 	fingerprint []byte
-	key         encryption.KeptKey
+	storedKey   encryption.KeptKey
+	key         approvals.Key
+	former      bool // the release with schema 50 stored the row
+	now         time.Time
+
+	state                approvals.State
+	sent, ended          *time.Time
+	delayed, overwritten bool
+	calledBack           bool
+	waiting              waitState
+	locked               bool // waiting was read under the row's lock
 }
 
-// retryable reports whether the ticket ended without sending its call, and without a denial.
-func (c candidate) retryable() bool {
-	return c.state == approvals.Expired || c.state == approvals.Cancelled || c.state == approvals.Failed && !c.sent
+// waitState is the part of a row of ticket_joins that changes.
+type waitState struct {
+	waiter               *string
+	until, deliveredFrom *time.Time
 }
 
-// joinable reports whether a submit joins the ticket, given that the request is the same.
-func (c candidate) joinable(join *Join) bool {
-	mode := join.Mode
-	if c.budgeted {
-		mode = join.BudgetedMode
+// earlier returns what the decision needs to know about the ticket.
+func (c *candidate) earlier(p *submission) repeat.Earlier {
+	w := c.waiting
+	delivered := w.deliveredFrom != nil && !w.deliveredFrom.After(c.now)
+	e := repeat.Earlier{
+		State: c.state, SameKey: c.found != foundByRequest, Delayed: c.delayed, Sent: orZero(c.sent), Ended: orZero(c.ended),
+		Connected: orZero(w.until).After(c.now), Keyed: strings.HasPrefix(orZero(w.waiter), keyedWaiter),
+		Delivered: delivered || c.calledBack, Incomplete: w.deliveredFrom != nil && !delivered, Overwritten: c.overwritten,
 	}
-	return !c.retryable() && (c.found != foundByRequest || mode == JoinUncollected || mode == JoinUnknown && c.state == approvals.OutcomeUnknown)
+	if orZero(w.waiter) == p.waiterName(c.key) && e.Connected && e.Delayed { // a retry with the same AWS token
+		e.SameKey = true
+	}
+	return e
 }
 
-// candidatesSQL lists the candidates of one submit. A failed ticket was sent if it has a response, or if an operator
-// resolved it after its outcome was unknown.
-const candidatesSQL = `SELECT f.found, t.id, t.state, t.result IS NOT NULL OR coalesce(t.problem->>'code', '') = 'resolved_as_failed',
-		EXISTS (SELECT FROM budget_uses u WHERE u.ticket_id = t.id OFFSET 0), f.fingerprint, ` + encryption.KeyOf + `
-	FROM (SELECT 0 AS found, ticket_id, fingerprint FROM idempotency_keys WHERE caller = $1 AND route = $2 AND key = $3
-		UNION ALL SELECT CASE WHEN by_key THEN 1 ELSE 2 END, ticket_id, fingerprint FROM ticket_joins
-			WHERE bucket = ANY($4) AND (expires_at IS NULL OR expires_at > clock_timestamp())) f,
-		LATERAL (SELECT * FROM tickets t WHERE t.id = f.ticket_id AND t.caller = $1 LIMIT 1) t
-	ORDER BY f.found, t.id DESC`
+func orZero[T any](p *T) (value T) {
+	if p != nil {
+		value = *p
+	}
+	return value
+}
+
+// sentAt is when the call of ticket t was sent, or null if it has certainly not reached the upstream. A failed ticket was
+// sent if it has a response, or if an operator resolved it after its outcome was unknown.
+const sentAt = `CASE WHEN t.state IN ('executing', 'succeeded', 'outcome_unknown') OR t.result IS NOT NULL
+	OR t.problem->>'code' = 'resolved_as_failed' THEN coalesce(t.execution_started_at, t.finished_at) END`
+
+// candidatesSQL lists the candidates of one submit, oldest first. It leaves out the calls that passed at once, of which
+// there can be many.
+//
+// A call needed approval if its ticket is open or has decisions. An older release did not record that it told a client
+// to repeat; it did so when a call had not started after ten seconds.
+//
+// A write that was still running when the call was sent may have arrived later, so it counts as a later write.
+const candidatesSQL = `SELECT f.found, t.id, f.fingerprint, ` + encryption.KeyOf + `, f.told_waiting IS NULL, clock_timestamp(),
+		t.state, d.sent, t.finished_at, d.delayed, t.callback_state = 'delivered', f.waiter, f.waiting_until, f.expires_at,
+		$5 AND f.found = 2 AND d.delayed AND d.sent IS NOT NULL AND EXISTS (
+			SELECT FROM unnest('{POST,PUT,PATCH,DELETE}'::text[]) AS m(method),
+				LATERAL (SELECT ticket_id FROM calls WHERE ` + targetOfCall + ` = hashtextextended($6 || ' ' || m.method || ' ' || $7, 0)
+					ORDER BY ticket_id DESC LIMIT 500) c,
+				LATERAL (SELECT * FROM tickets w WHERE w.id = c.ticket_id LIMIT 1) w
+			WHERE w.id <> t.id AND w.execution_started_at IS NOT NULL AND coalesce(w.finished_at, 'infinity') > d.sent)
+	FROM (SELECT 0 AS found, ticket_id, fingerprint, false AS told_waiting, NULL AS waiter, NULL::timestamptz AS waiting_until, NULL::timestamptz AS expires_at
+			FROM idempotency_keys WHERE caller = $1 AND route = $2 AND key = $3
+		UNION ALL SELECT CASE WHEN by_key THEN 1 ELSE 2 END, ticket_id, fingerprint, told_waiting, waiter, waiting_until, expires_at
+			FROM ticket_joins WHERE bucket = ANY($4)) f,
+		LATERAL (SELECT * FROM tickets t WHERE t.id = f.ticket_id AND t.caller = $1 LIMIT 1) t,
+		LATERAL (SELECT ` + sentAt + ` AS sent, t.state IN ('pending', 'needs_info')
+			OR coalesce(f.told_waiting, coalesce(t.execution_started_at, t.finished_at, clock_timestamp()) > t.created_at + interval '10 seconds')
+			OR EXISTS (SELECT FROM decisions x WHERE x.ticket_id = t.id OFFSET 0) AS delayed OFFSET 0) d
+	WHERE f.found < 2 OR t.state = 'outcome_unknown' OR coalesce(f.expires_at > clock_timestamp(), d.delayed)
+	ORDER BY f.found, t.id`
+
+// targetOfCall is the expression of the index calls_by_target.
+const targetOfCall = `hashtextextended(upstream || ' ' || method || ' ' || path, 0)`
 
 // joinEarlier gives each submit that repeats a request its earlier ticket, and returns the other submits. It makes no
 // query unless a submit has a Join.
@@ -161,73 +235,201 @@ func (s *Store) joinEarlier(ctx context.Context, tx *Tx, submits []*submission) 
 
 // readCandidates locks each request until the transaction ends, so that concurrent repeats in other processes see the
 // ticket that it opens. All transactions take these locks first and in order, which prevents deadlocks.
-func readCandidates(ctx context.Context, tx *Tx, joining []*submission) ([][]candidate, error) {
+func readCandidates(ctx context.Context, tx *Tx, joining []*submission) ([][]*candidate, error) {
 	var locks []int64
 	for _, p := range joining {
 		key := p.req.queueKey()
-		locks = append(locks, int64(binary.BigEndian.Uint64(hashOf(key[:]...)))) //nolint:gosec // any 64 bits will do
+		sum := repeat.Hash(key[:]...)
+		locks = append(locks, int64(binary.BigEndian.Uint64(sum[:]))) //nolint:gosec // any 64 bits will do
 	}
 	slices.Sort(locks)
 	tx.Queue(`SELECT pg_advisory_xact_lock(l) FROM unnest($1::bigint[]) AS u(l)`, locks)
-	out := make([][]candidate, len(joining))
+	out := make([][]*candidate, len(joining))
 	for i, p := range joining {
-		buckets := [][]byte{p.req.keyBucket()}
-		if p.req.Join.Mode != JoinByKey {
-			buckets = append(buckets, p.req.requestBucket())
-		}
-		tx.Queue(candidatesSQL, p.req.Submission.Caller, p.req.Key.Route, p.req.Key.Key, buckets).Query(func(rows pgx.Rows) (err error) {
-			out[i], err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (c candidate, err error) {
-				err = row.Scan(&c.found, &c.id, &c.state, &c.sent, &c.budgeted, &c.fingerprint, &c.key)
-				return c, err
+		call := p.req.Submission.Call
+		// The calls of a read-only tool share a path, and none of them is a write.
+		canBeOverwritten := p.repeat.Effect == repeat.Sets || p.repeat.Effect == repeat.Reads && toolcall.Name(call) == ""
+		tx.Queue(candidatesSQL, p.req.Submission.Caller, p.req.Key.Route, p.req.Key.Key, p.buckets(), canBeOverwritten, call.Upstream, call.Path).
+			Query(func(rows pgx.Rows) (err error) {
+				out[i], err = pgx.CollectRows(rows, scanCandidate)
+				return err
 			})
-			return err
-		})
 	}
 	return out, tx.Flush(ctx)
 }
 
-// joinOne sets the result of a submit if it joins one of the candidates, or if its key belongs to another request.
-func (s *Store) joinOne(ctx context.Context, tx *Tx, p *submission, candidates []candidate) error {
-	for _, c := range candidates {
-		key, err := encryption.Unwrap(s.box, c.key, c.id)
-		if err != nil {
-			p.err = err
-			return nil //nolint:nilerr // only this submit fails, not its batch
+// buckets returns where the submit's earlier tickets can be. The release with schema 50 did not ignore AWS tokens, so its
+// rows are in another bucket.
+func (p *submission) buckets() [][]byte {
+	out := [][]byte{p.req.keyBucket()}
+	if p.req.Join.Mode == JoinByKey {
+		return out
+	}
+	if p.repeat.Token != "" {
+		former := repeat.Identify(p.req.Submission, "").Bucket
+		out = append(out, former[:])
+	}
+	return append(out, p.repeat.Bucket[:])
+}
+
+func scanCandidate(row pgx.CollectableRow) (*candidate, error) {
+	c := &candidate{}
+	return c, row.Scan(&c.found, &c.id, &c.fingerprint, &c.storedKey, &c.former, &c.now,
+		&c.state, &c.sent, &c.ended, &c.delayed, &c.calledBack, &c.waiting.waiter, &c.waiting.until, &c.waiting.deliveredFrom, &c.overwritten)
+}
+
+// joinOne sets the result of a submit if it joins one of the candidates, or its error if it is refused.
+func (s *Store) joinOne(ctx context.Context, tx *Tx, p *submission, found []*candidate) error {
+	candidates, err := s.sameRequests(ctx, tx, p, found)
+	if err != nil || p.err != nil {
+		return err
+	}
+	verdict, c, err := decideLocked(ctx, tx, p, candidates)
+	switch {
+	case err != nil:
+		return err
+	case verdict != repeat.NewCall:
+		return s.joinTicket(ctx, tx, p, c, verdict)
+	case len(found) == 0 || found[0].found != foundByOwnKey:
+	case p.repeat.Denied: // the key stays with its ticket, in case the rules change back
+		p.req.Key = IdempotencyKey{Route: unkeyedRoute, Key: p.req.Submission.ID, Fingerprint: p.req.Key.Fingerprint}
+	default:
+		tx.Queue(`DELETE FROM idempotency_keys WHERE caller = $1 AND route = $2 AND key = $3 AND ticket_id = $4`,
+			p.req.Submission.Caller, p.req.Key.Route, p.req.Key.Key, found[0].id)
+	}
+	return nil
+}
+
+// sameRequests returns the candidates that the same request opened. It refuses the submit if its key belongs to another
+// request. Only this submit fails then, not its batch.
+func (s *Store) sameRequests(ctx context.Context, tx *Tx, p *submission, found []*candidate) (same []*candidate, err error) {
+	for _, c := range found {
+		if c.key, p.err = encryption.Unwrap(s.box, c.storedKey, c.id); p.err != nil {
+			return nil, nil //nolint:nilerr // see above
 		}
 		digest := p.req.Key.Fingerprint
 		if c.found == foundByRequest {
-			digest = p.req.Join.Request
+			digest = p.repeat.Digest
 		}
-		same := bytes.Equal(c.fingerprint, joinFingerprint(digest, key)) || bytes.Equal(c.fingerprint, digest[:]) // older keys
+		matches := bytes.Equal(c.fingerprint, joinFingerprint(digest, c.key)) || bytes.Equal(c.fingerprint, digest[:]) // older keys
 		switch {
-		case !same && c.found != foundByRequest:
+		case c.found != foundByRequest && !matches && !p.repeat.Denied:
 			p.err = &KeyReusedError{c.id}
-			return nil
-		case same && c.joinable(p.req.Join):
-			return s.joinTicket(ctx, tx, p, c)
-		case same && c.found == foundByOwnKey:
-			tx.Queue(`DELETE FROM idempotency_keys WHERE caller = $1 AND route = $2 AND key = $3 AND ticket_id = $4`,
-				p.req.Submission.Caller, p.req.Key.Route, p.req.Key.Key, c.id)
+			return nil, nil
+		case c.found == foundByRequest && p.req.Join.Mode == JoinUnknown && c.state != approvals.OutcomeUnknown:
+			continue
+		case c.found == foundByRequest && c.former && p.repeat.Token != "": // its fingerprint covers the token
+			t, err := s.ticketIn(ctx, tx, c.id)
+			if err != nil {
+				return nil, err
+			}
+			matches = repeat.IdentifyTicket(t, p.repeat.Preset).Digest == p.repeat.Digest
+		}
+		if matches {
+			same = append(same, c)
 		}
 	}
-	return nil
+	return same, nil
 }
 
-func (s *Store) joinTicket(ctx context.Context, tx *Tx, p *submission, c candidate) error {
-	t, _, err := ScanFull(s.box, tx.QueryRow(ctx, `SELECT`+FullColumns+From+`WHERE t.id = $1`, c.id))
-	if err != nil {
-		return fmt.Errorf("read joined ticket %s: %w", c.id, err)
+// decideLocked decides a submit. Before it joins a ticket, it locks that ticket's row in ticket_joins and decides again:
+// the waiter may have been given the outcome in the meantime.
+func decideLocked(ctx context.Context, tx *Tx, p *submission, candidates []*candidate) (repeat.Verdict, *candidate, error) {
+	for len(candidates) > 0 {
+		earlier, now := make([]repeat.Earlier, len(candidates)), time.Time{}
+		for i, c := range candidates {
+			earlier[i] = c.earlier(p)
+			if c.now.After(now) {
+				now = c.now
+			}
+		}
+		verdict, i := repeat.Decide(p.repeat, earlier, now)
+		if verdict == repeat.NewCall {
+			break
+		}
+		c := candidates[i]
+		if c.locked || c.found != foundByRequest {
+			return verdict, c, nil
+		}
+		c.locked = true
+		err := tx.QueryRow(ctx, `SELECT *, clock_timestamp() FROM (SELECT waiter, waiting_until, expires_at FROM ticket_joins
+			WHERE ticket_id = $1 AND NOT by_key FOR NO KEY UPDATE) j`, c.id).Scan(&c.waiting.waiter, &c.waiting.until, &c.waiting.deliveredFrom, &c.now)
+		switch {
+		case errors.Is(err, pgx.ErrNoRows):
+			candidates = slices.Delete(candidates, i, i+1)
+		case err != nil:
+			return 0, nil, fmt.Errorf("lock the waiter of ticket %s: %w", c.id, err)
+		}
 	}
-	p.res = SubmitResult{Ticket: t, Replayed: true}
+	return repeat.NewCall, nil, nil
+}
+
+func (s *Store) ticketIn(ctx context.Context, tx *Tx, id string) (approvals.Ticket, error) {
+	t, _, err := ScanFull(s.box, tx.QueryRow(ctx, `SELECT`+FullColumns+From+`WHERE t.id = $1`, id))
+	if err != nil {
+		return t, fmt.Errorf("read earlier ticket %s: %w", id, err)
+	}
+	return t, nil
+}
+
+// joinTicket gives a submit an earlier ticket, and makes its request the ticket's waiter.
+func (s *Store) joinTicket(ctx context.Context, tx *Tx, p *submission, c *candidate, verdict repeat.Verdict) error {
+	switch may, err := mayJoin(ctx, tx, p, c, verdict); {
+	case err != nil:
+		return err
+	case !may:
+		p.err = fmt.Errorf("%w: ticket %s", repeat.ErrMayNotJoin, c.id)
+		return nil
+	}
+	t, err := s.ticketIn(ctx, tx, c.id)
+	if err != nil {
+		return err
+	}
+	p.res, p.verdict = SubmitResult{Ticket: t, Replayed: true}, verdict
 	if p.req.Join.Keyed && c.found == foundByRequest {
-		tx.AddRow(insertJoins, t.ID, p.req.keyBucket(), true, p.req.Key.keyedFingerprint(t.Call.Key))
+		tx.AddRow(insertJoins, t.ID, p.req.keyBucket(), true, p.req.Key.keyedFingerprint(t.Call.Key), nil)
 	}
 	queueHeldRequest(tx, p)
+	w := p.waiter()
+	if w == nil {
+		return nil
+	}
+	// Not queued: the next submit of this batch may be the same request. A delivered outcome has no waiter any more.
+	tag, err := tx.Exec(ctx, `UPDATE ticket_joins SET waiter = $2, waiting_until = clock_timestamp() + $3::interval
+		WHERE ticket_id = $1 AND NOT by_key AND (expires_at > clock_timestamp()) IS NOT false`, w.TicketID, w.Name, repeat.Lease)
+	if err != nil {
+		return fmt.Errorf("become the waiter of ticket %s: %w", t.ID, err)
+	}
+	if tag.RowsAffected() > 0 {
+		p.res.Waiter = w
+	}
 	return nil
 }
 
-var insertJoins = pg.NewBulk(`INSERT INTO ticket_joins ($names) SELECT * FROM $rows ON CONFLICT DO NOTHING`,
-	`ticket_id text, bucket bytea, by_key boolean, fingerprint bytea`)
+// mayJoin reports whether a request may be given a ticket's result. A credential that cannot read results may only retry
+// its own request, under the same key.
+func mayJoin(ctx context.Context, tx *Tx, p *submission, c *candidate, verdict repeat.Verdict) (may bool, err error) {
+	if p.repeat.MayRead || verdict != repeat.Replay {
+		return p.repeat.MayRead, nil
+	}
+	err = tx.QueryRow(ctx, `SELECT EXISTS (SELECT FROM audit_events WHERE ticket_id = $1 AND seq = 1 AND actor_ref = $2)`, c.id, p.req.Submission.Ref).Scan(&may)
+	if err != nil {
+		return false, fmt.Errorf("read who opened ticket %s: %w", c.id, err)
+	}
+	return may, nil
+}
+
+// waiter returns the waiter of a submit that has its ticket, or nil if its request does not wait.
+func (p *submission) waiter() *repeat.Waiter {
+	if p.req.Join.Waiting == nil {
+		return nil
+	}
+	return &repeat.Waiter{TicketID: p.res.Ticket.ID, RequestID: p.req.Submission.ID, Name: p.waiterName(p.res.Ticket.Call.Key)}
+}
+
+var insertJoins = pg.NewBulk(`INSERT INTO ticket_joins ($names, told_waiting, waiting_until)
+	SELECT *, false, CASE WHEN waiter IS NOT NULL THEN clock_timestamp() + interval '`+repeat.Lease.String()+`' END FROM $rows ON CONFLICT DO NOTHING`,
+	`ticket_id text, bucket bytea, by_key boolean, fingerprint bytea, waiter text`)
 
 // queueJoin lets repeats find the ticket that a submit has opened.
 func queueJoin(tx *Tx, p *submission) {
@@ -235,20 +437,39 @@ func queueJoin(tx *Tx, p *submission) {
 		return
 	}
 	if t := p.res.Ticket; p.req.Join.Mode != JoinByKey && !t.Done() {
-		tx.AddRow(insertJoins, t.ID, p.req.requestBucket(), false, joinFingerprint(p.req.Join.Request, t.Call.Key))
+		p.res.Waiter = p.waiter()
+		tx.AddRow(insertJoins, t.ID, p.repeat.Bucket[:], false, joinFingerprint(p.repeat.Digest, t.Call.Key), pg.NullText(orZero(p.res.Waiter).Name))
 	}
 	queueHeldRequest(tx, p)
 }
 
-// Collect records that the caller has received the outcome of a finished ticket. From until on, the same request opens
-// a new ticket. The zero time means at once. Idempotency keys still replay the ticket.
-func (s *Store) Collect(ctx context.Context, ticketID string, until time.Time) error {
-	sql, args := `DELETE FROM ticket_joins WHERE ticket_id = $1 AND NOT by_key`, []any{ticketID}
-	if !until.IsZero() {
-		sql, args = `UPDATE ticket_joins SET expires_at = $2 WHERE ticket_id = $1 AND NOT by_key`, append(args, until)
-	}
-	if _, err := s.pool.Exec(ctx, sql, args...); err != nil {
-		return pg.Classify(fmt.Errorf("mark the response of ticket %s as collected: %w", ticketID, err))
+// joinedData is the data of a [RequestJoined] event.
+type joinedData struct {
+	TicketID       string          `json:"ticket_id"`
+	State          approvals.State `json:"state"`
+	IdempotencyKey string          `json:"idempotency_key,omitempty"`
+	Justification  string          `json:"justification,omitempty"`
+	TookOver       bool            `json:"took_over,omitempty"`
+}
+
+// recordJoins writes an event for each submit that joined a ticket. It locks streams, so it is the last step of its
+// transaction.
+func (s *Store) recordJoins(ctx context.Context, tx *Tx, submits []*submission) error {
+	joined := slices.DeleteFunc(slices.Clone(submits), func(p *submission) bool { return p.req.Join == nil || !p.res.Replayed })
+	slices.SortStableFunc(joined, func(a, b *submission) int { return cmp.Compare(a.res.Ticket.ID, b.res.Ticket.ID) })
+	for _, p := range joined {
+		if err := tx.Flush(ctx); err != nil {
+			return err
+		}
+		t, by := p.res.Ticket, p.req.Submission
+		data := joinedData{TicketID: t.ID, State: t.State, Justification: by.Justification, TookOver: p.verdict == repeat.TakeOver}
+		if p.req.Join.Keyed {
+			data.IdempotencyKey = p.req.Key.Key
+		}
+		actor := approvals.Actor{Kind: approvals.ActorCaller, Name: by.Caller, Via: "api", Ref: by.Ref}
+		if err := auditlog.AppendEvent(ctx, s.auditlog, tx.Tx, TicketStream(t.ID), RequestJoined, actor, data); err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 	"countersign/db/internal/pg"
 	"countersign/envelope"
 	"countersign/internal/batch"
+	"countersign/internal/repeat"
 )
 
 // Config configures a Store. All fields are required.
@@ -53,6 +54,7 @@ type Store struct {
 	submits *submitQueue
 	changes *batch.Batcher[*Change]
 	loader  pg.Loader[string, approvals.Ticket]
+	waiters pg.Loader[repeat.Waiter, bool]
 }
 
 // New returns a Store.
@@ -64,6 +66,7 @@ func New(c Config) *Store {
 	s.submits = newSubmitQueue(c.Committers, c.Queue, pg.BatchLog(s.log, "submits"), s.commitSubmits)
 	s.changes = s.newChangeBatcher()
 	s.loader = pg.NewLoader(pg.MaxTicketReads, pg.BatchLog(s.log, "ticket reads"), s.readTickets)
+	s.waiters = pg.NewLoader(pg.MaxReads, pg.BatchLog(s.log, "waiter renewals"), s.renewWaiters)
 	return s
 }
 

@@ -17,6 +17,7 @@ import (
 	"countersign/audit"
 	"countersign/db/internal/encryption"
 	"countersign/db/internal/pg"
+	"countersign/internal/repeat"
 )
 
 // IdempotencyKey is a caller's key for a request, with the digest of that request.
@@ -66,6 +67,8 @@ type SubmitResult struct {
 	Ticket approvals.Ticket
 	// Replayed means that the key was used before with the same request. Ticket is then in its current state.
 	Replayed bool
+	// Waiter is set if the request has become the ticket's waiter; see [Join].
+	Waiter *repeat.Waiter
 }
 
 // submission is a submit in progress, and its outcome.
@@ -77,6 +80,9 @@ type submission struct {
 	opening    Opening
 	// lowPriority puts its execute job behind those of other callers.
 	lowPriority bool
+	// repeat describes a submit that has a Join, and verdict says how it got an earlier ticket.
+	repeat  repeat.Request
+	verdict repeat.Verdict
 
 	res SubmitResult
 	err error
@@ -154,7 +160,15 @@ func (s *Store) writeSubmits(ctx context.Context, tx *Tx, submits []*submission)
 	if err != nil {
 		return err
 	}
-	admitted, err := s.admit(ctx, tx, opening)
+	if err := s.openTickets(ctx, tx, opening); err != nil {
+		return err
+	}
+	return s.recordJoins(ctx, tx, submits)
+}
+
+// openTickets opens a ticket for each submit whose key is new.
+func (s *Store) openTickets(ctx context.Context, tx *Tx, submits []*submission) error {
+	admitted, err := s.admit(ctx, tx, submits)
 	if err != nil || len(admitted) == 0 {
 		return err
 	}

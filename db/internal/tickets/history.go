@@ -1,0 +1,86 @@
+package tickets
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"countersign/approvals"
+	"countersign/db/internal/encryption"
+	"countersign/db/internal/pg"
+	"countersign/internal/repeat"
+)
+
+const (
+	// historyScan is how many of the latest calls to a method and path are searched for the caller's tickets.
+	historyScan = 2000
+	// historyTickets and historyBytes bound the calls that are decrypted for one history.
+	historyTickets = 200
+	historyBytes   = 8 << 20
+	// sizeSlack is how much the stored size of a call and its repeat may differ, because of keys and trace headers.
+	sizeSlack = 1024
+)
+
+// historySQL lists the caller's waiting, denied and sent tickets for the method and path of ticket $1. Denials come
+// first, because a busy path must not push them out. It returns the encrypted call only if that may be the same call.
+const historySQL = `SELECT t.id, t.state, t.created_at, t.finished_at, d.sent, c.query,
+		ARRAY(SELECT x.person FROM decisions x WHERE x.ticket_id = t.id AND x.verdict = 'deny' ORDER BY x.seq),
+		CASE WHEN d.alike THEN c.sealed END, CASE WHEN d.alike THEN ` + encryption.KeyOf + ` END
+	FROM (SELECT ticket_id, upstream, method, path, query, sealed FROM calls
+			WHERE ` + targetOfCall + ` = hashtextextended($3::text || ' ' || $4::text || ' ' || $5::text, 0) ORDER BY ticket_id DESC LIMIT $6) c,
+		LATERAL (SELECT * FROM tickets t WHERE t.id = c.ticket_id AND t.caller = $2 LIMIT 1) t,
+		LATERAL (SELECT ` + sentAt + ` AS sent, ($7::text IS NULL OR c.query = $7)
+			AND abs(octet_length(c.sealed) - (SELECT octet_length(sealed) FROM calls WHERE ticket_id = $1)) < $8 AS alike) d
+	WHERE t.id <> $1 AND (c.upstream, c.method, c.path) = ($3, $4, $5) AND (t.state IN ('pending', 'needs_info', 'approved')
+		OR d.alike AND (t.state = 'denied' OR d.sent IS NOT NULL) AND coalesce(t.finished_at, 'infinity') > clock_timestamp() - $9::interval)
+	ORDER BY t.state = 'denied' DESC, t.id DESC LIMIT $10`
+
+// CallHistory returns what the card of a ticket says about its caller's other tickets. t must include its call's headers
+// and body. preset is that of its upstream.
+func (s *Store) CallHistory(ctx context.Context, t approvals.Ticket, preset string) (h repeat.History, err error) {
+	identify := func(call approvals.Call) repeat.Identity {
+		return repeat.Identify(approvals.Submission{Call: call}, preset)
+	}
+	own := identify(t.Call)
+	query := &t.Call.Query
+	if own.Token != "" { // it may be in the query
+		query = nil
+	}
+	limit := max(min(historyTickets, historyBytes/(len(t.Call.Body)+sizeSlack)), 4)
+	rows, err := s.pool.Query(ctx, historySQL, t.ID, t.Caller, t.Call.Upstream, t.Call.Method, t.Call.Path, historyScan, query, sizeSlack, repeat.HistoryWindow, limit)
+	if err != nil {
+		return h, pg.Classify(fmt.Errorf("read the history of ticket %s: %w", t.ID, err))
+	}
+	var (
+		past        repeat.Past
+		state       approvals.State
+		ended, sent *time.Time
+		sealed      []byte
+		key         encryption.KeptKey
+	)
+	call := t.Call
+	_, err = pgx.ForEachRow(rows, []any{&past.ID, &state, &past.At, &ended, &sent, &call.Query, &past.DeniedBy, &sealed, &key}, func() error {
+		// A call that was shredded or cannot be decrypted does not count as the same.
+		same := key != nil && encryption.OpenCall(s.box, sealed, key, past.ID, &call) == nil && identify(call).Digest == own.Digest
+		p := past
+		switch waiting := ended == nil && sent == nil; {
+		case waiting && same:
+			h.Waiting = append(h.Waiting, p)
+		case waiting:
+			h.Nearby = append(h.Nearby, p)
+		case same && sent == nil:
+			p.At = *ended
+			h.Denied = append(h.Denied, p)
+		case same:
+			p.At, p.Failed, p.Unknown = *sent, state == approvals.Failed, state == approvals.Executing || state == approvals.OutcomeUnknown
+			h.Sent = append(h.Sent, p)
+		}
+		return nil
+	})
+	if err != nil {
+		return repeat.History{}, pg.Classify(fmt.Errorf("read the history of ticket %s: %w", t.ID, err))
+	}
+	return h, nil
+}

@@ -1,0 +1,93 @@
+package tickets
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"countersign/db/internal/pg"
+	"countersign/internal/repeat"
+)
+
+// RenewWaiter records that a request is still connected. It returns false if another request has taken over its ticket.
+func (s *Store) RenewWaiter(ctx context.Context, w repeat.Waiter) (current bool, err error) {
+	return s.waiters.Get(ctx, w)
+}
+
+// renewWaiters renews a lease when a third of it has passed. It skips a locked row, so that it cannot deadlock with a
+// batch of submits; the next renewal is in time.
+func (s *Store) renewWaiters(ctx context.Context, waiters []repeat.Waiter) (map[repeat.Waiter]bool, error) {
+	var columns pg.Columns
+	for _, w := range waiters {
+		columns.Add(w.TicketID, w.Name)
+	}
+	rows, err := s.shared.Query(ctx, `WITH w AS (SELECT * FROM unnest($1::text[], $2::text[]) WITH ORDINALITY AS u(ticket_id, name, n)),
+		due AS (SELECT j.ticket_id FROM ticket_joins j JOIN w ON j.ticket_id = w.ticket_id AND j.waiter = w.name
+			WHERE j.ticket_id = ANY($1) AND j.waiting_until < clock_timestamp() + $3::interval * 2 / 3
+			FOR NO KEY UPDATE OF j SKIP LOCKED),
+		renewed AS (UPDATE ticket_joins SET waiting_until = clock_timestamp() + $3::interval
+			WHERE ticket_id = ANY(ARRAY(SELECT ticket_id FROM due)) AND NOT by_key)
+		SELECT NOT EXISTS (SELECT FROM ticket_joins j WHERE j.ticket_id = w.ticket_id AND j.waiter <> w.name) FROM w ORDER BY n`,
+		columns.Args(repeat.Lease)...)
+	var current []bool
+	if err == nil {
+		current, err = pgx.CollectRows(rows, pgx.RowTo[bool])
+	}
+	if err != nil {
+		return nil, fmt.Errorf("renew waiting requests: %w", err)
+	}
+	out := make(map[repeat.Waiter]bool, len(waiters))
+	for i, w := range waiters {
+		out[w] = current[i]
+	}
+	return out, nil
+}
+
+// Deliver records that a waiter is about to be given the outcome of its ticket, so that the same request is a new call.
+// Call it before the client can see any part of the response. It returns false if another request has taken over the
+// ticket; this waiter must then not be given a success.
+//
+// errorFor is zero for a final outcome. For an error that clients retry by themselves, it is how long the same request
+// still joins the ticket. A further error does not extend that time.
+func (s *Store) Deliver(ctx context.Context, w repeat.Waiter, errorFor time.Duration) (current bool, err error) {
+	err = s.pool.QueryRow(ctx, `WITH delivered AS (UPDATE ticket_joins SET waiting_until = NULL,
+			expires_at = CASE WHEN $4::interval = '0' THEN least(expires_at, clock_timestamp()) ELSE coalesce(expires_at, clock_timestamp() + $4) END,
+			delivered_to = CASE WHEN expires_at IS NULL OR delivered_to = $3 THEN $3 ELSE '' END
+			WHERE ticket_id = $1 AND NOT by_key AND waiter = $2 RETURNING 1)
+		SELECT EXISTS (SELECT FROM delivered) OR NOT EXISTS (SELECT FROM ticket_joins WHERE ticket_id = $1 AND NOT by_key)`,
+		w.TicketID, w.Name, w.RequestID, errorFor).Scan(&current)
+	if err != nil {
+		return false, pg.Classify(fmt.Errorf("record the delivery of the outcome of ticket %s: %w", w.TicketID, err))
+	}
+	return current, nil
+}
+
+// Depart records that a waiter's request has ended without a delivery. It takes back the waiter's own [Store.Deliver],
+// whose response broke off.
+func (s *Store) Depart(ctx context.Context, w repeat.Waiter, how repeat.Departure) (err error) {
+	if how == repeat.Served { // no request can join the ticket any more
+		_, err = s.pool.Exec(ctx, `DELETE FROM ticket_joins WHERE ticket_id = $1 AND NOT by_key`, w.TicketID)
+	} else {
+		_, err = s.pool.Exec(ctx, `UPDATE ticket_joins SET told_waiting = told_waiting OR $4,
+			waiting_until = CASE WHEN waiter <> $2 THEN waiting_until END,
+			expires_at = CASE WHEN delivered_to IS DISTINCT FROM $3 THEN expires_at END, delivered_to = nullif(delivered_to, $3)
+			WHERE ticket_id = $1 AND NOT by_key`, w.TicketID, w.Name, w.RequestID, how == repeat.ToldToRepeat)
+	}
+	if err != nil {
+		return pg.Classify(fmt.Errorf("record that a request has stopped waiting for ticket %s: %w", w.TicketID, err))
+	}
+	return nil
+}
+
+// Collect records that the caller has received the outcome of a finished ticket by its id. From until on, the same
+// request opens a new ticket. The zero time means at once. Idempotency keys still replay the ticket.
+func (s *Store) Collect(ctx context.Context, ticketID string, until time.Time) error {
+	_, err := s.pool.Exec(ctx, `UPDATE ticket_joins SET expires_at = least(expires_at, coalesce($2, clock_timestamp())), delivered_to = ''
+		WHERE ticket_id = $1 AND NOT by_key`, ticketID, pg.Null(until))
+	if err != nil {
+		return pg.Classify(fmt.Errorf("mark the response of ticket %s as collected: %w", ticketID, err))
+	}
+	return nil
+}
