@@ -93,7 +93,7 @@ func sampleValue(placeholder string) string {
 	switch placeholder {
 	case "":
 		return ""
-	case "=TIME":
+	case "=TIME", "=DURATION":
 		return " 1s"
 	case "=RULE=AMOUNT":
 		return " rule=1"
