@@ -38,14 +38,14 @@ var trials = []trial{
 	{name: "submit", guarded: perSecond, probe: func(b *bench, p *process, _ []string) probe { return b.submitting(p, b.conns) }},
 }
 
-// compare measures this tree and another build by turns. Separate runs on a shared machine cannot resolve a difference
-// of a tenth.
+// compare measures this tree and another build in alternating turns. Separate runs on a shared machine cannot resolve
+// a difference of a tenth.
 func (b *bench) compare(ctx context.Context) error {
 	other, err := b.otherBuild(ctx)
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(b.out, "# %-38s %10s %10s %7s  %s\n", fmt.Sprintf("%d turns each", b.turns()), "before", "now", "ratio", "95 % between")
+	fmt.Fprintf(b.out, "# %-38s %10s %10s %7s  %s\n", fmt.Sprintf("%d turns each", b.turns()), "before", "now", "ratio", "95% interval")
 	return b.beside(ctx, other, func(ctx context.Context, before *bench) error {
 		for _, t := range trials {
 			if err := t.run(ctx, before, b); err != nil {
@@ -94,7 +94,7 @@ func (t trial) run(ctx context.Context, before, now *bench) (err error) {
 		if figure == t.guarded {
 			goal = now.guard(name, figure, ratio)
 		}
-		fmt.Fprintf(now.out, "%-40s %10.1f %10.1f %6.2fx  %.2f and %.2f%s\n", name, got[figure].mean(0), got[figure].mean(1), ratio, low, high, goal)
+		fmt.Fprintf(now.out, "%-40s %10.1f %10.1f %6.2fx  %.2f to %.2f%s\n", name, got[figure].mean(0), got[figure].mean(1), ratio, low, high, goal)
 	}
 	return err
 }
@@ -115,21 +115,21 @@ func (b *bench) guard(name, figure string, ratio float64) string {
 // pacing is a probe of whole tickets at a steady rate.
 func (b *bench) pacing(p *process) probe {
 	return func(ctx context.Context, label string) (figures, error) {
-		postgres, service := b.postgresCPU(), processCPU(p.cmd.Process.Pid)
-		s, err := b.briefly().lives(ctx, p, float64(b.rate), label)
+		postgres, service := b.postgresCPU(), p.cpu()
+		s, err := b.briefly().wholeTickets(ctx, p, float64(b.rate), label)
 		n := float64(len(s.whole))
 		return figures{
-			decisionMS: ms(quantile(s.decision, .5)), "answer_to_callback_p50_ms": ms(quantile(s.callback, .5)),
+			decisionMS: ms(quantile(s.decision, .5)), "response_to_callback_p50_ms": ms(quantile(s.callback, .5)),
 			"slowest_ms":      ms(quantile(s.whole, 1)),
-			"postgres_cpu_ms": ms(perRequest(b.postgresCPU()-postgres, n)), "service_cpu_ms": ms(perRequest(processCPU(p.cmd.Process.Pid)-service, n)),
+			"postgres_cpu_ms": ms(perRequest(b.postgresCPU()-postgres, n)), "service_cpu_ms": ms(perRequest(p.cpu()-service, n)),
 		}, err
 	}
 }
 
-// completing is a probe of as many whole tickets as there can be.
+// completing is a probe of whole tickets at the top rate.
 func (b *bench) completing(p *process) probe {
 	return func(ctx context.Context, label string) (figures, error) {
-		lives, took, err := b.briefly().sustained(ctx, p, label)
-		return figures{perSecond: float64(lives) / took.Seconds()}, err
+		completed, took, err := b.briefly().sustained(ctx, p, label)
+		return figures{perSecond: float64(completed) / took.Seconds()}, err
 	}
 }

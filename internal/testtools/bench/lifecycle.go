@@ -10,25 +10,30 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// lifecycle measures whole lives at a steady rate: submit, two approvals, upstream, callback. Every duration ends with a byte that this process saw arrive.
+// lifecycle measures whole tickets: submit, two approvals, upstream call and callback. Every duration ends when this
+// process receives a request.
 func (b *bench) lifecycle(ctx context.Context) error {
 	p, err := b.serve(ctx, true)
 	if err != nil {
 		return err
 	}
-	if err := b.timers(ctx, p, ""); err != nil {
+	if err := b.timers(ctx, p); err != nil {
 		return err
 	}
 	stop := b.startApproving(ctx, p)
 	defer stop()
-	if err := b.latencies(ctx, p, ""); err != nil {
+	if err := b.latencies(ctx, p); err != nil {
 		return err
 	}
-	complete, err := b.costed(ctx, p)
+	if _, _, err := b.warming().sustained(ctx, p, "warm"); err != nil {
+		return err
+	}
+	completed, took, err := b.sustained(ctx, p, "sustained")
 	if err != nil {
 		return err
 	}
-	busy, err := b.lives(ctx, p, complete*3/4, "busy")
+	complete := float64(completed) / took.Seconds()
+	busy, err := b.wholeTickets(ctx, p, complete*3/4, "busy")
 	if err != nil {
 		return err
 	}
@@ -36,9 +41,9 @@ func (b *bench) lifecycle(ctx context.Context) error {
 		return err
 	}
 	if err := p.stop(); err != nil {
-		return fmt.Errorf("the service did not stop cleanly: %w", err)
+		return err
 	}
-	y, err := b.yardstick(ctx, 32)
+	y, err := b.pgbenchInserts(ctx, 32)
 	if err != nil {
 		return err
 	}
@@ -47,10 +52,9 @@ func (b *bench) lifecycle(ctx context.Context) error {
 	return nil
 }
 
-// timers measures how late deadlines fire: tickets that nobody decides, by the audit
-// trail's own times.
-func (b *bench) timers(ctx context.Context, p *process, suffix string) error {
-	c, err := dial(ctx, p.addr)
+// timers measures how late undecided tickets expire, by the times in the audit trail.
+func (b *bench) timers(ctx context.Context, p *process) error {
+	c, err := dial(ctx, p.Addr)
 	if err != nil {
 		return err
 	}
@@ -58,7 +62,7 @@ func (b *bench) timers(ctx context.Context, p *process, suffix string) error {
 	const tickets = 200
 	var ids []string
 	for i := range tickets {
-		t, err := c.open(p.submitMethod("POST", fmt.Sprintf("timer-%d%s", i, suffix), b.world.receiver))
+		t, err := c.open(p.submitMethod("POST", fmt.Sprintf("timer-%d", i), b.peers.receiver))
 		if err != nil {
 			return err
 		}
@@ -82,68 +86,42 @@ func (b *bench) timers(ctx context.Context, p *process, suffix string) error {
 	if len(late) < tickets {
 		return fmt.Errorf("only %d of %d deadlines fired", len(late), tickets)
 	}
-	atMost(b.out, "timer_late_p99"+suffix, ms(quantile(sorted(late), .99)), 1500, "ms", fmt.Sprintf("%d deadlines", tickets))
-	// Their callbacks would be in the way of what is measured next.
-	for owed, deadline := 1, time.Now().Add(20*time.Second); owed > 0 && time.Now().Before(deadline); time.Sleep(200 * time.Millisecond) {
-		if err := conn.QueryRow(ctx, `SELECT count(*) FROM deliveries WHERE state = 'pending'`).Scan(&owed); err != nil {
+	atMost(b.out, "timer_late_p99", ms(quantile(sorted(late), .99)), 1500, "ms", fmt.Sprintf("%d deadlines", tickets))
+	// Their callbacks would disturb the next measurement.
+	for pending, deadline := 1, time.Now().Add(20*time.Second); pending > 0 && time.Now().Before(deadline); time.Sleep(200 * time.Millisecond) {
+		if err := conn.QueryRow(ctx, `SELECT count(*) FROM deliveries WHERE state = 'pending'`).Scan(&pending); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// costed is sustained, and says what each ticket has cost.
-func (b *bench) costed(ctx context.Context, p *process) (rate float64, err error) {
-	if _, _, err := b.warming().sustained(ctx, p, "warm"); err != nil {
-		return 0, err
-	}
-	err = b.costOf(ctx, p, "one whole ticket", func() (int, error) {
-		lives, took, err := b.sustained(ctx, p, "sustained")
-		rate = float64(lives) / took.Seconds()
-		return lives, err
-	})
-	return rate, err
-}
-
-// sustained keeps as many tickets in flight as there are connections, each submitted when
-// the callback of the one before it has come, and returns how many there were until the last
-// was completed, and how long that took.
+// sustained keeps one ticket in flight on each connection. It returns how many were completed, and in what time.
 func (b *bench) sustained(ctx context.Context, p *process, label string) (int, time.Duration, error) {
-	var wg sync.WaitGroup
-	var mu sync.Mutex
-	var firstErr error
-	var done int
+	var done atomic.Int64
 	began := time.Now()
-	end := began.Add(b.duration)
-	for n := range b.conns {
-		wg.Go(func() {
-			completed, err := b.liveUntil(ctx, p, end, fmt.Sprintf("%s-%d", label, n))
-			mu.Lock()
-			defer mu.Unlock()
-			done += completed
-			if err != nil && firstErr == nil {
-				firstErr = err
-			}
-		})
-	}
-	wg.Wait()
-	return done, time.Since(began), firstErr
+	err := inParallel(b.conns, func(n int) error {
+		completed, err := b.completeUntil(ctx, p, began.Add(b.duration), fmt.Sprintf("%s-%d", label, n))
+		done.Add(int64(completed))
+		return err
+	})
+	return int(done.Load()), time.Since(began), err
 }
 
-func (b *bench) liveUntil(ctx context.Context, p *process, end time.Time, label string) (completed int, err error) {
-	c, err := dial(ctx, p.addr)
+func (b *bench) completeUntil(ctx context.Context, p *process, end time.Time, label string) (completed int, err error) {
+	c, err := dial(ctx, p.Addr)
 	if err != nil {
 		return 0, err
 	}
 	defer c.c.Close()
 	for i := 0; time.Now().Before(end) && ctx.Err() == nil; i++ {
-		ticket, err := c.open(p.submitRequest(fmt.Sprintf("%s-%d", label, i), b.world.receiver))
+		ticket, err := c.open(p.submitRequest(fmt.Sprintf("%s-%d", label, i), b.peers.receiver))
 		if err != nil {
 			return completed, err
 		}
-		b.world.opened <- ticket
+		b.peers.opened <- ticket
 		select {
-		case <-b.world.callOf(ticket.ID):
+		case <-b.peers.callbackOf(ticket.ID):
 		case <-time.After(time.Until(end.Add(20 * time.Second))):
 			return completed, fmt.Errorf("ticket %s was never completed", ticket.ID)
 		}
@@ -152,50 +130,14 @@ func (b *bench) liveUntil(ctx context.Context, p *process, end time.Time, label 
 	return completed, nil
 }
 
-// withWorkers measures submits while every card, timer and update is worked in the same
-// process.
-func (b *bench) withWorkers(ctx context.Context) error {
-	y, err := b.yardstick(ctx, 32)
-	if err != nil {
-		return err
-	}
-	p, err := b.serve(ctx, true)
-	if err != nil {
-		return err
-	}
-	if _, err := b.warming().submits(ctx, p, b.conns, "warm"); err != nil {
-		return err
-	}
-	if err := b.resetStatements(ctx); err != nil {
-		return err
-	}
-	got, err := b.submits(ctx, p, b.conns, "workers")
-	if err != nil {
-		return err
-	}
-	if err := b.reportStatements(ctx, "A submit and its card", float64(len(got.latencies))); err != nil {
-		return err
-	}
-	others, err := b.atOther(ctx, p, y.tps, 1, 8, 256)
-	if err != nil {
-		return err
-	}
-	printRatio(b.out, "submit_ratio_all_workers", got.rate/y.tps, fmt.Sprintf("%.0f submits/s, p99 %.1f ms, %d refused", got.rate, ms(quantile(got.latencies, .99)), got.failed))
-	fmt.Fprint(b.out, others)
-	atMost(b.out, "memory_with_workers", got.memory, 160, "MiB", fmt.Sprintf("CPU per submit: the service %d us, Postgres %d us", got.own.Microseconds(), got.cpu.Microseconds()))
-	_ = p.stop() // cards in flight may be cut off; nothing is measured any more
-	return nil
-}
-
-// startApproving has every ticket approved by two people, one after the other, as soon as it is
-// opened.
+// startApproving has two people approve every ticket as soon as it is opened.
 func (b *bench) startApproving(ctx context.Context, p *process) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var all sync.WaitGroup
 	var turn atomic.Int64
 	for range people {
 		all.Go(func() {
-			conn, err := dial(ctx, p.addr)
+			conn, err := dial(ctx, p.Addr)
 			if err != nil {
 				return
 			}
@@ -204,12 +146,12 @@ func (b *bench) startApproving(ctx context.Context, p *process) (stop func()) {
 				select {
 				case <-ctx.Done():
 					return
-				case t := <-b.world.opened:
+				case t := <-b.peers.opened:
 					first := int(turn.Add(2))
 					for _, n := range []int{first, first + 1} {
-						who := b.world.people[n%people]
+						who := b.peers.people[n%people]
 						if status, body, err := conn.roundTrip(p.approval(t, who)); err != nil || status != 200 {
-							fmt.Fprintf(b.out, "# an approval was answered %d: %s %v\n", status, body, err)
+							fmt.Fprintf(b.out, "# an approval got status %d: %s %v\n", status, body, err)
 						}
 					}
 				}
@@ -222,17 +164,16 @@ func (b *bench) startApproving(ctx context.Context, p *process) (stop func()) {
 func (p *process) approval(t opened, by person) string {
 	body := fmt.Sprintf(`{"verdict":"approve","digest":"%s"}`, t.Digest)
 	return fmt.Sprintf("POST /v1/tickets/%s/decisions HTTP/1.1\r\nHost: %s\r\nAuthorization: Bearer %s\r\nContent-Type: application/json\r\n"+
-		"Content-Length: %d\r\n\r\n%s", t.ID, p.addr, by.key, len(body), body)
+		"Content-Length: %d\r\n\r\n%s", t.ID, p.Addr, by.key, len(body), body)
 }
 
-// awaitCallbacks waits until the callback of every ticket has come, or no more do for a while, and
-// returns how many came.
+// awaitCallbacks waits until every ticket has its callback, or none has arrived for 5 s. It returns how many arrived.
 func (b *bench) awaitCallbacks(tickets map[string]time.Time) int {
 	got := -1
 	for still := 0; still < 100 && got < len(tickets); time.Sleep(50 * time.Millisecond) {
 		now := 0
 		for id := range tickets {
-			if b.world.wasCalled(id) {
+			if b.peers.wasCalled(id) {
 				now++
 			}
 		}
@@ -243,15 +184,15 @@ func (b *bench) awaitCallbacks(tickets map[string]time.Time) int {
 	return got
 }
 
-// approvedAt reads when each ticket was approved: the database's clock under the row
-// lock, which is before the commit, so that what is measured from it is never too kind.
-func (b *bench) approvedAt(ctx context.Context, ids []string) (map[string]time.Time, error) {
+// eventTimes returns the time of an event for each ticket. That is the database's clock before the commit, so a latency that
+// starts there is never too low.
+func (b *bench) eventTimes(ctx context.Context, event string, ids []string) (map[string]time.Time, error) {
 	conn, err := pgx.Connect(ctx, b.postgres.URL.Reveal())
 	if err != nil {
 		return nil, err
 	}
 	defer conn.Close(ctx)
-	rows, err := conn.Query(ctx, `SELECT ticket_id, at FROM audit_events WHERE ticket_id = ANY($1) AND type = 'ticket.approved'`, ids)
+	rows, err := conn.Query(ctx, `SELECT ticket_id, at FROM audit_events WHERE ticket_id = ANY($1) AND type = $2`, ids, event)
 	if err != nil {
 		return nil, err
 	}

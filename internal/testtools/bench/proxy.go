@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"countersign/internal/testtools/harness"
 )
 
 const (
@@ -59,13 +61,13 @@ type proxyBaseline struct {
 
 // proxying measures allowed GETs through /proxy, against pgbench and beside a plain reverse proxy.
 func (b *bench) proxying(ctx context.Context) error {
-	b.world.extraRules = proxyRules()
-	defer func() { b.world.extraRules = "" }()
+	b.peers.extraRules = proxyRules()
+	defer func() { b.peers.extraRules = "" }()
 	base, err := b.measureProxyBaseline(ctx)
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(b.out, "# yardstick: pgbench, %d clients: %.0f per second; 1 client: %.2f ms. The upstream alone: %.2f ms\n",
+	fmt.Fprintf(b.out, "# pgbench, %d clients: %.0f per second; 1 client: %.2f ms. The upstream alone: %.2f ms\n",
 		proxyConns, base.rate, ms(base.latency), ms(base.upstream))
 	if err := b.measurePlainProxy(ctx, base); err != nil {
 		return fmt.Errorf("plain proxy: %w", err)
@@ -79,15 +81,15 @@ func (b *bench) proxying(ctx context.Context) error {
 }
 
 func (b *bench) measureProxyBaseline(ctx context.Context) (proxyBaseline, error) {
-	many, err := b.yardstick(ctx, proxyConns)
+	many, err := b.pgbenchInserts(ctx, proxyConns)
 	if err != nil {
 		return proxyBaseline{}, err
 	}
-	one, err := b.yardstick(ctx, 1)
+	one, err := b.pgbenchInserts(ctx, 1)
 	if err != nil {
 		return proxyBaseline{}, err
 	}
-	direct, err := b.briefly().gets(ctx, newGetTarget(strings.TrimPrefix(b.world.upstream, "http://"), "/v1/plain/42", "none"), 1)
+	direct, err := b.briefly().gets(ctx, newGetTarget(strings.TrimPrefix(b.peers.upstream, "http://"), "/v1/plain/42", "none"), 1)
 	return proxyBaseline{rate: many.tps, latency: one.latency, upstream: quantile(direct.latencies, .5)}, err
 }
 
@@ -98,7 +100,7 @@ func (b *bench) measureProxyRow(ctx context.Context, row proxyRow, base proxyBas
 		return err
 	}
 	defer func() { err = errors.Join(err, p.stop()) }()
-	target, name := newGetTarget(p.addr, "/proxy/billing/"+row.name+"/42", p.key), "proxy_"+row.name
+	target, name := newGetTarget(p.Addr, "/proxy/billing/"+row.name+"/42", p.key), "proxy_"+row.name
 	if err := awaitAllowed(ctx, target); err != nil {
 		return err
 	}
@@ -109,7 +111,7 @@ func (b *bench) measureProxyRow(ctx context.Context, row proxyRow, base proxyBas
 	if err != nil {
 		return err
 	}
-	many, err := b.getsWithCost(ctx, p, target, proxyConns)
+	many, err := b.gets(ctx, target, proxyConns)
 	if err != nil {
 		return err
 	}
@@ -117,7 +119,7 @@ func (b *bench) measureProxyRow(ctx context.Context, row proxyRow, base proxyBas
 	if err != nil {
 		return err
 	}
-	one, err := b.getsWithCost(ctx, p, target, 1)
+	one, err := b.gets(ctx, target, 1)
 	if err != nil {
 		return err
 	}
@@ -125,17 +127,8 @@ func (b *bench) measureProxyRow(ctx context.Context, row proxyRow, base proxyBas
 	atLeast(b.out, name+"_rate", many.rate/base.rate, row.minRate, many.describe())
 	atMost(b.out, name+"_added_latency", ms(base.added(one))/ms(base.latency), row.maxLatency, "x", fmt.Sprintf("%.2f ms", ms(base.added(one))))
 	atMost(b.out, name+"_stored", stored, row.maxStoredKB, "KB", tables)
-	atMost(b.out, name+"_peak_memory", peakResidentMiB(p.cmd.Process.Pid), maxProxyMemory, "MiB", "")
+	atMost(b.out, name+"_peak_memory", harness.PeakResidentMiB(p.Process().Pid), maxProxyMemory, "MiB", "")
 	return nil
-}
-
-// getsWithCost is gets, and prints what each GET has cost.
-func (b *bench) getsWithCost(ctx context.Context, p *process, target getTarget, conns int) (got load, err error) {
-	err = b.costOf(ctx, p, fmt.Sprintf("A GET, %d at once", conns), func() (int, error) {
-		got, err = b.gets(ctx, target, conns)
-		return len(got.latencies), err
-	})
-	return got, err
 }
 
 // added returns how much a proxy adds to the median latency.
@@ -147,7 +140,7 @@ func (l load) describe() string {
 	return fmt.Sprintf("%.0f/s, p50 %.1f ms, p99 %.1f ms", l.rate, ms(quantile(l.latencies, .5)), ms(quantile(l.latencies, .99)))
 }
 
-// awaitAllowed waits until a GET succeeds. On a new database, calls are held until the signer has checked the log.
+// awaitAllowed waits until a GET succeeds. On a new database, calls are stopped until the signer has checked the log.
 func awaitAllowed(ctx context.Context, target getTarget) (err error) {
 	for range 50 {
 		if _, err = getUntil(ctx, target, time.Now()); err == nil || ctx.Err() != nil {

@@ -10,6 +10,8 @@ import (
 	"net/url"
 	"os"
 	"os/exec"
+
+	"countersign/internal/testtools/harness"
 )
 
 // plainProxyEnv makes this program a plain reverse proxy. Its value is the upstream's URL.
@@ -51,7 +53,7 @@ func (b *bench) startPlainProxy(ctx context.Context) (_ *exec.Cmd, addr string, 
 	}
 	defer file.Close()
 	cmd := exec.CommandContext(ctx, self)
-	cmd.Env, cmd.ExtraFiles, cmd.Stderr = append(os.Environ(), plainProxyEnv+"="+b.world.upstream), []*os.File{file}, os.Stderr
+	cmd.Env, cmd.ExtraFiles, cmd.Stderr = append(os.Environ(), plainProxyEnv+"="+b.peers.upstream), []*os.File{file}, os.Stderr
 	return cmd, listener.Addr().String(), cmd.Start()
 }
 
@@ -73,7 +75,7 @@ func (b *bench) measurePlainProxy(ctx context.Context, base proxyBaseline) error
 	if err != nil {
 		return err
 	}
-	printRatio(b.out, "proxy_plain_rate", many.rate/base.rate, fmt.Sprintf("%s, peak memory %.0f MiB", many.describe(), peakResidentMiB(cmd.Process.Pid)))
+	printRatio(b.out, "proxy_plain_rate", many.rate/base.rate, fmt.Sprintf("%s, peak memory %.0f MiB", many.describe(), harness.PeakResidentMiB(cmd.Process.Pid)))
 	printRatio(b.out, "proxy_plain_added_latency", ms(base.added(one))/ms(base.latency), fmt.Sprintf("%.2f ms", ms(base.added(one))))
 	return nil
 }

@@ -30,7 +30,7 @@ func line(w io.Writer, name string, value float64, relation string, goal float64
 	_, _ = fmt.Fprintf(w, "%-34s %8.*f%-3s %s%.2f%-3s %-6s %s\n", name, digits(value), value, unit, relation, goal, unit, verdict, note)
 }
 
-// digits keeps two that say something.
+// digits returns enough decimals for two significant digits.
 func digits(value float64) int {
 	if math.Abs(value) < 0.1 {
 		return 3
@@ -38,7 +38,7 @@ func digits(value float64) int {
 	return 2
 }
 
-// quantile of sorted durations; the zero duration when there are none.
+// quantile returns a quantile of sorted durations, or zero if there are none.
 func quantile(sorted []time.Duration, q float64) time.Duration {
 	if len(sorted) == 0 {
 		return 0

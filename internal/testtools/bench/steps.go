@@ -22,11 +22,10 @@ var steps = []step{
 	{"lifecycle", (*bench).lifecycle},
 	{"poll", (*bench).polling},
 	{"waiters", (*bench).waiting},
-	{"submit", (*bench).yardstickAndSubmit},
+	{"submit", (*bench).withoutWorkers},
 	{"workers", (*bench).withWorkers},
 	{"proxy", (*bench).proxying},
 	{"log", (*bench).auditLog},
-	{"large", (*bench).large},
 }
 
 func stepNames() (names []string) {
@@ -36,7 +35,7 @@ func stepNames() (names []string) {
 	return names
 }
 
-// choose lists the steps that were asked for.
+// choose returns the steps that -only selects.
 func choose(o options) (chosen []step, err error) {
 	if o.only == "" {
 		return steps, nil
@@ -44,19 +43,21 @@ func choose(o options) (chosen []step, err error) {
 	for name := range strings.SplitSeq(o.only, ",") {
 		at := slices.Index(stepNames(), name)
 		if at < 0 {
-			return nil, fmt.Errorf("-only: there is no measurement %q, but %s", name, strings.Join(stepNames(), ", "))
+			return nil, fmt.Errorf("-only: unknown step %q. Choose from %s", name, strings.Join(stepNames(), ", "))
 		}
 		chosen = append(chosen, steps[at])
 	}
 	return chosen, nil
 }
 
-// take runs a step on a Postgres of its own. On a shared one it would pay for what the steps before it have left: events whose
-// signatures nobody has checked, cards that are owed, a checkpoint that is due.
-func (b *bench) take(ctx context.Context, s step) (err error) {
-	ctx, end := context.WithCancel(ctx) // of the processes that a step which fails leaves behind
-	defer end()
-	defer func() { err = errors.Join(err, b.dropPostgres(ctx)) }()
+// runStep runs a step on its own Postgres. A shared one would have a backlog of signatures, cards and checkpoints.
+func (b *bench) runStep(ctx context.Context, s step) (err error) {
+	defer func() {
+		for _, p := range b.started { // a step that fails may leave some running
+			p.Kill()
+		}
+		err = errors.Join(err, b.dropPostgres(ctx))
+	}()
 	if err := b.startPostgres(ctx); err != nil {
 		return err
 	}
@@ -67,8 +68,8 @@ func (b *bench) take(ctx context.Context, s step) (err error) {
 // warmFor is how long a load runs before it is measured.
 const warmFor = 2 * time.Second
 
-// warming is the same run with measurements that are short and say nothing. A process that has just started opens its connections
-// and has its statements planned; pgbench, too, does not count its connecting.
+// warming returns a copy of b that measures briefly and prints nothing. A new process must first open its connections
+// and plan its statements, and pgbench does not count that time either.
 func (b *bench) warming() *bench {
 	short := *b
 	short.duration, short.out = warmFor, io.Discard

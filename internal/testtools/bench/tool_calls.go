@@ -23,7 +23,7 @@ const (
 )
 
 // toolUpstreams returns the same MCP server twice, as items of a YAML list: with protocol mcp, and as an HTTP API.
-func (w *world) toolUpstreams() string {
+func (w *peers) toolUpstreams() string {
 	return fmt.Sprintf(`, {name: tools, protocol: mcp, base_url: "%s/mcp"}, {name: raw, base_url: "%[1]s"}`, w.upstream)
 }
 
@@ -47,14 +47,14 @@ func serveMCP(rw http.ResponseWriter, r *http.Request) {
 
 // measureToolCalls sends the same tools/call through /proxy and through /mcp/<name>, in alternating turns.
 func (b *bench) measureToolCalls(ctx context.Context) (err error) {
-	b.world.extraRules, b.world.withTools = b.world.extraRules+toolRules, true
-	defer func() { b.world.withTools = false }()
+	b.peers.extraRules, b.peers.withTools = b.peers.extraRules+toolRules, true
+	defer func() { b.peers.withTools = false }()
 	p, err := b.serve(ctx, true)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, p.stop()) }()
-	if err := awaitAllowed(ctx, newGetTarget(p.addr, "/proxy/billing/ticket/42", p.key)); err != nil {
+	if err := awaitAllowed(ctx, newGetTarget(p.Addr, "/proxy/billing/ticket/42", p.key)); err != nil {
 		return err
 	}
 	var sent atomic.Int64
@@ -80,7 +80,7 @@ func toolCalls(p *process, path string, conns int, sent *atomic.Int64) probe {
 		var wg sync.WaitGroup
 		for n := range conns {
 			wg.Go(func() {
-				c, err := dial(ctx, p.addr)
+				c, err := dial(ctx, p.Addr)
 				if errs[n] = err; err != nil {
 					return
 				}
@@ -106,7 +106,7 @@ func (c *conn) callTool(p *process, path string, n int64) error {
 		routing = "Mcp-Protocol-Version: 2026-07-28\r\nMcp-Method: tools/call\r\nMcp-Name: lookup\r\n"
 	}
 	_, err := fmt.Fprintf(c.c, "POST %s HTTP/1.1\r\nHost: %s\r\nAuthorization: Bearer %s\r\nAccept: application/json, text/event-stream\r\n"+
-		"Content-Type: application/json\r\n%sContent-Length: %d\r\n\r\n%s", path, p.addr, p.key, routing, len(body), body)
+		"Content-Type: application/json\r\n%sContent-Length: %d\r\n\r\n%s", path, p.Addr, p.key, routing, len(body), body)
 	if err != nil {
 		return err
 	}

@@ -8,20 +8,21 @@ import (
 	"time"
 )
 
-// turnFor is how long one of two is measured before the other is. A shared machine changes its speed by half from one minute to the
-// next, and little from one second to the next.
+// turnFor is the length of a turn. The speed of a shared machine can halve within a minute, but changes little
+// within a second.
 const turnFor = time.Second
 
-// figures are what one turn has measured, by name. All are above zero.
+// figures are the results of one turn, by name. All are above zero.
 type figures map[string]float64
 
-// probe measures one turn. label is another for each.
+// probe measures one turn. Each turn has a different label.
 type probe func(ctx context.Context, label string) (figures, error)
 
-// pairs are the values of one figure in turns that followed each other.
+// pairs are the values of one figure in adjacent turns of the two sides.
 type pairs [][2]float64
 
-// byTurns measures two things so many times each, after one turn that warms them. Who goes first alternates, so that a drift favours neither.
+// byTurns measures two sides for a number of turns each, after one turn to warm up. The side that goes first
+// alternates, so that a drift in speed favours neither.
 func byTurns(ctx context.Context, name string, turns int, probes [2]probe) (map[string]pairs, error) {
 	out := make(map[string]pairs)
 	for turn := range turns + 1 {
@@ -41,7 +42,7 @@ func byTurns(ctx context.Context, name string, turns int, probes [2]probe) (map[
 	return out, nil
 }
 
-// mean is the geometric one of a side.
+// mean returns the geometric mean of a side.
 func (p pairs) mean(side int) float64 {
 	sum := 0.0
 	for _, pair := range p {
@@ -50,7 +51,7 @@ func (p pairs) mean(side int) float64 {
 	return math.Exp(sum / float64(len(p)))
 }
 
-// ratio is the second against the first, and what lies two standard errors below and above: about 95 % of runs have the truth between.
+// ratio returns the second side divided by the first, and the range of two standard errors around it (about 95%).
 func (p pairs) ratio() (ratio, low, high float64) {
 	ratio = p.mean(1) / p.mean(0)
 	n, squares := float64(len(p)), 0.0
@@ -62,17 +63,17 @@ func (p pairs) ratio() (ratio, low, high float64) {
 	return ratio, ratio / spread, ratio * spread
 }
 
-// turns is how many each of two gets.
+// turns returns the number of turns of each side.
 func (b *bench) turns() int { return max(2*int(b.duration/turnFor), 2) }
 
-// briefly is the same run with measurements of one turn.
+// briefly returns a copy of b whose measurements last one turn.
 func (b *bench) briefly() *bench {
 	short := *b
 	short.duration = turnFor
 	return &short
 }
 
-// beside does something with a second run, of some build, that has a world and an empty Postgres of its own.
+// beside calls do with a second run of a binary, which has its own peers and an empty Postgres.
 func (b *bench) beside(ctx context.Context, binary string, do func(ctx context.Context, other *bench) error) (err error) {
 	other := &bench{options: b.options, out: b.out, step: b.step + "-beside"}
 	other.binary = binary
@@ -80,10 +81,10 @@ func (b *bench) beside(ctx context.Context, binary string, do func(ctx context.C
 	if err := other.prepare(ctx); err != nil {
 		return err
 	}
-	return other.take(ctx, step{other.step, func(other *bench, ctx context.Context) error { return do(ctx, other) }})
+	return other.runStep(ctx, step{other.step, func(other *bench, ctx context.Context) error { return do(ctx, other) }})
 }
 
-// submitting is a probe of submits over so many connections.
+// submitting is a probe of submits over conns connections.
 func (b *bench) submitting(p *process, conns int) probe {
 	return func(ctx context.Context, label string) (figures, error) {
 		got, err := b.briefly().submits(ctx, p, conns, label)
@@ -94,12 +95,12 @@ func (b *bench) submitting(p *process, conns int) probe {
 // reading is a probe of polls.
 func (b *bench) reading(p *process, ids []string) probe {
 	return func(ctx context.Context, _ string) (figures, error) {
-		got, err := b.briefly().reads(ctx, p, ids, "")
+		got, err := b.briefly().reads(ctx, p, ids)
 		return got.figures(err)
 	}
 }
 
-// What is measured of any load.
+// The figures of every load.
 const (
 	perSecond   = "per_second"
 	medianMS    = "p50_ms"
@@ -108,7 +109,7 @@ const (
 
 func (l load) figures(err error) (figures, error) {
 	if err == nil && len(l.latencies) == 0 {
-		err = errors.New("nothing was answered for a whole turn")
+		err = errors.New("no request succeeded in a whole turn")
 	}
 	return figures{perSecond: l.rate, medianMS: ms(quantile(l.latencies, .5)), processorUS: 1000 * ms(l.cpu+l.own)}, err
 }

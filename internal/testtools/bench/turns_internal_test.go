@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestAMachineThatSlowsDownFavoursNeitherSide(t *testing.T) {
+func TestByTurnsCancelsADriftInSpeed(t *testing.T) {
 	t.Parallel()
 	speed := 1000.0
 	at := func(share float64) probe {

@@ -57,8 +57,7 @@ func (d *database) initialize(ctx context.Context, b *builds) error {
 }
 
 func (d *database) migrate(ctx context.Context, with build, flags ...string) error {
-	_, err := with.run(ctx, []string{"MIGRATE_DATABASE_URL=" + d.url("migrator")}, append([]string{"migrate"}, flags...)...)
-	return err
+	return harness.Migrate(ctx, with.binary, d.url("migrator"), flags...)
 }
 
 func (d *database) url(login string) string {

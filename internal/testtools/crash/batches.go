@@ -22,7 +22,7 @@ const (
 )
 
 // batchRules returns the rule for batchPath. An older release cannot load it.
-func (w *world) batchRules() string {
+func (w *peers) batchRules() string {
 	if w.upgrading {
 		return ""
 	}
@@ -35,7 +35,7 @@ func (w *world) batchRules() string {
 
 // loadBatch submits calls that share a message, and opens their list. One more call arrives, and then all listed calls but
 // the first are approved. Only those may reach the upstream. It denies the calls that are left waiting.
-func (w *world) loadBatch(ctx context.Context, cycle int) error {
+func (w *peers) loadBatch(ctx context.Context, cycle int) error {
 	if w.upgrading {
 		return nil
 	}
@@ -67,8 +67,8 @@ func (w *world) loadBatch(ctx context.Context, cycle int) error {
 }
 
 // openList opens the list of a cycle's batch. It returns nil if a fault prevents that for too long.
-func (w *world) openList(ctx context.Context, cycle int) (list *emulator.View) {
-	ctx, cancel := context.WithTimeout(ctx, 2*patience)
+func (w *peers) openList(ctx context.Context, cycle int) (list *emulator.View) {
+	ctx, cancel := context.WithTimeout(ctx, 2*cardTimeout)
 	defer cancel()
 	_ = harness.Until(ctx, func() (bool, error) {
 		for _, m := range w.slack.Messages(approvalsChannel) {
@@ -85,7 +85,7 @@ func (w *world) openList(ctx context.Context, cycle int) (list *emulator.View) {
 
 // approveList clears the first checkbox and submits the list. The calls that stay selected count as approved, and
 // their indexes are returned.
-func (w *world) approveList(ctx context.Context, list *emulator.View, calls []*submission) (selected []int) {
+func (w *peers) approveList(ctx context.Context, list *emulator.View, calls []*submission) (selected []int) {
 	var titles []string
 	for _, part := range list.Parts {
 		for _, e := range part.Elements {
@@ -96,7 +96,7 @@ func (w *world) approveList(ctx context.Context, list *emulator.View, calls []*s
 	}
 	for i, s := range calls {
 		if slices.ContainsFunc(titles, func(title string) bool { return strings.Contains(title, strings.TrimPrefix(s.Path, "/billing")) }) {
-			w.votes(s, "approve")
+			w.recordVote(s, "approve")
 			selected = append(selected, i)
 		}
 	}
@@ -108,8 +108,8 @@ func (w *world) approveList(ctx context.Context, list *emulator.View, calls []*s
 }
 
 // awaitDecisions gives a submitted list time to be retried after a crash, so that the denials do not overtake it.
-func (w *world) awaitDecisions(ctx context.Context, selected []int, tickets []opened) {
-	ctx, cancel := context.WithTimeout(ctx, 4*patience)
+func (w *peers) awaitDecisions(ctx context.Context, selected []int, tickets []opened) {
+	ctx, cancel := context.WithTimeout(ctx, 4*cardTimeout)
 	defer cancel()
 	for _, i := range selected {
 		_, _ = w.counted(ctx, tickets[i], i) // Slack does not resend a submission that no replica received

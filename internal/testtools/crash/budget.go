@@ -22,7 +22,7 @@ const (
 )
 
 // budgetRules returns the rules for budgetPath. An older release cannot load them.
-func (w *world) budgetRules() string {
+func (w *peers) budgetRules() string {
 	if w.upgrading {
 		return ""
 	}
@@ -39,7 +39,7 @@ type budgetedTicket struct {
 
 // overspent reports calls that reached the upstream beyond the budget. It adds up what the callers submitted and the
 // upstream received, so it does not rely on the service's own count.
-func (w *world) overspent(ctx context.Context, pool *pgxpool.Pool) (found []invariants.Finding, err error) {
+func (w *peers) overspent(ctx context.Context, pool *pgxpool.Pool) (found []invariants.Finding, err error) {
 	if w.upgrading {
 		return nil, nil
 	}
@@ -66,7 +66,7 @@ func (w *world) overspent(ctx context.Context, pool *pgxpool.Pool) (found []inva
 }
 
 // amountsSent returns the amount of each budgeted call that reached the upstream, by ticket.
-func (w *world) amountsSent() map[string]int {
+func (w *peers) amountsSent() map[string]int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	out := make(map[string]int)

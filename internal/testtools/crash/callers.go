@@ -16,11 +16,10 @@ import (
 	"countersign/internal/testtools/harness"
 )
 
-// impatient gives up soon: a replica that hangs is left for the other.
-var impatient = &http.Client{Timeout: 3 * time.Second}
+// quickClient times out early, so that a caller leaves a hanging replica for the other.
+var quickClient = &http.Client{Timeout: 3 * time.Second}
 
-// kinds are the calls that are submitted: the method says who has to approve, the first word of the path
-// what the upstream does.
+// kinds are the calls to submit. The method selects the rule, and the first path segment selects how the upstream responds.
 var kinds = []struct{ upstream, method, path string }{
 	{"billing", "GET", "/ok/"},
 	{"billing", "GET", "/slow/"},
@@ -40,9 +39,8 @@ var kinds = []struct{ upstream, method, path string }{
 	{"billing", "GET", budgetPath},
 }
 
-// load is what happens in a cycle besides the fault: so many tickets are submitted, a few at the same
-// moment, and people decide on them. It returns when every caller has its answer.
-func (w *world) load(ctx context.Context, cycle, tickets int, seed uint64) error {
+// load submits the tickets of one cycle and has approvers decide on them. It returns when every request has a response.
+func (w *peers) load(ctx context.Context, cycle, tickets int, seed uint64) error {
 	random := rand.New(rand.NewPCG(seed, 0))
 	var all sync.WaitGroup
 	failed := make(chan error, tickets+2)
@@ -60,7 +58,7 @@ func (w *world) load(ctx context.Context, cycle, tickets int, seed uint64) error
 		copies, pause := 1+2*(n%3/2), time.Duration(random.IntN(1500))*time.Millisecond
 		all.Go(func() {
 			time.Sleep(pause)
-			failed <- w.live(ctx, s, k.upstream, copies, n)
+			failed <- w.submitAndDecide(ctx, s, k.upstream, copies, n)
 		})
 	}
 	all.Wait()
@@ -72,8 +70,8 @@ func (w *world) load(ctx context.Context, cycle, tickets int, seed uint64) error
 	return errors.Join(errs...)
 }
 
-// live submits a call, several times at once where copies says so, and has people decide on it.
-func (w *world) live(ctx context.Context, s *submission, upstream string, copies, n int) error {
+// submitAndDecide submits a call copies times at once, and has approvers decide on it.
+func (w *peers) submitAndDecide(ctx context.Context, s *submission, upstream string, copies, n int) error {
 	var racing sync.WaitGroup
 	tickets, errs := make([]opened, copies), make([]error, copies)
 	for i := range copies {
@@ -92,7 +90,7 @@ func (w *world) live(ctx context.Context, s *submission, upstream string, copies
 	return w.decide(ctx, s, tickets[0], n)
 }
 
-// opened is a ticket as its submit was answered.
+// opened is the response to a submit.
 type opened struct {
 	ID     string `json:"id"`
 	Digest string `json:"digest"`
@@ -106,10 +104,9 @@ func request(s *submission, upstream, receiver, body string) map[string]any {
 	}
 }
 
-// submit asks until it is told that there is a ticket, now one replica and now the other, as a caller does
-// that must not lose anything.
-func (w *world) submit(ctx context.Context, s *submission, upstream string, n int) (t opened, err error) {
-	err = w.insist(ctx, n, http.MethodPost, "/v1/tickets", w.key, s.Key, request(s, upstream, w.receiver, s.Body), func(status int, body []byte) (bool, error) {
+// submit retries on alternating replicas until it gets a ticket.
+func (w *peers) submit(ctx context.Context, s *submission, upstream string, n int) (t opened, err error) {
+	err = w.retry(ctx, n, http.MethodPost, "/v1/tickets", w.key, s.Key, request(s, upstream, w.receiver, s.Body), func(status int, body []byte) (bool, error) {
 		if status != http.StatusAccepted && status != http.StatusOK {
 			return false, fmt.Errorf("submit %s: %d %s", s.Key, status, body)
 		}
@@ -124,9 +121,9 @@ func (w *world) submit(ctx context.Context, s *submission, upstream string, n in
 	return t, err
 }
 
-// reuse tries to take a key for another request.
-func (w *world) reuse(ctx context.Context, s *submission, upstream string, n int) {
-	_ = w.insist(ctx, n, http.MethodPost, "/v1/tickets", w.key, s.Key, request(s, upstream, w.receiver, `{"n":"another"}`), func(status int, _ []byte) (bool, error) {
+// reuse sends a different request with the same idempotency key.
+func (w *peers) reuse(ctx context.Context, s *submission, upstream string, n int) {
+	_ = w.retry(ctx, n, http.MethodPost, "/v1/tickets", w.key, s.Key, request(s, upstream, w.receiver, `{"n":"other"}`), func(status int, _ []byte) (bool, error) {
 		if status < 300 {
 			w.mu.Lock()
 			defer w.mu.Unlock()
@@ -136,9 +133,9 @@ func (w *world) reuse(ctx context.Context, s *submission, upstream string, n int
 	})
 }
 
-// insist sends a request until answered takes the answer. What says that the service cannot answer now is
-// not passed on: no connection, 429, 503, and that the same request is being answered at this moment.
-func (w *world) insist(ctx context.Context, n int, method, path, key, idempotency string, body any, answered func(status int, body []byte) (bool, error)) error {
+// retry sends a request until handle accepts the response. It retries by itself after a connection error, 429, 503
+// and idempotency_in_progress.
+func (w *peers) retry(ctx context.Context, n int, method, path, key, idempotency string, body any, handle func(status int, body []byte) (bool, error)) error {
 	content, err := json.Marshal(body)
 	if err != nil {
 		return err
@@ -150,13 +147,13 @@ func (w *world) insist(ctx context.Context, n int, method, path, key, idempotenc
 		if err != nil {
 			return false, err
 		}
-		req.GetBody = nil // a transport that sends again by itself would hide what we look for
+		req.GetBody = nil // a retry by the transport would hide a duplicate
 		req.Header.Set("Content-Type", "application/json")
 		req.Header.Set("Authorization", "Bearer "+key)
 		if idempotency != "" {
 			req.Header.Set("Idempotency-Key", idempotency)
 		}
-		resp, err := impatient.Do(req)
+		resp, err := quickClient.Do(req)
 		if err != nil {
 			last = err.Error()
 			return false, nil
@@ -168,10 +165,10 @@ func (w *world) insist(ctx context.Context, n int, method, path, key, idempotenc
 			bytes.Contains(text, []byte("idempotency_in_progress")) {
 			return false, nil
 		}
-		return answered(resp.StatusCode, text)
+		return handle(resp.StatusCode, text)
 	})
 	if err != nil {
-		return fmt.Errorf("%s %s: %w; the last answer was %.500s", method, path, err, last)
+		return fmt.Errorf("%s %s: %w; the last response was %.500s", method, path, err, last)
 	}
 	return nil
 }

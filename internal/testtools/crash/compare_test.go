@@ -11,10 +11,10 @@ import (
 	"countersign/invariants"
 )
 
-// sound is a ledger, and tickets, in which all is well.
-func sound() (*ledger, map[string]ticket) {
+// consistent returns observations and tickets that agree.
+func consistent() (*observed, map[string]ticket) {
 	sending := time.Unix(1_800_000_000, 0)
-	l := &ledger{mu: &sync.Mutex{}}
+	l := &observed{mu: &sync.Mutex{}}
 	tickets := make(map[string]ticket)
 	for _, s := range []struct{ id, method, path, state string }{
 		{"a", "DELETE", "/billing/ok/1", "succeeded"},
@@ -36,15 +36,15 @@ func sound() (*ledger, map[string]ticket) {
 	return l, tickets
 }
 
-func TestLedgersInWhichAllIsWellBreakNoPromise(t *testing.T) {
+func TestCompareAcceptsConsistentObservations(t *testing.T) {
 	t.Parallel()
-	l, tickets := sound()
+	l, tickets := consistent()
 	require.Empty(t, l.compare(tickets))
 	l.arrivals[1].Body, l.arrivals[1].Missing = "", 2
-	require.Empty(t, l.compare(tickets), "a call that is seen to have broken off")
+	require.Empty(t, l.compare(tickets), "a request whose body was cut off")
 }
 
-func TestWhatTheWorldOutsideKnowsBetterIsFound(t *testing.T) {
+func TestCompareFindsEachViolation(t *testing.T) {
 	t.Parallel()
 	change := func(tickets map[string]ticket, id string, f func(t *ticket)) {
 		x := tickets[id]
@@ -54,33 +54,33 @@ func TestWhatTheWorldOutsideKnowsBetterIsFound(t *testing.T) {
 	for _, test := range []struct {
 		name    string
 		promise invariants.Promise
-		harm    func(l *ledger, tickets map[string]ticket)
+		harm    func(l *observed, tickets map[string]ticket)
 	}{
-		{"a ticket that somebody was told of is gone", invariants.Lost, func(_ *ledger, tickets map[string]ticket) {
+		{"an accepted ticket is gone", invariants.Lost, func(_ *observed, tickets map[string]ticket) {
 			delete(tickets, "d")
 		}},
-		{"a key with two tickets", invariants.Duplicated, func(l *ledger, _ map[string]ticket) { l.submissions[0].Tickets["b"] = true }},
-		{"a key that was taken for another request", invariants.Duplicated, func(l *ledger, _ map[string]ticket) { l.submissions[0].Reused = true }},
-		{"a second ticket that nobody was told of", invariants.Duplicated, func(_ *ledger, tickets map[string]ticket) {
+		{"a key with two tickets", invariants.Duplicated, func(l *observed, _ map[string]ticket) { l.submissions[0].Tickets["b"] = true }},
+		{"a key that was accepted for a different request", invariants.Duplicated, func(l *observed, _ map[string]ticket) { l.submissions[0].Reused = true }},
+		{"a second ticket that no caller got", invariants.Duplicated, func(_ *observed, tickets map[string]ticket) {
 			tickets["e"] = ticket{ID: "e", Method: "PATCH", Path: "/billing/ok/4", State: "denied"}
 		}},
-		{"a second call", audit.Doubled, func(l *ledger, _ map[string]ticket) { l.arrivals = append(l.arrivals, l.arrivals[0]) }},
-		{"a call that nobody has approved", audit.Unapproved, func(l *ledger, _ map[string]ticket) { l.submissions[0].Approved = false }},
-		{"another body", audit.Altered, func(l *ledger, _ map[string]ticket) { l.arrivals[0].Body = `{"n":2}` }},
-		{"half a body that passes for whole", audit.Altered, func(l *ledger, _ map[string]ticket) { l.arrivals[0].Body = "{" }},
-		{"half of another body", audit.Altered, func(l *ledger, _ map[string]ticket) { l.arrivals[0].Body, l.arrivals[0].Missing = "[", 1 }},
-		{"a call before its record", invariants.Unrecorded, func(l *ledger, _ map[string]ticket) { l.arrivals[0].At = time.Unix(0, 0) }},
-		{"a success that was none", audit.Guessed, func(l *ledger, tickets map[string]ticket) {
+		{"a second call", audit.Doubled, func(l *observed, _ map[string]ticket) { l.arrivals = append(l.arrivals, l.arrivals[0]) }},
+		{"a call without an approval", audit.Unapproved, func(l *observed, _ map[string]ticket) { l.submissions[0].Approved = false }},
+		{"another body", audit.Altered, func(l *observed, _ map[string]ticket) { l.arrivals[0].Body = `{"n":2}` }},
+		{"half a body that passes for whole", audit.Altered, func(l *observed, _ map[string]ticket) { l.arrivals[0].Body = "{" }},
+		{"half of another body", audit.Altered, func(l *observed, _ map[string]ticket) { l.arrivals[0].Body, l.arrivals[0].Missing = "[", 1 }},
+		{"a call before its record", invariants.Unrecorded, func(l *observed, _ map[string]ticket) { l.arrivals[0].At = time.Unix(0, 0) }},
+		{"a success without a response", audit.Guessed, func(l *observed, tickets map[string]ticket) {
 			change(tickets, "b", func(t *ticket) { t.State = "succeeded" })
 			l.callbacks[1].Data.State = "succeeded"
 		}},
-		{"a failure that nobody knows of", audit.Guessed, func(l *ledger, tickets map[string]ticket) {
+		{"a failure without a response", audit.Guessed, func(l *observed, tickets map[string]ticket) {
 			change(tickets, "b", func(t *ticket) { t.State = "failed" })
 			l.callbacks[1].Data.State = "failed"
 		}},
-		{"a callback that did not come", invariants.Untold, func(l *ledger, _ map[string]ticket) { l.callbacks = l.callbacks[1:] }},
-		{"a callback that was refused", invariants.Untold, func(l *ledger, _ map[string]ticket) { l.callbacks[0].Taken = false }},
-		{"a message that has changed", invariants.Untold, func(l *ledger, _ map[string]ticket) {
+		{"a callback that did not arrive", invariants.Untold, func(l *observed, _ map[string]ticket) { l.callbacks = l.callbacks[1:] }},
+		{"a callback that was refused", invariants.Untold, func(l *observed, _ map[string]ticket) { l.callbacks[0].Taken = false }},
+		{"a message that has changed", invariants.Untold, func(l *observed, _ map[string]ticket) {
 			again := l.callbacks[0]
 			again.Body = "another"
 			l.callbacks = append(l.callbacks, again)
@@ -88,7 +88,7 @@ func TestWhatTheWorldOutsideKnowsBetterIsFound(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
-			l, tickets := sound()
+			l, tickets := consistent()
 			test.harm(l, tickets)
 			found := l.compare(tickets)
 			require.NotEmpty(t, found)

@@ -12,10 +12,10 @@ import (
 	"countersign/invariants"
 )
 
-// cycleLimit bounds a cycle with all that it takes to come to rest, on a busy machine.
+// cycleLimit bounds a cycle, including the recovery, on a busy machine.
 const cycleLimit = 5 * time.Minute
 
-// cycles runs them, until one cannot go on. Every fault has its turn before any has its second.
+// cycles runs the cycles until one fails. Every fault runs once before any runs again.
 func (c *campaign) cycles(ctx context.Context) error {
 	_, _ = fmt.Fprintf(c.out, "seed %d, %d faults, logs in %s\n", c.seed, len(c.faultSet), c.dir)
 	var deck []fault
@@ -30,10 +30,10 @@ func (c *campaign) cycles(ctx context.Context) error {
 		deck = deck[1:]
 		c.done++
 	}
-	return c.judge.lastly(ctx, c.dir)
+	return c.checker.checkAll(ctx, c.dir)
 }
 
-// cycle lets one fault strike under load, waits until all is at rest, and judges.
+// cycle injects one fault under load, waits for all tickets to end, and checks the invariants.
 func (c *campaign) cycle(ctx context.Context, n int, f fault) error {
 	ctx, cancel := context.WithTimeout(ctx, cycleLimit)
 	defer cancel()
@@ -45,20 +45,20 @@ func (c *campaign) cycle(ctx context.Context, n int, f fault) error {
 	}
 	loaded := make(chan error, 1)
 	random := c.random.Uint64()
-	go func() { loaded <- c.world.load(ctx, n, c.tickets, random) }()
-	struck := f.during(ctx, c)
-	if struck != nil {
+	go func() { loaded <- c.peers.load(ctx, n, c.tickets, random) }()
+	injected := f.during(ctx, c)
+	if injected != nil {
 		cancel()
 	}
-	if err := errors.Join(struck, <-loaded); err != nil {
+	if err := errors.Join(injected, <-loaded); err != nil {
 		return err
 	}
-	states, err := c.judge.rest(ctx, n)
+	states, err := c.checker.waitIdle(ctx, n)
 	if err != nil {
 		return err
 	}
-	rested := time.Since(began)
-	found, err := c.judge.look(ctx, began.Add(-time.Minute))
+	took := time.Since(began)
+	found, err := c.checker.check(ctx, began.Add(-time.Minute))
 	if err != nil {
 		return err
 	}
@@ -66,26 +66,26 @@ func (c *campaign) cycle(ctx context.Context, n int, f fault) error {
 	for _, state := range slices.Sorted(maps.Keys(states)) {
 		counts = append(counts, fmt.Sprintf("%s %d", state, states[state]))
 	}
-	_, _ = fmt.Fprintf(c.out, "%4d  %5.1f s  %-46s %s\n", n, rested.Seconds(), f.name, strings.Join(counts, ", "))
-	if len(c.judge.slow) > 0 {
-		_, _ = fmt.Fprintf(c.out, "      late    %s\n", strings.Join(c.judge.slow, ", "))
+	_, _ = fmt.Fprintf(c.out, "%4d  %5.1f s  %-46s %s\n", n, took.Seconds(), f.name, strings.Join(counts, ", "))
+	if len(c.checker.slow) > 0 {
+		_, _ = fmt.Fprintf(c.out, "      late    %s\n", strings.Join(c.checker.slow, ", "))
 	}
 	for _, f := range found {
-		_, _ = fmt.Fprintf(c.out, "      BROKEN  %s  %s  %s\n", f.Promise, f.Ticket, f.Detail)
+		_, _ = fmt.Fprintf(c.out, "      VIOLATED  %s  %s  %s\n", f.Promise, f.Ticket, f.Detail)
 	}
 	return nil
 }
 
-// sound reports whether nothing was broken.
-func (c *campaign) sound() bool { return len(c.judge.counts) == 0 }
+// passed reports whether no invariant was violated.
+func (c *campaign) passed() bool { return len(c.checker.counts) == 0 }
 
-// summarise prints the one line by which a campaign is known.
+// summarise prints the totals in one line.
 func (c *campaign) summarise(took time.Duration) {
-	c.world.mu.Lock()
-	defer c.world.mu.Unlock()
-	line := fmt.Sprintf("cycles=%d tickets=%d calls=%d callbacks=%d", c.done, len(c.world.submissions), len(c.world.arrivals), len(c.world.callbacks))
+	c.peers.mu.Lock()
+	defer c.peers.mu.Unlock()
+	line := fmt.Sprintf("cycles=%d tickets=%d calls=%d callbacks=%d", c.done, len(c.peers.submissions), len(c.peers.arrivals), len(c.peers.callbacks))
 	for _, p := range invariants.Promises() {
-		line += fmt.Sprintf(" %s=%d", p.Promise, c.judge.counts[p.Promise])
+		line += fmt.Sprintf(" %s=%d", p.Promise, c.checker.counts[p.Promise])
 	}
 	_, _ = fmt.Fprintf(c.out, "\n%s points=%d/%d seed=%d seconds=%.0f\n", line, len(c.reached), len(points), c.seed, took.Seconds())
 }

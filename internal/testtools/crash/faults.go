@@ -13,15 +13,15 @@ import (
 	"countersign/internal/testtools/harness"
 )
 
-// fault is something that happens to a running system. before, if there is one, prepares it while nothing
-// is going on; during strikes under load, and returns when everything runs again.
+// fault is a failure to inject. The optional before prepares it while the system is idle. during injects it under load,
+// and returns when all processes run again.
 type fault struct {
 	name   string
 	before func(ctx context.Context, c *campaign) error
 	during func(ctx context.Context, c *campaign) error
 }
 
-// points are the lines at which a build for fault injection can be told to die.
+// points are the crash points of a build with the tag faultinject.
 var points = []string{
 	"execute.claimed", "execute.credentials", "execute.begun", "execute.answered", "execute.recorded",
 	"deliver.claimed", "deliver.sent", "outbox.claimed", "outbox.posted", "outbox.recorded", "card.updated",
@@ -29,50 +29,50 @@ var points = []string{
 
 func faults() []fault {
 	all := []fault{
-		{name: "kill: one replica", during: func(ctx context.Context, c *campaign) error { return c.killed(ctx, c.replicas[c.random.IntN(2)]) }},
-		{name: "kill: both replicas", during: func(ctx context.Context, c *campaign) error { return c.killed(ctx, c.replicas...) }},
+		{name: "kill: one replica", during: func(ctx context.Context, c *campaign) error { return c.kill(ctx, c.replicas[c.random.IntN(2)]) }},
+		{name: "kill: both replicas", during: func(ctx context.Context, c *campaign) error { return c.kill(ctx, c.replicas...) }},
 		{name: "zombie: stopped for longer than its lease", during: zombie},
 		{name: "rolling: restart of both replicas", during: rolling},
 		{name: "postgres: killed", during: func(ctx context.Context, c *campaign) error {
-			c.moment()
+			c.pause()
 			if err := c.postgres.crash(ctx); err != nil {
 				return err
 			}
 			return c.postgres.start(ctx)
 		}},
 		{name: "postgres: restarted", during: func(ctx context.Context, c *campaign) error {
-			c.moment()
+			c.pause()
 			c.postgres.stop()
 			return c.postgres.start(ctx)
 		}},
 		{name: "promotion: postgres killed, its standby takes over", before: func(ctx context.Context, c *campaign) error { return c.postgres.follow(ctx) }, during: func(ctx context.Context, c *campaign) error {
-			c.moment()
+			c.pause()
 			return c.postgres.failOver(ctx)
 		}},
-		{name: "slack: away", during: func(_ context.Context, c *campaign) error {
-			c.world.slack.SetOutage(true)
+		{name: "slack: down", during: func(_ context.Context, c *campaign) error {
+			c.peers.slack.SetOutage(true)
 			time.Sleep(2 * time.Second)
-			c.world.slack.SetOutage(false)
+			c.peers.slack.SetOutage(false)
 			return nil
 		}},
 		{name: "receivers: failing", during: func(_ context.Context, c *campaign) error {
-			c.world.broken.Store(true)
+			c.peers.broken.Store(true)
 			time.Sleep(2 * time.Second)
-			c.world.broken.Store(false)
+			c.peers.broken.Store(false)
 			return nil
 		}},
 	}
 	all = append(all, networkFaults()...)
 	for _, point := range points {
-		all = append(all, dying(point))
+		all = append(all, killAtPoint(point))
 	}
 	for _, point := range []string{"execute.claimed", "execute.begun", "execute.answered"} {
-		all = append(all, stopping(point))
+		all = append(all, suspendAtPoint(point))
 	}
 	return all
 }
 
-// chosen returns the faults whose names begin with one of the words; all when there is none.
+// chosen returns the faults whose names start with one of the words, or all if there are no words.
 func chosen(words []string) (out []fault, err error) {
 	for _, f := range faults() {
 		if len(words) == 0 || slices.ContainsFunc(words, func(w string) bool { return strings.HasPrefix(f.name, strings.TrimSpace(w)) }) {
@@ -85,11 +85,11 @@ func chosen(words []string) (out []fault, err error) {
 	return out, nil
 }
 
-// moment waits until the load is under way, for how long is drawn.
-func (c *campaign) moment() { time.Sleep(time.Duration(200+c.random.IntN(1300)) * time.Millisecond) }
+// pause waits for a random time, so that the load is running.
+func (c *campaign) pause() { time.Sleep(time.Duration(200+c.random.IntN(1300)) * time.Millisecond) }
 
-func (c *campaign) killed(ctx context.Context, which ...*replica) error {
-	c.moment()
+func (c *campaign) kill(ctx context.Context, which ...*replica) error {
+	c.pause()
 	for _, r := range which {
 		r.Kill()
 	}
@@ -101,9 +101,9 @@ func (c *campaign) killed(ctx context.Context, which ...*replica) error {
 	return nil
 }
 
-// zombie stops a replica until the other has taken over, and lets it go on then.
+// zombie suspends a replica until the other has taken over, and then resumes it.
 func zombie(_ context.Context, c *campaign) error {
-	c.moment()
+	c.pause()
 	r := c.replicas[c.random.IntN(2)]
 	if err := r.Process().Signal(syscall.SIGSTOP); err != nil {
 		return err
@@ -113,7 +113,7 @@ func zombie(_ context.Context, c *campaign) error {
 }
 
 func rolling(ctx context.Context, c *campaign) error {
-	c.moment()
+	c.pause()
 	for _, r := range c.replicas {
 		if err := r.Drain(ctx); err != nil {
 			return err
@@ -125,8 +125,8 @@ func rolling(ctx context.Context, c *campaign) error {
 	return nil
 }
 
-// dying has the only replica there is die at a point, so that it must come to it.
-func dying(point string) fault {
+// killAtPoint runs a single replica, so that it must reach the crash point.
+func killAtPoint(point string) fault {
 	f := fault{name: "point: killed at " + point}
 	f.before = func(ctx context.Context, c *campaign) error {
 		for _, r := range c.replicas {
@@ -138,7 +138,7 @@ func dying(point string) fault {
 	}
 	f.during = func(ctx context.Context, c *campaign) error {
 		if !c.replicas[0].ExitsWithin(ctx, harness.StartTimeout) {
-			return fmt.Errorf("nobody has come to %s", point)
+			return fmt.Errorf("the replica did not reach %s", point)
 		}
 		c.reached[point]++
 		for _, r := range c.replicas {
@@ -151,8 +151,8 @@ func dying(point string) fault {
 	return f
 }
 
-// stopping has a replica stop at a point until the other has taken over.
-func stopping(point string) fault {
+// suspendAtPoint suspends a replica at a crash point until the other has taken over.
+func suspendAtPoint(point string) fault {
 	f := fault{name: "zombie: stopped at " + point}
 	f.before = func(ctx context.Context, c *campaign) error {
 		for _, r := range c.replicas {
@@ -171,7 +171,7 @@ func stopping(point string) fault {
 			return strings.HasPrefix(string(state), "T"), err
 		})
 		if err != nil {
-			return fmt.Errorf("nobody has come to %s: %w", point, err)
+			return fmt.Errorf("the replica did not reach %s: %w", point, err)
 		}
 		c.reached[point]++
 		if err := c.replicas[1].Start(ctx); err != nil {

@@ -22,7 +22,7 @@ const (
 )
 
 // grantRules returns the rule for grantPath. An older release cannot load it.
-func (w *world) grantRules() string {
+func (w *peers) grantRules() string {
 	if w.upgrading {
 		return ""
 	}
@@ -35,7 +35,7 @@ func (w *world) grantRules() string {
 
 // loadGrant has two people approve a grant, and then submits more similar calls than it covers, each twice. In every
 // other cycle it revokes the grant meanwhile. It denies the calls that are left waiting.
-func (w *world) loadGrant(ctx context.Context, cycle int) error {
+func (w *peers) loadGrant(ctx context.Context, cycle int) error {
 	if w.upgrading {
 		return nil
 	}
@@ -60,7 +60,7 @@ func (w *world) loadGrant(ctx context.Context, cycle int) error {
 	}
 	if cycle%2 == 0 {
 		time.Sleep(300 * time.Millisecond)
-		errs[len(errs)-1] = w.insist(ctx, cycle, http.MethodPost, "/v1/grants/"+owner+"/revoke", w.people[0].key, "", struct{}{}, answeredOK)
+		errs[len(errs)-1] = w.retry(ctx, cycle, http.MethodPost, "/v1/grants/"+owner+"/revoke", w.people[0].key, "", struct{}{}, requireOK)
 	}
 	racing.Wait()
 	for i := 0; i < len(calls) && errors.Join(errs...) == nil; i++ {
@@ -69,7 +69,7 @@ func (w *world) loadGrant(ctx context.Context, cycle int) error {
 	return errors.Join(errs...)
 }
 
-func answeredOK(status int, body []byte) (bool, error) {
+func requireOK(status int, body []byte) (bool, error) {
 	if status != http.StatusOK {
 		return false, fmt.Errorf("%d %s", status, body)
 	}
@@ -77,19 +77,19 @@ func answeredOK(status int, body []byte) (bool, error) {
 }
 
 // approveGrant submits the first call of a cycle, has a grant approved on it, and returns its id.
-func (w *world) approveGrant(ctx context.Context, cycle int) (string, error) {
+func (w *peers) approveGrant(ctx context.Context, cycle int) (string, error) {
 	t, err := w.submit(ctx, w.grantCall(cycle, 0, cycle), "billing", cycle)
 	body := map[string]any{"verdict": "approve", "digest": t.Digest, "grant": map[string]int{"duration_seconds": 3600, "calls": grantCalls}}
 	for i := 0; i < 2 && err == nil; i++ {
-		err = w.insist(ctx, i, http.MethodPost, "/v1/tickets/"+t.ID+"/decisions", w.people[i].key, "", body, func(int, []byte) (bool, error) {
-			return true, nil // taken now, or by an attempt whose response was lost
+		err = w.retry(ctx, i, http.MethodPost, "/v1/tickets/"+t.ID+"/decisions", w.people[i].key, "", body, func(int, []byte) (bool, error) {
+			return true, nil // accepted now, or by an attempt whose response was lost
 		})
 	}
 	return t.ID, err
 }
 
 // grantCall records a call below grantPath. It counts as approved if it has the pinned value of its cycle.
-func (w *world) grantCall(cycle, n, pinned int) *submission {
+func (w *peers) grantCall(cycle, n, pinned int) *submission {
 	s := &submission{
 		Key: fmt.Sprintf("cycle-%d-grant-%d", cycle, n), Method: http.MethodPost, Path: fmt.Sprintf("/billing%s%d/%d", grantPath, cycle, n),
 		Body: fmt.Sprintf(`{"n":%d}`, pinned), Tickets: make(map[string]bool), Approved: pinned == cycle,
@@ -102,7 +102,7 @@ func (w *world) grantCall(cycle, n, pinned int) *submission {
 
 // overgranted reports calls that reached the upstream beyond a grant's count. It counts what the upstream received, so
 // it does not rely on the service's own count.
-func (w *world) overgranted() (found []invariants.Finding) {
+func (w *peers) overgranted() (found []invariants.Finding) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	uses := make(map[string]int) // by cycle

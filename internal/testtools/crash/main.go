@@ -1,12 +1,12 @@
-// Command crash does to Countersign what can happen to it: it builds the real program, runs two replicas
-// of it on a real Postgres, gives them work, and in every cycle kills, stops or cuts off something. When all
-// has come to rest it holds the database and what the world outside has seen against what must always be true.
+// Command crash runs two replicas of the real binary on a real Postgres under load, and in each cycle kills, stops or
+// disconnects something. When all tickets have ended, it checks the invariants against the database and against what
+// the callers, the upstream and the callback receiver saw.
 //
 //	go run ./internal/testtools/crash -cycles 100
-//	go run ./internal/testtools/crash -seed 42 -faults kill,zombie     the same faults at the same places again
+//	go run ./internal/testtools/crash -seed 42 -faults kill,zombie     repeats a run
 //
-// It prints a line for each cycle and one in the end, and exits 0 only when nothing was broken. Otherwise
-// it leaves its directory, with logs, ledgers and the database.
+// It prints a line for each cycle and a summary. If an invariant is violated, it exits 1 and keeps its directory with
+// the logs, the recorded requests and the database.
 package main
 
 import (
@@ -23,6 +23,7 @@ import (
 	"time"
 
 	"countersign/db/embedded"
+	"countersign/internal/testtools/harness"
 )
 
 func main() {
@@ -37,7 +38,7 @@ func main() {
 	os.Exit(code)
 }
 
-// options are what the command line says.
+// options are the flags.
 type options struct {
 	cycles, tickets int
 	seed            uint64
@@ -59,15 +60,15 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	var o options
 	flags := flag.NewFlagSet("crash", flag.ContinueOnError)
 	flags.SetOutput(stderr)
-	flags.IntVar(&o.cycles, "cycles", 20, "how many cycles")
-	flags.IntVar(&o.tickets, "tickets", 24, "tickets submitted in each")
-	flags.Uint64Var(&o.seed, "seed", 0, "draws the faults; 0: another one each time")
-	flags.StringVar(&o.faults, "faults", "", "only these, by the first word that is printed, such as kill,zombie, or of overload flood,disk")
-	flags.StringVar(&o.measure, "measure", "", "no faults at random, but figures: overload, replicas, upgrade or soak")
+	flags.IntVar(&o.cycles, "cycles", 20, "number of cycles")
+	flags.IntVar(&o.tickets, "tickets", 24, "tickets submitted in each cycle")
+	flags.Uint64Var(&o.seed, "seed", 0, "seed for the order and timing of faults; 0 picks a random one")
+	flags.StringVar(&o.faults, "faults", "", "run only these faults or overload scenarios, by their first word, such as kill,zombie or flood,disk")
+	flags.StringVar(&o.measure, "measure", "", "run a scenario instead of random faults: overload, replicas, upgrade or soak")
 	flags.DurationVar(&o.lasts, "for", 30*time.Minute, "how long a soak lasts")
-	flags.StringVar(&o.from, "from", "", "the git revision that upgrade begins with; without it the last one before the newest migration")
-	flags.BoolVar(&o.hold, "hold", false, "when something is broken, keep everything running until Ctrl-C")
-	flags.BoolVar(&o.keep, "keep", false, "leave the directory in any case")
+	flags.StringVar(&o.from, "from", "", "git revision to upgrade from; the default is the last one before the newest migration")
+	flags.BoolVar(&o.hold, "hold", false, "after a failure, keep the processes running until Ctrl-C")
+	flags.BoolVar(&o.keep, "keep", false, "keep the directory even after a success")
 	if err := flags.Parse(args); err != nil || flags.NArg() > 0 || (o.measure != "" && measures[o.measure] == nil) {
 		flags.Usage()
 		return 2
@@ -90,7 +91,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		err = c.cycles(ctx)
 		c.summarise(time.Since(began))
 	}
-	if err == nil && c.sound() && !c.short && !o.keep {
+	if err == nil && c.passed() && !c.missedGoal && !o.keep {
 		c.end()
 		_ = os.RemoveAll(c.dir)
 		return 0
@@ -98,34 +99,34 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	if err != nil {
 		_, _ = fmt.Fprintln(stderr, "crash:", err)
 	}
-	_, _ = fmt.Fprintf(stdout, "\nlogs, ledgers and database are in %s; once more: -seed %d\n", c.dir, o.seed)
-	if err == nil && c.sound() && !c.short {
+	_, _ = fmt.Fprintf(stdout, "\nThe logs, recorded requests and database are in %s. To repeat this run, pass -seed %d.\n", c.dir, o.seed)
+	if err == nil && c.passed() && !c.missedGoal {
 		return 0
 	}
 	if o.hold && ctx.Err() == nil {
-		_, _ = fmt.Fprintf(stdout, "the database is at %s until Ctrl-C\n", c.postgres.owner())
+		_, _ = fmt.Fprintf(stdout, "The database is at %s until Ctrl-C\n", c.postgres.owner())
 		<-ctx.Done()
 	}
 	return 1
 }
 
-// campaign is everything that runs, and what was found.
+// campaign is one run, with its processes and findings.
 type campaign struct {
 	options
-	out      io.Writer
-	dir      string
-	random   *rand.Rand
-	postgres *postgres
-	world    *world
-	replicas []*replica
-	faultSet []fault
-	reached  map[string]int // crash points
-	judge    *judge
-	done     int
-	binary   string
-	older    string // the binary that is upgraded from
-	short    bool   // a goal was missed
-	cramped  error  // why the database's disk cannot be filled
+	out        io.Writer
+	dir        string
+	random     *rand.Rand
+	postgres   *postgres
+	peers      *peers
+	replicas   []*replica
+	faultSet   []fault
+	reached    map[string]int // crash points
+	checker    *checker
+	done       int
+	binary     string
+	older      string // the binary that is upgraded from
+	missedGoal bool
+	diskErr    error // why the database's disk cannot be filled
 }
 
 func newCampaign(ctx context.Context, o options, out io.Writer) (c *campaign, err error) {
@@ -133,23 +134,20 @@ func newCampaign(ctx context.Context, o options, out io.Writer) (c *campaign, er
 	if c.faultSet, err = chosen(strings.FieldsFunc(o.faults, func(r rune) bool { return r == ',' })); err != nil && o.measure == "" {
 		return nil, err
 	}
-	if c.dir, err = os.MkdirTemp("", "countersign-crash-"); err != nil {
+	if c.dir, err = harness.TempDir("crash"); err != nil {
 		return nil, err
 	}
-	if err := os.Chmod(c.dir, 0o711); err != nil { // the account of the database must be able to enter
-		return nil, err
-	}
-	begun := c
+	started := c
 	defer func() {
 		if err != nil {
-			begun.end()
+			started.end()
 		}
 	}()
 	if c.binary, err = build(ctx, c.dir, o.measure == ""); err != nil {
 		return nil, err
 	}
 	if o.measure == "overload" {
-		c.cramped = small(ctx, postgresDir(c.dir))
+		c.diskErr = mountSmallDisk(ctx, postgresDir(c.dir))
 	}
 	if o.measure == "upgrade" {
 		if err := c.buildOlder(ctx); err != nil {
@@ -159,20 +157,20 @@ func newCampaign(ctx context.Context, o options, out io.Writer) (c *campaign, er
 	if c.postgres, err = startPostgres(ctx, c.dir, c.migrate); err != nil {
 		return nil, err
 	}
-	if c.world, err = newWorld(ctx, c.dir, c.older != ""); err != nil {
+	if c.peers, err = newPeers(ctx, c.dir, c.older != ""); err != nil {
 		return nil, err
 	}
-	if c.judge, err = newJudge(ctx, c.postgres, c.world); err != nil {
+	if c.checker, err = newChecker(c.postgres, c.peers); err != nil {
 		return nil, err
 	}
 	if o.measure != "" {
 		return c, nil
 	}
-	return c, c.enlist(ctx, 2, c.postgres.login)
+	return c, c.startReplicas(ctx, 2, c.postgres.login)
 }
 
-// enlist starts so many replicas, in place of those that there are.
-func (c *campaign) enlist(ctx context.Context, many int, database string) error {
+// startReplicas replaces the running replicas with a number of new ones.
+func (c *campaign) startReplicas(ctx context.Context, count int, database string) error {
 	for _, r := range c.replicas {
 		if r.Running() {
 			if err := r.Drain(ctx); err != nil {
@@ -181,8 +179,8 @@ func (c *campaign) enlist(ctx context.Context, many int, database string) error 
 		}
 	}
 	c.replicas = nil
-	for n := range many {
-		r, err := newReplica(ctx, n+1, c.binary, c.dir, database, c.world)
+	for n := range count {
+		r, err := newReplica(ctx, n+1, c.binary, c.dir, database, c.peers)
 		if err != nil {
 			return err
 		}
@@ -191,11 +189,11 @@ func (c *campaign) enlist(ctx context.Context, many int, database string) error 
 			return err
 		}
 	}
-	c.world.knows(c.replicas)
+	c.peers.connect(c.replicas)
 	return nil
 }
 
-// end stops what runs, whatever state it is in.
+// end stops all processes.
 func (c *campaign) end() {
 	for _, r := range c.replicas {
 		r.Kill()
@@ -203,7 +201,7 @@ func (c *campaign) end() {
 	if c.postgres != nil {
 		c.postgres.stop()
 	}
-	if c.measure == "overload" && c.cramped == nil {
+	if c.measure == "overload" && c.diskErr == nil {
 		_ = exec.Command("umount", "--lazy", postgresDir(c.dir)).Run()
 	}
 }

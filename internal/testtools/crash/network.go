@@ -15,10 +15,10 @@ import (
 	"countersign/internal/testtools/harness"
 )
 
-// healsWithin is how soon the replicas have to work again when their connections have gone silent.
+// healsWithin is how soon the replicas must be ready again after their connections go silent.
 const healsWithin = 10 * time.Second
 
-// networkFaults strike between the replicas and Postgres.
+// networkFaults affect the connections between the replicas and Postgres.
 func networkFaults() []fault {
 	return []fault{
 		{name: "cut: one in five connections while it commits", during: cutCommits},
@@ -30,10 +30,10 @@ func networkFaults() []fault {
 			return nil
 		}},
 		{name: "half-open: all connections go silent", during: halfOpen},
-		toxic("answers 50 to 250 ms late", `"type": "latency", "attributes": {"latency": 150, "jitter": 100}`),
+		toxic("responses 50 to 250 ms late", `"type": "latency", "attributes": {"latency": 150, "jitter": 100}`),
 		toxic("half of the connections reset", `"type": "reset_peer", "toxicity": 0.5`),
-		toxic("answers broken off after 4 kB", `"type": "limit_data", "attributes": {"bytes": 4000}`),
-		toxic("no answers, then cut", `"type": "timeout"`),
+		toxic("responses cut after 4 kB", `"type": "limit_data", "attributes": {"bytes": 4000}`),
+		toxic("no responses, then cut", `"type": "timeout"`),
 	}
 }
 
@@ -42,10 +42,10 @@ func startToxiproxy(target string) (*toxiproxy.Proxy, error) {
 	return p, p.Start()
 }
 
-// toxic does something to what Postgres answers, for two seconds. members are those of a toxic of toxiproxy's API.
+// toxic disturbs the responses of Postgres for two seconds. members are the JSON members of a toxiproxy toxic.
 func toxic(name, members string) fault {
 	return fault{name: "toxiproxy: " + name, during: func(ctx context.Context, c *campaign) error {
-		c.moment()
+		c.pause()
 		toxics := c.postgres.toxiproxy.Toxics
 		if _, err := toxics.AddToxicJson(strings.NewReader("{" + members + "}")); err != nil {
 			return err
@@ -56,7 +56,7 @@ func toxic(name, members string) fault {
 	}}
 }
 
-// cutCommits cuts connections as they commit, by turns before and after Postgres has heard it.
+// cutCommits cuts connections at COMMIT, alternately before and after Postgres receives it.
 func cutCommits(_ context.Context, c *campaign) error {
 	var seen atomic.Int64
 	defer c.postgres.proxy.AtCommit(func() dbtest.Fate {
@@ -64,14 +64,14 @@ func cutCommits(_ context.Context, c *campaign) error {
 	})()
 	time.Sleep(2 * time.Second)
 	if seen.Load() == 0 {
-		return errors.New("no commit was recognised, and nothing is shown")
+		return errors.New("the proxy saw no commit, so the fault was not injected")
 	}
 	return nil
 }
 
-// halfOpen silences the connections for good: the replicas have to find that out themselves.
+// halfOpen silences the open connections without closing them. The replicas must detect that.
 func halfOpen(ctx context.Context, c *campaign) error {
-	c.moment()
+	c.pause()
 	c.postgres.proxy.Silence()
 	ctx, cancel := context.WithTimeout(ctx, healsWithin)
 	defer cancel()

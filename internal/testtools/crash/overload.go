@@ -8,10 +8,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"runtime/debug"
 	"slices"
-	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -21,33 +19,31 @@ import (
 	"countersign/internal/testtools/harness"
 )
 
-// measures are what -measure runs in place of faults. Each prints a line for each scenario, with its figures and ok
-// or short.
+// measures are the scenarios of -measure. Each prints lines of figures that end in ok or short.
 var measures = map[string]func(*campaign, context.Context) error{
 	"overload": (*campaign).overload, "replicas": (*campaign).compareReplicas, "upgrade": (*campaign).upgrade, "soak": (*campaign).soak,
 }
 
 const (
-	// times is by how much the rate that can be kept up is exceeded.
-	times = 10
-	// overFor is how long, quietFor how long nothing is wrong before.
-	overFor, quietFor = 20 * time.Second, 15 * time.Second
-	// onset is the beginning of that, of which it is told apart how it went; strikeFor is how long something is taken away.
-	onset, strikeFor = 2 * time.Second, 8 * time.Second
-	// calmRate is how many calls a second the other caller submits.
-	calmRate = 20
-	// recoversWithin is how soon the service has to answer as before.
+	// floodFactor is the rate of a flood, as a multiple of the sustainable rate.
+	floodFactor = 10
+	// A flood lasts floodFor, after a quiet period of quietFor.
+	floodFor, quietFor = 20 * time.Second, 15 * time.Second
+	// onset is the start of a flood, which is reported separately. faultFor is how long a resource is taken away.
+	onset, faultFor = 2 * time.Second, 8 * time.Second
+	// otherRate is how many calls a second the other caller submits.
+	otherRate = 20
+	// recoversWithin is how soon the service must respond as before.
 	recoversWithin = 5 * time.Second
 	// measureLimit bounds all measurements together, on a busy machine.
 	measureLimit = 15 * time.Minute
-	// mostMemory is what a process may take, in MiB: twice what it may under a load that it keeps up.
-	mostMemory = 320
-	// openAtOnce is how many tickets the caller that sends so much may have.
+	// maxMemory is the goal for a process, in MiB: twice the goal under a sustainable load.
+	maxMemory = 320
+	// openAtOnce is limits.open of the flooding caller.
 	openAtOnce = 500
 )
 
-// cold is the scenario in which the flood is the first that a new process sees of its caller: most of its connections to the database
-// have yet to plan their statements.
+// cold is the scenario in which a new process is flooded, before its connections have planned their statements.
 const cold = "cold"
 
 // limited is the scenario in which the flooding caller has limits.submit.
@@ -66,122 +62,122 @@ func (s scenario) p99Goal(quiet time.Duration) time.Duration {
 	return time.Second
 }
 
-// scenario is what one caller sends, and what strikes meanwhile.
+// scenario is the load of one caller, and a fault during it.
 type scenario struct {
 	name   string
 	method string
-	limits string // of that caller; "": as before
+	limits string // of that caller; "" keeps them
 	rate   float64
 	lasts  time.Duration
-	strike func(context.Context) (end func(), err error) // nil: nothing
+	inject func(context.Context) (end func(), err error) // may be nil
 }
 
-// overload submits ten times what the service can keep up, and takes the database's connections and its disk away.
+// overload submits ten times the sustainable rate. It then takes away the database's connections and fills its disk.
 func (c *campaign) overload(ctx context.Context) error {
-	debug.SetGCPercent(1000) // while this process collects it holds up the answers that it is timing
-	if err := c.enlist(ctx, 1, c.postgres.direct); err != nil {
+	debug.SetGCPercent(1000) // garbage collection here would delay the responses that are being timed
+	if err := c.startReplicas(ctx, 1, c.postgres.direct); err != nil {
 		return err
 	}
 	rate, err := c.capacity(ctx)
 	if err != nil {
 		return err
 	}
-	beside, err := c.besideStub(ctx, times*rate)
+	beside, err := c.besideStub(ctx, floodFactor*rate)
 	if err != nil {
 		return err
 	}
 	_, _ = fmt.Fprintf(c.out, "one process, a caller's calls from submit to callback: %.0f/s; another caller's p99 while ten times that goes to a stub: %s\n", rate, brief(beside))
 	for _, s := range []scenario{
-		{cold, allowed, fmt.Sprintf("{open: %d}", openAtOnce), times * rate, overFor, nil},
-		{"flood", allowed, fmt.Sprintf("{open: %d}", openAtOnce), times * rate, overFor, nil},
-		{"waiting", waiting, fmt.Sprintf("{open: %d}", openAtOnce), times * rate, overFor, nil},
-		{limited, allowed, fmt.Sprintf("{open: %d, submit: %d/s}", openAtOnce, max(1, int(rate*limitedShare))), times * rate, overFor, nil},
-		{"connections", allowed, "", rate / 4, strikeFor, c.exhaust},
-		{"disk", allowed, "", rate / 4, strikeFor, c.fillDisk},
+		{cold, allowed, fmt.Sprintf("{open: %d}", openAtOnce), floodFactor * rate, floodFor, nil},
+		{"flood", allowed, fmt.Sprintf("{open: %d}", openAtOnce), floodFactor * rate, floodFor, nil},
+		{"waiting", waiting, fmt.Sprintf("{open: %d}", openAtOnce), floodFactor * rate, floodFor, nil},
+		{limited, allowed, fmt.Sprintf("{open: %d, submit: %d/s}", openAtOnce, max(1, int(rate*limitedShare))), floodFactor * rate, floodFor, nil},
+		{"connections", allowed, "", rate / 4, faultFor, c.exhaust},
+		{"disk", allowed, "", rate / 4, faultFor, c.fillDisk},
 	} {
 		if c.faults != "" && !slices.Contains(strings.Split(c.faults, ","), s.name) {
 			continue
 		}
-		if err := c.limit(ctx, s); err != nil {
+		if err := c.applyLimits(ctx, s); err != nil {
 			return err
 		}
-		c.accustom(ctx, s)
-		if err := c.under(ctx, s); err != nil {
+		c.warmUp(ctx, s)
+		if err := c.runScenario(ctx, s); err != nil {
 			return fmt.Errorf("%s: %w", s.name, err)
 		}
 	}
-	if _, err := c.judge.rest(ctx, 0); err != nil {
+	if _, err := c.checker.waitIdle(ctx, 0); err != nil {
 		return err
 	}
-	found, err := c.judge.look(ctx, time.Time{})
-	c.say(len(found) == 0, "afterwards", "%d submits, broken promises: %d %.1000v", len(c.world.submissions), len(found), found)
+	found, err := c.checker.check(ctx, time.Time{})
+	c.report(len(found) == 0, "afterwards", "%d submits, violations: %d %.1000v", len(c.peers.submissions), len(found), found)
 	return err
 }
 
-// limit starts the service anew with other limits for the caller that sends much, once what it has sent is done.
-func (c *campaign) limit(ctx context.Context, s scenario) error {
-	if s.name == "disk" { // Postgres may end of it, and has another port afterwards, which the proxy follows
-		return c.enlist(ctx, 1, c.postgres.login)
+// applyLimits waits for earlier calls to end, and restarts the service with the limits of the scenario.
+func (c *campaign) applyLimits(ctx context.Context, s scenario) error {
+	if s.name == "disk" { // Postgres may restart on another port, which only the proxy follows
+		return c.startReplicas(ctx, 1, c.postgres.login)
 	}
 	if s.limits == "" {
 		return nil
 	}
-	if _, err := c.judge.rest(ctx, 0); err != nil {
+	if _, err := c.checker.waitIdle(ctx, 0); err != nil {
 		return err
 	}
-	if err := c.world.configure(s.limits); err != nil {
+	if err := c.peers.configure(s.limits); err != nil {
 		return err
 	}
-	return c.enlist(ctx, 1, c.postgres.direct)
+	return c.startReplicas(ctx, 1, c.postgres.direct)
 }
 
-// accustom has a caller do, a few at a time, what it is going to do too much of.
-func (c *campaign) accustom(ctx context.Context, s scenario) {
-	if s.name == cold || s.strike != nil {
+// warmUp sends the calls of the scenario in small bursts.
+func (c *campaign) warmUp(ctx context.Context, s scenario) {
+	if s.name == cold || s.inject != nil {
 		return
 	}
 	for round := range 12 {
-		c.world.send(ctx, fmt.Sprintf("%s-before-%d", s.name, round), c.world.key, s.method, 2000, 4*time.Millisecond)
+		c.peers.send(ctx, fmt.Sprintf("%s-before-%d", s.name, round), c.peers.key, s.method, 2000, 4*time.Millisecond)
 		time.Sleep(250 * time.Millisecond)
 	}
-	time.Sleep(onset) // until those have ended, or they would make what is called quiet slower
+	time.Sleep(onset) // let them end, so that they do not slow the quiet period
 }
 
-// capacity measures how many calls a second come to their end.
+// capacity measures how many calls a second complete.
 func (c *campaign) capacity(ctx context.Context) (float64, error) {
-	c.world.send(ctx, "warm", c.world.key, allowed, 100, time.Second)
-	if err := c.callbacks(ctx, 100); err != nil {
+	c.peers.send(ctx, "warm", c.peers.key, allowed, 100, time.Second)
+	if err := c.waitForCallbacks(ctx, 100); err != nil {
 		return 0, err
 	}
-	began, before := time.Now(), c.told()
-	t := c.world.send(ctx, "capacity", c.world.key, allowed, 600, time.Second)
+	began, before := time.Now(), c.callbackCount()
+	t := c.peers.send(ctx, "capacity", c.peers.key, allowed, 600, time.Second)
 	if !t.clean() {
-		return 0, fmt.Errorf("at the start: %s", t)
+		return 0, fmt.Errorf("measure the capacity: %s", t)
 	}
-	err := c.callbacks(ctx, before+t.answers[202])
-	return float64(t.answers[202]) / time.Since(began).Seconds(), err
+	err := c.waitForCallbacks(ctx, before+t.statuses[202])
+	return float64(t.statuses[202]) / time.Since(began).Seconds(), err
 }
 
-func (c *campaign) told() int {
-	c.world.mu.Lock()
-	defer c.world.mu.Unlock()
-	return len(c.world.callbacks)
+func (c *campaign) callbackCount() int {
+	c.peers.mu.Lock()
+	defer c.peers.mu.Unlock()
+	return len(c.peers.callbacks)
 }
 
-// callbacks waits until so many have come.
-func (c *campaign) callbacks(ctx context.Context, many int) error {
-	return harness.Until(ctx, func() (bool, error) { return c.told() >= many, nil })
+// waitForCallbacks waits until n callbacks have arrived.
+func (c *campaign) waitForCallbacks(ctx context.Context, count int) error {
+	return harness.Until(ctx, func() (bool, error) { return c.callbackCount() >= count, nil })
 }
 
-// under lets one caller send at a rate while something strikes, and says how all are answered.
-func (c *campaign) under(ctx context.Context, s scenario) (err error) {
+// runScenario runs a scenario beside another caller, and prints the responses of both.
+func (c *campaign) runScenario(ctx context.Context, s scenario) (err error) {
 	before, during, end := quietFor, s.lasts, func() {}
-	if s.strike != nil {
-		before = strikeFor / 2
+	if s.inject != nil {
+		before = faultFor / 2
 	}
-	quiet := p99(c.world.send(ctx, s.name+"-quiet", c.world.calm, allowed, calmRate, onset+before).settled) // of this process, and this minute
-	if s.strike != nil {
-		end, err = s.strike(ctx)
+	quiet := p99(c.peers.send(ctx, s.name+"-quiet", c.peers.otherKey, allowed, otherRate, onset+before).settled) // the baseline for this process and this minute
+	if s.inject != nil {
+		end, err = s.inject(ctx)
 	}
 	if errors.Is(err, errCannot) {
 		_, _ = fmt.Fprintf(c.out, "%-12s skipped: %v\n", s.name, err)
@@ -190,41 +186,41 @@ func (c *campaign) under(ctx context.Context, s scenario) (err error) {
 	if err != nil {
 		return err
 	}
-	var most atomic.Int64
+	var peak atomic.Int64
 	watching, stop := context.WithCancel(ctx)
-	go c.watchMemory(watching, &most)
-	calm := make(chan *traffic, 1)
-	go func() { calm <- c.world.send(ctx, s.name+"-calm", c.world.calm, allowed, calmRate, during) }()
-	crowded := c.world.send(ctx, s.name, c.world.key, s.method, s.rate, during)
-	other := <-calm
+	go c.watchMemory(watching, &peak)
+	done := make(chan *traffic, 1)
+	go func() { done <- c.peers.send(ctx, s.name+"-other", c.peers.otherKey, allowed, otherRate, during) }()
+	flood := c.peers.send(ctx, s.name, c.peers.key, s.method, s.rate, during)
+	other := <-done
 	end()
 	recovered, err := c.recovers(ctx, s.name, quiet)
 	stop()
 	if err != nil {
 		return err
 	}
-	good := crowded.clean() && other.clean() && recovered <= recoversWithin && most.Load() <= mostMemory
-	if s.strike == nil { // a flood alone must not get another caller refused
-		good = good && p99(other.took) <= s.p99Goal(quiet) && other.answers[202] == len(other.took)
-	} else if crowded.answers[503] == 0 {
-		return errors.New("nobody was refused: what was to be taken away was not missed, and nothing is shown")
+	good := flood.clean() && other.clean() && recovered <= recoversWithin && peak.Load() <= maxMemory
+	if s.inject == nil { // a flood alone must not get another caller refused
+		good = good && p99(other.took) <= s.p99Goal(quiet) && other.statuses[202] == len(other.took)
+	} else if flood.statuses[503] == 0 {
+		return errors.New("no call was refused, so the fault had no effect")
 	}
-	c.say(good, s.name, "rate=%.0f/s %s | other caller: %s quiet_p99=%s p99=%s after_%s=%s calls_p99=%s | recovery=%s memory=%dMiB",
-		crowded.rate, crowded, other, brief(quiet), brief(p99(other.took)), onset, brief(p99(other.settled)), brief(p99(c.world.calls(other))), brief(recovered), most.Load())
+	c.report(good, s.name, "rate=%.0f/s %s | other caller: %s quiet_p99=%s p99=%s after_%s=%s calls_p99=%s | recovery=%s memory=%dMiB",
+		flood.rate, flood, other, brief(quiet), brief(p99(other.took)), onset, brief(p99(other.settled)), brief(p99(c.peers.calls(other))), brief(recovered), peak.Load())
 	return nil
 }
 
-// recovers returns how long it takes until five calls in a row are answered as before.
+// recovers returns the time until five calls in a row are as fast as before.
 func (c *campaign) recovers(ctx context.Context, name string, quiet time.Duration) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	began, row, n := time.Now(), 0, 0
 	err := harness.Until(ctx, func() (bool, error) {
 		t := newTraffic("")
-		defer t.wires.close()
-		c.world.sendOne(ctx, t, c.world.calm, allowed, fmt.Sprintf("%s-after-%d", name, n), n)
+		defer t.conns.close()
+		c.peers.sendOne(ctx, t, c.peers.otherKey, allowed, fmt.Sprintf("%s-after-%d", name, n), n)
 		n++
-		if row++; t.answers[202] == 0 || t.took[0] > 2*quiet {
+		if row++; t.statuses[202] == 0 || t.took[0] > 2*quiet {
 			row = 0
 		}
 		return row == 5, nil
@@ -232,24 +228,18 @@ func (c *campaign) recovers(ctx context.Context, name string, quiet time.Duratio
 	return time.Since(began), err
 }
 
-var resident = regexp.MustCompile(`VmRSS:\s+(\d+) kB`)
-
-// watchMemory notes the most that the first replica takes, in MiB. Where there is no /proc it notes nothing.
-func (c *campaign) watchMemory(ctx context.Context, most *atomic.Int64) {
+// watchMemory records the highest resident memory of the first replica, in MiB. Without /proc it stays zero.
+func (c *campaign) watchMemory(ctx context.Context, peak *atomic.Int64) {
 	for ctx.Err() == nil {
-		text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", c.replicas[0].Process().Pid))
-		if m := resident.FindSubmatch(text); m != nil {
-			kib, _ := strconv.ParseInt(string(m[1]), 10, 64)
-			most.Store(max(most.Load(), kib>>10))
-		}
+		peak.Store(max(peak.Load(), int64(harness.ResidentMiB(c.replicas[0].Process().Pid))))
 		time.Sleep(100 * time.Millisecond)
 	}
 }
 
-// errCannot is of what this machine does not allow.
+// errCannot marks a scenario that this machine cannot run.
 var errCannot = errors.New("not possible here")
 
-// exhaust takes every connection that the database has, also those of the service.
+// exhaust takes all of the database's connections, including those of the service.
 func (c *campaign) exhaust(ctx context.Context) (func(), error) {
 	owner, err := pgx.Connect(ctx, c.postgres.owner())
 	if err != nil {
@@ -268,7 +258,7 @@ func (c *campaign) exhaust(ctx context.Context) (func(), error) {
 			}
 			if first {
 				first = false
-				// Those of the service, whose places are taken at once.
+				// End the service's connections. This loop takes their slots at once.
 				_, _ = owner.Exec(ctx, `SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'countersign_service' AND application_name LIKE 'countersign%'`)
 				close(full)
 			}
@@ -286,25 +276,24 @@ func (c *campaign) exhaust(ctx context.Context) (func(), error) {
 	return func() { release(); <-done }, ctx.Err()
 }
 
-// small mounts a file system that can be filled where the database will be. It lies in memory; only root may.
-func small(ctx context.Context, dir string) error {
+// mountSmallDisk mounts a tmpfs for the database, so that it can be filled. It needs root.
+func mountSmallDisk(ctx context.Context, dir string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
 	out, err := exec.CommandContext(ctx, "mount", "-t", "tmpfs", "-o", "size=3g,mode=755", "tmpfs", dir).CombinedOutput()
 	if err != nil {
-		return fmt.Errorf("%w: no small file system can be mounted: %s", errCannot, bytes.TrimSpace(out))
+		return fmt.Errorf("%w: cannot mount a tmpfs: %s", errCannot, bytes.TrimSpace(out))
 	}
 	return nil
 }
 
-// fillDisk leaves the database no room at all. Afterwards it is started again, as whoever looks after it would, if it
-// has ended.
+// fillDisk fills the database's disk. If Postgres exits, the returned function restarts it, as an operator would.
 func (c *campaign) fillDisk(ctx context.Context) (func(), error) {
-	if c.cramped != nil {
-		return nil, c.cramped
+	if c.diskErr != nil {
+		return nil, c.diskErr
 	}
-	ended := c.postgres.db.Done() // only from now on is it waited for
+	ended := c.postgres.db.Done()
 	path := filepath.Join(c.postgres.dir, "ballast")
 	file, err := os.Create(path)
 	if err != nil {
@@ -312,10 +301,10 @@ func (c *campaign) fillDisk(ctx context.Context) (func(), error) {
 	}
 	filling, enough := context.WithCancel(ctx)
 	done, block := make(chan struct{}), make([]byte, 1<<20)
-	for err == nil { // which takes seconds
+	for err == nil { // this takes seconds
 		_, err = file.Write(block)
 	}
-	go func() { // also what others let go of
+	go func() { // also fill the space that Postgres frees
 		defer close(done)
 		for filling.Err() == nil {
 			if _, err := file.Write(block); err != nil {
@@ -330,10 +319,10 @@ func (c *campaign) fillDisk(ctx context.Context) (func(), error) {
 		_ = os.Remove(path)
 		select {
 		case <-ended:
-			_, _ = fmt.Fprintln(c.out, "Postgres has ended for want of room, and is started again")
+			_, _ = fmt.Fprintln(c.out, "Postgres exited because the disk was full. Restarting it.")
 			c.postgres.end()
 			if err := c.postgres.start(ctx); err != nil {
-				_, _ = fmt.Fprintln(c.out, "the database does not start again:", err)
+				_, _ = fmt.Fprintln(c.out, "Postgres did not restart:", err)
 			}
 		default:
 		}

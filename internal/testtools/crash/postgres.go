@@ -6,7 +6,6 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -20,17 +19,17 @@ import (
 	"countersign/internal/testtools/harness"
 )
 
-// postgres is a durable one that can be killed. The replicas reach it through a proxy, which stays where
-// it is whatever port the server has after its next start.
+// postgres is a durable Postgres that can be killed. The replicas reach it through a proxy, whose address survives
+// a restart on another port.
 type postgres struct {
 	dir   string
 	db    *embedded.Database
 	proxy *dbtest.Proxy
-	// toxiproxy stands before proxy.
+	// toxiproxy is between the replicas and proxy.
 	toxiproxy *toxiproxy.Proxy
-	// login is as whom the service logs in, through the proxy; direct the same past it.
+	// login is the service's URL through the proxies, and direct is the same without them.
 	login, direct string
-	// standby follows it until it takes over; nil: there is none.
+	// standby is its synchronous standby, or nil.
 	standby *postgres
 }
 
@@ -66,7 +65,7 @@ func hostOf(raw string) string {
 	return u.Host
 }
 
-// start brings the server up on the data that there is.
+// start starts the server on the existing data.
 func (p *postgres) start(ctx context.Context) (err error) {
 	if p.db, err = embedded.Start(ctx, harness.PostgresConfig(p.dir)); err != nil {
 		return fmt.Errorf("start postgres: %w", err)
@@ -77,7 +76,7 @@ func (p *postgres) start(ctx context.Context) (err error) {
 	return nil
 }
 
-// follow starts a standby that has whatever is committed before anybody hears of it.
+// follow starts a synchronous standby.
 func (p *postgres) follow(ctx context.Context) (err error) {
 	dir, err := os.MkdirTemp(filepath.Dir(p.dir), "postgres-")
 	if err != nil {
@@ -97,13 +96,13 @@ func (p *postgres) follow(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	return harness.Until(ctx, func() (together bool, err error) {
-		err = conn.QueryRow(ctx, `SELECT EXISTS (SELECT FROM pg_stat_replication WHERE sync_state = 'sync')`).Scan(&together)
-		return together, err
+	return harness.Until(ctx, func() (synchronous bool, err error) {
+		err = conn.QueryRow(ctx, `SELECT EXISTS (SELECT FROM pg_stat_replication WHERE sync_state = 'sync')`).Scan(&synchronous)
+		return synchronous, err
 	})
 }
 
-// failOver kills the server and has its standby take over.
+// failOver kills the server and promotes its standby.
 func (p *postgres) failOver(ctx context.Context) error {
 	if err := p.crash(ctx); err != nil {
 		return err
@@ -121,21 +120,12 @@ func (p *postgres) failOver(ctx context.Context) error {
 	return nil
 }
 
-// owner is the URL of the owner, past the proxy.
+// owner returns the owner's URL, without the proxies.
 func (p *postgres) owner() string { return p.db.URL.Reveal() }
 
-// crash kills the server with SIGKILL, all at once, and waits until it is gone.
+// crash kills the server with SIGKILL and waits for it to exit.
 func (p *postgres) crash(ctx context.Context) error {
-	files, err := filepath.Glob(filepath.Join(p.dir, "pg*", "data", "postmaster.pid"))
-	if err != nil || len(files) != 1 {
-		return fmt.Errorf("find the process of postgres: %d files, %w", len(files), err)
-	}
-	text, err := os.ReadFile(files[0])
-	if err != nil {
-		return err
-	}
-	first, _, _ := strings.Cut(string(text), "\n")
-	pid, err := strconv.Atoi(first)
+	pid, err := harness.PostmasterPID(p.dir)
 	if err != nil {
 		return err
 	}
@@ -147,7 +137,7 @@ func (p *postgres) crash(ctx context.Context) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	p.end() // lets go of the directory
+	p.end() // releases the directory
 	return nil
 }
 
@@ -164,5 +154,5 @@ func (p *postgres) end() {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	_ = p.db.Stop(ctx) // after a crash it says that there was one
+	_ = p.db.Stop(ctx) // it returns an error after a crash
 }

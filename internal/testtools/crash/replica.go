@@ -10,8 +10,7 @@ import (
 	"countersign/internal/testtools/harness"
 )
 
-// lease is how long a replica may be silent before the other takes over. Only a build for fault
-// injection can be given one.
+// lease is how long a replica may be silent before the other takes over. Only a faultinject build can set it.
 const lease = 1500 * time.Millisecond
 
 // build compiles the working tree, with or without crash points.
@@ -23,10 +22,10 @@ func build(ctx context.Context, dir string, points bool) (string, error) {
 	return binary, harness.Build(ctx, "", binary)
 }
 
-// replica is one of the processes that serve.
+// replica is a process of countersign serve.
 type replica = harness.Server
 
-func newReplica(ctx context.Context, n int, binary, dir, database string, w *world) (*replica, error) {
+func newReplica(ctx context.Context, n int, binary, dir, database string, w *peers) (*replica, error) {
 	addr, err := harness.FreeAddress(ctx)
 	if err != nil {
 		return nil, err

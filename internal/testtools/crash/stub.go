@@ -10,11 +10,11 @@ import (
 	"countersign/internal/testtools/harness"
 )
 
-// stubCommand has this program refuse whatever comes to an address, until it is killed.
+// stubCommand makes this program a server that refuses every submit.
 const stubCommand = "stub"
 
 func serveStub(addr string) error {
-	server := &http.Server{Addr: addr, ReadHeaderTimeout: answerWithin, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	server := &http.Server{Addr: addr, ReadHeaderTimeout: responseTimeout, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodPost {
 			w.Header().Set("Retry-After", "1")
 			w.WriteHeader(http.StatusTooManyRequests)
@@ -23,8 +23,8 @@ func serveStub(addr string) error {
 	return server.ListenAndServe()
 }
 
-// besideStub is the other caller's p99 while the flood goes to a process that only refuses. So much is the doing of a load that comes
-// from the same machine, whatever the service does with it.
+// besideStub returns the other caller's p99 while the flood goes to the stub. That much is caused by the load
+// generator on the same machine, not by the service.
 func (c *campaign) besideStub(ctx context.Context, rate float64) (time.Duration, error) {
 	self, err := os.Executable()
 	if err != nil {
@@ -41,6 +41,6 @@ func (c *campaign) besideStub(ctx context.Context, rate float64) (time.Duration,
 	defer stub.Kill()
 	var flood sync.WaitGroup
 	defer flood.Wait()
-	flood.Go(func() { c.world.sendTo(ctx, addr, "stub", c.world.key, allowed, rate, quietFor) })
-	return p99(c.world.send(ctx, "stub-calm", c.world.calm, allowed, calmRate, quietFor).took), nil
+	flood.Go(func() { c.peers.sendTo(ctx, addr, "stub", c.peers.key, allowed, rate, quietFor) })
+	return p99(c.peers.send(ctx, "stub-other", c.peers.otherKey, allowed, otherRate, quietFor).took), nil
 }

@@ -12,46 +12,46 @@ import (
 	"time"
 )
 
-// answerWithin is how long callers wait for an answer. None is to take so long.
-const answerWithin = 10 * time.Second
+// responseTimeout is how long a caller waits for a response.
+const responseTimeout = 10 * time.Second
 
-// traffic is what one caller has sent at a steady rate, whatever became of it.
+// traffic is the calls that one caller sent at a steady rate, and their responses.
 type traffic struct {
-	to    string // an address; "": the replicas in turn
-	wires wires
+	to    string // an address; "" means the replicas in turn
+	conns connPool
 	began time.Time
-	rate  float64 // at which it was sent in fact
+	rate  float64 // the actual rate
 
-	mu      sync.Mutex
-	answers map[int]int // by status; 0: none
-	bare    int         // 429 and 503 that do not say when to come again
-	took    []time.Duration
-	settled []time.Duration      // likewise, of what was sent after the onset
-	sent    map[string]time.Time // by path, what was taken
-	why     string               // of one that had no answer
+	mu       sync.Mutex
+	statuses map[int]int // by status; 0 means no response
+	bare     int         // 429 and 503 without Retry-After
+	took     []time.Duration
+	settled  []time.Duration      // the part of took that was sent after the onset
+	sent     map[string]time.Time // the accepted calls, by path
+	why      string               // the last error
 }
 
 const (
-	// allowed is the method of calls that need nobody's yes, waiting of those that wait for people until they expire.
+	// A rule allows calls with the method allowed. Calls with the method waiting stay pending until they expire.
 	allowed, waiting = http.MethodGet, http.MethodPut
 )
 
-// send submits calls of a method, so many a second, and returns when each has its answer.
-func (w *world) send(ctx context.Context, name, key, method string, rate float64, during time.Duration) *traffic {
+// send submits calls at a rate per second, and returns when each has a response.
+func (w *peers) send(ctx context.Context, name, key, method string, rate float64, during time.Duration) *traffic {
 	return w.sendTo(ctx, "", name, key, method, rate, during)
 }
 
 func newTraffic(to string) *traffic {
-	return &traffic{to: to, began: time.Now(), answers: make(map[int]int), sent: make(map[string]time.Time)}
+	return &traffic{to: to, began: time.Now(), statuses: make(map[int]int), sent: make(map[string]time.Time)}
 }
 
-func (w *world) sendTo(ctx context.Context, to, name, key, method string, rate float64, during time.Duration) *traffic {
+func (w *peers) sendTo(ctx context.Context, to, name, key, method string, rate float64, during time.Duration) *traffic {
 	t := newTraffic(to)
-	defer t.wires.close()
+	defer t.conns.close()
 	var all sync.WaitGroup
 	began := time.Now()
 	for n := 0; ctx.Err() == nil && n < int(rate*during.Seconds()); n++ {
-		// Anywhere within its turn: at even steps a caller meets what the service does every second each time, or never.
+		// Add jitter. At even intervals, a caller would always or never coincide with the service's periodic work.
 		if due := time.Duration((float64(n) + rand.Float64()) / rate * float64(time.Second)); due > time.Since(began) {
 			time.Sleep(due - time.Since(began))
 		}
@@ -62,7 +62,7 @@ func (w *world) sendTo(ctx context.Context, to, name, key, method string, rate f
 	return t
 }
 
-func (w *world) sendOne(ctx context.Context, t *traffic, key, method, name string, n int) {
+func (w *peers) sendOne(ctx context.Context, t *traffic, key, method, name string, n int) {
 	s := &submission{Key: name, Method: method, Path: "/billing/ok/" + name, Tickets: make(map[string]bool)}
 	w.mu.Lock()
 	w.submissions = append(w.submissions, s)
@@ -76,11 +76,11 @@ func (w *world) sendOne(ctx context.Context, t *traffic, key, method, name strin
 	}
 	began := time.Now()
 	var status int
-	var again string
+	var retryAfter string
 	var taken opened
-	resp, text, err := t.wires.submit(ctx, cmp.Or(t.to, w.replicas[n%len(w.replicas)].Addr), key, name, "{"+call+"}") //nolint:bodyclose // read and closed there
+	resp, text, err := t.conns.submit(ctx, cmp.Or(t.to, w.replicas[n%len(w.replicas)].Addr), key, name, "{"+call+"}") //nolint:bodyclose // read and closed there
 	if err == nil {
-		status, again = resp.StatusCode, resp.Header.Get("Retry-After")
+		status, retryAfter = resp.StatusCode, resp.Header.Get("Retry-After")
 		if status == http.StatusAccepted {
 			err = json.Unmarshal(text, &taken)
 		} else if status != http.StatusTooManyRequests && status != http.StatusServiceUnavailable {
@@ -95,7 +95,7 @@ func (w *world) sendOne(ctx context.Context, t *traffic, key, method, name strin
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.answers[status]++
+	t.statuses[status]++
 	t.took = append(t.took, took)
 	if began.Sub(t.began) > onset {
 		t.settled = append(t.settled, took)
@@ -105,26 +105,26 @@ func (w *world) sendOne(ctx context.Context, t *traffic, key, method, name strin
 	}
 	if taken.ID != "" {
 		t.sent[s.Path] = began
-	} else if status != 0 && again == "" {
+	} else if status != 0 && retryAfter == "" {
 		t.bare++
 	}
 }
 
-// clean reports whether each answer was one that a caller can go on with.
+// clean reports whether every response was 202, or a 429 or 503 with Retry-After.
 func (t *traffic) clean() bool {
-	return t.bare == 0 && t.answers[202]+t.answers[429]+t.answers[503] == len(t.took)
+	return t.bare == 0 && t.statuses[202]+t.statuses[429]+t.statuses[503] == len(t.took)
 }
 
 func (t *traffic) String() string {
-	text := fmt.Sprintf("sent=%d 202=%d 429=%d 503=%d", len(t.took), t.answers[202], t.answers[429], t.answers[503])
+	text := fmt.Sprintf("sent=%d 202=%d 429=%d 503=%d", len(t.took), t.statuses[202], t.statuses[429], t.statuses[503])
 	if !t.clean() {
-		text += fmt.Sprintf(" other=%d (%.200s)", len(t.took)-t.answers[202]-t.answers[429]-t.answers[503]+t.bare, t.why)
+		text += fmt.Sprintf(" other=%d (%.200s)", len(t.took)-t.statuses[202]-t.statuses[429]-t.statuses[503]+t.bare, t.why)
 	}
 	return text + fmt.Sprintf(" slowest=%s", brief(slices.Max(append(t.took, 0))))
 }
 
-// calls are how long each call took from its submit to the upstream; those that have not come are left out.
-func (w *world) calls(t *traffic) (took []time.Duration) {
+// calls returns the time from submit to upstream, for the calls that have arrived.
+func (w *peers) calls(t *traffic) (took []time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, a := range w.arrivals {
@@ -135,7 +135,7 @@ func (w *world) calls(t *traffic) (took []time.Duration) {
 	return took
 }
 
-// p99 of what was measured; zero for nothing.
+// p99 returns the 99th percentile, or zero for no values.
 func p99(took []time.Duration) time.Duration {
 	if len(took) == 0 {
 		return 0

@@ -10,7 +10,7 @@ import (
 	"countersign/internal/testtools/harness"
 )
 
-// buildOlder compiles the revision that is upgraded from: unless one is named, the last one without the newest migration.
+// buildOlder compiles the revision to upgrade from. The default is the last one without the newest migration.
 func (c *campaign) buildOlder(ctx context.Context) error {
 	if c.from == "" {
 		added, err := harness.Output(ctx, "", nil, "git", "log", "-1", "--format=%h", "--diff-filter=A", "--", "migrations/*.up.sql")
@@ -32,17 +32,17 @@ func (c *campaign) migrate(ctx context.Context, owner string) (err error) {
 	if c.older == "" {
 		_, _, err = db.Migrate(ctx, owner)
 	} else {
-		_, err = harness.Output(ctx, "", []string{"MIGRATE_DATABASE_URL=" + owner}, c.older, "migrate")
+		err = harness.Migrate(ctx, c.older, owner)
 	}
 	return err
 }
 
-// upgrade goes the way of docs/operations.md under load, with a step back, and judges after each.
+// upgrade follows the upgrade steps of the manual under load, with one rollback. It checks the invariants after each step.
 func (c *campaign) upgrade(ctx context.Context) error {
 	began, newer := time.Now(), c.binary
 	defer func() { c.summarise(time.Since(began)) }()
 	c.binary = c.older
-	if err := c.enlist(ctx, 2, c.postgres.direct); err != nil {
+	if err := c.startReplicas(ctx, 2, c.postgres.direct); err != nil {
 		return err
 	}
 	for _, step := range []fault{
@@ -57,11 +57,11 @@ func (c *campaign) upgrade(ctx context.Context) error {
 		}
 		c.done++
 	}
-	return c.judge.lastly(ctx, c.dir)
+	return c.checker.checkAll(ctx, c.dir)
 }
 
 func migrating(ctx context.Context, c *campaign) error {
-	c.moment()
+	c.pause()
 	from, to, err := db.Migrate(ctx, c.postgres.owner())
 	if err == nil {
 		_, _ = fmt.Fprintf(c.out, "from %s, schema %d, to this tree, schema %d\n", c.from, from, to)
@@ -71,7 +71,7 @@ func migrating(ctx context.Context, c *campaign) error {
 
 func replacing(name string, n int, binary string) fault {
 	return fault{name: name, during: func(ctx context.Context, c *campaign) error {
-		c.moment()
+		c.pause()
 		r := c.replicas[n]
 		if err := r.Drain(ctx); err != nil {
 			return err

@@ -1,5 +1,4 @@
-// Package harness builds and runs real countersign binaries for the compatibility check and the
-// crash campaign.
+// Package harness builds and runs real countersign binaries for the test tools.
 package harness
 
 import (

@@ -1,6 +1,7 @@
 package harness
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,7 +25,8 @@ const (
 type Server struct {
 	Name, Addr, Binary string
 	Args, Env          []string
-	Log                *os.File
+	// Log gets the standard error, and the standard output if Stdout is nil.
+	Log, Stdout *os.File
 
 	cmd    *exec.Cmd
 	exited chan struct{}
@@ -53,7 +55,7 @@ func (s *Server) Start(ctx context.Context) error {
 func (s *Server) Launch(env ...string) error {
 	cmd := exec.Command(s.Binary, s.Args...)
 	cmd.Env = slices.Concat(s.Env, env)
-	cmd.Stdout, cmd.Stderr = s.Log, s.Log
+	cmd.Stdout, cmd.Stderr = cmp.Or(s.Stdout, s.Log), s.Log
 	if err := cmd.Start(); err != nil {
 		return err
 	}
@@ -101,15 +103,18 @@ func (s *Server) Kill() {
 }
 
 // Drain sends SIGTERM, as a deployment does, and requires exit code 0.
-func (s *Server) Drain(ctx context.Context) error {
-	if err := s.cmd.Process.Signal(syscall.SIGTERM); err != nil {
+func (s *Server) Drain(ctx context.Context) error { return s.Stop(ctx, syscall.SIGTERM) }
+
+// Stop sends a signal and requires exit code 0.
+func (s *Server) Stop(ctx context.Context, signal os.Signal) error {
+	if err := s.cmd.Process.Signal(signal); err != nil {
 		return err
 	}
 	if !s.ExitsWithin(ctx, stopTimeout) {
-		return fmt.Errorf("%s did not exit on SIGTERM", s.Name)
+		return fmt.Errorf("%s did not exit on signal %q", s.Name, signal)
 	}
 	if code := s.cmd.ProcessState.ExitCode(); code != 0 {
-		return fmt.Errorf("%s exited with code %d on SIGTERM", s.Name, code)
+		return fmt.Errorf("%s exited with code %d on signal %q", s.Name, code, signal)
 	}
 	return nil
 }

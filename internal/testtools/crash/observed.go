@@ -11,23 +11,23 @@ import (
 	"time"
 )
 
-// arrival is a call that the upstream got. It is written down before it is answered.
+// arrival is a call that the upstream got. It is recorded before the response.
 type arrival struct {
 	Ticket string    `json:"ticket"` // its Idempotency-Key
 	Method string    `json:"method"`
 	Path   string    `json:"path"`
 	Body   string    `json:"body"`
 	At     time.Time `json:"at"`
-	// Missing is how many bytes of the announced body never came: its sender died between two writes.
+	// Missing is the number of body bytes that never arrived, because the sender died between two writes.
 	Missing int `json:"missing,omitempty"`
 }
 
-// carries reports whether a body is what was announced, and what came as far as it did.
+// carries reports whether the arrival has the length of body, and matches it as far as it arrived.
 func (a arrival) carries(body string) bool {
 	return len(a.Body)+a.Missing == len(body) && strings.HasPrefix(body, a.Body)
 }
 
-// callback is a message that the receiver got. Taken says that it was answered with 204.
+// callback is a message that the receiver got. Taken means that it responded with 204.
 type callback struct {
 	ID    string `json:"id"`
 	Body  string `json:"body"`
@@ -39,23 +39,23 @@ type callback struct {
 	} `json:"data"`
 }
 
-// submission is what a caller asked for, and what was said to it.
+// submission is a call that a caller submitted, and the responses to it.
 type submission struct {
 	Key    string `json:"key"`
 	Method string `json:"method"`
 	Path   string `json:"path"`
 	Body   string `json:"body"`
-	// Tickets are all ids that the key was answered with.
+	// Tickets are the ids that were returned for the key.
 	Tickets map[string]bool `json:"tickets"`
-	// Approved and Denied say that somebody tried to, successfully or not.
+	// Approved and Denied mean that an approver tried to, successfully or not.
 	Approved bool `json:"approved"`
 	Denied   bool `json:"denied"`
-	// Reused says that the key was taken for another request.
+	// Reused means that the key was accepted for a different request.
 	Reused bool `json:"reused"`
 }
 
-// ledger is what the world outside has seen. Files hold the same, for whoever looks afterwards.
-type ledger struct {
+// observed is what the peers saw. It is also written to files, for debugging.
+type observed struct {
 	mu          *sync.Mutex
 	arrivals    []arrival
 	callbacks   []callback
@@ -63,8 +63,8 @@ type ledger struct {
 	files       map[string]*json.Encoder
 }
 
-func newLedger(dir string) (l ledger, err error) {
-	l = ledger{mu: &sync.Mutex{}, files: make(map[string]*json.Encoder)}
+func newObserved(dir string) (l observed, err error) {
+	l = observed{mu: &sync.Mutex{}, files: make(map[string]*json.Encoder)}
 	for _, name := range []string{"upstream", "callbacks", "submissions"} {
 		file, err := os.Create(filepath.Join(dir, name+".jsonl"))
 		if err != nil {
@@ -75,9 +75,8 @@ func newLedger(dir string) (l ledger, err error) {
 	return l, nil
 }
 
-// serveUpstream does what the path of the call says: answer, answer late, fail, or hang up on a call
-// that it has taken.
-func (w *world) serveUpstream(rw http.ResponseWriter, r *http.Request) {
+// serveUpstream responds as the path says: at once, late, with an error, or by closing the connection.
+func (w *peers) serveUpstream(rw http.ResponseWriter, r *http.Request) {
 	body, _ := io.ReadAll(r.Body)
 	a := arrival{Ticket: r.Header.Get("Idempotency-Key"), Method: r.Method, Path: r.URL.Path, Body: string(body), At: time.Now()}
 	a.Missing = max(int(r.ContentLength)-len(body), 0)
@@ -100,7 +99,7 @@ func (w *world) serveUpstream(rw http.ResponseWriter, r *http.Request) {
 	_, _ = rw.Write([]byte(`{"ok":true}`))
 }
 
-func (w *world) serveReceiver(rw http.ResponseWriter, r *http.Request) {
+func (w *peers) serveReceiver(rw http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(r.Body)
 	c := callback{ID: r.Header.Get("webhook-id"), Body: string(body), Taken: !w.broken.Load()}
 	if err != nil || json.Unmarshal(body, &c) != nil {

@@ -1,48 +1,44 @@
 package main
 
 import (
-	"context"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
-	"net"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"sync"
 	"time"
 
-	"countersign/audit"
-	"countersign/envelope"
+	"countersign/internal/testtools/harness"
 	"countersign/policy"
 )
 
-// world is everything round the service, as light as it can be: an upstream, a receiver and a
-// Slack that takes everything. It notes when each was reached.
-type world struct {
+// peers are the upstream, the callback receiver and Slack, as cheap as possible. They record when each ticket reached them.
+type peers struct {
 	upstream, receiver, slack string
-	// keyset is one for all processes on the database.
-	keyset, eventKey, checkpointKey string
+	keys                      harness.Keys
 	// extraRules are appended to the rules. Only the step that needs them sets them, because the release may not load them.
 	extraRules string
 	// withTools adds the upstreams of toolUpstreams, which the release cannot load either.
 	withTools bool
 
-	mu       sync.Mutex
-	arrived  map[string]time.Time // ticket → first byte at the upstream
-	answered map[string]time.Time
-	called   map[string]time.Time // ticket → callback received
-	posted   int
-	// awaited are told when the callback of their ticket comes.
+	mu        sync.Mutex
+	arrived   map[string]time.Time // ticket → first byte at the upstream
+	responded map[string]time.Time
+	called    map[string]time.Time // ticket → callback received
+	posted    int
+	// awaited has channels that are closed when the callback of their ticket arrives.
 	awaited map[string]chan struct{}
 
 	people []person
 	opened chan opened // tickets that wait for their approvals
 }
 
-// person approves over the API: of cards Slack takes a few a second.
+// person approves over the API, because Slack takes only a few cards a second.
 type person struct{ name, slack, key, hash string }
 
-// opened is a ticket as its submit was answered.
+// opened is the response to a submit.
 type opened struct {
 	ID     string `json:"id"`
 	Digest string `json:"digest"`
@@ -51,25 +47,17 @@ type opened struct {
 const (
 	signingSecret = "bench-signing-secret"
 	team, app     = "T0BENCH", "A0BENCH"
-	// people share the approvals, since each may ask 20 times a second.
+	// The approvals are spread over this many people, because each may send 20 requests a second.
 	people = 40
 )
 
-func newWorld(ctx context.Context) (*world, error) {
-	keyset, err := envelope.NewKeyset()
+func newPeers() (*peers, error) {
+	keys, err := harness.NewKeys("bench")
 	if err != nil {
 		return nil, err
 	}
-	eventKey, _, err := audit.NewKey("bench/events")
-	if err != nil {
-		return nil, err
-	}
-	checkpointKey, _, err := audit.NewKey("bench")
-	if err != nil {
-		return nil, err
-	}
-	w := &world{
-		keyset: keyset, eventKey: eventKey, checkpointKey: checkpointKey, arrived: map[string]time.Time{}, answered: map[string]time.Time{},
+	w := &peers{
+		keys: keys, arrived: map[string]time.Time{}, responded: map[string]time.Time{},
 		called: map[string]time.Time{}, awaited: map[string]chan struct{}{}, opened: make(chan opened, 100_000),
 	}
 	for n := range people {
@@ -79,22 +67,14 @@ func newWorld(ctx context.Context) (*world, error) {
 		}
 		w.people = append(w.people, person{name: fmt.Sprintf("p%02d", n), slack: fmt.Sprintf("U0P%02d", n), key: key, hash: hash})
 	}
-	for _, part := range []struct {
-		url *string
-		h   http.HandlerFunc
-	}{{&w.upstream, w.serveUpstream}, {&w.receiver, w.serveReceiver}, {&w.slack, w.serveSlack}} {
-		l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", "127.0.0.1:0")
-		if err != nil {
-			return nil, err
-		}
-		*part.url = "http://" + l.Addr().String()
-		srv := &http.Server{Handler: part.h, ReadHeaderTimeout: 10 * time.Second}
-		go func() { _ = srv.Serve(l) }() // ends with the process
-	}
+	// The servers run until this process exits.
+	w.upstream = httptest.NewServer(http.HandlerFunc(w.serveUpstream)).URL
+	w.receiver = httptest.NewServer(http.HandlerFunc(w.serveReceiver)).URL
+	w.slack = httptest.NewServer(http.HandlerFunc(w.serveSlack)).URL
 	return w, nil
 }
 
-func (w *world) serveUpstream(rw http.ResponseWriter, r *http.Request) {
+func (w *peers) serveUpstream(rw http.ResponseWriter, r *http.Request) {
 	if r.URL.Path == "/mcp" {
 		serveMCP(rw, r)
 		return
@@ -107,10 +87,10 @@ func (w *world) serveUpstream(rw http.ResponseWriter, r *http.Request) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.arrived[id], w.answered[id] = now, time.Now()
+	w.arrived[id], w.responded[id] = now, time.Now()
 }
 
-func (w *world) serveReceiver(rw http.ResponseWriter, r *http.Request) {
+func (w *peers) serveReceiver(rw http.ResponseWriter, r *http.Request) {
 	now := time.Now()
 	var event struct {
 		Data struct {
@@ -125,35 +105,35 @@ func (w *world) serveReceiver(rw http.ResponseWriter, r *http.Request) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.called[event.Data.TicketID] = now
-	if told, ok := w.awaited[event.Data.TicketID]; ok {
+	if done, ok := w.awaited[event.Data.TicketID]; ok {
 		delete(w.awaited, event.Data.TicketID)
-		close(told)
+		close(done)
 	}
 }
 
-// callOf ends when the callback of a ticket has come.
-func (w *world) callOf(id string) <-chan struct{} {
+// callbackOf returns a channel that is closed when the callback of a ticket has arrived.
+func (w *peers) callbackOf(id string) <-chan struct{} {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	told := make(chan struct{})
-	if _, came := w.called[id]; came {
-		close(told)
+	done := make(chan struct{})
+	if _, ok := w.called[id]; ok {
+		close(done)
 	} else {
-		w.awaited[id] = told
+		w.awaited[id] = done
 	}
-	return told
+	return done
 }
 
 // wasCalled reports whether the callback of a ticket has come.
-func (w *world) wasCalled(id string) bool {
+func (w *peers) wasCalled(id string) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	_, ok := w.called[id]
 	return ok
 }
 
-// serveSlack says yes to everything, and what it is asked of people and channels.
-func (w *world) serveSlack(rw http.ResponseWriter, r *http.Request) {
+// serveSlack responds to every method with success.
+func (w *peers) serveSlack(rw http.ResponseWriter, r *http.Request) {
 	rw.Header().Set("Content-Type", "application/json")
 	if err := r.ParseForm(); err != nil {
 		rw.WriteHeader(http.StatusBadRequest)
@@ -163,7 +143,7 @@ func (w *world) serveSlack(rw http.ResponseWriter, r *http.Request) {
 	case "auth.test":
 		_, _ = fmt.Fprintf(rw, `{"ok":true,"team_id":"%s","user_id":"U0BOT","bot_id":"B0BOT","app_id":"%s","url":"%s/"}`, team, app, w.slack)
 	case "users.info":
-		_, _ = fmt.Fprintf(rw, `{"ok":true,"user":{"id":%q,"team_id":"%s","name":"somebody","profile":{}}}`, r.Form.Get("user"), team)
+		_, _ = fmt.Fprintf(rw, `{"ok":true,"user":{"id":%q,"team_id":"%s","name":"approver","profile":{}}}`, r.Form.Get("user"), team)
 	case "conversations.info":
 		_, _ = fmt.Fprintf(rw, `{"ok":true,"channel":{"id":%q,"name":"bench","is_member":true}}`, r.Form.Get("channel"))
 	case "conversations.history", "conversations.replies":
@@ -179,27 +159,23 @@ func (w *world) serveSlack(rw http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// configuration is what the service runs with. One receiver stands for many, and so takes as many
-// callbacks at a time as there are tickets in flight.
-func (w *world) configuration(listen, keyHash string) (yaml string, env []string) {
-	env = []string{
-		"BENCH_KEYSET=" + w.keyset, "BENCH_EVENT_KEY=" + w.eventKey, "BENCH_CHECKPOINT_KEY=" + w.checkpointKey,
-		"BENCH_TOKEN=xoxb-bench", "BENCH_SIGNING=" + signingSecret, "BENCH_KEY=" + keyHash,
-		"BENCH_CALLBACK=whsec_" + base64.StdEncoding.EncodeToString([]byte(strings.Repeat("k", 32))),
-	}
-	var everybody, names []string
+// configuration returns the service's configuration. One receiver stands for many, so its concurrency is high.
+func (w *peers) configuration(listen, keyHash string) (yaml string, env []string) {
+	env = append(w.keys.Env(),
+		"BENCH_TOKEN=xoxb-bench", "BENCH_SIGNING="+signingSecret, "BENCH_KEY="+keyHash,
+		"BENCH_CALLBACK=whsec_"+base64.StdEncoding.EncodeToString([]byte(strings.Repeat("k", 32))),
+	)
+	var entries, names []string
 	for _, p := range w.people {
-		everybody = append(everybody, fmt.Sprintf(`{name: %s, slack: %s, key_sha256: %s}`, p.name, p.slack, p.hash))
+		entries = append(entries, fmt.Sprintf(`{name: %s, slack: %s, key_sha256: %s}`, p.name, p.slack, p.hash))
 		names = append(names, p.name)
 	}
 	allowed, upstreams := "billing", ""
 	if w.withTools {
 		allowed, upstreams = "billing, tools, raw", w.toolUpstreams()
 	}
-	return fmt.Sprintf(`
+	return harness.KeysConfig + fmt.Sprintf(`
 server: {listen: "%s", public_url: "http://%s", drain: 10s}
-encryption: {keyset: env:BENCH_KEYSET}
-audit: {event_key: env:BENCH_EVENT_KEY, checkpoint_key: env:BENCH_CHECKPOINT_KEY}
 slack: {bot_token: env:BENCH_TOKEN, signing_secrets: [env:BENCH_SIGNING], api_url: "%s/api/", team_ids: [%s], app_id: %s, channel: C0BENCH}
 people: [%s]
 groups: [{name: security, members: [%s]}]
@@ -210,12 +186,9 @@ rules:
   - name: two
     match: {upstream: billing, methods: [DELETE]}
     stages: [{name: security, need: [{from: [security], approvals: 2}]}]
-  - name: few
-    match: {upstream: billing, methods: [PUT]}
-    stages: [{name: peers, need: [{from: [p00, p01, p02], approvals: 2}]}]
   - name: short
     match: {upstream: billing, methods: [POST]}
     expires_in: 2s
     stages: [{name: security, need: [{from: [security], approvals: 2}]}]
-`, listen, listen, w.slack, team, app, strings.Join(everybody, ", "), strings.Join(names, ", "), allowed, w.receiver, w.upstream, upstreams) + w.extraRules, env
+`, listen, listen, w.slack, team, app, strings.Join(entries, ", "), strings.Join(names, ", "), allowed, w.receiver, w.upstream, upstreams) + w.extraRules, env
 }

@@ -4,42 +4,39 @@ import (
 	"context"
 	"encoding/base64"
 	"fmt"
-	"net"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
-	"time"
 
-	"countersign/audit"
-	"countersign/envelope"
+	"countersign/internal/testtools/harness"
 	"countersign/policy"
 	"countersign/slack/emulator"
 )
 
-// world is what Countersign works with: an upstream, a receiver of callbacks, a Slack, callers and
-// people. It keeps ledgers of its own, which no fault touches.
-type world struct {
+// peers are the upstream, the callback receiver, Slack, the callers and the approvers. They record what they see,
+// and no fault affects those records.
+type peers struct {
 	// upgrading is set when an older release must load the configuration.
 	upgrading bool
 
-	ledger
+	observed
 	upstream, receiver string
 	slack              *emulator.Server
 	config             string
 	env                []string
 	key                string // the caller's
-	calm               string // that of another, who asks for little
+	otherKey           string // the key of another caller, which sends few calls
 	people             []person
 	replicas           []*replica
-	// broken receivers answer nothing good.
+	// broken makes the receiver respond with 503.
 	broken atomic.Bool
-	// keys are those of the audit log.
-	keyset, eventKey, checkpointKey string
+	keys   harness.Keys
 }
 
-// person decides over the API, with a key of their own, and some in Slack.
+// person is an approver with an API key and a Slack account.
 type person struct{ name, slack, key, hash string }
 
 const (
@@ -47,35 +44,26 @@ const (
 	signingSecret    = "canary-signing-secret"
 )
 
-// canaries are secrets that must turn up nowhere.
+// canaries are secrets that must not appear in any output.
 var canaries = []string{"xoxb-canary-bot", signingSecret, "canary-upstream-token", base64.StdEncoding.EncodeToString([]byte(strings.Repeat("canary", 6)))}
 
-func newWorld(ctx context.Context, dir string, upgrading bool) (*world, error) {
-	w := &world{slack: emulator.New(emulator.Config{
+func newPeers(ctx context.Context, dir string, upgrading bool) (*peers, error) {
+	w := &peers{slack: emulator.New(emulator.Config{
 		Workspace: emulator.Demo(), BotToken: emulator.Secret(canaries[0]), SigningSecret: emulator.Secret(signingSecret),
 	})}
 	var err error
-	if w.ledger, err = newLedger(dir); err != nil {
+	if w.observed, err = newObserved(dir); err != nil {
 		return nil, err
 	}
-	if w.keyset, err = envelope.NewKeyset(); err != nil {
-		return nil, err
-	}
-	if w.eventKey, _, err = audit.NewKey("crash/events"); err != nil {
-		return nil, err
-	}
-	if w.checkpointKey, _, err = audit.NewKey("crash"); err != nil {
+	if w.keys, err = harness.NewKeys("crash"); err != nil {
 		return nil, err
 	}
 	if _, err := w.slack.Start(ctx, "127.0.0.1:0"); err != nil {
 		return nil, err
 	}
-	if w.upstream, err = serve(ctx, w.serveUpstream); err != nil {
-		return nil, err
-	}
-	if w.receiver, err = serve(ctx, w.serveReceiver); err != nil {
-		return nil, err
-	}
+	// The servers run until this process exits.
+	w.upstream = httptest.NewServer(http.HandlerFunc(w.serveUpstream)).URL
+	w.receiver = httptest.NewServer(http.HandlerFunc(w.serveReceiver)).URL
 	for _, id := range []string{"U02BO", "U02CHEN", "U02DEV", "U02ANA"} {
 		key, hash, err := policy.NewPersonKey()
 		if err != nil {
@@ -87,38 +75,25 @@ func newWorld(ctx context.Context, dir string, upgrading bool) (*world, error) {
 	return w, w.configure("{waiting: 20000, open: 1000000}")
 }
 
-func serve(ctx context.Context, h http.HandlerFunc) (string, error) {
-	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", "127.0.0.1:0")
-	if err != nil {
-		return "", err
-	}
-	srv := &http.Server{Handler: h, ReadHeaderTimeout: time.Minute}
-	go func() { _ = srv.Serve(l) }() // ends with the process
-	return "http://" + l.Addr().String(), nil
-}
-
-// configure writes what the replicas are started with, and has new keys made for the callers. limits are those of
-// the first of them.
-func (w *world) configure(limits string) (err error) {
-	var hash, calm string
+// configure writes the replicas' configuration, with new keys for the callers. limits apply to the first caller.
+func (w *peers) configure(limits string) (err error) {
+	var hash, otherHash string
 	if w.key, hash, err = policy.NewKey(); err != nil {
 		return err
 	}
-	if w.calm, calm, err = policy.NewKey(); err != nil {
+	if w.otherKey, otherHash, err = policy.NewKey(); err != nil {
 		return err
 	}
-	w.env = []string{
-		"KEYSET=" + w.keyset, "EVENT_KEY=" + w.eventKey, "CHECKPOINT_KEY=" + w.checkpointKey, "CALLER_KEY=" + hash, "CALM_KEY=" + calm,
-		"BOT=" + canaries[0], "SIGNING=" + canaries[1], "TOKEN=" + canaries[2], "CALLBACK=whsec_" + canaries[3],
-	}
+	w.env = append(w.keys.Env(),
+		"CALLER_KEY="+hash, "OTHER_KEY="+otherHash,
+		"BOT="+canaries[0], "SIGNING="+canaries[1], "TOKEN="+canaries[2], "CALLBACK=whsec_"+canaries[3],
+	)
 	var people []string
 	for _, p := range w.people {
 		people = append(people, fmt.Sprintf(`{name: %s, slack: %s, key_sha256: %s}`, p.name, p.slack, p.hash))
 	}
-	return os.WriteFile(w.config, fmt.Appendf(nil, `
+	return os.WriteFile(w.config, fmt.Appendf([]byte(harness.KeysConfig), `
 server: {listen: "127.0.0.1:0", public_url: "http://127.0.0.1:1", drain: 20s}
-encryption: {keyset: env:KEYSET}
-audit: {event_key: env:EVENT_KEY, checkpoint_key: env:CHECKPOINT_KEY}
 slack: {bot_token: env:BOT, signing_secrets: [env:SIGNING], api_url: "%s", team_ids: [T0EMULATOR], app_id: A0EMULATOR, channel: %s}
 people: [%s]
 groups: [{name: security, members: [bo, chen, dev]}]
@@ -132,13 +107,13 @@ callers:
       verification: waived
       secret: env:CALLBACK
       origins: [{origin: "%s", concurrency: 32, timeout: 5s, schedule: [0s, 200ms, 500ms, 1s, 1s, 1s, 1s, 1s, 2s, 2s, 2s, 2s, 2s, 5s, 5s, 5s, 10s, 10s, 10s, 10s]}]
-  - {name: calm, key_sha256: env:CALM_KEY, owners: [ana], upstreams: [billing]}
+  - {name: other, key_sha256: env:OTHER_KEY, owners: [ana], upstreams: [billing]}
 upstreams:
   - {name: billing, base_url: "%s/billing", timeout: 10s, credentials: {header: Authorization, value: env:TOKEN}}
   - {name: repeatable, base_url: "%s/repeatable", timeout: 10s, idempotent: true, credentials: {header: X-Printed, value: "exec:/bin/echo printed"}}
 egress: {callbacks: {allow_loopback: true, allow_http: true}}
 rules:%s
-  - {name: outright, match: {methods: [GET]}, action: allow}
+  - {name: allowed, match: {methods: [GET]}, action: allow}
   - {name: refused, match: {methods: [PATCH]}, action: deny, reason: never}
   - name: short
     match: {methods: [PUT]}
@@ -153,8 +128,8 @@ rules:%s
 `, w.slack.APIURL(), approvalsChannel, strings.Join(people, ", "), limits, w.receiver, w.upstream, w.upstream, w.budgetRules()+w.grantRules()+w.batchRules()), 0o600)
 }
 
-// knows tells callers, people and Slack where the replicas are.
-func (w *world) knows(replicas []*replica) {
+// connect gives the callers, the approvers and Slack the addresses of the replicas.
+func (w *peers) connect(replicas []*replica) {
 	w.replicas = replicas
 	w.slack.SetInteractionsURL("http://" + replicas[0].Addr + "/slack/interactions")
 }

@@ -13,9 +13,8 @@ import (
 	"countersign/slack/emulator"
 )
 
-// decide has people decide on a ticket: all at the same moment over the API, sometimes with one who is
-// against it, or one in Slack.
-func (w *world) decide(ctx context.Context, s *submission, t opened, n int) error {
+// decide has one approver decide in Slack, or three at once over the API. Sometimes one of the three denies.
+func (w *peers) decide(ctx context.Context, s *submission, t opened, n int) error {
 	if n%8 == 3 && w.click(ctx, s, t) {
 		if counted, err := w.counted(ctx, t, n); counted || err != nil {
 			return err
@@ -40,29 +39,29 @@ func (w *world) decide(ctx context.Context, s *submission, t opened, n int) erro
 	return nil
 }
 
-func (w *world) vote(ctx context.Context, s *submission, t opened, p person, verdict string, n int) error {
-	w.votes(s, verdict)
+func (w *peers) vote(ctx context.Context, s *submission, t opened, p person, verdict string, n int) error {
+	w.recordVote(s, verdict)
 	body := map[string]string{"verdict": verdict, "digest": t.Digest}
 	if verdict == "deny" {
 		body["comment"] = "no"
 	}
-	return w.insist(ctx, n, http.MethodPost, "/v1/tickets/"+t.ID+"/decisions", p.key, "", body, func(int, []byte) (bool, error) {
-		return true, nil // taken, or too late
+	return w.retry(ctx, n, http.MethodPost, "/v1/tickets/"+t.ID+"/decisions", p.key, "", body, func(int, []byte) (bool, error) {
+		return true, nil // accepted, or too late
 	})
 }
 
-func (w *world) votes(s *submission, verdict string) {
+func (w *peers) recordVote(s *submission, verdict string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	s.Approved, s.Denied = s.Approved || verdict == "approve", s.Denied || verdict == "deny"
 }
 
-// patience is how long people look for a card before they decide elsewhere.
-const patience = 5 * time.Second
+// cardTimeout is how long an approver waits for a card before deciding over the API.
+const cardTimeout = 5 * time.Second
 
-// click approves in Slack, at either replica. False: the card did not come, or did not take it.
-func (w *world) click(ctx context.Context, s *submission, t opened) bool {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+// click approves in Slack, at either replica. It returns false if the card did not arrive or the click failed.
+func (w *peers) click(ctx context.Context, s *submission, t opened) bool {
+	ctx, cancel := context.WithTimeout(ctx, cardTimeout)
 	defer cancel()
 	clicked, n := false, 0
 	_ = harness.Until(ctx, func() (bool, error) {
@@ -71,9 +70,9 @@ func (w *world) click(ctx context.Context, s *submission, t opened) bool {
 			return len(m.Buttons) > 0 && strings.Contains(m.Text, t.ID[:8]) && strings.Contains(m.Text, t.ID[len(t.ID)-4:])
 		})
 		if i < 0 {
-			return clicked, nil // it shows what has become of it
+			return clicked, nil // the card has no buttons left
 		}
-		w.votes(s, "approve")
+		w.recordVote(s, "approve")
 		n++
 		w.slack.SetInteractionsURL("http://" + w.replicas[n%len(w.replicas)].Addr + "/slack/interactions")
 		seen, err := w.slack.Click(ctx, "U02BO", approvalsChannel, messages[i].TS, "cs.approve", true)
@@ -83,10 +82,10 @@ func (w *world) click(ctx context.Context, s *submission, t opened) bool {
 	return clicked && s.Method == "DELETE"
 }
 
-// counted waits until the trail says what became of a click. Where it cannot be found out who has clicked they are refused, and told
-// to try again. A click that leaves no trace is waited for in vain.
-func (w *world) counted(ctx context.Context, t opened, n int) (counted bool, err error) {
-	err = w.insist(ctx, n, http.MethodGet, "/v1/tickets/"+t.ID+"/events", w.people[0].key, "", nil, func(_ int, events []byte) (bool, error) {
+// counted waits until the trail records a click as a decision or a refusal. A click is refused if its user cannot be
+// looked up. A click that leaves no event makes this time out.
+func (w *peers) counted(ctx context.Context, t opened, n int) (counted bool, err error) {
+	err = w.retry(ctx, n, http.MethodGet, "/v1/tickets/"+t.ID+"/events", w.people[0].key, "", nil, func(_ int, events []byte) (bool, error) {
 		counted = bytes.Contains(events, []byte(`"ticket.decided"`))
 		return counted || bytes.Contains(events, []byte(`"ticket.refused"`)), nil
 	})

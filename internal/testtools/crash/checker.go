@@ -20,41 +20,33 @@ import (
 	"countersign/invariants"
 )
 
-// judge holds the database against what must always be true, and both against the ledgers.
-type judge struct {
+// checker checks the invariants against the database, and the database against what the peers observed.
+type checker struct {
 	postgres *postgres
-	world    *world
+	peers    *peers
 	config   invariants.Config
 	counts   map[invariants.Promise]int64
 	known    map[invariants.Finding]bool
-	slow     []string // what the last rest has waited for, if that was long
+	slow     []string // the tickets that the last waitIdle waited long for
 }
 
-func newJudge(_ context.Context, p *postgres, w *world) (*judge, error) {
-	j := &judge{postgres: p, world: w, counts: make(map[invariants.Promise]int64), known: make(map[invariants.Finding]bool)}
+func newChecker(p *postgres, w *peers) (*checker, error) {
+	j := &checker{postgres: p, peers: w, counts: make(map[invariants.Promise]int64), known: make(map[invariants.Finding]bool)}
 	var err error
-	if j.config.Box, err = envelope.New(w.keyset); err != nil {
+	if j.config.Box, err = envelope.New(w.keys.Keyset); err != nil {
 		return nil, err
 	}
-	events, err := publicOf(w.eventKey)
+	events, err := harness.PublicKey(w.keys.Event)
 	if err != nil {
 		return nil, err
 	}
 	j.config.Keys, j.config.Secrets, j.config.Grace = audit.NewKeyring(events), canaries, 30*time.Second
-	j.config.Log, err = publicOf(w.checkpointKey)
+	j.config.Log, err = harness.PublicKey(w.keys.Checkpoint)
 	return j, err
 }
 
-func publicOf(key string) (audit.PublicKey, error) {
-	s, err := audit.ParseSigner(key)
-	if err != nil {
-		return audit.PublicKey{}, err
-	}
-	return audit.ParsePublicKey(s.Public())
-}
-
-// rest waits until every ticket is over and every caller told, and returns how those of a cycle ended.
-func (j *judge) rest(ctx context.Context, cycle int) (map[string]int, error) {
+// waitIdle waits until all tickets have ended and no callback is pending. It counts the states of the tickets of a cycle.
+func (j *checker) waitIdle(ctx context.Context, cycle int) (map[string]int, error) {
 	conn, err := pgx.Connect(ctx, j.postgres.owner())
 	if err != nil {
 		return nil, err
@@ -68,7 +60,7 @@ func (j *judge) rest(ctx context.Context, cycle int) (map[string]int, error) {
 		if err != nil {
 			return false, err
 		}
-		if open, err = pgx.CollectRows(rows, pgx.RowTo[string]); len(open) > 0 && time.Since(began) > patience {
+		if open, err = pgx.CollectRows(rows, pgx.RowTo[string]); len(open) > 0 && time.Since(began) > cardTimeout {
 			j.slow = open
 		}
 		return len(open) == 0, err
@@ -87,8 +79,8 @@ func (j *judge) rest(ctx context.Context, cycle int) (map[string]int, error) {
 	return states, err
 }
 
-// look examines the tickets made since then, and returns what it has not found before.
-func (j *judge) look(ctx context.Context, since time.Time) (found []invariants.Finding, err error) {
+// check checks the tickets created since a time, and returns the new findings.
+func (j *checker) check(ctx context.Context, since time.Time) (found []invariants.Finding, err error) {
 	pool, err := db.Open(ctx, db.PoolConfig{URL: j.postgres.owner(), MaxConns: 2, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		return nil, err
@@ -104,14 +96,14 @@ func (j *judge) look(ctx context.Context, since time.Time) (found []invariants.F
 	if err != nil {
 		return nil, err
 	}
-	overspent, err := j.world.overspent(ctx, pool)
+	overspent, err := j.peers.overspent(ctx, pool)
 	if err != nil {
 		return nil, err
 	}
-	return j.note(slices.Concat(report.Findings, j.world.compare(tickets), overspent, j.world.overgranted())), nil
+	return j.record(slices.Concat(report.Findings, j.peers.compare(tickets), overspent, j.peers.overgranted())), nil
 }
 
-func (j *judge) note(all []invariants.Finding) (found []invariants.Finding) {
+func (j *checker) record(all []invariants.Finding) (found []invariants.Finding) {
 	for _, f := range all {
 		if !j.known[f] {
 			j.known[f] = true
@@ -122,17 +114,17 @@ func (j *judge) note(all []invariants.Finding) (found []invariants.Finding) {
 	return found
 }
 
-// lastly looks at every ticket once more, and for secrets in all that was written outside of the database.
-func (j *judge) lastly(ctx context.Context, dir string) error {
-	found, err := j.look(ctx, time.Time{})
+// checkAll checks every ticket again, and searches the logs, the recorded requests and Slack for secrets.
+func (j *checker) checkAll(ctx context.Context, dir string) error {
+	found, err := j.check(ctx, time.Time{})
 	if err != nil {
 		return err
 	}
-	files, err := filepath.Glob(filepath.Join(dir, "*.*l*")) // logs and ledgers
+	files, err := filepath.Glob(filepath.Join(dir, "*.*l*")) // logs and recorded requests
 	if err != nil {
 		return err
 	}
-	slack, err := json.Marshal(j.world.slack.Snapshot())
+	slack, err := json.Marshal(j.peers.slack.Snapshot())
 	if err != nil {
 		return err
 	}
@@ -145,12 +137,12 @@ func (j *judge) lastly(ctx context.Context, dir string) error {
 	for where, text := range texts {
 		for _, secret := range canaries {
 			if bytes.Contains(text, []byte(secret)) {
-				found = append(found, j.note([]invariants.Finding{{Promise: invariants.Leaked, Detail: "a secret stands in " + where}})...)
+				found = append(found, j.record([]invariants.Finding{{Promise: invariants.Leaked, Detail: "a secret appears in " + where}})...)
 			}
 		}
 	}
 	if len(found) > 0 {
-		return fmt.Errorf("in the end: %+v", found)
+		return fmt.Errorf("final check: %+v", found)
 	}
 	return nil
 }

@@ -11,27 +11,24 @@ import (
 
 	"countersign/audit"
 	"countersign/db"
+	"countersign/internal/testtools/harness"
 	"countersign/ledger"
 )
 
-// keepers keep the log in this process, where they check every signature: a service that
-// signs and integrates knows its own events again, so this is the dearest way.
-type keepers struct {
+// logWriters run the integrator and the signer in this process, where they must verify every signature. That is the
+// most expensive setup: a service that integrates its own events finds them in its signature cache.
+type logWriters struct {
 	integrator *ledger.Integrator
 	signer     *ledger.Signer
 	close      func()
 }
 
-func (b *bench) keepers(ctx context.Context) (k keepers, err error) {
-	event, err := audit.ParseSigner(b.world.eventKey)
+func (b *bench) logWriters(ctx context.Context) (k logWriters, err error) {
+	public, err := harness.PublicKey(b.peers.keys.Event)
 	if err != nil {
 		return k, err
 	}
-	public, err := audit.ParsePublicKey(event.Public())
-	if err != nil {
-		return k, err
-	}
-	checkpoint, err := audit.ParseSigner(b.world.checkpointKey)
+	checkpoint, err := audit.ParseSigner(b.peers.keys.Checkpoint)
 	if err != nil {
 		return k, err
 	}
@@ -54,11 +51,10 @@ func (b *bench) keepers(ctx context.Context) (k keepers, err error) {
 	return k, err
 }
 
-// auditLog measures how fast events get their places in the log, and what the log costs
-// submits: by turns with and without it, so that a machine that drifts drifts under both.
-// Events are chained and signed in both.
+// auditLog measures how fast events are added to the log, and what the log costs submits. Turns with and without the log
+// alternate, so that a drift in speed affects both. Events are chained and signed in both.
 func (b *bench) auditLog(ctx context.Context) error {
-	k, err := b.keepers(ctx)
+	k, err := b.logWriters(ctx)
 	if err != nil {
 		return err
 	}
@@ -91,7 +87,7 @@ func (b *bench) auditLog(ctx context.Context) error {
 	return nil
 }
 
-func (b *bench) backlog(ctx context.Context, k keepers) error {
+func (b *bench) backlog(ctx context.Context, k logWriters) error {
 	began, events := time.Now(), 0
 	for {
 		n, err := k.integrator.Round(ctx)
@@ -107,36 +103,37 @@ func (b *bench) backlog(ctx context.Context, k keepers) error {
 	return nil
 }
 
-// submitsLogged is one turn. Without the log events are not even put into its queue.
-func (b *bench) submitsLogged(ctx context.Context, p *process, k keepers, logged bool, label string) (got load, err error) {
-	if err := b.stage(ctx, logged); err != nil {
+// submitsLogged is one turn. If logged is false, events are not even queued for the log.
+func (b *bench) submitsLogged(ctx context.Context, p *process, k logWriters, logged bool, label string) (got load, err error) {
+	if err := b.queueForLog(ctx, logged); err != nil {
 		return got, err
 	}
 	if !logged {
 		return b.submits(ctx, p, b.conns, label)
 	}
-	kept, began := make(chan error, 1), time.Now()
-	go func() { kept <- k.keep(ctx) }()
+	caughtUp, began := make(chan error, 1), time.Now()
+	go func() { caughtUp <- k.catchUp(ctx) }()
 	got, err = b.submits(ctx, p, b.conns, label)
 	spent := b.postgresCPU()
-	err = errors.Join(err, <-kept) // what outlasts the turn is paid for too
+	err = errors.Join(err, <-caughtUp) // work that outlasts the turn counts too
 	n := float64(len(got.latencies))
 	got.rate, got.cpu = n/time.Since(began).Seconds(), got.cpu+perRequest(b.postgresCPU()-spent, n)
 	return got, err
 }
 
-// keep does during one turn what the one before it has left, and signs that. A round that was called off with its turn would be done twice.
-func (k keepers) keep(ctx context.Context) error {
+// catchUp integrates and signs the events of the previous turn. It is not cancelled with its turn, because a cancelled
+// round would be repeated.
+func (k logWriters) catchUp(ctx context.Context) error {
 	for before := 0; ; {
 		n, err := k.integrator.Round(ctx)
-		if err != nil || n == 0 || n < before { // one that was not full
+		if err != nil || n == 0 || n < before { // the round was not full
 			return errors.Join(err, k.signer.Round(ctx))
 		}
 		before = n
 	}
 }
 
-func (b *bench) stage(ctx context.Context, on bool) error {
+func (b *bench) queueForLog(ctx context.Context, on bool) error {
 	conn, err := pgx.Connect(ctx, b.postgres.URL.Reveal())
 	if err != nil {
 		return err
@@ -147,7 +144,7 @@ func (b *bench) stage(ctx context.Context, on bool) error {
 	return err
 }
 
-// checkpointLag says how long the events so far have waited for a signed checkpoint. Those that still wait count until now.
+// checkpointLag prints how long events waited for a signed checkpoint. Events that still wait count until now.
 func (b *bench) checkpointLag(ctx context.Context) error {
 	conn, err := pgx.Connect(ctx, b.postgres.URL.Reveal())
 	if err != nil {
