@@ -64,7 +64,7 @@ linters:
       - {path: _test\.go$, linters: [gosec], text: "^G70\\d"}
       - {linters: [nolintlint], text: is unused for linter "gosec"}
       # Test programs are not part of the product. They use the real clock and plain HTTP clients.
-      - {path: ^(cmd/(smoke|mutation)|internal/testtools/(bench|compat|crash|harness))/, linters: [forbidigo, gosec, errcheck, noctx, contextcheck]}
+      - {path: ^internal/testtools/(bench|compat|crash|harness|smoke)/, linters: [forbidigo, gosec, errcheck, noctx, contextcheck]}
       - {path: ^cmd/countersign/internal/dev/demo_servers\.go$, linters: [forbidigo], text: calls go through egress}
       # These packages are tested from the inside, as package main would be.
       - {path: ^cmd/countersign/internal/, linters: [testpackage]}

@@ -260,7 +260,7 @@ var theContract = []section{
 		{says: "while disabled, deliveries are held", proof: "jobs: TestADisabledEndpointIsOwedWhatItMissesUntilItIsEnabled api: TestADisabledEndpointIsOwedWhatItWouldHaveBeenSent"},
 		{says: "exhausted deliveries are listed, filtered and sent again", proof: "TestDeliveriesAreListedByWhatTheyAreAbout TestADeliveryIsSentAgainUnderItsOwnID db: TestDeliveriesAreListedByWhatIsAskedOfThem"},
 		{says: "failures of our proxy are ours", proof: "egress: TestAFailureOfOurProxyIsOursAndNothingWasSent jobs: TestAFailureOfOurOwnProxyIsNotChargedAndNotTriedAgainAtOnce"},
-		{says: "admission is in the claim: a hanging endpoint holds only its own places", proof: "jobs: TestAHangingEndpointHoldsOnlyItsOwnPlaces TestCallbacksBesideReceiversThatHang db: TestAnEndpointsPlacesAreCountedAndFreed"},
+		{says: "admission is in the claim: a hanging endpoint holds only its own places", proof: "jobs: TestAHangingEndpointHoldsOnlyItsOwnPlaces TestE2ECallbacksBesideReceiversThatHang db: TestAnEndpointsPlacesAreCountedAndFreed"},
 		{says: "jobs carry ids only", proof: "jobs: TestJobArgumentsAreIdsAndSmall"},
 	}},
 	{"16 Secret rotation", "", []row{

@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// sequences is how many random lives TestCampaign drives unless SEQUENCES says otherwise,
+// sequences is how many random lives TestE2ECampaign drives unless SEQUENCES says otherwise,
 // and where SEQUENCE is the seed of a failure it drives that one only, with every check.
 const sequences = 3000
 
@@ -51,9 +51,9 @@ func live(seed uint64, quick bool, seen tallies) (why string) {
 	return ""
 }
 
-// TestCampaign is TestEveryLifeKeepsTheInvariants in bulk, on every processor: as many
+// TestE2ECampaign is TestE2ERandomSequencesKeepTheInvariants in bulk, on every processor: as many
 // lives as SEQUENCES says. A failure names the seed of its life.
-func TestCampaign(t *testing.T) {
+func TestE2ECampaign(t *testing.T) {
 	t.Parallel()
 	if seed, err := strconv.ParseUint(os.Getenv("SEQUENCE"), 10, 64); err == nil {
 		require.Empty(t, live(seed, false, tallies{}))

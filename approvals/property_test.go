@@ -27,7 +27,7 @@ func (r rapidly) pick(n int) int {
 
 func (r rapidly) fatalf(format string, args ...any) { r.Fatalf(format, args...) }
 
-func TestEveryLifeKeepsTheInvariants(t *testing.T) {
+func TestE2ERandomSequencesKeepTheInvariants(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(rt *rapid.T) {
 		l := &life{chooser: rapidly{rt}}
@@ -46,9 +46,9 @@ func (l *life) approve(who string) bool {
 	return err == nil
 }
 
-// TestAcceptedPlanIsNeverStuck: whatever votes are taken in whatever order, what is left
+// TestE2EAcceptedPlanIsNeverStuck: whatever votes are taken in whatever order, what is left
 // can still be completed. Every answer is that of the brute-force model.
-func TestAcceptedPlanIsNeverStuck(t *testing.T) {
+func TestE2EAcceptedPlanIsNeverStuck(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(rt *rapid.T) {
 		l := &life{chooser: rapidly{rt}, plain: true}
@@ -94,9 +94,9 @@ func (l *life) escalate() bool {
 	return true
 }
 
-// TestReplacementThatHasNotFiredStrandsNobody: votes are not spent in the hope that a
+// TestE2EPendingReplacementLeavesNoTicketStuck: votes are not spent in the hope that a
 // tier will put others in the place of those who are needed.
-func TestReplacementThatHasNotFiredStrandsNobody(t *testing.T) {
+func TestE2EPendingReplacementLeavesNoTicketStuck(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(rt *rapid.T) {
 		l := &life{chooser: rapidly{rt}, plain: true}

@@ -90,7 +90,7 @@ func usage(t *testing.T) (cpu time.Duration, peak int64) {
 }
 
 // TestManyEventsAreVerifiedAsAStream verifies a bundle of EVIDENCE events (default 3000) and says
-// what it cost: make evidence.
+// what it cost.
 func TestManyEventsAreVerifiedAsAStream(t *testing.T) {
 	t.Parallel()
 	events, err := strconv.ParseInt(os.Getenv("EVIDENCE"), 10, 64)

@@ -246,7 +246,7 @@ func (t *Tab) Run(script string) {
 	t.do("run "+script, ignore(chromedp.Evaluate[bool](script+"; true")))
 }
 
-// Screenshot writes what the window shows to NAME.png in the directory that SCREENSHOTS names, as `make screenshots` does.
+// Screenshot writes what the window shows to NAME.png in the directory that SCREENSHOTS names.
 // Without one there is none.
 func (t *Tab) Screenshot(name string) {
 	t.tb.Helper()

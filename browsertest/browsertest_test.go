@@ -11,7 +11,7 @@ import (
 	"countersign/browsertest"
 )
 
-func TestATabSeesWhatIsShownAndNothingElse(t *testing.T) {
+func TestE2ETabSeesOnlyVisibleText(t *testing.T) {
 	t.Parallel()
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/html; charset=utf-8")

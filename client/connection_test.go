@@ -42,7 +42,7 @@ func (c mute) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-func TestAWaitOutlastsAConnectionThatHasDied(t *testing.T) {
+func TestE2EWaitSurvivesADeadConnection(t *testing.T) {
 	t.Parallel()
 	var requests atomic.Int32
 	var l *vanishing

@@ -22,6 +22,6 @@
 // static/, and style SVG with attributes.
 //
 // Pages are tested with HTTP requests against a real store (setup_test.go), and with a browser
-// against the whole product (TestBrowserConsole in cmd/countersign). `make screenshots` saves
-// that test's screenshots in out/screenshots.
+// against the whole product (TestE2EBrowserConsole in cmd/countersign). If SCREENSHOTS names a directory,
+// that test saves its screenshots there.
 package console

@@ -25,7 +25,7 @@ func (h *house) look(t *testing.T, name, path string) *browsertest.Tab {
 	return tab
 }
 
-func TestWhatSomebodyTypesOutlivesNewsAndTheirSession(t *testing.T) {
+func TestE2ETypedTextSurvivesUpdatesAndSessionEnd(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	id := h.submit(t, "/refunds", "").ID
@@ -121,7 +121,7 @@ func TestWhoMayOnlyBreakTheGlassIsToldSo(t *testing.T) {
 	require.NotContains(t, long, `id="comment"`, "nothing to fill in without a button")
 }
 
-func TestAPageThatTheBackButtonBringsBackIsCurrent(t *testing.T) {
+func TestE2EBackButtonShowsTheCurrentPage(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	id := h.submit(t, "/refunds", "").ID
@@ -141,7 +141,7 @@ func (switched) Halted(context.Context) (bool, error)                  { return 
 func (switched) Halt(context.Context, approvals.Actor, string) error   { return nil }
 func (switched) Resume(context.Context, approvals.Actor, string) error { return nil }
 
-func TestOperationsStayCurrentWhileCallsAreHalted(t *testing.T) {
+func TestE2EOperationsStayCurrentWhileCallsAreHalted(t *testing.T) {
 	t.Parallel()
 	h := setup(t, func(_ *house, c *console.Config) { c.Calls = switched{} })
 	tab := h.look(t, "olga", "/console/operations")

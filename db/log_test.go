@@ -283,8 +283,8 @@ func TestEventsFromBeforeThereWereSignaturesStandAtTheBeginningOfTheLog(t *testi
 	require.EqualValues(t, events+1, requireLog(t, url, log))
 }
 
-// TestEventsGetTheirPlacesHoweverMuchTheServiceHasNoted has a service that has run for a year.
-func TestEventsGetTheirPlacesHoweverMuchTheServiceHasNoted(t *testing.T) {
+// TestE2EEventsAreIntegratedBesideManyServiceEvents has a service that has run for a year.
+func TestE2EEventsAreIntegratedBesideManyServiceEvents(t *testing.T) {
 	t.Parallel()
 	f := fixture{url: dbtest.Fresh(t), outbox: &dbtest.Outbox{}}
 	f.store = dbtest.Store(t, dbtest.PoolOf(t, f.url), f.outbox)

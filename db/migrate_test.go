@@ -101,7 +101,7 @@ func TestEveryStepHasItsWayBackAndLatestIsTheHighest(t *testing.T) {
 	}
 }
 
-func TestUpDownAndUpAgainGivesTheSameSchema(t *testing.T) {
+func TestE2EUpDownAndUpAgainGivesTheSameSchema(t *testing.T) {
 	t.Parallel()
 	url := dbtest.Empty(t)
 	empty := schemaOf(t, url)

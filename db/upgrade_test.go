@@ -230,9 +230,9 @@ func TestAnUpgradeThatStopsHalfwayIsTakenUpAgain(t *testing.T) {
 	}
 }
 
-// TestTheWayBackIsRefusedForWhatTheSchemaBeforeCannotHold: it would be lost, or the call
+// TestE2EDownMigrationRefusesToLoseData: it would be lost, or the call
 // made too early or by a weaker plan.
-func TestTheWayBackIsRefusedForWhatTheSchemaBeforeCannotHold(t *testing.T) {
+func TestE2EDownMigrationRefusesToLoseData(t *testing.T) {
 	t.Parallel()
 	for doing, c := range map[string]struct {
 		step  int

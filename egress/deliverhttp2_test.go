@@ -100,7 +100,7 @@ func TestAnHTTP2ConnectionThatTheReceiverEndsIsNoFailedAttempt(t *testing.T) {
 	}
 }
 
-func TestAnHTTP2ConnectionThatHasDiedIsNotKept(t *testing.T) {
+func TestE2EDeadHTTP2ConnectionIsNotReused(t *testing.T) {
 	t.Parallel()
 	url, roots := serveHTTP2(t, func(*http2.Framer, net.Conn, uint32) { <-t.Context().Done() }) // and nothing else is read there
 	policy := loopback()

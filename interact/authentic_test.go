@@ -58,7 +58,7 @@ func TestAPayloadInTheQueryIsIgnored(t *testing.T) {
 	o.requireRefused(t, c.ticket, approvals.ActorStranger, dev, approvals.CodeNotApprover)
 }
 
-func TestTenThousandReplaysDoNothing(t *testing.T) {
+func TestE2ETenThousandReplaysDoNothing(t *testing.T) {
 	t.Parallel()
 	o := openOffice(t)
 	c := o.ask(t, twoApprovals)

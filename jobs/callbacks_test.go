@@ -113,12 +113,12 @@ func (w *world) load(c *receivers, n int, pause time.Duration) (told int) {
 	return told
 }
 
-// TestCallbacksBesideReceiversThatHang measures how long callbacks to healthy receivers take alone,
+// TestE2ECallbacksBesideReceiversThatHang measures how long callbacks to healthy receivers take alone,
 // beside a quarter as many more that answer, and beside as many that hang, by turns in one run:
 // the second says what the further load costs, the third what hanging does. CALLBACKS is the
 // number of turns, HUNG how many hang (50); without it there is one small turn, which asserts only that all of them come
 // while the others hang.
-func TestCallbacksBesideReceiversThatHang(t *testing.T) {
+func TestE2ECallbacksBesideReceiversThatHang(t *testing.T) {
 	t.Parallel()
 	turns, healthy, hung, n := 1, 20, 5, 100
 	full, err := strconv.Atoi(os.Getenv("CALLBACKS"))

@@ -10,7 +10,7 @@ import (
 	"countersign/model"
 )
 
-func TestNoInterleavingApprovesWhatAListDidNotShow(t *testing.T) {
+func TestE2ENoInterleavingApprovesWhatAListDidNotShow(t *testing.T) {
 	t.Parallel()
 	r := explore(t, model.Config{Ticks: 6, Claims: 2, Reloads: 1, Listed: true})
 	require.Empty(t, r.Wrong, "after:\n%s", strings.Join(r.Trace, "\n"))

@@ -20,7 +20,7 @@ func bounds() model.Config {
 	return model.Config{Ticks: 6, Claims: 2, Faults: 1, Cancels: 1}
 }
 
-func TestReadingTheCallChangesNothingElse(t *testing.T) {
+func TestE2EReadingTheCallChangesNothingElse(t *testing.T) {
 	t.Parallel()
 	c := model.Config{Ticks: 6, Claims: 2, Leaves: 1, Views: true}
 	r := explore(t, c)
@@ -40,7 +40,7 @@ func explore(t *testing.T, c model.Config) model.Report {
 	return r
 }
 
-func TestNoInterleavingBreaksAPromise(t *testing.T) {
+func TestE2ENoInterleavingViolatesAnInvariant(t *testing.T) {
 	t.Parallel()
 	once, again, delayed := bounds(), bounds(), bounds()
 	again.Idempotent, delayed.Delayed = true, true
@@ -59,7 +59,7 @@ func TestNoInterleavingBreaksAPromise(t *testing.T) {
 	}
 }
 
-func TestEveryMutantIsCaught(t *testing.T) {
+func TestE2EEveryMutantIsCaught(t *testing.T) {
 	t.Parallel()
 	require.GreaterOrEqual(t, len(model.Mutants()), 8)
 	for _, m := range model.Mutants() {

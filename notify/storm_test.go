@@ -43,7 +43,7 @@ func (s *station) messages() (cards, replies int) {
 	return cards, replies
 }
 
-func TestAStormOfTooManyRequestsLosesAndDoublesNothing(t *testing.T) {
+func TestE2ERateLimitsLoseAndDuplicateNoMessage(t *testing.T) {
 	t.Parallel()
 	const tickets = 500
 	s := newStation(t)
@@ -66,7 +66,7 @@ func TestAStormOfTooManyRequestsLosesAndDoublesNothing(t *testing.T) {
 	}
 }
 
-func TestAfterAnOutageOnlyWhatIsStillTrueIsSaid(t *testing.T) {
+func TestE2EOutdatedMessagesAreDroppedAfterAnOutage(t *testing.T) {
 	t.Parallel()
 	const before, during, scale = 40, 500, 20
 	s := newStation(t)

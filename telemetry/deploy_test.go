@@ -57,8 +57,8 @@ func TestAlarmsAndDashboardsNameFiguresThatExist(t *testing.T) {
 	}
 }
 
-// TestAlarmsGoOffWhenTheyShould, and not otherwise: Prometheus itself says so of made-up figures, for every alarm.
-func TestAlarmsGoOffWhenTheyShould(t *testing.T) {
+// TestE2EAlertRulesFire, and not otherwise: Prometheus itself says so of made-up figures, for every alarm.
+func TestE2EAlertRulesFire(t *testing.T) {
 	t.Parallel()
 	alarms, err := os.ReadFile("../deploy/prometheus/alerts.yaml")
 	require.NoError(t, err)

@@ -270,7 +270,7 @@ func TestNobodyIsOfferedToApproveWhatCannotBeJudged(t *testing.T) {
 	}
 }
 
-func TestAsMuchAsFitsOn400PagesCanBeApproved(t *testing.T) {
+func TestE2ECallOf400PagesCanBeApproved(t *testing.T) {
 	t.Parallel()
 	v := pendingView(t, withBody(strings.Repeat("x", 3_590_000)))
 	r := render.NewReview(v)

@@ -92,7 +92,7 @@ const (
 
 // What an approver sees and does, in a real browser, on the whole product as `make dev`
 // starts it.
-func TestBrowser(t *testing.T) { //nolint:tparallel // one person has one Slack: a modal of theirs is in front in each of its windows
+func TestE2EBrowserSlack(t *testing.T) { //nolint:tparallel // one person has one Slack: a modal of theirs is in front in each of its windows
 	t.Parallel()
 	dev := launch(t, nil, "dev", "--json", "--port", "0", "--dir", openDir(t))
 	at := announced(t, dev)

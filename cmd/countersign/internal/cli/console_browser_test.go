@@ -27,7 +27,7 @@ func (d demo) be(name, path string, size browsertest.Size) *browsertest.Tab {
 }
 
 // What people see and do in the console, in a real browser, on the whole product.
-func TestBrowserConsole(t *testing.T) {
+func TestE2EBrowserConsole(t *testing.T) {
 	t.Parallel()
 	dev := launch(t, nil, "dev", "--json", "--port", "0", "--dir", openDir(t))
 	at := announced(t, dev)
@@ -129,7 +129,7 @@ func consoleChanges(d demo) {
 	require.Equal(d.t, "succeeded", d.ticket(was["superseded_by"].(string), "?wait=20s")["state"])
 }
 
-// consolePaints asserts that pages appear at once, and says how fast, as `go test -run TestBrowserConsole/how_fast -v` prints it.
+// consolePaints asserts that pages appear at once, and says how fast, as `go test -run TestE2EBrowserConsole/how_fast -v` prints it.
 // The goal is a tenth of a second; ten times that allows for whatever else the machine does.
 func consolePaints(d demo) {
 	const goal, times = 100 * time.Millisecond, 15 // the first ones find nothing ready

@@ -60,7 +60,7 @@ func process(t *testing.T, path, databaseURL, config string, env ...string) (ser
 	return s, cmd
 }
 
-func TestAnOrdinaryBuildHoldsNoCrashPoint(t *testing.T) {
+func TestE2EOrdinaryBuildHasNoCrashPoint(t *testing.T) {
 	t.Parallel()
 	path, database := binary(t, ""), dbtest.Database(t)
 	require.NotContains(t, symbols(t, path), crashSymbol)
@@ -74,7 +74,7 @@ func TestAnOrdinaryBuildHoldsNoCrashPoint(t *testing.T) {
 	require.Equal(t, 0, s.end(t, 15*time.Second), "SIGTERM ends it well; stderr:\n%s", s.stderr)
 }
 
-func TestABuildForFaultInjectionDiesWhereItIsTold(t *testing.T) {
+func TestE2EFaultInjectionBuildDiesAtItsCrashPoint(t *testing.T) {
 	t.Parallel()
 	path, database := binary(t, "faultinject"), dbtest.Database(t)
 	require.Contains(t, symbols(t, path), crashSymbol, "the test above looks for the right name")

@@ -54,7 +54,7 @@ func listed(t *testing.T, base, key string) int {
 	return resp.StatusCode
 }
 
-func TestFreshStartsOverButNeverUnderARunningDev(t *testing.T) {
+func TestE2EFreshStartsOverUnlessDevIsRunning(t *testing.T) {
 	t.Parallel()
 	dir := openDir(t)
 	first := launch(t, nil, "dev", "--json", "--port", "0", "--dir", dir)
@@ -107,7 +107,7 @@ func TestANextStartPrintsWhatHappensFromThenOn(t *testing.T) {
 	require.Equal(t, 0, again.end(t, startLimit), again.stderr)
 }
 
-func TestTheServiceDoesNotOutliveItsEmbeddedDatabase(t *testing.T) {
+func TestE2EServiceExitsWithItsEmbeddedDatabase(t *testing.T) {
 	t.Parallel()
 	dir := openDir(t)
 	r := launch(t, nil, "dev", "--json", "--port", "0", "--dir", dir)

@@ -86,7 +86,7 @@ func callbackOf(t *testing.T, receiver, ticket string) (got receivedCallback) {
 }
 
 // What the pages for callers and receivers say can be typed in, and does what they say.
-func TestExamplesOfTheDocumentationWork(t *testing.T) {
+func TestE2EExamplesOfTheDocumentationWork(t *testing.T) {
 	t.Parallel()
 	at := announced(t, launch(t, nil, "dev", "--json", "--port", "0", "--dir", openDir(t)))
 	out := typedIn(t, t.TempDir(), runnable(t, "callers.md")+"\necho; echo \"END $T $(curl -s $URL/v1/tickets/$T -H \"Authorization: Bearer $KEY\")\"\n",

@@ -10,17 +10,14 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"runtime"
-	"slices"
-	"strings"
 	"testing"
 
 	"github.com/goccy/go-yaml"
 	"github.com/stretchr/testify/require"
 )
 
-// sources is a package as `go list` has it.
+// sources is a package in the output of `go list`.
 type sources struct {
 	ImportPath, Dir string
 	GoFiles         []string
@@ -28,7 +25,7 @@ type sources struct {
 	Module          *struct{ Main bool }
 }
 
-// imports finds packages that were checked before, by the names that one package gives them.
+// imports resolves the imports of one package to packages that were checked before.
 type imports struct {
 	done  map[string]*types.Package
 	named map[string]string
@@ -44,8 +41,7 @@ func (i imports) Import(path string) (*types.Package, error) {
 	return i.done[path], nil
 }
 
-// compilesFor reads the program and all that it is made of as the compiler for another system
-// does, up to where it would write machine code: that takes minutes, and this seconds.
+// compilesFor type-checks the program and its dependencies for another system. That takes seconds, and a build takes minutes.
 func compilesFor(t *testing.T, goos, goarch string) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "go", "list", "-deps", "-json=ImportPath,Dir,GoFiles,ImportMap,Module", "countersign/cmd/countersign")
@@ -70,41 +66,23 @@ func compilesFor(t *testing.T, goos, goarch string) {
 			Importer: imports{done, p.ImportMap}, IgnoreFuncBodies: !ours, Sizes: types.SizesFor("gc", goarch),
 			Error: func(err error) { t.Error(err) },
 		}
-		done[p.ImportPath], _ = c.Check(p.ImportPath, files, parsed, nil) // errors arrive above
+		done[p.ImportPath], _ = c.Check(p.ImportPath, files, parsed, nil) // c.Error reports the errors
 	}
 	require.Contains(t, done, "countersign/cmd/countersign")
 }
 
-// TestThereIsAProgramForEverySystemOfTheReleases: those that goreleaser builds are those of `make
-// cross`, and the program can be compiled for each.
-func TestThereIsAProgramForEverySystemOfTheReleases(t *testing.T) {
+// CI builds a release only for its own system, so this test checks the others.
+func TestE2EProgramTypeChecksForEveryReleasedSystem(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile("../../../../.goreleaser.yaml")
 	require.NoError(t, err)
 	var config struct {
-		Builds []struct {
-			Goos, Goarch []string
-			Ignore       []struct{ Goos, Goarch string }
-		}
+		Builds []struct{ Goos []string }
 	}
 	require.NoError(t, yaml.Unmarshal(text, &config))
 	require.Len(t, config.Builds, 1)
-	var released []string
 	for _, goos := range config.Builds[0].Goos {
-		for _, goarch := range config.Builds[0].Goarch {
-			released = append(released, goos+"/"+goarch)
-		}
-	}
-	for _, not := range config.Builds[0].Ignore {
-		released = slices.DeleteFunc(released, func(s string) bool { return s == not.Goos+"/"+not.Goarch })
-	}
-	makefile, err := os.ReadFile("../../../../Makefile")
-	require.NoError(t, err)
-	list := regexp.MustCompile(`for t in ((?:[a-z]+/[a-z0-9]+ ?)+);`).FindSubmatch(makefile)
-	require.NotNil(t, list, "make cross has a list")
-	require.ElementsMatch(t, released, strings.Fields(string(list[1])))
-	for _, goos := range config.Builds[0].Goos {
-		if goos != runtime.GOOS { // which this test was compiled for
+		if goos != runtime.GOOS { // this test was compiled for runtime.GOOS
 			t.Run(goos, func(t *testing.T) { t.Parallel(); compilesFor(t, goos, "amd64") })
 		}
 	}

@@ -72,9 +72,9 @@ func (p pair) leaveBehind(t *testing.T) {
 	dbtest.Eventually(t, "nothing is received", func() bool { return ask[int](t, p, `SELECT count(*) FROM pg_stat_wal_receiver`) == 0 })
 }
 
-// TestAStandbyThatLacksWhatWasPublishedMakesNoCallsWhenItIsPromoted under a service that runs: it still takes a
+// TestE2EPromotedStandbyBehindACheckpointMakesNoCalls under a service that runs: it still takes a
 // call for approved that was made long ago, which is not made again when a person lets the log go on either.
-func TestAStandbyThatLacksWhatWasPublishedMakesNoCallsWhenItIsPromoted(t *testing.T) {
+func TestE2EPromotedStandbyBehindACheckpointMakesNoCalls(t *testing.T) {
 	t.Parallel()
 	up, calls := recorder(t, http.StatusOK)
 	file := filepath.Join(t.TempDir(), "checkpoints.txt")

@@ -73,7 +73,7 @@ func (b staleBackup) requireReady(t *testing.T, s served, fields ...string) {
 	}
 }
 
-func TestRestoreOnAuroraDoesNotRepeatACall(t *testing.T) {
+func TestE2ERestoreOnAuroraDoesNotRepeatACall(t *testing.T) {
 	t.Parallel()
 	b := newStaleBackup(t, likeAurora)
 	s := serve(t, b.url, b.config)
@@ -84,7 +84,7 @@ func TestRestoreOnAuroraDoesNotRepeatACall(t *testing.T) {
 	require.Empty(t, b.calls)
 }
 
-func TestRestoreStopsCallsWhenTheHoldCannotBeRecorded(t *testing.T) {
+func TestE2ERestoreStopsCallsWhenTheStopCannotBeRecorded(t *testing.T) {
 	t.Parallel()
 	b := newStaleBackup(t, "")
 	runSQL(t, b.url, `REVOKE INSERT, UPDATE ON audit_status FROM countersign_signer`)
