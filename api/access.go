@@ -5,7 +5,6 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"countersign/approvals"
 	"countersign/internal/problem"
 	"countersign/policy"
 )
@@ -110,37 +109,12 @@ func (a access) authorize(next echo.HandlerFunc) echo.HandlerFunc {
 
 func (a access) check(x *exchange) error {
 	switch {
-	case x.person.Name != "" && len(a.people) == 0:
-		return problem.New(problem.NotACaller, "a personal key or token cannot do this; use a caller's key (csk_…)")
-	case x.person.Name != "":
+	case x.Person.Name != "" && len(a.people) > 0:
 		return nil
-	case a.scope == "":
+	case x.Person.Name == "" && a.scope == "":
 		return problem.New(problem.NotAPerson, "a caller cannot do this; use a personal key (csp_…) or token")
-	case !x.apiKey.May(a.scope):
-		return problem.New(problem.ScopeMissing, "this key lacks the scope %q", a.scope)
 	}
-	return nil
-}
-
-// isOperator reports whether the client is an operator.
-func (x *exchange) isOperator() bool {
-	return x.person.Name != "" && x.config.Operator(x.person.Name)
-}
-
-// isAuditor reports whether the client is an auditor.
-func (x *exchange) isAuditor() bool {
-	return x.person.Name != "" && x.config.Auditor(x.person.Name)
-}
-
-// seesAll reports whether the client may see every ticket.
-func (x *exchange) seesAll() bool { return x.isOperator() || x.isAuditor() }
-
-// sees reports whether a person may see a ticket. It is false for callers, whose tickets are looked up by caller name.
-func (x *exchange) sees(t approvals.Ticket) bool { return x.config.Sees(x.person.Name, t) }
-
-// owns reports whether the client is an owner of the caller.
-func (x *exchange) owns(caller string) bool {
-	return x.person.Name != "" && slices.Contains(x.config.Directory().Owners[caller], x.person.Name)
+	return x.NeedScope(a.scope)
 }
 
 // restrictToKey removes the upstreams that the key may not use. mayCall checks the methods.
@@ -151,25 +125,4 @@ func restrictToKey(caller policy.Caller, key policy.CallerKey) policy.Caller {
 		})
 	}
 	return caller
-}
-
-// mayCall refuses a call that the caller may make but this key may not. A key's restrictions limit what it submits, not
-// which of the caller's tickets it sees.
-func (x *exchange) mayCall(call approvals.Call) error {
-	if x.apiKey.MayCall(call.Upstream, call.Method) {
-		return nil
-	}
-	f := problem.List(problem.UpstreamMethod, []problem.Item{{
-		Pointer: "#/method", Detail: "this key allows only: " + joinNames(x.apiKey.Methods),
-	}})
-	f.Allowed = x.apiKey.Methods
-	return f
-}
-
-// maySupersede requires the cancel scope, because superseding a ticket cancels it.
-func (x *exchange) maySupersede(ticket string) error {
-	if ticket == "" || x.apiKey.May(policy.ScopeCancel) {
-		return nil
-	}
-	return problem.New(problem.ScopeMissing, "this key lacks the scope %q, which superseding a ticket requires", policy.ScopeCancel)
 }

@@ -60,7 +60,7 @@ func (s *Server) acceptExport(operation string) echo.MiddlewareFunc {
 func requireSeesAll(still func(context.Context) (*exchange, error)) func(context.Context) (*exchange, error) {
 	return func(ctx context.Context) (*exchange, error) {
 		now, err := still(ctx)
-		if err == nil && !now.seesAll() {
+		if err == nil && !now.SeesAll() {
 			err = errAccessRevoked
 		}
 		return now, err
@@ -88,7 +88,7 @@ func (o operations) exportAudit(ctx context.Context, x *exchange, f db.AuditFilt
 	return func(w http.ResponseWriter) error {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		leave, err := o.waiters.enter(x.principal(), o.waitLimit(x), cancel)
+		leave, err := o.gate.BeginWait(x.Client, cancel)
 		if err != nil {
 			return err
 		}
@@ -120,7 +120,7 @@ func (o operations) exportAudit(ctx context.Context, x *exchange, f db.AuditFilt
 // periodically and stops if that returns false. Filters is recorded in the audit log.
 func (s *Server) ExportAudit(w http.ResponseWriter, r *http.Request, by approvals.Actor, f db.AuditFilter, filters any, still func() bool) error {
 	x := exchangeOf(r.Context())
-	x.person.Name, x.ref, x.via, x.export = by.Name, by.Ref, by.Via, csv
+	x.Person.Name, x.Ref, x.Via, x.export = by.Name, by.Ref, by.Via, csv
 	x.reauthenticate = func(context.Context) (*exchange, error) {
 		if !still() {
 			return nil, errAccessRevoked
@@ -133,7 +133,7 @@ func (s *Server) ExportAudit(w http.ResponseWriter, r *http.Request, by approval
 func (o operations) recordExport(ctx context.Context, x *exchange, typ string, what any) error {
 	ctx, cancel := context.WithTimeout(ctx, o.timeout)
 	defer cancel()
-	if err := o.audit.NoteServiceEvent(ctx, auditStream, typ, x.actor(), what); err != nil {
+	if err := o.store.NoteServiceEvent(ctx, auditStream, typ, x.Actor(), what); err != nil {
 		return fmt.Errorf("record the export in the audit log: %w", err)
 	}
 	return nil
@@ -171,7 +171,7 @@ func (o operations) writeExport(ctx context.Context, x *exchange, out *httpstrea
 func (o operations) auditPage(ctx context.Context, f db.AuditFilter) ([]db.AuditEvent, *db.AuditPlace, error) {
 	ctx, cancel := context.WithTimeout(ctx, stream.ReadTimeout)
 	defer cancel()
-	return o.audit.AuditEvents(ctx, f)
+	return o.store.AuditEvents(ctx, f)
 }
 
 func writeEvents(as *exportFormat, out *httpstream.Writer, found []db.AuditEvent) error {

@@ -18,7 +18,7 @@ import (
 // ListAuditEvents searches or exports the events of all tickets and of the service.
 func (o operations) ListAuditEvents(ctx context.Context, r ListAuditEventsRequestObject) (ListAuditEventsResponseObject, error) {
 	x := exchangeOf(ctx)
-	if !x.seesAll() {
+	if !x.SeesAll() {
 		return nil, problem.New(problem.NotOperator, "only auditors and operators can read the audit log")
 	}
 	f, err := auditFilter(r.Params, x.export != nil)
@@ -43,7 +43,7 @@ func (o operations) listAudit(ctx context.Context, x *exchange, f db.AuditFilter
 		f.After = decodeAuditCursor(list.after)
 	}
 	f.Limit = list.limit + 1 // the extra row shows whether there is a next page
-	found, next, err := o.audit.AuditEvents(ctx, f)
+	found, next, err := o.store.AuditEvents(ctx, f)
 	if err != nil {
 		return nil, fmt.Errorf("read the audit log: %w", err)
 	}

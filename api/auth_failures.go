@@ -96,7 +96,7 @@ func keyHint(key string) string {
 func (s *Server) recordAuthFailures(ctx context.Context, attempts int, sources []authFailureSource) {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
-	err := s.audit.NoteServiceEvent(ctx, loginStream, loginRefused, approvals.Actor{Kind: approvals.ActorStranger, Via: "api"},
+	err := s.store.NoteServiceEvent(ctx, loginStream, loginRefused, approvals.Actor{Kind: approvals.ActorStranger, Via: "api"},
 		map[string]any{"attempts": attempts, "sources": sources})
 	if err != nil {
 		s.log.ErrorContext(ctx, "failed authentications could not be recorded", slog.Int("attempts", attempts), slog.Any("error", err))

@@ -1,10 +1,8 @@
 package api
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"net/http"
 	"net/netip"
@@ -14,7 +12,6 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/identity"
 	"countersign/internal/preset"
 	"countersign/internal/problem"
@@ -31,11 +28,11 @@ func (s *Server) authenticate(next echo.HandlerFunc) echo.HandlerFunc {
 		if config == nil {
 			return problem.New(problem.NotReady, "the configuration is not loaded yet").RetryAfter(time.Second)
 		}
-		x.config = config
+		x.Config = config
 		if err := s.resolveIdentity(c.Request().Context(), x, key, c.RealIP()); err != nil {
 			return err
 		}
-		if x.caller.Name == "" && x.person.Name == "" {
+		if x.Caller.Name == "" && x.Person.Name == "" {
 			if key != "" {
 				s.failedLogins.add(c.RealIP(), key)
 			}
@@ -61,12 +58,12 @@ func (s *Server) resolveIdentity(ctx context.Context, x *exchange, key, ip strin
 	case key == "":
 		return nil
 	case strings.HasPrefix(key, personPrefix):
-		if person, known := x.config.PersonByKey(key, s.now()); known {
-			x.person, x.ref = person, "key"
+		if person, known := x.Config.PersonByKey(key, s.now()); known {
+			x.Person, x.Ref = person, "key"
 		}
 		return nil
 	}
-	if caller, k, known := x.config.CallerByKey(key, s.now()); known {
+	if caller, k, known := x.Config.CallerByKey(key, s.now()); known {
 		s.acceptCallerKey(ctx, x, caller, k, ip)
 		return nil
 	}
@@ -88,9 +85,9 @@ func (s *Server) acceptCallerKey(ctx context.Context, x *exchange, caller policy
 		s.reportWrongNetwork(ctx, caller, key, ip)
 		return
 	}
-	x.caller, x.apiKey = restrictToKey(caller, key), key
+	x.Caller, x.APIKey = restrictToKey(caller, key), key
 	if key.Name != "" {
-		x.ref = problem.Truncate("key "+key.Name, maxRef)
+		x.Ref = problem.Truncate("key "+key.Name, maxRef)
 	}
 }
 
@@ -108,7 +105,7 @@ func (s *Server) reportWrongNetwork(ctx context.Context, caller policy.Caller, k
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
 	actor := approvals.Actor{Kind: approvals.ActorCaller, Name: caller.Name, Via: "api"}
-	err := s.audit.NoteServiceEvent(ctx, "key/"+name, "key.astray", actor, map[string]string{"remote_ip": ip})
+	err := s.store.NoteServiceEvent(ctx, "key/"+name, "key.astray", actor, map[string]string{"remote_ip": ip})
 	if err != nil { // the request is still refused
 		s.log.ErrorContext(ctx, "a service event could not be written", slog.Any("error", err))
 	}
@@ -128,8 +125,8 @@ func (s *Server) resolveToken(ctx context.Context, x *exchange, token string) er
 	case err != nil:
 		return problem.New(problem.Unavailable, "the identity provider cannot be reached; try again").RetryAfter(5 * time.Second).Because(err)
 	}
-	person, isPerson := x.config.PersonByLogin(who.Issuer, who.Subject, who.Email)
-	caller, isCaller := x.config.CallerByToken(who.Issuer, who.Subject, who.Claims)
+	person, isPerson := x.Config.PersonByLogin(who.Issuer, who.Subject, who.Email)
+	caller, isCaller := x.Config.CallerByToken(who.Issuer, who.Subject, who.Claims)
 	if isPerson && isCaller {
 		s.log.WarnContext(ctx, "refused a token that matches both a person and a caller",
 			slog.String("person", person.Name), slog.String("caller", caller.Name))
@@ -138,9 +135,9 @@ func (s *Server) resolveToken(ctx context.Context, x *exchange, token string) er
 	ref := problem.Truncate(who.Issuer+" "+who.Subject, maxRef)
 	switch {
 	case isPerson:
-		x.person, x.ref = person, ref
+		x.Person, x.Ref = person, ref
 	case isCaller:
-		x.caller, x.ref = caller, ref
+		x.Caller, x.Ref = caller, ref
 	default:
 		x.tokenError = "the token is valid but matches no person or caller, or more than one caller: " + ref
 	}
@@ -209,58 +206,4 @@ func network(ip string) netip.Prefix {
 		return netip.Prefix{}
 	}
 	return prefix
-}
-
-// owner returns the caller's name. It fails for any other client, because the store treats an empty name as every
-// caller.
-func (x *exchange) owner() (string, error) {
-	if x.caller.Name == "" {
-		return "", problem.New(problem.Unauthenticated, "a valid API key is needed")
-	}
-	return x.caller.Name, nil
-}
-
-// findTicket returns a reference to a ticket that the client may see. Any other ticket is a 404. A ticket past its
-// retention period is a 410, except for auditors and operators.
-func (o operations) findTicket(ctx context.Context, x *exchange, id string) (db.Ref, error) {
-	if !approvals.ValidTicketID(id) {
-		return db.Ref{}, problem.NoTicket()
-	}
-	x.ticket = id
-	if x.person.Name == "" {
-		owner, err := x.owner()
-		if err != nil {
-			return db.Ref{}, err
-		}
-		ref := db.Ref{ID: id, Caller: owner}
-		return ref, o.checkRetention(ctx, x, ref)
-	}
-	t, err := o.tickets.Ticket(ctx, db.Ref{ID: id})
-	switch {
-	case approvals.ErrorCode(err) == approvals.CodeNotFound:
-		return db.Ref{}, cmp.Or(o.checkRetention(ctx, x, db.Ref{ID: id}), err)
-	case err != nil:
-		return db.Ref{}, fmt.Errorf("read ticket %s: %w", id, err)
-	case !x.sees(t):
-		return db.Ref{}, problem.NoTicket()
-	case x.seesAll():
-		return db.Ref{ID: id}, nil
-	}
-	return db.Ref{ID: id}, o.checkRetention(ctx, x, db.Ref{ID: id})
-}
-
-// actor returns the client as the audit log names it.
-func (x *exchange) actor() approvals.Actor {
-	if x.person.Name != "" {
-		return approvals.Actor{Kind: approvals.ActorPerson, Name: x.person.Name, Via: cmp.Or(x.via, "api"), Ref: x.ref}
-	}
-	return approvals.Actor{Kind: approvals.ActorCaller, Name: x.caller.Name, Via: "api", Ref: x.ref}
-}
-
-// principal returns a key that is unique across callers and people, for limits and page tokens.
-func (x *exchange) principal() string {
-	if x.person.Name != "" {
-		return "person " + x.person.Name
-	}
-	return "caller " + x.caller.Name
 }

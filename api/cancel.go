@@ -13,7 +13,7 @@ import (
 // CancelTicket cancels a ticket. If the call is already being sent, it only records the request.
 func (o operations) CancelTicket(ctx context.Context, r CancelTicketRequestObject) (CancelTicketResponseObject, error) {
 	x := exchangeOf(ctx)
-	ref, err := o.findTicket(ctx, x, r.ID)
+	ref, err := o.gate.FindTicket(ctx, x.Client, r.ID)
 	if err != nil {
 		return nil, err
 	}
@@ -25,11 +25,11 @@ func (o operations) CancelTicket(ctx context.Context, r CancelTicketRequestObjec
 	if r.Body != nil {
 		reason = r.Body.Reason
 	}
-	t, err := o.tickets.Advance(ctx, ref, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	t, err := o.store.Advance(ctx, ref, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		if expected.given && !expected.strong(t.Version) {
 			return approvals.Transition{}, versionMismatch(t)
 		}
-		return t.Cancel(x.actor(), reason, now)
+		return t.Cancel(x.Actor(), reason, now)
 	})
 	if err != nil {
 		return nil, fmt.Errorf("cancel ticket %s: %w", ref.ID, withState(err, t.State))

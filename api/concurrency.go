@@ -19,11 +19,11 @@ func (s *Server) limitConcurrency(next echo.HandlerFunc) echo.HandlerFunc {
 	return func(c echo.Context) error {
 		ctx := c.Request().Context()
 		x := exchangeOf(ctx)
-		who := x.principal()
-		if !s.submitting.Acquire(ctx, who, cmp.Or(x.caller.Limits.Submitting, admission.DefaultLimit)) {
+		who := x.Principal()
+		if !s.submitting.Acquire(ctx, who, cmp.Or(x.Caller.Limits.Submitting, admission.DefaultLimit)) {
 			return db.ErrOverloaded
 		}
-		x.onRelease(func() { s.submitting.Release(who) })
+		x.OnRelease(func() { s.submitting.Release(who) })
 		return next(c)
 	}
 }
@@ -40,6 +40,6 @@ func (s *Server) acquireLargeBody(ctx context.Context, x *exchange, body []byte)
 	case <-ctx.Done():
 		return db.ErrOverloaded
 	}
-	x.onRelease(func() { <-s.largeBodies })
+	x.OnRelease(func() { <-s.largeBodies })
 	return nil
 }

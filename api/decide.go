@@ -20,7 +20,7 @@ func (o operations) DecideTicket(ctx context.Context, r DecideTicketRequestObjec
 		return nil, problem.List(problem.ValidationFailed, []problem.Item{{Pointer: "#/stage", Detail: "stages are counted from 1"}})
 	}
 	d := approvals.Decision{
-		Person: x.person.Name, Verdict: approvals.Verdict(r.Body.Verdict), Comment: r.Body.Comment, Digest: r.Body.Digest,
+		Person: x.Person.Name, Verdict: approvals.Verdict(r.Body.Verdict), Comment: r.Body.Comment, Digest: r.Body.Digest,
 		Grant: parseTerms(r.Body.Grant),
 	}
 	config, err := o.configForDecision(ctx, x, r.ID)
@@ -32,12 +32,12 @@ func (o operations) DecideTicket(ctx context.Context, r DecideTicketRequestObjec
 		if r.Body.Stage != nil {
 			d.Stage = *r.Body.Stage - 1
 		}
-		tr, err := t.Decide(x.actor(), d, config.Directory(), now)
-		if up, _ := x.config.Upstream(t.Call.Upstream); err == nil && d.Verdict != approvals.Deny && o.tickets.Moved(t, up.Digest) {
-			return t.Refuse(x.actor(), string(d.Verdict), &approvals.Error{Code: approvals.CodeConflict, Message: "this call cannot be approved: the upstream's configuration changed after it was submitted, so the caller must submit it again"}, now)
+		tr, err := t.Decide(x.Actor(), d, config.Directory(), now)
+		if up, _ := x.Config.Upstream(t.Call.Upstream); err == nil && d.Verdict != approvals.Deny && o.store.Moved(t, up.Digest) {
+			return t.Refuse(x.Actor(), string(d.Verdict), &approvals.Error{Code: approvals.CodeConflict, Message: "this call cannot be approved: the upstream's configuration changed after it was submitted, so the caller must submit it again"}, now)
 		}
 		if err == nil && d.Verdict != approvals.Deny && !slack.Show(t).Complete {
-			return t.Refuse(x.actor(), string(d.Verdict), &approvals.Error{
+			return t.Refuse(x.Actor(), string(d.Verdict), &approvals.Error{
 				Code: approvals.CodeConflict, Message: "this call cannot be approved: the parts that its rule redacts cannot be separated from the rest, " +
 					"so approvers cannot see what would be sent",
 			}, now)
@@ -49,9 +49,9 @@ func (o operations) DecideTicket(ctx context.Context, r DecideTicketRequestObjec
 // AskTicket records an approver's question to the requester.
 func (o operations) AskTicket(ctx context.Context, r AskTicketRequestObject) (AskTicketResponseObject, error) {
 	x := exchangeOf(ctx)
-	q := approvals.Question{Person: x.person.Name, Text: r.Body.Question}
+	q := approvals.Question{Person: x.Person.Name, Text: r.Body.Question}
 	return o.advance(ctx, x, r.ID, "ask about", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-		return t.Ask(x.actor(), q, x.config.Directory(), now)
+		return t.Ask(x.Actor(), q, x.Config.Directory(), now)
 	})
 }
 
@@ -59,12 +59,12 @@ func (o operations) AskTicket(ctx context.Context, r AskTicketRequestObject) (As
 func (o operations) AnswerTicket(ctx context.Context, r AnswerTicketRequestObject) (AnswerTicketResponseObject, error) {
 	x := exchangeOf(ctx)
 	return o.advance(ctx, x, r.ID, "answer about", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-		if name := x.person.Name; name != "" && !t.MayAnswer(name, x.config.Directory()) {
-			return t.Refuse(x.actor(), "answer", &approvals.Error{
+		if name := x.Person.Name; name != "" && !t.MayAnswer(name, x.Config.Directory()) {
+			return t.Refuse(x.Actor(), "answer", &approvals.Error{
 				Code: approvals.CodeNotRequester, Message: "only the caller, its owners or the person it acts for can answer",
 			}, now)
 		}
-		return t.Answer(x.actor(), r.Body.Answer, now)
+		return t.Answer(x.Actor(), r.Body.Answer, now)
 	})
 }
 
@@ -79,16 +79,16 @@ func (o operations) ResolveTicket(ctx context.Context, r ResolveTicketRequestObj
 	}
 	return o.advance(ctx, x, r.ID, "resolve", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		switch {
-		case !x.isOperator():
-			return t.Refuse(x.actor(), "resolve", &approvals.Error{
+		case !x.IsOperator():
+			return t.Refuse(x.Actor(), "resolve", &approvals.Error{
 				Code: approvals.CodeNotOperator, Message: "only operators can resolve a ticket",
 			}, now)
 		case x.isRequester(t):
-			return t.Refuse(x.actor(), "resolve", &approvals.Error{
+			return t.Refuse(x.Actor(), "resolve", &approvals.Error{
 				Code: approvals.CodeSelfApproval, Message: "you count as the requester of this call; another operator must resolve it",
 			}, now)
 		}
-		return t.Resolve(x.actor(), outcome == approvals.Succeeded, r.Body.Reason, now)
+		return t.Resolve(x.Actor(), outcome == approvals.Succeeded, r.Body.Reason, now)
 	})
 }
 
@@ -97,26 +97,26 @@ func (o operations) ShredTicket(ctx context.Context, r ShredTicketRequestObject)
 	x := exchangeOf(ctx)
 	return o.advance(ctx, x, r.ID, "shred", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		switch {
-		case !x.isOperator():
-			return t.Refuse(x.actor(), "shred", &approvals.Error{
+		case !x.IsOperator():
+			return t.Refuse(x.Actor(), "shred", &approvals.Error{
 				Code: approvals.CodeNotOperator, Message: "only operators may destroy the data of a ticket",
 			}, now)
 		case x.isRequester(t):
-			return t.Refuse(x.actor(), "shred", &approvals.Error{
+			return t.Refuse(x.Actor(), "shred", &approvals.Error{
 				Code: approvals.CodeSelfApproval, Message: "you count as the requester of this call; another operator must destroy its data",
 			}, now)
 		}
-		return t.Shred(x.actor(), r.Body.Reason, now)
+		return t.Shred(x.Actor(), r.Body.Reason, now)
 	})
 }
 
 // advance finds a ticket for the client, applies an operation to it and renders the result.
 func (o operations) advance(ctx context.Context, x *exchange, id, doing string, verb db.Decide) (response, error) {
-	ref, err := o.findTicket(ctx, x, id)
+	ref, err := o.gate.FindTicket(ctx, x.Client, id)
 	if err != nil {
 		return response{}, err
 	}
-	t, err := o.tickets.Advance(ctx, ref, verb)
+	t, err := o.store.Advance(ctx, ref, verb)
 	if err != nil {
 		return response{}, fmt.Errorf("%s ticket %s: %w", doing, ref.ID, withState(err, t.State))
 	}
@@ -135,7 +135,7 @@ func (s *Server) lastAnsweredQuestion(ctx context.Context, id string) (*approval
 	var last *approvals.Question
 	var after int64
 	for range maxSearchPages {
-		events, err := s.events.Events(ctx, db.Ref{ID: id}, after, searchPage)
+		events, err := s.store.Events(ctx, db.Ref{ID: id}, after, searchPage)
 		if err != nil {
 			return nil, fmt.Errorf("read the events of ticket %s: %w", id, err)
 		}

@@ -63,7 +63,7 @@ func (o operations) deliveries(ctx context.Context, x *exchange, f db.DeliveryFi
 	}
 	found, next, err := readPage(s, func(after string, limit int) ([]db.Delivery, error) {
 		f.After, f.Limit = after, limit
-		return o.callbacks.Deliveries(ctx, f)
+		return o.store.Deliveries(ctx, f)
 	}, func(d db.Delivery) (id, caller string) { return d.MessageID, d.Caller })
 	if err != nil {
 		return response{}, fmt.Errorf("list deliveries: %w", err)
@@ -81,7 +81,7 @@ func (o operations) delivery(ctx context.Context, x *exchange, id string) (db.De
 	if !messageID.MatchString(id) {
 		return db.Delivery{}, noDelivery()
 	}
-	d, err := o.callbacks.DeliveryByID(ctx, id)
+	d, err := o.store.DeliveryByID(ctx, id)
 	switch {
 	case approvals.ErrorCode(err) == approvals.CodeNotFound:
 		return d, noDelivery()
@@ -100,7 +100,7 @@ func (o operations) GetDelivery(ctx context.Context, r GetDeliveryRequestObject)
 	if err != nil {
 		return nil, err
 	}
-	attempts, err := o.callbacks.Attempts(ctx, d.MessageID)
+	attempts, err := o.store.Attempts(ctx, d.MessageID)
 	if err != nil {
 		return nil, fmt.Errorf("read attempts of %s: %w", d.MessageID, err)
 	}
@@ -109,7 +109,7 @@ func (o operations) GetDelivery(ctx context.Context, r GetDeliveryRequestObject)
 		AttemptLog []LoggedAttempt `json:"attempt_log"`
 	}{Delivery: o.showDelivery(x, d), AttemptLog: make([]LoggedAttempt, 0, len(attempts))}
 	for _, a := range attempts {
-		body.AttemptLog = append(body.AttemptLog, showAttempt(a, x.seesAll()))
+		body.AttemptLog = append(body.AttemptLog, showAttempt(a, x.SeesAll()))
 	}
 	return privateResponse(body), nil
 }

@@ -11,6 +11,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/gate"
 	"countersign/internal/problem"
 	"countersign/policy"
 )
@@ -36,15 +37,15 @@ func noEndpoint() *problem.Error {
 // seesCaller reports whether the client may see a caller's endpoints and deliveries. The caller, its owners, operators
 // and auditors may.
 func (x *exchange) seesCaller(caller string) bool {
-	if x.person.Name == "" {
-		return x.caller.Name != "" && x.caller.Name == caller
+	if x.Person.Name == "" {
+		return x.Caller.Name != "" && x.Caller.Name == caller
 	}
-	return x.owns(caller) || x.seesAll()
+	return x.Owns(caller) || x.SeesAll()
 }
 
 // mayManage refuses people who may see a caller's endpoints and deliveries but not change them.
 func (x *exchange) mayManage(caller string) error {
-	if x.person.Name == "" || x.owns(caller) || x.isOperator() {
+	if x.Person.Name == "" || x.Owns(caller) || x.IsOperator() {
 		return nil
 	}
 	return problem.New(problem.NotRequester, "only the caller's owners and operators can do that")
@@ -55,7 +56,7 @@ func (o operations) endpoint(ctx context.Context, x *exchange, id string) (db.En
 	if !endpointID.MatchString(id) {
 		return db.Endpoint{}, noEndpoint()
 	}
-	e, err := o.callbacks.EndpointByID(ctx, id)
+	e, err := o.store.EndpointByID(ctx, id)
 	switch {
 	case approvals.ErrorCode(err) == approvals.CodeNotFound:
 		return e, noEndpoint()
@@ -93,7 +94,7 @@ func (o operations) VerifyCallbackEndpoint(ctx context.Context, r VerifyCallback
 	if err != nil {
 		return nil, err
 	}
-	if _, err := configured(x.config, e); err != nil {
+	if _, err := configured(x.Config, e); err != nil {
 		return nil, err
 	}
 	if o.verifyEndpoint == nil {
@@ -102,7 +103,7 @@ func (o operations) VerifyCallbackEndpoint(ctx context.Context, r VerifyCallback
 	if err := o.limitEndpoint(e); err != nil {
 		return nil, err
 	}
-	if err := o.audit.NoteServiceEvent(ctx, db.EndpointStream(e.ID), verificationRequested, x.actor(), nil); err != nil {
+	if err := o.store.NoteServiceEvent(ctx, db.EndpointStream(e.ID), verificationRequested, x.Actor(), nil); err != nil {
 		return nil, fmt.Errorf("record the request to verify endpoint %s: %w", e.ID, err)
 	}
 	if err := o.verifyEndpoint(ctx, e.ID); err != nil {
@@ -142,7 +143,7 @@ func configured(config *policy.Config, e db.Endpoint) (policy.Endpoint, error) {
 
 // endpointResponse reads an endpoint again after a change and renders it.
 func (o operations) endpointResponse(ctx context.Context, x *exchange, id string, held *int) (response, error) {
-	e, err := o.callbacks.EndpointByID(ctx, id)
+	e, err := o.store.EndpointByID(ctx, id)
 	if err != nil {
 		return response{}, fmt.Errorf("read endpoint %s: %w", id, err)
 	}
@@ -158,7 +159,7 @@ func (o operations) EnableCallbackEndpoint(ctx context.Context, r EnableCallback
 	if err != nil {
 		return nil, err
 	}
-	held, err := o.callbacks.EnableEndpoint(ctx, e.ID, x.actor())
+	held, err := o.store.EnableEndpoint(ctx, e.ID, x.Actor())
 	if err != nil {
 		return nil, fmt.Errorf("enable endpoint %s: %w", e.ID, err)
 	}
@@ -173,14 +174,14 @@ func (o operations) DisableCallbackEndpoint(ctx context.Context, r DisableCallba
 		return nil, err
 	}
 	why := strings.TrimSpace(r.Body.Reason)
-	mistake := checkRunes(why, maxReason)
+	mistake := gate.CheckRunes(why, maxReason)
 	if why == "" {
 		mistake = "is empty"
 	}
 	if mistake != "" {
 		return nil, problem.List(problem.ValidationFailed, []problem.Item{{Pointer: "#/reason", Detail: mistake}})
 	}
-	if err := o.callbacks.DisableEndpoint(ctx, e.ID, x.actor(), why); err != nil {
+	if err := o.store.DisableEndpoint(ctx, e.ID, x.Actor(), why); err != nil {
 		return nil, fmt.Errorf("disable endpoint %s: %w", e.ID, err)
 	}
 	return o.endpointResponse(ctx, x, e.ID, nil)
@@ -208,7 +209,7 @@ func (o operations) TestCallbackEndpoint(ctx context.Context, r TestCallbackEndp
 	if err := o.limitEndpoint(e); err != nil {
 		return nil, err
 	}
-	if err := o.audit.NoteServiceEvent(ctx, db.EndpointStream(e.ID), endpointTested, x.actor(), nil); err != nil {
+	if err := o.store.NoteServiceEvent(ctx, db.EndpointStream(e.ID), endpointTested, x.Actor(), nil); err != nil {
 		return nil, fmt.Errorf("record the request to test endpoint %s: %w", e.ID, err)
 	}
 	got, err := o.testEndpoint(ctx, e.ID, address)
@@ -222,7 +223,7 @@ func (o operations) TestCallbackEndpoint(ctx context.Context, r TestCallbackEndp
 // lastAddress returns the URL of the endpoint's newest delivery, or "". An endpoint whose verification is waived has no
 // other known URL.
 func (o operations) lastAddress(ctx context.Context, id string) (string, error) {
-	found, err := o.callbacks.Deliveries(ctx, db.DeliveryFilter{EndpointID: id, Limit: 1})
+	found, err := o.store.Deliveries(ctx, db.DeliveryFilter{EndpointID: id, Limit: 1})
 	if err != nil {
 		return "", fmt.Errorf("find the newest delivery to endpoint %s: %w", id, err)
 	}
@@ -234,7 +235,7 @@ func (o operations) lastAddress(ctx context.Context, id string) (string, error) 
 
 // checkTest returns an error if the endpoint cannot be tested at address. An empty address means the verification URL.
 func (o operations) checkTest(x *exchange, e db.Endpoint, address string) error {
-	settings, err := configured(x.config, e)
+	settings, err := configured(x.Config, e)
 	if err != nil {
 		return err
 	}
@@ -242,7 +243,7 @@ func (o operations) checkTest(x *exchange, e db.Endpoint, address string) error 
 		return ErrEndpointUnverified
 	}
 	why := ""
-	if origin, err := o.checkCallback(address); address == "" {
+	if origin, err := o.gate.CheckCallbackURL(address); address == "" {
 		if e.ProbeURL == "" {
 			why = "this endpoint has no known callback URL yet; set url to one under its origin"
 		}
@@ -262,7 +263,7 @@ func (o operations) checkTest(x *exchange, e db.Endpoint, address string) error 
 
 // showEndpoint renders an endpoint for the client.
 func (o operations) showEndpoint(x *exchange, e db.Endpoint) CallbackEndpoint {
-	settings, err := configured(x.config, e)
+	settings, err := configured(x.Config, e)
 	self := o.publicURL + "/v1/callback-endpoints/" + e.ID
 	out := CallbackEndpoint{
 		ID: e.ID, Caller: e.Caller, Origin: e.Origin, State: endpointState(e, settings, err == nil, o.now()), CreatedAt: Timestamp{e.CreatedAt},
@@ -344,7 +345,7 @@ func showSettings(s policy.Endpoint, e db.Endpoint) *EndpointSettings {
 
 // shownURL reduces a URL to its origin for people, because callers put tokens in the path and query.
 func (x *exchange) shownURL(raw string) string {
-	if x.person.Name == "" || raw == "" {
+	if x.Person.Name == "" || raw == "" {
 		return raw
 	}
 	u, err := url.Parse(raw)
@@ -376,7 +377,7 @@ func (o operations) GetCallbackEndpointStats(ctx context.Context, r GetCallbackE
 	if since.Before(o.now().Add(-maxStats)) {
 		return nil, badParameter("since", "since must not be more than 31 days ago")
 	}
-	s, err := o.callbacks.EndpointStats(ctx, e.ID, since)
+	s, err := o.store.EndpointStats(ctx, e.ID, since)
 	if err != nil {
 		return nil, fmt.Errorf("count deliveries of endpoint %s: %w", e.ID, err)
 	}

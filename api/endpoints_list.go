@@ -33,7 +33,7 @@ func (o operations) ListCallbackEndpoints(ctx context.Context, r ListCallbackEnd
 	}
 	found, next, err := readPage(s, func(after string, limit int) ([]db.Endpoint, error) {
 		f.After, f.Limit = after, limit
-		return o.callbacks.Endpoints(ctx, f)
+		return o.store.Endpoints(ctx, f)
 	}, func(e db.Endpoint) (id, caller string) { return e.ID, e.Caller })
 	if err != nil {
 		return nil, fmt.Errorf("list endpoints: %w", err)
@@ -48,8 +48,8 @@ func (o operations) ListCallbackEndpoints(ctx context.Context, r ListCallbackEnd
 // callerFilter returns the caller to filter a list by, or "" for no filter. None means that the client may see nothing
 // of the wanted caller.
 func (x *exchange) callerFilter(wanted string) (caller string, none bool) {
-	if x.person.Name == "" {
-		return x.caller.Name, wanted != "" && wanted != x.caller.Name || x.caller.Name == ""
+	if x.Person.Name == "" {
+		return x.Caller.Name, wanted != "" && wanted != x.Caller.Name || x.Caller.Name == ""
 	}
 	return wanted, wanted != "" && !x.seesCaller(wanted)
 }
@@ -64,7 +64,7 @@ type pager struct {
 }
 
 func (o operations) newPager(ctx context.Context, x *exchange, size, token, filters string) (pager, error) {
-	s := pager{x: x, bound: x.principal() + " " + filters}
+	s := pager{x: x, bound: x.Principal() + " " + filters}
 	var err error
 	if s.limit, err = parsePage(size); err != nil {
 		return s, err
@@ -79,7 +79,7 @@ func (o operations) newPager(ctx context.Context, x *exchange, size, token, filt
 // scans at most maxScan items.
 func readPage[T any](s pager, read func(after string, limit int) ([]T, error), name func(T) (id, caller string)) (out []T, next string, err error) {
 	after, size := s.after, s.limit+1 // the extra row shows whether there is a next page
-	if s.x.person.Name != "" && !s.x.seesAll() {
+	if s.x.Person.Name != "" && !s.x.SeesAll() {
 		size = maxPage
 	}
 	for scanned := 0; scanned < maxScan; scanned += size {

@@ -13,7 +13,7 @@ import (
 func (o operations) ListTicketEvents(ctx context.Context, r ListTicketEventsRequestObject) (ListTicketEventsResponseObject, error) {
 	x := exchangeOf(ctx)
 	first, stop := context.WithTimeout(ctx, stream.ReadTimeout) // a stream has no deadline of its own
-	ref, err := o.findTicket(first, x, r.ID)
+	ref, err := o.gate.FindTicket(first, x.Client, r.ID)
 	stop()
 	if err != nil {
 		return nil, err
@@ -32,7 +32,7 @@ func (o operations) ListTicketEvents(ctx context.Context, r ListTicketEventsRequ
 	if err != nil {
 		return nil, err
 	}
-	events, err := o.events.Events(ctx, ref, after, page+1)
+	events, err := o.store.Events(ctx, ref, after, page+1)
 	if err != nil {
 		return nil, fmt.Errorf("read the events of ticket %s: %w", ref.ID, err)
 	}

@@ -22,68 +22,48 @@ func (o operations) ExplainCall(ctx context.Context, r ExplainCallRequestObject)
 		Body: body.Body, BodyBase64: body.BodyBase64, OnBehalfOf: body.OnBehalfOf, Justification: body.Justification,
 		Metadata: body.Metadata, Callback: body.Callback, NotBefore: body.NotBefore, Supersedes: body.Supersedes,
 	}
-	call, err := o.buildCall(x.config, caller, submit)
+	call, err := o.gate.BuildCall(x.Config, caller, submit.call())
 	if err != nil {
 		return nil, err
 	}
-	if err := x.mayCall(call); err != nil {
+	if err := x.MayCall(call); err != nil {
 		return nil, err
 	}
-	person, notBefore, err := o.checkExplained(x, caller, submit)
+	person, notBefore, err := o.gate.CheckOptions(x.Client, caller, submit.options())
 	if err != nil {
 		return nil, err
 	}
 	now := o.now()
-	config, err := o.withBudgetsUsed(ctx, x.config, caller.Name, x.config.BudgetPlans(caller, person, call, now, notBefore))
+	config, err := o.withBudgetsUsed(ctx, x.Config, caller.Name, x.Config.BudgetPlans(caller, person, call, now, notBefore))
 	if err != nil {
 		return nil, err
 	}
 	e := config.ExplainSubmit(caller, person, call, now, notBefore)
-	if !x.isOperator() {
-		e.Steps = visibleSteps(x.config, caller, e.Steps)
+	if !x.IsOperator() {
+		e.Steps = visibleSteps(x.Config, caller, e.Steps)
 	}
 	return privateResponse(explanation(caller.Name, e)), nil
-}
-
-// checkExplained makes those checks of a submit's other fields that need no database. It returns
-// the person the call is for, and not_before.
-func (o operations) checkExplained(x *exchange, caller policy.Caller, body SubmitRequest) (person string, notBefore time.Time, err error) {
-	if err := x.maySupersede(body.Supersedes); err != nil {
-		return "", time.Time{}, err
-	}
-	if _, _, err := o.callbackOf(caller, body.Callback); err != nil {
-		return "", time.Time{}, err
-	}
-	notBefore, err = o.schedule(body)
-	switch {
-	case err != nil:
-		return "", time.Time{}, err
-	case !notBefore.IsZero() && !notBefore.After(o.now()):
-		return "", time.Time{}, tooLate()
-	}
-	person, err = checkAnnotations(x.config.Directory(), body)
-	return person, notBefore, err
 }
 
 // callerToExplain returns the caller whose call is explained. A caller may name itself, an operator any caller, and
 // other people the callers they own. Only operators learn whether a caller exists.
 func (x *exchange) callerToExplain(name string) (policy.Caller, error) {
-	if x.person.Name == "" {
-		if name != "" && name != x.caller.Name {
+	if x.Person.Name == "" {
+		if name != "" && name != x.Caller.Name {
 			return policy.Caller{}, problem.New(problem.CallerNotOpen, "a caller can explain only its own calls")
 		}
-		return x.caller, nil
+		return x.Caller, nil
 	}
 	if name == "" {
 		return policy.Caller{}, problem.List(problem.ValidationFailed, []problem.Item{{
 			Pointer: "#/caller", Detail: "is required with a personal key or token",
 		}})
 	}
-	caller, exists := x.config.Caller(name)
+	caller, exists := x.Config.Caller(name)
 	switch {
-	case x.isOperator() && !exists:
+	case x.IsOperator() && !exists:
 		return policy.Caller{}, problem.List(problem.ValidationFailed, []problem.Item{{Pointer: "#/caller", Detail: "there is no such caller"}})
-	case !x.isOperator() && (!exists || !slices.Contains(caller.Owners, x.person.Name)):
+	case !x.IsOperator() && (!exists || !slices.Contains(caller.Owners, x.Person.Name)):
 		return policy.Caller{}, problem.New(problem.CallerNotOpen, "only operators and the caller's owners can explain its calls")
 	}
 	return caller, nil
@@ -147,4 +127,16 @@ func approverSets(sets []approvals.ApproverSet) []ApproverSet {
 		out = append(out, ApproverSet{From: orEmpty(s.From), Approvals: s.Approvals})
 	}
 	return out
+}
+
+// withBudgetsUsed returns the configuration with what a caller has used of the budgets of some plans.
+func (o operations) withBudgetsUsed(ctx context.Context, config *policy.Config, caller string, plans []approvals.Plan) (*policy.Config, error) {
+	if len(plans) == 0 {
+		return config, nil
+	}
+	used, err := o.store.BudgetsUsed(ctx, caller, plans)
+	if err != nil {
+		return nil, err
+	}
+	return config.WithBudgetsUsed(used)
 }

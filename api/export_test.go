@@ -17,6 +17,7 @@ import (
 	"countersign/api/internal/strictjson"
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/gate"
 	"countersign/internal/problem"
 	"countersign/internal/ratelimit"
 	"countersign/policy"
@@ -73,7 +74,7 @@ func DecodeSubmit(raw []byte) (SubmitRequest, [32]byte, error) {
 func ErrorCode(err error) string { return classify(err).Code }
 
 // ParseKey reads an Idempotency-Key header.
-func ParseKey(values ...string) (string, error) { return parseKey(values) }
+func ParseKey(values ...string) (string, error) { return gate.ParseKey(values) }
 
 // Accepts reports whether an Accept header admits JSON.
 func Accepts(header string) bool { return accepts(header, "application", "json") }
@@ -95,11 +96,7 @@ func Throttled(ips []string, n int) map[string]int {
 var epoch = time.Unix(1_700_000_000, 0)
 
 // Waiting is how many long polls are under way.
-func Waiting(s *Server) int {
-	s.waiters.mu.Lock()
-	defer s.waiters.mu.Unlock()
-	return len(s.waiters.cancels)
-}
+func Waiting(s *Server) int { return s.gate.Waiting() }
 
 // Entitled is a row of the table of access.
 type Entitled struct {

@@ -14,14 +14,6 @@ import (
 	"countersign/internal/problem"
 )
 
-// grantStore lists and ends standing approvals. It is not part of [Store], whose methods are fixed.
-type grantStore interface {
-	Grants(ctx context.Context, caller string) ([]approvals.Ticket, error)
-	EndGrant(ctx context.Context, ref db.Ref, actor approvals.Actor, end approvals.GrantEnd, dir approvals.Directory) (approvals.Ticket, error)
-}
-
-var errNoGrantStore = errors.New("the store does not support standing approvals")
-
 // routeGrants adds the routes of standing approvals. They are not generated, because that would add methods to
 // [ServerInterface], which released programs may implement.
 func (s *Server) routeGrants(e *echo.Echo, middlewares map[string][]echo.MiddlewareFunc) {
@@ -53,7 +45,7 @@ func (o operations) listGrants(c echo.Context) error {
 			out.NextPageToken = out.Items[size-1].ID
 			break
 		}
-		t, err := o.tickets.Ticket(ctx, db.Ref{ID: id}) // the pinned values need the whole call
+		t, err := o.store.Ticket(ctx, db.Ref{ID: id}) // the pinned values need the whole call
 		if err != nil {
 			return fmt.Errorf("read ticket %s: %w", id, err)
 		}
@@ -64,19 +56,15 @@ func (o operations) listGrants(c echo.Context) error {
 
 // visibleGrants returns the ids of the unexpired grants that the client may see.
 func (o operations) visibleGrants(ctx context.Context, x *exchange) (ids []string, err error) {
-	store, ok := o.tickets.(grantStore)
-	if !ok {
-		return nil, errNoGrantStore
-	}
 	var caller string
-	if x.person.Name == "" {
-		if caller, err = x.owner(); err != nil {
+	if x.Person.Name == "" {
+		if caller, err = x.Owner(); err != nil {
 			return nil, err
 		}
 	}
-	owners, err := store.Grants(ctx, caller)
+	owners, err := o.store.Grants(ctx, caller)
 	for _, t := range owners {
-		if (caller != "" || x.sees(t)) && o.now().Before(t.Grant.ExpiresAt) {
+		if (caller != "" || x.Sees(t)) && o.now().Before(t.Grant.ExpiresAt) {
 			ids = append(ids, t.ID)
 		}
 	}
@@ -90,25 +78,21 @@ func (o operations) revokeGrant(c echo.Context) error {
 	if err := c.Bind(&body); err != nil && !errors.Is(err, io.EOF) { // the body is optional
 		return err
 	}
-	store, ok := o.tickets.(grantStore)
-	if !ok {
-		return errNoGrantStore
-	}
-	ref, err := o.findTicket(ctx, x, c.Param("id"))
+	ref, err := o.gate.FindTicket(ctx, x.Client, c.Param("id"))
 	if err != nil {
 		return err
 	}
-	t, err := o.tickets.Ticket(ctx, ref)
+	t, err := o.store.Ticket(ctx, ref)
 	switch {
 	case err != nil:
 		return fmt.Errorf("read ticket %s: %w", ref.ID, err)
 	case t.Grant != nil && !t.OwnsGrant():
 		return problem.New(problem.Conflict, "this ticket only used a standing approval; revoke %s instead", t.Grant.ID)
-	case t.OwnsGrant() && x.person.Name != "" && !x.config.MayRevoke(x.person.Name, t):
+	case t.OwnsGrant() && x.Person.Name != "" && !x.Config.MayRevoke(x.Person.Name, t):
 		return problem.New(problem.NotApprover, "only the rule's approvers, the requester and operators can revoke a standing approval")
 	}
-	end := approvals.GrantEnd{State: approvals.GrantRevoked, By: x.actor().Name, Reason: body.Reason}
-	if t, err = store.EndGrant(ctx, ref, x.actor(), end, x.config.Directory()); err != nil {
+	end := approvals.GrantEnd{State: approvals.GrantRevoked, By: x.Actor().Name, Reason: body.Reason}
+	if t, err = o.store.EndGrant(ctx, ref, x.Actor(), end, x.Config.Directory()); err != nil {
 		return fmt.Errorf("revoke the standing approval %s: %w", ref.ID, err)
 	}
 	return privateResponse(o.renderGrant(x, t)).write(c.Response())
@@ -121,7 +105,7 @@ func (s *Server) renderGrant(x *exchange, t approvals.Ticket) *Grant {
 	}
 	g := t.Grant
 	out := &Grant{
-		ID: g.ID, Caller: t.Caller, Rule: t.Plan.Rule, Upstream: t.Call.Upstream, Same: pinnedValues(t.Pinned(x.config.Today(t))),
+		ID: g.ID, Caller: t.Caller, Rule: t.Plan.Rule, Upstream: t.Call.Upstream, Same: pinnedValues(t.Pinned(x.Config.Today(t))),
 		Approvers: g.Approvers(), MaxCalls: g.Terms.Calls, ExpiresAt: Timestamp{g.ExpiresAt},
 	}
 	if t.UsesGrant() {
@@ -138,8 +122,8 @@ func (s *Server) renderGrant(x *exchange, t approvals.Ticket) *Grant {
 // addGrant adds a ticket's grant to its details, and for a person what the next approver may choose.
 func (s *Server) addGrant(x *exchange, t approvals.Ticket, details *TicketDetails) {
 	details.Grant = s.renderGrant(x, t)
-	if x.person.Name != "" {
-		_, offer := x.config.GrantScope(t)
+	if x.Person.Name != "" {
+		_, offer := x.Config.GrantScope(t)
 		details.GrantOffer = renderOffer(offer)
 	}
 }

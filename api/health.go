@@ -21,19 +21,19 @@ func (o operations) Healthz(context.Context, HealthzRequestObject) (HealthzRespo
 
 // Readyz reports whether the server can serve requests.
 func (o operations) Readyz(ctx context.Context, _ ReadyzRequestObject) (ReadyzResponseObject, error) {
-	if o.waiters.drained() {
+	if o.gate.Drained() {
 		return nil, problem.New(problem.NotReady, "the server is shutting down").RetryAfter(5 * time.Second)
 	}
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
-	if err := o.status.Ready(ctx); err != nil {
+	if err := o.store.Ready(ctx); err != nil {
 		return nil, problem.New(problem.NotReady, "the database is not ready").RetryAfter(5 * time.Second).Because(err)
 	}
-	troubles, err := o.status.LogTroubles(ctx)
+	troubles, err := o.store.LogTroubles(ctx)
 	if err != nil {
 		return nil, problem.New(problem.NotReady, "the database is not ready").RetryAfter(5 * time.Second).Because(err)
 	}
-	return Readyz200JSONResponse{Status: "ready", Version: o.version, AuditLog: logHealth(troubles), Calls: callHealth(o.status.Hold())}, nil
+	return Readyz200JSONResponse{Status: "ready", Version: o.version, AuditLog: logHealth(troubles), Calls: callHealth(o.store.Hold())}, nil
 }
 
 // logHealth summarizes the state of the audit log. It does not affect readiness: tickets can be submitted and decided

@@ -26,8 +26,8 @@ func (o operations) ListTickets(ctx context.Context, r ListTicketsRequestObject)
 	if err != nil {
 		return nil, err
 	}
-	if !x.seesAll() {
-		l.filter.EndedSince = o.retentionCutoff(x)
+	if !x.SeesAll() {
+		l.filter.EndedSince = o.gate.RetentionCutoff(x.Client)
 	}
 	if r.Params.PageToken != "" {
 		if l.filter.After, err = o.tokens.open(ctx, l, r.Params.PageToken); err != nil {
@@ -69,7 +69,7 @@ func (o operations) listResponse(ctx context.Context, x *exchange, l listing, wa
 	out := TicketList{Items: make([]TicketSummary, 0, len(tickets))}
 	for _, t := range tickets {
 		s := o.summary(t)
-		if x.person.Name != "" {
+		if x.Person.Name != "" {
 			x.redact(&s, t)
 		}
 		out.Items = append(out.Items, s)
@@ -98,13 +98,13 @@ type listing struct {
 }
 
 func listingOf(x *exchange, p ListTicketsParams) (listing, error) {
-	l := listing{person: x.person.Name}
+	l := listing{person: x.Person.Name}
 	var err error
 	if l.person == "" {
-		if l.filter.Caller, err = x.owner(); err != nil {
+		if l.filter.Caller, err = x.Owner(); err != nil {
 			return listing{}, err
 		}
-		l.empty = p.Caller != "" && p.Caller != x.caller.Name
+		l.empty = p.Caller != "" && p.Caller != x.Caller.Name
 	} else {
 		l.filter.Caller = p.Caller
 	}
@@ -156,10 +156,10 @@ func (o operations) page(ctx context.Context, x *exchange, l listing) (out []app
 	f := l.filter
 	for scanned := 0; scanned < maxScan; scanned += f.Limit {
 		f.Limit = min(l.filter.Limit+1, maxScan-scanned) // the extra row shows whether there is a next page
-		if l.person != "" && !x.seesAll() || l.waitingForMe {
+		if l.person != "" && !x.SeesAll() || l.waitingForMe {
 			f.Limit = min(maxPage, maxScan-scanned)
 		}
-		tickets, err := o.tickets.Tickets(ctx, f)
+		tickets, err := o.store.Tickets(ctx, f)
 		if err != nil {
 			return nil, db.Cursor{}, err
 		}
@@ -188,17 +188,17 @@ func (o operations) belongs(ctx context.Context, x *exchange, l listing, t appro
 	if l.person == "" {
 		return t, true, nil
 	}
-	if !x.sees(t) {
+	if !x.Sees(t) {
 		return t, false, nil
 	}
 	if !l.waitingForMe {
 		return t, true, nil
 	}
-	dir := x.config.Directory().At(o.now())
+	dir := x.Config.Directory().At(o.now())
 	if !slices.Contains(t.WaitingFor(dir), l.person) { // decisions can only remove people from this list
 		return t, false, nil
 	}
-	whole, err := o.tickets.Ticket(ctx, db.Ref{ID: t.ID})
+	whole, err := o.store.Ticket(ctx, db.Ref{ID: t.ID})
 	if err != nil {
 		return t, false, err
 	}

@@ -24,7 +24,7 @@ const (
 // filters, the tickets' versions and the end of the page.
 func (l listing) tag(x *exchange, tickets []db.Seen, next db.Cursor) string {
 	h := sha256.New()
-	_, _ = fmt.Fprintf(h, "%q %s %d ", x.principal(), x.config.Digest, l.filter.Limit)
+	_, _ = fmt.Fprintf(h, "%q %s %d ", x.Principal(), x.Config.Digest, l.filter.Limit)
 	_, _ = h.Write(filterHash(l))
 	var version [8]byte
 	for _, t := range tickets {
@@ -47,13 +47,13 @@ func versionsOf(tickets []approvals.Ticket) []db.Seen {
 // currentTag returns the page's current ETag. If the database filter alone determines the page, it reads only ids and
 // versions.
 func (o operations) currentTag(ctx context.Context, x *exchange, l listing) (string, error) {
-	if l.waitingForMe || l.person != "" && !x.seesAll() {
+	if l.waitingForMe || l.person != "" && !x.SeesAll() {
 		tickets, next, err := o.page(ctx, x, l)
 		return l.tag(x, versionsOf(tickets), next), err
 	}
 	f := l.filter
 	f.Limit++ // the extra row shows whether there is a next page
-	tickets, err := o.tickets.Validators(ctx, f)
+	tickets, err := o.store.Validators(ctx, f)
 	if err != nil {
 		return "", err
 	}
@@ -73,12 +73,12 @@ func (o operations) awaitList(ctx context.Context, x *exchange, l listing, wait 
 	}
 	short, cancel := context.WithTimeout(ctx, wait.length)
 	defer cancel()
-	leave, err := o.waiters.enter(x.principal(), o.waitLimit(x), cancel)
+	leave, err := o.gate.BeginWait(x.Client, cancel)
 	if err != nil {
 		return "", err
 	}
 	defer leave()
-	sub := o.events.Subscribe(db.Topic{Caller: l.filter.Caller})
+	sub := o.store.Subscribe(db.Topic{Caller: l.filter.Caller})
 	defer sub.Close()
 	tag, err := o.currentTag(ctx, x, l)
 	if !known.given {
@@ -87,7 +87,7 @@ func (o operations) awaitList(ctx context.Context, x *exchange, l listing, wait 
 	for gap := listPause; err == nil && known.has(tag) && short.Err() == nil; gap = min(2*gap, maxListPause) {
 		select {
 		case <-sub.C:
-		case <-o.events.Closed():
+		case <-o.store.Closed():
 			return tag, nil
 		case <-short.Done():
 			return tag, nil

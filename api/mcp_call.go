@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"sync"
 	"time"
@@ -14,6 +13,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/gate"
 	"countersign/internal/problem"
 	"countersign/policy"
 )
@@ -38,13 +38,13 @@ func (m *mcpEndpoint) callTool(ctx context.Context, r *mcpRequest, request *mcp.
 	if err != nil {
 		return m.refusal(ctx, r.x, err, notSubmittedText)
 	}
-	hold, asTask := h.upstream.Hold, declaresTasks(request.Params.Meta)
+	hold, asTask := h.Upstream.Hold, declaresTasks(request.Params.Meta)
 	if asTask {
 		hold = 0
 	}
 	direct := m.holdTool(ctx, r.x, h, hold, request)
-	if asTask && direct == nil && !h.ticket.Done() {
-		return m.newTask(r.x, h.ticket), nil
+	if asTask && direct == nil && !h.Ticket.Done() {
+		return m.newTask(r.x, h.Ticket), nil
 	}
 	return m.outcome(ctx, r.x, h, direct, 0), nil
 }
@@ -57,49 +57,43 @@ func (m *mcpEndpoint) refusal(ctx context.Context, x *exchange, err error, text 
 }
 
 // submitTool opens the ticket of a tool call, or joins the ticket of the same call.
-func (m *mcpEndpoint) submitTool(ctx context.Context, r *mcpRequest, name string, arguments []byte) (*heldCall, error) {
+func (m *mcpEndpoint) submitTool(ctx context.Context, r *mcpRequest, name string, arguments []byte) (*gate.Call, error) {
 	x := r.x
-	if err := x.needScope(policy.ScopeSubmit); err != nil {
+	if err := x.NeedScope(policy.ScopeSubmit); err != nil {
 		return nil, err
 	}
 	c, err := r.source.call(ctx, x, name, arguments)
 	if err != nil {
 		return nil, err
 	}
-	submission, err := m.submission(ctx, x, c.call, SubmitRequest{Justification: c.justification})
+	submission, err := m.gate.Prepare(ctx, x.Client, c.call, gate.Options{Justification: c.justification})
 	if err != nil {
 		return nil, err
 	}
-	request := m.planSubmit(x, submission, proxyKey("", submission))
-	// Reading a sensitive result must be audited first, so a worker sends that call.
-	request.Direct = m.direct != nil && request.Plan.Action == approvals.ActionAllow && !anyPlan(request, isSensitive)
-	return m.submitOrJoin(ctx, x, c.upstream, request, 0)
+	request := m.gate.Plan(x.Client, submission, gate.CallKey("", submission))
+	return m.gate.Submit(ctx, x.Client, gate.Request{Submit: request, Upstream: c.upstream, Held: true, Streams: true})
 }
 
 // holdTool waits up to hold for a decision or a question, and then for an approved call to end. It returns the
 // upstream's response if this process sent the call and has all of it.
-func (m *mcpEndpoint) holdTool(ctx context.Context, x *exchange, h *heldCall, hold time.Duration, request *mcp.CallToolRequest) (direct *approvals.Result) {
-	if h.ticket.Done() {
+func (m *mcpEndpoint) holdTool(ctx context.Context, x *exchange, h *gate.Call, hold time.Duration, request *mcp.CallToolRequest) (direct *approvals.Result) {
+	if h.Ticket.Done() {
 		return nil
 	}
-	defer m.reportProgress(ctx, x, h.ticket, request)()
-	m.awaitChange(ctx, x, h, hold, approvals.Pending)
-	if h.ticket.State.Open() {
-		return nil
-	}
-	m.awaitOutcome(ctx, x, h, 0, func(t approvals.Ticket) bool {
-		direct = m.sendBuffered(ctx, t.ID, h.upstream)
+	defer m.reportProgress(ctx, x, h.Ticket, request)()
+	h.Wait(ctx, gate.Wait{For: hold, UntilQuestion: true, Receive: func(send gate.Send) bool {
+		direct = sendBuffered(ctx, send, h.Upstream)
 		return direct != nil
-	})
+	}})
 	return direct
 }
 
 // sendBuffered sends a call from this process. It returns nil unless the whole response arrived and was recorded.
-func (m *mcpEndpoint) sendBuffered(ctx context.Context, id string, upstream policy.Upstream) *approvals.Result {
+func sendBuffered(ctx context.Context, send gate.Send, upstream policy.Upstream) *approvals.Result {
 	ctx, cancel := context.WithTimeout(ctx, upstream.Timeout) // an endless stream must not hold the call
 	defer cancel()
 	sink := &bufferSink{limit: int(upstream.MaxResponseBytes)}
-	if err := m.direct(ctx, id, sink); err != nil || sink.result.Status == 0 {
+	if err := send(ctx, sink); err != nil || sink.result.Status == 0 {
 		return nil
 	}
 	sink.result.Body = sink.body.Bytes()
@@ -144,7 +138,7 @@ func (m *mcpEndpoint) reportProgress(ctx context.Context, x *exchange, t approva
 	var running sync.WaitGroup
 	running.Go(func() {
 		for sleep(ctx, progressInterval); ctx.Err() == nil; sleep(ctx, progressInterval) {
-			if current, err := m.tickets.Ticket(ctx, db.Ref{ID: t.ID, Caller: t.Caller}); err == nil && !current.Done() {
+			if current, err := m.store.Ticket(ctx, db.Ref{ID: t.ID, Caller: t.Caller}); err == nil && !current.Done() {
 				t = current
 				notify()
 			}
@@ -157,37 +151,34 @@ func (m *mcpEndpoint) reportProgress(ctx context.Context, x *exchange, t approva
 }
 
 // outcome returns the tool result for a ticket in any state. direct is the response if this process has it already.
-func (m *mcpEndpoint) outcome(ctx context.Context, x *exchange, h *heldCall, direct *approvals.Result, offset int) *mcp.CallToolResult {
-	if direct == nil && !h.ticket.Done() {
-		return withTicket(textResult(m.unfinishedText(x, h.ticket), true), h.ticket)
+func (m *mcpEndpoint) outcome(ctx context.Context, x *exchange, h *gate.Call, direct *approvals.Result, offset int) *mcp.CallToolResult {
+	if direct == nil && !h.Ticket.Done() {
+		return withTicket(textResult(m.unfinishedText(x, h.Ticket), true), h.Ticket)
 	}
 	result, err := m.collectOutcome(ctx, x, h, direct, offset)
 	if err != nil {
-		return withTicket(textResult(unreadText(h.ticket, m.noteFailure(ctx, x, err)), true), h.ticket)
+		return withTicket(textResult(unreadText(h.Ticket, m.noteFailure(ctx, x, err)), true), h.Ticket)
 	}
 	return result
 }
 
 // collectOutcome returns the tool result of a finished call, and records that the client has it.
-func (m *mcpEndpoint) collectOutcome(ctx context.Context, x *exchange, h *heldCall, response *approvals.Result, offset int) (*mcp.CallToolResult, error) {
-	t := h.ticket
+func (m *mcpEndpoint) collectOutcome(ctx context.Context, x *exchange, h *gate.Call, response *approvals.Result, offset int) (*mcp.CallToolResult, error) {
+	t := h.Ticket
 	if response == nil {
-		bounded, cancel := context.WithTimeout(ctx, m.timeout)
-		defer cancel()
-		stored, err := m.tickets.ReadResult(bounded, db.Ref{ID: t.ID, Caller: x.caller.Name}, x.actor())
-		switch {
-		case approvals.ErrorCode(err) == approvals.CodeNotFound:
-			return withTicket(textResult(noResponseText(t), t.State != approvals.Succeeded), t), m.collect(ctx, h, true)
-		case err != nil:
-			return nil, fmt.Errorf("read the result of ticket %s: %w", t.ID, err)
+		var err error
+		if response, err = h.Result(ctx); err != nil {
+			return nil, err
 		}
-		response = &stored
 	}
-	result := m.sourceOf(h.upstream).result(h.upstream, t, *response, offset)
+	if response == nil {
+		return withTicket(textResult(noResponseText(t), t.State != approvals.Succeeded), t), h.Collect(ctx, true)
+	}
+	result := m.sourceOf(h.Upstream).result(h.Upstream, t, *response, offset)
 	if !t.Done() { // the ticket was read before the direct send
 		if t.State = approvals.Succeeded; result.IsError {
 			t.State = approvals.Failed
 		}
 	}
-	return withTicket(result, t), m.collect(ctx, h, !response.Truncated)
+	return withTicket(result, t), h.Collect(ctx, !response.Truncated)
 }

@@ -120,9 +120,9 @@ func (m *mcpEndpoint) dispatch(c echo.Context, x *exchange, source toolSource, m
 	case message.Method == "initialize":
 		c.Response().Header().Set(sessionHeader, rand.Text())
 	case client != "" && message.Method == methodCallTool:
-		defer m.running.add(requestName{x.caller.Name, client, string(message.ID)}, cancel)()
+		defer m.running.add(requestName{x.Caller.Name, client, string(message.ID)}, cancel)()
 	case client != "" && message.Method == "notifications/cancelled":
-		m.running.cancel(requestName{x.caller.Name, client, string(message.Params.RequestID)})
+		m.running.cancel(requestName{x.Caller.Name, client, string(message.Params.RequestID)})
 	}
 	handler := m.plain
 	if message.Params.Meta.ProgressToken != nil {
@@ -210,14 +210,11 @@ func writeRPCError(c echo.Context, f *problem.Error) error {
 	return writeErrorBody(c, status, append(body, '\n'))
 }
 
-// needScope refuses a key that lacks one of [policy.Scopes].
-func (x *exchange) needScope(scope string) error { return access{scope: scope}.check(x) }
-
 // onlyCallers refuses people. Each tool checks the scope that it needs.
 func onlyCallers(next echo.HandlerFunc) echo.HandlerFunc {
 	return func(c echo.Context) error {
-		if x := exchangeOf(c.Request().Context()); x.caller.Name == "" {
-			return x.needScope(policy.ScopeSubmit)
+		if x := exchangeOf(c.Request().Context()); x.Caller.Name == "" {
+			return x.NeedScope(policy.ScopeSubmit)
 		}
 		return next(c)
 	}

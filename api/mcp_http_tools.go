@@ -15,6 +15,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/callcheck"
+	"countersign/internal/gate"
 	"countersign/internal/openapitool"
 	"countersign/internal/problem"
 	"countersign/policy"
@@ -31,8 +32,8 @@ type httpTools struct{ o operations }
 // offeredUpstreams returns the caller's upstreams that have tools.
 func offeredUpstreams(x *exchange) []policy.Upstream {
 	var out []policy.Upstream
-	for _, name := range x.caller.Upstreams {
-		if upstream, known := x.config.Upstream(name); known && upstream.MCP != nil {
+	for _, name := range x.Caller.Upstreams {
+		if upstream, known := x.Config.Upstream(name); known && upstream.MCP != nil {
 			out = append(out, upstream)
 		}
 	}
@@ -40,12 +41,12 @@ func offeredUpstreams(x *exchange) []policy.Upstream {
 }
 
 func (httpTools) tools(_ context.Context, x *exchange) ([]*mcp.Tool, error) {
-	if !x.apiKey.May(policy.ScopeSubmit) {
+	if !x.APIKey.May(policy.ScopeSubmit) {
 		return nil, nil
 	}
 	var out []*mcp.Tool
 	for _, upstream := range offeredUpstreams(x) {
-		methods := slices.DeleteFunc(slices.Clone(upstream.Methods), func(method string) bool { return !x.apiKey.MayCall(upstream.Name, method) })
+		methods := slices.DeleteFunc(slices.Clone(upstream.Methods), func(method string) bool { return !x.APIKey.MayCall(upstream.Name, method) })
 		if upstream.MCP.Tools() == nil && len(methods) > 0 {
 			out = append(out, requestTool(upstream.Name, methods))
 		}
@@ -59,7 +60,7 @@ func (httpTools) tools(_ context.Context, x *exchange) ([]*mcp.Tool, error) {
 }
 
 func requestTool(upstream string, methods []string) *mcp.Tool {
-	writes := slices.ContainsFunc(methods, func(method string) bool { return !isRead(method) })
+	writes := slices.ContainsFunc(methods, func(method string) bool { return !gate.IsRead(method) })
 	return &mcp.Tool{
 		Name: upstream + requestToolSuffix, Annotations: &mcp.ToolAnnotations{ReadOnlyHint: !writes},
 		Description: fmt.Sprintf("Send an HTTP request to the %s API. Countersign adds the credentials. %s", upstream, approvalHint),
@@ -76,7 +77,7 @@ func requestTool(upstream string, methods []string) *mcp.Tool {
 
 func typedTool(t *openapitool.Tool) *mcp.Tool {
 	return &mcp.Tool{
-		Name: t.Name, InputSchema: t.InputSchema, Annotations: &mcp.ToolAnnotations{ReadOnlyHint: isRead(t.Method)},
+		Name: t.Name, InputSchema: t.InputSchema, Annotations: &mcp.ToolAnnotations{ReadOnlyHint: gate.IsRead(t.Method)},
 		Description: strings.TrimSpace(fmt.Sprintf("%s\n\nSends %s %s. %s", t.Description, t.Method, t.Path, approvalHint)),
 	}
 }
@@ -98,7 +99,7 @@ func (h httpTools) call(_ context.Context, x *exchange, name string, arguments j
 	if err != nil {
 		return toolCall{}, err
 	}
-	var submit SubmitRequest
+	var submit toolSubmit
 	if typed != nil {
 		submit, err = typedSubmit(typed, arguments)
 	} else {
@@ -108,8 +109,8 @@ func (h httpTools) call(_ context.Context, x *exchange, name string, arguments j
 		return toolCall{}, err
 	}
 	submit.Upstream = upstream.Name
-	call, err := h.o.buildCall(x.config, x.caller, submit)
-	return toolCall{upstream: upstream, call: call, justification: submit.Justification}, err
+	call, err := h.o.gate.BuildCall(x.Config, x.Caller, submit.CallFields)
+	return toolCall{upstream: upstream, call: call, justification: submit.justification}, err
 }
 
 // findHTTPTool returns a tool's upstream, and its operation if it is a typed tool.
@@ -126,12 +127,18 @@ func findHTTPTool(x *exchange, name string) (upstream policy.Upstream, typed *op
 	return policy.Upstream{}, nil, false
 }
 
-func typedSubmit(t *openapitool.Tool, arguments []byte) (SubmitRequest, error) {
+// toolSubmit is a call as the arguments of a tool describe it.
+type toolSubmit struct {
+	gate.CallFields
+	justification string
+}
+
+func typedSubmit(t *openapitool.Tool, arguments []byte) (toolSubmit, error) {
 	r, err := t.Request(arguments)
 	if err != nil {
-		return SubmitRequest{}, invalidArguments(err.Error())
+		return toolSubmit{}, invalidArguments(err.Error())
 	}
-	submit := SubmitRequest{Method: t.Method, Path: r.Path, Query: submitQuery(r.Query), Headers: r.Headers, Justification: r.Justification}
+	submit := toolSubmit{gate.CallFields{Method: t.Method, Path: r.Path, Query: r.Query, Headers: r.Headers}, r.Justification}
 	if r.Body != nil {
 		submit.BodyBase64 = new(base64.StdEncoding.EncodeToString(r.Body))
 	}
@@ -139,7 +146,7 @@ func typedSubmit(t *openapitool.Tool, arguments []byte) (SubmitRequest, error) {
 }
 
 // requestSubmit reads the arguments of <name>_request.
-func requestSubmit(arguments []byte) (SubmitRequest, error) {
+func requestSubmit(arguments []byte) (toolSubmit, error) {
 	var a struct {
 		Method        string         `json:"method"`
 		Path          string         `json:"path"`
@@ -149,17 +156,17 @@ func requestSubmit(arguments []byte) (SubmitRequest, error) {
 		Justification string         `json:"justification"`
 	}
 	if err := decodeArguments(arguments, &a); err != nil {
-		return SubmitRequest{}, err
+		return toolSubmit{}, err
 	}
 	if a.Method == "" || a.Path == "" {
-		return SubmitRequest{}, invalidArguments("method and path are required")
+		return toolSubmit{}, invalidArguments("method and path are required")
 	}
 	path, inPath, _ := strings.Cut(a.Path, "?")
 	query, err := queryArgument(inPath, a.Query)
 	if err != nil {
-		return SubmitRequest{}, err
+		return toolSubmit{}, err
 	}
-	submit := SubmitRequest{Method: a.Method, Path: path, Query: submitQuery(query), Body: bodyArgument(a.Body, a.ContentType), Justification: a.Justification}
+	submit := toolSubmit{gate.CallFields{Method: a.Method, Path: path, Query: query, Body: bodyArgument(a.Body, a.ContentType)}, a.Justification}
 	if a.ContentType != "" && submit.Body != nil {
 		submit.Headers = map[string]string{"Content-Type": a.ContentType}
 	}
@@ -215,14 +222,6 @@ func bodyArgument(body jsontext.Value, contentType string) json.RawMessage {
 func jsonString(value []byte) (text string, ok bool) {
 	ok = jsontext.Value(value).Kind() == '"' && json.Unmarshal(value, &text) == nil
 	return text, ok
-}
-
-func submitQuery(query url.Values) map[string]QueryValues {
-	out := make(map[string]QueryValues, len(query))
-	for name, values := range query {
-		out[name] = values
-	}
-	return out
 }
 
 // result returns two texts: what happened, and the response body.

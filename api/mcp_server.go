@@ -93,7 +93,7 @@ func (m *mcpEndpoint) listTools(ctx context.Context, r *mcpRequest) (*mcp.ListTo
 		}
 	}
 	for _, t := range ticketTools {
-		if r.x.apiKey.May(t.scope) {
+		if r.x.APIKey.May(t.scope) {
 			tools = append(tools, t.Tool)
 		}
 	}
@@ -117,7 +117,7 @@ func (m *mcpEndpoint) noteFailure(ctx context.Context, x *exchange, err error) *
 	f := problem.Of(err)
 	x.code = f.Code
 	if f.Cause != nil && ctx.Err() == nil && f.Status() >= http.StatusInternalServerError {
-		m.log.ErrorContext(ctx, "an MCP request failed", slog.String("caller", x.caller.Name), slog.String("ticket_id", x.ticket), slog.Any("error", f.Cause))
+		m.log.ErrorContext(ctx, "an MCP request failed", slog.String("caller", x.Caller.Name), slog.String("ticket_id", x.Ticket), slog.Any("error", f.Cause))
 	}
 	return f
 }

@@ -36,8 +36,8 @@ func (o operations) sourceAt(x *exchange, name string) (toolSource, error) {
 	if name == "" {
 		return httpTools{o}, nil
 	}
-	upstream, _ := x.config.Upstream(name)
-	if upstream.Protocol != policy.ProtocolMCP || !x.config.MayUse(x.caller, name) || o.listTools == nil {
+	upstream, _ := x.Config.Upstream(name)
+	if upstream.Protocol != policy.ProtocolMCP || !x.Config.MayUse(x.Caller, name) || o.listTools == nil {
 		return nil, problem.New(problem.NotFound, "this caller has no MCP server of that name; HTTP upstreams are at /mcp")
 	}
 	return o.sourceOf(upstream), nil

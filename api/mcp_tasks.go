@@ -12,6 +12,7 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"countersign/approvals"
+	"countersign/internal/gate"
 	"countersign/policy"
 )
 
@@ -103,7 +104,7 @@ func checkTaskRequest(r *mcpRequest, scope string, p *taskParams) error {
 	if name := r.header.Get("Mcp-Name"); name != "" && name != p.TaskID {
 		return &jsonrpc.Error{Code: mcp.CodeHeaderMismatch, Message: "the Mcp-Name header must be the taskId"}
 	}
-	return r.x.needScope(scope)
+	return r.x.NeedScope(scope)
 }
 
 // newTask is the result of a tool call whose ticket is unfinished.
@@ -119,11 +120,11 @@ func workingTask(t approvals.Ticket, message string) *taskFields {
 }
 
 func (m *mcpEndpoint) getTask(ctx context.Context, x *exchange, p *taskParams) (*taskFields, error) {
-	h, err := m.resumeTicket(ctx, x, p.TaskID)
+	h, err := m.gate.Resume(ctx, x.Client, p.TaskID)
 	if err != nil {
 		return nil, err
 	}
-	t := h.ticket
+	t := h.Ticket
 	if t.Done() {
 		return m.finishedTask(ctx, x, h)
 	}
@@ -135,8 +136,8 @@ func (m *mcpEndpoint) getTask(ctx context.Context, x *exchange, p *taskParams) (
 }
 
 // finishedTask describes a ticket that has ended. A denial is "completed" with isError; "failed" is only for JSON-RPC errors.
-func (m *mcpEndpoint) finishedTask(ctx context.Context, x *exchange, h *heldCall) (*taskFields, error) {
-	t := h.ticket
+func (m *mcpEndpoint) finishedTask(ctx context.Context, x *exchange, h *gate.Call) (*taskFields, error) {
+	t := h.Ticket
 	if t.State == approvals.Cancelled {
 		task := workingTask(t, noResponseText(t))
 		task.Status = "cancelled"
@@ -181,7 +182,7 @@ func (m *mcpEndpoint) updateTask(ctx context.Context, x *exchange, p *taskParams
 			return approvals.Transition{}, errNotAnswered
 		}
 		answer, _ := response.Content["answer"].(string) // Answer refuses an empty one
-		return t.Answer(x.actor(), answer, now)
+		return t.Answer(x.Actor(), answer, now)
 	})
 	if errors.Is(err, errNotAnswered) {
 		return nil, nil
@@ -192,7 +193,7 @@ func (m *mcpEndpoint) updateTask(ctx context.Context, x *exchange, p *taskParams
 // cancelTask cancels the ticket. A ticket that has ended stays as it is, which the extension does not treat as an error.
 func (m *mcpEndpoint) cancelTask(ctx context.Context, x *exchange, p *taskParams) (*taskFields, error) {
 	_, err := m.changeTicket(ctx, x, p.TaskID, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-		return t.Cancel(x.actor(), "", now)
+		return t.Cancel(x.Actor(), "", now)
 	})
 	if code := approvals.ErrorCode(err); code == approvals.CodeAlreadyFinal || code == approvals.CodeExpired {
 		return nil, nil

@@ -11,6 +11,7 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"countersign/approvals"
+	"countersign/internal/gate"
 	"countersign/internal/problem"
 )
 
@@ -92,8 +93,8 @@ func (m *mcpEndpoint) statusText(x *exchange, t approvals.Ticket) string {
 	case t.State == approvals.NeedsInfo && t.Question != nil:
 		return notYet + fmt.Sprintf("The approver %s asks: %q Reply with answer_question. Ticket: %s", t.Question.Person, t.Question.Text, t.ID)
 	case t.State.Open():
-		return notYet + neededText(t, x.config.Directory().At(m.now())) + " Ticket: " + t.ID
-	case t.OnHold(m.status.Hold()) != approvals.HoldNone:
+		return notYet + neededText(t, x.Config.Directory().At(m.now())) + " Ticket: " + t.ID
+	case t.OnHold(m.store.Hold()) != approvals.HoldNone:
 		return notYet + "It is approved, but all calls are on hold. Ticket: " + t.ID
 	case t.State == approvals.Approved:
 		return notYet + "It is approved and waits to be sent. Ticket: " + t.ID
@@ -128,7 +129,7 @@ func (m *mcpEndpoint) unfinishedText(x *exchange, t approvals.Ticket) string {
 	if t.State.Open() {
 		text += " If it is approved before " + t.ExpiresAt.UTC().Format(time.RFC3339) + ", it is sent even if you stop waiting; cancel_ticket withdraws it."
 	}
-	return text + "\nPeople can follow it at " + m.ticketLink(t.ID)
+	return text + "\nPeople can follow it at " + m.gate.TicketLink(t.ID)
 }
 
 // noResponseText describes a ticket that ended without a response: whether the call was made, why, and whether to retry.
@@ -137,7 +138,7 @@ func noResponseText(t approvals.Ticket) string {
 	if t.Problem != nil {
 		code, reason = t.Problem.Code, t.Problem.Detail
 	}
-	if comment := denialReason(t); comment != "" {
+	if comment := gate.DenialReason(t); comment != "" {
 		reason += ": " + comment
 	}
 	what, advice := "The call was NOT made. It could not be sent.", "You can retry it; a retry is a new call and may need a new approval."

@@ -55,7 +55,7 @@ func ticketToolNamed(name string) *ticketTool {
 }
 
 func (m *mcpEndpoint) callTicketTool(ctx context.Context, x *exchange, tool *ticketTool, request *mcp.CallToolRequest, arguments []byte) (*mcp.CallToolResult, error) {
-	if err := x.needScope(tool.scope); err != nil {
+	if err := x.NeedScope(tool.scope); err != nil {
 		return nil, err
 	}
 	return tool.run(m, ctx, x, request, arguments)
@@ -72,12 +72,12 @@ func (m *mcpEndpoint) waitForTicket(ctx context.Context, x *exchange, request *m
 	if a.Offset < 0 {
 		return nil, invalidArguments("offset must not be negative")
 	}
-	h, err := m.resumeTicket(ctx, x, a.Ticket)
+	h, err := m.gate.Resume(ctx, x.Client, a.Ticket)
 	if err != nil {
 		return nil, err
 	}
-	x.release() // a waiting request does not count as load
-	m.holdTool(ctx, x, h, h.upstream.Hold, request)
+	x.Release() // a waiting request does not count as load
+	m.holdTool(ctx, x, h, h.Upstream.Hold, request)
 	return m.outcome(ctx, x, h, nil, a.Offset), nil
 }
 
@@ -90,7 +90,7 @@ func (m *mcpEndpoint) answerQuestion(ctx context.Context, x *exchange, _ *mcp.Ca
 		return nil, err
 	}
 	t, err := m.changeTicket(ctx, x, a.Ticket, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-		return t.Answer(x.actor(), a.Answer, now)
+		return t.Answer(x.Actor(), a.Answer, now)
 	})
 	if err != nil {
 		return nil, err
@@ -108,7 +108,7 @@ func (m *mcpEndpoint) cancelTicket(ctx context.Context, x *exchange, _ *mcp.Call
 		return nil, err
 	}
 	t, err := m.changeTicket(ctx, x, a.Ticket, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-		return t.Cancel(x.actor(), a.Reason, now)
+		return t.Cancel(x.Actor(), a.Reason, now)
 	})
 	switch {
 	case err != nil:
@@ -120,29 +120,13 @@ func (m *mcpEndpoint) cancelTicket(ctx context.Context, x *exchange, _ *mcp.Call
 	return withTicket(textResult("The call was NOT made and will not be made. Ticket "+t.ID+" is cancelled.", false), t), nil
 }
 
-// resumeTicket reads one of the caller's tickets, in order to wait for it or to collect its outcome.
-func (m *mcpEndpoint) resumeTicket(ctx context.Context, x *exchange, id string) (*heldCall, error) {
-	ctx, cancel := context.WithTimeout(ctx, m.timeout)
-	defer cancel()
-	ref, err := m.findTicket(ctx, x, id)
-	if err != nil {
-		return nil, err
-	}
-	t, err := m.tickets.Ticket(ctx, ref)
-	if err != nil {
-		return nil, fmt.Errorf("read ticket %s: %w", id, err)
-	}
-	upstream, _ := x.config.Upstream(t.Call.Upstream) // a ticket outlives its upstream
-	return m.resume(t, upstream)
-}
-
 // changeTicket applies an operation to one of the caller's tickets.
 func (m *mcpEndpoint) changeTicket(ctx context.Context, x *exchange, id string, change db.Decide) (approvals.Ticket, error) {
 	ctx, cancel := context.WithTimeout(ctx, m.timeout)
 	defer cancel()
-	ref, err := m.findTicket(ctx, x, id)
+	ref, err := m.gate.FindTicket(ctx, x.Client, id)
 	if err != nil {
 		return approvals.Ticket{}, err
 	}
-	return m.tickets.Advance(ctx, ref, change)
+	return m.store.Advance(ctx, ref, change)
 }

@@ -23,7 +23,7 @@ type serverTools struct {
 
 // tools passes on the server's list, without the tools that the rules always deny to this caller.
 func (s serverTools) tools(ctx context.Context, x *exchange) ([]*mcp.Tool, error) {
-	if !x.apiKey.MayCall(s.upstream.Name, toolcall.Method) {
+	if !x.APIKey.MayCall(s.upstream.Name, toolcall.Method) {
 		return nil, nil
 	}
 	listed, err := s.fetch(ctx, x, "")
@@ -32,7 +32,7 @@ func (s serverTools) tools(ctx context.Context, x *exchange) ([]*mcp.Tool, error
 	}
 	var out []*mcp.Tool
 	for _, t := range listed {
-		if tool, ok := decodeTool(t.Definition); ok && !x.config.AlwaysDenies(x.caller, s.upstream.Name, t.Name) {
+		if tool, ok := decodeTool(t.Definition); ok && !x.Config.AlwaysDenies(x.Caller, s.upstream.Name, t.Name) {
 			out = append(out, tool)
 		}
 	}
@@ -40,7 +40,7 @@ func (s serverTools) tools(ctx context.Context, x *exchange) ([]*mcp.Tool, error
 }
 
 func (s serverTools) fetch(ctx context.Context, x *exchange, want string) ([]toolcall.Tool, error) {
-	listed, err := s.list(ctx, s.upstream.Name, x.caller.Name, want)
+	listed, err := s.list(ctx, s.upstream.Name, x.Caller.Name, want)
 	if err == nil {
 		return listed, nil
 	}

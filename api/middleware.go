@@ -10,7 +10,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/google/uuid"
 	"github.com/labstack/echo/v4"
@@ -19,23 +18,16 @@ import (
 	"countersign/api/internal/proxy"
 	"countersign/api/internal/strictjson"
 	"countersign/approvals"
+	"countersign/internal/gate"
 	"countersign/internal/problem"
-	"countersign/policy"
 )
 
 // exchange is the state of one request. Middleware fills in the client's identity. Handlers add what the log line
 // needs.
 type exchange struct {
-	config *policy.Config
-	// Either caller or person is set; the other has an empty name.
-	caller policy.Caller
-	person approvals.Person
-	apiKey policy.CallerKey // the caller's key; for a token, the zero value, which allows everything
-	ref    string           // the key or account that was used, for the audit log
-	via    string           // the channel for the audit log, if it is not the API
-	key    string           // the Idempotency-Key
-	trace  string           // the traceparent, which callbacks repeat
-	body   strictjson.Document
+	*gate.Client
+	key  string // the Idempotency-Key
+	body strictjson.Document
 
 	// stream is true for an event stream or an export. Those call reauthenticate periodically to check that the client
 	// still has access.
@@ -43,11 +35,8 @@ type exchange struct {
 	export         *exportFormat // nil unless the request is an export
 	reauthenticate func(ctx context.Context) (*exchange, error)
 
-	release      func() // frees the request's concurrency slots
-	ticket       string
 	accessRecord string // the ID of the record, for a call without a ticket
 	requestID    string // the request id, when the response carries the upstream's instead
-	replayed     bool
 	unlogged     bool   // write no log line; see loggedRefusals
 	abort        bool   // abort the connection, so that a partial response does not look complete
 	lastByte     []byte // of a streamed response with a Content-Length; it is written when the handler has returned
@@ -63,15 +52,6 @@ func (x *exchange) relayed(route string) bool {
 	return strings.HasPrefix(route, proxy.Prefix) && x.code == "" && x.cause == nil
 }
 
-// onRelease adds a function that runs once, when the request ends or starts to wait.
-func (x *exchange) onRelease(do func()) {
-	before := x.release
-	x.release = sync.OnceFunc(func() {
-		do()
-		before()
-	})
-}
-
 type exchangeKey struct{}
 
 // exchangeOf returns the request's exchange, or an empty, unauthenticated one.
@@ -79,13 +59,13 @@ func exchangeOf(ctx context.Context) *exchange {
 	if x, ok := ctx.Value(exchangeKey{}).(*exchange); ok {
 		return x
 	}
-	return &exchange{}
+	return &exchange{Client: &gate.Client{}}
 }
 
 func newExchange(next echo.HandlerFunc) echo.HandlerFunc {
 	return func(c echo.Context) error {
-		x := &exchange{trace: traceparent(c.Request().Header), release: func() {}}
-		defer func() { x.release() }()
+		x := &exchange{Client: &gate.Client{Trace: traceparent(c.Request().Header)}}
+		defer x.Release()
 		setContext(context.WithValue(c.Request().Context(), exchangeKey{}, x), c)
 		err := next(c)
 		if x.abort { // the request has been logged by now
@@ -155,7 +135,7 @@ func (s *Server) logRequests() echo.MiddlewareFunc {
 			if ctx.Err() != nil && v.Status >= http.StatusInternalServerError {
 				v.Status = statusClientClosed
 			}
-			s.observe(ctx, v.Method, v.RoutePath, v.Status, v.Latency, exchangeOf(ctx).ticket)
+			s.observe(ctx, v.Method, v.RoutePath, v.Status, v.Latency, exchangeOf(ctx).Ticket)
 			return nil
 		},
 	})
@@ -183,8 +163,8 @@ func requestAttrs(attrs []slog.Attr, c echo.Context, v middleware.RequestLoggerV
 		slog.Int64("bytes_out", v.ResponseSize), slog.String("remote_ip", v.RemoteIP),
 	)
 	for _, a := range []slog.Attr{
-		slog.String("caller", x.caller.Name), slog.String("person", x.person.Name), slog.String("ticket_id", x.ticket),
-		slog.String("access_record", x.accessRecord), slog.String("caller_trace_id", traceOf(x.trace)),
+		slog.String("caller", x.Caller.Name), slog.String("person", x.Person.Name), slog.String("ticket_id", x.Ticket),
+		slog.String("access_record", x.accessRecord), slog.String("caller_trace_id", traceOf(x.Trace)),
 		slog.String("problem", x.code), slog.String("token_refused", x.tokenError), slog.String("stack", x.stack),
 	} {
 		if a.Value.String() != "" {
@@ -194,7 +174,7 @@ func requestAttrs(attrs []slog.Attr, c echo.Context, v middleware.RequestLoggerV
 	if c.Request().Context().Err() != nil {
 		attrs = append(attrs, slog.Bool("client_gone", true))
 	}
-	if x.replayed {
+	if x.Replayed {
 		attrs = append(attrs, slog.Bool("replayed", true))
 	}
 	if x.cause != nil && v.Status >= http.StatusInternalServerError {

@@ -28,13 +28,13 @@ const (
 
 // notification reports whether the approvers of the current stage have been notified in Slack.
 func (s *Server) notification(ctx context.Context, x *exchange, t approvals.Ticket) (Notification, error) {
-	if !awaitsPeople(t) || !x.config.Slack.Configured() {
+	if !awaitsPeople(t) || !x.Config.Slack.Configured() {
 		return Notification{Status: notificationNone}, nil
 	}
 	if t.Version == 1 && s.now().Sub(t.CreatedAt) < freshFor {
 		return Notification{Status: notificationQueued}, nil
 	}
-	n, err := s.tickets.Notified(ctx, t.ID, t.Stage)
+	n, err := s.store.Notified(ctx, t.ID, t.Stage)
 	if err != nil {
 		return Notification{}, err
 	}

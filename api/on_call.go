@@ -13,24 +13,24 @@ import (
 
 // configForDecision returns the configuration with current PagerDuty data for a decision on a ticket.
 func (o operations) configForDecision(ctx context.Context, x *exchange, id string) (*policy.Config, error) {
-	if o.onCall == nil || len(x.config.Schedules()) == 0 || !approvals.ValidTicketID(id) {
-		return x.config, nil
+	if o.onCall == nil || len(x.Config.Schedules()) == 0 || !approvals.ValidTicketID(id) {
+		return x.Config, nil
 	}
-	t, err := o.tickets.Ticket(ctx, db.Ref{ID: id})
+	t, err := o.store.Ticket(ctx, db.Ref{ID: id})
 	switch {
 	case approvals.ErrorCode(err) == approvals.CodeNotFound, err == nil && !t.State.Open():
-		return x.config, nil // the decision reports it
+		return x.Config, nil // the decision reports it
 	case err != nil:
 		return nil, err
 	}
-	fresh, err := o.onCall(ctx, t, x.person.Name)
+	fresh, err := o.onCall(ctx, t, x.Person.Name)
 	switch {
-	case err != nil && !x.sees(t):
+	case err != nil && !x.Sees(t):
 		return nil, problem.NoTicket()
 	case err != nil:
 		return nil, problem.New(problem.Unavailable, "%s", refusal.OnCallUnknown).RetryAfter(5 * time.Second).Because(err)
-	case !x.sees(t):
-		x.config = fresh // the person's shift may just have begun
+	case !x.Sees(t):
+		x.Config = fresh // the person's shift may just have begun
 	}
 	return fresh, nil
 }

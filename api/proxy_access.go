@@ -12,6 +12,7 @@ import (
 	"countersign/audit"
 	"countersign/db"
 	"countersign/internal/accesscall"
+	"countersign/internal/gate"
 	"countersign/internal/problem"
 )
 
@@ -20,20 +21,20 @@ import (
 func (o operations) recordsAccess(c echo.Context, x *exchange, f proxyRequest) bool {
 	s := &f.request.Submission
 	return o.beginAccess != nil && s.Callback == nil && s.Supersedes == "" && len(f.request.Candidates) == 0 &&
-		c.Request().ProtoAtLeast(1, 1) && x.config.RecordsAccess(f.request.Plan, s.Call)
+		c.Request().ProtoAtLeast(1, 1) && x.Config.RecordsAccess(f.request.Plan, s.Call)
 }
 
 // serveAccess commits the access record, then sends the call and streams the response.
 func (o operations) serveAccess(c echo.Context, x *exchange, f proxyRequest) error {
 	s := f.request.Submission
-	call, err := o.beginAccess(c.Request().Context(), accesscall.Request{Config: x.config, Call: s.Call, Record: accessRecord(s, f.request.Plan)})
+	call, err := o.beginAccess(c.Request().Context(), accesscall.Request{Config: x.Config, Call: s.Call, Record: accessRecord(s, f.request.Plan)})
 	if err != nil {
 		return refusedAccess(err)
 	}
-	x.release() // a request that waits for the upstream does not count as load
+	x.Release() // a request that waits for the upstream does not count as load
 	x.accessRecord = call.ID
 	ended := make(chan error, 1)
-	send := func(ctx context.Context, sink AnswerSink) error {
+	send := func(ctx context.Context, sink gate.Sink) error {
 		err := call.Send(ctx, sink)
 		ended <- err
 		return err

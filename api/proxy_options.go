@@ -12,33 +12,34 @@ import (
 	"countersign/api/internal/proxy"
 	"countersign/api/internal/strictjson"
 	"countersign/approvals"
+	"countersign/internal/gate"
 	"countersign/internal/problem"
 )
 
 // optionHeaders parse the Countersign-* request headers into the fields of a submit. Text is UTF-8. Any byte may be
 // percent-encoded, because many clients cannot send bytes above 0x7E. A percent sign is always written %25.
-var optionHeaders = map[string]func(options *SubmitRequest, value string) error{
-	"Countersign-Justification": func(w *SubmitRequest, v string) (err error) {
+var optionHeaders = map[string]func(options *gate.Options, value string) error{
+	"Countersign-Justification": func(w *gate.Options, v string) (err error) {
 		w.Justification, err = percentDecode(v)
 		return err
 	},
-	"Countersign-On-Behalf-Of": func(w *SubmitRequest, v string) (err error) {
+	"Countersign-On-Behalf-Of": func(w *gate.Options, v string) (err error) {
 		w.OnBehalfOf, err = percentDecode(v)
 		return err
 	},
-	"Countersign-Supersedes": func(w *SubmitRequest, v string) error {
+	"Countersign-Supersedes": func(w *gate.Options, v string) error {
 		w.Supersedes = v
 		return nil
 	},
-	"Countersign-Metadata": func(w *SubmitRequest, v string) error {
+	"Countersign-Metadata": func(w *gate.Options, v string) error {
 		_, err := strictjson.Decode([]byte(v), &w.Metadata)
 		return metadataError(err)
 	},
-	"Countersign-Callback-Url": func(w *SubmitRequest, v string) error {
+	"Countersign-Callback-Url": func(w *gate.Options, v string) error {
 		ensureCallback(w).URL = v
 		return nil
 	},
-	"Countersign-Callback-Events": func(w *SubmitRequest, v string) error {
+	"Countersign-Callback-Events": func(w *gate.Options, v string) error {
 		for name := range strings.SplitSeq(v, ",") {
 			ensureCallback(w).Events = append(ensureCallback(w).Events, approvals.EventType(strings.TrimSpace(name)))
 		}
@@ -49,17 +50,17 @@ var optionHeaders = map[string]func(options *SubmitRequest, value string) error{
 	},
 }
 
-func ensureCallback(w *SubmitRequest) *CallbackRequest {
+func ensureCallback(w *gate.Options) *gate.Callback {
 	if w.Callback == nil {
-		w.Callback = &CallbackRequest{}
+		w.Callback = &gate.Callback{}
 	}
 	return w.Callback
 }
 
 // readOptions reads the Countersign-* headers. One that is unknown, repeated, empty or malformed is refused, because
 // the client relies on it.
-func readOptions(h http.Header) (SubmitRequest, error) {
-	var options SubmitRequest
+func readOptions(h http.Header) (gate.Options, error) {
+	var options gate.Options
 	var items []problem.Item
 	for name, values := range h {
 		if !proxy.IsOwn(name) {
@@ -76,10 +77,10 @@ func readOptions(h http.Header) (SubmitRequest, error) {
 		return options, nil
 	}
 	slices.SortFunc(items, func(a, b problem.Item) int { return strings.Compare(a.Header, b.Header) })
-	return SubmitRequest{}, problem.List(problem.InvalidHeader, items[:min(len(items), problem.MaxItems)])
+	return gate.Options{}, problem.List(problem.InvalidHeader, items[:min(len(items), problem.MaxItems)])
 }
 
-func readOption(options *SubmitRequest, name string, values []string) error {
+func readOption(options *gate.Options, name string, values []string) error {
 	read, known := optionHeaders[name]
 	switch {
 	case !known:

@@ -8,6 +8,7 @@ import (
 
 	"github.com/labstack/echo/v4"
 
+	"countersign/internal/gate"
 	"countersign/internal/preset"
 	"countersign/internal/problem"
 	"countersign/policy"
@@ -57,7 +58,7 @@ func presetError(f *problem.Error, requestID string) preset.Error {
 	for _, it := range f.Items[min(1, len(f.Items)):] { // the detail describes the first
 		details = append(details, problem.Describe(it))
 	}
-	if id := f.Header.Get(ticketHeader); id != "" && !strings.Contains(f.Detail, id) {
+	if id := f.Header.Get(gate.TicketHeader); id != "" && !strings.Contains(f.Detail, id) {
 		details = append(details, "see ticket "+id)
 	}
 	e := preset.Error{

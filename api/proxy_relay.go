@@ -11,20 +11,9 @@ import (
 
 	"countersign/api/internal/proxy"
 	"countersign/approvals"
+	"countersign/internal/gate"
 	"countersign/policy"
 )
-
-// recordingGrace is how long relay waits for a call beyond the upstream's timeout.
-const recordingGrace = 30 * time.Second
-
-// directCall sends a call from this process and streams its response to sink. The end of ctx does not cancel the call.
-// It only says that a stream need not outlast the upstream's timeout.
-type directCall func(ctx context.Context, sink AnswerSink) error
-
-// sendTicket returns the directCall of an approved ticket.
-func (o operations) sendTicket(id string) directCall {
-	return func(ctx context.Context, sink AnswerSink) error { return o.direct(ctx, id, sink) }
-}
 
 // relay sends a call and streams the upstream's response to the client. It reports whether a response was started. If
 // not, the ticket says what happened.
@@ -32,15 +21,15 @@ func (o operations) sendTicket(id string) directCall {
 // The call runs in its own goroutine, so a client that leaves or reads slowly cannot keep it from being recorded. The
 // response ends only after the call is recorded. An incomplete response aborts the connection, so that the client
 // cannot mistake it for a complete one.
-func (o operations) relay(c echo.Context, x *exchange, t approvals.Ticket, upstream policy.Upstream, send directCall) (responded bool) {
+func (o operations) relay(c echo.Context, x *exchange, t approvals.Ticket, upstream policy.Upstream, send gate.Send) (responded bool) {
 	ctx, cancel := context.WithCancel(c.Request().Context())
 	defer cancel()
-	patience := max(upstream.Timeout, upstream.IdleTimeout) + recordingGrace
+	patience := max(upstream.Timeout, upstream.IdleTimeout) + gate.RecordingGrace
 	silence := time.AfterFunc(patience, cancel)
 	defer silence.Stop()
 	s := proxy.NewBuffer()
 	defer s.Close()
-	sink, sized := AnswerSink(s), &proxy.SizedSink{Buffer: s, Method: t.Call.Method}
+	sink, sized := gate.Sink(s), &proxy.SizedSink{Buffer: s, Method: t.Call.Method}
 	if upstream.Preset != "" {
 		sink = sized
 	}
@@ -74,7 +63,7 @@ func (o operations) relay(c echo.Context, x *exchange, t approvals.Ticket, upstr
 }
 
 // sendDirect sends the call and turns a panic into an error. The recovery middleware does not cover this goroutine.
-func (o operations) sendDirect(ctx context.Context, id string, send directCall, sink AnswerSink) (err error) {
+func (o operations) sendDirect(ctx context.Context, id string, send gate.Send, sink gate.Sink) (err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			err = fmt.Errorf("panic: %v", r)

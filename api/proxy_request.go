@@ -12,6 +12,7 @@ import (
 	"countersign/api/internal/proxy"
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/gate"
 	"countersign/internal/preset"
 	"countersign/internal/problem"
 	"countersign/policy"
@@ -27,7 +28,7 @@ func (o operations) readProxyRequest(c echo.Context, x *exchange) (proxyRequest,
 	if err != nil {
 		return proxyRequest{}, targetFailure(err)
 	}
-	upstream, err := upstreamOf(x.config, x.caller, name, r.Method)
+	upstream, err := gate.UpstreamOf(x.Config, x.Caller, name, r.Method)
 	if err != nil {
 		return proxyRequest{}, err
 	}
@@ -101,7 +102,7 @@ func misplacedKey(r *http.Request, upstream policy.Upstream, call approvals.Call
 // It names the dropped headers in the response.
 func (o operations) proxiedHeaders(c echo.Context, upstream policy.Upstream, call approvals.Call, onBehalfOf string) ([]approvals.Header, error) {
 	x := exchangeOf(c.Request().Context())
-	read, readsAny := x.config.ConditionHeaders(upstream.Name)
+	read, readsAny := x.Config.ConditionHeaders(upstream.Name)
 	filter := proxy.HeaderFilter{
 		Allowed: upstream.Allowlist(), ReadByRules: read, KeyHeaders: preset.KeyHeaders(upstream.KeyFrom), Preset: upstream.Preset,
 		Method: call.Method, HasBody: len(call.Body) > 0,
@@ -110,14 +111,14 @@ func (o operations) proxiedHeaders(c echo.Context, upstream policy.Upstream, cal
 	call.Headers = headers.Kept
 	if readsAny {
 		now := o.now()
-		plan := func(call approvals.Call) approvals.Plan { return x.config.Plan(x.caller, onBehalfOf, call, now) }
+		plan := func(call approvals.Call) approvals.Plan { return x.Config.Plan(x.Caller, onBehalfOf, call, now) }
 		headers.Refused = append(headers.Refused, proxy.DecidingHeader(call, headers.Dropped, plan)...)
 	}
 	items := misplacedKey(c.Request(), upstream, call)
 	for _, r := range headers.Refused {
 		items = append(items, problem.At(problem.HeaderPointer+r.Header, r.Err))
 	}
-	if err := o.checkSendable(upstream, call, items, nil); err != nil {
+	if err := o.gate.CheckSendable(upstream, call, items, nil); err != nil {
 		return nil, err
 	}
 	if len(headers.Dropped) > 0 {
@@ -126,27 +127,24 @@ func (o operations) proxiedHeaders(c echo.Context, upstream policy.Upstream, cal
 	return headers.Kept, nil
 }
 
-func (o operations) proxySubmit(x *exchange, r *http.Request, call approvals.Call, options SubmitRequest) (db.SubmitRequest, error) {
+func (o operations) proxySubmit(x *exchange, r *http.Request, call approvals.Call, options gate.Options) (db.SubmitRequest, error) {
 	var key string
 	if values := r.Header.Values("Idempotency-Key"); len(values) > 0 {
 		var err error
-		if key, err = parseKey(values); err != nil {
+		if key, err = gate.ParseKey(values); err != nil {
 			return db.SubmitRequest{}, err
 		}
 	}
 	bounded, cancel := context.WithTimeout(r.Context(), o.timeout)
 	defer cancel()
-	submission, err := o.submission(bounded, x, call, options)
+	submission, err := o.gate.Prepare(bounded, x.Client, call, options)
 	if err != nil {
 		return db.SubmitRequest{}, err
 	}
-	request := o.planSubmit(x, submission, proxyKey(key, submission))
-	if key == "" && anyPlan(request, func(p approvals.Plan) bool { return x.config.KeyRequired(p.Rule) }) {
-		return db.SubmitRequest{}, noKey("the rule for this call requires")
+	request := o.gate.Plan(x.Client, submission, gate.CallKey(key, submission))
+	if key == "" && gate.AnyPlan(request, func(p approvals.Plan) bool { return x.Config.KeyRequired(p.Rule) }) {
+		return db.SubmitRequest{}, gate.NoKey("the rule for this call requires")
 	}
-	// An HTTP/1.0 client cannot detect a stream that breaks off, so it gets the stored response.
-	// So does a sensitive call, because reading its result must be audited first.
-	request.Direct = o.direct != nil && sendsAtOnce(x, request) && !anyPlan(request, isSensitive) && r.ProtoAtLeast(1, 1)
 	return request, nil
 }
 

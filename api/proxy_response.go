@@ -2,7 +2,6 @@ package api
 
 import (
 	"cmp"
-	"fmt"
 	"io"
 	"net/http"
 	"strconv"
@@ -11,28 +10,29 @@ import (
 
 	"countersign/api/internal/proxy"
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/internal/gate"
 	"countersign/internal/problem"
 )
 
 // accessHeader replaces ticketHeader for a call that has an access record. Only the upstream's responses have it.
 const accessHeader = "Countersign-Access-Record"
 
-// respondStored responds with the stored response of a finished ticket, or the reason why there is none. It calls
-// collect before the client can see the end of the response.
-func (o operations) respondStored(c echo.Context, x *exchange, t approvals.Ticket, collect func(whole bool) error) error {
-	result, err := o.tickets.ReadResult(c.Request().Context(), db.Ref{ID: t.ID, Caller: x.caller.Name}, x.actor())
+// respondStored responds with the stored response of a finished ticket, or the reason why there is none. It collects
+// the outcome before the client can see the end of the response.
+func (o operations) respondStored(c echo.Context, x *exchange, call *gate.Call) error {
+	ctx, t := c.Request().Context(), call.Ticket
+	result, err := call.Result(ctx)
 	switch {
-	case approvals.ErrorCode(err) == approvals.CodeNotFound:
-		return cmp.Or(collect(true), noResponse(t))
 	case err != nil:
-		return fmt.Errorf("read the result of ticket %s: %w", t.ID, err)
+		return err
+	case result == nil:
+		return cmp.Or(call.Collect(ctx, true), gate.NoResponse(t))
 	case result.Truncated:
-		return cmp.Or(collect(false), aboutTicket(problem.New(problem.AnswerTruncated,
-			"the upstream responded with %d, but its response is incomplete; read the stored part at %s/result", result.Status, ticketPath(t.ID)), t))
+		return cmp.Or(call.Collect(ctx, false), gate.AboutTicket(problem.New(problem.AnswerTruncated,
+			"the upstream responded with %d, but its response is incomplete; read the stored part at %s/result", result.Status, gate.TicketPath(t.ID)), t))
 	}
 	h := o.upstreamHeader(c, x, t, result.Status, result.Headers)
-	if x.replayed {
+	if x.Replayed {
 		h.Set("Idempotent-Replayed", "true")
 	}
 	body := result.Body
@@ -42,7 +42,7 @@ func (o operations) respondStored(c echo.Context, x *exchange, t approvals.Ticke
 		h.Set("Content-Length", strconv.Itoa(len(body)))
 	}
 	c.Response().WriteHeader(result.Status)
-	x.writeErr = writeCollected(c.Response(), body, func() error { return collect(true) })
+	x.writeErr = writeCollected(c.Response(), body, func() error { return call.Collect(ctx, true) })
 	x.abort = x.writeErr != nil
 	return nil
 }
@@ -70,61 +70,14 @@ func (o operations) upstreamHeader(c echo.Context, x *exchange, t approvals.Tick
 	x.requestID = requestID(c)
 	proxy.SetResponseHeaders(h, c.Request().Method, headers)
 	at := proxy.Origins{PublicURL: o.publicURL, Host: c.Request().Host, HTTPS: c.Scheme() == "https", ByHost: presetRouteOf(c.Request()).byHost}
-	if up, known := x.config.Upstream(t.Call.Upstream); known {
+	if up, known := x.Config.Upstream(t.Call.Upstream); known {
 		at.Upstream, at.Paths = up.BaseURL, up.Allowlist().Paths
 	}
 	proxy.RewriteLinks(h, status, t.Call, at)
 	if x.accessRecord != "" {
 		h.Set(accessHeader, x.accessRecord)
 	} else {
-		h.Set(ticketHeader, t.ID)
+		h.Set(gate.TicketHeader, t.ID)
 	}
 	return h
-}
-
-// proxyProblemCodes maps the error code of a ticket to the problem that a proxy client gets.
-var proxyProblemCodes = map[string]string{
-	"denied": problem.Denied, "denied_by_policy": problem.Denied,
-	"expired": problem.Expired, "approval_stale": problem.Expired,
-	"binding_violation": problem.BindingViolation, "upstream_unreachable": problem.UpstreamUnreachable,
-	"resolved_as_failed": problem.NoResult,
-}
-
-// noResponse returns the problem for a ticket that ended without an upstream response.
-func noResponse(t approvals.Ticket) error {
-	detail := "the ticket is " + string(t.State)
-	var code string
-	if t.Problem != nil {
-		code = proxyProblemCodes[t.Problem.Code]
-		detail = t.Problem.Detail
-	}
-	if reason := denialReason(t); reason != "" {
-		detail += ": " + reason
-	}
-	switch {
-	case code != "":
-	case t.State == approvals.Denied:
-		code = problem.Denied
-	case t.State == approvals.Expired:
-		code = problem.Expired
-	case t.State == approvals.Cancelled:
-		code = problem.Cancelled
-	case t.State == approvals.OutcomeUnknown:
-		code = problem.OutcomeUnknown
-	case t.State == approvals.Failed:
-		code = problem.CallFailed
-	default: // an operator resolved it as succeeded
-		code = problem.NoResult
-	}
-	if t.State == approvals.OutcomeUnknown { // overrides the error of the last attempt
-		code = problem.OutcomeUnknown
-	}
-	return aboutTicket(problem.New(code, "%s", detail), t)
-}
-
-// aboutTicket adds the ticket's id, state and link to a problem.
-func aboutTicket(f *problem.Error, t approvals.Ticket) error {
-	f.State, f.Instance = t.State, ticketPath(t.ID)
-	return f.With(ticketHeader, t.ID).With(stateHeader, string(t.State)).
-		With("Link", "<"+ticketPath(t.ID)+`>; rel="related"`)
 }

@@ -65,7 +65,7 @@ func (s *Server) rateLimit(of class) echo.MiddlewareFunc {
 			g := s.take(b, limit)
 			setRateLimitHeaders(c, b.class, limit, g)
 			if !g.Allowed {
-				x.unlogged = !s.take(bucket{"logged refusals", x.principal()}, loggedRefusals).Allowed
+				x.unlogged = !s.take(bucket{"logged refusals", x.Principal()}, loggedRefusals).Allowed
 				return rateLimited(b.class, limit, g)
 			}
 			if g.Remaining == 0 {
@@ -79,12 +79,12 @@ func (s *Server) rateLimit(of class) echo.MiddlewareFunc {
 // rateLimitFor returns the bucket and limit that apply to a request.
 func (x *exchange) rateLimitFor(of class) (bucket, policy.Rate) {
 	switch {
-	case x.person.Name != "":
-		return bucket{personRequests, x.person.Name}, personRate
+	case x.Person.Name != "":
+		return bucket{personRequests, x.Person.Name}, personRate
 	case of == submits:
-		return bucket{of, x.caller.Name}, x.caller.Limits.Submit
+		return bucket{of, x.Caller.Name}, x.Caller.Limits.Submit
 	}
-	return bucket{of, x.caller.Name}, x.caller.Limits.Read
+	return bucket{of, x.Caller.Name}, x.Caller.Limits.Read
 }
 
 // setRateLimitHeaders follows draft-ietf-httpapi-ratelimit-headers of September 2025.

@@ -11,11 +11,11 @@ import (
 
 // GetTicketReceipt returns the receipt of a call that was sent.
 func (o operations) GetTicketReceipt(ctx context.Context, r GetTicketReceiptRequestObject) (GetTicketReceiptResponseObject, error) {
-	ref, err := o.findTicket(ctx, exchangeOf(ctx), r.ID)
+	ref, err := o.gate.FindTicket(ctx, exchangeOf(ctx).Client, r.ID)
 	if err != nil {
 		return nil, err
 	}
-	doc, err := o.audit.Receipt(ctx, ref)
+	doc, err := o.store.Receipt(ctx, ref)
 	if errors.Is(err, db.ErrNoReceipt) {
 		return nil, problem.New(problem.NoResult, "the ticket has no receipt, because its call has not been sent")
 	}

@@ -29,7 +29,7 @@ func (o operations) RecoverCallbackEndpoint(ctx context.Context, r RecoverCallba
 	if err := o.limitEndpoint(e); err != nil {
 		return nil, err
 	}
-	begun, err := o.callbacks.BeginRecovery(ctx, db.Recovery{EndpointID: e.ID, Since: s.since, Until: s.until, States: s.states, Actor: x.actor()})
+	begun, err := o.store.BeginRecovery(ctx, db.Recovery{EndpointID: e.ID, Since: s.since, Until: s.until, States: s.states, Actor: x.Actor()})
 	if err != nil {
 		return nil, fmt.Errorf("recover endpoint %s: %w", e.ID, err)
 	}
@@ -45,7 +45,7 @@ func (o operations) GetRecovery(ctx context.Context, r GetRecoveryRequestObject)
 	if !recoveryID.MatchString(r.ID) {
 		return nil, none
 	}
-	found, err := o.callbacks.Recovery(ctx, r.ID)
+	found, err := o.store.Recovery(ctx, r.ID)
 	if approvals.ErrorCode(err) == approvals.CodeNotFound {
 		return nil, none
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 // isRequester reports whether the person counts as the requester of a ticket.
-func (x *exchange) isRequester(t approvals.Ticket) bool { return x.config.Requester(x.person.Name, t) }
+func (x *exchange) isRequester(t approvals.Ticket) bool { return x.Config.Requester(x.Person.Name, t) }
 
 // redacted replaces a value that people may not see.
 const redacted = "[redacted]"
@@ -46,14 +46,14 @@ func (x *exchange) redact(s *TicketSummary, t approvals.Ticket) {
 // mayReadResult refuses people other than operators, the caller's owners and the person it acts for. The upstream's
 // response is meant for the requester.
 func (o operations) mayReadResult(ctx context.Context, x *exchange, ref db.Ref) error {
-	if x.person.Name == "" || x.isOperator() {
+	if x.Person.Name == "" || x.IsOperator() {
 		return nil
 	}
-	t, err := o.tickets.Ticket(ctx, ref)
+	t, err := o.store.Ticket(ctx, ref)
 	if err != nil {
 		return fmt.Errorf("read ticket %s: %w", ref.ID, err)
 	}
-	if !x.config.Own(x.person.Name, t) {
+	if !x.Config.Own(x.Person.Name, t) {
 		return problem.New(problem.NotRequester, "only the caller's owners, the person it acts for and operators can read results")
 	}
 	return nil

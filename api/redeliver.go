@@ -37,7 +37,7 @@ func (o operations) redeliver(ctx context.Context, x *exchange, id string) (db.D
 	if err := x.mayManage(d.Caller); err != nil {
 		return d, err
 	}
-	if d, err = o.callbacks.Redeliver(ctx, d.MessageID, x.actor()); err != nil {
+	if d, err = o.store.Redeliver(ctx, d.MessageID, x.Actor()); err != nil {
 		return d, fmt.Errorf("redeliver %s: %w", id, err)
 	}
 	return d, nil
@@ -93,7 +93,7 @@ func (o operations) recoverEndpoint(ctx context.Context, x *exchange, id string,
 	}
 	short, cancel := reserveTime(ctx, responseReserve)
 	defer cancel()
-	count, err = o.callbacks.Recover(short, e.ID, s.since, s.until, s.states, x.actor())
+	count, err = o.store.Recover(short, e.ID, s.since, s.until, s.states, x.Actor())
 	late := errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil
 	if err != nil && (!late || count == 0) {
 		return 0, false, fmt.Errorf("recover endpoint %s: %w", e.ID, err)
@@ -181,7 +181,7 @@ func (o operations) redeliverTicket(ctx context.Context, x *exchange, ticket str
 	if !approvals.ValidTicketID(ticket) {
 		return response{}, problem.NoTicket()
 	}
-	found, err := o.callbacks.Deliveries(ctx, db.DeliveryFilter{TicketID: ticket, Since: s.since, Until: s.until, Limit: maxBulk})
+	found, err := o.store.Deliveries(ctx, db.DeliveryFilter{TicketID: ticket, Since: s.since, Until: s.until, Limit: maxBulk})
 	if err != nil {
 		return response{}, fmt.Errorf("list deliveries of %s: %w", ticket, err)
 	}

@@ -1,9 +1,7 @@
 package api
 
 import (
-	"encoding/base32"
 	"maps"
-	"strings"
 	"time"
 
 	"countersign/approvals"
@@ -57,7 +55,7 @@ func shownCall(t approvals.Ticket) *ShownCall {
 }
 
 func (s *Server) renderLive(t approvals.Ticket, n Notification) liveFields {
-	return liveFields{Notification: n, Evidence: s.audit.Evidence(t), MayHaveBeenMade: t.MayHaveBeenMade(s.status.SetBack()), OnHold: t.OnHold(s.status.Hold())}
+	return liveFields{Notification: n, Evidence: s.store.Evidence(t), MayHaveBeenMade: t.MayHaveBeenMade(s.store.SetBack()), OnHold: t.OnHold(s.store.Hold())}
 }
 
 func (s *Server) renderCacheable(t approvals.Ticket, dir approvals.Directory) cacheableFields {
@@ -196,22 +194,6 @@ func retryAfter(t approvals.Ticket, now time.Time) int {
 		approvals.Denied, approvals.Expired, approvals.Cancelled:
 	}
 	return 0
-}
-
-var idEncoding = base32.NewEncoding("0123456789abcdefghjkmnpqrstvwxyz").WithPadding(base32.NoPadding)
-
-// createdAtOf extracts the creation time from a valid ticket id (UUIDv7, RFC 9562). That lets a 304 be sent without
-// reading the ticket.
-func createdAtOf(id string) time.Time {
-	raw, err := idEncoding.DecodeString(strings.TrimPrefix(id, "tkt_"))
-	if err != nil || len(raw) < 6 {
-		return time.Time{}
-	}
-	var ms int64
-	for _, b := range raw[:6] {
-		ms = ms<<8 | int64(b)
-	}
-	return time.UnixMilli(ms)
 }
 
 func orEmpty(s []string) []string {

@@ -11,6 +11,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/gate"
 )
 
 // operations implements the interface that is generated from openapi.yaml.
@@ -105,7 +106,7 @@ func (s *Server) ticketResponse(ctx context.Context, x *exchange, status int, t 
 	if err != nil {
 		return response{}, err
 	}
-	details := &TicketDetails{s.renderCacheable(t, x.config.Directory().At(s.now())), s.renderLive(t, told)}
+	details := &TicketDetails{s.renderCacheable(t, x.Config.Directory().At(s.now())), s.renderLive(t, told)}
 	s.addGrant(x, t, details)
 	if t.Question == nil && t.Questions > 0 {
 		last, err := s.lastAnsweredQuestion(ctx, t.ID)
@@ -114,7 +115,7 @@ func (s *Server) ticketResponse(ctx context.Context, x *exchange, status int, t 
 		}
 		details.Question = question(last)
 	}
-	if x.person.Name != "" {
+	if x.Person.Name != "" {
 		x.redact(&details.TicketSummary, t)
 		details.Call = shownCall(t)
 	}
@@ -149,9 +150,7 @@ func (a response) setWaitApplied(w waitOption) {
 }
 
 // setLocation tells the client where to poll the ticket.
-func (a response) setLocation(id string) { a.header.Set("Location", ticketPath(id)) }
-
-func ticketPath(id string) string { return "/v1/tickets/" + id }
+func (a response) setLocation(id string) { a.header.Set("Location", gate.TicketPath(id)) }
 
 // privateResponse returns a 200 that shared caches must not store.
 func privateResponse(body any) response {
@@ -164,9 +163,9 @@ func privateResponse(body any) response {
 // retryAfterOf returns the Retry-After for a ticket's id and state. It reads an approved ticket, because not_before may
 // be days away.
 func (s *Server) retryAfterOf(ctx context.Context, ref db.Ref, state approvals.State) int {
-	t := approvals.Ticket{State: state, CreatedAt: createdAtOf(ref.ID), ApprovedAt: s.now()}
+	t := approvals.Ticket{State: state, CreatedAt: gate.CreatedAtOf(ref.ID), ApprovedAt: s.now()}
 	if state == approvals.Approved {
-		if whole, err := s.tickets.Ticket(ctx, ref); err == nil && whole.State == state {
+		if whole, err := s.store.Ticket(ctx, ref); err == nil && whole.State == state {
 			t = whole
 		}
 	}

@@ -35,7 +35,7 @@ func newResponseCache() *responseCache {
 func (s *Server) poll(ctx context.Context, x *exchange, ref db.Ref) (response, error) {
 	now := s.now()
 	if p, cached := s.responses.Get(ref.ID); cached && p.validFor(x, now) {
-		n, err := s.tickets.Notified(ctx, ref.ID, p.stage)
+		n, err := s.store.Notified(ctx, ref.ID, p.stage)
 		if err != nil {
 			return response{}, fmt.Errorf("read ticket %s: %w", ref.ID, err)
 		}
@@ -43,13 +43,13 @@ func (s *Server) poll(ctx context.Context, x *exchange, ref db.Ref) (response, e
 			return s.cachedResponse(x, p, n), nil
 		}
 	}
-	t, err := s.tickets.Ticket(ctx, ref)
+	t, err := s.store.Ticket(ctx, ref)
 	if err != nil {
 		return response{}, fmt.Errorf("read ticket %s: %w", ref.ID, err)
 	}
 	a, err := s.ticketResponse(ctx, x, http.StatusOK, t)
 	details, ok := a.body.(*TicketDetails)
-	if !ok || x.person.Name != "" || !awaitsPeople(t) {
+	if !ok || x.Person.Name != "" || !awaitsPeople(t) {
 		if !awaitsPeople(t) {
 			s.responses.Remove(t.ID)
 		}
@@ -63,8 +63,8 @@ func (s *Server) poll(ctx context.Context, x *exchange, ref db.Ref) (response, e
 		return a, nil
 	}
 	s.responses.Add(t.ID, &cachedTicket{
-		config: weak.Make(x.config), rendered: facts, caller: t.Caller, head: t.Head, version: t.Version, state: t.State, stage: t.Stage,
-		created: t.CreatedAt, stageSince: t.StageSince, from: now.UTC(), until: x.config.Directory().NextReturn(now),
+		config: weak.Make(x.Config), rendered: facts, caller: t.Caller, head: t.Head, version: t.Version, state: t.State, stage: t.Stage,
+		created: t.CreatedAt, stageSince: t.StageSince, from: now.UTC(), until: x.Config.Directory().NextReturn(now),
 	})
 	a.body = &cachedDetails{facts, details.liveFields}
 	return a, nil
@@ -87,12 +87,12 @@ type cachedTicket struct {
 }
 
 func (p *cachedTicket) validFor(x *exchange, now time.Time) bool {
-	return p.config.Value() == x.config && x.person.Name == "" && x.caller.Name == p.caller && !now.Before(p.from) && (p.until.IsZero() || now.Before(p.until))
+	return p.config.Value() == x.Config && x.Person.Name == "" && x.Caller.Name == p.caller && !now.Before(p.from) && (p.until.IsZero() || now.Before(p.until))
 }
 
 func (s *Server) cachedResponse(x *exchange, p *cachedTicket, n db.Notified) response {
 	told := Notification{Status: notificationNone}
-	if x.config.Slack.Configured() {
+	if x.Config.Slack.Configured() {
 		told = notified(n, p.stageSince)
 	}
 	t := approvals.Ticket{Head: p.head, Version: p.version, State: p.state, CreatedAt: p.created}

@@ -18,17 +18,17 @@ func (o operations) GetTicketResult(ctx context.Context, r GetTicketResultReques
 	if err != nil {
 		return nil, err
 	}
-	ref, err := o.findTicket(ctx, x, r.ID)
+	ref, err := o.gate.FindTicket(ctx, x.Client, r.ID)
 	if err != nil {
 		return nil, err
 	}
 	if err := o.mayReadResult(ctx, x, ref); err != nil {
 		return nil, err
 	}
-	if err := o.checkRetention(ctx, x, ref); err != nil { // results expire for operators too
+	if err := o.gate.CheckRetention(ctx, x.Client, ref); err != nil { // results expire for operators too
 		return nil, err
 	}
-	version, state, err := o.tickets.Version(ctx, ref)
+	version, state, err := o.store.Version(ctx, ref)
 	if err != nil {
 		return nil, fmt.Errorf("read ticket %s: %w", ref.ID, err)
 	}
@@ -42,7 +42,7 @@ func (o operations) GetTicketResult(ctx context.Context, r GetTicketResultReques
 	if known.lists(tag) {
 		return notModified(tag), nil
 	}
-	result, err := o.tickets.ReadResult(ctx, ref, x.actor())
+	result, err := o.store.ReadResult(ctx, ref, x.Actor())
 	switch {
 	case approvals.ErrorCode(err) == approvals.CodeNotFound:
 		f := problem.New(problem.NoResult, "the ticket is %s and has no upstream response", state)
@@ -81,7 +81,7 @@ func notModified(tag string) response {
 
 // notDone responds with 202 and the ticket. If the ticket has just ended, the client sees that and asks again.
 func (o operations) notDone(ctx context.Context, x *exchange, ref db.Ref) (GetTicketResultResponseObject, error) {
-	t, err := o.tickets.Ticket(ctx, ref)
+	t, err := o.store.Ticket(ctx, ref)
 	if err != nil {
 		return nil, fmt.Errorf("read ticket %s: %w", ref.ID, err)
 	}

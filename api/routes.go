@@ -5,9 +5,13 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/labstack/echo/v4"
 	"github.com/labstack/echo/v4/middleware"
+
+	"countersign/api/internal/proxy"
+	"countersign/policy"
 )
 
 // maxSlackBody bounds a request body from Slack, in bytes.
@@ -125,4 +129,16 @@ func (s *Server) guarded(operation string, more ...echo.MiddlewareFunc) []echo.M
 		noStore, s.authenticate, s.rateLimit(who.class), who.authorize,
 		joinLists, s.negotiate(operation), onlyQuery(queryParameters[operation]...), s.deadline,
 	}, more...)
+}
+
+// routeProxy adds the proxy's routes. They are not generated, because the call is read from the raw request and no
+// middleware may consume its parameters or body.
+func (s *Server) routeProxy(e *echo.Echo) {
+	for _, method := range policy.Methods() {
+		who := accessOf(proxyOperation(method))
+		e.Add(method, proxy.Prefix+":upstream/*", operations{s}.serveProxy, noStore, s.authenticate, s.rateLimit(who.class), who.authorize, s.limitConcurrency)
+	}
+	for _, short := range []string{strings.TrimSuffix(proxy.Prefix, "/"), proxy.Prefix, proxy.Prefix + ":upstream"} {
+		e.RouteNotFound(short, incompleteProxyURL)
+	}
 }

@@ -12,7 +12,6 @@ import (
 	"strings"
 	"time"
 
-	lru "github.com/hashicorp/golang-lru/v2"
 	"github.com/labstack/echo/v4"
 
 	"countersign/api/internal/admission"
@@ -20,6 +19,7 @@ import (
 	"countersign/approvals"
 	"countersign/identity"
 	"countersign/internal/accesscall"
+	"countersign/internal/gate"
 	"countersign/internal/ratelimit"
 	"countersign/internal/toolcall"
 	"countersign/policy"
@@ -114,15 +114,10 @@ type AnswerSink interface {
 
 // Server serves the HTTP API. It is safe for concurrent use.
 type Server struct {
-	tickets        ticketStore
-	events         eventStore
-	callbacks      callbackStore
-	audit          auditStore
-	status         statusStore
+	store          store
+	gate           *gate.Gate
 	policy         func() *policy.Config
 	onCall         func(context.Context, approvals.Ticket, string) (*policy.Config, error)
-	checkCall      func(path, rawQuery string, headers []approvals.Header) error
-	checkCallback  func(raw string) (origin string, err error)
 	publicURL      string
 	maxBody        int64
 	maxWait        time.Duration
@@ -133,19 +128,16 @@ type Server struct {
 	version        string
 	fingerprint    []byte
 	identify       func(ctx context.Context, token string) (identity.Identity, error)
-	direct         func(ctx context.Context, ticketID string, sink AnswerSink) error
 	beginAccess    accesscall.Begin
 	listTools      toolcall.Lister
 	keySet         func() []byte
 	verifyEndpoint func(ctx context.Context, id string) error
 	testEndpoint   func(ctx context.Context, id, address string) (EndpointTest, error)
-	verified       *lru.Cache[string, time.Time] // when each callback endpoint was last found verified
 	authFailures   *ratelimit.Limiter[netip.Prefix]
 	failedLogins   authFailureLog
 	limiter        *ratelimit.Limiter[bucket]
 	submitting     admission.Limiter
 	largeBodies    chan struct{} // semaphore for parsing large bodies
-	waiters        *waiters
 	heartbeat      time.Duration
 	streamWrite    time.Duration
 	tokens         pageTokens
@@ -161,20 +153,32 @@ func New(c Config) (*Server, error) {
 	}
 	c = c.withDefaults()
 	s := &Server{
-		tickets: c.Store, events: c.Store, callbacks: c.Store, audit: c.Store, status: c.Store,
-		policy: c.Policy, onCall: c.OnCall, checkCall: c.CheckCall, checkCallback: c.CheckCallbackURL,
+		store:  completeStore(c.Store),
+		policy: c.Policy, onCall: c.OnCall,
 		publicURL: strings.TrimSuffix(c.PublicURL, "/"), maxBody: c.MaxBody, maxWait: c.MaxWait, timeout: c.RequestTimeout,
-		now: c.Now, log: c.Logger, observe: c.Observe, version: c.Version, fingerprint: c.FingerprintKey, identify: c.Identify, direct: c.Direct, beginAccess: c.BeginAccess,
+		now: c.Now, log: c.Logger, observe: c.Observe, version: c.Version, fingerprint: c.FingerprintKey, identify: c.Identify, beginAccess: c.BeginAccess,
 		listTools: c.ListTools, keySet: c.KeySet, verifyEndpoint: c.VerifyEndpoint, testEndpoint: c.TestEndpoint,
 		authFailures: ratelimit.New[netip.Prefix](maxFailingNetworks), limiter: ratelimit.New[bucket](maxBuckets),
-		largeBodies: make(chan struct{}, max(2, runtime.GOMAXPROCS(0))), responses: newResponseCache(), verified: newVerifiedCache(),
-		waiters: newWaiters(c.MaxWaitersPerCaller), heartbeat: c.Heartbeat, streamWrite: c.StreamWriteTimeout,
+		largeBodies: make(chan struct{}, max(2, runtime.GOMAXPROCS(0))), responses: newResponseCache(),
+		heartbeat: c.Heartbeat, streamWrite: c.StreamWriteTimeout,
 		feeds: stream.NewFeeds(c.Store, func(e approvals.Event) any { return renderEvent(e) }),
 	}
+	s.gate = gate.New(gate.Config{
+		Store: s.store, CheckCall: c.CheckCall, CheckCallbackURL: c.CheckCallbackURL, Direct: c.direct(),
+		PublicURL: s.publicURL, MaxWaiters: c.MaxWaitersPerCaller, Timeout: c.RequestTimeout, Now: c.Now, Log: c.Logger,
+	})
 	s.failedLogins = authFailureLog{every: authFailureWindow, note: s.recordAuthFailures, by: make(map[authFailureSource]int)}
 	s.tokens.secret = func(ctx context.Context) ([]byte, error) { return c.Store.Secret(ctx, "page-tokens") }
 	s.echo = s.routes(c)
 	return s, nil
+}
+
+// direct returns c.Direct with the gate's type for the sink.
+func (c Config) direct() func(context.Context, string, gate.Sink) error {
+	if c.Direct == nil {
+		return nil
+	}
+	return func(ctx context.Context, ticketID string, sink gate.Sink) error { return c.Direct(ctx, ticketID, sink) }
 }
 
 func (c Config) check() error {
@@ -228,4 +232,4 @@ func (s *Server) Handler() http.Handler { return s.routePresets(headAsGet(s.echo
 
 // Drain ends all long polls and streams, prevents new waits and makes /readyz respond with 503. Long polls get the
 // ticket's current state. Call it before shutting the HTTP server down. It does not block.
-func (s *Server) Drain() { s.waiters.drain() }
+func (s *Server) Drain() { s.gate.Drain() }

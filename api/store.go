@@ -2,15 +2,18 @@ package api
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"countersign/api/internal/stream"
 	"countersign/approvals"
 	"countersign/audit"
 	"countersign/db"
+	"countersign/internal/gate"
 )
 
-// Store is the part of [db.Store] that the API uses. The methods are documented there.
+// Store is the part of [db.Store] that the first release of the API used. The methods are documented there. With a
+// store that has only these methods, repeats, grants and budgets fail.
 type Store interface {
 	ticketStore
 	eventStore
@@ -74,4 +77,49 @@ type statusStore interface {
 	LogTroubles(ctx context.Context) ([]db.Trouble, error)
 	SetBack() time.Time
 	Hold() approvals.Hold
+}
+
+// store is all that the API uses of [db.Store]. Unlike [Store] it is private, so it can grow.
+type store interface {
+	Store
+	laterStore
+}
+
+var _ store = (*db.Store)(nil)
+
+// laterStore has the methods that were added after [Store] was released. Add new ones here.
+type laterStore interface {
+	gate.JoinStore
+	BudgetsUsed(ctx context.Context, caller string, plans []approvals.Plan) (map[string]string, error)
+	Grants(ctx context.Context, caller string) ([]approvals.Ticket, error)
+	EndGrant(ctx context.Context, ref db.Ref, actor approvals.Actor, end approvals.GrantEnd, dir approvals.Directory) (approvals.Ticket, error)
+}
+
+// completeStore adapts an outside program's Store, which may lack the later methods.
+func completeStore(s Store) store {
+	if complete, ok := s.(store); ok {
+		return complete
+	}
+	return releasedStore{s}
+}
+
+// releasedStore fails each method of laterStore.
+type releasedStore struct{ Store }
+
+var errReleasedStore = errors.New("api.Config.Store lacks a method that this request needs; use a *db.Store, or a type that embeds one")
+
+func (releasedStore) Collect(context.Context, string, time.Time) error { return errReleasedStore }
+
+func (releasedStore) EndHold(context.Context, string, string) error { return errReleasedStore }
+
+func (releasedStore) BudgetsUsed(context.Context, string, []approvals.Plan) (map[string]string, error) {
+	return nil, errReleasedStore
+}
+
+func (releasedStore) Grants(context.Context, string) ([]approvals.Ticket, error) {
+	return nil, errReleasedStore
+}
+
+func (releasedStore) EndGrant(context.Context, db.Ref, approvals.Actor, approvals.GrantEnd, approvals.Directory) (approvals.Ticket, error) {
+	return approvals.Ticket{}, errReleasedStore
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"countersign/db"
+	"countersign/internal/gate"
 	"countersign/internal/httpstream"
 	"countersign/internal/problem"
 )
@@ -53,14 +54,14 @@ func (s *Server) reauthenticator(c echo.Context, x *exchange, operation string) 
 
 // recheck authenticates a stream's client against the current configuration.
 func (s *Server) recheck(ctx context.Context, x *exchange, operation, key, ip string) (*exchange, error) {
-	now := &exchange{config: s.policy()}
-	if now.config == nil {
+	now := &exchange{Client: &gate.Client{Config: s.policy()}}
+	if now.Config == nil {
 		return nil, errAccessRevoked
 	}
 	if err := s.resolveIdentity(ctx, now, key, ip); err != nil {
 		return nil, err
 	}
-	if now.caller.Name != x.caller.Name || now.person.Name != x.person.Name {
+	if now.Caller.Name != x.Caller.Name || now.Person.Name != x.Person.Name {
 		return nil, errAccessRevoked
 	}
 	if accessOf(operation).check(now) != nil {
@@ -115,7 +116,7 @@ func (s *Server) runStream(ctx context.Context, x *exchange, sub *db.Subscriptio
 			if err := errors.Join(err, out.Heartbeat()); err != nil {
 				return err
 			}
-		case <-s.events.Closed():
+		case <-s.store.Closed():
 			return nil
 		case <-ctx.Done():
 			return nil

@@ -32,10 +32,10 @@ func (o operations) ListEvents(ctx context.Context, r ListEventsRequestObject) (
 
 // eventScope returns the caller whose events the client may follow, or "" for all callers.
 func (x *exchange) eventScope() (caller string, err error) {
-	if x.person.Name == "" {
-		return x.owner()
+	if x.Person.Name == "" {
+		return x.Owner()
 	}
-	if !x.seesAll() {
+	if !x.SeesAll() {
 		return "", problem.New(problem.NotOperator, "only callers, auditors and operators can follow all tickets; use /v1/tickets/{id}/events")
 	}
 	return "", nil
@@ -66,15 +66,15 @@ func (o operations) streamAll(ctx context.Context, x *exchange, caller, lastID s
 	return func(w http.ResponseWriter) error {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		leave, err := o.waiters.enter(x.principal(), o.waitLimit(x), cancel)
+		leave, err := o.gate.BeginWait(x.Client, cancel)
 		if err != nil {
 			return err
 		}
 		defer leave()
-		if o.waiters.drained() {
+		if o.gate.Drained() {
 			return o.sendEmptyStream(w)
 		}
-		sub := o.events.Subscribe(db.Topic{Caller: caller})
+		sub := o.store.Subscribe(db.Topic{Caller: caller})
 		defer sub.Close()
 		return o.runFeed(ctx, x, w, sub, caller, lastID)
 	}

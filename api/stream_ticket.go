@@ -30,15 +30,15 @@ func (o operations) streamTicket(ctx context.Context, x *exchange, ref db.Ref, l
 	return func(w http.ResponseWriter) error {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		leave, err := o.waiters.enter(x.principal(), o.waitLimit(x), cancel)
+		leave, err := o.gate.BeginWait(x.Client, cancel)
 		if err != nil {
 			return err
 		}
 		defer leave()
-		if o.waiters.drained() {
+		if o.gate.Drained() {
 			return o.sendEmptyStream(w)
 		}
-		t := &ticketStream{o: o, x: x, ref: ref, after: after, sub: o.events.Subscribe(db.Topic{Ticket: ref.ID})}
+		t := &ticketStream{o: o, x: x, ref: ref, after: after, sub: o.store.Subscribe(db.Topic{Ticket: ref.ID})}
 		defer t.sub.Close()
 		return t.run(ctx, w)
 	}, nil
@@ -58,7 +58,7 @@ func parseLastID(text string) (int64, error) {
 
 func (t *ticketStream) run(ctx context.Context, w http.ResponseWriter) error {
 	first, stop := context.WithTimeout(ctx, stream.ReadTimeout)
-	version, state, err := t.o.tickets.Version(first, t.ref)
+	version, state, err := t.o.store.Version(first, t.ref)
 	stop()
 	if err != nil {
 		return fmt.Errorf("read ticket %s: %w", t.ref.ID, err)
@@ -113,18 +113,18 @@ func (t *ticketStream) read(ctx context.Context) ([]approvals.Event, error) {
 	ctx, cancel := context.WithTimeout(ctx, stream.ReadTimeout)
 	defer cancel()
 	// Ownership was checked when the stream was opened, and it never changes.
-	return t.o.events.Events(ctx, db.Ref{ID: t.ref.ID}, t.after, stream.PageSize)
+	return t.o.store.Events(ctx, db.Ref{ID: t.ref.ID}, t.after, stream.PageSize)
 }
 
 // checkVisible returns errAccessRevoked if a new configuration hides the ticket from the person.
 func (t *ticketStream) checkVisible(ctx context.Context, now *exchange) error {
-	if now.person.Name == "" || now.config == t.x.config {
+	if now.Person.Name == "" || now.Config == t.x.Config {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, stream.ReadTimeout)
 	defer cancel()
-	ticket, err := t.o.tickets.Ticket(ctx, db.Ref{ID: t.ref.ID})
-	if err == nil && !now.sees(ticket) {
+	ticket, err := t.o.store.Ticket(ctx, db.Ref{ID: t.ref.ID})
+	if err == nil && !now.Sees(ticket) {
 		err = errAccessRevoked
 	}
 	return err

@@ -4,14 +4,13 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"time"
+	"net/url"
 
-	"github.com/google/uuid"
+	"github.com/labstack/echo/v4"
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/lenient"
-	"countersign/internal/problem"
+	"countersign/internal/gate"
 )
 
 // SubmitTicket opens a ticket for a call, or returns the one that the Idempotency-Key opened before.
@@ -27,19 +26,21 @@ func (o operations) SubmitTicket(ctx context.Context, r SubmitTicketRequestObjec
 		// itself can replay its key but can never open a ticket.
 		request.Submission.Supersedes = request.Submission.ID
 	}
-	result, err := o.tickets.Submit(ctx, request)
+	result, err := o.store.Submit(ctx, request)
 	if err != nil {
-		return o.replayOrRefuse(ctx, x, fmt.Errorf("submit a ticket: %w", refusedSubmit(err, late)))
+		return o.replayOrRefuse(ctx, x, fmt.Errorf("submit a ticket: %w", gate.RefusedSubmit(err, late)))
 	}
 	t := result.Ticket
-	x.ticket, x.replayed = t.ID, result.Replayed
+	x.Ticket, x.Replayed = t.ID, result.Replayed
 	wait, err := o.waitOf("", r.Params.Prefer)
 	if err != nil {
 		return nil, err
 	}
 	if wait.length > 0 && !t.Done() {
-		x.release() // a waiting request does not count as load
-		t, wait = o.waitAfterSubmit(ctx, x, t, wait)
+		x.Release() // a waiting request does not count as load
+		if t, err = o.gate.AwaitTicket(ctx, x.Client, t, wait.length, gate.UntilDone); err != nil {
+			wait = waitOption{} // the ticket exists, and the client must learn its id
+		}
 	}
 	return o.submitResponse(ctx, x, t, result.Replayed, wait)
 }
@@ -51,45 +52,12 @@ func (o operations) replayOrRefuse(ctx context.Context, x *exchange, refusal err
 	if err != nil {
 		return nil, refusal
 	}
-	t, err := o.tickets.Keyed(ctx, x.caller.Name, key)
-	if err != nil || x.mayCall(t.Call) != nil {
+	t, err := o.store.Keyed(ctx, x.Caller.Name, key)
+	if err != nil || x.MayCall(t.Call) != nil {
 		return nil, refusal
 	}
-	x.ticket, x.replayed = t.ID, true
+	x.Ticket, x.Replayed = t.ID, true
 	return o.submitResponse(ctx, x, t, true, waitOption{})
-}
-
-// refusedSubmit translates the store's "not found", which is about the superseded ticket.
-func refusedSubmit(err error, late bool) error {
-	switch {
-	case approvals.ErrorCode(err) != approvals.CodeNotFound:
-		return err
-	case late:
-		return tooLate()
-	}
-	return problem.List(problem.ValidationFailed, []problem.Item{{Pointer: "#/supersedes", Detail: "this caller has no such ticket"}})
-}
-
-func tooLate() *problem.Error {
-	return problem.List(problem.ValidationFailed, []problem.Item{{Pointer: "#/not_before", Detail: "must be in the future"}})
-}
-
-// waitAfterSubmit waits for a new ticket to finish. If the wait fails, it returns the ticket as it was opened: the
-// ticket exists, and the client must learn its id.
-func (o operations) waitAfterSubmit(ctx context.Context, x *exchange, t approvals.Ticket, wait waitOption) (approvals.Ticket, waitOption) {
-	ref := db.Ref{ID: t.ID, Caller: x.caller.Name}
-	version, _, err := o.await(ctx, x.principal(), ref, wait, untilDone)
-	if err != nil {
-		return t, waitOption{}
-	}
-	if version == t.Version {
-		return t, wait
-	}
-	after, err := o.tickets.Ticket(ctx, ref)
-	if err != nil {
-		return t, waitOption{}
-	}
-	return after, wait
 }
 
 func (o operations) submitResponse(ctx context.Context, x *exchange, t approvals.Ticket, replayed bool, wait waitOption) (response, error) {
@@ -98,7 +66,7 @@ func (o operations) submitResponse(ctx context.Context, x *exchange, t approvals
 		return response{}, err
 	}
 	a.setLocation(t.ID)
-	a.header.Set("Operation-Location", o.publicURL+ticketPath(t.ID))
+	a.header.Set("Operation-Location", o.publicURL+gate.TicketPath(t.ID))
 	if replayed {
 		a.header.Set("Idempotent-Replayed", "true")
 	}
@@ -108,11 +76,11 @@ func (o operations) submitResponse(ctx context.Context, x *exchange, t approvals
 
 // prepare validates a submit and evaluates the policy. It does not use up the key, so a corrected request can reuse it.
 func (o operations) prepare(ctx context.Context, x *exchange, body SubmitRequest) (db.SubmitRequest, error) {
-	call, err := o.buildCall(x.config, x.caller, body)
+	call, err := o.gate.BuildCall(x.Config, x.Caller, body.call())
 	if err != nil {
 		return db.SubmitRequest{}, err
 	}
-	submission, err := o.submission(ctx, x, call, body)
+	submission, err := o.gate.Prepare(ctx, x.Client, call, body.options())
 	if err != nil {
 		return db.SubmitRequest{}, err
 	}
@@ -120,76 +88,33 @@ func (o operations) prepare(ctx context.Context, x *exchange, body SubmitRequest
 	if err != nil {
 		return db.SubmitRequest{}, err
 	}
-	return o.planSubmit(x, submission, key), nil
+	return o.gate.Plan(x.Client, submission, key), nil
 }
 
-// planSubmit evaluates the policy for a submission from the API or the proxy.
-func (o operations) planSubmit(x *exchange, submission approvals.Submission, key db.IdempotencyKey) db.SubmitRequest {
-	now := o.now()
-	plan := x.config.PlanAt(x.caller, submission.OnBehalfOf, submission.Call, now, submission.NotBefore)
-	submission.Summary = x.config.Summarize(plan, submission, now)
-	request := db.SubmitRequest{
-		Submission: submission, Key: key, Directory: x.config.Directory().At(now),
-		Plan: plan, Quota: x.caller.Limits.Open, Traceparent: x.trace,
+func (r SubmitRequest) call() gate.CallFields {
+	query := make(url.Values, len(r.Query))
+	for name, values := range r.Query {
+		query[name] = values
 	}
-	addBudgetPlans(x, &request, now)
-	return request
+	return gate.CallFields{Upstream: r.Upstream, Method: r.Method, Path: r.Path, Query: query, Headers: r.Headers, Body: r.Body, BodyBase64: r.BodyBase64}
 }
 
-// submission validates the fields of body other than the call, and builds the submission.
-func (o operations) submission(ctx context.Context, x *exchange, call approvals.Call, body SubmitRequest) (approvals.Submission, error) {
-	if err := x.mayCall(call); err != nil {
-		return approvals.Submission{}, err
+func (r SubmitRequest) options() gate.Options {
+	out := gate.Options{Justification: r.Justification, OnBehalfOf: r.OnBehalfOf, Metadata: r.Metadata, NotBefore: r.NotBefore, Supersedes: r.Supersedes}
+	if r.Callback != nil {
+		out.Callback = &gate.Callback{URL: r.Callback.URL, Events: r.Callback.Events}
 	}
-	if err := x.maySupersede(body.Supersedes); err != nil {
-		return approvals.Submission{}, err
-	}
-	if err := o.checkUpstreamKey(ctx, x, call); err != nil {
-		return approvals.Submission{}, err
-	}
-	back, err := o.callback(ctx, x, body.Callback)
-	if err != nil {
-		return approvals.Submission{}, err
-	}
-	person, err := checkAnnotations(x.config.Directory(), body)
-	if err != nil {
-		return approvals.Submission{}, err
-	}
-	earliest, err := o.schedule(body)
-	if err != nil {
-		return approvals.Submission{}, err
-	}
-	id, err := uuid.NewV7()
-	if err != nil {
-		return approvals.Submission{}, fmt.Errorf("make a ticket id: %w", err)
-	}
-	return approvals.Submission{
-		ID: approvals.TicketID(id), Caller: x.caller.Name, Ref: x.ref, OnBehalfOf: person, Call: call,
-		Justification: body.Justification, Metadata: body.Metadata, Callback: back,
-		NotBefore: earliest, Supersedes: body.Supersedes,
-	}, nil
+	return out
 }
 
-// schedule validates not_before and supersedes, and returns not_before. It does not check that the time is in the
-// future.
-func (o operations) schedule(body SubmitRequest) (earliest time.Time, err error) {
-	var items []problem.Item
-	refuse := func(pointer, detail string) { items = append(items, problem.Item{Pointer: pointer, Detail: detail}) }
-	if body.NotBefore != "" {
-		var valid bool
-		earliest, valid = lenient.Time(body.NotBefore)
-		switch {
-		case !valid || earliest.Year() < 1970:
-			refuse("#/not_before", "must be a time with a UTC offset, such as 2026-03-02T22:00:00Z")
-		case earliest.After(o.now().Add(approvals.MaxDelay)):
-			refuse("#/not_before", fmt.Sprintf("must be at most %d days ahead", approvals.MaxDelay/(24*time.Hour)))
-		}
+// respondAccepted gives a proxy client the response of a submit.
+func (o operations) respondAccepted(c echo.Context, t approvals.Ticket, wait waitOption) error {
+	ctx, x := c.Request().Context(), exchangeOf(c.Request().Context())
+	a, err := o.submitResponse(ctx, x, t, x.Replayed, wait)
+	if err != nil {
+		return err
 	}
-	if body.Supersedes != "" && !approvals.ValidTicketID(body.Supersedes) {
-		refuse("#/supersedes", "is not a ticket id")
-	}
-	if len(items) > 0 {
-		return time.Time{}, problem.List(problem.ValidationFailed, items)
-	}
-	return earliest.UTC(), nil
+	a.header.Set(gate.TicketHeader, t.ID)
+	a.header.Set(gate.StateHeader, string(t.State))
+	return a.write(c.Response())
 }

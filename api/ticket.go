@@ -4,12 +4,14 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+
+	"countersign/internal/gate"
 )
 
 // GetTicket returns a ticket, after a long poll if the client asks for one.
 func (o operations) GetTicket(ctx context.Context, r GetTicketRequestObject) (GetTicketResponseObject, error) {
 	x := exchangeOf(ctx)
-	ref, err := o.findTicket(ctx, x, r.ID)
+	ref, err := o.gate.FindTicket(ctx, x.Client, r.ID)
 	if err != nil {
 		return nil, err
 	}
@@ -23,11 +25,11 @@ func (o operations) GetTicket(ctx context.Context, r GetTicketRequestObject) (Ge
 	}
 	if known.given || wait.length > 0 {
 		// The version is enough for a 304, so the ticket is read only if it has changed.
-		until := untilDone
+		until := gate.UntilDone
 		if known.given {
 			until = untilChanged(known)
 		}
-		version, state, err := o.await(ctx, x.principal(), ref, wait, until)
+		version, state, err := o.gate.Await(ctx, x.Client, ref, wait.length, until)
 		if err != nil {
 			return nil, fmt.Errorf("wait for ticket %s: %w", ref.ID, err)
 		}

@@ -209,14 +209,6 @@ func DroppedNames(dropped []approvals.Header) string {
 	return strings.Join(names, ", ")
 }
 
-// SameSelectors reports whether two calls select the same account, target, object version and mode.
-func SameSelectors(a, b approvals.Call) bool {
-	selectors := func(call approvals.Call) []approvals.Header {
-		return slices.DeleteFunc(slices.Clone(call.Headers), func(h approvals.Header) bool { return !callcheck.Selector(h.Name) })
-	}
-	return slices.Equal(selectors(a), selectors(b))
-}
-
 // connectionNames returns the headers that Connection names, in lower case.
 func connectionNames(h http.Header) map[string]bool {
 	out := make(map[string]bool)

@@ -1,8 +1,11 @@
-package api
+package gate
 
 import (
+	"context"
 	"encoding/base64"
+	"encoding/json"
 	"errors"
+	"fmt"
 	"maps"
 	"net/http"
 	"net/url"
@@ -10,15 +13,26 @@ import (
 	"strings"
 
 	"countersign/approvals"
+	"countersign/db"
 	"countersign/internal/callcheck"
 	"countersign/internal/problem"
 	"countersign/policy"
 )
 
-// buildCall turns a submit into a call. It refuses a call that the caller may not make or that cannot be sent.
-func (o operations) buildCall(config *policy.Config, caller policy.Caller, body SubmitRequest) (approvals.Call, error) {
+// CallFields describe a call as POST /v1/tickets does.
+type CallFields struct {
+	Upstream, Method, Path string
+	Query                  url.Values
+	Headers                map[string]string
+	// At most one of Body and BodyBase64 may be set.
+	Body       json.RawMessage
+	BodyBase64 *string
+}
+
+// BuildCall turns the fields of a submit into a call. It refuses a call that the caller may not make or that cannot be sent.
+func (g *Gate) BuildCall(config *policy.Config, caller policy.Caller, body CallFields) (approvals.Call, error) {
 	method := strings.ToUpper(body.Method)
-	upstream, err := upstreamOf(config, caller, body.Upstream, method)
+	upstream, err := UpstreamOf(config, caller, body.Upstream, method)
 	if err != nil {
 		return approvals.Call{}, err
 	}
@@ -27,14 +41,14 @@ func (o operations) buildCall(config *policy.Config, caller policy.Caller, body 
 	call.Headers, items = headersOf(body.Headers)
 	items = append(items, setBody(&call, body)...)
 	slices.SortFunc(call.Headers, compareHeaders)
-	return call, o.checkSendable(upstream, call, items, body.Headers)
+	return call, g.CheckSendable(upstream, call, items, body.Headers)
 }
 
 func compareHeaders(a, b approvals.Header) int { return strings.Compare(a.Name, b.Name) }
 
-// checkSendable refuses a call that cannot be sent as it is. The error lists the items already
+// CheckSendable refuses a call that cannot be sent as it is. The error lists the items already
 // found, then those found here. Written has the header names as the caller spelled them.
-func (o operations) checkSendable(upstream policy.Upstream, call approvals.Call, items []problem.Item, written map[string]string) error {
+func (g *Gate) CheckSendable(upstream policy.Upstream, call approvals.Call, items []problem.Item, written map[string]string) error {
 	for _, p := range callcheck.Call(call, upstream.Allowlist()) {
 		if len(items) >= problem.MaxItems {
 			break
@@ -46,7 +60,7 @@ func (o operations) checkSendable(upstream policy.Upstream, call approvals.Call,
 		items = append(items, problem.At(pointer, p.Err))
 	}
 	if len(items) == 0 {
-		if err := o.checkCall(upstream.Allowlist().HookPath(call.Path), call.Query, call.Headers); err != nil {
+		if err := g.CheckCall(upstream.Allowlist().HookPath(call.Path), call.Query, call.Headers); err != nil {
 			items = append(items, problem.At("#", err))
 		}
 	}
@@ -65,9 +79,9 @@ func asWritten(canonical string, written map[string]string) string {
 	return canonical
 }
 
-// upstreamOf returns the same error for an upstream that the caller may not use and one that
+// UpstreamOf returns the same error for an upstream that the caller may not use and one that
 // does not exist, so that callers cannot discover the names of upstreams.
-func upstreamOf(config *policy.Config, caller policy.Caller, name, method string) (policy.Upstream, error) {
+func UpstreamOf(config *policy.Config, caller policy.Caller, name, method string) (policy.Upstream, error) {
 	upstream, exists := config.Upstream(name)
 	if !exists || !config.MayUse(caller, name) {
 		allowed := slices.Sorted(slices.Values(caller.Upstreams))
@@ -100,7 +114,7 @@ func joinNames(names []string) string {
 }
 
 // rawQuery encodes parameters deterministically: sorted by name, values in their given order, a space as %20.
-func rawQuery(query map[string]QueryValues) string {
+func rawQuery(query url.Values) string {
 	var b strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(query)) {
 		for _, value := range query[name] {
@@ -116,7 +130,7 @@ func rawQuery(query map[string]QueryValues) string {
 func escape(s string) string { return strings.ReplaceAll(url.QueryEscape(s), "+", "%20") }
 
 // setBody sets the body of the call from body or body_base64.
-func setBody(call *approvals.Call, body SubmitRequest) []problem.Item {
+func setBody(call *approvals.Call, body CallFields) []problem.Item {
 	asJSON := len(body.Body) > 0 && string(body.Body) != "null"
 	switch {
 	case asJSON && body.BodyBase64 != nil:
@@ -146,4 +160,27 @@ func headersOf(written map[string]string) (out []approvals.Header, items []probl
 		out = append(out, approvals.Header{Name: canonical, Value: written[name]})
 	}
 	return out, items
+}
+
+// checkUpstreamKey refuses a call whose idempotency header is a ticket id that is not the caller's. A call is sent with
+// its ticket id as the default Idempotency-Key, and all callers share one account at the upstream. The upstream would
+// skip the other caller's call and replay this one's response. A caller may use the id of its own ticket to avoid a
+// duplicate.
+func (g *Gate) checkUpstreamKey(ctx context.Context, c *Client, call approvals.Call) error {
+	for _, h := range call.Headers {
+		id := strings.Trim(h.Value, `"`)
+		if !strings.HasSuffix(strings.ToLower(h.Name), "idempotency-key") || !approvals.ValidTicketID(id) {
+			continue
+		}
+		_, _, err := g.Store.Version(ctx, db.Ref{ID: id, Caller: c.Caller.Name})
+		switch {
+		case approvals.ErrorCode(err) == approvals.CodeNotFound:
+			return problem.List(problem.CallInvalid, []problem.Item{{
+				Pointer: problem.HeaderPointer + h.Name, Detail: "is a ticket id that is not yours; use another key",
+			}})
+		case err != nil:
+			return fmt.Errorf("read ticket %s: %w", id, err)
+		}
+	}
+	return nil
 }

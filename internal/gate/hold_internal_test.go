@@ -1,4 +1,4 @@
-package api
+package gate
 
 import (
 	"net/http"
@@ -12,9 +12,9 @@ import (
 func TestRepeatAdviceWarnsIfANewKeySendsTwice(t *testing.T) {
 	t.Parallel()
 	advice := func(action approvals.Action, key string) string {
-		var h heldCall
-		h.ticket.Plan.Action, h.request.Submission.Call.Method = action, http.MethodPost
-		h.request.Key = proxyKey(key, h.request.Submission)
+		var h Call
+		h.Ticket.Plan.Action, h.request.Submission.Call.Method = action, http.MethodPost
+		h.request.Key = CallKey(key, h.request.Submission)
 		return h.repeatAdvice()
 	}
 	require.Contains(t, advice(approvals.ActionAllow, "stripe-node-retry-1"), "a new key would send it twice")

@@ -1,0 +1,111 @@
+package gate
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"countersign/approvals"
+	"countersign/db"
+	"countersign/internal/problem"
+	"countersign/policy"
+)
+
+const (
+	// verifiedFor is how long a verified endpoint is trusted without reading it again. An unverified one is never cached.
+	verifiedFor = time.Minute
+	maxVerified = 10_000
+)
+
+// callback validates a submit's callback and requires a verified endpoint.
+func (g *Gate) callback(ctx context.Context, c *Client, wanted *Callback) (*approvals.Callback, error) {
+	out, endpoint, err := g.callbackOf(c.Caller, wanted)
+	if out == nil || err != nil {
+		return nil, err
+	}
+	return out, g.checkVerified(ctx, c, endpoint, wanted.URL)
+}
+
+// callbackOf validates a callback's URL and events. It returns nil if there is no callback. Origins are compared after
+// parsing, never as string prefixes.
+func (g *Gate) callbackOf(caller policy.Caller, c *Callback) (*approvals.Callback, policy.Endpoint, error) {
+	if c == nil {
+		return nil, policy.Endpoint{}, nil
+	}
+	origin, err := g.CheckCallbackURL(c.URL)
+	if err != nil {
+		return nil, policy.Endpoint{}, problem.List(problem.CallbackRefused, []problem.Item{problem.At("#/callback/url", err)})
+	}
+	endpoint, listed := caller.Endpoint(origin)
+	if !listed {
+		return nil, policy.Endpoint{}, problem.List(problem.CallbackRefused, []problem.Item{{
+			Pointer: "#/callback/url", Detail: "the URL is not under a callback origin of this caller",
+		}})
+	}
+	out := &approvals.Callback{URL: c.URL, Payload: endpoint.Payload}
+	for i, e := range c.Events {
+		if !slices.Contains(approvals.CallbackEvents(), e) {
+			return nil, policy.Endpoint{}, problem.List(problem.ValidationFailed, []problem.Item{{
+				Pointer: fmt.Sprintf("#/callback/events/%d", i), Detail: unknownEvent(e),
+			}})
+		}
+		if !slices.Contains(out.Events, e) {
+			out.Events = append(out.Events, e)
+		}
+	}
+	return out, endpoint, nil
+}
+
+func unknownEvent(e approvals.EventType) string {
+	detail := "there is no event " + problem.Quote(string(e))
+	known := make([]string, 0, len(approvals.CallbackEvents()))
+	for _, k := range approvals.CallbackEvents() {
+		known = append(known, string(k))
+	}
+	if near := problem.Nearest(string(e), known); near != "" {
+		detail += " (did you mean " + problem.Quote(near) + "?)"
+	}
+	return detail
+}
+
+// checkVerified refuses a callback to an unverified endpoint and schedules its verification. The challenge goes to the
+// configured path, or else to the submit's callback URL.
+func (g *Gate) checkVerified(ctx context.Context, c *Client, e policy.Endpoint, address string) error {
+	id := db.EndpointID(c.Caller.Name, e.Origin)
+	if at, cached := g.verified.Get(id); e.Waived || cached && g.Now().Before(at.Add(verifiedFor)) {
+		return nil
+	}
+	found, err := g.Store.Endpoint(ctx, c.Caller.Name, e.Origin)
+	if err != nil && approvals.ErrorCode(err) != approvals.CodeNotFound {
+		return fmt.Errorf("read the endpoint of %s: %w", e.Origin, err)
+	}
+	if found.Verification == db.Verified {
+		g.verified.Add(id, g.Now())
+		return nil
+	}
+	probe := address
+	if e.Verify != "" {
+		probe = e.Origin + e.Verify
+	}
+	wait, err := g.Store.WantVerification(ctx, c.Caller.Name, e.Origin, probe)
+	if err != nil {
+		return fmt.Errorf("schedule the verification of %s: %w", e.Origin, err)
+	}
+	return unverified(e, found, wait)
+}
+
+func unverified(e policy.Endpoint, found db.Endpoint, wait time.Duration) error {
+	asked := "is being verified now"
+	if wait >= time.Second {
+		asked = fmt.Sprintf("will be verified again in %d s", wait/time.Second)
+	}
+	detail := "this callback endpoint is not verified. It " + asked + ": answer the signed endpoint.verification event " +
+		"with its challenge, and submit again"
+	if found.VerifyError != "" {
+		detail += ". The last attempt failed: " + found.VerifyError
+	}
+	f := problem.List(problem.CallbackUnverified, []problem.Item{{Pointer: "#/callback/url", Detail: problem.Truncate(detail, problem.MaxEcho)}})
+	f.Detail = e.Origin + ": " + detail
+	return f
+}

@@ -1,0 +1,75 @@
+// Package gate takes a call from a client to its outcome. It checks and plans the call, opens a ticket or joins an
+// earlier one, holds the request while the ticket waits, and records that the client has the result. The REST API, the
+// proxy and MCP are adapters over it.
+//
+// submit.go and hold.go have that flow, in order. [sender] says who sends the call.
+package gate
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	lru "github.com/hashicorp/golang-lru/v2"
+
+	"countersign/approvals"
+	"countersign/db"
+	"countersign/internal/accesscall"
+)
+
+// Store is the part of [db.Store] that the gate uses. The methods are documented there.
+type Store interface {
+	Submit(ctx context.Context, r db.SubmitRequest) (db.SubmitResult, error)
+	Keyed(ctx context.Context, caller string, key db.IdempotencyKey) (approvals.Ticket, error)
+	Advance(ctx context.Context, ref db.Ref, decide db.Decide) (approvals.Ticket, error)
+	Ticket(ctx context.Context, ref db.Ref) (approvals.Ticket, error)
+	Tombstone(ctx context.Context, ref db.Ref, before time.Time) (t db.Tombstone, gone bool, err error)
+	Version(ctx context.Context, ref db.Ref) (int64, approvals.State, error)
+	ReadResult(ctx context.Context, ref db.Ref, by approvals.Actor) (approvals.Result, error)
+	Subscribe(t db.Topic) *db.Subscription
+	Hold() approvals.Hold
+	Endpoint(ctx context.Context, caller, origin string) (db.Endpoint, error)
+	WantVerification(ctx context.Context, caller, origin, probeURL string) (wait time.Duration, err error)
+	JoinStore
+}
+
+// JoinStore is the part of [Store] that follows held requests and their repeats.
+type JoinStore interface {
+	Collect(ctx context.Context, ticketID string, until time.Time) error
+	EndHold(ctx context.Context, ticketID, requestID string) error
+}
+
+// Sink receives an upstream's response as it arrives.
+type Sink = accesscall.Sink
+
+// Config holds the dependencies of a Gate. api.Config documents those of the same name.
+type Config struct {
+	Store            Store
+	CheckCall        func(path, rawQuery string, headers []approvals.Header) error
+	CheckCallbackURL func(raw string) (origin string, err error)
+	// Direct sends an approved call from this process. Nil: workers send every call.
+	Direct    func(ctx context.Context, ticketID string, sink Sink) error
+	PublicURL string
+	// MaxWaiters caps the waits of one client, below its configured limit. Zero: no cap.
+	MaxWaiters int
+	// Timeout bounds each use of the store.
+	Timeout time.Duration
+	Now     func() time.Time
+	Log     *slog.Logger
+}
+
+// Gate is safe for concurrent use.
+type Gate struct {
+	Config
+	verified *lru.Cache[string, time.Time] // when each callback endpoint was last found verified
+	waiters  waiters
+}
+
+// New returns a Gate.
+func New(c Config) *Gate {
+	verified, _ := lru.New[string, time.Time](maxVerified) // fails only for a size below 1
+	return &Gate{
+		Config: c, verified: verified,
+		waiters: waiters{count: make(map[string]int), cancels: make(map[*context.CancelFunc]struct{})},
+	}
+}

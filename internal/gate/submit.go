@@ -1,0 +1,199 @@
+package gate
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+
+	"countersign/approvals"
+	"countersign/db"
+	"countersign/internal/problem"
+	"countersign/policy"
+)
+
+// Prepare checks the options and the permissions of a submit, and builds the submission.
+func (g *Gate) Prepare(ctx context.Context, c *Client, call approvals.Call, body Options) (approvals.Submission, error) {
+	if err := c.MayCall(call); err != nil {
+		return approvals.Submission{}, err
+	}
+	if err := c.MaySupersede(body.Supersedes); err != nil {
+		return approvals.Submission{}, err
+	}
+	if err := g.checkUpstreamKey(ctx, c, call); err != nil {
+		return approvals.Submission{}, err
+	}
+	back, err := g.callback(ctx, c, body.Callback)
+	if err != nil {
+		return approvals.Submission{}, err
+	}
+	person, err := checkAnnotations(c.Config.Directory(), body)
+	if err != nil {
+		return approvals.Submission{}, err
+	}
+	earliest, err := g.schedule(body)
+	if err != nil {
+		return approvals.Submission{}, err
+	}
+	id, err := uuid.NewV7()
+	if err != nil {
+		return approvals.Submission{}, fmt.Errorf("make a ticket id: %w", err)
+	}
+	return approvals.Submission{
+		ID: approvals.TicketID(id), Caller: c.Caller.Name, Ref: c.Ref, OnBehalfOf: person, Call: call,
+		Justification: body.Justification, Metadata: body.Metadata, Callback: back,
+		NotBefore: earliest, Supersedes: body.Supersedes,
+	}, nil
+}
+
+// Plan evaluates the policy for a submission.
+func (g *Gate) Plan(c *Client, submission approvals.Submission, key db.IdempotencyKey) db.SubmitRequest {
+	now := g.Now()
+	plan := c.Config.PlanAt(c.Caller, submission.OnBehalfOf, submission.Call, now, submission.NotBefore)
+	submission.Summary = c.Config.Summarize(plan, submission, now)
+	request := db.SubmitRequest{
+		Submission: submission, Key: key, Directory: c.Config.Directory().At(now),
+		Plan: plan, Quota: c.Caller.Limits.Open, Traceparent: c.Trace,
+	}
+	addBudgetPlans(c, &request, now)
+	return request
+}
+
+// RefusedSubmit translates the store's "not found", which is about the superseded ticket. late means that not_before
+// has passed.
+func RefusedSubmit(err error, late bool) error {
+	switch {
+	case approvals.ErrorCode(err) != approvals.CodeNotFound:
+		return err
+	case late:
+		return tooLate()
+	}
+	return problem.List(problem.ValidationFailed, []problem.Item{{Pointer: "#/supersedes", Detail: "this caller has no such ticket"}})
+}
+
+// addBudgetPlans adds the plans that a submit gets if their budget covers it.
+func addBudgetPlans(c *Client, r *db.SubmitRequest, now time.Time) {
+	s := r.Submission
+	if r.Candidates = c.Config.BudgetPlans(c.Caller, s.OnBehalfOf, s.Call, now, s.NotBefore); len(r.Candidates) == 0 {
+		return
+	}
+	r.Summaries = make(map[string]*approvals.Summary)
+	for _, plan := range r.Candidates {
+		r.Summaries[plan.Rule] = c.Config.Summarize(plan, s, now)
+	}
+}
+
+// AnyPlan reports whether a test holds for a plan that a submit may get. Budgets decide only in the store which it is.
+func AnyPlan(r db.SubmitRequest, test func(approvals.Plan) bool) bool {
+	return test(r.Plan) || slices.ContainsFunc(r.Candidates, test)
+}
+
+// Request is a call whose client wants the upstream's response in return: a request to the proxy, or a tool call.
+type Request struct {
+	Submit   db.SubmitRequest
+	Upstream policy.Upstream
+	// Held means that the request waits for the approval, and that its repeats join its ticket. The client of any other
+	// request gets the ticket, and polls.
+	Held bool
+	// Streams means that the client can take the response while it arrives, and can tell if it breaks off.
+	Streams bool
+	// StreamsAfter is how long a held request waits for the approval in order to stream the response then. Zero: only a
+	// call that needs no approval is streamed.
+	StreamsAfter time.Duration
+}
+
+// sender says who sends a call once it is approved.
+type sender int
+
+const (
+	// byWorker: a job sends the call, and the request reads the stored response.
+	byWorker sender = iota
+	// byOpener: the ticket has no job. The request that opened it sends the call, even if its client has left.
+	byOpener
+	// byWaiter: the job leaves the call to the request for as long as that waits. After that, the job sends it.
+	byWaiter
+)
+
+// chooseSender decides who sends the call of a new ticket. canSend is false in a process without workers.
+func chooseSender(r Request, canSend bool) sender {
+	plan := r.Submit.Plan
+	// Budgets decide in the store whether they cover the call. A held request sends it in either case, as byWaiter.
+	atOnce := plan.Action == approvals.ActionAllow || len(r.Submit.Candidates) > 0 && !r.Held
+	switch {
+	case !canSend || !r.Streams || plan.Sensitive: // reading a sensitive result must be audited first
+		return byWorker
+	case atOnce && !AnyPlan(r.Submit, func(p approvals.Plan) bool { return p.Sensitive }):
+		return byOpener
+	case r.Held && r.StreamsAfter > 0:
+		return byWaiter
+	}
+	return byWorker
+}
+
+// Submit opens a ticket for a request, or joins the caller's earlier ticket for the same request. It frees the
+// request's concurrency slots.
+func (g *Gate) Submit(ctx context.Context, c *Client, r Request) (*Call, error) {
+	call := &Call{Upstream: r.Upstream, gate: g, client: c, request: r.Submit, held: r.Held, sender: chooseSender(r, g.Direct != nil)}
+	call.request.Direct = call.sender == byOpener
+	if r.Held {
+		call.request.Join = joinOf(r.Upstream, r.Submit)
+	}
+	if call.sender == byWaiter {
+		if call.request.Join != nil {
+			call.request.Join.Hold = r.StreamsAfter
+		} else {
+			call.sender = byWorker // nothing tells the job that a request waits
+		}
+	}
+	result, err := g.submitOrFind(ctx, c, call.request)
+	if err != nil {
+		return nil, fmt.Errorf("submit a ticket: %w", RefusedSubmit(err, false))
+	}
+	c.Release()
+	t := result.Ticket
+	if result.Replayed && t.ShreddedAt.IsZero() && !sameSelectors(t.Call, r.Submit.Submission.Call) {
+		return nil, &db.KeyReusedError{Ticket: t.ID} // the key's fingerprint does not cover headers
+	}
+	if result.Replayed && call.sender == byOpener {
+		call.sender = byWorker // another request opened the ticket
+	}
+	c.Ticket, c.Replayed = t.ID, result.Replayed
+	call.Ticket, call.Joined = t, result.Replayed
+	return call, nil
+}
+
+// submitOrFind opens a ticket. If that fails, it looks for a ticket under the same key, with a timeout of its own: the
+// commit may have succeeded too late, and a caller without a key cannot retry.
+func (g *Gate) submitOrFind(ctx context.Context, c *Client, request db.SubmitRequest) (db.SubmitResult, error) {
+	bounded, cancel := context.WithTimeout(ctx, g.Timeout)
+	defer cancel()
+	result, err := g.Store.Submit(bounded, request)
+	if err == nil {
+		return result, nil
+	}
+	look, cancel := context.WithTimeout(ctx, g.Timeout/3)
+	defer cancel()
+	before, missing := g.Store.Keyed(look, c.Caller.Name, request.Key)
+	if missing != nil {
+		return db.SubmitResult{}, err
+	}
+	return db.SubmitResult{Ticket: before, Replayed: true}, nil
+}
+
+// Resume returns the call of one of the caller's tickets, in order to wait for it or to collect its outcome.
+func (g *Gate) Resume(ctx context.Context, c *Client, id string) (*Call, error) {
+	ctx, cancel := context.WithTimeout(ctx, g.Timeout)
+	defer cancel()
+	ref, err := g.FindTicket(ctx, c, id)
+	if err != nil {
+		return nil, err
+	}
+	t, err := g.Store.Ticket(ctx, ref)
+	if err != nil {
+		return nil, fmt.Errorf("read ticket %s: %w", id, err)
+	}
+	upstream, _ := c.Config.Upstream(t.Call.Upstream) // a ticket outlives its upstream
+	return &Call{Ticket: t, Upstream: upstream, Joined: true, gate: g, client: c, held: true}, nil
+}

@@ -1,0 +1,107 @@
+package gate
+
+import (
+	"cmp"
+	"context"
+	"encoding/base32"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"countersign/approvals"
+	"countersign/db"
+	"countersign/internal/problem"
+)
+
+// FindTicket returns a reference to a ticket that the client may see. Any other ticket is a 404. A ticket past its
+// retention period is a 410, except for auditors and operators.
+func (g *Gate) FindTicket(ctx context.Context, c *Client, id string) (db.Ref, error) {
+	if !approvals.ValidTicketID(id) {
+		return db.Ref{}, problem.NoTicket()
+	}
+	c.Ticket = id
+	if c.Person.Name == "" {
+		owner, err := c.Owner()
+		if err != nil {
+			return db.Ref{}, err
+		}
+		ref := db.Ref{ID: id, Caller: owner}
+		return ref, g.CheckRetention(ctx, c, ref)
+	}
+	t, err := g.Store.Ticket(ctx, db.Ref{ID: id})
+	switch {
+	case approvals.ErrorCode(err) == approvals.CodeNotFound:
+		return db.Ref{}, cmp.Or(g.CheckRetention(ctx, c, db.Ref{ID: id}), err)
+	case err != nil:
+		return db.Ref{}, fmt.Errorf("read ticket %s: %w", id, err)
+	case !c.Sees(t):
+		return db.Ref{}, problem.NoTicket()
+	case c.SeesAll():
+		return db.Ref{ID: id}, nil
+	}
+	return db.Ref{ID: id}, g.CheckRetention(ctx, c, db.Ref{ID: id})
+}
+
+// RetentionCutoff returns the earliest finish time of a readable ticket, or the zero time if tickets are kept forever.
+func (g *Gate) RetentionCutoff(c *Client) time.Time {
+	keep := c.Config.Server.KeepTickets
+	if keep <= 0 {
+		return time.Time{}
+	}
+	return g.Now().Add(-keep)
+}
+
+// CheckRetention returns a 410 for a ticket that is past its retention period. It returns nil for a missing ticket or
+// another caller's, so it reveals nothing about them.
+func (g *Gate) CheckRetention(ctx context.Context, c *Client, ref db.Ref) error {
+	since := g.RetentionCutoff(c)
+	if !CreatedAtOf(ref.ID).Before(since) { // a ticket created after the cutoff needs no query
+		return nil
+	}
+	stone, gone, err := g.Store.Tombstone(ctx, ref, since)
+	if err != nil {
+		return fmt.Errorf("read ticket %s: %w", ref.ID, err)
+	}
+	if !gone {
+		return nil
+	}
+	if stone.State == "" {
+		return problem.New(problem.Gone, "tickets from before %s are past their retention period", stone.FinishedAt.Format(time.DateOnly))
+	}
+	f := problem.New(problem.Gone, "the ticket ended on %s and is past its retention period", stone.FinishedAt.Format(time.DateOnly))
+	f.State = stone.State
+	return f
+}
+
+var idEncoding = base32.NewEncoding("0123456789abcdefghjkmnpqrstvwxyz").WithPadding(base32.NoPadding)
+
+// CreatedAtOf extracts the creation time from a valid ticket id (UUIDv7, RFC 9562). That lets a 304 be sent without
+// reading the ticket.
+func CreatedAtOf(id string) time.Time {
+	raw, err := idEncoding.DecodeString(strings.TrimPrefix(id, "tkt_"))
+	if err != nil || len(raw) < 6 {
+		return time.Time{}
+	}
+	var ms int64
+	for _, b := range raw[:6] {
+		ms = ms<<8 | int64(b)
+	}
+	return time.UnixMilli(ms)
+}
+
+// TicketPath returns the path of a ticket in the REST API.
+func TicketPath(id string) string { return "/v1/tickets/" + id }
+
+// TicketLink returns the address at which a person can follow a ticket.
+func (g *Gate) TicketLink(id string) string { return g.PublicURL + "/console/t/" + id }
+
+// DenialReason returns the comment of the latest denial, or "".
+func DenialReason(t approvals.Ticket) string {
+	for _, d := range slices.Backward(t.Decisions) {
+		if t.State == approvals.Denied && d.Verdict == approvals.Deny && d.Comment != "" {
+			return d.Comment
+		}
+	}
+	return ""
+}
