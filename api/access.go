@@ -5,6 +5,7 @@ import (
 
 	"github.com/labstack/echo/v4"
 
+	"countersign/api/internal/exchange"
 	"countersign/internal/problem"
 	"countersign/policy"
 )
@@ -100,14 +101,14 @@ func accessOf(operation string) access {
 // authorize refuses clients that can never use the operation: the wrong kind of client, or a key without the scope.
 func (a access) authorize(next echo.HandlerFunc) echo.HandlerFunc {
 	return func(c echo.Context) error {
-		if err := a.check(exchangeOf(c.Request().Context())); err != nil {
+		if err := a.check(exchange.Of(c.Request().Context())); err != nil {
 			return err
 		}
 		return next(c)
 	}
 }
 
-func (a access) check(x *exchange) error {
+func (a access) check(x *exchange.Exchange) error {
 	switch {
 	case x.Person.Name != "" && len(a.people) > 0:
 		return nil

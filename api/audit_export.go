@@ -12,6 +12,7 @@ import (
 
 	"github.com/labstack/echo/v4"
 
+	"countersign/api/internal/exchange"
 	"countersign/api/internal/stream"
 	"countersign/approvals"
 	"countersign/db"
@@ -31,6 +32,8 @@ type exportFormat struct {
 var (
 	ndjson = &exportFormat{media: "application/x-ndjson", file: "countersign-audit.ndjson", line: jsonLine}
 	csv    = &exportFormat{media: "text/csv; charset=utf-8; header=present", file: "countersign-audit.csv", head: csvHead(), line: csvLine}
+
+	exportFormats = map[string]*exportFormat{ndjson.media: ndjson, csv.media: csv}
 )
 
 // acceptExport chooses the export format from the Accept header. A client that names neither NDJSON nor CSV gets a page
@@ -38,27 +41,27 @@ var (
 func (s *Server) acceptExport(operation string) echo.MiddlewareFunc {
 	return func(next echo.HandlerFunc) echo.HandlerFunc {
 		return func(c echo.Context) error {
-			x, accept := exchangeOf(c.Request().Context()), c.Request().Header.Get("Accept")
+			x, accept := exchange.Of(c.Request().Context()), c.Request().Header.Get("Accept")
 			plain := namedQuality(accept, "application", "json")
 			lines, table := namedQuality(accept, "application", "x-ndjson"), namedQuality(accept, "text", "csv")
 			switch {
 			case lines > 0 && lines >= plain && lines >= table:
-				x.export = ndjson
+				x.Export = ndjson.media
 			case table > 0 && table >= plain:
-				x.export = csv
+				x.Export = csv.media
 			case !accepts(accept, "application", "json"):
 				return problem.New(problem.NotAcceptable, "this endpoint offers only application/json, application/x-ndjson and text/csv; change the Accept header")
 			}
-			x.stream = x.export != nil // an export has no overall deadline
-			x.reauthenticate = requireSeesAll(s.reauthenticator(c, x, operation))
+			x.Stream = x.Export != "" // an export has no overall deadline
+			x.Reauthenticate = requireSeesAll(s.reauthenticator(c, x, operation))
 			return next(c)
 		}
 	}
 }
 
 // requireSeesAll wraps reauthenticate so that it also fails for a person who is no longer an auditor or operator.
-func requireSeesAll(still func(context.Context) (*exchange, error)) func(context.Context) (*exchange, error) {
-	return func(ctx context.Context) (*exchange, error) {
+func requireSeesAll(still func(context.Context) (*exchange.Exchange, error)) func(context.Context) (*exchange.Exchange, error) {
+	return func(ctx context.Context) (*exchange.Exchange, error) {
 		now, err := still(ctx)
 		if err == nil && !now.SeesAll() {
 			err = errAccessRevoked
@@ -84,7 +87,7 @@ func (a response) VisitListAuditEventsResponse(w http.ResponseWriter) error { re
 
 // exportAudit streams every matching event. The export is recorded in the audit log before the first byte, and fails if
 // it cannot be recorded.
-func (o operations) exportAudit(ctx context.Context, x *exchange, f db.AuditFilter, filters any) streamed {
+func (o operations) exportAudit(ctx context.Context, x *exchange.Exchange, f db.AuditFilter, filters any) streamed {
 	return func(w http.ResponseWriter) error {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
@@ -93,14 +96,14 @@ func (o operations) exportAudit(ctx context.Context, x *exchange, f db.AuditFilt
 			return err
 		}
 		defer leave()
-		media, _, _ := strings.Cut(x.export.media, ";")
+		media, _, _ := strings.Cut(x.Export, ";")
 		what := map[string]any{"format": media, "filters": filters}
 		if err := o.recordExport(ctx, x, auditExported, what); err != nil {
 			return err
 		}
 		h := w.Header()
-		h.Set("Content-Type", x.export.media)
-		h.Set("Content-Disposition", `attachment; filename="`+x.export.file+`"`)
+		h.Set("Content-Type", x.Export)
+		h.Set("Content-Disposition", `attachment; filename="`+exportFormats[x.Export].file+`"`)
 		h.Set("Cache-Control", "no-store")
 		h.Set("Vary", "Accept")
 		h.Set("Connection", "close") // the write deadline must not carry over to another request
@@ -110,7 +113,7 @@ func (o operations) exportAudit(ctx context.Context, x *exchange, f db.AuditFilt
 			err = o.recordExport(ctx, x, auditExportCompleted, map[string]any{"format": media, "events": count})
 		}
 		if err != nil { // a partial export must not look complete
-			x.abort, x.writeErr = true, err
+			x.Abort, x.WriteErr = true, err
 		}
 		return nil
 	}
@@ -119,9 +122,9 @@ func (o operations) exportAudit(ctx context.Context, x *exchange, f db.AuditFilt
 // ExportAudit streams every matching event as CSV, for a person whom the console has authenticated. It calls still
 // periodically and stops if that returns false. Filters is recorded in the audit log.
 func (s *Server) ExportAudit(w http.ResponseWriter, r *http.Request, by approvals.Actor, f db.AuditFilter, filters any, still func() bool) error {
-	x := exchangeOf(r.Context())
-	x.Person.Name, x.Ref, x.Via, x.export = by.Name, by.Ref, by.Via, csv
-	x.reauthenticate = func(context.Context) (*exchange, error) {
+	x := exchange.Of(r.Context())
+	x.Person.Name, x.Ref, x.Via, x.Export = by.Name, by.Ref, by.Via, csv.media
+	x.Reauthenticate = func(context.Context) (*exchange.Exchange, error) {
 		if !still() {
 			return nil, errAccessRevoked
 		}
@@ -130,7 +133,7 @@ func (s *Server) ExportAudit(w http.ResponseWriter, r *http.Request, by approval
 	return operations{s}.exportAudit(r.Context(), x, f, filters)(w)
 }
 
-func (o operations) recordExport(ctx context.Context, x *exchange, typ string, what any) error {
+func (o operations) recordExport(ctx context.Context, x *exchange.Exchange, typ string, what any) error {
 	ctx, cancel := context.WithTimeout(ctx, o.timeout)
 	defer cancel()
 	if err := o.store.NoteServiceEvent(ctx, auditStream, typ, x.Actor(), what); err != nil {
@@ -140,15 +143,15 @@ func (o operations) recordExport(ctx context.Context, x *exchange, typ string, w
 }
 
 // writeExport writes all matching events and returns their number. It checks the client's access on each heartbeat.
-func (o operations) writeExport(ctx context.Context, x *exchange, out *httpstream.Writer, f db.AuditFilter) (count int, err error) {
+func (o operations) writeExport(ctx context.Context, x *exchange.Exchange, out *httpstream.Writer, f db.AuditFilter) (count int, err error) {
 	ticker := time.NewTicker(o.heartbeat)
 	defer ticker.Stop()
-	out.Add(x.export.head)
+	out.Add(exportFormats[x.Export].head)
 	f.Limit = exportPage
 	for more := true; more; {
 		select {
 		case <-ticker.C:
-			if _, err := x.reauthenticate(ctx); err != nil {
+			if _, err := x.Reauthenticate(ctx); err != nil {
 				return count, errors.Join(errAccessRevoked, err)
 			}
 		default:
@@ -157,7 +160,7 @@ func (o operations) writeExport(ctx context.Context, x *exchange, out *httpstrea
 		if err != nil {
 			return count, err
 		}
-		if err := writeEvents(x.export, out, found); err != nil {
+		if err := writeEvents(exportFormats[x.Export], out, found); err != nil {
 			return count, err
 		}
 		count += len(found)

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/problem"
@@ -17,24 +18,24 @@ import (
 
 // ListAuditEvents searches or exports the events of all tickets and of the service.
 func (o operations) ListAuditEvents(ctx context.Context, r ListAuditEventsRequestObject) (ListAuditEventsResponseObject, error) {
-	x := exchangeOf(ctx)
+	x := exchange.Of(ctx)
 	if !x.SeesAll() {
 		return nil, problem.New(problem.NotOperator, "only auditors and operators can read the audit log")
 	}
-	f, err := auditFilter(r.Params, x.export != nil)
+	f, err := auditFilter(r.Params, x.Export != "")
 	if err != nil {
 		return nil, err
 	}
-	if x.export != nil {
+	if x.Export != "" {
 		if r.Params.PageSize != "" || r.Params.PageToken != "" {
-			return nil, badParameter("page_size", "an export has no pages; leave out page_size and page_token")
+			return nil, problem.BadParameter("page_size", "an export has no pages; leave out page_size and page_token")
 		}
 		return o.exportAudit(ctx, x, f, r.Params), nil
 	}
 	return o.listAudit(ctx, x, f, r.Params)
 }
 
-func (o operations) listAudit(ctx context.Context, x *exchange, f db.AuditFilter, p ListAuditEventsParams) (ListAuditEventsResponseObject, error) {
+func (o operations) listAudit(ctx context.Context, x *exchange.Exchange, f db.AuditFilter, p ListAuditEventsParams) (ListAuditEventsResponseObject, error) {
 	list, err := o.newPager(ctx, x, p.PageSize, p.PageToken, fmt.Sprintf("audit %+v", f))
 	if err != nil {
 		return nil, err
@@ -78,7 +79,7 @@ func auditFilter(p ListAuditEventsParams, export bool) (db.AuditFilter, error) {
 		"caller": p.Caller, "person": p.Person, "upstream": p.Upstream, "type": p.Type, "ticket": p.Ticket, "stream": p.Stream, "text": p.Text,
 	} {
 		if len(value) > 4*200 || strings.ContainsRune(value, 0) {
-			return f, badParameter(name, "%s is too long or contains a NUL character", name)
+			return f, problem.BadParameter(name, "%s is too long or contains a NUL character", name)
 		}
 	}
 	var err error
@@ -90,15 +91,15 @@ func auditFilter(p ListAuditEventsParams, export bool) (db.AuditFilter, error) {
 	}
 	switch {
 	case p.Order != "" && p.Order != "newest" && p.Order != "oldest":
-		return f, badParameter("order", "order must be newest or oldest")
+		return f, problem.BadParameter("order", "order must be newest or oldest")
 	case p.State != "" && !slices.Contains(approvals.States(), f.State):
-		return f, badParameter("state", "%s", unknownState(p.State, approvals.States()))
+		return f, problem.BadParameter("state", "%s", unknownState(p.State, approvals.States()))
 	case strings.HasPrefix(p.Type, "ticket.") && !slices.Contains(approvals.EventTypes(), approvals.EventType(p.Type)):
-		return f, badParameter("type", "there is no ticket event %s", problem.Quote(p.Type))
+		return f, problem.BadParameter("type", "there is no ticket event %s", problem.Quote(p.Type))
 	case p.Ticket != "" && !approvals.ValidTicketID(p.Ticket):
-		return f, badParameter("ticket", "%s is not a ticket id", problem.Quote(p.Ticket))
+		return f, problem.BadParameter("ticket", "%s is not a ticket id", problem.Quote(p.Ticket))
 	case p.Ticket != "" && p.Stream != "":
-		return f, badParameter("stream", "give a ticket or a stream, not both")
+		return f, problem.BadParameter("stream", "give a ticket or a stream, not both")
 	case p.Ticket != "":
 		f.Streams = []string{p.Ticket, db.TicketStream(p.Ticket)}
 	case p.Stream != "":

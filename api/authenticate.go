@@ -11,6 +11,8 @@ import (
 
 	"github.com/labstack/echo/v4"
 
+	"countersign/api/internal/exchange"
+	"countersign/api/internal/proxy"
 	"countersign/approvals"
 	"countersign/identity"
 	"countersign/internal/preset"
@@ -22,7 +24,7 @@ import (
 // snapshot that the whole request uses.
 func (s *Server) authenticate(next echo.HandlerFunc) echo.HandlerFunc {
 	return func(c echo.Context) error {
-		x := exchangeOf(c.Request().Context())
+		x := exchange.Of(c.Request().Context())
 		key := requestKey(c.Request())
 		config := s.policy()
 		if config == nil {
@@ -53,7 +55,7 @@ func (s *Server) clientAddress(r *http.Request) string {
 
 // resolveIdentity sets the caller or person that a key or token belongs to. It sets neither for an unknown one. A key
 // with the personal prefix is never tried as anything else.
-func (s *Server) resolveIdentity(ctx context.Context, x *exchange, key, ip string) error {
+func (s *Server) resolveIdentity(ctx context.Context, x *exchange.Exchange, key, ip string) error {
 	switch {
 	case key == "":
 		return nil
@@ -79,7 +81,7 @@ const (
 
 // acceptCallerKey accepts a caller's key unless it comes from a network that is not allowed. The key may then have been
 // stolen, so the response is the same as for an unknown key.
-func (s *Server) acceptCallerKey(ctx context.Context, x *exchange, caller policy.Caller, key policy.CallerKey, ip string) {
+func (s *Server) acceptCallerKey(ctx context.Context, x *exchange.Exchange, caller policy.Caller, key policy.CallerKey, ip string) {
 	// An unparsable address matches no network.
 	if addr, _ := netip.ParseAddr(ip); !key.MayFrom(addr) {
 		s.reportWrongNetwork(ctx, caller, key, ip)
@@ -113,14 +115,14 @@ func (s *Server) reportWrongNetwork(ctx context.Context, caller policy.Caller, k
 
 // resolveToken sets the caller or person that a token belongs to. A token that matches both is rejected, because its
 // holder could approve their own calls.
-func (s *Server) resolveToken(ctx context.Context, x *exchange, token string) error {
+func (s *Server) resolveToken(ctx context.Context, x *exchange.Exchange, token string) error {
 	if s.identify == nil || strings.Count(token, ".") != 2 {
 		return nil
 	}
 	who, err := s.identify(ctx, token)
 	switch {
 	case errors.Is(err, identity.ErrInvalid):
-		x.tokenError = problem.Truncate(err.Error(), maxRef)
+		x.TokenError = problem.Truncate(err.Error(), maxRef)
 		return nil
 	case err != nil:
 		return problem.New(problem.Unavailable, "the identity provider cannot be reached; try again").RetryAfter(5 * time.Second).Because(err)
@@ -139,15 +141,15 @@ func (s *Server) resolveToken(ctx context.Context, x *exchange, token string) er
 	case isCaller:
 		x.Caller, x.Ref = caller, ref
 	default:
-		x.tokenError = "the token is valid but matches no person or caller, or more than one caller: " + ref
+		x.TokenError = "the token is valid but matches no person or caller, or more than one caller: " + ref
 	}
 	return nil
 }
 
 // requestKey returns the key or token of a request. The preset of a proxied request says where it is.
 func requestKey(r *http.Request) string {
-	if sources := presetRouteOf(r).upstream.KeyFrom; len(sources) > 0 {
-		return preset.Key(r.Header, sources)
+	if upstream, _ := proxy.PresetUpstream(r); len(upstream.KeyFrom) > 0 {
+		return preset.Key(r.Header, upstream.KeyFrom)
 	}
 	return bearer(r.Header)
 }
@@ -170,7 +172,7 @@ func bearer(h http.Header) string {
 func (s *Server) authFailure(ip, key string) error {
 	if !s.authFailures.Take(network(ip), authFailureBurst, authFailureBurst*authFailureInterval, s.now()).Allowed {
 		f := problem.New(problem.QuotaExceeded, "too many failed authentications from this address; send a valid key or token").RetryAfter(authFailureInterval)
-		f.Violated = []string{authFailuresPolicy}
+		f.Violated = []string{problem.AuthFailuresPolicy}
 		return f.With("RateLimit-Policy", `"auth-failures";q=10;w=60`).With("RateLimit", `"auth-failures";r=0;t=`+problem.Seconds(authFailureInterval))
 	}
 	challenge := `Bearer realm="countersign"`
@@ -181,7 +183,6 @@ func (s *Server) authFailure(ip, key string) error {
 }
 
 const (
-	authFailuresPolicy = "auth-failures"
 	// authFailureBurst and authFailureInterval limit failed authentications per network.
 	authFailureBurst    = 10
 	authFailureInterval = 6 * time.Second

@@ -1,9 +1,7 @@
 package api
 
 import (
-	"bytes"
 	"encoding/json"
-	"errors"
 	"io"
 	"mime"
 	"net/http"
@@ -11,6 +9,7 @@ import (
 
 	"github.com/labstack/echo/v4"
 
+	"countersign/api/internal/exchange"
 	"countersign/api/internal/strictjson"
 	"countersign/internal/problem"
 )
@@ -29,46 +28,24 @@ func (b binder) Bind(dst any, c echo.Context) error {
 	if err := checkMediaType(r.Header); err != nil {
 		return err
 	}
-	raw, err := readSized(r)
+	raw, err := b.s.bodies.Read(r)
 	if err != nil {
-		return readFailure(err)
+		return err
 	}
 	if len(raw) == 0 {
 		return emptyBody()
 	}
-	x := exchangeOf(r.Context())
-	if err := b.s.acquireLargeBody(r.Context(), x, raw); err != nil {
-		return err
-	}
+	x := exchange.Of(r.Context())
 	doc, err := strictjson.Decode(raw, dst)
 	if err != nil {
 		return err
 	}
-	x.body = doc
+	x.Body = doc
 	return nil
-}
-
-// readSized reads a body, which the body limit middleware bounds. It preallocates only for a small Content-Length,
-// since the header may lie.
-func readSized(r *http.Request) ([]byte, error) {
-	if r.ContentLength < 0 || r.ContentLength > 8<<10 {
-		return io.ReadAll(r.Body)
-	}
-	raw := bytes.NewBuffer(make([]byte, 0, r.ContentLength+bytes.MinRead))
-	_, err := raw.ReadFrom(r.Body)
-	return raw.Bytes(), err
 }
 
 func emptyBody() error {
 	return problem.New(problem.MalformedJSON, "the request body is empty").Because(io.EOF)
-}
-
-func readFailure(err error) error {
-	var framework *echo.HTTPError
-	if errors.As(err, &framework) {
-		return err
-	}
-	return problem.New(problem.BadRequest, "the request body could not be read").Because(err)
 }
 
 func checkMediaType(h http.Header) error {

@@ -6,13 +6,14 @@ import (
 	"net/http"
 	"time"
 
+	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/internal/problem"
 )
 
 // CancelTicket cancels a ticket. If the call is already being sent, it only records the request.
 func (o operations) CancelTicket(ctx context.Context, r CancelTicketRequestObject) (CancelTicketResponseObject, error) {
-	x := exchangeOf(ctx)
+	x := exchange.Of(ctx)
 	ref, err := o.gate.FindTicket(ctx, x.Client, r.ID)
 	if err != nil {
 		return nil, err

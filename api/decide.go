@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"time"
 
+	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/problem"
@@ -15,7 +16,7 @@ import (
 
 // DecideTicket records a person's verdict. The domain decides whether it counts, as it does for a click in Slack.
 func (o operations) DecideTicket(ctx context.Context, r DecideTicketRequestObject) (DecideTicketResponseObject, error) {
-	x := exchangeOf(ctx)
+	x := exchange.Of(ctx)
 	if r.Body.Stage != nil && *r.Body.Stage < 1 {
 		return nil, problem.List(problem.ValidationFailed, []problem.Item{{Pointer: "#/stage", Detail: "stages are counted from 1"}})
 	}
@@ -48,7 +49,7 @@ func (o operations) DecideTicket(ctx context.Context, r DecideTicketRequestObjec
 
 // AskTicket records an approver's question to the requester.
 func (o operations) AskTicket(ctx context.Context, r AskTicketRequestObject) (AskTicketResponseObject, error) {
-	x := exchangeOf(ctx)
+	x := exchange.Of(ctx)
 	q := approvals.Question{Person: x.Person.Name, Text: r.Body.Question}
 	return o.advance(ctx, x, r.ID, "ask about", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return t.Ask(x.Actor(), q, x.Config.Directory(), now)
@@ -57,7 +58,7 @@ func (o operations) AskTicket(ctx context.Context, r AskTicketRequestObject) (As
 
 // AnswerTicket records the answer from the caller, one of its owners or the person it acts for.
 func (o operations) AnswerTicket(ctx context.Context, r AnswerTicketRequestObject) (AnswerTicketResponseObject, error) {
-	x := exchangeOf(ctx)
+	x := exchange.Of(ctx)
 	return o.advance(ctx, x, r.ID, "answer about", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		if name := x.Person.Name; name != "" && !t.MayAnswer(name, x.Config.Directory()) {
 			return t.Refuse(x.Actor(), "answer", &approvals.Error{
@@ -70,7 +71,7 @@ func (o operations) AnswerTicket(ctx context.Context, r AnswerTicketRequestObjec
 
 // ResolveTicket records the real outcome of an outcome_unknown ticket, as an operator found it.
 func (o operations) ResolveTicket(ctx context.Context, r ResolveTicketRequestObject) (ResolveTicketResponseObject, error) {
-	x := exchangeOf(ctx)
+	x := exchange.Of(ctx)
 	outcome := approvals.State(r.Body.Outcome)
 	if outcome != approvals.Succeeded && outcome != approvals.Failed {
 		return nil, problem.List(problem.ValidationFailed, []problem.Item{{
@@ -83,7 +84,7 @@ func (o operations) ResolveTicket(ctx context.Context, r ResolveTicketRequestObj
 			return t.Refuse(x.Actor(), "resolve", &approvals.Error{
 				Code: approvals.CodeNotOperator, Message: "only operators can resolve a ticket",
 			}, now)
-		case x.isRequester(t):
+		case x.Config.Requester(x.Person.Name, t):
 			return t.Refuse(x.Actor(), "resolve", &approvals.Error{
 				Code: approvals.CodeSelfApproval, Message: "you count as the requester of this call; another operator must resolve it",
 			}, now)
@@ -94,14 +95,14 @@ func (o operations) ResolveTicket(ctx context.Context, r ResolveTicketRequestObj
 
 // ShredTicket destroys a ticket's data at an operator's request.
 func (o operations) ShredTicket(ctx context.Context, r ShredTicketRequestObject) (ShredTicketResponseObject, error) {
-	x := exchangeOf(ctx)
+	x := exchange.Of(ctx)
 	return o.advance(ctx, x, r.ID, "shred", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		switch {
 		case !x.IsOperator():
 			return t.Refuse(x.Actor(), "shred", &approvals.Error{
 				Code: approvals.CodeNotOperator, Message: "only operators may destroy the data of a ticket",
 			}, now)
-		case x.isRequester(t):
+		case x.Config.Requester(x.Person.Name, t):
 			return t.Refuse(x.Actor(), "shred", &approvals.Error{
 				Code: approvals.CodeSelfApproval, Message: "you count as the requester of this call; another operator must destroy its data",
 			}, now)
@@ -111,7 +112,7 @@ func (o operations) ShredTicket(ctx context.Context, r ShredTicketRequestObject)
 }
 
 // advance finds a ticket for the client, applies an operation to it and renders the result.
-func (o operations) advance(ctx context.Context, x *exchange, id, doing string, verb db.Decide) (response, error) {
+func (o operations) advance(ctx context.Context, x *exchange.Exchange, id, doing string, verb db.Decide) (response, error) {
 	ref, err := o.gate.FindTicket(ctx, x.Client, id)
 	if err != nil {
 		return response{}, err

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/lenient"
@@ -22,9 +23,9 @@ func deliveryStates() []approvals.CallbackState {
 
 // ListDeliveries lists the deliveries that the client may see, newest first.
 func (o operations) ListDeliveries(ctx context.Context, r ListDeliveriesRequestObject) (ListDeliveriesResponseObject, error) {
-	x, p := exchangeOf(ctx), r.Params
+	x, p := exchange.Of(ctx), r.Params
 	f := db.DeliveryFilter{EndpointID: p.Endpoint, TicketID: p.Ticket}
-	caller, none := x.callerFilter(p.Caller)
+	caller, none := callerFilter(x, p.Caller)
 	f.Caller = caller
 	if none || p.Endpoint != "" && !endpointID.MatchString(p.Endpoint) || p.Ticket != "" && !approvals.ValidTicketID(p.Ticket) {
 		return privateResponse(DeliveryList{Items: []Delivery{}}), nil
@@ -34,7 +35,7 @@ func (o operations) ListDeliveries(ctx context.Context, r ListDeliveriesRequestO
 
 // ListCallbackEndpointDeliveries lists the deliveries of an endpoint, newest first.
 func (o operations) ListCallbackEndpointDeliveries(ctx context.Context, r ListCallbackEndpointDeliveriesRequestObject) (ListCallbackEndpointDeliveriesResponseObject, error) {
-	x, p := exchangeOf(ctx), r.Params
+	x, p := exchange.Of(ctx), r.Params
 	e, err := o.endpoint(ctx, x, r.ID)
 	if err != nil {
 		return nil, err
@@ -45,9 +46,9 @@ func (o operations) ListCallbackEndpointDeliveries(ctx context.Context, r ListCa
 // deliveryParams are the parameters that both delivery lists share.
 type deliveryParams struct{ state, since, until, size, token string }
 
-func (o operations) deliveries(ctx context.Context, x *exchange, f db.DeliveryFilter, p deliveryParams) (response, error) {
+func (o operations) deliveries(ctx context.Context, x *exchange.Exchange, f db.DeliveryFilter, p deliveryParams) (response, error) {
 	if f.State = approvals.CallbackState(p.state); p.state != "" && !slices.Contains(deliveryStates(), f.State) {
-		return response{}, badParameter("state", "%s", unknownState(p.state, deliveryStates()))
+		return response{}, problem.BadParameter("state", "%s", unknownState(p.state, deliveryStates()))
 	}
 	var err error
 	if f.Since, err = parseTime("since", p.since); err != nil {
@@ -77,7 +78,7 @@ func (o operations) deliveries(ctx context.Context, x *exchange, f db.DeliveryFi
 }
 
 // delivery returns a delivery that the client may see. Any other is a 404.
-func (o operations) delivery(ctx context.Context, x *exchange, id string) (db.Delivery, error) {
+func (o operations) delivery(ctx context.Context, x *exchange.Exchange, id string) (db.Delivery, error) {
 	if !messageID.MatchString(id) {
 		return db.Delivery{}, noDelivery()
 	}
@@ -87,7 +88,7 @@ func (o operations) delivery(ctx context.Context, x *exchange, id string) (db.De
 		return d, noDelivery()
 	case err != nil:
 		return d, fmt.Errorf("read delivery %s: %w", id, err)
-	case !x.seesCaller(d.Caller):
+	case !seesCaller(x, d.Caller):
 		return db.Delivery{}, noDelivery()
 	}
 	return d, nil
@@ -95,7 +96,7 @@ func (o operations) delivery(ctx context.Context, x *exchange, id string) (db.De
 
 // GetDelivery shows a delivery and its attempts.
 func (o operations) GetDelivery(ctx context.Context, r GetDeliveryRequestObject) (GetDeliveryResponseObject, error) {
-	x := exchangeOf(ctx)
+	x := exchange.Of(ctx)
 	d, err := o.delivery(ctx, x, r.ID)
 	if err != nil {
 		return nil, err
@@ -115,11 +116,11 @@ func (o operations) GetDelivery(ctx context.Context, r GetDeliveryRequestObject)
 }
 
 // showDelivery renders a delivery without its payload.
-func (o operations) showDelivery(x *exchange, d db.Delivery) Delivery {
+func (o operations) showDelivery(x *exchange.Exchange, d db.Delivery) Delivery {
 	self := o.publicURL + "/v1/deliveries/" + d.MessageID
 	return Delivery{
 		ID: d.MessageID, TicketID: d.TicketID, Sequence: d.Seq, Type: d.EventType, Caller: d.Caller, EndpointID: d.EndpointID,
-		URL: x.shownURL(d.URL), State: d.State, Attempts: d.Attempts, Trigger: string(d.Trigger), NextAttemptAt: Timestamp{d.NextAttemptAt},
+		URL: shownURL(x, d.URL), State: d.State, Attempts: d.Attempts, Trigger: string(d.Trigger), NextAttemptAt: Timestamp{d.NextAttemptAt},
 		Sending: d.ClaimedUntil.After(o.now()), CreatedAt: Timestamp{d.CreatedAt},
 		Links: DeliveryLinks{
 			Self: self, Redeliver: self + "/redeliver", Ticket: approvals.Links(d.TicketID, o.publicURL)["self"],

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/gate"
@@ -36,7 +37,7 @@ func noEndpoint() *problem.Error {
 
 // seesCaller reports whether the client may see a caller's endpoints and deliveries. The caller, its owners, operators
 // and auditors may.
-func (x *exchange) seesCaller(caller string) bool {
+func seesCaller(x *exchange.Exchange, caller string) bool {
 	if x.Person.Name == "" {
 		return x.Caller.Name != "" && x.Caller.Name == caller
 	}
@@ -44,7 +45,7 @@ func (x *exchange) seesCaller(caller string) bool {
 }
 
 // mayManage refuses people who may see a caller's endpoints and deliveries but not change them.
-func (x *exchange) mayManage(caller string) error {
+func mayManage(x *exchange.Exchange, caller string) error {
 	if x.Person.Name == "" || x.Owns(caller) || x.IsOperator() {
 		return nil
 	}
@@ -52,7 +53,7 @@ func (x *exchange) mayManage(caller string) error {
 }
 
 // endpoint returns an endpoint that the client may see. Any other is a 404.
-func (o operations) endpoint(ctx context.Context, x *exchange, id string) (db.Endpoint, error) {
+func (o operations) endpoint(ctx context.Context, x *exchange.Exchange, id string) (db.Endpoint, error) {
 	if !endpointID.MatchString(id) {
 		return db.Endpoint{}, noEndpoint()
 	}
@@ -62,24 +63,24 @@ func (o operations) endpoint(ctx context.Context, x *exchange, id string) (db.En
 		return e, noEndpoint()
 	case err != nil:
 		return e, fmt.Errorf("read endpoint %s: %w", id, err)
-	case !x.seesCaller(e.Caller):
+	case !seesCaller(x, e.Caller):
 		return db.Endpoint{}, noEndpoint()
 	}
 	return e, nil
 }
 
 // managedEndpoint returns an endpoint that the client may change.
-func (o operations) managedEndpoint(ctx context.Context, x *exchange, id string) (db.Endpoint, error) {
+func (o operations) managedEndpoint(ctx context.Context, x *exchange.Exchange, id string) (db.Endpoint, error) {
 	e, err := o.endpoint(ctx, x, id)
 	if err != nil {
 		return e, err
 	}
-	return e, x.mayManage(e.Caller)
+	return e, mayManage(x, e.Caller)
 }
 
 // GetCallbackEndpoint shows an endpoint.
 func (o operations) GetCallbackEndpoint(ctx context.Context, r GetCallbackEndpointRequestObject) (GetCallbackEndpointResponseObject, error) {
-	x := exchangeOf(ctx)
+	x := exchange.Of(ctx)
 	e, err := o.endpoint(ctx, x, r.ID)
 	if err != nil {
 		return nil, err
@@ -89,7 +90,7 @@ func (o operations) GetCallbackEndpoint(ctx context.Context, r GetCallbackEndpoi
 
 // VerifyCallbackEndpoint sends the verification challenge to an endpoint now.
 func (o operations) VerifyCallbackEndpoint(ctx context.Context, r VerifyCallbackEndpointRequestObject) (VerifyCallbackEndpointResponseObject, error) {
-	x := exchangeOf(ctx)
+	x := exchange.Of(ctx)
 	e, err := o.managedEndpoint(ctx, x, r.ID)
 	if err != nil {
 		return nil, err
@@ -142,7 +143,7 @@ func configured(config *policy.Config, e db.Endpoint) (policy.Endpoint, error) {
 }
 
 // endpointResponse reads an endpoint again after a change and renders it.
-func (o operations) endpointResponse(ctx context.Context, x *exchange, id string, held *int) (response, error) {
+func (o operations) endpointResponse(ctx context.Context, x *exchange.Exchange, id string, held *int) (response, error) {
 	e, err := o.store.EndpointByID(ctx, id)
 	if err != nil {
 		return response{}, fmt.Errorf("read endpoint %s: %w", id, err)
@@ -154,7 +155,7 @@ func (o operations) endpointResponse(ctx context.Context, x *exchange, id string
 
 // EnableCallbackEndpoint resumes deliveries to an endpoint.
 func (o operations) EnableCallbackEndpoint(ctx context.Context, r EnableCallbackEndpointRequestObject) (EnableCallbackEndpointResponseObject, error) {
-	x := exchangeOf(ctx)
+	x := exchange.Of(ctx)
 	e, err := o.managedEndpoint(ctx, x, r.ID)
 	if err != nil {
 		return nil, err
@@ -168,7 +169,7 @@ func (o operations) EnableCallbackEndpoint(ctx context.Context, r EnableCallback
 
 // DisableCallbackEndpoint stops deliveries to an endpoint.
 func (o operations) DisableCallbackEndpoint(ctx context.Context, r DisableCallbackEndpointRequestObject) (DisableCallbackEndpointResponseObject, error) {
-	x := exchangeOf(ctx)
+	x := exchange.Of(ctx)
 	e, err := o.managedEndpoint(ctx, x, r.ID)
 	if err != nil {
 		return nil, err
@@ -189,7 +190,7 @@ func (o operations) DisableCallbackEndpoint(ctx context.Context, r DisableCallba
 
 // TestCallbackEndpoint posts a test event to an endpoint.
 func (o operations) TestCallbackEndpoint(ctx context.Context, r TestCallbackEndpointRequestObject) (TestCallbackEndpointResponseObject, error) {
-	x := exchangeOf(ctx)
+	x := exchange.Of(ctx)
 	e, err := o.managedEndpoint(ctx, x, r.ID)
 	if err != nil {
 		return nil, err
@@ -234,7 +235,7 @@ func (o operations) lastAddress(ctx context.Context, id string) (string, error) 
 }
 
 // checkTest returns an error if the endpoint cannot be tested at address. An empty address means the verification URL.
-func (o operations) checkTest(x *exchange, e db.Endpoint, address string) error {
+func (o operations) checkTest(x *exchange.Exchange, e db.Endpoint, address string) error {
 	settings, err := configured(x.Config, e)
 	if err != nil {
 		return err
@@ -262,14 +263,14 @@ func (o operations) checkTest(x *exchange, e db.Endpoint, address string) error 
 }
 
 // showEndpoint renders an endpoint for the client.
-func (o operations) showEndpoint(x *exchange, e db.Endpoint) CallbackEndpoint {
+func (o operations) showEndpoint(x *exchange.Exchange, e db.Endpoint) CallbackEndpoint {
 	settings, err := configured(x.Config, e)
 	self := o.publicURL + "/v1/callback-endpoints/" + e.ID
 	out := CallbackEndpoint{
 		ID: e.ID, Caller: e.Caller, Origin: e.Origin, State: endpointState(e, settings, err == nil, o.now()), CreatedAt: Timestamp{e.CreatedAt},
 		Verification: EndpointVerification{
 			State: string(e.Verification), VerifiedAt: Timestamp{e.VerifiedAt}, How: e.VerifiedHow, Tries: e.VerifyTries,
-			NextAt: Timestamp{e.VerifyDueAt}, Error: e.VerifyError, URL: x.shownURL(e.ProbeURL),
+			NextAt: Timestamp{e.VerifyDueAt}, Error: e.VerifyError, URL: shownURL(x, e.ProbeURL),
 		},
 		Health: EndpointHealth{
 			Failures: e.Failures, FailingSince: Timestamp{e.FailingSince}, SucceededAt: Timestamp{e.SucceededAt}, FailedAt: Timestamp{e.FailedAt},
@@ -344,13 +345,13 @@ func showSettings(s policy.Endpoint, e db.Endpoint) *EndpointSettings {
 }
 
 // shownURL reduces a URL to its origin for people, because callers put tokens in the path and query.
-func (x *exchange) shownURL(raw string) string {
+func shownURL(x *exchange.Exchange, raw string) string {
 	if x.Person.Name == "" || raw == "" {
 		return raw
 	}
 	u, err := url.Parse(raw)
 	if err != nil || u.Host == "" {
-		return redacted
+		return gate.Redacted
 	}
 	return u.Scheme + "://" + u.Host
 }
@@ -362,7 +363,7 @@ const (
 
 // GetCallbackEndpointStats returns an endpoint's delivery statistics.
 func (o operations) GetCallbackEndpointStats(ctx context.Context, r GetCallbackEndpointStatsRequestObject) (GetCallbackEndpointStatsResponseObject, error) {
-	x := exchangeOf(ctx)
+	x := exchange.Of(ctx)
 	e, err := o.endpoint(ctx, x, r.ID)
 	if err != nil {
 		return nil, err
@@ -375,7 +376,7 @@ func (o operations) GetCallbackEndpointStats(ctx context.Context, r GetCallbackE
 		since = o.now().Add(-defaultStats)
 	}
 	if since.Before(o.now().Add(-maxStats)) {
-		return nil, badParameter("since", "since must not be more than 31 days ago")
+		return nil, problem.BadParameter("since", "since must not be more than 31 days ago")
 	}
 	s, err := o.store.EndpointStats(ctx, e.ID, since)
 	if err != nil {

@@ -7,25 +7,27 @@ import (
 	"encoding/base64"
 	"fmt"
 
+	"countersign/api/internal/exchange"
 	"countersign/db"
+	"countersign/internal/problem"
 )
 
 // ListCallbackEndpoints lists the endpoints that the client may see.
 func (o operations) ListCallbackEndpoints(ctx context.Context, r ListCallbackEndpointsRequestObject) (ListCallbackEndpointsResponseObject, error) {
-	x, p := exchangeOf(ctx), r.Params
+	x, p := exchange.Of(ctx), r.Params
 	var f db.EndpointFilter
 	switch p.Disabled {
 	case "", "false":
 	case "true":
 		f.Disabled = true
 	default:
-		return nil, badParameter("disabled", "disabled must be true or false")
+		return nil, problem.BadParameter("disabled", "disabled must be true or false")
 	}
 	s, err := o.newPager(ctx, x, p.PageSize, p.PageToken, fmt.Sprintf("endpoints %q %t", p.Caller, f.Disabled))
 	if err != nil {
 		return nil, err
 	}
-	caller, none := x.callerFilter(p.Caller)
+	caller, none := callerFilter(x, p.Caller)
 	f.Caller = caller
 	out := CallbackEndpointList{Items: []CallbackEndpoint{}}
 	if none {
@@ -47,23 +49,23 @@ func (o operations) ListCallbackEndpoints(ctx context.Context, r ListCallbackEnd
 
 // callerFilter returns the caller to filter a list by, or "" for no filter. None means that the client may see nothing
 // of the wanted caller.
-func (x *exchange) callerFilter(wanted string) (caller string, none bool) {
+func callerFilter(x *exchange.Exchange, wanted string) (caller string, none bool) {
 	if x.Person.Name == "" {
 		return x.Caller.Name, wanted != "" && wanted != x.Caller.Name || x.Caller.Name == ""
 	}
-	return wanted, wanted != "" && !x.seesCaller(wanted)
+	return wanted, wanted != "" && !seesCaller(x, wanted)
 }
 
 // pager describes one page of a list of endpoints, deliveries or audit events.
 type pager struct {
-	x     *exchange
+	x     *exchange.Exchange
 	limit int
 	after string // the last id of the previous page
 	// bound is the client and the filters. A page token is valid only for the same value.
 	bound string
 }
 
-func (o operations) newPager(ctx context.Context, x *exchange, size, token, filters string) (pager, error) {
+func (o operations) newPager(ctx context.Context, x *exchange.Exchange, size, token, filters string) (pager, error) {
 	s := pager{x: x, bound: x.Principal() + " " + filters}
 	var err error
 	if s.limit, err = parsePage(size); err != nil {
@@ -92,7 +94,7 @@ func readPage[T any](s pager, read func(after string, limit int) ([]T, error), n
 				return out, after, nil
 			}
 			id, caller := name(one)
-			if after = id; s.x.seesCaller(caller) {
+			if after = id; seesCaller(s.x, caller) {
 				out = append(out, one)
 			}
 		}

@@ -5,22 +5,24 @@ import (
 	"fmt"
 	"time"
 
+	"countersign/api/internal/exchange"
 	"countersign/api/internal/stream"
 	"countersign/approvals"
+	"countersign/internal/problem"
 )
 
 // ListTicketEvents lists or streams a ticket's events, oldest first.
 func (o operations) ListTicketEvents(ctx context.Context, r ListTicketEventsRequestObject) (ListTicketEventsResponseObject, error) {
-	x := exchangeOf(ctx)
+	x := exchange.Of(ctx)
 	first, stop := context.WithTimeout(ctx, stream.ReadTimeout) // a stream has no deadline of its own
 	ref, err := o.gate.FindTicket(first, x.Client, r.ID)
 	stop()
 	if err != nil {
 		return nil, err
 	}
-	if x.stream {
+	if x.Stream {
 		if r.Params.After != "" || r.Params.PageSize != "" {
-			return nil, badParameter("after", "after and page_size do not apply to a stream; use Last-Event-ID")
+			return nil, problem.BadParameter("after", "after and page_size do not apply to a stream; use Last-Event-ID")
 		}
 		return o.streamTicket(ctx, x, ref, r.Params.LastEventID)
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/internal/problem"
 	"countersign/policy"
@@ -12,8 +13,8 @@ import (
 
 // ExplainCall reports what the current policy would do with a call, and who could approve it. It writes nothing.
 func (o operations) ExplainCall(ctx context.Context, r ExplainCallRequestObject) (ExplainCallResponseObject, error) {
-	x, body := exchangeOf(ctx), r.Body
-	caller, err := x.callerToExplain(body.Caller)
+	x, body := exchange.Of(ctx), r.Body
+	caller, err := callerToExplain(x, body.Caller)
 	if err != nil {
 		return nil, err
 	}
@@ -47,7 +48,7 @@ func (o operations) ExplainCall(ctx context.Context, r ExplainCallRequestObject)
 
 // callerToExplain returns the caller whose call is explained. A caller may name itself, an operator any caller, and
 // other people the callers they own. Only operators learn whether a caller exists.
-func (x *exchange) callerToExplain(name string) (policy.Caller, error) {
+func callerToExplain(x *exchange.Exchange, name string) (policy.Caller, error) {
 	if x.Person.Name == "" {
 		if name != "" && name != x.Caller.Name {
 			return policy.Caller{}, problem.New(problem.CallerNotOpen, "a caller can explain only its own calls")

@@ -12,6 +12,8 @@ import (
 
 	"github.com/labstack/echo/v4"
 
+	"countersign/api/internal/exchange"
+	"countersign/api/internal/mcpserver"
 	"countersign/api/internal/proxy"
 	"countersign/api/internal/stream"
 	"countersign/api/internal/strictjson"
@@ -37,7 +39,7 @@ func Routes(s *Server) []string {
 			}
 		}
 		// The MCP endpoints follow their own specification.
-		if r.Method != echo.RouteNotFound && !strings.HasPrefix(r.Path, mcpPath) && !strings.HasPrefix(r.Path, resourceMetadataPath) {
+		if r.Method != echo.RouteNotFound && !strings.HasPrefix(r.Path, mcpserver.Path) && !strings.HasPrefix(r.Path, mcpserver.MetadataPath) {
 			out = append(out, r.Method+" "+strings.Join(segments, "/"))
 		}
 	}
@@ -134,8 +136,8 @@ var CSVField = csvField
 
 // ReadWait is how long a Prefer header, or ?wait=, asks to wait; at most a minute is granted.
 func ReadWait(query, prefer string) (time.Duration, error) {
-	w, err := (&Server{maxWait: time.Minute}).waitOf(query, prefer)
-	return w.length, err
+	w, err := exchange.ParseWait(query, prefer, time.Minute)
+	return w.Length, err
 }
 
 // WithoutWait is what the front leaves of a Prefer header, and the wait that it finds in one.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/labstack/echo/v4"
 
+	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/problem"
@@ -23,7 +24,7 @@ func (s *Server) routeGrants(e *echo.Echo, middlewares map[string][]echo.Middlew
 
 // listGrants lists the standing approvals that have not ended, oldest first.
 func (o operations) listGrants(c echo.Context) error {
-	ctx, x := c.Request().Context(), exchangeOf(c.Request().Context())
+	ctx, x := c.Request().Context(), exchange.Of(c.Request().Context())
 	size, err := parsePage(c.QueryParam("page_size"))
 	if err != nil {
 		return err
@@ -55,7 +56,7 @@ func (o operations) listGrants(c echo.Context) error {
 }
 
 // visibleGrants returns the ids of the unexpired grants that the client may see.
-func (o operations) visibleGrants(ctx context.Context, x *exchange) (ids []string, err error) {
+func (o operations) visibleGrants(ctx context.Context, x *exchange.Exchange) (ids []string, err error) {
 	var caller string
 	if x.Person.Name == "" {
 		if caller, err = x.Owner(); err != nil {
@@ -73,7 +74,7 @@ func (o operations) visibleGrants(ctx context.Context, x *exchange) (ids []strin
 
 // revokeGrant ends a standing approval, and withdraws it from the calls that were not sent yet.
 func (o operations) revokeGrant(c echo.Context) error {
-	ctx, x := c.Request().Context(), exchangeOf(c.Request().Context())
+	ctx, x := c.Request().Context(), exchange.Of(c.Request().Context())
 	var body CancelRequest
 	if err := c.Bind(&body); err != nil && !errors.Is(err, io.EOF) { // the body is optional
 		return err
@@ -99,7 +100,7 @@ func (o operations) revokeGrant(c echo.Context) error {
 }
 
 // renderGrant renders the grant that was approved on a ticket or that covers it. It returns nil if there is none.
-func (s *Server) renderGrant(x *exchange, t approvals.Ticket) *Grant {
+func (s *Server) renderGrant(x *exchange.Exchange, t approvals.Ticket) *Grant {
 	if !t.OwnsGrant() && !t.UsesGrant() {
 		return nil
 	}
@@ -120,7 +121,7 @@ func (s *Server) renderGrant(x *exchange, t approvals.Ticket) *Grant {
 }
 
 // addGrant adds a ticket's grant to its details, and for a person what the next approver may choose.
-func (s *Server) addGrant(x *exchange, t approvals.Ticket, details *TicketDetails) {
+func (s *Server) addGrant(x *exchange.Exchange, t approvals.Ticket, details *TicketDetails) {
 	details.Grant = s.renderGrant(x, t)
 	if x.Person.Name != "" {
 		_, offer := x.Config.GrantScope(t)

@@ -6,6 +6,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 	"github.com/labstack/echo/v4"
 
+	"countersign/api/internal/exchange"
 	"countersign/api/internal/strictjson"
 	"countersign/db"
 	"countersign/internal/gate"
@@ -23,7 +24,7 @@ func requireKey(next echo.HandlerFunc) echo.HandlerFunc {
 		if err != nil {
 			return err
 		}
-		exchangeOf(c.Request().Context()).key = key
+		exchange.Of(c.Request().Context()).Key = key
 		return next(c)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/lenient"
@@ -21,7 +22,7 @@ const (
 
 // ListTickets lists a caller's tickets, or those that a person may see, newest first.
 func (o operations) ListTickets(ctx context.Context, r ListTicketsRequestObject) (ListTicketsResponseObject, error) {
-	x := exchangeOf(ctx)
+	x := exchange.Of(ctx)
 	l, err := listingOf(x, r.Params)
 	if err != nil {
 		return nil, err
@@ -34,7 +35,7 @@ func (o operations) ListTickets(ctx context.Context, r ListTicketsRequestObject)
 			return nil, err
 		}
 	}
-	wait, err := o.waitOf(r.Params.Wait, r.Params.Prefer)
+	wait, err := exchange.ParseWait(r.Params.Wait, r.Params.Prefer, o.maxWait)
 	if err != nil {
 		return nil, err
 	}
@@ -42,7 +43,7 @@ func (o operations) ListTickets(ctx context.Context, r ListTicketsRequestObject)
 	if err != nil {
 		return nil, err
 	}
-	fresh := known.given || wait.length > 0 // a client that watches for changes must not read a lagging replica
+	fresh := known.given || wait.Length > 0 // a client that watches for changes must not read a lagging replica
 	if l.filter.MayLag = !fresh && !l.waitingForMe; !l.empty && fresh {
 		tag, err := o.awaitList(ctx, x, l, wait, known)
 		if err != nil {
@@ -56,7 +57,7 @@ func (o operations) ListTickets(ctx context.Context, r ListTicketsRequestObject)
 }
 
 // listResponse reads and renders one page.
-func (o operations) listResponse(ctx context.Context, x *exchange, l listing, wait waitOption) (ListTicketsResponseObject, error) {
+func (o operations) listResponse(ctx context.Context, x *exchange.Exchange, l listing, wait exchange.Wait) (ListTicketsResponseObject, error) {
 	var tickets []approvals.Ticket
 	var next db.Cursor
 	var err error
@@ -70,7 +71,7 @@ func (o operations) listResponse(ctx context.Context, x *exchange, l listing, wa
 	for _, t := range tickets {
 		s := o.summary(t)
 		if x.Person.Name != "" {
-			x.redact(&s, t)
+			redact(x, &s, t)
 		}
 		out.Items = append(out.Items, s)
 	}
@@ -97,7 +98,7 @@ type listing struct {
 	empty bool
 }
 
-func listingOf(x *exchange, p ListTicketsParams) (listing, error) {
+func listingOf(x *exchange.Exchange, p ListTicketsParams) (listing, error) {
 	l := listing{person: x.Person.Name}
 	var err error
 	if l.person == "" {
@@ -129,9 +130,9 @@ func (l *listing) filterWaitingFor(who string) error {
 	case who == "":
 		return nil
 	case who != "me":
-		return badParameter("waiting_for", "waiting_for can only be me")
+		return problem.BadParameter("waiting_for", "waiting_for can only be me")
 	case l.person == "":
-		return badParameter("waiting_for", "waiting_for=me needs a personal key or token")
+		return problem.BadParameter("waiting_for", "waiting_for=me needs a personal key or token")
 	}
 	l.waitingForMe = true
 	l.filter.Limit = min(l.filter.Limit, maxWaitingPage)
@@ -152,7 +153,7 @@ const (
 )
 
 // page returns one page and the cursor of the next, which is zero at the end.
-func (o operations) page(ctx context.Context, x *exchange, l listing) (out []approvals.Ticket, next db.Cursor, err error) {
+func (o operations) page(ctx context.Context, x *exchange.Exchange, l listing) (out []approvals.Ticket, next db.Cursor, err error) {
 	f := l.filter
 	for scanned := 0; scanned < maxScan; scanned += f.Limit {
 		f.Limit = min(l.filter.Limit+1, maxScan-scanned) // the extra row shows whether there is a next page
@@ -184,7 +185,7 @@ func (o operations) page(ctx context.Context, x *exchange, l listing) (out []app
 
 // belongs reports whether a ticket belongs on the list. For waiting_for=me it reads the full ticket, because the result
 // depends on its decisions.
-func (o operations) belongs(ctx context.Context, x *exchange, l listing, t approvals.Ticket) (approvals.Ticket, bool, error) {
+func (o operations) belongs(ctx context.Context, x *exchange.Exchange, l listing, t approvals.Ticket) (approvals.Ticket, bool, error) {
 	if l.person == "" {
 		return t, true, nil
 	}
@@ -223,7 +224,7 @@ func parseStates(values []string) ([]approvals.State, error) {
 			continue
 		}
 		if !slices.Contains(approvals.States(), state) {
-			return nil, badParameter("state", "%s", unknownState(word, approvals.States()))
+			return nil, problem.BadParameter("state", "%s", unknownState(word, approvals.States()))
 		}
 		out = append(out, state)
 	}
@@ -237,7 +238,7 @@ func parseTime(name, text string) (time.Time, error) {
 	}
 	t, valid := lenient.Time(text)
 	if !valid || t.Year() < 1970 {
-		return time.Time{}, badParameter(name, "%s must be a time such as 2026-03-02T09:00:00Z", name)
+		return time.Time{}, problem.BadParameter(name, "%s must be a time such as 2026-03-02T09:00:00Z", name)
 	}
 	return t.UTC(), nil
 }
@@ -261,7 +262,7 @@ func parseCount(name, text string) (int64, error) {
 	}
 	n, err := strconv.ParseInt(text, 10, 64)
 	if err != nil || n < 0 {
-		return 0, badParameter(name, "%s must be a whole number, 0 or more", name)
+		return 0, problem.BadParameter(name, "%s must be a whole number, 0 or more", name)
 	}
 	return n, nil
 }

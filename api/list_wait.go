@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"time"
 
+	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
 )
@@ -22,7 +23,7 @@ const (
 
 // tag returns the ETag of a page. It covers everything that determines the content: the client, the configuration, the
 // filters, the tickets' versions and the end of the page.
-func (l listing) tag(x *exchange, tickets []db.Seen, next db.Cursor) string {
+func (l listing) tag(x *exchange.Exchange, tickets []db.Seen, next db.Cursor) string {
 	h := sha256.New()
 	_, _ = fmt.Fprintf(h, "%q %s %d ", x.Principal(), x.Config.Digest, l.filter.Limit)
 	_, _ = h.Write(filterHash(l))
@@ -46,7 +47,7 @@ func versionsOf(tickets []approvals.Ticket) []db.Seen {
 
 // currentTag returns the page's current ETag. If the database filter alone determines the page, it reads only ids and
 // versions.
-func (o operations) currentTag(ctx context.Context, x *exchange, l listing) (string, error) {
+func (o operations) currentTag(ctx context.Context, x *exchange.Exchange, l listing) (string, error) {
 	if l.waitingForMe || l.person != "" && !x.SeesAll() {
 		tickets, next, err := o.page(ctx, x, l)
 		return l.tag(x, versionsOf(tickets), next), err
@@ -67,11 +68,11 @@ func (o operations) currentTag(ctx context.Context, x *exchange, l listing) (str
 
 // awaitList waits until the page's ETag is not among the known ones, and returns it. Without known tags it waits for
 // the first change. It returns the current tag on timeout or shutdown.
-func (o operations) awaitList(ctx context.Context, x *exchange, l listing, wait waitOption, known etags) (string, error) {
-	if wait.length <= 0 {
+func (o operations) awaitList(ctx context.Context, x *exchange.Exchange, l listing, wait exchange.Wait, known etags) (string, error) {
+	if wait.Length <= 0 {
 		return o.currentTag(ctx, x, l)
 	}
-	short, cancel := context.WithTimeout(ctx, wait.length)
+	short, cancel := context.WithTimeout(ctx, wait.Length)
 	defer cancel()
 	leave, err := o.gate.BeginWait(x.Client, cancel)
 	if err != nil {
@@ -94,14 +95,14 @@ func (o operations) awaitList(ctx context.Context, x *exchange, l listing, wait 
 		}
 		sub.Take()
 		if tag, err = o.currentTag(ctx, x, l); err == nil && known.has(tag) {
-			sleep(short, gap)
+			exchange.Sleep(short, gap)
 		}
 	}
 	return tag, err
 }
 
 // listNotModified returns the 304 for a page.
-func listNotModified(tag string, wait waitOption) response {
+func listNotModified(tag string, wait exchange.Wait) response {
 	a := response{status: http.StatusNotModified, header: make(http.Header)}
 	a.setETag(tag)
 	a.setWaitApplied(wait)

@@ -15,75 +15,37 @@ import (
 	"github.com/labstack/echo/v4"
 	"github.com/labstack/echo/v4/middleware"
 
+	"countersign/api/internal/exchange"
 	"countersign/api/internal/proxy"
-	"countersign/api/internal/strictjson"
 	"countersign/approvals"
 	"countersign/internal/gate"
 	"countersign/internal/problem"
 )
 
-// exchange is the state of one request. Middleware fills in the client's identity. Handlers add what the log line
-// needs.
-type exchange struct {
-	*gate.Client
-	key  string // the Idempotency-Key
-	body strictjson.Document
-
-	// stream is true for an event stream or an export. Those call reauthenticate periodically to check that the client
-	// still has access.
-	stream         bool
-	export         *exportFormat // nil unless the request is an export
-	reauthenticate func(ctx context.Context) (*exchange, error)
-
-	accessRecord string // the ID of the record, for a call without a ticket
-	requestID    string // the request id, when the response carries the upstream's instead
-	unlogged     bool   // write no log line; see loggedRefusals
-	abort        bool   // abort the connection, so that a partial response does not look complete
-	lastByte     []byte // of a streamed response with a Content-Length; it is written when the handler has returned
-	code         string // the code of the problem that was sent
-	tokenError   string // why a token was rejected; logged, not sent
-	cause        error
-	writeErr     error
-	stack        string
-}
+func setContext(ctx context.Context, c echo.Context) { c.SetRequest(c.Request().WithContext(ctx)) }
 
 // relayed reports whether a 5xx response came from an upstream. Countersign's own errors always set code.
-func (x *exchange) relayed(route string) bool {
-	return strings.HasPrefix(route, proxy.Prefix) && x.code == "" && x.cause == nil
-}
-
-type exchangeKey struct{}
-
-// exchangeOf returns the request's exchange, or an empty, unauthenticated one.
-func exchangeOf(ctx context.Context) *exchange {
-	if x, ok := ctx.Value(exchangeKey{}).(*exchange); ok {
-		return x
-	}
-	return &exchange{Client: &gate.Client{}}
+func relayed(x *exchange.Exchange, route string) bool {
+	return strings.HasPrefix(route, proxy.Prefix) && x.Code == "" && x.Cause == nil
 }
 
 func newExchange(next echo.HandlerFunc) echo.HandlerFunc {
 	return func(c echo.Context) error {
-		x := &exchange{Client: &gate.Client{Trace: traceparent(c.Request().Header)}}
+		x := &exchange.Exchange{Client: &gate.Client{Trace: traceparent(c.Request().Header)}}
 		defer x.Release()
-		setContext(context.WithValue(c.Request().Context(), exchangeKey{}, x), c)
+		setContext(exchange.With(c.Request().Context(), x), c)
 		err := next(c)
-		if x.abort { // the request has been logged by now
+		if x.Abort { // the request has been logged by now
 			panic(http.ErrAbortHandler)
 		}
-		if x.lastByte != nil {
-			_, _ = c.Response().Write(x.lastByte) // if the client has left, there is nothing more to do
+		if x.LastByte != nil {
+			_, _ = c.Response().Write(x.LastByte) // if the client has left, there is nothing more to do
 		}
 		return err
 	}
 }
 
-func setContext(ctx context.Context, c echo.Context) { c.SetRequest(c.Request().WithContext(ctx)) }
-
 var goodRequestID = regexp.MustCompile(`^[A-Za-z0-9._-]{1,64}$`)
-
-// rejectedRequestID is the context key of a request id that cleanRequestID removed.
-type rejectedRequestID struct{}
 
 // cleanRequestID removes a request id that is unsafe for logs and responses, so that a new one is generated. The
 // original stays in the context, because at the proxy it may be part of the call.
@@ -91,7 +53,7 @@ func cleanRequestID(next echo.HandlerFunc) echo.HandlerFunc {
 	return func(c echo.Context) error {
 		h := c.Request().Header
 		if ids := h.Values(echo.HeaderXRequestID); len(ids) > 0 && (len(ids) != 1 || !goodRequestID.MatchString(ids[0])) {
-			setContext(context.WithValue(c.Request().Context(), rejectedRequestID{}, ids), c)
+			setContext(context.WithValue(c.Request().Context(), exchange.RejectedRequestID{}, ids), c)
 			h.Del(echo.HeaderXRequestID)
 		}
 		return next(c)
@@ -111,7 +73,7 @@ func recoverPanics() echo.MiddlewareFunc {
 	return middleware.RecoverWithConfig(middleware.RecoverConfig{
 		DisableStackAll: true, DisableErrorHandler: true, StackSize: 8 << 10,
 		LogErrorFunc: func(c echo.Context, err error, stack []byte) error {
-			exchangeOf(c.Request().Context()).stack = string(stack)
+			exchange.Of(c.Request().Context()).Stack = string(stack)
 			// Not wrapped: a panic must be a 500 even if its value is a client error.
 			return problem.Unexpected(fmt.Errorf("panic: %v", err)) //nolint:errorlint // see above
 		},
@@ -129,13 +91,13 @@ func (s *Server) logRequests() echo.MiddlewareFunc {
 		LogResponseSize: true, HandleError: true,
 		LogValuesFunc: func(c echo.Context, v middleware.RequestLoggerValues) error {
 			ctx := c.Request().Context()
-			if x := exchangeOf(ctx); !x.unlogged {
+			if x := exchange.Of(ctx); !x.Unlogged {
 				s.log.LogAttrs(ctx, levelOf(ctx, v), "request", requestAttrs(make([]slog.Attr, 0, 12), c, v, x)...)
 			}
 			if ctx.Err() != nil && v.Status >= http.StatusInternalServerError {
 				v.Status = statusClientClosed
 			}
-			s.observe(ctx, v.Method, v.RoutePath, v.Status, v.Latency, exchangeOf(ctx).Ticket)
+			s.observe(ctx, v.Method, v.RoutePath, v.Status, v.Latency, exchange.Of(ctx).Ticket)
 			return nil
 		},
 	})
@@ -145,7 +107,7 @@ func levelOf(ctx context.Context, v middleware.RequestLoggerValues) slog.Level {
 	switch {
 	case ctx.Err() != nil: // the client disconnected, so the status does not indicate a fault
 		return slog.LevelInfo
-	case v.Status >= http.StatusInternalServerError && exchangeOf(ctx).relayed(v.RoutePath):
+	case v.Status >= http.StatusInternalServerError && relayed(exchange.Of(ctx), v.RoutePath):
 		return slog.LevelInfo // the upstream's own response
 	case v.Status >= http.StatusInternalServerError:
 		return slog.LevelError
@@ -155,17 +117,17 @@ func levelOf(ctx context.Context, v middleware.RequestLoggerValues) slog.Level {
 	return slog.LevelInfo
 }
 
-func requestAttrs(attrs []slog.Attr, c echo.Context, v middleware.RequestLoggerValues, x *exchange) []slog.Attr {
+func requestAttrs(attrs []slog.Attr, c echo.Context, v middleware.RequestLoggerValues, x *exchange.Exchange) []slog.Attr {
 	attrs = append(attrs,
-		slog.String("request_id", requestID(c)),
+		slog.String("request_id", exchange.RequestID(c)),
 		slog.String("method", problem.Truncate(v.Method, 16)), slog.String("route", problem.Truncate(v.RoutePath, 128)),
 		slog.Int("status", v.Status), slog.Float64("duration_ms", float64(v.Latency.Microseconds())/1000),
 		slog.Int64("bytes_out", v.ResponseSize), slog.String("remote_ip", v.RemoteIP),
 	)
 	for _, a := range []slog.Attr{
 		slog.String("caller", x.Caller.Name), slog.String("person", x.Person.Name), slog.String("ticket_id", x.Ticket),
-		slog.String("access_record", x.accessRecord), slog.String("caller_trace_id", traceOf(x.Trace)),
-		slog.String("problem", x.code), slog.String("token_refused", x.tokenError), slog.String("stack", x.stack),
+		slog.String("access_record", x.AccessRecord), slog.String("caller_trace_id", traceOf(x.Trace)),
+		slog.String("problem", x.Code), slog.String("token_refused", x.TokenError), slog.String("stack", x.Stack),
 	} {
 		if a.Value.String() != "" {
 			attrs = append(attrs, a)
@@ -177,11 +139,11 @@ func requestAttrs(attrs []slog.Attr, c echo.Context, v middleware.RequestLoggerV
 	if x.Replayed {
 		attrs = append(attrs, slog.Bool("replayed", true))
 	}
-	if x.cause != nil && v.Status >= http.StatusInternalServerError {
-		attrs = append(attrs, slog.String("error", x.cause.Error()))
+	if x.Cause != nil && v.Status >= http.StatusInternalServerError {
+		attrs = append(attrs, slog.String("error", x.Cause.Error()))
 	}
-	if x.writeErr != nil {
-		attrs = append(attrs, slog.String("write_error", x.writeErr.Error()))
+	if x.WriteErr != nil {
+		attrs = append(attrs, slog.String("write_error", x.WriteErr.Error()))
 	}
 	return attrs
 }
@@ -197,14 +159,14 @@ func noStore(next echo.HandlerFunc) echo.HandlerFunc {
 func (s *Server) deadline(next echo.HandlerFunc) echo.HandlerFunc {
 	return func(c echo.Context) error {
 		r := c.Request()
-		if exchangeOf(r.Context()).stream {
+		if exchange.Of(r.Context()).Stream {
 			return next(c) // a stream bounds each read and write instead
 		}
-		wait, err := s.waitOf(r.URL.Query().Get("wait"), r.Header.Get("Prefer"))
+		wait, err := exchange.ParseWait(r.URL.Query().Get("wait"), r.Header.Get("Prefer"), s.maxWait)
 		if err != nil {
 			return err
 		}
-		ctx, cancel := context.WithTimeout(r.Context(), s.timeout+wait.length)
+		ctx, cancel := context.WithTimeout(r.Context(), s.timeout+wait.Length)
 		defer cancel()
 		defer c.SetRequest(r) // so the log sees the client's context, not this deadline
 		setContext(ctx, c)
@@ -263,8 +225,4 @@ func queryProblems(raw string, names []string) []problem.Item {
 		}
 	}
 	return items
-}
-
-func badParameter(name, format string, args ...any) *problem.Error {
-	return problem.List(problem.InvalidParameter, []problem.Item{{Parameter: name, Detail: fmt.Sprintf(format, args...)}})
 }

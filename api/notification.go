@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
 )
@@ -27,7 +28,7 @@ const (
 )
 
 // notification reports whether the approvers of the current stage have been notified in Slack.
-func (s *Server) notification(ctx context.Context, x *exchange, t approvals.Ticket) (Notification, error) {
+func (s *Server) notification(ctx context.Context, x *exchange.Exchange, t approvals.Ticket) (Notification, error) {
 	if !awaitsPeople(t) || !x.Config.Slack.Configured() {
 		return Notification{Status: notificationNone}, nil
 	}

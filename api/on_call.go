@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/problem"
@@ -12,7 +13,7 @@ import (
 )
 
 // configForDecision returns the configuration with current PagerDuty data for a decision on a ticket.
-func (o operations) configForDecision(ctx context.Context, x *exchange, id string) (*policy.Config, error) {
+func (o operations) configForDecision(ctx context.Context, x *exchange.Exchange, id string) (*policy.Config, error) {
 	if o.onCall == nil || len(x.Config.Schedules()) == 0 || !approvals.ValidTicketID(id) {
 		return x.Config, nil
 	}

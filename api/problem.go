@@ -1,16 +1,16 @@
 package api
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"net/http"
 	"time"
 
 	"github.com/labstack/echo/v4"
 
-	"countersign/approvals"
+	"countersign/api/internal/exchange"
+	"countersign/api/internal/mcpserver"
+	"countersign/api/internal/proxy"
 	"countersign/internal/problem"
 )
 
@@ -20,79 +20,25 @@ func (s *Server) handleError(err error, c echo.Context) {
 	if f.Code == problem.BodyTooLarge {
 		f.Detail = fmt.Sprintf("the request body is over the limit of %d bytes", s.maxBody)
 	}
-	x := exchangeOf(c.Request().Context())
-	x.code, x.cause = f.Code, f.Cause
+	x := exchange.Of(c.Request().Context())
+	x.Code, x.Cause = f.Code, f.Cause
 	if c.Response().Committed {
 		return // part of a response was already sent
 	}
-	x.writeErr = writeProblem(c, f)
+	x.WriteErr = writeProblem(c, f)
 }
 
 // writeProblem writes a failure as a problem document, as a JSON-RPC error, or in the error format of a proxied
 // request's preset.
 func writeProblem(c echo.Context, f *problem.Error) error {
-	if isMCPRoute(c) {
-		return writeRPCError(c, f)
+	if mcpserver.Serves(c) {
+		return mcpserver.WriteError(c, f)
 	}
-	if upstream := presetRouteOf(c.Request()).upstream; upstream.Preset != "" {
-		return writePresetError(c, f, upstream)
+	if upstream, ok := proxy.PresetUpstream(c.Request()); ok {
+		return proxy.WriteError(c, f, upstream)
 	}
-	setFailureHeaders(c.Response().Header(), f)
-	return writeProblemBody(c, f, f.Status())
-}
-
-func setFailureHeaders(h http.Header, f *problem.Error) {
-	h.Set("Cache-Control", "no-store") // some error statuses are cacheable by default (RFC 9110 section 15.1)
-	maps.Copy(h, f.Header)
-}
-
-// problemDocument is the schema Problem of openapi.yaml (RFC 9457).
-type problemDocument struct {
-	Allowed          []string        `json:"allowed,omitempty"`
-	Code             string          `json:"code"`
-	Detail           string          `json:"detail"`
-	Errors           []problem.Item  `json:"errors,omitempty"`
-	Instance         string          `json:"instance"`
-	RequestID        string          `json:"request_id"`
-	State            approvals.State `json:"state,omitempty"`
-	Status           int             `json:"status"`
-	Title            string          `json:"title"`
-	Type             string          `json:"type"`
-	ViolatedPolicies []string        `json:"violated-policies,omitempty"`
-}
-
-func writeProblemBody(c echo.Context, f *problem.Error, status int) error {
-	instance := f.Instance
-	if instance == "" {
-		instance = problem.Truncate(c.Request().URL.EscapedPath(), problem.MaxEcho)
-	}
-	body, err := json.Marshal(problemDocument{
-		Type: problem.TypeURI(f.Code), Title: f.Title(), Status: status, Code: f.Code, Detail: f.Detail,
-		Instance: instance, RequestID: requestID(c),
-		Errors: f.Items, Allowed: f.Allowed, State: f.State, ViolatedPolicies: f.Violated,
-	})
-	if err != nil {
-		return err
-	}
-	c.Response().Header().Set(echo.HeaderContentType, "application/problem+json")
-	return writeErrorBody(c, status, append(body, '\n'))
-}
-
-func writeErrorBody(c echo.Context, status int, body []byte) error {
-	if c.Request().Method == http.MethodHead {
-		return c.NoContent(status)
-	}
-	c.Response().WriteHeader(status)
-	_, err := c.Response().Write(body)
-	return err
-}
-
-// requestID returns Countersign's id for the request, even if a proxied response carries the upstream's.
-func requestID(c echo.Context) string {
-	if id := exchangeOf(c.Request().Context()).requestID; id != "" {
-		return id
-	}
-	return c.Response().Header().Get(echo.HeaderXRequestID)
+	exchange.SetErrorHeaders(c.Response().Header(), f)
+	return exchange.WriteProblem(c, f, f.Status())
 }
 
 // classify converts the errors of echo and of this package, and leaves the others to [problem.Of].

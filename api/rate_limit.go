@@ -7,6 +7,7 @@ import (
 
 	"github.com/labstack/echo/v4"
 
+	"countersign/api/internal/exchange"
 	"countersign/internal/problem"
 	"countersign/internal/ratelimit"
 	"countersign/policy"
@@ -57,15 +58,15 @@ func (s *Server) take(b bucket, limit policy.Rate) ratelimit.Result {
 func (s *Server) rateLimit(of class) echo.MiddlewareFunc {
 	return func(next echo.HandlerFunc) echo.HandlerFunc {
 		return func(c echo.Context) error {
-			x := exchangeOf(c.Request().Context())
-			b, limit := x.rateLimitFor(of)
+			x := exchange.Of(c.Request().Context())
+			b, limit := rateLimitFor(x, of)
 			if limit.IsZero() {
 				return next(c)
 			}
 			g := s.take(b, limit)
 			setRateLimitHeaders(c, b.class, limit, g)
 			if !g.Allowed {
-				x.unlogged = !s.take(bucket{"logged refusals", x.Principal()}, loggedRefusals).Allowed
+				x.Unlogged = !s.take(bucket{"logged refusals", x.Principal()}, loggedRefusals).Allowed
 				return rateLimited(b.class, limit, g)
 			}
 			if g.Remaining == 0 {
@@ -77,7 +78,7 @@ func (s *Server) rateLimit(of class) echo.MiddlewareFunc {
 }
 
 // rateLimitFor returns the bucket and limit that apply to a request.
-func (x *exchange) rateLimitFor(of class) (bucket, policy.Rate) {
+func rateLimitFor(x *exchange.Exchange, of class) (bucket, policy.Rate) {
 	switch {
 	case x.Person.Name != "":
 		return bucket{personRequests, x.Person.Name}, personRate
@@ -100,7 +101,7 @@ func setRateLimitHeaders(c echo.Context, of class, limit policy.Rate, g ratelimi
 func (s *Server) delayRetryAfter(c echo.Context, of class, at time.Time) {
 	res := c.Response()
 	res.Before(func() {
-		if of == submits && exchangeOf(c.Request().Context()).code == "" {
+		if of == submits && exchange.Of(c.Request().Context()).Code == "" {
 			return
 		}
 		after, err := strconv.Atoi(res.Header().Get("Retry-After"))

@@ -5,13 +5,14 @@ import (
 	"errors"
 	"fmt"
 
+	"countersign/api/internal/exchange"
 	"countersign/db"
 	"countersign/internal/problem"
 )
 
 // GetTicketReceipt returns the receipt of a call that was sent.
 func (o operations) GetTicketReceipt(ctx context.Context, r GetTicketReceiptRequestObject) (GetTicketReceiptResponseObject, error) {
-	ref, err := o.gate.FindTicket(ctx, exchangeOf(ctx).Client, r.ID)
+	ref, err := o.gate.FindTicket(ctx, exchange.Of(ctx).Client, r.ID)
 	if err != nil {
 		return nil, err
 	}

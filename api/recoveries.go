@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"regexp"
 
+	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/problem"
@@ -17,7 +18,7 @@ const recoveryPause = 2
 
 // RecoverCallbackEndpoint starts a background job that resends an endpoint's missed deliveries.
 func (o operations) RecoverCallbackEndpoint(ctx context.Context, r RecoverCallbackEndpointRequestObject) (RecoverCallbackEndpointResponseObject, error) {
-	x := exchangeOf(ctx)
+	x := exchange.Of(ctx)
 	s, err := o.parseRange(r.Body.Since, r.Body.Until, r.Body.States)
 	if err != nil {
 		return nil, err
@@ -52,7 +53,7 @@ func (o operations) GetRecovery(ctx context.Context, r GetRecoveryRequestObject)
 	if err != nil {
 		return nil, fmt.Errorf("read recovery %s: %w", r.ID, err)
 	}
-	if _, err := o.endpoint(ctx, exchangeOf(ctx), found.EndpointID); err != nil {
+	if _, err := o.endpoint(ctx, exchange.Of(ctx), found.EndpointID); err != nil {
 		if problem.Of(err).Code == problem.NotFound {
 			return nil, none
 		}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/problem"
@@ -17,7 +18,7 @@ const maxBulk = 200
 
 // RedeliverDelivery schedules a delivery to be sent again.
 func (o operations) RedeliverDelivery(ctx context.Context, r RedeliverDeliveryRequestObject) (RedeliverDeliveryResponseObject, error) {
-	x := exchangeOf(ctx)
+	x := exchange.Of(ctx)
 	d, err := o.redeliver(ctx, x, r.ID)
 	if err != nil {
 		return nil, err
@@ -29,12 +30,12 @@ func (o operations) RedeliverDelivery(ctx context.Context, r RedeliverDeliveryRe
 }
 
 // redeliver checks the client's access and schedules one delivery to be sent again.
-func (o operations) redeliver(ctx context.Context, x *exchange, id string) (db.Delivery, error) {
+func (o operations) redeliver(ctx context.Context, x *exchange.Exchange, id string) (db.Delivery, error) {
 	d, err := o.delivery(ctx, x, id)
 	if err != nil {
 		return d, err
 	}
-	if err := x.mayManage(d.Caller); err != nil {
+	if err := mayManage(x, d.Caller); err != nil {
 		return d, err
 	}
 	if d, err = o.store.Redeliver(ctx, d.MessageID, x.Actor()); err != nil {
@@ -83,7 +84,7 @@ const (
 )
 
 // recoverEndpoint reschedules as many deliveries as time allows. Those stay scheduled even if the request fails later.
-func (o operations) recoverEndpoint(ctx context.Context, x *exchange, id string, s deliveryRange) (count int, complete bool, err error) {
+func (o operations) recoverEndpoint(ctx context.Context, x *exchange.Exchange, id string, s deliveryRange) (count int, complete bool, err error) {
 	e, err := o.managedEndpoint(ctx, x, id)
 	switch {
 	case err != nil:
@@ -112,7 +113,7 @@ func reserveTime(ctx context.Context, rest time.Duration) (context.Context, cont
 
 // RedeliverDeliveries schedules several deliveries to be sent again.
 func (o operations) RedeliverDeliveries(ctx context.Context, r RedeliverDeliveriesRequestObject) (RedeliverDeliveriesResponseObject, error) {
-	x, body := exchangeOf(ctx), *r.Body
+	x, body := exchange.Of(ctx), *r.Body
 	if err := checkBulk(body); err != nil {
 		return nil, err
 	}
@@ -159,7 +160,7 @@ func checkBulk(body BulkRequest) error {
 }
 
 // redeliverAll reschedules each delivery it can, and lists a problem for each of the others.
-func (o operations) redeliverAll(ctx context.Context, x *exchange, ids []string) (response, error) {
+func (o operations) redeliverAll(ctx context.Context, x *exchange.Exchange, ids []string) (response, error) {
 	out := Redelivered{Complete: true, Problems: []RedeliveryProblem{}}
 	for _, id := range ids {
 		_, err := o.redeliver(ctx, x, id)
@@ -177,7 +178,7 @@ func (o operations) redeliverAll(ctx context.Context, x *exchange, ids []string)
 }
 
 // redeliverTicket reschedules the matching deliveries of one ticket. There are few, so it reads a single page.
-func (o operations) redeliverTicket(ctx context.Context, x *exchange, ticket string, s deliveryRange) (response, error) {
+func (o operations) redeliverTicket(ctx context.Context, x *exchange.Exchange, ticket string, s deliveryRange) (response, error) {
 	if !approvals.ValidTicketID(ticket) {
 		return response{}, problem.NoTicket()
 	}
@@ -187,7 +188,7 @@ func (o operations) redeliverTicket(ctx context.Context, x *exchange, ticket str
 	}
 	var ids []string
 	for _, d := range found {
-		if x.seesCaller(d.Caller) && slices.Contains(s.states, d.State) {
+		if seesCaller(x, d.Caller) && slices.Contains(s.states, d.State) {
 			ids = append(ids, d.MessageID)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"sync"
 
+	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/gate"
@@ -101,7 +102,7 @@ func (a response) VisitShredTicketResponse(w http.ResponseWriter) error { return
 func (a response) VisitExplainCallResponse(w http.ResponseWriter) error { return a.write(w) }
 
 // ticketResponse renders a ticket for the client, with the usual ticket headers.
-func (s *Server) ticketResponse(ctx context.Context, x *exchange, status int, t approvals.Ticket) (response, error) {
+func (s *Server) ticketResponse(ctx context.Context, x *exchange.Exchange, status int, t approvals.Ticket) (response, error) {
 	told, err := s.notification(ctx, x, t)
 	if err != nil {
 		return response{}, err
@@ -116,7 +117,7 @@ func (s *Server) ticketResponse(ctx context.Context, x *exchange, status int, t 
 		details.Question = question(last)
 	}
 	if x.Person.Name != "" {
-		x.redact(&details.TicketSummary, t)
+		redact(x, &details.TicketSummary, t)
 		details.Call = shownCall(t)
 	}
 	return s.withTicketHeaders(t, status, details), nil
@@ -142,9 +143,9 @@ func (a response) setRetryAfter(seconds int) {
 }
 
 // setWaitApplied reports the granted wait in Preference-Applied.
-func (a response) setWaitApplied(w waitOption) {
+func (a response) setWaitApplied(w exchange.Wait) {
 	a.header.Set("Vary", "Prefer")
-	if applied := w.applied(); applied != "" {
+	if applied := w.Applied(); applied != "" {
 		a.header.Set("Preference-Applied", applied)
 	}
 }

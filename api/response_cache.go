@@ -11,6 +11,7 @@ import (
 
 	lru "github.com/hashicorp/golang-lru/v2"
 
+	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/policy"
@@ -32,7 +33,7 @@ func newResponseCache() *responseCache {
 
 // poll renders a ticket's current state. Most polled tickets are waiting for approvers and have not changed. Their
 // cacheable fields are rendered once; one query then validates the cache entry and fetches the live fields.
-func (s *Server) poll(ctx context.Context, x *exchange, ref db.Ref) (response, error) {
+func (s *Server) poll(ctx context.Context, x *exchange.Exchange, ref db.Ref) (response, error) {
 	now := s.now()
 	if p, cached := s.responses.Get(ref.ID); cached && p.validFor(x, now) {
 		n, err := s.store.Notified(ctx, ref.ID, p.stage)
@@ -86,11 +87,11 @@ type cachedTicket struct {
 	from, until time.Time
 }
 
-func (p *cachedTicket) validFor(x *exchange, now time.Time) bool {
+func (p *cachedTicket) validFor(x *exchange.Exchange, now time.Time) bool {
 	return p.config.Value() == x.Config && x.Person.Name == "" && x.Caller.Name == p.caller && !now.Before(p.from) && (p.until.IsZero() || now.Before(p.until))
 }
 
-func (s *Server) cachedResponse(x *exchange, p *cachedTicket, n db.Notified) response {
+func (s *Server) cachedResponse(x *exchange.Exchange, p *cachedTicket, n db.Notified) response {
 	told := Notification{Status: notificationNone}
 	if x.Config.Slack.Configured() {
 		told = notified(n, p.stageSince)

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strconv"
 
+	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/problem"
@@ -13,7 +14,7 @@ import (
 
 // GetTicketResult returns the upstream's response, wrapped in JSON or raw.
 func (o operations) GetTicketResult(ctx context.Context, r GetTicketResultRequestObject) (GetTicketResultResponseObject, error) {
-	x := exchangeOf(ctx)
+	x := exchange.Of(ctx)
 	raw, known, err := resultForm(r.Params)
 	if err != nil {
 		return nil, err
@@ -66,7 +67,7 @@ func (o operations) GetTicketResult(ctx context.Context, r GetTicketResultReques
 // resultForm parses the raw parameter and If-None-Match.
 func resultForm(p GetTicketResultParams) (raw bool, known etags, err error) {
 	if p.Raw != "" && p.Raw != "true" && p.Raw != "false" {
-		return false, etags{}, badParameter("raw", "raw must be true or false")
+		return false, etags{}, problem.BadParameter("raw", "raw must be true or false")
 	}
 	known, err = parseETags("If-None-Match", p.IfNoneMatch)
 	return p.Raw == "true", known, err
@@ -80,7 +81,7 @@ func notModified(tag string) response {
 }
 
 // notDone responds with 202 and the ticket. If the ticket has just ended, the client sees that and asks again.
-func (o operations) notDone(ctx context.Context, x *exchange, ref db.Ref) (GetTicketResultResponseObject, error) {
+func (o operations) notDone(ctx context.Context, x *exchange.Exchange, ref db.Ref) (GetTicketResultResponseObject, error) {
 	t, err := o.store.Ticket(ctx, ref)
 	if err != nil {
 		return nil, fmt.Errorf("read ticket %s: %w", ref.ID, err)

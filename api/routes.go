@@ -10,6 +10,7 @@ import (
 	"github.com/labstack/echo/v4"
 	"github.com/labstack/echo/v4/middleware"
 
+	"countersign/api/internal/mcpserver"
 	"countersign/api/internal/proxy"
 	"countersign/policy"
 )
@@ -47,8 +48,8 @@ func (s *Server) routes(c Config) *echo.Echo {
 	middlewares := s.operationMiddlewares()
 	RegisterHandlersWithOptions(e, NewStrictHandler(operations{s}, nil), RegisterHandlersOptions{OperationMiddlewares: middlewares})
 	s.routeGrants(e, middlewares)
-	s.routeProxy(e)
-	s.routeMCP(e)
+	s.routeProxy(e, c)
+	s.routeMCP(e, c)
 	e.GET("/problems/:code", s.problemPage, noStore)
 	if c.Console != nil {
 		e.Any("/console", echo.WrapHandler(c.Console))
@@ -133,12 +134,30 @@ func (s *Server) guarded(operation string, more ...echo.MiddlewareFunc) []echo.M
 
 // routeProxy adds the proxy's routes. They are not generated, because the call is read from the raw request and no
 // middleware may consume its parameters or body.
-func (s *Server) routeProxy(e *echo.Echo) {
+func (s *Server) routeProxy(e *echo.Echo, c Config) {
+	p := &proxy.Handler{Gate: s.gate, Bodies: s.bodies, BeginAccess: c.BeginAccess, MaxWait: c.MaxWait, Accepted: operations{s}.respondAccepted}
 	for _, method := range policy.Methods() {
 		who := accessOf(proxyOperation(method))
-		e.Add(method, proxy.Prefix+":upstream/*", operations{s}.serveProxy, noStore, s.authenticate, s.rateLimit(who.class), who.authorize, s.limitConcurrency)
+		e.Add(method, proxy.Prefix+":upstream/*", p.Serve, noStore, s.authenticate, s.rateLimit(who.class), who.authorize, s.limitConcurrency)
 	}
 	for _, short := range []string{strings.TrimSuffix(proxy.Prefix, "/"), proxy.Prefix, proxy.Prefix + ":upstream"} {
-		e.RouteNotFound(short, incompleteProxyURL)
+		e.RouteNotFound(short, proxy.IncompleteURL)
+	}
+}
+
+// proxyOperation returns the operation id in openapi.yaml for a method.
+func proxyOperation(method string) string { return "proxy" + method[:1] + strings.ToLower(method[1:]) }
+
+// routeMCP adds the MCP endpoints. They follow the Model Context Protocol, so openapi.yaml does not describe them.
+func (s *Server) routeMCP(e *echo.Echo, c Config) {
+	m := mcpserver.New(mcpserver.Config{
+		Gate: s.gate, Bodies: s.bodies, Policy: s.policy, ListTools: c.ListTools, MaxBody: c.MaxBody, Version: c.Version,
+		LimitReads: s.rateLimit(reads), LimitSubmits: s.rateLimit(submits),
+	})
+	for _, path := range []string{mcpserver.Path, mcpserver.Path + "/", mcpserver.Path + "/:upstream"} {
+		e.Any(path, m.Serve, noStore, m.CheckOrigin, m.ChallengeWithMetadata, s.authenticate, mcpserver.OnlyCallers, s.limitConcurrency)
+	}
+	for _, resource := range []string{"", mcpserver.Path, mcpserver.Path + "/:upstream"} {
+		e.GET(mcpserver.MetadataPath+resource, m.ResourceMetadata, noStore)
 	}
 }

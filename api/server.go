@@ -8,13 +8,14 @@ import (
 	"log/slog"
 	"net/http"
 	"net/netip"
-	"runtime"
 	"strings"
 	"time"
 
 	"github.com/labstack/echo/v4"
 
 	"countersign/api/internal/admission"
+	"countersign/api/internal/exchange"
+	"countersign/api/internal/proxy"
 	"countersign/api/internal/stream"
 	"countersign/approvals"
 	"countersign/identity"
@@ -128,8 +129,6 @@ type Server struct {
 	version        string
 	fingerprint    []byte
 	identify       func(ctx context.Context, token string) (identity.Identity, error)
-	beginAccess    accesscall.Begin
-	listTools      toolcall.Lister
 	keySet         func() []byte
 	verifyEndpoint func(ctx context.Context, id string) error
 	testEndpoint   func(ctx context.Context, id, address string) (EndpointTest, error)
@@ -137,7 +136,7 @@ type Server struct {
 	failedLogins   authFailureLog
 	limiter        *ratelimit.Limiter[bucket]
 	submitting     admission.Limiter
-	largeBodies    chan struct{} // semaphore for parsing large bodies
+	bodies         exchange.Bodies
 	heartbeat      time.Duration
 	streamWrite    time.Duration
 	tokens         pageTokens
@@ -156,10 +155,10 @@ func New(c Config) (*Server, error) {
 		store:  completeStore(c.Store),
 		policy: c.Policy, onCall: c.OnCall,
 		publicURL: strings.TrimSuffix(c.PublicURL, "/"), maxBody: c.MaxBody, maxWait: c.MaxWait, timeout: c.RequestTimeout,
-		now: c.Now, log: c.Logger, observe: c.Observe, version: c.Version, fingerprint: c.FingerprintKey, identify: c.Identify, beginAccess: c.BeginAccess,
-		listTools: c.ListTools, keySet: c.KeySet, verifyEndpoint: c.VerifyEndpoint, testEndpoint: c.TestEndpoint,
+		now: c.Now, log: c.Logger, observe: c.Observe, version: c.Version, fingerprint: c.FingerprintKey, identify: c.Identify,
+		keySet: c.KeySet, verifyEndpoint: c.VerifyEndpoint, testEndpoint: c.TestEndpoint,
 		authFailures: ratelimit.New[netip.Prefix](maxFailingNetworks), limiter: ratelimit.New[bucket](maxBuckets),
-		largeBodies: make(chan struct{}, max(2, runtime.GOMAXPROCS(0))), responses: newResponseCache(),
+		bodies: exchange.NewBodies(c.RequestTimeout), responses: newResponseCache(),
 		heartbeat: c.Heartbeat, streamWrite: c.StreamWriteTimeout,
 		feeds: stream.NewFeeds(c.Store, func(e approvals.Event) any { return renderEvent(e) }),
 	}
@@ -228,7 +227,7 @@ func (c Config) withDefaults() Config {
 }
 
 // Handler serves the API.
-func (s *Server) Handler() http.Handler { return s.routePresets(headAsGet(s.echo)) }
+func (s *Server) Handler() http.Handler { return proxy.Route(s.policy, headAsGet(s.echo)) }
 
 // Drain ends all long polls and streams, prevents new waits and makes /readyz respond with 503. Long polls get the
 // ticket's current state. Call it before shutting the HTTP server down. It does not block.

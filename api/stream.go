@@ -8,6 +8,7 @@ import (
 
 	"github.com/labstack/echo/v4"
 
+	"countersign/api/internal/exchange"
 	"countersign/db"
 	"countersign/internal/gate"
 	"countersign/internal/httpstream"
@@ -21,12 +22,12 @@ var streams = map[string]bool{"listTicketEvents": true, "listEvents": true}
 func (s *Server) acceptEvents(operation string) echo.MiddlewareFunc {
 	return func(next echo.HandlerFunc) echo.HandlerFunc {
 		return func(c echo.Context) error {
-			x, accept := exchangeOf(c.Request().Context()), c.Request().Header.Get("Accept")
-			x.stream = prefersStream(accept)
-			if !x.stream && !accepts(accept, "application", "json") {
+			x, accept := exchange.Of(c.Request().Context()), c.Request().Header.Get("Accept")
+			x.Stream = prefersStream(accept)
+			if !x.Stream && !accepts(accept, "application", "json") {
 				return problem.New(problem.NotAcceptable, "this endpoint offers only text/event-stream and application/json; change the Accept header")
 			}
-			x.reauthenticate = s.reauthenticator(c, x, operation)
+			x.Reauthenticate = s.reauthenticator(c, x, operation)
 			return next(c)
 		}
 	}
@@ -47,14 +48,14 @@ var errAccessRevoked = errors.New("the client has lost access")
 
 // reauthenticator returns a function that checks the request's credentials again. It fails with errAccessRevoked if
 // they no longer allow the operation.
-func (s *Server) reauthenticator(c echo.Context, x *exchange, operation string) func(ctx context.Context) (*exchange, error) {
+func (s *Server) reauthenticator(c echo.Context, x *exchange.Exchange, operation string) func(ctx context.Context) (*exchange.Exchange, error) {
 	key, ip := bearer(c.Request().Header), c.RealIP()
-	return func(ctx context.Context) (*exchange, error) { return s.recheck(ctx, x, operation, key, ip) }
+	return func(ctx context.Context) (*exchange.Exchange, error) { return s.recheck(ctx, x, operation, key, ip) }
 }
 
 // recheck authenticates a stream's client against the current configuration.
-func (s *Server) recheck(ctx context.Context, x *exchange, operation, key, ip string) (*exchange, error) {
-	now := &exchange{Client: &gate.Client{Config: s.policy()}}
+func (s *Server) recheck(ctx context.Context, x *exchange.Exchange, operation, key, ip string) (*exchange.Exchange, error) {
+	now := &exchange.Exchange{Client: &gate.Client{Config: s.policy()}}
 	if now.Config == nil {
 		return nil, errAccessRevoked
 	}
@@ -96,8 +97,8 @@ func (s *Server) sendEmptyStream(w http.ResponseWriter) error {
 // runStream runs a stream until it is done, the client leaves, the server drains or the client loses access. It calls
 // send at the start and whenever there may be new events. It calls check on each heartbeat, with the client's current
 // identity.
-func (s *Server) runStream(ctx context.Context, x *exchange, sub *db.Subscription, out *httpstream.Events,
-	send func() (done bool, err error), check func(now *exchange) error,
+func (s *Server) runStream(ctx context.Context, x *exchange.Exchange, sub *db.Subscription, out *httpstream.Events,
+	send func() (done bool, err error), check func(now *exchange.Exchange) error,
 ) error {
 	ticker := time.NewTicker(s.heartbeat)
 	defer ticker.Stop()
@@ -109,7 +110,7 @@ func (s *Server) runStream(ctx context.Context, x *exchange, sub *db.Subscriptio
 		select {
 		case <-sub.C:
 		case <-ticker.C:
-			now, err := x.reauthenticate(ctx)
+			now, err := x.Reauthenticate(ctx)
 			if err == nil {
 				err = check(now)
 			}
@@ -125,9 +126,9 @@ func (s *Server) runStream(ctx context.Context, x *exchange, sub *db.Subscriptio
 }
 
 // endStream records why a stream ended, for the log. The client already has its 200, so no error is returned.
-func (s *Server) endStream(x *exchange, err error) error {
+func (s *Server) endStream(x *exchange.Exchange, err error) error {
 	if err != nil && !errors.Is(err, errAccessRevoked) && !errors.Is(err, context.Canceled) {
-		x.writeErr = err
+		x.WriteErr = err
 	}
 	return nil
 }

@@ -6,20 +6,21 @@ import (
 	"fmt"
 	"net/http"
 
+	"countersign/api/internal/exchange"
 	"countersign/db"
 	"countersign/internal/problem"
 )
 
 // ListEvents lists or streams the events of a caller's tickets. Auditors and operators get the events of all tickets.
 func (o operations) ListEvents(ctx context.Context, r ListEventsRequestObject) (ListEventsResponseObject, error) {
-	x := exchangeOf(ctx)
-	caller, err := x.eventScope()
+	x := exchange.Of(ctx)
+	caller, err := eventScope(x)
 	if err != nil {
 		return nil, err
 	}
-	if x.stream {
+	if x.Stream {
 		if r.Params.After != "" || r.Params.PageSize != "" {
-			return nil, badParameter("after", "after and page_size do not apply to a stream; use Last-Event-ID")
+			return nil, problem.BadParameter("after", "after and page_size do not apply to a stream; use Last-Event-ID")
 		}
 		return o.streamAll(ctx, x, caller, r.Params.LastEventID), nil
 	}
@@ -31,7 +32,7 @@ func (o operations) ListEvents(ctx context.Context, r ListEventsRequestObject) (
 }
 
 // eventScope returns the caller whose events the client may follow, or "" for all callers.
-func (x *exchange) eventScope() (caller string, err error) {
+func eventScope(x *exchange.Exchange) (caller string, err error) {
 	if x.Person.Name == "" {
 		return x.Owner()
 	}
@@ -62,7 +63,7 @@ func (o operations) listEvents(ctx context.Context, caller, after string, size i
 }
 
 // streamAll streams the events of one caller's tickets, or of all tickets if caller is "".
-func (o operations) streamAll(ctx context.Context, x *exchange, caller, lastID string) streamed {
+func (o operations) streamAll(ctx context.Context, x *exchange.Exchange, caller, lastID string) streamed {
 	return func(w http.ResponseWriter) error {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
@@ -80,7 +81,7 @@ func (o operations) streamAll(ctx context.Context, x *exchange, caller, lastID s
 	}
 }
 
-func (o operations) runFeed(ctx context.Context, x *exchange, w http.ResponseWriter, sub *db.Subscription, caller, lastID string) error {
+func (o operations) runFeed(ctx context.Context, x *exchange.Exchange, w http.ResponseWriter, sub *db.Subscription, caller, lastID string) error {
 	feed, err := o.feeds.Open(ctx, sub, caller, lastID)
 	if err != nil {
 		return fmt.Errorf("find the start of the stream: %w", err)
@@ -90,8 +91,8 @@ func (o operations) runFeed(ctx context.Context, x *exchange, w http.ResponseWri
 		err = feed.Start(ctx, out)
 	}
 	if err == nil {
-		err = o.runStream(ctx, x, sub, out, func() (bool, error) { return false, feed.Send(ctx, out) }, func(now *exchange) error {
-			if scope, err := now.eventScope(); err != nil || scope != caller {
+		err = o.runStream(ctx, x, sub, out, func() (bool, error) { return false, feed.Send(ctx, out) }, func(now *exchange.Exchange) error {
+			if scope, err := eventScope(now); err != nil || scope != caller {
 				return errAccessRevoked
 			}
 			return nil

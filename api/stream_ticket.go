@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strconv"
 
+	"countersign/api/internal/exchange"
 	"countersign/api/internal/stream"
 	"countersign/approvals"
 	"countersign/db"
@@ -15,14 +16,14 @@ import (
 // ticketStream sends the events of one ticket to one client.
 type ticketStream struct {
 	o     operations
-	x     *exchange
+	x     *exchange.Exchange
 	ref   db.Ref
 	sub   *db.Subscription
 	after int64 // the last event that was sent
 }
 
 // streamTicket streams a ticket's events after lastID. The stream ends after the final event.
-func (o operations) streamTicket(ctx context.Context, x *exchange, ref db.Ref, lastID string) (streamed, error) {
+func (o operations) streamTicket(ctx context.Context, x *exchange.Exchange, ref db.Ref, lastID string) (streamed, error) {
 	after, err := parseLastID(lastID)
 	if err != nil {
 		return nil, err
@@ -74,7 +75,7 @@ func (t *ticketStream) run(ctx context.Context, w http.ResponseWriter) error {
 	}
 	if err == nil {
 		err = t.o.runStream(ctx, t.x, t.sub, out, func() (bool, error) { return t.send(ctx, out, &version) },
-			func(now *exchange) error { return t.checkVisible(ctx, now) })
+			func(now *exchange.Exchange) error { return t.checkVisible(ctx, now) })
 	}
 	return t.o.endStream(t.x, err)
 }
@@ -117,7 +118,7 @@ func (t *ticketStream) read(ctx context.Context) ([]approvals.Event, error) {
 }
 
 // checkVisible returns errAccessRevoked if a new configuration hides the ticket from the person.
-func (t *ticketStream) checkVisible(ctx context.Context, now *exchange) error {
+func (t *ticketStream) checkVisible(ctx context.Context, now *exchange.Exchange) error {
 	if now.Person.Name == "" || now.Config == t.x.Config {
 		return nil
 	}

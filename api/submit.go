@@ -8,6 +8,7 @@ import (
 
 	"github.com/labstack/echo/v4"
 
+	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/gate"
@@ -15,7 +16,7 @@ import (
 
 // SubmitTicket opens a ticket for a call, or returns the one that the Idempotency-Key opened before.
 func (o operations) SubmitTicket(ctx context.Context, r SubmitTicketRequestObject) (SubmitTicketResponseObject, error) {
-	x := exchangeOf(ctx)
+	x := exchange.Of(ctx)
 	request, err := o.prepare(ctx, x, *r.Body)
 	if err != nil {
 		return o.replayOrRefuse(ctx, x, err)
@@ -32,14 +33,14 @@ func (o operations) SubmitTicket(ctx context.Context, r SubmitTicketRequestObjec
 	}
 	t := result.Ticket
 	x.Ticket, x.Replayed = t.ID, result.Replayed
-	wait, err := o.waitOf("", r.Params.Prefer)
+	wait, err := exchange.ParseWait("", r.Params.Prefer, o.maxWait)
 	if err != nil {
 		return nil, err
 	}
-	if wait.length > 0 && !t.Done() {
+	if wait.Length > 0 && !t.Done() {
 		x.Release() // a waiting request does not count as load
-		if t, err = o.gate.AwaitTicket(ctx, x.Client, t, wait.length, gate.UntilDone); err != nil {
-			wait = waitOption{} // the ticket exists, and the client must learn its id
+		if t, err = o.gate.AwaitTicket(ctx, x.Client, t, wait.Length, gate.UntilDone); err != nil {
+			wait = exchange.Wait{} // the ticket exists, and the client must learn its id
 		}
 	}
 	return o.submitResponse(ctx, x, t, result.Replayed, wait)
@@ -47,8 +48,8 @@ func (o operations) SubmitTicket(ctx context.Context, r SubmitTicketRequestObjec
 
 // replayOrRefuse returns the ticket that an identical submit opened earlier, or else the refusal. The configuration may
 // have changed since, and a client that missed the first response must not conclude that there is no ticket.
-func (o operations) replayOrRefuse(ctx context.Context, x *exchange, refusal error) (SubmitTicketResponseObject, error) {
-	key, err := idempotencyKey(x.key, x.body)
+func (o operations) replayOrRefuse(ctx context.Context, x *exchange.Exchange, refusal error) (SubmitTicketResponseObject, error) {
+	key, err := idempotencyKey(x.Key, x.Body)
 	if err != nil {
 		return nil, refusal
 	}
@@ -57,10 +58,10 @@ func (o operations) replayOrRefuse(ctx context.Context, x *exchange, refusal err
 		return nil, refusal
 	}
 	x.Ticket, x.Replayed = t.ID, true
-	return o.submitResponse(ctx, x, t, true, waitOption{})
+	return o.submitResponse(ctx, x, t, true, exchange.Wait{})
 }
 
-func (o operations) submitResponse(ctx context.Context, x *exchange, t approvals.Ticket, replayed bool, wait waitOption) (response, error) {
+func (o operations) submitResponse(ctx context.Context, x *exchange.Exchange, t approvals.Ticket, replayed bool, wait exchange.Wait) (response, error) {
 	a, err := o.ticketResponse(ctx, x, http.StatusAccepted, t)
 	if err != nil {
 		return response{}, err
@@ -75,7 +76,7 @@ func (o operations) submitResponse(ctx context.Context, x *exchange, t approvals
 }
 
 // prepare validates a submit and evaluates the policy. It does not use up the key, so a corrected request can reuse it.
-func (o operations) prepare(ctx context.Context, x *exchange, body SubmitRequest) (db.SubmitRequest, error) {
+func (o operations) prepare(ctx context.Context, x *exchange.Exchange, body SubmitRequest) (db.SubmitRequest, error) {
 	call, err := o.gate.BuildCall(x.Config, x.Caller, body.call())
 	if err != nil {
 		return db.SubmitRequest{}, err
@@ -84,7 +85,7 @@ func (o operations) prepare(ctx context.Context, x *exchange, body SubmitRequest
 	if err != nil {
 		return db.SubmitRequest{}, err
 	}
-	key, err := idempotencyKey(x.key, x.body)
+	key, err := idempotencyKey(x.Key, x.Body)
 	if err != nil {
 		return db.SubmitRequest{}, err
 	}
@@ -108,8 +109,8 @@ func (r SubmitRequest) options() gate.Options {
 }
 
 // respondAccepted gives a proxy client the response of a submit.
-func (o operations) respondAccepted(c echo.Context, t approvals.Ticket, wait waitOption) error {
-	ctx, x := c.Request().Context(), exchangeOf(c.Request().Context())
+func (o operations) respondAccepted(c echo.Context, t approvals.Ticket, wait exchange.Wait) error {
+	ctx, x := c.Request().Context(), exchange.Of(c.Request().Context())
 	a, err := o.submitResponse(ctx, x, t, x.Replayed, wait)
 	if err != nil {
 		return err

@@ -5,17 +5,19 @@ import (
 	"fmt"
 	"net/http"
 
+	"countersign/api/internal/exchange"
+	"countersign/approvals"
 	"countersign/internal/gate"
 )
 
 // GetTicket returns a ticket, after a long poll if the client asks for one.
 func (o operations) GetTicket(ctx context.Context, r GetTicketRequestObject) (GetTicketResponseObject, error) {
-	x := exchangeOf(ctx)
+	x := exchange.Of(ctx)
 	ref, err := o.gate.FindTicket(ctx, x.Client, r.ID)
 	if err != nil {
 		return nil, err
 	}
-	wait, err := o.waitOf(r.Params.Wait, r.Params.Prefer)
+	wait, err := exchange.ParseWait(r.Params.Wait, r.Params.Prefer, o.maxWait)
 	if err != nil {
 		return nil, err
 	}
@@ -23,13 +25,13 @@ func (o operations) GetTicket(ctx context.Context, r GetTicketRequestObject) (Ge
 	if err != nil {
 		return nil, err
 	}
-	if known.given || wait.length > 0 {
+	if known.given || wait.Length > 0 {
 		// The version is enough for a 304, so the ticket is read only if it has changed.
 		until := gate.UntilDone
 		if known.given {
 			until = untilChanged(known)
 		}
-		version, state, err := o.gate.Await(ctx, x.Client, ref, wait.length, until)
+		version, state, err := o.gate.Await(ctx, x.Client, ref, wait.Length, until)
 		if err != nil {
 			return nil, fmt.Errorf("wait for ticket %s: %w", ref.ID, err)
 		}
@@ -47,4 +49,9 @@ func (o operations) GetTicket(ctx context.Context, r GetTicketRequestObject) (Ge
 	}
 	a.setWaitApplied(wait)
 	return a, nil
+}
+
+// untilChanged is the condition with If-None-Match.
+func untilChanged(known etags) gate.WaitCondition {
+	return func(version int64, _ approvals.State) bool { return !known.weak(version) }
 }

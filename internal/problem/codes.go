@@ -151,3 +151,6 @@ func TypeURI(code string) string {
 	}
 	return "/problems/" + strings.ReplaceAll(code, "_", "-")
 }
+
+// AuthFailuresPolicy is in [Error.Violated] after too many failed authentications.
+const AuthFailuresPolicy = "auth-failures"

@@ -172,3 +172,9 @@ func tooManyOpen(limit int) *Error {
 	return f.RetryAfter(openRetry).
 		With("RateLimit-Policy", `"open-tickets";q=`+n).With("RateLimit", `"open-tickets";r=0`)
 }
+
+// BadParameter returns the problem for one query parameter.
+func BadParameter(name, format string, args ...any) *Error {
+	return List(InvalidParameter, []Item{{Parameter: name, Detail: fmt.Sprintf(format, args...)}})
+}
+

@@ -1,5 +1,3 @@
-// Package proxy holds the HTTP logic of /proxy: parsing the target, selecting headers, rewriting links and streaming a
-// response. It knows nothing about tickets or the store. The handlers in package api use it.
 package proxy
 
 import (

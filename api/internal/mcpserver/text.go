@@ -1,4 +1,4 @@
-package api
+package mcpserver
 
 import (
 	"encoding/base64"
@@ -10,6 +10,7 @@ import (
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
+	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/internal/gate"
 	"countersign/internal/problem"
@@ -87,14 +88,14 @@ func notSubmittedText(f *problem.Error) string {
 }
 
 // statusText says where an unfinished ticket stands.
-func (m *mcpEndpoint) statusText(x *exchange, t approvals.Ticket) string {
+func (m *Server) statusText(x *exchange.Exchange, t approvals.Ticket) string {
 	const notYet = "The call has NOT been made yet. "
 	switch {
 	case t.State == approvals.NeedsInfo && t.Question != nil:
 		return notYet + fmt.Sprintf("The approver %s asks: %q Reply with answer_question. Ticket: %s", t.Question.Person, t.Question.Text, t.ID)
 	case t.State.Open():
-		return notYet + neededText(t, x.Config.Directory().At(m.now())) + " Ticket: " + t.ID
-	case t.OnHold(m.store.Hold()) != approvals.HoldNone:
+		return notYet + neededText(t, x.Config.Directory().At(m.Gate.Now())) + " Ticket: " + t.ID
+	case t.OnHold(m.Gate.Store.Hold()) != approvals.HoldNone:
 		return notYet + "It is approved, but all calls are on hold. Ticket: " + t.ID
 	case t.State == approvals.Approved:
 		return notYet + "It is approved and waits to be sent. Ticket: " + t.ID
@@ -104,11 +105,12 @@ func (m *mcpEndpoint) statusText(x *exchange, t approvals.Ticket) string {
 
 // neededText says whose approval an open ticket still needs.
 func neededText(t approvals.Ticket, dir approvals.Directory) string {
-	stage := progress(t, dir)
-	if stage == nil {
+	if t.Stage >= len(t.Plan.Stages) || t.UsesGrant() {
 		return "It is waiting for approval."
 	}
-	text := fmt.Sprintf("It is waiting for approval: stage %d of %d (%s) has %d of %d approvals.", stage.Index, stage.Of, stage.Name, stage.Have, stage.Needed)
+	tally := t.Tally(t.Stage, dir)
+	text := fmt.Sprintf("It is waiting for approval: stage %d of %d (%s) has %d of %d approvals.",
+		t.Stage+1, len(t.Plan.Stages), t.Plan.Stages[t.Stage].Name, tally.Have, tally.Needed)
 	if people := t.WaitingFor(dir); len(people) > 0 {
 		text += " Waiting for: " + problem.Truncate(strings.Join(people, ", "), 2*problem.MaxEcho) + "."
 	}
@@ -119,7 +121,7 @@ func neededText(t approvals.Ticket, dir approvals.Directory) string {
 }
 
 // unfinishedText is the result of a call whose hold has ended.
-func (m *mcpEndpoint) unfinishedText(x *exchange, t approvals.Ticket) string {
+func (m *Server) unfinishedText(x *exchange.Exchange, t approvals.Ticket) string {
 	text := m.statusText(x, t) + "\nDo not report it as done. "
 	if t.State == approvals.NeedsInfo {
 		text += fmt.Sprintf(`Call answer_question with {"ticket": %q, "answer": "..."} first. `, t.ID)
@@ -129,7 +131,7 @@ func (m *mcpEndpoint) unfinishedText(x *exchange, t approvals.Ticket) string {
 	if t.State.Open() {
 		text += " If it is approved before " + t.ExpiresAt.UTC().Format(time.RFC3339) + ", it is sent even if you stop waiting; cancel_ticket withdraws it."
 	}
-	return text + "\nPeople can follow it at " + m.gate.TicketLink(t.ID)
+	return text + "\nPeople can follow it at " + m.Gate.TicketLink(t.ID)
 }
 
 // noResponseText describes a ticket that ended without a response: whether the call was made, why, and whether to retry.

@@ -1,4 +1,4 @@
-package api
+package proxy
 
 import (
 	"context"
@@ -9,7 +9,7 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"countersign/api/internal/proxy"
+	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/internal/gate"
 	"countersign/policy"
@@ -21,75 +21,75 @@ import (
 // The call runs in its own goroutine, so a client that leaves or reads slowly cannot keep it from being recorded. The
 // response ends only after the call is recorded. An incomplete response aborts the connection, so that the client
 // cannot mistake it for a complete one.
-func (o operations) relay(c echo.Context, x *exchange, t approvals.Ticket, upstream policy.Upstream, send gate.Send) (responded bool) {
+func (p *Handler) relay(c echo.Context, x *exchange.Exchange, t approvals.Ticket, upstream policy.Upstream, send gate.Send) (responded bool) {
 	ctx, cancel := context.WithCancel(c.Request().Context())
 	defer cancel()
 	patience := max(upstream.Timeout, upstream.IdleTimeout) + gate.RecordingGrace
 	silence := time.AfterFunc(patience, cancel)
 	defer silence.Stop()
-	s := proxy.NewBuffer()
+	s := NewBuffer()
 	defer s.Close()
-	sink, sized := gate.Sink(s), &proxy.SizedSink{Buffer: s, Method: t.Call.Method}
+	sink, sized := gate.Sink(s), &SizedSink{Buffer: s, Method: t.Call.Method}
 	if upstream.Preset != "" {
 		sink = sized
 	}
 	made := make(chan error, 1)
-	go func() { made <- o.sendDirect(ctx, t.ID, send, sink) }()
+	go func() { made <- p.sendDirect(ctx, t.ID, send, sink) }()
 	for {
 		select {
 		case <-s.Ready():
 			silence.Reset(patience)
-			if !o.forward(c, x, t, s) {
+			if !p.forward(c, x, t, s) {
 				return true
 			}
 		case err := <-made:
-			if !o.forward(c, x, t, s) {
+			if !p.forward(c, x, t, s) {
 				return true
 			}
 			whole := err == nil
 			if whole {
-				x.lastByte, whole = sized.Finish()
+				x.LastByte, whole = sized.Finish()
 			}
-			x.abort = s.Started() && !whole
+			x.Abort = s.Started() && !whole
 			if s.Started() {
-				proxy.ExtendWriteDeadline(c.Response()) // the last write may be long ago
+				exchange.ExtendWriteDeadline(c.Response()) // the last write may be long ago
 			}
 			return s.Started()
 		case <-ctx.Done():
-			x.abort = s.Started()
-			return x.abort
+			x.Abort = s.Started()
+			return x.Abort
 		}
 	}
 }
 
 // sendDirect sends the call and turns a panic into an error. The recovery middleware does not cover this goroutine.
-func (o operations) sendDirect(ctx context.Context, id string, send gate.Send, sink gate.Sink) (err error) {
+func (p *Handler) sendDirect(ctx context.Context, id string, send gate.Send, sink gate.Sink) (err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			err = fmt.Errorf("panic: %v", r)
-			o.log.ErrorContext(ctx, "a direct call panicked", slog.String("ticket_id", id), slog.Any("error", err))
+			p.Gate.Log.ErrorContext(ctx, "a direct call panicked", slog.String("ticket_id", id), slog.Any("error", err))
 		}
 	}()
 	return send(ctx, sink)
 }
 
 // forward writes what has arrived to the client. If that fails, it marks the response to be aborted and returns false.
-func (o operations) forward(c echo.Context, x *exchange, t approvals.Ticket, s *proxy.Buffer) bool {
+func (p *Handler) forward(c echo.Context, x *exchange.Exchange, t approvals.Ticket, s *Buffer) bool {
 	head, body := s.Take()
 	w, method := c.Response(), c.Request().Method
 	if head != nil {
-		o.upstreamHeader(c, x, t, head.Status, head.Headers)
+		p.upstreamHeader(c, x, t, head.Status, head.Headers)
 		if head.Length > 0 { // otherwise the body is chunked, so the client cannot see the end before the call is recorded
 			w.Header().Set("Content-Length", strconv.FormatInt(head.Length, 10))
 		}
 		w.WriteHeader(head.Status)
 	}
-	if !w.Committed || proxy.Bodiless(method, w.Status) {
+	if !w.Committed || Bodiless(method, w.Status) {
 		return true // nothing has arrived yet, or the headers go out when the handler returns
 	}
 	if head != nil || len(body) > 0 {
-		x.writeErr = proxy.WriteBody(w, body)
-		x.abort = x.writeErr != nil
+		x.WriteErr = exchange.WriteBody(w, body)
+		x.Abort = x.WriteErr != nil
 	}
-	return !x.abort
+	return !x.Abort
 }

@@ -1,4 +1,4 @@
-package api
+package mcpserver
 
 import (
 	"context"
@@ -10,6 +10,7 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
+	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/internal/toolcall"
 	"countersign/policy"
@@ -22,7 +23,7 @@ type serverTools struct {
 }
 
 // tools passes on the server's list, without the tools that the rules always deny to this caller.
-func (s serverTools) tools(ctx context.Context, x *exchange) ([]*mcp.Tool, error) {
+func (s serverTools) tools(ctx context.Context, x *exchange.Exchange) ([]*mcp.Tool, error) {
 	if !x.APIKey.MayCall(s.upstream.Name, toolcall.Method) {
 		return nil, nil
 	}
@@ -39,7 +40,7 @@ func (s serverTools) tools(ctx context.Context, x *exchange) ([]*mcp.Tool, error
 	return out, nil
 }
 
-func (s serverTools) fetch(ctx context.Context, x *exchange, want string) ([]toolcall.Tool, error) {
+func (s serverTools) fetch(ctx context.Context, x *exchange.Exchange, want string) ([]toolcall.Tool, error) {
 	listed, err := s.list(ctx, s.upstream.Name, x.Caller.Name, want)
 	if err == nil {
 		return listed, nil
@@ -65,7 +66,7 @@ func decodeTool(definition json.RawMessage) (*mcp.Tool, bool) {
 }
 
 // call binds the arguments to the tool's current definition. A tool that is always denied gets its denied ticket.
-func (s serverTools) call(ctx context.Context, x *exchange, name string, arguments json.RawMessage) (toolCall, error) {
+func (s serverTools) call(ctx context.Context, x *exchange.Exchange, name string, arguments json.RawMessage) (toolCall, error) {
 	body, err := canonicalJSON(arguments)
 	if err != nil {
 		return toolCall{}, err

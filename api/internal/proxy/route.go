@@ -1,4 +1,4 @@
-package api
+package proxy
 
 import (
 	"context"
@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"countersign/api/internal/proxy"
 	"countersign/policy"
 )
 
@@ -28,13 +27,13 @@ func presetRouteOf(r *http.Request) presetRoute {
 	return route
 }
 
-// routePresets finds the upstream with a preset that a request is for, and gives the request the usual form
+// Route finds the upstream with a preset that a request is for, and gives the request the usual form
 // /proxy/{upstream}/{path}.
-func (s *Server) routePresets(next http.Handler) http.Handler {
+func Route(current func() *policy.Config, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if route, target, found := findPresetRoute(s.policy(), r); found {
+		if route, target, found := findPresetRoute(current(), r); found {
 			r = r.WithContext(context.WithValue(r.Context(), presetRouteKey{}, route))
-			prefix := proxy.Prefix + route.upstream.Name
+			prefix := Prefix + route.upstream.Name
 			// The router needs only the prefix. The call is read from RequestURI.
 			r.URL = &url.URL{Path: prefix + "/" + strings.TrimPrefix(pathOf(target), "/"), RawQuery: r.URL.RawQuery}
 			r.RequestURI = prefix + target
@@ -51,7 +50,7 @@ func findPresetRoute(config *policy.Config, r *http.Request) (route presetRoute,
 	if upstream, ok := upstreamByHost(config, r.Host); ok {
 		return presetRoute{upstream: upstream, byHost: true}, r.RequestURI, true
 	}
-	rest, proxied := strings.CutPrefix(r.RequestURI, proxy.Prefix)
+	rest, proxied := strings.CutPrefix(r.RequestURI, Prefix)
 	if !proxied {
 		return presetRoute{}, "", false
 	}
@@ -82,4 +81,10 @@ func pathOf(target string) string {
 	escaped, _, _ := strings.Cut(target, "?")
 	path, _ := url.PathUnescape(escaped)
 	return path
+}
+
+// PresetUpstream returns the upstream with a preset that a request is for, or false if the request is for anything else.
+func PresetUpstream(r *http.Request) (policy.Upstream, bool) {
+	upstream := presetRouteOf(r).upstream
+	return upstream, upstream.Preset != ""
 }

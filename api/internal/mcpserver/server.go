@@ -1,4 +1,5 @@
-package api
+// Package mcpserver serves /mcp. It is an adapter over the gate: a tool call is a held request, and a task is its ticket.
+package mcpserver
 
 import (
 	"cmp"
@@ -11,39 +12,57 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/labstack/echo/v4"
 	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
+	"countersign/api/internal/exchange"
+	"countersign/internal/gate"
 	"countersign/internal/problem"
+	"countersign/internal/toolcall"
+	"countersign/policy"
 )
 
 const methodCallTool = "tools/call"
 
-// mcpInstructions is what hosts tell their model about this server.
-const mcpInstructions = "Countersign is a gate in front of privileged APIs. Some calls need the approval of people, which can take minutes or hours. " +
+// instructions is what hosts tell their model about this server.
+const instructions = "Countersign is a gate in front of privileged APIs. Some calls need the approval of people, which can take minutes or hours. " +
 	"Give a justification where a tool takes one. If a result says that the call has NOT been made, do not report it as done. " +
 	"Use wait_for_ticket to get its outcome. You cannot approve a call."
 
-// mcpEndpoint serves all MCP endpoints with one stateless SDK server. The tools depend on the caller and on the current
+// Config holds the dependencies of a Server. api.Config documents those of the same name.
+type Config struct {
+	Gate      *gate.Gate
+	Bodies    exchange.Bodies
+	Policy    func() *policy.Config
+	ListTools toolcall.Lister
+	MaxBody   int64
+	Version   string
+	// LimitSubmits applies the caller's rate limit to a tool call, and LimitReads to any other message.
+	LimitReads, LimitSubmits echo.MiddlewareFunc
+}
+
+// Server serves all MCP endpoints with one stateless SDK server. The tools depend on the caller and on the current
 // configuration, so a middleware serves them and none is registered with the SDK.
-type mcpEndpoint struct {
-	operations
+type Server struct {
+	Config
 	// plain responds with JSON. streaming responds with events, for a client that asks for progress.
 	plain, streaming http.Handler
 	running          runningCalls
 }
 
-func newMCPEndpoint(o operations) *mcpEndpoint {
-	m := &mcpEndpoint{operations: o}
-	server := mcp.NewServer(&mcp.Implementation{Name: "countersign", Title: "Countersign", Version: cmp.Or(o.version, "unknown")}, &mcp.ServerOptions{
-		Instructions: mcpInstructions,
+// New returns a Server.
+func New(c Config) *Server {
+	m := &Server{Config: c}
+	server := mcp.NewServer(&mcp.Implementation{Name: "countersign", Title: "Countersign", Version: cmp.Or(c.Version, "unknown")}, &mcp.ServerOptions{
+		Instructions: instructions,
 		Capabilities: &mcp.ServerCapabilities{Tools: &mcp.ToolCapabilities{}, Extensions: map[string]any{tasksExtension: struct{}{}}},
 	})
 	m.addTaskMethods(server)
 	server.AddReceivingMiddleware(m.serveMethods)
 	handler := func(plain bool) http.Handler {
 		return mcp.NewStreamableHTTPHandler(func(*http.Request) *mcp.Server { return server }, &mcp.StreamableHTTPOptions{
-			Stateless: true, JSONResponse: plain, MaxRequestBodyBytes: o.maxBody,
+			Stateless: true, JSONResponse: plain, MaxRequestBodyBytes: c.MaxBody,
 			DisableLocalhostProtection: true, // it would refuse a reverse proxy on the same host; checkOrigin replaces it
 		})
 	}
@@ -53,9 +72,9 @@ func newMCPEndpoint(o operations) *mcpEndpoint {
 
 // serveMethods handles tools/list and tools/call, and leaves other methods to the SDK. It runs in a goroutine of the
 // SDK, which the HTTP handler waits for, so it recovers panics itself.
-func (m *mcpEndpoint) serveMethods(next mcp.MethodHandler) mcp.MethodHandler {
+func (m *Server) serveMethods(next mcp.MethodHandler) mcp.MethodHandler {
 	return func(ctx context.Context, method string, request mcp.Request) (result mcp.Result, err error) {
-		r := mcpRequestOf(ctx)
+		r := postOf(ctx)
 		defer func() {
 			if p := recover(); p != nil {
 				err = fmt.Errorf("panic: %v\n%s", p, debug.Stack())
@@ -68,7 +87,7 @@ func (m *mcpEndpoint) serveMethods(next mcp.MethodHandler) mcp.MethodHandler {
 		case *mcp.ListToolsRequest:
 			return m.listTools(ctx, r)
 		case *mcp.CallToolRequest:
-			ctx, cancel := context.WithCancel(context.WithValue(ctx, exchangeKey{}, r.x))
+			ctx, cancel := context.WithCancel(exchange.With(ctx, r.x))
 			defer cancel()
 			defer context.AfterFunc(r.http, cancel)() //nolint:contextcheck // it ends with the HTTP request
 			return m.callTool(ctx, r, request)
@@ -81,7 +100,7 @@ func (m *mcpEndpoint) serveMethods(next mcp.MethodHandler) mcp.MethodHandler {
 	}
 }
 
-func (m *mcpEndpoint) listTools(ctx context.Context, r *mcpRequest) (*mcp.ListToolsResult, error) {
+func (m *Server) listTools(ctx context.Context, r *post) (*mcp.ListToolsResult, error) {
 	offered, err := r.source.tools(ctx, r.x)
 	if err != nil {
 		return nil, err
@@ -101,7 +120,7 @@ func (m *mcpEndpoint) listTools(ctx context.Context, r *mcpRequest) (*mcp.ListTo
 }
 
 // rpcError converts an error to a JSON-RPC error that does not reveal its cause.
-func (m *mcpEndpoint) rpcError(ctx context.Context, x *exchange, err error) error {
+func (m *Server) rpcError(ctx context.Context, x *exchange.Exchange, err error) error {
 	if rpc, ok := errors.AsType[*jsonrpc.Error](err); ok {
 		return rpc
 	}
@@ -113,11 +132,11 @@ func (m *mcpEndpoint) rpcError(ctx context.Context, x *exchange, err error) erro
 }
 
 // noteFailure classifies an error. It logs a fault of the server, which the request's status 200 would hide.
-func (m *mcpEndpoint) noteFailure(ctx context.Context, x *exchange, err error) *problem.Error {
+func (m *Server) noteFailure(ctx context.Context, x *exchange.Exchange, err error) *problem.Error {
 	f := problem.Of(err)
-	x.code = f.Code
+	x.Code = f.Code
 	if f.Cause != nil && ctx.Err() == nil && f.Status() >= http.StatusInternalServerError {
-		m.log.ErrorContext(ctx, "an MCP request failed", slog.String("caller", x.Caller.Name), slog.String("ticket_id", x.Ticket), slog.Any("error", f.Cause))
+		m.Gate.Log.ErrorContext(ctx, "an MCP request failed", slog.String("caller", x.Caller.Name), slog.String("ticket_id", x.Ticket), slog.Any("error", f.Cause))
 	}
 	return f
 }

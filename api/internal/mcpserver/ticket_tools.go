@@ -1,4 +1,4 @@
-package api
+package mcpserver
 
 import (
 	"context"
@@ -7,6 +7,7 @@ import (
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
+	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/policy"
@@ -16,14 +17,14 @@ import (
 type ticketTool struct {
 	*mcp.Tool
 	scope string
-	run   func(m *mcpEndpoint, ctx context.Context, x *exchange, request *mcp.CallToolRequest, arguments []byte) (*mcp.CallToolResult, error)
+	run   func(m *Server, ctx context.Context, x *exchange.Exchange, request *mcp.CallToolRequest, arguments []byte) (*mcp.CallToolResult, error)
 }
 
 var ticketProperty = property("string", "The ticket's id, which starts with tkt_.")
 
 // ticketTools are offered at every MCP endpoint.
 var ticketTools = []*ticketTool{
-	{scope: policy.ScopeRead, run: (*mcpEndpoint).waitForTicket, Tool: &mcp.Tool{
+	{scope: policy.ScopeRead, run: (*Server).waitForTicket, Tool: &mcp.Tool{
 		Name: "wait_for_ticket", Annotations: &mcp.ToolAnnotations{ReadOnlyHint: true, IdempotentHint: true},
 		Description: "Wait for a call that needs approval, and return its result. If the call has still not been made, call this again. " +
 			"It also reads the rest of a result that was cut.",
@@ -32,12 +33,12 @@ var ticketTools = []*ticketTool{
 			"offset": property("integer", "The byte of the response to start at. A result that was cut names it."),
 		}, "ticket"),
 	}},
-	{scope: policy.ScopeAnswer, run: (*mcpEndpoint).answerQuestion, Tool: &mcp.Tool{
+	{scope: policy.ScopeAnswer, run: (*Server).answerQuestion, Tool: &mcp.Tool{
 		Name: "answer_question", Annotations: &mcp.ToolAnnotations{DestructiveHint: new(false)},
 		Description: "Answer the question that an approver asked about a call. Then call wait_for_ticket.",
 		InputSchema: objectSchema(map[string]any{"ticket": ticketProperty, "answer": property("string", "Your answer. The approvers read it.")}, "ticket", "answer"),
 	}},
-	{scope: policy.ScopeCancel, run: (*mcpEndpoint).cancelTicket, Tool: &mcp.Tool{
+	{scope: policy.ScopeCancel, run: (*Server).cancelTicket, Tool: &mcp.Tool{
 		Name: "cancel_ticket", Annotations: &mcp.ToolAnnotations{IdempotentHint: true},
 		Description: "Withdraw a call that has not been made yet.",
 		InputSchema: objectSchema(map[string]any{"ticket": ticketProperty, "reason": property("string", "Why the call is not needed.")}, "ticket"),
@@ -54,14 +55,14 @@ func ticketToolNamed(name string) *ticketTool {
 	return nil
 }
 
-func (m *mcpEndpoint) callTicketTool(ctx context.Context, x *exchange, tool *ticketTool, request *mcp.CallToolRequest, arguments []byte) (*mcp.CallToolResult, error) {
+func (m *Server) callTicketTool(ctx context.Context, x *exchange.Exchange, tool *ticketTool, request *mcp.CallToolRequest, arguments []byte) (*mcp.CallToolResult, error) {
 	if err := x.NeedScope(tool.scope); err != nil {
 		return nil, err
 	}
 	return tool.run(m, ctx, x, request, arguments)
 }
 
-func (m *mcpEndpoint) waitForTicket(ctx context.Context, x *exchange, request *mcp.CallToolRequest, arguments []byte) (*mcp.CallToolResult, error) {
+func (m *Server) waitForTicket(ctx context.Context, x *exchange.Exchange, request *mcp.CallToolRequest, arguments []byte) (*mcp.CallToolResult, error) {
 	var a struct {
 		Ticket string `json:"ticket"`
 		Offset int    `json:"offset"`
@@ -72,7 +73,7 @@ func (m *mcpEndpoint) waitForTicket(ctx context.Context, x *exchange, request *m
 	if a.Offset < 0 {
 		return nil, invalidArguments("offset must not be negative")
 	}
-	h, err := m.gate.Resume(ctx, x.Client, a.Ticket)
+	h, err := m.Gate.Resume(ctx, x.Client, a.Ticket)
 	if err != nil {
 		return nil, err
 	}
@@ -81,7 +82,7 @@ func (m *mcpEndpoint) waitForTicket(ctx context.Context, x *exchange, request *m
 	return m.outcome(ctx, x, h, nil, a.Offset), nil
 }
 
-func (m *mcpEndpoint) answerQuestion(ctx context.Context, x *exchange, _ *mcp.CallToolRequest, arguments []byte) (*mcp.CallToolResult, error) {
+func (m *Server) answerQuestion(ctx context.Context, x *exchange.Exchange, _ *mcp.CallToolRequest, arguments []byte) (*mcp.CallToolResult, error) {
 	var a struct {
 		Ticket string `json:"ticket"`
 		Answer string `json:"answer"`
@@ -99,7 +100,7 @@ func (m *mcpEndpoint) answerQuestion(ctx context.Context, x *exchange, _ *mcp.Ca
 		`To get the outcome, call wait_for_ticket with {"ticket": %q}.`, t.ID), false), t), nil
 }
 
-func (m *mcpEndpoint) cancelTicket(ctx context.Context, x *exchange, _ *mcp.CallToolRequest, arguments []byte) (*mcp.CallToolResult, error) {
+func (m *Server) cancelTicket(ctx context.Context, x *exchange.Exchange, _ *mcp.CallToolRequest, arguments []byte) (*mcp.CallToolResult, error) {
 	var a struct {
 		Ticket string `json:"ticket"`
 		Reason string `json:"reason"`
@@ -121,12 +122,12 @@ func (m *mcpEndpoint) cancelTicket(ctx context.Context, x *exchange, _ *mcp.Call
 }
 
 // changeTicket applies an operation to one of the caller's tickets.
-func (m *mcpEndpoint) changeTicket(ctx context.Context, x *exchange, id string, change db.Decide) (approvals.Ticket, error) {
-	ctx, cancel := context.WithTimeout(ctx, m.timeout)
+func (m *Server) changeTicket(ctx context.Context, x *exchange.Exchange, id string, change db.Decide) (approvals.Ticket, error) {
+	ctx, cancel := context.WithTimeout(ctx, m.Gate.Timeout)
 	defer cancel()
-	ref, err := m.gate.FindTicket(ctx, x.Client, id)
+	ref, err := m.Gate.FindTicket(ctx, x.Client, id)
 	if err != nil {
 		return approvals.Ticket{}, err
 	}
-	return m.store.Advance(ctx, ref, change)
+	return m.Gate.Store.Advance(ctx, ref, change)
 }

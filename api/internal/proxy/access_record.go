@@ -1,4 +1,4 @@
-package api
+package proxy
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 
 	"github.com/labstack/echo/v4"
 
+	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/audit"
 	"countersign/db"
@@ -18,28 +19,28 @@ import (
 
 // recordsAccess reports whether a proxied call gets an access record instead of a ticket. It needs a ticket if it
 // asks for a callback, supersedes a ticket or may count against a budget, and if this process cannot stream its response.
-func (o operations) recordsAccess(c echo.Context, x *exchange, f proxyRequest) bool {
+func (p *Handler) recordsAccess(c echo.Context, x *exchange.Exchange, f plannedCall) bool {
 	s := &f.request.Submission
-	return o.beginAccess != nil && s.Callback == nil && s.Supersedes == "" && len(f.request.Candidates) == 0 &&
+	return p.BeginAccess != nil && s.Callback == nil && s.Supersedes == "" && len(f.request.Candidates) == 0 &&
 		c.Request().ProtoAtLeast(1, 1) && x.Config.RecordsAccess(f.request.Plan, s.Call)
 }
 
 // serveAccess commits the access record, then sends the call and streams the response.
-func (o operations) serveAccess(c echo.Context, x *exchange, f proxyRequest) error {
+func (p *Handler) serveAccess(c echo.Context, x *exchange.Exchange, f plannedCall) error {
 	s := f.request.Submission
-	call, err := o.beginAccess(c.Request().Context(), accesscall.Request{Config: x.Config, Call: s.Call, Record: accessRecord(s, f.request.Plan)})
+	call, err := p.BeginAccess(c.Request().Context(), accesscall.Request{Config: x.Config, Call: s.Call, Record: accessRecord(s, f.request.Plan)})
 	if err != nil {
 		return refusedAccess(err)
 	}
 	x.Release() // a request that waits for the upstream does not count as load
-	x.accessRecord = call.ID
+	x.AccessRecord = call.ID
 	ended := make(chan error, 1)
 	send := func(ctx context.Context, sink gate.Sink) error {
 		err := call.Send(ctx, sink)
 		ended <- err
 		return err
 	}
-	if o.relay(c, x, approvals.Ticket{ID: call.ID, Call: s.Call}, f.upstream, send) {
+	if p.relay(c, x, approvals.Ticket{ID: call.ID, Call: s.Call}, f.upstream, send) {
 		return nil
 	}
 	select {
@@ -57,8 +58,8 @@ func accessRecord(s approvals.Submission, plan approvals.Plan) audit.AccessRecor
 		Upstream: s.Call.Upstream, Method: s.Call.Method, Path: s.Call.Path, Query: s.Call.Query,
 		Rule: plan.Rule, PolicyDigest: plan.PolicyDigest,
 	}
-	if r.Query != "" && hidesQuery(plan) {
-		r.Query = redacted
+	if r.Query != "" && gate.HidesQuery(plan) {
+		r.Query = gate.Redacted
 	}
 	return r
 }

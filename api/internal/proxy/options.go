@@ -1,4 +1,4 @@
-package api
+package proxy
 
 import (
 	"errors"
@@ -9,7 +9,6 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"countersign/api/internal/proxy"
 	"countersign/api/internal/strictjson"
 	"countersign/approvals"
 	"countersign/internal/gate"
@@ -63,7 +62,7 @@ func readOptions(h http.Header) (gate.Options, error) {
 	var options gate.Options
 	var items []problem.Item
 	for name, values := range h {
-		if !proxy.IsOwn(name) {
+		if !IsOwn(name) {
 			continue
 		}
 		if err := readOption(&options, name, values); err != nil {

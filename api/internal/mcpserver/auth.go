@@ -1,4 +1,4 @@
-package api
+package mcpserver
 
 import (
 	"cmp"
@@ -15,18 +15,18 @@ import (
 	"countersign/internal/problem"
 )
 
-// resourceMetadataPath is followed by the path of the resource (RFC 9728 section 3.1).
-const resourceMetadataPath = "/.well-known/oauth-protected-resource"
+// MetadataPath is followed by the path of the resource (RFC 9728 section 3.1).
+const MetadataPath = "/.well-known/oauth-protected-resource"
 
 // baseURL returns the address at which clients reach this server.
-func (s *Server) baseURL(c echo.Context) string {
-	return cmp.Or(s.publicURL, c.Scheme()+"://"+c.Request().Host)
+func (m *Server) baseURL(c echo.Context) string {
+	return cmp.Or(m.Gate.PublicURL, c.Scheme()+"://"+c.Request().Host)
 }
 
-// resourceMetadata tells a client which identity providers issue tokens for callers. The response is the same for
+// ResourceMetadata tells a client which identity providers issue tokens for callers. The response is the same for
 // every name below /mcp, so it does not reveal which upstreams exist.
-func (s *Server) resourceMetadata(c echo.Context) error {
-	config := s.policy()
+func (m *Server) ResourceMetadata(c echo.Context) error {
+	config := m.Policy()
 	if config == nil {
 		return problem.New(problem.NotReady, "the configuration is not loaded yet")
 	}
@@ -38,27 +38,27 @@ func (s *Server) resourceMetadata(c echo.Context) error {
 	}
 	slices.Sort(issuers)
 	return c.JSON(http.StatusOK, oauthex.ProtectedResourceMetadata{
-		Resource:     s.baseURL(c) + strings.TrimPrefix(c.Request().URL.EscapedPath(), resourceMetadataPath),
+		Resource:     m.baseURL(c) + strings.TrimPrefix(c.Request().URL.EscapedPath(), MetadataPath),
 		ResourceName: "Countersign", AuthorizationServers: slices.Compact(issuers), BearerMethodsSupported: []string{"header"},
 	})
 }
 
-// challengeWithMetadata adds the address of the resource metadata to the challenge of a 401.
-func (s *Server) challengeWithMetadata(next echo.HandlerFunc) echo.HandlerFunc {
+// ChallengeWithMetadata adds the address of the resource metadata to the challenge of a 401.
+func (m *Server) ChallengeWithMetadata(next echo.HandlerFunc) echo.HandlerFunc {
 	return func(c echo.Context) error {
 		err := next(c)
 		if f, ok := errors.AsType[*problem.Error](err); ok && f.Code == problem.Unauthenticated {
-			address := s.baseURL(c) + resourceMetadataPath + strings.TrimSuffix(c.Request().URL.EscapedPath(), "/")
+			address := m.baseURL(c) + MetadataPath + strings.TrimSuffix(c.Request().URL.EscapedPath(), "/")
 			return f.With(echo.HeaderWWWAuthenticate, f.Header.Get(echo.HeaderWWWAuthenticate)+`, resource_metadata="`+address+`"`)
 		}
 		return err
 	}
 }
 
-// checkOrigin refuses requests from other sites' pages, as MCP requires against DNS rebinding.
-func (s *Server) checkOrigin(next echo.HandlerFunc) echo.HandlerFunc {
+// CheckOrigin refuses requests from other sites' pages, as MCP requires against DNS rebinding.
+func (m *Server) CheckOrigin(next echo.HandlerFunc) echo.HandlerFunc {
 	return func(c echo.Context) error {
-		if origin := c.Request().Header.Get(echo.HeaderOrigin); origin != "" && !trustedOrigin(origin, s.publicURL) {
+		if origin := c.Request().Header.Get(echo.HeaderOrigin); origin != "" && !trustedOrigin(origin, m.Gate.PublicURL) {
 			return problem.New(problem.Denied, "requests from the origin %s are not accepted; call from a program, not from a web page", problem.Quote(origin))
 		}
 		return next(c)

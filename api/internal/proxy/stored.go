@@ -1,4 +1,4 @@
-package api
+package proxy
 
 import (
 	"cmp"
@@ -8,7 +8,7 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"countersign/api/internal/proxy"
+	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/internal/gate"
 	"countersign/internal/problem"
@@ -19,7 +19,7 @@ const accessHeader = "Countersign-Access-Record"
 
 // respondStored responds with the stored response of a finished ticket, or the reason why there is none. It collects
 // the outcome before the client can see the end of the response.
-func (o operations) respondStored(c echo.Context, x *exchange, call *gate.Call) error {
+func (p *Handler) respondStored(c echo.Context, x *exchange.Exchange, call *gate.Call) error {
 	ctx, t := c.Request().Context(), call.Ticket
 	result, err := call.Result(ctx)
 	switch {
@@ -31,19 +31,19 @@ func (o operations) respondStored(c echo.Context, x *exchange, call *gate.Call) 
 		return cmp.Or(call.Collect(ctx, false), gate.AboutTicket(problem.New(problem.AnswerTruncated,
 			"the upstream responded with %d, but its response is incomplete; read the stored part at %s/result", result.Status, gate.TicketPath(t.ID)), t))
 	}
-	h := o.upstreamHeader(c, x, t, result.Status, result.Headers)
+	h := p.upstreamHeader(c, x, t, result.Status, result.Headers)
 	if x.Replayed {
 		h.Set("Idempotent-Replayed", "true")
 	}
 	body := result.Body
-	if proxy.Bodiless(c.Request().Method, result.Status) {
+	if Bodiless(c.Request().Method, result.Status) {
 		body = nil
 	} else {
 		h.Set("Content-Length", strconv.Itoa(len(body)))
 	}
 	c.Response().WriteHeader(result.Status)
-	x.writeErr = writeCollected(c.Response(), body, func() error { return call.Collect(ctx, true) })
-	x.abort = x.writeErr != nil
+	x.WriteErr = writeCollected(c.Response(), body, func() error { return call.Collect(ctx, true) })
+	x.Abort = x.WriteErr != nil
 	return nil
 }
 
@@ -65,17 +65,17 @@ func writeCollected(w io.Writer, body []byte, collect func() error) error {
 
 // upstreamHeader replaces Countersign's usual response headers with the upstream's. It rewrites
 // URLs, names the ticket and what was dropped, and forbids shared caching.
-func (o operations) upstreamHeader(c echo.Context, x *exchange, t approvals.Ticket, status int, headers []approvals.Header) http.Header {
+func (p *Handler) upstreamHeader(c echo.Context, x *exchange.Exchange, t approvals.Ticket, status int, headers []approvals.Header) http.Header {
 	h := c.Response().Header()
-	x.requestID = requestID(c)
-	proxy.SetResponseHeaders(h, c.Request().Method, headers)
-	at := proxy.Origins{PublicURL: o.publicURL, Host: c.Request().Host, HTTPS: c.Scheme() == "https", ByHost: presetRouteOf(c.Request()).byHost}
+	x.RequestID = exchange.RequestID(c)
+	SetResponseHeaders(h, c.Request().Method, headers)
+	at := Origins{PublicURL: p.Gate.PublicURL, Host: c.Request().Host, HTTPS: c.Scheme() == "https", ByHost: presetRouteOf(c.Request()).byHost}
 	if up, known := x.Config.Upstream(t.Call.Upstream); known {
 		at.Upstream, at.Paths = up.BaseURL, up.Allowlist().Paths
 	}
-	proxy.RewriteLinks(h, status, t.Call, at)
-	if x.accessRecord != "" {
-		h.Set(accessHeader, x.accessRecord)
+	RewriteLinks(h, status, t.Call, at)
+	if x.AccessRecord != "" {
+		h.Set(accessHeader, x.AccessRecord)
 	} else {
 		h.Set(gate.TicketHeader, t.ID)
 	}

@@ -1,4 +1,4 @@
-package api
+package mcpserver
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
+	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/internal/gate"
 	"countersign/policy"
@@ -21,6 +22,7 @@ const (
 	tasksExtension = "io.modelcontextprotocol/tasks"
 	// statelessRevision is the first revision of MCP that has extensions.
 	statelessRevision = "2026-07-28"
+	timeFormat        = "2006-01-02T15:04:05.000Z07:00"
 	taskPollInterval  = 2 * time.Second
 )
 
@@ -39,13 +41,13 @@ type taskResult struct {
 }
 
 type taskFields struct {
-	TaskID         string    `json:"taskId"`
-	Status         string    `json:"status"`
-	StatusMessage  string    `json:"statusMessage"`
-	CreatedAt      Timestamp `json:"createdAt"`
-	LastUpdatedAt  Timestamp `json:"lastUpdatedAt"`
-	TTLMs          *int64    `json:"ttlMs"` // always null: a ticket is kept for a time after its end, which is not known yet
-	PollIntervalMs int64     `json:"pollIntervalMs"`
+	TaskID         string `json:"taskId"`
+	Status         string `json:"status"`
+	StatusMessage  string `json:"statusMessage"`
+	CreatedAt      string `json:"createdAt"`
+	LastUpdatedAt  string `json:"lastUpdatedAt"`
+	TTLMs          *int64 `json:"ttlMs"` // always null: a ticket is kept for a time after its end, which is not known yet
+	PollIntervalMs int64  `json:"pollIntervalMs"`
 
 	InputRequests map[string]any             `json:"inputRequests,omitempty"`
 	Result        map[string]json.RawMessage `json:"result,omitempty"`
@@ -72,12 +74,12 @@ func declaresForms(meta mcp.Meta) bool {
 }
 
 // taskMethod serves one method of the extension. It returns nil for an acknowledgement.
-type taskMethod func(ctx context.Context, x *exchange, p *taskParams) (*taskFields, error)
+type taskMethod func(ctx context.Context, x *exchange.Exchange, p *taskParams) (*taskFields, error)
 
-func (m *mcpEndpoint) addTaskMethods(server *mcp.Server) {
+func (m *Server) addTaskMethods(server *mcp.Server) {
 	add := func(name, scope string, serve taskMethod) error {
 		return mcp.AddReceivingCustomMethod(server, name, func(ctx context.Context, _ *mcp.ServerSession, p *taskParams) (*taskResult, error) {
-			r := mcpRequestOf(ctx)
+			r := postOf(ctx)
 			if err := checkTaskRequest(r, scope, p); err != nil {
 				return nil, err
 			}
@@ -94,7 +96,7 @@ func (m *mcpEndpoint) addTaskMethods(server *mcp.Server) {
 	}
 }
 
-func checkTaskRequest(r *mcpRequest, scope string, p *taskParams) error {
+func checkTaskRequest(r *post, scope string, p *taskParams) error {
 	if p == nil || !declaresTasks(p.Meta) {
 		return &jsonrpc.Error{
 			Code: mcp.CodeMissingRequiredClientCapabilities, Message: "declare the extension " + tasksExtension + ", or use the tool wait_for_ticket",
@@ -108,19 +110,19 @@ func checkTaskRequest(r *mcpRequest, scope string, p *taskParams) error {
 }
 
 // newTask is the result of a tool call whose ticket is unfinished.
-func (m *mcpEndpoint) newTask(x *exchange, t approvals.Ticket) *taskResult {
+func (m *Server) newTask(x *exchange.Exchange, t approvals.Ticket) *taskResult {
 	return &taskResult{ResultType: "task", taskFields: workingTask(t, m.statusText(x, t))}
 }
 
 func workingTask(t approvals.Ticket, message string) *taskFields {
 	return &taskFields{
 		TaskID: t.ID, Status: "working", StatusMessage: message,
-		CreatedAt: Timestamp{t.CreatedAt}, LastUpdatedAt: Timestamp{t.UpdatedAt}, PollIntervalMs: taskPollInterval.Milliseconds(),
+		CreatedAt: t.CreatedAt.UTC().Format(timeFormat), LastUpdatedAt: t.UpdatedAt.UTC().Format(timeFormat), PollIntervalMs: taskPollInterval.Milliseconds(),
 	}
 }
 
-func (m *mcpEndpoint) getTask(ctx context.Context, x *exchange, p *taskParams) (*taskFields, error) {
-	h, err := m.gate.Resume(ctx, x.Client, p.TaskID)
+func (m *Server) getTask(ctx context.Context, x *exchange.Exchange, p *taskParams) (*taskFields, error) {
+	h, err := m.Gate.Resume(ctx, x.Client, p.TaskID)
 	if err != nil {
 		return nil, err
 	}
@@ -136,14 +138,14 @@ func (m *mcpEndpoint) getTask(ctx context.Context, x *exchange, p *taskParams) (
 }
 
 // finishedTask describes a ticket that has ended. A denial is "completed" with isError; "failed" is only for JSON-RPC errors.
-func (m *mcpEndpoint) finishedTask(ctx context.Context, x *exchange, h *gate.Call) (*taskFields, error) {
+func (m *Server) finishedTask(ctx context.Context, x *exchange.Exchange, h *gate.Call) (*taskFields, error) {
 	t := h.Ticket
 	if t.State == approvals.Cancelled {
 		task := workingTask(t, noResponseText(t))
 		task.Status = "cancelled"
 		return task, nil
 	}
-	result, err := m.collectOutcome(mcpRequestOf(ctx).http, x, h, nil, 0) //nolint:contextcheck // a client that has left collects nothing
+	result, err := m.collectOutcome(postOf(ctx).http, x, h, nil, 0) //nolint:contextcheck // a client that has left collects nothing
 	if err != nil {
 		return nil, err
 	}
@@ -175,7 +177,7 @@ func questionForm(q approvals.Question) map[string]any {
 var errNotAnswered = errors.New("the update does not answer the open question")
 
 // updateTask answers the open question. It ignores responses to anything else, as the extension asks.
-func (m *mcpEndpoint) updateTask(ctx context.Context, x *exchange, p *taskParams) (*taskFields, error) {
+func (m *Server) updateTask(ctx context.Context, x *exchange.Exchange, p *taskParams) (*taskFields, error) {
 	_, err := m.changeTicket(ctx, x, p.TaskID, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		var response mcp.ElicitResult
 		if t.State != approvals.NeedsInfo || json.Unmarshal(p.InputResponses[questionKey(t)], &response) != nil || response.Action != "accept" {
@@ -191,7 +193,7 @@ func (m *mcpEndpoint) updateTask(ctx context.Context, x *exchange, p *taskParams
 }
 
 // cancelTask cancels the ticket. A ticket that has ended stays as it is, which the extension does not treat as an error.
-func (m *mcpEndpoint) cancelTask(ctx context.Context, x *exchange, p *taskParams) (*taskFields, error) {
+func (m *Server) cancelTask(ctx context.Context, x *exchange.Exchange, p *taskParams) (*taskFields, error) {
 	_, err := m.changeTicket(ctx, x, p.TaskID, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return t.Cancel(x.Actor(), "", now)
 	})

@@ -1,15 +1,14 @@
-package api
+package proxy
 
 import (
 	"context"
 	"errors"
-	"io"
 	"net/http"
 	"strings"
 
 	"github.com/labstack/echo/v4"
 
-	"countersign/api/internal/proxy"
+	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/gate"
@@ -18,52 +17,49 @@ import (
 	"countersign/policy"
 )
 
-// readProxyRequest turns an HTTP request into a submission.
-func (o operations) readProxyRequest(c echo.Context, x *exchange) (proxyRequest, error) {
+// readRequest turns an HTTP request into a submission.
+func (p *Handler) readRequest(c echo.Context, x *exchange.Exchange) (plannedCall, error) {
 	r := c.Request()
-	if ids, unfit := r.Context().Value(rejectedRequestID{}).([]string); unfit {
+	if ids, unfit := r.Context().Value(exchange.RejectedRequestID{}).([]string); unfit {
 		r.Header[echo.HeaderXRequestID] = ids
 	}
 	name, path, query, err := readTarget(r)
 	if err != nil {
-		return proxyRequest{}, targetFailure(err)
+		return plannedCall{}, targetFailure(err)
 	}
 	upstream, err := gate.UpstreamOf(x.Config, x.Caller, name, r.Method)
 	if err != nil {
-		return proxyRequest{}, err
+		return plannedCall{}, err
 	}
 	options, err := readOptions(r.Header)
 	if err != nil {
-		return proxyRequest{}, err
+		return plannedCall{}, err
 	}
 	call := approvals.Call{Upstream: upstream.Name, Method: r.Method, Path: path, Query: query}
-	if call.Body, err = readBody(r); err != nil {
-		return proxyRequest{}, err
+	if call.Body, err = p.Bodies.Read(r); err != nil {
+		return plannedCall{}, err
 	}
 	if call.Body, err = decodeAWSBody(r, upstream, call.Body); err != nil {
-		return proxyRequest{}, err
+		return plannedCall{}, err
 	}
-	if err := o.acquireLargeBody(r.Context(), x, call.Body); err != nil {
-		return proxyRequest{}, err
+	if call.Headers, err = p.callHeaders(c, upstream, call, options.OnBehalfOf); err != nil {
+		return plannedCall{}, err
 	}
-	if call.Headers, err = o.proxiedHeaders(c, upstream, call, options.OnBehalfOf); err != nil {
-		return proxyRequest{}, err
-	}
-	wait, err := o.waitOf("", proxy.PreferredWait(r.Header))
+	wait, err := exchange.ParseWait("", PreferredWait(r.Header), p.MaxWait)
 	if err != nil {
-		return proxyRequest{}, err
+		return plannedCall{}, err
 	}
-	request, err := o.proxySubmit(x, r, call, options)
-	return proxyRequest{request: request, upstream: upstream, wait: wait}, err
+	request, err := p.plan(x, r, call, options)
+	return plannedCall{request: request, upstream: upstream, wait: wait}, err
 }
 
 // readTarget returns the upstream's name and the call's raw path and query.
 func readTarget(r *http.Request) (name, path, query string, err error) {
 	upstream := presetRouteOf(r).upstream
 	if upstream.Preset == "" {
-		return proxy.ParseTarget(r.RequestURI)
+		return ParseTarget(r.RequestURI)
 	}
-	path, query = proxy.ParsePresetTarget(strings.TrimPrefix(r.RequestURI, proxy.Prefix+upstream.Name), upstream.BaseURL)
+	path, query = ParsePresetTarget(strings.TrimPrefix(r.RequestURI, Prefix+upstream.Name), upstream.BaseURL)
 	return upstream.Name, path, query, nil
 }
 
@@ -72,7 +68,7 @@ func decodeAWSBody(r *http.Request, upstream policy.Upstream, body []byte) ([]by
 	if upstream.Preset != "aws" {
 		return body, nil
 	}
-	decoded, err := proxy.DecodeAWSChunked(r.Header, body)
+	decoded, err := DecodeAWSChunked(r.Header, body)
 	if err != nil {
 		return nil, problem.New(problem.BadRequest, "%v", err)
 	}
@@ -98,36 +94,36 @@ func misplacedKey(r *http.Request, upstream policy.Upstream, call approvals.Call
 	return items
 }
 
-// proxiedHeaders returns the headers of the call and checks that the call can be sent with them.
+// callHeaders returns the headers of the call and checks that the call can be sent with them.
 // It names the dropped headers in the response.
-func (o operations) proxiedHeaders(c echo.Context, upstream policy.Upstream, call approvals.Call, onBehalfOf string) ([]approvals.Header, error) {
-	x := exchangeOf(c.Request().Context())
+func (p *Handler) callHeaders(c echo.Context, upstream policy.Upstream, call approvals.Call, onBehalfOf string) ([]approvals.Header, error) {
+	x := exchange.Of(c.Request().Context())
 	read, readsAny := x.Config.ConditionHeaders(upstream.Name)
-	filter := proxy.HeaderFilter{
+	filter := HeaderFilter{
 		Allowed: upstream.Allowlist(), ReadByRules: read, KeyHeaders: preset.KeyHeaders(upstream.KeyFrom), Preset: upstream.Preset,
 		Method: call.Method, HasBody: len(call.Body) > 0,
 	}
 	headers := filter.Apply(c.Request())
 	call.Headers = headers.Kept
 	if readsAny {
-		now := o.now()
+		now := p.Gate.Now()
 		plan := func(call approvals.Call) approvals.Plan { return x.Config.Plan(x.Caller, onBehalfOf, call, now) }
-		headers.Refused = append(headers.Refused, proxy.DecidingHeader(call, headers.Dropped, plan)...)
+		headers.Refused = append(headers.Refused, DecidingHeader(call, headers.Dropped, plan)...)
 	}
 	items := misplacedKey(c.Request(), upstream, call)
 	for _, r := range headers.Refused {
 		items = append(items, problem.At(problem.HeaderPointer+r.Header, r.Err))
 	}
-	if err := o.gate.CheckSendable(upstream, call, items, nil); err != nil {
+	if err := p.Gate.CheckSendable(upstream, call, items, nil); err != nil {
 		return nil, err
 	}
 	if len(headers.Dropped) > 0 {
-		c.Response().Header().Set(proxy.DroppedHeaders, proxy.DroppedNames(headers.Dropped))
+		c.Response().Header().Set(DroppedHeaders, DroppedNames(headers.Dropped))
 	}
 	return headers.Kept, nil
 }
 
-func (o operations) proxySubmit(x *exchange, r *http.Request, call approvals.Call, options gate.Options) (db.SubmitRequest, error) {
+func (p *Handler) plan(x *exchange.Exchange, r *http.Request, call approvals.Call, options gate.Options) (db.SubmitRequest, error) {
 	var key string
 	if values := r.Header.Values("Idempotency-Key"); len(values) > 0 {
 		var err error
@@ -135,23 +131,15 @@ func (o operations) proxySubmit(x *exchange, r *http.Request, call approvals.Cal
 			return db.SubmitRequest{}, err
 		}
 	}
-	bounded, cancel := context.WithTimeout(r.Context(), o.timeout)
+	bounded, cancel := context.WithTimeout(r.Context(), p.Gate.Timeout)
 	defer cancel()
-	submission, err := o.gate.Prepare(bounded, x.Client, call, options)
+	submission, err := p.Gate.Prepare(bounded, x.Client, call, options)
 	if err != nil {
 		return db.SubmitRequest{}, err
 	}
-	request := o.gate.Plan(x.Client, submission, gate.CallKey(key, submission))
+	request := p.Gate.Plan(x.Client, submission, gate.CallKey(key, submission))
 	if key == "" && gate.AnyPlan(request, func(p approvals.Plan) bool { return x.Config.KeyRequired(p.Rule) }) {
 		return db.SubmitRequest{}, gate.NoKey("the rule for this call requires")
 	}
 	return request, nil
-}
-
-func readBody(r *http.Request) ([]byte, error) {
-	body, err := io.ReadAll(r.Body) // the body limit middleware bounds this
-	if err != nil {
-		return nil, readFailure(err)
-	}
-	return body, nil
 }

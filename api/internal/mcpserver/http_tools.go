@@ -1,4 +1,4 @@
-package api
+package mcpserver
 
 import (
 	"cmp"
@@ -13,6 +13,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
+	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/internal/callcheck"
 	"countersign/internal/gate"
@@ -27,10 +28,10 @@ const (
 )
 
 // httpTools offers the HTTP upstreams that have the setting mcp.
-type httpTools struct{ o operations }
+type httpTools struct{ gate *gate.Gate }
 
 // offeredUpstreams returns the caller's upstreams that have tools.
-func offeredUpstreams(x *exchange) []policy.Upstream {
+func offeredUpstreams(x *exchange.Exchange) []policy.Upstream {
 	var out []policy.Upstream
 	for _, name := range x.Caller.Upstreams {
 		if upstream, known := x.Config.Upstream(name); known && upstream.MCP != nil {
@@ -40,7 +41,7 @@ func offeredUpstreams(x *exchange) []policy.Upstream {
 	return out
 }
 
-func (httpTools) tools(_ context.Context, x *exchange) ([]*mcp.Tool, error) {
+func (httpTools) tools(_ context.Context, x *exchange.Exchange) ([]*mcp.Tool, error) {
 	if !x.APIKey.May(policy.ScopeSubmit) {
 		return nil, nil
 	}
@@ -90,7 +91,7 @@ func property(kind, description string) map[string]any {
 	return map[string]any{"type": kind, "description": description}
 }
 
-func (h httpTools) call(_ context.Context, x *exchange, name string, arguments json.RawMessage) (toolCall, error) {
+func (h httpTools) call(_ context.Context, x *exchange.Exchange, name string, arguments json.RawMessage) (toolCall, error) {
 	upstream, typed, found := findHTTPTool(x, name)
 	if !found {
 		return toolCall{}, unknownTool(name)
@@ -109,12 +110,12 @@ func (h httpTools) call(_ context.Context, x *exchange, name string, arguments j
 		return toolCall{}, err
 	}
 	submit.Upstream = upstream.Name
-	call, err := h.o.gate.BuildCall(x.Config, x.Caller, submit.CallFields)
+	call, err := h.gate.BuildCall(x.Config, x.Caller, submit.CallFields)
 	return toolCall{upstream: upstream, call: call, justification: submit.justification}, err
 }
 
 // findHTTPTool returns a tool's upstream, and its operation if it is a typed tool.
-func findHTTPTool(x *exchange, name string) (upstream policy.Upstream, typed *openapitool.Tool, found bool) {
+func findHTTPTool(x *exchange.Exchange, name string) (upstream policy.Upstream, typed *openapitool.Tool, found bool) {
 	for _, upstream := range offeredUpstreams(x) {
 		tools := upstream.MCP.Tools()
 		if tools == nil && name == upstream.Name+requestToolSuffix {

@@ -1,4 +1,4 @@
-package api
+package proxy
 
 import (
 	"net/http"
@@ -8,6 +8,7 @@ import (
 
 	"github.com/labstack/echo/v4"
 
+	"countersign/api/internal/exchange"
 	"countersign/internal/gate"
 	"countersign/internal/preset"
 	"countersign/internal/problem"
@@ -24,14 +25,14 @@ const maxMessageHeader = 600
 // retryableCodes are the errors that an SDK should retry by itself: the cause may pass, and no ticket has ended.
 var retryableCodes = []string{problem.QuotaExceeded, problem.Overloaded, problem.Unavailable, problem.NotReady, problem.KeyInProgress}
 
-// writePresetError writes an error of a proxied request in the format of the upstream's API.
-func writePresetError(c echo.Context, f *problem.Error, upstream policy.Upstream) error {
+// WriteError writes an error of a proxied request in the format of the upstream's API.
+func WriteError(c echo.Context, f *problem.Error, upstream policy.Upstream) error {
 	if f.Code == problem.Unauthenticated {
 		f.Detail = "send a valid Countersign key as " + preset.KeyUsage(upstream.KeyFrom)
 	}
-	e, format := presetError(f, requestID(c)), upstream.ErrorFormat
+	e, format := presetError(f, exchange.RequestID(c)), upstream.ErrorFormat
 	h := c.Response().Header()
-	setFailureHeaders(h, f)
+	exchange.SetErrorHeaders(h, f)
 	h.Set(errorHeader, f.Code)
 	if presetRouteOf(c.Request()).byHost {
 		h.Del("Link") // on this host, a link to Countersign's API would be a call to the upstream
@@ -43,9 +44,9 @@ func writePresetError(c echo.Context, f *problem.Error, upstream policy.Upstream
 		h.Set(messageHeader, url.PathEscape(problem.Truncate(e.Message, maxMessageHeader)))
 	}
 	if format == preset.ProblemFormat {
-		return writeProblemBody(c, f, e.Status)
+		return exchange.WriteProblem(c, f, e.Status)
 	}
-	return writeErrorBody(c, e.Status, preset.Render(format, h, e, c.Request()))
+	return exchange.WriteError(c, e.Status, preset.Render(format, h, e, c.Request()))
 }
 
 // presetError puts all that a problem says into one message, because most SDKs show nothing else.
@@ -64,7 +65,7 @@ func presetError(f *problem.Error, requestID string) preset.Error {
 	e := preset.Error{
 		Status: f.Status(), Code: f.Code, RequestID: requestID,
 		Message: "Countersign: " + title + strings.Join(details, "; "),
-		Retry:   slices.Contains(retryableCodes, f.Code) && !slices.Contains(f.Violated, authFailuresPolicy),
+		Retry:   slices.Contains(retryableCodes, f.Code) && !slices.Contains(f.Violated, problem.AuthFailuresPolicy),
 	}
 	// SDKs retry a 409, and programs read it as "already exists".
 	switch {

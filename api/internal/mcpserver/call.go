@@ -1,4 +1,4 @@
-package api
+package mcpserver
 
 import (
 	"bytes"
@@ -11,6 +11,7 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
+	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/gate"
@@ -22,7 +23,7 @@ import (
 const progressInterval = 5 * time.Second
 
 // callTool serves tools/call. A refusal is a result with isError, because hosts show those to the model.
-func (m *mcpEndpoint) callTool(ctx context.Context, r *mcpRequest, request *mcp.CallToolRequest) (mcp.Result, error) {
+func (m *Server) callTool(ctx context.Context, r *post, request *mcp.CallToolRequest) (mcp.Result, error) {
 	arguments, err := argumentObject(request.Params.Arguments)
 	if err != nil {
 		return nil, err
@@ -49,7 +50,7 @@ func (m *mcpEndpoint) callTool(ctx context.Context, r *mcpRequest, request *mcp.
 	return m.outcome(ctx, r.x, h, direct, 0), nil
 }
 
-func (m *mcpEndpoint) refusal(ctx context.Context, x *exchange, err error, text func(*problem.Error) string) (mcp.Result, error) {
+func (m *Server) refusal(ctx context.Context, x *exchange.Exchange, err error, text func(*problem.Error) string) (mcp.Result, error) {
 	if _, malformed := errors.AsType[*jsonrpc.Error](err); malformed {
 		return nil, err
 	}
@@ -57,7 +58,7 @@ func (m *mcpEndpoint) refusal(ctx context.Context, x *exchange, err error, text 
 }
 
 // submitTool opens the ticket of a tool call, or joins the ticket of the same call.
-func (m *mcpEndpoint) submitTool(ctx context.Context, r *mcpRequest, name string, arguments []byte) (*gate.Call, error) {
+func (m *Server) submitTool(ctx context.Context, r *post, name string, arguments []byte) (*gate.Call, error) {
 	x := r.x
 	if err := x.NeedScope(policy.ScopeSubmit); err != nil {
 		return nil, err
@@ -66,17 +67,17 @@ func (m *mcpEndpoint) submitTool(ctx context.Context, r *mcpRequest, name string
 	if err != nil {
 		return nil, err
 	}
-	submission, err := m.gate.Prepare(ctx, x.Client, c.call, gate.Options{Justification: c.justification})
+	submission, err := m.Gate.Prepare(ctx, x.Client, c.call, gate.Options{Justification: c.justification})
 	if err != nil {
 		return nil, err
 	}
-	request := m.gate.Plan(x.Client, submission, gate.CallKey("", submission))
-	return m.gate.Submit(ctx, x.Client, gate.Request{Submit: request, Upstream: c.upstream, Held: true, Streams: true})
+	request := m.Gate.Plan(x.Client, submission, gate.CallKey("", submission))
+	return m.Gate.Submit(ctx, x.Client, gate.Request{Submit: request, Upstream: c.upstream, Held: true, Streams: true})
 }
 
 // holdTool waits up to hold for a decision or a question, and then for an approved call to end. It returns the
 // upstream's response if this process sent the call and has all of it.
-func (m *mcpEndpoint) holdTool(ctx context.Context, x *exchange, h *gate.Call, hold time.Duration, request *mcp.CallToolRequest) (direct *approvals.Result) {
+func (m *Server) holdTool(ctx context.Context, x *exchange.Exchange, h *gate.Call, hold time.Duration, request *mcp.CallToolRequest) (direct *approvals.Result) {
 	if h.Ticket.Done() {
 		return nil
 	}
@@ -120,7 +121,7 @@ func (s *bufferSink) Write(p []byte) (int, error) {
 }
 
 // reportProgress sends the ticket's status to a client that asked for progress, until stop is called.
-func (m *mcpEndpoint) reportProgress(ctx context.Context, x *exchange, t approvals.Ticket, request *mcp.CallToolRequest) (stop func()) {
+func (m *Server) reportProgress(ctx context.Context, x *exchange.Exchange, t approvals.Ticket, request *mcp.CallToolRequest) (stop func()) {
 	token := request.Params.GetProgressToken()
 	if token == nil {
 		return func() {}
@@ -137,8 +138,8 @@ func (m *mcpEndpoint) reportProgress(ctx context.Context, x *exchange, t approva
 	}
 	var running sync.WaitGroup
 	running.Go(func() {
-		for sleep(ctx, progressInterval); ctx.Err() == nil; sleep(ctx, progressInterval) {
-			if current, err := m.store.Ticket(ctx, db.Ref{ID: t.ID, Caller: t.Caller}); err == nil && !current.Done() {
+		for exchange.Sleep(ctx, progressInterval); ctx.Err() == nil; exchange.Sleep(ctx, progressInterval) {
+			if current, err := m.Gate.Store.Ticket(ctx, db.Ref{ID: t.ID, Caller: t.Caller}); err == nil && !current.Done() {
 				t = current
 				notify()
 			}
@@ -151,7 +152,7 @@ func (m *mcpEndpoint) reportProgress(ctx context.Context, x *exchange, t approva
 }
 
 // outcome returns the tool result for a ticket in any state. direct is the response if this process has it already.
-func (m *mcpEndpoint) outcome(ctx context.Context, x *exchange, h *gate.Call, direct *approvals.Result, offset int) *mcp.CallToolResult {
+func (m *Server) outcome(ctx context.Context, x *exchange.Exchange, h *gate.Call, direct *approvals.Result, offset int) *mcp.CallToolResult {
 	if direct == nil && !h.Ticket.Done() {
 		return withTicket(textResult(m.unfinishedText(x, h.Ticket), true), h.Ticket)
 	}
@@ -163,7 +164,7 @@ func (m *mcpEndpoint) outcome(ctx context.Context, x *exchange, h *gate.Call, di
 }
 
 // collectOutcome returns the tool result of a finished call, and records that the client has it.
-func (m *mcpEndpoint) collectOutcome(ctx context.Context, x *exchange, h *gate.Call, response *approvals.Result, offset int) (*mcp.CallToolResult, error) {
+func (m *Server) collectOutcome(ctx context.Context, x *exchange.Exchange, h *gate.Call, response *approvals.Result, offset int) (*mcp.CallToolResult, error) {
 	t := h.Ticket
 	if response == nil {
 		var err error

@@ -1,4 +1,4 @@
-package api
+package mcpserver
 
 import (
 	"bytes"
@@ -15,39 +15,30 @@ import (
 	"github.com/labstack/echo/v4"
 	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
 
-	"countersign/api/internal/proxy"
+	"countersign/api/internal/exchange"
 	"countersign/internal/problem"
 	"countersign/policy"
 )
 
-const mcpPath = "/mcp"
+// Path is the endpoint of the HTTP upstreams. The endpoint of each MCP upstream is below it.
+const Path = "/mcp"
 
-// routeMCP adds the MCP endpoints. They follow the Model Context Protocol, so openapi.yaml does not describe them.
-func (s *Server) routeMCP(e *echo.Echo) {
-	endpoint := newMCPEndpoint(operations{s})
-	for _, path := range []string{mcpPath, mcpPath + "/", mcpPath + "/:upstream"} {
-		e.Any(path, endpoint.serve, noStore, s.checkOrigin, s.challengeWithMetadata, s.authenticate, onlyCallers, s.limitConcurrency)
-	}
-	for _, resource := range []string{"", mcpPath, mcpPath + "/:upstream"} {
-		e.GET(resourceMetadataPath+resource, s.resourceMetadata, noStore)
-	}
-}
+// Serves reports whether a request is for an MCP endpoint.
+func Serves(c echo.Context) bool { return strings.HasPrefix(c.Path(), Path) }
 
-func isMCPRoute(c echo.Context) bool { return strings.HasPrefix(c.Path(), mcpPath) }
-
-// mcpRequest is the state of one POST. The SDK passes it to the method handlers in their context.
-type mcpRequest struct {
+// post is the state of one POST. The SDK passes it to the method handlers in their context.
+type post struct {
 	// http ends when the client leaves or cancels the request. The SDK's own context does not.
 	http   context.Context //nolint:containedctx // see above
-	x      *exchange
+	x      *exchange.Exchange
 	source toolSource
 	header http.Header
 }
 
-type mcpRequestKey struct{}
+type postKey struct{}
 
-func mcpRequestOf(ctx context.Context) *mcpRequest {
-	r, _ := ctx.Value(mcpRequestKey{}).(*mcpRequest) // serve always sets it
+func postOf(ctx context.Context) *post {
+	r, _ := ctx.Value(postKey{}).(*post) // serve always sets it
 	return r
 }
 
@@ -67,9 +58,9 @@ type rpcEnvelope struct {
 // rpcIDKey stores a request's JSON-RPC id in the echo context, for error responses.
 const rpcIDKey = "jsonrpc-id"
 
-// serve checks one JSON-RPC message, applies the caller's rate limit and hands the message to the SDK.
-func (m *mcpEndpoint) serve(c echo.Context) error {
-	r, x := c.Request(), exchangeOf(c.Request().Context())
+// Serve checks one JSON-RPC message, applies the caller's rate limit and hands the message to the SDK.
+func (m *Server) Serve(c echo.Context) error {
+	r, x := c.Request(), exchange.Of(c.Request().Context())
 	source, err := m.sourceAt(x, c.Param("upstream"))
 	if err != nil {
 		return err
@@ -77,11 +68,8 @@ func (m *mcpEndpoint) serve(c echo.Context) error {
 	if r.Method != http.MethodPost {
 		return problem.New(problem.MethodNotAllowed, "this endpoint keeps no sessions; send each message as a POST").With("Allow", http.MethodPost)
 	}
-	body, err := readBody(r)
+	body, err := m.Bodies.Read(r)
 	if err != nil {
-		return err
-	}
-	if err := m.acquireLargeBody(r.Context(), x, body); err != nil {
 		return err
 	}
 	message, err := readEnvelope(body)
@@ -90,11 +78,11 @@ func (m *mcpEndpoint) serve(c echo.Context) error {
 		return err
 	}
 	r.Body = io.NopCloser(bytes.NewReader(body))
-	limit := reads
+	limit := m.LimitReads
 	if message.Method == methodCallTool && ticketToolNamed(message.Params.Name) == nil {
-		limit = submits
+		limit = m.LimitSubmits
 	}
-	return m.rateLimit(limit)(func(c echo.Context) error { return m.dispatch(c, x, source, message) })(c)
+	return limit(func(c echo.Context) error { return m.dispatch(c, x, source, message) })(c)
 }
 
 // readEnvelope refuses JSON that two parsers could read differently, such as an object that repeats a name.
@@ -112,7 +100,7 @@ func readEnvelope(body []byte) (message rpcEnvelope, err error) {
 	return message, problem.New(problem.InvalidBody, "the request is not a JSON-RPC message: method and params.name must be strings, and params an object")
 }
 
-func (m *mcpEndpoint) dispatch(c echo.Context, x *exchange, source toolSource, message rpcEnvelope) error {
+func (m *Server) dispatch(c echo.Context, x *exchange.Exchange, source toolSource, message rpcEnvelope) error {
 	r := c.Request()
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
@@ -128,9 +116,9 @@ func (m *mcpEndpoint) dispatch(c echo.Context, x *exchange, source toolSource, m
 	if message.Params.Meta.ProgressToken != nil {
 		handler = m.streaming
 	}
-	request := &mcpRequest{http: ctx, x: x, source: source, header: r.Header}
+	request := &post{http: ctx, x: x, source: source, header: r.Header}
 	w := &sdkResponse{Response: c.Response()}
-	handler.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), mcpRequestKey{}, request)))
+	handler.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), postKey{}, request)))
 	if w.refused == 0 {
 		return nil
 	}
@@ -149,7 +137,7 @@ func (w *sdkResponse) WriteHeader(status int) {
 		w.refused = status
 		return
 	}
-	proxy.ExtendWriteDeadline(w.Response)
+	exchange.ExtendWriteDeadline(w.Response)
 	w.Response.WriteHeader(status)
 }
 
@@ -157,7 +145,7 @@ func (w *sdkResponse) Write(p []byte) (int, error) {
 	if w.refused != 0 {
 		return w.reason.Write(p)
 	}
-	proxy.ExtendWriteDeadline(w.Response) // a held call outlasts the server's write timeout
+	exchange.ExtendWriteDeadline(w.Response) // a held call outlasts the server's write timeout
 	return w.Response.Write(p)
 }
 
@@ -179,8 +167,8 @@ var errNoSuchMethod = errors.New("no such JSON-RPC method")
 // codeServerError is the JSON-RPC code of a refusal that the HTTP status explains, such as 401 or 429.
 const codeServerError = -32000
 
-// writeRPCError writes a failure as a JSON-RPC error. Its data has the code of the problem.
-func writeRPCError(c echo.Context, f *problem.Error) error {
+// WriteError writes a failure as a JSON-RPC error. Its data has the code of the problem.
+func WriteError(c echo.Context, f *problem.Error) error {
 	status, code := f.Status(), int64(codeServerError)
 	id, _ := c.Get(rpcIDKey).(jsontext.Value)
 	if kind := id.Kind(); kind != '"' && kind != '0' {
@@ -200,20 +188,20 @@ func writeRPCError(c echo.Context, f *problem.Error) error {
 	}
 	body, err := json.Marshal(map[string]any{
 		"jsonrpc": "2.0", "id": json.RawMessage(id),
-		"error": map[string]any{"code": code, "message": f.Detail, "data": map[string]string{"code": f.Code, "request_id": requestID(c)}},
+		"error": map[string]any{"code": code, "message": f.Detail, "data": map[string]string{"code": f.Code, "request_id": exchange.RequestID(c)}},
 	})
 	if err != nil {
 		return err
 	}
-	setFailureHeaders(c.Response().Header(), f)
+	exchange.SetErrorHeaders(c.Response().Header(), f)
 	c.Response().Header().Set(echo.HeaderContentType, echo.MIMEApplicationJSON)
-	return writeErrorBody(c, status, append(body, '\n'))
+	return exchange.WriteError(c, status, append(body, '\n'))
 }
 
-// onlyCallers refuses people. Each tool checks the scope that it needs.
-func onlyCallers(next echo.HandlerFunc) echo.HandlerFunc {
+// OnlyCallers refuses people. Each tool checks the scope that it needs.
+func OnlyCallers(next echo.HandlerFunc) echo.HandlerFunc {
 	return func(c echo.Context) error {
-		if x := exchangeOf(c.Request().Context()); x.Caller.Name == "" {
+		if x := exchange.Of(c.Request().Context()); x.Caller.Name == "" {
 			return x.NeedScope(policy.ScopeSubmit)
 		}
 		return next(c)

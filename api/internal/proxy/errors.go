@@ -1,23 +1,22 @@
-package api
+package proxy
 
 import (
 	"errors"
 	"strings"
 
-	"countersign/api/internal/proxy"
 	"countersign/internal/problem"
 )
 
 // targetFailure converts an error of [proxy.ParseTarget].
 func targetFailure(err error) error {
-	if errors.Is(err, proxy.ErrEmptyQuery) {
+	if errors.Is(err, ErrEmptyQuery) {
 		return problem.List(problem.CallInvalid, []problem.Item{problem.At("#/query", err)})
 	}
 	return problem.New(problem.BadRequest, "%v", err)
 }
 
-// proxyLocations maps each field of a submit to where a proxy client supplies it.
-var proxyLocations = map[string]problem.Item{
+// locations maps each field of a submit to where a proxy client supplies it.
+var locations = map[string]problem.Item{
 	"#/upstream":      {Parameter: "upstream"},
 	"#/path":          {Parameter: "path"},
 	"#/query":         {},
@@ -29,8 +28,8 @@ var proxyLocations = map[string]problem.Item{
 	"#/supersedes":    {Header: "Countersign-Supersedes"},
 }
 
-// proxyFailure replaces the JSON pointers in a submit's failure with the headers and parameters of a proxy request.
-func proxyFailure(err error) error {
+// relocateItems replaces the JSON pointers in a submit's failure with the headers and parameters of a proxy request.
+func relocateItems(err error) error {
 	f, ok := errors.AsType[*problem.Error](err)
 	if !ok {
 		return err
@@ -52,7 +51,7 @@ func relocate(it problem.Item) problem.Item {
 		return problem.Item{Header: "Countersign-Callback-Events", Detail: it.Detail}
 	}
 	parts := strings.SplitN(it.Pointer, "/", 3)
-	at := proxyLocations[strings.Join(parts[:min(2, len(parts))], "/")]
+	at := locations[strings.Join(parts[:min(2, len(parts))], "/")]
 	at.Detail = it.Detail
 	return at
 }

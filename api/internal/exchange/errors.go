@@ -1,0 +1,61 @@
+package exchange
+
+import (
+	"encoding/json"
+	"maps"
+	"net/http"
+
+	"github.com/labstack/echo/v4"
+
+	"countersign/approvals"
+	"countersign/internal/problem"
+)
+
+// SetErrorHeaders sets the headers of an error response.
+func SetErrorHeaders(h http.Header, f *problem.Error) {
+	h.Set("Cache-Control", "no-store") // some error statuses are cacheable by default (RFC 9110 section 15.1)
+	maps.Copy(h, f.Header)
+}
+
+// problemDocument is the schema Problem of openapi.yaml (RFC 9457).
+type problemDocument struct {
+	Allowed          []string        `json:"allowed,omitempty"`
+	Code             string          `json:"code"`
+	Detail           string          `json:"detail"`
+	Errors           []problem.Item  `json:"errors,omitempty"`
+	Instance         string          `json:"instance"`
+	RequestID        string          `json:"request_id"`
+	State            approvals.State `json:"state,omitempty"`
+	Status           int             `json:"status"`
+	Title            string          `json:"title"`
+	Type             string          `json:"type"`
+	ViolatedPolicies []string        `json:"violated-policies,omitempty"`
+}
+
+// WriteProblem writes an error as a problem document.
+func WriteProblem(c echo.Context, f *problem.Error, status int) error {
+	instance := f.Instance
+	if instance == "" {
+		instance = problem.Truncate(c.Request().URL.EscapedPath(), problem.MaxEcho)
+	}
+	body, err := json.Marshal(problemDocument{
+		Type: problem.TypeURI(f.Code), Title: f.Title(), Status: status, Code: f.Code, Detail: f.Detail,
+		Instance: instance, RequestID: RequestID(c),
+		Errors: f.Items, Allowed: f.Allowed, State: f.State, ViolatedPolicies: f.Violated,
+	})
+	if err != nil {
+		return err
+	}
+	c.Response().Header().Set(echo.HeaderContentType, "application/problem+json")
+	return WriteError(c, status, append(body, '\n'))
+}
+
+// WriteError writes the status and the body of an error response.
+func WriteError(c echo.Context, status int, body []byte) error {
+	if c.Request().Method == http.MethodHead {
+		return c.NoContent(status)
+	}
+	c.Response().WriteHeader(status)
+	_, err := c.Response().Write(body)
+	return err
+}

@@ -1,0 +1,89 @@
+// Package proxy serves /proxy. It reads a raw HTTP request as a call, hands it to the gate, and writes the upstream's
+// response or an error in the upstream's format.
+package proxy
+
+import (
+	"strings"
+	"time"
+
+	"github.com/labstack/echo/v4"
+
+	"countersign/api/internal/exchange"
+	"countersign/approvals"
+	"countersign/db"
+	"countersign/internal/accesscall"
+	"countersign/internal/gate"
+	"countersign/internal/problem"
+	"countersign/policy"
+)
+
+// Handler serves /proxy. It is an adapter over the gate.
+type Handler struct {
+	Gate   *gate.Gate
+	Bodies exchange.Bodies
+	// BeginAccess starts a call that gets an access record. Nil: every call gets a ticket.
+	BeginAccess accesscall.Begin
+	// MaxWait bounds the wait that a client may ask for.
+	MaxWait time.Duration
+	// Accepted writes the response of a submit, for an open ticket of an upstream without a preset.
+	Accepted func(c echo.Context, t approvals.Ticket, wait exchange.Wait) error
+}
+
+// IncompleteURL explains a proxy URL that lacks its upstream or path. Leaving the slash off a base URL is an easy
+// mistake.
+func IncompleteURL(c echo.Context) error {
+	at := c.Request().URL.EscapedPath()
+	if name := strings.TrimPrefix(at, Prefix); name == "" || len(name) >= len(at) || len(name) > problem.MaxEcho {
+		return problem.New(problem.NotFound, "the proxy takes calls at %s{upstream}/{path}", Prefix)
+	}
+	return problem.New(problem.NotFound, "the URL has no path after the upstream; write %s/ and the path", at)
+}
+
+// plannedCall is a proxied call, checked and planned.
+type plannedCall struct {
+	request  db.SubmitRequest
+	upstream policy.Upstream
+	wait     exchange.Wait
+}
+
+// Serve handles a proxied request. A call that a rule allows is sent at once and gets the upstream's response. Any
+// other call is held if its upstream has a preset, and otherwise gets the response of a submit. A held request gets a
+// 2xx only from the upstream.
+func (p *Handler) Serve(c echo.Context) error {
+	ctx, x := c.Request().Context(), exchange.Of(c.Request().Context())
+	f, err := p.readRequest(c, x)
+	if err != nil {
+		return relocateItems(err)
+	}
+	exchange.ExtendWriteDeadline(c.Response()) // each wait below has its own timeout
+	if p.recordsAccess(c, x, f) {
+		return p.serveAccess(c, x, f)
+	}
+	held, length := f.upstream.Preset != "", f.wait.Length
+	if held && !f.wait.Preferred {
+		length = f.upstream.Hold
+	}
+	h, err := p.Gate.Submit(ctx, x.Client, gate.Request{
+		Submit: f.request, Upstream: f.upstream, Held: held, StreamsAfter: length,
+		Streams: c.Request().ProtoAtLeast(1, 1), // an HTTP/1.0 client cannot detect a stream that breaks off
+	})
+	if err != nil {
+		return relocateItems(err)
+	}
+	relay := func(send gate.Send) bool { return p.relay(c, x, h.Ticket, f.upstream, send) }
+	if h.Wait(ctx, gate.Wait{For: length, Receive: relay}) {
+		if !x.Abort {
+			x.WriteErr = h.Collect(ctx, true)
+			x.Abort = x.WriteErr != nil
+		}
+		return nil
+	}
+	exchange.ExtendWriteDeadline(c.Response())
+	switch {
+	case h.Ticket.Done():
+		return p.respondStored(c, x, h)
+	case held:
+		return h.StillWaiting()
+	}
+	return p.Accepted(c, h.Ticket, f.wait)
+}
