@@ -177,4 +177,3 @@ func tooManyOpen(limit int) *Error {
 func BadParameter(name, format string, args ...any) *Error {
 	return List(InvalidParameter, []Item{{Parameter: name, Detail: fmt.Sprintf(format, args...)}})
 }
-
