@@ -10,26 +10,20 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"countersign/api/internal/exchange"
+	"countersign/api/internal/routes"
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/problem"
 )
 
-// routeGrants adds the routes of standing approvals. They are not generated, because that would add methods to
-// [ServerInterface], which released programs may implement.
-func (s *Server) routeGrants(e *echo.Echo, middlewares map[string][]echo.MiddlewareFunc) {
-	e.GET("/v1/grants", operations{s}.listGrants, middlewares["listGrants"]...)
-	e.POST("/v1/grants/:id/revoke", operations{s}.revokeGrant, middlewares["revokeGrant"]...)
-}
-
-// listGrants lists the standing approvals that have not ended, oldest first.
-func (o operations) listGrants(c echo.Context) error {
+// ListGrants lists the standing approvals that have not ended, oldest first.
+func (o laterOperations) ListGrants(c echo.Context, p routes.ListGrantsParams) error {
 	ctx, x := c.Request().Context(), exchange.Of(c.Request().Context())
-	size, err := parsePage(c.QueryParam("page_size"))
+	size, err := parsePage(p.PageSize)
 	if err != nil {
 		return err
 	}
-	after := c.QueryParam("page_token")
+	after := p.PageToken
 	if after != "" && !approvals.ValidTicketID(after) {
 		return problem.New(problem.BadPageToken, "page_token is not from this list; start again without it")
 	}
@@ -72,14 +66,14 @@ func (o operations) visibleGrants(ctx context.Context, x *exchange.Exchange) (id
 	return ids, err
 }
 
-// revokeGrant ends a standing approval, and withdraws it from the calls that were not sent yet.
-func (o operations) revokeGrant(c echo.Context) error {
+// RevokeGrant ends a standing approval, and withdraws it from the calls that were not sent yet.
+func (o laterOperations) RevokeGrant(c echo.Context, id string) error {
 	ctx, x := c.Request().Context(), exchange.Of(c.Request().Context())
 	var body CancelRequest
 	if err := c.Bind(&body); err != nil && !errors.Is(err, io.EOF) { // the body is optional
 		return err
 	}
-	ref, err := o.gate.FindTicket(ctx, x.Client, c.Param("id"))
+	ref, err := o.gate.FindTicket(ctx, x.Client, id)
 	if err != nil {
 		return err
 	}

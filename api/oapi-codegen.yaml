@@ -9,7 +9,12 @@ output-options:
   skip-prune: true
   prefer-skip-optional-pointer: true
   name-normalizer: ToCamelCaseWithInitialisms
-  # Slack signs the raw body, which the generated handler would consume as a form.
-  # A new operation is routed by hand too: generating it would add a method to the released ServerInterface.
-  exclude-operation-ids: [slackInteraction, slackCommand, slackEvent, problemPage, listGrants, revokeGrant]
+  # These interfaces are released, so the list is fixed. internal/routes generates every later operation.
+  include-operation-ids:
+    [jwks, healthz, openapi, readyz, listAuditEvents, listCallbackEndpoints, getCallbackEndpoint,
+     listCallbackEndpointDeliveries, disableCallbackEndpoint, enableCallbackEndpoint, recoverCallbackEndpoint,
+     getCallbackEndpointStats, testCallbackEndpoint, verifyCallbackEndpoint, listDeliveries, getDelivery,
+     redeliverDelivery, redeliverDeliveries, listEvents, explainCall, getRecovery, listTickets, submitTicket, getTicket,
+     answerTicket, cancelTicket, decideTicket, listTicketEvents, askTicket, getTicketReceipt, resolveTicket,
+     getTicketResult, shredTicket]
   overlay: {path: api/oapi-overlay.yaml}

@@ -20,6 +20,9 @@ type operations struct{ *Server }
 
 var _ StrictServerInterface = operations{}
 
+// laterOperations implements the operations that were added after [ServerInterface] was released.
+type laterOperations struct{ operations }
+
 // response is a JSON response with its headers. All operations share this type.
 type response struct {
 	status int

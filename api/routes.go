@@ -12,6 +12,7 @@ import (
 
 	"countersign/api/internal/mcpserver"
 	"countersign/api/internal/proxy"
+	"countersign/api/internal/routes"
 	"countersign/policy"
 )
 
@@ -47,7 +48,7 @@ func (s *Server) routes(c Config) *echo.Echo {
 	)
 	middlewares := s.operationMiddlewares()
 	RegisterHandlersWithOptions(e, NewStrictHandler(operations{s}, nil), RegisterHandlersOptions{OperationMiddlewares: middlewares})
-	s.routeGrants(e, middlewares)
+	routes.RegisterHandlersWithOptions(e, laterOperations{operations{s}}, routes.RegisterHandlersOptions{OperationMiddlewares: middlewares})
 	s.routeProxy(e, c)
 	s.routeMCP(e, c)
 	e.GET("/problems/:code", s.problemPage, noStore)
