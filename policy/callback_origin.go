@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"countersign/policy/internal/config"
 	"countersign/policy/internal/yamlfile"
 )
 
@@ -19,8 +20,8 @@ func (d *decoder) origin(w yamlfile.Word) (string, bool) {
 		d.Problem(w.At, "write https://host or https://host:port", "this is not an origin")
 		return "", false
 	}
-	policy := d.draft.egress.Callbacks
-	if wrong := policy.wrongOrigin(u, w.Text); wrong != "" {
+	policy := d.Service.Egress.Callbacks
+	if wrong := originProblem(policy, u, w.Text); wrong != "" {
 		d.Problem(w.At, "", "the origin %s", wrong)
 		return "", false
 	}
@@ -31,8 +32,8 @@ func (d *decoder) origin(w yamlfile.Word) (string, bool) {
 	return u.Scheme + "://" + net.JoinHostPort(strings.ToLower(u.Hostname()), port), true
 }
 
-// wrongOrigin says what is wrong with an origin's form or destination, or returns "".
-func (p EgressPolicy) wrongOrigin(u *url.URL, text string) string {
+// originProblem says what is wrong with an origin's form or destination, or returns "".
+func originProblem(p EgressPolicy, u *url.URL, text string) string {
 	host := strings.ToLower(u.Hostname())
 	switch {
 	case u.Scheme != "https" && u.Scheme != "http":
@@ -43,31 +44,31 @@ func (p EgressPolicy) wrongOrigin(u *url.URL, text string) string {
 		return "must not have user information"
 	case u.Path != "" || strings.ContainsAny(text, "?#"):
 		return "must not have a path, query or fragment"
-	case !plainHost(host):
+	case !config.PlainHost(host):
 		return "must name one host in ASCII letters, digits, - and ."
-	case !plainPort(u):
+	case !config.PlainPort(u):
 		return "has a bad port"
-	case isLoopback(host) || strings.HasSuffix(host, ".localhost"):
+	case config.IsLoopback(host) || strings.HasSuffix(host, ".localhost"):
 		if !p.AllowLoopback {
 			return "is a loopback address (egress.callbacks.allow_loopback is off)"
 		}
 		return ""
-	case !p.reaches(host):
+	case !allowsHost(p, host):
 		return "is an address outside egress.callbacks.allow_prefixes"
-	case !p.opens(u.Port()):
+	case !allowsPort(p, u.Port()):
 		return "has a port other than 443 and 8443 (see egress.callbacks.allow_ports)"
 	}
 	return ""
 }
 
-// reaches reports whether a host is a name, or an address in AllowPrefixes.
-func (p EgressPolicy) reaches(host string) bool {
+// allowsHost reports whether a host is a name, or an address in AllowPrefixes.
+func allowsHost(p EgressPolicy, host string) bool {
 	addr, err := netip.ParseAddr(host)
 	return err != nil || slices.ContainsFunc(p.AllowPrefixes, func(prefix netip.Prefix) bool { return prefix.Contains(addr) })
 }
 
-// opens reports whether a port is allowed. "" is the scheme's default port.
-func (p EgressPolicy) opens(port string) bool {
+// allowsPort reports whether a port is allowed. "" is the scheme's default port.
+func allowsPort(p EgressPolicy, port string) bool {
 	switch {
 	case port == "", port == "443", port == "8443", port == "80" && p.AllowHTTP:
 		return true

@@ -182,18 +182,6 @@ type Endpoint struct {
 	DisableAfter time.Duration
 }
 
-// Encryption configures the encryption of stored results and callbacks.
-type Encryption struct {
-	// Keyset holds the keys. It is zero if none is configured.
-	Keyset Secret
-}
-
-// Signing holds the keys that Countersign signs with in its own name.
-type Signing struct {
-	// Keys are whsk_ and the base64 of an ed25519 key, newest first.
-	Keys []Secret
-}
-
 // Breaker configures an upstream's circuit breaker. After Failures consecutive failures in the period Within, calls
 // pause for the period For. The zero Breaker never opens.
 type Breaker struct {

@@ -5,14 +5,15 @@ import (
 	"slices"
 	"strings"
 
+	"countersign/policy/internal/config"
 	"countersign/policy/internal/phrase"
 	"countersign/policy/internal/yamlfile"
 )
 
 // check runs the checks that need all files: names and references first, then quorums and unreachable rules.
 func (d *decoder) check() {
-	d.finishServer()
-	d.finishSlack()
+	d.FinishServer()
+	d.FinishSlack()
 	d.checkPeople()
 	d.checkLogins()
 	d.checkAway()
@@ -75,7 +76,7 @@ func (d *decoder) checkPeople() {
 // account, and a Slack click is matched to anything that looks like a member ID.
 func (d *decoder) checkSubjects(p personDraft, email registry) {
 	for _, a := range p.logins {
-		if userPattern.MatchString(a.subject.Text) && !p.owns(p.slack, a.subject.Text) {
+		if config.UserPattern.MatchString(a.subject.Text) && !p.owns(p.slack, a.subject.Text) {
 			d.Problem(a.subject.At, "", "the subject looks like a Slack member id: if it is one, also list it under slack")
 			continue
 		}
@@ -130,7 +131,7 @@ func (d *decoder) checkGroups() {
 			}
 		}
 		d.checkSchedule(g)
-		if g.live.Text != "" && !d.draft.slack.present {
+		if g.live.Text != "" && !d.Service.Slack.Present {
 			d.Problem(g.live.At, `add the section "slack"`, "slack_usergroup needs Slack to be configured")
 		}
 	}
@@ -307,7 +308,7 @@ func (d *decoder) checkStage(s stageDraft, approvers *phrase.NameSet, hours map[
 func (d *decoder) reachable() map[string]bool {
 	out := make(map[string]bool)
 	for _, p := range d.draft.people {
-		out[p.name.Text] = len(p.slack) > 0 || d.draft.slack.MatchEmail && len(p.email) > 0
+		out[p.name.Text] = len(p.slack) > 0 || d.Service.Slack.MatchEmail && len(p.email) > 0
 	}
 	for _, g := range d.draft.groups {
 		out[g.name.Text] = g.liveID() != "" || slices.ContainsFunc(g.members, func(w yamlfile.Word) bool { return out[w.Text] })
@@ -317,8 +318,8 @@ func (d *decoder) reachable() map[string]bool {
 
 // checkDirect reports a stage that has no channel and no approver who can get a direct message.
 func (d *decoder) checkDirect(s stageDraft, approvers *phrase.NameSet, told map[string]bool) {
-	slack := d.draft.slack
-	if !slack.present || s.email || slack.channel.At.Src != nil || s.channel.At.Src != nil || s.fallback.Text != "" || slack.fallback.Text != "" {
+	slack := d.Service.Slack
+	if !slack.Present || s.email || slack.HasChannel() || s.channel.At.Src != nil || s.fallback.Text != "" {
 		return
 	}
 	for _, set := range s.need {
@@ -329,4 +330,16 @@ func (d *decoder) checkDirect(s stageDraft, approvers *phrase.NameSet, told map[
 		}
 	}
 	d.Problem(s.at, "set notify.channel, or slack.channel for all", "the stage has no channel, and none of its approvers has a Slack id")
+}
+
+// checkMail reports stages that ask for e-mail when there is no server to send it.
+func (d *decoder) checkMail() {
+	if d.sections["smtp"] {
+		return
+	}
+	for _, r := range d.draft.rules {
+		if i := slices.IndexFunc(r.stages, func(s stageDraft) bool { return s.email }); i >= 0 {
+			d.Problem(r.stages[i].at, "add an smtp section, or remove notify.email", "the stage notifies by e-mail, but there is no mail server")
+		}
+	}
 }

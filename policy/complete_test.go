@@ -88,8 +88,10 @@ func fieldNames(t *testing.T) []string {
 	t.Helper()
 	sources, err := filepath.Glob("*.go")
 	require.NoError(t, err)
+	service, err := filepath.Glob("internal/config/*.go")
+	require.NoError(t, err)
 	names := make(map[string]bool)
-	for _, path := range sources {
+	for _, path := range append(sources, service...) {
 		if strings.HasSuffix(path, "_test.go") {
 			continue
 		}

@@ -1,7 +1,6 @@
 package policy
 
 import (
-	"net/netip"
 	"net/url"
 	"slices"
 	"time"
@@ -56,89 +55,6 @@ type Config struct {
 	budgetsUsed map[string]string // by rule; what explanations assume
 	notEnrolled map[string]string // by Slack ID; see EnrollRefusal
 }
-
-// Server says how the service is reached and run.
-type Server struct {
-	// Listen is host:port. Default 127.0.0.1:8080.
-	Listen string
-	// PublicURL is the base of the URLs that the service hands out, without a trailing slash. It defaults to http://
-	// and Listen if that is a loopback address with a port.
-	PublicURL string
-	// DataDir is the embedded database's directory, relative to the working directory. If it is "", the program
-	// chooses.
-	DataDir string
-	// TrustedProxies are the networks of proxies whose X-Forwarded-For header is trusted. Default none.
-	TrustedProxies []netip.Prefix
-	// Drain bounds the wait for work in progress at shutdown. Default one minute, or more if an upstream's timeout needs it.
-	Drain time.Duration
-	// KeepTickets is how long a ticket can be read after it ended. Default 30 days.
-	KeepTickets time.Duration
-	// MaxBody bounds the body of a submission, in bytes. Default 1 MiB.
-	MaxBody int64
-}
-
-// Operations configures the separate listener for metrics and profiles.
-type Operations struct {
-	// Listen is host:port. The default, "", disables the listener.
-	Listen string
-	// Token is the required bearer token. It may be zero only for a loopback address.
-	Token Secret
-}
-
-// Database says where the tickets are kept.
-type Database struct {
-	// URL is the Postgres URL. It is zero if none is configured.
-	URL Secret
-	// ReadURL is the URL of a standby. It is zero if none is configured.
-	ReadURL Secret
-	// MaxConnections is the most connections that one process opens. Zero means a default that fits the server.
-	MaxConnections int `json:",omitempty"`
-}
-
-// Slack configures the Slack app through which approvers are asked.
-type Slack struct {
-	BotToken Secret
-	// SigningSecrets has one secret, or two during a rotation. Socket mode needs none.
-	SigningSecrets []Secret
-	// APIURL ends in a slash. Default https://slack.com/api/.
-	APIURL string
-	// TeamIDs and AppID are the workspaces and the app whose interactions are accepted. EnterpriseIDs are Enterprise
-	// Grid organisations; all their workspaces are accepted.
-	TeamIDs       []string
-	EnterpriseIDs []string
-	AppID         string
-	// Channel receives the cards of stages that name no channel. If it is "", approvers get direct messages.
-	// FallbackChannel, if set, receives cards that cannot be posted.
-	Channel         string
-	FallbackChannel string
-	// Mode is how Slack reaches Countersign: "http" (the default) or "socket". AppToken opens the sockets, and is set
-	// only in socket mode.
-	Mode     string
-	AppToken Secret
-	// ClientID, ClientSecret and RefreshToken renew a bot token that expires. All or none are set.
-	ClientID     string
-	ClientSecret Secret
-	RefreshToken Secret
-	// MatchEmail matches people who have no Slack ID by a confirmed address in one of EmailDomains, which are in lower
-	// case. Default false.
-	MatchEmail   bool
-	EmailDomains []string
-	// AllowExternal allows cards in channels shared with other organisations. Default false.
-	AllowExternal bool
-	// TellRequesters says which messages go to the person a call is made for: "outcomes" (the default, which includes
-	// questions), "questions" or "none".
-	TellRequesters string
-	// ResponseHosts are the hosts allowed in Slack's response URLs, in addition to hooks.slack.com and the host of
-	// APIURL.
-	ResponseHosts []string
-	// Proxy is the HTTP proxy for all connections to Slack; nil for none. ProxyAuthorization is
-	// the value of its Proxy-Authorization header.
-	Proxy              *url.URL `json:",omitempty"`
-	ProxyAuthorization Secret   `json:",omitzero"`
-}
-
-// Configured reports whether a bot token is set.
-func (s Slack) Configured() bool { return !s.BotToken.IsZero() }
 
 // Group is a named set of people: Members, the members of a Slack user group, or those on call in PagerDuty.
 type Group struct {
@@ -248,25 +164,6 @@ type StatusRange struct {
 // Succeeded reports whether a status counts as success.
 func (u Upstream) Succeeded(status int) bool {
 	return slices.ContainsFunc(u.Success, func(r StatusRange) bool { return r.From <= status && status <= r.To })
-}
-
-// Egress says which destinations are allowed in addition to public addresses over https.
-type Egress struct {
-	Callbacks EgressPolicy
-}
-
-// EgressPolicy relaxes the destination checks. The zero value is the strictest.
-type EgressPolicy struct {
-	// AllowLoopback allows loopback addresses, for development.
-	AllowLoopback bool
-	// AllowHTTP allows plain http, including port 80.
-	AllowHTTP bool
-	// AllowPrefixes are private networks to allow.
-	AllowPrefixes []netip.Prefix
-	// AllowPorts are allowed in addition to 443 and 8443.
-	AllowPorts []uint16
-	// Proxy is the HTTP proxy for callbacks, as http://host:port, or nil. The destination checks still apply.
-	Proxy *url.URL `json:",omitempty"`
 }
 
 // Rule says which calls it matches and what it requires of them.

@@ -2,7 +2,6 @@ package policy
 
 import (
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"slices"
 	"strings"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/goccy/go-yaml/ast"
 
+	"countersign/policy/internal/config"
 	"countersign/policy/internal/phrase"
 	"countersign/policy/internal/urlpath"
 	"countersign/policy/internal/yamlfile"
@@ -50,10 +50,10 @@ func (d *decoder) callbacks(c *callerDraft) yamlfile.Field {
 		var verification yamlfile.Word
 		d.Object(n, "callbacks", yamlfile.Fields{
 			"origins":      d.List("origins", d.endpoint(c)),
-			"secret":       d.secret(&one, signingKey),
+			"secret":       d.Secret(&one, signingKey),
 			"secrets":      d.callbackSecrets(c),
 			"verification": d.Choice(&verification, verificationRequired, verificationWaived),
-			"alert":        d.channel(&c.alert),
+			"alert":        d.Channel(&c.alert),
 		}, "origins")
 		for i := range c.endpoints {
 			e := &c.endpoints[i]
@@ -108,7 +108,7 @@ func (d *decoder) endpointFields(e *endpointDraft, n ast.Node) {
 		"rate":              d.rate(&e.Rate),
 		"timeout":           d.Duration(&e.Timeout, time.Second, maxAttempt),
 		"headers":           d.credentials("headers", &e.Headers, callbackHeader),
-		"ca":                d.secret(&e.CA, authorities),
+		"ca":                d.Secret(&e.CA, config.Authorities),
 		"certificate":       d.certificate(&e.Certificate, &e.CertificateKey),
 		"disable_after":     d.Duration(&e.DisableAfter, time.Hour, 30*day),
 	}, "origin")
@@ -164,16 +164,16 @@ func (d *decoder) callbackSecrets(c *callerDraft) yamlfile.Field {
 			var s CallbackSecret
 			var until yamlfile.Word
 			if _, ok := item.(*ast.MappingNode); ok {
-				d.Object(item, "a secret", yamlfile.Fields{"secret": d.secret(&s.Secret, signingKey), "until": d.Word(&until)}, "secret")
+				d.Object(item, "a secret", yamlfile.Fields{"secret": d.Secret(&s.Secret, signingKey), "until": d.Word(&until)}, "secret")
 			} else {
-				d.secret(&s.Secret, signingKey)(item)
+				d.Secret(&s.Secret, signingKey)(item)
 			}
 			if until.Text != "" {
 				s.Until = d.instant(until)
 			}
 			lasting = lasting || until.Text == ""
-			if slices.ContainsFunc(c.secrets, func(b CallbackSecret) bool { return b.ref == s.ref }) && !s.IsZero() {
-				d.Problem(d.At(item), "", "secrets has %s twice", s.ref)
+			if slices.ContainsFunc(c.secrets, func(b CallbackSecret) bool { return b.Ref() == s.Ref() }) && !s.IsZero() {
+				d.Problem(d.At(item), "", "secrets has %s twice", s.Ref())
 			}
 			if !s.IsZero() {
 				c.secrets = append(c.secrets, s)
@@ -190,24 +190,16 @@ func (d *decoder) certificate(certificate, key *Secret) yamlfile.Field {
 	return func(n ast.Node) {
 		before := len(d.Problems)
 		d.Object(n, "certificate", yamlfile.Fields{
-			"certificate": d.secret(certificate, authorities),
-			"key":         d.secret(key, nil),
+			"certificate": d.Secret(certificate, config.Authorities),
+			"key":         d.Secret(key, nil),
 		}, "certificate", "key")
-		if len(d.Problems) > before || d.noSecrets {
+		if len(d.Problems) > before || d.NoSecrets {
 			return
 		}
 		if _, err := tls.X509KeyPair([]byte(certificate.Reveal()), []byte(key.Reveal())); err != nil {
-			d.Problem(d.At(n), "", "what %s and %s hold is not a matching certificate and key", certificate.ref, key.ref)
+			d.Problem(d.At(n), "", "what %s and %s hold is not a matching certificate and key", certificate.Ref(), key.Ref())
 		}
 	}
-}
-
-// authorities accepts one or more certificates in PEM.
-func authorities(value string) error {
-	if !x509.NewCertPool().AppendCertsFromPEM([]byte(value)) {
-		return errors.New("is not a PEM certificate")
-	}
-	return nil
 }
 
 // checkEndpoints checks a caller's origins against the egress policy.
@@ -220,7 +212,7 @@ func (d *decoder) checkEndpoints(c *callerDraft) {
 			d.Problem(e.origin.At, "", "the origin %s is listed twice", o)
 		}
 		seen[o], e.Origin = true, o
-		if e.ed25519.Src != nil && len(d.draft.signing.Keys) == 0 && !d.sections["signing"] {
+		if e.ed25519.Src != nil && len(d.Service.Signing.Keys) == 0 && !d.sections["signing"] {
 			d.Problem(e.ed25519, "set signing.keys", "this signature needs a signing key")
 		}
 	}

@@ -73,7 +73,7 @@ func (d *decoder) networks(k *keyDraft, words []yamlfile.Word) {
 			d.Problem(w.At, "", "networks has %d items, at most %d are allowed", len(words), maxNetworks)
 			return
 		}
-		if p, ok := d.network(w); ok {
+		if p, ok := d.Network(w); ok {
 			k.Networks = append(k.Networks, p)
 		}
 	}

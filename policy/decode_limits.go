@@ -1,14 +1,8 @@
 package policy
 
 import (
-	"crypto/ed25519"
-	"encoding/base64"
-	"errors"
-	"net/url"
 	"regexp"
-	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/goccy/go-yaml/ast"
@@ -24,7 +18,6 @@ const (
 	defaultWaiting         = 1000
 	maxWaiting             = 100_000
 	maxUpstreamConcurrency = 10_000
-	maxSigningKeys         = 10
 )
 
 var ratePattern = regexp.MustCompile(`^([1-9][0-9]{0,6}) */ *([A-Za-z]+)$`)
@@ -70,51 +63,4 @@ func (d *decoder) breaker(b *Breaker) yamlfile.Field {
 			"for":      d.Duration(&b.For, time.Second, time.Hour),
 		}, "failures", "within", "for")
 	}
-}
-
-// proxy decodes the address of a proxy. The address never holds credentials.
-func (d *decoder) proxy(dst **url.URL) yamlfile.Field {
-	return func(n ast.Node) {
-		var w yamlfile.Word
-		if d.Word(&w)(n); w.Text == "" {
-			return
-		}
-		u, err := url.Parse(w.Text)
-		if err := checkBase(w.Text); err != nil {
-			d.Problem(w.At, "", "proxy %s", err)
-			return
-		}
-		if err != nil || u.Path != "" || u.Port() == "" {
-			d.Problem(w.At, "write http://host:port", "proxy must have a port and no path")
-			return
-		}
-		*dst = u
-	}
-}
-
-// encryption decodes the section. The keyset's file is not watched for changes: no process may
-// encrypt with a new key before every process has it, and only the operator knows when that is.
-func (d *decoder) encryption(n ast.Node) {
-	others := d.files
-	d.Object(n, "encryption", yamlfile.Fields{"keyset": d.secretOrProgram(&d.draft.encryption.Keyset, nil)}, "keyset")
-	d.files = others
-}
-
-func (d *decoder) signing(n ast.Node) {
-	d.Object(n, "signing", yamlfile.Fields{"keys": d.secrets("keys", &d.draft.signing.Keys, maxSigningKeys, ed25519Key)}, "keys")
-}
-
-// ed25519Key accepts a private key in the form of Standard Webhooks: the seed of RFC 8032,
-// or the seed and the public key.
-func ed25519Key(value string) error {
-	encoded, ok := strings.CutPrefix(value, "whsk_")
-	key, err := base64.StdEncoding.Strict().DecodeString(encoded)
-	good := ok && err == nil && !strings.ContainsAny(value, "\r\n")
-	switch {
-	case good && len(key) == ed25519.SeedSize:
-		return nil
-	case good && len(key) == ed25519.PrivateKeySize && slices.Equal(key, ed25519.NewKeyFromSeed(key[:ed25519.SeedSize])):
-		return nil
-	}
-	return errors.New("is not whsk_ followed by the base64 of an ed25519 key of 32 or 64 bytes")
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/goccy/go-yaml/ast"
 
 	"countersign/internal/openapitool"
+	"countersign/policy/internal/config"
 	"countersign/policy/internal/yamlfile"
 )
 
@@ -68,11 +69,11 @@ func (d *decoder) readOpenAPI(path string) ([]byte, error) {
 	if !filepath.IsAbs(path) {
 		path = filepath.Join(d.Src.Dir(), path)
 	}
-	d.files = append(d.files, path)
+	d.Files = append(d.Files, path)
 	info, err := os.Stat(path)
 	switch {
 	case err != nil || !info.Mode().IsRegular():
-		return nil, fmt.Errorf("it cannot be read: %s", fileReason(err))
+		return nil, fmt.Errorf("it cannot be read: %s", config.FileReason(err))
 	case info.Size() > maxOpenAPI:
 		return nil, fmt.Errorf("it is larger than %s", yamlfile.FormatSize(maxOpenAPI))
 	}

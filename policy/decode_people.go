@@ -11,6 +11,7 @@ import (
 
 	"github.com/goccy/go-yaml/ast"
 
+	"countersign/policy/internal/config"
 	"countersign/policy/internal/phrase"
 	"countersign/policy/internal/yamlfile"
 )
@@ -21,7 +22,7 @@ const maxAccounts = 10
 func (d *decoder) person(n ast.Node) {
 	p := personDraft{at: d.At(n)}
 	slack := func(dst *yamlfile.Word) yamlfile.Field {
-		return d.Matching(dst, userPattern, "slack must be a member id, such as U0123ABCD, not a name")
+		return d.Matching(dst, config.UserPattern, "slack must be a member id, such as U0123ABCD, not a name")
 	}
 	d.Object(n, "a person", yamlfile.Fields{
 		"name":       d.name(&p.name),
@@ -87,7 +88,7 @@ func (d *decoder) group(n ast.Node) {
 	d.Object(n, "a group", yamlfile.Fields{
 		"name":            d.name(&g.name),
 		"members":         d.Words("members", &g.members),
-		"slack_usergroup": d.Matching(&g.live, groupPattern, "slack_usergroup must be the id of a Slack user group, such as S0123ABCD, not its handle"),
+		"slack_usergroup": d.Matching(&g.live, config.GroupPattern, "slack_usergroup must be the id of a Slack user group, such as S0123ABCD, not its handle"),
 		"enroll":          d.Boolean(&g.enroll),
 		"pagerduty":       d.groupSchedule(&g),
 		"hours":           d.hours(&g),
@@ -138,7 +139,7 @@ func (d *decoder) keyHash(dst *[32]byte, at *yamlfile.Pos) yamlfile.Field {
 		}
 		text := scalar.GetToken().Value
 		if strings.HasPrefix(text, "env:") || strings.HasPrefix(text, "file:") {
-			value, err := d.resolve(text)
+			value, err := d.Resolve(text)
 			if err != nil {
 				d.Problem(d.At(n), "", "%s", err)
 				return

@@ -108,7 +108,7 @@ func (d *decoder) checkHosts() {
 }
 
 func (d *decoder) isPublicHost(host string) bool {
-	public, err := url.Parse(d.draft.server.PublicURL)
+	public, err := url.Parse(d.Service.Server.PublicURL)
 	if err != nil {
 		return false
 	}

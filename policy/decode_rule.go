@@ -167,7 +167,7 @@ func (d *decoder) breakGlass(r *ruleDraft) yamlfile.Field {
 		r.glassAt = d.At(n)
 		d.Object(n, "break_glass", yamlfile.Fields{
 			"from":     d.from("from", &r.glass),
-			"announce": d.channel(&announce),
+			"announce": d.Channel(&announce),
 		}, "from")
 		r.BreakGlass = &approvals.BreakGlass{From: yamlfile.Texts(r.glass), Announce: announce.Text}
 	}

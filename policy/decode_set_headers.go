@@ -8,6 +8,7 @@ import (
 
 	"github.com/goccy/go-yaml/ast"
 
+	"countersign/policy/internal/config"
 	"countersign/policy/internal/yamlfile"
 )
 
@@ -41,7 +42,7 @@ func (d *decoder) setHeaders(dst *map[string]string) yamlfile.Field {
 				d.Problem(at, "", "the header %q is set twice", lower)
 			case strings.HasPrefix(value, "env:") || strings.HasPrefix(value, "file:") || strings.HasPrefix(value, yamlfile.ExecPrefix):
 				d.Problem(d.At(node), "write the value itself, or use credentials for a secret", "set_headers does not resolve references")
-			case value == "" || headerSafe(value) != nil:
+			case value == "" || config.HeaderSafe(value) != nil:
 				d.Problem(d.At(node), "", "the value of %q must be printable ASCII, without spaces around it", lower)
 			default:
 				(*dst)[canonical] = value
@@ -68,7 +69,7 @@ func (d *decoder) finishSetHeaders(u *upstreamDraft) {
 		if u.SetHeaders[c.Header] != "" {
 			d.Problem(u.at, "remove one of them", "set_headers and credentials both set the header %q", strings.ToLower(c.Header))
 		}
-		if value := c.Value.Reveal(); !d.noSecrets && value != "" && tooCommon(value) {
+		if value := c.Value.Reveal(); !d.NoSecrets && value != "" && tooCommon(value) {
 			d.Warn(u.at, "if it is not a secret, move it to set_headers",
 				"the credential for the header %q is too short or too common to scrub: ordinary text in responses may become [redacted]", strings.ToLower(c.Header))
 		}

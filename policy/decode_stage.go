@@ -87,8 +87,8 @@ func (d *decoder) remind(r *remindDraft) yamlfile.Field {
 func (d *decoder) notify(s *stageDraft) yamlfile.Field {
 	return func(n ast.Node) {
 		d.Object(n, "notify", yamlfile.Fields{
-			"channel":  d.channel(&s.channel),
-			"fallback": d.channel(&s.fallback),
+			"channel":  d.Channel(&s.channel),
+			"fallback": d.Channel(&s.fallback),
 			"direct":   d.Boolean(&s.direct),
 			"email":    d.Boolean(&s.email),
 		})

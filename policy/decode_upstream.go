@@ -15,6 +15,7 @@ import (
 
 	"countersign/internal/callcheck"
 	"countersign/internal/preset"
+	"countersign/policy/internal/config"
 	"countersign/policy/internal/phrase"
 	"countersign/policy/internal/yamlfile"
 )
@@ -71,7 +72,7 @@ func (d *decoder) upstream(n ast.Node) {
 		"protocol":            d.Choice(&protocol, "http", ProtocolMCP),
 		"credentials":         d.credentials("credentials", &u.Credentials, nil),
 		"set_headers":         d.setHeaders(&u.SetHeaders),
-		"auth":                d.auth(&u.Auth),
+		"auth":                d.Auth(&u.Auth),
 		"methods":             d.Words("methods", &methods),
 		"timeout":             d.Duration(&u.Timeout, 100*time.Millisecond, maxTimeout),
 		"idle_timeout":        d.Duration(&u.IdleTimeout, 100*time.Millisecond, maxIdle),
@@ -94,10 +95,10 @@ func (d *decoder) upstream(n ast.Node) {
 		"concurrency":         d.Number(&u.Concurrency, new(yamlfile.Pos), 1, maxUpstreamConcurrency),
 		"rate":                d.rate(&u.Rate),
 		"breaker":             d.breaker(&u.Breaker),
-		"ca":                  d.secret(&u.CA, authorities),
+		"ca":                  d.Secret(&u.CA, config.Authorities),
 		"certificate":         d.certificate(&u.Certificate, &u.CertificateKey),
-		"proxy":               d.proxy(&u.Proxy),
-		"proxy_authorization": d.WithPos(&u.proxyAuthAt, d.secret(&u.ProxyAuthorization, headerSafe)),
+		"proxy":               d.Proxy(&u.Proxy),
+		"proxy_authorization": d.WithPos(&u.proxyAuthAt, d.Secret(&u.ProxyAuthorization, config.HeaderSafe)),
 	}, "name", "base_url")
 	if m, ok := n.(*ast.MappingNode); ok && u.proxyAuthAt.Src != nil && !yamlfile.HasField(m, "proxy") {
 		d.Problem(u.proxyAuthAt, "set proxy", "proxy_authorization is set, but there is no proxy")
@@ -116,7 +117,7 @@ func (d *decoder) finishUpstream(u *upstreamDraft) {
 	u.Name = u.name.Text
 	u.Timeout, u.IdleTimeout = cmp.Or(u.Timeout, defaultTimeout), cmp.Or(u.IdleTimeout, u.Timeout, defaultIdle)
 	if u.base.Text != "" {
-		if text := d.baseURL(u.base, "base_url"); text != "" {
+		if text := d.BaseURL(u.base, "base_url"); text != "" {
 			u.BaseURL, _ = url.Parse(text) // it has just been parsed
 		}
 	}
@@ -161,7 +162,7 @@ func (d *decoder) credentials(what string, dst *[]Credential, check func(string)
 		d.Object(n, "a credential", yamlfile.Fields{
 			"header": d.Word(&header),
 			"prefix": d.prefixOf(&c),
-			"value":  d.secretOrProgram(&c.Value, headerSafe),
+			"value":  d.SecretOrProgram(&c.Value, config.HeaderSafe),
 			"cache":  d.WithPos(&cacheAt, d.Duration(&c.Cache, time.Second, maxCache)),
 		}, "header", "value")
 		if _, program := c.Value.Exec(); cacheAt.Src != nil && !program && !c.Value.IsZero() {
@@ -194,7 +195,7 @@ func (d *decoder) prefixOf(c *Credential) yamlfile.Field {
 		text, ok := d.TextOf(n)
 		switch {
 		case !ok:
-		case text == "" || len(text) > maxPrefix || headerSafe(strings.TrimSuffix(text, " ")) != nil:
+		case text == "" || len(text) > maxPrefix || config.HeaderSafe(strings.TrimSuffix(text, " ")) != nil:
 			d.Problem(d.At(n), `write "Bearer "`, "prefix must be 1 to %d characters that are allowed in a header, with at most one space, at the end", maxPrefix)
 		default:
 			c.Prefix = text
@@ -298,4 +299,17 @@ func parseStatus(text string) (StatusRange, bool) {
 	to, err2 := strconv.Atoi(high)
 	ok := err == nil && err2 == nil && from >= 100 && to <= 599 && from <= to
 	return StatusRange{From: from, To: to}, ok
+}
+
+// finishAuth applies the defaults and checks that depend on the upstream's other fields.
+func (d *decoder) finishAuth(u *upstreamDraft) {
+	if u.Auth == nil {
+		return
+	}
+	if app := u.Auth.GitHubApp; app != nil && app.APIURL == "" && u.BaseURL != nil {
+		app.APIURL = config.GithubAPI(u.BaseURL)
+	}
+	if u.Auth.Query == nil && slices.ContainsFunc(u.Credentials, func(c Credential) bool { return c.Header == "Authorization" }) {
+		d.Problem(u.at, "remove one of them", "auth and credentials both set the Authorization header")
+	}
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/policy/internal/config"
 )
 
 // A digest is the hash of a domain prefix and the JSON of a canonical struct. Canonical structs have a fixed field
@@ -46,8 +47,8 @@ func (u Upstream) digest() string { return u.digestWith(u.settings()) }
 
 func (u Upstream) digestWith(settings upstreamSettings) string {
 	c := canonicalUpstream{
-		Name: u.Name, BaseURL: u.BaseURL.String(), upstreamSettings: settings, Auth: u.Auth.canonical(), Protocol: u.Protocol,
-		CA: u.CA.ref, Certificate: u.Certificate.ref, CertificateKey: u.CertificateKey.ref, ProxyAuthorization: u.ProxyAuthorization.ref,
+		Name: u.Name, BaseURL: u.BaseURL.String(), upstreamSettings: settings, Auth: canonicalAuthOf(u.Auth), Protocol: u.Protocol,
+		CA: u.CA.Ref(), Certificate: u.Certificate.Ref(), CertificateKey: u.CertificateKey.Ref(), ProxyAuthorization: u.ProxyAuthorization.Ref(),
 		SetHeaders: u.SetHeaders,
 	}
 	if u.Proxy != nil {
@@ -61,7 +62,7 @@ func (u Upstream) digestWith(settings upstreamSettings) string {
 func canonicalHeaders(credentials []Credential) (values, prefixes [][2]string) {
 	for _, c := range credentials {
 		name := strings.ToLower(c.Header)
-		values = append(values, [2]string{name, c.Value.ref})
+		values = append(values, [2]string{name, c.Value.Ref()})
 		if c.Prefix != "" {
 			prefixes = append(prefixes, [2]string{name, c.Prefix})
 		}
@@ -123,7 +124,7 @@ type canonicalEndpoint struct {
 func (e Endpoint) canonical() canonicalEndpoint {
 	out := canonicalEndpoint{
 		Origin: e.Origin, Verify: e.Verify, Payload: e.Payload, Waived: e.Waived, Ed25519: e.Ed25519, MessageSignature: e.MessageSignature, Schedule: e.Schedule,
-		CA: e.CA.ref, Certificate: e.Certificate.ref, CertificateKey: e.CertificateKey.ref,
+		CA: e.CA.Ref(), Certificate: e.Certificate.Ref(), CertificateKey: e.CertificateKey.Ref(),
 	}
 	if e.Timeout != defaultAttempt {
 		out.Timeout = e.Timeout
@@ -142,7 +143,7 @@ func (c Caller) canonical() canonicalCaller {
 		Logins: slices.Clone(c.Logins),
 	}
 	for _, s := range c.CallbackSecrets {
-		out.CallbackSecrets = append(out.CallbackSecrets, s.ref)
+		out.CallbackSecrets = append(out.CallbackSecrets, s.Ref())
 	}
 	slices.SortFunc(out.Logins, CallerLogin.compare)
 	for _, e := range c.Endpoints {
@@ -185,18 +186,18 @@ type canonicalSlack struct {
 }
 
 // canonical omits the mode, which follows from the presence of an app token.
-func (s Slack) canonical() canonicalSlack {
+func canonicalSlackOf(s Slack) canonicalSlack {
 	out := canonicalSlack{
-		BotToken: s.BotToken.ref, SigningSecrets: refs(s.SigningSecrets), APIURL: s.APIURL,
+		BotToken: s.BotToken.Ref(), SigningSecrets: refs(s.SigningSecrets), APIURL: s.APIURL,
 		TeamIDs: sorted(s.TeamIDs), AppID: s.AppID, Channel: s.Channel, EnterpriseIDs: sorted(s.EnterpriseIDs),
-		FallbackChannel: s.FallbackChannel, AppToken: s.AppToken.ref, ClientID: s.ClientID, ClientSecret: s.ClientSecret.ref,
-		Refresh: s.RefreshToken.ref, EmailDomains: sorted(s.EmailDomains), AllowExternal: s.AllowExternal,
-		TellRequesters: s.TellRequesters, ResponseHosts: sorted(s.ResponseHosts), ProxyAuthorization: s.ProxyAuthorization.ref,
+		FallbackChannel: s.FallbackChannel, AppToken: s.AppToken.Ref(), ClientID: s.ClientID, ClientSecret: s.ClientSecret.Ref(),
+		Refresh: s.RefreshToken.Ref(), EmailDomains: sorted(s.EmailDomains), AllowExternal: s.AllowExternal,
+		TellRequesters: s.TellRequesters, ResponseHosts: sorted(s.ResponseHosts), ProxyAuthorization: s.ProxyAuthorization.Ref(),
 	}
 	if s.Proxy != nil {
 		out.Proxy = s.Proxy.String()
 	}
-	if out.TellRequesters == tellOutcomes {
+	if out.TellRequesters == config.TellOutcomes {
 		out.TellRequesters = ""
 	}
 	return out
@@ -205,7 +206,7 @@ func (s Slack) canonical() canonicalSlack {
 func (c *Config) digest() string {
 	out := canonicalConfig{
 		People: c.canonicalPeople(), Rules: c.Rules, Egress: c.Egress, Logins: slices.Clone(c.logins), Operators: sorted(c.Operators),
-		Slack: c.Slack.canonical(), Auditors: sorted(c.Auditors), Signing: refs(c.Signing.Keys), PagerDuty: c.PagerDuty.canonical(),
+		Slack: canonicalSlackOf(c.Slack), Auditors: sorted(c.Auditors), Signing: refs(c.Signing.Keys), PagerDuty: canonicalPagerDuty(c.PagerDuty),
 	}
 	slices.SortFunc(out.Logins, func(a, b Login) int { return cmp.Compare(a.Issuer, b.Issuer) })
 	for _, g := range c.Groups {
@@ -251,7 +252,26 @@ func sorted(set []string) []string {
 func refs(secrets []Secret) []string {
 	var out []string
 	for _, s := range secrets {
-		out = append(out, s.ref)
+		out = append(out, s.Ref())
+	}
+	return out
+}
+
+// canonicalAuth is an Auth in a digest. Secrets encode as ***, so their references are listed separately.
+type canonicalAuth struct {
+	Settings   *Auth
+	References map[string]string
+}
+
+func canonicalAuthOf(a *Auth) *canonicalAuth {
+	if a == nil {
+		return nil
+	}
+	out := &canonicalAuth{Settings: a, References: make(map[string]string)}
+	for name, s := range config.AuthSecrets(a) {
+		if s.Ref() != "" {
+			out.References[name] = s.Ref()
+		}
 	}
 	return out
 }

@@ -34,4 +34,6 @@
 //
 // Working hours go into a plan as fixed intervals that cover the ticket's lifetime. Later changes
 // to the time zone or the file do not affect them.
+//
+// The settings of the service itself, and secrets, are decoded in policy/internal/config.
 package policy

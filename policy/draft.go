@@ -16,13 +16,6 @@ import (
 
 // draft is the configuration as written. It keeps positions for the checks that run after all files are read.
 type draft struct {
-	server    Server
-	listen    yamlfile.Word
-	publicURL yamlfile.Word
-	database  Database
-	slack     slackDraft
-	smtp      SMTP
-	egress    Egress
 	callers   []callerDraft
 	people    []personDraft
 	groups    []groupDraft
@@ -32,29 +25,6 @@ type draft struct {
 	operators []yamlfile.Word           // people and groups
 	auditors  []yamlfile.Word           // people and groups
 	compiled  map[string]*cel.Condition // by text
-
-	encryption Encryption
-	audit      Audit
-	operations Operations
-	signing    Signing
-	pagerDuty  PagerDuty
-}
-
-type slackDraft struct {
-	Slack
-	at      yamlfile.Pos
-	present bool
-	api     yamlfile.Word
-	app     yamlfile.Word
-	channel yamlfile.Word
-	teams   []yamlfile.Word
-
-	enterprises, domains, hosts []yamlfile.Word
-	fallback, client            yamlfile.Word
-	mode, tell                  yamlfile.Word
-	matchAt                     yamlfile.Pos
-	appTokenAt, signedAt        yamlfile.Pos // zero when there is none
-	rotation                    []yamlfile.Pos
 }
 
 type callerDraft struct {
@@ -198,16 +168,16 @@ func (d *decoder) top(n ast.Node) {
 		d.placeholders.substitute(n, "")
 	}
 	d.Object(n, "the configuration", yamlfile.Fields{
-		"server":     d.once("server", d.server),
-		"database":   d.once("database", d.database),
-		"encryption": d.once("encryption", d.encryption),
-		"audit":      d.once("audit", d.audit),
-		"operations": d.once("operations", d.operations),
-		"signing":    d.once("signing", d.signing),
-		"slack":      d.once("slack", d.slack),
-		"pagerduty":  d.once("pagerduty", d.pagerDuty),
-		"smtp":       d.once("smtp", d.smtp),
-		"egress":     d.once("egress", d.egress),
+		"server":     d.once("server", d.Server),
+		"database":   d.once("database", d.Database),
+		"encryption": d.once("encryption", d.Encryption),
+		"audit":      d.once("audit", d.Audit),
+		"operations": d.once("operations", d.Operations),
+		"signing":    d.once("signing", d.Signing),
+		"slack":      d.once("slack", d.Slack),
+		"pagerduty":  d.once("pagerduty", d.PagerDuty),
+		"smtp":       d.once("smtp", d.SMTP),
+		"egress":     d.once("egress", d.Egress),
 		"callers":    d.List("callers", d.caller),
 		"people":     d.List("people", d.person),
 		"groups":     d.List("groups", d.group),

@@ -7,6 +7,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/extid"
+	"countersign/policy/internal/config"
 	"countersign/policy/internal/yamlfile"
 )
 
@@ -119,7 +120,7 @@ func (c *Config) addAliases(f Facts, holders map[string]int) {
 	}
 	for i, p := range c.People {
 		for _, id := range append([]string{p.Slack}, p.Accounts...) {
-			if userPattern.MatchString(id) {
+			if config.UserPattern.MatchString(id) {
 				owners[id] = i
 			}
 		}

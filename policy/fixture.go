@@ -8,6 +8,7 @@ import (
 	"github.com/goccy/go-yaml/ast"
 
 	"countersign/approvals"
+	"countersign/policy/internal/config"
 	"countersign/policy/internal/fixtures"
 	"countersign/policy/internal/yamlfile"
 )
@@ -81,10 +82,10 @@ func decodeSets(r *yamlfile.Decoder, n ast.Node) []approvals.ApproverSet {
 
 // decodeStagePart runs a decoder of the configuration inside a fixture. Problems are added to r.
 func decodeStagePart(r *yamlfile.Decoder, decode func(*decoder, *stageDraft)) approvals.Stage {
-	d := decoder{Decoder: *r}
+	d := decoder{Decoder: config.Decoder{Decoder: *r}}
 	var s stageDraft
 	decode(&d, &s)
-	*r = d.Decoder
+	*r = d.Decoder.Decoder
 	return s.stage()
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/goccy/go-yaml/ast"
 
 	"countersign/approvals"
+	"countersign/policy/internal/config"
 	"countersign/policy/internal/phrase"
 	"countersign/policy/internal/yamlfile"
 )
@@ -42,7 +43,7 @@ func (d *decoder) login(n ast.Node) {
 		"email":    d.Boolean(&l.Email),
 
 		"client_id":     d.Word(&client),
-		"client_secret": d.secret(&l.ClientSecret, nil),
+		"client_secret": d.Secret(&l.ClientSecret, nil),
 		"roles":         d.loginRoles(&l.Roles),
 	}, "issuer", "audience")
 	l.Issuer, l.Audience, l.ClientID = l.issuer.Text, audience.Text, client.Text
@@ -59,11 +60,11 @@ func (d *decoder) login(n ast.Node) {
 }
 
 func (d *decoder) checkIssuer(w yamlfile.Word) {
-	if err := checkBase(w.Text); err != nil {
+	if err := config.CheckBase(w.Text); err != nil {
 		d.Problem(w.At, "", "issuer %s", err)
 		return
 	}
-	if u, err := url.Parse(w.Text); err == nil && u.Scheme == "http" && !isLoopback(u.Hostname()) {
+	if u, err := url.Parse(w.Text); err == nil && u.Scheme == "http" && !config.IsLoopback(u.Hostname()) {
 		d.Problem(w.At, "", "issuer must be https unless its host is a loopback address")
 	}
 }

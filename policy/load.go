@@ -6,9 +6,14 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
+	"countersign/policy/internal/config"
 	"countersign/policy/internal/yamlfile"
 )
+
+// The default drain is defaultDrain, or exceeds every upstream's timeout by drainMargin.
+const defaultDrain, drainMargin = time.Minute, 10 * time.Second
 
 // maxFiles bounds the files of a directory.
 const maxFiles = 256
@@ -25,7 +30,7 @@ func Load(path string, getenv func(string) string) (*Config, error) {
 func SecretFiles(path string) []string {
 	d := newDecoder(nil)
 	_, _ = d.load(path) // Load reports the problems
-	return d.files
+	return d.Files
 }
 
 func (d *decoder) load(path string) (*Config, error) {
@@ -51,21 +56,14 @@ func Parse(name string, src []byte, getenv func(string) string) (*Config, error)
 
 // decoder decodes the files of one configuration into a draft.
 type decoder struct {
-	yamlfile.Decoder
-	getenv func(string) string
-	draft  draft
+	config.Decoder
+	draft draft
 	// sections holds the sections that any file has. first holds the position of each section that
 	// may appear only once.
 	sections map[string]bool
 	first    map[string]yamlfile.Pos
 	// whole is where problems of the configuration as a whole are reported.
 	whole yamlfile.Pos
-	// noSecrets is set when references are not resolved, so their values are not checked.
-	noSecrets bool
-	// appless is set when the Slack app does not exist yet, so its IDs are not required.
-	appless bool
-	// files are the files that secrets were read from.
-	files []string
 	// placeholders is set when references are replaced instead of resolved.
 	placeholders *unresolved
 }
@@ -74,7 +72,7 @@ func newDecoder(getenv func(string) string) *decoder {
 	if getenv == nil {
 		getenv = func(string) string { return "" }
 	}
-	d := &decoder{getenv: getenv}
+	d := &decoder{Decoder: config.Decoder{Getenv: getenv}}
 	d.reset()
 	return d
 }
@@ -82,8 +80,7 @@ func newDecoder(getenv func(string) string) *decoder {
 // reset prepares for decoding. It keeps the options and what was reported about the directory.
 func (d *decoder) reset() {
 	d.sections, d.first = make(map[string]bool), make(map[string]yamlfile.Pos)
-	s := &d.draft.server
-	s.KeepTickets, s.MaxBody = defaultKeep, defaultBody
+	d.Service = config.DefaultService()
 }
 
 // configFile is the content of one file of a configuration.
@@ -119,7 +116,7 @@ func (d *decoder) decode(files []configFile, dir string) (*Config, error) {
 		return c, nil
 	}
 	return yamlfile.RetryWithoutLate(d.Late, err, func(late yamlfile.LateDocuments) (*Config, error) {
-		start.files, start.Late = d.files, late
+		start.Files, start.Late = d.Files, late
 		*d = start
 		d.reset()
 		d.Problems, d.Warnings = slices.Clone(d.Problems), slices.Clone(d.Warnings)
@@ -190,10 +187,10 @@ func (d *decoder) finish(order map[string]int) (*Config, error) {
 func (d *decoder) build() *Config {
 	draft := &d.draft
 	c := &Config{
-		Server: draft.serverWithDrain(), Database: draft.database, Slack: draft.slack.Slack, SMTP: draft.smtp, Egress: draft.egress, PagerDuty: draft.pagerDuty,
+		Server: d.serverWithDrain(), Database: d.Service.Database, Slack: d.Service.Slack.Slack, SMTP: d.Service.SMTP, Egress: d.Service.Egress, PagerDuty: d.Service.PagerDuty,
 		directory: d.directory(), rules: newRuleIndex(draft.rules),
 		Operators: yamlfile.Texts(draft.operators), Auditors: yamlfile.Texts(draft.auditors),
-		Encryption: draft.encryption, Audit: draft.audit, Operations: draft.operations, Signing: draft.signing, hours: d.groupHours(),
+		Encryption: d.Service.Encryption, Audit: d.Service.Audit, Operations: d.Service.Operations, Signing: d.Service.Signing, hours: d.groupHours(),
 		byKey: make(keyIndex), callers: make(map[string]int), upstreams: make(map[string]int),
 	}
 	for _, l := range draft.logins {
@@ -243,4 +240,16 @@ func (d *decoder) buildCaller(c callerDraft) Caller {
 		out.Origins = append(out.Origins, e.Origin)
 	}
 	return out
+}
+
+// serverWithDrain returns the server's settings. By default, a drain outlasts the longest call.
+func (d *decoder) serverWithDrain() Server {
+	s := d.Service.Server
+	if s.Drain == 0 {
+		s.Drain = defaultDrain
+		for _, u := range d.draft.upstreams {
+			s.Drain = max(s.Drain, u.Timeout+drainMargin)
+		}
+	}
+	return s
 }

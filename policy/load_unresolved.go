@@ -7,6 +7,7 @@ import (
 
 	"github.com/goccy/go-yaml/ast"
 
+	"countersign/policy/internal/config"
 	"countersign/policy/internal/yamlfile"
 )
 
@@ -27,7 +28,7 @@ func LoadHashes(path string, getenv func(string) string) (c *Config, unread []st
 // app.
 func LoadBeforeApp(path string) (*Config, error) {
 	u := newUnresolved()
-	u.appless = true
+	u.Appless = true
 	return u.load(path)
 }
 
@@ -49,7 +50,7 @@ type unresolved struct {
 func newUnresolved() *unresolved {
 	u := &unresolved{values: make(map[string]string), refs: make(map[string]string)}
 	u.decoder = newDecoder(func(name string) string { return u.values[name] })
-	u.noSecrets, u.placeholders = true, u
+	u.NoSecrets, u.placeholders = true, u
 	return u
 }
 
@@ -127,7 +128,7 @@ func (u *unresolved) replace(n *ast.StringNode, key string, form func([32]byte) 
 	u.values[name], u.refs["env:"+name] = form(sum), n.Value
 	if u.hashes != nil && (key == "key_sha256" || key == "sha256") {
 		u.hashes.Src = u.Src // file: paths are relative to the current file
-		if hash, err := u.hashes.resolve(n.Value); err == nil {
+		if hash, err := u.hashes.Resolve(n.Value); err == nil {
 			u.values[name] = hash
 		} else {
 			u.unreadHashes = append(u.unreadHashes, n.Value)
@@ -143,14 +144,14 @@ func (u *unresolved) replace(n *ast.StringNode, key string, form func([32]byte) 
 func (u *unresolved) restore() {
 	draft := &u.draft
 	all := []*Secret{
-		&draft.database.URL, &draft.database.ReadURL, &draft.slack.BotToken, &draft.slack.AppToken, &draft.slack.ClientSecret, &draft.slack.RefreshToken,
-		&draft.encryption.Keyset, &draft.audit.EventKey, &draft.audit.CheckpointKey, &draft.operations.Token, &draft.slack.ProxyAuthorization,
+		&u.Service.Database.URL, &u.Service.Database.ReadURL, &u.Service.Slack.BotToken, &u.Service.Slack.AppToken, &u.Service.Slack.ClientSecret, &u.Service.Slack.RefreshToken,
+		&u.Service.Encryption.Keyset, &u.Service.Audit.EventKey, &u.Service.Audit.CheckpointKey, &u.Service.Operations.Token, &u.Service.Slack.ProxyAuthorization,
 	}
-	for i := range draft.slack.SigningSecrets {
-		all = append(all, &draft.slack.SigningSecrets[i])
+	for i := range u.Service.Slack.SigningSecrets {
+		all = append(all, &u.Service.Slack.SigningSecrets[i])
 	}
-	for i := range draft.signing.Keys {
-		all = append(all, &draft.signing.Keys[i])
+	for i := range u.Service.Signing.Keys {
+		all = append(all, &u.Service.Signing.Keys[i])
 	}
 	credentials := func(list []Credential) {
 		for i := range list {
@@ -171,13 +172,13 @@ func (u *unresolved) restore() {
 		up := &draft.upstreams[i]
 		all = append(all, &up.CA, &up.Certificate, &up.CertificateKey, &up.ProxyAuthorization)
 		credentials(up.Credentials)
-		for _, s := range up.Auth.secrets() {
+		for _, s := range config.AuthSecrets(up.Auth) {
 			all = append(all, s)
 		}
 	}
 	for _, s := range all {
-		if ref, ok := u.refs[s.ref]; ok {
-			s.ref = ref
+		if ref, ok := u.refs[s.Ref()]; ok {
+			config.SetRef(s, ref)
 		}
 	}
 }

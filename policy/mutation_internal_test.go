@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
+	"countersign/policy/internal/config"
 )
 
 // approvedUnder is the configuration that a call is approved under. It has something in every
@@ -212,7 +213,7 @@ func others(t *testing.T, v reflect.Value, path string) (out []reflect.Value) {
 	add := func(x any) { out = append(out, reflect.ValueOf(x).Convert(v.Type())) }
 	switch old := v.Interface().(type) {
 	case Secret:
-		add(newSecret("another", old.ref+"X"))
+		add(config.NewSecret("another", old.Ref()+"X"))
 		return out
 	case *url.URL:
 		add(&url.URL{Scheme: "https", Host: "elsewhere.internal", Path: "/v1"})

@@ -1,7 +1,6 @@
 package policy
 
 import (
-	"net/url"
 	"regexp"
 	"slices"
 
@@ -12,45 +11,15 @@ import (
 	"countersign/policy/internal/yamlfile"
 )
 
-const defaultPagerDutyAPI = "https://api.pagerduty.com"
-
 // schedulePattern matches the ID of a schedule. It also matches that of a Slack user group, so fixtures use it for both.
 var schedulePattern = regexp.MustCompile(`^[A-Z0-9]{2,64}$`)
 
-// PagerDuty configures access to PagerDuty's REST API.
-type PagerDuty struct {
-	// Token is an API key. It is zero when the file has no such section.
-	Token Secret
-	// APIURL has no trailing slash. Default https://api.pagerduty.com.
-	APIURL string
-	// Proxy is the HTTP proxy for connections to PagerDuty, or nil.
-	Proxy *url.URL
-}
-
-// canonical returns what decides who is on call, for the digest. It is nil without a pagerduty section.
-func (p PagerDuty) canonical() []string {
+// canonicalPagerDuty returns what decides who is on call, for the digest. It is nil without a pagerduty section.
+func canonicalPagerDuty(p PagerDuty) []string {
 	if p.Token.IsZero() {
 		return nil
 	}
-	return []string{p.APIURL, p.Token.ref}
-}
-
-func (d *decoder) pagerDuty(n ast.Node) {
-	p := &d.draft.pagerDuty
-	var api yamlfile.Word
-	d.Object(n, "pagerduty", yamlfile.Fields{
-		"token":   d.secret(&p.Token, headerSafe),
-		"api_url": d.Word(&api),
-		"proxy":   d.proxy(&p.Proxy),
-	}, "token")
-	p.APIURL = defaultPagerDutyAPI
-	if api.Text == "" {
-		return
-	}
-	p.APIURL = d.baseURL(api, "api_url")
-	if u, err := url.Parse(p.APIURL); err == nil && u.Scheme == "http" && !isLoopback(u.Hostname()) {
-		d.Problem(api.At, "", "api_url must be https unless its host is a loopback address")
-	}
+	return []string{p.APIURL, p.Token.Ref()}
 }
 
 // groupSchedule decodes the pagerduty field of a group.

@@ -81,14 +81,14 @@ func (c *Config) SlackRefusal(u SlackUser) string {
 		return "this Slack account is a member of another organisation"
 	case u.Invited:
 		return "this Slack account has not joined yet"
-	case !c.Slack.admits(u):
+	case !inWorkspace(c.Slack, u):
 		return "this Slack account is in none of the workspaces that are configured"
 	}
 	return ""
 }
 
-// admits reports whether an account is in a configured workspace or organisation.
-func (s Slack) admits(u SlackUser) bool {
+// inWorkspace reports whether an account is in a configured workspace or organisation.
+func inWorkspace(s Slack, u SlackUser) bool {
 	return slices.ContainsFunc(append([]string{u.TeamID, u.EnterpriseID}, u.Teams...), func(id string) bool {
 		return id != "" && (slices.Contains(s.TeamIDs, id) || id == u.EnterpriseID && slices.Contains(s.EnterpriseIDs, id))
 	})
@@ -177,7 +177,7 @@ func (c *Config) byAddress(f Facts) map[int]SlackUser {
 	out, twice, taken := make(map[int]SlackUser), make(map[int]bool), c.accounts()
 	for id, u := range f.Users {
 		i, ok := c.byEmail[approvals.Address(u.Email)]
-		if !ok || !u.EmailConfirmed || !c.Slack.trusts(u.Email) || c.People[i].Slack != "" || u.ID != id {
+		if !ok || !u.EmailConfirmed || !inEmailDomains(c.Slack, u.Email) || c.People[i].Slack != "" || u.ID != id {
 			continue
 		}
 		if _, configured := taken[id]; configured {
@@ -191,8 +191,8 @@ func (c *Config) byAddress(f Facts) map[int]SlackUser {
 	return out
 }
 
-// trusts reports whether an address is plain ASCII and in one of the configured domains.
-func (s Slack) trusts(email string) bool {
+// inEmailDomains reports whether an address is plain ASCII and in one of the configured domains.
+func inEmailDomains(s Slack, email string) bool {
 	at := strings.LastIndexByte(email, '@')
 	plain := !strings.ContainsFunc(email, func(r rune) bool { return r <= ' ' || r > '~' })
 	return at > 0 && plain && slices.Contains(s.EmailDomains, strings.ToLower(email[at+1:]))

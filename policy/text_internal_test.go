@@ -40,6 +40,6 @@ func TestFailuresAreCounted(t *testing.T) {
 func TestOnlyAPlainAddressOfAListedDomainIsTrusted(t *testing.T) {
 	t.Parallel()
 	for email, want := range map[string]bool{"~@A.example": true, "@a.example": false, "a.example": false, "b @a.example": false, "\x7f@a.example": false} {
-		assert.Equal(t, want, Slack{EmailDomains: []string{"a.example"}}.trusts(email), email)
+		assert.Equal(t, want, inEmailDomains(Slack{EmailDomains: []string{"a.example"}}, email), email)
 	}
 }

@@ -1,4 +1,4 @@
-package policy
+package config
 
 import (
 	"errors"
@@ -24,8 +24,8 @@ var (
 	oauth2Params = []string{"grant_type", "scope", "client_id", "client_secret"}
 )
 
-// auth decodes an upstream's auth block.
-func (d *decoder) auth(dst **Auth) yamlfile.Field {
+// Auth decodes an upstream's auth block.
+func (d *Decoder) Auth(dst **Auth) yamlfile.Field {
 	return func(n ast.Node) {
 		a, methods := &Auth{}, 0
 		method := func(decode func(ast.Node, *Auth)) yamlfile.Field {
@@ -49,26 +49,13 @@ func (d *decoder) auth(dst **Auth) yamlfile.Field {
 	}
 }
 
-// finishAuth applies the defaults and checks that depend on the upstream's other fields.
-func (d *decoder) finishAuth(u *upstreamDraft) {
-	if u.Auth == nil {
-		return
-	}
-	if app := u.Auth.GitHubApp; app != nil && app.APIURL == "" && u.BaseURL != nil {
-		app.APIURL = githubAPI(u.BaseURL)
-	}
-	if u.Auth.Query == nil && slices.ContainsFunc(u.Credentials, func(c Credential) bool { return c.Header == "Authorization" }) {
-		d.Problem(u.at, "remove one of them", "auth and credentials both set the Authorization header")
-	}
-}
-
-func (d *decoder) oauth2Auth(n ast.Node, a *Auth) {
+func (d *Decoder) oauth2Auth(n ast.Node, a *Auth) {
 	o := &OAuth2Auth{}
 	var style yamlfile.Word
 	d.Object(n, "oauth2", yamlfile.Fields{
 		"token_url":     d.tokenURL(&o.TokenURL),
-		"client_id":     d.textOrSecret(&o.ClientID, headerSafe),
-		"client_secret": d.secret(&o.ClientSecret, nil),
+		"client_id":     d.textOrSecret(&o.ClientID, HeaderSafe),
+		"client_secret": d.Secret(&o.ClientSecret, nil),
 		"scopes":        d.sortedNames("scopes", &o.Scopes, scopeName, "a scope must not contain spaces or quotes; list each one separately"),
 		"params":        d.textMap("params", &o.Params),
 		"client_auth":   d.Choice(&style, "basic", "body"),
@@ -82,11 +69,11 @@ func (d *decoder) oauth2Auth(n ast.Node, a *Auth) {
 	a.OAuth2 = o
 }
 
-func (d *decoder) basicAuth(n ast.Node, a *Auth) {
+func (d *Decoder) basicAuth(n ast.Node, a *Auth) {
 	a.Basic = &BasicAuth{}
 	d.Object(n, "basic", yamlfile.Fields{
 		"username": d.textOrSecret(&a.Basic.Username, basicUsername),
-		"password": d.secret(&a.Basic.Password, nil),
+		"password": d.Secret(&a.Basic.Password, nil),
 	}, "username")
 	if !has(n, "password") && a.Basic.Username.literal() {
 		d.Problem(d.At(n), "set password, or write the username as env:NAME or file:PATH", "without a password, the username is the secret")
@@ -100,11 +87,11 @@ func basicUsername(value string) error {
 	return nil
 }
 
-func (d *decoder) queryAuth(n ast.Node, a *Auth) {
+func (d *Decoder) queryAuth(n ast.Node, a *Auth) {
 	a.Query = &QueryAuth{}
 	d.Object(n, "query", yamlfile.Fields{
 		"name":  d.textMatching(&a.Query.Name, parameterName, "a parameter name has 1 to 64 letters, digits and -._~"),
-		"value": d.secret(&a.Query.Value, nil),
+		"value": d.Secret(&a.Query.Value, nil),
 	}, "name", "value")
 }
 
@@ -115,7 +102,7 @@ func has(n ast.Node, field string) bool {
 }
 
 // exactlyOne reports a problem unless the mapping n has exactly one of the fields.
-func (d *decoder) exactlyOne(n ast.Node, what string, fields ...string) {
+func (d *Decoder) exactlyOne(n ast.Node, what string, fields ...string) {
 	set := slices.DeleteFunc(slices.Clone(fields), func(field string) bool { return !has(n, field) })
 	if _, mapping := n.(*ast.MappingNode); mapping && len(set) != 1 {
 		d.Problem(d.At(n), "", "%s needs exactly one of: %s", what, strings.Join(fields, ", "))
@@ -123,7 +110,7 @@ func (d *decoder) exactlyOne(n ast.Node, what string, fields ...string) {
 }
 
 // requires reports a problem if the mapping n has the first field of a pair but not the second.
-func (d *decoder) requires(n ast.Node, pairs ...[2]string) {
+func (d *Decoder) requires(n ast.Node, pairs ...[2]string) {
 	for _, pair := range pairs {
 		if has(n, pair[0]) && !has(n, pair[1]) {
 			d.Problem(d.At(n), "set "+pair[1]+", or remove "+pair[0], "%s needs %s", pair[0], pair[1])
@@ -137,24 +124,24 @@ const literalPrefix = "text:"
 func (s Secret) literal() bool { return strings.HasPrefix(s.ref, literalPrefix) }
 
 // textOrSecret decodes an identifier that need not be secret, so it may be written out or referenced.
-func (d *decoder) textOrSecret(dst *Secret, check func(string) error) yamlfile.Field {
+func (d *Decoder) textOrSecret(dst *Secret, check func(string) error) yamlfile.Field {
 	return func(n ast.Node) {
 		var w yamlfile.Word
 		d.Word(&w)(n)
 		switch err := check(w.Text); {
 		case w.Text == "":
 		case strings.HasPrefix(w.Text, "env:"), strings.HasPrefix(w.Text, "file:"), strings.HasPrefix(w.Text, yamlfile.ExecPrefix):
-			d.secret(dst, check)(n)
+			d.Secret(dst, check)(n)
 		case err != nil:
 			d.Problem(w.At, "", "the value %s", err)
 		default:
-			*dst = newSecret(w.Text, literalPrefix+w.Text)
+			*dst = NewSecret(w.Text, literalPrefix+w.Text)
 		}
 	}
 }
 
 // plainText decodes a non-empty text.
-func (d *decoder) plainText(dst *string) yamlfile.Field {
+func (d *Decoder) plainText(dst *string) yamlfile.Field {
 	return func(n ast.Node) {
 		var w yamlfile.Word
 		d.Word(&w)(n)
@@ -163,7 +150,7 @@ func (d *decoder) plainText(dst *string) yamlfile.Field {
 }
 
 // textMatching decodes a text of the given form. rule describes the form.
-func (d *decoder) textMatching(dst *string, form *regexp.Regexp, rule string) yamlfile.Field {
+func (d *Decoder) textMatching(dst *string, form *regexp.Regexp, rule string) yamlfile.Field {
 	return func(n ast.Node) {
 		if d.plainText(dst)(n); *dst != "" && !form.MatchString(*dst) {
 			d.Problem(d.At(n), "", "%s", rule)
@@ -172,19 +159,19 @@ func (d *decoder) textMatching(dst *string, form *regexp.Regexp, rule string) ya
 }
 
 // sortedNames decodes a set of texts of the given form.
-func (d *decoder) sortedNames(what string, dst *[]string, form *regexp.Regexp, rule string) yamlfile.Field {
+func (d *Decoder) sortedNames(what string, dst *[]string, form *regexp.Regexp, rule string) yamlfile.Field {
 	return func(n ast.Node) {
 		d.CappedList(what, 500, func(item ast.Node) {
 			var name string
 			d.textMatching(&name, form, rule)(item)
 			*dst = append(*dst, name)
 		})(n)
-		*dst = slices.Compact(sorted(*dst))
+		*dst = slices.Compact(slices.Sorted(slices.Values(*dst)))
 	}
 }
 
 // textMap decodes a mapping from names to texts.
-func (d *decoder) textMap(what string, dst *map[string]string) yamlfile.Field {
+func (d *Decoder) textMap(what string, dst *map[string]string) yamlfile.Field {
 	return func(n ast.Node) {
 		if m, ok := n.(*ast.MappingNode); !ok || len(m.Values) == 0 || len(m.Values) > maxAuthParams {
 			d.Problem(d.At(n), "", "%s must be a mapping of 1 to %d names to values", what, maxAuthParams)
@@ -200,23 +187,23 @@ func (d *decoder) textMap(what string, dst *map[string]string) yamlfile.Field {
 }
 
 // serviceURL decodes the base URL of a token service.
-func (d *decoder) serviceURL(what string, dst *string) yamlfile.Field {
+func (d *Decoder) serviceURL(what string, dst *string) yamlfile.Field {
 	return func(n ast.Node) {
 		var w yamlfile.Word
 		if d.Word(&w)(n); w.Text != "" {
-			*dst = d.baseURL(w, what)
+			*dst = d.BaseURL(w, what)
 		}
 	}
 }
 
 // tokenURL decodes an OAuth 2.0 token endpoint. Unlike a base URL, it keeps a trailing slash and may have a query.
-func (d *decoder) tokenURL(dst *string) yamlfile.Field {
+func (d *Decoder) tokenURL(dst *string) yamlfile.Field {
 	return func(n ast.Node) {
 		if d.plainText(dst)(n); *dst == "" {
 			return
 		}
 		address, query, _ := strings.Cut(*dst, "?")
-		if err := checkBase(address); err != nil {
+		if err := CheckBase(address); err != nil {
 			d.Problem(d.At(n), "", "token_url %s", err)
 		} else if _, err := url.ParseQuery(query); err != nil || strings.ContainsAny(query, "# ") {
 			d.Problem(d.At(n), "", "token_url has an invalid query")

@@ -1,4 +1,4 @@
-package policy
+package config
 
 import (
 	"fmt"
@@ -64,22 +64,21 @@ func (s Secret) MarshalText() ([]byte, error) { return []byte(yamlfile.Mask), ni
 // LogValue returns ***.
 func (s Secret) LogValue() slog.Value { return slog.StringValue(yamlfile.Mask) }
 
-func newSecret(value, ref string) Secret { return Secret{value: &value, ref: ref} }
+// NewSecret returns the secret that a reference resolved to.
+func NewSecret(value, ref string) Secret { return Secret{value: &value, ref: ref} }
 
-// Secrets returns the values of all secrets in the configuration, so that a caller can check that none has leaked.
-func (c *Config) Secrets() []string { return secretsIn(reflect.ValueOf(c), nil) }
-
-func secretsIn(v reflect.Value, out []string) []string {
+// SecretsIn appends the values of the secrets in v to out.
+func SecretsIn(v reflect.Value, out []string) []string {
 	switch v.Kind() { //nolint:exhaustive // other kinds contain no values
 	case reflect.Pointer, reflect.Interface:
-		return secretsIn(v.Elem(), out)
+		return SecretsIn(v.Elem(), out)
 	case reflect.Slice, reflect.Array:
 		for i := range v.Len() {
-			out = secretsIn(v.Index(i), out)
+			out = SecretsIn(v.Index(i), out)
 		}
 	case reflect.Map:
 		for entries := v.MapRange(); entries.Next(); {
-			out = secretsIn(entries.Value(), out)
+			out = SecretsIn(entries.Value(), out)
 		}
 	case reflect.Struct:
 		if s, ok := v.Interface().(Secret); ok {
@@ -90,9 +89,12 @@ func secretsIn(v reflect.Value, out []string) []string {
 		}
 		for i := range v.NumField() {
 			if v.Type().Field(i).IsExported() {
-				out = secretsIn(v.Field(i), out)
+				out = SecretsIn(v.Field(i), out)
 			}
 		}
 	}
 	return out
 }
+
+// SetRef replaces the reference of a secret that was resolved through a placeholder.
+func SetRef(s *Secret, ref string) { s.ref = ref }

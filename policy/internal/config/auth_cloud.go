@@ -1,4 +1,4 @@
-package policy
+package config
 
 import (
 	"errors"
@@ -21,21 +21,21 @@ var (
 	githubRepo      = regexp.MustCompile(`^[A-Za-z0-9._-]{1,100}$`)
 )
 
-func (d *decoder) awsAuth(n ast.Node, a *Auth) {
+func (d *Decoder) awsAuth(n ast.Node, a *Auth) {
 	c := &AWSAuth{}
 	d.Object(n, "aws", yamlfile.Fields{
 		"region":             d.textMatching(&c.Region, awsName, "region must be a name such as eu-west-1"),
 		"service":            d.textMatching(&c.Service, awsName, "service must be a signing name such as s3"),
-		"access_key_id":      d.textOrSecret(&c.AccessKeyID, headerSafe),
-		"secret_access_key":  d.secret(&c.SecretAccessKey, nil),
-		"session_token":      d.secret(&c.SessionToken, headerSafe),
+		"access_key_id":      d.textOrSecret(&c.AccessKeyID, HeaderSafe),
+		"secret_access_key":  d.Secret(&c.SecretAccessKey, nil),
+		"session_token":      d.Secret(&c.SessionToken, HeaderSafe),
 		"role":               d.textMatching(&c.Role, awsRole, "role must be an ARN such as arn:aws:iam::123456789012:role/name"),
 		"external_id":        d.plainText(&c.ExternalID),
 		"sts_url":            d.serviceURL("sts_url", &c.STSURL),
-		"web_identity_token": d.secret(&c.WebIdentityToken, nil),
+		"web_identity_token": d.Secret(&c.WebIdentityToken, nil),
 		"metadata_url":       d.serviceURL("metadata_url", &c.MetadataURL),
 		"container_path":     d.textOrSecret(&c.ContainerPath, absolutePath),
-		"container_token":    d.secret(&c.ContainerToken, headerSafe),
+		"container_token":    d.Secret(&c.ContainerToken, HeaderSafe),
 	}, "region", "service")
 	d.exactlyOne(n, "aws", "access_key_id", "web_identity_token", "metadata_url")
 	d.requires(n,
@@ -64,13 +64,13 @@ func absolutePath(value string) error {
 	if !strings.HasPrefix(value, "/") {
 		return errors.New("does not start with /")
 	}
-	return headerSafe(value)
+	return HeaderSafe(value)
 }
 
-func (d *decoder) gcpAuth(n ast.Node, a *Auth) {
+func (d *Decoder) gcpAuth(n ast.Node, a *Auth) {
 	c := &GCPAuth{}
 	d.Object(n, "gcp", yamlfile.Fields{
-		"key":          d.secret(&c.Key, nil),
+		"key":          d.Secret(&c.Key, nil),
 		"metadata_url": d.serviceURL("metadata_url", &c.MetadataURL),
 		"scopes":       d.sortedNames("scopes", &c.Scopes, scopeName, "a scope must not contain spaces or quotes; list each one separately"),
 		"audience":     d.plainText(&c.Audience),
@@ -87,12 +87,12 @@ func (d *decoder) gcpAuth(n ast.Node, a *Auth) {
 	a.GCP = c
 }
 
-func (d *decoder) githubAppAuth(n ast.Node, a *Auth) {
+func (d *Decoder) githubAppAuth(n ast.Node, a *Auth) {
 	c := &GitHubAppAuth{}
 	d.Object(n, "github_app", yamlfile.Fields{
 		"app_id":          d.textMatching(&c.AppID, githubAppID, "app_id must be the app's id or client id"),
 		"installation_id": d.textMatching(&c.InstallationID, githubInstallID, "installation_id must be a number"),
-		"private_key":     d.secret(&c.PrivateKey, nil),
+		"private_key":     d.Secret(&c.PrivateKey, nil),
 		"repositories":    d.sortedNames("repositories", &c.Repositories, githubRepo, "write a repository's name without its owner"),
 		"permissions":     d.textMap("permissions", &c.Permissions),
 		"api_url":         d.serviceURL("api_url", &c.APIURL),
@@ -100,8 +100,8 @@ func (d *decoder) githubAppAuth(n ast.Node, a *Auth) {
 	a.GitHubApp = c
 }
 
-// githubAPI returns the root of the REST API on the host of base. GitHub Enterprise Server has it under /api/v3.
-func githubAPI(base *url.URL) string {
+// GithubAPI returns the root of the REST API on the host of base. GitHub Enterprise Server has it under /api/v3.
+func GithubAPI(base *url.URL) string {
 	root := base.Scheme + "://" + base.Host
 	if strings.HasPrefix(base.Path+"/", "/api/") {
 		return root + "/api/v3"

@@ -1,9 +1,8 @@
-package policy
+package config
 
 import (
 	"net"
 	"net/mail"
-	"slices"
 	"strconv"
 	"time"
 
@@ -42,18 +41,19 @@ const (
 // smtpsPort is the port for implicit TLS (RFC 8314).
 const smtpsPort = 465
 
-func (d *decoder) smtp(n ast.Node) {
-	s := &d.draft.smtp
+// SMTP decodes the smtp section.
+func (d *Decoder) SMTP(n ast.Node) {
+	s := &d.Service.SMTP
 	var address, from, mode, user yamlfile.Word
 	var passwordAt yamlfile.Pos
 	d.Object(n, "smtp", yamlfile.Fields{
 		"address":        d.Word(&address),
 		"from":           d.Word(&from),
 		"tls":            d.Choice(&mode, smtpStartTLS, smtpImplicit, smtpNoTLS),
-		"ca":             d.secret(&s.CA, authorities),
+		"ca":             d.Secret(&s.CA, Authorities),
 		"username":       d.Word(&user),
-		"password":       d.WithPos(&passwordAt, d.secret(&s.Password, nil)),
-		"fallback_after": d.Duration(&s.FallbackAfter, time.Second, maxExpires),
+		"password":       d.WithPos(&passwordAt, d.Secret(&s.Password, nil)),
+		"fallback_after": d.Duration(&s.FallbackAfter, time.Second, 30*day),
 	}, "address", "from")
 	host, port, err := net.SplitHostPort(address.Text)
 	number, bad := strconv.ParseUint(port, 10, 16)
@@ -70,7 +70,7 @@ func (d *decoder) smtp(n ast.Node) {
 	switch {
 	case (user.Text != "") != (passwordAt.Src != nil):
 		d.Problem(d.At(n), "set both, or neither", "smtp has only one of username and password")
-	case user.Text != "" && s.TLS == smtpNoTLS && !isLoopback(host):
+	case user.Text != "" && s.TLS == smtpNoTLS && !IsLoopback(host):
 		d.Problem(mode.At, "use TLS, or remove username and password", "with tls: none, the password would be sent unencrypted")
 	}
 }
@@ -79,20 +79,8 @@ func (s SMTP) defaultTLS() string {
 	switch {
 	case s.Port == smtpsPort:
 		return smtpImplicit
-	case isLoopback(s.Host):
+	case IsLoopback(s.Host):
 		return smtpNoTLS
 	}
 	return smtpStartTLS
-}
-
-// checkMail reports stages that ask for e-mail when there is no server to send it.
-func (d *decoder) checkMail() {
-	if d.sections["smtp"] {
-		return
-	}
-	for _, r := range d.draft.rules {
-		if i := slices.IndexFunc(r.stages, func(s stageDraft) bool { return s.email }); i >= 0 {
-			d.Problem(r.stages[i].at, "add an smtp section, or remove notify.email", "the stage notifies by e-mail, but there is no mail server")
-		}
-	}
 }

@@ -1,4 +1,4 @@
-package policy
+package config
 
 // Auth says how Countersign signs in to an upstream. Exactly one field is set.
 //
@@ -73,8 +73,8 @@ type QueryAuth struct {
 	Value Secret
 }
 
-// secrets returns the Secret fields by name. a may be nil.
-func (a *Auth) secrets() map[string]*Secret {
+// AuthSecrets returns the Secret fields by name. a may be nil.
+func AuthSecrets(a *Auth) map[string]*Secret {
 	switch {
 	case a == nil:
 		return nil
@@ -95,23 +95,4 @@ func (a *Auth) secrets() map[string]*Secret {
 		return map[string]*Secret{"value": &a.Query.Value}
 	}
 	return nil
-}
-
-// canonicalAuth is an Auth in a digest. Secrets encode as ***, so their references are listed separately.
-type canonicalAuth struct {
-	Settings   *Auth
-	References map[string]string
-}
-
-func (a *Auth) canonical() *canonicalAuth {
-	if a == nil {
-		return nil
-	}
-	out := &canonicalAuth{Settings: a, References: make(map[string]string)}
-	for name, s := range a.secrets() {
-		if s.ref != "" {
-			out.References[name] = s.ref
-		}
-	}
-	return out
 }

@@ -1,6 +1,7 @@
-package policy
+package config
 
 import (
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -17,9 +18,9 @@ import (
 // maxSecret bounds a secret, in bytes.
 const maxSecret = 64 << 10
 
-// secret decodes a reference and resolves it. Check, which may be nil, checks the value;
+// Secret decodes a reference and resolves it. Check, which may be nil, checks the value;
 // its error must not repeat it.
-func (d *decoder) secret(dst *Secret, check func(string) error) yamlfile.Field {
+func (d *Decoder) Secret(dst *Secret, check func(string) error) yamlfile.Field {
 	return func(n ast.Node) {
 		text, ok := n.(*ast.StringNode)
 		if !ok {
@@ -31,8 +32,8 @@ func (d *decoder) secret(dst *Secret, check func(string) error) yamlfile.Field {
 			d.Problem(d.At(n), "write env:NAME or file:PATH", "a secret must not be written in the configuration")
 			return
 		}
-		value, err := d.resolve(ref)
-		if err == nil && check != nil && !d.noSecrets {
+		value, err := d.Resolve(ref)
+		if err == nil && check != nil && !d.NoSecrets {
 			if err = check(value); err != nil {
 				err = fmt.Errorf("what %s holds %w", ref, err)
 			}
@@ -41,20 +42,20 @@ func (d *decoder) secret(dst *Secret, check func(string) error) yamlfile.Field {
 			d.Problem(d.At(n), "", "%s", err)
 			return
 		}
-		*dst = newSecret(value, ref)
+		*dst = NewSecret(value, ref)
 	}
 }
 
 // maxArguments bounds the words of a reference to a program.
 const maxArguments = 16
 
-// secretOrProgram decodes a reference, or a program that prints the value when needed. It checks that the program
+// SecretOrProgram decodes a reference, or a program that prints the value when needed. It checks that the program
 // exists, so that a typo is found before the first call, but does not run it.
-func (d *decoder) secretOrProgram(dst *Secret, check func(string) error) yamlfile.Field {
+func (d *Decoder) SecretOrProgram(dst *Secret, check func(string) error) yamlfile.Field {
 	return func(n ast.Node) {
 		text, ok := n.(*ast.StringNode)
 		if !ok || !strings.HasPrefix(text.Value, yamlfile.ExecPrefix) {
-			d.secret(dst, check)(n)
+			d.Secret(dst, check)(n)
 			return
 		}
 		s := Secret{ref: text.Value}
@@ -67,7 +68,7 @@ func (d *decoder) secretOrProgram(dst *Secret, check func(string) error) yamlfil
 }
 
 // checkProgram says what is wrong with a program, without repeating its arguments.
-func (d *decoder) checkProgram(s Secret) error {
+func (d *Decoder) checkProgram(s Secret) error {
 	argv, _ := s.Exec()
 	switch {
 	case len(argv) == 0 || !filepath.IsAbs(argv[0]):
@@ -76,12 +77,12 @@ func (d *decoder) checkProgram(s Secret) error {
 		return fmt.Errorf("exec: has %d words, at most %d are allowed", len(argv), maxArguments)
 	case strings.ContainsFunc(s.ref, unicode.IsControl) || len(s.ref) > yamlfile.MaxText:
 		return errors.New("exec: has a control character, or is too long")
-	case d.noSecrets:
+	case d.NoSecrets:
 		return nil
 	}
 	info, err := os.Stat(argv[0])
 	if err != nil || !info.Mode().IsRegular() {
-		return fmt.Errorf("the program %s cannot be run: %s", argv[0], fileReason(err))
+		return fmt.Errorf("the program %s cannot be run: %s", argv[0], FileReason(err))
 	}
 	if info.Mode().Perm()&0o111 == 0 {
 		return fmt.Errorf("the program %s cannot be run: it is not executable", argv[0])
@@ -89,14 +90,14 @@ func (d *decoder) checkProgram(s Secret) error {
 	return nil
 }
 
-// resolve returns what a reference names. Its errors name the reference only when it is
+// Resolve returns what a reference names. Its errors name the reference only when it is
 // well formed, since otherwise it may be the secret itself.
-func (d *decoder) resolve(ref string) (string, error) {
+func (d *Decoder) Resolve(ref string) (string, error) {
 	if name, ok := strings.CutPrefix(ref, "env:"); ok {
 		if !yamlfile.EnvName.MatchString(name) {
 			return "", errors.New("env: must be followed by the name of an environment variable")
 		}
-		value := d.getenv(name)
+		value := d.Getenv(name)
 		if line := yamlfile.SecretText(value); !strings.Contains(line, "\n") { // a PEM block keeps its last line end
 			value = line
 		}
@@ -115,25 +116,25 @@ func (d *decoder) resolve(ref string) (string, error) {
 	if !filepath.IsAbs(path) {
 		path = filepath.Join(d.Src.Dir(), path)
 	}
-	d.files = append(d.files, path)
+	d.Files = append(d.Files, path)
 	return readSecret(ref, path)
 }
 
 func readSecret(ref, path string) (string, error) {
 	// A pipe or device could block the load for ever.
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
-		return "", fmt.Errorf("the file of %s cannot be read: %s", ref, fileReason(err))
+		return "", fmt.Errorf("the file of %s cannot be read: %s", ref, FileReason(err))
 	}
 	f, err := os.Open(path) //nolint:gosec // the operator names the file
 	if err != nil {
-		return "", fmt.Errorf("the file of %s cannot be read: %s", ref, fileReason(err))
+		return "", fmt.Errorf("the file of %s cannot be read: %s", ref, FileReason(err))
 	}
 	defer func() { _ = f.Close() }() // nothing was written
 	content, err := io.ReadAll(io.LimitReader(f, maxSecret+1))
 	value := yamlfile.SecretText(yamlfile.ToUTF8(content))
 	switch {
 	case err != nil:
-		return "", fmt.Errorf("the file of %s cannot be read: %s", ref, fileReason(err))
+		return "", fmt.Errorf("the file of %s cannot be read: %s", ref, FileReason(err))
 	case len(content) > maxSecret:
 		return "", fmt.Errorf("the file of %s is larger than %s", ref, yamlfile.FormatSize(maxSecret))
 	case value == "":
@@ -142,8 +143,8 @@ func readSecret(ref, path string) (string, error) {
 	return value, nil
 }
 
-// fileReason returns the cause of a file error without the path, which the message already has.
-func fileReason(err error) string {
+// FileReason returns the cause of a file error without the path, which the message already has.
+func FileReason(err error) string {
 	var path *os.PathError
 	switch {
 	case err == nil:
@@ -152,4 +153,47 @@ func fileReason(err error) string {
 		return path.Err.Error()
 	}
 	return err.Error()
+}
+
+// secrets decodes a list of at most so many references.
+func (d *Decoder) secrets(what string, dst *[]Secret, most int, check func(string) error) yamlfile.Field {
+	return func(n ast.Node) {
+		d.List(what, func(item ast.Node) {
+			var s Secret
+			d.Secret(&s, check)(item)
+			if s.IsZero() {
+				return
+			}
+			for _, before := range *dst {
+				if before.ref == s.ref {
+					d.Problem(d.At(item), "", "%s has %s twice", what, s.ref)
+				}
+			}
+			*dst = append(*dst, s)
+		})(n)
+		if seq, ok := n.(*ast.SequenceNode); ok && len(seq.Values) > most {
+			d.Problem(d.At(n), "", "%s has %d items, at most %d are allowed", what, len(seq.Values), most)
+		}
+	}
+}
+
+// HeaderSafe accepts a valid header value.
+func HeaderSafe(value string) error {
+	if strings.TrimSpace(value) != value {
+		return errors.New("has spaces around it")
+	}
+	for i := range len(value) {
+		if value[i] < ' ' || value[i] > '~' {
+			return errors.New("has a character that is not allowed in a header")
+		}
+	}
+	return nil
+}
+
+// Authorities accepts one or more certificates in PEM.
+func Authorities(value string) error {
+	if !x509.NewCertPool().AppendCertsFromPEM([]byte(value)) {
+		return errors.New("is not a PEM certificate")
+	}
+	return nil
 }

@@ -1,4 +1,4 @@
-package policy
+package config
 
 import (
 	"net/url"
@@ -37,13 +37,14 @@ type Publish struct {
 	Every   time.Duration
 }
 
-func (d *decoder) audit(n ast.Node) {
-	a := &d.draft.audit
+// Audit decodes the audit section.
+func (d *Decoder) Audit(n ast.Node) {
+	a := &d.Service.Audit
 	var log yamlfile.Word
 	var events []yamlfile.Word
 	d.Object(n, "audit", yamlfile.Fields{
-		"event_key":      d.secretOrProgram(&a.EventKey, nil),
-		"checkpoint_key": d.secretOrProgram(&a.CheckpointKey, nil),
+		"event_key":      d.SecretOrProgram(&a.EventKey, nil),
+		"checkpoint_key": d.SecretOrProgram(&a.CheckpointKey, nil),
 		"log_key":        d.Word(&log),
 		"event_keys":     d.Words("event_keys", &events),
 		"publish":        d.publish,
@@ -51,8 +52,8 @@ func (d *decoder) audit(n ast.Node) {
 	a.LogKey, a.EventKeys = log.Text, yamlfile.Texts(events)
 }
 
-func (d *decoder) publish(n ast.Node) {
-	p := &d.draft.audit.Publish
+func (d *Decoder) publish(n ast.Node) {
+	p := &d.Service.Audit.Publish
 	var file, address, channel yamlfile.Word
 	d.Object(n, "publish", yamlfile.Fields{
 		"file":    d.Word(&file),
@@ -64,8 +65,8 @@ func (d *decoder) publish(n ast.Node) {
 		p.Every = defaultTellEvery
 	}
 	if address.Text != "" {
-		p.URL = d.baseURL(address, "url")
-		if u, err := url.Parse(p.URL); err == nil && u.Scheme == "http" && !isLoopback(u.Hostname()) {
+		p.URL = d.BaseURL(address, "url")
+		if u, err := url.Parse(p.URL); err == nil && u.Scheme == "http" && !IsLoopback(u.Hostname()) {
 			d.Problem(address.At, "", "url must be https unless its host is a loopback address")
 		}
 	}
