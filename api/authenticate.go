@@ -38,6 +38,9 @@ func (s *Server) authenticate(next echo.HandlerFunc) echo.HandlerFunc {
 			if key != "" {
 				s.failedLogins.add(c.RealIP(), key)
 			}
+			if key == "" && proxy.WaitsForChallenge(c.Request()) {
+				return unauthenticated(key) // not a failure: this is the first step of every command
+			}
 			return s.authFailure(c.RealIP(), key)
 		}
 		return next(c)
@@ -175,6 +178,10 @@ func (s *Server) authFailure(ip, key string) error {
 		f.Violated = []string{problem.AuthFailuresPolicy}
 		return f.With("RateLimit-Policy", `"auth-failures";q=10;w=60`).With("RateLimit", `"auth-failures";r=0;t=`+problem.Seconds(authFailureInterval))
 	}
+	return unauthenticated(key)
+}
+
+func unauthenticated(key string) error {
 	challenge := `Bearer realm="countersign"`
 	if key != "" {
 		challenge += `, error="invalid_token"`

@@ -21,7 +21,7 @@ import (
 
 const presetConfiguration = `
 callers:
-  - {name: payroll, key_sha256: KEY_HASH, owners: [ana], upstreams: [generic, stripe, github, gitlab, openai, anthropic, aws, kubernetes, narrow]}
+  - {name: payroll, key_sha256: KEY_HASH, owners: [ana], upstreams: [generic, stripe, github, gitlab, openai, anthropic, aws, kubernetes, narrow, vault, small]}
   - {name: other, key_sha256: OTHER_HASH, owners: [ana], upstreams: [stripe], limits: {submit: 1/h}}
 people: [{name: ana, email: ana@example.com}, {name: bo, email: bo@example.com}]
 upstreams:
@@ -32,6 +32,8 @@ upstreams:
   - {name: openai, preset: openai, base_url: "UPSTREAM", hold: 0s}
   - {name: anthropic, preset: anthropic, base_url: "UPSTREAM", hold: 0s}
   - {name: aws, preset: aws, base_url: "UPSTREAM", hold: 0s}
+  - {name: vault, preset: generic, base_url: "UPSTREAM", key_from: [x-vault-token], error_format: vault, max_body: 3MiB}
+  - {name: small, base_url: "UPSTREAM", max_body: 1KiB}
   - {name: kubernetes, preset: kubernetes, base_url: "UPSTREAM", hold: 0s}
   - {name: narrow, preset: anthropic, base_url: "UPSTREAM", request_headers: [accept], paths: []}
 rules:
@@ -126,13 +128,17 @@ func TestPresets(t *testing.T) { //nolint:tparallel // the subtests share one up
 	t.Run("WriteEveryErrorInTheirFormat", func(t *testing.T) { //nolint:paralleltest // the subtests share state
 		for preset, shape := range errorShapes {
 			key, at := keyLine(preset, w.key), "/proxy/"+preset
+			waiting := http.StatusFailedDependency
+			if preset == "github" {
+				waiting = http.StatusBadRequest
+			}
 			for status, r := range map[int]reply{
 				http.StatusBadRequest:            w.sendLines(t, "GET", at+"/a", key, "Countersign-Typo: 1"),
 				http.StatusForbidden:             w.sendLines(t, "GET", at+"/closed", key),
 				http.StatusMethodNotAllowed:      w.sendLines(t, "TRACE", at+"/a", key),
 				http.StatusRequestEntityTooLarge: w.sendLines(t, "PUT", at+"/a", key, "Content-Length: 2000000", "Expect: 100-continue"),
 				http.StatusUnprocessableEntity:   w.sendLines(t, "GET", at+"/a/../b", key),
-				http.StatusFailedDependency:      w.sendLines(t, "POST", at+"/ask", key),
+				waiting:                          w.sendLines(t, "POST", at+"/ask", key),
 			} {
 				require.Equal(t, status, r.status, "%s: %s", preset, r.raw)
 				require.Regexp(t, shape, string(r.raw), preset)
@@ -190,7 +196,7 @@ func TestPresets(t *testing.T) { //nolint:tparallel // the subtests share one up
 		}
 		r := w.sendLines(t, "GET", "/v1/tickets", bearer, "Host: Stripe.example.com:8080")
 		require.Equal(t, "/v1/tickets", w.arrival(t).target)
-		require.Equal(t, `<http://Stripe.example.com:8080/a%2Fb?page=2>; rel="next"`, r.header.Get("Link"))
+		require.Equal(t, `<https://Stripe.example.com:8080/a%2Fb?page=2>; rel="next"`, r.header.Get("Link"), "the scheme of the public URL")
 
 		w.sendLines(t, "HEAD", "/healthz", bearer, "Host: stripe.example.com")
 		require.Equal(t, "HEAD", w.arrival(t).method)

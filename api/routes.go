@@ -3,8 +3,6 @@ package api
 import (
 	"io"
 	"net/http"
-	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/labstack/echo/v4"
@@ -41,10 +39,7 @@ func (s *Server) routes(c Config) *echo.Echo {
 			ContentSecurityPolicy: "default-src 'none'; frame-ancestors 'none'", ReferrerPolicy: "no-referrer",
 			HSTSExcludeSubdomains: true,
 		}),
-		middleware.BodyLimitWithConfig(middleware.BodyLimitConfig{
-			Limit:   strconv.FormatInt(c.MaxBody, 10) + "B",
-			Skipper: func(c echo.Context) bool { return slices.Contains(slackPaths, c.Path()) },
-		}),
+		s.limitBody,
 	)
 	middlewares := s.operationMiddlewares()
 	RegisterHandlersWithOptions(e, NewStrictHandler(operations{s}, nil), RegisterHandlersOptions{OperationMiddlewares: middlewares})

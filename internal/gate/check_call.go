@@ -49,6 +49,9 @@ func compareHeaders(a, b approvals.Header) int { return strings.Compare(a.Name, 
 // CheckSendable refuses a call that cannot be sent as it is. The error lists the items already
 // found, then those found here. Written has the header names as the caller spelled them.
 func (g *Gate) CheckSendable(upstream policy.Upstream, call approvals.Call, items []problem.Item, written map[string]string) error {
+	if limit := upstream.MaxBody; limit > 0 && int64(len(call.Body)) > limit {
+		items = append(items, problem.At("#/body", fmt.Errorf("is larger than the upstream's max_body, which is %d bytes", limit)))
+	}
 	for _, p := range callcheck.Call(call, upstream.Allowlist()) {
 		if len(items) >= problem.MaxItems {
 			break

@@ -44,6 +44,14 @@ func Render(name string, h http.Header, e Error, r *http.Request) []byte {
 	return formats[name](h, e, r)
 }
 
+// FinalStatus returns the status for a call without a response, which the SDKs of an error format do not retry.
+func FinalStatus(format string) int {
+	if format == "github" { // Octokit's retry plugin retries 424, and programs read GitHub's 422 as "already exists"
+		return http.StatusBadRequest
+	}
+	return http.StatusFailedDependency
+}
+
 type object = map[string]any
 
 func jsonBody(h http.Header, body object) []byte {

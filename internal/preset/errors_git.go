@@ -25,10 +25,10 @@ func RenderGit(h http.Header, e Error, r *http.Request) (status int, body []byte
 			return ' '
 		}
 		return r
-	}, strings.ToValidUTF8(e.Message[:min(len(e.Message), maxGitMessage)], "")) + "\n"
+	}, strings.ToValidUTF8(e.Message[:min(len(e.Message), maxGitMessage)], ""))
 	if r.Method == http.MethodGet || e.Status == http.StatusUnauthorized { // git signs in after a 401
 		h.Set("Content-Type", "text/plain; charset=utf-8")
-		return e.Status, []byte(message)
+		return e.Status, []byte(message + "\n")
 	}
 	h.Set("Content-Type", "application/x-"+service+"-result")
 	marker := "ERR "

@@ -74,8 +74,8 @@ func TestGitGetsErrorsInItsOwnProtocol(t *testing.T) {
 		want                        string
 	}{
 		"discovery":      {"GET", "/a.git/info/refs?service=git-receive-pack", "", 403, 403, "no [2J\n"},
-		"push":           {"POST", "/a.git/git-receive-pack", push, 403, 200, "000c\x03no [2J\n"},
-		"fetch":          {"POST", "/a.git/git-upload-pack", fetch, 403, 200, "000fERR no [2J\n"},
+		"push":           {"POST", "/a.git/git-receive-pack", push, 403, 200, "000b\x03no [2J"},
+		"fetch":          {"POST", "/a.git/git-upload-pack", fetch, 403, 200, "000eERR no [2J"},
 		"sign-in":        {"POST", "/a.git/git-receive-pack", push, 401, 401, "no [2J\n"},
 		"another client": {"POST", "/a.git/git-receive-pack", "application/json", 403, 403, ""},
 		"another path":   {"POST", "/uploads", push, 403, 403, ""},

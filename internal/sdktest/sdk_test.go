@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"countersign/internal/preset"
 )
 
 // presets have a recipe in JavaScript.
@@ -93,7 +95,7 @@ func approvedLater(t *testing.T, g *gate, s *sdk, name string) {
 	t.Helper()
 	for range 2 {
 		r := s.call(t, "write", name)
-		requireRaised(t, r, http.StatusFailedDependency, "still waiting", "will be sent if approved", g.awaitTicket(t, name, "pending").ID)
+		requireRaised(t, r, preset.FinalStatus(presetOf(name)), "still waiting", "will be sent if approved", g.awaitTicket(t, name, "pending").ID)
 	}
 	require.Empty(t, g.upstream.receivedFor(name))
 	g.decide(t, name, "approve", "fine")

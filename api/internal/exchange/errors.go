@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"maps"
 	"net/http"
+	"strconv"
 
 	"github.com/labstack/echo/v4"
 
@@ -55,6 +56,7 @@ func WriteError(c echo.Context, status int, body []byte) error {
 	if c.Request().Method == http.MethodHead {
 		return c.NoContent(status)
 	}
+	c.Response().Header().Set(echo.HeaderContentLength, strconv.Itoa(len(body))) // the handler may go on reading after this
 	c.Response().WriteHeader(status)
 	_, err := c.Response().Write(body)
 	return err

@@ -28,6 +28,7 @@ const (
 	isSelector     = "selects an account, a target, a version of an object or a mode"
 	readByRule     = "is read by the condition of a rule"
 	hasMeaning     = "has a meaning for this API"
+	isSigned       = "is signed by the client"
 	isCredential   = "looks like a credential, which no wildcard matches" //nolint:gosec // a message, not a secret
 )
 
@@ -56,6 +57,8 @@ type HeaderFilter struct {
 	ReadByRules []string
 	// KeyHeaders may carry the client's Countersign key, so they are never part of the call.
 	KeyHeaders []string
+	// Signed are the headers that the client's SigV4 signature covers, in lower case.
+	Signed []string
 	// Preset is the upstream's preset, or "".
 	Preset  string
 	Method  string
@@ -160,6 +163,8 @@ func (f HeaderFilter) changesCall(name string) string {
 		return isSelector
 	case callcheck.Listed(preset.Named(f.Preset).RequestHeaders, name):
 		return hasMeaning
+	case slices.ContainsFunc(f.Signed, func(signed string) bool { return callcheck.Normalize(signed) == name }):
+		return isSigned
 	}
 	return ""
 }

@@ -7,6 +7,9 @@ import (
 	"net/url"
 	"strings"
 
+	"github.com/labstack/echo/v4"
+
+	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/internal/callcheck"
 )
@@ -81,7 +84,7 @@ type linkRewriter struct {
 
 func newLinkRewriter(call approvals.Call, at Origins) *linkRewriter {
 	host, scheme := at.Host, "http"
-	if at.HTTPS {
+	if at.HTTPS || strings.HasPrefix(at.PublicURL, "https:") { // a TLS terminator may not say so
 		scheme = "https"
 	}
 	r := &linkRewriter{prefix: Prefix + call.Upstream, paths: at.Paths, origin: cmp.Or(at.PublicURL, scheme+"://"+host)}
@@ -201,4 +204,12 @@ func explicitPort(u *url.URL) string {
 		return port
 	}
 	return ""
+}
+
+func (p *Handler) origins(c echo.Context, x *exchange.Exchange, call approvals.Call) Origins {
+	at := Origins{PublicURL: p.Gate.PublicURL, Host: c.Request().Host, HTTPS: c.Scheme() == "https", ByHost: presetRouteOf(c.Request()).byHost}
+	if up, known := x.Config.Upstream(call.Upstream); known {
+		at.Upstream, at.Paths = up.BaseURL, up.Allowlist().Paths
+	}
+	return at
 }

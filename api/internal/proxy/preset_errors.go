@@ -30,10 +30,14 @@ func WriteError(c echo.Context, f *problem.Error, upstream policy.Upstream) erro
 	if f.Code == problem.Unauthenticated {
 		f.Detail = "send a valid Countersign key as " + preset.KeyUsage(upstream.KeyFrom)
 	}
-	e, format := presetError(f, exchange.RequestID(c)), upstream.ErrorFormat
+	format := upstream.ErrorFormat
+	e := presetError(f, format, exchange.RequestID(c))
 	h := c.Response().Header()
 	exchange.SetErrorHeaders(h, f)
 	h.Set(errorHeader, f.Code)
+	if f.Code == problem.Unauthenticated && slices.Contains(upstream.KeyFrom, preset.Basic) {
+		h.Add("WWW-Authenticate", `Basic realm="countersign"`)
+	}
 	if presetRouteOf(c.Request()).byHost {
 		h.Del("Link") // on this host, a link to Countersign's API would be a call to the upstream
 	}
@@ -43,6 +47,9 @@ func WriteError(c echo.Context, f *problem.Error, upstream policy.Upstream) erro
 	if c.Request().Method == http.MethodHead {
 		h.Set(messageHeader, url.PathEscape(problem.Truncate(e.Message, maxMessageHeader)))
 	}
+	if status, body := preset.RenderGit(h, e, c.Request()); body != nil {
+		return exchange.WriteError(c, status, body)
+	}
 	if format == preset.ProblemFormat {
 		return exchange.WriteProblem(c, f, e.Status)
 	}
@@ -50,7 +57,7 @@ func WriteError(c echo.Context, f *problem.Error, upstream policy.Upstream) erro
 }
 
 // presetError puts all that a problem says into one message, because most SDKs show nothing else.
-func presetError(f *problem.Error, requestID string) preset.Error {
+func presetError(f *problem.Error, format, requestID string) preset.Error {
 	title := f.Title() + ": "
 	if f.Code == problem.NoResult { // the detail says whether the ticket is still open
 		title = ""
@@ -72,7 +79,12 @@ func presetError(f *problem.Error, requestID string) preset.Error {
 	case e.Status == http.StatusConflict && e.Retry:
 		e.Status = http.StatusServiceUnavailable
 	case e.Status == http.StatusConflict:
-		e.Status = http.StatusFailedDependency
+		e.Status = preset.FinalStatus(format)
 	}
 	return e
+}
+
+// WaitsForChallenge reports whether a request's client may send its key only after a 401, as git does.
+func WaitsForChallenge(r *http.Request) bool {
+	return slices.Contains(presetRouteOf(r).upstream.KeyFrom, preset.Basic) && r.Header.Get("Authorization") == ""
 }

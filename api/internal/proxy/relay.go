@@ -34,7 +34,8 @@ func (p *Handler) relay(c echo.Context, x *exchange.Exchange, t approvals.Ticket
 		sink = sized
 	}
 	made := make(chan error, 1)
-	go func() { made <- p.sendDirect(ctx, t.ID, send, sink) }()
+	redirects := p.guardRedirects(c, x, t, sink)
+	go func() { made <- p.sendDirect(ctx, t.ID, send, redirects) }()
 	for {
 		select {
 		case <-s.Ready():
@@ -43,6 +44,10 @@ func (p *Handler) relay(c echo.Context, x *exchange.Exchange, t approvals.Ticket
 				return true
 			}
 		case err := <-made:
+			if redirects.refused != nil {
+				c.Error(redirects.refused)
+				return true
+			}
 			if !p.forward(c, x, t, s) {
 				return true
 			}
@@ -81,6 +86,8 @@ func (p *Handler) forward(c echo.Context, x *exchange.Exchange, t approvals.Tick
 		p.upstreamHeader(c, x, t, head.Status, head.Headers)
 		if head.Length > 0 { // otherwise the body is chunked, so the client cannot see the end before the call is recorded
 			w.Header().Set("Content-Length", strconv.FormatInt(head.Length, 10))
+		} else {
+			w.Header().Set("X-Accel-Buffering", "no") // or nginx holds back the events of a stream
 		}
 		w.WriteHeader(head.Status)
 	}

@@ -44,11 +44,11 @@ func Route(current func() *policy.Config, next http.Handler) http.Handler {
 
 // findPresetRoute also returns the request's raw path and query below the upstream.
 func findPresetRoute(config *policy.Config, r *http.Request) (route presetRoute, target string, found bool) {
-	if config == nil || !strings.HasPrefix(r.RequestURI, "/") {
+	if config == nil {
 		return presetRoute{}, "", false
 	}
 	if upstream, ok := upstreamByHost(config, r.Host); ok {
-		return presetRoute{upstream: upstream, byHost: true}, r.RequestURI, true
+		return presetRoute{upstream: upstream, byHost: true}, originForm(r.RequestURI), true
 	}
 	rest, proxied := strings.CutPrefix(r.RequestURI, Prefix)
 	if !proxied {
@@ -57,6 +57,18 @@ func findPresetRoute(config *policy.Config, r *http.Request) (route presetRoute,
 	name := rest[:strings.IndexAny(rest+"/", "/?")]
 	upstream, _ := config.Upstream(name)
 	return presetRoute{upstream: upstream}, rest[len(name):], upstream.Preset != ""
+}
+
+// originForm returns the raw path and query of a request target, which may be an absolute URL (RFC 9112 section 3.2).
+func originForm(target string) string {
+	if strings.HasPrefix(target, "/") {
+		return target
+	}
+	_, rest, _ := strings.Cut(target, ":")
+	if authority, ok := strings.CutPrefix(rest, "//"); ok {
+		rest = authority[strings.IndexAny(authority+"/", "/?"):]
+	}
+	return "/" + strings.TrimPrefix(rest, "/")
 }
 
 // upstreamByHost prefers an upstream that lists the host with its port.

@@ -31,6 +31,9 @@ func (p *Handler) respondStored(c echo.Context, x *exchange.Exchange, call *gate
 		return cmp.Or(call.Collect(ctx, false), gate.AboutTicket(problem.New(problem.AnswerTruncated,
 			"the upstream responded with %d, but its response is incomplete; read the stored part at %s/result", result.Status, gate.TicketPath(t.ID)), t))
 	}
+	if err := p.guardRedirects(c, x, t, nil).check(result.Status, result.Headers); err != nil {
+		return cmp.Or(call.Collect(ctx, true), err)
+	}
 	h := p.upstreamHeader(c, x, t, result.Status, result.Headers)
 	if x.Replayed {
 		h.Set("Idempotent-Replayed", "true")
@@ -69,11 +72,7 @@ func (p *Handler) upstreamHeader(c echo.Context, x *exchange.Exchange, t approva
 	h := c.Response().Header()
 	x.RequestID = exchange.RequestID(c)
 	SetResponseHeaders(h, c.Request().Method, headers)
-	at := Origins{PublicURL: p.Gate.PublicURL, Host: c.Request().Host, HTTPS: c.Scheme() == "https", ByHost: presetRouteOf(c.Request()).byHost}
-	if up, known := x.Config.Upstream(t.Call.Upstream); known {
-		at.Upstream, at.Paths = up.BaseURL, up.Allowlist().Paths
-	}
-	RewriteLinks(h, status, t.Call, at)
+	RewriteLinks(h, status, t.Call, p.origins(c, x, t.Call))
 	if x.AccessRecord != "" {
 		h.Set(accessHeader, x.AccessRecord)
 	} else {
