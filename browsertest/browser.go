@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// browser is one Chromium for all tabs that are open at the same time. To start one costs more than most tests look at.
+// browser is one Chromium for all open tabs. Starting one takes longer than most tests.
 var browser struct {
 	mu   sync.Mutex
 	tabs int
@@ -41,7 +41,7 @@ func start(tb testing.TB, path string) {
 	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.ExecPath(path), chromedp.NoSandbox,
 		chromedp.Flag("disable-quic", true), chromedp.Flag("disable-component-update", true), chromedp.Flag("force-color-profile", "srgb"),
 		chromedp.Flag("hide-scrollbars", true), chromedp.Flag("disable-gpu", true), chromedp.Flag("lang", "en-US"))
-	// Not the test's context: another's tab may outlive it.
+	// Not the test's context, because another test's tab may outlive it.
 	allocator, stop := chromedp.NewExecAllocator(context.Background(), options...)
 	ctx, cancel := chromedp.NewContext(allocator)
 	browser.ctx, browser.stop = ctx, func() { cancel(); stop() }

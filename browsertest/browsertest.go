@@ -1,5 +1,5 @@
-// Package browsertest looks at pages as a person does: with a real Chromium, headless, that
-// clicks what can be seen and keeps screenshots where somebody can look at them.
+// Package browsertest drives pages in a real, headless Chromium. It clicks only visible elements, and can save
+// screenshots.
 package browsertest
 
 import (
@@ -19,25 +19,25 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// patience is how long a page may take to show something; generous, since the machine may be
-// busy and nobody waits for a page that is right.
-const patience = 60 * time.Second
+// timeout bounds each wait for a page. It is long because the machine may be busy, and a passing test does not wait for
+// it.
+const timeout = 60 * time.Second
 
-// Tab is a tab that shares nothing with others, as if it had a browser of its own. Its methods
-// wait until what they need is there and fail the test when it does not come.
+// Tab is an isolated browser context. Its methods wait for the element they need, and fail the test if it does not
+// appear.
 type Tab struct {
 	tb  testing.TB
 	ctx context.Context //nolint:containedctx // chromedp keeps the tab in it
 }
 
-// Size is the inside of a window in CSS pixels. Dark asks for the dark colours.
+// Size is a viewport in CSS pixels. Dark selects the dark colour scheme.
 type Size struct {
 	Width, Height int
 	Dark          bool
 }
 
-// Open opens an address in a tab that ends with the test. Where there is no Chromium the
-// test says loudly that it was skipped: scripts/ensure-chromium installs one.
+// Open opens an address in a tab that closes with the test. Without Chromium it skips the test; scripts/ensure-chromium
+// installs one.
 func Open(tb testing.TB, url string, size Size) *Tab {
 	tb.Helper()
 	path := find()
@@ -63,7 +63,7 @@ func Open(tb testing.TB, url string, size Size) *Tab {
 	return t
 }
 
-// call is a command of the DevTools protocol whose answer is of no interest.
+// call is a DevTools command whose result is not needed.
 func call[P any](command cdp.Command[P, cdp.Empty], params P) chromedp.Action[chromedp.Void] {
 	return chromedp.Func(func(ctx context.Context, target *chromedp.Target) error {
 		_, err := cdp.Call(ctx, target, command, params)
@@ -83,20 +83,19 @@ func find() string {
 
 func (t *Tab) do(what string, actions ...chromedp.Action[chromedp.Void]) {
 	t.tb.Helper()
-	ctx, cancel := context.WithTimeout(t.ctx, patience)
+	ctx, cancel := context.WithTimeout(t.ctx, timeout)
 	defer cancel()
 	err := chromedp.Do(ctx, actions...)
-	for err != nil && ctx.Err() == nil && strings.Contains(err.Error(), "Could not find node") { // it was drawn anew in between
+	for err != nil && ctx.Err() == nil && strings.Contains(err.Error(), "Could not find node") { // the page was rendered again in between
 		err = chromedp.Do(ctx, actions...)
 	}
 	t.require(what, err)
 }
 
-// watch waits for something to be seen, on whichever page it comes: one that is left meanwhile
-// is looked away from.
+// watch waits for a condition, and continues across navigations.
 func (t *Tab) watch(what string, sight chromedp.Action[chromedp.Void]) {
 	t.tb.Helper()
-	ctx, cancel := context.WithTimeout(t.ctx, patience)
+	ctx, cancel := context.WithTimeout(t.ctx, timeout)
 	defer cancel()
 	err := chromedp.Do(ctx, sight)
 	for err != nil && ctx.Err() == nil && left(err) {
@@ -105,7 +104,7 @@ func (t *Tab) watch(what string, sight chromedp.Action[chromedp.Void]) {
 	t.require(what, err)
 }
 
-// left reports whether an error is about a page that is gone.
+// left reports whether an error was caused by a navigation.
 func left(err error) bool {
 	for _, words := range []string{"navigated or closed", "context was destroyed", "Cannot find context", "Not attached to an active page", "Cannot find execution context"} {
 		if strings.Contains(err.Error(), words) {
@@ -115,7 +114,7 @@ func left(err error) bool {
 	return false
 }
 
-// require fails the test for an error, with a picture of the page and the end of its text.
+// require fails the test on an error, with a screenshot and the end of the page's text.
 func (t *Tab) require(what string, err error) {
 	t.tb.Helper()
 	if err != nil {
@@ -139,17 +138,15 @@ func (t *Tab) Click(selector string) {
 	t.do("click "+selector, chromedp.ScrollIntoView(chromedp.CSS(selector)), chromedp.Click(chromedp.CSS(selector), chromedp.NodeVisible))
 }
 
-// Reach clicks an element again and again until another is there: to get to a place, where the
-// way there may be drawn anew under the pointer.
+// Reach clicks an element until another one appears. Use it where the page may be rendered again during the click.
 func (t *Tab) Reach(selector, until string) {
 	t.tb.Helper()
 	const step = `(sel, until) => { if (document.querySelector(until)) return true; document.querySelector(sel)?.click(); return false; }`
 	t.do("reach "+until, poll(step, selector, until))
 }
 
-// Press clicks the button that reads so, below an element given as XPath, and makes sure that
-// the click arrived at it. One that did not, because the page was drawn anew or moved under the
-// pointer, is made again, as a person would; one that did never is.
+// Press clicks the button with a label, below an element given as XPath. It repeats a click that missed because the
+// page changed under the pointer. It never repeats a click that arrived.
 func (t *Tab) Press(within, label string) {
 	t.tb.Helper()
 	const watch = `(label) => { window.pressArrived = false; document.addEventListener("click", (e) => {
@@ -166,9 +163,9 @@ func (t *Tab) Press(within, label string) {
 	}
 }
 
-// arrived reports whether the last press did. The page that it led away from counts as well.
+// arrived reports whether the last click reached its button, even if it led to another page.
 func (t *Tab) arrived() bool {
-	ctx, cancel := context.WithTimeout(t.ctx, patience)
+	ctx, cancel := context.WithTimeout(t.ctx, timeout)
 	defer cancel()
 	got, err := chromedp.Run(ctx, chromedp.Evaluate[bool](`window.pressArrived !== false`))
 	return err == nil && got
@@ -190,8 +187,7 @@ func (t *Tab) Clear(selector string) {
 	t.Type(selector, "\b")
 }
 
-// Await waits until the text of the first element of a selector, as it is shown, holds every
-// one of the words, and returns it.
+// Await waits until the visible text of a selector's first element contains all the words, and returns the text.
 func (t *Tab) Await(selector string, words ...string) string {
 	t.tb.Helper()
 	const holds = `(sel, words) => { const n = ` + find1 + `; return !!n && words.every((w) => n.innerText.includes(w)); }`
@@ -199,7 +195,7 @@ func (t *Tab) Await(selector string, words ...string) string {
 	return t.text(selector)
 }
 
-// AwaitNone waits until a selector finds nothing that is shown on a page that is there, its scripts included.
+// AwaitNone waits until the page and its scripts have loaded, and a selector matches nothing visible.
 func (t *Tab) AwaitNone(selector string) {
 	t.tb.Helper()
 	const gone = `(sel) => document.readyState === "complete" && [...document.querySelectorAll(sel)].every((n) => n.getClientRects().length === 0)`
@@ -207,11 +203,11 @@ func (t *Tab) AwaitNone(selector string) {
 }
 
 func poll(function string, args ...any) chromedp.Action[chromedp.Void] {
-	return ignore(chromedp.PollFunction[bool](function, chromedp.WithPollingArgs(args...), chromedp.WithPollingTimeout(patience),
+	return ignore(chromedp.PollFunction[bool](function, chromedp.WithPollingArgs(args...), chromedp.WithPollingTimeout(timeout),
 		chromedp.WithPollingInterval(20*time.Millisecond)))
 }
 
-// ignore runs an action for what it does and not for its answer.
+// ignore runs an action and discards its result.
 func ignore[T any](a chromedp.Action[T]) chromedp.Action[chromedp.Void] {
 	return chromedp.Func(func(ctx context.Context, target *chromedp.Target) error {
 		_, err := a(ctx, target)
@@ -219,9 +215,9 @@ func ignore[T any](a chromedp.Action[T]) chromedp.Action[chromedp.Void] {
 	})
 }
 
-// text is what an element reads now, "" for none.
+// text returns an element's current text, or "".
 func (t *Tab) text(selector string) string {
-	ctx, cancel := context.WithTimeout(t.ctx, patience)
+	ctx, cancel := context.WithTimeout(t.ctx, timeout)
 	defer cancel()
 	out, err := chromedp.Run(ctx, chromedp.Evaluate[string](fmt.Sprintf(`(sel => %s?.innerText || "")(%q)`, find1, selector)))
 	if err != nil {
@@ -230,10 +226,10 @@ func (t *Tab) text(selector string) string {
 	return out
 }
 
-// Attribute returns what an attribute of an element says.
+// Attribute returns the value of an element's attribute.
 func (t *Tab) Attribute(selector, name string) string {
 	t.tb.Helper()
-	ctx, cancel := context.WithTimeout(t.ctx, patience)
+	ctx, cancel := context.WithTimeout(t.ctx, timeout)
 	defer cancel()
 	out, err := chromedp.Run(ctx, chromedp.Evaluate[string](fmt.Sprintf(`((sel, name) => %s?.getAttribute(name) || "")(%q, %q)`, find1, selector, name)))
 	require.NoError(t.tb, err, "read %s of %s", name, selector)
@@ -246,8 +242,7 @@ func (t *Tab) Run(script string) {
 	t.do("run "+script, ignore(chromedp.Evaluate[bool](script+"; true")))
 }
 
-// Screenshot writes what the window shows to NAME.png in the directory that SCREENSHOTS names.
-// Without one there is none.
+// Screenshot writes the viewport to NAME.png in the directory that SCREENSHOTS names. It does nothing if that is unset.
 func (t *Tab) Screenshot(name string) {
 	t.tb.Helper()
 	if dir := os.Getenv("SCREENSHOTS"); dir != "" {
@@ -257,7 +252,7 @@ func (t *Tab) Screenshot(name string) {
 
 func (t *Tab) picture(dir, name string) {
 	t.tb.Helper()
-	ctx, cancel := context.WithTimeout(t.ctx, patience)
+	ctx, cancel := context.WithTimeout(t.ctx, timeout)
 	defer cancel()
 	image, err := chromedp.Run(ctx, chromedp.CaptureScreenshot())
 	if err != nil {
@@ -265,12 +260,12 @@ func (t *Tab) picture(dir, name string) {
 		return
 	}
 	path := filepath.Join(dir, name+".png")
-	require.NoError(t.tb, os.MkdirAll(dir, 0o755))          //nolint:gosec // to be looked at
-	require.NoError(t.tb, os.WriteFile(path, image, 0o644)) //nolint:gosec // to be looked at
+	require.NoError(t.tb, os.MkdirAll(dir, 0o755))          //nolint:gosec // screenshots are not secret
+	require.NoError(t.tb, os.WriteFile(path, image, 0o644)) //nolint:gosec // screenshots are not secret
 	t.tb.Logf("screenshot: %s", path)
 }
 
-// root is the directory of the module, above the one a test runs in.
+// root returns the module's directory.
 func root() string {
 	dir, err := os.Getwd()
 	if err != nil {

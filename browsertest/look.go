@@ -18,7 +18,7 @@ import (
 //go:embed axe.min.js
 var axe string
 
-// finding is something that keeps somebody from using a page.
+// finding is an accessibility violation.
 type finding struct {
 	ID, Impact, Help string
 	Nodes            []struct {
@@ -27,14 +27,14 @@ type finding struct {
 	}
 }
 
-// RequireAccessible fails the test for whatever axe-core finds on the page that is serious or
-// critical for people with a disability.
+// RequireAccessible fails the test for each serious or critical violation that axe-core finds.
 func (t *Tab) RequireAccessible(what string) {
 	t.tb.Helper()
 	t.requireNothingFound(what, `{resultTypes: ["violations"]}`)
 }
 
-// RequireReadableColours is RequireAccessible for a page that passed it in other colours.
+// RequireReadableColours checks only the colours. Use it for a page that passed RequireAccessible in another colour
+// scheme.
 func (t *Tab) RequireReadableColours(what string) {
 	t.tb.Helper()
 	t.requireNothingFound(what, `{resultTypes: ["violations"], runOnly: {type: "rule", values: ["color-contrast", "link-in-text-block"]}}`)
@@ -44,7 +44,7 @@ func (t *Tab) requireNothingFound(what, options string) {
 	t.tb.Helper()
 	t.Run(axe + `; window.axeFound = ""; axe.run(document, ` + options + `).then((r) => { window.axeFound = JSON.stringify(r.violations); })`)
 	t.watch("wait for axe on "+what, poll(`() => window.axeFound !== ""`))
-	ctx, cancel := context.WithTimeout(t.ctx, patience)
+	ctx, cancel := context.WithTimeout(t.ctx, timeout)
 	defer cancel()
 	raw, err := chromedp.Run(ctx, chromedp.Evaluate[string](`window.axeFound`))
 	require.NoError(t.tb, err, "read what axe found on %s", what)
@@ -64,20 +64,19 @@ func (t *Tab) requireNothingFound(what, options string) {
 	require.Empty(t.tb, out.String(), "accessibility of %s", what)
 }
 
-// RequireWhole fails the test for text that is cut off, or runs into what stands beside it.
+// RequireWhole fails the test for text that is cut off or overlaps its neighbour.
 func (t *Tab) RequireWhole(what string) {
 	t.tb.Helper()
 	const over = `[...document.querySelectorAll("main :not(.hide, textarea, input, select, svg *)")]
 		.filter((e) => e.clientWidth && e.scrollWidth > e.clientWidth + 1).map((e) => e.tagName + "." + e.className + ": " + e.innerText).join("\n")`
-	ctx, cancel := context.WithTimeout(t.ctx, patience)
+	ctx, cancel := context.WithTimeout(t.ctx, timeout)
 	defer cancel()
 	got, err := chromedp.Run(ctx, chromedp.Evaluate[string](over))
 	require.NoError(t.tb, err, "measure %s", what)
 	require.Empty(t.tb, got, "wider than its place on %s", what)
 }
 
-// AddPasskeys gives the tab's browser an authenticator that recognises its owner and makes and
-// uses passkeys without asking.
+// AddPasskeys adds a virtual authenticator, which verifies its user and creates and uses passkeys without a prompt.
 func (t *Tab) AddPasskeys() {
 	t.tb.Helper()
 	t.do("add an authenticator", chromedp.Func(func(ctx context.Context, target *chromedp.Target) error {
@@ -92,27 +91,26 @@ func (t *Tab) AddPasskeys() {
 	}))
 }
 
-// FirstPaint is how long after the page was asked for its first content was seen.
+// FirstPaint returns the time from the request to the first contentful paint.
 func (t *Tab) FirstPaint() time.Duration {
 	t.tb.Helper()
 	t.watch("wait for the first paint", poll(`() => performance.getEntriesByName("first-contentful-paint").length > 0`))
 	return t.timing(`performance.getEntriesByName("first-contentful-paint")[0].startTime`)
 }
 
-// Answered is how long after the page was asked for the server had answered.
+// Answered returns the time from the request to the server's response.
 func (t *Tab) Answered() time.Duration {
 	t.tb.Helper()
 	return t.timing(`performance.getEntriesByType("navigation")[0].responseEnd`)
 }
 
-// Weight is how many bytes the page and all that belongs to it are, as they are sent to somebody
-// who has nothing of it yet.
+// Weight returns the bytes transferred for the page and its resources, with an empty cache.
 func (t *Tab) Weight() int {
 	t.tb.Helper()
 	return int(t.number(`["navigation", "resource"].flatMap((k) => performance.getEntriesByType(k)).reduce((n, e) => n + e.encodedBodySize, 0)`))
 }
 
-// timing is a moment of the page, counted from when it was asked for.
+// timing returns a point in the page's load, measured from the request.
 func (t *Tab) timing(script string) time.Duration {
 	t.tb.Helper()
 	return time.Duration(t.number(script) * float64(time.Millisecond))
@@ -120,7 +118,7 @@ func (t *Tab) timing(script string) time.Duration {
 
 func (t *Tab) number(script string) float64 {
 	t.tb.Helper()
-	ctx, cancel := context.WithTimeout(t.ctx, patience)
+	ctx, cancel := context.WithTimeout(t.ctx, timeout)
 	defer cancel()
 	n, err := chromedp.Run(ctx, chromedp.Evaluate[float64](script))
 	require.NoError(t.tb, err, "read %s", script)

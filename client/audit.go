@@ -102,20 +102,20 @@ func (c *Client) ExportAudit(ctx context.Context, f AuditFilter, w io.Writer) er
 		body, _ := io.ReadAll(io.LimitReader(res.Body, 64<<10))
 		return r.explain(problemOf(res.StatusCode, res.Header, body, c.now()))
 	}
-	if _, err := io.Copy(w, lively{res.Body, func() { idle.Reset(exportQuiet) }}); err != nil {
+	if _, err := io.Copy(w, activityReader{res.Body, func() { idle.Reset(exportQuiet) }}); err != nil {
 		return fmt.Errorf("the export was interrupted and is incomplete: %w", plain(err))
 	}
 	return nil
 }
 
-// lively says whenever something was read.
-type lively struct {
+// activityReader calls a function after each read.
+type activityReader struct {
 	io.Reader
 	alive func()
 }
 
 // Read reads.
-func (l lively) Read(p []byte) (int, error) {
+func (l activityReader) Read(p []byte) (int, error) {
 	n, err := l.Reader.Read(p)
 	l.alive()
 	return n, err

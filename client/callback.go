@@ -92,7 +92,7 @@ func NewVerifier(c CallbackConfig) (*Verifier, error) {
 		seen: c.Seen, caller: c.Caller, origin: c.AllowOrigin, refused: c.Refused, now: c.Now,
 	}
 	if v.now == nil {
-		v.now = time.Now //nolint:forbidigo // the default clock of whoever uses the package
+		v.now = time.Now //nolint:forbidigo // the default clock
 	}
 	for i, s := range c.Secrets {
 		key, err := parseSecret(s)
@@ -217,7 +217,7 @@ func of(signatures []string, version string) (out [][]byte) {
 	return out
 }
 
-// symmetric looks at every pair, so that the time taken does not tell which one fits.
+// symmetric compares every pair, so that its duration does not reveal which one matches.
 func (v *Verifier) symmetric(content []byte, signatures []string) bool {
 	found := false
 	for _, secret := range v.secrets {

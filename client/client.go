@@ -15,7 +15,8 @@ import (
 const (
 	defaultAttempts = 6
 	defaultAgent    = "countersign-client"
-	// longestWait is what the server grants a request that waits, usualWait what we ask for: many proxies break off after a minute.
+	// longestWait is the longest wait that the server grants. usualWait is what the client requests, because many
+	// proxies time out after a minute.
 	longestWait = 60 * time.Second
 	usualWait   = 50 * time.Second
 )
@@ -79,7 +80,7 @@ func New(c Config) (*Client, error) {
 		out.http = safeClient()
 	}
 	if out.now == nil {
-		out.now = time.Now //nolint:forbidigo // the default clock of whoever uses the package
+		out.now = time.Now //nolint:forbidigo // the default clock
 	}
 	return out, nil
 }
@@ -105,8 +106,8 @@ func loopback(host string) bool {
 	return host == "localhost" || (err == nil && addr.IsLoopback())
 }
 
-// safeClient has a deadline for every phase but the answer, for which the request's context has one. Bodies come as they
-// are: digests are of those bytes.
+// safeClient has a timeout for every phase except the response, which the request's context bounds. It does not
+// decompress bodies, because digests cover the raw bytes.
 func safeClient() *http.Client {
 	const phase = 10 * time.Second
 	return &http.Client{
@@ -115,7 +116,7 @@ func safeClient() *http.Client {
 			DialContext:         (&net.Dialer{Timeout: phase}).DialContext,
 			TLSHandshakeTimeout: phase, ForceAttemptHTTP2: true, DisableCompression: true, MaxResponseHeaderBytes: 256 << 10,
 			MaxIdleConnsPerHost: 16, IdleConnTimeout: 30 * time.Second,
-			// One whose other end has vanished would be waited on, in vain, for as long as somebody waits.
+			// Without pings, a long poll would wait on a dead connection until its own deadline.
 			HTTP2: &http.HTTP2Config{SendPingTimeout: phase, PingTimeout: phase},
 		},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },

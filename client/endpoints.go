@@ -72,7 +72,7 @@ type EndpointTest struct {
 
 // OwedDelivery is the delivery of one event to an endpoint, pending or finished.
 type OwedDelivery struct {
-	// ID is the webhook-id of what is sent.
+	// ID is the callback's webhook-id.
 	ID         string `json:"id"`
 	TicketID   string `json:"ticket_id"`
 	Sequence   int64  `json:"sequence"`
@@ -287,7 +287,7 @@ func (c *Client) Recovery(ctx context.Context, id string) (Recovery, error) {
 	return one(ctx, c, r, nil, parseRecovery)
 }
 
-// one makes a request about one thing and reads the answer.
+// one requests a single resource and decodes it.
 func one[T any](ctx context.Context, c *Client, r request, body any, parse func([]byte) (T, error)) (T, error) {
 	var none T
 	if body != nil {

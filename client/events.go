@@ -98,7 +98,7 @@ func (c *Client) Events(ctx context.Context, id string, after int64) iter.Seq2[E
 		c.stream(ctx, ticketPath(id)+"/events", cursor, func(e Event, err error) bool {
 			switch {
 			case err != nil:
-			case e.Type == EventReset: // what comes next may begin anew
+			case e.Type == EventReset: // the sequence may start again
 				last, _ = strconv.ParseInt(e.Cursor, 10, 64)
 			case e.Sequence <= last:
 				return true
@@ -127,7 +127,7 @@ const (
 // errStreamOver ends a stream for good.
 var errStreamOver = errors.New("the stream is over")
 
-// stream keeps a stream up and hands on what it says.
+// stream keeps an event stream open and passes on its events.
 func (c *Client) stream(ctx context.Context, path, cursor string, yield func(Event, error) bool) {
 	s := &stream{cursor: cursor, back: defaultBack, yield: yield}
 	failures := 0
@@ -140,11 +140,11 @@ func (c *Client) stream(ctx context.Context, path, cursor string, yield func(Eve
 		case ctx.Err() != nil:
 			yield(Event{}, ctx.Err())
 			return
-		case err != nil && (!passing(err) || s.count == 0 && errors.Is(err, errAddress)):
+		case err != nil && (!temporary(err) || s.count == 0 && errors.Is(err, errAddress)):
 			yield(Event{}, err)
 			return
 		case s.done && s.count > before:
-			sleep(ctx, min(s.back, firstPause)) // it ended with the ticket, as the server says when it is asked again
+			sleep(ctx, min(s.back, firstPause)) // the stream ended with the ticket; the next request confirms that
 			continue
 		case s.count > before:
 			failures = 0

@@ -42,8 +42,8 @@ func newJWKS(address string, c *http.Client) (*jwks, error) {
 	return &jwks{url: address, http: c}, nil
 }
 
-// verify checks against the keys that are known, and reads them anew where that may help. Whoever posts rubbish makes us
-// read them once a minute at most.
+// verify checks a signature with the cached keys, and fetches them again if none matches. Invalid requests cause at
+// most one fetch a minute.
 func (j *jwks) verify(ctx context.Context, proofs []proof, now time.Time) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -70,7 +70,7 @@ func (j *jwks) verify(ctx context.Context, proofs []proof, now time.Time) error 
 }
 
 func (j *jwks) fetch(ctx context.Context) ([]ed25519.PublicKey, error) {
-	// Not cut short by whoever asked first: the others wait for the same keys.
+	// Other requests wait for the same keys, so the first one must not cancel the fetch.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), jwksLimit)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, j.url, nil)

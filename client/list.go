@@ -58,7 +58,7 @@ func (c *Client) Tickets(ctx context.Context, f Filter) iter.Seq2[Ticket, error]
 func pages[T any](ctx context.Context, c *Client, path string, query url.Values, parse func([]byte) (T, error)) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
 		var none T
-		query := maps.Clone(query) // whoever goes through the list again begins at its beginning
+		query := maps.Clone(query) // each iteration starts at the first page
 		for {
 			items, next, err := c.page(ctx, path, query)
 			if err != nil {

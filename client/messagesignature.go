@@ -89,7 +89,7 @@ func (v *Verifier) messageProofs(r *http.Request, body []byte, now time.Time) (o
 	return out, nil
 }
 
-// members splits a dictionary of structured fields. In those that count there is no comma within a member.
+// members splits a structured field dictionary. The members that we read contain no comma.
 func members(lines []string) (out []string) {
 	const most = 8 << 10
 	all := strings.Join(lines, ",")

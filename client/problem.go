@@ -116,9 +116,11 @@ func (i ProblemItem) place() string {
 	return ""
 }
 
-// stranger says that the key is not valid, and that too many such came from this address for another answer: a valid one is
-// never held up by that.
-func (e *ProblemError) stranger() bool { return slices.Contains(e.ViolatedPolicies, "auth-failures") }
+// authRateLimited reports whether the key is invalid and its address is rate limited for that. A valid key never gets this
+// error.
+func (e *ProblemError) authRateLimited() bool {
+	return slices.Contains(e.ViolatedPolicies, "auth-failures")
+}
 
 // Is reports whether the target is the problem's Code.
 func (e *ProblemError) Is(target error) bool {
@@ -126,7 +128,7 @@ func (e *ProblemError) Is(target error) bool {
 	return ok && code != "" && code == e.Code
 }
 
-// problemOf reads an answer that is no success.
+// problemOf reads an error response.
 func problemOf(status int, header http.Header, body []byte, now time.Time) *ProblemError {
 	e := &ProblemError{}
 	media, _, err := mime.ParseMediaType(header.Get("Content-Type"))

@@ -182,7 +182,7 @@ func (v *Verifier) once(w http.ResponseWriter, r *http.Request, e CallbackEvent,
 		w.WriteHeader(http.StatusNoContent)
 		return
 	}
-	answer := &watched{ResponseWriter: w, status: http.StatusOK}
+	answer := &statusRecorder{ResponseWriter: w, status: http.StatusOK}
 	next.ServeHTTP(answer, r)
 	if answer.status < 300 {
 		if err := v.seen.Add(context.WithoutCancel(r.Context()), e.ID); err != nil && v.refused != nil {
@@ -191,15 +191,15 @@ func (v *Verifier) once(w http.ResponseWriter, r *http.Request, e CallbackEvent,
 	}
 }
 
-// watched sees how a handler answers.
-type watched struct {
+// statusRecorder records a handler's status.
+type statusRecorder struct {
 	http.ResponseWriter
 	status int
 	wrote  bool
 }
 
 // WriteHeader keeps the first status that is final.
-func (w *watched) WriteHeader(status int) {
+func (w *statusRecorder) WriteHeader(status int) {
 	if !w.wrote && status >= http.StatusOK {
 		w.status, w.wrote = status, true
 	}
@@ -207,21 +207,22 @@ func (w *watched) WriteHeader(status int) {
 }
 
 // Write settles the status.
-func (w *watched) Write(p []byte) (int, error) {
+func (w *statusRecorder) Write(p []byte) (int, error) {
 	w.wrote = true
 	return w.ResponseWriter.Write(p)
 }
 
 // Unwrap lets http.ResponseController through.
-func (w *watched) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+func (w *statusRecorder) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
-// confirm answers a challenge with itself.
+// confirm echoes a challenge.
 func (v *Verifier) confirm(w http.ResponseWriter, e CallbackEvent) {
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(map[string]string{"challenge": e.Data.Challenge}) // whoever asks will ask again
+	_ = json.NewEncoder(w).Encode(map[string]string{"challenge": e.Data.Challenge}) // the sender retries
 }
 
-// handshake answers that of CloudEvents' abuse protection, which is not signed: only for the origin that is known.
+// handshake responds to CloudEvents' abuse protection request. That is not signed, so only the configured origin is
+// allowed.
 func (v *Verifier) handshake(w http.ResponseWriter, r *http.Request) {
 	origin := r.Header.Get("WebHook-Request-Origin")
 	if v.origin == "" || origin != v.origin {
@@ -249,7 +250,7 @@ func statusOf(err error) int {
 	return http.StatusBadRequest
 }
 
-// refuse says no more than the status to whoever asked.
+// refuse responds with only a status.
 func (v *Verifier) refuse(w http.ResponseWriter, r *http.Request, status int, why error) {
 	if v.refused != nil {
 		v.refused(r, why)

@@ -110,10 +110,10 @@ func (c *Client) Result(ctx context.Context, id string) (Result, error) {
 	return out, nil
 }
 
-// maxResult bounds an answer. In base64, and where JSON spells one byte in six, it is larger than the upstream's limit.
+// maxResult bounds a result's response. Base64 and JSON escapes make it up to six times the upstream's limit.
 const maxResult = 256 << 20
 
-// longestResult is what an answer may take besides the time of a request: it may be large, and the line slow.
+// longestResult is the extra time for downloading a result, which may be large.
 const longestResult = 5 * time.Minute
 
 // raw reads the body alone, byte for byte.
@@ -141,13 +141,13 @@ func digestFits(field string, body []byte) bool {
 	return false
 }
 
-// response turns a result into the answer to a request.
+// response turns a result into an HTTP response.
 func (r Result) response(req *http.Request, id string) *http.Response {
 	header := r.Header.Clone()
 	header.Set(headerTicket, id)
 	length := int64(len(r.Body))
 	if n, err := strconv.ParseInt(header.Get("Content-Length"), 10, 64); err == nil && req.Method == http.MethodHead {
-		length = n // of what GET would bring, as net/http has it
+		length = n // the length that a GET would return, as in net/http
 	}
 	return &http.Response{
 		Status: fmt.Sprintf("%d %s", r.Status, http.StatusText(r.Status)), StatusCode: r.Status,

@@ -28,23 +28,22 @@ type request struct {
 	method, path string
 	header       http.Header
 	body         []byte
-	// wait is how long the server may hold the answer.
+	// wait is how long the server may hold the request.
 	wait time.Duration
-	// safe says that making the request again can do no harm.
+	// safe means that repeating the request does no harm.
 	safe bool
-	// limit bounds the answer's body in bytes. Zero: 8 MiB.
+	// limit bounds the response body, in bytes. Zero: 8 MiB.
 	limit int64
 }
 
-// response is an answer read to its end.
+// response is a response with its whole body.
 type response struct {
 	status int
 	header http.Header
 	body   []byte
 }
 
-// do makes a request, again if need be, and returns an answer below 400. Anything else is an error: a *ProblemError when
-// there was an answer.
+// do sends a request, with retries, and returns a response below 400. Any other response is a *ProblemError.
 func (c *Client) do(ctx context.Context, r request) (response, error) {
 	pause := firstPause
 	for attempt := 1; ; attempt++ {
@@ -66,23 +65,23 @@ func (c *Client) do(ctx context.Context, r request) (response, error) {
 	}
 }
 
-// explain says what was tried, without the query: that may hold what is nobody's business.
+// explain adds the request to an error. It leaves out the query, which may hold secrets.
 func (r request) explain(err error) error {
 	path, _, _ := strings.Cut(r.path, "?")
 	return fmt.Errorf("%s %s: %w", r.method, path, err)
 }
 
-// errAddress means that whoever answered is not Countersign.
+// errAddress means that the response is not from Countersign.
 var errAddress = errors.New("is the address right?")
 
-// again says whether a failed request may be made again. Whatever was refused for now, before anything was done, may.
+// again reports whether a failed request may be retried. A temporary refusal always may, because nothing was done.
 func (r request) again(err error) bool {
 	var p *ProblemError
 	if !errors.As(err, &p) {
 		return r.safe && !errors.Is(err, errAddress)
 	}
 	switch {
-	case p.RetryAfter > longestRetryAfter || p.stranger():
+	case p.RetryAfter > longestRetryAfter || p.authRateLimited():
 		return false
 	case p.Status == http.StatusTooManyRequests || p.Code == ErrIdempotencyInProgress || p.Code == ErrNotReady:
 		return true
@@ -90,7 +89,7 @@ func (r request) again(err error) bool {
 	return r.safe && p.Status >= http.StatusInternalServerError && p.Status != http.StatusNotImplemented
 }
 
-// asked is when the server wants to see us again.
+// asked returns the delay that the server requested.
 func asked(err error) time.Duration {
 	var p *ProblemError
 	if errors.As(err, &p) {
@@ -145,7 +144,7 @@ func (c *Client) once(ctx context.Context, r request) (response, error) {
 	return response{res.StatusCode, res.Header, body}, nil
 }
 
-// send makes a request and leaves the answer's body to be read.
+// send sends a request and returns the response with its body unread.
 func (c *Client) send(ctx context.Context, r request) (*http.Response, error) {
 	var body io.Reader
 	if r.body != nil {
@@ -183,7 +182,7 @@ func redirect(res *http.Response) bool {
 	return res.StatusCode >= 300 && res.StatusCode < 400 && res.StatusCode != http.StatusNotModified
 }
 
-// plain takes the URL out of a transport's error: the path has been said, and a query may hold what is nobody's business.
+// plain removes the URL from a transport error. The caller adds the path, and a query may hold secrets.
 func plain(err error) error {
 	var u *url.Error
 	if errors.As(err, &u) {

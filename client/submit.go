@@ -100,7 +100,7 @@ func readTicket(res response) (Ticket, error) {
 	return t, nil
 }
 
-// document renders the call. The bytes of a JSON body are put in by hand: json.Marshal would write them anew.
+// document encodes the call. It inserts a JSON body as it is, because json.Marshal would reformat it.
 func (call Call) document() ([]byte, error) {
 	s := submission{
 		Upstream: call.Upstream, Method: call.Method, Path: call.Path, Query: call.Query, Headers: call.Header,
@@ -127,7 +127,7 @@ func (call Call) document() ([]byte, error) {
 	return out, nil
 }
 
-// isJSON says whether the body can stand in the document. A lone null cannot: there it means that there is no body.
+// isJSON reports whether the body can be embedded as JSON. A lone null cannot, because it means that there is no body.
 func (call Call) isJSON() bool {
 	for name, value := range call.Header {
 		media, _, _ := strings.Cut(value, ";")

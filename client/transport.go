@@ -76,7 +76,7 @@ func (c *Client) Transport(config TransportConfig) (*Transport, error) {
 
 // RoundTrip submits one call and waits for its response.
 func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
-	r, err := t.front(req)
+	r, err := t.proxyRequest(req)
 	if err != nil {
 		return nil, err
 	}
@@ -84,7 +84,7 @@ func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 	if err != nil {
 		return nil, err
 	}
-	if res.Header.Get(headerState) != "" { // it is about the ticket: not done yet, or ended without an answer
+	if res.Header.Get(headerState) != "" { // Countersign's response about a ticket that is open, or ended without an upstream response
 		_ = res.Body.Close()
 		return t.await(req, r, res.Header.Get(headerTicket))
 	}
@@ -127,10 +127,10 @@ func (t *Transport) upstreamURL(req *http.Request, target string) string {
 	return req.URL.Scheme + "://" + req.URL.Host + rest
 }
 
-// prefix is what paths of the upstream are below at the front.
+// prefix returns the upstream's path prefix at the proxy.
 func (t *Transport) prefix() string { return "/proxy/" + url.PathEscape(t.config.Upstream) }
 
-// await waits for the end of a ticket and returns the answer that is stored for it.
+// await waits for a ticket to end and returns its stored response.
 func (t *Transport) await(req *http.Request, r request, id string) (*http.Response, error) {
 	ticket, err := t.client.Wait(req.Context(), id)
 	if err != nil {
@@ -154,15 +154,15 @@ func (t *Transport) await(req *http.Request, r request, id string) (*http.Respon
 	if !redirect(res) {
 		return res, nil
 	}
-	// Where it leads to for clients of the front, the front alone knows. Under its key the call is not made again.
+	// Only the proxy can rewrite the redirect. The key is the same, so the call is not sent again.
 	if res, err = t.exchange(req.Context(), r); err != nil {
 		return nil, fmt.Errorf("ticket %s is %s: %w", id, ticket.State, err)
 	}
 	return t.relocate(req, res), nil
 }
 
-// front writes the request anew, for the front.
-func (t *Transport) front(req *http.Request) (request, error) {
+// proxyRequest rewrites the request for the proxy.
+func (t *Transport) proxyRequest(req *http.Request) (request, error) {
 	path, err := t.path(req.URL)
 	if err != nil {
 		_ = closeBody(req)
@@ -192,11 +192,11 @@ func (t *Transport) front(req *http.Request) (request, error) {
 		}
 		header.Set("Countersign-Metadata", escapeJSON(raw))
 	}
-	// The front is not asked to wait: only an answer says which ticket it is, and a context may end before that.
+	// Do not ask the proxy to wait: only its response names the ticket, and the context may end before that.
 	return request{method: req.Method, path: path, header: header, body: body, safe: true}, nil
 }
 
-// path is the address at the front: the request's path as it is escaped, never tidied.
+// path returns the URL path at the proxy. It keeps the request's escaping and does not clean the path.
 func (t *Transport) path(u *url.URL) (string, error) {
 	path := u.EscapedPath()
 	if t.base != nil {
@@ -239,8 +239,8 @@ func closeBody(req *http.Request) error {
 	return req.Body.Close()
 }
 
-// headerTicket is on every answer that belongs to a ticket, and headerState besides on those that are Countersign's own
-// words about it and not the upstream's. Neither ever comes from an upstream.
+// headerTicket is on every response that belongs to a ticket. headerState is also on those that Countersign wrote
+// itself. An upstream cannot set either.
 const (
 	headerTicket = "Countersign-Ticket"
 	headerState  = "Countersign-State"
@@ -249,10 +249,10 @@ const (
 // maxProblem is how much of a refusal is read, in bytes.
 const maxProblem = 256 << 10
 
-// longestCall bounds the wait for the head of an answer: upstreams have deadlines of their own, which are shorter.
+// longestCall bounds the wait for the response headers. The upstream's own timeout is usually shorter.
 const longestCall = 10 * time.Minute
 
-// exchange sends a request, again if need be, and returns an answer that belongs to a ticket, its body unread.
+// exchange sends a request, with retries, and returns a response that belongs to a ticket, with its body unread.
 func (t *Transport) exchange(ctx context.Context, r request) (*http.Response, error) {
 	pause := firstPause
 	for attempt := 1; ; attempt++ {
@@ -274,19 +274,19 @@ func (t *Transport) exchange(ctx context.Context, r request) (*http.Response, er
 	}
 }
 
-var errNoFront = fmt.Errorf("the response does not come from Countersign: %w", errAddress)
+var errNoProxy = fmt.Errorf("the response does not come from Countersign: %w", errAddress)
 
-// refusal reads an answer that belongs to no ticket.
+// refusal reads a response that belongs to no ticket.
 func refusal(res *http.Response, now time.Time) error {
 	defer func() { _ = res.Body.Close() }() // it was read as far as it is wanted
 	if res.StatusCode < http.StatusBadRequest {
-		return errNoFront
+		return errNoProxy
 	}
 	body, _ := io.ReadAll(io.LimitReader(res.Body, maxProblem)) // what there is of it
 	return problemOf(res.StatusCode, res.Header, body, now)
 }
 
-// head sends a request once. The deadline for the answer's head does not cut its body.
+// head sends a request once. The deadline applies to the response headers, not to the body.
 func (t *Transport) head(ctx context.Context, r request) (*http.Response, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	late := time.AfterFunc(longestCall, cancel)
@@ -312,7 +312,7 @@ func (c *closing) Close() error {
 	return c.ReadCloser.Close()
 }
 
-// escapeJSON spells what is not ASCII as JSON can, since header fields are ASCII.
+// escapeJSON writes non-ASCII characters as JSON escapes, because headers are ASCII.
 func escapeJSON(raw []byte) string {
 	var b strings.Builder
 	for _, r := range string(raw) {
@@ -329,8 +329,7 @@ func escapeJSON(raw []byte) string {
 	return b.String()
 }
 
-// escapeHeader spells a text as a header field can carry it: what is not printable ASCII, and the percent sign, in
-// percent escapes of its UTF-8.
+// escapeHeader percent-encodes the percent sign and every byte that is not printable ASCII.
 func escapeHeader(text string) string {
 	var b strings.Builder
 	for i := range len(text) {

@@ -52,7 +52,7 @@ func (c *Client) Changed(ctx context.Context, id string, version int64) (Ticket,
 			return t, nil
 		case ctx.Err() != nil:
 			return Ticket{}, &NotDoneError{TicketError{Ticket{ID: id}}, ctx.Err()}
-		case err != nil && (!passing(err) || version == 0 && errors.Is(err, errAddress)): // one that was right is so again
+		case err != nil && (!temporary(err) || version == 0 && errors.Is(err, errAddress)): // one that was right is so again
 			return Ticket{}, err
 		case err != nil:
 			hint, unheld = max(jitter(pause), asked(err)), 0
@@ -60,7 +60,8 @@ func (c *Client) Changed(ctx context.Context, id string, version int64) (Ticket,
 		case c.now().Sub(began) >= c.poll/2:
 			hint, unheld, pause = 0, 0, firstPause // it was held for us, and will be again
 		default:
-			// Answered without being held, as a server does that shuts down: another may hold us. Not twice in a row.
+			// The server responded without waiting, as it does during a shutdown. Retry at once on another server, but
+			// only once in a row.
 			if unheld++; unheld == 1 {
 				hint = min(hint, time.Second)
 			}
@@ -69,7 +70,7 @@ func (c *Client) Changed(ctx context.Context, id string, version int64) (Ticket,
 	}
 }
 
-// ask asks once. hint is when asking again is worth while.
+// ask polls once. hint is the delay before the next useful poll.
 func (c *Client) ask(ctx context.Context, id string, version int64) (t Ticket, changed bool, hint time.Duration, err error) {
 	r := request{method: http.MethodGet, path: ticketPath(id), header: make(http.Header)}
 	if version > 0 {
@@ -92,11 +93,11 @@ func (c *Client) ask(ctx context.Context, id string, version int64) (t Ticket, c
 	return t, t.Version != version, hint, err
 }
 
-// passing says whether an error may be over the next time.
-func passing(err error) bool {
+// temporary reports whether an error may be temporary.
+func temporary(err error) bool {
 	var p *ProblemError
 	if !errors.As(err, &p) {
 		return true
 	}
-	return p.Status >= http.StatusInternalServerError || (p.Status == http.StatusTooManyRequests && !p.stranger())
+	return p.Status >= http.StatusInternalServerError || (p.Status == http.StatusTooManyRequests && !p.authRateLimited())
 }

@@ -10,11 +10,11 @@ import (
 	"countersign/approvals"
 )
 
-// Data seals and opens what belongs to one ticket, under its key: AES-256-GCM.
+// Data encrypts and decrypts one ticket's data with AES-256-GCM.
 type Data struct{ aead *subtle.AESGCM }
 
-// Under makes what seals under a key. The key itself is never used to encrypt: it also keys the
-// digests of the audit trail.
+// Under returns the Data for a ticket's key. It encrypts with a derived key, because the ticket's key is also used for
+// the digests of the audit trail.
 func Under(key approvals.Key) (Data, error) {
 	if key.IsZero() {
 		return Data{}, fmt.Errorf("%w: the ticket has no key", ErrSealed)
@@ -29,7 +29,7 @@ func Under(key approvals.Key) (Data, error) {
 	return Data{aead: a}, nil
 }
 
-// Seal encrypts plain for a place, as [Box.Seal] does.
+// Seal encrypts plain for a location, as [Box.Seal] does.
 func (d Data) Seal(plain []byte, place ...string) ([]byte, error) {
 	sealed, err := d.aead.Encrypt(plain, associated(place))
 	if err != nil {
@@ -38,7 +38,7 @@ func (d Data) Seal(plain []byte, place ...string) ([]byte, error) {
 	return append([]byte{dataFormat}, sealed...), nil
 }
 
-// Open decrypts what Seal made for the same place. Errors are ErrSealed.
+// Open decrypts what Seal returned for the same location. The error is ErrSealed.
 func (d Data) Open(sealed []byte, place ...string) ([]byte, error) {
 	if !OfData(sealed) {
 		return nil, ErrSealed
@@ -50,6 +50,5 @@ func (d Data) Open(sealed []byte, place ...string) ([]byte, error) {
 	return plain, nil
 }
 
-// OfData reports whether a ciphertext is one under the key of a ticket; all others are under
-// the keyset.
+// OfData reports whether a ciphertext is encrypted with a ticket's key. All others are encrypted with the keyset.
 func OfData(sealed []byte) bool { return len(sealed) > 0 && sealed[0] == dataFormat }

@@ -24,10 +24,10 @@ import (
 	"github.com/tink-crypto/tink-go/v2/tink"
 )
 
-// domain keeps our ciphertexts apart from all others under the same keys.
+// domain separates our ciphertexts from other uses of the same keys.
 const domain = "countersign/v1"
 
-// How ciphertexts begin: those under a keyset as Tink has it, and those under a key of a ticket.
+// The first byte of a ciphertext says whether Tink's keyset or a ticket's key encrypted it.
 const (
 	keysetFormat = 0x01
 	dataFormat   = 0x02
@@ -37,25 +37,24 @@ const (
 const maxKeyset = 64 << 10
 
 var (
-	// ErrKeyset says that a text is no keyset to encrypt with. The text is never part of it.
+	// ErrKeyset means that a text is not a usable keyset. The error never quotes the text.
 	ErrKeyset = errors.New("not a Tink keyset in JSON with an enabled primary AEAD key; make one with: countersign keys encryption")
-	// ErrSealed says that bytes cannot be opened: they were changed or moved, or their key is
-	// not in the keyset.
+	// ErrSealed means that a ciphertext cannot be decrypted: it was changed or moved, or its key is not in the keyset.
 	ErrSealed = errors.New("encrypted data cannot be decrypted: it was changed or moved, or its key is missing from the keyset")
 )
 
-// Box seals and opens. It is safe for concurrent use, and prints *** under every verb.
+// Box encrypts and decrypts with a keyset. It is safe for concurrent use, and prints as *** with every verb.
 type Box struct{ keys atomic.Pointer[keys] }
 
-// keys are those of a keyset. primary begins every ciphertext that is made with them.
+// keys is a parsed keyset. primary is the prefix of every new ciphertext.
 type keys struct {
 	aead    tink.AEAD
 	primary [5]byte
 	ids     []uint32 // sorted
 }
 
-// New reads a keyset: Tink's JSON, in the clear. Its primary key seals, each of its enabled
-// keys opens. Errors are ErrKeyset.
+// New reads an unencrypted keyset in Tink's JSON format. Its primary key encrypts, and each enabled key decrypts. The
+// error is ErrKeyset.
 func New(text string) (*Box, error) {
 	handle, err := read(text)
 	if err != nil {
@@ -80,16 +79,14 @@ func New(text string) (*Box, error) {
 	return b, nil
 }
 
-// Replace puts the keys of another box in the place of those there are, at once and for
-// everybody who has this one. It reports whether they are others.
+// Replace atomically replaces the box's keys with those of another box. It reports whether they differ.
 func (b *Box) Replace(with *Box) (changed bool) {
 	next := with.keys.Load()
 	before := b.keys.Swap(next)
 	return before.primary != next.primary || !slices.Equal(before.ids, next.ids)
 }
 
-// Primary is what everything begins with that the box seals now; what was sealed under an older
-// key begins otherwise.
+// Primary returns the prefix of new ciphertexts. A ciphertext of an older key has another prefix.
 func (b *Box) Primary() []byte {
 	primary := b.keys.Load().primary
 	return primary[:]
@@ -104,8 +101,8 @@ func NewKeyset() (string, error) {
 	return write(handle)
 }
 
-// Rotate returns the keyset with a fresh key in front, which seals from then on. What the
-// older ones have sealed can still be opened. Errors are ErrKeyset, or about randomness.
+// Rotate returns the keyset with a new primary key. The older keys still decrypt their data. The error is ErrKeyset, or
+// a failure of the random source.
 func Rotate(text string) (string, error) {
 	handle, err := read(text)
 	if err != nil {
@@ -125,7 +122,7 @@ func Rotate(text string) (string, error) {
 	return write(handle)
 }
 
-// Seal encrypts plain for a place, such as a ticket's id, the name of a field and a number.
+// Seal encrypts plain for a location, such as a ticket's id, a field's name and a number.
 func (b *Box) Seal(plain []byte, place ...string) ([]byte, error) {
 	sealed, err := b.keys.Load().aead.Encrypt(plain, associated(place))
 	if err != nil {
@@ -134,7 +131,7 @@ func (b *Box) Seal(plain []byte, place ...string) ([]byte, error) {
 	return sealed, nil
 }
 
-// Open decrypts what Seal made for the same place. Errors are ErrSealed.
+// Open decrypts what Seal returned for the same location. The error is ErrSealed.
 func (b *Box) Open(sealed []byte, place ...string) ([]byte, error) {
 	plain, err := b.keys.Load().aead.Decrypt(sealed, associated(place))
 	if err != nil {
@@ -158,8 +155,7 @@ func (b *Box) MarshalJSON() ([]byte, error) { return []byte(`"***"`), nil }
 // LogValue returns ***.
 func (b *Box) LogValue() slog.Value { return slog.StringValue("***") }
 
-// associated spells a place so that no two places have the same bytes: each part with its
-// length in front.
+// associated encodes a location without ambiguity: each part has its length as a prefix.
 func associated(place []string) []byte {
 	out := []byte(domain)
 	for _, part := range place {

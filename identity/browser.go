@@ -61,8 +61,8 @@ func (v *Verifier) Begin(ctx context.Context, c Client, a Attempt) (string, erro
 	return u.String(), nil
 }
 
-// Finish exchanges the code that a browser came back with, and returns who logged in. Errors
-// are [ErrInvalid], also when the provider does not take the code, or [ErrUnavailable].
+// Finish exchanges the code that a browser came back with, and returns the user. The error is [ErrInvalid], also when
+// the provider rejects the code, or [ErrUnavailable].
 func (v *Verifier) Finish(ctx context.Context, c Client, a Attempt, code string) (Identity, error) {
 	at, err := v.endpointsOf(ctx, c.Issuer)
 	if err != nil {
@@ -98,7 +98,7 @@ func (v *Verifier) Finish(ctx context.Context, c Client, a Attempt, code string)
 // verifiedEmail asks the userinfo endpoint for the subject's verified address. Okta leaves
 // email_verified out of the ID tokens of this flow.
 func (p *provider) verifiedEmail(ctx context.Context, endpoint, accessToken, subject string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
 	raw, err := p.get(ctx, endpoint, accessToken)
 	if err != nil {
@@ -118,7 +118,7 @@ func (p *provider) verifiedEmail(ctx context.Context, endpoint, accessToken, sub
 func (v *Verifier) endpointsOf(ctx context.Context, issuer string) (endpoints, error) {
 	p := v.provider(issuer, v.c.Logins())
 	p.mu.Lock()
-	at, fresh := p.endpoints, p.fresh(keysFor)
+	at, fresh := p.endpoints, p.fresh(keyLifetime)
 	p.mu.Unlock()
 	if !fresh {
 		if err := p.refresh(ctx, header{}); err != nil {
@@ -142,7 +142,7 @@ type tokens struct {
 
 // exchange redeems an authorization code.
 func (v *Verifier) exchange(ctx context.Context, endpoint string, c Client, a Attempt, code string) (got tokens, err error) {
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
 	form := url.Values{"grant_type": {"authorization_code"}, "code": {code}, "redirect_uri": {c.Redirect}, "code_verifier": {a.Verifier}}
 	if c.Secret == "" { // Okta refuses client_id together with an Authorization header
@@ -161,8 +161,8 @@ func (v *Verifier) exchange(ctx context.Context, endpoint string, c Client, a At
 	if err != nil {
 		return got, fmt.Errorf("%w: exchange a code: %w", ErrUnavailable, err)
 	}
-	defer resp.Body.Close() //nolint:errcheck // it was read, or is of no use
-	raw, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
+	defer resp.Body.Close() //nolint:errcheck // the body has been read
+	raw, err := io.ReadAll(io.LimitReader(resp.Body, maxResponse))
 	switch {
 	case err != nil:
 		return got, fmt.Errorf("%w: exchange a code: %w", ErrUnavailable, err)

@@ -8,10 +8,12 @@ import (
 	"crypto/rsa"
 	"encoding/base64"
 	"encoding/json"
-	"math/big"
+	"maps"
 	"slices"
+	"strings"
 
 	"github.com/coreos/go-oidc/v3/oidc"
+	"github.com/go-jose/go-jose/v4"
 )
 
 const (
@@ -21,7 +23,7 @@ const (
 	maxRSABits = 8192
 )
 
-// publicKey is one key of a provider, and the one algorithm that it is for.
+// publicKey is a provider's key, with the only algorithm that it is accepted for.
 type publicKey struct {
 	kid, alg string
 	key      crypto.PublicKey
@@ -31,23 +33,8 @@ func (k publicKey) set() oidc.KeySet {
 	return &oidc.StaticKeySet{PublicKeys: []crypto.PublicKey{k.key}}
 }
 
-// jwk is a JSON Web Key (RFC 7517), as far as we read it.
-type jwk struct {
-	Kty string   `json:"kty"`
-	Kid string   `json:"kid"`
-	Use string   `json:"use"`
-	Ops []string `json:"key_ops"`
-	Alg string   `json:"alg"`
-	Crv string   `json:"crv"`
-	N   string   `json:"n"`
-	E   string   `json:"e"`
-	X   string   `json:"x"`
-	Y   string   `json:"y"`
-	D   string   `json:"d"`
-}
-
-// parseKeys reads the keys of a set that can sign tokens of ours. What it does not
-// understand it leaves out, as RFC 7517 section 5 has it. False when it is no set.
+// parseKeys returns the usable signing keys of a JWK set. It skips the others, as RFC 7517 section 5 requires. It returns
+// false if raw is not a key set.
 func parseKeys(raw []byte) ([]publicKey, bool) {
 	var set struct {
 		Keys []json.RawMessage `json:"keys"`
@@ -57,63 +44,55 @@ func parseKeys(raw []byte) ([]publicKey, bool) {
 	}
 	var out []publicKey
 	for _, one := range set.Keys {
-		var k jwk
-		if json.Unmarshal(one, &k) != nil || !k.signs() {
-			continue
-		}
-		if key, alg := k.parse(); key != nil && (k.Alg == "" || k.Alg == alg) && len(out) < maxKeys {
-			out = append(out, publicKey{kid: k.Kid, alg: alg, key: key})
+		if key, ok := parseKey(one); ok && len(out) < maxKeys {
+			out = append(out, key)
 		}
 	}
 	return out, true
 }
 
-// signs reports whether a key is one to check signatures by. One whose private half is
-// published is nobody's.
-func (k jwk) signs() bool {
-	return (k.Use == "" || k.Use == "sig") && (k.Ops == nil || slices.Contains(k.Ops, "verify")) && k.D == ""
+func parseKey(raw []byte) (publicKey, bool) {
+	var fields claims
+	if json.Unmarshal(raw, &fields) != nil || !verifies(fields) {
+		return publicKey{}, false
+	}
+	// go-jose would refuse a good key for a malformed certificate, which is not used here.
+	maps.DeleteFunc(fields, func(name string, _ json.RawMessage) bool { return strings.HasPrefix(name, "x5") })
+	var k jose.JSONWebKey
+	if bare, err := json.Marshal(fields); err != nil || k.UnmarshalJSON(bare) != nil {
+		return publicKey{}, false
+	}
+	alg := algorithmOf(k.Key, fields)
+	return publicKey{kid: k.KeyID, alg: alg, key: k.Key}, alg != "" && (k.Algorithm == "" || k.Algorithm == alg)
 }
 
-// parse returns the key and the one algorithm that it is taken for, nil when there is none.
-func (k jwk) parse() (crypto.PublicKey, string) {
-	switch {
-	case k.Kty == "RSA":
-		if key := k.rsa(); key != nil {
-			return key, "RS256"
-		}
-	case k.Kty == "EC" && k.Crv == "P-256":
-		x, y := octets(k.X), octets(k.Y)
-		if len(x) != 32 || len(y) != 32 {
-			return nil, ""
-		}
-		key, err := ecdsa.ParseUncompressedPublicKey(elliptic.P256(), slices.Concat([]byte{4}, x, y))
-		if err == nil { // it is on the curve
-			return key, "ES256"
-		}
-	case k.Kty == "OKP" && k.Crv == "Ed25519":
-		if x := octets(k.X); len(x) == ed25519.PublicKeySize {
-			return ed25519.PublicKey(x), "EdDSA"
-		}
+// verifies reports whether a key is meant for checking signatures. A key whose private half is published proves nothing.
+func verifies(key claims) bool {
+	var operations []string
+	if key["key_ops"] != nil && json.Unmarshal(key["key_ops"], &operations) != nil {
+		return false
 	}
-	return nil, ""
+	use := key.text("use")
+	return (use == "" || use == "sig") && (operations == nil || slices.Contains(operations, "verify")) && key.text("d") == ""
 }
 
-func (k jwk) rsa() *rsa.PublicKey {
-	n, e := new(big.Int).SetBytes(octets(k.N)), new(big.Int).SetBytes(octets(k.E))
-	if n.BitLen() < minRSABits || n.BitLen() > maxRSABits || n.Bit(0) == 0 {
-		return nil
+// algorithmOf returns the algorithm that a key is accepted for, or "" if the key is weak or malformed. go-jose does not
+// check the sizes.
+func algorithmOf(key any, fields claims) string {
+	size := func(name string) int { return base64.RawURLEncoding.DecodedLen(len(fields.text(name))) }
+	switch k := key.(type) {
+	case *rsa.PublicKey:
+		if bits := k.N.BitLen(); bits >= minRSABits && bits <= maxRSABits && k.N.Bit(0) == 1 && size("e") <= 8 && k.E >= 3 && k.E < 1<<31 && k.E%2 == 1 {
+			return "RS256"
+		}
+	case *ecdsa.PublicKey:
+		if k.Curve == elliptic.P256() {
+			return "ES256"
+		}
+	case ed25519.PublicKey:
+		if size("x") == ed25519.PublicKeySize {
+			return "EdDSA"
+		}
 	}
-	if e.BitLen() > 31 || e.Int64() < 3 || e.Bit(0) == 0 {
-		return nil
-	}
-	return &rsa.PublicKey{N: n, E: int(e.Int64())}
-}
-
-// octets decodes base64url, nil when it is none.
-func octets(s string) []byte {
-	out, err := base64.RawURLEncoding.DecodeString(s)
-	if err != nil {
-		return nil
-	}
-	return out
+	return ""
 }

@@ -13,21 +13,20 @@ import (
 )
 
 const (
-	// keysFor is how long keys count without asking again, so that one that the provider
-	// has withdrawn is gone by then.
-	keysFor = time.Hour
-	// renewAfter is how old they are when they are asked for anew while they still count: a
-	// provider that is slow or away for a while holds up nobody.
-	renewAfter = keysFor / 2
-	// refreshEvery bounds how often a key that is not known makes us ask: anybody can name
-	// one.
+	// keyLifetime is how long fetched keys are trusted. A key that the provider withdraws is rejected after at most
+	// this long.
+	keyLifetime = time.Hour
+	// renewAfter is the age at which keys are fetched again in the background, so that a slow provider or a short
+	// outage blocks no request.
+	renewAfter = keyLifetime / 2
+	// refreshEvery limits fetches for an unknown key id, because any client can send one.
 	refreshEvery = 30 * time.Second
-	// retryEvery is the same after a failure.
+	// retryEvery limits fetches after a failure.
 	retryEvery = 5 * time.Second
-	// askTimeout bounds asking a provider, both questions together.
-	askTimeout = 5 * time.Second
-	// maxAnswer bounds what is read of an answer, in bytes.
-	maxAnswer = 1 << 20
+	// fetchTimeout bounds fetching the metadata and the keys together.
+	fetchTimeout = 5 * time.Second
+	// maxResponse bounds a provider's response, in bytes.
+	maxResponse = 1 << 20
 )
 
 // provider is an issuer and the keys it has published.
@@ -36,18 +35,18 @@ type provider struct {
 	http   Doer
 	now    func() time.Time
 
-	asking sync.Mutex // held while the provider is being asked
+	fetching sync.Mutex // held during a fetch
 
-	mu        sync.Mutex // guards what follows, and is never held for long
+	mu        sync.Mutex // guards the fields below; never held during a fetch
 	keys      []publicKey
 	endpoints endpoints
-	asked     time.Time // when it answered last; zero: never
-	failed    time.Time // when it did not answer last; zero: it did
-	why       error
+	fetched   time.Time // the last successful fetch, or zero
+	failed    time.Time // the last fetch if it failed, or zero
+	failure   error
 }
 
-// key finds the key that a token says it is signed with. [ErrInvalid] when there is none,
-// [ErrUnavailable] when the provider cannot be asked about it.
+// key returns the key that a token names. The error is [ErrInvalid] if there is none, and [ErrUnavailable] if the keys
+// cannot be fetched.
 func (p *provider) key(ctx context.Context, h header) (publicKey, error) {
 	if k, found := p.lookup(h); found {
 		p.renew(ctx)
@@ -62,12 +61,12 @@ func (p *provider) key(ctx context.Context, h header) (publicKey, error) {
 	return publicKey{}, invalid("its issuer has no such key")
 }
 
-// lookup finds a key among those that count. A token that names none is taken only where
-// there is no choice.
+// lookup finds a key among those that are still trusted. A token without a key id is accepted only if exactly one key
+// fits.
 func (p *provider) lookup(h header) (publicKey, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.fresh(keysFor) {
+	if !p.fresh(keyLifetime) {
 		return publicKey{}, false
 	}
 	var fit []publicKey
@@ -82,72 +81,69 @@ func (p *provider) lookup(h header) (publicKey, bool) {
 	return fit[0], true
 }
 
-// fresh reports whether the provider has answered within some time.
+// fresh reports whether the keys were fetched within a duration.
 func (p *provider) fresh(within time.Duration) bool {
-	return !p.asked.IsZero() && p.now().Before(p.asked.Add(within))
+	return !p.fetched.IsZero() && p.now().Before(p.fetched.Add(within))
 }
 
-// refresh asks for the keys, unless that was done a moment ago. Whoever comes while
-// somebody is asking waits for the answer.
+// refresh fetches the keys, unless that was done a moment ago. Concurrent callers wait for the same fetch.
 func (p *provider) refresh(ctx context.Context, h header) error {
-	p.asking.Lock()
-	defer p.asking.Unlock()
+	p.fetching.Lock()
+	defer p.fetching.Unlock()
 	if _, found := p.lookup(h); found {
-		return nil // the one before was asking for the same
+		return nil // an earlier caller fetched this key
 	}
-	if done, err := p.recent(); done {
+	if done, err := p.throttled(); done {
 		return err
 	}
 	return p.load(ctx)
 }
 
-// renew asks for keys that are not new any more, unless somebody does already, and lets nobody
-// wait for it. Should it fail, those that are known count for as long as they would have.
+// renew fetches aging keys in the background, unless a fetch is running. If it fails, the cached keys stay trusted
+// until keyLifetime.
 func (p *provider) renew(ctx context.Context) {
 	p.mu.Lock()
 	due := !p.fresh(renewAfter)
 	p.mu.Unlock()
-	if !due || !p.asking.TryLock() {
+	if !due || !p.fetching.TryLock() {
 		return
 	}
 	go func() {
-		defer p.asking.Unlock()
-		if done, _ := p.recent(); !done {
-			_ = p.load(ctx) // it is tried again, and whoever needs a key that is not known is told why
+		defer p.fetching.Unlock()
+		if done, _ := p.throttled(); !done {
+			_ = p.load(ctx) // it is retried, and a request that needs an unknown key gets the error
 		}
 	}()
 }
 
-// load asks for the keys and keeps them. Whoever calls it holds p.asking.
+// load fetches and stores the keys. The caller holds p.fetching.
 func (p *provider) load(ctx context.Context) error {
-	// Not cut short by a client that hangs up: the answer is for all.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), askTimeout)
+	// Other requests wait for this fetch, so a client that disconnects must not cancel it.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), fetchTimeout)
 	defer cancel()
-	keys, at, err := p.ask(ctx)
+	keys, at, err := p.fetch(ctx)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if err != nil {
-		p.failed, p.why = p.now(), fmt.Errorf("%w: %w", ErrUnavailable, err)
-		return p.why
+		p.failed, p.failure = p.now(), fmt.Errorf("%w: %w", ErrUnavailable, err)
+		return p.failure
 	}
-	p.keys, p.endpoints, p.asked, p.failed, p.why = keys, at, p.now(), time.Time{}, nil
+	p.keys, p.endpoints, p.fetched, p.failed, p.failure = keys, at, p.now(), time.Time{}, nil
 	return nil
 }
 
-// recent reports whether the provider was asked so lately that it is not asked again, and
-// what came of it.
-func (p *provider) recent() (bool, error) {
+// throttled reports whether the last fetch is too recent to repeat, and returns its error.
+func (p *provider) throttled() (bool, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.why != nil && p.now().Before(p.failed.Add(retryEvery)) {
-		return true, p.why
+	if p.failure != nil && p.now().Before(p.failed.Add(retryEvery)) {
+		return true, p.failure
 	}
 	return p.fresh(refreshEvery), nil
 }
 
-// ask reads the provider's metadata (OpenID Connect Discovery 1.0 section 4) and then its
-// keys.
-func (p *provider) ask(ctx context.Context) ([]publicKey, endpoints, error) {
+// fetch reads the provider's metadata (OpenID Connect Discovery 1.0 section 4) and then its keys.
+func (p *provider) fetch(ctx context.Context) ([]publicKey, endpoints, error) {
 	raw, err := p.get(ctx, strings.TrimSuffix(p.issuer, "/")+"/.well-known/openid-configuration", "")
 	if err != nil {
 		return nil, endpoints{}, fmt.Errorf("read its metadata: %w", err)
@@ -188,12 +184,12 @@ func (p *provider) get(ctx context.Context, url, bearer string) ([]byte, error) 
 	if err != nil {
 		return nil, err
 	}
-	defer resp.Body.Close() //nolint:errcheck // it was read, or is of no use
+	defer resp.Body.Close() //nolint:errcheck // the body has been read
 	if resp.StatusCode != http.StatusOK {
 		return nil, fmt.Errorf("status %d", resp.StatusCode)
 	}
-	raw, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer+1))
-	if err == nil && len(raw) > maxAnswer {
+	raw, err := io.ReadAll(io.LimitReader(resp.Body, maxResponse+1))
+	if err == nil && len(raw) > maxResponse {
 		err = errors.New("the response is too long")
 	}
 	return raw, err

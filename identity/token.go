@@ -11,16 +11,13 @@ import (
 	"unicode"
 )
 
-// algorithms are those that a token may be signed by: asymmetric ones, so that whoever can
-// check a signature cannot make one.
+// algorithms are the accepted signature algorithms. All are asymmetric, so a verifier cannot forge a token.
 var algorithms = []string{"RS256", "ES256", "EdDSA"}
 
-// types are what a token may say it is. Tokens made for another purpose, such as logout
-// tokens, are signed by the same keys.
+// types are the accepted values of typ. The same keys also sign tokens for other purposes, such as logout tokens.
 var types = []string{"", "jwt", "at+jwt", "application/at+jwt"}
 
-// header is what an unverified token says about how it is to be verified. Nothing else of
-// it is believed.
+// header is what an unverified token says about how to verify it. Nothing else in it is trusted yet.
 type header struct{ alg, kid, issuer string }
 
 // peek reads a token without verifying it.
@@ -64,11 +61,10 @@ func object(part string) (claims, error) {
 	return out, nil
 }
 
-// claims are those of a token by their exact names: encoding/json would take "SUB" for
-// "sub" in a struct.
+// claims holds a token's claims by their exact names. In a struct, encoding/json would read "SUB" as "sub".
 type claims map[string]json.RawMessage
 
-// text is a claim that is a string, "" when it is not.
+// text returns a string claim, or "" if the claim is missing or has another type.
 func (c claims) text(name string) string {
 	var out string
 	if json.Unmarshal(c[name], &out) != nil {
@@ -77,8 +73,8 @@ func (c claims) text(name string) string {
 	return out
 }
 
-// comparable are the claims that are texts or lists, by their exact names. An address is left
-// out when the issuer says that it has not verified it: the user may have typed any address.
+// comparable returns the claims that are strings or lists. It leaves out an address that the issuer marks as
+// unverified, because the user may have typed any address.
 func (c claims) comparable() map[string]any {
 	out := make(map[string]any, len(c))
 	for name, raw := range c {
@@ -97,7 +93,7 @@ func (c claims) comparable() map[string]any {
 	return out
 }
 
-// audience is a string, or an array of strings.
+// audience returns aud, which is a string or an array of strings.
 func (c claims) audience() []string {
 	if one := c.text("aud"); one != "" {
 		return []string{one}
@@ -112,10 +108,10 @@ func (c claims) audience() []string {
 // auth0Userinfo matches the userinfo endpoint of an Auth0 tenant, which differs from the issuer's on a custom domain.
 var auth0Userinfo = regexp.MustCompile(`^https://[a-z0-9.-]+\.auth0(app)?\.com/userinfo$`)
 
-// checkWho checks the issuer, the audience and the subject. A token that is also for other
-// services must have been issued to us, because those services could replay it. The provider's
-// own userinfo endpoint, which Auth0 adds to access tokens, is not another service.
-func (c claims) checkWho(issuer string, audiences []string) error {
+// checkParties checks the issuer, the audience and the subject. A token that is also for other services must have been
+// issued to us, because those services could replay it. The provider's own userinfo endpoint, which Auth0 adds to
+// access tokens, is not another service.
+func (c claims) checkParties(issuer string, audiences []string) error {
 	subject, given := c.text("sub"), c.audience()
 	ours := func(name string) bool { return name != "" && slices.Contains(audiences, name) }
 	services := slices.DeleteFunc(slices.Clone(given), func(name string) bool {
@@ -136,14 +132,14 @@ func (c claims) checkWho(issuer string, audiences []string) error {
 	return nil
 }
 
-// checkWhen says whether the token is valid at a moment.
-func (c claims) checkWhen(now time.Time) error {
-	expires, ok := c.moment("exp")
+// checkTimes checks that the token is valid now.
+func (c claims) checkTimes(now time.Time) error {
+	expires, ok := c.time("exp")
 	if !ok || !now.Before(expires.Add(Leeway)) {
 		return invalid("it has expired")
 	}
 	for _, name := range []string{"nbf", "iat"} {
-		from, ok := c.moment(name)
+		from, ok := c.time(name)
 		if c[name] != nil && (!ok || from.After(now.Add(Leeway))) {
 			return invalid("it is not valid yet: %s", name)
 		}
@@ -151,14 +147,14 @@ func (c claims) checkWhen(now time.Time) error {
 	return nil
 }
 
-// latest is the last moment that a claim can name: the year 9999.
-const latest = 253402300799
+// maxTime is the latest time that a claim can have: the end of the year 9999.
+const maxTime = 253402300799
 
-// moment is a claim that is a time in seconds since 1970 (RFC 7519 section 2).
-func (c claims) moment(name string) (time.Time, bool) {
+// time returns a claim that is a time in seconds since 1970 (RFC 7519 section 2).
+func (c claims) time(name string) (time.Time, bool) {
 	var seconds float64
 	if c[name] == nil || bytes.Equal(c[name], []byte("null")) ||
-		json.Unmarshal(c[name], &seconds) != nil || seconds < 0 || seconds > latest {
+		json.Unmarshal(c[name], &seconds) != nil || seconds < 0 || seconds > maxTime {
 		return time.Time{}, false
 	}
 	return time.Unix(int64(seconds), 0), true
@@ -175,7 +171,7 @@ func (c claims) emailVerified() (verified, stated bool) {
 	return false, false
 }
 
-// email is the address, if the issuer has verified it.
+// email returns the address if the issuer has verified it.
 func (c claims) email() string {
 	if verified, _ := c.emailVerified(); verified {
 		return c.text("email")

@@ -29,43 +29,39 @@ const (
 )
 
 var (
-	// ErrInvalid means that a token is nobody's, as far as we can tell. The text behind it
-	// is for logs and says why.
+	// ErrInvalid means that a token is rejected. The wrapping error says why, for the log.
 	ErrInvalid = errors.New("the token is not valid")
-	// ErrUnavailable means that the issuer could not be asked: whose token it is, is not
-	// known. The same token may pass later.
+	// ErrUnavailable means that the issuer's keys could not be fetched. The same token may be accepted later.
 	ErrUnavailable = errors.New("the identity provider is unavailable")
 )
 
-// Identity is who a token says its holder is.
+// Identity is the holder of a verified token.
 type Identity struct {
-	// Issuer and Subject name them together: neither does alone.
+	// Issuer and Subject identify the holder only together.
 	Issuer, Subject string
 	// Email is an address that the issuer has verified; "" for none.
 	Email string
-	// Claims are those that are a text, or a list, as encoding/json reads them into any. They
-	// are no more than fits into a token, and the issuer vouches for them in
-	// whatever sense it likes: a name somebody has given themself is among them too.
+	// Claims are the claims that are strings or lists, as encoding/json decodes them. The token's size bounds them. The
+	// issuer may not have verified all of them: a display name that the user chose is a claim too.
 	Claims map[string]any
 }
 
-// Login is a provider whose tokens are taken.
+// Login is a provider whose tokens are accepted.
 type Login struct {
 	// Issuer is the provider's URL, exactly as its tokens have it.
 	Issuer string
-	// Audience is whom the tokens must be for.
+	// Audience is the required aud claim.
 	Audience string
 }
 
-// Doer makes one HTTP exchange. It must not follow redirects, and is trusted to reach only
-// where it may.
+// Doer sends one HTTP request. It must not follow redirects, and must enforce the allowed destinations.
 type Doer interface {
 	Do(*http.Request) (*http.Response, error)
 }
 
-// Config makes a [Verifier].
+// Config holds the dependencies of a [Verifier].
 type Config struct {
-	// HTTP asks the providers. Required.
+	// HTTP sends the requests to providers. Required.
 	HTTP Doer
 	// Logins returns the providers that are configured now. Required.
 	Logins func() []Login
@@ -91,9 +87,8 @@ func New(c Config) (*Verifier, error) {
 	return &Verifier{c: c, providers: make(map[string]*provider)}, nil
 }
 
-// Verify returns whose token it is. Errors are [ErrInvalid] or [ErrUnavailable]. The first
-// token of an issuer, and one that names a key not seen before, may take the time to ask the
-// issuer for its keys, 5 s at most.
+// Verify returns the holder of a token. The error is [ErrInvalid] or [ErrUnavailable]. An issuer's first token, or one
+// with an unknown key id, waits up to 5 s for the issuer's keys.
 func (v *Verifier) Verify(ctx context.Context, raw string) (Identity, error) {
 	h, err := peek(raw)
 	if err != nil {
@@ -113,7 +108,7 @@ func (v *Verifier) Verify(ctx context.Context, raw string) (Identity, error) {
 	return who, err
 }
 
-// Reach asks an issuer for its keys, as its first token would. The error says why there are none.
+// Reach fetches an issuer's keys, as its first token would. The error says why there are none.
 func (v *Verifier) Reach(ctx context.Context, issuer string) error {
 	p := v.provider(issuer, v.c.Logins())
 	if err := p.refresh(ctx, header{}); err != nil {
@@ -127,8 +122,7 @@ func (v *Verifier) Reach(ctx context.Context, issuer string) error {
 	return nil
 }
 
-// verify is [Verifier.Verify] for a token that is to be for one of some audiences. It returns
-// the claims as well.
+// verify is [Verifier.Verify] with a list of accepted audiences. It also returns the claims.
 func (v *Verifier) verify(ctx context.Context, raw string, h header, audiences []string) (Identity, claims, error) {
 	key, err := v.provider(h.issuer, v.c.Logins()).key(ctx, h)
 	if err != nil {
@@ -137,8 +131,7 @@ func (v *Verifier) verify(ctx context.Context, raw string, h header, audiences [
 	return v.check(ctx, raw, h, key, audiences)
 }
 
-// provider returns what is known of an issuer, and forgets those that are not configured
-// any more.
+// provider returns the cached state of an issuer, and drops issuers that are no longer configured.
 func (v *Verifier) provider(issuer string, logins []Login) *provider {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -155,12 +148,12 @@ func (v *Verifier) provider(issuer string, logins []Login) *provider {
 	return p
 }
 
-// check verifies the signature with the one key that it may be from, and then every claim.
+// check verifies the signature with the key that the token names, and then checks every claim.
 func (v *Verifier) check(ctx context.Context, raw string, h header, key publicKey, audiences []string) (Identity, claims, error) {
 	token, err := oidc.NewVerifier(h.issuer, key.set(), &oidc.Config{
 		SupportedSigningAlgs: []string{h.alg},
-		SkipClientIDCheck:    true, // below, for one of several
-		SkipExpiryCheck:      true, // below, with less leeway
+		SkipClientIDCheck:    true, // checkParties accepts one of several
+		SkipExpiryCheck:      true, // checkTimes allows less leeway
 	}).Verify(ctx, raw)
 	if err != nil {
 		return Identity{}, nil, invalid("%w", err)
@@ -169,10 +162,10 @@ func (v *Verifier) check(ctx context.Context, raw string, h header, key publicKe
 	if err := token.Claims(&all); err != nil {
 		return Identity{}, nil, invalid("%w", err)
 	}
-	if err := all.checkWho(h.issuer, audiences); err != nil {
+	if err := all.checkParties(h.issuer, audiences); err != nil {
 		return Identity{}, nil, err
 	}
-	if err := all.checkWhen(v.c.Now()); err != nil {
+	if err := all.checkTimes(v.c.Now()); err != nil {
 		return Identity{}, nil, err
 	}
 	return Identity{Issuer: h.issuer, Subject: all.text("sub"), Email: all.email(), Claims: all.comparable()}, all, nil

@@ -1,6 +1,5 @@
-// Package migrations holds the database schema as numbered steps, run by golang-migrate.
-// 001 to 008 are River's own, so that one command and one version number cover the whole
-// database; the rest is ours. A step, once released, is never edited.
+// Package migrations holds the database schema as numbered steps for golang-migrate. 001 to 008 are River's own, so
+// that one command and one version number cover the whole database. A released step is never edited.
 package migrations
 
 import "embed"

@@ -7,13 +7,12 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// Traced has every line that is written while a trace is under way name it, as trace_id and
-// span_id: so a line leads to its trace, and a trace to its lines.
+// Traced adds trace_id and span_id to each line that is logged during a trace, which links logs and traces.
 func Traced(next slog.Handler) slog.Handler { return traced{next} }
 
 type traced struct{ slog.Handler }
 
-// Handle writes a line.
+// Handle implements [slog.Handler].
 func (h traced) Handle(ctx context.Context, r slog.Record) error {
 	if span := trace.SpanContextFromContext(ctx); span.IsValid() {
 		r = r.Clone()
@@ -22,8 +21,8 @@ func (h traced) Handle(ctx context.Context, r slog.Record) error {
 	return h.Handler.Handle(ctx, r)
 }
 
-// WithAttrs is as [slog.Handler] has it.
+// WithAttrs implements [slog.Handler].
 func (h traced) WithAttrs(attrs []slog.Attr) slog.Handler { return traced{h.Handler.WithAttrs(attrs)} }
 
-// WithGroup is as [slog.Handler] has it.
+// WithGroup implements [slog.Handler].
 func (h traced) WithGroup(name string) slog.Handler { return traced{h.Handler.WithGroup(name)} }

@@ -18,17 +18,17 @@ import (
 	"countersign/db"
 )
 
-// Config says what to watch.
+// Config holds the settings of a [Telemetry].
 type Config struct {
 	// Version of the build, a label of countersign_build_info.
 	Version string
-	// Getenv says where traces go, by OpenTelemetry's own variables. Required.
+	// Getenv reads OpenTelemetry's variables, which say where traces go. Required.
 	Getenv func(string) string
 	// Logger: nil means slog.Default().
 	Logger *slog.Logger
 }
 
-// Telemetry takes what the parts of the service tell it. It is safe for concurrent use.
+// Telemetry records metrics and traces. It is safe for concurrent use.
 type Telemetry struct {
 	registry *prometheus.Registry
 	log      *slog.Logger
@@ -47,8 +47,8 @@ type Telemetry struct {
 	access   *prometheus.CounterVec
 }
 
-// New makes one. Traces are sent where OTEL_EXPORTER_OTLP_ENDPOINT (or …_TRACES_ENDPOINT)
-// says, and nowhere without it.
+// New returns a Telemetry. It sends traces only if OTEL_EXPORTER_OTLP_ENDPOINT or OTEL_EXPORTER_OTLP_TRACES_ENDPOINT is
+// set.
 func New(ctx context.Context, c Config) (*Telemetry, error) {
 	if c.Getenv == nil {
 		return nil, errors.New("telemetry.New: Getenv is required")
@@ -64,10 +64,10 @@ func New(ctx context.Context, c Config) (*Telemetry, error) {
 	return t, nil
 }
 
-// Watch has the queues and tickets of a store counted whenever somebody asks for the metrics.
+// Watch counts a store's queues and tickets on each scrape.
 func (t *Telemetry) Watch(store Vital) { t.registry.MustRegister(newVitals(store, t.log)) }
 
-// Vital is a store that says how it is doing.
+// Vital is a store that reports its backlog.
 type Vital interface {
 	Vitals(ctx context.Context) (db.Vitals, error)
 }
@@ -88,7 +88,7 @@ func (t *Telemetry) QueryTracer() pgx.QueryTracer {
 	return queryTracer{t.tracer}
 }
 
-// Close sends what traces are left, within the time that ctx allows.
+// Close sends the remaining traces until ctx ends.
 func (t *Telemetry) Close(ctx context.Context) error {
 	if err := t.stop(ctx); err != nil {
 		return fmt.Errorf("send the last traces: %w", err)
@@ -96,11 +96,11 @@ func (t *Telemetry) Close(ctx context.Context) error {
 	return nil
 }
 
-// people is how long people take: from a second to a week.
-var people = []float64{1, 5, 15, 60, 300, 900, 3600, 4 * 3600, 12 * 3600, 24 * 3600, 3 * 24 * 3600, 7 * 24 * 3600}
+// humanBuckets range from a second to a week.
+var humanBuckets = []float64{1, 5, 15, 60, 300, 900, 3600, 4 * 3600, 12 * 3600, 24 * 3600, 3 * 24 * 3600, 7 * 24 * 3600}
 
-// machines is how long machines take: from a millisecond to a minute.
-var machines = []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60}
+// machineBuckets range from a millisecond to a minute.
+var machineBuckets = []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60}
 
 func (t *Telemetry) makeMetrics(version string) {
 	histogram := func(name, help string, buckets []float64, labels ...string) *prometheus.HistogramVec {
@@ -114,17 +114,17 @@ func (t *Telemetry) makeMetrics(version string) {
 		return v
 	}
 	t.requests = histogram("http_request_seconds", "Request duration by route template and status. It includes time spent "+
-		"waiting for a ticket.", machines, "method", "route", "status")
-	t.jobs = histogram("job_seconds", "Duration of jobs run by this process. result is done, later (postponed) or error (retried).", machines, "kind", "result")
-	t.jobsLate = histogram("job_late_seconds", "Delay between a job's due time and its start.", machines, "kind")
+		"waiting for a ticket.", machineBuckets, "method", "route", "status")
+	t.jobs = histogram("job_seconds", "Duration of jobs run by this process. result is done, later (postponed) or error (retried).", machineBuckets, "kind", "result")
+	t.jobsLate = histogram("job_late_seconds", "Delay between a job's due time and its start.", machineBuckets, "kind")
 	t.events = counter("events_total", "Audit events that this process committed.", "type")
 	for _, typ := range approvals.EventTypes() {
-		t.events.WithLabelValues(string(typ)) // there at 0, or no rate sees the first one
+		t.events.WithLabelValues(string(typ)) // start at 0, or rate() misses the first event
 	}
 	t.refusals = counter("refusals_total", "Recorded refusals, by code: not_approver, self_approval, unchecked and so on.", "code")
-	t.approval = histogram("approval_seconds", "From submit to the last approval, for tickets that people approved.", people, "rule")
+	t.approval = histogram("approval_seconds", "From submit to the last approval, for tickets that people approved.", humanBuckets, "rule")
 	t.finished = counter("tickets_finished_total", "Tickets that ended, by rule and outcome.", "rule", "state")
-	t.upstream = histogram("upstream_seconds", "Duration of upstream calls, by upstream and outcome.", machines, "upstream", "state")
+	t.upstream = histogram("upstream_seconds", "Duration of upstream calls, by upstream and outcome.", machineBuckets, "upstream", "state")
 	t.access = counter("access_calls_total", "Calls that get an access record and no ticket. outcome is responded, failed (no response) or refused "+
 		"(not started).", "upstream", "rule", "outcome")
 

@@ -39,28 +39,28 @@ func (t *Telemetry) makeTracer(ctx context.Context, c Config) error {
 		name = "countersign"
 	}
 	about := resource.NewSchemaless(attribute.String("service.name", name), attribute.String("service.version", c.Version))
-	provider := sdktrace.NewTracerProvider(sdktrace.WithBatcher(told{exporter, t.log}), sdktrace.WithResource(about))
+	provider := sdktrace.NewTracerProvider(sdktrace.WithBatcher(loggingExporter{exporter, t.log}), sdktrace.WithResource(about))
 	t.provider, t.tracer, t.stop = provider, provider.Tracer(scope), provider.Shutdown
 	return nil
 }
 
-// told logs why traces could not be sent. OpenTelemetry would print it, and of what libraries print
-// the log does not keep what is quoted, nor what follows.
-type told struct {
+// loggingExporter logs why traces could not be sent. OpenTelemetry would print the error, and our log cuts a library's
+// output at the first quote.
+type loggingExporter struct {
 	sdktrace.SpanExporter
 	log *slog.Logger
 }
 
-// ExportSpans sends some.
-func (e told) ExportSpans(ctx context.Context, spans []sdktrace.ReadOnlySpan) error {
+// ExportSpans sends spans, and logs a failure.
+func (e loggingExporter) ExportSpans(ctx context.Context, spans []sdktrace.ReadOnlySpan) error {
 	if err := e.SpanExporter.ExportSpans(ctx, spans); err != nil {
 		e.log.WarnContext(ctx, "traces could not be sent", slog.Int("lost", len(spans)), slog.Any("error", err))
 	}
 	return nil
 }
 
-// Serve has each request traced, but for questions whether the process is well. A trace that a
-// caller is in is linked to, not continued: whom we serve is not to decide what we sample.
+// Serve traces each request except health checks. It links to a caller's trace instead of continuing it, so that
+// callers cannot decide what is sampled.
 func (t *Telemetry) Serve(next http.Handler) http.Handler {
 	if t.provider == nil {
 		return next
@@ -71,8 +71,7 @@ func (t *Telemetry) Serve(next http.Handler) http.Handler {
 		otelhttp.WithFilter(func(r *http.Request) bool { return r.URL.Path != "/healthz" && r.URL.Path != "/readyz" }))
 }
 
-// queryTracer makes spans of statements: their text, which is ours and constant, and never an
-// argument.
+// queryTracer makes a span for each statement. A span has the statement's constant text, and never its arguments.
 type queryTracer struct{ tracer trace.Tracer }
 
 // TraceQueryStart begins a span, if it is part of a trace.
@@ -82,15 +81,15 @@ func (q queryTracer) TraceQueryStart(ctx context.Context, _ *pgx.Conn, data pgx.
 	}
 	ctx, _ = q.tracer.Start(ctx, "query", trace.WithSpanKind(trace.SpanKindClient), trace.WithAttributes(
 		attribute.String("db.system.name", "postgresql"), attribute.String("db.query.text", data.SQL)))
-	return context.WithValue(ctx, queried{}, true)
+	return context.WithValue(ctx, querySpanKey{}, true)
 }
 
-// queried marks a context whose span is a statement's.
-type queried struct{}
+// querySpanKey marks a context whose span belongs to a statement.
+type querySpanKey struct{}
 
-// TraceQueryEnd ends it.
+// TraceQueryEnd ends the span.
 func (q queryTracer) TraceQueryEnd(ctx context.Context, _ *pgx.Conn, data pgx.TraceQueryEndData) {
-	if ctx.Value(queried{}) == nil {
+	if ctx.Value(querySpanKey{}) == nil {
 		return
 	}
 	span := trace.SpanFromContext(ctx)

@@ -96,7 +96,7 @@ func (c *child) run(ctx context.Context, stdout io.Writer) int {
 	if err != nil {
 		return fail(stdout, err, false)
 	}
-	_ = json.NewEncoder(stdout).Encode(answer{URL: srv.url, FirstStart: srv.first}) // nobody to tell: then stdin has ended too
+	_ = json.NewEncoder(stdout).Encode(answer{URL: srv.url, FirstStart: srv.first}) // if the parent is gone, stdin is closed too
 	return c.serve(ctx, srv)
 }
 

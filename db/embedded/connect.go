@@ -11,7 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// ensureDatabase makes our database when it is missing: at the first start, or when the first start was cut short.
+// ensureDatabase creates the database if it is missing: at the first start, or after an interrupted one.
 func ensureDatabase(ctx context.Context, dsn string) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, connectLimit)
 	defer cancel()

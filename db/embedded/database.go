@@ -28,10 +28,9 @@ type Database struct {
 	lock  *os.File
 }
 
-// Start finds Postgres and runs it as Config says, or hands back DATABASE_URL when that is set. It returns when the
-// server answers, after 2 minutes at most, or 10 when Postgres has to be downloaded first; sooner when ctx ends.
-// Errors wrap ErrInUse, ErrVersion or ErrNoPostgres where these apply. Once started, the server no longer depends on
-// ctx: call Stop.
+// Start finds Postgres and runs it, or returns DATABASE_URL if that is set. It returns when the server accepts
+// connections or ctx ends. It waits at most 2 minutes, or 10 if Postgres must be downloaded. Errors wrap ErrInUse,
+// ErrVersion or ErrNoPostgres where these apply. Once started, the server does not depend on ctx: call Stop.
 func Start(ctx context.Context, config Config) (*Database, error) {
 	config, err := config.withDefaults()
 	if err != nil {
@@ -75,7 +74,7 @@ func (c Config) start(ctx context.Context, base string) (*Database, error) {
 		db, err = c.startLocked(ctx, base)
 	}
 	if err != nil {
-		_ = lock.Close() // the lock goes with the file; the start's own error is the one to tell
+		_ = lock.Close() // closing releases the lock; the start's error matters more
 		return nil, err
 	}
 	db.lock = lock
@@ -142,7 +141,7 @@ func (d *Database) Stop(ctx context.Context) error {
 	err := d.child.stop(ctx)
 	select {
 	case <-d.child.wait():
-		_ = d.lock.Close() // not before the child is gone: whoever comes next may have the directory
+		_ = d.lock.Close() // only after the child has exited, because another process may then take the directory
 	default:
 	}
 	if err != nil {
@@ -188,7 +187,7 @@ func lockBase(ctx context.Context, base string) (*os.File, error) {
 		return nil, fmt.Errorf("lock database directory: %w", err)
 	}
 	if err := lock.Truncate(0); err == nil {
-		_, _ = fmt.Fprintf(lock, "process %d", os.Getpid()) // a help for whoever is refused, no more
+		_, _ = fmt.Fprintf(lock, "process %d", os.Getpid()) // only for the error message of a second process
 	}
 	return lock, nil
 }

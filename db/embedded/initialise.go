@@ -17,8 +17,8 @@ const (
 	superuser     = "postgres"
 )
 
-// initialise makes the data directory unless it is there, and says whether it made it. The new directory gets its name
-// only when it is whole, so that a kill in the middle never leaves something that looks like data.
+// initialise creates the data directory if it is missing, and reports whether it did. It renames the directory into
+// place when it is complete, so a kill never leaves partial data.
 func (c *child) initialise(ctx context.Context) (bool, error) {
 	there, err := checkData(c.Instance, c.Major)
 	if there || err != nil {
@@ -62,7 +62,7 @@ func (c *child) initdb(ctx context.Context, dir, passwordFile string) error {
 	return nil
 }
 
-// copyTemplate fills dir from the template, and says whether that worked: without it a start is only slower.
+// copyTemplate fills dir from the template, and reports whether that worked. Without it, a start is only slower.
 func (c *child) copyTemplate(ctx context.Context, dir string) bool {
 	if !c.Fast || c.TemplateDir == "" {
 		return false
@@ -84,8 +84,8 @@ func (c *child) copyTemplate(ctx context.Context, dir string) bool {
 	return err == nil
 }
 
-// template is a directory with an initialised cluster and its password, made by whoever comes first. Its name can be
-// guessed and the place is everybody's, so it is believed only when it is ours alone.
+// template returns a directory with an initialised cluster and its password, which the first caller creates. Its name
+// is predictable and its parent is shared, so it is trusted only if it is private to this user.
 func (c *child) template(ctx context.Context) (string, error) {
 	dir := filepath.Join(c.TemplateDir, fmt.Sprintf("countersign-initdb-%d-pg%s", os.Geteuid(), c.Version))
 	if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {

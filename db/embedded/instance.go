@@ -40,8 +40,8 @@ func newestData(base string) (int, error) {
 	return newest, nil
 }
 
-// checkData says whether the instance has data, and refuses data that is not of the given major version. It guards
-// against the library, which silently deletes a data directory whose PG_VERSION is not the one it expects.
+// checkData reports whether the instance has data, and refuses data of another major version. The library would
+// silently delete a data directory with an unexpected PG_VERSION.
 func checkData(instance string, major int) (bool, error) {
 	data := dataDir(instance)
 	entries, err := os.ReadDir(data)
@@ -77,7 +77,7 @@ func makeBase(base string) error {
 	if os.Geteuid() == 0 {
 		mode = 0o711
 	}
-	if err := os.MkdirAll(filepath.Dir(base), 0o755); err != nil { //nolint:gosec // parents such as /var/lib are everybody's
+	if err := os.MkdirAll(filepath.Dir(base), 0o755); err != nil { //nolint:gosec // parents such as /var/lib must be readable by all
 		return fmt.Errorf("create database directory: %w", err)
 	}
 	err := os.Mkdir(base, mode)

@@ -18,7 +18,7 @@ var errLocked = errors.New("locked by another process")
 
 func supported() error { return nil }
 
-// account is whom the child becomes when we are root.
+// account is the user that the child runs as if the parent is root.
 type account struct {
 	uid, gid uint32
 }
@@ -40,8 +40,8 @@ func detached(owner *account) *syscall.SysProcAttr {
 	return attr
 }
 
-// prepare makes the instance directory and says whom the child must become to use it: nobody else (nil) unless we are
-// root. Whoever owns the directory already stays its owner, even if a user postgres has appeared since.
+// prepare creates the instance directory and returns the user that the child must run as, or nil unless the parent is
+// root. An existing directory keeps its owner, even if a user postgres was added since.
 func prepare(dir string) (*account, error) {
 	if os.Geteuid() != 0 {
 		return nil, makePrivate(dir)
@@ -115,8 +115,8 @@ func ownedAlone(dir string) error {
 	return nil
 }
 
-// lockFile takes an exclusive lock that lasts until the file is closed or the process ends. No link is followed: the
-// directory may belong to somebody we do not trust.
+// lockFile takes an exclusive lock until the file is closed or the process ends. It follows no symbolic link, because
+// an untrusted user may own the directory.
 func lockFile(path string) (*os.File, error) {
 	file, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR|unix.O_NOFOLLOW, 0o644) //nolint:gosec // the refused may read who holds it
 	if err != nil {
@@ -133,21 +133,21 @@ func lockFile(path string) (*os.File, error) {
 	return nil, fmt.Errorf("lock %s: %w", path, err)
 }
 
-// restrict makes all that the child and Postgres create private, and has Postgres become our own child when pg_ctl, which
-// starts it, has gone: so that we reap it, whoever process 1 may be.
+// restrict makes the files of the child and of Postgres private. It also makes this process a subreaper, so that it
+// reaps Postgres after pg_ctl has exited.
 func restrict() {
 	unix.Umask(0o077)
 	adoptOrphans()
 }
 
-// quit asks Postgres for an immediate shutdown; kill asks nothing. Only for a server that has not ended, whose number is
-// therefore still its own.
+// quit asks Postgres for an immediate shutdown, and kill kills it. Call them only while the server runs, so that its
+// process id has not been reused.
 func quit(pid int) { _ = unix.Kill(pid, unix.SIGQUIT) }
 func kill(pid int) { _ = unix.Kill(pid, unix.SIGKILL) }
 
 func alive(pid int) bool { return !errors.Is(unix.Kill(pid, 0), unix.ESRCH) }
 
-// ended says whether the server's process is over; where it is our own child it is reaped.
+// ended reports whether the server has exited, and reaps it if it is our child.
 func ended(pid int) bool {
 	got, err := unix.Wait4(pid, nil, unix.WNOHANG, nil)
 	if err == nil {

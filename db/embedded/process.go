@@ -17,7 +17,7 @@ import (
 const (
 	startLimit    = 2 * time.Minute
 	downloadLimit = 10 * time.Minute
-	abandonLimit  = 15 * time.Second // from the end of ctx to the end of our patience with the child
+	abandonLimit  = 15 * time.Second // how long the child has to exit after ctx ends
 	answerLimit   = 64 << 10
 )
 
@@ -30,7 +30,7 @@ type process struct {
 	err    error // how it ended; set before done is closed
 }
 
-// order is what the parent tells the child: nothing in it is secret, since an environment is easily read.
+// order is the parent's configuration for the child. It holds no secret, because an environment is easy to read.
 func (c Config) order(base, instance string, chosen binaries) order {
 	return order{
 		Bin: chosen.dir, Version: chosen.version, Major: chosen.major, Instance: instance, Cache: cacheDir(base),
@@ -39,7 +39,7 @@ func (c Config) order(base, instance string, chosen binaries) order {
 	}
 }
 
-// spawn runs the child and waits for its answer.
+// spawn runs the child and waits for its reply.
 func (c Config) spawn(ctx context.Context, owner *account, what order) (*process, answer, error) {
 	limit := startLimit
 	if what.Bin == "" {
@@ -57,7 +57,7 @@ func (c Config) spawn(ctx context.Context, owner *account, what order) (*process
 	if err == nil && got.Error == "" && stillWanted() {
 		return p, got, nil
 	}
-	ended := p.stop(context.WithoutCancel(ctx)) // ends: it has answered with an error, has ended, or is abandoned
+	ended := p.stop(context.WithoutCancel(ctx)) // the child has reported an error, has exited, or is abandoned
 	switch {
 	case ctx.Err() != nil:
 		return nil, got, fmt.Errorf("start embedded postgres: %w", context.Cause(ctx))
@@ -98,8 +98,8 @@ func (c Config) launch(ctx context.Context, owner *account, what order) (*proces
 	return &process{cmd: cmd, stdin: stdin, done: make(chan struct{})}, stdout, nil
 }
 
-// childEnv is all the child ever sees of our environment. HOME is its own directory, and the C locale is pinned: Postgres
-// does not start on macOS without a valid one.
+// childEnv is the child's whole environment. HOME is its own directory. The locale is C, because Postgres does not
+// start on macOS without a valid one.
 func (c Config) childEnv(home, text string) []string {
 	return []string{
 		"PATH=" + c.Getenv("PATH"), "TZ=" + c.Getenv("TZ"), "HOME=" + home, "LANG=C", "LC_ALL=C", marker + "=" + text,
@@ -124,7 +124,7 @@ func executable() (string, error) {
 	return os.Executable()
 }
 
-// abandon ends a child that nobody waits for any more: gently, then not.
+// abandon stops a child that is no longer needed, and kills it if it does not exit.
 func (p *process) abandon() {
 	_ = p.stdin.Close()
 	time.AfterFunc(abandonLimit, func() { _ = p.cmd.Process.Kill() })
@@ -140,7 +140,7 @@ func (p *process) stop(ctx context.Context) error {
 	}
 }
 
-// wait starts watching only when first asked: tests that look for leaked goroutines find none of ours.
+// wait starts its goroutine on first use, so that tests for leaked goroutines do not find it.
 func (p *process) wait() <-chan struct{} {
 	p.waited.Do(func() {
 		go func() {

@@ -79,7 +79,7 @@ func (c Config) resolve(ctx context.Context, base string) (binaries, error) {
 		ErrVersion, instanceDir(base, dataMajor), dataMajor, found[0].major, found[0].dir)
 }
 
-// search lists what is there, best first. EMBEDDED_PG_BIN is an order and not a hint: it is that or nothing.
+// search lists the installed servers, best first. If EMBEDDED_PG_BIN is set, only that is used.
 func (c Config) search(ctx context.Context, base string) ([]binaries, error) {
 	if dir := c.Getenv(string(SourceEnvironment)); dir != "" {
 		b, err := inspect(ctx, dir, SourceEnvironment)

@@ -32,7 +32,7 @@ type server struct {
 	first   bool
 }
 
-// start brings Postgres up on this instance, making the data first when there is none.
+// start starts Postgres, after initialising the data directory if needed.
 func (c *child) start(ctx context.Context) (*server, error) {
 	if err := c.stopStale(ctx); err != nil {
 		return nil, err
@@ -65,7 +65,7 @@ func (c *child) tidy() error {
 	return errors.Join(os.Setenv("TMPDIR", logs), os.Setenv("PGCTLTIMEOUT", pgctlTimeout))
 }
 
-// launch tries again on another port: between finding a free one and using it, somebody else may take it.
+// launch retries on another port, because another process may take a free port before Postgres binds it.
 func (s *server) launch(ctx context.Context, password string) error {
 	var err error
 	if s.sockets, err = s.owner.socketDir(); err != nil {
@@ -113,14 +113,14 @@ func (s *server) try(ctx context.Context, port int, password string) error {
 
 func (s *server) removeSockets() { _ = os.RemoveAll(s.sockets) }
 
-// stop asks for a fast shutdown, which ends sessions and writes a checkpoint, and insists when that does not end.
+// stop requests a fast shutdown, which ends sessions and writes a checkpoint. It escalates if that does not finish.
 func (s *server) stop(ctx context.Context) error {
 	defer s.removeSockets()
 	err := s.library.Stop()
 	if err != nil {
 		err = s.owner.pgctl(ctx, "immediate")
 	}
-	if err != nil { // pg_ctl needs the data directory, and somebody may have deleted it
+	if err != nil { // pg_ctl needs the data directory, which may have been deleted
 		quit(s.pid)
 	}
 	if !s.awaitEnd(ctx) {
@@ -130,8 +130,8 @@ func (s *server) stop(ctx context.Context) error {
 	return err
 }
 
-// awaitEnd waits for the process itself and says whether it ended: pg_ctl is content when postmaster.pid has gone, a
-// moment before that.
+// awaitEnd waits for the process to exit, and reports whether it did. pg_ctl returns earlier, when postmaster.pid is
+// gone.
 func (s *server) awaitEnd(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, endLimit)
 	defer cancel()

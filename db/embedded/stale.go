@@ -15,11 +15,11 @@ import (
 
 const psTimeout = 5 * time.Second
 
-// stopStale stops a server whose child was killed. We hold the lock, so nobody has a right to it any more.
+// stopStale stops a server whose child was killed. The caller holds the lock, so no other process uses that server.
 //
-// The process number in postmaster.pid may by now be anybody's, ours included: after a restart of a container numbers
-// begin again. Stopping it unseen could stop ourselves, and Postgres in turn would not start as long as it lives; so we
-// look at what it is, and clear the file when it is something else.
+// The id in postmaster.pid may now belong to any process, even this one, because ids start again when a container
+// restarts. Postgres does not start while that process lives. So stopStale checks what the process is, and only removes
+// the file if it is not the server.
 func (c *child) stopStale(ctx context.Context) error {
 	data := dataDir(c.Instance)
 	pid, err := postmasterPID(data)
@@ -58,7 +58,7 @@ func postmasterPID(data string) (int, error) {
 	return pid, nil
 }
 
-// isServer says whether the process is a Postgres on that data directory, by its command line: pg_ctl gives it -D.
+// isServer reports whether a process is a Postgres on that data directory, by the -D on its command line.
 func isServer(ctx context.Context, pid int, data string) bool {
 	line := commandLine(ctx, pid)
 	return strings.Contains(line, "postgres") && strings.Contains(line, data)

@@ -29,7 +29,7 @@ func (u URL) String() string {
 	return parsed.Scheme + "://***@" + parsed.Host + parsed.EscapedPath()
 }
 
-// Format prints String under every verb, those included that would otherwise look inside the struct.
+// Format prints String for every verb, including those that would show the struct's fields.
 func (u URL) Format(f fmt.State, _ rune) { _, _ = io.WriteString(f, u.String()) }
 
 // LogValue is String, for slog.

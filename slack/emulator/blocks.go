@@ -107,7 +107,7 @@ var (
 	inInput   = append([]string{"plain_text_input", "email_text_input", "url_text_input", "number_input", "datetimepicker"}, menus...)
 )
 
-// singles are the menus an actions block may hold: those that hold one thing, and checkboxes.
+// singles are the menus that an actions block may hold: single selects and checkboxes.
 func singles() []string {
 	return slices.DeleteFunc(slices.Clone(menus), func(name string) bool { return strings.HasPrefix(name, "multi_") })
 }

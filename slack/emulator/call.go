@@ -17,7 +17,7 @@ import (
 type apiError struct {
 	code  string
 	extra object
-	// status is the HTTP status, 0 for 200, which is what Slack answers nearly always.
+	// status is the HTTP status. 0 means 200, which Slack uses for nearly every response.
 	status     int
 	retryAfter int // seconds, 0 for no such header
 }
@@ -102,7 +102,7 @@ func (s *Server) serveAPI(w http.ResponseWriter, r *http.Request) {
 	answer.write(w)
 }
 
-// reply is the answer to one call, encoded while the lock was held.
+// reply is the response to one call, encoded while the lock was held.
 type reply struct {
 	status     int
 	retryAfter int
@@ -122,8 +122,7 @@ func (a reply) write(w http.ResponseWriter) {
 	writeText(w, a.status, a.body)
 }
 
-// answer runs one method. Like Slack it answers errors of every kind but rate limits in the
-// body of a 200.
+// answer runs one method. Like Slack, it reports every error except a rate limit in the body of a 200.
 func (s *Server) answer(name string, r *http.Request) reply {
 	args, err := readArgs(r)
 	if err != nil {

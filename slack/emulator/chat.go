@@ -77,8 +77,8 @@ func postMessage(c *call) (object, error) {
 // maxClientIDs bounds how many client_msg_ids are remembered; the oldest are forgotten.
 const maxClientIDs = 20_000
 
-// once refuses a client_msg_id that was used before in the channel. Slack does not document
-// the argument; its documented errors tell that the server looks at it.
+// once refuses a client_msg_id that was used before in the channel. Slack does not document the argument, but its
+// documented errors show that it checks it.
 func (c *call) once(ch *channel, m *message) error {
 	if m.clientMsgID == "" {
 		return nil
@@ -96,20 +96,19 @@ func (c *call) once(ch *channel, m *message) error {
 	return nil
 }
 
-// publish adds a message to its channel and tells the people it concerns.
+// publish adds a message to its channel and sends its notifications.
 func (s *Server) publish(ch *channel, m *message) {
 	m.broadcast = m.broadcast && m.threadTS != ""
 	ch.add(m)
 	s.notify(ch, m)
-	s.tellMessage(ch, m)
+	s.fireMessage(ch, m)
 	s.touch()
 }
 
 var tsPattern = regexp.MustCompile(`^\d{10}\.\d{6}$`)
 
-// parentOf returns the ts of the thread's first message, whichever of its messages is named.
-// Where that was deleted, Slack says nothing of it: the reply joins those that are there, and
-// without any it is posted into the channel as if no thread had been named.
+// parentOf returns the ts of a thread's first message, given any of its messages. If that was deleted, Slack reports no
+// error: the reply joins the remaining replies, or is posted to the channel if there are none.
 func (c *call) parentOf(ch *channel) (string, error) {
 	ts := c.str("thread_ts")
 	if ts == "" {
@@ -130,7 +129,7 @@ func (c *call) parentOf(ch *channel) (string, error) {
 	}
 }
 
-// readMetadata takes metadata over when the call carries any, and keeps what is there if not.
+// readMetadata replaces the metadata if the call has any, and otherwise keeps it.
 func (c *call) readMetadata(m *message) error {
 	v, given, err := c.structured("metadata")
 	switch {
@@ -224,7 +223,7 @@ func postEphemeral(c *call) (object, error) {
 	return object{"message_ts": m.ts}, nil
 }
 
-// maxEphemerals bounds what is remembered of messages only one person sees.
+// maxEphemerals bounds the stored ephemeral messages.
 const maxEphemerals = 1000
 
 // whisper shows a message to one person.

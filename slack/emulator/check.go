@@ -11,7 +11,7 @@ import (
 // object is a decoded JSON object.
 type object = map[string]any
 
-// checker collects what is wrong with a set of blocks, in Slack's words.
+// checker collects the errors in a set of blocks, in Slack's words.
 type checker struct {
 	surface  string // "message", "modal" or "home"
 	problems []string
@@ -31,7 +31,7 @@ type rule func(c *checker, path string, v any)
 type shape struct {
 	fields   map[string]rule
 	required []string
-	// also checks what no single field can tell.
+	// also checks rules that span several fields.
 	also func(c *checker, path string, o object)
 }
 

@@ -47,14 +47,14 @@ func (c *Clock) Advance(d time.Duration) {
 	c.moved = make(chan struct{})
 }
 
-// left returns how long it is until t, and what is closed when the clock is moved.
+// left returns the time until t, and a channel that closes when the clock is moved.
 func (c *Clock) left(t time.Time) (time.Duration, <-chan struct{}) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return t.Sub(c.base().Add(c.ahead)), c.moved
 }
 
-// until waits for the clock to reach t. It answers false when stop is closed first.
+// until waits for the clock to reach t. It returns false if stop is closed first.
 func (c *Clock) until(t time.Time, stop <-chan struct{}) bool {
 	for {
 		left, moved := c.left(t)

@@ -23,8 +23,7 @@ type Config struct {
 	ClientID     string
 	ClientSecret Secret
 	RefreshToken Secret
-	// SigningSecret signs what is sent to the app. Zero: "emulator-signing-secret". See
-	// [Server.SetSigningSecret] for its rotation.
+	// SigningSecret signs requests to the app. Zero: "emulator-signing-secret". [Server.SetSigningSecret] rotates it.
 	SigningSecret Secret
 	// Scopes granted to BotToken. Nil: [DefaultScopes].
 	Scopes []string
@@ -43,14 +42,13 @@ type Config struct {
 	AppID, BotID, BotUserID, BotName string
 	// Workspace holds the people, channels and user groups at the start. Zero: the bot alone.
 	Workspace Workspace
-	// InteractionsURL receives block_actions, view_submission and view_closed. Zero: nobody
-	// listens yet and every click ends in a warning; see [Server.SetInteractionsURL].
+	// InteractionsURL receives block_actions, view_submission and view_closed. Zero: every click ends in a warning
+	// until [Server.SetInteractionsURL] is called.
 	InteractionsURL string
-	// EventsURL receives events; the url_verification handshake comes before the first one.
-	// Zero: nobody listens yet and events are not sent; see [Server.SetEventsURL].
+	// EventsURL receives events, after a url_verification handshake. Zero: no event is sent until [Server.SetEventsURL]
+	// is called.
 	EventsURL string
-	// CommandsURL receives slash commands. Zero: nobody listens yet and every command fails;
-	// see [Server.SetCommandsURL].
+	// CommandsURL receives slash commands. Zero: every command fails until [Server.SetCommandsURL] is called.
 	CommandsURL string
 	// Events are the event subscriptions, by name. Nil: [DefaultEvents]. As with Slack, an
 	// event whose scope the bot token lacks is not sent.
@@ -60,10 +58,10 @@ type Config struct {
 	// SocketMode sends everything through web sockets (see apps.connections.open) and nothing
 	// to the URLs. Zero: HTTP.
 	SocketMode bool
-	// NoHome turns the Home tab off: views.publish then answers not_enabled.
+	// NoHome turns the Home tab off, so views.publish returns not_enabled.
 	NoHome bool
-	// IgnoreClientMsgID posts a second message for a client_msg_id that was used before. Zero:
-	// the second post is answered duplicate_message.
+	// IgnoreClientMsgID posts a second message for a client_msg_id that was used before. Zero: the second post fails
+	// with duplicate_message.
 	IgnoreClientMsgID bool
 	// EditWindow is how long a message can be updated. Zero: for ever, as for apps.
 	EditWindow time.Duration
@@ -72,8 +70,8 @@ type Config struct {
 	// BaseURL is where the app reaches this server, for response_urls. Zero: set by
 	// [Server.Start], else learned from the Host header of the first request.
 	BaseURL string
-	// AckTimeout is how long, in real time, the app may take to answer an interaction, event
-	// or command. Zero: Slack's 3 s.
+	// AckTimeout is how long, in real time, the app may take to acknowledge an interaction, event or command. Zero:
+	// Slack's 3 s.
 	AckTimeout time.Duration
 	// Client delivers interactions, events and commands. Zero: a client that neither follows
 	// redirects nor proxies.
@@ -148,7 +146,7 @@ func wallClock() time.Time {
 	return time.Now() //nolint:forbidigo // receivers verify Slack's signature against the wall clock
 }
 
-// newClient plays Slack's side of an interaction: the outside world, not a call of ours.
+// newClient returns the client for requests to the app. It stands in for Slack, so it does not use egress.
 func newClient() Doer {
 	//nolint:forbidigo // the emulator is Slack calling us, so it does not go through egress
 	return &http.Client{

@@ -33,7 +33,7 @@ type Delivery struct {
 	Connection int `json:"connection,omitempty"`
 	// Retry is 0 for a first attempt.
 	Retry int `json:"retry"`
-	// Status is the answer's (200 for an acknowledged envelope), 0 when there was none in time.
+	// Status is the app's HTTP status: 200 for an acknowledged envelope, and 0 after a timeout.
 	Status int `json:"status"`
 	// AckMS is how long the app took, in milliseconds.
 	AckMS int64 `json:"ack_ms"`
@@ -49,13 +49,12 @@ type Raw struct {
 	Query string `json:"query"`
 	// Header is set last and so can replace the signature.
 	Header map[string]string `json:"header"`
-	// Sign adds an authentic signature, as somebody who stole the secret could. The time is
-	// now plus SkewSeconds.
+	// Sign adds a valid signature, as a thief of the secret could. Its time is now plus SkewSeconds.
 	Sign        bool  `json:"sign"`
 	SkewSeconds int64 `json:"skew_seconds"`
 }
 
-// RawReply is what the app answered.
+// RawReply is the app's response.
 type RawReply struct {
 	Status int    `json:"status"`
 	Body   string `json:"body"`
@@ -92,7 +91,7 @@ func (s *Server) SendRaw(ctx context.Context, raw Raw) (RawReply, error) {
 	return RawReply{Status: a.status, Body: string(a.body)}, nil
 }
 
-// Classes of what is sent to the app, and the Method of faults that hit it.
+// The kinds of request to the app. Use one as the Method of a fault.
 const (
 	ForInteractions = "interactions"
 	ForEvents       = "events"
@@ -114,7 +113,7 @@ type parcel struct {
 	avoid       *socket // the connection that failed before
 }
 
-// ack is the app's answer.
+// ack is the app's acknowledgement.
 type ack struct {
 	status      int
 	contentType string
@@ -126,7 +125,7 @@ type ack struct {
 	socket      *socket
 }
 
-// problem says what is wrong with an answer apart from its body, or "".
+// problem says what is wrong with an acknowledgement, apart from its body, or returns "".
 func (a ack) problem() string {
 	switch {
 	case a.err != nil:
@@ -292,7 +291,7 @@ func (s *Server) oneTrip(ctx context.Context, target string, p parcel, h http.He
 	}, next
 }
 
-// silence names the reason why there is no answer.
+// silence says why there is no acknowledgement.
 func (s *Server) silence(err error) ack {
 	if errors.Is(err, context.DeadlineExceeded) {
 		return ack{late: true, err: fmt.Errorf("the app did not answer within %s", s.cfg.AckTimeout)}

@@ -10,8 +10,7 @@ import (
 	"time"
 )
 
-// Long polls answer after longestWait at the latest, and the state shows the newest
-// stateMessages of each channel unless asked for another number.
+// A long poll returns after at most longestWait. By default, the state has the newest stateMessages of each channel.
 const (
 	longestWait   = 25 * time.Second
 	stateMessages = 200
@@ -160,8 +159,7 @@ func (s *Server) serveState(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, http.StatusOK, state)
 }
 
-// serveWait answers once the change counter is above since, or with the counter as it is
-// when that takes too long.
+// serveWait responds with the change counter when it is above since, or after a timeout.
 func (s *Server) serveWait(w http.ResponseWriter, r *http.Request) {
 	since, _ := strconv.ParseUint(r.URL.Query().Get("since"), 10, 64)
 	t := time.NewTimer(waitFor(r.URL.Query().Get("timeout_ms")))

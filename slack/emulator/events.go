@@ -54,11 +54,11 @@ type event struct {
 	first chan struct{} // closed after the first attempt
 	took  time.Duration // of the first attempt
 	ok    bool
-	last  *socket // the connection that did not answer
+	last  *socket // the connection that did not acknowledge it
 }
 
-// fire queues an event if the app subscribed to it and may see it; the lock is held. The
-// answer is nil when it is not sent.
+// fire queues an event if the app subscribed to it and may see it, and otherwise returns nil. The caller holds the
+// lock.
 func (s *Server) fire(name string, inner object) *event {
 	if !slices.Contains(s.cfg.Events, name) || !s.listens() {
 		return nil
@@ -145,8 +145,7 @@ func (s *Server) drainEvents() {
 	}
 }
 
-// nextEvent returns the event to send now; late says that it was put aside until another has
-// gone, because a fault asked for that.
+// nextEvent returns the next event to send. late means that a fault delayed it behind another one.
 func (s *Server) nextEvent() (e *event, late bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -293,8 +292,8 @@ func (s *Server) SetEventsURL(url string) {
 	s.touch()
 }
 
-// VerifyEventsURL makes the url_verification handshake now, as saving the URL in an app's
-// settings does, and says what is wrong with the answer.
+// VerifyEventsURL runs the url_verification handshake, as saving the URL in an app's settings does. The error says what
+// is wrong with the response.
 func (s *Server) VerifyEventsURL(ctx context.Context) error {
 	a, ok := s.verified(ctx)
 	if !ok {
@@ -328,7 +327,7 @@ func (s *Server) verified(ctx context.Context) (ack, bool) {
 	return a, a.err == nil
 }
 
-// echoes says whether an answer holds the challenge: as text, a form field or JSON.
+// echoes reports whether a response holds the challenge as text, a form field or JSON.
 func echoes(a ack, challenge string) bool {
 	body := strings.TrimSpace(string(a.body))
 	var answer struct {

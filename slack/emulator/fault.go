@@ -14,40 +14,38 @@ import (
 type FaultKind string
 
 const (
-	// RateLimited answers 429, with Retry-After when Fault.RetryAfter is above zero; without
-	// it the body says message_limit_exceeded, as for Slack's workspace-wide limit.
+	// RateLimited responds with 429, and with Retry-After if Fault.RetryAfter is positive. Otherwise the body says
+	// message_limit_exceeded, as for Slack's workspace-wide limit.
 	RateLimited FaultKind = "rate_limited"
-	// ServerError answers 500.
+	// ServerError responds with 500.
 	ServerError FaultKind = "server_error"
-	// Hang answers nothing until [Server.ReleaseHangs], or until the caller gives up.
+	// Hang blocks until [Server.ReleaseHangs], or until the caller gives up.
 	Hang FaultKind = "hang"
-	// Slow answers as usual after Fault.DelayMS.
+	// Slow responds normally after Fault.DelayMS.
 	Slow FaultKind = "slow"
-	// ErrorReply answers 200 with ok:false and Fault.Error.
+	// ErrorReply responds with 200, ok:false and Fault.Error.
 	ErrorReply FaultKind = "error"
-	// SilentFailure answers 200 with ok:false and no error word.
+	// SilentFailure responds with 200 and ok:false, without an error code.
 	SilentFailure FaultKind = "ok_false"
-	// HTML answers 200 with a web page, as a proxy in between might.
+	// HTML responds with 200 and a web page, as a proxy might.
 	HTML FaultKind = "html"
-	// CommitThenDrop does what was asked, then drops the connection without an answer.
+	// CommitThenDrop performs the call, then drops the connection without a response.
 	CommitThenDrop FaultKind = "commit_then_drop"
-	// CommitThenLimit does what was asked, then answers as RateLimited does; a limited
-	// chat.postMessage has been reported to have been posted.
+	// CommitThenLimit performs the call, then responds like RateLimited. Slack is reported to do that for
+	// chat.postMessage.
 	CommitThenLimit FaultKind = "commit_then_429"
-	// Drop drops the connection and does nothing. What is sent to the app is lost on its way.
+	// Drop drops the connection and does nothing. A request to the app is lost.
 	Drop FaultKind = "drop"
 	// Duplicate delivers to the app twice; the person sees what came of the first.
 	Duplicate FaultKind = "duplicate"
-	// OutOfOrder keeps back what is sent to the app until something else was delivered, or
-	// [Server.ReleaseHangs].
+	// OutOfOrder delays a request to the app until another one was delivered, or until [Server.ReleaseHangs].
 	OutOfOrder FaultKind = "out_of_order"
 )
 
 // Fault makes the next calls of one method, or the next deliveries to the app, go wrong.
 type Fault struct {
-	// Method is a Web API method, "response_url", or "*" for every one of them; or what is
-	// sent to the app: [ForInteractions], [ForEvents] or [ForCommands], which can be Slow, or
-	// meet Drop, Duplicate and OutOfOrder.
+	// Method is a Web API method, "response_url", or "*" for all of them. It may also be [ForInteractions], [ForEvents]
+	// or [ForCommands], with the kinds Slow, Drop, Duplicate and OutOfOrder.
 	Method string    `json:"method"`
 	Kind   FaultKind `json:"kind"`
 	// Times is how many calls are hit. Zero: one.
@@ -84,8 +82,7 @@ func (s *Server) ClearFaults() {
 	s.touch()
 }
 
-// ReleaseHangs lets every call that hangs now answer as if nothing had happened, and delivers
-// what OutOfOrder keeps back.
+// ReleaseHangs lets every hanging call finish normally, and delivers the requests that OutOfOrder delayed.
 func (s *Server) ReleaseHangs() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -120,8 +117,7 @@ func (s *Server) takeFault(method string) *Fault {
 	return s.useFault(method, "*")
 }
 
-// takeInbound is takeFault for what is sent to the app. Events that change places have done
-// so before they get here.
+// takeInbound is takeFault for requests to the app. Events have already been reordered by then.
 func (s *Server) takeInbound(class string) *Fault {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -172,7 +168,7 @@ func (s *Server) meet(f *Fault, w http.ResponseWriter, r *http.Request) (over bo
 		w.Header().Set("Content-Type", "text/html; charset=utf-8")
 		_, _ = io.WriteString(w, "<!doctype html><title>Maintenance</title><p>We will be right back.")
 	case Drop:
-		panic(http.ErrAbortHandler) // closes the connection without an answer
+		panic(http.ErrAbortHandler) // closes the connection without a response
 	case Hang:
 		s.hang(r)
 		return false
@@ -181,7 +177,7 @@ func (s *Server) meet(f *Fault, w http.ResponseWriter, r *http.Request) (over bo
 		return false
 	case CommitThenDrop, CommitThenLimit: // their part comes after the work
 		return false
-	case Duplicate, OutOfOrder: // for what is sent to the app alone
+	case Duplicate, OutOfOrder: // only for requests to the app
 		return false
 	default:
 		return false

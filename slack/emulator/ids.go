@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// nextID returns an id nobody had before. Ids follow from the order of calls alone, so a
-// test that does the same things sees the same ids; the lock is held.
+// nextID returns a new id. Ids depend only on the order of calls, so they are the same in each run of a test. The
+// caller holds the lock.
 func (s *Server) nextID(prefix string) string {
 	return prefix + strings.ToUpper(base32.StdEncoding.EncodeToString(s.digest("id"))[:10])
 }

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// Errors of the driver: a person cannot do what was asked of them.
+// Errors for an action that the user cannot take.
 var (
 	// ErrNotFound means there is no such person, channel, message, modal or button.
 	ErrNotFound = errors.New("not found")
@@ -30,18 +30,17 @@ type Action struct {
 	// Value is what was chosen, for elements other than buttons: an option's value (several
 	// with commas between) or a user id.
 	Value string `json:"value"`
-	// Confirm is the answer to the element's confirmation dialog, if it has one. False then
-	// means that the person went back and nothing is sent.
+	// Confirm is the user's choice in the element's confirmation dialog, if it has one. With false, nothing is sent.
 	Confirm bool `json:"confirm"`
 }
 
 // Seen is what a person saw come of what they did.
 type Seen struct {
-	// Sent says whether the app was told at all.
+	// Sent reports whether a request went to the app.
 	Sent bool `json:"sent"`
-	// AckMS is how long the app took to answer, in milliseconds.
+	// AckMS is how long the app took to acknowledge, in milliseconds.
 	AckMS int64 `json:"ack_ms"`
-	// Warning is what Slack showed because the app failed to answer well; "" if it did not.
+	// Warning is what Slack showed because the app's acknowledgement was late or invalid, or "".
 	Warning string `json:"warning"`
 	// OpenedView is the modal that stood open because of this, if any.
 	OpenedView *View `json:"opened_view"`
@@ -49,12 +48,12 @@ type Seen struct {
 	Errors map[string]string `json:"errors,omitempty"`
 	// Closed says that the modal that was submitted or closed is gone.
 	Closed bool `json:"closed,omitempty"`
-	// Message is what the answer to a command said, if anything.
+	// Message is the message in the response to a command, if any.
 	Message *Message `json:"message,omitempty"`
 }
 
-// Click presses a button of a message that the person can see. It returns once the app has
-// answered or the time for that is over.
+// Click presses a button of a message that the user can see. It returns after the app's acknowledgement or its
+// deadline.
 func (s *Server) Click(ctx context.Context, user, channel, ts, actionID string, confirm bool) (Seen, error) {
 	return s.Do(ctx, Action{User: user, Channel: channel, TS: ts, ActionID: actionID, Confirm: confirm})
 }

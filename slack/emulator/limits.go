@@ -20,9 +20,8 @@ type Limits struct {
 	// ChannelBurst is how many a quiet channel takes at once. Zero: 4; Slack says that short
 	// bursts pass and not how short.
 	ChannelBurst float64 `json:"channel_burst,omitempty"`
-	// WorkspacePerMinute is how many messages all channels take together; above it Slack
-	// answers message_limit_exceeded, and does not say for how long. Zero: 300; Slack says
-	// "several hundred".
+	// WorkspacePerMinute limits the messages to all channels together. Above it, Slack returns message_limit_exceeded
+	// without Retry-After. Zero: 300; Slack documents "several hundred".
 	WorkspacePerMinute float64 `json:"workspace_per_minute,omitempty"`
 	// Methods overrides calls per minute by method. Nil: the documented tiers.
 	Methods map[string]float64 `json:"methods,omitempty"`

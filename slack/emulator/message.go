@@ -20,8 +20,7 @@ type channel struct {
 	threads  map[string][]*message // replies by the parent's ts
 	lastTS   int64                 // microseconds
 
-	// shown are the messages as people see them, as far as they are known to be current: the
-	// first len(shown) of messages. Snapshots share it and so it is never written to in
+	// shown caches the rendered form of the first len(shown) messages. Snapshots share it, so it is never modified in
 	// place.
 	shown []Message
 	epoch uint64 // the renderEpoch of shown

@@ -13,7 +13,7 @@ type Notification struct {
 	Text string `json:"text"`
 }
 
-// Warning is something Slack told a person because the app failed to answer well.
+// Warning is what Slack showed a user because the app's acknowledgement was late or invalid.
 type Warning struct {
 	User     string `json:"user"`
 	Channel  string `json:"channel,omitempty"`
@@ -58,7 +58,7 @@ func (s *Server) notify(ch *channel, m *message) {
 	s.notifications = lastOf(s.notifications, maxNotes)
 }
 
-// mentions rings for everybody a message names, in its blocks if it has any.
+// mentions notifies each user whom a message mentions. It reads the blocks if the message has any.
 func (s *Server) mentions(r *rendered, ch *channel, ring func(user, reason string)) {
 	for _, p := range r.parts {
 		for _, piece := range slices.Concat(append([][]Piece{p.Flow}, p.Fields...)...) {
@@ -88,7 +88,7 @@ func each(users []string, reason string, ring func(user, reason string)) {
 	}
 }
 
-// followers rings for those who wrote in a thread or were named in its first message.
+// followers notifies the users who wrote in a thread or are mentioned in its first message.
 func (s *Server) followers(ch *channel, parent string, ring func(user, reason string)) {
 	first := ch.byTS[parent]
 	if first == nil {

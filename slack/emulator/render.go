@@ -237,7 +237,7 @@ func plainPieces(pieces []Piece) string {
 	return strings.Join(lines, "\n")
 }
 
-// userName and its like are how ids show; an id nobody has shows as itself.
+// userName returns the display name for an id, or the id if it is unknown.
 func (s *Server) userName(id string) string {
 	if u, ok := s.users[id]; ok {
 		return "@" + u.Name

@@ -12,7 +12,7 @@ const (
 	maxResponseURLs = 5000
 )
 
-// responseURL lets the app answer the person who acted, for a while.
+// responseURL lets the app reply to the user who acted, for a limited time.
 type responseURL struct {
 	user, channel, ts string
 	secret            string

@@ -61,7 +61,7 @@ type Server struct {
 	retries        map[*event]time.Time // when each is due
 	draining       bool
 	sendEvents     func()        // drainEvents; a field, as what it does outlives the call that starts it
-	inFlight       int           // events in events, in aside or under way
+	inFlight       int           // events that are queued, delayed or being sent
 	delivered      chan struct{} // closed and replaced when something reached the app
 
 	socketMode bool
@@ -178,7 +178,7 @@ func (s *Server) BaseURL() string {
 // APIURL returns the base of the Web API with the trailing slash Slack clients want.
 func (s *Server) APIURL() string { return s.BaseURL() + "/api/" }
 
-// touch records a change and wakes everybody waiting for one; the lock is held.
+// touch records a change and wakes all waiters. The caller holds the lock.
 func (s *Server) touch() {
 	s.seq++
 	close(s.changed)

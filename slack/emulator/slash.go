@@ -17,9 +17,8 @@ func (s *Server) SetCommandsURL(url string) {
 	s.touch()
 }
 
-// Slash lets a person type a command, such as "/approvals", and text after it in a channel.
-// It returns once the app has answered or the time for that is over; Seen.Message is what
-// the answer's body said.
+// Slash types a command, such as "/approvals", with its text in a channel. It returns after the app's acknowledgement
+// or its deadline. Seen.Message is the body of the response.
 func (s *Server) Slash(ctx context.Context, user, channel, command, text string) (Seen, error) {
 	p, err := s.prepareSlash(user, channel, command, text)
 	if err != nil {
@@ -31,7 +30,7 @@ func (s *Server) Slash(ctx context.Context, user, channel, command, text string)
 	seen := Seen{Sent: true, AckMS: a.took.Milliseconds()}
 	problem, word := a.problem(), a.slashError()
 	if problem == "" {
-		if problem = s.showAnswer(p, a, &seen); problem != "" {
+		if problem = s.showResponse(p, a, &seen); problem != "" {
 			word = "invalid_command_response"
 		}
 	}
@@ -100,9 +99,9 @@ func (a ack) slashError() string {
 	}
 }
 
-// showAnswer shows what a command was answered with: JSON as a message, anything else as its
-// text. Nobody but the person sees it unless it says in_channel.
-func (s *Server) showAnswer(p pressed, a ack, seen *Seen) (problem string) {
+// showResponse shows the response to a command: JSON as a message, and anything else as text. Only the user sees it,
+// unless it says in_channel.
+func (s *Server) showResponse(p pressed, a ack, seen *Seen) (problem string) {
 	if len(strings.TrimSpace(string(a.body))) == 0 {
 		return ""
 	}

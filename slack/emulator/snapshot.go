@@ -22,7 +22,7 @@ type Message struct {
 	Parts []Part `json:"parts"`
 	// Buttons are the buttons in the order they are shown.
 	Buttons []Element `json:"buttons"`
-	// EphemeralTo is the one person who sees the message, "" when everybody does.
+	// EphemeralTo is the only user who sees the message, or "" if all do.
 	EphemeralTo string `json:"ephemeral_to,omitempty"`
 	// Broadcast says that a reply also shows in the channel.
 	Broadcast bool `json:"broadcast,omitempty"`
@@ -161,15 +161,14 @@ func (s *Server) channelView(ch *channel, newest int) ChannelView {
 	return v
 }
 
-// messagesOf returns a channel's messages as people see them. Only what is new or has changed
-// since the last time is drawn, so that watching a channel does not cost more the longer it
-// gets.
+// messagesOf returns a channel's rendered messages. It renders only those that are new or changed, so its cost does not
+// grow with the channel.
 func (s *Server) messagesOf(ch *channel) []Message {
 	if ch.epoch != s.renderEpoch {
 		ch.shown, ch.epoch = nil, s.renderEpoch
 	}
 	if ch.dirty {
-		ch.shown = slices.Clone(ch.shown) // the old one is in somebody's snapshot
+		ch.shown = slices.Clone(ch.shown) // a snapshot may share the old one
 		for i := range ch.shown {
 			if ch.messages[i].stale {
 				ch.shown[i] = s.messageView(ch.messages[i])
@@ -285,8 +284,7 @@ func (s *Server) Messages(channel string) []Message {
 	return s.messagesOf(ch)
 }
 
-// DM returns the id of the direct message between the bot and a person, or "" if nobody has
-// opened it.
+// DM returns the id of the bot's direct message channel with a user, or "" if it has not been opened.
 func (s *Server) DM(user string) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -342,8 +340,8 @@ func filter[T any](list []T, keep func(T) bool) []T {
 	return out
 }
 
-// Wait returns once want holds, and asks it again after every change. It fails when ctx
-// ends or the server is closed. want runs without the server's lock and may call methods.
+// Wait returns when want is true, and checks it after every change. It fails when ctx ends or the server is closed.
+// want runs without the server's lock and may call its methods.
 func (s *Server) Wait(ctx context.Context, want func(Snapshot) bool) error {
 	for {
 		s.mu.Lock()
@@ -412,8 +410,7 @@ func (s *Server) Delete(channel, ts string) bool {
 
 var typedMention = regexp.MustCompile(`@[a-z0-9._-]+`)
 
-// typed turns what somebody typed into what Slack's clients send: entities escaped, and
-// @names that exist made mentions.
+// typed encodes a user's text as Slack's clients do: it escapes entities, and turns known @names into mentions.
 func (s *Server) typed(text string) string {
 	return typedMention.ReplaceAllStringFunc(entityEscape.Replace(text), func(name string) string {
 		for _, u := range s.users {

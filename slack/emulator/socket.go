@@ -16,7 +16,7 @@ import (
 const (
 	// maxSockets is how many connections an app may have at once.
 	maxSockets = 10
-	// maxAckBytes is from where on a socket's answer is dropped without a word.
+	// maxAckBytes is the size from which an acknowledgement on a socket is silently dropped.
 	maxAckBytes = 20_000
 	ticketLife  = 30 * time.Second
 	// pingEvery is real time, as the connection is real.
@@ -80,7 +80,7 @@ func (s *Server) serveSocket(w http.ResponseWriter, r *http.Request) {
 	}
 	conn, err := websocket.Accept(w, r, nil)
 	if err != nil {
-		return // Accept has answered
+		return // Accept has written the response
 	}
 	conn.SetReadLimit(maxBody)
 	ctx, cancel := context.WithCancel(r.Context())
@@ -166,7 +166,7 @@ func (k *socket) ping(ctx context.Context, lost context.CancelFunc) {
 	}
 }
 
-// listen hands acknowledgements to those who wait for them until the connection ends.
+// listen passes acknowledgements to their waiters until the connection ends.
 func (s *Server) listen(ctx context.Context, k *socket) {
 	for {
 		_, raw, err := k.conn.Read(ctx)
@@ -273,7 +273,7 @@ func (s *Server) exchangeOn(ctx context.Context, k *socket, p parcel, id string)
 	}
 }
 
-// expect says who waits for an envelope's acknowledgement, nil for nobody any more.
+// expect sets the waiter for an envelope's acknowledgement. nil removes it.
 func (s *Server) expect(id string, answer chan envelopeAck) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -300,8 +300,8 @@ func (s *Server) Sockets() int {
 	return len(s.sockets)
 }
 
-// SetSocketMode turns Socket Mode on or off. While it is on nothing is sent to the URLs;
-// turning it off disconnects what is connected.
+// SetSocketMode turns Socket Mode on or off. While it is on, nothing is sent to the URLs. Turning it off closes the
+// sockets.
 func (s *Server) SetSocketMode(on bool) {
 	s.mu.Lock()
 	s.socketMode = on
@@ -312,8 +312,8 @@ func (s *Server) SetSocketMode(on bool) {
 	}
 }
 
-// Disconnect tells every connection that it ends, and why, and ends it. DisconnectDisabled
-// turns Socket Mode off as well.
+// Disconnect sends a disconnect message with the reason on every socket, and closes it. DisconnectDisabled also turns
+// Socket Mode off.
 func (s *Server) Disconnect(reason string) {
 	s.mu.Lock()
 	if reason == DisconnectDisabled {

@@ -26,7 +26,7 @@ func RunStandalone(ctx context.Context, addr string, out io.Writer, cfg Config) 
 	return nil
 }
 
-// greeting shows the secrets that everybody knows because they are built in, and no others.
+// greeting prints only the built-in secrets, which are public.
 func (s *Server) greeting(base string, given Config) string {
 	known := func(given, used Secret) string {
 		if given != "" {

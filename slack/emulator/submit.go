@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 )
 
-// troubleConnecting is what Slack shows in a modal whatever went wrong with an answer.
+// troubleConnecting is what Slack shows in a modal after any failed acknowledgement.
 const troubleConnecting = "We had some trouble connecting. Try again?"
 
 // SubmitView enters values (block_id → action_id → text, option value or user id) into the
@@ -144,20 +144,20 @@ func isEmpty(held object) bool {
 	return true
 }
 
-// submitAnswer is the body an app may answer a submission with.
-type submitAnswer struct {
+// submitResponse is the body of an app's response to a submission.
+type submitResponse struct {
 	Action string            `json:"response_action"`
 	Errors map[string]string `json:"errors"`
 	View   any               `json:"view"`
 }
 
-// settleSubmit does to the modals what the app's answer says.
+// settleSubmit applies the app's response to the modals.
 func (s *Server) settleSubmit(p pressed, a ack) Seen {
 	seen := Seen{Sent: true, AckMS: a.took.Milliseconds()}
 	v := s.views[p.place.ViewID]
 	problem := a.problem()
 	if problem == "" && v != nil {
-		problem = s.obey(v, a, &seen)
+		problem = s.applyResponse(v, a, &seen)
 	}
 	seen.Warning = s.settle(p.place, troubleConnecting, problem)
 	seen.Closed = s.views[p.place.ViewID] == nil
@@ -167,13 +167,13 @@ func (s *Server) settleSubmit(p pressed, a ack) Seen {
 	return seen
 }
 
-// obey carries out a submission's answer, or says why it cannot.
-func (s *Server) obey(v *view, a ack, seen *Seen) (problem string) {
+// applyResponse applies the response to a submission, or says why it is invalid.
+func (s *Server) applyResponse(v *view, a ack, seen *Seen) (problem string) {
 	if len(strings.TrimSpace(string(a.body))) == 0 {
 		s.closeTop(v.user)
 		return ""
 	}
-	var answer submitAnswer
+	var answer submitResponse
 	if !strings.HasPrefix(a.contentType, "application/json") {
 		return fmt.Sprintf("the answer has a body of content type %q", a.contentType)
 	}
@@ -238,8 +238,7 @@ func (s *Server) pushOnto(v *view, body any) string {
 // describe returns an error with the messages Slack would add to it.
 func describe(err error) string { return encode(failure(err)) }
 
-// CloseView presses the close button of a person's top modal. The app is told when the view
-// asked for that with notify_on_close.
+// CloseView presses the close button of a user's top modal. The app gets view_closed if the view has notify_on_close.
 func (s *Server) CloseView(ctx context.Context, user, viewID string) (Seen, error) {
 	p, err := s.prepareClose(user, viewID)
 	if err != nil || p.sealed == "" {

@@ -14,8 +14,7 @@ type Token struct {
 	Token Secret `json:"token"`
 	// Scopes are what it may do. Nil: nothing that needs a scope.
 	Scopes []string `json:"scopes"`
-	// Error is what every use of the token is answered with, such as "token_revoked". Zero:
-	// the token is good.
+	// Error is returned for every use of the token, such as "token_revoked". Zero: the token is valid.
 	Error string `json:"error,omitempty"`
 }
 
@@ -39,8 +38,8 @@ type token struct {
 
 const (
 	accessLife = 12 * time.Hour
-	// refreshGrace is how long a used refresh token still answers, with what it was exchanged
-	// for; Slack says that there is a short grace period and not how short.
+	// refreshGrace is how long a used refresh token still returns the same tokens. Slack documents a short grace
+	// period, but not its length.
 	refreshGrace = time.Minute
 	// maxRotating is how many access tokens of a rotation are good at once.
 	maxRotating = 2
@@ -91,7 +90,7 @@ func (s *Server) SetScopes(scopes []string) {
 	s.touch()
 }
 
-// SetSigningSecret replaces the secret that signs what is sent to the app from now on.
+// SetSigningSecret replaces the secret that signs requests to the app.
 func (s *Server) SetSigningSecret(secret Secret) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -136,9 +135,8 @@ func (c *call) useToken(word string, app bool) error {
 	return nil
 }
 
-// refreshAccess is oauth.v2.access for a refresh token: a new access token and the next
-// refresh token. The used one still answers the same for a short while, so that an app that
-// lost the answer can ask again.
+// refreshAccess is oauth.v2.access for a refresh token. It returns a new access token and the next refresh token. The
+// used one returns the same for a short time, so an app that lost the response can retry.
 func refreshAccess(c *call) (object, error) {
 	id, secret := c.str("client_id"), c.str("client_secret")
 	old := c.refreshes[c.str("refresh_token")]

@@ -17,7 +17,7 @@ type view struct {
 	home                           bool
 	body                           object
 	values                         map[string]object // block_id → action_id → what is entered
-	errors                         map[string]string // block_id → what the person is told
+	errors                         map[string]string // block_id → error message
 }
 
 // trigger is a person's act that lets the app open one modal for them soon after.

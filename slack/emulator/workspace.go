@@ -14,8 +14,7 @@ type Workspace struct {
 	UserGroups []UserGroup `json:"user_groups"`
 }
 
-// User is a person or bot. Which flags make somebody external is the app's to work out, as
-// it is with Slack: there is no single flag for it.
+// User is a person or a bot. As in Slack, no single flag says that a user is external.
 type User struct {
 	ID       string `json:"id"`
 	Name     string `json:"name"`
@@ -54,7 +53,7 @@ type Channel struct {
 	Archived  bool     `json:"archived,omitempty"`
 	ExtShared bool     `json:"ext_shared,omitempty"`
 	OrgShared bool     `json:"org_shared,omitempty"`
-	// PendingShare says that somebody was invited to share it and has not accepted yet.
+	// PendingShare means that an invitation to share the channel has not been accepted yet.
 	PendingShare bool `json:"pending_share,omitempty"`
 	// ConnectedTeams are the other workspaces it is shared with.
 	ConnectedTeams []string `json:"connected_teams,omitempty"`
@@ -136,7 +135,7 @@ func (s *Server) PutChannel(c Channel) {
 	before := s.channels[c.ID].settings()
 	after := s.putChannel(c)
 	s.directoryChanged()
-	s.tellChannel(before, after)
+	s.fireChannel(before, after)
 }
 
 func (s *Server) putChannel(c Channel) *channel {
@@ -159,7 +158,7 @@ func (s *Server) PutUserGroup(g UserGroup) {
 	before := s.groups[g.ID].copied()
 	s.putUserGroup(g)
 	s.directoryChanged()
-	s.tellGroup(before, s.groups[g.ID])
+	s.fireGroup(before, s.groups[g.ID])
 }
 
 func (s *Server) putUserGroup(g UserGroup) {
@@ -194,7 +193,7 @@ func (s *Server) UpdateChannel(id string, edit func(*Channel)) bool {
 		before := c.settings()
 		edit(&c.Channel)
 		s.directoryChanged()
-		s.tellChannel(before, c)
+		s.fireChannel(before, c)
 	}
 	return ok
 }
@@ -209,14 +208,13 @@ func (s *Server) UpdateUserGroup(id string, edit func(*UserGroup)) bool {
 		before := g.copied()
 		edit(g)
 		s.directoryChanged()
-		s.tellGroup(before, g)
+		s.fireGroup(before, g)
 	}
 	return ok
 }
 
-// RenameChannelID gives a channel another id, as Slack does when a private one begins to be
-// shared, and says whether there is one with the old id. The app hears of it by
-// channel_id_changed; calls with the old id are answered channel_not_found.
+// RenameChannelID gives a channel another id, as Slack does when a private channel becomes shared. It reports whether
+// the old id exists. The app gets channel_id_changed, and calls with the old id fail with channel_not_found.
 func (s *Server) RenameChannelID(from, to string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -233,8 +231,8 @@ func (s *Server) RenameChannelID(from, to string) bool {
 	return true
 }
 
-// Uninstall takes the app out of the workspace: its tokens are answered account_inactive, and
-// it hears of it by tokens_revoked and app_uninstalled, in no order an app may count on.
+// Uninstall removes the app from the workspace. Its tokens then fail with account_inactive. It gets tokens_revoked and
+// app_uninstalled in any order.
 func (s *Server) Uninstall() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

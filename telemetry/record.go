@@ -12,7 +12,7 @@ import (
 	"countersign/approvals"
 )
 
-// Committed takes what became of tickets, once it is committed.
+// Committed records ticket events after their transaction has committed.
 func (t *Telemetry) Committed(tr approvals.Transition) {
 	ticket := tr.Ticket
 	for _, e := range tr.Events {
@@ -42,25 +42,25 @@ func ended(e approvals.EventType) bool {
 	return false
 }
 
-// Request takes what became of a request. ctx is the request's, and holds its span.
+// Request records a finished request. ctx is the request's context, with its span.
 func (t *Telemetry) Request(ctx context.Context, method, route string, status int, took time.Duration, ticketID string) {
 	if route == "" {
 		route = "none"
 	}
-	t.requests.WithLabelValues(known(method), route, strconv.Itoa(status)).Observe(took.Seconds())
+	t.requests.WithLabelValues(knownMethod(method), route, strconv.Itoa(status)).Observe(took.Seconds())
 	span := trace.SpanFromContext(ctx)
 	if !span.IsRecording() {
 		return
 	}
-	span.SetName(known(method) + " " + route)
+	span.SetName(knownMethod(method) + " " + route)
 	span.SetAttributes(attribute.String("http.route", route))
 	if ticketID != "" {
 		span.SetAttributes(attribute.String("countersign.ticket_id", ticketID))
 	}
 }
 
-// known keeps methods that anybody can make up out of the labels.
-func known(method string) string {
+// knownMethod keeps arbitrary methods out of the labels.
+func knownMethod(method string) string {
 	switch method {
 	case "GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS":
 		return method
@@ -68,14 +68,14 @@ func known(method string) string {
 	return "other"
 }
 
-// Job runs a job of some kind, with a span around it. late is how long after it was due it
-// begins; putOff says of an error that it only means: later.
+// Job runs a job in a span. late is the delay after its due time. putOff reports whether an error only postpones the
+// job.
 func (t *Telemetry) Job(ctx context.Context, kind, ticketID string, late time.Duration, putOff func(error) bool, run func(context.Context) error) error {
 	ctx, span := t.tracer.Start(ctx, "job "+kind, trace.WithSpanKind(trace.SpanKindConsumer), trace.WithAttributes(
 		attribute.String("countersign.job", kind), attribute.String("countersign.ticket_id", ticketID)))
 	defer span.End()
 	t.jobsLate.WithLabelValues(kind).Observe(max(late, 0).Seconds())
-	began := time.Now() //nolint:forbidigo // a duration, which decides nothing
+	began := time.Now() //nolint:forbidigo // it only measures a duration
 	err := run(ctx)
 	result := "done"
 	switch {

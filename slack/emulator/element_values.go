@@ -39,7 +39,7 @@ var holdings = map[string]holding{
 	"overflow":                   {key: "selected_option", options: true},
 }
 
-// initialValue is what an element holds before anybody touches it.
+// initialValue returns an element's value before a user changes it.
 func initialValue(el object) object {
 	kind := str(el, "type")
 	h := holdings[kind]

@@ -30,8 +30,8 @@ func (s *Server) tellUser(name string, u *User) {
 	s.fire(name, object{"type": name, "user": c.wireUser(u), "cache_ts": c.now.Unix()})
 }
 
-// tellChannel tells the app what changed in a channel it can see.
-func (s *Server) tellChannel(before *Channel, after *channel) {
+// fireChannel sends the events for a change in a channel that the app can see.
+func (s *Server) fireChannel(before *Channel, after *channel) {
 	if before == nil {
 		return
 	}
@@ -55,8 +55,8 @@ func (s *Server) tellChannel(before *Channel, after *channel) {
 	}
 }
 
-// tellGroup tells the app what changed in a user group.
-func (s *Server) tellGroup(before, after *UserGroup) {
+// fireGroup sends the events for a change in a user group.
+func (s *Server) fireGroup(before, after *UserGroup) {
 	c := s.botCall()
 	if before == nil {
 		s.fire("subteam_created", object{"type": "subteam_created", "subteam": c.wireGroup(after, true)})
@@ -84,8 +84,8 @@ var messageEvents = map[string][2]string{
 	"public_channel": {"message.channels", "channel"}, "private_channel": {"message.groups", "group"}, "im": {"message.im", "im"},
 }
 
-// tellMessage tells the app what a person wrote where the bot can read it.
-func (s *Server) tellMessage(ch *channel, m *message) {
+// fireMessage sends the event for a user's message that the bot can read.
+func (s *Server) fireMessage(ch *channel, m *message) {
 	if m.user == s.cfg.BotUserID || !slices.Contains(ch.Members, s.cfg.BotUserID) {
 		return
 	}
