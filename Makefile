@@ -79,7 +79,7 @@ crash: postgres ## Inject faults under load, CYCLES=100 times
 
 tamper: postgres ## Check that changes to the audit log are detected, N=1000 times
 	TAMPER=$(or $(N),1000) go test -vet=off -timeout 600m -count 1 -v -run TestTampering ./audit
-	TAMPER=1 go test -vet=off -timeout 60m -count 1 -v -run 'TestTampering|TestASuperuserIsFoundOut' ./db
+	TAMPER=1 go test -vet=off -timeout 60m -count 1 -v -run TestTampering ./db
 
 upgrade: postgres ## Rehearse a rolling upgrade under load, FROM=a git revision
 	@$(CRASH) -measure upgrade -from '$(FROM)' $(ARGS)

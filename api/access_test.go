@@ -274,7 +274,7 @@ func (c cell) object(t *testing.T, b *bundle, owner string) string {
 	return id
 }
 
-func TestEveryOperationAnswersEverybodyAboutEverythingAsItShould(t *testing.T) {
+func TestEveryOperationEnforcesTheAccessTable(t *testing.T) {
 	t.Parallel()
 	spec, err := loadContract()
 	require.NoError(t, err, "load openapi.yaml")
@@ -361,7 +361,7 @@ func (b *bundle) trace(t *testing.T, id, key string) (out trace) {
 	return out
 }
 
-func TestTheTableOfAccessIsThatOfOpenAPI(t *testing.T) {
+func TestAccessTableMatchesOpenAPI(t *testing.T) {
 	t.Parallel()
 	spec, err := loadContract()
 	require.NoError(t, err, "load openapi.yaml")

@@ -133,8 +133,8 @@ func pageToken(t *testing.T, b *bundle) string {
 	return url.QueryEscape(next)
 }
 
-// TestNoFieldOfAnExportIsAFormula is ASVS 1.2.10.
-func TestNoFieldOfAnExportIsAFormula(t *testing.T) {
+// TestExportEscapesFormulas is ASVS 1.2.10.
+func TestExportEscapesFormulas(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
 		"":                   `""`,
@@ -197,7 +197,7 @@ func (b *bundle) export(t *testing.T) *http.Response {
 	return res
 }
 
-func TestAnExportEndsWithWhoeverReadsIt(t *testing.T) {
+func TestExportStopsWhenItsReaderLosesAccess(t *testing.T) {
 	t.Parallel()
 	for name, leave := range map[string]func(b *bundle, res *http.Response){
 		"the client leaves":      func(_ *bundle, res *http.Response) { _ = res.Body.Close() },
@@ -220,8 +220,8 @@ func TestAnExportEndsWithWhoeverReadsIt(t *testing.T) {
 	}
 }
 
-// TestAnExportThatFailsIsNotTakenForWhole: its end is missing, and so the transfer fails.
-func TestAnExportThatFailsIsNotTakenForWhole(t *testing.T) {
+// TestFailedExportAbortsTheResponse: its end is missing, and so the transfer fails.
+func TestFailedExportAbortsTheResponse(t *testing.T) {
 	t.Parallel()
 	inner := setup(t)
 	b := setupOn(t, &endless{Store: inner.store, fail: 3})
@@ -232,8 +232,8 @@ func TestAnExportThatFailsIsNotTakenForWhole(t *testing.T) {
 	require.Equal(t, []string{"audit.exported"}, types, "it was not completed")
 }
 
-// TestATicketOfAMonthThatWasLetGoIsGoneForEverybody: nobody knows any more whose it was.
-func TestATicketOfAMonthThatWasLetGoIsGoneForEverybody(t *testing.T) {
+// TestTicketDeletedByRetentionIsGone: nobody knows any more whose it was.
+func TestTicketDeletedByRetentionIsGone(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	conn := superuser(t, b.pool.Config().ConnString())

@@ -34,7 +34,7 @@ func (b *bundle) statusFor(t *testing.T, key string) int {
 	return b.do(t, call{method: "GET", path: "/v1/tickets", key: key}).status
 }
 
-func TestKeysOverlapWhileOneIsRotatedAndThenTheOldOneIsOver(t *testing.T) {
+func TestOldKeyWorksUntilItsRotationEnds(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	newKey, hash, err := policy.NewKey()
@@ -58,7 +58,7 @@ func TestARemovedKeyIsRefusedWithTheNextRequest(t *testing.T) {
 	require.Equal(t, 401, b.statusFor(t, b.key), "after")
 }
 
-func TestAKeyOutOfScopeIsToldWhichScopeItLacks(t *testing.T) {
+func TestMissingScopeIsNamed(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	id := b.submit(t, deletion).id(t)
@@ -74,7 +74,7 @@ func TestAKeyOutOfScopeIsToldWhichScopeItLacks(t *testing.T) {
 	}
 }
 
-func TestAKeyThatMayNotCancelCannotSupersedeThroughEitherDoor(t *testing.T) {
+func TestSupersedingNeedsTheCancelScopeInAPIAndProxy(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	old := b.submit(t, deletion).id(t)
@@ -95,7 +95,7 @@ func TestAKeyThatMayNotCancelCannotSupersedeThroughEitherDoor(t *testing.T) {
 	require.Equal(t, 1, b.tickets(t), "tickets")
 }
 
-func TestANarrowKeyAsksForItsUpstreamsAndMethodsOnly(t *testing.T) {
+func TestRestrictedKeyIsLimitedToItsUpstreamsAndMethods(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	id, key := b.submit(t, deletion).id(t), b.people["narrowkey"]
@@ -115,7 +115,7 @@ func TestANarrowKeyAsksForItsUpstreamsAndMethodsOnly(t *testing.T) {
 	require.Equal(t, 200, b.do(t, call{method: "GET", path: "/v1/tickets/" + id, key: key}).status, "it reads all of its caller's")
 }
 
-func TestAKeyFromElsewhereIsAnsweredLikeAnUnknownOneAndToldToOperatorsOnceAMinute(t *testing.T) {
+func TestKeyFromAWrongNetworkIsRefusedAndReportedOnceAMinute(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	elsewhere := func(key string) reply {
@@ -147,7 +147,7 @@ func TestAKeyFromElsewhereIsAnsweredLikeAnUnknownOneAndToldToOperatorsOnceAMinut
 	require.NotContains(t, b.logs.String(), b.people["elsewherekey"][4:], "and not itself")
 }
 
-func TestBehindATrustedProxyAKeyIsGoodWhereItsCallerIs(t *testing.T) {
+func TestKeyNetworkIsCheckedBehindATrustedProxy(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.config.Server.TrustedProxies = []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}
@@ -160,7 +160,7 @@ func TestBehindATrustedProxyAKeyIsGoodWhereItsCallerIs(t *testing.T) {
 	require.Contains(t, b.logs.String(), `"remote_ip":"192.0.2.7"`, "the log says from where")
 }
 
-func TestTheTrailSaysWhichKeyItWasAndAnswersDoNot(t *testing.T) {
+func TestKeyNameIsAuditedButNotReturned(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	id := b.submit(t, deletion).id(t)

@@ -115,7 +115,7 @@ func tokenWorld(t *testing.T) (*bundle, *idp) {
 	return b, p
 }
 
-func TestATokenOfAnIdentityProviderStandsForTheCallerWhoseClaimsItHas(t *testing.T) {
+func TestTokenIdentifiesTheCallerWithItsClaims(t *testing.T) {
 	t.Parallel()
 	b, p := tokenWorld(t)
 	for doing, c := range map[string]struct {
@@ -148,7 +148,7 @@ func TestATokenOfAnIdentityProviderStandsForTheCallerWhoseClaimsItHas(t *testing
 	require.Equal(t, p.url+" repo:acme/pay", events[0].Actor.Ref, "the trail says whose token it was")
 }
 
-func TestATokenThatIsNotExactlyOneCallersIsNobodys(t *testing.T) {
+func TestTokenMustMatchExactlyOneCaller(t *testing.T) {
 	t.Parallel()
 	b, p := tokenWorld(t)
 	now := b.clock.now()

@@ -39,7 +39,7 @@ func TestCancelBeforeSendingEndsTheTicket(t *testing.T) {
 	require.Equal(t, http.StatusOK, b.cancel(t, approved, "").status, "an approved ticket can be cancelled, without a body too")
 }
 
-func TestCancelWhileExecutingIsAWish(t *testing.T) {
+func TestCancelWhileExecutingOnlyRecordsTheRequest(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	id := b.submit(t, `{"upstream":"billing","method":"GET","path":"/x"}`).id(t)
@@ -57,7 +57,7 @@ func TestCancelWhileExecutingIsAWish(t *testing.T) {
 	require.Equal(t, "succeeded", r.field(t, "state"), "the state that is in the way")
 }
 
-func TestCancelOfTheVersionOneHasSeen(t *testing.T) {
+func TestCancelHonoursIfMatch(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	id := b.submit(t, strings.Replace(deletion, "DELETE", "PUT", 1)).id(t)

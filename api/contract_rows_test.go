@@ -97,7 +97,7 @@ func (r row) provenBy() (out [][2]string) {
 	return out
 }
 
-func TestEveryRowOfTheContractIsProvenOrKnownToBeMissing(t *testing.T) {
+func TestEveryContractRowNamesItsTestOrIsListedAsMissing(t *testing.T) {
 	t.Parallel()
 	packages := map[string]declared{"api": testsOf(t, "api")}
 	rows, here, missing := 0, 0, 0

@@ -149,7 +149,7 @@ func needsKey(op *openapi3.Operation) bool {
 	})
 }
 
-func TestQueryParametersAreThoseOfOpenAPI(t *testing.T) {
+func TestQueryParametersMatchOpenAPI(t *testing.T) {
 	t.Parallel()
 	spec, err := loadContract()
 	require.NoError(t, err, "load openapi.yaml")
@@ -201,7 +201,7 @@ func TestTheTableOfRefusedFieldsIsComplete(t *testing.T) {
 	require.ElementsMatch(t, api.RefusedFields(), documented, "fields that the front refuses against the table in openapi.yaml")
 }
 
-func TestEnumsAreThoseOfTheDomain(t *testing.T) {
+func TestEnumsMatchTheDomain(t *testing.T) {
 	t.Parallel()
 	spec, err := loadContract()
 	require.NoError(t, err, "load openapi.yaml")

@@ -28,7 +28,7 @@ func (b *bundle) listed(t *testing.T, key, path string) (ids []string, next stri
 	return ids, next
 }
 
-func TestADeliveryShowsItsAttemptsAndNothingOfWhatItCarries(t *testing.T) {
+func TestDeliveryShowsAttemptsButNoPayload(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	id := knownEndpoint(t, b, "payroll")
@@ -57,7 +57,7 @@ func TestADeliveryShowsItsAttemptsAndNothingOfWhatItCarries(t *testing.T) {
 	requireProblem(t, b.get(t, "/v1/deliveries/nonsense"), http.StatusNotFound, "not_found")
 }
 
-func TestDeliveriesAreListedByWhatTheyAreAbout(t *testing.T) {
+func TestDeliveriesCanBeFiltered(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	id := knownEndpoint(t, b, "payroll")
@@ -120,7 +120,7 @@ func TestADeliveryIsSentAgainUnderItsOwnID(t *testing.T) {
 	require.Equal(t, after.Version, b.stored(t, ticket).Version, "asking twice is asking once")
 }
 
-func TestWhatAnEndpointMissedIsSentAgain(t *testing.T) {
+func TestRecoveryRedeliversMissedCallbacks(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	id := knownEndpoint(t, b, "payroll")
@@ -212,7 +212,7 @@ func TestSeveralDeliveriesAreSentAgainAtOnce(t *testing.T) {
 
 const told = `{"upstream":"billing","method":"DELETE","path":"/x","callback":{"url":"https://hooks.example.com/hook?token=1"}}`
 
-func TestASubmitNamesAnOriginThatHasAgreed(t *testing.T) {
+func TestSubmitNeedsAVerifiedCallbackEndpoint(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	strict := func(endpoint string) {
@@ -253,7 +253,7 @@ func TestASubmitNamesAnOriginThatHasAgreed(t *testing.T) {
 	require.Equal(t, approvals.PayloadThin, b.stored(t, r.id(t)).Callback.Payload, "how much it is told is fixed with the submit")
 }
 
-func TestAnEndpointIsAskedAtItsConfiguredPath(t *testing.T) {
+func TestEndpointIsVerifiedAtItsConfiguredPath(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.config = parseConfig(t, replaceOnce(t, b.text(t, "", ""), `{verification: waived, origins: ["https://hooks.example.com"]`, `{origins: [{origin: "https://hooks.example.com", verify: /verify}]`))

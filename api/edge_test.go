@@ -92,7 +92,7 @@ func TestAddressesAndMethodsThatDoNotExistAreProblems(t *testing.T) {
 	require.Less(t, len(long.raw), 1000, "what is repeated is bounded")
 }
 
-func TestSlackHasItsOwnDoor(t *testing.T) {
+func TestSlackRoutesHaveTheirOwnAuthentication(t *testing.T) {
 	t.Parallel()
 	var seen []byte
 	b := setupOn(t, broken{}, func(c *api.Config) {
@@ -181,7 +181,7 @@ func TestRequestIDsAreTakenOverOnlyWhenClean(t *testing.T) {
 	require.Regexp(t, `^[0-9a-z]{26}$`, health("X-Request-Id", "a", "X-Request-Id", "b"), "in place of two")
 }
 
-func TestAnswersCarrySafeHeaders(t *testing.T) {
+func TestResponsesCarrySecurityHeaders(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	for _, r := range []reply{b.get(t, "/v1/tickets"), b.get(t, "/v1/nothing"), b.submit(t, deletion)} {
@@ -215,7 +215,7 @@ func TestSlowStoreIsCutOff(t *testing.T) {
 	requireProblem(t, r, http.StatusServiceUnavailable, "unavailable")
 }
 
-func TestConfigurationThatIsNotThereIsNotReady(t *testing.T) {
+func TestMissingConfigurationIsNotReady(t *testing.T) {
 	t.Parallel()
 	b := setupOn(t, broken{}, func(c *api.Config) { c.Policy = func() *policy.Config { return nil } })
 	requireProblem(t, b.get(t, "/v1/tickets"), http.StatusServiceUnavailable, "not_ready")
@@ -239,7 +239,7 @@ func (silent) Endpoint(ctx context.Context, _, _ string) (db.Endpoint, error) {
 	return db.Endpoint{}, ctx.Err()
 }
 
-func TestNoDoorWaitsForEverForADatabaseThatSaysNothing(t *testing.T) {
+func TestNoHandlerWaitsForeverForAHungDatabase(t *testing.T) {
 	t.Parallel()
 	b := setupOn(t, silent{}, func(c *api.Config) { c.RequestTimeout, c.Now = 100*time.Millisecond, wallClock })
 	b.config = parseConfig(t, strings.Replace(b.text(t, "", ""), "verification: waived", "verification: required", 1))

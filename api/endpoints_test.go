@@ -97,7 +97,7 @@ func (b *bundle) serviceEvents(t *testing.T, id string) (out []string) {
 	return out
 }
 
-func TestAnEndpointShowsHowItIsDoingAndNoSecret(t *testing.T) {
+func TestEndpointShowsHealthButNoSecret(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	id := knownEndpoint(t, b, "payroll")
@@ -119,7 +119,7 @@ func TestAnEndpointShowsHowItIsDoingAndNoSecret(t *testing.T) {
 	requireProblem(t, b.get(t, "/v1/callback-endpoints/nonsense"), http.StatusNotFound, "not_found")
 }
 
-func TestListsOfEndpointsHoldWhatOneMaySee(t *testing.T) {
+func TestEndpointListShowsOnlyVisibleEndpoints(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	var mine []string
@@ -167,7 +167,7 @@ func TestListsOfEndpointsHoldWhatOneMaySee(t *testing.T) {
 	requireProblem(t, b.get(t, "/v1/callback-endpoints?disabled=yes"), http.StatusBadRequest, "invalid_parameter")
 }
 
-func TestADisabledEndpointIsOwedWhatItWouldHaveBeenSent(t *testing.T) {
+func TestDisabledEndpointKeepsCallbacksPending(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	id := knownEndpoint(t, b, "payroll")
@@ -195,7 +195,7 @@ func TestADisabledEndpointIsOwedWhatItWouldHaveBeenSent(t *testing.T) {
 	require.Equal(t, []string{"endpoint.disabled by person olaf", "endpoint.enabled by caller payroll"}, b.serviceEvents(t, id)[:2])
 }
 
-func TestAnEndpointIsAskedWhetherItWantsCallbacksOnRequest(t *testing.T) {
+func TestEndpointIsVerifiedOnRequest(t *testing.T) {
 	t.Parallel()
 	var b *bundle
 	b = setup(t, func(c *api.Config) {
@@ -214,7 +214,7 @@ func TestAnEndpointIsAskedWhetherItWantsCallbacksOnRequest(t *testing.T) {
 	requireProblem(t, r, http.StatusServiceUnavailable, "unavailable")
 }
 
-func TestAnEndpointIsNotAskedAsOftenAsSomebodyLikes(t *testing.T) {
+func TestEndpointVerificationIsRateLimited(t *testing.T) {
 	t.Parallel()
 	asked := 0
 	b := setup(t, func(c *api.Config) {
@@ -275,7 +275,7 @@ func TestAnEndpointIsTestedUnderItsOriginOnly(t *testing.T) {
 	requireProblem(t, r, http.StatusConflict, "conflict")
 }
 
-func TestFiguresOfAnEndpointAreOfASpanOfTime(t *testing.T) {
+func TestEndpointStatsCoverATimeRange(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	id := knownEndpoint(t, b, "payroll")
@@ -292,7 +292,7 @@ func TestFiguresOfAnEndpointAreOfASpanOfTime(t *testing.T) {
 	requireProblem(t, b.get(t, "/v1/callback-endpoints/"+id+"/stats?since=2026-01-01T00:00:00Z"), http.StatusBadRequest, "invalid_parameter")
 }
 
-func TestAnEndpointThatWasNeverAskedIsTestedWhereTheNewestDeliveryGoes(t *testing.T) {
+func TestUnverifiedEndpointIsTestedAtTheNewestDeliveryURL(t *testing.T) {
 	t.Parallel()
 	var address string
 	b := setup(t, func(c *api.Config) {
@@ -312,7 +312,7 @@ func TestAnEndpointThatWasNeverAskedIsTestedWhereTheNewestDeliveryGoes(t *testin
 	require.Equal(t, "https://hooks.example.com/hook?token=1", address)
 }
 
-func TestAnEndpointShowsWhatStillHolds(t *testing.T) {
+func TestEndpointOmitsExpiredStatus(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	id := knownEndpoint(t, b, "payroll")

@@ -62,7 +62,7 @@ func TestExplainSaysWhichRuleMatchesAndWhoCouldApprove(t *testing.T) {
 	require.Equal(t, "allow", b.explain(t, b.key, strings.Replace(explained, "HEAD", "GET", 1)).field(t, "action"), "an allow rule")
 }
 
-func TestExplainIsForOneselfAndThoseOneOwns(t *testing.T) {
+func TestExplainIsLimitedToOwnCallers(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	of := func(caller string) string { return strings.Replace(explained, "{", `{"caller":"`+caller+`",`, 1) }
@@ -127,9 +127,9 @@ func TestExplainTakesTheBodyOfASubmit(t *testing.T) {
 	require.Equal(t, 0, b.tickets(t), "nothing was submitted")
 }
 
-// TestLargeBodiesAreFewAtATime and keep nobody waiting who brings a small one: 60 questions about a megabyte each
+// TestLargeBodyParsingIsLimited and keep nobody waiting who brings a small one: 60 questions about a megabyte each
 // took three gigabytes, and the service from everybody.
-func TestLargeBodiesAreFewAtATime(t *testing.T) {
+func TestLargeBodyParsingIsLimited(t *testing.T) {
 	t.Parallel()
 	places := max(2, runtime.GOMAXPROCS(0))
 	inside, release := make(chan bool, places), make(chan bool)

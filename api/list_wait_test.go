@@ -23,7 +23,7 @@ func (l lookedAt) Validators(ctx context.Context, f db.Filter) ([]db.Seen, error
 	return l.Store.Validators(ctx, f)
 }
 
-func TestAListIsAnsweredWhenItChanges(t *testing.T) {
+func TestListLongPollReturnsOnChange(t *testing.T) {
 	t.Parallel()
 	var looks atomic.Int64
 	b := setup(t, func(c *api.Config) { c.Store = lookedAt{c.Store, &looks} })
@@ -74,7 +74,7 @@ func (c call) now() call {
 	return out
 }
 
-func TestAListThatStaysIsNotSentAgain(t *testing.T) {
+func TestUnchangedListIsNotModified(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.submit(t, deletion)
@@ -106,7 +106,7 @@ func TestAListThatStaysIsNotSentAgain(t *testing.T) {
 	requireProblem(t, b.get(t, "/v1/tickets", "If-None-Match", "x"), http.StatusBadRequest, "invalid_header")
 }
 
-func TestDrainAnswersThoseWhoWaitForAList(t *testing.T) {
+func TestDrainEndsListLongPolls(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.submit(t, deletion)

@@ -61,7 +61,7 @@ func (b *bundle) requireNotification(t *testing.T, id, status, detail string) {
 
 const orderedCall = `{"upstream":"billing","method":"DELETE","path":"/customers/42"}`
 
-func TestATicketSaysWhetherItsApproversAreTold(t *testing.T) {
+func TestTicketShowsNotificationStatus(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.slackToo(t)
@@ -117,7 +117,7 @@ func TestATicketSaysThatSlackTakesNoMessages(t *testing.T) {
 	b.requireNotification(t, id, "queued", "")
 }
 
-func TestNobodyIsToldOfATicketThatAsksNobodyOrHasNoSlack(t *testing.T) {
+func TestTicketWithoutStagesOrSlackHasNoNotification(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	without := b.submit(t, orderedCall)

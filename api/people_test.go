@@ -264,7 +264,7 @@ func TestRefusedDecisionsSayWhyAndAreRecorded(t *testing.T) {
 	}
 }
 
-func TestNeededLaterAndAwayAreRefusedInTheirOwnWords(t *testing.T) {
+func TestNeededLaterAndAwayHaveTheirOwnCodes(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.config = parseConfig(t, b.text(t, `
@@ -373,7 +373,7 @@ func TestQuestionsAreAskedAndAnswered(t *testing.T) {
 	requireProblem(t, b.post(t, "olaf", id, "answers", `{"answer":"`+strings.Repeat("x", 4097)+`"}`), 422, "validation_failed")
 }
 
-func TestOneForWhomTheCallIsMadeMayAnswer(t *testing.T) {
+func TestOnBehalfOfPersonMayAnswer(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	id := b.submit(t, strings.Replace(deletion, "{", `{"on_behalf_of":"sam@example.com",`, 1)).id(t)
@@ -382,7 +382,7 @@ func TestOneForWhomTheCallIsMadeMayAnswer(t *testing.T) {
 	require.Equal(t, http.StatusOK, r.status, "answer: %s", r.raw)
 }
 
-func TestOperatorsResolveWhatIsInDoubt(t *testing.T) {
+func TestOperatorsResolveUnknownOutcomes(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	id := b.submit(t, deletion).id(t)
@@ -406,7 +406,7 @@ func TestOperatorsResolveWhatIsInDoubt(t *testing.T) {
 		[]any{r.field(t, "state"), r.field(t, "error", "code"), r.field(t, "error", "detail")}, "failed")
 }
 
-func TestTicketsThatDoNotConcernAPersonDoNotExistForThem(t *testing.T) {
+func TestUnrelatedTicketsAreNotFound(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	plain, glass, stages := b.submit(t, deletion).id(t), b.submit(t, urgent).id(t), b.submit(t, staged).id(t)
@@ -446,7 +446,7 @@ func TestTicketsThatDoNotConcernAPersonDoNotExistForThem(t *testing.T) {
 	require.Equal(t, other, r.field(t, "items").([]any)[0].(map[string]any)["id"], "an operator's list of one caller") //nolint:forcetypeassert // a test
 }
 
-func TestJoiningAGroupLaterShowsNothingThatWasAskedBefore(t *testing.T) {
+func TestNewGroupMemberDoesNotSeeOlderTickets(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	id := b.submit(t, deletion).id(t)
@@ -457,7 +457,7 @@ func TestJoiningAGroupLaterShowsNothingThatWasAskedBefore(t *testing.T) {
 	require.Equal(t, http.StatusOK, b.as(t, "sam", "GET", "/v1/tickets/"+later, "").status, "what is asked from now on")
 }
 
-func TestListOfWhatWaitsForMe(t *testing.T) {
+func TestListFiltersByWaitingForMe(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	list := func(person, query string) []string {
@@ -541,8 +541,8 @@ func TestWhatIsRedactedIsNotShownToPeople(t *testing.T) {
 	require.Equal(t, []any{"token=[redacted]", true}, []any{r.field(t, "call", "query"), r.field(t, "call", "complete")}, "the call")
 }
 
-// TestNobodyFindsWhatIsRedactedByAReceipt: whoever sees the rest of a call needs but a digest of the whole to try out what is hidden.
-func TestNobodyFindsWhatIsRedactedByAReceipt(t *testing.T) {
+// TestReceiptDoesNotRevealRedactedValues: whoever sees the rest of a call needs but a digest of the whole to try out what is hidden.
+func TestReceiptDoesNotRevealRedactedValues(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	id := b.submit(t, strings.Replace(urgent, "s3cret", "4711", 1)).id(t)
@@ -579,7 +579,7 @@ func TestPeopleSeeTheCallTheyDecideOn(t *testing.T) {
 	require.NotContains(t, string(b.get(t, "/v1/tickets/"+id).raw), `"call":`, "the caller knows what it sent")
 }
 
-func TestNobodyApprovesOverTheAPIWhatCannotBeShown(t *testing.T) {
+func TestAPICannotApproveACallThatCannotBeShown(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	large := `{"body":"` + strings.Repeat("x", 5000) + `",` // a process remembers small ones, and would not believe the rows

@@ -22,7 +22,7 @@ func (w *frontWorld) redirects(t *testing.T, status int, location string) {
 	}
 }
 
-func TestAnUpstreamCannotSendTheClientsOfTheFrontToAnythingElseOfOurs(t *testing.T) {
+func TestUpstreamCannotRedirectProxyClientsToOurAPI(t *testing.T) {
 	t.Parallel()
 	w := setupFront(t, true)
 	for _, location := range []string{
@@ -41,7 +41,7 @@ func TestAnUpstreamCannotSendTheClientsOfTheFrontToAnythingElseOfOurs(t *testing
 	}
 }
 
-func TestARedirectWithinAnUpstreamGoesThroughTheFront(t *testing.T) {
+func TestRedirectWithinAnUpstreamGoesThroughTheProxy(t *testing.T) {
 	t.Parallel()
 	w := setupFront(t, true)
 	for location, want := range map[string]string{

@@ -29,7 +29,7 @@ func headersOf(r reply) http.Header {
 	return h
 }
 
-func TestAnAllowedCallIsAnsweredByItsUpstreamAlone(t *testing.T) {
+func TestAllowedCallReturnsOnlyTheUpstreamResponse(t *testing.T) {
 	t.Parallel()
 	w := setupFront(t, true)
 	for name, c := range map[string]struct {
@@ -92,7 +92,7 @@ func TestAnAllowedCallIsAnsweredByItsUpstreamAlone(t *testing.T) {
 	require.NotContains(t, w.logs.String(), `"level":"ERROR"`, "an upstream's error is none of ours")
 }
 
-func TestAHeadRequestIsToldHowLongTheAnswerWouldBe(t *testing.T) {
+func TestHeadRequestGetsTheContentLength(t *testing.T) {
 	t.Parallel()
 	w := setupFront(t, true)
 	w.answers <- func(rw http.ResponseWriter, _ *http.Request) { rw.Header().Set("Content-Length", "4711") }
@@ -135,7 +135,7 @@ func TestAnExistingClientWorksWithAnotherAddressAndKey(t *testing.T) {
 	}, got.header, "the header, of which the credential and the key are Countersign's")
 }
 
-func TestACallThatNeedsApprovalIsAnsweredLikeASubmit(t *testing.T) {
+func TestCallThatNeedsApprovalGets202(t *testing.T) {
 	t.Parallel()
 	w := setupFront(t, true)
 	r := w.do(t, call{method: "DELETE", path: "/proxy/billing/customers/42?force=true"})
@@ -158,7 +158,7 @@ func TestACallThatNeedsApprovalIsAnsweredLikeASubmit(t *testing.T) {
 	dbtest.RequireTrail(t, w.store, id, approvals.EventCreated)
 }
 
-func TestBothDoorsOpenTheSameTicketForTheSameCall(t *testing.T) {
+func TestAPIAndProxyOpenTheSameTicket(t *testing.T) {
 	t.Parallel()
 	w := setupFront(t, false)
 	body := `{"amount":12,"currency":"EUR"}`
@@ -189,7 +189,7 @@ func TestBothDoorsOpenTheSameTicketForTheSameCall(t *testing.T) {
 	require.Equal(t, b.Digest, a.Binding(a.Plan.UpstreamDigest).Digest(), "the digest that people approve")
 }
 
-func TestPreferWaitHoldsTheAnswerForAQuickApproval(t *testing.T) {
+func TestPreferWaitHoldsTheRequestForAQuickApproval(t *testing.T) {
 	t.Parallel()
 	w := setupFront(t, true)
 	answer := make(chan reply, 1)
@@ -212,7 +212,7 @@ func TestPreferWaitHoldsTheAnswerForAQuickApproval(t *testing.T) {
 	requireOurs(t, r, approvals.Pending)
 }
 
-func TestAReplayIsAnsweredWithWhatIsStored(t *testing.T) {
+func TestReplayReturnsTheStoredResponse(t *testing.T) {
 	t.Parallel()
 	w := setupFront(t, true)
 	w.answers <- func(rw http.ResponseWriter, _ *http.Request) {
@@ -262,7 +262,7 @@ func (w *frontWorld) end(t *testing.T, id string, kind approvals.OutcomeKind, co
 	})
 }
 
-func TestATicketWithoutAnAnswerIsAProblem(t *testing.T) {
+func TestTicketWithoutAResponseIsAProblem(t *testing.T) {
 	t.Parallel()
 	w := setupFront(t, false)
 	for name, c := range map[string]struct {
@@ -322,7 +322,7 @@ func (w *frontWorld) expire(t *testing.T, id string) {
 	})
 }
 
-func TestWithoutAnybodyToMakeTheCallTheTicketIsTheAnswer(t *testing.T) {
+func TestProxyWithoutWorkersReturnsTheTicket(t *testing.T) {
 	t.Parallel()
 	w := setupFront(t, false)
 	r := w.do(t, call{method: "GET", path: "/proxy/plain/x"}) // its upstream may take 200 ms
@@ -347,7 +347,7 @@ func TestWorkersMakeTheCallWhenItIsNotMadeDirectly(t *testing.T) {
 	}
 }
 
-func TestAnUpstreamThatCannotBeReachedIsSaidToBe(t *testing.T) {
+func TestUnreachableUpstreamIsReported(t *testing.T) {
 	t.Parallel()
 	w := setupFront(t, true, func(c *api.Config) {
 		direct := c.Direct
@@ -368,7 +368,7 @@ func TestAnUpstreamThatCannotBeReachedIsSaidToBe(t *testing.T) {
 	requireOurs(t, r, approvals.OutcomeUnknown)
 }
 
-func TestTheFrontTakesEveryMethodOfAnUpstreamAndNoOther(t *testing.T) {
+func TestProxyAcceptsOnlyTheUpstreamsMethods(t *testing.T) {
 	t.Parallel()
 	w := setupFront(t, false)
 	for _, method := range []string{"CONNECT", "TRACE", "TRACK", "PROPFIND", "get"} {
@@ -394,7 +394,7 @@ func TestABodyOverTheLimitIsRefusedBeforeItIsRead(t *testing.T) {
 	require.Equal(t, 1, w.tickets(t), "tickets")
 }
 
-func TestWordsOfTheFrontAreRead(t *testing.T) {
+func TestCountersignHeadersAreParsed(t *testing.T) {
 	t.Parallel()
 	w := setupFront(t, false)
 	old := requireOurs(t, w.do(t, call{method: "PUT", path: "/proxy/billing/x"}), approvals.Pending)
@@ -436,7 +436,7 @@ func TestWordsOfTheFrontAreRead(t *testing.T) {
 	require.Equal(t, before, w.tickets(t), "nothing was opened")
 }
 
-func TestAnAnswerIsStreamedAsItComes(t *testing.T) {
+func TestResponseIsStreamed(t *testing.T) {
 	t.Parallel()
 	w := setupFront(t, true)
 	more, over := newSignal(), newSignal()
@@ -467,7 +467,7 @@ func TestAnAnswerIsStreamedAsItComes(t *testing.T) {
 	require.Equal(t, approvals.Succeeded, w.stored(t, ticketOf(t, res.Header)).State, "recorded before the answer ends")
 }
 
-func TestAnAnswerThatBreaksOffBreaksTheConnection(t *testing.T) {
+func TestBrokenResponseAbortsTheConnection(t *testing.T) {
 	t.Parallel()
 	w := setupFront(t, true)
 	w.answers <- func(rw http.ResponseWriter, _ *http.Request) {
@@ -491,7 +491,7 @@ func TestAnAnswerThatBreaksOffBreaksTheConnection(t *testing.T) {
 	require.Contains(t, r.field(t, "detail"), "/v1/tickets/"+id+"/result", "where the part is")
 }
 
-func TestAnAnswerThatIsNotKeptWholeIsStillHandedOverWhole(t *testing.T) {
+func TestTruncatedStoredResponseIsStillStreamedWhole(t *testing.T) {
 	t.Parallel()
 	w := setupFront(t, true)
 	long := bytes.Repeat([]byte("0123456789abcdef"), 20_000) // of which 64 KiB are kept
@@ -531,7 +531,7 @@ func TestACallGoesOnWhenItsClientLeaves(t *testing.T) {
 	require.Equal(t, strings.Repeat("x", 1000)+"the end", string(result.Body), "the result")
 }
 
-func TestAClientThatDoesNotReadHoldsNoCallUp(t *testing.T) {
+func TestSlowClientDoesNotBlockTheCall(t *testing.T) {
 	t.Parallel()
 	w := setupFront(t, true)
 	long := bytes.Repeat([]byte("0123456789abcdef"), 1<<20) // more than connections hold on the way
@@ -541,7 +541,7 @@ func TestAClientThatDoesNotReadHoldsNoCallUp(t *testing.T) {
 	w.until(t, ticketOf(t, res.Header), approvals.Succeeded)
 }
 
-func TestAClientOfHTTP10IsGivenAStoredAnswer(t *testing.T) {
+func TestHTTP10ClientGetsTheStoredResponse(t *testing.T) {
 	t.Parallel()
 	w := setupFront(t, true)
 	raw := w.wire(t, "GET /proxy/billing/x HTTP/1.0\r\nHost: x\r\nAuthorization: Bearer KEY\r\n\r\n")
@@ -551,14 +551,14 @@ func TestAClientOfHTTP10IsGivenAStoredAnswer(t *testing.T) {
 	require.Equal(t, `{"ok":true}`, body, "the body")
 }
 
-func TestTheStoreIsSaidToBeGone(t *testing.T) {
+func TestProxyReportsAnUnavailableStore(t *testing.T) {
 	t.Parallel()
 	b := setupOn(t, failing{err: errors.Join(db.ErrUnavailable)})
 	r := b.do(t, call{method: "PUT", path: "/proxy/billing/x"})
 	requireProblem(t, r, 503, "unavailable")
 }
 
-func TestTheLogNamesARequestOfTheFrontByOurIDAndNotByTheUpstreams(t *testing.T) {
+func TestProxyLogUsesOurRequestID(t *testing.T) {
 	t.Parallel()
 	w := setupFront(t, true)
 	w.answers <- func(rw http.ResponseWriter, _ *http.Request) {
@@ -592,7 +592,7 @@ func TestTheLogNamesARequestOfTheFrontByOurIDAndNotByTheUpstreams(t *testing.T) 
 	require.Regexp(t, `"request_id":"[0-9a-z]{26}"`, line, "the line")
 }
 
-func TestAnAddressOfTheFrontWithoutAPathSaysWhatIsMissing(t *testing.T) {
+func TestProxyURLWithoutAPathSaysWhatIsMissing(t *testing.T) {
 	t.Parallel()
 	b := setupOn(t, broken{})
 	for path, says := range map[string]string{
@@ -631,7 +631,7 @@ func TestDetailsNameTheHeaderFieldAndTheLimit(t *testing.T) {
 	require.Contains(t, r.field(t, "detail"), "1048576 bytes")
 }
 
-func TestNobodyInBetweenKeepsAnAnswerOfTheFront(t *testing.T) {
+func TestProxyResponsesForbidSharedCaching(t *testing.T) {
 	t.Parallel()
 	w := setupFront(t, true)
 	for theirs, want := range map[string]string{
@@ -650,8 +650,8 @@ func TestNobodyInBetweenKeepsAnAnswerOfTheFront(t *testing.T) {
 	}
 }
 
-// TestCallsThatWaitForTheirUpstreamKeepNobodyFromSubmitting: more than there are places for submits of one caller are under way at once.
-func TestCallsThatWaitForTheirUpstreamKeepNobodyFromSubmitting(t *testing.T) {
+// TestCallsWaitingForTheirUpstreamDoNotBlockSubmits: more than there are places for submits of one caller are under way at once.
+func TestCallsWaitingForTheirUpstreamDoNotBlockSubmits(t *testing.T) {
 	t.Parallel()
 	const calls = 100
 	w := setupFront(t, true)

@@ -58,7 +58,7 @@ const frontHead = "Host: countersign\r\nAuthorization: Bearer KEY\r\n"
 
 // A request whose bytes two servers could read in two ways is refused, or read in the one
 // way that the RFC prescribes; nothing that is smuggled in one is ever a call of its own.
-func TestWhatIsAskedOnTheWireIsWhatIsStoredOrNothing(t *testing.T) {
+func TestRawRequestIsStoredExactlyOrRefused(t *testing.T) {
 	t.Parallel()
 	w := setupFront(t, false)
 	type stored struct{ path, query, body string }
@@ -137,7 +137,7 @@ func TestWhatIsAskedOnTheWireIsWhatIsStoredOrNothing(t *testing.T) {
 	}
 }
 
-func TestAFoldedFieldIsOneFieldAndNoOther(t *testing.T) {
+func TestFoldedHeaderStaysOneHeader(t *testing.T) {
 	t.Parallel()
 	w := setupFront(t, false)
 	w.wire(t, "PUT /proxy/billing/a HTTP/1.1\r\n"+frontHead+"Connection: close\r\nAccept: a,\r\n X-Http-Method: DELETE\r\n\r\n")

@@ -31,7 +31,7 @@ func rateLimits(r reply) (policy, left string) {
 	return strings.Join(r.header["Ratelimit-Policy"], "|"), strings.Join(r.header["Ratelimit"], "|")
 }
 
-func TestNothingIsSaidOfLimitsWhereThereAreNone(t *testing.T) {
+func TestNoRateLimitHeadersWithoutLimits(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	for _, r := range []reply{b.submit(t, deletion), b.get(t, "/v1/tickets"), b.do(t, call{method: "GET", path: "/healthz", key: "-"})} {
@@ -40,7 +40,7 @@ func TestNothingIsSaidOfLimitsWhereThereAreNone(t *testing.T) {
 	}
 }
 
-func TestEveryAnswerOfALimitedOperationSaysWhatIsLeft(t *testing.T) {
+func TestLimitedResponsesHaveRateLimitHeaders(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.limit(policy.Limits{Submit: policy.Rate{N: 3, Per: time.Minute}, Read: policy.Rate{N: 4, Per: time.Hour}})
@@ -82,7 +82,7 @@ func TestEveryAnswerOfALimitedOperationSaysWhatIsLeft(t *testing.T) {
 	step(b.as(t, "bo", "GET", "/v1/tickets", ""), 200, `"person";q=1200;w=60`, `"person";r=1199;t=1`)
 }
 
-func TestWhoPollsAsRetryAfterSaysIsNotRefused(t *testing.T) {
+func TestPollingAtRetryAfterIsNotRefused(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.limit(policy.Limits{Submit: policy.Rate{N: 1, Per: time.Hour}, Read: policy.Rate{N: 2, Per: time.Minute}})
@@ -97,9 +97,9 @@ func TestWhoPollsAsRetryAfterSaysIsNotRefused(t *testing.T) {
 	require.Equal(t, http.StatusOK, b.get(t, ticket).status, "asked again when that time has come")
 }
 
-// TestWhoComesBackAsARefusedSubmitSaysIsNotRefusedForComingTooEarly uses up its last request on a submit that is refused for
+// TestSubmitRetriedAtRetryAfterIsNotRefused uses up its last request on a submit that is refused for
 // another reason.
-func TestWhoComesBackAsARefusedSubmitSaysIsNotRefusedForComingTooEarly(t *testing.T) {
+func TestSubmitRetriedAtRetryAfterIsNotRefused(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.limit(policy.Limits{Submit: policy.Rate{N: 2, Per: time.Hour}, Open: 1})
@@ -110,7 +110,7 @@ func TestWhoComesBackAsARefusedSubmitSaysIsNotRefusedForComingTooEarly(t *testin
 	require.Equal(t, "1800", r.header.Get("Retry-After"), "no earlier than the reset")
 }
 
-func TestALimitIsOfTheCallerAndNotOfAKeyOrAnAddress(t *testing.T) {
+func TestRateLimitIsPerCaller(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.limit(policy.Limits{Read: policy.Rate{N: 2, Per: time.Minute}})
@@ -142,7 +142,7 @@ func TestARequestOverTheLimitIsRefusedBeforeItsBodyIsSent(t *testing.T) {
 	require.Equal(t, "HTTP/1.1 429 Too Many Requests\r\n", line, "answer")
 }
 
-func TestACallerWithTooManyOpenTicketsIsToldSo(t *testing.T) {
+func TestTooManyOpenTicketsAreRefused(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.limit(policy.Limits{Open: 2})

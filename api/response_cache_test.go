@@ -26,7 +26,7 @@ func (r *reading) Ticket(ctx context.Context, ref db.Ref) (approvals.Ticket, err
 	return r.Store.Ticket(ctx, ref)
 }
 
-func TestATicketThatIsPolledAgainIsAnsweredAlikeWithoutBeingRead(t *testing.T) {
+func TestRepeatedPollIsServedFromTheCache(t *testing.T) {
 	t.Parallel()
 	store := &reading{}
 	b := setup(t, func(c *api.Config) { store.Store, c.Store = c.Store, store })
@@ -52,7 +52,7 @@ func TestAPollSeesAtOnceWhatAnotherProcessHasChanged(t *testing.T) {
 	require.Len(t, b.get(t, "/v1/tickets/"+id).field(t, "decisions"), 1)
 }
 
-func TestWhatOneWhoPollsWasShownIsNobodyElses(t *testing.T) {
+func TestResponseCacheIsPerClient(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	path := "/v1/tickets/" + b.submit(t, deletion).id(t)
@@ -63,7 +63,7 @@ func TestWhatOneWhoPollsWasShownIsNobodyElses(t *testing.T) {
 	}
 }
 
-func TestAPollSaysWhoIsWaitedForAsPeopleGoAndComeBack(t *testing.T) {
+func TestCachedPollFollowsAbsences(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.config = parseConfig(t, b.text(t, `

@@ -92,7 +92,7 @@ func TestARawResultIsTheUpstreamsBodyByteForByte(t *testing.T) {
 	}
 }
 
-func TestARawResultKnowsWhatTheClientHas(t *testing.T) {
+func TestRawResultHonoursIfNoneMatch(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	id := b.answered(t, approvals.Result{ResultSummary: approvals.ResultSummary{Status: 200, Truncated: true}, Body: []byte("cut")})
@@ -110,7 +110,7 @@ func TestARawResultKnowsWhatTheClientHas(t *testing.T) {
 	requireProblem(t, b.get(t, "/v1/tickets/"+id+"/result?raw=true", "If-None-Match", "3"), 400, "invalid_header")
 }
 
-func TestARawResultIsForThoseWhomTheResultIsFor(t *testing.T) {
+func TestRawResultNeedsResultPermission(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	id := b.submit(t, deletion).id(t)
@@ -122,7 +122,7 @@ func TestARawResultIsForThoseWhomTheResultIsFor(t *testing.T) {
 	requireProblem(t, b.raw(t, done, "Authorization", "Bearer "+b.other), 404, "not_found")
 }
 
-func TestARawResultOfTwoTypesIsShownAsNeither(t *testing.T) {
+func TestRawResultWithTwoContentTypesIsOctetStream(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	id := b.answered(t, approvals.Result{

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestEachReadingOfASensitiveResultIsOnRecordBeforeItIsAnswered(t *testing.T) {
+func TestSensitiveResultReadIsAuditedFirst(t *testing.T) {
 	t.Parallel()
 	w := setupFront(t, true)
 	open := w.send(t, http.MethodGet, "/proxy/billing/customers", "")

@@ -13,7 +13,7 @@ import (
 	"countersign/db"
 )
 
-func TestResultIsTheUpstreamsAnswer(t *testing.T) {
+func TestResultIsTheUpstreamResponse(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	for name, c := range map[string]struct {
@@ -56,7 +56,7 @@ func TestResultIsTheUpstreamsAnswer(t *testing.T) {
 	}
 }
 
-func TestTicketWithoutAnAnswerHasNoResult(t *testing.T) {
+func TestTicketWithoutAResponseHasNoResult(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	denied := b.submit(t, deletion).id(t)
@@ -78,7 +78,7 @@ func TestTicketWithoutAnAnswerHasNoResult(t *testing.T) {
 	}, b.get(t, "/v1/tickets/"+unknown).field(t, "error"), "error")
 }
 
-func TestEventsTellTheStoryInPages(t *testing.T) {
+func TestEventsArePagedInOrder(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	id := b.submit(t, strings.Replace(deletion, "DELETE", "PUT", 1)).id(t)

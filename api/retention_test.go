@@ -13,7 +13,7 @@ const (
 	aDay = 24 * time.Hour
 )
 
-func TestATicketIsATombstoneAfterItsTime(t *testing.T) {
+func TestTicketPastRetentionIsATombstone(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	id := b.submit(t, deletion).id(t)

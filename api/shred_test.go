@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestOperatorsDestroyTheDataOfATicketThatIsOver(t *testing.T) {
+func TestOperatorsShredFinishedTickets(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	id := b.submit(t, deletion).id(t)

@@ -112,7 +112,7 @@ func (f *follower) ends(t *testing.T) {
 	}
 }
 
-func TestAStreamTellsTheLifeOfATicketAndEndsWithIt(t *testing.T) {
+func TestStreamSendsAllEventsAndEndsWithTheTicket(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	id := b.submit(t, deletion).id(t)
@@ -144,7 +144,7 @@ func TestAStreamTellsTheLifeOfATicketAndEndsWithIt(t *testing.T) {
 	half.ends(t)
 }
 
-func TestAResolutionIsToldToThoseWhoComeBack(t *testing.T) {
+func TestResumedStreamGetsAResolution(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	id := b.submit(t, deletion).id(t)
@@ -159,7 +159,7 @@ func TestAResolutionIsToldToThoseWhoComeBack(t *testing.T) {
 	f.ends(t)
 }
 
-func TestAStreamStartsAnewFromAPlaceThatIsNotThere(t *testing.T) {
+func TestStreamResetsAtAnUnknownCursor(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	id := b.submit(t, deletion).id(t)
@@ -203,7 +203,7 @@ func TestAcceptDecidesBetweenStreamAndList(t *testing.T) {
 	}
 }
 
-func TestAStreamShowsThatItIsAlive(t *testing.T) {
+func TestStreamSendsHeartbeats(t *testing.T) {
 	t.Parallel()
 	b := setup(t, func(c *api.Config) { c.Heartbeat = 20 * time.Millisecond })
 	id := b.submit(t, deletion).id(t)
@@ -287,7 +287,7 @@ func TestEventsOfAllTicketsAreTheCallersOwn(t *testing.T) {
 	}
 }
 
-func TestComingBackToAllEventsMissesNone(t *testing.T) {
+func TestResumedEventStreamMissesNothing(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	f := b.follow(t, "/v1/events", "")
@@ -312,7 +312,7 @@ func TestComingBackToAllEventsMissesNone(t *testing.T) {
 	require.Equal(t, want, seen, "the tickets heard of")
 }
 
-func TestTheListOfAllEventsGoesOnFromItsPlace(t *testing.T) {
+func TestEventListContinuesFromItsCursor(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	first := b.submit(t, deletion).id(t)
@@ -337,7 +337,7 @@ func TestTheListOfAllEventsGoesOnFromItsPlace(t *testing.T) {
 	}
 }
 
-func TestAClientThatDoesNotReadIsLetGo(t *testing.T) {
+func TestStreamDisconnectsAClientThatDoesNotRead(t *testing.T) {
 	t.Parallel()
 	b := setup(t, func(c *api.Config) { c.StreamWriteTimeout = 300 * time.Millisecond })
 	id := b.submit(t, deletion).id(t)

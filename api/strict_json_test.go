@@ -79,7 +79,7 @@ func TestFingerprintIsOfTheMeaningNotTheSpelling(t *testing.T) {
 }
 
 // A quadratic reader takes half a minute for this one.
-func TestManyMembersBelowALongNameAreReadInNoTime(t *testing.T) {
+func TestManyMembersBelowALongNameDecodeCheaply(t *testing.T) {
 	t.Parallel()
 	members := make([]string, 60_000)
 	for i := range members {
@@ -103,7 +103,7 @@ func TestManyMembersBelowALongNameAreReadInNoTime(t *testing.T) {
 
 // Names that are not known are compared with those that are, to say what was meant. That is done for as many as are listed, or a
 // body of a megabyte would take seconds.
-func TestOnlyMistakesThatAreListedAreLookedInto(t *testing.T) { //nolint:paralleltest // allocations of other tests would count
+func TestSuggestionsAreComputedOnlyForListedMistakes(t *testing.T) { //nolint:paralleltest // allocations of other tests would count
 	const members = 10_000
 	var body strings.Builder
 	body.WriteString(`{"x":1`)

@@ -19,7 +19,7 @@ import (
 	"countersign/db/dbtest"
 )
 
-func TestSubmitAnswersWithATicketAndWhereToPollIt(t *testing.T) {
+func TestSubmitReturnsATicketAndItsLocation(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	r := b.submit(t, `{"upstream":"billing","method":"DELETE","path":"/customers/42","query":{"force":"true","tag":["b","a b"]},
@@ -115,7 +115,7 @@ func TestOnBehalfOfExcludesThatPerson(t *testing.T) {
 	require.Equal(t, []any{"chen"}, r.field(t, "waiting_for"), "bo cannot approve it")
 }
 
-func TestReplayAnswersWithTheTicketAsItIsNow(t *testing.T) {
+func TestReplayReturnsTheCurrentTicket(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	c := call{method: "POST", path: "/v1/tickets", body: deletion, header: headers("Idempotency-Key", `"replayed"`)}
@@ -472,7 +472,7 @@ func TestCallsCanBeScheduled(t *testing.T) {
 	require.Nil(t, b.submit(t, deletion).field(t, "not_before"), "unscheduled")
 }
 
-func TestRetryFindsItsTicketAfterItsTimeHasCome(t *testing.T) {
+func TestRetryFindsItsTicketAfterNotBefore(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	when := b.clock.now().Add(time.Hour).UTC().Format(time.RFC3339)
@@ -493,7 +493,7 @@ func TestRetryFindsItsTicketAfterItsTimeHasCome(t *testing.T) {
 	require.Equal(t, "pending", b.get(t, "/v1/tickets/"+first.id(t)).field(t, "state"), "nothing was closed")
 }
 
-func TestATicketTakesThePlaceOfAnother(t *testing.T) {
+func TestTicketSupersedesAnother(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	superseding := func(id string) string { return strings.Replace(deletion, "{", `{"supersedes":"`+id+`",`, 1) }
@@ -536,7 +536,7 @@ func TestACallIsNotScheduledToAnHourWithAnotherRule(t *testing.T) {
 }
 
 // Both callers are one account to the upstream. It would answer the call of that ticket with the answer to this one, and not make it.
-func TestACallDoesNotTakeTheKeyOfAnotherCallersCall(t *testing.T) {
+func TestCallCannotUseAnotherCallersTicketIDAsKey(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	id := b.submit(t, deletion).id(t)

@@ -83,8 +83,8 @@ func TestRetryAfterGrowsWithTheAgeOfATicket(t *testing.T) {
 	}
 }
 
-// TestNobodyPollsEveryTwoSecondsForACallOfTomorrow follows a call that is approved and not due, and one that is due and not made.
-func TestNobodyPollsEveryTwoSecondsForACallOfTomorrow(t *testing.T) {
+// TestScheduledCallHasALongRetryAfter follows a call that is approved and not due, and one that is due and not made.
+func TestScheduledCallHasALongRetryAfter(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	due := b.clock.now().Add(2 * time.Hour)
@@ -163,7 +163,7 @@ func TestTicketOfAnotherCallerLooksLikeNone(t *testing.T) {
 	dbtest.RequireTrail(t, b.store, theirs, approvals.EventCreated) // nothing was written on it
 }
 
-func TestLongPollAnswersWhenTheTicketIsDone(t *testing.T) {
+func TestLongPollReturnsWhenTheTicketIsDone(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	for name, c := range map[string]struct {
@@ -197,7 +197,7 @@ func TestLongPollAnswersWhenTheTicketIsDone(t *testing.T) {
 	}
 }
 
-func TestLongPollWithAVersionAnswersAtTheNextOne(t *testing.T) {
+func TestLongPollWithAVersionReturnsAtTheNextOne(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	id := b.submit(t, strings.Replace(deletion, "DELETE", "PUT", 1)).id(t)
@@ -213,7 +213,7 @@ func TestLongPollWithAVersionAnswersAtTheNextOne(t *testing.T) {
 	require.Equal(t, http.StatusOK, b.get(t, path, "If-None-Match", `"1"`).status, "status for an old version")
 }
 
-func TestLongPollEndsWithWhatItWouldHaveBeenWithoutWaiting(t *testing.T) {
+func TestLongPollTimeoutReturnsTheCurrentTicket(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	path := "/v1/tickets/" + b.submit(t, deletion).id(t)
@@ -269,7 +269,7 @@ func TestSubmitMayWait(t *testing.T) {
 	require.Equal(t, "/v1/tickets/"+id, r.header.Get("Location"), "Location")
 }
 
-func TestDrainAnswersEveryWaiter(t *testing.T) {
+func TestDrainEndsEveryLongPoll(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	path := "/v1/tickets/" + b.submit(t, deletion).id(t) + "?wait=50s"

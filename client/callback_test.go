@@ -211,7 +211,7 @@ func TestAHandlerGetsTheEventAndTheIntactBody(t *testing.T) {
 	require.False(t, ok, "elsewhere there is none")
 }
 
-func TestWhatDoesNotPassNeverReachesTheHandler(t *testing.T) {
+func TestInvalidCallbackNeverReachesTheHandler(t *testing.T) {
 	t.Parallel()
 	for name, row := range map[string]struct {
 		change func(r *http.Request)
@@ -279,7 +279,7 @@ func TestTheHandshakeIsAnsweredForTheConfiguredOriginOnly(t *testing.T) {
 	}
 }
 
-func TestAnEventThatWasTakenIsNotHandledAgainAndOneThatFailedIs(t *testing.T) {
+func TestHandledEventIsDeduplicatedAndFailedOneIsNot(t *testing.T) {
 	t.Parallel()
 	var calls atomic.Int64
 	status := http.StatusInternalServerError
@@ -358,7 +358,7 @@ func jwksOf(keys ...ed25519.PrivateKey) string {
 	return string(raw)
 }
 
-func TestAnEventOfAnotherCallerPassesByNoKeyThatSignsForAll(t *testing.T) {
+func TestEventOfAnotherCallerFailsWithASharedKey(t *testing.T) {
 	t.Parallel()
 	public, private, err := ed25519.GenerateKey(nil)
 	require.NoError(t, err)

@@ -20,7 +20,7 @@ import (
 	"countersign/db"
 )
 
-func TestACallIsSubmittedWaitedForAndItsAnswerRead(t *testing.T) {
+func TestSubmitWaitAndReadResult(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	c := w.as(t, "payroll")
@@ -52,7 +52,7 @@ func TestACallIsSubmittedWaitedForAndItsAnswerRead(t *testing.T) {
 	require.Equal(t, 12*time.Millisecond, result.Duration)
 }
 
-func TestABodyArrivesAsItStands(t *testing.T) {
+func TestBodyArrivesUnchanged(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	c := w.as(t, "payroll")
@@ -86,7 +86,7 @@ func TestABodyArrivesAsItStands(t *testing.T) {
 	}
 }
 
-func TestEachEndIsAnErrorOfItsOwnWithTheTicketInIt(t *testing.T) {
+func TestEachOutcomeHasItsOwnErrorWithTheTicket(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	c := w.as(t, "payroll")
@@ -222,7 +222,7 @@ func TestAQuestionIsAskedAndAnswered(t *testing.T) {
 	require.Equal(t, "4711", answered.Question.Answer)
 }
 
-func TestAnOperatorResolvesACallInDoubt(t *testing.T) {
+func TestOperatorResolvesAnUnknownOutcome(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	c := w.as(t, "payroll")
@@ -329,7 +329,7 @@ func TestARedirectIsNotFollowedWithTheKey(t *testing.T) {
 	require.ErrorContains(t, err, "redirect")
 }
 
-func TestAnAnswerThatIsNotOfCountersignIsSaidSo(t *testing.T) {
+func TestForeignResponseIsReported(t *testing.T) {
 	t.Parallel()
 	for name, handler := range map[string]http.HandlerFunc{
 		"a page": func(w http.ResponseWriter, _ *http.Request) { _, _ = fmt.Fprint(w, "<html>hello") },
@@ -345,8 +345,8 @@ func TestAnAnswerThatIsNotOfCountersignIsSaidSo(t *testing.T) {
 	}
 }
 
-// TestNothingIsWaitedForAtAWrongAddress asks once each time: there, no later try helps.
-func TestNothingIsWaitedForAtAWrongAddress(t *testing.T) {
+// TestWrongAddressFailsWithoutWaiting asks once each time: there, no later try helps.
+func TestWrongAddressFailsWithoutWaiting(t *testing.T) {
 	t.Parallel()
 	for name, handler := range map[string]http.HandlerFunc{
 		"a page":     func(w http.ResponseWriter, _ *http.Request) { _, _ = fmt.Fprint(w, "<html>hello") },

@@ -96,7 +96,7 @@ func TestTheServersOwnChallengeIsAnswered(t *testing.T) {
 	}
 }
 
-func TestWhatEndpointsAndDeliveriesAnswerIsRead(t *testing.T) {
+func TestEndpointAndDeliveryResponsesAreDecoded(t *testing.T) {
 	t.Parallel()
 	c := clientAt(t, fake(t, map[string]string{
 		"POST /v1/deliveries:bulk":                  `{"count":2,"complete":false,"problems":[{"id":"msg_3","code":"conflict","detail":"tried too often"}]}`,

@@ -56,7 +56,7 @@ func collect(t *testing.T, events func(yield func(client.Event, error) bool)) (t
 	return types, nil
 }
 
-func TestAStreamGoesOnWhereItBroke(t *testing.T) {
+func TestStreamResumesAfterABreak(t *testing.T) {
 	t.Parallel()
 	s := &script{parts: []func(http.ResponseWriter, *http.Request){
 		says(event(1, "ticket.created") + event(2, "ticket.decided") + "id: 3\ndata: {\"cut"),
@@ -120,7 +120,7 @@ func TestAStreamThatIsRefusedEndsWithTheProblem(t *testing.T) {
 	require.ErrorIs(t, err, client.ErrNotFound)
 }
 
-func TestAStreamThatIsNoneOrHasNoEndIsRefused(t *testing.T) {
+func TestInvalidOrEndlessStreamIsRefused(t *testing.T) {
 	t.Parallel()
 	page := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "<html>") }))
 	t.Cleanup(page.Close)

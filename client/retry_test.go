@@ -73,7 +73,7 @@ func problem(w http.ResponseWriter, status int, code string) {
 	_ = json.NewEncoder(w).Encode(map[string]any{"type": "/problems/" + code, "status": status, "code": code, "detail": "of the test"})
 }
 
-func TestASubmitWhoseAnswerIsLostMakesOneTicket(t *testing.T) {
+func TestSubmitWithALostResponseMakesOneTicket(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	x := roadTo(t, w.url)
@@ -91,7 +91,7 @@ func TestASubmitWhoseAnswerIsLostMakesOneTicket(t *testing.T) {
 	require.Equal(t, []string{keys[0], keys[0]}, keys[1:3], "always the same key")
 }
 
-func TestOwnKeysAreUsedAndMadeOnesAreNeverTheSame(t *testing.T) {
+func TestGivenKeysAreUsedAndGeneratedOnesDiffer(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	x := roadTo(t, w.url)
@@ -170,8 +170,8 @@ func TestRetriesAreBounded(t *testing.T) {
 	require.EqualValues(t, 1, n.Load(), "what may have arrived is not repeated")
 }
 
-// TestNobodyIsKeptWaitingForATryThatWouldComeTooLate ends long before the context does.
-func TestNobodyIsKeptWaitingForATryThatWouldComeTooLate(t *testing.T) {
+// TestRetryPastTheDeadlineIsNotAwaited ends long before the context does.
+func TestRetryPastTheDeadlineIsNotAwaited(t *testing.T) {
 	t.Parallel()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Retry-After", "110")
@@ -219,7 +219,7 @@ func TestAWrongKeyIsNotTriedAgain(t *testing.T) {
 	}
 }
 
-func TestADecisionWhoseAnswerIsLostIsNotRepeated(t *testing.T) {
+func TestDecisionWithALostResponseIsNotRepeated(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	id := submit(t, w.as(t, "payroll"), deletion).ID
@@ -306,7 +306,7 @@ func TestAWaitAsksForChangesAndDoesNotHammerAServerThatDoesNotHoldIt(t *testing.
 	require.EqualValues(t, 3, late.Ticket.Version)
 }
 
-func TestAnEndlessAnswerIsCut(t *testing.T) {
+func TestEndlessResponseIsCut(t *testing.T) {
 	t.Parallel()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		for r.Context().Err() == nil {

@@ -78,7 +78,7 @@ func (w *world) only(t *testing.T) client.Ticket {
 	return found
 }
 
-func TestAnOrdinaryClientWaitsForApprovalAndGetsTheAnswer(t *testing.T) {
+func TestOrdinaryClientWaitsForApprovalAndGetsTheResponse(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	billing := ordinary(t, w.as(t, "payroll"), client.TransportConfig{
@@ -128,7 +128,7 @@ func TestAnApprovedHeadSaysHowLongTheBodyWouldBe(t *testing.T) {
 	require.EqualValues(t, 4711, got.value)
 }
 
-func TestACallWithoutAnAnswerIsATypedError(t *testing.T) {
+func TestCallWithoutAResponseIsATypedError(t *testing.T) {
 	t.Parallel()
 	for name, row := range map[string]struct {
 		end  func(t *testing.T, w *world, id string)
@@ -199,7 +199,7 @@ func TestWhatARuleDeniesIsADeniedErrorAtOnce(t *testing.T) {
 	require.ErrorContains(t, err, "nobody puts")
 }
 
-func TestARefusalOfTheFrontIsAProblem(t *testing.T) {
+func TestProxyRefusalIsAProblem(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	billing := ordinary(t, w.as(t, "payroll"), client.TransportConfig{BaseURL: "https://billing.internal/v1"})
@@ -269,7 +269,7 @@ func TestABodyIsSentAgainUnderItsKeyOnly(t *testing.T) {
 	w.only(t)
 }
 
-func TestAnAnswerFromSomewhereElseIsNotTakenForTheUpstreams(t *testing.T) {
+func TestForeignResponseIsNotTakenForTheUpstreams(t *testing.T) {
 	t.Parallel()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		_, _ = io.WriteString(w, "welcome to the network, please log in")
@@ -280,7 +280,7 @@ func TestAnAnswerFromSomewhereElseIsNotTakenForTheUpstreams(t *testing.T) {
 	require.ErrorContains(t, err, "does not come from Countersign")
 }
 
-func TestARedirectOfTheUpstreamIsFollowedThroughTheFrontAndBelowTheBaseURL(t *testing.T) {
+func TestUpstreamRedirectIsFollowedThroughTheProxy(t *testing.T) {
 	t.Parallel()
 	for base, prefix := range map[string]string{"https://billing.internal/v1": "/v1", "": ""} {
 		var asked []string
@@ -303,7 +303,7 @@ func TestARedirectOfTheUpstreamIsFollowedThroughTheFrontAndBelowTheBaseURL(t *te
 	}
 }
 
-func TestARedirectThatWasWaitedForLeadsWhereTheFrontSays(t *testing.T) {
+func TestDelayedRedirectUsesTheProxyLocation(t *testing.T) {
 	t.Parallel()
 	for base, prefix := range map[string]string{"https://billing.internal/v1": "/v1", "": ""} {
 		w := setup(t)

@@ -13,7 +13,7 @@ import (
 )
 
 // Somebody who owns the database approves a ticket, with an event whose signature is none.
-func TestAnAcknowledgementLetsTheLogGoOnAndNoCallBeMade(t *testing.T) {
+func TestAcknowledgementContinuesTheLogButSendsNoOldCall(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	log, super := integrator(t, f.url), superuser(t, f.url)

@@ -85,7 +85,7 @@ func listed(t *testing.T) (fixture, *pgxpool.Pool) {
 
 // What is looked at every second, or whenever somebody opens a page, costs what it finds: neither what an installation has kept
 // for years nor what waits behind the first few.
-func TestWhatIsLookedAtAllTheTimeReadsNoBacklog(t *testing.T) {
+func TestPeriodicQueriesDoNotScanTheBacklog(t *testing.T) {
 	t.Parallel()
 	f, pool := listed(t)
 	f.queue(t, note("first", "C1", 1))
@@ -122,7 +122,7 @@ func TestWhatIsLookedAtAllTheTimeReadsNoBacklog(t *testing.T) {
 }
 
 // Postgres keeps plans that it made while nothing was owed, when an index of what is owed was the quickest way to any row.
-func TestPlansFromBeforeABacklogDoNotReadIt(t *testing.T) {
+func TestQueryPlansFromBeforeABacklogDoNotScanIt(t *testing.T) {
 	t.Parallel()
 	for name, history := range map[string]int{"a new database": 0, "an old one": 10_000} {
 		t.Run(name, func(t *testing.T) { t.Parallel(); planBeforeABacklog(t, history) })
@@ -173,7 +173,7 @@ func readAsPlanned(t *testing.T, owner *pgx.Conn, q pgx.QueuedQuery, counted str
 }
 
 // While there are few callbacks, the index of all that an endpoint ever had looks as good as any.
-func TestPlansFromAmongFewCallbacksDoNotReadAllThatFollow(t *testing.T) {
+func TestQueryPlansForFewCallbacksDoNotScanLaterOnes(t *testing.T) {
 	t.Parallel()
 	f, _ := listed(t)
 	owner := superuser(t, f.url)
@@ -245,7 +245,7 @@ func statementsOfTelling(t *testing.T, f fixture, x approvals.Ticket) (list []pg
 }
 
 // Starting another process takes Postgres longer than any of our statements does, and it decides by guesses.
-func TestNoStatementIsSharedOutAmongProcesses(t *testing.T) {
+func TestNoStatementUsesParallelWorkers(t *testing.T) {
 	t.Parallel()
 	f, pool := listed(t)
 	fill(t, superuser(t, f.url), f.submit(t, plan(stage(1))).ID)

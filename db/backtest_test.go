@@ -17,7 +17,7 @@ import (
 // ever bounds a window that holds every call of a test.
 var ever = [2]time.Time{time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC), time.Date(2120, 1, 1, 0, 0, 0, 0, time.UTC)}
 
-func TestRecordedCallsAreAsSubmittedWithWhatBecameOfThem(t *testing.T) {
+func TestRecordedCallsHaveTheirRequestAndOutcome(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	first := f.submit(t, plan(stage(2)))
@@ -108,7 +108,7 @@ func TestRecordedCallsAreReadPageByPageEachOnceAsOfOneMoment(t *testing.T) {
 	require.Equal(t, want, got)
 }
 
-func TestRecordedCallsNeedNothingButToReadAndStopWhenTold(t *testing.T) {
+func TestRecordedCallsNeedOnlyReadAccessAndCanBeCancelled(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	f.submit(t, plan(stage(1)))
@@ -124,7 +124,7 @@ func TestRecordedCallsNeedNothingButToReadAndStopWhenTold(t *testing.T) {
 	require.NoError(t, pool.Ping(t.Context()), "the connection is given back")
 }
 
-func TestRecordedCallsOfADatabaseThatDoesNotAnswer(t *testing.T) {
+func TestRecordedCallsFailOnAnUnreachableDatabase(t *testing.T) {
 	t.Parallel()
 	pool := dbtest.Pool(t)
 	ctx, cancel := context.WithCancel(t.Context())

@@ -84,7 +84,7 @@ func TestACardKeepsItsHandle(t *testing.T) {
 	require.Error(t, err, "a card of no ticket")
 }
 
-func TestCardsArePreparedWhileTheyAreWantedAnew(t *testing.T) {
+func TestCardsCanBePreparedAndRequestedConcurrently(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	ticket := f.submit(t, plan(stage(1)))
@@ -110,7 +110,7 @@ func TestCardsArePreparedWhileTheyAreWantedAnew(t *testing.T) {
 	wg.Wait()
 }
 
-func TestACardNeverBecomesSomebodyElses(t *testing.T) {
+func TestCardNeverChangesItsOwner(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	x := f.submit(t, plan(stage(1)))
@@ -128,7 +128,7 @@ func TestACardNeverBecomesSomebodyElses(t *testing.T) {
 	require.ErrorContains(t, err, "personal_is_somebodys")
 }
 
-func TestADuplicateThatSomebodyPressesIsKeptAsACopyOfItsCard(t *testing.T) {
+func TestClickedDuplicateIsStoredAsACopyOfItsCard(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	ctx := t.Context()
@@ -174,7 +174,7 @@ func (f fixture) duePlaces(t *testing.T) (out []string, places []db.Place) {
 	return out, places
 }
 
-func TestUpdatesOfOneMessageGoOneAfterTheOtherAndNeverBack(t *testing.T) {
+func TestMessageUpdatesAreSerialAndMonotonic(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	ctx := t.Context()
@@ -217,7 +217,7 @@ func TestUpdatesOfOneMessageGoOneAfterTheOtherAndNeverBack(t *testing.T) {
 
 func owed(out []string, _ []db.Place) []string { return out }
 
-func TestAMessageThatCannotBeUpdatedStaysOwedUntilThatIsSaid(t *testing.T) {
+func TestFailedMessageUpdateStaysPendingUntilRecorded(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	ctx := t.Context()

@@ -20,7 +20,7 @@ var edits = map[string]string{
 	"tiers":          `UPDATE tickets SET tiers = '{9,9,9}' WHERE id = $1`,
 }
 
-func TestNoVerbPanicsAtATicketWhosePlanWasEdited(t *testing.T) {
+func TestNoTransitionPanicsOnAnEditedPlan(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	super := superuser(t, f.url)

@@ -13,7 +13,7 @@ import (
 	"countersign/health"
 )
 
-func TestSuccessesAtAnEndpointThatIsWellWaitForNobodyAndAreNotForgotten(t *testing.T) {
+func TestSuccessesAtAHealthyEndpointTakeNoLockAndAreRecorded(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	pool := dbtest.PoolOf(t, f.url)
@@ -50,9 +50,9 @@ func TestSuccessesAtAnEndpointThatIsWellWaitForNobodyAndAreNotForgotten(t *testi
 	require.Equal(t, 1, failed)
 }
 
-// TestWhoFoundNoRoomIsTakenUpByWhoeverEnds: the place is free when the last one that was being sent there is done, and nobody else would
+// TestFinishedDeliveryWakesAWaitingOne: the place is free when the last one that was being sent there is done, and nobody else would
 // come before the sweeper.
-func TestWhoFoundNoRoomIsTakenUpByWhoeverEnds(t *testing.T) {
+func TestFinishedDeliveryWakesAWaitingOne(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	one := terms(1, health.Rate{})
@@ -70,7 +70,7 @@ func TestWhoFoundNoRoomIsTakenUpByWhoeverEnds(t *testing.T) {
 	require.True(t, got.Waiting)
 }
 
-func TestWhoComesForADeliveryThatIsDoneDoesNotWaitForItsEndpoint(t *testing.T) {
+func TestClaimOfAFinishedDeliveryDoesNotWaitForItsEndpoint(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	pool := dbtest.PoolOf(t, f.url)

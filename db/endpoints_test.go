@@ -60,7 +60,7 @@ func recordOn(ctx context.Context, s *db.Store, c db.DeliveryClaim, ok bool) (db
 	})
 }
 
-func TestAnEndpointsPlacesAreCountedAndFreed(t *testing.T) {
+func TestEndpointSlotsAreCountedAndFreed(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	two := terms(2, health.Rate{})
@@ -88,7 +88,7 @@ func TestAnEndpointsPlacesAreCountedAndFreed(t *testing.T) {
 	require.Equal(t, db.Unlisted, f.claimDelivery(t, f.owed(t), "w1", func(db.Delivery) db.Terms { return db.Terms{} }).Admission)
 }
 
-func TestAClaimThatIsOverIsSomebodyElses(t *testing.T) {
+func TestExpiredClaimCanBeTakenOver(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	four := terms(4, health.Rate{})
@@ -115,7 +115,7 @@ func TestAClaimThatIsOverIsSomebodyElses(t *testing.T) {
 	require.Equal(t, approvals.EventCallbackDelivered, trail[0].Type)
 }
 
-func TestAnEndpointThatSaidWhatItTakesGetsNoMore(t *testing.T) {
+func TestEndpointRateIsRespected(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	require.NoError(t, f.store.SyncEndpoints(t.Context(), []db.EndpointSpec{{Caller: "payroll-bot", Origin: hooks, ProbeURL: hooks + "/v"}}))
@@ -131,7 +131,7 @@ func TestAnEndpointThatSaidWhatItTakesGetsNoMore(t *testing.T) {
 	require.InDelta(t, time.Minute, c.Wait, float64(30*time.Second), "one a minute, not a hundred a second")
 }
 
-func TestAnEndpointIsAskedAgainAndAgainUntilItAgrees(t *testing.T) {
+func TestEndpointVerificationIsRetriedUntilItSucceeds(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	back := past(t, f)
@@ -220,7 +220,7 @@ func TestAWaiverCountsAsLongAsItIsConfigured(t *testing.T) {
 	}
 }
 
-func TestDeliveriesAreListedByWhatIsAskedOfThem(t *testing.T) {
+func TestDeliveriesCanBeFiltered(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	var all []db.Delivery
@@ -252,7 +252,7 @@ func TestDeliveriesAreListedByWhatIsAskedOfThem(t *testing.T) {
 	require.Equal(t, db.EndpointStats{Pending: 3, Due: 3, OldestDue: all[2].CreatedAt}, stats)
 }
 
-func TestDeadLettersAreToldOfOnceInAWhile(t *testing.T) {
+func TestDeadLetterAlertsAreRateLimited(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	back := past(t, f)
@@ -317,7 +317,7 @@ func TestADestroyedTicketKeepsNoOtherCallbackFromBeingRecovered(t *testing.T) {
 	require.Equal(t, approvals.CallbackPending, x.CallbackState)
 }
 
-func TestAllThatIsOwedIsDueOnceItsEndpointIsEnabled(t *testing.T) {
+func TestEnablingAnEndpointMakesPendingCallbacksDue(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	w := f.owed(t)
@@ -339,7 +339,7 @@ func TestAllThatIsOwedIsDueOnceItsEndpointIsEnabled(t *testing.T) {
 	require.Empty(t, f.outbox.Take(), "it was enabled already")
 }
 
-func TestAClaimOfADeliveryWhoseAnswerIsLostIsOurs(t *testing.T) {
+func TestDeliveryClaimSurvivesALostCommitResponse(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	w := f.owed(t)

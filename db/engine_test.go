@@ -138,7 +138,7 @@ func TestBrokenGlassIsKeptAsExactlyThat(t *testing.T) {
 	require.Len(t, got.Decisions, 3, "a bypass is no vote, and may come twice")
 }
 
-func TestAVoteInSomebodysPlaceIsKeptWithWhose(t *testing.T) {
+func TestDelegateDecisionRecordsTheAbsentPerson(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	dir := directory
@@ -215,7 +215,7 @@ func reassessesNothing(x approvals.Ticket, now time.Time) (approvals.Transition,
 	return approvals.Transition{}, nil
 }
 
-func TestAnEscalationThatAsksOthersAmendsThePlan(t *testing.T) {
+func TestEscalationToOtherApproversAmendsThePlan(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	dir := directory
@@ -294,7 +294,7 @@ func stricter(approvals.Ticket) approvals.Plan {
 	return p
 }
 
-func TestAPolicyThatBecameStricterAsksAgainAndIsStoredSo(t *testing.T) {
+func TestStricterPolicyReopensAndIsStored(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	id := f.submit(t, plan(stage(1))).ID

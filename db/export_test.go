@@ -81,7 +81,7 @@ func everyVerb(t *testing.T, f fixture) {
 	}
 }
 
-func TestAnExportProvesWhateverTheVerbsDid(t *testing.T) {
+func TestExportVerifiesAfterEveryTransition(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	conn := superuser(t, f.url)
@@ -116,7 +116,7 @@ func (full) Write([]byte) (int, error) {
 	return 0, &fs.PathError{Op: "write", Path: "x.tar", Err: syscall.ENOSPC}
 }
 
-func TestAFullDiskIsNotTakenForADatabaseThatIsAway(t *testing.T) {
+func TestFullDiskIsNotReportedAsUnavailable(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	f.of(t, retired)
@@ -126,7 +126,7 @@ func TestAFullDiskIsNotTakenForADatabaseThatIsAway(t *testing.T) {
 	require.NotErrorIs(t, err, db.ErrUnavailable)
 }
 
-func TestAnExportOfATimeIsWhole(t *testing.T) {
+func TestExportOfATimeRangeIsComplete(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	conn := superuser(t, f.url)
@@ -190,7 +190,7 @@ func TestEveryReceiptAgreesWithTheLog(t *testing.T) {
 }
 
 // While the log has stopped, nothing gets a place in it: what an auditor asks for of that time is there all the same.
-func TestARangeHasWhatWaitsForItsPlace(t *testing.T) {
+func TestRangeExportIncludesPendingEvents(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	f.submit(t, plan(stage(1)))

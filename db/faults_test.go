@@ -293,7 +293,7 @@ func requireChain(t *testing.T, s *db.Store, id string) {
 	require.EqualValues(t, len(entries), x.Version)
 }
 
-func TestTheVerbsTestedAreAllThereAre(t *testing.T) {
+func TestEveryTransitionIsTested(t *testing.T) {
 	t.Parallel()
 	var want []string
 	typ := reflect.TypeFor[approvals.Ticket]()
@@ -306,9 +306,9 @@ func TestTheVerbsTestedAreAllThereAre(t *testing.T) {
 	require.ElementsMatch(t, want, slices.Collect(maps.Keys(verbs)))
 }
 
-// TestEveryVerbIsAllOrNothing fails each statement of each verb in turn, the audit
+// TestEveryTransitionIsAtomic fails each statement of each verb in turn, the audit
 // insert among them: the tables a verb writes are found out by watching it.
-func TestEveryVerbIsAllOrNothing(t *testing.T) {
+func TestEveryTransitionIsAtomic(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	saboteur := sabotage(t, f.url)
@@ -556,7 +556,7 @@ func pump(to io.Writer, from io.Reader, pass func([]byte) bool) error {
 	}
 }
 
-func TestACommitWhoseAnswerIsLostHappenedOnce(t *testing.T) {
+func TestCommitWithALostResponseHappensOnce(t *testing.T) {
 	t.Parallel()
 	dsn := dbtest.Database(t)
 	wire, through := between(t, dsn)
@@ -639,7 +639,7 @@ func (f fixture) leave(t *testing.T, req db.SubmitRequest) {
 	require.ErrorIs(t, err, context.Canceled)
 }
 
-func TestAFullQueueIsSaidSoAndUsesUpNoKey(t *testing.T) {
+func TestFullQueueIsReportedAndUsesNoKey(t *testing.T) {
 	t.Parallel()
 	f := setupSmall(t)
 	second, third, fourth := request(t, plan(stage(1))), request(t, plan(stage(1))), request(t, plan(stage(1)))
@@ -665,7 +665,7 @@ func TestAFullQueueIsSaidSoAndUsesUpNoKey(t *testing.T) {
 	}
 }
 
-func TestASubmitKeepsThePromiseOfItsKeyWhenItsCallerLeaves(t *testing.T) {
+func TestSubmitStaysIdempotentWhenItsCallerLeaves(t *testing.T) {
 	t.Parallel()
 	f := setupSmall(t)
 	f.forget()

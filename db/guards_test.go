@@ -372,7 +372,7 @@ func texts[S ~string](list ...S) []string {
 	return out
 }
 
-func TestTheDatabaseKnowsTheWordsOfTheDomain(t *testing.T) {
+func TestDatabaseEnumsMatchTheDomain(t *testing.T) {
 	t.Parallel()
 	conn := superuser(t, dbtest.Database(t))
 	require.ElementsMatch(t, texts(approvals.States()...), words(t, conn, "tickets", "tickets_state_check"))
@@ -611,9 +611,9 @@ func TestALoginThatIsOnlyAMemberIsEnough(t *testing.T) {
 	}
 }
 
-// TestAnEditBehindTheGuardsIsFound edits each column of the trail as somebody could who
+// TestEditThatBypassesTheGuardsIsDetected edits each column of the trail as somebody could who
 // owns the database, and verifies what the store then reads.
-func TestAnEditBehindTheGuardsIsFound(t *testing.T) {
+func TestEditThatBypassesTheGuardsIsDetected(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	id := lived(t, f.store)

@@ -66,7 +66,7 @@ func TestTheProxyRecognisesTheCommitOfATicket(t *testing.T) {
 }
 
 // The kernel of a process that is frozen keeps its connections alive, and nobody else would sign the log.
-func TestATurnEndsAlthoughWhoHasItStandsStill(t *testing.T) {
+func TestLockIsReleasedWhenItsHolderFreezes(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	ctx, cancel := context.WithTimeout(t.Context(), dbtest.Stretch(time.Second))

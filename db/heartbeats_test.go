@@ -26,7 +26,7 @@ func dismiss(t *testing.T, s *db.Store, last db.Beat) bool {
 	return dismissed
 }
 
-func TestAWorkerThatWasHeardSinceIsNotDismissed(t *testing.T) {
+func TestWorkerWithANewHeartbeatIsNotDismissed(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	require.NoError(t, f.store.Heartbeat(t.Context(), "w1"))

@@ -11,7 +11,7 @@ import (
 	"countersign/db"
 )
 
-func TestWhatForbidsCallsIsHeededAtTheDoorToo(t *testing.T) {
+func TestSendIntentRespectsHaltAndRestoreStop(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	super := superuser(t, f.url)
@@ -37,8 +37,8 @@ func TestWhatForbidsCallsIsHeededAtTheDoorToo(t *testing.T) {
 	}
 }
 
-// TestOnlyWhoFindsTheLogWellSaysWhere: a server that took over is looked at when the log fits, not when somebody tried.
-func TestOnlyWhoFindsTheLogWellSaysWhere(t *testing.T) {
+// TestOnlyAHealthyCheckRecordsTheTimeline: a server that took over is looked at when the log fits, not when somebody tried.
+func TestOnlyAHealthyCheckRecordsTheTimeline(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	super := superuser(t, f.url)
@@ -56,9 +56,9 @@ func TestOnlyWhoFindsTheLogWellSaysWhere(t *testing.T) {
 	require.True(t, seen())
 }
 
-// TestWhatMayBeOlderIsAnotherPlace: files or a dump that are restored where they were made have the same server and timeline, but another
+// TestPossiblyOlderDatabaseHasAnotherTimeline: files or a dump that are restored where they were made have the same server and timeline, but another
 // start, or other tables.
-func TestWhatMayBeOlderIsAnotherPlace(t *testing.T) {
+func TestPossiblyOlderDatabaseHasAnotherTimeline(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	super := superuser(t, f.url)
@@ -70,8 +70,8 @@ func TestWhatMayBeOlderIsAnotherPlace(t *testing.T) {
 	require.Equal(t, []string{table, start}, parts[2:])
 }
 
-// TestALogIsHeldSinceTheLatestRestore: calls may have been made between the one before and this one.
-func TestALogIsHeldSinceTheLatestRestore(t *testing.T) {
+// TestRestoreStopDatesFromTheLatestRestore: calls may have been made between the one before and this one.
+func TestRestoreStopDatesFromTheLatestRestore(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	super := superuser(t, f.url)
@@ -92,8 +92,8 @@ func TestALogIsHeldSinceTheLatestRestore(t *testing.T) {
 	require.Greater(t, since(), first)
 }
 
-// TestWhatIsWrongWithTheLogIsNotedWhateverItsBytes: others may have written a part of it, and no call is made only once it is noted.
-func TestWhatIsWrongWithTheLogIsNotedWhateverItsBytes(t *testing.T) {
+// TestLogFaultIsRecordedWithAnyBytes: others may have written a part of it, and no call is made only once it is noted.
+func TestLogFaultIsRecordedWithAnyBytes(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	log := integrator(t, f.url)

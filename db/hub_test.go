@@ -100,7 +100,7 @@ func TestAThousandWaitersCostNoQueriesOfTheirOwn(t *testing.T) {
 	}
 }
 
-func TestNobodyIsWokenForAVersionTheyKnow(t *testing.T) {
+func TestWaiterIsNotWokenForAKnownVersion(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	id := f.submit(t, plan(stage(2))).ID
@@ -183,7 +183,7 @@ func TestACallersSubscriptionHearsOfItsTicketsOnly(t *testing.T) {
 	require.Empty(t, foreign.Take().IDs, "another caller's")
 }
 
-func TestWhatNobodyAnnouncedIsFoundBehindTheHorizon(t *testing.T) {
+func TestResyncFindsUnannouncedChanges(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	deaf, _ := f.counted(t) // it does not listen
@@ -201,7 +201,7 @@ func TestWhatNobodyAnnouncedIsFoundBehindTheHorizon(t *testing.T) {
 	require.GreaterOrEqual(t, news.Horizon, first.Horizon, "the horizon moves on")
 }
 
-func TestASubscriberThatDoesNotTakeLosesIdsAndIsToldSo(t *testing.T) {
+func TestSlowSubscriberGetsAnOverflowSignal(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	sub := f.store.Subscribe(db.Topic{Caller: "payroll-bot"})

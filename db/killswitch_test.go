@@ -42,7 +42,7 @@ func (s switched) claims(t *testing.T, by *db.Store) error {
 }
 
 // Whoever owns the database can resume the queue there, without any key.
-func TestCallsStayHaltedUntilSomebodySignsForTheirBeingMade(t *testing.T) {
+func TestCallsStayHaltedUntilASignedResume(t *testing.T) {
 	t.Parallel()
 	s := switchable(t)
 	require.NoError(t, s.claims(t, s.store), "nobody has ever halted them")
@@ -78,7 +78,7 @@ func TestAKillSwitchIsNotUndoneByTakingItsEventsAway(t *testing.T) {
 	require.NoError(t, s.claims(t, s.store))
 }
 
-func TestNobodyWithoutAKeyResumesCalls(t *testing.T) {
+func TestResumeNeedsASigningKey(t *testing.T) {
 	t.Parallel()
 	s := switchable(t)
 	s.note(t, db.CallsHalted)
@@ -103,7 +103,7 @@ func resumed(t *testing.T, by *audit.Signer) audit.Sealed {
 }
 
 // A key for events is named until nothing from before is open, and the switch may have been used years ago.
-func TestAKeyThatIsNamedNoMoreStillSpeaksForTheKillSwitch(t *testing.T) {
+func TestRetiredKeyStillVerifiesTheKillSwitch(t *testing.T) {
 	t.Parallel()
 	s := switchable(t)
 	private, public, err := audit.NewKey("test/older")

@@ -78,7 +78,7 @@ func requireNoRoom(t *testing.T, err error, lane string) (wait time.Duration, op
 
 var billing = db.Lane{Upstream: "billing", Slots: 3}
 
-func TestOfManyClaimsAtOnceNoMoreSucceedThanThereArePlaces(t *testing.T) {
+func TestConcurrentClaimsRespectTheLimit(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	other := dbtest.Store(t, dbtest.PoolOf(t, f.url), f.outbox) // another process
@@ -120,7 +120,7 @@ func TestOfManyClaimsAtOnceNoMoreSucceedThanThereArePlaces(t *testing.T) {
 	}
 }
 
-func TestWhoWaitsForALaneIsNotTakenForAnUnstartedCallAndIsForgottenOnceFinal(t *testing.T) {
+func TestQueuedCallIsNotUnstartedAndIsRemovedWhenFinal(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	ids := f.readies(t, 2, "payroll-bot")
@@ -151,7 +151,7 @@ func TestWhoWaitsForALaneIsNotTakenForAnUnstartedCallAndIsForgottenOnceFinal(t *
 	require.Empty(t, lines)
 }
 
-func TestLineGoesByFewestCallsUnderWayThenByAge(t *testing.T) {
+func TestQueueOrdersByFewestRunningCallsThenAge(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	lane := db.Lane{Upstream: "billing", Slots: 2}
@@ -183,7 +183,7 @@ func TestCallerMayHaveItsOwnBoundWhicheverUpstreamItCalls(t *testing.T) {
 	require.NoError(t, claim(t.Context(), f.store, second, rated, own), "the token it could not use before was not taken")
 }
 
-func TestRateAdmitsSoManyAndSaysWhenTheNextMayCome(t *testing.T) {
+func TestRateLimitAdmitsAndReportsTheNextTime(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	lane := db.Lane{Upstream: "billing", Limits: health.Limits{Rate: health.Rate{N: 2, Per: time.Hour}}}
@@ -202,7 +202,7 @@ func TestRateAdmitsSoManyAndSaysWhenTheNextMayCome(t *testing.T) {
 	require.NoError(t, claim(t.Context(), f.store, ids[1], lane))
 }
 
-func TestBreakerKeepsEverybodyOutUntilATrialSucceeds(t *testing.T) {
+func TestBreakerStaysOpenUntilATrialSucceeds(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	lane := db.Lane{Upstream: "billing", Limits: health.Limits{Breaker: health.Breaker{Failures: 2, For: time.Hour}}}
@@ -238,7 +238,7 @@ func TestBreakerKeepsEverybodyOutUntilATrialSucceeds(t *testing.T) {
 	}
 }
 
-func TestClaimThatIsRefusedTakesNoPlaceAndStandsInNoLine(t *testing.T) {
+func TestRefusedClaimTakesNoSlotAndIsNotQueued(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	lane := db.Lane{Upstream: "billing", Slots: 1, Limits: health.Limits{Rate: health.Rate{N: 1, Per: time.Hour}}}
@@ -254,7 +254,7 @@ func TestClaimThatIsRefusedTakesNoPlaceAndStandsInNoLine(t *testing.T) {
 	require.Empty(t, lines)
 }
 
-func TestRoomIsNoMoreThanWhoWaitsAndWhatIsAskedFor(t *testing.T) {
+func TestFreeSlotsAreBoundedByWaitersAndRequest(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {
 		line db.Line

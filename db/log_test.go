@@ -67,7 +67,7 @@ func requireLog(t *testing.T, url string, log *db.Log) int64 {
 	return edge.Size()
 }
 
-func TestEveryEventGetsOnePlaceInTheLogUnder32Writers(t *testing.T) {
+func TestEveryEventGetsOneLogIndexWith32Writers(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	log := integrator(t, f.url)
@@ -236,7 +236,7 @@ func TestAForgedEventStopsTheLogAndNothingPassesIt(t *testing.T) {
 	require.Equal(t, size, requireLog(t, f.url, log))
 }
 
-func TestAPlaceThatIsTakenIsNotGivenTwice(t *testing.T) {
+func TestLogIndexIsNeverReused(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	log := integrator(t, f.url)
@@ -247,7 +247,7 @@ func TestAPlaceThatIsTakenIsNotGivenTwice(t *testing.T) {
 	require.ErrorIs(t, err, audit.ErrTree)
 }
 
-func TestWhatAProcessSignedItselfIsKnownAgain(t *testing.T) {
+func TestSignatureCacheRecognisesOwnEvents(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	pool, err := db.Open(t.Context(), db.PoolConfig{URL: f.url, Role: db.IntegratorRole})
@@ -265,7 +265,7 @@ func TestWhatAProcessSignedItselfIsKnownAgain(t *testing.T) {
 	require.Error(t, err, "one that was signed elsewhere needs its key")
 }
 
-func TestEventsFromBeforeThereWereSignaturesStandAtTheBeginningOfTheLog(t *testing.T) {
+func TestUnsignedOldEventsStartTheLog(t *testing.T) {
 	t.Parallel()
 	url := dbtest.Empty(t)
 	migrateTo(t, url, before, 0, before)
@@ -305,7 +305,7 @@ func TestE2EEventsAreIntegratedBesideManyServiceEvents(t *testing.T) {
 }
 
 // The signer goes on while the database's clock is behind the last checkpoint: what it signs then is none that came before.
-func TestACheckpointIsNeverOfBeforeTheOneThatItFollows(t *testing.T) {
+func TestCheckpointTimeNeverGoesBack(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	conn := superuser(t, f.url)
@@ -334,7 +334,7 @@ func TestACheckpointIsNeverOfBeforeTheOneThatItFollows(t *testing.T) {
 	require.Empty(t, verify(t, exported(t, f, db.Selection{})).Findings)
 }
 
-func TestTheNamesOfALogComeInTheirOwnOrder(t *testing.T) {
+func TestLogNamesSortInOrder(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	exec(t, superuser(t, f.url), `INSERT INTO audit_continuations (origin, note, at)

@@ -82,7 +82,7 @@ func migrateTo(t *testing.T, url string, version, from, to int) {
 	require.Equal(t, []int{from, to}, []int{gotFrom, gotTo}, "versions before and after migrating to %d", version)
 }
 
-func TestEveryStepHasItsWayBackAndLatestIsTheHighest(t *testing.T) {
+func TestEveryMigrationHasADownStep(t *testing.T) {
 	t.Parallel()
 	name := regexp.MustCompile(`^(\d{3})_([a-z0-9_]+)\.(up|down)\.sql$`)
 	steps := map[string][]string{}
@@ -154,9 +154,9 @@ func TestMigratorsAtTheSameTimeAllSucceed(t *testing.T) {
 	require.Equal(t, schemaOf(t, dbtest.Database(t)), schemaOf(t, url))
 }
 
-// TestWhoeverMigratesWaitsForTheOthersBeforeItLooks: a look without the lock may see the
+// TestMigrateLocksBeforeItReadsTheVersion: a look without the lock may see the
 // mark of a step that is under way.
-func TestWhoeverMigratesWaitsForTheOthersBeforeItLooks(t *testing.T) {
+func TestMigrateLocksBeforeItReadsTheVersion(t *testing.T) {
 	t.Parallel()
 	url := dbtest.Empty(t)
 	other := superuser(t, url)
@@ -206,9 +206,9 @@ func TestAFailedMigrationSaysWhatIsWrongAndHowToGoOn(t *testing.T) {
 	require.Equal(t, schemaOf(t, dbtest.Database(t)), schemaOf(t, url))
 }
 
-// TestAMigrationKeepsNobodyWaitingForABackup: whoever waits for a table has all others wait behind them. What the operator allows
+// TestMigrationDoesNotBlockOthersBehindABackup: whoever waits for a table has all others wait behind them. What the operator allows
 // statements otherwise is no bound for it.
-func TestAMigrationKeepsNobodyWaitingForABackup(t *testing.T) {
+func TestMigrationDoesNotBlockOthersBehindABackup(t *testing.T) {
 	t.Parallel()
 	t.Run("a step that is one transaction", func(t *testing.T) { t.Parallel(); migrateBesideABackup(t, 30) })
 	t.Run("a step that begins its own", func(t *testing.T) { t.Parallel(); migrateBesideABackup(t, 14) })
@@ -257,8 +257,8 @@ func TestTheFirstMigrationMayFailToo(t *testing.T) {
 	migrateTo(t, url, migrations.Latest, 0, migrations.Latest)
 }
 
-// TestWhoMayMakeNoRolesMigratesWhereTheyAre: where a database's administrator makes roles, and the owner may not.
-func TestWhoMayMakeNoRolesMigratesWhereTheyAre(t *testing.T) {
+// TestMigrateWorksWithExistingRolesWithoutCreateRole: where a database's administrator makes roles, and the owner may not.
+func TestMigrateWorksWithExistingRolesWithoutCreateRole(t *testing.T) {
 	t.Parallel()
 	_ = dbtest.Database(t) // its server has the roles
 	owner, err := url.Parse(dbtest.Empty(t))

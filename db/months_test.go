@@ -35,7 +35,7 @@ func ofEachMonth(sql string) string {
 	END $$`
 }
 
-func TestTheTrailOfEachMonthLiesInATableOfItsOwn(t *testing.T) {
+func TestEachMonthHasItsOwnPartition(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	conn := superuser(t, f.url)
@@ -59,7 +59,7 @@ func TestTheTrailOfEachMonthLiesInATableOfItsOwn(t *testing.T) {
 	}
 }
 
-func TestMonthsToComeArePreparedOnce(t *testing.T) {
+func TestFuturePartitionsAreCreatedOnce(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	conn, service := superuser(t, f.url), asService(t, f.url)
@@ -99,7 +99,7 @@ func prepared(ctx context.Context, url string, ahead int) error {
 	}
 }
 
-func TestAWholeMonthIsTakenAwayWithItsTable(t *testing.T) {
+func TestRetentionDropsAWholePartition(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	super := superuser(t, f.url)
@@ -131,8 +131,8 @@ func TestAWholeMonthIsTakenAwayWithItsTable(t *testing.T) {
 	require.Positive(t, report.Retained)
 }
 
-// TestAnInstallThatRunsGetsItsMonthsWithoutLosingAnything goes back to the schema before and up again, with tickets in it.
-func TestAnInstallThatRunsGetsItsMonthsWithoutLosingAnything(t *testing.T) {
+// TestUpgradePartitionsExistingEventsWithoutLoss goes back to the schema before and up again, with tickets in it.
+func TestUpgradePartitionsExistingEventsWithoutLoss(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	super := superuser(t, f.url)
@@ -157,8 +157,8 @@ func TestAnInstallThatRunsGetsItsMonthsWithoutLosingAnything(t *testing.T) {
 	refusedAtCommit(t, super, "version_has_its_event", `UPDATE tickets SET version = version + 1 WHERE id = '`+open+`'`)
 }
 
-// TestMonthsComeWhileAServiceWrites: it locks the tables in orders of its own, and neither side may be ended for the other.
-func TestMonthsComeWhileAServiceWrites(t *testing.T) {
+// TestPartitionsAreCreatedDuringWrites: it locks the tables in orders of its own, and neither side may be ended for the other.
+func TestPartitionsAreCreatedDuringWrites(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	migrateTo(t, f.url, 28, migrations.Latest, 28)
@@ -181,7 +181,7 @@ func TestMonthsComeWhileAServiceWrites(t *testing.T) {
 }
 
 // A single ticket of a month to come, by a process whose clock was ahead, lies in the way of that month's table.
-func TestAClockThatWasAheadKeepsNoOtherMonthFromItsTable(t *testing.T) {
+func TestFutureClockDoesNotBlockOtherPartitions(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	conn, service := superuser(t, f.url), asService(t, f.url)

@@ -11,7 +11,7 @@ import (
 )
 
 // While a new configuration is handed out, a ticket may be of one that this process has yet to take over.
-func TestWhoIsBehindDoesNotSayThatAnUpstreamWasChanged(t *testing.T) {
+func TestStaleProcessDoesNotReportAChangedUpstream(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	ticket := f.submit(t, plan(stage(1)))

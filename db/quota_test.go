@@ -24,7 +24,7 @@ func allowed() approvals.Plan {
 	return p
 }
 
-func TestADirectSubmitLeavesTheCallToWhoeverSubmits(t *testing.T) {
+func TestDirectSubmitInsertsNoExecuteJob(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	executes := func(direct bool, p approvals.Plan) (executes bool, trail []approvals.EventType) {

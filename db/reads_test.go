@@ -40,7 +40,7 @@ func TestReadsAtTheSameTimeShareQueries(t *testing.T) {
 	require.Less(t, asked.statements.Load(), int64(len(ids)), "statements for twice as many reads")
 }
 
-func TestASharedReadIsAnsweredToEachAsIfAlone(t *testing.T) {
+func TestBatchedReadEqualsASingleRead(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	id := f.submit(t, plan(stage(1))).ID

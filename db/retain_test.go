@@ -43,8 +43,8 @@ func (f fixture) keyedOf(t *testing.T, at time.Time, after ...string) string {
 
 var retired = time.Date(2025, 3, 1, 0, 0, 0, 0, time.UTC)
 
-// TestWhatWasLetGoIsGoneAndEverythingElseIsStillProven lets months go and verifies the log.
-func TestWhatWasLetGoIsGoneAndEverythingElseIsStillProven(t *testing.T) {
+// TestRetentionDeletesOldTicketsAndTheRestStillVerifies lets months go and verifies the log.
+func TestRetentionDeletesOldTicketsAndTheRestStillVerifies(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	delivered := []string{"Decide", "Claim", "BeginExecution", "FinishExecution", "DeliveryFailed", "Delivered"}
@@ -98,9 +98,9 @@ func TestWhatWasLetGoIsGoneAndEverythingElseIsStillProven(t *testing.T) {
 	require.False(t, verify(t, exported(t, f, db.Selection{})).OK(), "another event that is gone is missed all the same")
 }
 
-// TestATicketThatWasLetGoDoesNotChangeWhileItWaitsToBeDeleted: the event would be one that nothing answers for, and, without a place in
+// TestTicketMarkedForDeletionCannotChange: the event would be one that nothing answers for, and, without a place in
 // the log yet, stop the log for ever.
-func TestATicketThatWasLetGoDoesNotChangeWhileItWaitsToBeDeleted(t *testing.T) {
+func TestTicketMarkedForDeletionCannotChange(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	over := []string{"Cancel", "DeliveryFailed", "Delivered"}
@@ -164,7 +164,7 @@ func requireNoTraceOf(t *testing.T, f fixture, id string) {
 	}
 }
 
-func TestTicketsAreKeptWhileSomethingSpeaksForIt(t *testing.T) {
+func TestRetentionKeepsTicketsThatAreStillNeeded(t *testing.T) {
 	t.Parallel()
 	for want, c := range map[string]struct {
 		after []string
@@ -189,7 +189,7 @@ func TestTicketsAreKeptWhileSomethingSpeaksForIt(t *testing.T) {
 	}
 }
 
-func TestNoTicketIsLetGoWithoutTheEventThatSaysSo(t *testing.T) {
+func TestRetentionNeedsItsEvent(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	f.of(t, retired.AddDate(0, -1, 0), "Cancel", "DeliveryFailed", "Delivered")
@@ -218,8 +218,8 @@ func letGo(t *testing.T) (f fixture, old, kept string) {
 	return f, old, kept
 }
 
-// TestOnlyEntriesOfWhatWasLetGoCanBeDeleted: a hole in the log is otherwise how one finds out that somebody has deleted something.
-func TestOnlyEntriesOfWhatWasLetGoCanBeDeleted(t *testing.T) {
+// TestOnlyEntriesCoveredByRetentionCanBeDeleted: a hole in the log is otherwise how one finds out that somebody has deleted something.
+func TestOnlyEntriesCoveredByRetentionCanBeDeleted(t *testing.T) {
 	t.Parallel()
 	f, old, kept := letGo(t)
 	super := superuser(t, f.url)
@@ -260,8 +260,8 @@ func TestAnEntryStaysWhoseHashTheTreeDoesNotHave(t *testing.T) {
 	require.Len(t, rowsOf(t, super, `SELECT 1 FROM audit_leaves WHERE stream = $1 AND seq = 2`, old), 1)
 }
 
-// TestAnEntryThatSomebodyHasDeletedIsMissedBesideThoseThatWereLetGo: the tiles have its hash as well.
-func TestAnEntryThatSomebodyHasDeletedIsMissedBesideThoseThatWereLetGo(t *testing.T) {
+// TestDeletedEntryIsDetectedBesideRetention: the tiles have its hash as well.
+func TestDeletedEntryIsDetectedBesideRetention(t *testing.T) {
 	t.Parallel()
 	f, _, kept := letGo(t)
 	super := superuser(t, f.url)
@@ -280,8 +280,8 @@ func TestAnEntryThatSomebodyHasDeletedIsMissedBesideThoseThatWereLetGo(t *testin
 	require.NotEmpty(t, verify(t, exported(t, f, db.Selection{})).Findings)
 }
 
-// TestWhatAnEarlierReleaseLetGoIsFreedAsWell migrates a database in which months were let go before entries were.
-func TestWhatAnEarlierReleaseLetGoIsFreedAsWell(t *testing.T) {
+// TestRetentionOfAnEarlierReleaseIsFinished migrates a database in which months were let go before entries were.
+func TestRetentionOfAnEarlierReleaseIsFinished(t *testing.T) {
 	t.Parallel()
 	f, old, _ := letGo(t)
 	super := superuser(t, f.url)
@@ -298,8 +298,8 @@ func TestWhatAnEarlierReleaseLetGoIsFreedAsWell(t *testing.T) {
 	require.Empty(t, rowsOf(t, super, `SELECT 1 FROM audit_leaves WHERE stream = $1`, old))
 }
 
-// TestATicketThatWasLetGoCannotBePutBack has somebody who can write everything take it from a backup, when the log does not name it any more.
-func TestATicketThatWasLetGoCannotBePutBack(t *testing.T) {
+// TestDeletedTicketCannotBeReinserted has somebody who can write everything take it from a backup, when the log does not name it any more.
+func TestDeletedTicketCannotBeReinserted(t *testing.T) {
 	t.Parallel()
 	f, old, _ := letGo(t)
 	super := superuser(t, f.url)
@@ -329,8 +329,8 @@ func TestWhatRefersToATicketIsFoundByAnIndex(t *testing.T) {
 	require.Empty(t, without)
 }
 
-// TestACallIsNotMadeTwiceBecauseItsMonthWasLetGo has one that was open until today: who lost the answer sends it again, under the same key.
-func TestACallIsNotMadeTwiceBecauseItsMonthWasLetGo(t *testing.T) {
+// TestRetentionDoesNotCauseASecondSend has one that was open until today: who lost the answer sends it again, under the same key.
+func TestRetentionDoesNotCauseASecondSend(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	id := f.keyedOf(t, retired.AddDate(0, -1, 0), "Cancel", "DeliveryFailed", "Delivered")
@@ -350,7 +350,7 @@ func TestACallIsNotMadeTwiceBecauseItsMonthWasLetGo(t *testing.T) {
 	require.True(t, due)
 }
 
-func TestOneAtATimeLetsTicketsGo(t *testing.T) {
+func TestRetentionRunsOneAtATime(t *testing.T) {
 	t.Parallel()
 	pool := dbtest.PoolOf(t, setup(t).url)
 	err := db.Retaining(t.Context(), pool, func(ctx context.Context) error {
@@ -361,8 +361,8 @@ func TestOneAtATimeLetsTicketsGo(t *testing.T) {
 	require.NoError(t, db.Retaining(t.Context(), pool, func(context.Context) error { return nil }))
 }
 
-// TestNothingIsLetGoOfALogThatIsHeld: whoever looks for what has happened needs what is there.
-func TestNothingIsLetGoOfALogThatIsHeld(t *testing.T) {
+// TestRetentionRefusesDuringARestoreStop: whoever looks for what has happened needs what is there.
+func TestRetentionRefusesDuringARestoreStop(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	f.of(t, retired.AddDate(0, -1, 0), "Cancel", "DeliveryFailed", "Delivered")
@@ -375,9 +375,9 @@ func TestNothingIsLetGoOfALogThatIsHeld(t *testing.T) {
 	require.Empty(t, rowsOf(t, super, `SELECT * FROM retentions`))
 }
 
-// TestHoweverScatteredWhatWasLetGoIsTheEventsThatSaySoCanBeRead has a month whose every event stands alone in the log, as where each
+// TestRetentionEventsStayBoundedForScatteredTickets has a month whose every event stands alone in the log, as where each
 // answer is read under a rule that calls it sensitive. One event that named all of their places could not be read back, and stop the log for ever.
-func TestHoweverScatteredWhatWasLetGoIsTheEventsThatSaySoCanBeRead(t *testing.T) {
+func TestRetentionEventsStayBoundedForScatteredTickets(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	f.of(t, retired.AddDate(0, -1, 0), "Cancel", "DeliveryFailed", "Delivered")

@@ -12,7 +12,7 @@ import (
 	"countersign/health"
 )
 
-func TestAStoreWithOtherKeysIsToldSoAtTheStart(t *testing.T) {
+func TestStoreWithWrongKeysFailsAtStart(t *testing.T) {
 	t.Parallel()
 	pool := dbtest.Pool(t)
 	first := dbtest.Store(t, pool, &dbtest.Outbox{})
@@ -35,7 +35,7 @@ func TestAStoreWithOtherKeysIsToldSoAtTheStart(t *testing.T) {
 }
 
 // Whoever owns the database has a key of the API as well, that of a harmless caller.
-func TestWhatWasAnsweredToOneCallerIsNotReadByAnother(t *testing.T) {
+func TestResultCannotBeReadByAnotherCaller(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	super := superuser(t, f.url)
@@ -70,7 +70,7 @@ func TestWhatWasAnsweredToOneCallerIsNotReadByAnother(t *testing.T) {
 }
 
 // The service signs what it posts: it must be what the service itself has written.
-func TestACallbackThatSomebodyWroteIntoTheDatabaseIsNotSent(t *testing.T) {
+func TestForgedCallbackRowIsNotSent(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	super := superuser(t, f.url)

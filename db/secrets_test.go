@@ -128,7 +128,7 @@ func TestTheIdempotencyKeyOfAShreddedTicketStaysUsed(t *testing.T) {
 }
 
 // A call holds an amount, a name or a PIN, of which there are few: against a plain digest of it they are soon tried out.
-func TestWhatAnIdempotencyKeyCameWithCannotBeTriedOut(t *testing.T) {
+func TestIdempotencyFingerprintCannotBeGuessed(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	req := request(t, plan(stage(1)))
@@ -157,7 +157,7 @@ func TestWhatAnIdempotencyKeyCameWithCannotBeTriedOut(t *testing.T) {
 	found("as they were kept before")
 }
 
-func TestNobodyDestroysAKeyWithoutItsEvent(t *testing.T) {
+func TestShreddingNeedsItsEvent(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	id := f.submit(t, plan(stage(1))).ID
@@ -226,7 +226,7 @@ func withoutOldest(t *testing.T, keyset string) string {
 	return string(out)
 }
 
-func TestAnOldKeyCanGoOnceTheKeysOfTicketsAreEncryptedAnew(t *testing.T) {
+func TestOldKeyCanBeRemovedAfterReencryption(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	require.NoError(t, f.store.CheckKeys(t.Context()))

@@ -9,7 +9,7 @@ import (
 	"countersign/db"
 )
 
-func TestOnlyWhatIsOldAndOverAndHasAKeyIsListedToBeShredded(t *testing.T) {
+func TestOnlyOldFinishedTicketsWithAKeyAreShreddable(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	after := func(names ...string) string { return prepare(t, f.store, verb{after: names}) }

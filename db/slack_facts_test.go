@@ -22,7 +22,7 @@ func putFacts(ctx context.Context, s *db.Store, kind db.SlackFacts, facts []db.S
 	return s.PutSlackFacts(ctx, kind, time.Now, facts) //nolint:forbidigo // as the database judges it
 }
 
-func TestSlackFactsAreAsOldAsTheDatabaseSays(t *testing.T) {
+func TestSlackCacheAgeUsesTheDatabaseClock(t *testing.T) {
 	t.Parallel()
 	s := dbtest.Store(t, dbtest.Pool(t), &dbtest.Outbox{})
 	for _, kind := range []db.SlackFacts{db.SlackUsers, db.SlackGroups, db.SlackChannels} {
@@ -50,7 +50,7 @@ func TestSlackFactsAreAsOldAsTheDatabaseSays(t *testing.T) {
 }
 
 // Else an answer from before a change could pass for one from after it.
-func TestNothingThatSlackSaidLooksYoungerForHavingWaitedToBeKept(t *testing.T) {
+func TestDelayedSlackCacheWriteKeepsItsAge(t *testing.T) {
 	t.Parallel()
 	pool := dbtest.Pool(t)
 	s := dbtest.Store(t, pool, &dbtest.Outbox{})
@@ -79,7 +79,7 @@ func TestNothingThatSlackSaidLooksYoungerForHavingWaitedToBeKept(t *testing.T) {
 	require.False(t, got[0].ReadAt.After(asked), "%s is after %s", got[0].ReadAt, asked)
 }
 
-func TestWhatWasAskedForLaterStays(t *testing.T) {
+func TestLaterSlackLookupWins(t *testing.T) {
 	t.Parallel()
 	s := dbtest.Store(t, dbtest.Pool(t), &dbtest.Outbox{})
 	put := func(body string, age time.Duration) {
@@ -151,7 +151,7 @@ func TestSlackTokensReplaceOnlyThePairTheyWereMadeWith(t *testing.T) {
 }
 
 // Whose account it is and who is on call is judged by these facts.
-func TestWhatSomebodyElseWroteOfSlackIsNotWhatSlackSaid(t *testing.T) {
+func TestForgedSlackCacheRowIsRejected(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	super := superuser(t, f.url)
@@ -180,7 +180,7 @@ func TestWhatSomebodyElseWroteOfSlackIsNotWhatSlackSaid(t *testing.T) {
 }
 
 // Somebody was on call last week, and keeps what Slack said then.
-func TestWhatSlackSaidOnceIsNotWhatItSaysNow(t *testing.T) {
+func TestReplayedSlackCacheRowIsNotCurrent(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	conn := asService(t, f.url)

@@ -70,7 +70,7 @@ func TestChangesOfAHomeTabAreCoalescedOverTenSeconds(t *testing.T) {
 	require.Len(t, due(t, f.store), 1, "what changed meanwhile is not lost")
 }
 
-func TestAHomeTabThatNobodyHasOpenedForAWeekIsLeftAlone(t *testing.T) {
+func TestHomeTabUnopenedForAWeekIsNotUpdated(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	require.NoError(t, f.store.OpenedHome(t.Context(), "T0", "U0ANA", "ana"))

@@ -43,7 +43,7 @@ func (f fixture) outcome(t *testing.T, in db.Inbound) (outcome string, kept bool
 	return outcome, kept
 }
 
-func TestARequestOfSlackIsTakenOnceHoweverManyTakeIt(t *testing.T) {
+func TestSlackRequestIsStoredOnceUnderConcurrency(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	var wg sync.WaitGroup
@@ -95,7 +95,7 @@ func TestUnfinishedRequestsAreLeasedOldestFirst(t *testing.T) {
 	require.Equal(t, []string{"c", "b"}, f.unfinished(t), "whoever had them has died")
 }
 
-func TestADecisionAndTheNoteThatItsRequestIsDoneAreOne(t *testing.T) {
+func TestDecisionAndRequestCompletionAreAtomic(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	id := f.submit(t, plan(stage(1))).ID

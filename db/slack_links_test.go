@@ -10,7 +10,7 @@ import (
 	"countersign/db"
 )
 
-func TestSlackVouchesForTheVeryAddressOnly(t *testing.T) {
+func TestSlackConfirmsOnlyTheExactAddress(t *testing.T) {
 	t.Parallel()
 	require.True(t, db.SlackAccount{Email: "Mask@Example.com"}.Vouches("mask@example.com"))
 	for _, other := range []string{"", "ma\u017fk@example.com", "mas\u212a@example.com", "mask@example.org"} {
@@ -35,7 +35,7 @@ func (f fixture) confirmed(t *testing.T) []db.Passkey {
 	return keys
 }
 
-func TestNobodyIsSomebodyElseBecauseTheDatabaseSaysSo(t *testing.T) {
+func TestForgedSlackLinkDoesNotCount(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	super := superuser(t, f.url)
@@ -67,7 +67,7 @@ func TestNobodyIsSomebodyElseBecauseTheDatabaseSaysSo(t *testing.T) {
 	require.False(t, link || key, "without a seal")
 }
 
-func TestWhatWasTakenBackIsNotGivenBackByTheDatabase(t *testing.T) {
+func TestEndedSlackLinkCannotBeRestoredInTheDatabase(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	conn := asService(t, f.url)

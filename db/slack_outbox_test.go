@@ -45,7 +45,7 @@ func (f fixture) claim(t *testing.T, p db.Post, lease time.Duration) db.Post {
 	return got
 }
 
-func TestAPostOfOneNameIsOnePost(t *testing.T) {
+func TestPostsAreDeduplicatedByName(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	var wg sync.WaitGroup
@@ -104,8 +104,8 @@ func TestCardsOfABusyCallerDoNotHoldUpThoseOfOthers(t *testing.T) {
 	require.Len(t, posts, 101, "none is lost")
 }
 
-// TestOutcomesForABusyCallerDoNotHoldUpWhatSomebodyIsAsked directly. They go before new cards, and any caller can say that it acts for them.
-func TestOutcomesForABusyCallerDoNotHoldUpWhatSomebodyIsAsked(t *testing.T) {
+// TestOutcomesOfABusyCallerDoNotDelayCards directly. They go before new cards, and any caller can say that it acts for them.
+func TestOutcomesOfABusyCallerDoNotDelayCards(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	post := db.Post{TicketID: f.submit(t, plan(stage(1))).ID, Seq: 1, Kind: db.PostOutcome, Destination: "U02BO", Priority: 1}
@@ -119,7 +119,7 @@ func TestOutcomesForABusyCallerDoNotHoldUpWhatSomebodyIsAsked(t *testing.T) {
 	require.True(t, slices.ContainsFunc(posts, func(p db.Post) bool { return p.Name == "card" }))
 }
 
-func TestWhatGoesBelowACardWaitsForIt(t *testing.T) {
+func TestThreadReplyWaitsForItsCard(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	x := f.submit(t, plan(stage(1)))
@@ -162,7 +162,7 @@ func TestAPostIsSentByOneAtATime(t *testing.T) {
 	require.Zero(t, n, "its lease is not over")
 }
 
-func TestAPostWhoseSenderDiedIsInDoubt(t *testing.T) {
+func TestPostOfADeadSenderBecomesUnknown(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	ctx := t.Context()
@@ -266,7 +266,7 @@ func TestThereIsOneSender(t *testing.T) {
 	hold("one", time.Minute, true)
 }
 
-func TestNobodySendsForNoLongerThanALeaseAfterTheClockWasSetBack(t *testing.T) {
+func TestSenderLeaseRecoversAfterTheClockGoesBack(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	const lease = 500 * time.Millisecond

@@ -35,7 +35,7 @@ func TestOpenCardsOfAConversationAreFoundAndNoOthers(t *testing.T) {
 	require.Equal(t, []db.Card{open}, got)
 }
 
-func TestCardsAndWhatIsOwedFollowAConversation(t *testing.T) {
+func TestCardsAndPendingPostsFollowAMovedConversation(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	_, moved := f.placed(t, "C0ONE", "1700000000.000001")

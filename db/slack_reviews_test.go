@@ -54,7 +54,7 @@ func TestPagesAreTurnedOneAtATimeAndWhatWasSeenStaysSeen(t *testing.T) {
 }
 
 // The service itself cannot make somebody the reader of what another has read.
-func TestAReviewBelongsToWhoOpenedItForEver(t *testing.T) {
+func TestReviewAlwaysBelongsToItsOpener(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	r, service := f.review(t, 1), dbtest.PoolOf(t, f.url)

@@ -105,7 +105,7 @@ func TestSubmitWritesTicketEventAndJobsTogether(t *testing.T) {
 	}, f.outbox.Take())
 }
 
-func TestAWholeLifeIsReplayedFromItsEvents(t *testing.T) {
+func TestTicketIsRebuiltFromItsEvents(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	id := f.submit(t, plan(stage(1), stage(1))).ID
@@ -254,8 +254,8 @@ func TestConcurrentSubmitsOfOneKeyMakeOneTicket(t *testing.T) {
 	}
 }
 
-// TestOneBadSubmitHarmsNobody puts a submit that Postgres refuses among good ones.
-func TestOneBadSubmitHarmsNobody(t *testing.T) {
+// TestBadSubmitDoesNotFailItsBatch puts a submit that Postgres refuses among good ones.
+func TestBadSubmitDoesNotFailItsBatch(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	var wg sync.WaitGroup

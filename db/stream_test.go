@@ -122,7 +122,7 @@ func TestEventsAreReadPageByPageAcrossLargeTransactions(t *testing.T) {
 	require.Equal(t, got, all, "everybody's")
 }
 
-func TestAPlaceThatIsNotInThisHistoryIsRefused(t *testing.T) {
+func TestCursorFromAnotherHistoryIsRefused(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	here, err := f.store.Here(t.Context())

@@ -113,8 +113,8 @@ func TestATicketThatCannotBeSupersededLeavesNothingOfTheNewOne(t *testing.T) {
 	}
 }
 
-// TestOneOfThoseWhoSupersedeATicketWins races two processes, and an approver.
-func TestOneOfThoseWhoSupersedeATicketWins(t *testing.T) {
+// TestOneOfConcurrentSupersedesWins races two processes, and an approver.
+func TestOneOfConcurrentSupersedesWins(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	other := dbtest.Store(t, dbtest.PoolOf(t, f.url), &dbtest.Outbox{})
@@ -151,9 +151,9 @@ func TestOneOfThoseWhoSupersedeATicketWins(t *testing.T) {
 	}
 }
 
-// TestNobodyWaitsInACircle has submits that supersede, group commits with the same keys
+// TestSupersedesDoNotDeadlock has submits that supersede, group commits with the same keys
 // and votes meet on few tickets, and asks Postgres whether any two waited for each other.
-func TestNobodyWaitsInACircle(t *testing.T) {
+func TestSupersedesDoNotDeadlock(t *testing.T) {
 	t.Parallel()
 	url := dbtest.Database(t)
 	pools := []*pgxpool.Pool{dbtest.PoolOf(t, url), dbtest.PoolOf(t, url)}

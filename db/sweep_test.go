@@ -38,7 +38,7 @@ func job(t *testing.T, conn *pgx.Conn, kind, state, args string, attemptedBy ...
 	return id
 }
 
-func TestAClaimIsOrphanedWhenItsWorkerFallsSilent(t *testing.T) {
+func TestClaimIsOrphanedWhenHeartbeatsStop(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	ctx := t.Context()
@@ -151,7 +151,7 @@ func TestALostJobIsFoundHoweverManyCallsWait(t *testing.T) {
 	require.Equal(t, []string{lost}, got)
 }
 
-func TestJobsOfTheSilentAreRescued(t *testing.T) {
+func TestJobsOfDeadWorkersAreRescued(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	conn := superuser(t, f.url)
@@ -226,7 +226,7 @@ func TestExclusivelyRunsOnceAtATime(t *testing.T) {
 	require.True(t, ran, "the lock was given back")
 }
 
-func TestForgetDropsOnlyWhatIsOver(t *testing.T) {
+func TestCleanupDeletesOnlyExpiredRows(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	ctx := t.Context()
@@ -275,8 +275,8 @@ func TestForgetDropsOnlyWhatIsOver(t *testing.T) {
 	requireChain(t, f.store, over.Submission.ID)
 }
 
-// TestWhatCannotBeDroppedNowDoesNotKeepTheRest has somebody hold one row of many that are old.
-func TestWhatCannotBeDroppedNowDoesNotKeepTheRest(t *testing.T) {
+// TestCleanupContinuesAfterAFailure has somebody hold one row of many that are old.
+func TestCleanupContinuesAfterAFailure(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	id := f.keyedOf(t, retired, "Cancel")
@@ -325,7 +325,7 @@ func TestAReplayFromSlackIsTakenOnce(t *testing.T) {
 	require.Error(t, err, "no digest")
 }
 
-func TestWhoIsOvertakenIsLetInAfterAWhile(t *testing.T) {
+func TestOvertakenWaiterIsEventuallyAdmitted(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	conn := superuser(t, f.url)

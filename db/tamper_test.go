@@ -64,8 +64,8 @@ var crimesInSQL = []struct {
 	}, []audit.Class{audit.ClassTruncated}},
 }
 
-// TestASuperuserIsFoundOut tampers with a real database, and looks at what an export of it says.
-func TestASuperuserIsFoundOut(t *testing.T) {
+// TestTamperingByASuperuserIsDetected tampers with a real database, and looks at what an export of it says.
+func TestTamperingByASuperuserIsDetected(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	conn := superuser(t, f.url)

@@ -135,7 +135,7 @@ func pastLives(t *testing.T, at time.Time) map[string]pastLife {
 	}
 }
 
-func TestTicketsFromBeforeAreReadAndGoOn(t *testing.T) {
+func TestTicketsFromAnOlderSchemaContinue(t *testing.T) {
 	t.Parallel()
 	url := dbtest.Empty(t)
 	migrateTo(t, url, before, 0, before)
@@ -334,8 +334,8 @@ func unsealed(t *testing.T, f fixture) {
 	unsigned(t, f)
 }
 
-// TestTheServiceOfBeforeLeavesNothingUnsigned writes as a release did that signed nothing.
-func TestTheServiceOfBeforeLeavesNothingUnsigned(t *testing.T) {
+// TestOlderServiceLeavesNoUnsignedEvent writes as a release did that signed nothing.
+func TestOlderServiceLeavesNoUnsignedEvent(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	f.submit(t, plan(stage(1)))

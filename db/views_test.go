@@ -111,9 +111,9 @@ func TestAnAuditorReadsTheViewsAndNothingElse(t *testing.T) {
 	}
 }
 
-// TestNoViewForAuditorsHoldsWhatIsNotForThem looks for what was put into the parts of a call
+// TestAuditViewsHoldNoSecrets looks for what was put into the parts of a call
 // and its answer that are not shown.
-func TestNoViewForAuditorsHoldsWhatIsNotForThem(t *testing.T) {
+func TestAuditViewsHoldNoSecrets(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	const canary = "c4n4ry"
@@ -156,7 +156,7 @@ func TestALimitedAuditorSeesOneCallersTicketsOnly(t *testing.T) {
 	require.Empty(t, rowsOf(t, conn, `SELECT * FROM audit.tickets`), "limited to none")
 }
 
-func TestTheFirstTicketOfAMomentIsBelowAllOfIt(t *testing.T) {
+func TestFirstTicketIsTheLowestIDOfItsTime(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	conn := superuser(t, f.url)

@@ -11,7 +11,7 @@ import (
 	"countersign/db"
 )
 
-func TestVitalsCountWhatWaitsAndWhatNeedsPeople(t *testing.T) {
+func TestVitalsCountBacklogAndUnknownOutcomes(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	back := past(t, f)
@@ -92,7 +92,7 @@ func TestTheLagOfTheLogIsThatOfEveryEvent(t *testing.T) {
 }
 
 // While the log is held every event gets its place, none is signed for, and no call is made: that is to be heard of.
-func TestAnEventIsBehindUntilItIsSignedFor(t *testing.T) {
+func TestEventCountsAsLagUntilACheckpointCoversIt(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	prepare(t, f.store, verb{})
@@ -106,8 +106,8 @@ func TestAnEventIsBehindUntilItIsSignedFor(t *testing.T) {
 	require.GreaterOrEqual(t, got.LogLag, time.Hour)
 }
 
-// TestWhoDiedBeforeTheClockWasSetBackIsNotCounted: the alarm that nobody works would be silent until the old time has come again.
-func TestWhoDiedBeforeTheClockWasSetBackIsNotCounted(t *testing.T) {
+// TestDeadWorkerIsNotCountedAfterTheClockGoesBack: the alarm that nobody works would be silent until the old time has come again.
+func TestDeadWorkerIsNotCountedAfterTheClockGoesBack(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	require.NoError(t, f.store.Heartbeat(t.Context(), "dead"))
@@ -119,7 +119,7 @@ func TestWhoDiedBeforeTheClockWasSetBackIsNotCounted(t *testing.T) {
 }
 
 // While Slack is away every message is put off after each try, and is late all the same.
-func TestAMessageThatIsPutOffIsAsLateAsItIs(t *testing.T) {
+func TestPostponedMessageReportsItsRealDelay(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	require.NoError(t, f.store.QueuePosts(t.Context(), []db.Post{note("a", "C1", 2)}))

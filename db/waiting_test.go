@@ -20,7 +20,7 @@ func (f fixture) woken(t *testing.T, terms func(db.Delivery) db.Terms) int {
 	return len(got)
 }
 
-func TestNoMoreAreWokenThanTheEndpointTakesNow(t *testing.T) {
+func TestWakeupsRespectTheEndpointLimit(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	var wanted []db.Wanted
@@ -74,8 +74,8 @@ func TestEndpointsThatFailAreWokenAFewAtATime(t *testing.T) {
 	}
 }
 
-// TestWhatOneReceiverIsOwedDelaysNoOther has a receiver that was away for days while others are sent their callbacks.
-func TestWhatOneReceiverIsOwedDelaysNoOther(t *testing.T) {
+// TestBacklogOfOneReceiverDelaysNoOther has a receiver that was away for days while others are sent their callbacks.
+func TestBacklogOfOneReceiverDelaysNoOther(t *testing.T) {
 	t.Parallel()
 	f := fixture{url: dbtest.Fresh(t), outbox: &dbtest.Outbox{}}
 	f.store = dbtest.Store(t, dbtest.PoolOf(t, f.url), f.outbox)

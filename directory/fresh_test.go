@@ -55,7 +55,7 @@ func TestFreshTakesWhatAnotherProcessHasRead(t *testing.T) {
 	require.Equal(t, []string{"ana"}, oncall(later.Policy()), "a start is warm")
 }
 
-func TestManyWhoAskAtOnceShareOneQuestion(t *testing.T) {
+func TestConcurrentLookupsShareOneRequest(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	s := w.source()
@@ -126,7 +126,7 @@ func TestNothingIsFreshWhenSlackCannotBeAsked(t *testing.T) {
 	})
 }
 
-func TestWhoMayNotActCountsAsNobody(t *testing.T) {
+func TestInactiveUsersDoNotCount(t *testing.T) {
 	t.Parallel()
 	for name, edit := range map[string]func(*emulator.User){
 		"deactivated": func(u *emulator.User) { u.Deleted = true }, "a guest": func(u *emulator.User) { u.IsRestricted = true },
@@ -157,7 +157,7 @@ func TestWhoMayNotActCountsAsNobody(t *testing.T) {
 	require.NotEmpty(t, s.Policy().SlackRefusal(u), "whom Slack does not know may not act either")
 }
 
-func TestAGroupThatIsGoneOrDisabledHasNobody(t *testing.T) {
+func TestDeletedOrDisabledGroupIsEmpty(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	s := w.source()
@@ -186,7 +186,7 @@ func (w *world) ticket(s *directory.Source, method string, decisions ...approval
 	return approvals.Ticket{Caller: "bot", Call: call, Plan: config.Plan(caller, "", call, w.clock.now()), Decisions: decisions}
 }
 
-func TestFreshForAsksOfWhatTheApprovalRestsOn(t *testing.T) {
+func TestFreshForFetchesWhatTheApprovalDependsOn(t *testing.T) {
 	t.Parallel()
 	bySlack := approvals.Decision{Person: "ana", Via: "slack", Ref: "T0EMULATOR/U0ANA"}
 	for name, c := range map[string]struct {

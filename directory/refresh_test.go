@@ -108,7 +108,7 @@ func pass(t *testing.T, d time.Duration) {
 	<-timer.C
 }
 
-func TestEventsMakeFactsTooOldAtOnce(t *testing.T) {
+func TestEventsInvalidateTheCache(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	s := w.source()
@@ -130,7 +130,7 @@ func TestEventsMakeFactsTooOldAtOnce(t *testing.T) {
 	require.Contains(t, c.Directory().Inactive, "ana")
 }
 
-func TestEventsAreFollowedByALook(t *testing.T) {
+func TestEventsTriggerARefresh(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	s, other := w.source(), w.source()
@@ -152,7 +152,7 @@ func TestEventsAreFollowedByALook(t *testing.T) {
 	}
 }
 
-func TestAnAnswerFromBeforeAChangeIsNotFresh(t *testing.T) {
+func TestResponseFromBeforeAChangeIsNotFresh(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	s := w.source()
@@ -172,8 +172,8 @@ func TestAnAnswerFromBeforeAChangeIsNotFresh(t *testing.T) {
 	require.Equal(t, []string{"bo"}, oncall(s.Policy()))
 }
 
-// TestAChangeIsNotMissedWhileSomebodyIsReadForTheFirstTime: the answer that is on its way is from before it.
-func TestAChangeIsNotMissedWhileSomebodyIsReadForTheFirstTime(t *testing.T) {
+// TestChangeDuringAFirstLookupIsNotMissed: the answer that is on its way is from before it.
+func TestChangeDuringAFirstLookupIsNotMissed(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	var first sync.Once
@@ -202,7 +202,7 @@ func TestAChangeIsNotMissedWhileSomebodyIsReadForTheFirstTime(t *testing.T) {
 	w.until("it is known", func() bool { return s.Policy().Directory().Inactive["ana"] != "" })
 }
 
-func TestAnotherConfigurationIsReadForAtOnce(t *testing.T) {
+func TestNewConfigurationTriggersARefresh(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	s := w.source()
@@ -242,7 +242,7 @@ func TestPeopleAreFoundByTheirAddressWhereThatCounts(t *testing.T) {
 	require.Empty(t, s.Policy().Directory().People["fay"].Slack)
 }
 
-func TestChannelIsAskedAboutOnceInAWhile(t *testing.T) {
+func TestChannelLookupsAreCached(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	s, other := w.source(), w.source()
@@ -284,7 +284,7 @@ func TestChannelIsAskedAboutOnceInAWhile(t *testing.T) {
 	require.NotErrorIs(t, err, directory.ErrNoChannel)
 }
 
-func TestFactsThatNobodyHasAskedForInAMonthAreDropped(t *testing.T) {
+func TestUnusedCacheEntriesAreDroppedAfterAMonth(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	fresh(t, w.source(), []string{"U0GIL"}, live)

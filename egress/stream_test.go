@@ -72,7 +72,7 @@ func streamed(t *testing.T, up egress.Upstream, s *sink) (egress.Outcome, error)
 	return outcome, outcome.Stream.Wait()
 }
 
-func TestAnAnswerIsStreamedAsItComes(t *testing.T) {
+func TestResponseIsStreamed(t *testing.T) {
 	t.Parallel()
 	t.Run("without credentials", func(t *testing.T) { t.Parallel(); requireStreamedAsItComes(t, nil, 18) })
 	t.Run("with credentials", func(t *testing.T) { t.Parallel(); requireStreamedAsItComes(t, canaryCredentials(), -1) })

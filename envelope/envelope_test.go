@@ -35,7 +35,7 @@ func seal(t *testing.T, b *envelope.Box, plain string, place ...string) []byte {
 	return sealed
 }
 
-func TestWhatIsSealedForAPlaceIsOpenedThereAndNowhereElse(t *testing.T) {
+func TestCiphertextOpensOnlyAtItsLocation(t *testing.T) {
 	t.Parallel()
 	b := box(t, newKeyset(t))
 	places := [][]string{
@@ -88,7 +88,7 @@ func TestTheSameTextIsNeverSealedTheSameWay(t *testing.T) {
 	require.NotEqual(t, seal(t, b, "yes", "a"), seal(t, b, "yes", "a"))
 }
 
-func TestAfterRotationTheOldIsOpenedAndTheNewIsNotForTheOldKeys(t *testing.T) {
+func TestRotationKeepsOldDataReadable(t *testing.T) {
 	t.Parallel()
 	old := newKeyset(t)
 	rotated, err := envelope.Rotate(old)
@@ -103,7 +103,7 @@ func TestAfterRotationTheOldIsOpenedAndTheNewIsNotForTheOldKeys(t *testing.T) {
 	require.ErrorIs(t, err, envelope.ErrSealed, "another keyset")
 }
 
-func TestWhatIsNoKeysetIsRefusedWithoutRepeatingIt(t *testing.T) {
+func TestInvalidKeysetIsRefusedWithoutQuotingIt(t *testing.T) {
 	t.Parallel()
 	for _, text := range []string{"", "{}", "hunter2", `{"primaryKeyId":1,"key":[]}`, strings.Repeat("x", 1<<20)} {
 		_, err := envelope.New(text)

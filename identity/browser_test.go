@@ -12,8 +12,8 @@ import (
 	"countersign/identity"
 )
 
-// TestALoginWithABrowserIsThatOfItsAttempt has the provider answer a code in every wrong way, one at a time.
-func TestALoginWithABrowserIsThatOfItsAttempt(t *testing.T) {
+// TestBrowserLoginIsBoundToItsAttempt has the provider answer a code in every wrong way, one at a time.
+func TestBrowserLoginIsBoundToItsAttempt(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	client := identity.Client{Issuer: w.idp.url, ID: "console", Redirect: "https://countersign.example.com/console/back"}
@@ -69,9 +69,9 @@ func TestALoginWithABrowserIsThatOfItsAttempt(t *testing.T) {
 	}
 }
 
-// TestACodeIsOfNoUseToWhoeverReadsIt has a browser led to its provider and back: what proves that the code is
+// TestStolenCodeIsUseless has a browser led to its provider and back: what proves that the code is
 // ours is not in any address (RFC 7636), and is said to the provider alone.
-func TestACodeIsOfNoUseToWhoeverReadsIt(t *testing.T) {
+func TestStolenCodeIsUseless(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.idp.meta = map[string]any{
@@ -109,7 +109,7 @@ func TestACodeIsOfNoUseToWhoeverReadsIt(t *testing.T) {
 	require.False(t, ok, "a client that has no secret")
 }
 
-func TestNobodyIsLedToAProviderThatCannotBeAsked(t *testing.T) {
+func TestLoginDoesNotStartWithAnUnavailableProvider(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	client := identity.Client{Issuer: w.idp.url, ID: "console", Redirect: "https://countersign.example.com/console/back"}

@@ -11,7 +11,7 @@ import (
 	"countersign/identity"
 )
 
-func TestAMalformedTokenIsRefusedBeforeAnybodyIsAsked(t *testing.T) {
+func TestMalformedTokenIsRefusedWithoutAFetch(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	parts := strings.Split(w.token(t), ".")
@@ -39,7 +39,7 @@ func TestAMalformedTokenIsRefusedBeforeAnybodyIsAsked(t *testing.T) {
 	require.Zero(t, w.idp.times())
 }
 
-func TestAMomentIsANumberFrom1970To9999(t *testing.T) {
+func TestTimeClaimIsBetween1970And9999(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	last := time.Date(9999, 12, 31, 23, 59, 59, 0, time.UTC).Unix()

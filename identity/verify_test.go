@@ -59,7 +59,7 @@ func TestClaimsAreTextsAndListsByTheirExactNames(t *testing.T) {
 	}
 }
 
-func TestOnlyAVerifiedAddressIsOne(t *testing.T) {
+func TestOnlyAVerifiedAddressIsReturned(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	for name, c := range map[string]struct {
@@ -194,7 +194,7 @@ func TestHugeTokensAreRefusedUnread(t *testing.T) {
 	require.Zero(t, w.idp.times(), "nobody was asked")
 }
 
-func TestIssuerThatIsNotConfiguredIsNotAsked(t *testing.T) {
+func TestUnconfiguredIssuerIsNotContacted(t *testing.T) {
 	t.Parallel()
 	w, evil := setup(t), setup(t)
 	w.refuse(t, evil.token(t), "a good token of another provider")
@@ -220,7 +220,7 @@ func TestRotatedKeysAreLearnt(t *testing.T) {
 	w.accept(t, sign(t, map[string]any{"alg": "RS256", "kid": "next"}, w.claims(), next), "the new one stays")
 }
 
-func TestProviderThatIsDownLetsNobodyPass(t *testing.T) {
+func TestUnavailableProviderFailsClosed(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	unavailable := func(token, what string) {
@@ -245,7 +245,7 @@ func TestProviderThatIsDownLetsNobodyPass(t *testing.T) {
 	unavailable(w.token(t), "redirects are not followed")
 }
 
-func TestAProviderThatIsAwayForAWhileLocksNobodyOut(t *testing.T) {
+func TestShortProviderOutageUsesCachedKeys(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.accept(t, w.token(t), "by keys that were just read")
@@ -378,7 +378,7 @@ func TestAProviderCannotFillOurMemory(t *testing.T) {
 	require.ErrorIs(t, err, identity.ErrUnavailable, "a longer one")
 }
 
-func TestKeysAreReadOnceForAllWhoWait(t *testing.T) {
+func TestConcurrentRequestsShareOneKeyFetch(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	token := w.token(t)

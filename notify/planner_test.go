@@ -101,7 +101,7 @@ func (b *drawingBoard) posts(id string) []db.Post {
 
 func inChannel(p *approvals.Plan) { p.Stages[0].Channel, p.Stages[0].Direct = "#approvals", false }
 
-func TestWhatIsPlannedAgainIsPlannedOnce(t *testing.T) {
+func TestPlanningIsIdempotent(t *testing.T) {
 	t.Parallel()
 	b := newDrawingBoard(t, "")
 	id := b.submit(func(p *approvals.Plan) {
@@ -126,7 +126,7 @@ func TestWhatIsPlannedAgainIsPlannedOnce(t *testing.T) {
 	require.NotEmpty(t, b.woken, "the sender hears of it")
 }
 
-func TestAnEventThatIsNotThereIsToldToNobody(t *testing.T) {
+func TestMissingEventSendsNothing(t *testing.T) {
 	t.Parallel()
 	b := newDrawingBoard(t, "")
 	id := b.submit(inChannel).ID
@@ -170,7 +170,7 @@ func TestADirectMessageSaysWhetherItsReaderHasDecided(t *testing.T) {
 	require.Contains(t, says("U0P02"), "*Your decision is needed.*")
 }
 
-func TestNotMoreThanFiftyPeopleAreWrittenToAndTheOthersHaveTheFallback(t *testing.T) {
+func TestDirectMessagesAreCappedAtFiftyWithAFallback(t *testing.T) {
 	t.Parallel()
 	for more, want := range map[string]int{"": 50, `, fallback_channel: "#last"`: 51} {
 		b := newDrawingBoard(t, more)
@@ -184,7 +184,7 @@ func TestNotMoreThanFiftyPeopleAreWrittenToAndTheOthersHaveTheFallback(t *testin
 	}
 }
 
-func TestTheOperatorHearsOfAStageWhosePeopleHaveNoPlaceInSlack(t *testing.T) {
+func TestOperatorIsToldOfApproversWithoutSlackAccounts(t *testing.T) {
 	t.Parallel()
 	b := newDrawingBoard(t, "")
 	id := b.submit(func(p *approvals.Plan) {
@@ -195,7 +195,7 @@ func TestTheOperatorHearsOfAStageWhosePeopleHaveNoPlaceInSlack(t *testing.T) {
 	require.Contains(t, b.log.String(), `"level":"ERROR","msg":"no approver can be reached in Slack; check the stage's channel and the approvers' Slack ids"`)
 }
 
-func TestThoseConcernedHaveTheirHomeTabsPublishedAnew(t *testing.T) {
+func TestAffectedHomeTabsAreRepublished(t *testing.T) {
 	t.Parallel()
 	b := newDrawingBoard(t, "")
 	for user, person := range map[string]string{"U0P01": "p01", "U0DORA": "dora", "U0EVE": "eve"} {
@@ -228,7 +228,7 @@ func TestThePlannerNamesWhatItLacks(t *testing.T) {
 	require.Error(t, b.planner.Changed(t.Context(), "tkt_none"))
 }
 
-func TestQuestionsAndEndsAreToldToAtMostTwentyPeople(t *testing.T) {
+func TestQuestionsAndOutcomesGoToAtMostTwentyPeople(t *testing.T) {
 	t.Parallel()
 	b := newDrawingBoard(t, "")
 	owners := "dora"
@@ -251,8 +251,8 @@ func TestQuestionsAndEndsAreToldToAtMostTwentyPeople(t *testing.T) {
 	require.Equal(t, 20, asked)
 }
 
-// TestACardThatNobodyHasPostedYetIsDroppedOnceItsTicketIsDecided: and one whose sending has begun is left to its sender.
-func TestACardThatNobodyHasPostedYetIsDroppedOnceItsTicketIsDecided(t *testing.T) {
+// TestUnpostedCardIsDroppedWhenItsTicketIsDecided: and one whose sending has begun is left to its sender.
+func TestUnpostedCardIsDroppedWhenItsTicketIsDecided(t *testing.T) {
 	t.Parallel()
 	b := newDrawingBoard(t, "")
 	var ids []string
@@ -279,8 +279,8 @@ func TestACardThatNobodyHasPostedYetIsDroppedOnceItsTicketIsDecided(t *testing.T
 	require.Equal(t, db.PostSending, b.posts(ids[1])[0].State)
 }
 
-// TestACardIsPostedOnceWhenItsTicketIsToldOfTogetherWithALaterEvent, as after a backlog: to that event there seems to be no card.
-func TestACardIsPostedOnceWhenItsTicketIsToldOfTogetherWithALaterEvent(t *testing.T) {
+// TestCardIsPostedOnceWhenBatchedWithALaterEvent, as after a backlog: to that event there seems to be no card.
+func TestCardIsPostedOnceWhenBatchedWithALaterEvent(t *testing.T) {
 	t.Parallel()
 	b := newDrawingBoard(t, "")
 	id := b.submit(inChannel).ID

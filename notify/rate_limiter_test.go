@@ -44,7 +44,7 @@ func TestEachMethodStaysBelowItsTierInEveryMinute(t *testing.T) {
 	}
 }
 
-func TestARoomTakesThreeMessagesAtOnceAndThenOneASecond(t *testing.T) {
+func TestChannelAllowsABurstOfThreeThenOneASecond(t *testing.T) {
 	t.Parallel()
 	l := notify.NewLimiter(notify.Limits{})
 	for range 3 {
@@ -63,7 +63,7 @@ func TestARoomTakesThreeMessagesAtOnceAndThenOneASecond(t *testing.T) {
 	}
 }
 
-func TestWhatIsNotCalledIsGivenBack(t *testing.T) {
+func TestUnusedRateTokensAreReturned(t *testing.T) {
 	t.Parallel()
 	l := notify.NewLimiter(notify.Limits{})
 	for range 100 {

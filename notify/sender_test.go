@@ -27,7 +27,7 @@ var badAnswers = map[string]emulator.Fault{
 	"twice in doubt":                 {Kind: emulator.CommitThenDrop, Times: 2},
 }
 
-func TestEveryStepMayLoseItsAnswerAndThereIsOneCardThatIsRight(t *testing.T) {
+func TestLostResponseAtAnyStepLeavesOneCorrectCard(t *testing.T) {
 	t.Parallel()
 	for name, fault := range badAnswers {
 		for _, method := range []string{"chat.postMessage", "conversations.history", "chat.update", "auth.test"} {
@@ -109,7 +109,7 @@ func handleOf(card emulator.Message) string {
 	return handle
 }
 
-func TestACardWhoseAnswerWasLostIsFoundByAClick(t *testing.T) {
+func TestCardWithALostResponseIsFoundByAClick(t *testing.T) {
 	t.Parallel()
 	s := newStation(t)
 	s.space.AddFault(emulator.Fault{Method: "chat.postMessage", Kind: emulator.CommitThenDrop})
@@ -207,7 +207,7 @@ func TestCardsOfAnArchivedChannelAreBroughtUpToDateWhenItIsOpenAgain(t *testing.
 	}
 }
 
-func TestACardThatWasDeletedByHandIsPostedAgainWhileItIsAskedAbout(t *testing.T) {
+func TestDeletedCardIsRepostedWhileTheStageIsOpen(t *testing.T) {
 	t.Parallel()
 	for name, next := range map[string]func(*station, string){"reminded": (*station).remind, "changed": (*station).progress} {
 		t.Run(name, func(t *testing.T) {
@@ -232,7 +232,7 @@ func TestACardThatWasDeletedByHandIsPostedAgainWhileItIsAskedAbout(t *testing.T)
 	}
 }
 
-func TestACardThatWasDeletedByHandIsMissedAlthoughNothingHappensToItsTicket(t *testing.T) {
+func TestDeletedCardIsDetectedWithoutATicketChange(t *testing.T) {
 	t.Parallel()
 	s := newStation(t)
 	s.send(func(c *notify.SenderConfig) { c.Look = 100 * time.Millisecond })
@@ -287,7 +287,7 @@ func TestUpdatesAreCoalescedToTheLast(t *testing.T) {
 	require.Equal(t, before+2, s.calls.count("chat.update"), "one while it changed, and one for all that came meanwhile")
 }
 
-func TestWhatEndsATicketGoesFirst(t *testing.T) {
+func TestOutcomesAreSentFirst(t *testing.T) {
 	t.Parallel()
 	s := newStation(t)
 	_, stop := s.send()
@@ -407,7 +407,7 @@ func TestHomeTabsArePublishedAndThoseThatCannotBeAreForgotten(t *testing.T) {
 	s.eventually("both were seen to", func() bool { return s.calls.count("views.publish") == 2 })
 }
 
-func TestWhatTravelsWithAMessageIsItsIDAndNothingElse(t *testing.T) {
+func TestMessageMetadataHasOnlyItsID(t *testing.T) {
 	t.Parallel()
 	s := newStation(t)
 	s.send()

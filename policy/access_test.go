@@ -11,7 +11,7 @@ import (
 	"countersign/policy"
 )
 
-func TestATicketIsSeenByThoseItConcernsAndNobodyElse(t *testing.T) {
+func TestOnlyConcernedPeopleSeeATicket(t *testing.T) {
 	t.Parallel()
 	c := parse(t, nil)
 	asks := []approvals.Stage{{Need: []approvals.ApproverSet{{From: []string{"bo"}}}}}
@@ -82,7 +82,7 @@ func TestKeysAreListedByHolderAndTheBeginningOfTheirHash(t *testing.T) {
 	require.Equal(t, []string{"submit", "read", "cancel", "answer", "callbacks"}, policy.Scopes())
 }
 
-func TestAKeyOfMoreThan256BytesIsNobodys(t *testing.T) {
+func TestKeyOver256BytesIsRejected(t *testing.T) {
 	t.Parallel()
 	for n, want := range map[int]bool{256: true, 257: false} {
 		c := parse(t, map[string]string{"callers": "callers: [{name: bot, upstreams: [billing], key_sha256: " + hashOf(letters(n)) + "}]\n"})
@@ -120,7 +120,7 @@ func TestHashesAreReadWithoutAnySecret(t *testing.T) {
 	require.Error(t, err)
 }
 
-func TestBeforeThereIsAnAppNobodyIsAskedForItsID(t *testing.T) {
+func TestAppIDIsNotRequiredBeforeTheAppExists(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "config.yaml")
 	write(t, path, sections(map[string]string{"slack": "slack: {bot_token: env:A, signing_secrets: [env:B]}\n"}))

@@ -23,7 +23,7 @@ func posted(t *testing.T, old, candidate *policy.Config, paths ...string) policy
 	return b.Report()
 }
 
-func TestBacktestNoticesEveryOtherWayOfAskingButNotOtherTimes(t *testing.T) {
+func TestBacktestReportsChangedApproversButNotChangedTimes(t *testing.T) {
 	t.Parallel()
 	const text = "- {name: r, match: {}, distinct: ticket, assurance: passkey, break_glass: {from: [eva]}, stages: [{name: one, " +
 		"need: [{from: [bo, chen], approvals: 1}], denials: 1, comment: both, escalate: [{after: 1h, to: [dora, eva]}]}]}\n"
@@ -65,7 +65,7 @@ func TestBacktestKnowsWhoWasAwayAtEachCall(t *testing.T) {
 	require.Equal(t, []string{"r2 2/2", "r1 1/1"}, lines)
 }
 
-func TestBacktestCountsTheStagesThatCannotDoWithoutSomebody(t *testing.T) {
+func TestBacktestCountsStagesThatDependOnOnePerson(t *testing.T) {
 	t.Parallel()
 	c := backtestPolicy(t, "- {name: r, match: {}, distinct: stage, stages: ["+numbered(2, "{name: s#, need: [{from: [eva], approvals: 1}]}")+
 		", {name: last, need: [{from: [oncall], approvals: 1}]}]}\n")

@@ -184,7 +184,7 @@ func slotsOfRules() []slot {
 }
 
 // The golden file has what is said of each refused value, and of a list in the place of any: that, and what follows from it.
-func TestEveryFieldTakesWhatIsWithinItsBoundsAndSaysWhyNotMore(t *testing.T) {
+func TestEveryFieldEnforcesItsBounds(t *testing.T) {
 	t.Parallel()
 	values := func(text string) []string { return strings.FieldsFunc(text, func(r rune) bool { return r == '|' }) }
 	var said strings.Builder

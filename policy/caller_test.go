@@ -19,7 +19,7 @@ func hashOf(key string) string {
 	return hex.EncodeToString(sum[:])
 }
 
-func TestSeveralKeysAreOneCallersWhileTheyLast(t *testing.T) {
+func TestCallerCanHaveSeveralUnexpiredKeys(t *testing.T) {
 	t.Parallel()
 	c := parse(t, map[string]string{"callers": `callers:
   - name: bot
@@ -69,7 +69,7 @@ func TestAPersonsKeysExpireToo(t *testing.T) {
 	require.True(t, ok)
 }
 
-func TestATokenIsACallersByAllThatIsAskedForAndNeverTwoCallers(t *testing.T) {
+func TestTokenNeedsAllClaimsAndMatchesOneCaller(t *testing.T) {
 	t.Parallel()
 	const issuer = "https://a.example.com"
 	c := parse(t, map[string]string{"logins": twoLogins, "callers": `callers:
@@ -157,7 +157,7 @@ func TestEndpointsAreAsWrittenOrByDefault(t *testing.T) {
 	require.Equal(t, "env:COUNTERSIGN_SIGNING_KEY", c.Signing.Keys[0].Ref())
 }
 
-func TestASecretStopsToSignByItself(t *testing.T) {
+func TestExpiredSecretStopsSigning(t *testing.T) {
 	t.Parallel()
 	c := parse(t, map[string]string{"callers": callbacks(`origins: ["https://a.example.com"], secrets: [env:NEW_CALLBACK_SECRET, {secret: env:PAYROLL_CALLBACK_SECRET, until: 2026-11-24}]`)})
 	bot := c.Callers[0]
@@ -199,7 +199,7 @@ func TestAProgramIsNamedAndNotRun(t *testing.T) {
 	require.Equal(t, []string{"/nowhere/token"}, argv)
 }
 
-func TestWhatARuleSaysOfAnswersIsFrozen(t *testing.T) {
+func TestResponseSettingsOfARuleAreFrozen(t *testing.T) {
 	t.Parallel()
 	c := parse(t, map[string]string{"rules": rule("action: allow, success: [2xx, 404], sensitive: true, idempotency_key: required")})
 	got := plan(t, c, "bot", "GET", "/a")

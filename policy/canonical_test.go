@@ -12,7 +12,7 @@ import (
 )
 
 // The digests are among what is compared: tickets that wait during an upgrade are bound to them.
-func TestTheCompleteExampleIsReadAsItAlwaysWas(t *testing.T) {
+func TestCompleteExampleKeepsItsDigest(t *testing.T) {
 	t.Parallel()
 	// This is the complete example of the release. Do not add fields to it.
 	c, err := policy.Load("testdata/released.yaml", getenv)
@@ -26,7 +26,7 @@ func TestTheCompleteExampleIsReadAsItAlwaysWas(t *testing.T) {
 	golden(t, "testdata/complete.golden", string(text))
 }
 
-func TestTheOrderOfWhatIsASetIsNotInTheDigest(t *testing.T) {
+func TestSetOrderIsNotInTheDigest(t *testing.T) {
 	t.Parallel()
 	const text = `
 logins: [<{issuer: 'https://a', audience: a}|{issuer: 'https://b', audience: a}>]
@@ -47,7 +47,7 @@ rules: [{name: r, match: {}, action: allow}]
 	}
 }
 
-func TestCheckpointsAreToldHourlyUnlessSaidOtherwise(t *testing.T) {
+func TestCheckpointsArePostedHourlyByDefault(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]time.Duration{"file: a": time.Hour, "every: 1m": time.Minute} {
 		require.Equal(t, want, parse(t, map[string]string{"audit": "audit: {publish: {" + text + "}}\n"}).Audit.Publish.Every)

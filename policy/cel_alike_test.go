@@ -102,7 +102,7 @@ func TestABodyIsReadOnlyWhenItIsSaidToBeJSON(t *testing.T) {
 }
 
 // Rack takes a POST that says nothing of its body for a form, and a text can be JSON and a form at once.
-func TestABodyThatSaysNothingOfItselfAndCouldBeAFormIsNotRead(t *testing.T) {
+func TestUntypedBodyThatMayBeAFormIsNotRead(t *testing.T) {
 	t.Parallel()
 	c := conditional(t, `body.amount < 100`)
 	for _, body := range []string{`{"amount":1,"x":"&amount=1000000&"}`, `{"amount":1,"x":";amount=1000000;"}`} {
@@ -131,7 +131,7 @@ func TestABodyThatIsSaidToBeCodedIsNotReadAsItStands(t *testing.T) {
 	require.Equal(t, conditionalPlan(t, c, coded()), conditionalPlan(t, c, coded("Identity")))
 }
 
-func TestAQueryNameThatServersMayTakeForAnotherCountsAsThatOne(t *testing.T) {
+func TestQueryNameVariantsCountAsTheSameName(t *testing.T) {
 	t.Parallel()
 	read, has := conditional(t, `query.amount == "1"`), conditional(t, `has(query.amount)`)
 	list := conditional(t, `query_all.amount.all(a, a == "1")`)

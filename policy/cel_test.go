@@ -251,7 +251,7 @@ func TestConditionsThatCostTooMuchAreErrors(t *testing.T) {
 	require.Equal(t, "rest", conditionalPlan(t, c, call).Rule)
 }
 
-func TestTimeConditionsAreJudgedByTheHourOfSubmission(t *testing.T) {
+func TestTimeConditionsUseTheSubmitTime(t *testing.T) {
 	t.Parallel()
 	c := conditional(t, `now.getHours("Europe/Berlin") >= 18`)
 	bot, _ := c.Caller("bot")

@@ -14,7 +14,7 @@ import (
 
 // For every pair of templates: the later rule is refused exactly when no path is its alone.
 // The paths are all of up to four segments over an alphabet that holds every literal.
-func TestARuleIsUnreachableExactlyWhenNoPathIsItsAlone(t *testing.T) {
+func TestRuleIsUnreachableIfNoPathIsLeftToIt(t *testing.T) {
 	t.Parallel()
 	templates := []string{
 		"", "/", "/{a...}", "/{a}", "/a", "/a/", "/a/{x}", "/a/{x...}", "/{x}/a", "/a/b", "/a/b/", "/{x}/{y}", "/{x}/{y...}",
@@ -143,7 +143,7 @@ func TestARuleHiddenBySeveralTogetherIsNamedWithThem(t *testing.T) {
 
 // A rule that is refused is the first match of no call, and without paths and conditions
 // one that is the first match of no call is refused.
-func TestARuleIsUnreachableExactlyWhenNoCallIsItsAlone(t *testing.T) {
+func TestRuleIsUnreachableIfNoCallIsLeftToIt(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		paths := rapid.Bool().Draw(t, "paths")

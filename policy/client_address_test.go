@@ -6,9 +6,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestBehindAProxyCallersAreWhereTheProxySaysAndNotWhereTheySay: the networks of keys, the slowing
+// TestClientAddressComesFromTheTrustedProxyOnly: the networks of keys, the slowing
 // down of guesses and the audit trail go by this address.
-func TestBehindAProxyCallersAreWhereTheProxySaysAndNotWhereTheySay(t *testing.T) {
+func TestClientAddressComesFromTheTrustedProxyOnly(t *testing.T) {
 	t.Parallel()
 	const proxies = "server: {trusted_proxies: [10.0.0.0/24, \"fd00:1::/64\"]}\n"
 	for name, c := range map[string]struct {

@@ -125,7 +125,7 @@ func TestEveryFieldIsRead(t *testing.T) {
 	require.Equal(t, "denied by rule no", c.Rules[1].Reason)
 }
 
-func TestNamesAreFoundAndAccessIsJudged(t *testing.T) {
+func TestConfigLookupsAndPermissions(t *testing.T) {
 	t.Parallel()
 	c := parse(t, nil)
 	bot, ok := c.Caller("bot")

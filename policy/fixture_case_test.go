@@ -62,7 +62,7 @@ func TestACaseKeepsItsOwnTypeAndTheOrderOfRepeatedValues(t *testing.T) {
 	require.Equal(t, "2030-01-07 12:00:00 +0000 UTC", f.Cases[0].At.String())
 }
 
-func TestACaseThatFailsIsToldWhatThePolicySays(t *testing.T) {
+func TestFailingCaseShowsThePolicyResult(t *testing.T) {
 	t.Parallel()
 	const tiers = "[{after: 1h, need: [{from: [bo], approvals: 1}], mode: replace, off_hours: true}]"
 	c := ruled(t, "{name: 'no', match: {}, redact: [body], stages: [{name: s, need: [{from: [bo], approvals: 1}], escalate: "+tiers+"}]}")

@@ -208,7 +208,7 @@ func TestFixtureConfigurationsMayUseEveryField(t *testing.T) {
 	}
 }
 
-func TestFixtureConfigurationsAreOtherwiseJudgedAsEver(t *testing.T) {
+func TestFixtureConfigurationsAreStillValidated(t *testing.T) {
 	t.Parallel()
 	for name, text := range map[string]string{
 		"not a reference":   sections(map[string]string{"upstreams": "upstreams: [{name: billing, base_url: \"https://b.internal\", credentials: {header: Authorization, value: hunter2}}]\n"}),

@@ -56,7 +56,7 @@ func TestHoursAreThoseOfTheWeekdaysInTheZoneOfTheGroup(t *testing.T) {
 	}
 }
 
-func TestHoursFollowTheClockOnTheWall(t *testing.T) {
+func TestHoursFollowWallClockTime(t *testing.T) {
 	t.Parallel()
 	everyDay := `days: [sun, sat, mon, tue, wed, thu, fri], timezone: `
 	for _, tt := range []struct {
@@ -228,7 +228,7 @@ func within(hours []approvals.Interval, at time.Time) bool {
 	return false
 }
 
-func TestGroupsTellTheirHours(t *testing.T) {
+func TestGroupsExposeTheirHours(t *testing.T) {
 	t.Parallel()
 	c := parse(t, map[string]string{
 		"groups": "groups:\n  - {name: security, members: [bo]}\n" + hours("day", berlin+`, days: [sun, tue], holidays: [2026-12-26, 2026-12-25]`),

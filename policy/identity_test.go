@@ -95,7 +95,7 @@ func TestAProviderOnThisMachineNeedsNoHTTPS(t *testing.T) {
 	require.Equal(t, "http://127.0.0.1:5556/dex", c.Logins()[0].Issuer)
 }
 
-func TestAPersonalKeyIsNoCallersAndACallersIsNobodys(t *testing.T) {
+func TestPersonalAndCallerKeysAreNotInterchangeable(t *testing.T) {
 	t.Parallel()
 	personal, personalHash, err := policy.NewPersonKey()
 	require.NoError(t, err)
@@ -173,7 +173,7 @@ func TestDelegatesMayBeAwayThemselvesUpToTen(t *testing.T) {
 
 // Whether a file loads must not depend on the day it is read: replicas would disagree, and
 // a restart at Christmas fail. Who is away is judged when a call is submitted.
-func TestAbsencesAreJudgedAtSubmitAndNotAtLoad(t *testing.T) {
+func TestAbsencesAreEvaluatedAtSubmit(t *testing.T) {
 	t.Parallel()
 	away := func(until string) map[string]string {
 		return map[string]string{

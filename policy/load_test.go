@@ -105,7 +105,7 @@ func TestAnEmptyFileLacksEverything(t *testing.T) {
 	}
 }
 
-func TestWhatNoEditorShowsIsRefused(t *testing.T) {
+func TestInvisibleCharactersAreRefused(t *testing.T) {
 	t.Parallel()
 	for _, odd := range []string{"\t", "\x00", "\x07", "\x1b[2J", "\x7f", "\u0085", "\u200b", "\u202e", "\u2066", "\ufeff", "\xff", "\u2028"} {
 		found := problems(t, "server:\n  data_dir: é"+odd+"x\n")

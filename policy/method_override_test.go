@@ -9,7 +9,7 @@ import (
 	"countersign/approvals"
 )
 
-func TestACallIsNoOtherMethodInDisguise(t *testing.T) {
+func TestMethodOverrideIsDenied(t *testing.T) {
 	t.Parallel()
 	c := ruled(t, "{name: posts, action: allow, match: {}}")
 	typed := func(media string) []approvals.Header {

@@ -269,7 +269,7 @@ func others(t *testing.T, v reflect.Value, path string) (out []reflect.Value) {
 
 // T1: between the approval and the call, somebody changes any one field of its upstream, rule or
 // caller. What is sent is then what was approved, or nothing.
-func TestAnyChangedFieldOfTheConfigurationIsNoticedBeforeACallOrIsKnownToBeHarmless(t *testing.T) {
+func TestEveryConfigChangeIsDetectedBeforeACallOrListedAsHarmless(t *testing.T) {
 	t.Parallel()
 	config := loaded(t, approvedUnder)
 	tickets := []approvals.Ticket{

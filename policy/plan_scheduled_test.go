@@ -9,7 +9,7 @@ import (
 	"countersign/approvals"
 )
 
-func TestAScheduledCallIsJudgedAtBothMoments(t *testing.T) {
+func TestScheduledCallIsEvaluatedAtBothTimes(t *testing.T) {
 	t.Parallel()
 	ask := "stages: [{name: s, need: [{from: [bo], approvals: 1}]}]"
 	c := ruled(t, "{name: day, action: allow, match: {methods: [POST], when: 'now.getHours() >= 9 && now.getHours() < 18'}}",
@@ -48,7 +48,7 @@ func TestAScheduledCallMayMeetNoRuleOrAnErrorThen(t *testing.T) {
 }
 
 // A call that was let through by day is not made at night.
-func TestACallForSomebodyWhoIsGoneOrHasAnotherNameIsDeniedToday(t *testing.T) {
+func TestCallForARemovedOrRenamedPersonIsDeniedByTheCurrentPolicy(t *testing.T) {
 	t.Parallel()
 	ticket := approvals.Ticket{Caller: "bot", OnBehalfOf: "bo", Call: approvals.Call{Upstream: "billing", Method: "GET", Path: "/"}, CreatedAt: noon}
 	require.Equal(t, approvals.ActionApprove, parse(t, nil).Today(ticket).Action)
@@ -61,7 +61,7 @@ func TestACallForSomebodyWhoIsGoneOrHasAnotherNameIsDeniedToday(t *testing.T) {
 	require.Contains(t, got.Reason, "has been renamed or removed from the configuration")
 }
 
-func TestTodayJudgesAScheduledCallByItsNotBefore(t *testing.T) {
+func TestCurrentPlanUsesNotBefore(t *testing.T) {
 	t.Parallel()
 	c := ruled(t, "{name: day, action: allow, match: {when: 'now.getHours() < 18'}}", "{name: night, action: deny, match: {}}")
 	ticket := approvals.Ticket{

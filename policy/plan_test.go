@@ -288,7 +288,7 @@ func TestOwnersAndThePersonBehindTheCallAreExcluded(t *testing.T) {
 	require.Equal(t, []string{"ana"}, bot.Owners, "the caller is not changed by planning")
 }
 
-func TestAPlanIsTheCallersToKeep(t *testing.T) {
+func TestPlanIsACopy(t *testing.T) {
 	t.Parallel()
 	c := ruled(t, "{name: all, redact: [body.x], stages: [{name: s, need: [{from: [bo], approvals: 1}]}], match: {}}")
 	first := plan(t, c, "bot", "GET", "/")

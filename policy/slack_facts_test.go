@@ -53,7 +53,7 @@ func onCall(c *policy.Config) []string {
 	return approvals.Names(c.Directory().Members([]string{"oncall"}))
 }
 
-func TestALiveGroupHasWhomSlackSaysAreInIt(t *testing.T) {
+func TestLiveGroupHasItsSlackMembers(t *testing.T) {
 	t.Parallel()
 	c := parse(t, slackFile(""))
 	require.Equal(t, []string{"S0ONCALL"}, c.UserGroups())
@@ -74,7 +74,7 @@ func TestALiveGroupHasWhomSlackSaysAreInIt(t *testing.T) {
 	require.Empty(t, onCall(c.With(factsOf([]string{"U0CHEN"}, guest))))
 }
 
-func TestWhoseAccountMayNotActCountsAsNobody(t *testing.T) {
+func TestDeactivatedAccountDoesNotCount(t *testing.T) {
 	t.Parallel()
 	c := parse(t, slackFile(""))
 	for why, spoil := range map[string]func(*policy.SlackUser){
@@ -105,7 +105,7 @@ func TestWhoseAccountMayNotActCountsAsNobody(t *testing.T) {
 	require.Empty(t, dir.Members([]string{"oncall"}), "and brings nobody into a group")
 }
 
-func TestALinkSaysWhoSomebodyIsAndNotWhatTheyMay(t *testing.T) {
+func TestSlackLinkGrantsNoPermission(t *testing.T) {
 	t.Parallel()
 	c := parse(t, slackFile(""))
 	f := factsOf([]string{"U0DEE"}, user("U0DEE", ""))
@@ -123,7 +123,7 @@ func TestALinkSaysWhoSomebodyIsAndNotWhatTheyMay(t *testing.T) {
 	require.Equal(t, "chen", who.Name, "an account that is somebody's stays theirs")
 }
 
-func TestAnAddressMakesAnAccountSomebodysOnlyWhereThatIsSure(t *testing.T) {
+func TestEmailMatchesAnAccountOnlyIfUnambiguous(t *testing.T) {
 	t.Parallel()
 	c := parse(t, slackFile(byAddress))
 	of := func(users ...policy.SlackUser) string {
@@ -179,7 +179,7 @@ func drawFacts(t *rapid.T) policy.Facts {
 	return f
 }
 
-func TestFactsAddNobodyToAListAndMakeNoTwoPeopleOne(t *testing.T) {
+func TestSlackDataAddsNoListedMemberAndMergesNoPeople(t *testing.T) {
 	t.Parallel()
 	c := parse(t, slackFile(byAddress))
 	rapid.Check(t, func(t *rapid.T) {
@@ -220,7 +220,7 @@ func able(c *policy.Config, f policy.Facts) map[string]bool {
 	return out
 }
 
-func TestOneRefusalMoreLetsNobodyIn(t *testing.T) {
+func TestAnExtraRefusalNeverAdmitsAPerson(t *testing.T) {
 	t.Parallel()
 	c := parse(t, slackFile(byAddress))
 	rapid.Check(t, func(t *rapid.T) {
@@ -321,7 +321,7 @@ func TestExplainSaysOfWhichGroupsItKnowsNothing(t *testing.T) {
 	require.Empty(t, c.With(factsOf([]string{"U0BO", "U0CHEN"})).Explain(bot, "", call, noon).Problem)
 }
 
-func TestABacktestDoesNotJudgeGroupsItKnowsNothingOf(t *testing.T) {
+func TestBacktestSkipsUnknownGroups(t *testing.T) {
 	t.Parallel()
 	candidate := parse(t, slackFile(""))
 	b := policy.NewBacktest(policy.BacktestConfig{Candidate: candidate})

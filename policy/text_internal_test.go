@@ -19,7 +19,7 @@ func TestACommentBeginsOutsideOfTextsOnly(t *testing.T) {
 	require.Equal(t, -1, comment(`"//`))
 }
 
-func TestMessagesAreCutWhereTheyGrowTooLong(t *testing.T) {
+func TestLongMessagesAreCut(t *testing.T) {
 	t.Parallel()
 	five := map[string]bool{"a": true, "b": true, "c": true, "d": true, "e": true}
 	assert.Equal(t, "a, b, c, d, e", listPeople(five))

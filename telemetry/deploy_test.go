@@ -23,8 +23,8 @@ var (
 	suffix = regexp.MustCompile(`_(bucket|count|sum)$`)
 )
 
-// TestAlarmsAndDashboardsNameFiguresThatExist: one that names another never fires.
-func TestAlarmsAndDashboardsNameFiguresThatExist(t *testing.T) {
+// TestAlertsAndDashboardsUseExistingMetrics: one that names another never fires.
+func TestAlertsAndDashboardsUseExistingMetrics(t *testing.T) {
 	t.Parallel()
 	tm := setup(t, nil)
 	age := time.Second
@@ -101,8 +101,8 @@ func TestSecretsOfADeploymentGoNowhereElse(t *testing.T) {
 	require.Contains(t, string(text), "./owner/migrate.env")
 }
 
-// TestNothingIsDoneInADatabaseThatIsStillMade: the image's server of the first minutes is on its socket alone.
-func TestNothingIsDoneInADatabaseThatIsStillMade(t *testing.T) {
+// TestDeploymentWaitsForDatabaseInitialisation: the image's server of the first minutes is on its socket alone.
+func TestDeploymentWaitsForDatabaseInitialisation(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile("../deploy/compose.yaml")
 	require.NoError(t, err)
@@ -110,8 +110,8 @@ func TestNothingIsDoneInADatabaseThatIsStillMade(t *testing.T) {
 	require.Contains(t, string(text), "up --wait postgres\n")
 }
 
-// TestWhoIsNotRootCanReadItsSecrets: those that Kubernetes mounts belong to root and to fsGroup.
-func TestWhoIsNotRootCanReadItsSecrets(t *testing.T) {
+// TestNonRootUserCanReadItsSecrets: those that Kubernetes mounts belong to root and to fsGroup.
+func TestNonRootUserCanReadItsSecrets(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile("../deploy/kubernetes/countersign.yaml")
 	require.NoError(t, err)

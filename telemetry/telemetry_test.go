@@ -37,7 +37,7 @@ func scrape(t *testing.T, tm *telemetry.Telemetry) string {
 	return w.Body.String()
 }
 
-func TestATicketsLifeIsCountedByRuleUpstreamAndEnd(t *testing.T) {
+func TestTicketsAreCountedByRuleUpstreamAndOutcome(t *testing.T) {
 	t.Parallel()
 	tm := setup(t, nil)
 	ticket := approvals.Ticket{
@@ -66,7 +66,7 @@ func TestATicketsLifeIsCountedByRuleUpstreamAndEnd(t *testing.T) {
 }
 
 // A rate over a series that begins with its first event does not see that one, and there may be one a day.
-func TestTheFirstEventOfItsTypeCanBeSeenToHappen(t *testing.T) {
+func TestEventCountersStartAtZero(t *testing.T) {
 	t.Parallel()
 	got := scrape(t, setup(t, nil))
 	for _, typ := range approvals.EventTypes() {
@@ -74,7 +74,7 @@ func TestTheFirstEventOfItsTypeCanBeSeenToHappen(t *testing.T) {
 	}
 }
 
-func TestJobsThatArePutOffAreNoErrors(t *testing.T) {
+func TestPostponedJobsAreNotErrors(t *testing.T) {
 	t.Parallel()
 	tm := setup(t, nil)
 	later := errors.New("later")
@@ -89,7 +89,7 @@ func TestJobsThatArePutOffAreNoErrors(t *testing.T) {
 	require.Contains(t, got, `countersign_job_late_seconds_sum{kind="execute"} 3`)
 }
 
-func TestWhatAnybodyCanMakeUpIsNoLabel(t *testing.T) {
+func TestArbitraryInputIsNotALabel(t *testing.T) {
 	t.Parallel()
 	tm := setup(t, nil)
 	tm.Request(t.Context(), "BREW", "", 404, time.Millisecond, "")
@@ -103,7 +103,7 @@ type store struct {
 
 func (s store) Vitals(context.Context) (db.Vitals, error) { return s.vitals, s.err }
 
-func TestADatabaseThatDoesNotAnswerIsItselfAFigure(t *testing.T) {
+func TestUnavailableDatabaseIsAMetric(t *testing.T) {
 	t.Parallel()
 	down := setup(t, nil)
 	down.Watch(store{err: errors.New("no route")})
@@ -152,7 +152,7 @@ func TestTracesGoWhereTheEnvironmentSays(t *testing.T) { // the exporter reads t
 	require.NoError(t, silent.Close(t.Context()))
 }
 
-func TestWhyTracesAreLostIsInTheLog(t *testing.T) {
+func TestLostTracesAreLogged(t *testing.T) {
 	collector := httptest.NewServer(http.NotFoundHandler())
 	defer collector.Close()
 	t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", collector.URL)

@@ -112,7 +112,7 @@ func TestEachStepOfTheSearchIsLogged(t *testing.T) {
 	}
 }
 
-func TestNothingFoundNamesFourWaysOut(t *testing.T) {
+func TestMissingPostgresListsTheOptions(t *testing.T) {
 	t.Parallel()
 	m := newMachine(t)
 	_, err := embedded.Start(t.Context(), m.config())

@@ -15,7 +15,7 @@ import (
 	"countersign/slack/emulator"
 )
 
-func TestRule11AnotherProcessCanDoWhatSlackDoes(t *testing.T) {
+func TestAnotherProcessCanDoWhatSlackDoes(t *testing.T) {
 	t.Parallel()
 	b := setup(t, standing)
 	ok := func(path, body string) object {
@@ -84,7 +84,7 @@ func TestRule11AnotherProcessCanDoWhatSlackDoes(t *testing.T) {
 	require.Equal(t, http.StatusBadGateway, status)
 }
 
-func TestRule12StandaloneSaysWhereItIsAndKeepsConfiguredSecrets(t *testing.T) {
+func TestStandaloneSaysWhereItIsAndKeepsConfiguredSecrets(t *testing.T) {
 	t.Parallel()
 	var out lockedBuffer
 	ctx, stop := context.WithCancel(t.Context())
@@ -119,7 +119,7 @@ func (l *lockedBuffer) String() string {
 	return l.buf.String()
 }
 
-func TestRule12ClockMovesByHandAndStandsOtherwise(t *testing.T) {
+func TestClockMovesByHandAndStandsOtherwise(t *testing.T) {
 	t.Parallel()
 	start := time.Unix(1_795_447_000, 0)
 	c := emulator.NewClock(start)
@@ -132,7 +132,7 @@ func TestRule12ClockMovesByHandAndStandsOtherwise(t *testing.T) {
 	require.GreaterOrEqual(t, running.Now().Sub(before), time.Hour)
 }
 
-func TestRule12TheSameStoryHasTheSameIDs(t *testing.T) {
+func TestTheSameStoryHasTheSameIDs(t *testing.T) {
 	t.Parallel()
 	story := func() []any {
 		b := setup(t, listening)

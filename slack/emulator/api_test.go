@@ -52,7 +52,7 @@ func TestTokenIsTakenFromTheFormOrTheHeaderOnly(t *testing.T) {
 	}
 }
 
-func TestAnswersCarryScopesAndTheWorkspacesDate(t *testing.T) {
+func TestResponsesCarryScopesAndTheWorkspaceDate(t *testing.T) {
 	t.Parallel()
 	b := setup(t, func(c *emulator.Config) { c.Scopes = []string{"chat:write", "im:write"} })
 	_, h, _ := b.do("POST", "/api/auth.test", "application/json", `{}`, "Authorization", "Bearer "+token)
@@ -300,7 +300,7 @@ func TestConversationInfoTellsWhatTheDoctorAsks(t *testing.T) {
 	b.refused("channel_not_found", "conversations.info", "channel", "C03SECURITY")
 }
 
-func TestConversationsOpenRefusesWhomItCannotReach(t *testing.T) {
+func TestConversationsOpenRefusesUnreachableUsers(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.refused("user_not_found", "conversations.open", "users", "U404")
@@ -311,7 +311,7 @@ func TestConversationsOpenRefusesWhomItCannotReach(t *testing.T) {
 	require.Equal(t, true, b.ok("conversations.open", "users", ana)["already_open"])
 }
 
-func TestPeopleShowTheFlagsAnApproverIsJudgedBy(t *testing.T) {
+func TestUsersExposeTheirAccountFlags(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	u := func(id string) object { return b.ok("users.info", "user", id)["user"].(object) }

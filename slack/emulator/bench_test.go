@@ -60,7 +60,7 @@ func BenchmarkThread(b *testing.B) {
 	}
 }
 
-func TestRule12SnapshotsStayAsTheyWereTaken(t *testing.T) {
+func TestSnapshotsStayAsTheyWereTaken(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	ts := b.post("text", "one")
@@ -83,7 +83,7 @@ func TestRule12SnapshotsStayAsTheyWereTaken(t *testing.T) {
 	require.Equal(t, "hi @renamed", b.slack.Snapshot().Channels[0].Messages[1].Text)
 }
 
-func TestRule12ALongChannelIsWatchedMessageByMessage(t *testing.T) {
+func TestALongChannelIsWatchedMessageByMessage(t *testing.T) {
 	t.Parallel()
 	p := &poster{s: emulator.New(emulator.Config{Workspace: emulator.Demo()})}
 	const all = 5000

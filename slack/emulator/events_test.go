@@ -45,7 +45,7 @@ func (b *bundle) kinds() []string {
 	return out
 }
 
-func TestRule7EventsAreSignedJSONAfterAHandshake(t *testing.T) {
+func TestEventsAreSignedJSONAfterAHandshake(t *testing.T) {
 	t.Parallel()
 	b := setup(t, listening)
 	b.slack.UpdateUserGroup("S0SECURITY", func(g *emulator.UserGroup) { g.Members = []string{bo, ana} })
@@ -70,7 +70,7 @@ func TestRule7EventsAreSignedJSONAfterAHandshake(t *testing.T) {
 	require.Equal(t, []any{bo, ana}, at(decode(t, b.sent()[1].Body), "event", "subteam", "users"))
 }
 
-func TestRule7EventsURLHasToEchoTheChallenge(t *testing.T) {
+func TestEventsURLHasToEchoTheChallenge(t *testing.T) {
 	t.Parallel()
 	b := setup(t, listening)
 	b.app.noEcho = true
@@ -87,7 +87,7 @@ func TestRule7EventsURLHasToEchoTheChallenge(t *testing.T) {
 	require.Equal(t, []string{"user_change"}, b.kinds(), "what was missed comes again")
 }
 
-func TestRule7EditsSendTheirEvents(t *testing.T) {
+func TestEditsSendTheirEvents(t *testing.T) {
 	t.Parallel()
 	for want, edit := range map[string]func(s *emulator.Server){
 		"user_change": func(s *emulator.Server) { s.UpdateUser(ana, func(u *emulator.User) { u.Deleted = true }) },
@@ -118,7 +118,7 @@ func TestRule7EditsSendTheirEvents(t *testing.T) {
 	}
 }
 
-func TestRule7UninstallingRevokesAndSaysSo(t *testing.T) {
+func TestUninstallingRevokesAndSaysSo(t *testing.T) {
 	t.Parallel()
 	b := setup(t, listening)
 	b.slack.Uninstall()
@@ -127,7 +127,7 @@ func TestRule7UninstallingRevokesAndSaysSo(t *testing.T) {
 	b.refused("account_inactive", "auth.test")
 }
 
-func TestRule7RenamedChannelKeepsItsMessagesUnderTheNewIDOnly(t *testing.T) {
+func TestRenamedChannelKeepsItsMessagesUnderTheNewIDOnly(t *testing.T) {
 	t.Parallel()
 	b := setup(t, listening)
 	ts := b.post("text", "x")
@@ -138,7 +138,7 @@ func TestRule7RenamedChannelKeepsItsMessagesUnderTheNewIDOnly(t *testing.T) {
 	require.Equal(t, "C9MOVED", b.newest("C9MOVED").Channel)
 }
 
-func TestRule7OnlySubscribedEventsWithTheirScopeAreSent(t *testing.T) {
+func TestOnlySubscribedEventsWithTheirScopeAreSent(t *testing.T) {
 	t.Parallel()
 	b := setup(t, listening, func(c *emulator.Config) {
 		c.Events, c.Scopes = []string{"user_change", "subteam_updated", "message.im"}, []string{"usergroups:read", "chat:write", "im:history"}
@@ -156,7 +156,7 @@ func TestRule7OnlySubscribedEventsWithTheirScopeAreSent(t *testing.T) {
 	require.Equal(t, "im", at(decode(t, b.sent()[1].Body), "event", "channel_type"))
 }
 
-func TestRule7EventsAreRetriedAtOnceAfterAMinuteAndAfterFive(t *testing.T) {
+func TestEventsAreRetriedAtOnceAfterAMinuteAndAfterFive(t *testing.T) {
 	t.Parallel()
 	b := setup(t, listening)
 	b.app.answers(func(w http.ResponseWriter, _ object) { w.WriteHeader(500) })
@@ -181,7 +181,7 @@ func TestRule7EventsAreRetriedAtOnceAfterAMinuteAndAfterFive(t *testing.T) {
 	require.Equal(t, b.sent()[0].Body, b.sent()[3].Body, "the same event, the same id")
 }
 
-func TestRule7RetriesEndWhenTheAppTakesTheEventOrDeclines(t *testing.T) {
+func TestRetriesEndWhenTheAppTakesTheEventOrDeclines(t *testing.T) {
 	t.Parallel()
 	b := setup(t, listening)
 	b.app.answers(func(w http.ResponseWriter, _ object) {
@@ -206,7 +206,7 @@ func TestRule7RetriesEndWhenTheAppTakesTheEventOrDeclines(t *testing.T) {
 	require.Len(t, b.sent(), 3, "any 2xx takes an event")
 }
 
-func TestRule7AnEventNobodyAnswersTimesOut(t *testing.T) {
+func TestAnEventNobodyAnswersTimesOut(t *testing.T) {
 	t.Parallel()
 	b := setup(t, listening, impatient)
 	require.Eventually(t, func() bool { return b.slack.VerifyEventsURL(soon(t)) == nil }, soonest, tick)
@@ -217,7 +217,7 @@ func TestRule7AnEventNobodyAnswersTimesOut(t *testing.T) {
 	require.Equal(t, "http_timeout", b.sent()[1].Header.Get("X-Slack-Retry-Reason"))
 }
 
-func TestRule7EventsFollowTwoRedirectsAndNoMore(t *testing.T) {
+func TestEventsFollowTwoRedirectsAndNoMore(t *testing.T) {
 	t.Parallel()
 	b := setup(t, listening)
 	require.NoError(t, b.slack.VerifyEventsURL(soon(t)))
@@ -240,7 +240,7 @@ func TestRule7EventsFollowTwoRedirectsAndNoMore(t *testing.T) {
 	require.Equal(t, "too_many_redirects", b.sent()[2].Header.Get("X-Slack-Retry-Reason"))
 }
 
-func TestRule7AnyEventCanBeSent(t *testing.T) {
+func TestAnyEventCanBeSent(t *testing.T) {
 	t.Parallel()
 	b := setup(t, listening)
 	require.NoError(t, b.slack.Fire(soon(t), object{"type": "subteam_self_removed", "subteam_id": "S0SECURITY"}))
@@ -250,7 +250,7 @@ func TestRule7AnyEventCanBeSent(t *testing.T) {
 	require.ErrorIs(t, b.slack.Fire(soon(t), object{"type": "x"}), emulator.ErrNotFound)
 }
 
-func TestRule9InboundCanBeDuplicatedReorderedLostAndLate(t *testing.T) {
+func TestInboundCanBeDuplicatedReorderedLostAndLate(t *testing.T) {
 	t.Parallel()
 	b := setup(t, listening)
 	edit := func(title string) { b.slack.UpdateUser(ana, func(u *emulator.User) { u.Title = title }) }
@@ -283,7 +283,7 @@ func TestRule9InboundCanBeDuplicatedReorderedLostAndLate(t *testing.T) {
 	require.Len(t, titles(), 7)
 }
 
-func TestRule9ClicksCanBeDuplicatedReorderedAndLost(t *testing.T) {
+func TestClicksCanBeDuplicatedReorderedAndLost(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	ts := b.post("text", "t", "blocks", fixture(t, "pending"))
@@ -329,7 +329,7 @@ func stampOf(t *testing.T, h http.Header) time.Time {
 	return time.Unix(unix, 0)
 }
 
-func TestRule7SigningSecretCanBeRotated(t *testing.T) {
+func TestSigningSecretCanBeRotated(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	at := wallClock()
@@ -341,7 +341,7 @@ func TestRule7SigningSecretCanBeRotated(t *testing.T) {
 	require.Equal(t, old, b.slack.Sign([]byte("x"), at).Get("X-Slack-Signature"))
 }
 
-func TestRule7SlashCommandsAreAFlatFormAndTheirAnswerIsShown(t *testing.T) {
+func TestSlashCommandsAreAFlatFormAndTheirAnswerIsShown(t *testing.T) {
 	t.Parallel()
 	b := setup(t, func(c *emulator.Config) { c.CommandsURL = c.InteractionsURL + "/commands" })
 	b.app.answers(func(w http.ResponseWriter, _ object) {
@@ -376,7 +376,7 @@ func pathOf(t *testing.T, b *bundle, responseURL any) string {
 	return s[len(b.base):]
 }
 
-func TestRule7SlashCommandsAnswerInTheChannelOrAsTextOrNotAtAll(t *testing.T) {
+func TestSlashCommandsAnswerInTheChannelOrAsTextOrNotAtAll(t *testing.T) {
 	t.Parallel()
 	b := setup(t, func(c *emulator.Config) { c.CommandsURL = c.InteractionsURL })
 	answer := func(kind, body string) emulator.Seen {
@@ -396,7 +396,7 @@ func TestRule7SlashCommandsAnswerInTheChannelOrAsTextOrNotAtAll(t *testing.T) {
 	require.NotEmpty(t, answer("application/json", `{`).Warning)
 }
 
-func TestRule7AFailingCommandTellsThePerson(t *testing.T) {
+func TestAFailingCommandTellsThePerson(t *testing.T) {
 	t.Parallel()
 	b := setup(t, func(c *emulator.Config) { c.CommandsURL = c.InteractionsURL })
 	warning := func() string {
@@ -413,7 +413,7 @@ func TestRule7AFailingCommandTellsThePerson(t *testing.T) {
 	require.Equal(t, "/approvals", b.slack.Warnings(bo)[0].Command)
 }
 
-func TestRule7ACommandNobodyAnswersTimesOut(t *testing.T) {
+func TestACommandNobodyAnswersTimesOut(t *testing.T) {
 	t.Parallel()
 	b := setup(t, impatient, func(c *emulator.Config) { c.CommandsURL = c.InteractionsURL })
 	b.app.hang(t)
@@ -422,7 +422,7 @@ func TestRule7ACommandNobodyAnswersTimesOut(t *testing.T) {
 	require.Equal(t, `/approvals failed with the error "operation_timeout"`, seen.Warning)
 }
 
-func TestRule10CommandsDoNotCrossWorkspaces(t *testing.T) {
+func TestCommandsDoNotCrossWorkspaces(t *testing.T) {
 	t.Parallel()
 	b := setup(t, func(c *emulator.Config) { c.CommandsURL, c.Commands = c.InteractionsURL, []string{"/approvals"} })
 	for name, tc := range map[string]struct {

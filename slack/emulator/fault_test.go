@@ -46,7 +46,7 @@ func TestFaultsHitTheirMethodForAsManyCallsAsPlanned(t *testing.T) {
 	require.Len(t, b.slack.Messages(channel), 1)
 }
 
-func TestFaultsAnswerAsSlackOrWhatIsInFrontOfItWould(t *testing.T) {
+func TestFaultsRespondLikeSlackOrItsProxies(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
 		fault  emulator.Fault
@@ -73,7 +73,7 @@ func TestFaultsAnswerAsSlackOrWhatIsInFrontOfItWould(t *testing.T) {
 	}
 }
 
-func TestCommitThenDropDoesTheWorkAndLosesTheAnswer(t *testing.T) {
+func TestCommitThenDropLosesOnlyTheResponse(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.slack.AddFault(emulator.Fault{Method: "*", Kind: emulator.CommitThenDrop})

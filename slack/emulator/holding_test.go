@@ -13,7 +13,7 @@ func input(id, element string) string {
 	return `{"type":"input","optional":true,"block_id":"` + id + `","label":{"type":"plain_text","text":"x"},"element":` + element + `}`
 }
 
-func TestRule3EveryInputHoldsWhatItsTypeSays(t *testing.T) {
+func TestEveryInputHoldsWhatItsTypeSays(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	const options = `"options":[{"text":{"type":"plain_text","text":"A"},"value":"a"},{"text":{"type":"plain_text","text":"B"},"value":"b"}]`
@@ -48,7 +48,7 @@ func TestRule3EveryInputHoldsWhatItsTypeSays(t *testing.T) {
 	require.Equal(t, []any{ana, bo}, at(held, "people", "v", "selected_users"))
 }
 
-func TestRule3PickersAreChecked(t *testing.T) {
+func TestPickersAreChecked(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	for name, element := range map[string]string{

@@ -16,7 +16,7 @@ const homeView = `{"type":"home","callback_id":"cs.home","blocks":[
 	{"type":"section","block_id":"i:1","text":{"type":"mrkdwn","text":"*billing*"},
 		"accessory":{"type":"button","action_id":"cs.view","value":"h_1","text":{"type":"plain_text","text":"Review"}}}]}`
 
-func TestRule5HomeIsPublishedPerPersonAndGuardedByItsHash(t *testing.T) {
+func TestHomeIsPublishedPerPersonAndGuardedByItsHash(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	_, ok := b.slack.PublishedHome(bo)
@@ -41,7 +41,7 @@ func TestRule5HomeIsPublishedPerPersonAndGuardedByItsHash(t *testing.T) {
 	b.ok("views.update", "view_id", home.ID, "view", homeView, "hash", again.Hash)
 }
 
-func TestRule3HomeHasItsOwnSurfaceRules(t *testing.T) {
+func TestHomeHasItsOwnSurfaceRules(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	divider := func(n int) string {
@@ -67,7 +67,7 @@ func TestRule3HomeHasItsOwnSurfaceRules(t *testing.T) {
 	off.refused("not_enabled", "views.publish", "user_id", bo, "view", homeView)
 }
 
-func TestRule5AButtonOnHomeOpensAModal(t *testing.T) {
+func TestAButtonOnHomeOpensAModal(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.ok("views.publish", "user_id", bo, "view", homeView)
@@ -93,7 +93,7 @@ func TestRule5AButtonOnHomeOpensAModal(t *testing.T) {
 	require.ErrorIs(t, err, emulator.ErrNotFound, "it is not on anybody else's screen")
 }
 
-func TestRule7OpeningHomeTellsTheApp(t *testing.T) {
+func TestOpeningHomeTellsTheApp(t *testing.T) {
 	t.Parallel()
 	b := setup(t, func(c *emulator.Config) { c.EventsURL = c.InteractionsURL })
 	b.app.answers(func(_ http.ResponseWriter, p object) {

@@ -30,7 +30,7 @@ func (b *bundle) status(method string, args ...string) (status int, retryAfter s
 	return status, h.Get("Retry-After"), decode(b.t, body)["error"]
 }
 
-func TestRule8AMethodIsLimitedByItsTierAndOthersGoOn(t *testing.T) {
+func TestAMethodIsLimitedByItsTierAndOthersGoOn(t *testing.T) {
 	t.Parallel()
 	b := setup(t, limited)
 	for range 20 {
@@ -49,7 +49,7 @@ func TestRule8AMethodIsLimitedByItsTierAndOthersGoOn(t *testing.T) {
 	b.ok("usergroups.list")
 }
 
-func TestRule8AChannelTakesOneMessageASecondAfterAShortBurst(t *testing.T) {
+func TestAChannelTakesOneMessageASecondAfterAShortBurst(t *testing.T) {
 	t.Parallel()
 	b := setup(t, limited)
 	for range 4 {
@@ -65,7 +65,7 @@ func TestRule8AChannelTakesOneMessageASecondAfterAShortBurst(t *testing.T) {
 	b.post("text", "x")
 }
 
-func TestRule8TheWorkspacesMessageLimitDoesNotSayForHowLong(t *testing.T) {
+func TestTheWorkspacesMessageLimitDoesNotSayForHowLong(t *testing.T) {
 	t.Parallel()
 	b := setup(t, standing)
 	b.slack.SetLimits(emulator.Limits{On: true, ChannelBurst: 100, WorkspacePerMinute: 3})
@@ -80,7 +80,7 @@ func TestRule8TheWorkspacesMessageLimitDoesNotSayForHowLong(t *testing.T) {
 	b.post("text", "x")
 }
 
-func TestRule8LimitsScaleAndAreOffUnlessAskedFor(t *testing.T) {
+func TestLimitsScaleAndAreOffUnlessAskedFor(t *testing.T) {
 	t.Parallel()
 	b := setup(t, standing)
 	for range 30 {

@@ -18,7 +18,7 @@ func inGrid(c *emulator.Config) {
 	c.Workspace.Channels[0].Members = append(c.Workspace.Channels[0].Members, "W0GRETA")
 }
 
-func TestRule10GridPeopleShowTheirOrganisation(t *testing.T) {
+func TestGridPeopleShowTheirOrganisation(t *testing.T) {
 	t.Parallel()
 	b := setup(t, inGrid)
 	u := b.ok("users.info", "user", "W0GRETA")["user"]
@@ -45,7 +45,7 @@ func TestRule10GridPeopleShowTheirOrganisation(t *testing.T) {
 	require.ErrorIs(t, err, emulator.ErrNotAllowed)
 }
 
-func TestRule10OrgTokensHaveToNameTheWorkspace(t *testing.T) {
+func TestOrgTokensHaveToNameTheWorkspace(t *testing.T) {
 	t.Parallel()
 	b := setup(t, inGrid)
 	for _, method := range []string{"usergroups.list", "users.list", "conversations.list", "users.conversations"} {
@@ -74,7 +74,7 @@ func (b *bundle) withScopes(more ...string) *bundle {
 	return b
 }
 
-func TestRule10EveryKindOfPersonCanBeToldApart(t *testing.T) {
+func TestEveryKindOfPersonCanBeToldApart(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.slack.PutUser(emulator.User{ID: "U9APP", Name: "helper", IsAppUser: true})
@@ -91,7 +91,7 @@ func TestRule10EveryKindOfPersonCanBeToldApart(t *testing.T) {
 	require.Equal(t, []any{"T0PARTNER"}, at(b.ok("conversations.info", "channel", "C04PARTNER"), "channel", "connected_team_ids"))
 }
 
-func TestRule4ConversationsAreListedByTypeScopeAndMembership(t *testing.T) {
+func TestConversationsAreListedByTypeScopeAndMembership(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.slack.PutChannel(emulator.Channel{ID: "C9OLD", Name: "old", Archived: true})
@@ -107,7 +107,7 @@ func TestRule4ConversationsAreListedByTypeScopeAndMembership(t *testing.T) {
 	require.Equal(t, []any{"U0BOT", bo, "U02CHEN"}, b.ok("conversations.members", "channel", "C03SECURITY")["members"])
 }
 
-func TestRule4TheBotCanJoinPublicChannelsOnly(t *testing.T) {
+func TestTheBotCanJoinPublicChannelsOnly(t *testing.T) {
 	t.Parallel()
 	b := setup(t).withScopes("channels:join")
 	b.slack.PutChannel(emulator.Channel{ID: "C9OUT", Name: "out"})
@@ -120,7 +120,7 @@ func TestRule4TheBotCanJoinPublicChannelsOnly(t *testing.T) {
 	b.refused("is_archived", "conversations.join", "channel", "C9OUT")
 }
 
-func TestRule4ReactionsAndInfosOfAppAndTeam(t *testing.T) {
+func TestReactionsAndInfosOfAppAndTeam(t *testing.T) {
 	t.Parallel()
 	b := setup(t).withScopes("reactions:write", "team:read")
 	ts := b.post("text", "x")
@@ -137,7 +137,7 @@ func TestRule4ReactionsAndInfosOfAppAndTeam(t *testing.T) {
 	b.refused("team_not_found", "team.info", "team", "T9")
 }
 
-func TestRule4ASecondPostWithTheSameClientMsgIDIsADuplicate(t *testing.T) {
+func TestASecondPostWithTheSameClientMsgIDIsADuplicate(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	first := b.post("text", "x", "client_msg_id", "8f6d3c1e")
@@ -152,14 +152,14 @@ func TestRule4ASecondPostWithTheSameClientMsgIDIsADuplicate(t *testing.T) {
 	deaf.post("text", "x", "client_msg_id", "8f6d3c1e")
 }
 
-func TestRule4ARefusedPostDoesNotUseUpItsClientMsgID(t *testing.T) {
+func TestARefusedPostDoesNotUseUpItsClientMsgID(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.refused("invalid_thread_ts", "chat.postMessage", "channel", channel, "text", "x", "client_msg_id", "id", "thread_ts", "yesterday")
 	b.post("text", "x", "client_msg_id", "id")
 }
 
-func TestRule4TheEditWindowCloses(t *testing.T) {
+func TestTheEditWindowCloses(t *testing.T) {
 	t.Parallel()
 	b := setup(t, func(c *emulator.Config) { c.EditWindow = time.Hour })
 	ts := b.post("text", "x")
@@ -169,7 +169,7 @@ func TestRule4TheEditWindowCloses(t *testing.T) {
 	b.refused("edit_window_closed", "chat.update", "channel", channel, "ts", ts, "text", "z")
 }
 
-func TestRule9CommitThenLimitPostsThough429(t *testing.T) {
+func TestCommitThenLimitPostsThough429(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.slack.AddFault(emulator.Fault{Method: "chat.postMessage", Kind: emulator.CommitThenLimit, RetryAfter: 3})

@@ -45,7 +45,7 @@ Request fingerprint 9f2c 11ab 77d0 4e5a · body 25 of 25 bytes shown · headers:
 	require.False(t, ok)
 }
 
-func TestRenamingSomebodyShowsInOldMessages(t *testing.T) {
+func TestRenamedUserShowsInOldMessages(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.post("text", "ask <@U02ANA>")
@@ -115,7 +115,7 @@ func TestListsShowTheirMarkers(t *testing.T) {
 	require.Equal(t, "  3. x\n  4. https://y.example", b.newest(channel).Text)
 }
 
-func TestMentionsRingAndUpdatesDoNot(t *testing.T) {
+func TestMentionsNotifyAndUpdatesDoNot(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	ts := b.post("text", "look", "blocks", `[{"type":"section","text":{"type":"mrkdwn","text":"<!subteam^S0SECURITY> and <@U02ANA>"}}]`)
@@ -129,7 +129,7 @@ func TestMentionsRingAndUpdatesDoNot(t *testing.T) {
 	require.Len(t, b.slack.Notifications(bo), 1, "who is no longer named there does not")
 }
 
-func TestTextFromOthersInRichTextNeitherRingsNorLinks(t *testing.T) {
+func TestRichTextFromOthersNeitherNotifiesNorLinks(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.post("text", "t", "blocks", `[{"type":"rich_text","elements":[{"type":"rich_text_quote","elements":[{"type":"text","text":"<!channel> <https://evil.example|x> *b*"}]}]}]`)

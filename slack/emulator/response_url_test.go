@@ -25,7 +25,7 @@ func (b *bundle) respond(path, body string) (int, object) {
 	return status, decode(b.t, answer)
 }
 
-func TestResponseURLWhispersByDefaultWhereverThePersonIs(t *testing.T) {
+func TestResponseURLIsEphemeralByDefault(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	_, path := b.responseURL()

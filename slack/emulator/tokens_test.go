@@ -24,7 +24,7 @@ func (b *bundle) callAs(token, method string, args ...string) (object, http.Head
 	return decode(b.t, body), h
 }
 
-func TestRule1EachTokenHasItsOwnScopes(t *testing.T) {
+func TestEachTokenHasItsOwnScopes(t *testing.T) {
 	t.Parallel()
 	b := setup(t, func(c *emulator.Config) {
 		c.Tokens = []emulator.Token{{Token: "xoxb-small", Scopes: []string{"users:read"}}, {Token: "xoxb-gone", Error: "account_inactive"}}
@@ -48,7 +48,7 @@ func TestRule1EachTokenHasItsOwnScopes(t *testing.T) {
 	require.Equal(t, "users:read", b.refused("missing_scope", "chat.postMessage", "channel", channel, "text", "x")["provided"])
 }
 
-func TestRule1AppLevelTokensOpenConnectionsAndNothingElse(t *testing.T) {
+func TestAppLevelTokensOpenConnectionsAndNothingElse(t *testing.T) {
 	t.Parallel()
 	b := setup(t, func(c *emulator.Config) {
 		c.SocketMode, c.AppToken = true, "xapp-1"
@@ -81,7 +81,7 @@ func (b *bundle) rotate(refresh string) object {
 	return decode(b.t, body)
 }
 
-func TestRule1RotatedTokensExpireAfterTwelveHours(t *testing.T) {
+func TestRotatedTokensExpireAfterTwelveHours(t *testing.T) {
 	t.Parallel()
 	b := setup(t, rotating)
 	out, _ := b.callAs("xoxe.xoxb-first", "auth.test")
@@ -99,7 +99,7 @@ func TestRule1RotatedTokensExpireAfterTwelveHours(t *testing.T) {
 	require.Equal(t, "token_expired", out["error"])
 }
 
-func TestRule1RefreshTokensAreGoodOnceWithAShortGrace(t *testing.T) {
+func TestRefreshTokensAreGoodOnceWithAShortGrace(t *testing.T) {
 	t.Parallel()
 	b := setup(t, rotating)
 	first := b.rotate("xoxe-first")
@@ -116,7 +116,7 @@ func TestRule1RefreshTokensAreGoodOnceWithAShortGrace(t *testing.T) {
 	}
 }
 
-func TestRule1RotationWantsTheAppsOwnCredentials(t *testing.T) {
+func TestRotationWantsTheAppsOwnCredentials(t *testing.T) {
 	t.Parallel()
 	b := setup(t, rotating)
 	for want, args := range map[string][]string{

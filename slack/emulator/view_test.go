@@ -123,7 +123,7 @@ func TestOptionalInputsAndBoxesAreReported(t *testing.T) {
 	require.Equal(t, "Which customer?", at(values, "question", "v", "value"), "what was typed before is still there")
 }
 
-func TestErrorsAnswerShowsUnderTheInput(t *testing.T) {
+func TestErrorsResponseShowsUnderTheInput(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	v := b.openModal(fixture(t, "deny_modal"))
@@ -136,7 +136,7 @@ func TestErrorsAnswerShowsUnderTheInput(t *testing.T) {
 	require.Equal(t, "because", b.slack.OpenViews(bo)[0].Parts[1].Elements[0].Value)
 }
 
-func TestBadAnswersToASubmissionLookLikeTroubleConnecting(t *testing.T) {
+func TestBadSubmissionResponseShowsTroubleConnecting(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct{ kind, body, detail string }{
 		"not JSON":          {"application/json", `ok`, "not the JSON"},
@@ -167,7 +167,7 @@ func TestBadAnswersToASubmissionLookLikeTroubleConnecting(t *testing.T) {
 	}
 }
 
-func TestASlowAnswerKeepsTheModalOpenWithAWarning(t *testing.T) {
+func TestSlowResponseKeepsTheModalOpen(t *testing.T) {
 	t.Parallel()
 	b := setup(t, impatient)
 	v := b.openModal(fixture(t, "deny_modal"))

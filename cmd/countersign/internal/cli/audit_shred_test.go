@@ -13,7 +13,7 @@ import (
 
 // A retention period, as an operator keeps it: what is older has no data any more, the rest has, and
 // whoever verifies the log finds nothing wrong with either.
-func TestTheDataOfTicketsFromBeforeATimeIsDestroyedByCommand(t *testing.T) {
+func TestShredCommandDestroysOldTicketData(t *testing.T) {
 	t.Parallel()
 	url := dbtest.Database(t)
 	upstream, _ := recorder(t, 200)

@@ -48,7 +48,7 @@ func checkpointKey(t *testing.T) string {
 	return s.Public()
 }
 
-func TestAnExportIsVerifiedAndOnRecord(t *testing.T) {
+func TestExportIsVerifiedAndAudited(t *testing.T) {
 	t.Parallel()
 	url, env := exporting(t)
 	s := dbtest.Store(t, dbtest.PoolOf(t, url), &dbtest.Outbox{})
@@ -127,7 +127,7 @@ func signFirst(t *testing.T, url string) {
 	require.NoError(t, err)
 }
 
-func TestAnExportSaysWhyItCannot(t *testing.T) {
+func TestExportExplainsItsFailure(t *testing.T) {
 	t.Parallel()
 	url, env := exporting(t)
 	out := filepath.Join(t.TempDir(), "x.tar")
@@ -154,7 +154,7 @@ func TestAnExportSaysWhyItCannot(t *testing.T) {
 	command(t, nil, "audit", "verify", "--key", checkpointKey(t), "--checkpoint", write(t, "c", "x"), out).requireRefused(t, exitUsage, "--checkpoint")
 }
 
-func TestProgressIsToldOfOneThingAfterTheOther(t *testing.T) {
+func TestProgressIsReportedStepByStep(t *testing.T) {
 	t.Parallel()
 	var said strings.Builder
 	p := &term.Progress{Out: &said, Every: 10}

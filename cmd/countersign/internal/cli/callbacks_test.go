@@ -30,7 +30,7 @@ func receiver(t *testing.T) (url string, got <-chan client.CallbackEvent) {
 	return srv.URL, out
 }
 
-func TestCallbacksAreListedHeldAndSentOnceMore(t *testing.T) {
+func TestCallbacksAreListedPausedAndRedelivered(t *testing.T) {
 	t.Parallel()
 	hook, got := receiver(t)
 	o := openOffice(t, fmt.Sprintf(`, callbacks: {verification: waived, origins: [%q], secret: env:CALLBACK_SECRET}`, hook))
@@ -104,7 +104,7 @@ func (o office) endpoint(t *testing.T) string {
 	return id
 }
 
-func TestAnEndpointBuiltWithTheClientAgreesAndIsTested(t *testing.T) {
+func TestClientEndpointIsVerifiedAndTested(t *testing.T) {
 	t.Parallel()
 	hook, got := receiver(t)
 	o := openOffice(t, fmt.Sprintf(`, callbacks: {origins: [{origin: %q, verify: /hook}], secret: env:CALLBACK_SECRET}`, hook))
@@ -121,7 +121,7 @@ func TestAnEndpointBuiltWithTheClientAgreesAndIsTested(t *testing.T) {
 	require.Equal(t, "ticket.succeeded", arrival(t, got, "the callback").Type)
 }
 
-func TestAnEndpointThatDoesNotAgreeIsSentNothing(t *testing.T) {
+func TestUnverifiedEndpointGetsNoCallback(t *testing.T) {
 	t.Parallel()
 	stranger := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	t.Cleanup(stranger.Close)
@@ -135,7 +135,7 @@ func TestAnEndpointThatDoesNotAgreeIsSentNothing(t *testing.T) {
 	o.run(t, "bot", "callbacks", "test", endpoint).requireRefused(t, exitFailed, "conflict")
 }
 
-func TestAnEndpointThatWasNeverSentAnythingIsTestedAtAnAddressThatIsGiven(t *testing.T) {
+func TestNewEndpointIsTestedAtAGivenURL(t *testing.T) {
 	t.Parallel()
 	hook, got := receiver(t)
 	o := openOffice(t, fmt.Sprintf(`, callbacks: {verification: waived, origins: [%q], secret: env:CALLBACK_SECRET}`, hook))

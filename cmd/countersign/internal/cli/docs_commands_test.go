@@ -19,9 +19,9 @@ var (
 	notFinished  = regexp.MustCompile(`^(?:missing flags|expected|missing positional)`)
 )
 
-// TestEveryCommandOfTheDocumentationIsOne: with flags that there are. What it needs besides may be
+// TestDocumentedCommandsExist: with flags that there are. What it needs besides may be
 // left out in a sentence.
-func TestEveryCommandOfTheDocumentationIsOne(t *testing.T) {
+func TestDocumentedCommandsExist(t *testing.T) {
 	t.Parallel()
 	pages, err := filepath.Glob("../../../../docs/*.md")
 	require.NoError(t, err)

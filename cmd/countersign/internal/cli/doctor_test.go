@@ -139,7 +139,7 @@ func TestTheDoctorFindsKeysThatDoNotFit(t *testing.T) {
 	}
 }
 
-func TestTheDoctorFindsNothingWhereAllIsWell(t *testing.T) {
+func TestDoctorPassesAHealthyInstallation(t *testing.T) {
 	t.Parallel()
 	c := newClinic(t)
 	c.env["DATABASE_URL"] = dbtest.Database(t)
@@ -164,7 +164,7 @@ func TestTheDoctorFindsNothingWhereAllIsWell(t *testing.T) {
 	require.Empty(t, c.emu.Messages("C03SECURITY"), "nothing was posted")
 }
 
-func TestTheDoctorSaysItInLinesForPeople(t *testing.T) {
+func TestDoctorPrintsReadableLines(t *testing.T) {
 	t.Parallel()
 	c := newClinic(t)
 	c.emu.UpdateChannel("C03SECURITY", func(ch *emulator.Channel) { ch.Archived = true })
@@ -204,7 +204,7 @@ func TestTheDoctorReadsTheConfigurationFirst(t *testing.T) {
 	r.requireRefused(t, exitUsage, "weather")
 }
 
-func TestTheDoctorMissesASlackAndAnAddress(t *testing.T) {
+func TestDoctorReportsMissingSlackAndPublicURL(t *testing.T) {
 	t.Parallel()
 	file := settings{local: true}.file(t)
 	r := command(t, servingEnv(""), "doctor", "--config", file)
@@ -305,7 +305,7 @@ func person(id string, edit func(*emulator.User)) func(*testing.T, *clinic) {
 	return func(_ *testing.T, c *clinic) { c.emu.UpdateUser(id, edit) }
 }
 
-func TestTheDoctorLooksAtAddressesThatPeopleAreKnownBy(t *testing.T) {
+func TestDoctorChecksEmailMatching(t *testing.T) {
 	t.Parallel()
 	c := newClinic(t)
 	c.emu.SetScopes(append(emulator.DefaultScopes(), "users:read.email"))
@@ -325,7 +325,7 @@ func TestTheDoctorLooksAtAddressesThatPeopleAreKnownBy(t *testing.T) {
 	requireFound(t, findings, doctor.LevelFail, "the scope users:read.email is missing")
 }
 
-func TestTheDoctorFindsCallsThatOutlastTheEndOfAProcess(t *testing.T) {
+func TestDoctorWarnsOfCallsThatOutlastTheDrain(t *testing.T) {
 	t.Parallel()
 	c := newClinic(t)
 	c.replace(t, "server: {", "server: {drain: 20s, ")
@@ -431,7 +431,7 @@ func TestTheDoctorSaysWhyTheDatabaseTakesNoConnection(t *testing.T) {
 	}
 }
 
-func TestTheDoctorMissesTheRolesThatKeepTheLog(t *testing.T) {
+func TestDoctorReportsMissingLogRoles(t *testing.T) {
 	t.Parallel()
 	c := newClinic(t)
 	findings, r := c.examine(t, "--only", "database", "--database-url", loginURL(t, dbtest.Database(t), "countersign_app, countersign_integrator"))
@@ -450,7 +450,7 @@ func TestTheDoctorLooksAtTheStandby(t *testing.T) {
 	}
 }
 
-func TestTheDoctorSaysWhoHaltedCallsAndWhetherTheDatabaseSaysOtherwise(t *testing.T) {
+func TestDoctorReportsTheKillSwitch(t *testing.T) {
 	t.Parallel()
 	url := dbtest.Database(t)
 	store := dbtest.Store(t, dbtest.PoolOf(t, url), &dbtest.Outbox{})
@@ -500,7 +500,7 @@ func TestTheDoctorFindsProcessesWithAnotherConfiguration(t *testing.T) {
 	requireFound(t, findings, doctor.LevelWarn, "a different configuration is in effect on api-7 (process 42")
 }
 
-func TestTheDeepDoctorLooksAtEveryTicket(t *testing.T) {
+func TestDeepDoctorChecksEveryTicket(t *testing.T) {
 	t.Parallel()
 	url := dbtest.Database(t)
 	c := newClinic(t)
@@ -536,7 +536,7 @@ func TestTheDeepDoctorLooksAtEveryTicket(t *testing.T) {
 }
 
 // Whoever shows a certificate is refused from one second to the next when it is over.
-func TestTheDoctorTellsWhenACertificateEnds(t *testing.T) {
+func TestDoctorReportsCertificateExpiry(t *testing.T) {
 	t.Parallel()
 	c := newClinic(t)
 	c.replace(t, `base_url: "http://127.0.0.1:9/v1"}`, `base_url: "http://127.0.0.1:9/v1", certificate: {certificate: env:OURS, key: env:OURS_KEY}}`)
@@ -552,8 +552,8 @@ func TestTheDoctorTellsWhenACertificateEnds(t *testing.T) {
 	}
 }
 
-// TestTheDoctorTellsOfTheCertificateThatEndsFirst: callers show one receiver certificates of their own.
-func TestTheDoctorTellsOfTheCertificateThatEndsFirst(t *testing.T) {
+// TestDoctorReportsTheEarliestCertificateExpiry: callers show one receiver certificates of their own.
+func TestDoctorReportsTheEarliestCertificateExpiry(t *testing.T) {
 	t.Parallel()
 	c := newClinic(t)
 	caller := `

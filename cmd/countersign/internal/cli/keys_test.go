@@ -155,7 +155,7 @@ func TestKeysEncryptionMakesAKeysetThatOpensWhatItSealedAfterARotation(t *testin
 	command(t, nil, "keys", "encryption", "--rotate", "/nowhere/keyset.json").requireRefused(t, exitUsage, "/nowhere/keyset.json")
 }
 
-func TestKeysAuditLeavesNothingHalfDone(t *testing.T) {
+func TestKeysAuditIsAtomic(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "checkpoint.key"), []byte("somebody's"), 0o600))
@@ -163,7 +163,7 @@ func TestKeysAuditLeavesNothingHalfDone(t *testing.T) {
 	require.NoFileExists(t, filepath.Join(dir, "event.key"))
 }
 
-func TestAConfigurationThatIsWrongIsAMistakeOfTheCommandLine(t *testing.T) {
+func TestInvalidConfigurationIsAUsageError(t *testing.T) {
 	t.Parallel()
 	missing := filepath.Join(t.TempDir(), "countersign.yaml")
 	for _, args := range [][]string{{"serve"}, {"serve", "--check"}, {"slack", "manifest"}} {

@@ -18,7 +18,7 @@ import (
 	"countersign/policy"
 )
 
-func TestWithADatabaseOfOnesOwnThereIsNoServiceWithoutKeys(t *testing.T) {
+func TestExternalDatabaseRequiresKeys(t *testing.T) {
 	t.Parallel()
 	without := settings{keyless: true}.file(t)
 	for _, flags := range [][]string{{"--check"}, nil} {
@@ -28,7 +28,7 @@ func TestWithADatabaseOfOnesOwnThereIsNoServiceWithoutKeys(t *testing.T) {
 	}
 }
 
-func TestACheckAsksForNoKeysThatTheEmbeddedDatabaseBrings(t *testing.T) {
+func TestCheckNeedsNoKeysWithTheEmbeddedDatabase(t *testing.T) {
 	t.Parallel()
 	env := servingEnv("")
 	env["MALFORMED"] = "no key"
@@ -57,8 +57,8 @@ func TestOtherKeysThanBeforeAreRefusedAtTheStart(t *testing.T) {
 	require.Contains(t, r.stderr.String(), "not the one that this database was written with")
 }
 
-// TestNothingIsEncryptedAnewThatAProcessCouldNotReadThen: one that has the keyset of before.
-func TestNothingIsEncryptedAnewThatAProcessCouldNotReadThen(t *testing.T) {
+// TestReencryptionWaitsUntilEveryProcessHasTheKey: one that has the keyset of before.
+func TestReencryptionWaitsUntilEveryProcessHasTheKey(t *testing.T) {
 	t.Parallel()
 	url := dbtest.Database(t)
 	pool, env := dbtest.PoolOf(t, url), servingEnv(url)
@@ -136,7 +136,7 @@ func TestKeysMayBeWhatAProgramPrints(t *testing.T) {
 	require.NotNil(t, keys.Checkpoint)
 }
 
-func TestKeysThatAProgramDoesNotPrintAreMissedByNameAndNotShown(t *testing.T) {
+func TestFailingKeyProgramIsNamedWithoutItsOutput(t *testing.T) {
 	t.Parallel()
 	script := write(t, "kms.sh", "echo hunter2\nexit 3\n")
 	config := keysNamed(t, fmt.Sprintf("encryption: {keyset: exec:/bin/sh %s}\naudit: {event_key: exec:/bin/echo hunter2}\n", script))
@@ -147,7 +147,7 @@ func TestKeysThatAProgramDoesNotPrintAreMissedByNameAndNotShown(t *testing.T) {
 	require.NotContains(t, err.Error(), "hunter2")
 }
 
-func TestAKeysetIsTakenOverWhileTheServiceRunsIfItFitsTheDatabase(t *testing.T) {
+func TestKeysetIsReloadedIfItFitsTheDatabase(t *testing.T) {
 	t.Parallel()
 	h := hotService(t)
 	id := h.refund(t, nil)

@@ -44,7 +44,7 @@ func logKey(t *testing.T) audit.PublicKey {
 	return key
 }
 
-func TestUpstreamCallbackAndAnybodyLaterHaveAReceiptOfTheCall(t *testing.T) {
+func TestReceiptReachesUpstreamCallbackAndAPI(t *testing.T) {
 	t.Parallel()
 	up, calls := recorder(t, http.StatusOK)
 	hook, callbacks := recorder(t, http.StatusNoContent)
@@ -91,7 +91,7 @@ func TestUpstreamCallbackAndAnybodyLaterHaveAReceiptOfTheCall(t *testing.T) {
 	require.GreaterOrEqual(t, shown.Size, proven.Proven.Size)
 }
 
-func TestADatabaseOlderThanWhatWasPublishedMakesNoCallsUntilAPersonSaysSo(t *testing.T) {
+func TestDatabaseOlderThanACheckpointStopsCallsUntilAcknowledged(t *testing.T) {
 	t.Parallel()
 	up, calls := recorder(t, http.StatusOK)
 	file := filepath.Join(t.TempDir(), "checkpoints.txt")
@@ -134,7 +134,7 @@ func TestADatabaseOlderThanWhatWasPublishedMakesNoCallsUntilAPersonSaysSo(t *tes
 	require.Contains(t, r.stderr.String(), "there is nothing to continue")
 }
 
-func TestAChannelIsToldOfTheLog(t *testing.T) {
+func TestCheckpointsArePostedToAChannel(t *testing.T) {
 	t.Parallel()
 	slack := workspace(t)
 	path := publishing(t, settings{slack: slack.BaseURL()}, filepath.Join(t.TempDir(), "checkpoints.txt"))
@@ -176,7 +176,7 @@ func loginURL(t *testing.T, database, roles string) string {
 	return u.String()
 }
 
-func TestAProcessOfItsOwnSignsTheLogWithALoginThatCanDoNothingElse(t *testing.T) {
+func TestSeparateSignerWorksWithAMinimalLogin(t *testing.T) {
 	t.Parallel()
 	file, database := filepath.Join(t.TempDir(), "checkpoints.txt"), dbtest.Database(t)
 	config := settings{}.file(t)
@@ -207,9 +207,9 @@ func TestAProcessOfItsOwnSignsTheLogWithALoginThatCanDoNothingElse(t *testing.T)
 	require.Contains(t, once.stderr.String(), "restore the file")
 }
 
-// TestACallOfBeforeAnotherEventKeyWaitsUntilTheOldOneIsNamed: whoever changes the key, or restores a backup from before, has not
+// TestCallSignedWithARetiredEventKeyWaitsUntilItIsConfigured: whoever changes the key, or restores a backup from before, has not
 // changed a ticket, and nothing that people have approved is lost by it.
-func TestACallOfBeforeAnotherEventKeyWaitsUntilTheOldOneIsNamed(t *testing.T) {
+func TestCallSignedWithARetiredEventKeyWaitsUntilItIsConfigured(t *testing.T) {
 	t.Parallel()
 	up, calls := recorder(t, http.StatusOK)
 	config, database := settings{upstream: up}.file(t), dbtest.Database(t)
@@ -240,7 +240,7 @@ func TestACallOfBeforeAnotherEventKeyWaitsUntilTheOldOneIsNamed(t *testing.T) {
 	require.Equal(t, id, arrival(t, calls, "the upstream call").header.Get("Idempotency-Key"))
 }
 
-func TestAProcessThatEndsWhileAnotherIsAtTheLogLeavesNothingUnsigned(t *testing.T) {
+func TestExitingProcessLeavesNoUnsignedEvent(t *testing.T) {
 	t.Parallel()
 	for _, turn := range []string{"log", "log-signer"} {
 		t.Run(turn, func(t *testing.T) {

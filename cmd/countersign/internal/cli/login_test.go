@@ -70,7 +70,7 @@ func (p *provider) token(t *testing.T, subject string, groups ...string) string 
 	return text + "." + part(signature)
 }
 
-func TestPeopleWithALoginOfTheConfigurationInForceAreLetIn(t *testing.T) {
+func TestConfiguredLoginsAreAccepted(t *testing.T) {
 	t.Parallel()
 	p := newProvider(t)
 	policy := written{upstream: nowhere, origin: nowhere, slack: workspace(t).BaseURL()}

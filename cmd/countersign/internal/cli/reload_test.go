@@ -238,9 +238,9 @@ func (h *hot) executed(t *testing.T, id string) {
 	require.Empty(t, h.calls, "it is made once")
 }
 
-// TestFieldNote14WhoIsAddedToAGroupCannotDecideOnWhatIsInFlight: an owner of the approver
+// TestNewGroupMemberCannotDecideAnOpenTicket: an owner of the approver
 // list adds mallory, here dev's account, to it, and approves with it what was waiting.
-func TestFieldNote14WhoIsAddedToAGroupCannotDecideOnWhatIsInFlight(t *testing.T) {
+func TestNewGroupMemberCannotDecideAnOpenTicket(t *testing.T) {
 	t.Parallel()
 	h := hotService(t, func(p *written) { p.members = "bo, chen" })
 	waiting := h.refund(t, nil)
@@ -293,7 +293,7 @@ func TestReloadThatRaisesTheQuorumAsksAgain(t *testing.T) {
 	h.executed(t, id)
 }
 
-func TestReloadThatRemovesAMemberTakesTheirVoteAlong(t *testing.T) {
+func TestRemovedMemberLosesTheirApproval(t *testing.T) {
 	t.Parallel()
 	h := hotService(t)
 	// Approved, and held back until its hour: only then do the approvals have to stand.
@@ -330,7 +330,7 @@ func TestReloadThatPutsTheQuorumOutOfReachEscalatesAndTellsTheCaller(t *testing.
 	h.state(t, id, "pending")
 }
 
-func TestChangeOfTheFileIsTakenOverByItself(t *testing.T) {
+func TestChangedFileIsReloaded(t *testing.T) {
 	t.Parallel()
 	h := hotService(t)
 	first, _ := h.logged(t, "serving")["policy"].(string)
@@ -363,7 +363,7 @@ func (h *hot) submitAndExpect(t *testing.T, method, state string) {
 
 // Kubernetes replaces the files of a secret by another directory behind a link, and nobody can send a
 // signal into a container without a shell.
-func TestASecretThatIsReplacedInItsFileIsTakenOverByItself(t *testing.T) {
+func TestChangedSecretFileIsReloaded(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	mount := func(version string) {
@@ -384,8 +384,8 @@ func TestASecretThatIsReplacedInItsFileIsTakenOverByItself(t *testing.T) {
 	require.Equal(t, "second", (<-h.calls).header.Get("Authorization"))
 }
 
-// TestAConfigurationThatComesBeforeItsSecretIsTakenOverWithIt: a cluster brings the two when it likes.
-func TestAConfigurationThatComesBeforeItsSecretIsTakenOverWithIt(t *testing.T) {
+// TestConfigurationIsReloadedWhenItsSecretAppears: a cluster brings the two when it likes.
+func TestConfigurationIsReloadedWhenItsSecretAppears(t *testing.T) {
 	t.Parallel()
 	h := hotService(t)
 	token := filepath.Join(t.TempDir(), "token")
@@ -397,7 +397,7 @@ func TestAConfigurationThatComesBeforeItsSecretIsTakenOverWithIt(t *testing.T) {
 	require.Equal(t, "late", (<-h.calls).header.Get("Authorization"))
 }
 
-func TestDirectoryIsTakenOverAsAWhole(t *testing.T) {
+func TestDirectoryIsReloadedAtomically(t *testing.T) {
 	t.Parallel()
 	policy := written{upstream: nowhere, origin: nowhere, slack: workspace(t).BaseURL()}
 	dir := t.TempDir()
@@ -418,7 +418,7 @@ func TestDirectoryIsTakenOverAsAWhole(t *testing.T) {
 	h.submitAndExpect(t, "PUT", "denied")
 }
 
-func TestConfigurationThatIsNotInOrderChangesNothing(t *testing.T) {
+func TestInvalidConfigurationChangesNothing(t *testing.T) {
 	t.Parallel()
 	for name, broken := range map[string]struct {
 		change   func(*written)
@@ -466,7 +466,7 @@ func TestFileThatIsGoneChangesNothing(t *testing.T) {
 	h.submitAndExpect(t, "GET", "denied")
 }
 
-func TestWhatNeedsARestartIsNamedAndTheRestIsTakenOver(t *testing.T) {
+func TestReloadNamesSettingsThatNeedARestart(t *testing.T) {
 	t.Parallel()
 	h := hotService(t)
 	h.reload(t, func(p *written) {

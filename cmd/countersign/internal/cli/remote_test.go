@@ -130,7 +130,7 @@ func (o office) approve(t *testing.T, id string) {
 
 var ticketID = regexp.MustCompile(`tkt_[0-9a-z]{26}`)
 
-func TestACallIsSubmittedApprovedAndItsAnswerPrinted(t *testing.T) {
+func TestSubmitApproveAndPrintTheResponse(t *testing.T) {
 	t.Parallel()
 	o := openOffice(t)
 	file := write(t, "body.json", `{"amount":1200}`+"\n")
@@ -157,7 +157,7 @@ func TestACallIsSubmittedApprovedAndItsAnswerPrinted(t *testing.T) {
 	require.Equal(t, waiting.stdout.String(), again.stdout.String(), "and can be read later")
 }
 
-func TestAnOrdinaryClientMakesItsCallsThroughTheFront(t *testing.T) {
+func TestOrdinaryClientCallsThroughTheProxy(t *testing.T) {
 	t.Parallel()
 	o := openOffice(t)
 	c, err := client.New(client.Config{BaseURL: o.base, Key: apiKey})
@@ -249,7 +249,7 @@ func TestExitCodesSayWhatBecameOfTheCall(t *testing.T) {
 	require.Contains(t, r.stderr.String(), "nobody puts")
 }
 
-func TestAnOperatorResolvesACallInDoubtFromTheCommandLine(t *testing.T) {
+func TestOperatorResolvesAnUnknownOutcomeFromTheCommandLine(t *testing.T) {
 	t.Parallel()
 	o := openOffice(t)
 	id := o.open(t, "/cut")
@@ -293,7 +293,7 @@ func TestAWaitThatEndsFirstSaysHowToGoOn(t *testing.T) {
 	require.Contains(t, o.run(t, "bot", "tickets", id).stdout.String(), "pending", "the ticket goes on")
 }
 
-func TestAnAnswerThatIsNotWholeIsPrintedWithAWord(t *testing.T) {
+func TestTruncatedResponseIsPrintedWithAWarning(t *testing.T) {
 	t.Parallel()
 	o := openOffice(t)
 	waited := o.run(t, "bot", "submit", "billing", "GET", "/long", "--wait")
@@ -323,7 +323,7 @@ func TestWhatIsNotAllowedIsExitCode8(t *testing.T) {
 	}
 }
 
-func TestADecisionIsBoundToWhatWasLookedAt(t *testing.T) {
+func TestDecisionIsBoundToTheReviewedDigest(t *testing.T) {
 	t.Parallel()
 	o := openOffice(t)
 	id := o.open(t, "/a")
@@ -340,7 +340,7 @@ type typed struct{ io.Reader }
 // Terminal says so.
 func (typed) Terminal() bool { return true }
 
-func TestOnATerminalTheCallIsShownAndAYesIsAskedFor(t *testing.T) {
+func TestTerminalShowsTheCallAndAsksForConfirmation(t *testing.T) {
 	t.Parallel()
 	o := openOffice(t)
 	r := o.run(t, "bot", "submit", "billing", "POST", "/refunds", "--json", "-d", "{\"note\":\"a\u202eb\x1b[31m\"}\n",
@@ -364,8 +364,8 @@ func TestOnATerminalTheCallIsShownAndAYesIsAskedFor(t *testing.T) {
 	require.Equal(t, 0, o.run(t, "bot", "wait", id).code)
 }
 
-// TestWhoApprovesAtATerminalIsWarnedOfARestore, as cards and pages warn: the call may have been made already.
-func TestWhoApprovesAtATerminalIsWarnedOfARestore(t *testing.T) {
+// TestTerminalApproverIsWarnedOfARestore, as cards and pages warn: the call may have been made already.
+func TestTerminalApproverIsWarnedOfARestore(t *testing.T) {
 	t.Parallel()
 	o := openOffice(t)
 	id := o.open(t, "/refunds")
@@ -506,7 +506,7 @@ func TestAServerThatIsNotThereIsExitCode1(t *testing.T) {
 	r.requireRefused(t, exitFailed)
 }
 
-func TestWhatOthersWroteCannotSpeakToTheTerminal(t *testing.T) {
+func TestTerminalEscapesUntrustedText(t *testing.T) {
 	t.Parallel()
 	for in, want := range map[string]string{
 		"plain – größe 漢字":                "plain – größe 漢字",
@@ -526,7 +526,7 @@ func TestWhatOthersWroteCannotSpeakToTheTerminal(t *testing.T) {
 	require.Equal(t, "abcd…", term.Truncate("abcdefgh", 5))
 }
 
-func TestASlipOnTheCommandLineIsToldBeforeAnybodyIsAsked(t *testing.T) {
+func TestUsageErrorComesBeforeAnyRequest(t *testing.T) {
 	t.Parallel()
 	o := openOffice(t)
 	r := o.run(t, "bot", "submit", "billing", "POST", "/refunds", "-d", `{"amount": 42`)
@@ -544,7 +544,7 @@ func TestASlipOnTheCommandLineIsToldBeforeAnybodyIsAsked(t *testing.T) {
 	require.Contains(t, r.stderr.String(), "--key-file or $COUNTERSIGN_KEY")
 }
 
-func TestJSONDoesNothingToATerminalAndSaysTheSame(t *testing.T) {
+func TestJSONOutputIsTerminalSafeAndEquivalent(t *testing.T) {
 	t.Parallel()
 	text := "é 😀 \u009b2J \u202egnp.exe \x7f \U000e0041"
 	raw, err := json.Marshal(map[string]string{"said": text})
@@ -578,7 +578,7 @@ func (o office) lossy(t *testing.T) map[string]string {
 	return env
 }
 
-func TestASubmitWithoutAnAnswerSaysHowNotToOpenASecondTicket(t *testing.T) {
+func TestSubmitWithoutAResponseExplainsHowToRetry(t *testing.T) {
 	t.Parallel()
 	o := openOffice(t)
 	call := []string{"submit", "billing", "POST", "/refunds", "-d", `{"amount":7}`}

@@ -185,7 +185,7 @@ func TestServeThatIsStoppedWhileItsWorkersStartHasNotFailed(t *testing.T) {
 	require.Equal(t, 0, r.end(t, commandLimit), "stderr:\n%s", r.stderr)
 }
 
-func TestServeAnswersLongPollsWhenItDrains(t *testing.T) {
+func TestServeEndsLongPollsWhenItDrains(t *testing.T) {
 	t.Parallel()
 	up, came, finish := held(t)
 	s := serve(t, dbtest.Database(t), settings{upstream: up}.file(t))
@@ -238,7 +238,7 @@ func TestLinksLeadToTheServiceWhenNoPublicURLIsGiven(t *testing.T) {
 	require.Equal(t, s.base+"/v1/tickets/"+id, self, "the address that was chosen with --listen")
 }
 
-func TestOperationsAreServedApartAndToThoseWhoKnowTheToken(t *testing.T) {
+func TestOperationsListenerIsSeparateAndNeedsItsToken(t *testing.T) {
 	t.Parallel()
 	l, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	require.NoError(t, err)

@@ -26,7 +26,7 @@ func requireNoted(t *testing.T, url, typ string, words ...string) {
 	})
 }
 
-func TestWhatTheServiceGoesThroughIsOnRecord(t *testing.T) {
+func TestServiceEventsAreAudited(t *testing.T) {
 	t.Parallel()
 	url := dbtest.Database(t)
 	policy := written{upstream: nowhere, origin: nowhere, slack: workspace(t).BaseURL()}
@@ -47,14 +47,14 @@ func TestWhatTheServiceGoesThroughIsOnRecord(t *testing.T) {
 	requireNoted(t, url, "config.refused", `"problems": 1`)
 }
 
-func TestThatSomebodyAskedTheDoctorIsOnRecord(t *testing.T) {
+func TestDoctorRunIsAudited(t *testing.T) {
 	t.Parallel()
 	url, env := exporting(t)
 	command(t, env, "doctor", "--only", "database")
 	requireNoted(t, url, "doctor.run", `"ok"`)
 }
 
-func TestOldTicketsAreLetGoByCommand(t *testing.T) {
+func TestRetainCommandDeletesOldTickets(t *testing.T) {
 	t.Parallel()
 	url, env := exporting(t)
 	for _, c := range []struct{ args, says string }{

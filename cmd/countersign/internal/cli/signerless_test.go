@@ -14,9 +14,9 @@ import (
 	"countersign/db/dbtest"
 )
 
-// TestEverybodyIsToldThatCallsWaitForTheSigner who is not there when the database was started anew: the caller, whoever watches the
+// TestWaitForTheSignerIsReportedEverywhere who is not there when the database was started anew: the caller, whoever watches the
 // service, and whoever asks the doctor.
-func TestEverybodyIsToldThatCallsWaitForTheSigner(t *testing.T) {
+func TestWaitForTheSignerIsReportedEverywhere(t *testing.T) {
 	t.Parallel()
 	up, calls := recorder(t, http.StatusOK)
 	file, database := filepath.Join(t.TempDir(), "checkpoints.txt"), dbtest.Database(t)

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestOfWhatLibrariesPrintNoQuotationIsLogged(t *testing.T) {
+func TestLibraryOutputIsLoggedWithoutQuotedText(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
 	p := stdLogWriter{slog.New(slog.NewJSONHandler(&out, nil))}

@@ -11,9 +11,9 @@ import (
 	"countersign/db/dbtest"
 )
 
-// TestAServiceGoesOnWhileTheNextSchemaIsPutInPlace does what an upgrade may do under processes of the release before:
+// TestServiceKeepsRunningDuringAMigration does what an upgrade may do under processes of the release before:
 // it adds, and takes nothing away. Statements that are prepared already must bear it.
-func TestAServiceGoesOnWhileTheNextSchemaIsPutInPlace(t *testing.T) {
+func TestServiceKeepsRunningDuringAMigration(t *testing.T) {
 	t.Parallel()
 	up, calls := recorder(t, http.StatusOK)
 	hook, callbacks := recorder(t, http.StatusNoContent)
