@@ -8,8 +8,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/render"
 	"countersign/policy"
-	"countersign/slack"
 )
 
 // backtestPage is what a policy that is not in force would have demanded of recorded calls.
@@ -100,6 +100,6 @@ func hides(r *db.RecordedCall) bool {
 	if len(r.Plan.Redact) > 0 {
 		return true
 	}
-	r.Call.Headers = slack.Show(approvals.Ticket{Call: approvals.Call{Headers: r.Call.Headers}}).Headers
+	r.Call.Headers = render.Show(approvals.Ticket{Call: approvals.Call{Headers: r.Call.Headers}}).Headers
 	return false
 }

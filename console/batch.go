@@ -9,12 +9,12 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/actions"
 	"countersign/internal/amounts"
-	"countersign/slack"
+	"countersign/internal/render"
 )
 
 // maxBatchRows bounds the rows of one batch in the inbox, and maxBatches the batches that are listed with checkboxes.
@@ -94,7 +94,7 @@ func (v *visit) batchList(ctx context.Context, outlines []approvals.Ticket) (bat
 	tickets, err := v.c.Store.TicketsByID(ctx, ids)
 	amounts.Sort(tickets)
 	for _, t := range tickets {
-		row := slack.NewRow(v.view(t))
+		row := render.NewRow(v.view(t))
 		lines, notice := row.Lines()
 		list.Rows = append(list.Rows, batchRow{
 			ID: t.ID, Title: row.Title, Lines: lines, Notice: notice, Approvable: row.Approvable,
@@ -140,14 +140,14 @@ func (v *visit) decideBatch() error {
 	errs := make([]error, len(ids))
 	var all sync.WaitGroup
 	for i, id := range ids {
-		d := approvals.Decision{Person: v.name, Verdict: verdict, Comment: v.typed("comment"), Stage: selected[id].stage, Digest: selected[id].digest}
+		d := approvals.Decision{Verdict: verdict, Comment: v.typed("comment"), Stage: selected[id].stage, Digest: selected[id].digest}
 		all.Go(func() { errs[i] = v.decideRow(id, d, selected[id].proof) })
 	}
 	all.Wait()
 	return v.showDecided(verdict, ids, errs)
 }
 
-// decideRow stores the row that the visitor saw, and applies their verdict to its ticket.
+// decideRow applies the visitor's verdict to one selected ticket.
 func (v *visit) decideRow(id string, d approvals.Decision, proof string) error {
 	t, err := v.c.Store.Ticket(v.ctx(), db.Ref{ID: id})
 	switch {
@@ -156,21 +156,7 @@ func (v *visit) decideRow(id string, d approvals.Decision, proof string) error {
 	case err != nil:
 		return err
 	}
-	config, unchecked := v.refreshOnCall(t)
-	if unchecked != nil {
-		return unchecked
-	}
-	if row := slack.NewRow(v.view(t)); row.Proof() == proof && t.State.Open() {
-		if d.Rendered, err = v.c.Store.KeepRendering(v.ctx(), id, row.Message().JSON()); err != nil {
-			return err
-		}
-	}
-	_, err = v.c.Store.Advance(v.ctx(), db.Ref{ID: id}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-		view := v.view(t)
-		view.Now, view.Directory = now, config.Directory()
-		return slack.NewRow(view).Decide(v.actor(), d, proof)
-	})
-	return err
+	return v.approver(t).DecideRow(v.ctx(), v.c.Store, t, d, proof, v.view)
 }
 
 // showDecided shows the inbox with the results of the decisions on the tickets ids.
@@ -179,7 +165,7 @@ func (v *visit) showDecided(verdict approvals.Verdict, ids []string, errs []erro
 	for i, err := range errs {
 		refusal, ok := errors.AsType[*approvals.Error](err)
 		switch {
-		case ok && correctable(err):
+		case ok && actions.Correctable(err):
 			result.Trouble, status = "Not counted: "+refusal.Message+".", http.StatusBadRequest
 			result.Comment, result.Selected = v.typed("comment"), v.r.PostForm["row"] //nolint:forbidigo // a field of the request, not a call
 		case ok:

@@ -3,7 +3,7 @@ package console
 import (
 	"strings"
 
-	"countersign/slack"
+	"countersign/internal/render"
 )
 
 // maxFolded is how long a body can be, in bytes, and be laid out as a tree. Beyond it, the
@@ -13,7 +13,7 @@ const maxFolded = 24 << 10
 // node is a part of a JSON body as it is laid out: a line, or lines that can be folded.
 type node struct {
 	// Text is the line, or the one that its children can be folded into, such as `"a": {`.
-	Text []slack.Piece
+	Text []render.Piece
 	// Children are inside, Close ends them, such as `},`. Nil: there is nothing to fold.
 	Children []node
 	Close    string
@@ -22,7 +22,7 @@ type node struct {
 // treeOf lays out a JSON body for reading. Every character of it but white space between values
 // is there, in its order: nothing is parsed into something that could differ from what is
 // sent. Nil for what is no JSON object or list, or too long.
-func treeOf(body []slack.Piece, size int) []node {
+func treeOf(body []render.Piece, size int) []node {
 	if size > maxFolded {
 		return nil
 	}
@@ -30,7 +30,7 @@ func treeOf(body []slack.Piece, size int) []node {
 }
 
 // nodesOf is treeOf for a body of any length.
-func nodesOf(body []slack.Piece) []node {
+func nodesOf(body []render.Piece) []node {
 	l := layout{pieces: body}
 	out, ok := l.lines(0)
 	if !ok || l.more() || len(out) != 1 || out[0].Children == nil {
@@ -41,9 +41,9 @@ func nodesOf(body []slack.Piece) []node {
 
 // layout walks through the characters of a body; a hidden piece is one character of its own.
 type layout struct {
-	pieces []slack.Piece
+	pieces []render.Piece
 	at     int // in the first piece
-	text   []slack.Piece
+	text   []render.Piece
 	run    strings.Builder
 }
 
@@ -83,7 +83,7 @@ func (l *layout) next() byte {
 func (l *layout) keep(c byte) {
 	if c == hiddenChar {
 		l.flush()
-		l.text = append(l.text, slack.Piece{Hidden: true})
+		l.text = append(l.text, render.Piece{Hidden: true})
 		return
 	}
 	l.run.WriteByte(c)
@@ -91,12 +91,12 @@ func (l *layout) keep(c byte) {
 
 func (l *layout) flush() {
 	if l.run.Len() > 0 {
-		l.text = append(l.text, slack.Piece{Text: l.run.String()})
+		l.text = append(l.text, render.Piece{Text: l.run.String()})
 		l.run.Reset()
 	}
 }
 
-func (l *layout) line() []slack.Piece {
+func (l *layout) line() []render.Piece {
 	l.flush()
 	out := l.text
 	l.text = nil
@@ -162,7 +162,7 @@ func (l *layout) nest(depth int) (n node, ok bool) {
 		n.Close += string(l.next())
 	}
 	if len(n.Children) == 0 { // nothing to fold
-		n.Text, n.Close = append(n.Text, slack.Piece{Text: n.Close}), ""
+		n.Text, n.Close = append(n.Text, render.Piece{Text: n.Close}), ""
 	}
 	return n, true
 }

@@ -8,8 +8,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/render"
 	"countersign/internal/toolcall"
-	"countersign/slack"
 )
 
 // changePage is the form in which one of the requester's own people changes a call.
@@ -86,9 +86,9 @@ func (v *visit) changeable(t approvals.Ticket) bool {
 }
 
 func (v *visit) showChange(status int, t approvals.Ticket, typed draft, trouble string) error {
-	sheet := slack.NewSheet(v.view(t))
+	sheet := render.NewSheet(v.view(t))
 	page := changePage{
-		ID: t.ID, Method: sheet.Method, Address: strings.TrimSuffix(sheet.Address, slack.Spelled(t.Call.Path)),
+		ID: t.ID, Method: sheet.Method, Address: strings.TrimSuffix(sheet.Address, render.Spelled(t.Call.Path)),
 		draft: typed, HasBody: len(t.Call.Body) > 0, Trouble: trouble,
 	}
 	page.KeepQuery, page.KeepBody = kept(t, sheet)

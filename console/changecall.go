@@ -16,14 +16,14 @@ import (
 	"countersign/audit"
 	"countersign/db"
 	"countersign/internal/callcheck"
+	"countersign/internal/render"
 	"countersign/policy"
-	"countersign/slack"
 )
 
 // kept says why a query and a body cannot be changed in a page: what people are not shown, and
 // what a form would not give back as it was.
-func kept(t approvals.Ticket, s slack.Sheet) (query, body string) {
-	hidden := func(p slack.Piece) bool { return p.Hidden }
+func kept(t approvals.Ticket, s render.Sheet) (query, body string) {
+	hidden := func(p render.Piece) bool { return p.Hidden }
 	const unseen = "the rule hides parts of it"
 	if slices.ContainsFunc(s.Query, hidden) {
 		query = unseen
@@ -66,7 +66,7 @@ func (v *visit) changed(t approvals.Ticket, typed draft) (db.SubmitRequest, erro
 		s.NotBefore = t.NotBefore
 	}
 	plan := v.config.PlanAt(caller, v.name, call, v.now, s.NotBefore)
-	if err := shows(t, plan, slack.NewSheet(v.view(t))); err != nil {
+	if err := shows(t, plan, render.NewSheet(v.view(t))); err != nil {
 		return db.SubmitRequest{}, err
 	}
 	for _, name := range t.Plan.Excluded {
@@ -94,7 +94,7 @@ func (v *visit) rewritten(t approvals.Ticket, typed draft) (policy.Caller, appro
 			return refuse(approvals.CodeConflict, "the upstream no longer accepts the header "+h.Name)
 		}
 	}
-	keepQuery, keepBody := kept(t, slack.NewSheet(v.view(t)))
+	keepQuery, keepBody := kept(t, render.NewSheet(v.view(t)))
 	if keepQuery == "" {
 		call.Query = strings.TrimPrefix(typed.Query, "?")
 	}
@@ -145,9 +145,9 @@ func notJSON(raw []byte) string {
 }
 
 // shows refuses a change that would have people see what the rule of before hides from them.
-func shows(t approvals.Ticket, plan approvals.Plan, s slack.Sheet) error {
-	hidden := func(p slack.Piece) bool { return p.Hidden }
-	if !slices.ContainsFunc(s.Query, hidden) && !slices.ContainsFunc(s.Body, hidden) && !slices.ContainsFunc(s.Headers, func(h slack.SheetHeader) bool { return h.Value.Hidden }) {
+func shows(t approvals.Ticket, plan approvals.Plan, s render.Sheet) error {
+	hidden := func(p render.Piece) bool { return p.Hidden }
+	if !slices.ContainsFunc(s.Query, hidden) && !slices.ContainsFunc(s.Body, hidden) && !slices.ContainsFunc(s.Headers, func(h render.SheetHeader) bool { return h.Value.Hidden }) {
 		return nil
 	}
 	for _, rule := range t.Plan.Redact {

@@ -2,7 +2,7 @@ package console
 
 import (
 	"countersign/approvals"
-	"countersign/slack"
+	"countersign/internal/render"
 )
 
 // Route is a row of the table of routes.
@@ -26,7 +26,7 @@ var (
 )
 
 // Laid returns a body as it is laid out, one line after the other, and whether it is.
-func Laid(body []slack.Piece, size int) (text string, ok bool) {
+func Laid(body []render.Piece, size int) (text string, ok bool) {
 	tree := treeOf(body, size)
 	return flat(tree), tree != nil
 }

@@ -11,13 +11,13 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/slack"
+	"countersign/internal/render"
 )
 
 // funcs are what templates can call.
 var funcs = template.FuncMap{
 	"asset": assetURL, "clock": clock, "exact": exact, "iso": iso, "grouped": grouped, "bytes": inBytes, "bytes64": func(n int) string { return inBytes(int64(n)) }, "state": stateWord, "tone": toneOf,
-	"seal": seal, "hue": hue, "plural": plural, "spelled": slack.Spelled, "short": short, "dict": dict, "rings": rings, "initial": initial,
+	"seal": seal, "hue": hue, "plural": plural, "spelled": render.Spelled, "short": short, "dict": dict, "rings": rings, "initial": initial,
 	"grouped64": func(n int64) string { return grouped(int(n)) }, "plural64": func(n int64, one, many string) string { return plural(int(n), one, many) },
 	"noun": noun, "path": shortPath, "line": inline,
 	"list": func(items ...any) []any { return items }, "about": aboutRule, "span": span, "share": share, "slowest": slowest, "tones": toneWord, "differ": db.Differ, "browser": browserName, "within": within, "tier": tierWords, "spaced": func(code string) string { return strings.ReplaceAll(code, "_", " ") }, "sentence": sentence,
@@ -64,7 +64,7 @@ func noun(n int64, one, many string) string {
 
 // short cuts a text to a number of characters, in one line.
 func short(most int, text string) string {
-	runes := []rune(strings.Join(strings.Fields(slack.Spelled(text)), " "))
+	runes := []rune(strings.Join(strings.Fields(render.Spelled(text)), " "))
 	if len(runes) <= most {
 		return string(runes)
 	}

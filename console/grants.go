@@ -3,10 +3,8 @@ package console
 import (
 	"context"
 	"slices"
-	"time"
 
 	"countersign/approvals"
-	"countersign/db"
 )
 
 // grantScope is what counts as a similar call.
@@ -80,29 +78,13 @@ func (v *visit) grantTerms() *approvals.GrantTerms {
 	return approvals.ParseGrantTerms(v.r.PostFormValue("similar"))
 }
 
-// checkGrant returns an error if the visitor chose to approve similar calls, and no grant can result any more.
-func (v *visit) checkGrant(t approvals.Ticket) error {
-	if _, offer := v.config.GrantScope(t); offer == nil && v.grantTerms() != nil {
-		return &approvals.Error{Code: approvals.CodeInvalid, Message: "similar calls can no longer be approved with this request; approve only this call"}
-	}
-	return nil
-}
-
 // revoke revokes the standing approval that was approved on a ticket.
 func (v *visit) revoke() error {
 	t, err := v.ticketOf()
 	if err != nil {
 		return err
 	}
-	if !v.config.MayRevoke(v.name, t) {
-		return v.put("revoke", form{}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-			return t.Refuse(v.actor(), "revoke", &approvals.Error{
-				Code: approvals.CodeNotApprover, Message: "this ticket has no standing approval that you may revoke",
-			}, now)
-		})
-	}
-	end := approvals.GrantEnd{State: approvals.GrantRevoked, By: v.name, Reason: v.typed("text")}
-	if _, err := v.c.Store.EndGrant(v.ctx(), db.Ref{ID: t.ID}, v.actor(), end, v.config.Directory()); err != nil {
+	if _, err := v.user().Revoke(v.ctx(), v.c.Store, t, v.typed("text")); err != nil {
 		return err
 	}
 	return v.redirect("/console/t/" + t.ID + "#grant")

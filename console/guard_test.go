@@ -68,6 +68,9 @@ func (h *house) tryAll(t *testing.T, visitors map[string]role) {
 			case strings.HasPrefix(r.Pattern, "/console/t/{id}") && who.stranger && !who.roles.Oversee():
 				require.Equal(t, http.StatusNotFound, got.status, what)
 				require.Contains(t, got.body, "Ticket not found", what)
+			case strings.HasSuffix(r.Pattern, "/resolve") && !who.roles.Operator: // the handler checks the role, to audit the refusal
+				require.Equal(t, http.StatusForbidden, got.status, what)
+				require.Equal(t, 1, h.ticket(t, id).Refusals, what)
 			default:
 				require.NotContains(t, got.body, "You do not have access to this page", what)
 				require.NotContains(t, got.body, "Ticket not found", what)

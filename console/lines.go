@@ -3,7 +3,7 @@ package console
 import (
 	"strings"
 
-	"countersign/slack"
+	"countersign/internal/render"
 )
 
 const (
@@ -16,7 +16,7 @@ const (
 // linesOf lays out a JSON body that is too long for a tree as text: a line for each small object or list, a line for each member
 // of others. As in a tree, nothing but white space between values is added or left out. Nil for what is no JSON object or list,
 // longer than maxLined, or so deeply nested that the lines would weigh more than twice as much.
-func linesOf(body []slack.Piece, size int) []slack.Piece {
+func linesOf(body []render.Piece, size int) []render.Piece {
 	if size > maxLined {
 		return nil
 	}
@@ -30,7 +30,7 @@ func linesOf(body []slack.Piece, size int) []slack.Piece {
 
 // lines is a text that is being written, and how many bytes it may still take.
 type lines struct {
-	out  []slack.Piece
+	out  []render.Piece
 	left int
 }
 
@@ -47,21 +47,21 @@ func (l *lines) all(nodes []node, depth int) {
 		l.add(indent, n.Text)
 		if n.Children != nil {
 			l.all(n.Children, depth+1)
-			l.add(indent, []slack.Piece{{Text: n.Close}})
+			l.add(indent, []render.Piece{{Text: n.Close}})
 		}
 	}
 }
 
 // add writes a line.
-func (l *lines) add(indent string, text []slack.Piece) {
-	for _, p := range append(append([]slack.Piece{{Text: indent}}, text...), slack.Piece{Text: "\n"}) {
+func (l *lines) add(indent string, text []render.Piece) {
+	for _, p := range append(append([]render.Piece{{Text: indent}}, text...), render.Piece{Text: "\n"}) {
 		l.left -= len(p.Text)
 		l.out = append(l.out, p)
 	}
 }
 
 // inOneLine is a node with what is inside it, if nothing in that can be folded and it is short enough.
-func (n node) inOneLine() (out []slack.Piece, fits bool) {
+func (n node) inOneLine() (out []render.Piece, fits bool) {
 	if n.Children == nil {
 		return nil, false
 	}
@@ -71,14 +71,14 @@ func (n node) inOneLine() (out []slack.Piece, fits bool) {
 			return nil, false
 		}
 		if i > 0 {
-			out = append(out, slack.Piece{Text: " "})
+			out = append(out, render.Piece{Text: " "})
 		}
 		out = append(out, child.Text...)
 		if len(out) > oneLine {
 			return nil, false
 		}
 	}
-	out = append(out, slack.Piece{Text: n.Close})
+	out = append(out, render.Piece{Text: n.Close})
 	size := 0
 	for _, p := range out {
 		size += len(p.Text)

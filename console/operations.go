@@ -125,31 +125,6 @@ func worse(e db.Endpoint) int {
 	return 0
 }
 
-// resolve records what an operator found out about a call in doubt. Whoever counts as the
-// requester may not, as everywhere.
-func (v *visit) resolve() error {
-	t, err := v.ticketOf()
-	if err != nil {
-		return err
-	}
-	outcome, reason := approvals.State(v.r.PostFormValue("outcome")), strings.TrimSpace(v.r.PostFormValue("reason"))
-	if outcome != approvals.Succeeded && outcome != approvals.Failed {
-		return errForm
-	}
-	_, err = v.c.Store.Advance(v.ctx(), db.Ref{ID: t.ID}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-		if v.config.Requester(v.name, t) {
-			return t.Refuse(v.actor(), "resolve", &approvals.Error{
-				Code: approvals.CodeSelfApproval, Message: "you count as the requester of this call; another operator must resolve it",
-			}, now)
-		}
-		return t.Resolve(v.actor(), outcome == approvals.Succeeded, reason, now)
-	})
-	if err != nil {
-		return err
-	}
-	return v.redirect("/console/t/" + t.ID)
-}
-
 // redeliver has a callback that was given up sent once more.
 func (v *visit) redeliver() error {
 	if _, err := v.c.Store.Redeliver(v.ctx(), v.r.PathValue("id"), v.actor()); err != nil {

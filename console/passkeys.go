@@ -27,7 +27,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/slack"
+	"countersign/internal/render"
 )
 
 // newParty is who we are to passkeys: the domain of the public address. Nil where that is none
@@ -180,7 +180,7 @@ func (v *visit) addPasskey() error {
 	if err != nil {
 		return err
 	}
-	label := cut(strings.TrimSpace(slack.Spelled(v.r.PostFormValue("label"))), 100)
+	label := cut(strings.TrimSpace(render.Spelled(v.r.PostFormValue("label"))), 100)
 	if label == "" {
 		label = "passkey"
 	}

@@ -7,7 +7,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/slack"
+	"countersign/internal/render"
 )
 
 // resultPage is what the upstream answered.
@@ -40,12 +40,12 @@ func (v *visit) result() error {
 	}
 	page := resultPage{ID: t.ID, Result: r.ResultSummary, Cut: len(r.Body) > maxShownResult, Binary: !utf8.Valid(r.Body)}
 	for _, h := range r.Headers {
-		page.Headers = append(page.Headers, approvals.Header{Name: slack.Spelled(h.Name), Value: slack.Data(h.Value)})
+		page.Headers = append(page.Headers, approvals.Header{Name: render.Spelled(h.Name), Value: render.Data(h.Value)})
 	}
 	if !page.Binary {
-		page.Body = slack.Data(cut(string(r.Body), maxShownResult))
+		page.Body = render.Data(cut(string(r.Body), maxShownResult))
 		if !page.Cut && json.Valid(r.Body) {
-			page.Tree = treeOf([]slack.Piece{{Text: slack.Data(slack.Letters(string(r.Body)))}}, len(r.Body))
+			page.Tree = treeOf([]render.Piece{{Text: render.Data(render.Letters(string(r.Body)))}}, len(r.Body))
 		}
 	}
 	return v.render(http.StatusOK, "result", page)

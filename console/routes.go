@@ -48,7 +48,7 @@ var routes = []route{
 	{http.MethodPost, "/console/t/{id}/revoke", person, (*visit).revoke, false},
 	{http.MethodGet, "/console/t/{id}/change", providerLogin, (*visit).changing, false},
 	{http.MethodPost, "/console/t/{id}/change", providerLogin, (*visit).change, false},
-	{http.MethodPost, "/console/t/{id}/resolve", operator, (*visit).resolve, false},
+	{http.MethodPost, "/console/t/{id}/resolve", person, (*visit).resolve, false},
 	{http.MethodGet, "/console/audit", overseer, (*visit).records, false},
 	{http.MethodGet, "/console/audit/events.csv", overseer, (*visit).recordsFile, true},
 	{http.MethodGet, "/console/audit/receipt", person, (*visit).receipt, false},

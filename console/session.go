@@ -16,7 +16,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/slack"
+	"countersign/internal/render"
 )
 
 const (
@@ -192,7 +192,7 @@ func (v *visit) address() string {
 // browserOf makes of what a browser says of itself a text to tell it from others.
 func browserOf(agent string) string {
 	const most = 200
-	agent = slack.Spelled(strings.Join(strings.Fields(agent), " "))
+	agent = render.Spelled(strings.Join(strings.Fields(agent), " "))
 	return agent[:min(len(agent), most)]
 }
 
@@ -254,7 +254,7 @@ func (v *visit) csrf() string {
 // foreign refuses a request that somebody's browser was made to send, and writes that down.
 func (v *visit) foreign(why string) error {
 	if v.name != "" {
-		facts := map[string]string{"session": v.session.ID, "path": v.r.URL.Path, "why": why, "origin": slack.Spelled(cut(v.r.Header.Get("Origin"), 200))}
+		facts := map[string]string{"session": v.session.ID, "path": v.r.URL.Path, "why": why, "origin": render.Spelled(cut(v.r.Header.Get("Origin"), 200))}
 		if err := v.c.Store.NoteServiceEvent(v.ctx(), "person/"+v.name, "request.forged", v.actor(), facts); err != nil {
 			return err
 		}

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"countersign/approvals"
-	"countersign/slack"
+	"countersign/internal/render"
 )
 
 // shownPage is what people saw when they looked at a call, or decided on it: a part of a page of ours, or what a message in Slack said.
@@ -47,10 +47,10 @@ func (v *visit) shown() error {
 		page.Sheet = template.HTML(kept.HTML) //nolint:gosec // one of our templates wrote it, and it is authentic
 		return v.render(http.StatusOK, "shown", page)
 	}
-	words, err := slack.Transcript(raw)
+	words, err := render.Transcript(raw)
 	if err != nil {
 		return err
 	}
-	page.Words = slack.Spelled(strings.Join(words, "\n\n"))
+	page.Words = render.Spelled(strings.Join(words, "\n\n"))
 	return v.render(http.StatusOK, "shown", page)
 }

@@ -16,8 +16,9 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/actions"
 	"countersign/internal/display"
-	"countersign/slack"
+	"countersign/internal/render"
 )
 
 // ticketPage is a ticket with all that the visitor may know and do.
@@ -191,7 +192,7 @@ func (v *visit) show(status int, t approvals.Ticket, typed form, notice, trouble
 }
 
 func (v *visit) ticketPage(t approvals.Ticket) (page ticketPage, body []byte, err error) {
-	sheet := slack.NewSheet(v.view(t))
+	sheet := render.NewSheet(v.view(t))
 	page = ticketPage{
 		ID: t.ID, Fingerprint: approvals.Fingerprint(v.c.FingerprintKey, t.Digest), Digest: t.Digest, Rule: t.Plan.Rule, Caller: t.Caller, OnBehalf: t.OnBehalfOf, Upstream: t.Call.Upstream,
 		State: t.State, OnHold: t.OnHold(v.c.Store.Hold()), Version: t.Version, Method: sheet.Method, Path: t.Call.Path, Problem: t.Problem, Stalled: t.Stalled,
@@ -220,24 +221,13 @@ func (v *visit) ticketPage(t approvals.Ticket) (page ticketPage, body []byte, er
 	return page, body, err
 }
 
-// view is what the call is laid out from, as for a card in Slack.
-func (v *visit) view(t approvals.Ticket) slack.View {
-	out := slack.View{
-		Ticket: t, Tally: t.Tally(t.Stage, v.dir()), Directory: v.config.Directory(), Now: v.now, Stage: t.Stage,
-		Fingerprint: approvals.Fingerprint(v.c.FingerprintKey, t.Digest), Confirm: v.config.Confirm(t),
-	}
-	up, ok := v.config.Upstream(t.Call.Upstream)
-	if ok {
-		out.BaseURL = up.BaseURL.String()
-	}
-	out.Moved = v.c.Store.Moved(t, up.Digest)
-	return out
-}
+// view returns what the call is laid out from, as for a card in Slack.
+func (v *visit) view(t approvals.Ticket) render.View { return v.user().View(t, t.Stage, v.now) }
 
 // sheetView is what the sheet of a call is rendered from: the same for the same ticket,
 // whoever looks at it and whenever, so that its hash says what was shown.
 type sheetView struct {
-	slack.Sheet
+	render.Sheet
 	Tree        []node
 	Fingerprint string
 	// Summary, the Decoded path and query and the fields of a Form are not escaped yet; see [sheetView.describe].
@@ -270,7 +260,7 @@ func (s *sheetView) lay(t approvals.Ticket) {
 
 // sheet renders the part of the page that people judge a call by, with the bytes that are kept
 // of it and their hash.
-func (v *visit) sheet(t approvals.Ticket, s slack.Sheet) (part template.HTML, body []byte, hash string, err error) {
+func (v *visit) sheet(t approvals.Ticket, s render.Sheet) (part template.HTML, body []byte, hash string, err error) {
 	model := sheetView{Sheet: s, Fingerprint: approvals.Fingerprint(v.c.FingerprintKey, t.Digest), Similar: v.scopeOf(t)}
 	model.lay(t)
 	model.describe(v.withPreview(t))
@@ -292,7 +282,7 @@ const (
 	firstShown = 4 << 10
 )
 
-func heavy(s slack.Sheet) bool {
+func heavy(s render.Sheet) bool {
 	n := 0
 	for _, p := range s.Body {
 		n += len(p.Text)
@@ -301,12 +291,12 @@ func heavy(s slack.Sheet) bool {
 }
 
 // begins renders a sheet with the beginning of its body.
-func (v *visit) begins(t approvals.Ticket, s slack.Sheet) (template.HTML, error) {
+func (v *visit) begins(t approvals.Ticket, s render.Sheet) (template.HTML, error) {
 	model := sheetView{Sheet: s, Folded: true}
 	model.lay(t)
 	model.describe(v.withPreview(t))
 	s = model.Sheet
-	var short []slack.Piece
+	var short []render.Piece
 	for left := firstShown; left > 0 && len(s.Body) > 0; s.Body = s.Body[1:] {
 		p := s.Body[0]
 		p.Text = cut(p.Text, left)
@@ -389,16 +379,15 @@ func (v *visit) people(t approvals.Ticket) (out []eligible) {
 }
 
 // form says what the visitor can do by asking the domain what came of it if they did.
-func (v *visit) form(t approvals.Ticket, s slack.Sheet) form {
-	dir := v.config.Directory()
+func (v *visit) form(t approvals.Ticket, s render.Sheet) form {
 	try := func(verdict approvals.Verdict) error {
-		_, err := t.Decide(v.actor(), approvals.Decision{Person: v.name, Verdict: verdict, Stage: t.Stage, Digest: t.Digest, Comment: "-"}, dir, v.now)
+		_, err := v.user().Decide(actions.Vote{Decision: approvals.Decision{Verdict: verdict, Stage: t.Stage, Digest: t.Digest, Comment: "-"}})(t, v.now)
 		return err
 	}
 	f := form{
 		Stage: t.Stage + 1, Obstacle: s.Obstacle, Code: v.config.Confirm(t) == approvals.ConfirmCode,
-		NeedApprove: slack.CommentRequired(t, t.Stage, approvals.Approve), NeedDeny: slack.CommentRequired(t, t.Stage, approvals.Deny),
-		Answer:  t.State == approvals.NeedsInfo && t.MayAnswer(v.name, dir.At(v.now)),
+		NeedApprove: render.CommentRequired(t, t.Stage, approvals.Approve), NeedDeny: render.CommentRequired(t, t.Stage, approvals.Deny),
+		Answer:  t.State == approvals.NeedsInfo && t.MayAnswer(v.name, v.dir()),
 		Cancel:  v.mayManage(t) && (t.State.Open() || t.State == approvals.Approved || t.State == approvals.Executing),
 		Change:  v.changeable(t),
 		Resolve: t.State == approvals.OutcomeUnknown && v.may(operator) && !v.config.Requester(v.name, t),
@@ -415,7 +404,7 @@ func (v *visit) form(t approvals.Ticket, s slack.Sheet) form {
 	f.Glass = t.Plan.BreakGlass != nil && s.Obstacle == "" && (glass == nil || unsigned(glass))
 	f.Sign = unsigned(yes) || unsigned(glass)
 	var why *approvals.Error
-	if errors.As(yes, &why) && !unsigned(yes) {
+	if errors.As(yes, &why) && !unsigned(yes) && s.Obstacle == "" {
 		f.Why = why.Message
 	}
 	f.Consequence, f.MayHaveBeenMade = v.consequence(t), t.MayHaveBeenMade(v.c.Store.SetBack())
@@ -445,7 +434,7 @@ func (v *visit) consequence(t approvals.Ticket) string {
 	case left > 0:
 		return plural(left, "more approval is", "more approvals are") + " needed after yours."
 	case t.Stage+1 < len(t.Plan.Stages):
-		return "Your approval completes this stage. The next stage is “" + slack.Spelled(t.Plan.Stages[t.Stage+1].Name) + "”."
+		return "Your approval completes this stage. The next stage is “" + render.Spelled(t.Plan.Stages[t.Stage+1].Name) + "”."
 	case v.now.Before(t.NotBefore):
 		return "Yours is the last approval. The call is sent on " + clock(t.NotBefore) + "."
 	}

@@ -8,7 +8,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/slack"
+	"countersign/internal/render"
 )
 
 // maxMoments bounds how many events of a ticket its page shows.
@@ -53,14 +53,14 @@ func (v *visit) timeline(t approvals.Ticket) ([]moment, error) {
 func momentOf(e approvals.Event) moment {
 	m := moment{Seq: e.Seq, At: e.At, Via: e.Actor.Via}
 	if e.Actor.Kind == approvals.ActorPerson || e.Actor.Kind == approvals.ActorCaller || e.Actor.Kind == approvals.ActorStranger {
-		m.Who = slack.Spelled(e.Actor.Name)
+		m.Who = render.Spelled(e.Actor.Name)
 	}
 	d := e.Data
 	switch e.Type {
 	case approvals.EventCreated:
 		m.Text = "submitted the call"
 		if d.Created != nil {
-			m.Text += ", rule " + slack.Spelled(d.Created.Plan.Rule)
+			m.Text += ", rule " + render.Spelled(d.Created.Plan.Rule)
 		}
 	case approvals.EventNotified:
 		m.Text = "Approvers were notified in Slack"
@@ -165,7 +165,7 @@ func momentOf(e approvals.Event) moment {
 	case approvals.EventRedeliveryRequested:
 		m.Text = "requested the callback again"
 	}
-	m.Quote = slack.Spelled(m.Quote)
+	m.Quote = render.Spelled(m.Quote)
 	return m
 }
 
@@ -242,5 +242,5 @@ func listed(names []string) string {
 	if len(names) > most {
 		names = append(slices.Clone(names[:most]), grouped(len(names)-most)+" more")
 	}
-	return slack.Spelled(strings.Join(names, ", "))
+	return render.Spelled(strings.Join(names, ", "))
 }

@@ -79,11 +79,17 @@ func (v *visit) enter(r route) error {
 		return v.redirect("/console/login?to=" + url.QueryEscape(v.r.URL.RequestURI()))
 	case v.name == "":
 		return errNobody
-	case v.session.FromSlack():
+	}
+	return v.forbidden(r.who)
+}
+
+// forbidden returns the error page for a logged-in visitor who is not among w.
+func (v *visit) forbidden(w who) error {
+	if v.session.FromSlack() {
 		return errSlackSession
 	}
 	again := *v // as after another login
-	if again.roles = v.promised; again.may(r.who) {
+	if again.roles = v.promised; again.may(w) {
 		return errOutdated
 	}
 	return errNotForYou

@@ -9,8 +9,8 @@ import (
 	"unicode/utf8"
 
 	"countersign/approvals"
+	"countersign/internal/render"
 	"countersign/policy"
-	"countersign/slack"
 )
 
 // aboutRule is what a rule is about, in words.
@@ -70,7 +70,7 @@ func twoParts(n time.Duration, unit string, rest time.Duration, smaller string) 
 
 // sentence begins a text with a capital letter and ends it with a full stop, whoever wrote it.
 func sentence(text string) string {
-	text = slack.Spelled(strings.TrimSpace(text))
+	text = render.Spelled(strings.TrimSpace(text))
 	first, size := utf8.DecodeRuneInString(text)
 	if size == 0 {
 		return ""

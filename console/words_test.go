@@ -11,7 +11,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/console"
-	"countersign/slack"
+	"countersign/internal/render"
 )
 
 func TestEveryEventHasItsWords(t *testing.T) {
@@ -38,7 +38,7 @@ func FuzzALaidOutBodyIsTheBody(f *testing.F) {
 		if !json.Valid([]byte(body)) || strings.ContainsAny(body, "\x00\x01") {
 			return
 		}
-		text, ok := console.Laid([]slack.Piece{{Text: body}}, len(body))
+		text, ok := console.Laid([]render.Piece{{Text: body}}, len(body))
 		if !ok {
 			return // it is shown as it is
 		}
@@ -85,7 +85,7 @@ func compact(t *testing.T, s string) string {
 
 func TestABodyIsLaidOutAroundWhatIsHidden(t *testing.T) {
 	t.Parallel()
-	text, ok := console.Laid([]slack.Piece{{Text: `{"a":`}, {Hidden: true}, {Text: `,"b":[`}, {Hidden: true}, {Text: `]}`}}, 40)
+	text, ok := console.Laid([]render.Piece{{Text: `{"a":`}, {Hidden: true}, {Text: `,"b":[`}, {Hidden: true}, {Text: `]}`}}, 40)
 	require.True(t, ok)
 	require.Equal(t, "{\n\"a\": █,\n\"b\": [\n█\n]\n}\n", strings.ReplaceAll(text, "\n\n", "\n"))
 }

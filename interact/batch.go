@@ -115,22 +115,13 @@ func (p *interaction) checkReason(tickets []approvals.Ticket) error {
 	return &approvals.Error{Code: approvals.CodeInvalid, Message: fmt.Sprintf("please give a reason of at least %d characters", slack.MinTyped)}
 }
 
-// decideRow stores the row that the user saw, and applies their verdict to its ticket.
-func (d *Desk) decideRow(ctx context.Context, p *interaction, t approvals.Ticket, proof string) (err error) {
-	if err := d.refreshOnCall(ctx, p, t); err != nil {
+// decideRow applies the user's verdict to one selected ticket.
+func (d *Desk) decideRow(ctx context.Context, p *interaction, t approvals.Ticket, proof string) error {
+	if err := d.refreshOnCall(ctx, p, t, func() bool { return true }); err != nil {
 		return err
 	}
 	decision := p.decision(batchVerdicts[p.action()], strings.TrimSpace(p.Typed()))
-	decision.Rendered = ""
-	if row := slack.NewRow(d.view(p, t)); row.Proof() == proof && t.State.Open() {
-		if decision.Rendered, err = d.store.KeepRendering(ctx, t.ID, row.Message().JSON()); err != nil {
-			return err
-		}
-	}
-	_, err = d.store.Advance(ctx, db.Ref{ID: t.ID}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-		return slack.NewRow(d.view(p.forCard(p.card, now), t)).Decide(p.actor, decision, proof)
-	})
-	return err
+	return d.user(p).DecideRow(ctx, d.store, t, decision, proof, func(t approvals.Ticket) slack.View { return d.view(p, t) })
 }
 
 // reportRefusals returns nil if every decision counted, an error to retry, or a refusal whose text says what counted.

@@ -1,9 +1,7 @@
 package interact
 
 import (
-	"cmp"
 	"context"
-	"crypto/subtle"
 	"fmt"
 	"slices"
 	"strings"
@@ -11,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"countersign/approvals"
+	"countersign/internal/actions"
 	"countersign/slack"
 )
 
@@ -23,22 +22,34 @@ var verdicts = map[string]approvals.Verdict{
 // placeholder stands in for text that the user has not typed yet. It is never committed.
 const placeholder = "not typed yet"
 
+// user returns the interaction's user as package actions knows them.
+func (d *Desk) user(p *interaction) actions.User {
+	return actions.User{Actor: p.actor, Config: p.config, Status: d.store, FingerprintKey: d.c.FingerprintKey, OnCallUnknown: p.onCallUnknown}
+}
+
 // evaluate returns the transition for an interaction. text is what the user typed. Permission is checked first, so only
 // an authorised user learns that the input is incomplete.
-func (d *Desk) evaluate(p *interaction, t approvals.Ticket, text string) (approvals.Transition, error) {
+func (d *Desk) evaluate(p *interaction, t approvals.Ticket, text string) (tr approvals.Transition, err error) {
 	switch p.action() {
 	case slack.ActionAsk:
-		return d.ask(p, t, text)
+		tr, err = d.ask(p, t, text)
 	case slack.ActionAnswer:
-		return d.answer(p, t, text)
+		tr, err = d.answer(p, t, text)
+	default:
+		tr, err = d.decide(p, t, text)
 	}
-	return d.decide(p, t, p.decision(verdicts[p.action()], text))
+	if p.Type == slack.ViewSubmission && actions.Permitted(err) {
+		if short := p.checkLength(t, text); short != nil {
+			return approvals.Transition{}, short
+		}
+	}
+	return tr, err
 }
 
 // decision builds a decision that is bound to what the user was shown.
 func (p *interaction) decision(verdict approvals.Verdict, text string) approvals.Decision {
 	out := approvals.Decision{
-		Person: p.actor.Name, Verdict: verdict, Stage: p.stage(), Comment: text, Digest: p.card.Digest,
+		Verdict: verdict, Stage: p.stage(), Comment: text, Digest: p.card.Digest,
 		MessageTS: p.messageTS(), Channel: p.conversation(), Rendered: p.rendered(),
 	}
 	if r := p.review; r != nil {
@@ -67,27 +78,20 @@ func (p *interaction) rendered() string {
 	return p.card.Rendered
 }
 
-// decide applies a verdict. To break the glass, the user must have seen the whole call, on the card or in the full
-// view.
-func (d *Desk) decide(p *interaction, t approvals.Ticket, v approvals.Decision) (approvals.Transition, error) {
-	tr, err := t.Decide(p.actor, v, p.dir, p.now)
-	allowed := err == nil || approvals.ErrorCode(err) == approvals.CodeCommentRequired
-	if !allowed {
-		if isClosed(err) && p.decidedIn(t) {
-			p.userText = slack.Refusal(approvals.CodeAlreadyDecided, "") // otherwise a double click would suggest that the first was not counted
-		}
-		return tr, err
+// decide applies a verdict. An approval from the full view needs every page to have been shown. To break the glass, the
+// user must have seen the whole call, on the card or in the full view.
+func (d *Desk) decide(p *interaction, t approvals.Ticket, text string) (approvals.Transition, error) {
+	vote := actions.Vote{Decision: p.decision(verdicts[p.action()], text)}
+	switch {
+	case p.review != nil:
+		vote.Code = new(p.Code())
+		vote.Unseen = func(t approvals.Ticket) *approvals.Error { return d.checkReviewed(p, t) }
+	case vote.Verdict == approvals.GlassBroken:
+		vote.Unseen = func(t approvals.Ticket) *approvals.Error { return d.checkSeenAll(p, t) }
 	}
-	if v.Verdict == approvals.GlassBroken && !d.hasSeenAll(p, t) {
-		p.userText = "The card cannot show all of this request, so nothing was done. Click View full request and read it to the end. Then you can break the glass."
-		return t.Refuse(p.actor, p.auditAction(), &approvals.Error{
-			Code: approvals.CodeDigestMismatch, Message: "the approver has not viewed the whole request",
-		}, p.now)
-	}
-	if p.Type == slack.ViewSubmission {
-		if short := p.checkLength(t, v.Comment); short != nil {
-			return approvals.Transition{}, short
-		}
+	tr, err := d.user(p).Decide(vote)(t, p.now)
+	if !t.State.Open() && isClosed(err) && p.decidedIn(t) {
+		p.userText = slack.Refusal(approvals.CodeAlreadyDecided, "") // otherwise a double click would suggest that the first was not counted
 	}
 	return tr, err
 }
@@ -103,17 +107,16 @@ func (p *interaction) decidedIn(t approvals.Ticket) bool {
 	return slices.ContainsFunc(t.Decisions, func(d approvals.Decision) bool { return d.Person == p.actor.Name })
 }
 
-// hasSeenAll reports whether the user has viewed the whole call, or the card shows all of it. A card of any stage
-// counts.
-func (d *Desk) hasSeenAll(p *interaction, t approvals.Ticket) bool {
-	for _, person := range t.Viewers {
-		if person == p.actor.Name {
-			return true
-		}
-	}
+// checkSeenAll returns a refusal unless the user has viewed the whole call, or the card shows all of it. A card of any
+// stage counts.
+func (d *Desk) checkSeenAll(p *interaction, t approvals.Ticket) *approvals.Error {
 	v := d.view(p, t)
 	v.Stage, v.Tally = t.Stage, t.Tally(t.Stage, p.dir.At(p.now))
-	return slack.ShowsAll(v)
+	if slices.Contains(t.Viewers, p.actor.Name) || slack.ShowsAll(v) {
+		return nil
+	}
+	p.userText = "The card cannot show all of this request, so nothing was done. Click View full request and read it to the end. Then you can break the glass."
+	return &approvals.Error{Code: approvals.CodeDigestMismatch, Message: "the approver has not viewed the whole request"}
 }
 
 // checkLength returns an error if the typed text is too short. A comment or reason may be omitted unless the rule
@@ -147,7 +150,7 @@ func article(noun string) string {
 
 // ask records a question. It refuses a question from a card that no longer matches the ticket.
 func (d *Desk) ask(p *interaction, t approvals.Ticket, text string) (approvals.Transition, error) {
-	tr, err := t.Ask(p.actor, approvals.Question{Person: p.actor.Name, Text: orPlaceholder(text)}, p.dir, p.now)
+	tr, err := d.user(p).Ask(orPlaceholder(text))(t, p.now)
 	if err != nil {
 		return tr, err
 	}
@@ -158,34 +161,23 @@ func (d *Desk) ask(p *interaction, t approvals.Ticket, text string) (approvals.T
 	case p.card.Stage != t.Stage:
 		return t.Refuse(p.actor, "ask", &approvals.Error{Code: approvals.CodeStale, Message: "that stage is over; please ask on its newest card"}, p.now)
 	}
-	if short := p.checkLength(t, text); short != nil {
-		return approvals.Transition{}, short
-	}
 	return tr, nil
 }
 
-// answer records the answer to the open question.
+// answer records the answer to the open question, if that is the one that the user's message asked.
 func (d *Desk) answer(p *interaction, t approvals.Ticket, text string) (approvals.Transition, error) {
-	switch {
-	case !t.MayAnswer(p.actor.Name, p.dir.At(p.now)):
+	tr, err := d.user(p).Answer(orPlaceholder(text))(t, p.now)
+	switch q := p.question; {
+	case approvals.ErrorCode(err) == approvals.CodeNotRequester:
 		p.userText = "Only the requester of this call can answer, so your answer was not sent."
-		return t.Refuse(p.actor, "answer", &approvals.Error{Code: approvals.CodeNotRequester, Message: "you do not count as the requester of this call"}, p.now)
 	case p.card.Digest != t.Digest:
 		return t.Refuse(p.actor, "answer", &approvals.Error{Code: approvals.CodeDigestMismatch, Message: "the message does not match the request"}, p.now)
-	}
-	tr, err := t.Answer(p.actor, orPlaceholder(text), p.now)
-	if err != nil {
-		return tr, err
-	}
-	if q := p.question; q == nil || q.Person != t.Question.Person || !q.AskedAt.Equal(t.Question.AskedAt) {
+	case err == nil && (q == nil || q.Person != t.Question.Person || !q.AskedAt.Equal(t.Question.AskedAt)):
 		return t.Refuse(p.actor, "answer", &approvals.Error{
 			Code: approvals.CodeStale, Message: "a different question is open now; please answer it in its own message",
 		}, p.now)
 	}
-	if short := p.checkLength(t, text); short != nil {
-		return approvals.Transition{}, short
-	}
-	return tr, nil
+	return tr, err
 }
 
 // orPlaceholder replaces empty text, so that the domain checks permission before the user is told that text is missing.
@@ -203,13 +195,11 @@ func (d *Desk) handleApprove(ctx context.Context, p *interaction) error {
 	t, err := d.advance(ctx, p, func(t approvals.Ticket, _ time.Time) (approvals.Transition, error) {
 		tr, err := d.evaluate(p, t, "")
 		v := d.view(p, t)
-		allowed := err == nil || approvals.ErrorCode(err) == approvals.CodeCommentRequired
-		if reading = allowed && (p.ActionID == slack.ActionSimilar || slack.NeedsReview(v)); !reading {
+		if reading = actions.Permitted(err) && (p.ActionID == slack.ActionSimilar || slack.NeedsReview(v)); !reading {
 			return tr, err
 		}
 		if obstacle := slack.NewReview(v).Obstacle(); obstacle != "" {
-			p.userText = "Your click was not counted: this request cannot be approved from here, because " + obstacle + "."
-			return t.Refuse(p.actor, p.auditAction(), &approvals.Error{Code: approvals.CodeDigestMismatch, Message: obstacle}, p.now)
+			return t.Refuse(p.actor, p.auditAction(), actions.CannotApprove(obstacle), p.now)
 		}
 		return approvals.Transition{}, nil
 	})
@@ -241,65 +231,26 @@ func (d *Desk) handleOpenModal(ctx context.Context, p *interaction) error {
 func (d *Desk) handleSubmit(ctx context.Context, p *interaction) error {
 	text := strings.TrimSpace(p.Typed())
 	_, err := d.advance(ctx, p, func(t approvals.Ticket, _ time.Time) (approvals.Transition, error) {
-		tr, err := d.evaluate(p, t, text)
-		if p.review == nil || (err != nil && !correctable(err)) {
-			return tr, err
-		}
-		if why := d.checkReviewed(p, t); why != nil {
-			return t.Refuse(p.actor, p.auditAction(), why, p.now)
-		}
-		if err == nil {
-			err = cmp.Or(p.checkGrant(t), d.checkCode(p, t))
-		}
-		if err != nil {
-			return approvals.Transition{}, err
-		}
-		return tr, nil
+		return d.evaluate(p, t, text)
 	})
 	return err
 }
 
-// correctable reports whether the user can fix the input and submit it again.
-func correctable(err error) bool {
-	code := approvals.ErrorCode(err)
-	return code == approvals.CodeInvalid || code == approvals.CodeCommentRequired
-}
-
-// codeError means that the typed digits do not match the fingerprint.
-type codeError struct{ why *approvals.Error }
-
-func (e *codeError) Error() string { return e.why.Error() }
-func (e *codeError) Unwrap() error { return e.why }
-
-// checkCode compares the typed digits with the end of the fingerprint, if the rule requires that.
-func (d *Desk) checkCode(p *interaction, t approvals.Ticket) error {
-	if p.config.Confirm(t) != approvals.ConfirmCode {
-		return nil
+// handleRevoke revokes the standing approval of a card's ticket. Revoking it again changes nothing, so a retry is safe.
+func (d *Desk) handleRevoke(ctx context.Context, p *interaction) error {
+	p.outcome = "revoked"
+	_, err := d.user(p).Revoke(ctx, d.store, p.ticket, "")
+	if approvals.ErrorCode(err) == approvals.CodeNotApprover {
+		p.userText = "Only the rule's approvers, the requester and operators can revoke this standing approval."
 	}
-	fingerprint := approvals.Fingerprint(d.c.FingerprintKey, t.Digest)
-	want := fingerprint[max(len(fingerprint)-4, 0):]
-	if len(want) == 4 && subtle.ConstantTimeCompare([]byte(strings.ToLower(p.Code())), []byte(want)) == 1 {
-		return nil
-	}
-	return &codeError{&approvals.Error{
-		Code: approvals.CodeInvalid, Message: "these are not the last four digits of the fingerprint on the card of this request",
-	}}
+	return err
 }
 
 // view returns the input for rendering the card. It omits answered questions, which do not affect the buttons.
 func (d *Desk) view(p *interaction, t approvals.Ticket) slack.View {
-	v := slack.View{
-		Ticket: t, Tally: t.Tally(p.card.Stage, p.dir.At(p.now)), Directory: p.dir, Now: p.now, Stage: p.card.Stage, Handle: p.card.Handle,
-		PublicURL: d.c.PublicURL, Fingerprint: approvals.Fingerprint(d.c.FingerprintKey, t.Digest), Confirm: p.config.Confirm(t), SetBack: d.store.SetBack(),
-	}
-	up, ok := p.config.Upstream(t.Call.Upstream)
-	if ok {
-		v.BaseURL = up.BaseURL.String()
-	}
-	v.Moved = d.store.Moved(t, up.Digest)
-	v.Pinned, v.GrantOffer = p.config.GrantScope(t)
+	v := d.user(p).View(t, p.card.Stage, p.now)
 	reader, _ := p.dir.BySlack(p.card.SlackUser)
-	v.Reader = reader.Name
-	v.Ticket = withPreviewFor(p.config, p.actor.Name, t)
+	v.Handle, v.PublicURL, v.Reader = p.card.Handle, d.c.PublicURL, reader.Name
+	v.Pinned, v.GrantOffer = p.config.GrantScope(t)
 	return v
 }

@@ -21,7 +21,7 @@ func TestStandingApprovalsInSlack(t *testing.T) {
 	view := o.openModal(t, bo, c, slack.ActionView)
 	require.Contains(t, view.Text, `path = "/customers/42"`)
 	o.clickWell(t, chen, c, slack.ActionApprove)
-	require.Contains(t, o.approveFrom(t, bo, view.ID, similar).Errors[slack.CommentBlock], "choose Only this call")
+	require.Contains(t, o.approveFrom(t, bo, view.ID, similar).Errors[slack.CommentBlock], "approve only this call")
 	require.True(t, o.approveFrom(t, bo, view.ID, map[string]string{slack.SimilarBlock: "once"}).Closed)
 	require.Equal(t, approvals.Approved, o.ticket(t, c.ticket).State)
 	require.Nil(t, o.ticket(t, c.ticket).Grant)

@@ -10,6 +10,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/actions"
 	refusals "countersign/internal/refusal"
 	"countersign/policy"
 	"countersign/slack"
@@ -234,7 +235,7 @@ func (d *Desk) personalHandle(ctx context.Context, v viewer, t approvals.Ticket,
 func (d *Desk) listView(v viewer, t approvals.Ticket, handle string) slack.View {
 	stage := max(0, min(t.Stage, len(t.Plan.Stages)-1))
 	out := slack.View{
-		Ticket: withPreviewFor(v.config, v.person.Name, t), Tally: t.Tally(stage, v.dir), Directory: v.dir, Now: v.now, Stage: stage, Handle: handle, PublicURL: d.c.PublicURL,
+		Ticket: actions.WithPreview(v.config, v.person.Name, t), Tally: t.Tally(stage, v.dir), Directory: v.dir, Now: v.now, Stage: stage, Handle: handle, PublicURL: d.c.PublicURL,
 		Fingerprint: approvals.Fingerprint(d.c.FingerprintKey, t.Digest), SetBack: d.store.SetBack(),
 	}
 	if up, ok := v.config.Upstream(t.Call.Upstream); ok {

@@ -26,6 +26,8 @@ type interaction struct {
 	ticket   approvals.Ticket
 	question *approvals.Question
 	now      time.Time // the database's time, set once the ticket is locked
+	// onCallUnknown is true if the interaction decides and PagerDuty failed.
+	onCallUnknown bool
 	// markedDone is true if the ticket's transaction also marked the request as done.
 	markedDone bool
 	outcome    string
@@ -67,11 +69,11 @@ func (d *Desk) handleInteraction(ctx context.Context, p *interaction) error {
 	case refusal != nil:
 		p.refusal, p.userText = refusal, ""
 	}
-	if err := d.checkOnCall(ctx, p); err != nil {
-		return err
-	}
 	if p.refusal != nil {
 		_, err := d.advance(ctx, p, nil)
+		return err
+	}
+	if err := d.refreshOnCall(ctx, p, ticket, func() bool { return d.recordsVerdict(p) }); err != nil {
 		return err
 	}
 	return d.dispatch(ctx, p)

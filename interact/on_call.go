@@ -3,45 +3,23 @@ package interact
 import (
 	"context"
 	"errors"
-	"log/slog"
 
 	"countersign/approvals"
-	"countersign/internal/refusal"
 	"countersign/slack"
 )
 
-// checkOnCall refreshes the PagerDuty schedules of the interaction's ticket, and refuses a decision if that fails.
-func (d *Desk) checkOnCall(ctx context.Context, p *interaction) error {
-	if p.refusal != nil {
-		return nil //nolint:nilerr // the refusal is the reply, not a failure
-	}
-	err := d.refreshOnCall(ctx, p, p.ticket)
-	if err == nil || !d.recordsVerdict(p) {
-		return nil
-	}
-	if refused, ok := errors.AsType[*approvals.Error](err); ok {
-		p.refusal, p.userText = refused, refused.Message+"."
-		return nil
-	}
-	return err
-}
-
-// refreshOnCall gives the interaction current PagerDuty data for a ticket. It returns a refusal if PagerDuty fails. If
-// PagerDuty is only slow, it returns another error, so that the stored request is finished later with a longer timeout.
-func (d *Desk) refreshOnCall(ctx context.Context, p *interaction, t approvals.Ticket) error {
-	if d.c.OnCall == nil || !t.State.Open() || len(p.config.Schedules()) == 0 {
-		return nil
-	}
+// refreshOnCall gives the interaction current PagerDuty data for a ticket. If PagerDuty fails and the interaction
+// decides, the decision will be refused. If PagerDuty is only slow, it returns an error, so that the stored request is
+// finished later with a longer timeout.
+func (d *Desk) refreshOnCall(ctx context.Context, p *interaction, t approvals.Ticket, decides func() bool) error {
 	lookup, stop := context.WithTimeout(ctx, d.lookupTimeout(p))
 	defer stop()
-	_, err := d.c.OnCall(lookup, t, p.actor.Name)
-	p.config = d.c.Policy()
-	p.dir = p.config.Directory()
-	if err == nil || errors.Is(err, context.DeadlineExceeded) && !p.late {
+	u, err := d.user(p).RefreshOnCall(lookup, d.c.OnCall, t, d.c.Logger)
+	p.config, p.dir = u.Config, u.Config.Directory()
+	if p.onCallUnknown = err != nil && decides(); p.onCallUnknown && !p.late && errors.Is(err, context.DeadlineExceeded) {
 		return err
 	}
-	d.c.Logger.WarnContext(ctx, "cannot look up who is on call", slog.String("ticket_id", t.ID), slog.Any("error", err))
-	return &approvals.Error{Code: approvals.CodeUnchecked, Message: refusal.OnCallUnknown}
+	return nil
 }
 
 // recordsVerdict reports whether an interaction decides. A button that opens a dialog does not: the dialog is checked

@@ -9,6 +9,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/actions"
 	"countersign/slack"
 )
 
@@ -60,11 +61,10 @@ func (d *Desk) ackModal(ctx context.Context, r request, p *interaction, err erro
 	}
 	text := d.errorText(ctx, p, err)
 	input := slack.InputOf(p.View.CallbackID)
-	var code *codeError
-	if errors.As(err, &code) {
+	if actions.IsWrongCode(err) {
 		input = slack.CodeBlock
 	}
-	if input == "" || !correctable(err) {
+	if input == "" || !actions.Correctable(err) {
 		return Ack{Status: http.StatusOK, Body: slack.AckNotice(text)}
 	}
 	return Ack{Status: http.StatusOK, Body: slack.AckError(input, text)}
@@ -98,6 +98,8 @@ func (d *Desk) errorText(ctx context.Context, p *interaction, err error) string 
 	switch {
 	case errors.As(err, &refusal) && p.userText != "":
 		return p.userText
+	case p.onCallUnknown && errors.As(err, &refusal) && refusal.Code == approvals.CodeUnchecked:
+		return refusal.Message + "."
 	case errors.As(err, &refusal) && p.action() == slack.ActionBreakGlass:
 		return p.withAdvice(slack.RefusalToBypass(refusal.Code, refusal.Message), refusal)
 	case errors.As(err, &refusal):

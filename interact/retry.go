@@ -8,6 +8,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/actions"
 	"countersign/slack"
 )
 
@@ -135,7 +136,7 @@ func (d *Desk) lateReply(ctx context.Context, p *interaction, err error) string 
 		return ""
 	case err == nil:
 		return "Done: it was counted."
-	case correctable(err):
+	case actions.Correctable(err):
 		var refusal *approvals.Error
 		errors.As(err, &refusal)
 		return slack.Refusal(refusal.Code, refusal.Message)

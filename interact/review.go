@@ -9,6 +9,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/actions"
 	"countersign/slack"
 )
 
@@ -30,7 +31,7 @@ func (d *Desk) handleView(ctx context.Context, p *interaction) error {
 
 // offer returns what the user may do from the full view.
 func (d *Desk) offer(p *interaction, t approvals.Ticket) slack.ReviewOffer {
-	_, err := t.Decide(p.actor, p.decision(approvals.Approve, placeholder), p.dir, p.now)
+	_, err := d.user(p).Decide(actions.Vote{Decision: p.decision(approvals.Approve, placeholder)})(t, p.now)
 	if err != nil {
 		return slack.ReviewOnly
 	}
@@ -135,8 +136,7 @@ func (d *Desk) checkReviewed(p *interaction, t approvals.Ticket) *approvals.Erro
 		p.userText = "This request or its display has changed since you opened it, so your approval was not counted. Please open it again."
 		return &approvals.Error{Code: approvals.CodeDigestMismatch, Message: "the request or its display changed after it was opened"}
 	case whole.Obstacle() != "":
-		p.userText = "Your approval was not counted: this request cannot be approved from here, because " + whole.Obstacle() + "."
-		return &approvals.Error{Code: approvals.CodeDigestMismatch, Message: whole.Obstacle()}
+		return actions.CannotApprove(whole.Obstacle())
 	case p.review.Seen < p.review.Pages:
 		p.userText = "You have not seen the last page of this request yet, so your approval was not counted. Please open it again and read it to the end."
 		return &approvals.Error{Code: approvals.CodeDigestMismatch, Message: "the approver has not seen all pages of the request"}

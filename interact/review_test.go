@@ -173,10 +173,10 @@ func TestTheDigitsOfTheFingerprintHaveToBeRight(t *testing.T) {
 	for _, typed := range []string{wrong, "", whole[:4]} {
 		reply := o.send(t, sentOff(bo, slack.CallbackApprove, o.reviewOf(t, bo), map[string]string{slack.CodeBlock: typed}))
 		require.Contains(t, reply.Body, `"errors":{"code":"`, "%q", typed)
-		require.Contains(t, reply.Body, "not the last four digits")
+		require.Contains(t, reply.Body, "last four digits of the fingerprint")
 	}
 	seen := o.approveFrom(t, bo, view.ID, map[string]string{slack.CodeBlock: wrong})
-	require.Contains(t, seen.Errors[slack.CodeBlock], "not the last four digits")
+	require.Contains(t, seen.Errors[slack.CodeBlock], "last four digits of the fingerprint")
 	o.trail(t, c.ticket, approvals.EventViewed)
 	require.True(t, o.approveFrom(t, bo, view.ID, map[string]string{slack.CodeBlock: strings.ToUpper(digits)}).Closed)
 	o.trail(t, c.ticket, approvals.EventViewed, approvals.EventDecided, approvals.EventApproved)

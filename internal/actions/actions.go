@@ -1,0 +1,123 @@
+// Package actions holds the checks on what a person or a caller does to a ticket: decide, ask, answer, cancel, resolve,
+// shred and revoke. The API, MCP, the console and Slack all call it, so they refuse the same things and audit each
+// refusal in the same way. A new check on approvals belongs in [User.Decide].
+//
+// Most methods return a pure [db.Decide], which the handler passes to the store's Advance. A handler only identifies
+// the user, finds the ticket, parses its own input and words the result.
+package actions
+
+import (
+	"context"
+	"time"
+
+	"countersign/approvals"
+	"countersign/db"
+	"countersign/internal/refusal"
+	"countersign/policy"
+)
+
+// User is a person or a caller who acts on a ticket. A caller needs only Actor: the store finds only its own tickets.
+type User struct {
+	Actor approvals.Actor
+	// Config is the request's snapshot of the configuration.
+	Config *policy.Config
+	// Operator is true if the person has the operator role. In the console, the role can come from the login.
+	Operator bool
+	// Status is required to decide and to render.
+	Status Status
+	// FingerprintKey is the key for [approvals.Fingerprint]. Empty: no typed code is accepted.
+	FingerprintKey []byte
+	// OnCallUnknown is set by [User.RefreshOnCall] if PagerDuty failed. Every decision is then refused.
+	OnCallUnknown bool
+}
+
+// Status is the part of [db.Store] that knows what happened around a ticket. Its methods read only memory.
+type Status interface {
+	Moved(t approvals.Ticket, upstream string) bool
+	SetBack() time.Time
+}
+
+func (u User) isCaller() bool { return u.Actor.Kind == approvals.ActorCaller }
+
+// refuse returns the transition that audits a refusal, and the refusal as its error.
+func (u User) refuse(t approvals.Ticket, tried string, code approvals.Code, message string, now time.Time) (approvals.Transition, error) {
+	return t.Refuse(u.Actor, tried, &approvals.Error{Code: code, Message: message}, now)
+}
+
+// Ask puts an approver's question to the requester.
+func (u User) Ask(text string) db.Decide {
+	return func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		tr, err := t.Ask(u.Actor, approvals.Question{Person: u.Actor.Name, Text: text}, u.Config.Directory(), now)
+		return tr, refusal.Explain(err, u.Config, t, approvals.Decision{Person: u.Actor.Name})
+	}
+}
+
+// Answer answers the open question.
+func (u User) Answer(text string) db.Decide {
+	return func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		if !u.isCaller() && !t.MayAnswer(u.Actor.Name, u.Config.Directory().At(now)) {
+			return u.refuse(t, "answer", approvals.CodeNotRequester, "only the caller, its owners or the person it acts for can answer", now)
+		}
+		return t.Answer(u.Actor, text, now)
+	}
+}
+
+// Cancel withdraws a call. If the call is already being sent, it only records the request.
+func (u User) Cancel(reason string) db.Decide {
+	return func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		if !u.isCaller() && !u.Config.Own(u.Actor.Name, t) {
+			return u.refuse(t, "cancel", approvals.CodeNotRequester, "only the caller and the requester can withdraw a call", now)
+		}
+		return t.Cancel(u.Actor, reason, now)
+	}
+}
+
+// Resolve records the real outcome of an outcome_unknown ticket, as an operator found it.
+func (u User) Resolve(succeeded bool, reason string) db.Decide {
+	return u.asOperator("resolve", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		return t.Resolve(u.Actor, succeeded, reason, now)
+	})
+}
+
+// Shred destroys a ticket's data.
+func (u User) Shred(reason string) db.Decide {
+	return u.asOperator("shred", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		return t.Shred(u.Actor, reason, now)
+	})
+}
+
+// asOperator allows a change only to an operator who did not request the call.
+func (u User) asOperator(verb string, change db.Decide) db.Decide {
+	return func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		switch {
+		case !u.Operator:
+			return u.refuse(t, verb, approvals.CodeNotOperator, "only operators can "+verb+" a ticket", now)
+		case u.Config.Requester(u.Actor.Name, t):
+			return u.refuse(t, verb, approvals.CodeSelfApproval, "you count as the requester of this call; another operator must "+verb+" it", now)
+		}
+		return change(t, now)
+	}
+}
+
+// GrantStore is the part of [db.Store] that [User.Revoke] uses.
+type GrantStore interface {
+	Advance(ctx context.Context, ref db.Ref, decide db.Decide) (approvals.Ticket, error)
+	EndGrant(ctx context.Context, ref db.Ref, actor approvals.Actor, end approvals.GrantEnd, dir approvals.Directory) (approvals.Ticket, error)
+}
+
+// Revoke ends the standing approval that was approved on t, and returns the changed ticket. Revoking it again changes
+// nothing.
+func (u User) Revoke(ctx context.Context, store GrantStore, t approvals.Ticket, reason string) (approvals.Ticket, error) {
+	ref := db.Ref{ID: t.ID}
+	switch {
+	case t.Grant == nil:
+		return t, &approvals.Error{Code: approvals.CodeConflict, Message: "this ticket has no standing approval"}
+	case !t.OwnsGrant():
+		return t, &approvals.Error{Code: approvals.CodeConflict, Message: "this ticket only used a standing approval; revoke " + t.Grant.ID + " instead"}
+	case !u.isCaller() && !u.Config.MayRevoke(u.Actor.Name, t):
+		return store.Advance(ctx, ref, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+			return u.refuse(t, "revoke", approvals.CodeNotApprover, "only the rule's approvers, the requester and operators can revoke a standing approval", now)
+		})
+	}
+	return store.EndGrant(ctx, ref, u.Actor, approvals.GrantEnd{State: approvals.GrantRevoked, By: u.Actor.Name, Reason: reason}, u.Config.Directory())
+}

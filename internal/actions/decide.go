@@ -1,0 +1,169 @@
+package actions
+
+import (
+	"context"
+	"crypto/subtle"
+	"errors"
+	"log/slog"
+	"strings"
+	"time"
+
+	"countersign/approvals"
+	"countersign/db"
+	"countersign/internal/refusal"
+	"countersign/internal/render"
+	"countersign/policy"
+)
+
+// Vote is a decision, with what its form knows about the approver's view of the call.
+type Vote struct {
+	approvals.Decision
+	// Unseen returns a refusal if the approver was not shown the call as it is now. It runs last, on the locked ticket,
+	// and not for a denial. Nil: the decision's digest is the only proof, as in the API.
+	Unseen func(t approvals.Ticket) *approvals.Error
+	// Code is what was typed for the last digits of the fingerprint. Nil: the form has no such input.
+	Code *string
+}
+
+// Decide approves, denies or breaks the glass. Call [User.RefreshOnCall] first. Permission is checked before the call
+// and the input, so only an approver learns what is wrong with those.
+func (u User) Decide(v Vote) db.Decide {
+	v.Person = u.Actor.Name
+	return func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		tried := string(v.Verdict)
+		if u.OnCallUnknown {
+			return u.refuse(t, tried, approvals.CodeUnchecked, refusal.OnCallUnknown, now)
+		}
+		tr, err := t.Decide(u.Actor, v.Decision, u.Config.Directory(), now)
+		if !Permitted(err) || v.Verdict == approvals.Deny {
+			return tr, refusal.Explain(err, u.Config, t, v.Decision)
+		}
+		if obstacle := render.Obstacle(render.View{Ticket: t, Moved: u.moved(t)}); obstacle != "" {
+			return t.Refuse(u.Actor, tried, CannotApprove(obstacle), now)
+		}
+		if v.Unseen != nil {
+			if why := v.Unseen(t); why != nil {
+				return t.Refuse(u.Actor, tried, why, now)
+			}
+		}
+		if err == nil {
+			err = u.checkInput(t, v)
+		}
+		if err != nil {
+			return approvals.Transition{}, err
+		}
+		return tr, nil
+	}
+}
+
+// Permitted reports whether the result of [User.Decide] says that the decision counts, or lacks only a comment.
+func Permitted(err error) bool {
+	return err == nil || approvals.ErrorCode(err) == approvals.CodeCommentRequired
+}
+
+// Correctable reports whether the user can fix the input and submit it again. Such errors are not audited.
+func Correctable(err error) bool {
+	code := approvals.ErrorCode(err)
+	return code == approvals.CodeInvalid || code == approvals.CodeCommentRequired
+}
+
+// CannotApprove returns the refusal for an obstacle, such as that of [render.Obstacle].
+func CannotApprove(obstacle string) *approvals.Error {
+	return &approvals.Error{Code: approvals.CodeConflict, Message: "this call cannot be approved, because " + obstacle}
+}
+
+var errWrongCode = &approvals.Error{Code: approvals.CodeInvalid, Message: "type the last four digits of the fingerprint shown with the call"}
+
+// IsWrongCode reports whether err says that [Vote.Code] does not match the fingerprint.
+func IsWrongCode(err error) bool {
+	refused, _ := errors.AsType[*approvals.Error](err)
+	return refused == errWrongCode // errors.Is would compare only the codes
+}
+
+// checkInput checks the choice of a standing approval, and the typed code if the rule requires one.
+func (u User) checkInput(t approvals.Ticket, v Vote) error {
+	if v.Grant != nil {
+		if _, offer := u.Config.GrantScope(t); offer == nil {
+			return &approvals.Error{Code: approvals.CodeInvalid, Message: "similar calls can no longer be approved with this request; approve only this call"}
+		}
+	}
+	if v.Code == nil || u.Config.Confirm(t) != approvals.ConfirmCode {
+		return nil
+	}
+	fingerprint := approvals.Fingerprint(u.FingerprintKey, t.Digest)
+	want := fingerprint[max(len(fingerprint)-4, 0):]
+	typed := strings.ToLower(strings.Join(strings.Fields(*v.Code), ""))
+	if len(want) != 4 || subtle.ConstantTimeCompare([]byte(typed), []byte(want)) != 1 {
+		return errWrongCode
+	}
+	return nil
+}
+
+// RefreshOnCall returns the user with current PagerDuty data for the ticket. If PagerDuty fails, it logs and returns
+// the cause, and the user has OnCallUnknown set. check may be nil.
+func (u User) RefreshOnCall(ctx context.Context, check refusal.OnCallCheck, t approvals.Ticket, log *slog.Logger) (User, error) {
+	if check == nil || !t.State.Open() || len(u.Config.Schedules()) == 0 {
+		return u, nil
+	}
+	fresh, err := check(ctx, t, u.Actor.Name)
+	if u.OnCallUnknown = err != nil; u.OnCallUnknown {
+		log.WarnContext(ctx, "cannot look up who is on call", slog.String("ticket_id", t.ID), slog.Any("error", err))
+		return u, err
+	}
+	u.Config = fresh
+	return u, nil
+}
+
+// RowStore is the part of [db.Store] that [User.DecideRow] uses.
+type RowStore interface {
+	Advance(ctx context.Context, ref db.Ref, decide db.Decide) (approvals.Ticket, error)
+	KeepRendering(ctx context.Context, ticketID string, body []byte) (hash string, err error)
+}
+
+// DecideRow decides on one ticket of a batch's list, and stores the row as evidence of what the approver saw. proof is
+// the value of the row's checkbox. view returns what the row is laid out from. Repeating a decision changes nothing.
+func (u User) DecideRow(ctx context.Context, store RowStore, t approvals.Ticket, d approvals.Decision, proof string, view func(approvals.Ticket) render.View) (err error) {
+	d.Person, d.Rendered = u.Actor.Name, ""
+	if row := render.NewRow(view(t)); row.Proof() == proof && t.State.Open() {
+		if d.Rendered, err = store.KeepRendering(ctx, t.ID, row.Message().JSON()); err != nil {
+			return err
+		}
+	}
+	_, err = store.Advance(ctx, db.Ref{ID: t.ID}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		locked := view(t)
+		locked.Now, locked.Directory = now, u.Config.Directory()
+		tr, err := render.NewRow(locked).Decide(u.Actor, d, proof)
+		if repeated := err == nil && tr.Empty(); repeated || err != nil && !u.OnCallUnknown {
+			return tr, err
+		}
+		return u.Decide(Vote{Decision: d})(t, now)
+	})
+	return err
+}
+
+// View returns what a ticket is rendered from for this user, at one of its stages.
+func (u User) View(t approvals.Ticket, stage int, now time.Time) render.View {
+	c := u.Config
+	v := render.View{
+		Ticket: WithPreview(c, u.Actor.Name, t), Tally: t.Tally(stage, c.Directory().At(now)), Directory: c.Directory(), Now: now, Stage: stage,
+		Fingerprint: approvals.Fingerprint(u.FingerprintKey, t.Digest), Confirm: c.Confirm(t), Moved: u.moved(t), SetBack: u.Status.SetBack(),
+	}
+	if up, ok := c.Upstream(t.Call.Upstream); ok {
+		v.BaseURL = up.BaseURL.String()
+	}
+	return v
+}
+
+// WithPreview returns a ticket with its preview visible, if the person may see the ticket and is not its requester.
+func WithPreview(c *policy.Config, person string, t approvals.Ticket) approvals.Ticket {
+	if t.Preview == nil || !c.Sees(person, t) || c.Requester(person, t) {
+		return t
+	}
+	return t.ForApprovers()
+}
+
+// moved reports whether the ticket's upstream was reconfigured or removed after the call was submitted.
+func (u User) moved(t approvals.Ticket) bool {
+	up, _ := u.Config.Upstream(t.Call.Upstream)
+	return u.Status.Moved(t, up.Digest)
+}
