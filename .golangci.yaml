@@ -35,6 +35,9 @@ linters:
         jobs-beside-api: {files: ["**/jobs/*.go", "!$test"], deny: [{pkg: countersign/api, desc: siblings}]}
         api-beside-jobs: {files: ["**/api/*.go", "**/api/internal/**/*.go", "**/internal/gate/*.go", "!$test"], deny: [
             {pkg: countersign/jobs, desc: siblings}, {pkg: countersign/egress, desc: handlers never call out}]}
+        slack-is-one-interface:
+          {files: ["**/api/*.go", "**/api/internal/**/*.go", "**/console/*.go", "**/internal/actions/*.go", "**/internal/gate/*.go", "!$test"], deny: [
+            {pkg: countersign/slack, desc: use internal/actions and internal/render}]}
         beside-each-other:
           {files: ["**/interact/*.go", "**/notify/*.go", "**/directory/*.go", "!$test"], deny: [
             {pkg: countersign/api, desc: siblings}, {pkg: countersign/jobs$, desc: siblings}, {pkg: countersign/egress, desc: cmd hands in the ways out}]}

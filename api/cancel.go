@@ -30,7 +30,7 @@ func (o operations) CancelTicket(ctx context.Context, r CancelTicketRequestObjec
 		if expected.given && !expected.strong(t.Version) {
 			return approvals.Transition{}, versionMismatch(t)
 		}
-		return o.user(x).Cancel(reason)(t, now)
+		return x.User().Cancel(reason)(t, now)
 	})
 	if err != nil {
 		return nil, fmt.Errorf("cancel ticket %s: %w", ref.ID, withState(err, t.State))

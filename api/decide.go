@@ -14,14 +14,10 @@ import (
 	"countersign/internal/problem"
 )
 
-// user returns the client as package actions knows it.
-func (o operations) user(x *exchange.Exchange) actions.User {
-	return actions.User{Actor: x.Actor(), Config: x.Config, Operator: x.IsOperator(), Status: o.store}
-}
-
-// approver is user with current PagerDuty data for a ticket.
+// approver returns the client with current PagerDuty data for a ticket.
 func (o operations) approver(ctx context.Context, x *exchange.Exchange, id string) (actions.User, error) {
-	u := o.user(x)
+	u := x.User()
+	u.Status = o.store
 	if o.onCall == nil || len(x.Config.Schedules()) == 0 || !approvals.ValidTicketID(id) {
 		return u, nil
 	}
@@ -72,7 +68,7 @@ func (o operations) AskTicket(ctx context.Context, r AskTicketRequestObject) (As
 // AnswerTicket records the answer from the caller, one of its owners or the person it acts for.
 func (o operations) AnswerTicket(ctx context.Context, r AnswerTicketRequestObject) (AnswerTicketResponseObject, error) {
 	x := exchange.Of(ctx)
-	return o.advance(ctx, x, r.ID, "answer about", o.user(x).Answer(r.Body.Answer))
+	return o.advance(ctx, x, r.ID, "answer about", x.User().Answer(r.Body.Answer))
 }
 
 // ResolveTicket records the real outcome of an outcome_unknown ticket, as an operator found it.
@@ -84,13 +80,13 @@ func (o operations) ResolveTicket(ctx context.Context, r ResolveTicketRequestObj
 			Pointer: "#/outcome", Detail: "must be succeeded or failed, not " + problem.Quote(r.Body.Outcome),
 		}})
 	}
-	return o.advance(ctx, x, r.ID, "resolve", o.user(x).Resolve(outcome == approvals.Succeeded, r.Body.Reason))
+	return o.advance(ctx, x, r.ID, "resolve", x.User().Resolve(outcome == approvals.Succeeded, r.Body.Reason))
 }
 
 // ShredTicket destroys a ticket's data at an operator's request.
 func (o operations) ShredTicket(ctx context.Context, r ShredTicketRequestObject) (ShredTicketResponseObject, error) {
 	x := exchange.Of(ctx)
-	return o.advance(ctx, x, r.ID, "shred", o.user(x).Shred(r.Body.Reason))
+	return o.advance(ctx, x, r.ID, "shred", x.User().Shred(r.Body.Reason))
 }
 
 // advance finds a ticket for the client, applies an operation to it and renders the result.

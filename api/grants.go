@@ -78,16 +78,10 @@ func (o laterOperations) RevokeGrant(c echo.Context, id string) error {
 		return err
 	}
 	t, err := o.store.Ticket(ctx, ref)
-	switch {
-	case err != nil:
+	if err != nil {
 		return fmt.Errorf("read ticket %s: %w", ref.ID, err)
-	case t.Grant != nil && !t.OwnsGrant():
-		return problem.New(problem.Conflict, "this ticket only used a standing approval; revoke %s instead", t.Grant.ID)
-	case t.OwnsGrant() && x.Person.Name != "" && !x.Config.MayRevoke(x.Person.Name, t):
-		return problem.New(problem.NotApprover, "only the rule's approvers, the requester and operators can revoke a standing approval")
 	}
-	end := approvals.GrantEnd{State: approvals.GrantRevoked, By: x.Actor().Name, Reason: body.Reason}
-	if t, err = o.store.EndGrant(ctx, ref, x.Actor(), end, x.Config.Directory()); err != nil {
+	if t, err = x.User().Revoke(ctx, o.store, t, body.Reason); err != nil {
 		return fmt.Errorf("revoke the standing approval %s: %w", ref.ID, err)
 	}
 	return privateResponse(o.renderGrant(x, t)).write(c.Response())

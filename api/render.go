@@ -6,7 +6,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/problem"
-	"countersign/slack"
+	"countersign/internal/render"
 )
 
 // TicketDetails is a ticket as its caller sees it.
@@ -43,7 +43,7 @@ type liveFields struct {
 
 // shownCall renders the call as an approver sees it.
 func shownCall(t approvals.Ticket) *ShownCall {
-	shown := slack.Show(t)
+	shown := render.Show(t)
 	out := &ShownCall{
 		Query: shown.Query, Headers: make([]Header, 0, len(shown.Headers)),
 		Body: shown.Body, BodyBase64: shown.BodyBase64, BodyBytes: len(t.Call.Body), Complete: shown.Complete,

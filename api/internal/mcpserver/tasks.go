@@ -184,7 +184,7 @@ func (m *Server) updateTask(ctx context.Context, x *exchange.Exchange, p *taskPa
 			return approvals.Transition{}, errNotAnswered
 		}
 		answer, _ := response.Content["answer"].(string) // Answer refuses an empty one
-		return t.Answer(x.Actor(), answer, now)
+		return x.User().Answer(answer)(t, now)
 	})
 	if errors.Is(err, errNotAnswered) {
 		return nil, nil
@@ -194,9 +194,7 @@ func (m *Server) updateTask(ctx context.Context, x *exchange.Exchange, p *taskPa
 
 // cancelTask cancels the ticket. A ticket that has ended stays as it is, which the extension does not treat as an error.
 func (m *Server) cancelTask(ctx context.Context, x *exchange.Exchange, p *taskParams) (*taskFields, error) {
-	_, err := m.changeTicket(ctx, x, p.TaskID, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-		return t.Cancel(x.Actor(), "", now)
-	})
+	_, err := m.changeTicket(ctx, x, p.TaskID, x.User().Cancel(""))
 	if code := approvals.ErrorCode(err); code == approvals.CodeAlreadyFinal || code == approvals.CodeExpired {
 		return nil, nil
 	}

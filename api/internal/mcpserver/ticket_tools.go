@@ -3,7 +3,6 @@ package mcpserver
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
@@ -90,9 +89,7 @@ func (m *Server) answerQuestion(ctx context.Context, x *exchange.Exchange, _ *mc
 	if err := decodeArguments(arguments, &a); err != nil {
 		return nil, err
 	}
-	t, err := m.changeTicket(ctx, x, a.Ticket, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-		return t.Answer(x.Actor(), a.Answer, now)
-	})
+	t, err := m.changeTicket(ctx, x, a.Ticket, x.User().Answer(a.Answer))
 	if err != nil {
 		return nil, err
 	}
@@ -108,9 +105,7 @@ func (m *Server) cancelTicket(ctx context.Context, x *exchange.Exchange, _ *mcp.
 	if err := decodeArguments(arguments, &a); err != nil {
 		return nil, err
 	}
-	t, err := m.changeTicket(ctx, x, a.Ticket, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-		return t.Cancel(x.Actor(), a.Reason, now)
-	})
+	t, err := m.changeTicket(ctx, x, a.Ticket, x.User().Cancel(a.Reason))
 	switch {
 	case err != nil:
 		return nil, err
