@@ -31,15 +31,18 @@ func redact(x *exchange.Exchange, s *TicketSummary, t approvals.Ticket) {
 // mayReadResult refuses people other than operators, the caller's owners and the person it acts for. The upstream's
 // response is meant for the requester.
 func (o operations) mayReadResult(ctx context.Context, x *exchange.Exchange, ref db.Ref) error {
-	if x.Person.Name == "" || x.IsOperator() {
+	if x.Person.Name == "" {
 		return nil
 	}
 	t, err := o.store.Ticket(ctx, ref)
 	if err != nil {
 		return fmt.Errorf("read ticket %s: %w", ref.ID, err)
 	}
-	if !x.Config.Own(x.Person.Name, t) {
+	if !x.IsOperator() && !x.Config.Own(x.Person.Name, t) {
 		return problem.New(problem.NotRequester, "only the caller's owners, the person it acts for and operators can read results")
+	}
+	if x.Config.ResultIsSecret(t.Call) {
+		return problem.New(problem.NotRequester, "this result can hold the values of a Secret, so only the caller can read it")
 	}
 	return nil
 }

@@ -34,6 +34,9 @@ func (v *visit) result() error {
 	if !v.config.Own(v.name, t) && !v.roles.Operator {
 		return errNoResult
 	}
+	if v.config.ResultIsSecret(t.Call) {
+		return &failure{http.StatusForbidden, "This response is hidden", "It can hold the values of a Secret, so only the caller can read it."}
+	}
 	r, err := v.c.Store.ReadResult(v.ctx(), db.Ref{ID: t.ID}, v.actor())
 	if err != nil {
 		return err

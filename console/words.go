@@ -23,6 +23,12 @@ func aboutRule(m policy.Match) string {
 	if m.Path != "" {
 		out = append(out, m.Path)
 	}
+	if len(m.Operations) > 0 {
+		out = append(out, "for "+strings.Join(m.Operations, " or "))
+	}
+	if m.Reads != nil {
+		out = append(out, map[bool]string{true: "that only reads", false: "that is not a read"}[*m.Reads])
+	}
 	if len(m.Callers) > 0 {
 		out = append(out, "from "+strings.Join(m.Callers, " or "))
 	}

@@ -251,6 +251,7 @@ func (d *decoder) checkRules() {
 		if d.known("upstream", r.upstream, upstreams) {
 			d.checkMethods(*r)
 			d.checkTools(*r)
+			d.checkOperations(*r)
 		}
 		for _, w := range r.callers {
 			if d.known("caller", w, callers) {

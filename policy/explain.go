@@ -20,6 +20,9 @@ type Explanation struct {
 	Steps []Step `json:"steps"`
 	// Plan is the result of [Config.Plan], or one of [Config.BudgetPlans].
 	Plan approvals.Plan `json:"plan"`
+	// Operation is the preset's name for the call, or "". Reads is set if the call is known to change nothing.
+	Operation string `json:"operation,omitempty"`
+	Reads     bool   `json:"reads,omitempty"`
 	// Record is "access" if the call gets an access record instead of a ticket through the proxy. Otherwise it is "".
 	Record string `json:"record,omitempty"`
 	// Summary is the result of [Config.Summarize].
@@ -93,10 +96,11 @@ func (c *Config) explain(caller Caller, onBehalfOf string, call approvals.Call, 
 	q := c.input(caller, onBehalfOf, call, now)
 	q.CacheResults()
 	plan, budgeted := c.explainBudgets(caller, q, notBefore)
-	out := Explanation{Steps: []Step{}, Plan: plan, Stages: []StageExplanation{}}
+	plan = denyUnapprovable(plan, call)
+	out := Explanation{Steps: []Step{}, Plan: plan, Stages: []StageExplanation{}, Operation: q.Operation.Name, Reads: q.Operation.Reads}
 	u, known := c.Upstream(call.Upstream)
 	path, plain := u.splitPath(call.Path)
-	if known && plain && c.MayUse(caller, call.Upstream) && slices.Contains(u.Methods, call.Method) && u.wrongProtocol(call) == "" {
+	if known && plain && c.MayUse(caller, call.Upstream) && slices.Contains(u.Methods, call.Method) && u.wrongProtocol(call) == "" && q.Operation.Refusal == "" {
 		out.Steps = c.walk(q, c.matchRule(q, u, path), path)
 		c.describeBudgets(out.Steps, budgeted)
 	}

@@ -24,7 +24,10 @@ func (c *Config) outcomeOf(one Case) *fixtures.Outcome {
 		o.Refuse(why)
 		return o
 	}
-	o.Plan, _ = c.explainBudgets(caller, c.input(caller, o.OnBehalfOf, one.Call, one.At), time.Time{})
+	q := c.input(caller, o.OnBehalfOf, one.Call, one.At)
+	o.Plan, _ = c.explainBudgets(caller, q, time.Time{})
+	o.Plan = denyUnapprovable(o.Plan, one.Call)
+	o.Operation, o.Reads = q.Operation.Name, q.Operation.Reads
 	o.Summary = c.Summarize(o.Plan, approvals.Submission{Caller: one.Caller, OnBehalfOf: o.OnBehalfOf, Call: one.Call}, one.At)
 	if o.Plan.Preview != nil && one.Preview != nil {
 		t := approvals.Ticket{Caller: one.Caller, OnBehalfOf: o.OnBehalfOf, Call: one.Call, Plan: o.Plan, CreatedAt: one.At}

@@ -108,3 +108,39 @@ func (m *Match) whyLoosely(op *preset.Operation) string {
 	}
 	return "the operation is unknown, so it could be one that the rule names"
 }
+
+// singularResource matches a Kubernetes operation whose resource is not a plural, such as "delete deployment".
+var singularResource = regexp.MustCompile(`^[a-z*]+ [a-z]*[a-rt-z](/|$)`)
+
+// checkOperations reports an operation that none of a rule's upstreams has. A misspelled name would otherwise let the
+// call pass to a later rule.
+func (d *decoder) checkOperations(r ruleDraft) {
+	var names, prefixes []string
+	var kubernetes, http bool
+	for _, u := range d.draft.upstreams {
+		if r.Match.Upstream == "" || r.Match.Upstream == u.Name {
+			n, p := u.api().Vocabulary()
+			names, prefixes = append(names, n...), append(prefixes, p...)
+			kubernetes, http = kubernetes || u.Preset == "kubernetes", http || u.Protocol != ProtocolMCP
+		}
+	}
+	if r.Match.Reads != nil && *r.Match.Reads && (!http && r.Match.Upstream != "" || len(r.Match.Tools) > 0) {
+		d.Problem(r.readsAt, "list the tools that only read", "the rule can never match: a tool call is not known to be a read")
+	}
+	for _, w := range r.operations {
+		named := slices.ContainsFunc(names, func(name string) bool { return namesOperation([]string{w.Text}, name) })
+		switch {
+		case named || slices.ContainsFunc(prefixes, func(prefix string) bool { return mayStartWith(w.Text, prefix) }):
+			if kubernetes && singularResource.MatchString(w.Text) {
+				d.Warn(w.At, "use the name that kubectl api-resources shows", "the resource in %q is not a plural", w.Text)
+			}
+		case len(names) > 0:
+			d.Problem(w.At, phrase.DidYouMean(w.Text, names), "the preset has no operation %q", w.Text)
+		case len(prefixes) > 0:
+			d.Problem(w.At, fmt.Sprintf("its operations start with one of %q", prefixes), "the preset has no operation %q", w.Text)
+		default:
+			d.Problem(w.At, "match methods and path, or set the upstream's preset and, for aws, auth.aws.service",
+				"the rule can never match: no preset names the operations of its upstream")
+		}
+	}
+}

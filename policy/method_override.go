@@ -1,7 +1,6 @@
 package policy
 
 import (
-	"countersign/approvals"
 	"countersign/internal/request"
 	"countersign/policy/internal/cel"
 )
@@ -32,5 +31,3 @@ func hasOverride(r *request.Reading, method string) (bool, error) {
 	}
 	return r.Sets(overrides...)
 }
-
-func hasMethodOverride(c approvals.Call) bool { return overrideReason(&cel.Input{Call: c}) != "" }

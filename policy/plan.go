@@ -27,13 +27,14 @@ const (
 // Plan returns what the first matching rule requires of a call, or [approvals.ActionDeny] when no
 // rule matches. onBehalfOf is the person the caller acts for, by name, Slack ID or e-mail address,
 // or "". Like the caller's owners, that person may not decide. Plan also denies an upstream or
-// method that is not allowed, an ambiguous path, and a method override. now is the time of
-// submission, used for conditions and working hours. Plan skips rules with a budget; see [Config.BudgetPlans].
+// method that is not allowed, an ambiguous path, a method override, a call that the preset refuses, and
+// one that no one could approve. now is the time of submission, used for conditions and working hours.
+// Plan skips rules with a budget; see [Config.BudgetPlans].
 func (c *Config) Plan(caller Caller, onBehalfOf string, call approvals.Call, now time.Time) approvals.Plan {
-	return c.plan(caller, c.input(caller, onBehalfOf, call, now))
+	return c.PlanAt(caller, onBehalfOf, call, now, time.Time{})
 }
 
-// plan implements [Config.Plan] for a prepared input.
+// plan implements [Config.Plan] for a prepared input, except for [denyUnapprovable].
 func (c *Config) plan(caller Caller, q *cel.Input) approvals.Plan {
 	onBehalfOf, call, now := q.OnBehalfOf, q.Call, q.Now
 	plan := approvals.Plan{
@@ -43,7 +44,7 @@ func (c *Config) plan(caller Caller, q *cel.Input) approvals.Plan {
 	upstream, known := c.Upstream(call.Upstream)
 	plan.UpstreamDigest, plan.Idempotent = upstream.Digest, upstream.Idempotent
 	path, plain := upstream.splitPath(call.Path)
-	switch {
+	switch override := overrideReason(q); {
 	case !known || !c.MayUse(caller, call.Upstream):
 		plan.Reason = noAccess
 	case !slices.Contains(upstream.Methods, call.Method):
@@ -52,8 +53,10 @@ func (c *Config) plan(caller Caller, q *cel.Input) approvals.Plan {
 		plan.Reason = upstream.wrongProtocol(call)
 	case !plain:
 		plan.Reason = badPath
-	case q.Tool == "" && hasMethodOverride(call):
-		plan.Reason = methodOverride
+	case override != "":
+		plan.Reason = override
+	case q.Operation.Refusal != "":
+		plan.Reason = q.Operation.Refusal
 	default:
 		m := c.matchRule(q, upstream, path)
 		c.fill(&plan, m.rule, now)
@@ -64,13 +67,14 @@ func (c *Config) plan(caller Caller, q *cel.Input) approvals.Plan {
 			c.refuse(&plan, m.rule, m.err)
 		}
 	}
+	c.redactSecrets(&plan, &q.Operation, call.Upstream)
 	return plan
 }
 
 // input wraps a call as the input of conditions.
 func (c *Config) input(caller Caller, onBehalfOf string, call approvals.Call, now time.Time) *cel.Input {
 	q := &cel.Input{Caller: caller.Name, Owners: caller.Owners, PeopleNamed: c.peopleNamed, OnBehalfOf: onBehalfOf, Call: call, Tool: toolcall.Name(call), Now: now}
-	q.Operation.Reads = call.Method == "GET" || call.Method == "HEAD"
+	q.Operation = c.operation(call, q.Reading())
 	return q
 }
 
@@ -98,7 +102,7 @@ func (c *Config) today(t approvals.Ticket) approvals.Plan {
 	if !ok {
 		return approvals.Plan{Action: approvals.ActionDeny, Reason: noCaller, PolicyDigest: c.Digest}
 	}
-	plan := c.PlanAt(caller, t.OnBehalfOf, t.Call, t.CreatedAt, t.NotBefore)
+	plan := c.planAt(caller, t.OnBehalfOf, t.Call, t.CreatedAt, t.NotBefore)
 	if t.Plan.Budget == nil {
 		return plan
 	}

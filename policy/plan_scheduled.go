@@ -12,11 +12,17 @@ import (
 // call is denied, so that a daytime rule cannot approve a call that runs at night. Working hours
 // and everything else use now.
 func (c *Config) PlanAt(caller Caller, onBehalfOf string, call approvals.Call, now, notBefore time.Time) approvals.Plan {
-	plan := c.Plan(caller, onBehalfOf, call, now)
+	return denyUnapprovable(c.planAt(caller, onBehalfOf, call, now, notBefore), call)
+}
+
+// planAt is [Config.PlanAt] for a call that may already have its approvals. A redaction that was added since does not
+// deny it.
+func (c *Config) planAt(caller Caller, onBehalfOf string, call approvals.Call, now, notBefore time.Time) approvals.Plan {
+	plan := c.plan(caller, c.input(caller, onBehalfOf, call, now))
 	if !notBefore.After(now) {
 		return plan
 	}
-	then := c.Plan(caller, onBehalfOf, call, notBefore)
+	then := c.plan(caller, c.input(caller, onBehalfOf, call, notBefore))
 	if then.Rule == plan.Rule && then.Action == plan.Action {
 		return plan
 	}

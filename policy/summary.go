@@ -32,9 +32,9 @@ type Summary struct {
 	title, fields []*cel.Expression
 }
 
-// Summarize evaluates the summary of the rule that made plan. It returns nil if the rule has none. Expressions see the
-// call only after the plan's redactions, so a summary cannot reveal a hidden value. If an expression fails, the result
-// has only an Error.
+// Summarize evaluates the summary of the rule that made plan. If the rule has none, it returns the preset's title for
+// a call that needs approval, or nil. Expressions see the call only after the plan's redactions, so a summary cannot
+// reveal a hidden value. If an expression fails, the result has only an Error.
 //
 // The caller may see the result. It therefore lacks the fields that use the preview, and is nil if the title does; see
 // [Config.ReadPreview].
@@ -45,7 +45,10 @@ func (c *Config) Summarize(plan approvals.Plan, s approvals.Submission, now time
 // summarize evaluates a summary with a redacted preview, or without one if it is nil.
 func (c *Config) summarize(plan approvals.Plan, s approvals.Submission, now time.Time, preview []byte) *approvals.Summary {
 	i, ok := c.rules.summaries[plan.Rule]
-	if !ok || preview == nil && anyUsesPreview(c.Rules[i].Summary.title) {
+	if !ok {
+		return c.operationSummary(plan, s.Call)
+	}
+	if preview == nil && anyUsesPreview(c.Rules[i].Summary.title) {
 		return nil
 	}
 	caller, _ := c.Caller(s.Caller)

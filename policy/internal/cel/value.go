@@ -21,6 +21,8 @@ type Expression struct {
 	Shows [][]string
 	// field is set if the expression only names a field. money is set if its result always comes from money().
 	field, money bool
+	// stripe returns the same expression with Stripe's minor units. It is compiled on first use.
+	stripe func() *Condition
 }
 
 // Value is the result of an [Expression].
@@ -32,14 +34,19 @@ type Value struct {
 	Number, Currency string
 }
 
-// summaries returns the environment of summaries: that of conditions, and the formatting functions.
-var summaries = sync.OnceValues(func() (*cel.Env, error) {
-	env, err := conditions()
-	if err != nil {
-		return nil, err
-	}
-	return env.Extend(append(formatFunctions(), cel.Variable("preview", cel.DynType))...)
-})
+// summaries returns the environment of summaries: that of conditions, and the formatting functions. A function cannot
+// see the call, so Stripe's money() has an environment of its own.
+var summaries, stripeSummaries = summaryEnv(decimalPlaces), summaryEnv(stripeDecimalPlaces)
+
+func summaryEnv(places func(currency string) int64) func() (*cel.Env, error) {
+	return sync.OnceValues(func() (*cel.Env, error) {
+		env, err := conditions()
+		if err != nil {
+			return nil, err
+		}
+		return env.Extend(append(formatFunctions(places), cel.Variable("preview", cel.DynType))...)
+	})
+}
 
 // asExpression rewords a message about a condition.
 var asExpression = strings.NewReplacer("a condition", "an expression", "condition", "expression")
@@ -57,13 +64,21 @@ func CompileExpression(text string) (*Expression, []Fault) {
 		return nil, faults
 	}
 	root := c.tree.Expr()
-	return &Expression{Condition: c, Shows: shownFields(root), field: fieldPath(root) != nil, money: isMoney(root)}, nil
+	stripe := sync.OnceValue(func() *Condition {
+		again, _ := compile(stripeSummaries, text, false) // the declarations are the same, so it has no faults
+		return again
+	})
+	return &Expression{Condition: c, Shows: shownFields(root), field: fieldPath(root) != nil, money: isMoney(root), stripe: stripe}, nil
 }
 
 // Format evaluates the expression, and returns its result as text of at most limit characters. Show the error only
 // through [Expression.Explain].
 func (e *Expression) Format(q *Input, route *urlpath.Template, path []string, limit int) (Value, error) {
-	out, err := e.run(q, route, path)
+	c := e.Condition
+	if q.Operation.StripeUnits {
+		c = e.stripe()
+	}
+	out, err := c.run(q, route, path)
 	if err != nil {
 		return Value{}, err
 	}

@@ -25,8 +25,9 @@ const (
 	errCount      = inputError("count() needs a whole number, a list or an object")
 )
 
-// formatFunctions declares money, date and count.
-func formatFunctions() []cel.EnvOption {
+// formatFunctions declares money, date and count. places returns the digits of a currency's minor unit.
+func formatFunctions(places func(currency string) int64) []cel.EnvOption {
+	money := func(args []ref.Val) (string, error) { return formatMoney(args, places) }
 	overload := func(id string, format func([]ref.Val) (string, error), more ...*cel.Type) cel.FunctionOpt {
 		return cel.Overload(id, append([]*cel.Type{cel.DynType}, more...), cel.StringType, cel.FunctionBinding(func(args ...ref.Val) ref.Val {
 			for _, arg := range args {
@@ -65,8 +66,19 @@ func decimalPlaces(code string) int64 {
 	return 2
 }
 
-// money formats an amount in minor units, such as "9,900.00 EUR".
-func money(args []ref.Val) (string, error) {
+// stripeDecimalPlaces follows https://docs.stripe.com/currencies.
+func stripeDecimalPlaces(code string) int64 {
+	switch code {
+	case "MGA":
+		return 0
+	case "ISK", "UGX":
+		return 2
+	}
+	return decimalPlaces(code)
+}
+
+// formatMoney formats an amount in minor units, such as "9,900.00 EUR".
+func formatMoney(args []ref.Val, placesOf func(currency string) int64) (string, error) {
 	amount, ok := wholeNumber(args[0])
 	if !ok {
 		return "", errMinorUnits
@@ -76,7 +88,7 @@ func money(args []ref.Val) (string, error) {
 		return "", errCurrency
 	}
 	code = strings.ToUpper(code)
-	places := decimalPlaces(code)
+	places := placesOf(code)
 	if len(args) > 2 {
 		if places, ok = wholeNumber(args[2]); !ok || places < 0 || places > 18 {
 			return "", errDigits

@@ -9,7 +9,7 @@ import (
 // mustNotBeEmpty lists, by object, the optional fields that narrow something down. An empty one
 // could mean "nothing" or "everything", and is often a template variable that was not set.
 var mustNotBeEmpty = map[string][]string{
-	"match":       {"upstream", "methods", "path", "tool", "caller", "callers", conditionField},
+	"match":       {"upstream", "methods", "path", "tool", "operation", "reads", "caller", "callers", conditionField},
 	"an upstream": {"methods"},
 	"a key":       {"scopes", "networks", "upstreams", "methods"},
 	"login":       {"subject"},

@@ -22,7 +22,7 @@ type explanation struct {
 
 func (x explanation) text() string {
 	var b strings.Builder
-	b.WriteString(x.title() + "\n" + x.notes() + "\n")
+	b.WriteString(x.title() + "\n" + x.operation() + x.notes() + "\n")
 	if len(x.e.Steps) > 0 {
 		b.WriteString(x.Bold("Rules") + "\n" + x.steps() + "\n")
 	}
@@ -56,6 +56,17 @@ func (x explanation) title() string {
 		out += " for " + x.q.person
 	}
 	return out + ", on " + x.q.at.Format("Mon 2006-01-02 15:04 MST")
+}
+
+// operation returns the preset's name for the call, or "" if it has none.
+func (x explanation) operation() string {
+	switch {
+	case x.e.Operation == "":
+		return ""
+	case x.e.Reads:
+		return "Operation: " + term.Line(x.e.Operation) + ", a read\n"
+	}
+	return "Operation: " + term.Line(x.e.Operation) + "\n"
 }
 
 // summary returns what approvers would read first, or "" if the rule has no summary.

@@ -1,0 +1,75 @@
+package preset
+
+import (
+	_ "embed"
+	"strconv"
+	"strings"
+	"text/template"
+)
+
+// Starter writes the first policy for an upstream, as parts of YAML files. Reads pass, reads of secrets ask, and so
+// does everything else.
+type Starter struct {
+	// Preset is the upstream's preset, and Service its AWS signing name.
+	Preset, Service string
+	Upstream        string
+	// Prefix starts the name of each rule.
+	Prefix string
+	// Stages is the YAML of the stages of each rule that asks, on one line.
+	Stages string
+	// More holds further rules. They come before the last one, which matches every call.
+	More string
+}
+
+//go:embed starter.yaml.tmpl
+var starterText string
+
+// Settings returns the lines to add to the upstream's entry, indented by four spaces.
+func (s Starter) Settings() string { return s.render("settings") }
+
+// Rules returns entries for the section rules, indented by two spaces.
+func (s Starter) Rules() string { return s.render("rules") }
+
+// Cases returns entries for the cases of a policy test, indented by two spaces. Their caller is named "caller".
+func (s Starter) Cases() string { return s.render("cases") }
+
+// awsSecretReads lists, by service, the reads whose response can hold a secret.
+var awsSecretReads = map[string][]string{
+	"autoscaling":    {"DescribeLaunchConfigurations"},
+	"cognito-idp":    {"DescribeUserPoolClient", "DescribeIdentityProvider", "GetIdentityProviderByIdentifier", "ListUserPoolClientSecrets"},
+	"ec2":            {"GetPasswordData", "DescribeInstanceAttribute", "DescribeLaunchTemplateVersions", "GetLaunchTemplateData", "DescribeVpnConnections", "GetVpnConnectionDeviceSampleConfiguration"},
+	"glue":           {"GetConnection*"},
+	"lightsail":      {"GetRelationalDatabaseMasterUserPassword"},
+	"secretsmanager": {"GetSecretValue", "BatchGetSecretValue"},
+	"ssm":            {"GetParameter*"},
+	"storagegateway": {"DescribeChapCredentials"},
+}
+
+// secretReads returns the operations that can return a secret.
+func (s Starter) secretReads() (out []string) {
+	for _, action := range awsSecretReads[s.Service] {
+		out = append(out, s.Service+":"+action)
+	}
+	return append(out, map[string][]string{
+		"kubernetes": {"* secrets"}, // a write and a dry run return the Secret too
+		"github":     {"secretScanning.alerts"},
+		"gitlab":     {"variables.show", "triggerTokens.show", "secureFiles.download", "terraformState.show"},
+		"stripe":     {"issuing.cards.retrieve"},
+	}[s.Preset]...)
+}
+
+func (s Starter) render(part string) string {
+	var out strings.Builder
+	protocols := awsProtocols()[s.Service]
+	t := template.Must(template.New("").Funcs(template.FuncMap{
+		"quote": strconv.Quote, "secretReads": s.secretReads,
+		"name":  func(name string) string { return strconv.Quote(s.Prefix + name) },
+		"json":  func() bool { return protocols&awsJSON != 0 },
+		"query": func() bool { return protocols&awsQuery != 0 },
+		"rest":  func() bool { return protocols == 0 && s.Service != "s3" },
+	}).Parse(starterText))
+	if err := t.ExecuteTemplate(&out, part, s); err != nil {
+		panic(err) // the template is embedded, and tested for each preset
+	}
+	return strings.TrimPrefix(out.String()+"\n", "\n")
+}

@@ -1,0 +1,111 @@
+package policy
+
+import (
+	"slices"
+	"strings"
+
+	"countersign/approvals"
+	"countersign/internal/display"
+	"countersign/internal/preset"
+	"countersign/internal/request"
+	"countersign/policy/internal/urlpath"
+)
+
+// api identifies the upstream's API for its preset. An AWS upstream that Countersign does not sign for is recognised by
+// its host, or else by its name.
+func (u Upstream) api() preset.API {
+	out := preset.API{Preset: u.Preset, BaseURL: u.BaseURL}
+	switch {
+	case u.Preset != "aws":
+	case u.Auth != nil && u.Auth.AWS != nil:
+		out.Service = strings.ToLower(u.Auth.AWS.Service)
+	case u.BaseURL != nil:
+		endpoint, _ := preset.ParseAWSHost(u.BaseURL.Hostname())
+		if out.Service = strings.ToLower(endpoint.Service); out.Service == "" && preset.IsAWSService(u.Name) {
+			out.Service = u.Name
+		}
+	}
+	return out
+}
+
+// operation returns what a call does. A tool call is an unknown operation.
+func (c *Config) operation(call approvals.Call, r *request.Reading) preset.Operation {
+	u, known := c.Upstream(call.Upstream)
+	if !known || u.Protocol == ProtocolMCP {
+		return preset.Operation{}
+	}
+	return u.api().Describe(call, urlpath.Segments(call.Path), r)
+}
+
+// Reads reports whether a call is known to change nothing. Rules match it as reads: true.
+func (c *Config) Reads(call approvals.Call) bool {
+	return c.operation(call, request.Read(call)).Reads
+}
+
+// ResultIsSecret reports whether the response to a call holds values that the preset hides from people, as that of a
+// Kubernetes Secret does. Only the caller may read it.
+func (c *Config) ResultIsSecret(call approvals.Call) bool {
+	return len(c.operation(call, request.Read(call)).Redact) > 0
+}
+
+// redactSecrets adds what the preset hides to a plan, for the call and for its preview.
+func (c *Config) redactSecrets(plan *approvals.Plan, op *preset.Operation, upstream string) {
+	secret := op.Redact
+	if p := plan.Preview; p != nil && len(secret) == 0 {
+		get := approvals.Call{Upstream: upstream, Method: "GET", Path: p.Path}
+		for _, rule := range c.operation(get, request.Read(get)).Redact {
+			secret = append(secret, "preview"+strings.TrimPrefix(rule, "body"))
+		}
+	}
+	for _, rule := range secret {
+		if !slices.Contains(plan.Redact, rule) {
+			plan.Redact = append(plan.Redact, rule)
+		}
+	}
+}
+
+const notApprovable = "no one could approve this call: its rule redacts parts of the body, and they cannot be located in it; " +
+	"send the body as JSON or as a form"
+
+// denyUnapprovable denies a call that would wait for an approval that no one can give.
+func denyUnapprovable(plan approvals.Plan, call approvals.Call) approvals.Plan {
+	if plan.Action != approvals.ActionApprove || len(plan.Redact) == 0 {
+		return plan
+	}
+	if _, complete := display.NewRedaction(plan.Redact).Call(call); !complete {
+		plan.Action, plan.Reason = approvals.ActionDeny, notApprovable
+		plan.Stages, plan.BreakGlass, plan.Grants, plan.Preview = nil, nil, nil, nil
+	}
+	return plan
+}
+
+// operationSummary describes a call that waits for approval under a rule without a summary. It returns nil if the
+// preset has no title for it. It leaves out the values that the rule redacts.
+func (c *Config) operationSummary(plan approvals.Plan, call approvals.Call) *approvals.Summary {
+	i := slices.IndexFunc(c.Rules, func(r Rule) bool { return r.Name == plan.Rule })
+	if plan.Action != approvals.ActionApprove || i < 0 {
+		return nil
+	}
+	op := c.operation(call, request.Read(call))
+	if op.Action == "" {
+		return nil
+	}
+	shown := func(d preset.Detail) bool {
+		return d.Value != "" && (d.Field == "" || !hidesField(c.Rules[i].Redact, d.Field))
+	}
+	title := []string{op.Action}
+	if shown(op.Object) {
+		title = append(title, op.Object.Label, cutText(op.Object.Value, maxTitleValue))
+	}
+	if op.Place != "" {
+		title = append(title, "in", op.Place)
+	}
+	title = slices.DeleteFunc(title, func(word string) bool { return word == "" })
+	out := &approvals.Summary{Title: cutText(strings.ToValidUTF8(strings.Join(title, " "), "\uFFFD"), maxTitle), Redactions: len(plan.Redact)}
+	for _, d := range op.Details {
+		if shown(d) {
+			out.Fields = append(out.Fields, approvals.SummaryField{Label: d.Label, Value: cutText(strings.ToValidUTF8(d.Value, "\uFFFD"), maxFieldValue)})
+		}
+	}
+	return out
+}
