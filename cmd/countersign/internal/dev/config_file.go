@@ -92,7 +92,7 @@ func movePorts(text string, from, to addresses) string {
 	})
 }
 
-// addUpstream adds the API of --upstream and two rules to a configuration, unless it has them already.
+// addUpstream adds the API of --upstream and its starter rules to a configuration, unless it has them already.
 func (p *demo) addUpstream(text string) (string, error) {
 	if p.gated == nil {
 		return text, nil
@@ -105,12 +105,7 @@ func (p *demo) addUpstream(text string) (string, error) {
 			return "", fmt.Errorf("--upstream: %s already has an upstream %s with another URL. Choose another name, or edit the file", p.configPath(), name)
 		}
 	}
-	rules := fmt.Sprintf(`  - {name: %[1]s-read, match: {upstream: %[1]q, methods: [GET, HEAD]}, action: allow}
-  - name: %[1]s-write
-    match: {upstream: %[1]q}
-    stages: [{name: security, need: [{from: [security], approvals: 1}]}]
-
-`, name)
+	rules := p.gated.Starter(name+"-", "[{name: security, need: [{from: [security], approvals: 1}]}]").Rules() + "\n"
 	for after, addition := range map[string]string{"\nupstreams:\n": p.gated.YAML(), "\nrules:\n": rules, "\n    upstreams: [": fmt.Sprintf("%q, ", name)} {
 		if !strings.Contains(text, after) {
 			return "", fmt.Errorf("--upstream: %s has no line %q. Add the upstream to the file yourself", p.configPath(), strings.TrimSpace(after))

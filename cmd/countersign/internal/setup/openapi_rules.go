@@ -41,7 +41,7 @@ func draftRules(file, basePath string) (rules []draftRule, skipped []string, err
 		return nil, nil, err
 	}
 	paths, prefix := doc.child("paths"), doc.serverPath()
-	names, shapes := map[string]bool{"read": true, "write": true}, map[string]bool{}
+	names, shapes := map[string]bool{"secrets": true, "read": true, "other-reads": true, "upload-parts": true, "write": true}, map[string]bool{}
 	for _, path := range slices.Sorted(maps.Keys(paths)) {
 		for _, method := range []string{"POST", "PUT", "PATCH", "DELETE"} {
 			operation := doc.resolve(paths.child(path)).child(strings.ToLower(method))

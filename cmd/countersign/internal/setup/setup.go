@@ -9,6 +9,7 @@ import (
 	"io"
 	"maps"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode"
@@ -16,11 +17,13 @@ import (
 	"countersign/cmd/countersign/internal/doctor"
 	"countersign/cmd/countersign/internal/envfile"
 	"countersign/cmd/countersign/internal/service"
+	"countersign/internal/preset"
 )
 
 // Options are the flags of init, and its inputs and outputs.
 type Options struct {
 	Upstream, Preset, OpenAPI  string
+	AWSService, AWSRegion      string
 	Channel, Approvers         string
 	PublicURL, Listen          string
 	Dir, DataDir, DatabaseName string
@@ -36,6 +39,7 @@ type installation struct {
 	API      *Upstream
 	Slack    *workspace // nil without Slack
 	Rules    []draftRule
+	Starter  preset.Starter
 	Database *database // nil for the embedded Postgres
 	// CallerHash and ApproverHash are the hashes of the generated keys.
 	CallerHash, ApproverHash string
@@ -77,7 +81,10 @@ func (in *installation) chooseUpstream(ctx context.Context) (err error) {
 	if err := in.questions.ask(ctx, "API to gate, as NAME=URL", &in.Upstream); err != nil {
 		return err
 	}
-	if in.API, err = ParseUpstream(in.Upstream, in.Preset, in.Getenv); err != nil {
+	if in.API, err = parseUpstream(in.Upstream, in.Preset, in.Getenv); err != nil {
+		return err
+	}
+	if err := in.chooseAWSSigning(ctx); err != nil {
 		return err
 	}
 	if in.OpenAPI != "" {
@@ -103,6 +110,37 @@ func (in *installation) chooseUpstream(ctx context.Context) (err error) {
 		in.printf("%s is not set, so calls to %s carry no credentials.\n", in.API.variables()[0], in.API.Name)
 	}
 	return in.questions.ask(ctx, "Address to listen on", &in.Listen)
+}
+
+var awsName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9.-]{0,63}$`)
+
+// chooseAWSSigning completes the signing name and the region, and asks for what the host does not say.
+func (in *installation) chooseAWSSigning(ctx context.Context) error {
+	if in.API.preset != "aws" {
+		if in.AWSService+in.AWSRegion != "" {
+			return errors.New("--aws-service and --aws-region need --preset aws")
+		}
+		return nil
+	}
+	aws := &in.API.aws
+	aws.Service, aws.Region = cmp.Or(in.AWSService, aws.Service), cmp.Or(in.AWSRegion, aws.Region)
+	for _, part := range []struct {
+		value               *string
+		what, example, flag string
+	}{
+		{&aws.Service, "signing name", "s3", "--aws-service"},
+		{&aws.Region, "region", "eu-west-1", "--aws-region"},
+	} {
+		if *part.value == "" {
+			if err := in.questions.ask(ctx, "Its AWS "+part.what+", such as "+part.example, part.value); err != nil {
+				return err
+			}
+		}
+		if !awsName.MatchString(*part.value) {
+			return fmt.Errorf("init needs the AWS %s of %s. Give it with %s, such as %[3]s %s", part.what, in.API.URL, part.flag, part.example)
+		}
+	}
+	return nil
 }
 
 // secret returns a variable's value, and asks for it if it is not set.

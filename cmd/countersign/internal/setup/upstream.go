@@ -18,8 +18,8 @@ type Upstream struct {
 	Name, URL string
 	preset    string
 	basePath  string
-	aws       []string          // the match of awsHost, with the aws preset
-	secrets   map[string]string // by variable
+	aws       preset.AWSEndpoint // with the aws preset
+	secrets   map[string]string  // by variable
 }
 
 // presetURLs are the public addresses of the presets that have one.
@@ -28,13 +28,19 @@ var presetURLs = map[string]string{
 	"openai": "https://api.openai.com/v1", "anthropic": "https://api.anthropic.com",
 }
 
-var (
-	upstreamName = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_-]{0,39}$`)
-	awsHost      = regexp.MustCompile(`([a-z0-9-]+)\.([a-z]{2}(?:-[a-z]+)+-\d)\.amazonaws\.com$`)
-)
+var upstreamName = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_-]{0,39}$`)
 
 // ParseUpstream reads NAME=URL, and the API's credentials from the environment. An empty preset is chosen by the host.
 func ParseUpstream(text, presetName string, getenv func(string) string) (*Upstream, error) {
+	up, err := parseUpstream(text, presetName, getenv)
+	if err == nil && up.preset == "aws" && (up.aws.Service == "" || up.aws.Region == "") {
+		return nil, errors.New("the host does not say how to sign for this AWS service. Use countersign init, with --aws-service and --aws-region")
+	}
+	return up, err
+}
+
+// parseUpstream leaves out what the host does not say about an AWS service.
+func parseUpstream(text, presetName string, getenv func(string) string) (*Upstream, error) {
 	if presetName != "" && !slices.Contains(preset.Names(), presetName) {
 		return nil, fmt.Errorf("there is no preset %q. Use one of %s", presetName, strings.Join(preset.Names(), ", "))
 	}
@@ -45,8 +51,8 @@ func ParseUpstream(text, presetName string, getenv func(string) string) (*Upstre
 		return nil, errors.New("write the upstream as NAME=URL without a password or query, such as --upstream github=https://api.github.com")
 	}
 	up := &Upstream{Name: name, URL: u.String(), preset: cmp.Or(presetName, presetFor(u)), basePath: u.Path, secrets: map[string]string{}}
-	if up.aws = awsHost.FindStringSubmatch(u.Hostname()); up.preset == "aws" && up.aws == nil {
-		return nil, errors.New("the aws preset needs a regional endpoint, such as https://s3.eu-west-1.amazonaws.com")
+	if up.preset == "aws" {
+		up.aws, _ = preset.ParseAWSHost(u.Hostname())
 	}
 	for _, variable := range up.variables() {
 		if value := strings.TrimSpace(getenv(variable)); value != "" {
@@ -62,7 +68,7 @@ func presetFor(u *url.URL) string {
 			return name
 		}
 	}
-	if awsHost.MatchString(u.Hostname()) && !strings.Contains(u.Host, ".execute-api.") {
+	if aws, _ := preset.ParseAWSHost(u.Hostname()); aws.Service+aws.Region != "" && aws.Service != "execute-api" {
 		return "aws"
 	}
 	return "generic"
@@ -81,10 +87,15 @@ func (u *Upstream) YAML() string {
 	header := cmp.Or(map[string]string{"gitlab": "Private-Token", "anthropic": "X-Api-Key"}[u.preset], `Authorization, prefix: "Bearer "`)
 	signIn := fmt.Sprintf("credentials: {header: %s, value: env:%s}", header, u.variables()[0])
 	if u.preset == "aws" {
-		signIn = fmt.Sprintf("auth: {aws: {service: %s, region: %s, access_key_id: env:AWS_ACCESS_KEY_ID, secret_access_key: env:AWS_SECRET_ACCESS_KEY}}", u.aws[1], u.aws[2])
+		signIn = fmt.Sprintf("auth: {aws: {service: %s, region: %s, access_key_id: env:AWS_ACCESS_KEY_ID, secret_access_key: env:AWS_SECRET_ACCESS_KEY}}", u.aws.Service, u.aws.Region)
 	}
 	if len(u.secrets) == 0 {
 		signIn = "# " + signIn
 	}
-	return fmt.Sprintf("  - name: %q\n    preset: %s\n    base_url: %q\n    %s\n", u.Name, u.preset, u.URL, signIn)
+	return fmt.Sprintf("  - name: %q\n    preset: %s\n    base_url: %q\n    %s\n", u.Name, u.preset, u.URL, signIn) + u.Starter("", "").Settings()
+}
+
+// Starter returns the upstream's first policy. prefix starts the rules' names, and stages is their YAML.
+func (u *Upstream) Starter(prefix, stages string) preset.Starter {
+	return preset.Starter{Preset: u.preset, Service: strings.ToLower(u.aws.Service), Upstream: u.Name, Prefix: prefix, Stages: stages}
 }
