@@ -96,6 +96,12 @@ func (v *visit) batchList(ctx context.Context, outlines []approvals.Ticket) (bat
 	for _, t := range tickets {
 		row := render.NewRow(v.view(t))
 		lines, notice := row.Lines()
+		switch h, err := v.history(t); {
+		case err != nil:
+			return list, err
+		case h.Settled():
+			notice, row.Approvable = render.HistoryLines(h)[0].Text+". "+notice, false
+		}
 		list.Rows = append(list.Rows, batchRow{
 			ID: t.ID, Title: row.Title, Lines: lines, Notice: notice, Approvable: row.Approvable,
 			Value: fmt.Sprintf("%s %d %s %s", t.ID, t.Stage, t.Digest, row.Proof()),

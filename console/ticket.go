@@ -54,6 +54,7 @@ type ticketPage struct {
 	Deliveries []db.Delivery
 	Form       form
 	Grant      grantView
+	History    []render.HistoryLine
 	// Notice is what came of a form just now, Trouble why it could not be.
 	Notice, Trouble string
 	// Decided says that the notice is about a decision: Next is what else waits for the visitor, nil for nothing, Left how
@@ -173,6 +174,11 @@ func (v *visit) show(status int, t approvals.Ticket, typed form, notice, trouble
 		return err
 	}
 	page.Notice, page.Trouble = notice, trouble
+	history, err := v.history(t)
+	if err != nil {
+		return err
+	}
+	page.History = render.HistoryLines(history)
 	if err := v.goOn(&page); err != nil {
 		return err
 	}

@@ -25,7 +25,8 @@ const (
 	outcomePeriod, outcomeDelay = 20 * time.Second, 3 * time.Second
 )
 
-// joinBatches creates the planned cards of batched tickets, each in its batch.
+// joinBatches creates the planned cards of batched tickets, each in its batch. A call that was just denied or sent gets
+// a card of its own, which says so.
 func (p *Planner) joinBatches(ctx context.Context, all []outboxUpdate) error {
 	var cards []db.BatchCard
 	config := p.c.Policy()
@@ -33,6 +34,13 @@ func (p *Planner) joinBatches(ctx context.Context, all []outboxUpdate) error {
 		t := o.snapshot.ticket
 		for _, w := range o.posts {
 			if w.kind != db.PostCard || w.card == nil || !config.Batches(t) {
+				continue
+			}
+			h, err := p.history(ctx, t)
+			if err != nil {
+				return err
+			}
+			if h.Settled() {
 				continue
 			}
 			key := sha256.Sum256(fmt.Appendf(nil, "%q %q %d %q", t.Caller, t.Plan.Rule, w.card.Stage, w.card.Channel))

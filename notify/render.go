@@ -87,6 +87,9 @@ func (p *Planner) stageCard(ctx context.Context, s snapshot, card db.Card) (Outg
 	}
 	v := p.view(s, card)
 	v.Answered = answered
+	if v.History, err = p.history(ctx, s.ticket); err != nil {
+		return Outgoing{}, err
+	}
 	if !p.c.Policy().Requester(v.Reader, s.ticket) { // no other message shows the preview
 		v.Ticket = s.ticket.ForApprovers()
 	}

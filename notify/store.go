@@ -6,11 +6,13 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/repeat"
 )
 
 // plannerStore is the part of [db.Store] that a Planner uses. It cannot change a ticket.
 type plannerStore interface {
 	BatchCards(ctx context.Context, batch string) ([]db.Card, error)
+	CallHistory(ctx context.Context, t approvals.Ticket, preset string) (repeat.History, error)
 	CardByHandle(ctx context.Context, handle string) (db.Card, error)
 	Checkpoint() string
 	CloseBatch(ctx context.Context, handle, failure string) error

@@ -34,7 +34,7 @@ func Card(v View) Message {
 // askingBlocks returns the blocks of a card that is open for decisions.
 func (v View) askingBlocks() []slackgo.Block {
 	shown, notes := v.face()
-	return v.layOut(shown, notes)
+	return v.withHistory(v.layOut(shown, notes))
 }
 
 // face returns the request as the card shows it, and the notes. Room for answers is reserved from the first question on,

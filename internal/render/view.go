@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/internal/repeat"
 )
 
 // View is the input for rendering a message about a ticket.
@@ -27,6 +28,8 @@ type View struct {
 	// Answered holds the answered questions, oldest first. The newest are shown as far as they fit. Zero: none are
 	// shown.
 	Answered []approvals.Question
+	// History is what an open card says about the caller's other tickets. Zero: nothing.
+	History repeat.History
 	// SetBack is when the database was last restored to an earlier point in time; see
 	// [approvals.Ticket.MayHaveBeenMade]. Zero: never.
 	SetBack time.Time

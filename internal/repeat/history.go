@@ -24,5 +24,8 @@ type Past struct {
 	Failed, Unknown bool
 }
 
+// Settled reports whether the same call was denied or sent. Such a ticket is not approved from a list.
+func (h History) Settled() bool { return len(h.Denied)+len(h.Sent) > 0 }
+
 // SameCall reports whether the history has a ticket for the same call.
 func (h History) SameCall() bool { return len(h.Denied)+len(h.Sent)+len(h.Waiting) > 0 }

@@ -1,0 +1,23 @@
+package notify_test
+
+import (
+	"encoding/json"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestCardOfDeniedCallSaysSoAndStaysOutOfBatches(t *testing.T) {
+	t.Parallel()
+	s := newBatchStation(t)
+	s.send()
+	ids := s.submitMany("#approvals", 3)
+	s.settled()
+	s.deny(ids[0])
+	again := s.submit("#approvals").ID
+	s.settled()
+	card, err := json.Marshal(s.cardOf(again))
+	require.NoError(t, err)
+	require.Contains(t, string(card), "The same call was denied by ")
+	require.Contains(t, string(card), "The same call is still waiting on 2 other tickets")
+}
