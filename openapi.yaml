@@ -93,7 +93,8 @@ info:
       method, upstream, path, query and body gets the stored response, with `Idempotent-Replayed: true`. The key is forwarded
       if the upstream accepts `Idempotency-Key`.
     * An upstream with a `preset` never gets you a 202. The request is held for the upstream's `hold`, and then gets the
-      upstream's response or an error. A repeat joins its ticket, even without a key, until the outcome has been delivered.
+      upstream's response or an error. An identical request joins a delayed call's ticket, even without a key; see docs/repeats.md.
+      A response that was stored before the request arrived has its age in seconds in `Countersign-Result-Age`.
       The preset also says where the key may be, which further headers and paths are accepted, and in which format
       Countersign's errors come. Their code is in `Countersign-Error`, and 409 becomes 424. See docs/sdks.md.
 

@@ -23,17 +23,26 @@ import (
 
 const holdConfiguration = `
 callers:
-  - {name: payroll, key_sha256: KEY_HASH, owners: [ana], upstreams: [api, stripe, plain, watch]}
+  - name: payroll
+    keys: [{name: main, sha256: KEY_HASH}, {name: submits, sha256: SUBMIT_HASH, scopes: [submit]}]
+    owners: [ana]
+    upstreams: [api, stripe, aws, cluster, files, plain, watch]
+    callbacks: {verification: waived, origins: ["UPSTREAM"], secret: env:CALLBACK_SECRET}
   - {name: other, key_sha256: OTHER_HASH, owners: [ana], upstreams: [api]}
+egress: {callbacks: {allow_loopback: true, allow_http: true, allow_ports: [UPSTREAM_PORT]}}
 people:
   - {name: ana, email: ana@example.com}
   - {name: bo, email: bo@example.com}
 upstreams:
-  - {name: api, base_url: "UPSTREAM", preset: generic, max_response: 1KiB, hold: 1m}
+  - {name: api, base_url: "UPSTREAM", preset: generic, max_response: 1KiB, hold: 1m, mcp: true}
+  - {name: aws, base_url: "UPSTREAM", preset: aws, key_from: [bearer]}
+  - {name: cluster, base_url: "UPSTREAM", preset: kubernetes}
+  - {name: files, base_url: "UPSTREAM/files", protocol: mcp, hold: 0s}
   - {name: stripe, base_url: "UPSTREAM", preset: stripe}
   - {name: plain, base_url: "UPSTREAM"}
   - {name: watch, base_url: "UPSTREAM", preset: generic, timeout: 500ms, idle_timeout: 1m}
 rules:
+  - {name: keyed, match: {path: /keyed}, action: allow, idempotency_key: required}
   - {name: allowed, match: {path: "/allowed/{rest...}"}, action: allow}
   - {name: budgeted, match: {path: "/budgeted/{rest...}"}, action: allow, budget: {calls: 100, per: 1h}}
   - name: change
@@ -46,6 +55,8 @@ type holdWorld struct {
 	a, b     *frontWorld
 	upstream *httptest.Server
 	pool     *pgxpool.Pool
+	// configText is the configuration of both processes. submitKey is a key of payroll that cannot read.
+	configText, submitKey string
 
 	mu       sync.Mutex
 	calls    map[string]int
@@ -62,7 +73,12 @@ func setupHold(t *testing.T) *holdWorld {
 	require.NoError(t, err)
 	other, otherHash, err := policy.NewKey()
 	require.NoError(t, err)
-	config := parseConfig(t, strings.NewReplacer("KEY_HASH", hash, "OTHER_HASH", otherHash, "UPSTREAM", upstream.URL).Replace(holdConfiguration))
+	submitKey, submitHash, err := policy.NewKey()
+	require.NoError(t, err)
+	w.submitKey = submitKey
+	w.configText = strings.NewReplacer("KEY_HASH", hash, "OTHER_HASH", otherHash, "SUBMIT_HASH", submitHash,
+		"UPSTREAM_PORT", upstream.URL[strings.LastIndex(upstream.URL, ":")+1:], "UPSTREAM", upstream.URL).Replace(holdConfiguration)
+	config := parseConfig(t, w.configText)
 	w.a, w.b = w.startProcess(t, config), w.startProcess(t, config)
 	for _, p := range []*frontWorld{w.a, w.b} {
 		p.key, p.other = key, other
@@ -81,7 +97,8 @@ func (w *holdWorld) startProcess(t *testing.T, config *policy.Config) *frontWorl
 	t.Cleanup(func() { stop(); listening.Wait() })
 	runner := startRunner(t, jobs.Config{Pool: w.pool, Store: store, Outbox: outbox, Policy: func() *policy.Config { return config }})
 	b := setupOn(t, store, func(c *api.Config) {
-		c.Now = wallClock
+		c.Now, c.ListTools = wallClock, runner.ListTools
+		c.CheckCallbackURL = func(string) (string, error) { return w.upstream.URL, nil }
 		c.Direct = func(ctx context.Context, id string, sink api.AnswerSink) error { return runner.Direct(ctx, id, sink) }
 	})
 	b.pool, b.config = w.pool, config

@@ -25,7 +25,7 @@ func TestHold(t *testing.T) {
 	for name, test := range map[string]func(*testing.T, *holdWorld){
 		"StreamsWholeResponseWhenApprovedElsewhere": streamsWhenApproved,
 		"SaysStillWaitingAndJoinsUntilCollected":    joinsUntilCollected,
-		"ConcurrentRepeatsShareOneTicket":           joinsConcurrentRepeats,
+		"ConcurrentRepeatsAreOneSuccess":            joinsConcurrentRepeats,
 		"DifferentRequestsDoNotJoin":                keepsDifferentRequestsApart,
 		"DenialHasTheReason":                        deniesWithReason,
 		"DisconnectCancelsNothing":                  survivesDisconnect,
@@ -64,7 +64,7 @@ func joinsUntilCollected(t *testing.T, w *holdWorld) {
 	r := w.a.send(t, "POST", "/proxy/api/later", "amount=5", "Prefer", "wait=0")
 	id := requireOurs(t, r, approvals.Pending)
 	require.Equal(t, http.StatusFailedDependency, r.status)
-	for _, want := range []string{"still waiting", "will be sent if approved", publicURL + "/console/t/" + id} {
+	for _, want := range []string{"still waiting", "will be sent if approved", "An identical request joins this ticket", publicURL + "/console/t/" + id} {
 		require.Contains(t, string(r.raw), want)
 	}
 	require.Equal(t, id, askOnce(t, w.b, "/proxy/api/later", "X-Request-Id", "second", "Countersign-Justification", "please"))
@@ -83,14 +83,21 @@ func joinsConcurrentRepeats(t *testing.T, w *holdWorld) {
 	for range 6 {
 		responses = append(responses, postAsync(t, w.a, "/proxy/api/many"), postAsync(t, w.b, "/proxy/api/many"))
 	}
-	id := w.awaitHeld(t, "/many", len(responses))
-	require.Equal(t, []string{id}, w.tickets(t, "/many"))
-	w.a.approve(t, id, "bo")
+	eventually(t, "all but one request to be taken over", func() bool {
+		ended := 0
+		for _, response := range responses {
+			ended += len(response)
+		}
+		return ended == len(responses)-1
+	})
+	ids := w.tickets(t, "/many")
+	require.Len(t, ids, 1)
+	w.a.approve(t, ids[0], "bo")
+	statuses := make(map[int]int)
 	for _, response := range responses {
-		r := receive(t, response)
-		require.Equal(t, id, requireTheirs(t, r))
-		require.Equal(t, "done", string(r.raw))
+		statuses[receive(t, response).status]++
 	}
+	require.Equal(t, map[int]int{http.StatusOK: 1, http.StatusFailedDependency: len(responses) - 1}, statuses)
 	require.Equal(t, 1, w.sent("/many"))
 }
 

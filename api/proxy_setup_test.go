@@ -127,7 +127,7 @@ func startRunner(t *testing.T, c jobs.Config) *jobs.Runner {
 	var err error
 	c.Executor, err = egress.NewExecutor(egress.ExecutorConfig{Version: "test", Now: wallClock})
 	require.NoError(t, err, "make the executor")
-	c.Deliverer, err = egress.NewDeliverer(egress.DelivererConfig{Version: "test", Now: wallClock})
+	c.Deliverer, err = egress.NewDeliverer(egress.DelivererConfig{Version: "test", Now: wallClock, Policy: egress.Policy{AllowLoopback: true, AllowHTTP: true}})
 	require.NoError(t, err, "make the deliverer")
 	t.Cleanup(c.Deliverer.Close)
 	c.UnstartedGrace = time.Second // or a ticket that is nobody's waits for 15

@@ -44,6 +44,11 @@ func (o operations) GetTicketResult(ctx context.Context, r GetTicketResultReques
 		return notModified(tag), nil
 	}
 	result, err := o.store.ReadResult(ctx, ref, x.Actor())
+	if err == nil || approvals.ErrorCode(err) == approvals.CodeNotFound {
+		if err := o.gate.Collect(ctx, x.Client, ref.ID); err != nil {
+			return nil, err
+		}
+	}
 	switch {
 	case approvals.ErrorCode(err) == approvals.CodeNotFound:
 		f := problem.New(problem.NoResult, "the ticket is %s and has no upstream response", state)

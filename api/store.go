@@ -10,6 +10,7 @@ import (
 	"countersign/audit"
 	"countersign/db"
 	"countersign/internal/gate"
+	"countersign/internal/repeat"
 )
 
 // Store is the part of [db.Store] that the first release of the API used. The methods are documented there. With a
@@ -108,7 +109,20 @@ type releasedStore struct{ Store }
 
 var errReleasedStore = errors.New("api.Config.Store lacks a method that this request needs; use a *db.Store, or a type that embeds one")
 
-func (releasedStore) Collect(context.Context, string, time.Time) error { return errReleasedStore }
+// Collect does nothing, so that results can still be read. Such a store cannot deliver to a request that joined.
+func (releasedStore) Collect(context.Context, string, time.Time) error { return nil }
+
+func (releasedStore) RenewWaiter(context.Context, repeat.Waiter) (bool, error) {
+	return false, errReleasedStore
+}
+
+func (releasedStore) Deliver(context.Context, repeat.Waiter, time.Duration) (bool, error) {
+	return false, errReleasedStore
+}
+
+func (releasedStore) Depart(context.Context, repeat.Waiter, repeat.Departure) error {
+	return errReleasedStore
+}
 
 func (releasedStore) EndHold(context.Context, string, string) error { return errReleasedStore }
 

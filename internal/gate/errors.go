@@ -1,15 +1,17 @@
 package gate
 
 import (
+	"context"
 	"fmt"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/internal/problem"
+	"countersign/internal/repeat"
+	"countersign/policy"
 )
 
 // StillWaiting returns the error for a ticket that has not finished while its request was held.
-func (h *Call) StillWaiting() error {
+func (h *Call) StillWaiting(ctx context.Context) error {
 	t := h.Ticket
 	var status string
 	switch {
@@ -22,16 +24,42 @@ func (h *Call) StillWaiting() error {
 	default:
 		status = "the call is being sent, and is still waiting for the upstream's response"
 	}
-	return AboutTicket(problem.New(problem.NoResult, "%s. %s Ticket: %s", status, h.repeatAdvice(), h.gate.TicketLink(t.ID)), t)
+	return AboutTicket(problem.New(problem.NoResult, "%s. %s Ticket: %s", status, h.repeatAdvice(ctx), h.gate.TicketLink(t.ID)), t)
 }
 
-// repeatAdvice tells the client how to get the result. An SDK generates a new key when its program repeats a call, and
-// that repeat does not join an allowed write.
-func (h *Call) repeatAdvice() string {
-	if h.Ticket.Plan.Action == approvals.ActionAllow && allowedJoinMode(h.request) == db.JoinUnknown {
-		return "To get its result, repeat the request with the same Idempotency-Key; a new key would send it twice."
+// repeatAdvice tells the client how to get the result. It promises only that an identical request joins: some programs
+// put the time into the body, so running them again makes another call.
+func (h *Call) repeatAdvice(ctx context.Context) string {
+	switch {
+	case !h.AwaitRepeat(ctx):
+		return "Repeating the request makes a new call."
+	case !h.client.APIKey.May(policy.ScopeRead):
+		return fmt.Sprintf("This key lacks the scope %q, so a repeat gets the result only with the same Idempotency-Key.", policy.ScopeRead)
 	}
-	return "Repeat the same request to get its result; that does not send it twice."
+	advice := "An identical request joins this ticket and gets its result; one that differs, even by a timestamp, is a new call."
+	if h.effect() != repeat.Adds && !h.Ticket.SentOnRepeat() {
+		advice += fmt.Sprintf(" That holds for %.0f minutes after the call is sent, unless a later write goes to the same path.", repeat.StateWindow.Minutes())
+	}
+	if h.effect() == repeat.Reads && h.Ticket.State.Open() && !h.Ticket.SentOnRepeat() {
+		advice += fmt.Sprintf(" A response over %d bytes arrives only if a request is waiting when the call is approved.", h.Upstream.MaxResponseBytes)
+	}
+	return advice
+}
+
+// TakenOverError returns the error for a request whose ticket a newer request has taken over.
+func (h *Call) TakenOverError() error {
+	return AboutTicket(problem.New(problem.NoResult, "a newer identical request took over this ticket and gets its outcome; the call is sent at most once. "+
+		"To make two calls, give each its own Idempotency-Key. Ticket: %s", h.gate.TicketLink(h.Ticket.ID)), h.Ticket)
+}
+
+// Incomplete returns the error for a stored response that is cut.
+func (h *Call) Incomplete(r *approvals.Result) error {
+	detail := fmt.Sprintf("the upstream responded with %d, but its response is incomplete; read the stored part at %s/result", r.Status, TicketPath(h.Ticket.ID))
+	if int64(len(r.Body)) >= h.Upstream.MaxResponseBytes && h.effect() == repeat.Reads && !h.Ticket.Plan.Sensitive {
+		detail += fmt.Sprintf(". Only %d bytes (max_response) are stored, so the whole response can only be streamed to a waiting request. "+
+			"Repeat the request after a minute and have it approved while it waits, or ask an operator to set late_approval: on_repeat", h.Upstream.MaxResponseBytes)
+	}
+	return AboutTicket(problem.New(problem.AnswerTruncated, "%s", detail), h.Ticket)
 }
 
 // problemCodes maps the error code of a ticket to the problem that a proxy client gets.

@@ -2,7 +2,7 @@
 // earlier one, holds the request while the ticket waits, and records that the client has the result. The REST API, the
 // proxy and MCP are adapters over it.
 //
-// submit.go and hold.go have that flow, in order. [sender] says who sends the call.
+// submit.go and hold.go have that flow, in order. [sender] says who sends the call. repeat.go has what repeats add.
 package gate
 
 import (
@@ -15,6 +15,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/accesscall"
+	"countersign/internal/repeat"
 )
 
 // Store is the part of [db.Store] that the gate uses. The methods are documented there.
@@ -36,6 +37,9 @@ type Store interface {
 // JoinStore is the part of [Store] that follows held requests and their repeats.
 type JoinStore interface {
 	Collect(ctx context.Context, ticketID string, until time.Time) error
+	RenewWaiter(ctx context.Context, w repeat.Waiter) (current bool, err error)
+	Deliver(ctx context.Context, w repeat.Waiter, errorFor time.Duration) (current bool, err error)
+	Depart(ctx context.Context, w repeat.Waiter, how repeat.Departure) error
 	EndHold(ctx context.Context, ticketID, requestID string) error
 }
 

@@ -17,12 +17,9 @@ const (
 	startGrace = 10 * time.Second
 	// RecordingGrace is how long a request waits for a call beyond the upstream's timeout.
 	RecordingGrace = 30 * time.Second
-	// unknownWindow is how long after its end a repeat joins a ticket whose outcome is unknown, or whose response is
-	// incomplete. Clients retry such errors by themselves, which would send the call again.
-	unknownWindow = time.Hour
 )
 
-// Call is a submitted call whose client waits for the outcome.
+// Call is a submitted call whose client waits for the outcome. Close it before the response ends.
 type Call struct {
 	// Ticket is the ticket as it was last read. It is not read again after this request has sent the call.
 	Ticket   approvals.Ticket
@@ -35,6 +32,12 @@ type Call struct {
 	request db.SubmitRequest
 	held    bool
 	sender  sender
+	// waiter is nil if the ticket does not track this request.
+	waiter *waiter
+	// resumed means that the client named the ticket. arrivedLate means that the ticket had ended before this request.
+	resumed, arrivedLate bool
+	// responded means that the client got the response of a call that this request sent.
+	responded bool
 }
 
 // Send sends a call from this process and streams its response to sink. The end of ctx does not cancel the call. It
@@ -52,18 +55,20 @@ type Wait struct {
 }
 
 // Wait waits for the approval, and then for the call to end. It returns true as soon as w.Receive does. Otherwise
-// h.Ticket says what happened. It is still unfinished if the time ran out, the client left or the server is draining.
-// The ticket is never cancelled.
+// h.Ticket says what happened. It is still unfinished if the time ran out, the client left, a newer request took
+// over or the server is draining. The ticket is never cancelled.
 func (h *Call) Wait(ctx context.Context, w Wait) (responded bool) {
 	if !h.held {
 		return h.waitUnheld(ctx, w)
 	}
+	ctx, stop := h.watchWaiter(ctx)
+	defer stop()
 	deadline := h.gate.Now().Add(w.For)
 	for {
 		if h.awaitApproval(ctx, w, deadline.Sub(h.gate.Now())) {
 			return true
 		}
-		if h.Ticket.State.Open() {
+		if h.Ticket.State.Open() || h.TakenOver() {
 			return false
 		}
 		h.awaitWhile(ctx, max(deadline.Sub(h.gate.Now()), startGrace), approvals.Approved)
@@ -108,11 +113,14 @@ func (h *Call) send(ctx context.Context, w Wait) (responded bool) {
 	switch {
 	case h.sender == byWorker, h.Ticket.State != approvals.Approved, h.Ticket.Plan.Sensitive:
 		return false
-	case h.sender == byWaiter && ctx.Err() != nil: // the client has left
+	case h.sender == byWaiter && (ctx.Err() != nil || h.delayed() && !h.renew(ctx)): // the client has left, or was replaced
 		return false
 	}
-	id := h.Ticket.ID
-	return w.Receive(func(ctx context.Context, sink Sink) error { return h.gate.Direct(ctx, id, sink) })
+	id, delayed := h.Ticket.ID, h.delayed()
+	h.responded = w.Receive(func(ctx context.Context, sink Sink) error {
+		return h.gate.Direct(ctx, id, h.guardSink(ctx, sink, delayed))
+	})
+	return h.responded
 }
 
 // awaitWhile waits up to length while the ticket is in one of the states. If the wait fails, h.Ticket stays as it is.
@@ -145,23 +153,4 @@ func (h *Call) Result(ctx context.Context) (*approvals.Result, error) {
 		return nil, fmt.Errorf("read the result of ticket %s: %w", h.Ticket.ID, err)
 	}
 	return &result, nil
-}
-
-// Collect records that the client has the outcome, so that the same request is a new call. Call it just before the
-// response ends: a client may repeat its request at once. whole is false if the client got less than the upstream's
-// whole response.
-func (h *Call) Collect(ctx context.Context, whole bool) error {
-	if !h.held || !h.Joined && (h.request.Join == nil || h.request.Join.Mode == db.JoinByKey) {
-		return nil
-	}
-	if err := ctx.Err(); err != nil {
-		return err // the client has left
-	}
-	var until time.Time
-	if t := h.Ticket; t.State == approvals.OutcomeUnknown || !whole && !IsRead(t.Call.Method) {
-		until = t.FinishedAt.Add(unknownWindow)
-	}
-	bounded, cancel := context.WithTimeout(ctx, h.gate.Timeout)
-	defer cancel()
-	return h.gate.Store.Collect(bounded, h.Ticket.ID, until)
 }

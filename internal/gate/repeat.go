@@ -1,114 +1,59 @@
 package gate
 
 import (
-	"bytes"
-	"crypto/sha256"
-	"encoding/binary"
-	"mime"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
 	"net/http"
-	"regexp"
 	"slices"
-	"strings"
+	"sync"
 	"time"
 
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/callcheck"
+	"countersign/internal/repeat"
 	"countersign/policy"
 )
 
-// joinOf decides which earlier tickets a request joins. It returns nil for an allowed read without a key: repeating it
-// does no harm, and its client wants a fresh response.
-func joinOf(upstream policy.Upstream, r db.SubmitRequest) *db.Join {
-	join := &db.Join{Mode: db.JoinUncollected, BudgetedMode: allowedJoinMode(r), Keyed: r.Key.Route != unkeyedRoute}
-	switch {
-	case join.Keyed && !generatedKey(upstream, r.Key.Key):
-		join.Mode = db.JoinByKey
-	case r.Plan.Action == approvals.ActionAllow:
-		join.Mode = allowedJoinMode(r)
+// This file keeps one call from being two successes. The store decides with [repeat.Decide] whether a request joins an
+// earlier ticket, and makes it that ticket's only waiter. The request then renews its lease while it waits, records the
+// delivery before its client sees a response, and departs if it delivered nothing.
+
+// joinOf says which earlier tickets a held request may join. It returns nil if it can join none.
+func joinOf(c *Client, r Request) *db.Join {
+	submit, key := r.Submit, ""
+	if submit.Key.Route != unkeyedRoute {
+		key = submit.Key.Key
 	}
-	switch {
-	case join.Mode != db.JoinByKey:
-		join.Request = requestDigest(r.Submission)
-	case !join.Keyed:
+	waiting := &repeat.Request{
+		Effect: r.Effect, MayRead: c.APIKey.May(policy.ScopeRead),
+		Denied: submit.Plan.Action == approvals.ActionDeny && len(submit.Candidates) == 0,
+	}
+	if call := submit.Submission.Call; r.Upstream.Protocol != policy.ProtocolMCP {
+		if waiting.Effect = repeat.EffectOf(call); waiting.Effect != repeat.Reads && c.Config.Reads(call) {
+			waiting.Effect = repeat.Reads
+		}
+	}
+	// An allowed read does no harm if it is repeated, and its client wants a fresh response.
+	onlyByKey := waiting.Denied || waiting.Effect == repeat.Reads && submit.Plan.Action == approvals.ActionAllow
+	if onlyByKey && key == "" {
 		return nil
 	}
-	return join
-}
-
-// allowedJoinMode says when a request with a generated key, or with none, joins a call that needed no approval.
-func allowedJoinMode(r db.SubmitRequest) db.JoinMode {
-	switch {
-	case IsRead(r.Submission.Call.Method):
-		return db.JoinByKey
-	case r.Key.Route != unkeyedRoute:
-		// The keys differ, so the program made two calls, and no approval kept it waiting for the first.
-		return db.JoinUnknown
+	waiting.Identity = repeat.Identify(submit.Submission, r.Upstream.Preset)
+	waiting.Key = repeat.KeyOf(key, waiting.Identity)
+	join := &db.Join{Mode: db.JoinUncollected, Request: waiting.Digest, Keyed: key != "", Waiting: waiting}
+	if onlyByKey || waiting.Key == repeat.ChosenKey {
+		join.Mode = db.JoinByKey
 	}
-	return db.JoinUncollected
+	return join
 }
 
 // IsRead reports whether a method only reads.
 func IsRead(method string) bool {
 	return method == http.MethodGet || method == http.MethodHead || method == http.MethodOptions
-}
-
-var (
-	// sdkKey matches the keys of SDKs that name themselves, such as stripe-node-retry-<UUID>.
-	sdkKey = regexp.MustCompile(`^(stripe|stainless)-[a-z]+-retry-`)
-	// stripeKey matches the keys of Stripe's other SDKs: a UUID, or the time in nanoseconds and a random suffix.
-	stripeKey = regexp.MustCompile(`^([0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|[0-9]{19}_[\w-]{6})$`)
-)
-
-// generatedKey reports whether an SDK made up an Idempotency-Key. Such a key is new each time the program repeats its
-// call, so a different key does not mean a different call.
-func generatedKey(upstream policy.Upstream, key string) bool {
-	return sdkKey.MatchString(key) || upstream.Preset == "stripe" && stripeKey.MatchString(key)
-}
-
-// attemptHeaders may be forwarded, but differ between repeats of one request.
-var attemptHeaders = []string{"idempotency-key", "x-request-id", "x-client-request-id", "x-correlation-id", "traceparent", "tracestate", "baggage"}
-
-// requestDigest is the same for a request and its repeats. It leaves out the justification, the metadata and the
-// callback: rewording those must not send a call twice.
-func requestDigest(s approvals.Submission) [32]byte {
-	h := sha256.New()
-	write := func(parts ...string) {
-		for _, part := range parts {
-			_, _ = h.Write(binary.BigEndian.AppendUint64(nil, uint64(len(part)))) // a hash never fails
-			_, _ = h.Write([]byte(part))
-		}
-	}
-	write(s.Call.Upstream, s.Call.Method, s.Call.Path, s.Call.Query, s.OnBehalfOf, s.Supersedes, s.NotBefore.Format(time.RFC3339Nano))
-	body := [][]byte{s.Call.Body}
-	var headers []string
-	for _, header := range s.Call.Headers {
-		name, value := strings.ToLower(header.Name), header.Value
-		if boundary := boundaryOf(header); boundary != "" { // clients choose it at random
-			value, body = strings.ReplaceAll(value, boundary, ""), bytes.Split(s.Call.Body, []byte("--"+boundary))
-		}
-		if !slices.Contains(attemptHeaders, name) {
-			headers = append(headers, name+": "+value)
-		}
-	}
-	slices.Sort(headers)
-	write(strings.Join(headers, "\n"))
-	for _, part := range body {
-		write(string(part))
-	}
-	return [32]byte(h.Sum(nil))
-}
-
-// boundaryOf returns the boundary in the Content-Type of a multipart body, or "".
-func boundaryOf(h approvals.Header) string {
-	if !strings.EqualFold(h.Name, "Content-Type") {
-		return ""
-	}
-	kind, parameters, err := mime.ParseMediaType(h.Value)
-	if err != nil || !strings.HasPrefix(kind, "multipart/") {
-		return ""
-	}
-	return parameters["boundary"]
 }
 
 // sameSelectors reports whether two calls select the same account, target, object version and mode.
@@ -117,4 +62,255 @@ func sameSelectors(a, b approvals.Call) bool {
 		return slices.DeleteFunc(slices.Clone(call.Headers), func(h approvals.Header) bool { return !callcheck.Selector(h.Name) })
 	}
 	return slices.Equal(selectors(a), selectors(b))
+}
+
+// waiterState is where a request stands as its ticket's waiter.
+type waiterState int
+
+const (
+	waiting waiterState = iota
+	// takenOver: a newer request is the waiter.
+	takenOver
+	// delivering: the store has recorded the delivery.
+	delivering
+	// streaming is delivering for a response of unknown length. Its client may leave once it has what it wants.
+	streaming
+	// departed: nothing is left to record.
+	departed
+)
+
+// waiter is a request's place at its ticket. The goroutine that sends the call uses it too.
+type waiter struct {
+	repeat.Waiter
+	mu    sync.Mutex
+	state waiterState
+}
+
+// TakenOver reports whether a newer request has taken over the ticket.
+func (h *Call) TakenOver() bool {
+	if h.waiter == nil {
+		return false
+	}
+	h.waiter.mu.Lock()
+	defer h.waiter.mu.Unlock()
+	return h.waiter.state == takenOver
+}
+
+// delayed reports whether a repeat can join the ticket although its call has a response.
+func (h *Call) delayed() bool { return h.Joined || len(h.Ticket.Decisions) > 0 }
+
+// watchWaiter renews the request's lease until stop is called. The returned context ends if the request is taken over.
+func (h *Call) watchWaiter(ctx context.Context) (_ context.Context, stop func()) {
+	if h.waiter == nil || h.Ticket.Done() {
+		return ctx, func() {}
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	go func() {
+		ticker := time.NewTicker(repeat.RenewEvery)
+		defer ticker.Stop()
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-ticker.C:
+			}
+			if !h.renew(ctx) {
+				cancel()
+			}
+		}
+	}()
+	return ctx, cancel
+}
+
+// renew returns false if the request was taken over. It ignores a failure of the store, because the delivery checks again.
+func (h *Call) renew(ctx context.Context) bool {
+	w := h.waiter
+	if w == nil {
+		return true
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.state == waiting {
+		bounded, cancel := context.WithTimeout(ctx, h.gate.Timeout)
+		defer cancel()
+		if current, err := h.gate.Store.RenewWaiter(bounded, w.Waiter); err == nil && !current {
+			w.state = takenOver
+		}
+	}
+	return w.state != takenOver
+}
+
+var errTakenOver = errors.New("a newer request took over the ticket")
+
+// recordDelivery moves the waiter to the state next, unless its client has left or it was taken over.
+func (h *Call) recordDelivery(ctx context.Context, next waiterState, errorFor time.Duration) error {
+	w := h.waiter
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if err := ctx.Err(); err != nil && w.state != takenOver {
+		return err
+	}
+	// The write must not outlive this function, or it could follow the departure.
+	bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), h.gate.Timeout)
+	defer cancel()
+	switch current, err := h.gate.Store.Deliver(bounded, w.Waiter, errorFor); {
+	case err != nil:
+		return err
+	case !current:
+		w.state = takenOver
+		return errTakenOver
+	}
+	w.state = next
+	return nil
+}
+
+// deliveringSink records the delivery before it passes on a response. If it cannot, the client gets none of it.
+type deliveringSink struct {
+	sink   Sink
+	record func(next waiterState) error
+}
+
+func (s deliveringSink) Head(status int, headers []approvals.Header, length int64) io.Writer {
+	next := delivering
+	if length < 0 {
+		next = streaming
+	}
+	if err := s.record(next); err != nil {
+		return failingWriter{err}
+	}
+	return s.sink.Head(status, headers, length)
+}
+
+type failingWriter struct{ err error }
+
+func (w failingWriter) Write([]byte) (int, error) { return 0, w.err }
+
+// guardSink wraps the sink of a call that this request sends.
+func (h *Call) guardSink(ctx context.Context, sink Sink, delayed bool) Sink {
+	if h.waiter == nil || !delayed {
+		return sink
+	}
+	return deliveringSink{sink, func(next waiterState) error { return h.recordDelivery(ctx, next, 0) }}
+}
+
+// Deliver records that the client is about to get the stored outcome, so that the same request is a new call. Call it
+// before any part of the response is written, and respond with its error if there is one. incomplete means that the
+// client gets an error because the stored response is cut.
+func (h *Call) Deliver(ctx context.Context, incomplete bool) error {
+	t, now := h.Ticket, h.gate.Now()
+	var errorFor time.Duration // clients retry these errors by themselves, which would send the call again
+	switch {
+	case incomplete && h.effect() != repeat.Reads:
+		errorFor = max(repeat.RetryWindow, t.FinishedAt.Add(repeat.UnknownWindow).Sub(now))
+	case incomplete, t.State == approvals.OutcomeUnknown:
+		errorFor = repeat.RetryWindow
+	}
+	switch {
+	case h.waiter == nil && (h.resumed || h.request.Join != nil && h.request.Join.Mode != db.JoinByKey):
+		var until time.Time
+		if errorFor > 0 {
+			until = now.Add(errorFor)
+		}
+		return h.gate.collect(ctx, t.ID, until)
+	case h.waiter == nil, !h.delayed() && errorFor == 0:
+		return nil
+	}
+	err := h.recordDelivery(ctx, delivering, errorFor)
+	switch {
+	case !errors.Is(err, errTakenOver):
+		return err
+	case t.Result == nil && t.State != approvals.Succeeded:
+		return nil // any number of requests may get a denial or an unknown outcome
+	}
+	return h.TakenOverError()
+}
+
+func (h *Call) effect() repeat.Effect {
+	if h.request.Join != nil {
+		return h.request.Join.Waiting.Effect
+	}
+	return repeat.EffectOf(h.Ticket.Call)
+}
+
+// AwaitRepeat records that the client is told that its call is still waiting. It reports whether an identical request
+// will join the ticket.
+func (h *Call) AwaitRepeat(ctx context.Context) (joins bool) {
+	if ctx.Err() != nil {
+		return false // the client has left, and is told nothing
+	}
+	if h.waiter == nil {
+		return h.request.Join != nil && h.request.Join.Waiting.Key == repeat.ChosenKey || h.Ticket.State.Open()
+	}
+	return h.depart(ctx, repeat.ToldToRepeat) || h.delayed() || h.Ticket.State.Open()
+}
+
+// Close ends the request's part in its ticket. broken means that the client did not get the whole response. A repeat can
+// then still join the ticket.
+func (h *Call) Close(ctx context.Context, broken bool) {
+	w := h.waiter
+	if w == nil {
+		return
+	}
+	w.mu.Lock()
+	state := w.state
+	w.mu.Unlock()
+	switch {
+	case state == departed, state == takenOver:
+	case state == streaming && ctx.Err() != nil, state != waiting && !broken:
+	case !broken && !h.delayed() && (h.responded || h.Ticket.Done() && h.Ticket.State != approvals.OutcomeUnknown):
+		h.depart(ctx, repeat.Served)
+	default:
+		h.depart(ctx, repeat.Left)
+	}
+}
+
+func (h *Call) depart(ctx context.Context, how repeat.Departure) (recorded bool) {
+	w := h.waiter
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.state = departed
+	bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), h.gate.Timeout/3)
+	defer cancel()
+	err := h.gate.Store.Depart(bounded, w.Waiter, how)
+	if err != nil {
+		h.gate.Log.WarnContext(ctx, "cannot record that a request has ended", slog.String("ticket_id", w.TicketID), slog.Any("error", err))
+	}
+	return err == nil
+}
+
+// Repeats reports whether the request joined a ticket by being equal to an earlier one, or by its key.
+func (h *Call) Repeats() bool { return h.Joined && !h.resumed }
+
+// Age returns how old the outcome is, if it was stored before the request arrived.
+func (h *Call) Age() (age time.Duration, stored bool) {
+	return max(h.gate.Now().Sub(h.Ticket.FinishedAt), 0).Truncate(time.Second), h.arrivedLate
+}
+
+// AgeNotice says in words what Age returns.
+func (h *Call) AgeNotice() string {
+	age, _ := h.Age()
+	return fmt.Sprintf("Countersign: this result was stored %s ago, at %s, for ticket %s. The call was not sent again for this request.",
+		age, h.Ticket.FinishedAt.UTC().Format(time.RFC3339), h.Ticket.ID)
+}
+
+// Collect records that a caller is about to get the outcome of its finished ticket from the REST API, so that a repeat
+// of the call through the proxy or MCP is a new call. A person who reads the outcome is not that caller.
+func (g *Gate) Collect(ctx context.Context, c *Client, ticketID string) error {
+	holdsRequests := func(name string) bool {
+		u, _ := c.Config.Upstream(name)
+		return u.Preset != "" || u.MCP != nil || u.Protocol == policy.ProtocolMCP
+	}
+	if !slices.ContainsFunc(c.Caller.Upstreams, holdsRequests) {
+		return nil
+	}
+	return g.collect(ctx, ticketID, time.Time{})
+}
+
+func (g *Gate) collect(ctx context.Context, ticketID string, until time.Time) error {
+	if err := ctx.Err(); err != nil {
+		return err // the client has left
+	}
+	bounded, cancel := context.WithTimeout(ctx, g.Timeout)
+	defer cancel()
+	return g.Store.Collect(bounded, ticketID, until)
 }

@@ -2,6 +2,7 @@ package gate
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/problem"
+	"countersign/internal/repeat"
 	"countersign/policy"
 )
 
@@ -90,6 +92,11 @@ func AnyPlan(r db.SubmitRequest, test func(approvals.Plan) bool) bool {
 	return test(r.Plan) || slices.ContainsFunc(r.Candidates, test)
 }
 
+// NeedsKey reports whether a submit lacks an idempotency key that its rule requires.
+func NeedsKey(c *Client, r db.SubmitRequest) bool {
+	return r.Key.Route == unkeyedRoute && AnyPlan(r, func(p approvals.Plan) bool { return c.Config.KeyRequired(p.Rule) })
+}
+
 // Request is a call whose client wants the upstream's response in return: a request to the proxy, or a tool call.
 type Request struct {
 	Submit   db.SubmitRequest
@@ -102,6 +109,8 @@ type Request struct {
 	// StreamsAfter is how long a held request waits for the approval in order to stream the response then. Zero: only a
 	// call that needs no approval is streamed.
 	StreamsAfter time.Duration
+	// Effect is what the definition of an MCP server's tool says about the call. An HTTP call does not need it.
+	Effect repeat.Effect
 }
 
 // sender says who sends a call once it is approved.
@@ -138,7 +147,7 @@ func (g *Gate) Submit(ctx context.Context, c *Client, r Request) (*Call, error) 
 	call := &Call{Upstream: r.Upstream, gate: g, client: c, request: r.Submit, held: r.Held, sender: chooseSender(r, g.Direct != nil)}
 	call.request.Direct = call.sender == byOpener
 	if r.Held {
-		call.request.Join = joinOf(r.Upstream, r.Submit)
+		call.request.Join = joinOf(c, r)
 	}
 	if call.sender == byWaiter {
 		if call.request.Join != nil {
@@ -148,25 +157,37 @@ func (g *Gate) Submit(ctx context.Context, c *Client, r Request) (*Call, error) 
 		}
 	}
 	result, err := g.submitOrFind(ctx, c, call.request)
-	if err != nil {
+	switch {
+	case errors.Is(err, repeat.ErrMayNotJoin):
+		return nil, problem.New(problem.ScopeMissing, "this request repeats an earlier one, and joining its ticket needs the scope %q, "+
+			"which this key lacks; nothing was sent for this request. To make a second call, send an Idempotency-Key of your own", policy.ScopeRead)
+	case err != nil:
 		return nil, fmt.Errorf("submit a ticket: %w", RefusedSubmit(err, false))
 	}
 	c.Release()
 	t := result.Ticket
+	call.Ticket, call.Joined, call.arrivedLate = t, result.Replayed, result.Replayed && t.Done()
+	if result.Waiter != nil {
+		call.waiter = &waiter{Waiter: *result.Waiter}
+	}
 	if result.Replayed && t.ShreddedAt.IsZero() && !sameSelectors(t.Call, r.Submit.Submission.Call) {
+		call.endHold(ctx)
+		call.Close(ctx, true)
 		return nil, &db.KeyReusedError{Ticket: t.ID} // the key's fingerprint does not cover headers
 	}
 	if result.Replayed && call.sender == byOpener {
 		call.sender = byWorker // another request opened the ticket
 	}
 	c.Ticket, c.Replayed = t.ID, result.Replayed
-	call.Ticket, call.Joined = t, result.Replayed
 	return call, nil
 }
 
 // submitOrFind opens a ticket. If that fails, it looks for a ticket under the same key, with a timeout of its own: the
 // commit may have succeeded too late, and a caller without a key cannot retry.
+//
+// It goes on if the client leaves. The store commits a queued submit anyway, and would count its request as waiting.
 func (g *Gate) submitOrFind(ctx context.Context, c *Client, request db.SubmitRequest) (db.SubmitResult, error) {
+	ctx = context.WithoutCancel(ctx)
 	bounded, cancel := context.WithTimeout(ctx, g.Timeout)
 	defer cancel()
 	result, err := g.Store.Submit(bounded, request)
@@ -176,7 +197,8 @@ func (g *Gate) submitOrFind(ctx context.Context, c *Client, request db.SubmitReq
 	look, cancel := context.WithTimeout(ctx, g.Timeout/3)
 	defer cancel()
 	before, missing := g.Store.Keyed(look, c.Caller.Name, request.Key)
-	if missing != nil {
+	join := request.Join
+	if missing != nil || before.ID != request.Submission.ID && join != nil && (join.Waiting.Denied || !join.Waiting.MayRead) {
 		return db.SubmitResult{}, err
 	}
 	return db.SubmitResult{Ticket: before, Replayed: true}, nil
@@ -195,5 +217,5 @@ func (g *Gate) Resume(ctx context.Context, c *Client, id string) (*Call, error) 
 		return nil, fmt.Errorf("read ticket %s: %w", id, err)
 	}
 	upstream, _ := c.Config.Upstream(t.Call.Upstream) // a ticket outlives its upstream
-	return &Call{Ticket: t, Upstream: upstream, Joined: true, gate: g, client: c, held: true}, nil
+	return &Call{Ticket: t, Upstream: upstream, Joined: true, gate: g, client: c, held: true, resumed: true, arrivedLate: t.Done()}, nil
 }

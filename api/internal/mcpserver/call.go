@@ -35,17 +35,22 @@ func (m *Server) callTool(ctx context.Context, r *post, request *mcp.CallToolReq
 		}
 		return result, nil
 	}
-	h, err := m.submitTool(ctx, r, request.Params.Name, arguments)
+	h, err := m.submitTool(ctx, r, request.Params, arguments)
 	if err != nil {
 		return m.refusal(ctx, r.x, err, notSubmittedText)
 	}
+	defer h.Close(ctx, false)
 	hold, asTask := h.Upstream.Hold, declaresTasks(request.Params.Meta)
 	if asTask {
 		hold = 0
 	}
 	direct := m.holdTool(ctx, r.x, h, hold, request)
-	if asTask && direct == nil && !h.Ticket.Done() {
-		return m.newTask(r.x, h.Ticket), nil
+	switch {
+	case h.TakenOver():
+		return takenOverResult(h.Ticket), nil
+	case asTask && direct == nil && !h.Ticket.Done():
+		h.AwaitRepeat(ctx)
+		return &taskResult{ResultType: "task", taskFields: workingTask(h.Ticket, m.statusText(r.x, h.Ticket)+joinedText(h))}, nil
 	}
 	return m.outcome(ctx, r.x, h, direct, 0), nil
 }
@@ -58,12 +63,16 @@ func (m *Server) refusal(ctx context.Context, x *exchange.Exchange, err error, t
 }
 
 // submitTool opens the ticket of a tool call, or joins the ticket of the same call.
-func (m *Server) submitTool(ctx context.Context, r *post, name string, arguments []byte) (*gate.Call, error) {
+func (m *Server) submitTool(ctx context.Context, r *post, params *mcp.CallToolParamsRaw, arguments []byte) (*gate.Call, error) {
 	x := r.x
 	if err := x.NeedScope(policy.ScopeSubmit); err != nil {
 		return nil, err
 	}
-	c, err := r.source.call(ctx, x, name, arguments)
+	c, err := r.source.call(ctx, x, params.Name, arguments)
+	if err != nil {
+		return nil, err
+	}
+	key, err := toolKey(c.key, params.Meta)
 	if err != nil {
 		return nil, err
 	}
@@ -71,8 +80,12 @@ func (m *Server) submitTool(ctx context.Context, r *post, name string, arguments
 	if err != nil {
 		return nil, err
 	}
-	request := m.Gate.Plan(x.Client, submission, gate.CallKey("", submission))
-	return m.Gate.Submit(ctx, x.Client, gate.Request{Submit: request, Upstream: c.upstream, Held: true, Streams: true})
+	request := m.Gate.Plan(x.Client, submission, gate.CallKey(key, submission))
+	if gate.NeedsKey(x.Client, request) {
+		return nil, problem.New(problem.KeyMissing, "the rule for this call requires an idempotency key; give it as the argument "+
+			"idempotency_key if the tool has one, or as %q in _meta", keyMeta)
+	}
+	return m.Gate.Submit(ctx, x.Client, gate.Request{Submit: request, Upstream: c.upstream, Held: true, Streams: true, Effect: c.effect})
 }
 
 // holdTool waits up to hold for a decision or a question, and then for an approved call to end. It returns the
@@ -154,11 +167,16 @@ func (m *Server) reportProgress(ctx context.Context, x *exchange.Exchange, t app
 // outcome returns the tool result for a ticket in any state. direct is the response if this process has it already.
 func (m *Server) outcome(ctx context.Context, x *exchange.Exchange, h *gate.Call, direct *approvals.Result, offset int) *mcp.CallToolResult {
 	if direct == nil && !h.Ticket.Done() {
-		return withTicket(textResult(m.unfinishedText(x, h.Ticket), true), h.Ticket)
+		return withTicket(textResult(m.unfinishedText(ctx, x, h), true), h.Ticket)
 	}
 	result, err := m.collectOutcome(ctx, x, h, direct, offset)
-	if err != nil {
+	switch _, stored := h.Age(); {
+	case err != nil && h.TakenOver():
+		return takenOverResult(h.Ticket)
+	case err != nil:
 		return withTicket(textResult(unreadText(h.Ticket, m.noteFailure(ctx, x, err)), true), h.Ticket)
+	case stored && offset == 0:
+		addAge(result, h)
 	}
 	return result
 }
@@ -173,7 +191,7 @@ func (m *Server) collectOutcome(ctx context.Context, x *exchange.Exchange, h *ga
 		}
 	}
 	if response == nil {
-		return withTicket(textResult(noResponseText(t), t.State != approvals.Succeeded), t), h.Collect(ctx, true)
+		return withTicket(textResult(noResponseText(t), t.State != approvals.Succeeded), t), h.Deliver(ctx, false)
 	}
 	result := m.sourceOf(h.Upstream).result(h.Upstream, t, *response, offset)
 	if !t.Done() { // the ticket was read before the direct send
@@ -181,5 +199,5 @@ func (m *Server) collectOutcome(ctx context.Context, x *exchange.Exchange, h *ga
 			t.State = approvals.Failed
 		}
 	}
-	return withTicket(result, t), h.Collect(ctx, !response.Truncated)
+	return withTicket(result, t), h.Deliver(ctx, response.Truncated && result.IsError)
 }

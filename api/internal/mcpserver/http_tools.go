@@ -72,6 +72,8 @@ func requestTool(upstream string, methods []string) *mcp.Tool {
 			"body":          map[string]any{"description": "The request body, as a JSON value."},
 			"content_type":  property("string", "The body's media type, if it is not application/json. The body is then a string."),
 			"justification": property("string", openapitool.JustificationHelp),
+			"idempotency_key": property("string", "Leave this out unless a result asks for it. Calls with the same key are one call, "+
+				"and identical calls with different keys are separate calls."),
 		}, "method", "path"),
 	}
 }
@@ -111,7 +113,7 @@ func (h httpTools) call(_ context.Context, x *exchange.Exchange, name string, ar
 	}
 	submit.Upstream = upstream.Name
 	call, err := h.gate.BuildCall(x.Config, x.Caller, submit.CallFields)
-	return toolCall{upstream: upstream, call: call, justification: submit.justification}, err
+	return toolCall{upstream: upstream, call: call, justification: submit.justification, key: submit.key}, err
 }
 
 // findHTTPTool returns a tool's upstream, and its operation if it is a typed tool.
@@ -131,7 +133,7 @@ func findHTTPTool(x *exchange.Exchange, name string) (upstream policy.Upstream, 
 // toolSubmit is a call as the arguments of a tool describe it.
 type toolSubmit struct {
 	gate.CallFields
-	justification string
+	justification, key string
 }
 
 func typedSubmit(t *openapitool.Tool, arguments []byte) (toolSubmit, error) {
@@ -139,7 +141,7 @@ func typedSubmit(t *openapitool.Tool, arguments []byte) (toolSubmit, error) {
 	if err != nil {
 		return toolSubmit{}, invalidArguments(err.Error())
 	}
-	submit := toolSubmit{gate.CallFields{Method: t.Method, Path: r.Path, Query: r.Query, Headers: r.Headers}, r.Justification}
+	submit := toolSubmit{gate.CallFields{Method: t.Method, Path: r.Path, Query: r.Query, Headers: r.Headers}, r.Justification, ""}
 	if r.Body != nil {
 		submit.BodyBase64 = new(base64.StdEncoding.EncodeToString(r.Body))
 	}
@@ -155,6 +157,7 @@ func requestSubmit(arguments []byte) (toolSubmit, error) {
 		Body          jsontext.Value `json:"body"`
 		ContentType   string         `json:"content_type"`
 		Justification string         `json:"justification"`
+		Key           string         `json:"idempotency_key"`
 	}
 	if err := decodeArguments(arguments, &a); err != nil {
 		return toolSubmit{}, err
@@ -167,7 +170,7 @@ func requestSubmit(arguments []byte) (toolSubmit, error) {
 	if err != nil {
 		return toolSubmit{}, err
 	}
-	submit := toolSubmit{gate.CallFields{Method: a.Method, Path: path, Query: query, Body: bodyArgument(a.Body, a.ContentType)}, a.Justification}
+	submit := toolSubmit{gate.CallFields{Method: a.Method, Path: path, Query: query, Body: bodyArgument(a.Body, a.ContentType)}, a.Justification, a.Key}
 	if a.ContentType != "" && submit.Body != nil {
 		submit.Headers = map[string]string{"Content-Type": a.ContentType}
 	}

@@ -9,6 +9,7 @@ import (
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/internal/problem"
+	"countersign/internal/repeat"
 	"countersign/policy"
 )
 
@@ -30,6 +31,10 @@ type toolCall struct {
 	upstream      policy.Upstream
 	call          approvals.Call
 	justification string
+	// key is the idempotency key among the arguments, or "".
+	key string
+	// effect is what the tool's annotations say.
+	effect repeat.Effect
 }
 
 // sourceAt returns the tools served at /mcp/<name>, or at /mcp if name is "".

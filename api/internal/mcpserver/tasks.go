@@ -24,6 +24,8 @@ const (
 	statelessRevision = "2026-07-28"
 	timeFormat        = "2006-01-02T15:04:05.000Z07:00"
 	taskPollInterval  = 2 * time.Second
+	// lateTask is the age from which a task's result says how old it is. Every result waits for the next poll.
+	lateTask = 5 * taskPollInterval
 )
 
 // taskParams are the parameters of tasks/get, tasks/update and tasks/cancel.
@@ -109,11 +111,6 @@ func checkTaskRequest(r *post, scope string, p *taskParams) error {
 	return r.x.NeedScope(scope)
 }
 
-// newTask is the result of a tool call whose ticket is unfinished.
-func (m *Server) newTask(x *exchange.Exchange, t approvals.Ticket) *taskResult {
-	return &taskResult{ResultType: "task", taskFields: workingTask(t, m.statusText(x, t))}
-}
-
 func workingTask(t approvals.Ticket, message string) *taskFields {
 	return &taskFields{
 		TaskID: t.ID, Status: "working", StatusMessage: message,
@@ -148,6 +145,9 @@ func (m *Server) finishedTask(ctx context.Context, x *exchange.Exchange, h *gate
 	result, err := m.collectOutcome(postOf(ctx).http, x, h, nil, 0) //nolint:contextcheck // a client that has left collects nothing
 	if err != nil {
 		return nil, err
+	}
+	if age, _ := h.Age(); age > lateTask {
+		addAge(result, h)
 	}
 	task := workingTask(t, "The ticket ended as "+string(t.State)+".")
 	encoded, err := json.Marshal(result)

@@ -1,6 +1,7 @@
 package mcpserver
 
 import (
+	"context"
 	"encoding/base64"
 	"fmt"
 	"net/http"
@@ -14,6 +15,7 @@ import (
 	"countersign/approvals"
 	"countersign/internal/gate"
 	"countersign/internal/problem"
+	"countersign/policy"
 )
 
 // The texts in this file are read by models. Each starts by saying whether the call was made, because a model that
@@ -82,7 +84,8 @@ func notSubmittedText(f *problem.Error) string {
 	case status == http.StatusTooManyRequests, f.Code == problem.Overloaded:
 		return "The call was NOT made: " + f.Detail + ". You can retry it later."
 	case status >= http.StatusInternalServerError: // the submit may have been committed
-		return "The call has NOT been confirmed: " + f.Detail + ". Retry it with the same arguments; that does not send it twice."
+		return "The call has NOT been confirmed: " + f.Detail + ". If it needs approval, a retry with the same arguments joins its ticket. " +
+			"Otherwise it may have been sent, so check before you retry."
 	}
 	return "The call was NOT made: " + f.Detail + ". Do not retry it unchanged."
 }
@@ -121,13 +124,16 @@ func neededText(t approvals.Ticket, dir approvals.Directory) string {
 }
 
 // unfinishedText is the result of a call whose hold has ended.
-func (m *Server) unfinishedText(x *exchange.Exchange, t approvals.Ticket) string {
-	text := m.statusText(x, t) + "\nDo not report it as done. "
+func (m *Server) unfinishedText(ctx context.Context, x *exchange.Exchange, h *gate.Call) string {
+	t := h.Ticket
+	text := m.statusText(x, t) + joinedText(h) + "\nDo not report it as done. "
 	if t.State == approvals.NeedsInfo {
 		text += fmt.Sprintf(`Call answer_question with {"ticket": %q, "answer": "..."} first. `, t.ID)
 	}
-	text += fmt.Sprintf(`To get the outcome, call wait_for_ticket with {"ticket": %q}, as often as needed. `, t.ID) +
-		"Repeating this call with the same arguments also waits for this ticket, and does not send it twice."
+	text += fmt.Sprintf(`To get the outcome, call wait_for_ticket with {"ticket": %q}, as often as needed.`, t.ID)
+	if h.AwaitRepeat(ctx) && x.APIKey.May(policy.ScopeRead) {
+		text += " A call with identical arguments also joins this ticket; any other call is a new one."
+	}
 	if t.State.Open() {
 		text += " If it is approved before " + t.ExpiresAt.UTC().Format(time.RFC3339) + ", it is sent even if you stop waiting; cancel_ticket withdraws it."
 	}

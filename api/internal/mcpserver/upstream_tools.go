@@ -52,7 +52,8 @@ func (s serverTools) fetch(ctx context.Context, x *exchange.Exchange, want strin
 	return nil, &jsonrpc.Error{Code: jsonrpc.CodeInternalError, Message: text}
 }
 
-// decodeTool keeps the schemas as the server wrote them. It returns false for a definition that clients would reject.
+// decodeTool keeps the schemas as the server wrote them, apart from [allowNotice]. It returns false for a definition that
+// clients would reject.
 func decodeTool(definition json.RawMessage) (*mcp.Tool, bool) {
 	var tool mcp.Tool
 	var schemas struct{ InputSchema, OutputSchema json.RawMessage }
@@ -60,7 +61,7 @@ func decodeTool(definition json.RawMessage) (*mcp.Tool, bool) {
 		return nil, false
 	}
 	if tool.InputSchema = schemas.InputSchema; tool.OutputSchema != nil {
-		tool.OutputSchema = schemas.OutputSchema
+		tool.OutputSchema = allowNotice(schemas.OutputSchema)
 	}
 	return &tool, true
 }
@@ -82,7 +83,7 @@ func (s serverTools) call(ctx context.Context, x *exchange.Exchange, name string
 	if !found {
 		return toolCall{}, unknownTool(name)
 	}
-	return toolCall{upstream: s.upstream, call: toolcall.New(s.upstream.Name, name, tool.Digest, body)}, nil
+	return toolCall{upstream: s.upstream, call: toolcall.New(s.upstream.Name, name, tool.Digest, body), effect: effectOf(tool.Definition)}, nil
 }
 
 // result passes on the tool's result. Anything else that the server sent becomes an error result.

@@ -70,20 +70,19 @@ func (p *Handler) Serve(c echo.Context) error {
 	if err != nil {
 		return relocateItems(err)
 	}
+	defer func() { h.Close(ctx, x.Abort) }()
 	relay := func(send gate.Send) bool { return p.relay(c, x, h.Ticket, f.upstream, send) }
 	if h.Wait(ctx, gate.Wait{For: length, Receive: relay}) {
-		if !x.Abort {
-			x.WriteErr = h.Collect(ctx, true)
-			x.Abort = x.WriteErr != nil
-		}
 		return nil
 	}
 	exchange.ExtendWriteDeadline(c.Response())
 	switch {
+	case h.TakenOver():
+		return h.TakenOverError()
 	case h.Ticket.Done():
 		return p.respondStored(c, x, h)
 	case held:
-		return h.StillWaiting()
+		return h.StillWaiting(ctx)
 	}
 	return p.Accepted(c, h.Ticket, f.wait)
 }

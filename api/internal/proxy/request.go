@@ -138,7 +138,7 @@ func (p *Handler) plan(x *exchange.Exchange, r *http.Request, call approvals.Cal
 		return db.SubmitRequest{}, err
 	}
 	request := p.Gate.Plan(x.Client, submission, gate.CallKey(key, submission))
-	if key == "" && gate.AnyPlan(request, func(p approvals.Plan) bool { return x.Config.KeyRequired(p.Rule) }) {
+	if gate.NeedsKey(x.Client, request) {
 		return db.SubmitRequest{}, gate.NoKey("the rule for this call requires")
 	}
 	return request, nil

@@ -1,8 +1,6 @@
 package proxy
 
 import (
-	"cmp"
-	"io"
 	"net/http"
 	"strconv"
 
@@ -11,25 +9,30 @@ import (
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/internal/gate"
-	"countersign/internal/problem"
 )
 
 // accessHeader replaces ticketHeader for a call that has an access record. Only the upstream's responses have it.
 const accessHeader = "Countersign-Access-Record"
 
-// respondStored responds with the stored response of a finished ticket, or the reason why there is none. It collects
-// the outcome before the client can see the end of the response.
+// ageHeader has the age in seconds of a response that was stored before its request arrived. Unlike Age, neither an
+// upstream nor a cache sets it.
+const ageHeader = "Countersign-Result-Age"
+
+// respondStored responds with the stored response of a finished ticket, or the reason why there is none. It records
+// the delivery first.
 func (p *Handler) respondStored(c echo.Context, x *exchange.Exchange, call *gate.Call) error {
 	ctx, t := c.Request().Context(), call.Ticket
 	result, err := call.Result(ctx)
+	if err == nil {
+		err = call.Deliver(ctx, result != nil && result.Truncated)
+	}
 	switch {
 	case err != nil:
 		return err
 	case result == nil:
-		return cmp.Or(call.Collect(ctx, true), gate.NoResponse(t))
+		return gate.NoResponse(t)
 	case result.Truncated:
-		return cmp.Or(call.Collect(ctx, false), gate.AboutTicket(problem.New(problem.AnswerTruncated,
-			"the upstream responded with %d, but its response is incomplete; read the stored part at %s/result", result.Status, gate.TicketPath(t.ID)), t))
+		return call.Incomplete(result)
 	}
 	if err := p.guardRedirects(c, x, t, nil).check(result.Status, result.Headers); err != nil {
 		return cmp.Or(call.Collect(ctx, true), err)
@@ -38,6 +41,14 @@ func (p *Handler) respondStored(c echo.Context, x *exchange.Exchange, call *gate
 	if x.Replayed {
 		h.Set("Idempotent-Replayed", "true")
 	}
+	if age, stored := call.Age(); stored {
+		seconds := strconv.Itoa(int(age.Seconds()))
+		h.Set("Age", seconds)
+		h.Set(ageHeader, seconds)
+		if call.Upstream.Preset == "kubernetes" { // kubectl and Helm print warnings
+			h.Add("Warning", "299 - "+strconv.Quote(call.AgeNotice()))
+		}
+	}
 	body := result.Body
 	if Bodiless(c.Request().Method, result.Status) {
 		body = nil
@@ -45,25 +56,11 @@ func (p *Handler) respondStored(c echo.Context, x *exchange.Exchange, call *gate
 		h.Set("Content-Length", strconv.Itoa(len(body)))
 	}
 	c.Response().WriteHeader(result.Status)
-	x.WriteErr = writeCollected(c.Response(), body, func() error { return call.Collect(ctx, true) })
+	if len(body) > 0 {
+		_, x.WriteErr = c.Response().Write(body)
+	}
 	x.Abort = x.WriteErr != nil
 	return nil
-}
-
-// writeCollected writes a body, and calls collect before its last byte.
-func writeCollected(w io.Writer, body []byte, collect func() error) error {
-	if len(body) == 0 {
-		return collect() // the headers go out when the handler returns
-	}
-	last := len(body) - 1
-	if _, err := w.Write(body[:last]); err != nil {
-		return err
-	}
-	if err := collect(); err != nil {
-		return err
-	}
-	_, err := w.Write(body[last:])
-	return err
 }
 
 // upstreamHeader replaces Countersign's usual response headers with the upstream's. It rewrites

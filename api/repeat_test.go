@@ -1,0 +1,267 @@
+package api_test
+
+import (
+	"context"
+	"encoding/json"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"countersign/api"
+	"countersign/approvals"
+	"countersign/db"
+)
+
+// These are quick copies of the cases that internal/sdktest runs with real programs.
+func TestRepeats(t *testing.T) {
+	t.Parallel()
+	w := setupHold(t)
+	for name, test := range map[string]func(*testing.T, *holdWorld){
+		"ApplyAfterRollbackIsANewCall":         appliesAgainAfterRollback,
+		"EqualAllowedCallsAreSeparate":         sendsEachAllowedCall,
+		"RefundsWithTwoKeysAreTwoCalls":        keepsKeyedRefundsApart,
+		"AllowedQueryAfterTimeoutIsFresh":      sendsQueryAgain,
+		"AWSClientTokenIsIgnored":              ignoresClientToken,
+		"LateDownloadSaysWhyItCannotArrive":    explainsLateDownload,
+		"NewerRequestTakesOver":                takesOver,
+		"StoredResultSaysItsAge":               saysAge,
+		"JoinIsAuditedAndNeedsTheReadScope":    auditsJoin,
+		"DeliveryByAnyRouteEndsTheJoin":        deliversByAnyRoute,
+		"LaterRefundDoesNotEndTheJoin":         keepsRefundJoinable,
+		"RequestThatIsDeniedTodayGetsNoResult": deniesRepeat,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			test(t, w)
+		})
+	}
+}
+
+// approveLate sends a request that does not wait, has it approved, and returns its ticket when the call has ended.
+func (w *holdWorld) approveLate(t *testing.T, method, path, body string, pairs ...string) string {
+	t.Helper()
+	id := requireOurs(t, w.a.send(t, method, path, body, append(pairs, "Prefer", "wait=0")...), approvals.Pending)
+	w.b.approve(t, id, "bo")
+	w.b.until(t, id, approvals.Succeeded)
+	return id
+}
+
+// requireNewTicket asserts that a request opens a ticket of its own, which waits for approval.
+func (w *holdWorld) requireNewTicket(t *testing.T, earlier, method, path, body string) {
+	t.Helper()
+	require.NotEqual(t, earlier, requireOurs(t, w.b.send(t, method, path, body, "Prefer", "wait=0"), approvals.Pending))
+}
+
+func appliesAgainAfterRollback(t *testing.T, w *holdWorld) {
+	t.Helper()
+	for _, c := range []struct{ path, method, undo string }{
+		{"/proxy/cluster/deployments/web", "PATCH", "PATCH"},
+		{"/proxy/api/tofu/resource", "PUT", "DELETE"},
+		{"/proxy/api/repo.git/git-receive-pack", "POST", "POST"},
+		{"/proxy/aws/bucket/key", "DELETE", "PUT"},
+	} {
+		id := w.approveLate(t, c.method, c.path, "v2")
+		w.approveLate(t, c.undo, c.path, "v1")
+		w.requireNewTicket(t, id, c.method, c.path, "v2")
+	}
+}
+
+func sendsEachAllowedCall(t *testing.T, w *holdWorld) {
+	t.Helper()
+	all := newSignal()
+	w.handle("/allowed/completions", func(_ http.ResponseWriter, r *http.Request) {
+		if w.sent("/allowed/completions") == 5 {
+			all.fire()
+		}
+		select {
+		case <-all.c:
+		case <-r.Context().Done():
+		}
+	})
+	var responses []<-chan reply
+	for _, p := range []*frontWorld{w.a, w.b, w.a, w.b, w.a} {
+		responses = append(responses, postAsync(t, p, "/proxy/api/allowed/completions"))
+	}
+	for _, response := range responses {
+		requireTheirs(t, receive(t, response))
+	}
+	require.Equal(t, 5, w.sent("/allowed/completions"))
+}
+
+func keepsKeyedRefundsApart(t *testing.T, w *holdWorld) {
+	t.Helper()
+	const path = "/proxy/stripe/two-refunds"
+	first := postAsync(t, w.a, path, "Idempotency-Key", "0b5e2f6a-8c1d-4e3f-9a7b-5c6d7e8f9a01")
+	second := postAsync(t, w.b, path, "Idempotency-Key", "0b5e2f6a-8c1d-4e3f-9a7b-5c6d7e8f9a02")
+	w.awaitHeld(t, "/two-refunds", 2)
+	for _, id := range w.tickets(t, "/two-refunds") {
+		w.a.approve(t, id, "bo")
+	}
+	require.NotEqual(t, requireTheirs(t, receive(t, first)), requireTheirs(t, receive(t, second)))
+	require.Equal(t, 2, w.sent("/two-refunds"))
+}
+
+func sendsQueryAgain(t *testing.T, w *holdWorld) {
+	t.Helper()
+	ctx, giveUp := context.WithCancel(t.Context())
+	gone := newSignal()
+	w.handle("/allowed/graphql", func(rw http.ResponseWriter, _ *http.Request) {
+		giveUp()
+		<-gone.c
+		_, _ = io.WriteString(rw, "old")
+	})
+	request := w.a.request(t, call{method: "POST", path: "/proxy/api/allowed/graphql", body: `{"query":"{a}"}`})
+	_, err := (&http.Transport{}).RoundTrip(request.WithContext(ctx)) //nolint:bodyclose // there is no response
+	gone.fire()
+	require.ErrorIs(t, err, context.Canceled)
+	w.a.until(t, w.tickets(t, "/allowed/graphql")[0], approvals.Succeeded)
+	w.handle("/allowed/graphql", func(rw http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(rw, "new") })
+	require.Equal(t, "new", string(w.b.send(t, "POST", "/proxy/api/allowed/graphql", `{"query":"{a}"}`, "Content-Type", "application/json").raw))
+}
+
+func ignoresClientToken(t *testing.T, w *holdWorld) {
+	t.Helper()
+	const run, form = "Action=RunInstances&MinCount=1&ClientToken=", "application/x-www-form-urlencoded"
+	w.handle("/ec2", func(rw http.ResponseWriter, r *http.Request) { _, _ = io.Copy(rw, r.Body) })
+	id := w.approveLate(t, "POST", "/proxy/aws/ec2", run+"first", "Content-Type", form)
+	r := w.b.send(t, "POST", "/proxy/aws/ec2", run+"the-second", "Content-Type", form)
+	require.Equal(t, id, requireTheirs(t, r))
+	require.Equal(t, run+"first", string(r.raw), "the approved bytes were sent")
+	require.Equal(t, 1, w.sent("/ec2"))
+}
+
+func explainsLateDownload(t *testing.T, w *holdWorld) {
+	t.Helper()
+	const path = "/proxy/api/download"
+	w.handle("/download", writeLongBody)
+	id := w.approveLate(t, "GET", path, "")
+	for _, p := range []*frontWorld{w.a, w.b, w.a} { // clients retry a 502, and show the last error
+		r := p.send(t, "GET", path, "")
+		require.Equal(t, id, requireOurs(t, r, approvals.Succeeded))
+		require.Contains(t, string(r.raw), "can only be streamed to a waiting request")
+	}
+	_, err := w.pool.Exec(t.Context(), `UPDATE ticket_joins SET expires_at = expires_at - interval '1 minute' WHERE ticket_id = $1`, id)
+	require.NoError(t, err)
+	response := make(chan reply, 1)
+	go func() { response <- w.a.send(t, "GET", path, "") }()
+	w.b.approve(t, w.awaitHeld(t, "/download", 1), "bo")
+	require.Len(t, receive(t, response).raw, len(longBody))
+}
+
+func takesOver(t *testing.T, w *holdWorld) {
+	t.Helper()
+	w.handle("/take-over", writeLongBody)
+	older := postAsync(t, w.a, "/proxy/api/take-over")
+	id := w.awaitHeld(t, "/take-over", 1)
+	newer := postAsync(t, w.b, "/proxy/api/take-over")
+	r := receive(t, older)
+	require.Equal(t, http.StatusFailedDependency, r.status)
+	require.Equal(t, id, requireOurs(t, r, approvals.Pending))
+	require.Contains(t, string(r.raw), "took over this ticket")
+	require.Contains(t, string(r.raw), "its own Idempotency-Key")
+	w.a.approve(t, id, "bo")
+	require.Len(t, receive(t, newer).raw, len(longBody))
+	require.Equal(t, 1, w.sent("/take-over"))
+}
+
+func saysAge(t *testing.T, w *holdWorld) {
+	t.Helper()
+	id := w.approveLate(t, "PATCH", "/proxy/cluster/age", "v2")
+	r := w.b.send(t, "PATCH", "/proxy/cluster/age", "v2")
+	require.Equal(t, id, requireTheirs(t, r))
+	require.Regexp(t, `^\d+$`, r.header.Get("Countersign-Result-Age"))
+	require.Equal(t, r.header.Get("Countersign-Result-Age"), r.header.Get("Age"))
+	require.Regexp(t, `^299 - "Countersign: this result was stored \w+ ago`, r.header.Get("Warning"))
+	require.NotContains(t, w.a.send(t, "PATCH", "/proxy/cluster/allowed/age", "v2").header, "Countersign-Result-Age")
+}
+
+func auditsJoin(t *testing.T, w *holdWorld) {
+	t.Helper()
+	const path = "/proxy/stripe/audited"
+	id := w.approveLate(t, "POST", path, "amount=5", "Idempotency-Key", "stripe-node-retry-audit-1")
+	for _, key := range []string{"stripe-node-retry-audit-1", "stripe-node-retry-audit-2"} {
+		r := w.a.send(t, "POST", path, "amount=5", "Idempotency-Key", key, "Authorization", "Bearer "+w.submitKey)
+		require.Equal(t, "scope_missing", r.header.Get("Countersign-Error"), "%s", r.raw)
+	}
+	r := w.b.send(t, "POST", path, "amount=5", "Idempotency-Key", "stripe-node-retry-audit-3", "Countersign-Justification", "again")
+	require.Equal(t, id, requireTheirs(t, r))
+	var events []string
+	require.NoError(t, w.pool.QueryRow(t.Context(), `SELECT ARRAY(SELECT concat_ws(' ', type, actor_name, actor_ref, data->>'idempotency_key', data->>'justification')
+		FROM service_events WHERE stream = $1)`, db.TicketStream(id)).Scan(&events))
+	require.Equal(t, []string{"request.joined payroll key main stripe-node-retry-audit-3 again"}, events)
+
+	own := []string{"Idempotency-Key", "own-retry", "Authorization", "Bearer " + w.submitKey}
+	id = w.approveLate(t, "POST", path, "amount=6", own...)
+	require.Equal(t, id, requireTheirs(t, w.b.send(t, "POST", path, "amount=6", own...)), "a key may retry its own request")
+}
+
+func deliversByAnyRoute(t *testing.T, w *holdWorld) {
+	t.Helper()
+	for _, route := range []string{"/result", "?wait=5"} {
+		id := w.approveLate(t, "POST", "/proxy/api/routes", route)
+		require.Equal(t, http.StatusOK, w.a.send(t, "GET", "/v1/tickets/"+id+route, "").status)
+		w.requireNewTicket(t, id, "POST", "/proxy/api/routes", route)
+	}
+
+	id := w.approveLate(t, "POST", "/proxy/api/routes", "callback", "Countersign-Callback-Url", w.upstream.URL+"/hook")
+	eventually(t, "the callback", func() bool {
+		ticket, err := w.a.store.Ticket(t.Context(), db.Ref{ID: id})
+		return err == nil && ticket.CallbackState == approvals.CallbackDelivered
+	})
+	w.requireNewTicket(t, id, "POST", "/proxy/api/routes", "callback")
+
+	id = w.approveLate(t, "POST", "/proxy/api/routes", "poll")
+	w.a.send(t, "GET", "/v1/tickets/"+id, "")
+	require.Equal(t, id, requireTheirs(t, w.b.send(t, "POST", "/proxy/api/routes", "poll")), "a look at the ticket delivers nothing")
+}
+
+func keepsRefundJoinable(t *testing.T, w *holdWorld) {
+	t.Helper()
+	id := w.approveLate(t, "POST", "/proxy/api/later-refund", "amount=5")
+	w.approveLate(t, "POST", "/proxy/api/later-refund", "amount=6")
+	require.Equal(t, id, requireTheirs(t, w.b.send(t, "POST", "/proxy/api/later-refund", "amount=5")))
+}
+
+func deniesRepeat(t *testing.T, w *holdWorld) {
+	t.Helper()
+	const path = "/proxy/api/forbidden"
+	id := w.approveLate(t, "POST", path, "a")
+	keyedID := w.approveLate(t, "POST", path, "b", "Idempotency-Key", "forbidden")
+	strict := &frontWorld{bundle: setupOn(t, w.a.store, func(c *api.Config) { c.Now = wallClock })}
+	strict.config = parseConfig(t, strings.Replace(w.configText, "rules:\n", "rules:\n  - {name: closed, match: {path: /forbidden}, action: deny}\n", 1))
+	strict.key = w.a.key
+	require.NotEqual(t, id, requireOurs(t, strict.send(t, "POST", path, "a"), approvals.Denied))
+	require.NotEqual(t, keyedID, requireOurs(t, strict.send(t, "POST", path, "b", "Idempotency-Key", "forbidden"), approvals.Denied))
+	require.Equal(t, keyedID, requireTheirs(t, w.a.send(t, "POST", path, "b", "Idempotency-Key", "forbidden")), "the key keeps its ticket")
+}
+
+// toolResult is the result of tools/call.
+type toolResult struct {
+	Content           []struct{ Text string }
+	StructuredContent map[string]any
+	IsError           bool
+	Meta              map[string]any `json:"_meta"`
+}
+
+func (r toolResult) text() (text string) {
+	for _, c := range r.Content {
+		text += c.Text + "\n"
+	}
+	return text
+}
+
+func (r toolResult) ticket() string {
+	id, _ := r.Meta["countersign/ticket"].(string)
+	return id
+}
+
+func rpc(t *testing.T, p *frontWorld, endpoint, method, params string, result any) {
+	t.Helper()
+	r := p.send(t, http.MethodPost, endpoint, `{"jsonrpc":"2.0","id":1,"method":"`+method+`","params":`+params+`}`, "Content-Type", "application/json", "Accept", rpcAccept)
+	var response struct{ Result json.RawMessage }
+	require.NoError(t, json.Unmarshal(r.raw, &response), "%s", r.raw)
+	require.NoError(t, json.Unmarshal(response.Result, result), "%s", r.raw)
+}
