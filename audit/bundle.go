@@ -19,6 +19,8 @@ import (
 //	continuations/…  where the log continued under a new name
 //	unbound/…        log entries without an event
 //	acknowledged/…   operators' acknowledgements of invalid events
+//	grants/…         the stored state of the grants of those tickets; absent unless Manifest.Allowances is set
+//	budgets/…        their rows of budget_uses; likewise
 //	views/NAME/…     the rows of each audit.* view for those events; absent when Manifest.Views is 0
 //	manifest.json    what was exported; it is written last, so a truncated bundle has none
 //
@@ -32,11 +34,13 @@ const (
 	continuedPart    = "continuations"
 	unboundPart      = "unbound"
 	acknowledgedPart = "acknowledged"
+	grantsPart       = "grants"
+	budgetsPart      = "budgets"
 	manifestFile     = "manifest.json"
 )
 
 // parts are all of them but the manifest.
-var parts = append([]string{eventsPart, ticketsPart, leavesPart, checkpointsPart, keysPart, continuedPart, unboundPart, acknowledgedPart}, viewParts()...)
+var parts = append([]string{eventsPart, ticketsPart, leavesPart, checkpointsPart, keysPart, continuedPart, unboundPart, acknowledgedPart, grantsPart, budgetsPart}, viewParts()...)
 
 const (
 	// bundleFormat is what a manifest begins with.
@@ -70,6 +74,8 @@ type Manifest struct {
 	Checkpoints int64 `json:"checkpoints"`
 	// Views is the version of the audit.* views whose rows the bundle holds; 0 means none.
 	Views int `json:"views,omitempty"`
+	// Allowances is set if the bundle holds the stored state of grants and budgets.
+	Allowances bool `json:"allowances,omitempty"`
 }
 
 // BundleEvent is an event's database row: the signed bytes and the readable columns.

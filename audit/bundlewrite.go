@@ -144,15 +144,16 @@ func (w *BundleWriter) flush(kind, ext string) error {
 
 // Close flushes the remaining files and writes the manifest m, after filling in its counts.
 func (w *BundleWriter) Close(m Manifest) (Manifest, error) {
-	for _, kind := range append([]string{eventsPart, ticketsPart, checkpointsPart, keysPart, continuedPart, unboundPart, acknowledgedPart}, viewParts()...) {
-		if err := w.flush(kind, "ndjson"); err != nil {
+	for _, kind := range parts {
+		ext := "ndjson"
+		if kind == leavesPart {
+			ext = "bin"
+		}
+		if err := w.flush(kind, ext); err != nil {
 			return m, err
 		}
 	}
-	if err := w.flush(leavesPart, "bin"); err != nil {
-		return m, err
-	}
-	m.Format, m.Leaves, m.Views = bundleFormat, w.leaves, w.written.Views
+	m.Format, m.Leaves, m.Views, m.Allowances = bundleFormat, w.leaves, w.written.Views, w.written.Allowances
 	m.Events, m.Tickets, m.Checkpoints = w.written.Events, w.written.Tickets, w.written.Checkpoints
 	text, err := json.MarshalIndent(m, "", "  ")
 	if err != nil {

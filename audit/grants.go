@@ -165,12 +165,17 @@ func (v *verification) noteTrail() {
 	}
 }
 
+// retained reports whether retention may have deleted a ticket that is not in the bundle.
+func (v *verification) retained(ticket string) bool {
+	return v.report.Retained > 0 && (v.firstTicket == "" || ticket < v.firstTicket)
+}
+
 // checkGrantUses compares every use with its grant. A grant may be absent from a selection, or deleted by retention.
 func (v *verification) checkGrantUses() {
 	for _, use := range v.grants.uses {
 		var detail string
 		switch g := v.grants.grants[use.grant]; {
-		case g == nil && (v.b.Manifest.Selection != "" || v.report.Retained > 0 && use.grant < v.firstTicket):
+		case g == nil && (v.b.Manifest.Selection != "" || v.retained(use.grant)):
 			v.report.GrantsAbsent++
 		case g == nil:
 			detail = "does not exist"

@@ -38,7 +38,7 @@ const (
 	ClassReceipt Class = "receipt_contradicted"
 	// ClassInvariant: the events violate an invariant; see [Promise].
 	ClassInvariant Class = "rule_broken"
-	// ClassTicket: a ticket's row does not match its events.
+	// ClassTicket: a ticket's row, its stored grant or its use of a budget does not match its events.
 	ClassTicket Class = "ticket_edited"
 	// ClassKey: a ticket's key is missing although no event records its shredding, or the reverse.
 	ClassKey Class = "key_destroyed"
@@ -151,6 +151,10 @@ type Report struct {
 	// standing approval is outside the selection, or was deleted by retention.
 	GrantUses    int64 `json:"grant_uses,omitempty"`
 	GrantsAbsent int64 `json:"grants_absent,omitempty"`
+	// BudgetUses counts the calls that were checked against their budget's totals and limit. BudgetAmountsUnchecked counts
+	// those whose amount was not compared with the signed digest, because the exporter lacked the ticket's key.
+	BudgetUses             int64 `json:"budget_uses,omitempty"`
+	BudgetAmountsUnchecked int64 `json:"budget_amounts_unchecked,omitempty"`
 	// Findings are the earliest findings in the log. Counts counts all findings by class.
 	Findings []Finding       `json:"findings"`
 	Counts   map[Class]int64 `json:"counts"`
@@ -175,11 +179,12 @@ type verification struct {
 	firstSigned, lastUnsigned Finding
 	trail                     trail
 	// agreed is the size of the last kept checkpoint that the log agrees with.
-	agreed int64
-	rows   *lines
-	row    *BundleTicket
-	views  *viewCheck
-	grants grantLedger
+	agreed     int64
+	rows       *lines
+	row        *BundleTicket
+	views      *viewCheck
+	grants     grantLedger
+	allowances *allowanceCheck
 	// firstTicket is the lowest id of the tickets that were replayed.
 	firstTicket string
 }
@@ -216,11 +221,16 @@ func VerifyBundle(ctx context.Context, b *Bundle, c VerifyConfig) (Report, error
 		return v.report, err
 	}
 	v.views = newViewCheck(v)
+	var err error
+	if v.allowances, err = newAllowanceCheck(v); err != nil {
+		return v.report, err
+	}
 	if err := v.events(ctx); err != nil {
 		return v.report, err
 	}
 	v.views.finish()
 	v.checkGrantUses()
+	v.allowances.finish()
 	return v.report, v.missing()
 }
 

@@ -238,7 +238,8 @@ func (v *verification) endTrail() {
 		return
 	}
 	v.noteTrail()
-	defer v.views.ticket(&v.trail) // its findings come after those about the ticket's row
+	defer v.allowances.ticket(&v.trail)
+	defer v.views.ticket(&v.trail) // these findings come after those about the ticket's row
 	if row := v.peekRow(); row == nil || row.ID != v.trail.stream {
 		v.found(Finding{Class: ClassTicket, Stream: v.trail.stream, Detail: "the ticket is missing, but its events exist"})
 		return

@@ -189,6 +189,9 @@ func (x *export) writeAll(ctx context.Context, s Selection) error {
 			return err
 		}
 	}
+	if err := x.allowances(ctx, s); err != nil {
+		return err
+	}
 	if err := x.views(ctx, s); err != nil {
 		return err
 	}

@@ -147,6 +147,7 @@ func (v verifyReport) text() string {
 		line(open, "signatures, columns and ticket histories were not checked (--quick)")
 	}
 	v.views(line)
+	v.allowances(line)
 	if r.Kept > 0 {
 		line(ok, "the log is consistent with %s kept elsewhere", term.Plural(r.Kept, "checkpoint or receipt", "checkpoints and receipts"))
 	} else {
@@ -207,6 +208,21 @@ func (v verifyReport) views(line func(mark, format string, args ...any)) {
 	}
 	if r.UnsignedMessages > 0 {
 		line(v.Alert("open"), "audit.deliveries.message is unproven for %s: no signed attempt names the ID", term.Plural(int(r.UnsignedMessages), "callback", "callbacks"))
+	}
+}
+
+// allowances reports how much of the stored state of grants and budgets was compared with the events.
+func (v verifyReport) allowances(line func(mark, format string, args ...any)) {
+	switch r := v.r; {
+	case r.Quick:
+	case !r.Manifest.Allowances:
+		line(v.Alert("open"), "stored standing approvals and budget totals were not checked: an older version of countersign made this bundle")
+	case r.BudgetUses > 0:
+		line(v.Good("ok  "), "%s checked against the totals and the limit of a budget", term.Plural(int(r.BudgetUses), "call", "calls"))
+	}
+	if n := int(v.r.BudgetAmountsUnchecked); n > 0 {
+		line(v.Alert("open"), "%s not compared with the signed digest: that needs an export with the keyset, and a ticket that is not shredded",
+			term.Plural(n, "amount of a budget was", "amounts of budgets were"))
 	}
 }
 
