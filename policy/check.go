@@ -19,6 +19,7 @@ func (d *decoder) check() {
 	d.checkAway()
 	d.checkGroups()
 	d.checkEnroll()
+	d.checkMailboxes()
 	d.checkOperators()
 	d.checkUpstreams()
 	d.checkHosts()

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
 
 	"countersign/approvals"
 	"countersign/internal/extid"
@@ -22,7 +23,7 @@ func (c *Config) EnrollRefusal(account string) string { return c.notEnrolled[acc
 
 // enroll adds a person for each unlisted member of an enrolling user group.
 //
-// An account that shares an e-mail address with another person is refused, so that one human has one vote. It is not
+// An account that shares a [mailbox] with another person is refused, so that one human has one vote. It is not
 // merged into that person, because a changed address would then give it that person's name and rights.
 func (c *Config) enroll(f Facts) {
 	if !c.Enrolls() {
@@ -31,14 +32,14 @@ func (c *Config) enroll(f Facts) {
 	c.People, c.byEmail, c.notEnrolled = slices.Clone(c.People), maps.Clone(c.byEmail), make(map[string]string)
 	holders, listed, needAddress := c.addressHolders(f), c.accounts(), c.needsAddresses()
 	for _, u := range c.unlistedMembers(f, listed) {
-		address := approvals.Address(u.Email)
+		address := mailbox(u.Email)
 		holder, taken := holders[address]
 		switch {
 		case address == "" && needAddress:
 			c.notEnrolled[u.ID] = "Countersign cannot read this account's e-mail address, so it cannot rule out a second vote by one person. " +
 				"An operator must give the Slack app the scope users:read.email"
 		case taken:
-			c.notEnrolled[u.ID] = "This account has the same e-mail address as " + c.People[holder].Name + ", and one person has one vote. " +
+			c.notEnrolled[u.ID] = "This account has the same e-mail address or mailbox as " + c.People[holder].Name + ", and one person has one vote. " +
 				"Use that account, or have an operator add " + u.ID + " to the person's slack accounts under people"
 		default:
 			if address != "" {
@@ -65,7 +66,7 @@ func (c *Config) addEnrolled(u SlackUser) {
 }
 
 // unlistedMembers returns the members of enrolling user groups who may act and belong to no listed person. The order
-// decides which of two accounts with one address is enrolled, so it is the same in every process.
+// decides which of two accounts with one mailbox is enrolled, so it is the same in every process.
 func (c *Config) unlistedMembers(f Facts, listed map[string]string) []SlackUser {
 	found := make(map[string]SlackUser)
 	for _, g := range c.Groups {
@@ -80,8 +81,8 @@ func (c *Config) unlistedMembers(f Facts, listed map[string]string) []SlackUser 
 		}
 	}
 	return slices.SortedFunc(maps.Values(found), func(a, b SlackUser) int {
-		if a.EmailConfirmed == b.EmailConfirmed {
-			return cmp.Compare(a.ID, b.ID)
+		if a.EmailConfirmed == b.EmailConfirmed { // a person's main address has no +tag
+			return cmp.Or(cmp.Compare(strings.Count(a.Email, "+"), strings.Count(b.Email, "+")), cmp.Compare(a.ID, b.ID))
 		}
 		if a.EmailConfirmed {
 			return -1
@@ -91,11 +92,12 @@ func (c *Config) unlistedMembers(f Facts, listed map[string]string) []SlackUser 
 }
 
 // addressHolders maps each identity of a listed person, and the addresses of their Slack accounts, to their index.
+// Addresses are reduced to their [mailbox].
 func (c *Config) addressHolders(f Facts) map[string]int {
 	out := make(map[string]int)
 	for i, p := range c.People {
 		for _, id := range append([]string{p.Name, p.Slack, p.Email}, p.Accounts...) {
-			out[approvals.Address(id)], out[approvals.Address(f.Users[id].Email)] = i, i
+			out[mailbox(id)], out[mailbox(f.Users[id].Email)] = i, i
 		}
 	}
 	delete(out, "")
@@ -114,7 +116,7 @@ func (c *Config) needsAddresses() bool {
 func (c *Config) addAliases(f Facts, holders map[string]int) {
 	owners := make(map[string]int)
 	for id, u := range f.Users {
-		if i, held := holders[approvals.Address(u.Email)]; held {
+		if i, held := holders[mailbox(u.Email)]; held {
 			owners[id] = i
 		}
 	}
