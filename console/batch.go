@@ -35,8 +35,8 @@ type batchRow struct {
 	ID, Title, Notice string
 	Lines             []string
 	// Value is what the checkbox submits: the ticket, its stage, its digest and the row's proof.
-	Value      string
-	Approvable bool
+	Value                   string
+	Approvable, Preselected bool
 }
 
 // batchResult is the outcome of a decision on a list.
@@ -54,7 +54,7 @@ func (r batchResult) Checked(row batchRow) bool {
 	if r.Notice != "" || r.Trouble != "" {
 		return slices.Contains(r.Selected, row.Value)
 	}
-	return row.Approvable
+	return row.Approvable && row.Preselected
 }
 
 // splitBatches takes the batches out of the waiting tickets, and returns the other tickets too.
@@ -103,7 +103,7 @@ func (v *visit) batchList(ctx context.Context, outlines []approvals.Ticket) (bat
 			notice, row.Approvable = render.HistoryLines(h)[0].Text+". "+notice, false
 		}
 		list.Rows = append(list.Rows, batchRow{
-			ID: t.ID, Title: row.Title, Lines: lines, Notice: notice, Approvable: row.Approvable,
+			ID: t.ID, Title: row.Title, Lines: lines, Notice: notice, Approvable: row.Approvable, Preselected: row.Preselected(),
 			Value: fmt.Sprintf("%s %d %s %s", t.ID, t.Stage, t.Digest, row.Proof()),
 		})
 	}

@@ -69,7 +69,7 @@ func (d *Desk) checkMessage(ctx context.Context, p *interaction) (*approvals.Err
 	switch {
 	case err != nil:
 		return nil, err
-	case other == p.card.Handle:
+	case other == p.card.Handle, other != "" && other == p.card.Batch: // a batch's message has the Revoke buttons of its cards
 		return nil, nil
 	case other != "":
 		return d.refuseButton(ctx, p, "a button on the message of another card"), nil

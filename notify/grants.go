@@ -33,6 +33,26 @@ func (s snapshot) planGrantNotes(e approvals.Event) (out []plannedPost) {
 	return out
 }
 
+// batchGrants returns the views of a batch's tickets whose grants can still be revoked. s is any snapshot.
+func (p *Planner) batchGrants(ctx context.Context, s snapshot, outlines []approvals.Ticket, cards []db.Card) (views []slack.View, err error) {
+	var ids []string
+	for _, t := range outlines {
+		if t.OwnsGrant() && t.Grant.Ended == nil && p.c.Now().Before(t.Grant.ExpiresAt) {
+			ids = append(ids, t.ID)
+		}
+	}
+	if ids == nil {
+		return nil, nil
+	}
+	owners, err := p.store.TicketsByID(ctx, ids) // the pinned values and the button's proof need the whole ticket
+	for _, card := range cards {
+		if i := slices.IndexFunc(owners, func(t approvals.Ticket) bool { return t.ID == card.TicketID }); i >= 0 {
+			views = append(views, p.view(snapshot{ticket: owners[i], dir: s.dir}, card))
+		}
+	}
+	return views, err
+}
+
 // grantNotePost renders a note about a standing approval.
 func (p *Planner) grantNotePost(ctx context.Context, s snapshot, card db.Card, e approvals.Event, post db.Post) (Outgoing, error) {
 	out := Outgoing{ThreadTS: card.TS, Version: s.ticket.Version, Priority: post.Priority}

@@ -37,6 +37,9 @@ func (p *Planner) batchMessage(ctx context.Context, s snapshot, first db.Card) (
 	if err != nil {
 		return Outgoing{}, err
 	}
+	if b.Grants, err = p.batchGrants(ctx, s, b.Tickets, cards); err != nil {
+		return Outgoing{}, err
+	}
 	content := &batchContent{versions: make(map[string]int64)}
 	for _, t := range b.Waiting() {
 		content.open, content.versions[t.ID] = true, t.Version

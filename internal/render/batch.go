@@ -24,6 +24,8 @@ type Batch struct {
 	First View
 	// Tickets are all tickets of the batch. They need no headers and no body.
 	Tickets []approvals.Ticket
+	// Grants are the views of the tickets whose grants can still be revoked, each with the handle of its own card.
+	Grants []View
 }
 
 // Waiting returns the tickets that are open at the batch's stage, largest first.
@@ -52,7 +54,7 @@ func (b Batch) Message() Message {
 	if outcomes := b.outcomes(); outcomes != "" {
 		m.Blocks = append(m.Blocks, section(blockOutcome, outcomes))
 	}
-	m.Blocks = append(m.Blocks, contextLine(blockFacts, b.facts(waiting)))
+	m.Blocks = append(append(m.Blocks, b.grantBlocks()...), contextLine(blockFacts, b.facts(waiting)))
 	if len(waiting) > 0 {
 		value := b.First.carried(b.First.Handle)
 		m.Blocks = append(m.Blocks, slackgo.NewActionBlock(blockActions,

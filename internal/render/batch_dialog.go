@@ -34,7 +34,7 @@ func IsList(callbackID string) bool {
 }
 
 // List renders the dialog that a button of a batch's message opens. first is the view of the batch's first card. rows are
-// the first of the approver's waiting tickets, and it lists as many as fit. Every row that can be decided starts selected.
+// the first of the approver's waiting tickets, and it lists as many as fit. See [Row.Preselected] for which start selected.
 func List(first View, action string, rows []Row, waiting int) ModalView {
 	verdict, word, input, prompt := approvals.Approve, "Approve", CommentBlock, "Comment (kept in the audit log)"
 	if action == ActionDenyBatch {
@@ -108,7 +108,9 @@ func (r Row) blocks(i int, verdict approvals.Verdict, common string) []slackgo.B
 	if r.Approvable || verdict == approvals.Deny {
 		option := slackgo.NewOptionBlockObject(v.Handle+"."+r.Proof(), plainText(title), nil)
 		box := slackgo.NewCheckboxGroupsBlockElement(ActionSelect, option)
-		box.InitialOptions = box.Options
+		if r.Preselected() {
+			box.InitialOptions = box.Options
+		}
 		controls = append(controls, box)
 	} else {
 		controls = append(controls, slackgo.NewButtonBlockElement(ActionView, v.carried(v.Handle), plainText("Open…")))

@@ -50,6 +50,10 @@ func NewRow(v View) Row {
 	return r
 }
 
+// Preselected reports whether the row's checkbox starts selected. A row whose summary failed does not, because the
+// list's total leaves it out.
+func (r Row) Preselected() bool { return r.view.Ticket.ShownSummary().Error == "" }
+
 // smallPrint returns what a card has in small print about the request itself.
 func (r Row) smallPrint() string {
 	v, t := r.view, r.view.Ticket

@@ -23,6 +23,8 @@ const (
 	onlyThisCall    = "once"
 	// roomPinned is enough for a field's name and its longest value with every character spelled out.
 	roomPinned = 2600
+	// A batch's message lists maxBatchGrants grants, each with roomBatchScope units for its pinned values.
+	maxBatchGrants, roomBatchScope = 10, 150
 )
 
 // offersGrant reports whether the next approver can approve similar calls in Slack.
@@ -101,18 +103,45 @@ func (v View) grantBlocks() []slackgo.Block {
 		return nil
 	}
 	g := v.Ticket.Grant
-	used := fmt.Sprintf("%s of %s used", grouped(g.Used), plural(g.Terms.Calls, "similar call", "similar calls"))
 	if g.Ended != nil || !v.Now.Before(g.ExpiresAt) {
-		return []slackgo.Block{section(blockGrant, "*Standing approval:* "+used+". "+v.grantEnd())}
+		return []slackgo.Block{section(blockGrant, "*Standing approval:* "+grantUsage(g)+". "+v.grantEnd())}
 	}
-	blocks := []slackgo.Block{section(blockGrant, "*Standing approval* until "+date(g.ExpiresAt)+": "+used+"."), v.grantScope()}
+	blocks := []slackgo.Block{section(blockGrant, "*Standing approval* until "+date(g.ExpiresAt)+": "+grantUsage(g)+"."), v.grantScope()}
 	if !ValidHandle(v.Handle) {
 		return blocks
 	}
+	return append(blocks, slackgo.NewActionBlock(blockActions, v.revokeButton()))
+}
+
+// grantBlocks lists the grants that were given in a batch, each with a button to revoke it.
+func (b Batch) grantBlocks() (out []slackgo.Block) {
+	for i, v := range b.Grants[:min(len(b.Grants), maxBatchGrants)] {
+		g, id := v.Ticket.Grant, fmt.Sprintf("%s:%d", blockGrant, i)
+		text := "*Standing approval* " + v.otherLink(g.ID) + " until " + date(g.ExpiresAt) + ": " + grantUsage(g) + "."
+		var scope []string
+		for _, p := range v.Pinned {
+			scope = append(scope, p.String())
+		}
+		if scope != nil {
+			text += "\n" + code(strings.Join(scope, " and "), roomBatchScope)
+		}
+		out = append(out, section(id, text), slackgo.NewActionBlock(id+":revoke", v.revokeButton()))
+	}
+	if rest := len(b.Grants) - maxBatchGrants; rest > 0 {
+		out = append(out, contextLine(blockGrant, plural(rest, "more standing approval", "more standing approvals")+" can be revoked in the console."))
+	}
+	return out
+}
+
+func grantUsage(g *approvals.Grant) string {
+	return fmt.Sprintf("%s of %s used", grouped(g.Used), plural(g.Terms.Calls, "similar call", "similar calls"))
+}
+
+func (v View) revokeButton() slackgo.BlockElement {
 	revoke := slackgo.NewButtonBlockElement(ActionRevoke, v.carried(v.Handle), plainText("Revoke")).WithStyle(slackgo.StyleDanger)
-	return append(blocks, slackgo.NewActionBlock(blockActions, revoke.WithConfirm(slackgo.NewConfirmationBlockObject(
+	return revoke.WithConfirm(slackgo.NewConfirmationBlockObject(
 		plainText("Revoke this standing approval?"), plainText("Similar calls need approval again, including those that were not sent yet."),
-		plainText("Revoke"), plainText("Go back")).WithStyle(slackgo.StyleDanger))))
+		plainText("Revoke"), plainText("Go back")).WithStyle(slackgo.StyleDanger))
 }
 
 // grantEnd says how the grant ended.
