@@ -17,6 +17,8 @@ type PreviewRequest struct {
 	Path string `json:"path"`
 	// NoIfMatch keeps the object's ETag out of the call.
 	NoIfMatch bool `json:"no_if_match,omitempty"`
+	// FullViewOnly keeps the preview off cards, which all members of a channel can read.
+	FullViewOnly bool `json:"full_view_only,omitempty"`
 }
 
 // Preview is what the upstream returned for a [PreviewRequest], redacted and bounded. It was read with the upstream's
@@ -102,6 +104,11 @@ func (c *change) requestPreview() {
 	}) {
 		c.then(FetchPreview{TicketID: c.ticket.ID})
 	}
+}
+
+// PreviewInFullViewOnly reports whether the ticket's rule keeps its preview off cards.
+func (t Ticket) PreviewInFullViewOnly() bool {
+	return t.Plan.Preview != nil && t.Plan.Preview.FullViewOnly
 }
 
 // ForApprovers returns the ticket as approvers see it: [Ticket.ShownPreview] and [Ticket.ShownSummary] of the result

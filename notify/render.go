@@ -90,7 +90,7 @@ func (p *Planner) stageCard(ctx context.Context, s snapshot, card db.Card) (Outg
 	if v.History, err = p.history(ctx, s.ticket); err != nil {
 		return Outgoing{}, err
 	}
-	if !p.c.Policy().Requester(v.Reader, s.ticket) { // no other message shows the preview
+	if !p.c.Policy().Requester(v.Reader, s.ticket) && !s.ticket.PreviewInFullViewOnly() { // no other message shows the preview
 		v.Ticket = s.ticket.ForApprovers()
 	}
 	return Outgoing{

@@ -14,14 +14,16 @@ import (
 // previewDecoder decodes the preview of one rule.
 type previewDecoder struct {
 	*decoder
-	at      yamlfile.Pos
-	path    yamlfile.Word
-	ifMatch bool
+	at                    yamlfile.Pos
+	path                  yamlfile.Word
+	ifMatch, fullViewOnly bool
 }
 
 func (d *previewDecoder) decode(n ast.Node) {
 	d.at, d.ifMatch = d.At(n), true
-	d.Object(n, "preview", yamlfile.Fields{"path": d.Word(&d.path), "if_match": d.Boolean(&d.ifMatch)}, "path")
+	d.Object(n, "preview", yamlfile.Fields{
+		"path": d.Word(&d.path), "if_match": d.Boolean(&d.ifMatch), "full_view_only": d.Boolean(&d.fullViewOnly),
+	}, "path")
 }
 
 // finish checks the preview against the rest of the rule, and returns it. It returns nil if the rule has none.
@@ -42,7 +44,7 @@ func (d *previewDecoder) finish(r *ruleDraft) *Preview {
 	if r.path.Text == "" || r.route.IsSet { // otherwise the rule's path is invalid
 		d.checkVariables(route, r.route)
 	}
-	return &Preview{Path: d.path.Text, NoIfMatch: !d.ifMatch, route: route}
+	return &Preview{Path: d.path.Text, NoIfMatch: !d.ifMatch, FullViewOnly: d.fullViewOnly, route: route}
 }
 
 func (d *previewDecoder) checkVariables(preview, match urlpath.Template) {

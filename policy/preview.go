@@ -23,6 +23,8 @@ type Preview struct {
 	Path string
 	// NoIfMatch is set by if_match: false.
 	NoIfMatch bool `json:",omitempty"`
+	// FullViewOnly keeps the preview off Slack cards.
+	FullViewOnly bool `json:",omitempty"`
 
 	route urlpath.Template
 }
@@ -33,7 +35,7 @@ func (c *Config) previewRequest(m ruleMatch, call approvals.Call, written []stri
 		return nil
 	}
 	p := c.Rules[m.rule].Preview
-	out := &approvals.PreviewRequest{NoIfMatch: p.NoIfMatch}
+	out := &approvals.PreviewRequest{NoIfMatch: p.NoIfMatch, FullViewOnly: p.FullViewOnly}
 	if slices.Equal(m.path, written) || len(p.route.Variables()) == 0 { // another reading has other variables
 		u, _ := c.Upstream(call.Upstream)
 		out.Path, _ = p.route.Expand(c.rules.paths[m.rule], call.Path, u.pathOptions().ExactRouting)

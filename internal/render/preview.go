@@ -90,6 +90,9 @@ func (v View) cardPreview() (out []slackgo.RichTextElement, whole bool) {
 
 // previewBlocks returns the preview of an open card, and what happens if the object changes.
 func (v View) previewBlocks() (out []slackgo.Block) {
+	if v.Ticket.PreviewInFullViewOnly() {
+		return []slackgo.Block{contextLine(blockPreview+":note", "The preview is in the full view.")}
+	}
 	if elements, _ := v.cardPreview(); elements != nil {
 		out = append(out, rich(blockPreview, elements...))
 	}

@@ -214,7 +214,7 @@ func NeedsReview(v View) bool {
 // wantsReview is [NeedsReview] as far as rules go.
 func (v View) wantsReview() bool {
 	c := v.confirm()
-	return c == approvals.ConfirmModal || c == approvals.ConfirmCode || CommentRequired(v.Ticket, v.Stage, approvals.Approve)
+	return c == approvals.ConfirmModal || c == approvals.ConfirmCode || CommentRequired(v.Ticket, v.Stage, approvals.Approve) || v.Ticket.PreviewInFullViewOnly()
 }
 
 // ShowsAll reports whether the card is open for decisions and shows the whole request, apart from redacted values.

@@ -316,7 +316,7 @@ rules:
     summary:                                  # what approvers read first
       title: "Erase customer {{ vars.id }}"
       fields: {Reason: body.reason}
-    preview: {path: "/customers/{id}", if_match: false}
+    preview: {path: "/customers/{id}", if_match: false, full_view_only: true}
     expires_in: 3d
     execute_within: 15m
     distinct: stage                           # one person may approve both stages

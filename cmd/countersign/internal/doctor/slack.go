@@ -44,6 +44,7 @@ func (d *doctor) checkSlack(ctx context.Context) {
 	x.checkPeople(ctx)
 	x.lookUpMembers(ctx)
 	x.checkQuorums()
+	x.checkPreviews(ctx)
 	d.slackFacts = x.facts
 }
 
@@ -81,6 +82,8 @@ type slackChecker struct {
 	// facts collects the users and user groups looked up so far.
 	facts policy.Facts
 	id    slack.Identity
+	// channels has what checkChannels found, by the name in the configuration.
+	channels map[string]slack.ConversationFacts
 }
 
 // maxRetryAfter is the longest rate-limit delay that the doctor waits for.
@@ -191,6 +194,7 @@ func (x *slackChecker) checkScopes() {
 // checkChannels checks every channel in the configuration.
 func (x *slackChecker) checkChannels(ctx context.Context) {
 	names, where := x.namedChannels()
+	x.channels = make(map[string]slack.ConversationFacts)
 	var listed []slack.ConversationFacts
 	if slices.ContainsFunc(names, func(n string) bool { return strings.HasPrefix(n, "#") }) {
 		x.progress("listing the channels")
@@ -207,6 +211,7 @@ func (x *slackChecker) checkChannels(ctx context.Context) {
 			x.fail(what+": "+err.Error(), remedy(err, "try again, or configure the channel by its id"))
 			continue
 		}
+		x.channels[name] = facts
 		x.reportChannel(what, facts)
 	}
 }

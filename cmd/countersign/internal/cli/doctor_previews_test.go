@@ -1,0 +1,43 @@
+package cli
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"countersign/cmd/countersign/internal/doctor"
+	"countersign/slack/emulator"
+)
+
+func TestDoctorWarnsWhenARequesterCanReadPreviews(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		preview, member string
+		public          bool
+		want            string
+	}{
+		"an owner is a member":      {member: "U02ANA", want: "its requesters can read them: ana"},
+		"the channel is public":     {public: true, want: "which is public"},
+		"another person is in it":   {member: "U02DEV", want: "calls on their behalf: dev"},
+		"only approvers are in it":  {},
+		"it stays in the full view": {preview: ", full_view_only: true", member: "U02ANA", public: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := newClinic(t)
+			c.replace(t, "    stages:", "    preview: {path: /account"+test.preview+"}\n    stages:")
+			c.replace(t, "groups:", "  - {name: dev, slack: U02DEV}\ngroups:")
+			c.emu.UpdateChannel("C03SECURITY", func(ch *emulator.Channel) {
+				if ch.Private = !test.public; test.member != "" {
+					ch.Members = append(ch.Members, test.member)
+				}
+			})
+			findings, r := c.examine(t, "--only", "slack")
+			if test.want == "" {
+				require.NotContains(t, r.stdout.String(), "preview")
+				return
+			}
+			requireFound(t, findings, doctor.LevelWarn, "rule refund", "C03SECURITY", test.want, "full_view_only")
+		})
+	}
+}

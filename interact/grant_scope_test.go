@@ -1,0 +1,86 @@
+package interact_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"countersign/approvals"
+	"countersign/db"
+	"countersign/slack"
+	"countersign/slack/emulator"
+)
+
+// redraw edits a batch's message, as the sender does after a change. first is the batch's first ticket.
+func (o batchOffice) redraw(t *testing.T, message card, first string) string {
+	t.Helper()
+	cards, _, err := o.store.Messages(t.Context(), []string{first})
+	require.NoError(t, err)
+	out, err := o.planner.Card(t.Context(), cards[first][0])
+	require.NoError(t, err)
+	require.NoError(t, slack.Lint(out.Message))
+	require.NoError(t, o.client.Update(t.Context(), slack.Ref{Channel: message.channel, TS: message.ts}, out.Message))
+	return string(out.Message.JSON())
+}
+
+func TestGrantGivenInABatchIsRevokedOnItsMessage(t *testing.T) {
+	t.Parallel()
+	o := openBatchOffice(t)
+	o.rewrite("name: one-person", "name: one-person\n    grants: {max_duration: 1h, max_calls: 5, same: [path]}")
+	ids := o.join(t, oneApproval, oneApproval)
+	message := o.postBatch(t)
+	require.NotContains(t, o.redraw(t, message, ids[0]), slack.ActionRevoke)
+
+	_, err := o.store.Advance(t.Context(), db.Ref{ID: ids[1]}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		d := approvals.Decision{Person: "bo", Verdict: approvals.Approve, Digest: x.Digest, Grant: &approvals.GrantTerms{Duration: time.Hour, Calls: 5}}
+		return x.Decide(approvals.Actor{Kind: approvals.ActorPerson, Name: "bo", Via: "api"}, d, o.facts.Policy().Directory(), now)
+	})
+	require.NoError(t, err)
+	require.Contains(t, o.redraw(t, message, ids[0]), "0 of 5 similar calls used")
+	o.clickWell(t, chen, message, slack.ActionRevoke)
+	require.Equal(t, "revoked by chen", o.ticket(t, ids[1]).Grant.Ended.String())
+	require.NotContains(t, o.redraw(t, message, ids[0]), slack.ActionRevoke)
+}
+
+func TestRowWhoseSummaryFailedStartsUnticked(t *testing.T) {
+	t.Parallel()
+	o := openBatchOffice(t)
+	o.rewrite("name: one-person", "name: one-person\n    summary: {title: \"Refund {{ money(body.amount, 'EUR') }}\"}")
+	refund := func(amount string) string {
+		return `{"upstream":"billing","method":"POST","path":"/refunds","body":{"amount":` + amount + `}}`
+	}
+	ids := o.join(t, refund("500"), refund(`"0900000"`))
+	message := o.postBatch(t)
+	o.writeWell(t, bo, o.openModal(t, bo, message, slack.ActionApproveBatch).ID, slack.CommentBlock, "")
+	require.Equal(t, []approvals.State{approvals.Approved, approvals.Pending}, o.states(t, ids...))
+
+	list := o.openModal(t, bo, message, slack.ActionApproveBatch)
+	_, err := o.emu.Do(t.Context(), emulator.Action{User: bo, ViewID: list.ID, BlockID: "row:0", ActionID: slack.ActionSelect})
+	require.NoError(t, err)
+	o.writeWell(t, bo, list.ID, slack.CommentBlock, "")
+	require.Equal(t, approvals.Approved, o.ticket(t, ids[1]).State, "the approver can still tick it")
+}
+
+func TestPreviewStaysInTheFullView(t *testing.T) {
+	t.Parallel()
+	o := openBatchOffice(t)
+	o.rewrite("name: one-person", "name: one-person\n    preview: {path: /account, full_view_only: true}\n    summary: {title: \"Refund {{ preview.name }}\"}")
+	id := o.submit(t, oneApproval)
+	ticket, err := o.store.Advance(t.Context(), db.Ref{ID: id}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		return x.RecordPreview(approvals.Actor{Kind: approvals.ActorTimer, Name: "timer", Via: "job"}, o.facts.Policy().ReadPreview(x, []byte(`{"name":"canary"}`)), now)
+	})
+	require.NoError(t, err)
+	require.NoError(t, o.planner.Notify(t.Context(), approvals.Notify{TicketID: id, Seq: ticket.Version}))
+	message := o.postBatch(t)
+	shown := o.redraw(t, message, id)
+	require.NotContains(t, shown, "canary")
+	require.Contains(t, shown, "The preview is in the full view")
+
+	require.NotContains(t, o.openModal(t, ana, message, slack.ActionView).Text, "canary", "the requester")
+	view := o.openModal(t, bo, message, slack.ActionApprove)
+	require.Contains(t, view.Text, "canary")
+	require.True(t, o.approveFrom(t, bo, view.ID, nil).Closed)
+	require.Equal(t, approvals.Approved, o.ticket(t, id).State)
+	require.NotContains(t, o.redraw(t, message, id), "canary", "the closed card")
+}
