@@ -1,9 +1,11 @@
 package interact_test
 
 import (
+	"slices"
 	"testing"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
@@ -27,7 +29,7 @@ func (o batchOffice) redraw(t *testing.T, message card, first string) string {
 func TestGrantGivenInABatchIsRevokedOnItsMessage(t *testing.T) {
 	t.Parallel()
 	o := openBatchOffice(t)
-	o.rewrite("name: one-person", "name: one-person\n    grants: {max_duration: 1h, max_calls: 5, same: [path]}")
+	o.rewrite("name: one-person", "name: one-person\n    batch: true\n    grants: {max_duration: 1h, max_calls: 5, same: [path]}")
 	ids := o.join(t, oneApproval, oneApproval)
 	message := o.postBatch(t)
 	require.NotContains(t, o.redraw(t, message, ids[0]), slack.ActionRevoke)
@@ -46,17 +48,30 @@ func TestGrantGivenInABatchIsRevokedOnItsMessage(t *testing.T) {
 func TestRowWhoseSummaryFailedStartsUnticked(t *testing.T) {
 	t.Parallel()
 	o := openBatchOffice(t)
-	o.rewrite("name: one-person", "name: one-person\n    summary: {title: \"Refund {{ money(body.amount, 'EUR') }}\"}")
-	refund := func(amount string) string {
-		return `{"upstream":"billing","method":"POST","path":"/refunds","body":{"amount":` + amount + `}}`
+	o.rewrite("name: one-person", "name: one-person\n    batch: true\n    summary: {title: \"Refund {{ money(body.amount, 'EUR') }}\"}")
+	var ids []string
+	for _, body := range []string{`{"amount":500}`, `{"amount":"0900000"}`} {
+		config, id := o.facts.Policy(), approvals.TicketID(uuid.Must(uuid.NewV7()))
+		caller, _ := config.Caller("payroll")
+		s := approvals.Submission{ID: id, Caller: "payroll", Call: approvals.Call{Upstream: "billing", Method: "POST", Path: "/refunds", Body: []byte(body)}}
+		plan := config.Plan(caller, "", s.Call, o.clock.now())
+		s.Summary = config.Summarize(plan, s, o.clock.now())
+		_, err := o.store.Submit(t.Context(), db.SubmitRequest{
+			Submission: s, Plan: plan, Directory: config.Directory(), Key: db.IdempotencyKey{Route: "POST /v1/tickets", Key: id},
+		})
+		require.NoError(t, err)
+		require.NoError(t, o.planner.Notify(t.Context(), approvals.Notify{TicketID: id, Seq: 1}))
+		ids = append(ids, id)
 	}
-	ids := o.join(t, refund("500"), refund(`"0900000"`))
 	message := o.postBatch(t)
 	o.writeWell(t, bo, o.openModal(t, bo, message, slack.ActionApproveBatch).ID, slack.CommentBlock, "")
 	require.Equal(t, []approvals.State{approvals.Approved, approvals.Pending}, o.states(t, ids...))
 
 	list := o.openModal(t, bo, message, slack.ActionApproveBatch)
-	_, err := o.emu.Do(t.Context(), emulator.Action{User: bo, ViewID: list.ID, BlockID: "row:0", ActionID: slack.ActionSelect})
+	row := list.Parts[slices.IndexFunc(list.Parts, func(p emulator.Part) bool { return p.BlockID == "row:0" })]
+	_, err := o.emu.Do(t.Context(), emulator.Action{
+		User: bo, ViewID: list.ID, BlockID: row.BlockID, ActionID: slack.ActionSelect, Value: row.Elements[0].Options[0].Value,
+	})
 	require.NoError(t, err)
 	o.writeWell(t, bo, list.ID, slack.CommentBlock, "")
 	require.Equal(t, approvals.Approved, o.ticket(t, ids[1]).State, "the approver can still tick it")

@@ -26,7 +26,7 @@ func (c *Config) reach(i int, q *cel.Input) string {
 // needs the exact path, and a condition that can be evaluated.
 func matchDigest(r Rule, q *cel.Input) string {
 	m := r.Match
-	m.Methods, m.Callers, m.Tools = sorted(m.Methods), sorted(m.Callers), sorted(m.Tools)
+	m.Methods, m.Callers, m.Tools, m.Operations = sorted(m.Methods), sorted(m.Callers), sorted(m.Tools), sorted(m.Operations)
 	var owners []string
 	if strings.Contains(m.When, "owners") {
 		owners = sorted(q.Owners)

@@ -22,15 +22,19 @@ func scopedConfig(t *testing.T, rules ...string) *policy.Config {
 	t.Helper()
 	c, err := policy.Parse("config.yaml", []byte(`
 callers:
-  - {name: bot, key_sha256: `+strings.Repeat("ab", 32)+`, upstreams: [billing, crm, tracker]}
+  - {name: bot, key_sha256: `+strings.Repeat("ab", 32)+`, upstreams: [billing, crm, tracker, dynamodb]}
   - {name: other, key_sha256: `+strings.Repeat("cd", 32)+`, upstreams: [billing]}
 people: [{name: bo, email: bo@example.com}]
 upstreams:
   - {name: billing, base_url: "https://billing.internal"}
   - {name: crm, base_url: "https://crm.internal"}
   - {name: tracker, base_url: "https://tracker.internal/mcp", protocol: mcp}
+  - name: dynamodb
+    base_url: "https://dynamodb.eu-west-1.amazonaws.com"
+    preset: aws
+    auth: {aws: {region: eu-west-1, service: dynamodb, access_key_id: AKIA1, secret_access_key: env:SECRET}}
 rules: [`+strings.Join(rules, ", ")+`]
-`), func(string) string { return "" })
+`), func(string) string { return "a secret that is long enough" })
 	require.NoError(t, err)
 	return c
 }
@@ -93,18 +97,27 @@ func shownScope(c *policy.Config, ticket approvals.Ticket) (out []string) {
 	return out
 }
 
-func TestGrantPinsTheMethodAndTheTool(t *testing.T) {
+func TestGrantPinsTheMethodTheToolAndTheOperation(t *testing.T) {
 	t.Parallel()
 	tool := func(name string) approvals.Call { return toolcall.New("tracker", name, "d", nil) }
+	dynamodb := func(name string) approvals.Call {
+		return approvals.Call{Upstream: "dynamodb", Method: "POST", Path: "/", Body: []byte(`{"TableName":"orders"}`), Headers: []approvals.Header{
+			{Name: "Content-Type", Value: "application/x-amz-json-1.0"}, {Name: "X-Amz-Target", Value: "DynamoDB_20120810." + name},
+		}}
+	}
+	shown := map[string][]string{
+		"method": {`method = "PATCH"`}, "tool": {`tool = "label"`}, "operation": {`method = "POST"`, `operation = "dynamodb:PutItem"`},
+	}
 	for field, calls := range map[string][2]approvals.Call{
-		"method": {couponCall("PATCH", "", `{}`), couponCall("DELETE", "", `{}`)},
-		"tool":   {tool("label"), tool("delete_repo")},
+		"method":    {couponCall("PATCH", "", `{}`), couponCall("DELETE", "", `{}`)},
+		"tool":      {tool("label"), tool("delete_repo")},
+		"operation": {dynamodb("PutItem"), dynamodb("DeleteTable")},
 	} {
 		c := scopedConfig(t, scopedRule("caller: bot", ""))
 		owner := grantOn(t, c, calls[0])
 		require.True(t, grantCovers(t, c, owner, calls[0]), field)
 		require.False(t, grantCovers(t, c, owner, calls[1]), field)
-		require.Equal(t, map[string][]string{"method": {`method = "PATCH"`}, "tool": {`tool = "label"`}}[field], shownScope(c, owner))
+		require.Equal(t, shown[field], shownScope(c, owner))
 
 		loose := scopedConfig(t, scopedRule("caller: bot", "may_differ: ["+field+"]"))
 		require.True(t, grantCovers(t, loose, grantOn(t, loose, calls[0]), calls[1]), field)
@@ -158,6 +171,7 @@ func TestNoGrantOnAnAbsentOrInexactValue(t *testing.T) {
 		"form.account":      postCall(formType, "", "other=1"),
 		"body.account":      couponCall("POST", "", `{}`),
 		"on_behalf_of":      couponCall("POST", "", `{}`),
+		"body.rate":         couponCall("POST", "", `{"rate":0.10000000000000000001}`),
 		"body.id":           couponCall("POST", "", `{"id":9007199254740993.0}`),
 	} {
 		c := scopedConfig(t, scopedRule("upstream: billing", "same: ["+field+"]"))
@@ -180,7 +194,7 @@ func TestGrantCapsANumberAtTheApprovedValue(t *testing.T) {
 	for _, amount := range []string{"54321", "54321.0", "54320.99", "9", "0", `"54321"`} {
 		require.True(t, grantCovers(t, c, owner, coupon(amount)), amount)
 	}
-	for _, amount := range []string{"54321.01", "5000000", "1e9", "-1", "null", "[1]", `"054"`, `"1e3"`, `1,"amount":2`} {
+	for _, amount := range []string{"54321.01", "54321.00000000000000001", "5000000", "1e9", "-1", "null", "[1]", `"054"`, `"1e3"`, `1,"amount":2`} {
 		require.False(t, grantCovers(t, c, owner, coupon(amount)), amount)
 	}
 	require.False(t, grantCovers(t, c, owner, couponCall("POST", "days=31", `{"amount":1}`)))
@@ -229,6 +243,7 @@ func TestLossyConversionsAreErrors(t *testing.T) {
 		{"int(body.amount)", "0.99", ""}, {"uint(body.amount)", "0.99", ""}, {"int(body.amount)", `"0900000"`, ""}, {"int(body.amount)", `"x"`, ""},
 		{"double(body.amount)", `"010"`, ""}, {"double(body.amount)", `"0.10000000000000000001"`, ""}, {"double(body.amount)", `"NaN"`, ""},
 		{"double(body.amount)", "9007199254740993", ""}, {"int(body.amount)", "9007199254740993.0", ""}, {"int(body.amount)", "null", ""},
+		{"body.amount", "7.00000000000000000001", ""},
 	} {
 		c := ruled(t, budgetRule("small", `sum: "`+test.expression+`", max: 5000, per: 24h`), askRule)
 		var counted string

@@ -25,7 +25,7 @@ type Grants struct {
 	Same []string
 	// AtMost names the fields whose numbers must not exceed those of the approved call, sorted.
 	AtMost []string `json:",omitempty"`
-	// MayDiffer names which of the method and the tool need not equal those of the approved call, sorted.
+	// MayDiffer names which of the method, the tool and the operation need not equal those of the approved call, sorted.
 	MayDiffer []string `json:",omitempty"`
 }
 
@@ -39,7 +39,7 @@ const (
 var fieldPattern = regexp.MustCompile(`^((headers|query|form|vars)\.\S+|(body|args)(\.[^\s.\[\]]+)+)$`)
 
 // impliedFields say what a call does. A grant pins them unless its rule lists them in may_differ.
-var impliedFields = []string{"method", "tool"}
+var impliedFields = []string{"method", "tool", "operation"}
 
 // grantsDraft is a rule's grants with the positions for later checks. at is zero if the rule has none.
 type grantsDraft struct {
@@ -91,7 +91,7 @@ func (d *decoder) checkGrants(r ruleDraft, draft grantsDraft) {
 		d.Problem(draft.at, "", "grants applies only to rules with stages")
 	}
 	for _, w := range draft.same {
-		if w.Text != "path" && w.Text != "on_behalf_of" && !slices.Contains(impliedFields, w.Text) {
+		if !slices.Contains([]string{"method", "path", "tool", "on_behalf_of"}, w.Text) {
 			d.checkGrantField(r, w,
 				"same takes body.FIELD.FIELD, form.NAME, query.NAME, headers.NAME, vars.NAME, method, path or on_behalf_of, and tool or args.FIELD for a tool")
 		}
@@ -156,6 +156,9 @@ func (c *Config) grantOffer(m ruleMatch, q *cel.Input, path []string) (*approval
 		return nil, errors.New(badPath)
 	}
 	g := c.Rules[i].Grants
+	if q.Operation.AnyOf != "" && !slices.Contains(g.MayDiffer, "operation") {
+		return nil, errors.New("operation cannot be pinned: the upstream's preset cannot name it")
+	}
 	offer := approvals.GrantOffer{MaxDuration: g.MaxDuration, MaxCalls: g.MaxCalls, Same: g.Same, AtMost: g.AtMost, MayDiffer: g.MayDiffer}
 	size := 0
 	for _, name := range offer.Same {
@@ -191,5 +194,6 @@ func impliedPins(r Rule, q *cel.Input) (out []approvals.PinnedValue) {
 		pin("method", q.Call.Method, r.Match.Methods)
 	}
 	pin("tool", q.Tool, r.Match.Tools)
+	pin("operation", strings.Join(append([]string{q.Operation.Name}, q.Operation.Includes...), ", "), r.Match.Operations)
 	return out
 }

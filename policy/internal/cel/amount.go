@@ -40,6 +40,7 @@ func CompileSum(text string) (*Sum, []Fault) {
 // Amount evaluates the expression to a decimal number that is not negative. Show the error only through
 // [Condition.SplitError].
 func (s *Sum) Amount(q *Input, route *urlpath.Template, path []string) (string, error) {
+	defer q.exactly()()
 	out, err := s.run(q, route, path)
 	if err != nil {
 		return "", err

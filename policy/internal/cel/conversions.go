@@ -24,6 +24,13 @@ var numberTypes = map[string]ref.Type{
 // plainNumber matches a decimal number that every server reads in the same way. Some read a leading zero as octal.
 var plainNumber = regexp.MustCompile(`^-?(0|[1-9][0-9]{0,39})(\.[0-9]{1,40})?$`)
 
+// exactly makes it an error to read a number that a double would round, until the returned function is called.
+func (q *Input) exactly() (restore func()) {
+	before := q.ExactNumbers
+	q.ExactNumbers = true
+	return func() { q.ExactNumbers = before }
+}
+
 // exactConversions makes int(), uint() and double() fail if the result is not the number that they were given. A budget
 // would otherwise count 0.99 as 0, and a title would show it so.
 func exactConversions(step interpreter.InterpretableV2) (interpreter.InterpretableV2, error) {

@@ -33,6 +33,7 @@ func (q *Input) Amount(name string, route *urlpath.Template, path []string) (str
 // field returns one value of a call, or an error value. What the call lacks is an error, although a condition would read
 // it as "".
 func (q *Input) field(name string, route *urlpath.Template, path []string) ref.Val {
+	defer q.exactly()()
 	q.route, q.segments = route, path
 	root, rest, nested := strings.Cut(name, ".")
 	found, _ := q.ResolveName(root)

@@ -74,6 +74,7 @@ func CompileExpression(text string) (*Expression, []Fault) {
 // Format evaluates the expression, and returns its result as text of at most limit characters. Show the error only
 // through [Expression.Explain].
 func (e *Expression) Format(q *Input, route *urlpath.Template, path []string, limit int) (Value, error) {
+	defer q.exactly()()
 	c := e.Condition
 	if q.Operation.StripeUnits {
 		c = e.stripe()
