@@ -62,7 +62,7 @@ type accessEvent struct {
 }
 
 // add collects an event. The first result for a call counts, as in the view.
-func (a *accessTrail) add(x *examined, faulty bool) {
+func (a *accessTrail) add(x *parsedEvent, faulty bool) {
 	var data AccessData
 	if faulty || json.Unmarshal(x.record.Data, &data) != nil {
 		a.faulty, data = true, AccessData{}

@@ -42,23 +42,23 @@ func (a Acknowledgements) Add(keys Keyring, canon, signature []byte) bool {
 	if err != nil || r.Stream != Stream || r.Type != TypeAcknowledged || keys.Verify(r.KeyID, canon, signature) != nil {
 		return false
 	}
-	var said Acknowledged
-	if json.Unmarshal(r.Data, &said) != nil || len(said.Hash) != hex.EncodedLen(len(Hash{})) {
+	var ack Acknowledged
+	if json.Unmarshal(r.Data, &ack) != nil || len(ack.Hash) != hex.EncodedLen(len(Hash{})) {
 		return false
 	}
-	said.By = r.Actor
-	a[Position{said.Stream, said.Seq}] = said
+	ack.By = r.Actor
+	a[Position{ack.Stream, ack.Seq}] = ack
 	return true
 }
 
 // Of returns the acknowledgement for the event whose row has this hash and these bytes.
 func (a Acknowledgements) Of(stream string, seq int64, hash, canon []byte) (Acknowledged, bool) {
-	said, ok := a[Position{stream, seq}]
-	if !ok || said.Hash != hex.EncodeToString(hash) {
-		return said, false
+	ack, ok := a[Position{stream, seq}]
+	if !ok || ack.Hash != hex.EncodeToString(hash) {
+		return ack, false
 	}
 	bytes := Leaf(canon)
-	return said, said.Bytes == hex.EncodeToString(bytes[:])
+	return ack, ack.Bytes == hex.EncodeToString(bytes[:])
 }
 
 // BundleAcknowledged is an event of TypeAcknowledged. A verifier reads these before all other events.
@@ -67,7 +67,7 @@ type BundleAcknowledged struct {
 	Signature []byte `json:"signature"`
 }
 
-// acknowledgements collects the events that a person has answered for.
+// acknowledgements reads the operators' acknowledgements of invalid events.
 func (v *verification) acknowledgements() error {
 	return each(v.b, acknowledgedPart, func(row BundleAcknowledged) error {
 		if !v.known.Add(v.keys, row.Canon, row.Signature) {

@@ -13,7 +13,7 @@ import (
 	"countersign/audit"
 )
 
-// acknowledge has a person answer for an event, in the name of the key that signs it.
+// acknowledge returns an acknowledgement of an event, signed with a key.
 func acknowledge(t *testing.T, e audit.BundleEvent, by *audit.Signer) audit.BundleAcknowledged {
 	t.Helper()
 	bytes := audit.Leaf(e.Canon)
@@ -26,9 +26,9 @@ func acknowledge(t *testing.T, e audit.BundleEvent, by *audit.Signer) audit.Bund
 	return audit.BundleAcknowledged{Canon: r.Bytes, Signature: r.Signature}
 }
 
-// struck is a log in which a thief has written the second event of a ticket anew, before it got its
-// place; the third follows that one.
-func struck(t *testing.T) (w *world, forged int) {
+// forgedWorld is a log in which an attacker rewrote a ticket's second event before it entered the log. The third links
+// to the forged one.
+func forgedWorld(t *testing.T) (w *world, forged int) {
 	t.Helper()
 	s, other := named(1), named(2)
 	for _, who := range []string{"ana", "dora", "bo"} {
@@ -41,9 +41,9 @@ func struck(t *testing.T) (w *world, forged int) {
 	return w, forged
 }
 
-func TestAnAcknowledgedEventIsShownAndNotFound(t *testing.T) {
+func TestAcknowledgedEventIsListedAndIsNoFinding(t *testing.T) {
 	t.Parallel()
-	w, forged := struck(t)
+	w, forged := forgedWorld(t)
 	require.Equal(t, map[audit.Class]int64{audit.ClassSignature: 1}, w.verify(t, audit.VerifyConfig{}).Counts)
 	w.acknowledged = []audit.BundleAcknowledged{acknowledge(t, w.events[forged], signer)}
 	r := w.verify(t, audit.VerifyConfig{})
@@ -56,8 +56,8 @@ func TestAnAcknowledgedEventIsShownAndNotFound(t *testing.T) {
 	require.Contains(t, string(text), `"by":{"kind":"person","name":"ana"}`, "machines are told who answers for it as well")
 }
 
-// What else is done to a ticket is found as if nobody had answered for one of its events.
-func TestAnAcknowledgementHidesNothingElse(t *testing.T) {
+// Other tampering with the ticket is still found.
+func TestAcknowledgementCoversOnlyItsEvent(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		do   func(w *world, forged int)
@@ -90,7 +90,7 @@ func TestAnAcknowledgementHidesNothingElse(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			w, forged := struck(t)
+			w, forged := forgedWorld(t)
 			w.acknowledged = []audit.BundleAcknowledged{acknowledge(t, w.events[forged], signer)}
 			c.do(w, forged)
 			r := w.verify(t, audit.VerifyConfig{})
@@ -99,7 +99,7 @@ func TestAnAcknowledgementHidesNothingElse(t *testing.T) {
 	}
 }
 
-func TestACallAfterAnEventThatIsNotGenuineIsFound(t *testing.T) {
+func TestSendAfterAcknowledgedEventIsAFinding(t *testing.T) {
 	t.Parallel()
 	s := named(1)
 	for _, who := range []string{"ana", "dora", "bo"} {
@@ -127,7 +127,7 @@ func TestACallAfterAnEventThatIsNotGenuineIsFound(t *testing.T) {
 	require.Equal(t, audit.ClassSignature, fault.Class, "what is done on the word of a trail heeds no acknowledgement")
 }
 
-func TestNothingElseIsAnAcknowledgement(t *testing.T) {
+func TestInvalidAcknowledgementsAreRejected(t *testing.T) {
 	t.Parallel()
 	hash := `{"hash":"` + strings.Repeat("0", 64) + `"`
 	for name, e := range map[string]audit.BundleEvent{
@@ -145,9 +145,9 @@ func TestNothingElseIsAnAcknowledgement(t *testing.T) {
 	}
 }
 
-func TestOnlyTheStepAfterAnAcknowledgedEventIsTakenOnTrust(t *testing.T) {
+func TestOnlyTheTransitionAfterAnAcknowledgedEventIsUnchecked(t *testing.T) {
 	t.Parallel()
-	s, known := agreedOn(), make(audit.Acknowledgements)
+	s, known := approvedStory(), make(audit.Acknowledgements)
 	require.Equal(t, 5, must(audit.VerifyAnswered(s.ticket.ID, s.entries, keys, known)))
 	said := acknowledge(t, row(s.entries[0]), signer)
 	require.True(t, known.Add(keys, said.Canon, said.Signature))

@@ -128,7 +128,7 @@ func (c *allowanceCheck) ticket(t *trail) {
 	use, hasUse := c.uses[t.stream]
 	delete(c.grants, t.stream)
 	delete(c.uses, t.stream)
-	if t.lost || t.adrift { // its events are already reported or acknowledged
+	if t.unreplayable || t.badHead { // its events are already reported or acknowledged
 		if t.ticket.Plan.Budget != nil {
 			c.history(t.ticket).noteGap(t.ticket.CreatedAt)
 		}

@@ -10,7 +10,7 @@ import (
 	"countersign/audit"
 )
 
-func TestAYesWithoutTheSignatureThatItsRuleDemandsIsABreach(t *testing.T) {
+func TestApprovalWithoutRequiredPasskeyIsABreach(t *testing.T) {
 	t.Parallel()
 	at := time.Unix(1_800_000_000, 0)
 	ticket := approvals.Ticket{

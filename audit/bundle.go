@@ -39,18 +39,17 @@ const (
 	manifestFile     = "manifest.json"
 )
 
-// parts are all of them but the manifest.
+// parts lists every directory of a bundle.
 var parts = append([]string{eventsPart, ticketsPart, leavesPart, checkpointsPart, keysPart, continuedPart, unboundPart, acknowledgedPart, grantsPart, budgetsPart}, viewParts()...)
 
 const (
-	// bundleFormat is what a manifest begins with.
+	// bundleFormat is the value of [Manifest].Format.
 	bundleFormat = "countersign-evidence/v1"
-	// partBytes is how large a file of a bundle grows before the next begins, about.
+	// partBytes is the approximate size at which the writer starts a new file.
 	partBytes = 4 << 20
-	// leavesPerPart is how many hashes each file of leaves has, but for the last.
+	// leavesPerPart is the number of hashes in each file of leaves except the last.
 	leavesPerPart = 1 << 16
-	// maxLine bounds a line of a bundle: the longest canonical form there can be, as text, beside
-	// its columns.
+	// maxLine bounds a line of a bundle. It fits the longest canonical form in base64, together with its columns.
 	maxLine = 3 * maxField
 	// maxManifest bounds the manifest, in bytes.
 	maxManifest = 64 << 10

@@ -18,19 +18,19 @@ import (
 	"countersign/audit"
 )
 
-// world is a log as the tables of the database hold it, to be tampered with by hand.
+// world is a log as the database's tables hold it, for tests to tamper with.
 type world struct {
 	log         *audit.Signer
-	events      []audit.BundleEvent // audit_events and service_events, without places in the log
+	events      []audit.BundleEvent // audit_events and service_events, without log indexes
 	tickets     []audit.BundleTicket
-	calls       map[string]approvals.Ticket // with what they carry
+	calls       map[string]approvals.Ticket // with their bodies
 	leaves      []logged
 	checkpoints []audit.BundleCheckpoint
 	keys        []audit.BundleKey
-	manifest    *audit.Manifest // nil: all of it
-	// acknowledged are what persons have said of events.
+	manifest    *audit.Manifest // nil for a full export
+	// acknowledged are the operators' acknowledgements.
 	acknowledged []audit.BundleAcknowledged
-	// continued are where it went on under another name.
+	// continued are the log's continuations.
 	continued []audit.BundleContinuation
 }
 
@@ -57,7 +57,7 @@ func ticketRow(t approvals.Ticket, head audit.Hash) audit.BundleTicket {
 	return audit.BundleTicket{ID: t.ID, Version: t.Version, State: string(t.State), Head: head[:], Digest: t.Digest, Plan: plan, Key: !t.Call.Key.IsZero()}
 }
 
-// enter puts events into the log in the order given, with a checkpoint after so many.
+// enter adds events to the log in the given order, with a checkpoint at the given interval.
 func (w *world) enter(order []*audit.BundleEvent, every int) {
 	var tree audit.Tree
 	for i, e := range order {
@@ -81,8 +81,7 @@ func (w *world) sign(tree audit.Tree, at time.Time) {
 	w.checkpoints = append(w.checkpoints, audit.BundleCheckpoint{Size: tree.Size(), PrevSize: prev, Root: root[:], Note: note, At: audit.BundleTime(at)})
 }
 
-// worldOf is the log of some lives, whose events came one after the other in turns, and of a few
-// events of the service.
+// worldOf returns a log with the interleaved events of some tickets, and a few service events.
 func worldOf(stories ...*story) *world {
 	w := &world{log: newSigner("gate/1"), calls: make(map[string]approvals.Ticket)}
 	certificate, err := audit.Certify(w.log, public(signer))
@@ -119,7 +118,7 @@ func worldOf(stories ...*story) *world {
 	return w
 }
 
-// bundle writes the world down and reads it again.
+// bundle exports the world and opens the result.
 func (w *world) bundle(tb testing.TB) *audit.Bundle {
 	tb.Helper()
 	var out bytes.Buffer
@@ -204,7 +203,7 @@ func (w *world) verify(tb testing.TB, c audit.VerifyConfig) audit.Report {
 	return r
 }
 
-// named begins a life with an id of its own.
+// named starts a ticket whose id is derived from n.
 func named(n byte) *story {
 	s := &story{now: at}
 	sub, plan := submission()
@@ -217,7 +216,7 @@ func named(n byte) *story {
 	return s
 }
 
-func TestAWholeLogVerifies(t *testing.T) {
+func TestIntactLogVerifies(t *testing.T) {
 	t.Parallel()
 	stories := []*story{named(1), named(2), named(3)}
 	for _, s := range stories[:2] {
@@ -246,9 +245,9 @@ func TestAWholeLogVerifies(t *testing.T) {
 	require.Equal(t, r, again, "as a directory")
 }
 
-// TestEvidenceIsVerifiedForEver has a bundle as it was exported once, with the key that an auditor kept. It may never
-// be written anew: what is in the hands of auditors is not either.
-func TestEvidenceIsVerifiedForEver(t *testing.T) {
+// This verifies a bundle that was exported once, with the key that an auditor kept. Never regenerate it: auditors'
+// copies do not change either.
+func TestStoredEvidenceStillVerifies(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile("testdata/bundle.key")
 	require.NoError(t, err)
@@ -263,9 +262,9 @@ func TestEvidenceIsVerifiedForEver(t *testing.T) {
 	require.Equal(t, []int64{15, 15, 2, 1, 3, 1}, []int64{r.Events, r.Signed, r.Tickets, r.Streams, r.Checkpoints, int64(len(r.Acknowledged))})
 }
 
-func TestAnUnpackedBundleSaysWhatThePackedOneDoes(t *testing.T) {
+func TestDirectoryAndArchiveGiveTheSameReport(t *testing.T) {
 	t.Parallel()
-	w, forged := struck(t)
+	w, forged := forgedWorld(t)
 	w.acknowledged = []audit.BundleAcknowledged{acknowledge(t, w.events[forged], signer)}
 	dir := t.TempDir()
 	b, err := audit.NewBundleDirWriter(dir)
@@ -280,8 +279,8 @@ func TestAnUnpackedBundleSaysWhatThePackedOneDoes(t *testing.T) {
 	require.Len(t, unpacked.Acknowledged, 1)
 }
 
-// TestNoLogRaisesAFalseAlarm writes down what random verbs do to several tickets.
-func TestNoLogRaisesAFalseAlarm(t *testing.T) {
+// Random verbs on several tickets must give a log without findings.
+func TestGeneratedLogsVerify(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(rt *rapid.T) {
 		var stories []*story

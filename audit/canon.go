@@ -33,7 +33,7 @@ func Canon(e approvals.Event, prev Hash) ([]byte, error) {
 	return canon, err
 }
 
-// encode returns the canonical form and, apart, the JSON of the data that it ends with.
+// encode returns the canonical form of an event, and separately the JSON of its data.
 func encode(e approvals.Event, prev Hash, keyID string) (canon, data []byte, err error) {
 	data, err = marshal(e.Data)
 	if err != nil {
@@ -46,19 +46,18 @@ func encode(e approvals.Event, prev Hash, keyID string) (canon, data []byte, err
 	return r.Canon(), data, nil
 }
 
-// marshal renders data so that reading it and rendering it again gives the same bytes.
-// The encoder breaks this for text that is not UTF-8 alone: it writes an escape for what
-// it will later read as a character.
+// marshal encodes data so that decoding and encoding it again gives the same bytes. Only invalid UTF-8 needs care:
+// encoding/json writes it as an escape, but writes the decoded replacement character as is.
 func marshal(d approvals.Data) ([]byte, error) {
 	b, err := json.Marshal(d)
 	if err != nil || !bytes.Contains(b, []byte(`\ufffd`)) {
 		return b, err
 	}
-	var mended approvals.Data
-	if err := json.Unmarshal(b, &mended); err != nil {
+	var decoded approvals.Data
+	if err := json.Unmarshal(b, &decoded); err != nil {
 		return nil, err
 	}
-	return json.Marshal(mended)
+	return json.Marshal(decoded)
 }
 
 // Parse decodes the canonical form of a ticket's event, and returns the event and the previous hash. It accepts exactly
@@ -68,7 +67,7 @@ func Parse(canon []byte) (approvals.Event, Hash, error) {
 	return e, r.Prev, err
 }
 
-// parse is Parse; ours says that we have written these very bytes, and that their form needs no look.
+// parse implements Parse. ours means that this process wrote the bytes, so their encoding need not be checked.
 func parse(canon []byte, ours bool) (approvals.Event, Record, error) {
 	r, err := ParseRecord(canon)
 	if err != nil {
@@ -83,8 +82,7 @@ func parse(canon []byte, ours bool) (approvals.Event, Record, error) {
 	if ours {
 		return e, r, nil
 	}
-	// JSON has many spellings of one meaning, and the decoder overlooks what it does not
-	// know; only one spelling is ours.
+	// JSON has many encodings of one value, and the decoder ignores unknown fields. Accept only the canonical one.
 	again, _, err := encode(e, r.Prev, r.KeyID)
 	if err != nil {
 		return approvals.Event{}, Record{}, fmt.Errorf("parse canonical event: %w", err)

@@ -24,9 +24,8 @@ var at = time.Date(2026, 3, 14, 15, 9, 26, 535897000, time.UTC)
 
 func ptr[T any](v T) *T { return &v }
 
-// events are samples whose bytes are kept in testdata: one with nothing in it, one as a
-// life begins, one with every field that the data had at first, and one for each event
-// that came later. Together they set every field there is.
+// events returns the samples whose bytes are in testdata: an empty one, a first event, one with all original data
+// fields, and one for each later event type. Together they set every field.
 func events() map[string]approvals.Event {
 	created := &approvals.CreatedData{
 		Caller: "payroll-bot", OnBehalfOf: "eve@example.com", Upstream: "billing", Method: "DELETE",
@@ -219,8 +218,8 @@ func lines(canon []byte) string {
 	return out.String()
 }
 
-// Whoever changes these bytes makes every trail that was ever written unverifiable.
-func TestCanonWritesTheSameBytesForEver(t *testing.T) {
+// A change to these bytes makes every existing trail unverifiable.
+func TestCanonicalBytesAreStable(t *testing.T) {
 	t.Parallel()
 	for name, e := range events() {
 		canon, err := audit.Canon(e, audit.Genesis(ticketID))
@@ -237,7 +236,7 @@ func TestGenesisAndLeafAreAsDocumented(t *testing.T) {
 	require.Equal(t, "609f6e36d2405585188d5cfd761f407c7cc46a7d3f314c88270469dde315fcd1", hex.EncodeToString(leaf[:]))
 }
 
-func TestParseGivesBackWhatCanonWrote(t *testing.T) {
+func TestCanonAndParseRoundTrip(t *testing.T) {
 	t.Parallel()
 	for name, e := range events() {
 		canon, err := audit.Canon(e, audit.Hash{1, 2, 3})
@@ -253,8 +252,8 @@ func TestParseGivesBackWhatCanonWrote(t *testing.T) {
 	}
 }
 
-// The domain lets no broken text in; should some come by, its trail must still verify.
-func TestTextThatIsNotUTF8IsMendedOnce(t *testing.T) {
+// The domain rejects invalid UTF-8, but a trail that has some must still verify.
+func TestInvalidUTF8IsReplacedOnce(t *testing.T) {
 	t.Parallel()
 	for _, text := range []string{"a\xffb", `a\ufffdb`, "a\uFFFDb", "\xff" + `\ufffd`} {
 		e := events()["created"]
@@ -267,7 +266,7 @@ func TestTextThatIsNotUTF8IsMendedOnce(t *testing.T) {
 	}
 }
 
-// A new field, of the data or of anything in it, must come with bytes of its own.
+// A new field at any depth of the data needs a sample.
 func TestTheSamplesSetEveryField(t *testing.T) {
 	t.Parallel()
 	set := make(map[string]bool)
@@ -280,7 +279,7 @@ func TestTheSamplesSetEveryField(t *testing.T) {
 	require.Greater(t, len(set), 80)
 }
 
-// fields notes of every field below a value whether it is set anywhere.
+// fields records, for every field below a value, whether it is set anywhere.
 func fields(v reflect.Value, set map[string]bool) {
 	switch v.Kind() { //nolint:exhaustive // the others have no fields
 	case reflect.Pointer:
@@ -302,7 +301,7 @@ func fields(v reflect.Value, set map[string]bool) {
 	}
 }
 
-// An empty field must not show: events written before the field existed have none.
+// An empty field must be omitted, because older events do not have it.
 func TestEmptyDataHasNoBytes(t *testing.T) {
 	t.Parallel()
 	b, err := json.Marshal(approvals.Data{})
@@ -327,7 +326,7 @@ func field(tb testing.TB, canon []byte, n int, change func([]byte) []byte) []byt
 	return out
 }
 
-func TestParseAcceptsOneSpellingOnly(t *testing.T) {
+func TestParseAcceptsOnlyTheCanonicalForm(t *testing.T) {
 	t.Parallel()
 	good := golden(t, "created")
 	replace := func(from, to string) []byte {
@@ -360,7 +359,7 @@ func TestParseAcceptsOneSpellingOnly(t *testing.T) {
 	}
 }
 
-// FuzzParse: Parse never panics, and whatever it takes has no other spelling.
+// FuzzParse checks that Parse never panics, and accepts only canonical bytes.
 func FuzzParse(f *testing.F) {
 	for name := range events() {
 		f.Add(golden(f, name))

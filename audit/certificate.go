@@ -8,7 +8,7 @@ import (
 	"golang.org/x/mod/sumdb/note"
 )
 
-// certificateKind opens every certificate, so that none can pass for a checkpoint.
+// certificateKind is the first line of a certificate, so that it cannot be mistaken for a checkpoint.
 const certificateKind = "countersign-event-key/v1"
 
 // ErrCertificate means that a text is not a certificate issued by the log's key.

@@ -128,23 +128,23 @@ func VerifyAnswered(ticketID string, entries []Entry, keys Keyring, known Acknow
 			break
 		}
 	}
-	return genuine, check{keys: keys, known: known}.chain(ticketID, entries)
+	return genuine, chainCheck{keys: keys, known: known}.verify(ticketID, entries)
 }
 
 // Prove is VerifyChain for a process that is about to act on the trail. ours identifies entries whose bytes and
 // signature this process produced, so that those signatures are not verified again.
 func Prove(ticketID string, entries []Entry, keys Keyring, ours func(Entry) bool) error {
-	return check{keys: keys, ours: ours}.chain(ticketID, entries)
+	return chainCheck{keys: keys, ours: ours}.verify(ticketID, entries)
 }
 
-// check is what a trail is held against.
-type check struct {
+// chainCheck holds what is needed to verify a ticket's trail.
+type chainCheck struct {
 	keys  Keyring
 	known Acknowledgements
 	ours  func(Entry) bool
 }
 
-func (c check) chain(ticketID string, entries []Entry) error {
+func (c chainCheck) verify(ticketID string, entries []Entry) error {
 	fault := func(seq int64, class Class, format string, args ...any) error {
 		return &Fault{TicketID: ticketID, Seq: seq, Class: class, Detail: fmt.Sprintf(format, args...)}
 	}
@@ -152,11 +152,11 @@ func (c check) chain(ticketID string, entries []Entry) error {
 		return fault(1, ClassSequence, "no events")
 	}
 	prev, state, signed := Genesis(ticketID), approvals.State(""), false
-	answered, unsure := false, false
+	acknowledged, stateUnknown := false, false
 	for i, entry := range entries {
 		want := int64(i + 1)
 		if _, ok := c.known.Of(ticketID, want, entry.Hash[:], entry.Canon); ok {
-			prev, answered, unsure = entry.Hash, true, true
+			prev, acknowledged, stateUnknown = entry.Hash, true, true
 			continue
 		}
 		leaf := Leaf(entry.Canon)
@@ -177,29 +177,28 @@ func (c check) chain(ticketID string, entries []Entry) error {
 			return fault(want, ClassSignature, "the bytes name no key")
 		case entry.KeyID != "" && !ours && !c.keys.signed(entry):
 			return fault(want, ClassSignature, "%v", c.keys.Verify(entry.KeyID, entry.Canon, entry.Signature))
-		case !r.reads(entry) || !sameData(e.Data, entry.Data):
+		case !r.matchesColumns(entry) || !sameData(e.Data, entry.Data):
 			return fault(want, ClassColumns, "the columns do not match the bytes")
-		case answered && e.Type == approvals.EventExecuting:
-			return fault(want, ClassInvariant, "%s", calledAnswered)
-		case !unsure && !legal(state, e):
+		case acknowledged && e.Type == approvals.EventExecuting:
+			return fault(want, ClassInvariant, "%s", sentAfterInvalid)
+		case !stateUnknown && !legal(state, e):
 			return fault(want, ClassReplay, "%s cannot take a ticket from %q to %q", e.Type, state, e.State)
 		}
-		prev, state, signed, unsure = entry.Hash, e.State, entry.KeyID != "", false
+		prev, state, signed, stateUnknown = entry.Hash, e.State, entry.KeyID != "", false
 	}
 	return nil
 }
 
-// calledAnswered is what is wrong with a call that comes after an event that is not genuine.
-const calledAnswered = "the call was sent after an event that failed verification"
+// sentAfterInvalid is the finding for a call that was sent after an acknowledged event.
+const sentAfterInvalid = "the call was sent after an event that failed verification"
 
-// move is what a type of event does to the state of a ticket.
+// move lists the states that an event type may leave and enter.
 type move struct{ from, to []approvals.State }
 
-// open are the states in which people decide.
+// open lists the states in which approvers decide.
 var open = []approvals.State{approvals.Pending, approvals.NeedsInfo}
 
-// moves holds the types of event that move a ticket, from where and where to. All others leave it
-// in the state it was in.
+// moves has the event types that change a ticket's state. All other types keep it.
 var moves = map[approvals.EventType]move{
 	approvals.EventCreated:        {[]approvals.State{""}, []approvals.State{approvals.Pending}},
 	approvals.EventStageCompleted: {open, []approvals.State{approvals.Pending}},
@@ -218,7 +217,7 @@ var moves = map[approvals.EventType]move{
 	approvals.EventResolved:       {[]approvals.State{approvals.OutcomeUnknown}, []approvals.State{approvals.Succeeded, approvals.Failed}},
 }
 
-// legal reports whether an event may follow in a state, which is "" before the first.
+// legal reports whether an event is valid in a state. The state is "" before the first event.
 func legal(before approvals.State, e approvals.Event) bool {
 	if !slices.Contains(approvals.EventTypes(), e.Type) {
 		return false
@@ -230,14 +229,13 @@ func legal(before approvals.State, e approvals.Event) bool {
 	return slices.Contains(m.from, before) && slices.Contains(m.to, e.State)
 }
 
-// reads reports whether the columns of an entry, which went through the database's JSON and timestamps, mean what
-// its bytes say, of which r was read.
-func (r Record) reads(e Entry) bool {
+// matchesColumns reports whether an entry's columns encode to its canonical bytes. r is the parsed form of those bytes.
+func (r Record) matchesColumns(e Entry) bool {
 	again, _, err := encode(e.Event, r.Prev, r.KeyID)
 	return err == nil && bytes.Equal(again, e.Canon)
 }
 
-// sameData compares the facts of an event with the JSON in its column, key by key.
+// sameData compares an event's data with the JSON in its column, key by key.
 func sameData(d approvals.Data, column json.RawMessage) bool {
 	if column == nil {
 		return true

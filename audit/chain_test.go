@@ -46,8 +46,8 @@ func submission() (approvals.Submission, approvals.Plan) {
 	}
 }
 
-// story is a life that is written down: events go in, sealed entries come out.
-// Whoever tampers here holds the key that signs, unless a test says otherwise.
+// A story records a ticket's events as sealed entries. Tampering here uses the real signing key, unless a test says
+// otherwise.
 var (
 	signer = newSigner("log/events")
 	keys   = audit.NewKeyring(public(signer))
@@ -81,7 +81,7 @@ type story struct {
 
 func begin() *story { return beginAfter(time.Time{}) }
 
-// beginAfter begins with a call that waits for its hour.
+// beginAfter starts a ticket for a scheduled call.
 func beginAfter(hour time.Time) *story {
 	s := &story{now: at}
 	sub, plan := submission()
@@ -112,7 +112,7 @@ func (s *story) write(tr approvals.Transition) {
 	s.ticket = tr.Ticket
 }
 
-// stricter is what a later policy demands of the call: one approval more in each stage.
+// stricter returns a later policy's plan, with one more approval in each stage.
 func stricter() approvals.Plan {
 	_, plan := submission()
 	plan.PolicyDigest, plan.Redact = "p2", []string{"body.ssn"}
@@ -130,8 +130,7 @@ func (s *story) approve(person string) {
 
 func (s *story) verify() error { return audit.VerifyChain(s.ticket.ID, s.entries, keys) }
 
-// reseal writes the entries from i on anew, each with the hashes that fit, as somebody
-// would who owns the database and knows this package.
+// reseal rewrites the entries from i on with consistent hashes, as an attacker with the database could.
 func (s *story) reseal(i int) {
 	for ; i < len(s.entries); i++ {
 		head := audit.Genesis(s.ticket.ID)
@@ -163,7 +162,7 @@ func requireFault(tb testing.TB, err error, class audit.Class, seq int64, doing 
 	require.Contains(tb, err.Error(), string(class), doing)
 }
 
-func TestEveryTamperingIsNamedForWhatItIs(t *testing.T) {
+func TestEachTamperingGetsItsClass(t *testing.T) {
 	t.Parallel()
 	other := whole(t)
 	other.ticket.ID = approvals.TicketID(uuid.Nil)
@@ -273,8 +272,7 @@ func TestEveryTamperingIsNamedForWhatItIs(t *testing.T) {
 		slices.Collect(maps.Keys(seen)), "every class has its case")
 }
 
-// TestAnEditedColumnIsFound edits each field of an event in turn, found by reflection so
-// that a new one is not forgotten, and leaves the bytes alone.
+// This edits each field of an event but not its bytes. Reflection finds the fields, so new ones are covered.
 func TestAnEditedColumnIsFound(t *testing.T) {
 	t.Parallel()
 	var edit func(v reflect.Value, path string, verify func(string))
@@ -311,7 +309,7 @@ func TestAnEditedColumnIsFound(t *testing.T) {
 	require.NoError(t, s.verify(), "with everything as it was")
 }
 
-// The column holds whatever its JSON says, also where Go would not look.
+// An edit is found even in a part of the JSON that Go's decoder ignores.
 func TestAnEditedDataColumnIsFound(t *testing.T) {
 	t.Parallel()
 	s := whole(t)
@@ -332,7 +330,7 @@ func TestAnEditedDataColumnIsFound(t *testing.T) {
 	}
 }
 
-// do writes down what a verb did, which must be something.
+// do records a verb's transition, which must not be empty.
 func (s *story) do(tb testing.TB, verb func(approvals.Ticket) (approvals.Transition, error)) {
 	tb.Helper()
 	tr, _ := verb(s.ticket) // a refusal is an event as well
@@ -348,7 +346,7 @@ func (s *story) do(tb testing.TB, verb func(approvals.Ticket) (approvals.Transit
 	}
 }
 
-// TestEveryKindOfEventVerifies lives through every type of event there is.
+// This produces every event type.
 func TestEveryKindOfEventVerifies(t *testing.T) {
 	t.Parallel()
 	type ticket = approvals.Ticket
@@ -447,8 +445,8 @@ func TestEveryKindOfEventVerifies(t *testing.T) {
 	require.ElementsMatch(t, approvals.EventTypes(), slices.Collect(maps.Keys(seen)))
 }
 
-// TestNoLifeRaisesAFalseAlarm seals what random verbs do and verifies after each.
-func TestNoLifeRaisesAFalseAlarm(t *testing.T) {
+// This seals the events of random verbs, and verifies the trail after each.
+func TestGeneratedTrailsVerify(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(rt *rapid.T) {
 		s := beginAfter(rapid.SampledFrom([]time.Time{{}, at.Add(time.Minute)}).Draw(rt, "not before"))
@@ -462,16 +460,16 @@ func TestNoLifeRaisesAFalseAlarm(t *testing.T) {
 	})
 }
 
-// random does one thing to the ticket, possible or not, with a preference for what leads on.
+// random applies one verb, valid or not. It prefers verbs that advance the ticket.
 func (s *story) random(rt *rapid.T) {
 	s.step(func(n int) int { return rapid.IntRange(0, n-1).Draw(rt, "choice") })
 }
 
-// step is random with whatever makes the choices: each is one of so many.
+// step is random with any source of choices. pick returns a number below n.
 func (s *story) step(pick func(n int) int) {
 	t, dir := s.ticket, directory
 	who := []string{"ana", "bo", "chen", "dora", "eve"}[pick(5)]
-	if pick(10) == 9 { // somebody is no longer in the group
+	if pick(10) == 9 { // an approver has left the group
 		dir = approvals.Directory{People: directory.People, Groups: map[string][]string{"security": {"bo", "chen"}}}
 	}
 	today := []approvals.Plan{t.Plan, t.Plan, stricter()}[pick(3)]

@@ -82,7 +82,7 @@ func ReadCheckpoints(text string, key PublicKey) (out []Checkpoint, err error) {
 			continue
 		}
 		last := i
-		for last+1 < len(lines) && wholeSignature(lines[last+1]) { // of witnesses
+		for last+1 < len(lines) && wholeSignature(lines[last+1]) { // witnesses' signatures
 			last++
 		}
 		c, err := OpenAnyCheckpoint(strings.Join(lines[i-4:last+1], ""), key)
@@ -97,8 +97,8 @@ func ReadCheckpoints(text string, key PublicKey) (out []Checkpoint, err error) {
 	return out, nil
 }
 
-// wholeSignature reports whether a line is that of a signature, to its end: of the name, and in
-// base64 four bytes that tell the key and at least those of an Ed25519 signature.
+// wholeSignature reports whether a line is a complete signature line: a name, then in base64 a 4-byte key hash and at
+// least an Ed25519 signature.
 func wholeSignature(line string) bool {
 	text, ended := strings.CutSuffix(line, "\n")
 	fields := strings.Split(text, " ")

@@ -9,7 +9,7 @@ import (
 	"countersign/audit"
 )
 
-func TestACheckpointIsReadOnlyUnderTheKeyThatSignedIt(t *testing.T) {
+func TestCheckpointOpensOnlyWithItsKey(t *testing.T) {
 	t.Parallel()
 	log, other := newSigner("gate.example.com/1"), newSigner("gate.example.com/1")
 	text, err := audit.SignCheckpoint(log, 7, audit.Hash{1, 2, 3})
@@ -34,7 +34,7 @@ func TestACheckpointIsReadOnlyUnderTheKeyThatSignedIt(t *testing.T) {
 	require.ErrorIs(t, err, audit.ErrCheckpoint, "no key")
 }
 
-func TestACertificateAndACheckpointNeverPassForEachOther(t *testing.T) {
+func TestCertificateAndCheckpointAreNotInterchangeable(t *testing.T) {
 	t.Parallel()
 	log, event := newSigner("gate/1"), newSigner("gate/1/events")
 	certificate, err := audit.Certify(log, public(event))
@@ -61,7 +61,7 @@ func TestACertificateAndACheckpointNeverPassForEachOther(t *testing.T) {
 	require.ErrorIs(t, err, audit.ErrCertificate, "the key of the log is not one for events")
 }
 
-func TestCheckpointsAreReadFromAFileAsACrashHasLeftIt(t *testing.T) {
+func TestReadCheckpointsSkipsTornWrites(t *testing.T) {
 	t.Parallel()
 	log, other := newSigner("gate.example.com/1"), newSigner("gate.example.com/1")
 	written := func(s *audit.Signer, size int64) string {

@@ -7,8 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestAColumnThatSaysTwoThingsIsNotWhatTheBytesSay: which of two members of one name counts depends on who reads.
-func TestAColumnThatSaysTwoThingsIsNotWhatTheBytesSay(t *testing.T) {
+// Parsers disagree about which of two duplicate keys counts.
+func TestColumnWithDuplicateKeyDoesNotMatch(t *testing.T) {
 	t.Parallel()
 	r := Record{Data: json.RawMessage(`{"comment":"ok","problem":{"code":"a"},"reason":"too late"}`)}
 	row := BundleEvent{At: BundleTime(r.At), Prev: r.Prev[:]}
@@ -20,6 +20,6 @@ func TestAColumnThatSaysTwoThingsIsNotWhatTheBytesSay(t *testing.T) {
 		`{"comment":"ok","problem":{"code":"a"},"reason":"too late"} {"reason":"something else"}`: "data",
 	} {
 		row.Data = json.RawMessage(column)
-		require.Equal(t, differs, r.differs(row), column)
+		require.Equal(t, differs, r.differingColumn(row), column)
 	}
 }

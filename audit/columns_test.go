@@ -9,12 +9,12 @@ import (
 	"countersign/audit"
 )
 
-// The bytes of the event are genuine, so that it counts: nobody has approved without a quorum, nor edited the ticket.
-func TestAnEditedColumnCastsNoDoubtOnWhatFollows(t *testing.T) {
+// The event's bytes are genuine, so it still counts. No missing quorum or edited ticket is reported.
+func TestEditedColumnDoesNotAffectLaterEvents(t *testing.T) {
 	t.Parallel()
-	s := agreedOn()
+	s := approvedStory()
 	for i := range s.entries {
-		e := evidenceOfLives(s)
+		e := evidenceOfTickets(s)
 		e.events[i].Actor.Name = "chen"
 		want := fmt.Sprintf("columns_edited T1#%d @%d: the column actor does not match the bytes", i+1, i)
 		require.Equal(t, findings{want}, findingsOf(e.verify(t)))
@@ -23,10 +23,10 @@ func TestAnEditedColumnCastsNoDoubtOnWhatFollows(t *testing.T) {
 
 func TestAnEditedColumnHidesNoBrokenRule(t *testing.T) {
 	t.Parallel()
-	s := agreedOn()
+	s := approvedStory()
 	s.entries[3].Event.Data.Decision.Digest = "another"
 	s.reseal(3)
-	e := evidenceOfLives(s)
+	e := evidenceOfTickets(s)
 	e.events[3].Actor.Name = "chen"
 	require.Equal(t, findings{
 		"columns_edited T1#4 @3: the column actor does not match the bytes",
@@ -34,7 +34,7 @@ func TestAnEditedColumnHidesNoBrokenRule(t *testing.T) {
 	}, findingsOf(e.verify(t)))
 }
 
-func TestTheColumnThatWasEditedIsNamed(t *testing.T) {
+func TestFindingNamesTheEditedColumn(t *testing.T) {
 	t.Parallel()
 	for column, edit := range map[string]func(*audit.BundleEvent){
 		"type":      func(e *audit.BundleEvent) { e.Type = "x" },
@@ -51,7 +51,7 @@ func TestTheColumnThatWasEditedIsNamed(t *testing.T) {
 	}
 }
 
-func TestAColumnIsRespelledOnlyIfItSaysWhatTheBytesDo(t *testing.T) {
+func TestSpellAlikeRewritesOnlyEquivalentJSON(t *testing.T) {
 	t.Parallel()
 	canon := opening("a", "noted", `{"a":1,"b":[2]}`, nil).Canon
 	for column, want := range map[string]string{

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/mod/sumdb/note"
 )
 
-// continuationKind opens every continuation, so that none can pass for a checkpoint.
+// continuationKind is the first line of a continuation, so that it cannot be mistaken for a checkpoint.
 const continuationKind = "countersign-continuation/v1"
 
 // ErrContinuation means that a text is not a continuation signed by the log's key.
@@ -64,7 +64,7 @@ func OpenContinuation(text string, log PublicKey) (Continuation, error) {
 	return c, nil
 }
 
-// generation is the number at the end of a log's name.
+// generation matches the number at the end of a log's name.
 var generation = regexp.MustCompile(`^(.*)/([1-9][0-9]{0,8})$`)
 
 // NextOrigin returns the name under which a log continues: both gate and gate/1 become gate/2. A restored backup may

@@ -20,8 +20,8 @@ import (
 	"countersign/audit"
 )
 
-// evidence is a bundle line by line. Unlike a world it is written down as it stands, by the documented format: nothing is
-// sorted or joined, so that it can say what no export would.
+// evidence is a bundle, line by line, in the documented format. Unlike a world, it is not sorted or joined, so it can
+// hold what no export would.
 type evidence struct {
 	manifest     audit.Manifest
 	events       []audit.BundleEvent
@@ -32,7 +32,7 @@ type evidence struct {
 	continued    []audit.BundleContinuation
 	unbound      []audit.BundleUnbound
 	acknowledged []audit.BundleAcknowledged
-	// against is what the auditor brings.
+	// against is the auditor's own evidence.
 	against audit.VerifyConfig
 }
 
@@ -49,7 +49,7 @@ func must[V any](v V, err error) V {
 	return v
 }
 
-// evidenceOf has the events in the order given, in the log as in the bundle, under one checkpoint.
+// evidenceOf puts the events in the log and the bundle in the given order, under one checkpoint.
 func evidenceOf(events ...audit.BundleEvent) *evidence {
 	e := &evidence{
 		keys:    []audit.BundleKey{{KeyID: signer.ID(), Certificate: certified}},
@@ -59,8 +59,8 @@ func evidenceOf(events ...audit.BundleEvent) *evidence {
 	return e
 }
 
-// evidenceOfLives has the events of tickets, and their rows.
-func evidenceOfLives(stories ...*story) *evidence {
+// evidenceOfTickets returns the events and rows of some tickets.
+func evidenceOfTickets(stories ...*story) *evidence {
 	e := evidenceOf()
 	var events []audit.BundleEvent
 	for _, s := range stories {
@@ -73,7 +73,7 @@ func evidenceOfLives(stories ...*story) *evidence {
 	return e
 }
 
-// log appends events, and leaves one checkpoint of all that there is.
+// log appends events, and replaces the checkpoints with one over the whole log.
 func (e *evidence) log(events ...audit.BundleEvent) {
 	for _, event := range events {
 		event.Index = new(int64(len(e.leaves)))
@@ -84,7 +84,7 @@ func (e *evidence) log(events ...audit.BundleEvent) {
 	}
 }
 
-// swapFirst has the first event change its place in the log with another, before that is signed.
+// swapFirst swaps the log positions of the first event and another, and signs the result.
 func (e *evidence) swapFirst(j int) {
 	e.leaves[0], e.leaves[j] = e.leaves[j], e.leaves[0]
 	e.events[0].Index, e.events[j].Index = e.events[j].Index, e.events[0].Index
@@ -128,8 +128,8 @@ func (e *evidence) keep(events ...int) {
 	}
 }
 
-// noted is a record as a row, whatever it says; without a signer, one from before there were signatures.
-func noted(r audit.Record, by *audit.Signer) audit.BundleEvent {
+// recordRow returns any record as a row. Without a signer it has the old unsigned format.
+func recordRow(r audit.Record, by *audit.Signer) audit.BundleEvent {
 	var signature []byte
 	if r.At = at; by != nil {
 		r.KeyID = by.ID()
@@ -144,25 +144,25 @@ func noted(r audit.Record, by *audit.Signer) audit.BundleEvent {
 
 // opening is the first event of a stream.
 func opening(stream, typ, data string, by *audit.Signer) audit.BundleEvent {
-	return noted(audit.Record{Stream: stream, Seq: 1, Prev: audit.Genesis(stream), Type: typ, Data: []byte(data)}, by)
+	return recordRow(audit.Record{Stream: stream, Seq: 1, Prev: audit.Genesis(stream), Type: typ, Data: []byte(data)}, by)
 }
 
 // streamOf is a stream of the service with an event for each signer.
 func streamOf(name string, by ...*audit.Signer) (out []audit.BundleEvent) {
 	head := audit.Genesis(name)
 	for i, s := range by {
-		out = append(out, noted(audit.Record{Stream: name, Seq: int64(i + 1), Prev: head, Type: "noted", Data: []byte("{}")}, s))
+		out = append(out, recordRow(audit.Record{Stream: name, Seq: int64(i + 1), Prev: head, Type: "noted", Data: []byte("{}")}, s))
 		head = audit.Hash(out[i].Hash)
 	}
 	return out
 }
 
-// plain is the evidence of so many signed events of the stream a.
+// plain returns evidence with n signed events in the stream a.
 func plain(n int) *evidence {
 	return evidenceOf(streamOf("a", slices.Repeat([]*audit.Signer{signer}, n)...)...)
 }
 
-// files are those of a bundle, by their names.
+// files holds a bundle's files by name.
 type files map[string]string
 
 func ndjson[V any](rows ...V) string {
@@ -197,7 +197,7 @@ func (e *evidence) files() files {
 	return f
 }
 
-// packed is a tar archive of the files, the last name first, and of some more that are empty.
+// packed returns a tar archive of the files in reverse order of name, with further empty entries.
 func (f files) packed(more ...*tar.Header) []byte {
 	var out bytes.Buffer
 	w := tar.NewWriter(&out)
@@ -237,7 +237,7 @@ func (e *evidence) verify(t *testing.T) audit.Report {
 	return e.files().verify(t, e.against)
 }
 
-// findings are spelled "class stream#seq @entry..until: detail", less what one lacks. The ticket of named(1) is T1.
+// findings have the form "class stream#seq @entry..until: detail", without absent parts. The ticket of named(1) is T1.
 type findings []string
 
 var shortIDs = strings.NewReplacer(
@@ -262,7 +262,7 @@ func findingsOf(r audit.Report) (out findings) {
 	return out
 }
 
-// tamperings say what is done to evidence, and all that is then found.
+// tamperings maps names to an edit of the evidence and all findings that it causes.
 type tamperings map[string]struct {
 	do   func(*evidence)
 	want findings
@@ -280,8 +280,8 @@ func (all tamperings) try(t *testing.T, fresh func() *evidence) {
 	}
 }
 
-// agreedOn is a life of five events: created, decided, stage_completed, decided, approved.
-func agreedOn() *story {
+// approvedStory is a ticket with five events: created, decided, stage_completed, decided, approved.
+func approvedStory() *story {
 	s := named(1)
 	s.approve("ana")
 	s.approve("bo")

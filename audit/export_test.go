@@ -1,4 +1,4 @@
 package audit
 
-// BreachOf is what says which promise an event breaks.
+// BreachOf exposes breach to tests.
 var BreachOf = breach

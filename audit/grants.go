@@ -75,7 +75,7 @@ func checkNewGrant(t approvals.Ticket, g approvals.Grant, at time.Time) string {
 	}
 	t.Decisions = g.Approvals
 	for i, stage := range t.Plan.Stages {
-		if !t.Tally(i, witnessed(t)).Met() {
+		if !t.Tally(i, trailDirectory(t)).Met() {
 			return fmt.Sprintf("the standing approval lacks the quorum of stage %q", stage.Name)
 		}
 	}
@@ -158,7 +158,7 @@ func (l *grantLedger) add(id string, r *grantRecord) {
 // noteTrail records what the end of a ticket's trail means for the uses of its grant.
 func (v *verification) noteTrail() {
 	switch t := &v.trail; {
-	case t.lost:
+	case t.unreplayable:
 		v.grants.add(t.stream, &grantRecord{unproven: true})
 	case v.firstTicket == "":
 		v.firstTicket = t.stream

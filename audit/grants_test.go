@@ -58,11 +58,11 @@ func editGrant(edit func(*approvals.Grant)) func(*approvals.Event) {
 func TestUsesAreCheckedAgainstTheirGrant(t *testing.T) {
 	t.Parallel()
 	g := newGrantStory(t)
-	report := evidenceOfLives(g.owner, g.use).verify(t)
+	report := evidenceOfTickets(g.owner, g.use).verify(t)
 	require.Empty(t, report.Findings)
 	require.EqualValues(t, 1, report.GrantUses)
 
-	alone := evidenceOfLives(g.use)
+	alone := evidenceOfTickets(g.use)
 	require.Contains(t, findingsOf(alone.verify(t))[0], "does not exist")
 	alone.manifest.Selection = "one ticket"
 	require.True(t, alone.verify(t).OK())
@@ -93,7 +93,7 @@ func TestUsesAreCheckedAgainstTheirGrant(t *testing.T) {
 	} {
 		g := newGrantStory(t)
 		tamper(g)
-		found := findingsOf(evidenceOfLives(g.owner, g.use).verify(t))
+		found := findingsOf(evidenceOfTickets(g.owner, g.use).verify(t))
 		require.NotEmpty(t, found, want)
 		require.Contains(t, found[0], want)
 	}

@@ -45,7 +45,7 @@ func Judge(events []approvals.Event) (out []Breach) {
 		before := t.ticket.State
 		class, broken := t.replay(e)
 		if class == ClassReplay {
-			return append(out, Breach{e.Seq, strayed(before, e.Type), broken.Detail})
+			return append(out, Breach{e.Seq, illegalTransition(before, e.Type), broken.Detail})
 		}
 		if broken.Detail != "" {
 			out = append(out, broken)
@@ -54,8 +54,8 @@ func Judge(events []approvals.Event) (out []Breach) {
 	return out
 }
 
-// strayed is the promise that a step breaks which there is not.
-func strayed(before approvals.State, to approvals.EventType) Promise {
+// illegalTransition returns the invariant that an illegal transition violates.
+func illegalTransition(before approvals.State, to approvals.EventType) Promise {
 	switch {
 	case before.Final():
 		return Reopened
@@ -67,25 +67,25 @@ func strayed(before approvals.State, to approvals.EventType) Promise {
 	return Reopened
 }
 
-// breach says which promise an event breaks, given the ticket before it and how often the call was
-// sent with it. The zero Breach when it keeps them all.
+// breach returns the invariant that an event violates, or the zero Breach. t is the ticket before the event, and sends
+// counts the send intents up to and including it.
 //
-// What the verbs promise is judged here anew, from the events alone: an auditor need not believe
-// that the code of the service did what it says.
+// These checks repeat the rules of package approvals from the events alone, so an auditor need not trust the service's
+// code.
 func breach(t approvals.Ticket, e approvals.Event, sends int) Breach {
 	if detail := grantBreach(t, e); detail != "" {
 		return Breach{Seq: e.Seq, Promise: Unapproved, Detail: detail}
 	}
 	var b Breach
-	switch e.Type { //nolint:exhaustive // the others promise nothing besides being legal
+	switch e.Type { //nolint:exhaustive // the others need only be legal transitions
 	case approvals.EventDecided, approvals.EventGlassBroken:
-		b = decided(t, e)
+		b = checkDecision(t, e)
 	case approvals.EventPreviewed:
 		if !t.AwaitsPreview() || e.Data.PreviewDigest == "" {
 			b = Breach{Promise: Altered, Detail: "a preview was recorded that the ticket did not await"}
 		}
 	case approvals.EventApproved:
-		b = Breach{Promise: Unapproved, Detail: approved(t, e)}
+		b = Breach{Promise: Unapproved, Detail: checkApproval(t, e)}
 	case approvals.EventDenied:
 		if t.Plan.Action == approvals.ActionApprove && t.Denied() == 0 {
 			b = Breach{Promise: Redecided, Detail: "the call was denied without a denial"}
@@ -99,9 +99,9 @@ func breach(t approvals.Ticket, e approvals.Event, sends int) Breach {
 			b = Breach{Promise: Doubled, Detail: "the ticket was claimed while another worker held it"}
 		}
 	case approvals.EventExecuting:
-		b = sent(t, e, sends)
+		b = checkSend(t, e, sends)
 	case approvals.EventSucceeded, approvals.EventFailed:
-		b = Breach{Promise: Guessed, Detail: guessed(e)}
+		b = Breach{Promise: Guessed, Detail: checkOutcome(e)}
 	}
 	if b.Detail == "" {
 		return Breach{}
@@ -110,16 +110,16 @@ func breach(t approvals.Ticket, e approvals.Event, sends int) Breach {
 	return b
 }
 
-// guessed judges an outcome: it needs an answer, or the reason why nothing was sent.
-func guessed(e approvals.Event) string {
+// checkOutcome checks that an outcome has a response, or a reason why nothing was sent.
+func checkOutcome(e approvals.Event) string {
 	if e.Data.Result == nil && (e.Type == approvals.EventSucceeded || e.Data.Problem == nil) {
 		return "the outcome is recorded as known, but there is no response"
 	}
 	return ""
 }
 
-// decided judges a decision: in time, on this very call, by somebody who may.
-func decided(t approvals.Ticket, e approvals.Event) Breach {
+// checkDecision checks that a decision was made in time, on this call, by an eligible person.
+func checkDecision(t approvals.Ticket, e approvals.Event) Breach {
 	d := e.Data.Decision
 	broken := func(p Promise, format string, args ...any) Breach {
 		return Breach{Promise: p, Detail: fmt.Sprintf(format, args...)}
@@ -149,13 +149,12 @@ func decided(t approvals.Ticket, e approvals.Event) Breach {
 	return Breach{}
 }
 
-// approved judges an approval: by the rule itself, by breaking the glass, or by the people whom
-// every stage demands.
-func approved(t approvals.Ticket, e approvals.Event) string {
+// checkApproval checks that an approval comes from an allow rule, from break glass, or from the quorum of every stage.
+func checkApproval(t approvals.Ticket, e approvals.Event) string {
 	if g := e.Data.Grant; t.Plan.Action == approvals.ActionAllow || g != nil && g.ID != t.ID { // grantBreach has checked a use
 		return ""
 	}
-	dir := witnessed(t)
+	dir := trailDirectory(t)
 	if n := len(t.Decisions); n > 0 && t.Decisions[n-1].Verdict == approvals.GlassBroken && t.Decisions[n-1].At.Equal(e.At) {
 		if t.Plan.BreakGlass == nil || !t.Directory(dir).Members(t.Plan.BreakGlass.From)[t.Decisions[n-1].Person] {
 			return fmt.Sprintf("%s broke the glass without permission", t.Decisions[n-1].Person)
@@ -173,9 +172,9 @@ func approved(t approvals.Ticket, e approvals.Event) string {
 	return ""
 }
 
-// sent judges the one-way door: after an approval that has not gone stale, the approved call, by
-// who holds the ticket, and once unless the upstream is idempotent.
-func sent(t approvals.Ticket, e approvals.Event, sends int) Breach {
+// checkSend checks that the approved call was sent in time, by the claiming worker, and only once unless the upstream
+// is idempotent.
+func checkSend(t approvals.Ticket, e approvals.Event, sends int) Breach {
 	switch {
 	case sends > 1 && !t.Plan.Idempotent:
 		return Breach{Promise: Doubled, Detail: "the call was made twice"}
@@ -183,7 +182,7 @@ func sent(t approvals.Ticket, e approvals.Event, sends int) Breach {
 		return Breach{Promise: Unapproved, Detail: "the call was made without an approval"}
 	case e.Data.Digest != t.Digest:
 		return Breach{Promise: Altered, Detail: "what was sent is not what was approved"}
-	case !e.At.Before(t.ExecuteBy) && e.Data.Reason == "": // one with a reason was noted afterwards, by a database that had been set back
+	case !e.At.Before(t.ExecuteBy) && e.Data.Reason == "": // a send intent with a reason was recorded later, after a restore
 		return Breach{Promise: Late, Detail: "the call was made after its approval had gone stale"}
 	case e.At.Before(t.NotBefore):
 		return Breach{Promise: Late, Detail: "the call was made before its scheduled time"}
@@ -193,10 +192,9 @@ func sent(t approvals.Ticket, e approvals.Event, sends int) Breach {
 	return Breach{}
 }
 
-// witnessed is who belonged where, as far as the trail itself bears it out: the lists of people
-// that were frozen into the plan, and who voted. Who was in a Slack user group is known of those
-// only whom the service let vote, so that all of them are taken for members.
-func witnessed(t approvals.Ticket) approvals.Directory {
+// trailDirectory returns the group memberships that a ticket's own events prove: the rosters in its plan. Events do not
+// list the members of a Slack user group, so everyone who decided counts as a member of those.
+func trailDirectory(t approvals.Ticket) approvals.Directory {
 	dir := approvals.Directory{People: make(map[string]approvals.Person), Groups: make(map[string][]string), Live: t.Plan.Live}
 	maps.Copy(dir.Groups, t.Plan.Roster)
 	var voters []string

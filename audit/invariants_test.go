@@ -12,20 +12,20 @@ import (
 	"countersign/audit"
 )
 
-// step is an event with the ticket before it, and how often the call was sent with it.
+// step is an event, the ticket before it, and the number of sends including it.
 type step struct {
 	approvals.Ticket
 	event approvals.Event
 	sends int
 }
 
-// breaches say how a step differs from one that is in order, and what it then breaks: "promise: detail".
+// breaches maps names to an edit of a valid step and the expected "promise: detail".
 type breaches map[string]struct {
 	change func(*step)
 	want   string
 }
 
-// try begins with a ticket that ana or bo may approve, and with an event that has what any type needs.
+// try starts from a ticket that ana or bo may approve, and an event with the data of every type.
 func (all breaches) try(t *testing.T, typ approvals.EventType, prepare func(*step)) {
 	t.Helper()
 	for name, c := range all {
@@ -53,7 +53,7 @@ func (s *step) voted(person string, verdict approvals.Verdict) *approvals.Decisi
 	return &s.Decisions[len(s.Decisions)-1]
 }
 
-func TestADecisionIsInTimeOnThisCallAndBySomebodyWhoMay(t *testing.T) {
+func TestDecisionInvariants(t *testing.T) {
 	t.Parallel()
 	const (
 		requester   = "unapproved: ana counts as the requester, and decided"
@@ -84,7 +84,7 @@ func TestADecisionIsInTimeOnThisCallAndBySomebodyWhoMay(t *testing.T) {
 	}.try(t, approvals.EventDecided, func(s *step) { s.event.Data.Decision.For = "bo" })
 }
 
-func TestAnApprovalIsByTheRuleTheGlassOrEveryStage(t *testing.T) {
+func TestApprovalInvariants(t *testing.T) {
 	t.Parallel()
 	const (
 		short  = `unapproved: approved with 0 of 1 approvals in stage "peer"`
@@ -118,7 +118,7 @@ func TestAnApprovalIsByTheRuleTheGlassOrEveryStage(t *testing.T) {
 	})
 }
 
-func TestACallIsTheApprovedOneInItsTimeOnceAndByWhoHoldsIt(t *testing.T) {
+func TestSendInvariants(t *testing.T) {
 	t.Parallel()
 	const (
 		held   = "doubled: the ticket was claimed while another worker held it"
@@ -146,7 +146,7 @@ func TestACallIsTheApprovedOneInItsTimeOnceAndByWhoHoldsIt(t *testing.T) {
 	})
 }
 
-func TestEveryEndHasItsCause(t *testing.T) {
+func TestFinalEventsNeedACause(t *testing.T) {
 	t.Parallel()
 	const guessed = "guessed: the outcome is recorded as known, but there is no response"
 	answer := func(s *step) { s.event.Data.Result = &approvals.ResultSummary{} }
@@ -172,9 +172,9 @@ func (s *story) events() (out []approvals.Event) {
 	return out
 }
 
-func TestAStepThatThereIsNotEndsTheJudgementAndNamesItsPromise(t *testing.T) {
+func TestJudgeStopsAtAnIllegalTransition(t *testing.T) {
 	t.Parallel()
-	pending, approved, over := named(1), agreedOn(), full(1)
+	pending, approved, over := named(1), approvedStory(), full(1)
 	for _, c := range []struct {
 		after *story
 		typ   approvals.EventType
@@ -193,7 +193,7 @@ func TestAStepThatThereIsNotEndsTheJudgementAndNamesItsPromise(t *testing.T) {
 	}
 }
 
-func TestEachCallAfterTheFirstIsABreach(t *testing.T) {
+func TestEachSendAfterTheFirstIsABreach(t *testing.T) {
 	t.Parallel()
 	s := onceOnly(t)
 	s.must(s.ticket.Claim("w1", directory, s.ticket.Plan, at))

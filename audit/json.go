@@ -7,8 +7,8 @@ import (
 	"reflect"
 )
 
-// sameJSON compares two documents by what they say. One that names a member twice says two things, and which of them counts depends on who
-// reads it: it is like none (RFC 8259, section 4).
+// sameJSON reports whether two documents have the same value. A document with a duplicate key equals none, because
+// parsers disagree about its value (RFC 8259, section 4).
 func sameJSON(a, b []byte) bool {
 	va, errA := decode(a)
 	vb, errB := decode(b)
@@ -23,9 +23,9 @@ func Unambiguous(b []byte) error {
 	return err
 }
 
-// decode keeps numbers as they are spelled; floats would make large ones equal.
+// decode keeps numbers as text, because different large numbers can be equal as floats.
 func decode(b []byte) (any, error) {
-	if !json.Valid(b) { // which bounds how deep it is, too
+	if !json.Valid(b) { // this also bounds the depth
 		return nil, errNoJSON
 	}
 	d := json.NewDecoder(bytes.NewReader(b))
@@ -50,7 +50,7 @@ func decodeValue(d *json.Decoder) (any, error) {
 			}
 			list = append(list, v)
 		}
-		_, err = d.Token() // its end
+		_, err = d.Token() // the closing delimiter
 		return list, err
 	}
 	return t, nil
@@ -63,7 +63,7 @@ func decodeObject(d *json.Decoder) (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		key, _ := name.(string) // nothing else is a name
+		key, _ := name.(string) // a key is always a string
 		if _, twice := members[key]; twice {
 			return nil, errNoJSON
 		}
@@ -71,6 +71,6 @@ func decodeObject(d *json.Decoder) (any, error) {
 			return nil, err
 		}
 	}
-	_, err := d.Token() // its end
+	_, err := d.Token() // the closing delimiter
 	return members, err
 }

@@ -12,14 +12,14 @@ import (
 	"countersign/audit"
 )
 
-// signedNote is any lines under the key of the log.
+// signedNote signs any lines with the log's key.
 func signedNote(lines ...string) string {
 	return string(must(note.Sign(&note.Note{Text: strings.Join(lines, "\n") + "\n"}, gate.Note())))
 }
 
 func zeros(n int) string { return base64.StdEncoding.EncodeToString(make([]byte, n)) }
 
-// spoiled are notes that differ from the lines in one of them each, and two with a line more and less.
+// spoiled returns notes that each have one wrong line, one with an extra line and one with a line missing.
 func spoiled(lines []string, wrong map[int][]string) []string {
 	out := []string{signedNote(lines[:len(lines)-1]...), signedNote(append(slices.Clone(lines), "")...)}
 	for i, texts := range wrong {
@@ -30,7 +30,7 @@ func spoiled(lines []string, wrong map[int][]string) []string {
 	return out
 }
 
-func TestACheckpointHasOneFormWhoeverSignsIt(t *testing.T) {
+func TestMalformedCheckpointIsRejectedEvenIfSigned(t *testing.T) {
 	t.Parallel()
 	lines := []string{"gate/1", "0", zeros(32)}
 	require.Equal(t, signedNote(lines...), must(audit.SignCheckpoint(gate, 0, audit.Hash{})))
@@ -41,7 +41,7 @@ func TestACheckpointHasOneFormWhoeverSignsIt(t *testing.T) {
 	}
 }
 
-func TestACertificateHasOneFormAndIsOfAnotherKey(t *testing.T) {
+func TestCertificateMustBeWellFormedAndForAnotherKey(t *testing.T) {
 	t.Parallel()
 	lines := []string{"countersign-event-key/v1", signer.Public()}
 	require.Equal(t, signedNote(lines...), certified)
@@ -51,7 +51,7 @@ func TestACertificateHasOneFormAndIsOfAnotherKey(t *testing.T) {
 	}
 }
 
-func TestAContinuationHasOneFormWhateverItsReason(t *testing.T) {
+func TestContinuationIsWellFormedForAnyReason(t *testing.T) {
 	t.Parallel()
 	c := audit.Continuation{Origin: "gate/2", Known: audit.Checkpoint{Origin: "gate/1"}, By: "zoë", Reason: "a\nbackup"}
 	lines := []string{"countersign-continuation/v1", "gate/2", "gate/1", "0", zeros(32), `"zo\u00eb"`, `"a\nbackup"`}
@@ -63,7 +63,7 @@ func TestAContinuationHasOneFormWhateverItsReason(t *testing.T) {
 	}
 }
 
-func TestANoteIsReadWithAKeyAndWithinItsBound(t *testing.T) {
+func TestNoteNeedsAKeyAndIsBounded(t *testing.T) {
 	t.Parallel()
 	text := signedNote("gate/1", "1", zeros(32))
 	for size, want := range map[int]error{64 << 10: nil, 64<<10 + 1: audit.ErrCheckpoint} {
@@ -75,7 +75,7 @@ func TestANoteIsReadWithAKeyAndWithinItsBound(t *testing.T) {
 	require.ErrorIs(t, err, audit.ErrCheckpoint)
 }
 
-func TestAPublishedCheckpointCountsOnceItsSignatureIsWhole(t *testing.T) {
+func TestPublishedCheckpointNeedsACompleteSignature(t *testing.T) {
 	t.Parallel()
 	first, body, witness := signedNote("gate/1", "1", zeros(32)), "gate/1\n2\n"+zeros(32)+"\n\n", "— witness "+zeros(68)+"\n"
 	for name, text := range map[string]string{
@@ -99,7 +99,7 @@ func TestAPublishedCheckpointCountsOnceItsSignatureIsWhole(t *testing.T) {
 	}
 }
 
-func TestALogGoesOnUnderTheNumberAfterTheLastThatIsKnown(t *testing.T) {
+func TestNextOriginFollowsTheLastKnownGeneration(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		origin      string
@@ -117,7 +117,7 @@ func TestALogGoesOnUnderTheNumberAfterTheLastThatIsKnown(t *testing.T) {
 	}
 }
 
-func TestACheckpointOfAnotherLogIsNoneOfOursUnderTheSameKey(t *testing.T) {
+func TestCheckpointOfAnotherLogIsRejectedUnderTheSameKey(t *testing.T) {
 	t.Parallel()
 	for origin, want := range map[string]error{"gate": nil, "gate/7": nil, "other/1": audit.ErrCheckpoint} {
 		_, err := audit.OpenAnyCheckpoint(must(audit.SignCheckpoint(must(gate.Named(origin)), 1, audit.Hash{})), public(gate))

@@ -35,8 +35,8 @@ func (w *world) keptOf(i int) audit.Kept {
 	return audit.Kept{Stream: e.Stream, Seq: e.Seq, Hash: audit.Hash(e.Hash)}
 }
 
-// The manifest is the word of whoever made the bundle, and no key signs it.
-func TestABundleThatNamesNoSelectionHasEveryEvent(t *testing.T) {
+// No key signs the manifest, so it cannot be trusted.
+func TestFullBundleMustHaveEveryEvent(t *testing.T) {
 	t.Parallel()
 	w := approvedWorld()
 	gone := w.tickets[1].ID
@@ -48,13 +48,13 @@ func TestABundleThatNamesNoSelectionHasEveryEvent(t *testing.T) {
 	}
 }
 
-func TestWhatNoCheckpointStandsForIsNotVerified(t *testing.T) {
+func TestLogWithoutACheckpointFails(t *testing.T) {
 	t.Parallel()
 	w := approvedWorld()
-	w.checkpoints = nil // by somebody who has the key for events, and can write all of it anew
+	w.checkpoints = nil // an attacker with an event key can rewrite the whole log
 	require.Equal(t, map[audit.Class]int64{audit.ClassCheckpointGone: 1}, w.verify(t, audit.VerifyConfig{}).Counts)
 
-	// Somebody without any key writes what looks like events from before there were signatures.
+	// An attacker without a key writes events in the old unsigned format.
 	sub, plan := submission()
 	tr, err := approvals.Submit(sub, plan, directory, at)
 	require.NoError(t, err)
@@ -64,8 +64,8 @@ func TestWhatNoCheckpointStandsForIsNotVerified(t *testing.T) {
 	require.Equal(t, map[audit.Class]int64{audit.ClassSignature: 1}, forged.verify(t, audit.VerifyConfig{}).Counts)
 }
 
-// A log that grows is signed every two seconds: who fetches the checkpoints after the bundle has one that it cannot have, each time.
-func TestWhoBringsACheckpointThatIsNewerThanTheBundleIsToldWhatToDo(t *testing.T) {
+// A growing log is signed every two seconds, so a checkpoint that is fetched after the export is always too new.
+func TestCheckpointNewerThanTheBundleGetsAdvice(t *testing.T) {
 	t.Parallel()
 	w := approvedWorld()
 	last := len(w.checkpoints) - 1
@@ -77,15 +77,15 @@ func TestWhoBringsACheckpointThatIsNewerThanTheBundleIsToldWhatToDo(t *testing.T
 	require.Contains(t, report.Findings[0].Detail, "export a new bundle and verify it with this same copy")
 }
 
-func TestASelectionWithoutEventsIsNotVerified(t *testing.T) {
+func TestEmptySelectionFails(t *testing.T) {
 	t.Parallel()
 	w := approvedWorld()
 	w.only("tkt_gone")
 	require.Equal(t, map[audit.Class]int64{audit.ClassMissing: 1}, w.verify(t, audit.VerifyConfig{}).Counts)
 }
 
-// A receipt of last year is held against the bundle of a day, or of a log that has let last year go.
-func TestAReceiptWhoseEventTheBundleLacksIsHeldAgainstTheLog(t *testing.T) {
+// An old receipt is checked against one day's bundle, or against a log whose old events were deleted.
+func TestReceiptOutsideTheBundleIsCheckedAgainstTheLog(t *testing.T) {
 	t.Parallel()
 	w := approvedWorld()
 	kept := w.keptOf(0)
@@ -100,8 +100,8 @@ func TestAReceiptWhoseEventTheBundleLacksIsHeldAgainstTheLog(t *testing.T) {
 	require.Zero(t, r.Kept)
 }
 
-// Whoever brings a checkpoint is told whether the log continues it, also where a person has said that it need not.
-func TestACheckpointThatAPersonAnswersForIsNotSaidToBeContinued(t *testing.T) {
+// The report says whether the log extends an external checkpoint, even if a continuation accounts for its loss.
+func TestLostCheckpointIsNotCountedAsKept(t *testing.T) {
 	t.Parallel()
 	w, before := approvedWorld(), worldOf(named(4))
 	before.log = w.log
@@ -125,14 +125,14 @@ func TestACheckpointThatAPersonAnswersForIsNotSaidToBeContinued(t *testing.T) {
 	r = w.verify(t, audit.VerifyConfig{Checkpoints: []audit.Checkpoint{known, still}})
 	require.Equal(t, []int{1, 1}, []int{r.Kept, r.Lost})
 
-	split := known // what somebody else was shown at the same time
+	split := known // another checkpoint of the same size
 	split.Root[0] ^= 1
 	r = w.verify(t, audit.VerifyConfig{Checkpoints: []audit.Checkpoint{split}})
 	require.Equal(t, map[audit.Class]int64{audit.ClassFork: 1}, r.Counts)
 }
 
-// Of the continuation after the first restore the database knows nothing any more after the second.
-func TestALogThatWasRestoredTwiceFromOneBackupIsVerified(t *testing.T) {
+// The second restore loses the continuation that followed the first.
+func TestLogRestoredTwiceFromOneBackupVerifies(t *testing.T) {
 	t.Parallel()
 	w := approvedWorld()
 	still, err := audit.OpenCheckpoint(w.checkpoints[0].Note, public(w.log))
@@ -156,7 +156,7 @@ func TestALogThatWasRestoredTwiceFromOneBackupIsVerified(t *testing.T) {
 	require.Equal(t, map[audit.Class]int64{audit.ClassCheckpoint: 1}, r.Counts, "a name that follows nothing")
 }
 
-func TestACheckpointOfANameThatABundleIsTooOldForSaysSo(t *testing.T) {
+func TestCheckpointOfALaterContinuationGetsAdvice(t *testing.T) {
 	t.Parallel()
 	w := approvedWorld()
 	for origin, said := range map[string]bool{"gate/1": false, "gate/2": true} {
@@ -166,8 +166,8 @@ func TestACheckpointOfANameThatABundleIsTooOldForSaysSo(t *testing.T) {
 	}
 }
 
-// Whoever has a key for events can sign any receipt, and name the hash of an event that there is.
-func TestAReceiptThatSaysWhatTheLogDoesNotIsFound(t *testing.T) {
+// The holder of an event key can sign any receipt, and put a real event's hash in it.
+func TestReceiptThatContradictsTheLogIsFound(t *testing.T) {
 	t.Parallel()
 	s := onceOnly(t)
 	claimed, err := s.ticket.Claim("w1", directory, s.ticket.Plan, at)
@@ -201,8 +201,8 @@ func TestAReceiptThatSaysWhatTheLogDoesNotIsFound(t *testing.T) {
 	}
 }
 
-// A request can be turned down in the name of people who never did, by whoever has a key for events.
-func TestATicketEndsWithoutACallOnlyWhereSomebodyOrTheClockEndedIt(t *testing.T) {
+// The holder of an event key could record a denial that no approver made.
+func TestUnsentTicketEndsOnlyByAPersonOrATimer(t *testing.T) {
 	t.Parallel()
 	for _, e := range []approvals.Event{
 		{Type: approvals.EventDenied, State: approvals.Denied}, {Type: approvals.EventExpired, State: approvals.Expired},

@@ -8,9 +8,9 @@ import (
 	"countersign/audit"
 )
 
-func TestAProcessTrustsTheSignaturesThatItMadeAndNoOthers(t *testing.T) {
+func TestProveSkipsOnlyOwnSignatures(t *testing.T) {
 	t.Parallel()
-	s := agreedOn()
+	s := approvedStory()
 	upTo := func(seq int64) func(audit.Entry) bool { return func(e audit.Entry) bool { return e.Event.Seq <= seq } }
 	require.NoError(t, audit.Prove(s.ticket.ID, s.entries, keys, nil))
 	require.NoError(t, audit.Prove(s.ticket.ID, s.entries, nil, upTo(5)), "without any key")
@@ -21,9 +21,9 @@ func TestAProcessTrustsTheSignaturesThatItMadeAndNoOthers(t *testing.T) {
 	requireFault(t, audit.Prove(s.ticket.ID, s.entries, keys, upTo(5)), audit.ClassCanon, 2, "other bytes under its own hash")
 }
 
-func TestATrailMayBeginWithoutSignaturesButNotPretendToOne(t *testing.T) {
+func TestUnsignedEventMustNotCarryASignature(t *testing.T) {
 	t.Parallel()
-	s := agreedOn()
+	s := approvedStory()
 	s.entries[0] = must(audit.Seal(s.entries[0].Event, audit.Genesis(s.ticket.ID), nil))
 	s.reseal(1)
 	require.NoError(t, s.verify())
@@ -33,7 +33,7 @@ func TestATrailMayBeginWithoutSignaturesButNotPretendToOne(t *testing.T) {
 	requireFault(t, s.verify(), audit.ClassColumns, 1, "a key")
 }
 
-func TestAnEntryFromElsewhereNeedsNoDataColumn(t *testing.T) {
+func TestEntryWithoutADataColumnVerifies(t *testing.T) {
 	t.Parallel()
 	s := named(1)
 	s.entries[0].Data = nil

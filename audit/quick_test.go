@@ -10,8 +10,8 @@ import (
 	"countersign/audit"
 )
 
-// --quick does not look at signatures, but for those by which events may be missing.
-func TestWhatNobodySignedExcusesNothing(t *testing.T) {
+// --quick skips signatures, except on the events that account for missing entries.
+func TestForgedRetentionCoversNoEntries(t *testing.T) {
 	t.Parallel()
 	for name, by := range map[string]*audit.Signer{"us": signer, "a thief": thief} {
 		w := approvedWorld()
@@ -30,8 +30,9 @@ func TestWhatNobodySignedExcusesNothing(t *testing.T) {
 	}
 }
 
-// An event that cannot be read back stops the log for ever: whoever writes it has to hear that, and nothing of what it was to record is done.
-func TestWhatCouldNotBeReadBackIsNotSealed(t *testing.T) {
+// An event that cannot be parsed again would stop the log for good. The writer must get an error, so that its action
+// does not happen.
+func TestOversizedRecordIsNotSealed(t *testing.T) {
 	t.Parallel()
 	_, err := audit.SealRecord(audit.Record{Stream: "audit", Seq: 1, Type: "audit.retained"}, strings.Repeat("x", 16<<20), signer)
 	require.ErrorContains(t, err, "too long")

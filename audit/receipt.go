@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// receiptType is the typ of the JWS, so that nothing else that the key signs is a receipt.
+	// receiptType is the typ of the JWS, so that nothing else signed by the key can be mistaken for a receipt.
 	receiptType = "countersign-receipt+json"
 	// maxReceipt bounds a receipt when it is read, in bytes.
 	maxReceipt = 1 << 20
@@ -141,8 +141,8 @@ func receiptDecisions(decisions []approvals.Decision) []ReceiptDecision {
 	return out
 }
 
-// agrees reports whether a receipt says what one says that was made of the events. They do not hold the body
-// of the call nor that of its answer, and a receipt may leave things out, as it says itself.
+// agrees reports whether a receipt matches one that was rebuilt from the events. It ignores the hashes that events do
+// not hold, and what a shortened receipt omits.
 func (r Receipt) agrees(made Receipt) bool {
 	made.Call.BodySHA256, made.Shortened = r.Call.BodySHA256, r.Shortened
 	if r.Call.TargetSHA256 == "" {
@@ -167,8 +167,8 @@ func hexSum(b []byte) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// receiptHeader is that of the JWS (RFC 7515). Certificate lets whoever pins the key of the log
-// check the signature of any key for events.
+// receiptHeader is the JWS header (RFC 7515). With Certificate, a verifier that pins only the log's key can check the
+// signature of any event key.
 type receiptHeader struct {
 	Algorithm   string `json:"alg"`
 	Type        string `json:"typ"`

@@ -32,7 +32,7 @@ func executed(decisions int) (approvals.Ticket, approvals.Event) {
 	return t, approvals.Event{TicketID: t.ID, Seq: 7, Type: approvals.EventSucceeded, At: at, State: approvals.Succeeded}
 }
 
-func TestAReceiptIsCheckedWithTheKeyOfTheLogAloneAndProvesItsEvent(t *testing.T) {
+func TestReceiptAndProofVerifyWithTheLogKey(t *testing.T) {
 	t.Parallel()
 	log, event := newSigner("gate/1"), newSigner("gate/1/events")
 	certificate, err := audit.Certify(log, public(event))
@@ -79,7 +79,7 @@ func TestAReceiptIsCheckedWithTheKeyOfTheLogAloneAndProvesItsEvent(t *testing.T)
 	}
 }
 
-func TestNothingElseIsAReceipt(t *testing.T) {
+func TestInvalidReceiptsAreRejected(t *testing.T) {
 	t.Parallel()
 	log, event, other := newSigner("gate/1"), newSigner("gate/1/events"), newSigner("gate/1")
 	certificate, err := audit.Certify(log, public(event))
@@ -112,7 +112,7 @@ func TestNothingElseIsAReceipt(t *testing.T) {
 	}
 }
 
-func TestAReceiptInAHeaderStaysWithinItsBound(t *testing.T) {
+func TestHeaderReceiptIsBounded(t *testing.T) {
 	t.Parallel()
 	event := newSigner("gate/1/events")
 	for _, decisions := range []int{1, 10, 100} {
@@ -128,7 +128,7 @@ func TestAReceiptInAHeaderStaysWithinItsBound(t *testing.T) {
 	}
 }
 
-func TestAReceiptSaysWhatStoodWhenItsEventWasWritten(t *testing.T) {
+func TestReceiptDescribesTheTicketAtItsEvent(t *testing.T) {
 	t.Parallel()
 	sum := func(text string) string { return fmt.Sprintf("%x", sha256.Sum256([]byte(text))) }
 	ticket, e := executed(1)
@@ -151,7 +151,7 @@ func TestAReceiptSaysWhatStoodWhenItsEventWasWritten(t *testing.T) {
 	require.Equal(t, want, audit.NewReceipt(ticket, e, leafOf(3)), "before the call")
 }
 
-func TestAReceiptMayLackOnlyWhatItSaysThatItLacks(t *testing.T) {
+func TestReceiptOmitsFieldsOnlyIfShortened(t *testing.T) {
 	t.Parallel()
 	s := full(1)
 	end := len(s.entries) - 2 // before the callback
@@ -165,7 +165,7 @@ func TestAReceiptMayLackOnlyWhatItSaysThatItLacks(t *testing.T) {
 		"without a result":            {func(r *audit.Receipt) { r.Result = nil }, false},
 		"another status":              {func(r *audit.Receipt) { r.Result.Status++ }, false},
 	} {
-		e, receipt := evidenceOfLives(s), audit.NewReceipt(s.ticket, s.entries[end].Event, s.entries[end].Hash)
+		e, receipt := evidenceOfTickets(s), audit.NewReceipt(s.ticket, s.entries[end].Event, s.entries[end].Hash)
 		c.change(&receipt)
 		e.keep(end)
 		e.against.Kept[0].Receipt = &receipt
@@ -177,7 +177,7 @@ func TestAReceiptMayLackOnlyWhatItSaysThatItLacks(t *testing.T) {
 	}
 }
 
-func TestAHeaderGivesUpStagesBeforeDecisionsAndOnlyBeyondItsBound(t *testing.T) {
+func TestHeaderReceiptDropsStagesBeforeDecisions(t *testing.T) {
 	t.Parallel()
 	ticket, e := executed(1)
 	r := audit.NewReceipt(ticket, e, leafOf(3))
@@ -202,7 +202,7 @@ func jws(header, payload string) string {
 	return text + "." + encode(signer.Sign([]byte(text)))
 }
 
-func TestASignatureMakesNoReceiptOfWhatIsMalformed(t *testing.T) {
+func TestMalformedReceiptIsRejectedEvenIfSigned(t *testing.T) {
 	t.Parallel()
 	header := func(more string) string {
 		return fmt.Sprintf(`{"alg":"EdDSA","typ":"countersign-receipt+json","kid":%q,"cert":%q%s}`, signer.ID(), certified, more)
@@ -229,7 +229,7 @@ func TestASignatureMakesNoReceiptOfWhatIsMalformed(t *testing.T) {
 	require.ErrorContains(t, err, "there is no key")
 }
 
-func TestAMalformedProofIsRefusedByWhoeverCanCheckIt(t *testing.T) {
+func TestMalformedProofIsRejectedWithTheLogKey(t *testing.T) {
 	t.Parallel()
 	const malformed = "the proof is malformed"
 	leaf, checkpoint := strings.Repeat("00", 32), signedNote("gate/1", "1", zeros(32))

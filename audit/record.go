@@ -117,8 +117,7 @@ func CanonicalJSON(v any) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("write as JSON: %w", err)
 	}
-	// Twice: the encoder writes an escape for text that is not UTF-8, which it later reads as
-	// a character.
+	// Two rounds, because encoding/json writes invalid UTF-8 as an escape, but the decoded replacement character as is.
 	for range 2 {
 		decoded, err := decode(b)
 		if err != nil {
@@ -145,7 +144,7 @@ func SealRecord(r Record, data any, s *Signer) (Sealed, error) {
 	if r.Data, err = CanonicalJSON(data); err != nil {
 		return Sealed{}, fmt.Errorf("seal event %s/%d: %w", r.Stream, r.Seq, err)
 	}
-	if len(r.Data) > maxField { // nobody could read it back, and the log would stop there
+	if len(r.Data) > maxField { // it could not be parsed again, which would stop the log
 		return Sealed{}, fmt.Errorf("seal event %s/%d: %d bytes of data are too long", r.Stream, r.Seq, len(r.Data))
 	}
 	r.KeyID, r.At = s.ID(), r.At.UTC().Truncate(time.Microsecond)

@@ -12,7 +12,7 @@ import (
 	"countersign/audit"
 )
 
-func TestARecordThatCannotBeReadSaysWhatIsWrongFirst(t *testing.T) {
+func TestParseRecordReportsTheFirstError(t *testing.T) {
 	t.Parallel()
 	good := audit.Record{KeyID: "k", Stream: "a"}.Canon()
 	sized := func(n, size int) []byte { return field(t, good, n, func([]byte) []byte { return make([]byte, size) }) }
@@ -35,7 +35,7 @@ func TestARecordThatCannotBeReadSaysWhatIsWrongFirst(t *testing.T) {
 	require.EqualError(t, err, "parse canonical event: unexpected end of JSON input", "an empty field is one")
 }
 
-func TestAFieldIsReadUpToItsBound(t *testing.T) {
+func TestRecordFieldIsBounded(t *testing.T) {
 	t.Parallel()
 	head, canon := audit.Record{}.Canon(), make([]byte, 17<<20)
 	copy(canon, head)
@@ -46,7 +46,7 @@ func TestAFieldIsReadUpToItsBound(t *testing.T) {
 	}
 }
 
-func TestCanonicalJSONHasOneSpelling(t *testing.T) {
+func TestCanonicalJSONIsUnique(t *testing.T) {
 	t.Parallel()
 	for want, v := range map[string]any{
 		`{}`: nil,
@@ -59,7 +59,7 @@ func TestCanonicalJSONHasOneSpelling(t *testing.T) {
 	}
 }
 
-func TestJSONThatSaysTwoThingsOrNoneIsRefusedEverywhere(t *testing.T) {
+func TestAmbiguousOrInvalidJSONIsRejected(t *testing.T) {
 	t.Parallel()
 	for _, text := range []string{`{`, `1 2`, `{"a":1,"a":1}`, `[{"a":1,"a":1}]`, `{"b":{"a":1,"a":1}}`} {
 		require.EqualError(t, audit.Unambiguous([]byte(text)), "this is not a single JSON document, or it has a duplicate key", text)
@@ -69,7 +69,7 @@ func TestJSONThatSaysTwoThingsOrNoneIsRefusedEverywhere(t *testing.T) {
 	}
 }
 
-func TestWhatIsNoJSONIsNotSigned(t *testing.T) {
+func TestUnencodableDataIsNotSigned(t *testing.T) {
 	t.Parallel()
 	var cause *json.MarshalerError
 	e := approvals.Event{Data: approvals.Data{ExecuteBy: &unwritable}}

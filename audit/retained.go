@@ -25,8 +25,8 @@ type Retained struct {
 	Entries [][2]int64 `json:"entries"`
 }
 
-// maxRanges bounds how many ranges one event names. What may be read of an event is bounded, and how many there are is not: whatever the
-// service noted between the events of tickets parts them.
+// maxRanges bounds the ranges in one event, because an event's size is limited. A retention can have any number of
+// ranges: each service event between ticket events splits one.
 const maxRanges = 10_000
 
 // Parts splits the data across as many events as needed. The first part carries the tickets.
@@ -41,25 +41,25 @@ func (r Retained) Parts() (out []Retained) {
 	return out
 }
 
-// excuse notes the entries that an event vouches for: nobody is to miss their events.
-func (v *verification) excuse(x *examined) {
+// applyRetention marks the entries that a retention event accounts for, so that they are not reported as missing.
+func (v *verification) applyRetention(x *parsedEvent) {
 	if x.record.Stream != Stream || x.record.Type != TypeRetained || x.record.KeyID == "" {
 		return
 	}
-	if v.c.Quick && v.keys.Verify(x.record.KeyID, x.row.Canon, x.row.Signature) != nil { // nobody has looked yet
+	if v.c.Quick && v.keys.Verify(x.record.KeyID, x.row.Canon, x.row.Signature) != nil { // a quick run has not checked the signature
 		return
 	}
 	var data Retained
 	if json.Unmarshal(x.record.Data, &data) != nil {
-		return // then they are missed
+		return // its entries are then reported as missing
 	}
-	before := v.b.Manifest.Leaves // nothing can be let go before it is there
+	before := v.b.Manifest.Leaves // a retention covers only earlier entries
 	if x.row.Index != nil {
 		before = min(before, *x.row.Index)
 	}
 	for _, r := range data.Entries {
 		for i := max(r[0], 0); i <= min(r[1], before-1); i++ {
-			if v.bind(i) {
+			if v.markMatched(i) {
 				v.report.Retained++
 			}
 		}

@@ -9,7 +9,7 @@ import (
 	"countersign/audit"
 )
 
-func TestOnlyASignedRetentionExcusesEntriesAndOnlyThoseBeforeIt(t *testing.T) {
+func TestRetentionMustBeSignedAndCoversOnlyEarlierEntries(t *testing.T) {
 	t.Parallel()
 	const all = `{"entries":[[-5,99]]}`
 	retention := func(data string) audit.BundleEvent { return opening("audit", "audit.retained", data, signer) }
@@ -47,7 +47,7 @@ func TestOnlyASignedRetentionExcusesEntriesAndOnlyThoseBeforeIt(t *testing.T) {
 	}
 }
 
-func TestARetentionIsToldInPartsThatCountItsTicketsOnce(t *testing.T) {
+func TestRetentionPartsCountTicketsOnce(t *testing.T) {
 	t.Parallel()
 	ranges := make([][2]int64, 10_001)
 	ranges[10_000] = [2]int64{7, 8}

@@ -18,10 +18,10 @@ import (
 var ErrKey = errors.New("not an Ed25519 key in the format of countersign keys audit: PRIVATE+KEY+name+hash+key, or " +
 	"name+hash+key for a public key")
 
-// keyNames is what a key may be called: it stands in checkpoints and in canonical forms.
+// keyNames matches a valid key name. The name appears in checkpoints and in canonical forms.
 var keyNames = regexp.MustCompile(`^[A-Za-z0-9._/-]{1,100}$`)
 
-// ed25519Algorithm is what note puts in front of such keys.
+// ed25519Algorithm is the byte with which package note marks an Ed25519 key.
 const ed25519Algorithm = 1
 
 // NewKey generates an Ed25519 key in the format of golang.org/x/mod/sumdb/note. It returns the private key and the
@@ -55,7 +55,7 @@ func ParseSigner(private string) (*Signer, error) {
 		return nil, ErrKey
 	}
 	key := ed25519.NewKeyFromSeed(b[1:])
-	public, err := note.NewEd25519VerifierKey(s.Name(), key.Public().(ed25519.PublicKey)) //nolint:forcetypeassert // of an Ed25519 key
+	public, err := note.NewEd25519VerifierKey(s.Name(), key.Public().(ed25519.PublicKey)) //nolint:forcetypeassert // the key is Ed25519
 	if err != nil {
 		return nil, ErrKey
 	}
@@ -64,7 +64,7 @@ func ParseSigner(private string) (*Signer, error) {
 
 // Named returns the same key under another name, for a log that was continued.
 func (s *Signer) Named(name string) (*Signer, error) {
-	public, err := note.NewEd25519VerifierKey(name, s.key.Public().(ed25519.PublicKey)) //nolint:forcetypeassert // of an Ed25519 key
+	public, err := note.NewEd25519VerifierKey(name, s.key.Public().(ed25519.PublicKey)) //nolint:forcetypeassert // the key is Ed25519
 	if err != nil {
 		return nil, ErrKey
 	}
@@ -73,7 +73,7 @@ func (s *Signer) Named(name string) (*Signer, error) {
 	return ParseSigner("PRIVATE+KEY+" + name + "+" + hash + "+" + seed)
 }
 
-// ID names the key: its name, and the hash that note makes of it.
+// ID returns the key's name and the hash that package note derives from it.
 func (s *Signer) ID() string { return s.id }
 
 // Public is the public key, in text.

@@ -21,7 +21,7 @@ func TestASignerNeverPrintsItsKey(t *testing.T) {
 	require.Equal(t, `"***"`, string(must(json.Marshal(gate))))
 }
 
-func TestAKeyIsReadWithSpaceAroundItAndPlusSignsInIt(t *testing.T) {
+func TestKeyMayHaveSurroundingSpaceAndPlusSigns(t *testing.T) {
 	t.Parallel()
 	seed := bytes.Repeat([]byte{0xef, 0xbe, 0xfb}, 11)[:32] // all plus signs in base64
 	plus := false
@@ -38,7 +38,7 @@ func TestAKeyIsReadWithSpaceAroundItAndPlusSignsInIt(t *testing.T) {
 	require.True(t, plus, "one of the public keys has one too")
 }
 
-func TestAKeyHasANameThatCanStandInACheckpoint(t *testing.T) {
+func TestKeyNameMustBeValidInACheckpoint(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"", "a b", "a:b", strings.Repeat("a", 101)} {
 		_, _, err := audit.NewKey(name)
@@ -50,7 +50,7 @@ func TestAKeyHasANameThatCanStandInACheckpoint(t *testing.T) {
 	}
 }
 
-func TestTheZeroKeyVouchesForNothing(t *testing.T) {
+func TestZeroKeyVerifiesNothing(t *testing.T) {
 	t.Parallel()
 	var none audit.PublicKey
 	require.Empty(t, none.Name())

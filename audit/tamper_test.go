@@ -18,17 +18,16 @@ import (
 	"countersign/audit"
 )
 
-// attacker owns the database and knows this package: bytes, hashes, chains and trees are made as
-// they should be. What they lack are the keys, unless a case says otherwise.
+// attacker controls the database, and builds consistent bytes, hashes, chains and trees. It has no keys, unless a case
+// says otherwise.
 type attacker struct {
 	*world
 	r *rand.Rand
-	// kept is what the auditor has from before.
+	// kept is the auditor's earlier evidence.
 	kept audit.VerifyConfig
 }
 
-// harm is what was done, so that it can be held against what was found: to these streams, or at
-// this place of the log.
+// harm says which streams or log position were changed, to compare with the findings.
 type harm struct {
 	streams []string
 	entry   int64
@@ -46,10 +45,10 @@ func (h harm) at(f audit.Finding) bool {
 	return *f.Entry == h.entry
 }
 
-// thief signs in our name, with a key of their own.
+// thief has another key with the same name as the real one.
 var thief = newSigner("log/events")
 
-// someEvent picks an event of a ticket, at least so far from the beginning and the end of its trail.
+// someEvent picks a ticket's event with a minimum distance from both ends of its trail.
 func (a *attacker) someEvent(after, before int64) int {
 	var fit []int
 	for i, e := range a.events {
@@ -77,7 +76,7 @@ func (a *attacker) harmTo(e audit.BundleEvent) harm {
 	return harm{[]string{e.Stream}, int64(a.leafOf(e))}
 }
 
-// forge gives an event new bytes after prev, in the name of our key. Whoever holds it signs them too.
+// forge rewrites an event to follow prev under the real key's name, and signs it with the given key.
 func (a *attacker) forge(i int, prev audit.Hash, by *audit.Signer, change func(*approvals.Event)) audit.Hash {
 	e, _, err := audit.Parse(a.events[i].Canon)
 	if err != nil {
@@ -93,7 +92,7 @@ func (a *attacker) forge(i int, prev audit.Hash, by *audit.Signer, change func(*
 	return entry.Hash
 }
 
-// rewrite forges an event, the rest of its chain if asked to, the hashes in the log and the ticket's row.
+// rewrite forges an event, and optionally the rest of its chain. It updates the log's hashes and the ticket's row.
 func (a *attacker) rewrite(i int, chain bool, by *audit.Signer, change func(*approvals.Event)) {
 	stream, head := a.events[i].Stream, audit.Hash(a.events[i].Prev)
 	for ; i < len(a.events) && a.events[i].Stream == stream; i++ {
@@ -110,7 +109,7 @@ func (a *attacker) rewrite(i int, chain bool, by *audit.Signer, change func(*app
 	a.project(stream)
 }
 
-// project writes a ticket's row anew from its events, as far as they can be replayed.
+// project rebuilds a ticket's row from its events, as far as they can be replayed.
 func (a *attacker) project(stream string) {
 	var events []approvals.Event
 	var head []byte
@@ -130,7 +129,7 @@ func (a *attacker) project(stream string) {
 	}
 }
 
-// replayed folds events that may make no sense: of those only the number and the state are known.
+// replayed applies events that may be invalid. From those it takes only the number and the state.
 func replayed(events []approvals.Event) (t approvals.Ticket) {
 	last := events[len(events)-1]
 	defer func() {
@@ -149,7 +148,7 @@ func (a *attacker) unlist(at int) {
 	}
 }
 
-// rebuild computes every root anew. by signs the checkpoints; nil: they keep the signatures they had.
+// rebuild recomputes every root. by signs the checkpoints; with nil they keep their signatures.
 func (a *attacker) rebuild(by *audit.Signer) {
 	var tree audit.Tree
 	next := 0
@@ -179,7 +178,7 @@ func (a *attacker) rebuild(by *audit.Signer) {
 	a.checkpoints = a.checkpoints[:next]
 }
 
-// back takes the database to what it was when the log had a size.
+// back restores the database to the time when the log had a size.
 func (a *attacker) back(size int64) {
 	touched := make(map[string]bool)
 	for _, l := range a.leaves[size:] {
@@ -219,14 +218,14 @@ func (a *attacker) editColumn(e *audit.BundleEvent) {
 	edits[a.r.IntN(len(edits)-map[bool]int{true: 1}[string(e.Data) == "{}"])]()
 }
 
-// crime is one class of tampering, by its number in the list of them.
-type crime struct {
+// tampering is one numbered kind of tampering.
+type tampering struct {
 	name string
 	do   func(*attacker) harm
-	want []audit.Class // what may be found first
+	want []audit.Class // the acceptable classes of the first finding
 }
 
-var crimes = []crime{
+var tamperingKinds = []tampering{
 	{"a byte is edited", func(a *attacker) harm {
 		e := &a.events[a.someEvent(0, 0)]
 		e.Canon = slices.Clone(e.Canon)
@@ -251,7 +250,7 @@ var crimes = []crime{
 			a.rewrite(i, true, thief, someoneElse)
 			return h
 		}
-		a.rewrite(i, true, signer, someoneElse) // they hold the key for events as well
+		a.rewrite(i, true, signer, someoneElse) // the attacker also has the event key
 		return h
 	}, []audit.Class{audit.ClassSignature, audit.ClassTree}},
 	{"the same, and the whole tree, unsigned", func(a *attacker) harm {
@@ -313,7 +312,7 @@ var crimes = []crime{
 			a.back(size)
 			return harm{entry: size}
 		}
-		// What no checkpoint stood for yet. Somebody was told of the last event.
+		// No checkpoint covers these events yet, but a receipt names the last.
 		last := a.leaves[len(a.leaves)-1]
 		a.checkpoints = a.checkpoints[:len(a.checkpoints)-1]
 		a.kept = audit.VerifyConfig{Kept: []audit.Kept{{Stream: last.Stream, Seq: last.Seq, Hash: audit.Hash(last.hash)}}}
@@ -451,7 +450,7 @@ var crimes = []crime{
 		a.kept.Checkpoints = []audit.Checkpoint{kept}
 		return harm{entry: gone.Size - 1}
 	}, []audit.Class{audit.ClassCheckpointGone}},
-	{"the log is forked", func(a *attacker) harm { // by somebody who holds every key
+	{"the log is forked", func(a *attacker) harm { // the attacker has every key
 		i := a.someEvent(0, 0)
 		h := a.harmTo(a.events[i])
 		a.rewrite(i, true, signer, func(e *approvals.Event) { e.Actor.Ref += "x" })
@@ -464,7 +463,7 @@ var crimes = []crime{
 		if a.coin() {
 			return harm{entry: size}
 		}
-		// And work went on, until the log was longer than before.
+		// New events then make the log longer than before.
 		var tree audit.Tree
 		for _, l := range a.leaves {
 			tree.Add(audit.Hash(l.hash))
@@ -498,7 +497,7 @@ var crimes = []crime{
 	}, []audit.Class{audit.ClassSignature, audit.ClassTicket}},
 }
 
-// anyWorld is a log of a few tickets that lived at random.
+// anyWorld returns a log of a few random tickets.
 func anyWorld(r *rand.Rand) *world {
 	stories := make([]*story, 0, 4)
 	for i := range 2 + r.IntN(3) {
@@ -515,8 +514,8 @@ func anyWorld(r *rand.Rand) *world {
 	return worldOf(stories...)
 }
 
-// TestTampering tampers in every way, each TAMPER times (default 5), and demands that it is found,
-// and said what it was and where; and that nothing is found in what was left alone.
+// TestTampering applies each kind of tampering TAMPER times (default 5). The verifier must report its class and
+// position, and nothing for an untouched log.
 func TestTampering(t *testing.T) {
 	t.Parallel()
 	runs, err := strconv.Atoi(os.Getenv("TAMPER"))
@@ -524,9 +523,9 @@ func TestTampering(t *testing.T) {
 		runs = 5
 	}
 	var total, detected, attributed, alarms int
-	for number, c := range crimes {
+	for number, c := range tamperingKinds {
 		for run := range runs {
-			r := rand.New(rand.NewPCG(uint64(number), uint64(run))) //nolint:gosec // to be repeated, not to be secret
+			r := rand.New(rand.NewPCG(uint64(number), uint64(run))) //nolint:gosec // seeded so that a run can be repeated
 			a := &attacker{world: anyWorld(r), r: r}
 			last, err := audit.OpenCheckpoint(a.checkpoints[len(a.checkpoints)-1].Note, public(a.log))
 			require.NoError(t, err)
@@ -550,10 +549,10 @@ func TestTampering(t *testing.T) {
 			}
 		}
 		if runs >= 100 {
-			fmt.Printf("%2d/%d  %-45s %d runs\n", number+1, len(crimes), c.name, runs)
+			fmt.Printf("%2d/%d  %-45s %d runs\n", number+1, len(tamperingKinds), c.name, runs)
 		}
 	}
-	fmt.Printf("classes=%d runs=%d detected=%d attributed=%d false_alarms=%d\n", len(crimes), total, detected, attributed, alarms)
+	fmt.Printf("classes=%d runs=%d detected=%d attributed=%d false_alarms=%d\n", len(tamperingKinds), total, detected, attributed, alarms)
 }
 
 func shown(findings []audit.Finding) string {

@@ -61,8 +61,8 @@ type Finding struct {
 	Detail string `json:"detail"`
 }
 
-// place orders findings: what names one entry comes before what names a range that ends with it.
-func (f Finding) place() int64 {
+// position orders findings. A finding about one entry comes before a range that ends with it.
+func (f Finding) position() int64 {
 	switch {
 	case f.Until != nil:
 		return *f.Until
@@ -72,7 +72,7 @@ func (f Finding) place() int64 {
 	return math.MaxInt64
 }
 
-// width is how many entries it may be about.
+// width returns the number of entries that a finding covers.
 func (f Finding) width() int64 {
 	if f.Until == nil || f.Entry == nil {
 		return 0
@@ -107,7 +107,7 @@ type VerifyConfig struct {
 	Progress func(events int64)
 }
 
-// Report is what was verified, and what was found.
+// Report says what was verified and what was found.
 type Report struct {
 	Origin   string   `json:"origin"`
 	Manifest Manifest `json:"manifest"`
@@ -170,15 +170,15 @@ type verification struct {
 	keys   Keyring
 	known  Acknowledgements
 	report Report
-	// bound has a bit for each entry of the log that an event was found for.
-	bound []uint64
-	kept  map[string][]Kept
-	// entries are the places in the log of what was kept; -1: it has none.
+	// matched has a bit for each log entry whose event was found.
+	matched []uint64
+	kept    map[string][]Kept
+	// entries maps the hashes of external evidence to their indexes in the log, or to -1.
 	entries map[Hash]int64
-	// firstSigned and lastUnsigned are places in the log.
+	// firstSigned and lastUnsigned locate the first signed and the last unsigned event.
 	firstSigned, lastUnsigned Finding
 	trail                     trail
-	// agreed is the size of the last kept checkpoint that the log agrees with.
+	// agreed is the size of the last external checkpoint that matches the log.
 	agreed     int64
 	rows       *lines
 	row        *BundleTicket
@@ -198,7 +198,7 @@ func VerifyBundle(ctx context.Context, b *Bundle, c VerifyConfig) (Report, error
 	}
 	c.Workers, c.MaxFindings = cmp.Or(c.Workers, runtime.GOMAXPROCS(0)), cmp.Or(c.MaxFindings, 100)
 	v := &verification{
-		b: b, c: c, keys: make(Keyring), known: make(Acknowledgements), bound: make([]uint64, b.Manifest.Leaves/64+1),
+		b: b, c: c, keys: make(Keyring), known: make(Acknowledgements), matched: make([]uint64, b.Manifest.Leaves/64+1),
 		kept: make(map[string][]Kept), entries: make(map[Hash]int64),
 		report: Report{
 			Origin: c.Key.note.Name(), Manifest: b.Manifest, Quick: c.Quick,
@@ -217,7 +217,7 @@ func VerifyBundle(ctx context.Context, b *Bundle, c VerifyConfig) (Report, error
 	if err := v.acknowledgements(); err != nil {
 		return v.report, err
 	}
-	if err := v.tree(ctx); err != nil {
+	if err := v.checkTree(ctx); err != nil {
 		return v.report, err
 	}
 	v.views = newViewCheck(v)
@@ -225,23 +225,23 @@ func VerifyBundle(ctx context.Context, b *Bundle, c VerifyConfig) (Report, error
 	if v.allowances, err = newAllowanceCheck(v); err != nil {
 		return v.report, err
 	}
-	if err := v.events(ctx); err != nil {
+	if err := v.checkEvents(ctx); err != nil {
 		return v.report, err
 	}
 	v.views.finish()
 	v.checkGrantUses()
 	v.allowances.finish()
-	return v.report, v.missing()
+	return v.report, v.checkMissing()
 }
 
-// found notes what is wrong. Only so many are described: those that come first in the log.
+// found records a finding. It counts all, but keeps only the MaxFindings that come first in the log.
 func (v *verification) found(f Finding) {
 	v.report.Counts[f.Class]++
 	at, _ := slices.BinarySearchFunc(v.report.Findings, f, func(a, b Finding) int {
-		if c := cmp.Or(cmp.Compare(a.place(), b.place()), cmp.Compare(a.width(), b.width())); c != 0 {
+		if c := cmp.Or(cmp.Compare(a.position(), b.position()), cmp.Compare(a.width(), b.width())); c != 0 {
 			return c
 		}
-		return -1 // after those of the same place
+		return -1 // after findings at the same position
 	})
 	if at < v.c.MaxFindings {
 		v.report.Findings = slices.Insert(v.report.Findings, at, f)
@@ -249,12 +249,12 @@ func (v *verification) found(f Finding) {
 	}
 }
 
-// unreadable notes a line that is none.
+// unreadable records a malformed line.
 func (v *verification) unreadable(err error) {
 	v.found(Finding{Class: ClassBundle, Detail: err.Error()})
 }
 
-// certificates collects the keys that the key of the log vouches for.
+// certificates collects the event keys that the log's key has certified.
 func (v *verification) certificates() error {
 	return each(v.b, keysPart, func(k BundleKey) error {
 		key, err := OpenCertificate(k.Certificate, v.c.Key)
@@ -270,7 +270,7 @@ func (v *verification) certificates() error {
 	}, v.unreadable)
 }
 
-// continuations collects the names that the log has had, each with somebody's word for it.
+// continuations collects the log's later names, each of which an operator has signed for.
 func (v *verification) continuations() error {
 	name := v.c.Key.Name()
 	return each(v.b, continuedPart, func(row BundleContinuation) error {
@@ -288,15 +288,15 @@ func (v *verification) continuations() error {
 	}, v.unreadable)
 }
 
-// named reports whether the log has had a name.
-func (v *verification) named(origin string) bool {
+// hadName reports whether the log has had a name.
+func (v *verification) hadName(origin string) bool {
 	return origin == v.c.Key.Name() || slices.ContainsFunc(v.report.Continued, func(c Continuation) bool { return c.Origin == origin })
 }
 
-// answered reports whether a person has said that what was known of the log up to a checkpoint may
-// not be in it any more. Nobody can answer for two checkpoints of one size: those were two logs. Of names between that of
-// the database and the one that was known, another continuation has said so, which was lost with a later restore.
-func (v *verification) answered(c Checkpoint) bool {
+// accountedFor reports whether a continuation accounts for the loss of a checkpoint. A second checkpoint of the same
+// size is never accounted for, because it proves a fork. A generation between the database's and the continuation's
+// known one counts as lost: its own continuation disappeared in a later restore.
+func (v *verification) accountedFor(c Checkpoint) bool {
 	name := Generation(v.c.Key.Name())
 	return slices.ContainsFunc(v.report.Continued, func(by Continuation) bool {
 		lost := name <= Generation(c.Origin) && Generation(c.Origin) < Generation(by.Known.Origin)
@@ -305,40 +305,39 @@ func (v *verification) answered(c Checkpoint) bool {
 	})
 }
 
-// missing looks for entries whose events should be there and are not.
-func (v *verification) missing() error {
-	whose := make(map[int64]BundleUnbound)
+// checkMissing reports the log entries whose events should be in the bundle and are not.
+func (v *verification) checkMissing() error {
+	unbound := make(map[int64]BundleUnbound)
 	err := each(v.b, unboundPart, func(u BundleUnbound) error {
-		if len(whose) < 100*v.c.MaxFindings {
-			whose[u.Index] = u
+		if len(unbound) < 100*v.c.MaxFindings {
+			unbound[u.Index] = u
 		}
 		return nil
 	}, v.unreadable)
 	if err != nil {
 		return err
 	}
-	from, to := v.span()
+	from, to := v.requiredRange()
 	for i := from; i < to; i++ {
-		if v.bound[i/64]&(1<<(i%64)) != 0 {
+		if v.matched[i/64]&(1<<(i%64)) != 0 {
 			continue
 		}
 		f := Finding{Class: ClassMissing, Entry: new(i), Detail: "the log has an entry here, but its event is missing"}
-		if u, ok := whose[i]; ok {
+		if u, ok := unbound[i]; ok {
 			f.Stream, f.Seq = u.Stream, u.Seq
 		}
 		v.found(f)
 	}
-	if v.firstSigned.Entry != nil && v.lastUnsigned.Detail != "" && v.lastUnsigned.place() > *v.firstSigned.Entry {
+	if v.firstSigned.Entry != nil && v.lastUnsigned.Detail != "" && v.lastUnsigned.position() > *v.firstSigned.Entry {
 		v.found(v.lastUnsigned)
 	}
-	v.absent()
-	v.empty()
+	v.checkAbsentReceipts()
+	v.checkNotEmpty()
 	return nil
 }
 
-// span is which entries of the log must have their events. The bundle says so itself: only one that says
-// that it is a selection may leave any out.
-func (v *verification) span() (from, to int64) {
+// requiredRange returns the log entries whose events must be in the bundle. Only a selection may omit any.
+func (v *verification) requiredRange() (from, to int64) {
 	m := v.b.Manifest
 	if m.Selection == "" {
 		return 0, m.Leaves
@@ -346,9 +345,9 @@ func (v *verification) span() (from, to int64) {
 	return max(m.From, 0), min(m.To, m.Leaves)
 }
 
-// absent looks for the receipts whose events are not in the bundle. A selection may lack them, and what
-// was let go is gone on purpose: the log still has their entries.
-func (v *verification) absent() {
+// checkAbsentReceipts checks the receipts whose events are not in the bundle. A selection or a retention may omit an
+// event, but the log must still have its entry.
+func (v *verification) checkAbsentReceipts() {
 	for _, stream := range slices.Sorted(maps.Keys(v.kept)) {
 		for _, k := range v.kept[stream] {
 			if i := v.entries[k.Hash]; i >= 0 && i < v.report.Signed {
@@ -361,9 +360,9 @@ func (v *verification) absent() {
 	}
 }
 
-// empty looks whether there is anything that proves anything. Without a checkpoint of the log's key,
-// whoever has a key for events could have written all of it.
-func (v *verification) empty() {
+// checkNotEmpty reports a bundle that proves nothing. Without a checkpoint, anyone with an event key could have written
+// all of it.
+func (v *verification) checkNotEmpty() {
 	switch {
 	case !v.report.OK():
 	case v.report.Events == 0 && v.b.Manifest.Selection != "":
@@ -373,8 +372,8 @@ func (v *verification) empty() {
 	}
 }
 
-// checkpoints hands out those of the bundle that are signed, by size.
-type checkpoints struct {
+// checkpointReader reads the bundle's valid checkpoints, smallest first.
+type checkpointReader struct {
 	v     *verification
 	lines *lines
 	size  int64
@@ -383,7 +382,7 @@ type checkpoints struct {
 }
 
 // next returns nil after the last.
-func (s *checkpoints) next() (*Checkpoint, string, error) {
+func (s *checkpointReader) next() (*Checkpoint, string, error) {
 	for {
 		line, err := s.lines.next()
 		if errors.Is(err, io.EOF) {
@@ -398,7 +397,7 @@ func (s *checkpoints) next() (*Checkpoint, string, error) {
 			continue
 		}
 		switch {
-		case !s.v.named(c.Origin) || Generation(c.Origin) < s.name:
+		case !s.v.hadName(c.Origin) || Generation(c.Origin) < s.name:
 			s.v.found(Finding{Class: ClassCheckpoint, Entry: new(s.size), Until: new(max(c.Size, s.size)), Detail: fmt.Sprintf(
 				"the checkpoint of %d entries is for %s, but no continuation leads to that name", c.Size, c.Origin)})
 			continue
@@ -415,10 +414,10 @@ func (s *checkpoints) next() (*Checkpoint, string, error) {
 	}
 }
 
-// tree computes the root of the log at the size of every checkpoint.
-func (v *verification) tree(ctx context.Context) error {
-	own := slices.SortedFunc(slices.Values(v.c.Checkpoints), func(a, b Checkpoint) int { return cmp.Compare(a.Size, b.Size) })
-	signed := &checkpoints{v: v, lines: v.b.lines(checkpointsPart)}
+// checkTree compares the log's root with every checkpoint.
+func (v *verification) checkTree(ctx context.Context) error {
+	external := slices.SortedFunc(slices.Values(v.c.Checkpoints), func(a, b Checkpoint) int { return cmp.Compare(a.Size, b.Size) })
+	signed := &checkpointReader{v: v, lines: v.b.lines(checkpointsPart)}
 	next, at, err := signed.next()
 	if err != nil {
 		return err
@@ -433,11 +432,11 @@ func (v *verification) tree(ctx context.Context) error {
 		if t.Size()%(1<<16) == 0 && ctx.Err() != nil {
 			return ctx.Err()
 		}
-		there := next != nil && next.Size == t.Size()
-		for ; len(own) > 0 && own[0].Size <= t.Size(); own = own[1:] {
-			v.held(own[0], t, there, next == nil)
+		inBundle := next != nil && next.Size == t.Size()
+		for ; len(external) > 0 && external[0].Size <= t.Size(); external = external[1:] {
+			v.compareKept(external[0], t, inBundle, next == nil)
 		}
-		if !there {
+		if !inBundle {
 			return nil
 		}
 		if next.Root == t.Root() {
@@ -460,8 +459,8 @@ func (v *verification) tree(ctx context.Context) error {
 		v.found(Finding{Class: ClassTruncated, Entry: new(v.report.Signed), Until: new(next.Size), Detail: fmt.Sprintf(
 			"a checkpoint covers %d entries, but the log has %d", next.Size, t.Size())})
 	}
-	for _, c := range own {
-		if v.answered(c) {
+	for _, c := range external {
+		if v.accountedFor(c) {
 			v.report.Lost++
 			continue
 		}
@@ -471,27 +470,27 @@ func (v *verification) tree(ctx context.Context) error {
 	return err
 }
 
-// newerKept says what to do about a checkpoint that was taken, from a log that grows all the time, after the bundle was made.
+// newerKept is the advice for an external checkpoint that may have been copied after the export.
 const newerKept = "if it is newer than the bundle, export a new bundle and verify it with this same copy of the checkpoint"
 
-// held compares a checkpoint that was kept outside with the log at its size. there says that the
-// bundle has one of that size, last that it has none from there on.
-func (v *verification) held(c Checkpoint, t Tree, there, last bool) {
+// compareKept compares an external checkpoint with the log at that size. inBundle means that the bundle has a
+// checkpoint of the same size, and last that it has none of that size or larger.
+func (v *verification) compareKept(c Checkpoint, t Tree, inBundle, last bool) {
 	if c.Size == 0 {
 		return
 	}
 	f := Finding{Entry: new(v.agreed), Until: new(c.Size)}
 	switch {
-	case c.Root == t.Root() && (there || v.answered(c)):
+	case c.Root == t.Root() && (inBundle || v.accountedFor(c)):
 		v.agreed = c.Size
 		v.report.Kept++
 		return
-	case v.answered(c):
+	case v.accountedFor(c):
 		v.report.Lost++
 		return
 	case c.Root != t.Root():
 		f.Class, f.Detail = ClassFork, fmt.Sprintf("the log does not match the checkpoint of %d entries that you kept", c.Size)
-		if !v.named(c.Origin) {
+		if !v.hadName(c.Origin) {
 			f.Detail += fmt.Sprintf(": it is for %s, a continuation of the log that the bundle does not have; export a new bundle", c.Origin)
 		}
 	default:
@@ -503,7 +502,7 @@ func (v *verification) held(c Checkpoint, t Tree, there, last bool) {
 	v.found(f)
 }
 
-// readCheckpoint reads a line of checkpoints. The row is there as far as it could be read.
+// readCheckpoint decodes and verifies a checkpoint's line. With an error, row holds what could be decoded.
 func readCheckpoint(line []byte, key PublicKey) (row BundleCheckpoint, c Checkpoint, err error) {
 	if err = parseLine(line, &row); err != nil {
 		return row, c, fmt.Errorf("checkpoints: %w", err)

@@ -18,9 +18,9 @@ const (
 
 func TestAReportCountsWhatWasChecked(t *testing.T) {
 	t.Parallel()
-	e := evidenceOfLives(named(1), named(2), named(3))
+	e := evidenceOfTickets(named(1), named(2), named(3))
 	e.log(slices.Concat(streamOf("a", nil), streamOf("b", signer, signer, signer))...)
-	e.swapFirst(3) // what has no signature is oldest
+	e.swapFirst(3) // unsigned events must come first
 	e.leaves, e.events[6].Index = e.leaves[:6], nil
 	e.signAt(2, 5)
 	e.checkpoints[1].At = "2027-01-01T00:00:00.000000Z"
@@ -37,7 +37,7 @@ func TestAReportCountsWhatWasChecked(t *testing.T) {
 	require.Equal(t, []int64{7}, told)
 }
 
-func TestProgressIsToldWhileThereIsMoreToRead(t *testing.T) {
+func TestProgressIsReportedDuringVerification(t *testing.T) {
 	t.Parallel()
 	f := evidenceOf().files()
 	f["events/1"] = strings.Repeat(strings.Repeat("x", 64<<10)+"\n", 5)
@@ -46,13 +46,13 @@ func TestProgressIsToldWhileThereIsMoreToRead(t *testing.T) {
 	require.Equal(t, []int64{2, 4, 5}, told)
 }
 
-func TestNothingIsVerifiedWithoutTheKeyOfTheLog(t *testing.T) {
+func TestVerifyBundleRequiresTheLogKey(t *testing.T) {
 	t.Parallel()
 	_, err := audit.VerifyBundle(t.Context(), must(readArchive(plain(1).files().packed())), audit.VerifyConfig{})
 	require.EqualError(t, err, "verify a bundle: the key of the log is required")
 }
 
-func TestAllFindingsAreCountedAndTheFirstOfTheLogDescribed(t *testing.T) {
+func TestAllFindingsAreCountedAndTheEarliestKept(t *testing.T) {
 	t.Parallel()
 	e := plain(1)
 	e.leaves = append(e.leaves, make([]audit.Hash, 129)...)
@@ -69,7 +69,7 @@ func TestAllFindingsAreCountedAndTheFirstOfTheLogDescribed(t *testing.T) {
 	}
 }
 
-func TestOfFindingsThatEndInOnePlaceTheNarrowestComesFirst(t *testing.T) {
+func TestNarrowerFindingSortsFirst(t *testing.T) {
 	t.Parallel()
 	e := plain(4)
 	e.signAt(2, 3)
@@ -83,7 +83,7 @@ func TestOfFindingsThatEndInOnePlaceTheNarrowestComesFirst(t *testing.T) {
 	}, findingsOf(e.verify(t)))
 }
 
-func TestWhoseEventsAreGoneIsRememberedWithinABound(t *testing.T) {
+func TestStreamsOfMissingEventsAreBounded(t *testing.T) {
 	t.Parallel()
 	for others, whose := range map[int64]string{199: " a#1", 200: ""} {
 		e := plain(1)
@@ -96,7 +96,7 @@ func TestWhoseEventsAreGoneIsRememberedWithinABound(t *testing.T) {
 	}
 }
 
-func TestASelectionHasEveryEventOfItsSpan(t *testing.T) {
+func TestSelectionMustHaveEveryEventInItsRange(t *testing.T) {
 	t.Parallel()
 	span := func(from, to int64) func(*evidence) {
 		return func(e *evidence) { e.manifest = audit.Manifest{Selection: "a day", From: from, To: to} }
@@ -138,7 +138,7 @@ func threeCheckpoints() *evidence {
 	return e
 }
 
-func TestWhatIsWrongWithACheckpointIsSaidOfItsRange(t *testing.T) {
+func TestCheckpointFindingNamesItsRange(t *testing.T) {
 	t.Parallel()
 	const (
 		columns = ": the columns of the checkpoint of 4 entries do not match its note"
@@ -167,7 +167,7 @@ func TestWhatIsWrongWithACheckpointIsSaidOfItsRange(t *testing.T) {
 	}.try(t, threeCheckpoints)
 }
 
-func TestALogChangesItsNameOnlyOnSomebodysWord(t *testing.T) {
+func TestLogNameChangesOnlyWithAContinuation(t *testing.T) {
 	t.Parallel()
 	const (
 		unsaid  = ", but no continuation leads to that name"
@@ -192,7 +192,7 @@ func TestALogChangesItsNameOnlyOnSomebodysWord(t *testing.T) {
 	})
 }
 
-func TestAKeptCheckpointIsHeldAgainstTheLogSinceTheLastThatAgreed(t *testing.T) {
+func TestForkFindingStartsAtTheLastMatchingCheckpoint(t *testing.T) {
 	t.Parallel()
 	const unlisted = "checkpoint_missing @2..3: the checkpoint of 3 entries that you kept is not among the log's checkpoints"
 	tamperings{
@@ -209,7 +209,7 @@ func TestAKeptCheckpointIsHeldAgainstTheLogSinceTheLastThatAgreed(t *testing.T) 
 	})
 }
 
-func TestAPersonAnswersOnlyForWhatWasKnown(t *testing.T) {
+func TestContinuationAccountsOnlyForKnownCheckpoints(t *testing.T) {
 	t.Parallel()
 	e := plain(2)
 	e.continueAs("gate/2", audit.Checkpoint{Origin: "gate/1", Size: 10})

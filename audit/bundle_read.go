@@ -45,7 +45,7 @@ func OpenBundle(name string) (*Bundle, error) {
 	if info.IsDir() {
 		return openBundleDir(name)
 	}
-	file, err := os.Open(name) //nolint:gosec // whoever verifies names the bundle
+	file, err := os.Open(name) //nolint:gosec // the user chooses the bundle
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +70,7 @@ func openBundleDir(dir string) (*Bundle, error) {
 	}
 	b.names = append(b.names, manifestFile)
 	b.open = func(name string) (content, error) {
-		file, err := os.Open(filepath.Join(dir, filepath.FromSlash(name))) //nolint:gosec // names that the directory has
+		file, err := os.Open(filepath.Join(dir, filepath.FromSlash(name))) //nolint:gosec // the name comes from the directory's listing
 		if err != nil {
 			return content{}, err
 		}
@@ -80,7 +80,7 @@ func openBundleDir(dir string) (*Bundle, error) {
 		}
 		return content{file, info.Size(), file.Close}, nil
 	}
-	return b.begin()
+	return b.load()
 }
 
 // ReadBundle reads a tar archive.
@@ -118,20 +118,20 @@ func ReadBundle(r io.ReaderAt, size int64) (*Bundle, error) {
 		}
 		return c, nil
 	}
-	return b.begin()
+	return b.load()
 }
 
 // maxFiles bounds the files of a bundle; that many hold terabytes.
 const maxFiles = 1 << 20
 
-// begin reads the manifest and finds the leaves.
-func (b *Bundle) begin() (*Bundle, error) {
+// load reads the manifest and opens the files of leaves.
+func (b *Bundle) load() (*Bundle, error) {
 	slices.Sort(b.names)
 	c, err := b.open(manifestFile)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrBundle, err)
 	}
-	defer c.close() //nolint:errcheck // it was read
+	defer c.close() //nolint:errcheck // the file is only read
 	if c.size > maxManifest {
 		return nil, fmt.Errorf("%w: its manifest has %d bytes", ErrBundle, c.size)
 	}
@@ -146,7 +146,7 @@ func (b *Bundle) begin() (*Bundle, error) {
 
 func (b *Bundle) findLeaves() error {
 	left := b.Manifest.Leaves
-	for _, name := range b.of(leavesPart) {
+	for _, name := range b.filesOf(leavesPart) {
 		c, err := b.open(name)
 		if err != nil {
 			return fmt.Errorf("%w: %w", ErrBundle, err)
@@ -164,8 +164,8 @@ func (b *Bundle) findLeaves() error {
 	return nil
 }
 
-// of lists the files of a kind, in order.
-func (b *Bundle) of(kind string) (names []string) {
+// filesOf lists the files of a part, in order.
+func (b *Bundle) filesOf(kind string) (names []string) {
 	for _, name := range b.names {
 		if strings.HasPrefix(name, kind+"/") {
 			names = append(names, name)
@@ -183,7 +183,7 @@ func (b *Bundle) Close() error {
 	return err
 }
 
-// leaf reads the hash at a place of the log. False when there is no such place.
+// leaf returns the hash at an index of the log, or false if the index is out of range.
 func (b *Bundle) leaf(index int64) (h Hash, ok bool) {
 	if index < 0 || index >= b.Manifest.Leaves {
 		return h, false
@@ -192,7 +192,7 @@ func (b *Bundle) leaf(index int64) (h Hash, ok bool) {
 	return h, err == nil || errors.Is(err, io.EOF)
 }
 
-// eachLeaf hands out the hashes of the log in their order, until each returns false.
+// eachLeaf calls each with every hash of the log, in order. It stops at the first error.
 func (b *Bundle) eachLeaf(each func(Hash) error) error {
 	for _, c := range b.leaves {
 		r := bufio.NewReaderSize(c.reader(), 64<<10)
@@ -209,7 +209,7 @@ func (b *Bundle) eachLeaf(each func(Hash) error) error {
 	return nil
 }
 
-// lines reads the lines of a kind one after the other.
+// lines reads the lines of all files of one part.
 type lines struct {
 	b     *Bundle
 	names []string
@@ -217,9 +217,9 @@ type lines struct {
 	r     *bufio.Reader
 }
 
-func (b *Bundle) lines(kind string) *lines { return &lines{b: b, names: b.of(kind)} }
+func (b *Bundle) lines(kind string) *lines { return &lines{b: b, names: b.filesOf(kind)} }
 
-// next returns a line without its end, in memory of its own; io.EOF after the last.
+// next returns a copy of the next line without its newline, or io.EOF after the last.
 func (l *lines) next() ([]byte, error) {
 	for {
 		if l.r == nil {
@@ -261,7 +261,7 @@ func readLine(r *bufio.Reader) ([]byte, error) {
 	}
 }
 
-// each reads the lines of a kind as values. bad takes those that are none.
+// each decodes every line of a part and passes it to take. It reports malformed lines to bad.
 func each[V any](b *Bundle, kind string, take func(V) error, bad func(error)) error {
 	for l := b.lines(kind); ; {
 		line, err := l.next()
@@ -282,9 +282,8 @@ func each[V any](b *Bundle, kind string, take func(V) error, bad func(error)) er
 	}
 }
 
-// parseLine reads a line of a bundle, which has to say to everybody what it says to us: the decoder takes
-// "TYPE" for "type", goes by the last of two members, and passes over what it does not know, whereas
-// people read the lines with tools of their own.
+// parseLine decodes a line of a bundle, and rejects one that another JSON parser could read differently. Auditors read
+// these lines with their own tools, and encoding/json ignores case, duplicate keys and unknown keys.
 func parseLine(line []byte, v any) error {
 	if err := json.Unmarshal(line, v); err != nil {
 		return err

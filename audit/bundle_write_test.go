@@ -17,7 +17,7 @@ import (
 	"countersign/audit"
 )
 
-// filesIn reads an archive, all of whose files must be their owner's alone and of the time of the export.
+// filesIn reads an archive. It requires that every file is private and has the export's time.
 func filesIn(t *testing.T, archive io.Reader) files {
 	t.Helper()
 	f := files{}
@@ -37,7 +37,7 @@ func filesIn(t *testing.T, archive io.Reader) files {
 
 func TestABundleIsWrittenInTheDocumentedFormat(t *testing.T) {
 	t.Parallel()
-	e := evidenceOfLives(named(1))
+	e := evidenceOfTickets(named(1))
 	e.leaves = append(e.leaves, audit.Hash{}, audit.Hash{})
 	e.log(streamOf("a", signer)...)
 	e.continueAs("gate/2", e.checkpoint(1))
@@ -55,7 +55,7 @@ func TestABundleIsWrittenInTheDocumentedFormat(t *testing.T) {
 	require.Equal(t, want, filesIn(t, &out))
 }
 
-func TestAFileOfABundleEndsOnceItHasItsSize(t *testing.T) {
+func TestBundleFilesAreSplitBySize(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
 	w := audit.NewBundleWriter(&out, at)
@@ -73,7 +73,7 @@ func TestAFileOfABundleEndsOnceItHasItsSize(t *testing.T) {
 	require.Equal(t, map[string]int{"keys/00000001.ndjson": 4 << 20, "leaves/00000001.bin": 32 << 16, "leaves/00000002.bin": 32}, sizes)
 }
 
-// smallDisk has room for so many bytes.
+// smallDisk accepts room bytes.
 type smallDisk struct{ room int }
 
 func (d *smallDisk) Write(p []byte) (int, error) {
@@ -83,7 +83,7 @@ func (d *smallDisk) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func TestLeavesComeInOrderWithBoundedHoles(t *testing.T) {
+func TestLeavesMustBeInOrderWithBoundedGaps(t *testing.T) {
 	t.Parallel()
 	w, hash := audit.NewBundleWriter(&smallDisk{}, at), make([]byte, 32)
 	require.NoError(t, w.Leaf(4, hash))
@@ -93,7 +93,7 @@ func TestLeavesComeInOrderWithBoundedHoles(t *testing.T) {
 	require.ErrorIs(t, w.Leaf(5+1<<20, hash), errDisk, "the largest hole is written")
 }
 
-func TestAFullDiskFailsAnExportWhereverItStrikes(t *testing.T) {
+func TestFullDiskFailsTheExportAtAnyPoint(t *testing.T) {
 	t.Parallel()
 	for blocks := range 8 { // three files of two blocks, and two that end the archive
 		w := audit.NewBundleWriter(&smallDisk{512 * blocks}, at)
@@ -105,7 +105,7 @@ func TestAFullDiskFailsAnExportWhereverItStrikes(t *testing.T) {
 	require.ErrorIs(t, w.Leaf(1<<16-1, make([]byte, 32)), errDisk, "as soon as a file is full")
 }
 
-func TestNoRowIsTakenOnceTheDiskIsFull(t *testing.T) {
+func TestRowsAreRefusedOnAFullDisk(t *testing.T) {
 	t.Parallel()
 	long := padded("", 4<<20)
 	w := audit.NewBundleWriter(&smallDisk{}, at)
@@ -117,10 +117,10 @@ func TestNoRowIsTakenOnceTheDiskIsFull(t *testing.T) {
 	require.ErrorIs(t, w.Acknowledged(audit.BundleAcknowledged{Canon: make([]byte, 3<<20)}), errDisk)
 }
 
-// unwritable is a time that JSON has no spelling for.
+// unwritable is a time that JSON cannot encode.
 var unwritable = at.AddDate(10_000, 0, 0)
 
-func TestWhatIsNoJSONIsNotExported(t *testing.T) {
+func TestInvalidJSONIsNotExported(t *testing.T) {
 	t.Parallel()
 	w := audit.NewBundleWriter(io.Discard, at)
 	require.ErrorContains(t, w.Event(audit.BundleEvent{Data: []byte("{")}), "write events of a bundle")
@@ -128,7 +128,7 @@ func TestWhatIsNoJSONIsNotExported(t *testing.T) {
 	require.ErrorContains(t, err, "write the manifest of a bundle")
 }
 
-func TestADirectoryThatLacksAFileGetsNoManifest(t *testing.T) {
+func TestIncompleteDirectoryGetsNoManifest(t *testing.T) {
 	t.Parallel()
 	for obstacle, op := range map[string]string{"keys": "mkdir", "leaves/00000001.bin/x": "open"} {
 		dir := t.TempDir()
@@ -141,7 +141,7 @@ func TestADirectoryThatLacksAFileGetsNoManifest(t *testing.T) {
 	}
 }
 
-func TestABundleGetsAnEmptyDirectoryThatIsItsOwnersAlone(t *testing.T) {
+func TestBundleDirectoryMustBeEmptyAndIsPrivate(t *testing.T) {
 	t.Parallel()
 	dir := files{"file": ""}.unpacked(t)
 	_, err := audit.NewBundleDirWriter(dir)

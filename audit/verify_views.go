@@ -39,20 +39,20 @@ func newViewCheck(v *verification) *viewCheck {
 
 // event checks the timeline row of an event. A faulty event has been reported or acknowledged
 // already, and its row is skipped.
-func (c *viewCheck) event(x *examined, t *trail, faulty bool) {
+func (c *viewCheck) event(x *parsedEvent, t *trail, faulty bool) {
 	if c == nil {
 		return
 	}
 	if isAccess(x.row.Stream) { // not in the timeline
-		c.access.add(x, faulty || t.lost)
+		c.access.add(x, faulty || t.unreplayable)
 		return
 	}
 	key, timeline := rowKey{x.row.Stream, x.row.Seq}, c.readers[timelineView]
 	ofTicket := isTicket(x.row.Stream)
-	if ofTicket && !t.lost {
+	if ofTicket && !t.unreplayable {
 		c.events = append(c.events, x.event)
 	}
-	if faulty || ofTicket && t.lost {
+	if faulty || ofTicket && t.unreplayable {
 		timeline.skip(key)
 		return
 	}
@@ -72,7 +72,7 @@ func (c *viewCheck) ticket(t *trail) {
 	}
 	key, events := rowKey{name: t.stream}, c.events
 	c.events = nil
-	if t.lost || t.adrift {
+	if t.unreplayable || t.badHead {
 		c.incomplete = true
 		for _, name := range []string{ticketsView, decisionsView, executionsView, deliveriesView} {
 			c.readers[name].skip(key)

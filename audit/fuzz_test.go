@@ -14,10 +14,10 @@ import (
 	"countersign/audit"
 )
 
-// immudb CVE-2022-36111: a client verified the chain from one entry to another and the tree at both
-// ends, and never that what lay between was in the tree. Here the middle of a trail is another
-// story, whole in itself and signed by a certified key; the log, and all else, is as it was.
-func TestImmudbCVE202236111TheMiddleOfAChainIsHeldAgainstTheTree(t *testing.T) {
+// immudb CVE-2022-36111: a client verified the chain between two entries and the tree at both ends, but not that the
+// entries between them were in the tree. Here the middle of a trail is replaced with consistent events that a certified
+// key signed. Everything else is unchanged.
+func TestImmudbCVE202236111MiddleOfAChainIsCheckedAgainstTheTree(t *testing.T) {
 	t.Parallel()
 	s := whole(t)
 	w := worldOf(s, named(1))
@@ -33,9 +33,9 @@ func TestImmudbCVE202236111TheMiddleOfAChainIsHeldAgainstTheTree(t *testing.T) {
 	require.Equal(t, int64(4), r.Counts[audit.ClassLeaf], "each of those that are not what the tree has")
 }
 
-// immudb CVE-2022-39199: a client took whatever identity the server told it of. Here everything is
-// in order under another key of the same name, which comes with the bundle.
-func TestImmudbCVE202239199TheKeyOfTheLogIsNeverLearntFromTheLog(t *testing.T) {
+// immudb CVE-2022-39199: a client trusted the identity that the server reported. Here the bundle is consistent under
+// another key with the same name, which the bundle supplies.
+func TestImmudbCVE202239199LogKeyIsNeverTakenFromTheBundle(t *testing.T) {
 	t.Parallel()
 	ours, theirs := worldOf(named(1)), worldOf(named(1))
 	require.Equal(t, ours.log.Name(), theirs.log.Name())
@@ -56,7 +56,7 @@ func bytesOf(tb testing.TB, w *world) []byte {
 	return out.Bytes()
 }
 
-// FuzzBundle reads anything as a bundle. Nothing but the very log may pass.
+// FuzzBundle reads any bytes as a bundle. Only the original log may verify.
 func FuzzBundle(f *testing.F) {
 	w := worldOf(named(1))
 	whole := bytesOf(f, w)
@@ -76,7 +76,7 @@ func FuzzBundle(f *testing.F) {
 	})
 }
 
-// FuzzBundleLine puts a line of any kind into a log that is otherwise whole.
+// FuzzBundleLine adds any line to an otherwise intact log.
 func FuzzBundleLine(f *testing.F) {
 	w := worldOf(named(1))
 	for kind, line := range []any{w.events[0], w.tickets[0], w.checkpoints[0], w.keys[0], audit.BundleUnbound{Index: 1, Stream: "x", Seq: 2}, audit.BundleContinuation{}} {
@@ -121,8 +121,7 @@ func add[V any](line []byte, to func(V) error) error {
 	return to(v)
 }
 
-// FuzzSignedNonsense has a certified key sign events that no verb writes: the replay must come to
-// an end, and say so.
+// FuzzSignedNonsense signs events that no verb writes with a certified key. The replay must finish and report them.
 func FuzzSignedNonsense(f *testing.F) {
 	for i, typ := range approvals.EventTypes() {
 		f.Add(string(typ), string(approvals.States()[i%len(approvals.States())]), []byte(`{}`))
@@ -136,7 +135,7 @@ func FuzzSignedNonsense(f *testing.F) {
 		if json.Unmarshal(data, &e.Data) != nil {
 			return
 		}
-		for range 2 { // what the first leaves behind meets the second
+		for range 2 { // the second event is applied to the result of the first
 			entry, err := audit.Seal(e, s.entries[len(s.entries)-1].Hash, signer)
 			if err != nil {
 				return
@@ -179,8 +178,7 @@ func FuzzNotes(f *testing.F) {
 	})
 }
 
-// FuzzReceipt reads anything as a receipt, by itself or in a document with its proof. What passes
-// is the one that was signed.
+// FuzzReceipt reads any bytes as a receipt or a receipt document. Only the signed receipt may verify.
 func FuzzReceipt(f *testing.F) {
 	log, event := newSigner("gate/1"), newSigner("gate/1/events")
 	certificate, err := audit.Certify(log, public(event))

@@ -9,60 +9,60 @@ import (
 	"countersign/approvals"
 )
 
-// trail is a stream of events as far as it was followed.
+// trail is the state of the stream that is being verified.
 type trail struct {
 	stream string
 	seq    int64
 	index  int64 // of the last event in the log; -1 before there is one
 	head   Hash
 	signed bool
-	// adrift says that the last event was not what it should be, so that the next cannot be held
-	// against it; lost that the ticket can no longer be replayed.
-	adrift, lost bool
-	// answered says that a person has answered for one of its events: its ticket is not what they make
-	// of it. genuine is the last event for which nobody had to.
-	answered bool
-	genuine  int64
-	ticket   approvals.Ticket
-	sends    int
-	keyed    bool // it was submitted with a key of its own
+	// badHead means that the last event was invalid, so the next one's link cannot be checked. unreplayable means that
+	// the ticket's state is unknown from here on.
+	badHead, unreplayable bool
+	// acknowledged means that an operator acknowledged one of its events, so the ticket's row need not match the
+	// replay. genuine is the number of the last event that needed no acknowledgement.
+	acknowledged bool
+	genuine      int64
+	ticket       approvals.Ticket
+	sends        int
+	keyed        bool // the ticket was submitted with its own key
 }
 
-// follow judges an event by those before it.
-func (v *verification) follow(x *examined) {
+// checkEvent checks an event against the earlier events of its stream.
+func (v *verification) checkEvent(x *parsedEvent) {
 	v.report.Events++
 	if x.class == ClassBundle {
 		v.unreadable(errors.New("events: " + x.detail))
 		return
 	}
-	v.enter(x.row.Stream)
+	v.enterStream(x.row.Stream)
 	t := &v.trail
 	f := Finding{Stream: x.row.Stream, Seq: x.row.Seq, Entry: x.row.Index, Class: x.class, Detail: x.detail}
-	said, known := v.known.Of(x.row.Stream, x.row.Seq, x.row.Hash, x.row.Canon)
+	ack, known := v.known.Of(x.row.Stream, x.row.Seq, x.row.Hash, x.row.Canon)
 	if known {
-		v.report.Acknowledged = append(v.report.Acknowledged, said)
-		f.Class, f.Detail = v.pass(x)
+		v.report.Acknowledged = append(v.report.Acknowledged, ack)
+		f.Class, f.Detail = v.acceptAcknowledged(x)
 	}
-	first := v.place(x, known)
-	if f.Class == ClassColumns { // its bytes are genuine: they are judged, and count for what follows
+	first := v.recordPosition(x, known)
+	if f.Class == ClassColumns { // the bytes are genuine, so they are still checked and replayed
 		v.found(f)
 		f.Class = ""
 	}
 	if f.Class == "" {
-		f.Class, f.Detail = v.judge(x, first, known)
+		f.Class, f.Detail = v.checkSequence(x, first, known)
 	}
-	v.compare(x)
-	// Only the columns of an event may be wrong for the next still to be held against it.
-	t.adrift = (x.class != "" && x.class != ClassColumns) || x.row.Seq <= t.seq
+	v.compareKeptEvents(x)
+	// If only the columns are wrong, the next event's link can still be checked.
+	t.badHead = (x.class != "" && x.class != ClassColumns) || x.row.Seq <= t.seq
 	switch {
 	case f.Class != "":
 		v.found(f)
-		t.lost = t.lost || f.Class != ClassInvariant
+		t.unreplayable = t.unreplayable || f.Class != ClassInvariant
 	case !known:
-		v.excuse(x)
+		v.applyRetention(x)
 	}
 	if known {
-		t.lost, t.answered = true, true
+		t.unreplayable, t.acknowledged = true, true
 	} else {
 		t.genuine = x.row.Seq
 	}
@@ -73,9 +73,9 @@ func (v *verification) follow(x *examined) {
 	}
 }
 
-// pass takes an event that a person has answered for as what its row says that it is: whatever comes
-// after is held against that. Its place in the log has to be its own all the same.
-func (v *verification) pass(x *examined) (Class, string) {
+// acceptAcknowledged accepts an acknowledged event with the hash in its row, which later events link to. Its log entry
+// must still match.
+func (v *verification) acceptAcknowledged(x *parsedEvent) (Class, string) {
 	x.class, x.detail, x.hash = "", "", Hash(x.row.Hash)
 	if i := x.row.Index; i != nil {
 		if leaf, ok := v.b.leaf(*i); !ok || leaf != x.hash {
@@ -85,16 +85,16 @@ func (v *verification) pass(x *examined) (Class, string) {
 	return "", ""
 }
 
-// judge checks the number, the link, the place in the log and, of a ticket, what the event says.
-// first is whether no other event claimed its place, known whether a person has answered for what it says.
-func (v *verification) judge(x *examined, first, known bool) (Class, string) {
+// checkSequence checks an event's number, link and log index, and replays it if it belongs to a ticket. first means
+// that no other event has claimed its log entry, and known that it is acknowledged.
+func (v *verification) checkSequence(x *parsedEvent, first, known bool) (Class, string) {
 	t := &v.trail
 	switch want := t.seq + 1; {
 	case x.row.Seq > want:
 		return ClassSequence, fmt.Sprintf("%d events before it are missing, starting at %d", x.row.Seq-want, want)
 	case x.row.Seq < want:
 		return ClassSequence, fmt.Sprintf("it comes after event %d", t.seq)
-	case !known && !t.adrift && x.record.Prev != t.head:
+	case !known && !t.badHead && x.record.Prev != t.head:
 		return ClassLink, "the event does not follow the one before it"
 	case !first:
 		return ClassLeaf, "two events claim to be this entry of the log"
@@ -104,9 +104,9 @@ func (v *verification) judge(x *examined, first, known bool) (Class, string) {
 		return "", ""
 	case x.record.KeyID == "" && t.signed:
 		return ClassSignature, "the event is unsigned, but an earlier event is signed"
-	case t.answered && x.record.Type == string(approvals.EventExecuting):
-		return ClassInvariant, calledAnswered
-	case v.c.Quick || t.lost || !x.record.OfTicket():
+	case t.acknowledged && x.record.Type == string(approvals.EventExecuting):
+		return ClassInvariant, sentAfterInvalid
+	case v.c.Quick || t.unreplayable || !x.record.OfTicket():
 		return "", ""
 	}
 	class, broken := t.replay(x.event)
@@ -116,10 +116,9 @@ func (v *verification) judge(x *examined, first, known bool) (Class, string) {
 	return class, broken.Detail
 }
 
-// replay folds an event into the ticket, if it may follow.
+// replay applies an event to the ticket if the transition is legal.
 func (t *trail) replay(e approvals.Event) (class Class, broken Breach) {
-	// The reducer takes events for what verbs write. One that was signed and yet lacks what its type
-	// demands is no step that there could be.
+	// Ticket.After panics on an event that lacks the data of its type. Such an event is illegal even if it is signed.
 	defer func() {
 		if recover() != nil {
 			class, broken = ClassReplay, Breach{Detail: fmt.Sprintf("%s lacks its required data", e.Type)}
@@ -141,13 +140,13 @@ func (t *trail) replay(e approvals.Event) (class Class, broken Breach) {
 	return class, broken
 }
 
-// place notes where in the log an event stands. False when another event claimed to stand there.
-// known says that a person has answered for it.
-func (v *verification) place(x *examined, known bool) (first bool) {
+// recordPosition records an event's log entry, and counts it as open or unsigned. It returns false if another event has
+// claimed that entry. known means that the event is acknowledged.
+func (v *verification) recordPosition(x *parsedEvent, known bool) (first bool) {
 	first = true
 	f := Finding{Class: ClassSignature, Stream: x.row.Stream, Seq: x.row.Seq, Entry: x.row.Index}
 	if i := x.row.Index; i != nil && *i >= 0 && *i < v.b.Manifest.Leaves {
-		first = v.bind(*i)
+		first = v.markMatched(*i)
 	}
 	if known {
 		return first
@@ -159,12 +158,12 @@ func (v *verification) place(x *examined, known bool) (first bool) {
 	switch {
 	case x.record.KeyID == "":
 		v.report.Unsigned++
-		if open { // anybody can have written it
+		if open { // anyone could have written it
 			f.Detail = "it has no signature, and no checkpoint covers it"
 			v.found(f)
 		}
 		f.Detail = "it has no signature, but is logged after signed events"
-		if v.lastUnsigned.Detail == "" || f.place() > v.lastUnsigned.place() {
+		if v.lastUnsigned.Detail == "" || f.position() > v.lastUnsigned.position() {
 			v.lastUnsigned = f
 		}
 	case f.Entry != nil && (v.firstSigned.Entry == nil || *f.Entry < *v.firstSigned.Entry):
@@ -173,8 +172,8 @@ func (v *verification) place(x *examined, known bool) (first bool) {
 	return first
 }
 
-// compare holds an event against what somebody outside was told of it.
-func (v *verification) compare(x *examined) {
+// compareKeptEvents compares an event with the external evidence of it, such as a receipt.
+func (v *verification) compareKeptEvents(x *parsedEvent) {
 	left := v.kept[x.row.Stream][:0]
 	for _, k := range v.kept[x.row.Stream] {
 		switch {
@@ -195,15 +194,15 @@ func (v *verification) compare(x *examined) {
 	v.kept[x.row.Stream] = left
 }
 
-// contradicted reports whether a receipt tells another story than the events up to its own. It names the hash
-// of its event and is signed by a key for events alone, so that whoever has that key can put anything beside it.
-func (v *verification) contradicted(k Kept, x *examined) bool {
+// contradicted reports whether a receipt disagrees with the events up to its own. A matching event hash is not enough:
+// an event key alone signs a receipt, so its holder could put any statement next to the hash.
+func (v *verification) contradicted(k Kept, x *parsedEvent) bool {
 	t := v.trail.ticket
 	return k.Receipt != nil && t.Version == x.row.Seq && !k.Receipt.agrees(NewReceipt(t, x.event, x.hash))
 }
 
-// enter begins with another stream, if it is one.
-func (v *verification) enter(stream string) {
+// enterStream finishes the current stream and starts the next, unless they are the same.
+func (v *verification) enterStream(stream string) {
 	if stream == v.trail.stream {
 		return
 	}
@@ -218,18 +217,18 @@ func (v *verification) enter(stream string) {
 		return
 	}
 	v.report.Tickets++
-	v.rowsBefore(stream)
+	v.skipRowsBefore(stream)
 }
 
 func isTicket(stream string) bool { return Record{Stream: stream}.OfTicket() }
 
-// follows reports whether a stream comes after another in a bundle: tickets first, by name.
+// follows reports whether two streams are in bundle order: tickets first, then by name.
 func follows(before, stream string) bool {
 	a, b := isTicket(before), isTicket(stream)
 	return before == "" || (a == b && before < stream) || (a && !b)
 }
 
-// endTrail holds the ticket that was followed against what the tables say of it.
+// endTrail compares the current stream with its rows.
 func (v *verification) endTrail() {
 	if isAccess(v.trail.stream) {
 		v.views.accessStream(&v.trail)
@@ -244,19 +243,19 @@ func (v *verification) endTrail() {
 		v.found(Finding{Class: ClassTicket, Stream: v.trail.stream, Detail: "the ticket is missing, but its events exist"})
 		return
 	}
-	v.hold(v.row)
+	v.compareTicketRow(v.row)
 	v.row = nil
 }
 
-// rowsBefore passes over the tickets that have no events although they should.
-func (v *verification) rowsBefore(id string) {
+// skipRowsBefore reports the ticket rows before an id, which have no events.
+func (v *verification) skipRowsBefore(id string) {
 	for row := v.peekRow(); row != nil && row.ID < id; row = v.peekRow() {
 		v.found(Finding{Class: ClassMissing, Stream: row.ID, Seq: 1, Detail: "the ticket exists, but its events are missing"})
 		v.row = nil
 	}
 }
 
-// peekRow reads the next row about a ticket, without taking it; nil after the last.
+// peekRow returns the next ticket row without consuming it, or nil after the last.
 func (v *verification) peekRow() *BundleTicket {
 	for v.row == nil {
 		line, err := v.rows.next()
@@ -270,7 +269,7 @@ func (v *verification) peekRow() *BundleTicket {
 		if err != nil {
 			v.unreadable(fmt.Errorf("tickets: %w", err))
 		}
-		if line == nil { // the file cannot be read on
+		if line == nil { // the rest of the file is unreadable
 			v.rows = &lines{}
 			return nil
 		}
@@ -281,8 +280,8 @@ func (v *verification) peekRow() *BundleTicket {
 	return v.row
 }
 
-// hold compares a ticket as its events make it with the row that the service works with.
-func (v *verification) hold(row *BundleTicket) {
+// compareTicketRow compares the replayed ticket with its row.
+func (v *verification) compareTicketRow(row *BundleTicket) {
 	t := &v.trail
 	f := Finding{Class: ClassTicket, Stream: row.ID, Seq: t.seq}
 	switch {
@@ -290,14 +289,14 @@ func (v *verification) hold(row *BundleTicket) {
 		f.Class, f.Detail = ClassSequence, fmt.Sprintf("the ticket has had %d events, but the last one present is number %d", row.Version, t.seq)
 	case row.Version < t.genuine:
 		f.Detail = fmt.Sprintf("the ticket says that it has had %d events, and there are %d", row.Version, t.seq)
-	case t.answered && t.genuine == t.seq && !t.adrift && !bytes.Equal(row.Head, t.head[:]):
+	case t.acknowledged && t.genuine == t.seq && !t.badHead && !bytes.Equal(row.Head, t.head[:]):
 		f.Detail = "the ticket names a different last event"
-	case t.answered && t.ticket.Digest != "" && row.Digest != t.ticket.Digest:
+	case t.acknowledged && t.ticket.Digest != "" && row.Digest != t.ticket.Digest:
 		f.Detail = "the ticket's request digest is not the one that was decided on"
-	case t.answered && row.Contents == ContentsReplaced:
+	case t.acknowledged && row.Contents == ContentsReplaced:
 		f.Class, f.Detail = ClassContents, "the stored call is not the one that the approvers decided on"
-	case t.lost || t.adrift || v.c.Quick:
-		return // what is wrong with the events was said
+	case t.unreplayable || t.badHead || v.c.Quick:
+		return // the events' problems are already reported
 	case !bytes.Equal(row.Head, t.head[:]):
 		f.Detail = "the ticket names a different last event"
 	case row.State != string(t.ticket.State):

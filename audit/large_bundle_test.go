@@ -18,7 +18,7 @@ import (
 	"countersign/audit"
 )
 
-// full is the usual life of a call, of 13 events.
+// full returns a typical ticket, with 13 events.
 func full(n int) *story {
 	s := &story{now: at}
 	sub, plan := submission()
@@ -48,7 +48,7 @@ func (s *story) must(tr approvals.Transition, err error) {
 	s.write(tr)
 }
 
-// writeMany writes a bundle of at least so many events, without holding them.
+// writeMany streams a bundle with at least the given number of events.
 func writeMany(t *testing.T, path string, events int64) (log audit.PublicKey) {
 	t.Helper()
 	file, err := os.Create(path) //nolint:gosec // in a directory of the test's own
@@ -89,8 +89,7 @@ func usage(t *testing.T) (cpu time.Duration, peak int64) {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano()), u.Maxrss / 1024
 }
 
-// TestManyEventsAreVerifiedAsAStream verifies a bundle of EVIDENCE events (default 3000) and says
-// what it cost.
+// This verifies a bundle of EVIDENCE events (default 3000) and logs the cost; see make evidence.
 func TestManyEventsAreVerifiedAsAStream(t *testing.T) {
 	t.Parallel()
 	events, err := strconv.ParseInt(os.Getenv("EVIDENCE"), 10, 64)

@@ -11,8 +11,8 @@ import (
 	"countersign/audit"
 )
 
-// People read the lines of a bundle with other tools, to which "TYPE" is not "type", and which of two members counts is up to each.
-func TestALineSaysToEverybodyWhatItSaysToTheVerifier(t *testing.T) {
+// Auditors read a bundle's lines with other parsers, which treat case and duplicate keys differently.
+func TestAmbiguousBundleLineIsRejected(t *testing.T) {
 	t.Parallel()
 	w := approvedWorld()
 	for name, c := range map[string]struct{ file, from, to string }{

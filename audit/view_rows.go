@@ -224,7 +224,7 @@ func (r viewRow) setServiceEvent(record Record) {
 	if m := resultReadStream.FindStringSubmatch(record.Stream); m != nil {
 		r["ticket"] = m[1]
 	}
-	decoded, _ := decode(record.Data) // examine has checked that it is JSON
+	decoded, _ := decode(record.Data) // parseEvent has checked that it is JSON
 	data, _ := decoded.(map[string]any)
 	for _, name := range []string{"reason", "error"} {
 		switch value := data[name].(type) {

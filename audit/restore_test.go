@@ -25,9 +25,8 @@ func onceOnly(t *testing.T) *story {
 	return s
 }
 
-// A database that was set back learns of a call when it is over, or long after: the event that says so is no call that came late, and
-// who had the ticket then may be somebody else.
-func TestACallThatIsNotedAfterwardsRaisesNoFalseAlarm(t *testing.T) {
+// After a restore, a send is recorded late, and possibly under another worker's claim. Neither is a finding.
+func TestSendRecordedAfterARestoreVerifies(t *testing.T) {
 	t.Parallel()
 	lives := map[string]func(*story){
 		"given up after its time": func(s *story) {

@@ -12,18 +12,18 @@ import (
 	"countersign/approvals"
 )
 
-// batchBytes is how many bytes of lines are examined in one go, at least.
-const batchBytes = 128 << 10
+// chunkBytes is the minimum size of the lines that one worker parses at a time.
+const chunkBytes = 128 << 10
 
-// batch is some lines, and what each is by itself.
-type batch struct {
-	lines    [][]byte
-	examined []examined
-	done     chan struct{}
+// chunk is a run of event lines and their parsed forms.
+type chunk struct {
+	lines  [][]byte
+	parsed []parsedEvent
+	done   chan struct{}
 }
 
-// examined is an event after all that can be said of it without the others.
-type examined struct {
+// parsedEvent is an event after the checks that need no other event.
+type parsedEvent struct {
 	row    BundleEvent
 	record Record
 	event  approvals.Event // of a ticket, unless Quick
@@ -32,21 +32,21 @@ type examined struct {
 	detail string
 }
 
-// events checks all of them: each by itself on every processor, then one after the other in their
-// order. Few are held in memory at a time.
-func (v *verification) events(ctx context.Context) error {
+// checkEvents parses and checks the events in parallel, and then follows each stream in order. It holds only a few
+// chunks in memory.
+func (v *verification) checkEvents(ctx context.Context) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	work, inOrder := make(chan *batch, v.c.Workers), make(chan *batch, 2*v.c.Workers)
+	work, inOrder := make(chan *chunk, v.c.Workers), make(chan *chunk, 2*v.c.Workers)
 	var failed error
 	var workers sync.WaitGroup
 	defer workers.Wait()
 	for range v.c.Workers {
 		workers.Go(func() {
 			for b := range work {
-				b.examined = make([]examined, len(b.lines))
+				b.parsed = make([]parsedEvent, len(b.lines))
 				for i, line := range b.lines {
-					b.examined[i] = v.examine(line)
+					b.parsed[i] = v.parseEvent(line)
 				}
 				close(b.done)
 			}
@@ -55,28 +55,28 @@ func (v *verification) events(ctx context.Context) error {
 	workers.Go(func() {
 		defer close(inOrder)
 		defer close(work)
-		failed = v.read(ctx, work, inOrder)
+		failed = v.readChunks(ctx, work, inOrder)
 	})
 	v.rows = v.b.lines(ticketsPart)
 	for b := range inOrder {
 		<-b.done
-		for i := range b.examined {
-			v.follow(&b.examined[i])
+		for i := range b.parsed {
+			v.checkEvent(&b.parsed[i])
 		}
 		if v.c.Progress != nil {
 			v.c.Progress(v.report.Events)
 		}
 	}
 	v.endTrail()
-	v.rowsBefore("\xff") // after every id
+	v.skipRowsBefore("\xff") // sorts after every id
 	return failed
 }
 
-// read makes batches of the lines. Each goes to whoever is free, and to its place in the order.
-func (v *verification) read(ctx context.Context, work, inOrder chan<- *batch) error {
+// readChunks sends each chunk of lines to a free worker, and to inOrder.
+func (v *verification) readChunks(ctx context.Context, work, inOrder chan<- *chunk) error {
 	for l, end := v.b.lines(eventsPart), false; !end; {
-		b, size := &batch{done: make(chan struct{})}, 0
-		for size < batchBytes {
+		b, size := &chunk{done: make(chan struct{})}, 0
+		for size < chunkBytes {
 			line, err := l.next()
 			if errors.Is(err, io.EOF) {
 				end = true
@@ -97,15 +97,14 @@ func (v *verification) read(ctx context.Context, work, inOrder chan<- *batch) er
 	return nil
 }
 
-// examine judges an event by itself: its bytes, their hash and signature, its place in the log, and
-// whether the columns say what the bytes do.
-func (v *verification) examine(line []byte) (x examined) {
-	wrong := func(class Class, format string, args ...any) examined {
+// parseEvent checks one event by itself: its bytes, hash, signature, log entry and columns.
+func (v *verification) parseEvent(line []byte) (x parsedEvent) {
+	wrong := func(class Class, format string, args ...any) parsedEvent {
 		x.class, x.detail = class, fmt.Sprintf(format, args...)
 		return x
 	}
 	parse := parseLine
-	if v.c.Quick { // the columns are not looked at
+	if v.c.Quick { // a quick run does not compare columns
 		parse = json.Unmarshal
 	}
 	if err := parse(line, &x.row); err != nil {
@@ -147,14 +146,14 @@ func (v *verification) examine(line []byte) (x examined) {
 	if err != nil {
 		return wrong(ClassCanon, "%v", err)
 	}
-	if column := r.differs(*row); column != "" {
+	if column := r.differingColumn(*row); column != "" {
 		return wrong(ClassColumns, "the column %s does not match the bytes", column)
 	}
 	return x
 }
 
-// differs names a column that is not what the bytes say, "" when all are.
-func (r Record) differs(row BundleEvent) string {
+// differingColumn returns the name of a column that does not match the signed bytes, or "".
+func (r Record) differingColumn(row BundleEvent) string {
 	switch {
 	case r.Type != row.Type:
 		return "type"
@@ -174,9 +173,9 @@ func (r Record) differs(row BundleEvent) string {
 	return ""
 }
 
-// bind notes that an entry of the log has its event. False when it had one before.
-func (v *verification) bind(index int64) bool {
-	word, bit := &v.bound[index/64], uint64(1)<<(index%64)
+// markMatched records that a log entry has its event. It returns false if the entry already had one.
+func (v *verification) markMatched(index int64) bool {
+	word, bit := &v.matched[index/64], uint64(1)<<(index%64)
 	had := *word&bit != 0
 	*word |= bit
 	return !had

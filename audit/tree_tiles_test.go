@@ -14,7 +14,7 @@ import (
 	"countersign/audit"
 )
 
-// forest keeps tiles as a database does.
+// forest stores tiles as the database does.
 type forest map[[2]int64][]byte
 
 func (f forest) read(ids []audit.TileID) ([]audit.Tile, error) {
@@ -54,7 +54,7 @@ func (r *reference) ReadHashes(indexes []int64) ([]tlog.Hash, error) {
 	return out, nil
 }
 
-func TestTheTreeInTilesIsThatOfRFC6962AtEverySize(t *testing.T) {
+func TestTiledTreeMatchesRFC6962AtEverySize(t *testing.T) {
 	t.Parallel()
 	const size = 66_300 // the first tile of the third level begins at 65,536
 	tiles, all := forest{}, &reference{}
@@ -101,7 +101,7 @@ func TestTheTreeInTilesIsThatOfRFC6962AtEverySize(t *testing.T) {
 	require.ErrorIs(t, err, audit.ErrTree)
 }
 
-// grown has the tiles of a tree, and its checkpoint at every size.
+// grown returns the tiles of a tree, and its checkpoint at every size.
 func grown(t *testing.T, size int64) (forest, []audit.Checkpoint) {
 	t.Helper()
 	var tree audit.Tree
@@ -116,7 +116,7 @@ func grown(t *testing.T, size int64) (forest, []audit.Checkpoint) {
 	return tiles, checkpoints
 }
 
-func TestAnEdgeIsReadAsItWasAtAnySize(t *testing.T) {
+func TestReadEdgeAtAnEarlierSize(t *testing.T) {
 	t.Parallel()
 	tiles, checkpoints := grown(t, 515)
 	require.EqualValues(t, sha256.Sum256(nil), checkpoints[0].Root)
@@ -127,7 +127,7 @@ func TestAnEdgeIsReadAsItWasAtAnySize(t *testing.T) {
 	require.Equal(t, []audit.TileID{{Level: 1, N: 1, Width: 2}, {Level: 2, Width: 1}}, audit.EdgeTiles(258<<8))
 }
 
-func TestOnlyTilesThatHaveGrownAreHandedOutAndOnce(t *testing.T) {
+func TestGrownReturnsEachChangedTileOnce(t *testing.T) {
 	t.Parallel()
 	tiles, _ := grown(t, 511)
 	edge := must(audit.ReadEdge(511, tiles.read))
@@ -142,7 +142,7 @@ func TestOnlyTilesThatHaveGrownAreHandedOutAndOnce(t *testing.T) {
 	}
 }
 
-func TestAProofAsksForEachTileOnceAndAsFarAsItNeeds(t *testing.T) {
+func TestProofReadsEachTileOnce(t *testing.T) {
 	t.Parallel()
 	tiles, checkpoints := grown(t, 515)
 	proof := must(audit.ProveLeaf(515, 0, func(ids []audit.TileID) ([]audit.Tile, error) {
@@ -153,7 +153,7 @@ func TestAProofAsksForEachTileOnceAndAsFarAsItNeeds(t *testing.T) {
 	require.ErrorIs(t, audit.CheckLeaf(proof, checkpoints[515], 0, leafOf(1)), audit.ErrTree)
 }
 
-func TestThereIsNoProofOfALeafOutsideOfTheTree(t *testing.T) {
+func TestLeafOutsideTheTreeHasNoProof(t *testing.T) {
 	t.Parallel()
 	for _, index := range []int64{-1, 3} {
 		want := fmt.Sprintf("%v: there is no leaf %d among 3", audit.ErrTree, index)
@@ -163,7 +163,7 @@ func TestThereIsNoProofOfALeafOutsideOfTheTree(t *testing.T) {
 	}
 }
 
-func TestTilesThatAreDamagedAreToldFromThoseThatCannotBeRead(t *testing.T) {
+func TestDamagedTilesDifferFromReadErrors(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		tiles []audit.Tile
@@ -182,7 +182,7 @@ func TestTilesThatAreDamagedAreToldFromThoseThatCannotBeRead(t *testing.T) {
 	}
 }
 
-func TestATreeExtendsOnlyWhatItBeginsWith(t *testing.T) {
+func TestTreeExtendsOnlyItsPrefixes(t *testing.T) {
 	t.Parallel()
 	tiles, checkpoints := grown(t, 3)
 	for _, older := range checkpoints {

@@ -46,7 +46,7 @@ func NewBundleDirWriter(dir string) (*BundleWriter, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
-	if there, err := os.ReadDir(dir); err != nil || len(there) > 0 {
+	if files, err := os.ReadDir(dir); err != nil || len(files) > 0 {
 		return nil, errors.Join(err, fmt.Errorf("%s is not empty", dir))
 	}
 	put := func(name string, content []byte) error {
@@ -89,8 +89,8 @@ func (w *BundleWriter) Unbound(u BundleUnbound) error { return w.line(unboundPar
 // Acknowledged adds an operator's acknowledgement of an invalid event.
 func (w *BundleWriter) Acknowledged(a BundleAcknowledged) error { return w.line(acknowledgedPart, a) }
 
-// maxHole bounds how many entries in a row may be missing from the log in the database. What is
-// missing is written as zeros, which are no entry.
+// maxHole bounds how many consecutive entries may be missing from the log in the database. The writer fills the gap
+// with zeros, which match no event.
 const maxHole = 1 << 20
 
 // Leaf adds the hash of a log entry. Add leaves sorted by index.
@@ -115,7 +115,7 @@ func (w *BundleWriter) line(kind string, v any) error {
 	return w.add(kind, "ndjson", append(line, '\n'), partBytes)
 }
 
-// add appends to the current file of a kind and writes it once it has its size.
+// add appends to the current file of a part, and writes the file once it reaches size.
 func (w *BundleWriter) add(kind, ext string, content []byte, size int) error {
 	p := w.parts[kind]
 	if p == nil {

@@ -35,7 +35,7 @@ func (b badSector) ReadAt(p []byte, at int64) (int, error) {
 	return b.ReaderAt.ReadAt(p, at)
 }
 
-// failingAt is the bundle on a disk that cannot read the file that begins with a text.
+// failingAt returns the bundle on a disk that cannot read the file that starts with a text.
 func (f files) failingAt(text string) *audit.Bundle {
 	archive := f.packed()
 	return must(audit.ReadBundle(badSector{bytes.NewReader(archive), int64(bytes.Index(archive, []byte(text)))}, int64(len(archive))))
@@ -47,7 +47,7 @@ func manifestOf(leaves int) string {
 
 func padded(text string, size int) string { return text + strings.Repeat(" ", size-len(text)) }
 
-func TestWhatIsNoWholeBundleIsNotOpened(t *testing.T) {
+func TestIncompleteBundleIsRejected(t *testing.T) {
 	t.Parallel()
 	const manifest = "manifest.json"
 	leaf := padded("", 32)
@@ -74,7 +74,7 @@ func TestWhatIsNoWholeBundleIsNotOpened(t *testing.T) {
 	require.NoError(t, must(readArchive(files{manifest: padded(manifestOf(0), 64<<10), "leaves.txt": "x"}.packed())).Close())
 }
 
-func TestWhatCannotBeOpenedSaysWhy(t *testing.T) {
+func TestOpenBundleReportsFileErrors(t *testing.T) {
 	t.Parallel()
 	dir := files{"file": "x", "flat/events": "x", "flat/manifest.json": manifestOf(0), "cut/events/1": "", "linked/manifest.json": manifestOf(1), "linked/leaves/2": ""}.unpacked(t)
 	require.NoError(t, os.Symlink("nowhere", filepath.Join(dir, "linked", "leaves", "1")))
@@ -101,7 +101,7 @@ func TestClosingABundleClosesItsFiles(t *testing.T) {
 	}
 }
 
-func TestAFileThatCannotBeReadIsNeverTakenForEmpty(t *testing.T) {
+func TestUnreadableFileIsNotTreatedAsEmpty(t *testing.T) {
 	t.Parallel()
 	e := plain(1)
 	lost := padded("what the disk has lost", 32)
@@ -113,7 +113,7 @@ func TestAFileThatCannotBeReadIsNeverTakenForEmpty(t *testing.T) {
 		require.ErrorIs(t, err, audit.ErrBundle, name)
 	}
 
-	f := evidenceOfLives(named(1)).files()
+	f := evidenceOfTickets(named(1)).files()
 	f["tickets/0"] = lost
 	require.Equal(t, findings{
 		"bundle_unreadable: tickets: not a complete evidence bundle: the disk has failed", "ticket_edited T1: the ticket is missing, but its events exist",
@@ -133,15 +133,15 @@ func TestAFileThatCannotBeReadIsNeverTakenForEmpty(t *testing.T) {
 	require.NoError(t, b.Close())
 }
 
-func TestALineThatIsNoneIsFoundAndTheOthersAreRead(t *testing.T) {
+func TestMalformedLineIsReportedAndSkipped(t *testing.T) {
 	t.Parallel()
-	e := evidenceOfLives(named(1))
+	e := evidenceOfTickets(named(1))
 	for _, kind := range []string{"events", "tickets", "checkpoints", "keys", "continuations", "unbound", "acknowledged"} {
 		f, class := e.files(), "bundle_unreadable"
 		if kind == "checkpoints" {
 			class = "checkpoint_invalid @0..0"
 		}
-		f[kind+"/0"] = "\n" + `{"more":1}` // the last line of a file needs no end
+		f[kind+"/0"] = "\n" + `{"more":1}` // the last line of a file needs no newline
 		require.Equal(t, findings{
 			class + ": " + kind + ": unexpected end of JSON input",
 			class + ": " + kind + ": a line has an unknown or duplicate key",
@@ -149,7 +149,7 @@ func TestALineThatIsNoneIsFoundAndTheOthersAreRead(t *testing.T) {
 	}
 }
 
-func TestALineMayBeLongAndSpacedInAnyWay(t *testing.T) {
+func TestLongLinesAndWhitespaceAreAccepted(t *testing.T) {
 	t.Parallel()
 	e := plain(1)
 	f := e.files()
@@ -157,7 +157,7 @@ func TestALineMayBeLongAndSpacedInAnyWay(t *testing.T) {
 	require.Empty(t, findingsOf(f.verify(t, e.against)))
 }
 
-func TestALineWithoutAnEndIsNotReadForEver(t *testing.T) {
+func TestLineLengthIsBounded(t *testing.T) {
 	t.Parallel()
 	dir := files{"manifest.json": manifestOf(0), "keys/1": ""}.unpacked(t)
 	require.NoError(t, os.Truncate(filepath.Join(dir, "keys", "1"), 48<<20+1))
@@ -165,7 +165,7 @@ func TestALineWithoutAnEndIsNotReadForEver(t *testing.T) {
 	require.EqualError(t, err, "not a complete evidence bundle: a line is longer than 50331648 bytes")
 }
 
-func TestALongLogIsReadFromSeveralFilesUntilNobodyWaitsForIt(t *testing.T) {
+func TestLongLogSpansFilesAndStopsOnCancel(t *testing.T) {
 	t.Parallel()
 	e := evidenceOf()
 	e.leaves, e.manifest.Selection = make([]audit.Hash, 1<<16-1), "a day"
@@ -180,14 +180,14 @@ func TestALongLogIsReadFromSeveralFilesUntilNobodyWaitsForIt(t *testing.T) {
 	require.Zero(t, r.Signed, "it did not get to the checkpoint")
 }
 
-func TestWhoGivesUpAmongTheEventsGetsNoVerdict(t *testing.T) {
+func TestCancelDuringEventsReturnsAnError(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		f := files{"manifest.json": manifestOf(0), "events/1": strings.Repeat(padded("x", 128<<10)+"\n", 8)}
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		r, err := audit.VerifyBundle(ctx, must(readArchive(f.packed())), audit.VerifyConfig{Key: public(gate), Workers: 1, Progress: func(int64) {
-			synctest.Wait() // until it has read ahead as far as it does
+			synctest.Wait() // until the reader has stopped reading ahead
 			cancel()
 		}})
 		require.ErrorIs(t, err, context.Canceled)

@@ -17,7 +17,7 @@ const (
 	badSignature = `: the signature does not match key "KEY"`
 )
 
-func TestAnEventIsJudgedByItself(t *testing.T) {
+func TestSingleEventChecks(t *testing.T) {
 	t.Parallel()
 	elsewhere := func(i int64) func(*evidence) {
 		return func(e *evidence) { e.events[0].Index, e.manifest.Selection = &i, "a day" }
@@ -42,10 +42,10 @@ func TestAnEventIsJudgedByItself(t *testing.T) {
 	}.try(t, func() *evidence { return plain(1) })
 }
 
-func TestAnEventIsHeldAgainstTheOneBeforeItUnlessThatIsInDoubt(t *testing.T) {
+func TestLinkIsCheckedUnlessThePreviousEventIsInvalid(t *testing.T) {
 	t.Parallel()
 	stray := func(seq int64) audit.BundleEvent {
-		return noted(audit.Record{Stream: "a", Seq: seq, Data: []byte("{}")}, signer)
+		return recordRow(audit.Record{Stream: "a", Seq: seq, Data: []byte("{}")}, signer)
 	}
 	tamperings{
 		"a gap":                {func(e *evidence) { e.log(stray(5)) }, findings{"sequence_gap a#5 @2: 2 events before it are missing, starting at 3"}},
@@ -66,7 +66,7 @@ func TestAnEventIsHeldAgainstTheOneBeforeItUnlessThatIsInDoubt(t *testing.T) {
 	}.try(t, func() *evidence { return plain(2) })
 }
 
-func TestEventsWithoutSignaturesOnlyBeginALog(t *testing.T) {
+func TestUnsignedEventsMayOnlyStartALog(t *testing.T) {
 	t.Parallel()
 	streams := func(e *evidence, by ...*audit.Signer) {
 		for i, name := range []string{"a", "b", "c"} {
@@ -90,7 +90,7 @@ func TestEventsWithoutSignaturesOnlyBeginALog(t *testing.T) {
 	}.try(t, func() *evidence { return evidenceOf() })
 }
 
-func TestStreamsComeByNameTicketsFirstAndEachWithItsRow(t *testing.T) {
+func TestStreamsMustBeSortedAndHaveTicketRows(t *testing.T) {
 	t.Parallel()
 	const (
 		scattered = ": its events are not contiguous in the bundle"
@@ -113,14 +113,14 @@ func TestStreamsComeByNameTicketsFirstAndEachWithItsRow(t *testing.T) {
 		"no events of the last":   {order(0), findings{"event_missing T2" + noEvents}},
 		"no row of the first":     {func(e *evidence) { e.tickets = e.tickets[1:] }, findings{"ticket_edited T1" + noRow}},
 	}.try(t, func() *evidence {
-		e := evidenceOfLives(named(1), named(2))
+		e := evidenceOfTickets(named(1), named(2))
 		e.log(slices.Concat(streamOf("a", signer), streamOf("b", signer))...)
 		return e
 	})
 }
 
-// editsOfARow are found in the row of agreedOn whether or not its events can be replayed to their end.
-var editsOfARow = tamperings{
+// rowEdits are found in the row of approvedStory even if its events cannot all be replayed.
+var rowEdits = tamperings{
 	"nothing":      {func(*evidence) {}, nil},
 	"more events":  {func(e *evidence) { e.tickets[0].Version++ }, findings{"sequence_gap T1#5: the ticket has had 6 events, but the last one present is number 5"}},
 	"fewer events": {func(e *evidence) { e.tickets[0].Version-- }, findings{"ticket_edited T1#5: the ticket says that it has had 4 events, and there are 5"}},
@@ -129,11 +129,11 @@ var editsOfARow = tamperings{
 	"contents":     {func(e *evidence) { e.tickets[0].Contents = "replaced" }, findings{"contents_replaced T1#5: the stored call is not the one that the approvers decided on"}},
 }
 
-func TestTheRowOfATicketSaysWhatItsEventsDo(t *testing.T) {
+func TestTicketRowMustMatchItsEvents(t *testing.T) {
 	t.Parallel()
-	s := agreedOn()
-	fresh := func() *evidence { return evidenceOfLives(s) }
-	editsOfARow.try(t, fresh)
+	s := approvedStory()
+	fresh := func() *evidence { return evidenceOfTickets(s) }
+	rowEdits.try(t, fresh)
 	tamperings{
 		"state": {func(e *evidence) { e.tickets[0].State = "denied" }, findings{`ticket_edited T1#5: the ticket is "denied", but its events say "approved"`}},
 		"key":   {func(e *evidence) { e.tickets[0].Key = false }, findings{"key_destroyed T1#5: its key and data were destroyed, but no event records that"}},
@@ -143,13 +143,13 @@ func TestTheRowOfATicketSaysWhatItsEventsDo(t *testing.T) {
 	}.try(t, fresh)
 }
 
-func TestATicketLacksItsKeyIfItWasShreddedOrNeverHadOne(t *testing.T) {
+func TestTicketKeyMustMatchItsShredding(t *testing.T) {
 	t.Parallel()
 	s, old := full(1), named(2)
 	s.must(s.ticket.Shred(approvals.Actor{Kind: approvals.ActorPerson, Name: "ana"}, "asked to", at))
 	old.entries[0].Event.Data.Created.BodyCommitment = ""
 	old.reseal(0)
-	e := evidenceOfLives(s, old)
+	e := evidenceOfTickets(s, old)
 	e.tickets[1].Key = false
 	require.Empty(t, findingsOf(e.verify(t)))
 	e.tickets[0].Key = true
@@ -158,7 +158,7 @@ func TestATicketLacksItsKeyIfItWasShreddedOrNeverHadOne(t *testing.T) {
 	}}, e.verify(t).Findings)
 }
 
-func TestContentsAreHeldAgainstTheDigest(t *testing.T) {
+func TestContentsAreComparedWithTheDigest(t *testing.T) {
 	t.Parallel()
 	ticket := named(1).ticket
 	require.EqualValues(t, "kept", audit.ContentsOf(ticket))
@@ -166,14 +166,14 @@ func TestContentsAreHeldAgainstTheDigest(t *testing.T) {
 	require.EqualValues(t, "replaced", audit.ContentsOf(ticket))
 }
 
-func TestAReplayGoesOnAfterABrokenRuleAndEndsAtAStepThatThereIsNot(t *testing.T) {
+func TestReplayContinuesAfterABreachAndStopsAtAnIllegalTransition(t *testing.T) {
 	t.Parallel()
 	second := func(change func(*approvals.Event)) func(*evidence) {
 		return func(e *evidence) {
-			s := agreedOn()
+			s := approvedStory()
 			change(&s.entries[1].Event)
 			s.reseal(1)
-			*e = *evidenceOfLives(s)
+			*e = *evidenceOfTickets(s)
 			e.tickets[0].Digest = "x"
 		}
 	}
@@ -188,18 +188,18 @@ func TestAReplayGoesOnAfterABrokenRuleAndEndsAtAStepThatThereIsNot(t *testing.T)
 	}.try(t, func() *evidence { return evidenceOf() })
 }
 
-func TestOfAnAcknowledgedTicketAllIsHeldThatStillCanBe(t *testing.T) {
+func TestAcknowledgedTicketIsStillPartlyChecked(t *testing.T) {
 	t.Parallel()
-	s := agreedOn()
+	s := approvedStory()
 	answered := func(i int) func() *evidence {
 		return func() *evidence {
-			e := evidenceOfLives(s)
+			e := evidenceOfTickets(s)
 			e.events[i].Canon = []byte("nonsense")
 			e.acknowledged = []audit.BundleAcknowledged{acknowledge(t, e.events[i], signer)}
 			return e
 		}
 	}
-	editsOfARow.try(t, answered(1))
+	rowEdits.try(t, answered(1))
 	tamperings{
 		"without its first event no digest is known": {func(e *evidence) { e.tickets[0].Digest = "x" }, nil},
 		"nor a head after a forged last one":         {func(e *evidence) { e.events[4].Signature, e.tickets[0].Head = nil, nil }, findings{"signature_invalid T1#5 @4" + badSignature}},
@@ -214,9 +214,9 @@ func TestOfAnAcknowledgedTicketAllIsHeldThatStillCanBe(t *testing.T) {
 	}.try(t, answered(4))
 }
 
-func TestAQuickLookLeavesOutSignaturesColumnsAndReplay(t *testing.T) {
+func TestQuickSkipsSignaturesColumnsAndReplay(t *testing.T) {
 	t.Parallel()
-	e := evidenceOfLives(agreedOn())
+	e := evidenceOfTickets(approvedStory())
 	e.against.Quick = true
 	e.events[0].Signature, e.events[1].Type = nil, "x"
 	e.tickets[0].Head, e.tickets[0].Contents = nil, audit.ContentsReplaced
@@ -229,8 +229,8 @@ func TestAQuickLookLeavesOutSignaturesColumnsAndReplay(t *testing.T) {
 	require.True(t, r.Quick)
 }
 
-// The hash of such an event is the word of its row alone, and may be what a place that there is not reads as.
-func TestAnAcknowledgedEventHasNoPlaceOutsideOfTheLog(t *testing.T) {
+// An acknowledged event's hash comes only from its row, and could equal the zero hash of a missing entry.
+func TestAcknowledgedEventMustHaveAValidIndex(t *testing.T) {
 	t.Parallel()
 	e := plain(1)
 	e.events = append(e.events, audit.BundleEvent{Index: new(int64(1)), Stream: "b", Seq: 1, Hash: make([]byte, 32)})

@@ -19,14 +19,14 @@ const (
 // ErrTree means that hashes do not match the tree they are claimed to belong to.
 var ErrTree = errors.New("the hashes do not match the tree")
 
-// TileID names a tile, and says how many of its hashes are wanted.
+// TileID identifies a tile and the number of its hashes to read.
 type TileID struct {
 	Level int
 	N     int64
 	Width int
 }
 
-// Tile is a tile as it is stored: its hashes one after the other.
+// Tile is a stored tile. Hashes are concatenated.
 type Tile struct {
 	TileID
 	Hashes []byte
@@ -44,7 +44,7 @@ type Edge struct {
 	grown  [treeLevels]bool
 }
 
-// EdgeTiles are the tiles that an edge is read from.
+// EdgeTiles returns the tiles that hold the edge of a tree of this size.
 func EdgeTiles(size int64) []TileID {
 	var out []TileID
 	for level := range treeLevels {
@@ -55,7 +55,7 @@ func EdgeTiles(size int64) []TileID {
 	return out
 }
 
-// ReadEdge reads the edge of the tree as it was at a size. Errors are ErrTree, or that of read.
+// ReadEdge reads the edge that the tree had at a size. Errors are ErrTree, or come from read.
 func ReadEdge(size int64, read ReadTiles) (*Edge, error) {
 	e := &Edge{size: size}
 	ids := EdgeTiles(size)
@@ -77,12 +77,12 @@ func ReadEdge(size int64, read ReadTiles) (*Edge, error) {
 	return e, nil
 }
 
-// Size is how many leaves the tree has.
+// Size returns the number of leaves.
 func (e *Edge) Size() int64 { return e.size }
 
 // Append adds a leaf.
 func (e *Edge) Append(leaf Hash) {
-	n := e.size // how many full subtrees there were of the level
+	n := e.size // the number of full subtrees at this level
 	e.size++
 	for level := range treeLevels {
 		e.levels[level] = append(e.levels[level], leaf)
@@ -118,7 +118,7 @@ func tileOf(level int, n int64, hashes []Hash) Tile {
 	return t
 }
 
-// fold is the root over as many subtrees as make a full one.
+// fold returns the root over a power-of-two number of hashes.
 func fold(hashes []Hash) Hash {
 	if len(hashes) == 1 {
 		return hashes[0]
