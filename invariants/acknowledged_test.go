@@ -13,9 +13,8 @@ import (
 	"countersign/invariants"
 )
 
-// What is wrong with a ticket is found although a person has answered for one of its events, and for that
-// one alone.
-func TestAnAcknowledgedEventIsKnownAndNothingElseOfItsTicket(t *testing.T) {
+// An acknowledgement covers one event. Other violations of its ticket are still found.
+func TestAcknowledgementCoversOnlyItsEvent(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		harm string
@@ -37,7 +36,7 @@ func TestAnAcknowledgedEventIsKnownAndNothingElseOfItsTicket(t *testing.T) {
 			require.Equal(t, map[invariants.Promise]int64{invariants.Forged: 2}, w.check(0).Counts, "its signature, and its place")
 			require.NoError(t, db.Acknowledge(t.Context(), dbtest.PoolOf(t, w.url), dbtest.Signer(t), nil, audit.Position{Stream: w.open, Seq: 2},
 				approvals.Actor{Kind: approvals.ActorPerson, Name: "ana"}, "a stolen login"))
-			w.lives(w.open, cancel)
+			w.advance(w.open, cancel)
 			w.sql(c.harm, w.open)
 			report := w.check(0)
 			if c.want == "" {

@@ -24,7 +24,7 @@ const budgetUse = `SELECT u.amount::text, (u.total - u.amount - earliest.total +
 
 // budget checks that a ticket which a budget allowed was counted with its signed amount, and stayed within the limit.
 // Uses are deleted after their window, so only recent tickets must have one.
-func (x *examination) budget(ctx context.Context, tx pgx.Tx, trail db.Trail) error {
+func (x *checker) budget(ctx context.Context, tx pgx.Tx, trail db.Trail) error {
 	t := trail.Ticket
 	if t.Plan.Budget == nil {
 		return nil
@@ -49,7 +49,7 @@ func (x *examination) budget(ctx context.Context, tx pgx.Tx, trail db.Trail) err
 }
 
 // uncounted reports a ticket without a use, unless its window has passed.
-func (x *examination) uncounted(ctx context.Context, tx pgx.Tx, t approvals.Ticket) error {
+func (x *checker) uncounted(ctx context.Context, tx pgx.Tx, t approvals.Ticket) error {
 	var recent bool
 	if err := tx.QueryRow(ctx, `SELECT $1::timestamptz > now()`, t.CreatedAt.Add(t.Plan.Budget.Per)).Scan(&recent); err != nil {
 		return err

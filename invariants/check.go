@@ -16,91 +16,91 @@ import (
 )
 
 const (
-	// pageSize is how many tickets are held in memory at a time, with all that they carry.
+	// pageSize is how many tickets, with their bodies, are in memory at a time.
 	pageSize = 50
-	// statementLimit bounds every single query.
+	// statementLimit bounds each query.
 	statementLimit = "60s"
-	// lastID is behind every id of a ticket.
+	// lastID sorts after every ticket id.
 	lastID = "tkt_~"
 )
 
-// Config says what a database is held against.
+// Config configures [Check].
 type Config struct {
-	// Box decrypts what calls carry, to see whether it is what was approved. Required.
+	// Box decrypts calls, to compare them with what was approved. Required.
 	Box *envelope.Box
 	// Keys may sign events. Required.
 	Keys audit.Keyring
-	// Log is the key that signs checkpoints. Its zero value: they are not looked at.
+	// Log is the key that signs checkpoints. If it is zero, checkpoints are not checked.
 	Log audit.PublicKey
-	// Secrets must stand nowhere. Those of fewer than 8 bytes are no secrets.
+	// Secrets must not appear in events or jobs. Those shorter than 8 bytes are ignored.
 	Secrets []string
-	// Since leaves out tickets that were made before; zero: none.
+	// Since skips tickets that were created earlier. Zero means that all are checked.
 	Since time.Time
-	// Grace is how long something may wait for its turn before it counts as lost; 0 means 5 minutes.
+	// Grace is how long work may be overdue before it counts as lost; 0 means 5 minutes.
 	Grace time.Duration
-	// MaxFindings is how many are described; 0 means 100. All are counted.
+	// MaxFindings limits how many findings are described; 0 means 100. All are counted.
 	MaxFindings int
-	// Progress is told now and then how many tickets were looked at; nil: nobody is.
+	// Progress, if set, is called periodically with the number of tickets checked.
 	Progress func(tickets int64)
 }
 
-// Finding is a promise that was broken.
+// Finding is a violated invariant.
 type Finding struct {
 	Promise Promise
-	// Ticket is its id; "" when it is about the database.
+	// Ticket is the ticket's id, or "" for a finding about the whole database.
 	Ticket string
 	Detail string
 }
 
-// Report is what was looked at, and what was found.
+// Report says what was checked and what was found.
 type Report struct {
 	Tickets, Events int64
 	Findings        []Finding
-	// Counts counts all findings, by promise.
+	// Counts counts all findings by invariant.
 	Counts map[Promise]int64
 }
 
-// examination is one run.
-type examination struct {
+// checker is one run of [Check].
+type checker struct {
 	c      Config
 	pool   *pgxpool.Pool
 	report Report
 	known  audit.Acknowledgements
 }
 
-// Check looks at a whole database. The error is about the looking; what is wrong is in the report. Bound
-// ctx: how long it takes depends on how many tickets there are, about a minute for 100,000.
+// Check checks a whole database. Violations are in the report, and an error means that the check itself failed. Give
+// ctx a deadline: 100,000 tickets take about a minute.
 func Check(ctx context.Context, pool *pgxpool.Pool, c Config) (Report, error) {
 	if c.Box == nil || len(c.Keys) == 0 {
 		return Report{}, errors.New("invariants.Check: Box and Keys are required")
 	}
 	c.Grace, c.MaxFindings = cmp.Or(c.Grace, 5*time.Minute), cmp.Or(c.MaxFindings, 100)
-	x := &examination{c: c, pool: pool, report: Report{Counts: make(map[Promise]int64)}}
-	for _, examine := range []func(context.Context) error{x.acknowledged, x.guards, x.stuck, x.jobs, x.log, x.tickets} {
-		if err := examine(ctx); err != nil {
+	x := &checker{c: c, pool: pool, report: Report{Counts: make(map[Promise]int64)}}
+	for _, check := range []func(context.Context) error{x.loadAcknowledgements, x.guards, x.stuck, x.jobs, x.log, x.tickets} {
+		if err := check(ctx); err != nil {
 			return x.report, fmt.Errorf("check the invariants: %w", err)
 		}
 	}
 	return x.report, nil
 }
 
-// acknowledged reads which events are not genuine, and known for it.
-func (x *examination) acknowledged(ctx context.Context) error {
-	return x.looking(ctx, func(tx pgx.Tx) (err error) {
+// loadAcknowledgements reads the operators' acknowledgements of invalid events.
+func (x *checker) loadAcknowledgements(ctx context.Context) error {
+	return x.inSnapshot(ctx, func(tx pgx.Tx) (err error) {
 		x.known, err = db.Acknowledgements(ctx, tx, x.c.Keys, "")
 		return err
 	})
 }
 
-func (x *examination) found(p Promise, ticket, format string, args ...any) {
+func (x *checker) found(p Promise, ticket, format string, args ...any) {
 	x.report.Counts[p]++
 	if len(x.report.Findings) < x.c.MaxFindings {
 		x.report.Findings = append(x.report.Findings, Finding{Promise: p, Ticket: ticket, Detail: fmt.Sprintf(format, args...)})
 	}
 }
 
-// looking runs f in a transaction that sees one moment, cannot write and ends in time.
-func (x *examination) looking(ctx context.Context, f func(pgx.Tx) error) error {
+// inSnapshot runs f in a read-only snapshot with a statement timeout.
+func (x *checker) inSnapshot(ctx context.Context, f func(pgx.Tx) error) error {
 	return pgx.BeginTxFunc(ctx, x.pool, pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: pgx.ReadOnly}, func(tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, `SET LOCAL statement_timeout = '`+statementLimit+`'`); err != nil {
 			return err
@@ -109,8 +109,8 @@ func (x *examination) looking(ctx context.Context, f func(pgx.Tx) error) error {
 	})
 }
 
-// tickets looks at all of them, the oldest first.
-func (x *examination) tickets(ctx context.Context) error {
+// tickets checks every ticket, oldest first.
+func (x *checker) tickets(ctx context.Context) error {
 	after := ""
 	if !x.c.Since.IsZero() {
 		if err := x.pool.QueryRow(ctx, `SELECT audit.first_ticket($1)`, x.c.Since).Scan(&after); err != nil {
@@ -118,7 +118,7 @@ func (x *examination) tickets(ctx context.Context) error {
 		}
 	}
 	for after != lastID {
-		err := x.looking(ctx, func(tx pgx.Tx) (err error) {
+		err := x.inSnapshot(ctx, func(tx pgx.Tx) (err error) {
 			after, err = x.page(ctx, tx, after)
 			return err
 		})
@@ -132,8 +132,8 @@ func (x *examination) tickets(ctx context.Context) error {
 	return nil
 }
 
-// page looks at the next tickets and returns the id that it has come to.
-func (x *examination) page(ctx context.Context, tx pgx.Tx, after string) (string, error) {
+// page checks the next page of tickets, and returns the last id that it covered.
+func (x *checker) page(ctx context.Context, tx pgx.Tx, after string) (string, error) {
 	trails, err := db.Trails(ctx, tx, x.c.Box, after, pageSize)
 	if err != nil {
 		return "", err

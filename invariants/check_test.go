@@ -26,12 +26,12 @@ var directory = approvals.Directory{
 	Owners: map[string][]string{"payroll-bot": {"dora"}},
 }
 
-// world is a database in which a few tickets have lived.
+// world is a database with a few tickets.
 type world struct {
 	*testing.T
 	url   string
 	store *db.Store
-	// done was approved, sent and answered; open and other wait for people.
+	// done was approved and sent; open and other wait for approvers.
 	done, open, other string
 }
 
@@ -44,7 +44,7 @@ func setup(t *testing.T) *world {
 	w.done = w.submit(time.Hour)
 	w.approve(w.done)
 	w.send(w.done)
-	w.lives(w.done, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	w.advance(w.done, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.FinishExecution(1, "w1", approvals.Outcome{Kind: approvals.Answered, Success: true, Result: &approvals.Result{
 			ResultSummary: approvals.ResultSummary{Status: 200, Digest: "d", ExecutedAt: now}, Body: []byte("{}"),
 		}}, now)
@@ -77,8 +77,8 @@ func (w *world) begin(id uuid.UUID, expires time.Duration) string {
 	return res.Ticket.ID
 }
 
-// lives has a ticket go on as a verb says. The verb may be one that there is not.
-func (w *world) lives(id string, verb db.Decide) {
+// advance applies a verb to a ticket. The verb may be one that the domain lacks.
+func (w *world) advance(id string, verb db.Decide) {
 	w.Helper()
 	_, err := w.store.Advance(w.Context(), db.Ref{ID: id}, verb)
 	require.NoError(w, err)
@@ -86,7 +86,7 @@ func (w *world) lives(id string, verb db.Decide) {
 
 func (w *world) approve(id string) {
 	w.Helper()
-	w.lives(id, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	w.advance(id, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		actor := approvals.Actor{Kind: approvals.ActorPerson, Name: "ana", Via: "slack"}
 		return x.Decide(actor, approvals.Decision{Person: "ana", Verdict: approvals.Approve, Digest: x.Digest}, directory, now)
 	})
@@ -94,7 +94,7 @@ func (w *world) approve(id string) {
 
 func (w *world) claim(id string) {
 	w.Helper()
-	w.lives(id, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	w.advance(id, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.Claim("w1", directory, x.Plan, now)
 	})
 }
@@ -102,12 +102,12 @@ func (w *world) claim(id string) {
 func (w *world) send(id string) {
 	w.Helper()
 	w.claim(id)
-	w.lives(id, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	w.advance(id, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.BeginExecution(1, "w1", x.Digest, directory, x.Plan, now)
 	})
 }
 
-// sign gives all events their places in the log, and has it signed.
+// sign adds all events to the log and signs it.
 func (w *world) sign() {
 	w.Helper()
 	as := func(role string) *db.Log {
@@ -125,7 +125,7 @@ func (w *world) sign() {
 	require.NoError(w, signer.Round(w.Context()))
 }
 
-// sql does what a superuser can who heeds no trigger.
+// sql runs a statement as a superuser, with triggers disabled.
 func (w *world) sql(statement string, args ...any) {
 	w.Helper()
 	conn, err := pgx.Connect(w.Context(), w.url)
@@ -150,7 +150,7 @@ func (w *world) check(grace time.Duration) invariants.Report {
 	return report
 }
 
-func TestADatabaseInWhichAllIsWellBreaksNoPromise(t *testing.T) {
+func TestHealthyDatabaseHasNoFindings(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	report := w.check(0)
@@ -159,14 +159,14 @@ func TestADatabaseInWhichAllIsWellBreaksNoPromise(t *testing.T) {
 	require.Equal(t, int64(2+6), report.Events)
 }
 
-// TestWhatWasLetGoIsNoHoleInTheLog deletes entries of the log, first as it may be done and then as it may not.
-func TestWhatWasLetGoIsNoHoleInTheLog(t *testing.T) {
+// This deletes log entries, first through retention and then without it.
+func TestRetentionIsNoFinding(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	id := uuid.Must(uuid.NewV7())
 	copy(id[:6], []byte{0x01, 0x90}) // of 2024
 	old := w.begin(id, time.Hour)
-	w.lives(old, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	w.advance(old, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.Cancel(approvals.Actor{Kind: approvals.ActorCaller, Name: "payroll-bot"}, "", now)
 	})
 	w.sql(`UPDATE tickets SET callback_state = 'delivered', finished_at = finished_at - interval '1 day' WHERE id = $1`, old)
@@ -181,7 +181,7 @@ func TestWhatWasLetGoIsNoHoleInTheLog(t *testing.T) {
 	var left int
 	require.NoError(t, pool.QueryRow(t.Context(), `SELECT count(*) FROM audit_leaves WHERE stream = $1`, old).Scan(&left))
 	require.Zero(t, left)
-	w.sign() // which goes on all the same
+	w.sign() // signing continues
 	require.Empty(t, w.check(0).Findings)
 
 	w.sql(`DELETE FROM audit_leaves WHERE stream = $1 AND seq = 2`, w.done)

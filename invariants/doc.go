@@ -8,10 +8,10 @@ package invariants
 
 import "countersign/audit"
 
-// Promise names what must always be true, by what it is when it is not; see [Promises].
+// Promise identifies an invariant by its violation, such as "lost"; see [Promises].
 type Promise = audit.Promise
 
-// What rows can break, besides what package audit finds in events.
+// The invariants of rows. Package audit has those of events.
 const (
 	Lost       Promise = "lost"
 	Edited     Promise = "edited"
@@ -23,7 +23,7 @@ const (
 	Duplicated Promise = "duplicated"
 )
 
-// Promises says in words what each of them is, in the order in which people want to know.
+// Promises describes each invariant, the most important first.
 func Promises() []struct {
 	Promise Promise
 	Kept    string

@@ -34,7 +34,7 @@ func TestUsesAreCheckedAgainstTheirGrant(t *testing.T) {
 	w := setup(t)
 	ana, revoked := approvals.Actor{Kind: approvals.ActorPerson, Name: "ana"}, approvals.GrantEnd{State: approvals.GrantRevoked, By: "ana"}
 	owner := w.submitWithGrants()
-	w.lives(owner, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	w.advance(owner, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		terms := &approvals.GrantTerms{Duration: time.Hour, Calls: 5}
 		return x.Decide(ana, approvals.Decision{Person: "ana", Verdict: approvals.Approve, Digest: x.Digest, Grant: terms}, directory, now)
 	})
@@ -44,7 +44,7 @@ func TestUsesAreCheckedAgainstTheirGrant(t *testing.T) {
 	require.Empty(t, w.check(time.Hour).Findings)
 
 	// A revocation that misses a use, as a faulty store would record it.
-	w.lives(owner, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	w.advance(owner, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.EndGrant(ana, revoked, directory, now)
 	})
 	w.send(late)

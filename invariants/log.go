@@ -12,12 +12,12 @@ import (
 	"countersign/db"
 )
 
-// lastCheckpoints is how many are looked at. Each stands for all of the log before it; that none is
-// missing is for countersign audit verify to say.
+// lastCheckpoints is how many checkpoints are checked. Each covers the whole log before it. Only countersign audit
+// verify checks that none is missing.
 const lastCheckpoints = 1000
 
-// log computes the tree over the log anew, and holds it against the last checkpoints.
-func (x *examination) log(ctx context.Context) error {
+// log recomputes the log's tree and compares it with the last checkpoints.
+func (x *checker) log(ctx context.Context) error {
 	if x.c.Log.Text == "" {
 		return nil
 	}
@@ -26,11 +26,11 @@ func (x *examination) log(ctx context.Context) error {
 		return err
 	}
 	var tree audit.Tree
-	there, err := db.NewLog(x.pool, nil).Size(ctx)
+	size, err := db.NewLog(x.pool, nil).Size(ctx)
 	if err != nil {
 		return err
 	}
-	err = db.EachLeaf(ctx, x.pool, there, func(index int64, leaf []byte) error {
+	err = db.EachLeaf(ctx, x.pool, size, func(index int64, leaf []byte) error {
 		if index != tree.Size() {
 			return fmt.Errorf("%w: there is no leaf %d", audit.ErrTree, tree.Size())
 		}
@@ -49,14 +49,14 @@ func (x *examination) log(ctx context.Context) error {
 	case err != nil:
 		return err
 	case len(signed) > 0:
-		x.found(Forged, "", "a checkpoint covers %d entries, but the log has %d", signed[0].Size, there)
+		x.found(Forged, "", "a checkpoint covers %d entries, but the log has %d", signed[0].Size, size)
 	}
 	return nil
 }
 
-// checkpoints reads those that the key of the log has signed, by size. What it has not signed is found.
-func (x *examination) checkpoints(ctx context.Context) (out []audit.Checkpoint, err error) {
-	err = x.looking(ctx, func(tx pgx.Tx) error {
+// checkpoints returns the last validly signed checkpoints, smallest first, and reports the others.
+func (x *checker) checkpoints(ctx context.Context) (out []audit.Checkpoint, err error) {
+	err = x.inSnapshot(ctx, func(tx pgx.Tx) error {
 		rows, err := tx.Query(ctx, `SELECT size, note FROM audit_checkpoints ORDER BY size DESC LIMIT $1`, lastCheckpoints)
 		if err != nil {
 			return err
@@ -77,7 +77,7 @@ func (x *examination) checkpoints(ctx context.Context) (out []audit.Checkpoint, 
 	return out, err
 }
 
-func (x *examination) signed(note string, size int64) (audit.Checkpoint, bool) {
+func (x *checker) signed(note string, size int64) (audit.Checkpoint, bool) {
 	c, err := audit.OpenAnyCheckpoint(note, x.c.Log)
 	return c, err == nil && c.Size == size
 }

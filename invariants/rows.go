@@ -11,9 +11,8 @@ import (
 	"countersign/db"
 )
 
-// ofPage are questions about the rows of some tickets: after the id $1, up to $2. Each answers with the
-// ids of those that break the promise.
-var ofPage = []struct {
+// rowChecks are queries over the tickets with ids after $1, up to $2. Each returns the ids that violate its invariant.
+var rowChecks = []struct {
 	promise Promise
 	detail  string
 	sql     string
@@ -39,9 +38,9 @@ var ofPage = []struct {
 		AND NOT EXISTS (SELECT FROM audit_events e WHERE e.ticket_id = l.stream AND e.seq = l.seq)`},
 }
 
-// rows asks all of them.
-func (x *examination) rows(ctx context.Context, tx pgx.Tx, after, to string) error {
-	for _, q := range ofPage {
+// rows runs rowChecks on a page of tickets.
+func (x *checker) rows(ctx context.Context, tx pgx.Tx, after, to string) error {
+	for _, q := range rowChecks {
 		rows, err := tx.Query(ctx, q.sql, after, to)
 		if err != nil {
 			return err
@@ -51,18 +50,18 @@ func (x *examination) rows(ctx context.Context, tx pgx.Tx, after, to string) err
 			return err
 		}
 	}
-	return x.places(ctx, tx, after, to)
+	return x.logPositions(ctx, tx, after, to)
 }
 
-// misplaced are events that have no place in the log and wait for none, or whose place another has.
-const misplaced = `SELECT e.ticket_id, e.seq, e.hash, e.canon, l.hash IS NOT NULL FROM audit_events e
+// misplacedEvents selects the events that are neither in the log nor pending, or whose log entry has another hash.
+const misplacedEvents = `SELECT e.ticket_id, e.seq, e.hash, e.canon, l.hash IS NOT NULL FROM audit_events e
 	LEFT JOIN audit_leaves l ON l.stream = e.ticket_id AND l.seq = e.seq
 	WHERE e.ticket_id > $1 AND e.ticket_id <= $2 AND (l.hash <> e.hash OR (l.hash IS NULL
 		AND NOT EXISTS (SELECT FROM audit_pending p WHERE p.stream = e.ticket_id AND p.seq = e.seq)))`
 
-// places names each ticket that has such events. One that a person has answered for needs no place.
-func (x *examination) places(ctx context.Context, tx pgx.Tx, after, to string) error {
-	rows, err := tx.Query(ctx, misplaced, after, to)
+// logPositions reports each ticket with a misplaced event. An acknowledged event need not be in the log.
+func (x *checker) logPositions(ctx context.Context, tx pgx.Tx, after, to string) error {
+	rows, err := tx.Query(ctx, misplacedEvents, after, to)
 	if err != nil {
 		return err
 	}
@@ -81,9 +80,9 @@ func (x *examination) places(ctx context.Context, tx pgx.Tx, after, to string) e
 	return err
 }
 
-// stuck looks for tickets that nobody goes on with.
-func (x *examination) stuck(ctx context.Context) error {
-	return x.looking(ctx, func(tx pgx.Tx) error {
+// stuck reports unfinished tickets that have no work scheduled.
+func (x *checker) stuck(ctx context.Context) error {
+	return x.inSnapshot(ctx, func(tx pgx.Tx) error {
 		stuck, err := db.Stuck(ctx, tx, x.c.Grace, x.c.MaxFindings)
 		for _, id := range slices.Sorted(maps.Keys(stuck)) {
 			x.found(Lost, id, "%s", stuck[id])
@@ -92,9 +91,9 @@ func (x *examination) stuck(ctx context.Context) error {
 	})
 }
 
-// jobs looks for secrets in what jobs were given and in what became of them.
-func (x *examination) jobs(ctx context.Context) error {
-	return x.looking(ctx, func(tx pgx.Tx) error {
+// jobs reports secrets in the arguments and errors of jobs.
+func (x *checker) jobs(ctx context.Context) error {
+	return x.inSnapshot(ctx, func(tx pgx.Tx) error {
 		rows, err := tx.Query(ctx, `SELECT id, args::text || coalesce(array_to_string(errors, ' '), '') FROM river_job`)
 		if err != nil {
 			return err
@@ -102,7 +101,7 @@ func (x *examination) jobs(ctx context.Context) error {
 		var id int64
 		var text string
 		_, err = pgx.ForEachRow(rows, []any{&id, &text}, func() error {
-			if x.secret([]byte(text)) {
+			if x.containsSecret([]byte(text)) {
 				x.found(Leaked, "", "job %d contains a configured secret", id)
 			}
 			return nil
@@ -111,8 +110,8 @@ func (x *examination) jobs(ctx context.Context) error {
 	})
 }
 
-// guarding are the triggers by which the database refuses what must not be.
-const guarding = `SELECT w.tab || ': ' || w.name FROM (VALUES
+// missingGuards selects the protective triggers and constraints that are missing or disabled.
+const missingGuards = `SELECT w.tab || ': ' || w.name FROM (VALUES
 		('tickets', 'guard'), ('tickets', 'no_delete'), ('tickets', 'no_truncate'),
 		('audit_events', 'no_change'), ('audit_events', 'no_truncate'), ('audit_events', 'stage'),
 		('calls', 'no_change'), ('decisions', 'no_change'), ('results', 'no_change'), ('delivery_attempts', 'no_change'),
@@ -131,10 +130,10 @@ const guarding = `SELECT w.tab || ': ' || w.name FROM (VALUES
 		SELECT FROM pg_constraint WHERE conrelid = 'tickets'::regclass AND conname = 'version_has_its_event')
 	ORDER BY 1`
 
-// guards looks whether what keeps facts from being changed is there, and on.
-func (x *examination) guards(ctx context.Context) error {
-	return x.looking(ctx, func(tx pgx.Tx) error {
-		rows, err := tx.Query(ctx, guarding)
+// guards checks that the triggers and constraints that protect history are in place.
+func (x *checker) guards(ctx context.Context) error {
+	return x.inSnapshot(ctx, func(tx pgx.Tx) error {
+		rows, err := tx.Query(ctx, missingGuards)
 		if err != nil {
 			return err
 		}

@@ -10,22 +10,22 @@ import (
 	"countersign/db"
 )
 
-// trail judges one ticket by its events, and its rows by both.
-func (x *examination) trail(t db.Trail) {
+// trail checks a ticket's events, and compares its rows with them.
+func (x *checker) trail(t db.Trail) {
 	id := t.Ticket.ID
 	x.leaks(id, t.Entries)
 	genuine, err := audit.VerifyAnswered(id, t.Entries, x.c.Keys, x.known)
 	var fault *audit.Fault
 	if errors.As(err, &fault) && fault.Class != audit.ClassReplay {
 		promise := Forged
-		switch fault.Class { //nolint:exhaustive // the others are what only a forger leaves behind
+		switch fault.Class { //nolint:exhaustive // the other classes mean forgery
 		case audit.ClassColumns:
 			promise = Edited
 		case audit.ClassInvariant:
 			promise = audit.Unapproved
 		}
 		x.found(promise, id, "event %d: %s", fault.Seq, fault.Detail)
-		return // the others would be judged by what is not so
+		return // later checks would rely on false data
 	}
 	events := make([]approvals.Event, 0, len(t.Entries))
 	for _, e := range t.Entries[:genuine] {
@@ -40,14 +40,14 @@ func (x *examination) trail(t db.Trail) {
 		}
 		return
 	}
-	if genuine == len(t.Entries) { // what comes after one that is not cannot be replayed
-		x.fold(t, approvals.Replay(events))
+	if genuine == len(t.Entries) { // events after an invalid one cannot be replayed
+		x.compareRows(t, approvals.Replay(events))
 	}
 	x.contents(t)
 }
 
-// fold holds the rows of a ticket against what its events make of it.
-func (x *examination) fold(t db.Trail, replayed approvals.Ticket) {
+// compareRows compares a ticket's rows with the replay of its events.
+func (x *checker) compareRows(t db.Trail, replayed approvals.Ticket) {
 	rows := t.Ticket.Folded()
 	switch last := t.Entries[len(t.Entries)-1]; {
 	case rows.Version != replayed.Version || t.Ticket.Head != last.Hash:
@@ -70,8 +70,8 @@ func difference(a, b approvals.Ticket) string {
 	return "nothing"
 }
 
-// contents looks whether a call still carries what was approved. What was destroyed cannot be sent.
-func (x *examination) contents(t db.Trail) {
+// contents checks that the stored call is the one that was approved. It skips a shredded call, which cannot be sent.
+func (x *checker) contents(t db.Trail) {
 	switch {
 	case t.Sealed != nil:
 		x.found(audit.Altered, t.Ticket.ID, "its stored call cannot be decrypted")
@@ -80,17 +80,17 @@ func (x *examination) contents(t db.Trail) {
 	}
 }
 
-// leaks looks for secrets in the bytes of events, which hold all that their columns do.
-func (x *examination) leaks(id string, entries []audit.Entry) {
+// leaks reports secrets in the signed bytes of events, which include all their columns.
+func (x *checker) leaks(id string, entries []audit.Entry) {
 	for _, e := range entries {
-		if x.secret(e.Canon) {
+		if x.containsSecret(e.Canon) {
 			x.found(Leaked, id, "event %d contains a configured secret", e.Event.Seq)
 		}
 	}
 }
 
-// secret reports whether text holds one. Which it is is nobody's business.
-func (x *examination) secret(text []byte) bool {
+// containsSecret reports whether text contains a configured secret. Findings never say which.
+func (x *checker) containsSecret(text []byte) bool {
 	for _, s := range x.c.Secrets {
 		if len(s) >= 8 && bytes.Contains(text, []byte(s)) {
 			return true

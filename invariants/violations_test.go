@@ -12,10 +12,10 @@ import (
 	"countersign/invariants"
 )
 
-// wrongly has a verb write an event that none would, as a bug of ours could.
-func (w *world) wrongly(id string, typ approvals.EventType, state approvals.State, change func(t approvals.Ticket, e *approvals.Event)) {
+// writeInvalid writes an event that no verb would, as a bug could.
+func (w *world) writeInvalid(id string, typ approvals.EventType, state approvals.State, change func(t approvals.Ticket, e *approvals.Event)) {
 	w.Helper()
-	w.lives(id, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	w.advance(id, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		e := approvals.Event{
 			TicketID: t.ID, Seq: t.Version + 1, Type: typ, At: now.Truncate(time.Microsecond), State: state,
 			Actor: approvals.Actor{Kind: approvals.ActorWorker, Name: "w1"},
@@ -29,10 +29,10 @@ func (w *world) wrongly(id string, typ approvals.EventType, state approvals.Stat
 	})
 }
 
-// decides records a yes, however little it may count.
+// decides records an approval, valid or not.
 func (w *world) decides(id, person string, change func(d *approvals.Decision, e *approvals.Event)) {
 	w.Helper()
-	w.wrongly(id, approvals.EventDecided, approvals.Pending, func(t approvals.Ticket, e *approvals.Event) {
+	w.writeInvalid(id, approvals.EventDecided, approvals.Pending, func(t approvals.Ticket, e *approvals.Event) {
 		e.Data.Decision = &approvals.Decision{Person: person, Verdict: approvals.Approve, Digest: t.Digest, At: e.At}
 		change(e.Data.Decision, e)
 		e.Data.Decision.At = e.At
@@ -41,10 +41,10 @@ func (w *world) decides(id, person string, change func(d *approvals.Decision, e 
 
 func asItIs(*approvals.Decision, *approvals.Event) {}
 
-// sends records that a call is about to be made, whether it may be or not.
+// sends records a send intent, valid or not.
 func (w *world) sends(id string, change func(t approvals.Ticket, e *approvals.Event)) {
 	w.Helper()
-	w.wrongly(id, approvals.EventExecuting, approvals.Executing, func(t approvals.Ticket, e *approvals.Event) {
+	w.writeInvalid(id, approvals.EventExecuting, approvals.Executing, func(t approvals.Ticket, e *approvals.Event) {
 		e.Data.Epoch, e.Data.Worker, e.Data.Digest = t.Epoch, t.Worker, t.Digest
 		change(t, e)
 	})
@@ -54,9 +54,8 @@ func nothing(approvals.Ticket, *approvals.Event) {}
 
 func forAnHour(_ approvals.Ticket, e *approvals.Event) { e.Data.ExecuteBy = new(e.At.Add(time.Hour)) }
 
-// seeds are the ways in which promises are broken. Each returns the ticket that it did so to, "" for the
-// database.
-var seeds = []struct {
+// violations are the ways to violate each invariant. Each returns the affected ticket, or "" for the database.
+var violations = []struct {
 	promise invariants.Promise
 	name    string
 	seed    func(w *world) string
@@ -90,7 +89,7 @@ var seeds = []struct {
 	{audit.Doubled, "a claim on what somebody holds", func(w *world) string {
 		w.approve(w.open)
 		w.claim(w.open)
-		w.wrongly(w.open, approvals.EventClaimed, approvals.Approved, func(t approvals.Ticket, e *approvals.Event) { e.Data.Epoch, e.Data.Worker = t.Epoch+1, "w1" })
+		w.writeInvalid(w.open, approvals.EventClaimed, approvals.Approved, func(t approvals.Ticket, e *approvals.Event) { e.Data.Epoch, e.Data.Worker = t.Epoch+1, "w1" })
 		return w.open
 	}},
 	{audit.Doubled, "a call by who does not hold the ticket", func(w *world) string {
@@ -101,12 +100,12 @@ var seeds = []struct {
 	}},
 
 	{audit.Unapproved, "an approval without a yes", func(w *world) string {
-		w.wrongly(w.open, approvals.EventApproved, approvals.Approved, forAnHour)
+		w.writeInvalid(w.open, approvals.EventApproved, approvals.Approved, forAnHour)
 		return w.open
 	}},
 	{audit.Unapproved, "a yes by the requester", func(w *world) string { w.decides(w.open, "dora", asItIs); return w.open }},
 	{audit.Unapproved, "a call that nobody has approved", func(w *world) string {
-		w.lawless(func() { w.sends(w.open, nothing) })
+		w.withoutGuards(func() { w.sends(w.open, nothing) })
 		return w.open
 	}},
 
@@ -144,7 +143,7 @@ var seeds = []struct {
 	}},
 
 	{audit.Reopened, "something after the end", func(w *world) string {
-		w.lawless(func() { w.sends(w.done, nothing) })
+		w.withoutGuards(func() { w.sends(w.done, nothing) })
 		return w.done
 	}},
 
@@ -156,12 +155,12 @@ var seeds = []struct {
 	{audit.Guessed, "a success without an answer", func(w *world) string {
 		w.approve(w.open)
 		w.send(w.open)
-		w.wrongly(w.open, approvals.EventSucceeded, approvals.Succeeded, func(t approvals.Ticket, e *approvals.Event) { e.Data.Epoch = t.Epoch })
+		w.writeInvalid(w.open, approvals.EventSucceeded, approvals.Succeeded, func(t approvals.Ticket, e *approvals.Event) { e.Data.Epoch = t.Epoch })
 		return w.open
 	}},
 
 	{invariants.Leaked, "a secret in an event", func(w *world) string {
-		w.wrongly(w.open, approvals.EventRefused, approvals.Pending, func(_ approvals.Ticket, e *approvals.Event) {
+		w.writeInvalid(w.open, approvals.EventRefused, approvals.Pending, func(_ approvals.Ticket, e *approvals.Event) {
 			e.Data.Refusal = &approvals.Refusal{Tried: "approve", Message: "wrong token " + secret}
 		})
 		return w.open
@@ -179,7 +178,7 @@ var seeds = []struct {
 	}},
 	{audit.Redecided, "a second approval", func(w *world) string {
 		w.approve(w.open)
-		w.wrongly(w.open, approvals.EventApproved, approvals.Approved, forAnHour)
+		w.writeInvalid(w.open, approvals.EventApproved, approvals.Approved, forAnHour)
 		return w.open
 	}},
 
@@ -238,17 +237,17 @@ var seeds = []struct {
 	}},
 }
 
-// lawless does something while the database refuses nothing that it should.
-func (w *world) lawless(f func()) {
+// withoutGuards runs f while the database's guards are disabled.
+func (w *world) withoutGuards(f func()) {
 	w.Helper()
 	w.sql(`ALTER TABLE tickets DISABLE TRIGGER guard, DROP CONSTRAINT final_has_finished, DROP CONSTRAINT approved_first, DROP CONSTRAINT answer_is_final`)
 	f()
 	w.sql(`ALTER TABLE tickets ENABLE TRIGGER guard`)
 }
 
-func TestEveryPromiseThatIsBrokenIsFoundAndNoOther(t *testing.T) {
+func TestEachViolationIsFoundAndNoOther(t *testing.T) {
 	t.Parallel()
-	for _, s := range seeds {
+	for _, s := range violations {
 		t.Run(string(s.promise)+", "+s.name, func(t *testing.T) {
 			t.Parallel()
 			w := setup(t)
@@ -270,11 +269,11 @@ func TestEveryPromiseThatIsBrokenIsFoundAndNoOther(t *testing.T) {
 	}
 }
 
-func TestThereIsASeedForEveryPromise(t *testing.T) {
+func TestEveryInvariantHasAViolationCase(t *testing.T) {
 	t.Parallel()
 	for _, p := range invariants.Promises() {
 		seeded := false
-		for _, s := range seeds {
+		for _, s := range violations {
 			seeded = seeded || s.promise == p.Promise
 		}
 		require.True(t, seeded, p.Promise)

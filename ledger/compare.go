@@ -13,7 +13,7 @@ import (
 // Doubt is the error for a log that contradicts its signed or published checkpoints.
 type Doubt struct{ Why string }
 
-// Error says what contradicts what.
+// Error describes the contradiction.
 func (d *Doubt) Error() string { return d.Why }
 
 func doubt(format string, args ...any) error { return &Doubt{Why: fmt.Sprintf(format, args...)} }
@@ -23,7 +23,7 @@ func doubt(format string, args ...any) error { return &Doubt{Why: fmt.Sprintf(fo
 // has no checkpoint. A contradiction is a [*Doubt].
 func Compare(ctx context.Context, log *db.Log, file *File, key audit.PublicKey) (published bool, err error) {
 	c := comparer{log: log, file: file, public: key}
-	outside, published, err := c.outside()
+	outside, published, err := c.lastPublished()
 	if err != nil || !published {
 		return false, err
 	}
@@ -39,8 +39,8 @@ type comparer struct {
 	signed audit.Checkpoint // the last checkpoint that this process signed, stored or not
 }
 
-// outside reads the last published checkpoint.
-func (c *comparer) outside() (audit.Checkpoint, bool, error) {
+// lastPublished reads the last published checkpoint.
+func (c *comparer) lastPublished() (audit.Checkpoint, bool, error) {
 	if c.file == nil {
 		return audit.Checkpoint{}, false, nil
 	}
@@ -70,16 +70,16 @@ func (c *comparer) origin(ctx context.Context, outside audit.Checkpoint, publish
 		return "", err
 	}
 	name, _, _ := strings.Cut(c.public.Text, "+")
-	bridged := false
+	accounted := false
 	for _, text := range notes {
 		next, err := audit.OpenContinuation(text, c.public)
 		if err != nil || !audit.SameLog(next.Origin, name) || audit.Generation(next.Origin) <= audit.Generation(name) {
 			return "", doubt("the database holds a continuation of the log that is not signed by the log's key, or is out of place")
 		}
 		name = next.Origin
-		bridged = bridged || outside.Origin == next.Known.Origin && outside.Size <= next.Known.Size
+		accounted = accounted || outside.Origin == next.Known.Origin && outside.Size <= next.Known.Size
 	}
-	if published && !bridged && audit.Generation(outside.Origin) < audit.Generation(name) {
+	if published && !accounted && audit.Generation(outside.Origin) < audit.Generation(name) {
 		return "", doubt("the log was continued as %s without accounting for the %d events published as %s", name, outside.Size, outside.Origin)
 	}
 	if published && audit.Generation(outside.Origin) > audit.Generation(name) {
@@ -125,7 +125,7 @@ func (c *comparer) compare(ctx context.Context, origin string) (last signedCheck
 		err = c.log.Leaves(ctx, last.Size, now.Size, edge.Append)
 	}
 	if err != nil {
-		return last, now, doubted(err)
+		return last, now, asDoubt(err)
 	}
 	now.Root = edge.Root()
 	tiles, err := audit.ReadEdge(now.Size, c.log.Tiles(ctx))
@@ -133,13 +133,13 @@ func (c *comparer) compare(ctx context.Context, origin string) (last signedCheck
 		err = doubt("the tree over %d events does not match its leaves", now.Size)
 	}
 	if err != nil {
-		return last, now, doubted(err)
+		return last, now, asDoubt(err)
 	}
 	return last, now, c.extends(ctx, c.signed, now, "signed by this process")
 }
 
-// doubted turns an inconsistent tree into a *Doubt.
-func doubted(err error) error {
+// asDoubt turns an inconsistent tree into a *Doubt.
+func asDoubt(err error) error {
 	if errors.Is(err, audit.ErrTree) {
 		return doubt("%v", err)
 	}

@@ -8,30 +8,30 @@ import (
 	"countersign/audit"
 )
 
-// ErrNotHeld means that nothing keeps the log from being signed.
+// ErrNotHeld means that there is no restore stop, so there is nothing to continue.
 var ErrNotHeld = errors.New("the audit log is not held: there is nothing to continue")
 
-// Continue lets a log that is held go on under another name, on a person's word. What was
-// signed under the old one is never continued: the new name begins with all that the database
-// still has, and with a bridge that names the last checkpoint that was known and the reason.
+// Continue ends a restore stop by continuing the log under a new name, on an operator's responsibility. Nothing more is
+// signed under the old name. The new log starts with everything that the database still has, and a signed continuation
+// names the last known checkpoint and the reason.
 //
-// record writes the event that says so, and sees to its place in the log, before anything is
-// signed. A database that contradicts itself is refused: it has to be restored first.
+// record must write the continuation's event and add it to the log. It runs before anything is signed. A database that
+// contradicts itself is refused, and must be restored first.
 func (s *Signer) Continue(ctx context.Context, by, reason string, record func(context.Context, audit.Continuation) error) (c audit.Continuation, err error) {
-	err = inTurn(ctx, func() error {
-		return s.alone(ctx, func(ctx context.Context) error {
-			c, err = s.proceed(ctx, by, reason, record)
+	err = retryWhileLocked(ctx, func() error {
+		return s.withLock(ctx, func(ctx context.Context) error {
+			c, err = s.continueLocked(ctx, by, reason, record)
 			return err
 		})
 	})
 	return c, err
 }
 
-func (s *Signer) proceed(ctx context.Context, by, reason string, record func(context.Context, audit.Continuation) error) (c audit.Continuation, err error) {
-	if held, err := s.held(ctx); err != nil || held == nil {
+func (s *Signer) continueLocked(ctx context.Context, by, reason string, record func(context.Context, audit.Continuation) error) (c audit.Continuation, err error) {
+	if stop, err := s.restoreStop(ctx); err != nil || stop == nil {
 		return c, errors.Join(err, ErrNotHeld)
 	}
-	outside, published, err := s.outside()
+	outside, published, err := s.lastPublished()
 	if err != nil {
 		return c, err
 	}
@@ -39,13 +39,13 @@ func (s *Signer) proceed(ctx context.Context, by, reason string, record func(con
 	if err != nil {
 		return c, err
 	}
-	_, unbridged := s.origin(ctx, outside, published) // by those who continued it before
+	_, unaccounted := s.origin(ctx, outside, published) // an error means that no earlier continuation accounts for it
 	last, _, err := s.compare(ctx, name)
 	if err != nil {
 		return c, fmt.Errorf("the database contradicts itself and has to be restored first: %w", err)
 	}
 	c = audit.Continuation{Known: last.Checkpoint, By: by, Reason: reason}
-	if published && (unbridged != nil || last.Size == 0 || newer(outside, last.Checkpoint)) {
+	if published && (unaccounted != nil || last.Size == 0 || newer(outside, last.Checkpoint)) {
 		c.Known = outside
 	}
 	if c.Known.Origin == "" {

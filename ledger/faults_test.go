@@ -16,10 +16,10 @@ import (
 
 func clock() time.Time { return time.Now() } //nolint:forbidigo // the real one
 
-// lossy stands between a client and Postgres and breaks the connection at one of the writes
-// to the log: before it arrives, or after it was done and before anybody hears of it.
+// lossy is a Postgres proxy that breaks the connection at one write to the log: before it arrives, or after it is done
+// and before the response.
 type lossy struct {
-	writes atomic.Int64 // until that one
+	writes atomic.Int64 // writes left before the failure
 	late   atomic.Bool
 	fired  atomic.Bool
 }
@@ -92,7 +92,7 @@ func pump(to io.Writer, from io.Reader, pass func([]byte) bool) {
 	}
 }
 
-func TestEveryWriteOfTheSignerMayFailDoneOrNotDone(t *testing.T) {
+func TestSignerSurvivesEachFailedOrUnacknowledgedWrite(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	wire, through := between(t, w.url)
@@ -100,10 +100,10 @@ func TestEveryWriteOfTheSignerMayFailDoneOrNotDone(t *testing.T) {
 	broken := 0
 	for _, late := range []bool{false, true} {
 		for n := 1; ; n++ {
-			w.happen(3)
+			w.addEvents(3)
 			signer := w.newSigner(log, w.path)
-			require.NoError(t, w.newSigner(w.log, w.path).Round(t.Context())) // so that each begins with the same
-			w.happen(2)
+			require.NoError(t, w.newSigner(w.log, w.path).Round(t.Context())) // every case starts from the same state
+			w.addEvents(2)
 			wire.arm(n, late)
 			err := signer.Round(t.Context())
 			if !wire.fired.Load() {
@@ -113,10 +113,10 @@ func TestEveryWriteOfTheSignerMayFailDoneOrNotDone(t *testing.T) {
 			}
 			broken++
 			require.ErrorIs(t, err, db.ErrUnavailable, "write %d, done: %t", n, late)
-			if n%2 == 0 { // another process goes on
+			if n%2 == 0 { // another process continues
 				signer = w.newSigner(w.log, w.path)
 			}
-			w.happen(1)
+			w.addEvents(1)
 			require.NoError(t, signer.Round(t.Context()), "after write %d, done: %t", n, late)
 			size, err := w.log.Size(t.Context())
 			require.NoError(t, err)

@@ -13,31 +13,32 @@ import (
 	"countersign/audit"
 )
 
-// tail is how much of a file is read back, from its end: hundreds of checkpoints.
-const tail = 256 << 10
+// tailBytes is how much of the file's end is read back. It holds hundreds of checkpoints.
+const tailBytes = 256 << 10
 
-// File keeps checkpoints in a file that is only ever appended to, one note after the other:
-// `tail -n 5` shows the last. It lies where whoever administers the database cannot write.
+// File appends checkpoints to a file, so `tail -n 5` shows the last one. Put it where the database's administrators
+// cannot write.
 type File struct {
 	path string
 	mu   sync.Mutex
 }
 
-// NewFile makes one. The file is made with the first checkpoint.
+// NewFile returns a File. The first checkpoint creates the file on disk.
 func NewFile(path string) *File { return &File{path: path} }
 
-// Name says what it is, where publications are noted: a path is another file on another machine.
+// Name identifies the file in the record of publications. It includes the host, because the same path is a different
+// file on another machine.
 func (f *File) Name() string {
 	host, _ := os.Hostname()
 	return "file " + f.path + " on " + host
 }
 
-// Publish appends a checkpoint and returns when it is on the disk.
+// Publish appends a checkpoint and syncs it to disk.
 func (f *File) Publish(_ context.Context, note string) (err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	_, missing := os.Stat(f.path)
-	file, err := os.OpenFile(f.path, os.O_APPEND|os.O_CREATE|os.O_RDWR, 0o644) //nolint:gosec // checkpoints are for everybody to read
+	file, err := os.OpenFile(f.path, os.O_APPEND|os.O_CREATE|os.O_RDWR, 0o644) //nolint:gosec // checkpoints are public
 	if err != nil {
 		return fmt.Errorf("publish a checkpoint: %w", err)
 	}
@@ -57,7 +58,7 @@ func (f *File) Publish(_ context.Context, note string) (err error) {
 	return nil
 }
 
-// torn reports whether the last write did not come to its end.
+// torn reports whether the last write was cut off.
 func torn(file *os.File) bool {
 	info, err := file.Stat()
 	if err != nil || info.Size() == 0 {
@@ -68,7 +69,7 @@ func torn(file *os.File) bool {
 	return err != nil || last[0] != '\n'
 }
 
-// syncDir makes the name of a new file last.
+// syncDir makes a new file's directory entry durable.
 func syncDir(path string) error {
 	dir, err := os.Open(path) //nolint:gosec // the directory of our own file
 	if err != nil {
@@ -77,8 +78,8 @@ func syncDir(path string) error {
 	return errors.Join(dir.Sync(), dir.Close())
 }
 
-// Last reads back the newest checkpoint that the log's key signed, under whichever of the log's
-// names. ok is false when there is no file yet, or an empty one.
+// Last returns the newest checkpoint that the log's key signed, under any of the log's names. ok is false if the file
+// is missing or empty.
 func (f *File) Last(key audit.PublicKey) (c audit.Checkpoint, ok bool, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -101,7 +102,7 @@ func (f *File) Last(key audit.PublicKey) (c audit.Checkpoint, ok bool, err error
 	return c, ok, nil
 }
 
-// newer reports whether a stands for more of the log than b.
+// newer reports whether a covers more of the log than b.
 func newer(a, b audit.Checkpoint) bool {
 	if ga, gb := audit.Generation(a.Origin), audit.Generation(b.Origin); ga != gb {
 		return ga > gb
@@ -119,11 +120,11 @@ func readTail(path string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	from := max(0, info.Size()-tail)
-	b, err := io.ReadAll(io.NewSectionReader(file, from, tail))
+	from := max(0, info.Size()-tailBytes)
+	b, err := io.ReadAll(io.NewSectionReader(file, from, tailBytes))
 	if from == 0 {
 		return string(b), err
 	}
-	_, whole, _ := strings.Cut(string(b), "\n") // the first line is part of one
+	_, whole, _ := strings.Cut(string(b), "\n") // the first line is incomplete
 	return whole, err
 }

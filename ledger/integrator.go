@@ -11,29 +11,29 @@ import (
 )
 
 const (
-	// batch is how many events get their places at once. At full speed that is several times a second.
-	batch = 2000
-	// busyPause and idlePause are how long nobody looks for events after some, and after none.
+	// batchSize is how many events are added to the log at once. At full load that happens several times a second.
+	batchSize = 2000
+	// busyPause follows a round that found events, and idlePause one that found none.
 	busyPause = 500 * time.Millisecond
 	idlePause = time.Second
-	// troublePause is the pause after something went wrong.
-	troublePause = 2 * time.Second
-	// roundFor bounds one round of the integrator or the signer.
-	roundFor = time.Minute
-	// quiet is how long at most nothing stands in the log, so that silence means something.
-	quiet = 10 * time.Minute
+	// errorPause follows a round that failed.
+	errorPause = 2 * time.Second
+	// roundTimeout bounds one round of the integrator or the signer.
+	roundTimeout = time.Minute
+	// maxSilence is the longest time without an event, so that a longer gap shows an outage.
+	maxSilence = 10 * time.Minute
 )
 
-// IntegratorConfig says what an [Integrator] works with.
+// IntegratorConfig configures an [Integrator].
 type IntegratorConfig struct {
 	// Log acts as db.IntegratorRole. Required.
 	Log *db.Log
-	// Known are keys that may sign events because the configuration says so.
+	// Known are the event keys that the configuration names.
 	Known []audit.PublicKey
-	// LogKey certifies the other keys that may. Zero: there are none.
+	// LogKey certifies further event keys. If it is zero, only Known keys count.
 	LogKey audit.PublicKey
-	// Beat writes an event for the log to have something to say. It is called when nothing has
-	// happened for ten minutes. Nil: never.
+	// Beat writes a heartbeat event if nothing has happened for ten minutes. It is called while the log is idle. Nil
+	// means no heartbeat.
 	Beat func(context.Context) error
 	// Now is the clock for Beat. Required.
 	Now func() time.Time
@@ -41,13 +41,12 @@ type IntegratorConfig struct {
 	Logger *slog.Logger
 }
 
-// Integrator gives events their places in the log. Any number of them may run; one at a time
-// works.
+// Integrator assigns events their positions in the log. Any number may run, and one works at a time.
 type Integrator struct {
-	c      IntegratorConfig
-	keys   audit.Keyring
-	told   string // what was last said in the log of the process
-	beaten time.Time
+	c        IntegratorConfig
+	keys     audit.Keyring
+	reported string // the last reported reason for a stop
+	lastBeat time.Time
 }
 
 // NewIntegrator makes an integrator. It starts nothing.
@@ -58,7 +57,7 @@ func NewIntegrator(c IntegratorConfig) (*Integrator, error) {
 	if c.Logger == nil {
 		c.Logger = slog.Default()
 	}
-	return &Integrator{c: c, keys: audit.NewKeyring(c.Known...), beaten: c.Now()}, nil
+	return &Integrator{c: c, keys: audit.NewKeyring(c.Known...), lastBeat: c.Now()}, nil
 }
 
 // Run works until ctx ends.
@@ -67,56 +66,56 @@ func (i *Integrator) Run(ctx context.Context) {
 		n, err := i.Round(ctx)
 		switch {
 		case err != nil:
-			pause(ctx, troublePause)
-		case n == batch:
+			pause(ctx, errorPause)
+		case n == batchSize:
 		case n > 0:
 			pause(ctx, busyPause)
 		default:
-			i.beat(ctx)
+			i.heartbeat(ctx)
 			pause(ctx, idlePause)
 		}
 	}
 }
 
-// Round gives the events that wait their places, a batch at most, and reports how the log is.
-// It does nothing while another process is at it.
+// Round adds up to one batch of pending events to the log, and reports the log's status. It does nothing while another
+// process holds the lock.
 func (i *Integrator) Round(ctx context.Context) (int, error) {
-	n, err := i.try(ctx)
-	return n, unlessTaken(err)
+	n, err := i.tryRound(ctx)
+	return n, ignoreLocked(err)
 }
 
-// try is a round, or db.ErrTurnTaken.
-func (i *Integrator) try(ctx context.Context) (int, error) {
-	ctx, cancel := context.WithTimeout(ctx, roundFor)
+// tryRound runs a round, or returns db.ErrTurnTaken.
+func (i *Integrator) tryRound(ctx context.Context) (int, error) {
+	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
 	defer cancel()
-	n, err := i.c.Log.Integrate(ctx, i.keys, batch)
+	n, err := i.c.Log.Integrate(ctx, i.keys, batchSize)
 	var refused *db.EventError
-	if errors.As(err, &refused) && i.learn(ctx) { // a key that was certified since
+	if errors.As(err, &refused) && i.loadKeys(ctx) { // its key may have been certified since the last load
 		var more int
-		more, err = i.c.Log.Integrate(ctx, i.keys, batch)
+		more, err = i.c.Log.Integrate(ctx, i.keys, batchSize)
 		n += more
 	}
-	if ctx.Err() != nil || errors.Is(err, db.ErrTurnTaken) || errors.Is(err, db.ErrUnavailable) { // nothing is known of the log then
+	if ctx.Err() != nil || errors.Is(err, db.ErrTurnTaken) || errors.Is(err, db.ErrUnavailable) { // the log's status is unknown
 		return n, err
 	}
 	reason := ""
 	if err != nil {
 		reason = err.Error()
 	}
-	if reason == i.told && n == 0 {
+	if reason == i.reported && n == 0 {
 		return n, err
 	}
-	if reason != i.told {
-		i.tell(ctx, reason)
+	if reason != i.reported {
+		i.logStatus(ctx, reason)
 	}
-	said := i.c.Log.Report(ctx, db.Integrator, reason, false)
-	if said == nil {
-		i.told = reason
+	reportErr := i.c.Log.Report(ctx, db.Integrator, reason, false)
+	if reportErr == nil {
+		i.reported = reason
 	}
-	return n, errors.Join(err, said)
+	return n, errors.Join(err, reportErr)
 }
 
-func (i *Integrator) tell(ctx context.Context, reason string) {
+func (i *Integrator) logStatus(ctx context.Context, reason string) {
 	if reason == "" {
 		i.c.Logger.InfoContext(ctx, "events are being added to the audit log again")
 		return
@@ -124,8 +123,8 @@ func (i *Integrator) tell(ctx context.Context, reason string) {
 	i.c.Logger.ErrorContext(ctx, "the audit log has stopped at an event that failed verification; investigate it first", slog.String("reason", reason))
 }
 
-// learn reads the certified keys, and reports whether there are new ones.
-func (i *Integrator) learn(ctx context.Context) bool {
+// loadKeys reads the certified keys, and reports whether any is new.
+func (i *Integrator) loadKeys(ctx context.Context) bool {
 	if i.c.LogKey.ID == "" {
 		return false
 	}
@@ -141,9 +140,9 @@ func (i *Integrator) learn(ctx context.Context) bool {
 	return len(i.keys) > before
 }
 
-func (i *Integrator) beat(ctx context.Context) {
-	if now := i.c.Now(); i.c.Beat != nil && now.Sub(i.beaten) >= quiet/10 {
-		i.beaten = now
+func (i *Integrator) heartbeat(ctx context.Context) {
+	if now := i.c.Now(); i.c.Beat != nil && now.Sub(i.lastBeat) >= maxSilence/10 {
+		i.lastBeat = now
 		if err := i.c.Beat(ctx); err != nil && ctx.Err() == nil {
 			i.c.Logger.WarnContext(ctx, "cannot write the heartbeat of the log", slog.Any("error", err))
 		}

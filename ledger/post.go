@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// Post gives checkpoints to an HTTP server: a POST of the note as text/plain, which any 2xx takes.
+// Post publishes checkpoints to an HTTP server. It posts each note as text/plain, and any 2xx means success.
 type Post struct {
 	url  string
 	http interface {
@@ -16,7 +16,7 @@ type Post struct {
 	}
 }
 
-// NewPost makes one. client has a deadline of its own.
+// NewPost returns a Post. client must enforce its own timeout.
 func NewPost(url string, client interface {
 	Do(req *http.Request) (*http.Response, error)
 },
@@ -24,7 +24,7 @@ func NewPost(url string, client interface {
 	return &Post{url: url, http: client}
 }
 
-// Name says what it is, where publications are noted.
+// Name identifies the URL in the record of publications.
 func (p *Post) Name() string { return "url " + p.url }
 
 // Publish posts a checkpoint.
@@ -38,7 +38,7 @@ func (p *Post) Publish(ctx context.Context, note string) (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("post a checkpoint: %w", err)
 	}
-	defer resp.Body.Close() //nolint:errcheck // read as far as it is of use
+	defer resp.Body.Close() //nolint:errcheck // the body is not needed
 	_, _ = io.Copy(io.Discard, io.LimitReader(resp.Body, 4096))
 	if resp.StatusCode/100 != 2 {
 		return false, fmt.Errorf("post a checkpoint: the response was %s", resp.Status)

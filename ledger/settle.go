@@ -10,70 +10,70 @@ import (
 )
 
 const (
-	// turnPause is the pause before a turn that was taken is asked for again.
-	turnPause = 20 * time.Millisecond
-	// turnWithin bounds the wait for a turn. It outlasts the round of a process that stands still.
-	turnWithin = roundFor + 10*time.Second
+	// lockRetryPause is the pause between attempts to take the lock.
+	lockRetryPause = 20 * time.Millisecond
+	// lockTimeout bounds the wait for the lock. It outlasts the round of a stalled process.
+	lockTimeout = roundTimeout + 10*time.Second
 )
 
-// Settle gives every event that was written before the call its place. Unlike [Integrator.Round] it
-// waits for its turn, and is an error when it has got none.
+// Settle adds every event that was written before the call to the log. Unlike [Integrator.Round], it waits for the
+// lock, and fails if it cannot get it.
 func (i *Integrator) Settle(ctx context.Context) (err error) {
-	for n := batch; n >= batch && err == nil; { // not until there are none: others may write all the time
-		err = inTurn(ctx, func() error {
-			n, err = i.try(ctx)
+	for n := batchSize; n >= batchSize && err == nil; { // stop at a partial batch: other processes may never stop writing
+		err = retryWhileLocked(ctx, func() error {
+			n, err = i.tryRound(ctx)
 			return err
 		})
 	}
 	return err
 }
 
-// Settle signs the log like [Signer.Round], but waits for its turn, and is an error when it has got none.
+// Settle signs the log like [Signer.Round], but waits for the lock, and fails if it cannot get it.
 func (s *Signer) Settle(ctx context.Context) error {
-	return inTurn(ctx, func() error {
-		err := s.try(ctx)
-		if errors.Is(err, db.ErrNotNext) { // the checkpoint of a round that was cut off has arrived after all
-			return s.try(ctx)
+	return retryWhileLocked(ctx, func() error {
+		err := s.tryRound(ctx)
+		if errors.Is(err, db.ErrNotNext) { // an interrupted round committed its checkpoint after all
+			return s.tryRound(ctx)
 		}
 		return err
 	})
 }
 
-// inTurn calls try until it has not found its turn taken. Whoever has the turn cannot be relied on to do
-// the work: it may have read the log before, or be the session of a cancelled round that Postgres has yet to end.
-func inTurn(ctx context.Context, try func() error) error {
-	waiting, cancel := context.WithTimeout(ctx, turnWithin)
+// retryWhileLocked calls try until it gets the lock. The lock's holder may not do the work: it may have read the log
+// earlier, or be the session of a cancelled round that Postgres has not ended yet.
+func retryWhileLocked(ctx context.Context, try func() error) error {
+	waiting, cancel := context.WithTimeout(ctx, lockTimeout)
 	defer cancel()
 	for {
 		err := try()
 		if !errors.Is(err, db.ErrTurnTaken) {
 			return err
 		}
-		if pause(waiting, turnPause); waiting.Err() != nil {
+		if pause(waiting, lockRetryPause); waiting.Err() != nil {
 			return fmt.Errorf("%w, and has not released it: %w", err, waiting.Err())
 		}
 	}
 }
 
-// unlessTaken is for those who come again anyway.
-func unlessTaken(err error) error {
+// ignoreLocked drops db.ErrTurnTaken, for callers that run again anyway.
+func ignoreLocked(err error) error {
 	if errors.Is(err, db.ErrTurnTaken) {
 		return nil
 	}
 	return err
 }
 
-// Stopped gives every event that waits its place, like [Integrator.Settle], and returns the one at
-// which the log has stopped, nil when there is none. It waits for its turn, and reports nothing.
+// Stopped adds all pending events to the log, like [Integrator.Settle]. It returns the event at which the log has
+// stopped, or nil. It waits for the lock, and does not report the log's status.
 func (i *Integrator) Stopped(ctx context.Context) (*db.EventError, error) {
 	for {
-		n, err := i.c.Log.Integrate(ctx, i.keys, batch)
+		n, err := i.c.Log.Integrate(ctx, i.keys, batchSize)
 		var refused *db.EventError
 		switch {
 		case errors.Is(err, db.ErrTurnTaken):
 			pause(ctx, busyPause)
 		case errors.As(err, &refused):
-			if !i.learn(ctx) {
+			if !i.loadKeys(ctx) {
 				return refused, nil
 			}
 		case err != nil || n == 0:

@@ -11,11 +11,11 @@ import (
 	"countersign/db/dbtest"
 )
 
-// A round that is cancelled returns before Postgres has ended its session, which has the turn until then.
-func TestWhatWasWrittenLastIsSignedWhereverTheRoundBeforeWasCutOff(t *testing.T) {
+// A cancelled round returns before Postgres ends its session, which holds the lock until then.
+func TestSettleSignsAfterAnInterruptedRound(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	w.happen(1)
+	w.addEvents(1)
 	require.NoError(t, w.signer.Round(t.Context()))
 	for n := range int64(40) {
 		after := time.Duration(n) * 100 * time.Microsecond
@@ -28,7 +28,7 @@ func TestWhatWasWrittenLastIsSignedWhereverTheRoundBeforeWasCutOff(t *testing.T)
 	}
 }
 
-func TestWhoeverDidNotGetATurnDoesNotSayThatAllIsSettled(t *testing.T) {
+func TestSettleFailsWithoutTheLock(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.write()
@@ -45,7 +45,7 @@ func TestWhoeverDidNotGetATurnDoesNotSayThatAllIsSettled(t *testing.T) {
 	require.NoError(t, w.signer.Round(t.Context()))
 }
 
-// write writes an event, which waits for its place.
+// write writes an event that is not in the log yet.
 func (w *world) write() {
 	w.t.Helper()
 	require.NoError(w.t, w.store.NoteServiceEvent(w.t.Context(), "config", "config.loaded", approvals.Actor{Kind: approvals.ActorWorker}, nil))

@@ -14,34 +14,33 @@ import (
 const (
 	// signEvery is how often the log is signed while it grows.
 	signEvery = 2 * time.Second
-	// maxGrowth bounds how many events a checkpoint has more than the one before: what was there
-	// before the first is signed in steps.
+	// maxGrowth bounds the events that one checkpoint adds, so a large existing log is signed in steps.
 	maxGrowth = 1 << 20
-	// sinkFor is the timeout for publishing to one sink.
-	sinkFor = 5 * time.Second
+	// sinkTimeout is the timeout for publishing to one sink.
+	sinkTimeout = 5 * time.Second
 )
 
-// Sink is a place outside of the database that is told of checkpoints, and not read back.
+// Sink is a destination for checkpoints outside the database. It is never read back.
 type Sink interface {
-	// Name tells sinks apart.
+	// Name identifies the sink.
 	Name() string
-	// Publish gives it a checkpoint. taken is false, without an error, when it takes none yet:
-	// it is asked again, with the newest.
+	// Publish sends a checkpoint. If taken is false without an error, the sink is not ready, and later gets the newest
+	// checkpoint.
 	Publish(ctx context.Context, note string) (taken bool, err error)
 }
 
-// SignerConfig says what a [Signer] works with.
+// SignerConfig configures a [Signer].
 type SignerConfig struct {
 	// Log acts as db.SignerRole. Required.
 	Log *db.Log
-	// Key signs checkpoints, and vouches for the keys of events. Required.
+	// Key signs checkpoints and certifies event keys. Required.
 	Key *audit.Signer
 	// EventKeys are the keys that may sign events.
 	EventKeys []audit.PublicKey
 	// File is where checkpoints are published first, and what the database is compared with.
 	// With nil, the signer must trust the database about checkpoints signed before it started.
 	File *File
-	// Sinks are told of checkpoints as well.
+	// Sinks also receive checkpoints.
 	Sinks []Sink
 	// Logger: nil means slog.Default().
 	Logger *slog.Logger
@@ -50,10 +49,10 @@ type SignerConfig struct {
 // Signer signs checkpoints of the log. Any number of signers may run; one works at a time.
 type Signer struct {
 	comparer
-	c      SignerConfig
-	latest signedCheckpoint // the last checkpoint that may be handed out
-	sunk   map[string]int64 // the size that each sink was given last
-	told   string
+	c         SignerConfig
+	latest    signedCheckpoint // the last checkpoint that callers may see
+	sinkSizes map[string]int64 // the last size sent to each sink
+	reported  string
 }
 
 // NewSigner makes a signer. It starts nothing.
@@ -68,10 +67,10 @@ func NewSigner(c SignerConfig) (*Signer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Signer{comparer: comparer{log: c.Log, file: c.File, public: public}, c: c, sunk: make(map[string]int64)}, nil
+	return &Signer{comparer: comparer{log: c.Log, file: c.File, public: public}, c: c, sinkSizes: make(map[string]int64)}, nil
 }
 
-// Certify vouches for the keys of events that the signer was given.
+// Certify stores a certificate for each of the configured event keys.
 func (s *Signer) Certify(ctx context.Context) error {
 	for _, key := range s.c.EventKeys {
 		certificate, err := audit.Certify(s.c.Key, key)
@@ -88,34 +87,33 @@ func (s *Signer) Certify(ctx context.Context) error {
 // Run signs until ctx ends.
 func (s *Signer) Run(ctx context.Context) {
 	for ctx.Err() == nil {
-		if err := s.Round(ctx); err != nil && ctx.Err() == nil && s.told == "" {
+		if err := s.Round(ctx); err != nil && ctx.Err() == nil && s.reported == "" {
 			s.c.Logger.WarnContext(ctx, "the log could not be signed; it will be tried again", slog.Any("error", err))
 		}
-		s.tellSinks(ctx)
+		s.publishToSinks(ctx)
 		pause(ctx, signEvery)
 	}
 }
 
-// Round signs the log if it has grown, and publishes that. It does nothing while another
-// process is at it. When something contradicts what was signed before, nothing is signed, and
-// the log is held. The error is a *Doubt then.
-func (s *Signer) Round(ctx context.Context) error { return unlessTaken(s.try(ctx)) }
+// Round signs and publishes a checkpoint if the log has grown. It does nothing while another process holds the lock. If
+// the log contradicts an earlier checkpoint, it signs nothing, records a restore stop and returns a *Doubt.
+func (s *Signer) Round(ctx context.Context) error { return ignoreLocked(s.tryRound(ctx)) }
 
-// try is a round, or db.ErrTurnTaken.
-func (s *Signer) try(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, roundFor)
+// tryRound runs a round, or returns db.ErrTurnTaken.
+func (s *Signer) tryRound(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
 	defer cancel()
-	return s.alone(ctx, func(ctx context.Context) error {
+	return s.withLock(ctx, func(ctx context.Context) error {
 		err := s.round(ctx)
 		if ctx.Err() != nil || errors.Is(err, db.ErrUnavailable) || errors.Is(err, db.ErrNotNext) {
-			return err // it says nothing of the log
+			return err // the log's status is unknown
 		}
 		return errors.Join(err, s.report(ctx, err))
 	})
 }
 
-// alone runs f as the only signer, or is db.ErrTurnTaken.
-func (s *Signer) alone(ctx context.Context, f func(context.Context) error) error {
+// withLock runs f as the only signer, or returns db.ErrTurnTaken.
+func (s *Signer) withLock(ctx context.Context, f func(context.Context) error) error {
 	ran := false
 	err := s.c.Log.Exclusively(ctx, "log-signer", func(ctx context.Context) error {
 		ran = true
@@ -129,31 +127,31 @@ func (s *Signer) alone(ctx context.Context, f func(context.Context) error) error
 
 func (s *Signer) report(ctx context.Context, err error) error {
 	var contradiction *Doubt
-	reason, held := "", errors.As(err, &contradiction)
+	reason, stop := "", errors.As(err, &contradiction)
 	if err != nil {
 		reason = err.Error()
 	}
-	if reason != s.told && reason != "" {
-		s.c.Logger.ErrorContext(ctx, "the audit log is no longer being signed", slog.String("reason", reason), slog.Bool("calls_refused", held))
-	} else if reason != s.told {
+	if reason != s.reported && reason != "" {
+		s.c.Logger.ErrorContext(ctx, "the audit log is no longer being signed", slog.String("reason", reason), slog.Bool("calls_refused", stop))
+	} else if reason != s.reported {
 		s.c.Logger.InfoContext(ctx, "the audit log is signed again")
 	}
-	s.told = reason
-	if err = s.c.Log.Report(ctx, db.Signer, reason, held); err != nil && held {
+	s.reported = reason
+	if err = s.c.Log.Report(ctx, db.Signer, reason, stop); err != nil && stop {
 		s.c.Logger.ErrorContext(ctx, "the hold cannot be recorded; calls stay blocked while this process retries", slog.Any("error", err))
 	}
 	return err
 }
 
 func (s *Signer) round(ctx context.Context) error {
-	held, err := s.held(ctx)
-	if err != nil || held != nil {
-		return errors.Join(err, held)
+	stop, err := s.restoreStop(ctx)
+	if err != nil || stop != nil {
+		return errors.Join(err, stop)
 	}
 	// Read the file first: every checkpoint in it was stored in the database earlier.
-	outside, published, err := s.outside()
+	outside, published, err := s.lastPublished()
 	if err == nil && !published {
-		err = s.missing(ctx)
+		err = s.checkFileNotLost(ctx)
 	}
 	if err != nil {
 		return err
@@ -165,14 +163,14 @@ func (s *Signer) round(ctx context.Context) error {
 	if err := s.c.Log.Compared(ctx); err != nil {
 		return err
 	}
-	if err := s.Certify(ctx); err != nil { // a database that was restored may be older than a key
+	if err := s.Certify(ctx); err != nil { // a restored database may lack a newer key's certificate
 		return err
 	}
 	if last.note != "" && s.c.File != nil && (!published || newer(last.Checkpoint, outside)) {
-		if err := s.publish(ctx, last); err != nil { // a process died in between, or could not write
+		if err := s.publish(ctx, last); err != nil { // a process died, or failed to publish, after it stored the checkpoint
 			return err
 		}
-	} else if published && s.latest.note == "" { // a process died before it had noted that
+	} else if published && s.latest.note == "" { // a process may have died before it recorded the publication
 		if err := s.c.Log.Published(ctx, s.c.File.Name(), outside.Size, ""); err != nil {
 			return err
 		}
@@ -183,8 +181,8 @@ func (s *Signer) round(ctx context.Context) error {
 	return s.sign(ctx, last.Size, now)
 }
 
-// held returns the recorded hold, if there is one, as a *Doubt.
-func (s *Signer) held(ctx context.Context) (doubted, err error) {
+// restoreStop returns the recorded restore stop as a *Doubt, or nil.
+func (s *Signer) restoreStop(ctx context.Context) (stop, err error) {
 	troubles, err := s.c.Log.Troubles(ctx)
 	for _, t := range troubles {
 		if t.Part == db.Signer && t.Held {
@@ -194,9 +192,9 @@ func (s *Signer) held(ctx context.Context) (doubted, err error) {
 	return nil, err
 }
 
-// missing is an error when the file has nothing and the database says that checkpoints were
-// published there: a log whose file is gone is not a new one. It is no [Doubt] of the log itself.
-func (s *Signer) missing(ctx context.Context) error {
+// checkFileNotLost fails if the database says that checkpoints were published to the file, which is now empty. A lost
+// file must not make the log look new. The error is not a [Doubt], because the log itself may be intact.
+func (s *Signer) checkFileNotLost(ctx context.Context) error {
 	if s.c.File == nil {
 		return nil
 	}
@@ -226,11 +224,11 @@ func (s *Signer) sign(ctx context.Context, prev int64, now audit.Checkpoint) err
 	return s.publish(ctx, signedCheckpoint{Checkpoint: now, note: note})
 }
 
-// publish gives a checkpoint to the file, which must take it, and then releases it to callers.
+// publish writes a checkpoint to the file, and only then releases it to callers.
 func (s *Signer) publish(ctx context.Context, c signedCheckpoint) error {
 	if s.c.File != nil {
 		err := s.c.File.Publish(ctx, c.note)
-		if noted := s.c.Log.Published(ctx, s.c.File.Name(), c.Size, text(err)); err == nil {
+		if noted := s.c.Log.Published(ctx, s.c.File.Name(), c.Size, errorText(err)); err == nil {
 			err = noted
 		}
 		if err != nil {
@@ -251,28 +249,28 @@ func (s *Signer) acknowledge(ctx context.Context, c signedCheckpoint) error {
 	return nil
 }
 
-// tellSinks sends the last checkpoint to the sinks that lack it. A sink that fails is tried again
+// publishToSinks sends the last checkpoint to the sinks that lack it. A sink that fails is tried again
 // in the next round; signing does not wait for it.
-func (s *Signer) tellSinks(ctx context.Context) {
+func (s *Signer) publishToSinks(ctx context.Context) {
 	for _, sink := range s.c.Sinks {
-		if s.latest.note == "" || s.sunk[sink.Name()] == s.latest.Size {
+		if s.latest.note == "" || s.sinkSizes[sink.Name()] == s.latest.Size {
 			continue
 		}
-		bounded, cancel := context.WithTimeout(ctx, sinkFor)
+		bounded, cancel := context.WithTimeout(ctx, sinkTimeout)
 		taken, err := sink.Publish(bounded, s.latest.note)
 		if err != nil {
 			s.c.Logger.WarnContext(ctx, "a checkpoint could not be published", slog.String("sink", sink.Name()), slog.Any("error", err))
 		}
 		if taken || err != nil {
-			err = s.c.Log.Published(bounded, sink.Name(), s.latest.Size, text(err))
+			err = s.c.Log.Published(bounded, sink.Name(), s.latest.Size, errorText(err))
 		}
 		if cancel(); taken && err == nil {
-			s.sunk[sink.Name()] = s.latest.Size
+			s.sinkSizes[sink.Name()] = s.latest.Size
 		}
 	}
 }
 
-func text(err error) string {
+func errorText(err error) string {
 	if err == nil {
 		return ""
 	}

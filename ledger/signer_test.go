@@ -29,7 +29,7 @@ func TestMain(m *testing.M) { dbtest.Main(m) }
 
 var silent = slog.New(slog.DiscardHandler)
 
-// world is a log with one who writes events, one who gives them places, and one who signs.
+// world is a log with a writer, an integrator and a signer.
 type world struct {
 	t          *testing.T
 	url        string
@@ -54,7 +54,7 @@ func newWorld(t *testing.T) *world {
 	return w
 }
 
-// connect makes the parts anew, on the database as it is now.
+// connect creates the three again on the current database.
 func (w *world) connect() {
 	w.t.Helper()
 	w.store = dbtest.Store(w.t, dbtest.PoolOf(w.t, w.url), &dbtest.Outbox{})
@@ -91,8 +91,8 @@ func (w *world) newSigner(log *db.Log, path string) *ledger.Signer {
 	return s
 }
 
-// happen writes events and gives them their places.
-func (w *world) happen(n int) {
+// addEvents writes events and adds them to the log.
+func (w *world) addEvents(n int) {
 	w.t.Helper()
 	for range n {
 		require.NoError(w.t, w.store.NoteServiceEvent(w.t.Context(), "config", "config.loaded", approvals.Actor{Kind: approvals.ActorWorker}, nil))
@@ -107,7 +107,7 @@ func (w *world) exec(sql string, args ...any) {
 	conn, err := pgx.Connect(w.t.Context(), w.url)
 	require.NoError(w.t, err)
 	defer conn.Close(w.t.Context())                                             //nolint:errcheck // a test's
-	_, err = conn.Exec(w.t.Context(), `SET session_replication_role = replica`) // a superuser needs to heed no trigger
+	_, err = conn.Exec(w.t.Context(), `SET session_replication_role = replica`) // disables the triggers
 	require.NoError(w.t, err)
 	_, err = conn.Exec(w.t.Context(), sql, args...)
 	require.NoError(w.t, err, sql)
@@ -127,8 +127,8 @@ func (w *world) last() audit.Checkpoint {
 	return c
 }
 
-// requireHeld demands that nothing is signed, that the reason is shown, and that it stays so.
-func (w *world) requireHeld(why string) {
+// requireStopped requires a lasting restore stop: nothing is signed, and the reason is shown.
+func (w *world) requireStopped(why string) {
 	w.t.Helper()
 	before, err := w.log.LastCheckpoint(w.t.Context())
 	require.NoError(w.t, err)
@@ -154,7 +154,7 @@ func TestTheLogIsSignedAsItGrowsAndPublished(t *testing.T) {
 	require.NoError(t, w.signer.Round(t.Context()), "there is nothing to sign yet")
 	var before audit.Checkpoint
 	for _, n := range []int{1, 3, 300} {
-		w.happen(n)
+		w.addEvents(n)
 		require.NoError(t, w.signer.Round(t.Context()))
 		c := w.last()
 		require.Equal(t, before.Size+int64(n), c.Size)
@@ -175,7 +175,7 @@ func TestTwoSignersNeverSignTwoHistories(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	for round := range 5 {
-		w.happen(10)
+		w.addEvents(10)
 		var both sync.WaitGroup
 		for range 2 {
 			s := w.newSigner(w.as(w.url, db.SignerRole), w.path)
@@ -192,50 +192,50 @@ func TestTwoSignersNeverSignTwoHistories(t *testing.T) {
 
 	stored, err := w.log.LastCheckpoint(t.Context())
 	require.NoError(t, err)
-	w.happen(1) // one who does not wait for his turn
+	w.addEvents(1) // a signer that ignores the lock
 	fork := audit.Checkpoint{Size: 51, Root: audit.Hash{1}}
 	require.NoError(t, w.log.AddCheckpoint(t.Context(), stored.Size, fork, "x"))
 	require.ErrorIs(t, w.log.AddCheckpoint(t.Context(), stored.Size, audit.Checkpoint{Size: 52}, "x"), db.ErrNotNext)
-	w.requireHeld("is not signed by")
+	w.requireStopped("is not signed by")
 }
 
 func TestADatabaseThatWasRolledBackIsNotSigned(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	w.happen(5)
+	w.addEvents(5)
 	require.NoError(t, w.signer.Round(t.Context()))
 	old := *w
-	old.url = dbtest.Copy(t, w.url) // the backup; everybody was cut off
+	old.url = dbtest.Copy(t, w.url) // the backup; this closes all connections
 	w.connect()
-	w.happen(7)
+	w.addEvents(7)
 	require.NoError(t, w.signer.Round(t.Context()))
 	require.Equal(t, int64(12), w.last().Size)
 
 	old.connect()
-	old.happen(20) // more than had been published
-	old.requireHeld("a checkpoint over 12 events was published, but the database's latest covers 5")
+	old.addEvents(20) // more than had been published
+	old.requireStopped("a checkpoint over 12 events was published, but the database's latest covers 5")
 
 	_, err := old.signer.Continue(t.Context(), "dora", "the backup was restored", func(context.Context, audit.Continuation) error { return nil })
 	require.NoError(t, err, "of a process that does not see the file either")
 	old.signer = old.newSigner(old.log, old.path)
-	old.requireHeld("without accounting for the 12 events published")
+	old.requireStopped("without accounting for the 12 events published")
 
 	old.signer = old.newSigner(old.log, old.path)
 	_, err = old.signer.Continue(t.Context(), "dora", "once more, with the file", func(context.Context, audit.Continuation) error { return nil })
 	require.NoError(t, err)
-	old.happen(1)
+	old.addEvents(1)
 	require.NoError(t, old.signer.Round(t.Context()))
 	require.Equal(t, "test/3", old.last().Origin)
 }
 
-// TestAServerThatWasStartedAnewMakesCallsOnceTheLogWasLookedAt: what it was started on may be an older copy of its files, which
-// no timeline tells. That nothing can be signed there does not keep the log from being looked at.
-func TestAServerThatWasStartedAnewMakesCallsOnceTheLogWasLookedAt(t *testing.T) {
+// Postgres may have restarted on an older copy of its files, which no timeline reveals. The signer must check the log
+// even if it cannot sign.
+func TestCallsWaitForTheSignerAfterPostgresRestarts(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	w.happen(1)
+	w.addEvents(1)
 	require.NoError(t, w.signer.Round(t.Context()))
-	w.happen(1)
+	w.addEvents(1)
 	w.exec(`UPDATE audit_status SET timeline = regexp_replace(timeline, '[^/]*$', '0')`)
 	w.exec(`REVOKE INSERT ON audit_checkpoints FROM countersign_signer`)
 	require.Error(t, w.signer.Round(t.Context()))
@@ -247,13 +247,13 @@ func TestAServerThatWasStartedAnewMakesCallsOnceTheLogWasLookedAt(t *testing.T) 
 	require.True(t, seen)
 }
 
-// TestAKeyThatARestoredDatabaseDoesNotKnowIsCertifiedAnew: whoever signs events goes on with it, started after the backup.
-func TestAKeyThatARestoredDatabaseDoesNotKnowIsCertifiedAnew(t *testing.T) {
+// A process that started after the backup keeps signing events with its key.
+func TestKeyIsCertifiedAgainAfterARestore(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.exec(`DELETE FROM audit_keys`)
 	require.NoError(t, w.signer.Round(t.Context()))
-	w.happen(1) // who gives events their places takes those of certified keys alone
+	w.addEvents(1) // the integrator accepts only certified keys
 }
 
 func TestALogThatContradictsItsCheckpointsIsNotSigned(t *testing.T) {
@@ -302,22 +302,22 @@ func TestALogThatContradictsItsCheckpointsIsNotSigned(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t)
-			w.happen(6)
+			w.addEvents(6)
 			require.NoError(t, w.signer.Round(t.Context()))
-			w.happen(6)
+			w.addEvents(6)
 			w.signer = w.newSigner(w.log, w.path)
 			c.tamper(w)
-			w.requireHeld(c.why)
+			w.requireStopped(c.why)
 		})
 	}
 }
 
-func TestAFileThatCannotBeWrittenStopsTheSigningAndNothingElse(t *testing.T) {
+func TestUnwritableFileStopsOnlySigning(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	w.happen(1)
+	w.addEvents(1)
 	require.NoError(t, w.signer.Round(t.Context()))
-	w.happen(1)
+	w.addEvents(1)
 	require.NoError(t, os.Rename(w.path, w.path+".away"))
 	require.NoError(t, os.Mkdir(w.path, 0o700))
 	err := w.signer.Round(t.Context())
@@ -338,16 +338,16 @@ func TestAFileThatCannotBeWrittenStopsTheSigningAndNothingElse(t *testing.T) {
 	require.Empty(t, troubles, "it is well again by itself")
 }
 
-func TestWhatACrashHasLeftOfACheckpointInTheFileIsNone(t *testing.T) {
+func TestTornCheckpointInTheFileIsIgnored(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	w.happen(1)
+	w.addEvents(1)
 	require.NoError(t, w.signer.Round(t.Context()))
 	whole, err := os.ReadFile(w.path)
 	require.NoError(t, err)
 	for _, left := range []int{1, 7, len(whole) / 2, len(whole) - 1} {
 		require.NoError(t, os.WriteFile(w.path, append(whole[:len(whole):len(whole)], whole[:left]...), 0o600)) //nolint:gosec // a file of this test
-		w.happen(1)
+		w.addEvents(1)
 		require.NoError(t, w.newSigner(w.log, w.path).Round(t.Context()))
 		w.last()
 		whole, err = os.ReadFile(w.path)
@@ -355,14 +355,14 @@ func TestWhatACrashHasLeftOfACheckpointInTheFileIsNone(t *testing.T) {
 	}
 }
 
-func TestAPublishedFileThatIsGoneIsMissedAndNotTakenForThatOfANewLog(t *testing.T) {
+func TestLostCheckpointFileStopsSigning(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	w.happen(3)
+	w.addEvents(3)
 	require.NoError(t, w.signer.Round(t.Context()))
 	whole, err := os.ReadFile(w.path)
 	require.NoError(t, err)
-	w.happen(1)
+	w.addEvents(1)
 	for what, lose := range map[string]func() error{
 		"deleted": func() error { return os.Remove(w.path) },
 		"emptied": func() error { return os.Truncate(w.path, 0) },
@@ -382,11 +382,11 @@ func TestAPublishedFileThatIsGoneIsMissedAndNotTakenForThatOfANewLog(t *testing.
 	require.Equal(t, int64(4), w.last().Size, "it goes on where it was")
 }
 
-// A process writes the file, and dies before it has noted that in the database.
-func TestWhatWasPublishedAndNotNotedIsNotedByTheNextProcess(t *testing.T) {
+// A process writes the file, and dies before it records that in the database.
+func TestNextProcessRecordsAnUnrecordedPublication(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	w.happen(3)
+	w.addEvents(3)
 	require.NoError(t, w.signer.Round(t.Context()))
 	w.exec(`DELETE FROM audit_publications`)
 	require.NoError(t, w.newSigner(w.log, w.path).Round(t.Context()))
@@ -394,7 +394,7 @@ func TestWhatWasPublishedAndNotNotedIsNotedByTheNextProcess(t *testing.T) {
 	require.ErrorContains(t, w.newSigner(w.log, w.path).Round(t.Context()), "restore the file")
 }
 
-func TestACheckpointIsPostedUntilItIsTaken(t *testing.T) {
+func TestCheckpointIsPostedUntilAccepted(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	asked, posted := 0, make(chan string, 10)
@@ -408,7 +408,7 @@ func TestACheckpointIsPostedUntilItIsTaken(t *testing.T) {
 		rw.WriteHeader(http.StatusNoContent)
 	}))
 	t.Cleanup(witness.Close)
-	w.happen(2)
+	w.addEvents(2)
 	s, err := ledger.NewSigner(ledger.SignerConfig{Log: w.log, Key: w.key, Logger: silent, Sinks: []ledger.Sink{ledger.NewPost(witness.URL, witness.Client())}})
 	require.NoError(t, err)
 	ctx, stop := context.WithCancel(t.Context())
@@ -424,25 +424,25 @@ func TestACheckpointIsPostedUntilItIsTaken(t *testing.T) {
 	require.Empty(t, posted, "once is enough")
 }
 
-// A database that starts with a clock that is a year ahead, and has it set right a minute later, would have no signed log for a year.
+// A database clock that was a year ahead for a minute must not stop signing for a year.
 func TestTheLogIsSignedAfterTheClockOfTheDatabaseWasSetBack(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	w.happen(1)
+	w.addEvents(1)
 	require.NoError(t, w.signer.Round(t.Context()))
 	w.exec(`UPDATE audit_checkpoints SET at = at + interval '1 year'`)
-	w.happen(1)
+	w.addEvents(1)
 	require.NoError(t, w.signer.Round(t.Context()))
 	require.Equal(t, int64(2), w.last().Size)
 }
 
-func TestALogThatIsIdleSaysThatItIsAlive(t *testing.T) {
+func TestIdleLogGetsAHeartbeat(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	w.happen(1)
+	w.addEvents(1)
 	require.NoError(t, w.signer.Round(t.Context()))
 	require.NoError(t, w.store.BeatLog(t.Context()))
-	w.happen(0) // nothing: the last checkpoint is young
+	w.addEvents(0) // no heartbeat: the last checkpoint is recent
 	w.exec(`UPDATE audit_checkpoints SET at = at - interval '11 minutes'`)
 	var minutes atomic.Int64
 	later := func() time.Time { return time.Unix(0, 0).Add(time.Duration(minutes.Add(1)) * time.Minute) }

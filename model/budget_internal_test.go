@@ -96,10 +96,10 @@ func (s budgetState) next(fault budgetFault) (out []budgetStep) {
 // stepsOf returns what can happen next to call i.
 func (s budgetState) stepsOf(i int, fault budgetFault) (out []budgetStep) {
 	c := s.calls[i]
-	add := func(label, wrong string, change func(*budgetCall)) {
+	add := func(label, violation string, change func(*budgetCall)) {
 		to := s
 		change(&to.calls[i])
-		out = append(out, budgetStep{label: fmt.Sprintf("call %d: %s", i+1, label), wrong: wrong, to: to})
+		out = append(out, budgetStep{label: fmt.Sprintf("call %d: %s", i+1, label), wrong: violation, to: to})
 	}
 	locked := fault != budgetNoLock && slices.ContainsFunc(s.calls[:], func(c budgetCall) bool { return c.reading })
 	switch {
@@ -109,8 +109,8 @@ func (s budgetState) stepsOf(i int, fault budgetFault) (out []budgetStep) {
 	case !c.opened && !locked:
 		add("reads the budget", "", func(c *budgetCall) { c.reading, c.read, c.openedAt = true, s.used(), s.clock })
 	case c.opened && !c.sent:
-		sent, wrong := c.recheck(i, fault)
-		add("is rechecked", wrong, func(c *budgetCall) { c.sent = sent })
+		sent, violation := c.recheck(i, fault)
+		add("is rechecked", violation, func(c *budgetCall) { c.sent = sent })
 	}
 	if c.allowed && c.counted == 0 {
 		add("is counted", "", func(c *budgetCall) { c.counted++ })
@@ -157,7 +157,7 @@ func (c *budgetCall) commit(i int, fault budgetFault) {
 
 // recheck reports whether a worker may send the call without any approval. A ticket beyond the budget stays pending,
 // so for it only the current policy's plan is checked.
-func (c budgetCall) recheck(i int, fault budgetFault) (sent bool, wrong string) {
+func (c budgetCall) recheck(i int, fault budgetFault) (sent bool, violation string) {
 	now, dir := at(c.openedAt), people(false)
 	s := approvals.Submission{ID: "tkt_01kmkc3e8q2h5v7n4c6d0x1r7q", Caller: "bot", Call: approvals.Call{Upstream: "billing", Method: "POST", Path: "/refunds"}}
 	tr, err := approvals.Submit(s, c.plan(i), dir, now)

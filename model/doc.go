@@ -1,25 +1,22 @@
-// Package model explores every interleaving of those who work on one ticket: two worker
-// processes that may die or stall at any point, a sweeper that takes claims from them,
-// timers that fire late or twice, people who decide, a caller who cancels, a person who
-// leaves and a policy that becomes stricter. It is a model checker for this one product:
-// breadth first, with states remembered, within the bounds of a [Config].
+// Package model is a model checker for one ticket. It explores every interleaving, breadth first and within the bounds
+// of a [Config], of:
+//   - two worker processes that may die or stall at any point, and a sweeper that takes their claims;
+//   - timers that fire late or twice;
+//   - approvers who decide or leave, a caller who cancels, and a policy that becomes stricter.
 //
-// What changes the ticket are the real verbs of package approvals. What is modelled is what
-// lies around them: db.Store.Advance as one atomic step whose commit may fail before it is
-// kept or after, the steps of a worker as package jobs takes them, and time in a few ticks.
+// The real methods of package approvals change the ticket. The model supplies the rest: db.Store.Advance as one atomic
+// step whose commit result can be lost, the steps of a worker in package jobs, and a clock with a few ticks.
 //
-// In every state it is checked that
-//   - a call to an upstream that is not idempotent is sent once at most;
-//   - nothing is sent but what was approved, by the policy of then and of that moment, in
-//     time, under a claim that is recorded and that is the sender's own;
+// In every state it checks that:
+//   - a call to an upstream that is not idempotent is sent at most once;
+//   - a call is sent only in time, under the sender's own recorded claim, and with approvals that are valid under both
+//     the original and the current policy;
 //   - nothing is sent under a standing approval that has expired, was revoked or is invalid;
 //   - an approval from the list of a batch counts only for the stage that the list showed;
-//   - a ticket that ended as cancelled, expired, denied or failed was never sent and never
-//     will be;
-//   - an end is the end, but for a doubt that is resolved;
+//   - a ticket that ended as cancelled, expired, denied or failed was never sent and never will be;
+//   - a final state never changes, except when an unknown outcome is resolved;
 //   - the events of a ticket are numbered without a gap;
-//   - whatever has happened, the machinery alone brings the ticket to an end.
+//   - the service can always finish the ticket without a person's help.
 //
-// A checker that finds nothing proves little until it is seen to find something: [Mutants]
-// lists mistakes, each of which it has to catch.
+// [Mutants] lists injected bugs, which show that the checker can find violations.
 package model

@@ -9,14 +9,14 @@ import (
 
 // Config bounds an exploration.
 type Config struct {
-	// Idempotent explores a call to an upstream that may be asked again, Delayed one that
-	// is not to be made before the first tick.
+	// Idempotent explores a call that may be sent again. Delayed explores one that must not be sent before the first
+	// tick.
 	Idempotent, Delayed bool
 	// Ticks is how far the clock goes. Below 6 some deadlines never come, and a ticket may
 	// seem to be stuck.
 	Ticks int
-	// Claims, Crashes and Faults are how many times at most the ticket is claimed, a process
-	// dies, and the fate of a commit is hidden from it. Zero: never.
+	// Claims, Crashes and Faults bound how often the ticket is claimed, a process dies, and a process does not learn
+	// the result of a commit. Zero means never.
 	Claims, Crashes, Faults int
 	// Cancels, Leaves and Reloads are how many times the caller cancels, ana leaves and the
 	// policy becomes stricter: 0 or 1.
@@ -25,22 +25,21 @@ type Config struct {
 	Granted bool
 	// Listed lets fay approve from the list of a batch.
 	Listed bool
-	// Views says that ana may read the whole call before it is final.
+	// Views lets ana open the full view before the ticket is final.
 	Views bool
-	// Mutant is the mistake that is made; nil: none.
+	// Mutant is the bug to inject, or nil.
 	Mutant *Mutant
 }
 
 // Report is what an exploration found.
 type Report struct {
-	// States, Tickets and Steps are how many were seen: states of the whole, essences of
-	// the ticket, and steps from state to state. Depth is the length of the longest of the
-	// shortest ways to a state.
+	// States, Tickets and Steps count the distinct states of the system, the distinct states of the ticket, and the
+	// transitions. Depth is the greatest distance of a state from the start.
 	States, Tickets, Steps, Depth int
-	// Wrong says what was found; "" when nothing was. Trace is a shortest way there.
+	// Wrong describes the violation, or is "". Trace is a shortest path to it.
 	Wrong string
 	Trace []string
-	// Ends counts the states of the whole in which the ticket is final, by its state.
+	// Ends counts the system states in which the ticket is final, by the ticket's state.
 	Ends map[approvals.State]int
 }
 
@@ -48,36 +47,36 @@ type Report struct {
 type edge struct {
 	label string
 	to    world
-	// own steps are taken by the machinery itself, without people or misfortune.
-	own   bool
-	wrong string
+	// automatic marks a step that the service takes by itself, without a person or a fault.
+	automatic bool
+	violation string
 }
 
-// explorer remembers what was seen.
+// explorer holds the states that were visited.
 type explorer struct {
-	machine *machine
-	tickets []approvals.Ticket
-	essence map[string]int32
-	memory  map[call]answer
-	states  []world
-	known   map[world]int32
-	from    []int32
-	how     []string
-	ahead   [][2]int32 // own steps
-	steps   int
-	out     []edge
+	machine        *machine
+	tickets        []approvals.Ticket
+	numbers        map[string]int32
+	results        map[call]result
+	states         []world
+	known          map[world]int32
+	from           []int32
+	labels         []string
+	automaticSteps [][2]int32 // automatic steps
+	steps          int
+	out            []edge
 }
 
-// Explore visits every state within bounds, or as many as it takes to find one that is
-// wrong. The error says that the model itself cannot begin.
+// Explore visits every state within the bounds, and stops at the first violation. An error means that the model's
+// ticket could not be submitted.
 func Explore(c Config) (Report, error) {
 	first, err := submitted(c)
 	if err != nil {
 		return Report{}, fmt.Errorf("submit the ticket of the model: %w", err)
 	}
-	e := &explorer{machine: newMachine(c), essence: map[string]int32{}, memory: map[call]answer{}, known: map[world]int32{}}
+	e := &explorer{machine: newMachine(c), numbers: map[string]int32{}, results: map[call]result{}, known: map[world]int32{}}
 	e.visit(world{
-		ticket: e.number(first), old: -1, claims: int8(c.Claims), crashes: int8(c.Crashes), faults: int8(c.Faults), //nolint:gosec // small
+		ticket: e.intern(first), old: -1, claims: int8(c.Claims), crashes: int8(c.Crashes), faults: int8(c.Faults), //nolint:gosec // small
 		cancels: int8(c.Cancels), leaves: int8(c.Leaves), reloads: int8(c.Reloads), //nolint:gosec // small
 	}, -1, "submitted")
 	depth, last := 0, 0
@@ -87,28 +86,28 @@ func Explore(c Config) (Report, error) {
 		}
 		for _, step := range e.next(e.states[i]) {
 			e.steps++
-			if step.wrong != "" {
-				return e.report(depth, step.wrong, append(e.trace(i), step.label)), nil
+			if step.violation != "" {
+				return e.report(depth, step.violation, append(e.trace(i), step.label)), nil
 			}
 			to := e.visit(step.to, int32(i), step.label)
-			if step.own {
-				e.ahead = append(e.ahead, [2]int32{int32(i), to})
+			if step.automatic {
+				e.automaticSteps = append(e.automaticSteps, [2]int32{int32(i), to})
 			}
 		}
 	}
 	if i := e.stuck(); i >= 0 {
-		return e.report(depth, "the machinery does not bring the ticket to an end by itself any more", e.trace(i)), nil
+		return e.report(depth, "the service can no longer finish the ticket by itself", e.trace(i)), nil
 	}
 	return e.report(depth, "", nil), nil
 }
 
-// number gives each essence of a ticket one, and keeps the first ticket that has it.
-func (e *explorer) number(t approvals.Ticket) int32 {
-	key := essence(t)
-	n, known := e.essence[key]
+// intern numbers each distinct [stateKey], and keeps the first ticket that has it.
+func (e *explorer) intern(t approvals.Ticket) int32 {
+	key := stateKey(t)
+	n, known := e.numbers[key]
 	if !known {
 		n = int32(len(e.tickets)) //nolint:gosec // bounded by memory
-		e.essence[key] = n
+		e.numbers[key] = n
 		e.tickets = append(e.tickets, t)
 	}
 	return n
@@ -120,24 +119,23 @@ func (e *explorer) visit(w world, from int32, how string) int32 {
 	}
 	n := int32(len(e.states)) //nolint:gosec // bounded by memory
 	e.known[w] = n
-	e.states, e.from, e.how = append(e.states, w), append(e.from, from), append(e.how, how)
+	e.states, e.from, e.labels = append(e.states, w), append(e.from, from), append(e.labels, how)
 	return n
 }
 
-// trace is a shortest way to a state.
+// trace returns a shortest path to a state.
 func (e *explorer) trace(i int) (out []string) {
 	for n := int32(i); n >= 0; n = e.from[n] { //nolint:gosec // bounded by memory
-		out = append(out, e.how[n])
+		out = append(out, e.labels[n])
 	}
 	slices.Reverse(out)
 	return out
 }
 
-// stuck finds a state from which the machinery's own steps lead to no end, negative for
-// none.
+// stuck returns a state from which automatic steps cannot finish the ticket, or -1.
 func (e *explorer) stuck() int {
 	back := make([][]int32, len(e.states))
-	for _, step := range e.ahead {
+	for _, step := range e.automaticSteps {
 		back[step[1]] = append(back[step[1]], step[0])
 	}
 	ends, todo := make([]bool, len(e.states)), []int32{}
@@ -159,9 +157,9 @@ func (e *explorer) stuck() int {
 	return slices.Index(ends, false)
 }
 
-func (e *explorer) report(depth int, wrong string, trace []string) Report {
+func (e *explorer) report(depth int, violation string, trace []string) Report {
 	r := Report{
-		States: len(e.states), Tickets: len(e.tickets), Steps: e.steps, Depth: depth, Wrong: wrong, Trace: trace,
+		States: len(e.states), Tickets: len(e.tickets), Steps: e.steps, Depth: depth, Wrong: violation, Trace: trace,
 		Ends: map[approvals.State]int{},
 	}
 	for _, w := range e.states {

@@ -37,7 +37,7 @@ func coveredByGrant(s approvals.Submission, p approvals.Plan) (approvals.Ticket,
 }
 
 // revoke is the part of db.Store.EndGrant that changes a use.
-func revoke(t approvals.Ticket, s scene) (approvals.Transition, error) {
+func revoke(t approvals.Ticket, s inputs) (approvals.Transition, error) {
 	return t.EndGrant(approvals.Actor{Kind: approvals.ActorPerson, Name: "bo"}, approvals.GrantEnd{State: approvals.GrantRevoked, By: "bo"}, s.dir, s.now)
 }
 
@@ -49,7 +49,7 @@ func (e *explorer) revocation(w world) {
 	got := e.advance(w, "revoke", "bo", 0, e.machine.revoke)
 	to := w
 	to.revoked, to.ticket = true, got.ticket
-	e.step(edge{label: "bo revokes the grant", to: to, wrong: got.wrong})
+	e.step(edge{label: "bo revokes the grant", to: to, violation: got.violation})
 }
 
 // uncovered says why a call must not be sent under the grant, or returns "". It uses only what happened in the world.
@@ -67,17 +67,17 @@ func uncovered(w world) string {
 	return ""
 }
 
-// grantMutants lists mistakes in the handling of grants.
+// grantMutants lists bugs in the handling of grants.
 func grantMutants() []Mutant {
 	// sending replaces what the claim and the send intent know.
-	sending := func(edit func(*scene)) func(*machine) {
+	sending := func(edit func(*inputs)) func(*machine) {
 		return func(m *machine) {
 			claim, begin := m.claim, m.begin
-			m.claim = func(t approvals.Ticket, worker string, s scene) (approvals.Transition, error) {
+			m.claim = func(t approvals.Ticket, worker string, s inputs) (approvals.Transition, error) {
 				edit(&s)
 				return claim(t, worker, s)
 			}
-			m.begin = func(t approvals.Ticket, epoch int64, worker string, s scene) (approvals.Transition, error) {
+			m.begin = func(t approvals.Ticket, epoch int64, worker string, s inputs) (approvals.Transition, error) {
 				edit(&s)
 				return begin(t, epoch, worker, s)
 			}
@@ -85,19 +85,19 @@ func grantMutants() []Mutant {
 	}
 	return []Mutant{
 		{Name: "a revocation skips a claimed use", needs: Config{Granted: true}, apply: func(m *machine) {
-			m.revoke = func(t approvals.Ticket, s scene) (approvals.Transition, error) {
+			m.revoke = func(t approvals.Ticket, s inputs) (approvals.Transition, error) {
 				if t.Worker != "" {
 					return approvals.Transition{}, nil
 				}
 				return revoke(t, s)
 			}
 		}},
-		{Name: "a use is sent after its grant expired", needs: Config{Granted: true}, apply: sending(func(s *scene) {
+		{Name: "a use is sent after its grant expired", needs: Config{Granted: true}, apply: sending(func(s *inputs) {
 			if s.now.Equal(at(grantTicks)) {
 				s.now = start
 			}
 		})},
-		{Name: "a use is sent after an approver of its grant left", needs: Config{Granted: true, Leaves: 1}, apply: sending(func(s *scene) { s.dir = people(false) })},
-		{Name: "a use ignores a stricter policy", needs: Config{Granted: true, Reloads: 1}, apply: sending(func(s *scene) { s.today = plan(Config{Granted: true}) })},
+		{Name: "a use is sent after an approver of its grant left", needs: Config{Granted: true, Leaves: 1}, apply: sending(func(s *inputs) { s.dir = people(false) })},
+		{Name: "a use ignores a stricter policy", needs: Config{Granted: true, Reloads: 1}, apply: sending(func(s *inputs) { s.today = plan(Config{Granted: true}) })},
 	}
 }

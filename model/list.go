@@ -7,7 +7,7 @@ import (
 )
 
 // decideFromList approves the stage that a batch's list showed.
-func decideFromList(t approvals.Ticket, stage int, s scene) (approvals.Transition, error) {
+func decideFromList(t approvals.Ticket, stage int, s inputs) (approvals.Transition, error) {
 	return t.Decide(approvals.Actor{Kind: approvals.ActorPerson, Name: "fay"}, approvals.Decision{
 		Person: "fay", Verdict: approvals.Approve, Stage: stage, Digest: t.Digest,
 	}, s.dir, s.now)
@@ -29,22 +29,22 @@ func (e *explorer) list(w world) {
 		return
 	}
 	shown := int(w.listed - 1)
-	got := e.advance(w, "list", "fay", w.listed, func(t approvals.Ticket, s scene) (approvals.Transition, error) {
+	got := e.advance(w, "list", "fay", w.listed, func(t approvals.Ticket, s inputs) (approvals.Transition, error) {
 		return e.machine.fromList(t, shown, s)
 	})
 	if !got.changed || got.refused {
 		return
 	}
 	if before.Stage != shown {
-		got.wrong = fmt.Sprintf("a list that showed stage %d approved stage %d", shown+1, before.Stage+1)
+		got.violation = fmt.Sprintf("a list that showed stage %d approved stage %d", shown+1, before.Stage+1)
 	}
 	e.after("fay approves the list", w, got, false)
 }
 
-// listMutant is a mistake in the handling of lists.
+// listMutant is a bug in the handling of lists.
 func listMutant() Mutant {
 	return Mutant{Name: "a list approves whichever stage is current", needs: Config{Listed: true, Reloads: 1}, apply: func(m *machine) {
-		m.fromList = func(t approvals.Ticket, _ int, s scene) (approvals.Transition, error) {
+		m.fromList = func(t approvals.Ticket, _ int, s inputs) (approvals.Transition, error) {
 			return decideFromList(t, t.Stage, s)
 		}
 	}}

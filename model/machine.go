@@ -7,36 +7,35 @@ import (
 	"countersign/approvals"
 )
 
-// machine is what works on the ticket. Its fields are the verbs and habits that a mutant
-// may get wrong.
+// machine is the service as the model sees it. A mutant replaces one of its verbs or sets one of its flags.
 type machine struct {
 	config Config
-	// today's plan and people at the moment of a verb.
-	claim    func(t approvals.Ticket, worker string, s scene) (approvals.Transition, error)
-	begin    func(t approvals.Ticket, epoch int64, worker string, s scene) (approvals.Transition, error)
-	finish   func(t approvals.Ticket, epoch int64, worker string, o approvals.Outcome, s scene) (approvals.Transition, error)
-	abandon  func(t approvals.Ticket, epoch int64, s scene) (approvals.Transition, error)
-	escalate func(t approvals.Ticket, s scene) (approvals.Transition, error)
-	expire   func(t approvals.Ticket, s scene) (approvals.Transition, error)
-	cancel   func(t approvals.Ticket, s scene) (approvals.Transition, error)
-	revoke   func(t approvals.Ticket, s scene) (approvals.Transition, error)
-	fromList func(t approvals.Ticket, stage int, s scene) (approvals.Transition, error)
-	// store is what Advance keeps of a transition.
+	// The verbs.
+	claim    func(t approvals.Ticket, worker string, s inputs) (approvals.Transition, error)
+	begin    func(t approvals.Ticket, epoch int64, worker string, s inputs) (approvals.Transition, error)
+	finish   func(t approvals.Ticket, epoch int64, worker string, o approvals.Outcome, s inputs) (approvals.Transition, error)
+	abandon  func(t approvals.Ticket, epoch int64, s inputs) (approvals.Transition, error)
+	escalate func(t approvals.Ticket, s inputs) (approvals.Transition, error)
+	expire   func(t approvals.Ticket, s inputs) (approvals.Transition, error)
+	cancel   func(t approvals.Ticket, s inputs) (approvals.Transition, error)
+	revoke   func(t approvals.Ticket, s inputs) (approvals.Transition, error)
+	fromList func(t approvals.Ticket, stage int, s inputs) (approvals.Transition, error)
+	// store returns the part of a transition that Advance commits.
 	store func(before approvals.Ticket, tr approvals.Transition) approvals.Transition
-	// early: the call is sent before the door is tried.
-	early bool
-	// skip: a job that is delivered again goes on with the claim it finds.
-	skip bool
-	// hope: a commit at the door whose fate is unknown counts as done.
-	hope bool
-	// lost: bo's verdict is made of what was read before, and written without looking.
-	lost bool
-	// blind: the sweeper does not see the claims of those who have begun.
-	blind bool
+	// sendsEarly sends the call before the send intent is committed.
+	sendsEarly bool
+	// reusesClaim lets a redelivered job continue under an existing claim.
+	reusesClaim bool
+	// assumesCommit treats a send intent with an unknown commit result as committed.
+	assumesCommit bool
+	// losesUpdate computes bo's decision from an earlier read, and writes it without a version check.
+	losesUpdate bool
+	// skipsExecuting hides the claims of executing tickets from the sweeper.
+	skipsExecuting bool
 }
 
-// scene is when, and under which policy and people, a verb is called.
-type scene struct {
+// inputs are the time, the people and the policy with which a verb is called.
+type inputs struct {
 	now   time.Time
 	dir   approvals.Directory
 	today approvals.Plan
@@ -44,23 +43,23 @@ type scene struct {
 
 func newMachine(c Config) *machine {
 	m := &machine{config: c, revoke: revoke, fromList: decideFromList}
-	m.claim = func(t approvals.Ticket, worker string, s scene) (approvals.Transition, error) {
+	m.claim = func(t approvals.Ticket, worker string, s inputs) (approvals.Transition, error) {
 		return t.Claim(worker, s.dir, s.today, s.now)
 	}
-	m.begin = func(t approvals.Ticket, epoch int64, worker string, s scene) (approvals.Transition, error) {
+	m.begin = func(t approvals.Ticket, epoch int64, worker string, s inputs) (approvals.Transition, error) {
 		return t.BeginExecution(epoch, worker, t.Digest, s.dir, s.today, s.now)
 	}
-	m.finish = func(t approvals.Ticket, epoch int64, worker string, o approvals.Outcome, s scene) (approvals.Transition, error) {
+	m.finish = func(t approvals.Ticket, epoch int64, worker string, o approvals.Outcome, s inputs) (approvals.Transition, error) {
 		return t.FinishExecution(epoch, worker, o, s.now)
 	}
-	m.abandon = func(t approvals.Ticket, epoch int64, s scene) (approvals.Transition, error) {
+	m.abandon = func(t approvals.Ticket, epoch int64, s inputs) (approvals.Transition, error) {
 		return t.Abandon(epoch, s.now)
 	}
-	m.escalate = func(t approvals.Ticket, s scene) (approvals.Transition, error) {
+	m.escalate = func(t approvals.Ticket, s inputs) (approvals.Transition, error) {
 		return t.Escalate(0, 1, s.dir, s.now)
 	}
-	m.expire = func(t approvals.Ticket, s scene) (approvals.Transition, error) { return t.Expire(s.now) }
-	m.cancel = func(t approvals.Ticket, s scene) (approvals.Transition, error) {
+	m.expire = func(t approvals.Ticket, s inputs) (approvals.Transition, error) { return t.Expire(s.now) }
+	m.cancel = func(t approvals.Ticket, s inputs) (approvals.Transition, error) {
 		return t.Cancel(approvals.Actor{Kind: approvals.ActorCaller, Name: "bot"}, "", s.now)
 	}
 	m.store = func(_ approvals.Ticket, tr approvals.Transition) approvals.Transition { return tr }
@@ -70,22 +69,22 @@ func newMachine(c Config) *machine {
 	return m
 }
 
-func decide(t approvals.Ticket, who string, v approvals.Verdict, s scene) (approvals.Transition, error) {
+func decide(t approvals.Ticket, who string, v approvals.Verdict, s inputs) (approvals.Transition, error) {
 	return t.Decide(approvals.Actor{Kind: approvals.ActorPerson, Name: who}, approvals.Decision{
-		Person: who, Verdict: v, Stage: t.Stage, Digest: t.Digest, Comment: "so be it",
+		Person: who, Verdict: v, Stage: t.Stage, Digest: t.Digest, Comment: "checked",
 	}, s.dir, s.now)
 }
 
-// view is ana being shown the whole call.
-func view(t approvals.Ticket, s scene) (approvals.Transition, error) {
+// view records that ana opened the full view.
+func view(t approvals.Ticket, s inputs) (approvals.Transition, error) {
 	return t.View(approvals.Actor{Kind: approvals.ActorPerson, Name: "ana"}, approvals.Viewing{
 		Person: "ana", Digest: t.Digest, Pages: 1,
 	}, s.dir, s.now)
 }
 
-func outcome(p place) approvals.Outcome {
+func outcome(p phase) approvals.Outcome {
 	switch p { //nolint:exhaustive // only these three are outcomes
-	case answered:
+	case responded:
 		return approvals.Outcome{Kind: approvals.Answered, Success: true, Result: &approvals.Result{}}
 	case unsent:
 		return approvals.Outcome{Kind: approvals.NotSent, Problem: &approvals.Problem{Code: "unreachable"}}
@@ -93,8 +92,8 @@ func outcome(p place) approvals.Outcome {
 	return approvals.Outcome{Kind: approvals.Unknown, Problem: &approvals.Problem{Code: "no_answer"}}
 }
 
-// gaps says what is wrong with the numbers of the events of a transition, "" when nothing.
-func gaps(before approvals.Ticket, tr approvals.Transition) string {
+// checkNumbers returns the violation in the event numbers of a transition, or "".
+func checkNumbers(before approvals.Ticket, tr approvals.Transition) string {
 	next := before.Version
 	for _, e := range tr.Events {
 		if next++; e.Seq != next {

@@ -12,7 +12,7 @@ import (
 	"countersign/model"
 )
 
-// small bounds are for every test run, large ones for MODEL=full.
+// bounds returns small bounds, or large ones with MODEL=full.
 func bounds() model.Config {
 	if os.Getenv("MODEL") == "full" {
 		return model.Config{Ticks: 6, Claims: 2, Crashes: 1, Faults: 1, Cancels: 1, Leaves: 1, Reloads: 1}
@@ -33,7 +33,7 @@ func TestE2EReadingTheCallChangesNothingElse(t *testing.T) {
 
 func explore(t *testing.T, c model.Config) model.Report {
 	t.Helper()
-	began := time.Now() //nolint:forbidigo // how long it took is told
+	began := time.Now() //nolint:forbidigo // the duration is logged
 	r, err := model.Explore(c)
 	require.NoError(t, err)
 	t.Logf("%d states, %d tickets, %d steps, depth %d, %.1f seconds", r.States, r.Tickets, r.Steps, r.Depth, time.Since(began).Seconds()) //nolint:forbidigo // as above

@@ -15,8 +15,8 @@ var start = time.Date(2026, 3, 2, 9, 0, 0, 0, time.UTC)
 
 func at(clock int8) time.Time { return start.Add(time.Duration(clock) * tick) }
 
-// people: ana and bo are the team, a user group in Slack, fay is on call. Once ana is gone
-// her account there is deactivated, and she counts no more.
+// people returns the directory: ana and bo are the Slack user group "team", and fay is on call. If gone is set, ana's
+// account is deactivated.
 func people(gone bool) approvals.Directory {
 	dir := approvals.Directory{
 		People: map[string]approvals.Person{},
@@ -49,7 +49,7 @@ func plan(c Config) approvals.Plan {
 	}
 }
 
-// today is the plan of the policy in force: the one of then, or one that asks fay.
+// today returns the current policy's plan: the original, or a stricter one that asks fay.
 func today(c Config, policy int8) approvals.Plan {
 	p := plan(c)
 	if policy > 0 {
@@ -59,7 +59,7 @@ func today(c Config, policy int8) approvals.Plan {
 	return p
 }
 
-// submitted is the ticket everything begins with.
+// submitted returns the initial ticket.
 func submitted(c Config) (approvals.Ticket, error) {
 	s := approvals.Submission{
 		ID: "tkt_01kmkc3e8q2h5v7n4c6d0x1r7q", Caller: "bot",
@@ -75,9 +75,9 @@ func submitted(c Config) (approvals.Ticket, error) {
 	return tr.Ticket, err
 }
 
-// essence is all of a ticket that its verbs look at, so that two with the same essence
-// have the same future. Numbers of events are not in it.
-func essence(t approvals.Ticket) string {
+// stateKey encodes everything that verbs read from a ticket, so two tickets with the same key behave alike. It omits
+// event numbers.
+func stateKey(t approvals.Ticket) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s %d %v %d %q %t", t.State, t.Stage, t.Tiers, t.Epoch, t.Worker, t.Stalled != nil)
 	for _, when := range []time.Time{t.StageSince, t.ApprovedAt, t.ExecuteBy, t.ReleasedAt, t.ExecutionStartedAt, t.CancelRequestedAt} {
@@ -97,25 +97,24 @@ func essence(t approvals.Ticket) string {
 	return b.String()
 }
 
-// lacks says whose yes is missing for a call to be made, by nothing but the names on the
-// ticket. "" when none is.
-func lacks(t approvals.Ticket, policy int8, gone bool) string {
-	yes, boss := map[string]bool{}, false
+// missingApproval says which approval a call lacks, or returns "". It uses only the names on the ticket.
+func missingApproval(t approvals.Ticket, policy int8, gone bool) string {
+	approvers, boss := map[string]bool{}, false
 	for _, d := range t.Decisions {
 		switch {
 		case d.Verdict != approvals.Approve:
-			return d.Person + " said no"
+			return d.Person + " denied"
 		case d.Person == "ana" && gone, d.Person == "fay" && d.Stage == 0 && t.Tiers[0] == 0:
 		case d.Stage == 0:
-			yes[d.Person] = true
+			approvers[d.Person] = true
 		}
 		boss = boss || d.Person == "fay"
 	}
 	switch {
-	case len(yes) < 2:
-		return fmt.Sprintf("only %d of 2 said yes", len(yes))
+	case len(approvers) < 2:
+		return fmt.Sprintf("only %d of 2 approved", len(approvers))
 	case (policy > 0 || t.Plan.Round > 0) && !boss:
-		return "fay, whom the stricter policy asks, did not say yes"
+		return "fay, whom the stricter policy asks, did not approve"
 	}
 	return ""
 }

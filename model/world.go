@@ -2,43 +2,43 @@ package model
 
 import "fmt"
 
-// place is how far a worker process has come with the job of the ticket, as package jobs
-// does it: claim, door, call, record.
-type place int8
+// phase is how far a worker has come with the ticket's job. As in package jobs, it claims, commits the send intent,
+// sends and records.
+type phase int8
 
 const (
-	idle place = iota
+	idle phase = iota
 	claimed
-	begun // past the door: nothing is sent yet
-	answered
-	unanswered
+	begun // the send intent is committed, and nothing is sent yet
+	responded
+	noResponse
 	unsent // provably
 	dead
 )
 
-func (p place) String() string {
-	return [...]string{"idle", "claimed", "begun", "answered", "unanswered", "unsent", "dead"}[p]
+func (p phase) String() string {
+	return [...]string{"idle", "claimed", "begun", "responded", "without a response", "unsent", "dead"}[p]
 }
 
-// process is one worker process. A new one after a crash has another name.
+// process is one worker process. It gets a new name after a crash.
 type process struct {
-	at    place
-	life  int8 // how often it was started anew
-	epoch int8
-	// tried: the door was tried and its commit may be in doubt.
+	at       phase
+	restarts int8 // the number of restarts
+	epoch    int8
+	// tried means that it tried to commit the send intent, and does not know the result.
 	tried bool
-	// passed is not for the process to see: its intent to send is in the database.
-	passed bool
-	// sent is not for others to see: this life has sent the call under this claim.
+	// committed means that its send intent is in the database. The process cannot read this field.
+	committed bool
+	// sent means that it has sent the call under this claim. Other processes cannot read this field.
 	sent bool
 }
 
-func (p process) name(i int) string { return fmt.Sprintf("worker-%d.%d", i+1, p.life) }
+func (p process) name(i int) string { return fmt.Sprintf("worker-%d.%d", i+1, p.restarts) }
 
-// world is one state of everything. Equal worlds have the same future.
+// world is one state of the whole system. Equal worlds behave alike.
 type world struct {
-	ticket  int32 // its essence, by number
-	old     int32 // what somebody read who will write without looking again; a mutant's
+	ticket  int32 // the number of its stateKey
+	old     int32 // the ticket that a mutant read, and will overwrite without a check
 	clock   int8
 	policy  int8
 	gone    bool
@@ -47,6 +47,6 @@ type world struct {
 	workers [2]process
 	seen    int8 // the epoch of a claim that the sweeper is about to take away
 	sends   int8
-	// what is left of the bounds
+	// The remaining bounds.
 	claims, crashes, faults, cancels, leaves, reloads int8
 }
