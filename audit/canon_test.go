@@ -89,11 +89,18 @@ func events() map[string]approvals.Event {
 	offered.SummaryDigest, offered.Plan.Budget, offered.Plan.OverBudget = "s", budget, budget
 	offered.Plan.Preview = &approvals.PreviewRequest{Path: "/customers/42", NoIfMatch: true}
 	offered.Plan.Grants = &approvals.GrantOffer{MaxDuration: time.Hour, MaxCalls: 50, Same: []string{"body.customer"}, Scope: "scope"}
+	capped := *created
+	capped.Plan.OnRepeat = true
+	capped.Plan.Preview = &approvals.PreviewRequest{Path: "/customers/42", FullViewOnly: true}
+	capped.Plan.Grants = &approvals.GrantOffer{
+		MaxDuration: time.Hour, MaxCalls: 50, AtMost: []string{"body.amount"}, MayDiffer: []string{"method"}, Scope: "scope", EncryptedLimits: []byte("limits"),
+	}
 	mailed := *created
 	mailed.Plan.Stages = []approvals.Stage{{Name: "finance", Denials: 1, Email: true}}
 	ended := &approvals.GrantEnd{State: approvals.GrantRevoked, By: "ana", Reason: "enough"}
 	return map[string]approvals.Event{
 		"created_with_offers": event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &offered}),
+		"created_capped":      event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &capped}),
 		"created_mailed":      event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &mailed}),
 		"previewed":           event(2, approvals.EventPreviewed, approvals.Pending, approvals.Data{PreviewDigest: "p"}),
 		"granted": event(3, approvals.EventApproved, approvals.Approved, approvals.Data{Grant: &approvals.Grant{

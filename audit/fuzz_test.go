@@ -43,7 +43,7 @@ func TestImmudbCVE202239199LogKeyIsNeverTakenFromTheBundle(t *testing.T) {
 	r := theirs.verify(t, audit.VerifyConfig{Key: public(ours.log)})
 	require.False(t, r.OK())
 	require.Zero(t, r.Signed)
-	require.Equal(t, r.Events, r.Counts[audit.ClassSignature], "no event counts that nobody vouches for")
+	require.Equal(t, r.Events, r.Counts[audit.ClassSignature], "an uncertified key signs nothing")
 	require.Equal(t, int64(1), r.Counts[audit.ClassCertificate])
 	require.Equal(t, int64(len(theirs.checkpoints)), r.Counts[audit.ClassCheckpoint])
 }

@@ -150,7 +150,7 @@ func TestLogRestoredTwiceFromOneBackupVerifies(t *testing.T) {
 	require.Empty(t, r.Findings)
 	require.Equal(t, []int{1, 2}, []int{r.Kept, r.Lost})
 	r = w.verify(t, audit.VerifyConfig{Checkpoints: []audit.Checkpoint{later}})
-	require.Equal(t, map[audit.Class]int64{audit.ClassTruncated: 1}, r.Counts, "nobody has said that they knew of it")
+	require.Equal(t, map[audit.Class]int64{audit.ClassTruncated: 1}, r.Counts, "no continuation accounts for it")
 	continued("gate/4")
 	r = w.verify(t, audit.VerifyConfig{})
 	require.Equal(t, map[audit.Class]int64{audit.ClassCheckpoint: 1}, r.Counts, "a name that follows nothing")

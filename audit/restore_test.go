@@ -34,12 +34,12 @@ func TestSendRecordedAfterARestoreVerifies(t *testing.T) {
 			require.Equal(t, approvals.CodeConflict, approvals.ErrorCode(err))
 			s.write(tr)
 		},
-		"answered after its time": func(s *story) {
+		"a response after the deadline": func(s *story) {
 			tr, err := s.ticket.FinishUntraced("w2", approvals.Outcome{Kind: approvals.Unknown}, s.ticket.ExecuteBy.Add(time.Second))
 			require.NoError(t, err)
 			s.write(tr)
 		},
-		"answered to another than the database knows of": func(s *story) {
+		"a response to another worker than the claiming one": func(s *story) {
 			tr, err := s.ticket.Claim("w1", directory, s.ticket.Plan, at)
 			require.NoError(t, err)
 			s.write(tr)

@@ -26,7 +26,7 @@ func TestRetentionMustBeSignedAndCoversOnlyEarlierEntries(t *testing.T) {
 		"of another type":     {opening("audit", "audit.noted", all, signer), nil, []int64{0, 1, 2, 4}},
 		"unsigned":            {opening("audit", "audit.retained", all, nil), nil, []int64{0, 1, 2, 4}},
 		"not in the log yet":  {retention(all), func(e *evidence) { e.events[0].Index, e.leaves = nil, e.leaves[:4]; e.log() }, nil},
-		"forged, and answered for": {opening("audit", "audit.retained", all, thief), func(e *evidence) {
+		"forged, and acknowledged": {opening("audit", "audit.retained", all, thief), func(e *evidence) {
 			e.acknowledged = []audit.BundleAcknowledged{acknowledge(t, e.events[0], signer)}
 		}, []int64{0, 1, 2, 4}},
 	} {

@@ -191,7 +191,7 @@ func TestReplayContinuesAfterABreachAndStopsAtAnIllegalTransition(t *testing.T) 
 func TestAcknowledgedTicketIsStillPartlyChecked(t *testing.T) {
 	t.Parallel()
 	s := approvedStory()
-	answered := func(i int) func() *evidence {
+	acknowledgedAt := func(i int) func() *evidence {
 		return func() *evidence {
 			e := evidenceOfTickets(s)
 			e.events[i].Canon = []byte("nonsense")
@@ -199,7 +199,7 @@ func TestAcknowledgedTicketIsStillPartlyChecked(t *testing.T) {
 			return e
 		}
 	}
-	rowEdits.try(t, answered(1))
+	rowEdits.try(t, acknowledgedAt(1))
 	tamperings{
 		"without its first event no digest is known": {func(e *evidence) { e.tickets[0].Digest = "x" }, nil},
 		"nor a head after a forged last one":         {func(e *evidence) { e.events[4].Signature, e.tickets[0].Head = nil, nil }, findings{"signature_invalid T1#5 @4" + badSignature}},
@@ -207,11 +207,11 @@ func TestAcknowledgedTicketIsStillPartlyChecked(t *testing.T) {
 		"nobody signed a second one": {func(e *evidence) { e.acknowledged = append(e.acknowledged, audit.BundleAcknowledged{}) }, findings{
 			"signature_invalid audit: an acknowledgement is not signed by a certified key",
 		}},
-	}.try(t, answered(0))
+	}.try(t, acknowledgedAt(0))
 	tamperings{
 		"the row need not know of it": {func(e *evidence) { e.tickets[0].Version, e.tickets[0].Head = 4, e.events[3].Hash }, nil},
 		"nor the log":                 {func(e *evidence) { e.events[4].Index, e.leaves = nil, e.leaves[:4]; e.log() }, nil},
-	}.try(t, answered(4))
+	}.try(t, acknowledgedAt(4))
 }
 
 func TestQuickSkipsSignaturesColumnsAndReplay(t *testing.T) {

@@ -68,7 +68,7 @@ var violations = []struct {
 		w.sql(`DELETE FROM workers`)
 		return w.open
 	}},
-	{invariants.Lost, "a claim of a silent process that nobody dismisses", func(w *world) string {
+	{invariants.Lost, "a dead worker's claim that is never released", func(w *world) string {
 		w.approve(w.open)
 		w.claim(w.open)
 		w.sql(`UPDATE workers SET heartbeat_at = heartbeat_at - interval '1 day'`)
@@ -86,7 +86,7 @@ var violations = []struct {
 		w.sends(w.open, nothing)
 		return w.open
 	}},
-	{audit.Doubled, "a claim on what somebody holds", func(w *world) string {
+	{audit.Doubled, "a claim on a claimed ticket", func(w *world) string {
 		w.approve(w.open)
 		w.claim(w.open)
 		w.writeInvalid(w.open, approvals.EventClaimed, approvals.Approved, func(t approvals.Ticket, e *approvals.Event) { e.Data.Epoch, e.Data.Worker = t.Epoch+1, "w1" })
@@ -124,11 +124,11 @@ var violations = []struct {
 		return w.open
 	}},
 
-	{invariants.Edited, "a row that nobody has changed in the open", func(w *world) string {
+	{invariants.Edited, "a row changed without an event", func(w *world) string {
 		w.sql(`UPDATE tickets SET reminders = 7 WHERE id = $1`, w.open)
 		return w.open
 	}},
-	{invariants.Edited, "a vote that somebody else has cast", func(w *world) string {
+	{invariants.Edited, "a vote with another person's name", func(w *world) string {
 		w.sql(`UPDATE decisions SET person = 'eve' WHERE ticket_id = $1`, w.done)
 		return w.done
 	}},
