@@ -65,7 +65,7 @@ func CompileExpression(text string) (*Expression, []Fault) {
 	}
 	root := c.tree.Expr()
 	stripe := sync.OnceValue(func() *Condition {
-		again, _ := compile(stripeSummaries, text, false) // the declarations are the same, so it has no faults
+		again, _ := compile(stripeSummaries, text, false, exactConversions) // the declarations are the same, so it has no faults
 		return again
 	})
 	return &Expression{Condition: c, Shows: shownFields(root), field: fieldPath(root) != nil, money: isMoney(root), stripe: stripe}, nil
