@@ -35,7 +35,7 @@ func (p *Handler) respondStored(c echo.Context, x *exchange.Exchange, call *gate
 		return call.Incomplete(result)
 	}
 	if err := p.guardRedirects(c, x, t, nil).check(result.Status, result.Headers); err != nil {
-		return cmp.Or(call.Collect(ctx, true), err)
+		return err
 	}
 	h := p.upstreamHeader(c, x, t, result.Status, result.Headers)
 	if x.Replayed {
