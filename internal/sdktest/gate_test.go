@@ -90,6 +90,12 @@ func (g *gate) serve(t *testing.T, hold string) {
 		entry = secretReference.ReplaceAllString(entry, "env:UPSTREAM_SECRET")
 		text += strings.ReplaceAll(entry, "stripe.countersign.example.com", "localhost") + "  hold: " + hold + "\n"
 	}
+	g.restart(t, text)
+}
+
+// restart starts the binary with a configuration, after it has stopped the one that runs.
+func (g *gate) restart(t *testing.T, text string) {
+	t.Helper()
 	if g.server.Running() {
 		require.NoError(t, g.server.Drain(t.Context()))
 	}
@@ -105,10 +111,15 @@ type ticket struct{ ID, Path, State, Digest string }
 // asApprover calls the API with the approver's key and decodes the response.
 func (g *gate) asApprover(t *testing.T, method, path string, body []byte, response any) {
 	t.Helper()
+	g.callAPI(t, g.approverKey, method, path, body, response)
+}
+
+func (g *gate) callAPI(t *testing.T, key, method, path string, body []byte, response any) {
+	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), method, g.url+path, bytes.NewReader(body))
 	require.NoError(t, err)
 	req.Close = true // the server is restarted
-	req.Header.Set("Authorization", "Bearer "+g.approverKey)
+	req.Header.Set("Authorization", "Bearer "+key)
 	req.Header.Set("Content-Type", "application/json")
 	res, err := http.DefaultClient.Do(req)
 	require.NoError(t, err)
@@ -140,8 +151,13 @@ func (g *gate) awaitTicket(t *testing.T, name, state string) (found ticket) {
 // decide gives a verdict on the pending ticket of a call.
 func (g *gate) decide(t *testing.T, name, verdict, comment string) {
 	t.Helper()
+	g.decideTicket(t, g.awaitTicket(t, name, "pending").ID, verdict, comment)
+}
+
+func (g *gate) decideTicket(t *testing.T, id, verdict, comment string) {
+	t.Helper()
 	var pending ticket
-	path := "/v1/tickets/" + g.awaitTicket(t, name, "pending").ID
+	path := "/v1/tickets/" + id
 	g.asApprover(t, http.MethodGet, path, nil, &pending)
 	body, err := json.Marshal(map[string]string{"verdict": verdict, "digest": pending.Digest, "comment": comment})
 	require.NoError(t, err)

@@ -41,15 +41,27 @@ type sdk struct {
 
 var clientName = regexp.MustCompile(`const (\w+) =`)
 
-func startSDK(t *testing.T, g *gate, preset, key string) *sdk {
+// sdkRecipe returns the JavaScript of a recipe, with the gate's address.
+func sdkRecipe(t *testing.T, g *gate, preset string) string {
 	t.Helper()
-	script := strings.NewReplacer(
+	return strings.NewReplacer(
 		"https://countersign.example.com", g.url,
 		`host: "stripe.countersign.example.com"`, `host: "localhost", protocol: "http", port: `+g.port,
 	).Replace(recipe(t, preset, "js"))
-	script += fmt.Sprintf("await (await import('./driver.js')).serve(%q, %s);", preset, clientName.FindStringSubmatch(script)[1])
+}
+
+func nodeCommand(t *testing.T, key, script string) *exec.Cmd {
+	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "node", "--no-warnings", "--input-type=module", "--eval", script) //nolint:gosec // our own page
 	cmd.Dir, cmd.Env, cmd.Stderr = "../../scripts/sdks", []string{"COUNTERSIGN_KEY=" + key}, t.Output()
+	return cmd
+}
+
+func startSDK(t *testing.T, g *gate, preset, key string) *sdk {
+	t.Helper()
+	script := sdkRecipe(t, g, preset)
+	script += fmt.Sprintf("await (await import('./driver.js')).serve(%q, %s);", preset, clientName.FindStringSubmatch(script)[1])
+	cmd := nodeCommand(t, key, script)
 	in, err := cmd.StdinPipe()
 	require.NoError(t, err)
 	out, err := cmd.StdoutPipe()

@@ -100,9 +100,5 @@ func (s *referenceServer) received(text string) (n int) {
 func (g *gate) serveWith(t *testing.T, sections string) {
 	t.Helper()
 	common, _, _ := strings.Cut(configuration, "callers:")
-	require.NoError(t, os.WriteFile(g.config, []byte(strings.ReplaceAll(common, "ADDRESS", g.server.Addr)+sections), 0o600))
-	if err := g.server.Start(t.Context()); err != nil {
-		log, _ := os.ReadFile(g.server.Log.Name())
-		require.NoError(t, err, "%s", log)
-	}
+	g.restart(t, strings.ReplaceAll(common, "ADDRESS", g.server.Addr)+sections)
 }

@@ -5,11 +5,12 @@ package sdktest_test
 import (
 	"bufio"
 	"bytes"
+	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
+	"encoding/base64"
+	"fmt"
 	"net/http"
-	"net/http/httptest"
-	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -17,125 +18,239 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// kubectl runs the program with fixed flags, and without the user's kubeconfig.
-type kubectl struct {
-	flags []string
-	home  string
+// cluster is a site in front of kube-apiserver.
+type cluster struct {
+	*site
+	// direct, before a command, makes it bypass the gate.
+	direct string
 }
 
-func (k kubectl) command(t *testing.T, args ...string) *exec.Cmd {
+const kubeconfig = `
+apiVersion: v1
+kind: Config
+current-context: direct
+contexts: [{name: direct, context: {cluster: direct, user: direct}}]
+clusters: [{name: direct, cluster: {server: %q}}]
+users: [{name: direct, user: {token: %q}}]
+`
+
+// startCluster starts etcd and kube-apiserver. upstreamSecret is an administrator's token.
+func startCluster(t *testing.T) cluster {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), program(t, "kubectl"), append(args, k.flags...)...) //nolint:gosec // a program of this test
-	cmd.Env = []string{"HOME=" + k.home}
-	return cmd
+	s := newSite(t)
+	etcd, peer := "http://127.0.0.1:"+freePort(t), "http://127.0.0.1:"+freePort(t)
+	launch(t, "etcd", func() bool { return responds(t, etcd+"/health", http.StatusOK) },
+		"--data-dir="+t.TempDir(), "--listen-client-urls="+etcd, "--advertise-client-urls="+etcd, "--unsafe-no-fsync",
+		"--listen-peer-urls="+peer, "--initial-advertise-peer-urls="+peer, "--initial-cluster=default="+peer)
+	port := freePort(t)
+	address := "https://127.0.0.1:" + port
+	c := cluster{site: s, direct: "KUBECONFIG=" + writeFile(t, "kubeconfig", fmt.Appendf(nil, kubeconfig, address, upstreamSecret)) + " "}
+	launch(t, "kube-apiserver", func() bool { return s.command(t, "sleep 1; "+c.direct+"kubectl get --raw /readyz").Run() == nil },
+		"--etcd-servers="+etcd, "--bind-address=127.0.0.1", "--advertise-address=127.0.0.1", "--secure-port="+port,
+		"--endpoint-reconciler-type=none", "--tls-cert-file="+s.certificate, "--tls-private-key-file="+s.certificateKey, "--authorization-mode=RBAC",
+		"--token-auth-file="+writeFile(t, "tokens.csv", []byte(upstreamSecret+",gate,1,system:masters\n")),
+		"--service-account-issuer="+address, "--service-account-key-file="+s.certificateKey, "--service-account-signing-key-file="+s.certificateKey,
+		"--service-cluster-ip-range=10.0.0.0/24")
+
+	pair, err := tls.LoadX509KeyPair(s.certificate, s.certificateKey)
+	require.NoError(t, err)
+	config := &tls.Config{RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{pair}, MinVersion: tls.VersionTLS12}
+	config.RootCAs.AddCert(pair.Leaf)
+	s.upstream = newRelay(t, address, &http.Transport{TLSClientConfig: config})
+	s.upstream.TLS = config
+	s.upstream.StartTLS()
+	s.server.Env = append(s.server.Env, "CLUSTER_CA="+string(s.authority), "CLUSTER_TOKEN="+upstreamSecret)
+	s.setUp(t, "kubernetes")
+	return c
 }
 
-func (k kubectl) run(t *testing.T, args ...string) string {
-	t.Helper()
-	output, err := k.command(t, args...).CombinedOutput()
-	require.NoError(t, err, "%s", output)
-	return string(output)
-}
-
-// cluster creates a ConfigMap through the gate. The namespace is the name, because only that is in the path.
-type cluster struct{ direct, gated kubectl }
-
+// write creates a ConfigMap. The namespace is the name, because only that is in the path.
 func (c cluster) write(t *testing.T, name string) func() string {
 	t.Helper()
 	var output bytes.Buffer
-	cmd := c.gated.command(t, "create", "configmap", "settings", "--namespace", name)
+	cmd := c.command(t, "kubectl create configmap settings --namespace "+name)
 	cmd.Stdout, cmd.Stderr = &output, &output
 	require.NoError(t, cmd.Start())
 	return func() string {
 		if err := cmd.Wait(); err != nil {
 			return err.Error() + ": " + output.String()
 		}
-		require.Equal(t, "configmap/settings created\n", output.String())
+		require.Contains(t, output.String(), "configmap/settings created\n")
 		return ""
 	}
 }
 
 func (c cluster) exists(t *testing.T, name string) bool {
 	t.Helper()
-	return c.direct.run(t, "get", "configmap", "settings", "--namespace", name, "--ignore-not-found") != ""
+	return c.run(t, c.direct+"kubectl get configmap settings --ignore-not-found --namespace "+name) != ""
 }
 
-// startAPIServer starts etcd and kube-apiserver, with the certificate of a test server. upstreamSecret is an
-// administrator's token.
-func startAPIServer(t *testing.T, certificate, key string) (address string, direct kubectl) {
+// version returns the version in a ConfigMap, as the cluster has it.
+func (c cluster) version(t *testing.T, name string) string {
 	t.Helper()
-	etcd, peer := "http://127.0.0.1:"+freePort(t), "http://127.0.0.1:"+freePort(t)
-	launch(t, "etcd", func() bool { return responds(t, etcd+"/health", http.StatusOK) },
-		"--data-dir="+t.TempDir(), "--listen-client-urls="+etcd, "--advertise-client-urls="+etcd,
-		"--listen-peer-urls="+peer, "--initial-advertise-peer-urls="+peer, "--initial-cluster=default="+peer)
-	port := freePort(t)
-	address = "https://127.0.0.1:" + port
-	direct = kubectl{home: t.TempDir(), flags: []string{"--server", address, "--token", upstreamSecret, "--certificate-authority", certificate}}
-	launch(t, "kube-apiserver", func() bool { return direct.command(t, "get", "--raw", "/readyz").Run() == nil },
-		"--etcd-servers="+etcd, "--bind-address=127.0.0.1", "--advertise-address=127.0.0.1", "--secure-port="+port,
-		"--endpoint-reconciler-type=none", "--tls-cert-file="+certificate, "--tls-private-key-file="+key, "--authorization-mode=RBAC",
-		"--token-auth-file="+writeFile(t, "tokens.csv", []byte(upstreamSecret+",gate,1,system:masters\n")),
-		"--service-account-issuer="+address, "--service-account-key-file="+key, "--service-account-signing-key-file="+key,
-		"--service-cluster-ip-range=10.0.0.0/24")
-	return address, direct
+	return c.run(t, c.direct+"kubectl get configmap "+name+" --ignore-not-found --output 'jsonpath={.data.version}'")
 }
 
-// startCluster puts the gate between a TLS proxy, because kubectl sends its token only over https, and an API server.
-func startCluster(t *testing.T, g *gate) cluster {
-	t.Helper()
-	front := httptest.NewTLSServer(forward(t, g.url, nil))
-	t.Cleanup(front.Close)
-	der, err := x509.MarshalPKCS8PrivateKey(front.TLS.Certificates[0].PrivateKey)
-	require.NoError(t, err)
-	authority := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: front.Certificate().Raw})
-	certificate := writeFile(t, "certificate.pem", authority)
-	address, direct := startAPIServer(t, certificate, writeFile(t, "key.pem", pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})))
-
-	g.upstream = newRelay(t, address, front.Client().Transport)
-	g.upstream.StartTLS()
-	g.server.Env = append(g.server.Env, "CLUSTER_CA="+string(authority), "CLUSTER_TOKEN="+upstreamSecret)
-	flags, _, _ := strings.Cut(recipe(t, "kubernetes", "sh"), " create ")
-	flags = strings.NewReplacer("kubectl ", "", "https://countersign.example.com", front.URL, `"$COUNTERSIGN_KEY"`, g.key).Replace(flags)
-	return cluster{direct: direct, gated: kubectl{home: t.TempDir(), flags: append(strings.Fields(flags), "--certificate-authority", certificate)}}
+// withManifest returns a kubectl command whose input is a ConfigMap.
+func withManifest(command, name, version string) string {
+	return fmt.Sprintf("kubectl %s --filename - <<EOF\n---\n{apiVersion: v1, kind: ConfigMap, metadata: {name: %s}, data: {version: %s}}\nEOF\n", command, name, version)
 }
-
-const (
-	clusterTimeout = 3 * time.Second
-	manifest       = "{apiVersion: v1, kind: ConfigMap, metadata: {name: applied, namespace: allowed-apply}, data: {color: COLOR}}"
-)
 
 func TestKubernetesServer(t *testing.T) { //nolint:paralleltest // the subtests share one cluster
-	g := newGate(t)
-	c := startCluster(t, g)
-	for _, namespace := range []string{"allowed-write", "allowed-apply", "held", "denied", "lost", "later", "watched"} {
-		c.direct.run(t, "create", "namespace", namespace)
-	}
-	g.serveRecipe(t, "kubernetes", "cluster", "hold: 1m")
-	runHeld(t, g, c)
-	t.Run("ApplyGetAndDelete", func(t *testing.T) { //nolint:paralleltest // the subtests share state
-		for _, color := range []string{"red", "blue"} {
-			c.gated.run(t, "apply", "--filename", writeFile(t, "manifest.yaml", []byte("# a ConfigMap\n"+strings.ReplaceAll(manifest, "COLOR", color))))
-			require.Equal(t, color, c.gated.run(t, "get", "configmap", "applied", "--namespace", "allowed-apply", "--output", "jsonpath={.data.color}"))
-		}
-		require.Contains(t, c.gated.run(t, "get", "clusterrole", "system:discovery"), "system:discovery")
-		require.Contains(t, c.gated.run(t, "delete", "configmap", "applied", "--namespace", "allowed-apply"), "deleted")
-	})
+	c := startCluster(t)
+	c.run(t, "for name in prod allowed-write held denied lost later watched; do "+c.direct+"kubectl create namespace $name; done")
+	in := install{recipe: "kubernetes", server: c.upstream.URL}
 
-	g.serveRecipe(t, "kubernetes", "cluster", "hold: 1s", "timeout: "+clusterTimeout.String(), "idle_timeout: 5m")
-	runApprovedLater(t, g, c)
-	t.Run("WatchOutlivesTheTimeout", func(t *testing.T) { //nolint:paralleltest // the subtests share state
-		watch := c.gated.command(t, "get", "configmaps", "--namespace", "watched", "--watch", "--output", "name")
-		watch.Stderr = t.Output()
-		stdout, err := watch.StdoutPipe()
-		require.NoError(t, err)
-		require.NoError(t, watch.Start())
-		t.Cleanup(func() { _ = watch.Wait() }) // the test's context has killed it
-		lines := bufio.NewScanner(stdout)
-		for _, name := range []string{"first", "second", "third"} {
-			c.direct.run(t, "create", "configmap", name, "--namespace", "watched")
-			require.True(t, lines.Scan(), "the watch ended before %s", name)
-			require.Equal(t, "configmap/"+name, lines.Text())
-			time.Sleep(clusterTimeout) //nolint:forbidigo // the timeout must pass
-		}
+	c.with(t, "ReadsAndDryRunsCostNoCard", in, c.readsAreFree)
+	c.with(t, "DeleteCostsOneCardThatNamesTheObject", in, c.deleteNamesTheObject)
+	c.with(t, "SecretStaysOutOfSlack", in, c.secretStaysOutOfSlack)
+	c.with(t, "HelmInstallsAndUpgrades", in, c.helmInstalls)
+	t.Run("HelmApprovedLateLeavesNoRelease", c.helmApprovedLate)
+	c.forEachLateApproval(t, "ApplyRollBackApply", in, c.applyRollBackApply)
+	c.forEachLateApproval(t, "TofuApplyRollBackApply", in, c.tofuApplyRollBackApply)
+
+	in.rules, in.late = []string{allowedByName}, "send"
+	c.with(t, "Held", in, func(t *testing.T) { runHeld(t, c.gate, c) })
+	in.hold, in.settings = "1s", []string{"timeout: " + clusterTimeout.String(), "idle_timeout: 5m"}
+	c.with(t, "Late", in, func(t *testing.T) { runApprovedLater(t, c.gate, c) })
+	c.with(t, "WatchOutlivesTheTimeout", in, c.watchStreams)
+}
+
+func (c cluster) readsAreFree(t *testing.T) {
+	t.Helper()
+	c.run(t, c.direct+withManifest("apply", "read", "v1"))
+	_, output := c.costs(t, 0, "kubectl get configmaps; kubectl get clusterrole system:discovery; kubectl auth can-i delete deployments")
+	require.Regexp(t, `(?s)read.*system:discovery.*yes`, output)
+	for _, diff := range []string{"diff", "diff --server-side --force-conflicts"} {
+		_, output = c.costs(t, 0, "{ "+withManifest(diff, "read", "v2")+"} || test $? = 1") // 1 says that there are differences
+		require.Contains(t, output, "+  version: v2")
+	}
+	_, output = c.costs(t, 0, "{ "+withManifest("diff", "unborn", "v1")+"} || test $? = 1")
+	require.Contains(t, output, "+  name: unborn")
+	require.Equal(t, "v1", c.version(t, "read"))
+	require.Empty(t, c.version(t, "unborn"))
+}
+
+func (c cluster) deleteNamesTheObject(t *testing.T) {
+	t.Helper()
+	cards, _ := c.costs(t, 1, "kubectl create deployment web --image web:1 --namespace prod")
+	require.Contains(t, cards[0].text, "Create deployment web in prod")
+	cards, _ = c.costs(t, 1, "kubectl delete deployment web --namespace prod")
+	require.Contains(t, cards[0].text, "Delete deployment web in prod")
+	require.Empty(t, c.run(t, c.direct+"kubectl get deployments --namespace prod --output name"))
+}
+
+func (c cluster) secretStaysOutOfSlack(t *testing.T) {
+	t.Helper()
+	const value = "correct-horse-battery"
+	encoded := func(text string) string { return base64.StdEncoding.EncodeToString([]byte(text)) }
+	apply := func(flags, name, data string) string {
+		return fmt.Sprintf("kubectl apply %s --filename - <<EOF\n---\n{apiVersion: v1, kind: Secret, metadata: {name: %s}, %s}\nEOF\n", flags, name, data)
+	}
+	c.costs(t, 1, "kubectl create secret generic created --from-literal password="+value)
+	c.costs(t, 2, apply("", "applied", "data: {password: "+encoded(value)+"}")) // it reads the Secret first
+	c.costs(t, 2, apply("", "applied", "stringData: {password: "+value+"2}"))
+	c.costs(t, 1, "kubectl get secret created --output name")
+	c.approved(t, apply("--server-side", "server-side", "stringData: {password: "+value+"}"))
+	c.approved(t, `kubectl patch secret created --type json --patch '[{"op":"add","path":"/data/other","value":"`+encoded(value)+`"}]'`)
+	require.Equal(t, encoded(value+"2"), c.run(t, c.direct+"kubectl get secret applied --output 'jsonpath={.data.password}'"))
+	require.Contains(t, c.sentToSlack(), "server-side")
+	require.NotContains(t, c.sentToSlack(), value)
+	require.NotContains(t, c.sentToSlack(), encoded(value))
+}
+
+// chart writes a chart with one ConfigMap, which has the release's name.
+func (c cluster) chart(t *testing.T) {
+	t.Helper()
+	c.run(t, `mkdir -p chart/templates
+printf 'apiVersion: v2\nname: shop\nversion: 1.0.0\n' >chart/Chart.yaml
+printf 'apiVersion: v1\nkind: ConfigMap\nmetadata: {name: "{{.Release.Name}}"}\ndata: {version: "{{.Values.version}}"}\n' >chart/templates/map.yaml`)
+}
+
+func (c cluster) helmInstalls(t *testing.T) {
+	t.Helper()
+	c.chart(t)
+	for _, version := range []string{"v1", "v2"} {
+		c.approved(t, "helm upgrade --install shop ./chart --set version="+version)
+		require.Equal(t, version, c.version(t, "shop"))
+	}
+	require.Contains(t, c.run(t, c.direct+"helm status shop"), "STATUS: deployed")
+}
+
+// Helm writes its release first, with the time in it, so no later run repeats that request.
+func (c cluster) helmApprovedLate(t *testing.T) {
+	t.Helper()
+	c.serve(t, install{
+		recipe: "kubernetes", server: c.upstream.URL, hold: "1s",
+		rules: []string{"{name: releases, match: {reads: true}, action: allow}"},
 	})
+	c.chart(t)
+	require.Contains(t, c.fail(t, "helm install late ./chart --set version=v1"), "still waiting")
+	id := c.nextCard(t).ticket
+	c.decideTicket(t, id, "approve", "fine")
+	c.serve(t, install{recipe: "kubernetes", server: c.upstream.URL})
+	require.NotContains(t, c.run(t, c.direct+"kubectl get secrets --output name"), "late")
+	c.approved(t, "helm install late ./chart --set version=v1")
+	require.Contains(t, c.run(t, c.direct+"helm status late"), "STATUS: deployed")
+	c.awaitState(t, id, "approved")
+}
+
+func (c cluster) applyRollBackApply(t *testing.T, late string) {
+	t.Helper()
+	name := "applied-" + strings.ReplaceAll(late, "_", "-")
+	c.run(t, c.direct+withManifest("apply", name, "v1"))
+	for _, version := range []string{"v2", "v1", "v2"} {
+		c.approvedLate(t, late, withManifest("apply", name, version))
+		require.Equal(t, version, c.version(t, name))
+	}
+	if late == "on_repeat" { // no result is stored, so not even a change that the gate did not see makes one stale
+		c.run(t, c.direct+withManifest("apply", name, "v1"))
+		c.approvedLate(t, late, withManifest("apply", name, "v2"))
+		require.Equal(t, "v2", c.version(t, name))
+	}
+}
+
+const tofuModule = `
+terraform {
+  required_providers {
+    kubernetes = { source = "registry.terraform.io/hashicorp/kubernetes" }
+  }
+}
+variable "v" {}
+resource "kubernetes_config_map_v1" "settings" {
+  metadata { name = %q }
+  data = { version = var.v }
+}
+`
+
+func (c cluster) tofuApplyRollBackApply(t *testing.T, late string) {
+	t.Helper()
+	name := "tofu-" + strings.ReplaceAll(late, "_", "-")
+	tofu := "KUBE_CONFIG_PATH=${KUBECONFIG:-$HOME/.kube/config} tofu -chdir=" + filepath.Dir(writeFile(t, "main.tf", fmt.Appendf(nil, tofuModule, name)))
+	apply := tofu + " apply -auto-approve -no-color -var v="
+	c.run(t, tofu+" init -plugin-dir "+filepath.Join(program(t, "tofu"), "../../plugins")+"; export "+c.direct+"; "+apply+"v1")
+	for _, version := range []string{"v2", "v1", "v2"} {
+		c.approvedLate(t, late, apply+version)
+		require.Equal(t, version, c.version(t, name))
+	}
+}
+
+const clusterTimeout = 3 * time.Second
+
+// watchStreams also shows that nginx does not buffer a stream.
+func (c cluster) watchStreams(t *testing.T) {
+	t.Helper()
+	watch := c.command(t, "exec kubectl get configmaps --namespace watched --watch --output name --request-timeout 1m")
+	watch.Stderr = t.Output()
+	stdout, err := watch.StdoutPipe()
+	require.NoError(t, err)
+	require.NoError(t, watch.Start())
+	t.Cleanup(func() { _ = watch.Wait() }) // the test's context has killed it
+	lines := bufio.NewScanner(stdout)
+	for _, name := range []string{"first", "second", "third"} {
+		c.run(t, c.direct+"kubectl create configmap --namespace watched "+name)
+		require.True(t, lines.Scan(), "the watch ended before %s", name)
+		require.Equal(t, "configmap/"+name, lines.Text())
+		time.Sleep(clusterTimeout) //nolint:forbidigo // the timeout must pass
+	}
 }

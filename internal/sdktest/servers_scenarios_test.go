@@ -68,3 +68,6 @@ func requireWrittenOnce(t *testing.T, g *gate, w writer, name string) {
 	require.Len(t, g.upstream.receivedFor(name), 1)
 	require.True(t, w.exists(t, name))
 }
+
+// allowedByName is the rule that these scenarios add to init's.
+const allowedByName = `{name: allowed, match: {when: 'path.contains("allowed")'}, action: allow}`

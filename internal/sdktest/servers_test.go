@@ -22,8 +22,15 @@ import (
 
 // The tests with the build tag "servers" run against real servers, which scripts/ensure-servers installs.
 
+// program returns the path of a real program. It refuses if the program could reach anything but this machine, because
+// some look for updates or for a cloud's metadata service.
 func program(t *testing.T, name string) string {
 	t.Helper()
+	interfaces, err := net.Interfaces()
+	require.NoError(t, err)
+	for _, i := range interfaces {
+		require.False(t, i.Flags&net.FlagUp != 0 && i.Flags&net.FlagLoopback == 0, "%s is up; run these tests with scripts/test-servers", i.Name)
+	}
 	path, err := filepath.Abs("../../bin/servers/bin/" + name)
 	require.NoError(t, err)
 	require.FileExists(t, path, "run scripts/ensure-servers first")
@@ -46,12 +53,22 @@ func writeFile(t *testing.T, name string, content []byte) (path string) {
 	return path
 }
 
+// offline returns the environment of a real program: a new home, and no update checks, telemetry or metadata lookups.
+func offline(t *testing.T) []string {
+	t.Helper()
+	return []string{
+		"HOME=" + t.TempDir(), "USER=tester", "PATH=" + filepath.Dir(program(t, "git")) + ":/usr/bin:/bin", "LANG=C.UTF-8", "DO_NOT_TRACK=1",
+		"AWS_EC2_METADATA_DISABLED=true", "CHECKPOINT_DISABLE=1", "GH_NO_UPDATE_NOTIFIER=1", "GH_NO_EXTENSION_UPDATE_NOTIFIER=1", "GH_TELEMETRY=false",
+		"GIT_CONFIG_NOSYSTEM=1", "GIT_TERMINAL_PROMPT=0",
+	}
+}
+
 // launch runs a server until the test ends, and waits until it is ready. The server inherits no environment.
 func launch(t *testing.T, name string, ready func() bool, args ...string) {
 	t.Helper()
 	log, err := os.Create(filepath.Join(t.TempDir(), name+".log")) //nolint:gosec // a file of this test
 	require.NoError(t, err)
-	server := &harness.Server{Name: name, Binary: program(t, name), Args: args, Env: []string{"HOME=" + t.TempDir()}, Log: log}
+	server := &harness.Server{Name: name, Binary: program(t, name), Args: args, Env: offline(t), Log: log}
 	require.NoError(t, server.Launch())
 	t.Cleanup(func() {
 		server.Kill()
@@ -116,27 +133,4 @@ func newRelay(t *testing.T, server string, transport http.RoundTripper) *upstrea
 	}))
 	t.Cleanup(u.Close)
 	return u
-}
-
-// serveRecipe starts or restarts the binary with one recipe's upstream, in front of the relay. Reads are allowed.
-// settings are lines to add to the upstream.
-func (g *gate) serveRecipe(t *testing.T, preset, name string, settings ...string) {
-	t.Helper()
-	head, _, _ := strings.Cut(strings.ReplaceAll(configuration, "ADDRESS", g.server.Addr), "callers:\n")
-	text := head + `callers:
-  - {name: bot, key_sha256: env:CALLER_HASH, owners: [ana], upstreams: [` + name + `]}
-rules:
-  - {name: reads, match: {methods: [GET, HEAD]}, action: allow}
-  - {name: allowed, match: {when: 'path.contains("allowed")'}, action: allow}
-  - {name: ask, match: {}, stages: [{name: peer, need: [{from: [bo], approvals: 1}]}]}
-upstreams:
-` + origin.ReplaceAllString(recipe(t, preset, "yaml"), g.upstream.URL) + "  " + strings.Join(settings, "\n  ") + "\n"
-	if g.server.Running() {
-		require.NoError(t, g.server.Drain(t.Context()))
-	}
-	require.NoError(t, os.WriteFile(g.config, []byte(text), 0o600))
-	if err := g.server.Start(t.Context()); err != nil {
-		log, _ := os.ReadFile(g.server.Log.Name())
-		require.NoError(t, err, "%s", log)
-	}
 }
