@@ -37,10 +37,8 @@ test-long: postgres ## Run the slow tests, and those with a browser or Node.js
 	@$(GO_TEST) -timeout 20m -run '$(LONG)' $(ARGS) $(PKGS)
 	@$(MAKE) --no-print-directory crashpoints
 
-test-servers: postgres ## Run real clients against real servers; needs micromamba
-	@scripts/ensure-sdks
-	@scripts/ensure-servers
-	$(GO_TEST) -tags servers -timeout 15m -count 1 -v -run 'Server$$' ./internal/sdktest
+test-servers: ## Run real clients against real servers; needs Linux and micromamba
+	@scripts/test-servers
 
 test-conformance: postgres ## Run the official MCP conformance suite
 	@scripts/ensure-sdks
