@@ -56,7 +56,7 @@ var theContract = []section{
 	}},
 	{"2.2 ANY /proxy/{upstream}/{path}", "", []row{
 		{says: "method, path, query, headers and body are those to be executed", proof: "TestAnExistingClientWorksWithAnotherAddressAndKey TestRawRequestIsStoredExactlyOrRefused TestAPIAndProxyOpenTheSameTicket"},
-		{says: "Countersign-* request headers are words for us and are not executed", proof: "TestCountersignHeadersAreParsed TestEveryFieldIsKeptDroppedOrRefusedByName"},
+		{says: "Countersign-* request headers are words for us and are not executed", proof: "TestCountersignHeadersAreParsed TestProxyKeepsDropsOrRefusesEachHeader"},
 		{says: "what needs approval is answered as a submit is", proof: "TestCallThatNeedsApprovalGets202"},
 		{says: "what is allowed outright is answered as the upstream answers", proof: "TestAllowedCallReturnsOnlyTheUpstreamResponse TestResponseIsStreamed"},
 		{says: "our 202 has Countersign-Ticket; an upstream's Countersign-* are dropped", proof: "TestAllowedCallReturnsOnlyTheUpstreamResponse TestCallThatNeedsApprovalGets202"},

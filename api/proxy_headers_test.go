@@ -12,7 +12,7 @@ import (
 	"countersign/approvals"
 )
 
-// fate is what becomes of a field of a request.
+// fate is what the proxy does with a request header.
 type fate string
 
 const (
@@ -21,8 +21,8 @@ const (
 	refuses fate = "refused"
 )
 
-// fates is written by hand and not taken from the code: what the front makes of each field
-// of a PUT with a body, at an upstream that takes the default fields.
+// fates lists the fate of each header of a PUT with a body, at an upstream with the default request_headers. It is
+// deliberately not derived from the code.
 var fates = map[string]fate{
 	"Accept": keeps, "Accept-Language": keeps, "Content-Type": keeps, "Idempotency-Key": keeps, "If-Match": keeps,
 	"If-None-Match": keeps, "Prefer": keeps, "X-Request-Id": keeps,
@@ -44,10 +44,10 @@ var fates = map[string]fate{
 	"Content-Range": refuses, "If-Unmodified-Since": refuses,
 }
 
-// single are the kept fields of which a second line has two readings.
+// single lists the kept headers that are ambiguous when repeated.
 var single = []string{"Content-Type", "Idempotency-Key", "X-Request-Id"}
 
-func TestEveryFieldIsKeptDroppedOrRefusedByName(t *testing.T) {
+func TestProxyKeepsDropsOrRefusesEachHeader(t *testing.T) {
 	t.Parallel()
 	w := setupFront(t, false)
 	cases := 0
@@ -55,7 +55,7 @@ func TestEveryFieldIsKeptDroppedOrRefusedByName(t *testing.T) {
 		plain := func(lines ...string) http.Header { return http.Header{name: lines} }
 		for what, c := range map[string]struct {
 			header http.Header
-			kept   []string // what a kept field comes to; nil: it is refused
+			kept   []string // the values that are kept, or nil if the header is refused
 		}{
 			"plain":       {plain("value-1"), []string{"value-1"}},
 			"odd case":    {http.Header{strings.ToUpper(name): {"value-1"}}, []string{"value-1"}},
@@ -117,7 +117,7 @@ func (w *frontWorld) requireFate(t *testing.T, name, what string, h http.Header,
 	require.Equal(t, expected, w.stored(t, ticketOf(t, r.header)).Call.Headers, "%s (%s) as it is stored", name, what)
 }
 
-// round makes a request as it is.
+// round sends a request unchanged.
 func (w *frontWorld) round(t *testing.T, req *http.Request) reply {
 	t.Helper()
 	res, err := http.DefaultTransport.RoundTrip(req)
@@ -127,7 +127,7 @@ func (w *frontWorld) round(t *testing.T, req *http.Request) reply {
 	return reply{status: res.StatusCode, header: res.Header, raw: raw}
 }
 
-func TestAFieldThatTheUpstreamTakesIsKeptWhateverItMeans(t *testing.T) {
+func TestProxyKeepsEveryListedHeader(t *testing.T) {
 	t.Parallel()
 	w := setupFront(t, false)
 	for name, c := range map[string]struct {
@@ -156,7 +156,7 @@ func TestAFieldThatTheUpstreamTakesIsKeptWhateverItMeans(t *testing.T) {
 		require.Equal(t, c.status, r.status, "%s: %s", name, r.raw)
 		if c.status == 202 {
 			require.Equal(t, c.kept, w.stored(t, ticketOf(t, r.header)).Call.Headers, "%s", name)
-			require.NotEqual(t, "wait=5", r.header.Get("Preference-Applied"), "%s: nobody asked to wait", name)
+			require.NotEqual(t, "wait=5", r.header.Get("Preference-Applied"), "%s: the client did not ask to wait", name)
 		}
 	}
 }

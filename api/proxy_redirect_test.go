@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// redirects answers with a status and a Location, in which OURS and THEIRS are the addresses
+// redirects makes the upstream respond with a status and a Location, in which OURS and THEIRS are the addresses
 // of this server and of the upstream.
 func (w *frontWorld) redirects(t *testing.T, status int, location string) {
 	t.Helper()
@@ -59,7 +59,7 @@ func TestRedirectWithinAnUpstreamGoesThroughTheProxy(t *testing.T) {
 		r := w.send(t, "GET", "/proxy/billing/open/x?old=1", "")
 		require.Equal(t, want, r.header.Get("Location"), "%s", location)
 	}
-	// And whoever follows one gets there, with the stored answer of a repeated call as well.
+	// The stored response of a repeat is rewritten too.
 	w.redirects(t, 303, "/v1/open/y")
 	for range 2 {
 		r := w.send(t, "POST", "/proxy/billing/open/x", "", "Idempotency-Key", "once")

@@ -61,7 +61,7 @@ rules:
     stages: [{name: peer, need: [{from: [bo], approvals: 1}], notify: {channel: "#c"}}]
 `
 
-// upstreamToken is what the upstream knows Countersign by.
+// upstreamToken is the upstream's credential.
 const upstreamToken = "sk_upstream_0123456789"
 
 // arrived is a request as the upstream read it.
@@ -76,11 +76,10 @@ type frontWorld struct {
 	*bundle
 	upstream string
 	got      chan arrived
-	answers  chan http.HandlerFunc // the next answers; without one: 200 and {"ok":true}
+	answers  chan http.HandlerFunc // the next responses; without one: 200 and {"ok":true}
 }
 
-// setupFront serves the front. With workers, calls are made for real: directly, unless a
-// change takes that away.
+// setupFront serves the proxy. With workers, the process sends calls itself, unless a change turns that off.
 func setupFront(t *testing.T, workers bool, change ...func(*api.Config)) *frontWorld {
 	t.Helper()
 	w := &frontWorld{got: make(chan arrived, 1000), answers: make(chan http.HandlerFunc, 1000)}
@@ -130,7 +129,7 @@ func startRunner(t *testing.T, c jobs.Config) *jobs.Runner {
 	c.Deliverer, err = egress.NewDeliverer(egress.DelivererConfig{Version: "test", Now: wallClock, Policy: egress.Policy{AllowLoopback: true, AllowHTTP: true}})
 	require.NoError(t, err, "make the deliverer")
 	t.Cleanup(c.Deliverer.Close)
-	c.UnstartedGrace = time.Second // or a ticket that is nobody's waits for 15
+	c.UnstartedGrace = time.Second // or an unclaimed ticket waits for 15 s
 	c.Now, c.Logger = wallClock, slog.New(slog.DiscardHandler)
 	runner, err := jobs.New(c)
 	require.NoError(t, err, "make the runner")
@@ -143,7 +142,7 @@ func startRunner(t *testing.T, c jobs.Config) *jobs.Runner {
 	return runner
 }
 
-// answer is the upstream.
+// answer is the upstream's handler.
 func (w *frontWorld) answer(rw http.ResponseWriter, r *http.Request) {
 	body, err := io.ReadAll(r.Body)
 	if err != nil {
@@ -178,13 +177,13 @@ func (w *frontWorld) arrival(t *testing.T) arrived {
 	}
 }
 
-// send makes a request whose answer may be anything, and is not held against openapi.yaml.
+// send makes a request without checking its response against openapi.yaml.
 func (w *frontWorld) send(t *testing.T, method, path, body string, pairs ...string) reply {
 	t.Helper()
 	res := w.stream(t, method, path, body, pairs...)
 	defer res.Body.Close() //nolint:errcheck // read to the end below
 	raw, err := io.ReadAll(res.Body)
-	require.NoError(t, err, "read the answer to %s %s", method, path)
+	require.NoError(t, err, "read the response to %s %s", method, path)
 	return reply{status: res.StatusCode, header: res.Header, raw: raw}
 }
 
@@ -202,7 +201,7 @@ func (w *frontWorld) stream(t *testing.T, method, path, body string, pairs ...st
 	return res
 }
 
-// ticketOf is the ticket that an answer of the front names.
+// ticketOf returns the ticket that a proxied response names.
 func ticketOf(t *testing.T, h http.Header) string {
 	t.Helper()
 	id := h.Get("Countersign-Ticket")
@@ -210,14 +209,14 @@ func ticketOf(t *testing.T, h http.Header) string {
 	return id
 }
 
-// requireOurs asserts that an answer is one of ours about a ticket, and returns its id.
+// requireOurs asserts that a response is Countersign's own about a ticket, and returns its id.
 func requireOurs(t *testing.T, r reply, state approvals.State) string {
 	t.Helper()
 	require.Equal(t, string(state), r.header.Get("Countersign-State"), "state in %v %s", r.header, r.raw)
 	return ticketOf(t, r.header)
 }
 
-// requireTheirs asserts that an answer is the upstream's, and returns the ticket's id.
+// requireTheirs asserts that a response is the upstream's, and returns the ticket's id.
 func requireTheirs(t *testing.T, r reply) string {
 	t.Helper()
 	require.NotContains(t, r.header, "Countersign-State", "%d %s", r.status, r.raw)
@@ -233,7 +232,7 @@ func (w *frontWorld) until(t *testing.T, id string, state approvals.State) { //n
 	})
 }
 
-// signal is a thing that happens once.
+// signal is an event that fires once.
 type signal struct {
 	once sync.Once
 	c    chan struct{}
@@ -246,6 +245,6 @@ func (s *signal) fire() { s.once.Do(func() { close(s.c) }) }
 func readAll(t *testing.T, r io.Reader) []byte {
 	t.Helper()
 	raw, err := io.ReadAll(r)
-	require.NoError(t, err, "read an answer")
+	require.NoError(t, err, "read a response")
 	return raw
 }

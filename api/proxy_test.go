@@ -19,8 +19,7 @@ import (
 	"countersign/db/dbtest"
 )
 
-// headersOf lists what an answer's header holds besides the framing and the date, which are
-// the connection's.
+// headersOf returns a response's headers without the framing and the date.
 func headersOf(r reply) http.Header {
 	h := r.header.Clone()
 	for _, name := range []string{"Date", "Content-Length", "Connection", "Transfer-Encoding", "Countersign-Ticket", "Countersign-Dropped-Headers", "Cache-Control"} {
@@ -89,7 +88,7 @@ func TestAllowedCallReturnsOnlyTheUpstreamResponse(t *testing.T) {
 		dbtest.RequireTrail(t, w.store, id, approvals.EventCreated, approvals.EventApproved, approvals.EventClaimed,
 			approvals.EventExecuting, map[bool]approvals.EventType{true: approvals.EventSucceeded, false: approvals.EventFailed}[c.status < 300])
 	}
-	require.NotContains(t, w.logs.String(), `"level":"ERROR"`, "an upstream's error is none of ours")
+	require.NotContains(t, w.logs.String(), `"level":"ERROR"`, "an upstream's error is not logged as Countersign's")
 }
 
 func TestHeadRequestGetsTheContentLength(t *testing.T) {
@@ -119,11 +118,11 @@ func TestAnExistingClientWorksWithAnotherAddressAndKey(t *testing.T) {
 		require.NoError(t, err, "%s %s", method, path)
 		defer res.Body.Close() //nolint:errcheck // read to the end below
 		raw, err := io.ReadAll(res.Body)
-		require.NoError(t, err, "read the answer")
+		require.NoError(t, err, "read the response")
 		return res.StatusCode, res.Header, string(raw)
 	}
 	status, header, body := client("POST", "/open/caf%C3%A9/a%20b?x=%2F&y=1+2&x=0&&z", " {\"a\":1,\"a\":2}\n\xff")
-	require.Equal(t, []any{200, `{"ok":true}`}, []any{status, body}, "the answer")
+	require.Equal(t, []any{200, `{"ok":true}`}, []any{status, body}, "the response")
 	got := w.arrival(t)
 	require.Equal(t, "POST /v1/open/caf%C3%A9/a%20b?x=%2F&y=1+2&x=0&&z", got.method+" "+got.target, "what is sent, as it was written")
 	require.Equal(t, " {\"a\":1,\"a\":2}\n\xff", got.body, "the body, byte for byte")
@@ -169,7 +168,7 @@ func TestAPIAndProxyOpenTheSameTicket(t *testing.T) {
 			"Countersign-Callback-Url", "https://hooks.example.com/x", "Countersign-Callback-Events", "ticket.approved, ticket.escalated",
 			"Countersign-On-Behalf-Of", "zo%C3%AB@example.com"),
 	})
-	require.Equal(t, http.StatusAccepted, r.status, "the front: %s", r.raw)
+	require.Equal(t, http.StatusAccepted, r.status, "the proxy: %s", r.raw)
 	a := w.stored(t, r.id(t))
 	r = w.do(t, call{
 		method: "POST", path: "/v1/tickets", header: headers("Idempotency-Key", freshKey()), body: `{
@@ -185,7 +184,7 @@ func TestAPIAndProxyOpenTheSameTicket(t *testing.T) {
 	require.Equal(t, b.Call, a.Call, "the call")
 	require.Equal(t, b.Plan, a.Plan, "the plan")
 	require.Equal(t, []any{b.Justification, b.Metadata, b.Callback, b.OnBehalfOf}, []any{a.Justification, a.Metadata, a.Callback, a.OnBehalfOf}, "the words")
-	a.ExpiresAt = b.ExpiresAt // it counts, and was not opened at the same moment
+	a.ExpiresAt = b.ExpiresAt // the tickets were opened at different times
 	require.Equal(t, b.Digest, a.Binding(a.Plan.UpstreamDigest).Digest(), "the digest that people approve")
 }
 
@@ -193,7 +192,7 @@ func TestPreferWaitHoldsTheRequestForAQuickApproval(t *testing.T) {
 	t.Parallel()
 	w := setupFront(t, true)
 	answer := make(chan reply, 1)
-	go func() { // justification is how the ticket is told from others
+	go func() { // the justification identifies the ticket
 		answer <- w.send(t, "DELETE", "/proxy/billing/customers/42", "", "Prefer", "wait=600, return=minimal")
 	}()
 	var id string
@@ -203,12 +202,12 @@ func TestPreferWaitHoldsTheRequestForAQuickApproval(t *testing.T) {
 	w.approve(t, id, "bo")
 	r := receive(t, answer)
 	require.Equal(t, id, requireTheirs(t, r), "the ticket")
-	require.Equal(t, []any{200, `{"ok":true}`}, []any{r.status, string(r.raw)}, "the upstream's stored answer")
+	require.Equal(t, []any{200, `{"ok":true}`}, []any{r.status, string(r.raw)}, "the upstream's stored response")
 	require.Equal(t, http.Header{"Content-Type": {"application/json"}}, headersOf(r), "its header")
 	require.Equal(t, []string{"return=minimal"}, w.arrival(t).header["Prefer"], "the preference that is not for us")
 
 	r = w.do(t, call{method: "DELETE", path: "/proxy/billing/customers/43", header: headers("Prefer", "wait=1")})
-	require.Equal(t, []any{202, "wait=1"}, []any{r.status, r.header.Get("Preference-Applied")}, "nobody came: %s", r.raw)
+	require.Equal(t, []any{202, "wait=1"}, []any{r.status, r.header.Get("Preference-Applied")}, "no decision: %s", r.raw)
 	requireOurs(t, r, approvals.Pending)
 }
 
@@ -229,7 +228,7 @@ func TestReplayReturnsTheStoredResponse(t *testing.T) {
 	require.Equal(t, id, requireTheirs(t, second), "the same ticket")
 	require.Equal(t, "true", second.header.Get("Idempotent-Replayed"), "Idempotent-Replayed")
 	second.header.Del("Idempotent-Replayed")
-	require.Equal(t, []any{first.status, headersOf(first), first.raw}, []any{second.status, headersOf(second), second.raw}, "the same answer")
+	require.Equal(t, []any{first.status, headersOf(first), first.raw}, []any{second.status, headersOf(second), second.raw}, "the same response")
 	require.Equal(t, `"once"`, w.arrival(t).header.Get("Idempotency-Key"), "the caller's key goes to an upstream that takes one")
 	w.requireNoCall(t)
 	requireProblem(t, send("b"), 422, "idempotency_key_reused")
@@ -252,7 +251,7 @@ func TestAKeyIsRequiredWhereTheRuleSaysSo(t *testing.T) {
 	requireProblem(t, w.do(t, call{method: "POST", path: "/proxy/billing/open/x", header: headers("Idempotency-Key", "a b")}), 400, "idempotency_key_invalid")
 }
 
-// end takes a ticket to its end by a verb.
+// end ends a ticket with a verb.
 func (w *frontWorld) end(t *testing.T, id string, kind approvals.OutcomeKind, code string) {
 	t.Helper()
 	w.approve(t, id, "bo")
@@ -289,7 +288,7 @@ func TestTicketWithoutAResponseIsAProblem(t *testing.T) {
 			_, err := w.store.Advance(t.Context(), db.Ref{ID: id}, func(tk approvals.Ticket, now time.Time) (approvals.Transition, error) {
 				return tk.BeginExecution(tk.Epoch, "worker-7", strings.Repeat("0", 64), w.config.Directory(), tk.Plan, now)
 			})
-			require.Equal(t, approvals.CodeDigestMismatch, approvals.ErrorCode(err), "the door refuses")
+			require.Equal(t, approvals.CodeDigestMismatch, approvals.ErrorCode(err), "the send intent is refused")
 		}, approvals.Failed, 409, "binding_violation"},
 		"resolved": {func(id string) {
 			w.end(t, id, approvals.Unknown, "no_answer")
@@ -342,7 +341,7 @@ func TestWorkersMakeTheCallWhenItIsNotMadeDirectly(t *testing.T) {
 			w := setupFront(t, true, func(c *api.Config) { c.Direct = direct })
 			r := w.send(t, "GET", "/proxy/billing/x", "")
 			requireTheirs(t, r)
-			require.Equal(t, []any{200, `{"ok":true}`}, []any{r.status, string(r.raw)}, "the stored answer")
+			require.Equal(t, []any{200, `{"ok":true}`}, []any{r.status, string(r.raw)}, "the stored response")
 		})
 	}
 }
@@ -353,14 +352,14 @@ func TestUnreachableUpstreamIsReported(t *testing.T) {
 		direct := c.Direct
 		c.Direct = func(ctx context.Context, id string, sink api.AnswerSink) error {
 			err := direct(ctx, id, sink)
-			require.NoError(t, err, "an answer or none, it is recorded")
+			require.NoError(t, err, "the outcome is recorded with or without a response")
 			return err
 		}
 	})
 	w.answers <- func(rw http.ResponseWriter, _ *http.Request) {
 		conn, _, err := http.NewResponseController(rw).Hijack()
 		if err == nil {
-			_ = conn.Close() // after the request, before any answer
+			_ = conn.Close() // after the request, before any response
 		}
 	}
 	r := w.send(t, "GET", "/proxy/billing/x", "")
@@ -407,7 +406,7 @@ func TestCountersignHeadersAreParsed(t *testing.T) {
 		header string
 	}{
 		"unknown":             {[]string{"Countersign-Justifcation", "x"}, 400, "Countersign-Justifcation"},
-		"ours in answers":     {[]string{"Countersign-Ticket", old}, 400, "Countersign-Ticket"},
+		"response header":     {[]string{"Countersign-Ticket", old}, 400, "Countersign-Ticket"},
 		"underscore":          {[]string{"Countersign_Justification", "x"}, 400, "Countersign_justification"},
 		"twice":               {[]string{"Countersign-Justification", "a", "Countersign-Justification", "b"}, 400, "Countersign-Justification"},
 		"empty":               {[]string{"Countersign-Justification", " "}, 400, "Countersign-Justification"},
@@ -463,8 +462,8 @@ func TestResponseIsStreamed(t *testing.T) {
 	over.fire()
 	rest, err := io.ReadAll(res.Body)
 	require.NoError(t, err, "the rest")
-	require.Equal(t, 1003, len(rest)+400, "length of the answer")
-	require.Equal(t, approvals.Succeeded, w.stored(t, ticketOf(t, res.Header)).State, "recorded before the answer ends")
+	require.Equal(t, 1003, len(rest)+400, "length of the response")
+	require.Equal(t, approvals.Succeeded, w.stored(t, ticketOf(t, res.Header)).State, "recorded before the response ends")
 }
 
 func TestBrokenResponseAbortsTheConnection(t *testing.T) {
@@ -498,7 +497,7 @@ func TestTruncatedStoredResponseIsStillStreamedWhole(t *testing.T) {
 	w.answers <- func(rw http.ResponseWriter, _ *http.Request) { _, _ = rw.Write(long) }
 	r := w.send(t, "GET", "/proxy/billing/x", "", "Idempotency-Key", "long")
 	requireTheirs(t, r)
-	require.True(t, bytes.Equal(long, r.raw), "the answer: %d bytes", len(r.raw))
+	require.True(t, bytes.Equal(long, r.raw), "the response: %d bytes", len(r.raw))
 	requireProblem(t, w.send(t, "GET", "/proxy/billing/x", "", "Idempotency-Key", "long"), 502, "answer_truncated")
 }
 
@@ -546,7 +545,7 @@ func TestHTTP10ClientGetsTheStoredResponse(t *testing.T) {
 	w := setupFront(t, true)
 	raw := w.wire(t, "GET /proxy/billing/x HTTP/1.0\r\nHost: x\r\nAuthorization: Bearer KEY\r\n\r\n")
 	head, body, _ := strings.Cut(raw, "\r\n\r\n")
-	require.Contains(t, head, "HTTP/1.0 200 OK", "the answer")
+	require.Contains(t, head, "HTTP/1.0 200 OK", "the response")
 	require.Contains(t, head, "Content-Length: 11", "its length, by which a part can be told from the whole")
 	require.Equal(t, `{"ok":true}`, body, "the body")
 }
@@ -566,7 +565,7 @@ func TestProxyLogUsesOurRequestID(t *testing.T) {
 	}
 	r := w.send(t, "GET", "/proxy/billing/x", "", "X-Request-Id", "ours-42")
 	id := requireTheirs(t, r)
-	require.Equal(t, "forged-by-the-upstream", r.header.Get("X-Request-Id"), "the answer is the upstream's")
+	require.Equal(t, "forged-by-the-upstream", r.header.Get("X-Request-Id"), "the response is the upstream's")
 	var line string
 	eventually(t, "the line of the request", func() bool {
 		for _, one := range strings.Split(w.logs.String(), "\n") {
@@ -611,7 +610,7 @@ func TestProxyURLWithoutAPathSaysWhatIsMissing(t *testing.T) {
 	}
 }
 
-func TestDetailsNameTheHeaderFieldAndTheLimit(t *testing.T) {
+func TestDetailsNameTheHeaderAndTheLimit(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	r := b.do(t, call{method: "PUT", path: "/proxy/billing/x", header: headers("X-Http-Method-Override", "DELETE")})
@@ -650,7 +649,7 @@ func TestProxyResponsesForbidSharedCaching(t *testing.T) {
 	}
 }
 
-// TestCallsWaitingForTheirUpstreamDoNotBlockSubmits: more than there are places for submits of one caller are under way at once.
+// TestCallsWaitingForTheirUpstreamDoNotBlockSubmits runs more calls at once than the caller has slots.
 func TestCallsWaitingForTheirUpstreamDoNotBlockSubmits(t *testing.T) {
 	t.Parallel()
 	const calls = 100

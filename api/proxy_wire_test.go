@@ -14,11 +14,10 @@ import (
 	"countersign/approvals"
 )
 
-// cutOff ends what is less than a request: the client sends no more, and still listens.
+// cutOff marks an incomplete request. The client stops writing but keeps reading.
 const cutOff = "...cut off"
 
-// wire writes bytes to the server and reads what it answers until it closes. KEY stands for
-// the caller's key; a request that does not say so itself is the last of its connection.
+// wire writes bytes to the server and reads until the server closes the connection. KEY stands for the caller's key.
 func (w *frontWorld) wire(t *testing.T, text string) string {
 	t.Helper()
 	conn, err := (&net.Dialer{}).DialContext(t.Context(), "tcp", strings.TrimPrefix(w.url, "http://"))
@@ -33,11 +32,11 @@ func (w *frontWorld) wire(t *testing.T, text string) string {
 		require.NoError(t, half.CloseWrite(), "send no more")
 	}
 	raw, err := io.ReadAll(conn)
-	require.NoError(t, err, "read the answer to %q", text)
+	require.NoError(t, err, "read the response to %q", text)
 	return string(raw)
 }
 
-// answersIn reads the answers of a connection.
+// answersIn parses the responses of a connection.
 func answersIn(t *testing.T, raw string) (statuses []int) {
 	t.Helper()
 	r := bufio.NewReader(strings.NewReader(raw))
@@ -57,7 +56,7 @@ func answersIn(t *testing.T, raw string) (statuses []int) {
 const frontHead = "Host: countersign\r\nAuthorization: Bearer KEY\r\n"
 
 // A request whose bytes two servers could read in two ways is refused, or read in the one
-// way that the RFC prescribes; nothing that is smuggled in one is ever a call of its own.
+// way that the RFC prescribes. A smuggled request never becomes a call.
 func TestRawRequestIsStoredExactlyOrRefused(t *testing.T) {
 	t.Parallel()
 	w := setupFront(t, false)
@@ -89,7 +88,7 @@ func TestRawRequestIsStoredExactlyOrRefused(t *testing.T) {
 		"absolute form":    {"PUT http://countersign/proxy/billing/a HTTP/1.1\r\n" + frontHead + "Connection: close\r\n\r\n", []int{400}, nil},
 		"another host":     {"PUT http://evil.example/proxy/billing/a HTTP/1.1\r\n" + frontHead + "Connection: close\r\n\r\n", []int{400}, nil},
 		"authority form":   {"CONNECT billing.internal:443 HTTP/1.1\r\n" + frontHead + "Connection: close\r\n\r\n", []int{404}, nil},
-		"asterisk form":    {"OPTIONS * HTTP/1.1\r\n" + frontHead + "Connection: close\r\n\r\n", []int{200}, nil}, // net/http's own answer
+		"asterisk form":    {"OPTIONS * HTTP/1.1\r\n" + frontHead + "Connection: close\r\n\r\n", []int{200}, nil}, // net/http's own response
 		"two slashes":      {"PUT /proxy/billing//a HTTP/1.1\r\n" + frontHead + "Connection: close\r\n\r\n", []int{422}, nil},
 		"slashes in front": {"PUT //proxy/billing/a HTTP/1.1\r\n" + frontHead + "Connection: close\r\n\r\n", []int{404}, nil},
 		"dots":             {"PUT /proxy/billing/../plain/a HTTP/1.1\r\n" + frontHead + "Connection: close\r\n\r\n", []int{422}, nil},

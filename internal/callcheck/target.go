@@ -30,7 +30,7 @@ func refuse(format string, args ...any) error {
 }
 
 // Method accepts a method in capital letters of at most 20 bytes. CONNECT is refused because it asks for a tunnel,
-// TRACE and TRACK because their answer is the request with its credentials.
+// TRACE and TRACK because their response repeats the request with its credentials.
 func Method(method string) error {
 	switch method {
 	case "CONNECT", "TRACE", "TRACK", "PRI":
