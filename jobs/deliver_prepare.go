@@ -2,11 +2,11 @@ package jobs
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"countersign/credential"
 	"countersign/egress"
+	"countersign/internal/upstream"
 	"countersign/policy"
 )
 
@@ -42,12 +42,12 @@ func (r *Runner) prepareAttempt(ctx context.Context, config *policy.Config, call
 			a.MessageKeys = keys
 		}
 	}
-	keys, err := parseTLS(policy.Upstream{CA: e.CA, Certificate: e.Certificate, CertificateKey: e.CertificateKey})
+	keys, err := upstream.ParseTLS(policy.Upstream{CA: e.CA, Certificate: e.Certificate, CertificateKey: e.CertificateKey})
 	if err != nil {
 		return a, &unusableError{"the endpoint's certificates are invalid"}
 	}
-	a.RootCAs, a.ClientCertificates = keys.authorities, keys.certificates
-	a.Headers, err = r.headersFor(ctx, e)
+	a.RootCAs, a.ClientCertificates = keys.Authorities, keys.Certificates
+	a.Headers, err = r.sender.ReadCredentials(ctx, e.Headers)
 	return a, err
 }
 
@@ -66,23 +66,9 @@ func signingKeys(config *policy.Config) (out []egress.SigningKey, err error) {
 // the attempt's own timeout starts.
 func headersTimeout(e policy.Endpoint) (all time.Duration) {
 	for _, c := range e.Headers {
-		if _, ok := programOf(c); ok {
+		if _, ok := c.Value.Exec(); ok {
 			all += credential.DefaultTimeout
 		}
 	}
 	return all
-}
-
-// headersFor returns the endpoint's configured headers. An error from a header program may be temporary.
-func (r *Runner) headersFor(ctx context.Context, e policy.Endpoint) (out []egress.Credential, err error) {
-	for _, c := range e.Headers {
-		value := egress.NewSecret(c.Prefix + c.Value.Reveal())
-		if program, ok := programOf(c); ok {
-			if value, err = r.credentials.Read(ctx, program); err != nil {
-				return nil, fmt.Errorf("read header %s of endpoint %s: %w", c.Header, e.Origin, err)
-			}
-		}
-		out = append(out, egress.Credential{Name: c.Header, Value: value})
-	}
-	return out, nil
 }

@@ -58,11 +58,23 @@ func (r *Runner) Direct(ctx context.Context, ticketID string, sink AnswerSink) e
 	}
 	defer leave()
 	defer context.AfterFunc(r.directCalls.accepting(), endStream)() //nolint:contextcheck // it ends with the process
-	freed, err := r.executeLocked(ctx, ticketID, directSink{AnswerSink: sink, timeout: timeout, streamEnd: streaming.Done()})
+	freed, err := r.executeLocked(ctx, ticketID, client{sink: directSink{sink, timeout}, gone: streaming.Done()})
 	if len(freed) > 0 {
 		r.runQueued(ctx, freed, time.Time{}) // as jobs, because the caller is waiting
 	}
 	return r.directError(ctx, ticketID, err)
+}
+
+// directSink is the sink of a direct call.
+type directSink struct {
+	AnswerSink
+	timeout *time.Timer // cancels the call
+}
+
+// Head stops the call's timeout, which would cut off a stream. The upstream's own timeouts bound the rest.
+func (s directSink) Head(status int, headers []approvals.Header, length int64) io.Writer {
+	s.timeout.Stop()
+	return s.AnswerSink.Head(status, headers, length)
 }
 
 // directError maps an execution error to Direct's errors, and inserts a job if the ticket still needs one.

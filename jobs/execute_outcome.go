@@ -1,46 +1,66 @@
 package jobs
 
 import (
+	"cmp"
+	"context"
 	"encoding/base64"
 	"encoding/hex"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"strings"
 	"time"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/egress"
+	"countersign/internal/upstream"
 )
 
-func outcomeOf(got egress.Outcome, now time.Time) approvals.Outcome {
-	switch got.Kind {
-	case egress.Answered:
-		return answeredOutcome(got, now)
-	case egress.NotSent:
-		return approvals.Outcome{Kind: approvals.NotSent, Problem: &approvals.Problem{
-			Code: "upstream_unreachable", Detail: "the upstream could not be reached; nothing was sent (" + got.ErrorClass + ")",
-		}}
-	case egress.Unknown:
+// unsendable returns the problem of a call that failed for a reason other than its connection, or nil.
+func unsendable(got upstream.Result) *approvals.Problem {
+	switch got.ErrorClass {
+	case egress.ErrorInvalid:
+		return &approvals.Problem{Code: "request_invalid", Detail: "the request is not valid HTTP or the upstream's settings forbid it; nothing was sent"}
+	case upstream.NoCredential:
+		return &approvals.Problem{Code: "credential_unavailable", Detail: "the upstream's credential could not be read; nothing was sent"}
+	case upstream.ToolsUnlisted:
+		return &approvals.Problem{Code: "upstream_unreachable", Detail: fmt.Sprintf("the MCP server's tools could not be listed (%v); the call was not sent", got.Err)}
+	case upstream.ToolChanged:
+		return &approvals.Problem{Code: "tool_changed", Detail: got.Err.Error() + "; nothing was sent"}
 	}
-	return approvals.Outcome{Kind: approvals.Unknown, Problem: &approvals.Problem{
-		Code: "no_answer", Detail: "the request was sent but no response arrived; the call may have happened (" + got.ErrorClass + ")",
-	}}
+	return nil
 }
 
-func answeredOutcome(got egress.Outcome, now time.Time) approvals.Outcome {
+// outcomeOf converts the result of a call to the ticket's outcome.
+func (x *execution) outcomeOf(got upstream.Result) approvals.Outcome {
+	failed := func(kind approvals.OutcomeKind, code, detail string) approvals.Outcome {
+		return approvals.Outcome{Kind: kind, Problem: &approvals.Problem{Code: code, Detail: detail}}
+	}
+	changed := got.Status == http.StatusPreconditionFailed && !got.Success && x.ticket.AddedIfMatch() != ""
+	switch p := unsendable(got); {
+	case p != nil:
+		return failed(approvals.NotSent, p.Code, p.Detail)
+	case got.Kind == egress.NotSent && x.unreachable != nil && x.ticket.Plan.Action != approvals.ActionAllow:
+		return failed(approvals.NotSent, "upstream_unreachable", "the upstream could not be reached before the execution deadline; nothing was sent ("+got.ErrorClass+")")
+	case got.Kind == egress.NotSent:
+		return failed(approvals.NotSent, "upstream_unreachable", "the upstream could not be reached; nothing was sent ("+got.ErrorClass+")")
+	case got.Kind != egress.Answered:
+		return failed(approvals.Unknown, "no_answer", "the request was sent but no response arrived; the call may have happened ("+got.ErrorClass+")")
+	case changed && !x.earlierIntent.IsZero(): // the earlier attempt may be what changed the object
+		return failed(approvals.Unknown, "no_answer", "an attempt got no response, and the object changed before the next one (412); the call may have happened")
+	}
 	out := approvals.Outcome{Kind: approvals.Answered, Success: got.Success, Result: &approvals.Result{
 		ResultSummary: approvals.ResultSummary{
 			Status: got.Status, Size: got.Size, Digest: hexDigest(got.Digest), Truncated: got.Truncated,
-			DurationMS: got.Duration.Milliseconds(), ExecutedAt: now.UTC().Truncate(time.Microsecond),
+			DurationMS: got.Duration.Milliseconds(), ExecutedAt: x.r.cfg.Now().UTC().Truncate(time.Microsecond),
 		},
-		Body: got.Body,
+		Headers: upstream.Headers(got.Headers), Body: got.Body,
 	}}
-	for _, h := range got.Headers {
-		out.Result.Headers = append(out.Result.Headers, approvals.Header{Name: h.Name, Value: h.Value})
-	}
 	if !got.Success {
-		out.Problem = &approvals.Problem{Code: "upstream_error", Detail: fmt.Sprintf("the upstream answered %d", got.Status)}
+		out.Problem = &approvals.Problem{Code: "upstream_error", Detail: cmp.Or(got.ToolFailure, fmt.Sprintf("the upstream answered %d", got.Status))}
+	}
+	if changed {
+		out.Problem.Detail = "the object changed after the approvers saw it, so the upstream refused the call (412); submit it again"
 	}
 	return out
 }
@@ -54,19 +74,13 @@ func hexDigest(field string) string {
 	return hex.EncodeToString(raw)
 }
 
-// verdictOf classifies a call for the upstream's circuit breaker. Any response is healthy, except the gateway errors
-// 502, 503 and 504.
-func verdictOf(got egress.Outcome) db.Verdict {
-	if got.Kind == egress.Answered {
-		switch got.Status {
-		case http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
-			return db.Unwell
-		}
-		return db.Well
+// logFailure logs a call that got no complete response. id names its ticket or its access record.
+func (r *Runner) logFailure(ctx context.Context, id slog.Attr, name string, got upstream.Result) {
+	attrs := []slog.Attr{id, slog.String("upstream", name), slog.String("outcome", string(got.Kind)), slog.String("class", got.ErrorClass), slog.Any("error", got.Err)}
+	switch {
+	case got.ErrorClass == upstream.NoCredential:
+		r.log.LogAttrs(ctx, slog.LevelError, "cannot read the upstream's credential; check its credentials and auth settings", attrs...)
+	case got.Err != nil:
+		r.log.LogAttrs(ctx, slog.LevelWarn, "upstream call failed", attrs...)
 	}
-	switch got.ErrorClass {
-	case egress.ErrorInvalid, egress.ErrorRefused, egress.ErrorBlocked, egress.ErrorProxy, egress.ErrorCanceled:
-		return db.Nothing
-	}
-	return db.Unwell
 }

@@ -10,13 +10,11 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/health"
-	"countersign/policy"
+	"countersign/internal/upstream"
 )
 
 const (
-	// A lane is the concurrency limit, rate limit and circuit breaker of an upstream, or the concurrency limit of a
-	// caller. All processes share it. A call that finds no room is queued in the database, without a job.
+	// A call that finds no room in its lanes is queued in the database, without a job.
 	//
 	// runQueuedFor is how long a job goes on to make queued calls. Together with the longest call, it stays below
 	// executeTimeout.
@@ -28,39 +26,6 @@ const (
 	// A full lane is logged once per queueLogEvery.
 	queueLogEvery, maxLoggedLanes = time.Minute, 1024
 )
-
-// lanesOf returns the lanes that limit a ticket's call. Most calls have none.
-func lanesOf(config *policy.Config, t approvals.Ticket) (out []db.Lane) {
-	if u, ok := config.Upstream(t.Call.Upstream); ok && (u.Concurrency > 0 || u.Rate.N > 0 || u.Breaker.Failures > 0) {
-		out = append(out, upstreamLane(u))
-	}
-	if c, ok := config.Caller(t.Caller); ok && c.Limits.Executing > 0 {
-		out = append(out, db.Lane{Caller: c.Name, Slots: c.Limits.Executing})
-	}
-	return out
-}
-
-func upstreamLane(u policy.Upstream) db.Lane {
-	return db.Lane{Upstream: u.Name, Slots: u.Concurrency, Limits: health.Limits{
-		Rate:    health.Rate{N: u.Rate.N, Per: u.Rate.Per},
-		Breaker: health.Breaker{Failures: u.Breaker.Failures, Within: u.Breaker.Within, For: u.Breaker.For},
-	}}
-}
-
-// laneNamed returns the lane with that name, or an unlimited one if it is no longer configured.
-func laneNamed(config *policy.Config, name string) db.Lane {
-	for _, u := range config.Upstreams {
-		if lane := upstreamLane(u); lane.Name() == name {
-			return lane
-		}
-	}
-	for _, c := range config.Callers {
-		if lane := (db.Lane{Caller: c.Name, Slots: c.Limits.Executing}); lane.Name() == name {
-			return lane
-		}
-	}
-	return db.Lane{}
-}
 
 // runQueued gives freed slots to queued calls. Until the deadline, it makes one of those calls at a time itself, and
 // inserts jobs for the others. The sweep handles anything that it misses.
@@ -78,7 +43,7 @@ func (r *Runner) runQueued(ctx context.Context, freed []db.Lane, until time.Time
 			return
 		}
 		r.enqueueExecute(ctx, next[1:])
-		got, err := r.executeLocked(ctx, next[0], nil)
+		got, err := r.executeLocked(ctx, next[0], client{})
 		if len(got) > 0 {
 			freed, try = got, -1
 		}
@@ -152,7 +117,7 @@ func (r *Runner) sweepCallQueues(ctx context.Context) error {
 	lines, now, err := r.cfg.Store.Lines(ctx)
 	errs, config := []error{failed, err}, r.cfg.Policy()
 	for _, line := range lines {
-		n, wait := line.Room(laneNamed(config, line.Lane), now, sweepBatch)
+		n, wait := line.Room(upstream.LaneNamed(config, line.Lane), now, sweepBatch)
 		r.queueTimer.fireWithin(wait, r.cfg.Now())
 		if n == 0 {
 			continue

@@ -1,27 +1,25 @@
 package jobs
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
-	"net/http"
 	"time"
 
 	"github.com/riverqueue/river"
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/egress"
-	"countersign/internal/mcpclient"
+	"countersign/internal/upstream"
 	"countersign/jobs/crashpoint"
 	"countersign/policy"
 )
 
 const (
-	// dialAttempts is how often a call is tried if it provably was not sent.
-	dialAttempts = 3
-	// beginTimeout bounds committing the send intent. finishTimeout bounds one attempt to record the outcome.
+	// sendRetries is how often a call is tried again if it provably was not sent.
+	sendRetries = 2
+	// beginTimeout bounds the retries to commit the send intent. finishTimeout bounds one attempt to record the outcome.
 	beginTimeout  = 20 * time.Second
 	finishTimeout = 20 * time.Second
 	// haltedSnooze is the wait while calls are blocked. unseenSnooze is the wait after db.ErrUnseen, which clears
@@ -41,25 +39,31 @@ var (
 
 // execution is the state of one claim of one ticket.
 type execution struct {
-	r             *Runner
-	id            string
-	epoch         int64
+	r    *Runner
+	id   string
+	call upstream.Call
+
+	// Set by prepare.
+	freshness   freshness
+	unreachable error // why the connection to the upstream failed
+	staleConfig bool  // the ticket comes from a newer configuration than this process has
+
+	// Set by decide, so they may describe a transaction that was not committed.
 	config        *policy.Config // the configuration at the time of the claim
-	upstream      policy.Upstream
-	lanes         []db.Lane            // the limits that the call counts against
-	sink          AnswerSink           // nil unless the call is direct
-	earlierIntent time.Time            // time of an earlier attempt's send intent, or zero
-	verdict       db.Verdict           // for the upstream's circuit breaker
-	conn          *egress.Connection   // opened before the claim; may be nil
-	unreachable   *unreachableError    // set if that connection failed
-	staleConfig   *staleConfigError    // set if other processes have a newer configuration
-	auth          egress.Authenticator // set if the upstream's token was cached at the claim
-	catalog       *mcpclient.Catalog   // the tools of an MCP server, once they are known
-	stream        *egress.Stream
-	begun         bool
-	commitInDoubt bool   // a commit of the send intent may have succeeded unseen
-	refused       error  // why the send intent was not committed
-	receipt       string // the approval receipt for the upstream, or ""
+	epoch         int64
+	lanes         []db.Lane // the limits that the call counts against
+	earlierIntent time.Time // time of an earlier attempt's send intent, or zero
+	intended      bool      // the transaction has the send intent
+
+	// Set by commit.
+	ticket         approvals.Ticket
+	claimed, begun bool // the claim is committed; the send intent is committed
+}
+
+// client is the request that waits for a call. It is the zero value for a job.
+type client struct {
+	sink AnswerSink
+	gone <-chan struct{} // closed when the client has left or this process is stopping
 }
 
 // execute is the worker of the execute job. It makes the ticket's call, then the calls that were queued for its slot.
@@ -68,7 +72,7 @@ func (r *Runner) execute(ctx context.Context, args ExecuteArgs) error {
 		return river.JobSnooze(heldSnooze)
 	}
 	until := r.cfg.Now().Add(runQueuedFor)
-	freed, err := r.executeLocked(ctx, args.TicketID, nil)
+	freed, err := r.executeLocked(ctx, args.TicketID, client{})
 	r.runQueued(ctx, freed, until)
 	var full *db.NoRoomError
 	if errors.As(err, &full) || errors.Is(err, errAlreadyExecuting) {
@@ -93,7 +97,7 @@ func (r *Runner) execute(ctx context.Context, args ExecuteArgs) error {
 
 // executeLocked makes a ticket's call unless this process is already making it. It returns the lanes in which a slot
 // became free. It locks the ticket before the claim, so this process's sweep never takes the claim for abandoned.
-func (r *Runner) executeLocked(ctx context.Context, id string, sink AnswerSink) (freed []db.Lane, err error) {
+func (r *Runner) executeLocked(ctx context.Context, id string, c client) (freed []db.Lane, err error) {
 	if !r.executing.tryLock(id) {
 		return nil, errAlreadyExecuting
 	}
@@ -104,12 +108,12 @@ func (r *Runner) executeLocked(ctx context.Context, id string, sink AnswerSink) 
 		}
 	}()
 	for {
-		got, err := r.executeOnce(ctx, id, sink)
+		got, err := r.executeOnce(ctx, id, c)
 		freed = append(freed, got...)
 		if left = !r.executing.mustRepeat(id); left {
 			return freed, err
 		}
-		if sink != nil { // a direct call leaves further work to a job
+		if c.sink != nil { // a direct call leaves further work to a job
 			r.executing.unlock(id)
 			left = true
 			r.enqueueExecute(ctx, []string{id})
@@ -119,173 +123,119 @@ func (r *Runner) executeLocked(ctx context.Context, id string, sink AnswerSink) 
 }
 
 // executeOnce makes the call at most once. It connects, claims the ticket, reads the credentials, commits the send
-// intent, sends the request and records the outcome. If there is nothing to do between the claim and the send intent,
-// one commit does both.
-func (r *Runner) executeOnce(ctx context.Context, id string, sink AnswerSink) (freed []db.Lane, err error) {
-	x := &execution{r: r, id: id, sink: sink, verdict: db.Nothing}
-	defer func() { x.conn.Close() }()
-	t, err := x.claim(ctx)
+// intent, sends the request and records the outcome.
+func (r *Runner) executeOnce(ctx context.Context, id string, c client) (freed []db.Lane, err error) {
+	// Unless the caller set an Idempotency-Key, the ticket's id is used, so every attempt has the same key.
+	x := &execution{r: r, id: id, call: upstream.Call{IdempotencyKey: id, Sink: c.sink, StreamEnd: c.gone}}
+	x.prepare(ctx)
+	defer x.call.Conn.Close()
+	err = x.commit(ctx)
+	if later, ok := errors.AsType[*postponement](err); ok {
+		return nil, r.postpone(ctx, id, later)
+	}
+	r.postponed.since.Remove(id)
+	if full, ok := errors.AsType[*db.NoRoomError](err); ok {
+		r.noteQueued(ctx, full)
+	}
 	if err != nil {
+		x.logRefusal(ctx, err)
 		return nil, err
+	}
+	got, err := x.send(ctx)
+	if !x.begun {
+		return x.lanes, x.releaseClaim(ctx, err)
+	}
+	r.logFailure(ctx, slog.String("ticket_id", id), x.call.Upstream.Name, got)
+	crashpoint.Hit("execute.answered")
+	x.finish(ctx, x.outcomeOf(got), got.Verdict)
+	crashpoint.Hit("execute.recorded")
+	return x.lanes, awaitStream(got)
+}
+
+// send sends the call of a claimed ticket. If no send intent is committed, nothing was sent, and notBegun says why.
+func (x *execution) send(ctx context.Context) (got upstream.Result, notBegun error) {
+	if x.unreachable == nil {
+		x.call.Retries = sendRetries
+	}
+	if x.call.Upstream.Receipt {
+		x.call.Receipt = x.receipt
 	}
 	if !x.begun {
 		crashpoint.Hit("execute.claimed")
-	}
-	outcome := x.explainChanged(t, x.call(ctx, t))
-	if !x.begun {
-		return x.lanes, x.handleNotBegun(ctx, t.Call.Upstream)
-	}
-	crashpoint.Hit("execute.answered")
-	x.finish(ctx, outcome)
-	crashpoint.Hit("execute.recorded")
-	return x.lanes, errors.Join(x.awaitStream(), x.passOnResult(outcome))
-}
-
-// call sends the request. It retries only what provably was not sent.
-func (x *execution) call(ctx context.Context, t approvals.Ticket) approvals.Outcome {
-	if x.upstream.Protocol == policy.ProtocolMCP {
-		return x.callTool(ctx, t)
-	}
-	req := x.requestOf(withIfMatch(t))
-	for try := 1; ; try++ {
-		up, err := x.upstreamFor(ctx, t)
-		if err != nil {
-			if try < dialAttempts && ctx.Err() == nil {
-				sleep(ctx, time.Second<<(try-1))
-				continue
-			}
-			return x.failNoCredential(ctx, err)
-		}
-		if !x.begun {
+		x.call.BeforeSend = func() error {
 			crashpoint.Hit("execute.credentials")
+			notBegun = x.commit(ctx)
+			return notBegun
 		}
-		got := x.r.cfg.Executor.Do(ctx, up, req, func(*http.Request) error { return x.beforeSend(ctx) })
-		x.stream = got.Stream
-		if got.ErrorClass == egress.ErrorInvalid {
-			return x.failInvalidRequest(ctx, got)
-		}
-		if got.Kind != egress.NotSent || !x.begun || try == dialAttempts || x.unreachable != nil || ctx.Err() != nil {
-			return x.ended(ctx, got)
-		}
-		sleep(ctx, time.Second<<(try-1))
+	}
+	got = x.r.sender.Send(ctx, &x.call)
+	if !x.begun && unsendable(got) != nil {
+		// Only an executing ticket can fail. The commit reports the better reason if the configuration has changed.
+		notBegun = x.commit(ctx)
+	}
+	return got, cmp.Or(notBegun, got.Err)
+}
+
+// receipt returns the approval receipt for the upstream. If there is none, the call is sent without it.
+func (x *execution) receipt() string {
+	receipt, err := x.r.cfg.Store.ReceiptBefore(x.ticket)
+	if err != nil || receipt == "" {
+		x.r.log.Warn("the receipt is unavailable, so the call is sent without it", slog.String("ticket_id", x.id), slog.Any("error", err))
+	}
+	return receipt
+}
+
+// logRefusal logs a refusal by the domain, unless it only means that there is nothing to do now.
+func (x *execution) logRefusal(ctx context.Context, err error) {
+	if code := approvals.ErrorCode(err); code != "" && (x.claimed || code == approvals.CodeDigestMismatch) {
+		x.r.log.WarnContext(ctx, "execution refused", slog.String("ticket_id", x.id),
+			slog.String("upstream", x.call.Request.Upstream), slog.String("code", string(code)))
 	}
 }
 
-// ended converts the result of a call to the ticket's outcome. It also logs a failure, sets the verdict for the circuit
-// breaker, and drops cached credentials that the upstream rejected.
-func (x *execution) ended(ctx context.Context, got egress.Outcome) approvals.Outcome {
-	if got.Err != nil && x.begun {
-		x.r.log.WarnContext(ctx, "upstream call failed", slog.String("ticket_id", x.id),
-			slog.String("upstream", x.upstream.Name), slog.String("outcome", string(got.Kind)),
-			slog.String("class", got.ErrorClass), slog.Any("error", got.Err))
+// releaseClaim cleans up after a claim without a send intent. A domain refusal is already recorded, so only its slots are
+// freed. After any other error the claim is released for another attempt. The pause before that grows with each claim, so
+// a lasting error does not flood the audit trail.
+func (x *execution) releaseClaim(ctx context.Context, cause error) error {
+	if approvals.ErrorCode(cause) == "" {
+		sleep(ctx, time.Second<<min(x.epoch-1, 5))
+		return errors.Join(errNotBegun, cause, x.endCall(ctx, db.Nothing, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+			return t.Abandon(x.epoch, now)
+		}))
 	}
-	if !x.begun && x.refused == nil {
-		x.refused = got.Err
-	}
-	x.verdict = verdictOf(got)
-	if got.Status == http.StatusUnauthorized || got.Status == http.StatusForbidden {
-		x.credentialsRefused()
-	}
-	out := outcomeOf(got, x.r.cfg.Now())
-	if got.Kind == egress.NotSent && x.unreachable != nil && !x.unreachable.failsEarly {
-		out.Problem.Detail = "the upstream could not be reached before the execution deadline; nothing was sent (" + got.ErrorClass + ")"
-	}
-	return out
-}
-
-// awaitStream waits until the sink has received all of the response that will come.
-func (x *execution) awaitStream() error {
-	if x.stream == nil {
+	x.logRefusal(ctx, cause)
+	if len(x.lanes) == 0 {
 		return nil
 	}
-	if err := x.stream.Wait(); err != nil {
-		return fmt.Errorf("%w: %w", ErrIncomplete, err)
+	unchanged := func(approvals.Ticket, time.Time) (approvals.Transition, error) { return approvals.Transition{}, nil }
+	if err := x.endCall(ctx, db.Nothing, unchanged); err != nil { // the lanes recover by themselves
+		x.r.log.WarnContext(ctx, "cannot release the slots of a refused call", slog.String("ticket_id", x.id), slog.Any("error", err))
 	}
 	return nil
 }
 
-// failInvalidRequest fails a ticket whose request cannot be built. A retry would not help.
-func (x *execution) failInvalidRequest(ctx context.Context, got egress.Outcome) approvals.Outcome {
-	x.r.log.WarnContext(ctx, "cannot build the upstream request", slog.String("ticket_id", x.id), slog.Any("error", got.Err))
-	return x.failUnsent(ctx, "request_invalid", "the request is not valid HTTP or the upstream's settings forbid it; nothing was sent")
-}
-
-// failNoCredential fails a ticket whose credential could not be read in any attempt.
-func (x *execution) failNoCredential(ctx context.Context, err error) approvals.Outcome {
-	x.r.log.ErrorContext(ctx, "cannot read the upstream's credential; check its credentials and auth settings", slog.String("ticket_id", x.id),
-		slog.String("upstream", x.upstream.Name), slog.Any("error", err))
-	return x.failUnsent(ctx, "credential_unavailable", "the upstream's credential could not be read; nothing was sent")
-}
-
-// failUnsent returns the outcome of a call that cannot be sent. It commits the send intent first, because that check
-// reports the better reason if the configuration has changed since the approval.
-func (x *execution) failUnsent(ctx context.Context, code, detail string) approvals.Outcome {
-	if !x.begun {
-		_, err := x.commitSendIntent(ctx)
-		x.begun = err == nil
-	}
-	return approvals.Outcome{Kind: approvals.NotSent, Problem: &approvals.Problem{Code: code, Detail: detail}}
-}
-
-// handleNotBegun cleans up after a claim without a send intent. A domain refusal is already recorded. After any other
-// error the claim is released for another attempt. The pause before that grows with each claim, so a lasting error does
-// not flood the audit trail.
-func (x *execution) handleNotBegun(ctx context.Context, upstream string) error {
-	var refusal *approvals.Error
-	if errors.As(x.refused, &refusal) {
-		x.r.log.WarnContext(ctx, "execution refused", slog.String("ticket_id", x.id),
-			slog.String("upstream", upstream), slog.String("code", string(refusal.Code)))
-		x.releaseLanes(ctx)
-		return nil
-	}
-	sleep(ctx, time.Second<<min(x.epoch-1, 5))
-	detached, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishTimeout)
-	defer cancel()
-	_, err := x.r.cfg.Store.EndCall(detached, x.id, x.lanes, db.Nothing, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-		return t.Abandon(x.epoch, now)
-	})
-	return errors.Join(errNotBegun, x.refused, err)
-}
-
-// releaseLanes frees the slots of a refused call. If that fails, the lanes recover by themselves.
-func (x *execution) releaseLanes(ctx context.Context) {
-	if len(x.lanes) == 0 {
-		return
-	}
-	detached, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishTimeout)
-	defer cancel()
-	_, err := x.r.cfg.Store.EndCall(detached, x.id, x.lanes, db.Nothing, func(approvals.Ticket, time.Time) (approvals.Transition, error) {
-		return approvals.Transition{}, nil
-	})
-	if err != nil {
-		x.r.log.WarnContext(ctx, "cannot release the slots of a refused call", slog.String("ticket_id", x.id), slog.Any("error", err))
-	}
-}
-
 // finish records the outcome, and retries until it succeeds or the process ends. An unrecorded response would leave the
 // ticket's outcome unknown.
-func (x *execution) finish(ctx context.Context, outcome approvals.Outcome) {
-	detached := context.WithoutCancel(ctx)
+func (x *execution) finish(ctx context.Context, outcome approvals.Outcome, verdict db.Verdict) {
 	for {
-		err := x.record(detached, outcome)
-		var refusal *approvals.Error
-		if err == nil || errors.As(err, &refusal) {
+		err := x.endCall(ctx, verdict, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+			if t.State == approvals.Approved { // the send intent was lost in a failover to a lagging standby
+				return t.FinishUntraced(x.r.id, outcome, now)
+			}
+			return t.FinishExecution(x.epoch, x.r.id, outcome, now)
+		})
+		if ignoreRefusal(err) == nil {
 			return
 		}
-		x.r.log.ErrorContext(ctx, "cannot record the outcome of a call; retrying",
-			slog.String("ticket_id", x.id), slog.Any("error", err))
-		sleep(detached, time.Second)
+		x.r.log.ErrorContext(ctx, "cannot record the outcome of a call; retrying", slog.String("ticket_id", x.id), slog.Any("error", err))
+		sleep(context.WithoutCancel(ctx), time.Second)
 	}
 }
 
-func (x *execution) record(ctx context.Context, outcome approvals.Outcome) error {
-	bounded, cancel := context.WithTimeout(ctx, finishTimeout)
+// endCall changes the ticket and frees its slots, even if ctx has ended.
+func (x *execution) endCall(ctx context.Context, verdict db.Verdict, decide db.Decide) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishTimeout)
 	defer cancel()
-	_, err := x.r.cfg.Store.EndCall(bounded, x.id, x.lanes, x.verdict, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-		if t.State == approvals.Approved { // the send intent was lost in a failover to a lagging standby
-			return t.FinishUntraced(x.r.id, outcome, now)
-		}
-		return t.FinishExecution(x.epoch, x.r.id, outcome, now)
-	})
+	_, err := x.r.cfg.Store.EndCall(ctx, x.id, x.lanes, verdict, decide)
 	return err
 }

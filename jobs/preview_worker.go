@@ -13,10 +13,10 @@ import (
 	"github.com/riverqueue/river"
 
 	"countersign/approvals"
-	"countersign/audit"
 	"countersign/db"
 	"countersign/egress"
 	"countersign/internal/accesscall"
+	"countersign/internal/upstream"
 	"countersign/policy"
 )
 
@@ -71,17 +71,12 @@ func (r *Runner) readPreview(ctx context.Context, t approvals.Ticket) (approvals
 	if why := r.previewObstacle(config, t); why != "" {
 		return approvals.Preview{Error: why}, nil
 	}
-	stopped, stop := context.WithCancel(context.WithoutCancel(ctx))
-	leave, ok := r.directCalls.enter(stop, maxAccessCalls)
-	if !ok {
-		stop()
-		return approvals.Preview{}, river.JobSnooze(previewSnooze)
-	}
-	request := accesscall.Request{Config: config, Call: previewCall(t), Record: audit.AccessRecord{Caller: t.Caller, Upstream: t.Call.Upstream}}
-	slot, verdict := &accessCall{r: r, request: request, stopped: stopped, leave: func() { leave(); stop() }}, db.Nothing
-	defer func() { slot.release(verdict) }() //nolint:contextcheck // the slot is freed even if the job is cancelled
-	err := slot.admit(ctx)
+	place, err := r.admit(ctx, config, t.Call.Upstream, t.Caller)
+	verdict := db.Nothing
+	defer func() { place.release(verdict) }()
 	switch full, isFull := errors.AsType[*db.NoRoomError](err); {
+	case errors.Is(err, accesscall.ErrBusy):
+		return approvals.Preview{}, river.JobSnooze(previewSnooze)
 	case isFull && full.Open:
 		return approvals.Preview{Error: "the upstream's circuit breaker is open"}, nil
 	case isFull:
@@ -91,29 +86,31 @@ func (r *Runner) readPreview(ctx context.Context, t approvals.Ticket) (approvals
 	case err != nil:
 		return approvals.Preview{}, err
 	}
-	got, err := r.sendPreview(ctx, config, request.Call)
-	if err != nil {
-		r.log.ErrorContext(ctx, "cannot read the upstream's credential for a preview", slog.String("ticket_id", t.ID), slog.Any("error", err))
+	u, _ := config.Upstream(t.Call.Upstream)
+	u.Timeout, u.MaxResponseBytes, u.ResponseHeaders = min(u.Timeout, previewTimeout), maxPreviewBytes, []string{"Etag"}
+	got := r.sender.Send(ctx, &upstream.Call{Upstream: u, Request: previewCall(t)})
+	if got.ErrorClass == upstream.NoCredential {
+		r.logFailure(ctx, slog.String("ticket_id", t.ID), u.Name, got)
 		return approvals.Preview{Error: "the upstream's credential could not be read"}, ctx.Err()
 	}
 	if got.Kind == egress.Answered { // the preview's short timeout must not open the circuit breaker
-		verdict = verdictOf(got)
+		verdict = got.Verdict
 	}
-	return previewOf(config, t, got), ctx.Err()
+	return previewOf(config, t, got.Outcome), ctx.Err()
 }
 
 // previewObstacle says why the current configuration rules out a ticket's preview, or returns "".
 func (r *Runner) previewObstacle(config *policy.Config, t approvals.Ticket) string {
 	today := config.Today(t)
-	upstream, _ := config.Upstream(t.Call.Upstream)
+	u, _ := config.Upstream(t.Call.Upstream)
 	switch {
-	case upstream.Protocol == policy.ProtocolMCP:
+	case u.Protocol == policy.ProtocolMCP:
 		return "an MCP upstream has no objects to GET"
 	case t.Plan.Preview.Path == "":
 		return "servers may read the call's path in more than one way"
 	case today.Rule != t.Plan.Rule || today.Preview == nil || today.Preview.Path != t.Plan.Preview.Path,
 		slices.ContainsFunc(today.Redact, func(rule string) bool { return !slices.Contains(t.Plan.Redact, rule) }),
-		!r.cfg.Store.CompatibleUpstream(t.Plan.UpstreamDigest, upstream.Digest):
+		!r.cfg.Store.CompatibleUpstream(t.Plan.UpstreamDigest, u.Digest):
 		return "the configuration changed after the call was submitted"
 	}
 	return ""
@@ -129,22 +126,6 @@ func previewCall(t approvals.Ticket) approvals.Call {
 	})
 	headers = append(headers, approvals.Header{Name: "Accept", Value: "application/json"})
 	return approvals.Call{Upstream: t.Call.Upstream, Method: http.MethodGet, Path: t.Plan.Preview.Path, Headers: headers}
-}
-
-// sendPreview makes the GET. It returns an error if the upstream's credential cannot be read.
-func (r *Runner) sendPreview(ctx context.Context, config *policy.Config, call approvals.Call) (egress.Outcome, error) {
-	x := &execution{r: r, config: config}
-	x.upstream, _ = config.Upstream(call.Upstream)
-	up, err := x.upstreamFor(ctx, approvals.Ticket{Call: call})
-	if err != nil {
-		return egress.Outcome{}, err
-	}
-	up.Timeout, up.MaxResponseBytes, up.ResponseHeaders = min(up.Timeout, previewTimeout), maxPreviewBytes, []string{"Etag"}
-	got := r.cfg.Executor.Do(ctx, up, x.requestOf(call), nil)
-	if got.Status == http.StatusUnauthorized || got.Status == http.StatusForbidden {
-		x.credentialsRefused()
-	}
-	return got, nil
 }
 
 // previewOf converts the result of the GET. An object that cannot be shown still has its ETag.
@@ -173,19 +154,4 @@ func withIfMatch(t approvals.Ticket) approvals.Call {
 		call.Headers = append(slices.Clone(call.Headers), approvals.Header{Name: "If-Match", Value: etag})
 	}
 	return call
-}
-
-// explainChanged explains a 412 to the If-Match that the preview added. If an earlier attempt got no response, that
-// attempt may be what changed the object, so the outcome stays unknown.
-func (x *execution) explainChanged(t approvals.Ticket, out approvals.Outcome) approvals.Outcome {
-	switch {
-	case out.Success || out.Result == nil || out.Result.Status != http.StatusPreconditionFailed || t.AddedIfMatch() == "":
-	case x.earlierIntent.IsZero():
-		out.Problem.Detail = "the object changed after the approvers saw it, so the upstream refused the call (412); submit it again"
-	default:
-		return approvals.Outcome{Kind: approvals.Unknown, Problem: &approvals.Problem{
-			Code: "no_answer", Detail: "an attempt got no response, and the object changed before the next one (412); the call may have happened",
-		}}
-	}
-	return out
 }

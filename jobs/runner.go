@@ -16,28 +16,24 @@ import (
 
 	"countersign/credential"
 	"countersign/db"
-	"countersign/internal/mcpclient"
 	"countersign/internal/ratelimit"
-	"countersign/internal/upstreamauth"
+	"countersign/internal/upstream"
 )
 
 // Runner runs the jobs and the background loops of one worker process.
 type Runner struct {
-	cfg         Config
-	id          string // the worker id in claims, heartbeats and River's jobs
-	log         *slog.Logger
-	river       *river.Client[pgx.Tx]
-	riverNow    func() time.Time // the clock that River uses
-	credentials *credential.Source
-	auth        *upstreamauth.Source
-	mcp         *mcpclient.Client
+	cfg      Config
+	id       string // the worker id in claims, heartbeats and River's jobs
+	log      *slog.Logger
+	river    *river.Client[pgx.Tx]
+	riverNow func() time.Time // the clock that River uses
 
 	// Upstream calls.
+	sender      *upstream.Sender
 	executing   ticketLocks
 	directCalls directCalls
 	postponed   postponedTickets
 	killSwitch  atomic.Pointer[killSwitchState]
-	tlsCache    tlsCache
 	queueTimer  *queueTimer
 	queueLog    *ratelimit.Limiter[string] // limits the warning about a full lane
 
@@ -67,9 +63,6 @@ func New(c Config) (*Runner, error) {
 	r := &Runner{
 		cfg: c, id: "worker_" + id.String(), log: c.Logger,
 		postponed:     postponedTickets{since: newCache[string, time.Time](maxPostponed), longest: maxPostpone},
-		tlsCache:      tlsCache{newCache[tlsKey, tlsMaterial](tlsCacheSize)},
-		auth:          upstreamauth.New(c.Executor, c.Now),
-		mcp:           mcpclient.New(c.Executor, c.Now),
 		queueTimer:    newQueueTimer(),
 		queueLog:      ratelimit.New[string](maxLoggedLanes),
 		failureSlots:  make(semaphore, maxFailureWrites),
@@ -77,11 +70,12 @@ func New(c Config) (*Runner, error) {
 		policyChanged: make(chan struct{}, 1),
 		riverNow:      time.Now, //nolint:forbidigo // River always uses the system clock
 	}
-	if r.credentials = c.Credentials; r.credentials == nil {
-		if r.credentials, err = credential.New(credential.Config{Now: c.Now}); err != nil {
+	if c.Credentials == nil {
+		if c.Credentials, err = credential.New(credential.Config{Now: c.Now}); err != nil {
 			return nil, err
 		}
 	}
+	r.sender = upstream.New(upstream.Config{Executor: c.Executor, Credentials: c.Credentials, Store: c.Store, Worker: r.id, Now: c.Now, Logger: c.Logger})
 	r.river, err = river.NewClient(r.riverDriver(), r.riverConfig())
 	if err != nil {
 		return nil, fmt.Errorf("create River client: %w", err)

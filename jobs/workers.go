@@ -148,6 +148,20 @@ func (w *slowWorker[A]) Timeout(*river.Job[A]) time.Duration {
 	return executeTimeout + w.extra()
 }
 
+// shortCall is the longest upstream timeout that executeTimeout and longestJob have room for.
+const shortCall = 50 * time.Second
+
+// longCallExtra returns how much longer a job may run because an upstream has a timeout above shortCall. A claim needs
+// no such allowance: it lasts as long as its worker's heartbeat.
+func (r *Runner) longCallExtra() time.Duration {
+	var extra time.Duration
+	upstreams := r.cfg.Policy().Upstreams
+	for i := range upstreams {
+		extra = max(extra, upstreams[i].Timeout-shortCall)
+	}
+	return extra
+}
+
 // maxRetryWait is the longest wait before a failed job is retried.
 const maxRetryWait = 5 * time.Minute
 

@@ -1,0 +1,161 @@
+package upstream
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"countersign/approvals"
+	"countersign/credential"
+	"countersign/egress"
+	"countersign/internal/upstreamauth"
+	"countersign/policy"
+)
+
+// Check reports why an upstream cannot be called, because of its egress settings or its keys. It runs no credential
+// programs.
+func Check(u policy.Upstream) error {
+	keys, err := ParseTLS(u)
+	up := target(u, keys)
+	for _, c := range u.Credentials {
+		value := c.Value.Reveal()
+		if _, program := programOf(c); program {
+			value = "printed"
+		}
+		up.Credentials = append(up.Credentials, egress.Credential{Name: c.Header, Value: egress.NewSecret(c.Prefix + value)})
+	}
+	return errors.Join(err, egress.CheckUpstream(up), upstreamauth.Check(u.Auth))
+}
+
+// CheckSignIn fetches a token for an upstream, as a call would. It does not make a call.
+func CheckSignIn(ctx context.Context, executor *egress.Executor, u policy.Upstream, now func() time.Time) error {
+	keys, err := ParseTLS(u)
+	if err == nil {
+		_, err = upstreamauth.New(executor, now).Get(ctx, u, target(u, keys))
+	}
+	return err
+}
+
+// target converts a configured upstream for package egress, without its credentials.
+func target(u policy.Upstream, keys TLS) egress.Upstream {
+	out := egress.Upstream{
+		Name: u.Name, BaseURL: u.BaseURL, Timeout: u.Timeout, IdleTimeout: u.IdleTimeout, MaxResponseBytes: u.MaxResponseBytes,
+		RequestHeaders: u.RequestHeaders, ResponseHeaders: u.ResponseHeaders, Paths: u.Paths,
+		RootCAs: keys.Authorities, ClientCertificates: keys.Certificates, Proxy: u.Proxy, ObjectStore: upstreamauth.ObjectStore(u.Auth),
+	}
+	if !u.ProxyAuthorization.IsZero() {
+		out.ProxyAuthorization = egress.NewSecret(u.ProxyAuthorization.Reveal())
+	}
+	return out
+}
+
+// withCredentials returns the call's upstream with its credentials. Credential programs and token requests run here.
+func (s *Sender) withCredentials(ctx context.Context, c *Call) (egress.Upstream, error) {
+	keys, err := s.tlsOf(c.Upstream)
+	if err != nil {
+		return egress.Upstream{}, err
+	}
+	up := target(c.Upstream, keys)
+	up.RequestHeaders = nil // the approved headers are sent even if request_headers has changed since
+	for _, h := range c.Request.Headers {
+		up.RequestHeaders = append(up.RequestHeaders, h.Name)
+	}
+	if up.SuccessStatus = c.Upstream.Succeeded; c.Success != nil {
+		up.SuccessStatus = func(status int) bool { return approvals.Plan{}.Succeeded(status, c.Success) }
+	}
+	if up.Credentials, err = s.ReadCredentials(ctx, c.Upstream.Credentials); err != nil {
+		return egress.Upstream{}, err
+	}
+	if up.Auth = c.auth; up.Auth == nil {
+		up.Auth, err = s.auth.Get(ctx, c.Upstream, up)
+	}
+	return up, err
+}
+
+// ReadCredentials returns the values of credentials, and runs the programs that print them. Callbacks use it too.
+func (s *Sender) ReadCredentials(ctx context.Context, all []policy.Credential) (out []egress.Credential, err error) {
+	for _, c := range all {
+		value := egress.NewSecret(c.Prefix + c.Value.Reveal())
+		if program, ok := programOf(c); ok {
+			if value, err = s.cfg.Credentials.Read(ctx, program); err != nil {
+				return nil, fmt.Errorf("read the credential for header %s: %w", c.Header, err)
+			}
+		}
+		out = append(out, egress.Credential{Name: c.Header, Value: value})
+	}
+	return out, nil
+}
+
+func programOf(c policy.Credential) (credential.Command, bool) {
+	argv, ok := c.Value.Exec()
+	return credential.Command{Argv: argv, Prefix: c.Prefix, Cache: c.Cache}, ok
+}
+
+func runsProgram(u policy.Upstream) bool {
+	return slices.ContainsFunc(u.Credentials, func(c policy.Credential) bool {
+		_, program := c.Value.Exec()
+		return program
+	})
+}
+
+// dropCredentials drops the cached output of an upstream's credential programs, after the upstream has rejected it.
+func (s *Sender) dropCredentials(u policy.Upstream) {
+	for _, c := range u.Credentials {
+		if program, ok := programOf(c); ok {
+			s.cfg.Credentials.Refused(program)
+		}
+	}
+}
+
+// TLS holds the CAs and the client certificate for a server. The zero value means the system's CAs and no
+// client certificate.
+type TLS struct {
+	Authorities  *x509.CertPool
+	Certificates []tls.Certificate
+}
+
+// ParseTLS parses an upstream's certificates. Its errors never quote them.
+func ParseTLS(u policy.Upstream) (out TLS, err error) {
+	if !u.CA.IsZero() {
+		if out.Authorities, err = x509.SystemCertPool(); err != nil {
+			out.Authorities = x509.NewCertPool() // the system has no CAs
+		}
+		if !out.Authorities.AppendCertsFromPEM([]byte(u.CA.Reveal())) {
+			return TLS{}, fmt.Errorf("%s does not contain a PEM certificate", u.CA.Ref())
+		}
+	}
+	if u.Certificate.IsZero() {
+		return out, nil
+	}
+	pair, err := tls.X509KeyPair([]byte(u.Certificate.Reveal()), []byte(u.CertificateKey.Reveal()))
+	if err != nil {
+		return TLS{}, fmt.Errorf("%s and %s do not contain a matching PEM certificate and key", u.Certificate.Ref(), u.CertificateKey.Ref())
+	}
+	out.Certificates = []tls.Certificate{pair}
+	return out, nil
+}
+
+const tlsCacheSize = 1024
+
+// tlsKey is the PEM text of an upstream's certificates.
+type tlsKey struct{ ca, certificate, key string }
+
+// tlsOf is ParseTLS with a cache.
+func (s *Sender) tlsOf(u policy.Upstream) (TLS, error) {
+	if u.CA.IsZero() && u.Certificate.IsZero() {
+		return TLS{}, nil
+	}
+	key := tlsKey{u.CA.Reveal(), u.Certificate.Reveal(), u.CertificateKey.Reveal()}
+	if t, ok := s.tls.Get(key); ok {
+		return t, nil
+	}
+	t, err := ParseTLS(u)
+	if err == nil {
+		s.tls.Add(key, t)
+	}
+	return t, err
+}

@@ -1,0 +1,120 @@
+package upstream
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net/http"
+	"time"
+
+	"github.com/google/uuid"
+
+	"countersign/db"
+	"countersign/egress"
+	"countersign/health"
+	"countersign/policy"
+)
+
+const (
+	// maxAdmitWait is how long a call without a ticket waits for a limit. It asks again after minAdmitPoll at first, and
+	// at least every maxAdmitPoll.
+	maxAdmitWait = 10 * time.Second
+	minAdmitPoll = 10 * time.Millisecond
+	maxAdmitPoll = 250 * time.Millisecond
+	// releaseTimeout bounds one attempt to free a slot.
+	releaseTimeout = 20 * time.Second
+)
+
+// Lanes returns the lanes that limit a call. Most calls have none.
+//
+// A lane is the concurrency limit, rate limit and circuit breaker of an upstream, or the concurrency limit of a caller.
+// All processes share it. A ticket enters its lanes in the transaction of its claim. Other calls use [Sender.Admit].
+func Lanes(config *policy.Config, upstream, caller string) (out []db.Lane) {
+	if u, ok := config.Upstream(upstream); ok && (u.Concurrency > 0 || u.Rate.N > 0 || u.Breaker.Failures > 0) {
+		out = append(out, upstreamLane(u))
+	}
+	if c, ok := config.Caller(caller); ok && c.Limits.Executing > 0 {
+		out = append(out, db.Lane{Caller: c.Name, Slots: c.Limits.Executing})
+	}
+	return out
+}
+
+func upstreamLane(u policy.Upstream) db.Lane {
+	return db.Lane{Upstream: u.Name, Slots: u.Concurrency, Limits: health.Limits{
+		Rate:    health.Rate{N: u.Rate.N, Per: u.Rate.Per},
+		Breaker: health.Breaker{Failures: u.Breaker.Failures, Within: u.Breaker.Within, For: u.Breaker.For},
+	}}
+}
+
+// LaneNamed returns the lane with that name, or an unlimited one if it is no longer configured.
+func LaneNamed(config *policy.Config, name string) db.Lane {
+	for _, u := range config.Upstreams {
+		if lane := upstreamLane(u); lane.Name() == name {
+			return lane
+		}
+	}
+	for _, c := range config.Callers {
+		if lane := (db.Lane{Caller: c.Name, Slots: c.Limits.Executing}); lane.Name() == name {
+			return lane
+		}
+	}
+	return db.Lane{}
+}
+
+// Admit waits a few seconds until the lanes of a call without a ticket have room, or returns a *db.NoRoomError. It does
+// not wait for an open circuit breaker. Release the slot even after an error, because it may have been taken.
+func (s *Sender) Admit(ctx context.Context, config *policy.Config, upstream, caller string) (db.AccessSlot, error) {
+	lanes := Lanes(config, upstream, caller)
+	if len(lanes) == 0 {
+		return db.AccessSlot{}, nil
+	}
+	slot := db.AccessSlot{ID: uuid.New(), Worker: s.cfg.Worker, Upstream: upstream, Caller: caller, Lanes: lanes}
+	u, _ := config.Upstream(upstream)
+	deadline := s.cfg.Now().Add(min(maxAdmitWait, u.Timeout))
+	for poll := minAdmitPoll; ; poll = min(2*poll, maxAdmitPoll) {
+		err := s.cfg.Store.AdmitAccess(ctx, slot)
+		full, isFull := errors.AsType[*db.NoRoomError](err)
+		if !isFull {
+			return slot, err
+		}
+		wait := max(poll, full.Wait)
+		if full.Open || s.cfg.Now().Add(wait).After(deadline) {
+			return db.AccessSlot{}, err
+		}
+		if sleep(ctx, wait); ctx.Err() != nil {
+			return db.AccessSlot{}, err
+		}
+	}
+}
+
+// Release frees a slot and records the verdict. It retries until ctx ends, because a slot of a live worker never
+// expires. It reports whether a slot became free.
+func (s *Sender) Release(ctx context.Context, slot db.AccessSlot, verdict db.Verdict) bool {
+	for len(slot.Lanes) > 0 && ctx.Err() == nil {
+		bounded, cancel := context.WithTimeout(ctx, releaseTimeout)
+		err := s.cfg.Store.ReleaseAccess(bounded, slot, verdict)
+		if cancel(); err == nil {
+			return true
+		}
+		s.cfg.Logger.WarnContext(ctx, "cannot release the slot of a call; retrying", slog.String("upstream", slot.Upstream), slog.Any("error", err))
+		sleep(ctx, time.Second)
+	}
+	return false
+}
+
+// verdictOf classifies a call for the upstream's circuit breaker. Any response is healthy, except the gateway errors
+// 502, 503 and 504.
+func verdictOf(got egress.Outcome) db.Verdict {
+	if got.Kind == egress.Answered {
+		switch got.Status {
+		case http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
+			return db.Unwell
+		}
+		return db.Well
+	}
+	switch got.ErrorClass {
+	case egress.ErrorInvalid, egress.ErrorRefused, egress.ErrorBlocked, egress.ErrorProxy, egress.ErrorCanceled:
+		return db.Nothing
+	}
+	return db.Unwell
+}

@@ -1,0 +1,106 @@
+package upstream
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"time"
+
+	"countersign/approvals"
+	"countersign/egress"
+	"countersign/internal/mcpclient"
+	"countersign/internal/toolcall"
+	"countersign/policy"
+)
+
+// catalogMaxAge is how long a list of tools is trusted for calls that need no approval. An approved call always asks
+// the server again.
+const catalogMaxAge = 10 * time.Second
+
+// Tools returns the tools that an MCP server offers to a caller. If want is "", it asks the server. Otherwise it may
+// return a cached list that has that tool.
+func (s *Sender) Tools(ctx context.Context, u policy.Upstream, caller, want string) ([]toolcall.Tool, error) {
+	server := s.mcp.Server(u.Digest, caller)
+	if c := server.Since(s.cfg.Now().Add(-catalogMaxAge)); offers(c, want) {
+		return c.Tools, nil
+	}
+	call := &Call{Upstream: u, Caller: caller}
+	got := s.Send(ctx, call)
+	if got.Err == nil {
+		return call.catalog.Tools, nil
+	}
+	if got.ErrorClass == NoCredential {
+		s.cfg.Logger.ErrorContext(ctx, "cannot read the upstream's credential; check its credentials and auth settings",
+			slog.String("upstream", u.Name), slog.Any("error", got.Err))
+		got.Err = errors.New("its credential could not be read")
+	}
+	// A repeated call must find its ticket while the server is down. The definition is checked again before the send.
+	if c := server.Latest(); offers(c, want) {
+		return c.Tools, nil
+	}
+	return nil, got.Err
+}
+
+func offers(c *mcpclient.Catalog, tool string) bool {
+	if c == nil {
+		return false
+	}
+	_, found := toolcall.Find(c.Tools, tool)
+	return found
+}
+
+// attemptTool lists an MCP server's tools if it must, checks the tool's definition and calls it.
+func (s *Sender) attemptTool(ctx context.Context, c *Call, up egress.Upstream) Result {
+	if c.catalog == nil {
+		c.catalog = s.cachedCatalog(c)
+	}
+	if c.catalog == nil {
+		if got := s.listTools(ctx, c, up); got.Err != nil || c.Request.Method == "" {
+			return got
+		}
+	}
+	tool, err := submittedTool(c.catalog, c.Request)
+	if err != nil {
+		return unsent(ToolChanged, err)
+	}
+	got := c.catalog.Call(ctx, up, tool, c.request(), c.beforeSend)
+	return Result{Outcome: got.Outcome, Verdict: verdictOf(got.Outcome), ToolFailure: got.Failure, toolSink: c.Sink}
+}
+
+// listTools does the handshake if it is needed, and sets c.catalog. The Status of a failure is that of the listing.
+func (s *Sender) listTools(ctx context.Context, c *Call, up egress.Upstream) Result {
+	c.Conn.Close() // a server may handle one connection at a time; the call opens it again
+	var err error
+	c.catalog, err = s.mcp.Server(c.Upstream.Digest, c.Caller).Refresh(ctx, up)
+	got := unsent(ToolsUnlisted, err)
+	if failed, ok := errors.AsType[*mcpclient.Error](err); ok {
+		s.cfg.Logger.WarnContext(ctx, "cannot list the tools of an MCP server; check its base_url and credentials",
+			slog.String("upstream", up.Name), slog.Any("error", errors.Join(err, failed.Outcome.Err)))
+		got.Status, got.Verdict = failed.Outcome.Status, verdictOf(failed.Outcome)
+	}
+	return got
+}
+
+// cachedCatalog returns a recent list of tools that the call may rely on, or nil.
+func (s *Sender) cachedCatalog(c *Call) *mcpclient.Catalog {
+	catalog := s.mcp.Server(c.Upstream.Digest, c.Caller).Since(s.cfg.Now().Add(-catalogMaxAge))
+	if catalog == nil || !c.CachedTools {
+		return nil
+	}
+	if _, err := submittedTool(catalog, c.Request); err != nil {
+		return nil
+	}
+	return catalog
+}
+
+// submittedTool returns the call's tool, if its definition is the one that the call was submitted for.
+func submittedTool(c *mcpclient.Catalog, call approvals.Call) (toolcall.Tool, error) {
+	tool, found := toolcall.Find(c.Tools, toolcall.Name(call))
+	switch {
+	case !found:
+		return tool, errors.New("the MCP server removed the tool after the call was submitted")
+	case tool.Digest != toolcall.Definition(call):
+		return tool, errors.New("the MCP server changed the tool's definition after the call was submitted")
+	}
+	return tool, nil
+}

@@ -1,0 +1,193 @@
+package jobs
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	lru "github.com/hashicorp/golang-lru/v2"
+	"github.com/riverqueue/river"
+
+	"countersign/approvals"
+	"countersign/db"
+)
+
+const (
+	// freshTimeout bounds one call of Config.Fresh.
+	freshTimeout = 15 * time.Second
+	// maxCachedAge is how long after its last change a cached ticket is assumed to be current.
+	maxCachedAge = time.Second
+	// finalAttemptMargin is how long before the execution deadline a call is attempted in any case. The ticket then fails
+	// with the real reason instead of just timing out.
+	finalAttemptMargin = 15 * time.Second
+	// A call that this process cannot make is offered to other processes for offerFor, every offerEvery. A call that needed
+	// no approval fails after that, because its caller may be waiting.
+	offerFor   = 3 * time.Second
+	offerEvery = 300 * time.Millisecond
+	// The shortest and longest snooze of a postponed call.
+	minPostpone = 2 * time.Second
+	maxPostpone = 30 * time.Second
+	// maxPostponed bounds the postponed tickets that are remembered. A forgotten one starts again with a short snooze.
+	maxPostponed = 10_000
+)
+
+var (
+	errTicketChanged = errors.New("the ticket changed during the check")
+	errStaleConfig   = errors.New("other processes have a newer configuration")
+)
+
+// prepare does the slow work that may fail, before anything is locked or committed.
+func (x *execution) prepare(ctx context.Context) {
+	direct := x.call.Sink != nil
+	if x.freshness.notNeeded = x.r.cfg.Fresh == nil; direct && x.freshness.notNeeded {
+		if t, ok := x.r.cfg.Store.CachedTicket(x.id); ok && t.Plan.Action == approvals.ActionAllow {
+			return
+		}
+	}
+	bounded, cancel := context.WithTimeout(ctx, freshTimeout)
+	defer cancel()
+	t, err := x.readTicket(bounded)
+	if x.freshness.cause = err; err != nil || !claimable(t) {
+		return // the claim fails in the same way, or the ticket has just changed
+	}
+	x.staleConfig = x.r.hasStaleConfig(bounded, t)
+	if t.State == approvals.Approved && (!direct || t.Plan.Action != approvals.ActionAllow) {
+		x.connect(ctx, t)
+	}
+	x.checkFreshness(ctx, t)
+}
+
+// readTicket returns the ticket to prepare for. A ticket that this process has just approved needs no query, because
+// the claim reads it again under its lock.
+func (x *execution) readTicket(ctx context.Context) (approvals.Ticket, error) {
+	if t, ok := x.r.cfg.Store.CachedTicket(x.id); ok && claimable(t) && x.r.cfg.Store.Now().Sub(t.UpdatedAt) < maxCachedAge {
+		return t, nil
+	}
+	return x.r.cfg.Store.Ticket(ctx, db.Ref{ID: x.id})
+}
+
+// hasStaleConfig reports whether the ticket is known to come from a newer configuration than this process has.
+func (r *Runner) hasStaleConfig(ctx context.Context, t approvals.Ticket) bool {
+	config := r.cfg.Policy().Digest
+	if t.Plan.PolicyDigest == config {
+		return false
+	}
+	newer, err := r.cfg.Store.NewerConfigs(ctx, config)
+	if err != nil {
+		r.log.WarnContext(ctx, "cannot check whether other processes have a newer configuration", slog.Any("error", err))
+	}
+	return slices.Contains(newer, t.Plan.PolicyDigest)
+}
+
+// connect opens the connection before the claim. While the upstream is unreachable, no send intent is committed.
+// Another process can then try, and the approval is not used up.
+func (x *execution) connect(ctx context.Context, t approvals.Ticket) {
+	x.config = x.r.cfg.Policy()
+	if u, ok := x.config.Upstream(t.Call.Upstream); ok {
+		x.call.Conn, x.unreachable = x.r.sender.Connect(ctx, u)
+	}
+}
+
+// waitForUpstream postpones a call whose upstream is unreachable and may return in time. Otherwise it returns nil.
+func (x *execution) waitForUpstream(t approvals.Ticket, now time.Time) error {
+	if x.unreachable == nil {
+		return nil
+	}
+	left := untilFinalAttempt(t, now)
+	if t.Plan.Action == approvals.ActionAllow {
+		left = min(left, offerFor-x.r.postponed.elapsed(t.ID, x.r.cfg.Now()))
+	}
+	if left <= 0 {
+		return nil
+	}
+	return &postponement{reason: "its upstream cannot be reached", cause: x.unreachable, limit: left, offer: true}
+}
+
+func untilFinalAttempt(t approvals.Ticket, now time.Time) time.Duration {
+	return t.ExecuteBy.Sub(now) - finalAttemptMargin
+}
+
+// freshness is the result of Config.Fresh for a ticket.
+type freshness struct {
+	notNeeded bool // there is no Config.Fresh
+	done      bool
+	revision  int // approvalRevision at the time of the check
+	cause     error
+}
+
+// checkFreshness calls Config.Fresh. A failure means that the approvals cannot be checked now, not that they are
+// invalid.
+func (x *execution) checkFreshness(ctx context.Context, t approvals.Ticket) {
+	if x.freshness.notNeeded {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, freshTimeout)
+	defer cancel()
+	err := x.r.cfg.Fresh(ctx, t)
+	x.freshness = freshness{done: err == nil, revision: approvalRevision(t), cause: err}
+}
+
+// covers reports whether the check applies to the ticket's current approvals.
+func (f freshness) covers(t approvals.Ticket) bool {
+	return f.notNeeded || f.done && f.revision == approvalRevision(t)
+}
+
+func (f freshness) postponement() error {
+	cause := fmt.Errorf("cannot check whether the approvals are still valid: %w", cmp.Or(f.cause, errTicketChanged))
+	return &postponement{reason: "its approvers cannot be confirmed", cause: cause, limit: maxPostpone}
+}
+
+// approvalRevision changes whenever a ticket's decisions or stages change.
+func approvalRevision(t approvals.Ticket) int {
+	return len(t.Decisions) + len(t.Plan.Stages) + t.Plan.Round + t.Plan.Reopened
+}
+
+func claimable(t approvals.Ticket) bool {
+	return t.Worker == "" && (t.State == approvals.Approved || t.State == approvals.Executing)
+}
+
+// due reports whether a claim would lead to a call, given valid approvals. Otherwise the claim fails the ticket or
+// leaves it unchanged, which needs no freshness check.
+func due(t approvals.Ticket, now time.Time) bool {
+	return claimable(t) && !now.Before(t.NotBefore) && now.Before(t.ExecuteBy)
+}
+
+// postponement is the error of a call that is left unclaimed, because this process cannot make it now.
+type postponement struct {
+	reason string
+	cause  error
+	limit  time.Duration // the longest snooze
+	offer  bool          // another process may be able to make the call
+}
+
+func (p *postponement) Error() string { return p.reason + ": " + p.cause.Error() }
+
+// postpone offers a call to other processes at first, and snoozes its job after offerFor. It logs only the first time.
+func (r *Runner) postpone(ctx context.Context, id string, p *postponement) error {
+	known, _ := r.postponed.since.ContainsOrAdd(id, r.cfg.Now())
+	if !known {
+		r.log.WarnContext(ctx, "an approved call is postponed", slog.String("ticket_id", id), slog.String("reason", p.reason), slog.Any("error", p.cause))
+	}
+	elapsed := r.postponed.elapsed(id, r.cfg.Now())
+	if p.offer && elapsed < offerFor {
+		return errLeftToOthers
+	}
+	return river.JobSnooze(min(max(elapsed, minPostpone), r.postponed.longest, p.limit)) // so the pause doubles each time
+}
+
+// postponedTickets records since when this process has been postponing each ticket.
+type postponedTickets struct {
+	since   *lru.Cache[string, time.Time]
+	longest time.Duration // the longest pause
+}
+
+func (p postponedTickets) elapsed(id string, now time.Time) time.Duration {
+	if since, ok := p.since.Get(id); ok {
+		return now.Sub(since)
+	}
+	return 0
+}
