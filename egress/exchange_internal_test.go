@@ -103,8 +103,8 @@ func TestAProxyIsBlamedForATimeoutOnlyWhileItIsWaitedFor(t *testing.T) {
 func TestADialFailsClosedOnWhatItCannotRead(t *testing.T) {
 	t.Parallel()
 	g := newUpstreamGuard(Policy{})
-	require.ErrorContains(t, errors.Unwrap(g.control("tcp4", "nowhere", nil)), "parse address")
-	require.NoError(t, g.control("tcp6", "[::1]:1", nil))
+	require.ErrorContains(t, errors.Unwrap(g.control("tcp4", "nowhere")), "parse address")
+	require.NoError(t, g.control("tcp6", "[::1]:1"))
 	_, err := g.targets(t.Context(), "nowhere")
 	require.ErrorContains(t, err, "split")
 	_, err = g.targets(t.Context(), "127.0.0.1:http")

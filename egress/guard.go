@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/netip"
 	"net/url"
-	"syscall"
 
 	"code.dny.dev/ssrf"
 )
@@ -71,7 +70,7 @@ func (g *guard) through(proxy *url.URL, authorization Secret) *guard {
 func CheckAddr(at netip.AddrPort, policy Policy) error { return newGuard(policy).check(at) }
 
 // control is the hook of net.Dialer: it sees the address that is about to be connected to.
-func (g *guard) control(network, address string, _ syscall.RawConn) error {
+func (g *guard) control(network, address string) error {
 	if network != "tcp4" && network != "tcp6" {
 		return blocked("network %q is not tcp", network)
 	}

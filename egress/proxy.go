@@ -147,8 +147,7 @@ func (g *guard) connectThrough(ctx context.Context, target string) (net.Conn, er
 
 func (g *guard) dialProxy(ctx context.Context) (net.Conn, error) {
 	proxy := g.policy.Proxy
-	dialer := net.Dialer{Timeout: connectTimeout, Resolver: g.policy.Resolver}
-	conn, err := dialer.DialContext(ctx, "tcp", net.JoinHostPort(proxy.Hostname(), effectivePort(proxy)))
+	conn, err := g.dialer(nil).DialContext(ctx, "tcp", net.JoinHostPort(proxy.Hostname(), effectivePort(proxy)))
 	if err != nil || proxy.Scheme != "https" {
 		return conn, err
 	}

@@ -20,6 +20,7 @@ import (
 
 	"countersign/egress"
 	"countersign/egress/egresstest"
+	"countersign/internal/dial"
 )
 
 const proxyPassword = "Basic cHJveHk6czNjcjN0LXByb3h5LXdvcmQ=" //nolint:gosec // of a proxy in this file
@@ -58,7 +59,7 @@ func forward(tb testing.TB, target, status string) *forwarder {
 		if !strings.HasPrefix(status, "2") {
 			return
 		}
-		out, err := new(net.Dialer).DialContext(context.Background(), "tcp", target)
+		out, err := dial.New(nil).DialContext(context.Background(), "tcp", target)
 		if err != nil {
 			return
 		}

@@ -6,8 +6,9 @@ import (
 	"net"
 	"net/http"
 	"sync/atomic"
-	"syscall"
 	"time"
+
+	"countersign/internal/dial"
 )
 
 const (
@@ -65,20 +66,16 @@ var errUnreached = errors.New("no allowed address could be reached")
 func (g *guard) direct(ctx context.Context, network, addr string) (net.Conn, error) {
 	var refusal atomic.Pointer[BlockedError] // two address families are tried at once
 	var allowed atomic.Bool
-	dialer := net.Dialer{
-		Timeout:  connectTimeout,
-		Resolver: g.policy.Resolver,
-		Control: func(network, address string, raw syscall.RawConn) error {
-			err := g.control(network, address, raw)
-			if err == nil {
-				allowed.Store(true)
-			}
-			if b, ok := errors.AsType[*BlockedError](err); ok {
-				refusal.Store(b)
-			}
-			return err
-		},
-	}
+	dialer := g.dialer(func(network, address string) error {
+		err := g.control(network, address)
+		if err == nil {
+			allowed.Store(true)
+		}
+		if b, ok := errors.AsType[*BlockedError](err); ok {
+			refusal.Store(b)
+		}
+		return err
+	})
 	conn, err := dialer.DialContext(ctx, network, addr)
 	if err == nil {
 		return conn, nil
@@ -91,4 +88,11 @@ func (g *guard) direct(ctx context.Context, network, addr string) (net.Conn, err
 	default:
 		return nil, b
 	}
+}
+
+// dialer returns a dialer that uses the policy's resolver. check may be nil.
+func (g *guard) dialer(check func(network, address string) error) *net.Dialer {
+	d := dial.New(check)
+	d.Timeout, d.Resolver = connectTimeout, g.policy.Resolver
+	return d
 }

@@ -10,7 +10,6 @@ import (
 	"encoding/pem"
 	"io"
 	"math/big"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -23,6 +22,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/credential"
+	"countersign/internal/dial"
 	"countersign/jobs"
 )
 
@@ -171,7 +171,7 @@ func proxy(tb testing.TB) (url string, connected *atomic.Int64, shown *atomic.Va
 	connected, shown = &atomic.Int64{}, &atomic.Value{}
 	s := httptest.NewServer(http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
 		shown.Store(r.Header.Get("Proxy-Authorization"))
-		there, err := new(net.Dialer).DialContext(context.WithoutCancel(r.Context()), "tcp", r.Host)
+		there, err := dial.New(nil).DialContext(context.WithoutCancel(r.Context()), "tcp", r.Host)
 		if r.Method != http.MethodConnect || err != nil {
 			rw.WriteHeader(http.StatusBadGateway)
 			return

@@ -11,6 +11,7 @@ import (
 
 	"github.com/wneessen/go-mail"
 
+	"countersign/internal/dial"
 	"countersign/policy"
 )
 
@@ -64,17 +65,17 @@ func withSession(ctx context.Context, c policy.SMTP, use func(*mail.Client) erro
 // it open after a failed handshake and does not watch the context while it sends.
 func clientOptions(session context.Context, c policy.SMTP) []mail.Option {
 	secure := &tls.Config{ServerName: c.Host, MinVersion: tls.VersionTLS12, RootCAs: trusted(c.CA.Reveal())}
-	dial, tlsPolicy := new(net.Dialer).DialContext, mail.TLSMandatory
+	connect, tlsPolicy := dial.New(nil).DialContext, mail.TLSMandatory
 	switch c.TLS {
 	case "implicit":
-		dial, tlsPolicy = (&tls.Dialer{Config: secure}).DialContext, mail.NoTLS // no STARTTLS inside TLS
+		connect, tlsPolicy = (&tls.Dialer{NetDialer: dial.New(nil), Config: secure}).DialContext, mail.NoTLS // no STARTTLS inside TLS
 	case "none":
 		tlsPolicy = mail.NoTLS
 	}
 	options := []mail.Option{
 		mail.WithPort(c.Port), mail.WithTLSPolicy(tlsPolicy), mail.WithTLSConfig(secure),
 		mail.WithDialContextFunc(func(ctx context.Context, network, address string) (net.Conn, error) {
-			conn, err := dial(ctx, network, address)
+			conn, err := connect(ctx, network, address)
 			if err == nil {
 				context.AfterFunc(session, func() { _ = conn.Close() })
 			}

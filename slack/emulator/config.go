@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"slices"
 	"time"
+
+	"countersign/internal/dial"
 )
 
 // Config is what a workspace and its one installed app are made of.
@@ -150,7 +152,7 @@ func wallClock() time.Time {
 func newClient() Doer {
 	//nolint:forbidigo // the emulator is Slack calling us, so it does not go through egress
 	return &http.Client{
-		Transport:     &http.Transport{MaxIdleConnsPerHost: 8, IdleConnTimeout: 30 * time.Second}, //nolint:forbidigo // as above
+		Transport:     &http.Transport{DialContext: dial.New(nil).DialContext, MaxIdleConnsPerHost: 8, IdleConnTimeout: 30 * time.Second}, //nolint:forbidigo // as above
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 }
