@@ -37,6 +37,8 @@ type Upstream struct {
 	BaseURL *url.URL
 	// Credentials are set last and win over everything. Nil: none.
 	Credentials []Credential
+	// SetHeaders replace the request's headers of the same names. They are not secret, so they are not scrubbed.
+	SetHeaders map[string]string
 	// Auth signs the final request, after Credentials are set. Nil: none.
 	Auth Authenticator
 	// ObjectStore says that a successful response with an ETag is a stored object, which is not decompressed.
@@ -138,6 +140,12 @@ func CheckUpstream(up Upstream) error {
 	}
 	for _, c := range up.Credentials {
 		problems = append(problems, checkCredential(c))
+	}
+	for name, value := range up.SetHeaders {
+		if canonical := http.CanonicalHeaderKey(name); !httpguts.ValidHeaderFieldName(name) || !plainValue(value) ||
+			canonical != "User-Agent" && slices.Contains(ownHeaders, canonical) {
+			problems = append(problems, fmt.Errorf("header %q cannot be set to that value", name))
+		}
 	}
 	for _, name := range up.RequestHeaders {
 		if !AllowedRequestHeader(name, name) {
@@ -306,6 +314,9 @@ func (e *Executor) build(ctx context.Context, up Upstream, r Request) (*http.Req
 	}
 	req.Header.Set("Accept-Encoding", "identity") // some servers compress anyway; see decodeBody
 	req.Header.Set("User-Agent", e.userAgent)
+	for name, value := range up.SetHeaders {
+		req.Header.Set(name, value)
+	}
 	return req, nil
 }
 
