@@ -1,8 +1,16 @@
 package approvals
 
 // SentOnRepeat reports whether the call is sent only while a request waits for it; see [Plan.OnRepeat]. A call that a
-// grant covers was never delayed, so it is sent like an allowed one.
+// grant covers was not delayed, so it is sent like an allowed one.
 func (t Ticket) SentOnRepeat() bool { return t.Plan.OnRepeat && !t.UsesGrant() }
 
 // AwaitsRequest reports whether the call is approved, and will not be sent unless a request waits for it.
 func (t Ticket) AwaitsRequest() bool { return t.State == Approved && t.SentOnRepeat() }
+
+// unusedApproval is the problem of an approved ticket that was not sent before its deadline.
+func (t Ticket) unusedApproval() Problem {
+	if t.SentOnRepeat() {
+		return Problem{Code: "approval_stale", Detail: "approved, but the request was not repeated in time; nothing was sent"}
+	}
+	return Problem{Code: "approval_stale", Detail: "approved, but not started in time"}
+}

@@ -76,7 +76,7 @@ func (t Ticket) late(today Plan, now time.Time) bool {
 // stale closes a ticket whose approval was not used in time.
 func (t Ticket) stale(now time.Time) Transition {
 	c := t.change(timer, now)
-	c.record(EventExpired, Expired, Data{Problem: &Problem{Code: "approval_stale", Detail: "approved, but not started in time"}})
+	c.record(EventExpired, Expired, Data{Problem: new(t.unusedApproval())})
 	c.updateCard()
 	return c.done()
 }

@@ -201,7 +201,7 @@ func (t Ticket) Expire(now time.Time) (Transition, error) {
 	deadline, problem := t.ExpiresAt, Problem{Code: "expired", Detail: "nobody decided in time"}
 	switch {
 	case t.State == Approved:
-		deadline, problem = t.ExecuteBy, Problem{Code: "approval_stale", Detail: "approved, but not started in time"}
+		deadline, problem = t.ExecuteBy, t.unusedApproval()
 	case !t.State.Open():
 		return Transition{}, refuse(CodeConflict, "the ticket is %s", t.State)
 	}

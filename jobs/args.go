@@ -82,6 +82,8 @@ func (previewArgs) InsertOpts() river.InsertOpts { return opts(kindPreview, 8) }
 // ExecuteArgs is the job that makes the upstream call of an approved ticket.
 type ExecuteArgs struct {
 	TicketID string `json:"ticket_id"`
+	// RequestedUntil is set by [Runner.RequestSend].
+	RequestedUntil time.Time `json:"requested_until,omitzero"`
 }
 
 // DeliverArgs is the job that posts the callback for an event.

@@ -40,6 +40,9 @@ type AnswerSink interface {
 // Direct returns nil once the outcome is recorded. If there was no response, sink was not called. ErrIncomplete means
 // that the outcome is recorded but the body was cut short. ErrNotDirect means that the call was not made here and sink
 // was not called.
+//
+// A call that awaits a request is not started after ctx has ended, and no job takes it over. Its request must call Direct
+// again after ErrNotDirect.
 func (r *Runner) Direct(ctx context.Context, ticketID string, sink AnswerSink) error {
 	streaming, endStream := context.WithCancel(ctx)
 	defer endStream()

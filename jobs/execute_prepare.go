@@ -40,25 +40,32 @@ var (
 	errStaleConfig   = errors.New("other processes have a newer configuration")
 )
 
-// prepare does the slow work that may fail, before anything is locked or committed.
-func (x *execution) prepare(ctx context.Context) {
+// prepare does the slow work that may fail, before anything is locked or committed. Its only error is errNoRequest.
+func (x *execution) prepare(ctx context.Context) error {
 	direct := x.call.Sink != nil
 	if x.freshness.notNeeded = x.r.cfg.Fresh == nil; direct && x.freshness.notNeeded {
 		if t, ok := x.r.cfg.Store.CachedTicket(x.id); ok && t.Plan.Action == approvals.ActionAllow {
-			return
+			return nil
 		}
 	}
 	bounded, cancel := context.WithTimeout(ctx, freshTimeout)
 	defer cancel()
 	t, err := x.readTicket(bounded)
 	if x.freshness.cause = err; err != nil || !claimable(t) {
-		return // the claim fails in the same way, or the ticket has just changed
+		return nil //nolint:nilerr // the claim fails in the same way, or the ticket has just changed
+	}
+	if t.AwaitsRequest() && !x.client.waiting(x.r.cfg.Store.Now()) {
+		return errNoRequest // without a connection to the upstream
+	}
+	if !direct && t.AwaitsRequest() { // the job started in time, so the work below must not use up the permission
+		x.client.requestedUntil = x.r.cfg.Store.Now().Add(freshTimeout)
 	}
 	x.staleConfig = x.r.hasStaleConfig(bounded, t)
 	if t.State == approvals.Approved && (!direct || t.Plan.Action != approvals.ActionAllow) {
 		x.connect(ctx, t)
 	}
 	x.checkFreshness(ctx, t)
+	return nil
 }
 
 // readTicket returns the ticket to prepare for. A ticket that this process has just approved needs no query, because

@@ -61,6 +61,8 @@ func (r *Runner) slotMayBeFree(ctx context.Context, id string, freed []db.Lane, 
 	switch {
 	case err == nil, errors.Is(err, errNotBegun), errors.As(err, &refusal), errors.Is(err, errAlreadyExecuting):
 		return true
+	case errors.Is(err, errNoRequest): // its request tries again within a second; if not, the sweep hands the slot on
+		return false
 	case errors.As(err, &full):
 		return !slices.ContainsFunc(freed, func(l db.Lane) bool { return l.Name() == full.Lane })
 	}

@@ -57,7 +57,12 @@ func (x *execution) decide(ctx context.Context, t approvals.Ticket, verify func(
 		return none, nil
 	}
 
-	// 2. Claim the ticket, unless the first commit has.
+	// 2. With late_approval: on_repeat, a request must be waiting.
+	if t.AwaitsRequest() && !x.client.waiting(now) {
+		return none, errNoRequest
+	}
+
+	// 3. Claim the ticket, unless the first commit has.
 	locked := t
 	if !x.claimed {
 		if due(t, now) && !x.freshness.covers(t) {
@@ -70,7 +75,7 @@ func (x *execution) decide(ctx context.Context, t approvals.Ticket, verify func(
 		t = claim.Ticket
 	}
 
-	// 3. Verify the ticket's signed events, its digest, and its approvals under the current policy.
+	// 4. Verify the ticket's signed events, its digest, and its approvals under the current policy.
 	intent, err := x.authorize(t, verify(), now)
 	if errors.Is(err, db.ErrUnnamed) { // the ticket is usable again once the key is configured
 		return none, err
@@ -78,7 +83,7 @@ func (x *execution) decide(ctx context.Context, t approvals.Ticket, verify func(
 		return x.refuse(locked, claim.Then(intent), err, now)
 	}
 
-	// 4. Commit no intent for a call that cannot be sent at once. The approval is then not used up.
+	// 5. Commit no intent for a call that cannot be sent at once. The approval is then not used up.
 	if !x.claimed {
 		if later := x.waitForUpstream(t, now); later != nil {
 			return none, later
@@ -88,7 +93,7 @@ func (x *execution) decide(ctx context.Context, t approvals.Ticket, verify func(
 		}
 	}
 
-	// 5. From this commit on, the call may have been sent.
+	// 6. From this commit on, the call may have been sent.
 	x.intended = true
 	return claim.Then(intent), nil
 }

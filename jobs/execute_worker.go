@@ -39,9 +39,10 @@ var (
 
 // execution is the state of one claim of one ticket.
 type execution struct {
-	r    *Runner
-	id   string
-	call upstream.Call
+	r      *Runner
+	id     string
+	call   upstream.Call
+	client client
 
 	// Set by prepare.
 	freshness   freshness
@@ -60,23 +61,25 @@ type execution struct {
 	claimed, begun bool // the claim is committed; the send intent is committed
 }
 
-// client is the request that waits for a call. It is the zero value for a job.
+// client is the request that waits for a call. It is the zero value if none does.
 type client struct {
 	sink AnswerSink
 	gone <-chan struct{} // closed when the client has left or this process is stopping
+	// requestedUntil is set instead if the request waits in another process, or reads the stored result.
+	requestedUntil time.Time
 }
 
 // execute is the worker of the execute job. It makes the ticket's call, then the calls that were queued for its slot.
 func (r *Runner) execute(ctx context.Context, args ExecuteArgs) error {
-	if r.leftToHolder(ctx, args.TicketID) {
+	if args.RequestedUntil.IsZero() && r.leftToHolder(ctx, args.TicketID) {
 		return river.JobSnooze(heldSnooze)
 	}
 	until := r.cfg.Now().Add(runQueuedFor)
-	freed, err := r.executeLocked(ctx, args.TicketID, client{})
+	freed, err := r.executeLocked(ctx, args.TicketID, client{requestedUntil: args.RequestedUntil})
 	r.runQueued(ctx, freed, until)
 	var full *db.NoRoomError
-	if errors.As(err, &full) || errors.Is(err, errAlreadyExecuting) {
-		return nil // the call is queued, or another goroutine has it
+	if errors.As(err, &full) || errors.Is(err, errAlreadyExecuting) || errors.Is(err, errNoRequest) {
+		return nil // the call is queued, another goroutine has it, or a request will start it
 	}
 	if errors.Is(err, errLeftToOthers) {
 		// Insert a new job. A snoozed one would keep going to the same process, the one that polls first.
@@ -126,8 +129,10 @@ func (r *Runner) executeLocked(ctx context.Context, id string, c client) (freed 
 // intent, sends the request and records the outcome.
 func (r *Runner) executeOnce(ctx context.Context, id string, c client) (freed []db.Lane, err error) {
 	// Unless the caller set an Idempotency-Key, the ticket's id is used, so every attempt has the same key.
-	x := &execution{r: r, id: id, call: upstream.Call{IdempotencyKey: id, Sink: c.sink, StreamEnd: c.gone}}
-	x.prepare(ctx)
+	x := &execution{r: r, id: id, client: c, call: upstream.Call{IdempotencyKey: id, Sink: c.sink, StreamEnd: c.gone}}
+	if err := x.prepare(ctx); err != nil {
+		return nil, err
+	}
 	defer x.call.Conn.Close()
 	err = x.commit(ctx)
 	if later, ok := errors.AsType[*postponement](err); ok {
@@ -198,7 +203,9 @@ func (x *execution) logRefusal(ctx context.Context, err error) {
 // a lasting error does not flood the audit trail.
 func (x *execution) releaseClaim(ctx context.Context, cause error) error {
 	if approvals.ErrorCode(cause) == "" {
-		sleep(ctx, time.Second<<min(x.epoch-1, 5))
+		if !errors.Is(cause, errNoRequest) {
+			sleep(ctx, time.Second<<min(x.epoch-1, 5))
+		}
 		return errors.Join(errNotBegun, cause, x.endCall(ctx, db.Nothing, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 			return t.Abandon(x.epoch, now)
 		}))

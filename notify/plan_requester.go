@@ -142,6 +142,9 @@ func (p *Planner) outcomePost(ctx context.Context, s snapshot, post db.Post) (Ou
 	if strings.HasPrefix(post.Name, batchPrefix) {
 		return p.batchOutcomePost(ctx, s, post)
 	}
+	if strings.HasPrefix(post.Name, repeatPrefix) {
+		return p.repeatPost(s, post)
+	}
 	if post.Name != s.outcomeName(post.Destination) {
 		return Outgoing{}, ErrOver // the outcome changed, and the new one has its own post
 	}

@@ -106,7 +106,7 @@ func (p *Planner) Changed(ctx context.Context, ticketIDs ...string) error {
 		}
 		var updates []outboxUpdate
 		for _, s := range snapshots {
-			updates = append(updates, outboxUpdate{snapshot: s, posts: s.planOutcome(), version: s.ticket.Version, obsolete: s.obsoleteCards()})
+			updates = append(updates, outboxUpdate{snapshot: s, posts: append(s.planOutcome(), s.planRepeatNotice()...), version: s.ticket.Version, obsolete: s.obsoleteCards()})
 		}
 		if err := p.enqueueAll(ctx, updates); err != nil {
 			return err

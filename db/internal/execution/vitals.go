@@ -10,6 +10,7 @@ import (
 	"countersign/approvals"
 	"countersign/db/internal/auditlog"
 	"countersign/db/internal/pg"
+	"countersign/db/internal/tickets"
 )
 
 // Vitals is the health of the whole installation: its backlogs and what needs an operator.
@@ -73,7 +74,7 @@ const (
 	openVitals     = `SELECT state, count(*) FROM (SELECT state FROM tickets WHERE finished_at IS NULL LIMIT 50000) t GROUP BY state`
 	approvedVitals = `SELECT coalesce(clock_timestamp() - min(due), '0') FROM (
 		SELECT greatest(t.approved_at, c.not_before) AS due FROM tickets t JOIN calls c ON c.ticket_id = t.id
-		WHERE t.state = 'approved' LIMIT 50000) a WHERE due <= clock_timestamp()`
+		WHERE t.state = 'approved' AND NOT ` + tickets.AwaitsRequestSQL + ` LIMIT 50000) a WHERE due <= clock_timestamp()`
 	// stuckCalls allows three minutes, plus what an upstream's timeout has above 50 s. A live worker's allowed GET may be a
 	// watch, which has no total timeout.
 	stuckCalls = `SELECT count(*) FROM tickets t JOIN calls c ON c.ticket_id = t.id

@@ -17,6 +17,9 @@ import (
 // The queries of the sweeper. $1 is the grace period and $2 the limit.
 const (
 	OverdueSQL = `SELECT id FROM tickets WHERE wake_at < statement_timestamp() - $1::interval ORDER BY wake_at LIMIT $2`
+	// AwaitsRequestSQL is [approvals.Ticket.AwaitsRequest] for tickets t and calls c.
+	AwaitsRequestSQL = `(t.state = 'approved' AND c.plan ? 'on_repeat'
+		AND (t.grant_state IS NULL OR t.grant_state->>'id' = t.id OR coalesce(t.amended_plan, c.plan) ? 'reopened'))`
 	// UnstartedSQL uses EXCEPT, because a job lookup per ticket would take quadratic time while calls are halted.
 	// Execute jobs are never scheduled more than minutes ahead, unless River runs in a process whose clock is fast, so
 	// later jobs are ignored.
@@ -27,6 +30,7 @@ const (
 				AND scheduled_at < clock_timestamp() + interval '5 minutes'
 			EXCEPT SELECT ticket_id FROM lane_waiting))
 		AND NOT (t.state = 'approved' AND t.released_at IS NULL AND c.not_before IS NOT NULL AND c.not_before > t.approved_at)
+		AND NOT ` + AwaitsRequestSQL + `
 		ORDER BY t.updated_at LIMIT $2`
 )
 
@@ -83,8 +87,8 @@ func (s *Store) Overdue(ctx context.Context, grace time.Duration, limit int) ([]
 }
 
 // Unstarted lists tickets that have been ready and unclaimed for longer than grace, and have no execute job. It omits
-// tickets that are queued for a limit, and those that wait for their not_before time; Overdue reports these if their
-// timer is late.
+// tickets that are queued for a limit, and those that wait for a request or their not_before time; Overdue reports these
+// if their timer is late.
 func (s *Store) Unstarted(ctx context.Context, grace time.Duration, limit int) ([]string, error) {
 	return pg.QueryIDs(ctx, s.pool, UnstartedSQL, grace, limit)
 }

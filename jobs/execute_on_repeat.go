@@ -1,0 +1,35 @@
+package jobs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+)
+
+// requestedFor is how long after RequestSend a worker may still start the call.
+const requestedFor = 3 * time.Second
+
+// errNoRequest means that the call is sent only while a request waits for it, and none does.
+var errNoRequest = errors.New("no request is waiting for the call")
+
+// RequestSend lets a worker send a call that awaits a request; see [approvals.Ticket.AwaitsRequest]. It is for a request
+// that cannot use [Runner.Direct]. The permission lasts a few seconds, so the request must renew it while it waits. It
+// works without Start.
+func (r *Runner) RequestSend(ctx context.Context, ticketID string) error {
+	args := ExecuteArgs{TicketID: ticketID, RequestedUntil: r.cfg.Store.Now().Add(requestedFor)}
+	if err := r.enqueueJob(ctx, args); err != nil {
+		return fmt.Errorf("ask a worker to send ticket %s: %w", ticketID, err)
+	}
+	return nil
+}
+
+// waiting reports whether a request waits for the call.
+func (c client) waiting(now time.Time) bool {
+	select {
+	case <-c.gone:
+		return false
+	default:
+		return c.sink != nil || now.Before(c.requestedUntil)
+	}
+}

@@ -1,0 +1,49 @@
+package notify
+
+import (
+	"fmt"
+	"time"
+
+	"countersign/db"
+	"countersign/internal/render"
+)
+
+const (
+	repeatPrefix = "repeat/"
+	// repeatDelay is how long after the approval the notice is due. A request that is still waiting sends the call in
+	// that time, and its requester gets no notice.
+	repeatDelay = 3 * time.Second
+)
+
+// planRepeatNotice plans the direct messages that tell the requesters to run their command again. They go to the people
+// on whose behalf the call is made, or else to the caller's owners.
+func (s snapshot) planRepeatNotice() (out []plannedPost) {
+	if !s.ticket.AwaitsRequest() || s.slack.TellRequesters == tellNothing {
+		return nil
+	}
+	ids := s.slackIDs(s.onBehalfOf())
+	if len(ids) == 0 {
+		ids = s.slackIDs(s.ticket.Answering(s.dir))
+	}
+	for _, id := range ids {
+		out = append(out, plannedPost{
+			name: s.repeatName(id), kind: db.PostOutcome, destination: id, seq: s.ticket.Version, priority: priorityNew,
+			due: s.ticket.ApprovedAt.Add(repeatDelay),
+		})
+	}
+	return out
+}
+
+// repeatName includes the time of the approval, because a ticket that reopens is approved again.
+func (s snapshot) repeatName(slackUser string) string {
+	return fmt.Sprintf("%s%s/%d/%s", repeatPrefix, s.ticket.ID, s.ticket.ApprovedAt.UnixMicro(), slackUser)
+}
+
+// repeatPost renders the notice, if the call still awaits a request.
+func (p *Planner) repeatPost(s snapshot, post db.Post) (Outgoing, error) {
+	if !s.ticket.AwaitsRequest() || s.ticket.Worker != "" || post.Name != s.repeatName(post.Destination) {
+		return Outgoing{}, ErrOver
+	}
+	v := p.view(s, db.Card{TicketID: s.ticket.ID, Stage: lastStage(s.ticket)})
+	return Outgoing{Message: render.RepeatNotice(v), Version: s.ticket.Version, Priority: post.Priority}, nil
+}
