@@ -4,5 +4,5 @@ package credential
 
 import "os/exec"
 
-// inGroup leaves it at killing the program itself: there are no process groups here.
+// inGroup does nothing: without process groups, only the program itself is killed.
 func inGroup(*exec.Cmd) {}

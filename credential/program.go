@@ -16,17 +16,15 @@ import (
 const (
 	// maxOutput bounds what a program may print, in bytes.
 	maxOutput = 64 << 10
-	// graceAfterKill is how long its pipes are waited for once a program was killed: a child
-	// that left its process group may hold them.
+	// graceAfterKill is how long to wait for a killed program's pipes. A child that left the process group may hold
+	// them open.
 	graceAfterKill = time.Second
 )
 
-// ErrUnavailable is what every failure to get a credential is. The text around it holds
-// nothing that a program printed.
+// ErrUnavailable is wrapped by every error of this package. No error contains a program's output.
 var ErrUnavailable = errors.New("the credential is not available")
 
-// environment is what a program sees of ours: where programs are, where its files may be, and
-// in what language it speaks.
+// environment returns the only variables that a program inherits.
 func environment() []string {
 	var out []string
 	for _, name := range []string{"PATH", "HOME", "LANG"} {
@@ -37,14 +35,13 @@ func environment() []string {
 	return out
 }
 
-// Print runs a program once and returns all that it printed, of any form, without the space
-// around it: a key, say. Argv is as in a [Command]. It ends within [DefaultTimeout]. Every error
-// is an ErrUnavailable.
+// Print runs a program once and returns its trimmed output, which may have several lines, such as a key. argv is as in
+// a [Command]. It returns within [DefaultTimeout]. Every error wraps ErrUnavailable.
 func Print(ctx context.Context, argv []string) (string, error) {
 	return run(ctx, argv, DefaultTimeout)
 }
 
-// run runs a program once and returns what it printed, without the space around it.
+// run runs a program once and returns its trimmed output.
 func run(ctx context.Context, argv []string, timeout time.Duration) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -54,12 +51,11 @@ func run(ctx context.Context, argv []string, timeout time.Duration) (string, err
 	var out bounded
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...) //nolint:gosec // the operator names the program
 	cmd.Env, cmd.Stdout = environment(), &out             // stdin and stderr are /dev/null
-	// A group of its own, so that what it started in turn dies with it.
 	inGroup(cmd)
 	cmd.WaitDelay = graceAfterKill
 	err := cmd.Run()
 	switch {
-	case out.over: // and killed by the broken pipe
+	case out.over: // the broken pipe has killed the program
 		return "", fmt.Errorf("%w: %w", ErrUnavailable, errTooMuch)
 	case err != nil:
 		return "", fmt.Errorf("%w: %s", ErrUnavailable, reason(ctx, err, timeout))
@@ -70,7 +66,7 @@ func run(ctx context.Context, argv []string, timeout time.Duration) (string, err
 	return "", fmt.Errorf("%w: the program printed nothing", ErrUnavailable)
 }
 
-// reason says why there is no value, in words of ours.
+// reason describes a failure without quoting the program's output.
 func reason(ctx context.Context, err error, timeout time.Duration) string {
 	var exit *exec.ExitError
 	var start *exec.Error
@@ -92,8 +88,7 @@ func reason(ctx context.Context, err error, timeout time.Duration) string {
 
 var errTooMuch = fmt.Errorf("the program printed more than %d KiB", maxOutput>>10)
 
-// bounded takes what a program prints, up to a limit. The buffer is a field of its own: its
-// ReadFrom would know no limit.
+// bounded collects output up to a limit. It does not embed the buffer, whose ReadFrom would bypass the limit.
 type bounded struct {
 	buffer bytes.Buffer
 	over   bool
@@ -108,8 +103,8 @@ func (b *bounded) Write(p []byte) (int, error) {
 	return b.buffer.Write(p)
 }
 
-// header runs a program once and returns what it printed, if it can be a header field's value.
-func header(ctx context.Context, argv []string, timeout time.Duration) (string, error) {
+// runForHeader runs a program once and returns its output, which must be a valid header value.
+func runForHeader(ctx context.Context, argv []string, timeout time.Duration) (string, error) {
 	value, err := run(ctx, argv, timeout)
 	if err != nil {
 		return "", err

@@ -12,31 +12,30 @@ import (
 )
 
 const (
-	// DefaultTimeout bounds one run of a program unless a Config says otherwise.
+	// DefaultTimeout is the default of Config.Timeout.
 	DefaultTimeout = 10 * time.Second
-	// settled is how old a value must be to be dropped because it was refused: an upstream that
-	// refuses everything must not have us run a program for every call.
-	settled = 10 * time.Second
-	// maxKept bounds how many values are kept at a time.
-	maxKept = 1000
+	// minAgeOnRefusal is how old a value must be for Refused to drop it. Otherwise an upstream that refuses every call
+	// would cause a program run for each one.
+	minAgeOnRefusal = 10 * time.Second
+	// maxCached bounds the number of cached values.
+	maxCached = 1000
 )
 
-// Config says how a Source works.
+// Config configures a Source.
 type Config struct {
 	// Timeout bounds one run of a program. Zero: 10 s.
 	Timeout time.Duration
-	// Now is required; it measures how old a value is.
+	// Now is required. It measures the age of cached values.
 	Now func() time.Time
 }
 
 // Command is a program that prints a credential.
 type Command struct {
-	// Argv is the program, found like a shell would find it, and its arguments. No shell is run.
+	// Argv is the program and its arguments. The program is looked up in PATH, and no shell is run.
 	Argv []string
-	// Prefix goes before what it prints.
+	// Prefix is put before the output.
 	Prefix string
-	// Cache is for how long what it printed is used again. Zero: for those who are waiting for
-	// it already, and not beyond.
+	// Cache is how long the output is reused. With zero, only concurrent reads share a run.
 	Cache time.Duration
 }
 
@@ -47,16 +46,16 @@ type Source struct {
 	timeout time.Duration
 	now     func() time.Time
 
-	mu   sync.Mutex
-	kept map[string]*reading
+	mu    sync.Mutex
+	cache map[string]*result
 }
 
-// reading is one run of a program. The fields but done are set before done is closed.
-type reading struct {
+// result is one run of a program. Its other fields are set before done is closed.
+type result struct {
 	done  chan struct{}
 	value string
 	err   error
-	at    time.Time // when it was read
+	at    time.Time // when the program ended
 }
 
 // New returns a Source, or an error that names the missing field.
@@ -64,14 +63,13 @@ func New(c Config) (*Source, error) {
 	if c.Now == nil {
 		return nil, errors.New("credential.New: Now is required")
 	}
-	return &Source{timeout: cmp.Or(c.Timeout, DefaultTimeout), now: c.Now, kept: make(map[string]*reading)}, nil
+	return &Source{timeout: cmp.Or(c.Timeout, DefaultTimeout), now: c.Now, cache: make(map[string]*result)}, nil
 }
 
-// Read returns what a program prints, with the prefix before it. A program runs once at a
-// time, however many ask for it; whoever gives up waiting, by ctx, leaves it to the others.
-// Every error is an ErrUnavailable, which ctx's ending is as well; failures are not kept.
+// Read returns a program's output after the prefix. Concurrent reads share one run, which continues if one of their
+// contexts ends. Every error wraps ErrUnavailable. Failures are not cached.
 func (s *Source) Read(ctx context.Context, c Command) (egress.Secret, error) {
-	r := s.reading(ctx, c)
+	r := s.start(ctx, c)
 	select {
 	case <-r.done:
 	case <-ctx.Done():
@@ -83,22 +81,22 @@ func (s *Source) Read(ctx context.Context, c Command) (egress.Secret, error) {
 	return egress.NewSecret(c.Prefix + r.value), nil
 }
 
-// reading is the one to wait for: one that is kept or under way, or a new one.
-func (s *Source) reading(ctx context.Context, c Command) *reading {
+// start returns the cached or running result, or starts the program.
+func (s *Source) start(ctx context.Context, c Command) *result {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if r, ok := s.kept[c.key()]; ok && r.good(s.now(), c.Cache) {
+	if r, ok := s.cache[c.key()]; ok && r.usable(s.now(), c.Cache) {
 		return r
 	}
 	s.makeRoom()
-	r := &reading{done: make(chan struct{})}
-	s.kept[c.key()] = r
+	r := &result{done: make(chan struct{})}
+	s.cache[c.key()] = r
 	go s.read(context.WithoutCancel(ctx), c, r)
 	return r
 }
 
-// good reports whether a reading may be used: it is under way, or young enough.
-func (r *reading) good(now time.Time, cache time.Duration) bool {
+// usable reports whether a run is in progress, or has succeeded recently enough.
+func (r *result) usable(now time.Time, cache time.Duration) bool {
 	select {
 	case <-r.done:
 		return r.err == nil && now.Sub(r.at) < cache
@@ -107,32 +105,32 @@ func (r *reading) good(now time.Time, cache time.Duration) bool {
 	}
 }
 
-// makeRoom drops what is kept where there is too much of it; those who wait keep their own.
+// makeRoom empties a full cache. Waiting reads keep their results.
 func (s *Source) makeRoom() {
-	if len(s.kept) >= maxKept {
-		s.kept = make(map[string]*reading)
+	if len(s.cache) >= maxCached {
+		s.cache = make(map[string]*result)
 	}
 }
 
-func (s *Source) read(ctx context.Context, c Command, r *reading) {
+func (s *Source) read(ctx context.Context, c Command, r *result) {
 	defer close(r.done)
-	r.value, r.err = header(ctx, c.Argv, s.timeout)
+	r.value, r.err = runForHeader(ctx, c.Argv, s.timeout)
 	r.at = s.now()
 }
 
-// Refused says that an upstream did not accept what a program printed. If that was kept for a
-// while, it is read anew for the next call: it may have been replaced before its time.
+// Refused reports that an upstream rejected a program's output. The credential may have been rotated early, so the next
+// read runs the program again, unless the output is only seconds old.
 func (s *Source) Refused(c Command) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	r, ok := s.kept[c.key()]
+	r, ok := s.cache[c.key()]
 	if !ok {
 		return
 	}
 	select {
 	case <-r.done:
-		if s.now().Sub(r.at) >= settled {
-			delete(s.kept, c.key())
+		if s.now().Sub(r.at) >= minAgeOnRefusal {
+			delete(s.cache, c.key())
 		}
 	default:
 	}

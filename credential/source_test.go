@@ -21,8 +21,8 @@ import (
 	"countersign/egress"
 )
 
-// asProgram is the first argument that turns this very binary into a program that prints a
-// credential: it gets no environment to be told by.
+// asProgram is the first argument that makes the test binary act as a credential program. A variable would not do,
+// because programs do not inherit the environment.
 const asProgram = "as-a-credential-program"
 
 const canary = "canary-5c0e9d"
@@ -35,7 +35,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// program does what a test asked for.
+// program performs the action that its arguments name.
 func program(what string, args []string) {
 	switch what {
 	case "print":
@@ -83,7 +83,7 @@ func command(tb testing.TB, args ...string) credential.Command {
 	return credential.Command{Argv: append([]string{self, asProgram}, args...)}
 }
 
-// clock is a clock that stands still unless told otherwise.
+// clock is a manual clock.
 type clock struct{ seconds atomic.Int64 }
 
 func (c *clock) now() time.Time { return time.Unix(c.seconds.Load(), 0) }
@@ -95,7 +95,7 @@ func source(tb testing.TB, c *clock, timeout time.Duration) *credential.Source {
 	return s
 }
 
-// listen accepts connections of programs.
+// listen accepts connections from the programs.
 func listen(tb testing.TB) (address string, conns <-chan net.Conn) {
 	tb.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0") //nolint:noctx // a test's
@@ -114,7 +114,7 @@ func listen(tb testing.TB) (address string, conns <-chan net.Conn) {
 	return l.Addr().String(), out
 }
 
-func TestReadReturnsWhatTheProgramPrintedWithoutSpaceAndAfterThePrefix(t *testing.T) {
+func TestReadTrimsTheOutputAndAddsThePrefix(t *testing.T) {
 	t.Parallel()
 	s, c := source(t, &clock{}, 0), command(t, "print", canary)
 	c.Prefix = "Bearer "
@@ -131,7 +131,7 @@ func TestProgramIsRunWithoutAShell(t *testing.T) {
 	require.True(t, got.Equal(egress.NewSecret("$(id)|; id|$HOME|*")))
 }
 
-func TestProgramSeesNoMoreOfOurEnvironmentThanItNeeds(t *testing.T) {
+func TestProgramGetsAMinimalEnvironment(t *testing.T) {
 	t.Setenv("CREDENTIAL_TEST_SECRET", canary)
 	t.Setenv("LANG", "C.UTF-8")
 	t.Setenv("HOME", t.TempDir())
@@ -140,7 +140,7 @@ func TestProgramSeesNoMoreOfOurEnvironmentThanItNeeds(t *testing.T) {
 	require.True(t, got.Equal(egress.NewSecret("PATH HOME LANG")), "only these three")
 }
 
-func TestFailureSaysNothingThatTheProgramPrinted(t *testing.T) {
+func TestErrorsContainNoOutput(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
 		command credential.Command
@@ -165,7 +165,7 @@ func TestFailureSaysNothingThatTheProgramPrinted(t *testing.T) {
 	}
 }
 
-func TestAKeyMayHaveSeveralLinesAndAFailureShowsNothingOfIt(t *testing.T) {
+func TestPrintAcceptsSeveralLinesAndLeaksNone(t *testing.T) {
 	t.Parallel()
 	got, err := credential.Print(t.Context(), command(t, "print", "{\n  \"ä\": 1\n}").Argv)
 	require.NoError(t, err)
@@ -177,7 +177,7 @@ func TestAKeyMayHaveSeveralLinesAndAFailureShowsNothingOfIt(t *testing.T) {
 	}
 }
 
-func TestDeadlineKillsTheProgramAndWhatItStarted(t *testing.T) {
+func TestDeadlineKillsTheProcessGroup(t *testing.T) {
 	t.Parallel()
 	address, conns := listen(t)
 	_, err := source(t, &clock{}, 2*time.Second).Read(t.Context(), command(t, "spawn", address))
@@ -189,7 +189,7 @@ func TestDeadlineKillsTheProgramAndWhatItStarted(t *testing.T) {
 	require.ErrorIs(t, err, io.EOF, "the child holds its connection no more: it is dead")
 }
 
-func TestProgramRunsOnceForAllWhoWaitForIt(t *testing.T) {
+func TestConcurrentReadsShareOneRun(t *testing.T) {
 	t.Parallel()
 	address, conns := listen(t)
 	s := source(t, &clock{}, time.Minute)
@@ -229,7 +229,7 @@ func TestProgramRunsOnceForAllWhoWaitForIt(t *testing.T) {
 	}
 }
 
-func TestValueIsKeptForAsLongAsItMayBe(t *testing.T) {
+func TestValueIsCachedUntilItExpires(t *testing.T) {
 	t.Parallel()
 	address, conns := listen(t)
 	time := &clock{}
@@ -258,7 +258,7 @@ func TestValueIsKeptForAsLongAsItMayBe(t *testing.T) {
 	read("third")
 }
 
-func TestFailureIsNotKept(t *testing.T) {
+func TestFailureIsNotCached(t *testing.T) {
 	t.Parallel()
 	address, conns := listen(t)
 	s, c := source(t, &clock{}, 0), command(t, "ask", address)
@@ -272,7 +272,7 @@ func TestFailureIsNotKept(t *testing.T) {
 	require.True(t, got.Equal(egress.NewSecret(canary)))
 }
 
-func TestNewNamesWhatIsMissing(t *testing.T) {
+func TestNewNamesTheMissingField(t *testing.T) {
 	t.Parallel()
 	_, err := credential.New(credential.Config{})
 	require.ErrorContains(t, err, "Now")

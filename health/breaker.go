@@ -2,46 +2,46 @@ package health
 
 import "time"
 
-// Breaker says when a circuit breaker opens and for how long. There are two ways, and both may
-// be used: so many failures in a row, and a share of failures among enough requests. The zero
-// Breaker never opens.
+// Breaker configures a circuit breaker. It can open after consecutive failures, after a share of failures, or both. The
+// zero Breaker never opens.
 type Breaker struct {
-	// Failures in a row that open it; 0: a row does not.
+	// Failures is how many consecutive failures open it. Zero disables this check.
 	Failures int
-	// Within is the time that is looked at: failures in a row count from the first only if that
-	// is no longer ago, and shares are taken of what ended in it. 0 means 5 min.
+	// Within is the window. Consecutive failures must start within it, and the share counts the requests that ended in
+	// it. Zero means 5 min.
 	Within time.Duration
-	// Percent of failures that opens it when there were at least Requests; 0: a share does not.
+	// Percent is the share of failures that opens it, once there were at least Requests. Zero disables this check.
 	Percent, Requests int
-	// For is how long it stays open until one call is let through as a trial; 0 means 30 s.
+	// For is how long it stays open before one trial call is admitted. Zero means 30 s.
 	For time.Duration
-	// Most lets that time double with each trip in a row, up to so long. 0: all are as long as the first.
+	// Most caps the open time, which doubles with each consecutive trip. Zero means that it does not grow.
 	Most time.Duration
-	// Trial is how long that call keeps all others out if nothing is heard of it; 0 means For,
-	// and a minute at least.
+	// Trial is how long a trial call blocks other calls if its result is never reported. Zero means For, but at least a
+	// minute.
 	Trial time.Duration
 }
 
-// Endpoints is the breaker of callback endpoints: 7 of at least 10 in five minutes, for 30 s at first. Ten trips in a row,
-// after which an endpoint is disabled, take more than an hour: a receiver may be down for that long.
+// Endpoints returns the breaker of callback endpoints. It opens when 70% of at least 10 requests fail in five minutes,
+// for 30 s at first. An endpoint is disabled after ten consecutive trips. They take more than an hour, because a
+// receiver may be down for that long.
 func Endpoints() Breaker {
 	return Breaker{Within: 5 * time.Minute, Percent: 70, Requests: 10, For: 30 * time.Second, Most: 15 * time.Minute}
 }
 
-// slots is how many parts a window has.
+// slots is the number of intervals in a window.
 const slots = 10
 
-func (b Breaker) on() bool { return b.Failures > 0 || b.Percent > 0 }
+func (b Breaker) enabled() bool { return b.Failures > 0 || b.Percent > 0 }
 
 func (b Breaker) within() time.Duration { return or(b.Within, 5*time.Minute) }
 
-// open is how long it stays open after so many trips in a row before.
-func (b Breaker) open(trips int) time.Duration {
+// openFor returns how long it stays open, given the number of earlier consecutive trips.
+func (b Breaker) openFor(trips int) time.Duration {
 	first := or(b.For, 30*time.Second)
 	return max(first, min(first<<max(0, min(trips, 20)), b.Most))
 }
 
-func (b Breaker) trial() time.Duration { return or(b.Trial, max(b.open(0), time.Minute)) }
+func (b Breaker) trial() time.Duration { return or(b.Trial, max(b.openFor(0), time.Minute)) }
 
 func or(d, otherwise time.Duration) time.Duration {
 	if d > 0 {
@@ -50,26 +50,26 @@ func or(d, otherwise time.Duration) time.Duration {
 	return otherwise
 }
 
-// shut is how long the breaker keeps everybody out; zero: it does not.
-func (s State) shut(now time.Time, b Breaker) time.Duration {
-	if !b.on() || s.OpenUntil.IsZero() {
+// breakerWait returns how long the breaker blocks calls, or zero.
+func (s State) breakerWait(now time.Time, b Breaker) time.Duration {
+	if !b.enabled() || s.OpenUntil.IsZero() {
 		return 0
 	}
 	return max(0, later(s.OpenUntil, s.TrialUntil).Sub(now))
 }
 
-// Open reports whether the breaker is open: it is not yet time for a trial.
+// Open reports whether the breaker is open and admits no trial call yet.
 func (s State) Open(now time.Time) bool { return now.Before(s.OpenUntil) }
 
-// Trying reports whether the breaker has been open and it is not known yet that all is well.
+// Trying reports whether the breaker is half-open: its open time is over, but no trial call has succeeded.
 func (s State) Trying(now time.Time) bool { return !s.OpenUntil.IsZero() && !s.Open(now) }
 
-// Done notes what came of an admitted call. What was begun before the breaker opened and ends
-// while it is open says nothing new. A trial that succeeds closes it and everything is forgotten;
-// one that fails opens it again, which counts as another trip in a row.
+// Done records the result of an admitted call. A result that arrives while the breaker is open is ignored, because the
+// call began earlier. A successful trial closes the breaker and resets its counts. A failed trial opens it again, as
+// another consecutive trip.
 func (s State) Done(ok bool, now time.Time, l Limits) State {
 	b := l.Breaker
-	if !b.on() {
+	if !b.enabled() {
 		return State{Used: s.Used}
 	}
 	switch {
@@ -87,13 +87,12 @@ func (s State) Done(ok bool, now time.Time, l Limits) State {
 	return s
 }
 
-// trip opens the breaker and begins to count anew.
+// trip opens the breaker and resets its counts.
 func (s State) trip(now time.Time, b Breaker) State {
-	return State{OpenUntil: now.Add(b.open(s.Trips)), Trips: s.Trips + 1, Used: s.Used}
+	return State{OpenUntil: now.Add(b.openFor(s.Trips)), Trips: s.Trips + 1, Used: s.Used}
 }
 
-// count adds a result to the row and to the slot of its time. The old slice is left as it is:
-// a State is a value.
+// count adds a result to the consecutive failures and to the window. It copies the slots, because a State is a value.
 func (s State) count(ok bool, now time.Time, b Breaker) State {
 	switch {
 	case ok:
@@ -104,21 +103,22 @@ func (s State) count(ok bool, now time.Time, b Breaker) State {
 		s.Row++
 	}
 	if b.Percent > 0 {
-		s.Slots = s.recent(1, ok, now, b.within())
+		s.Slots = s.addToWindow(1, ok, now, b.within())
 	}
 	return s
 }
 
-// Well notes n more calls that ended well, of which nobody was told at the time because all was well before and after them.
+// Well records n successes that were not reported one by one, because the destination was healthy before and after
+// them.
 func (s State) Well(n int, now time.Time, l Limits) State {
 	if n > 0 && l.Breaker.Percent > 0 && s.OpenUntil.IsZero() {
-		s.Slots = s.recent(n, true, now, l.Breaker.within())
+		s.Slots = s.addToWindow(n, true, now, l.Breaker.within())
 	}
 	return s
 }
 
-// recent are the slots that are still in the window, with n results added to the last.
-func (s State) recent(n int, ok bool, now time.Time, window time.Duration) []Slot {
+// addToWindow returns the slots that are still in the window, with n results added to the last one.
+func (s State) addToWindow(n int, ok bool, now time.Time, window time.Duration) []Slot {
 	length := max(window/slots, 1)
 	kept := make([]Slot, 0, slots)
 	for _, x := range s.Slots {
@@ -151,4 +151,17 @@ func (s State) tooMany(now time.Time, b Breaker) bool {
 		}
 	}
 	return b.Percent > 0 && total > 0 && total >= b.Requests && failed*100 >= b.Percent*total
+}
+
+// missedFor is how long other workers get to try a destination that one worker could not reach.
+const missedFor = 30 * time.Second
+
+// Missed records that the worker by could not reach the destination. failed is the time of the last failure that was
+// counted. ours reports that the fault may lie with that worker alone: it was the first to miss, no failure has been
+// counted since, and other workers still have time to try.
+func (s State) Missed(by string, failed, now time.Time) (_ State, ours bool) {
+	if s.MissedBy == "" {
+		s.MissedBy, s.MissedAt = by, now
+	}
+	return s, s.MissedBy == by && !failed.After(s.MissedAt) && now.Sub(s.MissedAt) < missedFor
 }

@@ -13,7 +13,7 @@ import (
 
 var start = time.Date(2026, 11, 24, 12, 0, 0, 0, time.UTC)
 
-// fold has a state live through results, a second apart.
+// fold applies results to a state, one second apart.
 func fold(s health.State, from time.Time, l health.Limits, results ...bool) (health.State, time.Time) {
 	for _, ok := range results {
 		s = s.Done(ok, from, l)
@@ -30,7 +30,7 @@ func repeat(ok bool, n int) []bool {
 	return out
 }
 
-func TestAShareOfFailuresAmongEnoughRequestsOpensTheBreaker(t *testing.T) {
+func TestBreakerOpensOnAShareOfFailures(t *testing.T) {
 	t.Parallel()
 	l := health.Limits{Breaker: health.Endpoints()}
 	for name, c := range map[string]struct {
@@ -51,7 +51,7 @@ func TestAShareOfFailuresAmongEnoughRequestsOpensTheBreaker(t *testing.T) {
 	}
 }
 
-func TestWhatIsOlderThanTheWindowIsForgotten(t *testing.T) {
+func TestBreakerIgnoresResultsOutsideTheWindow(t *testing.T) {
 	t.Parallel()
 	l := health.Limits{Breaker: health.Endpoints()}
 	s, at := fold(health.State{}, start, l, repeat(false, 9)...)
@@ -61,7 +61,7 @@ func TestWhatIsOlderThanTheWindowIsForgotten(t *testing.T) {
 	require.True(t, s.Open(at))
 }
 
-func TestFailuresInARowOpenTheBreaker(t *testing.T) {
+func TestBreakerOpensOnConsecutiveFailures(t *testing.T) {
 	t.Parallel()
 	l := health.Limits{Breaker: health.Breaker{Failures: 3, Within: time.Minute, For: 10 * time.Second}}
 	s, at := fold(health.State{}, start, l, false, false, true, false, false)
@@ -73,7 +73,7 @@ func TestFailuresInARowOpenTheBreaker(t *testing.T) {
 	require.False(t, s.Open(at), "the first of the row is too long ago")
 }
 
-func TestOneTrialAtATimeDecidesAboutAnOpenBreaker(t *testing.T) {
+func TestBreakerAdmitsOneTrialAtATime(t *testing.T) {
 	t.Parallel()
 	l := health.Limits{Breaker: health.Endpoints()}
 	open := func() (health.State, time.Time) { return fold(health.State{}, start, l, repeat(false, 10)...) }
@@ -99,8 +99,8 @@ func TestOneTrialAtATimeDecidesAboutAnOpenBreaker(t *testing.T) {
 	require.False(t, s.Open(at.Add(time.Minute)))
 }
 
-// TestTenTripsInARowTakeMoreThanAnHour: after them nothing is sent to an endpoint until a person enables it, however many
-// callbacks have found out that it is down.
+// After ten trips an endpoint is disabled until an operator enables it. That must take an hour, however many callbacks
+// fail.
 func TestTenTripsInARowTakeMoreThanAnHour(t *testing.T) {
 	t.Parallel()
 	l := health.Limits{Breaker: health.Endpoints()}
@@ -115,7 +115,7 @@ func TestTenTripsInARowTakeMoreThanAnHour(t *testing.T) {
 	require.Greater(t, at.Sub(start), time.Hour)
 }
 
-func TestWithoutLimitsEverybodyIsAdmittedAndNothingIsKept(t *testing.T) {
+func TestZeroLimitsAdmitEveryCallAndStoreNothing(t *testing.T) {
 	t.Parallel()
 	var s health.State
 	for range 1000 {
@@ -126,9 +126,8 @@ func TestWithoutLimitsEverybodyIsAdmittedAndNothingIsKept(t *testing.T) {
 	require.Equal(t, health.State{}, s)
 }
 
-// TestARateIsKept: in no span are more admitted than the rate and a burst allow, and whoever
-// waits as long as told is admitted.
-func TestARateIsKept(t *testing.T) {
+// No interval admits more than the rate and one burst. A call that waits as long as it was told is admitted.
+func TestRateLimitHolds(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		r := health.Rate{N: rapid.IntRange(1, 500).Draw(t, "n"), Per: rapid.SampledFrom([]time.Duration{time.Second, time.Minute, time.Hour}).Draw(t, "per")}
@@ -156,9 +155,8 @@ func TestARateIsKept(t *testing.T) {
 	})
 }
 
-// TestAStateIsSmallAndComesBackFromJSON whatever it lived through, and the old one is left as
-// it was.
-func TestAStateIsSmallAndComesBackFromJSON(t *testing.T) {
+// This holds after any history. The methods also leave their receiver unchanged.
+func TestStateIsSmallAndRoundTripsAsJSON(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		b := health.Endpoints()
@@ -195,8 +193,8 @@ func TestAStateIsSmallAndComesBackFromJSON(t *testing.T) {
 	})
 }
 
-// TestLimitsCountFromWhenTheyAreSet: nobody waits for what older limits, or a clock that was ahead, have left behind.
-func TestLimitsCountFromWhenTheyAreSet(t *testing.T) {
+// No call waits because of earlier limits or a clock that was ahead.
+func TestAdmitDropsStaleWaits(t *testing.T) {
 	t.Parallel()
 	rare := health.Limits{Rate: health.Rate{N: 1, Per: time.Hour}, Breaker: health.Breaker{Failures: 1, For: time.Hour}}
 	often := health.Limits{Rate: health.Rate{N: 100, Per: time.Second}, Breaker: health.Breaker{Failures: 1, For: time.Second}}
@@ -221,7 +219,7 @@ func TestLimitsCountFromWhenTheyAreSet(t *testing.T) {
 	require.Zero(t, wait, "the clock was a day ahead when it opened")
 }
 
-func TestOneOfSeveralWhoMissesSomebodySaysNothingAboutThem(t *testing.T) {
+func TestOneWorkersMissIsNotTheDestinationsFault(t *testing.T) {
 	t.Parallel()
 	l := health.Limits{Breaker: health.Endpoints()}
 	never := time.Time{}

@@ -5,68 +5,67 @@ import (
 	"time"
 )
 
-// Rate is how many requests somebody takes in a time. The zero Rate is no bound.
+// Rate is a rate limit of N requests per period. The zero Rate is unlimited.
 type Rate struct {
 	N   int
 	Per time.Duration
 }
 
-// Limited reports whether there is a bound.
+// Limited reports whether there is a limit.
 func (r Rate) Limited() bool { return r.N > 0 && r.Per > 0 }
 
-// burst is how many may go at once: what is due in a second, and one at least.
+// burst is the size of the token bucket: one second's requests, and at least one.
 func (r Rate) burst() float64 {
 	return math.Max(1, float64(r.N)*float64(time.Second)/float64(r.Per))
 }
 
-// every is the time in which one token comes.
+// every is the interval between tokens.
 func (r Rate) every() time.Duration { return r.Per / time.Duration(r.N) }
 
-// Limits are what somebody is held to. The zero Limits hold nobody to anything.
+// Limits are the rate limit and the circuit breaker of a destination. The zero value admits every call.
 type Limits struct {
 	Rate    Rate
 	Breaker Breaker
 }
 
-// State is what is known of somebody. It is at most about a kilobyte of JSON; the fields are for
-// that only.
+// State is the health of a destination. Its fields are exported only so that it can be stored as JSON, in about a
+// kilobyte at most.
 type State struct {
-	// Slots count what came of requests, the latest last, at most as many as a window has.
+	// Slots count the results in the window, oldest first.
 	Slots []Slot `json:"slots,omitempty"`
-	// Row is how many requests failed in a row, RowSince when the first of them did.
+	// Row counts consecutive failures. RowSince is the time of the first one.
 	Row      int       `json:"row,omitempty"`
 	RowSince time.Time `json:"row_since,omitzero"`
-	// OpenUntil is when the breaker lets a trial through; zero: it is closed.
+	// OpenUntil is when the breaker admits a trial call. Zero means that it is closed.
 	OpenUntil time.Time `json:"open_until,omitzero"`
-	// TrialUntil is how long the trial under way keeps all others out; zero: there is none.
+	// TrialUntil is until when a running trial call blocks other calls. Zero means that there is none.
 	TrialUntil time.Time `json:"trial_until,omitzero"`
 	// Trips is how often the breaker opened since it was last closed.
 	Trips int `json:"trips,omitempty"`
-	// Used is when the tokens that were taken will all have come back; zero: none is missing.
+	// Used is when the token bucket will be full again. Zero means that it is full.
 	Used time.Time `json:"used,omitzero"`
-	// MissedBy is the one of us who could not reach them, MissedAt since when, while nobody has reached them since; empty: there is none.
+	// MissedBy is the first worker that could not reach the destination, and MissedAt is when. A success clears both.
 	MissedBy string    `json:"missed_by,omitempty"`
 	MissedAt time.Time `json:"missed_at,omitzero"`
 }
 
-// Slot counts the requests that ended in one part of the window.
+// Slot counts the requests that ended in one interval of the window.
 type Slot struct {
 	At     time.Time `json:"at"`
 	Failed int       `json:"failed,omitempty"`
 	Total  int       `json:"total"`
 }
 
-// Admit says whether somebody may be called now. With a wait of zero they may, and the State
-// has the call in it: it owes a Done, or a Forgo if it says nothing about them. Otherwise
-// the State is the old one, and there is no use in asking again before wait has passed; after
-// it the answer may be another wait.
+// Admit decides whether the destination may be called now. If wait is zero, it may, and the returned State counts the
+// call. The caller must then call Done, or Forgo if the call says nothing about the destination. Otherwise the State is
+// unchanged, and the caller should ask again after wait.
 func (s State) Admit(now time.Time, l Limits) (_ State, wait time.Duration) {
 	old := s
-	s = s.fit(now, l)
-	if wait = max(s.shut(now, l.Breaker), s.lacking(now, l.Rate)); wait > 0 {
+	s = s.dropStale(now, l)
+	if wait = max(s.breakerWait(now, l.Breaker), s.tokenWait(now, l.Rate)); wait > 0 {
 		return old, wait
 	}
-	if l.Breaker.on() && !s.OpenUntil.IsZero() {
+	if l.Breaker.enabled() && !s.OpenUntil.IsZero() {
 		s.TrialUntil = now.Add(l.Breaker.trial())
 	}
 	if l.Rate.Limited() {
@@ -75,16 +74,16 @@ func (s State) Admit(now time.Time, l Limits) (_ State, wait time.Duration) {
 	return s, 0
 }
 
-// leeway is by how much clocks may differ without anything being forgotten.
+// leeway is the clock skew that dropStale tolerates.
 const leeway = time.Second
 
-// fit forgets what these limits cannot have left behind. It is from limits that were stricter, or from a clock that was ahead, and
-// nobody would be called until it has passed.
-func (s State) fit(now time.Time, l Limits) State {
+// dropStale clears waits that are longer than these limits can cause. They come from stricter limits or from a clock
+// that was ahead, and would block all calls until they pass.
+func (s State) dropStale(now time.Time, l Limits) State {
 	if l.Rate.Limited() && s.Used.Sub(now) > time.Duration((l.Rate.burst()+1)*float64(l.Rate.every()))+leeway {
 		s.Used = time.Time{}
 	}
-	if s.OpenUntil.Sub(now) > l.Breaker.open(s.Trips-1)+leeway {
+	if s.OpenUntil.Sub(now) > l.Breaker.openFor(s.Trips-1)+leeway {
 		s.OpenUntil = now
 	}
 	if s.TrialUntil.Sub(now) > l.Breaker.trial()+leeway {
@@ -93,20 +92,20 @@ func (s State) fit(now time.Time, l Limits) State {
 	return s
 }
 
-// Forgo takes an admitted call back out of the State: it was not made, or what became of it
-// was not their doing. The token is not given back.
+// Forgo withdraws an admitted call that was not made, or whose result was not the destination's fault. Its token is not
+// returned.
 func (s State) Forgo() State {
 	s.TrialUntil = time.Time{}
 	return s
 }
 
-// lacking is how long it takes until there is a token.
-func (s State) lacking(now time.Time, r Rate) time.Duration {
+// tokenWait returns the time until the next token.
+func (s State) tokenWait(now time.Time, r Rate) time.Duration {
 	if !r.Limited() || s.Used.IsZero() {
 		return 0
 	}
 	room := time.Duration((r.burst() - 1) * float64(r.every()))
-	return max(0, min(s.Used.Sub(now)-room, r.Per)) // never longer than all the tokens take: the rate may be another now
+	return max(0, min(s.Used.Sub(now)-room, r.Per)) // at most one period, because the rate may have changed
 }
 
 func later(a, b time.Time) time.Time {
