@@ -19,7 +19,7 @@ import (
 const (
 	minNonce = 16
 	maxNonce = 128
-	// maxAllowedRate is more messages a minute than anybody means.
+	// maxAllowedRate caps the rate that an endpoint announces, in messages per minute.
 	maxAllowedRate = 1_000_000
 
 	headerRequestOrigin = "WebHook-Request-Origin"
@@ -28,21 +28,20 @@ const (
 	headerAllowedRate   = "WebHook-Allowed-Rate"
 )
 
-// ChallengeMethod says how an endpoint asked for callbacks.
+// ChallengeMethod says how an endpoint consented to callbacks.
 type ChallengeMethod string
 
-// The ways.
+// The methods of consent.
 const (
-	// ByChallenge: it answered the signed challenge with the nonce.
+	// ByChallenge means that the endpoint responded to the signed challenge with the nonce.
 	ByChallenge ChallengeMethod = "challenge"
-	// ByCloudEvents: it allowed our origin in the handshake of the CloudEvents web hook specification.
+	// ByCloudEvents means that the endpoint allowed our origin in the CloudEvents webhook handshake.
 	ByCloudEvents ChallengeMethod = "cloudevents"
 )
 
 // ChallengeRequest asks an endpoint whether it wants callbacks.
 type ChallengeRequest struct {
-	// URL, ID, Secrets, SigningKeys, MessageKeys, Headers, Timeout, RootCAs and ClientCertificates are as in Attempt. Timeout
-	// is of each of the two questions.
+	// The first nine fields are as in Attempt. Timeout applies to each of the two requests.
 	URL                string
 	ID                 string
 	Secrets            []Secret
@@ -52,34 +51,34 @@ type ChallengeRequest struct {
 	Timeout            time.Duration
 	RootCAs            *x509.CertPool
 	ClientCertificates []tls.Certificate
-	// Nonce is what must come back: 16 to 128 letters, digits, _ and -, and nobody's guess.
+	// Nonce is the value that the endpoint must return: 16 to 128 letters, digits, _ and -. It must be unguessable.
 	Nonce string
-	// Caller is whom it is sent to, which the event says. Empty: it does not.
+	// Caller is named in the event, unless it is empty.
 	Caller string
-	// Origin is our own name for the CloudEvents handshake, a host name. Empty: only the challenge is sent.
+	// Origin is our host name for the CloudEvents handshake. If it is empty, only the challenge is sent.
 	Origin string
-	// Rate is how many messages a minute the handshake asks for. Zero: it does not say.
+	// Rate is how many messages per minute the handshake requests. Zero omits the header.
 	Rate int
 }
 
-// ChallengeResult is what an endpoint said. Its AttemptResult is that of the question that decided: the handshake if it
-// was allowed there, else the challenge. Class is Delivered exactly if Verified.
+// ChallengeResult is an endpoint's response. Its AttemptResult is that of the handshake if the handshake succeeded, and
+// otherwise that of the challenge. Class is Delivered exactly if Verified is true.
 type ChallengeResult struct {
 	AttemptResult
-	// Verified: it asked for callbacks. A status alone never says so.
+	// Verified means that the endpoint consented. A 2xx status alone is not consent.
 	Verified bool
-	// Method, if Verified.
+	// Method is set if Verified is true.
 	Method ChallengeMethod
-	// AllowedRate is how many messages a minute it takes, at most a million. Zero: it did not say, or any number.
+	// AllowedRate is how many messages per minute the endpoint accepts, at most a million. Zero means no stated limit.
 	AllowedRate int
 }
 
-// Challenge posts a signed endpoint.verification event that carries the nonce, {"type": …, "timestamp": …, "data":
-// {"challenge": …}}. Consent is an answer 2xx whose body is the nonce, or a JSON object with it as its "challenge"; the
-// event sent back as it came is none, for that is what an echo does. Without it the CloudEvents handshake is tried: an
-// OPTIONS with our origin, answered 2xx with that origin, or *, in WebHook-Allowed-Origin.
+// Challenge posts a signed endpoint.verification event with the nonce in data.challenge. The endpoint consents with a
+// 2xx response whose body is the nonce, or a JSON object with the nonce in "challenge". An echo of the event is not
+// consent. Otherwise Challenge tries the CloudEvents handshake: an OPTIONS request with our origin, whose 2xx response
+// must have that origin or * in WebHook-Allowed-Origin.
 //
-// It obeys the rules of Do: same policy, no redirects, bounded in time and size.
+// The rules of Do apply: the same policy, no redirects, and limits on time and size.
 func (d *Deliverer) Challenge(ctx context.Context, c ChallengeRequest) ChallengeResult {
 	started := d.now()
 	result := d.challenge(ctx, c, started)
@@ -99,10 +98,10 @@ func (d *Deliverer) challenge(ctx context.Context, c ChallengeRequest, at time.T
 		}}
 	}
 	posted := d.do(ctx, a, at)
-	if posted.Class == Delivered && returned(posted.ResponseSnippet, c.Nonce) {
+	if posted.Class == Delivered && hasNonce(posted.ResponseSnippet, c.Nonce) {
 		return ChallengeResult{AttemptResult: posted, Verified: true, Method: ByChallenge}
 	}
-	if c.Origin != "" && posted.Status != 0 { // who gave no answer gives none to a second question
+	if c.Origin != "" && posted.Status != 0 { // an endpoint that did not respond is not asked again
 		if result, ok := d.handshake(ctx, c, a); ok {
 			return result
 		}
@@ -128,12 +127,12 @@ func challengeBody(c ChallengeRequest, at time.Time) ([]byte, error) {
 	}{"endpoint.verification", at.UTC().Format(time.RFC3339Nano), data{c.Nonce, c.Caller}})
 }
 
-// returned looks for the nonce in an answer. Both forms are compared, in constant time.
-func returned(body []byte, nonce string) bool {
+// hasNonce reports whether a response body has the nonce. It compares both forms in constant time.
+func hasNonce(body []byte, nonce string) bool {
 	var object struct {
 		Challenge string `json:"challenge"`
 	}
-	_ = json.Unmarshal(body, &object) // what is not JSON leaves it empty
+	_ = json.Unmarshal(body, &object) // a body that is not JSON leaves it empty
 	plain := subtle.ConstantTimeCompare(bytes.TrimSpace(body), []byte(nonce))
 	inJSON := subtle.ConstantTimeCompare([]byte(object.Challenge), []byte(nonce))
 	return plain|inJSON == 1
@@ -154,8 +153,8 @@ func (d *Deliverer) handshake(ctx context.Context, c ChallengeRequest, a Attempt
 	}, true
 }
 
-// options is the validation request of the CloudEvents web hook specification. It carries the endpoint's own headers,
-// for without them it may not get past a gateway, and no signature: it has nothing to sign.
+// options returns the CloudEvents validation request. It has the endpoint's own headers, which a gateway may require.
+// It has no body, and so no signature.
 func (d *Deliverer) options(target *url.URL, c ChallengeRequest, a Attempt) *http.Request {
 	header := d.header(a)
 	header.Set(headerRequestOrigin, c.Origin)
@@ -168,7 +167,7 @@ func (d *Deliverer) options(target *url.URL, c ChallengeRequest, a Attempt) *htt
 	}
 }
 
-// allowedRate reads messages a minute. * and nonsense are zero: no bound that we know of.
+// allowedRate parses messages per minute. It returns zero for * and for an invalid value.
 func allowedRate(value string) int {
 	rate, err := strconv.ParseUint(strings.TrimSpace(value), 10, 31)
 	if err != nil {
@@ -177,7 +176,7 @@ func allowedRate(value string) int {
 	return int(min(rate, maxAllowedRate))
 }
 
-// withoutConsent is a challenge that was not met: an answer 2xx that says nothing is no consent, and so no success.
+// withoutConsent turns a 2xx response without the nonce into a failure.
 func withoutConsent(result AttemptResult) AttemptResult {
 	if result.Class == Delivered {
 		result.Verdict = Verdict{Class: Failed, Retry: true}

@@ -16,27 +16,27 @@ const (
 	defaultClientResponse = 8 << 20
 )
 
-// ErrResponseTooLarge ends the body of an answer that is larger than the client's limit.
+// ErrResponseTooLarge is the read error of a response body that exceeds the client's limit.
 var ErrResponseTooLarge = errors.New("response is too large")
 
-// errSwitched answers a server that changes the protocol though nobody asked for it.
+// errSwitched is the error for a 101 response. No request asks for an upgrade.
 var errSwitched = errors.New("server switched protocols")
 
 // ClientConfig configures NewClient.
 type ClientConfig struct {
-	// Policy for every request: its URL is held to CheckURL, its address to the dial check.
+	// Policy applies to every request: to its URL in CheckURL, and to its address at the dial.
 	Policy Policy
-	// Hosts that may be called, themselves and what is below them; ASCII, lower case. Loopback is exempt if the policy
-	// allows it. Nil: any host.
+	// Hosts are the domains that may be called, with their subdomains, in lower-case ASCII. Loopback is exempt if the
+	// policy allows it. Nil allows any host.
 	Hosts []string
-	// Timeout of a whole exchange, reading the answer included. Zero: 10 s.
+	// Timeout bounds a whole exchange, including the response body. Zero means 10 s.
 	Timeout time.Duration
-	// MaxResponseBytes that can be read of an answer, then ErrResponseTooLarge. Zero: 8 MiB.
+	// MaxResponseBytes bounds a response body; see ErrResponseTooLarge. Zero means 8 MiB.
 	MaxResponseBytes int64
 }
 
-// NewClient returns a client that stays within the policy: no redirects (the 3xx is the answer), no proxy, no cookies,
-// no decompression, one deadline. A refused request fails with an error that is ErrBlocked.
+// NewClient returns a client that enforces the policy and a timeout. It follows no redirects, keeps no cookies, does
+// not decompress and ignores the environment's proxy. The error of a refused request wraps ErrBlocked.
 func NewClient(config ClientConfig) *http.Client {
 	return newClient(NewTransport(config.Policy), config)
 }
@@ -60,7 +60,7 @@ type SlackConfig struct {
 	Timeout time.Duration
 	// AllowLoopback admits an emulator on loopback, over http and on any port. Zero: Slack only.
 	AllowLoopback bool
-	// MaxResponseBytes that can be read of an answer. Zero: 8 MiB.
+	// MaxResponseBytes bounds a response body. Zero means 8 MiB.
 	MaxResponseBytes int64
 	// Proxy is the HTTP proxy to connect through, and ProxyAuthorization the value of its
 	// Proxy-Authorization header. Nil: connect directly.
@@ -81,7 +81,7 @@ func SlackClient(config SlackConfig) *http.Client {
 	})
 }
 
-// guardedTransport applies the rules for URLs to each request, and bounds each answer.
+// guardedTransport checks the URL of each request, and bounds each response.
 type guardedTransport struct {
 	base   *http.Transport
 	policy Policy
@@ -89,23 +89,28 @@ type guardedTransport struct {
 	limit  int64
 }
 
-// RoundTrip fulfils http.RoundTripper.
+// RoundTrip implements http.RoundTripper.
 func (t *guardedTransport) RoundTrip(req *http.Request) (*http.Response, error) {
-	if err := t.check(req); err != nil {
+	return boundedRoundTrip(t.base, req, t.check(req), t.limit)
+}
+
+// boundedRoundTrip sends a request unless refusal is set, and bounds the response body.
+func boundedRoundTrip(base http.RoundTripper, req *http.Request, refusal error, limit int64) (*http.Response, error) {
+	if refusal != nil {
 		if req.Body != nil {
 			_ = req.Body.Close()
 		}
-		return nil, err
+		return nil, refusal
 	}
-	resp, err := t.base.RoundTrip(req)
+	resp, err := base.RoundTrip(req)
 	if err != nil {
 		return nil, err
 	}
 	if resp.StatusCode == http.StatusSwitchingProtocols {
-		_ = resp.Body.Close() // it is the connection, and outlives every deadline
+		_ = resp.Body.Close() // the body is the raw connection, which no deadline bounds
 		return nil, errSwitched
 	}
-	resp.Body = &boundedBody{ReadCloser: resp.Body, left: t.limit}
+	resp.Body = &boundedBody{ReadCloser: resp.Body, left: limit}
 	return resp, nil
 }
 
@@ -129,7 +134,7 @@ func (t *guardedTransport) check(req *http.Request) error {
 	return nil
 }
 
-// boundedBody fails once more than it may give has been asked of it.
+// boundedBody returns ErrResponseTooLarge after left bytes.
 type boundedBody struct {
 	io.ReadCloser
 	left int64

@@ -10,42 +10,42 @@ import (
 	"time"
 )
 
-// standsFor is how long a connection is believed to be as good as new. Servers close those over which nothing is asked, and what
-// is written to one that is closed just then may have been read or not.
-const standsFor = 2 * time.Second
+// maxUnusedAge is how long an unused connection is trusted. Servers close idle connections, and a request that is
+// written at that moment may or may not have been read.
+const maxUnusedAge = 2 * time.Second
 
-// certificateVerdict is how long a server is given to refuse our certificate: over TLS 1.3 it looks at that when the handshake is over
-// for us, and need not say that it is content.
-const certificateVerdict = 100 * time.Millisecond
+// certificateWait is how long a server gets to reject our certificate. In TLS 1.3 it checks the certificate after the
+// client's handshake has finished, and need not confirm that it accepts it.
+const certificateWait = 100 * time.Millisecond
 
-// contentment knows a server that has taken our certificate by what it sends then, as most do: a session ticket (RFC 8446 section 4.6.1). No
-// session is ever taken up again.
-type contentment struct {
+// ticketSignal is a session cache that only signals the first session ticket (RFC 8446 section 4.6.1). Most servers
+// send one once they have accepted our certificate. No session is ever resumed.
+type ticketSignal struct {
 	once  sync.Once
 	known chan struct{}
 }
 
-// Get has none.
-func (*contentment) Get(string) (*tls.ClientSessionState, bool) { return nil, false }
+// Get implements tls.ClientSessionCache. It never finds a session.
+func (*ticketSignal) Get(string) (*tls.ClientSessionState, bool) { return nil, false }
 
-// Put is told of a ticket; nil: that one is of no use.
-func (c *contentment) Put(_ string, ticket *tls.ClientSessionState) {
+// Put implements tls.ClientSessionCache. A nil ticket is an eviction.
+func (c *ticketSignal) Put(_ string, ticket *tls.ClientSessionState) {
 	if ticket != nil {
 		c.once.Do(func() { close(c.known) })
 	}
 }
 
-// Connection stands ready for one call of which nothing has been sent yet. It is not for concurrent use.
+// Connection is an open connection for one call, on which nothing has been sent. It is not safe for concurrent use.
 type Connection struct {
 	executor *Executor
-	conn     *quietConn // nil: used, or closed
+	conn     *idleConn // nil once it is used or closed
 }
 
-// Connect makes the connection of a call before it is decided whether the call may be made: that an upstream cannot be reached
-// is known then while nothing is promised. A proxy has made its tunnel and TLS its handshake; nothing of a request is sent.
-// Without a connection the Outcome is that of a call that was not sent.
+// Connect opens a call's connection early, so that an unreachable upstream is found before the send intent is
+// committed. It completes the proxy's tunnel and the TLS handshake, and sends nothing of the request. If it fails, the
+// Outcome is NotSent.
 //
-// Who asked for it has to close it, also when it was given to Do.
+// The caller must close the connection, even after passing it to Do.
 func (e *Executor) Connect(ctx context.Context, up Upstream) (*Connection, Outcome) {
 	c := &Connection{executor: e}
 	if outcome := c.renew(ctx, up); outcome.Err != nil {
@@ -54,7 +54,7 @@ func (e *Executor) Connect(ctx context.Context, up Upstream) (*Connection, Outco
 	return c, Outcome{}
 }
 
-// renew connects, unless the connection is as good as new.
+// renew opens a new connection, unless the current one is usable.
 func (c *Connection) renew(ctx context.Context, up Upstream) Outcome {
 	if c.Stands() {
 		return Outcome{}
@@ -65,17 +65,17 @@ func (c *Connection) renew(ctx context.Context, up Upstream) Outcome {
 	}
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(up.Timeout, defaultUpstreamTimeout))
 	defer cancel()
-	x, content := c.executor.exchange(up), &contentment{known: make(chan struct{})}
+	x, accepted := c.executor.exchange(up), &ticketSignal{known: make(chan struct{})}
 	if len(up.ClientCertificates) > 0 {
-		x.tls.ClientSessionCache = content
+		x.tls.ClientSessionCache = accepted
 	}
 	conn, err := x.connect(ctx, "tcp", net.JoinHostPort(up.BaseURL.Hostname(), effectivePort(up.BaseURL)), up.BaseURL.Scheme == "https")
 	if err != nil {
 		return failed(x, up, scrubberOf(up), x.tunnel.blame(withCause(ctx, err)))
 	}
-	c.conn = listen(conn, c.executor.now)
+	c.conn = watchIdle(conn, c.executor.now)
 	if over, ok := conn.(*tls.Conn); ok && len(up.ClientCertificates) > 0 && over.ConnectionState().Version >= tls.VersionTLS13 {
-		if err := c.conn.end(ctx, certificateVerdict, content.known); isCertificateRefused(err) {
+		if err := c.conn.awaitClose(ctx, certificateWait, accepted.known); isCertificateRefused(err) {
 			c.Close()
 			return failed(x, up, scrubberOf(up), err)
 		}
@@ -83,11 +83,11 @@ func (c *Connection) renew(ctx context.Context, up Upstream) Outcome {
 	return Outcome{}
 }
 
-// Stands reports whether the connection is as good as new. Do makes another one in its place otherwise.
-func (c *Connection) Stands() bool { return c.conn != nil && c.conn.stands() }
+// Stands reports whether the connection is still usable. Otherwise Do opens another one.
+func (c *Connection) Stands() bool { return c.conn != nil && c.conn.usable() }
 
-// take hands the connection over. Nil: there is none.
-func (c *Connection) take() (conn *quietConn) {
+// take transfers the connection to the caller. It returns nil if there is none.
+func (c *Connection) take() (conn *idleConn) {
 	if c != nil {
 		conn, c.conn = c.conn, nil
 	}
@@ -101,20 +101,20 @@ func (c *Connection) Close() {
 	}
 }
 
-// quietConn is a connection on which the server has nothing to say yet. It reads ahead, since that is how one learns of its end.
-type quietConn struct {
+// idleConn is a connection on which no request has been sent. It reads ahead, to notice when the server closes it.
+type idleConn struct {
 	net.Conn
-	now   func() time.Time
-	since time.Time
-	heard chan struct{} // closed when first and err are there
-	first []byte
-	err   error
+	now      func() time.Time
+	since    time.Time
+	readDone chan struct{} // closed once first and err are set
+	first    []byte
+	err      error
 }
 
-func listen(conn net.Conn, now func() time.Time) *quietConn {
-	c := &quietConn{Conn: conn, now: now, since: now(), heard: make(chan struct{})}
+func watchIdle(conn net.Conn, now func() time.Time) *idleConn {
+	c := &idleConn{Conn: conn, now: now, since: now(), readDone: make(chan struct{})}
 	go func() {
-		defer close(c.heard)
+		defer close(c.readDone)
 		b := make([]byte, 1)
 		n, err := conn.Read(b)
 		c.first, c.err = b[:n], err
@@ -122,35 +122,36 @@ func listen(conn net.Conn, now func() time.Time) *quietConn {
 	return c
 }
 
-// stands reports whether the server still listens, as far as can be told.
-func (c *quietConn) stands() bool {
+// usable reports whether the connection is recent and not known to be closed.
+func (c *idleConn) usable() bool {
 	select {
-	case <-c.heard:
+	case <-c.readDone:
 		if c.err != nil {
 			return false
 		}
 	default:
 	}
-	return c.now().Sub(c.since) < standsFor
+	return c.now().Sub(c.since) < maxUnusedAge
 }
 
-// end waits a while for the end of the connection, unless it is known that there is no need, and returns what it ended with. Nil: it did not.
-func (c *quietConn) end(ctx context.Context, within time.Duration, needless <-chan struct{}) error {
+// awaitClose waits up to within for the server to close the connection, and returns the read error. It returns nil if
+// the time passes or accepted is closed.
+func (c *idleConn) awaitClose(ctx context.Context, within time.Duration, accepted <-chan struct{}) error {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 	select {
-	case <-c.heard:
+	case <-c.readDone:
 		return c.err
-	case <-needless:
+	case <-accepted:
 		return nil
 	case <-ctx.Done():
 		return nil
 	}
 }
 
-// Read gives what was read ahead, and then goes on.
-func (c *quietConn) Read(b []byte) (int, error) {
-	<-c.heard
+// Read returns the byte that was read ahead, and then reads from the connection.
+func (c *idleConn) Read(b []byte) (int, error) {
+	<-c.readDone
 	if n := copy(b, c.first); n > 0 {
 		c.first = c.first[n:]
 		return n, nil

@@ -23,8 +23,8 @@ const (
 	maxSnippet      = 4 << 10
 	maxDrained      = 64 << 10
 	maxMessageID    = 128
-	// quickFailure: a connection that fails sooner is tried once more at once. A kept connection that the receiver has
-	// closed meanwhile is the usual reason.
+	// A connection that fails within quickFailure is retried at once. The usual cause is an idle connection that the
+	// receiver has closed.
 	quickFailure = time.Second
 )
 
@@ -39,7 +39,7 @@ const (
 
 // Attempt is one try to deliver a callback.
 type Attempt struct {
-	// URL as the caller gave it; it is checked again here.
+	// URL is the caller's callback URL. It is checked again here.
 	URL string
 	// ID is the same for all attempts of a delivery. Letters, digits, _ and -, at most 128.
 	ID string
@@ -47,47 +47,49 @@ type Attempt struct {
 	Body []byte
 	// Number counts from 1.
 	Number int
-	// Trigger. Empty: Auto.
+	// Trigger defaults to Auto.
 	Trigger Trigger
-	// Secrets that sign, newest first. At least one is required: nothing is sent unsigned.
+	// Secrets sign the callback, newest first. At least one is required.
 	Secrets []Secret
-	// SigningKeys sign besides, by v1a, newest first. Nil: none.
+	// SigningKeys add v1a signatures, newest first. They are optional.
 	SigningKeys []SigningKey
-	// MessageKeys sign the whole request besides, as an HTTP message (RFC 9421), newest first. Nil: none.
+	// MessageKeys add HTTP message signatures (RFC 9421), newest first. They are optional.
 	MessageKeys []SigningKey
-	// Headers are the endpoint's own, such as an Authorization; see CheckCallbackHeader. What an answer repeats of their
-	// values is taken out of ResponseSnippet. Nil: none.
+	// Headers are the endpoint's own, such as Authorization; see CheckCallbackHeader. Their values are scrubbed from
+	// ResponseSnippet.
 	Headers []Credential
 	// Timeout of the attempt, at most 60 s. Zero: the deliverer's.
 	Timeout time.Duration
-	// RootCAs replaces the policy's certificate authorities, ClientCertificates the policy's certificates. With either the
-	// attempt has a connection of its own. Nil: the policy's.
+	// RootCAs and ClientCertificates replace the policy's, unless they are nil. With either, the attempt gets its own
+	// connection.
 	RootCAs            *x509.CertPool
 	ClientCertificates []tls.Certificate
-	// Traceparent of the W3C. Empty: none.
+	// Traceparent is the optional W3C trace context.
 	Traceparent string
 }
 
-// AttemptResult is what became of an attempt.
+// AttemptResult is how an attempt ended.
 type AttemptResult struct {
 	Verdict
-	// Ours: our own forward proxy failed, and the receiver was not asked. It must not be charged for that.
+	// Ours means that our forward proxy failed before it reached the receiver. The failure must not count against the
+	// receiver.
 	Ours bool
-	// Unreached: no connection came about, so that nothing of the callback was sent. From elsewhere the receiver may be reached.
+	// Unreached means that no connection was made, so nothing was sent. Another process may be able to reach the
+	// receiver.
 	Unreached bool
-	// Status is zero if no answer came.
+	// Status is zero if there was no response.
 	Status int
-	// Err is a constant sentence for callers: it names no address, and nothing of what was said. Empty if Delivered.
+	// Err is a fixed sentence for callers, without addresses or response data. It is empty if Class is Delivered.
 	Err string
 	// ErrorClass is one of the Error constants. Empty if Delivered.
 	ErrorClass string
 	// Cause is for our log only.
 	Cause error
-	// Address that was connected to, the proxy's if there is one, for our log only. Empty: none.
+	// Address is the peer's address, or the proxy's. It is only for our log, and is empty without a connection.
 	Address string
-	// ResponseSnippet is the beginning of the answer's body, at most 4 KiB.
+	// ResponseSnippet is the first 4 KiB of the response body.
 	ResponseSnippet []byte
-	// Tries is 2 if a connection that failed at once was tried again, else 1; 0 if nothing was dialled.
+	// Tries is 2 after a retry of a quick failure, 0 if nothing was dialled, and otherwise 1.
 	Tries int
 	// Duration of the whole attempt.
 	Duration time.Duration
@@ -103,9 +105,9 @@ type DelivererConfig struct {
 	Version string
 	// DocumentationURL is added to User-Agent. Empty: left out.
 	DocumentationURL string
-	// Timeout of one attempt, head and body of the answer included, at most 60 s. Zero: 15 s.
+	// Timeout bounds one attempt, including the response body, and is at most 60 s. Zero means 15 s.
 	Timeout time.Duration
-	// Now is required: it stamps signatures and measures.
+	// Now is required. It gives the time for signatures and durations.
 	Now func() time.Time
 }
 
@@ -142,7 +144,7 @@ func NewDeliverer(config DelivererConfig) (*Deliverer, error) {
 	}, nil
 }
 
-// deliverTransport leaves it to the deadline of each attempt how long a head may take.
+// deliverTransport returns a transport in which each attempt's own deadline bounds the wait for response headers.
 func deliverTransport(policy Policy) *http.Transport {
 	transport := NewTransport(policy)
 	transport.ResponseHeaderTimeout = maxDeliverTimeout
@@ -174,8 +176,8 @@ func (d *Deliverer) do(ctx context.Context, a Attempt, at time.Time) AttemptResu
 	return result
 }
 
-// send makes one exchange, or two if the first failed at once, in the time and with the certificates of the attempt. It
-// also returns the headers of the answer, if one came.
+// send makes one exchange, and a second if the first failed quickly. It uses the attempt's timeout and certificates. It
+// also returns the response headers, if any.
 func (d *Deliverer) send(ctx context.Context, a Attempt, at time.Time, build func() *http.Request) (AttemptResult, http.Header) {
 	transport := d.transport
 	if a.RootCAs != nil || a.ClientCertificates != nil {
@@ -188,7 +190,7 @@ func (d *Deliverer) send(ctx context.Context, a Attempt, at time.Time, build fun
 	unreached := true
 	for try := 1; ; try++ {
 		req := build()
-		// What a receiver says unasked on a kept connection, net/http prints; it could be what it was sent.
+		// net/http logs unsolicited bytes on an idle connection, and they could echo the endpoint's secret headers.
 		req.Close = len(a.Headers) > 0
 		result, header := d.try(ctx, transport, req)
 		unreached = unreached && result.Unreached
@@ -202,7 +204,8 @@ func (d *Deliverer) send(ctx context.Context, a Attempt, at time.Time, build fun
 	}
 }
 
-// ownTransport keeps no connection: whoever presents a certificate of its own must not be found on another's.
+// ownTransport returns a transport without keep-alive, so that attempts with different certificates never share a
+// connection.
 func (d *Deliverer) ownTransport(a Attempt) *http.Transport {
 	policy := d.policy
 	if a.RootCAs != nil {
@@ -216,8 +219,8 @@ func (d *Deliverer) ownTransport(a Attempt) *http.Transport {
 	return transport
 }
 
-// worthAnotherTry knows a connection that has ended. One of HTTP/2 says that it does, in frames, which net/http reports as it
-// does an answer that is no HTTP.
+// worthAnotherTry reports whether the connection ended without a response. HTTP/2 ends a connection with frames, which
+// net/http reports as a protocol error.
 func worthAnotherTry(result AttemptResult) bool {
 	return result.Status == 0 && slices.Contains([]string{ErrorConnect, ErrorReset, ErrorProtocol}, result.ErrorClass)
 }
@@ -269,7 +272,7 @@ func (d *Deliverer) request(target *url.URL, a Attempt, at time.Time, signature 
 	}
 }
 
-// header has what goes to an endpoint whatever is sent: the endpoint's own headers, and who we are.
+// header returns the headers of every request to an endpoint: its own, and User-Agent.
 func (d *Deliverer) header(a Attempt) http.Header {
 	header := make(http.Header)
 	for _, h := range a.Headers {
@@ -292,14 +295,14 @@ func (d *Deliverer) try(ctx context.Context, transport *http.Transport, req *htt
 	}
 	defer func() { _ = resp.Body.Close() }()
 	result.Status = resp.StatusCode
-	if resp.StatusCode >= http.StatusOK { // the body of a 101 is the connection, and outlives every deadline
+	if resp.StatusCode >= http.StatusOK { // the body of a 101 is the raw connection, which no deadline bounds
 		result.ResponseSnippet = snippet(resp.Body)
 	}
 	return d.finish(result, resp.Header, nil), resp.Header
 }
 
-// snippet reads on a little behind what it keeps, so that an ordinary answer leaves its connection fit for the next
-// delivery. What goes wrong here is of no interest: the status is known.
+// snippet returns the start of a body. It drains some more, so that the connection can usually be reused. It ignores
+// errors, because the status is already known.
 func snippet(body io.Reader) []byte {
 	var kept bytes.Buffer
 	_, _ = io.CopyN(&kept, body, maxSnippet)
@@ -318,13 +321,13 @@ func (d *Deliverer) finish(result AttemptResult, header http.Header, err error) 
 		result.ErrorClass = ErrorStatus
 	}
 	if result.ErrorClass != "" {
-		result.Err = result.why()
+		result.Err = result.message()
 	}
 	return result
 }
 
-// why is what a caller is told of a failure: the fixed sentence of its class, or of what the answer asked for.
-func (r AttemptResult) why() string {
+// message returns the fixed sentence that tells a caller about a failure.
+func (r AttemptResult) message() string {
 	switch {
 	case r.Status == http.StatusGone:
 		return "the receiver answered 410 Gone: nothing more is sent there"
@@ -338,8 +341,8 @@ func (r AttemptResult) why() string {
 	return failureText[r.ErrorClass]
 }
 
-// failureText is what a caller is told of a class: fixed sentences, so that an attempt is of no use for looking around
-// in our network.
+// failureText has the sentence for each error class. The sentences are fixed, so that a caller cannot use callbacks to
+// probe our network.
 var failureText = map[string]string{
 	ErrorInvalid:  "the callback could not be prepared",
 	ErrorBlocked:  ErrBlocked.Error(),

@@ -21,7 +21,7 @@ const (
 	asymmetricPrefix = "v1a,"
 )
 
-// ErrKeyFormat means that the text is no ed25519 key of Standard Webhooks. The text itself is never part of an error.
+// ErrKeyFormat means that the text is not a Standard Webhooks ed25519 key. No error contains the text.
 var ErrKeyFormat = errors.New("signing key must be whsk_ (private, 32 or 64 bytes) or whpk_ (public, 32 bytes) and base64 of an ed25519 key")
 
 // SigningKey is an ed25519 private key for v1a signatures. It prints *** wherever it is printed. The zero SigningKey
@@ -31,8 +31,8 @@ type SigningKey struct{ seed Secret }
 // PublicKey is what receivers verify v1a signatures with. The zero PublicKey verifies nothing.
 type PublicKey struct{ key string }
 
-// ParseSigningKey reads a private key: whsk_ and standard base64 of the seed (32 bytes), or of seed and public key (64
-// bytes) if they belong together. Errors are ErrKeyFormat and never contain the text.
+// ParseSigningKey parses whsk_ and the standard base64 of a seed (32 bytes), or of a seed and its public key (64
+// bytes). Its only error is ErrKeyFormat.
 func ParseSigningKey(text string) (SigningKey, error) {
 	raw, err := parseKey(text, privateKeyPrefix)
 	if err != nil || (len(raw) != ed25519.SeedSize && len(raw) != ed25519.PrivateKeySize) {
@@ -99,8 +99,8 @@ func (k PublicKey) String() string {
 	return publicKeyPrefix + base64.StdEncoding.EncodeToString([]byte(k.key))
 }
 
-// jwk is an ed25519 public key of RFC 8037. The fields of the thumbprint come first and in the order of the alphabet, as
-// RFC 7638 wants them.
+// jwk is an ed25519 public key (RFC 8037). The thumbprint's fields come first and in alphabetical order, as RFC 7638
+// requires.
 type jwk struct {
 	Crv string `json:"crv"`
 	Kty string `json:"kty"`
@@ -114,7 +114,7 @@ func (k PublicKey) jwk() jwk {
 	return jwk{Crv: "Ed25519", Kty: "OKP", X: base64.RawURLEncoding.EncodeToString([]byte(k.key))}
 }
 
-// ID is the thumbprint of RFC 7638, which is the kid of the key in JWKS.
+// ID returns the key's RFC 7638 thumbprint, which is its kid in JWKS.
 func (k PublicKey) ID() string {
 	text, _ := json.Marshal(k.jwk()) // strings always marshal
 	sum := sha256.Sum256(text)

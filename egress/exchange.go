@@ -15,34 +15,34 @@ import (
 // errSecondDial would mean that net/http tried to send a request again.
 var errSecondDial = errors.New("an exchange may use only one connection")
 
-// errSealed answers a write that comes after the exchange was given up.
+// errSealed is the error of a write after the exchange was abandoned.
 var errSealed = errors.New("exchange is over")
 
-// How far an exchange has come. It moves once, by compare-and-swap, from untouched to one of the others.
+// The states of an exchange. The state changes once, by compare-and-swap, from untouched to one of the others.
 const (
 	untouched int32 = iota
 	written         // at least one byte of the request may have left
 	sealed          // no byte of the request has left, and none ever will
 )
 
-// exchange is one request on one connection of its own. It knows whether any byte of the request was handed to the
-// connection, which is what decides between "not sent" and "unknown". Traces of net/http cannot prove that: they report
-// what happened before they are read, not what a goroutine that is still running will do next.
+// exchange is one request on its own connection. It records whether any byte of the request was written, which decides
+// between "not sent" and "unknown". httptrace cannot prove that: it reports the past, and a goroutine that is still
+// running may yet write.
 type exchange struct {
 	guard *guard
 	tls   *tls.Config
-	ready *quietConn // made before; nil: none
+	ready *idleConn // opened by Connect; may be nil
 	state atomic.Int32
 	dials atomic.Int32
-	// tunnel is the way through a proxy, if there is one. Its bytes are not of the request and do not count as written.
+	// tunnel tracks the proxy's tunnel, if any. Its bytes do not count as written.
 	tunnel tunnelWatch
 }
 
-// seal reports whether the request is provably unsent. If so, it also makes sure that it stays so.
+// seal reports whether the request is provably unsent. If so, it also prevents any later write.
 func (x *exchange) seal() bool { return x.state.CompareAndSwap(untouched, sealed) }
 
-// transport serves this exchange alone: no connection is ever reused, so net/http has no reason to send anything again
-// (it would, for a request with an Idempotency-Key), and a second dial is refused in case it finds one.
+// transport returns a transport for this exchange alone. net/http resends a request with an Idempotency-Key if a reused
+// connection fails. So no connection is reused, and a second dial is refused.
 func (x *exchange) transport(ctx context.Context) *http.Transport {
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(true)
@@ -58,12 +58,12 @@ func (x *exchange) transport(ctx context.Context) *http.Transport {
 		DisableKeepAlives:      true,
 		DisableCompression:     true,
 		Protocols:              protocols,
-		MaxResponseHeaderBytes: maxResponseHeaders, // 1xx answers count towards it
+		MaxResponseHeaderBytes: maxResponseHeaders, // includes 1xx responses
 	}
 }
 
-// dial gives net/http the one connection of the exchange. It uses the context of the exchange: the one net/http hands over has lost
-// its deadline.
+// dial returns the exchange's only connection. It uses the exchange's context, because net/http removes the deadline
+// from the one that it passes.
 func (x *exchange) dial(ctx context.Context, network, addr string, secure bool) (net.Conn, error) {
 	if x.dials.Add(1) > 1 {
 		return nil, errSecondDial
@@ -73,16 +73,16 @@ func (x *exchange) dial(ctx context.Context, network, addr string, secure bool) 
 		return nil, err
 	}
 	if deadline, ok := ctx.Deadline(); ok {
-		// A second bound under that of net/http; later, so that the error is the context's and not a half-read answer.
+		// A backstop for the context's deadline. It is later, so that the error is the context's and not a failed read.
 		_ = conn.SetDeadline(deadline.Add(time.Second))
 	}
 	return x.watch(conn), nil
 }
 
-// connect gives a connection over which nothing of a request has gone: the one that was made before, if it still stands, or a new one.
+// connect returns an unused connection: the one from Connect if it is still usable, or a new one.
 func (x *exchange) connect(ctx context.Context, network, addr string, secure bool) (net.Conn, error) {
 	if x.ready != nil {
-		if x.ready.stands() {
+		if x.ready.usable() {
 			return x.ready, nil
 		}
 		_ = x.ready.Close()
@@ -117,13 +117,13 @@ func (x *exchange) watch(conn net.Conn) net.Conn {
 	return &watchedConn{Conn: conn, x: x, ready: make(chan struct{})}
 }
 
-// handshakeError marks a TLS handshake that failed, when nothing of the request can have been sent.
+// handshakeError marks a failed TLS handshake. Nothing of the request was sent.
 type handshakeError struct{ err error }
 
 func (e *handshakeError) Error() string { return "tls handshake: " + e.err.Error() }
 func (e *handshakeError) Unwrap() error { return e.err }
 
-// watchedConn carries the bytes of HTTP; those of TLS are below it.
+// watchedConn records writes of the request. It wraps the TLS connection, so a handshake does not count.
 type watchedConn struct {
 	net.Conn
 	x     *exchange
@@ -131,8 +131,9 @@ type watchedConn struct {
 	once  sync.Once
 }
 
-// Write records before it writes: a write that fails may still have left. That it failed is for Read to find out: a server
-// that refuses a large body (413, 401) answers and closes the connection under it, and net/http would drop the answer.
+// Write records the write first, because a failed write may still have sent bytes. It hides the error and leaves it to
+// Read. A server that rejects a large body (413, 401) responds and closes the connection, and net/http would drop that
+// response after a write error.
 func (c *watchedConn) Write(b []byte) (int, error) {
 	if !c.x.state.CompareAndSwap(untouched, written) && c.x.state.Load() == sealed {
 		return 0, errSealed
@@ -142,14 +143,14 @@ func (c *watchedConn) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// Read waits for the request: a server that talks first would have net/http drop the connection or not, depending on
-// which goroutine runs first, and print what it was told.
+// Read waits for the first write. If a server sent bytes first, net/http might drop the connection, depending on a
+// race, and would log those bytes.
 func (c *watchedConn) Read(b []byte) (int, error) {
 	<-c.ready
 	return c.Conn.Read(b)
 }
 
-// Close also lets a waiting Read go on, to find the connection closed.
+// Close also unblocks a waiting Read.
 func (c *watchedConn) Close() error {
 	err := c.Conn.Close()
 	c.once.Do(func() { close(c.ready) })

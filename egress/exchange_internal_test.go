@@ -33,7 +33,7 @@ func pipe(t *testing.T, said string) net.Conn {
 
 func TestAnExchangeDialsOnceAndWritesNothingOnceItIsSealed(t *testing.T) {
 	t.Parallel()
-	x := &exchange{ready: listen(pipe(t, "x"), func() time.Time { return time.Time{} })}
+	x := &exchange{ready: watchIdle(pipe(t, "x"), func() time.Time { return time.Time{} })}
 	conn, err := x.dial(t.Context(), "tcp", "", false)
 	require.NoError(t, err)
 	_, err = x.dial(t.Context(), "tcp", "", false)
@@ -48,14 +48,14 @@ func TestAConnectionStandsForTwoSecondsAndLosesNothingItHeard(t *testing.T) {
 	t.Parallel()
 	for _, said := range []string{"", "early"} {
 		var at time.Time
-		conn := listen(pipe(t, said), func() time.Time { return at })
+		conn := watchIdle(pipe(t, said), func() time.Time { return at })
 		got, err := io.ReadAll(conn)
 		require.NoError(t, err)
 		require.Equal(t, said, string(got))
 		at = at.Add(2*time.Second - 1)
-		require.Equal(t, said != "", conn.stands())
+		require.Equal(t, said != "", conn.usable())
 		at = at.Add(1)
-		require.False(t, conn.stands())
+		require.False(t, conn.usable())
 	}
 }
 
@@ -212,9 +212,9 @@ func TestOnlyASessionTicketSaysThatOurCertificateWasTaken(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		now := time.Now //nolint:forbidigo // the clock of the bubble
 		for ticket, wait := range map[*tls.ClientSessionState]time.Duration{nil: 100 * time.Millisecond, {}: 0} {
-			content, begun := &contentment{known: make(chan struct{})}, now()
+			content, begun := &ticketSignal{known: make(chan struct{})}, now()
 			content.Put("", ticket)
-			require.NoError(t, new(quietConn).end(t.Context(), certificateVerdict, content.known))
+			require.NoError(t, new(idleConn).awaitClose(t.Context(), certificateWait, content.known))
 			require.Equal(t, wait, now().Sub(begun))
 		}
 	})

@@ -29,13 +29,13 @@ const (
 	defaultVersion         = "dev"
 )
 
-// Upstream is a configured API behind the gate. CheckUpstream says whether it can be used.
+// Upstream is a configured API behind the gate. CheckUpstream validates it.
 type Upstream struct {
-	// Name is for errors.
+	// Name appears in errors.
 	Name string
 	// BaseURL is required: http or https, with an optional path, without userinfo, query and fragment.
 	BaseURL *url.URL
-	// Credentials are set last and win over everything. Nil: none.
+	// Credentials are set last, and replace any header of the same name.
 	Credentials []Credential
 	// SetHeaders replace the request's headers of the same names. They are not secret, so they are not scrubbed.
 	SetHeaders map[string]string
@@ -43,30 +43,30 @@ type Upstream struct {
 	Auth Authenticator
 	// ObjectStore says that a successful response with an ETag is a stored object, which is not decompressed.
 	ObjectStore bool
-	// Timeout bounds the whole exchange, from the dial to the last byte of the answer. Zero: 30 s.
+	// Timeout bounds the whole exchange, from the dial to the last byte of the response. Zero means 30 s.
 	Timeout time.Duration
 	// IdleTimeout replaces Timeout for a response of unknown length that is streamed to Request.Answer. It bounds the wait
 	// for each part of the body. Zero: Timeout applies.
 	IdleTimeout time.Duration
-	// MaxResponseBytes of the body are kept, at most 64 MiB. Zero: 1 MiB.
+	// MaxResponseBytes is how much of the body is kept, at most 64 MiB. Zero means 1 MiB.
 	MaxResponseBytes int64
 	// SuccessStatus decides Outcome.Success. Nil: 2xx.
 	SuccessStatus func(status int) bool
-	// RequestHeaders may be sent besides those that AllowedRequestHeader knows. Wildcards are allowed. Nil: none.
+	// RequestHeaders are allowed in addition to the defaults of AllowedRequestHeader. They may have wildcards.
 	RequestHeaders []string
 	// Paths names what a path may contain beyond what CheckPath accepts, as the configuration does. Nil: nothing.
 	Paths []string
-	// ResponseHeaders are kept instead of the default list, besides what says how the body is to be read. Nil: the default,
-	// ordinary metadata; empty: none.
+	// ResponseHeaders are the headers to keep. Nil means the default list. Headers that say how to read the body are
+	// always kept.
 	ResponseHeaders []string
 	// RootCAs replaces the policy's certificate authorities. Nil: the policy's.
 	RootCAs *x509.CertPool
 	// ClientCertificates are offered instead of the policy's. Nil: the policy's.
 	ClientCertificates []tls.Certificate
-	// Proxy is the forward proxy that the upstream is reached through, http://host:port or https://host:port without user
-	// information. It is asked by CONNECT, for http too, and resolves the upstream's name. Nil: none.
+	// Proxy is the optional forward proxy: http://host:port or https://host:port, without user information. It is
+	// always used with CONNECT, even for http, and it resolves the upstream's name.
 	Proxy *url.URL
-	// ProxyAuthorization is the value of Proxy-Authorization, such as "Basic …". Only the proxy is told. Empty: none.
+	// ProxyAuthorization is the optional value of Proxy-Authorization, such as "Basic …". It is sent only to the proxy.
 	ProxyAuthorization Secret
 }
 
@@ -75,26 +75,27 @@ type Request struct {
 	Method string
 	// Path is the escaped path below the base URL; see CheckPath.
 	Path string
-	// RawQuery goes without its question mark; see CheckQuery. Empty: none.
+	// RawQuery is the query without its question mark; see CheckQuery.
 	RawQuery string
-	// Headers are what the caller may send; see CheckHeaders.
+	// Headers are the caller's headers; see CheckHeaders.
 	Headers []Header
 	// Body is sent as it is. Empty: no body.
 	Body []byte
 	// IdempotencyKey is sent unless Headers have one; at most 255 characters. Empty: none.
 	IdempotencyKey string
-	// Receipt is asked for once beforeDial has let the call pass, and sent as Countersign-Receipt. Empty, or nil: none.
+	// Receipt is called after beforeDial has succeeded. Its result, if any, is sent as Countersign-Receipt. It may be
+	// nil.
 	Receipt func() string
-	// Over is what the call is sent over, made anew before beforeDial if it does not stand any more. Nil: a connection that is
-	// made after beforeDial.
+	// Over is the connection to use. If it is no longer usable, it is reopened before beforeDial. If it is nil, a
+	// connection is opened after beforeDial.
 	Over *Connection
 	// Reuse lets a GET or HEAD without a body use a pooled connection. If that connection turns out to be closed, the
 	// request is sent once more on another one, so the upstream may get it twice.
 	Reuse bool
-	// Answer is called at most once, when the head of the answer is there, and returns where the body is written as it
-	// comes, without credentials; see Stream. Headers are those of Outcome. Length is -1 if it is not known or may change
-	// because a credential is taken out. It and the writer are used by a goroutine of their own, until Outcome.Stream.Wait
-	// returns. A body in an unsupported encoding (ErrorEncoded) is not streamed. Nil: not streamed.
+	// Answer streams the response; see Stream. It is called at most once, when the response headers have arrived, and
+	// returns the writer for the scrubbed body. headers are those of the Outcome. length is -1 if it is unknown or if
+	// scrubbing may change it. A separate goroutine calls Answer and the writer, until Outcome.Stream.Wait returns. A
+	// body in an unsupported encoding (ErrorEncoded) is not streamed. Answer may be nil.
 	Answer func(status int, headers []Header, length int64) io.Writer
 	// StreamEnd is closed when a stream must no longer outlast Upstream.Timeout; see Upstream.IdleTimeout. It may be nil.
 	StreamEnd <-chan struct{}
@@ -102,8 +103,9 @@ type Request struct {
 
 // ExecutorConfig configures NewExecutor.
 type ExecutorConfig struct {
-	// Policy for upstreams: any address but metadata services, which AllowPrefixes opens. Of the rest, DenyAddrs,
-	// RootCAs, ClientCertificates and Resolver count. An upstream has its own Proxy.
+	// Policy applies to upstreams. They may have any address except those of metadata services, which only
+	// AllowPrefixes can allow. DenyAddrs, RootCAs, ClientCertificates and Resolver also apply. Each upstream has its
+	// own Proxy.
 	Policy Policy
 	// Version is the product's, for User-Agent. Empty: dev.
 	Version string
@@ -185,7 +187,7 @@ func checkBaseURL(base *url.URL) error {
 	return nil
 }
 
-// ownHeaders cannot be credentials: they frame the message.
+// ownHeaders frame the message, so they cannot be credentials.
 var ownHeaders = []string{
 	"Accept-Encoding", "Connection", "Content-Length", "Expect", "Host", "Keep-Alive", "Te", "Trailer", "Transfer-Encoding",
 	"Upgrade", "User-Agent",
@@ -201,14 +203,14 @@ func checkCredential(c Credential) error {
 	return nil
 }
 
-// Do makes the call, at most once, and never follows where an answer points. Everything is built first; then beforeDial
-// (nil: none) sees the request as it will be sent, but for the credentials, and may still refuse it: it is the place to
-// compare digests and to record that sending starts. It runs under ctx, the deadline of the upstream starts after it.
+// Do sends the request at most once, and follows no redirects. It builds the request, and then calls beforeDial, which
+// may be nil. beforeDial sees the request without its credentials, and may refuse it. Commit the send intent there. It
+// runs under ctx, and the upstream's timeout starts after it.
 //
-// With r.Over the connection stands before beforeDial is asked. Should it end meanwhile, another one is dialled.
+// With r.Over, the connection is open before beforeDial runs. If it closes meanwhile, Do opens another one.
 //
-// ctx ending gives up the exchange, which is then NotSent or Unknown as the connection knows. Do does not wait for the
-// writer of r.Answer: record the outcome, then wait for Outcome.Stream.
+// If ctx ends, the outcome is NotSent or Unknown, depending on whether a byte was written. Do does not wait for the
+// writer of r.Answer: record the outcome, and then wait for Outcome.Stream.
 func (e *Executor) Do(ctx context.Context, up Upstream, r Request, beforeDial func(*http.Request) error) Outcome {
 	started := e.now()
 	outcome := e.do(ctx, up, r, beforeDial)
@@ -227,7 +229,7 @@ func (e *Executor) do(ctx context.Context, up Upstream, r Request, beforeDial fu
 		}
 	}
 	if beforeDial != nil {
-		if err := beforeDial(preview(req, r.Body)); err != nil {
+		if err := beforeDial(cloneRequest(req, r.Body)); err != nil {
 			return notSent(ErrorRefused, fmt.Errorf("call upstream %s: before dial: %w", up.Name, err))
 		}
 	}
@@ -238,7 +240,7 @@ func (e *Executor) do(ctx context.Context, up Upstream, r Request, beforeDial fu
 	}
 	ctx, deadline := startDeadline(ctx, up, r)
 	req = req.WithContext(ctx)
-	for _, c := range up.Credentials { // last, and with Set: nothing that was there before is left
+	for _, c := range up.Credentials { // last, so that they replace any other value
 		req.Header.Set(c.Name, c.Value.reveal())
 	}
 	scrub, err := authenticate(up, req, r.Body)
@@ -252,7 +254,7 @@ func (e *Executor) do(ctx context.Context, up Upstream, r Request, beforeDial fu
 		return failure
 	}
 	deadline.watch(resp)
-	return answered(ctx, up, r.Answer, scrub, resp, func() {
+	return readResponse(ctx, up, r.Answer, scrub, resp, func() {
 		_ = resp.Body.Close()
 		deadline.stop()
 	})
@@ -264,13 +266,13 @@ func (e *Executor) send(req *http.Request, up Upstream, r Request, scrub scrubbe
 		return e.sendPooled(req, up, scrub)
 	}
 	ctx, x := req.Context(), e.exchange(up)
-	x.ready = r.Over.take()                      // here, since a dial may outlive its exchange
+	x.ready = r.Over.take()                      // not in the dial, which may outlive the exchange
 	resp, err := x.transport(ctx).RoundTrip(req) // not a Client: it would follow redirects and rewrite headers
 	if err == nil {
 		return resp, Outcome{}
 	}
 	if x.ready != nil {
-		defer func() { _ = x.ready.Close() }() // it may not have come to a dial
+		defer func() { _ = x.ready.Close() }() // the transport may never have dialled
 	}
 	return nil, failed(x, up, scrub, x.tunnel.blame(withCause(ctx, err)))
 }
@@ -283,8 +285,8 @@ func scrubberOf(up Upstream) scrubber {
 	return newScrubber(append(slices.Clone(up.Credentials), Credential{Value: up.ProxyAuthorization}))
 }
 
-// failed decides between the two ways of not having an answer. One thing only counts as proof that nothing was sent: the
-// connection was never given a byte and has been told to take none. What a server says after that is no proof: it would be sent again.
+// failed returns the outcome of a request without a response. The only proof that nothing was sent is that no byte was
+// written and the exchange is sealed. Nothing that a server says counts as proof, because an unsent call is sent again.
 func failed(x *exchange, up Upstream, scrub scrubber, err error) Outcome {
 	if x.seal() {
 		return notSent(failureClass(err), describe(up, scrub, err))
@@ -292,7 +294,7 @@ func failed(x *exchange, up Upstream, scrub scrubber, err error) Outcome {
 	return Outcome{Kind: Unknown, ErrorClass: failureClass(err), Err: describe(up, scrub, err)}
 }
 
-// build makes the request from its parts; nothing is copied over from what a caller sent but what the rules admit.
+// build validates the call and builds its request.
 func (e *Executor) build(ctx context.Context, up Upstream, r Request) (*http.Request, error) {
 	if err := errors.Join(CheckUpstream(up), CheckMethod(r.Method), CheckQuery(r.RawQuery), checkRequestHeaders(up, r)); err != nil {
 		return nil, err
@@ -334,8 +336,8 @@ func checkRequestHeaders(up Upstream, r Request) error {
 	return CheckHeaders(r.Headers, up.RequestHeaders...)
 }
 
-// JoinURL puts an escaped path and a raw query under a base URL, by string. It checks the path and the query, and that
-// the request line will carry exactly base path + path: net/url falls back to an encoding of its own if it disagrees.
+// JoinURL appends an escaped path and a raw query to a base URL. It validates both, and checks that the request line
+// will be exactly the base path plus path. net/url would otherwise re-encode a path that it does not accept.
 func JoinURL(base *url.URL, path, rawQuery string) (*url.URL, error) {
 	return joinURL(base, path, rawQuery, callcheck.PathOptions{})
 }
@@ -363,7 +365,7 @@ func joinURL(base *url.URL, path, rawQuery string, options callcheck.PathOptions
 	return u, nil
 }
 
-// newBody can be read once. Request.GetBody stays nil, so that net/http has nothing to send a second time.
+// newBody returns a body that can be read once. Request.GetBody stays nil, so net/http cannot resend it.
 func newBody(b []byte) io.ReadCloser {
 	if len(b) == 0 {
 		return http.NoBody
@@ -374,8 +376,8 @@ func newBody(b []byte) io.ReadCloser {
 // onceReader hides every method of bytes.Reader but Read.
 type onceReader struct{ io.Reader }
 
-// preview is a copy with a body of its own: beforeDial may read or change it without effect on what is sent.
-func preview(req *http.Request, body []byte) *http.Request {
+// cloneRequest returns a copy with its own body, so that beforeDial cannot change what is sent.
+func cloneRequest(req *http.Request, body []byte) *http.Request {
 	seen := req.Clone(req.Context())
 	seen.Body = newBody(bytes.Clone(body))
 	return seen

@@ -1,6 +1,6 @@
 package egress
 
-// SignatureBase is the text that an HTTP message signature is over, of names and values in turn.
+// SignatureBase returns the signed text of an HTTP message signature. fields alternates names and values.
 func SignatureBase(parameters string, fields ...string) string {
 	var covered []component
 	for i := 0; i+1 < len(fields); i += 2 {
@@ -9,7 +9,7 @@ func SignatureBase(parameters string, fields ...string) string {
 	return signatureBase(covered, coveredBy(covered)+parameters)
 }
 
-// TargetURI is how a signature names an address.
+// TargetURI exposes targetURI.
 var TargetURI = targetURI
 
 // JoinURLWith is JoinURL for an upstream with path options.

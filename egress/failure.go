@@ -12,38 +12,39 @@ import (
 	"syscall"
 )
 
-// Classes of what went wrong, in Outcome and AttemptResult. They are stable words for audit, metrics and callers.
+// The error classes in Outcome and AttemptResult. Their values are stable, because audit events, metrics and callers
+// see them.
 const (
 	ErrorInvalid    = "invalid_request"   // the request or the configuration broke a rule; nothing was dialled
-	ErrorRefused    = "refused"           // beforeDial said no; nothing was dialled
-	ErrorBlocked    = "blocked"           // the egress policy said no
+	ErrorRefused    = "refused"           // beforeDial refused the call; nothing was sent
+	ErrorBlocked    = "blocked"           // the egress policy refused the destination
 	ErrorProxy      = "proxy"             // our own forward proxy failed or refused; nothing of the request was sent
 	ErrorDNS        = "dns"               // the name could not be resolved
 	ErrorConnect    = "connect"           // no connection
-	ErrorTLS        = "tls"               // no TLS handshake, or a certificate we do not trust
+	ErrorTLS        = "tls"               // the TLS handshake failed, or the certificate is not trusted
 	ErrorTimeout    = "timeout"           // the deadline passed
-	ErrorCanceled   = "canceled"          // our own side gave up, as at shutdown
-	ErrorReset      = "reset"             // the connection ended before an answer
-	ErrorProtocol   = "protocol"          // the answer was not HTTP, or beyond the limits on its head
-	ErrorIncomplete = "answer_incomplete" // the head came, the body broke off
+	ErrorCanceled   = "canceled"          // the context was cancelled, as at shutdown
+	ErrorReset      = "reset"             // the connection ended before a response
+	ErrorProtocol   = "protocol"          // the response was not HTTP, or its headers were too large
+	ErrorIncomplete = "answer_incomplete" // the headers arrived, but the body broke off
 	ErrorTooLarge   = "answer_too_large"  // the body was cut at the limit
 	ErrorEncoded    = "answer_encoded"    // the body's Content-Encoding could not be decoded
-	ErrorStatus     = "http_status"       // an answer outside 2xx; callbacks only
-	ErrorConsent    = "no_consent"        // an answer that does not ask for callbacks; challenges only
+	ErrorStatus     = "http_status"       // a status other than 2xx; callbacks only
+	ErrorConsent    = "no_consent"        // a response without consent to callbacks; challenges only
 )
 
-// failureClass names an error of an exchange whose answer never came.
+// failureClass classifies the error of an exchange without a response.
 func failureClass(err error) string {
 	switch {
 	case errors.Is(err, ErrBlocked):
 		return ErrorBlocked
 	case errors.Is(err, context.Canceled):
 		return ErrorCanceled
-	case is[*proxyError](err): // before what it wraps
+	case is[*proxyError](err): // takes precedence over the error that it wraps
 		return ErrorProxy
 	case is[*net.DNSError](err):
 		return ErrorDNS
-	case isTimeout(err): // of the handshake, too
+	case isTimeout(err): // includes a timeout of the handshake
 		return ErrorTimeout
 	case isTLS(err):
 		return ErrorTLS
@@ -56,7 +57,8 @@ func failureClass(err error) string {
 	}
 }
 
-// withCause adds that the context had ended: net/http may report what the end of the connection did to its parser instead.
+// withCause adds the context's cause to err. net/http may report only the parse error that the closed connection
+// caused.
 func withCause(ctx context.Context, err error) error {
 	if cause := context.Cause(ctx); cause != nil && !errors.Is(err, cause) {
 		return fmt.Errorf("%w: %w", cause, err)
@@ -73,15 +75,15 @@ func isTLS(err error) bool {
 	return is[*handshakeError](err) || is[*tls.CertificateVerificationError](err) || is[tls.RecordHeaderError](err) || isCertificateRefused(err)
 }
 
-// certificateAlerts are those by which a server says that it does not take our certificate, or misses one (RFC 8446 section 6.2).
+// certificateAlerts are the alerts for a rejected or missing client certificate (RFC 8446 section 6.2).
 var certificateAlerts = []tls.AlertError{42, 43, 44, 45, 46, 48, 116}
 
-// isCertificateRefused reports whether a server has ended the handshake because of our certificate. In TLS 1.3 the handshake is over
-// for us before the server has looked at that: a connection that is made first waits for it, see [Executor.Connect].
+// isCertificateRefused reports whether a server rejected our certificate. In TLS 1.3 that happens after the client's
+// handshake has finished, so [Executor.Connect] waits for it.
 func isCertificateRefused(err error) bool {
 	op, ok := errors.AsType[*net.OpError](err)
 	return ok && op.Op == "remote error" && slices.ContainsFunc(certificateAlerts, func(a tls.AlertError) bool {
-		return op.Err.Error() == a.Error() // the type of what is in there is not exported
+		return op.Err.Error() == a.Error() // crypto/tls does not export the alert's type
 	})
 }
 
@@ -107,14 +109,14 @@ func is[E error](err error) bool {
 	return ok
 }
 
-// cleanError is an error without secrets in its text. It can be compared with errors.Is but not unwrapped: errors of
-// net/http quote what the server said.
+// cleanError is an error whose text has no secrets. It supports errors.Is but not Unwrap, because net/http's errors
+// quote the server.
 type cleanError struct {
 	text string
 	err  error
 }
 
-// maxErrorText bounds what a server can write into our log: a malformed header is quoted in full.
+// maxErrorText bounds what a server can put into our log. net/http quotes a malformed header in full.
 const maxErrorText = 1 << 10
 
 func shorten(text string) string {
@@ -124,7 +126,7 @@ func shorten(text string) string {
 	return strings.ToValidUTF8(text[:maxErrorText], "") + " (shortened)"
 }
 
-// cause keeps an error as it is unless its text has a secret in it, or is too long to log.
+// cause returns err unchanged, unless its text has a secret or is too long to log.
 func (s scrubber) cause(err error) error {
 	if err == nil {
 		return nil

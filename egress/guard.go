@@ -9,11 +9,11 @@ import (
 	"code.dny.dev/ssrf"
 )
 
-// ErrBlocked is what errors.Is finds in every refusal of the egress policy.
+// ErrBlocked is wrapped by every refusal of the egress policy.
 var ErrBlocked = errors.New("destination is not allowed")
 
-// BlockedError is a refusal of the egress policy. Its text is the same for every refusal, so that a caller learns
-// nothing about our network from it; the reason, for our log only, is in Unwrap.
+// BlockedError is a refusal of the egress policy. Its text is always the same, so that a caller learns nothing about
+// our network. Unwrap returns the reason, which is only for our log.
 type BlockedError struct{ cause error }
 
 // Error returns the one public message.
@@ -29,8 +29,8 @@ func blocked(format string, args ...any) error {
 	return &BlockedError{cause: fmt.Errorf(format, args...)}
 }
 
-// hardDenied are never a destination, whatever the operator allows: metadata services hand out the credentials of the
-// machine we run on, and the unspecified address is another name for loopback.
+// hardDenied are blocked even if a callback policy allows them. Metadata services hand out this machine's credentials,
+// and the unspecified address reaches loopback.
 var hardDenied = []netip.Prefix{
 	netip.MustParsePrefix("0.0.0.0/8"),
 	netip.MustParsePrefix("::/128"),
@@ -45,10 +45,11 @@ var hardDenied = []netip.Prefix{
 	netip.MustParsePrefix("192.0.0.192/32"),     // Oracle Cloud
 }
 
-// guard decides on concrete addresses.
+// guard checks resolved addresses against a policy.
 type guard struct {
 	policy Policy
-	// operator is true for destinations out of our own configuration (upstreams): any address but the hard-denied.
+	// operator is true for destinations from the configuration, such as upstreams. They may have any address except
+	// hardDenied.
 	operator bool
 	public   *ssrf.Guardian
 }
@@ -66,10 +67,10 @@ func (g *guard) through(proxy *url.URL, authorization Secret) *guard {
 	return &other
 }
 
-// CheckAddr says whether a callback may be sent to at, with the decision taken at every dial. Errors are BlockedError.
+// CheckAddr checks whether a callback may be sent to at, as every dial does. Its errors are of type BlockedError.
 func CheckAddr(at netip.AddrPort, policy Policy) error { return newGuard(policy).check(at) }
 
-// control is the hook of net.Dialer: it sees the address that is about to be connected to.
+// control checks the address that a dialer is about to connect to.
 func (g *guard) control(network, address string) error {
 	if network != "tcp4" && network != "tcp6" {
 		return blocked("network %q is not tcp", network)
@@ -82,7 +83,7 @@ func (g *guard) control(network, address string) error {
 }
 
 func (g *guard) check(at netip.AddrPort) error {
-	// Prefixes contain neither zoned nor v4-mapped addresses: without this the deny-list would miss both.
+	// A prefix matches neither zoned nor v4-mapped addresses, so the deny list would miss both.
 	plain := netip.AddrPortFrom(at.Addr().WithZone("").Unmap(), at.Port())
 	if !plain.Addr().IsValid() {
 		return blocked("no address")
@@ -103,8 +104,8 @@ func (g *guard) checkOperator(addr netip.Addr) error {
 	return checkHardDenied(addr)
 }
 
-// checkPublic asks in this order: hard deny, the operator's allow-list, the library. The library alone would ask its
-// allow-list first, and an operator who allows fd00::/8 would open fd00:ec2::254.
+// checkPublic applies hardDenied, then the operator's allow list, then the library. The library would apply its allow
+// list first, so allowing fd00::/8 would allow fd00:ec2::254.
 func (g *guard) checkPublic(original netip.Addr, at netip.AddrPort) error {
 	addr := at.Addr()
 	if err := checkHardDenied(addr); err != nil {
@@ -145,7 +146,7 @@ func checkHardDenied(addr netip.Addr) error {
 var (
 	prefix6to4   = netip.MustParsePrefix("2002::/16")
 	prefixTeredo = netip.MustParsePrefix("2001::/32")
-	// suffixed prefixes carry an IPv4 address in their last four bytes.
+	// The suffixed prefixes have an IPv4 address in their last four bytes.
 	suffixed = []netip.Prefix{
 		netip.MustParsePrefix("64:ff9b::/96"),   // NAT64, RFC 6052
 		netip.MustParsePrefix("64:ff9b:1::/48"), // local NAT64, RFC 8215

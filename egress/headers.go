@@ -12,10 +12,10 @@ import (
 	"countersign/internal/callcheck"
 )
 
-// Header is one header field as it is written, name and value.
+// Header is one HTTP header.
 type Header struct{ Name, Value string }
 
-// Credential is a header field whose value is a secret.
+// Credential is a header whose value is a secret.
 type Credential struct {
 	Name  string
 	Value Secret
@@ -27,8 +27,8 @@ const (
 	maxHeaderTotal = callcheck.MaxHeaderTotal
 )
 
-// requestHeaders is what a caller may send to any upstream: metadata of the request and of its body. What one vendor's
-// API needs besides is listed for that upstream.
+// requestHeaders are the headers that a caller may send to any upstream. They describe the request and its body. Vendor
+// headers are listed for each upstream.
 var requestHeaders = []string{
 	"Accept", "Accept-Language", "Cache-Control", "Content-Digest", "Content-Disposition", "Content-Encoding",
 	"Content-Language", "Content-Md5", "Content-Type", "Digest", "Idempotency-Key", "If-Match", "If-Modified-Since",
@@ -36,9 +36,9 @@ var requestHeaders = []string{
 	"Traceparent", "Tracestate", "X-Correlation-Id", "X-Idempotency-Key", "X-Request-Id",
 }
 
-// AllowedRequestHeader says whether a caller may send this header: it is on the list of ordinary request metadata, or in
-// also, which is what the operator added for the upstream; and it is not one that no caller may set. Case is ignored.
-// Names in also may have wildcards, such as x-amz-*. A wildcard never matches a header that carries a credential.
+// AllowedRequestHeader reports whether a caller may send a header. It must be in the default list or in also, the
+// upstream's own list, and must not be forbidden. Case is ignored. Names in also may have wildcards, such as x-amz-*. A
+// wildcard never matches a header that carries a credential.
 func AllowedRequestHeader(name string, also ...string) bool {
 	if !httpguts.ValidHeaderFieldName(name) || callcheck.Forbidden(name) {
 		return false
@@ -46,9 +46,9 @@ func AllowedRequestHeader(name string, also ...string) bool {
 	return slices.Contains(requestHeaders, http.CanonicalHeaderKey(name)) || callcheck.Listed(also, name)
 }
 
-// CheckHeaders refuses headers that AllowedRequestHeader refuses, values other than printable ASCII (blanks inside are
-// fine), and two values where a server might read either. At most 64 headers of 8 KiB each and 32 KiB in all. Errors are
-// ErrRequest and name the header only if its name is well formed.
+// CheckHeaders refuses headers that AllowedRequestHeader refuses, values that are not printable ASCII, and repeated
+// headers where a server might read either value. It allows 64 headers of 8 KiB each, and 32 KiB in all. Errors wrap
+// ErrRequest, and name a header only if its name is valid.
 func CheckHeaders(headers []Header, also ...string) error {
 	converted := make([]approvals.Header, len(headers))
 	for i, h := range headers {
@@ -71,19 +71,19 @@ func containsHeader(names []string, canonical string) bool {
 	return slices.ContainsFunc(names, func(name string) bool { return http.CanonicalHeaderKey(name) == canonical })
 }
 
-// responseHeaders is what of an upstream's answer is kept unless the upstream says otherwise.
+// responseHeaders are the response headers that are kept by default.
 var responseHeaders = []string{
 	"Content-Disposition", "Content-Encoding", "Content-Language", "Content-Location", "Content-Type", "Date", "Etag",
 	"Last-Modified", "Link", "Location", "Ratelimit", "Ratelimit-Policy", "Request-Id", "Retry-After",
 	"X-Correlation-Id", "X-Request-Id",
 }
 
-// withheldHeaders are never kept: they belong to our connection or our session, or would pass for our own.
+// withheldHeaders are never kept, because they belong to our connection or our session with the upstream.
 var withheldHeaders = []string{
 	"Connection", "Content-Length", "Keep-Alive", "Set-Cookie", "Set-Cookie2", "Te", "Trailer", "Transfer-Encoding", "Upgrade",
 }
 
-// withheld takes a canonical name.
+// withheld reports whether a header is never kept. That includes those that would pass for Countersign's own.
 func withheld(canonical string) bool {
 	return slices.Contains(withheldHeaders, canonical) ||
 		strings.HasPrefix(canonical, "Countersign-") || strings.HasPrefix(canonical, "Proxy-")
@@ -132,8 +132,7 @@ func keptNames(resp *http.Response, allowed []string) []string {
 	return names
 }
 
-// callbackHeaders are ours in a callback, whatever an endpoint's configuration says: they frame the message, or are what
-// its signature is about.
+// callbackHeaders cannot be set by an endpoint's configuration. They frame the message or are covered by its signature.
 var callbackHeaders = []string{
 	"Accept-Encoding", "Connection", "Content-Digest", "Content-Encoding", "Content-Length", "Content-Type", "Expect", "Host",
 	"Keep-Alive", "Te", "Trailer", "Traceparent", "Transfer-Encoding", "Upgrade", "User-Agent",
@@ -141,8 +140,8 @@ var callbackHeaders = []string{
 
 var callbackPrefixes = []string{"Countersign-", "Proxy-", "Sec-", "Signature", "Webhook-"}
 
-// CheckCallbackHeader accepts the name of a header that an endpoint's configuration adds to its callbacks: a token, and
-// none of the headers that a callback has anyway or that frame it. Errors are ErrRequest.
+// CheckCallbackHeader checks the name of a header that an endpoint's configuration adds to callbacks. It must be a
+// valid token, and not a header that Countersign sets. Errors wrap ErrRequest.
 func CheckCallbackHeader(name string) error {
 	canonical := http.CanonicalHeaderKey(name)
 	switch {

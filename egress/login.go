@@ -10,97 +10,83 @@ import (
 	"time"
 )
 
-// defaultLoginResponse is far more than the keys of any identity provider take.
+// defaultLoginResponse is far larger than any identity provider's key set.
 const defaultLoginResponse = 1 << 20
 
 // LoginConfig configures LoginClient.
 type LoginConfig struct {
-	// Issuers returns the URLs of the identity providers that the operator has configured. They may live on any network
-	// and port, as upstreams may. Asked for at every request. Nil: none.
+	// Issuers returns the URLs of the configured identity providers. Like upstreams, they may be on any network and
+	// port. It is called for every request, and may be nil.
 	Issuers func() []string
-	// AllowLoopback says whether providers on loopback are admitted, over http, too, for development and tests. Asked for
-	// at every request. Nil: https only.
+	// AllowLoopback reports whether providers on loopback are allowed, also over http, for development and tests. It is
+	// called for every request. Nil means false.
 	AllowLoopback func() bool
-	// Tokens admits POST requests, by which what a browser brings from a provider is exchanged for a token.
+	// Tokens allows POST requests, which exchange an authorization code for a token.
 	Tokens bool
 	// Timeout of a whole exchange. Zero: 10 s.
 	Timeout time.Duration
-	// MaxResponseBytes that can be read of an answer, then ErrResponseTooLarge. Zero: 1 MiB.
+	// MaxResponseBytes bounds a response body; see ErrResponseTooLarge. Zero means 1 MiB.
 	MaxResponseBytes int64
 	// RootCAs replaces the system's certificate authorities. Nil: the system's.
 	RootCAs *x509.CertPool
 }
 
-// LoginClient returns a client that reads what identity providers publish: their metadata and their keys. It makes GET
-// requests, and with Tokens POST requests, over https, follows no redirects and keeps to one deadline and a bounded answer. The hosts of the issuers are
-// the operator's choice; whatever else a provider's metadata points at must be a public address on port 443 or 8443.
+// LoginClient returns a client for the metadata and keys of identity providers. It makes GET requests over https, and
+// POST requests if Tokens is set. It follows no redirects, and bounds time and size. An issuer may be on any host. Any
+// other URL in a provider's metadata must have a public address and port 443 or 8443.
 func LoginClient(config LoginConfig) *http.Client {
 	limit := cmp.Or(config.MaxResponseBytes, defaultLoginResponse)
 	return &http.Client{
 		Transport: &loginTransport{
 			config: config,
 			limit:  limit,
-			strict: newLoginRoads(Policy{RootCAs: config.RootCAs}, limit),
-			local:  newLoginRoads(Policy{AllowLoopback: true, AllowHTTP: true, RootCAs: config.RootCAs}, limit),
+			strict: newLoginRoutes(Policy{RootCAs: config.RootCAs}, limit),
+			local:  newLoginRoutes(Policy{AllowLoopback: true, AllowHTTP: true, RootCAs: config.RootCAs}, limit),
 		},
 		Timeout:       cmp.Or(config.Timeout, defaultClientTimeout),
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
 }
 
-// loginRoads are the ways to the hosts that the operator has named and to all others, under one policy. Each policy has
-// connections of its own, so that one which is not allowed any more is not used again.
-type loginRoads struct {
+// loginRoutes holds the transports for issuers and for other hosts, under one policy. Each policy has its own
+// connections, so a connection that is no longer allowed is not reused.
+type loginRoutes struct {
 	issuers *http.Transport
 	others  *guardedTransport
 }
 
-func newLoginRoads(policy Policy, limit int64) loginRoads {
+func newLoginRoutes(policy Policy, limit int64) loginRoutes {
 	issuers := NewTransport(policy)
 	issuers.DialContext = newUpstreamGuard(policy).dial
-	return loginRoads{issuers: issuers, others: &guardedTransport{base: NewTransport(policy), policy: policy, limit: limit}}
+	return loginRoutes{issuers: issuers, others: &guardedTransport{base: NewTransport(policy), policy: policy, limit: limit}}
 }
 
-// loginTransport tells the hosts that the operator has named from all others.
+// loginTransport chooses the transport by whether the host is a configured issuer.
 type loginTransport struct {
 	config        LoginConfig
 	limit         int64
-	strict, local loginRoads
+	strict, local loginRoutes
 }
 
-// RoundTrip fulfils http.RoundTripper.
+// RoundTrip implements http.RoundTripper.
 func (t *loginTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	loopback := t.config.AllowLoopback != nil && t.config.AllowLoopback()
-	if err := t.check(req, loopback); err != nil {
-		if req.Body != nil {
-			_ = req.Body.Close()
-		}
-		return nil, err
-	}
-	roads := t.strict
+	routes := t.strict
 	if loopback {
-		roads = t.local
+		routes = t.local
 	}
-	if !t.named(req.URL) {
-		return roads.others.RoundTrip(req)
+	base := http.RoundTripper(routes.others)
+	if t.isIssuer(req.URL) {
+		base = routes.issuers
 	}
-	resp, err := roads.issuers.RoundTrip(req)
-	if err != nil {
-		return nil, err
-	}
-	if resp.StatusCode == http.StatusSwitchingProtocols {
-		_ = resp.Body.Close() // it is the connection, and outlives every deadline
-		return nil, errSwitched
-	}
-	resp.Body = &boundedBody{ReadCloser: resp.Body, left: t.limit}
-	return resp, nil
+	return boundedRoundTrip(base, req, t.check(req, loopback), t.limit)
 }
 
 // CloseIdleConnections is called by http.Client's method of that name.
 func (t *loginTransport) CloseIdleConnections() {
-	for _, roads := range []loginRoads{t.strict, t.local} {
-		roads.issuers.CloseIdleConnections()
-		roads.others.CloseIdleConnections()
+	for _, routes := range []loginRoutes{t.strict, t.local} {
+		routes.issuers.CloseIdleConnections()
+		routes.others.CloseIdleConnections()
 	}
 }
 
@@ -119,8 +105,8 @@ func (t *loginTransport) check(req *http.Request, loopback bool) error {
 	return nil
 }
 
-// named reports whether a URL is on the host and port of an issuer.
-func (t *loginTransport) named(u *url.URL) bool {
+// isIssuer reports whether a URL has the host and port of an issuer.
+func (t *loginTransport) isIssuer(u *url.URL) bool {
 	if t.config.Issuers == nil {
 		return false
 	}

@@ -15,16 +15,16 @@ import (
 type Kind string
 
 const (
-	// Answered means that a complete response head came back, so what the upstream decided is known. A body that broke off does
-	// not change that; see Truncated.
+	// Answered means that the complete response headers arrived, so the upstream's decision is known. The body may
+	// still be incomplete; see Truncated.
 	Answered Kind = "answered"
-	// NotSent means that no byte of the request left, nor will it. The call can be made again without a second effect.
+	// NotSent means that no byte of the request was sent, or will be. It is safe to send the call again.
 	NotSent Kind = "not_sent"
-	// Unknown means that some of the request may have left and no answer came. The call may have had its effect.
+	// Unknown means that the request may have been sent, and no response arrived. The call may have taken effect.
 	Unknown Kind = "unknown"
 )
 
-// Outcome is all that is known of a call. It contains no credential.
+// Outcome is how a call ended. It contains no credential.
 type Outcome struct {
 	Kind Kind
 	// Status, Success (see Upstream.SuccessStatus) and Headers are set if Answered.
@@ -34,20 +34,20 @@ type Outcome struct {
 	// Body is at most Upstream.MaxResponseBytes, with credentials removed. If the upstream has credentials, the body is
 	// decompressed first and Headers has no Content-Encoding. Otherwise it is exactly as received.
 	Body []byte
-	// Truncated: the body is not all there; ErrorClass says why.
+	// Truncated means that the body is incomplete. ErrorClass says why.
 	Truncated bool
 	// Size and Digest (as in RFC 9530, sha-256) are of the body up to the limit, after decompression and before scrubbing.
 	Size   int64
 	Digest string
-	// Scrubbed: a credential was found in Headers or Body and replaced by [redacted].
+	// Scrubbed means that a credential in Headers or Body was replaced with [redacted].
 	Scrubbed bool
-	// Duration is from the call of Do to its return, beforeDial included.
+	// Duration is how long Do took, including beforeDial.
 	Duration time.Duration
-	// Stream is the answer on its way to the writer of Request.Answer. Nil: there is none.
+	// Stream passes the response to the writer of Request.Answer. It is nil if nothing is streamed.
 	Stream *Stream
-	// Err is for our log. It is set unless the answer is complete, and can be compared with errors.Is.
+	// Err is for our log. It is set unless the response is complete, and supports errors.Is.
 	Err error
-	// ErrorClass is one of the Error constants, or empty if the answer is complete.
+	// ErrorClass is one of the Error constants, or empty if the response is complete.
 	ErrorClass string
 }
 
@@ -55,7 +55,7 @@ func notSent(class string, err error) Outcome {
 	return Outcome{Kind: NotSent, ErrorClass: class, Err: err}
 }
 
-// describe makes an error that is fit for a log out of one that may quote the upstream.
+// describe returns an error that is safe to log. err may quote the upstream.
 func describe(up Upstream, scrub scrubber, err error) error {
 	reason := err.Error()
 	if refusal, ok := errors.AsType[*BlockedError](err); ok {
@@ -65,11 +65,11 @@ func describe(up Upstream, scrub scrubber, err error) error {
 	return &cleanError{text: shorten(text), err: err}
 }
 
-// answered reads what came back. From here on the status is known: no error below may turn it into a doubt. It calls
-// release when the answer is done with, which is the stream's to do if there is one.
-func answered(ctx context.Context, up Upstream, answer answerFunc, scrub scrubber, resp *http.Response, release func()) Outcome {
+// readResponse reads a response. Its status is known, so no later error makes the outcome Unknown. release is called
+// when the response is no longer needed, by the stream if there is one.
+func readResponse(ctx context.Context, up Upstream, answer answerFunc, scrub scrubber, resp *http.Response, release func()) Outcome {
 	if resp.StatusCode < http.StatusOK {
-		// We asked for no upgrade: the server speaks something else now, and what it did with the call is anyone's guess.
+		// No upgrade was requested. The server has switched protocols, and it is unknown what it did with the call.
 		defer release()
 		return Outcome{Kind: Unknown, ErrorClass: ErrorProtocol, Err: describe(up, scrub, fmt.Errorf("status %d is not a final response", resp.StatusCode))}
 	}
@@ -90,7 +90,7 @@ func answered(ctx context.Context, up Upstream, answer answerFunc, scrub scrubbe
 	if answer == nil || withheld {
 		defer release()
 	} else {
-		recorded := make(chan struct{}) // a stream whose writer fails ends before that
+		recorded := make(chan struct{}) // a stream may end earlier, if its writer fails
 		defer close(recorded)
 		outcome.startStream(ctx, answer, scrub, resp, func() { <-recorded; release() })
 	}
@@ -105,8 +105,8 @@ func (o *Outcome) startStream(ctx context.Context, answer answerFunc, scrub scru
 	o.Stream = startStream(ctx, scrub, func() io.Writer { return answer(status, headers, length) }, release)
 }
 
-// read takes of the body what is recorded, and a little more: to see whether there is more, and a credential that lies
-// across the cut. What is behind that is the stream's alone.
+// read returns up to most bytes: the part that is stored, and enough more to detect truncation and a credential that
+// spans the cut. Only the stream gets the rest.
 func (o *Outcome) read(body io.Reader, most int64) ([]byte, error) {
 	if o.Stream == nil {
 		return io.ReadAll(io.LimitReader(body, most))
@@ -143,7 +143,7 @@ func (o *Outcome) readBody(up Upstream, scrub scrubber, resp *http.Response, wit
 		body, partial = scrub.tail(body)
 		changed = changed || partial
 	}
-	if int64(len(body)) > limit { // [redacted] may be longer than what it stands for
+	if int64(len(body)) > limit { // [redacted] may be longer than the secret
 		body = body[:limit]
 		o.cut(ErrorTooLarge, fmt.Errorf("upstream %s: body is larger than %d bytes", up.Name, limit))
 	}

@@ -6,16 +6,16 @@ import (
 	"countersign/internal/callcheck"
 )
 
-// ErrRequest is what errors.Is finds in every refusal of CheckMethod, CheckPath, CheckQuery and CheckHeaders. The texts
-// repeat nothing of a value.
+// ErrRequest is wrapped by every error of CheckMethod, CheckPath, CheckQuery and CheckHeaders. These errors never quote
+// a value.
 var ErrRequest = callcheck.ErrRefused
 
 func refuse(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrRequest, fmt.Sprintf(format, args...))
 }
 
-// CheckMethod accepts a method in capital letters of at most 20 bytes. CONNECT is refused because it asks for a tunnel,
-// TRACE and TRACK because their answer is the request with its credentials.
+// CheckMethod accepts an upper-case method of at most 20 bytes. It refuses CONNECT, which opens a tunnel, and TRACE and
+// TRACK, which echo the request with its credentials.
 func CheckMethod(method string) error { return callcheck.Method(method) }
 
 // CheckPath accepts an escaped path that every server reads in one way, and refuses anything else rather than

@@ -13,12 +13,12 @@ import (
 type Policy struct {
 	// AllowLoopback admits 127.0.0.0/8, ::1 and localhost, on any port; for dev and tests. Zero: refused.
 	AllowLoopback bool
-	// AllowPrefixes are addresses the operator vouches for, such as the internal network callbacks live in. They do
-	// not open metadata services to callbacks; for upstreams, which the operator names one by one, they do.
+	// AllowPrefixes are networks that the operator trusts, such as the internal network of callback receivers. They can
+	// allow a metadata address for upstreams, which the operator names one by one, but never for callbacks.
 	AllowPrefixes []netip.Prefix
-	// AllowHTTP admits plain http, on port 80 besides the others. Zero: https only.
+	// AllowHTTP allows plain http, and port 80.
 	AllowHTTP bool
-	// AllowPorts are admitted besides 443 and 8443.
+	// AllowPorts are allowed in addition to 443 and 8443.
 	AllowPorts []uint16
 	// DenyAddrs are our own database, metrics and admin addresses; port 0 means every port. Nothing overrides them.
 	DenyAddrs []netip.AddrPort
@@ -28,13 +28,13 @@ type Policy struct {
 	RootCAs *x509.CertPool
 	// ClientCertificates are offered to servers that ask for one. Nil: none.
 	ClientCertificates []tls.Certificate
-	// Resolver looks names up. Nil: the system's.
+	// Resolver resolves names. Nil means the system's.
 	Resolver *net.Resolver
 	// MaxConnsPerHost bounds the connections to one host at a time. Zero: 16.
 	MaxConnsPerHost int
-	// Proxy is the forward proxy that every connection goes through, http://host:port or https://host:port. It is asked
-	// by CONNECT for addresses that were judged here. An Executor has one for each upstream and takes none from here.
-	// Nil: none; a proxy of the environment is never used.
+	// Proxy is the optional forward proxy for all connections: http://host:port or https://host:port. It gets a CONNECT
+	// for an address that has been checked here. An Executor ignores it and uses each upstream's own. The environment's
+	// proxy is never used.
 	Proxy *url.URL
 	// ProxyAuthorization is the value of Proxy-Authorization, such as "Basic …". Empty: none.
 	ProxyAuthorization Secret
@@ -44,7 +44,7 @@ func (p Policy) allowsPort(port uint16) bool {
 	return port == 443 || port == 8443 || (p.AllowHTTP && port == 80) || slices.Contains(p.AllowPorts, port)
 }
 
-// allowsAddr says whether the operator vouched for addr, which must be unmapped and without a zone.
+// allowsAddr reports whether the operator has allowed addr, which must be unmapped and without a zone.
 func (p Policy) allowsAddr(addr netip.Addr) bool {
 	return (p.AllowLoopback && addr.IsLoopback()) || containsAddr(p.AllowPrefixes, addr)
 }

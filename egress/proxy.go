@@ -18,21 +18,21 @@ import (
 )
 
 const (
-	proxyTimeout = 10 * time.Second // to the proxy and through it, before a byte of the request
-	// maxTunnels is how many addresses of one name a proxy is asked for.
+	proxyTimeout = 10 * time.Second // bounds the connection to the proxy and its tunnel
+	// maxTunnels is how many addresses of one name are tried through a proxy.
 	maxTunnels = 3
 )
 
-// proxyError is a failure of our own forward proxy: neither the destination nor the caller can do anything about it.
+// proxyError is a failure of our forward proxy, and not of the destination or the caller.
 type proxyError struct{ err error }
 
 func (e *proxyError) Error() string { return "egress proxy: " + e.err.Error() }
 func (e *proxyError) Unwrap() error { return e.err }
 
-// errTargetUnreached is what the proxy says about the destination (502 and 504), and so no failure of the proxy.
+// errTargetUnreached is a 502 or 504 from the proxy. It counts as a failure of the destination.
 var errTargetUnreached = errors.New("the egress proxy could not reach the destination")
 
-// checkProxy accepts http://host:port and https://host:port. Its errors repeat nothing of either value.
+// checkProxy accepts http://host:port and https://host:port. Its errors quote neither argument.
 func checkProxy(proxy *url.URL, authorization Secret) error {
 	if proxy == nil {
 		if !authorization.Empty() {
@@ -52,12 +52,12 @@ func checkProxy(proxy *url.URL, authorization Secret) error {
 	return nil
 }
 
-// tunnel connects to addr through the policy's proxy, with CONNECT whether the request is for http or https: so the
-// proxy sees neither the request nor its credentials, and nothing of either has left before it has answered.
+// tunnel connects to addr through the policy's proxy. It uses CONNECT for http too, so nothing of the request or its
+// credentials is sent before the tunnel is open.
 //
-// The hop to the proxy is the operator's choice and not judged. The destination is: a name that a caller chose is
-// resolved here, and the proxy is asked for the very address that was found to be allowed, so that a name which means
-// something else to the proxy is of no use. A name out of our own configuration is left to the proxy to resolve.
+// The proxy's own address is the operator's choice, and is not checked. A name that a caller chose is resolved and
+// checked here, and the proxy gets the checked address, because it might resolve the name differently. The proxy
+// resolves a name from the configuration itself.
 func (g *guard) tunnel(ctx context.Context, addr string) (net.Conn, error) {
 	if err := checkProxy(g.policy.Proxy, g.policy.ProxyAuthorization); err != nil {
 		return nil, &proxyError{err}
@@ -85,8 +85,8 @@ func (g *guard) anyTunnel(ctx context.Context, targets []string) (conn net.Conn,
 	return conn, err
 }
 
-// targets returns what the proxy may be asked for, judged. As at a dial of our own, an address that is refused is no
-// reason not to try another one of the same name.
+// targets returns the checked addresses to request from the proxy. As in a direct dial, a refused address does not rule
+// out the name's other addresses.
 func (g *guard) targets(ctx context.Context, addr string) ([]string, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -127,7 +127,7 @@ func (g *guard) resolver() *net.Resolver {
 	return net.DefaultResolver
 }
 
-// connectThrough makes one tunnel. The context ending closes the connection under whatever is going on.
+// connectThrough opens one tunnel. If ctx ends first, it closes the connection.
 func (g *guard) connectThrough(ctx context.Context, target string) (net.Conn, error) {
 	conn, err := g.dialProxy(ctx)
 	if err != nil {
@@ -160,7 +160,7 @@ func (g *guard) dialProxy(ctx context.Context) (net.Conn, error) {
 	return secure, nil
 }
 
-// connect asks for the tunnel. Nothing that the proxy says gets into an error but the status: some repeat the request.
+// connect sends CONNECT. Its errors quote only the status, because some proxies echo the request.
 func (g *guard) connect(conn net.Conn, target string) error {
 	head := "CONNECT " + target + " HTTP/1.1\r\nHost: " + target + "\r\nUser-Agent: Countersign\r\n"
 	if authorization := g.policy.ProxyAuthorization.reveal(); authorization != "" {
@@ -180,24 +180,24 @@ func (g *guard) connect(conn net.Conn, target string) error {
 		return fmt.Errorf("%w: status %d", errTargetUnreached, resp.StatusCode)
 	case resp.StatusCode < 200 || resp.StatusCode > 299:
 		return &proxyError{fmt.Errorf("status %d to CONNECT", resp.StatusCode)}
-	case reader.Buffered() > 0: // a server waits for its client in every protocol that we speak
+	case reader.Buffered() > 0: // in HTTP and TLS the client speaks first
 		return &proxyError{errors.New("unexpected bytes after the response to CONNECT")}
 	}
 	return nil
 }
 
-// tunnelKey finds the tunnelWatch of a request in the context of its dial.
+// tunnelKey is the context key of a request's tunnelWatch.
 type tunnelKey struct{}
 
-// tunnelWatch knows whether a request is still on its way to the proxy, or got stuck there. net/http gives up on a dial when the request's
-// time is over and says nothing of what the dial was waiting for; it would look like a slow destination.
+// tunnelWatch records whether a request is still waiting for the proxy. When a request times out during its dial,
+// net/http does not say what the dial was waiting for, so a slow proxy would look like a slow destination.
 type tunnelWatch struct{ pending atomic.Int32 }
 
 func (w *tunnelWatch) attach(ctx context.Context) context.Context {
 	return context.WithValue(ctx, tunnelKey{}, w)
 }
 
-// blame makes a timeout that struck on the way to the proxy the proxy's.
+// blame attributes a timeout to the proxy, if the request was still waiting for it.
 func (w *tunnelWatch) blame(err error) error {
 	if err != nil && w.pending.Load() > 0 && isTimeout(err) && !is[*proxyError](err) {
 		return &proxyError{err}

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// PublishClient returns a client for the place that the operator has named for checkpoints of the audit log, on whatever
-// network that is. It goes to the host of target and nowhere else, over https unless that is this machine, follows no
-// redirects, and keeps to one deadline and a short answer.
+// PublishClient returns a client for the URL at which audit checkpoints are published, which may be on any network. It
+// reaches only the host of target, over https unless that host is loopback. It follows no redirects, and bounds time
+// and size.
 func PublishClient(target string, timeout time.Duration) *http.Client {
 	u, err := url.Parse(target)
 	local := err == nil && isLoopbackHost(u.Hostname())
@@ -28,22 +28,11 @@ type publishTransport struct {
 	local  bool
 }
 
-// RoundTrip fulfils http.RoundTripper.
+// RoundTrip implements http.RoundTripper.
 func (t *publishTransport) RoundTrip(req *http.Request) (*http.Response, error) {
+	var refusal error
 	if t.target == nil || req.URL.Host != t.target.Host || req.URL.Scheme != t.target.Scheme || req.URL.Scheme != "https" && !t.local {
-		if req.Body != nil {
-			_ = req.Body.Close()
-		}
-		return nil, blocked("%s is not where checkpoints are published", req.URL.Host)
+		refusal = blocked("%s is not where checkpoints are published", req.URL.Host)
 	}
-	resp, err := t.base.RoundTrip(req)
-	if err != nil {
-		return nil, err
-	}
-	if resp.StatusCode == http.StatusSwitchingProtocols {
-		_ = resp.Body.Close() // it is the connection, and outlives every deadline
-		return nil, errSwitched
-	}
-	resp.Body = &boundedBody{ReadCloser: resp.Body, left: 64 << 10}
-	return resp, nil
+	return boundedRoundTrip(t.base, req, refusal, 64<<10)
 }

@@ -15,13 +15,13 @@ import (
 
 const (
 	redacted = "[redacted]"
-	// minNeedle: a shorter value is no secret, and taking it out would tear holes into every answer.
+	// minNeedle is the shortest value that is scrubbed. A shorter one would match ordinary text in every response.
 	minNeedle = 4
-	// minPartial is how much of a secret, cut off at the end of a broken answer, is worth hiding.
+	// minPartial is the shortest prefix of a secret that is scrubbed from the end of an interrupted body.
 	minPartial = 8
 )
 
-// scrubber takes credentials out of what an upstream says: some answer with the request they were sent.
+// scrubber removes credentials from responses. Some upstreams echo the request.
 type scrubber struct {
 	needles [][]byte // longest first
 }
@@ -42,7 +42,8 @@ func newScrubber(credentials []Credential) scrubber {
 	return s
 }
 
-// parts of "Basic dXNlcjpwYXNz" are the whole, the token, user:pass and pass.
+// parts returns the secrets in a header value. For "Basic dXNlcjpwYXNz" they are the whole value, the token, user:pass
+// and pass.
 func parts(value string) []string {
 	all := []string{value}
 	if scheme, token, found := strings.Cut(value, " "); found {
@@ -55,7 +56,7 @@ func parts(value string) []string {
 	return slices.DeleteFunc(all, func(s string) bool { return len(s) < minNeedle })
 }
 
-// spellings of a secret that an answer may contain it in.
+// spellings returns the encodings in which a response may contain a secret.
 func spellings(secret string) []string {
 	quoted, _ := json.Marshal(secret) // a string always marshals
 	inJSON := strings.Trim(string(quoted), `"`)
@@ -76,12 +77,12 @@ func spellings(secret string) []string {
 	return all
 }
 
-// unescapeHTML undoes what encoding/json adds to JSON, giving the form other libraries write.
+// unescapeHTML undoes the HTML escaping of encoding/json, which other libraries do not apply.
 func unescapeHTML(s string) string {
 	return strings.NewReplacer(`\u0026`, "&", `\u003c`, "<", `\u003e`, ">").Replace(s)
 }
 
-// inUnicode writes some characters as the libraries do that want their JSON to be safe in HTML.
+// inUnicode escapes the characters in some, as libraries do that make their JSON safe for HTML.
 func inUnicode(s, some, format string) string {
 	var b strings.Builder
 	for _, r := range s {
@@ -113,8 +114,8 @@ func lowerEscapes(s string) string {
 	return string(b)
 }
 
-// insideBase64 returns the characters that secret alone decides when it stands offset bytes (mod 3) into something that
-// is encoded as a whole, as in base64("user:" + secret).
+// insideBase64 returns the base64 characters that depend only on secret, if it starts at offset (mod 3) in a longer
+// input, as in base64("user:" + secret).
 func insideBase64(encoding *base64.Encoding, secret string, offset int) string {
 	all := encoding.WithPadding(base64.NoPadding).EncodeToString(append(make([]byte, offset), secret...))
 	first, last := (offset*8+5)/6, (offset+len(secret))*8/6
@@ -134,18 +135,19 @@ func (s scrubber) text(value string) (string, bool) {
 	return string(clean), changed
 }
 
-// bytes returns the first limit bytes of b without secrets. A secret that starts before limit is taken out whole, so no
+// bytes returns the first limit bytes of b without secrets. A secret that starts before limit is removed whole, so no
 // part of it is left at the cut.
 func (s scrubber) bytes(b []byte, limit int) ([]byte, bool) {
 	clean, _, changed := s.scan(b, limit)
 	return clean, changed
 }
 
-// scan is bytes, and says how much of b it has read for it: limit, or up to the end of a secret that starts before.
+// scan is like bytes, and also returns how much of b it consumed: limit, or up to the end of a secret that starts
+// before limit.
 func (s scrubber) scan(b []byte, limit int) (clean []byte, used int, changed bool) {
 	limit = min(limit, len(b))
 	var out []byte
-	next := make([]int, len(s.needles)) // where each needle is found next; -1 not yet looked for
+	next := make([]int, len(s.needles)) // the next position of each needle; -1 before the first search
 	for i := range next {
 		next[i] = -1
 	}
@@ -164,8 +166,8 @@ func (s scrubber) scan(b []byte, limit int) (clean []byte, used int, changed boo
 	return append(out, b[min(pos, limit):limit]...), max(pos, limit), true
 }
 
-// first returns the next needle at or after pos, or len(b). Each needle is searched for on from where it was last found,
-// so a scrub costs one pass over b for each needle, however often it occurs.
+// first returns the position and size of the next needle at or after pos, or len(b). Each search resumes at the
+// needle's last match, so scrubbing takes one pass over b for each needle.
 func (s scrubber) first(b []byte, pos int, next []int) (at, size int) {
 	at = len(b)
 	for i, needle := range s.needles {
@@ -182,8 +184,8 @@ func (s scrubber) first(b []byte, pos int, next []int) (at, size int) {
 	return at, size
 }
 
-// begun is how many bytes at the end of b could be the beginning of a secret that goes on behind it.
-func (s scrubber) begun(b []byte) int {
+// partialSuffix returns how many bytes at the end of b could be the start of a secret.
+func (s scrubber) partialSuffix(b []byte) int {
 	longest := 0
 	for _, needle := range s.needles {
 		for from := max(0, len(b)-len(needle)+1); from < len(b)-longest; from++ {
@@ -199,7 +201,7 @@ func (s scrubber) begun(b []byte) int {
 	return longest
 }
 
-// tail takes out the beginning of a secret at the very end of a body that broke off.
+// tail removes the start of a secret from the end of an interrupted body.
 func (s scrubber) tail(b []byte) ([]byte, bool) {
 	longest := 0
 	for _, needle := range s.needles {

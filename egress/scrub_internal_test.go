@@ -56,7 +56,7 @@ func TestEightBytesOfACredentialAtABrokenEndAreTakenOut(t *testing.T) {
 func TestAStreamHoldsBackOnlyWhatMayBeginACredential(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]int{"": 0, "w": 1, "--wxy": 3, "-wwx": 2, "wx-": 0, "wxyz": 0} {
-		require.Equal(t, want, scrubbing("wxyz").begun([]byte(text)), text)
+		require.Equal(t, want, scrubbing("wxyz").partialSuffix([]byte(text)), text)
 	}
 }
 

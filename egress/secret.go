@@ -7,21 +7,21 @@ import (
 	"log/slog"
 )
 
-// hidden is what a Secret shows of itself.
+// hidden is how a Secret prints.
 const hidden = "***"
 
-// Secret is a credential or a signing key. It prints *** under every verb, in JSON, in text encodings and in slog, so
-// that a struct holding one can be logged without a thought. The zero Secret is empty.
+// Secret is a credential or a signing key. It prints as *** with every fmt verb, in JSON, in text encodings and in
+// slog, so a struct that holds one is safe to log. The zero Secret is empty.
 type Secret struct {
-	// A pointer, because fmt does not call methods on unexported fields of other structs: it would print a string,
-	// but of a nested pointer it prints only the address.
+	// value is a pointer because fmt does not call methods on unexported fields. It would print a string there, but
+	// prints only the address of a pointer.
 	value *string
 }
 
 // NewSecret wraps a credential value as it is; signing secrets come from [ParseSecret].
 func NewSecret(value string) Secret { return Secret{value: &value} }
 
-// Empty reports whether there is nothing to keep secret.
+// Empty reports whether the secret has no value.
 func (s Secret) Empty() bool { return s.reveal() == "" }
 
 // Equal compares two secrets in a time that depends only on their lengths.
@@ -38,7 +38,7 @@ func (s Secret) GoString() string { return hidden }
 // Format writes *** whatever the verb; without it %x or %d would reach the value.
 func (s Secret) Format(f fmt.State, _ rune) { _, _ = io.WriteString(f, hidden) }
 
-// MarshalJSON returns "***". There is deliberately no way back.
+// MarshalJSON returns "***". A Secret cannot be unmarshaled.
 func (s Secret) MarshalJSON() ([]byte, error) { return []byte(`"` + hidden + `"`), nil }
 
 // MarshalText returns ***, which covers YAML and XML too.

@@ -32,7 +32,7 @@ const (
 	contentDigestFormat = "sha-256=:%s:"
 )
 
-// What Verify and ParseSecret refuse.
+// The errors of Verify and ParseSecret.
 var (
 	// ErrSecretFormat: the text is not base64 of 24 to 64 bytes. The text itself is never part of an error.
 	ErrSecretFormat = errors.New("signing secret must be base64 of 24 to 64 bytes, usually with the prefix whsec_")
@@ -50,7 +50,7 @@ var (
 // whsec_. Errors are ErrSecretFormat and never contain the text.
 func ParseSecret(text string) (Secret, error) {
 	key, err := base64.StdEncoding.Strict().DecodeString(strings.TrimPrefix(text, secretPrefix))
-	// The decoder skips line breaks, which a secret has no business containing.
+	// The decoder would skip line breaks.
 	if err != nil || strings.ContainsAny(text, "\r\n") || len(key) < minKeyBytes || len(key) > maxKeyBytes {
 		return Secret{}, ErrSecretFormat
 	}
@@ -101,7 +101,7 @@ func Verify(secrets []Secret, header http.Header, body []byte, now time.Time, to
 	return nil
 }
 
-// timelySignatures reads the headers and judges the timestamp.
+// timelySignatures parses the headers and checks the timestamp.
 func timelySignatures(header http.Header, now time.Time, tolerance time.Duration) (id string, at time.Time, signatures []string, err error) {
 	id, at, signatures, err = signatureHeaders(header)
 	if err != nil {
@@ -134,7 +134,7 @@ func signatureHeaders(header http.Header) (id string, at time.Time, signatures [
 	return ids[0], time.Unix(seconds, 0), signatures, nil
 }
 
-// anyEqual looks at every pair, so the time taken does not tell which one matched.
+// anyEqual compares every pair, so its timing does not reveal which one matched.
 func anyEqual(expected, received []string) bool {
 	found := false
 	for _, want := range expected {

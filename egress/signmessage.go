@@ -18,16 +18,16 @@ const (
 )
 
 const (
-	// messageTag tells our signatures from those that others have put on the same request.
+	// messageTag distinguishes our signatures from others on the same request.
 	messageTag = "countersign-callback"
-	// messageLife is how long after it was made a signature counts.
+	// messageLife is how long a signature is valid.
 	messageLife = 5 * time.Minute
 )
 
 // component is a part of a request that a signature covers, by its name in RFC 9421.
 type component struct{ name, value string }
 
-// signatureBase is the text that is signed: a line for each component, and what the signature says of itself (RFC 9421,
+// signatureBase returns the signed text: a line for each component, and one for the signature's parameters (RFC 9421,
 // section 2.5).
 func signatureBase(covered []component, parameters string) string {
 	var b strings.Builder
@@ -38,7 +38,7 @@ func signatureBase(covered []component, parameters string) string {
 	return b.String()
 }
 
-// coveredBy lists components as a signature names them.
+// coveredBy returns the list of component names for Signature-Input.
 func coveredBy(covered []component) string {
 	names := make([]string, 0, len(covered))
 	for _, c := range covered {
@@ -47,8 +47,8 @@ func coveredBy(covered []component) string {
 	return "(" + strings.Join(names, " ") + ")"
 }
 
-// signMessage adds a signature by each key to a callback that is whole otherwise: over where it goes, what it is and when it
-// was sent. Zero keys are left out.
+// signMessage adds a signature for each key to a finished callback. It covers the method, the URL, the content, the id
+// and the timestamp. Zero keys are skipped.
 func signMessage(keys []SigningKey, target *url.URL, header http.Header, at time.Time) {
 	covered := []component{{"@method", http.MethodPost}, {"@target-uri", targetURI(target)}}
 	for _, name := range []string{HeaderContentDigest, "content-type", HeaderID, HeaderTimestamp} {
@@ -73,8 +73,8 @@ func signMessage(keys []SigningKey, target *url.URL, header http.Header, at time
 	}
 }
 
-// targetURI is the address of a request as RFC 9421 has it: the host in lower case, without the scheme's own port, and the
-// rest as it is on the wire.
+// targetURI returns @target-uri as RFC 9421 defines it: a lower-case host without the default port, and the rest as it
+// is sent.
 func targetURI(u *url.URL) string {
 	host := strings.ToLower(u.Host)
 	if own := map[string]string{"https": ":443", "http": ":80"}[u.Scheme]; own != "" {

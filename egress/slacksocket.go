@@ -75,7 +75,7 @@ func (d *socketDialer) secure(ctx context.Context, network, addr string) (net.Co
 	}
 	ctx, cancel := context.WithTimeout(ctx, tlsTimeout)
 	defer cancel()
-	// A web socket begins as HTTP/1.1; offered anything else, a server may take it.
+	// A WebSocket handshake needs HTTP/1.1, so no other protocol is offered.
 	conn := tls.Client(raw, &tls.Config{
 		MinVersion: tls.VersionTLS12, RootCAs: d.config.RootCAs, ServerName: host, NextProtos: []string{"http/1.1"},
 	})
@@ -88,7 +88,7 @@ func (d *socketDialer) secure(ctx context.Context, network, addr string) (net.Co
 
 func (d *socketDialer) local(host string) bool { return d.config.AllowLoopback && isLoopbackHost(host) }
 
-// isSlackHost knows the hosts that Slack hands out sockets on, themselves and what is below them.
+// isSlackHost reports whether host is one of Slack's domains or their subdomains.
 func isSlackHost(host string) bool {
 	return slices.ContainsFunc([]string{"slack.com", "slack-gov.com"}, func(known string) bool {
 		return host == known || strings.HasSuffix(host, "."+known)

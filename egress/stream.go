@@ -11,49 +11,48 @@ import (
 
 const streamPiece = 32 << 10
 
-// errCutShort ends a stream whose answer broke off.
+// errCutShort is the error of a stream whose response broke off.
 var errCutShort = errors.New("the response was interrupted")
 
-// Stream is an answer on its way to the writer of Request.Answer, beside the recording of it and never in its way: what
-// is recorded does not wait for a writer, and a writer that fails or blocks stops nothing but the stream. It gets the
-// whole body without credentials, beyond Upstream.MaxResponseBytes too, until the deadline of the upstream or the end of
-// the context that Do was given.
+// Stream passes a response to the writer of Request.Answer while it is being recorded. Recording never waits for the
+// writer, and a writer that fails or blocks stops only the stream. The writer gets the whole scrubbed body, even beyond
+// Upstream.MaxResponseBytes, until the upstream's deadline or the end of Do's context.
 type Stream struct {
-	ctx    context.Context //nolint:containedctx // the life of the goroutine that writes, not of a call
+	ctx    context.Context //nolint:containedctx // the lifetime of the writing goroutine
 	done   chan struct{}
 	wake   chan struct{}
-	result error // once done is closed
+	result error // set before done is closed
 
 	mu     sync.Mutex
-	queue  [][]byte // bounded by what is recorded
+	queue  [][]byte // bounded by Upstream.MaxResponseBytes
 	ended  bool
-	broken error     // how the answer ended, if not well
-	rest   io.Reader // what comes after the recorded part
-	dead   bool      // the writer takes no more
-	roller roller
+	broken error     // set if the response broke off
+	rest   io.Reader // the body after the recorded part
+	dead   bool      // the writer is no longer used
+	scrub  streamScrubber
 }
 
-// ErrWriterHangs is part of what Wait returns while a Write that began before the deadline has not returned.
+// ErrWriterHangs is wrapped by Wait's error if a Write is still blocked at the deadline.
 var ErrWriterHangs = errors.New("the writer is blocked")
 
-// Wait returns when the writer is not used any more: nil once it was given the whole body, else why not. At the
-// deadline of the upstream it returns even if a Write has not (ErrWriterHangs); no other one begins then.
+// Wait returns when the stream has ended. Its error is nil if the writer got the whole body. At the upstream's deadline
+// it returns ErrWriterHangs if a Write is still blocked. No further Write starts after that.
 func (s *Stream) Wait() error {
 	select {
 	case <-s.done:
 	case <-s.ctx.Done():
 	}
 	select {
-	case <-s.done: // its end ends the context, too
+	case <-s.done: // the end of the stream also cancels the context
 		return s.result
 	default:
 		return fmt.Errorf("%w: %w", ErrWriterHangs, s.ctx.Err())
 	}
 }
 
-// startStream calls open, and writes to what it returns, in a goroutine that calls release at its end.
+// startStream starts a goroutine that calls open, writes the body to its result, and then calls release.
 func startStream(ctx context.Context, scrub scrubber, open func() io.Writer, release func()) *Stream {
-	s := &Stream{ctx: ctx, done: make(chan struct{}), wake: make(chan struct{}, 1), roller: roller{scrubber: scrub}}
+	s := &Stream{ctx: ctx, done: make(chan struct{}), wake: make(chan struct{}, 1), scrub: streamScrubber{scrubber: scrub}}
 	go func() {
 		defer release()
 		defer close(s.done)
@@ -65,12 +64,12 @@ func startStream(ctx context.Context, scrub scrubber, open func() io.Writer, rel
 	return s
 }
 
-// Write takes a piece of the answer. It never fails: it is a tee off the recording.
+// Write queues a part of the body. It never fails, because that would also stop the recording.
 func (s *Stream) Write(b []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.dead {
-		s.push(bytes.Clone(s.roller.next(b)))
+		s.push(bytes.Clone(s.scrub.next(b)))
 	}
 	return len(b), nil
 }
@@ -85,16 +84,16 @@ func (s *Stream) push(b []byte) {
 	}
 }
 
-// end says how the recording ended: with an error, with all that there is (rest is nil), or with more to come.
+// end reports that the recording has ended. err is its read error. rest is the remaining body, or nil if there is none.
 func (s *Stream) end(err error, rest io.Reader) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.ended, s.rest = true, rest
 	if err != nil {
-		s.broken = errCutShort // what net/http says may quote the upstream
+		s.broken = errCutShort // net/http's error may quote the upstream
 	}
 	if rest == nil {
-		s.push(s.roller.last(err != nil))
+		s.push(s.scrub.last(err != nil))
 		return
 	}
 	s.push(nil)
@@ -145,7 +144,7 @@ func (s *Stream) take() (pieces [][]byte, ended bool, err error) {
 	}
 }
 
-// finish reads on behind what is recorded, no faster than the writer takes it.
+// finish copies the body after the recorded part, as fast as the writer accepts it.
 func (s *Stream) finish(w io.Writer) error {
 	if s.broken != nil || s.rest == nil {
 		return s.broken
@@ -153,7 +152,7 @@ func (s *Stream) finish(w io.Writer) error {
 	buffer := make([]byte, streamPiece)
 	for {
 		n, err := s.rest.Read(buffer)
-		if clean := s.roller.next(buffer[:n]); len(clean) > 0 {
+		if clean := s.scrub.next(buffer[:n]); len(clean) > 0 {
 			if err := s.write(w, clean); err != nil {
 				return err
 			}
@@ -162,7 +161,7 @@ func (s *Stream) finish(w io.Writer) error {
 			continue
 		}
 		broke := !errors.Is(err, io.EOF)
-		if last := s.roller.last(broke); len(last) > 0 {
+		if last := s.scrub.last(broke); len(last) > 0 {
 			if err := s.write(w, last); err != nil {
 				return err
 			}
@@ -174,28 +173,28 @@ func (s *Stream) finish(w io.Writer) error {
 	}
 }
 
-// roller takes secrets out of a body that comes in pieces. It holds back what could be the beginning of one, and no more: of
-// a stream of events nothing else may come for a long time.
-type roller struct {
+// streamScrubber removes secrets from a body that arrives in parts. It holds back only what could be the start of a
+// secret, because an event stream may send nothing more for a long time.
+type streamScrubber struct {
 	scrubber
 	held, given []byte
 }
 
-// next returns what is certain of all that was given so far and not yet returned. It is good until the next call, and as
-// long as b is left alone.
-func (r *roller) next(b []byte) []byte {
+// next adds b and returns the scrubbed bytes that are safe to pass on. They are valid until the next call, or until b
+// changes.
+func (r *streamScrubber) next(b []byte) []byte {
 	if len(r.needles) == 0 {
 		return b
 	}
 	r.held = append(r.held, b...)
-	clean, used, _ := r.scan(r.held, len(r.held)-r.begun(r.held))
+	clean, used, _ := r.scan(r.held, len(r.held)-r.partialSuffix(r.held))
 	r.given = append(r.given[:0], clean...)
 	r.held = append(r.held[:0], r.held[used:]...)
 	return r.given
 }
 
-// last returns what was held back; broke says that the body did not end there by itself, see scrubber.tail.
-func (r *roller) last(broke bool) []byte {
+// last returns the bytes that were held back. broke means that the body was interrupted; see scrubber.tail.
+func (r *streamScrubber) last(broke bool) []byte {
 	clean, _ := r.bytes(r.held, len(r.held))
 	if broke {
 		clean, _ = r.tail(clean)

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Timing of one try. What did not happen, as with a connection that was reused, is zero. Behind a proxy, Connect is of the
-// connection to it.
+// Timing has the phases of one try. A phase that did not happen, as on a reused connection, is zero. With a proxy,
+// Connect is the connection to the proxy.
 type Timing struct {
 	DNS       time.Duration
 	Connect   time.Duration
@@ -16,16 +16,16 @@ type Timing struct {
 	FirstByte time.Duration // from the start of the try
 }
 
-// stopwatch follows a request through net/http, whose dial may outlive the request: hence the lock.
+// stopwatch times a request. It needs a lock, because net/http's dial may outlive the request.
 type stopwatch struct {
 	now     func() time.Time
 	started time.Time
 
-	mu                 sync.Mutex
-	timing             Timing
-	address            string
-	dns, connect, hand time.Time
-	handshake          error
+	mu                     sync.Mutex
+	timing                 Timing
+	address                string
+	dns, connect, tlsStart time.Time
+	handshake              error
 }
 
 func newStopwatch(now func() time.Time) *stopwatch { return &stopwatch{now: now, started: now()} }
@@ -36,9 +36,9 @@ func (w *stopwatch) trace() *httptrace.ClientTrace {
 		DNSDone:           func(httptrace.DNSDoneInfo) { w.stop(w.dnsStarted, &w.timing.DNS) },
 		ConnectStart:      func(_, _ string) { w.start(&w.connect) },
 		ConnectDone:       func(_, _ string, _ error) { w.stop(w.connectStarted, &w.timing.Connect) },
-		TLSHandshakeStart: func() { w.start(&w.hand) },
+		TLSHandshakeStart: func() { w.start(&w.tlsStart) },
 		TLSHandshakeDone: func(_ tls.ConnectionState, err error) {
-			w.stop(w.handStarted, &w.timing.TLS)
+			w.stop(w.tlsStarted, &w.timing.TLS)
 			w.set(func() { w.handshake = err })
 		},
 		GotConn: func(info httptrace.GotConnInfo) {
@@ -51,7 +51,7 @@ func (w *stopwatch) trace() *httptrace.ClientTrace {
 
 func (w *stopwatch) dnsStarted() time.Time     { return w.dns }
 func (w *stopwatch) connectStarted() time.Time { return w.connect }
-func (w *stopwatch) handStarted() time.Time    { return w.hand }
+func (w *stopwatch) tlsStarted() time.Time     { return w.tlsStart }
 func (w *stopwatch) tryStarted() time.Time     { return w.started }
 
 func (w *stopwatch) set(change func()) {
@@ -66,7 +66,8 @@ func (w *stopwatch) stop(since func() time.Time, d *time.Duration) {
 	w.set(func() { *d = w.now().Sub(since()) })
 }
 
-// read returns what was seen so far. An error of the handshake is marked as one: crypto/tls has no type for most.
+// read returns the timing and the address so far. It marks a handshake error, because crypto/tls has no type for most
+// of them.
 func (w *stopwatch) read(err error) (Timing, string, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

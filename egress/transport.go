@@ -20,26 +20,25 @@ const (
 	maxResponseHeaders  = 64 << 10
 	defaultConnsPerHost = 16
 	idleConnsPerHost    = 4
-	// silence is how long a connection of HTTP/2 may say nothing until it is asked whether it is still there, and then again.
-	silence = 5 * time.Second
+	// pingAfter is how long an HTTP/2 connection may be silent before a ping, and how long the ping may take.
+	pingAfter = 5 * time.Second
 )
 
-// NewTransport returns the transport for destinations that somebody else chose. Connections are kept for reuse, so a
-// request must not carry anything that lets net/http send it again (see newBody). The caller decides about redirects:
-// use RoundTrip, or NewClient.
+// NewTransport returns a transport for untrusted destinations. It reuses connections, so net/http must not be able to
+// resend a request; see newBody. Use RoundTrip or NewClient, so that redirects are not followed.
 func NewTransport(policy Policy) *http.Transport {
 	conns := policy.MaxConnsPerHost
 	if conns <= 0 {
 		conns = defaultConnsPerHost
 	}
 	return &http.Transport{
-		Proxy:               nil, // a proxy from the environment would be all that the dial check sees
+		Proxy:               nil, // with the environment's proxy, the guard would see only the proxy's address
 		DialContext:         newGuard(policy).dial,
 		TLSClientConfig:     policy.tlsConfig(),
 		TLSHandshakeTimeout: tlsTimeout,
-		ForceAttemptHTTP2:   true, // a dialer of our own turns it off otherwise
-		// One whose other end has vanished would be used, in vain, for as long as there is something to send.
-		HTTP2:                  &http.HTTP2Config{SendPingTimeout: silence, PingTimeout: silence},
+		ForceAttemptHTTP2:   true, // a custom dialer disables it otherwise
+		// Without pings, a connection whose peer has vanished stays in use for as long as there are requests.
+		HTTP2:                  &http.HTTP2Config{SendPingTimeout: pingAfter, PingTimeout: pingAfter},
 		DisableCompression:     true,
 		ResponseHeaderTimeout:  deliverTimeout,
 		MaxResponseHeaderBytes: maxResponseHeaders,
@@ -58,11 +57,11 @@ func (g *guard) dial(ctx context.Context, network, addr string) (net.Conn, error
 	return g.direct(ctx, network, addr)
 }
 
-// errUnreached is that of a name with several addresses, some of which are refused.
+// errUnreached is the error for a name that has both refused and unreachable addresses.
 var errUnreached = errors.New("no allowed address could be reached")
 
-// direct connects without a proxy. If an address was refused, the error does not name it, as that of net would. It is a
-// BlockedError only if no other was allowed: one that cannot be reached now may be so later.
+// direct connects without a proxy. Unlike the errors of package net, its error never names a refused address. It is a
+// BlockedError only if all addresses were refused, because an unreachable one may come back.
 func (g *guard) direct(ctx context.Context, network, addr string) (net.Conn, error) {
 	var refusal atomic.Pointer[BlockedError] // two address families are tried at once
 	var allowed atomic.Bool

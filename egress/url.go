@@ -13,19 +13,19 @@ import (
 	"golang.org/x/net/idna"
 )
 
-// ErrURL is what errors.Is finds in every refusal of CheckURL. The texts speak of the caller's own URL only.
+// ErrURL is wrapped by every error of CheckURL. These errors describe only the caller's own URL.
 var ErrURL = errors.New("url is not allowed")
 
 const maxURLBytes = 2048
 
-// hostNames maps names as browsers do (case, width, dots), then refuses what is not a host name. Mapping comes first:
-// a name may turn into an address only by being mapped.
+// hostNames maps names as browsers do (case, width, dots), and then validates them. Mapping comes first, because it can
+// turn a name into an IP address.
 var hostNames = idna.New(idna.MapForLookup(), idna.BidiRule(), idna.StrictDomainName(true), idna.VerifyDNSLength(true))
 
-// CheckURL applies the rules for URLs that callers choose, both when they are submitted and when they are used: https
-// (http if the policy allows it), no userinfo, no fragment, an allowed port, no IP literal unless the policy allows that
-// address, no trailing dot, at most 2,048 bytes. It returns the URL with its host in lower-case ASCII (IDNA). It
-// resolves nothing; names are judged at the dial. Errors are ErrURL.
+// CheckURL validates a URL that a caller chose, at submit and again before each use. It requires https, or http if the
+// policy allows it, an allowed port and at most 2,048 bytes. It refuses userinfo, a fragment, a trailing dot, and an IP
+// address that the policy does not allow. It returns the URL with its host in lower-case ASCII (IDNA). Names are
+// resolved and checked at the dial. Errors wrap ErrURL.
 func CheckURL(raw string, policy Policy) (*url.URL, error) {
 	u, err := parseURL(raw)
 	if err != nil {
@@ -48,8 +48,8 @@ func CheckURL(raw string, policy Policy) (*url.URL, error) {
 	return u, nil
 }
 
-// escapeQuery escapes what HTTP takes in no address. net/url does that with a path, but sends a query as it stands, which
-// strict receivers answer with 400.
+// escapeQuery escapes the characters that a URL may not contain. net/url does that for a path but not for a query, and
+// strict receivers respond with 400.
 func escapeQuery(query string) string {
 	var b strings.Builder
 	for _, c := range []byte(query) {
@@ -62,8 +62,8 @@ func escapeQuery(query string) string {
 	return b.String()
 }
 
-// Origin returns scheme://host:port with the port always written out, of a URL that CheckURL returned. Two URLs are
-// under one origin exactly when these strings are equal.
+// Origin returns scheme://host:port of a URL from CheckURL, always with the port. Two URLs have the same origin exactly
+// if these strings are equal.
 func Origin(u *url.URL) string {
 	return u.Scheme + "://" + net.JoinHostPort(strings.ToLower(u.Hostname()), effectivePort(u))
 }
@@ -72,7 +72,7 @@ func refuseURL(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrURL, fmt.Sprintf(format, args...))
 }
 
-// parseURL refuses before parsing what parsers are known to disagree about.
+// parseURL parses a URL, and refuses input that parsers are known to read differently.
 func parseURL(raw string) (*url.URL, error) {
 	if len(raw) > maxURLBytes {
 		return nil, refuseURL("longer than %d bytes", maxURLBytes)
@@ -104,7 +104,7 @@ func checkHost(name string, policy Policy) (host string, local bool, err error) 
 		return checkLiteral(addr, policy)
 	}
 	if host, err = hostNames.ToASCII(name); err == nil && host != name {
-		_, err = hostNames.ToASCII(host) // bytes that are no text are encoded without complaint, and only refused like this
+		_, err = hostNames.ToASCII(host) // the first pass encodes invalid UTF-8, and only a second one refuses it
 	}
 	if err != nil || strings.HasSuffix(host, ".") {
 		return "", false, refuseURL("host must be a valid name that does not end in a dot")
@@ -139,8 +139,8 @@ func checkLiteral(addr netip.Addr, policy Policy) (string, bool, error) {
 	return addr.String(), addr.IsLoopback() && policy.AllowLoopback, nil
 }
 
-// endsInNumber finds the spellings that some resolvers read as an address: 127.1, 0177.0.0.1, 0x7f000001 (the rule of
-// the WHATWG URL standard).
+// endsInNumber detects names that some resolvers read as an address, such as 127.1, 0177.0.0.1 and 0x7f000001. The rule
+// is from the WHATWG URL standard.
 func endsInNumber(host string) bool {
 	last := host[strings.LastIndexByte(host, '.')+1:]
 	if last != "" && strings.Trim(last, "0123456789") == "" {

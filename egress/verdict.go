@@ -9,19 +9,19 @@ import (
 	"time"
 )
 
-// Class says what a callback attempt came to.
+// Class is the result of a callback attempt.
 type Class string
 
 const (
-	// Delivered means that the receiver answered 2xx.
+	// Delivered means that the receiver responded with 2xx.
 	Delivered Class = "delivered"
-	// Failed means that this attempt failed, another may follow.
+	// Failed means that this attempt failed. Another may follow.
 	Failed Class = "failed"
-	// Gone means that the receiver answered 410 or asked to be disabled; nothing more is sent to this endpoint.
+	// Gone means that the receiver responded with 410 or asked to be disabled. Nothing more is sent to this endpoint.
 	Gone Class = "gone"
 	// Aborted means that the receiver asked not to be sent this message again.
 	Aborted Class = "aborted"
-	// Blocked means that our egress policy refuses the destination; trying again is no use.
+	// Blocked means that the egress policy refuses the destination. A retry would not help.
 	Blocked Class = "blocked"
 )
 
@@ -31,21 +31,21 @@ const (
 	jitterSpread  = 0.2
 )
 
-// Verdict is what a receiver's answer means for the delivery and its endpoint.
+// Verdict is what a receiver's response means for the delivery and its endpoint.
 type Verdict struct {
 	Class Class
-	// Retry: another attempt may follow, at NextAttempt.
+	// Retry means that another attempt may follow; see NextAttempt.
 	Retry bool
-	// RetryAfter is how long the whole endpoint asked to be left alone, at most 24 h. Zero: it did not.
+	// RetryAfter is the pause that the receiver requested for the whole endpoint, at most 24 h, or zero.
 	RetryAfter time.Duration
-	// SlowDown: the receiver is overloaded; the next attempt waits at least a minute.
+	// SlowDown means that the receiver is overloaded. The next attempt waits at least a minute.
 	SlowDown bool
-	// DisableEndpoint: the endpoint must be disabled and its owner told.
+	// DisableEndpoint means that the endpoint must be disabled, and its owner told.
 	DisableEndpoint bool
 }
 
-// Classify reads the answer to a callback. It is pure; now is for a Retry-After that names a date. With err, status and
-// header are those of an answer that came before it, or zero. A complete head counts whatever became of the body.
+// Classify interprets the response to a callback. It is pure, and uses now only for a Retry-After with a date. A status
+// counts even if the body failed. err is used only if status is zero.
 func Classify(status int, header http.Header, err error, now time.Time) Verdict {
 	if status == 0 {
 		return classifyError(err)
@@ -82,7 +82,7 @@ func classifyError(err error) Verdict {
 	}
 }
 
-// retryAfter reads RFC 9110 section 10.2.3: seconds or a date. Nonsense and the past are zero.
+// retryAfter parses seconds or a date (RFC 9110 section 10.2.3). It returns zero for an invalid or past value.
 func retryAfter(value string, now time.Time) time.Duration {
 	wait := time.Duration(0)
 	if value != "" && strings.Trim(value, "0123456789") == "" {
@@ -102,12 +102,13 @@ var defaultSchedule = []time.Duration{
 	20 * time.Hour, 24 * time.Hour,
 }
 
-// DefaultSchedule is the one Standard Webhooks suggests: the wait before each of 10 attempts, 75 h 35 min in all.
+// DefaultSchedule returns the waits before each of 10 attempts, as Standard Webhooks suggests. They add up to 75 h 35
+// min.
 func DefaultSchedule() []time.Duration { return slices.Clone(defaultSchedule) }
 
-// NextAttempt says how long to wait after attempt (counted from 1) came to verdict, and whether there is another one at
-// all. Each wait of the schedule varies by a fifth either way; jitter returns numbers in [0, 1), and nil means none. An
-// overloaded receiver gets at least a minute, and one that said when to come back gets at least that.
+// NextAttempt returns the wait after an attempt, counted from 1, and whether another attempt follows. Each wait varies
+// by up to 20%. jitter returns numbers in [0, 1), and may be nil. The wait is at least a minute after SlowDown, and at
+// least RetryAfter.
 func NextAttempt(schedule []time.Duration, attempt int, verdict Verdict, jitter func() float64) (time.Duration, bool) {
 	if !verdict.Retry || attempt < 0 || attempt >= len(schedule) {
 		return 0, false

@@ -1,4 +1,4 @@
-// Package egresstest holds what tests of outbound calls share.
+// Package egresstest has helpers for tests of outbound calls.
 package egresstest
 
 import (
@@ -8,10 +8,8 @@ import (
 	"testing"
 )
 
-// Refusing returns a loopback address ("127.0.0.1:port") that refuses every connection until the
-// test ends. The port is bound and never listened on, so that no server of another test can be
-// given it meanwhile: the address of a closed server may be somebody else's a moment later, who
-// then gets the calls.
+// Refusing returns a loopback address ("127.0.0.1:port") that refuses every connection until the test ends. The port
+// stays bound without listening. A closed server's port would not do, because another test's server could take it.
 func Refusing(tb testing.TB) string {
 	tb.Helper()
 	socket, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
