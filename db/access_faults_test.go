@@ -2,70 +2,15 @@ package db_test
 
 import (
 	"context"
-	"fmt"
-	"strings"
-	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/google/uuid"
-	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/require"
 
-	"countersign/audit"
 	"countersign/db"
 	"countersign/db/dbtest"
 )
-
-// accessCutter cuts the next write of access records. The batch writer has its own context, so a cut in the caller's
-// context would not reach it.
-type accessCutter struct {
-	saw
-	next atomic.Pointer[cut]
-}
-
-func (a *accessCutter) TraceBatchStart(ctx context.Context, conn *pgx.Conn, b pgx.TraceBatchStartData) context.Context {
-	for _, q := range b.Batch.QueuedQueries {
-		if strings.Contains(q.SQL, "INSERT INTO access_batches") {
-			return a.start(context.WithValue(ctx, cutKey{}, a.next.Swap(nil)), conn)
-		}
-	}
-	return ctx
-}
-
-func TestEveryWriteMayFailForAnAccessRecord(t *testing.T) {
-	t.Parallel()
-	for _, late := range []bool{false, true} {
-		t.Run(fmt.Sprint("committed=", late), func(t *testing.T) {
-			t.Parallel()
-			f, cutter := setup(t), &accessCutter{}
-			config := sawedPool(t, f.url).Config()
-			config.ConnConfig.Tracer = cutter
-			pool, err := pgxpool.NewWithConfig(t.Context(), config)
-			require.NoError(t, err)
-			t.Cleanup(pool.Close)
-			store := dbtest.Store(t, pool, &dbtest.Outbox{})
-
-			cutter.next.Store(&cut{at: 1, late: late})
-			_, err = store.RecordAccess(t.Context(), accessOf("ci", "/refused"))
-			require.ErrorIs(t, err, db.ErrUnavailable, "the call must not be sent")
-			sent, err := store.RecordAccess(t.Context(), accessOf("ci", "/sent"))
-			require.NoError(t, err)
-			sent.Finish(audit.AccessResult{Status: 200})
-
-			cutter.next.Store(&cut{at: 1, late: late}) // the results are written again, too
-			super := superuser(t, f.url)
-			dbtest.Eventually(t, "both records have their result", func() bool {
-				return strings.Join(accessRows(t, super), ", ") == "/refused database, /sent 200"
-			})
-			store.Close()
-			entered(t, super)
-			report := verify(t, exported(t, f, db.Selection{}))
-			require.Empty(t, report.Findings)
-			require.EqualValues(t, 2, report.AccessRecords)
-		})
-	}
-}
 
 func TestEveryWriteMayFailForAnAccessSlot(t *testing.T) {
 	t.Parallel()
@@ -96,5 +41,31 @@ func TestEveryWriteMayFailForAnAccessSlot(t *testing.T) {
 	for _, at := range whole.commits {
 		use(&cut{at: at})
 		use(&cut{at: at, late: true})
+	}
+}
+
+func TestEveryWriteMayFailForAHeldRequest(t *testing.T) {
+	t.Parallel()
+	f := setup(t)
+	store := dbtest.Store(t, sawedPool(t, f.url), &dbtest.Outbox{})
+	for i, late := range []bool{false, true} {
+		req := request(t, eventful())
+		req.Join = &db.Join{Mode: db.JoinUncollected, Request: [32]byte{byte(i)}, Hold: time.Hour}
+		res, err := f.store.Submit(t.Context(), req)
+		require.NoError(t, err)
+		id := res.Ticket.ID
+		_, err = f.store.Advance(t.Context(), db.Ref{ID: id}, verbs["Decide"].do)
+		require.NoError(t, err)
+		held := func() bool {
+			held, err := store.Held(t.Context(), id, time.Hour)
+			require.NoError(t, err)
+			return held
+		}
+		require.True(t, held())
+		cutOff := context.WithValue(t.Context(), cutKey{}, &cut{at: 1, late: late})
+		require.ErrorIs(t, store.EndHold(cutOff, id, req.Submission.ID), db.ErrUnavailable)
+		require.Equal(t, !late, held())
+		require.NoError(t, store.EndHold(t.Context(), id, req.Submission.ID))
+		require.False(t, held())
 	}
 }

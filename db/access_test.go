@@ -125,7 +125,7 @@ func TestHoldsStopAccess(t *testing.T) {
 	require.Empty(t, rowsOf(t, s.super, `SELECT 1 FROM audit.access WHERE path = '/unrecorded'`))
 }
 
-func TestAccessSurvivesALostCommit(t *testing.T) {
+func TestEveryWriteMayFailForAnAccessRecord(t *testing.T) {
 	t.Parallel()
 	for _, committed := range []bool{false, true} {
 		t.Run(fmt.Sprint("committed=", committed), func(t *testing.T) {
