@@ -1,0 +1,138 @@
+package jobs_test
+
+import (
+	"context"
+	"encoding/json"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"sync/atomic"
+	"testing"
+
+	"github.com/modelcontextprotocol/go-sdk/mcp"
+	"github.com/stretchr/testify/require"
+
+	"countersign/approvals"
+	"countersign/audit"
+	"countersign/db"
+	"countersign/internal/accesscall"
+	"countersign/internal/toolcall"
+	"countersign/jobs"
+)
+
+// toolServer is an MCP server of the official SDK with the one tool erase.
+type toolServer struct {
+	*mcp.Server
+	calls atomic.Int32
+	down  atomic.Bool
+}
+
+func (s *toolServer) define(description string) {
+	s.AddTool(&mcp.Tool{Name: "erase", Description: description, InputSchema: json.RawMessage(`{"type":"object"}`)},
+		func(context.Context, *mcp.CallToolRequest) (*mcp.CallToolResult, error) {
+			s.calls.Add(1)
+			return &mcp.CallToolResult{Content: []mcp.Content{&mcp.TextContent{Text: "erased"}}}, nil
+		})
+}
+
+// submitTool opens the ticket of a call to erase, as the server defines it now.
+func (w *world) submitTool(r *jobs.Runner) string {
+	w.tb.Helper()
+	tools, err := r.ListTools(w.tb.Context(), "billing", callerName, "")
+	require.NoError(w.tb, err)
+	config, request := w.config.Load(), w.request(call{quiet: true})
+	caller, _ := config.Caller(callerName)
+	request.Submission.Call = toolcall.New("billing", "erase", tools[0].Digest, nil)
+	request.Plan = config.Plan(caller, "", request.Submission.Call, wallClock())
+	request.Plan.OnRepeat = true // so that the test decides when it is sent
+	res, err := w.store.Submit(w.tb.Context(), request)
+	require.NoError(w.tb, err)
+	return w.decide(res.Ticket.ID, "ana", approvals.Approve).ID
+}
+
+func TestToolCallIsSentOnlyWithItsSubmittedDefinition(t *testing.T) {
+	t.Parallel()
+	tools := &toolServer{Server: mcp.NewServer(&mcp.Implementation{Name: "test"}, nil)}
+	tools.define("first")
+	sdk := mcp.NewStreamableHTTPHandler(func(*http.Request) *mcp.Server { return tools.Server }, &mcp.StreamableHTTPOptions{Stateless: true})
+	server := httptest.NewServer(http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
+		if tools.down.Load() {
+			rw.WriteHeader(http.StatusBadGateway)
+			return
+		}
+		sdk.ServeHTTP(rw, r)
+	}))
+	t.Cleanup(server.Close)
+	w := setup(t, func(s *shape) {
+		s.upstream = server.URL
+		s.swap = []string{"idempotent: false", "protocol: mcp", "methods: [GET]", "tool: read", "methods: [PATCH]", "tool: patch"}
+	})
+	r := w.started()
+	sent, changed, down := w.submitTool(r), w.submitTool(r), w.submitTool(r)
+
+	_, status, body := w.repeat(r, sent).seen()
+	require.Equal(t, http.StatusOK, status)
+	require.Contains(t, body, "erased")
+	require.Equal(t, approvals.Succeeded, w.ticket(sent).State)
+
+	tools.define("second")
+	heads, _, _ := w.repeat(r, changed).seen()
+	require.Zero(t, heads)
+	require.Equal(t, "tool_changed", w.ticket(changed).Problem.Code)
+
+	tools.down.Store(true)
+	w.repeat(r, down)
+	require.Equal(t, []any{approvals.Failed, "upstream_unreachable"}, []any{w.ticket(down).State, w.ticket(down).Problem.Code})
+	_, err := r.ListTools(t.Context(), "billing", callerName, "")
+	require.Error(t, err)
+	require.EqualValues(t, 1, tools.calls.Load())
+}
+
+func TestPreviewIsReadWithCredentialsAndGuardsTheCall(t *testing.T) {
+	t.Parallel()
+	w := setup(t, func(s *shape) {
+		s.more = `preview: {path: "/customers/42", if_match: true}`
+		s.swap = []string{"idempotent: false", "concurrency: 1"}
+	})
+	w.upstream.answers(func(rw http.ResponseWriter, r *http.Request) {
+		if rw.Header().Set("Etag", `"v1"`); r.Method != http.MethodGet {
+			rw.WriteHeader(http.StatusPreconditionFailed)
+		}
+		_, _ = io.WriteString(rw, `{"name":"Ada"}`)
+	})
+	w.run()
+	id := w.submit(call{quiet: true}).ID
+	w.await(id, "previewed", func(t approvals.Ticket) bool { return !t.AwaitsPreview() })
+	w.decide(id, "ana", approvals.Approve)
+	w.awaitState(id, approvals.Failed)
+	require.Contains(t, w.ticket(id).Problem.Detail, "the object changed")
+	sent := w.upstream.requests()
+	require.Len(t, sent, 2)
+	require.Equal(t, []string{"GET", "Bearer first", `"v1"`}, []string{sent[0].method, sent[0].header.Get("Authorization"), sent[1].header.Get("If-Match")})
+}
+
+func TestAccessCallIsStreamedAndCountsForTheBreaker(t *testing.T) {
+	t.Parallel()
+	w := setup(t, func(s *shape) {
+		s.swap = []string{"idempotent: false", "concurrency: 1, breaker: {failures: 1, within: 1m, for: 10m}"}
+	})
+	r := w.started()
+	request := accesscall.Request{
+		Config: w.config.Load(), Call: approvals.Call{Upstream: "billing", Method: http.MethodGet, Path: "/a"},
+		Record: audit.AccessRecord{Caller: callerName, Upstream: "billing", Method: http.MethodGet, Path: "/a", Rule: "read-only"},
+	}
+	for _, want := range []int{http.StatusOK, http.StatusServiceUnavailable} {
+		w.upstream.status(want)
+		access, err := r.BeginAccess(t.Context(), request)
+		require.NoError(t, err)
+		s := newSink()
+		require.NoError(t, access.Send(t.Context(), s))
+		_, status, _ := s.seen()
+		require.Equal(t, want, status)
+	}
+	_, err := r.BeginAccess(t.Context(), request)
+	var full *db.NoRoomError
+	require.ErrorAs(t, err, &full)
+	require.True(t, full.Open)
+	require.Equal(t, "Bearer first", w.upstream.requests()[0].header.Get("Authorization"))
+}
