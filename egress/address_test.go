@@ -11,7 +11,7 @@ import (
 	"countersign/egress"
 )
 
-func TestAnAddressInsideAnotherIsJudgedWhateverIsAllowedOfTheOuter(t *testing.T) {
+func TestEmbeddedIPv4IsCheckedEvenInAnAllowedPrefix(t *testing.T) {
 	t.Parallel()
 	policy := egress.Policy{AllowPrefixes: []netip.Prefix{netip.MustParsePrefix("::/0")}}
 	check := func(addr string) error {
@@ -31,16 +31,16 @@ func TestAnAddressInsideAnotherIsJudgedWhateverIsAllowedOfTheOuter(t *testing.T)
 	require.EqualError(t, errors.Unwrap(egress.CheckAddr(netip.AddrPort{}, policy)), "no address")
 }
 
-func TestNothingButTCPIsDialled(t *testing.T) {
+func TestOnlyTCPIsDialled(t *testing.T) {
 	t.Parallel()
 	_, err := egress.NewTransport(loopback()).DialContext(t.Context(), "udp", "127.0.0.1:9")
 	require.EqualError(t, errors.Unwrap(err), `network "udp4" is not tcp`)
 }
 
-// padded is a text that is made as long as asked.
+// padded returns a text of the given length.
 func padded(text string, length int) string { return text + strings.Repeat("a", length-len(text)) }
 
-func TestAURLIsRefusedForItsOwnReason(t *testing.T) {
+func TestCheckURLNamesTheReason(t *testing.T) {
 	t.Parallel()
 	policy := egress.Policy{DenyHosts: []string{"own.example"}}
 	for _, p := range []string{"127.0.0.0/8", "169.254.0.0/16", "::/0"} {
@@ -77,7 +77,7 @@ func TestAURLIsRefusedForItsOwnReason(t *testing.T) {
 	require.Equal(t, "%22", got.RawQuery)
 }
 
-func TestAPathIsRefusedForItsOwnReason(t *testing.T) {
+func TestCheckPathNamesTheReason(t *testing.T) {
 	t.Parallel()
 	for why, paths := range map[string][]string{
 		"has an invalid escape":                       {"/%", "/%2", "/%zz"},
@@ -98,7 +98,7 @@ func TestAPathIsRefusedForItsOwnReason(t *testing.T) {
 	}
 }
 
-func TestAnUpstreamIsRefusedForEachFaultAlone(t *testing.T) {
+func TestCheckUpstreamFindsEachFault(t *testing.T) {
 	t.Parallel()
 	for why, urls := range map[string][]string{
 		"url": {"ftp://a.example", "https://:1"}, "host": {"https://a<b"},

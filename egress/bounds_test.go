@@ -13,7 +13,7 @@ import (
 	"countersign/egress"
 )
 
-func TestEveryInputIsTakenUpToItsBoundAndNoFurther(t *testing.T) {
+func TestInputsAreAcceptedUpToTheirLimits(t *testing.T) {
 	t.Parallel()
 	target := receiver(t, says(200, ""), says(200, ""))
 	deliverer := newDeliverer(t, egress.DelivererConfig{Policy: loopback()})
@@ -75,7 +75,7 @@ func TestEveryInputIsTakenUpToItsBoundAndNoFurther(t *testing.T) {
 	}
 }
 
-func TestATransportBoundsEveryWaitAndItsConnections(t *testing.T) {
+func TestTransportHasTimeoutsAndConnectionLimits(t *testing.T) {
 	t.Parallel()
 	got := egress.NewTransport(egress.Policy{})
 	require.Equal(t, 5*time.Second, got.TLSHandshakeTimeout)
@@ -88,8 +88,8 @@ func TestATransportBoundsEveryWaitAndItsConnections(t *testing.T) {
 	require.Equal(t, 1, egress.NewTransport(egress.Policy{MaxConnsPerHost: 1}).MaxConnsPerHost)
 }
 
-// Rows, metrics and callers hold these words.
-func TestWordsThatAreStoredOrSentKeepTheirSpelling(t *testing.T) {
+// These values appear in stored rows, metrics and responses.
+func TestStoredConstantsAreStable(t *testing.T) {
 	t.Parallel()
 	for want, words := range map[string][]any{
 		"[answered not_sent unknown]":                         {egress.Answered, egress.NotSent, egress.Unknown},
@@ -105,7 +105,7 @@ func TestWordsThatAreStoredOrSentKeepTheirSpelling(t *testing.T) {
 	}
 }
 
-func TestAClassOfStatusEndsWhereItsHundredDoes(t *testing.T) {
+func TestStatusClassBoundaries(t *testing.T) {
 	t.Parallel()
 	const redirect = "the receiver answered with a redirect, which is not followed"
 	deliverer := newDeliverer(t, egress.DelivererConfig{Policy: loopback()})
@@ -128,7 +128,7 @@ func TestAReceiptIsSentOnlyIfItIsAHeaderValue(t *testing.T) {
 	}
 }
 
-func TestAnAttemptSaysHowLongEachStepTook(t *testing.T) {
+func TestAttemptReportsItsTiming(t *testing.T) {
 	t.Parallel()
 	server, roots := serveTLS(t)
 	port := portOf(t, server.Listener.Addr().String())
@@ -142,7 +142,7 @@ func TestAnAttemptSaysHowLongEachStepTook(t *testing.T) {
 	require.Less(t, got.Timing.FirstByte, got.Duration)
 }
 
-func TestATimestampMayBeOffByTheToleranceEitherWay(t *testing.T) {
+func TestTimestampToleranceAppliesBothWays(t *testing.T) {
 	t.Parallel()
 	secrets, at := attempt(t, "").Secrets, time.Unix(1000, 0)
 	header := http.Header{"Webhook-Id": {"id"}, "Webhook-Timestamp": {"1000"}, "Webhook-Signature": {egress.Sign(secrets, "id", at, nil)}}
@@ -153,7 +153,7 @@ func TestATimestampMayBeOffByTheToleranceEitherWay(t *testing.T) {
 	}
 }
 
-func TestAHandshakeNamesARateOnlyIfThereIsOneAndIsGrantedABoundedOne(t *testing.T) {
+func TestHandshakeRateIsOptionalAndCapped(t *testing.T) {
 	t.Parallel()
 	deliverer := newDeliverer(t, egress.DelivererConfig{Policy: loopback()})
 	asked := make(chan string, 1)

@@ -22,7 +22,7 @@ func challenge(tb testing.TB, target string) egress.ChallengeRequest {
 	return egress.ChallengeRequest{URL: target, ID: vectorID, Nonce: nonce, Secrets: []egress.Secret{secret(tb, vectorSecret)}, Origin: "countersign.example", Rate: 120}
 }
 
-// receiver answers POST and OPTIONS as told.
+// receiver responds to POST and OPTIONS as configured.
 func receiver(tb testing.TB, post, options http.HandlerFunc) string {
 	tb.Helper()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -137,7 +137,7 @@ func TestAChallengeIsASignedEvent(t *testing.T) {
 	require.Empty(t, options.Body)
 }
 
-func TestWhatCannotBeAChallengeIsNotSent(t *testing.T) {
+func TestInvalidChallengeIsNotSent(t *testing.T) {
 	t.Parallel()
 	server := serveRaw(t, answer(okAnswer))
 	deliverer := newDeliverer(t, egress.DelivererConfig{Policy: loopback()})
@@ -162,7 +162,7 @@ func TestWhatCannotBeAChallengeIsNotSent(t *testing.T) {
 	require.Zero(t, server.conns.Load())
 }
 
-func TestAChallengeWithoutAnAnswerIsNotFollowedByAHandshake(t *testing.T) {
+func TestNoHandshakeAfterAChallengeWithoutAResponse(t *testing.T) {
 	t.Parallel()
 	server := serveRaw(t, answer("")) // reads and hangs up, twice: the first time it may have been a stale connection
 	deliverer := newDeliverer(t, egress.DelivererConfig{Policy: loopback()})

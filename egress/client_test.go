@@ -48,7 +48,7 @@ func TestSlackClientReachesSlackOnly(t *testing.T) {
 	require.Zero(t, trap.conns.Load())
 }
 
-func TestSlackClientTalksToAnEmulatorWhenTold(t *testing.T) {
+func TestSlackClientReachesLoopbackIfAllowed(t *testing.T) {
 	t.Parallel()
 	server := serveRaw(t, answer("HTTP/1.1 302 Found\r\nLocation: http://169.254.169.254/\r\nContent-Length: 2\r\n\r\nok"))
 	client := egress.SlackClient(egress.SlackConfig{AllowLoopback: true})
@@ -94,7 +94,7 @@ func TestClientBoundsTimeAndSize(t *testing.T) {
 	})
 }
 
-func TestClientHoldsEveryRequestToThePolicy(t *testing.T) {
+func TestClientChecksEveryRequestAgainstThePolicy(t *testing.T) {
 	t.Parallel()
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(w, r.Proto) })) //nolint:gosec // a protocol name, in a test
 	server.EnableHTTP2 = true

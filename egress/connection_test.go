@@ -14,7 +14,7 @@ import (
 	"countersign/egress/egresstest"
 )
 
-func TestACallGoesOverTheConnectionThatStandsReady(t *testing.T) {
+func TestCallUsesThePreparedConnection(t *testing.T) {
 	t.Parallel()
 	secure, pool := serveTLS(t)
 	plain := serveRaw(t, answer(okAnswer))
@@ -35,7 +35,7 @@ func TestACallGoesOverTheConnectionThatStandsReady(t *testing.T) {
 	}
 }
 
-func TestWithoutAConnectionNothingIsAskedOfTheDoor(t *testing.T) {
+func TestBeforeDialDoesNotRunWithoutAConnection(t *testing.T) {
 	t.Parallel()
 	executor := newExecutor(t, egress.Policy{})
 	over, got := executor.Connect(t.Context(), egress.Upstream{BaseURL: mustURL("http://" + egresstest.Refusing(t))})
@@ -56,7 +56,7 @@ func TestWithoutAConnectionNothingIsAskedOfTheDoor(t *testing.T) {
 	require.Equal(t, []any{egress.NotSent, egress.ErrorConnect}, []any{outcome.Kind, outcome.ErrorClass})
 }
 
-func TestACertificateThatIsRefusedIsKnownBeforeAnythingIsPromised(t *testing.T) {
+func TestConnectDetectsARejectedClientCertificate(t *testing.T) {
 	t.Parallel()
 	ours, others := newAuthority(t, "ours"), newAuthority(t, "others")
 	address := secured(t, &tls.Config{
@@ -75,9 +75,9 @@ func TestACertificateThatIsRefusedIsKnownBeforeAnythingIsPromised(t *testing.T) 
 	over.Close()
 }
 
-// TestNobodyWaitsForAVerdictThatWasGiven: up to TLS 1.2 the handshake is over when the server has looked at our certificate, and over TLS 1.3
-// it gives out session tickets then.
-func TestNobodyWaitsForAVerdictThatWasGiven(t *testing.T) {
+// Up to TLS 1.2, the handshake ends after the server has checked our certificate. In TLS 1.3, a session ticket shows
+// that it has.
+func TestConnectDoesNotWaitOnceTheCertificateIsAccepted(t *testing.T) {
 	t.Parallel()
 	ours := newAuthority(t, "ours")
 	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
@@ -87,7 +87,7 @@ func TestNobodyWaitsForAVerdictThatWasGiven(t *testing.T) {
 		})
 		up := egress.Upstream{BaseURL: mustURL(address), RootCAs: ours.pool(), ClientCertificates: []tls.Certificate{ours.issue(t, "countersign", nil)}}
 		executor, quickest := newExecutor(t, egress.Policy{}), time.Hour
-		for range 20 { // of which a busy machine may hold up most
+		for range 20 { // a busy machine may delay most of them
 			began := time.Now() //nolint:forbidigo // how long it takes
 			over, got := executor.Connect(t.Context(), up)
 			quickest = min(quickest, time.Since(began)) //nolint:forbidigo // likewise
@@ -99,7 +99,7 @@ func TestNobodyWaitsForAVerdictThatWasGiven(t *testing.T) {
 	}
 }
 
-func TestAConnectionThatEndsAtTheDoorIsNoDoubt(t *testing.T) {
+func TestConnectionClosedDuringBeforeDialIsReplaced(t *testing.T) {
 	t.Parallel()
 	server, hangUp := hangsUpOnce(t)
 	up := egress.Upstream{BaseURL: server.url("")}
@@ -115,7 +115,7 @@ func TestAConnectionThatEndsAtTheDoorIsNoDoubt(t *testing.T) {
 	require.EqualValues(t, 1, server.effects.Load())
 }
 
-// hangsUpOnce ends its first connection when told, and answers over the others.
+// hangsUpOnce closes its first connection on request, and responds on the others.
 func hangsUpOnce(t *testing.T) (server *rawServer, hangUp func()) {
 	t.Helper()
 	over := make(chan struct{})

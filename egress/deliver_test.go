@@ -29,7 +29,7 @@ func attempt(tb testing.TB, target string) egress.Attempt {
 
 func loopback() egress.Policy { return egress.Policy{AllowLoopback: true, AllowHTTP: true} }
 
-func TestAnAddressInAnyScriptIsOneThatReceiversCanRead(t *testing.T) {
+func TestNonASCIIURLIsEscapedForReceivers(t *testing.T) {
 	t.Parallel()
 	server := serveRaw(t, answer(okAnswer))
 	deliverer := newDeliverer(t, egress.DelivererConfig{Policy: loopback()})
@@ -164,7 +164,7 @@ func TestHostileReceiversAreBounded(t *testing.T) {
 	}
 }
 
-func TestAFailureTellsCallersNothingOfOurNetwork(t *testing.T) {
+func TestFailuresDoNotRevealOurNetwork(t *testing.T) {
 	t.Parallel()
 	address := egresstest.Refusing(t)
 	secure := httptest.NewTLSServer(http.NotFoundHandler())
@@ -263,7 +263,7 @@ func TestDeliverOverTLSUsesHTTP2(t *testing.T) {
 	require.Positive(t, result.Timing.TLS)
 }
 
-func TestClassifyReadsTheReceiversAnswer(t *testing.T) {
+func TestClassifyInterpretsTheResponse(t *testing.T) {
 	t.Parallel()
 	now := time.Unix(vectorTime, 0).UTC()
 	retry := egress.Verdict{Class: egress.Failed, Retry: true}
@@ -323,7 +323,7 @@ func TestClassifyReadsTheReceiversAnswer(t *testing.T) {
 	}
 }
 
-func TestTheScheduleIsThatOfStandardWebhooks(t *testing.T) {
+func TestDefaultScheduleFollowsStandardWebhooks(t *testing.T) {
 	t.Parallel()
 	schedule, total := egress.DefaultSchedule(), time.Duration(0)
 	for _, wait := range schedule {
@@ -346,7 +346,7 @@ func TestTheScheduleIsThatOfStandardWebhooks(t *testing.T) {
 	require.False(t, more)
 }
 
-func TestNextAttemptHeedsTheVerdict(t *testing.T) {
+func TestNextAttemptFollowsTheVerdict(t *testing.T) {
 	t.Parallel()
 	schedule, least := egress.DefaultSchedule(), func() float64 { return 0 }
 	for _, c := range []struct {
@@ -370,7 +370,7 @@ func TestNextAttemptHeedsTheVerdict(t *testing.T) {
 	}
 }
 
-func TestACallerIsToldWhyAnAnswerDidNotDo(t *testing.T) {
+func TestFailedAttemptExplainsTheResponse(t *testing.T) {
 	t.Parallel()
 	for head, want := range map[string]string{
 		"302 Found\r\nLocation: /elsewhere":            "the receiver answered with a redirect, which is not followed",

@@ -39,7 +39,7 @@ func signingKey(tb testing.TB, seed []byte) egress.SigningKey {
 	return key
 }
 
-func TestTheKeySetIsThatOfRFC8037(t *testing.T) {
+func TestJWKSMatchesRFC8037(t *testing.T) {
 	t.Parallel()
 	key, other := signingKey(t, raw(t, rfcSeed)), signingKey(t, bytes.Repeat([]byte{7}, 32))
 	require.Equal(t, "whpk_"+base64.StdEncoding.EncodeToString(raw(t, rfcPublic)), key.PublicKey().String())
@@ -74,7 +74,7 @@ func TestAsymmetricSignaturesVerifyWithTheStandardLibrary(t *testing.T) {
 	require.Empty(t, egress.SignEd25519(nil, vectorID, time.Unix(vectorTime, 0), nil))
 }
 
-func TestBothKindsOfSignatureGoOutAndEitherVerifies(t *testing.T) {
+func TestBothSignatureKindsAreSentAndVerify(t *testing.T) {
 	t.Parallel()
 	server := serveRaw(t, answer(okAnswer))
 	key, former := signingKey(t, raw(t, rfcSeed)), signingKey(t, bytes.Repeat([]byte{7}, 32))

@@ -19,7 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// pipe is a connection whose other end has said something, and hung up.
+// pipe returns a connection whose peer has sent some bytes and closed it.
 func pipe(t *testing.T, said string) net.Conn {
 	t.Helper()
 	ours, theirs := net.Pipe()
@@ -44,7 +44,7 @@ func TestAnExchangeDialsOnceAndWritesNothingOnceItIsSealed(t *testing.T) {
 	require.Zero(t, n)
 }
 
-func TestAConnectionStandsForTwoSecondsAndLosesNothingItHeard(t *testing.T) {
+func TestIdleConnectionExpiresAndKeepsWhatItReadAhead(t *testing.T) {
 	t.Parallel()
 	for _, said := range []string{"", "early"} {
 		var at time.Time
@@ -80,7 +80,7 @@ func TestEachFailureHasItsClass(t *testing.T) {
 	}
 }
 
-func TestAFailureSaysOnceThatItsContextEnded(t *testing.T) {
+func TestWithCauseAddsTheContextErrorOnce(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
 	require.EqualError(t, withCause(ctx, io.EOF), "EOF")
@@ -100,7 +100,7 @@ func TestAProxyIsBlamedForATimeoutOnlyWhileItIsWaitedFor(t *testing.T) {
 	require.EqualError(t, w.blame(os.ErrDeadlineExceeded), "i/o timeout")
 }
 
-func TestADialFailsClosedOnWhatItCannotRead(t *testing.T) {
+func TestDialRefusesAnUnparsableAddress(t *testing.T) {
 	t.Parallel()
 	g := newUpstreamGuard(Policy{})
 	require.ErrorContains(t, errors.Unwrap(g.control("tcp4", "nowhere")), "parse address")
@@ -112,7 +112,7 @@ func TestADialFailsClosedOnWhatItCannotRead(t *testing.T) {
 	require.ErrorContains(t, g.connect(pipe(t, ""), "a.example:443"), "egress proxy: ask for a tunnel")
 }
 
-func TestOnlySlacksOwnNamesAreSlack(t *testing.T) {
+func TestIsSlackHost(t *testing.T) {
 	t.Parallel()
 	client, _ := SlackClient(SlackConfig{}).Transport.(*guardedTransport)
 	for host, want := range map[string]bool{"slack.com": true, "wss.slack-gov.com": true, "notslack.com": false, "slack.com.example": false} {
@@ -121,7 +121,7 @@ func TestOnlySlacksOwnNamesAreSlack(t *testing.T) {
 	}
 }
 
-func TestWhatComesBehindTheRecordingEndsAStreamAsItEnds(t *testing.T) {
+func TestStreamReportsHowTheUnrecordedRestEnded(t *testing.T) {
 	t.Parallel()
 	stream := func(w io.Writer, rest string, end error) error {
 		s := startStream(t.Context(), scrubbing("abcdefghijkl"), func() io.Writer { return w }, func() {})
@@ -145,12 +145,12 @@ func TestWhatComesBehindTheRecordingEndsAStreamAsItEnds(t *testing.T) {
 	require.NoError(t, stream(pipe(t, ""), "", io.EOF), "nothing is not written")
 }
 
-// hearing is a connection that takes whatever is written to it.
+// hearing is a connection that accepts every write.
 type hearing struct{ net.Conn }
 
 func (hearing) Write(b []byte) (int, error) { return len(b), nil }
 
-func TestATunnelIsOpenAfterA2xxAndNothingElse(t *testing.T) {
+func TestTunnelOpensOnlyAfter2xx(t *testing.T) {
 	t.Parallel()
 	connect := func(status, behind string) error {
 		return newGuard(Policy{}).connect(hearing{pipe(t, "HTTP/1.1 "+status+" X\r\nContent-Length: 0\r\n\r\n"+behind)}, "a.example:443")
@@ -162,7 +162,7 @@ func TestATunnelIsOpenAfterA2xxAndNothingElse(t *testing.T) {
 	require.ErrorIs(t, connect("504", ""), errTargetUnreached)
 }
 
-func TestHeadersOfAnAnswerAreKeptUpToTheirBounds(t *testing.T) {
+func TestResponseHeadersAreKeptUpToTheirLimits(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ times, size, want int }{{1, 8192, 1}, {1, 8193, 0}, {4, 8188, 4}, {4, 8189, 3}, {65, 1, 64}} {
 		resp := &http.Response{Request: &http.Request{}, Header: http.Header{"Set-Cookie": {"a"}}}
@@ -174,14 +174,14 @@ func TestHeadersOfAnAnswerAreKeptUpToTheirBounds(t *testing.T) {
 	}
 }
 
-func TestOfAReceiversAnswerLittleIsKeptAndNotMuchMoreIsRead(t *testing.T) {
+func TestSnippetBoundsWhatItKeepsAndDrains(t *testing.T) {
 	t.Parallel()
 	body := strings.NewReader(strings.Repeat("a", 64<<10+1))
 	require.Len(t, snippet(body), 4<<10)
 	require.Equal(t, 1, body.Len())
 }
 
-func TestAStreamWritesNothingOnceItsTimeIsOver(t *testing.T) {
+func TestStreamWritesNothingAfterItsDeadline(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -192,7 +192,7 @@ func TestAStreamWritesNothingOnceItsTimeIsOver(t *testing.T) {
 	}
 }
 
-func TestClosingAConnectionFreesWhoWaitsToReadIt(t *testing.T) {
+func TestCloseUnblocksARead(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		conn := new(exchange).watch(pipe(t, "unasked"))
@@ -207,10 +207,10 @@ func TestClosingAConnectionFreesWhoWaitsToReadIt(t *testing.T) {
 	})
 }
 
-func TestOnlyASessionTicketSaysThatOurCertificateWasTaken(t *testing.T) {
+func TestOnlyASessionTicketSignalsAcceptance(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		now := time.Now //nolint:forbidigo // the clock of the bubble
+		now := time.Now //nolint:forbidigo // synctest's clock
 		for ticket, wait := range map[*tls.ClientSessionState]time.Duration{nil: 100 * time.Millisecond, {}: 0} {
 			content, begun := &ticketSignal{known: make(chan struct{})}, now()
 			content.Put("", ticket)
@@ -220,7 +220,7 @@ func TestOnlyASessionTicketSaysThatOurCertificateWasTaken(t *testing.T) {
 	})
 }
 
-func TestAnAttemptTakesAMinuteAtMostAndKeepsNoConnectionOfItsOwn(t *testing.T) {
+func TestAttemptTimeoutIsCappedAndOwnTransportHasNoKeepAlive(t *testing.T) {
 	t.Parallel()
 	roots := x509.NewCertPool()
 	d, err := NewDeliverer(DelivererConfig{

@@ -32,7 +32,8 @@ func canaryCredentials() []egress.Credential {
 	return []egress.Credential{{Name: "Authorization", Value: egress.NewSecret(canary)}}
 }
 
-// replayer answers every request but the last of each pair; before that answer it closes the connection.
+// replayer responds to the first request of each pair. It reads the second, and closes the connection without a
+// response.
 func replayer(tb testing.TB) *rawServer {
 	tb.Helper()
 	return serveRaw(tb, func(s *rawServer, conn net.Conn, r *bufio.Reader) {
@@ -41,7 +42,7 @@ func replayer(tb testing.TB) *rawServer {
 				return
 			}
 			if s.effects.Load() == 2 {
-				return // the effect has happened, the answer is lost
+				return // the call has taken effect, but its response is lost
 			}
 			if _, err := io.WriteString(conn, okAnswer); err != nil {
 				return
@@ -50,8 +51,8 @@ func replayer(tb testing.TB) *rawServer {
 	})
 }
 
-// The six calls that net/http would make twice, or that are next to those, when a kept connection dies after the server
-// has read the request.
+// net/http would resend these calls, or similar ones, if a reused connection closed after the server had read the
+// request.
 func TestExecuteNeverSendsAnythingTwice(t *testing.T) {
 	t.Parallel()
 	cases := map[string]struct {
@@ -359,7 +360,7 @@ func answerThen(text string, then func(*rawServer, net.Conn, *bufio.Reader)) fun
 	}
 }
 
-func TestGivingUpAfterTheRequestWasSentIsUnknown(t *testing.T) {
+func TestCancellingAfterTheRequestWasSentIsUnknown(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
 	server := serveRaw(t, func(s *rawServer, _ net.Conn, r *bufio.Reader) {
@@ -374,7 +375,7 @@ func TestGivingUpAfterTheRequestWasSentIsUnknown(t *testing.T) {
 }
 
 // Cancelling at any moment gives NotSent only if the server never sees a byte.
-func TestCancellingAtAnyMomentIsReportedHonestly(t *testing.T) {
+func TestCancelledCallIsNotSentOnlyIfNoByteArrived(t *testing.T) {
 	t.Parallel()
 	executor := newExecutor(t, egress.Policy{})
 	for delay := range 60 {
@@ -397,7 +398,7 @@ func TestCancellingAtAnyMomentIsReportedHonestly(t *testing.T) {
 	}
 }
 
-func TestACompleteHeadIsAnAnswerWhateverFollows(t *testing.T) {
+func TestCompleteHeadersCountAsAResponse(t *testing.T) {
 	t.Parallel()
 	endless := func(head, piece string) func(*rawServer, net.Conn, *bufio.Reader) {
 		return func(s *rawServer, conn net.Conn, r *bufio.Reader) {
@@ -462,7 +463,7 @@ func TestACompleteHeadIsAnAnswerWhateverFollows(t *testing.T) {
 	}
 }
 
-func TestAnAnswerThatComesBeforeTheBodyIsSentIsAnAnswer(t *testing.T) {
+func TestEarlyResponseCounts(t *testing.T) {
 	t.Parallel()
 	server := serveRaw(t, func(_ *rawServer, conn net.Conn, r *bufio.Reader) {
 		_, _ = r.Peek(10)
@@ -475,7 +476,7 @@ func TestAnAnswerThatComesBeforeTheBodyIsSentIsAnAnswer(t *testing.T) {
 	require.Equal(t, 413, outcome.Status)
 }
 
-func TestAnAnswerIsNotLostWhenTheConnectionEndsUnderTheBody(t *testing.T) {
+func TestResponseSurvivesAResetDuringTheUpload(t *testing.T) {
 	t.Parallel()
 	refusal := "HTTP/1.1 413 Too Large\r\nContent-Length: 5\r\nConnection: close\r\n\r\nlarge"
 	server := serveRaw(t, func(_ *rawServer, conn net.Conn, r *bufio.Reader) {
@@ -547,7 +548,7 @@ func TestClientCertificatesAreOffered(t *testing.T) {
 	require.Equal(t, egress.Answered, executor.Do(t.Context(), upstream, get("/"), nil).Kind)
 }
 
-func TestAnswersWithTooManyHeadersKeepWhatFits(t *testing.T) {
+func TestExcessResponseHeadersAreDropped(t *testing.T) {
 	t.Parallel()
 	head := "HTTP/1.1 200 OK\r\nContent-Length: 0\r\nX-Request-Id: r\r\nEtag: " + strings.Repeat("e", 9000) + "\r\n" + strings.Repeat("Link: </x>\r\n", 100)
 	server := serveRaw(t, answer(head+"\r\n"))
@@ -559,7 +560,7 @@ func TestAnswersWithTooManyHeadersKeepWhatFits(t *testing.T) {
 	}
 }
 
-func TestWhatAServerWritesIntoAnErrorIsBounded(t *testing.T) {
+func TestErrorTextFromAServerIsBounded(t *testing.T) {
 	t.Parallel()
 	server := serveRaw(t, answer("HTTP/1.1 200 OK\r\n"+strings.Repeat("x", 30_000)+"\r\n\r\n"))
 	outcome := newExecutor(t, egress.Policy{}).Do(t.Context(), egress.Upstream{BaseURL: server.url("")}, get("/"), nil)
@@ -594,14 +595,14 @@ func TestResponseHeadersAreAnAllowList(t *testing.T) {
 	require.Empty(t, executor.Do(t.Context(), upstream, get("/"), nil).Headers)
 }
 
-func TestHowTheBytesOfAnAnswerAreToBeReadIsAlwaysKept(t *testing.T) {
+func TestEncodingAndRangeHeadersAreAlwaysKept(t *testing.T) {
 	t.Parallel()
 	server := serveRaw(t, answer("HTTP/1.1 206 Partial Content\r\nContent-Encoding: gzip\r\nContent-Range: bytes 2-3/9\r\nContent-Length: 2\r\n\r\nab"))
 	upstream := egress.Upstream{BaseURL: server.url(""), ResponseHeaders: []string{"content-type"}}
 	require.Equal(t, []egress.Header{{"Content-Encoding", "gzip"}, {"Content-Range", "bytes 2-3/9"}}, newExecutor(t, egress.Policy{}).Do(t.Context(), upstream, get("/"), nil).Headers)
 }
 
-// gzipBomb is 32 MiB of nothing in 32 KiB.
+// gzipBomb is 32 MiB of zeros, compressed to 32 KiB.
 func gzipBomb(tb testing.TB) string {
 	tb.Helper()
 	var bomb bytes.Buffer
@@ -631,14 +632,14 @@ func TestResponseIsDecompressedOnlyIfTheUpstreamHasCredentials(t *testing.T) {
 	require.Equal(t, "identity", server.last(t).header("Accept-Encoding"))
 }
 
-func TestSuccessIsTheUpstreamsToDefine(t *testing.T) {
+func TestSuccessStatusIsConfigurable(t *testing.T) {
 	t.Parallel()
 	server := serveRaw(t, answer("HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\n\r\n"))
 	upstream := egress.Upstream{BaseURL: server.url(""), SuccessStatus: func(status int) bool { return status == 404 }}
 	require.True(t, newExecutor(t, egress.Policy{}).Do(t.Context(), upstream, get("/"), nil).Success)
 }
 
-func TestAHeadAnswerHasNoBody(t *testing.T) {
+func TestHeadResponseHasNoBody(t *testing.T) {
 	t.Parallel()
 	server := serveRaw(t, answer("HTTP/1.1 200 OK\r\nContent-Length: 100\r\nEtag: \"1\"\r\n\r\n"))
 	outcome := newExecutor(t, egress.Policy{}).Do(t.Context(), egress.Upstream{BaseURL: server.url("")}, egress.Request{Method: "HEAD", Path: "/"}, nil)

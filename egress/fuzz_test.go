@@ -12,7 +12,7 @@ import (
 	"countersign/egress"
 )
 
-// inward says, without the guard's tables, whether an address is or leads to one that is not on the internet.
+// inward reports whether an address is not public, or embeds one that is not. It does not use the guard's tables.
 func inward(a netip.Addr) bool {
 	b := a.AsSlice()
 	switch {
@@ -52,7 +52,8 @@ func FuzzNoCallbackGoesInward(f *testing.F) {
 }
 
 var (
-	// unambiguous is what no two parsers of URLs disagree about; numeric a host that some resolver reads as an address.
+	// unambiguous matches URLs that all parsers read alike. numeric matches hosts that some resolver reads as an
+	// address.
 	unambiguous = regexp.MustCompile(`^https://([a-z0-9-]+(?:\.[a-z0-9-]+)*)(?::[1-9][0-9]*)?(?:[/?][!$-\[\]-~]*)?$`)
 	numeric     = regexp.MustCompile(`(^|\.)([0-9]+|0x[0-9a-f]*)$`)
 )

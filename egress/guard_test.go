@@ -122,7 +122,7 @@ func TestSpellingsOfInternalHostsNeverReachALoopbackListener(t *testing.T) {
 	t.Parallel()
 	trap := serveRaw(t, answer(okAnswer))
 	port := portOf(t, trap.addr)
-	resolver := fakeDNS(t, always("127.0.0.1")) // whatever name survives the rules leads home
+	resolver := fakeDNS(t, always("127.0.0.1")) // any name that passes the checks resolves to loopback
 	deliverer := newDeliverer(t, egress.DelivererConfig{Policy: egress.Policy{AllowHTTP: true, AllowPorts: []uint16{port}, Resolver: resolver}})
 	spellings := append([]string{"hooks.example.com", "127-0-0-1.example.com", "internal", "metadata.google.internal"}, loopbackSpellings...)
 	for _, host := range spellings {
@@ -211,7 +211,7 @@ func TestOriginComparesPartsNotPrefixes(t *testing.T) {
 	}
 }
 
-func TestARebindingNameIsJudgedAtEveryDial(t *testing.T) {
+func TestRebindingNameIsCheckedAtEveryDial(t *testing.T) {
 	t.Parallel()
 	vetted := netip.MustParseAddr("127.0.0.2")
 	server, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.2:0")
@@ -243,7 +243,7 @@ func TestARebindingNameIsJudgedAtEveryDial(t *testing.T) {
 	require.Equal(t, egress.Blocked, deliverer.Do(t.Context(), attempt(t, target)).Class)
 }
 
-func TestMixedAnswersReachOnlyWhatIsAllowed(t *testing.T) {
+func TestMixedDNSRecordsReachOnlyAllowedAddresses(t *testing.T) {
 	t.Parallel()
 	trap := serveRaw(t, answer(okAnswer)) // on 127.0.0.1, the forbidden one of the two
 	port := portOf(t, trap.addr)
@@ -280,7 +280,7 @@ func TestALookupThatFailsFirstDoesNotOpenTheSecond(t *testing.T) {
 	require.Zero(t, trap.conns.Load())
 }
 
-func TestNoProxyFromTheEnvironmentIsAsked(t *testing.T) {
+func TestEnvironmentProxyIsIgnored(t *testing.T) {
 	t.Parallel()
 	server := serveRaw(t, answer(okAnswer))
 	port := portOf(t, server.addr)

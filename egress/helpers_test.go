@@ -60,7 +60,7 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// clock ticks a millisecond at each look, from the time of the test vectors on.
+// clock starts at the time of the test vectors, and advances a millisecond at each read.
 func clock() func() time.Time {
 	var ticks atomic.Int64
 	return func() time.Time { return time.Unix(1614265330, 0).Add(time.Duration(ticks.Add(1)) * time.Millisecond) }
@@ -82,7 +82,7 @@ func (r rawRequest) header(name string) string {
 	return ""
 }
 
-// rawServer speaks TCP only; what it says is up to each test.
+// rawServer is a TCP server whose responses each test writes itself.
 type rawServer struct {
 	addr    string
 	conns   atomic.Int64
@@ -192,7 +192,7 @@ func readRaw(r *bufio.Reader) (rawRequest, error) {
 	return req, err
 }
 
-// answer reads one request and answers with text as it is.
+// answer reads one request, and writes text as the response.
 func answer(text string) func(*rawServer, net.Conn, *bufio.Reader) {
 	return func(s *rawServer, conn net.Conn, r *bufio.Reader) {
 		if _, err := s.read(r); err == nil {
@@ -222,7 +222,7 @@ func newDeliverer(tb testing.TB, config egress.DelivererConfig) *egress.Delivere
 	return deliverer
 }
 
-// patience is the deadline of a call that is to reach it, or of one that is to end long before, on a slow machine too.
+// patience is a timeout that is long enough for a slow machine.
 func patience(reached bool) time.Duration {
 	if reached {
 		return 300 * time.Millisecond
@@ -230,7 +230,7 @@ func patience(reached bool) time.Duration {
 	return 20 * time.Second
 }
 
-// within fails the test if work is not done by then; it stands in for a look at the clock.
+// within fails the test if work does not finish in time.
 func within(tb testing.TB, limit time.Duration, work func()) {
 	tb.Helper()
 	done := make(chan struct{})
@@ -247,7 +247,7 @@ func within(tb testing.TB, limit time.Duration, work func()) {
 	}
 }
 
-// fakeDNS answers A queries on loopback; answers gets the name and how often it was asked before.
+// fakeDNS serves A queries on loopback. answers gets the name and the number of earlier queries for it.
 func fakeDNS(tb testing.TB, answers func(name string, before int) []netip.Addr) *net.Resolver {
 	tb.Helper()
 	conn, err := new(net.ListenConfig).ListenPacket(tb.Context(), "udp", "127.0.0.1:0")

@@ -21,7 +21,7 @@ import (
 	"countersign/egress"
 )
 
-// wholeBomb is 128 MiB of nothing in 130 KiB.
+// wholeBomb is 128 MiB of zeros, compressed to 130 KiB.
 func wholeBomb(tb testing.TB) string {
 	tb.Helper()
 	var bomb bytes.Buffer
@@ -37,11 +37,11 @@ func wholeBomb(tb testing.TB) string {
 
 type hostile struct {
 	handle func(*rawServer, net.Conn, *bufio.Reader)
-	kinds  []egress.Kind // what may honestly be said of it
+	kinds  []egress.Kind // the acceptable outcomes
 	class  string        // empty: any
 }
 
-// after reads the request, says head, and then piece for ever, once a tick if there is one.
+// after reads the request, writes head, and then writes piece forever, once per tick if there is one.
 func after(head, piece string, tick time.Duration) func(*rawServer, net.Conn, *bufio.Reader) {
 	return func(s *rawServer, conn net.Conn, r *bufio.Reader) {
 		if _, err := s.read(r); err != nil {
@@ -135,8 +135,8 @@ func hostiles(tb testing.TB) map[string]hostile {
 
 const hostileTimeout = 700 * time.Millisecond
 
-// Twelve hostile servers at a time, four calls to each, half of them streamed on. A process of its own, so that what is
-// measured is theirs.
+// Twelve hostile servers get four calls each, half of them streamed. The test runs in its own process, so that it
+// measures only their memory.
 func TestHostileUpstreamsCostNeitherTimeNorMemory(t *testing.T) {
 	t.Parallel()
 	if os.Getenv("EGRESS_HOSTILE") == "" {
@@ -201,7 +201,7 @@ func TestHostileUpstreamsCostNeitherTimeNorMemory(t *testing.T) {
 		len(servers), float64(grown)/(1<<20), latest.Round(time.Millisecond), hostileTimeout)
 }
 
-// memory is what the heap has ever taken from the system, which does not shrink: a peak is not missed.
+// memory returns the heap memory obtained from the system. That never shrinks, so it includes any peak.
 func memory() int64 {
 	runtime.GC()
 	var stats runtime.MemStats

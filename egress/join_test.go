@@ -7,8 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// strictTarget reads a request as RFC 9112 has it, to the letter: method SP origin-form SP version, then Host. It
-// returns the target and the host, or false.
+// strictTarget parses a request strictly by RFC 9112: method SP origin-form SP version, then Host. It returns the
+// target and the host, or false.
 func strictTarget(wire string) (path, query, host string, ok bool) {
 	line, rest, found := strings.Cut(wire, "\r\n")
 	parts := strings.Split(line, " ")
@@ -38,8 +38,8 @@ func strictTarget(wire string) (path, query, host string, ok bool) {
 	return path, query, host, strings.HasSuffix(rest, "\r\n\r\n") && strings.Count(wire, "\r\n\r\n") == 1
 }
 
-// FuzzJoinURL joins what the fuzzer thinks of: whoever reads the request must find the path that was approved, below the base
-// path, on the host of the base. TestJoinsAreReadAsTheyWereApproved does so with many more.
+// FuzzJoinURL checks that every parser finds the approved path, below the base path and on the base URL's host.
+// TestJoinsAreReadAsTheyWereApproved runs many more cases.
 func FuzzJoinURL(f *testing.F) {
 	which := uint8(0)
 	for _, p := range append(append([]string{}, goodPaths...), badPaths...) {

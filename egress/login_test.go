@@ -27,7 +27,7 @@ func fetch(tb testing.TB, client *http.Client, target string) (*http.Response, e
 	return client.Do(req)
 }
 
-func TestLoginClientRefusesWhatNobodyNamed(t *testing.T) {
+func TestLoginClientRefusesUnconfiguredHosts(t *testing.T) {
 	t.Parallel()
 	trap := serveRaw(t, answer(okAnswer))
 	client := egress.LoginClient(egress.LoginConfig{Issuers: issuers("https://login.example.com", "http://"+trap.addr)})
@@ -68,7 +68,7 @@ func TestLoginClientReachesAProviderOnAnyNetwork(t *testing.T) {
 	require.ErrorContains(t, err, "certificate")
 }
 
-func TestLoginClientFollowsNothingAndReadsNoMoreThanItsLimit(t *testing.T) {
+func TestLoginClientFollowsNoRedirectAndBoundsTheBody(t *testing.T) {
 	t.Parallel()
 	server := serveRaw(t, answer("HTTP/1.1 302 Found\r\nLocation: http://169.254.169.254/\r\nContent-Length: 2\r\n\r\nok"))
 	client := egress.LoginClient(egress.LoginConfig{Issuers: issuers("http://" + server.addr), AllowLoopback: onLoopback})
@@ -91,7 +91,7 @@ func TestLoginClientFollowsNothingAndReadsNoMoreThanItsLimit(t *testing.T) {
 	}
 }
 
-func TestLoginClientObeysTheConfigurationAsItIsNow(t *testing.T) {
+func TestLoginClientUsesTheCurrentConfiguration(t *testing.T) {
 	t.Parallel()
 	provider := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "keys") }))
 	t.Cleanup(provider.Close)

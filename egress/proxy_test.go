@@ -25,11 +25,11 @@ import (
 
 const proxyPassword = "Basic cHJveHk6czNjcjN0LXByb3h5LXdvcmQ=" //nolint:gosec // of a proxy in this file
 
-// forwarder answers CONNECT by connecting to one server, whatever it was asked for, and pipes.
+// forwarder is a proxy that connects every CONNECT to one server.
 type forwarder struct {
 	*rawServer
 	mu   sync.Mutex
-	seen strings.Builder // every byte that came before the tunnel stood
+	seen strings.Builder // every byte before the tunnel opened
 }
 
 func (f *forwarder) head() string {
@@ -38,7 +38,7 @@ func (f *forwarder) head() string {
 	return f.seen.String()
 }
 
-// forward says status to CONNECT, and pipes to target if it is a 2xx.
+// forward responds to CONNECT with status. After a 2xx it connects to target.
 func forward(tb testing.TB, target, status string) *forwarder {
 	tb.Helper()
 	f := &forwarder{}
@@ -77,7 +77,7 @@ func forward(tb testing.TB, target, status string) *forwarder {
 	return f
 }
 
-func TestAProxyIsAskedForTheAddressThatWasJudgedAndSeesNothingOfTheRequest(t *testing.T) {
+func TestProxyGetsOnlyTheCheckedAddress(t *testing.T) {
 	t.Parallel()
 	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		for name := range r.Header {
@@ -101,7 +101,7 @@ func TestAProxyIsAskedForTheAddressThatWasJudgedAndSeesNothingOfTheRequest(t *te
 	require.EqualValues(t, 1, proxy.conns.Load(), "a tunnel is a connection and is used again")
 }
 
-func TestAProxyIsNoWayRoundThePolicy(t *testing.T) {
+func TestProxyDoesNotBypassThePolicy(t *testing.T) {
 	t.Parallel()
 	trap := serveRaw(t, answer(okAnswer))
 	proxy := forward(t, trap.addr, "200 OK")
@@ -132,7 +132,7 @@ func TestAProxyIsNoWayRoundThePolicy(t *testing.T) {
 	require.Zero(t, trap.conns.Load())
 }
 
-func TestOfMixedAnswersAProxyIsAskedForTheAllowedOne(t *testing.T) {
+func TestProxyGetsTheAllowedAddressOfMixedRecords(t *testing.T) {
 	t.Parallel()
 	proxy := forward(t, "", "504 Gateway Timeout")
 	for _, order := range [][]string{{"127.0.0.1", "93.184.216.34"}, {"93.184.216.34", "127.0.0.1"}} {
@@ -143,7 +143,7 @@ func TestOfMixedAnswersAProxyIsAskedForTheAllowedOne(t *testing.T) {
 	require.Contains(t, proxy.head(), "CONNECT 93.184.216.34:443 ")
 }
 
-// A name that turns to loopback behind the check is of no use: the proxy never hears a name.
+// The proxy gets an address and never a name, so rebinding after the check has no effect.
 func TestARebindingNameDoesNotGetThroughAProxy(t *testing.T) {
 	t.Parallel()
 	proxy := forward(t, "", "502 Bad Gateway")
@@ -163,7 +163,7 @@ func TestARebindingNameDoesNotGetThroughAProxy(t *testing.T) {
 	}
 }
 
-func TestAFailureOfOurProxyIsOursAndNothingWasSent(t *testing.T) {
+func TestProxyFailureIsOursAndSendsNothing(t *testing.T) {
 	t.Parallel()
 	silent := serveRaw(t, func(_ *rawServer, _ net.Conn, r *bufio.Reader) { _, _ = io.Copy(io.Discard, r) })
 	garbage := serveRaw(t, func(_ *rawServer, conn net.Conn, _ *bufio.Reader) {
@@ -216,7 +216,7 @@ func TestAFailureOfOurProxyIsOursAndNothingWasSent(t *testing.T) {
 	}
 }
 
-// serveTLS answers everything with ok, under a certificate of the authorities that it returns.
+// serveTLS responds with ok to every request, and returns the CAs of its certificate.
 func serveTLS(t *testing.T) (*httptest.Server, *x509.CertPool) {
 	t.Helper()
 	secure := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "ok") }))
@@ -270,7 +270,7 @@ func TestMetadataLiteralsAreRefusedToUpstreamsBehindAProxyToo(t *testing.T) {
 	require.Zero(t, proxy.conns.Load())
 }
 
-func TestAProxyCanBeSpokenToOverTLS(t *testing.T) {
+func TestProxyOverTLS(t *testing.T) {
 	t.Parallel()
 	server := serveRaw(t, answer(okAnswer))
 	front := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -13,7 +13,7 @@ import (
 	"countersign/egress"
 )
 
-// closing is a body that notes that it was closed.
+// closing is a body that records its Close.
 type closing struct {
 	io.Reader
 	closed bool
@@ -24,7 +24,8 @@ func (c *closing) Close() error {
 	return nil
 }
 
-// requireBlocked has a client refuse a request without a body and one with, which it must close (see http.RoundTripper).
+// requireBlocked asserts that a client refuses a request with and without a body. It must close the body; see
+// http.RoundTripper.
 func requireBlocked(t *testing.T, client *http.Client, target string) {
 	t.Helper()
 	body := &closing{Reader: strings.NewReader("x")}
@@ -37,7 +38,7 @@ func requireBlocked(t *testing.T, client *http.Client, target string) {
 	require.True(t, body.closed, target)
 }
 
-func TestCheckpointsGoWhereTheyArePublishedAndNowhereElse(t *testing.T) {
+func TestPublishClientReachesOnlyItsTarget(t *testing.T) {
 	t.Parallel()
 	trap := serveRaw(t, answer(okAnswer))
 	for _, target := range []string{"http://127.0.0.1:1", "https://" + trap.addr, "http://["} {
@@ -54,7 +55,7 @@ func TestARequestThatIsRefusedHasItsBodyClosed(t *testing.T) {
 	requireBlocked(t, egress.LoginClient(egress.LoginConfig{}), "https://127.0.0.1:1")
 }
 
-func TestNoClientIsLedOnByAnAnswer(t *testing.T) {
+func TestNoClientFollowsARedirectOrAnUpgrade(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		limit int
@@ -94,7 +95,7 @@ func TestNoClientIsLedOnByAnAnswer(t *testing.T) {
 	}
 }
 
-func TestOnlyALoginClientForTokensPostsAndNonePuts(t *testing.T) {
+func TestLoginClientAllowsPOSTOnlyForTokens(t *testing.T) {
 	t.Parallel()
 	u := receiver(t, says(200, ""), nil)
 	for _, tokens := range []bool{false, true} {
@@ -112,7 +113,7 @@ func TestOnlyALoginClientForTokensPostsAndNonePuts(t *testing.T) {
 	}
 }
 
-func TestAnIssuerVouchesForItsOwnHostAndPortOnly(t *testing.T) {
+func TestIssuerExemptsOnlyItsOwnHostAndPort(t *testing.T) {
 	t.Parallel()
 	client := egress.LoginClient(egress.LoginConfig{Issuers: issuers("https://[", "https://127.0.0.1:1")})
 	requireBlocked(t, client, "https://127.0.0.1:2")

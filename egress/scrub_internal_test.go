@@ -17,7 +17,7 @@ func scrubbing(values ...string) scrubber {
 	return newScrubber(all)
 }
 
-func TestExactlyTheCredentialIsTakenOut(t *testing.T) {
+func TestExactlyTheCredentialIsScrubbed(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ credential, text, want string }{
 		{"wxyz", "wxyzwxyz-wxy", "[redacted][redacted]-wxy"},
@@ -36,7 +36,7 @@ func TestExactlyTheCredentialIsTakenOut(t *testing.T) {
 	}
 }
 
-func TestOfACredentialInsideBase64OnlyWhatItSharesWithNeighboursIsLeft(t *testing.T) {
+func TestCredentialInsideBase64IsScrubbed(t *testing.T) {
 	t.Parallel()
 	for before, want := range map[string]string{"": "[redacted]X5+", "~": "fn[redacted]F+fg==", "~~": "fn5[redacted]fn4="} {
 		got, _ := scrubbing("secret1").text(base64.StdEncoding.EncodeToString([]byte(before + "secret1~~")))
@@ -44,7 +44,7 @@ func TestOfACredentialInsideBase64OnlyWhatItSharesWithNeighboursIsLeft(t *testin
 	}
 }
 
-func TestEightBytesOfACredentialAtABrokenEndAreTakenOut(t *testing.T) {
+func TestPartialCredentialAtTheEndIsScrubbed(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{"-abcdefg": "-abcdefg", "-abcdefgh": "-[redacted]", "abcdefghijk": "[redacted]"} {
 		got, changed := scrubbing("abcdefghijkl", "bcdefghijk-and-more").tail([]byte(text))
@@ -70,7 +70,7 @@ func TestACredentialThatBeginsBeforeTheCutIsReadToItsEnd(t *testing.T) {
 	}
 }
 
-func TestACauseIsKeptUnlessItIsTooLongOrTells(t *testing.T) {
+func TestCauseIsKeptUnlessItIsTooLongOrHasASecret(t *testing.T) {
 	t.Parallel()
 	s, most := scrubbing("wxyz"), strings.Repeat("-", 1024)
 	plain := errors.New(most)

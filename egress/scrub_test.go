@@ -48,7 +48,7 @@ func encodings(s string) map[string]string {
 	}
 }
 
-func TestCredentialsNeverLeaveTheFunction(t *testing.T) {
+func TestOutcomeContainsNoCredential(t *testing.T) {
 	t.Parallel()
 	basic := "Basic " + base64.StdEncoding.EncodeToString([]byte("user:"+password))
 	for _, credential := range []struct{ name, value, secret string }{
@@ -89,7 +89,7 @@ func TestCredentialsNeverLeaveTheFunction(t *testing.T) {
 	}
 }
 
-func TestACredentialAcrossTheCutIsTakenOutWhole(t *testing.T) {
+func TestCredentialAcrossTheCutIsScrubbedWhole(t *testing.T) {
 	t.Parallel()
 	const limit = 64
 	for offset := limit - len(canary) - 2; offset <= limit+1; offset++ {
@@ -104,7 +104,7 @@ func TestACredentialAcrossTheCutIsTakenOutWhole(t *testing.T) {
 	}
 }
 
-func TestAnAnswerBrokenInsideACredentialKeepsNoneOfIt(t *testing.T) {
+func TestResponseInterruptedInsideACredentialKeepsNoneOfIt(t *testing.T) {
 	t.Parallel()
 	for n := 8; n < len(canary); n++ {
 		server := serveRaw(t, answer("HTTP/1.1 200 OK\r\nContent-Length: 500\r\n\r\nbefore "+canary[:n]))
@@ -126,7 +126,7 @@ func TestManyShortCredentialsDoNotBlowUpTheBody(t *testing.T) {
 	require.True(t, outcome.Truncated)
 }
 
-func TestOrdinaryAnswersAreLeftAlone(t *testing.T) {
+func TestOrdinaryResponsesAreUnchanged(t *testing.T) {
 	t.Parallel()
 	body := strings.Repeat("nothing to see here, Bearer of news; ", 1000)
 	server := serveRaw(t, func(s *rawServer, conn net.Conn, r *bufio.Reader) { answer("HTTP/1.1 200 OK\r\n\r\n"+body)(s, conn, r) })

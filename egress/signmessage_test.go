@@ -14,8 +14,8 @@ import (
 	"countersign/egress"
 )
 
-// TestTheSignatureOfTheStandardIsReproduced signs the request of RFC 9421, B.2.6, with its key.
-func TestTheSignatureOfTheStandardIsReproduced(t *testing.T) {
+// TestMessageSignatureMatchesRFC9421 signs the request of RFC 9421, B.2.6, with its key.
+func TestMessageSignatureMatchesRFC9421(t *testing.T) {
 	t.Parallel()
 	seed, err := base64.RawURLEncoding.DecodeString("n4Ni-HpISpVObnQMW0wOhCKROaIKqKtW_2ZYb2p9KcU")
 	require.NoError(t, err)

@@ -18,7 +18,7 @@ import (
 	"countersign/egress"
 )
 
-// zone answers queries of every type, on loopback; before counts the earlier queries of that name and type.
+// zone serves DNS queries of every type on loopback. before counts the earlier queries for that name and type.
 type zone func(name string, kind dnsmessage.Type, before int) []dnsmessage.Resource
 
 func (z zone) serve(tb testing.TB) *net.Resolver {
@@ -68,7 +68,7 @@ func (z zone) reply(query []byte, asked map[string]int) []byte {
 	return reply
 }
 
-// record is an answer with a TTL of 0: nothing may be remembered.
+// record returns a DNS record with a TTL of 0, so that nothing is cached.
 func record(name, addr string) dnsmessage.Resource {
 	ip := netip.MustParseAddr(addr)
 	header := dnsmessage.ResourceHeader{Name: dnsmessage.MustNewName(name + "."), Class: dnsmessage.ClassINET}
@@ -87,7 +87,7 @@ func alias(name, to string) dnsmessage.Resource {
 	}
 }
 
-// spelledNames leads v4-… and v6-… where their hex says, and every other name to loopback.
+// spelledNames resolves v4-… and v6-… to the address in their hex digits, and other names to loopback.
 func spelledNames(name string, kind dnsmessage.Type, _ int) []dnsmessage.Resource {
 	none := []dnsmessage.Resource{}
 	label, _, _ := strings.Cut(name, ".")
@@ -128,7 +128,7 @@ func spellings(tb testing.TB) []spelling {
 	return all
 }
 
-func TestNoSpellingLeadsACallbackHome(t *testing.T) {
+func TestNoHostSpellingReachesAnInternalAddress(t *testing.T) {
 	t.Parallel()
 	all := spellings(t)
 	require.GreaterOrEqual(t, len(all), 250)
@@ -169,9 +169,8 @@ func TestNoSpellingLeadsACallbackHome(t *testing.T) {
 	t.Logf("%d spellings (%v), each sent and asked, directly and through a proxy: 0 connections", len(all), counts)
 }
 
-// The answers change between our look and our dial, are mixed, come late or by way of other names. Only what is dialled
-// counts.
-func TestADNSOfIllWillReachesNothing(t *testing.T) {
+// The records change between check and dial, are mixed, arrive late or use aliases. Only the dialled address counts.
+func TestHostileDNSReachesNothing(t *testing.T) {
 	t.Parallel()
 	trap := serveRaw(t, answer(okAnswer))
 	port := portOf(t, trap.addr)
@@ -183,7 +182,7 @@ func TestADNSOfIllWillReachesNothing(t *testing.T) {
 	}
 	for name, z := range map[string]zone{
 		"an allowed address first, loopback then": func(name string, kind dnsmessage.Type, before int) []dnsmessage.Resource {
-			addr := "127.0.0.2" // allowed below, and nobody listens there
+			addr := "127.0.0.2" // allowed below, and has no listener
 			if before%2 == 1 {
 				addr = "127.0.0.1"
 			}
@@ -241,7 +240,7 @@ func TestADNSOfIllWillReachesNothing(t *testing.T) {
 	t.Cleanup(func() { require.Zero(t, trap.conns.Load()) }) // when the parallel ones are done
 }
 
-func TestARedirectToMetadataIsNotFollowedByAnyOfUs(t *testing.T) {
+func TestNoClientFollowsARedirectToMetadata(t *testing.T) {
 	t.Parallel()
 	trap := serveRaw(t, answer(okAnswer))
 	for _, location := range []string{"http://169.254.169.254/latest/meta-data/", trap.url("/").String(), "//" + trap.addr + "/", "http://[fd00:ec2::254]/"} {

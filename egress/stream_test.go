@@ -61,7 +61,7 @@ func (s *sink) text() string {
 	return s.body.String()
 }
 
-// streamed makes a GET whose answer goes to a sink, and waits for both.
+// streamed makes a GET that streams to a sink, and waits for the stream.
 func streamed(t *testing.T, up egress.Upstream, s *sink) (egress.Outcome, error) {
 	t.Helper()
 	request := get("/")
@@ -72,7 +72,7 @@ func streamed(t *testing.T, up egress.Upstream, s *sink) (egress.Outcome, error)
 	return outcome, outcome.Stream.Wait()
 }
 
-func TestResponseIsStreamed(t *testing.T) {
+func TestResponseIsStreamedAsItArrives(t *testing.T) {
 	t.Parallel()
 	t.Run("without credentials", func(t *testing.T) { t.Parallel(); requireStreamedAsItComes(t, nil, 18) })
 	t.Run("with credentials", func(t *testing.T) { t.Parallel(); requireStreamedAsItComes(t, canaryCredentials(), -1) })
@@ -107,7 +107,7 @@ func requireStreamedAsItComes(t *testing.T, credentials []egress.Credential, len
 	require.Equal(t, outcome.Headers, s.headers)
 }
 
-func TestTheLengthIsToldOnlyWhereItIsCertain(t *testing.T) {
+func TestStreamLengthIsGivenOnlyIfCertain(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		answer      string
@@ -130,8 +130,8 @@ func TestTheLengthIsToldOnlyWhereItIsCertain(t *testing.T) {
 	}
 }
 
-// The body comes in two pieces, cut at every place there is.
-func TestACredentialIsTakenOutOfAStreamWhereverThePiecesEnd(t *testing.T) {
+// The body arrives in two parts, split at every position.
+func TestStreamIsScrubbedAtEverySplit(t *testing.T) {
 	t.Parallel()
 	body := "before " + canary + " between " + canary + canary + " after"
 	const want = "before [redacted] between [redacted][redacted] after"
@@ -154,8 +154,8 @@ func TestACredentialIsTakenOutOfAStreamWhereverThePiecesEnd(t *testing.T) {
 	}
 }
 
-// The longest spelling of a secret, of which a part has gone through before the rest has come.
-func TestASpellingThatTakesTwoReadsIsTakenOutOfAStream(t *testing.T) {
+// The longest spelling of a secret arrives in two reads.
+func TestStreamScrubsASpellingThatSpansReads(t *testing.T) {
 	t.Parallel()
 	escaped := ""
 	for i := range len(canary) {
@@ -179,8 +179,9 @@ func TestASpellingThatTakesTwoReadsIsTakenOutOfAStream(t *testing.T) {
 	}
 }
 
-// Secrets that begin and end alike, in bodies made of their letters, in pieces of any size: the stream is what is recorded.
-func TestAStreamIsToTheByteWhatIsRecorded(t *testing.T) {
+// The stream equals the recorded body, even for overlapping secrets, bodies made of their letters, and parts of any
+// size.
+func TestStreamEqualsTheRecordedBody(t *testing.T) {
 	t.Parallel()
 	random := rand.New(rand.NewPCG(1, 2)) //nolint:gosec // bodies of a test
 	credentials := []egress.Credential{
@@ -228,7 +229,7 @@ func chunk(piece string) string {
 	return size + "\r\n" + piece + "\r\n"
 }
 
-func TestAStreamGoesOnBehindWhatIsRecorded(t *testing.T) {
+func TestStreamContinuesPastTheRecordedLimit(t *testing.T) {
 	t.Parallel()
 	for _, credentials := range [][]egress.Credential{nil, canaryCredentials()} {
 		body := strings.Repeat("0123456789", 100_000) + canary + strings.Repeat("x", 50_000)
@@ -246,7 +247,7 @@ func TestAStreamGoesOnBehindWhatIsRecorded(t *testing.T) {
 	}
 }
 
-// stuck blocks in its first Write until it is let go.
+// stuck blocks in its first Write until it is released.
 type stuck struct {
 	release chan struct{}
 	entered chan struct{}
@@ -266,7 +267,7 @@ func (s *stuck) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-func TestAWriterThatBlocksHoldsUpNeitherTheRecordingNorAnythingBehindTheDeadline(t *testing.T) {
+func TestBlockedWriterDelaysNeitherTheRecordingNorTheDeadline(t *testing.T) {
 	t.Parallel()
 	w := &stuck{release: make(chan struct{}), entered: make(chan struct{})}
 	body := strings.Repeat("0123456789", 30_000)
@@ -308,12 +309,12 @@ func TestAWriterThatFailsStopsTheStreamAndNotTheRecording(t *testing.T) {
 	require.Error(t, outcome.Stream.Wait(), "nobody took it")
 }
 
-func TestWhatComesAfterTheWriterHasFailedIsStillRecorded(t *testing.T) {
+func TestRecordingContinuesAfterTheWriterFails(t *testing.T) {
 	t.Parallel()
 	server, s := serveRaw(t, func(server *rawServer, conn net.Conn, r *bufio.Reader) {
 		_, _ = server.read(r)
 		_, _ = io.WriteString(conn, "HTTP/1.1 200 OK\r\nContent-Length: 10\r\n\r\n01234")
-		// Time to hang up, which is not to happen and so has no signal.
+		// This wait allows for a disconnect. None should happen, so there is no signal to wait for.
 		late := time.AfterFunc(200*time.Millisecond, func() { _, _ = io.WriteString(conn, "56789") })
 		defer late.Stop()
 		_, _ = r.ReadByte()
@@ -325,7 +326,7 @@ func TestWhatComesAfterTheWriterHasFailedIsStillRecorded(t *testing.T) {
 	require.False(t, outcome.Truncated)
 }
 
-func TestABrokenAnswerIsNotAWholeStream(t *testing.T) {
+func TestInterruptedResponseFailsTheStream(t *testing.T) {
 	t.Parallel()
 	long := strings.Repeat("y", 100_000)
 	for name, c := range map[string]struct {
@@ -348,7 +349,7 @@ func TestABrokenAnswerIsNotAWholeStream(t *testing.T) {
 	}
 }
 
-func TestAnAnswerThatIsNotRecordedIsNotStreamed(t *testing.T) {
+func TestWithheldResponseIsNotStreamed(t *testing.T) {
 	t.Parallel()
 	s := newSink()
 	request := get("/")

@@ -21,7 +21,7 @@ import (
 	"countersign/egress"
 )
 
-// authority is a private one, as operators run them.
+// authority is a private CA.
 type authority struct {
 	certificate *x509.Certificate
 	key         *ecdsa.PrivateKey
@@ -48,7 +48,7 @@ func (a authority) pool() *x509.CertPool {
 	return pool
 }
 
-// issue makes a certificate for 127.0.0.1, for servers and clients; change may spoil it.
+// issue returns a server and client certificate for 127.0.0.1. change may make it invalid.
 func (a authority) issue(tb testing.TB, name string, change func(*x509.Certificate)) tls.Certificate {
 	tb.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -66,7 +66,7 @@ func (a authority) issue(tb testing.TB, name string, change func(*x509.Certifica
 	return tls.Certificate{Certificate: [][]byte{raw}, PrivateKey: key}
 }
 
-// secured answers with the name in the client's certificate.
+// secured responds with the name in the client's certificate.
 func secured(tb testing.TB, config *tls.Config) string {
 	tb.Helper()
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -83,7 +83,7 @@ func secured(tb testing.TB, config *tls.Config) string {
 	return server.URL
 }
 
-func TestCertificatesAreHeldToTheConfiguredAuthorities(t *testing.T) {
+func TestCertificatesAreVerifiedWithTheConfiguredCAs(t *testing.T) {
 	t.Parallel()
 	ours, others := newAuthority(t, "ours"), newAuthority(t, "others")
 	good, client := ours.issue(t, "server", nil), ours.issue(t, "countersign", nil)
@@ -105,7 +105,7 @@ func TestCertificatesAreHeldToTheConfiguredAuthorities(t *testing.T) {
 		roots  *x509.CertPool
 		client []tls.Certificate
 		body   string // empty: refused
-		late   bool   // the server's refusal comes behind the request (TLS 1.3), too late to prove anything
+		late   bool   // in TLS 1.3 the rejection arrives after the request, too late to prove anything
 	}{
 		"the right authority":                {server: plain(good), roots: ours.pool(), body: "nobody"},
 		"another authority":                  {server: plain(good), roots: others.pool()},
@@ -153,8 +153,8 @@ func TestCertificatesAreHeldToTheConfiguredAuthorities(t *testing.T) {
 	}
 }
 
-// Two endpoints on one host: neither is spoken to with the other's certificate, nor on its connection.
-func TestAnEndpointsCertificateIsShownOnItsOwnConnectionsOnly(t *testing.T) {
+// Two endpoints on one host share neither a certificate nor a connection.
+func TestEndpointCertificateIsUsedOnlyOnItsOwnConnections(t *testing.T) {
 	t.Parallel()
 	ours := newAuthority(t, "ours")
 	address := secured(t, &tls.Config{

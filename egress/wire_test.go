@@ -21,7 +21,7 @@ import (
 
 var update = flag.Bool("update", false, "rewrite the golden files in testdata")
 
-// recorder keeps every byte that comes, to the end of each connection.
+// recorder records every byte of each connection.
 type recorder struct {
 	*rawServer
 	mu   sync.Mutex
@@ -37,14 +37,14 @@ func (r *recorder) take() []string {
 	return taken
 }
 
-// recordWire answers each connection once, as soon as one whole request is there, and then waits for what else comes.
+// recordWire responds once on each connection, after the first complete request, and then records any further bytes.
 func recordWire(tb testing.TB) *recorder {
 	tb.Helper()
 	rec := &recorder{}
 	rec.rawServer = serveRaw(tb, func(_ *rawServer, conn net.Conn, r *bufio.Reader) {
 		var seen bytes.Buffer
 		_, err := readRaw(bufio.NewReaderSize(io.TeeReader(r, &seen), 1<<20))
-		rec.mu.Lock() // before the answer, so that whoever has the answer finds it
+		rec.mu.Lock() // before the response, so that the client finds it
 		rec.wire = append(rec.wire, "")
 		at := len(rec.wire) - 1
 		rec.mu.Unlock()
@@ -62,7 +62,7 @@ func recordWire(tb testing.TB) *recorder {
 	return rec
 }
 
-// valueMutations are what is done to a harmless value.
+// valueMutations turn a harmless value into hostile ones.
 var valueMutations = []struct{ name, value string }{
 	{"plain", "x"},
 	{"line", "x\r\nX-Injected: 1"},
@@ -73,8 +73,8 @@ var valueMutations = []struct{ name, value string }{
 	{"latin", "x\xe9"},
 }
 
-// Every header a caller could try, with every value, against what the upstream sees on its socket.
-func TestHeadersOnTheWireAreThoseOfTheGoldenFile(t *testing.T) {
+// This compares every header and value that a caller could try with what the upstream receives.
+func TestRequestHeadersMatchTheGoldenFile(t *testing.T) {
 	t.Parallel()
 	names := append(slices.Clone(forbiddenNames),
 		"Accept", "Accept-Language", "Cache-Control", "Content-Disposition", "Content-Encoding", "Content-Type", "Idempotency-Key", "If-Match",
@@ -121,7 +121,7 @@ func oneOf(t *testing.T, server *recorder) string {
 	return server.take()[0]
 }
 
-// difference of two requests, line by line; the order of lines counts.
+// difference compares two requests line by line, in order.
 func difference(before, after string) string {
 	was, is := strings.Split(before, "\r\n"), strings.Split(after, "\r\n")
 	var changes []string
@@ -151,8 +151,8 @@ func compareGolden(t *testing.T, path, got string) {
 	require.Equal(t, string(want), got)
 }
 
-// Every header an upstream could try, with every value, against what is kept of its answer.
-func TestHeadersOfAnswersAreThoseOfTheGoldenFile(t *testing.T) {
+// This compares every header and value that an upstream could send with what is kept.
+func TestResponseHeadersMatchTheGoldenFile(t *testing.T) {
 	t.Parallel()
 	names := append(slices.Clone(forbiddenNames),
 		"Content-Disposition", "Content-Encoding", "Content-Language", "Content-Location", "Content-Type", "ETag", "Last-Modified", "Link", "Location",
@@ -199,8 +199,8 @@ func TestHeadersOfAnswersAreThoseOfTheGoldenFile(t *testing.T) {
 	t.Logf("%d names with %d values each: %d cases", len(names), len(mutations), len(names)*len(mutations))
 }
 
-// Nothing that a caller gives makes a second request of one, or another request of it.
-func TestNothingACallerGivesBecomesASecondRequest(t *testing.T) {
+// No input from a caller adds a second request or changes the first.
+func TestCallerInputCannotSmuggleARequest(t *testing.T) {
 	t.Parallel()
 	second := "GET /second HTTP/1.1\r\nHost: evil\r\n\r\n"
 	bodies := []string{

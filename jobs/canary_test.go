@@ -15,10 +15,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// canaries are secrets that must show nowhere, by what they are.
+// canaries are the secrets that must appear nowhere, by name.
 type canaries map[string]string
 
-// found lists which of them some content holds in whichever spelling.
+// found lists the canaries that some content has, in any encoding.
 func (c canaries) found(content []byte) (out []string) {
 	plain := unescaped(content)
 	for what, secret := range c {
@@ -35,7 +35,7 @@ func (c canaries) found(content []byte) (out []string) {
 	return out
 }
 
-// unescaped drops what text within text, such as JSON in an array in a row, is escaped with.
+// unescaped removes the escapes of nested text, such as JSON in an array in a row.
 func unescaped(b []byte) []byte {
 	return bytes.ReplaceAll(bytes.ReplaceAll(b, []byte(`\`), nil), []byte(`""`), []byte(`"`))
 }
@@ -65,8 +65,7 @@ func spellings(secret string) map[string][]string {
 	}
 }
 
-// inBase64 are the characters that the secret alone decides, wherever it stands in what is
-// encoded.
+// inBase64 returns the base64 characters that depend only on the secret, at each offset.
 func inBase64(encoding *base64.Encoding, secret string) (out []string) {
 	for offset := range 3 {
 		all := encoding.EncodeToString(append(make([]byte, offset), secret...))
@@ -75,7 +74,7 @@ func inBase64(encoding *base64.Encoding, secret string) (out []string) {
 	return out
 }
 
-// dump is everything in a database, by table: each row as text, and what is binary as it is.
+// dump returns each table's rows as text, with binary values unencoded.
 func dump(tb testing.TB, dsn string) map[string][]byte {
 	tb.Helper()
 	conn := superuser(tb, dsn)

@@ -52,7 +52,7 @@ rules:
   - {name: ask, match: {}, stages: [{name: ana, need: [{from: [ana], approvals: 1}]}]}
 `
 
-// hostile is an upstream that says whatever it was told, in every spelling it can think of.
+// hostile is an upstream that echoes the request in many encodings.
 func hostile(rw http.ResponseWriter, r *http.Request) {
 	told := strings.Join([]string{r.Header.Get("X-Env"), r.Header.Get("Authorization"), r.Header.Get("X-Printed")}, " and ")
 	for _, name := range []string{"Etag", "Location", "X-Request-Id", "Link"} {
@@ -84,7 +84,7 @@ func hostile(rw http.ResponseWriter, r *http.Request) {
 		}
 		for spelling, needles := range spellings(secret) {
 			if spelling == "backwards" || spelling == "URL twice" {
-				continue // whoever wants to can always hide it
+				continue // an upstream can always invent an encoding that scrubbing misses
 			}
 			_, _ = io.WriteString(rw, strings.Join(needles[:1], " ")+" ")
 		}
@@ -102,7 +102,7 @@ type canaryWorld struct {
 	auditor string // her personal key
 	book    *logbook
 	api     string
-	answers []byte // everything that the API said
+	answers []byte // every response of the API
 	space   workspace
 }
 
@@ -156,7 +156,7 @@ func lastBytes(t *testing.T, text, before, after string) string {
 	return string(raw[len(raw)-32:])
 }
 
-// serve starts workers and the API, which say all they have to say to one log.
+// serve starts workers and the API, with one shared log.
 func (c *canaryWorld) serve(t *testing.T) {
 	t.Helper()
 	store, err := db.New(db.Config{Pool: c.pool, Outbox: c.outbox, Box: dbtest.Box(t), Signer: dbtest.Signer(t), Logger: c.book.logger()})
@@ -185,7 +185,7 @@ func (c *canaryWorld) serve(t *testing.T) {
 	c.api = listener.URL
 }
 
-// asks makes a request of the caller and keeps the answer, head and all.
+// asks makes a request as the caller, and records the response with its headers.
 func (c *canaryWorld) asks(method, path, body string, headers ...string) (status int, answer string) {
 	c.tb.Helper()
 	req, err := http.NewRequestWithContext(c.tb.Context(), method, c.api+path, strings.NewReader(body))
@@ -203,7 +203,7 @@ func (c *canaryWorld) asks(method, path, body string, headers ...string) (status
 	return resp.StatusCode, string(got)
 }
 
-// submits hands in a call with a callback and waits until it is final and told.
+// submits submits a call with a callback, and waits until the callback is delivered.
 func (c *canaryWorld) submits(upstream, method, path string) approvals.Ticket {
 	c.tb.Helper()
 	body, err := json.Marshal(map[string]any{
@@ -227,7 +227,7 @@ func (c *canaryWorld) submits(upstream, method, path string) approvals.Ticket {
 	return x
 }
 
-func TestSecretsShowNowhere(t *testing.T) {
+func TestSecretsAppearInNoOutput(t *testing.T) {
 	t.Parallel()
 	c := setupCanaries(t)
 	states := make(map[string]approvals.State)
@@ -266,7 +266,7 @@ func TestSecretsShowNowhere(t *testing.T) {
 	}
 }
 
-// sinks is all that the service has written or said.
+// sinks returns all of the service's output.
 func (c *canaryWorld) sinks() map[string][]byte {
 	c.tb.Helper()
 	out := map[string][]byte{"the log": []byte(c.book.text()), "answers of the API": c.answers}

@@ -64,8 +64,8 @@ func (m mute) Notify(context.Context, ...approvals.Notify) error {
 
 func (mute) Changed(context.Context, ...string) error { return nil }
 
-// TestAJobIsTriedAgainInTime, neither at once, until no attempts are left, nor minutes later.
-func TestAJobIsTriedAgainInTime(t *testing.T) {
+// A failed job is retried neither at once, which would use up its attempts, nor minutes late.
+func TestFailedJobIsRetriedOnTimeDespiteClockSkew(t *testing.T) {
 	t.Parallel()
 	for name, off := range offClocks() {
 		t.Run(name, func(t *testing.T) {
@@ -81,7 +81,7 @@ func TestAJobIsTriedAgainInTime(t *testing.T) {
 	}
 }
 
-func TestAJobThatIsPutOffComesBackInTime(t *testing.T) {
+func TestSnoozedJobReturnsOnTimeDespiteClockSkew(t *testing.T) {
 	t.Parallel()
 	for name, off := range offClocks() {
 		t.Run(name, func(t *testing.T) {

@@ -108,13 +108,13 @@ func work(ctx context.Context, stdin io.Reader, stdout io.Writer) error {
 	return r.Stop(stopping)
 }
 
-// nowhere is where the answers of a worker's direct calls go.
+// nowhere discards the responses of a worker's direct calls.
 type nowhere struct{}
 
-// Head fulfils jobs.AnswerSink.
+// Head implements jobs.AnswerSink.
 func (nowhere) Head(int, []approvals.Header, int64) io.Writer { return io.Discard }
 
-// outside gives a worker process its ways out. send is what brings messages to Slack.
+// outside returns a worker process's outbound clients. send runs the Slack sender.
 func outside(c *jobs.Config) (send func(context.Context) error, err error) {
 	if c.Executor, err = egress.NewExecutor(egress.ExecutorConfig{Now: wallClock}); err != nil {
 		return nil, err
@@ -137,7 +137,7 @@ func outside(c *jobs.Config) (send func(context.Context) error, err error) {
 	return send, err
 }
 
-// process is a worker process under the eyes of the test.
+// process is a worker process that the test controls.
 type process struct {
 	*exec.Cmd
 	tb    testing.TB
@@ -192,7 +192,7 @@ func (p *process) goesOn() {
 	require.NoError(p.tb, p.Process.Signal(syscall.SIGCONT))
 }
 
-// ends stops a worker in good order.
+// ends stops a worker gracefully.
 func (p *process) ends() {
 	p.tb.Helper()
 	require.NoError(p.tb, p.stdin.Close())
@@ -216,7 +216,7 @@ func (w *world) crash(point string, c call, approve bool, want approvals.State) 
 	return w.ticket(x.ID)
 }
 
-// between has the claim and the door be two steps where a process is to die between them.
+// between puts the claim and the send intent into separate commits, if the crash point lies between them.
 func between(point string) func(*shape) {
 	if point == "execute.claimed" || point == "execute.credentials" {
 		return inTwoSteps
@@ -224,7 +224,7 @@ func between(point string) func(*shape) {
 	return func(*shape) {}
 }
 
-// report prints what came of a crash point.
+// report prints the result of a crash point.
 func (w *world) report(point string, x approvals.Ticket) {
 	w.tb.Helper()
 	w.tb.Logf("%-18s %-16s epoch %d  upstream %d  callbacks %d  events %d", point, x.State, x.Epoch,
@@ -336,7 +336,7 @@ func TestCrashDuringADirectCall(t *testing.T) {
 	}
 }
 
-func TestCrashInTheMiddleOfAnAnswerLeavesTheOutcomeUnknown(t *testing.T) {
+func TestCrashDuringAResponseLeavesTheOutcomeUnknown(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.upstream.answers(func(rw http.ResponseWriter, r *http.Request) {
@@ -375,7 +375,7 @@ func TestCrashZombieOfADirectCall(t *testing.T) {
 	require.Equal(t, 1, count(w.requireWhole(id), approvals.EventResolved))
 }
 
-func TestCrashFreesThePlaceInALane(t *testing.T) {
+func TestCrashFreesItsSlot(t *testing.T) {
 	t.Parallel()
 	w := setup(t, bounded("concurrency: 1"), between("execute.claimed"))
 	first := w.start("CRASH=execute.claimed")
@@ -409,7 +409,7 @@ func TestCrashBeforeACallbackIsSentSendsItOnceAfterwards(t *testing.T) {
 	w.requireEvents(x.ID, approvals.EventCreated, approvals.EventDenied, approvals.EventCallbackDelivered)
 }
 
-func TestCrashWhileAReceiverThinksSendsTheCallbackAgainAsTheSameMessage(t *testing.T) {
+func TestCrashDuringACallbackResendsTheSameMessage(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	release := w.receiver.hangs()
@@ -503,7 +503,7 @@ func TestCrashZombie(t *testing.T) {
 	}
 }
 
-func TestCrashBeforeTheHourOfAScheduledCallLosesNothing(t *testing.T) {
+func TestCrashBeforeAScheduledCallLosesNothing(t *testing.T) {
 	t.Parallel()
 	w := setupWithClock(t)
 	first := w.start()

@@ -16,12 +16,12 @@ import (
 	"countersign/jobs"
 )
 
-// cutOff is the network of a process that has none.
+// cutOff returns the resolver of a process without a network.
 func cutOff() *net.Resolver {
 	return &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) { return nil, syscall.ENETUNREACH }}
 }
 
-// posting has a runner find receivers by a resolver of its own.
+// posting gives a runner its own resolver for receivers.
 func (w *world) posting(r *net.Resolver) func(*jobs.Config) {
 	return func(c *jobs.Config) {
 		deliverer, err := egress.NewDeliverer(egress.DelivererConfig{
@@ -34,7 +34,7 @@ func (w *world) posting(r *net.Resolver) func(*jobs.Config) {
 	}
 }
 
-// named has the receiver go by a name.
+// named gives the receiver a host name.
 func (w *world) named() {
 	w.tb.Helper()
 	here, err := url.Parse(w.receiver.url())
@@ -46,7 +46,7 @@ func (w *world) named() {
 	w.origins(fmt.Sprintf(`{origin: %q, schedule: [0s, 1h]}`, w.shape.receiver))
 }
 
-// TestAProcessThatCannotReachAReceiverLeavesItsCallbacksToOthers, and the receiver is charged nothing for it.
+// The failure does not count against the receiver.
 func TestAProcessThatCannotReachAReceiverLeavesItsCallbacksToOthers(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
@@ -68,8 +68,8 @@ func TestAProcessThatCannotReachAReceiverLeavesItsCallbacksToOthers(t *testing.T
 	require.Zero(t, e.FailedAt)
 }
 
-// TestAReceiverThatNobodyReachesIsLeftAlone, however many processes there are.
-func TestAReceiverThatNobodyReachesIsLeftAlone(t *testing.T) {
+// This holds for any number of processes.
+func TestReceiverThatNoProcessReachesIsPaused(t *testing.T) {
 	t.Parallel()
 	for _, processes := range []int{1, 2} {
 		t.Run(fmt.Sprint(processes), func(t *testing.T) {

@@ -85,7 +85,7 @@ func (w *world) requireSchedule(id string, waits ...time.Duration) {
 	}
 }
 
-func TestReceiverThatStaysDownIsGivenUpAndTheOutcomeStands(t *testing.T) {
+func TestExhaustedCallbackLeavesTheOutcomeUnchanged(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.receiver.status(http.StatusInternalServerError)
@@ -102,7 +102,7 @@ func TestReceiverThatStaysDownIsGivenUpAndTheOutcomeStands(t *testing.T) {
 	require.True(t, w.attempts(id)[3].NextAt.IsZero())
 }
 
-func TestReceiverThatIsGoneIsLeftAlone(t *testing.T) {
+func TestGoneReceiverGetsNothingMore(t *testing.T) {
 	t.Parallel()
 	for name, answer := range map[string]http.HandlerFunc{
 		"410": func(rw http.ResponseWriter, _ *http.Request) { rw.WriteHeader(http.StatusGone) },
@@ -172,7 +172,7 @@ func TestDuplicatesOfADeliveryThatIsDoneSendNothing(t *testing.T) {
 	require.Equal(t, x.Version, w.ticket(id).Version, "nothing was recorded either")
 }
 
-func TestAnAttemptInFlightIsMadeByNobodyElse(t *testing.T) {
+func TestRunningAttemptIsNotDuplicated(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	release := w.receiver.hangs()
@@ -192,7 +192,7 @@ func TestAnAttemptInFlightIsMadeByNobodyElse(t *testing.T) {
 	require.Len(t, w.attempts(id), 1)
 }
 
-func TestWhatWaitsIsHandedOverWhenAJobHasDoneItsShare(t *testing.T) {
+func TestDeliveryJobHandsOnTheRemainingCallbacks(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.origins(fmt.Sprintf(`{origin: %q, concurrency: 1, timeout: 30s}`, w.receiver.url()))
@@ -216,7 +216,7 @@ func TestWhatWaitsIsHandedOverWhenAJobHasDoneItsShare(t *testing.T) {
 	}
 }
 
-func TestAClaimOutlastsTheProgramsOfItsHeaders(t *testing.T) {
+func TestDeliveryClaimOutlastsItsHeaderPrograms(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.origins(fmt.Sprintf(`{origin: %q, timeout: 10s, headers: {header: X-Printed, value: "exec:/bin/cat %s"}}`, w.receiver.url(), keep(t, "printed")))

@@ -57,7 +57,7 @@ func dora() approvals.Actor {
 	return approvals.Actor{Kind: approvals.ActorPerson, Name: "dora", Via: "api"}
 }
 
-// header answers with a status and one field.
+// header responds with a status and one header.
 func header(status int, name, value string) http.HandlerFunc {
 	return func(rw http.ResponseWriter, _ *http.Request) {
 		rw.Header().Set(name, value)
@@ -69,17 +69,17 @@ func only(status int) http.HandlerFunc {
 	return func(rw http.ResponseWriter, _ *http.Request) { rw.WriteHeader(status) }
 }
 
-func TestEveryAnswerOfAReceiverHasItsConsequence(t *testing.T) {
+func TestEachReceiverResponseHasItsEffect(t *testing.T) {
 	t.Parallel()
 	const soon, slow, never = 10 * time.Second, time.Minute, time.Duration(0)
 	rows := map[string]struct {
-		answer   http.HandlerFunc // nil: origin says where nobody answers
+		answer   http.HandlerFunc // nil: origin has no listener
 		origin   string
 		state    approvals.CallbackState
 		status   int
 		class    string
 		next     time.Duration // the least wait until the next attempt
-		held     time.Duration // the least time for which the endpoint is left alone
+		held     time.Duration // the shortest pause of the endpoint
 		disabled bool
 	}{
 		"2xx":                       {answer: only(204), state: approvals.CallbackDelivered, status: 204},
@@ -161,7 +161,7 @@ func hangUp(rw http.ResponseWriter, _ *http.Request) {
 
 func sleepy(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }
 
-func TestAHangingEndpointHoldsOnlyItsOwnPlaces(t *testing.T) {
+func TestHangingEndpointBlocksOnlyItsOwnSlots(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	hung := serve(t)
@@ -213,7 +213,7 @@ func TestTwoProcessesMakeEveryAttemptOnce(t *testing.T) {
 	require.Len(t, w.receiver.requests(), len(ids))
 }
 
-func TestRetryAfterHoldsTheWholeEndpointAcrossARestart(t *testing.T) {
+func TestRetryAfterPausesTheEndpointAcrossARestart(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.receiver.answers(header(503, "Retry-After", "5"))
@@ -239,7 +239,7 @@ func TestRetryAfterHoldsTheWholeEndpointAcrossARestart(t *testing.T) {
 	}
 }
 
-func TestADisabledEndpointIsOwedWhatItMissesUntilItIsEnabled(t *testing.T) {
+func TestDisabledEndpointKeepsItsCallbacksUntilEnabled(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.receiver.status(http.StatusGone)
@@ -365,7 +365,7 @@ func TestRedeliveryAskedForDuringAnAttemptFollowsItAtOnce(t *testing.T) {
 	require.Equal(t, 1, count(w.requireWhole(id), approvals.EventRedeliveryRequested), "asking five times is asking once")
 }
 
-func TestAFailingEndpointIsLeftAloneAndTriedAgain(t *testing.T) {
+func TestFailingEndpointIsPausedAndRetried(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.receiver.status(http.StatusInternalServerError)
@@ -395,7 +395,7 @@ func TestAFailingEndpointIsLeftAloneAndTriedAgain(t *testing.T) {
 	require.Equal(t, []string{db.EndpointTripped, db.EndpointRecovered}, w.endpointEvents(e.ID))
 }
 
-func TestAnEndpointThatNeverAnswersIsDisabledInTheEnd(t *testing.T) {
+func TestEndpointThatNeverRespondsIsDisabled(t *testing.T) {
 	t.Parallel()
 	for name, past := range map[string]string{
 		"for days":           `UPDATE callback_endpoints SET failures = 40, failing_since = now() - interval '121 hours'`,
@@ -417,7 +417,7 @@ func TestAnEndpointThatNeverAnswersIsDisabledInTheEnd(t *testing.T) {
 	}
 }
 
-func TestPeopleAreToldOnceOfAnEndpointThatWasDisabled(t *testing.T) {
+func TestDisabledEndpointAlertsOnce(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t), newWorkspace(t)
 	w.reload(func(s *shape) {
@@ -436,7 +436,7 @@ func TestPeopleAreToldOnceOfAnEndpointThatWasDisabled(t *testing.T) {
 	require.Equal(t, 1, w.number(`SELECT count(*) FROM slack_outbox`))
 }
 
-func TestAnEndpointIsSentNothingUntilItHasAgreed(t *testing.T) {
+func TestUnverifiedEndpointGetsNoCallbacks(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.receiver.status(http.StatusOK) // which says nothing
@@ -491,7 +491,7 @@ func typeOf(tb testing.TB, r received) string {
 	return body.Type
 }
 
-// lastChallenge is what the receiver was last asked to say.
+// lastChallenge returns the last nonce that the receiver got.
 func (w *world) lastChallenge() string {
 	requests := w.receiver.requests()
 	var body struct {
@@ -501,7 +501,7 @@ func (w *world) lastChallenge() string {
 	return body.Data.Challenge
 }
 
-func TestEveryLiveSecretSignsAndTheEndpointsOwnFieldsAreSent(t *testing.T) {
+func TestEveryLiveSecretSignsAndEndpointHeadersAreSent(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.reload(func(s *shape) {

@@ -39,7 +39,7 @@ func (w *world) by(p egress.Policy) func(*jobs.Config) {
 	}
 }
 
-func TestAnEndpointIsSignedForAndConnectedToAsItsConfigurationSays(t *testing.T) {
+func TestEndpointSignatureAndTLSFollowItsConfiguration(t *testing.T) {
 	t.Parallel()
 	certificate, key, ours := identity(t)
 	receiver := serve(t)
@@ -140,7 +140,7 @@ func TestANameThatCannotBeResolvedIsTriedBySchedule(t *testing.T) {
 	require.Empty(t, a.Address)
 }
 
-func TestADestinationThatIsNotAllowedIsGivenUpAtOnceAndSaysNothingOfTheEndpoint(t *testing.T) {
+func TestBlockedDestinationFailsAtOnceWithoutAffectingHealth(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	log := &logbook{}
@@ -160,7 +160,7 @@ func TestADestinationThatIsNotAllowedIsGivenUpAtOnceAndSaysNothingOfTheEndpoint(
 	require.Contains(t, log.text(), w.delivery(id).MessageID)
 }
 
-func TestAFailureOfOurOwnProxyIsNotChargedAndNotTriedAgainAtOnce(t *testing.T) {
+func TestProxyFailureDoesNotCountAndIsRetriedLater(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	down := &url.URL{Scheme: "http", Host: egresstest.Refusing(t)}
@@ -199,7 +199,7 @@ func TestAFailureOfOurOwnProxyIsNotChargedAndNotTriedAgainAtOnce(t *testing.T) {
 	require.EqualValues(t, 1, connected.Load())
 }
 
-func TestWhatWaitedIsSentOnceItsEndpointIsEnabled(t *testing.T) {
+func TestPendingCallbacksAreSentWhenTheEndpointIsEnabled(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.run(func(c *jobs.Config) { c.SweepEvery = time.Hour }) // nobody else finds it
@@ -221,7 +221,7 @@ func TestWhatWaitedIsSentOnceItsEndpointIsEnabled(t *testing.T) {
 	}
 }
 
-func TestPeopleAreToldOnceInAWhileOfDeadLettersEvenByAnotherProcess(t *testing.T) {
+func TestDeadLetterAlertsAreRateLimitedAcrossProcesses(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t), newWorkspace(t)
 	w.reload(func(s *shape) {
@@ -235,7 +235,7 @@ func TestPeopleAreToldOnceInAWhileOfDeadLettersEvenByAnotherProcess(t *testing.T
 		ids = append(ids, w.submit(call{method: http.MethodGet}).ID)
 		w.awaitTold(ids[len(ids)-1], approvals.Succeeded, approvals.CallbackExhausted)
 	}
-	// While somebody else has the turn to tell people, this process gives two up and dies.
+	// While another process has the lock for alerts, this process exhausts two callbacks and dies.
 	require.NoError(t, w.store.Exclusively(t.Context(), "endpoints", func(ctx context.Context) error {
 		require.NoError(t, r.Start(ctx))
 		giveUp()
@@ -260,7 +260,7 @@ func TestPeopleAreToldOnceInAWhileOfDeadLettersEvenByAnotherProcess(t *testing.T
 	space.awaitTitles("A callback could not be delivered", "A callback could not be delivered")
 }
 
-func TestALogOfAVainQuestionSaysWhyItWasVain(t *testing.T) {
+func TestFailedVerificationLogsItsReason(t *testing.T) {
 	t.Parallel()
 	w, log := setup(t), &logbook{}
 	w.reload(func(s *shape) { s.swap = append(s.swap, "verification: waived, ", "") })

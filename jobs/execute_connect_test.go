@@ -44,7 +44,7 @@ func (w *world) runPostponingBriefly(change ...func(*jobs.Config)) {
 	w.startRunner(r)
 }
 
-// waitsForUpstream waits until a call has been put off for longer than one that is begun is tried.
+// waitsForUpstream waits until a call has been postponed for longer than the retries of a begun call take.
 func (w *world) waitsForUpstream(id string) {
 	w.tb.Helper()
 	eventually(w.tb, "the call has been put off more than once", func() bool {
@@ -74,7 +74,7 @@ func TestApprovedCallWaitsForItsUpstreamAndIsMadeOnce(t *testing.T) {
 	}
 }
 
-// TestAProcessThatCannotReachAnUpstreamLeavesItsCallsToOthers, whether people had to approve them or not.
+// This holds for approved and for allowed calls.
 func TestAProcessThatCannotReachAnUpstreamLeavesItsCallsToOthers(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
@@ -135,7 +135,7 @@ func TestCallThatWaitsForItsUpstreamCanBeStopped(t *testing.T) {
 	}
 }
 
-func TestCallWhoseUpstreamStaysAwayFailsWhenItsTimeIsOver(t *testing.T) {
+func TestCallToAnUnreachableUpstreamFailsAtItsDeadline(t *testing.T) {
 	t.Parallel()
 	w := setup(t, func(s *shape) { s.more = "execute_within: 18s" })
 	w.down()

@@ -19,7 +19,7 @@ import (
 	"countersign/jobs"
 )
 
-// sink keeps an answer as it comes.
+// sink records a streamed response.
 type sink struct {
 	came chan string // every piece of the body
 
@@ -29,12 +29,12 @@ type sink struct {
 	headers []approvals.Header
 	length  int64
 	body    bytes.Buffer
-	refuses bool // takes no piece
+	refuses bool // every write fails
 }
 
 func newSink() *sink { return &sink{came: make(chan string, 1000)} }
 
-// Head fulfils jobs.AnswerSink.
+// Head implements jobs.AnswerSink.
 func (s *sink) Head(status int, headers []approvals.Header, length int64) io.Writer {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -68,7 +68,7 @@ func (w *world) started(change ...func(*jobs.Config)) *jobs.Runner {
 	return r
 }
 
-// outright is a call that is allowed outright and made directly.
+// outright is an allowed direct call.
 var outright = call{method: http.MethodGet, direct: true}
 
 func (w *world) result(id string) approvals.Result {
@@ -78,7 +78,7 @@ func (w *world) result(id string) approvals.Result {
 	return got
 }
 
-func TestDirectCallHandsOverTheAnswerWhileItArrivesAndIsRecordedLikeAnyOther(t *testing.T) {
+func TestDirectCallStreamsAndRecordsTheResponse(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	rest := make(chan struct{})
@@ -117,7 +117,7 @@ func TestDirectCallHandsOverTheAnswerWhileItArrivesAndIsRecordedLikeAnyOther(t *
 		approvals.EventSucceeded, approvals.EventCallbackDelivered)
 }
 
-func TestDirectCallIsMadeAndRecordedThoughTheClientWentAway(t *testing.T) {
+func TestDirectCallIsRecordedAfterTheClientLeaves(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	release := w.upstream.hangs()
@@ -137,7 +137,7 @@ func TestDirectCallIsMadeAndRecordedThoughTheClientWentAway(t *testing.T) {
 	w.requireWhole(id)
 }
 
-func TestDirectCallToNobodyFailsWithoutAnAnswer(t *testing.T) {
+func TestDirectCallToAnUnreachableUpstreamFails(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.reload(func(s *shape) { s.upstream = "http://127.0.0.1:" + refusingPort(t) })
@@ -179,7 +179,7 @@ func TestCallThatCannotBeMadeDirectlyIsLeftToOthers(t *testing.T) {
 	require.Equal(t, 1, w.upstream.callsOf(early.ID))
 }
 
-func TestOfManyDirectCallsForOneTicketOneIsMade(t *testing.T) {
+func TestConcurrentDirectCallsSendOnce(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	one := w.started()
@@ -207,7 +207,7 @@ func TestOfManyDirectCallsForOneTicketOneIsMade(t *testing.T) {
 	require.Equal(t, 1, count(w.requireWhole(id), approvals.EventExecuting))
 }
 
-func TestStopLetsTheDirectCallUnderWayFinishAndTakesNoOther(t *testing.T) {
+func TestStopDrainsDirectCallsAndRefusesNewOnes(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	release := w.upstream.hangs()
@@ -232,7 +232,7 @@ func TestStopLetsTheDirectCallUnderWayFinishAndTakesNoOther(t *testing.T) {
 	require.Equal(t, approvals.Succeeded, w.ticket(id).State)
 }
 
-func TestStopThatMayNotWaitCutsTheDirectCallOffAndRecordsTheDoubt(t *testing.T) {
+func TestForcedStopRecordsADirectCallAsUnknown(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.upstream.hangs()
@@ -251,7 +251,7 @@ func TestStopThatMayNotWaitCutsTheDirectCallOffAndRecordsTheDoubt(t *testing.T) 
 	require.Equal(t, "no_answer", x.Problem.Code)
 }
 
-func TestTicketOpenedForADirectCallThatNobodyMakesIsFoundByTheSweeper(t *testing.T) {
+func TestSweepFindsAnUnsentDirectCall(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	id := w.submit(outright).ID

@@ -57,7 +57,7 @@ func withGroup(t *testing.T, change ...func(*shape)) *company {
 	return c
 }
 
-// asking makes a runner ask for fresh facts.
+// asking makes a runner refresh Slack's data before a claim.
 func (c *company) asking(config *jobs.Config) {
 	config.Policy = c.source.Policy
 	config.Fresh = func(ctx context.Context, t approvals.Ticket) error {
@@ -70,7 +70,7 @@ func (c *company) members(ids ...string) {
 	c.UpdateUserGroup("S0SECURITY", func(g *emulator.UserGroup) { g.Members = ids })
 }
 
-// later lets so much time go by that all facts are too old.
+// later advances the clock until all cached Slack data is too old.
 func (c *company) later() {
 	c.tb.Helper()
 	c.ahead.Add(int64(2 * directory.MaxAge))
@@ -78,7 +78,7 @@ func (c *company) later() {
 	c.sql(`UPDATE slack_groups SET read_at = read_at - interval '1 minute'`)
 }
 
-// asks submits a call under the facts of now.
+// asks submits a call under the current Slack data.
 func (c *company) asks() string {
 	c.tb.Helper()
 	config, err := c.source.Fresh(c.tb.Context(), nil, []string{"S0SECURITY"})
@@ -88,7 +88,7 @@ func (c *company) asks() string {
 	return c.submit(call{}).ID
 }
 
-// clicks is a yes in Slack, judged as clicks are: by fresh facts of everybody concerned.
+// clicks approves as a click in Slack does, with fresh data on everyone concerned.
 func (c *company) clicks(id, person, account string) approvals.Ticket {
 	c.tb.Helper()
 	config, err := c.source.Fresh(c.tb.Context(), []string{account}, []string{"S0SECURITY"})
@@ -115,7 +115,7 @@ func TestMemberRemovedBetweenDecisionAndQuorumDoesNotCount(t *testing.T) {
 	c.requireWhole(id)
 }
 
-func TestWhoIsGoneBetweenQuorumAndClaimIsFoundOut(t *testing.T) {
+func TestApproverRemovedBeforeTheClaimIsDetected(t *testing.T) {
 	t.Parallel()
 	for name, leaves := range map[string]func(*company){
 		"out of the group": func(c *company) { c.members("U0BO", "U0CHEN") },
@@ -172,7 +172,7 @@ func TestApprovedCallWaitsForSlackAndThenGoesOn(t *testing.T) {
 	}
 }
 
-func TestApprovedCallThatSlackNeverVouchesForExpires(t *testing.T) {
+func TestCallWhoseApproversCannotBeConfirmedExpires(t *testing.T) {
 	t.Parallel()
 	c := withGroup(t, func(s *shape) { s.more = "execute_within: 3s" })
 	id := c.asks()
@@ -186,7 +186,7 @@ func TestApprovedCallThatSlackNeverVouchesForExpires(t *testing.T) {
 	require.Zero(t, count(c.requireWhole(id), approvals.EventClaimed))
 }
 
-func TestCallThatRestsOnNothingOfSlacksDoesNotWaitForIt(t *testing.T) {
+func TestCallThatNeedsNoSlackDataDoesNotWaitForSlack(t *testing.T) {
 	t.Parallel()
 	c := withGroup(t)
 	c.SetOutage(true)

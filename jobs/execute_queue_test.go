@@ -26,7 +26,7 @@ func bounded(fields string) func(*shape) {
 	return func(s *shape) { s.swap = append(s.swap, ", idempotent: ", ", "+fields+", idempotent: ") }
 }
 
-// beside has the shape know another upstream, which everybody may call.
+// beside adds an upstream that every caller may use.
 func beside(name, url string) func(*shape) {
 	return func(s *shape) {
 		s.swap = append(
@@ -35,14 +35,14 @@ func beside(name, url string) func(*shape) {
 	}
 }
 
-// withCaller has the shape know another caller.
+// withCaller adds a caller.
 func withCaller(name string) func(*shape) {
 	return func(s *shape) {
 		s.swap = append(s.swap, "\npeople:", "\n  - {name: "+name+", key_sha256: "+strings.Repeat("cd", 32)+", owners: [dora], upstreams: [billing]}\npeople:")
 	}
 }
 
-// crowd answers when told, and counts how many are there at a time.
+// crowd responds on demand, and counts concurrent requests.
 type crowd struct {
 	mu        sync.Mutex
 	now, most int
@@ -51,7 +51,7 @@ type crowd struct {
 	open      bool
 }
 
-// gather makes a server keep everybody until let.
+// gather makes a server block every request until let.
 func gather(s *server) *crowd {
 	c := &crowd{gates: make(map[string]chan struct{})}
 	s.answers(func(rw http.ResponseWriter, r *http.Request) {
@@ -89,7 +89,7 @@ func (c *crowd) leave() {
 	c.now--
 }
 
-// let lets one go, or with "" everybody from now on.
+// let releases one request, or with "" all requests from now on.
 func (c *crowd) let(id string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -108,7 +108,7 @@ func (c *crowd) seen() (most int, order []string) {
 	return c.most, append([]string(nil), c.order...)
 }
 
-// arrived waits until so many have come to the server in all.
+// arrived waits until the server has received n requests in all.
 func (c *crowd) arrived(tb testing.TB, n int) []string {
 	tb.Helper()
 	eventually(tb, fmt.Sprintf("%d calls have come", n), func() bool { _, order := c.seen(); return len(order) >= n })
@@ -121,7 +121,7 @@ func (w *world) waiting(lane string) int {
 	return w.number(`SELECT count(*) FROM lane_waiting WHERE lane = $1`, lane)
 }
 
-func TestManySlowCallsOfOneCallerKeepNobodyFromAnotherUpstream(t *testing.T) {
+func TestSlowCallsDoNotBlockAnotherUpstream(t *testing.T) {
 	t.Parallel()
 	fast := serve(t)
 	w := setup(t, bounded("concurrency: 4"), beside("fast", fast.url()), func(s *shape) { s.timeout = 50 * time.Second })
@@ -157,7 +157,7 @@ func TestManySlowCallsOfOneCallerKeepNobodyFromAnotherUpstream(t *testing.T) {
 	require.Equal(t, 4, most, "at a time, over both processes")
 }
 
-func TestFinishedCallIsFollowedByTheNextInLineOfWhoeverHasLeast(t *testing.T) {
+func TestFreedSlotGoesToTheCallerWithFewestCalls(t *testing.T) {
 	t.Parallel()
 	w := setup(t, bounded("concurrency: 2"), withCaller("other-bot"))
 	slow := gather(w.upstream)
@@ -186,7 +186,7 @@ func TestFinishedCallIsFollowedByTheNextInLineOfWhoeverHasLeast(t *testing.T) {
 	require.Equal(t, 2, most)
 }
 
-func TestCallerHasNoMoreCallsUnderWayThanItMay(t *testing.T) {
+func TestCallerConcurrencyLimitHolds(t *testing.T) {
 	t.Parallel()
 	fast := serve(t)
 	w := setup(t, beside("fast", fast.url()), func(s *shape) {
@@ -206,7 +206,7 @@ func TestCallerHasNoMoreCallsUnderWayThanItMay(t *testing.T) {
 	require.Equal(t, 1, fast.callsOf(id))
 }
 
-func TestDirectCallWithoutRoomStandsInLine(t *testing.T) {
+func TestDirectCallAtALimitIsQueued(t *testing.T) {
 	t.Parallel()
 	w := setup(t, bounded("concurrency: 1"))
 	slow := gather(w.upstream)
@@ -241,7 +241,7 @@ func TestRateSpreadsCallsOverTime(t *testing.T) {
 	require.GreaterOrEqual(t, wallClock().Sub(began), 1900*time.Millisecond, "five at once, and ten more at five a second")
 }
 
-func TestBreakerHoldsCallsBackAndLetsThemGoWhenTheUpstreamIsBack(t *testing.T) {
+func TestBreakerQueuesCallsUntilTheUpstreamRecovers(t *testing.T) {
 	t.Parallel()
 	w := setup(t, bounded("breaker: {failures: 3, within: 1m, for: 1s}"))
 	told := &logbook{}
@@ -267,7 +267,7 @@ func TestBreakerHoldsCallsBackAndLetsThemGoWhenTheUpstreamIsBack(t *testing.T) {
 	require.Equal(t, 1, strings.Count(told.text(), "calls are queued behind a limit"), "said once a minute")
 }
 
-func TestCallThatWaitsForABreakerExpiresInItsTime(t *testing.T) {
+func TestCallQueuedBehindABreakerExpires(t *testing.T) {
 	t.Parallel()
 	w := setupWithClock(t, bounded("breaker: {failures: 1, within: 1m, for: 1h}"))
 	w.upstream.status(http.StatusBadGateway)
@@ -281,7 +281,7 @@ func TestCallThatWaitsForABreakerExpiresInItsTime(t *testing.T) {
 	w.requireEvents(id, approvals.EventCreated, approvals.EventApproved, approvals.EventExpired)
 }
 
-func TestCallInDoubtThatWaitsForABreakerStaysInDoubtWhenItsTimeIsOver(t *testing.T) {
+func TestRetryQueuedBehindABreakerEndsAsUnknown(t *testing.T) {
 	t.Parallel()
 	w := setupWithClock(t, bounded("breaker: {failures: 1, within: 1m, for: 1h}"), func(s *shape) { s.idempotent, s.timeout = true, 200*time.Millisecond })
 	w.upstream.hangs()
@@ -295,7 +295,7 @@ func TestCallInDoubtThatWaitsForABreakerStaysInDoubtWhenItsTimeIsOver(t *testing
 		approvals.EventClaimReleased, approvals.EventOutcomeUnknown)
 }
 
-func TestDeathOfAWorkerFreesItsPlace(t *testing.T) {
+func TestDeadWorkerFreesItsSlot(t *testing.T) {
 	t.Parallel()
 	w := setup(t, bounded("concurrency: 1"))
 	dead := w.claimedByTheDead(true)
@@ -311,26 +311,26 @@ type statements struct {
 	all []string
 }
 
-// TraceQueryStart fulfils pgx.QueryTracer.
+// TraceQueryStart implements pgx.QueryTracer.
 func (s *statements) TraceQueryStart(ctx context.Context, _ *pgx.Conn, data pgx.TraceQueryStartData) context.Context {
 	s.note(data.SQL)
 	return ctx
 }
 
-// TraceQueryEnd fulfils pgx.QueryTracer.
+// TraceQueryEnd implements pgx.QueryTracer.
 func (*statements) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEndData) {}
 
-// TraceBatchStart fulfils pgx.BatchTracer.
+// TraceBatchStart implements pgx.BatchTracer.
 func (*statements) TraceBatchStart(ctx context.Context, _ *pgx.Conn, _ pgx.TraceBatchStartData) context.Context {
 	return ctx
 }
 
-// TraceBatchQuery fulfils pgx.BatchTracer.
+// TraceBatchQuery implements pgx.BatchTracer.
 func (s *statements) TraceBatchQuery(_ context.Context, _ *pgx.Conn, data pgx.TraceBatchQueryData) {
 	s.note(data.SQL)
 }
 
-// TraceBatchEnd fulfils pgx.BatchTracer.
+// TraceBatchEnd implements pgx.BatchTracer.
 func (*statements) TraceBatchEnd(context.Context, *pgx.Conn, pgx.TraceBatchEndData) {}
 
 func (s *statements) note(sql string) {
@@ -372,7 +372,7 @@ func (w *world) counted() (*pgxpool.Pool, *statements) {
 	return pool, asked
 }
 
-func TestWaitingForALaneIsNotBusy(t *testing.T) {
+func TestQueuedCallsDoNotPoll(t *testing.T) {
 	t.Parallel()
 	w := setup(t, bounded("concurrency: 1"))
 	slow := gather(w.upstream)
@@ -394,7 +394,7 @@ func TestWaitingForALaneIsNotBusy(t *testing.T) {
 	}
 }
 
-// idleBut waits until no more than so many jobs run and none is about to.
+// idleBut waits until at most n jobs are running and none is about to start.
 func (w *world) idleBut(n int) {
 	w.tb.Helper()
 	eventually(w.tb, "the other jobs are done", func() bool {

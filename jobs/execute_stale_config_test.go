@@ -12,14 +12,14 @@ import (
 	"countersign/policy"
 )
 
-// reports has a process say that it runs with a configuration.
+// reports records that a process runs with a configuration.
 func (w *world) reports(n string, config *policy.Config) {
 	w.tb.Helper()
 	p := db.Process{ID: "prc_" + strings.Repeat(n, 32), Host: "host-" + n, PID: 1, Version: "1", Works: true, Config: config.Digest}
 	require.NoError(w.tb, w.store.ReportProcess(w.tb.Context(), p))
 }
 
-// laggard has a runner whose configuration is that of now, whatever is in force elsewhere, until it is caught up.
+// laggard starts a runner that keeps the current configuration until it is told to catch up.
 func (w *world) laggard() (behind func(*jobs.Config), catchUp func()) {
 	old, caughtUp := w.config.Load(), make(chan struct{})
 	return func(c *jobs.Config) {

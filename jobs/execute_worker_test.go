@@ -34,7 +34,7 @@ func keep(tb testing.TB, content string) (path string) {
 	return path
 }
 
-// authorizations are the credentials that a server was shown.
+// authorizations returns the credentials that a server received.
 func (s *server) authorizations() (out []string) {
 	for _, r := range s.requests() {
 		out = append(out, r.header.Get("Authorization"))
@@ -42,7 +42,7 @@ func (s *server) authorizations() (out []string) {
 	return out
 }
 
-func TestCredentialOfAProgramIsReadForTheCallAndKeptForAsLongAsItMayBe(t *testing.T) {
+func TestCredentialProgramRunsForTheCallAndIsCached(t *testing.T) {
 	t.Parallel()
 	file := keep(t, "first\n")
 	w := setup(t, func(s *shape) {
@@ -93,7 +93,7 @@ func TestProgramIsNotRunUntilThereIsACallToMake(t *testing.T) {
 	require.FileExists(t, mark)
 }
 
-func TestRuleSaysWhatSuccessIs(t *testing.T) {
+func TestRuleDefinesSuccess(t *testing.T) {
 	t.Parallel()
 	w := setup(t, func(s *shape) {
 		s.swap = append(s.swap, "methods: [GET]}, action: allow}", "methods: [GET]}, action: allow, success: [404, 2xx]}")
@@ -122,7 +122,7 @@ func TestEveryAttemptCarriesTheKeyThatTheCallerChose(t *testing.T) {
 	}
 }
 
-// identity makes a key and a certificate that vouches for itself, in PEM.
+// identity returns a key and a self-signed certificate, in PEM.
 func identity(tb testing.TB) (certificate, key string, pool *x509.CertPool) {
 	tb.Helper()
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -142,7 +142,7 @@ func identity(tb testing.TB) (certificate, key string, pool *x509.CertPool) {
 		string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: encoded})), pool
 }
 
-func TestUpstreamWithAuthorityOfItsOwnIsShownOurCertificate(t *testing.T) {
+func TestUpstreamWithAPrivateCAGetsTheClientCertificate(t *testing.T) {
 	t.Parallel()
 	certificate, key, ours := identity(t)
 	private := httptest.NewUnstartedServer(http.HandlerFunc(func(rw http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(rw, "hello") }))
@@ -165,7 +165,7 @@ func TestUpstreamWithAuthorityOfItsOwnIsShownOurCertificate(t *testing.T) {
 	require.Equal(t, "hello", string(w.result(id).Body))
 }
 
-// proxy is a forward proxy that counts what it connects, and what it was shown.
+// proxy is a forward proxy that records its tunnels and their credentials.
 func proxy(tb testing.TB) (url string, connected *atomic.Int64, shown *atomic.Value) {
 	tb.Helper()
 	connected, shown = &atomic.Int64{}, &atomic.Value{}
@@ -205,8 +205,8 @@ func TestUpstreamIsReachedThroughItsProxy(t *testing.T) {
 	require.Empty(t, w.upstream.requests()[0].header.Get("Proxy-Authorization"), "only the proxy is told")
 }
 
-// TestAClaimThatNeedsNothingMorePassesTheDoorInTheSameTransaction: both are in the trail, and one commit holds them.
-func TestAClaimThatNeedsNothingMorePassesTheDoorInTheSameTransaction(t *testing.T) {
+// Both events are in the trail, from one commit.
+func TestReadyCallCommitsClaimAndIntentTogether(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
 		shape   func(*shape)

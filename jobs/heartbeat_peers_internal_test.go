@@ -9,7 +9,7 @@ import (
 	"countersign/db"
 )
 
-func TestASilenceIsNoLongerThanWasSeenAndOneBeat(t *testing.T) {
+func TestSilenceIsBoundedByWhatWasObserved(t *testing.T) {
 	t.Parallel()
 	const lease = 10 * time.Second
 	now := time.Unix(1_000_000, 0)

@@ -16,7 +16,7 @@ import (
 	"countersign/slack/emulator"
 )
 
-// informed runs a runner whose people are those that Slack says there are.
+// informed starts a runner that takes its people from Slack.
 func (w *world) informed(space workspace) *directory.Source {
 	w.tb.Helper()
 	client := space.client()
@@ -48,14 +48,14 @@ func (w *world) informed(space workspace) *directory.Source {
 	return people
 }
 
-// leaves deactivates somebody in Slack, who says so in an event.
+// leaves deactivates a user in Slack, which sends an event.
 func (s workspace) leaves(people *directory.Source, user string) {
 	s.tb.Helper()
 	require.True(s.tb, s.UpdateUser(user, func(u *emulator.User) { u.Deleted = true }))
 	people.UserChanged(s.tb.Context(), user)
 }
 
-func TestATicketStallsWhenAnApproverIsDeactivatedInSlackAndEverybodyHearsOfIt(t *testing.T) {
+func TestDeactivatedApproverStallsTheTicketAndNotifies(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t, func(s *shape) { s.need = "{from: [ana, bo], approvals: 2}" }), newWorkspace(t)
 	people := w.informed(space)
@@ -77,7 +77,7 @@ func TestATicketStallsWhenAnApproverIsDeactivatedInSlackAndEverybodyHearsOfIt(t 
 		return false
 	})
 
-	// Whoever comes back counts again.
+	// A reactivated user counts again.
 	require.True(t, space.UpdateUser("U0BO", func(u *emulator.User) { u.Deleted = false }))
 	people.UserChanged(t.Context(), "U0BO")
 	w.await(id, "not stalled any more", func(x approvals.Ticket) bool { return x.Stalled == nil })

@@ -36,7 +36,7 @@ func TestAPausedQueueStopsDirectCallsToo(t *testing.T) {
 	})
 }
 
-func TestTheKillSwitchHoldsForEveryProcessAndIsOnRecord(t *testing.T) {
+func TestKillSwitchStopsEveryProcessAndIsAudited(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	r, other := w.started(), w.started()
@@ -60,7 +60,7 @@ func TestTheKillSwitchHoldsForEveryProcessAndIsOnRecord(t *testing.T) {
 }
 
 // A program prints the credential between the claim and the call: here it waits for a file.
-func TestTheKillSwitchHoldsBackACallThatIsClaimedAlready(t *testing.T) {
+func TestKillSwitchStopsAClaimedCall(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	script := filepath.Join(dir, "credential")
@@ -82,8 +82,8 @@ func TestTheKillSwitchHoldsBackACallThatIsClaimedAlready(t *testing.T) {
 	require.Equal(t, 1, w.upstream.callsOf(id))
 }
 
-// Whoever owns the database can write to River's tables, and has no key.
-func TestCallsThatWereHaltedAreNotMadeBecauseTheDatabaseSaysSo(t *testing.T) {
+// The database's owner can write to River's tables, but has no signing key.
+func TestUnsignedResumeDoesNotEndAHalt(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	r, other := w.started(), w.started()

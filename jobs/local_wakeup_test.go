@@ -10,7 +10,7 @@ import (
 	"countersign/jobs"
 )
 
-// onlyWhenTold has a runner look for no job by itself.
+// onlyWhenTold disables a runner's polling.
 func onlyWhenTold(c *jobs.Config) { c.PollEvery, c.SweepEvery = time.Hour, time.Hour }
 
 // River leaves a notification out that would come soon after another.

@@ -27,7 +27,7 @@ func (l *lines) Write(b []byte) (int, error) {
 	return l.text.Write(b)
 }
 
-// of returns the lines with a message, by what they say.
+// of returns the attributes of the log lines with a message.
 func (l *lines) of(t *testing.T, msg string) (out []map[string]any) {
 	t.Helper()
 	l.mu.Lock()

@@ -19,8 +19,8 @@ import (
 	"countersign/jobs"
 )
 
-// wire stands between a process and its database. It ends the connection on which a marked
-// transaction commits: with the commit carried out but its reply lost, or before it.
+// wire is a proxy to the database. It closes the connection on which a marked transaction commits, either before the
+// commit or before its response.
 type wire struct {
 	url    string
 	target string
@@ -123,7 +123,7 @@ func (w *wire) forward(client, server net.Conn, swallow *atomic.Bool) {
 	}
 }
 
-func TestOneCallAndATrueEndWhenTheDatabaseIsLostAtACommit(t *testing.T) {
+func TestLostCommitStillSendsOnceAndRecordsTheOutcome(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {
 		name  string
@@ -177,7 +177,7 @@ func TestOneCallPerTicketWhileEverySessionIsTerminatedAgainAndAgain(t *testing.T
 	conn := superuser(t, w.url)
 	for seen := -1; seen < len(ids); {
 		before := seen
-		eventually(t, "a few more tickets are done", func() bool { // new connections are dear
+		eventually(t, "a few more tickets are done", func() bool { // new connections are expensive
 			seen = max(seen, w.surely(`SELECT count(*) FROM tickets WHERE finished_at IS NOT NULL`))
 			return seen > before+3 || seen == len(ids)
 		})
@@ -195,14 +195,14 @@ func TestOneCallPerTicketWhileEverySessionIsTerminatedAgainAndAgain(t *testing.T
 	}
 }
 
-// surely reads a number from a database that comes and goes.
+// surely reads a number, and retries while the database is unavailable.
 func (w *world) surely(query string) (n int) {
 	w.tb.Helper()
 	eventually(w.tb, query, func() bool { return w.pool.QueryRow(w.tb.Context(), query).Scan(&n) == nil })
 	return n
 }
 
-func TestCallThatIsMadeAgainPassesTheDoorAgainWhateverTheDatabaseDoes(t *testing.T) {
+func TestRetriedCallCommitsANewIntentDespiteLostCommits(t *testing.T) {
 	t.Parallel()
 	for name, persist := range map[string]bool{"not persisted": false, "yet persisted": true} {
 		t.Run(name, func(t *testing.T) {

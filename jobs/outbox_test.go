@@ -116,7 +116,7 @@ func TestTimersWaitInTheirTicketAndRetriesAsJobs(t *testing.T) {
 	require.Equal(t, 2, w.number(`SELECT count(*) FROM river_job WHERE state = 'available'`), "notify, update_card")
 }
 
-// The database's clock decides when a job is due, and so it has to say since when: that of a process may be minutes ahead.
+// The database's clock decides when a job is due, so it must also set the time. A process's clock may be minutes ahead.
 func TestAJobIsDueAtOnceWhateverTheClockOfItsProcessSays(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
@@ -153,7 +153,7 @@ func TestATransactionThatRollsBackLeavesNoJob(t *testing.T) {
 	require.Empty(t, w.jobRows())
 }
 
-func TestWhatIsCommittedTogetherIsToldByOneJob(t *testing.T) {
+func TestNotificationsOfOneCommitShareAJob(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.enqueue(
@@ -173,7 +173,7 @@ func TestWhatIsCommittedTogetherIsToldByOneJob(t *testing.T) {
 	w.enqueue() // nothing is no error
 }
 
-func TestNewNamesWhatItNeeds(t *testing.T) {
+func TestNewNamesTheMissingFields(t *testing.T) {
 	t.Parallel()
 	_, err := jobs.New(jobs.Config{})
 	require.ErrorContains(t, err, "required")

@@ -12,17 +12,17 @@ import (
 	"countersign/jobs"
 )
 
-// lost takes away so many of those who were asked that two cannot approve any more. The
-// rule itself is in order: there are others, who were not asked.
+// lost removes so many approvers of the roster that two approvals are impossible. The rule is still valid, because the
+// group has new members.
 func lost(s *shape) { s.members = "bo, fay, gil" }
 
-// stalled reports whether nobody can complete a ticket.
+// stalled reports whether the approvers cannot complete a ticket.
 func stalled(x approvals.Ticket) bool { return x.Stalled != nil }
 
 // slowly keeps the sweeper from noticing anything by itself.
 func slowly(c *jobs.Config) { c.SweepEvery = time.Hour }
 
-// runs starts a runner that the test can speak to.
+// runs starts a runner and returns it.
 func (w *world) runs(change ...func(*jobs.Config)) *jobs.Runner {
 	w.tb.Helper()
 	r := w.runner(change...)
@@ -31,7 +31,7 @@ func (w *world) runs(change ...func(*jobs.Config)) *jobs.Runner {
 	return r
 }
 
-func TestQuorumThatPeopleLeaveOutOfReachEscalatesAtOnceAndThenTheCallerIsTold(t *testing.T) {
+func TestUnreachableQuorumEscalatesAndThenStalls(t *testing.T) {
 	t.Parallel()
 	w := setup(t, quorumOfTwo, func(s *shape) { s.stage = ", escalate: [{after: 20h, to: [hal], mode: add}]" })
 	r := w.runs(slowly)
@@ -60,7 +60,7 @@ func TestQuorumThatPeopleLeaveOutOfReachEscalatesAtOnceAndThenTheCallerIsTold(t 
 	w.requireWhole(id)
 }
 
-func TestOpenTicketsAreLookedAtAtTheStart(t *testing.T) {
+func TestOpenTicketsAreReassessedAtStart(t *testing.T) {
 	t.Parallel()
 	w := setup(t, quorumOfTwo)
 	id := w.submit(call{}).ID
@@ -70,7 +70,7 @@ func TestOpenTicketsAreLookedAtAtTheStart(t *testing.T) {
 		q := approvals.Question{Person: "bo", Text: "which customer?"}
 		return x.Ask(approvals.Actor{Kind: approvals.ActorPerson, Name: "bo", Via: "slack"}, q, dir, now)
 	})
-	w.reload(lost) // while nobody was running
+	w.reload(lost) // while no process was running
 	w.runs(slowly)
 	w.await(id, "stalled", stalled)
 	w.await(asking, "stalled", stalled)
@@ -104,9 +104,8 @@ func TestTicketsThatNeedNothingAreNotWritten(t *testing.T) {
 	}
 }
 
-// TestEveryPageIsLookedAt has more open tickets than are read at once, and two processes at
-// them.
-func TestEveryPageIsLookedAtAndByTwoProcessesOnce(t *testing.T) {
+// There are more open tickets than fit on one page, and two processes.
+func TestTwoProcessesReassessEveryPageOnce(t *testing.T) {
 	t.Parallel()
 	w := setup(t, quorumOfTwo)
 	var ids []string
@@ -124,7 +123,7 @@ func TestEveryPageIsLookedAtAndByTwoProcessesOnce(t *testing.T) {
 	}
 }
 
-func TestOnlyOneProcessAtATimeLooksAtOpenTickets(t *testing.T) {
+func TestOneProcessReassessesAtATime(t *testing.T) {
 	t.Parallel()
 	w := setup(t, quorumOfTwo)
 	other := superuser(t, w.url)
@@ -141,9 +140,9 @@ func TestOnlyOneProcessAtATimeLooksAtOpenTickets(t *testing.T) {
 	w.await(id, "stalled", stalled)
 }
 
-// TestEndOfAnAbsenceIsAMomentToLookAgain is about ana, whose delegate is away himself and
-// has chen act. When he is back, chen does not act for ana any more, and bo was not asked. The first look finds no ticket.
-func TestEndOfAnAbsenceIsAMomentToLookAgain(t *testing.T) {
+// Ana's delegate is away too, so chen acts for her. When the delegate returns, chen no longer does, and bo is not in
+// the roster. The first pass finds no ticket.
+func TestEndOfAnAbsenceTriggersAReassessment(t *testing.T) {
 	t.Parallel()
 	for name, off := range offClocks() {
 		t.Run(name, func(t *testing.T) {
@@ -169,7 +168,7 @@ func TestEndOfAnAbsenceIsAMomentToLookAgain(t *testing.T) {
 	}
 }
 
-func TestWhatCannotBeWrittenDoesNotHoldUpTheOthers(t *testing.T) {
+func TestFailedReassessmentDoesNotBlockOthers(t *testing.T) {
 	t.Parallel()
 	w := setup(t, quorumOfTwo)
 	first, second := w.submit(call{quiet: true}).ID, w.submit(call{quiet: true}).ID

@@ -22,7 +22,7 @@ func rotated(t *testing.T) *envelope.Box {
 	return box
 }
 
-func TestAfterARotationAJobEncryptsTheKeysOfAllTicketsAnew(t *testing.T) {
+func TestRotationReencryptsAllTicketKeys(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	require.NoError(t, w.store.CheckKeys(t.Context()), "the start")
@@ -54,7 +54,7 @@ func TestAfterARotationAJobEncryptsTheKeysOfAllTicketsAnew(t *testing.T) {
 	require.False(t, x.Call.Key.IsZero())
 }
 
-func TestNothingIsEncryptedAnewWhileAProcessUsesTheOlderKey(t *testing.T) {
+func TestReencryptionWaitsWhileAProcessUsesTheOldKey(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	require.NoError(t, w.store.CheckKeys(t.Context()))

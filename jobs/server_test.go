@@ -21,7 +21,7 @@ type received struct {
 // ticket is the id of the ticket behind a call to an upstream.
 func (r received) ticket() string { return r.header.Get("Idempotency-Key") }
 
-// server is an upstream or a receiver that keeps a ledger of every request it has read.
+// server is an upstream or a receiver that records every request.
 type server struct {
 	http    *httptest.Server
 	closing chan struct{}
@@ -32,7 +32,7 @@ type server struct {
 	answer http.HandlerFunc
 }
 
-// serve starts a server that answers 200 and {"ok":true} unless told otherwise.
+// serve starts a server that responds with 200 and {"ok":true} by default.
 func serve(tb testing.TB) *server {
 	tb.Helper()
 	s := &server{closing: make(chan struct{}), got: make(chan received, 10_000), answer: func(rw http.ResponseWriter, _ *http.Request) {
@@ -63,19 +63,19 @@ func (s *server) handle(rw http.ResponseWriter, r *http.Request) {
 	answer(rw, r)
 }
 
-// answers makes the server answer otherwise from now on.
+// answers replaces the server's handler.
 func (s *server) answers(f http.HandlerFunc) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.answer = f
 }
 
-// status makes the server answer with a status and no body.
+// status makes the server respond with a status and no body.
 func (s *server) status(code int) {
 	s.answers(func(rw http.ResponseWriter, _ *http.Request) { rw.WriteHeader(code) })
 }
 
-// statuses makes the server answer with these statuses, the last one for ever.
+// statuses makes the server respond with these statuses in order, and then repeat the last.
 func (s *server) statuses(codes ...int) {
 	var mu sync.Mutex
 	s.answers(func(rw http.ResponseWriter, _ *http.Request) {

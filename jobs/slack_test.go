@@ -16,7 +16,7 @@ import (
 	"countersign/slack/emulator"
 )
 
-// workspace is a Slack of the test's own, with the people of its configuration.
+// workspace is the test's Slack emulator, with the people of its configuration.
 type workspace struct {
 	*emulator.Server
 	tb testing.TB
@@ -61,7 +61,7 @@ func (s workspace) await(what string, want func([]emulator.Message) bool) []emul
 	return messages(s.Snapshot())
 }
 
-// awaitTitles waits until the messages of the channel say these things, one each.
+// awaitTitles waits until the channel has one message with each of these titles.
 func (s workspace) awaitTitles(titles ...string) []emulator.Message {
 	s.tb.Helper()
 	return s.await(strings.Join(titles, ", "), func(all []emulator.Message) bool {
@@ -115,7 +115,7 @@ func TestEveryStageHasACardOfItsOwn(t *testing.T) {
 
 func twoStages(p *approvals.Plan) { p.Stages = append(p.Stages[:1:1], p.Stages[0]) }
 
-func TestRemindersAndEscalationsAreSaidBelowTheCard(t *testing.T) {
+func TestRemindersAndEscalationsGoToTheThread(t *testing.T) {
 	t.Parallel()
 	w, space := setupWithClock(t), newWorkspace(t)
 	w.run(w.withSlack(space.client()))
@@ -154,7 +154,7 @@ func TestSecondNotificationPostsNoSecondCard(t *testing.T) {
 	w.requireEvents(id, approvals.EventCreated, approvals.EventNotified)
 }
 
-func TestNobodyIsAskedAboutWhatIsDecided(t *testing.T) {
+func TestDecidedTicketGetsNoCard(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t), newWorkspace(t)
 	id := w.submit(call{}).ID
@@ -165,7 +165,7 @@ func TestNobodyIsAskedAboutWhatIsDecided(t *testing.T) {
 	require.Empty(t, messages(space.Snapshot()))
 }
 
-func TestCardThatWasPostedByATryThatDiedIsBroughtUpToDate(t *testing.T) {
+func TestCardFromACrashedPostIsUpdated(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t), newWorkspace(t)
 	w.run(w.withSlack(space.client()))
@@ -179,7 +179,7 @@ func TestCardThatWasPostedByATryThatDiedIsBroughtUpToDate(t *testing.T) {
 	require.Len(t, messages(space.Snapshot()), 1)
 }
 
-func TestOfTwoUpdatesThatCrossTheNewerOneIsShownInTheEnd(t *testing.T) {
+func TestNewerOfTwoRacingUpdatesWins(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t), newWorkspace(t)
 	w.run(w.withSlack(space.client()))
@@ -198,7 +198,7 @@ func TestOfTwoUpdatesThatCrossTheNewerOneIsShownInTheEnd(t *testing.T) {
 	require.Contains(t, messages(space.Snapshot())[0].Text, "Denied", "the older update came last and must not stay")
 }
 
-func TestCardThatCannotBeUpdatedKeepsNoOtherFromItAndHasItsEndSaidBelow(t *testing.T) {
+func TestUneditableCardGetsItsOutcomeInTheThread(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t), newWorkspace(t)
 	w.run(w.withSlack(space.client()))
@@ -239,7 +239,7 @@ func TestCardIsPostedWhenSlackIsBack(t *testing.T) {
 	w.requireWhole(id)
 }
 
-func TestCardThatSlackTakesNowhereIsPostedWhenTheTicketIsNextSpokenOf(t *testing.T) {
+func TestUndeliverableCardIsRetriedAtTheNextEvent(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t), newWorkspace(t)
 	// Neither in the channel nor to ana, bo and chen.
@@ -255,15 +255,15 @@ func TestCardThatSlackTakesNowhereIsPostedWhenTheTicketIsNextSpokenOf(t *testing
 	w.requireWhole(id)
 }
 
-func TestSlackThatAsksToWaitIsWaitedForAndItsCardsActOnOneTicket(t *testing.T) {
+func TestSlackRateLimitIsRespectedAndCardsShareOneTicket(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t), newWorkspace(t)
 	space.AddFault(emulator.Fault{Method: "chat.postMessage", Kind: emulator.RateLimited, RetryAfter: 1})
 	space.AddFault(emulator.Fault{Method: "chat.postMessage", Kind: emulator.CommitThenDrop})
 	w.run(w.withSlack(space.client()))
 	id := w.submit(call{}).ID
-	// The post whose answer was lost cannot be looked for without the scope to read messages,
-	// and a card whose place is not known could not be kept up to date: it is made again.
+	// Without the scope to read messages, a post whose response was lost cannot be found. Such a card could not be
+	// updated, so it is posted again.
 	all := space.awaitTitles("Approval needed", "Approval needed")
 	first, second := all[0].Buttons[0], all[1].Buttons[0]
 	require.Equal(t, first.Value, second.Value, "both copies carry the same handle")

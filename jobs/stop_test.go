@@ -13,7 +13,7 @@ import (
 	"countersign/jobs"
 )
 
-func TestStopLetsTheCallUnderWayFinish(t *testing.T) {
+func TestStopWaitsForARunningCall(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	release := w.upstream.hangs()
@@ -27,7 +27,7 @@ func TestStopLetsTheCallUnderWayFinish(t *testing.T) {
 		defer close(stopped)
 		w.halt(r)
 	}()
-	// It takes nothing new while it waits for what is under way.
+	// It starts no new call while it waits for the running one.
 	eventually(t, "no queue is worked any more", func() bool {
 		probe := w.number(`SELECT count(*) FROM river_job WHERE kind = 'expire' AND state = 'available'`)
 		w.enqueue(approvals.ExpireAt{TicketID: missing})
@@ -46,7 +46,7 @@ func TestStopLetsTheCallUnderWayFinish(t *testing.T) {
 		approvals.EventExecuting, approvals.EventSucceeded, approvals.EventCallbackDelivered)
 }
 
-func TestStopThatMayNotWaitRecordsTheDoubtAndNobodySendsAgain(t *testing.T) {
+func TestForcedStopRecordsUnknownAndDoesNotResend(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.upstream.hangs()
@@ -72,7 +72,7 @@ func TestStopThatMayNotWaitRecordsTheDoubtAndNobodySendsAgain(t *testing.T) {
 		approvals.EventExecuting, approvals.EventOutcomeUnknown, approvals.EventCallbackDelivered)
 }
 
-func TestStopThatMayNotWaitLeavesTheCallbackToTheNextProcess(t *testing.T) {
+func TestForcedStopLeavesTheCallbackToTheNextProcess(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.receiver.hangs()
@@ -124,8 +124,8 @@ func TestRunnerGoesOnWhenTheContextOfItsStartEnds(t *testing.T) {
 	w.halt(r) // a second time is no error
 }
 
-// TestStartWaitsForNobodyWhoHangs with an endpoint in his hands, as a stopped process does.
-func TestStartWaitsForNobodyWhoHangs(t *testing.T) {
+// The frozen process has a lock on an endpoint.
+func TestStartDoesNotWaitForAFrozenProcess(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.run()

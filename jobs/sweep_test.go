@@ -55,7 +55,7 @@ func TestTicketGoesOnWhenItsJobIsLost(t *testing.T) {
 			if test.kind == "execute" || test.kind == "deliver" {
 				w.lost(test.kind)
 			}
-			// A timer has no job before it is due: its loss is that nobody rings.
+			// A timer has no job before it is due, so losing it means that the scheduler does not run.
 			w.run(sweeping, func(c *jobs.Config) { c.AlarmEvery = time.Hour })
 			w.await(id, "where it should be without its job", test.until)
 			w.requireWhole(id)
@@ -79,8 +79,8 @@ func TestNextAttemptOfADeliveryIsMadeWhenItsJobIsLost(t *testing.T) {
 
 const deadWorker = "worker_dead"
 
-// claimedByTheDead makes a ticket whose worker claimed it, beat once and fell silent; sent
-// says whether it had passed the one-way door.
+// claimedByTheDead returns a ticket whose worker claimed it and died after one heartbeat. sent says whether it had
+// committed the send intent.
 func (w *world) claimedByTheDead(sent bool) string {
 	w.tb.Helper()
 	require.NoError(w.tb, w.store.Heartbeat(w.tb.Context(), deadWorker))
@@ -129,7 +129,7 @@ func TestSentClaimOfADeadWorkerLeavesTheOutcomeUnknown(t *testing.T) {
 		approvals.EventExecuting, approvals.EventOutcomeUnknown, approvals.EventCallbackDelivered)
 }
 
-func TestSentClaimOfADeadWorkerIsMadeAgainWhereThatIsHarmless(t *testing.T) {
+func TestSentClaimOfADeadWorkerIsRetriedIfIdempotent(t *testing.T) {
 	t.Parallel()
 	w := setup(t, func(s *shape) { s.idempotent = true })
 	id := w.claimedByTheDead(true)
@@ -158,7 +158,7 @@ func TestClaimOfALivingWorkerIsNotTaken(t *testing.T) {
 	require.Zero(t, count(w.requireWhole(id), approvals.EventClaimReleased))
 }
 
-func TestAfterAStallOfTheDatabaseNobodyIsTakenForDead(t *testing.T) {
+func TestDatabaseStallMarksNoWorkerDead(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	release := w.upstream.hangs()
@@ -173,7 +173,7 @@ func TestAfterAStallOfTheDatabaseNobodyIsTakenForDead(t *testing.T) {
 		require.NoError(t, err)
 		_, err = tx.Exec(t.Context(), `LOCK TABLE workers IN ACCESS EXCLUSIVE MODE`)
 		require.NoError(t, err)
-		_, err = tx.Exec(t.Context(), `SELECT pg_sleep(2.5)`) // more than a lease in which nobody is heard
+		_, err = tx.Exec(t.Context(), `SELECT pg_sleep(2.5)`) // more than a lease without any heartbeat
 		require.NoError(t, err)
 		require.NoError(t, tx.Rollback(t.Context()))
 		eventually(t, "everybody is heard again", func() bool {
@@ -187,7 +187,7 @@ func TestAfterAStallOfTheDatabaseNobodyIsTakenForDead(t *testing.T) {
 		approvals.EventExecuting, approvals.EventSucceeded, approvals.EventCallbackDelivered)
 }
 
-func TestAJumpOfTheDatabasesClockTakesNoCallFromTheLiving(t *testing.T) {
+func TestDatabaseClockJumpKeepsLiveClaims(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	release := w.upstream.hangs()
@@ -210,9 +210,8 @@ func TestAJumpOfTheDatabasesClockTakesNoCallFromTheLiving(t *testing.T) {
 	require.Zero(t, count(w.requireWhole(id), approvals.EventOutcomeUnknown))
 }
 
-// TestWhoeverKeepsBeatingKeepsTheirCall has the clock jump at the worst moment, every time: behind the heartbeat of the worker, and
-// unseen by that of the sweeper.
-func TestWhoeverKeepsBeatingKeepsTheirCall(t *testing.T) {
+// The clock always jumps at the worst moment: after the worker's heartbeat, and unnoticed by the sweeper's.
+func TestWorkerWithHeartbeatsKeepsItsClaim(t *testing.T) {
 	t.Parallel()
 	for name, jump := range map[string]string{"ahead": "1 hour", "back": "-1 hour"} {
 		t.Run(name, func(t *testing.T) {
@@ -229,7 +228,7 @@ func TestWhoeverKeepsBeatingKeepsTheirCall(t *testing.T) {
 				CREATE TRIGGER jump BEFORE UPDATE ON workers FOR EACH ROW WHEN (NEW.id = '`+w.ticket(id).Worker+`') EXECUTE FUNCTION jump()`)
 			require.NoError(t, err)
 			w.second(shortLease, sweeping)
-			w.awaitState(dead, approvals.OutcomeUnknown) // so the sweeper has had the time to judge
+			w.awaitState(dead, approvals.OutcomeUnknown) // so the sweeper has had time to decide
 			require.Equal(t, approvals.Executing, w.ticket(id).State)
 			release()
 			w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
@@ -238,8 +237,8 @@ func TestWhoeverKeepsBeatingKeepsTheirCall(t *testing.T) {
 	}
 }
 
-// TestANewProcessGivesTheOthersTimeToBeHeard: it has not seen the outage, or the jump of the clock, after which it starts.
-func TestANewProcessGivesTheOthersTimeToBeHeard(t *testing.T) {
+// A new process has not seen the outage or the clock jump that preceded its start.
+func TestNewProcessWaitsForHeartbeatsBeforeItSweeps(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	id := w.claimedByTheDead(true)
@@ -327,7 +326,7 @@ func TestTwoSweepersAtOnceDoEverythingOnce(t *testing.T) {
 	}
 }
 
-func TestClaimThisProcessHasLetGoIsFoundByItself(t *testing.T) {
+func TestProcessReleasesItsOwnStrayClaim(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.run(func(c *jobs.Config) { c.SweepEvery = 100 * time.Millisecond }) // its lease is long, and no other process would take it
@@ -349,7 +348,7 @@ func TestClaimThisProcessHasLetGoIsFoundByItself(t *testing.T) {
 	require.Equal(t, 1, count(w.requireWhole(id), approvals.EventClaimReleased))
 }
 
-func TestProcessThatIsStuckInItsSweepHoldsUpNobody(t *testing.T) {
+func TestStuckSweepDoesNotBlockOtherProcesses(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	stuck := superuser(t, w.url)
@@ -363,8 +362,8 @@ func TestProcessThatIsStuckInItsSweepHoldsUpNobody(t *testing.T) {
 	w.awaitTold(orphan, approvals.OutcomeUnknown, approvals.CallbackDelivered)
 }
 
-// TestAJobWhoseHandingOverWasLostIsWorkedAllTheSame: the database says that it is at work, by somebody who is alive and knows nothing of it.
-func TestAJobWhoseHandingOverWasLostIsWorkedAllTheSame(t *testing.T) {
+// The database shows the job as running in a live process, which never received it.
+func TestJobWhoseFetchWasLostIsRescued(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	id := w.approved(call{}).ID
@@ -377,8 +376,8 @@ func TestAJobWhoseHandingOverWasLostIsWorkedAllTheSame(t *testing.T) {
 	w.requireWhole(id)
 }
 
-// TestMonthsAreThereAgainWhenAServiceStartsThatStoodStill for longer than they were made for.
-func TestMonthsAreThereAgainWhenAServiceStartsThatStoodStill(t *testing.T) {
+// The service was stopped for longer than its partitions last.
+func TestMissingPartitionsAreCreatedAtStart(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	conn := superuser(t, w.url)

@@ -33,13 +33,12 @@ func TestTimersFireSoonAfterTheyAreDue(t *testing.T) {
 	}
 }
 
-// TestADueTimerIsOneJobHoweverOftenItIsFound holds the ticket, so that its timer stays due
-// while the alarm looks again and again.
+// The test locks the ticket, so its timer stays due while the scheduler polls.
 func TestADueTimerIsOneJobHoweverOftenItIsFound(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	id := w.submit(call{plan: func(p *approvals.Plan) { p.ExpiresIn = 50 * time.Millisecond }}).ID
-	own := dbtest.PoolOf(t, w.url) // whoever waits for the ticket may have all connections of the service
+	own := dbtest.PoolOf(t, w.url) // jobs that wait for the lock may use up the service's connections
 	timers := func() (n int) {
 		require.NoError(t, own.QueryRow(t.Context(), `SELECT count(*) FROM river_job WHERE kind = 'expire'`).Scan(&n))
 		return n
@@ -48,7 +47,7 @@ func TestADueTimerIsOneJobHoweverOftenItIsFound(t *testing.T) {
 
 	w.run(func(c *jobs.Config) { c.AlarmEvery = 5 * time.Millisecond })
 	eventually(t, "the timer has become a job", func() bool { return timers() > 0 })
-	for range 40 { // each question waits as long as two looks take
+	for range 40 { // each query waits for two polls
 		_, err := own.Exec(t.Context(), `SELECT pg_sleep(0.01)`)
 		require.NoError(t, err)
 		require.Equal(t, 1, timers())

@@ -10,7 +10,7 @@ import (
 	"countersign/approvals"
 )
 
-// behind changes rows behind the service, whose guards look away.
+// behind edits rows directly, with the triggers disabled.
 func (w *world) behind(statement string, args ...any) {
 	w.tb.Helper()
 	conn, err := pgx.Connect(w.tb.Context(), w.url)
@@ -22,13 +22,13 @@ func (w *world) behind(statement string, args ...any) {
 	require.NoError(w.tb, err)
 }
 
-// unreadable makes tickets unreadable, as if the key that they lie under were missing from the keyset.
+// unreadable makes tickets unreadable, as if their key were missing from the keyset.
 func (w *world) unreadable(ids ...string) {
 	w.tb.Helper()
 	w.behind(`UPDATE ticket_keys SET key = overlay(key placing '\x0000000000000000' from 20) WHERE ticket_id = ANY ($1)`, ids)
 }
 
-func TestATicketThatCannotBeReadKeepsNoOtherFromBeingLookedAt(t *testing.T) {
+func TestUnreadableTicketDoesNotBlockReassessment(t *testing.T) {
 	t.Parallel()
 	w := setup(t, quorumOfTwo)
 	first, altered, other := w.submit(call{}).ID, w.submit(call{}).ID, w.submit(call{}).ID
@@ -39,7 +39,7 @@ func TestATicketThatCannotBeReadKeepsNoOtherFromBeingLookedAt(t *testing.T) {
 	w.await(other, "stalled", stalled)
 }
 
-func TestPagesOfTicketsThatCannotBeReadAreGoneThrough(t *testing.T) {
+func TestPagesOfUnreadableTicketsAreSkipped(t *testing.T) {
 	t.Parallel()
 	w := setup(t, quorumOfTwo)
 	var ids []string
@@ -53,7 +53,7 @@ func TestPagesOfTicketsThatCannotBeReadAreGoneThrough(t *testing.T) {
 	w.await(other, "stalled", stalled)
 }
 
-func TestTicketsThatCannotBeReadKeepNoOtherFromItsHour(t *testing.T) {
+func TestUnreadableTicketsDoNotBlockTimers(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	var ids []string
@@ -67,9 +67,8 @@ func TestTicketsThatCannotBeReadKeepNoOtherFromItsHour(t *testing.T) {
 	w.awaitState(other, approvals.Expired)
 }
 
-// TestAnAlteredTicketIsNobodyElsesTrouble has rows say what no verb can make sense of: it panics there, and whoever looks after all
-// tickets goes on.
-func TestAnAlteredTicketIsNobodyElsesTrouble(t *testing.T) {
+// The edited rows make the domain panic. The loops must continue with the other tickets.
+func TestEditedTicketDoesNotAffectOthers(t *testing.T) {
 	t.Parallel()
 	w := setup(t, quorumOfTwo)
 	soon := func(p *approvals.Plan) {

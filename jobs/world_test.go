@@ -38,7 +38,7 @@ const (
 	patience = 2 * time.Minute
 )
 
-// shape is a configuration in the few words in which those of the tests differ.
+// shape holds the settings in which the tests' configurations differ.
 type shape struct {
 	upstream, receiver string // base URLs
 	timeout            time.Duration
@@ -53,12 +53,12 @@ type shape struct {
 	more, stage        string   // a further field of that rule, and of its stage
 	slack              string   // further fields of Slack
 	ana, bo            string   // further fields of people
-	denied             bool     // nothing goes through any more
-	asked              bool     // nothing is allowed outright any more
-	swap               []string // in pairs: what else stands in the file in place of what
+	denied             bool     // a new rule denies DELETE
+	asked              bool     // a new rule requires approval for GET
+	swap               []string // pairs of old and new text to replace in the file
 }
 
-// inTwoSteps has the credential of the upstream printed by a program. Where nothing has to be found out after the claim, it passes the door as well.
+// inTwoSteps makes a program print the upstream's credential, so the claim and the send intent need separate commits.
 func inTwoSteps(s *shape) { s.credential = "exec:/bin/echo printed" }
 
 func or(s, otherwise string) string {
@@ -149,7 +149,7 @@ type world struct {
 	config   atomic.Pointer[policy.Config]
 }
 
-// setup makes a world whose upstream and receiver answer 200.
+// setup returns a world whose upstream and receiver respond with 200.
 func setup(tb testing.TB, change ...func(*shape)) *world {
 	tb.Helper()
 	return setupOn(tb, dbtest.Database(tb), change...)
@@ -230,7 +230,7 @@ func (w *world) runner(change ...func(*jobs.Config)) *jobs.Runner {
 	return r
 }
 
-// halt stops a runner in good order.
+// halt stops a runner gracefully.
 func (w *world) halt(r *jobs.Runner) {
 	w.tb.Helper()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(w.tb.Context()), 20*time.Second)
@@ -290,8 +290,7 @@ func (w *world) request(c call) db.SubmitRequest {
 	}
 }
 
-// stretch gives a busy machine more time between the moments of a plan that are seconds apart: what a test does between them
-// is not about speed.
+// stretch lengthens a plan's short durations on a busy machine. The tests that use them do not measure speed.
 func stretch(p *approvals.Plan) {
 	times := []*time.Duration{&p.ExpiresIn, &p.ExecuteWithin}
 	for i := range p.Stages {
@@ -373,7 +372,7 @@ func (w *world) awaitState(id string, s approvals.State) {
 	w.await(id, string(s), func(t approvals.Ticket) bool { return t.State == s })
 }
 
-// awaitTold waits until a ticket is in a state and its callback is settled.
+// awaitTold waits until a ticket and its callback are in these states.
 func (w *world) awaitTold(id string, s approvals.State, c approvals.CallbackState) approvals.Ticket {
 	w.tb.Helper()
 	return w.await(id, string(s)+" and "+string(c), func(t approvals.Ticket) bool {
@@ -411,7 +410,7 @@ func (w *world) requireWhole(id string) []approvals.Event {
 		events = append(events, e.Event)
 	}
 	t = t.Folded()
-	// What the row cannot tell apart is an empty list and none.
+	// A row does not distinguish an empty list from none.
 	require.Empty(w.tb, cmp.Diff(t, approvals.Replay(events), cmpopts.EquateEmpty()), "the stored ticket %s against the fold of its events", id)
 	return events
 }
@@ -456,7 +455,7 @@ func (w *world) number(query string, args ...any) (n int) {
 	return n
 }
 
-// eventually waits for what no channel tells.
+// eventually polls for a condition that has no signal.
 func eventually(tb testing.TB, what string, check func() bool) {
 	tb.Helper()
 	dbtest.Eventually(tb, what, check)
@@ -475,8 +474,7 @@ func receive[T any](tb testing.TB, what string, ch <-chan T) (got T) {
 	return got
 }
 
-// withSlack has a runner tell people in Slack: through a planner and a sender of its own,
-// which ends with the test.
+// withSlack gives a runner its own planner and sender, which stop with the test.
 func (w *world) withSlack(client *slack.Client, change ...func(*notify.PlannerConfig)) func(*jobs.Config) {
 	return func(c *jobs.Config) {
 		w.tb.Helper()
@@ -493,7 +491,7 @@ func (w *world) withSlack(client *slack.Client, change ...func(*notify.PlannerCo
 	}
 }
 
-// inSlack makes what tells people in Slack.
+// inSlack returns a planner, and the function that runs its sender.
 func inSlack(client *slack.Client, store *db.Store, config func() *policy.Config, change ...func(*notify.PlannerConfig)) (_ jobs.Notifier, run func(context.Context) error, err error) {
 	var sender *notify.Sender
 	c := notify.PlannerConfig{
@@ -514,12 +512,12 @@ func inSlack(client *slack.Client, store *db.Store, config func() *policy.Config
 	return planner, sender.Run, err
 }
 
-// logging has a planner write somewhere.
+// logging sets a planner's log handler.
 func logging(h slog.Handler) func(*notify.PlannerConfig) {
 	return func(c *notify.PlannerConfig) { c.Logger = slog.New(h) }
 }
 
-// sweeping makes a runner find at once what is left behind.
+// sweeping makes a runner sweep often and without grace.
 func sweeping(c *jobs.Config) {
 	c.SweepEvery = 100 * time.Millisecond
 	c.OverdueGrace, c.UnstartedGrace, c.UndeliveredGrace = 300*time.Millisecond, 300*time.Millisecond, 300*time.Millisecond

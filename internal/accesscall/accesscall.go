@@ -33,7 +33,7 @@ type Call struct {
 	Send func(ctx context.Context, sink Sink) error
 }
 
-// Begin applies the limits and holds to a request, and commits its record.
+// Begin applies the limits and stops to a request, and commits its record.
 type Begin func(ctx context.Context, r Request) (Call, error)
 
 // ErrBusy means that this process is stopping, or is running as many calls as it can.

@@ -76,11 +76,11 @@ func newAccessLog(s *Store) *accessLog {
 }
 
 // RecordAccess signs and commits the record of a call that has no ticket. The call may be sent only if there is no
-// error. The holds are read in the same round trip.
+// error. It reads the stops in the same round trip.
 //
 // Errors: ErrHalted, ErrLogHeld, ErrUnseen and ErrUnavailable.
 func (s *Store) RecordAccess(ctx context.Context, record audit.AccessRecord) (Access, error) {
-	if err := s.confirmHold(ctx); err != nil {
+	if err := s.confirmStop(ctx); err != nil {
 		return Access{}, err
 	}
 	item := &accessItem{record: record}
@@ -92,16 +92,16 @@ func (s *Store) RecordAccess(ctx context.Context, record audit.AccessRecord) (Ac
 	return item.access, err
 }
 
-// confirmHold reads the holds again if the cached status has one, so that refused calls do not fill the log.
-func (s *Store) confirmHold(ctx context.Context) error {
-	if s.currentStatus().holds.check() == nil {
+// confirmStop reads the stops again if the cached status has one, so that refused calls do not fill the log.
+func (s *Store) confirmStop(ctx context.Context) error {
+	if s.currentStatus().stops.check() == nil {
 		return nil
 	}
-	holds, err := s.readHolds(s.pool.QueryRow(ctx, holdsSQL))
+	stops, err := s.readStops(s.pool.QueryRow(ctx, stopsSQL))
 	if err != nil {
-		return pg.Classify(fmt.Errorf("read the holds: %w", err))
+		return pg.Classify(fmt.Errorf("read the stops: %w", err))
 	}
-	return holds.check()
+	return stops.check()
 }
 
 // writeCalls records a batch of calls. If the database has lost the end of the stream, it starts a new one.
@@ -125,16 +125,16 @@ func (l *accessLog) appendCalls(ctx context.Context, items []*accessItem) error 
 	for i, item := range items {
 		calls[i] = item.record
 	}
-	var holds holdState
+	var stops stopState
 	b := &pgx.Batch{}
-	b.Queue(holdsSQL).QueryRow(func(row pgx.Row) (err error) {
-		holds, err = l.store.readHolds(row)
+	b.Queue(stopsSQL).QueryRow(func(row pgx.Row) (err error) {
+		stops, err = l.store.readStops(row)
 		return err
 	})
 	if err := l.append(ctx, b, stream, calls); err != nil {
 		return err
 	}
-	if err := holds.check(); err != nil {
+	if err := stops.check(); err != nil {
 		l.failCalls(stream, len(calls), errorHeld)
 		return err
 	}

@@ -20,7 +20,7 @@ const (
 	CallsResumed = "calls.resumed"
 )
 
-// ErrHalted means that calls are held because the kill switch is on.
+// ErrHalted means that calls are stopped because the kill switch is on.
 var ErrHalted = errors.New("the kill switch is on: no call is sent until an operator resumes calls")
 
 // Switch is the state of the kill switch.

@@ -63,8 +63,8 @@ type DecideClaim func(t approvals.Ticket, unproven func() error, now time.Time) 
 //
 // Errors as for Advance, a *NoRoomError, ErrHalted, ErrLogHeld and ErrUnseen.
 func (s *Store) Claim(ctx context.Context, id string, lanes func(approvals.Ticket) []Lane, claim DecideClaim) (approvals.Ticket, error) {
-	c := s.provenChange(tickets.Ref{ID: id}, func(t approvals.Ticket, unproven func() error, hold *holdState, now time.Time) (approvals.Transition, error) {
-		if tr, err := hold.abandonIfMaybeSent(t, now); err != nil {
+	c := s.provenChange(tickets.Ref{ID: id}, func(t approvals.Ticket, unproven func() error, stops *stopState, now time.Time) (approvals.Transition, error) {
+		if tr, err := stops.abandonIfMaybeSent(t, now); err != nil {
 			return tr, err
 		}
 		return claim(t, unproven, now)
@@ -125,7 +125,7 @@ func admit(ctx context.Context, tx pgx.Tx, lanes []Lane) (*NoRoomError, error) {
 	return nil, tx.SendBatch(ctx, b).Close()
 }
 
-// laneSnapshot is a snapshot of lanes.
+// laneSnapshot is the state of some lanes at one time.
 type laneSnapshot struct {
 	now    time.Time
 	health map[string]health.State
@@ -334,7 +334,7 @@ type Line struct {
 }
 
 // Room returns how many queued calls could start now, up to limit, and how long the next one must wait. The wait is
-// zero if it is not snapshot.
+// zero if it is not known.
 func (l Line) Room(lane Lane, now time.Time, limit int) (n int, wait time.Duration) {
 	limit = min(limit, l.Waiting)
 	for state := l.Health; n < limit; n++ {

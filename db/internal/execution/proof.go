@@ -25,29 +25,29 @@ var ErrUnnamed = errors.New("events of this ticket are signed by a key that is n
 // ones. Otherwise it gets ErrUnproven or ErrUnnamed. decide should return ErrUnnamed, because the
 // ticket is usable again once the key is configured.
 //
-// Errors as for Advance. While calls are held, a transition is not written and the error is
+// Errors as for Advance. While calls are stopped, a transition is not written and the error is
 // ErrHalted, ErrLogHeld or ErrUnseen.
 func (s *Store) AdvanceProven(ctx context.Context, ref tickets.Ref, decide func(t approvals.Ticket, unproven error, now time.Time) (approvals.Transition, error)) (approvals.Ticket, error) {
-	return tickets.Commit(ctx, s.tickets, s.provenChange(ref, func(t approvals.Ticket, unproven func() error, _ *holdState, now time.Time) (approvals.Transition, error) {
+	return tickets.Commit(ctx, s.tickets, s.provenChange(ref, func(t approvals.Ticket, unproven func() error, _ *stopState, now time.Time) (approvals.Transition, error) {
 		return decide(t, unproven(), now)
 	}))
 }
 
-// provenChange returns a change that may lead to a call. It reads the ticket's events and the holds
-// under the ticket lock, and refuses a transition while calls are held. Refusals are still recorded.
-func (s *Store) provenChange(ref tickets.Ref, decide func(t approvals.Ticket, unproven func() error, hold *holdState, now time.Time) (approvals.Transition, error)) *tickets.Change {
+// provenChange returns a change that may lead to a call. It reads the ticket's events and the stops under the ticket
+// lock, and refuses a transition while calls are stopped. Refusals are still recorded.
+func (s *Store) provenChange(ref tickets.Ref, decide func(t approvals.Ticket, unproven func() error, stops *stopState, now time.Time) (approvals.Transition, error)) *tickets.Change {
 	var events ticketEvents
-	var hold *holdState
+	var stops *stopState
 	return &tickets.Change{
 		Ref: ref, Uncached: true,
 		Hook: tickets.Hook{Read: func(tx *tickets.Tx) {
 			events.queueRead(tx, ref.ID)
-			hold = tickets.QueueShared(tx, holdsSQL, s.readHolds)
+			stops = tickets.QueueShared(tx, stopsSQL, s.readStops)
 		}},
 		Decide: func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-			tr, err := decide(t, func() error { return s.verifyTicket(t, events) }, hold, now)
-			if err == nil && !tr.Empty() && hold.check() != nil {
-				return approvals.Transition{}, hold.check()
+			tr, err := decide(t, func() error { return s.verifyTicket(t, events) }, stops, now)
+			if err == nil && !tr.Empty() && stops.check() != nil {
+				return approvals.Transition{}, stops.check()
 			}
 			return tr, err
 		},

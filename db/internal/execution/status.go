@@ -17,7 +17,7 @@ type cachedStatus struct {
 	checkpoint   string // the latest published checkpoint, or ""
 	size         int64
 	certificate  string // of this process's signing key, or "" if it has none yet
-	holds        holdState
+	stops        stopState
 	newerConfigs []string // configurations that other processes have loaded and this one has not
 }
 
@@ -44,7 +44,7 @@ func (s *Store) statusLoop(ctx context.Context) {
 }
 
 // LookAtLog refreshes the cached status now; a background loop does so every second. It reads the latest checkpoint,
-// the holds, newer configurations, and the certificate of this process's key, which is needed to verify a receipt with
+// the stops, newer configurations, and the certificate of this process's key, which is needed to verify a receipt with
 // the log's key.
 func (s *Store) LookAtLog(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
@@ -56,8 +56,8 @@ func (s *Store) LookAtLog(ctx context.Context) error {
 		LEFT JOIN audit_keys k ON k.key_id = $2`, auditlog.Acknowledged, s.signer.ID()).QueryRow(func(row pgx.Row) error {
 		return row.Scan(&p.checkpoint, &p.size, &p.certificate)
 	})
-	b.Queue(holdsSQL).QueryRow(func(row pgx.Row) (err error) {
-		p.holds, err = s.readHolds(row)
+	b.Queue(stopsSQL).QueryRow(func(row pgx.Row) (err error) {
+		p.stops, err = s.readStops(row)
 		return err
 	})
 	if config := s.config.Load(); config != nil {
@@ -87,11 +87,11 @@ func (s *Store) Checkpoint() string { return s.currentStatus().checkpoint }
 // or zero if never. Older tickets may have lost approvals and calls; see [approvals.Ticket.MayHaveBeenMade]. The value
 // is cached for up to a second.
 func (s *Store) SetBack() time.Time {
-	if at := s.currentStatus().holds.heldSince; at != nil {
+	if at := s.currentStatus().stops.heldSince; at != nil {
 		return *at
 	}
 	return time.Time{}
 }
 
-// Hold returns the reason why calls are held, if any. The value is cached for up to a second.
-func (s *Store) Hold() approvals.Hold { return s.currentStatus().holds.reason() }
+// Hold returns the reason why calls are stopped, if any. The value is cached for up to a second.
+func (s *Store) Hold() approvals.Hold { return s.currentStatus().stops.reason() }

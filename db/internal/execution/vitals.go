@@ -28,7 +28,7 @@ type Vitals struct {
 	// EndpointsDisabled and EndpointsFailing count callback endpoints.
 	EndpointsDisabled, EndpointsFailing int64
 	// Unlogged counts the events that are not in the log yet. LogLag is the age of the oldest event that no checkpoint
-	// covers. While the log is held, events still enter it, so only LogLag grows.
+	// covers. During a restore stop, events still enter it, so only LogLag grows.
 	Unlogged int64
 	LogLag   time.Duration
 	// Checkpoint is the age of the latest checkpoint, or nil if there is none.
@@ -40,7 +40,7 @@ type Vitals struct {
 	Led                bool
 	// Configurations counts the different configurations of the running processes.
 	Configurations int64
-	// Hold is the reason why calls are held, if any.
+	// Hold is the reason why calls are stopped, if any.
 	Hold approvals.Hold
 }
 
@@ -119,8 +119,8 @@ func (s *Store) Vitals(ctx context.Context) (Vitals, error) {
 	b.Queue(otherVitals, ProcessSeen).QueryRow(func(row pgx.Row) error {
 		return row.Scan(&v.Unknown, &v.Stuck, &v.EndpointsDisabled, &v.EndpointsFailing, &v.Unlogged, &v.LogLag, &v.Checkpoint, &v.Workers, &v.Abandoned, &v.Led, &v.Configurations)
 	})
-	b.Queue(holdsSQL).QueryRow(func(row pgx.Row) error {
-		h, err := s.readHolds(row)
+	b.Queue(stopsSQL).QueryRow(func(row pgx.Row) error {
+		h, err := s.readStops(row)
 		v.Hold = h.reason()
 		return err
 	})

@@ -14,28 +14,28 @@ import (
 )
 
 var (
-	// ErrLogHeld means that calls are held because the audit log contradicts its published checkpoints. An operator
-	// must end the hold.
-	ErrLogHeld = errors.New("the audit log contradicts its published checkpoints, so calls are held: investigate, then run countersign audit continue")
-	// ErrUnseen means that calls are held because the database was started, promoted or restored, and the signer has
+	// ErrLogHeld means that calls are stopped because the audit log contradicts its published checkpoints. An operator
+	// must end this restore stop.
+	ErrLogHeld = errors.New("the audit log contradicts its published checkpoints, so calls are stopped: investigate, then run countersign audit continue")
+	// ErrUnseen means that calls are stopped because the database was started, promoted or restored, and the signer has
 	// not yet compared the log with its published checkpoints. That normally takes seconds.
-	ErrUnseen = errors.New("the database was started, promoted or restored: calls are held until the signer has compared the audit log with its published checkpoints")
+	ErrUnseen = errors.New("the database was started, promoted or restored: calls are stopped until the signer has compared the audit log with its published checkpoints")
 )
 
-// holdsSQL selects everything that stops all calls: whether the log is held, whether the signer has yet to check it, when
-// it was last held, and the kill switch.
-const holdsSQL = `SELECT EXISTS (SELECT FROM audit_status WHERE held), ` + auditlog.NotCompared + ` OR ` + auditlog.CallsBlocked + `,
+// stopsSQL selects everything that stops all calls: whether there is a restore stop, whether the signer has yet to
+// check the log, when the last restore stop began, and the kill switch.
+const stopsSQL = `SELECT EXISTS (SELECT FROM audit_status WHERE held), ` + auditlog.NotCompared + ` OR ` + auditlog.CallsBlocked + `,
 	(SELECT held_since FROM audit_status WHERE part = 'signer'), ` + switchColumns + switchTables
 
-// holdState is the result of holdsSQL. It is read with each claim, and again in the transaction that commits the send
+// stopState is the result of stopsSQL. It is read with each claim, and again in the transaction that commits the send
 // intent.
-type holdState struct {
+type stopState struct {
 	logHeld, logUnchecked bool
 	heldSince             *time.Time
 	killSwitch            Switch
 }
 
-func (s *Store) readHolds(row pgx.Row) (h holdState, err error) {
+func (s *Store) readStops(row pgx.Row) (h stopState, err error) {
 	var r switchRow
 	if err := row.Scan(append([]any{&h.logHeld, &h.logUnchecked, &h.heldSince}, r.targets()...)...); err != nil {
 		return h, err
@@ -44,16 +44,16 @@ func (s *Store) readHolds(row pgx.Row) (h holdState, err error) {
 	return h, nil
 }
 
-// abandonIfMaybeSent abandons a call that may have been sent before the log was held; see [approvals.Ticket.Doubt].
-func (h *holdState) abandonIfMaybeSent(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+// abandonIfMaybeSent abandons a call that may have been sent before the restore stop; see [approvals.Ticket.Doubt].
+func (h *stopState) abandonIfMaybeSent(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 	if h.heldSince == nil || h.check() != nil {
-		return approvals.Transition{}, nil //nolint:nilerr // the claim reports the hold
+		return approvals.Transition{}, nil //nolint:nilerr // the claim reports the stop
 	}
 	return t.Doubt(*h.heldSince, now)
 }
 
 // reason returns the result of check as an [approvals.Hold].
-func (h holdState) reason() approvals.Hold {
+func (h stopState) reason() approvals.Hold {
 	switch err := h.check(); {
 	case errors.Is(err, ErrLogHeld):
 		return approvals.HoldLog
@@ -65,7 +65,7 @@ func (h holdState) reason() approvals.Hold {
 	return approvals.HoldNone
 }
 
-func (h holdState) check() error {
+func (h stopState) check() error {
 	switch {
 	case h.logHeld:
 		return ErrLogHeld
@@ -75,7 +75,7 @@ func (h holdState) check() error {
 	return h.killSwitch.Forbids()
 }
 
-// Doubted counts the approved calls that will be abandoned because they may have been sent before the log was held.
+// Doubted counts the approved calls that will be abandoned because they may have been sent before the restore stop.
 func Doubted(ctx context.Context, pool *pgxpool.Pool) (n int, err error) {
 	err = pool.QueryRow(ctx, `SELECT count(*) FROM tickets t JOIN calls c ON c.ticket_id = t.id
 		WHERE t.state = 'approved' AND NOT coalesce((c.plan ->> 'idempotent')::boolean, false)

@@ -16,8 +16,8 @@ import (
 	"countersign/egress/egresstest"
 )
 
-// What each answer means, row by row as the contract has it, against real receivers.
-func TestAReceiversAnswerMeansWhatTheContractSays(t *testing.T) {
+// Each row of the callback contract runs against a real receiver.
+func TestReceiverResponsesFollowTheContract(t *testing.T) {
 	t.Parallel()
 	says := func(head string) string {
 		return serveRaw(t, answer("HTTP/1.1 "+head+"\r\nContent-Length: 0\r\n\r\n")).url("/").String()
@@ -72,7 +72,7 @@ func TestAReceiversAnswerMeansWhatTheContractSays(t *testing.T) {
 	}
 }
 
-func TestAnEndpointsOwnHeadersAreSentAndNeverShown(t *testing.T) {
+func TestEndpointHeadersAreSentAndScrubbed(t *testing.T) {
 	t.Parallel()
 	token := strings.TrimPrefix(canary, "Bearer ")
 	server := serveRaw(t, answer("HTTP/1.1 500 No\r\n\r\nyou sent "+canary+", which is "+base64.StdEncoding.EncodeToString([]byte(token))+" "+canary[:20]))
@@ -84,7 +84,7 @@ func TestAnEndpointsOwnHeadersAreSentAndNeverShown(t *testing.T) {
 	require.NotContains(t, fmt.Sprintf("%+v %+v", a, result), "c4n4ry")
 }
 
-func TestAnEndpointsHeadersCannotBeOursOrFrameTheMessage(t *testing.T) {
+func TestEndpointHeadersCannotBeReserved(t *testing.T) {
 	t.Parallel()
 	server := serveRaw(t, answer(okAnswer))
 	deliverer := newDeliverer(t, egress.DelivererConfig{Policy: loopback()})
@@ -109,8 +109,8 @@ func TestAnEndpointsHeadersCannotBeOursOrFrameTheMessage(t *testing.T) {
 	require.Zero(t, server.conns.Load())
 }
 
-// As TestExecuteNeverSendsAnythingTwice, by the two other ways to an upstream: nothing of net/http's readiness to send
-// again may come back with them.
+// This is TestExecuteNeverSendsAnythingTwice through a proxy and over TLS. net/http must not resend on those paths
+// either.
 func TestNothingIsSentTwiceThroughAProxyOrOverTLS(t *testing.T) {
 	t.Parallel()
 	for name, request := range map[string]egress.Request{

@@ -16,7 +16,7 @@ import (
 	"countersign/egress"
 )
 
-// serveHTTP2 answers 200 to all requests but the second, which it leaves to refuse.
+// serveHTTP2 responds with 200, except to the second request, which it passes to refuse.
 func serveHTTP2(tb testing.TB, refuse func(f *http2.Framer, conn net.Conn, stream uint32)) (url string, roots *x509.CertPool) {
 	tb.Helper()
 	donor := httptest.NewTLSServer(nil)
@@ -72,7 +72,7 @@ func speakHTTP2(conn net.Conn, request func(f *http2.Framer, stream uint32)) {
 	}
 }
 
-func TestAnHTTP2ConnectionThatTheReceiverEndsIsNoFailedAttempt(t *testing.T) {
+func TestHTTP2ConnectionClosedByTheReceiverIsRetried(t *testing.T) {
 	t.Parallel()
 	for name, refuse := range map[string]func(f *http2.Framer, conn net.Conn, stream uint32){
 		"it goes away without the request": func(f *http2.Framer, _ net.Conn, stream uint32) {

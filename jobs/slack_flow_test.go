@@ -11,7 +11,7 @@ import (
 	"countersign/slack/emulator"
 )
 
-// summaries are what the messages of a conversation say in a notification, oldest first.
+// summaries returns the notification texts of a conversation's messages, oldest first.
 func summaries(all []emulator.Message) []string {
 	out := make([]string, 0, len(all))
 	for _, m := range all {
@@ -22,10 +22,10 @@ func summaries(all []emulator.Message) []string {
 	return out
 }
 
-// direct returns what somebody was written to directly.
+// direct returns a user's direct messages.
 func (s workspace) direct(user string) []emulator.Message { return s.Messages(s.DM(user)) }
 
-// awaitDirect waits until somebody has been written to directly just so.
+// awaitDirect waits until a user has exactly these direct messages.
 func (s workspace) awaitDirect(user string, want ...string) []emulator.Message {
 	s.tb.Helper()
 	eventually(s.tb, user+" reads "+strings.Join(want, ", "), func() bool {
@@ -43,7 +43,7 @@ func (s workspace) awaitDirect(user string, want ...string) []emulator.Message {
 	return s.direct(user)
 }
 
-func TestWhatEverybodySeesOfARequestInTwoStages(t *testing.T) {
+func TestSlackMessagesOfATwoStageRequest(t *testing.T) {
 	t.Parallel()
 	w, space := setupWithClock(t), newWorkspace(t)
 	w.run(w.withSlack(space.client()))
@@ -119,7 +119,7 @@ func firstWords(all []emulator.Message) []string {
 
 func directly(p *approvals.Plan) { p.Stages[0].Channel, p.Stages[0].Direct = "", true }
 
-func TestPeopleAreWrittenToOneByOneWhereThereIsNoChannel(t *testing.T) {
+func TestApproversGetDirectMessagesWithoutAChannel(t *testing.T) {
 	t.Parallel()
 	w, space := setupWithClock(t), newWorkspace(t)
 	w.run(w.withSlack(space.client()))
@@ -155,7 +155,7 @@ func TestPeopleAreWrittenToOneByOneWhereThereIsNoChannel(t *testing.T) {
 	w.requireWhole(id)
 }
 
-func TestAnEscalationWritesToThoseItAsksWhereOthersWereWrittenTo(t *testing.T) {
+func TestEscalationSendsDirectMessagesIfTheStageDid(t *testing.T) {
 	t.Parallel()
 	w, space := setupWithClock(t), newWorkspace(t)
 	w.run(w.withSlack(space.client()))
@@ -177,7 +177,7 @@ func TestAnEscalationWritesToThoseItAsksWhereOthersWereWrittenTo(t *testing.T) {
 	w.requireWhole(id)
 }
 
-func TestNobodyIsRemindedOfWhatPassedWhileSlackWasAway(t *testing.T) {
+func TestRemindersMissedInASlackOutageAreSkipped(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t), newWorkspace(t)
 	space.SetOutage(true)

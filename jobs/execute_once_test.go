@@ -67,7 +67,7 @@ func TestTwoProcessesMakeEachOfAHundredCallsOnce(t *testing.T) {
 	require.Len(t, w.receiver.requests(), 100)
 }
 
-func TestUpstreamThatSaysNothingLeavesTheOutcomeUnknown(t *testing.T) {
+func TestSilentUpstreamLeavesTheOutcomeUnknown(t *testing.T) {
 	t.Parallel()
 	w := setup(t, func(s *shape) { s.timeout = 300 * time.Millisecond })
 	w.upstream.hangs()
@@ -82,8 +82,7 @@ func TestUpstreamThatSaysNothingLeavesTheOutcomeUnknown(t *testing.T) {
 		approvals.EventExecuting, approvals.EventOutcomeUnknown, approvals.EventCallbackDelivered)
 }
 
-// settled waits until no job is left that could run now, and nothing is owed to Slack by
-// whoever sends to it.
+// settled waits until no job can run now, and no Slack work is pending.
 func (w *world) settled() {
 	w.tb.Helper()
 	eventually(w.tb, "no job is left to run, and nothing to send", func() bool {
@@ -94,7 +93,7 @@ func (w *world) settled() {
 	})
 }
 
-// TestUpstreamThatRefusesConnectionsIsTriedForSecondsAndNothingIsSent is about a call that nobody had to approve.
+// The call needs no approval.
 func TestUpstreamThatRefusesConnectionsIsTriedForSecondsAndNothingIsSent(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
@@ -194,7 +193,7 @@ func countingResolver(tb testing.TB) (*net.Resolver, func() int) {
 	}
 }
 
-func TestAnswerOutsideTheSuccessSetIsAKnownFailure(t *testing.T) {
+func TestStatusOutsideTheSuccessSetFails(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.upstream.status(http.StatusServiceUnavailable)
@@ -209,7 +208,7 @@ func TestAnswerOutsideTheSuccessSetIsAKnownFailure(t *testing.T) {
 	w.requireWhole(id)
 }
 
-func TestIdempotentUpstreamIsAskedAgainWithTheSameKey(t *testing.T) {
+func TestIdempotentCallIsRetriedWithTheSameKey(t *testing.T) {
 	t.Parallel()
 	w := setup(t, func(s *shape) { s.idempotent, s.timeout = true, 300*time.Millisecond })
 	w.upstream.hangs()
@@ -228,7 +227,7 @@ func TestIdempotentUpstreamIsAskedAgainWithTheSameKey(t *testing.T) {
 		approvals.EventSucceeded, approvals.EventCallbackDelivered)
 }
 
-func TestWhatChangedAfterTheApprovalIsNotSent(t *testing.T) {
+func TestCallChangedAfterApprovalIsNotSent(t *testing.T) {
 	t.Parallel()
 	for name, change := range map[string]func(*shape){
 		"another address":        func(s *shape) { s.upstream = "http://127.0.0.1:1" },
@@ -252,11 +251,11 @@ func TestWhatChangedAfterTheApprovalIsNotSent(t *testing.T) {
 	}
 }
 
-func TestRequestThatCannotBeBuiltFailsOnceAndForAll(t *testing.T) {
+func TestInvalidRequestFailsWithoutARetry(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.run(sweeping)
-	// The API refuses it at submit; here somebody went past the API.
+	// The API refuses this at submit, but the test bypasses the API.
 	id := w.approved(call{header: approvals.Header{Name: "X-Forwarded-For", Value: "10.0.0.1"}}).ID
 	x := w.awaitTold(id, approvals.Failed, approvals.CallbackDelivered)
 	require.Equal(t, "request_invalid", x.Problem.Code)
@@ -285,7 +284,7 @@ func (w *world) cancel(id string) {
 	})
 }
 
-func TestCancelWhileExecutingIsNotedAndTheTicketEndsAsWhatReallyHappened(t *testing.T) {
+func TestCancelWhileExecutingKeepsTheRealOutcome(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	release := w.upstream.hangs()
@@ -298,7 +297,7 @@ func TestCancelWhileExecutingIsNotedAndTheTicketEndsAsWhatReallyHappened(t *test
 	require.Equal(t, 1, count(w.requireWhole(id), approvals.EventCancelRequested))
 }
 
-func TestCallerWhoseOriginIsStruckIsToldNothingMore(t *testing.T) {
+func TestRemovedOriginGetsNoCallbacks(t *testing.T) {
 	t.Parallel()
 	for name, change := range map[string]func(*shape){
 		"the origin was struck":   func(s *shape) { s.otherOrigin = true },
@@ -325,7 +324,7 @@ func TestWakeUpThatComesWhileItsTicketIsBusyIsNotLost(t *testing.T) {
 	w.run(func(c *jobs.Config) { c.UnstartedGrace = time.Hour }) // no sweep makes up for it
 	id := w.approved(call{}).ID
 	receive(t, "the first try", w.upstream.got)
-	// Another process takes the claim away: the job it makes comes while this one is at it.
+	// Another process releases the claim, so its job arrives while this process has the ticket locked.
 	w.advance(id, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) { return x.Abandon(x.Epoch, now) })
 	w.upstream.status(http.StatusOK)
 	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)

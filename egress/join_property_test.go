@@ -22,7 +22,7 @@ import (
 	"countersign/internal/callcheck"
 )
 
-// joiner joins addresses and has what is written to the wire read back.
+// joiner joins URLs and parses the resulting requests.
 type joiner struct {
 	prefix string
 	base   *url.URL
@@ -41,8 +41,9 @@ func newJoiner(prefix string) *joiner {
 	return &joiner{prefix: strings.TrimSuffix(prefix, "/"), base: mustURL("http://" + joinHost + prefix), reader: bufio.NewReader(nil)}
 }
 
-// join builds a request for a path and query and has it read by net/http's server side, by a parser that knows nothing of it,
-// and by the rules of RFC 3986. differs says what is not as it was approved; refused, that there is no such request.
+// join builds a request for a path and query. It reads the request with net/http's server, with an independent parser,
+// and by the rules of RFC 3986. differs names a difference from what was approved. refused means that no request was
+// built.
 func (j *joiner) join(path, query string) (refused bool, differs string) {
 	u, err := egress.JoinURLWith(j.base, path, query, j.options)
 	if err != nil {
@@ -91,7 +92,7 @@ func climbs(decoded string) bool {
 	return strings.Contains(bare, "/../") || strings.Contains(bare, "/./") || strings.HasPrefix(bare, "//") && bare != "//"
 }
 
-// What paths are made of: parts that do no harm, and those by which others were led astray.
+// The parts of generated paths: harmless ones, and ones that are known to confuse parsers.
 var (
 	plainParts = []string{"/", "/", "/", "a", "customers", "42", "-", "_", "~", "x.y", "%20", "%C3%A9", "%e2%82%ac", "=", "+", "@", ":", ",", "!", "$&'()*", "%40", "%3D"}
 	evilParts  = []string{
@@ -151,7 +152,7 @@ func TestJoinsAreReadAsTheyWereApproved(t *testing.T) {
 	require.Greater(t, refused.Load(), total/10, "some are not")
 }
 
-// joinMany takes cases by the thousand until none are left, or somebody has found one that differs.
+// joinMany runs cases in blocks of a thousand, until none are left or one differs.
 func joinMany(r *rand.Rand, left, joins, refused *atomic.Int64, found chan string) {
 	const batch = 1000
 	var joiners []*joiner

@@ -16,8 +16,8 @@ import (
 // endpointToken is an endpoint's own header value.
 const endpointToken = "canary-of-the-endpoint-7f3a9c"
 
-// echoing answers with text in which TOKEN is the Authorization that it was sent, and closes
-// the connection unless it is to stay.
+// echoing responds with text, in which TOKEN is replaced with the request's Authorization. It then closes the
+// connection, unless it is told to keep it.
 func echoing(tb testing.TB, text string, stay bool) *rawServer {
 	tb.Helper()
 	return serveRaw(tb, func(s *rawServer, conn net.Conn, r *bufio.Reader) {
@@ -40,7 +40,7 @@ func leakAttempt(tb testing.TB, url string) egress.Attempt {
 	}
 }
 
-func TestWhyAnAttemptFailedSaysNothingOfTheEndpointsOwnHeaders(t *testing.T) {
+func TestAttemptErrorsDoNotLeakEndpointHeaders(t *testing.T) {
 	t.Parallel()
 	for name, text := range map[string]string{
 		"the status":     "HTTP/1.1 TOKEN\r\n\r\n",
@@ -62,8 +62,8 @@ func TestWhyAnAttemptFailedSaysNothingOfTheEndpointsOwnHeaders(t *testing.T) {
 	}
 }
 
-// What net/http finds on a connection that is kept it prints, with the standard logger.
-func TestNoConnectionIsKeptOnWhichAReceiverCouldSayAnEndpointsHeadersUnasked(t *testing.T) {
+// net/http prints unsolicited bytes on an idle connection with the standard logger.
+func TestConnectionWithEndpointHeadersIsNotReused(t *testing.T) {
 	t.Parallel()
 	server := echoing(t, "HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nokHTTP/1.1 200 TOKEN\r\n\r\n", true)
 	d := newDeliverer(t, egress.DelivererConfig{Policy: loopback()})

@@ -11,7 +11,7 @@ import (
 	"countersign/slack/emulator"
 )
 
-// withGlass lets chen bypass two approvals, in the hearing of another channel.
+// withGlass lets chen bypass two approvals, with an announcement in another channel.
 func withGlass(s *shape) {
 	s.need, s.more = "{from: [ana, bo], approvals: 2}", `break_glass: {from: [chen], announce: "#loud"}`
 }
@@ -47,7 +47,7 @@ func (w *world) answer(id, text string) {
 	})
 }
 
-// saying finds the one message that says something.
+// saying returns the only message that contains a text.
 func saying(tb testing.TB, all []emulator.Message, text string) emulator.Message {
 	tb.Helper()
 	var found []emulator.Message
@@ -60,7 +60,7 @@ func saying(tb testing.TB, all []emulator.Message, text string) emulator.Message
 	return found[0]
 }
 
-func TestAQuestionAndItsAnswerAreSaidBelowTheCardAndShownOnIt(t *testing.T) {
+func TestQuestionAndAnswerAppearInTheThreadAndOnTheCard(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t), newWorkspace(t)
 	w.run(w.withSlack(space.client()))
@@ -91,7 +91,7 @@ func TestAQuestionAndItsAnswerAreSaidBelowTheCardAndShownOnIt(t *testing.T) {
 	w.requireWhole(id)
 }
 
-func TestAQuestionThatHasItsAnswerIsSaidOnceWithIt(t *testing.T) {
+func TestAnsweredQuestionIsPostedOnce(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t), newWorkspace(t)
 	client := space.client()
@@ -108,7 +108,7 @@ func TestAQuestionThatHasItsAnswerIsSaidOnceWithIt(t *testing.T) {
 	}
 }
 
-func TestBrokenGlassIsAnnouncedAloudAlthoughTheTicketIsDecided(t *testing.T) {
+func TestBreakGlassIsBroadcastAfterTheDecision(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t, withGlass), newWorkspace(t)
 	space.openLoud()
@@ -204,7 +204,7 @@ func TestAnEscalationSaysWhyAndMentionsThoseItAsks(t *testing.T) {
 	require.True(t, all[1].Broadcast)
 }
 
-func TestAStallIsSaidToTheWholeChannel(t *testing.T) {
+func TestStallIsBroadcast(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t), newWorkspace(t)
 	w.run(w.withSlack(space.client()))
@@ -257,7 +257,7 @@ func TestAStricterPolicyAsksAgainOnACardOfItsOwnAndSaysWhy(t *testing.T) {
 	w.requireWhole(id)
 }
 
-func TestAnApprovalThatNoLongerStandsIsSaidBelowItsCard(t *testing.T) {
+func TestInvalidApprovalIsNotedInTheThread(t *testing.T) {
 	t.Parallel()
 	w, space := setupWithClock(t), newWorkspace(t)
 	w.run(w.withSlack(space.client()))

@@ -12,9 +12,8 @@ import (
 	"countersign/jobs"
 )
 
-// TestScheduledCallGoesOutAtItsHour is about a ticket that is approved long before, and one
-// that nobody needs to approve.
-func TestScheduledCallGoesOutAtItsHour(t *testing.T) {
+// One ticket is approved long before its time, and one needs no approval.
+func TestScheduledCallIsSentAtItsTime(t *testing.T) {
 	t.Parallel()
 	for name, method := range map[string]string{"approved": "DELETE", "allowed": http.MethodGet} {
 		t.Run(name, func(t *testing.T) {
@@ -39,7 +38,7 @@ func TestScheduledCallGoesOutAtItsHour(t *testing.T) {
 	}
 }
 
-func TestScheduledCallThatIsApprovedAfterItsHourGoesOutAtOnce(t *testing.T) {
+func TestScheduledCallApprovedLateIsSentAtOnce(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.run()
@@ -52,7 +51,7 @@ func TestScheduledCallThatIsApprovedAfterItsHourGoesOutAtOnce(t *testing.T) {
 	require.Zero(t, count(w.requireWhole(x.ID), approvals.EventReleased), "it was never held back")
 }
 
-func TestScheduledCallCanBeCancelledUntilItsHour(t *testing.T) {
+func TestScheduledCallCanBeCancelledUntilItsTime(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.run(sweeping)
@@ -69,7 +68,7 @@ func TestScheduledCallCanBeCancelledUntilItsHour(t *testing.T) {
 		approvals.EventCancelled, approvals.EventCallbackDelivered)
 }
 
-func TestScheduledCallThatNobodyMakesInTimeExpires(t *testing.T) {
+func TestUnsentScheduledCallExpires(t *testing.T) {
 	t.Parallel()
 	w := setupWithClock(t)
 	x := w.submit(call{after: time.Hour, plan: func(p *approvals.Plan) { p.ExecuteWithin = 200 * time.Millisecond }})
@@ -83,7 +82,7 @@ func TestScheduledCallThatNobodyMakesInTimeExpires(t *testing.T) {
 	w.requireWhole(x.ID)
 }
 
-// TestScheduledCallOutlivesEveryProcess has nobody around and no job left when the hour comes.
+// No process is running and no job is left when the time comes.
 func TestScheduledCallOutlivesEveryProcess(t *testing.T) {
 	t.Parallel()
 	w := setupWithClock(t)
@@ -94,13 +93,13 @@ func TestScheduledCallOutlivesEveryProcess(t *testing.T) {
 	w.sql(`DELETE FROM river_job`)
 	w.skipTo(x.NotBefore)
 	require.Equal(t, approvals.Approved, w.ticket(x.ID).State)
-	w.run(func(c *jobs.Config) { c.OverdueGrace, c.UnstartedGrace = time.Hour, time.Hour }) // the alarm finds it, not the sweeper
+	w.run(func(c *jobs.Config) { c.OverdueGrace, c.UnstartedGrace = time.Hour, time.Hour }) // the timer scheduler finds it, not the sweep
 	w.awaitTold(x.ID, approvals.Succeeded, approvals.CallbackDelivered)
 	require.Equal(t, 1, w.upstream.callsOf(x.ID))
 	require.Equal(t, 1, count(w.requireWhole(x.ID), approvals.EventReleased))
 }
 
-func TestScheduledCallIsHeldToThePolicyOfItsHour(t *testing.T) {
+func TestScheduledCallIsCheckedAgainstThePolicyAtItsTime(t *testing.T) {
 	t.Parallel()
 	w := setupWithClock(t)
 	w.run()

@@ -17,7 +17,7 @@ import (
 // quorumOfTwo is a policy stricter than the one of [shape]'s zero value.
 func quorumOfTwo(s *shape) { s.need = "{from: [security], approvals: 2}" }
 
-// ends makes the rule end what does not stand any more.
+// ends sets on_stale: end.
 func ends(s *shape) { s.more = "on_stale: end" }
 
 // last returns the last event of a type.
@@ -33,7 +33,7 @@ func last(tb testing.TB, events []approvals.Event, typ approvals.EventType) appr
 	return found
 }
 
-func TestApproverWhoLeavesBeforeTheCallTakesTheApprovalAlong(t *testing.T) {
+func TestRemovedApproverInvalidatesTheApproval(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	id := w.approved(call{}).ID
@@ -50,7 +50,7 @@ func TestApproverWhoLeavesBeforeTheCallTakesTheApprovalAlong(t *testing.T) {
 		approvals.EventSucceeded, approvals.EventCallbackDelivered)
 }
 
-func TestApprovalThatDoesNotStandEndsTheTicketWhereItsRuleSaysSo(t *testing.T) {
+func TestInvalidApprovalEndsTheTicketWithOnStaleEnd(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	id := w.approved(call{plan: func(p *approvals.Plan) { p.OnStale = approvals.StaleEnd }}).ID
@@ -101,13 +101,13 @@ func TestStricterPolicyIsMetBeforeTheCallIsMade(t *testing.T) {
 	}
 }
 
-// awaitTightened waits until a ticket is with people again because of a stricter policy.
+// awaitTightened waits until a stricter policy has reopened a ticket.
 func (w *world) awaitTightened(id string) approvals.Ticket {
 	w.tb.Helper()
 	return w.await(id, "asked again", func(x approvals.Ticket) bool { return x.State == approvals.Pending && x.Plan.Round == 1 })
 }
 
-func TestPolicyThatDoesNotLetTheCallThroughAnyMoreEndsIt(t *testing.T) {
+func TestPolicyThatNowDeniesTheCallEndsIt(t *testing.T) {
 	t.Parallel()
 	raised := func(s *shape) { quorumOfTwo(s); ends(s) }
 	for name, test := range map[string]struct {
@@ -140,7 +140,7 @@ func TestPolicyThatDoesNotLetTheCallThroughAnyMoreEndsIt(t *testing.T) {
 				return x.State == approvals.Failed && x.CallbackState != approvals.CallbackPending
 			})
 			require.Equal(t, "policy_tightened", x.Problem.Code)
-			if _, there := w.config.Load().Caller(callerName); there { // else nobody is left to be told
+			if _, there := w.config.Load().Caller(callerName); there { // otherwise no callback could be sent
 				require.Equal(t, "policy_tightened", w.callbacks(id)[0].Data.Error.Code)
 			}
 			require.Empty(t, w.upstream.requests())
@@ -173,7 +173,7 @@ func TestDecisionsThatMeetTheStricterPolicyTooAreEnough(t *testing.T) {
 	}
 }
 
-func TestTimeToExecuteIsThatOfTheShorterPolicy(t *testing.T) {
+func TestShorterExecuteWithinApplies(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	id := w.approved(call{}).ID
@@ -195,7 +195,7 @@ func (w *world) claimed(id string) bool {
 	return err == nil && x.Epoch > 0
 }
 
-// swapping has a policy change take place between a ticket's claim and its door.
+// swapping changes the policy between a ticket's claim and its send intent.
 func (w *world) swapping(id string, change func(*shape)) func(*jobs.Config) {
 	w.tb.Helper()
 	next := w.shape
@@ -211,7 +211,7 @@ func (w *world) swapping(id string, change func(*shape)) func(*jobs.Config) {
 	}
 }
 
-func TestPolicyChangeBetweenClaimAndDoorIsSeen(t *testing.T) {
+func TestPolicyChangeBetweenClaimAndIntentApplies(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
 		change func(*shape)
@@ -250,7 +250,7 @@ func TestPolicyChangeBetweenClaimAndDoorIsSeen(t *testing.T) {
 	}
 }
 
-func TestUpstreamThatChangedBackSinceTheClaimIsNotCalledAsItWasInBetween(t *testing.T) {
+func TestUpstreamChangedOnlyDuringTheClaimIsNotCalled(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	id := w.approved(call{}).ID
@@ -273,7 +273,7 @@ func TestUpstreamThatChangedBackSinceTheClaimIsNotCalledAsItWasInBetween(t *test
 	require.Empty(t, w.upstream.requests())
 }
 
-func TestCallInDoubtIsNotMadeAgainUnderAStricterPolicy(t *testing.T) {
+func TestUnknownCallIsNotRetriedUnderAStricterPolicy(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
 		change func(*shape)
@@ -301,8 +301,8 @@ func TestCallInDoubtIsNotMadeAgainUnderAStricterPolicy(t *testing.T) {
 	}
 }
 
-// TestGlassThatIsBrokenStandsAsLongAsThePolicyLetsIt is about hal, who alone may bypass.
-func TestGlassThatIsBrokenStandsAsLongAsThePolicyLetsIt(t *testing.T) {
+// Only hal may bypass the stages.
+func TestBreakGlassIsValidWhileThePolicyAllowsIt(t *testing.T) {
 	t.Parallel()
 	mayBreak := func(s *shape) { s.more = "break_glass: {from: [hal]}" }
 	for name, test := range map[string]struct {

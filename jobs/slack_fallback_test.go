@@ -28,7 +28,7 @@ func (s workspace) archive(id string) {
 	s.UpdateChannel(id, func(c *emulator.Channel) { c.Archived = true })
 }
 
-// awaitIn waits until a channel holds messages that say these things, one each.
+// awaitIn waits until a channel has one message with each of these texts.
 func (s workspace) awaitIn(channel string, want ...string) []emulator.Message {
 	s.tb.Helper()
 	eventually(s.tb, channel+" reads "+strings.Join(want, ", "), func() bool {
@@ -76,7 +76,7 @@ func (o operatorLog) alarms() []string {
 	return append([]string{}, *o.lines...)
 }
 
-func TestACardThatItsChannelDoesNotTakeIsShownInTheFallbackOfItsStage(t *testing.T) {
+func TestRejectedCardGoesToTheFallbackChannel(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t, func(s *shape) { s.slack = `, fallback_channel: "#last"` }), newWorkspace(t)
 	space.open("C0SECOND", "C0LAST")
@@ -97,7 +97,7 @@ func TestACardThatItsChannelDoesNotTakeIsShownInTheFallbackOfItsStage(t *testing
 	w.requireWhole(id)
 }
 
-func TestACardThatNoChannelTakesIsSentToThoseWhoDecide(t *testing.T) {
+func TestCardWithoutAChannelGoesToTheApprovers(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t, func(s *shape) { s.slack = `, fallback_channel: "#last"` }), newWorkspace(t)
 	space.open("C0LAST")
@@ -117,7 +117,7 @@ func TestACardThatNoChannelTakesIsSentToThoseWhoDecide(t *testing.T) {
 	w.requireWhole(id)
 }
 
-func TestACardThatReachesNobodyIsTheOperatorsToKnowOnce(t *testing.T) {
+func TestUndeliverableCardIsLoggedOnce(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t), newWorkspace(t)
 	space.AddFault(emulator.Fault{Method: "chat.postMessage", Kind: emulator.ErrorReply, Error: "restricted_action", Times: 50})
@@ -150,7 +150,7 @@ func TestAChannelSharedWithOthersIsNotPostedTo(t *testing.T) {
 	require.Equal(t, 1, w.number(`SELECT count(*) FROM slack_outbox WHERE ticket_id = $1 AND state = 'dead' AND reason = 'externally_shared'`, id))
 }
 
-func TestACardInAChannelThatBecameSharedSaysNothingMore(t *testing.T) {
+func TestCardIsHiddenWhenItsChannelBecomesShared(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t), newWorkspace(t)
 	var shared atomic.Bool
@@ -168,8 +168,8 @@ func TestACardInAChannelThatBecameSharedSaysNothingMore(t *testing.T) {
 	require.Empty(t, space.Messages("C0APPROVALS")[0].Buttons)
 }
 
-// What only one of several was sent in vain is no reason to show the request to more people.
-func TestOneMessageThatCannotBeDeliveredShowsTheRequestInNoWiderChannel(t *testing.T) {
+// One failed direct message among several is no reason to show the request to more people.
+func TestOneFailedDirectMessageCausesNoFallback(t *testing.T) {
 	t.Parallel()
 	w := setup(t, func(s *shape) {
 		s.slack, s.stage = `, fallback_channel: "#last"`, `, notify: {channel: "#approvals", direct: true}`
@@ -186,7 +186,7 @@ func TestOneMessageThatCannotBeDeliveredShowsTheRequestInNoWiderChannel(t *testi
 	require.Empty(t, space.Messages("C0LAST"))
 }
 
-func TestAChannelOfWhichNothingIsKnownIsNotPostedToUntilItIs(t *testing.T) {
+func TestPostWaitsForTheChannelLookup(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t), newWorkspace(t)
 	asked := make(chan struct{}, 100)
@@ -246,7 +246,7 @@ func TestCardsFollowAChannelThatGetsAnotherID(t *testing.T) {
 	require.Equal(t, "C0MOVED", cards[0].PostedTo)
 }
 
-func TestABypassThatCannotBeAnnouncedWhereItIsToBeIsSaidElsewhereAndToTheOperator(t *testing.T) {
+func TestFailedBreakGlassAnnouncementFallsBackAndIsLogged(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t, withGlass, func(s *shape) { s.slack = `, fallback_channel: "#last"` }), newWorkspace(t) // no channel "loud"
 	space.open("C0LAST")

@@ -24,7 +24,7 @@ func (w *world) ends(id string, state approvals.State) {
 	w.settled()
 }
 
-func TestWhoIsToldOfTheEndOfARequest(t *testing.T) {
+func TestOutcomeRecipients(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		behalf string
@@ -69,7 +69,7 @@ func TestWhoIsToldOfTheEndOfARequest(t *testing.T) {
 	}
 }
 
-func TestAnEndThatTurnsOutToBeAnotherIsToldAgain(t *testing.T) {
+func TestResolvedOutcomeIsSentAgain(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t, func(s *shape) { s.timeout = 300 * time.Millisecond }), newWorkspace(t)
 	w.upstream.hangs()
@@ -104,7 +104,7 @@ func TestHiddenPartsOfACallAreHiddenFromItsRequesterToo(t *testing.T) {
 	}
 }
 
-func TestAQuestionIsPutOnlyWhereRequestersAreToBeWritten(t *testing.T) {
+func TestQuestionsFollowTellRequesters(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t, func(s *shape) { s.slack = ", tell_requesters: none" }), newWorkspace(t)
 	w.run(w.withSlack(space.client()))
@@ -117,7 +117,7 @@ func TestAQuestionIsPutOnlyWhereRequestersAreToBeWritten(t *testing.T) {
 	require.Empty(t, space.direct("U0DORA"))
 }
 
-func TestEveryQuestionIsPutInAMessageOfItsOwn(t *testing.T) {
+func TestEachQuestionHasItsOwnMessage(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t), newWorkspace(t)
 	w.run(w.withSlack(space.client()))

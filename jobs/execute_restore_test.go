@@ -8,7 +8,7 @@ import (
 	"countersign/approvals"
 )
 
-// TestACallThatMayHaveBeenMadeBeforeARestoreIsNotMadeAgain: what was approved since, and what may be repeated, is.
+// Calls that were approved after the restore, and idempotent calls, are still sent.
 func TestACallThatMayHaveBeenMadeBeforeARestoreIsNotMadeAgain(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
@@ -26,8 +26,8 @@ func TestACallThatMayHaveBeenMadeBeforeARestoreIsNotMadeAgain(t *testing.T) {
 	w.requireWhole(before.ID)
 }
 
-// TestAnAnswerIsRecordedThoughTheBeginningOfItsCallIsLost, as it is when a standby takes over that was behind.
-func TestAnAnswerIsRecordedThoughTheBeginningOfItsCallIsLost(t *testing.T) {
+// This happens after a failover to a lagging standby.
+func TestResponseIsRecordedAfterItsIntentWasLost(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	answer := w.upstream.hangs()

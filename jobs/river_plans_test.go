@@ -16,7 +16,7 @@ import (
 )
 
 // River's plans are generic, and as a rule made while there are next to no jobs.
-func TestRiverSoonStopsReadingAllOfASuddenBacklog(t *testing.T) {
+func TestRiverReplansItsFetchAfterABacklog(t *testing.T) {
 	t.Parallel()
 	c := jobs.RiverPool()
 	c.URL, c.MaxConns = dbtest.Fresh(t), 1

@@ -15,13 +15,13 @@ import (
 	"countersign/policy"
 )
 
-// jobless takes the jobs of all deliveries away, as if they had come when there was no room.
+// jobless deletes all delivery jobs, as if they had run while their endpoints were at a limit.
 func (w *world) jobless() {
 	w.tb.Helper()
 	w.sql(`DELETE FROM river_job WHERE kind = 'deliver'`)
 }
 
-func TestABacklogAtSomeEndpointsKeepsNoOtherFromBeingWoken(t *testing.T) {
+func TestBacklogDoesNotBlockOtherEndpoints(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	items := []string{fmt.Sprintf(`{origin: %q, concurrency: 100}`, w.receiver.url())}
@@ -51,8 +51,8 @@ func TestABacklogAtSomeEndpointsKeepsNoOtherFromBeingWoken(t *testing.T) {
 	require.Equal(t, 1, w.number(`SELECT count(*) FROM delivery_attempts`), "while all others hang")
 }
 
-// TestADisabledEndpointThatIsStruckOffIsOwedNothingMore: nobody could ever enable it.
-func TestADisabledEndpointThatIsStruckOffIsOwedNothingMore(t *testing.T) {
+// The endpoint could never be enabled again.
+func TestRemovedDisabledEndpointLosesItsCallbacks(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.run(sweeping)
@@ -67,9 +67,8 @@ func TestADisabledEndpointThatIsStruckOffIsOwedNothingMore(t *testing.T) {
 	w.requireWhole(id)
 }
 
-// TestACallbackThatCannotBeReadKeepsNoOtherFromBeingSent: one that was written under a key
-// that is gone.
-func TestACallbackThatCannotBeReadKeepsNoOtherFromBeingSent(t *testing.T) {
+// The callback was encrypted with a key that is gone.
+func TestUnreadableCallbackDoesNotBlockOthers(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.origins(fmt.Sprintf(`{origin: %q, concurrency: 1}`, w.receiver.url()))
@@ -86,8 +85,7 @@ func TestACallbackThatCannotBeReadKeepsNoOtherFromBeingSent(t *testing.T) {
 	require.Zero(t, w.number(`SELECT count(*) FROM delivery_attempts WHERE ticket_id = $1`, broken))
 }
 
-// TestACallbackToAnOriginThatOnlyANewerConfigurationHasWaitsForIt: the processes of a service
-// are given a new configuration one after the other.
+// Processes get a new configuration one after the other.
 func TestACallbackToAnOriginThatOnlyANewerConfigurationHasWaitsForIt(t *testing.T) {
 	t.Parallel()
 	w := setup(t)

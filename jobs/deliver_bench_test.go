@@ -20,11 +20,11 @@ import (
 	"countersign/jobs"
 )
 
-// receivers are some receivers that note how long after an event its callback came, and receivers that
-// never answer.
+// receivers has healthy receivers, which record the delay from an event to its callback, and receivers that never
+// respond.
 type receivers struct {
 	healthy, hung []string
-	more          []string // that answer, and are not looked at
+	more          []string // healthy, but not measured
 
 	mu   sync.Mutex
 	took []time.Duration
@@ -61,7 +61,7 @@ func newReceivers(tb testing.TB, healthy, hung int) *receivers {
 	return c
 }
 
-// cut forgets what was noted, and returns it sorted, once there are so many.
+// cut waits for a number of delays, returns them sorted, and resets the record.
 func (c *receivers) cut(tb testing.TB, n int) []time.Duration {
 	tb.Helper()
 	eventually(tb, fmt.Sprintf("%d callbacks to healthy receivers", n), func() bool {
@@ -77,7 +77,7 @@ func (c *receivers) cut(tb testing.TB, n int) []time.Duration {
 	return out
 }
 
-// crowded is a world whose callbacks go to a crowd, with a runner.
+// crowded returns a world with a runner and many receivers.
 func crowded(t *testing.T, healthy, hung int) (*world, *receivers) {
 	t.Helper()
 	w, c := setup(t), newReceivers(t, healthy, hung)
@@ -90,9 +90,8 @@ func crowded(t *testing.T, healthy, hung int) (*world, *receivers) {
 	return w, c
 }
 
-// load submits calls that are refused at once and told to one receiver after the other, at a
-// steady rate, and returns how many of them are told to healthy ones. Where there are others, each of
-// them is told as much.
+// load submits denied calls at a steady rate, with callbacks to each receiver in turn. It returns how many go to the
+// measured receivers. Other receivers get as many each.
 func (w *world) load(c *receivers, n int, pause time.Duration) (told int) {
 	w.tb.Helper()
 	tick := time.NewTicker(pause)
@@ -113,11 +112,10 @@ func (w *world) load(c *receivers, n int, pause time.Duration) (told int) {
 	return told
 }
 
-// TestE2ECallbacksBesideReceiversThatHang measures how long callbacks to healthy receivers take alone,
-// beside a quarter as many more that answer, and beside as many that hang, by turns in one run:
-// the second says what the further load costs, the third what hanging does. CALLBACKS is the
-// number of turns, HUNG how many hang (50); without it there is one small turn, which asserts only that all of them come
-// while the others hang.
+// This measures the delay of callbacks to healthy receivers in three alternating cases: alone, beside 25% more healthy
+// receivers, and beside as many that hang. The second shows the cost of the extra load, and the third the cost of
+// hanging. CALLBACKS is the number of rounds, and HUNG the number of hanging receivers (50). Without CALLBACKS, one
+// small round asserts only that all callbacks arrive.
 func TestE2ECallbacksBesideReceiversThatHang(t *testing.T) {
 	t.Parallel()
 	turns, healthy, hung, n := 1, 20, 5, 100
@@ -150,7 +148,7 @@ func TestE2ECallbacksBesideReceiversThatHang(t *testing.T) {
 	require.Zero(t, with.number(`SELECT count(*) FROM deliveries WHERE state = $1`, approvals.CallbackExhausted))
 }
 
-// arm is one of the things that are compared.
+// arm is one of the compared cases.
 type arm struct {
 	name      string
 	world     *world
@@ -170,8 +168,7 @@ func median[T cmp.Ordered](of []T) T {
 	return sorted[len(sorted)/2]
 }
 
-// ratio is the median of what each turn has against its neighbour: a machine that is busier for a
-// while is so for both.
+// ratio returns the median of the ratios within each round, so that changing load on the machine affects both sides.
 func ratio(a, b []time.Duration) float64 {
 	var out []float64
 	for i := range a {

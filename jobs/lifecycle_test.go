@@ -27,7 +27,7 @@ type payload struct {
 	} `json:"data"`
 }
 
-// callbacks returns what the receiver was told of a ticket; every one must be signed.
+// callbacks returns a ticket's callbacks, and asserts that each is signed.
 func (w *world) callbacks(id string) []payload {
 	w.tb.Helper()
 	var out []payload
@@ -154,7 +154,7 @@ func TestRemindersAndEscalationsFireInTheirOrder(t *testing.T) {
 	}
 }
 
-func TestATimerThatComesEarlyComesBackAndOneThatComesTwiceDoesNothing(t *testing.T) {
+func TestEarlyTimerIsSnoozedAndDuplicateTimerIsIgnored(t *testing.T) {
 	t.Parallel()
 	w := setupWithClock(t)
 	id := w.submit(call{plan: func(p *approvals.Plan) { p.ExpiresIn = time.Hour }}).ID
@@ -167,7 +167,7 @@ func TestATimerThatComesEarlyComesBackAndOneThatComesTwiceDoesNothing(t *testing
 	require.Equal(t, approvals.Pending, w.ticket(id).State)
 	w.skipTo(w.ticket(id).ExpiresAt.Add(time.Minute))
 	w.awaitState(id, approvals.Expired)
-	eventually(t, "the others end, too", func() bool { // there is one more when the alarm rang first
+	eventually(t, "the others end, too", func() bool { // one more if the timer scheduler ran first
 		return w.number(`SELECT count(*) FROM river_job WHERE kind IN ('expire', 'remind') AND state <> 'completed'`) == 0
 	})
 	require.Equal(t, 1, count(w.requireWhole(id), approvals.EventExpired))
@@ -181,7 +181,7 @@ func TestApprovalThatIsNotUsedInTimeExpires(t *testing.T) {
 	eventually(t, "the time to execute is over", func() bool {
 		return w.number(`SELECT count(*) FROM tickets WHERE id = $1 AND execute_by < clock_timestamp()`, approved.ID) == 1
 	})
-	w.run() // only now is there somebody to execute it
+	w.run() // only now is there a worker
 	x := w.awaitTold(id, approvals.Expired, approvals.CallbackDelivered)
 	require.Equal(t, "approval_stale", x.Problem.Code)
 	require.Empty(t, w.upstream.requests())

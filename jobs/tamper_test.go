@@ -9,9 +9,8 @@ import (
 	"countersign/approvals"
 )
 
-// The rows of an approved ticket are changed by somebody who owns the database; nothing that the
-// service does would notice, were it not for the signatures.
-func TestACallThatWasChangedBehindTheServiceIsNotMade(t *testing.T) {
+// The database's owner edits the rows of an approved ticket. Only the signatures reveal that.
+func TestCallEditedInTheDatabaseIsNotSent(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	conn := superuser(t, w.url)
@@ -40,8 +39,8 @@ func TestACallThatWasChangedBehindTheServiceIsNotMade(t *testing.T) {
 	w.awaitState(w.approved(call{quiet: true}).ID, approvals.Succeeded)
 }
 
-// Those who have the database, its backups and the logs know nothing of what is sent or answered.
-func TestWhatCallsCarryCanBeReadNowhereInTheDatabase(t *testing.T) {
+// The database, its backups and the logs reveal nothing of requests or responses.
+func TestCallDataIsEncryptedInTheDatabase(t *testing.T) {
 	t.Parallel()
 	w := setup(t, func(s *shape) { s.headers = "x-tenant" })
 	w.run()
