@@ -80,6 +80,9 @@ type Config struct {
 	// was not sent here or got no response. An error afterwards means that sink did not get the whole body. Nil:
 	// workers send proxied calls, and the client gets the stored response.
 	Direct func(ctx context.Context, ticketID string, sink AnswerSink) error
+	// RequestSend lets a worker send a call with late_approval: on_repeat, for a waiting request that cannot use Direct.
+	// Nil: such a request does not send its call.
+	RequestSend func(ctx context.Context, ticketID string) error
 	// BeginAccess starts a proxied call that gets an access record and no ticket. Nil: every call gets a ticket.
 	BeginAccess accesscall.Begin
 	// ListTools returns the tools of an upstream with protocol mcp. Nil: /mcp/<name> is 404.
@@ -163,7 +166,7 @@ func New(c Config) (*Server, error) {
 		feeds: stream.NewFeeds(c.Store, func(e approvals.Event) any { return renderEvent(e) }),
 	}
 	s.gate = gate.New(gate.Config{
-		Store: s.store, CheckCall: c.CheckCall, CheckCallbackURL: c.CheckCallbackURL, Direct: c.direct(),
+		Store: s.store, CheckCall: c.CheckCall, CheckCallbackURL: c.CheckCallbackURL, Direct: c.direct(), RequestSend: c.RequestSend,
 		PublicURL: s.publicURL, MaxWaiters: c.MaxWaitersPerCaller, Timeout: c.RequestTimeout, Now: c.Now, Log: c.Logger,
 	})
 	s.failedLogins = authFailureLog{every: authFailureWindow, note: s.recordAuthFailures, by: make(map[authFailureSource]int)}

@@ -443,6 +443,8 @@ func (v *visit) consequence(t approvals.Ticket) string {
 		return "Your approval completes this stage. The next stage is “" + render.Spelled(t.Plan.Stages[t.Stage+1].Name) + "”."
 	case v.now.Before(t.NotBefore):
 		return "Yours is the last approval. The call is sent on " + clock(t.NotBefore) + "."
+	case t.SentOnRepeat():
+		return "Yours is the last approval. If the requester has stopped waiting, the call is sent only when they repeat it."
 	}
 	return "The call is sent as soon as you approve."
 }

@@ -15,6 +15,8 @@ func (h *Call) StillWaiting(ctx context.Context) error {
 	t := h.Ticket
 	var status string
 	switch {
+	case t.SentOnRepeat() && t.State != approvals.Executing:
+		status = onRepeatStatus(t)
 	case t.State == approvals.NeedsInfo && t.Question != nil:
 		status = fmt.Sprintf("the call is still waiting for approval and has not been sent; it will be sent if approved. An approver asks: %q", t.Question.Text)
 	case t.State.Open():

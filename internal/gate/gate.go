@@ -52,8 +52,10 @@ type Config struct {
 	CheckCall        func(path, rawQuery string, headers []approvals.Header) error
 	CheckCallbackURL func(raw string) (origin string, err error)
 	// Direct sends an approved call from this process. Nil: workers send every call.
-	Direct    func(ctx context.Context, ticketID string, sink Sink) error
-	PublicURL string
+	Direct func(ctx context.Context, ticketID string, sink Sink) error
+	// RequestSend lets a worker send a call that awaits a request. It may be nil.
+	RequestSend func(ctx context.Context, ticketID string) error
+	PublicURL   string
 	// MaxWaiters caps the waits of one client, below its configured limit. Zero: no cap.
 	MaxWaiters int
 	// Timeout bounds each use of the store.

@@ -31,6 +31,7 @@ type Call struct {
 	client  *Client
 	request db.SubmitRequest
 	held    bool
+	streams bool // this request can send the call and stream its response
 	sender  sender
 	// waiter is nil if the ticket does not track this request.
 	waiter *waiter
@@ -71,7 +72,9 @@ func (h *Call) Wait(ctx context.Context, w Wait) (responded bool) {
 		if h.Ticket.State.Open() || h.TakenOver() {
 			return false
 		}
-		h.awaitWhile(ctx, max(deadline.Sub(h.gate.Now()), startGrace), approvals.Approved)
+		if h.awaitStart(ctx, w, max(deadline.Sub(h.gate.Now()), startGrace)) {
+			return true
+		}
 		h.awaitWhile(ctx, h.Upstream.Timeout+RecordingGrace, approvals.Executing)
 		if !h.Ticket.State.Open() { // an approval can lapse, which reopens the ticket
 			return false
@@ -113,9 +116,16 @@ func (h *Call) send(ctx context.Context, w Wait) (responded bool) {
 	switch {
 	case h.sender == byWorker, h.Ticket.State != approvals.Approved, h.Ticket.Plan.Sensitive:
 		return false
+	case h.Ticket.AwaitsRequest(): // awaitStart sends it
+		return false
 	case h.sender == byWaiter && (ctx.Err() != nil || h.delayed() && !h.renew(ctx)): // the client has left, or was replaced
 		return false
 	}
+	return h.stream(ctx, w)
+}
+
+// stream sends the call from this process, and passes its response to w.Receive.
+func (h *Call) stream(ctx context.Context, w Wait) (responded bool) {
 	id, delayed := h.Ticket.ID, h.delayed()
 	h.responded = w.Receive(func(ctx context.Context, sink Sink) error {
 		return h.gate.Direct(ctx, id, h.guardSink(ctx, sink, delayed))

@@ -145,6 +145,7 @@ func chooseSender(r Request, canSend bool) sender {
 // request's concurrency slots.
 func (g *Gate) Submit(ctx context.Context, c *Client, r Request) (*Call, error) {
 	call := &Call{Upstream: r.Upstream, gate: g, client: c, request: r.Submit, held: r.Held, sender: chooseSender(r, g.Direct != nil)}
+	call.streams, call.request.Plan.OnRepeat = r.Streams && g.Direct != nil, onRepeat(c, r)
 	call.request.Direct = call.sender == byOpener
 	if r.Held {
 		call.request.Join = joinOf(c, r)

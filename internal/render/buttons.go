@@ -101,6 +101,9 @@ func (v View) confirmation() string {
 	if v.Now.Before(v.Ticket.NotBefore) {
 		return text + "\nThe call is sent after the last approval, but not before " + v.Ticket.NotBefore.UTC().Format("2006-01-02 15:04 UTC") + "."
 	}
+	if v.Ticket.SentOnRepeat() {
+		return text + "\nThe call is sent when it is approved and a request is waiting."
+	}
 	return text + "\nThe call is sent right after the last approval."
 }
 

@@ -339,7 +339,7 @@ func (v View) orPage() string {
 
 // notices returns what an approver should know beyond the routine, or "".
 func (v View) notices(shown exhibit) string {
-	text := v.stalled() + v.overBudget() + v.grantNotice() + v.standing() + v.previewFailure() + v.summaryFailure() + v.warnOfGap()
+	text := v.stalled() + v.onRepeat() + v.overBudget() + v.grantNotice() + v.standing() + v.previewFailure() + v.summaryFailure() + v.warnOfGap()
 	if v.Ticket.MayHaveBeenMade(v.SetBack) {
 		text += v.unsent() + " "
 	}
@@ -396,9 +396,12 @@ func (v View) consequence() (text string) {
 		text = plural(missing, "more approval is", "more approvals are") + " needed after yours. The call is sent after the last one" + v.hour() + "."
 	case v.hour() != "":
 		text = "The call is sent after you approve" + v.hour() + "."
+	case v.Ticket.SentOnRepeat():
+		text = "Yours is the last approval."
 	default:
 		text = "The call is sent as soon as you approve."
 	}
+	text = strings.TrimSpace(text + " " + v.onRepeat())
 	if v.Ticket.Plan.Idempotent {
 		text += " If the response is lost, the call may be sent again. It is configured as safe to repeat."
 	}

@@ -28,6 +28,9 @@ func (v View) happened() string {
 		if v.held() {
 			return ":hourglass_flowing_sand: " + v.approved() + " The call is scheduled for " + date(t.NotBefore) + "."
 		}
+		if t.AwaitsRequest() {
+			return ":hourglass_flowing_sand: " + v.approved() + " The call is sent if its request is waiting, or is repeated before " + date(t.ExecuteBy) + "."
+		}
 		return ":hourglass_flowing_sand: " + v.approved() + " The call is about to be sent."
 	case approvals.Executing:
 		return ":hourglass_flowing_sand: " + v.approved() + " The call is being sent."
@@ -159,6 +162,9 @@ func (v View) denied() string {
 }
 
 func (v View) expired() string {
+	if !v.Ticket.ApprovedAt.IsZero() && v.Ticket.SentOnRepeat() {
+		return ":hourglass: " + v.approved() + " The request was not repeated in time. Nothing was sent."
+	}
 	if !v.Ticket.ApprovedAt.IsZero() {
 		return ":hourglass: " + v.approved() + " The approval expired before the call could be sent. Nothing was sent."
 	}

@@ -134,7 +134,9 @@ func (m *Server) unfinishedText(ctx context.Context, x *exchange.Exchange, h *ga
 	if h.AwaitRepeat(ctx) && x.APIKey.May(policy.ScopeRead) {
 		text += " A call with identical arguments also joins this ticket; any other call is a new one."
 	}
-	if t.State.Open() {
+	if t.SentOnRepeat() && t.State != approvals.Executing {
+		text += " It is sent only while you wait for it, within " + t.Plan.ExecuteWithin.String() + " after its approval."
+	} else if t.State.Open() {
 		text += " If it is approved before " + t.ExpiresAt.UTC().Format(time.RFC3339) + ", it is sent even if you stop waiting; cancel_ticket withdraws it."
 	}
 	return text + "\nPeople can follow it at " + m.Gate.TicketLink(t.ID)

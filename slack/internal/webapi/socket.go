@@ -16,6 +16,7 @@ import (
 
 	"github.com/gorilla/websocket"
 
+	"countersign/internal/dial"
 	"countersign/slack/internal/wire"
 )
 
@@ -124,6 +125,9 @@ func NewSocket(c SocketConfig) (*Socket, error) {
 	c.HandleFor = cmp.Or(c.HandleFor, 10*time.Second)
 	c.PingEvery = cmp.Or(c.PingEvery, 10*time.Second)
 	c.SilentFor = cmp.Or(c.SilentFor, 35*time.Second)
+	if c.Dial == nil {
+		c.Dial = dial.New(nil).DialContext
+	}
 	c.Retry = cmp.Or(c.Retry, time.Second)
 	return &Socket{
 		c: c, client: client, places: make(chan struct{}, maxHandling),

@@ -1,0 +1,77 @@
+package gate
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"countersign/approvals"
+)
+
+const (
+	// A request that cannot start its call tries again after minSendRetry at first, and at least every maxSendRetry.
+	minSendRetry = 100 * time.Millisecond
+	maxSendRetry = time.Second
+	// requestedFor is how long a worker may send a call after Config.RequestSend.
+	requestedFor = 3 * time.Second
+)
+
+// onRepeat reports whether a request's call is sent only while a request waits for it. A scheduled call is meant to be
+// sent later.
+func onRepeat(c *Client, r Request) bool {
+	return r.Held && r.Submit.Submission.NotBefore.IsZero() && c.Config.OnRepeat(r.Upstream.Name, r.Submit.Plan)
+}
+
+// awaitStart waits up to length for an approved call to start. No worker starts a call that awaits a request, so this
+// request keeps trying: a limit may refuse it at first. It returns true as soon as w.Receive does.
+func (h *Call) awaitStart(ctx context.Context, w Wait, length time.Duration) (responded bool) {
+	if !h.Ticket.AwaitsRequest() {
+		h.awaitWhile(ctx, length, approvals.Approved)
+		return false
+	}
+	started := func(_ int64, state approvals.State) bool { return state != approvals.Approved }
+	deadline := h.gate.Now().Add(length)
+	for pause := minSendRetry; h.Ticket.AwaitsRequest() && ctx.Err() == nil && !h.gate.Drained(); pause = min(2*pause, maxSendRetry) {
+		var err error
+		switch left := deadline.Sub(h.gate.Now()); {
+		case left <= 0, !h.renew(ctx): // a newer request may have taken over
+			return false
+		case h.streams && !h.Ticket.Plan.Sensitive:
+			if h.stream(ctx, w) {
+				return true
+			}
+		case left > requestedFor: // a later permission would outlast this request
+			h.RequestSend(ctx)
+		}
+		if h.Ticket, err = h.gate.AwaitTicket(ctx, h.client, h.Ticket, pause, started); err != nil {
+			return false
+		}
+	}
+	return false
+}
+
+// RequestSend lets a worker send the call in the next few seconds, if it awaits a request.
+func (h *Call) RequestSend(ctx context.Context) {
+	if !h.Ticket.AwaitsRequest() || h.gate.RequestSend == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, h.gate.Timeout)
+	defer cancel()
+	if err := h.gate.RequestSend(ctx, h.Ticket.ID); err != nil {
+		h.gate.Log.WarnContext(ctx, "cannot ask a worker to send a call", slog.String("ticket_id", h.Ticket.ID), slog.Any("error", err))
+	}
+}
+
+// onRepeatStatus describes an unsent call that is sent only while a request waits.
+func onRepeatStatus(t approvals.Ticket) string {
+	const rule = "it is sent only while an identical request waits for it"
+	if t.AwaitsRequest() {
+		return fmt.Sprintf("the call is approved but has not been sent; %s. Run the same command again before %s", rule, t.ExecuteBy.UTC().Format(time.RFC3339))
+	}
+	status := fmt.Sprintf("the call is still waiting for approval and has not been sent; %s. Run the same command again within %s after the approval", rule, t.Plan.ExecuteWithin)
+	if t.State == approvals.NeedsInfo && t.Question != nil {
+		status += fmt.Sprintf(". An approver asks: %q", t.Question.Text)
+	}
+	return status
+}

@@ -1,0 +1,24 @@
+package render_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"countersign/approvals"
+	"countersign/internal/render"
+)
+
+func TestCardSaysThatTheCallIsSentOnRepeat(t *testing.T) {
+	t.Parallel()
+	v := pendingView(t, func(_ *approvals.Submission, p *approvals.Plan) { p.OnRepeat = true })
+	require.Contains(t, pretty(t, render.Card(v)), "the call is sent only when they repeat it")
+	require.NotContains(t, pretty(t, render.Card(v)), "right after the last approval")
+
+	v.Ticket.State, v.Ticket.ApprovedAt, v.Ticket.ExecuteBy = approvals.Approved, v.Now, v.Ticket.ExpiresAt
+	require.Contains(t, pretty(t, render.Card(v)), "or is repeated before")
+	require.NoError(t, render.Lint(render.RepeatNotice(v)))
+
+	v.Ticket.State = approvals.Expired
+	require.Contains(t, pretty(t, render.Card(v)), "not repeated in time. Nothing was sent.")
+}
