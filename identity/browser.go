@@ -13,6 +13,8 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+
+	"countersign/internal/boundedjson"
 )
 
 // endpoints are the provider's URLs for a browser login.
@@ -105,7 +107,7 @@ func (p *provider) verifiedEmail(ctx context.Context, endpoint, accessToken, sub
 		return "", err
 	}
 	var profile claims
-	if json.Unmarshal(raw, &profile) != nil {
+	if boundedjson.Unmarshal(raw, &profile) != nil {
 		return "", errors.New("the response is not a JSON object")
 	}
 	if profile.text("sub") != subject { // OpenID Connect Core 1.0 section 5.3.2
@@ -179,7 +181,7 @@ func (v *Verifier) exchange(ctx context.Context, endpoint string, c Client, a At
 // describeFailure quotes an OAuth error response (RFC 6749 section 5.2) for the log, shortened.
 func describeFailure(status int, body []byte) string {
 	var failure claims
-	if json.Unmarshal(body, &failure) != nil || failure.text("error") == "" {
+	if boundedjson.Unmarshal(body, &failure) != nil || failure.text("error") == "" {
 		return fmt.Sprintf("status %d", status)
 	}
 	return fmt.Sprintf("status %d, %.60q: %.300q", status, failure.text("error"), failure.text("error_description"))

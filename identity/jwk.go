@@ -14,6 +14,8 @@ import (
 
 	"github.com/coreos/go-oidc/v3/oidc"
 	"github.com/go-jose/go-jose/v4"
+
+	"countersign/internal/boundedjson"
 )
 
 const (
@@ -39,7 +41,7 @@ func parseKeys(raw []byte) ([]publicKey, bool) {
 	var set struct {
 		Keys []json.RawMessage `json:"keys"`
 	}
-	if json.Unmarshal(raw, &set) != nil || set.Keys == nil {
+	if boundedjson.Unmarshal(raw, &set) != nil || set.Keys == nil {
 		return nil, false
 	}
 	var out []publicKey

@@ -2,7 +2,6 @@ package identity
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -10,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"countersign/internal/boundedjson"
 )
 
 const (
@@ -153,7 +154,7 @@ func (p *provider) fetch(ctx context.Context) ([]publicKey, endpoints, error) {
 		JWKSURI string `json:"jwks_uri"`
 		endpoints
 	}
-	if json.Unmarshal(raw, &metadata) != nil || metadata.JWKSURI == "" {
+	if boundedjson.Unmarshal(raw, &metadata) != nil || metadata.JWKSURI == "" {
 		return nil, endpoints{}, errors.New("its metadata cannot be read")
 	}
 	if metadata.Issuer != p.issuer {

@@ -11,6 +11,7 @@ import (
 
 	"countersign/egress"
 	"countersign/internal/callcheck"
+	"countersign/internal/request"
 	"countersign/internal/toolcall"
 )
 
@@ -108,26 +109,22 @@ func routingHeaders(tool toolcall.Tool, arguments []byte) []egress.Header {
 	if !strings.Contains(string(tool.Definition), mark) {
 		return out
 	}
-	var walk func(schema any, values map[string]any)
-	walk = func(schema any, values map[string]any) {
-		for name, property := range asObject(asObject(schema)["properties"]) {
-			switch value := values[name].(type) {
-			case map[string]any:
-				walk(property, value)
-			case string, bool, json.Number:
-				if header, ok := asObject(property)[mark].(string); ok {
-					out = append(out, egress.Header{Name: "Mcp-Param-" + header, Value: headerText(fmt.Sprint(value))})
-				}
+	var walk func(schema, values request.Value)
+	walk = func(schema, values request.Value) {
+		properties := schema.Get("properties")
+		names, _ := properties.Names() // a schema without properties marks nothing
+		for _, name := range names {
+			value, header := values.Get(name), properties.At(name, mark)
+			switch kind := value.Kind(); {
+			case kind == request.Object:
+				walk(properties.Get(name), value)
+			case header.Kind() == request.String && value.Err() == nil && kind != request.List && kind != request.Null:
+				out = append(out, egress.Header{Name: "Mcp-Param-" + header.Text(), Value: headerText(value.Text())})
 			}
 		}
 	}
-	walk(decodeObject(tool.Definition)["inputSchema"], decodeObject(arguments))
+	walk(request.ParseJSON(tool.Definition).Get("inputSchema"), request.ParseJSON(arguments))
 	return out
-}
-
-func asObject(v any) map[string]any {
-	object, _ := v.(map[string]any)
-	return object
 }
 
 // headerText encodes a value that a header cannot carry as it is.

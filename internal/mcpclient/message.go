@@ -3,6 +3,8 @@ package mcpclient
 import (
 	"bytes"
 	"encoding/json"
+
+	"countersign/internal/boundedjson"
 )
 
 // message is a JSON-RPC request, notification or response.
@@ -10,7 +12,7 @@ type message struct {
 	Version string          `json:"jsonrpc"`
 	ID      json.RawMessage `json:"id,omitempty"`
 	Method  string          `json:"method,omitempty"`
-	Params  any             `json:"params,omitempty"`
+	Params  json.RawMessage `json:"params,omitempty"`
 	Result  json.RawMessage `json:"result,omitempty"`
 	Error   json.RawMessage `json:"error,omitempty"`
 }
@@ -51,8 +53,12 @@ func encode(v any) []byte {
 	return bytes.TrimSuffix(out.Bytes(), []byte("\n"))
 }
 
-// decodeObject keeps numbers as they are written. It returns nil for anything but an object.
+// decodeObject keeps numbers as they are written. It returns nil for anything but an object, and for one that is too
+// complex.
 func decodeObject(data []byte) (fields map[string]any) {
+	if boundedjson.Check(data, &fields) != nil {
+		return nil
+	}
 	decoder := json.NewDecoder(bytes.NewReader(data))
 	decoder.UseNumber()
 	if decoder.Decode(&fields) != nil {

@@ -22,6 +22,7 @@ var errTooLarge = errors.New("the message is too large")
 // from another goroutine, which may outlive a timeout.
 type responseReader struct {
 	id        json.RawMessage
+	limit     int // of one message, in bytes
 	onRequest func(message)
 
 	mu sync.Mutex
@@ -77,7 +78,7 @@ func (r *responseReader) Write(b []byte) (int, error) {
 		}
 		r.pending, r.afterCR, rest = r.pending[:0], rest[end] == '\r', rest[end+1:]
 	}
-	if r.tooLarge = len(r.pending)+len(r.data) > maxMessage; r.tooLarge {
+	if r.tooLarge = len(r.pending)+len(r.data) > r.limit; r.tooLarge {
 		r.stop()
 		return 0, errTooLarge
 	}

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 
 	"countersign/egress"
+	"countersign/internal/boundedjson"
 	"countersign/internal/toolcall"
 )
 
@@ -20,7 +21,9 @@ const (
 	statelessVersion = "2026-07-28"
 	sessionVersion   = "2025-11-25"
 
+	// Limits of a list of tools.
 	maxPages     = 50
+	maxTools     = 10_000
 	maxListBytes = 4 << 20
 )
 
@@ -105,8 +108,8 @@ func (s *session) ask(ctx context.Context, up egress.Upstream, method string, pa
 		why = "the response is incomplete, too large or not MCP"
 	case reply.Error != nil:
 		why = fmt.Sprintf("the server responded with error %d", reply.errorCode())
-	case json.Unmarshal(reply.Result, result) != nil:
-		why = "the result is not valid"
+	case boundedjson.Unmarshal(reply.Result, result) != nil:
+		why = "the result is invalid or too complex"
 	default:
 		return got, nil
 	}
@@ -117,7 +120,7 @@ func (s *session) ask(ctx context.Context, up egress.Upstream, method string, pa
 func (s *session) listTools(ctx context.Context, up egress.Upstream) ([]toolcall.Tool, error) {
 	var tools []toolcall.Tool
 	params, seen, size := map[string]any{}, make(map[string]int), 0
-	for page := 0; page < maxPages && size <= maxListBytes; page++ {
+	for range maxPages {
 		var listed struct {
 			Tools      []json.RawMessage
 			NextCursor string
@@ -126,16 +129,22 @@ func (s *session) listTools(ctx context.Context, up egress.Upstream) ([]toolcall
 			return nil, err
 		}
 		for _, definition := range listed.Tools {
+			size += len(definition)
+		}
+		if size > maxListBytes || len(tools)+len(listed.Tools) > maxTools {
+			break
+		}
+		for _, definition := range listed.Tools {
 			tool := toolOf(definition)
-			tools, size = append(tools, tool), size+len(definition)
+			tools = append(tools, tool)
 			seen[tool.Name]++
 		}
-		if listed.NextCursor == "" && size <= maxListBytes {
+		if listed.NextCursor == "" {
 			return slices.DeleteFunc(tools, func(t toolcall.Tool) bool { return seen[t.Name] > 1 || !toolcall.ValidName(t.Name) }), nil
 		}
 		params = map[string]any{"cursor": listed.NextCursor}
 	}
-	return nil, fmt.Errorf("the server's list of tools has more than %d pages or %d bytes", maxPages, maxListBytes)
+	return nil, fmt.Errorf("the server's list of tools has more than %d pages, %d tools or %d bytes", maxPages, maxTools, maxListBytes)
 }
 
 // toolOf computes the digest of a definition. The order of fields, icons and _meta do not count.

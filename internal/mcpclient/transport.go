@@ -13,7 +13,7 @@ import (
 
 const (
 	sessionHeader = "Mcp-Session-Id"
-	// maxMessage bounds one message from a server. It is twice the largest max_response.
+	// maxMessage bounds one message during a tool call. It is twice the largest max_response. maxListBytes bounds others.
 	maxMessage = 16 << 20
 	// minResumePause keeps a server from making this client poll in a tight loop.
 	minResumePause = 100 * time.Millisecond
@@ -30,8 +30,11 @@ func (s *session) request(ctx context.Context, up egress.Upstream, method string
 		r.Headers = append(r.Headers, egress.Header{Name: "Mcp-Method", Value: method})
 	}
 	id := strconv.AppendInt(nil, s.lastID.Add(1), 10)
-	r.Method, r.Body = http.MethodPost, message{ID: id, Method: method, Params: params}.encode()
-	reader := &responseReader{id: id, onRequest: func(m message) { s.tell(ctx, up, responseTo(m)) }}
+	r.Method, r.Body = http.MethodPost, message{ID: id, Method: method, Params: encode(params)}.encode()
+	reader := &responseReader{id: id, limit: maxListBytes, onRequest: func(m message) { s.tell(ctx, up, responseTo(m)) }}
+	if method == "tools/call" {
+		reader.limit = maxMessage
+	}
 	got = s.read(ctx, up, r, reader, beforeSend)
 	if got.Success && s.version != statelessVersion {
 		s.resume(ctx, up, reader, up.Timeout-got.Duration)

@@ -11,6 +11,8 @@ import (
 	"strings"
 
 	"github.com/getkin/kin-openapi/openapi3"
+
+	"countersign/internal/boundedjson"
 )
 
 // Request is the HTTP request for one call of a tool.
@@ -50,7 +52,7 @@ func encodingOf(mediaType string) encoding {
 func (t *Tool) Request(arguments []byte) (Request, error) {
 	var instance map[string]any
 	var raw map[string]json.RawMessage
-	if err := errors.Join(json.Unmarshal(arguments, &instance), json.Unmarshal(arguments, &raw)); err != nil {
+	if err := errors.Join(boundedjson.Unmarshal(arguments, &instance), json.Unmarshal(arguments, &raw)); err != nil {
 		return Request{}, err
 	}
 	if err := t.validator.Validate(instance); err != nil {

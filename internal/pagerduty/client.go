@@ -4,7 +4,6 @@ package pagerduty
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -14,6 +13,8 @@ import (
 	"strconv"
 	"sync"
 	"time"
+
+	"countersign/internal/boundedjson"
 )
 
 const (
@@ -141,7 +142,11 @@ func (c *Client) get(ctx context.Context, path string, query url.Values, into an
 	default:
 		return fmt.Errorf("PagerDuty responded with status %d", resp.StatusCode)
 	}
-	if err := json.NewDecoder(io.LimitReader(resp.Body, maxResponse)).Decode(into); err != nil {
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxResponse))
+	if err == nil {
+		err = boundedjson.Unmarshal(body, into)
+	}
+	if err != nil {
 		return fmt.Errorf("read PagerDuty's response: %w", err)
 	}
 	return nil

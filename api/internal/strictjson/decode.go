@@ -14,6 +14,7 @@ import (
 	jsonv2 "github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 
+	"countersign/internal/boundedjson"
 	"countersign/internal/lenient"
 	"countersign/internal/problem"
 )
@@ -41,6 +42,9 @@ func Decode(raw []byte, dst any) (Document, error) {
 	raw = lenient.UTF8(raw)
 	if !utf8.Valid(raw) {
 		return Document{}, problem.New(problem.MalformedJSON, "the request body is not valid UTF-8")
+	}
+	if err := boundedjson.Check(raw, dst); err != nil {
+		return Document{}, problem.New(problem.MalformedJSON, "the request body has too many values for its size, or is nested deeper than %d levels", maxDepth)
 	}
 	doc, err := decodeWalked(raw, dst)
 	if err != nil && !json.Valid(raw) { // a syntax error takes precedence
