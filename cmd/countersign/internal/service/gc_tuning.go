@@ -2,15 +2,19 @@ package service
 
 import (
 	"context"
+	"io/fs"
+	"os"
 	"runtime/debug"
 	"runtime/metrics"
+	"strconv"
+	"strings"
 	"time"
 )
 
 const (
 	// gcHeadroom is how many bytes of garbage may accumulate between collections.
 	gcHeadroom = 48 << 20
-	// memoryLimit is the default GOMEMLIMIT. It matters when many large bodies arrive at once.
+	// memoryLimit is the largest default GOMEMLIMIT. It matters when many large bodies arrive at once.
 	memoryLimit = 1 << 30
 )
 
@@ -19,13 +23,25 @@ const (
 // clients. GOGC and GOMEMLIMIT take precedence when set.
 func TuneGC(ctx context.Context, getenv func(string) string) (stop func()) {
 	if getenv("GOMEMLIMIT") == "" {
-		debug.SetMemoryLimit(memoryLimit)
+		debug.SetMemoryLimit(softLimit(os.DirFS("/sys/fs/cgroup")))
 	}
 	ctx, stop = context.WithCancel(ctx)
 	if getenv("GOGC") == "" {
 		go followHeap(ctx)
 	}
 	return stop
+}
+
+// softLimit returns three quarters of the container's memory limit, or memoryLimit if that is less. Otherwise garbage
+// alone could get the process killed.
+func softLimit(cgroup fs.FS) int64 {
+	for _, name := range []string{"memory.max", "memory/memory.limit_in_bytes"} { // cgroup v2 and v1
+		text, _ := fs.ReadFile(cgroup, name) // a missing file sets no limit, and neither does "max"
+		if limit, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64); err == nil && limit > 0 {
+			return min(limit/4*3, memoryLimit)
+		}
+	}
+	return memoryLimit
 }
 
 func followHeap(ctx context.Context) {
