@@ -7,6 +7,7 @@ import (
 	"countersign/db"
 	"countersign/internal/display"
 	"countersign/internal/render"
+	"countersign/internal/request"
 )
 
 // shortPath is [short] for a path, with its percent escapes decoded.
@@ -23,7 +24,7 @@ func (s *sheetView) describe(t approvals.Ticket) {
 	if decoded := display.URL(target); decoded != target {
 		s.Decoded = decoded
 	}
-	if display.IsForm(call) && len(call.Body) <= maxFolded {
+	if request.Read(call).IsForm() && len(call.Body) <= maxFolded {
 		s.Form, _ = display.FormFields(call.Body)
 	}
 }

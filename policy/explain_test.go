@@ -32,7 +32,7 @@ func TestEveryRuleBeforeTheMatchSaysWhyItDoesNot(t *testing.T) {
 		"{name: customers, action: deny, match: {path: \"/customers/{id}/keys\"}}",
 		"{name: slashed, action: allow, match: {path: \"/customers/{id}\"}}",
 		"{name: hard, action: deny, match: {path: \"/customers/{rest...}\", when: 'query.hard == \"false\"'}}",
-		"{name: odd, action: allow, match: {path: \"/customers/{rest...}\", when: 'body.hard == true'}}",
+		"{name: odd, action: allow, match: {path: \"/customers/{rest...}\", when: 'body.soft == true'}}",
 		"{name: rest, action: allow, match: {methods: [POST]}}",
 		"{name: never, action: deny, match: {upstream: billing, methods: [GET], path: /never}}",
 	)
@@ -45,11 +45,11 @@ func TestEveryRuleBeforeTheMatchSaysWhyItDoesNot(t *testing.T) {
 		{Rule: "customers", Why: "the path does not match /customers/{id}/keys"},
 		{Rule: "slashed", Why: "the path does not match /customers/{id}: an allow rule does not match a trailing slash"},
 		{Rule: "hard", Why: "the condition is false", Condition: `query.hard == "false"`},
-		{Rule: "odd", Why: "condition error: there is no such field", Condition: "body.hard"},
+		{Rule: "odd", Why: "condition error: there is no such field", Condition: "body.soft"},
 		{Rule: "rest", Matched: true, Why: "it is the first rule that matches"},
 	}, got.Steps)
 	require.Equal(t, `the condition is false: query.hard == "false"`, got.Steps[6].String())
-	require.Equal(t, "condition error: body.hard: there is no such field", got.Steps[7].String())
+	require.Equal(t, "condition error: body.soft: there is no such field", got.Steps[7].String())
 	require.Equal(t, "it is the first rule that matches", got.Steps[8].String())
 	require.Equal(t, approvals.ActionAllow, got.Plan.Action)
 	require.Empty(t, got.Stages)

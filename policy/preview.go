@@ -47,20 +47,21 @@ func (c *Config) previewRequest(m ruleMatch, call approvals.Call, written []stri
 // changes, and the rule's summary if it uses the preview. It is pure.
 func (c *Config) ReadPreview(t approvals.Ticket, response []byte) approvals.Preview {
 	rules := display.NewRedaction(t.Plan.Redact)
-	if _, ok := objectdiff.Fields(response); !ok {
+	if _, ok := objectdiff.Read(response); !ok {
 		return approvals.Preview{Error: "the response is not a JSON object or list that can be shown"}
 	}
 	object, _ := rules.Preview(response)
-	fields, ok := objectdiff.Fields(object)
+	read, ok := objectdiff.Read(object)
 	if !ok {
 		return approvals.Preview{Error: "the rule redacts all of it"}
 	}
-	out := approvals.Preview{MoreFields: max(len(fields)-maxPreviewFields, 0)}
-	for _, f := range fields[:len(fields)-out.MoreFields] {
+	kept := min(len(read.Fields), maxPreviewFields)
+	out := approvals.Preview{MoreFields: len(read.Fields) - kept + read.More}
+	for _, f := range read.Fields[:kept] {
 		out.Fields = append(out.Fields, approvals.SummaryField{Label: cutText(f.Name, maxPreviewName), Value: cutText(f.Value, maxFieldValue)})
 	}
 	call, _ := rules.Call(t.Call)
-	changes, compared := objectdiff.Changes(fields, call)
+	changes, compared := objectdiff.Changes(read, call)
 	out.Compared, out.MoreChanges = compared, max(len(changes)-maxPreviewFields, 0)
 	for _, x := range changes[:len(changes)-out.MoreChanges] {
 		out.Changes = append(out.Changes, approvals.FieldChange{

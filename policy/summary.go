@@ -53,8 +53,9 @@ func (c *Config) summarize(plan approvals.Plan, s approvals.Submission, now time
 	}
 	caller, _ := c.Caller(s.Caller)
 	call, _ := display.NewRedaction(plan.Redact).Call(s.Call)
-	path := c.matchedPath(c.input(caller, s.OnBehalfOf, s.Call, now), i)
-	b := summaryBuilder{input: c.input(caller, s.OnBehalfOf, call, now), route: &c.rules.paths[i], path: path}
+	q := c.input(caller, s.OnBehalfOf, s.Call, now)
+	path := c.matchedPath(q, i)
+	b := summaryBuilder{input: q.Redacted(call), route: &c.rules.paths[i], path: path}
 	if b.previewed = preview != nil; b.previewed {
 		b.input.SetPreview(preview)
 	}

@@ -34,15 +34,15 @@ func TestFormRefusesWhatServersReadDifferently(t *testing.T) {
 	}
 	fields, ok := display.FormFields([]byte("a%5B0%5D=x+y&b="))
 	require.True(t, ok)
-	require.Equal(t, []display.Field{{Name: "a[0]", Value: "x y", Path: []string{"a[0]"}, Bytes: 12}, {Name: "b", Path: []string{"b"}, Bytes: 3}}, fields)
+	require.Equal(t, []display.Field{{Name: "a[0]", Value: "x y", Bytes: 12}, {Name: "b", Bytes: 3}}, fields)
 }
 
 func TestJSONVisitsEveryValue(t *testing.T) {
 	t.Parallel()
 	var got []string
-	require.True(t, display.JSONFields([]byte(` {"a" : 1.50, "a":[ "x:", {} ], "":null}`), func(f display.Field) { got = append(got, f.Name+"="+f.Value) }))
+	require.True(t, display.JSONLeaves([]byte(` {"a" : 1.50, "a":[ "x:", {} ], "":null}`), func(f display.Leaf) { got = append(got, f.Name()+"="+f.Value) }))
 	require.Equal(t, []string{"a=1.50", `a[0]="x:"`, "a[1]={}", `""=null`}, got)
 	for _, body := range []string{"", "1", `"a"`, "{", "{}{}"} {
-		require.False(t, display.JSONFields([]byte(body), func(display.Field) {}), body)
+		require.False(t, display.JSONLeaves([]byte(body), func(display.Leaf) {}), body)
 	}
 }

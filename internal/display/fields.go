@@ -2,112 +2,118 @@ package display
 
 import (
 	"bytes"
-	"encoding/json"
-	"net/url"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
-	"unicode/utf8"
+
+	"countersign/internal/request"
 )
 
+// Limits of the bodies that are split into fields, besides [request.MaxParsed]. maxName bounds the name of a JSON
+// value, which repeats the names of all enclosing objects.
 const (
-	// maxBody bounds the bodies that are split into fields, in bytes. maxDepth bounds their nesting.
-	maxBody  = 1 << 20
-	maxDepth = 32
+	maxFormFields = 10_000
+	maxFieldDepth = 32
+	maxName       = 300
 )
 
-// Field is one value of a body.
+// Field is one field of a form, decoded.
 type Field struct {
-	// Name is a form field's decoded name, or the way to a JSON value, such as items[0].sku.
-	Name string
-	// Value is a form field's decoded value, or a JSON value as it is sent.
-	Value string
-	// Path holds the decoded steps of Name.
-	Path []string
-	// Bytes is how much of a form the field takes.
+	Name, Value string
+	// Bytes is how much of the form the field takes.
 	Bytes int
 }
 
 // FormFields decodes a URL-encoded form. It returns false if servers could read the form in different ways.
 func FormFields(body []byte) (out []Field, ok bool) {
-	if len(body) > maxBody || bytes.ContainsAny(body, ";\r\n") {
+	if len(body) > request.MaxParsed || bytes.ContainsAny(body, "\r\n") || bytes.Count(body, []byte("&")) >= maxFormFields {
 		return nil, false
 	}
 	for pair := range strings.SplitSeq(string(body), "&") {
-		rawName, rawValue, found := strings.Cut(pair, "=")
-		name, nameErr := url.QueryUnescape(rawName)
-		value, valueErr := url.QueryUnescape(rawValue)
-		if !found || nameErr != nil || valueErr != nil || name == "" || strings.ContainsAny(name, "= ") || !utf8.ValidString(name+" "+value) {
+		name, value, ok := request.DecodePair(pair)
+		if !ok || !strings.Contains(pair, "=") || name == "" || strings.ContainsAny(name, "= ") {
 			return nil, false
 		}
-		out = append(out, Field{Name: name, Value: value, Path: []string{name}, Bytes: len(pair) + min(len(out), 1)})
+		out = append(out, Field{Name: name, Value: value, Bytes: len(pair) + min(len(out), 1)})
 	}
 	return out, true
 }
 
-// JSONFields calls visit for each value of a JSON object or list that has no value inside it, in order and including repeated
-// names. It returns false for any other body, possibly after some calls.
-func JSONFields(body []byte, visit func(Field)) bool {
-	trimmed := bytes.TrimSpace(body)
-	if len(body) > maxBody || !json.Valid(body) || trimmed[0] != '{' && trimmed[0] != '[' {
+// Leaf is a JSON value that has no value inside it. Path and [Leaf.Name] are valid only during the visit.
+type Leaf struct {
+	// Path holds the decoded names and the indexes that lead to the value.
+	Path []string
+	// Value is the value as it is sent.
+	Value string
+
+	name []byte
+}
+
+// Name returns the path for people, such as items[0].sku.
+func (l Leaf) Name() string { return string(l.name) }
+
+// JSONLeaves visits the leaves of a JSON object or list, in order and including repeated names. It returns false for any
+// other body, possibly after some visits.
+func JSONLeaves(body []byte, visit func(Leaf)) bool {
+	if len(body) > request.MaxParsed {
 		return false
 	}
-	w := walker{body: body, decoder: json.NewDecoder(bytes.NewReader(body)), visit: visit}
-	w.decoder.UseNumber()
-	return w.value("", nil)
+	w := leafWalker{text: string(body), tokens: request.Tokenize(body), visit: visit}
+	first, ok := w.tokens.Next()
+	return ok && isContainer(first) && w.value(first, make([]byte, 0, maxName), make([]string, 0, maxFieldDepth)) && w.tokens.AtEnd()
 }
 
-type walker struct {
-	body    []byte
-	decoder *json.Decoder
-	visit   func(Field)
+func isContainer(t request.Token) bool { return t.Kind == '{' || t.Kind == '[' }
+
+func isEnd(t request.Token) bool { return t.Kind == '}' || t.Kind == ']' }
+
+type leafWalker struct {
+	text   string
+	tokens request.Tokenizer
+	visit  func(Leaf)
 }
 
-// token returns the next token and its text.
-func (w walker) token() (json.Token, string, error) {
-	from := w.decoder.InputOffset()
-	token, err := w.decoder.Token()
-	return token, strings.TrimLeft(string(w.body[from:w.decoder.InputOffset()]), " \t\r\n:,"), err
+// value walks the value that starts with a token. All values share the arrays of name and path.
+func (w leafWalker) value(first request.Token, name []byte, path []string) bool {
+	if len(path) > maxFieldDepth || len(name) > maxName {
+		return false
+	}
+	if !isContainer(first) {
+		w.visit(Leaf{Path: path, Value: w.text[first.From:first.To], name: name})
+		return true
+	}
+	for i := 0; ; i++ {
+		token, ok := w.tokens.Next()
+		switch {
+		case !ok:
+		case isEnd(token):
+			if i == 0 && len(path) > 0 {
+				w.visit(Leaf{Path: path, Value: string([]byte{first.Kind, token.Kind}), name: name})
+			}
+			return true
+		case first.Kind == '[':
+			index := strconv.Itoa(i)
+			ok = w.value(token, append(append(append(name, '['), index...), ']'), append(path, index))
+		default:
+			ok = w.member(w.text[token.From:token.To], name, path)
+		}
+		if !ok {
+			return false
+		}
+	}
 }
 
 var identifier = regexp.MustCompile(`^"[\w-]+"$`)
 
-// maxName bounds a Name, which repeats the names of all enclosing objects.
-const maxName = 300
-
-func (w walker) value(name string, path []string) bool {
-	token, text, err := w.token()
-	if err != nil || len(path) > maxDepth || len(name) > maxName {
-		return false
+// member walks the value after a quoted name.
+func (w leafWalker) member(quoted string, name []byte, path []string) bool {
+	step, _ := request.Unquote(quoted)
+	if identifier.MatchString(quoted) {
+		quoted = step
 	}
-	if _, nested := token.(json.Delim); !nested {
-		w.visit(Field{Name: name, Value: text, Path: path})
-		return true
+	if len(name) > 0 {
+		name = append(name, '.')
 	}
-	members := 0
-	for ; w.decoder.More(); members++ {
-		if !w.member(name, path, text == "[", members) {
-			return false
-		}
-	}
-	_, end, err := w.token()
-	if members == 0 && len(path) > 0 {
-		w.visit(Field{Name: name, Value: text + end, Path: path})
-	}
-	return err == nil
-}
-
-// member reads element i of a list, or the next member of an object.
-func (w walker) member(name string, path []string, list bool, i int) bool {
-	path = slices.Clip(path)
-	if list {
-		return w.value(name+"["+strconv.Itoa(i)+"]", append(path, strconv.Itoa(i)))
-	}
-	token, text, err := w.token()
-	step, _ := token.(string)
-	if identifier.MatchString(text) {
-		text = step
-	}
-	return err == nil && w.value(strings.TrimPrefix(name+"."+text, "."), append(path, step))
+	first, ok := w.tokens.Next()
+	return ok && w.value(first, append(name, quoted...), append(path, step))
 }

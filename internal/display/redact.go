@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"countersign/approvals"
+	"countersign/internal/request"
 )
 
 // Marker replaces a redacted value. The card states the number of redactions, so a caller cannot fake one by
@@ -86,30 +87,26 @@ func (r Redaction) QueryParts(raw string) []Part {
 	if r.Unclear && raw != "" {
 		return []Part{{raw, true}}
 	}
-	return pairs(raw, r.query)
+	spans, _ := pairSpans(raw, r.query) // a query is too short to have too many
+	return cutSpans(raw, spans)
 }
 
-func pairs(raw string, names []string) []Part {
-	if len(names) == 0 {
-		return []Part{{raw, false}}
-	}
-	var out []Part
-	for raw != "" {
-		end := strings.IndexAny(raw, "&;") + 1
-		if end == 0 {
-			end = len(raw)
+// maxSpans bounds the hidden values in a text of some size, and so the memory for showing it.
+func maxSpans(size int) int { return 10_000 + size/16 }
+
+// pairSpans returns the values of the named parameters in a query or a form. It returns false if there are too many.
+func pairSpans(text string, names []string) (spans []span, ok bool) {
+	for at := 0; at < len(text) && len(names) > 0 && len(spans) <= maxSpans(len(text)); {
+		pair := text[at:]
+		if end := strings.IndexAny(pair, "&;"); end >= 0 {
+			pair = pair[:end]
 		}
-		pair := raw[:end]
-		raw = raw[end:]
-		value := strings.TrimRight(pair, "&;")
-		name, _, found := strings.Cut(value, "=")
-		if !found || !matchesName(name, names) {
-			out = append(out, Part{pair, false})
-			continue
+		if name, _, found := strings.Cut(pair, "="); found && matchesName(name, names) {
+			spans = append(spans, span{at + len(name) + 1, at + len(pair)})
 		}
-		out = append(out, Part{pair[:len(name)+1], false}, Part{value[len(name)+1:], true}, Part{pair[len(value):], false})
+		at += len(pair) + 1
 	}
-	return out
+	return spans, len(spans) <= maxSpans(len(text))
 }
 
 // matchesName also sees through the brackets that some frameworks read as lists and maps.
@@ -118,9 +115,9 @@ func matchesName(raw string, names []string) bool {
 	if err != nil {
 		return true
 	}
-	base, _, _ := strings.Cut(name, "[")
+	root := request.Root(name)
 	return slices.ContainsFunc(names, func(rule string) bool {
-		return rule == "*" || strings.EqualFold(rule, name) || strings.EqualFold(rule, base)
+		return rule == "*" || strings.EqualFold(rule, name) || strings.EqualFold(strings.ReplaceAll(rule, ".", "_"), root)
 	})
 }
 
@@ -136,39 +133,14 @@ func (r Redaction) BodyParts(call approvals.Call) ([]Part, bool) {
 	case slices.ContainsFunc(r.body, func(p []string) bool { return len(p) == 0 }):
 		return []Part{{body, true}}, true
 	}
-	if spans, ok := jsonSpans(call.Body, r.body); ok {
-		return cutSpans(body, spans), true
+	spans, ok := jsonSpans(call.Body, r.body)
+	if !ok && request.Read(call).HasPairs() && !json.Valid(call.Body) {
+		spans, ok = pairSpans(body, firsts(r.body))
 	}
-	if !json.Valid(call.Body) && IsForm(call) {
-		return pairs(body, firsts(r.body)), true
+	if !ok {
+		return []Part{{body, true}}, false
 	}
-	return []Part{{body, true}}, false
-}
-
-// IsForm reports whether a call declares a URL-encoded form.
-func IsForm(call approvals.Call) bool {
-	return contentType(call) == "application/x-www-form-urlencoded"
-}
-
-// IsJSON reports whether a call declares JSON.
-func IsJSON(call approvals.Call) bool {
-	kind := contentType(call)
-	return kind == "application/json" || strings.HasSuffix(kind, "+json")
-}
-
-// contentType says what the body of a call is, "" where its headers do not, or say it twice.
-func contentType(call approvals.Call) (kind string) {
-	n := 0
-	for _, h := range call.Headers {
-		if strings.EqualFold(h.Name, "Content-Type") {
-			kind, _, _ = strings.Cut(h.Value, ";")
-			n++
-		}
-	}
-	if n != 1 {
-		return ""
-	}
-	return strings.ToLower(strings.TrimSpace(kind))
+	return cutSpans(body, spans), true
 }
 
 // firsts returns the form field names that match paths: each dotted path, and its first step.
@@ -183,7 +155,7 @@ func firsts(paths [][]string) []string {
 type span struct{ from, to int }
 
 func cutSpans(body string, spans []span) []Part {
-	var out []Part
+	out := make([]Part, 0, 2*len(spans)+1)
 	at := 0
 	for _, s := range spans {
 		out = append(out, Part{body[at:s.from], false}, Part{body[s.from:s.to], true})

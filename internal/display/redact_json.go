@@ -1,100 +1,86 @@
 package display
 
 import (
-	"bytes"
-	"encoding/json"
-	"errors"
-	"io"
 	"slices"
 	"strconv"
 	"strings"
+
+	"countersign/internal/request"
 )
 
-// spanFinder finds the values that paths lead to in JSON, by their place in its bytes, so that
-// everything else can be shown exactly as it will be sent: order, spacing, repeated names.
+// spanFinder finds the values that paths lead to by their offsets, so that everything else is shown exactly as it is
+// sent: order, spacing and repeated names.
 type spanFinder struct {
-	raw   []byte
-	dec   *json.Decoder
-	spans []span
+	text   []byte
+	tokens request.Tokenizer
+	spans  []span
 }
 
 // maxRedactDepth bounds the nesting of a body.
 const maxRedactDepth = 100
 
-var errUnreadable = errors.New("not JSON that can be redacted")
-
-// jsonSpans returns the values that the paths mean, in order. It is false when raw is not
-// one JSON value or is nested too deep to follow.
-func jsonSpans(raw []byte, paths [][]string) ([]span, bool) {
-	w := &spanFinder{raw: raw, dec: json.NewDecoder(bytes.NewReader(raw))}
-	w.dec.UseNumber()
-	if err := w.value(paths, 0); err != nil {
+// jsonSpans returns the values at the paths, in order. It returns false if the text is not one JSON value, is nested
+// too deeply, or has too many such values.
+func jsonSpans(text []byte, paths [][]string) ([]span, bool) {
+	f := &spanFinder{text: text, tokens: request.Tokenize(text)}
+	first, ok := f.tokens.Next()
+	if !ok || !f.value(first, paths) || !f.tokens.AtEnd() {
 		return nil, false
 	}
-	if _, err := w.dec.Token(); !errors.Is(err, io.EOF) {
-		return nil, false
-	}
-	return w.spans, true
+	return f.spans, true
 }
 
-// value reads one value. A path that is used up means all of it.
-func (w *spanFinder) value(paths [][]string, depth int) error {
-	from := w.start()
-	hide := false
-	for _, p := range paths {
-		hide = hide || len(p) == 0
-	}
+// value reads the value that starts with a token. An empty path hides all of it.
+func (f *spanFinder) value(first request.Token, paths [][]string) bool {
+	hide := slices.ContainsFunc(paths, func(p []string) bool { return len(p) == 0 })
 	if hide {
 		paths = nil
 	}
-	if err := w.read(paths, depth); err != nil {
-		return err
+	last, ok := first, true
+	if isContainer(first) {
+		last, ok = f.children(first.Kind == '[', paths)
 	}
 	if hide {
-		w.spans = append(w.spans, span{from, int(w.dec.InputOffset())})
+		f.spans = append(f.spans, span{first.From, last.To})
 	}
-	return nil
+	return ok && len(f.spans) <= maxSpans(len(f.text))
 }
 
-func (w *spanFinder) read(paths [][]string, depth int) error {
-	token, err := w.dec.Token()
-	if err != nil || depth > maxRedactDepth {
-		return errUnreadable
-	}
-	delim, nested := token.(json.Delim)
-	if !nested {
-		return nil
-	}
-	for i := 0; w.dec.More(); i++ {
-		next, err := w.descend(delim, i, paths)
-		if err != nil {
-			return err
+// children reads the rest of a list or an object, and returns its closing bracket.
+func (f *spanFinder) children(list bool, paths [][]string) (request.Token, bool) {
+	for i := 0; f.tokens.Depth() <= maxRedactDepth; i++ {
+		token, ok := f.tokens.Next()
+		if !ok || isEnd(token) {
+			return token, ok
 		}
-		if err := w.value(next, depth+1); err != nil {
-			return err
+		var next [][]string
+		switch {
+		case len(paths) == 0:
+		case list: // a rule may leave out the index
+			if next = stepInto(paths, strconv.Itoa(i)); next == nil {
+				next = paths
+			} else {
+				next = distinct(append(next, paths...))
+			}
+		default:
+			name, _ := request.Unquote(string(f.text[token.From:token.To]))
+			next = distinct(stepInto(paths, name))
+		}
+		if !list {
+			token, ok = f.tokens.Next()
+		}
+		if !ok || !f.value(token, next) {
+			break
 		}
 	}
-	if _, err := w.dec.Token(); err != nil {
-		return errUnreadable
-	}
-	return nil
-}
-
-// descend returns what of the paths is left for the next member or element.
-func (w *spanFinder) descend(delim json.Delim, i int, paths [][]string) ([][]string, error) {
-	if delim == '[' {
-		return distinct(append(stepInto(paths, strconv.Itoa(i)), paths...)), nil
-	}
-	token, err := w.dec.Token()
-	name, ok := token.(string)
-	if err != nil || !ok {
-		return nil, errUnreadable
-	}
-	return distinct(stepInto(paths, name)), nil
+	return request.Token{}, false
 }
 
 // distinct drops repeated paths; without it, nested lists would multiply them.
 func distinct(paths [][]string) [][]string {
+	if len(paths) < 2 {
+		return paths
+	}
 	seen := map[string]bool{}
 	return slices.DeleteFunc(paths, func(p []string) bool {
 		id := strings.Join(p, "\x00")
@@ -108,20 +94,11 @@ func distinct(paths [][]string) [][]string {
 // steps at once where the name has dots in it.
 func stepInto(paths [][]string, name string) (out [][]string) {
 	for _, p := range paths {
-		for n := 1; n <= len(p); n++ {
-			if (n == 1 && p[0] == "*") || strings.EqualFold(strings.Join(p[:n], "."), name) {
-				out = append(out, p[n:])
-			}
+		if p[0] == "*" || strings.EqualFold(p[0], name) {
+			out = append(out, p[1:])
+		} else if n := strings.Count(name, ".") + 1; n > 1 && n <= len(p) && strings.EqualFold(strings.Join(p[:n], "."), name) {
+			out = append(out, p[n:])
 		}
 	}
 	return out
-}
-
-// start is where the value begins that the decoder reads next.
-func (w *spanFinder) start() int {
-	at := int(w.dec.InputOffset())
-	for at < len(w.raw) && strings.IndexByte(" \t\r\n:,", w.raw[at]) >= 0 {
-		at++
-	}
-	return at
 }

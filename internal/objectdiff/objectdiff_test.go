@@ -1,6 +1,8 @@
 package objectdiff_test
 
 import (
+	"runtime"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -12,7 +14,7 @@ import (
 func TestChanges(t *testing.T) {
 	t.Parallel()
 	const json, form = "application/json", "application/x-www-form-urlencoded"
-	object, ok := objectdiff.Fields([]byte(`{"name":"Zoë","seats":5,"tags":["a","b"],"address":{"city":"Graz"}}`))
+	object, ok := objectdiff.Read([]byte(`{"name":"Zoë","seats":5,"tags":["a","b"],"address":{"city":"Graz"}}`))
 	require.True(t, ok)
 	for name, c := range map[string]struct {
 		method, contentType, body string
@@ -37,4 +39,33 @@ func TestChanges(t *testing.T) {
 	}
 	_, compared := objectdiff.Changes(object, approvals.Call{Method: "DELETE"})
 	require.False(t, compared)
+}
+
+func patch(query, body string) approvals.Call {
+	return approvals.Call{Method: "PATCH", Query: query, Headers: []approvals.Header{{Name: "Content-Type", Value: "application/json"}}, Body: []byte(body)}
+}
+
+func TestAFieldThatTheQueryAlsoSetsIsNotCompared(t *testing.T) {
+	t.Parallel()
+	object, _ := objectdiff.Read([]byte(`{"seats":5}`))
+	for query, want := range map[string]bool{"seats=900": false, "notify=true": true} {
+		_, compared := objectdiff.Changes(object, patch(query, `{"seats":5}`))
+		require.Equal(t, want, compared, query)
+	}
+}
+
+func TestManyFieldsWithLongNamesAreOnlyCounted(t *testing.T) { //nolint:paralleltest // it measures allocations
+	body := `{"` + strings.Repeat("k", 200) + `":` + strings.Repeat("[", 28) + strings.Repeat("0,", 499_999) + "0" + strings.Repeat("]", 28) + "}"
+	small, _ := objectdiff.Read([]byte(`{"seats":5}`))
+	call := patch("", body)
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	_, compared := objectdiff.Changes(small, call)
+	runtime.ReadMemStats(&after)
+	require.False(t, compared)
+	require.Less(t, after.TotalAlloc-before.TotalAlloc, 30*uint64(len(body)))
+
+	large, ok := objectdiff.Read(call.Body)
+	require.True(t, ok)
+	require.Equal(t, 500_000, len(large.Fields)+large.More)
 }

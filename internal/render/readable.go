@@ -37,10 +37,10 @@ func shortPath(path string, room int) string {
 // layOutBody writes a JSON body indented, or a form decoded. It returns false for any other body.
 func (e *exhibiting) layOutBody(parts []display.Part) bool {
 	switch {
-	case display.IsJSON(e.call) && json.Valid(e.call.Body):
+	case e.reading.IsJSON() && json.Valid(e.call.Body):
 		e.indentJSON(parts)
 		return true
-	case display.IsForm(e.call) && !json.Valid(e.call.Body):
+	case e.reading.IsForm() && !json.Valid(e.call.Body):
 		return e.decodeForm(parts)
 	}
 	return false
@@ -57,26 +57,20 @@ func (e *exhibiting) newLine(depth int) {
 // indentJSON changes only the white space between tokens, so the order and repeated names stay as they are sent.
 func (e *exhibiting) indentJSON(parts []display.Part) {
 	depth, previous := 0, byte(0)
-	for _, p := range parts {
-		text := p.Text
-		if p.Hidden {
-			text = `"` + display.Marker + `"`
+	for token := range display.JSONTokens(parts) {
+		if e.full {
+			return
 		}
-		for text != "" && !e.full {
-			n := tokenLength(text)
-			token := text[:n]
-			text = text[n:]
-			if strings.Contains(jsonSpace, token[:1]) {
-				e.bodyShown += n
-				continue
-			}
-			depth = e.spaceBetween(previous, token[0], depth)
-			previous = token[0]
-			if !p.Hidden {
-				e.bodyShown += e.writeJSON(token)
-			} else if e.put(token) {
-				e.bodyHidden++
-			}
+		if token.Text[0] <= ' ' {
+			e.bodyShown += len(token.Text)
+			continue
+		}
+		depth = e.spaceBetween(previous, token.Text[0], depth)
+		previous = token.Text[0]
+		if !token.Hidden {
+			e.bodyShown += e.writeJSON(token.Text)
+		} else if e.put(token.Text) {
+			e.bodyHidden++
 		}
 	}
 }
@@ -98,28 +92,6 @@ func (e *exhibiting) spaceBetween(previous, next byte, depth int) int {
 		e.put(" ")
 	}
 	return depth
-}
-
-const jsonSpace = " \t\r\n"
-
-// tokenLength returns the length of the token or the white space that a piece of valid JSON begins with.
-func tokenLength(text string) int {
-	if n := len(text) - len(strings.TrimLeft(text, jsonSpace)); n > 0 {
-		return n
-	}
-	if text[0] == '"' {
-		for i := 1; i < len(text); i++ {
-			switch text[i] {
-			case '\\':
-				i++
-			case '"':
-				return i + 1
-			}
-		}
-	} else if n := strings.IndexAny(text, "{}[]:,"+jsonSpace); n >= 0 {
-		return max(n, 1)
-	}
-	return len(text)
 }
 
 // decodeForm writes one field on each line.

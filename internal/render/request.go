@@ -1,12 +1,14 @@
 package render
 
 import (
+	"fmt"
 	"net/url"
 	"strings"
 	"unicode/utf8"
 
 	"countersign/approvals"
 	"countersign/internal/display"
+	"countersign/internal/request"
 )
 
 // exhibit is the request as approvers see it, with a summary of what is not shown.
@@ -53,6 +55,7 @@ const exactly = 0
 func (v View) begin(room, lines int) *exhibiting {
 	r := display.NewRedaction(v.Ticket.Plan.Redact)
 	e := &exhibiting{screen: screen{room: room, ordered: true}, call: v.Ticket.Call, redaction: r, clear: !r.Unclear, lines: lines}
+	e.reading = request.Read(e.call)
 	e.requestLine(v.address())
 	if e.line = e.out.String(); e.full {
 		e.line += "…"
@@ -119,11 +122,15 @@ type exhibiting struct {
 	// line is the request line, with an ellipsis if that is not all of it.
 	line      string
 	call      approvals.Call
+	reading   *request.Reading
 	redaction display.Redaction
 	clear     bool
 
 	headersShown, headersHidden, queryHidden int
 	bodyShown, bodyHidden                    int
+	// parts is the body as it is shown. binary counts the runs of it that are shown by their size and hash.
+	parts  []display.Part
+	binary int
 	// letters counts the \u escapes of the body that are shown decoded. literal turns that decoding off.
 	letters int
 	literal bool
@@ -177,18 +184,19 @@ func (e *exhibiting) body() {
 		return
 	}
 	parts, understood := e.redaction.BodyParts(e.call)
-	e.clear = e.clear && understood
+	e.parts, e.clear = parts, e.clear && understood
 	e.put("\n\n")
-	if e.lines != exactly && e.layOutBody(parts) {
+	if len(parts) == 1 && !parts[0].Hidden && e.binaryBody() || e.lines != exactly && e.layOutBody(parts) {
 		return
 	}
+	isJSON := e.reading.IsJSON()
 	for _, p := range parts {
 		switch {
 		case p.Hidden:
 			if e.put(`"` + display.Marker + `"`) {
 				e.bodyHidden++
 			}
-		case !e.literal && display.IsJSON(e.call):
+		case !e.literal && isJSON:
 			e.bodyShown += e.writeJSON(p.Text)
 		default:
 			e.bodyShown += e.write(p.Text, lines)
@@ -196,11 +204,33 @@ func (e *exhibiting) body() {
 	}
 }
 
+// binaryBody writes a body with its binary data replaced by the size and the hash. It returns false if there is none.
+func (e *exhibiting) binaryBody() bool {
+	runs := display.BinaryRuns(e.call)
+	if runs == nil {
+		return false
+	}
+	e.parts = nil
+	for _, run := range runs {
+		var text string
+		if run.Binary {
+			text = fmt.Sprintf("[binary, %s, SHA-256 %x]", plural(len(run.Bytes), "byte", "bytes"), run.Hash())
+			e.binary++
+			e.put(text)
+		} else {
+			text = string(run.Bytes)
+			e.bodyShown += e.write(text, lines)
+		}
+		e.parts = append(e.parts, display.Part{Text: text})
+	}
+	return true
+}
+
 // writeJSON is write with \u escapes decoded; see [Letters]. It does not scan text that cannot fit.
 func (e *exhibiting) writeJSON(text string) (shown int) {
 	within := text[:min(len(text), (e.room+1)*len(`\u00fc`))]
-	for _, run := range numbered.FindAllStringIndex(within, -1) {
-		letters := Letters(text[run[0]:run[1]])
+	for _, run := range display.LetterRuns(within) {
+		letters := display.Letters(text[run[0]:run[1]])
 		if letters == text[run[0]:run[1]] {
 			continue
 		}
@@ -237,8 +267,11 @@ func (e *exhibiting) account() []string {
 	return append(out, e.changes()...)
 }
 
-// changes says how the text that is shown differs from the bytes that are sent.
+// changes says how the text that is shown differs from the bytes that are sent, or from what the upstream may read.
 func (e *exhibiting) changes() (out []string) {
+	if n := e.reading.SharedNames(); n > 0 {
+		out = append(out, plural(n, "name is", "names are")+" in both the query and the body, and the upstream may use either value")
+	}
 	if e.decoded {
 		out = append(out, "URL encoding decoded")
 	}
@@ -255,7 +288,13 @@ func (e *exhibiting) bodyAccount() string {
 	if len(e.call.Body) == 0 {
 		return "no body"
 	}
+	if e.binary > 0 && len(e.parts) == 1 {
+		return "binary body, shown as its size and hash"
+	}
 	text := "body " + grouped(e.bodyShown) + " of " + grouped(len(e.call.Body)) + " bytes shown"
+	if e.binary > 0 {
+		text += ", " + plural(e.binary, "binary file", "binary files") + " as size and hash"
+	}
 	if e.bodyHidden > 0 {
 		text += ", " + plural(e.bodyHidden, "part", "parts") + " redacted"
 	}

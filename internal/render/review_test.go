@@ -15,6 +15,7 @@ import (
 	"pgregory.net/rapid"
 
 	"countersign/approvals"
+	"countersign/internal/display"
 	"countersign/internal/render"
 	"countersign/slack"
 )
@@ -132,6 +133,9 @@ func TestThePagesOfAReviewAreTheWholeRequestByteForByte(t *testing.T) {
 		s.Call.Headers = []approvals.Header{{Name: "X-" + text("name"), Value: text("value")}}
 		s.Call.Headers[0].Name = regexp.MustCompile(`(?i)authorization|cookie|token|secret|key|password|credential`).ReplaceAllString(s.Call.Headers[0].Name, "")
 		s.Justification, s.OnBehalfOf = "y"+text("why"), "z"+text("behalf")
+		if display.BinaryRuns(s.Call) != nil {
+			r.Skip("a binary body is shown as its hash")
+		}
 		ticket := harmlessly(s, p)
 		v := viewOf(ticket, 0)
 		review := render.NewReview(v)

@@ -1,11 +1,6 @@
 package render
 
 import (
-	"encoding/json"
-	"regexp"
-	"strings"
-	"unicode/utf8"
-
 	"countersign/approvals"
 	"countersign/internal/display"
 )
@@ -69,7 +64,7 @@ func NewSheet(v View) Sheet {
 		out.Headers = append(out.Headers, SheetHeader{Name: spelled(h.Name, asciiLine), Value: value})
 	}
 	if len(call.Body) > 0 {
-		out.body, _ = e.redaction.BodyParts(call)
+		out.body = e.parts
 		out.Body = pieces(out.body, lines)
 	}
 	for _, w := range v.writings() {
@@ -87,21 +82,8 @@ func (s Sheet) Readable() []Piece {
 	return pieces(read, lines)
 }
 
-// numbered matches a run of non-ASCII \u escapes, which keeps surrogate pairs together. It also matches other escapes,
-// in order to skip them.
-var numbered = regexp.MustCompile(`(?:\\u(?i:00[89a-f][0-9a-f]|0[1-9a-f][0-9a-f]{2}|[1-9a-f][0-9a-f]{3}))+|\\.`)
-
-// Letters decodes the non-ASCII \u escapes in JSON text, such as \u00fc to ü. Python escapes all such characters by
-// default, which makes names unreadable.
-func Letters(text string) string {
-	return numbered.ReplaceAllStringFunc(text, func(run string) string {
-		var letters string
-		if run[1] != 'u' || json.Unmarshal([]byte(`"`+run+`"`), &letters) != nil || strings.ContainsRune(letters, utf8.RuneError) {
-			return run
-		}
-		return letters
-	})
-}
+// Letters is [display.Letters].
+func Letters(text string) string { return display.Letters(text) }
 
 func pieces(parts []display.Part, keep charset) []Piece {
 	out := make([]Piece, 0, len(parts))

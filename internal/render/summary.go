@@ -98,7 +98,7 @@ func (v View) compact() (exhibit, bool) {
 		return exhibit{}, false
 	}
 	out := exhibit{call: strings.Split(e.out.String(), "\n")}
-	if i := slices.Index(out.call, "Content-Type: application/json"); i > 0 && display.IsJSON(e.call) { // the fields imply it
+	if i := slices.Index(out.call, "Content-Type: application/json"); i > 0 && e.reading.IsJSON() { // the fields imply it
 		out.call = slices.Delete(out.call, i, i+1)
 	}
 	others, count, ok := v.otherFields(e)
@@ -108,7 +108,7 @@ func (v View) compact() (exhibit, bool) {
 	s := exhibiting{screen: screen{room: roomOthers, ordered: true}}
 	for i, line := range others {
 		s.put(strings.Repeat("\n", min(i, 1)))
-		if display.IsJSON(e.call) {
+		if e.reading.IsJSON() {
 			s.writeJSON(line)
 		} else {
 			s.write(line, oneLine)
@@ -139,25 +139,30 @@ func (v View) otherFields(e *exhibiting) (lines []string, count int, ok bool) {
 		}
 	}
 	shows := v.summaryShows()
-	add := func(variable, separator string, f display.Field) {
+	listed := func(variable string, field []string) bool {
 		if slices.ContainsFunc(shows, func(path []string) bool {
-			return len(path) > 1 && path[0] == variable && slices.Equal(path[1:], f.Path)
+			return len(path) > 1 && path[0] == variable && slices.Equal(path[1:], field)
 		}) {
-			return
+			return false
 		}
-		if count++; count <= maxOthers {
-			lines = append(lines, f.Name+separator+f.Value)
-		}
+		count++
+		return count <= maxOthers
 	}
 	call, _ := e.redaction.Call(e.call)
 	switch {
-	case display.IsJSON(call):
-		ok = display.JSONFields(call.Body, func(f display.Field) { add("body", ": ", f) })
-	case display.IsForm(call):
+	case e.reading.IsJSON():
+		ok = display.JSONLeaves(call.Body, func(leaf display.Leaf) {
+			if listed("body", leaf.Path) {
+				lines = append(lines, leaf.Name()+": "+leaf.Value)
+			}
+		})
+	case e.reading.IsForm():
 		var fields []display.Field
 		fields, ok = display.FormFields(call.Body)
 		for _, f := range fields {
-			add("form", " = ", f)
+			if listed("form", []string{f.Name}) {
+				lines = append(lines, f.Name+" = "+f.Value)
+			}
 		}
 	}
 	return lines, count, ok

@@ -44,6 +44,13 @@ func (r *Reading) IsJSON() bool {
 // IsForm reports whether the call declares a URL-encoded form in UTF-8 that is not compressed.
 func (r *Reading) IsForm() bool { return r.MediaType() == mediaForm && !r.Encoded() }
 
+// HasPairs reports whether the body is a URL-encoded form that can be split into its pairs. Unlike [Reading.IsForm], it
+// accepts any charset that includes ASCII.
+func (r *Reading) HasPairs() bool {
+	media, _, _ := strings.Cut(r.ContentType(), ";")
+	return strings.TrimSpace(media) == mediaForm && len(r.header("Content-Type")) == 1 && !r.Encoded() && r.checkCharset(r.formats()) == nil
+}
+
 // Encoded reports whether the body has a Content-Encoding, which the upstream would decode.
 func (r *Reading) Encoded() bool { return len(r.codings()) > 0 }
 
@@ -68,8 +75,8 @@ func (r *Reading) header(name string) (values []string) {
 	return values
 }
 
-// contentType returns all Content-Type headers as one lower-case text. Lenient servers accept what MediaType rejects.
-func (r *Reading) contentType() string {
+// ContentType returns all Content-Type headers as one lower-case text. Lenient servers accept what MediaType rejects.
+func (r *Reading) ContentType() string {
 	return strings.ToLower(strings.TrimSpace(strings.Join(r.header("Content-Type"), ",")))
 }
 
@@ -85,7 +92,7 @@ func (r *Reading) declaresJSON() bool {
 // unreadableBody returns why the values of the body are not read, or nil.
 func (r *Reading) unreadableBody() error {
 	switch {
-	case strings.Contains(r.contentType(), mediaProtobuf) || bytes.HasPrefix(r.call.Body, []byte(protobufMagic)):
+	case strings.Contains(r.ContentType(), mediaProtobuf) || bytes.HasPrefix(r.call.Body, []byte(protobufMagic)):
 		return errProtobuf
 	case len(r.call.Body) > MaxParsed:
 		return errLarge

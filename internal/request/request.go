@@ -15,6 +15,8 @@ import (
 // Reading is one call. Each part is parsed on first use. A Reading is not safe for concurrent use.
 type Reading struct {
 	call approvals.Call
+	// original is set if call is a redacted copy.
+	original *Reading
 
 	query, form lazy[*params]
 	json, body  lazy[Value]
@@ -24,6 +26,17 @@ type Reading struct {
 
 // Read returns the reading of a call. It parses nothing yet.
 func Read(call approvals.Call) *Reading { return &Reading{call: call} }
+
+// Redacted returns the reading of a redacted copy of the call. A parameter stays ambiguous if a hidden part of the body
+// has its name.
+func (r *Reading) Redacted(call approvals.Call) *Reading { return &Reading{call: call, original: r} }
+
+func (r *Reading) namesInBody() (*bodyNames, error) {
+	if r.original != nil {
+		return r.original.namesInBody()
+	}
+	return r.bodyNames.get(r.readBodyNames)
+}
 
 // lazy holds a result that is computed once.
 type lazy[T any] struct {
@@ -76,7 +89,7 @@ func (r *Reading) mergedQuery(convert func([]string) Value) Value {
 	if err != nil {
 		return ambiguous(err)
 	}
-	other, err := r.bodyNames.get(r.readBodyNames)
+	other, err := r.namesInBody()
 	if err != nil {
 		return ambiguous(err)
 	}
@@ -85,6 +98,24 @@ func (r *Reading) mergedQuery(convert func([]string) Value) Value {
 		out.unlisted = ErrInForm
 	}
 	return out.value()
+}
+
+// SharedNames counts the query parameters that a server may also find in the body.
+func (r *Reading) SharedNames() (n int) {
+	if r.call.Query == "" || len(r.call.Body) == 0 {
+		return 0
+	}
+	other, err := r.namesInBody()
+	if err != nil {
+		return 0
+	}
+	r.scanQuery(func(name string) {
+		root, _, _ := strings.Cut(name, ".")
+		if name = cutBrackets(name); other.form.mayHave(name) || other.json.mayHave(name) || other.json.mayHave(cutBrackets(root)) {
+			n++
+		}
+	})
+	return n
 }
 
 // Form returns the fields of a URL-encoded body. A call without a body has an empty form. Any other body is ambiguous,

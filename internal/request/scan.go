@@ -3,6 +3,7 @@ package request
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"compress/flate"
 	"compress/gzip"
 	"compress/zlib"
@@ -75,14 +76,14 @@ func (r *Reading) scanQuery(visit func(name string)) {
 type parameterFormats struct{ form, multipart, json bool }
 
 func (r *Reading) formats() parameterFormats {
-	declared := r.contentType()
+	declared := r.ContentType()
 	if media, _, _ := strings.Cut(declared, ";"); !strings.Contains(media, "/") || strings.HasPrefix(media, ",") {
 		return parameterFormats{form: true, multipart: strings.Contains(declared, "boundary"), json: true}
 	}
 	return parameterFormats{
 		form:      strings.Contains(declared, mediaForm),
 		multipart: strings.Contains(declared, "multipart/"),
-		json:      strings.Contains(declared, "/json") || strings.Contains(declared, "+json"),
+		json:      strings.Contains(declared, "/json") || strings.Contains(declared, "+json") || slices.Contains(jsonTypes, r.MediaType()),
 	}
 }
 
@@ -94,7 +95,7 @@ func (r *Reading) readBodyNames() (*bodyNames, error) {
 	switch {
 	case len(r.call.Body) == 0:
 		return out, nil
-	case strings.Contains(r.contentType(), mediaForm):
+	case strings.Contains(r.ContentType(), mediaForm):
 		fields, err := r.form.get(r.parseForm)
 		if err != nil {
 			return nil, errHiddenForm
@@ -147,13 +148,16 @@ func (r *Reading) scanBody(formats parameterFormats, field, member func(name str
 	scan(formats.form, field, (*scanner).form)
 	scan(formats.multipart, field, (*scanner).multipart)
 	scan(formats.json, member, (*scanner).json)
-	for _, charset := range charsets.FindAllStringSubmatch(r.contentType(), -1) {
-		if formats != (parameterFormats{}) && !likeASCII.MatchString(charset[1]) && (formats.form || !wide.MatchString(charset[1])) {
+	return cmp.Or(r.checkCharset(formats), cmp.Or(errs...))
+}
+
+// checkCharset fails if the body has parameters in a charset in which the scanner may miss a name.
+func (r *Reading) checkCharset(formats parameterFormats) error {
+	for _, charset := range charsets.FindAllStringSubmatch(r.ContentType(), -1) {
+		onlyJSON := formats == parameterFormats{json: true}
+		if formats != (parameterFormats{}) && !likeASCII.MatchString(charset[1]) && (!onlyJSON || !wide.MatchString(charset[1])) {
 			return errCharset
 		}
-	}
-	if i := slices.IndexFunc(errs, func(err error) bool { return err != nil }); i >= 0 {
-		return errs[i]
 	}
 	return nil
 }

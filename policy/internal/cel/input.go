@@ -56,6 +56,14 @@ func (q *Input) Reading() *request.Reading {
 	return q.reading
 }
 
+// Redacted returns the input for a redacted copy of the call.
+func (q *Input) Redacted(call approvals.Call) *Input {
+	out := *q
+	out.Call, out.reading, out.spent, out.results = call, q.Reading().Redacted(call), 0, nil
+	out.query, out.queryAll, out.form, out.formAll, out.headers = nil, nil, nil, nil, nil
+	return &out
+}
+
 // CacheResults makes later evaluations of the same condition reuse the first result.
 func (q *Input) CacheResults() {
 	if q.results == nil {
