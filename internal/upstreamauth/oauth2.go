@@ -1,6 +1,7 @@
 package upstreamauth
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -12,6 +13,7 @@ import (
 	"golang.org/x/oauth2/clientcredentials"
 
 	"countersign/egress"
+	"countersign/internal/boundedjson"
 	"countersign/internal/callcheck"
 	"countersign/policy"
 )
@@ -31,7 +33,26 @@ func (f fetcher) oauth2Token(ctx context.Context, c *policy.OAuth2Auth) (*oauth2
 	for name, value := range c.Params {
 		config.EndpointParams.Set(name, value)
 	}
-	return config.Token(context.WithValue(ctx, oauth2.HTTPClient, f.client(c.TokenURL)))
+	client := f.client(c.TokenURL)
+	client.Transport = checkedTransport{client.Transport}
+	return config.Token(context.WithValue(ctx, oauth2.HTTPClient, client))
+}
+
+// checkedTransport refuses a response that would take too much memory in the library, which keeps all its members.
+type checkedTransport struct{ base http.RoundTripper }
+
+// RoundTrip implements http.RoundTripper.
+func (t checkedTransport) RoundTrip(req *http.Request) (*http.Response, error) {
+	resp, err := t.base.RoundTrip(req)
+	if err != nil {
+		return nil, err
+	}
+	body, err := io.ReadAll(resp.Body) // the base bounds it
+	if err := errors.Join(err, resp.Body.Close(), boundedjson.Check(body, new(any))); err != nil {
+		return nil, err
+	}
+	resp.Body = io.NopCloser(bytes.NewReader(body))
+	return resp, nil
 }
 
 // bearer converts the result of a token request to a signer that sends the token in the Authorization header.

@@ -8,11 +8,15 @@ import (
 	jsonv2 "github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 
+	"countersign/internal/boundedjson"
 	"countersign/internal/problem"
 )
 
 // canonicalJSON sorts names and removes spaces, so that a repeated call has the same bytes. Numbers keep their digits.
 func canonicalJSON(raw []byte) ([]byte, error) {
+	if err := boundedjson.Check(raw, nil); err != nil { // sorting copies each level again
+		return nil, problem.New(problem.MalformedJSON, "the arguments are nested too deeply")
+	}
 	value := jsontext.Value(raw).Clone()
 	if err := value.Format(jsontext.ReorderRawObjects(true)); err != nil {
 		return nil, problem.New(problem.MalformedJSON, "the arguments are not valid JSON").Because(err)

@@ -16,6 +16,7 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
 
 	"countersign/api/internal/exchange"
+	"countersign/internal/boundedjson"
 	"countersign/internal/problem"
 	"countersign/policy"
 )
@@ -55,6 +56,16 @@ type rpcEnvelope struct {
 	} `json:"params"`
 }
 
+// decodedBySDK has the members of a message that the SDK decodes into maps and lists. It leaves arguments as they are.
+type decodedBySDK struct {
+	Error  any
+	Params struct {
+		Meta any `json:"_meta"`
+
+		Capabilities, ClientInfo, Context, InputResponses, Notifications any
+	}
+}
+
 // rpcIDKey stores a request's JSON-RPC id in the echo context, for error responses.
 const rpcIDKey = "jsonrpc-id"
 
@@ -90,6 +101,8 @@ func readEnvelope(body []byte) (message rpcEnvelope, err error) {
 	err = jsonv2.Unmarshal(body, &message)
 	_, wrongType := errors.AsType[*jsonv2.SemanticError](err)
 	switch {
+	case err == nil && boundedjson.Check(body, new(decodedBySDK)) != nil:
+		return message, problem.New(problem.InvalidBody, "the message has too many values besides the arguments, or is nested too deeply")
 	case err == nil:
 		return message, nil
 	case !wrongType:

@@ -179,6 +179,9 @@ func requestSubmit(arguments []byte) (toolSubmit, error) {
 
 // queryArgument merges a query that is written in the path with the argument, an object or a query string.
 func queryArgument(inPath string, argument jsontext.Value) (url.Values, error) {
+	if len(inPath)+len(argument) > len(`\u0000`)*approvals.MaxQuery {
+		return nil, invalidArguments("query is too long")
+	}
 	var object map[string]json.RawMessage
 	if text, isString := jsonString(argument); isString {
 		inPath += "&" + strings.TrimPrefix(text, "?")

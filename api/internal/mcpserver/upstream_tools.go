@@ -12,6 +12,7 @@ import (
 
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
+	"countersign/internal/boundedjson"
 	"countersign/internal/toolcall"
 	"countersign/policy"
 )
@@ -57,7 +58,7 @@ func (s serverTools) fetch(ctx context.Context, x *exchange.Exchange, want strin
 func decodeTool(definition json.RawMessage) (*mcp.Tool, bool) {
 	var tool mcp.Tool
 	var schemas struct{ InputSchema, OutputSchema json.RawMessage }
-	if json.Unmarshal(definition, &tool) != nil || json.Unmarshal(definition, &schemas) != nil || tool.InputSchema == nil {
+	if boundedjson.Unmarshal(definition, &tool) != nil || json.Unmarshal(definition, &schemas) != nil || tool.InputSchema == nil {
 		return nil, false
 	}
 	if tool.InputSchema = schemas.InputSchema; tool.OutputSchema != nil {
@@ -103,14 +104,33 @@ func (serverTools) result(_ policy.Upstream, t approvals.Ticket, r approvals.Res
 		why = "The call was sent and failed: the MCP server responded with an error."
 	case other.ResultType != "" && other.ResultType != "complete":
 		why = "The call was sent and did not finish: the tool needs more input or runs as a task, which Countersign does not pass on. Do not retry."
-	case json.Unmarshal(r.Body, &sent) != nil:
-		why = "The call WAS made, so do not repeat it. Its result is not a valid tool result."
+	case decodeResult(r.Body, &sent) != nil:
+		why = "The call WAS made, so do not repeat it. Its result is not a valid tool result, or is too complex."
 	default:
 		return cutText(t.ID, &sent, offset)
 	}
 	out := textResult(why, true)
 	out.Content = append(out.Content, excerpt(t.ID, r.Body, offset)...)
 	return out
+}
+
+// decodeResult keeps structuredContent as the server wrote it. Decoding it would round large numbers, and could take
+// fifty times its size.
+func decodeResult(body []byte, into *mcp.CallToolResult) error {
+	var members map[string]json.RawMessage
+	if err := boundedjson.Unmarshal(body, &members); err != nil {
+		return err
+	}
+	structured := members["structuredContent"]
+	delete(members, "structuredContent")
+	rest, err := json.Marshal(members)
+	if err == nil {
+		err = boundedjson.Unmarshal(rest, into)
+	}
+	if structured != nil && string(structured) != "null" {
+		into.StructuredContent = structured
+	}
+	return err
 }
 
 // cutText replaces text that is too long with an excerpt. Other content comes whole, with the first excerpt.

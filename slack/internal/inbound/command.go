@@ -5,6 +5,8 @@ import (
 	"net/url"
 	"strconv"
 	"unicode/utf8"
+
+	"countersign/internal/boundedjson"
 )
 
 // MaxCommandText bounds what is typed after a slash command, in bytes.
@@ -59,7 +61,7 @@ func ParseCommandJSON(raw []byte) (Command, error) {
 		return Command{}, err
 	}
 	var all map[string]json.RawMessage
-	if err := json.Unmarshal(raw, &all); err != nil || all == nil {
+	if err := boundedjson.Unmarshal(raw, &all); err != nil || all == nil {
 		return Command{}, malformed("not the JSON of a command")
 	}
 	fields := map[string]string{}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"time"
 
+	"countersign/internal/boundedjson"
 	"countersign/slack/internal/wire"
 )
 
@@ -99,7 +100,7 @@ func ParseEvent(raw []byte) (Event, error) {
 		return Event{}, err
 	}
 	var n notice
-	if err := json.Unmarshal(raw, &n); err != nil {
+	if err := boundedjson.Unmarshal(raw, &n); err != nil {
 		return Event{}, malformed("not the JSON of an event")
 	}
 	e := Event{Kind: EventKind(n.Type), TeamID: n.TeamID, EnterpriseID: n.EnterpriseID, AppID: n.AppID}

@@ -1,7 +1,6 @@
 package inbound
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -10,6 +9,7 @@ import (
 	"strings"
 
 	"countersign/approvals"
+	"countersign/internal/boundedjson"
 	"countersign/internal/render"
 )
 
@@ -156,7 +156,7 @@ func parsePayload(raw []byte) (Interaction, error) {
 		return Interaction{}, err
 	}
 	var p payload
-	if err := json.Unmarshal(raw, &p); err != nil {
+	if err := boundedjson.Unmarshal(raw, &p); err != nil {
 		return Interaction{}, malformed("not the JSON of an interaction")
 	}
 	if err := p.check(); err != nil {

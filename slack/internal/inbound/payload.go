@@ -2,11 +2,12 @@ package inbound
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
 	"io"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/go-json-experiment/json/jsontext"
 
 	"countersign/internal/render"
 	"countersign/slack/internal/wire"
@@ -219,54 +220,29 @@ func uniqueKeys(raw []byte) error {
 	if !utf8.Valid(raw) {
 		return malformed("invalid UTF-8")
 	}
-	dec := json.NewDecoder(bytes.NewReader(raw))
-	dec.UseNumber()
-	if err := uniqueValue(dec, 0); err != nil {
-		return err
-	}
-	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
-		return malformed("data after the JSON")
-	}
-	return nil
-}
-
-// fold makes keys equal that encoding/json takes for the same field.
-func fold(key json.Token) string {
-	name, _ := key.(string)
-	return strings.ToLower(strings.ToUpper(name))
-}
-
-func uniqueValue(dec *json.Decoder, depth int) error {
-	token, err := dec.Token()
-	if err != nil {
-		return malformed("not JSON")
-	}
-	delim, nested := token.(json.Delim)
-	if !nested {
-		return nil
-	}
-	if depth >= maxDepth {
-		return malformed("nested too deep")
-	}
-	seen := map[string]bool{}
-	for dec.More() {
-		if delim == '{' {
-			key, err := dec.Token()
-			if err != nil {
-				return malformed("not JSON")
-			}
-			folded := fold(key)
-			if seen[folded] {
+	dec := jsontext.NewDecoder(bytes.NewBuffer(raw), jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+	var seen [maxDepth + 1]map[string]bool // the keys of each open object
+	for first := true; first || dec.StackDepth() > 0; first = false {
+		depth := dec.StackDepth()
+		parent, tokens := dec.StackIndex(depth)
+		token, err := dec.ReadToken()
+		switch {
+		case err != nil:
+			return malformed("not JSON")
+		case dec.StackDepth() > maxDepth:
+			return malformed("nested too deep")
+		case token.Kind() == '{':
+			seen[depth+1] = map[string]bool{}
+		case token.Kind() == '"' && parent == '{' && tokens%2 == 0:
+			key := strings.ToLower(strings.ToUpper(token.String()))
+			if seen[depth][key] {
 				return malformed("a key given twice")
 			}
-			seen[folded] = true
-		}
-		if err := uniqueValue(dec, depth+1); err != nil {
-			return err
+			seen[depth][key] = true
 		}
 	}
-	if _, err := dec.Token(); err != nil {
-		return malformed("not JSON")
+	if _, err := dec.ReadToken(); !errors.Is(err, io.EOF) {
+		return malformed("data after the JSON")
 	}
 	return nil
 }

@@ -15,6 +15,7 @@ import (
 
 	slackgo "github.com/slack-go/slack"
 
+	"countersign/internal/boundedjson"
 	"countersign/internal/render"
 	"countersign/slack/internal/wire"
 )
@@ -56,7 +57,11 @@ func (x *exchange) Do(req *http.Request) (*http.Response, error) {
 	if err != nil {
 		return nil, err
 	}
-	resp.Body = io.NopCloser(bytes.NewReader(withoutEcho(raw)))
+	raw = withoutEcho(raw)
+	if err := boundedjson.Check(raw, new(any)); err != nil { // slack-go decodes it
+		return nil, err
+	}
+	resp.Body = io.NopCloser(bytes.NewReader(raw))
 	return resp, nil
 }
 
@@ -183,7 +188,7 @@ func readAnswer(resp *http.Response, limit int64) ([]byte, error) {
 // withoutEcho drops the message or view that Slack repeats in its answer.
 func withoutEcho(raw []byte) []byte {
 	var answer map[string]json.RawMessage
-	if json.Unmarshal(raw, &answer) != nil || answer == nil {
+	if boundedjson.Unmarshal(raw, &answer) != nil || answer == nil {
 		return raw
 	}
 	delete(answer, "message")
@@ -250,7 +255,7 @@ func (c *Client) respond(req *http.Request) error {
 		return err
 	}
 	var answer slackgo.SlackResponse
-	readable := json.Unmarshal(raw, &answer) == nil
+	readable := boundedjson.Unmarshal(raw, &answer) == nil
 	switch {
 	case readable && !answer.Ok && answer.Error != "":
 		return answer.Err()

@@ -12,6 +12,7 @@ import (
 
 	slackgo "github.com/slack-go/slack"
 
+	"countersign/internal/boundedjson"
 	"countersign/slack/internal/wire"
 )
 
@@ -85,7 +86,7 @@ func (c *Client) asked(ctx context.Context, method, kind string, body []byte, in
 	if err := statusError(resp); err != nil {
 		return nil, err
 	}
-	if err := json.Unmarshal(raw, into); err != nil {
+	if err := boundedjson.Unmarshal(raw, into); err != nil {
 		return nil, err
 	}
 	e := into.common()

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/gorilla/websocket"
+
+	"countersign/internal/boundedjson"
 )
 
 const (
@@ -97,7 +99,7 @@ func (l *link) read(ctx context.Context) {
 		}
 		l.alive()
 		var f frame
-		if err := json.Unmarshal(raw, &f); err != nil {
+		if err := boundedjson.Unmarshal(raw, &f); err != nil {
 			l.s.c.Logger.WarnContext(ctx, "cannot parse a frame from Slack", slog.Int("bytes", len(raw)))
 			continue
 		}
