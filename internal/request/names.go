@@ -61,9 +61,11 @@ func bases(name string) func(yield func(string) bool) {
 	}
 }
 
+// blank reports whether some server strips a character from the ends of a name.
+func blank(r rune) bool { return r == 0 || r == '\ufeff' || unicode.IsSpace(r) }
+
 // common returns the canonical spelling of a name.
 func common(name string) string {
-	blank := func(r rune) bool { return r == 0 || r == '\ufeff' || unicode.IsSpace(r) }
 	passed := func(r rune) bool { return r == '_' || r == '.' || blank(r) }
 	if strings.IndexFunc(name, passed) >= 0 {
 		name, _, _ = strings.Cut(strings.TrimLeftFunc(name, blank), "\x00")
@@ -107,6 +109,7 @@ var wellFormed = regexp.MustCompile(`^[^\[\]]+(\[[^\[\]]*\])+$`)
 // strayBrackets reports whether a name has misplaced brackets, and returns its first word. Rack reads [amount] and
 // amount] as amount.
 func strayBrackets(name string) (root string, stray bool) {
+	name = strings.TrimLeftFunc(name, blank)
 	if !strings.ContainsAny(name, "[]") || wellFormed.MatchString(name) {
 		return "", false
 	}
@@ -134,7 +137,6 @@ func cutBrackets(name string) string {
 // blanks around the name. As PHP does, it ends the name at a NUL and reads a dot as an underscore.
 func Root(name string) string {
 	name, _, _ = strings.Cut(name, "\x00")
-	blank := func(r rune) bool { return r == '\ufeff' || unicode.IsSpace(r) }
 	name = strings.TrimFunc(firstWord(strings.TrimLeftFunc(name, blank)), blank)
 	return strings.ReplaceAll(Fold(name), ".", "_")
 }

@@ -170,7 +170,7 @@ func TestANameInTheQueryAndTheBodyIsAmbiguous(t *testing.T) {
 
 func TestParametersThatSomeServersDropAreAmbiguous(t *testing.T) {
 	t.Parallel()
-	for _, query := range []string{strings.Repeat("x&", 1000) + "dry=1", "dry=1]=", "[dry]=1", "dry=1;x"} {
+	for _, query := range []string{strings.Repeat("x&", 1000) + "dry=1", "dry=1]=", "[dry]=1", "%EF%BB%BF[dry]=1", "dry=1;x"} {
 		assert.Equal(t, request.Ambiguous, request.Read(post("", query, "")).Query().Get("dry").Kind(), query)
 	}
 	assert.Equal(t, "1", request.Read(post("", strings.Repeat("x&", 999)+"dry=1", "")).Query().Get("dry").Text())
