@@ -34,7 +34,7 @@ func TestOverrideGuardReadsWhatServersRead(t *testing.T) {
 		"a byte order mark":     {postCall("application/json", "", "\ufeff"+`{"_method":"DELETE"}`), "has a method override"},
 		"Google's method":       {postCall("", "$httpMethod=DELETE", ""), "has a method override"},
 		"Google's content type": {postCall("", "%24ct=application/json", ""), "has a method override"},
-		"an unreadable form":    {corrupt, "method override"},
+		"an unreadable form":    {corrupt, "cannot be read: its Content-Encoding cannot be decoded"},
 		"a compressed upload":   {gzipCall("application/json", `{"events":[1,2]}`), ""},
 	} {
 		plan := conditionalPlan(t, c, row.call)
