@@ -28,8 +28,8 @@ const (
 const historySQL = `SELECT t.id, t.state, t.created_at, t.finished_at, d.sent, c.query,
 		ARRAY(SELECT x.person FROM decisions x WHERE x.ticket_id = t.id AND x.verdict = 'deny' ORDER BY x.seq),
 		CASE WHEN d.alike THEN c.sealed END, CASE WHEN d.alike THEN ` + encryption.KeyOf + ` END
-	FROM (SELECT ticket_id, upstream, method, path, query, sealed FROM calls
-			WHERE ` + targetOfCall + ` = hashtextextended($3::text || ' ' || $4::text || ' ' || $5::text, 0) ORDER BY ticket_id DESC LIMIT $6) c,
+	FROM hashtextextended($3::text || ' ' || $4::text || ' ' || $5::text, 0) AS target,
+		LATERAL (SELECT ticket_id, upstream, method, path, query, sealed ` + latestCalls + ` LIMIT $6) c,
 		LATERAL (SELECT * FROM tickets t WHERE t.id = c.ticket_id AND t.caller = $2 LIMIT 1) t,
 		LATERAL (SELECT ` + sentAt + ` AS sent, ($7::text IS NULL OR c.query = $7)
 			AND abs(octet_length(c.sealed) - (SELECT octet_length(sealed) FROM calls WHERE ticket_id = $1)) < $8 AS alike) d

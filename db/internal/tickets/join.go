@@ -195,8 +195,8 @@ const candidatesSQL = `SELECT f.found, t.id, f.fingerprint, ` + encryption.KeyOf
 		t.state, d.sent, t.finished_at, d.delayed, t.callback_state = 'delivered', f.waiter, f.waiting_until, f.expires_at,
 		$5 AND f.found = 2 AND d.delayed AND d.sent IS NOT NULL AND EXISTS (
 			SELECT FROM unnest('{POST,PUT,PATCH,DELETE}'::text[]) AS m(method),
-				LATERAL (SELECT ticket_id FROM calls WHERE ` + targetOfCall + ` = hashtextextended($6 || ' ' || m.method || ' ' || $7, 0)
-					ORDER BY ticket_id DESC LIMIT 500) c,
+				hashtextextended($6 || ' ' || m.method || ' ' || $7, 0) AS target,
+				LATERAL (SELECT ticket_id ` + latestCalls + ` LIMIT 500) c,
 				LATERAL (SELECT * FROM tickets w WHERE w.id = c.ticket_id LIMIT 1) w
 			WHERE w.id <> t.id AND w.execution_started_at IS NOT NULL AND coalesce(w.finished_at, 'infinity') > d.sent)
 	FROM (SELECT 0 AS found, ticket_id, fingerprint, false AS told_waiting, NULL AS waiter, NULL::timestamptz AS waiting_until, NULL::timestamptz AS expires_at
@@ -209,6 +209,10 @@ const candidatesSQL = `SELECT f.found, t.id, f.fingerprint, ` + encryption.KeyOf
 			OR EXISTS (SELECT FROM decisions x WHERE x.ticket_id = t.id OFFSET 0) AS delayed OFFSET 0) d
 	WHERE f.found < 2 OR t.state = 'outcome_unknown' OR coalesce(f.expires_at > clock_timestamp(), d.delayed)
 	ORDER BY f.found, t.id`
+
+// latestCalls selects the calls to a target, newest first. The range keeps the hash in the sort order, which only the
+// index calls_by_target has. With an equality, the planner may walk the primary key through the whole table.
+const latestCalls = `FROM calls WHERE ` + targetOfCall + ` BETWEEN target AND target ORDER BY ` + targetOfCall + ` DESC, ticket_id DESC`
 
 // targetOfCall is the expression of the index calls_by_target.
 const targetOfCall = `hashtextextended(upstream || ' ' || method || ' ' || path, 0)`
