@@ -51,7 +51,7 @@ func onWaiter(do func(ctx context.Context, s *db.Store, w repeat.Waiter) (any, e
 	}
 }
 
-// waiterWrites are the writes about joins, for make faults.
+// waiterWrites are the writes that repeats need, for make faults.
 func waiterWrites() map[string]write {
 	depart := func(how repeat.Departure) write {
 		return onWaiter(func(ctx context.Context, s *db.Store, w repeat.Waiter) (any, error) {
@@ -64,6 +64,14 @@ func waiterWrites() map[string]write {
 		"Deliver, an error": onWaiter(func(ctx context.Context, s *db.Store, w repeat.Waiter) (any, error) {
 			return s.Deliver(ctx, w, time.Hour)
 		}),
+		"RefreshCards": func(t *testing.T, s *stand) func(context.Context, *db.Store) (any, error) {
+			t.Helper()
+			c := s.prepareCard(t, s.submit(t, plan(stage(1))))
+			s.posted(t, c.Handle, db.Shown{Channel: "C0X", TS: s.name(), Version: 1})
+			return func(ctx context.Context, lossy *db.Store) (any, error) {
+				return nil, lossy.RefreshCards(ctx, []string{c.TicketID})
+			}
+		},
 		"Depart, left":   depart(repeat.Left),
 		"Depart, told":   depart(repeat.ToldToRepeat),
 		"Depart, served": depart(repeat.Served),

@@ -15,3 +15,24 @@ func (p *Planner) history(ctx context.Context, t approvals.Ticket) (repeat.Histo
 	upstream, _ := p.c.Policy().Upstream(t.Call.Upstream)
 	return p.store.CallHistory(ctx, t, upstream.Preset)
 }
+
+// maxRefreshed is how many waiting tickets for the same call have their cards updated. With more of them, the cards
+// already say that the call waits on other tickets, and each decision would cost as many Slack calls.
+const maxRefreshed = 3
+
+// refreshSameCalls updates the cards that wait for the same call as a ticket that people have decided, once it has ended.
+func (p *Planner) refreshSameCalls(ctx context.Context, t approvals.Ticket) error {
+	if !t.Done() || len(t.Decisions) == 0 {
+		return nil
+	}
+	upstream, _ := p.c.Policy().Upstream(t.Call.Upstream)
+	h, err := p.store.CallHistory(ctx, t, upstream.Preset)
+	if err != nil || len(h.Waiting) == 0 || len(h.Waiting) > maxRefreshed {
+		return err
+	}
+	var ids []string
+	for _, waiting := range h.Waiting {
+		ids = append(ids, waiting.ID)
+	}
+	return p.store.RefreshCards(ctx, ids)
+}

@@ -21,3 +21,18 @@ func TestCardOfDeniedCallSaysSoAndStaysOutOfBatches(t *testing.T) {
 	require.Contains(t, string(card), "The same call was denied by ")
 	require.Contains(t, string(card), "The same call is still waiting on 2 other tickets")
 }
+
+func TestOpenCardLearnsThatTheSameCallWasDenied(t *testing.T) {
+	t.Parallel()
+	s := newStation(t)
+	s.send()
+	older := s.submit("#approvals").ID
+	s.settled()
+	newer := s.submit("#approvals").ID
+	s.settled()
+	s.deny(newer)
+	s.settled()
+	card, err := json.Marshal(s.cardOf(older))
+	require.NoError(t, err)
+	require.Contains(t, string(card), "The same call was denied by ana")
+}

@@ -111,6 +111,11 @@ func (p *Planner) Changed(ctx context.Context, ticketIDs ...string) error {
 		if err := p.enqueueAll(ctx, updates); err != nil {
 			return err
 		}
+		for _, s := range snapshots {
+			if err := p.refreshSameCalls(ctx, s.ticket); err != nil {
+				return err
+			}
+		}
 		p.c.Wake()
 		return nil
 	})

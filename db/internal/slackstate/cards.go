@@ -169,6 +169,13 @@ func (s *Store) WantCards(ctx context.Context, ticketID string, version int64) e
 	return s.Owe(ctx, Owed{TicketID: ticketID, Version: version})
 }
 
+// RefreshCards marks the cards of tickets for an update although the tickets have not changed.
+func (s *Store) RefreshCards(ctx context.Context, ticketIDs []string) error {
+	_, err := s.pool.Exec(ctx, `UPDATE cards SET desired = shown, shown = shown - 1, due_at = clock_timestamp()
+		WHERE ticket_id = ANY($1) AND batch = '' AND shown >= desired AND shown > 0`, ticketIDs)
+	return pg.Classify(err)
+}
+
 func queueCardUpdates(b *pgx.Batch, all []Owed) {
 	var ids, batches []string
 	var versions []int64
