@@ -34,12 +34,12 @@ var theContract = []section{
 		{says: "a fresh ticket may be approved"},
 		{says: "a fresh ticket may be denied"},
 		{says: "an approval that is not used in time is expired, with the reason in its event"},
-		{says: "a decision that completes the quorum closes an open question", proof: "approvals: TestVoteThatCompletesTheQuorumMakesTheQuestionMoot"},
+		{says: "a decision that completes the quorum closes an open question", proof: "approvals: TestCompletedQuorumClosesTheQuestion"},
 		{says: "an operator's resolution is an event and a version, and done stays true", proof: "TestOperatorsResolveUnknownOutcomes TestResumedStreamGetsAResolution"},
 		{says: "execution_started_at tells whether there can have been side effects"},
-		{says: "a final state leads nowhere but out of doubt", proof: "approvals: TestFinalStatesLeadNowhereButOutOfDoubt db: TestFinalStaysFinal"},
+		{says: "a final state leads nowhere but out of doubt", proof: "approvals: TestOnlyAnUnknownOutcomeLeavesAFinalState db: TestFinalStaysFinal"},
 		{says: "the ten states are those of the document", proof: "TestEnumsMatchTheDomain"},
-		{says: "a call without an answer is not sent again unless the upstream is idempotent", proof: "approvals: TestDoorIsPassedOnceUnlessUpstreamIsIdempotent jobs: TestUpstreamThatSaysNothingLeavesTheOutcomeUnknown TestIdempotentUpstreamIsAskedAgainWithTheSameKey"},
+		{says: "a call without an answer is not sent again unless the upstream is idempotent", proof: "approvals: TestSendIntentIsCommittedOnceUnlessIdempotent jobs: TestUpstreamThatSaysNothingLeavesTheOutcomeUnknown TestIdempotentUpstreamIsAskedAgainWithTheSameKey"},
 		{says: "a result is there whenever there was an answer, in failed too", proof: "TestResultIsTheUpstreamResponse TestContractResult"},
 	}},
 	{"2.1 POST /v1/tickets", "", []row{
@@ -85,7 +85,7 @@ var theContract = []section{
 		{says: "pending", proof: "jobs: TestADisabledEndpointIsOwedWhatItMissesUntilItIsEnabled"},
 		{says: "delivered", proof: "jobs: TestAllowedCallIsMadeAndItsResultDelivered"},
 		{says: "exhausted", proof: "jobs: TestReceiverThatStaysDownIsGivenUpAndTheOutcomeStands TestReceiverThatIsGoneIsLeftAlone TestCallerWhoseOriginIsStruckIsToldNothingMore"},
-		{says: "it follows the latest final event", proof: "approvals: TestResolutionIsDeliveredAnew TestDeliveryOfAnEarlierEventSaysNothingOfTheLatest"},
+		{says: "it follows the latest final event", proof: "approvals: TestResolutionGetsANewCallback TestDeliveryOfAnEarlierEventKeepsTheCallbackState"},
 	}},
 	{"5 Poll and long poll", "TestContractPoll", []row{
 		{says: "200 always, whatever the state", proof: "TestContractStates"},
@@ -206,7 +206,7 @@ var theContract = []section{
 		{says: "endpoints are read and operated: list, one, verify, enable, disable, test, recover, stats, deliveries", proof: "TestEndpointListShowsOnlyVisibleEndpoints TestEndpointShowsHealthButNoSecret TestEndpointIsVerifiedOnRequest TestAnEndpointIsTestedUnderItsOriginOnly TestDisabledEndpointKeepsCallbacksPending TestRecoveryRedeliversMissedCallbacks TestEndpointStatsCoverATimeRange TestDeliveriesCanBeFiltered"},
 	}},
 	{"11.2 Event types", "", []row{
-		{says: "final events are always sent, others when they were asked for", proof: "approvals: TestCallerHearsOfTheEndAndOfWhatItAskedFor TestResolutionIsDeliveredAnew"},
+		{says: "final events are always sent, others when they were asked for", proof: "approvals: TestCallbacksCoverFinalAndSubscribedEvents TestResolutionGetsANewCallback"},
 		{says: "endpoint.verification and endpoint.disabled", proof: "egress: TestAChallengeIsASignedEvent jobs: TestPeopleAreToldOnceOfAnEndpointThatWasDisabled"},
 	}},
 	{"11.3 The request we send", "", []row{
@@ -217,8 +217,8 @@ var theContract = []section{
 		{says: "the payload is that of the document", proof: "TestCallbackPayloadsFitTheDocument approvals: TestCallbackPayloadsAreGolden"},
 		{says: "sequence and version let a receiver sort", proof: "approvals: TestCallbackPayloadsAreGolden"},
 		{says: "the bytes are kept once, and sent and signed unchanged", proof: "jobs: TestReceiverThatIsDownIsTriedAgainUntilItIsUp TestCrashAfterACallbackWasSentSendsItAgainAsTheSameMessage"},
-		{says: "a result up to 16 KiB travels inside, and of sensitive tickets never", proof: "approvals: TestResultUpToTheLimitTravelsInside TestHowMuchOfAResultTravelsIsTheCallersAndTheRulesChoice"},
-		{says: "256 KiB at most", proof: "approvals: TestAnAnswerThatWouldNotFitNeverKeepsTheCallerFromBeingTold"},
+		{says: "a result up to 16 KiB travels inside, and of sensitive tickets never", proof: "approvals: TestResultUpToTheLimitIsInline TestCallerAndRuleChooseTheCallbackPayload"},
+		{says: "256 KiB at most", proof: "approvals: TestOversizedResponseIsOmittedFromTheCallback"},
 	}},
 	{"11.4 Signatures", "", []row{
 		{says: "v1 over id, timestamp and raw body", proof: "egress: TestSharedVectorsAreReproduced TestSignaturesAreAcceptedByTheOfficialLibrary"},
@@ -248,7 +248,7 @@ var theContract = []section{
 		{says: "one, several, or a span of time: 202", proof: "TestADeliveryIsSentAgainUnderItsOwnID TestSeveralDeliveriesAreSentAgainAtOnce TestRecoveryRedeliversMissedCallbacks"},
 		{says: "recover answers with a job resource", proof: "TestRecoveryRedeliversMissedCallbacks jobs: TestARecoveryGoesOnWhereAnotherProcessStopped"},
 		{says: "it keeps webhook-id, takes the next number and the place of the pending attempt", proof: "jobs: TestRedeliveryTakesThePlaceOfTheNextAttempt TestRedeliveryAskedForDuringAnAttemptFollowsItAtOnce approvals: TestRedeliveryIsBounded"},
-		{says: "a second manual attempt is made too", proof: "approvals: TestRedeliveryIsOwedWhateverCameOfTheDeliveryBefore"},
+		{says: "a second manual attempt is made too", proof: "approvals: TestRedeliveryIsEnqueuedAfterAnyEarlierResult"},
 		{says: "409 while the endpoint is disabled", proof: "TestContractProblems TestDisabledEndpointKeepsCallbacksPending"},
 	}},
 	{"15 Endpoint health", "", []row{
@@ -292,7 +292,7 @@ var theContract = []section{
 		{says: "the front needs a key only where its rule says so; without one every request is a ticket", proof: "TestAKeyIsRequiredWhereTheRuleSaysSo TestReplayReturnsTheStoredResponse TestAnExistingClientWorksWithAnotherAddressAndKey"},
 		{says: "every call through either door leaves a ticket and its events", proof: "TestAllowedCallReturnsOnlyTheUpstreamResponse jobs: TestDirectCallHandsOverTheAnswerWhileItArrivesAndIsRecordedLikeAnyOther"},
 		{says: "callers answer at /answers, people in Slack or over the API", proof: "TestQuestionsAreAskedAndAnswered TestOnBehalfOfPersonMayAnswer"},
-		{says: "decisions are accepted while a question is open", proof: "TestContractStates approvals: TestVoteThatCompletesTheQuorumMakesTheQuestionMoot"},
+		{says: "decisions are accepted while a question is open", proof: "TestContractStates approvals: TestCompletedQuorumClosesTheQuestion"},
 		{says: "execute_within passes: expired, with the reason in the event", proof: "TestContractStates jobs: TestApprovalThatIsNotUsedInTimeExpires"},
 		{says: "what is not fresh at the claim is pending again, or ends, as the rule says", proof: "TestContractStates jobs: TestApproverWhoLeavesBeforeTheCallTakesTheApprovalAlong TestApprovalThatDoesNotStandEndsTheTicketWhereItsRuleSaysSo"},
 		{says: "verification goes to the configured path, else to the first URL that is used", proof: "TestEndpointIsVerifiedAtItsConfiguredPath TestSubmitNeedsAVerifiedCallbackEndpoint"},

@@ -10,7 +10,7 @@ import (
 	"countersign/approvals"
 )
 
-func TestAQuestionHoldsUpHoursOfWorkOnly(t *testing.T) {
+func TestQuestionPausesOnlyWorkingHours(t *testing.T) {
 	t.Parallel()
 	hour := func(n int) time.Time { return start.Add(time.Duration(n) * time.Hour) }
 	s := stage("peer", set(1, "team"))
@@ -25,7 +25,7 @@ func TestAQuestionHoldsUpHoursOfWorkOnly(t *testing.T) {
 	require.Equal(t, hour(21), tk.WakeAt, "two hours of work later than before")
 }
 
-func TestWhoSaidNoDoesNotBreakTheGlass(t *testing.T) {
+func TestDenierCannotBreakGlass(t *testing.T) {
 	t.Parallel()
 	s := stage("peer", set(1, "team"))
 	s.Denials = 2
@@ -37,7 +37,7 @@ func TestWhoSaidNoDoesNotBreakTheGlass(t *testing.T) {
 	requireCode(t, approvals.CodeAlreadyDecided, err)
 }
 
-func TestABypassBySomebodyWhomTodayExcludesDoesNotStand(t *testing.T) {
+func TestBypassByANewlyExcludedPersonIsInvalid(t *testing.T) {
 	t.Parallel()
 	plan := planOf(stage("peer", set(1, "team")))
 	plan.BreakGlass = &approvals.BreakGlass{From: []string{"fay"}}
@@ -49,18 +49,18 @@ func TestABypassBySomebodyWhomTodayExcludesDoesNotStand(t *testing.T) {
 	requireCode(t, approvals.CodeStalePolicy, err)
 }
 
-func TestATicketIsTightenedSoManyTimesAndNoMore(t *testing.T) {
+func TestRoundsAreBounded(t *testing.T) {
 	t.Parallel()
 	dir := office()
 	tk := submit(t, planOf(stage("peer", set(1, "ana"))), dir)
 	tk = must(t)(vote(tk, "ana", approvals.Approve, dir, after(time.Minute)))
-	others := []string{"bo", "chen", "eve", "fay", "gus"} // who has said yes need not say it again
+	others := []string{"bo", "chen", "eve", "fay", "gus"} // an earlier approval would still count
 	require.Len(t, others, approvals.MaxRounds)
 	for round := 1; ; round++ {
 		who := others[(round-1)%len(others)]
 		next := planOf(stage("again "+strconv.Itoa(round), set(1, who)))
 		if round > approvals.MaxRounds {
-			next.Stages[0].Comment = approvals.CommentApprove // nobody has given one
+			next.Stages[0].Comment = approvals.CommentApprove // no approval has a comment
 		}
 		next.PolicyDigest = "policy-" + strconv.Itoa(round)
 		tr, err := tk.Claim(worker, dir, next, after(2*time.Minute))
@@ -75,7 +75,7 @@ func TestATicketIsTightenedSoManyTimesAndNoMore(t *testing.T) {
 	}
 }
 
-func TestSoManyQuestionsAndNoMore(t *testing.T) {
+func TestQuestionsAreBounded(t *testing.T) {
 	t.Parallel()
 	tk := submit(t, planOf(stage("peer", set(1, "team"))), office())
 	ask := func() (approvals.Transition, error) {

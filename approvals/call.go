@@ -30,8 +30,8 @@ type Call struct {
 	Key Key `json:"-"`
 }
 
-// Binding is everything an approval is bound to. A change of any field between view
-// and send changes the digest and so voids the approvals.
+// Binding is everything that an approval is bound to. A change to any field changes the digest, which invalidates the
+// approvals.
 type Binding struct {
 	Caller     string
 	OnBehalfOf string
@@ -81,7 +81,7 @@ func (b Binding) Digest() string {
 	write(b.Call.BodyDigest())
 	write(b.CallbackURL)
 	write(b.ExpiresAt.UTC().Format(time.RFC3339Nano))
-	if !b.NotBefore.IsZero() { // one field more: no binding without it has the same bytes
+	if !b.NotBefore.IsZero() { // an extra field cannot collide with a binding that lacks it
 		write(b.NotBefore.UTC().Format(time.RFC3339Nano))
 	}
 	return hex.EncodeToString(h.Sum(nil))
@@ -90,8 +90,8 @@ func (b Binding) Digest() string {
 // BodyDigest returns the digest of the body in hex; see [Key.Commit].
 func (c Call) BodyDigest() string { return c.Key.Commit(commitBody, c.Body) }
 
-// check holds the call to the limits of the domain. What is not UTF-8 is refused because
-// neither the audit trail nor the stored call could give it back as it was.
+// check validates the call against the limits. It refuses invalid UTF-8, which neither events nor the stored call could
+// return unchanged.
 func (c Call) check() error {
 	for _, f := range []struct {
 		what, text string

@@ -26,8 +26,8 @@ func binding() approvals.Binding {
 
 var ticketKey = approvals.NewKey([32]byte{1, 2, 3}, false)
 
-// leaves calls visit for every field below v that holds no fields itself, so that one
-// that is added later is visited too. What it does not know how to change fails the test.
+// leaves calls visit for every leaf field below v, so new fields are covered. A field that it cannot change fails the
+// test.
 func leaves(t *testing.T, path string, v reflect.Value, visit func(path string, v reflect.Value)) {
 	t.Helper()
 	switch {
@@ -117,7 +117,7 @@ func TestDigestHasNoAmbiguityAtFieldBoundaries(t *testing.T) {
 	}
 }
 
-func TestDigestTellsHeadersApart(t *testing.T) {
+func TestDigestDistinguishesHeaders(t *testing.T) {
 	t.Parallel()
 	type pair = approvals.Header
 	h := func(headers ...pair) string {

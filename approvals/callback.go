@@ -34,7 +34,7 @@ const (
 	OmittedThin = "thin"
 )
 
-// callbackBody is the payload of a callback, as the API contract has it.
+// callbackBody is the payload of a callback, as openapi.yaml defines it.
 type callbackBody struct {
 	Type      EventType    `json:"type"`
 	Timestamp time.Time    `json:"timestamp"`
@@ -43,8 +43,8 @@ type callbackBody struct {
 
 type callbackData struct {
 	TicketID string `json:"ticket_id"`
-	// Caller is whom it is sent to. A key that signs for all callers would let one pass an event
-	// of its own on to another otherwise.
+	// Caller is the recipient. One key signs for all callers, so without this field a caller could replay its own event
+	// to another.
 	Caller        string            `json:"caller"`
 	State         State             `json:"state"`
 	Done          bool              `json:"done"`
@@ -86,7 +86,7 @@ func (r Result) Render() ResultBody {
 	}
 	switch {
 	case len(r.Body) == 0:
-	case utf8.Valid(r.Body) && json.Valid(r.Body) && !deep(r.Body): // json.Valid alone lets broken UTF-8 pass
+	case utf8.Valid(r.Body) && json.Valid(r.Body) && !tooDeep(r.Body): // json.Valid accepts invalid UTF-8
 		out.Body = r.Body
 	case utf8.Valid(r.Body):
 		out.Body, _ = plainJSON(string(r.Body)) // a valid string always marshals
@@ -96,12 +96,12 @@ func (r Result) Render() ResultBody {
 	return out
 }
 
-// maxNesting is how deep an answer may nest to be shown as JSON. Libraries give a document up from 64 levels on (.NET, Ruby at 100,
-// Python and Java at 1,000), all of it, and an upstream must not be able to keep its caller from reading what became of the call.
+// maxNesting is the deepest response that is embedded as JSON. Parsers reject a whole document beyond a depth (64 in
+// .NET, 100 in Ruby, 1,000 in Python and Java). An upstream could otherwise make its caller unable to read the outcome.
 const maxNesting = 60
 
-// deep reports whether valid JSON nests deeper than that.
-func deep(valid []byte) bool {
+// tooDeep reports whether valid JSON nests deeper than maxNesting.
+func tooDeep(valid []byte) bool {
 	level, quoted := 0, false
 	for i := 0; i < len(valid) && level <= maxNesting; i++ {
 		switch c := valid[i]; {
@@ -142,7 +142,7 @@ func CallbackPayload(t Ticket, e Event, r *Result, base string, evidence Evidenc
 		data.Metadata = map[string]string{}
 	}
 	if r != nil && e.Data.Result != nil {
-		if why := omitted(t, *r); why != "" {
+		if why := omissionReason(t, *r); why != "" {
 			data.ResultOmitted = &why
 		} else {
 			body := r.Render()
@@ -159,7 +159,7 @@ func CallbackPayload(t Ticket, e Event, r *Result, base string, evidence Evidenc
 	return plainJSON(body)
 }
 
-// plainJSON is [json.Marshal] without its care for web pages, which makes six bytes of each <, > and &.
+// plainJSON is [json.Marshal] without HTML escaping, which turns each <, > and & into six bytes.
 func plainJSON(v any) ([]byte, error) {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)
@@ -168,8 +168,8 @@ func plainJSON(v any) ([]byte, error) {
 	return bytes.TrimSuffix(b.Bytes(), []byte("\n")), err
 }
 
-// omitted is why a result is left out, "" if it is not.
-func omitted(t Ticket, r Result) string {
+// omissionReason returns why a callback omits the result, or "".
+func omissionReason(t Ticket, r Result) string {
 	switch {
 	case t.Plan.Sensitive:
 		return OmittedSensitive
@@ -181,9 +181,9 @@ func omitted(t Ticket, r Result) string {
 	return ""
 }
 
-// reasonOf is why a ticket that goes on does so in another way.
+// reasonOf returns the reason that a callback gives for a change in how a ticket is approved.
 func reasonOf(e Event) string {
-	switch e.Type { //nolint:exhaustive // the reasons of the others are told by error, or nobody's business
+	switch e.Type { //nolint:exhaustive // other reasons are in the error, or are not for the caller
 	case EventEscalated, EventStalled, EventReopened, EventTightened:
 		return e.Data.Reason
 	default:

@@ -16,31 +16,31 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// sequences is how many random lives TestE2ECampaign drives unless SEQUENCES says otherwise,
-// and where SEQUENCE is the seed of a failure it drives that one only, with every check.
+// sequences is how many random histories TestE2ECampaign runs, unless SEQUENCES is set. SEQUENCE=seed repeats one history
+// with every check.
 const sequences = 3000
 
-// dice are a generator that is seeded per life, so that a failure can be repeated.
+// dice is a generator with one seed for each history, so that a failure can be repeated.
 type dice struct{ *rand.Rand }
 
-// failure is how a life that breaks an invariant ends.
+// failure is the panic value of a history that violates an invariant.
 type failure string
 
 func (d dice) pick(n int) int { return d.IntN(n) }
 
 func (d dice) fatalf(format string, args ...any) { panic(failure(fmt.Sprintf(format, args...))) }
 
-// tallies counts what the lives of one worker came across.
+// tallies counts the situations that one worker's histories reached.
 type tallies map[string]int
 
-// live drives the life of a seed. It returns why that failed, "" when it did not.
-func live(seed uint64, quick bool, seen tallies) (why string) {
+// runHistory runs the history of a seed. It returns the failure, or "".
+func runHistory(seed uint64, quick bool, seen tallies) (why string) {
 	defer func() {
 		if f, failed := recover().(failure); failed {
 			why = string(f)
 		}
 	}()
-	l := &life{chooser: dice{rand.New(rand.NewPCG(seed, 1))}, quick: quick, count: func(what string) { seen[what]++ }} //nolint:gosec // chances, no secrets
+	l := &history{chooser: dice{rand.New(rand.NewPCG(seed, 1))}, quick: quick, count: func(what string) { seen[what]++ }} //nolint:gosec // not used for secrets
 	if !l.open(true) {
 		seen["no plan accepted"]++
 		return ""
@@ -51,17 +51,16 @@ func live(seed uint64, quick bool, seen tallies) (why string) {
 	return ""
 }
 
-// TestE2ECampaign is TestE2ERandomSequencesKeepTheInvariants in bulk, on every processor: as many
-// lives as SEQUENCES says. A failure names the seed of its life.
+// TestE2ECampaign runs SEQUENCES random histories on all processors. A failure names its seed.
 func TestE2ECampaign(t *testing.T) {
 	t.Parallel()
 	if seed, err := strconv.ParseUint(os.Getenv("SEQUENCE"), 10, 64); err == nil {
-		require.Empty(t, live(seed, false, tallies{}))
+		require.Empty(t, runHistory(seed, false, tallies{}))
 		return
 	}
 	total, first := uint64(sequences), uint64(0)
 	if n, err := strconv.ParseUint(os.Getenv("SEQUENCES"), 10, 64); err == nil {
-		total, first = n, rand.Uint64()>>16<<8 //nolint:gosec // another night, other lives
+		total, first = n, rand.Uint64()>>16<<8 //nolint:gosec // each run tries other histories
 	}
 	all := campaign(t, first, total)
 	if os.Getenv("SEQUENCES") != "" {
@@ -69,8 +68,7 @@ func TestE2ECampaign(t *testing.T) {
 	}
 }
 
-// campaign divides the lives among workers and adds up what they saw. One life in sixteen
-// is given every check.
+// campaign divides the histories among workers and adds up their counts. One history in sixteen gets every check.
 func campaign(t *testing.T, first, total uint64) tallies {
 	t.Helper()
 	var (
@@ -84,7 +82,7 @@ func campaign(t *testing.T, first, total uint64) tallies {
 		workers.Go(func() {
 			seen := tallies{}
 			for n := next.Add(1); n <= total && !failed.Load(); n = next.Add(1) {
-				if why := live(first+n, n%16 != 0, seen); why != "" {
+				if why := runHistory(first+n, n%16 != 0, seen); why != "" {
 					failed.Store(true)
 					t.Errorf("SEQUENCE=%d repeats this failure:\n%s", first+n, why)
 				}
@@ -100,7 +98,7 @@ func campaign(t *testing.T, first, total uint64) tallies {
 	return all
 }
 
-// report lists what was seen, and sums.
+// report lists the counts and their totals.
 func report(total uint64, all tallies) string {
 	verbs, refusals := 0, 0
 	var lines []string

@@ -31,7 +31,7 @@ type Decision struct {
 	Comment string    `json:"comment,omitempty"`
 	Digest  string    `json:"digest"`
 	At      time.Time `json:"at"`
-	// Groups are the sets of the stage the person belonged to at that moment.
+	// Groups are the names in the stage's approver sets that included the person at that time.
 	Groups []string `json:"groups,omitempty"`
 	// Via and Ref are copied from the [Actor]. MessageTS is set if the decision came from a Slack message.
 	Via       string `json:"via,omitempty"`
@@ -47,7 +47,7 @@ type Decision struct {
 	Grant *GrantTerms `json:"grant,omitempty"`
 }
 
-// principal is whose place in an approver set the vote takes.
+// principal returns the person whose place in an approver set the decision takes.
 func (d Decision) principal() string {
 	if d.For != "" {
 		return d.For
@@ -55,13 +55,12 @@ func (d Decision) principal() string {
 	return d.Person
 }
 
-// Decide records a verdict. d.Stage and d.Digest say what the person was looking at.
+// Decide records a verdict. d.Stage and d.Digest say what the person was shown.
 //
-// Errors: CodeExpired when the deadline has passed (the ticket expires with it),
-// CodeAlreadyFinal or CodeConflict when the ticket has moved on, CodeStale for another
-// stage, CodeDigestMismatch, CodeSelfApproval, CodeNotApprover, CodeAway,
-// CodeAlreadyDecided, CodeNotNeeded, CodeNeededLater, CodeAssuranceRequired,
-// CodeCommentRequired, CodeInvalid. Every one of them but the last three is recorded.
+// Errors: CodeExpired if the deadline has passed, which also expires the ticket; CodeAlreadyFinal or CodeConflict if
+// the ticket is no longer open; CodeStale for another stage; CodeDigestMismatch, CodeSelfApproval, CodeNotApprover,
+// CodeAway, CodeAlreadyDecided, CodeNotNeeded, CodeNeededLater, CodeAssuranceRequired, CodeCommentRequired and
+// CodeInvalid. All but the last three are recorded.
 func (t Ticket) Decide(actor Actor, d Decision, dir Directory, now time.Time) (Transition, error) {
 	if !slices.Contains(Verdicts(), d.Verdict) {
 		return Transition{}, refuse(CodeInvalid, "a decision is approve, deny or break_glass, not %q", d.Verdict)
@@ -78,7 +77,7 @@ func (t Ticket) Decide(actor Actor, d Decision, dir Directory, now time.Time) (T
 			return Transition{}, err
 		}
 	}
-	if err := checkWords("the comment", d.Comment, MaxComment); err != nil {
+	if err := checkChars("the comment", d.Comment, MaxComment); err != nil {
 		return Transition{}, err
 	}
 	if t.State.Open() && !now.Before(t.ExpiresAt) {
@@ -95,7 +94,7 @@ func (t Ticket) Decide(actor Actor, d Decision, dir Directory, now time.Time) (T
 		return Transition{}, why
 	}
 	switch why := t.Unassured(d); {
-	case why != nil && d.Assertion == nil: // they are told where to go
+	case why != nil && d.Assertion == nil: // not recorded: the message sends the approver to the passkey page
 		return Transition{}, why
 	case why != nil:
 		return t.refused(actor, string(d.Verdict), why, now)
@@ -129,10 +128,10 @@ func (t Ticket) Refuse(actor Actor, tried string, why *Error, now time.Time) (Tr
 	if err := checkText("what was tried", tried, MaxMetadataKey); err != nil {
 		return Transition{}, err
 	}
-	return t.refused(actor, tried, refuse(why.Code, "%s", clean(why.Message)), now)
+	return t.refused(actor, tried, refuse(why.Code, "%s", cleanDetail(why.Message)), now)
 }
 
-// vote records the decision and what follows from it.
+// vote records a decision and its consequences.
 func (c *change) vote(d Decision, dir Directory) {
 	after := c.ticket
 	after.Decisions = append(slices.Clone(after.Decisions), d)
@@ -140,12 +139,11 @@ func (c *change) vote(d Decision, dir Directory) {
 	c.record(EventDecided, c.ticket.State, Data{Decision: &d, Tally: &tally})
 	c.updateCard()
 	c.settle(dir)
-	c.reassess(dir) // a no has used up a vote; a stage that begins may lack its people
+	c.reassess(dir) // a denial uses up a vote, and a new stage may lack approvers
 }
 
-// settle draws the consequences of the votes as they count now. Denials are judged first:
-// at the same instant a no beats a yes. It goes on through stages that were met before the
-// ticket was reopened, whose people have voted already and could not be asked again.
+// settle advances the ticket as far as the current votes allow. Denials are checked first, so they win over approvals.
+// It continues through stages that were met before the ticket was reopened, because their approvers cannot vote again.
 func (c *change) settle(dir Directory) {
 	for moved := false; c.ticket.State.Open(); moved = true {
 		stage := c.ticket.Stage
@@ -156,7 +154,7 @@ func (c *change) settle(dir Directory) {
 		case !tally.Met():
 			if moved {
 				c.notify()
-				c.arm()
+				c.resetTimer()
 			}
 			return
 		case stage+1 < len(c.ticket.Plan.Stages):
@@ -167,11 +165,11 @@ func (c *change) settle(dir Directory) {
 	}
 }
 
-// deny ends the ticket in the name of everybody whose denial counts.
+// deny ends the ticket, and names every person whose denial counts.
 func (c *change) deny(stage int, dir Directory) {
 	var names []string
 	var reason string
-	self := c.ticket.self(dir)
+	self := c.ticket.requesters(dir)
 	for _, d := range c.ticket.Decisions {
 		if d.Stage == stage && d.Verdict == Deny && !self[d.Person] && !self[d.For] {
 			names, reason = append(names, d.Person), d.Comment
@@ -189,13 +187,13 @@ func (c *change) approve(reason string) { c.approveWith(reason, nil) }
 func (c *change) approveWith(reason string, grant *Grant) {
 	by := later(c.now, c.ticket.NotBefore).Add(c.ticket.Plan.ExecuteWithin)
 	c.record(EventApproved, Approved, Data{ExecuteBy: &by, Reason: reason, Grant: grant})
-	if !c.ticket.held() {
-		c.then(Execute{TicketID: c.ticket.ID})
+	if !c.ticket.scheduled() {
+		c.enqueue(Execute{TicketID: c.ticket.ID})
 	}
-	c.arm()
+	c.resetTimer()
 }
 
-// mayDecide says why a verdict is not taken, or from which seat it is given.
+// mayDecide returns the seat from which a decision counts, or why it is refused.
 func (t Ticket) mayDecide(d Decision, dir Directory) (seat, *Error) {
 	switch {
 	case t.State.Final():
@@ -212,59 +210,57 @@ func (t Ticket) mayDecide(d Decision, dir Directory) (seat, *Error) {
 		return seat{}, refuse(CodeAlreadyDecided, "you have already decided on this request; one person counts once")
 	case d.Stage != t.Stage:
 		return seat{}, refuse(CodeStale, "the request is in stage %d of %d; you can only decide on that stage", t.Stage+1, len(t.Plan.Stages))
-	case t.self(dir)[d.Person]:
+	case t.requesters(dir)[d.Person]:
 		return seat{}, refuse(CodeSelfApproval, "you count as the requester of this call and so cannot decide on it")
 	}
-	return t.choose(d.Person, d.Verdict, dir)
+	return t.chooseSeat(d.Person, d.Verdict, dir)
 }
 
-// inactive says why somebody counts as nobody.
+// inactive returns the refusal for an inactive person.
 func inactive(person string, dir Directory) *Error {
-	return refuse(CodeNotApprover, "you are inactive and so cannot decide: %s", clean(dir.Inactive[person]))
+	return refuse(CodeNotApprover, "you are inactive and so cannot decide: %s", cleanDetail(dir.Inactive[person]))
 }
 
-// unseated says why a person has no place in the current stage.
-func (t Ticket) unseated(person string, dir Directory) *Error {
-	standing := t.standing(dir)
+// refuseNoSeat returns the refusal for a person who has no seat in the current stage.
+func (t Ticket) refuseNoSeat(person string, dir Directory) *Error {
+	restricted := t.restrict(dir)
 	switch {
-	case len(t.setsWith(person, standing)) > 0:
-		return refuse(CodeAway, "you are marked as away until %s and cannot decide before then", standing.Away[person].Until.UTC().Format(time.RFC3339))
+	case len(t.setsWith(person, restricted)) > 0:
+		return refuse(CodeAway, "you are marked as away until %s and cannot decide before then", restricted.Away[person].Until.UTC().Format(time.RFC3339))
 	case len(t.setsWith(person, dir)) > 0:
 		return refuse(CodeNotApprover, "you became an approver after this request was submitted; you can decide only on newer requests")
 	}
 	return refuse(CodeNotApprover, "you are not an approver of this stage")
 }
 
-// useful reports whether one more approval would be counted. A vote that could not be
-// would be wasted, and its giver lost to later stages. Where membership has changed so
-// that the stage is met already, any approver may say so.
+// useful reports whether one more approval would count. Otherwise it would be wasted, and its approver could not vote
+// in a later stage. If a membership change has already met the stage, any approver's vote is useful, because it
+// advances the ticket.
 func (t Ticket) useful(vote Decision, dir Directory) bool {
 	before := t.Tally(t.Stage, dir)
 	t.Decisions = append(slices.Clone(t.Decisions), vote)
 	return before.Met() || t.Tally(t.Stage, dir).Have > before.Have
 }
 
-// strands reports whether spending this person's one vote so would leave the rest of the
-// plan without enough people, although it has enough as things stand. What can be
-// completed without taking the decision away from anybody is to stay so. In the last stage
-// that matters only where people are away, who need somebody else's vote.
-func (t Ticket) strands(vote Decision, dir Directory) bool {
+// blocksLaterStages reports whether this vote would leave too few approvers for the rest of a plan that can now be met.
+// A plan that can be met without a replacing escalation must stay so. In the last stage this matters only if people are
+// away, because a delegate has just one vote.
+func (t Ticket) blocksLaterStages(vote Decision, dir Directory) bool {
 	if t.Stage+1 >= len(t.Plan.Stages) && len(dir.Away) == 0 {
 		return false
 	}
-	r := t.ahead(dir.until(t.ExpiresAt.Sub(dir.moment)), false)
+	r := t.remaining(dir.returningWithin(t.ExpiresAt.Sub(dir.now)), false)
 	after := r
 	after.votes = append(slices.Clone(r.votes), vote)
-	for _, tries := range []int{1, maxOutlooks} {
-		if r.together(tries) == nil {
-			return after.together(tries) != nil
+	for _, tries := range []int{1, maxScenarios} {
+		if r.firstGroupShortfall(tries) == nil {
+			return after.firstGroupShortfall(tries) != nil
 		}
 	}
-	return false // out of reach anyway: do not blame this vote
+	return false // the plan cannot be met with or without this vote
 }
 
-// expireLate closes a ticket whose deadline passed before its timer came, and tells the
-// person so.
+// expireLate expires a ticket whose deadline passed before its timer fired, and returns CodeExpired.
 func (t Ticket) expireLate(now time.Time) (Transition, error) {
 	tr, err := t.Expire(now)
 	if err != nil {

@@ -115,7 +115,7 @@ func TestApprovalThatADenialOutweighsIsNotExecuted(t *testing.T) {
 	require.Equal(t, approvals.Pending, tr.Ticket.State)
 }
 
-func TestSomebodyInTwoGroupsCountsOnce(t *testing.T) {
+func TestPersonInTwoGroupsCountsOnce(t *testing.T) {
 	t.Parallel()
 	dir := office()
 	tk := submit(t, planOf(stage("both", set(1, "team"), set(1, "security"))), dir)
@@ -179,7 +179,7 @@ func TestPersonNeededLaterIsFreeWhenTheLaterStageHasEscalation(t *testing.T) {
 	require.Equal(t, 1, must(t)(vote(tk, "chen", approvals.Approve, dir, after(time.Minute))).Stage)
 }
 
-func TestPersonNeededLaterIsNotSpentInTheHopeOfAReplacement(t *testing.T) {
+func TestPersonNeededLaterIsReservedDespiteAReplacingTier(t *testing.T) {
 	t.Parallel()
 	dir := office()
 	boss := stage("boss", set(1, "chen"))
@@ -263,7 +263,7 @@ func TestApproverWhoLeavesTheGroupNoLongerCounts(t *testing.T) {
 	require.Equal(t, approvals.Approved, must(t)(vote(tk, "chen", approvals.Approve, dir, after(time.Minute))).State)
 }
 
-func TestStageThatMembershipHasMetIsLeftAtTheNextVote(t *testing.T) {
+func TestStageMetByAMembershipChangeAdvancesAtTheNextVote(t *testing.T) {
 	t.Parallel()
 	dir, without := office(), office()
 	without.Groups["team"] = []string{"bo", "chen"}
@@ -313,7 +313,7 @@ func TestRefusalsAreRecordedUpToALimit(t *testing.T) {
 	require.Equal(t, approvals.Approved, must(t)(vote(tk, "ana", approvals.Approve, dir, after(time.Minute))).State)
 }
 
-func TestStrangerIsTurnedAwayAndRecorded(t *testing.T) {
+func TestStrangerIsRefusedAndRecorded(t *testing.T) {
 	t.Parallel()
 	tk := submit(t, planOf(stage("peer", set(1, "team"))), office())
 	who := approvals.Actor{Kind: approvals.ActorStranger, Name: "U666", Via: "slack"}

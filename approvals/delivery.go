@@ -33,11 +33,11 @@ func (t Ticket) delivery(worker string, typ EventType, a DeliveryAttempt, now ti
 	if t.Callback == nil || a.Seq < 1 || a.Seq > t.Version {
 		return Transition{}, refuse(CodeConflict, "there is no such delivery")
 	}
-	a.Error = clean(a.Error)
+	a.Error = cleanDetail(a.Error)
 	c := t.change(Actor{Kind: ActorWorker, Name: worker, Via: "job"}, now)
 	c.record(typ, t.State, Data{Delivery: &a})
 	if typ == EventCallbackFailed {
-		c.then(Deliver{TicketID: t.ID, Seq: a.Seq, At: a.NextAt})
+		c.enqueue(Deliver{TicketID: t.ID, Seq: a.Seq, At: a.NextAt})
 	} else if a.Seq == t.CallbackSeq {
 		c.updateCard()
 	}
@@ -60,7 +60,7 @@ func (t Ticket) RequestRedelivery(actor Actor, seq int64, number int, now time.T
 	}
 	c := t.change(actor, now)
 	c.record(EventRedeliveryRequested, t.State, Data{Delivery: &DeliveryAttempt{Seq: seq, Number: number}})
-	c.then(Deliver{TicketID: t.ID, Seq: seq})
+	c.enqueue(Deliver{TicketID: t.ID, Seq: seq})
 	if seq == t.CallbackSeq {
 		c.updateCard()
 	}
@@ -69,7 +69,7 @@ func (t Ticket) RequestRedelivery(actor Actor, seq int64, number int, now time.T
 
 func (t Ticket) applyDelivery(e Event) Ticket {
 	if e.Data.Delivery.Seq != t.CallbackSeq || t.CallbackState == CallbackDelivered {
-		return t // another event's, or a second try of what the receiver has already taken
+		return t // the attempt is for another event, or repeats a delivered one
 	}
 	switch e.Type { //nolint:exhaustive // only the three delivery events come here
 	case EventCallbackDelivered:
@@ -96,7 +96,7 @@ func (t Ticket) Notified(worker string, card Card, now time.Time) (Transition, e
 	c := t.change(Actor{Kind: ActorWorker, Name: worker, Via: "job"}, now)
 	c.record(EventNotified, t.State, Data{Card: &card})
 	if card.Version != t.Version {
-		c.updateCard() // the ticket moved on while the card was being posted
+		c.updateCard() // the ticket changed while the card was being posted
 	}
 	return c.done(), nil
 }

@@ -36,7 +36,7 @@ func TestDeliveryNeverChangesTheOutcome(t *testing.T) {
 	require.Equal(t, approvals.CallbackDelivered, tk.CallbackState, "redelivered by hand")
 }
 
-func TestWhatWasDeliveredStaysDelivered(t *testing.T) {
+func TestDeliveredCallbackStaysDelivered(t *testing.T) {
 	t.Parallel()
 	tk := succeeded(t)
 	a := approvals.DeliveryAttempt{Seq: tk.CallbackSeq, Number: 1}
@@ -47,7 +47,7 @@ func TestWhatWasDeliveredStaysDelivered(t *testing.T) {
 	require.Equal(t, approvals.CallbackDelivered, must(t)(tk.DeliveryFailed(worker, a, after(5*time.Minute))).CallbackState)
 }
 
-func TestRedeliveryIsOwedWhateverCameOfTheDeliveryBefore(t *testing.T) {
+func TestRedeliveryIsEnqueuedAfterAnyEarlierResult(t *testing.T) {
 	t.Parallel()
 	tk := succeeded(t)
 	a := approvals.DeliveryAttempt{Seq: tk.CallbackSeq, Number: 1}
@@ -91,7 +91,7 @@ func TestRedeliveryIsBounded(t *testing.T) {
 	}
 }
 
-func TestHowMuchOfAResultTravelsIsTheCallersAndTheRulesChoice(t *testing.T) {
+func TestCallerAndRuleChooseTheCallbackPayload(t *testing.T) {
 	t.Parallel()
 	small, large := 10, approvals.CallbackInlineLimit+1
 	for name, c := range map[string]struct {
@@ -124,14 +124,14 @@ func TestHowMuchOfAResultTravelsIsTheCallersAndTheRulesChoice(t *testing.T) {
 	}
 }
 
-func TestDeliveryOfAnEarlierEventSaysNothingOfTheLatest(t *testing.T) {
+func TestDeliveryOfAnEarlierEventKeepsTheCallbackState(t *testing.T) {
 	t.Parallel()
 	tk := succeeded(t)
 	tk = must(t)(tk.Delivered(worker, approvals.DeliveryAttempt{Seq: 1}, after(4*time.Minute)))
 	require.Equal(t, approvals.CallbackPending, tk.CallbackState)
 }
 
-func TestResolutionIsDeliveredAnew(t *testing.T) {
+func TestResolutionGetsANewCallback(t *testing.T) {
 	t.Parallel()
 	doubt := must(t)(executing(t, nil).Abandon(1, after(3*time.Minute)))
 	doubt = must(t)(doubt.Delivered(worker, approvals.DeliveryAttempt{Seq: doubt.CallbackSeq}, after(4*time.Minute)))
@@ -142,7 +142,7 @@ func TestResolutionIsDeliveredAnew(t *testing.T) {
 	require.Contains(t, tr.Effects, approvals.Effect(approvals.Deliver{TicketID: ticketID, Seq: tr.Ticket.Version}))
 }
 
-func TestDeliveryOfWhatDoesNotExistIsAConflict(t *testing.T) {
+func TestDeliveryOfAnUnknownEventIsAConflict(t *testing.T) {
 	t.Parallel()
 	tk := succeeded(t)
 	for _, seq := range []int64{-1, 0, tk.Version + 1} {
@@ -157,7 +157,7 @@ func TestDeliveryOfWhatDoesNotExistIsAConflict(t *testing.T) {
 	requireCode(t, approvals.CodeConflict, err)
 }
 
-func TestCallerHearsOfTheEndAndOfWhatItAskedFor(t *testing.T) {
+func TestCallbacksCoverFinalAndSubscribedEvents(t *testing.T) {
 	t.Parallel()
 	s := submission()
 	s.Callback.Events = []approvals.EventType{approvals.EventCreated, approvals.EventApproved}
@@ -211,11 +211,11 @@ func TestCallbackPayloadsAreGolden(t *testing.T) {
 	golden(t, "callback-question.golden", payload(t, tr, nil))
 }
 
-func TestResultUpToTheLimitTravelsInside(t *testing.T) {
+func TestResultUpToTheLimitIsInline(t *testing.T) {
 	t.Parallel()
 	for size, inside := range map[int]bool{approvals.CallbackInlineLimit: true, approvals.CallbackInlineLimit + 1: false} {
 		o := answer(200)
-		o.Result.Body = []byte("xxxx" + strings.Repeat("<", size-4)) // pages are full of them
+		o.Result.Body = []byte("xxxx" + strings.Repeat("<", size-4)) // common in HTML
 		tr, err := executing(t, nil).FinishExecution(1, worker, o, after(3*time.Minute))
 		require.NoError(t, err)
 		got := string(payload(t, tr, tr.Result))
@@ -232,8 +232,8 @@ func TestBodyThatIsBrokenJSONIsShownAsBytes(t *testing.T) {
 	require.Equal(t, []approvals.Header{}, got.Headers)
 }
 
-// TestAnAnswerThatNestsTooDeepIsShownAsText so that whoever receives it can read the rest: what became of the call.
-func TestAnAnswerThatNestsTooDeepIsShownAsText(t *testing.T) {
+// The receiver must still be able to parse the outcome.
+func TestDeeplyNestedResponseIsShownAsText(t *testing.T) {
 	t.Parallel()
 	nested := func(levels int) string {
 		return strings.Repeat(`[{"a\"]":`, levels/2) + `"]"` + strings.Repeat(`}]`, levels/2)
@@ -246,7 +246,7 @@ func TestAnAnswerThatNestsTooDeepIsShownAsText(t *testing.T) {
 	require.Equal(t, nested(62), text)
 }
 
-func TestLinksLieBelowThePublicURL(t *testing.T) {
+func TestLinksUseThePublicURL(t *testing.T) {
 	t.Parallel()
 	for _, base := range []string{"https://c.example.com", "https://c.example.com/"} {
 		require.Equal(t, map[string]string{
@@ -267,7 +267,7 @@ func TestNotifiedRecordsTheCardAndRendersItAgain(t *testing.T) {
 	require.Equal(t, []approvals.Effect{approvals.UpdateCard{TicketID: ticketID}}, tr.Effects)
 }
 
-func TestACardIsRenderedAgainOnlyWhenTheTicketMovedOnMeanwhile(t *testing.T) {
+func TestCardIsUpdatedOnlyIfTheTicketChanged(t *testing.T) {
 	t.Parallel()
 	x, now := submit(t, planOf(stage("peer", set(1, "team"))), office()), after(time.Minute)
 	fresh, err := x.Notified(worker, approvals.Card{Channel: "C1", TS: "1.2", Version: x.Version}, now)
@@ -278,10 +278,10 @@ func TestACardIsRenderedAgainOnlyWhenTheTicketMovedOnMeanwhile(t *testing.T) {
 	require.Equal(t, []approvals.Effect{approvals.UpdateCard{TicketID: x.ID}}, stale.Effects)
 }
 
-func TestAnAnswerThatWouldNotFitNeverKeepsTheCallerFromBeingTold(t *testing.T) {
+func TestOversizedResponseIsOmittedFromTheCallback(t *testing.T) {
 	t.Parallel()
 	hostile := answer(200)
-	hostile.Result.Body = bytes.Repeat([]byte("\x01"), approvals.CallbackInlineLimit) // which JSON spells in six bytes
+	hostile.Result.Body = bytes.Repeat([]byte("\x01"), approvals.CallbackInlineLimit) // JSON escapes it as six bytes
 	for range 4 {
 		hostile.Result.Headers = append(hostile.Result.Headers, approvals.Header{Name: "Link", Value: strings.Repeat("\x01", 8000)})
 	}

@@ -59,44 +59,43 @@ type Directory struct {
 	// answer. It may be nil.
 	Inactive map[string]string
 
-	// moment is when absences are judged; the zero time means that nobody is away. By the
-	// time back, those who return are counted as there.
-	moment, back time.Time
-	// frozen says that roster and live bound what names stand for, and delegates who acts
-	// for whom; see [Plan].
+	// now is the time at which absences are evaluated; zero means that no one is away. People who return before backBy
+	// count as present.
+	now, backBy time.Time
+	// frozen means that roster and live limit the members of names, and delegates limits who acts for whom; see [Plan].
 	frozen    bool
 	roster    map[string][]string
 	live      map[string]string
 	delegates map[string]string
-	// meant caches the result of known for one name.
-	meant map[string][]string
+	// resolved caches the result of resolve for one name.
+	resolved map[string][]string
 }
 
-// remember caches known(who), which scans all people.
-func (d Directory) remember(who string) Directory {
-	d.meant = map[string][]string{who: d.known(who)}
+// cacheResolved caches resolve(who), which scans all people.
+func (d Directory) cacheResolved(who string) Directory {
+	d.resolved = map[string][]string{who: d.resolve(who)}
 	return d
 }
 
 // At returns the directory as of a given time, which determines who is away and who acts for them. Verbs call it
 // themselves.
 func (d Directory) At(now time.Time) Directory {
-	d.moment = instant(now)
+	d.now = dbTime(now)
 	return d
 }
 
-// until counts those as there who are back within some time.
-func (d Directory) until(within time.Duration) Directory {
-	if !d.moment.IsZero() {
-		d.back = d.moment.Add(within)
+// returningWithin counts the people who return within a duration as present.
+func (d Directory) returningWithin(within time.Duration) Directory {
+	if !d.now.IsZero() {
+		d.backBy = d.now.Add(within)
 	}
 	return d
 }
 
-// away reports whether somebody cannot decide now.
+// away reports whether a person is absent now.
 func (d Directory) away(person string) bool {
 	absent, ok := d.Away[person]
-	return ok && !d.moment.IsZero() && d.moment.Before(absent.Until)
+	return ok && !d.now.IsZero() && d.now.Before(absent.Until)
 }
 
 // NextReturn returns when the next absent person is back, or zero if no one is away. Until then [Directory.At] gives
@@ -110,12 +109,12 @@ func (d Directory) NextReturn(after time.Time) (next time.Time) {
 	return next
 }
 
-// maxDelegates bounds a chain of people who are all away.
+// maxDelegates bounds a chain of absent delegates.
 const maxDelegates = 10
 
-// delegate is who decides in the place of somebody who is away: the first on the chain of
-// delegates who is there. "" when the person is there, or nobody is. A delegation that is
-// not among the frozen ones is none: who is asked must not grow while a ticket waits.
+// delegate returns the first present person on an absent person's chain of delegates. It returns "" if the person is
+// present or no delegate is. A delegation that was not frozen into the plan does not count, because a waiting ticket
+// must not gain approvers.
 func (d Directory) delegate(person string) string {
 	to := person
 	for range maxDelegates {
@@ -124,7 +123,7 @@ func (d Directory) delegate(person string) string {
 		}
 		to = d.Away[to].Delegate
 	}
-	if to == person || !d.counts(to) || d.away(to) {
+	if to == person || !d.active(to) || d.away(to) {
 		return ""
 	}
 	if d.frozen && d.delegates[person] != to {
@@ -133,9 +132,9 @@ func (d Directory) delegate(person string) string {
 	return to
 }
 
-// acts reports whether a vote that a person gave in the place of somebody who was away may
-// stand: that one is back since, or would still be represented by that person.
-func (d Directory) acts(person, absent string) bool {
+// delegationHolds reports whether a delegate's vote still counts: the absent person has returned, or still has that
+// delegate.
+func (d Directory) delegationHolds(person, absent string) bool {
 	to := absent
 	for range maxDelegates {
 		if to == person || !d.away(to) {
@@ -146,22 +145,21 @@ func (d Directory) acts(person, absent string) bool {
 	return to == person || !d.away(absent)
 }
 
-// body is who takes somebody's place in an approver set: they themselves, if need be once
-// they are back, or else their delegate, who may have a place of their own besides. "" for
-// nobody.
-func (d Directory) body(person string) string {
-	if !d.away(person) || d.Away[person].Until.Before(d.back) {
+// actingFor returns who fills a person's place in an approver set: the person, if present or back in time, or else
+// their delegate, who may also have a place of their own. It returns "" if no one does.
+func (d Directory) actingFor(person string) string {
+	if !d.away(person) || d.Away[person].Until.Before(d.backBy) {
 		return person
 	}
 	return d.delegate(person)
 }
 
-// bodies are those who can take the places of the people from names stand for. Nobody in
-// self has a place, and so none to lend; nor has anybody whose vote is spent. Somebody may come twice.
-func (d Directory) bodies(from []string, self, spent map[string]bool) iter.Seq[string] {
+// voters yields who can fill the places of the members of from. It skips a place if its member or their delegate is in
+// self or spent. It may repeat names.
+func (d Directory) voters(from []string, self, spent map[string]bool) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for person := range d.members(from) {
-			to := d.body(person)
+			to := d.actingFor(person)
 			if to != "" && !self[person] && !self[to] && !spent[person] && !spent[to] && !yield(to) {
 				return
 			}
@@ -171,18 +169,18 @@ func (d Directory) bodies(from []string, self, spent map[string]bool) iter.Seq[s
 
 // Members resolves names of people and groups to a set of people. Unknown names add no one, so it fails closed.
 func (d Directory) Members(from []string) map[string]bool {
-	out := make(map[string]bool, d.most(from))
+	out := make(map[string]bool, d.maxMembers(from))
 	for person := range d.members(from) {
 		out[person] = true
 	}
 	return out
 }
 
-// members goes through the Members, for whoever needs no set of them. Somebody may come twice.
+// members yields the Members without building a set. It may repeat names.
 func (d Directory) members(from []string) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for _, name := range from {
-			for _, person := range d.behind(name) {
+			for _, person := range d.expand(name) {
 				if d.belongs(name, person) && !yield(person) {
 					return
 				}
@@ -191,10 +189,10 @@ func (d Directory) members(from []string) iter.Seq[string] {
 	}
 }
 
-// most is how many people names stand for at most.
-func (d Directory) most(from []string) (n int) {
+// maxMembers returns an upper bound on the number of Members.
+func (d Directory) maxMembers(from []string) (n int) {
 	for _, name := range from {
-		n += len(d.behind(name))
+		n += len(d.expand(name))
 	}
 	return n
 }
@@ -206,25 +204,24 @@ func (d Directory) among(from []string, person string) bool {
 
 // has reports whether a person is among the Members of one name, without resolving the others.
 func (d Directory) has(name, person string) bool {
-	return slices.Contains(d.behind(name), person) && d.belongs(name, person)
+	return slices.Contains(d.expand(name), person) && d.belongs(name, person)
 }
 
-// belongs reports whether somebody counts, and was behind the name when that was frozen.
+// belongs reports whether a person is active, and is in the name's roster if it has one.
 func (d Directory) belongs(name, person string) bool {
 	frozen, bounded := d.roster[name]
-	return d.counts(person) && (!bounded || listed(frozen, person))
+	return d.active(person) && (!bounded || inRoster(frozen, person))
 }
 
-// listed is slices.Contains for a roster. Those are written sorted, which makes it quick, and nothing depends on that.
-func listed(roster []string, person string) bool {
+// inRoster is slices.Contains with a fast path for sorted rosters. It does not rely on their order.
+func inRoster(roster []string, person string) bool {
 	_, found := slices.BinarySearch(roster, person)
 	return found || slices.Contains(roster, person)
 }
 
-// behind lists whom a name stands for, known or not. A live group stands for somebody only
-// for a plan that asked it as the very same user group: neither one that was a list of
-// people then nor one that is another user group now lets anybody in.
-func (d Directory) behind(name string) []string {
+// expand lists the people that a name stands for, active or not. A live group has members only for a plan that asked
+// the same user group. If the name was a static list or another user group then, it has none.
+func (d Directory) expand(name string) []string {
 	id, live := d.Live[name]
 	if asked, ok := d.live[name]; ok && asked != id {
 		return nil
@@ -239,8 +236,8 @@ func (d Directory) behind(name string) []string {
 	return members
 }
 
-// counts reports whether somebody of that name exists and counts as themself.
-func (d Directory) counts(person string) bool {
+// active reports whether a person exists and is not inactive.
+func (d Directory) active(person string) bool {
 	_, known := d.People[person]
 	return known && d.Inactive[person] == ""
 }
@@ -262,13 +259,13 @@ func (d Directory) BySlack(userID string) (Person, bool) {
 	return found[0], true
 }
 
-// known lists the people whom a caller may mean by a name, an e-mail address, a Slack user
-// id or a login subject, or by the name of another caller that they own.
-func (d Directory) known(who string) []string {
+// resolve lists the people that a text may mean: by name, e-mail address, Slack user ID or login subject, or as the
+// owners of a caller.
+func (d Directory) resolve(who string) []string {
 	if who == "" {
 		return nil
 	}
-	if people, cached := d.meant[who]; cached {
+	if people, cached := d.resolved[who]; cached {
 		return people
 	}
 	var out []string
@@ -277,7 +274,7 @@ func (d Directory) known(who string) []string {
 			out = append(out, name)
 		}
 	}
-	// What is called by the name of a caller is its owners.
+	// A caller's name stands for its owners.
 	out = append(out, d.Owners[who]...)
 	slices.Sort(out)
 	return slices.Compact(out)
@@ -293,8 +290,8 @@ func Names(set map[string]bool) []string {
 	return out
 }
 
-// distinct adds people to a list, and returns it sorted and with each of them once.
-func distinct(list []string, people iter.Seq[string]) []string {
+// sortedUnion adds people to a list, and returns it sorted and without duplicates.
+func sortedUnion(list []string, people iter.Seq[string]) []string {
 	list = slices.AppendSeq(list, people)
 	slices.Sort(list)
 	return slices.Compact(list)

@@ -10,12 +10,12 @@ import (
 	"countersign/approvals"
 )
 
-func TestOnlyTheCaseOfASCIIMakesNoDifferenceToAnAddress(t *testing.T) {
+func TestAddressFoldsOnlyASCIICase(t *testing.T) {
 	t.Parallel()
 	require.Equal(t, "@amz[az\u212aÄ", approvals.Address("@AMZ[az\u212aÄ"), "the Kelvin sign is no k")
 }
 
-func TestTheNextReturnIsTheFirstThatIsStillToCome(t *testing.T) {
+func TestNextReturnIsTheEarliestFutureReturn(t *testing.T) {
 	t.Parallel()
 	dir := approvals.Directory{Away: map[string]approvals.Absence{}}
 	for i := range 10 {
@@ -27,7 +27,7 @@ func TestTheNextReturnIsTheFirstThatIsStillToCome(t *testing.T) {
 	require.Zero(t, dir.NextReturn(after(9*time.Hour)))
 }
 
-func TestAVoteIsHandedOnTenTimesAndNoMore(t *testing.T) {
+func TestDelegateChainIsBounded(t *testing.T) {
 	t.Parallel()
 	for length, want := range map[int][]string{10: {"bo", "p9"}, 11: {"bo"}} {
 		dir, from := office(), "ana"
@@ -40,7 +40,7 @@ func TestAVoteIsHandedOnTenTimesAndNoMore(t *testing.T) {
 	}
 }
 
-func TestWhoMayNotDecideIsToldWhy(t *testing.T) {
+func TestRefusalsSayWhy(t *testing.T) {
 	t.Parallel()
 	tk := submit(t, planOf(stage("peer", set(1, "team")), stage("last", set(1, "oncall"))), office())
 	dir := away(office(), "bo", "", 1)
@@ -57,7 +57,7 @@ func TestWhoMayNotDecideIsToldWhy(t *testing.T) {
 	require.EqualError(t, err, "stale: the request is in stage 1 of 2; you can only decide on that stage")
 }
 
-func TestEligibilityNamesEverybodyWhoIsAskedAndTheirDelegates(t *testing.T) {
+func TestEligibleListsApproversAndDelegates(t *testing.T) {
 	t.Parallel()
 	dir := away(office(), "bo", "gus", 1).At(start)
 	tk := submit(t, planOf(stage("peer", set(1, "team"))), dir)
@@ -73,21 +73,21 @@ func TestEligibilityNamesEverybodyWhoIsAskedAndTheirDelegates(t *testing.T) {
 	require.Empty(t, approved(t, nil).Eligible(dir))
 }
 
-func TestOnlyRequestersWhoCountAreAskedToAnswer(t *testing.T) {
+func TestOnlyActiveRequestersMayAnswer(t *testing.T) {
 	t.Parallel()
 	dir := office()
 	dir.Owners[caller], dir.Inactive = []string{"dee", "gus", "unknown"}, map[string]string{"gus": "left"}
 	require.Equal(t, []string{"dee"}, submit(t, planOf(stage("peer", set(1, "team"))), dir).Answering(dir))
 }
 
-func TestTheVoteOfADelegateStandsWhenTheyLeaveInTurn(t *testing.T) {
+func TestDelegateVoteCountsAfterTheDelegateGoesAway(t *testing.T) {
 	t.Parallel()
 	dir := away(office(), "ana", "gus", 48)
 	tk := must(t)(vote(submit(t, planOf(stage("peer", set(1, "ana"))), dir), "gus", approvals.Approve, dir, start))
 	require.True(t, tk.Tally(0, away(dir, "gus", "fay", 48).At(start)).Met())
 }
 
-func TestATierFreezesOnlyWhatItAsksForTheFirstTime(t *testing.T) {
+func TestTierFreezesOnlyNewNames(t *testing.T) {
 	t.Parallel()
 	dir, s := office(), stage("peer", set(1, "team"))
 	dir.Live = map[string]string{"team": "S1", "security": "S2"}

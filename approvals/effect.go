@@ -10,13 +10,12 @@ import "time"
 type Effect interface{ effect() }
 
 type (
-	// Notify tells people about an event: a new card for a stage, or a note in its
-	// thread. Seq says which event.
+	// Notify announces event Seq to approvers, with a new card for a stage or a note in its thread.
 	Notify struct {
 		TicketID string
 		Seq      int64
 	}
-	// UpdateCard renders every card of the ticket again from its present state.
+	// UpdateCard renders every card of the ticket again from its current state.
 	UpdateCard struct{ TicketID string }
 	// RemindAt wakes the ticket for the Number-th reminder of a stage.
 	RemindAt struct {
@@ -30,7 +29,7 @@ type (
 		Stage, Tier int
 		At          time.Time
 	}
-	// ExpireAt wakes the ticket at its present deadline.
+	// ExpireAt wakes the ticket at its current deadline.
 	ExpireAt struct {
 		TicketID string
 		At       time.Time

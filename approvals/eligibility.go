@@ -26,17 +26,17 @@ func (t Ticket) Eligible(dir Directory) []Eligibility {
 	if !t.State.Open() || t.Stage >= len(t.Plan.Stages) {
 		return nil
 	}
-	named, all := make(map[string]bool), t.standing(dir)
+	named, all := make(map[string]bool), t.restrict(dir)
 	all.Inactive = nil // list inactive people too, with the reason
 	for _, set := range t.setsOf(t.Stage) {
 		for person := range all.Members(set.From) {
 			named[person] = true
-			if to := t.standing(dir).delegate(person); to != "" {
+			if to := t.restrict(dir).delegate(person); to != "" {
 				named[to] = true
 			}
 		}
 	}
-	dir = dir.remember(t.OnBehalfOf)
+	dir = dir.cacheResolved(t.OnBehalfOf)
 	classes, byClass := t.classes(dir), make(map[string]Eligibility)
 	var out []Eligibility
 	for _, person := range Names(named) {
@@ -64,8 +64,8 @@ func (t Ticket) classes(dir Directory) map[string]string {
 			out[person] += label
 		}
 	}
-	for _, name := range distinct(nil, slices.Values(t.Plan.Asks())) {
-		mark(dir.behind(name))
+	for _, name := range sortedUnion(nil, slices.Values(t.Plan.Asks())) {
+		mark(dir.expand(name))
 	}
 	for _, roster := range t.Plan.Roster {
 		mark(roster)
@@ -78,7 +78,7 @@ func (t Ticket) classes(dir Directory) map[string]string {
 
 // individuals lists the people whose eligibility depends on more than their groups. It may repeat names.
 func (t Ticket) individuals(dir Directory) []string {
-	out := slices.AppendSeq(Names(t.self(dir)), maps.Keys(dir.Inactive))
+	out := slices.AppendSeq(Names(t.requesters(dir)), maps.Keys(dir.Inactive))
 	for _, d := range t.Decisions {
 		out = append(out, d.Person, d.For)
 	}
@@ -95,18 +95,18 @@ func (t Ticket) individuals(dir Directory) []string {
 
 func (t Ticket) eligible(person string, dir Directory) Eligibility {
 	place, why := t.mayDecide(Decision{Person: person, Verdict: Approve, Stage: t.Stage, Digest: t.Digest}, dir)
-	if why != nil && place.sets == nil { // refused before it came to that
-		place, _ = t.choose(person, Deny, dir)
+	if why != nil && place.sets == nil { // refused before a seat was chosen
+		place, _ = t.chooseSeat(person, Deny, dir)
 	}
 	out := Eligibility{Person: person, For: place.principal, Sets: place.sets}
 	if why == nil {
 		out.Can = true
 		return out
 	}
-	out.Code, out.Reason = why.Code, ofThem.Replace(why.Message)
+	out.Code, out.Reason = why.Code, thirdPerson.Replace(why.Message)
 	return out
 }
 
-// ofThem rewrites a refusal from the second person to the third.
-var ofThem = strings.NewReplacer("you are ", "is ", "you have ", "has ", "you count ", "counts ", "you became ", "became ",
+// thirdPerson rewrites a refusal from the second person to the third.
+var thirdPerson = strings.NewReplacer("you are ", "is ", "you have ", "has ", "you count ", "counts ", "you became ", "became ",
 	"you belong ", "they belong ", "you can ", "they can ", "your ", "their ")

@@ -11,7 +11,7 @@ import (
 type Code string
 
 const (
-	// CodeConflict means that the ticket has moved on: decided, claimed or done.
+	// CodeConflict means that the ticket's state no longer allows the change.
 	CodeConflict Code = "conflict"
 	// CodeAlreadyFinal means that the ticket is final and the verb came too late.
 	CodeAlreadyFinal Code = "already_final"
@@ -19,7 +19,7 @@ const (
 	CodeAlreadyDecided Code = "already_decided"
 	// CodeStale means that the decision was about another stage of the ticket.
 	CodeStale Code = "stale"
-	// CodeDigestMismatch means that what was decided on is not what the ticket holds.
+	// CodeDigestMismatch means that the decision is not for the ticket's call.
 	CodeDigestMismatch Code = "digest_mismatch"
 	// CodeNotApprover means that the person is in no approver set of this stage.
 	CodeNotApprover Code = "not_approver"

@@ -69,7 +69,7 @@ func CallbackEvents() []EventType {
 	}
 }
 
-// final reports whether the event ends a ticket, or replaces its end.
+// final reports whether the event ends a ticket or resolves its outcome.
 func (e EventType) final() bool {
 	switch e { //nolint:exhaustive // the others do not end a ticket
 	case EventSucceeded, EventFailed, EventOutcomeUnknown, EventResolved,

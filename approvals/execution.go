@@ -9,9 +9,9 @@ const MaxEpochs = 5
 type OutcomeKind string
 
 const (
-	// Answered means that upstream's status is known.
+	// Answered means that the upstream responded with a status.
 	Answered OutcomeKind = "answered"
-	// NotSent means that provably no byte of the request left.
+	// NotSent means that provably no byte of the request was sent.
 	NotSent OutcomeKind = "not_sent"
 	// Unknown means everything else.
 	Unknown OutcomeKind = "unknown"
@@ -65,7 +65,7 @@ func (t Ticket) Claim(worker string, dir Directory, today Plan, now time.Time) (
 		return Transition{}, notDue(t.NotBefore)
 	}
 	actor := Actor{Kind: ActorWorker, Name: worker, Via: "job"}
-	if tr, err := t.lapsed(actor, dir.At(now), today, now); err != nil {
+	if tr, err := t.recheck(actor, dir.At(now), today, now); err != nil {
 		return tr, err
 	}
 	c := t.change(actor, now)
@@ -73,7 +73,8 @@ func (t Ticket) Claim(worker string, dir Directory, today Plan, now time.Time) (
 	return c.done(), nil
 }
 
-// claimable: approved and free, or in doubt with an upstream that may be asked again.
+// claimable reports whether the ticket is unclaimed, and is either approved or may be sent again to an idempotent
+// upstream.
 func (t Ticket) claimable() bool {
 	if t.Worker != "" {
 		return false
@@ -95,17 +96,17 @@ func (t Ticket) BeginExecution(epoch int64, worker, digest string, dir Directory
 	}
 	actor := Actor{Kind: ActorWorker, Name: worker, Via: "job"}
 	c := t.change(actor, now)
-	if digest == "" { // what it says of its plan and approvals is not worth judging
-		return c.violated(digest), refuse(CodeDigestMismatch, "the stored ticket was changed outside Countersign")
+	if digest == "" { // its stored plan and approvals cannot be trusted
+		return c.failBinding(digest), refuse(CodeDigestMismatch, "the stored ticket was changed outside Countersign")
 	}
-	if tr, err := t.lapsed(actor, dir.At(now), today, now); err != nil {
+	if tr, err := t.recheck(actor, dir.At(now), today, now); err != nil {
 		return tr, err
 	}
 	if !t.bound(digest) {
-		return c.violated(digest), refuse(CodeDigestMismatch, "what would be sent is not what was approved")
+		return c.failBinding(digest), refuse(CodeDigestMismatch, "what would be sent is not what was approved")
 	}
 	c.record(EventExecuting, Executing, Data{Epoch: epoch, Worker: worker, Digest: digest})
-	// No card is rendered for this: it says "approved" already, and the outcome follows.
+	// The card is not updated: it already says "approved", and the outcome follows soon.
 	return c.done(), nil
 }
 
@@ -128,9 +129,9 @@ func (t Ticket) bound(digest string) bool {
 	return true
 }
 
-// violated ends the ticket because what would be sent is not what was approved. A ticket
-// in doubt stays in doubt: an earlier attempt may have gone out.
-func (c *change) violated(digest string) Transition {
+// failBinding ends the ticket because the call differs from the approved one. An executing ticket becomes
+// outcome_unknown, because an earlier attempt may have been sent.
+func (c *change) failBinding(digest string) Transition {
 	p := &Problem{Code: "binding_violation", Detail: "the request, its upstream or the policy changed after approval; nothing was sent"}
 	typ, state := EventFailed, Failed
 	if c.ticket.State == Executing {
@@ -161,12 +162,12 @@ func (t Ticket) FinishExecution(epoch int64, worker string, o Outcome, now time.
 	}
 	c := t.change(actor, now)
 	again := c.now.Add(retryPause(t.Epoch))
-	if o.doubt(epoch) && t.mayTryAgain(again) {
+	if o.uncertain(epoch) && t.mayTryAgain(again) {
 		c.record(EventClaimReleased, Executing, Data{
 			Epoch: epoch, Worker: worker, Problem: o.Problem,
 			Reason: "upstream is idempotent: it will be asked again",
 		})
-		c.then(Execute{TicketID: t.ID, At: again})
+		c.enqueue(Execute{TicketID: t.ID, At: again})
 		return c.done(), nil
 	}
 	c.finish(epoch, o)
@@ -175,8 +176,8 @@ func (t Ticket) FinishExecution(epoch int64, worker string, o Outcome, now time.
 	return tr, nil
 }
 
-// clean drops what an outcome of this kind cannot have, and bounds the rest. A kind that
-// is not known is Unknown: fail closed.
+// clean drops the fields that do not belong to the outcome's kind, and truncates the texts. An unrecognised kind
+// becomes Unknown, which fails closed.
 func (o Outcome) clean() Outcome {
 	if o.Kind != Answered && o.Kind != NotSent {
 		o.Kind = Unknown
@@ -185,18 +186,17 @@ func (o Outcome) clean() Outcome {
 		o.Success, o.Result = false, nil
 	}
 	if o.Problem != nil {
-		o.Problem = &Problem{Code: clean(o.Problem.Code), Detail: clean(o.Problem.Detail)}
+		o.Problem = &Problem{Code: cleanDetail(o.Problem.Code), Detail: cleanDetail(o.Problem.Detail)}
 	}
 	return o
 }
 
-// doubt reports whether the call may have been made without an answer: in this attempt,
-// or in one before it, which this one did not clear up.
-func (o Outcome) doubt(epoch int64) bool {
+// uncertain reports whether the call may have been sent without a response, in this attempt or an earlier one.
+func (o Outcome) uncertain(epoch int64) bool {
 	return o.Kind == Unknown || (o.Kind == NotSent && epoch > 1)
 }
 
-// mayTryAgain reports whether a call in doubt may be made again at some time.
+// mayTryAgain reports whether a call without a response may be sent again at a time.
 func (t Ticket) mayTryAgain(at time.Time) bool {
 	return t.Plan.Idempotent && t.Epoch < MaxEpochs && at.Before(t.ExecuteBy) && t.CancelRequestedAt.IsZero()
 }
@@ -209,7 +209,7 @@ func (c *change) finish(epoch int64, o Outcome) {
 	case o.Kind == Answered, o.Kind == NotSent && c.ticket.Epoch == 1, o.Kind == NotSent && !c.ticket.Plan.Idempotent:
 		typ, state = EventFailed, Failed
 	}
-	data := Data{Epoch: epoch, Problem: o.Problem, Result: c.ticket.summary(o.Result)}
+	data := Data{Epoch: epoch, Problem: o.Problem, Result: c.ticket.resultSummary(o.Result)}
 	c.record(typ, state, data)
 	if c.ticket.shownInSlack() {
 		c.updateCard()
@@ -222,8 +222,8 @@ func (t Ticket) shownInSlack() bool {
 	return t.Plan.Action != ActionAllow || len(t.Plan.Stages) > 0 || len(t.Plan.Excluded) > 0 || t.OnBehalfOf != ""
 }
 
-// summary is what the audit trail keeps of an answer; nil of none.
-func (t Ticket) summary(r *Result) *ResultSummary {
+// resultSummary returns what the audit trail keeps of a response, or nil if there is none.
+func (t Ticket) resultSummary(r *Result) *ResultSummary {
 	if r == nil {
 		return nil
 	}
@@ -240,7 +240,7 @@ func (t Ticket) resolve(actor Actor, o Outcome, reason string, now time.Time) Tr
 		state = Succeeded
 	}
 	c := t.change(actor, now)
-	data := Data{Epoch: t.Epoch, Problem: o.Problem, Reason: reason, Result: t.summary(o.Result)}
+	data := Data{Epoch: t.Epoch, Problem: o.Problem, Reason: reason, Result: t.resultSummary(o.Result)}
 	c.record(EventResolved, state, data)
 	c.updateCard()
 	tr := c.done()
@@ -254,7 +254,7 @@ func (t Ticket) Resolve(actor Actor, succeeded bool, reason string, now time.Tim
 	if reason == "" {
 		return Transition{}, refuse(CodeInvalid, "the reason is empty")
 	}
-	if err := checkWords("the reason", reason, MaxComment); err != nil {
+	if err := checkChars("the reason", reason, MaxComment); err != nil {
 		return Transition{}, err
 	}
 	if t.State != OutcomeUnknown {
@@ -276,8 +276,8 @@ func (t Ticket) Abandon(epoch int64, now time.Time) (Transition, error) {
 	c := t.change(Actor{Kind: ActorTimer, Name: "sweeper", Via: "job"}, now)
 	if t.State == Approved || t.mayTryAgain(c.now) {
 		c.record(EventClaimReleased, t.State, Data{Epoch: epoch, Worker: t.Worker, Reason: "its worker is gone"})
-		c.then(Execute{TicketID: t.ID})
-		c.arm()
+		c.enqueue(Execute{TicketID: t.ID})
+		c.resetTimer()
 		return c.done(), nil
 	}
 	c.record(EventOutcomeUnknown, OutcomeUnknown, Data{Epoch: epoch, Problem: &Problem{

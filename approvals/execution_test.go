@@ -42,7 +42,7 @@ func TestNothingBeginsWithoutAClaim(t *testing.T) {
 	}
 }
 
-func TestDoorIsPassedOnceUnlessUpstreamIsIdempotent(t *testing.T) {
+func TestSendIntentIsCommittedOnceUnlessIdempotent(t *testing.T) {
 	t.Parallel()
 	tk := executing(t, nil)
 	_, err := tk.BeginExecution(1, worker, tk.Digest, office(), tk.Plan, after(3*time.Minute))
@@ -55,7 +55,7 @@ func TestDoorIsPassedOnceUnlessUpstreamIsIdempotent(t *testing.T) {
 	require.Equal(t, []approvals.EventType{approvals.EventExecuting}, types(tr.Events))
 }
 
-func TestCallThatIsNotWhatWasApprovedIsNeverSent(t *testing.T) {
+func TestChangedCallIsNeverSent(t *testing.T) {
 	t.Parallel()
 	tk := must(t)(approved(t, nil).Claim(worker, office(), approved(t, nil).Plan, after(2*time.Minute)))
 	other := tk.Binding("re-pointed").Digest()
@@ -72,7 +72,7 @@ func TestCallThatIsNotWhatWasApprovedIsNeverSent(t *testing.T) {
 	require.Equal(t, approvals.Failed, tr.Ticket.State)
 }
 
-func TestCallInDoubtThatHasChangedStaysInDoubt(t *testing.T) {
+func TestChangedCallAfterAnAttemptEndsAsUnknown(t *testing.T) {
 	t.Parallel()
 	tk := must(t)(executing(t, idempotent).Abandon(1, after(3*time.Minute)))
 	tk = must(t)(tk.Claim(worker, office(), tk.Plan, after(4*time.Minute)))
@@ -82,7 +82,7 @@ func TestCallInDoubtThatHasChangedStaysInDoubt(t *testing.T) {
 	require.NotContains(t, tr.Ticket.Problem.Detail, "nothing was sent")
 }
 
-func TestApprovalThatNoLongerStandsReopensItsStage(t *testing.T) {
+func TestInvalidApprovalReopensItsStage(t *testing.T) {
 	t.Parallel()
 	dir := office()
 	tk := submit(t, planOf(stage("peer", set(2, "team")), stage("security", set(1, "security"))), dir)
@@ -115,7 +115,7 @@ func TestApprovalThatNoLongerStandsReopensItsStage(t *testing.T) {
 	}
 }
 
-func TestReopenedTicketWaitsForTheNextStageThatHasFallen(t *testing.T) {
+func TestReopenedTicketWaitsAtTheNextUnmetStage(t *testing.T) {
 	t.Parallel()
 	dir := office()
 	tk := submit(t, planOf(stage("peer", set(1, "team")), stage("security", set(1, "security"))), dir)
@@ -133,7 +133,7 @@ func TestReopenedTicketWaitsForTheNextStageThatHasFallen(t *testing.T) {
 	require.Equal(t, approvals.Approved, must(t)(vote(tk, "chen", approvals.Approve, dir, after(3*time.Minute))).State)
 }
 
-func TestOutcomesAreHonest(t *testing.T) {
+func TestOutcomeKindsMapToFinalStates(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		o      approvals.Outcome
@@ -164,7 +164,7 @@ func TestOutcomesAreHonest(t *testing.T) {
 	}
 }
 
-func TestWordsOfAWorkerAreCutNotRefused(t *testing.T) {
+func TestWorkerTextIsTruncated(t *testing.T) {
 	t.Parallel()
 	o := outcome(approvals.Unknown)
 	o.Problem.Detail = "a\x00b\xff" + strings.Repeat("é", approvals.MaxDetail)
@@ -177,7 +177,7 @@ func TestWordsOfAWorkerAreCutNotRefused(t *testing.T) {
 	require.Contains(t, o.Problem.Detail, "\x00", "the outcome of the caller is left alone")
 }
 
-func TestLateEvidenceResolvesTheDoubt(t *testing.T) {
+func TestLateResponseResolvesAnUnknownOutcome(t *testing.T) {
 	t.Parallel()
 	doubt := must(t)(executing(t, nil).Abandon(1, after(3*time.Minute)))
 	require.Equal(t, approvals.OutcomeUnknown, doubt.State)
@@ -201,7 +201,7 @@ func TestLateEvidenceResolvesTheDoubt(t *testing.T) {
 	requireCode(t, approvals.CodeConflict, err)
 }
 
-func TestLateEvidenceSparesTheSecondCall(t *testing.T) {
+func TestLateResponsePreventsARetry(t *testing.T) {
 	t.Parallel()
 	released := must(t)(executing(t, idempotent).Abandon(1, after(3*time.Minute)))
 	require.Equal(t, approvals.Executing, released.State)
@@ -213,7 +213,7 @@ func TestLateEvidenceSparesTheSecondCall(t *testing.T) {
 	requireCode(t, approvals.CodeConflict, err)
 }
 
-func TestOperatorResolvesTheDoubt(t *testing.T) {
+func TestOperatorResolvesAnUnknownOutcome(t *testing.T) {
 	t.Parallel()
 	doubt := must(t)(executing(t, nil).Abandon(1, after(3*time.Minute)))
 	tr, err := doubt.Resolve(person("ana"), true, "seen in the ledger", after(time.Hour))
@@ -247,7 +247,7 @@ func TestUnsentClaimOfADeadWorkerIsFreeAgain(t *testing.T) {
 	require.Equal(t, approvals.Failed, must(t)(tk.FinishExecution(2, "worker-2", outcome(approvals.NotSent), after(3*time.Minute))).State)
 }
 
-func TestIdempotentUpstreamIsAskedAgainUnderALaterEpoch(t *testing.T) {
+func TestIdempotentCallIsRetriedUnderALaterEpoch(t *testing.T) {
 	t.Parallel()
 	tk := executing(t, func(p *approvals.Plan) { p.Idempotent, p.ExecuteWithin = true, time.Hour })
 	now := after(3 * time.Minute)
@@ -278,8 +278,8 @@ func TestIdempotentUpstreamThatWasProvablyNotReachedHasFailed(t *testing.T) {
 	require.Equal(t, approvals.Failed, tk.State)
 }
 
-// Every byte that is sent needs a yes that stands, the second time as well.
-func TestCallInDoubtIsNotMadeAgainWithoutAStandingApproval(t *testing.T) {
+// A retry needs valid approvals too.
+func TestRetryNeedsValidApprovals(t *testing.T) {
 	t.Parallel()
 	gone := office()
 	gone.Groups["team"] = nil
@@ -321,7 +321,7 @@ func TestCallInDoubtIsNotMadeAgainWithoutAStandingApproval(t *testing.T) {
 	}
 }
 
-func TestCancelWhileExecutingEndsAsWhatReallyHappened(t *testing.T) {
+func TestCancelWhileExecutingKeepsTheRealOutcome(t *testing.T) {
 	t.Parallel()
 	tk := must(t)(executing(t, nil).Cancel(client(), "too late?", after(3*time.Minute)))
 	require.Equal(t, approvals.Succeeded, must(t)(tk.FinishExecution(1, worker, answer(200), after(4*time.Minute))).State)

@@ -33,8 +33,8 @@ const (
 	worker   = "worker-1"
 )
 
-// office: ana, bo and chen are the team; chen and eve are security; fay is on call; dee
-// owns the caller; gus is known and belongs nowhere.
+// office returns the directory: ana, bo and chen are the team; chen and eve are security; fay is on call; dee owns the
+// caller; gus is in no group.
 func office() approvals.Directory {
 	dir := approvals.Directory{
 		People: map[string]approvals.Person{},
@@ -91,12 +91,12 @@ func client() approvals.Actor {
 	return approvals.Actor{Kind: approvals.ActorCaller, Name: caller, Via: "api"}
 }
 
-// vote decides on what the ticket holds and shows now.
+// vote decides on the ticket's current stage and digest.
 func vote(t approvals.Ticket, name string, v approvals.Verdict, dir approvals.Directory, now time.Time) (approvals.Transition, error) {
 	return t.Decide(person(name), approvals.Decision{Person: name, Verdict: v, Stage: t.Stage, Digest: t.Digest}, dir, now)
 }
 
-// must takes what a verb returned and insists that it was not refused.
+// must requires that a verb was not refused, and returns the new ticket.
 func must(t *testing.T) func(approvals.Transition, error) approvals.Ticket {
 	t.Helper()
 	return func(tr approvals.Transition, err error) approvals.Ticket {
@@ -106,7 +106,7 @@ func must(t *testing.T) func(approvals.Transition, error) approvals.Ticket {
 	}
 }
 
-// approved is a ticket with every yes it needs, one minute in.
+// approved returns a ticket with all its approvals, one minute after the submit.
 func approved(t *testing.T, edit func(*approvals.Plan)) approvals.Ticket {
 	t.Helper()
 	plan := planOf(stage("peer", set(1, "team")))
@@ -118,7 +118,7 @@ func approved(t *testing.T, edit func(*approvals.Plan)) approvals.Ticket {
 	return tk
 }
 
-// executing is an approved ticket whose call has begun under epoch 1, two minutes in.
+// executing returns a ticket whose send intent has epoch 1, two minutes after the submit.
 func executing(t *testing.T, edit func(*approvals.Plan)) approvals.Ticket {
 	t.Helper()
 	tk := must(t)(approved(t, edit).Claim(worker, office(), approved(t, edit).Plan, after(2*time.Minute)))

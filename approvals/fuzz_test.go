@@ -7,7 +7,7 @@ import (
 	"countersign/approvals"
 )
 
-// tape takes its choices from bytes, two a choice, and then always the first.
+// tape reads each choice from two bytes. After the last byte it always chooses 0.
 type tape struct {
 	t    *testing.T
 	data []byte
@@ -27,7 +27,7 @@ func (f *tape) fatalf(format string, args ...any) {
 	f.t.Fatalf(format, args...)
 }
 
-// seed is a tape of some length that looks random and never changes.
+// seed returns a fixed pseudo-random tape.
 func seed(n byte, blocks int) []byte {
 	var out []byte
 	sum := sha256.Sum256([]byte{n})
@@ -43,14 +43,14 @@ func FuzzVerbSequence(f *testing.F) {
 		f.Add(seed(n, 4+int(n)/2))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
-		l := &life{chooser: &tape{t: t, data: data}}
+		l := &history{chooser: &tape{t: t, data: data}}
 		if l.open(true) {
 			l.run(min(len(data)/10, 200))
 		}
 	})
 }
 
-// FuzzTicketID: what is accepted as an id is spelled as an id would be.
+// FuzzTicketID checks that an accepted id has the canonical spelling.
 func FuzzTicketID(f *testing.F) {
 	f.Add(ticketID)
 	f.Add("tkt_")

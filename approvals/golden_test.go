@@ -29,7 +29,7 @@ func golden(t *testing.T, name string, got []byte) {
 	require.Equal(t, string(want), string(got), "run the test with -update if the change is meant")
 }
 
-// situation is a ticket at a point of its life, reached through verbs only.
+// situation is a ticket in some state, reached only through verbs.
 type situation struct {
 	name   string
 	ticket approvals.Ticket
@@ -49,14 +49,14 @@ func twoStages() approvals.Plan {
 	return p
 }
 
-// nobody is the office after everybody has left every group.
-func nobody() approvals.Directory {
+// emptyOffice returns the directory with every group empty.
+func emptyOffice() approvals.Directory {
 	dir := office()
 	dir.Groups = map[string][]string{"team": nil, "security": nil, "oncall": nil}
 	return dir
 }
 
-// stricter is a plan that asks security as well, of a policy that came later.
+// stricter returns a later policy's plan, which also asks security.
 func stricter(p approvals.Plan) approvals.Plan {
 	p.PolicyDigest = "policy-of-today"
 	p.Stages = append(slices.Clone(p.Stages), stage("more", set(1, "eve")))
@@ -95,7 +95,7 @@ func situations(t *testing.T) []situation {
 		{"pending, one short", short, at},
 		{"pending, last stage", second, at},
 		{"pending, to be made later", later(t), at},
-		{"pending, stalled", ok(second.Reassess(nobody(), at)), at},
+		{"pending, stalled", ok(second.Reassess(emptyOffice(), at)), at},
 		{"needs_info, one short", asked, at},
 		{"needs_info, last stage", moot, at},
 		{"approved", free, at},
@@ -237,7 +237,7 @@ func actions() []action {
 		{"Wake, early", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) { return t.Wake(dir, now) }},
 		{"Reassess", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) { return t.Reassess(dir, now) }},
 		{"Reassess, everybody gone", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-			return t.Reassess(nobody(), now)
+			return t.Reassess(emptyOffice(), now)
 		}},
 		{"Reassess, past expires_at", func(t approvals.Ticket, _ time.Time) (approvals.Transition, error) {
 			return t.Reassess(dir, t.ExpiresAt)
@@ -345,7 +345,7 @@ func actions() []action {
 	}
 }
 
-// line renders one cell of the table: what the verb made of the ticket.
+// line renders one cell of the table: the result of one verb.
 func line(name string, before approvals.Ticket, tr approvals.Transition, err error) string {
 	var b strings.Builder
 	to := before.State
@@ -429,7 +429,7 @@ func TestVerbsUseEveryEventTypeAndEffect(t *testing.T) {
 	require.Len(t, effects, 9, "Notify, UpdateCard, RemindAt, EscalateAt, ExpireAt, ReleaseAt, FetchPreview, Execute, Deliver")
 }
 
-// TestTableHasEveryVerb: a verb that is added later is in the table, too.
+// A new verb must be added to the table.
 func TestTableHasEveryVerb(t *testing.T) {
 	t.Parallel()
 	in := map[string]bool{}
@@ -450,7 +450,7 @@ func TestTableHasEveryVerb(t *testing.T) {
 	require.Greater(t, verbs, 15)
 }
 
-func TestFinalStatesLeadNowhereButOutOfDoubt(t *testing.T) {
+func TestOnlyAnUnknownOutcomeLeavesAFinalState(t *testing.T) {
 	t.Parallel()
 	for _, from := range approvals.States() {
 		for _, to := range approvals.States() {

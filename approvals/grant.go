@@ -151,7 +151,7 @@ func (t Ticket) newGrant(dir Directory, now time.Time) *Grant {
 	g := &Grant{ID: t.ID, Same: offer.Same, Scope: offer.Scope, Tiers: t.Tiers, Distinct: t.Plan.Distinct}
 	for i, s := range t.Plan.Stages {
 		tally := t.Tally(i, dir)
-		if !tally.stands() {
+		if !tally.passes() {
 			return nil
 		}
 		for _, d := range t.Decisions {
@@ -164,7 +164,7 @@ func (t Ticket) newGrant(dir Directory, now time.Time) *Grant {
 			Name: s.Name, Need: s.Need, Denials: s.Denials, Escalate: s.Escalate, Comment: s.Comment, Assurance: s.Assurance, Round: s.Round,
 		})
 	}
-	g.Terms, g.ExpiresAt = GrantTerms{Duration: offer.MaxDuration, Calls: offer.MaxCalls}, instant(now.Add(offer.MaxDuration))
+	g.Terms, g.ExpiresAt = GrantTerms{Duration: offer.MaxDuration, Calls: offer.MaxCalls}, dbTime(now.Add(offer.MaxDuration))
 	return g
 }
 
@@ -178,8 +178,8 @@ func (g Grant) fails(t Ticket, dir Directory, today Plan) string {
 		Caller: t.Caller, OnBehalfOf: t.OnBehalfOf, Decisions: g.Approvals, Tiers: g.Tiers,
 		Plan: Plan{Stages: g.Stages, Distinct: g.Distinct, Round: g.Stages[len(g.Stages)-1].Round, Excluded: t.Plan.Excluded},
 	}
-	if stage, fallen := approved.fallen(dir); fallen {
-		return "an approval is no longer valid" + approved.missed(stage, dir)
+	if stage, unmet := approved.firstUnmetStage(dir); unmet {
+		return "an approval is no longer valid" + approved.lostApprovers(stage, dir)
 	}
 	if more := approved.demandsMore(today, dir); more != "" {
 		return more

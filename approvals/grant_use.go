@@ -29,7 +29,7 @@ func (t Ticket) UseGrant(a Accepted, now time.Time) (Transition, Accepted, error
 	c.record(EventGrantUsed, t.State, Data{GrantUse: &GrantUse{TicketID: a.submission.ID, Number: t.Grant.Used + 1}})
 	c.notify()
 	c.updateCard()
-	a.grant, a.short = c.ticket.Grant, false
+	a.grant, a.firstStageShort = c.ticket.Grant, false
 	return c.done(), a, nil
 }
 
@@ -45,7 +45,7 @@ func (t Ticket) GrantOver(dir Directory, today Plan, now time.Time) *GrantEnd {
 		return &GrantEnd{State: GrantInvalid, Reason: "the data of the approved call was destroyed"}
 	}
 	if why := t.grantFails(dir.At(now), today); why != "" {
-		return &GrantEnd{State: GrantInvalid, Reason: clean(why)}
+		return &GrantEnd{State: GrantInvalid, Reason: cleanDetail(why)}
 	}
 	if today.UpstreamDigest != t.Plan.UpstreamDigest {
 		return &GrantEnd{State: GrantInvalid, Reason: "the upstream's configuration has changed"}
@@ -59,7 +59,7 @@ func (t Ticket) GrantOver(dir Directory, today Plan, now time.Time) *GrantEnd {
 //
 // It returns CodeConflict if the ticket has no grant, and CodeInvalid for a reason that is too long.
 func (t Ticket) EndGrant(actor Actor, end GrantEnd, dir Directory, now time.Time) (Transition, error) {
-	if err := checkWords("the reason", end.Reason, MaxComment); err != nil {
+	if err := checkChars("the reason", end.Reason, MaxComment); err != nil {
 		return Transition{}, err
 	}
 	switch {
@@ -80,17 +80,17 @@ func (t Ticket) EndGrant(actor Actor, end GrantEnd, dir Directory, now time.Time
 }
 
 func grantGone(end GrantEnd) string {
-	return clean("its standing approval no longer applies (" + end.String() + ")")
+	return cleanDetail("its standing approval no longer applies (" + end.String() + ")")
 }
 
-// grantLapsed is [Ticket.lapsed] for a ticket that uses a grant.
-func (t Ticket) grantLapsed(actor Actor, dir Directory, today Plan, now time.Time) (Transition, error) {
+// recheckGrant is [Ticket.recheck] for a ticket that uses a grant.
+func (t Ticket) recheckGrant(actor Actor, dir Directory, today Plan, now time.Time) (Transition, error) {
 	end := t.Grant.Ended
 	if end == nil && !now.Before(t.Grant.ExpiresAt) {
 		end = &GrantEnd{State: GrantExpired}
 	}
 	if why := t.grantFails(dir, today); end == nil && why != "" && today.Action != ActionAllow {
-		end = &GrantEnd{State: GrantInvalid, Reason: clean(why)}
+		end = &GrantEnd{State: GrantInvalid, Reason: cleanDetail(why)}
 	}
 	switch {
 	case end == nil:
@@ -98,7 +98,7 @@ func (t Ticket) grantLapsed(actor Actor, dir Directory, today Plan, now time.Tim
 	case t.State != Approved:
 		return t.giveUp(actor, "approval_withdrawn", "an attempt got no response, and "+grantGone(*end), now), refuse(CodeConflict, "%s", grantGone(*end))
 	case today.Action == ActionDeny || today.OnStale == StaleEnd && t.Plan.OnStale != StaleEnd:
-		return t.failed(actor, string(CodeStalePolicy), grantGone(*end)+"; nothing was sent", now), refuse(CodeStalePolicy, "%s", grantGone(*end))
+		return t.failUnsent(actor, string(CodeStalePolicy), grantGone(*end)+"; nothing was sent", now), refuse(CodeStalePolicy, "%s", grantGone(*end))
 	}
 	return t.reopen(actor, 0, grantGone(*end), dir, now), refuse(CodeConflict, "%s", grantGone(*end))
 }

@@ -1,6 +1,6 @@
 package approvals
 
-// Hold is the reason why all upstream calls are paused, even approved ones.
+// Hold is the reason why no upstream call is sent, even an approved one. It is unrelated to a held request.
 type Hold string
 
 const (

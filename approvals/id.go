@@ -34,8 +34,7 @@ func ValidTicketID(id string) bool {
 	if !ok || len(body) != idLength {
 		return false
 	}
-	// The decoder skips line breaks and ignores the last two bits; comparing the text
-	// again leaves one spelling per id.
+	// The decoder skips line breaks and ignores the last two bits. Encoding again accepts only one spelling of each id.
 	raw, err := idEncoding.DecodeString(body)
 	return err == nil && idEncoding.EncodeToString(raw) == body
 }

@@ -17,7 +17,7 @@ import (
 // It prints as *** with every format verb.
 type Key struct {
 	secret [32]byte
-	// late says that the ticket was submitted without it: its digests are not keyed.
+	// late means that the ticket was submitted without a key, so its digests are not keyed.
 	late bool
 }
 
@@ -51,7 +51,7 @@ func (k Key) Commit(kind string, data []byte) string {
 
 func (k Key) keyed() bool { return !k.late && !k.IsZero() }
 
-// hash is what digests of the ticket are made with.
+// hash returns the hash for the ticket's digests.
 func (k Key) hash() hash.Hash {
 	if k.keyed() {
 		return hmac.New(sha256.New, k.secret[:])

@@ -11,8 +11,8 @@ import (
 	"countersign/approvals"
 )
 
-// Whoever has the audit trail and a list of likely bodies must not find out which it was.
-func TestWhatTheTrailKeepsOfDataCannotBeTriedOutWithoutTheKey(t *testing.T) {
+// The audit trail and a list of likely bodies must not reveal the body.
+func TestDigestsCannotBeGuessedWithoutTheKey(t *testing.T) {
 	t.Parallel()
 	s := submission()
 	s.Call.Key = ticketKey
@@ -36,7 +36,7 @@ func TestATicketThatGotItsKeyLateKeepsItsDigest(t *testing.T) {
 	require.Equal(t, tk.Digest, tk.Binding(upstream).Digest())
 }
 
-func TestAKeyShowsNothing(t *testing.T) {
+func TestKeyIsNeverPrinted(t *testing.T) {
 	t.Parallel()
 	k := approvals.NewKey([32]byte([]byte("0123456789abcdef0123456789abcdef")), false)
 	call := approvals.Call{Upstream: "billing", Key: k}
@@ -51,7 +51,7 @@ func TestAKeyShowsNothing(t *testing.T) {
 	}
 }
 
-func TestShreddingIsForWhatIsOverAndSaysWhy(t *testing.T) {
+func TestShredNeedsAFinalTicketAndAReason(t *testing.T) {
 	t.Parallel()
 	s := submission()
 	s.Call.Key = ticketKey

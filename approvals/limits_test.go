@@ -11,7 +11,7 @@ import (
 	"countersign/approvals"
 )
 
-func TestEveryInputIsTakenUpToItsLimitAndNoFurther(t *testing.T) {
+func TestInputsAreAcceptedUpToTheirLimits(t *testing.T) {
 	t.Parallel()
 	type s = approvals.Submission
 	type try = func(string) (approvals.Transition, error)
@@ -75,7 +75,7 @@ func TestTheSetsOfATierAreCheckedAsThoseOfItsStage(t *testing.T) {
 	}
 }
 
-func TestAPlanThatCannotBeMetSaysHowNearItComes(t *testing.T) {
+func TestUnsatisfiablePlanReportsItsSmallestShortage(t *testing.T) {
 	t.Parallel()
 	s := stage("peer", set(3, "fay"))
 	for _, need := range []approvals.ApproverSet{set(5, "team"), set(2, "fay"), set(9, "team")} {
@@ -84,7 +84,7 @@ func TestAPlanThatCannotBeMetSaysHowNearItComes(t *testing.T) {
 	require.ErrorContains(t, planOf(s).Check(office()), "it needs 5 distinct approvals and the eligible approvers can give 4")
 }
 
-func TestATierIsDueByHoursOfWorkOrByTheClock(t *testing.T) {
+func TestTierIsDueByWorkingHoursOrWallClock(t *testing.T) {
 	t.Parallel()
 	const h = time.Hour
 	work := []approvals.Interval{{From: after(h), To: after(2 * h)}, {From: after(5 * h), To: after(6 * h)}}
@@ -105,7 +105,7 @@ func TestATierIsDueByHoursOfWorkOrByTheClock(t *testing.T) {
 	}
 }
 
-func TestWaitsForRemindersGrowWithoutABoundOfTheirOwn(t *testing.T) {
+func TestReminderBackoffWithoutAMaximum(t *testing.T) {
 	t.Parallel()
 	plan := reminding(time.Hour)
 	plan.Stages[0].RemindBackoff = 3

@@ -21,7 +21,7 @@ import (
 
 var passkey = ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
 
-// signed is a decision as an authenticator signs it (WebAuthn section 6.3.3). Edits are made before it does.
+// signed signs a decision as an authenticator does (WebAuthn section 6.3.3), after applying edits.
 func signed(t *testing.T, d approvals.Decision, key crypto.Signer, edits ...func(*approvals.Assertion)) approvals.Decision {
 	t.Helper()
 	public, err := x509.MarshalPKIXPublicKey(key.Public())
@@ -45,7 +45,7 @@ func signed(t *testing.T, d approvals.Decision, key crypto.Signer, edits ...func
 	return d
 }
 
-// framed are texts, each behind its length.
+// framed joins texts, each prefixed with its length.
 func framed(texts ...string) (out []byte) {
 	for _, s := range texts {
 		out = append(binary.BigEndian.AppendUint64(out, uint64(len(s))), s...)
@@ -53,7 +53,7 @@ func framed(texts ...string) (out []byte) {
 	return out
 }
 
-func TestAChallengeHoldsAllOfTheDecision(t *testing.T) {
+func TestChallengeCoversTheWholeDecision(t *testing.T) {
 	t.Parallel()
 	d := approvals.Decision{Person: "ana", Verdict: approvals.Approve, Stage: 2, Digest: "digest", Comment: "fine"}
 	want := sha256.Sum256(framed("countersign decision/v1", ticketID, "digest", "2", "approve", "ana", "fine", "nonce"))
@@ -75,7 +75,7 @@ func TestPasskeysOfEachKindSignOneDecision(t *testing.T) {
 	}
 }
 
-func TestASignatureThatIsRightDoesNotMakeUpForWhatItSigns(t *testing.T) {
+func TestValidSignatureOverInvalidDataIsRejected(t *testing.T) {
 	t.Parallel()
 	type a = approvals.Assertion
 	d := approvals.Decision{Person: "ana"}
@@ -100,7 +100,7 @@ func TestASignatureThatIsRightDoesNotMakeUpForWhatItSigns(t *testing.T) {
 	require.NoError(t, signed(t, d, passkey, func(a *a) { a.CredentialID = make([]byte, 4096) }).VerifyAssertion(ticketID))
 }
 
-func TestAYesCountsForAsLongAsItHasItsSignature(t *testing.T) {
+func TestApprovalCountsOnlyWithItsSignature(t *testing.T) {
 	t.Parallel()
 	tk := submit(t, signedPlan(), office())
 	d := signed(t, approvals.Decision{Person: "ana", Verdict: approvals.Approve, Digest: tk.Digest}, passkey)
@@ -113,7 +113,7 @@ func TestAYesCountsForAsLongAsItHasItsSignature(t *testing.T) {
 	require.Zero(t, tk.Tally(0, office()).Have)
 }
 
-func TestTheGlassIsBrokenWithASignatureOfTheStageThatItIsIn(t *testing.T) {
+func TestBreakGlassSignsTheCurrentStage(t *testing.T) {
 	t.Parallel()
 	plan := planOf(stage("one", set(1, "team")), stage("two", set(1, "security")))
 	plan.BreakGlass = &approvals.BreakGlass{From: []string{"oncall"}, Assurance: approvals.AssurancePasskey}
@@ -129,7 +129,7 @@ func TestTheGlassIsBrokenWithASignatureOfTheStageThatItIsIn(t *testing.T) {
 	must(t)(tk.Claim(worker, office(), now(plan), start))
 }
 
-func TestABypassWithoutTheSignatureOfTodayDoesNotStand(t *testing.T) {
+func TestBypassFailsANewPasskeyRequirement(t *testing.T) {
 	t.Parallel()
 	plan := planOf(stage("one", set(1, "team")))
 	plan.BreakGlass = &approvals.BreakGlass{From: []string{"oncall"}}

@@ -32,14 +32,13 @@ type Plan struct {
 	PolicyDigest string `json:"policy_digest"`
 	// UpstreamDigest identifies the upstream's configuration; see [Binding].
 	UpstreamDigest string `json:"upstream_digest"`
-	// Stages are met one after the other.
+	// Stages must be met in order.
 	Stages []Stage `json:"stages,omitempty"`
 	// ExpiresIn bounds the time for all decisions together.
 	ExpiresIn time.Duration `json:"expires_in"`
 	// ExecuteWithin bounds the time between the last approval and the call.
 	ExecuteWithin time.Duration `json:"execute_within"`
-	// Idempotent says that upstream may be sent the same call again, with the same
-	// Idempotency-Key, when an outcome is unknown.
+	// Idempotent means that the call may be sent again, with the same Idempotency-Key, if its outcome is unknown.
 	Idempotent bool `json:"idempotent,omitempty"`
 	// Excluded are the people who may not decide: owners of the caller, and the person
 	// on whose behalf it acts.
@@ -145,7 +144,7 @@ const (
 	CommentBoth CommentRule = "both"
 )
 
-// Demands reports whether a verdict needs a comment. Breaking the glass always does.
+// Demands reports whether a verdict needs a comment. Break glass always does.
 func (r CommentRule) Demands(v Verdict) bool {
 	return v == GlassBroken || r == CommentBoth || (r == CommentApprove && v == Approve) || (r == CommentDeny && v == Deny)
 }
@@ -197,11 +196,11 @@ type Mode string
 const (
 	// ModeAdd lets more people decide.
 	ModeAdd Mode = "add"
-	// ModeReplace takes the decision away from those who did not answer.
+	// ModeReplace replaces the stage's approvers.
 	ModeReplace Mode = "replace"
 )
 
-// Tier is one escalation: it fires After the stage began, unless decided by then.
+// Tier is one escalation. It fires After the start of the stage, if the stage is still open.
 type Tier struct {
 	After time.Duration `json:"after"`
 	// To are people and groups, resolved when the tier fires.
@@ -214,7 +213,7 @@ type Tier struct {
 	OffHours bool `json:"off_hours,omitempty"`
 }
 
-// names lists whom a tier asks.
+// names lists the people and groups that a tier asks.
 func (t Tier) names() []string {
 	out := slices.Clone(t.To)
 	for _, set := range t.Need {
@@ -246,19 +245,17 @@ func (t Tier) widen(from []string) []string {
 	return append(append(make([]string, 0, len(from)+len(t.To)), from...), t.To...)
 }
 
-// outlook is a way in which a stage may yet be met: its approver sets by then, and the
-// names that have been asked on the way there.
-type outlook struct {
+// scenario is one way to meet a stage: its approver sets after some tiers, and the names that those tiers ask.
+type scenario struct {
 	sets  []ApproverSet
 	asked []string
 }
 
-// outlooks returns the ways in which a stage may yet be met after fired tiers: one with
-// everybody added before the next tier that replaces, and one after each that does. Those
-// who are replaced and those who replace them never count together. Tiers at or after
+// scenarios returns the ways to meet a stage once fired tiers have fired. There is one before each replacing tier and
+// one after the last tier, because replaced approvers and their replacements never count together. Tiers at or after
 // within never fire; zero means that all do.
-func (s Stage) outlooks(fired int, within time.Duration) []outlook {
-	var out []outlook
+func (s Stage) scenarios(fired int, within time.Duration) []scenario {
+	var out []scenario
 	var asked []string
 	for ; fired < len(s.Escalate); fired++ {
 		tier := s.Escalate[fired]
@@ -266,11 +263,11 @@ func (s Stage) outlooks(fired int, within time.Duration) []outlook {
 			break
 		}
 		if tier.Mode == ModeReplace {
-			out = append(out, outlook{s.sets(fired), slices.Clone(asked)})
+			out = append(out, scenario{s.sets(fired), slices.Clone(asked)})
 		}
 		asked = append(asked, tier.names()...)
 	}
-	return append(out, outlook{s.sets(fired), asked})
+	return append(out, scenario{s.sets(fired), asked})
 }
 
 // Check returns nil if the people in dir can meet the plan. It rejects a quorum below one, a plan without stages, and
@@ -299,16 +296,16 @@ func (p Plan) checkStages(dir Directory) error {
 			return err
 		}
 	}
-	if missing := (reach{plan: p, self: p.excluded(), dir: dir.until(p.ExpiresIn)}).shortfall(maxOutlooks); missing != nil {
+	if missing := (feasibility{plan: p, self: p.excluded(), dir: dir.returningWithin(p.ExpiresIn)}).shortfall(maxScenarios); missing != nil {
 		return refuse(CodeUnsatisfiable, "rule %q cannot be satisfied: it needs %d distinct approvals and the eligible approvers "+
 			"can give %d (people who count as the requester are excluded)%s",
-			p.Rule, missing.needed, missing.have, p.vacant(dir))
+			p.Rule, missing.needed, missing.have, p.emptyGroups(dir))
 	}
 	return nil
 }
 
-// vacant names the user groups that a plan asks and that nobody is in.
-func (p Plan) vacant(dir Directory) string {
+// emptyGroups describes the plan's user groups and schedules that have no members.
+func (p Plan) emptyGroups(dir Directory) string {
 	var out []string
 	for _, name := range p.Asks() {
 		id, live := dir.Live[name]
@@ -323,9 +320,9 @@ func (p Plan) vacant(dir Directory) string {
 	return strings.Join(out, "")
 }
 
-// short reports whether those who are asked first cannot complete the first stage.
-func (p Plan) short(dir Directory) bool {
-	return p.Action == ActionApprove && (reach{plan: p, self: p.excluded(), dir: dir, alone: true}).shortfall(1) != nil
+// firstStageShort reports whether the initial approvers cannot complete the first stage.
+func (p Plan) firstStageShort(dir Directory) bool {
+	return p.Action == ActionApprove && (feasibility{plan: p, self: p.excluded(), dir: dir, currentOnly: true}).shortfall(1) != nil
 }
 
 func (s Stage) check() error {
@@ -339,7 +336,7 @@ func (s Stage) check() error {
 		return err
 	}
 	for _, tier := range s.Escalate {
-		if !tier.plain() {
+		if !tier.valid() {
 			return refuse(CodeUnsatisfiable, "stage %q has an escalation tier that neither adds nor replaces approvers", s.Name)
 		}
 		if err := s.checkSets(tier.Need); err != nil {
@@ -349,8 +346,8 @@ func (s Stage) check() error {
 	return nil
 }
 
-// plain reports whether a tier says whom it asks, in one way only.
-func (t Tier) plain() bool {
+// valid reports whether a tier names its approvers in exactly one way that fits its mode.
+func (t Tier) valid() bool {
 	switch t.Mode {
 	case ModeAdd:
 		return len(t.To) > 0 && len(t.Need) == 0
@@ -376,7 +373,7 @@ func (s Stage) checkSets(sets []ApproverSet) error {
 // MaxApprovals bounds the approvals that one approver set may ask for.
 const MaxApprovals = 1000
 
-// checkTimes refuses a plan whose ticket would be over before anybody could act on it.
+// checkTimes refuses a plan that leaves no time to decide or to send.
 func (p Plan) checkTimes() error {
 	if p.Action == ActionApprove && p.ExpiresIn <= 0 {
 		return refuse(CodeUnsatisfiable, "rule %q leaves no time to decide", p.Rule)
@@ -387,7 +384,7 @@ func (p Plan) checkTimes() error {
 	return nil
 }
 
-// excluded merges the people frozen into the plan with others (today's owners).
+// excluded returns the people who are excluded in the plan, together with more, such as the caller's current owners.
 func (p Plan) excluded(more ...[]string) map[string]bool {
 	out := make(map[string]bool, len(p.Excluded))
 	for _, names := range append(more, p.Excluded) {
@@ -398,8 +395,8 @@ func (p Plan) excluded(more ...[]string) map[string]bool {
 	return out
 }
 
-// freeze fixes what may only become less from here on: who is excluded, whom each name
-// stands for, and who decides for those who are away.
+// freeze records who is excluded, the members of each approver name, and the delegates of absent people. From then on
+// the set of approvers can only shrink.
 func (p Plan) freeze(dir Directory, excluded ...[]string) Plan {
 	known := p.excluded()
 	p.Excluded = slices.Clone(p.Excluded)
@@ -409,19 +406,18 @@ func (p Plan) freeze(dir Directory, excluded ...[]string) Plan {
 			p.Excluded = append(p.Excluded, name)
 		}
 	}
-	live := p.alive(dir, p.Asks())
-	p.Roster, p.Delegates = p.enrol(dir, p.asked(), live)
+	live := p.liveGroups(dir, p.Asks())
+	p.Roster, p.Delegates = p.extendRoster(dir, p.asked(), live)
 	p.Live = live
 	return p
 }
 
-// frozen reports whether the plan says whom its names stood for. Plans made before there
-// were rosters do not.
+// frozen reports whether the plan records the members of its names. Plans that predate rosters do not.
 func (p Plan) frozen() bool { return p.Roster != nil || p.Live != nil }
 
-// alive returns the live names of a plan with those of further ones. What a name stands for
-// already it keeps, be it people or a user group.
-func (p Plan) alive(dir Directory, names []string) map[string]string {
+// liveGroups returns the plan's Live with the user groups among names added. A name that the plan already has keeps its
+// meaning, as a roster or as a user group.
+func (p Plan) liveGroups(dir Directory, names []string) map[string]string {
 	out := maps.Clone(p.Live)
 	for _, name := range names {
 		_, listed := p.Roster[name]
@@ -461,19 +457,19 @@ func (p Plan) asked() []string {
 	return out
 }
 
-// enrol returns the roster and the delegates with those of further names, of which live
-// ones are looked up whenever it matters and so are not in it. What a name stands for
-// already it keeps, and one that has become live since the plan was made stands for nobody.
-func (p Plan) enrol(dir Directory, asked []string, live map[string]string) (roster map[string][]string, delegates map[string]string) {
+// extendRoster returns the plan's roster and delegates with the asked names added. Live groups are left out, because
+// they are looked up on each check. A name that is already in the roster keeps its members. A name that has become a
+// live group since the plan was made gets none.
+func (p Plan) extendRoster(dir Directory, asked []string, live map[string]string) (roster map[string][]string, delegates map[string]string) {
 	roster, delegates = maps.Clone(p.Roster), maps.Clone(p.Delegates)
-	before := p.before(dir)
+	before := p.alreadyAsked(dir)
 	for _, name := range asked {
 		if _, known := roster[name]; known {
 			continue
 		}
 		people := []string{}
 		if dir.Live[name] == live[name] {
-			people = distinct(make([]string, 0, len(dir.behind(name))), dir.members([]string{name}))
+			people = sortedUnion(make([]string, 0, len(dir.expand(name))), dir.members([]string{name}))
 		}
 		if live[name] == "" {
 			if roster == nil {
@@ -482,7 +478,7 @@ func (p Plan) enrol(dir Directory, asked []string, live map[string]string) (rost
 			roster[name] = people
 		}
 		for _, person := range people {
-			// Who was asked before keeps deciding alone, or through whom they had then.
+			// A person who was asked earlier keeps the delegate that they had then, or none.
 			if to := dir.delegate(person); to != "" && !before[person] {
 				if delegates == nil {
 					delegates = make(map[string]string)
@@ -494,8 +490,8 @@ func (p Plan) enrol(dir Directory, asked []string, live map[string]string) (rost
 	return roster, delegates
 }
 
-// before is everybody whom a plan has asked already.
-func (p Plan) before(dir Directory) map[string]bool {
+// alreadyAsked returns everyone whom the plan has asked so far.
+func (p Plan) alreadyAsked(dir Directory) map[string]bool {
 	out := make(map[string]bool)
 	for _, people := range p.Roster {
 		for _, person := range people {

@@ -13,7 +13,7 @@ import (
 	"countersign/approvals"
 )
 
-func TestCheckRefusesWhatNobodyCouldMeetOrEverybodyWould(t *testing.T) {
+func TestCheckRefusesUnsatisfiableAndEmptyQuorums(t *testing.T) {
 	t.Parallel()
 	tier := func(mode approvals.Mode, to ...string) approvals.Stage {
 		s := stage("x", set(1, "team"))
@@ -80,7 +80,7 @@ func TestCheckAcceptsWhatEscalationCanMeet(t *testing.T) {
 	}
 }
 
-func TestCheckGivesUpOnAPlanOfTooManyTurns(t *testing.T) {
+func TestCheckBoundsItsScenarios(t *testing.T) {
 	t.Parallel()
 	plan := planOf()
 	for range 12 {
@@ -93,7 +93,7 @@ func TestCheckGivesUpOnAPlanOfTooManyTurns(t *testing.T) {
 	requireCode(t, approvals.CodeUnsatisfiable, plan.Check(office()))
 }
 
-func TestPlanThatIsNotUnderstoodIsRefused(t *testing.T) {
+func TestPlanWithUnknownValuesIsRefused(t *testing.T) {
 	t.Parallel()
 	for name, edit := range map[string]func(*approvals.Plan){
 		"no action":               func(p *approvals.Plan) { p.Action = "" },
@@ -113,7 +113,7 @@ func TestPlanThatIsNotUnderstoodIsRefused(t *testing.T) {
 	}
 }
 
-func TestRulesThatNeedNobodyActAtOnce(t *testing.T) {
+func TestAllowAndDenyRulesActAtOnce(t *testing.T) {
 	t.Parallel()
 	plan := planOf()
 	plan.Action = approvals.ActionAllow
@@ -157,7 +157,7 @@ func TestUnknownNamesResolveToNobody(t *testing.T) {
 	}
 }
 
-func TestSlackUserIsFoundOnlyWhenUnmistakable(t *testing.T) {
+func TestSlackUserIsFoundOnlyIfUnique(t *testing.T) {
 	t.Parallel()
 	dir := office()
 	p, ok := dir.BySlack("U-ana")
@@ -184,7 +184,7 @@ func TestErrorsAreMatchedByCode(t *testing.T) {
 	require.Contains(t, err.Error(), "conflict: the outcome is not unknown")
 }
 
-// everything is a plan in which every field says something.
+// everything returns a plan with every field set.
 func everything() approvals.Plan {
 	p := planOf(stage("peer", set(1, "team"), set(1, "oncall")), stage("security", set(1, "security")))
 	p.Reason, p.Idempotent, p.Excluded, p.Redact = "a reason", true, []string{"gus"}, []string{"body.ssn"}
@@ -204,8 +204,7 @@ func everything() approvals.Plan {
 	return p
 }
 
-// TestFrozenPlanIsGolden: what is written down of a plan, as the audit trail and the
-// database have it, changes only on purpose.
+// The stored form of a plan must not change by accident.
 func TestFrozenPlanIsGolden(t *testing.T) {
 	t.Parallel()
 	dir := away(watched("fay"), "bo", "eve", 1000)
@@ -227,7 +226,7 @@ func TestFrozenPlanIsGolden(t *testing.T) {
 	show("event-tightened.golden", tr.Events[0].Data)
 }
 
-// TestGoldenPlanHasEveryField: one that is added later is in the golden file, too.
+// A new field must be added to the golden file.
 func TestGoldenPlanHasEveryField(t *testing.T) {
 	t.Parallel()
 	dir := away(watched("fay"), "bo", "eve", 1000)
@@ -244,8 +243,8 @@ func TestGoldenPlanHasEveryField(t *testing.T) {
 	}
 }
 
-// TestRosterOfEarlierPlansIsWhoeverIsThere: tickets from before there were rosters.
-func TestRosterOfEarlierPlansIsWhoeverIsThere(t *testing.T) {
+// This covers tickets that predate rosters.
+func TestPlanWithoutARosterUsesCurrentMembers(t *testing.T) {
 	t.Parallel()
 	dir := office()
 	plan := planOf(stage("peer", set(1, "team")))

@@ -76,7 +76,7 @@ func (t Ticket) RecordPreview(actor Actor, p Preview, now time.Time) (Transition
 	c.record(EventPreviewed, t.State, Data{PreviewDigest: p.Digest(t.Call.Key)})
 	c.notify()
 	c.updateCard() // a reopened ticket may have cards
-	c.arm()
+	c.resetTimer()
 	return c.done(), nil
 }
 
@@ -102,7 +102,7 @@ func (c *change) requestPreview() {
 	if c.ticket.AwaitsPreview() && slices.ContainsFunc(c.events, func(e Event) bool {
 		return e.Type == EventCreated || e.Type == EventReopened || e.Type == EventTightened
 	}) {
-		c.then(FetchPreview{TicketID: c.ticket.ID})
+		c.enqueue(FetchPreview{TicketID: c.ticket.ID})
 	}
 }
 

@@ -12,8 +12,7 @@ import (
 
 type rapidly struct{ *rapid.T }
 
-// pick tosses coins: a number drawn from a range is so biased towards its ends that
-// hardly a ticket would get as far as being executed.
+// pick draws single bits. rapid's ranges favour their ends so much that few tickets would reach execution.
 func (r rapidly) pick(n int) int {
 	out := 0
 	for range bits.Len(uint(n-1)) + 2 {
@@ -30,28 +29,27 @@ func (r rapidly) fatalf(format string, args ...any) { r.Fatalf(format, args...) 
 func TestE2ERandomSequencesKeepTheInvariants(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(rt *rapid.T) {
-		l := &life{chooser: rapidly{rt}}
+		l := &history{chooser: rapidly{rt}}
 		if l.open(true) {
 			l.run(60)
 		}
 	})
 }
 
-// approve tries one approval, whose answer is compared with the model's.
-func (l *life) approve(who string) bool {
+// approve tries one approval, and compares the result with the model's.
+func (l *history) approve(who string) bool {
 	d := approvals.Decision{Person: who, Verdict: approvals.Approve, Stage: l.ticket.Stage, Digest: l.ticket.Digest, Comment: "yes"}
 	before := l.ticket
-	tr, err := l.judged(d)()
+	tr, err := l.checkDecision(d)()
 	l.take("approve", before, tr, err)
 	return err == nil
 }
 
-// TestE2EAcceptedPlanIsNeverStuck: whatever votes are taken in whatever order, what is left
-// can still be completed. Every answer is that of the brute-force model.
+// After any accepted votes in any order, the plan can still be completed. Every result matches the reference model.
 func TestE2EAcceptedPlanIsNeverStuck(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(rt *rapid.T) {
-		l := &life{chooser: rapidly{rt}, plain: true}
+		l := &history{chooser: rapidly{rt}, plain: true}
 		if !l.open(false) || l.plan.Action != approvals.ActionApprove {
 			return
 		}
@@ -66,9 +64,9 @@ func TestE2EAcceptedPlanIsNeverStuck(t *testing.T) {
 	})
 }
 
-// complete brings the ticket to its end with the votes there are, letting tiers fire when
-// nobody's vote is taken. Time itself is no obstacle here.
-func (l *life) complete() {
+// complete approves the ticket with the remaining votes, firing tiers when no vote is accepted. It ignores the
+// deadline.
+func (l *history) complete() {
 	for progress := true; progress && l.ticket.State.Open(); {
 		progress = slices.ContainsFunc(crowd, func(who string) bool { return l.ticket.State.Open() && l.approve(who) })
 		if !progress {
@@ -77,8 +75,8 @@ func (l *life) complete() {
 	}
 }
 
-// escalate fires the next tier, unless there is none or it takes the decision away.
-func (l *life) escalate() bool {
+// escalate fires the next tier, unless there is none or it replaces approvers.
+func (l *history) escalate() bool {
 	t, n := l.ticket, l.steps[l.ticket.Stage].fired
 	tiers := t.Plan.Stages[t.Stage].Escalate
 	if n == len(tiers) || tiers[n].Mode == approvals.ModeReplace {
@@ -94,12 +92,11 @@ func (l *life) escalate() bool {
 	return true
 }
 
-// TestE2EPendingReplacementLeavesNoTicketStuck: votes are not spent in the hope that a
-// tier will put others in the place of those who are needed.
+// A needed approver's vote is reserved even if a later tier could replace them.
 func TestE2EPendingReplacementLeavesNoTicketStuck(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(rt *rapid.T) {
-		l := &life{chooser: rapidly{rt}, plain: true}
+		l := &history{chooser: rapidly{rt}, plain: true}
 		if !l.open(true) || !slices.ContainsFunc(l.plan.Stages, func(s approvals.Stage) bool { return replacement(s) >= 0 }) {
 			return
 		}
@@ -111,7 +108,7 @@ func TestE2EPendingReplacementLeavesNoTicketStuck(t *testing.T) {
 			}
 		}
 		if plain.Check(l.dir) != nil {
-			return // it lives by its replacements
+			return // the plan can be met only through replacements
 		}
 		for range l.pick(10) {
 			if l.ticket.State.Open() {
@@ -123,7 +120,7 @@ func TestE2EPendingReplacementLeavesNoTicketStuck(t *testing.T) {
 	})
 }
 
-// replacement is the first tier that takes the decision away, negative for none.
+// replacement returns the index of the first replacing tier, or -1.
 func replacement(s approvals.Stage) int {
 	return slices.IndexFunc(s.Escalate, func(t approvals.Tier) bool { return t.Mode == approvals.ModeReplace })
 }

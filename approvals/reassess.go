@@ -22,25 +22,24 @@ func (t Ticket) Reassess(dir Directory, now time.Time) (Transition, error) {
 	return c.done(), nil
 }
 
-// reassess lets the tiers of an open ticket fire until those who are asked can complete
-// its stage, and notes whether that helped.
+// reassess fires the tiers of an open ticket until its approvers can complete the stage, and then updates the stall.
 func (c *change) reassess(dir Directory) {
 	for c.ticket.State.Open() {
-		missing := c.ticket.ahead(dir, true).shortfall(1)
+		missing := c.ticket.remaining(dir, true).shortfall(1)
 		if missing == nil || c.ticket.tiersOf(c.ticket.Stage) >= len(c.ticket.Plan.Stages[c.ticket.Stage].Escalate) {
-			c.stall(dir)
+			c.updateStall(dir)
 			return
 		}
 		c.escalate(dir, "out of reach: "+missing.String()+" by the current approvers")
 		c.settle(dir)
-		c.arm()
+		c.resetTimer()
 	}
 }
 
-// stall notes whether what is left of the plan can be completed by anybody.
-func (c *change) stall(dir Directory) {
+// updateStall records whether the rest of the plan can still be met.
+func (c *change) updateStall(dir Directory) {
 	t := c.ticket
-	missing := t.ahead(dir.until(t.ExpiresAt.Sub(c.now)), false).shortfall(maxOutlooks)
+	missing := t.remaining(dir.returningWithin(t.ExpiresAt.Sub(c.now)), false).shortfall(maxScenarios)
 	switch {
 	case missing != nil && t.Stalled == nil:
 		c.record(EventStalled, t.State, Data{Stage: &t.Stage, Reason: missing.String() + " by the remaining approvers"})
@@ -52,9 +51,10 @@ func (c *change) stall(dir Directory) {
 	}
 }
 
-// ahead is what is left of the plan: all of it, or the current stage as it is asked now.
-func (t Ticket) ahead(dir Directory, alone bool) reach {
-	return reach{
-		plan: t.Plan, stage: t.Stage, tiers: t.Tiers, votes: t.Decisions, self: t.self(dir), dir: t.standing(dir), alone: alone,
+// remaining returns the feasibility check for the rest of the plan, or for only the current stage with its current
+// approvers.
+func (t Ticket) remaining(dir Directory, currentOnly bool) feasibility {
+	return feasibility{
+		plan: t.Plan, stage: t.Stage, tiers: t.Tiers, votes: t.Decisions, self: t.requesters(dir), dir: t.restrict(dir), currentOnly: currentOnly,
 	}
 }

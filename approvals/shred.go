@@ -12,7 +12,7 @@ func (t Ticket) Shred(actor Actor, reason string, now time.Time) (Transition, er
 	if reason == "" {
 		return Transition{}, refuse(CodeInvalid, "the reason is empty")
 	}
-	if err := checkWords("the reason", reason, MaxComment); err != nil {
+	if err := checkChars("the reason", reason, MaxComment); err != nil {
 		return Transition{}, err
 	}
 	switch {

@@ -9,8 +9,8 @@ const (
 	// NeedsInfo waits for the requester to answer a question. Reminders and escalation pause; the deadline does not.
 	// Decisions are still accepted.
 	NeedsInfo State = "needs_info"
-	// Approved has its quorum (or an allow rule) and waits for a worker. A claim may be
-	// held in this state: claimed, but provably not sent.
+	// Approved has its quorum, or an allow rule, and waits for a worker. A worker may have claimed it, but has not sent
+	// it.
 	Approved State = "approved"
 	// Executing means that the intent to send is committed. From here on the call may have been sent, and it is sent
 	// again only if the upstream is idempotent.
@@ -54,8 +54,7 @@ func (s State) Final() bool {
 // Open reports whether approvers may still decide.
 func (s State) Open() bool { return s == Pending || s == NeedsInfo }
 
-// legal is the whole transition table. Staying in a state (a vote short of the quorum,
-// a reminder, a delivery attempt) is always legal and not listed.
+// legal lists all transitions. Staying in a state, as after a reminder or a vote short of the quorum, is always legal.
 var legal = map[State][]State{
 	Pending:        {NeedsInfo, Approved, Denied, Expired, Cancelled},
 	NeedsInfo:      {Pending, Approved, Denied, Expired, Cancelled},
@@ -86,10 +85,10 @@ const (
 	CallbackNone CallbackState = "none"
 	// CallbackPending means that the final event is not due yet or is being retried.
 	CallbackPending CallbackState = "pending"
-	// CallbackDelivered means that the receiver answered 2xx.
+	// CallbackDelivered means that the receiver responded with 2xx.
 	CallbackDelivered CallbackState = "delivered"
-	// CallbackExhausted is the dead letter: attempts used up, stopped by the receiver,
-	// or refused by egress policy.
+	// CallbackExhausted means that delivery has stopped: the attempts are used up, or the receiver or the egress policy
+	// refused it.
 	CallbackExhausted CallbackState = "exhausted"
 )
 

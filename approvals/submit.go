@@ -15,16 +15,15 @@ const (
 	MaxAnswer        = 4096
 )
 
-// Limits of the domain, in bytes unless said otherwise. Every free text on every verb
-// has one.
+// Other limits, in bytes unless they count items. Every free text has one.
 const (
 	MaxMetadataKeys  = 32
 	MaxMetadataKey   = 64
 	MaxMetadataValue = 512
 	// MaxDetail limits a worker's error text. Longer text is truncated, not refused.
 	MaxDetail      = 1000
-	MaxName        = 320 // of a caller, an upstream, or whom the call is made for
-	MaxRef         = 600 // of the key or token that a submission came with
+	MaxName        = 320 // of a caller, an upstream or on_behalf_of
+	MaxRef         = 600 // of the key or token of a submission
 	MaxMethod      = 32
 	MaxPath        = 8192
 	MaxQuery       = 16384
@@ -45,7 +44,7 @@ type Callback struct {
 
 func (c *Callback) wants(typ EventType) bool {
 	if c == nil || !slices.Contains(CallbackEvents(), typ) {
-		return false // a delivery that asked for news of deliveries would never end
+		return false // callbacks about callbacks would never end
 	}
 	if typ.final() || typ == EventStalled {
 		return true
@@ -112,8 +111,8 @@ type Accepted struct {
 	submission Submission
 	plan       Plan
 	dir        Directory
-	// short is set when those who are asked first cannot complete the first stage.
-	short bool
+	// firstStageShort is set if the initial approvers cannot complete the first stage.
+	firstStageShort bool
 	// offer is the plan's offer with the call's pinned values. grant is set if a standing approval covers the call.
 	offer *GrantOffer
 	grant *Grant
@@ -129,7 +128,7 @@ func Accept(s Submission, plan Plan, dir Directory) (Accepted, error) {
 		return Accepted{}, err
 	}
 	if s.Callback != nil && len(s.Callback.Events) == 0 {
-		s.Callback = &Callback{URL: s.Callback.URL, Payload: s.Callback.Payload} // one form of none, whatever it went through
+		s.Callback = &Callback{URL: s.Callback.URL, Payload: s.Callback.Payload} // an empty list becomes nil, as it does in storage
 	}
 	if s.Supersedes != "" && !ValidTicketID(s.Supersedes) {
 		return Accepted{}, refuse(CodeInvalid, "supersedes is not the id of a ticket")
@@ -137,8 +136,8 @@ func Accept(s Submission, plan Plan, dir Directory) (Accepted, error) {
 	if err := s.checkAuthor(plan); err != nil {
 		return Accepted{}, err
 	}
-	s.NotBefore = instant(s.NotBefore)
-	plan = plan.freeze(dir, dir.Owners[s.Caller], dir.known(s.OnBehalfOf))
+	s.NotBefore = dbTime(s.NotBefore)
+	plan = plan.freeze(dir, dir.Owners[s.Caller], dir.resolve(s.OnBehalfOf))
 	if err := plan.Check(dir); err != nil {
 		return Accepted{}, err
 	}
@@ -147,14 +146,14 @@ func Accept(s Submission, plan Plan, dir Directory) (Accepted, error) {
 	}
 	offer := plan.Grants
 	plan.Grants = offer.freeze(s.Call.Key)
-	return Accepted{submission: s, plan: plan, dir: dir, short: plan.short(dir), offer: offer}, nil
+	return Accepted{submission: s, plan: plan, dir: dir, firstStageShort: plan.firstStageShort(dir), offer: offer}, nil
 }
 
 // Open opens the ticket.
 func (a Accepted) Open(now time.Time) Transition {
 	s, plan := a.submission, a.plan
-	now = instant(now)
-	expires := instant(now.Add(max(plan.ExpiresIn, time.Microsecond)))
+	now = dbTime(now)
+	expires := dbTime(now.Add(max(plan.ExpiresIn, time.Microsecond)))
 	actor := s.Author
 	if actor == (Actor{}) {
 		actor = Actor{Kind: ActorCaller, Name: s.Caller, Via: "api", Ref: s.Ref}
@@ -168,15 +167,14 @@ func (a Accepted) Open(now time.Time) Transition {
 		return c.done()
 	}
 	c.begin(plan)
-	if a.short {
+	if a.firstStageShort {
 		c.reassess(a.dir.At(now))
 	}
 	return c.done()
 }
 
-// checkAuthor keeps a person from using what a caller may do without being asked. They put a
-// changed call in the place of one that is there, in their own name, so that they are among
-// the excluded, and somebody else decides on it.
+// checkAuthor keeps a person from using a caller's allow rules. A person may only replace an existing call, on their
+// own behalf. They then count as the requester, and another person must approve.
 func (s Submission) checkAuthor(plan Plan) error {
 	switch {
 	case s.Author == (Actor{}):
@@ -199,7 +197,7 @@ func (c *change) begin(plan Plan) {
 		c.approve("allowed by rule")
 	case ActionApprove:
 		c.notify()
-		c.arm()
+		c.resetTimer()
 	case ActionDeny:
 		c.actor = rule
 		c.record(EventDenied, Denied, Data{
@@ -242,8 +240,8 @@ func (s Submission) binding(upstreamDigest string, expires time.Time) Binding {
 	return b
 }
 
-// Binding returns what the ticket's approvals are bound to, with the upstream's
-// configuration as it is now. Its digest must equal the ticket's when the call is made.
+// Binding returns what the ticket's approvals are bound to, given the digest of the upstream's current configuration.
+// Its digest must equal the ticket's when the call is sent.
 func (t Ticket) Binding(upstreamDigest string) Binding {
 	s := Submission{
 		Caller: t.Caller, OnBehalfOf: t.OnBehalfOf, Call: t.Call, Callback: t.Callback, NotBefore: t.NotBefore,
@@ -265,7 +263,7 @@ func (s Submission) check() error {
 			return err
 		}
 	}
-	if err := checkWords("justification", s.Justification, MaxJustification); err != nil {
+	if err := checkChars("justification", s.Justification, MaxJustification); err != nil {
 		return err
 	}
 	if err := s.Call.check(); err != nil {
@@ -301,16 +299,16 @@ func checkText(what, s string, limit int) error {
 	return nil
 }
 
-// checkWords is checkText for what people write, whose limit is in characters.
-func checkWords(what, s string, limit int) error {
+// checkChars is checkText for text that people write, whose limit is in characters.
+func checkChars(what, s string, limit int) error {
 	if n := utf8.RuneCountInString(s); n > limit {
 		return refuse(CodeInvalid, "%s is %d characters long, at most %d are allowed", what, n, limit)
 	}
 	return checkText(what, s, limit*utf8.UTFMax)
 }
 
-// clean is Mend for the audit trail.
-func clean(s string) string { return Mend(s, MaxDetail) }
+// cleanDetail is Mend with the limit for a detail in an event.
+func cleanDetail(s string) string { return Mend(s, MaxDetail) }
 
 // Mend makes machine-generated text safe to store and truncates it to a byte limit. It never refuses text, because the
 // event that carries it must be recorded.

@@ -48,7 +48,7 @@ func TestSubmitKeepsEverythingWithinItsLimit(t *testing.T) {
 	}
 }
 
-func TestSubmitCountsWhatItTakes(t *testing.T) {
+func TestSubmitBoundsCountsAndSizes(t *testing.T) {
 	t.Parallel()
 	for name, edit := range map[string]func(*approvals.Submission){
 		"metadata": func(s *approvals.Submission) {
@@ -114,7 +114,7 @@ func TestTicketDoesNotShareItsMetadataWithTheSubmission(t *testing.T) {
 	require.Equal(t, "991", tr.Ticket.Metadata["case"])
 }
 
-func TestAPersonChangesACallInTheirOwnNameAndOthersDecide(t *testing.T) {
+func TestPersonWhoChangesACallCannotApproveIt(t *testing.T) {
 	t.Parallel()
 	author := approvals.Actor{Kind: approvals.ActorPerson, Name: "ana", Via: "console", Ref: "ses_1"}
 	changed := func(edit ...func(*approvals.Submission)) approvals.Submission {

@@ -31,20 +31,19 @@ func (t Tally) Met() bool { return t.Needed > 0 && t.Have >= t.Needed }
 // Refused reports whether enough people denied. The zero Tally is not refused.
 func (t Tally) Refused() bool { return t.DenialsNeeded > 0 && t.Denials >= t.DenialsNeeded }
 
-// stands reports whether the stage lets the call through: a no beats a yes.
-func (t Tally) stands() bool { return t.Met() && !t.Refused() }
+// passes reports whether the stage is met and not denied.
+func (t Tally) passes() bool { return t.Met() && !t.Refused() }
 
-// assignment matches people to the places of approver sets: a bipartite matching found
-// by augmenting paths (Kuhn), so that a person who fits several sets is counted where
-// it helps most and nobody's vote is wasted.
+// assignment matches people to the places of approver sets. It is a bipartite matching by augmenting paths (Kuhn's
+// algorithm), so a person who fits several sets counts where no vote is wasted.
 type assignment struct {
 	fits  []map[string]bool // per set: who may take a place there
 	room  []int             // per set: number of places
 	taken [][]string        // per set: who holds a place
 }
 
-// add adds the places of approver sets, for those who have given votes and those in whose place they have. A group may have
-// thousands of other members.
+// add adds the places of approver sets. It considers only the voters and the people they voted for, because a group may
+// have thousands of members.
 func (a *assignment) add(sets []ApproverSet, votes []Decision, dir Directory) {
 	for _, set := range sets {
 		fits := make(map[string]bool, len(votes))
@@ -60,19 +59,18 @@ func (a *assignment) add(sets []ApproverSet, votes []Decision, dir Directory) {
 	}
 }
 
-// speak lets the giver of a vote take the places of the one they gave it for, as long as
-// both are there.
-func (a *assignment) speak(d Decision, dir Directory) {
+// applyDelegation lets a delegate take the places of the person they voted for, while both are active and the
+// delegation holds.
+func (a *assignment) applyDelegation(d Decision, dir Directory) {
 	if d.For == "" {
 		return
 	}
 	for i := range a.fits {
-		a.fits[i][d.Person] = dir.counts(d.Person) && dir.acts(d.Person, d.For) && a.fits[i][d.For]
+		a.fits[i][d.Person] = dir.active(d.Person) && dir.delegationHolds(d.Person, d.For) && a.fits[i][d.For]
 	}
 }
 
-// place gives a person one place if any arrangement has room for them, moving others
-// when that makes room.
+// place gives a person a place if there is one, moving others to make room.
 func (a *assignment) place(person string) { a.try(person, make([]bool, len(a.fits))) }
 
 func (a *assignment) try(person string, visited []bool) bool {
@@ -109,7 +107,7 @@ func (a *assignment) needed() (n int) {
 	return n
 }
 
-func (a *assignment) everybody() map[string]bool {
+func (a *assignment) candidates() map[string]bool {
 	out := make(map[string]bool)
 	for _, fits := range a.fits {
 		for name := range fits {
@@ -119,20 +117,19 @@ func (a *assignment) everybody() map[string]bool {
 	return out
 }
 
-type missing struct{ needed, have int }
+type shortage struct{ needed, have int }
 
-func (m *missing) String() string {
+func (m *shortage) String() string {
 	return fmt.Sprintf("of %d needed approvals only %d can be given", m.needed, m.have)
 }
 
-// fill places as many people as fit and reports what is still missing. Nil means that
-// every place is filled.
-func (a *assignment) fill() *missing {
-	for _, name := range Names(a.everybody()) {
+// fill places as many people as possible. It returns the shortage, or nil if every place is filled.
+func (a *assignment) fill() *shortage {
+	for _, name := range Names(a.candidates()) {
 		a.place(name)
 	}
 	if a.have() < a.needed() {
-		return &missing{needed: a.needed(), have: a.have()}
+		return &shortage{needed: a.needed(), have: a.have()}
 	}
 	return nil
 }
@@ -140,16 +137,16 @@ func (a *assignment) fill() *missing {
 // Tally counts a stage's decisions using the current membership in dir. An approval stops counting when the approver
 // leaves the group. No decision counts from a person who has become an owner of the caller. A denial still counts after
 // the person leaves.
-func (t Ticket) Tally(stage int, dir Directory) Tally { return t.tally(stage, dir, t.self(dir)) }
+func (t Ticket) Tally(stage int, dir Directory) Tally { return t.tally(stage, dir, t.requesters(dir)) }
 
-// tally is Tally with other people who count as the requester.
+// tally is Tally with the given people counting as the requester.
 func (t Ticket) tally(stage int, dir Directory, self map[string]bool) Tally {
 	if stage < 0 || stage >= len(t.Plan.Stages) {
 		return Tally{}
 	}
 	s := t.Plan.Stages[stage]
 	a := &assignment{}
-	a.add(t.setsOf(stage), t.Decisions, t.standing(dir))
+	a.add(t.setsOf(stage), t.Decisions, t.restrict(dir))
 	out := Tally{DenialsNeeded: max(s.Denials, 1), Needed: a.needed()}
 	for _, d := range t.Decisions {
 		if d.Stage != stage || self[d.Person] || self[d.For] {
@@ -160,7 +157,7 @@ func (t Ticket) tally(stage int, dir Directory, self map[string]bool) Tally {
 			if s.Assurance != AssuranceNone && d.Assertion == nil {
 				continue
 			}
-			a.speak(d, dir)
+			a.applyDelegation(d, dir)
 			a.place(d.Person)
 		case Deny:
 			out.Denials++
@@ -179,14 +176,14 @@ func (t Ticket) setsOf(stage int) []ApproverSet {
 	return t.Plan.Stages[stage].sets(t.tiersOf(stage))
 }
 
-// self is everybody who counts as the requester: frozen at submit, owner today, or the
-// person the call is made for.
-func (t Ticket) self(dir Directory) map[string]bool {
-	return t.Plan.excluded(dir.Owners[t.Caller], dir.known(t.OnBehalfOf))
+// requesters returns everyone who counts as the requester: those excluded at submit, the caller's current owners, and
+// the person it acts for.
+func (t Ticket) requesters(dir Directory) map[string]bool {
+	return t.Plan.excluded(dir.Owners[t.Caller], dir.resolve(t.OnBehalfOf))
 }
 
-// WaitingFor lists the people who could still decide on the current stage. All may deny;
-// an approval by some of them may turn out not to be needed.
+// WaitingFor lists the people who can still decide on the current stage. All may deny, but not every approval may be
+// needed.
 func (t Ticket) WaitingFor(dir Directory) []string {
 	if !t.State.Open() || t.Stage >= len(t.Plan.Stages) {
 		return nil
@@ -195,6 +192,6 @@ func (t Ticket) WaitingFor(dir Directory) []string {
 	for _, set := range t.setsOf(t.Stage) {
 		from = append(from, set.From...)
 	}
-	self, spent := t.self(dir), t.Plan.spent(t.Decisions, t.Stage)
-	return distinct(make([]string, 0, dir.most(from)), t.standing(dir).bodies(from, self, spent))
+	self, spent := t.requesters(dir), t.Plan.spent(t.Decisions, t.Stage)
+	return sortedUnion(make([]string, 0, dir.maxMembers(from)), t.restrict(dir).voters(from, self, spent))
 }

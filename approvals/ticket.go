@@ -55,7 +55,7 @@ type Ticket struct {
 	WakeAt    time.Time
 	Decisions []Decision
 	Question  *Question
-	// Questions counts those asked so far.
+	// Questions counts the questions asked so far.
 	Questions int
 	// Stalled says why the available approvers cannot complete the ticket. It is nil if they can.
 	Stalled *Stall
@@ -85,13 +85,13 @@ type Ticket struct {
 	Grant *Grant
 }
 
-// Transition is what a verb decided: the events, the ticket after them, and what must
-// happen next. The zero Transition changes nothing and is not committed.
+// Transition is the result of a verb: the events, the ticket after them, and the work to enqueue. The zero Transition
+// changes nothing and is not committed.
 type Transition struct {
 	Ticket  Ticket
 	Events  []Event
 	Effects []Effect
-	// Result carries the upstream's answer to be stored beside the ticket.
+	// Result is the upstream's response, to store with the ticket.
 	Result *Result
 }
 
@@ -108,28 +108,26 @@ func (tr Transition) Then(next Transition) Transition {
 	return next
 }
 
-// change collects events while a verb runs; each is applied at once, so that later
-// steps of the verb see its consequences.
+// change collects the events of a verb. It applies each at once, so later steps see its consequences.
 type change struct {
 	ticket  Ticket
 	actor   Actor
 	now     time.Time
 	events  []Event
 	effects []Effect
-	// armed says that the ticket's timer has to be set again, once, when the verb is done.
-	armed bool
+	// timerChanged means that done must schedule the ticket's next timer.
+	timerChanged bool
 }
 
 func (t Ticket) change(actor Actor, now time.Time) *change {
-	return &change{ticket: t, actor: actor, now: instant(now)}
+	return &change{ticket: t, actor: actor, now: dbTime(now)}
 }
 
-// instant is a time as the database keeps it. A finer one would come back different and
-// change the digest.
-func instant(t time.Time) time.Time { return t.UTC().Truncate(time.Microsecond) }
+// dbTime rounds a time down to the database's precision. A finer time would be read back changed, which would change
+// the digest.
+func dbTime(t time.Time) time.Time { return t.UTC().Truncate(time.Microsecond) }
 
-// record appends an event and folds it into the ticket. A callback that asked for the
-// event is scheduled with it.
+// record appends an event and applies it to the ticket. It enqueues a callback if the caller subscribed to the event.
 func (c *change) record(typ EventType, state State, data Data) {
 	e := Event{
 		TicketID: c.ticket.ID, Seq: c.ticket.Version + 1, Type: typ,
@@ -138,32 +136,32 @@ func (c *change) record(typ EventType, state State, data Data) {
 	c.ticket = c.ticket.apply(e)
 	c.events = append(c.events, e)
 	if c.ticket.Callback.wants(typ) {
-		c.then(Deliver{TicketID: c.ticket.ID, Seq: e.Seq})
+		c.enqueue(Deliver{TicketID: c.ticket.ID, Seq: e.Seq})
 	}
 }
 
-func (c *change) then(effects ...Effect) { c.effects = append(c.effects, effects...) }
+func (c *change) enqueue(effects ...Effect) { c.effects = append(c.effects, effects...) }
 
-// notify tells people about the latest event.
-func (c *change) notify() { c.then(Notify{TicketID: c.ticket.ID, Seq: c.ticket.Version}) }
+// notify announces the latest event to approvers.
+func (c *change) notify() { c.enqueue(Notify{TicketID: c.ticket.ID, Seq: c.ticket.Version}) }
 
-// updateCard renders the cards again, once however much the verb has changed.
+// updateCard enqueues one update of the ticket's cards, however often it is called.
 func (c *change) updateCard() {
 	if e := (UpdateCard{TicketID: c.ticket.ID}); !slices.Contains(c.effects, Effect(e)) {
-		c.then(e)
+		c.enqueue(e)
 	}
 }
 
 func (c *change) done() Transition {
 	c.requestPreview()
-	if e := c.ticket.next(); c.armed && e != nil {
-		c.then(e)
+	if e := c.ticket.nextTimer(); c.timerChanged && e != nil {
+		c.enqueue(e)
 	}
 	return Transition{Ticket: c.ticket, Events: c.events, Effects: c.effects}
 }
 
-// apply folds one event into the ticket. It is the only code that changes a ticket and
-// must not depend on anything but the two.
+// apply returns the ticket after one event. It is the only code that changes a ticket, and must depend only on its
+// arguments.
 func (t Ticket) apply(e Event) Ticket {
 	t.Version, t.State, t.UpdatedAt = e.Seq, e.State, e.At
 	if e.Type.final() && t.Callback != nil {
@@ -200,8 +198,8 @@ func (t Ticket) apply(e Event) Ticket {
 		t.Question = e.Data.Question
 		t.Questions++
 	case EventAnswered:
-		t.Paused += span(nil, t.Question.AskedAt, e.At)
-		t.PausedHours += span(t.Plan.Stages[t.Stage].Hours, t.Question.AskedAt, e.At)
+		t.Paused += workingTime(nil, t.Question.AskedAt, e.At)
+		t.PausedHours += workingTime(t.Plan.Stages[t.Stage].Hours, t.Question.AskedAt, e.At)
 		t.Question = nil
 	case EventReminded:
 		t.Reminders = e.Data.Number
@@ -268,7 +266,7 @@ func (t Ticket) applyEscalated(e Event) Ticket {
 	return t
 }
 
-// applyTightened appends what today's policy demands besides.
+// applyTightened appends the stages that a stricter policy requires.
 func (t Ticket) applyTightened(e Event) Ticket {
 	t = t.amended(*e.Data.Amendment)
 	t.ApprovedAt, t.ExecuteBy, t.Worker = time.Time{}, time.Time{}, ""
@@ -301,8 +299,8 @@ func (t Ticket) tiersOf(stage int) int {
 // Done reports whether the ticket is final.
 func (t Ticket) Done() bool { return t.State.Final() }
 
-// refused records a refusal, if there is room for one more, and returns it as the
-// error. The number is bounded so that nobody can grow a ticket by knocking.
+// refused records a refusal and returns it as the error. It records at most MaxRefusals, so that repeated attempts
+// cannot grow a ticket without limit.
 func (t Ticket) refused(actor Actor, tried string, why *Error, now time.Time) (Transition, error) {
 	if t.Refusals >= MaxRefusals {
 		return Transition{}, why

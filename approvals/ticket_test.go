@@ -8,7 +8,7 @@ import (
 	"countersign/approvals"
 )
 
-func TestTwoTransitionsInARowLoseNothing(t *testing.T) {
+func TestThenKeepsBothTransitions(t *testing.T) {
 	t.Parallel()
 	first := approvals.Transition{Events: []approvals.Event{{Seq: 1}}, Effects: []approvals.Effect{approvals.Notify{}}, Result: answer(200).Result}
 	next := approvals.Transition{Events: []approvals.Event{{Seq: 2}}, Effects: []approvals.Effect{approvals.Execute{}}}
@@ -19,7 +19,7 @@ func TestTwoTransitionsInARowLoseNothing(t *testing.T) {
 	require.Same(t, next.Result, first.Then(next).Result)
 }
 
-func TestWhatARuleDecidesIsRecordedInItsName(t *testing.T) {
+func TestRuleIsTheActorOfItsDecision(t *testing.T) {
 	t.Parallel()
 	for _, action := range []approvals.Action{approvals.ActionAllow, approvals.ActionDeny} {
 		plan := planOf()
@@ -37,7 +37,7 @@ func TestACancelledTicketSaysTheReasonIfThereIsOne(t *testing.T) {
 	}
 }
 
-func TestADenialNamesThoseWhoseNoCountsInItsStage(t *testing.T) {
+func TestDenialNamesTheCountedDeniers(t *testing.T) {
 	t.Parallel()
 	s := stage("peer", set(1, "team"))
 	s.Denials = 2
@@ -49,7 +49,7 @@ func TestADenialNamesThoseWhoseNoCountsInItsStage(t *testing.T) {
 	require.Equal(t, "denied by ana, bo", must(t)(vote(tk, "bo", approvals.Deny, office(), start)).Problem.Detail)
 }
 
-func TestATicketWithoutItsStageAsksNobody(t *testing.T) {
+func TestTicketWithoutAStageHasNoApprovers(t *testing.T) {
 	t.Parallel()
 	tk := submit(t, signedPlan(), office())
 	for _, stage := range []int{-1, 1} {

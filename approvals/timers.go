@@ -5,10 +5,12 @@ import "time"
 // MaxReminders bounds the reminders of one stage.
 const MaxReminders = 20
 
-// next returns the one timer that is due first, or nil. Only the first is ever armed;
-// when it fires it arms the one after it, so that a ticket waits on one time however
-// many tiers it has.
-func (t Ticket) next() Effect {
+// Timer returns the effect for the ticket's next timer, which is due at WakeAt. It returns nil if no timer is running.
+func (t Ticket) Timer() Effect { return t.nextTimer() }
+
+// nextTimer returns the timer that is due first, or nil. Only that one is scheduled, and it schedules the following one
+// when it fires. A ticket therefore has one timer however many tiers it has.
+func (t Ticket) nextTimer() Effect {
 	if t.AwaitsPreview() {
 		return t.previewTimer()
 	}
@@ -18,7 +20,7 @@ func (t Ticket) next() Effect {
 	case NeedsInfo:
 		return ExpireAt{TicketID: t.ID, At: t.ExpiresAt}
 	case Approved:
-		if t.held() {
+		if t.scheduled() {
 			return ReleaseAt{TicketID: t.ID, At: t.NotBefore}
 		}
 		return ExpireAt{TicketID: t.ID, At: t.ExecuteBy}
@@ -42,18 +44,18 @@ func (t Ticket) nextPending() Effect {
 	return first
 }
 
-// due is when the current stage has waited so long, questions not counted: in its hours of
-// work, or by the clock on the wall.
+// due returns when the current stage will have waited for after, not counting the time of open questions. It counts
+// working hours, unless wall is set.
 func (t Ticket) due(after time.Duration, wall bool) (time.Time, bool) {
 	if hours := t.Plan.Stages[t.Stage].Hours; len(hours) > 0 && !wall {
-		return reached(hours, t.StageSince, t.PausedHours+after)
+		return addWorkingTime(hours, t.StageSince, t.PausedHours+after)
 	}
 	return t.StageSince.Add(t.Paused + after), true
 }
 
 func (t Ticket) remindDue() (time.Time, bool) { return t.reminderDue(t.Reminders + 1) }
 
-// reminderDue is when the number-th reminder of the current stage is due.
+// reminderDue returns when the number-th reminder of the current stage is due.
 func (t Ticket) reminderDue(number int) (time.Time, bool) {
 	s := t.Plan.Stages[t.Stage]
 	if s.RemindEvery <= 0 || number > MaxReminders {
@@ -62,21 +64,21 @@ func (t Ticket) reminderDue(number int) (time.Time, bool) {
 	return t.due(s.remindAfter(number), false)
 }
 
-// longest bounds a wait for a reminder where its rule does not: beyond the life of any
-// ticket, and small enough for sums of it to be times.
-const longest = 1000 * time.Hour
+// maxReminderWait bounds the wait for a reminder if the rule does not. It is longer than any ticket lives, and small
+// enough that sums do not overflow.
+const maxReminderWait = 1000 * time.Hour
 
-// remindAfter is how long after the beginning of the stage the number-th reminder comes:
-// after waits each of which is the backoff times the one before, up to the longest.
+// remindAfter returns the time from the start of the stage to the number-th reminder. Each wait is the previous one
+// times the backoff, up to the maximum.
 func (s Stage) remindAfter(number int) (sum time.Duration) {
-	wait, most := min(s.RemindEvery, longest), longest
+	wait, most := min(s.RemindEvery, maxReminderWait), maxReminderWait
 	if s.RemindMax > 0 {
 		most = max(min(most, s.RemindMax), wait)
 	}
 	backoff := time.Duration(max(s.RemindBackoff, 1))
 	for range number {
 		sum += wait
-		if wait > most/backoff { // multiplied it could be beyond all numbers
+		if wait > most/backoff { // the product could overflow
 			wait = most
 		} else {
 			wait *= backoff
@@ -85,7 +87,7 @@ func (s Stage) remindAfter(number int) (sum time.Duration) {
 	return sum
 }
 
-// remindersDue is how many reminders of the current stage are due by now.
+// remindersDue returns how many reminders of the current stage are due by now.
 func (t Ticket) remindersDue(now time.Time) int {
 	n := t.Reminders
 	for {
@@ -107,7 +109,7 @@ func (t Ticket) escalateDue() (time.Time, bool) {
 }
 
 func (t Ticket) wakeAt() time.Time {
-	switch e := t.next().(type) {
+	switch e := t.nextTimer().(type) {
 	case RemindAt:
 		return e.At
 	case EscalateAt:
@@ -123,8 +125,8 @@ func (t Ticket) wakeAt() time.Time {
 	return time.Time{}
 }
 
-// arm schedules the ticket's next timer: the one that is next when the verb is done.
-func (c *change) arm() { c.armed = true }
+// resetTimer makes done schedule the ticket's next timer.
+func (c *change) resetTimer() { c.timerChanged = true }
 
 var timer = Actor{Kind: ActorTimer, Name: "timer", Via: "job"}
 
@@ -148,12 +150,12 @@ func (t Ticket) Remind(stage, number int, now time.Time) (Transition, error) {
 	c := t.change(timer, now)
 	c.record(EventReminded, Pending, Data{Stage: &stage, Number: t.remindersDue(now)})
 	c.notify()
-	c.arm()
+	c.resetTimer()
 	return c.done(), nil
 }
 
-// Escalate fires a tier, counted from 1, of a stage: the people it names may now decide
-// as well, or instead. Errors as for Remind.
+// Escalate fires a tier of a stage, counted from 1. Its people are added to the approvers, or replace them. Errors are
+// as for Remind.
 func (t Ticket) Escalate(stage, tier int, dir Directory, now time.Time) (Transition, error) {
 	if t.State != Pending || t.Stage != stage || t.tiersOf(stage)+1 != tier {
 		return Transition{}, refuse(CodeConflict, "the escalation is no longer needed")
@@ -174,7 +176,7 @@ func (t Ticket) Escalate(stage, tier int, dir Directory, now time.Time) (Transit
 	c.escalate(dir, "no decision after "+fired.After.String())
 	c.settle(dir) // votes that did not count before may count now
 	c.reassess(dir)
-	c.arm()
+	c.resetTimer()
 	return c.done(), nil
 }
 
@@ -186,17 +188,17 @@ func (c *change) escalate(dir Directory, reason string) {
 	data := Data{Stage: &stage, Number: tier, Tier: &fired, Reason: reason}
 	asks := c.ticket
 	if asks.Plan.frozen() {
-		data.Roster, data.Delegates = asks.Plan.enrol(dir, fired.names(), asks.Plan.Live)
+		data.Roster, data.Delegates = asks.Plan.extendRoster(dir, fired.names(), asks.Plan.Live)
 		asks.Plan.Roster, asks.Plan.Delegates = data.Roster, data.Delegates
 	}
-	data.Asked = distinct([]string{}, asks.standing(dir).bodies(fired.names(), asks.self(dir), nil))
+	data.Asked = sortedUnion([]string{}, asks.restrict(dir).voters(fired.names(), asks.requesters(dir), nil))
 	c.record(EventEscalated, c.ticket.State, data)
 	c.notify()
 	c.updateCard()
 }
 
-// Expire closes a ticket whose deadline has passed: undecided, or approved and not
-// begun. A ticket that has moved on is CodeConflict, an early timer CodeNotDue.
+// Expire ends a ticket that was not decided, or not sent, by its deadline. It returns CodeConflict if the ticket is
+// neither open nor approved, and CodeNotDue before the deadline.
 func (t Ticket) Expire(now time.Time) (Transition, error) {
 	deadline, problem := t.ExpiresAt, Problem{Code: "expired", Detail: "nobody decided in time"}
 	switch {
@@ -217,10 +219,10 @@ func (t Ticket) Expire(now time.Time) (Transition, error) {
 // Wake runs the timer that is due, if any. A sweeper uses it for a ticket whose job was lost. It returns CodeConflict
 // if the ticket has no timer, and CodeNotDue if the timer is not due.
 func (t Ticket) Wake(dir Directory, now time.Time) (Transition, error) {
-	if (t.State.Open() && !now.Before(t.ExpiresAt)) || (t.State == Approved && !t.held()) {
+	if (t.State.Open() && !now.Before(t.ExpiresAt)) || (t.State == Approved && !t.scheduled()) {
 		return t.Expire(now)
 	}
-	switch e := t.next().(type) {
+	switch e := t.nextTimer().(type) {
 	case RemindAt:
 		return t.Remind(e.Stage, e.Number, now)
 	case EscalateAt:
@@ -240,13 +242,13 @@ func (t Ticket) Wake(dir Directory, now time.Time) (Transition, error) {
 // is executing, the request is only recorded, and the ticket ends with the real outcome. A second cancel changes
 // nothing. Otherwise it returns CodeAlreadyFinal.
 func (t Ticket) Cancel(actor Actor, reason string, now time.Time) (Transition, error) {
-	if err := checkWords("the reason", reason, MaxComment); err != nil {
+	if err := checkChars("the reason", reason, MaxComment); err != nil {
 		return Transition{}, err
 	}
 	c := t.change(actor, now)
 	switch t.State {
 	case Pending, NeedsInfo, Approved:
-		c.record(EventCancelled, Cancelled, Data{Reason: reason, Problem: &Problem{Code: "cancelled", Detail: withdrawn(reason)}})
+		c.record(EventCancelled, Cancelled, Data{Reason: reason, Problem: &Problem{Code: "cancelled", Detail: cancelDetail(reason)}})
 		c.updateCard()
 	case Executing:
 		if t.CancelRequestedAt.IsZero() {
@@ -259,8 +261,8 @@ func (t Ticket) Cancel(actor Actor, reason string, now time.Time) (Transition, e
 	return c.done(), nil
 }
 
-// withdrawn says how a call that was cancelled ended, and why where that was said.
-func withdrawn(reason string) string {
+// cancelDetail returns the problem detail of a cancelled call.
+func cancelDetail(reason string) string {
 	if reason == "" {
 		return "withdrawn by the caller"
 	}

@@ -24,7 +24,7 @@ func dueAt(t *testing.T, err error) time.Time {
 	return e.DueAt
 }
 
-func TestRemindersAreNumberedAndArmOneAnother(t *testing.T) {
+func TestRemindersAreNumberedAndScheduleTheNext(t *testing.T) {
 	t.Parallel()
 	tk := submit(t, reminding(15*time.Minute), office())
 	for n := 1; n <= 3; n++ {
@@ -56,7 +56,7 @@ func TestRemindersStopAtTheirLimit(t *testing.T) {
 	requireCode(t, approvals.CodeConflict, err)
 }
 
-func TestOutageIsMadeUpForByOneReminder(t *testing.T) {
+func TestOutageCausesOneReminder(t *testing.T) {
 	t.Parallel()
 	tk := submit(t, reminding(15*time.Minute), office())
 	tk = must(t)(tk.Remind(0, 1, after(100*time.Minute)))
@@ -147,7 +147,7 @@ func TestTimerThatComesAfterTheDeadlineExpiresTheTicket(t *testing.T) {
 	}
 }
 
-func TestNoTimerIsArmedAtOrPastTheDeadline(t *testing.T) {
+func TestNoTimerIsScheduledAtOrPastTheDeadline(t *testing.T) {
 	t.Parallel()
 	tk := submit(t, reminding(24*time.Hour, approvals.Tier{After: 24 * time.Hour, To: []string{"oncall"}, Mode: approvals.ModeAdd}), office())
 	_, err := tk.Wake(office(), tk.WakeAt.Add(-1))
@@ -212,7 +212,7 @@ func TestPauseIsNeverNegativeWhenTheClockIsSetBack(t *testing.T) {
 	require.Zero(t, must(t)(tk.Answer(client(), "because", after(time.Minute))).Paused)
 }
 
-func TestVoteThatCompletesTheQuorumMakesTheQuestionMoot(t *testing.T) {
+func TestCompletedQuorumClosesTheQuestion(t *testing.T) {
 	t.Parallel()
 	dir := office()
 	tk := submit(t, planOf(stage("peer", set(2, "team"))), dir)

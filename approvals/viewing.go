@@ -11,7 +11,7 @@ const MaxViewers = 200
 // Viewing says who was shown the whole call, and what they were shown.
 type Viewing struct {
 	Person string `json:"person"`
-	// Stage is the one the ticket was in.
+	// Stage is the ticket's stage at that time.
 	Stage int `json:"stage"`
 	// Digest is the request digest. Rendered is the hex SHA-256 of all pages together.
 	Digest   string `json:"digest"`
@@ -43,7 +43,7 @@ func (t Ticket) View(actor Actor, v Viewing, dir Directory, now time.Time) (Tran
 	return c.done(), nil
 }
 
-// mayView says why a person is not shown the whole call, nil when they are.
+// mayView returns why a person may not see the whole call, or nil.
 func (t Ticket) mayView(v Viewing, dir Directory) *Error {
 	switch {
 	case t.State.Final():
@@ -52,24 +52,24 @@ func (t Ticket) mayView(v Viewing, dir Directory) *Error {
 		return refuse(CodeDigestMismatch, "the digest you were shown does not match this request")
 	case dir.Inactive[v.Person] != "":
 		return inactive(v.Person, dir)
-	case !dir.counts(v.Person):
+	case !dir.active(v.Person):
 		return refuse(CodeNotApprover, "you are not known to Countersign")
 	case t.MayAnswer(v.Person, dir), t.mayBypass(v.Person, t.Plan, dir), t.voted(v.Person):
 		return nil
 	case t.Stage >= len(t.Plan.Stages):
 		return refuse(CodeNotApprover, "this request has no approvers")
 	case len(t.seats(v.Person, dir)) == 0:
-		return t.unseated(v.Person, dir)
+		return t.refuseNoSeat(v.Person, dir)
 	}
 	return nil
 }
 
-// voted reports whether a person has decided on the ticket, in whatever stage.
+// voted reports whether a person has decided on the ticket in any stage.
 func (t Ticket) voted(person string) bool {
 	return slices.ContainsFunc(t.Decisions, func(d Decision) bool { return d.Person == person })
 }
 
 // MayAnswer reports whether a person may answer questions about the call: they count as its requester and are active.
 func (t Ticket) MayAnswer(person string, dir Directory) bool {
-	return dir.counts(person) && t.self(dir)[person]
+	return dir.active(person) && t.requesters(dir)[person]
 }

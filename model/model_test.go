@@ -20,7 +20,7 @@ func bounds() model.Config {
 	return model.Config{Ticks: 6, Claims: 2, Faults: 1, Cancels: 1}
 }
 
-func TestE2EReadingTheCallChangesNothingElse(t *testing.T) {
+func TestE2EViewingTheCallChangesNothingElse(t *testing.T) {
 	t.Parallel()
 	c := model.Config{Ticks: 6, Claims: 2, Leaves: 1, Views: true}
 	r := explore(t, c)

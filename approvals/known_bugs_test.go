@@ -12,10 +12,9 @@ import (
 	"countersign/approvals"
 )
 
-// These are the bugs that other approval systems had, as far as a pure domain can have
-// them. The numbers are those of the field notes.
+// These tests cover bugs that other approval systems have had.
 
-func TestFieldNote01ReviewerInTwoGroupsLeavesNothingPendingForEver(t *testing.T) {
+func TestReviewerInTwoGroupsDoesNotBlockTheTicket(t *testing.T) {
 	t.Parallel()
 	dir := office()
 	tk := submit(t, planOf(stage("both", set(1, "team", "security"), set(1, "security", "team"))), dir)
@@ -26,7 +25,7 @@ func TestFieldNote01ReviewerInTwoGroupsLeavesNothingPendingForEver(t *testing.T)
 	require.True(t, approvals.Tally{DenialsNeeded: 1, Denials: 2}.Refused())
 }
 
-func TestFieldNote02TwoVotesOnOneVersionCannotOverwriteEachOther(t *testing.T) {
+func TestTwoVotesOnOneVersionCannotOverwriteEachOther(t *testing.T) {
 	t.Parallel()
 	dir := office()
 	tk := submit(t, planOf(stage("peer", set(2, "team"))), dir)
@@ -40,23 +39,23 @@ func TestFieldNote02TwoVotesOnOneVersionCannotOverwriteEachOther(t *testing.T) {
 	require.Equal(t, approvals.Approved, must(t)(vote(first.Ticket, "bo", approvals.Approve, dir, after(time.Minute))).State)
 }
 
-// Field note 3 is three bugs of OpenBao's control groups, by the numbers they have there.
+// The next three are bugs in OpenBao's control groups, by their issue numbers.
 
-func TestOpenBao3666AQuorumOfNobodyIsRefused(t *testing.T) {
+func TestOpenBao3666ZeroQuorumIsRefused(t *testing.T) {
 	t.Parallel()
 	for _, n := range []int{0, -1} {
 		requireCode(t, approvals.CodeUnsatisfiable, planOf(stage("x", set(n, "team"))).Check(office()))
 	}
 }
 
-func TestOpenBao3814AGroupInAGroupIsNobody(t *testing.T) {
+func TestOpenBao3814NestedGroupHasNoMembers(t *testing.T) {
 	t.Parallel()
 	dir := office()
 	dir.Groups["everybody"] = []string{"team", "security"}
 	requireCode(t, approvals.CodeUnsatisfiable, planOf(stage("x", set(1, "everybody"))).Check(dir))
 }
 
-func TestOpenBao3815ANamesakeOfAGroupDecidesNothing(t *testing.T) {
+func TestOpenBao3815PersonNamedLikeAGroupCannotDecide(t *testing.T) {
 	t.Parallel()
 	dir := office()
 	dir.Groups["other/team"] = []string{"gus"}
@@ -65,7 +64,7 @@ func TestOpenBao3815ANamesakeOfAGroupDecidesNothing(t *testing.T) {
 	requireCode(t, approvals.CodeNotApprover, err)
 }
 
-func TestFieldNote05WhoDecidedIsNotWhatTheClickSays(t *testing.T) {
+func TestDecisionFieldsComeFromTheActor(t *testing.T) {
 	t.Parallel()
 	dir := away(office(), "ana", "bo", 1000)
 	tk := submit(t, planOf(stage("peer", set(2, "team"))), dir)
@@ -80,7 +79,7 @@ func TestFieldNote05WhoDecidedIsNotWhatTheClickSays(t *testing.T) {
 	require.Equal(t, "T0/U-chen", got.Ref)
 }
 
-func TestFieldNote07ManyGroupsAreAskedAsFewAre(t *testing.T) {
+func TestManyGroupsWorkLikeFew(t *testing.T) {
 	t.Parallel()
 	dir := office()
 	var from []string
@@ -98,7 +97,7 @@ func TestFieldNote07ManyGroupsAreAskedAsFewAre(t *testing.T) {
 	require.Equal(t, approvals.Approved, tk.State)
 }
 
-func TestFieldNote08NamesOfGroupsMeanNothingButThemselves(t *testing.T) {
+func TestGroupNamesAreLiteral(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"a:b", "a/b:0", "stage 1", `quo"te`, "<!channel>", "group\nwith lines", "*"} {
 		dir := office()
@@ -110,7 +109,7 @@ func TestFieldNote08NamesOfGroupsMeanNothingButThemselves(t *testing.T) {
 	}
 }
 
-func TestFieldNote10WhatIsDecidedOnIsRefusedRatherThanCut(t *testing.T) {
+func TestOversizedCallIsRefusedNotTruncated(t *testing.T) {
 	t.Parallel()
 	s, plan := submission(), planOf(stage("peer", set(1, "team")))
 	s.Justification = strings.Repeat("é", approvals.MaxJustification)
@@ -123,7 +122,7 @@ func TestFieldNote10WhatIsDecidedOnIsRefusedRatherThanCut(t *testing.T) {
 	requireCode(t, approvals.CodeInvalid, err)
 }
 
-func TestFieldNote11TimersDecideNothing(t *testing.T) {
+func TestTimersNeverApprove(t *testing.T) {
 	t.Parallel()
 	dir := office()
 	for _, s := range situations(t) {
@@ -147,7 +146,7 @@ func TestFieldNote11TimersDecideNothing(t *testing.T) {
 	}
 }
 
-func TestFieldNote12EveryLimitFailsClosed(t *testing.T) {
+func TestEveryLimitFailsClosed(t *testing.T) {
 	t.Parallel()
 	dir := office()
 	tk := submit(t, reminding(time.Minute), dir)
@@ -162,7 +161,7 @@ func TestFieldNote12EveryLimitFailsClosed(t *testing.T) {
 	requireCode(t, approvals.CodeUnsatisfiable, planOf(stage("x", set(approvals.MaxApprovals+1, "team"))).Check(dir))
 }
 
-func TestFieldNote13NoVerbTakesATextWithoutEnd(t *testing.T) {
+func TestEveryVerbBoundsItsTexts(t *testing.T) {
 	t.Parallel()
 	dir, flood := office(), strings.Repeat("x", 1<<20)
 	tk := submit(t, planOf(stage("peer", set(1, "team"))), dir)
@@ -205,7 +204,7 @@ func TestFieldNote13NoVerbTakesATextWithoutEnd(t *testing.T) {
 	}
 }
 
-func TestFieldNote14WhoChangesTheListsGainsNoVoteOnWhatIsInFlight(t *testing.T) {
+func TestJoiningAGroupGivesNoVoteOnOpenTickets(t *testing.T) {
 	t.Parallel()
 	dir := office()
 	s := stage("peer", set(2, "team", "board"))
@@ -235,13 +234,13 @@ func TestFieldNote14WhoChangesTheListsGainsNoVoteOnWhatIsInFlight(t *testing.T) 
 		requireCode(t, approvals.CodeNotApprover, err)
 	}
 	delete(later.Groups, "board")
-	later.People["board"] = approvals.Person{Name: "board"} // a person called like a group that is no more
+	later.People["board"] = approvals.Person{Name: "board"} // a person with the name of a removed group
 	_, err := vote(tk, "board", approvals.Approve, later, after(time.Minute))
 	requireCode(t, approvals.CodeNotApprover, err)
 
 	tk = must(t)(tk.Escalate(0, 1, later, after(time.Hour)))
 	_, err = vote(tk, "gus", approvals.Approve, later, after(time.Hour))
-	requireCode(t, approvals.CodeNotApprover, err) // team was asked before gus came, and is not asked anew
+	requireCode(t, approvals.CodeNotApprover, err) // gus joined after the roster was frozen
 	tk = must(t)(tk.Escalate(0, 2, later, after(2*time.Hour)))
 	require.Equal(t, "gus", must(t)(vote(tk, "gus", approvals.Approve, later, after(2*time.Hour))).Decisions[0].Person,
 		"oncall is asked for the first time, and is whoever it is now")

@@ -23,7 +23,7 @@ func (t Ticket) Ask(actor Actor, q Question, dir Directory, now time.Time) (Tran
 	if q.Text == "" {
 		return Transition{}, refuse(CodeInvalid, "the question is empty")
 	}
-	if err := checkWords("the question", q.Text, MaxQuestion); err != nil {
+	if err := checkChars("the question", q.Text, MaxQuestion); err != nil {
 		return Transition{}, err
 	}
 	if t.State.Open() && !now.Before(t.ExpiresAt) {
@@ -46,7 +46,7 @@ func (t Ticket) Ask(actor Actor, q Question, dir Directory, now time.Time) (Tran
 	c.record(EventQuestionAsked, NeedsInfo, Data{Question: &q})
 	c.notify()
 	c.updateCard()
-	c.arm()
+	c.resetTimer()
 	return c.done(), nil
 }
 
@@ -55,7 +55,7 @@ func (t Ticket) Answer(actor Actor, text string, now time.Time) (Transition, err
 	if text == "" {
 		return Transition{}, refuse(CodeInvalid, "the answer is empty")
 	}
-	if err := checkWords("the answer", text, MaxAnswer); err != nil {
+	if err := checkChars("the answer", text, MaxAnswer); err != nil {
 		return Transition{}, err
 	}
 	if t.State.Final() {
@@ -73,11 +73,11 @@ func (t Ticket) Answer(actor Actor, text string, now time.Time) (Transition, err
 	c.record(EventAnswered, Pending, Data{Question: &q})
 	c.notify()
 	c.updateCard()
-	c.arm()
+	c.resetTimer()
 	return c.done(), nil
 }
 
 // Answering returns the sorted names of the people for whom [Ticket.MayAnswer] is true.
 func (t Ticket) Answering(dir Directory) []string {
-	return slices.DeleteFunc(Names(t.self(dir)), func(person string) bool { return !dir.counts(person) })
+	return slices.DeleteFunc(Names(t.requesters(dir)), func(person string) bool { return !dir.active(person) })
 }

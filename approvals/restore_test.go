@@ -9,7 +9,7 @@ import (
 	"countersign/approvals"
 )
 
-func TestWhatMayHaveBeenCalledWithoutATraceIsInDoubt(t *testing.T) {
+func TestCallDueBeforeARestoreBecomesUnknown(t *testing.T) {
 	t.Parallel()
 	tk := approved(t, nil) // a minute after the submit
 	tr, err := tk.Doubt(after(2*time.Minute), after(time.Hour))
@@ -27,7 +27,7 @@ func TestWhatMayHaveBeenCalledWithoutATraceIsInDoubt(t *testing.T) {
 	require.Equal(t, int64(1), tr.Ticket.Epoch, "the claim that was there may be the one that was used")
 }
 
-func TestWhatCannotHaveBeenCalledWithoutATraceIsNotInDoubt(t *testing.T) {
+func TestCallThatCannotHaveBeenSentSurvivesARestore(t *testing.T) {
 	t.Parallel()
 	scheduled := approved(t, nil)
 	scheduled.NotBefore = after(time.Hour)
@@ -47,7 +47,7 @@ func TestWhatCannotHaveBeenCalledWithoutATraceIsNotInDoubt(t *testing.T) {
 	}
 }
 
-func TestAnAnswerOutlivesTheTraceOfItsCall(t *testing.T) {
+func TestResponseIsRecordedAfterARestore(t *testing.T) {
 	t.Parallel()
 	tk := approved(t, nil)
 	tr, err := tk.FinishUntraced(worker, answer(500), after(2*time.Minute))

@@ -5,7 +5,7 @@ import "time"
 // Release records that an approved call has reached its scheduled time. It returns CodeNotDue before that time, and
 // CodeConflict if there is nothing to release. After the send deadline it expires the ticket.
 func (t Ticket) Release(now time.Time) (Transition, error) {
-	if !t.held() {
+	if !t.scheduled() {
 		return Transition{}, refuse(CodeConflict, "the ticket is %s and is not waiting for a scheduled time", t.State)
 	}
 	if !now.Before(t.ExecuteBy) {
@@ -16,13 +16,13 @@ func (t Ticket) Release(now time.Time) (Transition, error) {
 	}
 	c := t.change(timer, now)
 	c.record(EventReleased, Approved, Data{})
-	c.then(Execute{TicketID: t.ID})
-	c.arm()
+	c.enqueue(Execute{TicketID: t.ID})
+	c.resetTimer()
 	return c.done(), nil
 }
 
-// held reports whether an approved ticket waits for its hour.
-func (t Ticket) held() bool {
+// scheduled reports whether an approved ticket waits for its NotBefore.
+func (t Ticket) scheduled() bool {
 	return t.State == Approved && t.NotBefore.After(t.ApprovedAt) && t.ReleasedAt.IsZero()
 }
 

@@ -14,41 +14,40 @@ const MaxReopenings = 10
 // MaxRounds limits how often a stricter policy may reopen a ticket.
 const MaxRounds = 5
 
-// fallen returns the first stage whose quorum no longer stands. A bypass stands in for
-// all of them, as long as its person may bypass.
-func (t Ticket) fallen(dir Directory) (int, bool) {
+// firstUnmetStage returns the first stage whose quorum is no longer valid. Break glass meets all stages, as long as its
+// person may still bypass them.
+func (t Ticket) firstUnmetStage(dir Directory) (int, bool) {
 	if d, ok := t.bypass(); ok && t.mayBypass(d.Person, t.Plan, dir) {
 		return 0, false
 	}
 	for i := range t.Plan.Stages {
-		if !t.Tally(i, dir).stands() {
+		if !t.Tally(i, dir).passes() {
 			return i, true
 		}
 	}
 	return 0, false
 }
 
-// lapsed ends or reopens a ticket whose approvals do not allow a call now, be it the
-// first or one that is made again: every byte that is sent needs a yes that stands, under
-// the policy of then and under that of today.
-func (t Ticket) lapsed(actor Actor, dir Directory, today Plan, now time.Time) (Transition, error) {
-	stage, fallen := t.fallen(dir)
+// recheck ends or reopens a ticket whose approvals do not allow a send now. Every attempt needs approvals that are
+// valid under both the original and the current policy.
+func (t Ticket) recheck(actor Actor, dir Directory, today Plan, now time.Time) (Transition, error) {
+	stage, unmet := t.firstUnmetStage(dir)
 	more := t.demandsMore(today, dir)
 	if t.UsesGrant() { // it has no decisions of its own
-		if tr, err := t.grantLapsed(actor, dir, today, now); err != nil && !t.late(today, now) {
+		if tr, err := t.recheckGrant(actor, dir, today, now); err != nil && !t.tooLate(today, now) {
 			return tr, err
 		}
-		fallen, more = false, ""
+		unmet, more = false, ""
 	}
-	switch late := t.late(today, now); {
+	switch late := t.tooLate(today, now); {
 	case late && t.State == Approved:
-		return t.stale(now), refuse(CodeExpired, "this request has expired")
+		return t.expireUnused(now), refuse(CodeExpired, "this request has expired")
 	case late:
 		return t.giveUp(actor, "approval_stale", "an attempt got no response, and the time for a retry has passed", now),
 			refuse(CodeExpired, "the time to retry the call has passed")
-	case fallen && t.State == Approved:
-		return t.withdrawn(actor, stage, dir, now), refuse(CodeConflict, "stage %d is no longer met", stage+1)
-	case fallen:
+	case unmet && t.State == Approved:
+		return t.reopenUnmet(actor, stage, dir, now), refuse(CodeConflict, "stage %d is no longer met", stage+1)
+	case unmet:
 		return t.giveUp(actor, "approval_withdrawn", "an attempt got no response, and the approvals are no longer valid for a retry", now),
 			refuse(CodeConflict, "stage %d is no longer met", stage+1)
 	case more != "" && t.State == Approved:
@@ -63,9 +62,9 @@ func (t Ticket) lapsed(actor Actor, dir Directory, today Plan, now time.Time) (T
 	return Transition{}, nil
 }
 
-// late reports whether the time to make the call is over, by the plan or by today's, or the
-// approval came later than today's would have waited.
-func (t Ticket) late(today Plan, now time.Time) bool {
+// tooLate reports whether the time to send has passed under either policy, or the approval came after the current
+// policy's deadline.
+func (t Ticket) tooLate(today Plan, now time.Time) bool {
 	from := later(t.ApprovedAt, t.NotBefore)
 	if today.Action == ActionApprove && today.ExpiresIn > 0 && t.ApprovedAt.After(t.CreatedAt.Add(today.ExpiresIn)) {
 		return true
@@ -73,59 +72,58 @@ func (t Ticket) late(today Plan, now time.Time) bool {
 	return !now.Before(t.ExecuteBy) || (today.ExecuteWithin > 0 && !now.Before(from.Add(today.ExecuteWithin)))
 }
 
-// stale closes a ticket whose approval was not used in time.
-func (t Ticket) stale(now time.Time) Transition {
+// expireUnused expires a ticket whose approval was not used in time.
+func (t Ticket) expireUnused(now time.Time) Transition {
 	c := t.change(timer, now)
 	c.record(EventExpired, Expired, Data{Problem: new(t.unusedApproval())})
 	c.updateCard()
 	return c.done()
 }
 
-// demandsMore says what today's policy demands of the call that the ticket has not met. "" when
-// it has met all of it.
+// demandsMore describes what the current policy requires that the ticket has not met, or returns "".
 func (t Ticket) demandsMore(today Plan, dir Directory) string {
 	switch {
 	case today.Action == ActionAllow:
 		return ""
-	case today.Action != ActionApprove || len(today.Stages) == 0: // an approval that nobody has to give is none
-		return "the current policy denies this call: " + clean(today.Reason)
+	case today.Action != ActionApprove || len(today.Stages) == 0: // an approve rule without stages fails closed
+		return "the current policy denies this call: " + cleanDetail(today.Reason)
 	}
-	if d, ok := t.bypass(); ok { // which may be in a round whose digest is today's
+	if d, ok := t.bypass(); ok { // checked even if the round already has today's digest
 		unsigned := today.BreakGlass != nil && today.BreakGlass.Assurance != AssuranceNone && d.Assertion == nil
-		if (unsigned || !t.mayBypass(d.Person, today, dir)) && !t.pooled(today, dir) {
+		if (unsigned || !t.mayBypass(d.Person, today, dir)) && !t.meetsPooled(today, dir) {
 			return "the current policy does not let " + d.Person + " bypass its stages"
 		}
 		return ""
 	}
-	if t.meets(today, dir) || t.pooled(today, dir) {
+	if t.meetsSameStages(today, dir) || t.meetsPooled(today, dir) {
 		return ""
 	}
 	return fmt.Sprintf("the policy has changed: rule %q now requires more than was approved", today.Rule)
 }
 
-// meets reports whether the stages asked last are those of today, and stand without those
+// meetsSameStages reports whether the ticket's latest round has today's stages, and is still met without the people
 // whom today's plan excludes.
-func (t Ticket) meets(today Plan, dir Directory) bool {
+func (t Ticket) meetsSameStages(today Plan, dir Directory) bool {
 	first := 0
 	for first < len(t.Plan.Stages) && t.Plan.Stages[first].Round != t.Plan.Round {
 		first++
 	}
 	asked := t.Plan.Stages[first:]
-	if len(asked) == 0 || !slices.EqualFunc(asked, today.Stages, Stage.asksTheSame) ||
+	if len(asked) == 0 || !slices.EqualFunc(asked, today.Stages, Stage.requiresSame) ||
 		(today.Distinct == DistinctTicket && t.Plan.Distinct != DistinctTicket) {
 		return false
 	}
-	self := today.excluded(Names(t.self(dir)))
+	self := today.excluded(Names(t.requesters(dir)))
 	for i := range asked {
-		if !t.tally(first+i, dir, self).stands() {
+		if !t.tally(first+i, dir, self).passes() {
 			return false
 		}
 	}
 	return true
 }
 
-// asksTheSame compares what two stages demand, not when and where they ask.
-func (s Stage) asksTheSame(other Stage) bool {
+// requiresSame reports whether two stages have the same requirements. It ignores when and where they notify.
+func (s Stage) requiresSame(other Stage) bool {
 	return sameSets(s.Need, other.Need) && max(s.Denials, 1) == max(other.Denials, 1) && s.Comment == other.Comment && s.Assurance == other.Assurance &&
 		slices.EqualFunc(s.Escalate, other.Escalate, func(a, b Tier) bool {
 			return a.After == b.After && a.Mode == b.Mode && a.OffHours == b.OffHours && slices.Equal(a.To, b.To) && sameSets(a.Need, b.Need)
@@ -136,12 +134,11 @@ func sameSets(a, b []ApproverSet) bool {
 	return slices.EqualFunc(a, b, func(a, b ApproverSet) bool { return a.Approvals == b.Approvals && slices.Equal(a.From, b.From) })
 }
 
-// pooled reports whether the approvals given so far, in whatever stage, would meet today's
-// plan as well. One person counts once in all of it, whatever today's plan says: a yes that
-// was given once was not given to two of its stages.
-func (t Ticket) pooled(today Plan, dir Directory) bool {
-	self := today.excluded(Names(t.self(dir)))
-	dir = t.standing(dir)
+// meetsPooled reports whether all approvals so far, from any stage, would meet today's plan. Each person counts once,
+// whatever that plan says, because one approval cannot count for two of its stages.
+func (t Ticket) meetsPooled(today Plan, dir Directory) bool {
+	self := today.excluded(Names(t.requesters(dir)))
+	dir = t.restrict(dir)
 	a := &assignment{}
 	for _, s := range today.Stages {
 		a.add(s.Need, t.Decisions, dir)
@@ -150,8 +147,8 @@ func (t Ticket) pooled(today Plan, dir Directory) bool {
 	return len(a.room) > 0 && a.have() >= a.needed() && t.Denied() == 0
 }
 
-// placeAll seats everybody who approved. A yes without the comment or the signature that today's
-// plan asks for is none.
+// placeAll assigns every approver to a place. An approval does not count if it lacks a comment or signature that
+// today's plan requires.
 func (t Ticket) placeAll(a *assignment, today Plan, self map[string]bool, dir Directory) {
 	comment := slices.ContainsFunc(today.Stages, func(s Stage) bool { return s.Comment.Demands(Approve) })
 	signed := slices.ContainsFunc(today.Stages, func(s Stage) bool { return s.Assurance != AssuranceNone })
@@ -161,44 +158,44 @@ func (t Ticket) placeAll(a *assignment, today Plan, self map[string]bool, dir Di
 			continue
 		}
 		seated[d.Person], seated[d.principal()] = true, true
-		a.speak(d, dir)
+		a.applyDelegation(d, dir)
 		a.place(d.Person)
 	}
 }
 
 // Denied counts the people who denied, in any stage.
 func (t Ticket) Denied() int {
-	no := make(map[string]bool)
+	deniers := make(map[string]bool)
 	for _, d := range t.Decisions {
 		if d.Verdict == Deny {
-			no[d.Person] = true
+			deniers[d.Person] = true
 		}
 	}
-	return len(no)
+	return len(deniers)
 }
 
-// withdrawn reopens a ticket at a stage that is no longer met, or ends it, as its rule
-// says. Past the deadline nobody could be asked any more.
-func (t Ticket) withdrawn(actor Actor, stage int, dir Directory, now time.Time) Transition {
-	return t.reopen(actor, stage, "an approval is no longer valid"+t.missed(stage, dir), dir, now)
+// reopenUnmet reopens a ticket at a stage that is no longer met, or fails it.
+func (t Ticket) reopenUnmet(actor Actor, stage int, dir Directory, now time.Time) Transition {
+	return t.reopen(actor, stage, "an approval is no longer valid"+t.lostApprovers(stage, dir), dir, now)
 }
 
-// reopen asks the approvers of a stage again, or fails the ticket.
+// reopen asks the approvers of a stage again. It fails the ticket instead if its rule says so, it was reopened too
+// often, or its deadline has passed.
 func (t Ticket) reopen(actor Actor, stage int, reason string, dir Directory, now time.Time) Transition {
 	if t.Plan.OnStale == StaleEnd || t.Plan.Reopened >= MaxReopenings || !now.Before(t.ExpiresAt) {
-		return t.failed(actor, "approval_withdrawn", reason+"; nothing was sent", now)
+		return t.failUnsent(actor, "approval_withdrawn", reason+"; nothing was sent", now)
 	}
 	c := t.change(actor, now)
 	c.record(EventReopened, Pending, Data{Stage: &stage, Reason: reason})
 	c.notify()
 	c.updateCard()
 	c.reassess(dir.At(c.now))
-	c.arm()
+	c.resetTimer()
 	return c.done()
 }
 
-// missed names those whose yes does not count any more.
-func (t Ticket) missed(stage int, dir Directory) string {
+// lostApprovers names the people whose approval no longer counts.
+func (t Ticket) lostApprovers(stage int, dir Directory) string {
 	counted := make(map[string]bool)
 	for _, set := range t.Tally(stage, dir).Sets {
 		for _, person := range set.By {
@@ -217,7 +214,7 @@ func (t Ticket) missed(stage int, dir Directory) string {
 	return " (from " + strings.Join(gone, ", ") + ")"
 }
 
-// tighten sends a ticket back to people with the stages of today's policy, or ends it.
+// tighten reopens a ticket with the stages of the current policy, or fails it.
 func (t Ticket) tighten(actor Actor, today Plan, why string, dir Directory, now time.Time) Transition {
 	dir = dir.At(now)
 	amendment, ok := t.amendment(today, dir)
@@ -225,35 +222,35 @@ func (t Ticket) tighten(actor Actor, today Plan, why string, dir Directory, now 
 		why += ", and there are too few approvers or the request was reopened too often"
 	}
 	if !ok || t.Plan.OnStale == StaleEnd || today.OnStale == StaleEnd || !now.Before(t.ExpiresAt) {
-		return t.failed(actor, string(CodeStalePolicy), why+"; nothing was sent", now)
+		return t.failUnsent(actor, string(CodeStalePolicy), why+"; nothing was sent", now)
 	}
 	c := t.change(actor, now)
 	next := t.amended(amendment)
-	next.ApprovedAt = time.Time{} // a bypass that is not enough stands for nothing
-	first, _ := next.fallen(dir)
+	next.ApprovedAt = time.Time{} // an insufficient bypass must not count
+	first, _ := next.firstUnmetStage(dir)
 	c.record(EventTightened, Pending, Data{Stage: &first, Amendment: &amendment, Reason: why})
 	c.notify()
 	c.updateCard()
 	c.reassess(dir)
-	c.arm()
+	c.resetTimer()
 	return c.done()
 }
 
-// refused reports whether so many denials end a ticket in some stage of a plan.
-func (p Plan) refused(denials int) bool {
+// deniedBy reports whether this many denials would end a ticket in any stage of the plan.
+func (p Plan) deniedBy(denials int) bool {
 	return slices.ContainsFunc(p.Stages, func(s Stage) bool { return denials >= max(s.Denials, 1) })
 }
 
-// amendment makes a further round of today's stages. False when they cannot be met by
-// those who were asked before and are still there, or there have been too many rounds.
+// amendment returns a new round with today's stages. It returns false if the ticket's remaining approvers cannot meet
+// them, or after MaxRounds.
 func (t Ticket) amendment(today Plan, dir Directory) (Amendment, bool) {
-	if today.Action != ActionApprove || t.Plan.Round >= MaxRounds || today.refused(t.Denied()) {
+	if today.Action != ActionApprove || t.Plan.Round >= MaxRounds || today.deniedBy(t.Denied()) {
 		return Amendment{}, false
 	}
 	merged := t.Plan
-	merged.Excluded = Names(today.excluded(Names(t.self(dir))))
-	merged.Live = t.Plan.alive(dir, today.Asks())
-	merged.Roster, merged.Delegates = t.Plan.enrol(dir, today.asked(), merged.Live)
+	merged.Excluded = Names(today.excluded(Names(t.requesters(dir))))
+	merged.Live = t.Plan.liveGroups(dir, today.Asks())
+	merged.Roster, merged.Delegates = t.Plan.extendRoster(dir, today.asked(), merged.Live)
 	stages := slices.Clone(today.Stages)
 	for i := range stages {
 		stages[i].Round = t.Plan.Round + 1
@@ -262,8 +259,8 @@ func (t Ticket) amendment(today Plan, dir Directory) (Amendment, bool) {
 	if today.Distinct == DistinctTicket {
 		distinct = DistinctTicket
 	}
-	asked := Plan{Rule: today.Rule, Action: ActionApprove, Stages: stages, Excluded: merged.Excluded, ExpiresIn: t.ExpiresAt.Sub(dir.moment), Distinct: distinct}
-	if asked.Check((Ticket{Plan: merged}).standing(dir)) != nil {
+	asked := Plan{Rule: today.Rule, Action: ActionApprove, Stages: stages, Excluded: merged.Excluded, ExpiresIn: t.ExpiresAt.Sub(dir.now), Distinct: distinct}
+	if asked.Check((Ticket{Plan: merged}).restrict(dir)) != nil {
 		return Amendment{}, false
 	}
 	redact := slices.Clone(t.Plan.Redact)
@@ -275,23 +272,23 @@ func (t Ticket) amendment(today Plan, dir Directory) (Amendment, bool) {
 	return Amendment{
 		Round: t.Plan.Round + 1, Rule: today.Rule, PolicyDigest: today.PolicyDigest, Stages: stages,
 		Roster: merged.Roster, Delegates: merged.Delegates, Excluded: merged.Excluded, Redact: redact,
-		Distinct: distinct, BreakGlass: narrower(t.Plan.BreakGlass, today.BreakGlass),
+		Distinct: distinct, BreakGlass: intersectBreakGlass(t.Plan.BreakGlass, today.BreakGlass),
 		Live: merged.Live, Confirm: t.Plan.Confirm.Stricter(today.Confirm),
 	}, true
 }
 
-// failed ends an approved ticket with nothing sent.
-func (t Ticket) failed(actor Actor, code, detail string, now time.Time) Transition {
+// failUnsent fails an approved ticket whose call was not sent.
+func (t Ticket) failUnsent(actor Actor, code, detail string, now time.Time) Transition {
 	c := t.change(actor, now)
-	c.record(EventFailed, Failed, Data{Epoch: t.Epoch, Problem: &Problem{Code: code, Detail: clean(detail)}})
+	c.record(EventFailed, Failed, Data{Epoch: t.Epoch, Problem: &Problem{Code: code, Detail: cleanDetail(detail)}})
 	c.updateCard()
 	return c.done()
 }
 
-// giveUp leaves a call in doubt that may not be made again.
+// giveUp ends a ticket as outcome_unknown, because its call may have been sent and may not be sent again.
 func (t Ticket) giveUp(actor Actor, code, detail string, now time.Time) Transition {
 	c := t.change(actor, now)
-	c.record(EventOutcomeUnknown, OutcomeUnknown, Data{Epoch: t.Epoch, Problem: &Problem{Code: code, Detail: clean(detail)}})
+	c.record(EventOutcomeUnknown, OutcomeUnknown, Data{Epoch: t.Epoch, Problem: &Problem{Code: code, Detail: cleanDetail(detail)}})
 	c.updateCard()
 	return c.done()
 }

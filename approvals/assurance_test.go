@@ -9,14 +9,14 @@ import (
 	"countersign/approvals"
 )
 
-// signedPlan takes a yes only with a passkey's signature.
+// signedPlan requires a passkey signature with each approval.
 func signedPlan() approvals.Plan {
 	p := planOf(stage("one", set(1, "team")))
 	p.Stages[0].Assurance = approvals.AssurancePasskey
 	return p
 }
 
-func TestAYesWithoutTheSignatureThatIsDemandedIsNoneAndANoIsOne(t *testing.T) {
+func TestPasskeyIsRequiredToApproveButNotToDeny(t *testing.T) {
 	t.Parallel()
 	dir := office()
 	tk := submit(t, signedPlan(), dir)
@@ -34,7 +34,7 @@ func TestAYesWithoutTheSignatureThatIsDemandedIsNoneAndANoIsOne(t *testing.T) {
 	require.Equal(t, approvals.Denied, tk.State)
 }
 
-func TestAnApprovalOfBeforeIsNotEnoughWhereTodayASignatureIsDemanded(t *testing.T) {
+func TestEarlierApprovalFailsANewPasskeyRequirement(t *testing.T) {
 	t.Parallel()
 	dir := office()
 	tk := must(t)(vote(submit(t, planOf(stage("one", set(1, "team"))), dir), "ana", approvals.Approve, dir, after(time.Minute)))

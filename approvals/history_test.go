@@ -13,8 +13,7 @@ import (
 	"countersign/approvals"
 )
 
-// chooser is where a random life takes its chances from: rapid, bytes of a fuzzer, or a
-// generator of the campaign.
+// chooser supplies the random choices of a history: from rapid, a fuzzer or a seeded generator.
 type chooser interface {
 	// pick returns a number from 0 to n-1. n is at least 1.
 	pick(n int) int
@@ -23,40 +22,39 @@ type chooser interface {
 
 var groups = []string{"g0", "g1", "g2"}
 
-// life drives one ticket through a random sequence of verbs and checks after each that
-// what must always be true is true.
-type life struct {
+// history applies random verbs to one ticket, and checks the invariants after each.
+type history struct {
 	chooser
-	brain                     // the second opinion, with the world as it is
-	plain  bool               // everybody is there, and the deadline is far beyond every tier
-	quick  bool               // leaves the dearest checks to others
-	count  func(what string)  // nil: nobody counts
-	plan   approvals.Plan     // as submitted
-	today  approvals.Plan     // as the policy of now makes it
-	before time.Time          // not_before
-	ticket approvals.Ticket   //
-	events []approvals.Event  //
-	armed  []approvals.Effect // timers that have not fired
-	jobs   int                // Execute effects that nobody has taken up
-	owed   map[int64]int      // Deliver effects by event
-	broken string             // who broke the glass for the present approval
-	sends  int                //
-	began  map[int64]bool     //
-	past   []approvals.Ticket // every receiver so far, with its bytes
-	bytes  [][]byte           //
+	reference                     // the reference model
+	plain      bool               // no one is away, and the deadline is after every tier
+	quick      bool               // skips the most expensive checks
+	count      func(what string)  // may be nil
+	plan       approvals.Plan     // as submitted
+	today      approvals.Plan     // under the current policy
+	before     time.Time          // not_before
+	ticket     approvals.Ticket   //
+	events     []approvals.Event  //
+	timers     []approvals.Effect // timers that have not fired
+	jobs       int                // Execute effects that no worker has taken
+	deliveries map[int64]int      // Deliver effects by event
+	broken     string             // who broke the glass for the current approval
+	sends      int                //
+	began      map[int64]bool     //
+	past       []approvals.Ticket // every receiver so far, with its bytes
+	bytes      [][]byte           //
 }
 
-func (l *life) oneIn(n int) bool      { return l.pick(n) == 0 }
-func (l *life) someone() string       { return crowd[l.pick(len(crowd))] }
-func (l *life) between(lo, n int) int { return lo + l.pick(n-lo+1) }
+func (l *history) oneIn(n int) bool      { return l.pick(n) == 0 }
+func (l *history) someone() string       { return crowd[l.pick(len(crowd))] }
+func (l *history) between(lo, n int) int { return lo + l.pick(n-lo+1) }
 
-func (l *life) note(format string, args ...any) {
+func (l *history) note(format string, args ...any) {
 	if l.count != nil {
 		l.count(fmt.Sprintf(format, args...))
 	}
 }
 
-func (l *life) names(most int) []string {
+func (l *history) names(most int) []string {
 	pool := append(slices.Clone(groups), crowd...)
 	var out []string
 	for range l.between(1, most) {
@@ -65,7 +63,7 @@ func (l *life) names(most int) []string {
 	return out
 }
 
-func (l *life) populate() {
+func (l *history) populate() {
 	l.dir = approvals.Directory{
 		People: map[string]approvals.Person{}, Groups: map[string][]string{}, Owners: map[string][]string{}, Away: map[string]approvals.Absence{},
 		Live: map[string]string{}, Inactive: map[string]string{},
@@ -103,8 +101,8 @@ func human(name string) approvals.Person {
 	return approvals.Person{Name: name, Slack: "U-" + name, Email: name + "@example.com", Accounts: []string{"idp|" + name}}
 }
 
-// leave marks somebody as away for some hours, perhaps with a delegate.
-func (l *life) leave(who string) {
+// leave marks a person as away for some hours, perhaps with a delegate.
+func (l *history) leave(who string) {
 	a := approvals.Absence{Until: start.Add(time.Duration(l.pick(48)) * time.Hour)}
 	if !l.oneIn(3) {
 		a.Delegate = l.someone()
@@ -112,7 +110,7 @@ func (l *life) leave(who string) {
 	l.dir.Away[who] = a
 }
 
-func (l *life) makePlan(replace bool) approvals.Plan {
+func (l *history) makePlan(replace bool) approvals.Plan {
 	p := planOf()
 	p.ExpiresIn = time.Duration(l.between(2, 40)) * time.Hour
 	if l.plain {
@@ -141,14 +139,14 @@ func (l *life) makePlan(replace bool) approvals.Plan {
 	return p
 }
 
-func (l *life) makeSets() (out []approvals.ApproverSet) {
+func (l *history) makeSets() (out []approvals.ApproverSet) {
 	for range []int{1, 1, 2, 3}[l.pick(4)] {
 		out = append(out, set([]int{1, 1, 2, 3}[l.pick(4)], l.names(3)...))
 	}
 	return out
 }
 
-func (l *life) makeStage(name string, replace bool) approvals.Stage {
+func (l *history) makeStage(name string, replace bool) approvals.Stage {
 	s := approvals.Stage{Name: name, Denials: 1, Need: l.makeSets()}
 	if l.oneIn(4) {
 		s.Denials = 2
@@ -170,7 +168,7 @@ func (l *life) makeStage(name string, replace bool) approvals.Stage {
 	return s
 }
 
-func (l *life) makeTier(after time.Duration, replace bool) approvals.Tier {
+func (l *history) makeTier(after time.Duration, replace bool) approvals.Tier {
 	tier := approvals.Tier{After: after, To: l.names(2), Mode: approvals.ModeAdd, OffHours: l.oneIn(4)}
 	if replace && l.oneIn(2) {
 		tier.Mode = approvals.ModeReplace
@@ -181,7 +179,7 @@ func (l *life) makeTier(after time.Duration, replace bool) approvals.Tier {
 	return tier
 }
 
-func (l *life) makeHours() (out []approvals.Interval) {
+func (l *history) makeHours() (out []approvals.Interval) {
 	at := start.Add(-time.Hour)
 	for range l.between(1, 4) {
 		at = at.Add(time.Duration(l.pick(300)) * time.Minute)
@@ -192,7 +190,7 @@ func (l *life) makeHours() (out []approvals.Interval) {
 }
 
 // open submits random plans until one is accepted, or gives up.
-func (l *life) open(replace bool) bool {
+func (l *history) open(replace bool) bool {
 	for range 8 {
 		if l.tryOpen(replace) {
 			return true
@@ -201,7 +199,7 @@ func (l *life) open(replace bool) bool {
 	return false
 }
 
-func (l *life) tryOpen(replace bool) bool {
+func (l *history) tryOpen(replace bool) bool {
 	l.populate()
 	l.plan, l.now, l.behalf, l.before = l.makePlan(replace), start.Add(123*time.Nanosecond), "", time.Time{}
 	l.today = l.plan
@@ -229,38 +227,38 @@ func (l *life) tryOpen(replace bool) bool {
 		return false
 	}
 	l.require(l.plan.Action != approvals.ActionApprove || !l.hopeless(0), "an impossible plan was accepted")
-	l.owed, l.began = map[int64]int{}, map[int64]bool{}
+	l.deliveries, l.began = map[int64]int{}, map[int64]bool{}
 	l.take("submit", approvals.Ticket{}, tr, nil)
 	return true
 }
 
 // submitted sets the model to what was submitted.
-func (l *life) submitted() {
+func (l *history) submitted() {
 	l.end, l.expiresIn = l.now.Truncate(time.Microsecond).Add(l.plan.ExpiresIn), l.plan.ExpiresIn
 	l.frozen = slices.Clone(l.plan.Excluded)
 	for _, who := range crowd {
-		if l.asker(who) {
+		if l.isRequester(who) {
 			l.frozen = append(l.frozen, who)
 		}
 	}
 	l.asked, l.deputies, l.votes, l.round, l.distinct = map[string][]string{}, map[string]string{}, nil, 0, l.plan.Distinct
 	l.live = map[string]string{}
 	l.steps, l.glass, l.broken = nil, nil, ""
-	l.further(l.plan)
+	l.addStages(l.plan)
 	if l.plan.BreakGlass != nil {
 		l.glass = l.plan.BreakGlass.From
 	}
 }
 
-// further adds the stages of a plan and asks whom they name.
-func (l *life) further(p approvals.Plan) {
+// addStages adds a plan's stages to the model, and freezes their names.
+func (l *history) addStages(p approvals.Plan) {
 	var first, later []string
 	for _, s := range p.Stages {
 		for _, need := range s.Need {
 			first = append(first, need.From...)
 		}
 		for _, tier := range s.Escalate {
-			later = append(later, whom(tier)...)
+			later = append(later, tierNames(tier)...)
 		}
 	}
 	if p.BreakGlass != nil {
@@ -273,13 +271,13 @@ func (l *life) further(p approvals.Plan) {
 	}
 }
 
-func (l *life) require(ok bool, format string, args ...any) {
+func (l *history) require(ok bool, format string, args ...any) {
 	if !ok {
 		l.fatalf(format+"\n%s", append(args, l.story())...)
 	}
 }
 
-func (l *life) story() string {
+func (l *history) story() string {
 	out := fmt.Sprintf("plan %s\ntoday %s\nnow %s, end %s, on behalf of %q, people %s\n", asJSON(l.plan), asJSON(l.today), l.now, l.end, l.behalf, asJSON(l.dir))
 	for _, e := range l.events {
 		data := string(asJSON(e.Data))
@@ -297,7 +295,7 @@ func asJSON(v any) []byte {
 }
 
 // step moves the clock and tries one random verb.
-func (l *life) step() {
+func (l *history) step() {
 	switch l.pick(16) {
 	case 0, 1, 2, 3:
 		l.now = l.now.Add(time.Duration(l.pick(64)) * time.Second)
@@ -312,25 +310,25 @@ func (l *life) step() {
 		l.reorganise()
 	}
 	if l.oneIn(16) || (l.ticket.State == approvals.Approved && l.oneIn(4)) {
-		l.legislate()
+		l.changePolicy()
 	}
-	if some := l.oneIn(6); some || !l.quick { // the same chances either way: a seed repeats a life
-		l.judgePeople()
+	if some := l.oneIn(6); some || !l.quick { // draw in both modes, so that a seed repeats its history
+		l.checkPeople()
 	}
 	l.try(l.choose())
 }
 
-// try calls a verb, twice where there is time, and looks for what it should not touch.
-func (l *life) try(name string, verb verb) {
+// try calls a verb, twice unless quick is set, and checks that it modifies none of its inputs.
+func (l *history) try(name string, verb verb) {
 	if l.quick {
 		before := l.ticket
 		tr, err := verb()
 		l.take(name, before, tr, err)
 		return
 	}
-	l.ticket.Decisions, l.ticket.Plan.Excluded = roomy(l.ticket.Decisions), roomy(l.ticket.Plan.Excluded)
-	l.ticket.Plan.Stages, l.ticket.Tiers = roomy(l.ticket.Plan.Stages), roomy(l.ticket.Tiers)
-	l.ticket.Viewers = roomy(l.ticket.Viewers)
+	l.ticket.Decisions, l.ticket.Plan.Excluded = withSpareCapacity(l.ticket.Decisions), withSpareCapacity(l.ticket.Plan.Excluded)
+	l.ticket.Plan.Stages, l.ticket.Tiers = withSpareCapacity(l.ticket.Plan.Stages), withSpareCapacity(l.ticket.Tiers)
+	l.ticket.Viewers = withSpareCapacity(l.ticket.Viewers)
 	before := l.ticket
 	l.past, l.bytes = append(l.past, before), append(l.bytes, asJSON(before))
 	world := string(asJSON(l.dir)) + string(asJSON(l.today))
@@ -348,8 +346,8 @@ func (l *life) try(name string, verb verb) {
 	l.take(name, before, tr, err)
 }
 
-// roomy copies a slice and leaves room behind it, into which no verb may write.
-func roomy[T any](s []T) []T {
+// withSpareCapacity copies a slice with spare capacity, which no verb may write to.
+func withSpareCapacity[T any](s []T) []T {
 	if s == nil {
 		return nil
 	}
@@ -360,8 +358,8 @@ func untouched[T any](s []T, zero func(T) bool) bool {
 	return cap(s) == len(s) || zero(s[:len(s)+1][len(s)])
 }
 
-// reorganise changes who is there and who belongs where.
-func (l *life) reorganise() {
+// reorganise changes people and group memberships.
+func (l *history) reorganise() {
 	who, g := l.someone(), groups[l.pick(3)]
 	switch l.pick(13) {
 	case 9:
@@ -387,7 +385,7 @@ func (l *life) reorganise() {
 	default:
 		delete(l.dir.Away, who)
 	}
-	if l.oneIn(20) { // a group that vanishes, or that is called like a person
+	if l.oneIn(20) { // remove a group, or name one like a person
 		delete(l.dir.Groups, g)
 		l.dir.Groups[who] = []string{l.someone(), who}
 	} else if l.oneIn(20) {
@@ -395,15 +393,15 @@ func (l *life) reorganise() {
 	}
 }
 
-// regroup makes a group a list of people, a user group or another one.
-func (l *life) regroup(g string) {
+// regroup turns a group into a static list, a user group or another user group.
+func (l *history) regroup(g string) {
 	if delete(l.dir.Live, g); !l.oneIn(3) {
 		l.dir.Live[g] = []string{"S1", "S1", "S2"}[l.pick(3)]
 	}
 }
 
-// legislate puts another policy in force.
-func (l *life) legislate() {
+// changePolicy replaces the current policy.
+func (l *history) changePolicy() {
 	p := l.plan
 	if l.oneIn(2) {
 		p = l.today
@@ -440,7 +438,7 @@ func (l *life) legislate() {
 		if some {
 			p.Stages = slices.Delete(p.Stages, at, at+1)
 		}
-		if len(p.Stages) == 0 && !l.oneIn(4) { // sometimes an approval that nobody has to give
+		if len(p.Stages) == 0 && !l.oneIn(4) { // sometimes keep an approve rule without stages
 			p.Action = approvals.ActionAllow
 		}
 	case 10:
@@ -457,14 +455,14 @@ func (l *life) legislate() {
 
 type verb = func() (approvals.Transition, error)
 
-// advance is the verb that would bring the ticket nearer to its end.
-func (l *life) advance() (string, verb) {
+// advance returns the verb that moves the ticket towards its end.
+func (l *history) advance() (string, verb) {
 	t, now, dir := l.ticket, l.now, l.dir
 	waiting := t.WaitingFor(dir.At(now))
 	today := l.today
 	switch {
 	case t.State.Open() && len(waiting) > 0:
-		return "approve", l.say(waiting[l.pick(len(waiting))], approvals.Approve)
+		return "approve", l.decisionOf(waiting[l.pick(len(waiting))], approvals.Approve)
 	case t.State == approvals.Approved && l.before.After(now):
 		l.now = l.before
 		return "wake", func() (approvals.Transition, error) { return t.Wake(dir, l.now) }
@@ -479,7 +477,7 @@ func (l *life) advance() (string, verb) {
 	return "finish", func() (approvals.Transition, error) { return t.FinishExecution(t.Epoch, t.Worker, o, now) }
 }
 
-func (l *life) choose() (string, verb) {
+func (l *history) choose() (string, verb) {
 	if !l.ticket.Done() && l.oneIn(3) {
 		return l.advance()
 	}
@@ -488,7 +486,7 @@ func (l *life) choose() (string, verb) {
 	who := []string{worker, worker, worker, "worker-2"}[l.pick(4)]
 	what := l.pick(23)
 	if t.State.Open() && what >= 11 && what <= 16 && !l.oneIn(4) {
-		what = l.pick(7) // rather what may come to something
+		what = l.pick(7) // prefer verbs that can succeed
 	} else if !t.State.Open() && !t.Done() && what <= 8 && !l.oneIn(4) {
 		return l.advance()
 	}
@@ -542,20 +540,20 @@ func (l *life) choose() (string, verb) {
 		}
 		return "reassess", func() (approvals.Transition, error) { return t.Reassess(dir, now) }
 	case 22:
-		return "view", l.look(l.someone())
+		return "view", l.view(l.someone())
 	case 20:
 		return "reassess", func() (approvals.Transition, error) { return t.Reassess(dir, now) }
 	}
 	return l.timer()
 }
 
-// say is one person's verdict on what the ticket holds and shows, with or without a word.
-func (l *life) say(who string, v approvals.Verdict) verb {
+// decisionOf returns a person's verdict on the current stage, with or without a comment.
+func (l *history) decisionOf(who string, v approvals.Verdict) verb {
 	comment := []string{"so be it", "so be it", "so be it", "", " "}[l.pick(5)]
-	return l.judged(approvals.Decision{Person: who, Verdict: v, Stage: l.ticket.Stage, Digest: l.ticket.Digest, Comment: comment})
+	return l.checkDecision(approvals.Decision{Person: who, Verdict: v, Stage: l.ticket.Stage, Digest: l.ticket.Digest, Comment: comment})
 }
 
-func (l *life) decision(v approvals.Verdict) verb {
+func (l *history) decision(v approvals.Verdict) verb {
 	d := approvals.Decision{Person: l.someone(), Verdict: v, Stage: l.ticket.Stage, Digest: l.ticket.Digest, Comment: "so be it"}
 	if v == approvals.GlassBroken && len(l.glass) > 0 && !l.oneIn(4) {
 		d.Person = l.glass[l.pick(len(l.glass))]
@@ -573,11 +571,11 @@ func (l *life) decision(v approvals.Verdict) verb {
 		d.Comment = ""
 	}
 	d.For, d.Groups, d.At = "forged", []string{"forged"}, start
-	return l.judged(d)
+	return l.checkDecision(d)
 }
 
-// judged compares the answer to a decision with the model's.
-func (l *life) judged(d approvals.Decision) verb {
+// checkDecision compares the result of a decision with the model's.
+func (l *history) checkDecision(d approvals.Decision) verb {
 	t, now, dir := l.ticket, l.now, l.dir
 	want, seats := l.expected(d)
 	return func() (approvals.Transition, error) {
@@ -593,8 +591,8 @@ func (l *life) judged(d approvals.Decision) verb {
 	}
 }
 
-// look is a person who is shown the whole call, and what should come of it.
-func (l *life) look(who string) verb {
+// view returns the verb that shows a person the whole call, and checks its result.
+func (l *history) view(who string) verb {
 	t, now, dir := l.ticket, l.now, l.dir
 	v := approvals.Viewing{Person: who, Digest: t.Digest, Rendered: "r", Channel: "C", Pages: 1 + l.pick(3)}
 	if l.oneIn(15) {
@@ -615,9 +613,9 @@ func (l *life) look(who string) verb {
 			l.require(got == approvals.CodeAlreadyFinal, "%s views what is over: %v", who, err)
 		case v.Digest != t.Digest:
 			l.require(got == approvals.CodeDigestMismatch, "%s views something else: %v", who, err)
-		case !l.exists(who) || (!concerned && !voted && !bypass && !l.asker(who)):
+		case !l.exists(who) || (!concerned && !voted && !bypass && !l.isRequester(who)):
 			l.require(got == approvals.CodeNotApprover || got == approvals.CodeAway, "%s views: %v", who, err)
-		case l.asker(who) || voted || bypass || (t.State.Open() && len(l.seats(t.Stage, who)) > 0):
+		case l.isRequester(who) || voted || bypass || (t.State.Open() && len(l.seats(t.Stage, who)) > 0):
 			l.require(err == nil, "%s may not view: %v", who, err)
 		}
 		if err == nil {
@@ -627,7 +625,7 @@ func (l *life) look(who string) verb {
 	}
 }
 
-// place is in whose place a decision was made.
+// place returns the person in whose place a decision was made.
 func place(d approvals.Decision) string {
 	if d.For == "" {
 		return d.Person
@@ -635,9 +633,8 @@ func place(d approvals.Decision) string {
 	return d.For
 }
 
-// expected is the code with which a decision should be answered, and the seats from which
-// it may be counted.
-func (l *life) expected(d approvals.Decision) (approvals.Code, []ballot) {
+// expected returns the code that a decision should get, and the seats from which it may count.
+func (l *history) expected(d approvals.Decision) (approvals.Code, []ballot) {
 	t := l.ticket
 	switch {
 	case t.Done():
@@ -656,9 +653,8 @@ func (l *life) expected(d approvals.Decision) (approvals.Code, []ballot) {
 	return l.verdict(t.Stage, d.Person, d.Verdict, d.Comment)
 }
 
-// judgePeople asks of everybody whether they can decide, and compares the answers: those
-// of Eligible and WaitingFor with what Decide would say, and that with the model.
-func (l *life) judgePeople() {
+// checkPeople compares Eligible and WaitingFor with Decide for every person, and Decide with the model.
+func (l *history) checkPeople() {
 	t := l.ticket
 	if !t.State.Open() || !l.now.Before(l.end) {
 		l.require(t.State.Open() || (t.WaitingFor(l.dir.At(l.now)) == nil && t.Eligible(l.dir.At(l.now)) == nil), "%s and waiting", t.State)
@@ -684,13 +680,13 @@ func (l *life) judgePeople() {
 	}
 }
 
-// timer lets a job come due, as early or late as it may be.
-func (l *life) timer() (string, verb) {
+// timer fires a timer job, possibly early or late.
+func (l *history) timer() (string, verb) {
 	t, now, dir := l.ticket, l.now, l.dir
-	if len(l.armed) == 0 {
+	if len(l.timers) == 0 {
 		return "expire", func() (approvals.Transition, error) { return t.Expire(now) }
 	}
-	e := l.armed[l.pick(len(l.armed))]
+	e := l.timers[l.pick(len(l.timers))]
 	return fmt.Sprintf("%T", e), func() (approvals.Transition, error) { return fire(t, e, dir, now) }
 }
 
@@ -707,7 +703,7 @@ func fire(t approvals.Ticket, e approvals.Effect, dir approvals.Directory, now t
 	return t.Expire(now)
 }
 
-func (l *life) delivery() (string, verb) {
+func (l *history) delivery() (string, verb) {
 	t, now := l.ticket, l.now
 	a := approvals.DeliveryAttempt{Seq: int64(l.pick(int(t.Version) + 2)), Number: 1}
 	if t.CallbackSeq > 0 && l.oneIn(2) {
@@ -725,48 +721,48 @@ func (l *life) delivery() (string, verb) {
 	return "delivery failed", func() (approvals.Transition, error) { return t.DeliveryFailed(worker, a, now) }
 }
 
-// take accepts what a verb returned, after judging it.
-func (l *life) take(name string, before approvals.Ticket, tr approvals.Transition, err error) {
+// take checks a verb's result and applies it.
+func (l *history) take(name string, before approvals.Ticket, tr approvals.Transition, err error) {
 	l.note("verb %s", name)
 	if err != nil {
 		l.note("refusal %s", approvals.ErrorCode(err))
 	}
 	if tr.Empty() {
 		l.require(len(tr.Effects) == 0, "effects without an event")
-		l.ticketHolds()
+		l.checkTicket()
 		return
 	}
 	l.judgeEvents(before, tr, err)
-	l.judgeEffects(before, tr)
+	l.checkEffects(before, tr)
 	l.ticket = tr.Ticket
 	l.events = append(l.events, tr.Events...)
 	l.require(l.ticket.Version == int64(len(l.events)), "version %d after %d events", l.ticket.Version, len(l.events))
-	l.ticketHolds()
-	if l.ticket.State.Open() && slices.ContainsFunc(tr.Events, looksAgain) || (name == "reassess" && l.ticket.State.Open()) {
-		l.lookedAgain()
+	l.checkTicket()
+	if l.ticket.State.Open() && slices.ContainsFunc(tr.Events, reassesses) || (name == "reassess" && l.ticket.State.Open()) {
+		l.checkReassessed()
 	}
 	if !l.quick {
 		l.require(string(asJSON(l.replay(l.events))) == string(asJSON(l.ticket)), "the events do not fold into the ticket")
 	}
 }
 
-// looksAgain: after these events a ticket knows whether it can be completed.
-func looksAgain(e approvals.Event) bool {
+// reassesses reports whether an event makes the ticket check again that it can be completed.
+func reassesses(e approvals.Event) bool {
 	return slices.Contains([]approvals.EventType{
 		approvals.EventCreated, approvals.EventDecided, approvals.EventEscalated, approvals.EventReopened, approvals.EventTightened,
 	}, e.Type)
 }
 
-// lookedAgain: a tier has fired where those who were asked could not complete the stage,
-// and the caller knows exactly when nobody can complete the ticket.
-func (l *life) lookedAgain() {
+// checkReassessed checks that a tier fired if the approvers could not complete the stage, and that the ticket is
+// stalled exactly when no one can complete it.
+func (l *history) checkReassessed() {
 	t := l.ticket
 	l.require(l.steps[t.Stage].fired == len(l.steps[t.Stage].Escalate) || !l.stuck(t.Stage), "nobody who is asked can complete the stage, and a tier waits")
 	l.require((t.Stalled != nil) == l.hopeless(t.Stage), "stalled: %v, and hopeless: %t", t.Stalled, l.hopeless(t.Stage))
 	l.require(!l.met(t.Stage) && !l.refused(t.Stage), "stage %d is decided, and the ticket stays there", t.Stage)
 }
 
-func (l *life) judgeEvents(before approvals.Ticket, tr approvals.Transition, err error) {
+func (l *history) judgeEvents(before approvals.Ticket, tr approvals.Transition, err error) {
 	state := before.State
 	for i, e := range tr.Events {
 		l.note("event %s", e.Type)
@@ -776,13 +772,13 @@ func (l *life) judgeEvents(before approvals.Ticket, tr approvals.Transition, err
 		if state.Final() {
 			l.judgeAfterEnd(before, e)
 		}
-		if err != nil && i == 0 { // what a reopened ticket comes to follows from that
+		if err != nil && i == 0 { // the later events of a reopened ticket follow from this one
 			l.require(slices.Contains([]approvals.EventType{
 				approvals.EventRefused, approvals.EventExpired, approvals.EventReopened,
 				approvals.EventFailed, approvals.EventOutcomeUnknown, approvals.EventTightened,
 			}, e.Type), "%v came with %s", err, e.Type)
 		}
-		l.judgeEvent(before, e)
+		l.checkEvent(before, e)
 		if e.State != state {
 			l.note("state %s", e.State)
 		}
@@ -791,7 +787,7 @@ func (l *life) judgeEvents(before approvals.Ticket, tr approvals.Transition, err
 	l.require(state == tr.Ticket.State, "ticket is %s after an event of %s", tr.Ticket.State, state)
 }
 
-func (l *life) judgeAfterEnd(before approvals.Ticket, e approvals.Event) {
+func (l *history) judgeAfterEnd(before approvals.Ticket, e approvals.Event) {
 	ok := slices.Contains([]approvals.EventType{
 		approvals.EventRefused, approvals.EventNotified, approvals.EventCallbackDelivered,
 		approvals.EventCallbackFailed, approvals.EventCallbackExhausted, approvals.EventRedeliveryRequested,
@@ -800,10 +796,10 @@ func (l *life) judgeAfterEnd(before approvals.Ticket, e approvals.Event) {
 	l.require(ok || resolved, "%s on a ticket that is %s", e.Type, before.State)
 }
 
-// judgeEvent judges what is new by the model, and tells it.
-func (l *life) judgeEvent(before approvals.Ticket, e approvals.Event) {
+// checkEvent checks a new event against the model, and applies it there.
+func (l *history) checkEvent(before approvals.Ticket, e approvals.Event) {
 	inTime := l.now.Before(l.end)
-	switch e.Type { //nolint:exhaustive // the others are judged by the ticket they leave
+	switch e.Type { //nolint:exhaustive // the others are checked through the resulting ticket
 	case approvals.EventDecided:
 		l.judgeVote(before, e)
 	case approvals.EventGlassBroken:
@@ -824,19 +820,19 @@ func (l *life) judgeEvent(before approvals.Ticket, e approvals.Event) {
 		l.require(inTime, "tightened after the deadline")
 		l.tighten()
 	case approvals.EventEscalated:
-		l.judgeTier(before, e)
+		l.checkTier(before, e)
 	case approvals.EventReminded:
 		l.require(e.At.Before(before.ExpiresAt) && e.Data.Number > before.Reminders, "late or repeated reminder")
 	case approvals.EventReleased:
 		l.require(!l.now.Before(l.before), "released before its hour")
 	case approvals.EventExecuting:
-		l.judgeSend(before, e)
+		l.checkSend(before, e)
 	}
 }
 
-// judgeTier: a tier fires when its time has come, or when those who are asked cannot
-// complete the stage. Those it asks are those who can then decide.
-func (l *life) judgeTier(before approvals.Ticket, e approvals.Event) {
+// checkTier checks that a tier fires only when it is due or the approvers cannot complete the stage, and that it asks
+// the people who can then decide.
+func (l *history) checkTier(before approvals.Ticket, e approvals.Event) {
 	at := *e.Data.Stage
 	s := &l.steps[at]
 	l.require(l.now.Before(l.end), "escalated after the deadline")
@@ -849,12 +845,12 @@ func (l *life) judgeTier(before approvals.Ticket, e approvals.Event) {
 	}
 	tier := s.Escalate[s.fired]
 	s.fired++
-	names := whom(tier)
+	names := tierNames(tier)
 	l.ask(names...)
 	var asks []string
 	for _, who := range crowd {
 		if slices.ContainsFunc(crowd, func(place string) bool {
-			return l.in(names, place) && l.acts(who, place) && !l.asker(who) && !l.asker(place)
+			return l.in(names, place) && l.acts(who, place) && !l.isRequester(who) && !l.isRequester(place)
 		}) && l.exists(who) {
 			asks = append(asks, who)
 		}
@@ -862,13 +858,13 @@ func (l *life) judgeTier(before approvals.Ticket, e approvals.Event) {
 	l.require(slices.Equal(asks, e.Data.Asked), "tier asks %v, want %v", e.Data.Asked, asks)
 }
 
-// tighten tells the model of a round of today's stages.
-func (l *life) tighten() {
+// tighten adds a round of the current policy's stages to the model.
+func (l *history) tighten() {
 	l.require(l.plan.OnStale != approvals.StaleEnd && l.today.OnStale != approvals.StaleEnd, "asked again, and the rule says that it ends")
 	l.round++
 	l.broken = ""
 	for _, who := range crowd {
-		if l.asker(who) {
+		if l.isRequester(who) {
 			l.frozen = append(l.frozen, who)
 		}
 	}
@@ -876,7 +872,7 @@ func (l *life) tighten() {
 	if l.today.Distinct == approvals.DistinctTicket {
 		l.distinct = approvals.DistinctTicket
 	}
-	l.further(l.today)
+	l.addStages(l.today)
 	var both []string
 	if l.today.BreakGlass != nil {
 		for _, name := range l.today.BreakGlass.From {
@@ -888,15 +884,15 @@ func (l *life) tighten() {
 	l.glass = both
 }
 
-func (l *life) remember(d approvals.Decision) {
+func (l *history) remember(d approvals.Decision) {
 	l.votes = append(l.votes, ballot{d.Person, place(d), d.Stage, d.Verdict, d.Comment, d.Digest})
 }
 
-func (l *life) judgeVote(before approvals.Ticket, e approvals.Event) {
+func (l *history) judgeVote(before approvals.Ticket, e approvals.Event) {
 	d := *e.Data.Decision
 	l.require(l.now.Before(l.end), "decided after the deadline")
 	l.require(d.Digest == before.Digest, "a vote on something else was accepted")
-	l.require(!l.asker(d.Person) && !l.asker(place(d)), "the requester voted")
+	l.require(!l.isRequester(d.Person) && !l.isRequester(place(d)), "the requester voted")
 	l.require(l.exists(d.Person) && l.acts(d.Person, place(d)), "%s cannot vote in the place of %s", d.Person, place(d))
 	l.require(l.spent(d.Stage, l.votes)&(bit(d.Person)|bit(place(d))) == 0, "%s voted twice", d.Person)
 	l.require(d.Stage == before.Stage && l.in(slices.Concat(places(l.steps[d.Stage].Stage, l.steps[d.Stage].fired)...), place(d)),
@@ -907,13 +903,13 @@ func (l *life) judgeVote(before approvals.Ticket, e approvals.Event) {
 	l.require(d.Verdict != approvals.Approve || met || l.most(d.Stage, l.votes) == have+1, "the vote of %s was wasted", d.Person)
 }
 
-// judgeSend is the heart of the matter: nothing is sent without every quorum, by the
-// policy of then and by that of now.
-func (l *life) judgeSend(before approvals.Ticket, e approvals.Event) {
+// checkSend checks the main invariant: nothing is sent without every quorum of both the original and the current
+// policy.
+func (l *history) checkSend(before approvals.Ticket, e approvals.Event) {
 	l.note("sent")
-	if l.broken != "" && l.in(l.glass, l.broken) && !l.asker(l.broken) {
+	if l.broken != "" && l.in(l.glass, l.broken) && !l.isRequester(l.broken) {
 		l.note("sent through broken glass")
-	} else { // a bypass that stands no more does no harm where the quorum stands
+	} else { // an invalid bypass does not matter if the quorum is met
 		for i := range l.steps {
 			l.require(l.met(i) && !l.refused(i), "sent without the quorum of stage %d", i)
 		}
@@ -940,8 +936,8 @@ func (l *life) judgeSend(before approvals.Ticket, e approvals.Event) {
 	l.require(len(l.began) <= approvals.MaxEpochs, "sent under %d epochs", len(l.began))
 }
 
-// judgeEffects keeps the book of timers, executions and deliveries.
-func (l *life) judgeEffects(before approvals.Ticket, tr approvals.Transition) {
+// checkEffects tracks pending timers, executions and deliveries.
+func (l *history) checkEffects(before approvals.Ticket, tr approvals.Transition) {
 	timers, cards := 0, 0
 	for _, e := range tr.Effects {
 		var at time.Time
@@ -959,7 +955,7 @@ func (l *life) judgeEffects(before approvals.Ticket, tr approvals.Transition) {
 			continue
 		case approvals.Deliver:
 			if e.At.IsZero() {
-				l.owed[e.Seq]++
+				l.deliveries[e.Seq]++
 			}
 			continue
 		case approvals.UpdateCard:
@@ -969,7 +965,7 @@ func (l *life) judgeEffects(before approvals.Ticket, tr approvals.Transition) {
 			continue
 		}
 		timers++
-		l.armed = append(l.armed, e)
+		l.timers = append(l.timers, e)
 		l.require(at.Equal(tr.Ticket.WakeAt), "armed for %s, due %s", at, tr.Ticket.WakeAt)
 	}
 	l.require(timers <= 1 && cards <= 1, "%d timers armed and %d cards rendered at once", timers, cards)
@@ -978,27 +974,26 @@ func (l *life) judgeEffects(before approvals.Ticket, tr approvals.Transition) {
 	}
 	for _, e := range tr.Events {
 		want := 0
-		if tr.Ticket.Callback != nil && (slices.Contains(tr.Ticket.Callback.Events, e.Type) || told(e.Type)) {
+		if tr.Ticket.Callback != nil && (slices.Contains(tr.Ticket.Callback.Events, e.Type) || alwaysDelivered(e.Type)) {
 			want = 1
 		}
-		l.require(l.owed[e.Seq] == want, "%d deliveries of %s, want %d", l.owed[e.Seq], e.Type, want)
+		l.require(l.deliveries[e.Seq] == want, "%d deliveries of %s, want %d", l.deliveries[e.Seq], e.Type, want)
 		if e.Type == approvals.EventClaimed {
 			l.jobs = 0
 		}
 	}
 }
 
-// told lists what every caller with a callback is told.
-func told(e approvals.EventType) bool {
+// alwaysDelivered reports whether every callback gets an event type.
+func alwaysDelivered(e approvals.EventType) bool {
 	return slices.Contains([]approvals.EventType{
 		approvals.EventSucceeded, approvals.EventFailed, approvals.EventOutcomeUnknown, approvals.EventResolved,
 		approvals.EventDenied, approvals.EventExpired, approvals.EventCancelled, approvals.EventStalled,
 	}, e)
 }
 
-// ticketHolds checks what must be true of a ticket at rest. Most of it is also a
-// constraint of the database.
-func (l *life) ticketHolds() {
+// checkTicket checks the invariants of a stored ticket. Most are also database constraints.
+func (l *history) checkTicket() {
 	t := l.ticket
 	waits := t.State.Open() || t.State == approvals.Approved
 	l.require(t.WakeAt.IsZero() != waits, "%s and due %s", t.State, t.WakeAt)
@@ -1015,7 +1010,7 @@ func (l *life) ticketHolds() {
 	l.require((t.CallbackState == approvals.CallbackNone) == (t.Callback == nil), "callback is %s", t.CallbackState)
 	l.require(t.Plan.Round == l.round && len(t.Plan.Stages) == len(l.steps), "round %d of %d stages", t.Plan.Round, len(t.Plan.Stages))
 	if waits {
-		l.require(slices.ContainsFunc(l.armed, func(e approvals.Effect) bool {
+		l.require(slices.ContainsFunc(l.timers, func(e approvals.Effect) bool {
 			_, err := fire(t, e, l.dir, t.WakeAt)
 			return err == nil
 		}), "%s and no timer is running", t.State)
@@ -1031,8 +1026,8 @@ func (l *life) ticketHolds() {
 	}
 }
 
-// run lives on for some steps, and only a few after the end.
-func (l *life) run(steps int) {
+// run takes up to steps steps, and only a few after the ticket ends.
+func (l *history) run(steps int) {
 	for late := 0; steps > 0 && late < 8; steps-- {
 		l.step()
 		if l.ticket.Done() {
@@ -1042,8 +1037,8 @@ func (l *life) run(steps int) {
 	l.finish()
 }
 
-// finish checks what needs the whole life.
-func (l *life) finish() {
+// finish runs the checks that need the whole history.
+func (l *history) finish() {
 	for i, t := range l.past {
 		l.require(string(asJSON(t)) == string(l.bytes[i]), "a verb changed the ticket it was called on")
 	}
@@ -1060,8 +1055,8 @@ func (l *life) finish() {
 	}
 }
 
-// replay folds events and adds what they do not hold.
-func (l *life) replay(events []approvals.Event) approvals.Ticket {
+// replay replays events, and adds the fields that they do not hold.
+func (l *history) replay(events []approvals.Event) approvals.Ticket {
 	got := approvals.Replay(events)
 	got.Call.Headers, got.Call.Body = l.ticket.Call.Headers, l.ticket.Call.Body
 	return got

@@ -10,14 +10,12 @@ import (
 	"countersign/approvals"
 )
 
-// This file is a second, naive opinion of who counts and what can still be completed. It
-// knows nothing of matching or of paths: it tries every way to fill every place, as sets
-// of sets of people. It shares the words of the domain and none of its code.
+// This file is a naive reference model of who counts and which stages can still be completed. It uses no matching
+// algorithm: it tries every way to fill every place. It shares the domain's types, but none of its code.
 
 var crowd = []string{"ana", "bo", "chen", "dee", "eve", "fay"}
 
-// ballot is one accepted vote as the model remembers it. place is in whose place it was
-// given, often the person's own.
+// ballot is one accepted vote. place is the person in whose place it was given, usually the voter.
 type ballot struct {
 	person, place   string
 	stage           int
@@ -31,16 +29,16 @@ type step struct {
 	fired, round int
 }
 
-// brain is all that the model knows of a ticket and the world around it.
-type brain struct {
+// reference is the model's state of a ticket and its directory.
+type reference struct {
 	dir       approvals.Directory
 	now, end  time.Time
 	expiresIn time.Duration
 	behalf    string
-	frozen    []string            // who counted as the requester when it was asked
-	asked     map[string][]string // whom each name stood for when it was asked
-	deputies  map[string]string   // who acted for whom then; nil: whoever does now
-	live      map[string]string   // the user groups that names stood for when they were asked
+	frozen    []string            // who counted as the requester at submit
+	asked     map[string][]string // the members of each name when it was asked
+	deputies  map[string]string   // the delegates at that time; nil means the current ones
+	live      map[string]string   // the user group of each name when it was asked
 	steps     []step
 	round     int
 	distinct  approvals.Distinct
@@ -48,7 +46,7 @@ type brain struct {
 	votes     []ballot
 }
 
-// people is a set of them.
+// people is a bit set of people.
 type people uint8
 
 // everyone is one more than the largest set.
@@ -58,21 +56,21 @@ func bit(who string) people {
 	if i := slices.Index(crowd, who); i >= 0 {
 		return 1 << i
 	}
-	return 1 << len(crowd) // nobody of ours
+	return 1 << len(crowd) // an unknown person
 }
 
-func (b *brain) exists(who string) bool {
+func (b *reference) exists(who string) bool {
 	_, ok := b.dir.People[who]
 	return ok && b.dir.Inactive[who] == ""
 }
 
-func (b *brain) away(who string) bool {
+func (b *reference) away(who string) bool {
 	a, ok := b.dir.Away[who]
 	return ok && b.now.Before(a.Until)
 }
 
-// deputy is who acts for somebody away, by the directory alone.
-func (b *brain) deputy(who string) string {
+// deputy returns an absent person's delegate in the current directory.
+func (b *reference) deputy(who string) string {
 	to, seen := who, map[string]bool{}
 	for b.away(to) {
 		if seen[to] {
@@ -88,22 +86,21 @@ func (b *brain) deputy(who string) string {
 }
 
 // acts reports whether one person may act in the place of another for this ticket.
-func (b *brain) acts(who, place string) bool {
+func (b *reference) acts(who, place string) bool {
 	if who == place {
 		return !b.away(who)
 	}
 	return b.deputy(place) == who && (b.deputies == nil || b.deputies[place] == who)
 }
 
-func (b *brain) meant(name, who string) bool {
+func (b *reference) meant(name, who string) bool {
 	members, group := b.dir.Groups[name]
 	return b.exists(who) && ((group && slices.Contains(members, who)) || (!group && name == who))
 }
 
-// ask remembers whom names stand for, and who acts for those who are away. Whoever is in a
-// user group by the time it matters is asked then.
-func (b *brain) ask(names ...string) {
-	known := map[string]bool{} // who was asked before keeps the deputy they had, or none
+// ask freezes the members of names and their delegates. A user group's members are looked up on each check.
+func (b *reference) ask(names ...string) {
+	known := map[string]bool{} // a person who was asked earlier keeps their delegate, or none
 	for _, who := range crowd {
 		known[who] = b.deputies[who] != "" || slices.ContainsFunc(b.names(), func(name string) bool {
 			return b.live[name] != "" && b.counts(name, who)
@@ -135,8 +132,8 @@ func (b *brain) ask(names ...string) {
 	}
 }
 
-// names lists whom the stages so far ask from their beginning, and who may break the glass.
-func (b *brain) names() []string {
+// names lists the initial approvers of all stages, and who may break the glass.
+func (b *reference) names() []string {
 	out := slices.Clone(b.glass)
 	for _, s := range b.steps {
 		for _, need := range s.Need {
@@ -147,7 +144,7 @@ func (b *brain) names() []string {
 }
 
 // join remembers which of the names of a plan are user groups, by which id.
-func (b *brain) join(names []string) {
+func (b *reference) join(names []string) {
 	for _, name := range names {
 		_, asked := b.asked[name]
 		if id := b.dir.Live[name]; id != "" && !asked && b.live[name] == "" {
@@ -156,7 +153,7 @@ func (b *brain) join(names []string) {
 	}
 }
 
-func (b *brain) counts(name, who string) bool {
+func (b *reference) counts(name, who string) bool {
 	then, asked := b.asked[name]
 	id, live := b.live[name]
 	switch {
@@ -168,21 +165,21 @@ func (b *brain) counts(name, who string) bool {
 	return b.meant(name, who)
 }
 
-func (b *brain) in(names []string, who string) bool {
+func (b *reference) in(names []string, who string) bool {
 	return slices.ContainsFunc(names, func(n string) bool { return b.counts(n, who) })
 }
 
-// asker reports whether a person counts as the requester.
-func (b *brain) asker(who string) bool {
+// isRequester reports whether a person counts as the requester.
+func (b *reference) isRequester(who string) bool {
 	p, exists := b.dir.People[who]
 	mine := exists && b.behalf != "" && (who == b.behalf || strings.EqualFold(p.Email, b.behalf) || p.Slack == b.behalf ||
 		slices.ContainsFunc(p.Accounts, func(a string) bool { return strings.EqualFold(a, b.behalf) }))
 	return mine || slices.Contains(b.frozen, who) || slices.Contains(b.dir.Owners[caller], who)
 }
 
-func (b *brain) mine(v ballot) bool { return b.asker(v.person) || b.asker(v.place) }
+func (b *reference) mine(v ballot) bool { return b.isRequester(v.person) || b.isRequester(v.place) }
 
-// places spells out every single place of a stage after k tiers: who may fill it.
+// places lists, for each place of a stage after k tiers, the names that may fill it.
 func places(s approvals.Stage, k int) [][]string {
 	spell := func(need []approvals.ApproverSet) (out [][]string) {
 		for _, n := range need {
@@ -208,14 +205,13 @@ func places(s approvals.Stage, k int) [][]string {
 	return out
 }
 
-// fits reports whether a yes can take a place.
-func (b *brain) fits(v ballot, names []string) bool {
+// fits reports whether an approval can take a place.
+func (b *reference) fits(v ballot, names []string) bool {
 	return v.verdict == approvals.Approve && b.exists(v.person) && !b.mine(v) && b.in(names, v.place) && b.represents(v)
 }
 
-// represents reports whether a vote given for somebody else may stand: they are back, or
-// would be represented by the same person today.
-func (b *brain) represents(v ballot) bool {
+// represents reports whether a delegate's vote still counts: the absent person is back, or has the same delegate.
+func (b *reference) represents(v ballot) bool {
 	for at, steps := v.place, 0; steps <= len(crowd); steps++ {
 		if at == v.person {
 			return true
@@ -228,17 +224,16 @@ func (b *brain) represents(v ballot) bool {
 	return false
 }
 
-// most is how many places the votes on a stage fill at best: of every set of places that
-// some of them can fill, the largest.
-func (b *brain) most(stage int, votes []ballot) int {
+// most returns the largest number of a stage's places that its votes can fill.
+func (b *reference) most(stage int, votes []ballot) int {
 	return b.fill(places(b.steps[stage].Stage, b.steps[stage].fired), slices.DeleteFunc(slices.Clone(votes), func(v ballot) bool { return v.stage != stage }))
 }
 
-func (b *brain) fill(seats [][]string, votes []ballot) (best int) {
+func (b *reference) fill(seats [][]string, votes []ballot) (best int) {
 	filled := make([]bool, 1<<len(seats))
 	filled[0] = true
 	for _, v := range votes {
-		for taken := len(filled) - 1; taken >= 0; taken-- { // downwards: one place a vote
+		for taken := len(filled) - 1; taken >= 0; taken-- { // downwards, so that each vote takes one place
 			for i, names := range seats {
 				if filled[taken] && taken&(1<<i) == 0 && b.fits(v, names) {
 					filled[taken|1<<i] = true
@@ -254,12 +249,12 @@ func (b *brain) fill(seats [][]string, votes []ballot) (best int) {
 	return best
 }
 
-func (b *brain) met(stage int) bool {
+func (b *reference) met(stage int) bool {
 	s := b.steps[stage]
 	return b.most(stage, b.votes) == len(places(s.Stage, s.fired))
 }
 
-func (b *brain) denials(stage int) (n int) {
+func (b *reference) denials(stage int) (n int) {
 	for _, v := range b.votes {
 		if v.stage == stage && v.verdict == approvals.Deny && !b.mine(v) {
 			n++
@@ -268,15 +263,15 @@ func (b *brain) denials(stage int) (n int) {
 	return n
 }
 
-func (b *brain) refused(stage int) bool { return b.denials(stage) >= b.steps[stage].Denials }
+func (b *reference) refused(stage int) bool { return b.denials(stage) >= b.steps[stage].Denials }
 
 // shares reports whether a person has one vote for both stages.
-func (b *brain) shares(i, j int) bool {
+func (b *reference) shares(i, j int) bool {
 	return i == j || (b.distinct == approvals.DistinctTicket && b.steps[i].round == b.steps[j].round)
 }
 
-// spent is everybody whose vote for a stage is used up.
-func (b *brain) spent(stage int, votes []ballot) (used people) {
+// spent returns the people who have no vote left in a stage.
+func (b *reference) spent(stage int, votes []ballot) (used people) {
 	for _, v := range votes {
 		if v.verdict != approvals.GlassBroken && b.shares(v.stage, stage) {
 			used |= bit(v.person) | bit(v.place)
@@ -285,7 +280,7 @@ func (b *brain) spent(stage int, votes []ballot) (used people) {
 	return used
 }
 
-// when says by when people must be there to count.
+// when says by when an absent person must be back to count.
 type when int
 
 const (
@@ -294,7 +289,7 @@ const (
 )
 
 // voters lists who could still vote on a stage, and in whose place.
-func (b *brain) voters(stage int, votes []ballot, by when) (out []ballot) {
+func (b *reference) voters(stage int, votes []ballot, by when) (out []ballot) {
 	used := b.spent(stage, votes)
 	for _, place := range crowd {
 		for _, who := range crowd {
@@ -308,10 +303,9 @@ func (b *brain) voters(stage int, votes []ballot, by when) (out []ballot) {
 	return out
 }
 
-// fillable reports whether every place of some stages, which share votes, can be filled;
-// tiers says how many have fired in each. Sets of those who are used up are remembered, as
-// long as there is a way to fill the places so far with exactly them.
-func (b *brain) fillable(stages, tiers []int, votes []ballot, by when) bool {
+// fillable reports whether every place of some stages that share votes can be filled. tiers counts the fired tiers of
+// each. It tracks every set of people that can fill the places so far.
+func (b *reference) fillable(stages, tiers []int, votes []ballot, by when) bool {
 	ways := [everyone]bool{true}
 	for i, stage := range stages {
 		all := b.voters(stage, votes, by)
@@ -326,8 +320,7 @@ func (b *brain) fillable(stages, tiers []int, votes []ballot, by when) bool {
 	return true
 }
 
-// filled is the ways to fill one place more: ways are the sets of people who may be used
-// up so far.
+// filled extends ways, the sets of people that can fill the places so far, by one place.
 func filled(ways [everyone]bool, votes []ballot, fits func(ballot) bool, who func(ballot) people) (next [everyone]bool) {
 	for _, v := range votes {
 		if !fits(v) {
@@ -342,9 +335,8 @@ func filled(ways [everyone]bool, votes []ballot, fits func(ballot) bool, who fun
 	return next
 }
 
-// completable tries every number of tiers for each of some stages. Where patience is asked
-// for nobody may be replaced.
-func (b *brain) completable(stages []int, votes []ballot, patient bool) bool {
+// completable tries every number of tiers for each of some stages. With patience, no approver may be replaced.
+func (b *reference) completable(stages []int, votes []ballot, patient bool) bool {
 	var try func(tiers []int) bool
 	try = func(tiers []int) bool {
 		if len(tiers) == len(stages) {
@@ -364,20 +356,20 @@ func (b *brain) completable(stages []int, votes []ballot, patient bool) bool {
 	return try(nil)
 }
 
-// asking is the model once so many tiers have fired in some stages, and asked their people.
-func (b *brain) asking(stages, tiers []int) *brain {
+// asking returns the model after the given tiers have fired and frozen their names.
+func (b *reference) asking(stages, tiers []int) *reference {
 	next := *b
 	next.asked, next.deputies = maps.Clone(b.asked), maps.Clone(b.deputies)
 	for i, stage := range stages {
 		for k := b.steps[stage].fired; k < tiers[i]; k++ {
-			next.ask(whom(b.steps[stage].Escalate[k])...)
+			next.ask(tierNames(b.steps[stage].Escalate[k])...)
 		}
 	}
 	return &next
 }
 
-// whom lists the names a tier asks.
-func whom(t approvals.Tier) []string {
+// tierNames lists the names that a tier asks.
+func tierNames(t approvals.Tier) []string {
 	out := slices.Clone(t.To)
 	for _, need := range t.Need {
 		out = append(out, need.From...)
@@ -385,8 +377,8 @@ func whom(t approvals.Tier) []string {
 	return out
 }
 
-// together lists the stages from one on that share its votes.
-func (b *brain) together(stage int) (out []int) {
+// together lists a stage and the later ones that share its votes.
+func (b *reference) together(stage int) (out []int) {
 	for i := stage; i < len(b.steps); i++ {
 		if b.shares(stage, i) {
 			out = append(out, i)
@@ -395,8 +387,8 @@ func (b *brain) together(stage int) (out []int) {
 	return out
 }
 
-// hopeless reports whether nobody can complete what is left from a stage on.
-func (b *brain) hopeless(stage int) bool {
+// hopeless reports whether the plan can no longer be completed from a stage on.
+func (b *reference) hopeless(stage int) bool {
 	judged := map[int]bool{}
 	for i := stage; i < len(b.steps); i++ {
 		if judged[i] {
@@ -413,15 +405,14 @@ func (b *brain) hopeless(stage int) bool {
 	return false
 }
 
-// stuck reports whether those who are asked could not complete a stage as things are now,
-// even if nobody had said no.
-func (b *brain) stuck(stage int) bool {
+// stuck reports whether the current approvers cannot complete a stage, ignoring denials.
+func (b *reference) stuck(stage int) bool {
 	others := slices.DeleteFunc(slices.Clone(b.votes), func(v ballot) bool { return v.verdict == approvals.Deny })
 	return !b.fillable([]int{stage}, []int{b.steps[stage].fired}, others, atOnce)
 }
 
 // seats lists the places from which a person can decide on a stage now.
-func (b *brain) seats(stage int, who string) (out []ballot) {
+func (b *reference) seats(stage int, who string) (out []ballot) {
 	names := slices.Concat(places(b.steps[stage].Stage, b.steps[stage].fired)...)
 	for _, v := range b.voters(stage, b.votes, atOnce) {
 		if v.person == who && b.in(names, v.place) {
@@ -431,9 +422,8 @@ func (b *brain) seats(stage int, who string) (out []ballot) {
 	return out
 }
 
-// verdict is what a decision on the present stage should be answered with, and from which
-// seats it may then be counted.
-func (b *brain) verdict(stage int, who string, v approvals.Verdict, comment string) (approvals.Code, []ballot) {
+// verdict returns the code that a decision on the current stage should get, and the seats from which it may count.
+func (b *reference) verdict(stage int, who string, v approvals.Verdict, comment string) (approvals.Code, []ballot) {
 	blank := strings.TrimSpace(comment) == ""
 	if b.dir.Inactive[who] != "" {
 		return approvals.CodeNotApprover, nil
@@ -445,7 +435,7 @@ func (b *brain) verdict(stage int, who string, v approvals.Verdict, comment stri
 	switch names := slices.Concat(places(s.Stage, s.fired)...); {
 	case b.spent(stage, b.votes)&bit(who) != 0:
 		return approvals.CodeAlreadyDecided, nil
-	case b.asker(who):
+	case b.isRequester(who):
 		return approvals.CodeSelfApproval, nil
 	case len(b.seats(stage, who)) == 0 && b.in(names, who):
 		return approvals.CodeAway, nil
@@ -462,10 +452,10 @@ func (b *brain) verdict(stage int, who string, v approvals.Verdict, comment stri
 	return code, from
 }
 
-func (b *brain) breaks(who string, blank bool) approvals.Code {
+func (b *reference) breaks(who string, blank bool) approvals.Code {
 	no := slices.ContainsFunc(b.votes, func(x ballot) bool { return x.person == who && x.verdict == approvals.Deny })
 	switch {
-	case b.asker(who):
+	case b.isRequester(who):
 		return approvals.CodeSelfApproval
 	case !b.in(b.glass, who):
 		return approvals.CodeNotApprover
@@ -477,8 +467,8 @@ func (b *brain) breaks(who string, blank bool) approvals.Code {
 	return ""
 }
 
-// approves drops the seats from which a yes would be wasted, or would leave too few.
-func (b *brain) approves(stage int, seats []ballot) (approvals.Code, []ballot) {
+// approves drops the seats from which an approval would be wasted, or would leave too few approvers.
+func (b *reference) approves(stage int, seats []ballot) (approvals.Code, []ballot) {
 	code, group := approvals.CodeNotNeeded, b.together(stage)
 	var good []ballot
 	for _, v := range seats {
@@ -502,9 +492,9 @@ func (b *brain) approves(stage int, seats []ballot) (approvals.Code, []ballot) {
 	return code, good
 }
 
-// satisfies reports whether the votes that stand meet another plan, the policy's of today.
-// broken is who broke the glass for the approval, if anybody did.
-func (b *brain) satisfies(today approvals.Plan, broken string) bool {
+// satisfies reports whether the valid votes meet the current policy's plan. broken is the person who broke the glass,
+// or "".
+func (b *reference) satisfies(today approvals.Plan, broken string) bool {
 	switch {
 	case today.Action == approvals.ActionAllow:
 		return true
@@ -513,14 +503,14 @@ func (b *brain) satisfies(today approvals.Plan, broken string) bool {
 	}
 	other := *b
 	other.frozen = slices.Concat(b.frozen, today.Excluded)
-	if broken != "" && today.BreakGlass != nil && other.in(today.BreakGlass.From, broken) && !other.asker(broken) {
+	if broken != "" && today.BreakGlass != nil && other.in(today.BreakGlass.From, broken) && !other.isRequester(broken) {
 		return true
 	}
 	return broken == "" && other.standsAs(today) || other.pool(today)
 }
 
-// standsAs reports whether the last round asks what a plan asks, and stands.
-func (b *brain) standsAs(today approvals.Plan) bool {
+// standsAs reports whether the last round has a plan's stages, and is met.
+func (b *reference) standsAs(today approvals.Plan) bool {
 	last := slices.IndexFunc(b.steps, func(s step) bool { return s.round == b.round })
 	if last < 0 || len(b.steps)-last != len(today.Stages) {
 		return false
@@ -537,9 +527,8 @@ func (b *brain) standsAs(today approvals.Plan) bool {
 	return today.Distinct == b.distinct || b.distinct == approvals.DistinctTicket
 }
 
-// pool reports whether people who said yes, to whatever stage, fill every place of a plan,
-// one place each, and nobody said no.
-func (b *brain) pool(today approvals.Plan) bool {
+// pool reports whether the approvers of all stages fill every place of a plan, one place each, without a denial.
+func (b *reference) pool(today approvals.Plan) bool {
 	if slices.ContainsFunc(b.votes, func(v ballot) bool { return v.verdict == approvals.Deny }) {
 		return false
 	}

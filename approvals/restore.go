@@ -13,8 +13,8 @@ func (t Ticket) Doubt(since, now time.Time) (Transition, error) {
 	if t.State != Approved || t.Plan.Idempotent || !later(t.ApprovedAt, t.NotBefore).Before(since) {
 		return Transition{}, nil
 	}
-	worker := cmp.Or(t.Worker, "restore") // whose answer may still come
-	c := t.begunUntraced(Actor{Kind: ActorTimer, Name: "restore", Via: "job"}, worker, now)
+	worker := cmp.Or(t.Worker, "restore") // this worker may still report a response
+	c := t.restoreSendIntent(Actor{Kind: ActorTimer, Name: "restore", Via: "job"}, worker, now)
 	c.record(EventOutcomeUnknown, OutcomeUnknown, Data{Epoch: c.ticket.Epoch, Problem: &Problem{
 		Code: "trace_lost", Detail: "the database was restored to an earlier state; the call may have been sent since, and is not sent again",
 	}})
@@ -28,10 +28,10 @@ func (t Ticket) MayHaveBeenMade(setBack time.Time) bool {
 	return t.State.Open() && t.CreatedAt.Before(setBack)
 }
 
-// begunUntraced writes down anew that a call was begun, of which the database knows nothing any more.
-func (t Ticket) begunUntraced(actor Actor, worker string, now time.Time) *change {
+// restoreSendIntent records a send intent again, after a restore has lost the original.
+func (t Ticket) restoreSendIntent(actor Actor, worker string, now time.Time) *change {
 	c := t.change(actor, now)
-	if t.Worker != "" && t.Worker != worker { // it gave the ticket up, which is not known any more either
+	if t.Worker != "" && t.Worker != worker { // the restore also lost the release of that claim
 		c.record(EventClaimReleased, Approved, Data{Epoch: t.Epoch, Worker: t.Worker, Reason: "another worker has made the call"})
 	}
 	if t.Worker != worker {
@@ -49,7 +49,7 @@ func (t Ticket) FinishUntraced(worker string, o Outcome, now time.Time) (Transit
 	if worker == "" || t.State != Approved || o.clean().Kind == NotSent {
 		return Transition{}, refuse(CodeConflict, "no record of a call was lost: the ticket is %s", t.State)
 	}
-	begun := t.begunUntraced(Actor{Kind: ActorWorker, Name: worker, Via: "job"}, worker, now).done()
+	begun := t.restoreSendIntent(Actor{Kind: ActorWorker, Name: worker, Via: "job"}, worker, now).done()
 	tr, err := begun.Ticket.FinishExecution(begun.Ticket.Epoch, worker, o, now)
 	return begun.Then(tr), err
 }

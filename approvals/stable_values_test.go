@@ -14,8 +14,8 @@ import (
 	"countersign/approvals"
 )
 
-// Rows, trails and clients of earlier versions hold these words.
-func TestWordsThatAreStoredOrSentKeepTheirSpelling(t *testing.T) {
+// Stored rows, trails and older clients depend on these values.
+func TestStoredAndSentValuesAreStable(t *testing.T) {
 	t.Parallel()
 	var text []byte
 	for _, words := range [][]any{
@@ -58,7 +58,7 @@ func keyedSum(text []byte) string {
 }
 
 // A ticket that waits while the service is upgraded must have the same digest afterwards.
-func TestAKeyedDigestIsOfTheseBytes(t *testing.T) {
+func TestKeyedDigestIsStable(t *testing.T) {
 	t.Parallel()
 	b := approvals.Binding{
 		Caller: "bot", OnBehalfOf: "ana", UpstreamDigest: "up", CallbackURL: "url", ExpiresAt: after(time.Hour), NotBefore: start,
@@ -73,7 +73,7 @@ func TestAKeyedDigestIsOfTheseBytes(t *testing.T) {
 	)), b.Digest())
 }
 
-func TestTheTrailKeepsOfAnAnswerOnlyWhatTheKeyOpens(t *testing.T) {
+func TestResponseDigestInEventsIsKeyed(t *testing.T) {
 	t.Parallel()
 	tk := executing(t, nil)
 	tk.Call.Key = ticketKey
@@ -81,7 +81,7 @@ func TestTheTrailKeepsOfAnAnswerOnlyWhatTheKeyOpens(t *testing.T) {
 	require.Equal(t, keyedSum(append(framed("countersign-result/v1"), "d"...)), tk.Result.Digest)
 }
 
-func TestADigestWithoutAKeyIsOfTheseBytes(t *testing.T) {
+func TestUnkeyedDigestIsStable(t *testing.T) {
 	t.Parallel()
 	b := approvals.Binding{Caller: "bot", Justification: "not in it", ExpiresAt: start}
 	want := sha256.Sum256(slices.Concat(
@@ -91,7 +91,7 @@ func TestADigestWithoutAKeyIsOfTheseBytes(t *testing.T) {
 	require.Equal(t, hex.EncodeToString(want[:]), b.Digest())
 }
 
-func TestAFingerprintIsTheBeginningOfAKeyedHashInFours(t *testing.T) {
+func TestFingerprintIsAGroupedHMACPrefix(t *testing.T) {
 	t.Parallel()
 	require.Equal(t, "5bdc c146 bf60 754e", approvals.Fingerprint([]byte("Jefe"), "what do ya want for nothing?"), "RFC 4231, case 2")
 }

@@ -2,9 +2,9 @@ package approvals
 
 import "time"
 
-// EndStranded ends a waiting ticket whose call cannot be sent because its upstream's configuration has changed.
-// An open ticket is cancelled and an approved one fails, both with the problem binding_violation.
-// CodeConflict when the ticket is not waiting, or a worker has claimed it and will make the same check.
+// EndStranded ends a waiting ticket whose call cannot be sent because its upstream's configuration has changed. An open
+// ticket is cancelled and an approved one fails, both with the problem binding_violation. It returns CodeConflict if
+// the ticket is not waiting, or if a worker has claimed it and will make the same check.
 func (t Ticket) EndStranded(now time.Time) (Transition, error) {
 	const (
 		code   = "binding_violation"
@@ -12,7 +12,7 @@ func (t Ticket) EndStranded(now time.Time) (Transition, error) {
 	)
 	switch {
 	case t.State == Approved && t.Worker == "":
-		return t.failed(timer, code, reason, now), nil
+		return t.failUnsent(timer, code, reason, now), nil
 	case !t.State.Open():
 		return Transition{}, refuse(CodeConflict, "the ticket is not waiting: it is %s", t.State)
 	}

@@ -86,8 +86,8 @@ func (d Decision) VerifyAssertion(ticketID string) error {
 	return a.checkSignature()
 }
 
-// checkAuthenticator reads what the authenticator says: for which domain it signed, and that
-// its owner was there and known to it (flags UP and UV).
+// checkAuthenticator checks the domain in the authenticator data, and that the user was present and verified (flags UP
+// and UV).
 func (a *Assertion) checkAuthenticator() error {
 	const present, verified = 1 << 0, 1 << 2
 	party := sha256.Sum256([]byte(a.RelyingParty))
@@ -133,7 +133,7 @@ func (t Ticket) Unassured(d Decision) *Error {
 	case Deny:
 		return nil
 	case GlassBroken:
-		d.Stage = t.Stage // it is recorded as given in this one
+		d.Stage = t.Stage // break glass is recorded in the current stage
 		demanded = t.Plan.BreakGlass != nil && t.Plan.BreakGlass.Assurance != AssuranceNone
 	case Approve:
 		demanded = t.Stage < len(t.Plan.Stages) && t.Plan.Stages[t.Stage].Assurance != AssuranceNone

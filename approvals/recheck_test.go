@@ -9,10 +9,10 @@ import (
 	"countersign/approvals"
 )
 
-// A call is made only if it satisfies the policy under which it was submitted and the one
-// under which it is made. These are ways round that, each closed.
+// A call is sent only if it satisfies both the policy at submit and the current policy. These tests try ways around
+// that.
 
-func TestOneVoiceIsNotCountedTwiceUnderTheStricterPolicy(t *testing.T) {
+func TestOneVoteDoesNotCountTwiceUnderAStricterPolicy(t *testing.T) {
 	t.Parallel()
 	dir := office()
 	dir.Away = map[string]approvals.Absence{"ana": {Until: after(30 * time.Minute), Delegate: "gus"}}
@@ -27,7 +27,7 @@ func TestOneVoiceIsNotCountedTwiceUnderTheStricterPolicy(t *testing.T) {
 	requireCode(t, approvals.CodeStalePolicy, err)
 }
 
-func TestOneYesIsNotCountedInTwoStagesOfToday(t *testing.T) {
+func TestOneApprovalDoesNotCountInTwoCurrentStages(t *testing.T) {
 	t.Parallel()
 	tk := submit(t, planOf(stage("one", set(1, "team"))), office())
 	tk = must(t)(vote(tk, "bo", approvals.Approve, office(), after(time.Minute)))
@@ -37,7 +37,7 @@ func TestOneYesIsNotCountedInTwoStagesOfToday(t *testing.T) {
 	requireCode(t, approvals.CodeStalePolicy, err)
 }
 
-func TestATierBringsNoDelegateForWhoWasAskedBefore(t *testing.T) {
+func TestTierAddsNoDelegateForAnEarlierApprover(t *testing.T) {
 	t.Parallel()
 	dir, late := office(), office()
 	late.Away = map[string]approvals.Absence{"ana": {Until: after(48 * time.Hour), Delegate: "gus"}}
@@ -50,7 +50,7 @@ func TestATierBringsNoDelegateForWhoWasAskedBefore(t *testing.T) {
 	requireCode(t, approvals.CodeNotApprover, err)
 }
 
-func TestAVoteOfADelegateWhoWasReplacedDoesNotStand(t *testing.T) {
+func TestVoteOfAReplacedDelegateDoesNotCount(t *testing.T) {
 	t.Parallel()
 	dir := office()
 	dir.Away = map[string]approvals.Absence{"ana": {Until: after(48 * time.Hour), Delegate: "gus"}}
@@ -64,7 +64,7 @@ func TestAVoteOfADelegateWhoWasReplacedDoesNotStand(t *testing.T) {
 	requireCode(t, approvals.CodeConflict, err)
 }
 
-func TestANoThatEndsItUnderTheStricterPolicyIsNotForgotten(t *testing.T) {
+func TestEarlierDenialCountsUnderAStricterPolicy(t *testing.T) {
 	t.Parallel()
 	s := stage("peer", set(1, "team"))
 	s.Denials = 2
@@ -76,7 +76,7 @@ func TestANoThatEndsItUnderTheStricterPolicyIsNotForgotten(t *testing.T) {
 	require.Equal(t, approvals.Failed, tr.Ticket.State)
 }
 
-func TestAnApprovalThatTodayWouldNotHaveWaitedForDoesNotStand(t *testing.T) {
+func TestApprovalAfterTheCurrentDeadlineIsInvalid(t *testing.T) {
 	t.Parallel()
 	tk := submit(t, planOf(stage("peer", set(1, "team"))), office())
 	tk = must(t)(vote(tk, "bo", approvals.Approve, office(), after(20*time.Hour)))
@@ -86,7 +86,7 @@ func TestAnApprovalThatTodayWouldNotHaveWaitedForDoesNotStand(t *testing.T) {
 	requireCode(t, approvals.CodeExpired, err)
 }
 
-func TestANoBringsNoEscalationForward(t *testing.T) {
+func TestDenialDoesNotEscalateEarly(t *testing.T) {
 	t.Parallel()
 	s := stage("peer", set(3, "team"))
 	s.Denials = 2
@@ -98,7 +98,7 @@ func TestANoBringsNoEscalationForward(t *testing.T) {
 	requireCode(t, approvals.CodeNotApprover, err)
 }
 
-func TestATicketIsNotPassedToAndFroForEver(t *testing.T) {
+func TestReopeningsAreBounded(t *testing.T) {
 	t.Parallel()
 	dir, gone := office(), office()
 	delete(gone.People, "bo")
@@ -108,7 +108,7 @@ func TestATicketIsNotPassedToAndFroForEver(t *testing.T) {
 		tr, err := tk.Claim(worker, gone, now(tk.Plan), after(2*time.Minute))
 		requireCode(t, approvals.CodeConflict, err)
 		require.Equal(t, approvals.Pending, tr.Ticket.State)
-		// A process with another directory finds the vote standing.
+		// A process with another directory still counts the vote.
 		tk = must(t)(tr.Ticket.Reassess(dir, after(2*time.Minute)))
 		require.Equal(t, approvals.Approved, tk.State)
 	}

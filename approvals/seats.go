@@ -5,10 +5,9 @@ import (
 	"slices"
 )
 
-// standing is a directory as it counts for this ticket: nobody is there who was not there
-// when they were asked, and nobody acts for another who did not then. What is in flight
-// can only be tightened.
-func (t Ticket) standing(dir Directory) Directory {
+// restrict limits a directory to the people and delegates that were frozen into the ticket's plan, so the approvers of
+// an open ticket can only shrink.
+func (t Ticket) restrict(dir Directory) Directory {
 	if !t.Plan.frozen() {
 		return dir
 	}
@@ -17,10 +16,10 @@ func (t Ticket) standing(dir Directory) Directory {
 }
 
 // Directory returns the directory restricted to this ticket's roster; see [Plan.Roster].
-func (t Ticket) Directory(dir Directory) Directory { return t.standing(dir) }
+func (t Ticket) Directory(dir Directory) Directory { return t.restrict(dir) }
 
-// seat is a place in approver sets of the current stage: one's own, with principal "", or
-// that of somebody who is away. sets are the names through which it is one.
+// seat is a person's place in the approver sets of the current stage. principal is the absent person whose place it is,
+// or "" for their own. sets are the names that include that place.
 type seat struct {
 	principal string
 	sets      []string
@@ -29,13 +28,13 @@ type seat struct {
 // seats lists the places from which a person can decide, their own first.
 func (t Ticket) seats(person string, dir Directory) []seat {
 	var out []seat
-	dir = t.standing(dir)
+	dir = t.restrict(dir)
 	if !dir.away(person) {
 		if sets := t.setsWith(person, dir); len(sets) > 0 {
 			out = append(out, seat{"", sets})
 		}
 	}
-	self := t.self(dir)
+	self := t.requesters(dir)
 	for _, absent := range slices.Sorted(maps.Keys(dir.Away)) {
 		if dir.delegate(absent) != person || self[absent] || t.spent(absent) {
 			continue
@@ -47,12 +46,12 @@ func (t Ticket) seats(person string, dir Directory) []seat {
 	return out
 }
 
-// choose picks the seat from which a vote counts, without taking away what can be
-// completed. A no counts from any.
-func (t Ticket) choose(person string, v Verdict, dir Directory) (seat, *Error) {
+// chooseSeat picks the seat from which a vote counts without making the rest of the plan unsatisfiable. A denial counts
+// from any seat.
+func (t Ticket) chooseSeat(person string, v Verdict, dir Directory) (seat, *Error) {
 	seats := t.seats(person, dir)
 	if len(seats) == 0 {
-		return seat{}, t.unseated(person, dir)
+		return seat{}, t.refuseNoSeat(person, dir)
 	}
 	if v == Deny {
 		return seats[0], nil
@@ -62,7 +61,7 @@ func (t Ticket) choose(person string, v Verdict, dir Directory) (seat, *Error) {
 		vote := Decision{Person: person, For: s.principal, Verdict: Approve, Stage: t.Stage, Assertion: &Assertion{}}
 		switch {
 		case !t.useful(vote, dir):
-		case t.strands(vote, dir):
+		case t.blocksLaterStages(vote, dir):
 			why = refuse(CodeNeededLater, "your approval is needed in a later stage; let another approver take this one")
 		default:
 			return s, nil
@@ -71,7 +70,7 @@ func (t Ticket) choose(person string, v Verdict, dir Directory) (seat, *Error) {
 	return seats[0], why
 }
 
-// setsWith lists the names of the current stage's sets that stand for a person.
+// setsWith lists the names in the current stage's sets that include a person.
 func (t Ticket) setsWith(person string, dir Directory) []string {
 	var out []string
 	for _, set := range t.setsOf(t.Stage) {
@@ -87,8 +86,7 @@ func (t Ticket) setsWith(person string, dir Directory) []string {
 // spent reports whether a person has no vote left in the current stage.
 func (t Ticket) spent(person string) bool { return t.Plan.spent(t.Decisions, t.Stage)[person] }
 
-// spent are those who have no vote left in a stage: they, or their delegate in their place, have
-// voted where it counts.
+// spent returns the people who have no vote left in a stage, because they or their delegate have already voted.
 func (p Plan) spent(votes []Decision, stage int) map[string]bool {
 	out := make(map[string]bool)
 	for _, d := range votes {
@@ -99,8 +97,8 @@ func (p Plan) spent(votes []Decision, stage int) map[string]bool {
 	return out
 }
 
-// sameVote reports whether a person has one vote for both stages: those of one round, or
-// every stage alone where the rule says so.
+// sameVote reports whether a person has one vote for both stages. That holds within a round, unless the rule gives a
+// vote in each stage.
 func (p Plan) sameVote(a, b int) bool {
 	if a < 0 || b < 0 || a >= len(p.Stages) || b >= len(p.Stages) {
 		return false

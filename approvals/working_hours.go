@@ -8,9 +8,8 @@ type Interval struct {
 	To   time.Time `json:"to"`
 }
 
-// span is how much of the time from a to b lies within hours; all of it when there are
-// none.
-func span(hours []Interval, a, b time.Time) time.Duration {
+// workingTime returns how much of the time from a to b is within hours. Without hours, all of it counts.
+func workingTime(hours []Interval, a, b time.Time) time.Duration {
 	if !a.Before(b) {
 		return 0 // the clock may have been set back
 	}
@@ -22,15 +21,15 @@ func span(hours []Interval, a, b time.Time) time.Duration {
 		from, to := later(h.From, a), earlier(h.To, b)
 		if from.Before(to) {
 			sum += to.Sub(from)
-			a = to // what the next interval repeats is not counted again
+			a = to // overlapping intervals count once
 		}
 	}
 	return sum
 }
 
-// reached is when so much time within hours has passed since a moment. False when the
-// hours end before that.
-func reached(hours []Interval, since time.Time, after time.Duration) (time.Time, bool) {
+// addWorkingTime returns the moment at which after has passed within hours, counted from since. It returns false if the
+// hours end first.
+func addWorkingTime(hours []Interval, since time.Time, after time.Duration) (time.Time, bool) {
 	if len(hours) == 0 {
 		return since.Add(after), true
 	}

@@ -26,13 +26,13 @@ func breakGlass(t approvals.Ticket, name string, dir approvals.Directory, now ti
 	}, dir, now)
 }
 
-// now is a plan as today's version of the policy makes it.
+// now returns a plan with the current policy's digest.
 func now(p approvals.Plan) approvals.Plan {
 	p.PolicyDigest = "today"
 	return p
 }
 
-func TestDelegateWhoIsAMemberTakesThePlaceThatIsMissing(t *testing.T) {
+func TestDelegateWhoIsAMemberFillsTheOpenPlace(t *testing.T) {
 	t.Parallel()
 	dir := away(office(), "eve", "ana", 1000)
 	plan := planOf(stage("both", set(1, "ana", "bo"), set(1, "eve")))
@@ -55,7 +55,7 @@ func TestDelegateIsNotSpentOnAPlaceThatOthersCanTake(t *testing.T) {
 	require.Equal(t, approvals.Approved, must(t)(vote(tk, "bo", approvals.Approve, dir, after(time.Minute))).State)
 }
 
-func TestDelegateWhoIsGoneNoLongerCounts(t *testing.T) {
+func TestRemovedDelegateNoLongerCounts(t *testing.T) {
 	t.Parallel()
 	dir := away(office(), "ana", "gus", 1000)
 	tk := submit(t, planOf(stage("peer", set(1, "ana"))), dir)
@@ -67,7 +67,7 @@ func TestDelegateWhoIsGoneNoLongerCounts(t *testing.T) {
 	requireCode(t, approvals.CodeConflict, err)
 }
 
-func TestThoseWhoReturnInTimeAreCountedBesideTheirDelegates(t *testing.T) {
+func TestReturningApproversCountInAdditionToTheirDelegates(t *testing.T) {
 	t.Parallel()
 	dir := away(office(), "ana", "bo", 2)
 	tk := submit(t, planOf(stage("peer", set(2, "ana", "bo"))), dir)
@@ -77,7 +77,7 @@ func TestThoseWhoReturnInTimeAreCountedBesideTheirDelegates(t *testing.T) {
 	require.Equal(t, approvals.Approved, must(t)(vote(tk, "ana", approvals.Approve, dir, after(2*time.Hour))).State)
 }
 
-func TestRoundOfAStricterPolicyKeepsItsDistinctPeople(t *testing.T) {
+func TestStricterRoundKeepsItsDistinctSetting(t *testing.T) {
 	t.Parallel()
 	dir := office()
 	loose := planOf(stage("one", set(1, "team")), stage("two", set(1, "team")))
@@ -98,7 +98,7 @@ func TestRoundOfAStricterPolicyKeepsItsDistinctPeople(t *testing.T) {
 	require.NoError(t, err)
 }
 
-func TestRoundOfAStricterPolicyIsNotBypassedByWhomThatDoesNotLet(t *testing.T) {
+func TestStricterRoundLimitsBreakGlass(t *testing.T) {
 	t.Parallel()
 	dir := office()
 	plan := planOf(stage("peer", set(1, "team")))
@@ -117,7 +117,7 @@ func TestRoundOfAStricterPolicyIsNotBypassedByWhomThatDoesNotLet(t *testing.T) {
 	require.NotEmpty(t, tk.Worker)
 }
 
-func TestBypassIsJudgedByTodaysPolicyWhateverItsDigestSays(t *testing.T) {
+func TestBypassIsRecheckedEvenWithTheSamePolicyDigest(t *testing.T) {
 	t.Parallel()
 	dir := office()
 	plan := planOf(stage("peer", set(1, "team")))
@@ -127,7 +127,7 @@ func TestBypassIsJudgedByTodaysPolicyWhateverItsDigestSays(t *testing.T) {
 	requireCode(t, approvals.CodeStalePolicy, err)
 }
 
-func TestVoteOfSomebodyWhomTodaysPolicyExcludesDoesNotMeetIt(t *testing.T) {
+func TestVoteOfANewlyExcludedPersonDoesNotCount(t *testing.T) {
 	t.Parallel()
 	dir := office()
 	plan := planOf(stage("peer", set(1, "team")))
@@ -146,7 +146,7 @@ func TestVoteOfSomebodyWhomTodaysPolicyExcludesDoesNotMeetIt(t *testing.T) {
 	require.NotEmpty(t, must(t)(tk.Claim(worker, dir, today, after(2*time.Minute))).Worker, "bo's vote was not among them")
 }
 
-func TestBlankCommentIsNoneForTodaysPolicy(t *testing.T) {
+func TestBlankCommentDoesNotMeetTheCurrentPolicy(t *testing.T) {
 	t.Parallel()
 	dir := office()
 	plan := planOf(stage("peer", set(1, "team")))
@@ -159,7 +159,7 @@ func TestBlankCommentIsNoneForTodaysPolicy(t *testing.T) {
 	requireCode(t, approvals.CodeStalePolicy, err)
 }
 
-func TestPolicyOfTodayThatAsksNobodyIsNotMet(t *testing.T) {
+func TestCurrentPolicyWithoutApproversIsNotMet(t *testing.T) {
 	t.Parallel()
 	plan := planOf()
 	plan.Action = approvals.ActionAllow
@@ -212,7 +212,7 @@ func TestTicketIsNotReopenedPastItsDeadline(t *testing.T) {
 	require.Equal(t, []approvals.EventType{approvals.EventFailed}, types(tr.Events))
 }
 
-func TestGlassBreakerIsRecordedAsTheyAre(t *testing.T) {
+func TestBreakGlassRecordsThePersonAndGroups(t *testing.T) {
 	t.Parallel()
 	plan := planOf(stage("peer", set(1, "team")))
 	plan.BreakGlass = &approvals.BreakGlass{From: []string{"oncall", "bo"}}
@@ -228,7 +228,7 @@ func TestGlassBreakerIsRecordedAsTheyAre(t *testing.T) {
 	}, got)
 }
 
-func TestBrokenGlassDoesNotStandForALaterApprovalOfTheSameInstant(t *testing.T) {
+func TestBreakGlassDoesNotCountForALaterApprovalAtTheSameTime(t *testing.T) {
 	t.Parallel()
 	dir, same := office(), after(time.Minute)
 	plan := planOf(stage("peer", set(1, "team")))
@@ -245,7 +245,7 @@ func TestBrokenGlassDoesNotStandForALaterApprovalOfTheSameInstant(t *testing.T) 
 	requireCode(t, approvals.CodeConflict, err)
 }
 
-func TestStageThatIsMetByThoseWhoReturnIsLeftWhenReassessed(t *testing.T) {
+func TestReassessAdvancesAStageMetByReturningApprovers(t *testing.T) {
 	t.Parallel()
 	dir := office()
 	tk := submit(t, planOf(stage("peer", set(2, "ana", "bo"))), dir)
@@ -259,7 +259,7 @@ func TestStageThatIsMetByThoseWhoReturnIsLeftWhenReassessed(t *testing.T) {
 	require.Equal(t, approvals.Approved, tk.State, "both have voted: nobody is left whose vote could end the waiting")
 }
 
-func TestStallIsToldOnceThroughStages(t *testing.T) {
+func TestStallIsAnnouncedOnceAcrossStages(t *testing.T) {
 	t.Parallel()
 	dir := office()
 	tk := submit(t, planOf(stage("one", set(1, "team")), stage("two", set(1, "eve"))), dir)
@@ -275,7 +275,7 @@ func TestStallIsToldOnceThroughStages(t *testing.T) {
 	require.Equal(t, []approvals.EventType{approvals.EventUnstalled}, types(tr.Events))
 }
 
-func TestStallSeesTheRoundsThatComeLater(t *testing.T) {
+func TestStallConsidersLaterRounds(t *testing.T) {
 	t.Parallel()
 	dir := office()
 	tk := must(t)(vote(submit(t, planOf(stage("peer", set(1, "team"))), dir), "ana", approvals.Approve, dir, after(time.Minute)))
@@ -290,7 +290,7 @@ func TestStallSeesTheRoundsThatComeLater(t *testing.T) {
 	require.NotNil(t, must(t)(tr.Ticket.Reassess(dir, after(5*time.Minute))).Stalled, "eve's yes fell, and nobody else can give it")
 }
 
-func TestEscalationNamesOnlyThoseWhoMayDecide(t *testing.T) {
+func TestEscalationNamesOnlyEligiblePeople(t *testing.T) {
 	t.Parallel()
 	dir := office()
 	plan := planOf(stage("peer", set(1, "team", "chen")))
@@ -353,7 +353,7 @@ func TestHoursThatOverlapOrAreEmptyCountOnce(t *testing.T) {
 	require.Equal(t, tk.ExpiresAt, tk.WakeAt, "the hours are over before their time has come")
 }
 
-func TestSupersededTicketTakesNoTextWithoutEnd(t *testing.T) {
+func TestSupersedeBoundsItsArgument(t *testing.T) {
 	t.Parallel()
 	tk := submit(t, planOf(stage("peer", set(1, "team"))), office())
 	_, err := tk.Supersede(client(), string(make([]byte, 4096)), after(time.Minute))

@@ -9,17 +9,17 @@ import (
 	"countersign/approvals"
 )
 
-func TestATicketThatWasChangedBehindTheServiceFailsWhateverElseItSays(t *testing.T) {
+func TestTamperedTicketFailsBeforeOtherChecks(t *testing.T) {
 	t.Parallel()
 	tk := approved(t, nil)
 	tk = must(t)(tk.Claim(worker, office(), tk.Plan, after(time.Minute)))
-	tr, err := tk.BeginExecution(1, worker, "", nobody(), tk.Plan, after(time.Minute))
+	tr, err := tk.BeginExecution(1, worker, "", emptyOffice(), tk.Plan, after(time.Minute))
 	require.EqualError(t, err, "digest_mismatch: the stored ticket was changed outside Countersign")
 	require.Equal(t, []approvals.EventType{approvals.EventFailed}, types(tr.Events))
 	require.Equal(t, "binding_violation", tr.Ticket.Problem.Code)
 }
 
-func TestAHoldConcernsOnlyWhatIsApprovedAndSaysWhy(t *testing.T) {
+func TestOnHoldAppliesOnlyToApprovedTickets(t *testing.T) {
 	t.Parallel()
 	for _, h := range approvals.Holds {
 		require.Contains(t, h.Why(), "an operator")
@@ -30,7 +30,7 @@ func TestAHoldConcernsOnlyWhatIsApprovedAndSaysWhy(t *testing.T) {
 	require.Empty(t, approvals.HoldNone.Why())
 }
 
-func TestSuccessIsWhatTheRuleSaysBeforeWhatTheUpstreamDoes(t *testing.T) {
+func TestRuleSuccessOverridesUpstreamSuccess(t *testing.T) {
 	t.Parallel()
 	other := []approvals.StatusRange{{From: 200, To: 299}}
 	own := approvals.Plan{Success: []approvals.StatusRange{{From: 404, To: 404}}}
@@ -40,7 +40,7 @@ func TestSuccessIsWhatTheRuleSaysBeforeWhatTheUpstreamDoes(t *testing.T) {
 	}
 }
 
-func TestOnlyAnOpenTicketOfBeforeARestoreMayHaveBeenMade(t *testing.T) {
+func TestMayHaveBeenMadeNeedsAnOpenTicketOlderThanTheRestore(t *testing.T) {
 	t.Parallel()
 	tk := submit(t, twoStages(), office())
 	require.True(t, tk.MayHaveBeenMade(after(time.Second)))
@@ -48,7 +48,7 @@ func TestOnlyAnOpenTicketOfBeforeARestoreMayHaveBeenMade(t *testing.T) {
 	require.False(t, succeeded(t).MayHaveBeenMade(after(time.Second)))
 }
 
-func TestAnUntracedAnswerTakesOverTheClaimOfAnotherWorker(t *testing.T) {
+func TestResponseAfterARestoreTakesOverAnotherClaim(t *testing.T) {
 	t.Parallel()
 	tk := approved(t, nil)
 	tk = must(t)(tk.Claim("worker-0", office(), tk.Plan, after(time.Minute)))
@@ -80,8 +80,8 @@ func TestAStricterPolicyNarrowsWhoBreaksTheGlass(t *testing.T) {
 	}
 }
 
-// The yes is of somebody whom only the tier brought, so it stands only where the stage is asked as it was.
-func TestAnApprovalAfterEscalationStandsOnlyUnderTheSameStage(t *testing.T) {
+// Only the tier made this person an approver, so the approval counts only while the stage is unchanged.
+func TestApprovalAfterEscalationNeedsAnUnchangedStage(t *testing.T) {
 	t.Parallel()
 	base := func() approvals.Plan {
 		s := stage("peer", set(1, "team"))
@@ -111,7 +111,7 @@ func TestAnApprovalAfterEscalationStandsOnlyUnderTheSameStage(t *testing.T) {
 	}
 }
 
-func TestAReopenedTicketSaysWhoseApprovalFell(t *testing.T) {
+func TestReopenedTicketNamesTheLostApproval(t *testing.T) {
 	t.Parallel()
 	dir, second := office(), stage("second", set(2, "team"))
 	second.Denials = 2
@@ -125,11 +125,11 @@ func TestAReopenedTicketSaysWhoseApprovalFell(t *testing.T) {
 	require.Equal(t, "an approval is no longer valid (from bo)", tr.Events[0].Data.Reason)
 
 	tk = must(t)(executing(t, idempotent).Abandon(1, after(3*time.Minute)))
-	_, err = tk.Claim(worker, nobody(), tk.Plan, after(3*time.Minute))
+	_, err = tk.Claim(worker, emptyOffice(), tk.Plan, after(3*time.Minute))
 	require.EqualError(t, err, "conflict: stage 1 is no longer met")
 }
 
-func TestACallThatNobodyHadToApproveIsBoundToItsDigestToo(t *testing.T) {
+func TestAllowedCallIsBoundToItsDigest(t *testing.T) {
 	t.Parallel()
 	plan := planOf()
 	plan.Action = approvals.ActionAllow
@@ -165,7 +165,7 @@ func TestVotesMeetAnotherPolicyOncePerPersonAndOncePerPlace(t *testing.T) {
 	}
 }
 
-func TestTheShorterTimesOfTodayCountAndThoseItLacksDoNot(t *testing.T) {
+func TestShorterDeadlinesOfTheCurrentPolicyApply(t *testing.T) {
 	t.Parallel()
 	for times, want := range map[[2]time.Duration]approvals.Code{
 		{0, 0}: "", {time.Minute, time.Minute + 1}: "", {time.Minute - 1, 0}: approvals.CodeExpired, {0, time.Minute}: approvals.CodeExpired,
@@ -178,7 +178,7 @@ func TestTheShorterTimesOfTodayCountAndThoseItLacksDoNot(t *testing.T) {
 	}
 }
 
-func TestAStricterPolicyKeepsWhatBothSayAndHidesWhatEitherDoes(t *testing.T) {
+func TestAmendmentCombinesBothPolicies(t *testing.T) {
 	t.Parallel()
 	tk := approved(t, func(p *approvals.Plan) { p.Distinct, p.Redact = approvals.DistinctStage, []string{"a", "b"} })
 	today := now(planOf(stage("one", set(1, "fay")), stage("two", set(1, "fay"))))
@@ -194,21 +194,21 @@ func TestAStricterPolicyKeepsWhatBothSayAndHidesWhatEitherDoes(t *testing.T) {
 	require.Equal(t, why+", and there are too few approvers or the request was reopened too often; nothing was sent", tr.Ticket.Problem.Detail)
 }
 
-func TestATicketIsBoundToWhereItsCallbackGoes(t *testing.T) {
+func TestTicketIsBoundToItsCallbackURL(t *testing.T) {
 	t.Parallel()
 	tk := approved(t, nil)
 	tk.Callback = &approvals.Callback{URL: "https://elsewhere.example"}
 	require.NotEqual(t, tk.Digest, tk.Binding(upstream).Digest())
 }
 
-func TestAnOutcomeOfNoKnownKindIsADoubt(t *testing.T) {
+func TestUnrecognisedOutcomeIsUnknown(t *testing.T) {
 	t.Parallel()
 	tr, err := executing(t, idempotent).FinishExecution(1, worker, outcome("odd"), after(3*time.Minute))
 	require.NoError(t, err)
 	require.Equal(t, []approvals.EventType{approvals.EventClaimReleased}, types(tr.Events))
 }
 
-func TestEveryStageStandsUnderThePolicyThatItWasMetUnder(t *testing.T) {
+func TestMetStagesStayValidUnderAnUnchangedPolicy(t *testing.T) {
 	t.Parallel()
 	plan := planOf(stage("one", set(1, "ana")), stage("two", set(1, "ana")))
 	plan.Distinct = approvals.DistinctStage

@@ -2,11 +2,11 @@ package approvals
 
 import "slices"
 
-// breakGlass approves in the name of one person, past every stage, and says so loudly.
+// breakGlass approves the ticket with one person's decision, skipping all stages, and announces it.
 func (c *change) breakGlass(d Decision, dir Directory) {
 	d.Stage, d.Groups = c.ticket.Stage, nil
 	for _, name := range c.ticket.Plan.BreakGlass.From {
-		if c.ticket.standing(dir).Members([]string{name})[d.Person] {
+		if c.ticket.restrict(dir).Members([]string{name})[d.Person] {
 			d.Groups = append(d.Groups, name)
 		}
 	}
@@ -16,11 +16,11 @@ func (c *change) breakGlass(d Decision, dir Directory) {
 	c.approve("glass broken by " + d.Person)
 }
 
-// refuseBypass says why a person may not bypass the stages, nil when they may. Somebody
-// who has said no to the call cannot, and nobody of the requester's own people.
+// refuseBypass returns why a person may not bypass the stages, or nil. Neither a requester nor a person who denied the
+// call may.
 func (t Ticket) refuseBypass(person string, dir Directory) *Error {
 	switch {
-	case t.self(dir)[person]:
+	case t.requesters(dir)[person]:
 		return refuse(CodeSelfApproval, "you count as the requester of this call and so cannot decide on it")
 	case !t.mayBypass(person, t.Plan, dir):
 		return refuse(CodeNotApprover, "you may not break the glass for this request")
@@ -44,12 +44,12 @@ func (t Ticket) mayBypass(person string, plan Plan, dir Directory) bool {
 	if plan.BreakGlass == nil {
 		return false
 	}
-	dir = t.standing(dir)
-	return dir.Members(plan.BreakGlass.From)[person] && !t.self(dir)[person] && !plan.excluded()[person]
+	dir = t.restrict(dir)
+	return dir.Members(plan.BreakGlass.From)[person] && !t.requesters(dir)[person] && !plan.excluded()[person]
 }
 
-// bypass returns the decision by which the stages of an approved ticket were bypassed.
-// It stands no longer than the approval that came of it, and nobody decides after it.
+// bypass returns the break-glass decision that approved the ticket. It is always the last decision, and no longer
+// counts once the ticket is reopened.
 func (t Ticket) bypass() (Decision, bool) {
 	if len(t.Decisions) == 0 || t.ApprovedAt.IsZero() {
 		return Decision{}, false
@@ -58,9 +58,8 @@ func (t Ticket) bypass() (Decision, bool) {
 	return last, last.Verdict == GlassBroken && last.At.Equal(t.ApprovedAt)
 }
 
-// narrower is a right to bypass that both of two policies give; nil when they have no
-// name in common.
-func narrower(a, b *BreakGlass) *BreakGlass {
+// intersectBreakGlass returns the break-glass permission that two policies both give, or nil if they share no name.
+func intersectBreakGlass(a, b *BreakGlass) *BreakGlass {
 	if a == nil || b == nil {
 		return nil
 	}

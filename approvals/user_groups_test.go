@@ -9,7 +9,7 @@ import (
 	"countersign/approvals"
 )
 
-// watched is the office with a group, watch, that is a Slack user group with these people.
+// watched returns the directory with "watch", a Slack user group of these people.
 func watched(people ...string) approvals.Directory {
 	dir := office()
 	dir.Live = map[string]string{"watch": "S0WATCH"}
@@ -17,7 +17,7 @@ func watched(people ...string) approvals.Directory {
 	return dir
 }
 
-func TestWhoeverIsInALiveGroupDecides(t *testing.T) {
+func TestCurrentMembersOfALiveGroupDecide(t *testing.T) {
 	t.Parallel()
 	tk := submit(t, planOf(stage("watch", set(2, "watch"))), watched("ana", "bo"))
 	require.Equal(t, map[string]string{"watch": "S0WATCH"}, tk.Plan.Live)
@@ -31,7 +31,7 @@ func TestWhoeverIsInALiveGroupDecides(t *testing.T) {
 	require.Equal(t, approvals.Approved, must(t)(vote(tk, "fay", approvals.Approve, next, after(2*time.Minute))).State)
 }
 
-func TestWhoHasLeftALiveGroupDoesNotCountWhenTheCallIsDue(t *testing.T) {
+func TestFormerMemberOfALiveGroupDoesNotCountAtSend(t *testing.T) {
 	t.Parallel()
 	tk := submit(t, planOf(stage("watch", set(1, "watch"))), watched("ana", "bo"))
 	tk = must(t)(vote(tk, "ana", approvals.Approve, watched("ana", "bo"), after(time.Minute)))
@@ -41,7 +41,7 @@ func TestWhoHasLeftALiveGroupDoesNotCountWhenTheCallIsDue(t *testing.T) {
 	require.Contains(t, tr.Events[0].Data.Reason, "from ana")
 }
 
-func TestALiveGroupThatTurnsIntoAnotherCountsNobody(t *testing.T) {
+func TestLiveGroupWithANewIDHasNoMembers(t *testing.T) {
 	t.Parallel()
 	live := submit(t, planOf(stage("watch", set(1, "watch"))), watched("ana"))
 	static := office()
@@ -63,7 +63,7 @@ func TestALiveGroupThatTurnsIntoAnotherCountsNobody(t *testing.T) {
 	requireCode(t, approvals.CodeNotApprover, err)
 }
 
-func TestATierRecordsWhomALiveGroupStoodForWhenItFired(t *testing.T) {
+func TestTierRecordsTheMembersOfALiveGroup(t *testing.T) {
 	t.Parallel()
 	s := stage("peer", set(1, "team"))
 	s.Escalate = []approvals.Tier{{After: time.Hour, To: []string{"watch"}, Mode: approvals.ModeAdd}}
@@ -77,7 +77,7 @@ func TestATierRecordsWhomALiveGroupStoodForWhenItFired(t *testing.T) {
 	require.Equal(t, approvals.Approved, tk.State, "it is whoever is in it by then")
 }
 
-func TestAGroupThatIsLiveByTheTimeItsTierFiresAsksNobody(t *testing.T) {
+func TestGroupThatBecameLiveIsEmptyForItsTier(t *testing.T) {
 	t.Parallel()
 	dir := office()
 	dir.Groups["watch"] = []string{"eve"}
@@ -104,7 +104,7 @@ func TestAPlanThatNeedsAnEmptyUserGroupIsRefusedAndNamesIt(t *testing.T) {
 	}
 }
 
-func TestTheDelegateOfSomebodyInALiveGroupIsTheOneOfThen(t *testing.T) {
+func TestDelegatesInALiveGroupAreFrozen(t *testing.T) {
 	t.Parallel()
 	dir := away(watched("ana", "bo"), "ana", "gus", 1000)
 	tk := submit(t, planOf(stage("watch", set(1, "watch"))), dir)
@@ -114,7 +114,7 @@ func TestTheDelegateOfSomebodyInALiveGroupIsTheOneOfThen(t *testing.T) {
 	requireCode(t, approvals.CodeNotApprover, err) // bo was there when it was asked
 }
 
-func TestWhoIsInactiveCountsAsNobody(t *testing.T) {
+func TestInactivePersonCannotAct(t *testing.T) {
 	t.Parallel()
 	plan := planOf(stage("peer", set(1, "team")))
 	plan.BreakGlass = &approvals.BreakGlass{From: []string{"ana"}}
@@ -139,7 +139,7 @@ func TestWhoIsInactiveCountsAsNobody(t *testing.T) {
 	requireCode(t, approvals.CodeUnsatisfiable, err)
 }
 
-func TestTheVoteOfWhoBecomesInactiveStopsCounting(t *testing.T) {
+func TestVoteOfAnInactivePersonStopsCounting(t *testing.T) {
 	t.Parallel()
 	s := stage("peer", set(2, "team"))
 	s.Escalate = []approvals.Tier{{After: time.Hour, To: []string{"oncall"}, Mode: approvals.ModeAdd}}
@@ -159,7 +159,7 @@ func TestTheVoteOfWhoBecomesInactiveStopsCounting(t *testing.T) {
 	require.Equal(t, approvals.EventReopened, tr.Events[0].Type)
 }
 
-func TestAStricterPolicyAsksUserGroupsAsTheyAreThen(t *testing.T) {
+func TestStricterPolicyUsesCurrentUserGroups(t *testing.T) {
 	t.Parallel()
 	tk := submit(t, planOf(stage("peer", set(1, "ana"))), office())
 	tk = must(t)(vote(tk, "ana", approvals.Approve, office(), after(time.Minute)))
@@ -183,7 +183,7 @@ func TestTheStricterConfirmationWins(t *testing.T) {
 	}
 }
 
-func TestAViewIsRecordedOnceAPerson(t *testing.T) {
+func TestViewIsRecordedOncePerPerson(t *testing.T) {
 	t.Parallel()
 	tk := submit(t, planOf(stage("peer", set(2, "team"))), office())
 	v := approvals.Viewing{Person: "ana", Digest: tk.Digest, Rendered: "abc", Channel: "C1", Pages: 3}
