@@ -193,7 +193,7 @@ func (g Grant) fails(t Ticket, dir Directory, today Plan) string {
 // grantFails says why t's grant no longer covers t's own call under today's plan and people. It returns "" if it does.
 func (t Ticket) grantFails(dir Directory, today Plan) string {
 	why := t.Grant.fails(t, dir, today)
-	if why == "" && !t.sameScope(today) {
+	if why == "" && today.Grants != t.Plan.Grants && !t.sameScope(today) { // the frozen offer has no values to compare
 		return "the policy has changed which calls it would cover"
 	}
 	return why

@@ -234,7 +234,7 @@ func TestGoldenPlanHasEveryField(t *testing.T) {
 	plan.Round, plan.Reopened, plan.Stages[1].Round = 1, 1, 1
 	plan.Budget, plan.OverBudget = &approvals.Budget{}, &approvals.Budget{} // see TestStoredBudgetHidesTheAmount
 	plan.Preview = &approvals.PreviewRequest{}
-	plan.Stages[0].Email = true
+	plan.Stages[0].Email, plan.OnRepeat = true, true
 	for _, v := range []reflect.Value{reflect.ValueOf(plan), reflect.ValueOf(plan.Stages[0]), reflect.ValueOf(*plan.BreakGlass)} {
 		for i := range v.NumField() {
 			name := v.Type().Name() + "." + v.Type().Field(i).Name
