@@ -1,8 +1,10 @@
 package console
 
 import (
+	"cmp"
 	"encoding/hex"
 	"encoding/json"
+	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -14,41 +16,41 @@ import (
 	"countersign/db"
 )
 
-// recordsPage is a search through everything that happened.
-type recordsPage struct {
-	// Asked is the form as it was filled in, by the names of its fields.
+// auditPage is a search of the audit trail.
+type auditPage struct {
+	// Asked holds the form's values, by field name.
 	Asked   map[string]string
-	Events  []record
+	Events  []auditRow
 	Callers []string
 	States  []approvals.State
 	Types   []approvals.EventType
 	// Older is the address of the next page, "" at the end.
 	Older string
-	// Mistake is what cannot be read of the form.
+	// Mistake says what is wrong with the form, or is "".
 	Mistake string
-	// File is the address of all that was found, as a file.
+	// File is the address of the CSV export of this search.
 	File string
 }
 
-// record is one event in a list.
-type record struct {
+// auditRow is one event in a list.
+type auditRow struct {
 	db.AuditEvent
-	Said string
+	Text string
 	Hash string
 	// Title is that of the summary of the event's ticket, or "".
 	Title string
-	// Place is where it stands in the log; nil: nowhere yet.
+	// Place is its position in the Merkle log, or nil if it has none yet.
 	Place *db.LogPlace
 }
 
-// searchFields are the fields of the form, as they stand in the address.
+// searchFields are the form's query parameters.
 var searchFields = []string{"since", "until", "caller", "person", "upstream", "type", "state", "ticket", "text"}
 
-// records searches the audit trail, newest first.
-func (v *visit) records() error {
+// searchAudit searches the audit trail, newest first.
+func (v *visit) searchAudit() error {
 	q := v.r.URL.Query()
-	page := recordsPage{Asked: make(map[string]string), States: approvals.States(), Types: approvals.EventTypes()}
-	kept := searched(q)
+	page := auditPage{Asked: make(map[string]string), States: approvals.States(), Types: approvals.EventTypes()}
+	kept := searchValues(q)
 	for name := range kept {
 		page.Asked[name] = short(200, kept.Get(name))
 	}
@@ -75,10 +77,10 @@ func (v *visit) records() error {
 		return err
 	}
 	for i, e := range found {
-		page.Events = append(page.Events, record{AuditEvent: e, Said: said(e), Hash: hex.EncodeToString(e.Hash), Place: places[i], Title: summaries[e.Stream].Title})
+		page.Events = append(page.Events, auditRow{AuditEvent: e, Text: eventText(e), Hash: hex.EncodeToString(e.Hash), Place: places[i], Title: summaries[e.Stream].Title})
 	}
 	if next != nil {
-		older := cloned(kept)
+		older := maps.Clone(kept)
 		older.Set("at", next.At.Format(time.RFC3339Nano))
 		older.Set("stream", next.Stream)
 		older.Set("seq", strconv.FormatInt(next.Seq, 10))
@@ -87,8 +89,8 @@ func (v *visit) records() error {
 	return v.render(http.StatusOK, "audit", page)
 }
 
-// searched is what the form was filled in with.
-func searched(q url.Values) url.Values {
+// searchValues returns the search fields that are not empty.
+func searchValues(q url.Values) url.Values {
 	kept := make(url.Values)
 	for _, name := range searchFields {
 		if text := strings.TrimSpace(q.Get(name)); text != "" {
@@ -98,12 +100,12 @@ func searched(q url.Values) url.Values {
 	return kept
 }
 
-// recordsFile answers with all that a search finds as a file, oldest first.
-func (v *visit) recordsFile() error {
+// exportAudit downloads every event that a search finds, oldest first.
+func (v *visit) exportAudit() error {
 	if v.c.Export == nil {
 		return errNoPage
 	}
-	kept := searched(v.r.URL.Query())
+	kept := searchValues(v.r.URL.Query())
 	filter, mistake := auditFilter(kept, url.Values{})
 	if mistake != "" {
 		return errForm
@@ -114,18 +116,18 @@ func (v *visit) recordsFile() error {
 		asked[name] = kept.Get(name)
 	}
 	return v.c.Export(v.w, v.r, v.actor(), filter, asked, func() bool {
-		again := v.again()
-		return again != nil && again.may(overseer)
+		again := v.refreshed()
+		return again != nil && again.may(auditor)
 	})
 }
 
-const recordsPerPage = 50
+const eventsPerPage = 50
 
-// auditFilter reads the form, and the place to go on from.
+// auditFilter parses the search fields and the page cursor.
 func auditFilter(kept, q url.Values) (f db.AuditFilter, mistake string) {
 	f = db.AuditFilter{
 		Caller: kept.Get("caller"), Person: kept.Get("person"), Upstream: kept.Get("upstream"), Text: kept.Get("text"),
-		Type: kept.Get("type"), State: approvals.State(kept.Get("state")), Limit: recordsPerPage,
+		Type: kept.Get("type"), State: approvals.State(kept.Get("state")), Limit: eventsPerPage,
 	}
 	if id := kept.Get("ticket"); id != "" {
 		f.Streams = []string{id}
@@ -137,7 +139,7 @@ func auditFilter(kept, q url.Values) (f db.AuditFilter, mistake string) {
 	if f.Until, ok = formTime(kept.Get("until")); !ok {
 		return f, "Until must be a day (2026-03-02) or a time (2026-03-02T10:00)."
 	}
-	if _, err := time.Parse(time.DateOnly, kept.Get("until")); err == nil { // a day ends with its last moment
+	if _, err := time.Parse(time.DateOnly, kept.Get("until")); err == nil { // include the whole day
 		f.Until = f.Until.AddDate(0, 0, 1)
 	}
 	for name, text := range map[string]string{"text": f.Text, "person": f.Person, "upstream": f.Upstream, "type": f.Type} {
@@ -156,7 +158,7 @@ func auditFilter(kept, q url.Values) (f db.AuditFilter, mistake string) {
 	return f, ""
 }
 
-// formTime reads what browsers send of fields for days and times, in UTC; "" is no bound.
+// formTime parses a date or time input as UTC. An empty text gives the zero time, which means no bound.
 func formTime(text string) (time.Time, bool) {
 	if text == "" {
 		return time.Time{}, true
@@ -169,22 +171,14 @@ func formTime(text string) (time.Time, bool) {
 	return time.Time{}, false
 }
 
-func cloned(q url.Values) url.Values {
-	out := make(url.Values, len(q))
-	for name, values := range q {
-		out[name] = values
-	}
-	return out
-}
-
-// said is what somebody said to an event, in the order in which it matters.
-func said(e db.AuditEvent) string {
+// eventText returns an event's comments, reasons and results, the most important first.
+func eventText(e db.AuditEvent) string {
 	if !e.OfTicket() {
 		var facts struct{ Reason, Error string }
 		if json.Unmarshal(e.Data, &facts) != nil {
 			return ""
 		}
-		return firstOf(facts.Reason, facts.Error)
+		return cmp.Or(facts.Reason, facts.Error)
 	}
 	var d approvals.Data
 	if json.Unmarshal(e.Data, &d) != nil {
@@ -198,7 +192,7 @@ func said(e db.AuditEvent) string {
 		words = append(words, d.Refusal.Message)
 	}
 	if d.Question != nil {
-		words = append(words, firstOf(d.Question.Answer, d.Question.Text))
+		words = append(words, cmp.Or(d.Question.Answer, d.Question.Text))
 	}
 	if d.Problem != nil {
 		words = append(words, d.Problem.Detail)
@@ -209,8 +203,6 @@ func said(e db.AuditEvent) string {
 	words = append(words, d.Reason)
 	return strings.Join(nonEmpty(words), " · ")
 }
-
-func firstOf(texts ...string) string { return append(nonEmpty(texts), "")[0] }
 
 func nonEmpty(texts []string) (out []string) {
 	for _, t := range texts {

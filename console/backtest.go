@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"errors"
 	"net/http"
 	"slices"
@@ -12,32 +13,31 @@ import (
 	"countersign/policy"
 )
 
-// backtestPage is what a policy that is not in force would have demanded of recorded calls.
+// backtestPage shows what a candidate policy would have required of recorded calls.
 type backtestPage struct {
 	Text   string
 	Days   string
 	Report *policy.BacktestReport
-	// Cut says that there were more calls than were replayed.
+	// Cut is true if not all calls were replayed.
 	Cut bool
-	// Hidden counts the calls that new conditions were not asked about, because their rules hide parts.
+	// Hidden counts the calls that were skipped, because a new condition could reveal what their rules redact.
 	Hidden  int
 	Mistake string
 }
 
 const (
-	// maxReplayed bounds the calls that a page replays, replayFor the time it takes for that.
-	// The command line has neither bound.
-	maxReplayed = 20_000
-	replayFor   = 8 * time.Second
-	maxPolicy   = 1 << 20
+	// maxReplayed and replayTimeout bound one replay. The command line has no such bounds.
+	maxReplayed   = 20_000
+	replayTimeout = 8 * time.Second
+	maxPolicy     = 1 << 20
 )
 
-var errEnough = errors.New("enough calls")
+var errReplayLimit = errors.New("enough calls")
 
-// backtest replays recorded calls against a policy that somebody typed, beside the one in
-// force. Secrets are never read, and nothing is written.
+// backtest replays recorded calls against a pasted policy and compares it with the current one. It reads no secrets and
+// writes nothing.
 func (v *visit) backtest() error {
-	page := backtestPage{Text: v.r.PostFormValue("policy"), Days: firstOf(v.r.PostFormValue("days"), "30")}
+	page := backtestPage{Text: v.r.PostFormValue("policy"), Days: cmp.Or(v.r.PostFormValue("days"), "30")}
 	if v.r.Method == http.MethodPost {
 		if err := v.replay(&page); err != nil {
 			return err
@@ -61,23 +61,23 @@ func (v *visit) replay(page *backtestPage) error {
 	candidate, err := policy.ParseUnresolved("policy.yaml", []byte(page.Text))
 	if err != nil {
 		page.Mistake = err.Error()
-		return nil //nolint:nilerr // it is shown
+		return nil //nolint:nilerr // the page shows the error
 	}
 	test := policy.NewBacktest(policy.BacktestConfig{Candidate: candidate, Current: v.config})
-	asking := asksAnew(candidate, v.config)
-	end, n := time.Now().Add(replayFor), 0 //nolint:forbidigo // how long it may take, which decides nothing
+	asking := hasNewCondition(candidate, v.config)
+	end, n := time.Now().Add(replayTimeout), 0 //nolint:forbidigo // a time limit, not part of a decision
 	err = v.c.Store.RecordedCalls(v.ctx(), v.now.AddDate(0, 0, -days), v.now, func(r db.RecordedCall) error {
 		if n++; n > maxReplayed || time.Now().After(end) { //nolint:forbidigo // see above
-			return errEnough
+			return errReplayLimit
 		}
-		if asking && hides(&r) {
+		if asking && redacts(&r) {
 			page.Hidden++
 			return nil
 		}
 		test.Add(policy.Recorded(r))
 		return nil
 	})
-	if page.Cut = errors.Is(err, errEnough); err != nil && !page.Cut {
+	if page.Cut = errors.Is(err, errReplayLimit); err != nil && !page.Cut {
 		return err
 	}
 	report := test.Report()
@@ -85,9 +85,9 @@ func (v *visit) replay(page *backtestPage) error {
 	return nil
 }
 
-// asksAnew reports whether a configuration has a condition that the one in force has not, for the same calls. By conditions of their own,
-// and by which calls meet them, people find out piece by piece what is hidden from them.
-func asksAnew(candidate, current *policy.Config) bool {
+// hasNewCondition reports whether the candidate has a condition that the current configuration lacks for the same calls. An
+// auditor could use such conditions to guess redacted values, piece by piece.
+func hasNewCondition(candidate, current *policy.Config) bool {
 	return slices.ContainsFunc(candidate.Rules, func(r policy.Rule) bool {
 		return r.Match.When != "" && !slices.ContainsFunc(current.Rules, func(known policy.Rule) bool {
 			return known.Match.When == r.Match.When && known.Match.Upstream == r.Match.Upstream && known.Match.Path == r.Match.Path
@@ -95,8 +95,8 @@ func asksAnew(candidate, current *policy.Config) bool {
 	})
 }
 
-// hides reports whether the rule of a call hides parts of it. Header fields that nobody is ever shown are blanked in the others.
-func hides(r *db.RecordedCall) bool {
+// redacts reports whether a call's rule redacts parts of it. If not, it blanks the headers that are always hidden.
+func redacts(r *db.RecordedCall) bool {
 	if len(r.Plan.Redact) > 0 {
 		return true
 	}

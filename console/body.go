@@ -6,24 +6,23 @@ import (
 	"countersign/internal/render"
 )
 
-// maxFolded is how long a body can be, in bytes, and be laid out as a tree. Beyond it, the
-// tree would weigh many times the body.
-const maxFolded = 24 << 10
+// maxTree is the longest body, in bytes, that is laid out as a tree. A tree's HTML is many times the size of the
+// body.
+const maxTree = 24 << 10
 
-// node is a part of a JSON body as it is laid out: a line, or lines that can be folded.
+// node is one line of a JSON body, or a foldable object or array.
 type node struct {
-	// Text is the line, or the one that its children can be folded into, such as `"a": {`.
+	// Text is the line, or the opening line of an object or array, such as `"a": {`.
 	Text []render.Piece
-	// Children are inside, Close ends them, such as `},`. Nil: there is nothing to fold.
+	// Children are the members, and Close is the closing line, such as `},`. Nil: there is nothing to fold.
 	Children []node
 	Close    string
 }
 
-// treeOf lays out a JSON body for reading. Every character of it but white space between values
-// is there, in its order: nothing is parsed into something that could differ from what is
-// sent. Nil for what is no JSON object or list, or too long.
+// treeOf lays out a JSON body for reading. It changes only the white space between values and decodes nothing, so the
+// tree cannot differ from what is sent. It returns nil if the body is too long, or is not an object or array.
 func treeOf(body []render.Piece, size int) []node {
-	if size > maxFolded {
+	if size > maxTree {
 		return nil
 	}
 	return nodesOf(body)
@@ -39,7 +38,7 @@ func nodesOf(body []render.Piece) []node {
 	return out
 }
 
-// layout walks through the characters of a body; a hidden piece is one character of its own.
+// layout scans a body. A redacted piece counts as one character.
 type layout struct {
 	pieces []render.Piece
 	at     int // in the first piece
@@ -48,8 +47,8 @@ type layout struct {
 }
 
 const (
-	// hiddenChar stands for a hidden piece, endChar for the end. JSON has neither outside of
-	// strings, and inside them they are spelled out.
+	// hiddenChar stands for a redacted piece, and endChar for the end. Neither can occur in the text: JSON forbids them
+	// outside strings, and inside strings they are escaped.
 	hiddenChar, endChar byte = 0, 1
 	maxDepth                 = 100
 )
@@ -79,7 +78,7 @@ func (l *layout) next() byte {
 	return c
 }
 
-// keep puts a character on the line that is being written.
+// keep appends a character to the current line.
 func (l *layout) keep(c byte) {
 	if c == hiddenChar {
 		l.flush()
@@ -114,7 +113,7 @@ func (l *layout) space() {
 	}
 }
 
-// lines reads the members of an object or list, or the body itself, up to what ends them.
+// lines reads the members of an object or array, or the body itself, up to the closing bracket or the end.
 func (l *layout) lines(depth int) (out []node, ok bool) {
 	if depth > maxDepth {
 		return nil, false
@@ -149,7 +148,7 @@ func (l *layout) lines(depth int) (out []node, ok bool) {
 	}
 }
 
-// nest reads an object or list with the comma behind it.
+// nest reads an object or array, and the comma after it.
 func (l *layout) nest(depth int) (n node, ok bool) {
 	end := map[byte]byte{'{': '}', '[': ']'}[l.peek()]
 	l.keep(l.next())

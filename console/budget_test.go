@@ -12,7 +12,7 @@ import (
 	"countersign/db"
 )
 
-func TestTicketPageSaysThatTheBudgetIsUsedUp(t *testing.T) {
+func TestTicketPageShowsExhaustedBudget(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	caller, _ := h.policy().Caller("payroll")

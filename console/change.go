@@ -12,56 +12,54 @@ import (
 	"countersign/internal/toolcall"
 )
 
-// changePage is the form in which one of the requester's own people changes a call.
+// changePage is the form in which a requester edits a call.
 type changePage struct {
 	ID, Method, Address string
-	// What is typed, or stands there now.
+	// draft holds the current or the typed values.
 	draft
-	// HasBody says that the call has one. KeepQuery and KeepBody say why these stay as they are,
-	// "" when they can be changed.
+	// KeepQuery and KeepBody say why the query or the body cannot be edited, or are "".
 	HasBody             bool
 	KeepQuery, KeepBody string
 	Trouble             string
 }
 
-// draft is what somebody can change of a call. The upstream, method, header fields and
-// callback stay as the caller chose them.
+// draft is the editable part of a call. The upstream, method, headers and callback stay as the caller chose them.
 type draft struct{ Path, Query, Body, Justification string }
 
-// maxChangeable is how long a body can be, in bytes, and be changed in a page.
+// maxChangeable is the longest body, in bytes, that can be edited in the form.
 const maxChangeable = 16 << 10
 
-// changing shows the form, with the call in it as it is.
-func (v *visit) changing() error {
+// editCall shows the form with the current call.
+func (v *visit) editCall() error {
 	t, err := v.ticketOf()
 	switch {
 	case err != nil:
 		return err
 	case !v.config.Own(v.name, t):
-		return errNotAsked
+		return errNotRequester
 	case !v.changeable(t):
 		return v.redirect("/console/t/" + t.ID)
 	}
 	return v.showChange(http.StatusOK, t, draftOf(t), "")
 }
 
-// change puts a changed call in the place of an open one. It goes the way of every submit:
-// the policy of now says who has to approve it, and nothing that was said of the old one counts.
+// change supersedes a ticket with the edited call. This is an ordinary submit: the current policy chooses the
+// approvers, and earlier decisions do not count.
 func (v *visit) change() error {
 	t, err := v.ticketOf()
 	if err != nil {
 		return err
 	}
 	if !v.config.Own(v.name, t) {
-		return v.put("change", form{}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		return v.advance("change", form{}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 			return t.Refuse(v.actor(), "supersede", &approvals.Error{
 				Code: approvals.CodeNotRequester, Message: "only the caller and the requester can change a call",
 			}, now)
 		})
 	}
 	value := v.r.PostFormValue
-	typed := draft{Path: value("path"), Query: value("query"), Body: value("body"), Justification: strings.TrimSpace(retyped(t.Justification, value("justification")))}
-	request, err := v.changed(t, typed)
+	typed := draft{Path: value("path"), Query: value("query"), Body: value("body"), Justification: strings.TrimSpace(restoreLineEnds(t.Justification, value("justification")))}
+	request, err := v.changeRequest(t, typed)
 	var done db.SubmitResult
 	if err == nil {
 		done, err = v.c.Store.Submit(v.ctx(), request)
@@ -79,8 +77,8 @@ func (v *visit) change() error {
 	return v.redirect("/console/t/" + done.Ticket.ID + "?done=change")
 }
 
-// changeable reports whether another call can still take the place of a ticket's. The agent that waits for a
-// tool call would never learn of its replacement.
+// changeable reports whether the visitor can still supersede a ticket. A tool call cannot be superseded, because the
+// waiting agent would never learn of its replacement.
 func (v *visit) changeable(t approvals.Ticket) bool {
 	return toolcall.Name(t.Call) == "" && v.mayManage(t) && (t.State.Open() || t.State == approvals.Approved)
 }
@@ -91,6 +89,6 @@ func (v *visit) showChange(status int, t approvals.Ticket, typed draft, trouble 
 		ID: t.ID, Method: sheet.Method, Address: strings.TrimSuffix(sheet.Address, render.Spelled(t.Call.Path)),
 		draft: typed, HasBody: len(t.Call.Body) > 0, Trouble: trouble,
 	}
-	page.KeepQuery, page.KeepBody = kept(t, sheet)
+	page.KeepQuery, page.KeepBody = uneditable(t, sheet)
 	return v.render(status, "change", page)
 }

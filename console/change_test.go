@@ -12,8 +12,8 @@ import (
 	"countersign/db/dbtest"
 )
 
-// draft is the form in which a call is changed, as it stands in the page.
-func (g *guest) draft(id string) url.Values {
+// draft returns the values of the change form.
+func (g *browser) draft(id string) url.Values {
 	g.t.Helper()
 	page := g.get("/console/t/" + id + "/change")
 	require.Equal(g.t, http.StatusOK, page.status)
@@ -22,7 +22,7 @@ func (g *guest) draft(id string) url.Values {
 	return url.Values{"path": {t.Call.Path}, "query": {t.Call.Query}, "body": {string(t.Call.Body)}, "justification": {t.Justification}}
 }
 
-func TestTheRequestersOwnPeoplePutAChangedCallInThePlaceOfAnOpenOne(t *testing.T) {
+func TestChangeSupersedesOpenTicket(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	old := h.submit(t, "/refunds?x=1", "{\n \"amount\": 4200\n}")
@@ -52,8 +52,8 @@ func TestTheRequestersOwnPeoplePutAChangedCallInThePlaceOfAnOpenOne(t *testing.T
 	require.Equal(t, "/console/t/"+old.ID, ana.get("/console/t/"+old.ID+"/change").url, "there is nothing left to change")
 }
 
-// The key that makes pressing twice one change stays when the data of the changed call is destroyed.
-func TestNothingOfAChangedCallCanBeTriedOutAgainstItsKey(t *testing.T) {
+// The idempotency key of a change outlives the shredding of the call.
+func TestChangeKeyRevealsNothingOfTheCall(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	ana, keys := h.as(t, "ana"), map[string]bool{}
@@ -65,10 +65,10 @@ func TestNothingOfAChangedCallCanBeTriedOutAgainstItsKey(t *testing.T) {
 		require.NoError(t, h.pool.QueryRow(t.Context(), `SELECT key FROM idempotency_keys WHERE ticket_id = $1`, h.ticket(t, old.ID).SupersededBy).Scan(&key))
 		keys[key] = true
 	}
-	require.Len(t, keys, 2, "the same text has one digest for everybody who tries")
+	require.Len(t, keys, 2, "the same text must not give the same key")
 }
 
-func TestNobodyElseChangesACall(t *testing.T) {
+func TestChangeRequiresRequester(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	id := h.submit(t, "/refunds", `{"amount":4200}`).ID
@@ -79,11 +79,11 @@ func TestNobodyElseChangesACall(t *testing.T) {
 		got := g.post("/console/t/"+id+"/change", url.Values{"path": {"/refunds"}, "body": {`{"amount":1}`}})
 		require.Equal(t, http.StatusForbidden, got.status, name)
 	}
-	require.Equal(t, 2, h.ticket(t, id).Refusals, "and that they tried is on record")
+	require.Equal(t, 2, h.ticket(t, id).Refusals, "the attempts are audited")
 	require.Equal(t, approvals.Pending, h.ticket(t, id).State)
 }
 
-func TestAChangeThatCannotBeLeavesTheCallAsItWas(t *testing.T) {
+func TestInvalidChangeKeepsTheTicket(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	h.reload(t, strings.Replace(configuration, "rules:\n", `rules:
@@ -118,8 +118,8 @@ func TestAChangeThatCannotBeLeavesTheCallAsItWas(t *testing.T) {
 	require.Contains(t, got.body, "payroll is no longer allowed to submit this call")
 }
 
-// A browser sends three characters for each byte beyond plain letters.
-func TestWhoeverTypesMoreThanAChangeCanHoldIsToldWhat(t *testing.T) {
+// A browser percent-encodes most bytes, which triples their size.
+func TestChangeReportsOversizedInput(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	id := h.submit(t, "/refunds", `{"amount":4200}`).ID
@@ -135,7 +135,7 @@ func TestWhoeverTypesMoreThanAChangeCanHoldIsToldWhat(t *testing.T) {
 	require.Equal(t, approvals.Pending, h.ticket(t, id).State)
 }
 
-func TestAChangeShowsNobodyWhatTheRuleHides(t *testing.T) {
+func TestChangeKeepsRedactions(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	id := h.submit(t, "/secrets?token=t0psecret", `{"card":{"number":"4111111111111111"}}`).ID
@@ -155,7 +155,7 @@ func TestAChangeShowsNobodyWhatTheRuleHides(t *testing.T) {
 	require.Equal(t, []string{"token=t0psecret", `{"card":{"number":"4111111111111111"}}`}, []string{now.Call.Query, string(now.Call.Body)}, "what is hidden stays as it is")
 }
 
-func TestAFormChangesNoEndsOfLines(t *testing.T) {
+func TestChangeKeepsLineEndings(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	mixed := "--x\r\nContent-Disposition: form-data; name=f\r\n\r\none\ntwo\n\r\n--x--\r\n"
@@ -168,7 +168,7 @@ func TestAFormChangesNoEndsOfLines(t *testing.T) {
 	require.Equal(t, []string{"/files/2", mixed, "one\ntwo"}, []string{now.Call.Path, string(now.Call.Body), now.Justification})
 }
 
-func TestWhoOwnsACallerNoMoreHasNoCallsMadeInItsName(t *testing.T) {
+func TestFormerOwnerCannotChangeCall(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	id := h.submit(t, "/refunds", `{"amount":4200}`).ID
@@ -182,11 +182,12 @@ func TestWhoOwnsACallerNoMoreHasNoCallsMadeInItsName(t *testing.T) {
 
 	sam := h.as(t, "sam")
 	require.Equal(t, http.StatusOK, sam.post("/console/t/"+id+"/change", with(sam.draft(id), "body", `{"amount":1}`)).status)
-	require.Subset(t, h.ticket(t, h.ticket(t, id).SupersededBy).Plan.Excluded, []string{"ana", "sam"}, "whoever was behind it still cannot approve it")
+	require.Subset(t, h.ticket(t, h.ticket(t, id).SupersededBy).Plan.Excluded, []string{"ana", "sam"}, "the earlier requesters still cannot approve it")
 }
 
-// TestAChangedCallIsNoneOfTheBusinessOfWhomTheOldOneWasFor: they are kept from deciding on it, which gives them no right to what it answers.
-func TestAChangedCallIsNoneOfTheBusinessOfWhomTheOldOneWasFor(t *testing.T) {
+// The person whom the old call was for stays excluded from deciding. That gives them no right to the new call's
+// response.
+func TestChangedCallIsHiddenFromEarlierRequester(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	id := h.submitFor(t, "sam", "/salaries/sam", `{}`).ID
@@ -195,7 +196,7 @@ func TestAChangedCallIsNoneOfTheBusinessOfWhomTheOldOneWasFor(t *testing.T) {
 	require.Equal(t, http.StatusOK, ana.post("/console/t/"+id+"/change", with(ana.draft(id), "path", "/salaries/ana")).status)
 	now := h.ticket(t, id).SupersededBy
 	h.send(t, now)
-	h.answer(t, now, `{"salary":4200}`)
+	h.respond(t, now, `{"salary":4200}`)
 	require.Contains(t, ana.get("/console/t/"+now+"/result").body, "4200")
 	require.Equal(t, http.StatusNotFound, sam.get("/console/t/"+now+"/result").status)
 	require.Equal(t, http.StatusNotFound, sam.get("/console/t/"+now).status)

@@ -17,7 +17,7 @@ import (
 	"countersign/policy"
 )
 
-// Config says what a Console works with.
+// Config configures a [Console].
 type Config struct {
 	// Store holds tickets and sessions. Required.
 	Store *db.Store
@@ -68,17 +68,17 @@ type Switch interface {
 
 // Console serves the pages. It is safe for concurrent use.
 type Console struct {
-	c       Config
-	secure  bool
-	mux     *http.ServeMux
-	pages   pages
-	origin  *http.CrossOriginProtection
-	party   *webauthn.WebAuthn // nil: nobody has passkeys here
-	streams streams
-	// strangers bounds how often it is written down that somebody unknown was not let in.
-	strangers *rate.Limiter
-	// reading has a place for each form of a stranger that is being read.
-	reading chan struct{}
+	c            Config
+	secure       bool
+	mux          *http.ServeMux
+	pages        pages
+	origin       *http.CrossOriginProtection
+	relyingParty *webauthn.WebAuthn // nil: passkeys are not available
+	streams      streams
+	// refusedLogins limits how many refused logins are audited.
+	refusedLogins *rate.Limiter
+	// anonymousForms is a semaphore for reading the forms of visitors who are not logged in.
+	anonymousForms chan struct{}
 }
 
 // New returns a Console, or an error if a required field is missing.
@@ -92,16 +92,16 @@ func New(c Config) (*Console, error) {
 	c.PublicURL = strings.TrimSuffix(c.PublicURL, "/")
 	s := &Console{c: c, secure: strings.HasPrefix(c.PublicURL, "https://"), mux: http.NewServeMux(), origin: http.NewCrossOriginProtection()}
 	s.streams.closing = make(chan struct{})
-	s.strangers = rate.NewLimiter(rate.Every(time.Second), 60)
-	s.reading = make(chan struct{}, strangersForms)
+	s.refusedLogins = rate.NewLimiter(rate.Every(time.Second), 60)
+	s.anonymousForms = make(chan struct{}, maxAnonymousForms)
 	var err error
 	if s.pages, err = parsePages(); err != nil {
 		return nil, err
 	}
-	if s.party, err = newParty(c.PublicURL); err != nil {
+	if s.relyingParty, err = newRelyingParty(c.PublicURL); err != nil {
 		return nil, err
 	}
-	if c.PublicURL != "" { // a proxy in front of us may have changed the Host
+	if c.PublicURL != "" { // a reverse proxy may have changed the Host header
 		if err := s.origin.AddTrustedOrigin(originOf(c.PublicURL)); err != nil {
 			return nil, err
 		}
@@ -116,7 +116,7 @@ func New(c Config) (*Console, error) {
 // ServeHTTP serves everything below /console.
 func (s *Console) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if _, pattern := s.mux.Handler(r); pattern == "" {
-		s.guard(route{who: anybody, serve: (*visit).lost}).ServeHTTP(w, r)
+		s.guard(route{audience: public, serve: (*visit).notFound}).ServeHTTP(w, r)
 		return
 	}
 	s.mux.ServeHTTP(w, r)

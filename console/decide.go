@@ -39,7 +39,7 @@ func (v *visit) decide() error {
 		return err
 	}
 	vote := actions.Vote{Decision: d, Unseen: v.unseen, Code: new(v.r.PostFormValue("code"))}
-	return v.put(string(d.Verdict), form{Comment: d.Comment, Similar: v.r.PostFormValue("similar")}, v.approver(t).Decide(vote))
+	return v.advance(string(d.Verdict), form{Comment: d.Comment, Similar: v.r.PostFormValue("similar")}, v.approver(t).Decide(vote))
 }
 
 // keepShown stores what the visitor's page showed of the call, and returns its hash. It returns "" if the page would
@@ -71,15 +71,15 @@ func (v *visit) ask() error {
 	if err != nil {
 		return err
 	}
-	return v.put("ask", form{Text: v.typed("text")}, v.approver(t).Ask(v.typed("text")))
+	return v.advance("ask", form{Text: v.typed("text")}, v.approver(t).Ask(v.typed("text")))
 }
 
 func (v *visit) answer() error {
-	return v.put("answer", form{Text: v.typed("text")}, v.user().Answer(v.typed("text")))
+	return v.advance("answer", form{Text: v.typed("text")}, v.user().Answer(v.typed("text")))
 }
 
 func (v *visit) cancel() error {
-	return v.put("cancel", form{Text: v.typed("text")}, v.user().Cancel(v.typed("text")))
+	return v.advance("cancel", form{Text: v.typed("text")}, v.user().Cancel(v.typed("text")))
 }
 
 // resolve records the real outcome of an outcome_unknown ticket. Its route admits every person, so that an attempt
@@ -103,9 +103,9 @@ func (v *visit) resolve() error {
 	return v.redirect("/console/t/" + t.ID)
 }
 
-// put applies a verb to the ticket that the address names, and leads back to it. A refusal is
-// shown on its page, with what was typed still there.
-func (v *visit) put(done string, typed form, verb db.Decide) error {
+// advance applies a change to the ticket that the URL names, and redirects to its page. A refusal is shown on that page,
+// with the typed text kept.
+func (v *visit) advance(done string, typed form, verb db.Decide) error {
 	before, err := v.ticketOf()
 	if err != nil {
 		return err
@@ -124,5 +124,5 @@ func (v *visit) put(done string, typed form, verb db.Decide) error {
 	if status == http.StatusNotFound {
 		return err
 	}
-	return v.show(status, t, typed, "", refusal.Message)
+	return v.showTicket(status, t, typed, "", refusal.Message)
 }

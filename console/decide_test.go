@@ -14,7 +14,7 @@ import (
 	"countersign/db/dbtest"
 )
 
-func TestADecisionNamesWhatItsGiverWasShown(t *testing.T) {
+func TestDecisionRecordsItsRendering(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	id := h.submit(t, "/refunds", `{"amount": 4200}`).ID
@@ -35,7 +35,7 @@ func TestADecisionNamesWhatItsGiverWasShown(t *testing.T) {
 	dbtest.RequireTrail(t, h.store, id, approvals.EventCreated, approvals.EventViewed, approvals.EventDecided)
 }
 
-func TestADenialEndsItAndNeedsItsReason(t *testing.T) {
+func TestDenialNeedsReasonAndClosesTicket(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	id := h.submit(t, "/refunds", "").ID
@@ -48,7 +48,7 @@ func TestADenialEndsItAndNeedsItsReason(t *testing.T) {
 	require.Equal(t, approvals.Denied, h.ticket(t, id).State)
 }
 
-func TestWhoMayNotDecideIsRefusedOnRecord(t *testing.T) {
+func TestRefusedDecisionIsAudited(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	id := h.submit(t, "/refunds", "").ID
@@ -67,7 +67,7 @@ func TestWhoMayNotDecideIsRefusedOnRecord(t *testing.T) {
 	require.Empty(t, h.ticket(t, id).Decisions)
 }
 
-func TestAnApprovalOfSomethingElseIsNone(t *testing.T) {
+func TestApprovalMustMatchWhatWasShown(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	id, other := h.submit(t, "/refunds", `{"amount":1}`).ID, h.submit(t, "/refunds", `{"amount":1000000}`).ID
@@ -80,7 +80,7 @@ func TestAnApprovalOfSomethingElseIsNone(t *testing.T) {
 	require.Equal(t, 3, h.ticket(t, id).Refusals)
 }
 
-func TestWhereTheRuleWantsItTheFingerprintIsTyped(t *testing.T) {
+func TestConfirmCodeRequiresFingerprint(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	ticket := h.submit(t, "/transfers", `{"to":"DE02"}`)
@@ -96,7 +96,7 @@ func TestWhereTheRuleWantsItTheFingerprintIsTyped(t *testing.T) {
 	require.Equal(t, approvals.Approved, h.ticket(t, ticket.ID).State)
 }
 
-func TestWhatTheRuleHidesIsNowhereOnThePage(t *testing.T) {
+func TestPageOmitsRedactedValues(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	id := h.submit(t, "/secrets?token=t0psecret&x=1", `{"card":{"number":"4111111111111111","name":"[redacted]"}}`).ID
@@ -107,7 +107,7 @@ func TestWhatTheRuleHidesIsNowhereOnThePage(t *testing.T) {
 	require.Contains(t, page.body, "[redacted]", "what pretends to be hidden is shown as it is")
 }
 
-func TestAQuestionGoesToTheRequesterAndItsAnswerBack(t *testing.T) {
+func TestQuestionAndAnswer(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	id := h.submit(t, "/refunds", "").ID
@@ -122,7 +122,7 @@ func TestAQuestionGoesToTheRequesterAndItsAnswerBack(t *testing.T) {
 	require.Equal(t, approvals.Pending, h.ticket(t, id).State)
 }
 
-func TestLinesEndInTheConsoleAsTheyDoElsewhere(t *testing.T) {
+func TestTypedTextUsesLF(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	id := h.submit(t, "/refunds", "").ID
@@ -139,7 +139,7 @@ func TestLinesEndInTheConsoleAsTheyDoElsewhere(t *testing.T) {
 	require.NotContains(t, string(raw), `\r`)
 }
 
-func TestTheRequestersOwnPeopleCanWithdrawACallAndNobodyElse(t *testing.T) {
+func TestOnlyRequesterCanCancel(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	id := h.submit(t, "/refunds", "").ID
@@ -148,7 +148,7 @@ func TestTheRequestersOwnPeopleCanWithdrawACallAndNobodyElse(t *testing.T) {
 	require.Equal(t, approvals.Cancelled, h.ticket(t, id).State)
 }
 
-func TestAnAuditorSeesWhatSomebodySawWhenTheyDecided(t *testing.T) {
+func TestAuditorSeesStoredRendering(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	id := h.submit(t, "/refunds", `{"amount": 4200}`).ID
@@ -168,7 +168,7 @@ func TestAnAuditorSeesWhatSomebodySawWhenTheyDecided(t *testing.T) {
 	require.Equal(t, http.StatusNotFound, vera.get(strings.Replace(path, id, other, 1)).status, "it is another ticket's")
 
 	hash, err := h.store.KeepRendering(t.Context(), id, []byte(`{"text": "s", "blocks": [{"type": "section", "text":
-		{"type": "mrkdwn", "text": "DELETE <https://billing.internal|/customers/42> &amp; more"}}]}`)) // as a card is
+		{"type": "mrkdwn", "text": "DELETE <https://billing.internal|/customers/42> &amp; more"}}]}`)) // as for a card
 	require.NoError(t, err)
 	require.Contains(t, vera.get("/console/t/"+id+"/shown/"+hash).body, "DELETE /customers/42 &amp; more")
 }

@@ -3,8 +3,7 @@
 // without JavaScript.
 //
 // The console has no rules of its own. Like the API and the Slack handlers, it reads through
-// db.Store, changes tickets by passing the verbs of package approvals to db.Store.Advance, and
-// asks policy.Config who may see what.
+// db.Store, changes tickets through package actions, and asks policy.Config who may see what.
 //
 // # To add a page
 //

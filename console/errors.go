@@ -13,43 +13,43 @@ import (
 	"countersign/db"
 )
 
-// failure is a page that says what went wrong and what to do about it.
+// failure is an error page: what went wrong, and what to do about it.
 type failure struct {
-	status      int
-	Title, Todo string
+	status        int
+	Title, Advice string
 }
 
 func (f *failure) Error() string { return f.Title }
 
-// failurePage is a failure as it is shown, with a way on.
+// failurePage is a failure with a link onward.
 type failurePage struct {
 	*failure
-	To, Way string
-	// Typed is what the visitor had written into the form that failed. Nobody should have to write it twice.
+	To, LinkText string
+	// Typed holds the texts of the form that failed, so that the visitor can copy them.
 	Typed []string
 }
 
-// failurePage leads whoever sent a form back to where it stands, by way of logging in if that is what was missing.
+// failurePage links a failed form back to its page, through a login if one is needed.
 func (v *visit) failurePage(f *failure) failurePage {
-	out := failurePage{failure: f, To: home, Way: "Go to the inbox"}
+	out := failurePage{failure: f, To: home, LinkText: "Go to the inbox"}
 	if v.r.Method != http.MethodPost {
 		return out
 	}
-	out.To = v.standsOn()
+	out.To = v.formPage()
 	switch {
 	case out.To == home:
 	case strings.HasSuffix(out.To, "/change"):
-		out.Way = "Go back to the form"
+		out.LinkText = "Go back to the form"
 	case approvals.ValidTicketID(path.Base(out.To)):
-		out.Way = "Go back to the ticket"
+		out.LinkText = "Go back to the ticket"
 	default:
-		out.Way = "Go back to the page"
+		out.LinkText = "Go back to the page"
 	}
-	if errors.Is(f, errNobody) {
-		out.To, out.Way = "/console/login?to="+url.QueryEscape(out.To), "Log in"
+	if errors.Is(f, errLoggedOut) {
+		out.To, out.LinkText = "/console/login?to="+url.QueryEscape(out.To), "Log in"
 	}
-	if errors.Is(f, errOutdated) {
-		out.To, out.Way = v.renewal(url.QueryEscape(out.To)), "Log in again"
+	if errors.Is(f, errRolesExpired) {
+		out.To, out.LinkText = v.reloginURL(url.QueryEscape(out.To)), "Log in again"
 	}
 	for _, name := range []string{"comment", "text", "reason", "path", "query", "body", "justification"} {
 		if text := v.r.PostForm.Get(name); strings.TrimSpace(text) != "" { //nolint:forbidigo // a field, not a call
@@ -59,24 +59,24 @@ func (v *visit) failurePage(f *failure) failurePage {
 	return out
 }
 
-// The ways in which a request can fail before it comes to a ticket.
+// Errors that do not come from a ticket.
 var (
 	errNotReady  = &failure{http.StatusServiceUnavailable, "Not ready yet", "The configuration is still being loaded. Try again in a few seconds."}
-	errNobody    = &failure{http.StatusUnauthorized, "You are not logged in", "Your session has ended. Nothing was changed. Log in and try again."}
-	errNotForYou = &failure{http.StatusForbidden, "You do not have access to this page", "This page is for auditors and operators. Ask your " +
+	errLoggedOut = &failure{http.StatusUnauthorized, "You are not logged in", "Your session has ended. Nothing was changed. Log in and try again."}
+	errForbidden = &failure{http.StatusForbidden, "You do not have access to this page", "This page is for auditors and operators. Ask your " +
 		"administrator if you need one of these roles."}
-	errOutdated = &failure{http.StatusForbidden, "This action needs a recent login", "Your permission comes from a login that is more " +
+	errRolesExpired = &failure{http.StatusForbidden, "This action needs a recent login", "Your permission comes from a login that is more " +
 		"than an hour old. Nothing was changed. Log in again and retry."}
 	errNoTicket = &failure{http.StatusNotFound, "Ticket not found", "The address is wrong, or you do not have access. You can " +
 		"see the tickets that you requested, are asked to approve or have decided on."}
-	errNoResult = &failure{http.StatusForbidden, "You do not have access to this response", "Only the requester and operators can read the upstream's response."}
-	errNotAsked = &failure{http.StatusForbidden, "You cannot change this call", "Only the requester can change it. If you are an " +
+	errNoResult     = &failure{http.StatusForbidden, "You do not have access to this response", "Only the requester and operators can read the upstream's response."}
+	errNotRequester = &failure{http.StatusForbidden, "You cannot change this call", "Only the requester can change it. If you are an " +
 		"approver, ask a question on the ticket's page, or deny the call."}
-	errStranger = &failure{http.StatusForbidden, "Your account is not recognized", "Ask your administrator to add your account to " +
+	errUnknownAccount = &failure{http.StatusForbidden, "Your account is not recognized", "Ask your administrator to add your account to " +
 		"your entry under people in the configuration."}
 	errProvider = &failure{http.StatusBadGateway, "Login at your identity provider failed", "The provider refused the login, could not be " +
 		"reached or sent an invalid response. Try again. If it keeps failing, tell an operator when it happened."}
-	errAstray = &failure{http.StatusBadRequest, "This login cannot be completed", "It was started in another browser, or more than " +
+	errLoginState = &failure{http.StatusBadRequest, "This login cannot be completed", "It was started in another browser, or more than " +
 		"ten minutes ago. Go to the inbox and log in again."}
 	errCeremony = &failure{http.StatusConflict, "The passkey signature was not accepted", "It was made for another action, was already used " +
 		"or has expired. Nothing was changed. Go back, reload the page and try again."}
@@ -91,22 +91,21 @@ var (
 	errNoLink = &failure{http.StatusNotFound, "Slack account not found", "It was already unlinked, or it belongs to another person."}
 	errNoPage = &failure{http.StatusNotFound, "Page not found", "The address is wrong, or the page has moved. Go to the " +
 		"inbox to see your tickets."}
-	errForeign = &failure{http.StatusForbidden, "This request did not come from your console page", "Nothing was changed. If you pressed a button " +
+	errForged = &failure{http.StatusForbidden, "This request did not come from your console page", "Nothing was changed. If you pressed a button " +
 		"here, reload the page and press it again. If you did not, someone tried to use your session. The attempt was " +
 		"recorded."}
 	errLongForm = &failure{http.StatusRequestEntityTooLarge, "The form is too long", "Nothing was changed. Go back and shorten what you typed."}
 	errForm     = &failure{http.StatusBadRequest, "The form could not be read", "Nothing was changed. Go back, reload the page and try again."}
 )
 
-// statuses of what the domain says, where it leads to a page of its own.
+// statuses maps the refusals that are not conflicts to HTTP statuses.
 var statuses = map[approvals.Code]int{
 	approvals.CodeNotFound: http.StatusNotFound, approvals.CodeInvalid: http.StatusUnprocessableEntity, approvals.CodeCommentRequired: http.StatusUnprocessableEntity,
 	approvals.CodeNotApprover: http.StatusForbidden, approvals.CodeSelfApproval: http.StatusForbidden, approvals.CodeNotRequester: http.StatusForbidden,
 	approvals.CodeNotOperator: http.StatusForbidden, approvals.CodeAway: http.StatusForbidden,
 }
 
-// statusOf is how a refusal of the domain is answered: a conflict, unless it is about who or
-// what.
+// statusOf returns the HTTP status for a refusal.
 func statusOf(code approvals.Code) int {
 	if status, special := statuses[code]; special {
 		return status
@@ -114,11 +113,10 @@ func statusOf(code approvals.Code) int {
 	return http.StatusConflict
 }
 
-// fail answers with a page that says what went wrong. What we do not know is our own mistake:
-// its text is for the log.
+// fail responds with an error page. The text of an unexpected error goes only to the log.
 func (v *visit) fail(err error) {
 	if errors.Is(v.r.Context().Err(), context.Canceled) {
-		return // who asked has gone
+		return // the client has disconnected
 	}
 	var f *failure
 	var refusal *approvals.Error
@@ -143,28 +141,28 @@ func (v *visit) fail(err error) {
 	}
 }
 
-// lost leads whoever opens the address that a form is sent to back to its page: after a form that failed, it is the one that their
-// browser shows, keeps and hands on.
-func (v *visit) lost() error {
-	if v.r.Method != http.MethodGet || !v.leads(http.MethodPost, v.r.URL.Path) {
+// notFound handles an unknown address. A GET of a form's POST address redirects to the form's page, because after a failed
+// form the browser shows that address, and users bookmark or share it.
+func (v *visit) notFound() error {
+	if v.r.Method != http.MethodGet || !v.hasRoute(http.MethodPost, v.r.URL.Path) {
 		return errNoPage
 	}
-	return v.redirect(v.standsOn())
+	return v.redirect(v.formPage())
 }
 
-// leads reports whether there is something at an address.
-func (v *visit) leads(method, at string) bool {
+// hasRoute reports whether a route matches a method and a path.
+func (v *visit) hasRoute(method, at string) bool {
 	_, pattern := v.mux.Handler(&http.Request{Method: method, URL: &url.URL{Path: at}})
 	return pattern != ""
 }
 
-// standsOn is the page that a form stands on which is sent to the address of this visit.
-func (v *visit) standsOn() string {
+// formPage returns the page whose form posts to this request's address.
+func (v *visit) formPage() string {
 	at := path.Clean(v.r.URL.Path)
-	for at != home && !v.leads(http.MethodGet, at) {
+	for at != home && !v.hasRoute(http.MethodGet, at) {
 		if at = path.Dir(at); at == "/console" || at == "/" {
 			at = home
 		}
 	}
-	return ours(at)
+	return localPath(at)
 }

@@ -8,25 +8,25 @@ import (
 // Route is a row of the table of routes.
 type Route struct{ Method, Pattern, Who string }
 
-// Routes lists what there is and whom it is for.
+// Routes lists every route and who may use it.
 func Routes() (out []Route) {
 	for _, r := range routes {
-		out = append(out, Route{r.method, r.pattern, string(r.who)})
+		out = append(out, Route{r.method, r.pattern, string(r.audience)})
 	}
 	return out
 }
 
-// Words are what the timeline says of an event.
-func Words(e approvals.Event) string { return momentOf(e).Text }
+// TimelineText returns the timeline's text for an event.
+func TimelineText(e approvals.Event) string { return entryOf(e).Text }
 
-// Span and Sentence are how pages spell what is not written for them.
+// Span and Sentence are template functions.
 var (
 	Span     = span
 	Sentence = sentence
 )
 
-// Laid returns a body as it is laid out, one line after the other, and whether it is.
-func Laid(body []render.Piece, size int) (text string, ok bool) {
+// TreeText returns the lines of a body's tree. ok is false if it has no tree.
+func TreeText(body []render.Piece, size int) (text string, ok bool) {
 	tree := treeOf(body, size)
 	return flat(tree), tree != nil
 }
@@ -44,5 +44,5 @@ func flat(nodes []node) (out string) {
 	return out
 }
 
-// StrangersForms is how many forms of people who are not logged in are read at once.
-const StrangersForms = strangersForms
+// MaxAnonymousForms bounds the forms of logged-out visitors that are read at once.
+const MaxAnonymousForms = maxAnonymousForms

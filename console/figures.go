@@ -8,16 +8,16 @@ import (
 	"countersign/db"
 )
 
-// figuresPage draws how many calls there were, how they ended and how long people took.
+// figuresPage charts ticket volume, outcomes and approval times.
 type figuresPage struct {
 	Days int
 	db.Figures
 	Volume []column
-	// Most is the largest day, Total all tickets.
+	// Most is the number of tickets on the busiest day, and Total the number on all days.
 	Most, Total int64
 }
 
-// column is one day of the chart of volume: parts on top of each other, in a box of 100 by 100.
+// column is one day's stacked bar, in a view box of 100 by 100.
 type column struct {
 	Day   time.Time
 	X, W  string
@@ -25,7 +25,7 @@ type column struct {
 	Total int64
 }
 
-// part is the tickets of one day that are in states of one tone.
+// part is the segment of a column for the states of one tone.
 type part struct {
 	Tone    string
 	Y, H    string
@@ -49,7 +49,7 @@ func (v *visit) figures() error {
 	return v.render(http.StatusOK, "figures", page)
 }
 
-// tones are the parts of a column from the bottom up.
+// tones orders the segments of a column, from the bottom up.
 var tones = []string{"good", "go", "wait", "still", "bad", "doubt"}
 
 func (p *figuresPage) draw(since time.Time) {
@@ -83,7 +83,7 @@ func (p *figuresPage) draw(since time.Time) {
 
 func decimal(f float64) string { return strconv.FormatFloat(f, 'f', 2, 64) }
 
-// share is a part of a whole as a length of 100, for bars; on a whole of nothing it is 0.
+// share returns n as a percentage of whole, for the width of a bar. It is 0 if whole is 0.
 func share(n, whole any) string {
 	a, b := number(n), number(whole)
 	if b <= 0 {
@@ -104,7 +104,7 @@ func number(v any) float64 {
 	return 0
 }
 
-// slowest is the longest time in a list, which the bars are measured by.
+// slowest returns the longest time in a list, which sets the scale of the bars.
 func slowest(paces []db.PaceFigure) (most time.Duration) {
 	for _, p := range paces {
 		most = max(most, p.Slow)
@@ -112,7 +112,7 @@ func slowest(paces []db.PaceFigure) (most time.Duration) {
 	return most
 }
 
-// toneWord is what the tickets of a tone have in common.
+// toneWord returns the legend text of a tone.
 func toneWord(tone string) string {
 	return map[string]string{
 		"good": "succeeded", "go": "in progress", "wait": "waiting", "still": "expired or withdrawn", "bad": "denied or failed", "doubt": "unknown",

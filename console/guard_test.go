@@ -17,26 +17,26 @@ import (
 	"countersign/policy"
 )
 
-// role is somebody who tries the pages, and what they are there.
+// role is a visitor who tries every route.
 type role struct {
-	guest *guest
+	guest *browser
 	roles policy.Roles
-	// stranger has nothing to do with any ticket, nobody is not logged in.
-	stranger, nobody bool
+	// stranger is not involved in any ticket.
+	stranger, loggedOut bool
 }
 
 func TestEveryPageForEveryRole(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	h.tryAll(t, map[string]role{
-		"nobody": {guest: h.visitor(t), nobody: true}, "ana": {guest: h.as(t, "ana")}, "bo": {guest: h.as(t, "bo")}, "sam": {guest: h.as(t, "sam"), stranger: true},
+		"logged out": {guest: h.visitor(t), loggedOut: true}, "ana": {guest: h.as(t, "ana")}, "bo": {guest: h.as(t, "bo")}, "sam": {guest: h.as(t, "sam"), stranger: true},
 		"vera": {guest: h.as(t, "vera"), roles: policy.Roles{Auditor: true}}, "olga": {guest: h.as(t, "olga"), roles: policy.Roles{Operator: true}},
 	})
 }
 
-// tryAll has everybody there is try every row of the table of routes. What comes of it follows
-// from whom the row is for; of a ticket, what the visitor is to it.
-func (h *house) tryAll(t *testing.T, visitors map[string]role) {
+// tryAll requests every route as every visitor. The expected result follows from the route's audience, and from the
+// visitor's relation to the ticket.
+func (h *fixture) tryAll(t *testing.T, visitors map[string]role) {
 	t.Helper()
 	cells := 0
 	for _, r := range console.Routes() {
@@ -46,23 +46,23 @@ func (h *house) tryAll(t *testing.T, visitors map[string]role) {
 		for name, who := range visitors {
 			id := h.submit(t, "/refunds", "").ID
 			path := strings.NewReplacer("{id}", id, "{token}", "none", "{hash}", "none", "{$}", "").Replace(r.Pattern)
-			var got answer
+			var got response
 			if r.Method == http.MethodGet {
 				got = who.guest.get(path)
 			} else {
-				who.guest.get("/console/") // for the token of its forms
+				who.guest.get("/console/") // for the CSRF token
 				got = who.guest.post(path, url.Values{"text": {"words"}, "stage": {"1"}})
 			}
 			what := r.Method + " " + r.Pattern + " by " + name
 			cells++
 			switch {
-			case r.Who == "anybody":
+			case r.Who == "public":
 				require.NotEqual(t, http.StatusUnauthorized, got.status, what)
-			case who.nobody && r.Method == http.MethodGet:
+			case who.loggedOut && r.Method == http.MethodGet:
 				require.Contains(t, got.body, "<h1>Log in</h1>", what)
-			case who.nobody:
+			case who.loggedOut:
 				require.Equal(t, http.StatusUnauthorized, got.status, what)
-			case (r.Who == "overseer" && !who.roles.Oversee()) || (r.Who == "operator" && !who.roles.Operator):
+			case (r.Who == "auditor" && !who.roles.Oversee()) || (r.Who == "operator" && !who.roles.Operator):
 				require.Equal(t, http.StatusForbidden, got.status, what)
 				require.Contains(t, got.body, "You do not have access to this page", what)
 			case strings.HasPrefix(r.Pattern, "/console/t/{id}") && who.stranger && !who.roles.Oversee():
@@ -84,7 +84,7 @@ func (h *house) tryAll(t *testing.T, visitors map[string]role) {
 
 var inline = regexp.MustCompile(`(?i)<style|<script(?:>| [^>]*>[^<])|\sstyle=|\son[a-z]+=|javascript:`)
 
-func requireHardened(t *testing.T, got answer, what string) {
+func requireHardened(t *testing.T, got response, what string) {
 	t.Helper()
 	require.Contains(t, got.header.Get("Content-Security-Policy"), "default-src 'none'; style-src 'self'; script-src 'self'", what)
 	require.Contains(t, got.header.Get("Content-Security-Policy"), "frame-ancestors 'none'", what)
@@ -95,7 +95,7 @@ func requireHardened(t *testing.T, got answer, what string) {
 	require.Less(t, len(got.body), 100_000, "%s: weight", what)
 }
 
-func TestAFormThatTheBrowserWasMadeToSendChangesNothing(t *testing.T) {
+func TestForgedFormIsRefused(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	id := h.submit(t, "/refunds", "").ID
@@ -103,7 +103,7 @@ func TestAFormThatTheBrowserWasMadeToSendChangesNothing(t *testing.T) {
 	form := with(bo.form(id), "verdict", "deny", "comment", "forged")
 	path := "/console/t/" + id + "/decide"
 	tokenless, foreign := with(clone(form), "csrf", ""), with(clone(form), "csrf", chen.form(id).Get("csrf"))
-	for what, got := range map[string]answer{
+	for what, got := range map[string]response{
 		"no token":          bo.send(http.MethodPost, path, tokenless, nil),
 		"another's token":   bo.send(http.MethodPost, path, foreign, nil),
 		"from another site": bo.send(http.MethodPost, path, form, http.Header{"Sec-Fetch-Site": {"cross-site"}}),
@@ -114,15 +114,15 @@ func TestAFormThatTheBrowserWasMadeToSendChangesNothing(t *testing.T) {
 	}
 	require.Empty(t, h.ticket(t, id).Decisions)
 	forged := 0
-	for _, e := range h.noted(t, "person/bo") {
+	for _, e := range h.serviceEvents(t, "person/bo") {
 		if strings.HasPrefix(e, "request.forged") {
 			forged++
 		}
 	}
-	require.Equal(t, 4, forged, "each is on record")
+	require.Equal(t, 4, forged, "each is audited")
 }
 
-// slowForm says when somebody asks for it, and comes when it is told to.
+// slowForm is a body that signals when it is read, and blocks until it is released.
 type slowForm struct {
 	asked chan<- struct{}
 	come  <-chan struct{}
@@ -138,8 +138,8 @@ func (f *slowForm) Read(b []byte) (int, error) {
 	return f.form.Read(b)
 }
 
-// Anybody can send forms, slowly and on as many connections as they like, and each is in memory until it is refused.
-func TestOnlySomeFormsOfWhoIsNotLoggedInAreReadAtOnce(t *testing.T) {
+// Anyone can send forms slowly over many connections, and each stays in memory until it is refused.
+func TestAnonymousFormsAreBounded(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	send := func(body io.Reader) *httptest.ResponseRecorder {
@@ -149,12 +149,12 @@ func TestOnlySomeFormsOfWhoIsNotLoggedInAreReadAtOnce(t *testing.T) {
 		h.pages.ServeHTTP(w, r)
 		return w
 	}
-	asked, come := make(chan struct{}, console.StrangersForms), make(chan struct{})
+	asked, come := make(chan struct{}, console.MaxAnonymousForms), make(chan struct{})
 	var slow sync.WaitGroup
-	for range console.StrangersForms {
+	for range console.MaxAnonymousForms {
 		slow.Go(func() { send(&slowForm{asked: asked, come: come, form: strings.NewReader("text=kept")}) })
 	}
-	for range console.StrangersForms {
+	for range console.MaxAnonymousForms {
 		<-asked
 	}
 	one, at := make(chan struct{}, 1), make(chan struct{})
@@ -169,7 +169,7 @@ func TestOnlySomeFormsOfWhoIsNotLoggedInAreReadAtOnce(t *testing.T) {
 	require.Contains(t, got.Body.String(), "kept", "whose session is over gets back what they typed")
 }
 
-func TestAPageThatWasOpenBeforeItsReaderLoggedInAgainStillWorks(t *testing.T) {
+func TestOpenFormWorksAfterNewLogin(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	bo := h.as(t, "bo")
@@ -188,10 +188,10 @@ func TestAPageThatWasOpenBeforeItsReaderLoggedInAgainStillWorks(t *testing.T) {
 	bo.post("/console/login", url.Values{"person": {"chen"}})
 	require.Equal(t, http.StatusForbidden, bo.post("/console/t/"+id+"/decide", with(page, "verdict", "approve")).status, "a page of bo's does not speak for chen")
 	require.Empty(t, h.ticket(t, id).Decisions)
-	require.NotContains(t, strings.Join(h.noted(t, "person/bo"), "\n"), "request.forged")
+	require.NotContains(t, strings.Join(h.serviceEvents(t, "person/bo"), "\n"), "request.forged")
 }
 
-func TestTheAddressOfAFormLeadsToItsPage(t *testing.T) {
+func TestFormAddressRedirectsToItsPage(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	id := h.submit(t, "/refunds", "").ID
@@ -212,7 +212,7 @@ func clone(v url.Values) url.Values {
 	return out
 }
 
-func TestWhoIsRemovedIsOutAtOnce(t *testing.T) {
+func TestRemovedPersonIsLoggedOut(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	id := h.submit(t, "/refunds", "").ID
@@ -223,7 +223,7 @@ func TestWhoIsRemovedIsOutAtOnce(t *testing.T) {
 	require.Equal(t, http.StatusUnauthorized, got.status)
 	require.Contains(t, bo.get("/console/").body, "<h1>Log in</h1>")
 	require.Empty(t, h.ticket(t, id).Decisions)
-	require.Contains(t, strings.Join(h.noted(t, "person/bo"), "\n"), "the person is no longer in the configuration")
+	require.Contains(t, strings.Join(h.serviceEvents(t, "person/bo"), "\n"), "the person is no longer in the configuration")
 	h.reload(t, configuration)
 	require.Contains(t, bo.get("/console/").body, "<h1>Log in</h1>", "being named again does not bring the session back")
 }
@@ -236,15 +236,15 @@ func TestLoggingOutEverywhereEndsEverySession(t *testing.T) {
 	require.Equal(t, 2, strings.Count(page.body, `name="session" value="ses_`), "both are listed")
 	theirs := regexp.MustCompile(`ses_[0-9a-f]{32}`).FindString(other.get("/console/you").body)
 	one.post("/console/you/end", url.Values{"session": {theirs}})
-	require.Contains(t, other.get("/console/").body, "Inbox", "nobody ends a session of somebody else")
+	require.Contains(t, other.get("/console/").body, "Inbox", "no one can end another person's session")
 	one.post("/console/you/end", url.Values{"session": {"all"}})
-	for _, g := range []*guest{one, two} {
+	for _, g := range []*browser{one, two} {
 		require.Contains(t, g.get("/console/").body, "<h1>Log in</h1>")
 	}
 	require.Contains(t, other.get("/console/").body, "Inbox")
 }
 
-func TestASessionIsOverWhenItsTimeIsUp(t *testing.T) {
+func TestSessionExpires(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	for _, change := range []string{"expires_at = now() - interval '1 second'", "seen_at = now() - interval '3 hours'"} {
@@ -255,7 +255,7 @@ func TestASessionIsOverWhenItsTimeIsUp(t *testing.T) {
 	}
 }
 
-func TestTheDatabaseHoldsNothingToLogInWith(t *testing.T) {
+func TestDatabaseStoresNoSessionToken(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	bo := h.as(t, "bo")
@@ -267,15 +267,15 @@ func TestTheDatabaseHoldsNothingToLogInWith(t *testing.T) {
 	require.NotContains(t, dump, token)
 }
 
-func TestNobodyChoosesWhoTheyAreWhereThatIsNotTheDemo(t *testing.T) {
+func TestDemoLoginIsOffOutsideDemo(t *testing.T) {
 	t.Parallel()
-	h := setup(t, func(_ *house, c *console.Config) { c.Choice = false })
+	h := setup(t, func(_ *fixture, c *console.Config) { c.Choice = false })
 	g := h.visitor(t)
 	require.NotContains(t, g.get("/console/login").body, `name="person"`)
 	require.Equal(t, http.StatusNotFound, g.post("/console/login", url.Values{"person": {"bo"}}).status)
 }
 
-func TestWhereALoginLeadsIsOurs(t *testing.T) {
+func TestLoginRedirectsOnlyWithinConsole(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	for _, to := range []string{"https://evil.example/console/", "//evil.example/console/", "/\\evil.example", "/v1/tickets", "javascript:alert(1)", "/console/logout", "/console/\r\nX: y"} {
@@ -286,8 +286,8 @@ func TestWhereALoginLeadsIsOurs(t *testing.T) {
 	require.Equal(t, "/console/t/"+id, h.visitor(t).post("/console/login", url.Values{"person": {"bo"}, "to": {"/console/t/" + id}}).url)
 }
 
-// Whoever can write the database has sessions of their own there, or can make some.
-func TestASessionIsOnlyThatOfWhoOpenedIt(t *testing.T) {
+// An attacker who can write to the database can change their own sessions, or insert new ones.
+func TestSessionIsBoundToItsPerson(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	id := h.submit(t, "/refunds", "").ID

@@ -13,27 +13,27 @@ import (
 )
 
 const (
-	// maxOpen bounds the open tickets that are looked at for one person, maxListed how many
-	// of a kind are listed, maxOlder how many of what is behind somebody when they ask for more.
+	// maxOpen bounds the open tickets that are read for one person. maxListed bounds each list, and maxOlder bounds the
+	// lists of past tickets after "Show older".
 	maxOpen   = 500
 	maxListed = 25
 	maxOlder  = 200
 )
 
-// inboxPage is what a person has to do with, in lists.
+// inboxPage lists the tickets that concern the visitor.
 type inboxPage struct {
 	Waiting, Asked, Requests, Decided, Grants []item
-	// Total counts all that wait; of them those from number From on are listed, at most as many as a page holds.
+	// Total counts the waiting tickets outside batches. From is the index of the first one that is listed.
 	Total, From int
 	// Batches are listed apart from Waiting. WithBatches is Total plus their tickets.
 	Batches     []batchList
 	WithBatches int
 	Result      batchResult
-	// Older says that the last two lists reach further back, as was asked for.
+	// Older is true if the visitor asked for longer Requests and Decided lists.
 	Older bool
 }
 
-// More reports whether one of the last two lists may go on; it was cut off there.
+// More reports whether Requests or Decided may have been cut off.
 func (p inboxPage) More(list []item) bool { return !p.Older && len(list) == maxListed }
 
 // item is a ticket in a list.
@@ -43,15 +43,14 @@ type item struct {
 	Stage, Stages, Have, Needed                          int
 	// Title is that of the ticket's summary, or "".
 	Title string
-	// At is when it was decided on, or was made; Due when it expires, zero once that does
-	// not matter.
+	// At is when the visitor decided on it, or else when it was created. Due is when it expires, or zero if it is
+	// closed.
 	At, Due time.Time
-	// Note is something to know before opening it.
+	// Note is a short hint, such as "a question is open".
 	Note string
 }
 
-// inbox lists what waits for a person, what they asked, what was requested for them and what
-// they decided.
+// inbox lists the tickets that wait for the visitor, and those that they asked about, requested or decided on.
 func (v *visit) inbox() error { return v.showInbox(http.StatusOK, batchResult{}) }
 
 // showInbox shows the inbox, with the result of a decision on a batch if one was just made.
@@ -62,7 +61,7 @@ func (v *visit) showInbox(status int, result batchResult) error {
 	if older {
 		behind = maxOlder
 	}
-	err := atOnce(
+	err := concurrently(
 		func() (err error) { grants, err = v.activeGrants(v.ctx()); return err },
 		func() (err error) { waiting, err = v.waiting(v.ctx()); return err },
 		func() (err error) { asked, err = v.c.Store.OpenAskedBy(v.ctx(), v.name, maxListed); return err },
@@ -79,7 +78,7 @@ func (v *visit) showInbox(status int, result batchResult) error {
 	}
 	from, err := strconv.Atoi(v.r.URL.Query().Get("from"))
 	if err != nil || from < 0 || from >= len(waiting) {
-		from = 0 // there are fewer by now, or it was never a number
+		from = 0 // the list has shrunk, or from is not a number
 	}
 	return v.render(status, "inbox", inboxPage{
 		Batches: batches, Result: result, WithBatches: total,
@@ -88,7 +87,7 @@ func (v *visit) showInbox(status int, result batchResult) error {
 	})
 }
 
-// Earlier and Later are where the pages before and after this one of the list begin, -1 where there is none.
+// Earlier returns the index at which the previous page begins, or -1.
 func (p inboxPage) Earlier() int {
 	if p.From == 0 {
 		return -1
@@ -96,7 +95,7 @@ func (p inboxPage) Earlier() int {
 	return max(p.From-maxListed, 0)
 }
 
-// Later is the other way.
+// Later returns the index at which the next page begins, or -1.
 func (p inboxPage) Later() int {
 	if p.From+len(p.Waiting) >= p.Total {
 		return -1
@@ -104,14 +103,14 @@ func (p inboxPage) Later() int {
 	return p.From + len(p.Waiting)
 }
 
-// First and Last are the numbers of those that are listed, as people count.
+// First returns the number of the first listed ticket, counted from 1.
 func (p inboxPage) First() int { return p.From + 1 }
 
-// Last is the other end.
+// Last returns the number of the last listed ticket.
 func (p inboxPage) Last() int { return p.From + len(p.Waiting) }
 
-// atOnce reads several things at the same time, for a page that needs them all.
-func atOnce(reads ...func() error) error {
+// concurrently runs a page's reads concurrently, and joins their errors.
+func concurrently(reads ...func() error) error {
 	errs := make([]error, len(reads))
 	var all sync.WaitGroup
 	for i, read := range reads {
@@ -121,14 +120,13 @@ func atOnce(reads ...func() error) error {
 	return errors.Join(errs...)
 }
 
-// waiting lists the tickets that it is the visitor's move on, those that end first coming
-// first.
+// waiting lists the tickets that wait for the visitor's decision, the soonest to expire first.
 func (v *visit) waiting(ctx context.Context) ([]approvals.Ticket, error) {
 	all, err := v.c.Store.OpenNaming(ctx, v.name, maxOpen)
 	return slices.DeleteFunc(all, func(t approvals.Ticket) bool { return !slices.Contains(t.WaitingFor(v.dir()), v.name) }), err
 }
 
-// requests lists the newest tickets that the visitor has to answer for.
+// requests lists the newest tickets of which the visitor is a requester.
 func (v *visit) requests(ctx context.Context, limit int) ([]approvals.Ticket, error) {
 	dir, p := v.dir(), v.dir().People[v.name]
 	var callers []string

@@ -13,16 +13,15 @@ import (
 )
 
 const (
-	// heartbeat is how often a live view shows that it is alive, and its reader is looked at
-	// again.
+	// heartbeat is how often a live view sends a keep-alive and checks the visitor's access again.
 	heartbeat = 15 * time.Second
-	// writeWithin bounds one write: who does not read is let go.
-	writeWithin = 20 * time.Second
+	// writeTimeout bounds one write. A client that does not read is disconnected.
+	writeTimeout = 20 * time.Second
 	// maxStreams bounds the live views of one person.
 	maxStreams = 20
 )
 
-// streams counts the live views of everybody.
+// streams counts the live views of each person.
 type streams struct {
 	mu      sync.Mutex
 	open    map[string]int
@@ -32,8 +31,8 @@ type streams struct {
 
 func (s *streams) close() { s.once.Do(func() { close(s.closing) }) }
 
-// take gives a person one more, false when they have too many.
-func (s *streams) take(name string) bool {
+// acquire counts a new live view. It returns false if the person has too many.
+func (s *streams) acquire(name string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.open == nil {
@@ -46,7 +45,7 @@ func (s *streams) take(name string) bool {
 	return true
 }
 
-func (s *streams) give(name string) {
+func (s *streams) release(name string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.open[name]--; s.open[name] <= 0 {
@@ -56,17 +55,17 @@ func (s *streams) give(name string) {
 
 var errTooManyStreams = &failure{http.StatusTooManyRequests, "Too many pages are open", "Close some of them, or reload this page to see updates."}
 
-// live tells a page each time its ticket has changed, as server-sent events that carry the new
-// version and nothing else: what there is to see, the page reads as any visitor does.
+// live sends a server-sent event for each change of a ticket. An event holds only the new version. The script then
+// fetches the page, with the usual access checks.
 func (v *visit) live() error {
 	t, err := v.ticketOf()
 	if err != nil {
 		return err
 	}
-	if !v.streams.take(v.name) {
+	if !v.streams.acquire(v.name) {
 		return errTooManyStreams
 	}
-	defer v.streams.give(v.name)
+	defer v.streams.release(v.name)
 	ctx, cancel := context.WithCancel(v.ctx())
 	defer cancel()
 	go func() {
@@ -82,19 +81,19 @@ func (v *visit) live() error {
 	if err != nil {
 		seen = t.Version
 	}
-	now, _, err := v.c.Store.Version(ctx, db.Ref{ID: t.ID}) // what changed before we listened
+	now, _, err := v.c.Store.Version(ctx, db.Ref{ID: t.ID}) // catches a change from before the subscription
 	if err != nil {
 		return err
 	}
-	return v.follow(ctx, sub, t.ID, seen, now)
+	return v.streamChanges(ctx, sub, t.ID, seen, now)
 }
 
-// follow writes until its reader has gone, may not read any more, or the service stops. The
-// answer has begun, so what goes wrong ends it, and the browser comes back.
-func (v *visit) follow(ctx context.Context, sub *db.Subscription, id string, seen, version int64) error {
-	out, err := httpstream.OpenEvents(v.w, writeWithin)
+// streamChanges sends changes until the client disconnects or loses access, or the service stops. The response has begun, so
+// an error only ends it, and the browser reconnects.
+func (v *visit) streamChanges(ctx context.Context, sub *db.Subscription, id string, seen, version int64) error {
+	out, err := httpstream.OpenEvents(v.w, writeTimeout)
 	if err != nil || version > seen && !sendChanged(out, version) {
-		return nil //nolint:nilerr // the reader has gone
+		return nil //nolint:nilerr // the client has disconnected
 	}
 	for {
 		wait, stop := context.WithTimeout(ctx, heartbeat)
@@ -102,26 +101,26 @@ func (v *visit) follow(ctx context.Context, sub *db.Subscription, id string, see
 		stop()
 		switch {
 		case ctx.Err() != nil || errors.Is(err, db.ErrUnavailable):
-			return nil //nolint:nilerr // the reader has gone, or the service stops
+			return nil //nolint:nilerr // the client has disconnected, or the service stops
 		case err == nil && change.Version > version:
 			version = change.Version
 			if !sendChanged(out, version) {
 				return nil
 			}
-		case !v.still(id) || out.Heartbeat() != nil: //nolint:contextcheck // a visit carries its request, and that its context
-			return nil //nolint:nilerr // the reader has gone or lost access
+		case !v.stillSees(id) || out.Heartbeat() != nil: //nolint:contextcheck // the visit's request holds the context
+			return nil //nolint:nilerr // the client has disconnected or lost access
 		}
 	}
 }
 
-// sendChanged sends the ticket's new version, and reports whether the reader took it.
+// sendChanged sends the ticket's new version, and reports whether the write succeeded.
 func sendChanged(out *httpstream.Events, version int64) bool {
 	return out.Event("", "changed", version) == nil && out.Flush() == nil
 }
 
-// still reports whether the reader may go on, under the configuration of now.
-func (v *visit) still(id string) bool {
-	again := v.again()
+// stillSees reports whether the visitor can still see the ticket under the current configuration.
+func (v *visit) stillSees(id string) bool {
+	again := v.refreshed()
 	if again == nil {
 		return false
 	}
@@ -129,16 +128,16 @@ func (v *visit) still(id string) bool {
 	return err == nil && again.sees(t)
 }
 
-// again is the same visit as it would be now, nil when its session is over.
-func (v *visit) again() *visit {
+// refreshed returns the visit with the current configuration and session, or nil if the session has ended.
+func (v *visit) refreshed() *visit {
 	again := &visit{Console: v.Console, w: discard{}, r: v.r, config: v.c.Policy(), now: v.c.Now(), streaming: true}
-	if again.config == nil || again.recognise() != nil || again.name != v.name {
+	if again.config == nil || again.loadSession() != nil || again.name != v.name {
 		return nil
 	}
 	return again
 }
 
-// discard takes the headers of somebody whose answer has begun.
+// discard drops the cookies that are set after the response has begun.
 type discard struct{}
 
 func (discard) Header() http.Header         { return http.Header{} }

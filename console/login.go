@@ -15,24 +15,24 @@ import (
 	"countersign/identity"
 )
 
-// loginPage offers the ways in that there are.
+// loginPage lists the ways to log in.
 type loginPage struct {
-	// To is where to go after.
+	// To is the page to open after the login.
 	To string
-	// Providers are the identity providers that people can log in at.
+	// Providers are the identity providers that offer a login.
 	Providers []provider
-	// People can be chosen from, in the demo.
+	// People are the choices of the demo login.
 	People []choice
 	// Slack is set if /approvals login works.
 	Slack bool
 }
 
-// choice is somebody to be in the demo.
+// choice is a person in the demo login.
 type choice struct{ Name, Email, Roles string }
 
-// login shows the ways in, or leads on who is in already.
+// login shows the login page. It redirects a visitor who is logged in and has a destination.
 func (v *visit) login() error {
-	to := ours(v.r.URL.Query().Get("to"))
+	to := localPath(v.r.URL.Query().Get("to"))
 	if v.name != "" && v.r.URL.Query().Has("to") {
 		return v.redirect(to)
 	}
@@ -58,20 +58,20 @@ func (v *visit) choices() (out []choice) {
 	return out
 }
 
-// choose logs in whoever was chosen, where that is possible at all.
-func (v *visit) choose() error {
+// demoLogin logs in as the chosen person. Only the demo allows this.
+func (v *visit) demoLogin() error {
 	if !v.c.Choice {
 		return errNoPage
 	}
 	name := v.r.PostFormValue("person")
 	dir := v.config.Directory()
 	if _, known := dir.People[name]; !known || dir.Inactive[name] != "" {
-		return v.refuseLogin(stranger(name), errStranger, "no active person has this name")
+		return v.refuseLogin(stranger(name), errUnknownAccount, "no active person has this name")
 	}
-	return v.open(db.Session{Person: name, How: "dev"}, v.r.PostFormValue("to"))
+	return v.openSession(db.Session{Person: name, How: "dev"}, v.r.PostFormValue("to"))
 }
 
-// provider is an identity provider as people know it, and as the configuration names it.
+// provider is an identity provider's display name and issuer.
 type provider struct{ Name, Issuer string }
 
 func (v *visit) providers() (out []provider) {
@@ -86,33 +86,32 @@ func (v *visit) providers() (out []provider) {
 	return out
 }
 
-// departure is a login that somebody is away for. It is kept in their browser alone, in a cookie
-// that comes back with them: whoever comes without it did not leave from here.
-type departure struct {
+// pendingLogin is a login in progress at an identity provider. It is stored only in a cookie, so a browser without that
+// cookie cannot finish it.
+type pendingLogin struct {
 	Token  string `json:"t"`
 	Issuer string `json:"i"`
 	To     string `json:"to"`
 }
 
-// loginWithin is how long somebody may take at their provider.
-const loginWithin = 10 * time.Minute
+// loginTimeout is how long a login at the provider may take.
+const loginTimeout = 10 * time.Minute
 
-// maxTo is how long an address can be, in bytes, and be kept in a cookie with the rest of a departure.
-const maxTo = 2000
+// maxDestination is the longest destination, in bytes, that fits into the login cookie.
+const maxDestination = 2000
 
-// secrets are what the provider is given and asked back, each made from the cookie's token,
-// and none of which tells it.
-func (a departure) secrets() identity.Attempt {
+// secrets derives the state, the nonce and the PKCE verifier from the cookie's token. None of them reveals it.
+func (a pendingLogin) secrets() identity.Attempt {
 	return identity.Attempt{State: derive("state", a.Token), Nonce: derive("nonce", a.Token), Verifier: derive("verifier", a.Token)}
 }
 
-// leave sends somebody to an identity provider.
-func (v *visit) leave() error {
-	a := departure{Token: newToken(), Issuer: v.r.URL.Query().Get("issuer"), To: ours(v.r.URL.Query().Get("to"))}
-	if len(a.To) > maxTo {
-		a.To = home // a part of an address leads somewhere else
+// beginLogin redirects the visitor to an identity provider.
+func (v *visit) beginLogin() error {
+	a := pendingLogin{Token: newToken(), Issuer: v.r.URL.Query().Get("issuer"), To: localPath(v.r.URL.Query().Get("to"))}
+	if len(a.To) > maxDestination {
+		a.To = home // a truncated address would lead to another page
 	}
-	if !v.offers(a.Issuer) {
+	if !v.hasProvider(a.Issuer) {
 		return errNoPage
 	}
 	to, err := v.c.Begin(v.ctx(), a.Issuer, a.secrets())
@@ -123,11 +122,11 @@ func (v *visit) leave() error {
 	if err != nil {
 		return err
 	}
-	v.setCookie(away(a.secrets().State), base64.RawURLEncoding.EncodeToString(raw), loginWithin)
+	v.setCookie(loginCookie(a.secrets().State), base64.RawURLEncoding.EncodeToString(raw), loginTimeout)
 	return v.redirect(to)
 }
 
-func (v *visit) offers(issuer string) bool {
+func (v *visit) hasProvider(issuer string) bool {
 	for _, p := range v.providers() {
 		if p.Issuer == issuer {
 			return true
@@ -136,16 +135,16 @@ func (v *visit) offers(issuer string) bool {
 	return false
 }
 
-// comeBack logs in whoever comes back from their provider, if it is who left, and somebody
-// whom the configuration knows.
-func (v *visit) comeBack() error {
+// finishLogin handles the provider's redirect. The login must have begun in this browser, and the account must belong to a
+// configured person.
+func (v *visit) finishLogin() error {
 	q := v.r.URL.Query()
-	a, left := v.left(q.Get("state"))
-	v.setCookie(away(q.Get("state")), "", -time.Second)
+	a, left := v.readPendingLogin(q.Get("state"))
+	v.setCookie(loginCookie(q.Get("state")), "", -time.Second)
 	switch {
 	case !left || a.secrets().State != q.Get("state") || (q.Has("iss") && q.Get("iss") != a.Issuer): // RFC 9207
-		return v.refuseLogin(stranger(v.address()), errAstray, "the login was not started in this browser, or has expired")
-	case q.Get("code") == "" || !v.offers(a.Issuer):
+		return v.refuseLogin(stranger(v.address()), errLoginState, "the login was not started in this browser, or has expired")
+	case q.Get("code") == "" || !v.hasProvider(a.Issuer):
 		return v.refuseLogin(stranger(a.Issuer), errProvider, "the provider returned no code: "+cut(q.Get("error"), 100))
 	}
 	who, err := v.c.Finish(v.ctx(), a.Issuer, a.secrets(), cut(q.Get("code"), 4096))
@@ -156,15 +155,15 @@ func (v *visit) comeBack() error {
 	case err != nil:
 		return errors.Join(errProvider, err)
 	}
-	return v.admit(who, a.To)
+	return v.logInAccount(who, a.To)
 }
 
-// away names the cookie of a departure by its state: somebody may be away from several tabs.
-func away(state string) string { return "login-" + cut(state, 8) }
+// loginCookie names a login's cookie after its state, so that several tabs can log in at once.
+func loginCookie(state string) string { return "login-" + cut(state, 8) }
 
-// left is the departure that a browser left with.
-func (v *visit) left(state string) (a departure, ok bool) {
-	held, err := v.r.Cookie(v.cookie(away(state)))
+// readPendingLogin reads the cookie of the login with the given state.
+func (v *visit) readPendingLogin(state string) (a pendingLogin, ok bool) {
+	held, err := v.r.Cookie(v.cookie(loginCookie(state)))
 	if err != nil {
 		return a, false
 	}
@@ -172,17 +171,17 @@ func (v *visit) left(state string) (a departure, ok bool) {
 	return a, err == nil && json.Unmarshal(raw, &a) == nil && len(a.Token) == len(newToken())
 }
 
-// admit logs in whom an account stands for.
-func (v *visit) admit(who identity.Identity, to string) error {
+// logInAccount logs in the person whom an account belongs to.
+func (v *visit) logInAccount(who identity.Identity, to string) error {
 	p, known := v.config.PersonByLogin(who.Issuer, who.Subject, who.Email)
 	inactive := v.config.Directory().Inactive[p.Name]
 	switch {
 	case !known:
-		return v.refuseLogin(stranger(who.Issuer+" "+who.Subject), errStranger, "no person in the configuration has this account")
+		return v.refuseLogin(stranger(who.Issuer+" "+who.Subject), errUnknownAccount, "no person in the configuration has this account")
 	case inactive != "":
-		return v.refuseLogin(stranger(p.Name), errStranger, "the person is inactive: "+inactive)
+		return v.refuseLogin(stranger(p.Name), errUnknownAccount, "the person is inactive: "+inactive)
 	}
-	return v.open(db.Session{
+	return v.openSession(db.Session{
 		Person: p.Name, How: "login", Issuer: who.Issuer, Subject: who.Subject, Email: who.Email, Claimed: v.config.LoginRoles(who.Issuer).Telling(who.Claims),
 	}, to)
 }
@@ -191,11 +190,11 @@ func stranger(name string) approvals.Actor {
 	return approvals.Actor{Kind: approvals.ActorStranger, Name: cut(name, approvals.MaxName), Via: "console"}
 }
 
-// refuseLogin writes down that somebody was not let in, and returns what they are told. Anybody
-// can have that happen any number of times: past some a minute it is only in the log.
+// refuseLogin audits a refused login and returns its error page. Anyone can cause refusals, so above a rate limit they
+// are only logged.
 func (v *visit) refuseLogin(actor approvals.Actor, told *failure, why string) error {
 	facts := map[string]string{"why": why, "address": v.address(), "browser": browserOf(v.r.UserAgent())}
-	if !v.strangers.AllowN(v.now, 1) {
+	if !v.refusedLogins.AllowN(v.now, 1) {
 		v.c.Logger.WarnContext(v.ctx(), "a login was refused", slog.String("who", actor.Name), slog.String("why", why))
 		return told
 	}

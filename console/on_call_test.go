@@ -18,7 +18,7 @@ import (
 func TestDecisionChecksWhoIsOnCall(t *testing.T) {
 	t.Parallel()
 	var fresh atomic.Pointer[policy.Config] // nil: PagerDuty fails
-	h := setup(t, func(_ *house, c *console.Config) {
+	h := setup(t, func(_ *fixture, c *console.Config) {
 		c.OnCall = func(context.Context, approvals.Ticket, string) (*policy.Config, error) {
 			if config := fresh.Load(); config != nil {
 				return config, nil

@@ -12,33 +12,33 @@ import (
 	"countersign/db"
 )
 
-// operationsPage is how the service is doing, and what needs somebody.
+// operationsPage shows the service's health, and what needs an operator.
 type operationsPage struct {
 	Vitals    db.Vitals
 	Processes []db.Process
-	// Unknown calls may have happened, Stuck ones should have ended.
+	// Unknown lists the outcome_unknown tickets. Stuck lists those that have been executing for too long.
 	Unknown, Stuck []item
 	Endpoints      []db.Endpoint
 	DeadLetters    []db.Delivery
 	Lanes          []db.HeldUp
-	// Switch says that there is a kill switch, Halted that it is thrown.
+	// Switch is true if there is a kill switch, and Halted if it stops all calls.
 	Switch, Halted bool
-	// Notice is what came of a button just now.
+	// Notice is the result of the action that was just taken.
 	Notice string
-	// Operates says whether the visitor may set things right, or only look.
+	// Operates is true for an operator. An auditor can only read.
 	Operates bool
 	Now      time.Time
 }
 
-// operated is what is said once after a button, by the word that its address carries.
-var operated = map[string]string{
+// operationNotices maps the "done" query parameter to the notice after an action.
+var operationNotices = map[string]string{
 	"halt": "All upstream calls are halted.", "resume": "Upstream calls are resumed.", "redelivered": "The callback will be sent again.",
 	"on": "The receiver gets callbacks again.", "off": "The receiver is switched off. Its callbacks are kept until you switch it on again.",
 }
 
-// operations shows queues, calls in doubt, receivers and what was given up.
+// operations shows queues, unknown outcomes, callback endpoints and undelivered callbacks.
 func (v *visit) operations() error {
-	page := operationsPage{Operates: v.may(operator), Now: v.now, Notice: operated[v.r.URL.Query().Get("done")]}
+	page := operationsPage{Operates: v.may(operator), Now: v.now, Notice: operationNotices[v.r.URL.Query().Get("done")]}
 	var err error
 	if page.Vitals, err = v.c.Store.Vitals(v.ctx()); err != nil {
 		return err
@@ -60,7 +60,7 @@ func (v *visit) operations() error {
 	if page.Endpoints, err = v.c.Store.Endpoints(v.ctx(), db.EndpointFilter{}); err != nil {
 		return err
 	}
-	slices.SortStableFunc(page.Endpoints, func(a, b db.Endpoint) int { return worse(b) - worse(a) })
+	slices.SortStableFunc(page.Endpoints, func(a, b db.Endpoint) int { return severity(b) - severity(a) })
 	if page.DeadLetters, err = v.c.Store.Deliveries(v.ctx(), db.DeliveryFilter{State: approvals.CallbackExhausted, Limit: maxListed}); err != nil {
 		return err
 	}
@@ -75,8 +75,8 @@ func (v *visit) operations() error {
 	return v.render(http.StatusOK, "operations", page)
 }
 
-// river shows River's own page. It is an application of somebody else's, which sets styles where it
-// stands; scripts come from its own files, as everywhere.
+// river serves River's UI. It needs inline styles, so its content security policy allows them. Inline scripts stay
+// forbidden.
 func (v *visit) river() error {
 	if v.c.Jobs == nil {
 		return errNoPage
@@ -87,7 +87,7 @@ func (v *visit) river() error {
 	return nil
 }
 
-// switchCalls halts all upstream calls, or has them made again.
+// switchCalls halts or resumes all upstream calls.
 func (v *visit) switchCalls() error {
 	why := strings.TrimSpace(v.r.PostFormValue("reason"))
 	if v.c.Calls == nil || utf8.RuneCountInString(why) > approvals.MaxComment {
@@ -112,8 +112,8 @@ func (v *visit) switchCalls() error {
 // stuckAfter is longer than any upstream may take.
 const stuckAfter = 3 * time.Minute
 
-// worse puts those first that somebody has to look at.
-func worse(e db.Endpoint) int {
+// severity ranks an endpoint. Those that need an operator come first.
+func severity(e db.Endpoint) int {
 	switch {
 	case e.Disabled():
 		return 3
@@ -125,7 +125,7 @@ func worse(e db.Endpoint) int {
 	return 0
 }
 
-// redeliver has a callback that was given up sent once more.
+// redeliver sends an undelivered callback again.
 func (v *visit) redeliver() error {
 	if _, err := v.c.Store.Redeliver(v.ctx(), v.r.PathValue("id"), v.actor()); err != nil {
 		return err
@@ -133,7 +133,7 @@ func (v *visit) redeliver() error {
 	return v.redirect("/console/operations?done=redelivered")
 }
 
-// switchEndpoint has a receiver sent callbacks again, or no more.
+// switchEndpoint enables or disables a callback endpoint.
 func (v *visit) switchEndpoint() error {
 	id, to, why := v.r.PathValue("id"), v.r.PostFormValue("to"), strings.TrimSpace(v.r.PostFormValue("reason"))
 	if utf8.RuneCountInString(why) > approvals.MaxComment {

@@ -17,10 +17,10 @@ import (
 //go:embed templates static
 var files embed.FS
 
-// pages are the templates, each with the layout around it, by name.
+// pages maps a name to its template, which includes the layout.
 type pages map[string]*template.Template
 
-// parsePages reads every page once: a mistake in one is found at the start.
+// parsePages parses all templates, so that a mistake is found at startup.
 func parsePages() (pages, error) {
 	base, err := template.New("layout.html").Funcs(funcs).ParseFS(files, "templates/layout.html", "templates/parts.html")
 	if err != nil {
@@ -44,12 +44,12 @@ func parsePages() (pages, error) {
 	return out, nil
 }
 
-// frame is what the layout shows around a page.
+// frame is the layout's view model.
 type frame struct {
-	// Name is who is logged in, "" for nobody.
+	// Name is the logged-in person, or "".
 	Name string
 	Menu []menuItem
-	// Path is the page's own, Demo says that whoever comes can choose who they are.
+	// Path is the page's own path. Demo is true if a visitor can log in as any person.
 	Path string
 	Demo bool
 	CSRF string
@@ -59,8 +59,7 @@ type frame struct {
 	Page any
 }
 
-// render answers with a page. It is whole or not there at all: an error is returned before
-// anything was written.
+// render responds with a page. It renders into a buffer first, so nothing is written if it returns an error.
 func (v *visit) render(status int, name string, model any) error {
 	var b bytes.Buffer
 	f := frame{Name: v.name, Path: v.r.URL.Path, Demo: v.c.Choice, CSRF: v.csrf(), FromSlack: v.session.FromSlack(), Page: model}
@@ -72,12 +71,11 @@ func (v *visit) render(status int, name string, model any) error {
 	}
 	v.w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	v.w.WriteHeader(status)
-	_, _ = v.w.Write(b.Bytes()) // who has gone does not miss it
+	_, _ = v.w.Write(b.Bytes()) // fails only if the client has disconnected
 	return nil
 }
 
-// asset is a file that pages load, by an address that changes with its content, so that
-// browsers can keep it for good.
+// asset is a static file. Its URL includes the hash of its content, so browsers can cache it for ever.
 type asset struct {
 	hash string
 	body []byte
@@ -89,7 +87,7 @@ func loadAssets() map[string]asset {
 	out := make(map[string]asset)
 	entries, err := files.ReadDir("static")
 	if err != nil {
-		panic(err) // it is compiled in
+		panic(err) // the files are embedded
 	}
 	for _, e := range entries {
 		body, err := files.ReadFile("static/" + e.Name())
@@ -102,13 +100,13 @@ func loadAssets() map[string]asset {
 	return out
 }
 
-// assetURL is where pages load a file from.
+// assetURL returns the URL of a static file.
 func assetURL(name string) string { return "/console/static/" + name + "?" + assets[name].hash }
 
 func serveStatic(w http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("file")
 	a, known := assets[name]
-	harden(w.Header())
+	setSecurityHeaders(w.Header())
 	if !known {
 		http.NotFound(w, r)
 		return

@@ -16,8 +16,8 @@ import (
 	"countersign/db"
 )
 
-// look opens a page in a real browser, as somebody.
-func (h *house) look(t *testing.T, name, path string) *browsertest.Tab {
+// openInBrowser opens a page in a real browser, logged in as a person.
+func (h *fixture) openInBrowser(t *testing.T, name, path string) *browsertest.Tab {
 	t.Helper()
 	tab := browsertest.Open(t, h.url+path, browsertest.Size{})
 	tab.Click(`button[value="` + name + `"]`)
@@ -29,10 +29,10 @@ func TestE2ETypedTextSurvivesUpdatesAndSessionEnd(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	id := h.submit(t, "/refunds", "").ID
-	tab := h.look(t, "bo", "/console/t/"+id)
+	tab := h.openInBrowser(t, "bo", "/console/t/"+id)
 	tab.Type("#comment", "seen the case")
 	tab.Run(`window.field = document.getElementById("comment"); field.setSelectionRange(4, 4); true`)
-	h.vote(t, id, "chen", approvals.Approve) // what bo's would lead to is another thing now
+	h.vote(t, id, "chen", approvals.Approve) // this changes the consequence of bo's approval
 	tab.Await("#act", "The call is sent as soon as you approve")
 	tab.Type("#comment", " all of")
 	typed := `document.getElementById("comment").value === "seen all of the case"`
@@ -44,7 +44,7 @@ func TestE2ETypedTextSurvivesUpdatesAndSessionEnd(t *testing.T) {
 	tab.Run(`if (!(` + typed + `)) throw new Error(document.getElementById("comment").value)`)
 }
 
-func TestASessionThatEndedLosesNoWords(t *testing.T) {
+func TestExpiredSessionReturnsTypedText(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	id := h.submit(t, "/refunds", "").ID
@@ -58,7 +58,7 @@ func TestASessionThatEndedLosesNoWords(t *testing.T) {
 	require.Empty(t, h.ticket(t, id).Decisions)
 }
 
-func TestWhoHasDecidedIsToldWhatElseWaitsAndNobodyElseIs(t *testing.T) {
+func TestNextTicketIsShownOnlyToDecider(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	first, second := h.submit(t, "/refunds", "").ID, h.submit(t, "/transfers", "").ID
@@ -71,7 +71,7 @@ func TestWhoHasDecidedIsToldWhatElseWaitsAndNobodyElseIs(t *testing.T) {
 	require.Contains(t, h.as(t, "ana").get("/console/t/"+second).body, "Denied by bo. <q>not this month</q>", "the requester reads why first")
 }
 
-func TestWhoDecidesAfterARestoreIsToldWhatItMayHaveForgotten(t *testing.T) {
+func TestApproverIsWarnedAfterRestore(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	before := h.submit(t, "/refunds", "").ID
@@ -86,7 +86,7 @@ func TestWhoDecidesAfterARestoreIsToldWhatItMayHaveForgotten(t *testing.T) {
 	require.NotContains(t, bo.get("/console/t/"+after).body, warning)
 }
 
-func TestAllThatWaitsCanBeReached(t *testing.T) {
+func TestInboxPagesReachEveryTicket(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	var ids []string
@@ -100,14 +100,14 @@ func TestAllThatWaitsCanBeReached(t *testing.T) {
 	for _, id := range ids {
 		require.Equal(t, 1, strings.Count(first, "/console/t/"+id)+strings.Count(rest, "/console/t/"+id), "each is on one page")
 	}
-	ana := h.as(t, "ana") // who asked for them
+	ana := h.as(t, "ana") // the requester
 	require.Contains(t, ana.get("/console/").body, `href="?older#requests"`)
 	older := ana.get("/console/?older").body
 	require.NotContains(t, older, "?older")
 	require.Contains(t, older, "/console/t/"+ids[0])
 }
 
-func TestWhoMayOnlyBreakTheGlassIsToldSo(t *testing.T) {
+func TestPageExplainsBreakGlassOnlyAccess(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	h.reload(t, strings.Replace(configuration, "match: {upstream: billing}\n", "match: {upstream: billing}\n    break_glass: {from: [sam], announce: \"#general\"}\n", 1))
@@ -125,33 +125,33 @@ func TestE2EBackButtonShowsTheCurrentPage(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	id := h.submit(t, "/refunds", "").ID
-	tab := h.look(t, "bo", "/console/t/"+id)
+	tab := h.openInBrowser(t, "bo", "/console/t/"+id)
 	tab.Await("#act", "1 more approval is needed after yours")
-	tab.Await("#timeline", "was shown the whole call")                               // and so nothing new is on its way
-	tab.Run(`dispatchEvent(new PageTransitionEvent("pagehide", {persisted: true}))`) // somebody leaves it
+	tab.Await("#timeline", "was shown the whole call")                               // no further update is pending
+	tab.Run(`dispatchEvent(new PageTransitionEvent("pagehide", {persisted: true}))`) // navigate away
 	h.vote(t, id, "chen", approvals.Approve)
 	tab.Run(`dispatchEvent(new PageTransitionEvent("pageshow", {persisted: true}))`)
 	tab.Await("#act", "The call is sent as soon as you approve")
 }
 
-// switched is a kill switch that is thrown.
-type switched struct{}
+// haltedSwitch is a kill switch that halts all calls.
+type haltedSwitch struct{}
 
-func (switched) Halted(context.Context) (bool, error)                  { return true, nil }
-func (switched) Halt(context.Context, approvals.Actor, string) error   { return nil }
-func (switched) Resume(context.Context, approvals.Actor, string) error { return nil }
+func (haltedSwitch) Halted(context.Context) (bool, error)                  { return true, nil }
+func (haltedSwitch) Halt(context.Context, approvals.Actor, string) error   { return nil }
+func (haltedSwitch) Resume(context.Context, approvals.Actor, string) error { return nil }
 
 func TestE2EOperationsStayCurrentWhileCallsAreHalted(t *testing.T) {
 	t.Parallel()
-	h := setup(t, func(_ *house, c *console.Config) { c.Calls = switched{} })
-	tab := h.look(t, "olga", "/console/operations")
+	h := setup(t, func(_ *fixture, c *console.Config) { c.Calls = haltedSwitch{} })
+	tab := h.openInBrowser(t, "olga", "/console/operations")
 	tab.Await("#state", "No upstream calls are made.", "0\nunknown outcomes")
-	h.doubtful(t)
+	h.unknownOutcome(t)
 	tab.Run(`document.dispatchEvent(new Event("visibilitychange", {bubbles: true}))`)
 	tab.Await("#state", "1\nunknown outcome\n")
 }
 
-func TestTheTitleOfAPageSaysWhatCameOfAForm(t *testing.T) {
+func TestTitleShowsFormResult(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	id := h.submit(t, "/refunds", "").ID
@@ -161,8 +161,8 @@ func TestTheTitleOfAPageSaysWhatCameOfAForm(t *testing.T) {
 	require.Contains(t, bo.post("/console/t/"+id+"/decide", with(bo.form(id), "verdict", "approve")).body, "<title>Your approval is counted. POST /refunds")
 }
 
-// The return key presses the first button of a form, which would be the one to deny.
-func TestWhoCannotSignIsNotAskedForTheFingerprint(t *testing.T) {
+// The return key would submit the form with its first button, which is Deny.
+func TestNoCodeInputWithoutPasskey(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	h.reload(t, strings.Replace(configuration, "assurance: passkey", "assurance: passkey\n    confirm: code", 1))

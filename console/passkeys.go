@@ -30,9 +30,9 @@ import (
 	"countersign/internal/render"
 )
 
-// newParty is who we are to passkeys: the domain of the public address. Nil where that is none
-// that passkeys can be made for, such as an address in figures.
-func newParty(publicURL string) (*webauthn.WebAuthn, error) {
+// newRelyingParty returns the WebAuthn relying party for the public URL's domain. It returns nil if there is no domain, as
+// with an IP address.
+func newRelyingParty(publicURL string) (*webauthn.WebAuthn, error) {
 	u, err := url.Parse(publicURL)
 	if err != nil || u.Hostname() == "" {
 		return nil, nil //nolint:nilnil,nilerr // without a public address there are no passkeys
@@ -43,23 +43,23 @@ func newParty(publicURL string) (*webauthn.WebAuthn, error) {
 	return webauthn.New(&webauthn.Config{RPID: u.Hostname(), RPDisplayName: "Countersign", RPOrigins: []string{originOf(publicURL)}})
 }
 
-// holder is a person as the library sees them.
-type holder struct {
+// passkeyUser implements [webauthn.User] for a person.
+type passkeyUser struct {
 	name string
 	keys []db.Passkey
 }
 
 // WebAuthnID is the person's name.
-func (h holder) WebAuthnID() []byte { return []byte(cut(h.name, 64)) }
+func (h passkeyUser) WebAuthnID() []byte { return []byte(cut(h.name, 64)) }
 
 // WebAuthnName is shown by authenticators.
-func (h holder) WebAuthnName() string { return h.name }
+func (h passkeyUser) WebAuthnName() string { return h.name }
 
-// WebAuthnDisplayName is as well.
-func (h holder) WebAuthnDisplayName() string { return h.name }
+// WebAuthnDisplayName is the same name.
+func (h passkeyUser) WebAuthnDisplayName() string { return h.name }
 
-// WebAuthnCredentials are their passkeys.
-func (h holder) WebAuthnCredentials() []webauthn.Credential {
+// WebAuthnCredentials returns the person's passkeys.
+func (h passkeyUser) WebAuthnCredentials() []webauthn.Credential {
 	out := make([]webauthn.Credential, 0, len(h.keys))
 	for _, k := range h.keys {
 		var c webauthn.Credential
@@ -70,25 +70,25 @@ func (h holder) WebAuthnCredentials() []webauthn.Credential {
 	return out
 }
 
-// holder is the visitor with their passkeys: all of them, or those that count.
-func (v *visit) holder(counting bool) (holder, error) {
+// passkeyUser returns the visitor with all their passkeys, or only the confirmed ones.
+func (v *visit) passkeyUser(counting bool) (passkeyUser, error) {
 	keys, err := v.c.Store.Passkeys(v.ctx(), v.name)
 	if counting {
 		keys = slices.DeleteFunc(keys, func(k db.Passkey) bool { return k.ConfirmedAt.IsZero() })
 	}
-	return holder{name: v.name, keys: keys}, err
+	return passkeyUser{name: v.name, keys: keys}, err
 }
 
 // ceremonyLife is how long an authenticator may take.
 const ceremonyLife = 5 * time.Minute
 
-// ceremony is what is kept between a challenge and its answer.
+// ceremony is the state between a challenge and its response.
 type ceremony struct {
 	Session webauthn.SessionData `json:"session"`
 	Nonce   []byte               `json:"nonce,omitempty"`
 }
 
-// challenge hands a browser what its authenticator is asked.
+// challenge stores a ceremony, and sends the options for the authenticator to the browser.
 func (v *visit) challenge(c ceremony, options any) error {
 	raw, err := json.Marshal(c)
 	if err != nil {
@@ -102,8 +102,8 @@ func (v *visit) challenge(c ceremony, options any) error {
 	return json.NewEncoder(v.w).Encode(map[string]any{"ceremony": id, "options": options})
 }
 
-// answered takes the ceremony that a form answers to. Nobody answers twice.
-func (v *visit) answered() (c ceremony, err error) {
+// takeCeremony reads and deletes the ceremony that the form names, so each challenge works once.
+func (v *visit) takeCeremony() (c ceremony, err error) {
 	raw, err := v.c.Store.TakeCeremony(v.ctx(), v.session.ID, v.r.PostFormValue("ceremony"))
 	if errors.Is(err, &approvals.Error{Code: approvals.CodeNotFound}) {
 		return c, errCeremony
@@ -114,7 +114,7 @@ func (v *visit) answered() (c ceremony, err error) {
 	return c, json.Unmarshal(raw, &c)
 }
 
-// passkeysPage is the visitor's passkeys, and for operators those that wait to be confirmed.
+// passkeysPage lists the visitor's passkeys. For an operator, it also lists those that need confirmation.
 type passkeysPage struct {
 	Keys, Waiting []db.Passkey
 	Possible      bool
@@ -122,7 +122,7 @@ type passkeysPage struct {
 }
 
 func (v *visit) passkeys() error {
-	page := passkeysPage{Possible: v.party != nil, Operator: v.roles.Operator}
+	page := passkeysPage{Possible: v.relyingParty != nil, Operator: v.roles.Operator}
 	var err error
 	if page.Keys, err = v.c.Store.Passkeys(v.ctx(), v.name); err != nil {
 		return err
@@ -136,12 +136,12 @@ func (v *visit) passkeys() error {
 	return v.render(http.StatusOK, "passkeys", page)
 }
 
-// beginPasskey asks for a new passkey, one on which its owner is recognised.
+// beginPasskey begins the registration of a passkey. It requires user verification.
 func (v *visit) beginPasskey() error {
-	if v.party == nil {
+	if v.relyingParty == nil {
 		return errNoPasskeys
 	}
-	h, err := v.holder(false)
+	h, err := v.passkeyUser(false)
 	if err != nil {
 		return err
 	}
@@ -149,7 +149,7 @@ func (v *visit) beginPasskey() error {
 	for _, c := range h.WebAuthnCredentials() {
 		known = append(known, c.Descriptor())
 	}
-	options, session, err := v.party.BeginRegistration(h, webauthn.WithExclusions(known), webauthn.WithAuthenticatorSelection(protocol.AuthenticatorSelection{
+	options, session, err := v.relyingParty.BeginRegistration(h, webauthn.WithExclusions(known), webauthn.WithAuthenticatorSelection(protocol.AuthenticatorSelection{
 		UserVerification: protocol.VerificationRequired, ResidentKey: protocol.ResidentKeyRequirementPreferred,
 	}))
 	if err != nil {
@@ -158,12 +158,12 @@ func (v *visit) beginPasskey() error {
 	return v.challenge(ceremony{Session: *session}, options.Response)
 }
 
-// addPasskey keeps it. It waits for somebody else to confirm it.
+// addPasskey stores a new passkey. It counts only after an operator has confirmed it.
 func (v *visit) addPasskey() error {
-	if v.party == nil {
+	if v.relyingParty == nil {
 		return errNoPasskeys
 	}
-	c, err := v.answered()
+	c, err := v.takeCeremony()
 	if err != nil {
 		return err
 	}
@@ -171,7 +171,7 @@ func (v *visit) addPasskey() error {
 	if err != nil {
 		return errCeremony
 	}
-	made, err := v.party.CreateCredential(holder{name: v.name}, c.Session, got)
+	made, err := v.relyingParty.CreateCredential(passkeyUser{name: v.name}, c.Session, got)
 	if err != nil {
 		v.c.Logger.WarnContext(v.ctx(), "a passkey was refused", slog.String("person", v.name), slog.Any("error", err))
 		return errCeremony
@@ -200,9 +200,9 @@ func (v *visit) confirmPasskey() error {
 	return v.redirect("/console/passkeys")
 }
 
-// revokePasskey takes back a passkey of the visitor's own, or for operators anybody's.
+// revokePasskey revokes one of the visitor's passkeys. An operator can revoke anyone's.
 func (v *visit) revokePasskey() error {
-	h, err := v.holder(false)
+	h, err := v.passkeyUser(false)
 	if err != nil {
 		return err
 	}
@@ -216,7 +216,7 @@ func (v *visit) revokePasskey() error {
 	return v.redirect("/console/passkeys")
 }
 
-// decision reads the decision that a form is about.
+// decision parses the decision form.
 func (v *visit) decision() (approvals.Decision, error) {
 	stage, err := strconv.Atoi(v.r.PostFormValue("stage"))
 	if err != nil {
@@ -228,8 +228,8 @@ func (v *visit) decision() (approvals.Decision, error) {
 	}, nil
 }
 
-// sign asks for the signature of a decision: the challenge is made of the digest of the request
-// and all else that is decided, so that nothing else can be made of the answer.
+// sign sends the challenge for a decision. It covers the request's digest and the whole decision, so the signature is
+// valid for nothing else.
 func (v *visit) sign() error {
 	t, err := v.ticketOf()
 	if err != nil {
@@ -239,60 +239,60 @@ func (v *visit) sign() error {
 	if err != nil {
 		return err
 	}
-	h, err := v.holder(true)
+	h, err := v.passkeyUser(true)
 	switch {
 	case err != nil:
 		return err
-	case v.party == nil || len(h.keys) == 0:
+	case v.relyingParty == nil || len(h.keys) == 0:
 		return errNoPasskeys
 	}
 	nonce := make([]byte, 32)
 	rand.Read(nonce)
-	options, session, err := v.party.BeginLogin(h, webauthn.WithChallenge(d.Challenge(t.ID, nonce)), webauthn.WithUserVerification(protocol.VerificationRequired))
+	options, session, err := v.relyingParty.BeginLogin(h, webauthn.WithChallenge(d.Challenge(t.ID, nonce)), webauthn.WithUserVerification(protocol.VerificationRequired))
 	if err != nil {
 		return err
 	}
 	return v.challenge(ceremony{Session: *session, Nonce: nonce}, options.Response)
 }
 
-// signature is the assertion that came with a form, nil when none did. The library judges it
-// here, its counter included; the domain judges it again by itself, as an auditor will.
+// signature returns the form's passkey assertion, or nil if it has none. The library verifies it here, including the
+// counter. The domain verifies it again, in the same way as an auditor.
 func (v *visit) signature() (*approvals.Assertion, error) {
 	if v.r.PostFormValue("assertion") == "" {
 		return nil, nil //nolint:nilnil // a decision may come without one
 	}
-	c, err := v.answered()
+	c, err := v.takeCeremony()
 	if err != nil {
 		return nil, err
 	}
-	h, err := v.holder(true)
+	h, err := v.passkeyUser(true)
 	if err != nil {
 		return nil, err
 	}
 	got, err := protocol.ParseCredentialRequestResponseBytes([]byte(v.r.PostFormValue("assertion")))
-	if err != nil || v.party == nil {
+	if err != nil || v.relyingParty == nil {
 		return nil, errCeremony
 	}
-	used, err := v.party.ValidateLogin(h, c.Session, got)
+	used, err := v.relyingParty.ValidateLogin(h, c.Session, got)
 	if err != nil || used.Authenticator.CloneWarning {
 		v.c.Logger.WarnContext(v.ctx(), "a passkey's signature was refused", slog.String("person", v.name), slog.Any("error", err))
 		return nil, errCeremony
 	}
-	if err := v.used(h, used); err != nil {
+	if err := v.saveCounter(h, used); err != nil {
 		return nil, err
 	}
-	key, err := portable(used.PublicKey)
+	key, err := pkixKey(used.PublicKey)
 	if err != nil {
 		return nil, err
 	}
 	return &approvals.Assertion{
-		CredentialID: used.ID, PublicKey: key, RelyingParty: v.party.Config.RPID, Nonce: c.Nonce,
+		CredentialID: used.ID, PublicKey: key, RelyingParty: v.relyingParty.Config.RPID, Nonce: c.Nonce,
 		AuthenticatorData: got.Raw.AssertionResponse.AuthenticatorData, ClientData: got.Raw.AssertionResponse.ClientDataJSON, Signature: got.Raw.AssertionResponse.Signature,
 	}, nil
 }
 
-// used keeps the counter of a passkey.
-func (v *visit) used(h holder, c *webauthn.Credential) error {
+// saveCounter stores a passkey's new signature counter.
+func (v *visit) saveCounter(h passkeyUser, c *webauthn.Credential) error {
 	raw, err := json.Marshal(c)
 	if err != nil {
 		return err
@@ -305,8 +305,8 @@ func (v *visit) used(h holder, c *webauthn.Credential) error {
 	return errCeremony
 }
 
-// portable turns a key from the form that authenticators use into one that every library reads.
-func portable(cose []byte) ([]byte, error) {
+// pkixKey converts a COSE public key to PKIX, which any verifier can read.
+func pkixKey(cose []byte) ([]byte, error) {
 	parsed, err := webauthncose.ParsePublicKey(cose)
 	if err != nil {
 		return nil, err

@@ -39,7 +39,7 @@ func newAuthenticator(t *testing.T) *authenticator {
 	return &authenticator{t: t, id: id, key: key, flags: presentAndVerified}
 }
 
-// credential is what the console keeps of it, with the public key as COSE has it.
+// credential returns what the console stores, with the public key in COSE format.
 func (a *authenticator) credential() json.RawMessage {
 	a.t.Helper()
 	raw, err := a.key.PublicKey.Bytes()
@@ -51,8 +51,8 @@ func (a *authenticator) credential() json.RawMessage {
 	return out
 }
 
-// give adds the passkey to somebody's, confirmed by olga if need be.
-func (h *house) give(t *testing.T, person string, a *authenticator, confirmed bool) string {
+// addPasskey registers the passkey for a person. olga confirms it if requested.
+func (h *fixture) addPasskey(t *testing.T, person string, a *authenticator, confirmed bool) string {
 	t.Helper()
 	by := func(name string) approvals.Actor {
 		return approvals.Actor{Kind: approvals.ActorPerson, Name: name, Via: "console"}
@@ -65,7 +65,7 @@ func (h *house) give(t *testing.T, person string, a *authenticator, confirmed bo
 	return k.ID
 }
 
-// sign answers a challenge as a browser hands it over.
+// sign signs a challenge and encodes the result as a browser does.
 func (a *authenticator) sign(challenge, origin string) string {
 	a.t.Helper()
 	a.uses++
@@ -85,8 +85,8 @@ func (a *authenticator) sign(challenge, origin string) string {
 	return string(out)
 }
 
-// signed asks what is to be signed for a form, has it signed, and returns the form with it.
-func (g *guest) signed(id string, form url.Values, a *authenticator) url.Values {
+// signed fetches a form's challenge, signs it, and returns the form with the assertion.
+func (g *browser) signed(id string, form url.Values, a *authenticator) url.Values {
 	g.t.Helper()
 	got := g.send(http.MethodPost, "/console/t/"+id+"/sign", form, nil)
 	require.Equal(g.t, http.StatusOK, got.status, "ask for a challenge: %s", got.body)
@@ -100,11 +100,11 @@ func (g *guest) signed(id string, form url.Values, a *authenticator) url.Values 
 
 const payout = `{"to":"DE02","amount":1000000}`
 
-func TestACallOfHighestRiskIsSignedAndTheSignatureStandsByItself(t *testing.T) {
+func TestPasskeyApprovalIsVerifiable(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	id, key := h.submit(t, "/payouts", payout).ID, newAuthenticator(t)
-	h.give(t, "bo", key, true)
+	h.addPasskey(t, "bo", key, true)
 	bo := h.as(t, "bo")
 	form := with(bo.form(id), "verdict", "approve", "comment", "as agreed")
 	got := bo.post("/console/t/"+id+"/decide", clone(form))
@@ -132,11 +132,11 @@ func TestACallOfHighestRiskIsSignedAndTheSignatureStandsByItself(t *testing.T) {
 	require.Error(t, d.VerifyAssertion(h.submit(t, "/payouts", payout).ID), "another ticket")
 }
 
-func TestASignatureOfSomethingElseIsNone(t *testing.T) {
+func TestSignatureMustMatchDecision(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	id, other, key := h.submit(t, "/payouts", payout).ID, h.submit(t, "/payouts", `{"amount":1}`).ID, newAuthenticator(t)
-	h.give(t, "bo", key, true)
+	h.addPasskey(t, "bo", key, true)
 	bo := h.as(t, "bo")
 	yes := func(id string) url.Values { return with(bo.form(id), "verdict", "approve") }
 	taken := func(form url.Values) int { return bo.post("/console/t/"+id+"/decide", form).status }
@@ -147,8 +147,8 @@ func TestASignatureOfSomethingElseIsNone(t *testing.T) {
 
 	absent := *key
 	absent.flags = 0x01
-	require.Equal(t, http.StatusConflict, taken(bo.signed(id, yes(id), &absent)), "nobody was recognised")
-	require.Equal(t, http.StatusConflict, taken(bo.signed(id, yes(id), newAuthenticator(t))), "of a key that is nobody's")
+	require.Equal(t, http.StatusConflict, taken(bo.signed(id, yes(id), &absent)), "without user verification")
+	require.Equal(t, http.StatusConflict, taken(bo.signed(id, yes(id), newAuthenticator(t))), "with an unregistered key")
 
 	form := bo.signed(id, yes(id), key)
 	chen := h.as(t, "chen")
@@ -159,11 +159,11 @@ func TestASignatureOfSomethingElseIsNone(t *testing.T) {
 	require.Len(t, h.ticket(t, id).Decisions, 1)
 }
 
-func TestAPasskeyCountsOnceAnotherPersonHasConfirmedIt(t *testing.T) {
+func TestPasskeyNeedsConfirmation(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	id, key := h.submit(t, "/payouts", payout).ID, newAuthenticator(t)
-	passkey := h.give(t, "bo", key, false)
+	passkey := h.addPasskey(t, "bo", key, false)
 	bo, olga, chen := h.as(t, "bo"), h.as(t, "olga"), h.as(t, "chen")
 	form := with(bo.form(id), "verdict", "approve")
 	require.Equal(t, http.StatusConflict, bo.post("/console/t/"+id+"/sign", clone(form)).status, "not yet")
@@ -171,14 +171,14 @@ func TestAPasskeyCountsOnceAnotherPersonHasConfirmedIt(t *testing.T) {
 	chen.get("/console/passkeys")
 	require.Equal(t, http.StatusForbidden, chen.post("/console/passkeys/confirm", url.Values{"passkey": {passkey}}).status, "chen is no operator")
 
-	own := h.give(t, "olga", newAuthenticator(t), false)
+	own := h.addPasskey(t, "olga", newAuthenticator(t), false)
 	page := olga.get("/console/passkeys").body
 	require.Contains(t, page, "digits that bo read to me")
 	require.NotContains(t, page, "digits that olga read to me")
 	require.Equal(t, http.StatusNotFound, olga.post("/console/passkeys/confirm", url.Values{"passkey": {own}}).status, "not one's own")
 	require.Equal(t, http.StatusOK, olga.post("/console/passkeys/confirm", url.Values{"passkey": {passkey}}).status)
 	require.Equal(t, http.StatusOK, bo.post("/console/t/"+id+"/decide", bo.signed(id, form, key)).status)
-	events := strings.Join(h.noted(t, "person/bo"), "\n")
+	events := strings.Join(h.serviceEvents(t, "person/bo"), "\n")
 	require.Contains(t, events, "passkey.registered")
 	require.Contains(t, events, "passkey.confirmed")
 

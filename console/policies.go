@@ -12,42 +12,42 @@ import (
 	"countersign/policy"
 )
 
-// policiesPage is the policy as a person reads it, and a place to try a call.
+// policiesPage shows the rules, and a form to try a call against them.
 type policiesPage struct {
 	Rules     []policy.Rule
 	Digest    string
 	Processes []db.Process
-	// Loaded are the latest takings over of a configuration, by whichever process.
-	Loaded  []record
+	// Loaded lists the latest configuration loads of all processes.
+	Loaded  []auditRow
 	Callers []string
 	Methods []string
-	// Upstreams are the names that a call can be tried on.
+	// Upstreams are the choices for the form.
 	Upstreams []string
-	Try       attempt
-	// Told is what came of the attempt; nil: nothing was tried.
-	Told *policy.Explanation
-	// Mistake is why nothing could be said of it.
+	Try       trialCall
+	// Explanation is the policy's decision on the call, or nil if none was tried.
+	Explanation *policy.Explanation
+	// Mistake says why the call could not be tried.
 	Mistake string
 }
 
-// attempt is a call as it was typed.
-type attempt struct{ Caller, Method, Upstream, Path, Body, OnBehalfOf string }
+// trialCall holds the values of the "Try a call" form.
+type trialCall struct{ Caller, Method, Upstream, Path, Body, OnBehalfOf string }
 
 // maxTried bounds the body of a call that is tried, in bytes.
 const maxTried = 64 << 10
 
-// policies shows the rules in force and what they make of a call. Nothing is written.
+// policies shows the current rules, and explains a call if the form was posted. It writes nothing.
 func (v *visit) policies() error {
 	page := policiesPage{Rules: v.config.Rules, Digest: v.config.Digest, Methods: policy.Methods(), Upstreams: v.upstreams()}
 	for _, c := range v.config.Callers {
 		page.Callers = append(page.Callers, c.Name)
 	}
 	if v.r.Method == http.MethodPost {
-		page.Try = attempt{
+		page.Try = trialCall{
 			Caller: v.r.PostFormValue("caller"), Method: v.r.PostFormValue("method"), Upstream: strings.TrimSpace(v.r.PostFormValue("upstream")),
 			Path: strings.TrimSpace(v.r.PostFormValue("path")), Body: v.r.PostFormValue("body"), OnBehalfOf: strings.TrimSpace(v.r.PostFormValue("person")),
 		}
-		page.Told, page.Mistake = v.try(page.Try)
+		page.Explanation, page.Mistake = v.try(page.Try)
 	}
 	var err error
 	if page.Processes, err = v.c.Store.Processes(v.ctx()); err != nil {
@@ -59,8 +59,8 @@ func (v *visit) policies() error {
 	return v.render(http.StatusOK, "policies", page)
 }
 
-// try asks the policy in force about a call.
-func (v *visit) try(a attempt) (*policy.Explanation, string) {
+// try explains a call under the current policy, or says why it cannot.
+func (v *visit) try(a trialCall) (*policy.Explanation, string) {
 	caller, known := v.config.Caller(a.Caller)
 	switch {
 	case !known:
@@ -71,7 +71,7 @@ func (v *visit) try(a attempt) (*policy.Explanation, string) {
 		return nil, "That call is too long to test here."
 	}
 	if _, known := v.config.Upstream(a.Upstream); !known {
-		return nil, fmt.Sprintf("There is no upstream %q. Choose one of: %s.", a.Upstream, listed(v.upstreams()))
+		return nil, fmt.Sprintf("There is no upstream %q. Choose one of: %s.", a.Upstream, joinNames(v.upstreams()))
 	}
 	if body := strings.TrimSpace(a.Body); strings.HasPrefix(body, "{") && !json.Valid([]byte(body)) {
 		return nil, "The body looks like JSON but is not valid. Check for a missing bracket, comma or quote."
@@ -93,7 +93,7 @@ func (v *visit) try(a attempt) (*policy.Explanation, string) {
 	return &told, ""
 }
 
-// upstreams are the names that a call can be tried on.
+// upstreams lists the names of all upstreams.
 func (v *visit) upstreams() (out []string) {
 	for _, u := range v.config.Upstreams {
 		out = append(out, u.Name)
@@ -101,14 +101,14 @@ func (v *visit) upstreams() (out []string) {
 	return out
 }
 
-// loaded lists the latest configurations that processes took over.
-func (v *visit) loaded() (out []record, err error) {
+// loaded lists the latest configuration loads.
+func (v *visit) loaded() (out []auditRow, err error) {
 	found, _, err := v.c.Store.AuditEvents(v.ctx(), db.AuditFilter{Streams: []string{configStream}, Limit: 8})
 	for _, e := range found {
-		out = append(out, record{AuditEvent: e, Said: said(e)})
+		out = append(out, auditRow{AuditEvent: e, Text: eventText(e)})
 	}
 	return out, err
 }
 
-// configStream has the events of configurations.
+// configStream is the audit stream of configuration loads.
 const configStream = "config"

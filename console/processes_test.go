@@ -9,7 +9,7 @@ import (
 	"countersign/db"
 )
 
-func TestWhoIsNewStaysLoggedInWhereAProcessDoesNotKnowThemYet(t *testing.T) {
+func TestSessionSurvivesProcessWithOlderConfig(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	bo, now := h.as(t, "bo"), h.policy().Digest
@@ -22,7 +22,7 @@ func TestWhoIsNewStaysLoggedInWhereAProcessDoesNotKnowThemYet(t *testing.T) {
 	require.NotContains(t, bo.get("/console/").body, "<h1>Log in</h1>", "the session is still theirs")
 }
 
-func TestProcessesThatDifferAreSaidToLoudly(t *testing.T) {
+func TestDifferingConfigurationsAreReported(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	vera := h.as(t, "vera")

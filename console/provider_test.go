@@ -24,13 +24,13 @@ import (
 	"countersign/identity"
 )
 
-// provider is an OpenID Connect provider on loopback that lets in whoever comes, as Email.
+// provider is an OpenID Connect provider on loopback. It logs every visitor in as Email.
 type provider struct {
 	url string
 	key *ecdsa.PrivateKey
 
 	mu             sync.Mutex
-	codes          map[string]url.Values // what they were asked for with
+	codes          map[string]url.Values // the request that each code was issued for
 	email          string
 	changed        map[string]any // claims that differ from the right ones
 	verifierNeeded int
@@ -38,7 +38,7 @@ type provider struct {
 
 func b64(raw []byte) string { return base64.RawURLEncoding.EncodeToString(raw) }
 
-// ServeHTTP is the whole provider: metadata, keys, the page people log in at, and the exchange.
+// ServeHTTP serves the metadata, the keys, the login page and the token exchange.
 func (p *provider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -52,7 +52,7 @@ func (p *provider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		q := r.URL.Query()
 		code := fmt.Sprintf("code-%d", len(p.codes))
 		p.codes[code] = q
-		http.Redirect(w, r, q.Get("redirect_uri")+"?code="+code+"&state="+url.QueryEscape(q.Get("state")), http.StatusFound) //nolint:gosec // it leads back to whoever asks, as providers do
+		http.Redirect(w, r, q.Get("redirect_uri")+"?code="+code+"&state="+url.QueryEscape(q.Get("state")), http.StatusFound) //nolint:gosec // a provider redirects to the client's address
 	case "/token":
 		p.token(w, r)
 	default:
@@ -104,8 +104,8 @@ func (p *provider) set(email string, changed map[string]any) {
 	p.email, p.changed = email, changed
 }
 
-// setupProvider is a console where people log in at a provider.
-func setupProvider(t *testing.T) (*house, *provider) {
+// setupProvider starts a console with a provider login.
+func setupProvider(t *testing.T) (*fixture, *provider) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	require.NoError(t, err, "make a key")
@@ -113,7 +113,7 @@ func setupProvider(t *testing.T) (*house, *provider) {
 	server := httptest.NewServer(p)
 	t.Cleanup(server.Close)
 	p.url = server.URL
-	h := setup(t, func(h *house, c *console.Config) {
+	h := setup(t, func(h *fixture, c *console.Config) {
 		h.reload(t, withProvider(configuration, p))
 		verifier, err := identity.New(identity.Config{
 			HTTP: egress.LoginClient(egress.LoginConfig{
@@ -138,12 +138,12 @@ func withProvider(text string, p *provider) string {
 	return strings.ReplaceAll(text, "http://127.0.0.1:1", p.url)
 }
 
-// loginAt is the way to the provider.
+// loginAt returns the URL that begins a login at the provider.
 func loginAt(p *provider, to string) string {
 	return "/console/login/at?issuer=" + url.QueryEscape(p.url) + "&to=" + url.QueryEscape(to)
 }
 
-func TestPeopleLogInAtTheirProviderAndComeBackToWhereTheyWanted(t *testing.T) {
+func TestProviderLoginReturnsToDestination(t *testing.T) {
 	t.Parallel()
 	h, p := setupProvider(t)
 	id := h.submit(t, "/refunds", "").ID
@@ -155,14 +155,14 @@ func TestPeopleLogInAtTheirProviderAndComeBackToWhereTheyWanted(t *testing.T) {
 	require.Equal(t, "/console/t/"+id, got.url)
 	require.Contains(t, got.body, "<span>bo</span>")
 	require.Equal(t, 1, p.verifierNeeded, "the code was exchanged with its verifier")
-	require.Contains(t, strings.Join(h.noted(t, "person/bo"), "\n"), "session.opened")
+	require.Contains(t, strings.Join(h.serviceEvents(t, "person/bo"), "\n"), "session.opened")
 
-	// The account is given to somebody else: the session ends with the next request.
+	// The account is given to another person, so the session ends with the next request.
 	h.reload(t, withProvider(strings.Replace(configuration, "bo@example.com", "bo@elsewhere.example", 1), p))
 	require.Contains(t, bo.get("/console/").body, "<h1>Log in</h1>")
 }
 
-func TestALoginThatIsNotRightIsRefusedAndWrittenDown(t *testing.T) {
+func TestInvalidLoginIsRefusedAndAudited(t *testing.T) {
 	t.Parallel()
 	h, p := setupProvider(t)
 	for _, test := range []struct {
@@ -183,10 +183,10 @@ func TestALoginThatIsNotRightIsRefusedAndWrittenDown(t *testing.T) {
 		require.Equal(t, test.status, g.get(loginAt(p, "/console/")).status, test.what)
 		require.Contains(t, g.get("/console/").body, "<h1>Log in</h1>", test.what)
 	}
-	require.Len(t, h.noted(t, "console/logins"), 7)
+	require.Len(t, h.serviceEvents(t, "console/logins"), 7)
 }
 
-func TestALoginIsGoodInTheBrowserThatBeganItAndOnce(t *testing.T) {
+func TestLoginWorksOnceInItsOwnBrowser(t *testing.T) {
 	t.Parallel()
 	h, p := setupProvider(t)
 	p.set("bo@example.com", nil)
@@ -196,7 +196,7 @@ func TestALoginIsGoodInTheBrowserThatBeganItAndOnce(t *testing.T) {
 	back := bo.get(to).header.Get("Location")
 	require.Contains(t, back, "/console/login/return?code=")
 
-	// Somebody is made to open the address with which another one would be logged in.
+	// A victim opens the return URL of another person's login.
 	require.Equal(t, http.StatusBadRequest, victim.get(back).status)
 	require.Contains(t, victim.get("/console/").body, "<h1>Log in</h1>")
 
@@ -204,7 +204,7 @@ func TestALoginIsGoodInTheBrowserThatBeganItAndOnce(t *testing.T) {
 	require.Equal(t, http.StatusBadRequest, bo.get(back).status, "a second time")
 }
 
-func TestLoginsFromTwoTabsDoNotGetInEachOthersWay(t *testing.T) {
+func TestLoginsFromTwoTabsAreIndependent(t *testing.T) {
 	t.Parallel()
 	h, p := setupProvider(t)
 	p.set("bo@example.com", nil)

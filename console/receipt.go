@@ -7,16 +7,16 @@ import (
 	"countersign/audit"
 )
 
-// receiptPage checks a receipt that somebody brought.
+// receiptPage is the form that verifies a pasted receipt.
 type receiptPage struct {
-	// Text and Key are as they were given; Key begins as the log's own.
+	// Text and Key are the form's values. Key defaults to the audit log's public key.
 	Text, Key string
 	Receipt   *audit.Receipt
 	Mistake   string
 }
 
-// receipt checks a receipt in the page, with the key that its visitor gives. Whoever does not
-// trust this service brings the key from elsewhere, and better checks the receipt elsewhere, too.
+// receipt verifies a receipt with the key in the form. A visitor who does not trust this service should get the key
+// elsewhere, and verify offline.
 func (v *visit) receipt() error {
 	page := receiptPage{Key: v.c.LogKey}
 	if v.r.Method == http.MethodPost {

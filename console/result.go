@@ -10,22 +10,22 @@ import (
 	"countersign/internal/render"
 )
 
-// resultPage is what the upstream answered.
+// resultPage shows the upstream's response.
 type resultPage struct {
 	ID      string
 	Result  approvals.ResultSummary
 	Headers []approvals.Header
 	Body    string
-	// Tree is the body laid out, where it is JSON and short enough.
+	// Tree is the laid-out body, if it is JSON and short enough.
 	Tree []node
-	// Binary says that the body is no text; Cut that it is longer than what is shown.
+	// Binary is true if the body is not text, and Cut if only its beginning is shown.
 	Binary, Cut bool
 }
 
-// maxShownResult is how much of an answer is shown, in bytes. The API has all of it.
+// maxShownResult bounds the part of a response that is shown, in bytes. The API returns all of it.
 const maxShownResult = 64 << 10
 
-// result shows what the upstream answered, to the requester's own people and operators.
+// result shows the upstream's response to a requester or an operator.
 func (v *visit) result() error {
 	t, err := v.ticketOf()
 	if err != nil {

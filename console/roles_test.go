@@ -13,8 +13,8 @@ import (
 
 const byGroups = `email: true, roles: {claim: groups, scope: groups, auditors: [audit], operators: [platform]}}`
 
-// setupRoles is a console where the groups of a login give roles.
-func setupRoles(t *testing.T) (h *house, p *provider, text string) {
+// setupRoles starts a console whose roles come from a login's groups claim.
+func setupRoles(t *testing.T) (h *fixture, p *provider, text string) {
 	t.Helper()
 	h, p = setupProvider(t)
 	text = withProvider(strings.Replace(configuration, "email: true}", byGroups, 1), p)
@@ -22,8 +22,8 @@ func setupRoles(t *testing.T) (h *house, p *provider, text string) {
 	return h, p, text
 }
 
-// through logs somebody in at the provider, which says this of their groups.
-func (h *house) through(t *testing.T, p *provider, name string, groups any) *guest {
+// logInWithGroups logs a person in at the provider, with this groups claim.
+func (h *fixture) logInWithGroups(t *testing.T, p *provider, name string, groups any) *browser {
 	t.Helper()
 	p.set(name+"@example.com", map[string]any{"groups": groups})
 	g := h.visitor(t)
@@ -31,23 +31,23 @@ func (h *house) through(t *testing.T, p *provider, name string, groups any) *gue
 	return g
 }
 
-func TestEveryPageForEveryRoleThatALoginGives(t *testing.T) {
+func TestEveryPageForEveryClaimedRole(t *testing.T) {
 	t.Parallel()
 	h, p, _ := setupRoles(t)
 	auditor, operator := policy.Roles{Auditor: true}, policy.Roles{Operator: true}
 	h.tryAll(t, map[string]role{
-		"a stranger in the group of auditors":  {guest: h.through(t, p, "sam", []string{"all", "audit"}), roles: auditor, stranger: true},
-		"a stranger in the group of operators": {guest: h.through(t, p, "sam", "platform"), roles: operator, stranger: true},
-		"somebody whose group is alike":        {guest: h.through(t, p, "sam", []string{"Audit", "audit ", "platform-x"}), stranger: true},
-		"somebody with a claim of no use":      {guest: h.through(t, p, "bo", map[string]any{"audit": true})},
-		"an auditor of the configuration":      {guest: h.through(t, p, "vera", nil), roles: auditor},
+		"a stranger in the group of auditors":  {guest: h.logInWithGroups(t, p, "sam", []string{"all", "audit"}), roles: auditor, stranger: true},
+		"a stranger in the group of operators": {guest: h.logInWithGroups(t, p, "sam", "platform"), roles: operator, stranger: true},
+		"a person with similar groups":         {guest: h.logInWithGroups(t, p, "sam", []string{"Audit", "audit ", "platform-x"}), stranger: true},
+		"a person with an unusable claim":      {guest: h.logInWithGroups(t, p, "bo", map[string]any{"audit": true})},
+		"an auditor of the configuration":      {guest: h.logInWithGroups(t, p, "vera", nil), roles: auditor},
 	})
 }
 
-func TestARoleOfALoginLastsAsLongAsItsProviderSaysSo(t *testing.T) {
+func TestClaimedRoleFollowsProvider(t *testing.T) {
 	t.Parallel()
 	h, p, text := setupRoles(t)
-	sam := h.through(t, p, "sam", []string{"audit"})
+	sam := h.logInWithGroups(t, p, "sam", []string{"audit"})
 	require.Equal(t, http.StatusOK, sam.get("/console/audit").status)
 	age := func() {
 		_, err := h.pool.Exec(t.Context(), `UPDATE console_sessions SET created_at = created_at - interval '61 minutes' WHERE ended_at IS NULL`)
@@ -61,14 +61,14 @@ func TestARoleOfALoginLastsAsLongAsItsProviderSaysSo(t *testing.T) {
 	require.Contains(t, late.body, "This action needs a recent login")
 	require.Contains(t, late.body, "&amp;to=%2Fconsole%2Fpolicies\">Log in again", "and back to the form")
 	require.Equal(t, http.StatusOK, sam.get("/console/audit").status, "the provider said it again on the way")
-	require.Contains(t, strings.Join(h.noted(t, "person/sam"), "\n"), "they logged in again")
+	require.Contains(t, strings.Join(h.serviceEvents(t, "person/sam"), "\n"), "they logged in again")
 
 	p.set("sam@example.com", map[string]any{"groups": []string{"all"}})
 	require.Equal(t, http.StatusOK, sam.get("/console/audit").status, "within the hour")
 	age()
 	require.Equal(t, http.StatusForbidden, sam.get("/console/audit").status, "it does not say so any more")
 
-	sam = h.through(t, p, "sam", []string{"audit"})
+	sam = h.logInWithGroups(t, p, "sam", []string{"audit"})
 	h.reload(t, strings.Replace(text, "auditors: [audit], ", "", 1))
 	require.Equal(t, http.StatusForbidden, sam.get("/console/audit").status, "the configuration does not say so any more")
 }

@@ -6,115 +6,116 @@ import (
 	"slices"
 )
 
-// who is whom a page is for.
-type who string
+// audience is the kind of visitor that a route admits.
+type audience string
 
 const (
-	// anybody need not be logged in.
-	anybody who = "anybody"
-	// person is everybody whom the configuration knows. What they may see of tickets is found
-	// out for each one.
-	person who = "person"
+	// public needs no login.
+	public audience = "public"
+	// loggedIn is any logged-in person. The handler checks access to each ticket.
+	loggedIn audience = "logged in"
 	// providerLogin is a person who did not log in from Slack. It guards actions that Slack does not offer.
-	providerLogin who = "provider login"
-	// overseer is an auditor or an operator: they may read everything.
-	overseer who = "overseer"
-	// operator may set right what went wrong.
-	operator who = "operator"
+	providerLogin audience = "provider login"
+	// auditor is an auditor or an operator. Both may read everything.
+	auditor audience = "auditor"
+	// operator is a person with the operator role.
+	operator audience = "operator"
 )
 
 // route is one address of the console.
 type route struct {
 	method, pattern string
-	who             who
+	audience        audience
 	serve           func(*visit) error
-	// live says that the answer lasts as long as its reader stays.
+	// live is true for a streamed response, which has no deadline.
 	live bool
 }
 
-// routes is the one place that says what there is and whom it is for.
+// routes lists every route and who may use it.
 var routes = []route{
-	{http.MethodGet, "/console", anybody, (*visit).begin, false},
-	{http.MethodGet, "/console/{$}", person, (*visit).inbox, false},
-	{http.MethodPost, "/console/{$}", person, (*visit).decideBatch, false},
-	{http.MethodGet, "/console/t/{id}", person, (*visit).ticket, false},
-	{http.MethodGet, "/console/t/{id}/live", person, (*visit).live, true},
+	{http.MethodGet, "/console", public, (*visit).redirectHome, false},
+	{http.MethodGet, "/console/{$}", loggedIn, (*visit).inbox, false},
+	{http.MethodPost, "/console/{$}", loggedIn, (*visit).decideBatch, false},
+	{http.MethodGet, "/console/t/{id}", loggedIn, (*visit).ticket, false},
+	{http.MethodGet, "/console/t/{id}/live", loggedIn, (*visit).live, true},
 	{http.MethodGet, "/console/t/{id}/result", providerLogin, (*visit).result, false},
-	{http.MethodGet, "/console/t/{id}/shown/{hash}", overseer, (*visit).shown, false},
-	{http.MethodPost, "/console/t/{id}/decide", person, (*visit).decide, false},
-	{http.MethodPost, "/console/t/{id}/ask", person, (*visit).ask, false},
-	{http.MethodPost, "/console/t/{id}/answer", person, (*visit).answer, false},
+	{http.MethodGet, "/console/t/{id}/shown/{hash}", auditor, (*visit).showRendering, false},
+	{http.MethodPost, "/console/t/{id}/decide", loggedIn, (*visit).decide, false},
+	{http.MethodPost, "/console/t/{id}/ask", loggedIn, (*visit).ask, false},
+	{http.MethodPost, "/console/t/{id}/answer", loggedIn, (*visit).answer, false},
 	{http.MethodPost, "/console/t/{id}/cancel", providerLogin, (*visit).cancel, false},
-	{http.MethodPost, "/console/t/{id}/revoke", person, (*visit).revoke, false},
-	{http.MethodGet, "/console/t/{id}/change", providerLogin, (*visit).changing, false},
+	{http.MethodPost, "/console/t/{id}/revoke", loggedIn, (*visit).revoke, false},
+	{http.MethodGet, "/console/t/{id}/change", providerLogin, (*visit).editCall, false},
 	{http.MethodPost, "/console/t/{id}/change", providerLogin, (*visit).change, false},
-	{http.MethodPost, "/console/t/{id}/resolve", person, (*visit).resolve, false},
-	{http.MethodGet, "/console/audit", overseer, (*visit).records, false},
-	{http.MethodGet, "/console/audit/events.csv", overseer, (*visit).recordsFile, true},
-	{http.MethodGet, "/console/audit/receipt", person, (*visit).receipt, false},
-	{http.MethodPost, "/console/audit/receipt", person, (*visit).receipt, false},
-	{http.MethodGet, "/console/policies", overseer, (*visit).policies, false},
-	{http.MethodPost, "/console/policies", overseer, (*visit).policies, false},
-	{http.MethodGet, "/console/policies/backtest", overseer, (*visit).backtest, false},
-	{http.MethodPost, "/console/policies/backtest", overseer, (*visit).backtest, false},
-	{http.MethodGet, "/console/operations", overseer, (*visit).operations, false},
+	{http.MethodPost, "/console/t/{id}/resolve", loggedIn, (*visit).resolve, false},
+	{http.MethodGet, "/console/audit", auditor, (*visit).searchAudit, false},
+	{http.MethodGet, "/console/audit/events.csv", auditor, (*visit).exportAudit, true},
+	{http.MethodGet, "/console/audit/receipt", loggedIn, (*visit).receipt, false},
+	{http.MethodPost, "/console/audit/receipt", loggedIn, (*visit).receipt, false},
+	{http.MethodGet, "/console/policies", auditor, (*visit).policies, false},
+	{http.MethodPost, "/console/policies", auditor, (*visit).policies, false},
+	{http.MethodGet, "/console/policies/backtest", auditor, (*visit).backtest, false},
+	{http.MethodPost, "/console/policies/backtest", auditor, (*visit).backtest, false},
+	{http.MethodGet, "/console/operations", auditor, (*visit).operations, false},
 	{http.MethodGet, "/console/river/", operator, (*visit).river, false},
 	{http.MethodPost, "/console/operations/calls", operator, (*visit).switchCalls, false},
 	{http.MethodPost, "/console/operations/receivers/{id}", operator, (*visit).switchEndpoint, false},
 	{http.MethodPost, "/console/operations/deliveries/{id}", operator, (*visit).redeliver, false},
-	{http.MethodGet, "/console/figures", overseer, (*visit).figures, false},
-	{http.MethodPost, "/console/t/{id}/sign", person, (*visit).sign, false},
-	{http.MethodGet, "/console/passkeys", person, (*visit).passkeys, false},
-	{http.MethodPost, "/console/passkeys/begin", person, (*visit).beginPasskey, false},
-	{http.MethodPost, "/console/passkeys/add", person, (*visit).addPasskey, false},
+	{http.MethodGet, "/console/figures", auditor, (*visit).figures, false},
+	{http.MethodPost, "/console/t/{id}/sign", loggedIn, (*visit).sign, false},
+	{http.MethodGet, "/console/passkeys", loggedIn, (*visit).passkeys, false},
+	{http.MethodPost, "/console/passkeys/begin", loggedIn, (*visit).beginPasskey, false},
+	{http.MethodPost, "/console/passkeys/add", loggedIn, (*visit).addPasskey, false},
 	{http.MethodPost, "/console/passkeys/confirm", operator, (*visit).confirmPasskey, false},
 	{http.MethodPost, "/console/passkeys/revoke", providerLogin, (*visit).revokePasskey, false},
-	{http.MethodGet, "/console/slack", person, (*visit).slack, false},
-	{http.MethodGet, "/console/slack/link/{token}", providerLogin, (*visit).offered, false},
+	{http.MethodGet, "/console/slack", loggedIn, (*visit).slack, false},
+	{http.MethodGet, "/console/slack/link/{token}", providerLogin, (*visit).showLink, false},
 	{http.MethodPost, "/console/slack/link/{token}", providerLogin, (*visit).link, false},
 	{http.MethodPost, "/console/slack/confirm", operator, (*visit).confirmLink, false},
 	{http.MethodPost, "/console/slack/unlink", providerLogin, (*visit).unlink, false},
-	{http.MethodGet, "/console/you", person, (*visit).you, false},
-	{http.MethodPost, "/console/you/end", person, (*visit).endSession, false},
-	{http.MethodPost, "/console/logout", person, (*visit).logout, false},
-	{http.MethodGet, "/console/login", anybody, (*visit).login, false},
-	{http.MethodPost, "/console/login", anybody, (*visit).choose, false},
-	{http.MethodGet, "/console/login/slack", anybody, (*visit).showSlackLogin, false},
-	{http.MethodPost, "/console/login/slack", anybody, (*visit).useSlackLogin, false},
-	{http.MethodGet, "/console/login/at", anybody, (*visit).leave, false},
-	{http.MethodGet, "/console/login/return", anybody, (*visit).comeBack, false},
+	{http.MethodGet, "/console/you", loggedIn, (*visit).account, false},
+	{http.MethodPost, "/console/you/end", loggedIn, (*visit).endSession, false},
+	{http.MethodPost, "/console/logout", loggedIn, (*visit).logout, false},
+	{http.MethodGet, "/console/login", public, (*visit).login, false},
+	{http.MethodPost, "/console/login", public, (*visit).demoLogin, false},
+	{http.MethodGet, "/console/login/slack", public, (*visit).showSlackLogin, false},
+	{http.MethodPost, "/console/login/slack", public, (*visit).useSlackLogin, false},
+	{http.MethodGet, "/console/login/at", public, (*visit).beginLogin, false},
+	{http.MethodGet, "/console/login/return", public, (*visit).finishLogin, false},
 }
 
-// menuItem is a page that the menu leads to.
+// menuItem is a link in the menu.
 type menuItem struct {
 	Path, Name string
-	who        who
+	audience   audience
 }
 
-// menu is the menu, for those whom its pages are for.
+// menu lists the links. A visitor sees only those that they may open.
 var menu = []menuItem{
-	{"/console/", "Inbox", person},
-	{"/console/audit", "Audit", overseer},
-	{"/console/policies", "Policies", overseer},
-	{"/console/operations", "Operations", overseer},
-	{"/console/figures", "Figures", overseer},
+	{"/console/", "Inbox", loggedIn},
+	{"/console/audit", "Audit", auditor},
+	{"/console/policies", "Policies", auditor},
+	{"/console/operations", "Operations", auditor},
+	{"/console/figures", "Figures", auditor},
 }
 
-// menuOf is the menu as a person sees it.
+// menuOf returns the visitor's menu. It includes the pages that a new login would unlock.
 func (v *visit) menuOf() []menuItem {
-	return slices.DeleteFunc(slices.Clone(menu), func(m menuItem) bool { return !v.may(m.who) && (m.who != overseer || !v.promised.Oversee()) })
+	return slices.DeleteFunc(slices.Clone(menu), func(m menuItem) bool {
+		return !v.may(m.audience) && (m.audience != auditor || !v.claimedRoles.Oversee())
+	})
 }
 
-// may reports whether a page is for whoever visits.
-func (v *visit) may(w who) bool {
+// may reports whether the visitor is among w.
+func (v *visit) may(w audience) bool {
 	switch w {
-	case anybody:
+	case public:
 		return true
-	case person:
+	case loggedIn:
 		return v.name != ""
 	case providerLogin:
 		return v.name != "" && !v.session.FromSlack()
-	case overseer:
+	case auditor:
 		return v.name != "" && v.roles.Oversee()
 	case operator:
 		return v.name != "" && v.roles.Operator
@@ -122,7 +123,7 @@ func (v *visit) may(w who) bool {
 	return false
 }
 
-// originOf is the scheme and host of a URL of the configuration, which has been checked.
+// originOf returns the scheme and host of a URL that the configuration has validated.
 func originOf(raw string) string {
 	u, err := url.Parse(raw)
 	if err != nil {

@@ -20,16 +20,14 @@ import (
 )
 
 const (
-	// sessionLife is how long somebody is logged in at most, sessionIdle how long without
-	// coming back.
+	// sessionLife is the longest life of a session, and sessionIdle the longest time without a request.
 	sessionLife = 12 * time.Hour
 	sessionIdle = 2 * time.Hour
-	// formsLife is how long a browser keeps what it has to show, whose second half is good for longer than a session.
-	formsLife = 30 * 24 * time.Hour
+	// cookieLife is the life of the session cookie. It outlives the session, because it also holds the form secret.
+	cookieLife = 30 * 24 * time.Hour
 )
 
-// cookie is the name of what the browser holds. The prefix has browsers refuse it from
-// anywhere but this very host, over https.
+// cookie returns a cookie's full name. With the __Host- prefix, browsers accept it only from this host over https.
 func (s *Console) cookie(name string) string {
 	if s.secure {
 		return "__Host-countersign-" + name
@@ -37,35 +35,34 @@ func (s *Console) cookie(name string) string {
 	return "countersign-" + name
 }
 
-// setCookie gives the browser something to hold for a while; a negative age takes it back.
+// setCookie sets a cookie. A negative age deletes it.
 func (v *visit) setCookie(name, value string, age time.Duration) {
-	http.SetCookie(v.w, &http.Cookie{ //nolint:gosec // Secure wherever the address is one of https
+	http.SetCookie(v.w, &http.Cookie{ //nolint:gosec // Secure is set if the public URL uses https
 		Name: v.cookie(name), Value: value, Path: "/", MaxAge: int(age / time.Second), Secure: v.secure, HttpOnly: true,
-		// Lax, not Strict: people come by the links on cards in Slack.
+		// Lax, not Strict, because approvers follow links from cards in Slack.
 		SameSite: http.SameSiteLaxMode,
 	})
 }
 
-// newToken is 256 random bits that nobody guesses.
+// newToken returns 256 random bits.
 func newToken() string {
 	var b [32]byte
 	rand.Read(b[:])
 	return base64.RawURLEncoding.EncodeToString(b[:])
 }
 
-// derive makes something out of a token that does not tell the token.
+// derive returns a value for one purpose that does not reveal the token.
 func derive(purpose, token string) string {
 	sum := sha256.Sum256([]byte("countersign/console/" + purpose + "\x00" + token))
 	return base64.RawURLEncoding.EncodeToString(sum[:])
 }
 
-// recognise finds out who is logged in. Whoever the configuration in force does not know any
-// more, or knows to be inactive, is out at once, and so is who logged in by an account that is
-// not theirs any more.
-func (v *visit) recognise() error {
+// loadSession loads the visitor's session and roles. It ends the session if the person was removed or is inactive, or if
+// the login account no longer belongs to them.
+func (v *visit) loadSession() error {
 	held, err := v.r.Cookie(v.cookie("session"))
 	if err != nil || held.Value == "" || len(held.Value) > 300 {
-		return nil //nolint:nilerr // no cookie is nobody
+		return nil //nolint:nilerr // without a cookie, the visitor is not logged in
 	}
 	hash := sha256.Sum256([]byte(held.Value))
 	x, err := v.c.Store.SessionByToken(v.ctx(), hash[:], sessionIdle)
@@ -88,44 +85,44 @@ func (v *visit) recognise() error {
 			return err
 		}
 	}
-	if why := v.over(x); why != "" {
+	if why := v.sessionRefusal(x); why != "" {
 		if newer, err := v.c.Store.NewerConfigs(v.ctx(), v.config.Digest); err != nil || len(newer) > 0 {
-			return err // they may have been added there: nobody here, and in again at the next process
+			return err // a newer configuration may list the person, so the session stays for other processes
 		}
 		v.setCookie("session", "", -time.Second)
 		_, err := v.c.Store.EndSessions(v.ctx(), x.Person, x.ID, approvals.Actor{Kind: approvals.ActorPolicy, Name: "console", Via: "console"}, why)
 		return err
 	}
-	v.name, v.session, v.token = x.Person, x, forms+"."+x.Person
+	v.name, v.session, v.csrfSeed = x.Person, x, forms+"."+x.Person
 	v.roles = v.config.Roles(x.Person)
-	v.promised = v.roles.And(v.config.LoginRoles(x.Issuer).Of(x.Claimed))
-	if !v.outdated() {
-		v.roles = v.promised
+	v.claimedRoles = v.roles.And(v.config.LoginRoles(x.Issuer).Of(x.Claimed))
+	if !v.rolesExpired() {
+		v.roles = v.claimedRoles
 	}
 	if v.now.Sub(x.SeenAt) < 30*time.Second {
-		return nil // it notes the minute
+		return nil // the last use is recorded only to the minute
 	}
 	return v.c.Store.TouchSession(v.ctx(), x.ID)
 }
 
-// claimLife is how long the word of an identity provider gives somebody a role.
+// claimLife is how long a role from an identity provider's claim is valid.
 const claimLife = time.Hour
 
-// outdated reports whether somebody's provider has to be asked again which roles they have.
-func (v *visit) outdated() bool {
+// rolesExpired reports whether the roles from the login's claims have expired.
+func (v *visit) rolesExpired() bool {
 	return v.session.How == "login" && v.config.LoginRoles(v.session.Issuer) != nil && v.now.Sub(v.session.CreatedAt) >= claimLife
 }
 
-// renewable reports whether it could be the age of a login that keeps its person from what they
-// want to see. Only a whole page can lead to a provider and back.
+// renewable reports whether a new login might fix err by renewing the roles. Only a page navigation can be redirected
+// to the provider and back.
 func (v *visit) renewable(err error) bool {
 	mode := v.r.Header.Get("Sec-Fetch-Mode")
-	return v.outdated() && v.offers(v.session.Issuer) && v.r.Method == http.MethodGet && (mode == "" || mode == "navigate") &&
-		(errors.Is(err, errNotForYou) || errors.Is(err, errOutdated) || errors.Is(err, errNoTicket) || errors.Is(err, errNoResult))
+	return v.rolesExpired() && v.hasProvider(v.session.Issuer) && v.r.Method == http.MethodGet && (mode == "" || mode == "navigate") &&
+		(errors.Is(err, errForbidden) || errors.Is(err, errRolesExpired) || errors.Is(err, errNoTicket) || errors.Is(err, errNoResult))
 }
 
-// over says why a session does not count under the configuration in force, "" when it does.
-func (v *visit) over(x db.Session) string {
+// sessionRefusal says why a session is not valid under the current configuration, or returns "".
+func (v *visit) sessionRefusal(x db.Session) string {
 	dir := v.config.Directory()
 	if _, known := dir.People[x.Person]; !known {
 		return "the person is no longer in the configuration"
@@ -148,12 +145,13 @@ func (v *visit) over(x db.Session) string {
 	return ""
 }
 
-// open logs somebody in and leads them on. The token is new each time, so that nobody can have
-// put it there before.
-func (v *visit) open(x db.Session, to string) error { return v.openWith(x, to, v.c.Store.OpenSession) }
+// openSession creates a session and redirects. The token is always new, which prevents session fixation.
+func (v *visit) openSession(x db.Session, to string) error {
+	return v.openSessionWith(x, to, v.c.Store.OpenSession)
+}
 
-// openWith is open with another way to store the session.
-func (v *visit) openWith(x db.Session, to string, store func(context.Context, db.Session, []byte, time.Duration) (db.Session, error)) error {
+// openSessionWith is openSession with another way to store the session.
+func (v *visit) openSessionWith(x db.Session, to string, store func(context.Context, db.Session, []byte, time.Duration) (db.Session, error)) error {
 	if v.name != "" {
 		if _, err := v.c.Store.EndSessions(v.ctx(), v.name, v.session.ID, v.actor(), "they logged in again"); err != nil {
 			return err
@@ -163,19 +161,19 @@ func (v *visit) openWith(x db.Session, to string, store func(context.Context, db
 	if err != nil {
 		return fmt.Errorf("log in: %w", err)
 	}
-	token += "." + v.forms()
+	token += "." + v.formSecret()
 	hash := sha256.Sum256([]byte(token))
 	x.Address, x.Browser = v.address(), browserOf(v.r.UserAgent())
 	if _, err := store(v.ctx(), x, hash[:], sessionLife); err != nil {
 		return fmt.Errorf("log in: %w", err)
 	}
-	v.setCookie("session", token, formsLife)
-	return v.redirect(ours(to))
+	v.setCookie("session", token, cookieLife)
+	return v.redirect(localPath(to))
 }
 
-// forms is what the forms of a browser are known by, together with who is logged in. It outlives sessions, and so do the pages
-// that are open in other tabs: once their reader has logged in again, their buttons work as before.
-func (v *visit) forms() string {
+// formSecret returns the browser's form secret. The CSRF token is derived from it and the person's name. It outlives the
+// session, so that forms in other tabs work after a new login.
+func (v *visit) formSecret() string {
 	fresh := newToken()
 	if held, err := v.r.Cookie(v.cookie("session")); err == nil {
 		if _, kept, _ := strings.Cut(held.Value, "."); len(kept) == len(fresh) {
@@ -189,40 +187,38 @@ func (v *visit) address() string {
 	return v.config.Server.ClientAddress(v.r.RemoteAddr, v.r.Header.Values("X-Forwarded-For"))
 }
 
-// browserOf makes of what a browser says of itself a text to tell it from others.
+// browserOf escapes and shortens a User-Agent.
 func browserOf(agent string) string {
 	const most = 200
 	agent = render.Spelled(strings.Join(strings.Fields(agent), " "))
 	return agent[:min(len(agent), most)]
 }
 
-// maxForm bounds what a form can hold, in bytes as browsers write them; every text in it has a
-// limit of its own, which is to be reached before.
+// maxForm bounds an encoded form, in bytes. It is large enough that the limits of single fields are reached first.
 const maxForm = 256 << 10
 
-// maxOverseen is that of those who oversee, and bring whole configurations.
-const maxOverseen = 4 << 20
+// maxAuditorForm is the bound for auditors and operators, who paste whole configurations.
+const maxAuditorForm = 4 << 20
 
-// strangersForms is how many forms of people who are not logged in are read at once. They are read so that whoever was
-// logged in until a moment ago gets back what they typed; anybody can send them, slowly and any number at a time.
-const strangersForms = 64
+// maxAnonymousForms bounds the forms of logged-out visitors that are read at once. They are read so that a visitor whose
+// session has just ended gets their text back. Anyone can send them, slowly and in any number.
+const maxAnonymousForms = 64
 
-// meant makes sure that a request that changes something was meant by the person whose session
-// it uses: it comes from a page of ours, and knows what only those pages say.
-func (v *visit) meant(r route) error {
+// checkForm parses a form and protects it from CSRF. It must come from this origin and have the session's token.
+func (v *visit) checkForm(r route) error {
 	if err := v.origin.Check(v.r); err != nil {
-		return v.foreign("it came from another site")
+		return v.refuseForged("it came from another site")
 	}
 	limit := int64(maxForm)
-	if r.who == overseer && v.may(overseer) {
-		limit = maxOverseen
+	if r.audience == auditor && v.may(auditor) {
+		limit = maxAuditorForm
 	}
 	if v.name == "" {
 		select {
-		case v.reading <- struct{}{}:
-			defer func() { <-v.reading }()
+		case v.anonymousForms <- struct{}{}:
+			defer func() { <-v.anonymousForms }()
 		default:
-			return errNobody
+			return errLoggedOut
 		}
 	}
 	v.r.Body = http.MaxBytesReader(v.w, v.r.Body, limit)
@@ -234,37 +230,37 @@ func (v *visit) meant(r route) error {
 	case err != nil:
 		return errForm
 	}
-	if r.who == anybody || v.name == "" { // there is no session to be misused
+	if r.audience == public || v.name == "" { // there is no session to misuse
 		return nil
 	}
 	if subtle.ConstantTimeCompare([]byte(v.r.PostFormValue("csrf")), []byte(v.csrf())) != 1 {
-		return v.foreign("it has no valid CSRF token")
+		return v.refuseForged("it has no valid CSRF token")
 	}
 	return nil
 }
 
-// csrf is what the forms of this session carry.
+// csrf returns the session's CSRF token.
 func (v *visit) csrf() string {
-	if v.token == "" {
+	if v.csrfSeed == "" {
 		return ""
 	}
-	return derive("csrf", v.token)
+	return derive("csrf", v.csrfSeed)
 }
 
-// foreign refuses a request that somebody's browser was made to send, and writes that down.
-func (v *visit) foreign(why string) error {
+// refuseForged refuses and audits a forged request.
+func (v *visit) refuseForged(why string) error {
 	if v.name != "" {
 		facts := map[string]string{"session": v.session.ID, "path": v.r.URL.Path, "why": why, "origin": render.Spelled(cut(v.r.Header.Get("Origin"), 200))}
 		if err := v.c.Store.NoteServiceEvent(v.ctx(), "person/"+v.name, "request.forged", v.actor(), facts); err != nil {
 			return err
 		}
 	}
-	return errForeign
+	return errForged
 }
 
 func cut(s string, most int) string { return strings.ToValidUTF8(s[:min(len(s), most)], "") }
 
-// endSession ends a session of the visitor's own, or all of them.
+// endSession ends one of the visitor's sessions, or all of them.
 func (v *visit) endSession() error {
 	id := v.r.PostFormValue("session")
 	switch id {
@@ -300,7 +296,7 @@ func (v *visit) sessions() ([]db.Session, error) {
 	return slices.DeleteFunc(all, func(x db.Session) bool { return v.session.FromSlack() && !x.FromSlack() }), err
 }
 
-// logout ends the session that it comes with.
+// logout ends the current session.
 func (v *visit) logout() error {
 	if _, err := v.c.Store.EndSessions(v.ctx(), v.name, v.session.ID, v.actor(), "they logged out"); err != nil {
 		return err

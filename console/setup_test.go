@@ -66,41 +66,40 @@ rules:
     stages: [{name: two, need: [{from: [security], approvals: 2}], notify: {channel: "#c"}}]
 `
 
-// realTime is the clock of these tests: how long a session lasts, the database judges by its own.
-func realTime() time.Time { return time.Now() } //nolint:forbidigo // as above
+// realTime is the tests' clock. It must be real, because the database expires sessions by its own clock.
+func realTime() time.Time { return time.Now() } //nolint:forbidigo // see above
 
-// checkCall is what a call is held against before it can be sent.
+// checkCall validates a call as the service does.
 func checkCall(path, rawQuery string, _ []approvals.Header) error {
 	return errors.Join(egress.CheckPath(path), egress.CheckQuery(rawQuery))
 }
 
-// clientSecret is the console's at the identity provider of the tests.
+// clientSecret is the console's secret at the test provider.
 const clientSecret = "shared-with-the-provider"
 
-// fingerprintKey is the install's.
 var fingerprintKey = []byte("0123456789abcdef")
 
-// house is a console on a database of its own.
-type house struct {
+// fixture is a console with its own database.
+type fixture struct {
 	url   string
 	pool  *pgxpool.Pool
 	store *db.Store
 	pages *console.Console
-	// callback is where the outcomes of calls are sent. Nil: nowhere.
+	// callback is given to each submitted call. Nil: none.
 	callback *approvals.Callback
 
 	mu     sync.Mutex
 	config *policy.Config
 }
 
-func (h *house) policy() *policy.Config {
+func (h *fixture) policy() *policy.Config {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.config
 }
 
-// reload puts another configuration in force.
-func (h *house) reload(t *testing.T, text string) {
+// reload replaces the configuration.
+func (h *fixture) reload(t *testing.T, text string) {
 	t.Helper()
 	c, err := policy.Parse("test.yaml", []byte(text), func(string) string { return clientSecret })
 	require.NoError(t, err, "load the configuration")
@@ -109,13 +108,13 @@ func (h *house) reload(t *testing.T, text string) {
 	h.config = c
 }
 
-func setup(t *testing.T, change ...func(*house, *console.Config)) *house {
+func setup(t *testing.T, change ...func(*fixture, *console.Config)) *fixture {
 	t.Helper()
-	h := &house{pool: dbtest.Pool(t)}
+	h := &fixture{pool: dbtest.Pool(t)}
 	h.store = dbtest.Store(t, h.pool, &dbtest.Outbox{})
 	h.reload(t, configuration)
 	server := httptest.NewUnstartedServer(nil)
-	h.url = strings.Replace("http://"+server.Listener.Addr().String(), "127.0.0.1", "localhost", 1) // passkeys want a name
+	h.url = strings.Replace("http://"+server.Listener.Addr().String(), "127.0.0.1", "localhost", 1) // passkeys need a domain name
 	c := console.Config{
 		Store: h.store, Policy: h.policy, Now: realTime, CheckCall: checkCall, PublicURL: h.url, FingerprintKey: fingerprintKey, Choice: true,
 		Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
@@ -133,14 +132,14 @@ func setup(t *testing.T, change ...func(*house, *console.Config)) *house {
 	return h
 }
 
-// submit asks for a call as payroll and returns its ticket.
-func (h *house) submit(t *testing.T, path, body string) approvals.Ticket {
+// submit submits a call as payroll and returns its ticket.
+func (h *fixture) submit(t *testing.T, path, body string) approvals.Ticket {
 	t.Helper()
 	return h.submitFor(t, "", path, body)
 }
 
-// submitFor does so on behalf of somebody.
-func (h *house) submitFor(t *testing.T, person, path, body string) approvals.Ticket {
+// submitFor is submit on behalf of a person.
+func (h *fixture) submitFor(t *testing.T, person, path, body string) approvals.Ticket {
 	t.Helper()
 	id, err := uuid.NewV7()
 	require.NoError(t, err, "make an id")
@@ -160,15 +159,15 @@ func (h *house) submitFor(t *testing.T, person, path, body string) approvals.Tic
 	return res.Ticket
 }
 
-func (h *house) ticket(t *testing.T, id string) approvals.Ticket {
+func (h *fixture) ticket(t *testing.T, id string) approvals.Ticket {
 	t.Helper()
 	out, err := h.store.Ticket(t.Context(), db.Ref{ID: id})
 	require.NoError(t, err, "read ticket %s", id)
 	return out
 }
 
-// noted lists the service events of a stream, as type and data.
-func (h *house) noted(t *testing.T, stream string) (out []string) {
+// serviceEvents lists the service events of a stream, as type and data.
+func (h *fixture) serviceEvents(t *testing.T, stream string) (out []string) {
 	t.Helper()
 	rows, err := h.pool.Query(t.Context(), `SELECT type || ' ' || data::text FROM service_events WHERE stream = $1 ORDER BY id`, stream)
 	require.NoError(t, err, "read the events of %s", stream)
@@ -182,32 +181,32 @@ func (h *house) noted(t *testing.T, stream string) (out []string) {
 	return out
 }
 
-// guest is a browser without a window.
-type guest struct {
+// browser is an HTTP client with cookies and a CSRF token.
+type browser struct {
 	t    *testing.T
-	h    *house
+	h    *fixture
 	http *http.Client
 	csrf string
 }
 
-// answer is a page as it came.
-type answer struct {
+// response is a page's response, after redirects.
+type response struct {
 	status int
 	header http.Header
 	body   string
 	url    string
 }
 
-// visitor opens a browser in which nobody is logged in.
-func (h *house) visitor(t *testing.T) *guest {
+// visitor returns a client that is not logged in.
+func (h *fixture) visitor(t *testing.T) *browser {
 	t.Helper()
 	jar, err := cookiejar.New(nil)
 	require.NoError(t, err, "make a cookie jar")
-	return &guest{t: t, h: h, http: &http.Client{Jar: jar, Timeout: 30 * time.Second}}
+	return &browser{t: t, h: h, http: &http.Client{Jar: jar, Timeout: 30 * time.Second}}
 }
 
-// as opens a browser in which somebody is logged in.
-func (h *house) as(t *testing.T, name string) *guest {
+// as returns a client that is logged in as a person.
+func (h *fixture) as(t *testing.T, name string) *browser {
 	t.Helper()
 	g := h.visitor(t)
 	got := g.post("/console/login", url.Values{"person": {name}})
@@ -216,13 +215,13 @@ func (h *house) as(t *testing.T, name string) *guest {
 	return g
 }
 
-func (g *guest) get(path string) answer {
+func (g *browser) get(path string) response {
 	g.t.Helper()
 	return g.send(http.MethodGet, path, nil, nil)
 }
 
 // post sends a form with the token of the page seen last.
-func (g *guest) post(path string, form url.Values) answer {
+func (g *browser) post(path string, form url.Values) response {
 	g.t.Helper()
 	if !form.Has("csrf") && g.csrf != "" {
 		form.Set("csrf", g.csrf)
@@ -232,7 +231,7 @@ func (g *guest) post(path string, form url.Values) answer {
 
 var tokenOf = regexp.MustCompile(`name="csrf" value="([^"]+)"`)
 
-func (g *guest) send(method, path string, form url.Values, header http.Header) answer {
+func (g *browser) send(method, path string, form url.Values, header http.Header) response {
 	g.t.Helper()
 	if !strings.HasPrefix(path, "http") {
 		path = g.h.url + path
@@ -253,13 +252,13 @@ func (g *guest) send(method, path string, form url.Values, header http.Header) a
 	if m := tokenOf.FindSubmatch(body); m != nil {
 		g.csrf = string(m[1])
 	}
-	return answer{status: resp.StatusCode, header: resp.Header, body: string(body), url: resp.Request.URL.RequestURI()}
+	return response{status: resp.StatusCode, header: resp.Header, body: string(body), url: resp.Request.URL.RequestURI()}
 }
 
 var fieldOf = regexp.MustCompile(`<input type="hidden" name="([a-z]+)" value="([^"]*)">`)
 
-// form is the decision form of a ticket's page, as it stands there.
-func (g *guest) form(id string) url.Values {
+// form returns the hidden fields of a ticket's decision form.
+func (g *browser) form(id string) url.Values {
 	g.t.Helper()
 	page := g.get("/console/t/" + id)
 	id, _, _ = strings.Cut(id, "?")

@@ -49,13 +49,13 @@ func (v *visit) useSlackLogin() error {
 	if v.config, err = v.c.SlackFacts(v.ctx(), x.Subject); err != nil {
 		return errors.Join(errSlackUnreachable, err)
 	}
-	if why := v.over(x); why != "" {
+	if why := v.sessionRefusal(x); why != "" {
 		return v.refuseLogin(stranger(x.Person), &failure{
 			http.StatusForbidden, "You cannot log in with this Slack account",
 			"The login was refused, because " + why + ". Ask an operator.",
 		}, why)
 	}
-	err = v.openWith(x, v.takeDestination(), func(ctx context.Context, x db.Session, hash []byte, life time.Duration) (db.Session, error) {
+	err = v.openSessionWith(x, v.takeDestination(), func(ctx context.Context, x db.Session, hash []byte, life time.Duration) (db.Session, error) {
 		return v.c.Store.OpenSlackSession(ctx, link, x, hash, life)
 	})
 	if errors.Is(err, &approvals.Error{Code: approvals.CodeNotFound}) {
@@ -79,8 +79,8 @@ func (v *visit) slackLogin(token string) (db.Session, []byte, error) {
 
 // keepDestination remembers the page that the visitor wanted, while they fetch a link from Slack.
 func (v *visit) keepDestination(to string) {
-	if v.c.SlackFacts != nil && to != home && len(to) <= maxTo {
-		v.setCookie("to", base64.RawURLEncoding.EncodeToString([]byte(to)), loginWithin)
+	if v.c.SlackFacts != nil && to != home && len(to) <= maxDestination {
+		v.setCookie("to", base64.RawURLEncoding.EncodeToString([]byte(to)), loginTimeout)
 	}
 }
 
@@ -99,7 +99,7 @@ func (v *visit) takeDestination() string {
 // operators and auditors. If Slack cannot be reached, the last known data is enough to read pages and to log out.
 func (v *visit) loadSlackFacts(x db.Session) error {
 	if v.c.SlackFacts == nil {
-		return nil // over ends the session
+		return nil // sessionRefusal ends the session
 	}
 	users := []string{x.Subject}
 	if v.streaming {

@@ -24,7 +24,7 @@ func (s *sheetView) describe(t approvals.Ticket) {
 	if decoded := display.URL(target); decoded != target {
 		s.Decoded = decoded
 	}
-	if request.Read(call).IsForm() && len(call.Body) <= maxFolded {
+	if request.Read(call).IsForm() && len(call.Body) <= maxTree {
 		s.Form, _ = display.FormFields(call.Body)
 	}
 }

@@ -21,11 +21,11 @@ import (
 	"countersign/internal/render"
 )
 
-// ticketPage is a ticket with all that the visitor may know and do.
+// ticketPage is a ticket with everything that the visitor may see and do.
 type ticketPage struct {
 	ID, Fingerprint, Digest, Rule, Caller, OnBehalf, Upstream string
 	State                                                     approvals.State
-	// OnHold is why the call is not made for now although it is approved.
+	// OnHold is why an approved call is not being sent.
 	OnHold                                     approvals.Hold
 	Version                                    int64
 	Method, Path                               string
@@ -38,87 +38,87 @@ type ticketPage struct {
 
 	// Title is that of the ticket's summary, or "".
 	Title string
-	// Call is what people judge, as it is kept on record; see [sheet]. Folded says that it is
-	// its beginning only, by which nobody can approve.
+	// Call is the rendered sheet, which is stored as evidence. If Folded is true, it shows only the beginning of the
+	// body, and cannot be approved.
 	Call     template.HTML
 	Rendered string
 	Folded   bool
 	Stages   []stageView
 	People   []eligible
 	Question *approvals.Question
-	Timeline []moment
+	Timeline []timelineEntry
 	Result   *approvals.ResultSummary
-	// MayRead says that the visitor may read what the upstream answered.
+	// MayRead is true if the visitor may read the upstream's response.
 	MayRead    bool
 	Callback   approvals.CallbackState
 	Deliveries []db.Delivery
 	Form       form
 	Grant      grantView
 	History    []render.HistoryLine
-	// Notice is what came of a form just now, Trouble why it could not be.
+	// Notice and Trouble say that the form just submitted succeeded or failed.
 	Notice, Trouble string
-	// Decided says that the notice is about a decision: Next is what else waits for the visitor, nil for nothing, Left how
-	// many there are.
+	// Decided is true if the notice is about a decision. Left then counts the other tickets that wait for the visitor,
+	// and Next is the first of them, or nil.
 	Decided bool
 	Next    *item
 	Left    int
-	// Because is what whoever denied it said.
-	Because string
+	// DenialReason is the reason for the denial.
+	DenialReason string
 }
 
-// form is what the visitor can do, and what they have typed already.
+// form is the actions that the visitor may take, and what they have typed.
 type form struct {
 	Decide, Ask, Answer, Cancel, Change, Glass, Resolve bool
-	// Later is a stage to come that asks the visitor, "" for none.
+	// Later is a later stage that asks the visitor, or "".
 	Later string
-	// Why not, where they are asked at all and cannot approve now.
+	// Why says why an approver may deny but not approve.
 	Why string
-	// Obstacle says why nobody can approve it.
+	// Obstacle says why no one can approve the call.
 	Obstacle string
-	// Code says that the last four digits of the fingerprint have to be typed.
+	// Code is true if the last four digits of the fingerprint must be typed.
 	Code bool
-	// Sign says that a yes has to be signed with a passkey, HasKey that the visitor has one.
+	// Sign is true if an approval needs a passkey, and HasKey if the visitor has a confirmed one.
 	Sign, HasKey bool
-	// NeedApprove and NeedDeny say that a comment has to be given.
+	// NeedApprove and NeedDeny are true if that verdict needs a comment.
 	NeedApprove, NeedDeny bool
 	Comment, Text         string
 	Stage                 int
 	Consequence           string
 	// Similar is the code of the chosen terms of a standing approval.
 	Similar string
-	// MayHaveBeenMade says that it may have been approved and made before; see [approvals.Ticket.MayHaveBeenMade].
+	// MayHaveBeenMade warns that the call may have been sent before; see [approvals.Ticket.MayHaveBeenMade].
 	MayHaveBeenMade bool
 }
 
-// stageView is a stage as it is drawn.
+// stageView is a stage's progress.
 type stageView struct {
 	Name         string
 	Number       int
 	Have, Needed int
-	// Done, Now and Bad are how it stands. None: it is yet to come.
+	// Done, Now and Bad mean complete, current and denied. A later stage has none of them.
 	Done, Now, Bad bool
 	Sets           []approvals.SetTally
-	// Denied are those who said no.
+	// Denied names the approvers who denied.
 	Denied      []string
 	Escalations []string
 }
 
-// eligible is somebody who is asked, and whether their approval can count now.
+// eligible is an approver, and whether their approval would count now.
 type eligible struct {
 	Name, For, Reason string
 	Can, You          bool
 }
 
-// ticket shows a ticket. Who may decide on it, and sees all of it here, is on record.
+// ticket shows a ticket's page.
 func (v *visit) ticket() error {
 	t, err := v.ticketOf()
 	if err != nil {
 		return err
 	}
-	return v.show(http.StatusOK, t, form{}, v.noticeOf(t, v.r.URL.Query().Get("done")), "")
+	return v.showTicket(http.StatusOK, t, form{}, v.noticeOf(t, v.r.URL.Query().Get("done")), "")
 }
 
-// notices are what is said once after a form, by the word that its address carries.
+// notices maps the "done" query parameter to the notice after a form.
 var notices = map[string]string{
 	"approve": "Your approval is counted.", "deny": "Denied. Nothing is sent.", "break_glass": "You broke the glass. The call is approved without " +
 		"the other approvals, and the bypass is announced.",
@@ -126,10 +126,10 @@ var notices = map[string]string{
 	"change": "This is the changed call. It replaces the earlier one and needs new approvals.",
 }
 
-// noticeOf is what an address says was done just now. Of a decision it says so only to whoever made it: others may have been
-// given the address.
+// noticeOf returns the notice for the "done" parameter. Only the person who made a decision gets its notice, because
+// the URL may have been shared.
 func (v *visit) noticeOf(t approvals.Ticket, word string) string {
-	if verdictOf(word) && !slices.ContainsFunc(t.Decisions, func(d approvals.Decision) bool { return d.Person == v.name && string(d.Verdict) == word }) {
+	if isVerdict(word) && !slices.ContainsFunc(t.Decisions, func(d approvals.Decision) bool { return d.Person == v.name && string(d.Verdict) == word }) {
 		return ""
 	}
 	if word == string(approvals.Deny) && t.State.Open() {
@@ -138,13 +138,13 @@ func (v *visit) noticeOf(t approvals.Ticket, word string) string {
 	return notices[word]
 }
 
-func verdictOf(word string) bool {
+func isVerdict(word string) bool {
 	return slices.Contains([]approvals.Verdict{approvals.Approve, approvals.Deny, approvals.GlassBroken}, approvals.Verdict(word))
 }
 
-// goOn finds what else waits for somebody who has just decided.
-func (v *visit) goOn(page *ticketPage) error {
-	page.Decided = page.Notice != "" && verdictOf(v.r.URL.Query().Get("done"))
+// addNext adds the next waiting ticket to the page after a decision.
+func (v *visit) addNext(page *ticketPage) error {
+	page.Decided = page.Notice != "" && isVerdict(v.r.URL.Query().Get("done"))
 	if !page.Decided {
 		return nil
 	}
@@ -157,8 +157,8 @@ func (v *visit) goOn(page *ticketPage) error {
 	return err
 }
 
-// because is what whoever denied a ticket said to it.
-func because(t approvals.Ticket) (comment string) {
+// denialReason returns the comment of the last denial of a denied ticket.
+func denialReason(t approvals.Ticket) (comment string) {
 	for _, d := range t.Decisions {
 		if t.State == approvals.Denied && d.Verdict == approvals.Deny {
 			comment = d.Comment
@@ -167,8 +167,8 @@ func because(t approvals.Ticket) (comment string) {
 	return comment
 }
 
-// show renders a ticket, with what was typed where a form could not be taken.
-func (v *visit) show(status int, t approvals.Ticket, typed form, notice, trouble string) error {
+// showTicket renders a ticket's page. typed restores the input of a form that was refused.
+func (v *visit) showTicket(status int, t approvals.Ticket, typed form, notice, trouble string) error {
 	page, body, err := v.ticketPage(t)
 	if err != nil {
 		return err
@@ -179,11 +179,11 @@ func (v *visit) show(status int, t approvals.Ticket, typed form, notice, trouble
 		return err
 	}
 	page.History = render.HistoryLines(history)
-	if err := v.goOn(&page); err != nil {
+	if err := v.addNext(&page); err != nil {
 		return err
 	}
 	if page.Form.Sign {
-		h, err := v.holder(true)
+		h, err := v.passkeyUser(true)
 		if err != nil {
 			return err
 		}
@@ -193,7 +193,7 @@ func (v *visit) show(status int, t approvals.Ticket, typed form, notice, trouble
 	if err := v.render(status, "ticket", page); err != nil {
 		return err
 	}
-	v.viewed(t, page, body)
+	v.recordViewed(t, page, body)
 	return nil
 }
 
@@ -203,12 +203,12 @@ func (v *visit) ticketPage(t approvals.Ticket) (page ticketPage, body []byte, er
 		ID: t.ID, Fingerprint: approvals.Fingerprint(v.c.FingerprintKey, t.Digest), Digest: t.Digest, Rule: t.Plan.Rule, Caller: t.Caller, OnBehalf: t.OnBehalfOf, Upstream: t.Call.Upstream,
 		State: t.State, OnHold: t.OnHold(v.c.Store.Hold()), Version: t.Version, Method: sheet.Method, Path: t.Call.Path, Problem: t.Problem, Stalled: t.Stalled,
 		CreatedAt: t.CreatedAt, ExpiresAt: t.ExpiresAt, ExecuteBy: t.ExecuteBy, NotBefore: t.NotBefore, Supersedes: t.Supersedes, SupersededBy: t.SupersededBy,
-		OverBudget: t.Plan.OverBudget, Metadata: t.Metadata, Question: t.Question, Result: t.Result, Callback: t.CallbackState, Because: because(t), Title: v.withPreview(t).ShownSummary().Title,
+		OverBudget: t.Plan.OverBudget, Metadata: t.Metadata, Question: t.Question, Result: t.Result, Callback: t.CallbackState, DenialReason: denialReason(t), Title: v.withPreview(t).ShownSummary().Title,
 		MayRead: t.Result != nil && (v.mayManage(t) || v.roles.Operator),
 		Stages:  v.stages(t), People: v.people(t), Form: v.form(t, sheet),
 	}
-	if page.Folded = heavy(sheet) && v.r.FormValue("all") == ""; page.Folded {
-		page.Call, err = v.begins(t, sheet)
+	if page.Folded = isLong(sheet) && v.r.FormValue("all") == ""; page.Folded {
+		page.Call, err = v.foldedSheet(t, sheet)
 	} else {
 		page.Call, body, page.Rendered, err = v.sheet(t, sheet)
 	}
@@ -230,13 +230,13 @@ func (v *visit) ticketPage(t approvals.Ticket) (page ticketPage, body []byte, er
 // view returns what the call is laid out from, as for a card in Slack.
 func (v *visit) view(t approvals.Ticket) render.View { return v.user().View(t, t.Stage, v.now) }
 
-// sheetView is what the sheet of a call is rendered from: the same for the same ticket,
-// whoever looks at it and whenever, so that its hash says what was shown.
+// sheetView is the view model of a call's sheet. It must not depend on the approver or the time, because its hash
+// identifies what was shown.
 type sheetView struct {
 	render.Sheet
 	Tree        []node
 	Fingerprint string
-	// Summary, the Decoded path and query and the fields of a Form are not escaped yet; see [sheetView.describe].
+	// Summary, Decoded (the path and query) and Form are not escaped yet; see [sheetView.describe].
 	Summary approvals.Summary
 	Decoded string
 	Form    []display.Field
@@ -244,16 +244,16 @@ type sheetView struct {
 	Preview *previewView
 	// Similar is the scope of the standing approvals that the rule offers, or nil.
 	Similar *grantScope
-	// Folded says that the rest of the body is left out, Lined that it is laid out in lines.
+	// Folded is true if only the beginning of the body is shown, and Lined if the body is laid out in lines.
 	Folded, Lined bool
 }
 
-// lay lays out a body that is JSON.
-func (s *sheetView) lay(t approvals.Ticket) {
+// layOutBody lays out a JSON body as a tree, or in lines if it is long.
+func (s *sheetView) layOutBody(t approvals.Ticket) {
 	if !json.Valid(t.Call.Body) {
 		return
 	}
-	if len(t.Call.Body) <= maxFolded {
+	if len(t.Call.Body) <= maxTree {
 		s.Tree = nodesOf(s.Readable())
 	}
 	if s.Tree != nil {
@@ -264,11 +264,11 @@ func (s *sheetView) lay(t approvals.Ticket) {
 	}
 }
 
-// sheet renders the part of the page that people judge a call by, with the bytes that are kept
-// of it and their hash.
+// sheet renders the part of the page that shows the call. It also returns the bytes that are stored as evidence, and
+// their hash.
 func (v *visit) sheet(t approvals.Ticket, s render.Sheet) (part template.HTML, body []byte, hash string, err error) {
 	model := sheetView{Sheet: s, Fingerprint: approvals.Fingerprint(v.c.FingerprintKey, t.Digest), Similar: v.scopeOf(t)}
-	model.lay(t)
+	model.layOutBody(t)
 	model.describe(v.withPreview(t))
 	var b bytes.Buffer
 	if err := v.pages["ticket"].ExecuteTemplate(&b, "sheet", model); err != nil {
@@ -282,24 +282,24 @@ func (v *visit) sheet(t approvals.Ticket, s render.Sheet) (part template.HTML, b
 }
 
 const (
-	// maxHeavy is how long a body can be, in bytes as it is shown, and be on a ticket's page at
-	// once. Of a longer one firstShown are, until somebody wants all of it.
-	maxHeavy   = 32 << 10
-	firstShown = 4 << 10
+	// maxUnfolded is the longest escaped body, in bytes, that the page shows at once. Of a longer one it shows firstShown
+	// bytes, until the visitor asks for all.
+	maxUnfolded = 32 << 10
+	firstShown  = 4 << 10
 )
 
-func heavy(s render.Sheet) bool {
+func isLong(s render.Sheet) bool {
 	n := 0
 	for _, p := range s.Body {
 		n += len(p.Text)
 	}
-	return n > maxHeavy
+	return n > maxUnfolded
 }
 
-// begins renders a sheet with the beginning of its body.
-func (v *visit) begins(t approvals.Ticket, s render.Sheet) (template.HTML, error) {
+// foldedSheet renders a sheet with only the beginning of the body.
+func (v *visit) foldedSheet(t approvals.Ticket, s render.Sheet) (template.HTML, error) {
 	model := sheetView{Sheet: s, Folded: true}
-	model.lay(t)
+	model.layOutBody(t)
 	model.describe(v.withPreview(t))
 	s = model.Sheet
 	var short []render.Piece
@@ -315,10 +315,9 @@ func (v *visit) begins(t approvals.Ticket, s render.Sheet) (template.HTML, error
 	return template.HTML(b.String()), err //nolint:gosec // it was just escaped by its template
 }
 
-// viewed writes down that the visitor was shown all of a call, once they were. Should that
-// fail, they have seen it all the same: what they decide names what they saw, and is kept with
-// the decision.
-func (v *visit) viewed(t approvals.Ticket, page ticketPage, body []byte) {
+// recordViewed records that the visitor was shown the whole call. A failure is only logged, because a decision stores its own
+// copy of what was shown.
+func (v *visit) recordViewed(t approvals.Ticket, page ticketPage, body []byte) {
 	if page.Folded || t.Done() || page.Form.Obstacle != "" || slices.Contains(t.Viewers, v.name) || !v.mayView(t) {
 		return
 	}
@@ -335,14 +334,14 @@ func (v *visit) viewed(t approvals.Ticket, page ticketPage, body []byte) {
 	}
 }
 
-// mayView reports whether a viewing by the visitor is one that the domain records. Auditors
-// and operators who are not asked look at tickets without leaving a refusal behind.
+// mayView reports whether the domain would record a viewing by the visitor. Without this check, auditors and operators
+// would leave a refusal on each ticket that they open.
 func (v *visit) mayView(t approvals.Ticket) bool {
 	tr, err := t.View(v.actor(), approvals.Viewing{Person: v.name, Digest: t.Digest}, v.config.Directory(), v.now)
 	return err == nil && !tr.Empty()
 }
 
-// stages is how far each stage has come.
+// stages returns the progress of each stage.
 func (v *visit) stages(t approvals.Ticket) (out []stageView) {
 	for i, s := range t.Plan.Stages {
 		tally := t.Tally(i, v.dir())
@@ -367,7 +366,7 @@ func (v *visit) stages(t approvals.Ticket) (out []stageView) {
 	return out
 }
 
-// people are those who are asked now, those who can approve coming first.
+// people lists the current approvers, first those who can approve.
 func (v *visit) people(t approvals.Ticket) (out []eligible) {
 	for _, e := range t.Eligible(v.config.Directory().At(v.now)) {
 		out = append(out, eligible{Name: e.Person, For: e.For, Reason: e.Reason, Can: e.Can, You: e.Person == v.name})
@@ -384,7 +383,7 @@ func (v *visit) people(t approvals.Ticket) (out []eligible) {
 	return out
 }
 
-// form says what the visitor can do by asking the domain what came of it if they did.
+// form finds the actions that the visitor may take. It tries each verdict without committing it.
 func (v *visit) form(t approvals.Ticket, s render.Sheet) form {
 	try := func(verdict approvals.Verdict) error {
 		_, err := v.user().Decide(actions.Vote{Decision: approvals.Decision{Verdict: verdict, Stage: t.Stage, Digest: t.Digest, Comment: "-"}})(t, v.now)
@@ -403,22 +402,22 @@ func (v *visit) form(t approvals.Ticket, s render.Sheet) form {
 	}
 	yes, no := try(approvals.Approve), try(approvals.Deny)
 	if f.Decide = no == nil; !f.Decide {
-		f.Later = v.later(t)
+		f.Later = v.laterStage(t)
 	}
 	f.Ask = f.Decide && t.Question == nil && t.Questions < approvals.MaxQuestions
 	glass := try(approvals.GlassBroken)
-	f.Glass = t.Plan.BreakGlass != nil && s.Obstacle == "" && (glass == nil || unsigned(glass))
-	f.Sign = unsigned(yes) || unsigned(glass)
+	f.Glass = t.Plan.BreakGlass != nil && s.Obstacle == "" && (glass == nil || needsPasskey(glass))
+	f.Sign = needsPasskey(yes) || needsPasskey(glass)
 	var why *approvals.Error
-	if errors.As(yes, &why) && !unsigned(yes) && s.Obstacle == "" {
+	if errors.As(yes, &why) && !needsPasskey(yes) && s.Obstacle == "" {
 		f.Why = why.Message
 	}
 	f.Consequence, f.MayHaveBeenMade = v.consequence(t), t.MayHaveBeenMade(v.c.Store.SetBack())
 	return f
 }
 
-// later is the next stage to come that asks the visitor, "" for none.
-func (v *visit) later(t approvals.Ticket) string {
+// laterStage returns the next stage that asks the visitor, or "".
+func (v *visit) laterStage(t approvals.Ticket) string {
 	for _, s := range t.Plan.Stages[min(t.Stage+1, len(t.Plan.Stages)):] {
 		for _, set := range s.Need {
 			if v.dir().Members(set.From)[v.name] {
@@ -429,10 +428,10 @@ func (v *visit) later(t approvals.Ticket) string {
 	return ""
 }
 
-// unsigned reports whether a passkey's signature is all that is missing.
-func unsigned(err error) bool { return approvals.ErrorCode(err) == approvals.CodeAssuranceRequired }
+// needsPasskey reports whether a passkey's signature is all that is missing.
+func needsPasskey(err error) bool { return approvals.ErrorCode(err) == approvals.CodeAssuranceRequired }
 
-// consequence is what an approval leads to as things stand.
+// consequence says what the visitor's approval would lead to.
 func (v *visit) consequence(t approvals.Ticket) string {
 	tally := t.Tally(t.Stage, v.dir())
 	left := tally.Needed - tally.Have - 1

@@ -11,36 +11,36 @@ import (
 	"countersign/internal/render"
 )
 
-// maxMoments bounds how many events of a ticket its page shows.
-const maxMoments = 400
+// maxTimeline bounds how many events of a ticket its page shows.
+const maxTimeline = 400
 
-// moment is an event as people read it.
-type moment struct {
+// timelineEntry is an event in words.
+type timelineEntry struct {
 	Seq int64
 	At  time.Time
-	// Who did it, "" where nobody did; Text says what, Quote what was said.
+	// Who is the actor, or "" for the service. Text is what happened, and Quote is a comment or a reason.
 	Who, Text, Quote string
-	// Via is the door they came through.
+	// Via is the interface that the actor used.
 	Via string
-	// Shown names what they saw then, as [db.Store.KeepRendering] does; for auditors and operators.
+	// Shown is the hash of what the actor saw; see [db.Store.KeepRendering]. Only auditors and operators get it.
 	Shown string
-	// Tone is how it is marked: good, bad, wait, doubt, or "" for what matters less.
+	// Tone is the CSS class: good, bad, wait, doubt, or "" for a minor event.
 	Tone string
 }
 
-// timeline reads what happened to a ticket, the latest first.
-func (v *visit) timeline(t approvals.Ticket) ([]moment, error) {
-	events, err := v.c.Store.Events(v.ctx(), db.Ref{ID: t.ID}, max(t.Version-maxMoments, 0), maxMoments)
+// timeline returns a ticket's events, the latest first.
+func (v *visit) timeline(t approvals.Ticket) ([]timelineEntry, error) {
+	events, err := v.c.Store.Events(v.ctx(), db.Ref{ID: t.ID}, max(t.Version-maxTimeline, 0), maxTimeline)
 	if err != nil {
 		return nil, err
 	}
-	out := make([]moment, 0, len(events))
+	out := make([]timelineEntry, 0, len(events))
 	for i, e := range events {
 		if i > 0 && e.Type == approvals.EventNotified && events[i-1].Type == e.Type {
-			continue // the same in another place
+			continue // another copy of the same card
 		}
-		m := momentOf(e)
-		if !v.may(overseer) {
+		m := entryOf(e)
+		if !v.may(auditor) {
 			m.Shown = ""
 		}
 		out = append(out, m)
@@ -49,9 +49,9 @@ func (v *visit) timeline(t approvals.Ticket) ([]moment, error) {
 	return out, nil
 }
 
-// momentOf puts an event into words.
-func momentOf(e approvals.Event) moment {
-	m := moment{Seq: e.Seq, At: e.At, Via: e.Actor.Via}
+// entryOf puts an event into words.
+func entryOf(e approvals.Event) timelineEntry {
+	m := timelineEntry{Seq: e.Seq, At: e.At, Via: e.Actor.Via}
 	if e.Actor.Kind == approvals.ActorPerson || e.Actor.Kind == approvals.ActorCaller || e.Actor.Kind == approvals.ActorStranger {
 		m.Who = render.Spelled(e.Actor.Name)
 	}
@@ -81,7 +81,7 @@ func momentOf(e approvals.Event) moment {
 	case approvals.EventApproved:
 		m.Who, m.Text, m.Tone = "", "Approved", "good"
 		if d.Grant != nil && d.Grant.ID != e.TicketID {
-			m.Text = "Approved by the standing approval of " + listed(d.Grant.Approvers())
+			m.Text = "Approved by the standing approval of " + joinNames(d.Grant.Approvers())
 		}
 	case approvals.EventGrantUsed:
 		m.Text = "used the standing approval"
@@ -95,7 +95,7 @@ func momentOf(e approvals.Event) moment {
 		}
 	case approvals.EventDenied:
 		m.Who, m.Text, m.Tone = "", "Denied; nothing is sent", "bad"
-		if e.Actor.Kind != approvals.ActorPerson { // theirs stands with their decision
+		if e.Actor.Kind != approvals.ActorPerson { // a person's reason is shown with their decision
 			m.problem(d)
 		}
 	case approvals.EventQuestionAsked:
@@ -115,7 +115,7 @@ func momentOf(e approvals.Event) moment {
 		if d.Tier != nil && d.Tier.Mode == approvals.ModeReplace {
 			how = "instead of the earlier approvers"
 		}
-		m.Text, m.Tone = fmt.Sprintf("Escalated (tier %d): %s asked %s", d.Number, listed(d.Asked), how), "wait"
+		m.Text, m.Tone = fmt.Sprintf("Escalated (tier %d): %s asked %s", d.Number, joinNames(d.Asked), how), "wait"
 	case approvals.EventStalled:
 		m.Text, m.Quote, m.Tone = "Not enough approvers are available", d.Reason, "doubt"
 	case approvals.EventUnstalled:
@@ -169,7 +169,7 @@ func momentOf(e approvals.Event) moment {
 	return m
 }
 
-func (m *moment) decided(d approvals.Data) {
+func (m *timelineEntry) decided(d approvals.Data) {
 	m.Text, m.Tone = "approved", "good"
 	if d.Decision == nil {
 		return
@@ -187,19 +187,19 @@ func (m *moment) decided(d approvals.Data) {
 	m.comment(d)
 }
 
-func (m *moment) comment(d approvals.Data) {
+func (m *timelineEntry) comment(d approvals.Data) {
 	if d.Decision != nil {
 		m.Quote, m.Shown = d.Decision.Comment, d.Decision.Rendered
 	}
 }
 
-func (m *moment) problem(d approvals.Data) {
+func (m *timelineEntry) problem(d approvals.Data) {
 	if d.Problem != nil {
 		m.Quote = d.Problem.Detail
 	}
 }
 
-func (m *moment) undelivered(d approvals.Data) {
+func (m *timelineEntry) undelivered(d approvals.Data) {
 	switch {
 	case d.Delivery == nil:
 	case d.Delivery.Error != "":
@@ -209,9 +209,9 @@ func (m *moment) undelivered(d approvals.Data) {
 	}
 }
 
-func (m *moment) outcome(e approvals.Event) {
+func (m *timelineEntry) outcome(e approvals.Event) {
 	r := e.Data.Result
-	switch e.Type { //nolint:exhaustive // only those that end a call come here
+	switch e.Type { //nolint:exhaustive // only events that end a call get here
 	case approvals.EventSucceeded:
 		m.Text, m.Tone = "The call succeeded", "good"
 	case approvals.EventFailed:
@@ -236,8 +236,8 @@ func stageNumber(d approvals.Data) int {
 	return *d.Stage + 1
 }
 
-// listed joins names.
-func listed(names []string) string {
+// joinNames joins and escapes up to 12 names.
+func joinNames(names []string) string {
 	const most = 12
 	if len(names) > most {
 		names = append(slices.Clone(names[:most]), grouped(len(names)-most)+" more")

@@ -6,8 +6,8 @@ import (
 	"countersign/db"
 )
 
-// youPage is what the console knows of its visitor.
-type youPage struct {
+// accountPage shows the visitor's account and sessions.
+type accountPage struct {
 	Name, Email, Slack string
 	Groups             []string
 	Roles              []string
@@ -15,10 +15,9 @@ type youPage struct {
 	Current            string
 }
 
-// you shows who the visitor is to the configuration, and where they are logged in.
-func (v *visit) you() error {
+func (v *visit) account() error {
 	p := v.dir().People[v.name]
-	page := youPage{Name: p.Name, Email: p.Email, Slack: p.Slack, Current: v.session.ID}
+	page := accountPage{Name: p.Name, Email: p.Email, Slack: p.Slack, Current: v.session.ID}
 	for _, g := range v.config.Groups {
 		if v.dir().Members([]string{g.Name})[v.name] {
 			page.Groups = append(page.Groups, g.Name)
@@ -34,5 +33,5 @@ func (v *visit) you() error {
 	if page.Sessions, err = v.sessions(); err != nil {
 		return err
 	}
-	return v.render(http.StatusOK, "you", page)
+	return v.render(http.StatusOK, "account", page)
 }

@@ -14,20 +14,19 @@ import (
 	"countersign/internal/render"
 )
 
-func TestEveryEventHasItsWords(t *testing.T) {
+func TestEveryEventHasTimelineText(t *testing.T) {
 	t.Parallel()
 	seen := map[string]approvals.EventType{}
 	for _, typ := range approvals.EventTypes() {
-		words := console.Words(approvals.Event{Type: typ})
+		words := console.TimelineText(approvals.Event{Type: typ})
 		require.NotEmpty(t, words, typ)
 		require.Empty(t, seen[words], "%s and %s read the same", typ, seen[words])
 		seen[words] = typ
 	}
 }
 
-// A body that is laid out has every character that it is sent with, but white space between its
-// values: what is read is what is sent.
-func FuzzALaidOutBodyIsTheBody(f *testing.F) {
+// Laying out a body changes only the white space between values.
+func FuzzLayoutPreservesBody(f *testing.F) {
 	for _, s := range []string{
 		`{}`, `[]`, `{"a":1}`, `[1,2,[3,{"a":null}],"x, y: {z}"]`, "{ \"a\" :\n[ true , false ] }", `{"a":"\"}","b":{"c":[]}}`, `{"a":{},"a":{}}`,
 		`[[[[]]]]`, `{"\\":"\\\\"}`, `[1e5,-0.1,{"é":"日本"}]`,
@@ -38,36 +37,36 @@ func FuzzALaidOutBodyIsTheBody(f *testing.F) {
 		if !json.Valid([]byte(body)) || strings.ContainsAny(body, "\x00\x01") {
 			return
 		}
-		text, ok := console.Laid([]render.Piece{{Text: body}}, len(body))
+		text, ok := console.TreeText([]render.Piece{{Text: body}}, len(body))
 		if !ok {
-			return // it is shown as it is
+			return // it is shown unchanged
 		}
 		require.Equal(t, compact(t, body), compact(t, text))
 	})
 }
 
-func TestATierThatReplacesIsNotSaidToAdd(t *testing.T) {
+func TestTimelineDescribesReplacingTier(t *testing.T) {
 	t.Parallel()
 	for mode, want := range map[approvals.Mode]string{
 		approvals.ModeAdd: "Escalated (tier 1): eli asked as well", approvals.ModeReplace: "Escalated (tier 1): eli asked instead of the earlier approvers",
 	} {
 		e := approvals.Event{Type: approvals.EventEscalated, Data: approvals.Data{Number: 1, Asked: []string{"eli"}, Tier: &approvals.Tier{Mode: mode}}}
-		require.Equal(t, want, console.Words(e))
+		require.Equal(t, want, console.TimelineText(e))
 	}
 }
 
-func TestSpansOfTimeReadAsPeopleSayThem(t *testing.T) {
+func TestSpanFormatsDurations(t *testing.T) {
 	t.Parallel()
 	for span, want := range map[time.Duration]string{
 		0: "0 ms", 20 * time.Millisecond: "20 ms", 1234 * time.Millisecond: "1.2 s", 30 * time.Second: "30 s", 15 * time.Minute: "15 min",
 		90 * time.Second: "1 min 30 s", 4*time.Hour + 30*time.Minute: "4 h 30 min", 24 * time.Hour: "24 h", 72 * time.Hour: "3 days",
-		60 * time.Hour: "2 days 12 h", // when a tier fires, which is not after 3 days
+		60 * time.Hour: "2 days 12 h", // a tier's delay must not be rounded to 3 days
 	} {
 		require.Equal(t, want, console.Span(span))
 	}
 }
 
-func TestWhatOthersWroteReadsAsASentence(t *testing.T) {
+func TestSentenceCapitalisesAndPunctuates(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
 		"": "", "the connection broke": "The connection broke.", "Why?": "Why?", "über  ": "Über.", "no\u202e!": `No\u202e!`,
@@ -83,15 +82,15 @@ func compact(t *testing.T, s string) string {
 	return b.String()
 }
 
-func TestABodyIsLaidOutAroundWhatIsHidden(t *testing.T) {
+func TestLayoutKeepsRedactedPieces(t *testing.T) {
 	t.Parallel()
-	text, ok := console.Laid([]render.Piece{{Text: `{"a":`}, {Hidden: true}, {Text: `,"b":[`}, {Hidden: true}, {Text: `]}`}}, 40)
+	text, ok := console.TreeText([]render.Piece{{Text: `{"a":`}, {Hidden: true}, {Text: `,"b":[`}, {Hidden: true}, {Text: `]}`}}, 40)
 	require.True(t, ok)
 	require.Equal(t, "{\n\"a\": █,\n\"b\": [\n█\n]\n}\n", strings.ReplaceAll(text, "\n\n", "\n"))
 }
 
-func TestACallWithoutATraceIsNotSaidToHaveBeenCompared(t *testing.T) {
+func TestTimelineDescribesLostSendRecord(t *testing.T) {
 	t.Parallel()
 	e := approvals.Event{Type: approvals.EventExecuting, Data: approvals.Data{Reason: "the database was set back"}}
-	require.Equal(t, "The call may have been sent, but the record of it was lost", console.Words(e))
+	require.Equal(t, "The call may have been sent, but the record of it was lost", console.TimelineText(e))
 }

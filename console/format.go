@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,10 +14,10 @@ import (
 	"countersign/policy"
 )
 
-// aboutRule is what a rule is about, in words.
+// aboutRule describes the calls that a rule matches.
 func aboutRule(m policy.Match) string {
 	var out []string
-	out = append(out, firstOf(strings.Join(m.Methods, ", "), "any method"))
+	out = append(out, cmp.Or(strings.Join(m.Methods, ", "), "any method"))
 	if m.Upstream != "" {
 		out = append(out, "to "+m.Upstream)
 	}
@@ -35,20 +36,19 @@ func aboutRule(m policy.Match) string {
 	return strings.Join(out, " ")
 }
 
-// tierWords is what an escalation does, in words.
+// tierWords describes whom an escalation asks.
 func tierWords(t approvals.Tier) string {
 	who := slices.Clone(t.To)
 	for _, set := range t.Need {
 		who = append(who, set.From...)
 	}
 	if t.Mode == approvals.ModeReplace {
-		return listed(who) + " instead"
+		return joinNames(who) + " instead"
 	}
-	return listed(who) + " as well"
+	return joinNames(who) + " as well"
 }
 
-// span writes a length of time as people say it: 20 ms, 1.2 s, 15 min, 4 h 30 min, 3 days,
-// 2 days 12 h.
+// span formats a duration: 20 ms, 1.2 s, 15 min, 4 h 30 min, 3 days, 2 days 12 h.
 func span(d time.Duration) string {
 	switch {
 	case d >= 48*time.Hour:
@@ -74,7 +74,7 @@ func twoParts(n time.Duration, unit string, rest time.Duration, smaller string) 
 	return out
 }
 
-// sentence begins a text with a capital letter and ends it with a full stop, whoever wrote it.
+// sentence escapes a text, capitalises it and ends it with a full stop.
 func sentence(text string) string {
 	text = render.Spelled(strings.TrimSpace(text))
 	first, size := utf8.DecodeRuneInString(text)

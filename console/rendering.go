@@ -11,17 +11,17 @@ import (
 	"countersign/internal/render"
 )
 
-// shownPage is what people saw when they looked at a call, or decided on it: a part of a page of ours, or what a message in Slack said.
-type shownPage struct {
+// renderingPage is a stored rendering of a call: the console's sheet, or the text of a Slack message.
+type renderingPage struct {
 	ID, Hash, Call string
 	Sheet          template.HTML
 	Words          string
-	// Decisions are those that were made with it before somebody's eyes.
+	// Decisions are those that were made on this rendering.
 	Decisions []approvals.Decision
 }
 
-// shown lets auditors and operators see what somebody saw.
-func (v *visit) shown() error {
+// showRendering shows auditors and operators what an approver saw.
+func (v *visit) showRendering() error {
 	t, err := v.ticketOf()
 	if err != nil {
 		return err
@@ -29,7 +29,7 @@ func (v *visit) shown() error {
 	if t.Plan.Preview != nil && v.config.Requester(v.name, t) { // approvers saw the preview
 		return errNoTicket
 	}
-	page := shownPage{ID: t.ID, Hash: v.r.PathValue("hash"), Call: t.Call.Method + " " + shortPath(100, t.Call.Path)}
+	page := renderingPage{ID: t.ID, Hash: v.r.PathValue("hash"), Call: t.Call.Method + " " + shortPath(100, t.Call.Path)}
 	for _, d := range t.Decisions {
 		if d.Rendered == page.Hash {
 			page.Decisions = append(page.Decisions, d)
@@ -44,13 +44,13 @@ func (v *visit) shown() error {
 		return fmt.Errorf("read what was shown of ticket %s: %w", t.ID, err)
 	}
 	if kept.HTML != "" {
-		page.Sheet = template.HTML(kept.HTML) //nolint:gosec // one of our templates wrote it, and it is authentic
-		return v.render(http.StatusOK, "shown", page)
+		page.Sheet = template.HTML(kept.HTML) //nolint:gosec // the sheet template rendered it, and the store has authenticated it
+		return v.render(http.StatusOK, "rendering", page)
 	}
 	words, err := render.Transcript(raw)
 	if err != nil {
 		return err
 	}
 	page.Words = render.Spelled(strings.Join(words, "\n\n"))
-	return v.render(http.StatusOK, "shown", page)
+	return v.render(http.StatusOK, "rendering", page)
 }

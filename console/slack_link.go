@@ -10,10 +10,9 @@ import (
 	"countersign/db"
 )
 
-// slackPage is the visitor's Slack account, and for operators those that others have tied to
-// themselves.
+// slackPage shows the visitor's Slack account. For an operator, it also lists the accounts that others have linked.
 type slackPage struct {
-	// Configured is the account that the configuration, or Slack by their address, gives them.
+	// Configured is the account that the configuration names, or that matches the person's e-mail address.
 	Configured string
 	Own        *db.SlackLink
 	Others     []db.SlackLink
@@ -41,13 +40,14 @@ func (v *visit) slack() error {
 type linkPage struct {
 	Account db.SlackAccount
 	Token   string
-	// Vouched says that Slack has confirmed the visitor's address for it, so that it counts at once.
+	// Vouched is true if Slack has confirmed the visitor's e-mail address for the account. The link then needs no
+	// operator.
 	Vouched bool
 }
 
-// offered shows what a one-time link is about. Looking at it does not use it up: programs that
-// make previews do that.
-func (v *visit) offered() error {
+// showLink shows the account of a one-time link. It does not use up the link, because chat programs and scanners fetch
+// it too.
+func (v *visit) showLink() error {
 	token := v.r.PathValue("token")
 	hash := sha256.Sum256([]byte(token))
 	a, err := v.c.Store.OfferedSlackLink(v.ctx(), hash[:])
@@ -63,8 +63,7 @@ func (v *visit) offered() error {
 	return v.render(http.StatusOK, "link", linkPage{Account: a, Token: token, Vouched: a.Vouches(v.dir().People[v.name].Email)})
 }
 
-// linkable refuses a link that would take the place of an account that somebody has, or give
-// them that of somebody else.
+// linkable refuses a link if the visitor already has an account, or the account belongs to another person.
 func (v *visit) linkable(account string) error {
 	if v.dir().People[v.name].Slack != "" {
 		return errLinked
@@ -77,7 +76,7 @@ func (v *visit) linkable(account string) error {
 	return nil
 }
 
-// link ties the account of a one-time link to the visitor.
+// link links the account of a one-time link to the visitor.
 func (v *visit) link() error {
 	hash := sha256.Sum256([]byte(v.r.PathValue("token")))
 	a, err := v.c.Store.OfferedSlackLink(v.ctx(), hash[:])
@@ -108,7 +107,7 @@ func (v *visit) confirmLink() error {
 	return v.redirect("/console/slack")
 }
 
-// unlink takes a link of the visitor's own away, or for operators anybody's.
+// unlink removes the visitor's link. An operator can remove anyone's.
 func (v *visit) unlink() error {
 	links, err := v.c.Store.SlackLinks(v.ctx())
 	if err != nil {

@@ -20,9 +20,9 @@ import (
 	"countersign/policy"
 )
 
-// kept says why a query and a body cannot be changed in a page: what people are not shown, and
-// what a form would not give back as it was.
-func kept(t approvals.Ticket, s render.Sheet) (query, body string) {
+// uneditable says why the query and the body cannot be edited: they are partly redacted, or a form would not return them
+// unchanged.
+func uneditable(t approvals.Ticket, s render.Sheet) (query, body string) {
 	hidden := func(p render.Piece) bool { return p.Hidden }
 	const unseen = "the rule hides parts of it"
 	if slices.ContainsFunc(s.Query, hidden) {
@@ -47,10 +47,10 @@ func draftOf(t approvals.Ticket) draft {
 	return draft{Path: t.Call.Path, Query: t.Call.Query, Body: string(t.Call.Body), Justification: t.Justification}
 }
 
-// changed is the submission of a changed call: what its caller asked for, in the name of the
-// visitor, who is thereby kept from deciding on it, as is everybody who was before.
-func (v *visit) changed(t approvals.Ticket, typed draft) (db.SubmitRequest, error) {
-	caller, call, err := v.rewritten(t, typed)
+// changeRequest builds the submission of an edited call. It is made on behalf of the visitor, who therefore cannot decide on
+// it. The people who were excluded from the old ticket stay excluded.
+func (v *visit) changeRequest(t approvals.Ticket, typed draft) (db.SubmitRequest, error) {
+	caller, call, err := v.editedCall(t, typed)
 	if err != nil {
 		return db.SubmitRequest{}, err
 	}
@@ -66,7 +66,7 @@ func (v *visit) changed(t approvals.Ticket, typed draft) (db.SubmitRequest, erro
 		s.NotBefore = t.NotBefore
 	}
 	plan := v.config.PlanAt(caller, v.name, call, v.now, s.NotBefore)
-	if err := shows(t, plan, render.NewSheet(v.view(t))); err != nil {
+	if err := checkRedactions(t, plan, render.NewSheet(v.view(t))); err != nil {
 		return db.SubmitRequest{}, err
 	}
 	for _, name := range t.Plan.Excluded {
@@ -78,8 +78,8 @@ func (v *visit) changed(t approvals.Ticket, typed draft) (db.SubmitRequest, erro
 	return db.SubmitRequest{Submission: s, Plan: plan, Directory: v.dir(), Key: changeKey(t, typed)}, nil
 }
 
-// rewritten is the call with what was typed in it, if its caller could ask for that today.
-func (v *visit) rewritten(t approvals.Ticket, typed draft) (policy.Caller, approvals.Call, error) {
+// editedCall applies the draft to the call, and checks that the caller may still submit the result.
+func (v *visit) editedCall(t approvals.Ticket, typed draft) (policy.Caller, approvals.Call, error) {
 	refuse := func(code approvals.Code, why string) (policy.Caller, approvals.Call, error) {
 		return policy.Caller{}, approvals.Call{}, &approvals.Error{Code: code, Message: why}
 	}
@@ -94,12 +94,12 @@ func (v *visit) rewritten(t approvals.Ticket, typed draft) (policy.Caller, appro
 			return refuse(approvals.CodeConflict, "the upstream no longer accepts the header "+h.Name)
 		}
 	}
-	keepQuery, keepBody := kept(t, render.NewSheet(v.view(t)))
+	keepQuery, keepBody := uneditable(t, render.NewSheet(v.view(t)))
 	if keepQuery == "" {
 		call.Query = strings.TrimPrefix(typed.Query, "?")
 	}
 	if keepBody == "" && len(call.Body) > 0 {
-		call.Body = []byte(retyped(before.Body, typed.Body))
+		call.Body = []byte(restoreLineEnds(before.Body, typed.Body))
 	}
 	call.Path = typed.Path
 	if call.Path == before.Path && call.Query == before.Query && string(call.Body) == before.Body && typed.Justification == before.Justification {
@@ -119,15 +119,15 @@ func (v *visit) rewritten(t approvals.Ticket, typed draft) (policy.Caller, appro
 	return caller, call, nil
 }
 
-// retyped undoes what a form does to a text, which is to end every line with CR and LF.
-func retyped(before, typed string) string {
+// restoreLineEnds restores LF line endings, which a browser submits as CRLF.
+func restoreLineEnds(before, typed string) string {
 	if strings.Contains(before, "\r\n") {
 		return typed
 	}
 	return strings.ReplaceAll(typed, "\r\n", "\n")
 }
 
-// notJSON says what is wrong with a text that should be JSON, and where; "" when nothing is.
+// notJSON says why and where a text is not valid JSON, or returns "".
 func notJSON(raw []byte) string {
 	var whole json.RawMessage
 	err := json.Unmarshal(raw, &whole)
@@ -144,8 +144,8 @@ func notJSON(raw []byte) string {
 	return err.Error()
 }
 
-// shows refuses a change that would have people see what the rule of before hides from them.
-func shows(t approvals.Ticket, plan approvals.Plan, s render.Sheet) error {
+// checkRedactions refuses an edit whose new rule would reveal what the old rule redacts.
+func checkRedactions(t approvals.Ticket, plan approvals.Plan, s render.Sheet) error {
 	hidden := func(p render.Piece) bool { return p.Hidden }
 	if !slices.ContainsFunc(s.Query, hidden) && !slices.ContainsFunc(s.Body, hidden) && !slices.ContainsFunc(s.Headers, func(h render.SheetHeader) bool { return h.Value.Hidden }) {
 		return nil
@@ -158,8 +158,8 @@ func shows(t approvals.Ticket, plan approvals.Plan, s render.Sheet) error {
 	return nil
 }
 
-// changeKey makes pressing the button twice one change. The key of the old ticket keeps others from
-// trying out what was typed: an Idempotency-Key is kept as it is, also when the data of its ticket is destroyed.
+// changeKey makes a double click submit only once. The key is hashed with the old ticket's key, because idempotency
+// keys outlive shredding and must not allow guessing what was typed.
 func changeKey(t approvals.Ticket, typed draft) db.IdempotencyKey {
 	h := sha256.New()
 	for _, part := range []string{typed.Path, typed.Query, typed.Body, typed.Justification} {

@@ -12,17 +12,17 @@ import (
 	"countersign/approvals"
 )
 
-// heaviest is what a page may weigh, in bytes.
-const heaviest = 100_000
+// maxPageBytes bounds the size of a page, in bytes.
+const maxPageBytes = 100_000
 
-func TestALongCallIsShownInPartAndApprovedAsAWhole(t *testing.T) {
+func TestLongCallIsFoldedUntilViewed(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	long := `{"note":"` + strings.Repeat("x", 1<<20-20) + `the end"}`
 	id := h.submit(t, "/refunds", long).ID
 	bo := h.as(t, "bo")
 	part := bo.get("/console/t/" + id)
-	require.Less(t, len(part.body), heaviest)
+	require.Less(t, len(part.body), maxPageBytes)
 	require.NotContains(t, part.body, "the end")
 	require.Contains(t, part.body, `href="?all=1#call"`)
 	require.NotContains(t, part.body, `value="approve"`, "nobody approves what they have not seen")
@@ -41,7 +41,7 @@ func TestALongCallIsShownInPartAndApprovedAsAWhole(t *testing.T) {
 	require.Equal(t, approvals.Pending, h.ticket(t, id).State)
 }
 
-func TestALongListIsLaidOutInLinesAndNothingOfItIsMissing(t *testing.T) {
+func TestLongBodyIsLaidOutCompletely(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	var rows []string
@@ -59,7 +59,7 @@ func TestALongListIsLaidOutInLinesAndNothingOfItIsMissing(t *testing.T) {
 	require.Len(t, h.ticket(t, id).Decisions, 1)
 }
 
-func TestAFullInboxIsLight(t *testing.T) {
+func TestFullInboxStaysSmall(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	bo := h.as(t, "bo")
@@ -72,5 +72,5 @@ func TestAFullInboxIsLight(t *testing.T) {
 	page := bo.get("/console/")
 	require.Equal(t, 40, strings.Count(page.body, `class="item"`))
 	t.Logf("an inbox of 40 calls: %d bytes", len(page.body))
-	require.Less(t, len(page.body), heaviest)
+	require.Less(t, len(page.body), maxPageBytes)
 }

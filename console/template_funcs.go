@@ -14,7 +14,7 @@ import (
 	"countersign/internal/render"
 )
 
-// funcs are what templates can call.
+// funcs are the functions that templates can call.
 var funcs = template.FuncMap{
 	"asset": assetURL, "clock": clock, "exact": exact, "iso": iso, "grouped": grouped, "bytes": inBytes, "bytes64": func(n int) string { return inBytes(int64(n)) }, "state": stateWord, "tone": toneOf,
 	"seal": seal, "hue": hue, "plural": plural, "spelled": render.Spelled, "short": short, "dict": dict, "rings": rings, "initial": initial,
@@ -23,7 +23,7 @@ var funcs = template.FuncMap{
 	"list": func(items ...any) []any { return items }, "about": aboutRule, "span": span, "share": share, "slowest": slowest, "tones": toneWord, "differ": db.Differ, "browser": browserName, "within": within, "tier": tierWords, "spaced": func(code string) string { return strings.ReplaceAll(code, "_", " ") }, "sentence": sentence,
 }
 
-// clock is a time as people read it; the page shows it relative to now where it can.
+// clock formats a time to the minute. The page's script replaces it with a relative time.
 func clock(t time.Time) string {
 	if t.IsZero() {
 		return ""
@@ -31,7 +31,7 @@ func clock(t time.Time) string {
 	return t.UTC().Format("2 Jan 2006, 15:04 UTC")
 }
 
-// exact is a time to the second, in UTC, as those compare it who oversee.
+// exact formats a time to the second, in UTC, for auditors and operators.
 func exact(t time.Time) string { return t.UTC().Format("2 Jan 2006, 15:04:05") }
 
 func iso(t time.Time) string { return t.UTC().Format(time.RFC3339) }
@@ -54,7 +54,7 @@ func plural(n int, one, many string) string {
 	return grouped(n) + " " + many
 }
 
-// noun is the word for so many things, where their number stands apart.
+// noun is plural without the number.
 func noun(n int64, one, many string) string {
 	if n == 1 {
 		return one
@@ -62,7 +62,7 @@ func noun(n int64, one, many string) string {
 	return many
 }
 
-// short cuts a text to a number of characters, in one line.
+// short escapes a text, joins its lines and cuts it to a number of characters.
 func short(most int, text string) string {
 	runes := []rune(strings.Join(strings.Fields(render.Spelled(text)), " "))
 	if len(runes) <= most {
@@ -73,7 +73,7 @@ func short(most int, text string) string {
 
 func initial(name string) string { return strings.ToUpper(string([]rune(cmp.Or(name, "?"))[:1])) }
 
-// dict hands several values to a part of a page.
+// dict passes several named values to a template.
 func dict(pairs ...any) (map[string]any, error) {
 	out := make(map[string]any, len(pairs)/2)
 	for i := 0; i+1 < len(pairs); i += 2 {
@@ -86,7 +86,7 @@ func dict(pairs ...any) (map[string]any, error) {
 	return out, nil
 }
 
-// stateWord is a state as people say it.
+// stateWord returns a state's label.
 func stateWord(s approvals.State) string {
 	switch s {
 	case approvals.Pending:
@@ -101,7 +101,7 @@ func stateWord(s approvals.State) string {
 	return string(s)
 }
 
-// toneOf is how a state is coloured: wait, go, good, bad, doubt or still.
+// toneOf returns the CSS class that colours a state: wait, go, good, bad, doubt or still.
 func toneOf(s approvals.State) string {
 	switch s {
 	case approvals.Pending, approvals.NeedsInfo:
@@ -119,9 +119,8 @@ func toneOf(s approvals.State) string {
 	return "still"
 }
 
-// seal draws a fingerprint as the rosette of a banknote: the path of two curves that are made
-// of its digits, so that the same request looks the same wherever it is shown. It is an aid to
-// the eye; what counts are the digits.
+// seal draws a fingerprint as a rosette: an SVG path of two curves that depend on its digits. The same request looks
+// the same on every page. It is only a visual aid; the digits are what counts.
 func seal(fingerprint string) string {
 	digits := strings.ReplaceAll(fingerprint, " ", "")
 	d := func(i int) float64 {
@@ -142,7 +141,7 @@ func seal(fingerprint string) string {
 		for i := range steps {
 			a := 2 * math.Pi * float64(i) / steps
 			r := 21 + deep*math.Cos(petals*a+turn) + fine*math.Sin(waves*a+shift)
-			// Quarters of a unit, each from the one before: lists have a hundred of these.
+			// Relative integer steps, in quarter units, keep the path short. A list has a hundred seals.
 			toX, toY := int(math.Round(4*(32+r*math.Cos(a)))), int(math.Round(4*(32+r*math.Sin(a))))
 			if i < 2 {
 				b.WriteByte("Ml"[i])
@@ -155,7 +154,7 @@ func seal(fingerprint string) string {
 	return b.String()
 }
 
-// step writes a number of a path, with a space before it where it would run into another one.
+// step formats a number of a path, with a leading space only where one is needed.
 func step(n int, follows bool) string {
 	if n >= 0 && follows {
 		return " " + strconv.Itoa(n)
@@ -163,22 +162,21 @@ func step(n int, follows bool) string {
 	return strconv.Itoa(n)
 }
 
-// hue is one of six colours for a fingerprint.
+// hue picks one of six colours for a fingerprint.
 func hue(fingerprint string) int {
 	n, _ := strconv.ParseUint(strings.ReplaceAll(fingerprint, " ", ""), 16, 64) // 0 for none
 	return int(n % 6)
 }
 
-// arc is one approval of a stage in the ring that stands for it.
+// arc is one required approval in a stage's ring.
 type arc struct {
 	Path string
 	Done bool
 }
 
-// rings draws a stage as a ring of as many arcs as it needs approvals, those that it has
-// filled.
+// rings draws a stage as a ring with one arc for each required approval. The arcs of given approvals are filled.
 func rings(have, needed int) []arc {
-	if needed < 1 || needed > 24 { // more could not be told apart
+	if needed < 1 || needed > 24 { // more arcs would be too small to see
 		have, needed = have/max(needed, 1), 1
 	}
 	gap := 0.0
@@ -190,7 +188,7 @@ func rings(have, needed int) []arc {
 		from := 2*math.Pi*float64(i)/float64(needed) - math.Pi/2 + gap
 		to := 2*math.Pi*float64(i+1)/float64(needed) - math.Pi/2 - gap
 		if needed == 1 {
-			to -= 0.001 // a whole circle is no arc
+			to -= 0.001 // an SVG arc cannot be a full circle
 		}
 		large := 0
 		if to-from > math.Pi {
@@ -202,9 +200,9 @@ func rings(have, needed int) []arc {
 	return out
 }
 
-// browserName tells a browser as people do, such as "Firefox on Linux".
+// browserName shortens a User-Agent to a name such as "Firefox on Linux".
 func browserName(agent string) string {
-	first := func(names ...string) string { // pairs of what is looked for and what it is called
+	first := func(names ...string) string { // pairs of a substring and its name
 		for i := 0; i+1 < len(names); i += 2 {
 			if strings.Contains(agent, names[i]) {
 				return names[i+1]
@@ -212,7 +210,7 @@ func browserName(agent string) string {
 		}
 		return ""
 	}
-	// Most say that they are all those that come after them here.
+	// The order matters: most browsers also send the names that follow their own in this list.
 	name := first("Edg", "Edge", "OPR/", "Opera", "Firefox/", "Firefox", "FxiOS/", "Firefox", "Chrome/", "Chrome", "CriOS/", "Chrome", "Safari/", "Safari")
 	system := first("iPhone", "iPhone", "iPad", "iPad", "Android", "Android", "Windows", "Windows", "Mac OS", "macOS", "CrOS", "ChromeOS", "Linux", "Linux")
 	if name == "" || system == "" {
@@ -221,5 +219,5 @@ func browserName(agent string) string {
 	return name + " on " + system
 }
 
-// within reports whether a page belongs to one of the menu.
+// within reports whether a page is below a menu item.
 func within(path, menu string) bool { return menu != home && strings.HasPrefix(path, menu+"/") }

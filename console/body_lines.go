@@ -7,15 +7,15 @@ import (
 )
 
 const (
-	// maxLined is how long a body can be, in bytes, and be laid out in lines.
+	// maxLined is the longest body, in bytes, that is laid out in lines.
 	maxLined = 256 << 10
-	// oneLine is how many bytes an object or list can have and stand in a line of its own.
+	// oneLine is the longest object or array, in bytes, that stays on one line.
 	oneLine = 110
 )
 
-// linesOf lays out a JSON body that is too long for a tree as text: a line for each small object or list, a line for each member
-// of others. As in a tree, nothing but white space between values is added or left out. Nil for what is no JSON object or list,
-// longer than maxLined, or so deeply nested that the lines would weigh more than twice as much.
+// linesOf lays out a JSON body that is too long for a tree. A small object or array takes one line, and a larger one
+// takes a line per member. Only the white space between values changes. It returns nil if the body is not an object or
+// array, exceeds maxLined, or is nested so deeply that indenting would double its size.
 func linesOf(body []render.Piece, size int) []render.Piece {
 	if size > maxLined {
 		return nil
@@ -28,7 +28,7 @@ func linesOf(body []render.Piece, size int) []render.Piece {
 	return l.out
 }
 
-// lines is a text that is being written, and how many bytes it may still take.
+// lines is the output, and the number of bytes that it may still take.
 type lines struct {
 	out  []render.Piece
 	left int
@@ -60,7 +60,7 @@ func (l *lines) add(indent string, text []render.Piece) {
 	}
 }
 
-// inOneLine is a node with what is inside it, if nothing in that can be folded and it is short enough.
+// inOneLine joins a node and its children, if they are short and none of them can be folded.
 func (n node) inOneLine() (out []render.Piece, fits bool) {
 	if n.Children == nil {
 		return nil, false

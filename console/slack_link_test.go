@@ -15,8 +15,8 @@ import (
 	"countersign/db"
 )
 
-// offer has a Slack account ask for a one-time link, and returns the path of its page.
-func (h *house) offer(t *testing.T, user, email string) string {
+// offer creates a one-time link for a Slack account, and returns its path.
+func (h *fixture) offer(t *testing.T, user, email string) string {
 	t.Helper()
 	token := "token-of-" + user
 	hash := sha256.Sum256([]byte(token))
@@ -25,7 +25,7 @@ func (h *house) offer(t *testing.T, user, email string) string {
 	return "/console/slack/link/" + token
 }
 
-func (h *house) links(t *testing.T) map[string]bool {
+func (h *fixture) links(t *testing.T) map[string]bool {
 	t.Helper()
 	all, err := h.store.SlackLinks(t.Context())
 	require.NoError(t, err)
@@ -36,7 +36,7 @@ func (h *house) links(t *testing.T) map[string]bool {
 	return out
 }
 
-func TestASlackAccountIsLinkedOnceByWhoeverIsLoggedIn(t *testing.T) {
+func TestSlackLinkWorksOnce(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	path := h.offer(t, "U1", "bo@example.com")
@@ -52,14 +52,14 @@ func TestASlackAccountIsLinkedOnceByWhoeverIsLoggedIn(t *testing.T) {
 	require.Equal(t, "/console/slack", bo.post(path, url.Values{}).url)
 	require.Equal(t, map[string]bool{"bo is U1": true}, h.links(t), "Slack has confirmed bo's address")
 	require.Equal(t, http.StatusNotFound, h.as(t, "chen").get(path).status, "it is used up")
-	require.Contains(t, strings.Join(h.noted(t, "person/bo"), "\n"), `slack.linked {"link"`)
+	require.Contains(t, strings.Join(h.serviceEvents(t, "person/bo"), "\n"), `slack.linked {"link"`)
 }
 
-func TestWithoutSlacksWordAnOperatorConfirmsALink(t *testing.T) {
+func TestUnverifiedSlackLinkNeedsOperator(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	olga, bo := h.as(t, "olga"), h.as(t, "bo")
-	for who, g := range map[string]*guest{"bo": bo, "olga": olga} {
+	for who, g := range map[string]*browser{"bo": bo, "olga": olga} {
 		path := h.offer(t, "U-"+who, "somebody.else@example.com")
 		require.Contains(t, g.get(path).body, "An operator must confirm the link")
 		g.post(path, url.Values{})
@@ -78,7 +78,7 @@ func TestWithoutSlacksWordAnOperatorConfirmsALink(t *testing.T) {
 	require.Equal(t, map[string]bool{"bo is U-bo": true, "olga is U-olga": false}, h.links(t))
 }
 
-func TestOnlyAnOperatorMakesRoomForAnotherAccount(t *testing.T) {
+func TestRelinkingNeedsOperator(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	bo, chen, olga := h.as(t, "bo"), h.as(t, "chen"), h.as(t, "olga")
@@ -87,20 +87,20 @@ func TestOnlyAnOperatorMakesRoomForAnotherAccount(t *testing.T) {
 	require.Equal(t, http.StatusConflict, bo.post(h.offer(t, "U2", "bo@example.com"), url.Values{}).status, "bo has one")
 	chen.get("/console/slack")
 	require.Equal(t, http.StatusConflict, chen.post(h.offer(t, "U1", "chen@example.com"), url.Values{}).status, "it is bo's")
-	require.Contains(t, strings.Join(h.noted(t, "person/chen"), "\n"), "slack.link_refused")
+	require.Contains(t, strings.Join(h.serviceEvents(t, "person/chen"), "\n"), "slack.link_refused")
 
 	id := regexp.MustCompile(`lnk_[0-9a-f]{32}`).FindString(bo.get("/console/slack").body)
 	require.Equal(t, http.StatusNotFound, chen.post("/console/slack/unlink", url.Values{"link": {id}}).status, "chen is neither bo nor an operator")
 	require.Equal(t, http.StatusOK, bo.post("/console/slack/unlink", url.Values{"link": {id}}).status)
 	require.Equal(t, map[string]bool{"bo is U1": false}, h.links(t))
-	require.Equal(t, http.StatusConflict, bo.post(h.offer(t, "U2", "bo@example.com"), url.Values{}).status, "whoever sits at bo's computer cannot put another there")
+	require.Equal(t, http.StatusConflict, bo.post(h.offer(t, "U2", "bo@example.com"), url.Values{}).status, "a stolen session cannot link another account")
 	require.Contains(t, olga.get("/console/slack").body, "Allow another")
 	require.Equal(t, http.StatusOK, olga.post("/console/slack/unlink", url.Values{"link": {id}}).status)
 	require.Equal(t, http.StatusOK, bo.post(h.offer(t, "U2", "bo@example.com"), url.Values{}).status)
 	require.Equal(t, map[string]bool{"bo is U2": true}, h.links(t))
 }
 
-func TestWhomTheConfigurationGivesAnAccountLinksNone(t *testing.T) {
+func TestConfiguredAccountCannotBeRelinked(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	h.reload(t, strings.Replace(configuration, "{name: bo, email", "{name: bo, slack: U0BO, email", 1))

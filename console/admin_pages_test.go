@@ -16,14 +16,14 @@ import (
 	"countersign/db/dbtest"
 )
 
-// advance applies a verb to a ticket, as the workers and other fronts do.
-func (h *house) advance(t *testing.T, id string, verb db.Decide) {
+// advance changes a ticket directly, as a worker or another interface would.
+func (h *fixture) advance(t *testing.T, id string, verb db.Decide) {
 	t.Helper()
 	_, err := h.store.Advance(t.Context(), db.Ref{ID: id}, verb)
 	require.NoError(t, err, "advance ticket %s", id)
 }
 
-func (h *house) vote(t *testing.T, id, person string, verdict approvals.Verdict) {
+func (h *fixture) vote(t *testing.T, id, person string, verdict approvals.Verdict) {
 	t.Helper()
 	h.advance(t, id, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		d := approvals.Decision{Person: person, Verdict: verdict, Stage: x.Stage, Digest: x.Digest, Comment: "as agreed"}
@@ -31,8 +31,8 @@ func (h *house) vote(t *testing.T, id, person string, verdict approvals.Verdict)
 	})
 }
 
-// doubtful is a ticket whose call was sent by a process that died.
-func (h *house) doubtful(t *testing.T) string {
+// unknownOutcome returns an outcome_unknown ticket.
+func (h *fixture) unknownOutcome(t *testing.T) string {
 	t.Helper()
 	id := h.sent(t)
 	h.advance(t, id, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) { return x.Abandon(x.Epoch, now) })
@@ -40,15 +40,15 @@ func (h *house) doubtful(t *testing.T) string {
 	return id
 }
 
-// answered is a ticket whose call was answered with a body.
-func (h *house) answered(t *testing.T, body string) string {
+// withResponse returns a ticket whose call got a response with this body.
+func (h *fixture) withResponse(t *testing.T, body string) string {
 	t.Helper()
 	id := h.sent(t)
-	h.answer(t, id, body)
+	h.respond(t, id, body)
 	return id
 }
 
-func (h *house) answer(t *testing.T, id, body string) {
+func (h *fixture) respond(t *testing.T, id, body string) {
 	t.Helper()
 	h.advance(t, id, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		r := &approvals.Result{ResultSummary: approvals.ResultSummary{Status: http.StatusOK, Size: int64(len(body))}, Body: []byte(body)}
@@ -56,16 +56,16 @@ func (h *house) answer(t *testing.T, id, body string) {
 	})
 }
 
-// sent is a ticket whose call is under way.
-func (h *house) sent(t *testing.T) string {
+// sent returns a ticket whose call is being sent.
+func (h *fixture) sent(t *testing.T) string {
 	t.Helper()
 	id := h.submit(t, "/refunds", "").ID
 	h.send(t, id)
 	return id
 }
 
-// send approves a call of the rule that asks two people, and has it made.
-func (h *house) send(t *testing.T, id string) {
+// send gives a ticket two approvals and commits its send intent.
+func (h *fixture) send(t *testing.T, id string) {
 	t.Helper()
 	h.vote(t, id, "bo", approvals.Approve)
 	h.vote(t, id, "chen", approvals.Approve)
@@ -77,7 +77,7 @@ func (h *house) send(t *testing.T, id string) {
 	})
 }
 
-func TestAuditorsFindWhatHappened(t *testing.T) {
+func TestAuditSearch(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	denied, other := h.submit(t, "/refunds", ""), h.submit(t, "/transfers", "")
@@ -100,7 +100,7 @@ func TestAuditorsFindWhatHappened(t *testing.T) {
 	require.Contains(t, wrong.body, `value="yesterday"`, "what was typed is still there")
 }
 
-func TestOlderEventsAreOnTheNextPageAndNoneIsMissing(t *testing.T) {
+func TestAuditPagesMissNoEvent(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	want := make(map[string]bool)
@@ -124,7 +124,7 @@ func TestOlderEventsAreOnTheNextPageAndNoneIsMissing(t *testing.T) {
 	require.Empty(t, want)
 }
 
-func TestACallIsTriedOnThePolicyInForceAndNothingIsWritten(t *testing.T) {
+func TestTryCallWritesNothing(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	vera := h.as(t, "vera")
@@ -144,7 +144,7 @@ func TestACallIsTriedOnThePolicyInForceAndNothingIsWritten(t *testing.T) {
 	require.Empty(t, tickets)
 }
 
-func TestAnotherPolicyIsTriedOnRecordedCalls(t *testing.T) {
+func TestBacktestReplaysRecordedCalls(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	x := h.submit(t, "/refunds", "")
@@ -161,10 +161,10 @@ func TestAnotherPolicyIsTriedOnRecordedCalls(t *testing.T) {
 	require.Contains(t, broken.body, "policy.yaml:1", "the mistake is named with its place")
 }
 
-func TestAnOperatorSaysWhatCameOfACallInDoubt(t *testing.T) {
+func TestOperatorResolvesUnknownOutcome(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
-	id := h.doubtful(t)
+	id := h.unknownOutcome(t)
 	vera, olga := h.as(t, "vera"), h.as(t, "olga")
 	require.NotContains(t, vera.get("/console/operations").body, "Record the outcome", "auditors look only")
 	require.Contains(t, olga.get("/console/operations").body, "Record the outcome")
@@ -179,20 +179,20 @@ func TestAnOperatorSaysWhatCameOfACallInDoubt(t *testing.T) {
 	require.Contains(t, h.as(t, "vera").get("/console/audit?type=ticket.resolved").body, "upstream&#39;s log")
 }
 
-func TestAnAnswerIsLaidOutAndThereByteForByte(t *testing.T) {
+func TestResponseIsShownLaidOutAndRaw(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	ana := h.as(t, "ana")
-	got := ana.get("/console/t/" + h.answered(t, `{"refund":"re_1","lines":[1,2]}`) + "/result").body
+	got := ana.get("/console/t/" + h.withResponse(t, `{"refund":"re_1","lines":[1,2]}`) + "/result").body
 	require.Contains(t, got, "<summary>&#34;lines&#34;: [</summary>")
 	require.Contains(t, got, `{&#34;refund&#34;:&#34;re_1&#34;,&#34;lines&#34;:[1,2]}</pre>`)
-	long := ana.get("/console/t/" + h.answered(t, `["`+strings.Repeat("x", 1<<17)+`"]`) + "/result").body
+	long := ana.get("/console/t/" + h.withResponse(t, `["`+strings.Repeat("x", 1<<17)+`"]`) + "/result").body
 	require.NotContains(t, long, "byte for byte", "a part of an answer is no JSON")
 	require.Contains(t, long, "Only the beginning is shown")
-	require.Less(t, len(long), heaviest)
+	require.Less(t, len(long), maxPageBytes)
 }
 
-func TestReceiversAreSwitchedOffAndOnAgain(t *testing.T) {
+func TestDisableAndEnableEndpoint(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	require.NoError(t, h.store.SyncEndpoints(t.Context(), []db.EndpointSpec{{Caller: "payroll", Origin: "https://payroll.example.com:443", Waived: true}}))
@@ -211,7 +211,7 @@ func TestReceiversAreSwitchedOffAndOnAgain(t *testing.T) {
 	require.Contains(t, olga.post("/console/operations/receivers/"+id, url.Values{"to": {"on"}}).body, "Switch off")
 }
 
-func TestCallbacksThatWereGivenUpAreSentAgain(t *testing.T) {
+func TestRedeliverExhaustedCallback(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	h.callback = &approvals.Callback{URL: "https://payroll.example.com/outcomes"}
@@ -242,7 +242,7 @@ func TestFiguresShowApprovalsThatWereTooFast(t *testing.T) {
 	require.Equal(t, http.StatusBadRequest, vera.get("/console/figures?days=8").status)
 }
 
-func TestAReceiptIsCheckedInThePage(t *testing.T) {
+func TestVerifyReceipt(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	x := h.submit(t, "/transfers", "")
@@ -273,8 +273,8 @@ func otherKey(t *testing.T) string {
 	return public
 }
 
-// TestNoConditionFindsWhatARuleHides: whoever may put conditions of their own to recorded calls could ask for a hidden value letter by letter.
-func TestNoConditionFindsWhatARuleHides(t *testing.T) {
+// An auditor who could run their own conditions on recorded calls could guess a redacted value letter by letter.
+func TestBacktestCannotProbeRedactedValues(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	id := h.submit(t, "/secrets?token=t0p", `{"card":{"number":"4111111111111111"}}`).ID
@@ -301,14 +301,14 @@ func TestNoConditionFindsWhatARuleHides(t *testing.T) {
 	require.Contains(t, replay(one+"1", one+"2"), "/console/t/"+id, "without a new condition nothing is found out")
 }
 
-// As Python writes JSON.
-func TestPeopleReadLettersAndNotTheirNumbers(t *testing.T) {
+// Python escapes every non-ASCII character in JSON.
+func TestUnicodeEscapesAreDecoded(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	const body = `{"name": "M\u00fcller \u6771\u4eac \ud83d\ude80", "odd": "\u202e \u0022 \\u00fc \ud83d", "owed": ["\u05d0\u05e0\u05d4", 1, "\u05d3\u05df", 2]}`
 	pages := map[string]string{
 		"the call":   h.as(t, "bo").get("/console/t/" + h.submit(t, "/refunds", body).ID).body,
-		"its answer": h.as(t, "ana").get("/console/t/" + h.answered(t, body) + "/result").body,
+		"its answer": h.as(t, "ana").get("/console/t/" + h.withResponse(t, body) + "/result").body,
 	}
 	for what, page := range pages {
 		page = html.UnescapeString(page)
