@@ -14,23 +14,23 @@ import (
 	"countersign/slack/emulator"
 )
 
-// batchOffice is an office whose rules have batch: true.
-type batchOffice struct {
-	*office
+// batchFixture is a fixture whose rules have batch: true.
+type batchFixture struct {
+	*fixture
 	planner *notify.Planner
 }
 
-func openBatchOffice(t *testing.T) batchOffice {
+func setupBatch(t *testing.T) batchFixture {
 	t.Helper()
-	o := openOffice(t)
+	o := setup(t)
 	o.rewrite("name: one-person", "name: one-person\n    batch: true", "name: two-people", "name: two-people\n    batch: true")
 	planner, err := notify.NewPlanner(notify.PlannerConfig{Store: o.store, Policy: o.facts.Policy, Now: o.clock.now, FingerprintKey: fingerprintKey})
 	require.NoError(t, err)
-	return batchOffice{o, planner}
+	return batchFixture{o, planner}
 }
 
 // join submits calls and plans their cards.
-func (o batchOffice) join(t *testing.T, calls ...string) (ids []string) {
+func (o batchFixture) join(t *testing.T, calls ...string) (ids []string) {
 	t.Helper()
 	for _, call := range calls {
 		id := o.submit(t, call)
@@ -41,7 +41,7 @@ func (o batchOffice) join(t *testing.T, calls ...string) (ids []string) {
 }
 
 // postBatch sends the one queued post.
-func (o batchOffice) postBatch(t *testing.T) card {
+func (o batchFixture) postBatch(t *testing.T) card {
 	t.Helper()
 	posts, err := o.store.DuePosts(t.Context(), 10, 10)
 	require.NoError(t, err)
@@ -54,7 +54,7 @@ func (o batchOffice) postBatch(t *testing.T) card {
 	return card{channel: at.Channel, ts: at.TS}
 }
 
-func (o batchOffice) states(t *testing.T, ids ...string) (out []approvals.State) {
+func (o batchFixture) states(t *testing.T, ids ...string) (out []approvals.State) {
 	t.Helper()
 	for _, id := range ids {
 		out = append(out, o.ticket(t, id).State)
@@ -64,13 +64,13 @@ func (o batchOffice) states(t *testing.T, ids ...string) (out []approvals.State)
 
 func TestListDecidesOnlyWhatWasShownAndSelected(t *testing.T) {
 	t.Parallel()
-	o := openBatchOffice(t)
+	o := setupBatch(t)
 	hidden := fmt.Sprintf(`{"upstream":"billing","method":"POST","path":"/refunds","body":%q}`, strings.Repeat("x", 20_000))
 	ids := o.join(t, oneApproval, oneApproval, oneApproval, hidden)
 	message := o.postBatch(t)
 
-	require.Nil(t, o.clickWell(t, ana, message, slack.ActionApproveBatch).OpenedView, "the requester gets no list")
-	o.requireTold(t, ana, "None of these calls is waiting for your decision.")
+	require.Nil(t, o.mustClick(t, ana, message, slack.ActionApproveBatch).OpenedView, "the requester gets no list")
+	o.requireEphemeral(t, ana, "None of these calls is waiting for your decision.")
 
 	list := o.openModal(t, bo, message, slack.ActionApproveBatch)
 	require.Contains(t, list.Text, "too long to show here")
@@ -78,7 +78,7 @@ func TestListDecidesOnlyWhatWasShownAndSelected(t *testing.T) {
 	seen, err := o.emu.Do(t.Context(), emulator.Action{User: bo, ViewID: list.ID, BlockID: "row:1", ActionID: slack.ActionSelect})
 	require.NoError(t, err)
 	require.Empty(t, seen.Warning)
-	o.writeWell(t, bo, list.ID, slack.CommentBlock, "checked")
+	o.mustSubmitModal(t, bo, list.ID, slack.CommentBlock, "checked")
 	const approved, pending = approvals.Approved, approvals.Pending
 	require.Equal(t, []approvals.State{approved, pending, approved, pending, pending}, o.states(t, ids...))
 
@@ -96,16 +96,16 @@ func TestListDecidesOnlyWhatWasShownAndSelected(t *testing.T) {
 	require.Len(t, o.emu.OpenViews(chen), 2)
 
 	list = o.openModal(t, bo, message, slack.ActionDenyBatch)
-	o.writeWell(t, bo, list.ID, slack.ReasonBlock, "not these")
+	o.mustSubmitModal(t, bo, list.ID, slack.ReasonBlock, "not these")
 	require.Equal(t, []approvals.State{approvals.Denied, approvals.Denied, approvals.Denied}, o.states(t, ids[1], ids[3], ids[4]))
 }
 
 func TestListKeepsEachQuorum(t *testing.T) {
 	t.Parallel()
-	o := openBatchOffice(t)
+	o := setupBatch(t)
 	ids := o.join(t, twoApprovals, twoApprovals)
 	message := o.postBatch(t)
-	o.writeWell(t, bo, o.openModal(t, bo, message, slack.ActionApproveBatch).ID, slack.CommentBlock, "")
+	o.mustSubmitModal(t, bo, o.openModal(t, bo, message, slack.ActionApproveBatch).ID, slack.CommentBlock, "")
 	require.Equal(t, []approvals.State{approvals.Pending, approvals.Pending}, o.states(t, ids...))
 
 	list := o.openModal(t, chen, message, slack.ActionApproveBatch)
@@ -115,17 +115,17 @@ func TestListKeepsEachQuorum(t *testing.T) {
 	_, err = o.emu.CloseView(t.Context(), chen, list.ID)
 	require.NoError(t, err)
 
-	o.writeWell(t, chen, o.openModal(t, chen, message, slack.ActionApproveBatch).ID, slack.CommentBlock, "")
+	o.mustSubmitModal(t, chen, o.openModal(t, chen, message, slack.ActionApproveBatch).ID, slack.CommentBlock, "")
 	require.Equal(t, []approvals.State{approvals.Approved, approvals.Approved}, o.states(t, ids...))
 }
 
 func TestListIsRefusedOnceItsRuleNeedsACode(t *testing.T) {
 	t.Parallel()
-	o := openBatchOffice(t)
+	o := setupBatch(t)
 	ids := o.join(t, oneApproval, oneApproval)
 	list := o.openModal(t, bo, o.postBatch(t), slack.ActionApproveBatch)
 	o.rewrite("name: one-person", "name: one-person\n    confirm: code")
-	o.write(t, bo, list.ID, slack.CommentBlock, "")
+	o.submitModal(t, bo, list.ID, slack.CommentBlock, "")
 	require.Contains(t, o.shownTo(t, bo), "counted for 0 of the 2 selected calls")
 	require.Equal(t, []approvals.State{approvals.Pending, approvals.Pending}, o.states(t, ids...))
 }

@@ -9,27 +9,27 @@ import (
 	"countersign/slack"
 )
 
-// Whoever can write the database says to which ticket a handle leads.
-func TestAPressCountsForTheRequestThatItWasShownWith(t *testing.T) {
+// An attacker who can write to the database can point a handle at another ticket.
+func TestButtonIsBoundToItsTicket(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	shown, other := o.ask(t, oneApproval), o.ask(t, oneApproval)
-	o.sabotage(t, `UPDATE cards SET channel = 'C0ELSEWHERE' WHERE ticket_id = $1`, other.ticket)
-	o.sabotage(t, `UPDATE cards SET ticket_id = $1, digest = (SELECT digest FROM calls WHERE ticket_id = $1) WHERE ticket_id = $2`, other.ticket, shown.ticket)
+	o.execAsSuperuser(t, `UPDATE cards SET channel = 'C0ELSEWHERE' WHERE ticket_id = $1`, other.ticket)
+	o.execAsSuperuser(t, `UPDATE cards SET ticket_id = $1, digest = (SELECT digest FROM calls WHERE ticket_id = $1) WHERE ticket_id = $2`, other.ticket, shown.ticket)
 	o.click(t, bo, shown, slack.ActionApprove)
 	require.Empty(t, o.ticket(t, other.ticket).Decisions)
 	o.requireRefused(t, other.ticket, approvals.ActorPerson, "bo", approvals.CodeNotFound)
 	require.Contains(t, o.logs.String(), "a button that was shown with another request")
 }
 
-func TestAFullViewIsSentOffForTheRequestThatItShows(t *testing.T) {
+func TestFullViewIsBoundToItsTicket(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	shown, other := o.ask(t, long(oneApproval)), o.ask(t, long(oneApproval))
 	o.readToTheEnd(t, o.openModal(t, bo, other, slack.ActionApprove))
 	theirs := o.reviewOf(t, bo)
 	view := o.readToTheEnd(t, o.openModal(t, bo, shown, slack.ActionApprove))
-	o.sabotage(t, `UPDATE slack_reviews r SET card = x.card, ticket_id = x.ticket_id, digest = x.digest, rendered = x.rendered
+	o.execAsSuperuser(t, `UPDATE slack_reviews r SET card = x.card, ticket_id = x.ticket_id, digest = x.digest, rendered = x.rendered
 		FROM slack_reviews x WHERE x.handle = $1 AND r.handle = $2`, theirs, o.reviewOf(t, bo))
 	o.approveFrom(t, bo, view.ID, nil)
 	require.Empty(t, o.ticket(t, other.ticket).Decisions)

@@ -130,14 +130,14 @@ func (d *Desk) showTicket(ctx context.Context, v viewer, id string) (slack.Messa
 	case !involves(v.config, v.dir, t, v.person.Name):
 		return slack.Saying(noSuchTicket), outcomeRefused, nil
 	}
-	items, err := d.items(ctx, v, []approvals.Ticket{t}, commandLinkTimeout, noteForAnybody(v.person.Name))
+	items, err := d.items(ctx, v, []approvals.Ticket{t}, commandLinkTimeout, noteForViewer(v.person.Name))
 	if err != nil {
 		return slack.Message{}, "", err
 	}
 	return slack.Single(items[0], v.now), outcomeListed, nil
 }
 
-func noteForAnybody(person string) func(approvals.Ticket) string {
+func noteForViewer(person string) func(approvals.Ticket) string {
 	return func(t approvals.Ticket) string {
 		if t.Question != nil && t.Question.Person == person {
 			return noteForAsker(t)

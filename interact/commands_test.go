@@ -18,11 +18,11 @@ import (
 	"countersign/slack/emulator"
 )
 
-// guest is a member of the workspace who may decide on nothing.
+// guest is a guest account, which may not decide.
 const guest = "U02GUEST"
 
-// slash types /approvals and returns what the one who typed it then reads.
-func (o *office) slash(t *testing.T, user, text string) emulator.Message {
+// slash types /approvals and returns the reply.
+func (o *fixture) slash(t *testing.T, user, text string) emulator.Message {
 	t.Helper()
 	seen, err := o.emu.Slash(t.Context(), user, "C02GENERAL", "/approvals", text)
 	require.NoError(t, err, "%s types /approvals %s", user, text)
@@ -32,12 +32,12 @@ func (o *office) slash(t *testing.T, user, text string) emulator.Message {
 	return *seen.Message
 }
 
-func TestApprovalsListsWhatWaitsForWhoAsks(t *testing.T) {
+func TestCommandListsWaitingTickets(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	first, second := o.ask(t, oneApproval), o.ask(t, inPrivate)
 	decided := o.ask(t, twoApprovals)
-	o.clickWell(t, bo, decided, slack.ActionApprove)
+	o.mustClick(t, bo, decided, slack.ActionApprove)
 
 	got := o.slash(t, bo, "")
 	require.Contains(t, got.Text, "Waiting for you: 2 requests")
@@ -57,9 +57,9 @@ func TestApprovalsListsWhatWaitsForWhoAsks(t *testing.T) {
 	require.Contains(t, o.slash(t, ana, "").Text, "0 requests", "ana owns the caller, and decides on none of its calls")
 }
 
-func TestReviewInAListIsOnesOwn(t *testing.T) {
+func TestListButtonWorksOnlyForItsUser(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	c := o.ask(t, oneApproval)
 	mine := o.slash(t, bo, "")
 	button, ok := mine.Button(slack.ActionView)
@@ -75,24 +75,24 @@ func TestReviewInAListIsOnesOwn(t *testing.T) {
 
 	seen, err := o.emu.Click(t.Context(), bo, mine.Channel, mine.TS, slack.ActionView, true)
 	require.NoError(t, err)
-	require.NotNil(t, seen.OpenedView, "the whole request is open; told: %v", o.told(bo))
+	require.NotNil(t, seen.OpenedView, "the whole request is open; told: %v", o.ephemerals(bo))
 	require.Contains(t, seen.OpenedView.Text, "/refunds")
 
-	// Chen gets hold of bo's button.
+	// chen uses bo's button.
 	o.send(t, o.payload(t, chen, c, slack.ActionApprove, set(button.Value, "actions", "0", "value")))
 	require.Empty(t, o.ticket(t, c.ticket).Decisions)
 }
 
-func TestMineListsWhatWasRequestedForOne(t *testing.T) {
+func TestMineListsOwnRequests(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	c := o.ask(t, oneApproval)
 	require.Contains(t, o.slash(t, ana, "mine").Text, "Your requests: 1 request")
 	require.Contains(t, o.slash(t, ana, "  MINE ").Text, "/refunds")
 	require.Contains(t, o.slash(t, bo, "mine").Text, "0 requests")
-	o.clickWell(t, bo, c, slack.ActionAsk)
+	o.mustClick(t, bo, c, slack.ActionAsk)
 	view := o.emu.OpenViews(bo)[0]
-	o.writeWell(t, bo, view.ID, slack.QuestionBlock, "why on a Friday?")
+	o.mustSubmitModal(t, bo, view.ID, slack.QuestionBlock, "why on a Friday?")
 	require.Contains(t, o.slash(t, ana, "mine").Text, "needs an answer: “why on a Friday?”")
 	require.Contains(t, o.slash(t, bo, "").Text, "a question is open")
 	for range 30 {
@@ -101,9 +101,9 @@ func TestMineListsWhatWasRequestedForOne(t *testing.T) {
 	require.Contains(t, o.slash(t, ana, "mine").Text, "and 1 more", "the newest; how many there ever were is not counted")
 }
 
-func TestShowIsForThoseWhoHaveToDoWithATicket(t *testing.T) {
+func TestShowRequiresInvolvement(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	c := o.ask(t, twoStages)
 	for user, concerned := range map[string]bool{ana: true, bo: true, chen: true} {
 		require.Equal(t, concerned, strings.Contains(o.slash(t, user, "show "+c.ticket).Text, "/staged"), user)
@@ -121,7 +121,7 @@ func TestShowIsForThoseWhoHaveToDoWithATicket(t *testing.T) {
 
 func TestShowOfAClosedTicketHasNoButton(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	c := o.ask(t, oneApproval)
 	view := o.openDialog(t, bo, c)
 	require.True(t, o.giveReason(t, bo, view, "not today").Closed)
@@ -130,21 +130,21 @@ func TestShowOfAClosedTicketHasNoButton(t *testing.T) {
 	require.Empty(t, got.Buttons)
 }
 
-func TestLinkSaysWhoOneIs(t *testing.T) {
+func TestLinkNamesTheLinkedPerson(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	require.Contains(t, o.slash(t, bo, "link").Text, "Your Slack account U02BO (workspace T0EMULATOR) is linked to bo.")
 	require.Contains(t, o.slash(t, dev, "link").Text, "add your member id U02DEV (workspace T0EMULATOR)")
 }
 
-// What follows in the console is told by the tests of that package.
-func TestWhoeverLinksTheirAccountDecidesAsThemselves(t *testing.T) {
+// The console's tests cover the rest of the linking.
+func TestLinkedAccountDecidesAsItsPerson(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t, func(c *interact.Config) { c.Console = func() bool { return true } })
+	o := setup(t, func(c *interact.Config) { c.Console = func() bool { return true } })
 	c := o.ask(t, oneApproval)
 	o.rewrite("- {name: U02DEV, email: dev@example.com}", "- {name: dora, email: dev@example.com}", ", U02DEV]", ", dora]")
 	require.Contains(t, o.slash(t, dev, "").Text, "Type /approvals link to link it")
-	require.NotContains(t, o.slash(t, guest, "link").Text, "/slack/link/", "guests are nobody's")
+	require.NotContains(t, o.slash(t, guest, "link").Text, "/slack/link/", "a guest cannot link")
 	offer := func() []byte {
 		raw, err := json.Marshal(o.slash(t, dev, "link"))
 		require.NoError(t, err)
@@ -165,7 +165,7 @@ func TestWhoeverLinksTheirAccountDecidesAsThemselves(t *testing.T) {
 	require.True(t, linked.Counts(), "Slack has confirmed the address")
 	require.Contains(t, o.slash(t, dev, "link").Text, "is linked to dora")
 	c = o.ask(t, twoApprovals)
-	o.clickWell(t, dev, c, slack.ActionApprove)
+	o.mustClick(t, dev, c, slack.ActionApprove)
 	require.Equal(t, "dora", o.ticket(t, c.ticket).Decisions[0].Person)
 
 	require.NoError(t, o.store.EndSlackLink(t.Context(), linked.ID, by))
@@ -174,17 +174,17 @@ func TestWhoeverLinksTheirAccountDecidesAsThemselves(t *testing.T) {
 	require.Empty(t, o.ticket(t, c.ticket).Decisions, "it ends with the next click")
 }
 
-func TestHelpIsForEverybodyAndForWhatIsNotUnderstood(t *testing.T) {
+func TestHelpForAnyUserAndUnknownCommands(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	for user, text := range map[string]string{bo: "help", dev: "help", ana: "please", chen: "show"} {
 		require.Contains(t, o.slash(t, user, text).Text, "/approvals mine", "%s types %s", user, text)
 	}
 }
 
-func TestNobodyElseIsShownAnything(t *testing.T) {
+func TestCommandsShowNothingToUnknownUsers(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	c := o.ask(t, oneApproval)
 	for user, words := range map[string]string{dev: "is not linked to a person", guest: "is a guest"} {
 		for _, text := range []string{"", "mine", "show " + c.ticket} {
@@ -199,9 +199,9 @@ func TestNobodyElseIsShownAnything(t *testing.T) {
 	require.Contains(t, o.slash(t, bo, "").Text, "is a guest", "since a moment ago")
 }
 
-func TestACommandIsRefusedWhenSlackCannotBeAskedWhoItIs(t *testing.T) {
+func TestCommandIsRefusedIfUserLookupFails(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	o.ask(t, oneApproval)
 	o.emu.AddFault(emulator.Fault{Method: "users.info", Kind: emulator.ErrorReply, Times: 100})
 	got := o.slash(t, bo, "")
@@ -211,7 +211,7 @@ func TestACommandIsRefusedWhenSlackCannotBeAskedWhoItIs(t *testing.T) {
 
 func TestACommandOfAnotherWorkspaceOrAppIsShownNothing(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	o.ask(t, oneApproval)
 	for _, change := range [][2]string{{"team_id=T0EMULATOR", "team_id=T0OTHER"}, {"api_app_id=A0EMULATOR", "api_app_id=A0OTHER"}} {
 		o.slash(t, bo, "")
@@ -226,7 +226,7 @@ func TestACommandOfAnotherWorkspaceOrAppIsShownNothing(t *testing.T) {
 
 func TestAListIsBounded(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	for range slack.MaxListing + 5 {
 		o.submit(t, oneApproval)
 	}
@@ -237,10 +237,10 @@ func TestAListIsBounded(t *testing.T) {
 	require.Equal(t, approvals.Pending, o.ticket(t, o.submit(t, oneApproval)).State)
 }
 
-// Slack drops answers of 20 KB and more that are sent through a socket, and says nothing.
-func TestTheLongestListFitsIntoTheAnswerToACommand(t *testing.T) {
+// Slack silently drops a socket response of 20 KB or more.
+func TestLongestListFitsCommandResponse(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	long := "/" + strings.Repeat("ünïcode&<", 150)
 	for range slack.MaxListing + 1 {
 		o.submit(t, `{"upstream":"billing","method":"POST","path":"`+long+`","justification":"`+strings.Repeat("承", 400)+`"}`)

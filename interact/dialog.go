@@ -17,7 +17,7 @@ func (d *Desk) openModal(ctx context.Context, p *interaction, modal slack.ModalV
 		return errDialogFailed
 	}
 	p.outcome = "opened"
-	return d.beyondAck(ctx, p, func(ctx context.Context, p *interaction) error {
+	return d.outlastAck(ctx, p, func(ctx context.Context, p *interaction) error {
 		open := d.c.Client.OpenView
 		if p.InList() {
 			open = d.c.Client.PushView
@@ -32,10 +32,10 @@ func (d *Desk) openModal(ctx context.Context, p *interaction, modal slack.ModalV
 	})
 }
 
-// beyondAck runs a dialog call that may outlast the acknowledgement. If the call finishes before
-// ctx ends, beyondAck returns its error. Otherwise it returns nil, so that Slack is acknowledged
+// outlastAck runs a dialog call that may outlast the acknowledgement. If the call finishes before
+// ctx ends, outlastAck returns its error. Otherwise it returns nil, so that Slack is acknowledged
 // in time, and the call continues and reports a failure to the user itself.
-func (d *Desk) beyondAck(ctx context.Context, p *interaction, call func(context.Context, *interaction) error) error {
+func (d *Desk) outlastAck(ctx context.Context, p *interaction, call func(context.Context, *interaction) error) error {
 	own := *p // the handler goes on using p
 	result := make(chan error)
 	go func() {

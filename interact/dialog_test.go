@@ -13,15 +13,15 @@ import (
 	"countersign/slack/emulator"
 )
 
-// openSlowOffice has the production ack budget, and triggers that do not expire under load.
-func openSlowOffice(t *testing.T) *office {
+// setupSlow has the production ack budget, and triggers that do not expire under load.
+func setupSlow(t *testing.T) *fixture {
 	t.Helper()
 	install := emulator.Config{Clock: emulator.NewClock(time.Unix(1_795_447_000, 0))}
-	return openOfficeIn(t, install, func(c *interact.Config) { c.Budget = 0 })
+	return setupIn(t, install, func(c *interact.Config) { c.Budget = 0 })
 }
 
 // releaseUntil lets hanging Slack calls proceed until done reports true.
-func (o *office) releaseUntil(t *testing.T, what string, done func() bool) {
+func (o *fixture) releaseUntil(t *testing.T, what string, done func() bool) {
 	t.Helper()
 	require.Eventually(t, func() bool {
 		o.emu.ReleaseHangs()
@@ -31,22 +31,22 @@ func (o *office) releaseUntil(t *testing.T, what string, done func() bool) {
 
 func TestDialogOpensAfterTheClickIsAcknowledged(t *testing.T) {
 	t.Parallel()
-	o := openSlowOffice(t)
+	o := setupSlow(t)
 	c := o.ask(t, oneApproval)
 	o.emu.AddFault(emulator.Fault{Method: "views.open", Kind: emulator.Hang})
-	require.Nil(t, o.clickWell(t, bo, c, slack.ActionView).OpenedView, "views.open is still running")
-	require.Empty(t, o.told(bo))
+	require.Nil(t, o.mustClick(t, bo, c, slack.ActionView).OpenedView, "views.open is still running")
+	require.Empty(t, o.ephemerals(bo))
 	o.releaseUntil(t, "the view is recorded", func() bool { return len(o.events(t, c.ticket)) == 2 })
 	require.Len(t, o.emu.OpenViews(bo), 1)
 	o.trail(t, c.ticket, approvals.EventViewed)
-	require.Empty(t, o.told(bo))
+	require.Empty(t, o.ephemerals(bo))
 }
 
 func TestPageTurnsAfterTheClickIsAcknowledged(t *testing.T) {
 	t.Parallel()
-	o := openSlowOffice(t)
+	o := setupSlow(t)
 	c := o.ask(t, long(oneApproval))
-	o.clickWell(t, bo, c, slack.ActionView)
+	o.mustClick(t, bo, c, slack.ActionView)
 	o.releaseUntil(t, "the view opens", func() bool { return len(o.emu.OpenViews(bo)) == 1 })
 	first := o.emu.OpenViews(bo)[0]
 	o.emu.AddFault(emulator.Fault{Method: "views.update", Kind: emulator.Hang})

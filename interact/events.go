@@ -70,7 +70,7 @@ func (d *Desk) channelChanged(ctx context.Context, e slack.Event) (string, error
 		return outcomeIgnored, nil
 	}
 	var err error
-	switch e.Kind { //nolint:exhaustive // those that it is called for
+	switch e.Kind { //nolint:exhaustive // only channel events get here
 	case slack.EventChannelArchive, slack.EventPrivateArchive:
 		err = d.c.Channels.ChannelGone(ctx, e.Channel, "is_archived")
 	case slack.EventChannelDeleted, slack.EventPrivateDeleted:

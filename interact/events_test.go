@@ -14,29 +14,29 @@ import (
 	"countersign/slack/emulator"
 )
 
-// heard takes what a desk passes on.
-type heard struct {
+// eventRecorder records the events that the handler passes on.
+type eventRecorder struct {
 	mu    sync.Mutex
 	words []string
-	fail  error // what ChannelGone answers
+	fail  error // the result of ChannelGone
 }
 
-func (h *heard) add(words string) {
+func (h *eventRecorder) add(words string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.words = append(h.words, words)
 }
 
-func (h *heard) all() []string {
+func (h *eventRecorder) all() []string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return append([]string{}, h.words...)
 }
 
-func (h *heard) UserChanged(_ context.Context, id string)  { h.add("user " + id) }
-func (h *heard) GroupChanged(_ context.Context, id string) { h.add("group " + id) }
+func (h *eventRecorder) UserChanged(_ context.Context, id string)  { h.add("user " + id) }
+func (h *eventRecorder) GroupChanged(_ context.Context, id string) { h.add("group " + id) }
 
-func (h *heard) ChannelGone(_ context.Context, id, reason string) error {
+func (h *eventRecorder) ChannelGone(_ context.Context, id, reason string) error {
 	h.mu.Lock()
 	err := h.fail
 	h.mu.Unlock()
@@ -46,45 +46,45 @@ func (h *heard) ChannelGone(_ context.Context, id, reason string) error {
 	return err
 }
 
-func (h *heard) ChannelOpen(_ context.Context, id string) error {
+func (h *eventRecorder) ChannelOpen(_ context.Context, id string) error {
 	h.add("open " + id)
 	return nil
 }
 
-func (h *heard) ChannelRenamed(_ context.Context, before, after string) error {
+func (h *eventRecorder) ChannelRenamed(_ context.Context, before, after string) error {
 	h.add("renamed " + before + " " + after)
 	return nil
 }
 
-func (h *heard) listen(c *interact.Config) {
+func (h *eventRecorder) listen(c *interact.Config) {
 	c.Facts, c.Channels = h, h
 	c.Alarm = func(_ context.Context, what string) { h.add("alarm " + what) }
 }
 
-// eventful is an office whose desk passes on what it hears.
-func eventful(t *testing.T) (*office, *heard) {
+// setupEvents returns a fixture and the recorder of its events.
+func setupEvents(t *testing.T) (*fixture, *eventRecorder) {
 	t.Helper()
-	h := &heard{}
-	return openOffice(t, h.listen), h
+	h := &eventRecorder{}
+	return setup(t, h.listen), h
 }
 
-// delivered waits until all events are.
-func (o *office) delivered(t *testing.T) {
+// delivered waits until all events are delivered.
+func (o *fixture) delivered(t *testing.T) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), unhurried)
+	ctx, cancel := context.WithTimeout(t.Context(), longTimeout)
 	defer cancel()
 	require.NoError(t, o.emu.WaitEvents(ctx), "wait for the events")
 }
 
-func TestSlackIsAnsweredItsChallenge(t *testing.T) {
+func TestURLVerification(t *testing.T) {
 	t.Parallel()
-	o, _ := eventful(t)
+	o, _ := setupEvents(t)
 	require.NoError(t, o.emu.VerifyEventsURL(t.Context()))
 }
 
-func TestEventsArePassedOnToWhomTheyConcern(t *testing.T) {
+func TestEventsReachTheirListeners(t *testing.T) {
 	t.Parallel()
-	o, h := eventful(t)
+	o, h := setupEvents(t)
 	for _, step := range []struct {
 		want string
 		do   func()
@@ -112,9 +112,9 @@ func TestEventsArePassedOnToWhomTheyConcern(t *testing.T) {
 	}
 }
 
-func TestAnEventIsDealtWithOnceHoweverOftenItComes(t *testing.T) {
+func TestRedeliveredEventIsHandledOnce(t *testing.T) {
 	t.Parallel()
-	o, h := eventful(t)
+	o, h := setupEvents(t)
 	o.emu.UpdateUser(bo, func(u *emulator.User) { u.Title = "Head of it" })
 	o.delivered(t)
 	d := o.newest(t)
@@ -129,11 +129,11 @@ func TestAnEventIsDealtWithOnceHoweverOftenItComes(t *testing.T) {
 
 func TestARetryThatIsTheFirstToArriveCounts(t *testing.T) {
 	t.Parallel()
-	o, h := eventful(t)
+	o, h := setupEvents(t)
 	o.emu.UpdateUser(bo, func(u *emulator.User) { u.Title = "Head of it" })
 	o.delivered(t)
 	body := []byte(o.newest(t).Body)
-	o.sabotage(t, `DELETE FROM slack_inbound`) // the first never arrived
+	o.execAsSuperuser(t, `DELETE FROM slack_inbound`) // the first never arrived
 	reply := o.sendRaw(t, emulator.Raw{Body: string(body), Sign: true, To: "events", Header: map[string]string{
 		"X-Slack-Retry-Num": "3", "X-Slack-Retry-Reason": "http_error",
 	}})
@@ -141,9 +141,9 @@ func TestARetryThatIsTheFirstToArriveCounts(t *testing.T) {
 	require.Equal(t, []string{"user U02BO", "user U02BO"}, h.all())
 }
 
-func TestAnEventThatCannotBeCarriedOutIsFinishedLater(t *testing.T) {
+func TestFailedEventIsRetried(t *testing.T) {
 	t.Parallel()
-	o, h := eventful(t)
+	o, h := setupEvents(t)
 	h.fail = errors.New("the database is away")
 	o.emu.UpdateChannel(billingRoom, func(c *emulator.Channel) { c.Archived = true })
 	o.delivered(t)
@@ -154,9 +154,9 @@ func TestAnEventThatCannotBeCarriedOutIsFinishedLater(t *testing.T) {
 	due, err := o.store.DueInbound(t.Context(), 0, 10)
 	require.NoError(t, err)
 	require.Len(t, due, 1, "it is kept")
-	require.NoError(t, o.desk.Finish(t.Context(), due[0]))
+	require.NoError(t, o.handler.Finish(t.Context(), due[0]))
 	require.Equal(t, []string{"gone C01BILLING is_archived"}, h.all())
-	o.sabotage(t, `UPDATE slack_inbound SET lease_until = NULL`)
+	o.execAsSuperuser(t, `UPDATE slack_inbound SET lease_until = NULL`)
 	due, err = o.store.DueInbound(t.Context(), 0, 10)
 	require.NoError(t, err)
 	require.Empty(t, due, "it is done")
@@ -164,7 +164,7 @@ func TestAnEventThatCannotBeCarriedOutIsFinishedLater(t *testing.T) {
 
 func TestAnAppThatIsUninstalledRaisesAnAlarm(t *testing.T) {
 	t.Parallel()
-	o, h := eventful(t)
+	o, h := setupEvents(t)
 	o.emu.RevokeTokens()
 	o.delivered(t)
 	o.emu.Uninstall()
@@ -175,7 +175,7 @@ func TestAnAppThatIsUninstalledRaisesAnAlarm(t *testing.T) {
 
 func TestAnEventOfAnotherWorkspaceOrAppChangesNothing(t *testing.T) {
 	t.Parallel()
-	o, h := eventful(t)
+	o, h := setupEvents(t)
 	for _, body := range []string{
 		`{"type":"event_callback","team_id":"T0OTHER","api_app_id":"A0EMULATOR","event_id":"Ev1","event":{"type":"user_change","user":"U02BO"}}`,
 		`{"type":"event_callback","team_id":"T0EMULATOR","api_app_id":"A0OTHER","event_id":"Ev2","event":{"type":"tokens_revoked"}}`,
@@ -192,9 +192,9 @@ func TestAnEventOfAnotherWorkspaceOrAppChangesNothing(t *testing.T) {
 	require.Empty(t, h.all())
 }
 
-func TestOpeningTheHomeTabMakesItDue(t *testing.T) {
+func TestOpeningHomeTabQueuesItsUpdate(t *testing.T) {
 	t.Parallel()
-	o, _ := eventful(t)
+	o, _ := setupEvents(t)
 	for _, user := range []string{bo, dev} {
 		_, err := o.emu.OpenHome(t.Context(), user)
 		require.NoError(t, err)
@@ -207,5 +207,5 @@ func TestOpeningTheHomeTabMakesItDue(t *testing.T) {
 		got[h.SlackUser] = h.SlackTeam + " " + h.Person
 		require.WithinDuration(t, o.clock.now(), h.DirtyAt, time.Hour)
 	}
-	require.Equal(t, map[string]string{bo: "T0EMULATOR bo", dev: "T0EMULATOR "}, got, "somebody who is not known is told so")
+	require.Equal(t, map[string]string{bo: "T0EMULATOR bo", dev: "T0EMULATOR "}, got, "an unknown user gets a tab too")
 }

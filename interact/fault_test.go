@@ -19,8 +19,8 @@ import (
 	"countersign/slack/emulator"
 )
 
-// outage takes the database away and returns how to give it back.
-func (o *office) outage(t *testing.T) (restore func()) {
+// outage makes the database unreachable, and returns a function that restores it.
+func (o *fixture) outage(t *testing.T) (restore func()) {
 	t.Helper()
 	admin, name := superuser(t, dbtest.ClusterURL(t)), o.pool.Config().ConnConfig.Database
 	allow := func(word string) {
@@ -33,9 +33,9 @@ func (o *office) outage(t *testing.T) (restore func()) {
 	return func() { allow("true") }
 }
 
-func TestFieldNote09WithoutTheDatabaseSlackWarnsAndNothingIsHalfDone(t *testing.T) {
+func TestDatabaseOutageFailsClickCleanly(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	c := o.ask(t, oneApproval)
 	view := o.openDialog(t, chen, c)
 	restore := o.outage(t)
@@ -50,14 +50,13 @@ func TestFieldNote09WithoutTheDatabaseSlackWarnsAndNothingIsHalfDone(t *testing.
 
 	dbtest.Eventually(t, "the database is back", func() bool { return o.store.Ready(t.Context()) == nil })
 	o.trail(t, c.ticket)
-	require.Zero(t, o.finishAll(t), "what was not written down is not carried out later")
+	require.Zero(t, o.finishAll(t), "a request that was not stored is not finished later")
 	dbtest.Eventually(t, "a click is taken again", func() bool { return o.click(t, bo, c, slack.ActionApprove).Warning == "" })
 	o.trail(t, c.ticket, approvals.EventDecided, approvals.EventApproved)
 }
 
-// locked holds a ticket as a slow transaction would, so that the click is taken and its
-// decision is not.
-func (o *office) locked(t *testing.T, id string) (release func()) {
+// locked locks a ticket as a slow transaction would, so a click is stored but not decided.
+func (o *fixture) locked(t *testing.T, id string) (release func()) {
 	t.Helper()
 	tx, err := superuser(t, o.pool.Config().ConnString()).Begin(t.Context())
 	require.NoError(t, err)
@@ -66,50 +65,50 @@ func (o *office) locked(t *testing.T, id string) (release func()) {
 	return func() { require.NoError(t, tx.Rollback(t.Context())) }
 }
 
-// hurried gives the desk little time.
-func hurried(c *interact.Config) { c.Budget = dbtest.Stretch(2 * time.Second) }
+// shortBudget gives the handler a short budget.
+func shortBudget(c *interact.Config) { c.Budget = dbtest.Stretch(2 * time.Second) }
 
-// finishAll finishes what is unfinished, as Work does, and returns how much that was.
-func (o *office) finishAll(t *testing.T) int {
+// finishAll finishes the stored requests, as Work does, and returns their number.
+func (o *fixture) finishAll(t *testing.T) int {
 	t.Helper()
 	due, err := o.store.DueInbound(t.Context(), 0, 100)
 	require.NoError(t, err)
 	for _, in := range due {
-		require.NoError(t, o.desk.Finish(t.Context(), in))
+		require.NoError(t, o.handler.Finish(t.Context(), in))
 	}
 	return len(due)
 }
 
-func TestWhatTakesTooLongIsAnsweredInTimeAndFinishedOnceByAWorker(t *testing.T) {
+func TestSlowClickIsAcknowledgedAndFinishedOnce(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t, hurried)
+	o := setup(t, shortBudget)
 	c := o.ask(t, twoApprovals)
 	view := o.openDialog(t, chen, c)
 	release := o.locked(t, c.ticket)
-	o.clickWell(t, bo, c, slack.ActionApprove)
-	o.requireTold(t, bo, "Countersign is still checking this")
-	o.clickWell(t, dev, c, slack.ActionApprove)
+	o.mustClick(t, bo, c, slack.ActionApprove)
+	o.requireEphemeral(t, bo, "Countersign is still checking this")
+	o.mustClick(t, dev, c, slack.ActionApprove)
 	seen := o.giveReason(t, chen, view, "not before the audit")
 	require.Empty(t, seen.Warning)
 	require.Contains(t, o.shownTo(t, chen), "Countersign is still checking this")
-	o.clickWell(t, chen, c, slack.ActionAsk)
-	require.Equal(t, http.StatusUnauthorized, o.sendRaw(t, again(o.newest(t))).Status, "a replay of what is not done yet is none the less one")
+	o.mustClick(t, chen, c, slack.ActionAsk)
+	require.Equal(t, http.StatusUnauthorized, o.sendRaw(t, replayOf(o.newest(t))).Status, "a replay of what is not done yet is none the less one")
 	release()
 
 	o.trail(t, c.ticket)
 	require.Equal(t, 4, o.finishAll(t))
 	require.Zero(t, o.finishAll(t), "and then there is nothing left")
 	o.trail(t, c.ticket, approvals.EventDecided, approvals.EventRefused, approvals.EventDecided, approvals.EventDenied, approvals.EventRefused)
-	require.Contains(t, o.told(bo), "Done: it was counted.")
-	require.Contains(t, o.told(dev)[1], "You are not an approver")
+	require.Contains(t, o.ephemerals(bo), "Done: it was counted.")
+	require.Contains(t, o.ephemerals(dev)[1], "You are not an approver")
 	require.Contains(t, o.shownTo(t, chen), "Done: it was counted.", "the modal says it")
-	require.Contains(t, o.told(chen)[1], "already closed: denied", "the question came after that")
+	require.Contains(t, o.ephemerals(chen)[1], "already closed: denied", "the question came after that")
 }
 
-// The process may die between writing a request down and deciding it.
+// A process may die after it stores a request and before it decides.
 func TestARequestOfAProcessThatDiedIsFinishedOnce(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	c := o.ask(t, twoApprovals)
 	key := strings.Repeat("ab", 32)
 	fresh, err := o.store.TakeInbound(t.Context(), db.Inbound{
@@ -122,29 +121,29 @@ func TestARequestOfAProcessThatDiedIsFinishedOnce(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	var workers sync.WaitGroup
 	for range 2 {
-		workers.Go(func() { o.desk.Work(ctx) })
+		workers.Go(func() { o.handler.Work(ctx) })
 	}
 	dbtest.Eventually(t, "a worker finishes it", func() bool { return o.inbound(t, key) == "counted" })
 	stop()
 	workers.Wait()
 	o.trail(t, c.ticket, approvals.EventDecided)
-	require.NoError(t, o.desk.Finish(t.Context(), db.Inbound{
+	require.NoError(t, o.handler.Finish(t.Context(), db.Inbound{
 		Key: key, Kind: "interaction", Transport: "http", At: o.clock.now(), Body: []byte(o.payload(t, bo, c, slack.ActionApprove, nil)),
 	}), "a zombie that comes late")
 	o.trail(t, c.ticket, approvals.EventDecided)
 }
 
-// inbound is what came of a request, "" while it is not done.
-func (o *office) inbound(t *testing.T, key string) (outcome string) {
+// inbound returns a request's outcome, or "" if it is not done.
+func (o *fixture) inbound(t *testing.T, key string) (outcome string) {
 	t.Helper()
 	require.NoError(t, o.pool.QueryRow(t.Context(), `SELECT outcome FROM slack_inbound WHERE replay_key = $1`, key).Scan(&outcome))
 	return outcome
 }
 
-// Whoever finishes a request first, the desk that took it or a worker, it is done once.
-func TestADeskAndAWorkerThatRaceDecideOnce(t *testing.T) {
+// A request is applied once, whether the handler or a worker finishes it first.
+func TestHandlerAndWorkerRaceDecidesOnce(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	c := o.ask(t, twoApprovals)
 	release := o.locked(t, c.ticket)
 	done := make(chan error, 1)
@@ -157,7 +156,7 @@ func TestADeskAndAWorkerThatRaceDecideOnce(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, due, 1)
 	finished := make(chan error, 1)
-	go func() { finished <- o.desk.Finish(t.Context(), due[0]) }()
+	go func() { finished <- o.handler.Finish(t.Context(), due[0]) }()
 	dbtest.Eventually(t, "both wait for the ticket", func() bool { return o.blocked(t) == 2 })
 	release()
 	require.NoError(t, <-done)
@@ -165,7 +164,7 @@ func TestADeskAndAWorkerThatRaceDecideOnce(t *testing.T) {
 	o.trail(t, c.ticket, approvals.EventDecided)
 }
 
-func TestASlowDialogIsAnsweredInTimeWithAdvice(t *testing.T) {
+func TestSlowModalIsAcknowledgedWithNotice(t *testing.T) {
 	t.Parallel()
 	for name, fault := range map[string]emulator.Fault{
 		"slow":         {Kind: emulator.Slow, DelayMS: 60_000},
@@ -176,91 +175,91 @@ func TestASlowDialogIsAnsweredInTimeWithAdvice(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			o := openOffice(t, hurried)
+			o := setup(t, shortBudget)
 			c := o.ask(t, oneApproval)
 			fault.Method = "views.open"
 			o.emu.AddFault(fault)
-			seen := o.clickWell(t, bo, c, slack.ActionDeny)
+			seen := o.mustClick(t, bo, c, slack.ActionDeny)
 			require.Nil(t, seen.OpenedView)
-			require.Eventually(t, func() bool { return len(o.told(bo)) > 0 }, unhurried, 10*time.Millisecond, "the failure is reported")
-			o.requireTold(t, bo, "Please click Deny again")
+			require.Eventually(t, func() bool { return len(o.ephemerals(bo)) > 0 }, longTimeout, 10*time.Millisecond, "the failure is reported")
+			o.requireEphemeral(t, bo, "Please click Deny again")
 			o.trail(t, c.ticket)
 			o.openDialog(t, bo, c)
 		})
 	}
 }
 
-func TestARefusalThatCannotBeToldIsStillARefusal(t *testing.T) {
+func TestRefusalStandsIfReplyFails(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []emulator.FaultKind{emulator.Drop, emulator.Hang, emulator.ServerError} {
 		t.Run(string(kind), func(t *testing.T) {
 			t.Parallel()
-			o := openOffice(t, hurried)
+			o := setup(t, shortBudget)
 			c := o.ask(t, oneApproval)
 			o.emu.AddFault(emulator.Fault{Method: "response_url", Kind: kind})
 			require.NotEmpty(t, o.click(t, dev, c, slack.ActionApprove).Warning, "or they would take it for counted")
-			require.Empty(t, o.told(dev))
+			require.Empty(t, o.ephemerals(dev))
 			o.requireRefused(t, c.ticket, approvals.ActorStranger, dev, approvals.CodeNotApprover)
 		})
 	}
 }
 
-func TestWhenSlackTakesNothingFromUsItWarnsByItself(t *testing.T) {
+func TestFailedReplyMakesSlackWarn(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t, hurried)
+	o := setup(t, shortBudget)
 	c := o.ask(t, oneApproval)
-	o.clickWell(t, bo, c, slack.ActionView) // so that it is known who bo is
+	o.mustClick(t, bo, c, slack.ActionView) // caches bo's user data
 	o.emu.AddFault(emulator.Fault{Method: "views.open", Kind: emulator.ServerError})
 	o.emu.AddFault(emulator.Fault{Method: "response_url", Kind: emulator.Hang})
 	require.NotEmpty(t, o.click(t, bo, c, slack.ActionDeny).Warning, "neither a dialog nor a word: silence would look like success")
 	o.trail(t, c.ticket, approvals.EventViewed)
 	o.emu.SetOutage(true)
-	o.clickWell(t, bo, c, slack.ActionApprove) // what needs no word from us needs nothing of Slack, if that is known
+	o.mustClick(t, bo, c, slack.ActionApprove) // an approval with cached user data needs no call to Slack
 	o.trail(t, c.ticket, approvals.EventViewed, approvals.EventDecided, approvals.EventApproved)
 }
 
-func TestNobodyDecidesWhenSlackCannotBeAskedWhoTheyAre(t *testing.T) {
+func TestClickIsRefusedIfUserLookupFails(t *testing.T) {
 	t.Parallel()
 	for name, fault := range map[string]emulator.Fault{
 		"hanging": {Kind: emulator.Hang}, "broken": {Kind: emulator.Drop}, "failing": {Kind: emulator.ServerError},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			o := openOffice(t, hurried)
+			o := setup(t, shortBudget)
 			c := o.ask(t, oneApproval)
 			fault.Method, fault.Times = "users.info", 10
 			o.emu.AddFault(fault)
-			o.clickWell(t, bo, c, slack.ActionApprove)
-			o.requireTold(t, bo, "Countersign could not look up your Slack account, so your click was not counted")
+			o.mustClick(t, bo, c, slack.ActionApprove)
+			o.requireEphemeral(t, bo, "Countersign could not look up your Slack account, so your click was not counted")
 			o.requireRefused(t, c.ticket, approvals.ActorStranger, bo, approvals.CodeUnchecked)
 			require.Contains(t, o.last(t, c.ticket, approvals.EventRefused).Data.Refusal.Message, "could not be looked up")
 			o.emu.ClearFaults()
 			o.emu.ReleaseHangs()
-			o.clickWell(t, bo, c, slack.ActionApprove)
+			o.mustClick(t, bo, c, slack.ActionApprove)
 			o.trail(t, c.ticket, approvals.EventRefused, approvals.EventDecided, approvals.EventApproved)
 		})
 	}
 }
 
-// Everything of Slack's but its clicks is down: nobody can be asked, and nobody told.
-func TestAnApprovalThatIsLostInAnOutageOfSlackIsWarnedOf(t *testing.T) {
+// Slack still delivers clicks, but its Web API and response URLs are down.
+func TestSlackOutageWarnsOfLostApproval(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t, hurried)
+	o := setup(t, shortBudget)
 	c := o.ask(t, oneApproval)
 	o.emu.SetOutage(true)
 	require.NotEmpty(t, o.click(t, bo, c, slack.ActionApprove).Warning)
 	o.emu.SetOutage(false)
-	o.clickWell(t, bo, c, slack.ActionApprove)
+	o.mustClick(t, bo, c, slack.ActionApprove)
 	o.trail(t, c.ticket, approvals.EventRefused, approvals.EventDecided, approvals.EventApproved)
 }
 
-func TestAnAnswerGoesToSlackOnly(t *testing.T) {
+func TestReplyGoesOnlyToSlackHosts(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	c := o.ask(t, oneApproval)
 	for _, target := range []string{"https://evil.example/", o.url + "/healthz", "http://169.254.169.254/", ""} {
 		body := o.payload(t, dev, c, slack.ActionApprove, set(target, "response_url"))
 		require.Equal(t, http.StatusServiceUnavailable, o.send(t, body).Status, "%q: they are not told, so Slack is to warn them", target)
 	}
-	require.Empty(t, o.told(dev))
+	require.Empty(t, o.ephemerals(dev))
 }

@@ -34,8 +34,8 @@ import (
 	"countersign/slack/emulator"
 )
 
-// The people of the emulator's demo workspace. Dev is not in the configuration, where only
-// somebody else's name looks like dev's id; erin is, but at home in another workspace.
+// The users of the emulator's demo workspace. dev is not in the configuration, although another person is named like
+// dev's id. erin is, but her home is another workspace.
 const (
 	ana  = "U02ANA"
 	bo   = "U02BO"
@@ -137,7 +137,7 @@ func (c *clock) move(d time.Duration) {
 	c.at = c.at.Add(d)
 }
 
-// logBuffer is a buffer that requests may log into at the same time.
+// logBuffer is a buffer that is safe for concurrent use.
 type logBuffer struct {
 	mu sync.Mutex
 	b  bytes.Buffer
@@ -155,7 +155,7 @@ func (l *logBuffer) String() string {
 	return l.b.String()
 }
 
-// Calls that the rules above are about.
+// Calls that match the rules above.
 const (
 	oneApproval  = `{"upstream":"billing","method":"POST","path":"/refunds","justification":"case 991"}`
 	twoApprovals = `{"upstream":"billing","method":"PUT","path":"/customers/42","justification":"case 991"}`
@@ -169,41 +169,41 @@ const (
 	inOneSecond  = `{"upstream":"billing","method":"PATCH","path":"/at-once","justification":"case 991"}`
 )
 
-// office is a desk with an emulated Slack workspace whose requests it takes.
-type office struct {
-	emu    *emulator.Server
-	client *slack.Client
-	facts  *directory.Source
-	desk   *interact.Desk
-	url    string // where the desk listens
-	pool   *pgxpool.Pool
-	store  *db.Store
-	outbox *dbtest.Outbox
-	clock  *clock
-	logs   *logBuffer
-	base   atomic.Pointer[policy.Config]
-	super  *pgx.Conn // made by admin
-	change []func(*interact.Config)
-	// configure loads the configuration with somebody else in bo's place in the group.
+// fixture is a handler, its database and an emulated Slack workspace.
+type fixture struct {
+	emu     *emulator.Server
+	client  *slack.Client
+	facts   *directory.Source
+	handler *interact.Desk
+	url     string // the handler's address
+	pool    *pgxpool.Pool
+	store   *db.Store
+	outbox  *dbtest.Outbox
+	clock   *clock
+	logs    *logBuffer
+	base    atomic.Pointer[policy.Config]
+	super   *pgx.Conn // made by admin
+	change  []func(*interact.Config)
+	// configure loads the configuration with another member in place of bo.
 	configure func(member string)
 	// rewrite loads it with some of its text replaced.
 	rewrite func(oldNew ...string)
 }
 
-// unhurried is how long Slack waits in tests, which are not about speed.
-const unhurried = 60 * time.Second
+// longTimeout is how long Slack waits in tests, which are not about speed.
+const longTimeout = 60 * time.Second
 
-// openOffice opens an office. What is changed of its desk is so in every replica.
-func openOffice(t *testing.T, change ...func(*interact.Config)) *office {
+// setup starts a fixture. The changes to its Config apply to every replica.
+func setup(t *testing.T, change ...func(*interact.Config)) *fixture {
 	t.Helper()
-	return openOfficeIn(t, emulator.Config{}, change...)
+	return setupIn(t, emulator.Config{}, change...)
 }
 
-// openOfficeIn is openOffice for another kind of installation.
-func openOfficeIn(t *testing.T, install emulator.Config, change ...func(*interact.Config)) *office {
+// setupIn is setup for another kind of Slack installation.
+func setupIn(t *testing.T, install emulator.Config, change ...func(*interact.Config)) *fixture {
 	t.Helper()
-	install.Workspace, install.AckTimeout, install.Scopes = emulator.Demo(), unhurried, append(emulator.DefaultScopes(), "users:read.email")
-	o := &office{
+	install.Workspace, install.AckTimeout, install.Scopes = emulator.Demo(), longTimeout, append(emulator.DefaultScopes(), "users:read.email")
+	o := &fixture{
 		emu:    emulator.New(install),
 		outbox: &dbtest.Outbox{}, pool: dbtest.Pool(t), logs: &logBuffer{}, clock: &clock{}, change: change,
 	}
@@ -213,21 +213,21 @@ func openOfficeIn(t *testing.T, install emulator.Config, change ...func(*interac
 	o.emu.SetBaseURL(workspace.URL)
 	var err error
 	o.client, err = slack.New(slack.Config{
-		Token: emulatorToken, APIURL: o.emu.APIURL(), HTTP: egress.SlackClient(egress.SlackConfig{AllowLoopback: true}), Timeout: unhurried,
+		Token: emulatorToken, APIURL: o.emu.APIURL(), HTTP: egress.SlackClient(egress.SlackConfig{AllowLoopback: true}), Timeout: longTimeout,
 	})
 	require.NoError(t, err, "make a Slack client")
 	o.store = dbtest.Store(t, o.pool, o.outbox)
 	require.NoError(t, o.pool.QueryRow(t.Context(), `SELECT now()`).Scan(&o.clock.at), "set the clock by the database's")
 	o.useConfiguration(t)
 	o.facts = o.directory(t, o.store)
-	o.desk = o.newDesk(t, o.store, o.facts)
-	o.url = serve(t, o.desk)
+	o.handler = o.newHandler(t, o.store, o.facts)
+	o.url = serve(t, o.handler)
 	o.listenAt(o.url)
 	return o
 }
 
 // listenAt has Slack send everything to a server.
-func (o *office) listenAt(url string) {
+func (o *fixture) listenAt(url string) {
 	o.emu.SetInteractionsURL(url + interact.PathInteractions)
 	o.emu.SetCommandsURL(url + interact.PathCommands)
 	o.emu.SetEventsURL(url + interact.PathEvents)
@@ -240,22 +240,22 @@ func serve(t *testing.T, h http.Handler) (url string) {
 	return listener.URL
 }
 
-func (o *office) logger() *slog.Logger {
+func (o *fixture) logger() *slog.Logger {
 	return slog.New(slog.NewJSONHandler(o.logs, &slog.HandlerOptions{Level: slog.LevelDebug}))
 }
 
-func (o *office) directory(t *testing.T, store *db.Store) *directory.Source {
+func (o *fixture) directory(t *testing.T, store *db.Store) *directory.Source {
 	t.Helper()
 	facts, err := directory.New(directory.Config{
-		Store: store, Client: o.client, Policy: o.base.Load, ClickBudget: unhurried, Now: o.clock.now, Logger: o.logger(),
+		Store: store, Client: o.client, Policy: o.base.Load, ClickBudget: longTimeout, Now: o.clock.now, Logger: o.logger(),
 	})
 	require.NoError(t, err, "make a directory")
-	t.Cleanup(facts.Wait) // the next test may have the same database
+	t.Cleanup(facts.Wait) // the next test may reuse the database
 	return facts
 }
 
-// newDesk makes a desk as the service does.
-func (o *office) newDesk(t *testing.T, store *db.Store, facts *directory.Source) *interact.Desk {
+// newHandler creates a handler as the service does.
+func (o *fixture) newHandler(t *testing.T, store *db.Store, facts *directory.Source) *interact.Desk {
 	t.Helper()
 	verifier, err := slack.NewVerifier(slack.VerifierConfig{SigningSecrets: []slack.Secret{emulatorSecret}, Now: o.clock.now})
 	require.NoError(t, err, "make a verifier")
@@ -264,17 +264,17 @@ func (o *office) newDesk(t *testing.T, store *db.Store, facts *directory.Source)
 		Fresh: func(ctx context.Context, need interact.FreshNeed) (*policy.Config, error) {
 			return facts.Fresh(ctx, need.Users, need.Groups)
 		},
-		Budget: unhurried, Now: o.clock.now, Logger: o.logger(),
+		Budget: longTimeout, Now: o.clock.now, Logger: o.logger(),
 	}
 	for _, f := range o.change {
 		f(&c)
 	}
 	desk, err := interact.New(c)
-	require.NoError(t, err, "make a desk")
+	require.NoError(t, err, "make a handler")
 	return desk
 }
 
-func (o *office) useConfiguration(t *testing.T) {
+func (o *fixture) useConfiguration(t *testing.T) {
 	t.Helper()
 	_, hash, err := policy.NewKey()
 	require.NoError(t, err, "make a key")
@@ -290,7 +290,7 @@ func (o *office) useConfiguration(t *testing.T) {
 }
 
 // submit opens a ticket, as the caller payroll does, and returns its id.
-func (o *office) submit(t *testing.T, body string) string {
+func (o *fixture) submit(t *testing.T, body string) string {
 	t.Helper()
 	var asked struct {
 		Upstream, Method, Path, Body, Justification, Query string
@@ -318,13 +318,13 @@ func (o *office) submit(t *testing.T, body string) string {
 type card struct{ ticket, channel, ts, handle string }
 
 // ask submits a call and posts the card of its first stage.
-func (o *office) ask(t *testing.T, body string) card {
+func (o *fixture) ask(t *testing.T, body string) card {
 	t.Helper()
 	return o.show(t, o.submit(t, body))
 }
 
 // show posts the card of a ticket's current stage, as the notify job does.
-func (o *office) show(t *testing.T, id string) card {
+func (o *fixture) show(t *testing.T, id string) card {
 	t.Helper()
 	prepared, ticket := o.prepare(t, id)
 	message := slack.Card(o.viewOf(ticket, prepared))
@@ -336,13 +336,13 @@ func (o *office) show(t *testing.T, id string) card {
 	return card{ticket: id, channel: ref.Channel, ts: ref.TS, handle: prepared.Handle}
 }
 
-func (o *office) posted(t *testing.T, c db.Card, at slack.Ref, version int64, rendered string) error {
+func (o *fixture) posted(t *testing.T, c db.Card, at slack.Ref, version int64, rendered string) error {
 	t.Helper()
 	post := db.Post{Kind: db.PostCard, Handle: c.Handle}
 	return o.store.SentPost(t.Context(), post, db.Shown{Channel: at.Channel, TS: at.TS, Version: version, Rendered: rendered}, nil)
 }
 
-func (o *office) prepare(t *testing.T, id string) (db.Card, approvals.Ticket) {
+func (o *fixture) prepare(t *testing.T, id string) (db.Card, approvals.Ticket) {
 	t.Helper()
 	ticket := o.ticket(t, id)
 	prepared, err := o.store.PrepareCard(t.Context(), db.NewCard{
@@ -352,7 +352,7 @@ func (o *office) prepare(t *testing.T, id string) (db.Card, approvals.Ticket) {
 	return prepared, ticket
 }
 
-func (o *office) viewOf(ticket approvals.Ticket, c db.Card) slack.View {
+func (o *fixture) viewOf(ticket approvals.Ticket, c db.Card) slack.View {
 	config := o.facts.Policy()
 	dir := config.Directory()
 	return slack.View{
@@ -361,7 +361,7 @@ func (o *office) viewOf(ticket approvals.Ticket, c db.Card) slack.View {
 	}
 }
 
-func (o *office) ticket(t *testing.T, id string) approvals.Ticket {
+func (o *fixture) ticket(t *testing.T, id string) approvals.Ticket {
 	t.Helper()
 	ticket, err := o.store.Ticket(t.Context(), db.Ref{ID: id})
 	require.NoError(t, err, "read ticket %s", id)
@@ -369,7 +369,7 @@ func (o *office) ticket(t *testing.T, id string) approvals.Ticket {
 }
 
 // click presses a button and confirms.
-func (o *office) click(t *testing.T, user string, c card, action string) emulator.Seen {
+func (o *fixture) click(t *testing.T, user string, c card, action string) emulator.Seen {
 	t.Helper()
 	seen, err := o.emu.Click(t.Context(), user, c.channel, c.ts, action, true)
 	require.NoError(t, err, "%s presses %s", user, action)
@@ -377,8 +377,8 @@ func (o *office) click(t *testing.T, user string, c card, action string) emulato
 	return seen
 }
 
-// clickWell presses a button and sees no warning.
-func (o *office) clickWell(t *testing.T, user string, c card, action string) emulator.Seen {
+// mustClick clicks a button and requires that Slack shows no warning.
+func (o *fixture) mustClick(t *testing.T, user string, c card, action string) emulator.Seen {
 	t.Helper()
 	seen := o.click(t, user, c, action)
 	require.Empty(t, seen.Warning, "what Slack warned of")
@@ -386,52 +386,52 @@ func (o *office) clickWell(t *testing.T, user string, c card, action string) emu
 }
 
 // openDialog presses Deny and returns the modal that opens.
-func (o *office) openDialog(t *testing.T, user string, c card) string {
+func (o *fixture) openDialog(t *testing.T, user string, c card) string {
 	t.Helper()
 	return o.openModal(t, user, c, slack.ActionDeny).ID
 }
 
 // openModal presses a button that opens a modal.
-func (o *office) openModal(t *testing.T, user string, c card, action string) *emulator.View {
+func (o *fixture) openModal(t *testing.T, user string, c card, action string) *emulator.View {
 	t.Helper()
-	seen := o.clickWell(t, user, c, action)
-	require.NotNil(t, seen.OpenedView, "the dialog is open; told: %v", o.told(user))
+	seen := o.mustClick(t, user, c, action)
+	require.NotNil(t, seen.OpenedView, "the dialog is open; told: %v", o.ephemerals(user))
 	return seen.OpenedView
 }
 
-// giveReason sends the deny modal off.
-func (o *office) giveReason(t *testing.T, user, view, reason string) emulator.Seen {
+// giveReason submits the deny modal.
+func (o *fixture) giveReason(t *testing.T, user, view, reason string) emulator.Seen {
 	t.Helper()
-	return o.write(t, user, view, slack.ReasonBlock, reason)
+	return o.submitModal(t, user, view, slack.ReasonBlock, reason)
 }
 
-// write types into the one input of a modal and sends it off.
-func (o *office) write(t *testing.T, user, view, input, text string) emulator.Seen {
+// submitModal types into a modal's input and submits it.
+func (o *fixture) submitModal(t *testing.T, user, view, input, text string) emulator.Seen {
 	t.Helper()
 	seen, err := o.emu.SubmitView(t.Context(), user, view, map[string]map[string]string{input: {slack.InputAction: text}})
 	require.NoError(t, err, "%s sends the dialog", user)
 	return seen
 }
 
-// writeWell is write where the modal closes.
-func (o *office) writeWell(t *testing.T, user, view, input, text string) {
+// mustSubmitModal is submitModal, and requires that the modal closes.
+func (o *fixture) mustSubmitModal(t *testing.T, user, view, input, text string) {
 	t.Helper()
-	seen := o.write(t, user, view, input, text)
+	seen := o.submitModal(t, user, view, input, text)
 	require.Empty(t, seen.Warning, "what Slack warned of")
 	require.Empty(t, seen.Errors, "errors in the dialog")
 	require.True(t, seen.Closed, "the dialog is gone")
 }
 
-// shownTo is the text of the modal in front of somebody.
-func (o *office) shownTo(t *testing.T, user string) string {
+// shownTo returns the text of the user's open modal.
+func (o *fixture) shownTo(t *testing.T, user string) string {
 	t.Helper()
 	views := o.emu.OpenViews(user)
 	require.Len(t, views, 1, "modals open before %s", user)
 	return views[0].Text
 }
 
-// told is what only this person was shown.
-func (o *office) told(user string) []string {
+// ephemerals returns the user's ephemeral messages.
+func (o *fixture) ephemerals(user string) []string {
 	out := []string{}
 	for _, m := range o.emu.Ephemerals(user) {
 		out = append(out, m.Text)
@@ -439,15 +439,15 @@ func (o *office) told(user string) []string {
 	return out
 }
 
-// requireTold asserts that the one thing this person was told says this.
-func (o *office) requireTold(t *testing.T, user, words string) {
+// requireEphemeral requires exactly one ephemeral message, which contains words.
+func (o *fixture) requireEphemeral(t *testing.T, user, words string) {
 	t.Helper()
-	told := o.told(user)
+	told := o.ephemerals(user)
 	require.Len(t, told, 1, "what %s was told", user)
 	require.Contains(t, told[0], words, "what %s was told", user)
 }
 
-func (o *office) events(t *testing.T, id string) []approvals.Event {
+func (o *fixture) events(t *testing.T, id string) []approvals.Event {
 	t.Helper()
 	events, err := o.store.Events(t.Context(), db.Ref{ID: id}, 0, 1000)
 	require.NoError(t, err, "read the events of %s", id)
@@ -455,7 +455,7 @@ func (o *office) events(t *testing.T, id string) []approvals.Event {
 }
 
 // last returns the latest event of a ticket, which must be of a type.
-func (o *office) last(t *testing.T, id string, typ approvals.EventType) approvals.Event {
+func (o *fixture) last(t *testing.T, id string, typ approvals.EventType) approvals.Event {
 	t.Helper()
 	events := o.events(t, id)
 	e := events[len(events)-1]
@@ -463,13 +463,13 @@ func (o *office) last(t *testing.T, id string, typ approvals.EventType) approval
 	return e
 }
 
-func (o *office) trail(t *testing.T, id string, types ...approvals.EventType) {
+func (o *fixture) trail(t *testing.T, id string, types ...approvals.EventType) {
 	t.Helper()
 	dbtest.RequireTrail(t, o.store, id, append([]approvals.EventType{approvals.EventCreated}, types...)...)
 }
 
 // requireRefused asserts that the one thing that happened to a new ticket is a refusal.
-func (o *office) requireRefused(t *testing.T, id string, kind approvals.ActorKind, name string, code approvals.Code) {
+func (o *fixture) requireRefused(t *testing.T, id string, kind approvals.ActorKind, name string, code approvals.Code) {
 	t.Helper()
 	o.trail(t, id, approvals.EventRefused)
 	e := o.last(t, id, approvals.EventRefused)
@@ -477,8 +477,8 @@ func (o *office) requireRefused(t *testing.T, id string, kind approvals.ActorKin
 	require.Empty(t, o.ticket(t, id).Decisions, "decisions")
 }
 
-// payload is what pressing a button would send, changed by a test.
-func (o *office) payload(t *testing.T, user string, c card, action string, change func(map[string]any)) string {
+// payload returns a click's request body, after change has edited it.
+func (o *fixture) payload(t *testing.T, user string, c card, action string, change func(map[string]any)) string {
 	t.Helper()
 	raw, err := o.emu.Payload(emulator.Action{User: user, Channel: c.channel, TS: c.ts, ActionID: action, Confirm: true})
 	require.NoError(t, err, "make a payload")
@@ -495,7 +495,7 @@ func (o *office) payload(t *testing.T, user string, c card, action string, chang
 
 func form(payload string) string { return "payload=" + url.QueryEscape(payload) }
 
-// set changes a field of a payload, given the way to it.
+// set changes the field of a payload at a path.
 func set(value any, way ...string) func(map[string]any) {
 	return func(at map[string]any) {
 		for _, name := range way[:len(way)-1] {
@@ -511,28 +511,28 @@ func set(value any, way ...string) func(map[string]any) {
 }
 
 // send sends a body under an authentic signature.
-func (o *office) send(t *testing.T, body string) emulator.RawReply {
+func (o *fixture) send(t *testing.T, body string) emulator.RawReply {
 	t.Helper()
 	return o.sendRaw(t, emulator.Raw{Body: body, Sign: true})
 }
 
-func (o *office) sendRaw(t *testing.T, raw emulator.Raw) emulator.RawReply {
+func (o *fixture) sendRaw(t *testing.T, raw emulator.Raw) emulator.RawReply {
 	t.Helper()
 	reply, err := o.emu.SendRaw(t.Context(), raw)
 	require.NoError(t, err, "send a request")
 	return reply
 }
 
-// newest is the latest request that the workspace has sent.
-func (o *office) newest(t *testing.T) emulator.Delivery {
+// newest returns the latest request that the workspace has sent.
+func (o *fixture) newest(t *testing.T) emulator.Delivery {
 	t.Helper()
 	all := o.emu.Deliveries()
 	require.NotEmpty(t, all, "requests to the app")
 	return all[len(all)-1]
 }
 
-// again makes a replay of a request.
-func again(d emulator.Delivery) emulator.Raw {
+// replayOf builds a replay of a request.
+func replayOf(d emulator.Delivery) emulator.Raw {
 	h := make(map[string]string)
 	for _, name := range slices.Collect(maps.Keys(d.Header)) {
 		h[name] = d.Header.Get(name)
@@ -554,7 +554,7 @@ func deliver(t *testing.T, server string, d emulator.Delivery) int {
 	return res.StatusCode
 }
 
-// superuser connects to a database with all powers.
+// superuser connects to a database as a superuser.
 func superuser(t *testing.T, url string) *pgx.Conn {
 	t.Helper()
 	conn, err := pgx.Connect(t.Context(), url)
@@ -563,8 +563,8 @@ func superuser(t *testing.T, url string) *pgx.Conn {
 	return conn
 }
 
-// admin is one connection with all powers, for questions in a loop.
-func (o *office) admin(t *testing.T) *pgx.Conn {
+// admin returns one shared superuser connection, for polling.
+func (o *fixture) admin(t *testing.T) *pgx.Conn {
 	t.Helper()
 	if o.super == nil {
 		o.super = superuser(t, o.pool.Config().ConnString())
@@ -572,19 +572,19 @@ func (o *office) admin(t *testing.T) *pgx.Conn {
 	return o.super
 }
 
-func (o *office) sabotage(t *testing.T, sql string, args ...any) {
+func (o *fixture) execAsSuperuser(t *testing.T, sql string, args ...any) {
 	t.Helper()
 	_, err := superuser(t, o.pool.Config().ConnString()).Exec(t.Context(), sql, args...)
 	require.NoError(t, err, "%s", sql)
 }
 
-// long is a call with a body that no card has the room for.
+// long gives a call a body that does not fit on a card.
 func long(call string) string {
 	return strings.Replace(call, `"justification"`, `"body":"`+strings.Repeat("x", 40_000)+`","justification"`, 1)
 }
 
 // turn presses a button of the full view that is open, and returns what is open then.
-func (o *office) turn(t *testing.T, user string, v *emulator.View, action string) *emulator.View {
+func (o *fixture) turn(t *testing.T, user string, v *emulator.View, action string) *emulator.View {
 	t.Helper()
 	seen, err := o.emu.Do(t.Context(), emulator.Action{User: user, ViewID: v.ID, ActionID: action})
 	require.NoError(t, err, "%s presses %s", user, action)
@@ -598,8 +598,8 @@ func (o *office) turn(t *testing.T, user string, v *emulator.View, action string
 	return nil
 }
 
-// readToTheEnd has bo turn the pages of a full view until the last, and returns it as it is then.
-func (o *office) readToTheEnd(t *testing.T, v *emulator.View) *emulator.View {
+// readToTheEnd turns bo's full view to its last page, and returns that.
+func (o *fixture) readToTheEnd(t *testing.T, v *emulator.View) *emulator.View {
 	t.Helper()
 	for range slack.MaxReviewPages {
 		if !strings.Contains(v.Text, "Next page") {

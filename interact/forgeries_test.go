@@ -22,7 +22,7 @@ import (
 	"countersign/slack"
 )
 
-// forgeries is how many requests the campaign makes up: a few thousand, or as FORGERIES says.
+// forgeries returns the number of forged requests: FORGERIES, or a few thousand.
 func forgeries(t *testing.T) int {
 	t.Helper()
 	n := 3000
@@ -34,21 +34,21 @@ func forgeries(t *testing.T) int {
 	return n
 }
 
-// forger makes up requests from genuine ones.
+// forger derives forged requests from genuine ones.
 type forger struct {
-	o       *office
+	o       *fixture
 	rnd     *rand.Rand
 	genuine []*genuine
 	others  []card
 }
 
-// genuine is a request that was made, and has had its one effect.
+// genuine is a real request that has already had its effect.
 type genuine struct {
 	body   string
 	header http.Header
 }
 
-// forged is a request that was made up, and what kind.
+// forged is a forged request and its kind.
 type forged struct {
 	kind   string
 	body   string
@@ -57,7 +57,7 @@ type forged struct {
 
 func pick[T any](rnd *rand.Rand, from []T) T { return from[rnd.IntN(len(from))] }
 
-// unsigned are changes that no signature covers.
+// unsigned returns a forgery without a valid signature.
 func (f *forger) unsigned(g *genuine) forged {
 	body, header := []byte(g.body), g.header.Clone()
 	switch kind := f.rnd.IntN(6); kind {
@@ -86,8 +86,8 @@ func (f *forger) unsigned(g *genuine) forged {
 	}
 }
 
-// signed are changes of somebody who can have Slack sign what they like: whatever they say,
-// they are not an approver who has not decided yet, on the card of the ticket.
+// signed returns a forgery with a valid signature. It is never a click on the ticket's card by an approver who may
+// still decide.
 func (f *forger) signed(t *testing.T) forged {
 	t.Helper()
 	o, rnd := f.o, f.rnd
@@ -135,15 +135,14 @@ var actionsOfOurs = map[string]bool{
 	slack.ActionNext: true, slack.ActionPrev: true, slack.ActionAnswer: true,
 }
 
-// Thousands of requests that are replayed, changed or made up have no effect but refusals on
-// record, whether or not they are signed.
+// Replayed, edited and invented requests cause nothing but audited refusals, whether or not they are signed.
 func TestForgeries(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	f := &forger{o: o, rnd: rand.New(rand.NewPCG(4, 2))} //nolint:gosec // the same campaign every time
 	done := o.ask(t, twoApprovals)
 	for _, user := range []string{bo, chen} {
-		o.clickWell(t, user, done, slack.ActionApprove)
+		o.mustClick(t, user, done, slack.ActionApprove)
 		last := o.newest(t)
 		f.genuine = append(f.genuine, &genuine{body: last.Body, header: last.Header})
 	}
@@ -168,7 +167,7 @@ func TestForgeries(t *testing.T) {
 	require.Empty(t, o.outbox.Take(), "jobs")
 }
 
-// campaign makes n requests at the desk, a few at a time, and counts them by kind and answer.
+// campaign sends n requests, a few at a time, and counts them by kind and status.
 func (f *forger) campaign(t *testing.T, n int) map[string]int {
 	t.Helper()
 	work := make(chan forged, 16)
@@ -197,8 +196,8 @@ func (f *forger) campaign(t *testing.T, n int) map[string]int {
 	return count
 }
 
-// handle puts a request to the desk, without a wire in between.
-func (o *office) handle(t *testing.T, x forged) (status int) {
+// handle calls the handler directly, without a connection.
+func (o *fixture) handle(t *testing.T, x forged) (status int) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -209,6 +208,6 @@ func (o *office) handle(t *testing.T, x forged) (status int) {
 		}
 	}
 	answer := httptest.NewRecorder()
-	o.desk.ServeHTTP(answer, req)
+	o.handler.ServeHTTP(answer, req)
 	return answer.Code
 }

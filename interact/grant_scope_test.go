@@ -15,7 +15,7 @@ import (
 )
 
 // redraw edits a batch's message, as the sender does after a change. first is the batch's first ticket.
-func (o batchOffice) redraw(t *testing.T, message card, first string) string {
+func (o batchFixture) redraw(t *testing.T, message card, first string) string {
 	t.Helper()
 	cards, _, err := o.store.Messages(t.Context(), []string{first})
 	require.NoError(t, err)
@@ -28,7 +28,7 @@ func (o batchOffice) redraw(t *testing.T, message card, first string) string {
 
 func TestGrantGivenInABatchIsRevokedOnItsMessage(t *testing.T) {
 	t.Parallel()
-	o := openBatchOffice(t)
+	o := setupBatch(t)
 	o.rewrite("name: one-person", "name: one-person\n    batch: true\n    grants: {max_duration: 1h, max_calls: 5, same: [path]}")
 	ids := o.join(t, oneApproval, oneApproval)
 	message := o.postBatch(t)
@@ -40,14 +40,14 @@ func TestGrantGivenInABatchIsRevokedOnItsMessage(t *testing.T) {
 	})
 	require.NoError(t, err)
 	require.Contains(t, o.redraw(t, message, ids[0]), "0 of 5 similar calls used")
-	o.clickWell(t, chen, message, slack.ActionRevoke)
+	o.mustClick(t, chen, message, slack.ActionRevoke)
 	require.Equal(t, "revoked by chen", o.ticket(t, ids[1]).Grant.Ended.String())
 	require.NotContains(t, o.redraw(t, message, ids[0]), slack.ActionRevoke)
 }
 
 func TestRowWhoseSummaryFailedStartsUnticked(t *testing.T) {
 	t.Parallel()
-	o := openBatchOffice(t)
+	o := setupBatch(t)
 	o.rewrite("name: one-person", "name: one-person\n    batch: true\n    summary: {title: \"Refund {{ money(body.amount, 'EUR') }}\"}")
 	var ids []string
 	for _, body := range []string{`{"amount":500}`, `{"amount":"0900000"}`} {
@@ -64,7 +64,7 @@ func TestRowWhoseSummaryFailedStartsUnticked(t *testing.T) {
 		ids = append(ids, id)
 	}
 	message := o.postBatch(t)
-	o.writeWell(t, bo, o.openModal(t, bo, message, slack.ActionApproveBatch).ID, slack.CommentBlock, "")
+	o.mustSubmitModal(t, bo, o.openModal(t, bo, message, slack.ActionApproveBatch).ID, slack.CommentBlock, "")
 	require.Equal(t, []approvals.State{approvals.Approved, approvals.Pending}, o.states(t, ids...))
 
 	list := o.openModal(t, bo, message, slack.ActionApproveBatch)
@@ -73,13 +73,13 @@ func TestRowWhoseSummaryFailedStartsUnticked(t *testing.T) {
 		User: bo, ViewID: list.ID, BlockID: row.BlockID, ActionID: slack.ActionSelect, Value: row.Elements[0].Options[0].Value,
 	})
 	require.NoError(t, err)
-	o.writeWell(t, bo, list.ID, slack.CommentBlock, "")
+	o.mustSubmitModal(t, bo, list.ID, slack.CommentBlock, "")
 	require.Equal(t, approvals.Approved, o.ticket(t, ids[1]).State, "the approver can still tick it")
 }
 
 func TestPreviewStaysInTheFullView(t *testing.T) {
 	t.Parallel()
-	o := openBatchOffice(t)
+	o := setupBatch(t)
 	o.rewrite("name: one-person", "name: one-person\n    preview: {path: /account, full_view_only: true}\n    summary: {title: \"Refund {{ preview.name }}\"}")
 	id := o.submit(t, oneApproval)
 	ticket, err := o.store.Advance(t.Context(), db.Ref{ID: id}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {

@@ -11,7 +11,7 @@ import (
 
 func TestStandingApprovalsInSlack(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	o.rewrite("  - name: two-people\n", "  - name: two-people\n    grants: {max_duration: 1h, max_calls: 5, same: [path]}\n")
 	const call = `{"upstream":"billing","method":"PUT","path":"/customers/42"}`
 	similar := map[string]string{slack.SimilarBlock: "1800/5"}
@@ -20,7 +20,7 @@ func TestStandingApprovalsInSlack(t *testing.T) {
 	c := o.ask(t, call)
 	view := o.openModal(t, bo, c, slack.ActionView)
 	require.Contains(t, view.Text, `path = "/customers/42"`)
-	o.clickWell(t, chen, c, slack.ActionApprove)
+	o.mustClick(t, chen, c, slack.ActionApprove)
 	require.Contains(t, o.approveFrom(t, bo, view.ID, similar).Errors[slack.CommentBlock], "approve only this call")
 	require.True(t, o.approveFrom(t, bo, view.ID, map[string]string{slack.SimilarBlock: "once"}).Closed)
 	require.Equal(t, approvals.Approved, o.ticket(t, c.ticket).State)
@@ -38,10 +38,10 @@ func TestStandingApprovalsInSlack(t *testing.T) {
 
 	c = o.show(t, c.ticket) // the closed card
 	o.rewrite("{name: fay, slack: U02FAY}", "{name: fay, slack: U02DEV}")
-	o.clickWell(t, dev, c, slack.ActionRevoke)
-	o.requireTold(t, dev, "can revoke this standing approval")
+	o.mustClick(t, dev, c, slack.ActionRevoke)
+	o.requireEphemeral(t, dev, "can revoke this standing approval")
 	require.Nil(t, o.ticket(t, c.ticket).Grant.Ended)
-	o.clickWell(t, ana, c, slack.ActionRevoke)
+	o.mustClick(t, ana, c, slack.ActionRevoke)
 	require.Equal(t, "revoked by ana", o.ticket(t, c.ticket).Grant.Ended.String())
 	require.Equal(t, approvals.Pending, o.ticket(t, use).State)
 }

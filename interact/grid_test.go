@@ -18,7 +18,7 @@ var gridInstalls = map[string]emulator.Config{
 }
 
 // moveHome gives a user another home workspace, which Slack sends as user.team_id.
-func (o *office) moveHome(user, home string, teams ...string) {
+func (o *fixture) moveHome(user, home string, teams ...string) {
 	o.emu.UpdateUser(user, func(u *emulator.User) { u.EnterpriseUserID, u.TeamID, u.Teams = user, home, teams })
 }
 
@@ -28,17 +28,17 @@ func TestGridAcceptsMembersOfAConfiguredWorkspace(t *testing.T) {
 		for _, home := range []string{"T0EMULATOR", "T0OTHER", "E0ORG"} {
 			t.Run(name+"/"+home, func(t *testing.T) {
 				t.Parallel()
-				o := openOfficeIn(t, install)
+				o := setupIn(t, install)
 				o.moveHome(bo, home, "T0OTHER", "T0EMULATOR")
 				c := o.ask(t, twoApprovals)
 				seen, err := o.emu.Slash(t.Context(), bo, billingRoom, "/approvals", "link")
 				require.NoError(t, err)
 				require.Contains(t, seen.Message.Text, "is linked to bo")
-				o.clickWell(t, bo, c, slack.ActionApprove)
+				o.mustClick(t, bo, c, slack.ActionApprove)
 				o.trail(t, c.ticket, approvals.EventDecided)
 
 				denied := o.ask(t, oneApproval)
-				o.writeWell(t, bo, o.openDialog(t, bo, denied), slack.ReasonBlock, "not this customer")
+				o.mustSubmitModal(t, bo, o.openDialog(t, bo, denied), slack.ReasonBlock, "not this customer")
 				require.Equal(t, approvals.Denied, o.ticket(t, denied.ticket).State)
 			})
 		}
@@ -50,10 +50,10 @@ func TestGridRefusesPeopleOutsideTheConfiguredWorkspaces(t *testing.T) {
 	for name, install := range gridInstalls {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			o := openOfficeIn(t, install)
+			o := setupIn(t, install)
 			o.moveHome(bo, "T0OTHER", "T0OTHER")
 			c := o.ask(t, oneApproval)
-			o.clickWell(t, bo, c, slack.ActionApprove)
+			o.mustClick(t, bo, c, slack.ActionApprove)
 			o.requireRefused(t, c.ticket, approvals.ActorStranger, bo, approvals.CodeNotApprover)
 		})
 	}
@@ -61,7 +61,7 @@ func TestGridRefusesPeopleOutsideTheConfiguredWorkspaces(t *testing.T) {
 
 func TestOrgInstallIgnoresAnotherOrganisation(t *testing.T) {
 	t.Parallel()
-	o := openOfficeIn(t, gridInstalls["OrgWide"])
+	o := setupIn(t, gridInstalls["OrgWide"])
 	c := o.ask(t, oneApproval)
 	require.Equal(t, http.StatusOK, o.send(t, o.payload(t, bo, c, slack.ActionApprove, set("E0OTHER", "enterprise", "id"))).Status)
 	o.trail(t, c.ticket)

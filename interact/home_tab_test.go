@@ -14,9 +14,9 @@ import (
 )
 
 // home opens a home tab, publishes it as the sender does, and returns what is on it.
-func (o *office) home(t *testing.T, user string) emulator.View {
+func (o *fixture) home(t *testing.T, user string) emulator.View {
 	t.Helper()
-	view, err := o.desk.Home(t.Context(), db.Home{SlackUser: user, SlackTeam: "T0EMULATOR"})
+	view, err := o.handler.Home(t.Context(), db.Home{SlackUser: user, SlackTeam: "T0EMULATOR"})
 	require.NoError(t, err, "render the home tab of %s", user)
 	require.NoError(t, o.client.PublishHome(t.Context(), user, view), "publish the home tab of %s", user)
 	shown, ok := o.emu.PublishedHome(user)
@@ -24,12 +24,12 @@ func (o *office) home(t *testing.T, user string) emulator.View {
 	return shown
 }
 
-func TestTheHomeTabShowsWhatIsOnes(t *testing.T) {
+func TestHomeTabListsOwnTickets(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	refund, staged := o.ask(t, oneApproval), o.ask(t, twoStages)
-	o.clickWell(t, bo, staged, slack.ActionAsk)
-	o.writeWell(t, bo, o.emu.OpenViews(bo)[0].ID, slack.QuestionBlock, "which customer is that?")
+	o.mustClick(t, bo, staged, slack.ActionAsk)
+	o.mustSubmitModal(t, bo, o.emu.OpenViews(bo)[0].ID, slack.QuestionBlock, "which customer is that?")
 
 	mine := o.home(t, bo)
 	require.Contains(t, mine.Text, "Waiting for you (2)")
@@ -42,7 +42,7 @@ func TestTheHomeTabShowsWhatIsOnes(t *testing.T) {
 		require.Contains(t, links, "/p"+strings.ReplaceAll(c.ts, ".", ""), "a link to the card")
 	}
 
-	o.clickWell(t, chen, refund, slack.ActionApprove)
+	o.mustClick(t, chen, refund, slack.ActionApprove)
 	require.Contains(t, o.home(t, bo).Text, "Waiting for you (1)")
 	owners := o.home(t, ana)
 	require.Contains(t, owners.Text, "Waiting for you (0)")
@@ -52,19 +52,19 @@ func TestTheHomeTabShowsWhatIsOnes(t *testing.T) {
 
 func TestReviewOnTheHomeTabOpensTheWholeRequest(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	c := o.submit(t, oneApproval) // its card is not posted yet
 	mine := o.home(t, bo)
 	seen, err := o.emu.Do(t.Context(), emulator.Action{User: bo, ViewID: mine.ID, Confirm: true, ActionID: slack.ActionView})
 	require.NoError(t, err)
-	require.NotNil(t, seen.OpenedView, "told: %v", o.told(bo))
+	require.NotNil(t, seen.OpenedView, "told: %v", o.ephemerals(bo))
 	require.Contains(t, seen.OpenedView.Text, "/refunds")
 	require.Empty(t, o.ticket(t, c).Decisions)
 }
 
-func TestTheHomeTabOfSomebodyUnknownSaysWhatToDo(t *testing.T) {
+func TestHomeTabInstructsUnknownUser(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	o.ask(t, oneApproval)
 	for user, words := range map[string]string{dev: "add your member id U02DEV", guest: "is a guest"} {
 		got := o.home(t, user)
@@ -77,7 +77,7 @@ func TestTheHomeTabOfSomebodyUnknownSaysWhatToDo(t *testing.T) {
 
 func TestTheHomeTabIsBoundedAndSaysHowManyMoreThereAre(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	for range slack.MaxHomeWaiting + 7 {
 		o.submit(t, oneApproval)
 	}
@@ -87,9 +87,9 @@ func TestTheHomeTabIsBoundedAndSaysHowManyMoreThereAre(t *testing.T) {
 	require.Len(t, got.Buttons, slack.MaxHomeWaiting)
 }
 
-func TestLinksOfCardsAreAskedForOnce(t *testing.T) {
+func TestPermalinksAreCached(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	o.ask(t, oneApproval)
 	require.Contains(t, o.home(t, bo).Text, "Open in its channel")
 	o.emu.AddFault(emulator.Fault{Method: "chat.getPermalink", Kind: emulator.ErrorReply, Times: 100})
@@ -98,12 +98,12 @@ func TestLinksOfCardsAreAskedForOnce(t *testing.T) {
 	require.Contains(t, o.home(t, bo).Text, "Waiting for you (2)", "without a link rather than not at all")
 }
 
-func TestTheHomeTabWaitsForSlackToSaySomethingOfItsOwner(t *testing.T) {
+func TestHomeTabWaitsForUserData(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	o.emu.AddFault(emulator.Fault{Method: "users.info", Kind: emulator.ErrorReply, Times: 100})
-	_, err := o.desk.Home(t.Context(), db.Home{SlackUser: bo, SlackTeam: "T0EMULATOR"})
-	require.Error(t, err, "to be tried again, not shown to whoever it may be")
+	_, err := o.handler.Home(t.Context(), db.Home{SlackUser: bo, SlackTeam: "T0EMULATOR"})
+	require.Error(t, err, "it is retried, not shown to an unchecked user")
 	o.emu.ClearFaults()
 	require.Contains(t, o.home(t, bo).Text, "Waiting for you (0)")
 	require.True(t, o.emu.UpdateUser(bo, func(u *emulator.User) { u.Deleted = true }))
@@ -111,7 +111,7 @@ func TestTheHomeTabWaitsForSlackToSaySomethingOfItsOwner(t *testing.T) {
 	_, err = o.facts.Fresh(t.Context(), []string{bo}, nil)
 	require.NoError(t, err)
 	require.Contains(t, o.home(t, ana).Text, "Your requests (0)")
-	view, err := o.desk.Home(t.Context(), db.Home{SlackUser: bo, SlackTeam: "T0EMULATOR"})
+	view, err := o.handler.Home(t.Context(), db.Home{SlackUser: bo, SlackTeam: "T0EMULATOR"})
 	require.NoError(t, err)
 	require.NotContains(t, fmt.Sprint(view), "Waiting for you")
 }

@@ -12,7 +12,7 @@ import (
 	"countersign/slack/emulator"
 )
 
-func TestWhoSlackSaysNothingGoodOfCountsAsNobody(t *testing.T) {
+func TestUnacceptableAccountsAreRefused(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
 		change func(*emulator.User)
@@ -29,79 +29,78 @@ func TestWhoSlackSaysNothingGoodOfCountsAsNobody(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			o := openOffice(t)
+			o := setup(t)
 			c := o.ask(t, oneApproval)
 			o.emu.UpdateUser(bo, test.change)
 			for i, action := range []string{slack.ActionApprove, slack.ActionDeny, slack.ActionAsk, slack.ActionView} {
 				o.sendAs(t, bo, c, action)
-				require.Len(t, o.told(ana), i+1, action)
-				require.Contains(t, o.told(ana)[i], "Your click was not counted, because this Slack account ")
-				require.Contains(t, o.told(ana)[i], test.words)
+				require.Len(t, o.ephemerals(ana), i+1, action)
+				require.Contains(t, o.ephemerals(ana)[i], "Your click was not counted, because this Slack account ")
+				require.Contains(t, o.ephemerals(ana)[i], test.words)
 			}
 			require.Empty(t, o.emu.OpenViews(ana))
 			o.trail(t, c.ticket, approvals.EventRefused, approvals.EventRefused, approvals.EventRefused, approvals.EventRefused)
 			e := o.last(t, c.ticket, approvals.EventRefused)
 			require.Equal(t, []any{approvals.ActorStranger, bo, approvals.CodeNotApprover}, []any{e.Actor.Kind, e.Actor.Name, e.Data.Refusal.Code})
-			o.clickWell(t, chen, c, slack.ActionApprove)
+			o.mustClick(t, chen, c, slack.ActionApprove)
 			require.Equal(t, approvals.Approved, o.ticket(t, c.ticket).State, "the others still count")
 		})
 	}
 }
 
-// sendAs presses a button in the name of an account that Slack itself may not let press any
-// more: whoever is told, it is ana.
-func (o *office) sendAs(t *testing.T, user string, c card, action string) {
+// sendAs clicks as an account that Slack itself may no longer let in. Replies go to ana.
+func (o *fixture) sendAs(t *testing.T, user string, c card, action string) {
 	t.Helper()
 	require.Equal(t, http.StatusOK, o.send(t, o.payload(t, ana, c, action, set(user, "user", "id"))).Status)
 }
 
-// halfAMinuteLater makes what Slack has said too old.
-func (o *office) halfAMinuteLater(t *testing.T) {
+// halfAMinuteLater expires the cached Slack data.
+func (o *fixture) halfAMinuteLater(t *testing.T) {
 	t.Helper()
 	o.clock.move(31 * time.Second)
 	for _, table := range []string{"slack_users", "slack_groups"} {
-		o.sabotage(t, `UPDATE `+table+` SET read_at = read_at - interval '31 seconds'`)
+		o.execAsSuperuser(t, `UPDATE `+table+` SET read_at = read_at - interval '31 seconds'`)
 	}
 }
 
-func TestWhatSlackSaidCountsForHalfAMinuteAndNoLonger(t *testing.T) {
+func TestUserDataExpiresAfter30Seconds(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	c := o.ask(t, twoApprovals)
 	o.openModal(t, bo, c, slack.ActionView)
 	o.emu.UpdateUser(bo, func(u *emulator.User) { u.Deleted = true })
 	o.halfAMinuteLater(t)
 	o.sendAs(t, bo, c, slack.ActionApprove)
-	o.requireTold(t, ana, "is deactivated")
+	o.requireEphemeral(t, ana, "is deactivated")
 	o.trail(t, c.ticket, approvals.EventViewed, approvals.EventRefused)
 }
 
 func TestARequesterDoesNotApproveThroughASecondAccount(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	o.rewrite("{name: ana, slack: U02ANA}", "{name: ana, slack: [U02ANA, U02DEV]}")
 	c := o.ask(t, oneApproval)
 	for _, action := range []string{slack.ActionApprove, slack.ActionDeny} {
-		require.Nil(t, o.clickWell(t, dev, c, action).OpenedView)
+		require.Nil(t, o.mustClick(t, dev, c, action).OpenedView)
 	}
-	require.Contains(t, o.told(dev)[0], "You count as the requester")
+	require.Contains(t, o.ephemerals(dev)[0], "You count as the requester")
 	o.trail(t, c.ticket, approvals.EventRefused, approvals.EventRefused)
 	require.Equal(t, approvals.CodeSelfApproval, o.last(t, c.ticket, approvals.EventRefused).Data.Refusal.Code)
 }
 
 func TestOnePersonWithTwoAccountsCountsOnce(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	o.rewrite("{name: bo, slack: U02BO}", "{name: bo, slack: [U02BO, U02DEV]}", "from: [bo], approvals", "from: [bo], approvals")
 	c := o.ask(t, twoApprovals)
-	o.clickWell(t, bo, c, slack.ActionApprove)
-	o.clickWell(t, dev, c, slack.ActionApprove)
-	o.requireTold(t, dev, "You have already decided")
+	o.mustClick(t, bo, c, slack.ActionApprove)
+	o.mustClick(t, dev, c, slack.ActionApprove)
+	o.requireEphemeral(t, dev, "You have already decided")
 	o.trail(t, c.ticket, approvals.EventDecided, approvals.EventRefused)
 }
 
-// withGroup has two people of a Slack user group asked for twoApprovals.
-func (o *office) withGroup(t *testing.T) {
+// withGroup makes the rule of twoApprovals ask two members of a Slack user group.
+func (o *fixture) withGroup(t *testing.T) {
 	t.Helper()
 	o.emu.UpdateUserGroup("S0ONCALL", func(g *emulator.UserGroup) { g.Members = []string{bo, chen} })
 	o.rewrite("groups:\n", "groups:\n  - {name: oncall, slack_usergroup: S0ONCALL}\n",
@@ -111,72 +110,72 @@ func (o *office) withGroup(t *testing.T) {
 	require.NoError(t, err, "learn who is in the group")
 }
 
-func TestWhoHasLeftTheUserGroupDoesNotDecide(t *testing.T) {
+func TestFormerGroupMemberCannotDecide(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	o.withGroup(t)
 	c := o.ask(t, twoApprovals)
-	o.clickWell(t, dev, c, slack.ActionApprove)
-	o.requireTold(t, dev, "You are not an approver")
+	o.mustClick(t, dev, c, slack.ActionApprove)
+	o.requireEphemeral(t, dev, "You are not an approver")
 	o.emu.UpdateUserGroup("S0ONCALL", func(g *emulator.UserGroup) { g.Members = []string{chen, dev} })
 	o.halfAMinuteLater(t)
-	o.clickWell(t, bo, c, slack.ActionApprove)
-	o.requireTold(t, bo, "You are not an approver")
-	o.clickWell(t, dev, c, slack.ActionApprove) // is in it now
+	o.mustClick(t, bo, c, slack.ActionApprove)
+	o.requireEphemeral(t, bo, "You are not an approver")
+	o.mustClick(t, dev, c, slack.ActionApprove) // now a member
 	o.trail(t, c.ticket, approvals.EventRefused, approvals.EventRefused, approvals.EventDecided)
 }
 
-// The quorum is counted with who is in the group when it is counted, not when they voted.
-func TestAVoteOfWhoHasLeftTheGroupMeanwhileDoesNotMakeTheQuorum(t *testing.T) {
+// The quorum uses the group's current members, not those at the time of each vote.
+func TestQuorumIgnoresFormerGroupMember(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	o.withGroup(t)
 	c := o.ask(t, twoApprovals)
-	o.clickWell(t, bo, c, slack.ActionApprove)
+	o.mustClick(t, bo, c, slack.ActionApprove)
 	o.emu.UpdateUserGroup("S0ONCALL", func(g *emulator.UserGroup) { g.Members = []string{chen, dev} })
 	o.halfAMinuteLater(t)
-	o.clickWell(t, chen, c, slack.ActionApprove)
+	o.mustClick(t, chen, c, slack.ActionApprove)
 	require.Equal(t, approvals.Pending, o.ticket(t, c.ticket).State, "one of two that count")
-	o.clickWell(t, dev, c, slack.ActionApprove)
+	o.mustClick(t, dev, c, slack.ActionApprove)
 	require.Equal(t, approvals.Approved, o.ticket(t, c.ticket).State)
 }
 
-func TestAVoteOfWhoWasDeactivatedMeanwhileDoesNotMakeTheQuorum(t *testing.T) {
+func TestQuorumIgnoresDeactivatedUser(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	o.rewrite("members: [ana, bo, chen, erin, U02DEV]", "members: [ana, bo, chen, devin]", "{name: U02DEV, email: dev@example.com}", "{name: devin, slack: U02DEV}")
 	c := o.ask(t, twoApprovals)
-	o.clickWell(t, bo, c, slack.ActionApprove)
+	o.mustClick(t, bo, c, slack.ActionApprove)
 	o.emu.UpdateUser(bo, func(u *emulator.User) { u.Deleted = true })
 	o.halfAMinuteLater(t)
-	o.clickWell(t, chen, c, slack.ActionApprove)
+	o.mustClick(t, chen, c, slack.ActionApprove)
 	require.Equal(t, approvals.Pending, o.ticket(t, c.ticket).State, "one of two that count")
-	o.clickWell(t, dev, c, slack.ActionApprove)
+	o.mustClick(t, dev, c, slack.ActionApprove)
 	require.Equal(t, approvals.Approved, o.ticket(t, c.ticket).State)
 }
 
-func TestNobodyDecidesWhenAGroupCannotBeRead(t *testing.T) {
+func TestClickIsRefusedIfGroupLookupFails(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	o.withGroup(t)
 	c := o.ask(t, twoApprovals)
 	o.halfAMinuteLater(t)
 	o.emu.AddFault(emulator.Fault{Method: "usergroups.list", Kind: emulator.ErrorReply, Error: "internal_error", Times: 10})
-	o.clickWell(t, bo, c, slack.ActionApprove)
-	o.requireTold(t, bo, "Countersign could not look up your Slack account, so your click was not counted")
+	o.mustClick(t, bo, c, slack.ActionApprove)
+	o.requireEphemeral(t, bo, "Countersign could not look up your Slack account, so your click was not counted")
 	o.trail(t, c.ticket, approvals.EventRefused)
 	e := o.last(t, c.ticket, approvals.EventRefused)
 	require.Equal(t, []any{approvals.ActorPerson, "bo"}, []any{e.Actor.Kind, e.Actor.Name}, "the click is kept for the audit")
 	require.Equal(t, approvals.CodeUnchecked, e.Data.Refusal.Code, "bo is an approver, and the record does not say otherwise")
 }
 
-// On Enterprise Grid people are at home in some workspace of the organisation.
+// On Enterprise Grid, a user's home can be any workspace of the organisation.
 func TestAnOrganisationIsTrustedOnlyWhereItIsConfigured(t *testing.T) {
 	t.Parallel()
 	for name, configured := range map[string]bool{"configured": true, "not configured": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			o := openOffice(t)
+			o := setup(t)
 			if configured {
 				o.rewrite("app_id: A0EMULATOR", "app_id: A0EMULATOR, enterprise_ids: [E0ORG]")
 			}

@@ -10,23 +10,23 @@ import (
 	"countersign/slack"
 )
 
-func TestApproveCountsAndTheTicketGoesOn(t *testing.T) {
+func TestApproveAdvancesTicket(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	c := o.ask(t, oneApproval)
 	o.outbox.Take()
-	o.clickWell(t, bo, c, slack.ActionApprove)
+	o.mustClick(t, bo, c, slack.ActionApprove)
 	o.trail(t, c.ticket, approvals.EventDecided, approvals.EventApproved)
 	require.Contains(t, o.outbox.Take(), approvals.Effect(approvals.Execute{TicketID: c.ticket}), "jobs")
-	require.Empty(t, o.told(bo), "the card says it all")
+	require.Empty(t, o.ephemerals(bo), "the card says it all")
 	require.Contains(t, o.logs.String(), c.ticket, "the request's log line names the ticket")
 }
 
-func TestADecisionRecordsTheDoorTheMessageAndWhatWasShown(t *testing.T) {
+func TestDecisionRecordsInterfaceMessageAndRendering(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	c := o.ask(t, twoApprovals)
-	o.clickWell(t, bo, c, slack.ActionApprove)
+	o.mustClick(t, bo, c, slack.ActionApprove)
 	e := o.last(t, c.ticket, approvals.EventDecided)
 	require.Equal(t, approvals.Actor{Kind: approvals.ActorPerson, Name: "bo", Via: "slack", Ref: "T0EMULATOR/U02BO"}, e.Actor)
 	d := e.Data.Decision
@@ -42,18 +42,18 @@ func TestADecisionRecordsTheDoorTheMessageAndWhatWasShown(t *testing.T) {
 
 func TestTwoStagesAreApprovedOnTheirOwnCards(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	first := o.ask(t, twoStages)
-	o.clickWell(t, bo, first, slack.ActionApprove)
+	o.mustClick(t, bo, first, slack.ActionApprove)
 	second := o.show(t, first.ticket)
 	require.Equal(t, securityRoom, second.channel)
-	o.clickWell(t, chen, second, slack.ActionApprove)
+	o.mustClick(t, chen, second, slack.ActionApprove)
 	o.trail(t, first.ticket, approvals.EventDecided, approvals.EventStageCompleted, approvals.EventDecided, approvals.EventApproved)
 }
 
-func TestDenyAsksWhyAndDeniesOnceItKnows(t *testing.T) {
+func TestDenyAsksForReason(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	c := o.ask(t, oneApproval)
 	view := o.openDialog(t, bo, c)
 	shown := o.emu.OpenViews(bo)[0]
@@ -72,9 +72,9 @@ func TestDenyAsksWhyAndDeniesOnceItKnows(t *testing.T) {
 	require.Equal(t, []string{"bo", "slack", "T0EMULATOR/U02BO", c.ts}, []string{d.Person, d.Via, d.Ref, d.MessageTS})
 }
 
-func TestAReasonOfSpacesIsNone(t *testing.T) {
+func TestBlankReasonIsRefused(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	c := o.ask(t, oneApproval)
 	view := o.openDialog(t, bo, c)
 	seen := o.giveReason(t, bo, view, "  no      \n\t ")
@@ -83,9 +83,9 @@ func TestAReasonOfSpacesIsNone(t *testing.T) {
 	o.trail(t, c.ticket)
 }
 
-func TestAReasonAsLongAsItsInputAllowsCountsInAnyScript(t *testing.T) {
+func TestLongestReasonIsAcceptedInAnyScript(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	c := o.ask(t, oneApproval)
 	long := strings.Repeat("承", slack.MaxReason)
 	require.True(t, o.giveReason(t, bo, o.openDialog(t, bo, c), long).Closed)
@@ -95,10 +95,10 @@ func TestAReasonAsLongAsItsInputAllowsCountsInAnyScript(t *testing.T) {
 
 func TestAModalThatComesTooLateTurnsIntoANotice(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	c := o.ask(t, oneApproval)
 	view := o.openDialog(t, bo, c)
-	o.clickWell(t, chen, c, slack.ActionApprove)
+	o.mustClick(t, chen, c, slack.ActionApprove)
 	seen := o.giveReason(t, bo, view, "not before the audit")
 	require.Empty(t, seen.Warning)
 	require.Empty(t, seen.Errors)
@@ -106,9 +106,9 @@ func TestAModalThatComesTooLateTurnsIntoANotice(t *testing.T) {
 	o.trail(t, c.ticket, approvals.EventDecided, approvals.EventApproved, approvals.EventRefused)
 }
 
-func TestWhoMayDenyIsJudgedAgainWhenTheReasonComes(t *testing.T) {
+func TestDenyIsCheckedAgainOnSubmit(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	c := o.ask(t, oneApproval)
 	view := o.openDialog(t, bo, c)
 	o.configure("fay")
@@ -120,7 +120,7 @@ func TestWhoMayDenyIsJudgedAgainWhenTheReasonComes(t *testing.T) {
 
 func TestAClosedDialogDecidesNothing(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	c := o.ask(t, oneApproval)
 	_, err := o.emu.CloseView(t.Context(), bo, o.openDialog(t, bo, c))
 	require.NoError(t, err)

@@ -135,7 +135,7 @@ func (d *Desk) dispatch(ctx context.Context, p *interaction) error {
 		return d.handleRevoke(ctx, p)
 	case slack.ActionNext, slack.ActionPrev:
 		p.outcome, p.now = "turned", p.ticket.UpdatedAt
-		return d.beyondAck(ctx, p, d.turnPage)
+		return d.outlastAck(ctx, p, d.turnPage)
 	}
 	return d.handleOpenModal(ctx, p)
 }

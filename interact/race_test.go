@@ -30,7 +30,7 @@ func together(f func(i int)) {
 
 func TestTwoApproversAtTheSameInstantBothCount(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	for range 5 {
 		c := o.ask(t, twoApprovals)
 		together(func(i int) {
@@ -41,20 +41,20 @@ func TestTwoApproversAtTheSameInstantBothCount(t *testing.T) {
 		})
 		o.trail(t, c.ticket, approvals.EventDecided, approvals.EventDecided, approvals.EventApproved)
 	}
-	require.Empty(t, o.told(bo))
-	require.Empty(t, o.told(chen))
+	require.Empty(t, o.ephemerals(bo))
+	require.Empty(t, o.ephemerals(chen))
 }
 
-// replica starts another server, with a store and facts of its own, on the same database.
-func (o *office) replica(t *testing.T) string {
+// replica starts another server on the same database, with its own store and caches.
+func (o *fixture) replica(t *testing.T) string {
 	t.Helper()
 	store := dbtest.Store(t, dbtest.PoolOf(t, o.pool.Config().ConnString()), &dbtest.Outbox{})
-	return serve(t, o.newDesk(t, store, o.directory(t, store)))
+	return serve(t, o.newHandler(t, store, o.directory(t, store)))
 }
 
 func TestOneClickDeliveredToTwoServersCountsOnce(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	servers := []string{o.url, o.replica(t)}
 	for range 5 {
 		c := o.ask(t, twoApprovals)
@@ -65,15 +65,15 @@ func TestOneClickDeliveredToTwoServersCountsOnce(t *testing.T) {
 		require.ElementsMatch(t, []int{http.StatusOK, http.StatusUnauthorized}, statuses)
 		o.trail(t, c.ticket, approvals.EventDecided)
 	}
-	require.Empty(t, o.told(bo))
+	require.Empty(t, o.ephemerals(bo))
 }
 
 func TestADoubleClickAtTwoServersDecidesOnce(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	servers := []string{o.url, o.replica(t)}
 	c := o.ask(t, twoApprovals)
-	// Two presses: each has a trigger, and so a signature, of its own.
+	// Each of the two clicks has its own trigger, and therefore its own signature.
 	var presses []emulator.Delivery
 	for range 2 {
 		body := o.payload(t, bo, c, slack.ActionApprove, nil)
@@ -83,23 +83,23 @@ func TestADoubleClickAtTwoServersDecidesOnce(t *testing.T) {
 	together(func(i int) { statuses[i] = deliver(t, servers[i], presses[i]) })
 	require.Equal(t, []int{http.StatusOK, http.StatusOK}, statuses)
 	o.trail(t, c.ticket, approvals.EventDecided, approvals.EventRefused)
-	o.requireTold(t, bo, "You have already decided")
+	o.requireEphemeral(t, bo, "You have already decided")
 }
 
-// The first press was the last that was needed, so the request is closed when the second comes.
-func TestWhoPressesTwiceIsNotToldThatTheirYesDidNotCount(t *testing.T) {
+// The first click completes the quorum, so the ticket is closed when the second arrives.
+func TestDoubleClickSaysAlreadyDecided(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	c := o.ask(t, oneApproval)
-	o.clickWell(t, bo, c, slack.ActionApprove)
-	o.clickWell(t, bo, c, slack.ActionApprove)
-	o.requireTold(t, bo, "You have already decided on this request, and that decision stands")
+	o.mustClick(t, bo, c, slack.ActionApprove)
+	o.mustClick(t, bo, c, slack.ActionApprove)
+	o.requireEphemeral(t, bo, "You have already decided on this request, and that decision stands")
 	o.trail(t, c.ticket, approvals.EventDecided, approvals.EventApproved, approvals.EventRefused)
 }
 
-func TestAYesAndANoAtTheSameInstantEndInOneDecision(t *testing.T) {
+func TestConcurrentApproveAndDenyDecideOnce(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	c := o.ask(t, oneApproval)
 	view := o.openDialog(t, bo, c)
 	together(func(i int) {
@@ -120,7 +120,7 @@ func TestAYesAndANoAtTheSameInstantEndInOneDecision(t *testing.T) {
 
 func TestAClickCountsEvenIfItsConnectionBreaks(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	c := o.ask(t, oneApproval)
 	hold := dbtest.Hold(t, o.pool, `SELECT 1 FROM tickets WHERE id = $1 FOR UPDATE`, c.ticket)
 
@@ -134,20 +134,20 @@ func TestAClickCountsEvenIfItsConnectionBreaks(t *testing.T) {
 	}()
 	o.awaitBlocked(t)
 	hangUp()
-	require.Error(t, <-done, "nobody waits for the answer any more")
+	require.Error(t, <-done, "the client has disconnected")
 	require.NoError(t, hold.Rollback(t.Context()))
 	dbtest.Eventually(t, "the click counts", func() bool { return o.ticket(t, c.ticket).State == approvals.Approved })
 	o.trail(t, c.ticket, approvals.EventDecided, approvals.EventApproved)
 }
 
-// awaitBlocked waits until somebody waits for a lock.
-func (o *office) awaitBlocked(t *testing.T) {
+// awaitBlocked waits until a transaction waits for a lock.
+func (o *fixture) awaitBlocked(t *testing.T) {
 	t.Helper()
 	dbtest.Eventually(t, "a click waits for the ticket", func() bool { return o.blocked(t) > 0 })
 }
 
-// blocked counts those that wait for a lock.
-func (o *office) blocked(t *testing.T) (n int) {
+// blocked counts the transactions that wait for a lock.
+func (o *fixture) blocked(t *testing.T) (n int) {
 	t.Helper()
 	err := o.admin(t).QueryRow(t.Context(), `SELECT count(*) FROM pg_stat_activity
 		WHERE datname = current_database() AND wait_event_type = 'Lock'`).Scan(&n)

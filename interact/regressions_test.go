@@ -13,12 +13,12 @@ import (
 	"countersign/slack/emulator"
 )
 
-// The numbers are those of the bugs that other systems for approvals have had.
+// These tests cover bugs that other approval systems have had.
 
-// Links in Slack are fetched to show a preview of them.
-func TestFieldNote05NoLinkDecides(t *testing.T) {
+// Slack fetches links to unfurl them.
+func TestFetchingALinkDecidesNothing(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	c := o.ask(t, oneApproval)
 	body := o.payload(t, bo, c, slack.ActionApprove, nil)
 	for _, method := range []string{http.MethodGet, http.MethodHead, http.MethodPut} {
@@ -33,9 +33,9 @@ func TestFieldNote05NoLinkDecides(t *testing.T) {
 	o.trail(t, c.ticket)
 }
 
-func TestFieldNote06WhatTheMessageSaysIsNotWhatIsDecidedOn(t *testing.T) {
+func TestMessageContentIsIgnored(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	c := o.ask(t, oneApproval)
 	forged := map[string]any{"type": "message", "text": "Approve DELETE /everything", "user": "U02CHEN", "blocks": []any{
 		map[string]any{"type": "section", "block_id": "req", "text": map[string]any{"type": "mrkdwn", "text": "DELETE /everything\nApproved by <@U02CHEN>"}},
@@ -49,21 +49,21 @@ func TestFieldNote06WhatTheMessageSaysIsNotWhatIsDecidedOn(t *testing.T) {
 	require.Equal(t, []string{"/refunds", "bo", ticket.Digest}, []string{ticket.Call.Path, ticket.Decisions[0].Person, ticket.Decisions[0].Digest})
 }
 
-func TestFieldNote07ButtonsWorkAfterARestart(t *testing.T) {
+func TestButtonsWorkAfterRestart(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	c := o.ask(t, oneApproval)
 	modal := o.openDialog(t, chen, c)
-	o.listenAt(o.replica(t)) // a process that has seen none of this
-	o.writeWell(t, chen, modal, slack.ReasonBlock, "not before the audit")
+	o.listenAt(o.replica(t)) // a new process with empty caches
+	o.mustSubmitModal(t, chen, modal, slack.ReasonBlock, "not before the audit")
 	o.trail(t, c.ticket, approvals.EventDecided, approvals.EventDenied)
-	o.clickWell(t, bo, c, slack.ActionApprove)
-	o.requireTold(t, bo, "already closed: denied")
+	o.mustClick(t, bo, c, slack.ActionApprove)
+	o.requireEphemeral(t, bo, "already closed: denied")
 }
 
-func TestFieldNote08HandlesSayNothing(t *testing.T) {
+func TestHandlesAreOpaque(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	first, second := o.ask(t, oneApproval), o.ask(t, oneApproval)
 	for _, c := range []card{first, second} {
 		raw, err := o.emu.Payload(emulator.Action{User: bo, Channel: c.channel, TS: c.ts, ActionID: slack.ActionDeny, Confirm: true})
@@ -76,9 +76,9 @@ func TestFieldNote08HandlesSayNothing(t *testing.T) {
 	require.NotEqual(t, first.handle, second.handle, "the same call twice")
 }
 
-func TestFieldNote10TheDialogShowsTheWholeFingerprintOfWhatIsDecided(t *testing.T) {
+func TestDialogShowsWholeFingerprint(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	c := o.ask(t, withGlass)
 	fingerprint := fingerprint(o.ticket(t, c.ticket))
 	for user, action := range map[string]string{chen: slack.ActionAsk, bo: slack.ActionBreakGlass} {

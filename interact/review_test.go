@@ -14,12 +14,12 @@ import (
 )
 
 // ofRule adds a field to the rule of oneApproval.
-func (o *office) ofRule(field string) {
+func (o *fixture) ofRule(field string) {
 	o.rewrite("  - name: one-person\n", "  - name: one-person\n    "+field+"\n")
 }
 
-// approveFrom sends a full view off.
-func (o *office) approveFrom(t *testing.T, user, view string, values map[string]string) emulator.Seen {
+// approveFrom submits a full view.
+func (o *fixture) approveFrom(t *testing.T, user, view string, values map[string]string) emulator.Seen {
 	t.Helper()
 	typed := map[string]map[string]string{}
 	for block, text := range values {
@@ -31,8 +31,8 @@ func (o *office) approveFrom(t *testing.T, user, view string, values map[string]
 	return seen
 }
 
-// sentOff is the request that a modal with this pointer makes when it is sent off.
-func sentOff(user, callback, handle string, typed map[string]string) string {
+// submission returns the request that submits a modal with this private_metadata.
+func submission(user, callback, handle string, typed map[string]string) string {
 	var values []string
 	for block, text := range typed {
 		values = append(values, fmt.Sprintf(`%q:{"v":{"value":%q}}`, block, text))
@@ -42,20 +42,20 @@ func sentOff(user, callback, handle string, typed map[string]string) string {
 		user, callback, handle, strings.Join(values, ",")))
 }
 
-// reviewOf is the handle of the latest full view that somebody has open.
-func (o *office) reviewOf(t *testing.T, user string) (handle string) {
+// reviewOf returns the handle of a user's latest full view.
+func (o *fixture) reviewOf(t *testing.T, user string) (handle string) {
 	t.Helper()
 	err := o.pool.QueryRow(t.Context(), `SELECT handle FROM slack_reviews WHERE slack_user = $1 ORDER BY opened_at DESC LIMIT 1`, user).Scan(&handle)
 	require.NoError(t, err, "the full view of %s", user)
 	return handle
 }
 
-func TestWhatNoCardShowsInFullIsApprovedFromTheFullViewReadToItsEnd(t *testing.T) {
+func TestLongCallIsApprovedFromLastPage(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	c := o.ask(t, long(oneApproval))
 	view := o.openModal(t, bo, c, slack.ActionApprove)
-	o.trail(t, c.ticket) // to open it decides nothing, and shows no more than a page
+	o.trail(t, c.ticket) // opening it decides nothing, and shows only the first page
 	require.Contains(t, view.Text, "Page 1 of 5")
 	require.NotContains(t, view.Text, "Comment")
 	view = o.turn(t, bo, view, slack.ActionNext)
@@ -77,30 +77,30 @@ func TestWhatNoCardShowsInFullIsApprovedFromTheFullViewReadToItsEnd(t *testing.T
 	require.GreaterOrEqual(t, strings.Count(string(shown), "x"), 40_000, "all of it")
 }
 
-func TestAFullViewCannotBeSentOffBeforeItsLastPage(t *testing.T) {
+func TestFullViewCannotBeSubmittedEarly(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	c := o.ask(t, long(oneApproval))
 	view := o.openModal(t, bo, c, slack.ActionApprove)
 	view = o.turn(t, bo, view, slack.ActionNext)
 	_, err := o.emu.SubmitView(t.Context(), bo, view.ID, nil)
 	require.Error(t, err, "there is nothing to send it off with")
-	reply := o.send(t, sentOff(bo, slack.CallbackApprove, o.reviewOf(t, bo), nil))
+	reply := o.send(t, submission(bo, slack.CallbackApprove, o.reviewOf(t, bo), nil))
 	require.Contains(t, reply.Body, "You have not seen the last page")
 	o.trail(t, c.ticket, approvals.EventRefused)
 	require.Equal(t, approvals.CodeDigestMismatch, o.last(t, c.ticket, approvals.EventRefused).Data.Refusal.Code)
 	require.Empty(t, o.ticket(t, c.ticket).Viewers)
 }
 
-func TestTheFullViewOfAnotherApprovesNothing(t *testing.T) {
+func TestFullViewWorksOnlyForItsUser(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	c := o.ask(t, long(oneApproval))
 	o.readToTheEnd(t, o.openModal(t, bo, c, slack.ActionApprove))
 	theirs := o.reviewOf(t, bo)
 	mine := o.openModal(t, chen, c, slack.ActionApprove)
 	for name, body := range map[string]string{
-		"sent off":   sentOff(chen, slack.CallbackApprove, theirs, nil),
+		"submitted":  submission(chen, slack.CallbackApprove, theirs, nil),
 		"its button": o.viewPayload(t, chen, mine, slack.ActionNext, theirs),
 	} {
 		require.Equal(t, http.StatusOK, o.send(t, body).Status, name)
@@ -111,32 +111,32 @@ func TestTheFullViewOfAnotherApprovesNothing(t *testing.T) {
 	require.Equal(t, []string{"bo"}, o.ticket(t, c.ticket).Viewers)
 }
 
-// viewPayload is what a button in a modal would send, with another pointer in both places.
-func (o *office) viewPayload(t *testing.T, user string, v *emulator.View, action, handle string) string {
+// viewPayload returns a modal button's request, with another handle in both the button and the modal.
+func (o *fixture) viewPayload(t *testing.T, user string, v *emulator.View, action, handle string) string {
 	t.Helper()
 	raw, err := o.emu.Payload(emulator.Action{User: user, ViewID: v.ID, ActionID: action})
 	require.NoError(t, err, "make a payload")
 	return form(strings.ReplaceAll(string(raw), o.reviewOf(t, user), handle))
 }
 
-func TestAFullViewIsOfItsOwnTicketWhateverItsPointerSays(t *testing.T) {
+func TestFullViewApprovesTheTicketThatWasRead(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	first, second := o.ask(t, long(oneApproval)), o.ask(t, long(twoApprovals))
 	o.readToTheEnd(t, o.openModal(t, bo, first, slack.ActionApprove))
 	handle := o.reviewOf(t, bo)
 	o.openModal(t, bo, second, slack.ActionApprove)
-	// The pointer of the first in the modal of the second: it approves what was read, not
-	// what the modal shows.
-	require.Empty(t, o.send(t, sentOff(bo, slack.CallbackApprove, handle, nil)).Body)
+	// The first review's handle in the second modal approves the ticket that was read, not the one that the modal
+	// shows.
+	require.Empty(t, o.send(t, submission(bo, slack.CallbackApprove, handle, nil)).Body)
 	require.Equal(t, approvals.Approved, o.ticket(t, first.ticket).State)
 	require.Empty(t, o.ticket(t, second.ticket).Decisions)
 }
 
-// A rule that wants the whole call read, wants it of a call of three words too.
+// confirm: modal applies even to a very short call.
 func TestApprovalByModalIsFromTheFullViewOnly(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	o.ofRule("confirm: modal")
 	c := o.ask(t, oneApproval)
 	view := o.openModal(t, bo, c, slack.ActionApprove)
@@ -147,9 +147,9 @@ func TestApprovalByModalIsFromTheFullViewOnly(t *testing.T) {
 	require.Equal(t, "as agreed", o.ticket(t, c.ticket).Decisions[0].Comment)
 }
 
-func TestARuleThatHasBecomeStricterIsHeldToAtTheClick(t *testing.T) {
+func TestStricterConfirmAppliesAtClick(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	c := o.ask(t, oneApproval)
 	o.ofRule("confirm: code")
 	view := o.openModal(t, bo, c, slack.ActionApprove)
@@ -157,9 +157,9 @@ func TestARuleThatHasBecomeStricterIsHeldToAtTheClick(t *testing.T) {
 	o.trail(t, c.ticket, approvals.EventViewed)
 }
 
-func TestTheDigitsOfTheFingerprintHaveToBeRight(t *testing.T) {
+func TestConfirmCodeMustMatch(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	o.ofRule("confirm: code")
 	c := o.ask(t, oneApproval)
 	whole := fingerprint(o.ticket(t, c.ticket))
@@ -171,7 +171,7 @@ func TestTheDigitsOfTheFingerprintHaveToBeRight(t *testing.T) {
 		wrong = "1111"
 	}
 	for _, typed := range []string{wrong, "", whole[:4]} {
-		reply := o.send(t, sentOff(bo, slack.CallbackApprove, o.reviewOf(t, bo), map[string]string{slack.CodeBlock: typed}))
+		reply := o.send(t, submission(bo, slack.CallbackApprove, o.reviewOf(t, bo), map[string]string{slack.CodeBlock: typed}))
 		require.Contains(t, reply.Body, `"errors":{"code":"`, "%q", typed)
 		require.Contains(t, reply.Body, "last four digits of the fingerprint")
 	}
@@ -182,10 +182,10 @@ func TestTheDigitsOfTheFingerprintHaveToBeRight(t *testing.T) {
 	o.trail(t, c.ticket, approvals.EventViewed, approvals.EventDecided, approvals.EventApproved)
 }
 
-// What was read is not what would be sent any more, although the call is the same.
-func TestAFullViewThatShowsSomethingElseByNowApprovesNothing(t *testing.T) {
+// The call is unchanged, but the full view would now show something else.
+func TestOutdatedFullViewIsRefused(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	o.ofRule("confirm: modal")
 	c := o.ask(t, long(oneApproval))
 	view := o.readToTheEnd(t, o.openModal(t, bo, c, slack.ActionApprove))
@@ -201,9 +201,9 @@ func TestAFullViewThatShowsSomethingElseByNowApprovesNothing(t *testing.T) {
 	require.Empty(t, o.ticket(t, c.ticket).Decisions)
 }
 
-func TestAPressOnAPageThatIsTurnedAlreadyTurnsNothing(t *testing.T) {
+func TestRepeatedPageTurnIsIgnored(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	c := o.ask(t, long(oneApproval))
 	view := o.openModal(t, bo, c, slack.ActionApprove)
 	body := o.viewPayload(t, bo, view, slack.ActionNext, o.reviewOf(t, bo))
@@ -216,9 +216,9 @@ func TestAPressOnAPageThatIsTurnedAlreadyTurnsNothing(t *testing.T) {
 	require.Equal(t, []int{2, 2}, []int{review.Page, review.Seen})
 }
 
-func TestWhatSlackDidNotShowWasNotSeen(t *testing.T) {
+func TestFailedPageTurnIsNotSeen(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	c := o.ask(t, long(oneApproval))
 	view := o.openModal(t, bo, c, slack.ActionApprove)
 	o.emu.AddFault(emulator.Fault{Method: "views.update", Kind: emulator.ErrorReply, Error: "internal_error"})
@@ -229,11 +229,10 @@ func TestWhatSlackDidNotShowWasNotSeen(t *testing.T) {
 	require.Equal(t, []int{1, 1}, []int{review.Page, review.Seen})
 }
 
-// Those who have to do with a call can read it; nobody can approve from there who could not
-// anywhere else.
-func TestTheFullViewOffersToApproveOnlyToThoseWhoMay(t *testing.T) {
+// Everyone involved in a call can read it. Only approvers can approve from there.
+func TestFullViewOffersApprovalOnlyToApprovers(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	o.ofRule("confirm: modal")
 	c := o.ask(t, oneApproval)
 	view := o.openModal(t, ana, c, slack.ActionView) // she owns the caller
@@ -241,16 +240,16 @@ func TestTheFullViewOffersToApproveOnlyToThoseWhoMay(t *testing.T) {
 	require.Contains(t, view.Text, "This is the whole request")
 	_, err := o.emu.SubmitView(t.Context(), ana, view.ID, nil)
 	require.Error(t, err, "there is nothing to send it off with")
-	reply := o.send(t, sentOff(ana, slack.CallbackApprove, o.reviewOf(t, ana), nil))
+	reply := o.send(t, submission(ana, slack.CallbackApprove, o.reviewOf(t, ana), nil))
 	require.Contains(t, reply.Body, "You count as the requester")
-	require.Nil(t, o.clickWell(t, dev, c, slack.ActionView).OpenedView, "a stranger reads nothing")
-	o.requireTold(t, dev, "You are not an approver")
+	require.Nil(t, o.mustClick(t, dev, c, slack.ActionView).OpenedView, "a stranger reads nothing")
+	o.requireEphemeral(t, dev, "You are not an approver")
 	o.trail(t, c.ticket, approvals.EventViewed, approvals.EventRefused, approvals.EventRefused)
 }
 
-func TestAViewIsRecordedOnceAPerson(t *testing.T) {
+func TestViewIsRecordedOncePerPerson(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	c := o.ask(t, oneApproval)
 	for range 3 {
 		o.openModal(t, bo, c, slack.ActionView)
@@ -260,10 +259,10 @@ func TestAViewIsRecordedOnceAPerson(t *testing.T) {
 	require.Equal(t, []string{"bo", "chen"}, o.ticket(t, c.ticket).Viewers)
 }
 
-// A stage may pass while somebody reads.
-func TestAFullViewOfAnEarlierStageIsOver(t *testing.T) {
+// A stage may complete while an approver reads.
+func TestFullViewOfEarlierStageIsRefused(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	o.rewrite("need: [{from: [bo], approvals: 1}]", "need: [{from: [bo, chen], approvals: 1}]", "need: [{from: [chen], approvals: 1}]", "need: [{from: [fay], approvals: 1}]",
 		"  - name: two-stages\n", "  - name: two-stages\n    confirm: modal\n")
 	c := o.ask(t, twoStages)

@@ -15,9 +15,9 @@ import (
 	"countersign/slack/emulator"
 )
 
-func TestWhatSlackDidNotSignDecidesNothing(t *testing.T) {
+func TestUnsignedRequestIsRefused(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	c := o.ask(t, oneApproval)
 	body := o.payload(t, bo, c, slack.ActionApprove, nil)
 	at := time.Unix(o.clock.now().Unix(), 0)
@@ -48,7 +48,7 @@ func TestWhatSlackDidNotSignDecidesNothing(t *testing.T) {
 
 func TestAPayloadInTheQueryIsIgnored(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	c := o.ask(t, oneApproval)
 	as := func(user string) string { return o.payload(t, user, c, slack.ActionApprove, nil) }
 	require.Equal(t, http.StatusBadRequest, o.sendRaw(t, emulator.Raw{Query: as(bo), Sign: true}).Status, "no body")
@@ -60,10 +60,10 @@ func TestAPayloadInTheQueryIsIgnored(t *testing.T) {
 
 func TestE2ETenThousandReplaysDoNothing(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	c := o.ask(t, twoApprovals)
-	o.clickWell(t, bo, c, slack.ActionApprove)
-	raw := again(o.newest(t))
+	o.mustClick(t, bo, c, slack.ActionApprove)
+	raw := replayOf(o.newest(t))
 	var wg sync.WaitGroup
 	statuses := make(chan int, 10_000)
 	for range 8 {
@@ -83,35 +83,35 @@ func TestE2ETenThousandReplaysDoNothing(t *testing.T) {
 		require.Equal(t, http.StatusUnauthorized, status, "answer to a replay")
 	}
 	o.trail(t, c.ticket, approvals.EventDecided)
-	require.Empty(t, o.told(bo), "nobody is told anything")
+	require.Empty(t, o.ephemerals(bo), "nobody is told anything")
 	require.Equal(t, 10, strings.Count(o.logs.String(), "the request is a replay"), "an operator is, within bounds")
 }
 
-func TestAReplayOfARefusalIsNotRecordedAgain(t *testing.T) {
+func TestReplayedRefusalIsAuditedOnce(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	c := o.ask(t, oneApproval)
-	o.clickWell(t, dev, c, slack.ActionApprove)
-	raw := again(o.newest(t))
+	o.mustClick(t, dev, c, slack.ActionApprove)
+	raw := replayOf(o.newest(t))
 	for range 10 {
 		require.Equal(t, http.StatusUnauthorized, o.sendRaw(t, raw).Status)
 	}
 	o.trail(t, c.ticket, approvals.EventRefused)
-	require.Len(t, o.told(dev), 1)
+	require.Len(t, o.ephemerals(dev), 1)
 }
 
-func TestAReplayOfAReasonDeniesOnce(t *testing.T) {
+func TestReplayedDenialCountsOnce(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	c := o.ask(t, oneApproval)
 	o.giveReason(t, bo, o.openDialog(t, bo, c), "not before the audit")
-	require.Equal(t, http.StatusUnauthorized, o.sendRaw(t, again(o.newest(t))).Status)
+	require.Equal(t, http.StatusUnauthorized, o.sendRaw(t, replayOf(o.newest(t))).Status)
 	o.trail(t, c.ticket, approvals.EventDecided, approvals.EventDenied)
 }
 
 func TestAnotherAppOrWorkspaceIsRefusedAndLogged(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	c := o.ask(t, oneApproval)
 	for name, change := range map[string]func(map[string]any){
 		"app":               set("A0OTHER", "api_app_id"),
@@ -122,8 +122,8 @@ func TestAnotherAppOrWorkspaceIsRefusedAndLogged(t *testing.T) {
 			require.Equal(t, http.StatusOK, o.send(t, o.payload(t, bo, c, action, change)).Status, "%s: %s", name, action)
 		}
 	}
-	require.Len(t, o.told(bo), 6)
-	require.Contains(t, o.told(bo)[0], "no longer leads to a request")
+	require.Len(t, o.ephemerals(bo), 6)
+	require.Contains(t, o.ephemerals(bo)[0], "no longer leads to a request")
 	require.Equal(t, 6, strings.Count(o.logs.String(), "refused a click from another workspace or app"))
 	o.trail(t, c.ticket)
 	require.Equal(t, http.StatusOK, o.send(t, o.payload(t, bo, c, slack.ActionApprove, set("T0PARTNER", "user", "team_id"))).Status)
@@ -132,7 +132,7 @@ func TestAnotherAppOrWorkspaceIsRefusedAndLogged(t *testing.T) {
 
 func TestAModalOfAnotherAppIsRefused(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	c := o.ask(t, oneApproval)
 	reply := o.send(t, form(`{"type":"view_submission","team":{"id":"T0EMULATOR"},"user":{"id":"U02BO","team_id":"T0EMULATOR"},`+
 		`"api_app_id":"A0OTHER","view":{"id":"V1","callback_id":"cs.deny","private_metadata":"{\"h\":\"`+c.handle+`\"}",`+
@@ -144,7 +144,7 @@ func TestAModalOfAnotherAppIsRefused(t *testing.T) {
 
 func TestABodyOverOneMebibyteIsRefused(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	c := o.ask(t, oneApproval)
 	body := o.payload(t, bo, c, slack.ActionApprove, nil)
 	body += "&more="
@@ -157,9 +157,9 @@ func TestABodyOverOneMebibyteIsRefused(t *testing.T) {
 	o.trail(t, c.ticket, approvals.EventDecided, approvals.EventApproved)
 }
 
-func TestWhatCannotBeReadIsABadRequest(t *testing.T) {
+func TestMalformedBodyIsBadRequest(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	for _, body := range []string{"", "payload=", "payload=%7B%7D", "payload=%zz", form(`{"type":"block_actions"`), `{"type":"url_verification"}`} {
 		reply := o.send(t, body)
 		require.Equal(t, http.StatusBadRequest, reply.Status, "%q", body)
@@ -169,14 +169,14 @@ func TestWhatCannotBeReadIsABadRequest(t *testing.T) {
 
 func TestForgeriesCannotFloodTheLog(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	for range 50 {
 		require.Equal(t, http.StatusUnauthorized, o.sendRaw(t, emulator.Raw{Body: "payload=%7B%7D"}).Status)
 	}
 	require.Equal(t, 10, strings.Count(o.logs.String(), "refused a request to the Slack endpoint"), "warnings")
 }
 
-func TestADeskNeedsWhatItCannotDoWithout(t *testing.T) {
+func TestNewRequiresItsFields(t *testing.T) {
 	t.Parallel()
 	_, err := interact.New(interact.Config{})
 	for _, name := range []string{"Store", "Policy", "Fresh", "Client", "Now"} {

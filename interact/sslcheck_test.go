@@ -13,7 +13,7 @@ import (
 
 func TestSSLCheckGetsAnEmpty200(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	for _, to := range []string{emulator.ForCommands, emulator.ForInteractions} {
 		for _, signed := range []bool{false, true} {
 			reply := o.sendRaw(t, emulator.Raw{To: to, Body: "ssl_check=1&token=deprecated", Sign: signed})
@@ -25,7 +25,7 @@ func TestSSLCheckGetsAnEmpty200(t *testing.T) {
 
 func TestSSLCheckDoesNotReplaceTheSignature(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	c := o.ask(t, oneApproval)
 	o.sendRaw(t, emulator.Raw{Body: o.payload(t, bo, c, slack.ActionApprove, nil) + "&ssl_check=1"})
 	require.Equal(t, approvals.Pending, o.ticket(t, c.ticket).State)

@@ -15,7 +15,7 @@ import (
 	"countersign/interact"
 )
 
-// unread is a body that says whether anybody has asked for it.
+// unread is a body that records whether it was read.
 type unread struct{ asked bool }
 
 func (u *unread) Read([]byte) (int, error) {
@@ -23,10 +23,10 @@ func (u *unread) Read([]byte) (int, error) {
 	return 0, io.EOF
 }
 
-// Anybody can send a megabyte here, on as many connections as they like.
-func TestNoBodyIsReadOfWhatCannotBeSlacks(t *testing.T) {
+// Anyone can send a megabyte here, on any number of connections.
+func TestUnsignedBodyIsNotRead(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t)
+	o := setup(t)
 	stamp := func(d time.Duration) string { return strconv.FormatInt(o.clock.now().Add(d).Unix(), 10) }
 	signature := "v0=" + strings.Repeat("0", 64)
 	for name, header := range map[string]http.Header{
@@ -41,19 +41,19 @@ func TestNoBodyIsReadOfWhatCannotBeSlacks(t *testing.T) {
 		r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, interact.PathInteractions, body)
 		r.Header = header
 		w := httptest.NewRecorder()
-		o.desk.ServeHTTP(w, r)
+		o.handler.ServeHTTP(w, r)
 		require.Equal(t, http.StatusUnauthorized, w.Code, name)
 		require.False(t, body.asked, name)
 	}
 }
 
-// Slack has given up by then, so that whoever still sends only keeps what has come in memory.
-func TestABodyThatComesLaterThanSlackWaitsIsNotWaitedFor(t *testing.T) {
+// Slack has given up by then, so a client that is still sending only occupies memory.
+func TestSlowBodyTimesOut(t *testing.T) {
 	t.Parallel()
-	o := openOffice(t, func(c *interact.Config) { c.Budget = 50 * time.Millisecond })
+	o := setup(t, func(c *interact.Config) { c.Budget = 50 * time.Millisecond })
 	conn, err := (&net.Dialer{}).DialContext(t.Context(), "tcp", strings.TrimPrefix(o.url, "http://"))
 	require.NoError(t, err)
-	defer conn.Close() //nolint:errcheck // nothing more is said
+	defer conn.Close() //nolint:errcheck // the rest is never sent
 	_, err = io.WriteString(conn, "POST "+interact.PathInteractions+" HTTP/1.1\r\nHost: here\r\nConnection: close\r\nContent-Length: 1000000\r\n"+
 		"X-Slack-Signature: v0="+strings.Repeat("0", 64)+"\r\nX-Slack-Request-Timestamp: "+strconv.FormatInt(o.clock.now().Unix(), 10)+"\r\n\r\npayload=")
 	require.NoError(t, err)

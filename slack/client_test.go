@@ -25,8 +25,8 @@ import (
 
 const canary = "xoxb-canary-4711"
 
-// answering returns a client whose every call gets the same answer.
-func answering(t *testing.T, handler http.HandlerFunc) *slack.Client {
+// clientFor returns a client whose calls all go to one handler.
+func clientFor(t *testing.T, handler http.HandlerFunc) *slack.Client {
 	t.Helper()
 	srv := httptest.NewServer(handler)
 	t.Cleanup(srv.Close)
@@ -85,7 +85,7 @@ func methods(v slack.View) map[string]func(context.Context, *slack.Client) error
 	}
 }
 
-func TestErrorsAreSortedByWhatTheyMeanForTheCaller(t *testing.T) {
+func TestErrorsAreClassified(t *testing.T) {
 	t.Parallel()
 	word := func(w string) http.HandlerFunc { return saying(200, `{"ok":false,"error":"`+w+`"}`) }
 	for _, c := range []struct {
@@ -127,7 +127,7 @@ func TestErrorsAreSortedByWhatTheyMeanForTheCaller(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			for method, err := range calls(t, answering(t, c.answer)) {
+			for method, err := range calls(t, clientFor(t, c.answer)) {
 				var e *slack.Error
 				require.ErrorAs(t, err, &e, method)
 				want := c.others
@@ -143,17 +143,17 @@ func TestErrorsAreSortedByWhatTheyMeanForTheCaller(t *testing.T) {
 	}
 }
 
-func TestRetryAfterIsWhatSlackAskedForWithinReason(t *testing.T) {
+func TestRetryAfterIsBounded(t *testing.T) {
 	t.Parallel()
 	for header, want := range map[string]time.Duration{"7": 7 * time.Second, "99999999": time.Hour, "0": time.Minute, "-3": time.Minute} {
-		_, err := answering(t, saying(429, "", "Retry-After", header)).Auth(t.Context())
+		_, err := clientFor(t, saying(429, "", "Retry-After", header)).Auth(t.Context())
 		var e *slack.Error
 		require.ErrorAs(t, err, &e)
 		require.Equal(t, want, e.RetryAfter, header)
 	}
 }
 
-func TestWhatNeverLeftThisMachineMayBeSentAgain(t *testing.T) {
+func TestUnsentCallIsRetryable(t *testing.T) {
 	t.Parallel()
 	client, err := slack.New(slack.Config{Token: canary, APIURL: "http://" + egresstest.Refusing(t), HTTP: http.DefaultClient})
 	require.NoError(t, err)
@@ -195,12 +195,12 @@ func TestEveryCallHasADeadline(t *testing.T) {
 	}
 }
 
-func TestACallIsMadeOnceWhateverIsAnswered(t *testing.T) {
+func TestClientNeverRetries(t *testing.T) {
 	t.Parallel()
 	for _, answer := range []http.HandlerFunc{saying(500, ""), saying(429, "", "Retry-After", "1"), func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }} {
 		var mu sync.Mutex
 		n := 0
-		client := answering(t, func(w http.ResponseWriter, r *http.Request) {
+		client := clientFor(t, func(w http.ResponseWriter, r *http.Request) {
 			mu.Lock()
 			n++
 			mu.Unlock()
@@ -214,7 +214,7 @@ func TestACallIsMadeOnceWhateverIsAnswered(t *testing.T) {
 	}
 }
 
-// echo answers with all that it was sent, as a hostile or broken server might.
+// echo responds with everything that it received, as a hostile or broken server might.
 func echo(status int) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		all := r.Header.Get("Authorization")
@@ -269,7 +269,7 @@ func (w writer) Write(p []byte) (int, error) { return w(p) }
 
 func TestTheTokenTravelsInAHeaderAndNowhereElse(t *testing.T) {
 	t.Parallel()
-	client := answering(t, func(w http.ResponseWriter, r *http.Request) {
+	client := clientFor(t, func(w http.ResponseWriter, r *http.Request) {
 		raw, _ := io.ReadAll(r.Body)
 		if r.Header.Get("Authorization") != "Bearer "+canary || strings.Contains(string(raw)+r.URL.String(), "canary") {
 			http.Error(w, "token in the wrong place", http.StatusTeapot)
@@ -282,7 +282,7 @@ func TestTheTokenTravelsInAHeaderAndNowhereElse(t *testing.T) {
 	}
 }
 
-// everything is an answer with what each method wants to hear.
+// everything is a response with the fields that any method needs.
 func everything(r *http.Request, posted string) string {
 	where := `{"id":"C1","name":"x"}`
 	if strings.Contains(r.URL.Path, "/chat.") {
@@ -293,9 +293,9 @@ func everything(r *http.Request, posted string) string {
 		"message":{"blocks":[{"type":7}]},"view":{"blocks":"?"}}`
 }
 
-func TestACallSucceedsWhateverSlackRepeatsOfIt(t *testing.T) {
+func TestEchoedContentCannotFailACall(t *testing.T) {
 	t.Parallel()
-	client := answering(t, func(w http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(w, everything(r, `"D1"`)) })
+	client := clientFor(t, func(w http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(w, everything(r, `"D1"`)) })
 	for method, err := range calls(t, client) {
 		require.NoError(t, err, method)
 	}
@@ -304,7 +304,7 @@ func TestACallSucceedsWhateverSlackRepeatsOfIt(t *testing.T) {
 func TestPostSendsItsOptionsAndUnfurlsNothing(t *testing.T) {
 	t.Parallel()
 	forms := make(chan url.Values, 1)
-	client := answering(t, func(w http.ResponseWriter, r *http.Request) {
+	client := clientFor(t, func(w http.ResponseWriter, r *http.Request) {
 		_ = r.ParseForm()
 		forms <- r.PostForm
 		_, _ = io.WriteString(w, `{"ok":true,"channel":"D1","ts":"1.2"}`)
@@ -324,9 +324,9 @@ func TestPostSendsItsOptionsAndUnfurlsNothing(t *testing.T) {
 	}
 }
 
-func TestWhatCouldOnlyFailIsNotSent(t *testing.T) {
+func TestInvalidCallIsNotSent(t *testing.T) {
 	t.Parallel()
-	client := answering(t, func(http.ResponseWriter, *http.Request) { t.Error("it was sent") })
+	client := clientFor(t, func(http.ResponseWriter, *http.Request) { t.Error("it was sent") })
 	good := slack.Card(pendingView(t))
 	_, tooMuch := client.Post(t.Context(), channel, good, slack.PostOptions{Metadata: &slack.Metadata{Payload: map[string]string{"x": strings.Repeat("x", 500)}}})
 	_, bad := client.Post(t.Context(), channel, slack.Message{Text: "x"}, slack.PostOptions{})
@@ -357,7 +357,7 @@ func TestNewSaysWhatIsMissing(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// hosts records where a client would have gone.
+// hosts records the hosts that a client calls.
 type hosts struct {
 	mu   sync.Mutex
 	urls []string
@@ -401,7 +401,7 @@ func TestRespondOnlyCallsSlackAndWithoutTheToken(t *testing.T) {
 	require.Len(t, h.urls, len(good))
 }
 
-func TestRespondSortsItsErrors(t *testing.T) {
+func TestRespondClassifiesErrors(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		answer http.HandlerFunc

@@ -12,8 +12,8 @@ import (
 	"countersign/slack"
 )
 
-// typed is a slash command as Slack sends it.
-func typed() url.Values {
+// commandForm is a slash command as Slack sends it.
+func commandForm() url.Values {
 	return url.Values{
 		"token": {"deprecated"}, "team_id": {"T0ACME"}, "team_domain": {"acme"}, "channel_id": {"D01BO"}, "channel_name": {"directmessage"},
 		"user_id": {"U02BO"}, "user_name": {"bo"}, "command": {"/approvals"}, "text": {"show " + ticketID}, "api_app_id": {"A0CS"},
@@ -26,12 +26,12 @@ var wantCommand = slack.Command{
 	TriggerID: "1.2.3", ResponseURL: "https://hooks.slack.com/commands/T0ACME/1/abc",
 }
 
-func TestParseCommandReadsWhoTypedWhatWhere(t *testing.T) {
+func TestParseCommandReadsFields(t *testing.T) {
 	t.Parallel()
-	got, err := slack.ParseCommand([]byte(typed().Encode()))
+	got, err := slack.ParseCommand([]byte(commandForm().Encode()))
 	require.NoError(t, err)
 	require.Empty(t, cmp.Diff(wantCommand, got))
-	grid := typed()
+	grid := commandForm()
 	grid.Set("enterprise_id", "E0ORG")
 	grid.Set("is_enterprise_install", "true")
 	grid.Del("team_id")
@@ -45,7 +45,7 @@ func TestParseCommandReadsWhoTypedWhatWhere(t *testing.T) {
 func TestParseCommandJSONReadsTheSameFromAnEnvelope(t *testing.T) {
 	t.Parallel()
 	flat := map[string]any{}
-	for k, v := range typed() {
+	for k, v := range commandForm() {
 		flat[k] = v[0]
 	}
 	raw, err := json.Marshal(flat)
@@ -73,7 +73,7 @@ func TestParseCommandJSONReadsTheSameFromAnEnvelope(t *testing.T) {
 func TestParseCommandRefusesWhatItCannotTrust(t *testing.T) {
 	t.Parallel()
 	with := func(edit func(url.Values)) []byte {
-		form := typed()
+		form := commandForm()
 		edit(form)
 		return []byte(form.Encode())
 	}
@@ -81,8 +81,8 @@ func TestParseCommandRefusesWhatItCannotTrust(t *testing.T) {
 	for name, raw := range map[string][]byte{
 		"nothing":            nil,
 		"bad escape":         []byte("command=%zz"),
-		"semicolon":          append([]byte("a=1;"), typed().Encode()...),
-		"too long":           append([]byte(typed().Encode()), make([]byte, slack.MaxInteraction)...),
+		"semicolon":          append([]byte("a=1;"), commandForm().Encode()...),
+		"too long":           append([]byte(commandForm().Encode()), make([]byte, slack.MaxInteraction)...),
 		"no command":         set("command", ""),
 		"no slash":           set("command", "approvals"),
 		"a long command":     set("command", "/"+strings.Repeat("a", 40)),
@@ -108,7 +108,7 @@ func TestParseCommandRefusesWhatItCannotTrust(t *testing.T) {
 }
 
 func FuzzCommand(f *testing.F) {
-	f.Add([]byte(typed().Encode()))
+	f.Add([]byte(commandForm().Encode()))
 	f.Add([]byte("command=%2Fapprovals&user_id=U1&team_id=T1&api_app_id=A1&text=%20help%20"))
 	f.Add([]byte("command=/x&command=/y&user_id=U1&team_id=T1&api_app_id=A1"))
 	f.Add([]byte(`{"command":"/approvals","user_id":"U1","team_id":"T1","api_app_id":"A1","is_enterprise_install":true}`))

@@ -12,14 +12,14 @@ import (
 	"countersign/slack"
 )
 
-// happened is an event as Slack sends it.
-func happened(inner string) string {
+// eventJSON is an event as Slack sends it.
+func eventJSON(inner string) string {
 	return `{"token":"deprecated","team_id":"T0ACME","api_app_id":"A0CS","event":` + inner + `,"type":"event_callback","event_id":"Ev0ONE",
 "event_time":1795446000,"authorizations":[{"enterprise_id":null,"team_id":"T0ACME","user_id":"U0BOT","is_bot":true,"is_enterprise_install":false}],
 "is_ext_shared_channel":false}`
 }
 
-func TestParseEventReadsWhatEachKindIsAbout(t *testing.T) {
+func TestParseEventReadsEachKind(t *testing.T) {
 	t.Parallel()
 	base := slack.Event{ID: "Ev0ONE", TeamID: "T0ACME", AppID: "A0CS", At: start}
 	for inner, fill := range map[string]func(*slack.Event){
@@ -44,21 +44,21 @@ func TestParseEventReadsWhatEachKindIsAbout(t *testing.T) {
 	} {
 		want := base
 		fill(&want)
-		got, err := slack.ParseEvent([]byte(happened(inner)))
+		got, err := slack.ParseEvent([]byte(eventJSON(inner)))
 		require.NoError(t, err, inner)
 		require.Empty(t, cmp.Diff(want, got), inner)
 	}
 }
 
-func TestAnEventOfAChannelThatAnotherWorkspaceSharesIsOurs(t *testing.T) {
+func TestSharedChannelEventUsesAuthorization(t *testing.T) {
 	t.Parallel()
-	theirs := strings.Replace(happened(`{"type":"channel_id_changed","old_channel_id":"C01","new_channel_id":"C02"}`), `"team_id":"T0ACME"`, `"team_id":"T0PARTNER"`, 1)
+	theirs := strings.Replace(eventJSON(`{"type":"channel_id_changed","old_channel_id":"C01","new_channel_id":"C02"}`), `"team_id":"T0ACME"`, `"team_id":"T0PARTNER"`, 1)
 	got, err := slack.ParseEvent([]byte(theirs))
 	require.NoError(t, err)
 	require.Equal(t, "T0ACME", got.TeamID)
 }
 
-func TestParseEventReadsWhatIsNoCallback(t *testing.T) {
+func TestParseEventReadsNonCallbacks(t *testing.T) {
 	t.Parallel()
 	got, err := slack.ParseEvent([]byte(`{"token":"x","challenge":"3eZbrw1aBm2rZgRNFdxV2595E9CY3gmdALWMmHkvFXO7tYXAYM8P","type":"url_verification"}`))
 	require.NoError(t, err)
@@ -70,7 +70,7 @@ func TestParseEventReadsWhatIsNoCallback(t *testing.T) {
 
 func TestParseEventRefusesWhatItCannotTrust(t *testing.T) {
 	t.Parallel()
-	good := happened(`{"type":"app_home_opened","user":"U02BO","tab":"home"}`)
+	good := eventJSON(`{"type":"app_home_opened","user":"U02BO","tab":"home"}`)
 	swap := func(from, to string) string {
 		require.Contains(t, good, from)
 		return strings.Replace(good, from, to, 1)
@@ -91,12 +91,12 @@ func TestParseEventRefusesWhatItCannotTrust(t *testing.T) {
 		"an odd user":       swap(`"user":"U02BO"`, `"user":"U1|x"`),
 		"no challenge":      `{"type":"url_verification"}`,
 		"a long challenge":  `{"type":"url_verification","challenge":"` + strings.Repeat("x", 2000) + `"}`,
-		"a group without":   happened(`{"type":"subteam_updated","subteam":null}`),
-		"members without":   happened(`{"type":"subteam_members_changed"}`),
-		"an archive of":     happened(`{"type":"channel_archive","channel":7}`),
-		"half a new id":     happened(`{"type":"channel_id_changed","old_channel_id":"C1"}`),
+		"a group without":   eventJSON(`{"type":"subteam_updated","subteam":null}`),
+		"members without":   eventJSON(`{"type":"subteam_members_changed"}`),
+		"an archive of":     eventJSON(`{"type":"channel_archive","channel":7}`),
+		"half a new id":     eventJSON(`{"type":"channel_id_changed","old_channel_id":"C1"}`),
 		"invalid UTF-8":     swap(`"tab":"home"`, "\"tab\":\"\xff\""),
-		"nested too deep":   happened(fmt.Sprintf(`{"type":"x","deep":%s%s}`, strings.Repeat("[", 300), strings.Repeat("]", 300))),
+		"nested too deep":   eventJSON(fmt.Sprintf(`{"type":"x","deep":%s%s}`, strings.Repeat("[", 300), strings.Repeat("]", 300))),
 		"time is no number": swap("1795446000", `"soon"`),
 	} {
 		got, err := slack.ParseEvent([]byte(raw))
@@ -110,7 +110,7 @@ func FuzzEvent(f *testing.F) {
 		`{"type":"app_home_opened","user":"U02BO","tab":"home"}`, `{"type":"user_change","user":{"id":"U02BO"}}`,
 		`{"type":"subteam_updated","subteam":{"id":"S1"}}`, `{"type":"channel_id_changed","old_channel_id":"G1","new_channel_id":"C1"}`,
 	} {
-		f.Add([]byte(happened(inner)))
+		f.Add([]byte(eventJSON(inner)))
 	}
 	f.Add([]byte(`{"challenge":"x","type":"url_verification"}`))
 	f.Fuzz(func(t *testing.T, raw []byte) {

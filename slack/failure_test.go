@@ -10,7 +10,7 @@ import (
 	"countersign/slack"
 )
 
-// codes are Slack's words by what they mean for a post and for everything else.
+// codes lists Slack's error codes by their class for a post and for other calls.
 var codes = map[[2]slack.Class]string{
 	{slack.Permanent, slack.Permanent}: `channel_not_found not_in_channel is_archived is_inactive restricted_action restricted_action_read_only_channel
 		restricted_action_thread_only_channel restricted_action_non_threadable_channel restricted_action_thread_locked no_permission user_not_found
@@ -26,13 +26,13 @@ var codes = map[[2]slack.Class]string{
 	{slack.Retryable, slack.Retryable}: `team_added_to_org update_failed external_channel_migrating`,
 }
 
-func TestEveryWordOfSlacksHasItsClass(t *testing.T) {
+func TestErrorCodesAreClassified(t *testing.T) {
 	t.Parallel()
 	for classes, words := range codes {
 		for _, word := range strings.Fields(words) {
 			t.Run(word, func(t *testing.T) {
 				t.Parallel()
-				client := answering(t, saying(http.StatusOK, `{"ok":false,"error":"`+word+`"}`))
+				client := clientFor(t, saying(http.StatusOK, `{"ok":false,"error":"`+word+`"}`))
 				_, posted := client.Post(t.Context(), channel, slack.Card(pendingView(t)), slack.PostOptions{})
 				_, asked := client.UserInfo(t.Context(), "U0ANA")
 				for i, err := range []error{posted, asked} {
@@ -46,13 +46,13 @@ func TestEveryWordOfSlacksHasItsClass(t *testing.T) {
 	}
 }
 
-func TestWhatIsNotSaidIsNotMadeUp(t *testing.T) {
+func TestMissingResponseDataIsAnError(t *testing.T) {
 	t.Parallel()
-	yes := answering(t, saying(http.StatusOK, `{"ok":true}`))
+	yes := clientFor(t, saying(http.StatusOK, `{"ok":true}`))
 	view := pendingView(t)
 	for method, f := range methods(view) {
 		if method == "views.update" || method == "views.publish" || method == "conversations.list" {
-			continue // a yes is all that they want
+			continue // these need only ok
 		}
 		err := f(t.Context(), yes)
 		var e *slack.Error
@@ -62,18 +62,18 @@ func TestWhatIsNotSaidIsNotMadeUp(t *testing.T) {
 	}
 }
 
-func TestSomebodyElseIsNoAnswer(t *testing.T) {
+func TestResponseAboutOtherUserIsAnError(t *testing.T) {
 	t.Parallel()
-	client := answering(t, saying(http.StatusOK, `{"ok":true,"user":{"id":"U0EVE","profile":{"email":"eve@example.com"}}}`))
+	client := clientFor(t, saying(http.StatusOK, `{"ok":true,"user":{"id":"U0EVE","profile":{"email":"eve@example.com"}}}`))
 	_, err := client.UserInfo(t.Context(), "U0ANA")
 	require.Error(t, err)
 	_, err = client.UserByEmail(t.Context(), "ana@example.com")
 	require.Error(t, err)
 }
 
-func TestWhatIsNoIDIsNotAskedAbout(t *testing.T) {
+func TestMalformedIDIsNotSent(t *testing.T) {
 	t.Parallel()
-	client := answering(t, func(http.ResponseWriter, *http.Request) { t.Error("it was sent") })
+	client := clientFor(t, func(http.ResponseWriter, *http.Request) { t.Error("it was sent") })
 	for _, id := range []string{"", "U 1", "U1&x=y", "../U1", strings.Repeat("U", 65)} {
 		_, user := client.UserInfo(t.Context(), id)
 		_, conversation := client.Conversation(t.Context(), id)

@@ -37,8 +37,8 @@ const (
 	EventChannelDeleted   = inbound.EventChannelDeleted
 	EventChannelIDChanged = inbound.EventChannelIDChanged
 	EventChannelShared    = inbound.EventChannelShared
-	// EventPrivateArchive and EventPrivateDeleted are what Slack says of private channels
-	// instead: channel_archive and channel_deleted are about public ones only.
+	// EventPrivateArchive and EventPrivateDeleted are the events for private channels. channel_archive and
+	// channel_deleted cover only public ones.
 	EventPrivateArchive = inbound.EventPrivateArchive
 	EventPrivateDeleted = inbound.EventPrivateDeleted
 	// EventChannelUnarchive and EventPrivateUnarchive say that a channel is open again.

@@ -61,7 +61,7 @@ func TestLiveAPostIsFoundByItsMetadata(t *testing.T) {
 	}, time.Minute, time.Second)
 }
 
-func TestLiveACardCanBecomeWhatTakesItsPlace(t *testing.T) {
+func TestLiveCardCanBeReplaced(t *testing.T) {
 	t.Parallel()
 	client, channel := workspaceClient(t)
 	posted, err := client.Post(t.Context(), channel, slack.Card(pendingView(t)), slack.PostOptions{})

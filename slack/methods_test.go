@@ -65,7 +65,7 @@ func TestUserInfoSaysWhoMayNotAct(t *testing.T) {
 		"U0ROBOT":  {TeamID: "T0EMULATOR", Name: "r", Bot: true},
 		"U0OTHER":  {TeamID: "T0OTHER", Name: "o", EmailConfirmed: true, Stranger: true},
 		"U0NEW":    {TeamID: "T0EMULATOR", Name: "n", Invited: true},
-		"U0USER":   {TeamID: "T0EMULATOR", Name: "appuser", EmailConfirmed: true}, // somebody who authorised an app is no bot
+		"U0USER":   {TeamID: "T0EMULATOR", Name: "appuser", EmailConfirmed: true}, // a user who authorised an app is not a bot
 	} {
 		got, err := client.UserInfo(t.Context(), id)
 		require.NoError(t, err, id)
@@ -91,9 +91,9 @@ func requireCode(t *testing.T, err error, class slack.Class, code string) {
 
 func TestUserInfoKnowsTheOrganisationOfAGrid(t *testing.T) {
 	t.Parallel()
-	client := answering(t, saying(200, `{"ok":true,"user":{"id":"U1","team_id":"T1","is_bot":false,"profile":{"team":"T2"},
+	client := clientFor(t, saying(200, `{"ok":true,"user":{"id":"U1","team_id":"T1","is_bot":false,"profile":{"team":"T2"},
 		"enterprise_user":{"id":"W1","enterprise_id":"E1","teams":["T1","T2"]}}}`))
-	for _, id := range []string{"U1", "W1"} { // who is known by both
+	for _, id := range []string{"U1", "W1"} { // belongs to both
 		got, err := client.UserInfo(t.Context(), id)
 		require.NoError(t, err)
 		require.Equal(t, slack.UserFacts{ID: id, TeamID: "T2", EnterpriseID: "E1", Teams: []string{"T1", "T2"}}, got)
@@ -151,11 +151,11 @@ func TestConversationsSayWhereACardCanGo(t *testing.T) {
 	require.True(t, slices.ContainsFunc(all, func(f slack.ConversationFacts) bool { return f.ID == "C0OPEN" }))
 }
 
-func TestAListIsReadPageByPageAndNotForEver(t *testing.T) {
+func TestPaginationIsBounded(t *testing.T) {
 	t.Parallel()
 	var pages atomic.Int64
 	last := int64(3)
-	client := answering(t, func(w http.ResponseWriter, r *http.Request) {
+	client := clientFor(t, func(w http.ResponseWriter, r *http.Request) {
 		n := pages.Add(1)
 		if want := strconv.FormatInt(n-1, 10); n > 1 && r.FormValue("cursor") != want {
 			t.Errorf("page %d was asked for with cursor %q", n, r.FormValue("cursor"))
@@ -236,7 +236,7 @@ func TestFindByMetadataFindsWhatWasPosted(t *testing.T) {
 	require.False(t, ok, "it was posted before")
 }
 
-func TestFindByMetadataIsNotTakenInByAnImitation(t *testing.T) {
+func TestFindByMetadataIgnoresOtherAuthors(t *testing.T) {
 	t.Parallel()
 	marked := func(user, bot string) string {
 		raw, err := json.Marshal(map[string]any{
@@ -252,17 +252,17 @@ func TestFindByMetadataIsNotTakenInByAnImitation(t *testing.T) {
 		user, bot string
 		want      bool
 	}{{"U0BOT", "B0BOT", true}, {"", "B0BOT", true}, {"U0EVE", "", false}, {"U0OTHER", "B0OTHER", false}, {"", "", false}} {
-		client := answering(t, saying(200, marked(who.user, who.bot)))
+		client := clientFor(t, saying(200, marked(who.user, who.bot)))
 		_, ok, err := client.FindByMetadata(t.Context(), "C1", "", time.Unix(1, 0), "countersign_post", "outbox_id", "one")
 		require.NoError(t, err)
 		require.Equal(t, who.want, ok, "%+v", who)
 	}
 }
 
-func TestFindByMetadataDoesNotSayNoBeforeItHasSeenAll(t *testing.T) {
+func TestFindByMetadataFailsIfIncomplete(t *testing.T) {
 	t.Parallel()
 	var pages atomic.Int64
-	client := answering(t, func(w http.ResponseWriter, r *http.Request) {
+	client := clientFor(t, func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
 		pages.Add(1)
 		_, _ = io.WriteString(w, `{"ok":true,"user_id":"U1","team_id":"T1","messages":[{"ts":"1.1"}],"response_metadata":{"next_cursor":"more"}}`)

@@ -13,7 +13,7 @@ import (
 
 func TestSocketReadsARetiringConnectionUntilItIsIdle(t *testing.T) {
 	t.Parallel()
-	w := wire(t)
+	w := startSocketServer(t)
 	begun, release := make(chan struct{}), make(chan struct{})
 	s, _ := socketTo(t, w.url, func(_ context.Context, e slack.Envelope) slack.Ack {
 		if e.ID == "slow" {
@@ -37,7 +37,7 @@ func TestSocketReadsARetiringConnectionUntilItIsIdle(t *testing.T) {
 
 func TestSocketHandlesAClickThatCrossesItsCloseFrame(t *testing.T) {
 	t.Parallel()
-	w := wire(t)
+	w := startSocketServer(t)
 	w.onClose = func(conn *websocket.Conn) {
 		_ = conn.WriteMessage(websocket.TextMessage, []byte(`{"envelope_id":"crossing","type":"interactive","payload":{}}`))
 	}

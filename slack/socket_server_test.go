@@ -24,29 +24,29 @@ func (websocketDial) dial(context.Context, string, string) (net.Conn, error) {
 	return nil, errors.New("nowhere")
 }
 
-// wired is a server of sockets that does exactly what a test tells it, and no more.
-type wired struct {
+// socketServer is a Socket Mode server that the test scripts.
+type socketServer struct {
 	t      *testing.T
 	url    string
-	life   int                            // seconds that hello speaks of; 0: it does not
+	life   int                            // the connection time in hello, in seconds; 0: none
 	deaf   bool                           // nothing is read, so that no ping is answered
-	before func(http.ResponseWriter) bool // answers apps.connections.open in its stead
-	conns  chan *wiredConn
+	before func(http.ResponseWriter) bool // replaces the handler of apps.connections.open
+	conns  chan *serverConn
 	// onClose runs when the client's close frame arrives, before the server sends its own.
 	onClose func(*websocket.Conn)
 }
 
-// wiredConn is one connection, on the server's side.
-type wiredConn struct {
+// serverConn is one connection, on the server's side.
+type serverConn struct {
 	t      *testing.T
 	conn   *websocket.Conn
 	got    chan []byte
 	closed chan struct{}
 }
 
-func wire(t *testing.T) *wired {
+func startSocketServer(t *testing.T) *socketServer {
 	t.Helper()
-	w := &wired{t: t, conns: make(chan *wiredConn, 10)}
+	w := &socketServer{t: t, conns: make(chan *serverConn, 10)}
 	done := make(chan struct{})
 	mux := http.NewServeMux()
 	mux.HandleFunc("/apps.connections.open", func(rw http.ResponseWriter, r *http.Request) {
@@ -63,13 +63,13 @@ func wire(t *testing.T) *wired {
 	return w
 }
 
-func (w *wired) serve(rw http.ResponseWriter, r *http.Request, done chan struct{}) {
+func (w *socketServer) serve(rw http.ResponseWriter, r *http.Request, done chan struct{}) {
 	conn, err := (&websocket.Upgrader{}).Upgrade(rw, r, nil)
 	if err != nil {
 		return
 	}
 	defer conn.Close() //nolint:errcheck // going away
-	c := &wiredConn{t: w.t, conn: conn, got: make(chan []byte, 200), closed: make(chan struct{})}
+	c := &serverConn{t: w.t, conn: conn, got: make(chan []byte, 200), closed: make(chan struct{})}
 	hello := `{"type":"hello","num_connections":1}`
 	if w.life > 0 {
 		hello = fmt.Sprintf(`{"type":"hello","debug_info":{"approximate_connection_time":%d}}`, w.life)
@@ -100,14 +100,14 @@ func (w *wired) serve(rw http.ResponseWriter, r *http.Request, done chan struct{
 }
 
 // accept waits for the next connection.
-func (w *wired) accept() *wiredConn {
+func (w *socketServer) accept() *serverConn {
 	w.t.Helper()
 	c := soon(w.t, "a connection", w.conns)
 	require.NotNil(w.t, c)
 	return c
 }
 
-func (c *wiredConn) send(frame string) {
+func (c *serverConn) send(frame string) {
 	c.t.Helper()
 	require.NoError(c.t, c.conn.WriteMessage(websocket.TextMessage, []byte(frame)))
 }

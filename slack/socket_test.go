@@ -43,8 +43,7 @@ func wallClock() time.Time {
 	return time.Now() //nolint:forbidigo // deadlines of connections are real
 }
 
-// running runs a socket until the test ends, or until stop is called, which returns how it
-// ended.
+// running runs a socket until the test ends or stop is called. stop returns the result of Run.
 func running(t *testing.T, s *slack.Socket) (stop func() error) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
@@ -115,7 +114,7 @@ func TestSocketDeliversAndAcknowledgesWhatWasHandled(t *testing.T) {
 
 func TestSocketAcknowledgesNothingBeforeItIsHandled(t *testing.T) {
 	t.Parallel()
-	w := wire(t)
+	w := startSocketServer(t)
 	release := make(chan struct{})
 	s, _ := socketTo(t, w.url, func(context.Context, slack.Envelope) slack.Ack {
 		<-release
@@ -135,9 +134,9 @@ func TestSocketAcknowledgesNothingBeforeItIsHandled(t *testing.T) {
 	require.JSONEq(t, `{"envelope_id":"e1"}`, string(soon(t, "the acknowledgement", c.got)))
 }
 
-func TestSocketDoesNotAcknowledgeWhatIsNotSafe(t *testing.T) {
+func TestSocketDoesNotAcknowledgeUnstoredRequests(t *testing.T) {
 	t.Parallel()
-	w := wire(t)
+	w := startSocketServer(t)
 	s, log := socketTo(t, w.url, func(_ context.Context, e slack.Envelope) slack.Ack {
 		if e.ID == "panics" {
 			panic("at the disco")
@@ -155,7 +154,7 @@ func TestSocketDoesNotAcknowledgeWhatIsNotSafe(t *testing.T) {
 	require.Contains(t, log.String(), "panicked")
 }
 
-func TestSocketLeavesOutAnswersThatSlackWouldDrop(t *testing.T) {
+func TestSocketOmitsOversizedResponse(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		accepts bool
@@ -171,7 +170,7 @@ func TestSocketLeavesOutAnswersThatSlackWouldDrop(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			w := wire(t)
+			w := startSocketServer(t)
 			s, _ := socketTo(t, w.url, func(context.Context, slack.Envelope) slack.Ack {
 				return slack.Ack{Done: true, Payload: []byte(c.payload)}
 			}, one)
@@ -188,13 +187,13 @@ func TestSocketOpensTheNextConnectionBeforeItClosesTheLast(t *testing.T) {
 	for _, reason := range []string{"warning", "refresh_requested"} {
 		t.Run(reason, func(t *testing.T) {
 			t.Parallel()
-			w := wire(t)
+			w := startSocketServer(t)
 			s, _ := socketTo(t, w.url, acked, one)
 			running(t, s)
 			first := w.accept()
 			first.send(`{"type":"disconnect","reason":"` + reason + `"}`)
 			second := w.accept() // the first is still open, or this would not have come
-			// What still comes through the first is handled.
+			// Envelopes on the first connection are still handled.
 			soon(t, "the first is closed by us", first.closed)
 			second.send(`{"envelope_id":"e2","type":"interactive","payload":{}}`)
 			require.JSONEq(t, `{"envelope_id":"e2"}`, string(soon(t, "the acknowledgement", second.got)))
@@ -204,7 +203,7 @@ func TestSocketOpensTheNextConnectionBeforeItClosesTheLast(t *testing.T) {
 
 func TestSocketIsReplacedBeforeSlackEndsIt(t *testing.T) {
 	t.Parallel()
-	w := wire(t)
+	w := startSocketServer(t)
 	w.life = 1 // second
 	s, _ := socketTo(t, w.url, acked, one)
 	running(t, s)
@@ -213,9 +212,9 @@ func TestSocketIsReplacedBeforeSlackEndsIt(t *testing.T) {
 	soon(t, "the first is closed by us", first.closed)
 }
 
-func TestSocketFinishesWhatIsUnderWayWhenItsConnectionIsReplaced(t *testing.T) {
+func TestSocketFinishesRequestsOnReplacedConnection(t *testing.T) {
 	t.Parallel()
-	w := wire(t)
+	w := startSocketServer(t)
 	release, begun := make(chan struct{}), make(chan struct{})
 	s, _ := socketTo(t, w.url, func(context.Context, slack.Envelope) slack.Ack {
 		close(begun)
@@ -232,7 +231,7 @@ func TestSocketFinishesWhatIsUnderWayWhenItsConnectionIsReplaced(t *testing.T) {
 	require.JSONEq(t, `{"envelope_id":"slow"}`, string(soon(t, "the acknowledgement, through the connection that it came by", first.got)))
 }
 
-func TestSocketConnectsAnewWhateverBreaks(t *testing.T) {
+func TestSocketReconnectsAfterFailures(t *testing.T) {
 	t.Parallel()
 	emu, api := socketMode(t)
 	var n atomic.Int64
@@ -244,7 +243,7 @@ func TestSocketConnectsAnewWhateverBreaks(t *testing.T) {
 	for i := range 3 {
 		until(t, "connections", func() bool { return emu.Sockets() == 2 && s.Open() == 2 })
 		before := n.Load()
-		until(t, "a command", func() bool { // who presses while no connection stands sees that it failed, and presses again
+		until(t, "a command", func() bool { // a user who clicks while there is no connection sees a warning, and clicks again
 			_, err := emu.Slash(t.Context(), "U0BOT", channel, "/approvals", "")
 			require.NoError(t, err)
 			return n.Load() > before
@@ -258,9 +257,9 @@ func TestSocketConnectsAnewWhateverBreaks(t *testing.T) {
 	}
 }
 
-func TestSocketThatIsSilentIsGivenUp(t *testing.T) {
+func TestSocketDropsSilentConnection(t *testing.T) {
 	t.Parallel()
-	w := wire(t)
+	w := startSocketServer(t)
 	w.deaf = true
 	s, log := socketTo(t, w.url, acked, one, func(c *slack.SocketConfig) { c.PingEvery, c.SilentFor = 10*time.Millisecond, 100*time.Millisecond })
 	running(t, s)
@@ -306,10 +305,10 @@ func soonErr(t *testing.T, s *slack.Socket) error {
 	return soon(t, "the socket ends", done)
 }
 
-func TestSocketWaitsAsLongAsSlackWantsAndTriesAgain(t *testing.T) {
+func TestSocketHonoursRetryAfter(t *testing.T) {
 	t.Parallel()
 	var asked atomic.Int64
-	w := wire(t)
+	w := startSocketServer(t)
 	w.before = func(rw http.ResponseWriter) bool {
 		switch asked.Add(1) {
 		case 1:
@@ -332,7 +331,7 @@ func TestSocketWaitsAsLongAsSlackWantsAndTriesAgain(t *testing.T) {
 	require.EqualValues(t, 5, asked.Load())
 }
 
-func TestSocketOnlyGoesWhereItMay(t *testing.T) {
+func TestSocketRefusesUnsafeURLs(t *testing.T) {
 	t.Parallel()
 	for _, target := range []string{
 		"wss://evil.example/x", "ws://slack.com/x", "wss://slack.com:8443/x", "wss://169.254.169.254/x", "wss://slack.com.evil.example/x", "ftp://127.0.0.1/",
@@ -356,7 +355,7 @@ func TestSocketOnlyGoesWhereItMay(t *testing.T) {
 
 func TestSocketHandlesABoundedNumberAtOnce(t *testing.T) {
 	t.Parallel()
-	w := wire(t)
+	w := startSocketServer(t)
 	var now atomic.Int64
 	var mu sync.Mutex
 	var most int64
@@ -383,9 +382,9 @@ func TestSocketHandlesABoundedNumberAtOnce(t *testing.T) {
 	require.EqualValues(t, 32, most)
 }
 
-func TestSocketOutlivesFramesThatMakeNoSense(t *testing.T) {
+func TestSocketSurvivesMalformedFrames(t *testing.T) {
 	t.Parallel()
-	w := wire(t)
+	w := startSocketServer(t)
 	s, _ := socketTo(t, w.url, acked, one)
 	running(t, s)
 	c := w.accept()
@@ -395,7 +394,7 @@ func TestSocketOutlivesFramesThatMakeNoSense(t *testing.T) {
 	c.send(`{"envelope_id":"e1","type":"events_api","payload":{}}`)
 	require.JSONEq(t, `{"envelope_id":"e1"}`, string(soon(t, "the acknowledgement", c.got)))
 	require.Equal(t, 1, s.Open())
-	c.send(`{"envelope_id":"e2","x":"` + strings.Repeat("x", 1<<20) + `"}`) // too long: given up, and made anew
+	c.send(`{"envelope_id":"e2","x":"` + strings.Repeat("x", 1<<20) + `"}`) // too long: the connection is replaced
 	w.accept()
 }
 

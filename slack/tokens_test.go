@@ -19,8 +19,8 @@ import (
 	"countersign/slack/emulator"
 )
 
-// shelf is a store of tokens as the database is one.
-type shelf struct {
+// memoryTokens is a token store in memory.
+type memoryTokens struct {
 	mu     sync.Mutex
 	now    func() time.Time
 	sealed []byte
@@ -31,13 +31,13 @@ type shelf struct {
 	fail   int // how many puts fail before one succeeds
 }
 
-func (s *shelf) SlackTokens(context.Context, string) (slack.SealedTokens, error) {
+func (s *memoryTokens) SlackTokens(context.Context, string) (slack.SealedTokens, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slack.SealedTokens{Sealed: s.sealed, Left: s.until.Sub(s.now())}, nil
 }
 
-func (s *shelf) PutSlackTokens(_ context.Context, _ string, t slack.SealedTokens, before []byte) (bool, error) {
+func (s *memoryTokens) PutSlackTokens(_ context.Context, _ string, t slack.SealedTokens, before []byte) (bool, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.fail > 0 {
@@ -51,7 +51,7 @@ func (s *shelf) PutSlackTokens(_ context.Context, _ string, t slack.SealedTokens
 	return true, nil
 }
 
-func (s *shelf) HoldLease(_ context.Context, _, holder string, lease time.Duration) (bool, error) {
+func (s *memoryTokens) HoldLease(_ context.Context, _, holder string, lease time.Duration) (bool, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.holder != "" && s.holder != holder && s.now().Before(s.lease) {
@@ -61,7 +61,7 @@ func (s *shelf) HoldLease(_ context.Context, _, holder string, lease time.Durati
 	return true, nil
 }
 
-func (s *shelf) LeaveLease(_ context.Context, _, holder string) error {
+func (s *memoryTokens) LeaveLease(_ context.Context, _, holder string) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.holder == holder {
@@ -75,7 +75,7 @@ type rotation struct {
 	t     *testing.T
 	emu   *emulator.Server
 	srv   *httptest.Server
-	shelf *shelf
+	shelf *memoryTokens
 	log   *logged
 }
 
@@ -107,10 +107,10 @@ func rotating(t *testing.T) *rotation {
 	t.Cleanup(srv.Close)
 	t.Cleanup(emu.Close)
 	emu.SetBaseURL(srv.URL)
-	return &rotation{t: t, emu: emu, srv: srv, shelf: &shelf{now: emu.Now}, log: &logged{}}
+	return &rotation{t: t, emu: emu, srv: srv, shelf: &memoryTokens{now: emu.Now}, log: &logged{}}
 }
 
-// process is the tokens of one more process, and a client that uses them.
+// process returns the token manager of another process, and a client that uses it.
 func (r *rotation) process(change ...func(*slack.TokensConfig)) (*slack.Tokens, *slack.Client) {
 	r.t.Helper()
 	log := slog.New(slog.NewTextHandler(r.log, &slog.HandlerOptions{Level: slog.LevelDebug}))
@@ -182,7 +182,7 @@ func TestExpiredTokenIsRenewedOnceAndTheCallMadeOnceMore(t *testing.T) {
 	require.Len(t, r.emu.Messages(channel), 1)
 	require.NotEmpty(t, ref.TS)
 	require.Equal(t, 2, r.shelf.puts)
-	// One that stays expired is the operator's.
+	// A token that stays expired needs an operator.
 	r.emu.AddFault(emulator.Fault{Method: "users.info", Kind: emulator.ErrorReply, Error: "token_expired", Times: 2})
 	_, err = client.UserInfo(t.Context(), "U0ANA")
 	requireCode(t, err, slack.App, "token_expired")
@@ -210,19 +210,19 @@ func TestManyProcessesRenewOnce(t *testing.T) {
 	require.Equal(t, 1, r.shelf.puts)
 }
 
-func TestAPairIsKeptHoweverLongThatTakes(t *testing.T) {
+func TestStoringNewTokensIsRetried(t *testing.T) {
 	t.Parallel()
 	r := rotating(t)
 	r.shelf.fail = 3
 	tokens, _ := r.process()
 	ctx, cancel := context.WithCancel(t.Context())
-	cancel() // even by somebody who has gone already: the answer may be on its way
+	cancel() // even if the caller has cancelled, because the response may be on its way
 	_, _ = tokens.Token(ctx, "")
 	require.NotEmpty(t, r.token(tokens))
 	require.Equal(t, 1, r.shelf.puts)
 }
 
-func TestAnAnswerThatIsLostIsAskedForAgainWithinSlacksGrace(t *testing.T) {
+func TestLostRefreshIsRepeatedWithinGracePeriod(t *testing.T) {
 	t.Parallel()
 	r := rotating(t)
 	r.emu.AddFault(emulator.Fault{Method: "oauth.v2.access", Kind: emulator.CommitThenDrop})
@@ -234,7 +234,7 @@ func TestAnAnswerThatIsLostIsAskedForAgainWithinSlacksGrace(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, 1, r.shelf.puts)
 
-	// After it, only an operator can help, and is told so: the class is that of the app.
+	// After the grace period, only an operator can help, so the error has the class App.
 	r = rotating(t)
 	r.emu.AddFault(emulator.Fault{Method: "oauth.v2.access", Kind: emulator.CommitThenDrop})
 	tokens, client = r.process()
@@ -249,7 +249,7 @@ func TestAnAnswerThatIsLostIsAskedForAgainWithinSlacksGrace(t *testing.T) {
 	require.Equal(t, []string{"oauth.v2.access: invalid_refresh_token"}, said.Details, "what the log tells the operator")
 }
 
-func TestAProcessThatDiedWhileItRenewedIsFollowedByAnother(t *testing.T) {
+func TestRefreshIsTakenOverAfterCrash(t *testing.T) {
 	t.Parallel()
 	r := rotating(t)
 	_, err := r.shelf.HoldLease(t.Context(), "", "dead", 30*time.Second)
@@ -269,12 +269,12 @@ func TestAProcessThatDiedWhileItRenewedIsFollowedByAnother(t *testing.T) {
 	require.NoError(t, <-done)
 }
 
-func TestANewRefreshTokenInTheConfigurationBeginsAnew(t *testing.T) {
+func TestNewConfiguredRefreshTokenIsUsed(t *testing.T) {
 	t.Parallel()
 	r := rotating(t)
 	tokens, _ := r.process()
 	first := r.token(tokens)
-	again := rotating(t) // installed anew: another first token
+	again := rotating(t) // reinstalled, with another initial token
 	again.shelf = r.shelf
 	_, client := again.process(func(c *slack.TokensConfig) {
 		c.HTTP = replacing{again.srv.Client(), "xoxe-1-second", firstRefresh}
@@ -286,7 +286,7 @@ func TestANewRefreshTokenInTheConfigurationBeginsAnew(t *testing.T) {
 	require.Equal(t, first, r.token(tokens), "until it looks again")
 }
 
-// replacing lets a workspace that knows one word hear another.
+// replacing rewrites one string in each request.
 type replacing struct {
 	doer        slack.Doer
 	said, heard string
@@ -303,7 +303,7 @@ func (r replacing) Do(req *http.Request) (*http.Response, error) {
 	return r.doer.Do(req)
 }
 
-func TestSealedTokensAreThatAppsAndUnderThatSecret(t *testing.T) {
+func TestSealedTokensAreBoundToAppAndSecret(t *testing.T) {
 	t.Parallel()
 	r := rotating(t)
 	tokens, _ := r.process()
@@ -318,7 +318,7 @@ func TestSealedTokensAreThatAppsAndUnderThatSecret(t *testing.T) {
 		_, err := other.Token(t.Context(), "")
 		require.Error(t, err, name)
 	}
-	for i := range sealed { // nor is one that somebody has touched
+	for i := range sealed { // a modified pair is rejected too
 		r.shelf.sealed = append([]byte{}, sealed...)
 		r.shelf.sealed[i] ^= 1
 		r.emu.AddFault(emulator.Fault{Method: "oauth.v2.access", Kind: emulator.ServerError})

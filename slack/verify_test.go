@@ -109,7 +109,7 @@ func TestVerifyTakesPlainDigitsOnlyAsATimestamp(t *testing.T) {
 	}
 }
 
-func TestWhyARequestWasRefusedIsSaidForOurLog(t *testing.T) {
+func TestVerifyErrorNamesTheFailedCheck(t *testing.T) {
 	t.Parallel()
 	const signature, stamp = "X-Slack-Signature", "X-Slack-Request-Timestamp"
 	for want, change := range map[string]func(http.Header){
@@ -195,8 +195,7 @@ func TestSecretsNeverShow(t *testing.T) {
 	require.Contains(t, shown, "***")
 }
 
-// FuzzSignatureHeader holds that nothing but the right signature over the right bytes is
-// accepted, whatever its headers look like.
+// FuzzSignatureHeader checks that only the right signature over the right bytes is accepted, whatever the headers are.
 func FuzzSignatureHeader(f *testing.F) {
 	header, raw := captured(signingSecret)
 	good, at := header.Get("X-Slack-Signature"), header.Get("X-Slack-Request-Timestamp")

@@ -5,8 +5,7 @@ import (
 	"countersign/slack/internal/wire"
 )
 
-// Doer makes one HTTP exchange. It must not follow redirects, since requests carry the
-// token, and need not retry: nothing here does either.
+// Doer makes one HTTP request. It must not follow redirects, because requests carry the token. It need not retry.
 type Doer = webapi.Doer
 
 // Config configures a [Client].
@@ -23,7 +22,7 @@ func New(cfg Config) (*Client, error) { return webapi.New(cfg) }
 // from the user id that was posted to.
 type Ref = webapi.Ref
 
-// Metadata travels with a message. Everybody in the workspace can read it.
+// Metadata is attached to a message. Everyone in the workspace can read it.
 type Metadata = webapi.Metadata
 
 // PostOptions are the rarer arguments of [Client.Post].

@@ -108,7 +108,7 @@ func commandOf(f map[string]string) (Command, error) {
 	if err := identify(c.User, c.AppID, c.TeamID, c.EnterpriseID); err != nil {
 		return Command{}, err
 	}
-	if err := possible(c.Channel); err != nil {
+	if err := checkIDs(c.Channel); err != nil {
 		return Command{}, err
 	}
 	return c, nil

@@ -28,8 +28,8 @@ const (
 	EventChannelDeleted   EventKind = "channel_deleted"
 	EventChannelIDChanged EventKind = "channel_id_changed"
 	EventChannelShared    EventKind = "channel_shared"
-	// EventPrivateArchive and EventPrivateDeleted are what Slack says of private channels
-	// instead: channel_archive and channel_deleted are about public ones only.
+	// EventPrivateArchive and EventPrivateDeleted are the events for private channels. channel_archive and
+	// channel_deleted cover only public ones.
 	EventPrivateArchive EventKind = "group_archive"
 	EventPrivateDeleted EventKind = "group_deleted"
 	// EventChannelUnarchive and EventPrivateUnarchive say that a channel is open again.
@@ -46,10 +46,9 @@ type Event struct {
 	// ID is the same in every delivery of the event. Empty only for url_verification and
 	// app_rate_limited.
 	ID string
-	// Challenge is what a url_verification is answered with.
+	// Challenge is the response to a url_verification.
 	Challenge string
-	// TeamID and EnterpriseID are as in [Interaction]; at least one is set but for a
-	// url_verification.
+	// TeamID and EnterpriseID are as in [Interaction]. At least one is set, except in a url_verification.
 	TeamID, EnterpriseID string
 	AppID                string
 	// At is when it happened, to the second; zero when Slack does not say.
@@ -65,8 +64,8 @@ type Event struct {
 	Channel, NewChannel string
 }
 
-// notice holds the JSON fields that are read from an event.
-type notice struct {
+// eventJSON holds the JSON fields that are read from an event.
+type eventJSON struct {
 	Type         string `json:"type"`
 	Challenge    string `json:"challenge"`
 	TeamID       string `json:"team_id"`
@@ -99,7 +98,7 @@ func ParseEvent(raw []byte) (Event, error) {
 	if err := bounded(raw); err != nil {
 		return Event{}, err
 	}
-	var n notice
+	var n eventJSON
 	if err := boundedjson.Unmarshal(raw, &n); err != nil {
 		return Event{}, malformed("not the JSON of an event")
 	}
@@ -132,13 +131,13 @@ func ParseEvent(raw []byte) (Event, error) {
 	return e, nil
 }
 
-// fill reads what the kinds of events are about, and refuses those that do not say it.
-func (e *Event) fill(n notice) error {
+// fill reads the user, group or channel of an event. It refuses an event that lacks them.
+func (e *Event) fill(n eventJSON) error {
 	if !wire.ValidID(e.AppID) || (e.TeamID == "" && e.EnterpriseID == "") {
 		return malformed("no app, or no workspace and no organisation")
 	}
 	var ok, about bool
-	switch about = true; e.Kind { //nolint:exhaustive // the others are about nothing but the app
+	switch about = true; e.Kind { //nolint:exhaustive // the other events concern only the app
 	case EventHomeOpened:
 		e.User, ok = idOf(n.Event.User)
 		e.Tab = n.Event.Tab
@@ -159,10 +158,10 @@ func (e *Event) fill(n notice) error {
 	if about && (!ok || e.User+e.Group+e.Channel == "") {
 		return malformed("the event names no user, group or channel")
 	}
-	return possible(e.TeamID, e.EnterpriseID, e.User, e.Group, e.Channel, e.NewChannel)
+	return checkIDs(e.TeamID, e.EnterpriseID, e.User, e.Group, e.Channel, e.NewChannel)
 }
 
-// idOf reads what Slack writes as an id in some events and as an object with an id in others.
+// idOf reads an id that Slack sends as a string in some events, and as an object in others.
 func idOf(raw json.RawMessage) (string, bool) {
 	var id string
 	if json.Unmarshal(raw, &id) == nil {

@@ -37,14 +37,14 @@ const (
 // handle. Fields that do not apply are empty.
 type Interaction struct {
 	Type InteractionType
-	// TeamID is the workspace of the context, which in shared channels is not always that
-	// of the person; EnterpriseID is the Grid organisation. At least one is set.
+	// TeamID is the workspace in which it happened. In a shared channel, it may not be the user's. EnterpriseID is the
+	// Grid organisation. At least one is set.
 	TeamID, EnterpriseID string
 	// EnterpriseInstall says that the app is installed for the whole organisation.
 	EnterpriseInstall bool
 	AppID             string
 	User              User
-	// Surface is what it was done on.
+	// Surface is where it happened.
 	Surface Surface
 	// Channel, MessageTS and ThreadTS say on which message a button was pressed.
 	Channel, MessageTS, ThreadTS string
@@ -117,8 +117,8 @@ func (i Interaction) Selected() map[string]string {
 	return out
 }
 
-// carries sets Handle and Proof from the value of a button or modal. It returns false for any other text.
-func (i *Interaction) carries(text string) (ok bool) {
+// setHandle sets Handle and Proof from the value of a button or modal. It returns false for any other text.
+func (i *Interaction) setHandle(text string) (ok bool) {
 	i.Handle, i.Proof, ok = render.ParseHandle(text)
 	return ok
 }

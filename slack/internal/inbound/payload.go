@@ -84,7 +84,7 @@ func (p payload) check() error {
 	if err := identify(User{p.User.ID, p.User.TeamID}, p.AppID, p.Team.id(), p.Enterprise.id()); err != nil {
 		return err
 	}
-	return possible(p.Channel.id(), p.Container.ChannelID)
+	return checkIDs(p.Channel.id(), p.Container.ChannelID)
 }
 
 // identify requires a user, an app, and a workspace or organisation.
@@ -95,11 +95,11 @@ func identify(user User, app, team, enterprise string) error {
 	case team == "" && enterprise == "":
 		return malformed("no workspace and no organisation")
 	}
-	return possible(user.TeamID, team, enterprise)
+	return checkIDs(user.TeamID, team, enterprise)
 }
 
-// possible refuses non-empty ids with an invalid format.
-func possible(ids ...string) error {
+// checkIDs refuses non-empty ids with an invalid format.
+func checkIDs(ids ...string) error {
 	for _, id := range ids {
 		if id != "" && !wire.ValidID(id) {
 			return malformed("an invalid id")
@@ -116,8 +116,7 @@ func (p payload) common() Interaction {
 	}
 }
 
-// click reads a pressed button or a chosen menu item. Slack sends one action at a time; more would leave open
-// which of them is meant.
+// click parses a button click or a menu choice. Slack sends one action at a time, and more would be ambiguous.
 func (p payload) click() (Interaction, error) {
 	if len(p.Actions) != 1 {
 		return Interaction{}, malformed("%d actions", len(p.Actions))
@@ -131,7 +130,7 @@ func (p payload) click() (Interaction, error) {
 	if action == render.ActionMenu {
 		action, value = render.ParseOption(p.Actions[0].Option.Value)
 	}
-	if out.ActionID = action; !out.carries(value) {
+	if out.ActionID = action; !out.setHandle(value) {
 		return Interaction{}, malformed("no handle in the button")
 	}
 	if p.Container.Type == "view" {
@@ -177,13 +176,13 @@ func (p payload) modal() (Interaction, error) {
 	carried, _ := render.ParseMetadata(p.View.PrivateMetadata)
 	out := p.common()
 	out.Surface, out.View = SurfaceModal, p.state()
-	if !out.carries(carried) {
+	if !out.setHandle(carried) {
 		return Interaction{}, malformed("no handle in the modal")
 	}
 	return out, nil
 }
 
-// state is the view as it was, with what was typed into it.
+// state returns the modal's ids and the values of its inputs.
 func (p payload) state() ModalState {
 	out := ModalState{ID: p.View.ID, CallbackID: p.View.CallbackID, Hash: p.View.Hash, State: map[string]map[string]string{}}
 	for block, actions := range p.View.State.Values {

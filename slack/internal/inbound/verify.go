@@ -111,7 +111,7 @@ func ReplayKey(header http.Header) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// stampOf is the one timestamp of a request that has one signature as well.
+// stampOf returns a request's timestamp. It requires exactly one timestamp and one signature.
 func stampOf(header http.Header) (string, error) {
 	signatures, stamps := header.Values(signatureHeader), header.Values(timestampHeader)
 	if len(signatures) != 1 || len(stamps) != 1 {
@@ -120,7 +120,7 @@ func stampOf(header http.Header) (string, error) {
 	return stamps[0], nil
 }
 
-// parseStamp takes plain digits only, as Slack sends them, of a moment that no sum with it overflows.
+// parseStamp accepts only plain digits, and only a value small enough that arithmetic on it cannot overflow.
 func parseStamp(stamp string) (time.Time, error) {
 	seconds, err := strconv.ParseUint(stamp, 10, 40)
 	if err != nil {

@@ -20,8 +20,7 @@ import (
 	"countersign/slack/internal/wire"
 )
 
-// Doer makes one HTTP exchange. It must not follow redirects, since requests carry the
-// token, and need not retry: nothing here does either.
+// Doer makes one HTTP request. It must not follow redirects, because requests carry the token. It need not retry.
 type Doer interface {
 	Do(*http.Request) (*http.Response, error)
 }
@@ -75,7 +74,7 @@ func New(cfg Config) (*Client, error) {
 		return nil, errors.New("the API URL is not an http or https URL")
 	}
 	wire := newExchange(cfg)
-	// The token is set on the wire, where it may change from call to call.
+	// exchange sets the token, because it may change between calls.
 	api := slackgo.New("", slackgo.OptionAPIURL(cfg.APIURL), slackgo.OptionHTTPClient(wire))
 	return &Client{cfg: cfg, api: api, wire: wire, base: base, identity: &atomic.Pointer[Identity]{}}, nil
 }
@@ -84,7 +83,7 @@ func New(cfg Config) (*Client, error) {
 // from the user id that was posted to.
 type Ref struct{ Channel, TS string }
 
-// Metadata travels with a message. Everybody in the workspace can read it.
+// Metadata is attached to a message. Everyone in the workspace can read it.
 type Metadata struct {
 	EventType string
 	Payload   map[string]string
@@ -112,7 +111,7 @@ func (c *Client) Post(ctx context.Context, channel string, m render.Message, opt
 	const method = "chat.postMessage"
 	options, err := c.postOptions(m, opts)
 	if err != nil {
-		return Ref{}, c.failed(ctx, refusedHere(method, err))
+		return Ref{}, c.failed(ctx, invalidCall(method, err))
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
 	defer cancel()
@@ -158,7 +157,7 @@ func (c *Client) postOptions(m render.Message, opts PostOptions) ([]slackgo.MsgO
 	return append(options, slackgo.MsgOptionMetadata(slackgo.SlackMetadata{EventType: opts.Metadata.EventType, EventPayload: payload})), nil
 }
 
-// content is what posting and updating have in common. Text is escaped already.
+// content returns the options that Post and Update share. The text is already escaped.
 func content(m render.Message) ([]slackgo.MsgOption, error) {
 	if err := render.Lint(m); err != nil {
 		return nil, fmt.Errorf("message breaks block kit limits: %w", err)
@@ -174,7 +173,7 @@ func (c *Client) Update(ctx context.Context, ref Ref, m render.Message) error {
 	const method = "chat.update"
 	options, err := content(m)
 	if err != nil {
-		return c.failed(ctx, refusedHere(method, err))
+		return c.failed(ctx, invalidCall(method, err))
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
 	defer cancel()
@@ -193,10 +192,10 @@ func (c *Client) Update(ctx context.Context, ref Ref, m render.Message) error {
 func (c *Client) OpenView(ctx context.Context, triggerID string, view slackgo.ModalViewRequest) error {
 	const method = "views.open"
 	if triggerID == "" {
-		return c.failed(ctx, refusedHere(method, errors.New("no trigger")))
+		return c.failed(ctx, invalidCall(method, errors.New("no trigger")))
 	}
 	if err := render.LintModal(view); err != nil {
-		return c.failed(ctx, refusedHere(method, fmt.Errorf("modal breaks block kit limits: %w", err)))
+		return c.failed(ctx, invalidCall(method, fmt.Errorf("modal breaks block kit limits: %w", err)))
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
 	defer cancel()
@@ -219,7 +218,7 @@ type Identity struct {
 	BotID, UserID string
 	// Scopes the token has.
 	Scopes []string
-	// Date is Slack's clock, zero when it did not say.
+	// Date is Slack's clock, or zero if the response had no Date header.
 	Date time.Time
 }
 
@@ -236,14 +235,14 @@ func (c *Client) Auth(ctx context.Context) (Identity, error) {
 		EnterpriseID string `json:"enterprise_id"`
 		Enterprise   bool   `json:"is_enterprise_install"`
 	}
-	header, err := c.ask(ctx, method, nil, &got)
+	header, err := c.call(ctx, method, nil, &got)
 	if err != nil {
 		return Identity{}, err
 	}
 	if got.UserID == "" || (got.TeamID == "" && got.EnterpriseID == "") {
-		return Identity{}, c.notAnswered(ctx, method)
+		return Identity{}, c.missingData(ctx, method)
 	}
-	at, _ := http.ParseTime(header.Get("Date")) // zero stands for "it did not say"
+	at, _ := http.ParseTime(header.Get("Date")) // zero if it is missing
 	out := Identity{
 		TeamID: got.TeamID, Team: got.Team, EnterpriseID: got.EnterpriseID, EnterpriseInstall: got.Enterprise,
 		URL: got.URL, BotID: got.BotID, UserID: got.UserID, Scopes: scopes(header.Get("X-OAuth-Scopes")), Date: at,
@@ -260,12 +259,11 @@ func scopes(header string) []string {
 
 // failed logs a failure and makes sure that it does not repeat a token.
 func (c *Client) failed(ctx context.Context, e *Error) error {
-	e = e.without(c.wire.used())
+	e = e.mask(c.wire.used())
 	c.cfg.Logger.LogAttrs(ctx, slog.LevelWarn, "slack call failed", slog.String("method", e.Method),
 		slog.String("class", string(e.Class)), slog.String("code", e.Code), slog.Any("details", e.Details))
 	return e
 }
 
-// Format keeps fmt, which does not ask unexported fields how to print them, from showing
-// the token.
+// Format hides the token. fmt would otherwise print unexported fields without calling their methods.
 func (Client) Format(f fmt.State, _ rune) { _, _ = io.WriteString(f, "slack.Client("+wire.Masked+")") }

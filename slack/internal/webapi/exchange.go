@@ -28,12 +28,12 @@ type exchange struct {
 	tokens func(ctx context.Context, refused wire.Secret) (wire.Secret, error)
 
 	mu     sync.Mutex
-	recent []wire.Secret // tokens that were used lately, to keep them out of errors
+	recent []wire.Secret // recent tokens, which are masked in errors
 }
 
 const (
-	// maxAnswer is how much of an answer is read, in bytes.
-	maxAnswer = 1 << 20
+	// maxResponse bounds a response, in bytes.
+	maxResponse = 1 << 20
 	// maxRecent is how many tokens are remembered.
 	maxRecent = 8
 )
@@ -53,7 +53,7 @@ func (x *exchange) Do(req *http.Request) (*http.Response, error) {
 	if err := withoutToken(req); err != nil {
 		return nil, err
 	}
-	resp, raw, err := x.send(req, maxAnswer)
+	resp, raw, err := x.send(req, maxResponse)
 	if err != nil {
 		return nil, err
 	}
@@ -65,8 +65,8 @@ func (x *exchange) Do(req *http.Request) (*http.Response, error) {
 	return resp, nil
 }
 
-// send makes one exchange, and one more when the token has expired, which Slack says
-// before it does anything. It reads at most limit bytes of the answer.
+// send makes one request. If Slack rejects the token as expired, it has done nothing, and send repeats the request
+// once. It reads at most limit bytes of the response.
 func (x *exchange) send(req *http.Request, limit int64) (*http.Response, []byte, error) {
 	token, err := x.token(req.Context(), "")
 	if err != nil {
@@ -98,10 +98,10 @@ func (x *exchange) sendAs(req *http.Request, token wire.Secret, limit int64) (*h
 	if err != nil {
 		return nil, nil, err
 	}
-	// The body that came off the wire, not the one that may be put in its place.
+	// Close the original body, not its replacement.
 	wire := resp.Body
 	defer func() { _ = wire.Close() }()
-	raw, err := readAnswer(resp, limit)
+	raw, err := readResponse(resp, limit)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -120,7 +120,7 @@ func (x *exchange) token(ctx context.Context, refused wire.Secret) (wire.Secret,
 	return token, nil
 }
 
-// remember keeps a secret out of errors from now on.
+// remember adds a secret to those that are masked in errors.
 func (x *exchange) remember(secret wire.Secret) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -129,26 +129,26 @@ func (x *exchange) remember(secret wire.Secret) {
 	}
 }
 
-// used are the tokens that an error might repeat.
+// used returns the tokens that an error might contain.
 func (x *exchange) used() []wire.Secret {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	return slices.Clone(x.recent)
 }
 
-// expired recognises the one answer after which a call is made again.
+// expired reports whether a response says that the token has expired.
 func expired(raw []byte) bool {
 	var got envelope
 	return bytes.Contains(raw, []byte("token_expired")) && json.Unmarshal(raw, &got) == nil && !got.OK && got.Code == "token_expired"
 }
 
-// tokenError says that a call was not made for want of a token.
+// tokenError means that a call was not sent because no token was available.
 type tokenError struct{ cause error }
 
 func (e *tokenError) Error() string { return "no token: " + e.cause.Error() }
 func (e *tokenError) Unwrap() error { return e.cause }
 
-// withoutToken takes the token that slack-go knows of, which is none, out of its form.
+// withoutToken removes slack-go's empty token field from a form.
 func withoutToken(req *http.Request) error {
 	if req.Header.Get("Content-Type") != "application/x-www-form-urlencoded" || req.Body == nil {
 		return nil
@@ -166,15 +166,14 @@ func withoutToken(req *http.Request) error {
 	return nil
 }
 
-// setBody also lets net/http send the body again, which it does only on a connection that
-// took nothing of it the first time.
+// setBody also sets GetBody. net/http resends a body only if the connection took none of it.
 func setBody(req *http.Request, raw []byte) {
 	req.ContentLength = int64(len(raw))
 	req.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(raw)), nil }
 	req.Body, _ = req.GetBody()
 }
 
-func readAnswer(resp *http.Response, limit int64) ([]byte, error) {
+func readResponse(resp *http.Response, limit int64) ([]byte, error) {
 	raw, err := io.ReadAll(io.LimitReader(resp.Body, limit+1))
 	if err != nil {
 		return nil, fmt.Errorf("read the response: %w", err)
@@ -185,7 +184,7 @@ func readAnswer(resp *http.Response, limit int64) ([]byte, error) {
 	return raw, nil
 }
 
-// withoutEcho drops the message or view that Slack repeats in its answer.
+// withoutEcho drops the message or view that Slack repeats in its response.
 func withoutEcho(raw []byte) []byte {
 	var answer map[string]json.RawMessage
 	if boundedjson.Unmarshal(raw, &answer) != nil || answer == nil {
@@ -196,10 +195,9 @@ func withoutEcho(raw []byte) []byte {
 	return marshal(answer)
 }
 
-// Respond shows text to the person who made an interaction, and to nobody else, through
-// its response_url. Text is plain: it cannot mention anybody or hold a link. Only Slack's
-// own hosts are called. A response_url works five times within half an hour; after that
-// the error is [Permanent].
+// Respond shows plain text to the user of an interaction, and to no one else, through its response_url. The text cannot
+// hold mentions or links. Only Slack's hosts are called. A response_url works five times within half an hour; after
+// that the error is [Permanent].
 func (c *Client) Respond(ctx context.Context, responseURL, text string) error {
 	return c.respondWith(ctx, responseURL, map[string]any{
 		"response_type": "ephemeral", "replace_original": false,
@@ -211,7 +209,7 @@ func (c *Client) Respond(ctx context.Context, responseURL, text string) error {
 // the whole channel.
 func (c *Client) RespondMessage(ctx context.Context, responseURL string, m render.Message, ephemeral bool) error {
 	if err := render.Lint(m); err != nil {
-		return c.failed(ctx, refusedHere(methodRespond, fmt.Errorf("message breaks block kit limits: %w", err)))
+		return c.failed(ctx, invalidCall(methodRespond, fmt.Errorf("message breaks block kit limits: %w", err)))
 	}
 	kind := "in_channel"
 	if ephemeral {
@@ -228,13 +226,13 @@ const methodRespond = "response_url"
 func (c *Client) respondWith(ctx context.Context, responseURL string, body map[string]any) error {
 	target, err := c.responseTarget(responseURL)
 	if err != nil {
-		return c.failed(ctx, refusedHere(methodRespond, err))
+		return c.failed(ctx, invalidCall(methodRespond, err))
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, target, nil)
 	if err != nil {
-		return c.failed(ctx, refusedHere(methodRespond, errors.New("the response_url cannot be called")))
+		return c.failed(ctx, invalidCall(methodRespond, errors.New("the response_url cannot be called")))
 	}
 	setBody(req, marshal(body))
 	req.Header.Set("Content-Type", "application/json; charset=utf-8")
@@ -250,7 +248,7 @@ func (c *Client) respond(req *http.Request) error {
 		return err
 	}
 	defer func() { _ = resp.Body.Close() }()
-	raw, err := readAnswer(resp, maxAnswer)
+	raw, err := readResponse(resp, maxResponse)
 	if err != nil {
 		return err
 	}
@@ -260,16 +258,16 @@ func (c *Client) respond(req *http.Request) error {
 	case readable && !answer.Ok && answer.Error != "":
 		return answer.Err()
 	case resp.StatusCode >= 400 && resp.StatusCode < 500 && resp.StatusCode != http.StatusTooManyRequests:
-		return slackgo.SlackErrorResponse{Err: strings.TrimSpace(string(raw))} // a word such as used_url
+		return slackgo.SlackErrorResponse{Err: strings.TrimSpace(string(raw))} // a code such as used_url
 	case resp.StatusCode != http.StatusOK:
 		return slackgo.StatusCodeError{Code: resp.StatusCode, Status: resp.Status}
 	case string(bytes.TrimSpace(raw)) != "ok" && (!readable || !answer.Ok):
-		return fmt.Errorf("neither ok nor an error: %w", errNoAnswer)
+		return fmt.Errorf("neither ok nor an error: %w", errNoResponse)
 	}
 	return nil
 }
 
-var errNoAnswer = errors.New("not a Slack API response")
+var errNoResponse = errors.New("not a Slack API response")
 
 // secretURL removes the URL from an error, because a response_url is a credential.
 func secretURL(err error) error {

@@ -68,7 +68,7 @@ const (
 	maxRetryAfter     = time.Hour
 )
 
-// appCodes stop everything until an operator has done something.
+// appCodes are the errors after which no call works until an operator acts.
 var appCodes = []string{
 	"invalid_auth", "not_authed", "account_inactive", "token_revoked", "token_expired", "missing_scope",
 	"not_allowed_token_type", "team_access_not_granted", "org_login_required", "accesslimited", "enterprise_is_restricted",
@@ -76,14 +76,14 @@ var appCodes = []string{
 	"invalid_refresh_token", "invalid_client_id", "bad_client_secret", "token_rotation_not_enabled", "invalid_grant",
 }
 
-// doubtful are answers after which a message may have been posted all the same.
-var doubtful = []string{
+// ambiguousCodes lists the errors after which a message may still have been posted.
+var ambiguousCodes = []string{
 	"internal_error", "fatal_error", "service_unavailable", "request_timeout", "duplicate_message",
 	"duplicate_message_not_found", "duplicate_channel_not_found",
 }
 
-// passing lists the temporary errors after which nothing was done.
-var passing = []string{"team_added_to_org", "update_failed", "external_channel_migrating"}
+// temporaryCodes lists the temporary errors after which nothing was done.
+var temporaryCodes = []string{"team_added_to_org", "update_failed", "external_channel_migrating"}
 
 // classify turns a call's error into an Error. once is true if the call is not idempotent.
 func classify(method string, once bool, err error) *Error {
@@ -96,21 +96,21 @@ func classify(method string, once bool, err error) *Error {
 	var unmade *tokenError
 	switch {
 	case errors.As(err, &unmade):
-		e.unmade(unmade)
+		e.classifyUnsent(unmade)
 	case errors.As(err, &limited):
-		e.limit("ratelimited", limited.RetryAfter)
+		e.classifyRateLimit("ratelimited", limited.RetryAfter)
 	case errors.As(err, &said):
-		e.said(said, once)
+		e.classifyCode(said, once)
 	case errors.As(err, &status):
-		e.status(status.Code, once)
+		e.classifyStatus(status.Code, once)
 	default:
-		e.lost(err, once)
+		e.classifyTransport(err, once)
 	}
 	return e
 }
 
-// unmade classifies a call that was never sent because no token was available.
-func (e *Error) unmade(err *tokenError) {
+// classifyUnsent classifies a call that was never sent because no token was available.
+func (e *Error) classifyUnsent(err *tokenError) {
 	var said *Error
 	e.Class, e.Code = Retryable, "no_token"
 	if errors.As(err.cause, &said) && said.Class == App {
@@ -118,7 +118,7 @@ func (e *Error) unmade(err *tokenError) {
 	}
 }
 
-func (e *Error) limit(code string, after time.Duration) {
+func (e *Error) classifyRateLimit(code string, after time.Duration) {
 	if after <= 0 {
 		after = unknownRetryAfter
 	}
@@ -127,9 +127,9 @@ func (e *Error) limit(code string, after time.Duration) {
 
 var codePattern = regexp.MustCompile(`^[a-z0-9_.:-]{1,80}$`)
 
-// said classifies a response with ok:false.
-func (e *Error) said(r slackgo.SlackErrorResponse, once bool) {
-	e.cause = nil // its text is the code, and nothing of the answer that is not a code
+// classifyCode classifies a response with ok:false.
+func (e *Error) classifyCode(r slackgo.SlackErrorResponse, once bool) {
+	e.cause = nil // keeps only the code, and nothing else of the response
 	e.Code = r.Err
 	if !codePattern.MatchString(e.Code) {
 		e.Code = "unreadable_code"
@@ -140,35 +140,35 @@ func (e *Error) said(r slackgo.SlackErrorResponse, once bool) {
 	}
 	switch {
 	case e.Code == "ratelimited" || e.Code == "rate_limited" || e.Code == "message_limit_exceeded":
-		e.limit(e.Code, 0)
+		e.classifyRateLimit(e.Code, 0)
 	case slices.Contains(appCodes, e.Code):
 		e.Class = App
-	case slices.Contains(doubtful, e.Code):
-		e.Class = doubt(once)
-	case slices.Contains(passing, e.Code):
+	case slices.Contains(ambiguousCodes, e.Code):
+		e.Class = classIfUnsure(once)
+	case slices.Contains(temporaryCodes, e.Code):
 		e.Class = Retryable
 	default:
 		e.Class = Permanent
 	}
 }
 
-// status sorts an answer that is not 200. Slack itself answers so only with 429 and when
-// it is in trouble; other statuses come from something in between.
-func (e *Error) status(code int, once bool) {
+// classifyStatus classifies a response that is not 200. Slack itself sends only 429 and server errors. Other statuses come from
+// a proxy.
+func (e *Error) classifyStatus(code int, once bool) {
 	switch {
 	case code == http.StatusTooManyRequests:
-		e.limit("http_429", 0)
+		e.classifyRateLimit("http_429", 0)
 		return
 	case code >= 500 || code == http.StatusRequestTimeout:
-		e.Class = doubt(once)
+		e.Class = classIfUnsure(once)
 	default:
 		e.Class = Retryable
 	}
 	e.Code = "http_" + strconv.Itoa(code)
 }
 
-// lost classifies a call without a readable response.
-func (e *Error) lost(err error, once bool) {
+// classifyTransport classifies a call without a readable response.
+func (e *Error) classifyTransport(err error, once bool) {
 	var (
 		syntax *json.SyntaxError
 		kind   *json.UnmarshalTypeError
@@ -176,11 +176,11 @@ func (e *Error) lost(err error, once bool) {
 		dial   *net.OpError
 		name   *net.DNSError
 	)
-	e.Class = doubt(once)
+	e.Class = classIfUnsure(once)
 	switch {
 	case errors.As(err, &number): // the only number read is that of Retry-After
-		e.limit("ratelimited", 0)
-	case errors.As(err, &syntax), errors.As(err, &kind), errors.Is(err, errTooLong), errors.Is(err, errNoAnswer):
+		e.classifyRateLimit("ratelimited", 0)
+	case errors.As(err, &syntax), errors.As(err, &kind), errors.Is(err, errTooLong), errors.Is(err, errNoResponse):
 		e.Code = "bad_answer"
 	case errors.Is(err, context.DeadlineExceeded):
 		e.Code = "timeout"
@@ -193,20 +193,20 @@ func (e *Error) lost(err error, once bool) {
 	}
 }
 
-func doubt(once bool) Class {
+func classIfUnsure(once bool) Class {
 	if once {
 		return Ambiguous
 	}
 	return Retryable
 }
 
-// refusedHere is for calls that are not made because they could only fail.
-func refusedHere(method string, cause error) *Error {
+// invalidCall returns the error for an invalid call, which is not sent.
+func invalidCall(method string, cause error) *Error {
 	return &Error{Class: Permanent, Method: method, Code: "refused_here", cause: cause}
 }
 
-// without masks the given tokens, and anything that looks like a token, in the error's texts.
-func (e *Error) without(tokens []wire.Secret) *Error {
+// mask masks the given tokens, and anything that looks like a token, in the error's texts.
+func (e *Error) mask(tokens []wire.Secret) *Error {
 	clean := func(s string) string {
 		for _, token := range tokens {
 			s = strings.ReplaceAll(s, string(token), wire.Masked)
@@ -223,6 +223,5 @@ func (e *Error) without(tokens []wire.Secret) *Error {
 	return e
 }
 
-// tokenPattern finds tokens of all kinds: of bots, of apps, of those that rotate and those
-// that they are refreshed with.
+// tokenPattern matches bot, app, rotating and refresh tokens.
 var tokenPattern = regexp.MustCompile(`xox[a-z]\.?[A-Za-z0-9.-]*-[A-Za-z0-9-]+|xapp-[A-Za-z0-9-]+`)

@@ -16,8 +16,7 @@ import (
 	"countersign/slack/internal/wire"
 )
 
-// maxList is how much of an answer that lists something is read, in bytes: the members of
-// all user groups come in one.
+// maxList bounds the response of a list method, in bytes. One response holds the members of all user groups.
 const maxList = 8 << 20
 
 func limitOf(method string) int64 {
@@ -25,10 +24,10 @@ func limitOf(method string) int64 {
 	case "usergroups.list", "conversations.list", "users.conversations", "conversations.history", "conversations.replies":
 		return maxList
 	}
-	return maxAnswer
+	return maxResponse
 }
 
-// envelope is what every answer of the Web API has in common. Answers embed it.
+// envelope holds the fields that all Web API responses have. Response types embed it.
 type envelope struct {
 	OK       bool   `json:"ok"`
 	Code     string `json:"error"`
@@ -42,25 +41,25 @@ type envelope struct {
 
 func (e *envelope) common() *envelope { return e }
 
-// answer is what [Client.ask] decodes into: a struct that embeds envelope.
-type answer interface{ common() *envelope }
+// response is what [Client.call] decodes into: a struct that embeds envelope.
+type response interface{ common() *envelope }
 
-// ask makes one idempotent call. It decodes only the fields of into, so unknown data in the response cannot break it. A
+// call makes one idempotent call. It decodes only the fields of into, so unknown data in the response cannot break it. A
 // response with neither ok nor an error code is an error.
-func (c *Client) ask(ctx context.Context, method string, args url.Values, into answer) (http.Header, error) {
+func (c *Client) call(ctx context.Context, method string, args url.Values, into response) (http.Header, error) {
 	return c.exchange(ctx, method, "application/x-www-form-urlencoded", []byte(args.Encode()), into)
 }
 
-// askJSON is ask with a body of JSON, which is what methods with a view take.
-func (c *Client) askJSON(ctx context.Context, method string, args any, into answer) error {
+// callJSON is call with a JSON body, for the methods that take a view.
+func (c *Client) callJSON(ctx context.Context, method string, args any, into response) error {
 	_, err := c.exchange(ctx, method, "application/json; charset=utf-8", marshal(args), into)
 	return err
 }
 
-func (c *Client) exchange(ctx context.Context, method, kind string, body []byte, into answer) (http.Header, error) {
+func (c *Client) exchange(ctx context.Context, method, kind string, body []byte, into response) (http.Header, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
 	defer cancel()
-	header, err := c.asked(ctx, method, kind, body, into)
+	header, err := c.send(ctx, method, kind, body, into)
 	if err != nil {
 		return nil, c.failed(ctx, classify(method, false, err))
 	}
@@ -70,8 +69,8 @@ func (c *Client) exchange(ctx context.Context, method, kind string, body []byte,
 	return header, nil
 }
 
-// asked sends the request. It returns slack-go's error types, so that classify handles all calls.
-func (c *Client) asked(ctx context.Context, method, kind string, body []byte, into answer) (http.Header, error) {
+// send sends the request. It returns slack-go's error types, so that classify handles all calls.
+func (c *Client) send(ctx context.Context, method, kind string, body []byte, into response) (http.Header, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, c.cfg.APIURL+method, nil)
 	if err != nil {
 		return nil, fmt.Errorf("make the request: %w", err)
@@ -82,7 +81,7 @@ func (c *Client) asked(ctx context.Context, method, kind string, body []byte, in
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = resp.Body.Close() }() // again: send has read all of it
+	defer func() { _ = resp.Body.Close() }() // send has buffered the body
 	if err := statusError(resp); err != nil {
 		return nil, err
 	}
@@ -103,19 +102,18 @@ func statusError(resp *http.Response) error {
 		return nil
 	}
 	if header := resp.Header.Get("Retry-After"); resp.StatusCode == http.StatusTooManyRequests && header != "" {
-		after, _ := strconv.Atoi(header) // what cannot be read is 0, which means that it did not say
+		after, _ := strconv.Atoi(header) // 0 if it is missing or invalid
 		return &slackgo.RateLimitedError{RetryAfter: time.Duration(min(max(after, 0), 1<<20)) * time.Second}
 	}
 	return slackgo.StatusCodeError{Code: resp.StatusCode, Status: http.StatusText(resp.StatusCode)}
 }
 
-// pages asks for page after page of a list, until next says that it has enough or the list
-// ends. At most limit pages are read; more is an error, since what is not on them may be on
-// the next one.
-func (c *Client) pages(ctx context.Context, method string, args url.Values, limit int, next func() (answer, func() bool)) error {
+// pages reads the pages of a list until next has enough or the list ends. More than limit pages are an error, because
+// the missing item may be on a later one.
+func (c *Client) pages(ctx context.Context, method string, args url.Values, limit int, next func() (response, func() bool)) error {
 	for range limit {
 		into, enough := next()
-		if _, err := c.ask(ctx, method, args, into); err != nil {
+		if _, err := c.call(ctx, method, args, into); err != nil {
 			return err
 		}
 		cursor := into.common().Metadata.Cursor
@@ -127,8 +125,8 @@ func (c *Client) pages(ctx context.Context, method string, args url.Values, limi
 	return c.failed(ctx, &Error{Class: Retryable, Method: method, Code: "too_many_pages"})
 }
 
-// notAnswered returns the error for an ok response that lacks the requested data.
-func (c *Client) notAnswered(ctx context.Context, method string) error {
+// missingData returns the error for an ok response that lacks the requested data.
+func (c *Client) missingData(ctx context.Context, method string) error {
 	return c.failed(ctx, &Error{Class: Retryable, Method: method, Code: "empty_answer"})
 }
 
@@ -136,7 +134,7 @@ func (c *Client) notAnswered(ctx context.Context, method string) error {
 func (c *Client) checkID(ctx context.Context, method string, ids ...string) error {
 	for _, id := range ids {
 		if !wire.ValidID(id) {
-			return c.failed(ctx, refusedHere(method, errors.New("not a Slack id")))
+			return c.failed(ctx, invalidCall(method, errors.New("not a Slack id")))
 		}
 	}
 	return nil

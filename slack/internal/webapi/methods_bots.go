@@ -16,11 +16,11 @@ func (c *Client) AppID(ctx context.Context, botID string) (string, error) {
 			AppID string `json:"app_id"`
 		} `json:"bot"`
 	}
-	if _, err := c.ask(ctx, method, url.Values{"bot": {botID}}, &got); err != nil {
+	if _, err := c.call(ctx, method, url.Values{"bot": {botID}}, &got); err != nil {
 		return "", err
 	}
 	if !wire.ValidID(got.Bot.AppID) {
-		return "", c.notAnswered(ctx, method)
+		return "", c.missingData(ctx, method)
 	}
 	return got.Bot.AppID, nil
 }

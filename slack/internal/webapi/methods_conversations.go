@@ -42,9 +42,8 @@ func (w wireConversation) facts() ConversationFacts {
 	}
 }
 
-// Conversation asks about a channel by its id (conversations.info; scopes channels:read and
-// groups:read). A private channel that the bot is not in is a [Permanent] error with the
-// code channel_not_found.
+// Conversation looks up a channel by its id (conversations.info; scopes channels:read and groups:read). A private
+// channel that the bot is not in is a [Permanent] error with the code channel_not_found.
 func (c *Client) Conversation(ctx context.Context, id string) (ConversationFacts, error) {
 	const method = "conversations.info"
 	if err := c.checkID(ctx, method, id); err != nil {
@@ -54,11 +53,11 @@ func (c *Client) Conversation(ctx context.Context, id string) (ConversationFacts
 		envelope
 		Channel wireConversation `json:"channel"`
 	}
-	if _, err := c.ask(ctx, method, url.Values{"channel": {id}}, &got); err != nil {
+	if _, err := c.call(ctx, method, url.Values{"channel": {id}}, &got); err != nil {
 		return ConversationFacts{}, err
 	}
 	if got.Channel.ID == "" {
-		return ConversationFacts{}, c.notAnswered(ctx, method)
+		return ConversationFacts{}, c.missingData(ctx, method)
 	}
 	return got.Channel.facts(), nil
 }
@@ -79,7 +78,7 @@ func (c *Client) JoinedChannels(ctx context.Context, team, cursor string) (chann
 		envelope
 		Channels []wireConversation `json:"channels"`
 	}
-	_, err = c.ask(ctx, "users.conversations", args, &got)
+	_, err = c.call(ctx, "users.conversations", args, &got)
 	if failure, ok := errors.AsType[*Error](err); ok && team != "" && failure.Code == "team_access_not_granted" {
 		return nil, "", nil
 	}
@@ -124,7 +123,7 @@ func (c *Client) ConversationNamed(ctx context.Context, name string) (Conversati
 
 func (c *Client) conversations(ctx context.Context, each func(ConversationFacts) (enough bool)) error {
 	args := url.Values{"types": {"public_channel,private_channel"}, "exclude_archived": {"false"}, "limit": {"1000"}}
-	return c.pages(ctx, "conversations.list", args, maxChannelPages, func() (answer, func() bool) {
+	return c.pages(ctx, "conversations.list", args, maxChannelPages, func() (response, func() bool) {
 		var got struct {
 			envelope
 			Channels []wireConversation `json:"channels"`
@@ -140,8 +139,8 @@ func (c *Client) conversations(ctx context.Context, each func(ConversationFacts)
 	})
 }
 
-// OpenDirect opens the direct messages with a member and returns their id, which is where
-// messages can be updated (conversations.open; scope im:write).
+// OpenDirect opens the direct message conversation with a user and returns its id, which updates need
+// (conversations.open; scope im:write).
 func (c *Client) OpenDirect(ctx context.Context, user string) (channel string, err error) {
 	const method = "conversations.open"
 	if err := c.checkID(ctx, method, user); err != nil {
@@ -153,17 +152,16 @@ func (c *Client) OpenDirect(ctx context.Context, user string) (channel string, e
 			ID string `json:"id"`
 		} `json:"channel"`
 	}
-	if _, err := c.ask(ctx, method, url.Values{"users": {user}}, &got); err != nil {
+	if _, err := c.call(ctx, method, url.Values{"users": {user}}, &got); err != nil {
 		return "", err
 	}
 	if got.Channel.ID == "" {
-		return "", c.notAnswered(ctx, method)
+		return "", c.missingData(ctx, method)
 	}
 	return got.Channel.ID, nil
 }
 
-// Permalink returns the address of a message for people who may see it
-// (chat.getPermalink; no scope).
+// Permalink returns a message's URL (chat.getPermalink; no scope).
 func (c *Client) Permalink(ctx context.Context, ref Ref) (string, error) {
 	const method = "chat.getPermalink"
 	if err := c.checkID(ctx, method, ref.Channel); err != nil {
@@ -173,11 +171,11 @@ func (c *Client) Permalink(ctx context.Context, ref Ref) (string, error) {
 		envelope
 		Permalink string `json:"permalink"`
 	}
-	if _, err := c.ask(ctx, method, url.Values{"channel": {ref.Channel}, "message_ts": {ref.TS}}, &got); err != nil {
+	if _, err := c.call(ctx, method, url.Values{"channel": {ref.Channel}, "message_ts": {ref.TS}}, &got); err != nil {
 		return "", err
 	}
 	if u, err := url.Parse(got.Permalink); err != nil || u.Host == "" || (u.Scheme != "https" && u.Scheme != c.base.Scheme) {
-		return "", c.notAnswered(ctx, method)
+		return "", c.missingData(ctx, method)
 	}
 	return got.Permalink, nil
 }

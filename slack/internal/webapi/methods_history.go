@@ -55,7 +55,7 @@ func (c *Client) FindByMetadata(ctx context.Context, channel, threadTS string, o
 		return Ref{}, false, err
 	}
 	found := Ref{Channel: channel}
-	err = c.pages(ctx, method, args, maxHistoryPages, func() (answer, func() bool) {
+	err = c.pages(ctx, method, args, maxHistoryPages, func() (response, func() bool) {
 		var got struct {
 			envelope
 			Messages []wireMessage `json:"messages"`

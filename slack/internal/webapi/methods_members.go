@@ -16,7 +16,7 @@ func (c *Client) ChannelMembers(ctx context.Context, channel, cursor string) (id
 		envelope
 		Members []string `json:"members"`
 	}
-	if _, err = c.ask(ctx, "conversations.members", args, &got); err != nil {
+	if _, err = c.call(ctx, "conversations.members", args, &got); err != nil {
 		return nil, "", err
 	}
 	return got.Members, got.Metadata.Cursor, nil

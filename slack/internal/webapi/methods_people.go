@@ -64,8 +64,8 @@ func (u wireUser) facts(id string) UserFacts {
 	}
 }
 
-// UserInfo asks who a member is (users.info; scope users:read, and users:read.email for the
-// address). An unknown member is a [Permanent] error with the code user_not_found.
+// UserInfo looks up a user (users.info; scope users:read, and users:read.email for the address). An unknown user is a
+// [Permanent] error with the code user_not_found.
 func (c *Client) UserInfo(ctx context.Context, id string) (UserFacts, error) {
 	const method = "users.info"
 	if err := c.checkID(ctx, method, id); err != nil {
@@ -75,11 +75,11 @@ func (c *Client) UserInfo(ctx context.Context, id string) (UserFacts, error) {
 		envelope
 		User wireUser `json:"user"`
 	}
-	if _, err := c.ask(ctx, method, url.Values{"user": {id}}, &got); err != nil {
+	if _, err := c.call(ctx, method, url.Values{"user": {id}}, &got); err != nil {
 		return UserFacts{}, err
 	}
 	if got.User.ID != id && got.User.Enterprise.ID != id {
-		return UserFacts{}, c.notAnswered(ctx, method) // the response is about another user, or none
+		return UserFacts{}, c.missingData(ctx, method) // the response is about another user, or none
 	}
 	return got.User.facts(id), nil
 }
@@ -92,11 +92,11 @@ func (c *Client) UserByEmail(ctx context.Context, email string) (UserFacts, erro
 		envelope
 		User wireUser `json:"user"`
 	}
-	if _, err := c.ask(ctx, method, url.Values{"email": {email}}, &got); err != nil {
+	if _, err := c.call(ctx, method, url.Values{"email": {email}}, &got); err != nil {
 		return UserFacts{}, err
 	}
 	if !wire.ValidID(got.User.ID) || !strings.EqualFold(got.User.Profile.Email, email) {
-		return UserFacts{}, c.notAnswered(ctx, method)
+		return UserFacts{}, c.missingData(ctx, method)
 	}
 	return got.User.facts(got.User.ID), nil
 }
@@ -104,16 +104,15 @@ func (c *Client) UserByEmail(ctx context.Context, email string) (UserFacts, erro
 // GroupFacts describes a Slack user group.
 type GroupFacts struct {
 	ID, TeamID string
-	// Handle is what it is mentioned by, without the @; Name is for people to read.
+	// Handle is the group's mention without the @. Name is its display name.
 	Handle, Name string
 	// Members are ids, sorted.
 	Members  []string
 	Disabled bool
 }
 
-// UserGroups lists all user groups with their members, those that are disabled too
-// (usergroups.list; scope usergroups:read). teams are the workspaces to ask about, which
-// the token of a whole organisation needs; none means that of the token.
+// UserGroups lists all user groups with their members, including disabled groups (usergroups.list; scope
+// usergroups:read). An org-wide token must name the workspaces in teams. Empty: the token's workspace.
 func (c *Client) UserGroups(ctx context.Context, teams ...string) ([]GroupFacts, error) {
 	if len(teams) == 0 {
 		return c.userGroups(ctx, "")
@@ -145,11 +144,11 @@ func (c *Client) userGroups(ctx context.Context, team string) ([]GroupFacts, err
 	if team != "" {
 		args.Set("team_id", team)
 	}
-	if _, err := c.ask(ctx, "usergroups.list", args, &got); err != nil {
+	if _, err := c.call(ctx, "usergroups.list", args, &got); err != nil {
 		return nil, err
 	}
 	if got.Groups == nil { // a response without the list must not empty every group
-		return nil, c.notAnswered(ctx, "usergroups.list")
+		return nil, c.missingData(ctx, "usergroups.list")
 	}
 	out := make([]GroupFacts, 0, len(*got.Groups))
 	for _, g := range *got.Groups {

@@ -19,7 +19,7 @@ func (c *Client) Users(ctx context.Context, team, cursor string) (users []UserFa
 		envelope
 		Members []wireUser `json:"members"`
 	}
-	if _, err := c.ask(ctx, "users.list", args, &got); err != nil {
+	if _, err := c.call(ctx, "users.list", args, &got); err != nil {
 		return nil, "", err
 	}
 	for _, u := range got.Members {

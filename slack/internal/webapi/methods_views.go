@@ -19,10 +19,10 @@ const maxView = 250_000
 func (c *Client) UpdateView(ctx context.Context, viewID, hash string, view slackgo.ModalViewRequest) error {
 	const method = "views.update"
 	if viewID == "" {
-		return c.failed(ctx, refusedHere(method, errors.New("no view")))
+		return c.failed(ctx, invalidCall(method, errors.New("no view")))
 	}
 	if err := render.LintModal(view); err != nil {
-		return c.failed(ctx, refusedHere(method, fmt.Errorf("modal breaks block kit limits: %w", err)))
+		return c.failed(ctx, invalidCall(method, fmt.Errorf("modal breaks block kit limits: %w", err)))
 	}
 	args := map[string]any{"view_id": viewID, "view": view}
 	if hash != "" {
@@ -35,7 +35,7 @@ func (c *Client) UpdateView(ctx context.Context, viewID, hash string, view slack
 func (c *Client) PushView(ctx context.Context, triggerID string, view slackgo.ModalViewRequest) error {
 	const method = "views.push"
 	if err := render.LintModal(view); err != nil {
-		return c.failed(ctx, refusedHere(method, fmt.Errorf("modal breaks block kit limits: %w", err)))
+		return c.failed(ctx, invalidCall(method, fmt.Errorf("modal breaks block kit limits: %w", err)))
 	}
 	return c.view(ctx, method, map[string]any{"trigger_id": triggerID, "view": view}, view)
 }
@@ -51,8 +51,8 @@ func (c *Client) PublishHome(ctx context.Context, user string, view slackgo.Home
 
 func (c *Client) view(ctx context.Context, method string, args map[string]any, view any) error {
 	if n := len(marshal(view)); n > maxView {
-		return c.failed(ctx, refusedHere(method, fmt.Errorf("a view of %d bytes, at most %d are allowed", n, maxView)))
+		return c.failed(ctx, invalidCall(method, fmt.Errorf("a view of %d bytes, at most %d are allowed", n, maxView)))
 	}
 	var got struct{ envelope }
-	return c.askJSON(ctx, method, args, &got)
+	return c.callJSON(ctx, method, args, &got)
 }

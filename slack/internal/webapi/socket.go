@@ -33,9 +33,9 @@ type Envelope struct {
 	ID string `json:"envelope_id"`
 	// Type is one of [EnvelopeInteraction], [EnvelopeCommand] and [EnvelopeEvent].
 	Type string `json:"type"`
-	// Payload is the JSON that HTTP would have carried; of a command, its form as an object.
+	// Payload is the request's JSON. A command's form is sent as an object.
 	Payload json.RawMessage `json:"payload"`
-	// AcceptsResponse says that the acknowledgement may carry an answer.
+	// AcceptsResponse is true if the acknowledgement may carry a payload.
 	AcceptsResponse bool   `json:"accepts_response_payload"`
 	RetryAttempt    int    `json:"retry_attempt"`
 	RetryReason     string `json:"retry_reason"`
@@ -46,8 +46,7 @@ type Ack struct {
 	// Done says that the request is stored. Otherwise it is not acknowledged: Slack redelivers an
 	// event, and shows the user a warning for a click or a command.
 	Done bool
-	// Payload is JSON for Slack, nil for none. One of 20 kB and more, which Slack would drop,
-	// is left out.
+	// Payload is JSON for Slack, or nil. It is omitted if it has 20 kB or more, because Slack would drop it.
 	Payload []byte
 }
 
@@ -59,7 +58,7 @@ const (
 	// waits for the others.
 	maxHandling = 32
 	lastRetry   = time.Minute
-	// steadyAfter is how long a connection has to last to count as one that works.
+	// steadyAfter is how long a connection must last to count as healthy.
 	steadyAfter = 30 * time.Second
 )
 
@@ -85,8 +84,8 @@ type SocketConfig struct {
 	Connections int
 	// HandleFor bounds Handle. Zero: 10 s.
 	HandleFor time.Duration
-	// PingEvery is the pause between two pings, SilentFor how long a connection may be silent
-	// before it is given up. Zero: 10 s and 35 s.
+	// PingEvery is the interval between pings. A connection that is silent for SilentFor is closed. Zero: 10 s and 35
+	// s.
 	PingEvery, SilentFor time.Duration
 	// Retry is the first pause after a failure; it doubles up to a minute. Zero: 1 s.
 	Retry time.Duration
@@ -164,7 +163,7 @@ func (s *Socket) Run(ctx context.Context) error {
 
 // keepOne maintains one connection. It opens the replacement before it retires the old one.
 func (s *Socket) keepOne(ctx context.Context) error {
-	var old *link
+	var old *connection
 	defer func() { old.retire() }()
 	for failures := 0; ; {
 		next, err := s.connect(ctx)
@@ -215,8 +214,8 @@ func (s *Socket) delay(failures int, err error) time.Duration {
 	return d
 }
 
-// connect opens a connection and waits until Slack has greeted.
-func (s *Socket) connect(ctx context.Context) (*link, error) {
+// connect opens a connection and waits for Slack's hello.
+func (s *Socket) connect(ctx context.Context) (*connection, error) {
 	target, err := s.target(ctx)
 	if err != nil {
 		return nil, err
@@ -228,7 +227,7 @@ func (s *Socket) connect(ctx context.Context) (*link, error) {
 	if err != nil {
 		return nil, fmt.Errorf("connect to slack's socket: %w", secretURL(err))
 	}
-	l := newLink(s, conn)
+	l := newConnection(s, conn)
 	go l.read(ctx)
 	if err := l.greeted(ctx); err != nil {
 		l.retire()
@@ -238,19 +237,19 @@ func (s *Socket) connect(ctx context.Context) (*link, error) {
 	return l, nil
 }
 
-// target asks for an address, which is good for one connection (apps.connections.open).
+// target fetches the URL for one connection (apps.connections.open).
 func (s *Socket) target(ctx context.Context) (string, error) {
 	const method = "apps.connections.open"
 	var got struct {
 		envelope
 		URL string `json:"url"`
 	}
-	if _, err := s.client.ask(ctx, method, nil, &got); err != nil {
+	if _, err := s.client.call(ctx, method, nil, &got); err != nil {
 		return "", err
 	}
 	u, err := url.Parse(got.URL)
 	if err != nil || u.Host == "" || (u.Scheme != "wss" && (u.Scheme != "ws" || s.c.Dial == nil)) {
-		return "", s.client.notAnswered(ctx, method)
+		return "", s.client.missingData(ctx, method)
 	}
 	return got.URL, nil
 }

@@ -33,27 +33,27 @@ const connectionLimitAdvice = "Each worker process uses 2, and one more while it
 
 var errTooManyConnections = fmt.Errorf("the app is at Slack's limit of %d Socket Mode connections. %s", maxAppConnections, connectionLimitAdvice)
 
-// link is one connection.
-type link struct {
+// connection is one connection.
+type connection struct {
 	s       *Socket
 	conn    *websocket.Conn
 	since   time.Time
-	hello   chan struct{} // closed once Slack has greeted
-	tired   chan struct{} // closed when another connection should take its place
-	over    chan struct{} // closed when nothing is read any more; err says why
+	hello   chan struct{} // closed after Slack's hello
+	tired   chan struct{} // closed when the connection should be replaced
+	over    chan struct{} // closed when the reader ends; err says why
 	err     error
 	tire    func()
 	leaving sync.Once
 
-	life     time.Duration // what Slack said in hello; zero: nothing, negative: there was none yet
+	life     time.Duration // the lifetime from hello; zero: not given, negative: no hello yet
 	writing  sync.Mutex
 	handling sync.WaitGroup
 	received atomic.Int64 // envelopes read
 	finished atomic.Int64 // envelopes handled
 }
 
-func newLink(s *Socket, conn *websocket.Conn) *link {
-	l := &link{s: s, conn: conn, since: s.c.Now(), hello: make(chan struct{}), tired: make(chan struct{}), over: make(chan struct{}), life: -1}
+func newConnection(s *Socket, conn *websocket.Conn) *connection {
+	l := &connection{s: s, conn: conn, since: s.c.Now(), hello: make(chan struct{}), tired: make(chan struct{}), over: make(chan struct{}), life: -1}
 	l.tire = sync.OnceFunc(func() { close(l.tired) })
 	conn.SetReadLimit(maxEnvelope)
 	answer := conn.PingHandler()
@@ -70,9 +70,9 @@ func newLink(s *Socket, conn *websocket.Conn) *link {
 }
 
 // alive extends the read deadline.
-func (l *link) alive() { _ = l.conn.SetReadDeadline(l.s.c.Now().Add(l.s.c.SilentFor)) }
+func (l *connection) alive() { _ = l.conn.SetReadDeadline(l.s.c.Now().Add(l.s.c.SilentFor)) }
 
-// frame is whatever Slack sends.
+// frame is any message from Slack.
 type frame struct {
 	Envelope
 	Reason string `json:"reason"`
@@ -83,8 +83,8 @@ type frame struct {
 	} `json:"debug_info"`
 }
 
-// read takes what comes until the connection ends.
-func (l *link) read(ctx context.Context) {
+// read handles frames until the connection ends.
+func (l *connection) read(ctx context.Context) {
 	defer func() {
 		if l.life >= 0 {
 			l.s.open.Add(-1)
@@ -109,7 +109,7 @@ func (l *link) read(ctx context.Context) {
 	}
 }
 
-func (l *link) take(ctx context.Context, f frame) error {
+func (l *connection) take(ctx context.Context, f frame) error {
 	switch f.Type {
 	case "hello":
 		if f.Connections >= maxAppConnections {
@@ -132,9 +132,9 @@ func (l *link) take(ctx context.Context, f frame) error {
 	return nil
 }
 
-func (l *link) greet(f frame) {
+func (l *connection) greet(f frame) {
 	if l.life >= 0 {
-		return // once is enough
+		return // ignore a second hello
 	}
 	l.life = time.Duration(min(max(f.Debug.Seconds, 0), 7*24*3600)) * time.Second
 	close(l.hello)
@@ -142,7 +142,7 @@ func (l *link) greet(f frame) {
 }
 
 // greeted waits for hello.
-func (l *link) greeted(ctx context.Context) error {
+func (l *connection) greeted(ctx context.Context) error {
 	timer := time.NewTimer(greetingFor)
 	defer timer.Stop()
 	select {
@@ -157,12 +157,11 @@ func (l *link) greeted(ctx context.Context) error {
 	}
 }
 
-// wait returns when another connection should take this one's place: with nil, while this
-// one still listens, or with the reason why it does not.
-func (l *link) wait(ctx context.Context) error {
+// wait returns when the connection should be replaced. The error is nil if it still works.
+func (l *connection) wait(ctx context.Context) error {
 	var end <-chan time.Time
 	if l.life > 0 {
-		timer := time.NewTimer(l.life / 10 * 9) // Slack's word is approximate
+		timer := time.NewTimer(l.life / 10 * 9) // Slack's lifetime is approximate
 		defer timer.Stop()
 		end = timer.C
 	}
@@ -177,10 +176,10 @@ func (l *link) wait(ctx context.Context) error {
 }
 
 // steady reports whether the connection has lasted for a while.
-func (l *link) steady() bool { return l.s.c.Now().Sub(l.since) >= steadyAfter }
+func (l *connection) steady() bool { return l.s.c.Now().Sub(l.since) >= steadyAfter }
 
 // ping keeps the connection alive and detects a dead one.
-func (l *link) ping() {
+func (l *connection) ping() {
 	tick := time.NewTicker(l.s.c.PingEvery)
 	defer tick.Stop()
 	for {
@@ -200,7 +199,7 @@ func (l *link) ping() {
 }
 
 // handle runs the handler in its own goroutine. At the concurrency limit it blocks the reader.
-func (l *link) handle(ctx context.Context, e Envelope) {
+func (l *connection) handle(ctx context.Context, e Envelope) {
 	l.received.Add(1)
 	l.s.places <- struct{}{}
 	l.handling.Go(func() {
@@ -219,7 +218,7 @@ func (l *link) handle(ctx context.Context, e Envelope) {
 	})
 }
 
-// handled calls the handler. One that panics has not done its work.
+// handled calls the handler. After a panic, the envelope is not acknowledged.
 func (s *Socket) handled(ctx context.Context, e Envelope) (ack Ack) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -231,7 +230,7 @@ func (s *Socket) handled(ctx context.Context, e Envelope) (ack Ack) {
 	return s.c.Handle(ctx, e)
 }
 
-func (l *link) acknowledge(ctx context.Context, e Envelope, ack Ack) error {
+func (l *connection) acknowledge(ctx context.Context, e Envelope, ack Ack) error {
 	body := map[string]any{"envelope_id": e.ID}
 	if len(ack.Payload) > 0 && e.AcceptsResponse {
 		body["payload"] = json.RawMessage(ack.Payload)
@@ -253,7 +252,7 @@ func (l *link) acknowledge(ctx context.Context, e Envelope, ack Ack) error {
 // retire drains the connection and closes it. Slack never redelivers a click, so the reader runs
 // until Slack's own close frame. An envelope that crosses our close frame is still handled, but
 // cannot be acknowledged. retire does nothing on a nil link.
-func (l *link) retire() {
+func (l *connection) retire() {
 	if l == nil {
 		return
 	}
@@ -271,7 +270,7 @@ func (l *link) retire() {
 
 // drain waits until every envelope is handled and none has arrived for idleFor. It gives up after
 // HandleFor.
-func (l *link) drain() {
+func (l *connection) drain() {
 	for range l.s.c.HandleFor/idleFor + 1 {
 		before := l.received.Load()
 		if l.waitOver(idleFor) {
@@ -285,7 +284,7 @@ func (l *link) drain() {
 }
 
 // waitOver reports whether the reader ends within d.
-func (l *link) waitOver(d time.Duration) bool {
+func (l *connection) waitOver(d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
@@ -298,7 +297,7 @@ func (l *link) waitOver(d time.Duration) bool {
 
 // stopReading ends the reader by expiring its deadline. It repeats that, because an arriving
 // frame extends the deadline.
-func (l *link) stopReading() <-chan struct{} {
+func (l *connection) stopReading() <-chan struct{} {
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
 	for {

@@ -16,14 +16,14 @@ import (
 )
 
 const (
-	// renewBefore is how long before its end a token is replaced.
+	// renewBefore is how long before its expiry a token is refreshed.
 	renewBefore = 2 * time.Hour
-	// renewLease is how long one process has to do that: longer than the call may take.
+	// renewLease is how long one process may take to refresh. It exceeds the call's timeout.
 	renewLease = 30 * time.Second
-	// renewFor bounds the whole of it, lookFor the wait for another process that is at it.
+	// renewFor bounds a whole refresh, and lookFor the wait for another process's refresh.
 	renewFor = 20 * time.Second
 	lookFor  = 100 * time.Millisecond
-	// minLife is the least that a new token is good for. Less would mean to renew for ever.
+	// minLife is the shortest lifetime that a new token is given. A shorter one would cause endless refreshes.
 	minLife = time.Minute
 )
 
@@ -91,8 +91,8 @@ func NewTokens(c TokensConfig) (*Tokens, error) {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
 	c.Every = cmp.Or(c.Every, time.Minute)
-	// The call that renews is made without a bot token, with the client's own secret.
-	client, err := New(Config{Token: c.ClientSecret, APIURL: c.APIURL, HTTP: bare{c.HTTP}, Timeout: c.Timeout, Logger: c.Logger})
+	// A refresh authenticates with the client secret, not with a bot token.
+	client, err := New(Config{Token: c.ClientSecret, APIURL: c.APIURL, HTTP: withoutAuthorization{c.HTTP}, Timeout: c.Timeout, Logger: c.Logger})
 	if err != nil {
 		return nil, err
 	}
@@ -110,7 +110,7 @@ func NewTokens(c TokensConfig) (*Tokens, error) {
 // Token returns the current bot token, and refreshes it if it has expired. It fits [Config.Tokens]: refused is a token
 // that Slack rejected as expired.
 func (t *Tokens) Token(ctx context.Context, refused wire.Secret) (wire.Secret, error) {
-	if token, ok := t.good(refused, 0); ok {
+	if token, ok := t.current(refused, 0); ok {
 		return token, nil
 	}
 	return t.renew(ctx, refused, 0)
@@ -121,7 +121,7 @@ func (t *Tokens) Run(ctx context.Context) {
 	tick := time.NewTicker(t.c.Every)
 	defer tick.Stop()
 	for {
-		if err := t.keep(ctx); err != nil && ctx.Err() == nil {
+		if err := t.refreshIfDue(ctx); err != nil && ctx.Err() == nil {
 			t.c.Logger.ErrorContext(ctx, "cannot replace the bot token before it expires", slog.Any("error", err))
 		}
 		select {
@@ -132,26 +132,25 @@ func (t *Tokens) Run(ctx context.Context) {
 	}
 }
 
-func (t *Tokens) keep(ctx context.Context) error {
-	if err := t.recall(ctx); err != nil {
+func (t *Tokens) refreshIfDue(ctx context.Context) error {
+	if err := t.load(ctx); err != nil {
 		return err
 	}
-	if _, ok := t.good("", renewBefore); ok {
+	if _, ok := t.current("", renewBefore); ok {
 		return nil
 	}
 	_, err := t.renew(ctx, "", renewBefore)
 	return err
 }
 
-// good returns the token in hand if it is not the refused one and lives for longer than
-// that.
-func (t *Tokens) good(refused wire.Secret, left time.Duration) (wire.Secret, bool) {
+// current returns the current token if it is not the refused one, and has more than the given time left.
+func (t *Tokens) current(refused wire.Secret, left time.Duration) (wire.Secret, bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.pair.Access, t.pair.Access != "" && t.pair.Access != refused && t.c.Now().Add(left).Before(t.until)
 }
 
-// renew gets a token that is good, from another process or from Slack.
+// renew gets a valid token, from another process or from Slack.
 func (t *Tokens) renew(ctx context.Context, refused wire.Secret, left time.Duration) (wire.Secret, error) {
 	ctx, cancel := context.WithTimeout(ctx, renewFor)
 	defer cancel()
@@ -162,10 +161,10 @@ func (t *Tokens) renew(ctx context.Context, refused wire.Secret, left time.Durat
 		return "", fmt.Errorf("wait for a new bot token: %w", ctx.Err())
 	}
 	for {
-		if err := t.recall(ctx); err != nil {
+		if err := t.load(ctx); err != nil {
 			return "", err
 		}
-		if token, ok := t.good(refused, left); ok {
+		if token, ok := t.current(refused, left); ok {
 			return token, nil
 		}
 		mine, err := t.c.Store.HoldLease(ctx, t.task(), t.holder, renewLease)
@@ -185,11 +184,11 @@ func (t *Tokens) task() string { return "token:" + t.c.AppID }
 
 // renewAlone refreshes the token while this process holds the lease.
 func (t *Tokens) renewAlone(ctx context.Context, refused wire.Secret, left time.Duration) (wire.Secret, error) {
-	defer t.leave(ctx)
-	if err := t.recall(ctx); err != nil { // the previous lease holder may have refreshed it
+	defer t.releaseLease(ctx)
+	if err := t.load(ctx); err != nil { // the previous lease holder may have refreshed it
 		return "", err
 	}
-	if token, ok := t.good(refused, left); ok {
+	if token, ok := t.current(refused, left); ok {
 		return token, nil
 	}
 	t.mu.Lock()
@@ -200,16 +199,16 @@ func (t *Tokens) renewAlone(ctx context.Context, refused wire.Secret, left time.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), renewFor)
 	defer cancel()
 	asked := t.c.Now()
-	next, life, err := t.ask(ctx, before.Refresh)
+	next, life, err := t.refresh(ctx, before.Refresh)
 	if err != nil {
 		return "", err
 	}
-	return t.keepPair(ctx, next, life-t.c.Now().Sub(asked), sealed)
+	return t.storePair(ctx, next, life-t.c.Now().Sub(asked), sealed)
 }
 
-// keepPair tries until the pair is in the store: a pair that is lost needs an operator.
-func (t *Tokens) keepPair(ctx context.Context, p pair, left time.Duration, before []byte) (wire.Secret, error) {
-	sealed, err := t.seal.close(p)
+// storePair retries until the pair is stored, because losing it would need an operator.
+func (t *Tokens) storePair(ctx context.Context, p pair, left time.Duration, before []byte) (wire.Secret, error) {
+	sealed, err := t.seal.seal(p)
 	if err != nil {
 		return "", err
 	}
@@ -229,7 +228,7 @@ func (t *Tokens) keepPair(ctx context.Context, p pair, left time.Duration, befor
 	}
 }
 
-func (t *Tokens) leave(ctx context.Context) {
+func (t *Tokens) releaseLease(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
 	defer cancel()
 	if err := t.c.Store.LeaveLease(ctx, t.task(), t.holder); err != nil {
@@ -237,9 +236,9 @@ func (t *Tokens) leave(ctx context.Context) {
 	}
 }
 
-// recall loads the stored pair. It ignores a pair that descends from another configured refresh token, or was encrypted
+// load loads the stored pair. It ignores a pair that descends from another configured refresh token, or was encrypted
 // with another client secret.
-func (t *Tokens) recall(ctx context.Context) error {
+func (t *Tokens) load(ctx context.Context) error {
 	before := t.c.Now()
 	kept, err := t.c.Store.SlackTokens(ctx, t.c.AppID)
 	if err != nil {
@@ -268,8 +267,8 @@ func (t *Tokens) adopt(p pair, sealed []byte, left time.Duration) {
 	t.pair, t.sealed, t.until = p, sealed, t.c.Now().Add(left)
 }
 
-// ask trades the refresh token for a new pair (oauth.v2.access, grant_type refresh_token).
-func (t *Tokens) ask(ctx context.Context, refresh wire.Secret) (pair, time.Duration, error) {
+// refresh trades the refresh token for a new pair (oauth.v2.access, grant_type refresh_token).
+func (t *Tokens) refresh(ctx context.Context, refresh wire.Secret) (pair, time.Duration, error) {
 	const method = "oauth.v2.access"
 	var got struct {
 		envelope
@@ -279,7 +278,7 @@ func (t *Tokens) ask(ctx context.Context, refresh wire.Secret) (pair, time.Durat
 		AppID        string      `json:"app_id"`
 	}
 	t.client.wire.remember(refresh)
-	_, err := t.client.ask(ctx, method, url.Values{
+	_, err := t.client.call(ctx, method, url.Values{
 		"client_id": {t.c.ClientID}, "client_secret": {string(t.c.ClientSecret)},
 		"grant_type": {"refresh_token"}, "refresh_token": {string(refresh)},
 	}, &got)
@@ -288,7 +287,7 @@ func (t *Tokens) ask(ctx context.Context, refresh wire.Secret) (pair, time.Durat
 	}
 	life := time.Duration(min(got.ExpiresIn, 30*24*3600)) * time.Second
 	if got.AccessToken == "" || got.RefreshToken == "" || life < minLife || (got.AppID != "" && got.AppID != t.c.AppID) {
-		return pair{}, 0, t.client.notAnswered(ctx, method)
+		return pair{}, 0, t.client.missingData(ctx, method)
 	}
 	return pair{Access: got.AccessToken, Refresh: got.RefreshToken, Seed: seedOf(t.c.RefreshToken)}, life, nil
 }

@@ -21,21 +21,21 @@ type pair struct {
 	Seed            string
 }
 
-// wirePair is a pair as it is sealed: a Secret would encode as "***".
+// wirePair is the encoded form of a pair. A Secret would encode as "***".
 type wirePair struct {
 	Access  string `json:"access"`
 	Refresh string `json:"refresh"`
 	Seed    string `json:"seed"`
 }
 
-// seedOf identifies a configured refresh token without telling it.
+// seedOf identifies a configured refresh token without revealing it.
 func seedOf(token wire.Secret) string {
 	sum := sha256.Sum256([]byte("seed:" + string(token)))
 	return hex.EncodeToString(sum[:8])
 }
 
-// sealer keeps pairs with AES-256-GCM, under a key that is derived from the client secret
-// (HKDF, RFC 5869), and bound to the app.
+// sealer encrypts pairs with AES-256-GCM. The key is derived from the client secret (HKDF, RFC 5869), and the
+// ciphertext is bound to the app.
 type sealer struct {
 	aead cipher.AEAD
 	app  string
@@ -57,7 +57,7 @@ func newSealer(secret wire.Secret, app string) (sealer, error) {
 	return sealer{aead: aead, app: app}, nil
 }
 
-func (s sealer) close(p pair) ([]byte, error) {
+func (s sealer) seal(p pair) ([]byte, error) {
 	plain, err := json.Marshal(wirePair{string(p.Access), string(p.Refresh), p.Seed})
 	if err != nil {
 		return nil, fmt.Errorf("encode tokens: %w", err)
@@ -83,11 +83,11 @@ func (s sealer) open(sealed []byte) (pair, error) {
 	return pair{wire.Secret(w.Access), wire.Secret(w.Refresh), w.Seed}, nil
 }
 
-// bare removes the Authorization header from calls.
-type bare struct{ doer Doer }
+// withoutAuthorization removes the Authorization header from calls.
+type withoutAuthorization struct{ doer Doer }
 
 // Do implements [Doer].
-func (b bare) Do(req *http.Request) (*http.Response, error) {
+func (b withoutAuthorization) Do(req *http.Request) (*http.Response, error) {
 	req.Header.Del("Authorization")
 	return b.doer.Do(req)
 }
