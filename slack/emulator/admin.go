@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// people are the endpoints for what a person does outside of messages and modals.
+// people registers the endpoints for user actions outside messages and modals.
 func (s *Server) people(mux *http.ServeMux) {
 	mux.HandleFunc("POST /_emulator/home", posted(func(ctx context.Context, in struct {
 		User string `json:"user"`
@@ -34,7 +34,7 @@ func (s *Server) people(mux *http.ServeMux) {
 	}))
 }
 
-// platform are the endpoints for what Slack itself does and is.
+// platform registers the endpoints that control Slack's own behaviour.
 func (s *Server) platform(mux *http.ServeMux) {
 	mux.HandleFunc("POST /_emulator/clock", posted(func(_ context.Context, in struct {
 		AdvanceMS int64 `json:"advance_ms"`

@@ -15,9 +15,9 @@ import (
 	"countersign/slack/emulator"
 )
 
-func TestAnotherProcessCanDoWhatSlackDoes(t *testing.T) {
+func TestPlatformEndpoints(t *testing.T) {
 	t.Parallel()
-	b := setup(t, standing)
+	b := setup(t, withManualClock)
 	ok := func(path, body string) object {
 		t.Helper()
 		status, out := b.drive(path, body)
@@ -119,7 +119,7 @@ func (l *lockedBuffer) String() string {
 	return l.buf.String()
 }
 
-func TestClockMovesByHandAndStandsOtherwise(t *testing.T) {
+func TestManualClockMovesOnlyByAdvance(t *testing.T) {
 	t.Parallel()
 	start := time.Unix(1_795_447_000, 0)
 	c := emulator.NewClock(start)
@@ -132,7 +132,7 @@ func TestClockMovesByHandAndStandsOtherwise(t *testing.T) {
 	require.GreaterOrEqual(t, running.Now().Sub(before), time.Hour)
 }
 
-func TestTheSameStoryHasTheSameIDs(t *testing.T) {
+func TestIDsAreDeterministic(t *testing.T) {
 	t.Parallel()
 	story := func() []any {
 		b := setup(t, listening)

@@ -188,7 +188,7 @@ func TestUpdateThatDropsRichTextIsABlockMismatch(t *testing.T) {
 	b.ok("chat.update", "channel", channel, "ts", ts, "text", "t", "blocks", fixture(t, "final"))
 }
 
-func TestUpdateAndDeleteOfWhatIsNotTheAppsAreRefused(t *testing.T) {
+func TestOtherAuthorsMessagesCannotBeChanged(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	theirs, err := b.slack.Post(ana, channel, "mine", "")
@@ -204,8 +204,7 @@ func TestUpdateAndDeleteOfWhatIsNotTheAppsAreRefused(t *testing.T) {
 	b.refused("is_inactive", "chat.update", "channel", channel, "ts", later, "text", "z")
 }
 
-// Observed of Slack: it neither refuses such a reply nor says where it went but by leaving
-// thread_ts out of its answer.
+// Observed in Slack: it accepts such a reply, and only omits thread_ts from its response.
 func TestReplyToAMessageThatWasDeletedIsPostedIntoTheChannel(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

@@ -28,8 +28,8 @@ func (p *poster) post(ctx context.Context, thread string) {
 	p.n++
 }
 
-// BenchmarkWatchedChannel posts into a channel of 5,000 messages that somebody watches with
-// [emulator.Server.Wait]; the cost of one must not depend on how many there are.
+// BenchmarkWatchedChannel posts into a channel of 5,000 messages while [emulator.Server.Wait] watches it. The cost of a
+// post must not depend on that number.
 func BenchmarkWatchedChannel(b *testing.B) {
 	for _, size := range []int{50, 5000} {
 		b.Run(fmt.Sprint(size), func(b *testing.B) {

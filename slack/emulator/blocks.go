@@ -49,7 +49,7 @@ func textObject(kinds []string, low, high int) rule {
 	return typed(shapes)
 }
 
-// element makes the shape of an interactive element; action_id and focus_on_load are common.
+// element returns the shape of an interactive element, with the common fields action_id and focus_on_load.
 func element(required []string, fields map[string]rule) shape {
 	all := map[string]rule{"type": anything, "action_id": text(1, 255)}
 	maps.Copy(all, fields)
@@ -68,7 +68,7 @@ func focus(c *checker, path string, v any) {
 	c.focused = true
 }
 
-// menu makes the shape of an element that is chosen from and begins with initial.
+// menu returns the shape of a menu whose initial choice is in the field initial.
 func menu(initial string, of rule, more map[string]rule) shape {
 	fields := map[string]rule{"placeholder": plainText(150), "confirm": confirmation, "focus_on_load": focus, initial: of}
 	maps.Copy(fields, more)
@@ -85,7 +85,7 @@ func textField() shape {
 	})
 }
 
-// dateText and timeText allow what pickers hold.
+// dateText and timeText check the values of pickers.
 var dateText, timeText = matching(holdings["datepicker"].form), matching(holdings["timepicker"].form)
 
 func matching(form *regexp.Regexp) rule {
@@ -96,7 +96,7 @@ func matching(form *regexp.Regexp) rule {
 	}
 }
 
-// Elements by where they may stand.
+// Elements, by where they are allowed.
 var (
 	menus = []string{
 		"checkboxes", "radio_buttons", "static_select", "multi_static_select", "users_select", "multi_users_select",
@@ -174,7 +174,7 @@ func contextElement() rule {
 	}
 }
 
-// block makes the shape of a block; type and block_id are common.
+// block returns the shape of a block, with the common fields type and block_id.
 func block(required []string, fields map[string]rule, also func(*checker, string, object)) shape {
 	all := map[string]rule{"type": anything, "block_id": text(1, 255)}
 	maps.Copy(all, fields)
@@ -203,8 +203,8 @@ var blockShapes = map[string]shape{
 	"rich_text": block([]string{"elements"}, map[string]rule{"elements": list(1, 1000, typed(richTextParts))}, nil),
 }
 
-// surfaces says where a block that cannot stand everywhere may stand. Slack has since opened
-// input blocks to messages; they stay refused there because a card must not collect input.
+// surfaces lists the allowed surfaces of each restricted block. Slack now allows input blocks in messages. The emulator
+// still refuses them there, because a card must not collect input.
 var surfaces = map[string][]string{
 	"input":    {"modal", "home"},
 	"markdown": {"message"},

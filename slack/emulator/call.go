@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// apiError is an error as Slack's Web API reports it: a word and sometimes more fields.
+// apiError is a Web API error: a code, and sometimes more fields.
 type apiError struct {
 	code  string
 	extra object
@@ -41,8 +41,7 @@ type call struct {
 	tok  *token
 }
 
-// botCall is a call made for the app's own token, for wire forms in events and payloads; the
-// lock is held.
+// botCall returns a call with the bot token, to encode objects for events and payloads. The caller holds the lock.
 func (s *Server) botCall() *call {
 	return &call{Server: s, args: object{}, now: s.now(), tok: s.botToken()}
 }
@@ -91,11 +90,11 @@ func endpoints() map[string]endpoint {
 func (s *Server) serveAPI(w http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("method")
 	fault := s.takeFault(name)
-	if s.meet(fault, w, r) {
+	if s.applyFault(fault, w, r) {
 		return
 	}
-	answer := s.answer(name, r)
-	if s.meetAfter(fault, w) {
+	answer := s.runMethod(name, r)
+	if s.applyFaultAfter(fault, w) {
 		return
 	}
 	w.Header().Set("Date", s.now().UTC().Format(http.TimeFormat))
@@ -122,8 +121,8 @@ func (a reply) write(w http.ResponseWriter) {
 	writeText(w, a.status, a.body)
 }
 
-// answer runs one method. Like Slack, it reports every error except a rate limit in the body of a 200.
-func (s *Server) answer(name string, r *http.Request) reply {
+// runMethod runs one method. Like Slack, it reports every error except a rate limit in the body of a 200.
+func (s *Server) runMethod(name string, r *http.Request) reply {
 	args, err := readArgs(r)
 	if err != nil {
 		return reply{status: http.StatusOK, body: encode(failure(err))}
@@ -181,8 +180,7 @@ func failure(err error) object {
 	return out
 }
 
-// need refuses unless the token has the scope; methods whose scope depends on the kind of
-// channel call it themselves.
+// need refuses a token that lacks the scope. A method whose scope depends on the kind of channel calls it itself.
 func (c *call) need(scope string) error {
 	var provided []string
 	if c.tok != nil {
@@ -230,7 +228,7 @@ func readArgs(r *http.Request) (object, error) {
 }
 
 func readForm(r *http.Request, args object) (object, error) {
-	// ParseMultipartForm would hide what ParseForm says of a form that is not multipart.
+	// ParseMultipartForm would hide ParseForm's error for a form that is not multipart.
 	if err := r.ParseForm(); err != nil {
 		return nil, fail("invalid_form_data")
 	}

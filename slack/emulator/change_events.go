@@ -5,7 +5,7 @@ import (
 	"strconv"
 )
 
-// settings is a copy of a channel's settings; of no channel, nil.
+// settings returns a copy of a channel's settings, or nil for a nil channel.
 func (c *channel) settings() *Channel {
 	if c == nil {
 		return nil
@@ -14,7 +14,7 @@ func (c *channel) settings() *Channel {
 	return &s
 }
 
-// copied is a copy of a group that later edits do not reach; of no group, nil.
+// copied returns a deep copy of a group, or nil for a nil group.
 func (g *UserGroup) copied() *UserGroup {
 	if g == nil {
 		return nil
@@ -24,8 +24,8 @@ func (g *UserGroup) copied() *UserGroup {
 	return &c
 }
 
-// tellUser sends the app a person as they are now.
-func (s *Server) tellUser(name string, u *User) {
+// fireUser sends an event with a user's current data.
+func (s *Server) fireUser(name string, u *User) {
 	c := s.botCall()
 	s.fire(name, object{"type": name, "user": c.wireUser(u), "cache_ts": c.now.Unix()})
 }
@@ -37,7 +37,7 @@ func (s *Server) fireChannel(before *Channel, after *channel) {
 	}
 	if after.Archived != before.Archived {
 		kind, what := "channel", "archive"
-		if after.Private { // of which only its members hear
+		if after.Private { // only its members get events
 			kind = "group"
 		}
 		if !after.Archived {
@@ -79,7 +79,7 @@ func missing(list, other []string) []string {
 	return slices.DeleteFunc(nonNil(list), func(v string) bool { return slices.Contains(other, v) })
 }
 
-// messageEvents are the subscriptions for what people write, by type of channel.
+// messageEvents maps a channel type to the subscription for its messages.
 var messageEvents = map[string][2]string{
 	"public_channel": {"message.channels", "channel"}, "private_channel": {"message.groups", "group"}, "im": {"message.im", "im"},
 }

@@ -149,7 +149,7 @@ func (c *call) readMetadata(m *message) error {
 	return nil
 }
 
-// own finds the bot's own message that a call names by channel and ts.
+// own finds the bot's message that a call names by channel and ts.
 func (c *call) own(notMine string) (*channel, *message, error) {
 	ch := c.channels[c.str("channel")]
 	if ch == nil || ch.Private && !c.isIn(ch) {
@@ -216,7 +216,7 @@ func postEphemeral(c *call) (object, error) {
 	if err != nil {
 		return nil, err
 	}
-	m := c.whisper(ch, user, d)
+	m := c.addEphemeral(ch, user, d)
 	if m.threadTS, err = c.parentOf(ch); err != nil {
 		return nil, err
 	}
@@ -226,8 +226,8 @@ func postEphemeral(c *call) (object, error) {
 // maxEphemerals bounds the stored ephemeral messages.
 const maxEphemerals = 1000
 
-// whisper shows a message to one person.
-func (s *Server) whisper(ch *channel, user string, d draft) *message {
+// addEphemeral posts an ephemeral message.
+func (s *Server) addEphemeral(ch *channel, user string, d draft) *message {
 	m := &message{
 		channel: ch.ID, ts: ch.nextTS(s.now()), user: s.cfg.BotUserID,
 		text: truncateText(d.text), blocks: d.blocks, ephemeralTo: user,

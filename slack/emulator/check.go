@@ -169,7 +169,7 @@ func typed(shapes map[string]shape) rule {
 	}
 }
 
-// anything is for fields the emulator does not look into.
+// anything accepts a field that the emulator does not check.
 func anything(*checker, string, any) {}
 
 func sortedKeys(o object) []string {

@@ -5,11 +5,9 @@ import (
 	"time"
 )
 
-// Clock is the workspace's time: message timestamps, the lives of triggers, response_urls and
-// tokens, rate limits and event retries all follow it. It can be moved by hand, so that a
-// test sees the last retry of an event without waiting six minutes. Signatures carry real
-// time whatever it says, because receivers check them against theirs. It is safe for
-// concurrent use.
+// Clock is the workspace's time. It drives message timestamps, rate limits, event retries, and the expiry of triggers,
+// response_urls and tokens. A test can advance it, to see an event's last retry without waiting six minutes. Signatures
+// always use real time, because receivers compare them with their own clock. It is safe for concurrent use.
 type Clock struct {
 	mu    sync.Mutex
 	base  func() time.Time
@@ -18,7 +16,7 @@ type Clock struct {
 	moved chan struct{} // closed and replaced by every Advance
 }
 
-// NewClock returns a clock that stands at start and moves by [Clock.Advance] alone.
+// NewClock returns a clock that starts at start and moves only by [Clock.Advance].
 func NewClock(start time.Time) *Clock {
 	return &Clock{base: func() time.Time { return start }, moved: make(chan struct{})}
 }
@@ -38,7 +36,7 @@ func (c *Clock) Now() time.Time {
 	return c.base().Add(c.ahead)
 }
 
-// Advance moves the clock ahead, or back when d is below zero, and lets what became due happen.
+// Advance moves the clock by d, which may be negative, and triggers what has become due.
 func (c *Clock) Advance(d time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -67,9 +65,9 @@ func (c *Clock) until(t time.Time, stop <-chan struct{}) bool {
 	}
 }
 
-// wait returns when it is worth looking at the clock again, false once stop is closed.
+// wait returns when the clock should be read again. It returns false once stop is closed.
 func (c *Clock) wait(left time.Duration, moved, stop <-chan struct{}) bool {
-	var rings <-chan time.Time // never, for a clock that stands
+	var rings <-chan time.Time // never fires for a manual clock
 	if c.runs {
 		t := time.NewTimer(left)
 		defer t.Stop()

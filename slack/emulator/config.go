@@ -10,7 +10,7 @@ import (
 	"countersign/internal/dial"
 )
 
-// Config is what a workspace and its one installed app are made of.
+// Config configures a workspace and its one installed app.
 type Config struct {
 	// BotToken is the app's bot token. Zero: "xoxb-emulator". With RefreshToken set it
 	// expires after 12 h.
@@ -97,7 +97,7 @@ func DefaultScopes() []string {
 	return []string{"chat:write", "im:write", "commands", "users:read", "usergroups:read", "channels:read", "groups:read"}
 }
 
-// ackTimeout is Slack's limit for answering an interaction.
+// ackTimeout is Slack's limit for acknowledging an interaction.
 const ackTimeout = 3 * time.Second
 
 func (c Config) withDefaults() Config {
@@ -135,7 +135,7 @@ func (c Config) withNames() Config {
 	return c
 }
 
-// ownCopy keeps the server's list apart from the caller's; a nil one becomes the usual list.
+// ownCopy copies the caller's list. A nil list becomes the default.
 func ownCopy(list []string, usual func() []string) []string {
 	if list == nil {
 		return usual()
@@ -143,7 +143,7 @@ func ownCopy(list []string, usual func() []string) []string {
 	return slices.Clone(list)
 }
 
-// wallClock is real time, which signature checks on the other side are made against.
+// wallClock is real time, which receivers use to check signatures.
 func wallClock() time.Time {
 	return time.Now() //nolint:forbidigo // receivers verify Slack's signature against the wall clock
 }

@@ -5,13 +5,12 @@ import (
 	"time"
 )
 
-// lifetime is the context of what the workspace does of its own accord, such as sending an
-// event: it ends with the server.
+// lifetime is the context for background work, such as sending an event. It ends when the server closes.
 type lifetime struct{ s *Server }
 
 func (s *Server) life() context.Context { return lifetime{s} }
 
-// Deadline says that there is none.
+// Deadline reports no deadline.
 func (lifetime) Deadline() (time.Time, bool) { return time.Time{}, false }
 
 // Done is closed with the server.

@@ -39,7 +39,7 @@ type Delivery struct {
 	AckMS int64 `json:"ack_ms"`
 }
 
-// Raw is a request to send to the app that Slack would perhaps never send.
+// Raw is an arbitrary request to the app, including ones that Slack would never send.
 type Raw struct {
 	// To is interactions, events or commands. Zero: interactions.
 	To string `json:"to"`
@@ -70,8 +70,7 @@ func (s *Server) Deliveries() []Delivery {
 	return slices.Clone(s.deliveries)
 }
 
-// SendRaw sends a request of the caller's making to one of the app's URLs, whether or not
-// Socket Mode is on.
+// SendRaw sends an arbitrary request to one of the app's URLs, whether or not Socket Mode is on.
 func (s *Server) SendRaw(ctx context.Context, raw Raw) (RawReply, error) {
 	h := http.Header{}
 	if raw.Sign {
@@ -84,7 +83,7 @@ func (s *Server) SendRaw(ctx context.Context, raw Raw) (RawReply, error) {
 	if raw.To != "" {
 		class = raw.To
 	}
-	a := s.post(ctx, parcel{class: class, kind: "raw", query: raw.Query, body: []byte(raw.Body)}, h)
+	a := s.post(ctx, appRequest{class: class, kind: "raw", query: raw.Query, body: []byte(raw.Body)}, h)
 	if a.err != nil {
 		return RawReply{}, a.err
 	}
@@ -98,8 +97,8 @@ const (
 	ForCommands     = "commands"
 )
 
-// parcel is something for the app.
-type parcel struct {
+// appRequest is a request to the app, in its forms for both transports.
+type appRequest struct {
 	class, kind string
 	body        []byte // over HTTP
 	contentType string // of body; "" for a form
@@ -120,7 +119,7 @@ type ack struct {
 	body        []byte
 	took        time.Duration
 	err         error
-	late        bool // err is that it did not come in time
+	late        bool // err is a timeout
 	noRetry     bool
 	socket      *socket
 }
@@ -137,47 +136,47 @@ func (a ack) problem() string {
 	}
 }
 
-// parcel wraps an interaction or command.
-func (p pressed) parcel() parcel {
+// request wraps an interaction or command.
+func (p pressed) request() appRequest {
 	if p.kind == "slash_commands" {
-		return parcel{class: ForCommands, kind: p.kind, body: []byte(slashForm(p.payload)), payload: p.sealed, envelope: p.kind, answers: true}
+		return appRequest{class: ForCommands, kind: p.kind, body: []byte(slashForm(p.payload)), payload: p.sealed, envelope: p.kind, answers: true}
 	}
-	return parcel{
+	return appRequest{
 		class: ForInteractions, kind: p.kind, body: []byte("payload=" + url.QueryEscape(p.sealed)), payload: p.sealed,
 		envelope: "interactive", answers: p.kind == "view_submission",
 	}
 }
 
 // send delivers an interaction. It is sent once: Slack does not retry interactions.
-func (s *Server) send(ctx context.Context, p pressed) ack { return s.deliver(ctx, p.parcel()) }
+func (s *Server) send(ctx context.Context, p pressed) ack { return s.deliver(ctx, p.request()) }
 
 var errLost = errors.New("the request was lost on its way")
 
-// deliver sends a parcel the way that is switched on, with what was planned to go wrong.
-func (s *Server) deliver(ctx context.Context, p parcel) ack {
+// deliver sends a request over the active transport, and applies planned faults.
+func (s *Server) deliver(ctx context.Context, p appRequest) ack {
 	var f *Fault
 	if !p.plain {
 		f = s.takeInbound(p.class)
 	}
 	if f.kind() == Drop {
-		s.passed()
+		s.signalDelivery()
 		return ack{err: errLost}
 	}
 	if f.kind() == OutOfOrder {
-		s.hold(ctx)
+		s.awaitDelivery(ctx)
 	}
 	if f.kind() == Slow {
 		s.pause(ctx, time.Duration(min(f.DelayMS, 60_000))*time.Millisecond)
 	}
 	a := s.carry(ctx, p)
 	if f.kind() == Duplicate {
-		_ = s.carry(ctx, p) // the person sees what came of the first
+		_ = s.carry(ctx, p) // the user sees the first result
 	}
-	s.passed()
+	s.signalDelivery()
 	return a
 }
 
-func (s *Server) carry(ctx context.Context, p parcel) ack {
+func (s *Server) carry(ctx context.Context, p appRequest) ack {
 	s.mu.Lock()
 	sockets := s.socketMode
 	s.mu.Unlock()
@@ -187,16 +186,16 @@ func (s *Server) carry(ctx context.Context, p parcel) ack {
 	return s.post(ctx, p, s.Sign(p.body, wallClock()))
 }
 
-// passed says that something was delivered, which lets go what waits for that.
-func (s *Server) passed() {
+// signalDelivery signals a delivery, which releases the requests that OutOfOrder delays.
+func (s *Server) signalDelivery() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	close(s.delivered)
 	s.delivered = make(chan struct{})
 }
 
-// hold waits until something else was delivered, or [Server.ReleaseHangs].
-func (s *Server) hold(ctx context.Context) {
+// awaitDelivery waits for another delivery, or for [Server.ReleaseHangs].
+func (s *Server) awaitDelivery(ctx context.Context) {
 	s.mu.Lock()
 	next, release := s.delivered, s.release
 	s.mu.Unlock()
@@ -219,7 +218,7 @@ func (s *Server) pause(ctx context.Context, d time.Duration) {
 }
 
 // post sends one request to the app and gives up after the time Slack allows.
-func (s *Server) post(ctx context.Context, p parcel, h http.Header) ack {
+func (s *Server) post(ctx context.Context, p appRequest, h http.Header) ack {
 	h = withUsualHeaders(h, p)
 	retryHeaders(h, p)
 	begun := wallClock()
@@ -235,7 +234,7 @@ func (s *Server) post(ctx context.Context, p parcel, h http.Header) ack {
 	return a
 }
 
-func (s *Server) urlOf(p parcel) string {
+func (s *Server) urlOf(p appRequest) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	target := map[string]string{ForInteractions: s.interactionsURL, ForEvents: s.eventsURL, ForCommands: s.commandsURL}[p.class]
@@ -248,7 +247,7 @@ func (s *Server) urlOf(p parcel) string {
 // maxRedirects is how many redirects Slack follows for an event; interactions follow none.
 const maxRedirects = 2
 
-func (s *Server) roundTrip(ctx context.Context, target string, p parcel, h http.Header) ack {
+func (s *Server) roundTrip(ctx context.Context, target string, p appRequest, h http.Header) ack {
 	if target == "" {
 		return ack{err: fmt.Errorf("no %s URL is set", p.class)}
 	}
@@ -267,7 +266,7 @@ func (s *Server) roundTrip(ctx context.Context, target string, p parcel, h http.
 }
 
 // oneTrip posts once; next is where a redirect points to.
-func (s *Server) oneTrip(ctx context.Context, target string, p parcel, h http.Header) (a ack, next string) {
+func (s *Server) oneTrip(ctx context.Context, target string, p appRequest, h http.Header) (a ack, next string) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, target, bytes.NewReader(p.body)) //nolint:gosec // the app's own URL, or where it redirects to
 	if err != nil {
 		return ack{err: err}, ""
@@ -275,12 +274,12 @@ func (s *Server) oneTrip(ctx context.Context, target string, p parcel, h http.He
 	req.Header = h.Clone()
 	resp, err := s.cfg.Client.Do(req)
 	if err != nil {
-		return s.silence(err), ""
+		return s.ackFailure(err), ""
 	}
 	defer func() { _ = resp.Body.Close() }()
 	raw, err := io.ReadAll(io.LimitReader(resp.Body, maxBody))
 	if err != nil {
-		return s.silence(err), ""
+		return s.ackFailure(err), ""
 	}
 	if to, err := resp.Location(); err == nil && resp.StatusCode/100 == 3 {
 		next = to.String()
@@ -291,15 +290,15 @@ func (s *Server) oneTrip(ctx context.Context, target string, p parcel, h http.He
 	}, next
 }
 
-// silence says why there is no acknowledgement.
-func (s *Server) silence(err error) ack {
+// ackFailure returns the reason why no acknowledgement arrived.
+func (s *Server) ackFailure(err error) ack {
 	if errors.Is(err, context.DeadlineExceeded) {
 		return ack{late: true, err: fmt.Errorf("the app did not answer within %s", s.cfg.AckTimeout)}
 	}
 	return ack{err: fmt.Errorf("reach the app: %w", err)}
 }
 
-func withUsualHeaders(h http.Header, p parcel) http.Header {
+func withUsualHeaders(h http.Header, p appRequest) http.Header {
 	h = h.Clone()
 	if h.Get("Content-Type") == "" {
 		h.Set("Content-Type", "application/x-www-form-urlencoded")
@@ -321,7 +320,7 @@ func (s *Server) remember(d Delivery) {
 	s.touch()
 }
 
-// isClosed says whether the server was closed.
+// isClosed reports whether the server was closed.
 func (s *Server) isClosed() bool {
 	select {
 	case <-s.done:

@@ -1,8 +1,7 @@
 package emulator
 
-// Demo returns a small company to try things out in: two channels, a private one, a shared
-// one, two user groups, and one person of every kind an approval must be careful about. The
-// app's bot user must be U0BOT (the default) to be a member of the channels.
+// Demo returns a small sample workspace: two channels, a private one, a shared one, two user groups, and one user of
+// each kind that needs special handling. The bot is in the channels only if its user id is U0BOT, the default.
 func Demo() Workspace {
 	return Workspace{
 		Users: []User{

@@ -74,7 +74,7 @@ func (u *User) teams() []string {
 	return nonNil(u.Teams)
 }
 
-// inGrid says whether a person of another workspace belongs to this one through the Grid.
+// inGrid reports whether a person of another workspace belongs to this one through the Grid.
 func (s *Server) inGrid(u *User) bool {
 	return s.cfg.EnterpriseID != "" && u.EnterpriseUserID != "" &&
 		cmp.Or(u.EnterpriseID, s.cfg.EnterpriseID) == s.cfg.EnterpriseID && slices.Contains(u.Teams, s.cfg.TeamID)

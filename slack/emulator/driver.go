@@ -16,8 +16,7 @@ const (
 	stateMessages = 200
 )
 
-// driver is the JSON side of the methods of Server: what the page and tests in another
-// process use.
+// driver serves the methods of Server as JSON endpoints, for the page and for tests in other processes.
 func (s *Server) driver() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /_emulator/state", s.serveState)
@@ -50,7 +49,7 @@ type typedMessage struct {
 	ThreadTS string `json:"thread_ts"`
 }
 
-// settings are the endpoints that change the workspace behind the app's back.
+// settings registers the endpoints that edit the workspace.
 func (s *Server) settings(mux *http.ServeMux) {
 	mux.HandleFunc("POST /_emulator/users", posted(done(s.PutUser)))
 	mux.HandleFunc("POST /_emulator/channels", posted(done(s.PutChannel)))
@@ -89,8 +88,8 @@ func done[T any](do func(T)) func(context.Context, T) (any, error) {
 	}
 }
 
-// posted decodes a JSON body, calls do and writes what it returns. What a person began goes
-// on when their browser has gone, so do does not see the request's cancellation.
+// posted decodes a JSON body, calls do and writes the result. do is not cancelled with the request, because a user's
+// action continues after their browser disconnects.
 func posted[T any](do func(context.Context, T) (any, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var in T

@@ -17,13 +17,13 @@ import (
 )
 
 // drive posts to the driver and returns status and answer.
-func (b *bundle) drive(path, body string) (int, object) {
+func (b *testbed) drive(path, body string) (int, object) {
 	b.t.Helper()
 	status, _, answer := b.do("POST", "/_emulator/"+path, "application/json", body)
 	return status, decode(b.t, answer)
 }
 
-func (b *bundle) state() object {
+func (b *testbed) state() object {
 	b.t.Helper()
 	status, _, answer := b.do("GET", "/_emulator/state", "", "")
 	require.Equal(b.t, http.StatusOK, status)

@@ -8,9 +8,8 @@ import (
 	"strings"
 )
 
-// holding says how an element keeps what a person entered: under which field of its state,
-// from which field of its definition at first, and in what form.
-type holding struct {
+// valueSpec describes an element's value: the field in its state, the field of its initial value, and its format.
+type valueSpec struct {
 	key, initial string
 	many         bool           // a list
 	options      bool           // of the element's own options
@@ -18,7 +17,7 @@ type holding struct {
 	form         *regexp.Regexp // nil for anything
 }
 
-var holdings = map[string]holding{
+var holdings = map[string]valueSpec{
 	"plain_text_input":           {key: "value", initial: "initial_value"},
 	"email_text_input":           {key: "value", initial: "initial_value", form: regexp.MustCompile(`^[^@\s]+@[^@\s]+$`)},
 	"url_text_input":             {key: "value", initial: "initial_value", form: regexp.MustCompile(`^https?://\S+$`)},
@@ -51,8 +50,8 @@ func initialValue(el object) object {
 	return object{"type": kind, h.key: first}
 }
 
-// chosen is what an element holds after a person entered value: text, an option's value or
-// an id, several with commas between.
+// chosen returns an element's state after a user entered value: text, an option's value or an id. Commas separate
+// several values.
 func chosen(el object, value string) (object, error) {
 	kind := str(el, "type")
 	h := holdings[kind]
@@ -74,8 +73,8 @@ func chosen(el object, value string) (object, error) {
 	}
 }
 
-// split takes a value apart; only what can hold several has commas in between.
-func (h holding) split(value string) []string {
+// split splits a value at commas, if the element takes several values.
+func (h valueSpec) split(value string) []string {
 	switch {
 	case value == "":
 		return nil
@@ -86,7 +85,7 @@ func (h holding) split(value string) []string {
 	}
 }
 
-func (h holding) pick(el object, value string) (any, error) {
+func (h valueSpec) pick(el object, value string) (any, error) {
 	if h.options {
 		all := optionsOf(el)
 		i := slices.IndexFunc(all, func(o object) bool { return o["value"] == value })
@@ -108,7 +107,7 @@ func (h holding) pick(el object, value string) (any, error) {
 	return value, nil
 }
 
-// heldValue is the inverse of chosen: what an element holds, as one string.
+// heldValue is the inverse of chosen. It returns an element's state as one string.
 func heldValue(held object) string {
 	v := held[holdings[str(held, "type")].key]
 	list, many := v.([]any)

@@ -69,7 +69,7 @@ func (s *Server) fire(name string, inner object) *event {
 	return s.queue(name, inner)
 }
 
-// listens says whether there is anywhere to send events to.
+// listens reports whether the app has an events URL or uses Socket Mode.
 func (s *Server) listens() bool { return s.socketMode || s.eventsURL != "" }
 
 func (s *Server) queue(name string, inner object) *event {
@@ -103,8 +103,8 @@ func (s *Server) isExtShared(id any) bool {
 	return ch != nil && ch.ExtShared
 }
 
-// Fire sends an event of the caller's making, whatever the app subscribed to; its "type" says
-// which it is. It returns once the first attempt is over, or when ctx ends.
+// Fire sends an arbitrary event, whatever the app subscribed to. Its "type" field names it. Fire returns after the
+// first attempt, or when ctx ends.
 func (s *Server) Fire(ctx context.Context, inner map[string]any) error {
 	s.mu.Lock()
 	name, _ := inner["type"].(string)
@@ -170,7 +170,7 @@ func (s *Server) takeAside() []*event {
 	return held
 }
 
-// releaseAside sends what OutOfOrder holds back; the lock is held.
+// releaseAside sends the events that OutOfOrder delayed. The caller holds the lock.
 func (s *Server) releaseAside() {
 	s.events = append(s.aside, s.events...)
 	s.aside = nil
@@ -188,7 +188,7 @@ func (s *Server) attemptFirst(e *event) {
 	s.after(e, a, 0, at)
 }
 
-// after plans the retry number n+1 of an event, or is done with it.
+// after schedules retry n+1 of an event, if one is left.
 func (s *Server) after(e *event, a ack, n int, at time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -218,7 +218,7 @@ func (s *Server) retryAt(e *event, n int, reason string, due time.Time) {
 // attempt sends an event once.
 func (s *Server) attempt(e *event, retry int, reason string) ack {
 	ctx := s.life()
-	p := parcel{
+	p := appRequest{
 		class: ForEvents, kind: e.name, body: []byte(e.body), contentType: "application/json",
 		payload: e.body, envelope: "events_api", retry: retry, reason: reason, avoid: e.last,
 	}
@@ -258,10 +258,10 @@ func (s *Server) quiet() bool {
 	return s.inFlight == len(s.aside)
 }
 
-// accepted says whether an event was taken: any 2xx will do.
+// accepted reports whether the app accepted an event with a 2xx status.
 func (a ack) accepted() bool { return a.err == nil && a.status >= 200 && a.status < 300 }
 
-// reason is Slack's word for why an event was not taken.
+// reason returns Slack's retry reason for a failed delivery.
 func (a ack) reason() string {
 	switch {
 	case a.late:
@@ -276,7 +276,7 @@ func (a ack) reason() string {
 }
 
 // retryHeaders mark a further attempt at an event.
-func retryHeaders(h http.Header, p parcel) {
+func retryHeaders(h http.Header, p appRequest) {
 	if p.retry > 0 {
 		h.Set("X-Slack-Retry-Num", strconv.Itoa(p.retry))
 		h.Set("X-Slack-Retry-Reason", p.reason)
@@ -302,7 +302,7 @@ func (s *Server) VerifyEventsURL(ctx context.Context) error {
 	return nil
 }
 
-// verified makes the handshake unless it was made already or sockets need none.
+// verified runs the handshake, unless it is done or Socket Mode is on.
 func (s *Server) verified(ctx context.Context) (ack, bool) {
 	s.mu.Lock()
 	if s.socketMode || s.eventsVerified {
@@ -311,7 +311,7 @@ func (s *Server) verified(ctx context.Context) (ack, bool) {
 	}
 	target, challenge := s.eventsURL, strings.ToLower(s.nextID("")+s.nextID(""))
 	s.mu.Unlock()
-	a := s.deliver(ctx, parcel{
+	a := s.deliver(ctx, appRequest{
 		class: ForEvents, kind: "url_verification", contentType: "application/json", plain: true,
 		body: []byte(encode(object{"token": "deprecated", "challenge": challenge, "type": "url_verification"})),
 	})

@@ -14,20 +14,20 @@ import (
 	"countersign/slack/emulator"
 )
 
-// listening is a workspace that sends events to the app, on a clock that stands.
+// listening is a workspace that sends events to the app, with a manual clock.
 func listening(c *emulator.Config) {
-	standing(c)
+	withManualClock(c)
 	c.EventsURL = c.InteractionsURL + "/events"
 }
 
 // settled waits until every event that is due was attempted.
-func (b *bundle) settled() {
+func (b *testbed) settled() {
 	b.t.Helper()
 	require.NoError(b.t, b.slack.WaitEvents(soon(b.t)))
 }
 
 // sent returns what was delivered to the app, but for handshakes.
-func (b *bundle) sent() []emulator.Delivery {
+func (b *testbed) sent() []emulator.Delivery {
 	var out []emulator.Delivery
 	for _, d := range b.slack.Deliveries() {
 		if d.Kind != "url_verification" {
@@ -37,7 +37,7 @@ func (b *bundle) sent() []emulator.Delivery {
 	return out
 }
 
-func (b *bundle) kinds() []string {
+func (b *testbed) kinds() []string {
 	out := []string{}
 	for _, d := range b.sent() {
 		out = append(out, d.Kind)
@@ -206,7 +206,7 @@ func TestRetriesEndWhenTheAppTakesTheEventOrDeclines(t *testing.T) {
 	require.Len(t, b.sent(), 3, "any 2xx takes an event")
 }
 
-func TestAnEventNobodyAnswersTimesOut(t *testing.T) {
+func TestUnacknowledgedEventTimesOut(t *testing.T) {
 	t.Parallel()
 	b := setup(t, listening, impatient)
 	require.Eventually(t, func() bool { return b.slack.VerifyEventsURL(soon(t)) == nil }, soonest, tick)
@@ -369,7 +369,7 @@ func TestSlashCommandsAreAFlatFormAndTheirAnswerIsShown(t *testing.T) {
 	require.Equal(t, "later", b.slack.Ephemerals(bo)[1].Text)
 }
 
-func pathOf(t *testing.T, b *bundle, responseURL any) string {
+func pathOf(t *testing.T, b *testbed, responseURL any) string {
 	t.Helper()
 	s, _ := responseURL.(string)
 	require.Greater(t, len(s), len(b.base))
@@ -413,7 +413,7 @@ func TestAFailingCommandTellsThePerson(t *testing.T) {
 	require.Equal(t, "/approvals", b.slack.Warnings(bo)[0].Command)
 }
 
-func TestACommandNobodyAnswersTimesOut(t *testing.T) {
+func TestUnacknowledgedCommandTimesOut(t *testing.T) {
 	t.Parallel()
 	b := setup(t, impatient, func(c *emulator.Config) { c.CommandsURL = c.InteractionsURL })
 	b.app.hang(t)

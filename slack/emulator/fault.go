@@ -36,7 +36,7 @@ const (
 	CommitThenLimit FaultKind = "commit_then_429"
 	// Drop drops the connection and does nothing. A request to the app is lost.
 	Drop FaultKind = "drop"
-	// Duplicate delivers to the app twice; the person sees what came of the first.
+	// Duplicate delivers to the app twice. The user sees the first result.
 	Duplicate FaultKind = "duplicate"
 	// OutOfOrder delays a request to the app until another one was delivered, or until [Server.ReleaseHangs].
 	OutOfOrder FaultKind = "out_of_order"
@@ -54,7 +54,7 @@ type Fault struct {
 	RetryAfter int `json:"retry_after,omitempty"`
 	// DelayMS is how long Slow takes, at most a minute.
 	DelayMS int `json:"delay_ms,omitempty"`
-	// Error is ErrorReply's word. Zero: "internal_error".
+	// Error is the code for ErrorReply. Zero: "internal_error".
 	Error string `json:"error,omitempty"`
 }
 
@@ -99,15 +99,15 @@ func (s *Server) SetOutage(down bool) {
 	s.touch()
 }
 
-// SetAuthError makes the token's every use fail with code, such as "token_revoked" or
-// "account_inactive"; empty makes the token good again.
+// SetAuthError makes every use of the token fail with code, such as "token_revoked" or "account_inactive". An empty
+// code makes it valid again.
 func (s *Server) SetAuthError(code string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.authError = code
 }
 
-// takeFault returns what shall go wrong with this call and counts it, or nil.
+// takeFault returns and uses up the fault for this call, or returns nil.
 func (s *Server) takeFault(method string) *Fault {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -153,8 +153,8 @@ func (s *Server) planned(method string) FaultKind {
 	return ""
 }
 
-// meet acts the fault out and says whether the call is over with that.
-func (s *Server) meet(f *Fault, w http.ResponseWriter, r *http.Request) (over bool) {
+// applyFault applies a fault before the call, and reports whether that ends the call.
+func (s *Server) applyFault(f *Fault, w http.ResponseWriter, r *http.Request) (over bool) {
 	switch f.kind() {
 	case RateLimited:
 		rateLimited(w, f)
@@ -175,7 +175,7 @@ func (s *Server) meet(f *Fault, w http.ResponseWriter, r *http.Request) (over bo
 	case Slow:
 		s.delay(r, time.Duration(min(f.DelayMS, 60_000))*time.Millisecond)
 		return false
-	case CommitThenDrop, CommitThenLimit: // their part comes after the work
+	case CommitThenDrop, CommitThenLimit: // these apply after the call
 		return false
 	case Duplicate, OutOfOrder: // only for requests to the app
 		return false
@@ -185,9 +185,8 @@ func (s *Server) meet(f *Fault, w http.ResponseWriter, r *http.Request) (over bo
 	return true
 }
 
-// meetAfter acts out what goes wrong once the work is done, and says whether the call is over
-// with that.
-func (s *Server) meetAfter(f *Fault, w http.ResponseWriter) (over bool) {
+// applyFaultAfter applies a fault after the call, and reports whether that ends the call.
+func (s *Server) applyFaultAfter(f *Fault, w http.ResponseWriter) (over bool) {
 	if f.kind() == CommitThenDrop {
 		panic(http.ErrAbortHandler) // the connection drops with the work done
 	}

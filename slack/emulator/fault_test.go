@@ -16,7 +16,7 @@ import (
 
 // try calls a method and returns the answer's status and Retry-After, or an error when the
 // connection was lost.
-func (b *bundle) try(ctx context.Context, method string) (status int, retryAfter string, err error) {
+func (b *testbed) try(ctx context.Context, method string) (status int, retryAfter string, err error) {
 	form := url.Values{"token": {token}, "channel": {channel}, "text": {"x"}}
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, b.base+"/api/"+method, strings.NewReader(form.Encode()))
 	if err != nil {

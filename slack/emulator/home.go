@@ -54,9 +54,9 @@ func (s *Server) PublishedHome(user string) (View, bool) {
 	return s.viewView(v), true
 }
 
-// OpenHome lets a person look at the app's Home tab: app_home_opened is sent, and what comes
-// of its first attempt is returned. Seen.OpenedView is the tab as it stands then, nil if none
-// was published; the app may publish a newer one at any time, see [Server.Wait].
+// OpenHome opens the app's Home tab for a user. It sends app_home_opened and returns after the first attempt.
+// Seen.OpenedView is the tab at that time, or nil if none was published. The app may publish a newer one at any time;
+// see [Server.Wait].
 func (s *Server) OpenHome(ctx context.Context, user string) (Seen, error) {
 	e, err := s.openHome(user)
 	if err != nil {

@@ -34,7 +34,7 @@ type Action struct {
 	Confirm bool `json:"confirm"`
 }
 
-// Seen is what a person saw come of what they did.
+// Seen is the result of an action, as the user saw it.
 type Seen struct {
 	// Sent reports whether a request went to the app.
 	Sent bool `json:"sent"`
@@ -42,7 +42,7 @@ type Seen struct {
 	AckMS int64 `json:"ack_ms"`
 	// Warning is what Slack showed because the app's acknowledgement was late or invalid, or "".
 	Warning string `json:"warning"`
-	// OpenedView is the modal that stood open because of this, if any.
+	// OpenedView is the modal that the action opened, or nil.
 	OpenedView *View `json:"opened_view"`
 	// Errors are the messages under the inputs of a modal, by block_id.
 	Errors map[string]string `json:"errors,omitempty"`
@@ -87,7 +87,7 @@ func (s *Server) Payload(a Action) ([]byte, error) {
 
 func notResponding(app string) string { return app + " is not responding. Please try again." }
 
-// pressed is an interaction ready to be sent; sealed is "" if the person went back.
+// pressed is an interaction that is ready to send. sealed is "" if the user cancelled the confirmation.
 type pressed struct {
 	kind    string
 	payload object
@@ -167,7 +167,7 @@ func (s *Server) pressInView(u *User, a Action) (pressed, error) {
 	return p.seal(), nil
 }
 
-// interaction begins a payload with what every kind has.
+// interaction returns the fields that all payloads share.
 func (s *Server) interaction(kind string, u *User, viewID string) pressed {
 	id := s.newTrigger(u.ID, viewID)
 	return pressed{kind: kind, trigger: id, payload: object{
@@ -177,7 +177,7 @@ func (s *Server) interaction(kind string, u *User, viewID string) pressed {
 	}}
 }
 
-// describeMessage says in a payload which message it is about.
+// describeMessage adds the clicked message to a payload.
 func (s *Server) describeMessage(payload object, ch *channel, m *message, user string) {
 	container := object{"type": "message", "message_ts": m.ts, "channel_id": ch.ID, "is_ephemeral": m.ephemeralTo != ""}
 	if m.threadTS != "" {

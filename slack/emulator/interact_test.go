@@ -144,21 +144,21 @@ func TestPeopleCanOnlyPressWhatIsOnTheirScreen(t *testing.T) {
 func TestAnAppThatDoesNotAckMakesAWarning(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
-		arrange func(t *testing.T, b *bundle)
+		arrange func(t *testing.T, b *testbed)
 		detail  string
 	}{
-		"late": {func(t *testing.T, b *bundle) { t.Helper(); b.app.hang(t) }, "did not answer within 400ms"},
-		"500": {func(_ *testing.T, b *bundle) {
+		"late": {func(t *testing.T, b *testbed) { t.Helper(); b.app.hang(t) }, "did not answer within 400ms"},
+		"500": {func(_ *testing.T, b *testbed) {
 			b.app.answers(func(w http.ResponseWriter, _ object) { w.WriteHeader(500) })
 		}, "HTTP 500"},
-		"202": {func(_ *testing.T, b *bundle) {
+		"202": {func(_ *testing.T, b *testbed) {
 			b.app.answers(func(w http.ResponseWriter, _ object) { w.WriteHeader(202) })
 		}, "HTTP 202"},
-		"redirect": {func(_ *testing.T, b *bundle) {
+		"redirect": {func(_ *testing.T, b *testbed) {
 			b.app.answers(func(w http.ResponseWriter, _ object) { w.Header().Set("Location", "/x"); w.WriteHeader(307) })
 		}, "HTTP 307"},
-		"gone":      {func(_ *testing.T, b *bundle) { b.app.Close() }, "reach the app"},
-		"listening": {func(_ *testing.T, b *bundle) { b.slack.SetInteractionsURL("") }, "no interactions URL"},
+		"gone":      {func(_ *testing.T, b *testbed) { b.app.Close() }, "reach the app"},
+		"listening": {func(_ *testing.T, b *testbed) { b.slack.SetInteractionsURL("") }, "no interactions URL"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

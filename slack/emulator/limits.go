@@ -17,8 +17,8 @@ type Limits struct {
 	Scale float64 `json:"scale,omitempty"`
 	// ChannelPerSecond is how many messages a channel takes. Zero: 1.
 	ChannelPerSecond float64 `json:"channel_per_second,omitempty"`
-	// ChannelBurst is how many a quiet channel takes at once. Zero: 4; Slack says that short
-	// bursts pass and not how short.
+	// ChannelBurst is how many messages an idle channel accepts at once. Zero: 4. Slack allows short bursts, but
+	// documents no number.
 	ChannelBurst float64 `json:"channel_burst,omitempty"`
 	// WorkspacePerMinute limits the messages to all channels together. Above it, Slack returns message_limit_exceeded
 	// without Retry-After. Zero: 300; Slack documents "several hundred".
@@ -27,7 +27,7 @@ type Limits struct {
 	Methods map[string]float64 `json:"methods,omitempty"`
 }
 
-// Calls per minute of Slack's tiers; hundreds is for methods said to allow hundreds.
+// Calls per minute of Slack's tiers. hundreds is for methods whose documented limit is "hundreds".
 const (
 	tier1    = 1
 	tier2    = 20
@@ -36,14 +36,14 @@ const (
 	hundreds = 600
 )
 
-// bucket holds what may still be used and refills with the clock.
+// bucket is a token bucket.
 type bucket struct {
 	level float64
 	at    time.Time
 }
 
-// take uses one of what refills at perSecond up to burst. If none is left it returns how long
-// until there is.
+// take takes a token from a bucket that refills at perSecond up to burst. If it is empty, take returns the time to
+// wait.
 func (b *bucket) take(now time.Time, perSecond, burst float64) (wait time.Duration) {
 	passed := now.Sub(b.at).Seconds()
 	b.level = math.Min(burst, b.level+math.Max(0, passed)*perSecond)
@@ -55,7 +55,7 @@ func (b *bucket) take(now time.Time, perSecond, burst float64) (wait time.Durati
 	return time.Duration((1 - b.level) / perSecond * float64(time.Second))
 }
 
-// SetLimits replaces the rate limits and forgets what was used of the old ones.
+// SetLimits replaces the rate limits and resets their counters.
 func (s *Server) SetLimits(l Limits) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -63,7 +63,7 @@ func (s *Server) SetLimits(l Limits) {
 	s.touch()
 }
 
-// spend takes one from the bucket of that name, made full at need.
+// spend takes a token from the named bucket, which starts full.
 func (c *call) spend(name string, perSecond, burst float64) time.Duration {
 	scale := cmp.Or(c.limits.Scale, 1)
 	perSecond, burst = perSecond*scale, math.Max(1, burst*scale)
@@ -94,7 +94,7 @@ func (c *call) overLimit(method string, perMinute float64) error {
 	return c.overMessages()
 }
 
-// overMessages are the limits of chat.postMessage: each channel's and the workspace's.
+// overMessages checks chat.postMessage's limits for the channel and the workspace.
 func (c *call) overMessages() error {
 	rate := cmp.Or(c.limits.ChannelPerSecond, 1)
 	if wait := c.spend("channel "+c.channelKey(), rate, cmp.Or(c.limits.ChannelBurst, 4)); wait > 0 {
@@ -123,7 +123,7 @@ func tooFast(wait time.Duration) error {
 	return &apiError{code: "ratelimited", status: 429, retryAfter: int(math.Ceil(wait.Seconds()))}
 }
 
-// hasScope says whether a list of scopes has one.
+// hasScope reports whether a list of scopes has one.
 func hasScope(scopes []string, scope string) bool {
 	return scope == "" || slices.Contains(scopes, scope)
 }

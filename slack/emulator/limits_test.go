@@ -11,16 +11,16 @@ import (
 	"countersign/slack/emulator"
 )
 
-// standing is a workspace whose clock moves by the test's hand alone.
-func standing(c *emulator.Config) { c.Clock = emulator.NewClock(time.Unix(1_795_447_000, 0)) }
+// withManualClock is a workspace with a manual clock.
+func withManualClock(c *emulator.Config) { c.Clock = emulator.NewClock(time.Unix(1_795_447_000, 0)) }
 
 func limited(c *emulator.Config) {
-	standing(c)
+	withManualClock(c)
 	c.Limits = emulator.Limits{On: true}
 }
 
 // status calls a method and returns the answer's status, Retry-After and error.
-func (b *bundle) status(method string, args ...string) (status int, retryAfter string, word any) {
+func (b *testbed) status(method string, args ...string) (status int, retryAfter string, word any) {
 	b.t.Helper()
 	form := url.Values{"token": {token}}
 	for i := 0; i+1 < len(args); i += 2 {
@@ -65,9 +65,9 @@ func TestAChannelTakesOneMessageASecondAfterAShortBurst(t *testing.T) {
 	b.post("text", "x")
 }
 
-func TestTheWorkspacesMessageLimitDoesNotSayForHowLong(t *testing.T) {
+func TestWorkspaceLimitHasNoRetryAfter(t *testing.T) {
 	t.Parallel()
-	b := setup(t, standing)
+	b := setup(t, withManualClock)
 	b.slack.SetLimits(emulator.Limits{On: true, ChannelBurst: 100, WorkspacePerMinute: 3})
 	for range 3 {
 		b.post("text", "x")
@@ -82,7 +82,7 @@ func TestTheWorkspacesMessageLimitDoesNotSayForHowLong(t *testing.T) {
 
 func TestLimitsScaleAndAreOffUnlessAskedFor(t *testing.T) {
 	t.Parallel()
-	b := setup(t, standing)
+	b := setup(t, withManualClock)
 	for range 30 {
 		b.ok("usergroups.list")
 		b.post("text", "x")

@@ -43,7 +43,7 @@ type message struct {
 	metadata    any
 	clientMsgID string
 	broadcast   bool
-	ephemeralTo string // "" for messages everybody sees
+	ephemeralTo string // "" unless it is ephemeral
 	revision    int
 	postedAt    time.Time
 	reactions   map[string][]string
@@ -51,7 +51,7 @@ type message struct {
 
 	rendered *rendered
 	epoch    uint64
-	stale    bool // shown differently than channel.shown has it
+	stale    bool // channel.shown is outdated for it
 }
 
 // nextTS returns a message timestamp that is later than every other in the channel.
@@ -107,7 +107,7 @@ func (c *channel) rename(id string) {
 // replies returns the replies to a message, oldest first.
 func (c *channel) replies(ts string) []*message { return c.threads[ts] }
 
-// changed says that a message looks different now. Snapshots keep what they have.
+// changed marks a message for rendering again. Existing snapshots keep the old rendering.
 func (m *message) changed() {
 	if m == nil {
 		return
@@ -118,7 +118,7 @@ func (m *message) changed() {
 	}
 }
 
-// edit puts new content in place and drops the rendering made of the old.
+// edit replaces the content and drops the cached rendering.
 func (m *message) edit(text string, blocks []any) {
 	m.text, m.blocks = text, blocks
 	m.revision++

@@ -168,7 +168,7 @@ func (p parser) styled(text string, i int, style Span) (spans []Span, n int) {
 	return p.spans(text[i+1:end], inner), end + 1 - i
 }
 
-// opens says whether a style or link may begin at text[i]: not in the middle of a word.
+// opens reports whether a style or link may begin at text[i]: not in the middle of a word.
 func opens(text string, i int) bool {
 	r, _ := utf8.DecodeLastRuneInString(text[:i])
 	return i == 0 || !wordRune(r)
@@ -193,7 +193,7 @@ func closing(text string, i int, mark byte) int {
 	return -1
 }
 
-// skipped is how far a control sequence or piece of code that begins here reaches, less one.
+// skipped returns the length, less one, of the control sequence or code span that begins here.
 func skipped(text string) int {
 	for _, pattern := range []*regexp.Regexp{controlPattern, codePattern} {
 		if m := pattern.FindString(text); m != "" {

@@ -2,7 +2,7 @@ package emulator
 
 import "slices"
 
-// Notification is something that made a person's Slack ring.
+// Notification is an alert that a user received.
 type Notification struct {
 	User    string `json:"user"`
 	Channel string `json:"channel"`
@@ -24,16 +24,16 @@ type Warning struct {
 	Command string `json:"command,omitempty"`
 	// Text is what the person read.
 	Text string `json:"text"`
-	// Detail is the cause, which Slack keeps to itself.
+	// Detail is the cause, which Slack does not show.
 	Detail string `json:"detail"`
-	// Current is false once a later act in the same place went well.
+	// Current is false once a later action in the same place has succeeded.
 	Current bool `json:"current"`
 }
 
 // maxNotes bounds how many notifications and how many warnings are remembered.
 const maxNotes = 5000
 
-// notify rings for the people a new message concerns. Updates never ring, as in Slack.
+// notify alerts the users whom a new message concerns. As in Slack, an update alerts no one.
 func (s *Server) notify(ch *channel, m *message) {
 	rung := map[string]bool{m.user: true}
 	r := s.render(m)
@@ -102,8 +102,7 @@ func (s *Server) followers(ch *channel, parent string, ring func(user, reason st
 	}
 }
 
-// settle records what came of an act: problem is "" when all went well. It returns the
-// warning the person saw, if any.
+// settle records the result of an action. problem is "" on success. It returns the user's warning, if any.
 func (s *Server) settle(place Warning, text, problem string) string {
 	for i, w := range s.warnings {
 		if w.User == place.User && w.Channel == place.Channel && w.TS == place.TS && w.ViewID == place.ViewID && w.Command == place.Command {

@@ -69,7 +69,7 @@ func TestUsersConversationsListsOnlyChannelsOfTheBot(t *testing.T) {
 }
 
 // withScopes adds scopes to the token.
-func (b *bundle) withScopes(more ...string) *bundle {
+func (b *testbed) withScopes(more ...string) *testbed {
 	b.slack.SetScopes(append(append(emulator.DefaultScopes(), "channels:history", "users:read.email"), more...))
 	return b
 }

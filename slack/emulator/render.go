@@ -39,7 +39,7 @@ type Part struct {
 	BlockID  string    `json:"block_id"`
 	Flow     []Piece   `json:"flow,omitempty"`
 	Fields   [][]Piece `json:"fields,omitempty"`   // of a section; of a context, its elements
-	Elements []Element `json:"elements,omitempty"` // what can be used
+	Elements []Element `json:"elements,omitempty"` // interactive elements
 	Hint     string    `json:"hint,omitempty"`
 	Optional bool      `json:"optional,omitempty"`
 	ImageURL string    `json:"image_url,omitempty"`
@@ -191,7 +191,7 @@ func str(o object, name string) string {
 	return s
 }
 
-// plainParts is what a message reads like without its looks.
+// plainParts returns a message's text without formatting.
 func plainParts(parts []Part) string {
 	var lines []string
 	for _, p := range parts {

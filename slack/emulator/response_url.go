@@ -38,17 +38,17 @@ func (s *Server) newResponseURL(user, channel, ts string) string {
 
 func (s *Server) serveResponseURL(w http.ResponseWriter, r *http.Request) {
 	fault := s.takeFault("response_url")
-	if s.meet(fault, w, r) {
+	if s.applyFault(fault, w, r) {
 		return
 	}
 	status, answer := s.respond(r)
-	if s.meetAfter(fault, w) {
+	if s.applyFaultAfter(fault, w) {
 		return
 	}
 	writeJSON(w, status, answer)
 }
 
-// respond does what was posted to a response_url. Unlike the Web API, failures have a status.
+// respond handles a post to a response_url. Unlike the Web API, it reports failures with a status.
 func (s *Server) respond(r *http.Request) (int, object) {
 	args, err := readJSON(r, object{})
 	if err != nil {
@@ -94,14 +94,14 @@ func (c *call) useResponseURL(u *responseURL) error {
 	return err
 }
 
-// say posts a new message: to the person alone unless response_type is in_channel.
+// say posts a new message. It is ephemeral unless response_type is in_channel.
 func (c *call) say(ch *channel, user string, d draft) (*message, error) {
 	parent, err := c.parentOf(ch)
 	if err != nil {
 		return nil, err
 	}
 	if c.str("response_type") != "in_channel" {
-		m := c.whisper(ch, user, d)
+		m := c.addEphemeral(ch, user, d)
 		m.threadTS = parent
 		return m, nil
 	}

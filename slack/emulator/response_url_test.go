@@ -12,14 +12,14 @@ import (
 )
 
 // responseURL presses a button and returns the message's ts and the path of the response_url.
-func (b *bundle) responseURL() (ts, path string) {
+func (b *testbed) responseURL() (ts, path string) {
 	b.t.Helper()
 	ts = b.post("text", "t", "blocks", fixture(b.t, "pending"))
 	b.click(ts, "cs.deny")
 	return ts, strings.TrimPrefix(b.app.last(b.t).payload["response_url"].(string), b.base)
 }
 
-func (b *bundle) respond(path, body string) (int, object) {
+func (b *testbed) respond(path, body string) (int, object) {
 	b.t.Helper()
 	status, _, answer := b.do("POST", path, "application/json", body)
 	return status, decode(b.t, answer)

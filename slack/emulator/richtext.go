@@ -11,7 +11,7 @@ var inlineStyle = shape{fields: map[string]rule{
 	"highlight": flag, "client_highlight": flag, "unlink": flag,
 }}.object
 
-// inline makes the shape of a rich text element; style is common.
+// inline returns the shape of a rich text element, with the common field style.
 func inline(required []string, fields map[string]rule) shape {
 	all := map[string]rule{"type": anything, "style": inlineStyle}
 	for name, check := range fields {
@@ -144,8 +144,7 @@ func checkView(v any, size int, surface string) (object, error) {
 	return v.(object), nil //nolint:forcetypeassert // the shape has just refused anything else
 }
 
-// checkMetadata checks the shape of a message's metadata and its size, which Slack limits
-// without saying where; 16 kB is generous.
+// checkMetadata checks the shape and size of a message's metadata. Slack documents no size limit; 16 kB is generous.
 func checkMetadata(v any) error {
 	o, ok := v.(object)
 	if !ok {

@@ -37,7 +37,7 @@ type Server struct {
 	warnings      []Warning
 	deliveries    []Delivery
 	faults        []*Fault
-	release       chan struct{} // closed and replaced to let hanging calls go
+	release       chan struct{} // closed and replaced to release hanging calls
 	outage        bool
 	authError     string
 
@@ -45,7 +45,7 @@ type Server struct {
 	signing   Secret
 	tokens    map[string]*token
 	refreshes map[string]*refresh
-	rotating  []*token // the access tokens of a rotation that are good, oldest first
+	rotating  []*token // the valid rotating access tokens, oldest first
 	limits    Limits
 	buckets   map[string]*bucket
 	homes     map[string]*view // per user
@@ -66,15 +66,15 @@ type Server struct {
 
 	socketMode bool
 	sockets    []*socket
-	opened     int // sockets ever
+	opened     int // sockets opened so far
 	turn       int
-	tickets    map[string]time.Time // of apps.connections.open, until when they are good
+	tickets    map[string]time.Time // from apps.connections.open, with their expiry
 	envelopes  map[string]chan envelopeAck
 
 	interactionsURL string
 	baseURL         string
 	counter         uint64
-	renderEpoch     uint64 // steps when names change, so that cached renderings are dropped
+	renderEpoch     uint64 // incremented when names change, to drop cached renderings
 	seq             uint64
 	changed         chan struct{} // closed and replaced at every change
 }
@@ -150,8 +150,7 @@ func (s *Server) stopWith(ctx context.Context, srv *http.Server) {
 	_ = srv.Close()
 }
 
-// Close lets hanging calls and waiting readers go and stops what Start began. It may be
-// called more than once.
+// Close releases hanging calls and waiters, and stops what Start began. It may be called more than once.
 func (s *Server) Close() { s.closing.Do(func() { close(s.done) }) }
 
 // SetInteractionsURL says where interactions go from now on; empty means nowhere.

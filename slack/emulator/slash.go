@@ -24,7 +24,7 @@ func (s *Server) Slash(ctx context.Context, user, channel, command, text string)
 	if err != nil {
 		return Seen{}, err
 	}
-	a := s.deliver(ctx, p.parcel())
+	a := s.deliver(ctx, p.request())
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	seen := Seen{Sent: true, AckMS: a.took.Milliseconds()}
@@ -85,7 +85,7 @@ func slashForm(fields object) string {
 	return form.Encode()
 }
 
-// slashError is the word a person reads when a command goes wrong.
+// slashError returns the error code that the user sees for a failed command.
 func (a ack) slashError() string {
 	switch {
 	case a.late:

@@ -18,7 +18,7 @@ type Message struct {
 	Text string `json:"text"`
 	// Summary is the top-level text as plain text: what notifications and screen readers say.
 	Summary string `json:"summary"`
-	// Parts is the same as Text with its looks.
+	// Parts is Text with its formatting.
 	Parts []Part `json:"parts"`
 	// Buttons are the buttons in the order they are shown.
 	Buttons []Element `json:"buttons"`
@@ -84,7 +84,7 @@ type ChannelView struct {
 // Snapshot is the whole workspace at one moment. Snapshots share their messages and
 // notifications with one another: read them, and copy what you want to change.
 type Snapshot struct {
-	// Seq steps with every change; see [Server.Wait].
+	// Seq increases with every change; see [Server.Wait].
 	Seq             uint64   `json:"seq"`
 	TeamID          string   `json:"team_id"`
 	TeamName        string   `json:"team_name"`
@@ -316,7 +316,7 @@ func (s *Server) OpenViews(user string) []View {
 	return s.viewsOf(user)
 }
 
-// Notifications returns what rang for a person, oldest first.
+// Notifications returns a user's notifications, oldest first.
 func (s *Server) Notifications(user string) []Notification {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -388,13 +388,12 @@ func (s *Server) Post(user, channel, text, threadTS string) (string, error) {
 	return m.ts, nil
 }
 
-// Reply lets a person write in a thread; it is Post with the arguments in the order of the
-// places they name.
+// Reply posts a user's message in a thread. It is Post with the thread before the text.
 func (s *Server) Reply(user, channel, threadTS, text string) (string, error) {
 	return s.Post(user, channel, text, threadTS)
 }
 
-// Delete removes a message by hand, as an administrator of the workspace may, and says whether
+// Delete removes a message by hand, as an administrator of the workspace may, and reports whether
 // there was one.
 func (s *Server) Delete(channel, ts string) bool {
 	s.mu.Lock()

@@ -21,9 +21,9 @@ const (
 	ticketLife  = 30 * time.Second
 	// pingEvery is real time, as the connection is real.
 	pingEvery = 5 * time.Second
-	// warningLead is how long before it closes a connection says so.
+	// warningLead is how long before closing a connection Slack warns of it.
 	warningLead = 10 * time.Second
-	// connectionLife is what hello says of how long the connection will stand, in seconds.
+	// connectionLife is the connection time that hello announces, in seconds.
 	connectionLife = 18_060
 )
 
@@ -48,7 +48,7 @@ const (
 	tooManySockets     = "too_many_websockets"
 )
 
-// openConnection is apps.connections.open: a URL that is good for one connection, soon.
+// openConnection is apps.connections.open. Its URL works once, for a short time.
 func openConnection(c *call) (object, error) {
 	if !c.socketMode {
 		return nil, fail("socket_mode_not_enabled")
@@ -63,7 +63,7 @@ func openConnection(c *call) (object, error) {
 	return object{"url": "ws" + strings.TrimPrefix(c.baseURL, "http") + "/link/?ticket=" + ticket + "&app_id=" + c.cfg.AppID}, nil
 }
 
-// takeTicket spends a ticket, which is good once.
+// takeTicket uses up a connection ticket.
 func (s *Server) takeTicket(ticket string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -72,7 +72,7 @@ func (s *Server) takeTicket(ticket string) bool {
 	return ok && s.socketMode && !s.now().After(until)
 }
 
-// serveSocket is the other end of a connection until it closes.
+// serveSocket serves a connection until it closes.
 func (s *Server) serveSocket(w http.ResponseWriter, r *http.Request) {
 	if !s.takeTicket(r.URL.Query().Get("ticket")) {
 		http.Error(w, "the ticket is not valid", http.StatusUnauthorized)
@@ -149,7 +149,7 @@ func (s *Server) speak(ctx context.Context, conn *websocket.Conn, frame object) 
 	return conn.Write(ctx, websocket.MessageText, []byte(encode(frame)))
 }
 
-// ping keeps telling the app that the connection stands; apps give up one that is silent.
+// ping sends pings, because apps close a silent connection.
 func (k *socket) ping(ctx context.Context, lost context.CancelFunc) {
 	t := time.NewTicker(pingEvery)
 	defer t.Stop()
@@ -192,9 +192,9 @@ var (
 	errSocketClosed = errors.New("the web socket closed before the app acknowledged")
 )
 
-// viaSocket sends a parcel to one connection. Slack redelivers only events: a click or command
+// viaSocket sends a request to one connection. Slack redelivers only events: a click or command
 // that is not acknowledged is lost, and the person sees a warning.
-func (s *Server) viaSocket(ctx context.Context, p parcel) ack {
+func (s *Server) viaSocket(ctx context.Context, p appRequest) ack {
 	begun := wallClock()
 	a := s.tryOnSockets(ctx, p, s.newEnvelope())
 	a.took = wallClock().Sub(begun)
@@ -208,7 +208,7 @@ func (s *Server) newEnvelope() string {
 	return fmt.Sprintf("%x-%x-%x-%x-%x", d[:4], d[4:6], d[6:8], d[8:10], d[10:16])
 }
 
-func (s *Server) tryOnSockets(ctx context.Context, p parcel, id string) ack {
+func (s *Server) tryOnSockets(ctx context.Context, p appRequest, id string) ack {
 	ctx, cancel := context.WithTimeout(ctx, s.cfg.AckTimeout)
 	defer cancel()
 	for {
@@ -243,7 +243,7 @@ func (s *Server) pick(not *socket) *socket {
 }
 
 // exchangeOn sends an envelope through one connection; lost says that it closed first.
-func (s *Server) exchangeOn(ctx context.Context, k *socket, p parcel, id string) (a ack, lost bool) {
+func (s *Server) exchangeOn(ctx context.Context, k *socket, p appRequest, id string) (a ack, lost bool) {
 	answer := make(chan envelopeAck, 1)
 	s.expect(id, answer)
 	defer s.expect(id, nil)
@@ -267,7 +267,7 @@ func (s *Server) exchangeOn(ctx context.Context, k *socket, p parcel, id string)
 	case <-k.gone:
 		return ack{}, true
 	case <-ctx.Done():
-		a := s.silence(ctx.Err())
+		a := s.ackFailure(ctx.Err())
 		a.socket = k
 		return a, false
 	}
@@ -284,8 +284,8 @@ func (s *Server) expect(id string, answer chan envelopeAck) {
 	s.envelopes[id] = answer
 }
 
-// acknowledged is an acknowledgement as if it had come over HTTP.
-func (s *Server) acknowledged(got envelopeAck, p parcel, k *socket) ack {
+// acknowledged converts an envelope's acknowledgement to the HTTP form.
+func (s *Server) acknowledged(got envelopeAck, p appRequest, k *socket) ack {
 	a := ack{status: http.StatusOK, socket: k}
 	if p.answers && len(got.Payload) > 0 && string(got.Payload) != "null" && string(got.Payload) != "{}" {
 		a.contentType, a.body = "application/json", got.Payload
@@ -339,7 +339,7 @@ func (s *Server) dismiss(k *socket, reason string, due time.Time) {
 	}()
 }
 
-// CutSockets drops every connection without a word, as a failing network does.
+// CutSockets drops every connection without a close frame, as a failing network does.
 func (s *Server) CutSockets() {
 	s.mu.Lock()
 	all := slices.Clone(s.sockets)
@@ -349,9 +349,8 @@ func (s *Server) CutSockets() {
 	}
 }
 
-// SendEnvelope sends a frame of the caller's making to one connection. If it has an
-// envelope_id, SendEnvelope waits for the acknowledgement and returns its payload; otherwise
-// it returns nil at once.
+// SendEnvelope sends an arbitrary frame to one connection. If it has an envelope_id, SendEnvelope waits for the
+// acknowledgement and returns its payload. Otherwise it returns nil at once.
 func (s *Server) SendEnvelope(ctx context.Context, frame map[string]any) (json.RawMessage, error) {
 	k := s.pick(nil)
 	if k == nil {
@@ -374,6 +373,6 @@ func (s *Server) SendEnvelope(ctx context.Context, frame map[string]any) (json.R
 	case <-k.gone:
 		return nil, errNoSocket
 	case <-ctx.Done():
-		return nil, s.silence(ctx.Err()).err
+		return nil, s.ackFailure(ctx.Err()).err
 	}
 }

@@ -14,19 +14,19 @@ import (
 )
 
 func socketMode(c *emulator.Config) {
-	standing(c)
+	withManualClock(c)
 	c.SocketMode, c.CommandsURL, c.EventsURL = true, c.InteractionsURL, c.InteractionsURL
 }
 
-// line is the app's end of one web socket.
-type line struct {
+// appSocket is the app's end of one web socket.
+type appSocket struct {
 	t      *testing.T
 	conn   *websocket.Conn
 	frames chan object // closed when the connection ends
 }
 
 // url asks for the address of a connection.
-func (b *bundle) url() string {
+func (b *testbed) url() string {
 	b.t.Helper()
 	out, _ := b.callAs("xapp-emulator", "apps.connections.open")
 	require.Equal(b.t, true, out["ok"], out)
@@ -34,26 +34,26 @@ func (b *bundle) url() string {
 }
 
 // connect opens a connection and takes its hello.
-func (b *bundle) connect() *line {
+func (b *testbed) connect() *appSocket {
 	b.t.Helper()
 	l := b.dial(b.url())
 	require.Equal(b.t, "hello", l.next()["type"])
 	return l
 }
 
-func (b *bundle) dial(url string) *line {
+func (b *testbed) dial(url string) *appSocket {
 	b.t.Helper()
 	conn, resp, err := websocket.Dial(b.t.Context(), url, nil) //nolint:bodyclose // closed by the library
 	require.NoError(b.t, err)
 	require.Equal(b.t, http.StatusSwitchingProtocols, resp.StatusCode)
 	conn.SetReadLimit(1 << 20)
-	l := &line{t: b.t, conn: conn, frames: make(chan object, 100)}
+	l := &appSocket{t: b.t, conn: conn, frames: make(chan object, 100)}
 	b.t.Cleanup(func() { _ = conn.CloseNow() })
 	go l.read()
 	return l
 }
 
-func (l *line) read() {
+func (l *appSocket) read() {
 	defer close(l.frames)
 	for {
 		_, raw, err := l.conn.Read(l.t.Context())
@@ -68,7 +68,7 @@ func (l *line) read() {
 }
 
 // next returns the next frame.
-func (l *line) next() object {
+func (l *appSocket) next() object {
 	l.t.Helper()
 	select {
 	case f, ok := <-l.frames:
@@ -81,7 +81,7 @@ func (l *line) next() object {
 }
 
 // ended waits for the end of the connection.
-func (l *line) ended() {
+func (l *appSocket) ended() {
 	l.t.Helper()
 	for {
 		select {
@@ -95,7 +95,7 @@ func (l *line) ended() {
 	}
 }
 
-func (l *line) ack(id any, payload any) {
+func (l *appSocket) ack(id any, payload any) {
 	l.t.Helper()
 	frame := object{"envelope_id": id}
 	if payload != nil {
@@ -107,7 +107,7 @@ func (l *line) ack(id any, payload any) {
 }
 
 // clicked lets Bo press Deny in the background.
-func (b *bundle) clicked(ts string) chan emulator.Seen {
+func (b *testbed) clicked(ts string) chan emulator.Seen {
 	got := make(chan emulator.Seen, 1)
 	go func() {
 		seen, err := b.slack.Click(b.t.Context(), bo, channel, ts, "cs.deny", true)
@@ -246,7 +246,7 @@ func TestEachEnvelopeGoesToOneConnection(t *testing.T) {
 }
 
 // receiver returns the next envelope, the connection that got it, and the other connection.
-func receiver(one, two *line) (e object, got, other *line) {
+func receiver(one, two *appSocket) (e object, got, other *appSocket) {
 	select {
 	case e = <-one.frames:
 		return e, one, two

@@ -6,9 +6,9 @@ import (
 	"io"
 )
 
-// RunStandalone serves a workspace on addr, a loopback address such as "127.0.0.1:7400", until
-// ctx ends, and writes to out where it is and how an app reaches it. A zero cfg.Workspace
-// becomes [Demo]. It is the whole of a command for people who test other programs with it.
+// RunStandalone serves a workspace on addr, a loopback address such as "127.0.0.1:7400", until ctx ends. It writes its
+// address and an app's settings to out. A zero cfg.Workspace becomes [Demo]. It implements the command that runs the
+// emulator for other programs.
 func RunStandalone(ctx context.Context, addr string, out io.Writer, cfg Config) error {
 	if cfg.Workspace.Users == nil && cfg.Workspace.Channels == nil && cfg.Workspace.UserGroups == nil {
 		cfg.Workspace = Demo()

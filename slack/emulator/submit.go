@@ -74,7 +74,7 @@ func (s *Server) shownView(user, viewID string) (*view, error) {
 	return s.topView(user, viewID)
 }
 
-// enter types and chooses; fields that values does not name keep what they hold.
+// enter sets the given values. Other fields keep theirs.
 func (v *view) enter(values map[string]map[string]string) error {
 	fields := v.fields()
 	for block, actions := range values {
@@ -128,7 +128,7 @@ func (f field) problem(held object) string {
 	}
 }
 
-// fits says whether a text is what an input of its type takes.
+// fits reports whether a text is valid for an input of its type.
 func (f field) fits(value string) bool {
 	form := holdings[str(f.el, "type")].form
 	return form == nil || form.MatchString(value)

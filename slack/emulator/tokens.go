@@ -10,7 +10,7 @@ import (
 
 // Token is one of the app's tokens.
 type Token struct {
-	// Token is the word itself; one that begins with "xapp-" is an app-level token.
+	// Token is the secret. One that begins with "xapp-" is an app-level token.
 	Token Secret `json:"token"`
 	// Scopes are what it may do. Nil: nothing that needs a scope.
 	Scopes []string `json:"scopes"`
@@ -41,11 +41,11 @@ const (
 	// refreshGrace is how long a used refresh token still returns the same tokens. Slack documents a short grace
 	// period, but not its length.
 	refreshGrace = time.Minute
-	// maxRotating is how many access tokens of a rotation are good at once.
+	// maxRotating is how many rotating access tokens are valid at once.
 	maxRotating = 2
 )
 
-// refresh is a refresh token: used once, it remembers for what.
+// refresh is a refresh token. After its use, it remembers the tokens that it was exchanged for.
 type refresh struct {
 	usedAt time.Time // zero while unused
 	answer object
@@ -97,10 +97,10 @@ func (s *Server) SetSigningSecret(secret Secret) {
 	s.signing = cmp.Or(secret, s.cfg.SigningSecret)
 }
 
-// botToken is what the app may do when Slack speaks to it of its own accord.
+// botToken returns the bot token, whose scopes decide what events and payloads include.
 func (s *Server) botToken() *token { return s.tokens[string(s.cfg.BotToken)] }
 
-// authenticate finds the token of a call and refuses one that is not good for it.
+// authenticate finds a call's token, and refuses one that is invalid or of the wrong kind.
 func (c *call) authenticate(r *http.Request, kind tokenKind) error {
 	switch kind {
 	case noToken:

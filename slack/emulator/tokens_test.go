@@ -13,7 +13,7 @@ import (
 )
 
 // callAs calls a method with another token than the bundle's, in the header.
-func (b *bundle) callAs(token, method string, args ...string) (object, http.Header) {
+func (b *testbed) callAs(token, method string, args ...string) (object, http.Header) {
 	b.t.Helper()
 	form := url.Values{}
 	for i := 0; i+1 < len(args); i += 2 {
@@ -73,7 +73,7 @@ func rotating(c *emulator.Config) {
 }
 
 // rotate exchanges a refresh token.
-func (b *bundle) rotate(refresh string) object {
+func (b *testbed) rotate(refresh string) object {
 	b.t.Helper()
 	_, _, body := b.do("POST", "/api/oauth.v2.access", "application/x-www-form-urlencoded", url.Values{
 		"client_id": {"client"}, "client_secret": {"hush"}, "grant_type": {"refresh_token"}, "refresh_token": {refresh},

@@ -20,10 +20,10 @@ type view struct {
 	errors                         map[string]string // block_id → error message
 }
 
-// trigger is a person's act that lets the app open one modal for them soon after.
+// trigger is a user action that lets the app open one modal within a short time.
 type trigger struct {
 	user    string
-	view    string // the modal it was pulled in, "" for a message
+	view    string // the modal that it came from, or "" for a message
 	expires time.Time
 	used    bool
 	opened  string // the view it was exchanged for
@@ -44,7 +44,7 @@ func (s *Server) newTrigger(user, viewID string) string {
 	return id
 }
 
-// exchange spends the trigger_id of a call.
+// exchange uses up the trigger_id of a call.
 func (c *call) exchange() (*trigger, error) {
 	t := c.triggers[c.str("trigger_id")]
 	switch {
@@ -120,7 +120,7 @@ func pushView(c *call) (object, error) {
 	})
 }
 
-// show puts the view argument on the stack of the person who pulled the trigger.
+// show opens the view argument for the user of the trigger.
 func (c *call) show(before func(*trigger) error) (object, error) {
 	v, err := c.readView()
 	if err != nil {
@@ -158,7 +158,7 @@ func (s *Server) push(user string, body object) *view {
 	return v
 }
 
-// fill gives a view new content; what was entered stays where block_id and action_id do.
+// fill replaces a view's content. An input keeps its value if its block_id and action_id are unchanged.
 func (s *Server) fill(v *view, body object) {
 	kept := v.values
 	v.body, v.errors, v.values = body, nil, map[string]object{}

@@ -14,7 +14,7 @@ import (
 )
 
 // openModal presses a button of a card and lets the app open a view in answer.
-func (b *bundle) openModal(view string) emulator.View {
+func (b *testbed) openModal(view string) emulator.View {
 	b.t.Helper()
 	b.app.answers(func(_ http.ResponseWriter, p object) {
 		b.call("views.open", "trigger_id", p["trigger_id"].(string), "view", view)
@@ -26,21 +26,21 @@ func (b *bundle) openModal(view string) emulator.View {
 }
 
 // trigger returns a fresh trigger_id.
-func (b *bundle) trigger() string {
+func (b *testbed) trigger() string {
 	b.t.Helper()
 	b.click(b.post("text", "t", "blocks", fixture(b.t, "pending")), "cs.ask")
 	return b.app.last(b.t).payload["trigger_id"].(string)
 }
 
 // replyJSON answers every interaction with a JSON body.
-func (b *bundle) replyJSON(body string) {
+func (b *testbed) replyJSON(body string) {
 	b.app.answers(func(w http.ResponseWriter, _ object) {
 		w.Header().Set("Content-Type", "application/json; charset=utf-8")
 		_, _ = io.WriteString(w, body)
 	})
 }
 
-func (b *bundle) submit(id string, values map[string]map[string]string) emulator.Seen {
+func (b *testbed) submit(id string, values map[string]map[string]string) emulator.Seen {
 	b.t.Helper()
 	seen, err := b.slack.SubmitView(b.t.Context(), bo, id, values)
 	require.NoError(b.t, err)

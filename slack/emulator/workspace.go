@@ -73,7 +73,7 @@ type UserGroup struct {
 	Disabled bool     `json:"disabled,omitempty"`
 }
 
-// isIM says whether the channel is a direct message.
+// isIM reports whether the channel is a direct message.
 func (c Channel) isIM() bool { return c.User != "" }
 
 // payloadName is the channel name as interaction payloads carry it: Slack puts a fixed word
@@ -107,9 +107,9 @@ func (s *Server) PutUser(u User) {
 	s.putUser(u)
 	s.directoryChanged()
 	if known {
-		s.tellUser("user_change", s.users[u.ID])
+		s.fireUser("user_change", s.users[u.ID])
 	} else {
-		s.tellUser("team_join", s.users[u.ID])
+		s.fireUser("team_join", s.users[u.ID])
 	}
 }
 
@@ -169,7 +169,7 @@ func (s *Server) putUserGroup(g UserGroup) {
 	s.groups[g.ID] = &g
 }
 
-// UpdateUser edits a person in place, and says whether there is one with that ID. The app
+// UpdateUser edits a person in place, and reports whether there is one with that ID. The app
 // hears of it by user_change.
 func (s *Server) UpdateUser(id string, edit func(*User)) bool {
 	s.mu.Lock()
@@ -178,12 +178,12 @@ func (s *Server) UpdateUser(id string, edit func(*User)) bool {
 	if ok {
 		edit(u)
 		s.directoryChanged()
-		s.tellUser("user_change", u)
+		s.fireUser("user_change", u)
 	}
 	return ok
 }
 
-// UpdateChannel edits a channel in place, and says whether there is one with that ID. The app
+// UpdateChannel edits a channel in place, and reports whether there is one with that ID. The app
 // hears of it as with PutChannel.
 func (s *Server) UpdateChannel(id string, edit func(*Channel)) bool {
 	s.mu.Lock()
@@ -198,7 +198,7 @@ func (s *Server) UpdateChannel(id string, edit func(*Channel)) bool {
 	return ok
 }
 
-// UpdateUserGroup edits a user group in place, and says whether there is one with that ID.
+// UpdateUserGroup edits a user group in place, and reports whether there is one with that ID.
 // The app hears of it as with PutUserGroup.
 func (s *Server) UpdateUserGroup(id string, edit func(*UserGroup)) bool {
 	s.mu.Lock()
@@ -242,8 +242,8 @@ func (s *Server) Uninstall() {
 	s.touch()
 }
 
-// RevokeTokens makes every use of the app's tokens fail with token_revoked; the app hears of it
-// by tokens_revoked. [Server.SetAuthError] makes them good again.
+// RevokeTokens makes every use of the app's tokens fail with token_revoked, and sends tokens_revoked.
+// [Server.SetAuthError] makes them valid again.
 func (s *Server) RevokeTokens() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -252,7 +252,7 @@ func (s *Server) RevokeTokens() {
 	s.touch()
 }
 
-// openIM returns the direct message between the bot and a person, making it at need.
+// openIM returns the direct message channel between the bot and a user, and creates it if needed.
 func (s *Server) openIM(user string) *channel {
 	for _, c := range s.channels {
 		if c.User == user {
@@ -266,7 +266,7 @@ func (s *Server) openIM(user string) *channel {
 	return s.putChannel(Channel{ID: id, Name: user, User: user, Members: []string{user, s.cfg.BotUserID}})
 }
 
-// canSee says whether a person can read a channel: members can, and full members of the
+// canSee reports whether a person can read a channel: members can, and full members of the
 // workspace can also look into its public channels.
 func (s *Server) canSee(user string, c *channel) bool {
 	if slices.Contains(c.Members, user) {

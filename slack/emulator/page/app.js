@@ -1,5 +1,5 @@
-// A small Slack: who am I, channels, messages, threads, modals, the app's Home tab, commands. The
-// server's state is fetched whole after every change; only what looks different is drawn again.
+// A small Slack client: users, channels, messages, threads, modals, the app's Home tab and commands. It fetches the
+// whole state after every change, and redraws only what differs.
 import { el, $, api, keyed, clock, dayName } from "./dom.js";
 import { part, pieces, valueOf } from "./blocks.js";
 
@@ -224,7 +224,7 @@ function drawTabs(c) {
   $("tabs").hidden = !shown;
   if (!shown) return;
   const tabs = [{ key: "home", label: "Home", id: HOME }, { key: "messages", label: "Messages", id: dm?.id || "", badge: dm ? badge(dm) : 0 }];
-  // Drawn anew only when it changed: a button that is replaced under the finger is not pressed.
+  // Redrawn only if it changed, because replacing a button during a click would lose the click.
   keyed($("tabs"), tabs.map((t) => ({ ...t, here: here.channel === t.id })), (t) => (t.id
     ? el("button.tab" + (t.here ? ".here" : ""), { role: "tab", "aria-selected": t.here ? "true" : "false", onclick: () => go({ channel: t.id, thread: "" }) }, t.label, t.badge ? el("span.badge", {}, String(t.badge)) : null)
     : el("span.tab.off", { title: "The app has not written to this person yet" }, t.label)));
@@ -302,8 +302,8 @@ function drawComposer(form, c, thread) {
 
 // ---- acting ----
 
-// Busy is the element that was pressed, not its place: what has been drawn anew while the app was
-// still answering is something else that was pressed.
+// The clicked element is busy, not its position. An element that was redrawn while the app was responding can be
+// clicked again.
 async function act(place, e, node, value) {
   if (node.classList.contains("busy")) return;
   if (e.confirm && !(await ask(e.confirm))) return;
@@ -400,7 +400,7 @@ function modalNode(view, depth, warning) {
   return form;
 }
 
-// ---- living ----
+// ---- live updates ----
 
 function ring() {
   const mine = state.notifications.filter((n) => n.user === here.me);

@@ -13,7 +13,7 @@ func input(id, element string) string {
 	return `{"type":"input","optional":true,"block_id":"` + id + `","label":{"type":"plain_text","text":"x"},"element":` + element + `}`
 }
 
-func TestEveryInputHoldsWhatItsTypeSays(t *testing.T) {
+func TestInputStateMatchesItsType(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	const options = `"options":[{"text":{"type":"plain_text","text":"A"},"value":"a"},{"text":{"type":"plain_text","text":"B"},"value":"b"}]`

@@ -51,7 +51,7 @@ type received struct {
 	payload object
 }
 
-// app is the other side: it keeps what it is sent and answers as the test says.
+// app is the Slack app under test. It records requests and responds as the test says.
 type app struct {
 	*httptest.Server
 	mu     sync.Mutex
@@ -126,8 +126,8 @@ func (a *app) count() int {
 	return len(a.got)
 }
 
-// bundle is a workspace with its app and a clock.
-type bundle struct {
+// testbed is a workspace with its app and a clock.
+type testbed struct {
 	t     *testing.T
 	slack *emulator.Server
 	app   *app
@@ -142,9 +142,9 @@ const (
 	token   = "xoxb-test"
 )
 
-func setup(t *testing.T, edits ...func(*emulator.Config)) *bundle {
+func setup(t *testing.T, edits ...func(*emulator.Config)) *testbed {
 	t.Helper()
-	b := &bundle{t: t, app: newApp(t), clock: &clock{now: time.Unix(1_795_447_000, 0)}}
+	b := &testbed{t: t, app: newApp(t), clock: &clock{now: time.Unix(1_795_447_000, 0)}}
 	cfg := emulator.Config{
 		BotToken: token, Workspace: emulator.Demo(), InteractionsURL: b.app.URL, Now: b.clock.Now,
 		AckTimeout: time.Minute, // no test may depend on how fast the machine is
@@ -163,7 +163,7 @@ func setup(t *testing.T, edits ...func(*emulator.Config)) *bundle {
 }
 
 // do sends a request and returns status, headers and body.
-func (b *bundle) do(method, target, contentType, body string, header ...string) (int, http.Header, string) {
+func (b *testbed) do(method, target, contentType, body string, header ...string) (int, http.Header, string) {
 	b.t.Helper()
 	req, err := http.NewRequestWithContext(b.t.Context(), method, b.base+target, strings.NewReader(body))
 	require.NoError(b.t, err)
@@ -183,7 +183,7 @@ func (b *bundle) do(method, target, contentType, body string, header ...string) 
 }
 
 // call calls a Web API method with a form, as Slack's clients do for most methods.
-func (b *bundle) call(method string, args ...string) object {
+func (b *testbed) call(method string, args ...string) object {
 	b.t.Helper()
 	form := url.Values{"token": {token}}
 	for i := 0; i+1 < len(args); i += 2 {
@@ -195,15 +195,15 @@ func (b *bundle) call(method string, args ...string) object {
 }
 
 // ok is call for what must succeed.
-func (b *bundle) ok(method string, args ...string) object {
+func (b *testbed) ok(method string, args ...string) object {
 	b.t.Helper()
 	out := b.call(method, args...)
 	require.Equal(b.t, true, out["ok"], "%s: %v", method, out)
 	return out
 }
 
-// refused is call for what must fail with an error word.
-func (b *bundle) refused(want, method string, args ...string) object {
+// refused is call for what must fail with an error code.
+func (b *testbed) refused(want, method string, args ...string) object {
 	b.t.Helper()
 	out := b.call(method, args...)
 	require.Equal(b.t, false, out["ok"], "%s should fail", method)
@@ -212,13 +212,13 @@ func (b *bundle) refused(want, method string, args ...string) object {
 }
 
 // post posts a message and returns its ts.
-func (b *bundle) post(args ...string) string {
+func (b *testbed) post(args ...string) string {
 	b.t.Helper()
 	return b.ok("chat.postMessage", append([]string{"channel", channel}, args...)...)["ts"].(string)
 }
 
 // click lets Bo press a button of the channel.
-func (b *bundle) click(ts, action string) emulator.Seen {
+func (b *testbed) click(ts, action string) emulator.Seen {
 	b.t.Helper()
 	seen, err := b.slack.Click(b.t.Context(), bo, channel, ts, action, true)
 	require.NoError(b.t, err)
@@ -240,7 +240,7 @@ func fixture(t *testing.T, name string) string {
 }
 
 // find returns the newest message of the channel as people see it.
-func (b *bundle) newest(ch string) emulator.Message {
+func (b *testbed) newest(ch string) emulator.Message {
 	b.t.Helper()
 	ms := b.slack.Messages(ch)
 	require.NotEmpty(b.t, ms)
