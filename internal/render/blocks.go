@@ -18,7 +18,7 @@ const (
 	blockActions = "act"
 )
 
-// plainText never turns :words: into pictures.
+// plainText returns a plain text object in which :codes: do not become emoji.
 func plainText(s string) *slackgo.TextBlockObject {
 	return slackgo.NewTextBlockObject(slackgo.PlainTextType, s, false, false)
 }
@@ -73,7 +73,7 @@ func bold(text string) slackgo.RichTextSectionElement {
 	return slackgo.NewRichTextSectionTextElement(text, &slackgo.RichTextSectionTextStyle{Bold: true})
 }
 
-// literal is text that Slack shows as it is: no links, no mentions, no pictures.
+// literal is text that Slack shows unchanged, without links, mentions or emoji.
 func literal(text string) slackgo.RichTextSectionElement {
 	return slackgo.NewRichTextSectionTextElement(text, nil)
 }

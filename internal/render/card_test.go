@@ -91,7 +91,7 @@ func addPolicyStates(t *testing.T, out map[string]render.View) map[string]render
 	return out
 }
 
-func TestCardOfEveryStateIsAsReviewed(t *testing.T) {
+func TestCardsMatchGoldenFiles(t *testing.T) {
 	t.Parallel()
 	for name, v := range states(t) {
 		t.Run(name, func(t *testing.T) {
@@ -163,7 +163,7 @@ func TestThePlainCardNeverOffersToApprove(t *testing.T) {
 // inThreeHours is when the call of a scheduled ticket may be made.
 const inThreeHours = "<!date^1795456800^{date_short_pretty} {time}|2026-11-23 18:00 UTC>"
 
-func TestTheEffectIsSaidInPlainWords(t *testing.T) {
+func TestCardStatesTheEffect(t *testing.T) {
 	t.Parallel()
 	all := states(t)
 	for name, want := range map[string]string{
@@ -218,13 +218,13 @@ func TestTheConfirmationNamesVerbTargetAndFingerprint(t *testing.T) {
 		"\nThe call is sent right after the last approval.", confirm.Text.Text)
 }
 
-func TestAnUpstreamThatMayBeAskedAgainIsSaidSo(t *testing.T) {
+func TestCardMentionsIdempotentRetries(t *testing.T) {
 	t.Parallel()
 	v := pendingView(t, func(_ *approvals.Submission, p *approvals.Plan) { p.Idempotent = true })
 	require.Contains(t, textsOf(t, render.Card(v).Blocks).all(), "the call may be sent again")
 }
 
-func TestWhatARestoreMayHaveForgottenIsNotSaidToBeUnsent(t *testing.T) {
+func TestCardWarnsAfterRestore(t *testing.T) {
 	t.Parallel()
 	v := pendingView(t, nil)
 	v.SetBack = v.Ticket.CreatedAt
@@ -235,7 +235,7 @@ func TestWhatARestoreMayHaveForgottenIsNotSaidToBeUnsent(t *testing.T) {
 	require.NotContains(t, got, "Nothing has been sent")
 }
 
-func TestWhoeverIsMentionedInsteadIsMentioned(t *testing.T) {
+func TestMentionOverridesApprovers(t *testing.T) {
 	t.Parallel()
 	v := pendingView(t, nil)
 	v.Mention = []string{"S0SECURITY", "U02BO", "<!channel>", "everyone"}

@@ -54,7 +54,7 @@ func TestABodyOf7kBCanBeApproved(t *testing.T) {
 	require.Contains(t, accountOf(m), "body 7,000 of 7,000 bytes shown")
 }
 
-func TestACutNeverGoesThroughACharacterOrItsSpelling(t *testing.T) {
+func TestCutNeverSplitsCharacterOrEscape(t *testing.T) {
 	t.Parallel()
 	for _, unit := range []string{"語", "👍", "👩‍👧", "\u202e", "\xff", "é", "a\u0301", "🇩🇪"} {
 		for lead := range 8 {
@@ -83,8 +83,8 @@ func requireReviewed(t *testing.T, v render.View) {
 	require.Contains(t, textsOf(t, m.Blocks).all(), "to read all of it and approve")
 }
 
-// Whatever is too long to show is approved where it is not, wherever it is.
-func TestFieldNote10WhatACardDoesNotShowInFullCannotBeApprovedFromIt(t *testing.T) {
+// Any part that is too long for the card requires the full view.
+func TestIncompleteCardRequiresFullView(t *testing.T) {
 	t.Parallel()
 	long := strings.Repeat("x", 12_000)
 	for name, edit := range map[string]func(*approvals.Submission, *approvals.Plan){
@@ -111,7 +111,7 @@ func TestFieldNote10WhatACardDoesNotShowInFullCannotBeApprovedFromIt(t *testing.
 	}
 }
 
-func TestATicketWhoseBytesAreNotThoseOfItsDigestCannotBeApproved(t *testing.T) {
+func TestDigestMismatchCannotBeApproved(t *testing.T) {
 	t.Parallel()
 	for name, tamper := range map[string]func(*approvals.Ticket){
 		"body missing":   func(x *approvals.Ticket) { x.Call.Body = nil },

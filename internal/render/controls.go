@@ -33,7 +33,7 @@ const (
 	CommentBlock  = "comment"
 	QuestionBlock = "question"
 	AnswerBlock   = "answer"
-	// CodeBlock is a second input, on the last page of a full view; see [Interaction.Code].
+	// CodeBlock is the input for the fingerprint's digits, on the last page of a full view.
 	CodeBlock   = "code"
 	InputAction = "v"
 )

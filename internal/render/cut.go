@@ -10,7 +10,7 @@ import (
 // unbreakable matches text that must not be split: an escaped character or the redaction marker.
 var unbreakable = regexp.MustCompile(`\\x[0-9a-f]{2}|\\u[0-9a-f]{4}|\\U[0-9a-f]{8}|"?\[redacted\]"?`)
 
-// maxAtom is the longest of those.
+// maxAtom is the length of the longest unbreakable match.
 const maxAtom = len(`"[redacted]"`)
 
 // cutAt returns where to split text so that the first part fits in both bytes and units. It prefers a line break near
@@ -26,7 +26,7 @@ func cutAt(text string, bytes, units int) int {
 	return whole(text, n)
 }
 
-// fitting is how many bytes of a text fit, by whole characters.
+// fitting returns how many bytes of a text fit, in whole characters.
 func fitting(text string, bytes, units int) (n int) {
 	for n < len(text) {
 		r, size := utf8.DecodeRuneInString(text[n:])

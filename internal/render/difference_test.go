@@ -10,8 +10,8 @@ import (
 	"countersign/internal/render"
 )
 
-// FuzzDifferentRequestsDifferentCards takes two calls apart that differ in anything their
-// digest covers: neither their cards nor their full views are ever the same.
+// FuzzDifferentRequestsDifferentCards checks that two calls with different digests never have the same card or full
+// view.
 func FuzzDifferentRequestsDifferentCards(f *testing.F) {
 	f.Add("DELETE", "/customers/42", "hard=true", "Accept", "a", []byte("{}"), "DELETE", "/customers/43", "hard=true", "Accept", "a", []byte("{}"))
 	f.Add("GET", "/a", "", "X-Token", "1", []byte(`{"pin":1}`), "GET", "/a", "", "X-Token", "2", []byte(`{"pin":1}`))
@@ -41,7 +41,7 @@ func callView(call approvals.Call) render.View {
 	return viewOf(harmlessly(s, p), 0)
 }
 
-// requireTold demands that two views look different exactly if they are of different calls.
+// requireTold requires that two views look different exactly if their calls differ.
 func requireTold(t *testing.T, one, two render.View) {
 	t.Helper()
 	same := one.Ticket.Digest == two.Ticket.Digest

@@ -40,7 +40,7 @@ func (e EndpointTrouble) Message() Message {
 	return Message{Text: title + ": " + e.Caller, Blocks: []slackgo.Block{header(title), section(blockOutcome, text)}}
 }
 
-// about begins a sentence about what is sent there.
+// about names the endpoint's callbacks, as the subject of a sentence.
 func (e EndpointTrouble) about(what string) string {
 	return fmt.Sprintf("%s for *%s* to %s", what, mrkdwn(e.Caller, roomName), code(e.Origin, roomLine))
 }

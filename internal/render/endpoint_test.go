@@ -8,7 +8,7 @@ import (
 	"countersign/internal/render"
 )
 
-func TestPeopleAreToldWhatIsWrongWithAnEndpointAndWhoMayMendIt(t *testing.T) {
+func TestEndpointAlertNamesProblemAndFix(t *testing.T) {
 	t.Parallel()
 	e := render.EndpointTrouble{ID: "end_1", Caller: "payroll-bot", Origin: "https://hooks.example.com:443", Failures: 7, Since: start}
 	text := func(change func(*render.EndpointTrouble)) string {

@@ -13,7 +13,7 @@ type charset int
 const (
 	// lines keeps line breaks and tabs.
 	lines charset = iota
-	// oneLine spells them out as well, so that a value cannot pretend to be two.
+	// oneLine also escapes line breaks and tabs, so that one value cannot look like two.
 	oneLine
 	// asciiLine keeps only printable ASCII, for text where lookalike characters could mislead: methods, URLs and header
 	// names.
@@ -29,7 +29,7 @@ type screen struct {
 	out strings.Builder
 	// room is what is left, in units.
 	room int
-	// spelled counts the characters that were spelled out.
+	// spelled counts the characters that were escaped.
 	spelled int
 	marks   int
 	// full says that something did not fit. From then on nothing more is shown.

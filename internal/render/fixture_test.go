@@ -26,7 +26,6 @@ const (
 
 const emulatorToken slack.Secret = "xoxb-emulator" //nolint:gosec // the emulator's own
 
-// fingerprintKey is what an install has for its own.
 var fingerprintKey = []byte("the key of this install")
 
 func fingerprintOf(ticket approvals.Ticket) string {
@@ -77,8 +76,8 @@ func submission() approvals.Submission {
 	}
 }
 
-// submitted returns a ticket just submitted. What it holds is put in afterwards, since a
-// card must be right for more than the domain lets in.
+// submitted returns a new ticket. Its contents are set afterwards, because a card must also be right for input that the
+// domain refuses.
 func submitted(t *testing.T, s approvals.Submission, p approvals.Plan) approvals.Ticket {
 	t.Helper()
 	harmless := submission()

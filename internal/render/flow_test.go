@@ -134,7 +134,7 @@ func TestADenialAsksForItsReasonAndCanBeCorrected(t *testing.T) {
 	require.Equal(t, []string{handle, render.CallbackDeny, "late as it is"}, []string{in.Handle, in.View.CallbackID, in.Typed()})
 }
 
-func TestWhatSlackDidNotSignDoesNotCount(t *testing.T) {
+func TestUnsignedClickIsRefused(t *testing.T) {
 	t.Parallel()
 	emu, client, app := listening(t, nil)
 	ref, err := client.Post(t.Context(), channel, render.Card(pendingView(t, nil)), slack.PostOptions{})
@@ -159,7 +159,7 @@ func TestWhatSlackDidNotSignDoesNotCount(t *testing.T) {
 	require.Equal(t, "U02BO", (<-app.got).User.ID, "the query is not signed and must not count")
 }
 
-func TestEveryModalIsOpenedFilledInAndSentOff(t *testing.T) {
+func TestEveryModalCanBeSubmitted(t *testing.T) {
 	t.Parallel()
 	v := viewOf(submitted(t, submission(), breakable()), 0)
 	emu, client, app := listening(t, func(slack.Interaction) []byte { return nil })

@@ -30,7 +30,7 @@ func times(n int, i render.HomeItem) (out []render.HomeItem) {
 	return out
 }
 
-func TestEveryHomeTabIsAsReviewed(t *testing.T) {
+func TestHomeTabsMatchGoldenFiles(t *testing.T) {
 	t.Parallel()
 	all := states(t)
 	noButton := render.HomeItem{View: all["succeeded"], Note: "you asked for it <!here>"}
@@ -100,7 +100,7 @@ func TestListsNeverInterpretWhatCallersWrote(t *testing.T) {
 	}
 }
 
-func TestEveryListingIsAsReviewed(t *testing.T) {
+func TestListingsMatchGoldenFiles(t *testing.T) {
 	t.Parallel()
 	_, client := workspace(t)
 	all := states(t)
@@ -120,7 +120,7 @@ func TestEveryListingIsAsReviewed(t *testing.T) {
 	require.Contains(t, textsOf(t, long.Blocks).all(), "…and 385 more.")
 }
 
-func TestALinkToACardIsOnlyMadeOfAnAddressThatCanBeOne(t *testing.T) {
+func TestPermalinkRequiresValidURL(t *testing.T) {
 	t.Parallel()
 	for link, want := range map[string]bool{
 		permalink: true, "http://127.0.0.1:8099/archives/C1/p1": true, "": false, "javascript:alert(1)": false, "https://x.example/|a": false,
@@ -134,7 +134,7 @@ func TestALinkToACardIsOnlyMadeOfAnAddressThatCanBeOne(t *testing.T) {
 	}
 }
 
-func TestEveryMessageToARequesterIsAsReviewed(t *testing.T) {
+func TestRequesterMessagesMatchGoldenFiles(t *testing.T) {
 	t.Parallel()
 	_, client := workspace(t)
 	all := states(t)

@@ -77,7 +77,7 @@ func messagesOf(v render.View) []render.Message {
 	}
 }
 
-func TestFieldNote04WhatOthersWroteIsNeverInterpreted(t *testing.T) {
+func TestUserTextIsNeverInterpreted(t *testing.T) {
 	t.Parallel()
 	for _, text := range hostile {
 		require.Equal(t, mrkdwnOf(t, everywhere(t, "harmless")), mrkdwnOf(t, everywhere(t, text)), "%q", text)
@@ -103,7 +103,7 @@ func mrkdwnOf(t *testing.T, views []render.View) (out []string) {
 	return out
 }
 
-// The reasons of stalls and of second rounds are ours, but name rules and people.
+// Countersign writes the reasons for stalls and new rounds, but they include the names of rules and people.
 func TestNamesInReasonsAreEscaped(t *testing.T) {
 	t.Parallel()
 	v := pendingView(t, nil)
@@ -199,7 +199,7 @@ func TestConfiguredNamesAreEscapedInMrkdwn(t *testing.T) {
 	require.NotContains(t, render.Card(v).Text, "<")
 }
 
-func TestIdsThatAreNoneAreNotMentioned(t *testing.T) {
+func TestInvalidIDsAreNotMentioned(t *testing.T) {
 	t.Parallel()
 	v := pendingView(t, nil)
 	v.Directory.People = map[string]approvals.Person{"bo": {Name: "bo", Slack: "!channel"}, "chen": {Name: "chen", Slack: "U1> <!here"}, "eve": {Name: "eve", Slack: "S0SECURITY"}}
@@ -208,7 +208,7 @@ func TestIdsThatAreNoneAreNotMentioned(t *testing.T) {
 	require.NotContains(t, textsOf(t, render.Card(v).Blocks).all(), "subteam")
 }
 
-func TestALinkIsOnlyMadeOfAnAddressThatCanBeOne(t *testing.T) {
+func TestTicketLinkRequiresValidURL(t *testing.T) {
 	t.Parallel()
 	for _, public := range []string{"", "https://x.example/|a", "https://x.example/><!channel>", "https://x.example/ y", "https://x/" + strings.Repeat("a", 300)} {
 		v := pendingView(t, nil)

@@ -31,13 +31,12 @@ const (
 	maxViewBytes = 250_000
 )
 
-// linter collects what is wrong; characters are counted as UTF-16 does, which is the most
-// that Slack can mean by them.
+// linter collects problems. It counts characters in UTF-16 units, the strictest reading of Slack's limits.
 type linter struct {
 	problems []error
 	ids      map[string]bool
 	text     int
-	// view says that it is one, whose size is bounded otherwise than that of messages.
+	// view is true for a modal or a Home tab, whose size limit differs from that of a message.
 	view bool
 }
 

@@ -49,14 +49,14 @@ func AskModal(v View) slackgo.ModalViewRequest {
 // BreakGlassModal explains the effect of breaking the glass, and asks for a reason.
 func BreakGlassModal(v View) slackgo.ModalViewRequest {
 	text := ":rotating_light: *You are approving this call alone.* This bypasses " +
-		plural(toGo(v.Ticket, v.Directory.At(v.Now)), "required approval", "required approvals") + ". The call is sent"
+		plural(missingApprovals(v.Ticket, v.Directory.At(v.Now)), "required approval", "required approvals") + ". The call is sent"
 	if hour := v.hour(); hour != "" {
 		text += " later" + hour
 	} else {
 		text += " immediately"
 	}
 	text += ". The audit log records that you broke the glass"
-	if where := v.rooms(); len(where) > 0 {
+	if where := v.announceChannels(); len(where) > 0 {
 		text += ", and it is announced in " + list(where, " and ") + " with your name and comment"
 	}
 	return v.modal(CallbackBreakGlass, "Break glass", "Break glass", section(blockOutcome, text+"."),

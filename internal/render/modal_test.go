@@ -12,12 +12,12 @@ import (
 	"countersign/internal/render"
 )
 
-// reasoned is a rule that wants to know why somebody denies.
+// reasoned is a rule that requires a reason for a denial.
 func reasoned(_ *approvals.Submission, p *approvals.Plan) {
 	p.Stages[0].Comment = approvals.CommentDeny
 }
 
-func TestEveryModalIsAsReviewed(t *testing.T) {
+func TestModalsMatchGoldenFiles(t *testing.T) {
 	t.Parallel()
 	scheduled := states(t)["scheduled"]
 	scheduled.Ticket.Plan = breakable()
@@ -56,7 +56,7 @@ func TestEveryButtonThatOpensAModalOpensItsOwn(t *testing.T) {
 	require.Empty(t, render.InputOf(render.ActionView))
 }
 
-func TestBreakingTheGlassSaysWhatItBypassesAndWhoHears(t *testing.T) {
+func TestBreakGlassModalNamesBypassAndAnnouncement(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
 		edit func(*approvals.Plan)

@@ -40,7 +40,7 @@ func (v View) notes() []slackgo.RichTextElement {
 	n, t := &noting{room: roomNotes}, v.Ticket
 	for _, d := range t.Decisions {
 		if d.Verdict == approvals.GlassBroken {
-			n.add(v.byline("Glass broken by ", d.Person, "", v.stands(d)+": "), d.Comment)
+			n.add(v.byline("Glass broken by ", d.Person, "", v.bypassRemark(d)+": "), d.Comment)
 		}
 	}
 	if q := t.Question; q != nil {
@@ -58,8 +58,8 @@ func (v View) notes() []slackgo.RichTextElement {
 	return n.out
 }
 
-// stands returns a remark if a break-glass decision no longer counts.
-func (v View) stands(d approvals.Decision) string {
+// bypassRemark returns a remark if a break-glass decision no longer counts.
+func (v View) bypassRemark(d approvals.Decision) string {
 	if now, ok := v.bypass(); ok && now.At.Equal(d.At) && now.Person == d.Person {
 		return ""
 	}
@@ -86,7 +86,7 @@ const roomAnswers = roomNotes + 100
 
 // explains reports whether the ticket's problem says more than the outcome already does.
 func (v View) explains() bool {
-	switch v.Ticket.State { //nolint:exhaustive // the others have no problem, or say it in our words
+	switch v.Ticket.State { //nolint:exhaustive // the other states have no problem, or the outcome already says it
 	case approvals.Failed, approvals.OutcomeUnknown:
 		return true
 	case approvals.Denied:

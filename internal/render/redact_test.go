@@ -131,7 +131,7 @@ func TestAllHeadersCanBeRedacted(t *testing.T) {
 	}
 }
 
-// A value that is hidden while it is decided on stays hidden ever after.
+// A redacted value stays hidden after the decision.
 func TestRedactionHoldsInEveryStateAndEveryMessage(t *testing.T) {
 	t.Parallel()
 	s, p := submission(), plan()

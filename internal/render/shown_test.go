@@ -27,7 +27,7 @@ func TestShowHidesWhatTheCardHidesAndNothingElse(t *testing.T) {
 	}, render.Show(tk))
 }
 
-func TestShowSaysWhenNobodyCanJudgeByIt(t *testing.T) {
+func TestShowReportsIncompleteRedaction(t *testing.T) {
 	t.Parallel()
 	for name, tk := range map[string]approvals.Ticket{
 		"a body that cannot be taken apart": {Call: approvals.Call{Body: []byte(`{"ssn": s3cret`)}, Plan: approvals.Plan{Redact: []string{"body.ssn"}}},

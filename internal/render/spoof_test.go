@@ -32,7 +32,7 @@ func spoofs(t *testing.T) (out []string) {
 	return out
 }
 
-// gapWarning is all that a text of others can have us say.
+// gapWarning is the only text of ours that a user's text can add.
 var gapWarning = regexp.MustCompile(`:warning: \*This request contains a long run of whitespace\.\* [^.]+\. ?`)
 
 func withoutGaps(texts []string) (out []string) {
@@ -108,8 +108,8 @@ func TestASpoofedAddressIsShownInASCII(t *testing.T) {
 	}
 }
 
-// Slack shows blanks as they are: what stands behind enough of them is below the fold, or the screen.
-func TestACardSaysThatSomethingStandsBehindAGap(t *testing.T) {
+// Slack keeps white space, so enough of it can push text off the screen.
+func TestCardWarnsOfTextAfterGap(t *testing.T) {
 	t.Parallel()
 	for body, warned := range map[string]bool{
 		`{"amount": 1, "to": "x"}`:                                              false,

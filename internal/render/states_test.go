@@ -42,7 +42,7 @@ func broken(t *testing.T, ticket approvals.Ticket, comment string) approvals.Tic
 	return decided(t, ticket, "dev", approvals.GlassBroken, comment)
 }
 
-// stricter is what the policy of today demands: somebody on call as well.
+// stricter is a current policy that also requires an on-call approver.
 func stricter() approvals.Plan {
 	p := plan()
 	p.PolicyDigest = "p2"

@@ -31,7 +31,7 @@ func Escalation(v View, e approvals.Data) Message {
 		heading += fmt.Sprintf(" of %d", len(stage.Escalate))
 	}
 	text := ":rotating_light: " + why(e) + ". "
-	if who := v.called(e.Asked); len(who) > 0 {
+	if who := v.mentionAsked(e.Asked); len(who) > 0 {
 		text += list(who, " and ") + ", please review"
 	} else {
 		text += "Please review"
@@ -42,7 +42,7 @@ func Escalation(v View, e approvals.Data) Message {
 	return v.threadMessage("esc", text+"; expires "+date(v.Ticket.ExpiresAt)+".", heading)
 }
 
-// why is the reason of an escalation, with its delay as people say it.
+// why returns the reason for an escalation, with its delay.
 func why(e approvals.Data) string {
 	switch {
 	case e.Reason == "":
@@ -53,8 +53,8 @@ func why(e approvals.Data) string {
 	return capital(mrkdwn(e.Reason, roomReason))
 }
 
-// called mentions the eligible approvers among asked, or all eligible approvers if there are none.
-func (v View) called(asked []string) []string {
+// mentionAsked mentions the eligible approvers among asked, or all eligible approvers if there are none.
+func (v View) mentionAsked(asked []string) []string {
 	if len(v.Mention) > 0 {
 		return v.deciders()
 	}
@@ -107,7 +107,7 @@ func AskedAgain(v View, reason string) Message {
 	if now >= 0 && now < len(v.Ticket.Plan.Stages) {
 		text += fmt.Sprintf(" Stage %d of %d needs approval", now+1, len(v.Ticket.Plan.Stages))
 		if channel := v.Ticket.Plan.Stages[now].Channel; now != v.Stage && channel != "" {
-			text += " in " + room(channel)
+			text += " in " + channelMention(channel)
 		}
 		if who := v.deciders(); len(who) > 0 {
 			text += ": " + list(who, " and ") + ", please review"
@@ -117,8 +117,7 @@ func AskedAgain(v View, reason string) Message {
 	return v.threadMessage("again", text, "Approval needed again")
 }
 
-// requesters mentions the people behind the call who can be reached: the owners of its
-// caller, and whom it is made for.
+// requesters mentions the caller's owners and the person that it acts for, if they have Slack ids.
 func (v View) requesters() []string {
 	names := slices.Clone(v.Directory.Owners[v.Ticket.Caller])
 	for name, p := range v.Directory.People {
@@ -151,7 +150,7 @@ func (v View) withReference(m Message, heading string) Message {
 	return m
 }
 
-// spoken shows a duration as people say it: 15 min, 2 h 30 min, 3 d.
+// spoken formats a duration: 15 min, 2 h 30 min, 3 d.
 func spoken(d time.Duration) string {
 	if d < time.Minute {
 		return fmt.Sprintf("%d s", int(d/time.Second))

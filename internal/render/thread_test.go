@@ -15,7 +15,7 @@ import (
 
 func said(m render.Message) string { return m.Blocks[0].(*slackgo.SectionBlock).Text.Text }
 
-func TestReminderMentionsWhoeverMayStillDecide(t *testing.T) {
+func TestReminderMentionsPendingApprovers(t *testing.T) {
 	t.Parallel()
 	ticket := approved(t, submitted(t, submission(), plan()), "bo")
 	m := render.Reminder(viewOf(ticket, 0), 2)
@@ -32,8 +32,7 @@ func escalated(t *testing.T, p approvals.Plan) approvals.Ticket {
 	return next(t, tr, err)
 }
 
-// escalationOf is what the domain says of a tier that fires; of one that there is not, next
-// to nothing.
+// escalationOf returns the event data for a tier that fires. It is nearly empty for an unknown tier.
 func escalationOf(v render.View, number int) approvals.Data {
 	e := approvals.Data{Number: number}
 	if v.Stage < 0 || v.Stage >= len(v.Ticket.Plan.Stages) {
@@ -109,7 +108,7 @@ func TestAReminderReachesThoseItMentions(t *testing.T) {
 	require.Contains(t, messages[len(messages)-1].Text, "Reminder 1: still waiting for 1 approval from @chen or eve")
 }
 
-func TestADelayIsSaidAsPeopleSayIt(t *testing.T) {
+func TestEscalationFormatsDelay(t *testing.T) {
 	t.Parallel()
 	for after, want := range map[time.Duration]string{
 		30 * time.Second: "30 s", 90 * time.Minute: "1 h 30 min", 49 * time.Hour: "2 d 1 h", 15*time.Minute + time.Second: "15 min",
@@ -119,7 +118,7 @@ func TestADelayIsSaidAsPeopleSayIt(t *testing.T) {
 	}
 }
 
-func TestEveryNoteIsAsReviewed(t *testing.T) {
+func TestNotesMatchGoldenFiles(t *testing.T) {
 	t.Parallel()
 	pending := submitted(t, submission(), plan())
 	open := asked(t, pending, "Which *ticket* is this for?")
@@ -177,7 +176,7 @@ func TestAnEscalationSaysWhyAndWhomItAsksInstead(t *testing.T) {
 	require.Contains(t, said(render.Escalation(v, escalationOf(v, 1))), "<@U02DAN> and <@U02DEV>, please review in place of the previous approvers;")
 }
 
-func TestSomebodyAwayIsNeitherWaitedForNorMentioned(t *testing.T) {
+func TestAbsentApproverIsNotMentioned(t *testing.T) {
 	t.Parallel()
 	v := viewIn(standIn(t), absent())
 	for _, m := range []render.Message{render.Card(v), render.Reminder(v, 1)} {
@@ -189,7 +188,7 @@ func TestSomebodyAwayIsNeitherWaitedForNorMentioned(t *testing.T) {
 	require.Contains(t, said(render.Reminder(v, 1)), "<@U02CHEN>")
 }
 
-func TestWhoeverJoinedLaterIsNotWaitedFor(t *testing.T) {
+func TestLaterMemberIsNotWaitedFor(t *testing.T) {
 	t.Parallel()
 	v := pendingView(t, nil)
 	v.Directory.Groups["security"] = append(v.Directory.Groups["security"], "dan")

@@ -24,7 +24,7 @@ func Transcript(raw []byte) ([]string, error) {
 	return out, nil
 }
 
-// paragraphs are those of a block or of a part of one.
+// paragraphs returns the paragraphs of a block or of one of its elements.
 func paragraphs(part any) (out []string) {
 	switch x := part.(type) {
 	case []any:
@@ -55,7 +55,7 @@ func paragraphs(part any) (out []string) {
 	return out
 }
 
-// labelled is a link or a date, of which people see the label.
+// labelled matches a link or a date, of which only the label is shown.
 var labelled = regexp.MustCompile(`<[^<>|]*\|([^<>]*)>`)
 
 func withoutMarkup(typ, text string) string {

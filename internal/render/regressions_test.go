@@ -12,9 +12,9 @@ import (
 	"countersign/slack"
 )
 
-// The numbers are those of the bugs that other systems for approvals have had.
+// These tests cover bugs that other approval systems have had.
 
-func TestFieldNote07ManyGroupsOfApproversStillHaveACard(t *testing.T) {
+func TestCardFitsManyApproverGroups(t *testing.T) {
 	t.Parallel()
 	_, client := workspace(t)
 	for _, n := range []int{21, 50, 200} {
@@ -37,7 +37,7 @@ func TestFieldNote07ManyGroupsOfApproversStillHaveACard(t *testing.T) {
 	}
 }
 
-func TestFieldNote08NoNameReachesAHandleOrABlockID(t *testing.T) {
+func TestHandlesAndBlockIDsContainNoNames(t *testing.T) {
 	t.Parallel()
 	ids := func(m render.Message) (out []string) {
 		for _, b := range m.Blocks {
@@ -58,7 +58,7 @@ func TestFieldNote08NoNameReachesAHandleOrABlockID(t *testing.T) {
 	}
 }
 
-func TestFieldNote09NothingIsSaidToBeDoneBeforeItIs(t *testing.T) {
+func TestCardNeverReportsSuccessEarly(t *testing.T) {
 	t.Parallel()
 	all := states(t)
 	for name, v := range all {
@@ -75,9 +75,8 @@ func TestFieldNote09NothingIsSaidToBeDoneBeforeItIs(t *testing.T) {
 	}
 }
 
-// What a card shows of the request, and so whether it can be approved, must not depend on
-// whether the answers have been read: the click is judged without them.
-func TestFieldNote10AnswersNeverChangeWhetherTheRequestCanBeApproved(t *testing.T) {
+// Whether a card can approve must not depend on the answered questions, because the click is checked without them.
+func TestAnswersDoNotAffectApprovability(t *testing.T) {
 	t.Parallel()
 	for size := 4000; size < 9500; size += 250 {
 		s := submission()
@@ -94,7 +93,7 @@ func TestFieldNote10AnswersNeverChangeWhetherTheRequestCanBeApproved(t *testing.
 	}
 }
 
-func TestFieldNote10NobodyBreaksTheGlassOnWhatIsNotShown(t *testing.T) {
+func TestBreakGlassRequiresCompleteCard(t *testing.T) {
 	t.Parallel()
 	s := submission()
 	s.Call.Body = []byte(strings.Repeat("x", 40_000))

@@ -26,7 +26,7 @@ func GlassBroken(v View, d approvals.Decision) Message {
 			rich(blockRequest, request...),
 		},
 	}
-	if who := v.unheard(d); len(who) > 0 {
+	if who := v.bypassedApprovers(d); len(who) > 0 {
 		m.Blocks = append(m.Blocks, section("asked", "Bypassed approvers: "+list(who, " and ")+"."))
 	}
 	return v.withReference(m, "Glass broken")
@@ -64,11 +64,11 @@ func (v View) missing(d approvals.Decision) int {
 		t.Decisions = t.Decisions[:i]
 	}
 	t.Stage = d.Stage
-	return toGo(t, v.Directory.At(v.Now))
+	return missingApprovals(t, v.Directory.At(v.Now))
 }
 
-// toGo counts the approvals that a ticket still lacks.
-func toGo(t approvals.Ticket, dir approvals.Directory) (n int) {
+// missingApprovals counts the approvals that a ticket still lacks.
+func missingApprovals(t approvals.Ticket, dir approvals.Directory) (n int) {
 	for i := max(t.Stage, 0); i < len(t.Plan.Stages); i++ {
 		tally := t.Tally(i, dir)
 		n += max(tally.Needed-tally.Have, 0)
@@ -76,8 +76,8 @@ func toGo(t approvals.Ticket, dir approvals.Directory) (n int) {
 	return n
 }
 
-// unheard mentions the approvers who had not decided when the glass was broken.
-func (v View) unheard(d approvals.Decision) []string {
+// bypassedApprovers mentions the approvers who had not decided when the glass was broken.
+func (v View) bypassedApprovers(d approvals.Decision) []string {
 	t, asked := v.Ticket, make(map[string]bool)
 	for _, set := range t.Tally(d.Stage, v.Directory.At(v.Now)).Sets {
 		for name := range v.dir().Members(set.From) {
@@ -111,22 +111,22 @@ func (v View) hour() string {
 
 var channelPattern = regexp.MustCompile(`^[CG][A-Z0-9]{1,30}$`)
 
-// room names a channel of the configuration.
-func room(channel string) string {
+// channelMention mentions a configured channel.
+func channelMention(channel string) string {
 	if channelPattern.MatchString(channel) {
 		return "<#" + channel + ">"
 	}
 	return "*" + mrkdwn(channel, roomName) + "*"
 }
 
-// rooms are the channels in which a bypass is announced.
-func (v View) rooms() (out []string) {
+// announceChannels lists the channels in which a bypass is announced.
+func (v View) announceChannels() (out []string) {
 	stage, _ := v.stage()
 	if stage.Channel != "" {
-		out = append(out, room(stage.Channel))
+		out = append(out, channelMention(stage.Channel))
 	}
 	if p := v.Ticket.Plan.BreakGlass; p != nil && p.Announce != "" && p.Announce != stage.Channel {
-		out = append(out, room(p.Announce))
+		out = append(out, channelMention(p.Announce))
 	}
 	return out
 }

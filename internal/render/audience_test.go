@@ -44,7 +44,7 @@ func TestAUserGroupCountsOnlyWhileTheConfigurationSaysSoToo(t *testing.T) {
 	require.NotContains(t, textsOf(t, render.Card(viewIn(odd, dir)).Blocks).all(), "!channel")
 }
 
-func TestAUserGroupOfWhichNobodyIsLeftIsNotMentioned(t *testing.T) {
+func TestEmptyUserGroupIsNotMentioned(t *testing.T) {
 	t.Parallel()
 	dir := live()
 	dir.Groups["oncall"] = []string{"dev"}
