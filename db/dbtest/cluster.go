@@ -1,15 +1,12 @@
-// Package dbtest gives tests a real Postgres.
-//
-// Every package that uses it hands its TestMain over:
+// Package dbtest gives tests a real Postgres. A package that uses it needs this TestMain:
 //
 //	func TestMain(m *testing.M) { dbtest.Main(m) }
 //
-// The cluster is that of TEST_DATABASE_URL where this is set; `make test` sets it to one cluster for the whole run. A
-// bare `go test` starts a cluster of its own for each package, at the first test that asks. DATABASE_URL is never used:
-// a test must not find its way into a database that somebody needs.
+// The tests use the cluster in TEST_DATABASE_URL, which `make test` sets once for all packages. Without it, the first
+// test that needs a cluster starts one for its package. DATABASE_URL is never used, so a test cannot touch real data.
 //
-// Databases and their connections go from one test to the next: [Database] empties one that it lends again, and makes a new
-// one where more than rows was changed.
+// Tests reuse databases and their connections. [Database] deletes the rows of the previous test, and creates a new
+// database if that test changed the schema.
 package dbtest
 
 import (
@@ -40,8 +37,7 @@ var (
 	}
 )
 
-// Main runs the tests and ends the process with their result. It is the whole of a TestMain; m is a *testing.M, or
-// something that wraps one.
+// Main runs the tests and exits with their result. m is a *testing.M, or a wrapper of one.
 func Main(m interface{ Run() int }) {
 	embedded.RunChildIfAsked()
 	mainRuns.Store(true)
@@ -53,8 +49,8 @@ func Main(m interface{ Run() int }) {
 	os.Exit(code)
 }
 
-// ClusterURL is the superuser's connection string of the cluster for this run, starting it when it is the first to ask.
-// Without a cluster the test fails: it is never skipped.
+// ClusterURL returns the superuser's URL of the cluster, and starts the cluster if needed. If that fails, the test fails.
+// It is never skipped.
 func ClusterURL(tb testing.TB) string {
 	tb.Helper()
 	if dsn := os.Getenv("TEST_DATABASE_URL"); dsn != "" {
@@ -74,7 +70,7 @@ func ClusterURL(tb testing.TB) string {
 }
 
 func stopShared() error {
-	shared.once.Do(func() {}) // nobody starts one any more
+	shared.once.Do(func() {}) // prevents a later start
 	if shared.cluster == nil {
 		return nil
 	}
@@ -83,14 +79,14 @@ func stopShared() error {
 	return shared.cluster.Stop(ctx)
 }
 
-// Cluster is a Postgres in memory where possible, fast and not durable, which takes its data with it.
+// Cluster is a temporary Postgres without durability. It is stored in memory where possible.
 type Cluster struct {
 	db  *embedded.Database
 	dir string
 }
 
-// StartCluster starts a cluster that lasts until Stop or the end of this process, however that comes. A program that
-// calls it must call embedded.RunChildIfAsked first thing in main.
+// StartCluster starts a cluster that runs until Stop, or until this process exits. The program must call
+// embedded.RunChildIfAsked at the start of main.
 func StartCluster(ctx context.Context, logger *slog.Logger) (*Cluster, error) {
 	parent := clusterParent()
 	dir, err := os.MkdirTemp(parent, "countersign-test-")

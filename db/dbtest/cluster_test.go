@@ -27,14 +27,14 @@ func show(t *testing.T, dsn, setting string) string {
 	return got
 }
 
-func TestClusterIsASuperusersAndTheSameForAll(t *testing.T) {
+func TestClusterURLIsSharedAndHasASuperuser(t *testing.T) {
 	t.Parallel()
 	dsn := dbtest.ClusterURL(t)
 	require.Equal(t, dsn, dbtest.ClusterURL(t))
 	require.Equal(t, "on", show(t, dsn, "is_superuser"))
 }
 
-func TestStartedClusterIsFastRoomyAndGoneAfterStop(t *testing.T) {
+func TestStartClusterAppliesSettingsAndStopDeletesIt(t *testing.T) {
 	t.Parallel()
 	cluster, err := dbtest.StartCluster(t.Context(), slog.New(slog.DiscardHandler))
 	require.NoError(t, err)
@@ -50,8 +50,8 @@ func TestStartedClusterIsFastRoomyAndGoneAfterStop(t *testing.T) {
 	require.Error(t, err)
 }
 
-// The commands are a separate process's, because they set the environment and want exit codes.
-func TestTestclusterRunsACommandWithACluster(t *testing.T) {
+// The cases run the built command, because they set the environment and check exit codes.
+func TestE2ETestclusterRunsACommandWithACluster(t *testing.T) {
 	t.Parallel()
 	binary := filepath.Join(t.TempDir(), "testcluster")
 	build, err := exec.CommandContext(t.Context(), "go", "build", "-o", binary, "./testcluster").CombinedOutput() //nolint:gosec // our own command
@@ -80,11 +80,11 @@ func TestTestclusterRunsACommandWithACluster(t *testing.T) {
 	}
 }
 
-func TestFailureToGetAClusterNamesTheWaysOut(t *testing.T) {
+func TestMissingPostgresNamesTheAlternatives(t *testing.T) {
 	t.Parallel()
 	self, err := os.Executable()
 	require.NoError(t, err)
-	cmd := exec.CommandContext(t.Context(), self, "-test.run=^TestClusterIsASuperusersAndTheSameForAll$", "-test.v") //nolint:gosec // ourselves
+	cmd := exec.CommandContext(t.Context(), self, "-test.run=^TestClusterURLIsSharedAndHasASuperuser$", "-test.v") //nolint:gosec // ourselves
 	cmd.Env = append(os.Environ(), "TEST_DATABASE_URL=", "EMBEDDED_PG_BIN=/nonexistent")
 	out, err := cmd.CombinedOutput()
 	require.Error(t, err)

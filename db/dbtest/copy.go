@@ -10,8 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Copy makes a copy of a database as it is at this moment, as a restored backup would be, and
-// returns its URL. Whoever is connected to the original is cut off.
+// Copy copies a database, like a restored backup, and returns the copy's URL. It ends all sessions of the original.
 func Copy(tb testing.TB, databaseURL string) string {
 	tb.Helper()
 	u, err := url.Parse(databaseURL)
@@ -22,7 +21,7 @@ func Copy(tb testing.TB, databaseURL string) string {
 	conn, err := pgx.Connect(tb.Context(), u.String())
 	require.NoError(tb, err)
 	defer conn.Close(tb.Context())       //nolint:errcheck // a test's
-	require.Eventually(tb, func() bool { // somebody may be connecting again at this moment
+	require.Eventually(tb, func() bool { // a client may reconnect in between
 		_, _ = conn.Exec(tb.Context(), `SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_activity WHERE datname = $1`, name)
 		_, err = conn.Exec(tb.Context(), `CREATE DATABASE `+pgx.Identifier{copied}.Sanitize()+` TEMPLATE `+pgx.Identifier{name}.Sanitize())
 		return err == nil

@@ -15,22 +15,22 @@ import (
 	"countersign/envelope"
 )
 
-// Empty makes a database without any schema.
+// Empty creates a database without a schema.
 func Empty(tb testing.TB) string {
 	tb.Helper()
 	return unshared(tb, "")
 }
 
-// Fresh makes a migrated database that nobody had before, for tests of what Postgres makes of its tables' sizes.
+// Fresh creates a migrated database that was never used, for tests that depend on table sizes and query plans.
 func Fresh(tb testing.TB) string {
 	tb.Helper()
-	return unshared(tb, theMaker(tb).template)
+	return unshared(tb, sharedFactory(tb).template)
 }
 
-// unshared makes a database for one test, which is dropped when the test passes.
+// unshared creates a database for one test, and drops it if the test passes.
 func unshared(tb testing.TB, template string) string {
 	tb.Helper()
-	m := theMaker(tb)
+	m := sharedFactory(tb)
 	dsn, err := m.clone(context.Background(), template)
 	require.NoError(tb, err)
 	tb.Logf("database: %s", dsn)
@@ -42,16 +42,16 @@ func unshared(tb testing.TB, template string) string {
 	return dsn
 }
 
-// Pool connects to a migrated database of the test's own as the service does.
+// Pool connects to the test's own migrated database, as the service does.
 func Pool(tb testing.TB) *pgxpool.Pool {
 	tb.Helper()
 	return PoolOf(tb, Database(tb))
 }
 
-// mostConns is few: what a test costs is mostly what its connections learn about a new database.
-const mostConns = 5
+// maxConns is small, because each connection must fill its own caches.
+const maxConns = 5
 
-// PoolOf connects to a database as the service does. Each call gives a pool of its own, as another process would have.
+// PoolOf connects to a database as the service does. Each call returns a separate pool, like that of another process.
 func PoolOf(tb testing.TB, url string) *pgxpool.Pool {
 	tb.Helper()
 	if pool := poolOf(tb, url); pool != nil {
@@ -63,9 +63,8 @@ func PoolOf(tb testing.TB, url string) *pgxpool.Pool {
 	return pool
 }
 
-// Hold runs a statement in a transaction that stays open, and so keeps its locks, until it is rolled back: at the end of
-// the test at the latest, however long the machine takes until then. It has a connection of its own, since those who wait
-// for the locks may have all of the pool's.
+// Hold runs a statement in a transaction that keeps its locks until it is rolled back, or until the test ends.
+// It uses its own connection, because the waiters may use all of the pool's.
 func Hold(tb testing.TB, pool *pgxpool.Pool, sql string, args ...any) pgx.Tx {
 	tb.Helper()
 	conn, err := pgx.ConnectConfig(tb.Context(), pool.Config().ConnConfig)
@@ -74,13 +73,13 @@ func Hold(tb testing.TB, pool *pgxpool.Pool, sql string, args ...any) pgx.Tx {
 	tx, err := conn.Begin(tb.Context())
 	require.NoError(tb, err, "begin")
 	_, err = tx.Exec(tb.Context(), `SET LOCAL idle_in_transaction_session_timeout = 0`)
-	require.NoError(tb, err, "be patient")
+	require.NoError(tb, err, "disable the timeout")
 	_, err = tx.Exec(tb.Context(), sql, args...)
-	require.NoError(tb, err, "hold")
+	require.NoError(tb, err, "take the locks")
 	return tx
 }
 
-// Outbox is an outbox that keeps the effects, for tests of what lies below the jobs.
+// Outbox records effects, for tests of the layers below the jobs.
 type Outbox struct {
 	mu sync.Mutex
 	// Fail, when set, is returned by Enqueue.
@@ -108,8 +107,7 @@ func (o *Outbox) Take() []approvals.Effect {
 	return out
 }
 
-// Keyset is for tests, and for the processes they start: what one has written another can
-// read.
+// Keyset is the encryption keyset of tests and of the processes that they start.
 const Keyset = `{"primaryKeyId":3171921908,"key":[{"keyData":{"typeUrl":"type.googleapis.com/google.crypto.tink.AesGcmKey","value":"GiBf3xFhRvRZlk0dNQj7L2Wgen8BVhbtnu0YY25V+thsKA==","keyMaterialType":"SYMMETRIC"},"status":"ENABLED","keyId":3171921908,"outputPrefixType":"TINK"}]}`
 
 // EventKey and CheckpointKey sign events and checkpoints, in tests and the processes they start.
@@ -159,8 +157,8 @@ func Store(tb testing.TB, pool *pgxpool.Pool, outbox db.Outbox, change ...func(*
 	return s
 }
 
-// RequireTrail asserts that a ticket's trail is whole: the chain verifies, the events
-// are of the types given, in order, and folding them gives the stored ticket.
+// RequireTrail asserts that a ticket's chain verifies, that its events have the given types in order, and that replaying
+// them gives the stored ticket.
 func RequireTrail(tb testing.TB, s *db.Store, id string, types ...approvals.EventType) {
 	tb.Helper()
 	entries, err := s.Entries(tb.Context(), db.Ref{ID: id})
@@ -175,5 +173,5 @@ func RequireTrail(tb testing.TB, s *db.Store, id string, types ...approvals.Even
 	t, err := s.Ticket(tb.Context(), db.Ref{ID: id})
 	require.NoError(tb, err, "read ticket %s", id)
 	replayed := approvals.Replay(events)
-	require.Equal(tb, t.Folded(), replayed, "the stored ticket %s against the fold of its events", id)
+	require.Equal(tb, t.Folded(), replayed, "the stored ticket %s must equal the replay of its events", id)
 }

@@ -6,11 +6,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// enoughMemory is what a run's databases and their log come to, with room to spare. A container's /dev/shm has 64 MiB
-// unless asked for more: too few.
+// enoughMemory fits the databases and the WAL of a run. A container's /dev/shm has only 64 MiB by default.
 const enoughMemory = 2 << 30
 
-// clusterParent is where clusters are made: in memory where there is enough of it.
+// clusterParent returns the directory for clusters. It is in memory if there is enough.
 func clusterParent() string {
 	const memory = "/dev/shm"
 	var stat unix.Statfs_t

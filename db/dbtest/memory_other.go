@@ -4,5 +4,5 @@ package dbtest
 
 import "os"
 
-// clusterParent is where clusters are made.
+// clusterParent returns the directory for clusters.
 func clusterParent() string { return os.TempDir() }

@@ -7,7 +7,8 @@ import (
 	"sync/atomic"
 )
 
-// Proxy stands between clients and Postgres, and does to connections what takes knowing the protocol, or telling old ones from new.
+// Proxy is a TCP proxy for Postgres. It injects the faults that need to know the protocol, or to tell old connections
+// from new ones.
 type Proxy struct {
 	// Addr is where clients connect to.
 	Addr string
@@ -19,7 +20,7 @@ type Proxy struct {
 	links  map[*link]bool
 }
 
-// Fate is what becomes of a COMMIT.
+// Fate is what the proxy does with a COMMIT.
 type Fate int
 
 // A commit is passed on, or its connection is cut before or after it has reached Postgres.
@@ -54,24 +55,24 @@ func NewProxy(ctx context.Context, target string) (*Proxy, error) {
 	return p, nil
 }
 
-// LeadTo says where new connections go.
+// LeadTo sets the target of new connections.
 func (p *Proxy) LeadTo(target string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.target = target
 }
 
-// AtCommit has fate asked about each COMMIT, on many goroutines, until stop is called.
+// AtCommit calls fate for each COMMIT, from many goroutines, until stop is called.
 func (p *Proxy) AtCommit(fate func() Fate) (stop func()) {
 	p.atCommit.Store(&fate)
 	return func() { p.atCommit.Store(nil) }
 }
 
-// CutAll closes every connection that there is.
+// CutAll closes all open connections.
 func (p *Proxy) CutAll() { p.each(func(l *link) { _, _ = l.client.Close(), l.server.Close() }) }
 
-// Silence leaves every connection that there is half-open, as a failover or a firewall that has forgotten them does: nothing passes any
-// more, and neither end hears that the other has closed. New ones work.
+// Silence makes all open connections half-open, as a failover or a firewall does. No data passes, and neither end learns
+// that the other has closed. New connections work.
 func (p *Proxy) Silence() { p.each(func(l *link) { l.silent.Store(true) }) }
 
 func (p *Proxy) each(do func(*link)) {
@@ -92,12 +93,12 @@ func (p *Proxy) serve(ctx context.Context, client net.Conn) {
 		return
 	}
 	l := &link{client: client, server: server}
-	defer p.know(l)()
+	defer p.track(l)()
 	var commits Commits
 	var both sync.WaitGroup
-	both.Go(func() { l.carry(client, server, func([]byte) Fate { return Passed }) })
-	l.carry(server, client, func(said []byte) Fate {
-		if fate := p.atCommit.Load(); commits.In(said) && fate != nil {
+	both.Go(func() { l.forward(client, server, func([]byte) Fate { return Passed }) })
+	l.forward(server, client, func(sent []byte) Fate {
+		if fate := p.atCommit.Load(); commits.In(sent) && fate != nil {
 			return (*fate)()
 		}
 		return Passed
@@ -105,7 +106,7 @@ func (p *Proxy) serve(ctx context.Context, client net.Conn) {
 	both.Wait()
 }
 
-func (p *Proxy) know(l *link) (forget func()) {
+func (p *Proxy) track(l *link) (untrack func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.links[l] = true
@@ -117,8 +118,8 @@ func (p *Proxy) know(l *link) (forget func()) {
 	}
 }
 
-// carry passes on what one end says, as far as it is let.
-func (l *link) carry(to, from net.Conn, fateOf func([]byte) Fate) {
+// forward copies one direction of a link, unless the link is silent or fateOf drops the data.
+func (l *link) forward(to, from net.Conn, fateOf func([]byte) Fate) {
 	buffer := make([]byte, 64<<10)
 	for {
 		n, err := from.Read(buffer)
@@ -133,7 +134,7 @@ func (l *link) carry(to, from net.Conn, fateOf func([]byte) Fate) {
 			_ = from.Close()
 		}
 		if fate != Lost {
-			_, _ = to.Write(buffer[:n]) // whoever reads from there finds out
+			_, _ = to.Write(buffer[:n]) // the other direction notices a failure
 		}
 	}
 	if !l.silent.Load() {

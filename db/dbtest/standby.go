@@ -15,8 +15,7 @@ import (
 	"countersign/db/embedded"
 )
 
-// Standby starts a second cluster that follows this one, over loopback. It answers, and cannot be written to until
-// it is promoted with pg_promote().
+// Standby starts a standby of this cluster. It is read-only until pg_promote() is called.
 func (c *Cluster) Standby(ctx context.Context) (*Cluster, error) {
 	dir, err := os.MkdirTemp(clusterParent(), "countersign-standby-")
 	if err != nil {
@@ -31,8 +30,8 @@ func (c *Cluster) Standby(ctx context.Context) (*Cluster, error) {
 	return &Cluster{db: db, dir: dir}, nil
 }
 
-// StartStandby copies a running server into the directory that config names, which must be empty, and starts the copy
-// as its standby. It allows no fewer connections than the server itself.
+// StartStandby copies a running server into config.Dir, which must be empty, and starts the copy as its standby.
+// config.MaxConnections must be at least the primary's.
 func StartStandby(ctx context.Context, primary *embedded.Database, config embedded.Config) (*embedded.Database, error) {
 	if err := os.Chmod(config.Dir, 0o711); err != nil { //nolint:gosec // as root, the server's account must be able to enter
 		return nil, fmt.Errorf("open standby directory: %w", err)
@@ -44,7 +43,7 @@ func StartStandby(ctx context.Context, primary *embedded.Database, config embedd
 	defer conn.Close(ctx) //nolint:errcheck // only read
 	var programs, data string
 	if err := conn.QueryRow(ctx, `SELECT setting, current_setting('data_directory') FROM pg_config WHERE name = 'BINDIR'`).Scan(&programs, &data); err != nil {
-		return nil, fmt.Errorf("ask the primary where it is: %w", err)
+		return nil, fmt.Errorf("read the primary's directories: %w", err)
 	}
 	from, to := filepath.Dir(data), filepath.Join(config.Dir, "pg"+strconv.Itoa(primary.Major))
 	if err := os.MkdirAll(to, 0o700); err != nil {
@@ -56,12 +55,12 @@ func StartStandby(ctx context.Context, primary *embedded.Database, config embedd
 	if err != nil {
 		return nil, fmt.Errorf("copy the primary: %w: %s", err, out)
 	}
-	// Its password, and whoever runs it, are the primary's.
+	// The standby has the primary's password and file owner.
 	if out, err := exec.CommandContext(ctx, "cp", filepath.Join(from, "password"), to).CombinedOutput(); err != nil { //nolint:gosec // our own directories
 		return nil, fmt.Errorf("copy the password: %w: %s", err, out)
 	}
 	if out, err := exec.CommandContext(ctx, "chown", "-R", "--reference="+from, to).CombinedOutput(); err != nil { //nolint:gosec // likewise
-		return nil, fmt.Errorf("give the standby away: %w: %s", err, out)
+		return nil, fmt.Errorf("set the owner of the standby's files: %w: %s", err, out)
 	}
 	return embedded.Start(ctx, config)
 }

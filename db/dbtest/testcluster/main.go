@@ -1,9 +1,9 @@
-// Command testcluster runs a command with a Postgres of its own: it starts one cluster, names it in TEST_DATABASE_URL,
-// runs the command, stops the cluster and ends with the command's exit code.
+// Command testcluster starts a Postgres cluster, runs a command with its URL in TEST_DATABASE_URL, stops the cluster,
+// and exits with the command's code.
 //
 //	go run ./db/dbtest/testcluster -- go test ./...
 //
-// Where TEST_DATABASE_URL is set already, it only runs the command.
+// If TEST_DATABASE_URL is already set, it only runs the command.
 package main
 
 import (
@@ -26,7 +26,7 @@ const (
 	urlVariable = "TEST_DATABASE_URL"
 	stopLimit   = 30 * time.Second
 	usageCode   = 2
-	startCode   = 125 // what failed is ours and not the command's, as with docker run and env
+	startCode   = 125 // testcluster itself failed, as with docker run and env
 	notRunCode  = 127
 	signalCode  = 128 // plus the signal's number, as in a shell
 )
@@ -44,7 +44,7 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 		_, _ = fmt.Fprintln(stderr, "usage: testcluster -- command [argument ...]")
 		return usageCode
 	}
-	// From here on the command decides how an interrupt ends it; we end after it. SIGTERM reaches only us: it is passed on.
+	// Outlive the command. Ctrl-C reaches it directly, but SIGTERM must be forwarded.
 	signals := make(chan os.Signal, 4)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	defer signal.Stop(signals)
@@ -75,7 +75,7 @@ func runCommand(cmd *exec.Cmd, signals <-chan os.Signal, stderr io.Writer) int {
 		select {
 		case got := <-signals:
 			if got == syscall.SIGTERM {
-				_ = cmd.Process.Signal(got) // ended meanwhile: nothing to pass on
+				_ = cmd.Process.Signal(got) // it may have exited
 			}
 		case err := <-ended:
 			return exitCode(err, stderr)

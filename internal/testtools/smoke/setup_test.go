@@ -12,6 +12,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
@@ -25,6 +26,9 @@ import (
 
 func TestMain(m *testing.M) { dbtest.Main(m) }
 
+// building keeps two tests from compiling the same packages at once. The second then only links.
+var building sync.Mutex
+
 // build compiles countersign into a new directory, which Postgres can enter.
 func build(t *testing.T) (dir, binary string) {
 	t.Helper()
@@ -32,6 +36,8 @@ func build(t *testing.T) (dir, binary string) {
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	binary = filepath.Join(dir, "countersign")
+	building.Lock()
+	defer building.Unlock()
 	require.NoError(t, harness.Build(t.Context(), "", binary))
 	return dir, binary
 }

@@ -11,18 +11,18 @@ import (
 	"countersign/db"
 )
 
-const emptyingLimit = 30 * time.Second
+const resetTimeout = 30 * time.Second
 
-// empty makes the database as it was when it was new, and its connections as well. It fails where more was changed than
-// rows, and then the database is of no more use.
-func (l *lent) empty(asNew string) error {
-	ctx, cancel := context.WithTimeout(context.Background(), emptyingLimit)
+// reset returns the database and its connections to their initial state. It fails if the schema was changed, and the
+// database must then be dropped.
+func (l *reusable) reset(fingerprint string) error {
+	ctx, cancel := context.WithTimeout(context.Background(), resetTimeout)
 	defer cancel()
 	if l.pool.Stat().AcquireCount() != l.acquired {
 		return errors.New("a test that has ended still uses it")
 	}
 	conns := l.pool.AcquireAllIdle(ctx)
-	defer func() { // all of them, wherever it ends
+	defer func() {
 		for _, conn := range conns {
 			conn.Release()
 		}
@@ -33,30 +33,30 @@ func (l *lent) empty(asNew string) error {
 	pids, begin := make([]string, 0, len(conns)), l.pool.Config().AfterConnect
 	for _, conn := range conns {
 		pids = append(pids, strconv.FormatUint(uint64(conn.Conn().PgConn().PID()), 10))
-		_, err := conn.Conn().PgConn().Exec(ctx, forget).ReadAll()
+		_, err := conn.Conn().PgConn().Exec(ctx, resetSession).ReadAll()
 		if err == nil {
-			err = begin(ctx, conn.Conn()) // with its bounds, which are settings as well
+			err = begin(ctx, conn.Conn()) // restores the timeouts, which RESET ALL cleared
 		}
 		if err != nil {
-			return fmt.Errorf("tidy a connection: %w", err)
+			return fmt.Errorf("reset a connection: %w", err)
 		}
 	}
-	results, err := conns[0].Conn().PgConn().Exec(ctx, strings.Replace(emptying, "OURS", strings.Join(pids, ","), 1)+look+`; COMMIT`).ReadAll()
+	results, err := conns[0].Conn().PgConn().Exec(ctx, strings.Replace(deleteRows, "OURS", strings.Join(pids, ","), 1)+fingerprintQuery+`; COMMIT`).ReadAll()
 	if err != nil {
 		return err
 	}
-	if string(results[len(results)-2].Rows[0][0]) != asNew {
+	if string(results[len(results)-2].Rows[0][0]) != fingerprint {
 		return errors.New("its schema was changed")
 	}
 	return nil
 }
 
-// forget is what a session may have of a test.
-const forget = `RESET SESSION AUTHORIZATION; SET ROLE ` + db.AppRole + `; RESET ALL; UNLISTEN *; SELECT pg_advisory_unlock_all()`
+// resetSession clears what a test may have left in a session.
+const resetSession = `RESET SESSION AUTHORIZATION; SET ROLE ` + db.AppRole + `; RESET ALL; UNLISTEN *; SELECT pg_advisory_unlock_all()`
 
-// emptying ends other sessions and deletes every row that the migrations have not made. Triggers, which refuse that, are
-// off for as long. Truncating would cost more than a new database.
-const emptying = `BEGIN; SET LOCAL ROLE NONE; SET LOCAL enable_seqscan = on; SET LOCAL session_replication_role = replica;
+// deleteRows ends other sessions and deletes every row that the migrations did not create. It disables the triggers
+// that would refuse this. TRUNCATE would cost more than a new database.
+const deleteRows = `BEGIN; SET LOCAL ROLE NONE; SET LOCAL enable_seqscan = on; SET LOCAL session_replication_role = replica;
 	SELECT count(pg_terminate_backend(pid, 10000)) FROM pg_stat_activity WHERE datname = current_database() AND pid NOT IN (OURS);
 	DO $$
 	DECLARE
@@ -68,15 +68,14 @@ const emptying = `BEGIN; SET LOCAL ROLE NONE; SET LOCAL enable_seqscan = on; SET
 			bytes := bytes + pg_relation_size(t);
 			EXECUTE format('DELETE FROM %s', t);
 		END LOOP;
-		IF bytes > 4 << 20 THEN -- its dead rows are in the way
+		IF bytes > 4 << 20 THEN -- dead rows would slow later tests
 			RAISE 'it has become too large';
 		END IF;
 		PERFORM setval(seqrelid, seqstart, false) FROM pg_sequence;
 	END $$;`
 
-// look tells one schema from another: of each catalog the number of rows and the transaction that wrote the youngest. It
-// ends without a semicolon.
-var look = func() string {
+// fingerprintQuery detects a changed schema by each catalog's row count and newest transaction. It has no final semicolon.
+var fingerprintQuery = func() string {
 	var parts []string
 	for _, table := range []string{
 		"pg_class", "pg_attribute", "pg_attrdef", "pg_constraint", "pg_index", "pg_trigger", "pg_proc", "pg_type", "pg_namespace", "pg_rewrite",

@@ -21,34 +21,34 @@ import (
 	"countersign/migrations"
 )
 
-// login is as whom tests connect: a superuser. Its password is its name.
+// login is the superuser that tests connect as. Its password is its name.
 const login = "countersign_test"
 
-// maker makes and drops databases, by few connections that are kept for the whole run.
-type maker struct {
-	cluster  *url.URL
-	pool     *pgxpool.Pool
-	template string
-	copying  string // how Postgres is to copy it
-	asNew    string // what look says of it
+// factory creates and drops databases. It keeps its few connections for the whole run.
+type factory struct {
+	cluster     *url.URL
+	pool        *pgxpool.Pool
+	template    string
+	strategy    string // the STRATEGY clause of CREATE DATABASE
+	fingerprint string // the result of fingerprintQuery for a new database
 }
 
-var made struct {
-	once  sync.Once
-	maker *maker
-	err   error
+var global struct {
+	once    sync.Once
+	factory *factory
+	err     error
 }
 
-func theMaker(tb testing.TB) *maker {
+func sharedFactory(tb testing.TB) *factory {
 	tb.Helper()
 	dsn := ClusterURL(tb)
-	// Not the test's context: the next one makes databases as well.
-	made.once.Do(func() { made.maker, made.err = newMaker(context.Background(), dsn) })
-	require.NoError(tb, made.err, "prepare databases for tests")
-	return made.maker
+	// Not the test's context, because later tests use the factory too.
+	global.once.Do(func() { global.factory, global.err = newFactory(context.Background(), dsn) })
+	require.NoError(tb, global.err, "prepare databases for tests")
+	return global.factory
 }
 
-func newMaker(ctx context.Context, dsn string) (*maker, error) {
+func newFactory(ctx context.Context, dsn string) (*factory, error) {
 	cluster, err := url.Parse(dsn)
 	if err != nil {
 		return nil, fmt.Errorf("parse the cluster's URL: %w", err)
@@ -58,7 +58,7 @@ func newMaker(ctx context.Context, dsn string) (*maker, error) {
 		return nil, fmt.Errorf("parse the cluster's URL: %w", err)
 	}
 	config.MaxConns = 2
-	m := &maker{cluster: cluster}
+	m := &factory{cluster: cluster}
 	if m.pool, err = pgxpool.NewWithConfig(ctx, config); err != nil {
 		return nil, fmt.Errorf("connect to the cluster: %w", err)
 	}
@@ -69,38 +69,38 @@ func newMaker(ctx context.Context, dsn string) (*maker, error) {
 	return m, nil
 }
 
-// prepare makes the login and the template, unless another package's tests have done so.
-func (m *maker) prepare(ctx context.Context) error {
-	steps, err := stepsHash()
+// prepare creates the login and the template, unless another package's tests have done so.
+func (m *factory) prepare(ctx context.Context) error {
+	steps, err := migrationsHash()
 	if err != nil {
 		return fmt.Errorf("read the migrations: %w", err)
 	}
 	m.template = "test_template_" + steps
 	return m.pool.AcquireFunc(ctx, func(conn *pgxpool.Conn) error {
 		if _, err := conn.Exec(ctx, `SELECT pg_advisory_lock(hashtext('countersign tests'))`); err != nil {
-			return fmt.Errorf("wait for whoever makes the template: %w", err)
+			return fmt.Errorf("lock the template: %w", err)
 		}
 		defer conn.Exec(ctx, `SELECT pg_advisory_unlock_all()`) //nolint:errcheck // a lost connection has no locks
-		// Copying the files costs a third of copying by way of the log, where a checkpoint costs nothing.
+		// file_copy costs a third of wal_log when checkpoints are free, as they are without fsync.
 		if err := conn.QueryRow(ctx, `SELECT CASE WHEN current_setting('fsync') = 'off' AND
-			current_setting('server_version_num')::int >= 150000 THEN 'STRATEGY file_copy' ELSE '' END`).Scan(&m.copying); err != nil {
-			return fmt.Errorf("look at the cluster: %w", err)
+			current_setting('server_version_num')::int >= 150000 THEN 'STRATEGY file_copy' ELSE '' END`).Scan(&m.strategy); err != nil {
+			return fmt.Errorf("read the settings of the cluster: %w", err)
 		}
 		if err := m.ensureTemplate(ctx, conn); err != nil {
 			return err
 		}
-		return conn.QueryRow(ctx, `SELECT shobj_description(oid, 'pg_database') FROM pg_database WHERE datname = $1`, m.template).Scan(&m.asNew)
+		return conn.QueryRow(ctx, `SELECT shobj_description(oid, 'pg_database') FROM pg_database WHERE datname = $1`, m.template).Scan(&m.fingerprint)
 	})
 }
 
-func (m *maker) ensureTemplate(ctx context.Context, conn *pgxpool.Conn) error {
-	var there bool
-	if err := conn.QueryRow(ctx, `SELECT EXISTS (SELECT FROM pg_database WHERE datname = $1 AND datistemplate)`, m.template).Scan(&there); err != nil || there {
+func (m *factory) ensureTemplate(ctx context.Context, conn *pgxpool.Conn) error {
+	var exists bool
+	if err := conn.QueryRow(ctx, `SELECT EXISTS (SELECT FROM pg_database WHERE datname = $1 AND datistemplate)`, m.template).Scan(&exists); err != nil || exists {
 		return err
 	}
 	for _, sql := range []string{
 		`DO $$ BEGIN CREATE ROLE ` + login + ` SUPERUSER LOGIN PASSWORD '` + login + `'; EXCEPTION WHEN duplicate_object THEN END $$`,
-		`DROP DATABASE IF EXISTS ` + m.template, // somebody was interrupted
+		`DROP DATABASE IF EXISTS ` + m.template, // left by an interrupted run
 		`CREATE DATABASE ` + m.template + ` OWNER ` + login,
 	} {
 		if _, err := conn.Exec(ctx, sql); err != nil {
@@ -110,11 +110,11 @@ func (m *maker) ensureTemplate(ctx context.Context, conn *pgxpool.Conn) error {
 	if _, _, err := db.Migrate(ctx, m.url(m.template)); err != nil {
 		return fmt.Errorf("migrate the template: %w", err)
 	}
-	asNew, err := lookAt(ctx, m.url(m.template))
+	fingerprint, err := readFingerprint(ctx, m.url(m.template))
 	if err != nil {
-		return fmt.Errorf("look at the template: %w", err)
+		return fmt.Errorf("fingerprint the template: %w", err)
 	}
-	for _, sql := range []string{`COMMENT ON DATABASE ` + m.template + ` IS '` + asNew + `'`, `ALTER DATABASE ` + m.template + ` IS_TEMPLATE true`} {
+	for _, sql := range []string{`COMMENT ON DATABASE ` + m.template + ` IS '` + fingerprint + `'`, `ALTER DATABASE ` + m.template + ` IS_TEMPLATE true`} {
 		if _, err := conn.Exec(ctx, sql); err != nil {
 			return fmt.Errorf("finish the template: %w", err)
 		}
@@ -122,17 +122,17 @@ func (m *maker) ensureTemplate(ctx context.Context, conn *pgxpool.Conn) error {
 	return nil
 }
 
-func lookAt(ctx context.Context, dsn string) (seen string, err error) {
+func readFingerprint(ctx context.Context, dsn string) (value string, err error) {
 	conn, err := pgx.Connect(ctx, dsn)
 	if err != nil {
 		return "", err
 	}
 	defer func() { err = errors.Join(err, conn.Close(ctx)) }()
-	return seen, conn.QueryRow(ctx, look).Scan(&seen)
+	return value, conn.QueryRow(ctx, fingerprintQuery).Scan(&value)
 }
 
-// stepsHash covers every step, so that an edited migration makes a new template.
-func stepsHash() (string, error) {
+// migrationsHash covers every migration, so that an edit creates a new template.
+func migrationsHash() (string, error) {
 	h := sha256.New()
 	err := fs.WalkDir(migrations.FS, ".", func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
@@ -145,27 +145,27 @@ func stepsHash() (string, error) {
 	return hex.EncodeToString(h.Sum(nil)[:8]), err
 }
 
-func (m *maker) url(name string) string {
+func (m *factory) url(name string) string {
 	u := *m.cluster
 	u.User, u.Path = url.UserPassword(login, login), "/"+name
 	return u.String()
 }
 
-// clone makes a database of a template, or an empty one of none.
-func (m *maker) clone(ctx context.Context, template string) (string, error) {
+// clone creates a database from a template, or an empty one if template is "".
+func (m *factory) clone(ctx context.Context, template string) (string, error) {
 	name := "test_" + strings.ToLower(rand.Text())
 	sql := `CREATE DATABASE ` + name + ` OWNER ` + login
 	if template != "" {
-		sql += ` TEMPLATE ` + template + ` ` + m.copying
+		sql += ` TEMPLATE ` + template + ` ` + m.strategy
 	}
 	if _, err := m.pool.Exec(ctx, sql); err != nil {
-		return "", fmt.Errorf("make a database: %w", err)
+		return "", fmt.Errorf("create a database: %w", err)
 	}
 	return m.url(name), nil
 }
 
-// drop drops a database, whoever is connected to it.
-func (m *maker) drop(ctx context.Context, dsn string) error {
+// drop drops a database and ends its sessions.
+func (m *factory) drop(ctx context.Context, dsn string) error {
 	u, err := url.Parse(dsn)
 	if err != nil {
 		return fmt.Errorf("parse the database's URL: %w", err)

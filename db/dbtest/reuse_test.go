@@ -12,8 +12,8 @@ import (
 	"countersign/db/dbtest"
 )
 
-// What a test may have left: whoever has the database next must not see it.
-func TestADatabaseIsLentAgainAsIfItWereNew(t *testing.T) { //nolint:tparallel // one test after the other, which is what it is about
+// A test must not see anything that the previous one left.
+func TestReusedDatabaseIsLikeNew(t *testing.T) { //nolint:tparallel // the subtests must run in order
 	t.Parallel()
 	var (
 		before string
@@ -21,13 +21,13 @@ func TestADatabaseIsLentAgainAsIfItWereNew(t *testing.T) { //nolint:tparallel //
 	)
 	for _, test := range []struct { //nolint:paralleltest // as above
 		left, sql string
-		again     bool // it is lent to the next test
+		again     bool // the next test reuses it
 	}{
-		{left: "an event that nobody may delete", again: true},
+		{left: "an undeletable event", again: true},
 		{left: "a session", sql: `SET statement_timeout = 1234; SELECT pg_advisory_lock(1); LISTEN x; SET ROLE NONE`, again: true},
 		{left: "a table", sql: `SET ROLE NONE; CREATE TABLE left_over ()`},
-		{left: "a right", sql: `SET ROLE NONE; GRANT DELETE ON audit_events TO countersign_app`},
-		{left: "a schema that is said to be another", sql: `SET ROLE NONE; UPDATE schema_migrations SET version = 1`},
+		{left: "a privilege", sql: `SET ROLE NONE; GRANT DELETE ON audit_events TO countersign_app`},
+		{left: "another schema version", sql: `SET ROLE NONE; UPDATE schema_migrations SET version = 1`},
 		{left: "nothing", again: true},
 	} {
 		t.Run(test.left, func(t *testing.T) {
@@ -44,11 +44,11 @@ func TestADatabaseIsLentAgainAsIfItWereNew(t *testing.T) { //nolint:tparallel //
 	}
 }
 
-// A test may have ended connections that its pool takes for good ones: the others must not be waited for.
-func TestADatabaseWhoseConnectionsWereEndedIsGivenUp(t *testing.T) { //nolint:tparallel // one test after the other, which is what it is about
+// A test may end connections without its pool noticing. The reset must not wait for the others.
+func TestDatabaseWithEndedConnectionsIsNotReused(t *testing.T) { //nolint:tparallel // the subtests must run in order
 	t.Parallel()
 	var before string
-	t.Run("somebody ends one of three connections", func(t *testing.T) { //nolint:paralleltest // as above
+	t.Run("a test ends one of three connections", func(t *testing.T) { //nolint:paralleltest // as above
 		before = dbtest.Database(t)
 		pool := dbtest.PoolOf(t, before)
 		conns := make([]*pgxpool.Conn, 3)
@@ -80,5 +80,5 @@ func requireAsNew(t *testing.T, pool *pgxpool.Pool) {
 	require.Equal(t, db.AppRole, role)
 	require.Zero(t, locks, "locks")
 	require.Zero(t, events, "events")
-	require.Zero(t, number, "numbers that were given to events")
+	require.Zero(t, number, "the sequence of events")
 }
