@@ -26,8 +26,9 @@ dev: postgres ## Run the service with a database, a Slack emulator and a demo AP
 	@go build -o bin/countersign ./cmd/countersign # go run reports Ctrl-C as a failure
 	@bin/countersign dev $(ARGS)
 
+# Many tests wait for timers or Postgres, so more of them run at once than there are processors.
 test: postgres ## Run the tests; needs only Go and Postgres
-	@$(GO_TEST) -timeout 15m -skip '$(LONG)' $(ARGS) $(PKGS)
+	@$(GO_TEST) -p $$(($$(getconf _NPROCESSORS_ONLN) + 1)) -parallel 4 -timeout 15m -skip '$(LONG)' $(ARGS) $(PKGS)
 
 test-long: postgres ## Run the slow tests, and those with a browser or Node.js
 	@scripts/ensure-chromium
@@ -77,7 +78,7 @@ crash: postgres ## Inject faults under load, CYCLES=100 times
 
 tamper: postgres ## Check that changes to the audit log are detected, N=1000 times
 	TAMPER=$(or $(N),1000) go test -vet=off -timeout 600m -count 1 -v -run TestTampering ./audit
-	TAMPER=1 go test -vet=off -timeout 60m -count 1 -v -run TestTampering ./db
+	TAMPER=1 go test -vet=off -timeout 60m -count 1 -v -run 'TestTampering|TestE2ETampering' ./db
 
 upgrade: postgres ## Rehearse a rolling upgrade under load, FROM=a git revision
 	@$(CRASH) -measure upgrade -from '$(FROM)' $(ARGS)

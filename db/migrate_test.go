@@ -134,7 +134,7 @@ func TestMigratingTwiceChangesNothing(t *testing.T) {
 }
 
 // None may take the mark of a step that another one is about for a failure.
-func TestMigratorsAtTheSameTimeAllSucceed(t *testing.T) {
+func TestE2EConcurrentMigratorsAllSucceed(t *testing.T) {
 	t.Parallel()
 	url := dbtest.Empty(t)
 	const migrators = 8

@@ -68,7 +68,7 @@ func beginOn(ctx context.Context, s *db.Store, id string) error {
 }
 
 // T1: whoever owns the database changes any one column of a ticket, at any step of its way.
-func TestACallIsNotMadeWhenAnyColumnOfItsTicketWasChanged(t *testing.T) {
+func TestE2ECallIsNotSentIfAnyTicketColumnWasChanged(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	super := superuser(t, f.url)

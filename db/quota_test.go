@@ -233,7 +233,7 @@ func traced(t *testing.T, url string) (*db.Store, *statements) {
 	return dbtest.Store(t, pool, &dbtest.Outbox{}), seen
 }
 
-func TestASubmitFarFromItsQuotaCostsNoStatementMore(t *testing.T) {
+func TestE2ESubmitFarFromItsQuotaNeedsNoExtraStatement(t *testing.T) {
 	t.Parallel()
 	const submits = 200
 	store, seen := traced(t, dbtest.Database(t))

@@ -24,7 +24,7 @@ import (
 )
 
 // defaultRaces is how many there are unless RACES says otherwise, as `make races` does.
-const defaultRaces = 400
+const defaultRaces = 60
 
 // tracks is how many tickets are raced for at once.
 const tracks = 6

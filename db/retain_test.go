@@ -375,9 +375,9 @@ func TestRetentionRefusesDuringARestoreStop(t *testing.T) {
 	require.Empty(t, rowsOf(t, super, `SELECT * FROM retentions`))
 }
 
-// TestRetentionEventsStayBoundedForScatteredTickets has a month whose every event stands alone in the log, as where each
+// TestE2ERetentionEventsStayBoundedForScatteredTickets has a month whose every event stands alone in the log, as where each
 // answer is read under a rule that calls it sensitive. One event that named all of their places could not be read back, and stop the log for ever.
-func TestRetentionEventsStayBoundedForScatteredTickets(t *testing.T) {
+func TestE2ERetentionEventsStayBoundedForScatteredTickets(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	f.of(t, retired.AddDate(0, -1, 0), "Cancel", "DeliveryFailed", "Delivered")

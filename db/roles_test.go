@@ -97,9 +97,9 @@ const ownedByLogins = `SELECT * FROM (
 	UNION ALL SELECT nspname, nspowner FROM pg_namespace WHERE nspname = 'audit'
 ) x JOIN pg_roles r ON r.oid = owner WHERE rolcanlogin OR rolsuper`
 
-// TestMigrationNeedsOnlyTheDocumentedPrivileges migrates as a login that is no superuser, on a server that has none of the roles yet: from
+// TestE2EMigrationNeedsOnlyTheDocumentedPrivileges migrates as a login that is no superuser, on a server that has none of the roles yet: from
 // Postgres 16 on it makes a difference who has made them.
-func TestMigrationNeedsOnlyTheDocumentedPrivileges(t *testing.T) {
+func TestE2EMigrationNeedsOnlyTheDocumentedPrivileges(t *testing.T) {
 	t.Parallel()
 	cluster, err := dbtest.StartCluster(t.Context(), slog.New(slog.DiscardHandler))
 	require.NoError(t, err)

@@ -14,9 +14,9 @@ import (
 	"countersign/db/dbtest"
 )
 
-// TestStandbyServesOnlyReadsThatMayBeStale stops a real standby at a moment, and so sees who answers: what
+// TestE2EStandbyServesOnlyReadsThatMayBeStale stops a real standby at a moment, and so sees who answers: what
 // happens afterwards is known to the primary alone.
-func TestStandbyServesOnlyReadsThatMayBeStale(t *testing.T) {
+func TestE2EStandbyServesOnlyReadsThatMayBeStale(t *testing.T) {
 	t.Parallel()
 	url, standby := followed(t)
 	patient, impatient := onStandby(t, url, standby, time.Hour), onStandby(t, url, standby, time.Second)

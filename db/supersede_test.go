@@ -151,9 +151,9 @@ func TestOneOfConcurrentSupersedesWins(t *testing.T) {
 	}
 }
 
-// TestSupersedesDoNotDeadlock has submits that supersede, group commits with the same keys
+// TestE2ESupersedesDoNotDeadlock has submits that supersede, group commits with the same keys
 // and votes meet on few tickets, and asks Postgres whether any two waited for each other.
-func TestSupersedesDoNotDeadlock(t *testing.T) {
+func TestE2ESupersedesDoNotDeadlock(t *testing.T) {
 	t.Parallel()
 	url := dbtest.Database(t)
 	pools := []*pgxpool.Pool{dbtest.PoolOf(t, url), dbtest.PoolOf(t, url)}

@@ -132,8 +132,8 @@ func TestUnstartedListsWhatIsReadyAndHasNoJob(t *testing.T) {
 	require.Len(t, got, 2)
 }
 
-// TestALostJobIsFoundHoweverManyCallsWait has as many calls waiting as come together in minutes while all calls are halted.
-func TestALostJobIsFoundHoweverManyCallsWait(t *testing.T) {
+// TestE2ELostJobIsFoundAmongManyWaitingCalls has as many calls waiting as come together in minutes while all calls are halted.
+func TestE2ELostJobIsFoundAmongManyWaitingCalls(t *testing.T) {
 	t.Parallel()
 	f := fixture{url: dbtest.Fresh(t), outbox: &dbtest.Outbox{}}
 	f.store = dbtest.Store(t, dbtest.PoolOf(t, f.url), f.outbox)

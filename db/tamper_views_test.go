@@ -227,9 +227,9 @@ func TestTamperingWithViewDefinitions(t *testing.T) {
 	requireFinding(t, w.verify(t, db.Selection{}), `the column "added" is not backed by signed events`, "a new column")
 }
 
-// TestTamperingWithEveryColumnBehindAView edits each column that a view reads, one row at a time with TAMPER set and
+// TestE2ETamperingWithEveryColumnBehindAView edits each column that a view reads, one row at a time with TAMPER set and
 // otherwise all rows at once. Every edit that changes a view must be found.
-func TestTamperingWithEveryColumnBehindAView(t *testing.T) {
+func TestE2ETamperingWithEveryColumnBehindAView(t *testing.T) {
 	t.Parallel()
 	w := newTamperWorld(t)
 	for _, id := range queryTexts(t, w.conn, `SELECT message_id FROM deliveries WHERE attempts = 0`) { // the first attempt signs the message ID

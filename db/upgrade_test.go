@@ -135,7 +135,7 @@ func pastLives(t *testing.T, at time.Time) map[string]pastLife {
 	}
 }
 
-func TestTicketsFromAnOlderSchemaContinue(t *testing.T) {
+func TestE2ETicketsFromAnOlderSchemaContinue(t *testing.T) {
 	t.Parallel()
 	url := dbtest.Empty(t)
 	migrateTo(t, url, before, 0, before)
@@ -193,9 +193,9 @@ func decideOnce(x approvals.Ticket, now time.Time) (approvals.Transition, error)
 	return x.Decide(person("ana"), approvals.Decision{Person: "ana", Verdict: approvals.Approve, Digest: x.Digest}, directory, now)
 }
 
-// TestAnUpgradeThatStopsHalfwayIsTakenUpAgain stops step 013 in each of its parts that read
+// TestE2EInterruptedUpgradeResumes stops step 013 in each of its parts that read
 // the tables, by a row that cannot be.
-func TestAnUpgradeThatStopsHalfwayIsTakenUpAgain(t *testing.T) {
+func TestE2EInterruptedUpgradeResumes(t *testing.T) {
 	t.Parallel()
 	const months = `audit_events_\d` // those that a running install has depend on when it got them
 	fresh := without(schemaOf(t, dbtest.Database(t)), months)

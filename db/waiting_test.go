@@ -74,8 +74,8 @@ func TestEndpointsThatFailAreWokenAFewAtATime(t *testing.T) {
 	}
 }
 
-// TestBacklogOfOneReceiverDelaysNoOther has a receiver that was away for days while others are sent their callbacks.
-func TestBacklogOfOneReceiverDelaysNoOther(t *testing.T) {
+// TestE2EBacklogOfOneReceiverDelaysNoOther has a receiver that was away for days while others are sent their callbacks.
+func TestE2EBacklogOfOneReceiverDelaysNoOther(t *testing.T) {
 	t.Parallel()
 	f := fixture{url: dbtest.Fresh(t), outbox: &dbtest.Outbox{}}
 	f.store = dbtest.Store(t, dbtest.PoolOf(t, f.url), f.outbox)

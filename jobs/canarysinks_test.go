@@ -227,7 +227,7 @@ func (c *canaryWorld) submits(upstream, method, path string) approvals.Ticket {
 	return x
 }
 
-func TestSecretsAppearInNoOutput(t *testing.T) {
+func TestE2ESecretsAppearInNoOutput(t *testing.T) {
 	t.Parallel()
 	c := setupCanaries(t)
 	states := make(map[string]approvals.State)

@@ -192,7 +192,7 @@ func TestHangingEndpointBlocksOnlyItsOwnSlots(t *testing.T) {
 	require.Len(t, hung.requests(), len(stuck))
 }
 
-func TestTwoProcessesMakeEveryAttemptOnce(t *testing.T) {
+func TestE2ETwoProcessesMakeEveryAttemptOnce(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.run(sweeping)

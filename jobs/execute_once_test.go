@@ -46,7 +46,7 @@ func (w *world) second(change ...func(*jobs.Config)) {
 	}}, change...)...)
 }
 
-func TestTwoProcessesMakeEachOfAHundredCallsOnce(t *testing.T) {
+func TestE2ETwoProcessesSendEachOfAHundredCallsOnce(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.run()

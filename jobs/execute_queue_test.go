@@ -372,7 +372,7 @@ func (w *world) counted() (*pgxpool.Pool, *statements) {
 	return pool, asked
 }
 
-func TestQueuedCallsDoNotPoll(t *testing.T) {
+func TestE2EQueuedCallsDoNotPoll(t *testing.T) {
 	t.Parallel()
 	w := setup(t, bounded("concurrency: 1"))
 	slow := gather(w.upstream)

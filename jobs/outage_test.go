@@ -161,7 +161,7 @@ func TestLostCommitStillSendsOnceAndRecordsTheOutcome(t *testing.T) {
 	}
 }
 
-func TestOneCallPerTicketWhileEverySessionIsTerminatedAgainAndAgain(t *testing.T) {
+func TestE2EOneCallPerTicketWhileSessionsAreTerminated(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	pool := dbtest.PoolOf(t, w.url)

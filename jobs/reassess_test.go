@@ -105,7 +105,7 @@ func TestTicketsThatNeedNothingAreNotWritten(t *testing.T) {
 }
 
 // There are more open tickets than fit on one page, and two processes.
-func TestTwoProcessesReassessEveryPageOnce(t *testing.T) {
+func TestE2ETwoProcessesReassessEveryPageOnce(t *testing.T) {
 	t.Parallel()
 	w := setup(t, quorumOfTwo)
 	var ids []string
@@ -142,7 +142,7 @@ func TestOneProcessReassessesAtATime(t *testing.T) {
 
 // Ana's delegate is away too, so chen acts for her. When the delegate returns, chen no longer does, and bo is not in
 // the roster. The first pass finds no ticket.
-func TestEndOfAnAbsenceTriggersAReassessment(t *testing.T) {
+func TestE2EEndOfAnAbsenceTriggersAReassessment(t *testing.T) {
 	t.Parallel()
 	for name, off := range offClocks() {
 		t.Run(name, func(t *testing.T) {

@@ -22,7 +22,7 @@ func rotated(t *testing.T) *envelope.Box {
 	return box
 }
 
-func TestRotationReencryptsAllTicketKeys(t *testing.T) {
+func TestE2ERotationReencryptsAllTicketKeys(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	require.NoError(t, w.store.CheckKeys(t.Context()), "the start")

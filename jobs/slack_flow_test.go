@@ -177,7 +177,7 @@ func TestEscalationSendsDirectMessagesIfTheStageDid(t *testing.T) {
 	w.requireWhole(id)
 }
 
-func TestRemindersMissedInASlackOutageAreSkipped(t *testing.T) {
+func TestE2ERemindersMissedInASlackOutageAreSkipped(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t), newWorkspace(t)
 	space.SetOutage(true)

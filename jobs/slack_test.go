@@ -239,7 +239,7 @@ func TestCardIsPostedWhenSlackIsBack(t *testing.T) {
 	w.requireWhole(id)
 }
 
-func TestUndeliverableCardIsRetriedAtTheNextEvent(t *testing.T) {
+func TestE2EUndeliverableCardIsRetriedAtTheNextEvent(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t), newWorkspace(t)
 	// Neither in the channel nor to ana, bo and chen.

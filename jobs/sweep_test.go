@@ -211,7 +211,7 @@ func TestDatabaseClockJumpKeepsLiveClaims(t *testing.T) {
 }
 
 // The clock always jumps at the worst moment: after the worker's heartbeat, and unnoticed by the sweeper's.
-func TestWorkerWithHeartbeatsKeepsItsClaim(t *testing.T) {
+func TestE2EWorkerWithHeartbeatsKeepsItsClaim(t *testing.T) {
 	t.Parallel()
 	for name, jump := range map[string]string{"ahead": "1 hour", "back": "-1 hour"} {
 		t.Run(name, func(t *testing.T) {
@@ -290,7 +290,7 @@ func TestRunningJobsOfDeadWorkersAreGivenToOthers(t *testing.T) {
 	}
 }
 
-func TestTwoSweepersAtOnceDoEverythingOnce(t *testing.T) {
+func TestE2ETwoSweepersDoEverythingOnce(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	short := func(p *approvals.Plan) { p.ExpiresIn = 200 * time.Millisecond }

@@ -40,7 +40,7 @@ func TestCallEditedInTheDatabaseIsNotSent(t *testing.T) {
 }
 
 // The database, its backups and the logs reveal nothing of requests or responses.
-func TestCallDataIsEncryptedInTheDatabase(t *testing.T) {
+func TestE2ECallDataIsEncryptedInTheDatabase(t *testing.T) {
 	t.Parallel()
 	w := setup(t, func(s *shape) { s.headers = "x-tenant" })
 	w.run()

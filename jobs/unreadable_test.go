@@ -53,7 +53,7 @@ func TestPagesOfUnreadableTicketsAreSkipped(t *testing.T) {
 	w.await(other, "stalled", stalled)
 }
 
-func TestUnreadableTicketsDoNotBlockTimers(t *testing.T) {
+func TestE2EUnreadableTicketsDoNotBlockTimers(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	var ids []string
@@ -68,7 +68,7 @@ func TestUnreadableTicketsDoNotBlockTimers(t *testing.T) {
 }
 
 // The edited rows make the domain panic. The loops must continue with the other tickets.
-func TestEditedTicketDoesNotAffectOthers(t *testing.T) {
+func TestE2EEditedTicketDoesNotAffectOthers(t *testing.T) {
 	t.Parallel()
 	w := setup(t, quorumOfTwo)
 	soon := func(p *approvals.Plan) {

@@ -82,7 +82,7 @@ func TestE2EFreshStartsOverUnlessDevIsRunning(t *testing.T) {
 	require.NotContains(t, over.stderr.String(), "not signed", "its log is another one, not the old one gone back in time")
 }
 
-func TestDevRestartPrintsOnlyNewEvents(t *testing.T) {
+func TestE2EDevRestartPrintsOnlyNewEvents(t *testing.T) {
 	t.Parallel()
 	dir := openDir(t)
 	start := func() (*running, map[string]string) {

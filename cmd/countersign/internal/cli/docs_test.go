@@ -110,7 +110,7 @@ func TestE2EExamplesOfTheDocumentationWork(t *testing.T) {
 
 // What the page for operators says of backups can be typed in, and what is restored holds all that
 // must be true.
-func TestABackupIsMadeAndRestoredAsThePageSays(t *testing.T) {
+func TestE2EBackupAndRestoreFollowTheManual(t *testing.T) {
 	t.Parallel()
 	up, calls := recorder(t, http.StatusOK)
 	database := dbtest.Database(t)

@@ -128,7 +128,7 @@ func requireCallback(t *testing.T, callback recorded, id string) {
 	require.Contains(t, string(callback.body), `"type":"ticket.succeeded"`)
 }
 
-func TestProcessesOnOneDatabaseShareTheWork(t *testing.T) {
+func TestE2EProcessesOnOneDatabaseShareTheWork(t *testing.T) {
 	t.Parallel()
 	database := dbtest.Database(t)
 	up, calls := recorder(t, http.StatusOK)
