@@ -69,7 +69,7 @@ var harmless = map[string][]string{
 		"Caller.Limits.Submitting", "Caller.Limits.Executing", "Caller.Limits.Waiting",
 	},
 	"it says how long a client waits, not what is sent":                         {"Upstream.Hold", "Upstream.IdleTimeout"},
-	"it says how a call is submitted, not what is sent":                         {"Upstream.MCP"},
+	"it says how a call is submitted, not what is sent":                         {"Upstream.MCP", "Upstream.MaxBody"},
 	"the credential is the same, whenever it was printed":                       {"Upstream.Credentials.Cache"},
 	"the upstream is told of the approval besides, and gets the same call":      {"Upstream.Receipt"},
 	"it is made of all the others":                                              {"Upstream.Digest"},
@@ -90,6 +90,7 @@ var harmless = map[string][]string{
 		"Rule.Summary", "Rule.Summary.Title", "Rule.Summary.Fields[]", "Rule.Summary.Fields.Label", "Rule.Summary.Fields.Value",
 	},
 	"it matters only to calls that use a standing approval": {"Rule.Grants", "Rule.Grants.MaxDuration", "Rule.Grants.MaxCalls", "Rule.Grants.Same", "Rule.Grants.AtMost", "Rule.Grants.MayDiffer"},
+	"it says when an approved call is sent, not what":       {"Upstream.LateApproval", "Rule.LateApproval"},
 	"it changes only how approvers are asked":               {"Rule.Batch"},
 	"only a ticket has rounds":                              {"Rule.Stages.Round"},
 	"the caller was who it was when it handed in the call": {

@@ -277,6 +277,19 @@ func TestStricterRulesCoverWhatAnOperationIncludes(t *testing.T) {
 	}
 }
 
+func TestAnIncludedOperationNeverWeakensAnotherRule(t *testing.T) {
+	t.Parallel()
+	const batch = "D.BatchWriteItem"
+	puts := "{name: puts, match: {operation: dynamodb:PutItem}, stages: " + stageForBo + "}"
+	for want, later := range map[string]string{
+		"deletes": "{name: deletes, match: {operation: dynamodb:DeleteItem}, action: deny}",
+		"batches": "{name: batches, match: {operation: dynamodb:BatchWriteItem}, stages: [{name: two, need: [{from: [security], approvals: 2}]}]}",
+		"puts":    `{name: allowed, match: {operation: "dynamodb:Batch*"}, action: allow}`,
+	} {
+		require.Equal(t, want, explainWire(starter(t, "aws/dynamodb", "https://tables.internal", puts, later), target(batch, "{}")).Plan.Rule)
+	}
+}
+
 func TestARuleTellsTablesApart(t *testing.T) {
 	t.Parallel()
 	c := starter(t, "aws/dynamodb", "https://tables.internal",
@@ -357,6 +370,8 @@ func TestRedactionAppliesToTitlesAndCanMakeACallUnapprovable(t *testing.T) {
 	denied := explainWire(c, "POST "+deployments+protobufBody+protobufObject(protobufName("web"))).Plan
 	require.Equal(t, approvals.ActionDeny, denied.Action)
 	require.Contains(t, denied.Reason, "no one could approve")
+	waiting := approvals.Ticket{Caller: "bot", CreatedAt: noon, Call: wire("POST " + deployments + protobufBody + protobufObject())}
+	require.Equal(t, approvals.ActionApprove, c.Today(waiting).Action, "a new redaction does not end a ticket")
 }
 
 func TestMoneyUsesStripesUnitsOnAStripeUpstream(t *testing.T) {

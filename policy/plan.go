@@ -121,10 +121,9 @@ func (c *Config) ruleFor(q *cel.Input, path []string) (int, error) {
 	if loose {
 		q.CacheResults() // the same conditions are evaluated more than once
 	}
-	found, err := c.rules.first(q, path, false)
+	found, err := c.rules.first(q, path, false, 0)
 	stricter := func(reading []string) {
-		i, unclear := c.rules.first(q, reading, loose)
-		if i >= 0 && i < found && c.Rules[i].Action != approvals.ActionAllow && !c.liftsDenial(q, i, found) {
+		if i, unclear := c.stricterRule(q, reading, loose, found); i >= 0 {
 			found, err = i, unclear
 		}
 	}
@@ -143,10 +142,23 @@ func (c *Config) ruleFor(q *cel.Input, path []string) (int, error) {
 	return found, err
 }
 
-// liftsDenial reports whether rule i, which fits only an operation that the call includes or could be, would ask about
-// a call that another rule denies.
-func (c *Config) liftsDenial(q *cel.Input, i, other int) bool {
-	return c.Rules[other].Action == approvals.ActionDeny && !c.Rules[i].Match.matchesOperation(&q.Operation, false)
+// stricterRule returns a rule before found that denies a reading of the call or asks about it, or -1. A rule that fits
+// only an operation which the call includes, or could be, never weakens another. So if it asks, a denial after it still
+// counts, and so does a rule that names the operation itself.
+func (c *Config) stricterRule(q *cel.Input, path []string, loose bool, found int) (int, error) {
+	asks := -1
+	for i, err := c.rules.first(q, path, loose, 0); i >= 0 && i < found; i, err = c.rules.first(q, path, loose, i+1) {
+		r, decided := &c.Rules[i], &c.Rules[found]
+		switch {
+		case r.Action == approvals.ActionAllow:
+			return asks, nil
+		case r.Action == approvals.ActionDeny || err != nil || r.Match.matchesOperation(&q.Operation, false):
+			return i, err
+		case asks < 0 && (decided.Action == approvals.ActionAllow || decided.Action == approvals.ActionApprove && len(decided.Match.Operations) == 0):
+			asks = i
+		}
+	}
+	return asks, nil
 }
 
 // fill copies the requirements of rule i into a plan. i is negative if no rule matched.
@@ -265,10 +277,10 @@ func newRuleIndex(rules []ruleDraft) ruleIndex {
 	return x
 }
 
-// first returns the index of the first matching rule, or -1. With an error it returns the rule whose condition failed,
-// which is never a rule that allows. Conditions are evaluated last, and none after the first match. loose applies to
-// rules that do not allow; see [urlpath.Template.Fits].
-func (x ruleIndex) first(q *cel.Input, path []string, loose bool) (int, error) {
+// first returns the index of the first matching rule that is not before from, or -1. With an error it returns the rule
+// whose condition failed, which is never a rule that allows. Conditions are evaluated last, and none after the first
+// match. loose applies to rules that do not allow; see [urlpath.Template.Fits].
+func (x ruleIndex) first(q *cel.Input, path []string, loose bool, from int) (int, error) {
 	named, other := x.named[ruleKey{q.Call.Upstream, q.Call.Method}], x.any[q.Call.Method]
 	for len(named)+len(other) > 0 {
 		var r *route
@@ -276,6 +288,9 @@ func (x ruleIndex) first(q *cel.Input, path []string, loose bool) (int, error) {
 			r, named = &named[0], named[1:]
 		} else {
 			r, other = &other[0], other[1:]
+		}
+		if r.rule < from {
+			continue
 		}
 		if yes, err := r.matches(q, path, loose); yes || err != nil {
 			return r.rule, err
