@@ -39,8 +39,8 @@ rules:
       - {name: security, need: [{from: [security], approvals: 2}]}
 `
 
-// compiled are the fields that loading turns into something else, with what to write in their
-// place: an edit of the field itself would change nothing.
+// compiled lists the fields that loading compiles, each with an edit of the YAML. Changing the field itself would have
+// no effect.
 var compiled = map[string][2]string{
 	"Upstream.Name":       {"billing", "invoices"},
 	"Caller.Name":         {"batch", "another"},
@@ -60,8 +60,8 @@ var compiled = map[string][2]string{
 	},
 }
 
-// harmless are the fields that may change between the approval and the call, by the reason. A
-// new field is in here, or its change has the call refused or people asked again.
+// harmless lists, by reason, the fields that may change between the approval and the call. A change of any other field
+// must refuse the call or need new approvals.
 var harmless = map[string][]string{
 	"it says how much is called at a time, and when, not what": {
 		"Upstream.Concurrency", "Upstream.Rate.N", "Upstream.Rate.Per", "Upstream.Breaker.Failures", "Upstream.Breaker.Within", "Upstream.Breaker.For",
@@ -73,11 +73,11 @@ var harmless = map[string][]string{
 	"the credential is the same, whenever it was printed":                       {"Upstream.Credentials.Cache"},
 	"the upstream is told of the approval besides, and gets the same call":      {"Upstream.Receipt"},
 	"it is made of all the others":                                              {"Upstream.Digest"},
-	"it is judged when a call is handed in":                                     {"Rule.KeyRequired", "Rule.Record"},
+	"it is checked at submit":                                                   {"Rule.KeyRequired", "Rule.Record"},
 	"a ticket keeps what its plan says of its result":                           {"Rule.Sensitive", "Rule.Success[]", "Rule.Success.From", "Rule.Success.To"},
-	"a ticket keeps what its plan says of an approval that stands no more":      {"Rule.OnStale"},
+	"a ticket keeps its plan's handling of stale approvals":                     {"Rule.OnStale"},
 	"people were shown what the plan said, and their decisions are bound to it": {"Rule.Redact"},
-	"it is a word for people":                                                   {"Rule.Name", "Rule.Reason", "Rule.Stages.Name"},
+	"it is only displayed":                                                      {"Rule.Name", "Rule.Reason", "Rule.Stages.Name"},
 	"it says how, where and when people are asked, and they have answered": {
 		"Rule.Confirm", "Rule.BreakGlass.Announce", "Rule.Stages.Channel", "Rule.Stages.Fallback", "Rule.Stages.Direct", "Rule.Stages.RemindEvery",
 		"Rule.Stages.Email", "Rule.Stages.RemindBackoff", "Rule.Stages.RemindMax", "Rule.Stages.Hours[]", "Rule.Stages.Hours.From", "Rule.Stages.Hours.To",
@@ -93,11 +93,11 @@ var harmless = map[string][]string{
 	"it says when an approved call is sent, not what":       {"Upstream.LateApproval", "Rule.LateApproval"},
 	"it changes only how approvers are asked":               {"Rule.Batch"},
 	"only a ticket has rounds":                              {"Rule.Stages.Round"},
-	"the caller was who it was when it handed in the call": {
+	"the caller was authenticated at submit": {
 		"Caller.Keys[]", "Caller.Keys.Name", "Caller.Keys.Hash", "Caller.Keys.Expires", "Caller.Keys.Scopes", "Caller.Keys.Upstreams", "Caller.Keys.Methods",
 		"Caller.Keys.Networks", "Caller.Logins[]", "Caller.Logins.Issuer", "Caller.Logins.Subject", "Caller.Logins.Claims",
 	},
-	"callbacks come after the call, and go by the configuration of then": {
+	"callbacks come after the call, and use the configuration at that time": {
 		"Caller.AlertChannel", "Caller.Origins", "Caller.CallbackSecrets[]", "Caller.CallbackSecrets.Secret", "Caller.CallbackSecrets.Until",
 		"Caller.Endpoints[]", "Caller.Endpoints.Origin", "Caller.Endpoints.Verify", "Caller.Endpoints.Waived", "Caller.Endpoints.Payload", "Caller.Endpoints.Ed25519",
 		"Caller.Endpoints.MessageSignature", "Caller.Endpoints.Schedule", "Caller.Endpoints.Concurrency", "Caller.Endpoints.Rate.N", "Caller.Endpoints.Rate.Per",
@@ -161,7 +161,7 @@ func claimedUnder(t *testing.T, c *Config, votes ...vote) approvals.Ticket {
 	return tr.Ticket
 }
 
-// letThrough reports whether all of the calls would be made now that a configuration is in force.
+// letThrough reports whether every call would be sent under a configuration.
 func letThrough(tickets []approvals.Ticket, c *Config) bool {
 	upstream, _ := c.Upstream("billing")
 	return !slices.ContainsFunc(tickets, func(t approvals.Ticket) bool {
@@ -176,8 +176,8 @@ type leaf struct {
 	at   func(reflect.Value) reflect.Value
 }
 
-// leaves lists all fields below a type. Lists of structs are one themselves, besides the fields
-// of their first item, which is made where there is none.
+// leaves lists all fields below a type. A list of structs is a leaf, and so is each field of its first item, which is
+// created if the list is empty.
 func leaves(typ reflect.Type, path string, at func(reflect.Value) reflect.Value) (out []leaf) {
 	switch {
 	case typ.Kind() == reflect.Struct && strings.HasPrefix(typ.PkgPath(), "countersign/") && typ != reflect.TypeFor[Secret]():
@@ -199,7 +199,7 @@ func leaves(typ reflect.Type, path string, at func(reflect.Value) reflect.Value)
 	case typ.Kind() == reflect.Slice && typ.Elem().Kind() == reflect.Struct && typ.Elem() != reflect.TypeFor[Secret]() && typ.Elem() != reflect.TypeFor[netip.Prefix]():
 		return append([]leaf{{path + "[]", at}}, leaves(typ.Elem(), path, func(v reflect.Value) reflect.Value {
 			list := at(v)
-			fresh := reflect.MakeSlice(typ, max(list.Len(), 1), max(list.Len(), 1)) // nobody else's
+			fresh := reflect.MakeSlice(typ, max(list.Len(), 1), max(list.Len(), 1)) // a copy, so that no other configuration changes
 			reflect.Copy(fresh, list)
 			list.Set(fresh)
 			return list.Index(0)
@@ -268,8 +268,8 @@ func others(t *testing.T, v reflect.Value, path string) (out []reflect.Value) {
 	return out
 }
 
-// T1: between the approval and the call, somebody changes any one field of its upstream, rule or
-// caller. What is sent is then what was approved, or nothing.
+// One field of the upstream, the rule or the caller changes between the approval and the call. The worker must then
+// send what was approved, or nothing.
 func TestEveryConfigChangeIsDetectedBeforeACallOrListedAsHarmless(t *testing.T) {
 	t.Parallel()
 	config := loaded(t, approvedUnder)

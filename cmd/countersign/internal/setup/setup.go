@@ -106,6 +106,9 @@ func (in *installation) chooseUpstream(ctx context.Context) (err error) {
 			in.API.secrets[variable], in.env[variable] = value, value
 		}
 	}
+	if len(in.API.secrets) == 0 && in.API.serviceNeedsAuth() {
+		return errors.New("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Without them, the configuration cannot say which AWS service this host is")
+	}
 	if len(in.API.secrets) == 0 {
 		in.printf("%s is not set, so calls to %s carry no credentials.\n", in.API.variables()[0], in.API.Name)
 	}

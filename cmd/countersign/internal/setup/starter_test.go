@@ -80,4 +80,6 @@ func TestInitFindsTheAWSSigningNameOrAsks(t *testing.T) {
 	in, err = chosen(t, Options{Upstream: "api=http://127.0.0.1:9", Preset: "aws", AWSService: "s3", AWSRegion: "us-east-1"}, "")
 	require.NoError(t, err)
 	require.Contains(t, in.API.YAML(), "service: s3, region: us-east-1")
+	in.Getenv = func(string) string { return "" }
+	require.ErrorContains(t, in.chooseUpstream(t.Context()), "set AWS_ACCESS_KEY_ID")
 }

@@ -74,6 +74,14 @@ func presetFor(u *url.URL) string {
 	return "generic"
 }
 
+// serviceNeedsAuth reports whether only auth.aws can tell the preset which known service the upstream is. The preset
+// otherwise takes it from the host or the name.
+func (u *Upstream) serviceNeedsAuth() bool {
+	address, _ := url.Parse(u.URL) // it was parsed before
+	byHost, _ := preset.ParseAWSHost(address.Hostname())
+	return preset.IsAWSService(u.aws.Service) && u.aws.Service != cmp.Or(byHost.Service, u.Name)
+}
+
 // variables names the environment variables that hold the API's credentials.
 func (u *Upstream) variables() []string {
 	if u.preset == "aws" {
