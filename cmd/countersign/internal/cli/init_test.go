@@ -22,7 +22,7 @@ func namesIn(t *testing.T, dir string) (names []string) {
 func TestInitCanBeRepeatedUntilItSucceeds(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	env := map[string]string{"SLACK_API_URL": socketWorkspace(t).BaseURL() + "/api/", "SHOP_TOKEN": `a"$b`}
+	env := map[string]string{"SLACK_API_URL": socketWorkspace(t).BaseURL() + "/api/", "SHOP_TOKEN": `a"$b-7f3k9q2m8x4w6z1v`}
 	run := func(flags ...string) *running {
 		return command(t, env, append([]string{
 			"init", "--dir", dir, "--upstream", "shop=http://127.0.0.1:9", "--channel", "#billing-approvals", "--approvers", "U02BO,U02CHEN",
