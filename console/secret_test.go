@@ -14,7 +14,7 @@ func TestTheValuesOfASecretAreOnNoPage(t *testing.T) {
 	const secret = `{"metadata":{"name":"db"},"data":{"password":"canary"}}`
 	id := h.submit(t, "/api/v1/namespaces/prod/secrets", secret).ID
 	h.send(t, id)
-	h.answer(t, id, secret)
+	h.respond(t, id, secret)
 	for page, want := range map[string]string{"": "password", "/result": "only the caller can read it"} {
 		got := h.as(t, "ana").get("/console/t/" + id + page).body
 		require.Contains(t, got, want)
