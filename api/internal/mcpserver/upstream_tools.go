@@ -128,9 +128,23 @@ func decodeResult(body []byte, into *mcp.CallToolResult) error {
 		err = boundedjson.Unmarshal(rest, into)
 	}
 	if structured != nil && string(structured) != "null" {
-		into.StructuredContent = structured
+		into.StructuredContent = splitObject(structured)
 	}
 	return err
+}
+
+// splitObject returns an object as a map of its undecoded members, to which a notice can be added. It returns any other
+// value as it is.
+func splitObject(value json.RawMessage) any {
+	var members map[string]json.RawMessage
+	if boundedjson.Unmarshal(value, &members) != nil {
+		return value
+	}
+	out := make(map[string]any, len(members))
+	for name, member := range members {
+		out[name] = member
+	}
+	return out
 }
 
 // cutText replaces text that is too long with an excerpt. Other content comes whole, with the first excerpt.
