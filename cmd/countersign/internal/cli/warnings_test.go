@@ -20,7 +20,7 @@ const prefixWarning = "the prefix is joined to the value without a space"
 
 func TestWarningsAreShownAndStrictMakesThemErrors(t *testing.T) {
 	t.Parallel()
-	config, env := configWithWarning(t), map[string]string{"BILLING_TOKEN": "tok123"}
+	config, env := configWithWarning(t), map[string]string{"BILLING_TOKEN": "tok-7f3k9q2m"}
 	fixture := write(t, "cases.yaml", "cases: [{name: a, call: {caller: bot, upstream: billing, method: GET, path: /a}, expect: {action: allow}}]")
 	for name, c := range map[string]struct {
 		args       []string
@@ -49,7 +49,7 @@ func TestADatabaseURLOfAnotherKindIsRefused(t *testing.T) {
 	config := settings{keyless: true}.file(t)
 	for _, url := range []string{"jdbc:postgresql://127.0.0.1:1/x?password=canary", `"postgres://127.0.0.1:1/canary?sslmode=disable"`} {
 		for _, args := range [][]string{{"serve", "--check", "--config", config}, {"policy", "backtest", config}, {"migrate"}} {
-			r := command(t, map[string]string{"BILLING_TOKEN": "tok123", "DATABASE_URL": url}, args...)
+			r := command(t, map[string]string{"BILLING_TOKEN": "tok-7f3k9q2m", "DATABASE_URL": url}, args...)
 			require.NotZero(t, r.code)
 			require.Contains(t, r.stderr.String(), "not a Postgres URL")
 			require.NotContains(t, r.stderr.String(), "canary")
