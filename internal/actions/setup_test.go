@@ -163,13 +163,15 @@ func moveUpstream(in *installation) { in.configure("https://elsewhere.internal/v
 func (in *installation) submit(body string) string {
 	id, config := approvals.TicketID(uuid.Must(uuid.NewV7())), in.config.Load()
 	call := approvals.Call{Upstream: "billing", Method: http.MethodPost, Path: "/refunds/" + id}
+	// Plan without the body: the policy denies a call that cannot be redacted, but an earlier release accepted it.
+	caller, _ := config.Caller("payroll")
+	plan := config.Plan(caller, "", call, now())
 	if body != "" {
 		call.Body, call.Headers = []byte(body), []approvals.Header{{Name: "Content-Type", Value: "application/json"}}
 	}
-	caller, _ := config.Caller("payroll")
 	_, err := in.store.Submit(in.t.Context(), db.SubmitRequest{
 		Submission: approvals.Submission{ID: id, Caller: "payroll", Call: call},
-		Plan:       config.Plan(caller, "", call, now()), Directory: config.Directory().At(now()),
+		Plan:       plan, Directory: config.Directory().At(now()),
 		Key: db.IdempotencyKey{Route: "POST /v1/tickets", Key: id},
 	})
 	require.NoError(in.t, err)
