@@ -74,9 +74,7 @@ func TestTheReferenceExplainsEveryField(t *testing.T) {
 	require.Contains(t, string(settings), "(../policy/testdata/complete.yaml)", "the page links to the complete example")
 	rules, err := os.ReadFile("../docs/policy.md")
 	require.NoError(t, err)
-	auth, err := os.ReadFile("../docs/upstream-auth.md")
-	require.NoError(t, err)
-	reference := string(auth) + string(settings) + string(rules)
+	reference := string(settings) + string(rules)
 	for _, name := range fieldNames(t) {
 		require.True(t, strings.Contains(reference, "`"+name+"`") || strings.Contains(reference, "."+name+"`"), "%s is not explained", name)
 	}

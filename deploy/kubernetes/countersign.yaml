@@ -7,7 +7,7 @@
 # For metrics, set operations: {listen: "0.0.0.0:9090", token: file:/run/secrets/…} and give Prometheus the token.
 # Terminate TLS at your ingress, and list its addresses in server.trusted_proxies.
 # The file system is read-only, so publish checkpoints to audit.publish.url. Detecting a restored database
-# also needs audit.publish.file on a persistent volume, or a separate signer (docs/evidence.md).
+# also needs audit.publish.file on a persistent volume, or a separate signer (docs/production.md).
 #
 #   kubectl delete job countersign-migrate --ignore-not-found   # an existing job cannot be changed
 #   kubectl apply -f deploy/kubernetes/migrate.yaml

@@ -31,7 +31,7 @@ func TestTheLogIsVerifiedAsThePageSays(t *testing.T) {
 	env := servingEnv(url)
 	env["COUNTERSIGN_CONFIG"] = config
 	verified := 0
-	for line := range strings.Lines(runnable(t, "evidence.md")) {
+	for line := range strings.Lines(runnable(t, "audit.md")) {
 		words := strings.Fields(line)
 		if len(words) == 0 {
 			continue

@@ -19,7 +19,7 @@ type migrateCmd struct {
 // Help is shown below the flags.
 func (migrateCmd) Help() string {
 	return `Applies the missing migrations, including River's. The objects belong to the role
-countersign_owner, which cannot log in. Each part of the service has its own role (docs/audit.md).
+countersign_owner, which cannot log in. Each part of the service has its own role (docs/production.md).
 The login that migrates owns the database and may create roles. If it lacks a privilege, migrate
 changes nothing and prints the SQL for an administrator.
 

@@ -16,7 +16,7 @@ import (
 	"countersign/cmd/countersign/internal/term"
 )
 
-// Exit codes of the commands that call a server, in addition to 0, 1 and 2. Scripts rely on them: see docs/cli.md.
+// Exit codes of the commands that call a server, in addition to 0, 1 and 2. Scripts rely on them: see docs/callers.md.
 const (
 	exitDenied     = 3 // the call was denied
 	exitEnded      = 4 // it expired, or was cancelled
