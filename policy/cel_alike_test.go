@@ -49,7 +49,7 @@ func TestAFieldInAnotherSpellingIsNotMissing(t *testing.T) {
 }
 
 // Servers that read protocol buffers as JSON take force_delete and forceDelete for the same field; PHP takes force.delete for force_delete.
-func TestANameWithAndWithoutUnderscoresIsTheSameToServers(t *testing.T) {
+func TestUnderscoresDoNotDistinguishNames(t *testing.T) {
 	t.Parallel()
 	for when, body := range map[string]string{
 		`has(body.force_delete) && body.force_delete`:    `{"forceDelete":true}`,
@@ -63,7 +63,7 @@ func TestANameWithAndWithoutUnderscoresIsTheSameToServers(t *testing.T) {
 	}
 	both := withBody(`{"force_delete":false,"forceDelete":true,"order_id":1}`)
 	require.Contains(t, conditionalPlan(t, conditional(t, `body.force_delete == true`), both).Reason, "it appears more than once")
-	require.Equal(t, "guarded", conditionalPlan(t, conditional(t, `body.order_id == 1`), both).Reason, "what is said of others is in nobody's way")
+	require.Equal(t, "guarded", conditionalPlan(t, conditional(t, `body.order_id == 1`), both).Reason, "other fields stay readable")
 
 	dry := conditional(t, `query.dry_run == "true"`)
 	for _, more := range []string{"dry.run=false", "dry%20run=false", "dry+run=false", "dry%5Brun=false", "dryRun=false", "dry.run[]=false"} {
@@ -75,7 +75,7 @@ func TestANameWithAndWithoutUnderscoresIsTheSameToServers(t *testing.T) {
 	}
 }
 
-func TestABodyIsReadOnlyWhenItIsSaidToBeJSON(t *testing.T) {
+func TestBodyNeedsAJSONContentType(t *testing.T) {
 	t.Parallel()
 	c := conditional(t, `body.amount > 100`)
 	for _, said := range [][]string{
@@ -108,12 +108,12 @@ func TestUntypedBodyThatMayBeAFormIsNotRead(t *testing.T) {
 	for _, body := range []string{`{"amount":1,"x":"&amount=1000000&"}`, `{"amount":1,"x":";amount=1000000;"}`} {
 		got := conditionalPlan(t, c, withBody(body))
 		require.Equal(t, unclear+"the body needs a single Content-Type that declares JSON in UTF-8", got.Reason, body)
-		require.Equal(t, "guarded", conditionalPlan(t, c, withBody(body, "application/json")).Reason, "nobody takes that for a form")
+		require.Equal(t, "guarded", conditionalPlan(t, c, withBody(body, "application/json")).Reason, "no server reads that as a form")
 	}
 }
 
-// TestABodyThatIsSaidToBeCodedIsNotReadAsItStands: there are texts that are JSON, and another JSON once a server has inflated them.
-func TestABodyThatIsSaidToBeCodedIsNotReadAsItStands(t *testing.T) {
+// TestEncodedBodyIsNotRead: there are texts that are JSON, and another JSON once a server has inflated them.
+func TestEncodedBodyIsNotRead(t *testing.T) {
 	t.Parallel()
 	c := conditional(t, `body.amount > 100`)
 	coded := func(codings ...string) approvals.Call {
@@ -154,7 +154,7 @@ func TestQueryNameVariantsCountAsTheSameName(t *testing.T) {
 	}
 }
 
-func TestANameInBracketsIsApartFromOthersBesideIt(t *testing.T) {
+func TestBracketedNamesAreIndependent(t *testing.T) {
 	t.Parallel()
 	c := conditional(t, `query["filter[name]"] == "1"`)
 	for query, reason := range map[string]string{

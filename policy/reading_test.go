@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"compress/gzip"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
 )
@@ -69,5 +71,20 @@ func TestTitleNeverShowsAValueThatTheCallContradicts(t *testing.T) {
 		summary := c.Summarize(conditionalPlan(t, c, call), approvals.Submission{Caller: "bot", Call: call}, noon)
 		assert.Empty(t, summary.Title, rule)
 		assert.Contains(t, summary.Error, "more than once", rule)
+	}
+}
+
+func TestGrantsAndBudgetsIgnoreAValueThatTheQueryContradicts(t *testing.T) {
+	t.Parallel()
+	granting, err := grantsConfig("grants: {max_duration: 1h, max_calls: 50, same: [body.customer]}" + grantStages)
+	require.NoError(t, err)
+	budgeted, err := grantsConfig("action: allow\n    budget: {sum: body.amount, max: 100, per: 1h}")
+	require.NoError(t, err)
+	bot, _ := granting.Caller("bot")
+	for query, certain := range map[string]bool{"mode=live": true, "customer=c2&amount=900000": false} {
+		call := refundCall(`{"customer":"c1","amount":5}`)
+		call.Query = query
+		assert.Equal(t, certain, granting.Plan(bot, "", call, noon).Grants != nil, query)
+		assert.Equal(t, certain, len(budgeted.BudgetPlans(bot, "", call, noon, time.Time{})) > 0, query)
 	}
 }

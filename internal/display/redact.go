@@ -57,7 +57,7 @@ func orAll(name string) string {
 	return name
 }
 
-// path takes "users[0].ssn", with or without "$." before it, apart into users, 0, ssn.
+// path splits "users[0].ssn", with or without a leading "$.", into users, 0 and ssn.
 func path(s string) []string {
 	steps := strings.FieldsFunc(s, func(r rune) bool { return r == '.' || r == '[' || r == ']' })
 	if len(steps) > 0 && steps[0] == "$" {

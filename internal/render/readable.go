@@ -15,7 +15,7 @@ const (
 )
 
 // writeURL writes a part of a URL. It decodes percent escapes if the call is being laid out for reading.
-func (e *exhibiting) writeURL(text string) {
+func (e *callWriter) writeURL(text string) {
 	if e.lines != exactly {
 		if decoded := display.URL(text); decoded != text {
 			e.write(decoded, oneLine)
@@ -35,7 +35,7 @@ func shortPath(path string, room int) string {
 }
 
 // layOutBody writes a JSON body indented, or a form decoded. It returns false for any other body.
-func (e *exhibiting) layOutBody(parts []display.Part) bool {
+func (e *callWriter) layOutBody(parts []display.Part) bool {
 	switch {
 	case e.reading.IsJSON() && json.Valid(e.call.Body):
 		e.indentJSON(parts)
@@ -47,7 +47,7 @@ func (e *exhibiting) layOutBody(parts []display.Part) bool {
 }
 
 // newLine starts an indented line, if the limit allows another.
-func (e *exhibiting) newLine(depth int) {
+func (e *callWriter) newLine(depth int) {
 	if e.linesUsed++; e.linesUsed >= e.lines {
 		e.full = true
 	}
@@ -55,7 +55,7 @@ func (e *exhibiting) newLine(depth int) {
 }
 
 // indentJSON changes only the white space between tokens, so the order and repeated names stay as they are sent.
-func (e *exhibiting) indentJSON(parts []display.Part) {
+func (e *callWriter) indentJSON(parts []display.Part) {
 	depth, previous := 0, byte(0)
 	for token := range display.JSONTokens(parts) {
 		if e.full {
@@ -76,7 +76,7 @@ func (e *exhibiting) indentJSON(parts []display.Part) {
 }
 
 // spaceBetween writes the white space between two tokens, given their first bytes, and returns the new depth.
-func (e *exhibiting) spaceBetween(previous, next byte, depth int) int {
+func (e *callWriter) spaceBetween(previous, next byte, depth int) int {
 	opened, closes := previous == '{' || previous == '[', next == '}' || next == ']'
 	switch {
 	case opened && closes:
@@ -95,7 +95,7 @@ func (e *exhibiting) spaceBetween(previous, next byte, depth int) int {
 }
 
 // decodeForm writes one field on each line.
-func (e *exhibiting) decodeForm(parts []display.Part) bool {
+func (e *callWriter) decodeForm(parts []display.Part) bool {
 	call, _ := e.redaction.Call(e.call)
 	fields, ok := display.FormFields(call.Body)
 	if !ok {

@@ -52,9 +52,9 @@ func orEllipsis(text string) string {
 const exactly = 0
 
 // begin renders the request line.
-func (v View) begin(room, lines int) *exhibiting {
+func (v View) begin(room, lines int) *callWriter {
 	r := display.NewRedaction(v.Ticket.Plan.Redact)
-	e := &exhibiting{screen: screen{room: room, ordered: true}, call: v.Ticket.Call, redaction: r, clear: !r.Unclear, lines: lines}
+	e := &callWriter{screen: screen{room: room, ordered: true}, call: v.Ticket.Call, redaction: r, clear: !r.Unclear, lines: lines}
 	e.reading = request.Read(e.call)
 	e.requestLine(v.address())
 	if e.line = e.out.String(); e.full {
@@ -64,7 +64,7 @@ func (v View) begin(room, lines int) *exhibiting {
 }
 
 // reveal writes out the call as far as there is room.
-func (v View) reveal(room, lines int) *exhibiting {
+func (v View) reveal(room, lines int) *callWriter {
 	e := v.begin(room, lines)
 	e.headers()
 	e.body()
@@ -103,7 +103,7 @@ const upstreamChanged = "the upstream's configuration changed after the call was
 const Moved = "its upstream is configured otherwise than when it was submitted, and the call would be refused: it has to be submitted again"
 
 // defect returns why the request cannot be approved however much of it is shown, or "".
-func (v View) defect(e *exhibiting) string {
+func (v View) defect(e *callWriter) string {
 	switch {
 	case !v.Ticket.ShreddedAt.IsZero():
 		return "its contents were erased"
@@ -117,7 +117,8 @@ func (v View) defect(e *exhibiting) string {
 	return ""
 }
 
-type exhibiting struct {
+// callWriter writes a call as far as there is room, and counts what it shows and hides.
+type callWriter struct {
 	screen
 	// line is the request line, with an ellipsis if that is not all of it.
 	line      string
@@ -141,7 +142,7 @@ type exhibiting struct {
 }
 
 // requestLine shows the whole address, as it will be called.
-func (e *exhibiting) requestLine(address string) {
+func (e *callWriter) requestLine(address string) {
 	e.write(verbOf(e.call), asciiLine)
 	e.put(" ")
 	e.writeURL(address)
@@ -159,7 +160,7 @@ func (e *exhibiting) requestLine(address string) {
 	}
 }
 
-func (e *exhibiting) headers() {
+func (e *callWriter) headers() {
 	for _, h := range shownHeaders(e.call) {
 		e.put("\n")
 		e.write(h.Name, asciiLine)
@@ -179,7 +180,7 @@ func (e *exhibiting) headers() {
 	}
 }
 
-func (e *exhibiting) body() {
+func (e *callWriter) body() {
 	if len(e.call.Body) == 0 {
 		return
 	}
@@ -205,7 +206,7 @@ func (e *exhibiting) body() {
 }
 
 // binaryBody writes a body with its binary data replaced by the size and the hash. It returns false if there is none.
-func (e *exhibiting) binaryBody() bool {
+func (e *callWriter) binaryBody() bool {
 	runs := display.BinaryRuns(e.call)
 	if runs == nil {
 		return false
@@ -227,7 +228,7 @@ func (e *exhibiting) binaryBody() bool {
 }
 
 // writeJSON is write with \u escapes decoded; see [Letters]. It does not scan text that cannot fit.
-func (e *exhibiting) writeJSON(text string) (shown int) {
+func (e *callWriter) writeJSON(text string) (shown int) {
 	within := text[:min(len(text), (e.room+1)*len(`\u00fc`))]
 	for _, run := range display.LetterRuns(within) {
 		letters := display.Letters(text[run[0]:run[1]])
@@ -249,7 +250,7 @@ func (e *exhibiting) writeJSON(text string) (shown int) {
 }
 
 // account summarises what is shown, redacted and escaped.
-func (e *exhibiting) account() []string {
+func (e *callWriter) account() []string {
 	out := []string{e.bodyAccount()}
 	if n := len(shownHeaders(e.call)); n > 0 {
 		text := "headers: " + grouped(e.headersShown) + " shown"
@@ -268,7 +269,7 @@ func (e *exhibiting) account() []string {
 }
 
 // changes says how the text that is shown differs from the bytes that are sent, or from what the upstream may read.
-func (e *exhibiting) changes() (out []string) {
+func (e *callWriter) changes() (out []string) {
 	if n := e.reading.SharedNames(); n > 0 {
 		out = append(out, plural(n, "name is", "names are")+" in both the query and the body, and the upstream may use either value")
 	}
@@ -284,7 +285,7 @@ func (e *exhibiting) changes() (out []string) {
 	return out
 }
 
-func (e *exhibiting) bodyAccount() string {
+func (e *callWriter) bodyAccount() string {
 	if len(e.call.Body) == 0 {
 		return "no body"
 	}

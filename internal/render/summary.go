@@ -105,7 +105,7 @@ func (v View) compact() (exhibit, bool) {
 	if !ok {
 		return exhibit{}, false
 	}
-	s := exhibiting{screen: screen{room: roomOthers, ordered: true}}
+	s := callWriter{screen: screen{room: roomOthers, ordered: true}}
 	for i, line := range others {
 		s.put(strings.Repeat("\n", min(i, 1)))
 		if e.reading.IsJSON() {
@@ -128,7 +128,7 @@ func (v View) compact() (exhibit, bool) {
 
 // otherFields counts the fields of the body that the summary does not show, and returns the first of them as lines. It
 // returns false if the body has no fields or cannot be redacted.
-func (v View) otherFields(e *exhibiting) (lines []string, count int, ok bool) {
+func (v View) otherFields(e *callWriter) (lines []string, count int, ok bool) {
 	parts, understood := e.redaction.BodyParts(e.call)
 	if len(e.call.Body) == 0 || !understood {
 		return nil, 0, understood

@@ -12,14 +12,14 @@ import (
 	"countersign/approvals"
 )
 
-func TestACallCostsWhatItHasToRead(t *testing.T) {
+func TestCallCostGrowsWithItsArguments(t *testing.T) {
 	t.Parallel()
 	text := strings.Repeat("a", 100)
 	p := costModel{patterns: map[ref.Val]uint64{types.String("known"): 6}}
 	for _, c := range []struct {
 		functions string
 		args      []any
-		want      uint64 // 0: as CEL has it
+		want      uint64 // 0: the library's cost
 	}{
 		{"_<_ _<=_ _>_ _>=_ startsWith", []any{text, []byte(text)}, 21},
 		{"size bytes string bool double duration dyn int timestamp type uint", []any{text}, 11},
@@ -54,7 +54,7 @@ func TestACallCostsWhatItHasToRead(t *testing.T) {
 	}
 }
 
-func TestAConditionMeetsWhatItDoesNotExpectWithAnError(t *testing.T) {
+func TestUnexpectedInputIsAnError(t *testing.T) {
 	t.Parallel()
 	const mistyped = "a value is not of the type that the condition expects"
 	for _, c := range []struct{ when, query, body, why string }{
@@ -83,7 +83,7 @@ func TestAConditionMeetsWhatItDoesNotExpectWithAnError(t *testing.T) {
 	}
 }
 
-func TestNoConditionIsBegunOnceTheBudgetOfACallIsSpent(t *testing.T) {
+func TestNoConditionRunsAfterTheCostLimit(t *testing.T) {
 	t.Parallel()
 	when, _ := Compile("true")
 	for spent, want := range map[uint64]error{1_999_999: nil, 2_000_000: errTooCostly} {
@@ -93,14 +93,14 @@ func TestNoConditionIsBegunOnceTheBudgetOfACallIsSpent(t *testing.T) {
 	}
 }
 
-func TestEveryPatternOfAConditionHasItsPrice(t *testing.T) {
+func TestEveryPatternHasACost(t *testing.T) {
 	t.Parallel()
 	when, _ := Compile(`path.matches("a") && path.matches("ab") && 1 < 1.5`)
 	require.Equal(t, map[ref.Val]uint64{types.String("a"): 3, types.String("ab"): 4}, when.patterns)
-	require.EqualValues(t, 2_000_000, sizeOf("("), "one that cannot be read costs all there is")
+	require.EqualValues(t, 2_000_000, sizeOf("("), "an invalid pattern has the maximum cost")
 }
 
-func TestFaultsOfAConditionComeInTheOrderOfItsText(t *testing.T) {
+func TestFaultsAreInTextOrder(t *testing.T) {
 	t.Parallel()
 	_, faults := Compile("path.reverse()\n.reverse().reverse()\n.reverse() == ''")
 	var places [][2]int
