@@ -1,20 +1,11 @@
 package callcheck
 
 import (
-	"net/url"
-	"strings"
+	"countersign/approvals"
+	"countersign/internal/request"
 )
 
-// HasParameter reports whether a raw query sets the parameter, in any letter case or as an array (name[]).
+// HasParameter reports whether a raw query sets the parameter in any spelling, such as NAME or name[].
 func HasParameter(rawQuery, name string) bool {
-	for pair := range strings.FieldsFuncSeq(rawQuery, func(r rune) bool { return r == '&' || r == ';' }) {
-		key, _, _ := strings.Cut(pair, "=")
-		if decoded, err := url.QueryUnescape(key); err == nil {
-			key = decoded
-		}
-		if key, _, _ = strings.Cut(key, "["); strings.EqualFold(strings.TrimSpace(key), name) {
-			return true
-		}
-	}
-	return false
+	return request.Read(approvals.Call{Query: rawQuery}).QuerySets(name)
 }
