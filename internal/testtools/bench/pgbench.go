@@ -64,7 +64,11 @@ func (b *bench) runPgbench(ctx context.Context, schema, script string, clients i
 	}
 	out, err := harness.Output(ctx, "", nil, b.pgbench, "-n", "-M", "prepared", "-c", strconv.Itoa(clients),
 		"-j", strconv.Itoa(min(clients, 2)), "-T", strconv.Itoa(int(b.duration.Seconds())), "-f", path, b.postgres.URL.Reveal())
-	return baseline{number(out, `tps = ([0-9.]+)`), time.Duration(number(out, `latency average = ([0-9.]+) ms`) * float64(time.Millisecond))}, err
+	got := baseline{number(out, `tps = ([0-9.]+)`), time.Duration(number(out, `latency average = ([0-9.]+) ms`) * float64(time.Millisecond))}
+	if err == nil && got.tps == 0 {
+		err = fmt.Errorf("pgbench completed no transaction in %s. Use a longer -duration", b.duration)
+	}
+	return got, err
 }
 
 func number(out string, pattern string) float64 {
