@@ -32,6 +32,8 @@ type GrantOffer struct {
 	Implied []PinnedValue `json:"-"`
 	// Reach changes when other calls could reach the rule.
 	Reach string `json:"-"`
+	// OldPolicyDigest is the digest that a build of schema 50 gave the same policy.
+	OldPolicyDigest string `json:"-"`
 
 	// Scope is the digest of Same, Values, Reach, Implied and AtMost under the ticket's key.
 	Scope string `json:"scope,omitempty"`

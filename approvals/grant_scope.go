@@ -109,7 +109,7 @@ func (t Ticket) sameScope(plan Plan) bool {
 // only that call's own ticket qualifies, and only for what its row holds.
 func (t Ticket) sameOldScope(plan Plan) bool {
 	o := plan.Grants
-	return plan.PolicyDigest == t.Plan.PolicyDigest && len(o.AtMost) == 0 &&
+	return (t.Plan.PolicyDigest == plan.PolicyDigest || t.Plan.PolicyDigest == o.OldPolicyDigest) && len(o.AtMost) == 0 &&
 		GrantOffer{Same: o.Same, Values: o.Values}.scope(t.Call.Key) == t.Plan.Grants.Scope &&
 		!slices.ContainsFunc(o.Implied, func(p PinnedValue) bool { return t.UsesGrant() || p.Field != "method" && p.Field != "tool" })
 }

@@ -54,6 +54,8 @@ type Config struct {
 	rules       ruleIndex
 	budgetsUsed map[string]string // by rule; what explanations assume
 	notEnrolled map[string]string // by Slack ID; see EnrollRefusal
+
+	oldPolicyDigest string // see oldDigest
 }
 
 // Group is a named set of people: Members, the members of a Slack user group, or those on call in PagerDuty.

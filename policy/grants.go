@@ -178,7 +178,7 @@ func (c *Config) grantOffer(m ruleMatch, q *cel.Input, path []string) (*approval
 		}
 		offer.Limits = append(offer.Limits, limit)
 	}
-	offer.Implied, offer.Reach = impliedPins(c.Rules[i], q), c.reach(i, q)
+	offer.Implied, offer.Reach, offer.OldPolicyDigest = impliedPins(c.Rules[i], q), c.reach(i, q), c.oldPolicyDigest
 	return &offer, nil
 }
 

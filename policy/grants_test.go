@@ -37,7 +37,7 @@ func TestGrantsPinValuesOfTheCall(t *testing.T) {
 	bot, _ := c.Caller("bot")
 	offer := func(body string) *approvals.GrantOffer { return c.Plan(bot, "", refundCall(body), time.Time{}).Grants }
 	require.Equal(t, &approvals.GrantOffer{
-		MaxDuration: time.Hour, MaxCalls: 50, Reach: offer(`{"to":[{"name":"other"}]}`).Reach,
+		MaxDuration: time.Hour, MaxCalls: 50, Reach: offer(`{"to":[{"name":"other"}]}`).Reach, OldPolicyDigest: c.Digest,
 		Same:   []string{"body.to.0.name", "method", "path", "query.mode", "vars.id"},
 		Values: []string{`"A & B"`, `"POST"`, `"/customers/42/refunds"`, `"live"`, `"42"`},
 	}, offer(`{"to":[{"name":"A \u0026 B"}]}`))

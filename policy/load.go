@@ -220,7 +220,7 @@ func (d *decoder) build() *Config {
 	for _, r := range draft.rules {
 		c.Rules = append(c.Rules, r.Rule)
 	}
-	c.Digest = c.digest()
+	c.Digest, c.oldPolicyDigest = c.digest(), c.oldDigest()
 	return c
 }
 
