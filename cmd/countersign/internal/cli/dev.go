@@ -25,6 +25,8 @@ demo policy. Prints their addresses, an API key, and a curl command for each of
   (b) a call that needs one approver         (d) a call that is denied by rule
   (e) a call that is also sent by direct message, and approved by typing its fingerprint
   (f) a call that is approved with a passkey in the console
+  (g) calls within a budget                  (i) thirty calls that share one message
+  (h) a standing approval                    (j) a preview of old and new values
 
 and then one line for every event. Ctrl-C stops everything. Tickets and your edits to the demo
 policy are kept for the next start.`
