@@ -3166,7 +3166,7 @@ components:
       x-go-type: approvals.Evidence
       x-go-type-import: {path: countersign/approvals}
       description: |
-        Store this to be able to prove later that the audit log was altered. See docs/evidence.md.
+        Store this to be able to prove later that the audit log was altered. See docs/audit.md.
       required: [sequence, leaf, checkpoint]
       properties:
         sequence: {type: integer, format: int64, description: "The sequence number of the ticket's latest event."}

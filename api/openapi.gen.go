@@ -731,7 +731,7 @@ type EventPage struct {
 // EventType What happened.
 type EventType = approvals.EventType
 
-// Evidence Store this to be able to prove later that the audit log was altered. See docs/evidence.md.
+// Evidence Store this to be able to prove later that the audit log was altered. See docs/audit.md.
 type Evidence = approvals.Evidence
 
 // ExplainRequest A call, as in a submit. A submit's other fields are accepted too, so its body can be sent unchanged.
