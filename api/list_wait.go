@@ -12,6 +12,7 @@ import (
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/sleep"
 )
 
 const (
@@ -95,7 +96,7 @@ func (o operations) awaitList(ctx context.Context, x *exchange.Exchange, l listi
 		}
 		sub.Take()
 		if tag, err = o.currentTag(ctx, x, l); err == nil && known.has(tag) {
-			exchange.Sleep(short, gap)
+			sleep.For(short, gap)
 		}
 	}
 	return tag, err

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"countersign/approvals"
+	"countersign/internal/plural"
 )
 
 // grantScope is what counts as a similar call.
@@ -96,7 +97,7 @@ func (v *visit) activeGrants(ctx context.Context) (out []item, err error) {
 	for _, t := range owners {
 		if t.Grant.State(v.now) == approvals.GrantActive && v.config.Sees(v.name, t) && len(out) < maxOlder {
 			i := v.item(t)
-			i.Due, i.Note = t.Grant.ExpiresAt, grouped(t.Grant.Used)+" of "+grouped(t.Grant.Terms.Calls)+" similar calls used"
+			i.Due, i.Note = t.Grant.ExpiresAt, plural.Number(t.Grant.Used)+" of "+plural.Number(t.Grant.Terms.Calls)+" similar calls used"
 			out = append(out, i)
 		}
 	}

@@ -11,14 +11,15 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/plural"
 	"countersign/internal/render"
 )
 
 // funcs are the functions that templates can call.
 var funcs = template.FuncMap{
-	"asset": assetURL, "clock": clock, "exact": exact, "iso": iso, "grouped": grouped, "bytes": inBytes, "bytes64": func(n int) string { return inBytes(int64(n)) }, "state": stateWord, "tone": toneOf,
-	"seal": seal, "hue": hue, "plural": plural, "spelled": render.Spelled, "short": short, "dict": dict, "rings": rings, "initial": initial,
-	"grouped64": func(n int64) string { return grouped(int(n)) }, "plural64": func(n int64, one, many string) string { return plural(int(n), one, many) },
+	"asset": assetURL, "clock": clock, "exact": exact, "iso": iso, "grouped": plural.Number, "bytes": inBytes, "bytes64": func(n int) string { return inBytes(int64(n)) }, "state": stateWord, "tone": toneOf,
+	"seal": seal, "hue": hue, "plural": plural.Count, "spelled": render.Spelled, "short": short, "dict": dict, "rings": rings, "initial": initial,
+	"grouped64": func(n int64) string { return plural.Number(int(n)) }, "plural64": func(n int64, one, many string) string { return plural.Count(int(n), one, many) },
 	"noun": noun, "path": shortPath, "line": inline,
 	"list": func(items ...any) []any { return items }, "about": aboutRule, "span": span, "share": share, "slowest": slowest, "tones": toneWord, "differ": db.Differ, "browser": browserName, "within": within, "tier": tierWords, "spaced": func(code string) string { return strings.ReplaceAll(code, "_", " ") }, "sentence": sentence,
 }
@@ -36,23 +37,7 @@ func exact(t time.Time) string { return t.UTC().Format("2 Jan 2006, 15:04:05") }
 
 func iso(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
-// grouped writes a number with a comma between thousands.
-func grouped(n int) string {
-	s := strconv.Itoa(n)
-	for i := len(s) - 3; i > 0 && s[i-1] != '-'; i -= 3 {
-		s = s[:i] + "," + s[i:]
-	}
-	return s
-}
-
-func inBytes(n int64) string { return plural(int(n), "byte", "bytes") }
-
-func plural(n int, one, many string) string {
-	if n == 1 {
-		return "1 " + one
-	}
-	return grouped(n) + " " + many
-}
+func inBytes(n int64) string { return plural.Count(int(n), "byte", "bytes") }
 
 // noun is plural without the number.
 func noun(n int64, one, many string) string {

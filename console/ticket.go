@@ -18,6 +18,7 @@ import (
 	"countersign/db"
 	"countersign/internal/actions"
 	"countersign/internal/display"
+	"countersign/internal/plural"
 	"countersign/internal/render"
 )
 
@@ -437,7 +438,7 @@ func (v *visit) consequence(t approvals.Ticket) string {
 	left := tally.Needed - tally.Have - 1
 	switch {
 	case left > 0:
-		return plural(left, "more approval is", "more approvals are") + " needed after yours."
+		return plural.Count(left, "more approval is", "more approvals are") + " needed after yours."
 	case t.Stage+1 < len(t.Plan.Stages):
 		return "Your approval completes this stage. The next stage is “" + render.Spelled(t.Plan.Stages[t.Stage+1].Name) + "”."
 	case v.now.Before(t.NotBefore):

@@ -8,6 +8,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/plural"
 	"countersign/internal/render"
 )
 
@@ -240,7 +241,7 @@ func stageNumber(d approvals.Data) int {
 func joinNames(names []string) string {
 	const most = 12
 	if len(names) > most {
-		names = append(slices.Clone(names[:most]), grouped(len(names)-most)+" more")
+		names = append(slices.Clone(names[:most]), plural.Number(len(names)-most)+" more")
 	}
 	return render.Spelled(strings.Join(names, ", "))
 }

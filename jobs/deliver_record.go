@@ -10,6 +10,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/egress"
+	"countersign/internal/sleep"
 	"countersign/policy"
 )
 
@@ -62,7 +63,7 @@ func untilRecorded(ctx context.Context, record func() error) error {
 		if err == nil || ignoreRefusal(err) == nil || ctx.Err() != nil {
 			return err
 		}
-		sleep(ctx, recordRetry)
+		sleep.For(ctx, recordRetry)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"countersign/db"
 	"countersign/egress"
 	"countersign/health"
+	"countersign/internal/sleep"
 	"countersign/jobs/crashpoint"
 	"countersign/policy"
 )
@@ -64,7 +65,7 @@ func (r *Runner) deliver(ctx context.Context, args DeliverArgs) error {
 		}
 	}
 	if c.Admission == db.Elsewhere {
-		sleep(ctx, offerEvery)
+		sleep.For(ctx, offerEvery)
 		return r.offer(ctx, c.Delivery)
 	}
 	if c.Admission == db.Unlisted {
@@ -90,7 +91,7 @@ func (r *Runner) handOver(ctx context.Context, endpointID string) error {
 func (r *Runner) claimNext(ctx context.Context, endpointID string) (db.DeliveryClaim, error) {
 	c, err := r.claimDelivery(ctx, db.Wanted{EndpointID: endpointID})
 	if err == nil && c.Admission == db.Resting && c.Wait <= maxTokenWait && !c.Endpoint.Health.Open(r.cfg.Store.Now()) {
-		sleep(ctx, c.Wait)
+		sleep.For(ctx, c.Wait)
 		c, err = r.claimDelivery(ctx, db.Wanted{EndpointID: endpointID})
 	}
 	return c, err

@@ -8,6 +8,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/sleep"
 	"countersign/internal/upstream"
 	"countersign/jobs/crashpoint"
 	"countersign/policy"
@@ -35,7 +36,7 @@ func (x *execution) commit(ctx context.Context) error {
 	retry, cancel := context.WithTimeout(ctx, beginTimeout)
 	defer cancel()
 	for errors.Is(err, db.ErrUnavailable) && (x.claimed || x.intended) && retry.Err() == nil {
-		sleep(retry, 200*time.Millisecond)
+		sleep.For(retry, 200*time.Millisecond)
 		t, err = x.r.cfg.Store.Claim(retry, x.id, lanes, decide)
 	}
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/sleep"
 	"countersign/internal/upstream"
 	"countersign/jobs/crashpoint"
 	"countersign/policy"
@@ -83,7 +84,7 @@ func (r *Runner) execute(ctx context.Context, args ExecuteArgs) error {
 	}
 	if errors.Is(err, errLeftToOthers) {
 		// Insert a new job. A snoozed one would keep going to the same process, the one that polls first.
-		sleep(ctx, offerEvery)
+		sleep.For(ctx, offerEvery)
 		r.enqueueExecute(ctx, []string{args.TicketID})
 		return nil
 	}
@@ -204,7 +205,7 @@ func (x *execution) logRefusal(ctx context.Context, err error) {
 func (x *execution) releaseClaim(ctx context.Context, cause error) error {
 	if approvals.ErrorCode(cause) == "" {
 		if !errors.Is(cause, errNoRequest) {
-			sleep(ctx, time.Second<<min(x.epoch-1, 5))
+			sleep.For(ctx, time.Second<<min(x.epoch-1, 5))
 		}
 		return errors.Join(errNotBegun, cause, x.endCall(ctx, db.Nothing, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 			return t.Abandon(x.epoch, now)
@@ -235,7 +236,7 @@ func (x *execution) finish(ctx context.Context, outcome approvals.Outcome, verdi
 			return
 		}
 		x.r.log.ErrorContext(ctx, "cannot record the outcome of a call; retrying", slog.String("ticket_id", x.id), slog.Any("error", err))
-		sleep(context.WithoutCancel(ctx), time.Second)
+		sleep.For(context.WithoutCancel(ctx), time.Second)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/sleep"
 	"countersign/policy"
 )
 
@@ -108,7 +109,7 @@ func (p *reassessPass) pause(ctx context.Context, took time.Duration) {
 	if p.pages <= fastPages {
 		return
 	}
-	sleep(ctx, min(pagePauseFactor*took, time.Second))
+	sleep.For(ctx, min(pagePauseFactor*took, time.Second))
 }
 
 // finishPass ends a pass and schedules the next.

@@ -9,6 +9,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/sleep"
 )
 
 const (
@@ -65,7 +66,7 @@ func (w reencryptWorker) reencrypt(ctx context.Context, _ ReencryptArgs) error {
 			return w.finish(ctx, step.Total, step.Older)
 		}
 		total = step.Total
-		sleep(ctx, w.now().Sub(before))
+		sleep.For(ctx, w.now().Sub(before))
 	}
 	w.log.InfoContext(ctx, "re-encrypting ticket keys with the first key of the keyset", slog.Int64("so_far", total))
 	return river.JobSnooze(time.Second)

@@ -8,6 +8,7 @@ import (
 
 	"countersign/audit"
 	"countersign/db"
+	"countersign/internal/sleep"
 )
 
 const (
@@ -66,13 +67,13 @@ func (i *Integrator) Run(ctx context.Context) {
 		n, err := i.Round(ctx)
 		switch {
 		case err != nil:
-			pause(ctx, errorPause)
+			sleep.For(ctx, errorPause)
 		case n == batchSize:
 		case n > 0:
-			pause(ctx, busyPause)
+			sleep.For(ctx, busyPause)
 		default:
 			i.heartbeat(ctx)
-			pause(ctx, idlePause)
+			sleep.For(ctx, idlePause)
 		}
 	}
 }
@@ -146,14 +147,5 @@ func (i *Integrator) heartbeat(ctx context.Context) {
 		if err := i.c.Beat(ctx); err != nil && ctx.Err() == nil {
 			i.c.Logger.WarnContext(ctx, "cannot write the heartbeat of the log", slog.Any("error", err))
 		}
-	}
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"countersign/db"
+	"countersign/internal/sleep"
 )
 
 const (
@@ -49,7 +50,7 @@ func retryWhileLocked(ctx context.Context, try func() error) error {
 		if !errors.Is(err, db.ErrTurnTaken) {
 			return err
 		}
-		if pause(waiting, lockRetryPause); waiting.Err() != nil {
+		if sleep.For(waiting, lockRetryPause); waiting.Err() != nil {
 			return fmt.Errorf("%w, and has not released it: %w", err, waiting.Err())
 		}
 	}
@@ -71,7 +72,7 @@ func (i *Integrator) Stopped(ctx context.Context) (*db.EventError, error) {
 		var refused *db.EventError
 		switch {
 		case errors.Is(err, db.ErrTurnTaken):
-			pause(ctx, busyPause)
+			sleep.For(ctx, busyPause)
 		case errors.As(err, &refused):
 			if !i.loadKeys(ctx) {
 				return refused, nil

@@ -9,6 +9,7 @@ import (
 
 	"countersign/audit"
 	"countersign/db"
+	"countersign/internal/sleep"
 )
 
 const (
@@ -91,7 +92,7 @@ func (s *Signer) Run(ctx context.Context) {
 			s.c.Logger.WarnContext(ctx, "the log could not be signed; it will be tried again", slog.Any("error", err))
 		}
 		s.publishToSinks(ctx)
-		pause(ctx, signEvery)
+		sleep.For(ctx, signEvery)
 	}
 }
 

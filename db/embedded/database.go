@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"regexp"
 	"time"
+
+	"countersign/internal/sleep"
 )
 
 // Database is a Postgres ready for connections.
@@ -159,15 +161,6 @@ func (d *Database) Done() <-chan struct{} {
 	return d.child.wait()
 }
 
-func pause(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-	case <-timer.C:
-	}
-}
-
 // lockBase takes the directory for this process; the operating system gives it back however the process ends.
 //
 // It tries for a moment: a process that another part of the holder is just starting has a
@@ -176,7 +169,7 @@ func lockBase(ctx context.Context, base string) (*os.File, error) {
 	path := filepath.Join(base, "lock")
 	lock, err := lockFile(path)
 	for try := 0; errors.Is(err, errLocked) && try < 10 && ctx.Err() == nil; try++ {
-		pause(ctx, 50*time.Millisecond)
+		sleep.For(ctx, 50*time.Millisecond)
 		lock, err = lockFile(path)
 	}
 	if errors.Is(err, errLocked) {

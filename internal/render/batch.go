@@ -10,6 +10,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/amounts"
+	"countersign/internal/plural"
 )
 
 // maxPreviewed is how many calls a batch's message names, and maxTotals how many totals it shows.
@@ -66,7 +67,7 @@ func (b Batch) Message() Message {
 
 // heading begins a message with the count and the totals of sorted tickets, and names the first of them.
 func (b Batch) heading(title string, tickets []approvals.Ticket) Message {
-	title += ": " + plural(len(tickets), "call", "calls") + " from " + shorten(b.First.Ticket.Caller, roomName, oneLine)
+	title += ": " + plural.Count(len(tickets), "call", "calls") + " from " + shorten(b.First.Ticket.Caller, roomName, oneLine)
 	m := Message{Text: entities.Replace(title), Blocks: []slackgo.Block{header(title)}}
 	if sums := totals(tickets); sums != "" {
 		m.Blocks = append(m.Blocks, section(blockSummary, sums))
@@ -81,7 +82,7 @@ func (b Batch) heading(title string, tickets []approvals.Ticket) Message {
 		lines = append(lines, line)
 	}
 	if rest := len(tickets) - len(lines); rest > 0 {
-		lines = append(lines, "and "+grouped(rest)+" more")
+		lines = append(lines, "and "+plural.Number(rest)+" more")
 	}
 	m.Blocks = append(m.Blocks, rich(blockRequest, slackgo.NewRichTextSection(literal(strings.Join(lines, "\n")))))
 	return m
@@ -98,10 +99,10 @@ func totals(tickets []approvals.Ticket) string {
 		parts = append(parts, "*"+mrkdwn(sum, 2*roomName)+"*")
 	}
 	if rest := len(sums) - len(parts); rest > 0 {
-		parts = append(parts, plural(rest, "more total", "more totals"))
+		parts = append(parts, plural.Count(rest, "more total", "more totals"))
 	}
 	if without > 0 {
-		parts = append(parts, plural(without, "call", "calls")+" without a number")
+		parts = append(parts, plural.Count(without, "call", "calls")+" without a number")
 	}
 	return "Total: " + strings.Join(parts, " · ")
 }
@@ -129,7 +130,7 @@ func (b Batch) outcomes() string {
 	}
 	slices.Sort(states)
 	for _, state := range states {
-		parts = append(parts, fmt.Sprintf("%s: *%s*", state, grouped(counts[state])))
+		parts = append(parts, fmt.Sprintf("%s: *%s*", state, plural.Number(counts[state])))
 	}
 	if len(approvers) > 0 {
 		parts = append(parts, "Approvals by "+list(approvers, " and "))
@@ -188,9 +189,9 @@ func (b Batch) Note(e approvals.Event) Message {
 	case approvals.EventReopened, approvals.EventTightened:
 		heading, text = "Approval needed again", ":leftwards_arrow_with_hook: Earlier approvals no longer count: "+mrkdwn(orDash(e.Data.Reason), roomReason)+"."
 	}
-	calls := plural(len(b.Tickets), "call", "calls") + " from " + mrkdwn(b.First.Ticket.Caller, roomName)
+	calls := plural.Count(len(b.Tickets), "call", "calls") + " from " + mrkdwn(b.First.Ticket.Caller, roomName)
 	if len(waiting) > 0 {
-		calls = plural(len(waiting), "call", "calls") + " from " + mrkdwn(b.First.Ticket.Caller, roomName)
+		calls = plural.Count(len(waiting), "call", "calls") + " from " + mrkdwn(b.First.Ticket.Caller, roomName)
 		text += " " + calls + " · " + b.waitingFor(waiting) + "."
 	}
 	return Message{Text: heading + ": " + calls, Blocks: []slackgo.Block{section(blockOutcome, text)}}

@@ -7,6 +7,7 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
+	"countersign/internal/plural"
 )
 
 // The buttons of a batch's message. Each opens a list, whose callback id is the button's action id.
@@ -48,7 +49,7 @@ func List(first View, action string, rows []Row, waiting int) ModalView {
 	}
 	blocks = append(blocks, listed...)
 	if n < waiting {
-		blocks = append(blocks, section(blockNotes, "Not listed: "+plural(waiting-n, "more call", "more calls")+". Decide these, then open the list again."))
+		blocks = append(blocks, section(blockNotes, "Not listed: "+plural.Count(waiting-n, "more call", "more calls")+". Decide these, then open the list again."))
 	}
 	required := verdict == approvals.Deny && slices.ContainsFunc(rows[:n], func(r Row) bool { return CommentRequired(r.view.Ticket, r.view.Stage, verdict) })
 	return ModalView{
@@ -65,7 +66,7 @@ func listHeading(rows []Row, verdict approvals.Verdict) string {
 		tickets = append(tickets, r.view.Ticket)
 	}
 	v := rows[0].view
-	text := "*" + plural(len(rows), "call", "calls") + "* from *" + mrkdwn(v.Ticket.Caller, roomName) + "* · rule " + code(v.Ticket.Plan.Rule, roomName)
+	text := "*" + plural.Count(len(rows), "call", "calls") + "* from *" + mrkdwn(v.Ticket.Caller, roomName) + "* · rule " + code(v.Ticket.Plan.Rule, roomName)
 	if sums := totals(tickets); sums != "" {
 		text += "\n" + sums
 	}

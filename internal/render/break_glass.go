@@ -7,6 +7,7 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
+	"countersign/internal/plural"
 )
 
 // GlassBroken renders the announcement of a break-glass approval, for a card's thread or another channel. It shows who
@@ -52,7 +53,7 @@ func bypassed(n int) string {
 	if n == 1 {
 		return "1 approval was bypassed"
 	}
-	return grouped(n) + " approvals were bypassed"
+	return plural.Number(n) + " approvals were bypassed"
 }
 
 // missing counts the approvals that were outstanding when the glass was broken, in that stage and later ones.

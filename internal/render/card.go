@@ -9,6 +9,7 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
+	"countersign/internal/plural"
 )
 
 // Card renders a ticket's card, in every state and for every copy. It is pure, and stays within Block Kit's limits for
@@ -237,9 +238,9 @@ func (v View) quorum() string {
 		}
 	}
 	if left := len(people); left < v.Tally.Needed {
-		return fmt.Sprintf("needs %s, has %d", plural(v.Tally.Needed, "person", "people"), left)
+		return fmt.Sprintf("needs %s, has %d", plural.Count(v.Tally.Needed, "person", "people"), left)
 	}
-	return fmt.Sprintf("needs %d of %s", v.Tally.Needed, plural(len(people), "person", "people"))
+	return fmt.Sprintf("needs %d of %s", v.Tally.Needed, plural.Count(len(people), "person", "people"))
 }
 
 // writing is a text that the requester sent along with the call.
@@ -393,7 +394,7 @@ func (v View) consequence() (text string) {
 	case v.Stage+1 < len(v.Ticket.Plan.Stages):
 		text = "Your approval counts for this stage. The call is sent when the last stage is complete" + v.hour() + "."
 	case missing > 0:
-		text = plural(missing, "more approval is", "more approvals are") + " needed after yours. The call is sent after the last one" + v.hour() + "."
+		text = plural.Count(missing, "more approval is", "more approvals are") + " needed after yours. The call is sent after the last one" + v.hour() + "."
 	case v.hour() != "":
 		text = "The call is sent after you approve" + v.hour() + "."
 	case v.Ticket.SentOnRepeat():
@@ -414,7 +415,7 @@ func (v View) reviewing(shown exhibit) (text string) {
 	case !shown.complete:
 		text = " *This request is too long to show here.*"
 		if shown.omitted > 0 {
-			text = " *The summary leaves out " + plural(shown.omitted, "field", "fields") + ".*"
+			text = " *The summary leaves out " + plural.Count(shown.omitted, "field", "fields") + ".*"
 		}
 		text += " Click Review… to read all of it and approve."
 		if v.Ticket.Plan.BreakGlass != nil {

@@ -8,6 +8,7 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
+	"countersign/internal/plural"
 )
 
 const (
@@ -50,7 +51,7 @@ func (v View) grantNotice() string {
 	case v.grantBegun():
 		return fmt.Sprintf("%s also approved up to %s for %s. That applies only if every approver does. ",
 			list(v.approvers(func(approvals.Decision) bool { return true }), " and "),
-			plural(v.GrantOffer.MaxCalls, "similar call", "similar calls"), spoken(v.GrantOffer.MaxDuration))
+			plural.Count(v.GrantOffer.MaxCalls, "similar call", "similar calls"), spoken(v.GrantOffer.MaxDuration))
 	case t.Grant != nil && !t.OwnsGrant():
 		return "The standing approval " + v.otherLink(t.Grant.ID) + " ended before this call was sent. "
 	}
@@ -88,7 +89,7 @@ func (v View) grantInput() []slackgo.Block {
 	}
 	options := []*slackgo.OptionBlockObject{slackgo.NewOptionBlockObject(onlyThisCall, plainText("Only this call"), nil)}
 	for _, terms := range v.GrantOffer.Choices() {
-		text := fmt.Sprintf("Also up to %s for %s", plural(terms.Calls, "similar call", "similar calls"), spoken(terms.Duration))
+		text := fmt.Sprintf("Also up to %s for %s", plural.Count(terms.Calls, "similar call", "similar calls"), spoken(terms.Duration))
 		options = append(options, slackgo.NewOptionBlockObject(terms.Code(), plainText(text), nil))
 	}
 	choice := slackgo.NewRadioButtonsBlockElement(InputAction, options...)
@@ -128,13 +129,13 @@ func (b Batch) grantBlocks() (out []slackgo.Block) {
 		out = append(out, section(id, text), slackgo.NewActionBlock(id+":revoke", v.revokeButton()))
 	}
 	if rest := len(b.Grants) - maxBatchGrants; rest > 0 {
-		out = append(out, contextLine(blockGrant, plural(rest, "more standing approval", "more standing approvals")+" can be revoked in the console."))
+		out = append(out, contextLine(blockGrant, plural.Count(rest, "more standing approval", "more standing approvals")+" can be revoked in the console."))
 	}
 	return out
 }
 
 func grantUsage(g *approvals.Grant) string {
-	return fmt.Sprintf("%s of %s used", grouped(g.Used), plural(g.Terms.Calls, "similar call", "similar calls"))
+	return fmt.Sprintf("%s of %s used", plural.Number(g.Used), plural.Count(g.Terms.Calls, "similar call", "similar calls"))
 }
 
 func (v View) revokeButton() slackgo.BlockElement {
@@ -175,7 +176,7 @@ func (v View) grantApproved() string {
 func GrantUsed(v View, use approvals.Ticket, number int) Message {
 	covered := v
 	covered.Ticket = use
-	heading := fmt.Sprintf("Similar call %s of %s", grouped(number), grouped(v.Ticket.Grant.Terms.Calls))
+	heading := fmt.Sprintf("Similar call %s of %s", plural.Number(number), plural.Number(v.Ticket.Grant.Terms.Calls))
 	return Message{Text: covered.sentenceOf(heading), Blocks: []slackgo.Block{
 		section(blockGrant, ":repeat: "+heading+" was approved without asking: "+v.otherLink(use.ID)),
 		rich(blockRequest, covered.titled(preformatted(covered.line(roomItem)))...),
@@ -185,6 +186,6 @@ func GrantUsed(v View, use approvals.Ticket, number int) Message {
 // GrantEnded renders the end of a standing approval for the thread of the card on which it was approved.
 func GrantEnded(v View) Message {
 	text := fmt.Sprintf(":lock: The standing approval covered %s. %s Similar calls need approval again.",
-		plural(v.Ticket.Grant.Used, "call", "calls"), v.grantEnd())
+		plural.Count(v.Ticket.Grant.Used, "call", "calls"), v.grantEnd())
 	return v.threadMessage(blockGrant, text, "Standing approval ended")
 }

@@ -8,6 +8,7 @@ import (
 
 	slackgo "github.com/slack-go/slack"
 
+	"countersign/internal/plural"
 	"countersign/internal/repeat"
 )
 
@@ -43,10 +44,10 @@ func HistoryLines(h repeat.History) (lines []HistoryLine) {
 		lines = append(lines, HistoryLine{text + howOften(h.Sent), h.Sent[0].At, h.Sent[0].ID})
 	}
 	if n := len(h.Waiting); n > 0 {
-		lines = append(lines, HistoryLine{Text: "The same call is still waiting on " + plural(n, "other ticket", "other tickets"), Ticket: h.Waiting[0].ID})
+		lines = append(lines, HistoryLine{Text: "The same call is still waiting on " + plural.Count(n, "other ticket", "other tickets"), Ticket: h.Waiting[0].ID})
 	}
 	if n := len(h.Nearby); n > 0 {
-		lines = append(lines, HistoryLine{Text: plural(n, "different call is", "different calls are") + " waiting for the same method and path", Ticket: h.Nearby[0].ID})
+		lines = append(lines, HistoryLine{Text: plural.Count(n, "different call is", "different calls are") + " waiting for the same method and path", Ticket: h.Nearby[0].ID})
 	}
 	return lines
 }
@@ -55,7 +56,7 @@ func howOften(tickets []repeat.Past) string {
 	if len(tickets) == 1 {
 		return ""
 	}
-	return " " + grouped(len(tickets)) + " times, most recently"
+	return " " + plural.Number(len(tickets)) + " times, most recently"
 }
 
 func deniers(denied []repeat.Past) string {

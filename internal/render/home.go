@@ -6,6 +6,8 @@ import (
 	"time"
 
 	slackgo "github.com/slack-go/slack"
+
+	"countersign/internal/plural"
 )
 
 // CallbackHome is the callback id of the Home tab.
@@ -66,13 +68,13 @@ func Home(h HomeTab) slackgo.HomeTabViewRequest {
 func (h HomeTab) part(id, title, empty string, items []HomeItem, more, most int) []slackgo.Block {
 	all := len(items) + max(more, 0)
 	items = items[:min(len(items), most)]
-	blocks := []slackgo.Block{slackgo.NewHeaderBlock(plainText(fmt.Sprintf("%s (%s)", title, grouped(all))), slackgo.HeaderBlockOptionBlockID(id))}
+	blocks := []slackgo.Block{slackgo.NewHeaderBlock(plainText(fmt.Sprintf("%s (%s)", title, plural.Number(all))), slackgo.HeaderBlockOptionBlockID(id))}
 	if all == 0 {
 		return append(blocks, contextLine(id+":none", empty))
 	}
 	blocks = append(blocks, itemBlocks(id, items, h.Now)...)
 	if left := all - len(items); left > 0 {
-		blocks = append(blocks, contextLine(id+":more", "…and "+grouped(left)+" more."))
+		blocks = append(blocks, contextLine(id+":more", "…and "+plural.Number(left)+" more."))
 	}
 	return blocks
 }

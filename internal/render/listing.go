@@ -5,6 +5,8 @@ import (
 	"time"
 
 	slackgo "github.com/slack-go/slack"
+
+	"countersign/internal/plural"
 )
 
 // MaxListing is how many requests a listing shows at most; with long names fewer fit.
@@ -16,7 +18,7 @@ const maxListingBytes = 19_000
 // Listing renders a list of requests as the reply to a command. title must be trusted text. Items beyond [MaxListing]
 // are counted but not shown.
 func Listing(title string, items []HomeItem, now time.Time) Message {
-	return listing(fmt.Sprintf("%s: %s", title, plural(len(items), "request", "requests")), items, now)
+	return listing(fmt.Sprintf("%s: %s", title, plural.Count(len(items), "request", "requests")), items, now)
 }
 
 // Single renders one request as the reply to a command.
@@ -43,7 +45,7 @@ func listing(text string, items []HomeItem, now time.Time) Message {
 		shown++
 	}
 	if left := len(items) - shown; left > 0 {
-		m.Blocks = append(m.Blocks, contextLine("more", "…and "+grouped(left)+" more. The Home tab shows more of them."))
+		m.Blocks = append(m.Blocks, contextLine("more", "…and "+plural.Number(left)+" more. The Home tab shows more of them."))
 	}
 	return m
 }

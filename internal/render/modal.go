@@ -6,6 +6,7 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
+	"countersign/internal/plural"
 )
 
 // Length limits for the text typed into a modal, in characters.
@@ -49,7 +50,7 @@ func AskModal(v View) slackgo.ModalViewRequest {
 // BreakGlassModal explains the effect of breaking the glass, and asks for a reason.
 func BreakGlassModal(v View) slackgo.ModalViewRequest {
 	text := ":rotating_light: *You are approving this call alone.* This bypasses " +
-		plural(missingApprovals(v.Ticket, v.Directory.At(v.Now)), "required approval", "required approvals") + ". The call is sent"
+		plural.Count(missingApprovals(v.Ticket, v.Directory.At(v.Now)), "required approval", "required approvals") + ". The call is sent"
 	if hour := v.hour(); hour != "" {
 		text += " later" + hour
 	} else {

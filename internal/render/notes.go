@@ -6,6 +6,7 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
+	"countersign/internal/plural"
 )
 
 // noting collects comments, questions and error details up to a size limit. They are untrusted, so they are never
@@ -72,7 +73,7 @@ func (v View) noteAnswers(n *noting) {
 	if count == 0 {
 		return
 	}
-	heading := label(plural(count, "question", "questions") + ", answered")
+	heading := label(plural.Count(count, "question", "questions") + ", answered")
 	n.room -= sizeOf(heading)
 	n.out = append(n.out, heading)
 	for _, q := range slices.Backward(v.Answered) {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"countersign/approvals"
+	"countersign/internal/plural"
 )
 
 // outcome describes the state of a ticket on a card that is not open for decisions.
@@ -134,7 +135,7 @@ func (v View) answer() string {
 	if r == nil {
 		return " There is no response from the upstream" + v.problemCode() + "."
 	}
-	text := fmt.Sprintf(" The upstream responded with *%d* in %s ms", r.Status, grouped(int(r.DurationMS)))
+	text := fmt.Sprintf(" The upstream responded with *%d* in %s ms", r.Status, plural.Number(int(r.DurationMS)))
 	if v.Ticket.State == approvals.Failed {
 		text += ", which counts as a failure"
 	}

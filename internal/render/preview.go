@@ -6,6 +6,7 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
+	"countersign/internal/plural"
 )
 
 const (
@@ -59,7 +60,7 @@ func previewList(heading string, lines []previewLine, more, limit, room int) (ou
 		list = append(list, bold(name), literal(l.value))
 	}
 	if left := len(lines) - shown + more; left > 0 {
-		list = append(list, literal("\n…and "+grouped(left)+" more"))
+		list = append(list, literal("\n…and "+plural.Number(left)+" more"))
 	}
 	if list == nil {
 		return nil, true
@@ -114,7 +115,7 @@ func (v View) previewPassages() (out []passage) {
 			text += l.name + ": " + l.value + "\n"
 		}
 		if more > 0 {
-			text += "…and " + grouped(more) + " more\n"
+			text += "…and " + plural.Number(more) + " more\n"
 		}
 		if text != "" {
 			out = append(out, passage{heading: heading + ": ", text: text[:len(text)-1]})

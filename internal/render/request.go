@@ -8,6 +8,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/display"
+	"countersign/internal/plural"
 	"countersign/internal/request"
 )
 
@@ -215,7 +216,7 @@ func (e *callWriter) binaryBody() bool {
 	for _, run := range runs {
 		var text string
 		if run.Binary {
-			text = fmt.Sprintf("[binary, %s, SHA-256 %x]", plural(len(run.Bytes), "byte", "bytes"), run.Hash())
+			text = fmt.Sprintf("[binary, %s, SHA-256 %x]", plural.Count(len(run.Bytes), "byte", "bytes"), run.Hash())
 			e.binary++
 			e.put(text)
 		} else {
@@ -253,17 +254,17 @@ func (e *callWriter) writeJSON(text string) (shown int) {
 func (e *callWriter) account() []string {
 	out := []string{e.bodyAccount()}
 	if n := len(shownHeaders(e.call)); n > 0 {
-		text := "headers: " + grouped(e.headersShown) + " shown"
+		text := "headers: " + plural.Number(e.headersShown) + " shown"
 		if e.headersHidden > 0 {
-			text += ", " + grouped(e.headersHidden) + " redacted"
+			text += ", " + plural.Number(e.headersHidden) + " redacted"
 		}
 		if left := n - e.headersShown - e.headersHidden; left > 0 {
-			text += ", " + grouped(left) + " not shown"
+			text += ", " + plural.Number(left) + " not shown"
 		}
 		out = append(out, text)
 	}
 	if e.queryHidden > 0 {
-		out = append(out, "query: "+plural(e.queryHidden, "value", "values")+" redacted")
+		out = append(out, "query: "+plural.Count(e.queryHidden, "value", "values")+" redacted")
 	}
 	return append(out, e.changes()...)
 }
@@ -271,16 +272,16 @@ func (e *callWriter) account() []string {
 // changes says how the text that is shown differs from the bytes that are sent, or from what the upstream may read.
 func (e *callWriter) changes() (out []string) {
 	if n := e.reading.SharedNames(); n > 0 {
-		out = append(out, plural(n, "name is", "names are")+" in both the query and the body, and the upstream may use either value")
+		out = append(out, plural.Count(n, "name is", "names are")+" in both the query and the body, and the upstream may use either value")
 	}
 	if e.decoded {
 		out = append(out, "URL encoding decoded")
 	}
 	if e.letters > 0 {
-		out = append(out, plural(e.letters, "letter", "letters")+` sent as \u…`)
+		out = append(out, plural.Count(e.letters, "letter", "letters")+` sent as \u…`)
 	}
 	if e.spelled > 0 {
-		out = append(out, plural(e.spelled, "character", "characters")+` spelled out as \u… or \x…`)
+		out = append(out, plural.Count(e.spelled, "character", "characters")+` spelled out as \u… or \x…`)
 	}
 	return out
 }
@@ -292,12 +293,12 @@ func (e *callWriter) bodyAccount() string {
 	if e.binary > 0 && len(e.parts) == 1 {
 		return "binary body, shown as its size and hash"
 	}
-	text := "body " + grouped(e.bodyShown) + " of " + grouped(len(e.call.Body)) + " bytes shown"
+	text := "body " + plural.Number(e.bodyShown) + " of " + plural.Number(len(e.call.Body)) + " bytes shown"
 	if e.binary > 0 {
-		text += ", " + plural(e.binary, "binary file", "binary files") + " as size and hash"
+		text += ", " + plural.Count(e.binary, "binary file", "binary files") + " as size and hash"
 	}
 	if e.bodyHidden > 0 {
-		text += ", " + plural(e.bodyHidden, "part", "parts") + " redacted"
+		text += ", " + plural.Count(e.bodyHidden, "part", "parts") + " redacted"
 	}
 	return text
 }

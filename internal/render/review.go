@@ -9,6 +9,7 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
+	"countersign/internal/plural"
 )
 
 // Size limits of a review.
@@ -68,7 +69,7 @@ func NewReview(v View) Review {
 	case v.defect(e) != "":
 		r.obstacle = v.defect(e)
 	case cut:
-		r.obstacle = "it is longer than the " + grouped(MaxReviewPages) + " pages that can be shown here"
+		r.obstacle = "it is longer than the " + plural.Number(MaxReviewPages) + " pages that can be shown here"
 	case v.confirm() == approvals.ConfirmCode && v.Fingerprint == "":
 		r.obstacle = "its rule requires a fingerprint check, and no fingerprint is available"
 	}
@@ -126,8 +127,8 @@ func (r Review) Modal(handle string, page int, offer ReviewOffer) slackgo.ModalV
 // in wording invalidates open reviews.
 func (r Review) content(at int) []slackgo.Block {
 	p := r.pages[at]
-	where := fmt.Sprintf("Page %s of %s · bytes %s–%s of %s · fingerprint %s", grouped(at+1), grouped(len(r.pages)),
-		grouped(p.from+1), grouped(p.to), grouped(r.total), r.fingerprint())
+	where := fmt.Sprintf("Page %s of %s · bytes %s–%s of %s · fingerprint %s", plural.Number(at+1), plural.Number(len(r.pages)),
+		plural.Number(p.from+1), plural.Number(p.to), plural.Number(r.total), r.fingerprint())
 	blocks := []slackgo.Block{contextLine("page", where)}
 	if at == 0 {
 		blocks = append(blocks, section(blockWho, "Requested by *"+mrkdwn(r.view.Ticket.Caller, roomName)+"* · rule "+
@@ -163,7 +164,7 @@ func (r Review) says(offer ReviewOffer, last bool) string {
 	case r.obstacle != "":
 		return "*This request cannot be approved from here:* " + r.obstacle + ". You can deny it on its card" + v.orPage() + "."
 	case offer == ReviewOnly:
-		return "This is the whole request, on " + plural(len(r.pages), "page", "pages") + ". " + v.warnOfGap() + v.unsent()
+		return "This is the whole request, on " + plural.Count(len(r.pages), "page", "pages") + ". " + v.warnOfGap() + v.unsent()
 	case !last:
 		return v.warnOfGap() + v.unsent() + " Read every page. You can approve on the last one."
 	default:

@@ -7,6 +7,7 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/internal/display"
+	"countersign/internal/plural"
 )
 
 // Size limits of a summary on a card, in UTF-16 units.
@@ -120,7 +121,7 @@ func (v View) compact() (exhibit, bool) {
 		out.omitted = count
 	}
 	if hidden := e.queryHidden + e.headersHidden + e.bodyHidden; hidden > 0 {
-		out.account = append(out.account, plural(hidden, "value", "values")+" redacted")
+		out.account = append(out.account, plural.Count(hidden, "value", "values")+" redacted")
 	}
 	out.account = append(out.account, e.changes()...)
 	return out, true

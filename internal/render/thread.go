@@ -9,13 +9,14 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
+	"countersign/internal/plural"
 )
 
 // Reminder renders a reminder for a card's thread. number counts from 1. It mentions the pending approvers, because
 // editing a card notifies no one.
 func Reminder(v View, number int) Message {
 	missing := max(v.Tally.Needed-v.Tally.Have, 0)
-	text := fmt.Sprintf(":bell: Reminder %d: still waiting for %s", number, plural(missing, "approval", "approvals"))
+	text := fmt.Sprintf(":bell: Reminder %d: still waiting for %s", number, plural.Count(missing, "approval", "approvals"))
 	if who := v.deciders(); len(who) > 0 {
 		text += " from " + list(who, " or ")
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/internal/plural"
 	"countersign/internal/repeat"
 )
 
@@ -125,7 +126,7 @@ func list(items []string, last string) string {
 		n++
 	}
 	if n < len(items) {
-		items = append(slices.Clone(items[:n]), grouped(len(items)-n)+" more")
+		items = append(slices.Clone(items[:n]), plural.Number(len(items)-n)+" more")
 	}
 	if n := len(items); n > 1 && last != "" {
 		return strings.Join(items[:n-1], ", ") + last + items[n-1]
@@ -256,20 +257,4 @@ func stamp(t time.Time, format, fallback string) string {
 		return "the year " + strconv.Itoa(y)
 	}
 	return fmt.Sprintf("<!date^%d^%s|%s>", t.Unix(), format, t.UTC().Format(fallback))
-}
-
-// grouped shows a number with separators: 48,113.
-func grouped(n int) string {
-	s := strconv.Itoa(n)
-	for i := len(s) - 3; i > 0; i -= 3 {
-		s = s[:i] + "," + s[i:]
-	}
-	return s
-}
-
-func plural(n int, one, many string) string {
-	if n == 1 {
-		return "1 " + one
-	}
-	return grouped(n) + " " + many
 }

@@ -12,6 +12,7 @@ import (
 	"countersign/db"
 	"countersign/egress"
 	"countersign/health"
+	"countersign/internal/sleep"
 	"countersign/policy"
 )
 
@@ -81,7 +82,7 @@ func (s *Sender) Admit(ctx context.Context, config *policy.Config, upstream, cal
 		if full.Open || s.cfg.Now().Add(wait).After(deadline) {
 			return db.AccessSlot{}, err
 		}
-		if sleep(ctx, wait); ctx.Err() != nil {
+		if sleep.For(ctx, wait); ctx.Err() != nil {
 			return db.AccessSlot{}, err
 		}
 	}
@@ -97,7 +98,7 @@ func (s *Sender) Release(ctx context.Context, slot db.AccessSlot, verdict db.Ver
 			return true
 		}
 		s.cfg.Logger.WarnContext(ctx, "cannot release the slot of a call; retrying", slog.String("upstream", slot.Upstream), slog.Any("error", err))
-		sleep(ctx, time.Second)
+		sleep.For(ctx, time.Second)
 	}
 	return false
 }

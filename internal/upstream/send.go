@@ -21,6 +21,7 @@ import (
 	"countersign/egress"
 	"countersign/internal/accesscall"
 	"countersign/internal/mcpclient"
+	"countersign/internal/sleep"
 	"countersign/internal/upstreamauth"
 	"countersign/policy"
 )
@@ -111,7 +112,7 @@ func (s *Sender) Send(ctx context.Context, c *Call) Result {
 		if try == c.Retries || ctx.Err() != nil || !c.mayRetry(got) {
 			return got
 		}
-		sleep(ctx, time.Second<<try)
+		sleep.For(ctx, time.Second<<try)
 	}
 }
 
@@ -220,11 +221,4 @@ func Headers(kept []egress.Header) (out []approvals.Header) {
 
 func unsent(class string, err error) Result {
 	return Result{Outcome: egress.Outcome{Kind: egress.NotSent, ErrorClass: class, Err: err}, Verdict: db.Nothing}
-}
-
-// sleep waits for d, or until ctx ends.
-func sleep(ctx context.Context, d time.Duration) {
-	ctx, cancel := context.WithTimeout(ctx, d)
-	defer cancel()
-	<-ctx.Done()
 }

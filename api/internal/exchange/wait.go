@@ -1,7 +1,6 @@
 package exchange
 
 import (
-	"context"
 	"regexp"
 	"strconv"
 	"strings"
@@ -62,14 +61,4 @@ func preference(header, name string) string {
 		}
 	}
 	return ""
-}
-
-// Sleep waits for d, or until ctx ends.
-func Sleep(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
 }

@@ -16,6 +16,7 @@ import (
 	"countersign/db"
 	"countersign/internal/gate"
 	"countersign/internal/problem"
+	"countersign/internal/sleep"
 	"countersign/policy"
 )
 
@@ -151,7 +152,7 @@ func (m *Server) reportProgress(ctx context.Context, x *exchange.Exchange, t app
 	}
 	var running sync.WaitGroup
 	running.Go(func() {
-		for exchange.Sleep(ctx, progressInterval); ctx.Err() == nil; exchange.Sleep(ctx, progressInterval) {
+		for sleep.For(ctx, progressInterval); ctx.Err() == nil; sleep.For(ctx, progressInterval) {
 			if current, err := m.Gate.Store.Ticket(ctx, db.Ref{ID: t.ID, Caller: t.Caller}); err == nil && !current.Done() {
 				t = current
 				notify()

@@ -17,6 +17,7 @@ import (
 	"github.com/gorilla/websocket"
 
 	"countersign/internal/dial"
+	"countersign/internal/sleep"
 	"countersign/slack/internal/wire"
 )
 
@@ -189,7 +190,7 @@ func (s *Socket) keepOne(ctx context.Context) error {
 		if err != nil {
 			s.c.Logger.WarnContext(ctx, "a connection to Slack is lost; reconnecting", slog.Any("error", err), slog.Int("failures", failures))
 		}
-		if pause(ctx, s.delay(failures, err)) != nil {
+		if sleep.For(ctx, s.delay(failures, err)); ctx.Err() != nil {
 			return nil
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"countersign/internal/sleep"
 	"countersign/slack/internal/wire"
 )
 
@@ -174,7 +175,8 @@ func (t *Tokens) renew(ctx context.Context, refused wire.Secret, left time.Durat
 		if mine {
 			return t.renewAlone(ctx, refused, left)
 		}
-		if err := pause(ctx, lookFor); err != nil {
+		sleep.For(ctx, lookFor)
+		if err := ctx.Err(); err != nil {
 			return "", fmt.Errorf("wait for another process to renew the bot token: %w", err)
 		}
 	}
@@ -222,7 +224,8 @@ func (t *Tokens) storePair(ctx context.Context, p pair, left time.Duration, befo
 			t.c.Logger.InfoContext(ctx, "the bot token was replaced", slog.String("good_for", left.Truncate(time.Second).String()))
 			return p.Access, nil
 		}
-		if late := pause(ctx, lookFor); late != nil {
+		sleep.For(ctx, lookFor)
+		if late := ctx.Err(); late != nil {
 			return "", fmt.Errorf("store the new bot token: %w", err)
 		}
 	}
@@ -290,15 +293,4 @@ func (t *Tokens) refresh(ctx context.Context, refresh wire.Secret) (pair, time.D
 		return pair{}, 0, t.client.missingData(ctx, method)
 	}
 	return pair{Access: got.AccessToken, Refresh: got.RefreshToken, Seed: seedOf(t.c.RefreshToken)}, life, nil
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }
