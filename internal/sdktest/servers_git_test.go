@@ -89,7 +89,8 @@ func TestGitServer(t *testing.T) { //nolint:paralleltest // the subtests share o
 	})
 	s.with(t, "LargePushCostsOneCard", in, func(t *testing.T) {
 		want := commit(t, 2<<20)
-		s.costs(t, 1, "git push origin main")
+		cards, _ := s.costs(t, 1, "git push origin main")
+		require.Contains(t, cards[0].text, want+" refs/heads/main")
 		require.Equal(t, want, head(t, "main"))
 	})
 	s.forEachLateApproval(t, "PushRollBackPush", in, func(t *testing.T, late string) {

@@ -182,7 +182,7 @@ func (c cluster) helmApprovedLate(t *testing.T) {
 	t.Helper()
 	c.serve(t, install{
 		recipe: "kubernetes", server: c.upstream.URL, hold: "1s",
-		rules: []string{"{name: releases, match: {reads: true}, action: allow}"},
+		rules: []string{"{name: releases, match: {operation: ['list secrets', 'get secrets']}, action: allow}"},
 	})
 	c.chart(t)
 	require.Contains(t, c.fail(t, "helm install late ./chart --set version=v1"), "still waiting")

@@ -215,7 +215,7 @@ func (s *site) serve(t *testing.T, in install) {
 	}
 	entry = indent(entry)
 	for line := range strings.Lines(starter.Settings()) {
-		if !strings.Contains(entry, line) {
+		if name, _, _ := strings.Cut(line, ":"); !strings.Contains(entry, name) {
 			entry += line
 		}
 	}
@@ -308,6 +308,7 @@ func (s *site) nextCard(t *testing.T) (c card) {
 		return c.text != ""
 	})
 	t.Logf("card:\n%s", c.text)
+	assert.Regexp(t, `\[(Approve|Review)`, c.text, "the tests decide over the API, but a person must be able to approve in Slack")
 	return c
 }
 
