@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"mime"
 	"regexp"
+	"strconv"
 	"strings"
 	"unicode/utf8"
 
@@ -36,6 +37,9 @@ func BinaryRuns(call approvals.Call) []Run {
 	if strings.HasPrefix(r.MediaType(), "multipart/") && !r.Encoded() {
 		return multipartRuns(call)
 	}
+	if at := packStart(body); at > 0 && r.MediaType() == "application/x-git-receive-pack-request" && !r.Encoded() {
+		return []Run{{Bytes: body[:at]}, {Bytes: body[at:], Binary: true}}
+	}
 	odd := oddBytes(body)
 	mostly := odd > 0 && odd*20 >= len(body)
 	switch {
@@ -43,6 +47,8 @@ func BinaryRuns(call approvals.Call) []Run {
 		return nil
 	case r.Encoded():
 		mostly = true
+	case r.MediaType() == "application/x-git-receive-pack-request": // it has no pack, as when it deletes a branch
+		return nil
 	case declared == "":
 		mostly = mostly && len(body) > maxSpelledOut
 	case textType.MatchString(declared):
@@ -54,6 +60,21 @@ func BinaryRuns(call approvals.Call) []Run {
 		return nil
 	}
 	return []Run{{Bytes: body, Binary: true}}
+}
+
+// packStart returns where the pack of a git push starts, or 0. The pkt-lines before it say which refs move.
+func packStart(body []byte) (at int) {
+	for at+4 <= len(body) {
+		if string(body[at:at+4]) == "PACK" {
+			return at
+		}
+		length, err := strconv.ParseUint(string(body[at:at+4]), 16, 16)
+		if err != nil {
+			return 0
+		}
+		at += max(4, int(length))
+	}
+	return 0
 }
 
 // oddBytes counts invalid UTF-8, and the control characters that texts and terminal logs do not have.
