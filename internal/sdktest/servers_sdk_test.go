@@ -52,7 +52,6 @@ func TestSDKsAgainstACountingServer(t *testing.T) { //nolint:paralleltest // the
 	s := newSite(t)
 	s.server.Env = append(s.server.Env, "OPENAI_API_KEY="+upstreamSecret, "STRIPE_SECRET_KEY="+upstreamSecret, "GITHUB_TOKEN="+upstreamSecret,
 		"ANTHROPIC_API_KEY="+upstreamSecret)
-	allowAll := []string{"{name: allowed, match: {}, action: allow}"}
 
 	t.Run("FiveEqualCompletionsAreFiveCalls", func(t *testing.T) {
 		all := make(chan struct{})
@@ -65,7 +64,7 @@ func TestSDKsAgainstACountingServer(t *testing.T) { //nolint:paralleltest // the
 			case <-r.Context().Done():
 			}
 		})
-		s.serve(t, install{recipe: "openai", server: server, rules: allowAll})
+		s.serve(t, install{recipe: "openai", server: server, rules: []string{"{name: chat, match: {path: /chat/completions}, action: allow}"}})
 		wait := s.startScript(t, "openai", `
 			const ask = () => openai.chat.completions.create({ model: "m", messages: [] }, { timeout: 60_000, maxRetries: 0 });
 			for (const result of await Promise.all([1, 2, 3, 4, 5].map(ask))) console.log(result.id);`)
@@ -113,7 +112,7 @@ func TestSDKsAgainstACountingServer(t *testing.T) { //nolint:paralleltest // the
 		release := sync.OnceFunc(func() { close(gaveUp) })
 		defer release()
 		server, calls := startCounter(t, func(*http.Request, int64) { <-gaveUp })
-		s.serve(t, install{recipe: "github", server: server, rules: allowAll})
+		s.serve(t, install{recipe: "github", server: server})
 		const query = `await octokit.graphql("{ id }", { request: { signal: AbortSignal.timeout(%d) } }).then((r) => r.id, () => "timeout")`
 		require.Equal(t, []string{"timeout"}, s.startScript(t, "github", "console.log("+fmt.Sprintf(query, 5_000)+")")())
 		dbtest.Eventually(t, "the first call has arrived", func() bool { return calls.Load() == 1 })
