@@ -67,7 +67,7 @@ func TestGitPushShowsItsRefs(t *testing.T) {
 	t.Parallel()
 	const commands, pack = "001cold new refs/heads/PACK\x000000", "PACK\x00\x00\x00\x02"
 	call := approvals.Call{Headers: []approvals.Header{{Name: "Content-Type", Value: "application/x-git-receive-pack-request"}}, Body: []byte(commands + pack)}
-	require.Equal(t, []display.Run{{Bytes: []byte(commands)}, {Bytes: []byte(pack), Binary: true}}, display.BinaryRuns(call))
+	assert.Equal(t, []display.Run{{Bytes: []byte(commands)}, {Bytes: []byte(pack), Binary: true}}, display.BinaryRuns(call))
 	call.Body = []byte(commands)
-	require.Nil(t, display.BinaryRuns(call), "a deletion has no pack")
+	assert.Nil(t, display.BinaryRuns(call), "a deletion has no pack")
 }

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -117,7 +118,11 @@ func TestSDKsAgainstACountingServer(t *testing.T) { //nolint:paralleltest // the
 		require.Equal(t, []string{"timeout"}, s.startScript(t, "github", "console.log("+fmt.Sprintf(query, 5_000)+")")())
 		dbtest.Eventually(t, "the first call has arrived", func() bool { return calls.Load() == 1 })
 		release()
-		s.awaitTicket(t, "graphql", "succeeded")
+		dbtest.Eventually(t, "its response is stored", func() bool {
+			var list struct{ Items []ticket }
+			s.callAPI(t, s.key, http.MethodGet, "/v1/tickets?state=succeeded", nil, &list) // an approver does not see allowed calls
+			return slices.ContainsFunc(list.Items, func(k ticket) bool { return k.Path == "/graphql" })
+		})
 		require.Equal(t, []string{"call-2"}, s.startScript(t, "github", "console.log("+fmt.Sprintf(query, 60_000)+")")())
 	})
 }
