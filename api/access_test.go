@@ -21,10 +21,10 @@ import (
 	"countersign/policy"
 )
 
-// who is somebody that comes to the API.
+// who is a client of the API.
 type who struct {
 	key string
-	// caller or person is who they are; neither: nobody we know.
+	// caller or person identifies the client. With neither, it is unknown.
 	caller, person string
 	// scopes are those of the key, nil for all.
 	scopes []string
@@ -108,7 +108,7 @@ const (
 	nothing // or whatever concerns the one who asks
 )
 
-// cell is one operation as somebody tries it, on an object of its own.
+// cell is one client's attempt at one operation, on an object of its own.
 type cell struct {
 	about kind
 	// body of the request. DIGEST stands for that of the ticket, CALLER for its caller.
@@ -203,8 +203,8 @@ func ended(t *testing.T, b *bundle, id string) {
 	b.finish(t, id, http.StatusOK, `{}`)
 }
 
-// expected is the status that somebody is to get for an object of a caller, of which there
-// is none with the owner "nobody".
+// expected returns the status that a client must get for a caller's object. The owner "nobody" means that there is no
+// object.
 func (c cell) expected(w who, to entitled, owner string) int {
 	closed, absent := http.StatusNotFound, c.absent
 	if c.about == aCaller {
@@ -344,7 +344,7 @@ type trace struct {
 	// state and version are a ticket's.
 	state   string
 	version int64
-	// row is that of a delivery, or what somebody can do about an endpoint. Cells share some.
+	// row returns the row of a delivery or an endpoint. Some cells share one.
 	row string
 	// keys is how many Idempotency-Keys were used up.
 	keys int64

@@ -232,7 +232,7 @@ func TestFailedExportAbortsTheResponse(t *testing.T) {
 	require.Equal(t, []string{"audit.exported"}, types, "it was not completed")
 }
 
-// TestTicketDeletedByRetentionIsGone: nobody knows any more whose it was.
+// After retention, the ticket's caller is no longer known.
 func TestTicketDeletedByRetentionIsGone(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

@@ -58,7 +58,7 @@ func TestFailedAuthenticationsAreSlowedDown(t *testing.T) {
 	for range 10 {
 		requireProblem(t, b.do(t, wrong), http.StatusUnauthorized, "unauthenticated")
 	}
-	wrong.header.Set("X-Forwarded-For", "203.0.113.10") // whoever it claims to be
+	wrong.header.Set("X-Forwarded-For", "203.0.113.10") // the claimed address is not trusted
 	wrong.header.Set("X-Real-Ip", "203.0.113.11")
 	r := b.do(t, wrong)
 	requireProblem(t, r, http.StatusTooManyRequests, "quota_exceeded")

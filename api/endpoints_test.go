@@ -17,7 +17,7 @@ import (
 	"countersign/db"
 )
 
-// quiet makes calls that reach nobody.
+// quiet is an executor that sends nothing.
 func quiet(c *api.Config) {
 	c.VerifyEndpoint = func(context.Context, string) error { return nil }
 	c.TestEndpoint = func(context.Context, string, string) (api.EndpointTest, error) {
@@ -48,7 +48,7 @@ func knownEndpoint(t *testing.T, b *bundle, caller string) string {
 	return b.endpoint(t, caller, originOf[caller])
 }
 
-// newDelivery ends a call of a caller that wants to be told, and returns what it is owed.
+// newDelivery ends a call that has a callback, and returns the pending delivery.
 func newDelivery(t *testing.T, b *bundle, caller string) string {
 	t.Helper()
 	knownEndpoint(t, b, caller)
@@ -230,7 +230,7 @@ func TestEndpointVerificationIsRateLimited(t *testing.T) {
 		require.Equal(t, http.StatusOK, b.do(t, call{method: "POST", path: "/v1/callback-endpoints/" + id + what}).status)
 	}
 	for _, what := range []string{"/verify", "/test"} {
-		r := b.as(t, "dora", "POST", "/v1/callback-endpoints/"+id+what, "") // whoever it is
+		r := b.as(t, "dora", "POST", "/v1/callback-endpoints/"+id+what, "") // for any person
 		requireProblem(t, r, http.StatusTooManyRequests, "quota_exceeded")
 		require.Equal(t, []any{"endpoint-asks"}, r.field(t, "violated-policies"))
 		require.Equal(t, "3", r.header.Get("Retry-After"))

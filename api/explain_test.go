@@ -127,8 +127,7 @@ func TestExplainTakesTheBodyOfASubmit(t *testing.T) {
 	require.Equal(t, 0, b.tickets(t), "nothing was submitted")
 }
 
-// TestLargeBodyParsingIsLimited and keep nobody waiting who brings a small one: 60 questions about a megabyte each
-// took three gigabytes, and the service from everybody.
+// Large bodies must not delay small ones. Without the limit, 60 requests of a megabyte took three gigabytes.
 func TestLargeBodyParsingIsLimited(t *testing.T) {
 	t.Parallel()
 	places := max(2, runtime.GOMAXPROCS(0))

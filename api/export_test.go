@@ -125,8 +125,7 @@ func Guard(operation string) { (&Server{}).guarded(operation) }
 // HeartbeatOf is how often streams of a server show that they are alive.
 func HeartbeatOf(s *Server) time.Duration { return s.heartbeat }
 
-// RefusedFields are the names of the fields that the front refuses, in lower case; a star ends
-// those of which only the beginning counts.
+// RefusedFields returns the headers that the proxy refuses, in lower case. A final star matches any suffix.
 func RefusedFields() []string {
 	return proxy.RefusedNames()
 }
@@ -140,7 +139,7 @@ func ReadWait(query, prefer string) (time.Duration, error) {
 	return w.Length, err
 }
 
-// WithoutWait is what the front leaves of a Prefer header, and the wait that it finds in one.
+// WithoutWait returns a Prefer header without its wait, and that wait.
 func WithoutWait(prefer string) (left, wait string) {
 	return proxy.WithoutWait(prefer), proxy.PreferredWait(http.Header{"Prefer": {prefer}})
 }
@@ -177,7 +176,7 @@ func OpensPageToken(caller, token string) bool {
 	return err == nil
 }
 
-// FrontHeaders are the fields of a call that the front makes of a request, and whether it takes it.
+// FrontHeaders returns the headers that the proxy puts into a call, and whether it accepts the request.
 func FrontHeaders(u policy.Upstream, r *http.Request) ([]approvals.Header, bool) {
 	out := proxy.HeaderFilter{Allowed: u.Allowlist(), Method: r.Method, HasBody: r.ContentLength != 0}.Apply(r)
 	return out.Kept, len(out.Refused) == 0

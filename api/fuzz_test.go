@@ -63,8 +63,8 @@ func FuzzPageToken(f *testing.F) {
 	})
 }
 
-// FuzzFrontHeaders sends whole requests through the front: what becomes part of the call is what the
-// upstream takes, once, and never its credential.
+// FuzzFrontHeaders sends whole requests through the proxy. A call has only the headers that the upstream allows, each
+// once, and never a credential.
 func FuzzFrontHeaders(f *testing.F) {
 	f.Add("Accept: text/plain\r\nX-Note: a\r\nX-Forwarded-For: 1.2.3.4\r\n")
 	f.Add("Authorization: Bearer x\r\nX_Api_Key: y\r\nConnection: X-Note\r\nX-Note: a\r\n")

@@ -28,8 +28,7 @@ slack: {bot_token: "env:BOT", signing_secrets: ["env:SIGNING"], team_ids: [T0EMU
 	b.config = &c
 }
 
-// owed writes a card of a ticket's first stage down for somewhere, and returns it as taken up
-// by a sender.
+// owed enqueues a card for a ticket's first stage, and returns it as a sender has claimed it.
 func (b *bundle) owed(t *testing.T, id, channel string) db.Post {
 	t.Helper()
 	ticket, err := b.store.Ticket(t.Context(), db.Ref{ID: id})

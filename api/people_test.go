@@ -541,7 +541,7 @@ func TestWhatIsRedactedIsNotShownToPeople(t *testing.T) {
 	require.Equal(t, []any{"token=[redacted]", true}, []any{r.field(t, "call", "query"), r.field(t, "call", "complete")}, "the call")
 }
 
-// TestReceiptDoesNotRevealRedactedValues: whoever sees the rest of a call needs but a digest of the whole to try out what is hidden.
+// With the rest of a call and a digest of the whole, a reader could guess the hidden values.
 func TestReceiptDoesNotRevealRedactedValues(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

@@ -25,8 +25,7 @@ func (b *bundle) answered(t *testing.T, result approvals.Result) string {
 	return id
 }
 
-// raw reads a result as it is; its body is not held against openapi.yaml, which cannot say
-// what upstreams answer.
+// raw reads a raw result. Its body is not compared with openapi.yaml, which does not describe upstream responses.
 func (b *bundle) raw(t *testing.T, id string, pairs ...string) reply {
 	t.Helper()
 	res, err := http.DefaultTransport.RoundTrip(b.request(t, call{method: "GET", path: "/v1/tickets/" + id + "/result?raw=true", header: headers(pairs...)}))

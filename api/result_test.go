@@ -122,7 +122,7 @@ func TestEventsArePagedInOrder(t *testing.T) {
 	require.JSONEq(t, `{"items":[],"next_after":99,"has_more":false}`, string(none.raw), "nothing newer")
 }
 
-// refuseStranger records an attempt by somebody who may not decide.
+// refuseStranger records an attempt by a user who may not decide.
 func (b *bundle) refuseStranger(t *testing.T, id string) {
 	t.Helper()
 	_, err := b.store.Advance(t.Context(), db.Ref{ID: id}, func(tk approvals.Ticket, now time.Time) (approvals.Transition, error) {

@@ -23,7 +23,7 @@ import (
 	"countersign/policy"
 )
 
-// A stream that has ended, and an export, are held against openapi.yaml as text.
+// A finished stream and an export are compared with openapi.yaml as text.
 func init() { //nolint:gochecknoinits // the decoders are the library's own global table
 	openapi3filter.RegisterBodyDecoder("text/event-stream", openapi3filter.PlainBodyDecoder)
 	openapi3filter.RegisterBodyDecoder("application/x-ndjson", openapi3filter.PlainBodyDecoder)

@@ -19,7 +19,7 @@ var own = ed25519.NewKeyFromSeed(bytes.Repeat([]byte{7}, ed25519.SeedSize))
 
 func ownPublic() []byte { return own.Public().(ed25519.PublicKey) } //nolint:forcetypeassert // it is one
 
-// FuzzCallback looks for a callback that passes and that nobody has signed.
+// FuzzCallback looks for an unsigned callback that verifies.
 func FuzzCallback(f *testing.F) {
 	f.Add(vectorID, "1614265330", vectorSigned, vectorBody)
 	f.Add("msg_p5jXN8AQM9LWM0D4loKWxJek.1614265330", "1614265330", vectorSigned, vectorBody)

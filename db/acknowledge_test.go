@@ -12,7 +12,7 @@ import (
 	"countersign/db/dbtest"
 )
 
-// Somebody who owns the database approves a ticket, with an event whose signature is none.
+// The database's owner approves a ticket with an event whose signature is invalid.
 func TestAcknowledgementContinuesTheLogButSendsNoOldCall(t *testing.T) {
 	t.Parallel()
 	f := setup(t)

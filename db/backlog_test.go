@@ -28,7 +28,7 @@ type made struct{}
 type listing struct{}
 
 func keep(ctx context.Context, sql string, args []any) {
-	if strings.HasPrefix(sql, "SET ROLE ") { // the pool opens a connection with the context of whoever finds none idle
+	if strings.HasPrefix(sql, "SET ROLE ") { // the pool opens a connection with the context of the request that needs one
 		return
 	}
 	if list, ok := ctx.Value(made{}).(*[]pgx.QueuedQuery); ok {
@@ -83,8 +83,8 @@ func listed(t *testing.T) (fixture, *pgxpool.Pool) {
 	return fixture{store: dbtest.Store(t, pool, &dbtest.Outbox{}), url: url}, pool
 }
 
-// What is looked at every second, or whenever somebody opens a page, costs what it finds: neither what an installation has kept
-// for years nor what waits behind the first few.
+// A query that runs every second, or on every page view, must cost only what it returns. It must not read the history
+// or the whole backlog.
 func TestPeriodicQueriesDoNotScanTheBacklog(t *testing.T) {
 	t.Parallel()
 	f, pool := listed(t)
@@ -121,7 +121,8 @@ func TestPeriodicQueriesDoNotScanTheBacklog(t *testing.T) {
 	}
 }
 
-// Postgres keeps plans that it made while nothing was owed, when an index of what is owed was the quickest way to any row.
+// Postgres keeps plans that it made while nothing was pending, when the index of pending rows was the quickest way to
+// any row.
 func TestQueryPlansFromBeforeABacklogDoNotScanIt(t *testing.T) {
 	t.Parallel()
 	for name, history := range map[string]int{"a new database": 0, "an old one": 10_000} {
@@ -278,7 +279,8 @@ func TestAnExportOfOneTicketReadsNoOthers(t *testing.T) {
 	require.NotZero(t, read)
 }
 
-// fill makes copies of an open ticket, half of them ended, and much that is owed to Slack, to lanes and to callers.
+// fill copies an open ticket, ends half of the copies, and adds a backlog of Slack messages, queued calls and
+// callbacks.
 func fill(t *testing.T, conn *pgx.Conn, id string) {
 	t.Helper()
 	exec(t, conn, `SET session_replication_role = replica`)

@@ -11,7 +11,7 @@ import (
 	"countersign/db"
 )
 
-// edits are what nobody but an owner of the database can do to a plan or to where a ticket is in it.
+// edits are changes to a plan, or to a ticket's stage, that only the database's owner can make.
 var edits = map[string]string{
 	"no stages":      `UPDATE calls SET plan = jsonb_set(plan, '{stages}', '[]') WHERE ticket_id = $1`,
 	"no plan":        `UPDATE calls SET plan = '{}' WHERE ticket_id = $1`,

@@ -50,8 +50,7 @@ func TestSuccessesAtAHealthyEndpointTakeNoLockAndAreRecorded(t *testing.T) {
 	require.Equal(t, 1, failed)
 }
 
-// TestFinishedDeliveryWakesAWaitingOne: the place is free when the last one that was being sent there is done, and nobody else would
-// come before the sweeper.
+// The slot is free when the last running delivery ends. Without a wake-up, the next one would wait for the sweeper.
 func TestFinishedDeliveryWakesAWaitingOne(t *testing.T) {
 	t.Parallel()
 	f := setup(t)

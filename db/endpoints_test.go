@@ -22,7 +22,7 @@ func terms(concurrency int, rate health.Rate) func(db.Delivery) db.Terms {
 	}
 }
 
-// owed makes a ticket whose callback is owed.
+// owed makes a ticket with a pending callback.
 func (f fixture) owed(t *testing.T) db.Wanted {
 	t.Helper()
 	x := f.advance(t, f.submit(t, plan(stage(1))).ID, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {

@@ -81,7 +81,7 @@ func (s saboteur) disarm(t *testing.T) {
 	exec(t, s.conn, `DELETE FROM faults.armed`)
 }
 
-// written are the tables that the two doors write.
+// written are the tables that Submit and Advance write.
 var written = []string{
 	"tickets", "calls", "audit_events", "decisions", "results", "idempotency_keys", "deliveries", "delivery_attempts",
 }

@@ -388,8 +388,7 @@ func TestDatabaseEnumsMatchTheDomain(t *testing.T) {
 	require.ElementsMatch(t, texts(final...), words(t, conn, "tickets", "final_has_finished"))
 }
 
-// privileges is all that the service, and everybody else, may do. A new grant is a new
-// line here, and somebody has to think about it.
+// privileges lists all that the service and other roles may do. A new grant needs a new line here, and so a review.
 var privileges = []string{
 	"countersign_app: INSERT SELECT on audit_events",
 	"countersign_app: SELECT on audit_checkpoints",
@@ -611,8 +610,7 @@ func TestALoginThatIsOnlyAMemberIsEnough(t *testing.T) {
 	}
 }
 
-// TestEditThatBypassesTheGuardsIsDetected edits each column of the trail as somebody could who
-// owns the database, and verifies what the store then reads.
+// This test edits each column of the trail as the database's owner could, and verifies what the store then reads.
 func TestEditThatBypassesTheGuardsIsDetected(t *testing.T) {
 	t.Parallel()
 	f := setup(t)

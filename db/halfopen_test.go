@@ -65,7 +65,7 @@ func TestTheProxyRecognisesTheCommitOfATicket(t *testing.T) {
 	require.False(t, again.Replayed)
 }
 
-// The kernel of a process that is frozen keeps its connections alive, and nobody else would sign the log.
+// The kernel keeps a frozen process's connections alive, so no other process could sign the log.
 func TestLockIsReleasedWhenItsHolderFreezes(t *testing.T) {
 	t.Parallel()
 	f := setup(t)

@@ -113,8 +113,8 @@ func summary(state any) string {
 	return fmt.Sprint(x.Version, x.State, x.Refusals, votes)
 }
 
-// history has clients ask about one ticket at once, on two replicas, and some of them lose their
-// connection. At last somebody polls. stale has that one told what was so at first: a seeded bug.
+// history runs concurrent clients against one ticket on two replicas, and cuts some of their connections. A final
+// client polls. With stale, it gets the first state, which is a seeded bug.
 func history(t *testing.T, stores []*db.Store, r *rand.Rand, req db.SubmitRequest, stale bool) []porcupine.Operation {
 	t.Helper()
 	var clock atomic.Int64

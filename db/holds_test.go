@@ -37,7 +37,7 @@ func TestSendIntentRespectsHaltAndRestoreStop(t *testing.T) {
 	}
 }
 
-// TestOnlyAHealthyCheckRecordsTheTimeline: a server that took over is looked at when the log fits, not when somebody tried.
+// A promoted server counts as checked when the log matches, not when a check was attempted.
 func TestOnlyAHealthyCheckRecordsTheTimeline(t *testing.T) {
 	t.Parallel()
 	f := setup(t)

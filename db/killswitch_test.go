@@ -12,7 +12,7 @@ import (
 	"countersign/db/dbtest"
 )
 
-// switched is a store, another process of the same service, and somebody who owns its database.
+// switched returns a store, a second process of the same service, and the database's owner.
 type switched struct {
 	fixture
 	other *db.Store
@@ -41,7 +41,7 @@ func (s switched) claims(t *testing.T, by *db.Store) error {
 	return err
 }
 
-// Whoever owns the database can resume the queue there, without any key.
+// The database's owner can resume the queue there without any key.
 func TestCallsStayHaltedUntilASignedResume(t *testing.T) {
 	t.Parallel()
 	s := switchable(t)

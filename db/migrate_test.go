@@ -206,8 +206,7 @@ func TestAFailedMigrationSaysWhatIsWrongAndHowToGoOn(t *testing.T) {
 	require.Equal(t, schemaOf(t, dbtest.Database(t)), schemaOf(t, url))
 }
 
-// TestMigrationDoesNotBlockOthersBehindABackup: whoever waits for a table has all others wait behind them. What the operator allows
-// statements otherwise is no bound for it.
+// A statement that waits for a table lock blocks all later ones. The operator's statement timeout does not apply to it.
 func TestMigrationDoesNotBlockOthersBehindABackup(t *testing.T) {
 	t.Parallel()
 	t.Run("a step that is one transaction", func(t *testing.T) { t.Parallel(); migrateBesideABackup(t, 30) })

@@ -77,7 +77,7 @@ func TestFuturePartitionsAreCreatedOnce(t *testing.T) {
 	}
 	require.Equal(t, before+3, months(), "of several processes one makes them")
 
-	// Somebody who writes is not waited for for long, and the next time will do.
+	// The wait for a writer is short. The next run tries again.
 	tx := dbtest.Hold(t, dbtest.PoolOf(t, f.url), `LOCK TABLE decisions IN ROW EXCLUSIVE MODE`)
 	refused(t, service, "55P03", `SELECT prepare_months(7)`)
 	require.NoError(t, tx.Rollback(t.Context()))

@@ -17,7 +17,7 @@ import (
 	"countersign/db/dbtest"
 )
 
-// TestAPoolerInSessionModeWillDo: PgBouncer refuses whoever asks for more as a connection is opened than it keeps track of.
+// PgBouncer refuses a connection with startup parameters that it does not track.
 func TestAPoolerInSessionModeWillDo(t *testing.T) {
 	t.Parallel()
 	pooler, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")

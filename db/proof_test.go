@@ -22,8 +22,8 @@ var harmless = map[string]string{
 	"tickets.preview":        "it is read only if the ticket has a signed preview_hmac, and must match that",
 }
 
-// overwritten are the columns that the next event writes anew, by the number of steps after which
-// that was still to come: at the door nothing is left of the change.
+// overwritten lists the columns that the next event rewrites, by the number of steps before it. No edit of them
+// survives until the send intent.
 var overwritten = map[string][]int{
 	"tickets.epoch": {0, 1}, "tickets.updated_at": {0, 1}, "tickets.wake_at": {0, 1}, "tickets.question": {0}, "tickets.stalled": {0},
 }
@@ -50,7 +50,7 @@ func columnsOfATicket(t *testing.T, conn *pgx.Conn) []cellOf {
 	return out
 }
 
-// begin is how the executor goes through the one-way door.
+// begin commits the send intent, as the executor does.
 func begin(t *testing.T, s *db.Store, id string) error {
 	t.Helper()
 	return beginOn(t.Context(), s, id)
@@ -67,7 +67,7 @@ func beginOn(ctx context.Context, s *db.Store, id string) error {
 	return err
 }
 
-// T1: whoever owns the database changes any one column of a ticket, at any step of its way.
+// The database's owner changes any one column of a ticket, at any step.
 func TestE2ECallIsNotSentIfAnyTicketColumnWasChanged(t *testing.T) {
 	t.Parallel()
 	f := setup(t)

@@ -204,7 +204,8 @@ func TestRetentionNeedsItsEvent(t *testing.T) {
 	require.Equal(t, audit.Stream, "audit")
 }
 
-// letGo is a database with one ticket that was let go and two that were not, all in a signed log that is longer than a tile.
+// letGo returns a database with one ticket that retention covers and two that it does not, in a signed log that is
+// longer than a tile.
 func letGo(t *testing.T) (f fixture, old, kept string) {
 	t.Helper()
 	f = setup(t)
@@ -218,7 +219,7 @@ func letGo(t *testing.T) (f fixture, old, kept string) {
 	return f, old, kept
 }
 
-// TestOnlyEntriesCoveredByRetentionCanBeDeleted: a hole in the log is otherwise how one finds out that somebody has deleted something.
+// Any other gap in the log is evidence of a deletion.
 func TestOnlyEntriesCoveredByRetentionCanBeDeleted(t *testing.T) {
 	t.Parallel()
 	f, old, kept := letGo(t)
@@ -280,7 +281,7 @@ func TestDeletedEntryIsDetectedBesideRetention(t *testing.T) {
 	require.NotEmpty(t, verify(t, exported(t, f, db.Selection{})).Findings)
 }
 
-// TestRetentionOfAnEarlierReleaseIsFinished migrates a database in which months were let go before entries were.
+// This test migrates a database in which retention deleted months but not their log entries.
 func TestRetentionOfAnEarlierReleaseIsFinished(t *testing.T) {
 	t.Parallel()
 	f, old, _ := letGo(t)
@@ -298,7 +299,7 @@ func TestRetentionOfAnEarlierReleaseIsFinished(t *testing.T) {
 	require.Empty(t, rowsOf(t, super, `SELECT 1 FROM audit_leaves WHERE stream = $1`, old))
 }
 
-// TestDeletedTicketCannotBeReinserted has somebody who can write everything take it from a backup, when the log does not name it any more.
+// An attacker with write access restores the ticket from a backup, after the log has dropped it.
 func TestDeletedTicketCannotBeReinserted(t *testing.T) {
 	t.Parallel()
 	f, old, _ := letGo(t)
@@ -361,7 +362,7 @@ func TestRetentionRunsOneAtATime(t *testing.T) {
 	require.NoError(t, db.Retaining(t.Context(), pool, func(context.Context) error { return nil }))
 }
 
-// TestRetentionRefusesDuringARestoreStop: whoever looks for what has happened needs what is there.
+// An investigation needs all the data that is left.
 func TestRetentionRefusesDuringARestoreStop(t *testing.T) {
 	t.Parallel()
 	f := setup(t)

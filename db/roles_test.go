@@ -31,8 +31,8 @@ const may = `SELECT format('%s  %s: %s', rpad(format('%s.%s', n.nspname, c.relna
 		OR v.verb IN ('SELECT', 'INSERT', 'UPDATE', 'REFERENCES') AND has_any_column_privilege(r.role, c.oid, v.verb))
 	GROUP BY n.nspname, c.relname, r.role ORDER BY n.nspname, c.relname, r.role`
 
-// TestEachRoleMayDoWhatIsListedAndNoMore tries each role on each table with each verb. What is
-// not in the list is refused; a new line is for somebody to think about, and then for -update.
+// This test tries each statement on each table as each role. All that is not listed must be refused. Review a new line
+// before you run -update.
 func TestEachRoleMayDoWhatIsListedAndNoMore(t *testing.T) {
 	t.Parallel()
 	var got strings.Builder
@@ -49,8 +49,7 @@ func TestEachRoleMayDoWhatIsListedAndNoMore(t *testing.T) {
 	require.Equal(t, string(want), got.String())
 }
 
-// TestNoRoleCanDoTheWorkOfAnother: whoever takes over one part of the service cannot forge
-// what the others say.
+// An attacker who controls one part of the service cannot forge the others' records.
 func TestNoRoleCanDoTheWorkOfAnother(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
@@ -89,7 +88,7 @@ func TestNoRoleCanDoTheWorkOfAnother(t *testing.T) {
 	}
 }
 
-// ownedByLogins are things of ours that belong to somebody who can log in.
+// ownedByLogins lists our objects whose owner can log in.
 const ownedByLogins = `SELECT * FROM (
 	SELECT c.oid::regclass::text AS name, relowner AS owner FROM pg_class c WHERE relnamespace IN ('public'::regnamespace, 'audit'::regnamespace)
 	UNION ALL SELECT p.oid::regprocedure::text, proowner FROM pg_proc p WHERE pronamespace IN ('public'::regnamespace, 'audit'::regnamespace)

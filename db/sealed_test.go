@@ -34,7 +34,7 @@ func TestStoreWithWrongKeysFailsAtStart(t *testing.T) {
 	require.NoError(t, with(rotated).CheckKeys(t.Context()), "with one key more")
 }
 
-// Whoever owns the database has a key of the API as well, that of a harmless caller.
+// The database's owner also has the API key of a harmless caller.
 func TestResultCannotBeReadByAnotherCaller(t *testing.T) {
 	t.Parallel()
 	f := setup(t)

@@ -50,7 +50,7 @@ func blobs(t *testing.T, f fixture) (id string, out []blob) {
 	return id, out
 }
 
-// T21: whoever can write the database moves what is encrypted from one place to another.
+// An attacker with write access moves ciphertexts to other rows and columns.
 func TestNothingEncryptedCanBeReadAnywhereButWhereItBelongs(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
@@ -115,7 +115,7 @@ func TestAShreddedTicketHasNoDataAndAllItsProofs(t *testing.T) {
 	require.ErrorIs(t, err, db.ErrShredded, "nothing new is kept")
 }
 
-// The very request that was shredded must not be made once more because nobody knows it any more.
+// A shredded request must not be sent again because it is no longer recognised.
 func TestTheIdempotencyKeyOfAShreddedTicketStaysUsed(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
@@ -212,7 +212,7 @@ func plainLogin(t *testing.T, database string) string {
 	return u.String()
 }
 
-// withoutOldest is the keyset without its oldest key, as whoever takes one out leaves it.
+// withoutOldest returns the keyset without its oldest key.
 func withoutOldest(t *testing.T, keyset string) string {
 	t.Helper()
 	var text struct {

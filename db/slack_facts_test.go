@@ -150,7 +150,7 @@ func TestSlackTokensReplaceOnlyThePairTheyWereMadeWith(t *testing.T) {
 	require.Negative(t, got.Left)
 }
 
-// Whose account it is and who is on call is judged by these facts.
+// This data decides whose account it is and who is on call.
 func TestForgedSlackCacheRowIsRejected(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
@@ -179,7 +179,7 @@ func TestForgedSlackCacheRowIsRejected(t *testing.T) {
 	}
 }
 
-// Somebody was on call last week, and keeps what Slack said then.
+// A user who was on call last week keeps Slack's response from then.
 func TestReplayedSlackCacheRowIsNotCurrent(t *testing.T) {
 	t.Parallel()
 	f := setup(t)

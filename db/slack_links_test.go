@@ -19,8 +19,8 @@ func TestSlackConfirmsOnlyTheExactAddress(t *testing.T) {
 	require.False(t, db.SlackAccount{}.Vouches(""), "nobody's address is not everybody's")
 }
 
-// Whoever can write the database has an account in Slack as well, and a passkey.
-// confirmed ties a Slack account and a passkey to eve, and returns her passkeys.
+// The attacker with write access also has a Slack account and a passkey. confirmed links both to eve, and returns her
+// passkeys.
 func (f fixture) confirmed(t *testing.T) []db.Passkey {
 	t.Helper()
 	require.NoError(t, f.store.OfferSlackLink(t.Context(), db.SlackAccount{User: "U0EVE", Team: "T0", Email: "eve@example.com"}, make([]byte, 32), time.Hour))
@@ -91,7 +91,7 @@ func TestEndedSlackLinkCannotBeRestoredInTheDatabase(t *testing.T) {
 	require.Zero(t, keys[0].ConfirmedAt)
 }
 
-// Somebody has asked for a one-time link, and will open it: whoever can write the database puts an account of their own behind it.
+// A user has requested a one-time link. An attacker with write access puts their own account behind it.
 func TestAOneTimeLinkIsForTheAccountThatAskedForIt(t *testing.T) {
 	t.Parallel()
 	f := setup(t)

@@ -76,8 +76,7 @@ func TestPostsAreListedByPriorityAndAtMostAFewOfEachDestination(t *testing.T) {
 	require.Equal(t, []string{"final", "new1", "new2", "other"}, named(f.due(t)))
 }
 
-// TestCardsOfABusyCallerDoNotHoldUpThoseOfOthers in the same channel, which takes one a second: behind 500 cards of a caller gone
-// wild nobody would hear of another's call for eight minutes.
+// A channel takes one card a second. Behind 500 cards of one caller, another's card would wait eight minutes.
 func TestCardsOfABusyCallerDoNotHoldUpThoseOfOthers(t *testing.T) {
 	t.Parallel()
 	f := setup(t)

@@ -53,7 +53,7 @@ func TestPagesAreTurnedOneAtATimeAndWhatWasSeenStaysSeen(t *testing.T) {
 	require.NotEqual(t, r.Handle, f.review(t, 1).Handle)
 }
 
-// The service itself cannot make somebody the reader of what another has read.
+// Not even the service can give one user's reading progress to another.
 func TestReviewAlwaysBelongsToItsOpener(t *testing.T) {
 	t.Parallel()
 	f := setup(t)

@@ -8,7 +8,7 @@ import (
 	"countersign/db"
 )
 
-// Whoever can write the database takes the stages out of a plan: nothing can be decided at none.
+// An attacker with write access removes a plan's stages. No decision is possible then.
 func TestAnOpenTicketWhosePlanHasLostItsStagesIsAnErrorAndNoPanic(t *testing.T) {
 	t.Parallel()
 	f := setup(t)

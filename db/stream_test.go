@@ -15,7 +15,7 @@ import (
 	"countersign/db/dbtest"
 )
 
-// gate is an outbox that holds each transaction open, its rows written, until it is let go.
+// gate is an outbox that keeps each transaction open, with its rows written, until it is released.
 type gate struct {
 	dbtest.Outbox
 	reached chan struct{}

@@ -275,7 +275,7 @@ func TestCleanupDeletesOnlyExpiredRows(t *testing.T) {
 	requireChain(t, f.store, over.Submission.ID)
 }
 
-// TestCleanupContinuesAfterAFailure has somebody hold one row of many that are old.
+// Another session locks one of many old rows.
 func TestCleanupContinuesAfterAFailure(t *testing.T) {
 	t.Parallel()
 	f := setup(t)

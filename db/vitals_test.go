@@ -60,7 +60,7 @@ func TestVitalsCountBacklogAndUnknownOutcomes(t *testing.T) {
 	require.Subset(t, names, map[string]int64{"notify": 0, "deliver": 0, "slack": 0}, "an empty queue is not missing")
 }
 
-// People have approved a call, and nobody can make it: that is to be heard of before it expires. One for later is not late.
+// An approved call that cannot be sent must be reported before it expires. A scheduled one is not late.
 func TestAnApprovedCallIsLateOnceItIsDue(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
@@ -106,7 +106,7 @@ func TestEventCountsAsLagUntilACheckpointCoversIt(t *testing.T) {
 	require.GreaterOrEqual(t, got.LogLag, time.Hour)
 }
 
-// TestDeadWorkerIsNotCountedAfterTheClockGoesBack: the alarm that nobody works would be silent until the old time has come again.
+// Otherwise the alert for missing workers would be silent until the clock caught up.
 func TestDeadWorkerIsNotCountedAfterTheClockGoesBack(t *testing.T) {
 	t.Parallel()
 	f := setup(t)

@@ -47,7 +47,7 @@ func onCard(do func(ctx context.Context, s *db.Store, c db.Card) error) write {
 	}
 }
 
-// onPlace is a write about a message that somebody has claimed, to update it.
+// onPlace is a write to a message that a worker has claimed for an update.
 func onPlace(do func(ctx context.Context, s *db.Store, p db.Place) error) write {
 	return func(t *testing.T, s *stand) func(context.Context, *db.Store) (any, error) {
 		t.Helper()
@@ -97,7 +97,7 @@ func onPost(card bool, do func(ctx context.Context, s *db.Store, p db.Post) erro
 	}
 }
 
-// onEndpoint is a write about an endpoint that is owed a callback.
+// onEndpoint is a write to an endpoint with a pending callback.
 func onEndpoint(do func(ctx context.Context, s *db.Store, id string) (any, error)) write {
 	return func(t *testing.T, s *stand) func(context.Context, *db.Store) (any, error) {
 		t.Helper()
@@ -171,7 +171,7 @@ func writes(t *testing.T) map[string]write {
 			return s.NoteKeys(ctx, caller(), []string{name})
 		}),
 
-		// Slack: cards, messages and what is owed to it.
+		// Slack: cards, messages and pending posts.
 		"PrepareCard": onTicket(func(ctx context.Context, s *db.Store, x approvals.Ticket) (any, error) {
 			return s.PrepareCard(ctx, newCard(x, 0, "C0X"))
 		}),
@@ -395,9 +395,9 @@ func writes(t *testing.T) map[string]write {
 	return out
 }
 
-// repeats are what a second call says when the first was done and nobody heard of it, where that is not
-// the same. Who asks learns from it that it is so. Of the verbs, those are here that are called by
-// [db.Store.Advance] itself; the others have methods of their own, or record each time that somebody was refused.
+// repeats lists what a retry returns, if that differs, after a first call whose response was lost. The result tells the
+// caller that the change was made. Only transitions that [db.Store.Advance] runs directly are here. The others have
+// their own methods, or record each refusal.
 var repeats = map[string]string{
 	"OpenSlackSession": "not_found", // the link works once
 	// A passkey answers a challenge that counts once: the same one never comes again.
@@ -414,7 +414,7 @@ var repeats = map[string]string{
 	"Claim": "conflict",
 	// The lease ends, and the message is looked for before it is sent again.
 	"ClaimPost": "false", "ClaimPlace": "false",
-	// Whoever has taken a request of Slack and died before it was carried out leaves it to the inbox.
+	// If a process dies after it stored a Slack request, the inbox finishes it.
 	"TakeInbound":    errNotMine.Error(),
 	"PutSlackTokens": errNotMine.Error(), // those that are there are read then
 	"ConfirmPasskey": "not_found", "RevokePasskey": "not_found",

@@ -73,7 +73,7 @@ func TestOnlyAVerifiedAddressIsReturned(t *testing.T) {
 	}
 }
 
-// Callers and roles can be known by any claim, and an address that its provider has not verified is whatever somebody typed.
+// Callers and roles can match any claim, and an unverified address is whatever the user typed.
 func TestAnAddressThatIsNotVerifiedIsNoClaim(t *testing.T) {
 	t.Parallel()
 	w := setup(t)

@@ -276,7 +276,7 @@ func eventually(tb testing.TB, what string, check func() bool) {
 	dbtest.Eventually(tb, what, check)
 }
 
-// settled waits until nothing is owed any more.
+// settled waits until nothing is pending.
 func (s *station) settled() {
 	s.tb.Helper()
 	conn := dbtest.PoolOf(s.tb, s.url)

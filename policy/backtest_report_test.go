@@ -13,7 +13,8 @@ import (
 	"countersign/policy"
 )
 
-// posted is the report on calls to some paths, an hour apart, which were made under one policy and are judged by another.
+// posted returns the report on calls to some paths, an hour apart, which were made under one policy and are evaluated
+// with another.
 func posted(t *testing.T, old, candidate *policy.Config, paths ...string) policy.BacktestReport {
 	t.Helper()
 	r, b := &recorder{t: t, old: old}, policy.NewBacktest(policy.BacktestConfig{Candidate: candidate})

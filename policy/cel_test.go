@@ -81,8 +81,8 @@ func conditionalPlan(t *testing.T, c *policy.Config, call approvals.Call) approv
 	return c.Plan(bot, "", call, noon)
 }
 
-// What a rule that asks or denies cannot judge is denied; what a rule that allows cannot
-// judge, it does not allow.
+// If a condition cannot be evaluated, a rule that asks or denies denies the call, and a rule that allows does not
+// match.
 func TestACallIsDeniedWhenAConditionCannotBeEvaluated(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct{ when, why string }{

@@ -58,7 +58,7 @@ func TestTheCompleteExampleLoads(t *testing.T) {
 	require.NoError(t, got.Check(c.Directory().At(noon)))
 }
 
-// Whoever adds a field adds it here.
+// Add each new field here.
 func TestTheCompleteExampleHasEveryField(t *testing.T) {
 	t.Parallel()
 	_, text := complete(t)

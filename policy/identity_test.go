@@ -171,8 +171,8 @@ func TestDelegatesMayBeAwayThemselvesUpToTen(t *testing.T) {
 	require.Equal(t, []string{"p10"}, tr.Ticket.WaitingFor(c.Directory().At(noon)), "the domain goes as far as the policy lets it")
 }
 
-// Whether a file loads must not depend on the day it is read: replicas would disagree, and
-// a restart at Christmas fail. Who is away is judged when a call is submitted.
+// Whether a file loads must not depend on the date: replicas would disagree, and a restart could fail. Absences are
+// evaluated when a call is submitted.
 func TestAbsencesAreEvaluatedAtSubmit(t *testing.T) {
 	t.Parallel()
 	away := func(until string) map[string]string {

@@ -162,7 +162,7 @@ func TestStartCancelledDuringTheSearchDownloadsNothing(t *testing.T) {
 
 func TestDatabaseURLIsHandedBack(t *testing.T) {
 	t.Parallel()
-	const dsn = "postgres://me:secret@db.example.com:5433/prod?sslmode=require" //nolint:gosec // of nobody
+	const dsn = "postgres://me:secret@db.example.com:5433/prod?sslmode=require" //nolint:gosec // not a real login
 	config := fast("/nonexistent")
 	config.Getenv = func(name string) string { return map[string]string{"DATABASE_URL": dsn}[name] }
 	db := start(t, config)

@@ -66,7 +66,7 @@ func TestEveryPageOfAReviewIsAsReviewed(t *testing.T) {
 	}
 }
 
-// readOf is what somebody reads who turns all pages: in order, without what is ours.
+// readOf returns the text of all pages in order, without our own additions.
 func readOf(r render.Review) (read string, chunks []string) {
 	for page := 1; page <= r.Pages(); page++ {
 		for _, b := range r.Modal(reviewHandle, page, render.ReviewOnly).Blocks.BlockSet {

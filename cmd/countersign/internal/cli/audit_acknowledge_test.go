@@ -15,7 +15,7 @@ import (
 // askingRule continues the rules with one under which bo is asked.
 const askingRule = "  - {name: ask, match: {upstream: billing}, stages: [{name: security, need: [{from: [security], approvals: 1}]}]}\n"
 
-// forge has the database's owner write an event of a ticket that nobody has signed, past every guard.
+// forge writes an unsigned ticket event as the database's owner, bypassing every guard.
 func forge(t *testing.T, database, ticket string) {
 	t.Helper()
 	conn, err := pgx.Connect(t.Context(), database)

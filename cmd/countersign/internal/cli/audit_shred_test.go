@@ -11,8 +11,7 @@ import (
 	"countersign/db/dbtest"
 )
 
-// A retention period, as an operator keeps it: what is older has no data any more, the rest has, and
-// whoever verifies the log finds nothing wrong with either.
+// After an operator shreds by age, older tickets have no data, newer ones do, and the log verifies for both.
 func TestShredCommandDestroysOldTicketData(t *testing.T) {
 	t.Parallel()
 	url := dbtest.Database(t)

@@ -61,7 +61,7 @@ func TestExportIsVerifiedAndAudited(t *testing.T) {
 	r = command(t, env, "audit", "export", "--out", out)
 	r.requireRefused(t, exitFailed, "evidence.tar", "exists")
 
-	// Nothing has signed for this log yet, so nobody vouches for the key of its events either.
+	// This log has no checkpoint yet, so its event key is not certified either.
 	r = command(t, nil, "audit", "verify", "--json", "--key", checkpointKey(t), out)
 	require.Equal(t, exitTampered, r.code, r.stderr)
 	require.Empty(t, r.said(), "what was found is on standard output")

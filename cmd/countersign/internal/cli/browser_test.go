@@ -71,7 +71,7 @@ func (d demo) do(req *http.Request, key string) (int, map[string]any) {
 // fingerprint is what people tell a request by, on every message about it.
 func (d demo) fingerprint(id string) string { return d.ticket(id, "")["fingerprint"].(string) }
 
-// look opens the local Slack as somebody, in a channel.
+// look opens a channel of the Slack emulator as a user.
 func (d demo) look(user, channel string, size browsertest.Size) *browsertest.Tab {
 	d.t.Helper()
 	return browsertest.Open(d.t, d.at["slack"]+"/#"+user+"/"+channel, size)
@@ -82,7 +82,7 @@ func message(text string) string {
 	return fmt.Sprintf(`//main//article[contains(., %q)]`, text)
 }
 
-// messagesTab is there once the app has written to somebody.
+// messagesTab appears after the app has sent the user a message.
 const messagesTab = "#tabs button.tab:last-child:not(:first-child)"
 
 const (

@@ -46,7 +46,7 @@ func TestCallbacksAreListedPausedAndRedelivered(t *testing.T) {
 	require.Equal(t, 1, first.Attempt)
 	body, exact := first.Data.Result.Bytes()
 	require.Contains(t, string(body), "GET")
-	_ = exact // JSON may be written anew in a callback
+	_ = exact // a callback may reformat JSON
 
 	var line string
 	require.Eventually(t, func() bool {

@@ -16,7 +16,7 @@ import (
 	"countersign/browsertest"
 )
 
-// be opens a page of the console as somebody.
+// be opens a console page as a person.
 func (d demo) be(name, path string, size browsertest.Size) *browsertest.Tab {
 	d.t.Helper()
 	tab := browsertest.Open(d.t, strings.TrimSuffix(d.at["console"], "/console/")+path, size)
@@ -56,7 +56,7 @@ func consoleApproves(d demo) {
 	tab := d.be("bo", "/console/", browsertest.Size{})
 	tab.Await("#waiting-list", "POST", "/refunds", "case 991", "demo-bot")
 	tab.Screenshot("console-inbox")
-	tab.Go(d.at["console"]) // as somebody sees it who has been here before
+	tab.Go(d.at["console"]) // as a returning visitor sees it
 	tab.Await("#waiting-list", "/refunds")
 	tab.Click(`a[href="/console/t/` + id + `"]`)
 	tab.Await("#sheet", "The call, as it is sent", "/v1/refunds", `"amount": 4200`, `\u202e`, d.fingerprint(id))

@@ -156,8 +156,8 @@ func newLogin(t *testing.T, server string) string {
 	return name
 }
 
-// ordinaryOwner makes an empty database that belongs to somebody who is no superuser, as in a managed Postgres, and
-// returns its URL as theirs and as the superuser's.
+// ordinaryOwner creates an empty database whose owner is not a superuser, as in a managed Postgres. It returns the URLs
+// of the owner and the superuser.
 func ordinaryOwner(t *testing.T, server string) (theirs, ours string) {
 	t.Helper()
 	conn, err := pgx.Connect(t.Context(), server)

@@ -535,7 +535,7 @@ func TestDeepDoctorChecksEveryTicket(t *testing.T) {
 	require.False(t, slices.ContainsFunc(findings, func(f doctor.Finding) bool { return f.Area == "promises" && f.Level == doctor.LevelOK }), "it has not seen that any promise is kept")
 }
 
-// Whoever shows a certificate is refused from one second to the next when it is over.
+// An expired client certificate is refused at once.
 func TestDoctorReportsCertificateExpiry(t *testing.T) {
 	t.Parallel()
 	c := newClinic(t)

@@ -38,7 +38,7 @@ func TestTheLogIsVerifiedAsThePageSays(t *testing.T) {
 		}
 		require.Equal(t, "countersign", words[0])
 		for i, w := range words {
-			if strings.Contains(w, ".") { // a file in the directory of whoever types
+			if strings.Contains(w, ".") { // a file in the user's directory
 				words[i] = filepath.Join(dir, w)
 			}
 		}

@@ -207,8 +207,7 @@ func TestSeparateSignerWorksWithAMinimalLogin(t *testing.T) {
 	require.Contains(t, once.stderr.String(), "restore the file")
 }
 
-// TestCallSignedWithARetiredEventKeyWaitsUntilItIsConfigured: whoever changes the key, or restores a backup from before, has not
-// changed a ticket, and nothing that people have approved is lost by it.
+// Changing the event key, or restoring an older backup, does not change a ticket. Approved calls must not be lost.
 func TestCallSignedWithARetiredEventKeyWaitsUntilItIsConfigured(t *testing.T) {
 	t.Parallel()
 	up, calls := recorder(t, http.StatusOK)

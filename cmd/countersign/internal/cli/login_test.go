@@ -52,10 +52,10 @@ func newProvider(t *testing.T) *provider {
 
 func part(b []byte) string { return base64.RawURLEncoding.EncodeToString(b) }
 
-// token is one for Countersign, of somebody (RFC 7515, RFC 7518 section 3.4).
+// token returns a user's token for Countersign (RFC 7515, RFC 7518 section 3.4).
 func (p *provider) token(t *testing.T, subject string, groups ...string) string {
 	t.Helper()
-	now := time.Now() //nolint:forbidigo // tokens are judged by the real clock
+	now := time.Now() //nolint:forbidigo // tokens are checked with the real clock
 	claims, err := json.Marshal(map[string]any{
 		"iss": p.url, "aud": "countersign", "sub": subject, "iat": now.Unix(), "exp": now.Add(time.Minute).Unix(), "groups": groups,
 	})

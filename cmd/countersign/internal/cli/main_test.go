@@ -17,8 +17,7 @@ import (
 	"countersign/db/dbtest"
 )
 
-// TestMain takes the variables out of the environment that flags are read from: a test
-// must not find its way into a database that somebody needs.
+// TestMain unsets the variables that flags are read from, so that no test reaches a real database.
 func TestMain(m *testing.M) {
 	if os.Getenv(asCountersign) != "" {
 		os.Exit(Run(context.Background(), testVersion, os.Args[1:], os.Getenv, os.Stdin, os.Stdout, os.Stderr))

@@ -80,7 +80,7 @@ func TestE2EPromotedStandbyBehindACheckpointMakesNoCalls(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "checkpoints.txt")
 	config, p := publishing(t, settings{upstream: up}, file), newPair(t)
 	call := map[string]any{"upstream": "billing", "method": "GET", "path": "/customers/42"}
-	first := serve(t, p.both, config) // which signs the log, of a server that nobody has to doubt yet
+	first := serve(t, p.both, config) // it signs the log, on a server that was never restored
 	first.stop()
 	require.Equal(t, 0, first.end(t, startLimit), first.stderr)
 	front := serve(t, p.both, config, "--no-workers")

@@ -188,7 +188,7 @@ func (h *hot) asked(t *testing.T, id string, nth int) (card emulator.Message) {
 	return card
 }
 
-// approve presses the button as somebody does.
+// approve presses the button as a user.
 func (h *hot) approve(t *testing.T, user string, card emulator.Message) {
 	t.Helper()
 	seen, err := h.slack.Click(t.Context(), user, card.Channel, card.TS, "cs.approve", true)
@@ -346,7 +346,7 @@ func TestChangedFileIsReloaded(t *testing.T) {
 	require.NotContains(t, line, "people_changed")
 	h.submitAndExpect(t, "GET", "denied")
 
-	// Somebody else's way to write a file: a new one in its place.
+	// Some tools replace a file instead of writing to it.
 	next := filepath.Join(filepath.Dir(h.path), "next")
 	h.policy.get = ""
 	require.NoError(t, os.WriteFile(next, []byte(h.policy.yaml()), 0o600))
@@ -361,8 +361,8 @@ func (h *hot) submitAndExpect(t *testing.T, method, state string) {
 	h.state(t, h.submit(t, map[string]any{"upstream": "billing", "method": method, "path": "/customers/42"}), state)
 }
 
-// Kubernetes replaces the files of a secret by another directory behind a link, and nobody can send a
-// signal into a container without a shell.
+// Kubernetes updates a secret by pointing a link at a new directory. A container without a shell cannot be sent a
+// signal.
 func TestChangedSecretFileIsReloaded(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

@@ -87,12 +87,12 @@ rules:
 	return office{serve(t, database, config), database}
 }
 
-// as is the environment of somebody who uses the command line.
+// as returns the environment of a command-line user.
 func (o office) as(who string) map[string]string {
 	return map[string]string{"COUNTERSIGN_URL": o.base, "COUNTERSIGN_KEY": keyOf(who)}
 }
 
-// run runs a command line of somebody to its end.
+// run runs a user's command to its end.
 func (o office) run(t *testing.T, who string, args ...string) *running {
 	t.Helper()
 	return command(t, o.as(who), args...)
@@ -334,7 +334,7 @@ func TestDecisionIsBoundToTheReviewedDigest(t *testing.T) {
 	require.Contains(t, o.run(t, "bo", "tickets", id).stdout.String(), "0 of 1 approvals")
 }
 
-// typed is standard input at which somebody sits.
+// typed is standard input on a terminal.
 type typed struct{ io.Reader }
 
 // Terminal says so.

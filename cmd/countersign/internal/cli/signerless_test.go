@@ -14,8 +14,7 @@ import (
 	"countersign/db/dbtest"
 )
 
-// TestWaitForTheSignerIsReportedEverywhere who is not there when the database was started anew: the caller, whoever watches the
-// service, and whoever asks the doctor.
+// If the signer is absent after a database restart, the caller, the monitoring and the doctor all say so.
 func TestWaitForTheSignerIsReportedEverywhere(t *testing.T) {
 	t.Parallel()
 	up, calls := recorder(t, http.StatusOK)

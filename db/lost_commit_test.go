@@ -232,9 +232,9 @@ func (s *stand) name() string {
 // write is a call of a method that writes, made ready by what comes before it.
 type write func(t *testing.T, s *stand) func(ctx context.Context, lossy *db.Store) (any, error)
 
-// TestEveryWriteMayFailDoneOrNotDone, of which a tenth is run unless FAULTS is set, cuts the connection wherever a writing method of the store commits
-// something, before that arrives and after it was done, and has the caller try again. What the tables
-// hold then is what they hold after one call that nobody disturbed.
+// This test cuts the connection at each commit of the store's writing methods, both before and after the commit takes
+// effect, and then retries. The tables must equal those after one undisturbed call. It runs a tenth of the cases unless
+// FAULTS is set.
 func TestEveryWriteMayFailDoneOrNotDone(t *testing.T) { //nolint:tparallel // all tables are looked at before and after each
 	t.Parallel()
 	f := setup(t)
