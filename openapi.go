@@ -7,8 +7,8 @@ import _ "embed"
 //go:generate go run github.com/oapi-codegen/oapi-codegen/v2/cmd/oapi-codegen@v2.8.0 -config api/oapi-codegen.yaml openapi.yaml
 //go:generate go run github.com/oapi-codegen/oapi-codegen/v2/cmd/oapi-codegen@v2.8.0 -config api/internal/routes/oapi-codegen.yaml openapi.yaml
 
-// OpenAPI is openapi.yaml, the contract of the HTTP API (OpenAPI 3.1, YAML). It is not to
-// be changed.
+// OpenAPI is openapi.yaml, the contract of the HTTP API (OpenAPI 3.1, YAML). Do not modify
+// the slice.
 //
 //go:embed openapi.yaml
 var OpenAPI []byte

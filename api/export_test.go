@@ -108,8 +108,8 @@ type Entitled struct {
 
 // Access is the table of access.
 func Access() map[string]Entitled {
-	out := make(map[string]Entitled, len(accessTable))
-	for operation, a := range accessTable {
+	out := make(map[string]Entitled, len(permissions))
+	for operation, a := range permissions {
 		row := Entitled{Callers: a.scope}
 		for _, r := range a.people {
 			row.People = append(row.People, string(r))

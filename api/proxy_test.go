@@ -22,7 +22,7 @@ import (
 // headersOf returns a response's headers without the framing and the date.
 func headersOf(r reply) http.Header {
 	h := r.header.Clone()
-	for _, name := range []string{"Date", "Content-Length", "Connection", "Transfer-Encoding", "Countersign-Ticket", "Countersign-Dropped-Headers", "Cache-Control"} {
+	for _, name := range []string{"Date", "Content-Length", "Connection", "Transfer-Encoding", "Countersign-Ticket", "Countersign-Dropped-Headers", "Cache-Control", "X-Accel-Buffering"} {
 		h.Del(name)
 	}
 	return h
@@ -227,7 +227,10 @@ func TestReplayReturnsTheStoredResponse(t *testing.T) {
 	second := send("a")
 	require.Equal(t, id, requireTheirs(t, second), "the same ticket")
 	require.Equal(t, "true", second.header.Get("Idempotent-Replayed"), "Idempotent-Replayed")
-	second.header.Del("Idempotent-Replayed")
+	require.NotEmpty(t, second.header.Get("Countersign-Result-Age"), "a stored response says so")
+	for _, name := range []string{"Idempotent-Replayed", "Age", "Countersign-Result-Age"} {
+		second.header.Del(name)
+	}
 	require.Equal(t, []any{first.status, headersOf(first), first.raw}, []any{second.status, headersOf(second), second.raw}, "the same response")
 	require.Equal(t, `"once"`, w.arrival(t).header.Get("Idempotency-Key"), "the caller's key goes to an upstream that takes one")
 	w.requireNoCall(t)

@@ -121,7 +121,7 @@ func (s *Server) operationMiddlewares() map[string][]echo.MiddlewareFunc {
 // guarded returns the middleware of an authenticated operation: authentication, rate limit, authorization, then
 // validation of the request.
 func (s *Server) guarded(operation string, more ...echo.MiddlewareFunc) []echo.MiddlewareFunc {
-	who := accessOf(operation)
+	who := permissionOf(operation)
 	return append([]echo.MiddlewareFunc{
 		noStore, s.authenticate, s.rateLimit(who.class), who.authorize,
 		joinLists, s.negotiate(operation), onlyQuery(queryParameters[operation]...), s.deadline,
@@ -133,7 +133,7 @@ func (s *Server) guarded(operation string, more ...echo.MiddlewareFunc) []echo.M
 func (s *Server) routeProxy(e *echo.Echo, c Config) {
 	p := &proxy.Handler{Gate: s.gate, Bodies: s.bodies, BeginAccess: c.BeginAccess, MaxWait: c.MaxWait, Accepted: operations{s}.respondAccepted}
 	for _, method := range policy.Methods() {
-		who := accessOf(proxyOperation(method))
+		who := permissionOf(proxyOperation(method))
 		e.Add(method, proxy.Prefix+":upstream/*", p.Serve, noStore, s.authenticate, s.rateLimit(who.class), who.authorize, s.limitConcurrency)
 	}
 	for _, short := range []string{strings.TrimSuffix(proxy.Prefix, "/"), proxy.Prefix, proxy.Prefix + ":upstream"} {

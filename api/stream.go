@@ -65,7 +65,7 @@ func (s *Server) recheck(ctx context.Context, x *exchange.Exchange, operation, k
 	if now.Caller.Name != x.Caller.Name || now.Person.Name != x.Person.Name {
 		return nil, errAccessRevoked
 	}
-	if accessOf(operation).check(now) != nil {
+	if permissionOf(operation).check(now) != nil {
 		return nil, errAccessRevoked
 	}
 	return now, nil

@@ -69,6 +69,7 @@ func TestAKillSwitchIsNotUndoneByTakingItsEventsAway(t *testing.T) {
 	entered(t, s.super)
 	require.NoError(t, integrator(t, s.url).Compared(t.Context()), "as the signer does before it signs")
 	exec(t, s.super, `DELETE FROM service_events WHERE stream = 'calls' AND seq = 3`)
+	s.other = dbtest.Store(t, dbtest.PoolOf(t, s.url), &dbtest.Outbox{}) // an older process may have polled the event
 	require.ErrorIs(t, s.claims(t, s.store), db.ErrHalted)
 	require.ErrorContains(t, s.claims(t, s.other), "was deleted", "who never saw it misses what has its place in the log")
 	exec(t, s.super, `DELETE FROM audit_leaves WHERE stream = 'calls' AND seq = 3`)

@@ -340,7 +340,7 @@ func (v View) orPage() string {
 
 // notices returns what an approver should know beyond the routine, or "".
 func (v View) notices(shown exhibit) string {
-	text := v.stalled() + v.onRepeat() + v.overBudget() + v.grantNotice() + v.standing() + v.previewFailure() + v.summaryFailure() + v.warnOfGap()
+	text := v.stalled() + v.onRepeat() + v.overBudget() + v.grantNotice() + v.readerDecision() + v.previewFailure() + v.summaryFailure() + v.warnOfGap()
 	if v.Ticket.MayHaveBeenMade(v.SetBack) {
 		text += v.unsent() + " "
 	}
@@ -430,8 +430,8 @@ func (v View) reviewing(shown exhibit) (text string) {
 	return text
 }
 
-// standing tells the recipient of a direct message whether they have decided.
-func (v View) standing() string {
+// readerDecision tells the recipient of a direct message whether they have decided.
+func (v View) readerDecision() string {
 	if v.Reader == "" {
 		return ""
 	}

@@ -26,9 +26,9 @@ const (
 	operator role = "operator"
 )
 
-// access says who may use an operation. The handler checks a person's role for the particular ticket or endpoint, and
+// permission says who may use an operation. The handler checks a person's role for the particular ticket or endpoint, and
 // responds with 404 if they have none.
-type access struct {
+type permission struct {
 	// scope is the scope that a caller's key needs, one of [policy.Scopes]. Empty: callers are refused.
 	scope string
 	// people are the roles that may use the operation. Empty: people are refused.
@@ -45,9 +45,9 @@ var (
 	endpointManagers = []role{requester, operator}
 )
 
-// accessTable says who may use each operation. An operation without a row cannot be registered. Tests compare it with
+// permissions says who may use each operation. An operation without a row cannot be registered. Tests compare it with
 // x-access in openapi.yaml and try every cell.
-var accessTable = map[string]access{
+var permissions = map[string]permission{
 	"submitTicket":     {scope: policy.ScopeSubmit, class: submits},
 	"listTickets":      {scope: policy.ScopeRead, people: []role{anyPerson}},
 	"getTicket":        {scope: policy.ScopeRead, people: ticketReaders},
@@ -89,17 +89,17 @@ var accessTable = map[string]access{
 	"redeliverDeliveries":            {scope: policy.ScopeCallbacks, people: []role{anyPerson}},
 }
 
-// accessOf returns an operation's row. It panics at startup if the row is missing.
-func accessOf(operation string) access {
-	a, listed := accessTable[operation]
+// permissionOf returns an operation's row. It panics at startup if the row is missing.
+func permissionOf(operation string) permission {
+	a, listed := permissions[operation]
 	if !listed {
-		panic("api: add a row to accessTable, and x-access to openapi.yaml, for " + operation)
+		panic("api: add a row to permissions, and x-access to openapi.yaml, for " + operation)
 	}
 	return a
 }
 
 // authorize refuses clients that can never use the operation: the wrong kind of client, or a key without the scope.
-func (a access) authorize(next echo.HandlerFunc) echo.HandlerFunc {
+func (a permission) authorize(next echo.HandlerFunc) echo.HandlerFunc {
 	return func(c echo.Context) error {
 		if err := a.check(exchange.Of(c.Request().Context())); err != nil {
 			return err
@@ -108,7 +108,7 @@ func (a access) authorize(next echo.HandlerFunc) echo.HandlerFunc {
 	}
 }
 
-func (a access) check(x *exchange.Exchange) error {
+func (a permission) check(x *exchange.Exchange) error {
 	switch {
 	case x.Person.Name != "" && len(a.people) > 0:
 		return nil
@@ -118,7 +118,7 @@ func (a access) check(x *exchange.Exchange) error {
 	return x.NeedScope(a.scope)
 }
 
-// restrictToKey removes the upstreams that the key may not use. mayCall checks the methods.
+// restrictToKey removes the upstreams that the key may not use. MayCall checks the methods.
 func restrictToKey(caller policy.Caller, key policy.CallerKey) policy.Caller {
 	if len(key.Upstreams) > 0 {
 		caller.Upstreams = slices.DeleteFunc(slices.Clone(caller.Upstreams), func(name string) bool {
