@@ -94,6 +94,7 @@ func TestLateApprovalOnRepeat(t *testing.T) {
 			first := a.send(t, "POST", url, "amount=5", "Prefer", "wait=0")
 			id := requireOurs(t, first, approvals.Pending)
 			require.Contains(t, string(first.raw), "Run the same command again")
+			require.Contains(t, string(first.raw), "also repeats any calls that it made before")
 			require.NotContains(t, string(first.raw), "will be sent if approved")
 			approveLate(t, id, c.path)
 			requireTheirs(t, a.send(t, "GET", "/proxy/"+c.upstream+"/allowed", "")) // takes the token of a rate limit
@@ -110,6 +111,13 @@ func TestLateApprovalOnRepeat(t *testing.T) {
 		id := w.awaitHeld(t, "/waiting", 1)
 		b.approve(t, id, "bo")
 		require.Equal(t, id, requireTheirs(t, receive(t, response)))
+	})
+	t.Run("DoesNotAskToRepeatAMultipartUpload", func(t *testing.T) {
+		t.Parallel()
+		r := a.send(t, "POST", "/proxy/api/bucket/big?uploadId=a", "<CompleteMultipartUpload/>")
+		requireOurs(t, r, approvals.Pending)
+		require.Contains(t, string(r.raw), "must be approved while the command waits")
+		require.NotContains(t, string(r.raw), "Run the same command again")
 	})
 	t.Run("ARuleOverridesTheUpstream", func(t *testing.T) {
 		t.Parallel()

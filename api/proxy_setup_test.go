@@ -224,7 +224,7 @@ func requireTheirs(t *testing.T, r reply) string {
 }
 
 // until waits for a state of a ticket.
-func (w *frontWorld) until(t *testing.T, id string, state approvals.State) { //nolint:unparam // the state makes each test readable
+func (w *frontWorld) until(t *testing.T, id string, state approvals.State) {
 	t.Helper()
 	eventually(t, "ticket "+id+" is "+string(state), func() bool {
 		_, now, err := w.store.Version(t.Context(), db.Ref{ID: id})

@@ -52,6 +52,10 @@ func TestRepeatedToolCalls(t *testing.T) {
 			again := use(t, w.b, "/mcp/files", tool, `{"content":"v2"}`)
 			require.Equal(t, joins, again.ticket() == id, tool)
 			require.Equal(t, joins, !again.IsError, tool)
+			if !joins {
+				require.Regexp(t, `^An earlier identical call WAS sent .*`+id, again.text())
+				require.Contains(t, again.text(), "for at most 10 minutes")
+			}
 		}
 	})
 	t.Run("StoredResultSaysItsAgeAndFitsTheListedSchema", func(t *testing.T) {

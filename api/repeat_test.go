@@ -30,6 +30,10 @@ func TestRepeats(t *testing.T) {
 		"StoredResultSaysItsAge":               saysAge,
 		"JoinIsAuditedAndNeedsTheReadScope":    auditsJoin,
 		"DeliveryByAnyRouteEndsTheJoin":        deliversByAnyRoute,
+		"ErrorSaysUntilWhenARepeatJoins":       saysJoinTerms,
+		"ErrorNamesAnUncollectedCall":          namesUncollectedCall,
+		"RetryOfAnAllowedCallIsSent":           sendsRetry,
+		"RetryOfAnApprovedCallIsDiscouraged":   discouragesRetry,
 		"LaterRefundDoesNotEndTheJoin":         keepsRefundJoinable,
 		"RequestThatIsDeniedTodayGetsNoResult": deniesRepeat,
 	} {
@@ -200,22 +204,103 @@ func auditsJoin(t *testing.T, w *holdWorld) {
 
 func deliversByAnyRoute(t *testing.T, w *holdWorld) {
 	t.Helper()
-	for _, route := range []string{"/result", "?wait=5"} {
-		id := w.approveLate(t, "POST", "/proxy/api/routes", route)
-		require.Equal(t, http.StatusOK, w.a.send(t, "GET", "/v1/tickets/"+id+route, "").status)
-		w.requireNewTicket(t, id, "POST", "/proxy/api/routes", route)
-	}
+	id := w.approveLate(t, "POST", "/proxy/api/routes", "result")
+	require.Equal(t, http.StatusOK, w.a.send(t, "GET", "/v1/tickets/"+id+"/result", "").status)
+	w.requireNewTicket(t, id, "POST", "/proxy/api/routes", "result")
 
-	id := w.approveLate(t, "POST", "/proxy/api/routes", "callback", "Countersign-Callback-Url", w.upstream.URL+"/hook")
+	id = w.approveLate(t, "POST", "/proxy/api/routes", "callback", "Countersign-Callback-Url", w.upstream.URL+"/hook")
 	eventually(t, "the callback", func() bool {
 		ticket, err := w.a.store.Ticket(t.Context(), db.Ref{ID: id})
 		return err == nil && ticket.CallbackState == approvals.CallbackDelivered
 	})
 	w.requireNewTicket(t, id, "POST", "/proxy/api/routes", "callback")
 
-	id = w.approveLate(t, "POST", "/proxy/api/routes", "poll")
-	w.a.send(t, "GET", "/v1/tickets/"+id, "")
-	require.Equal(t, id, requireTheirs(t, w.b.send(t, "POST", "/proxy/api/routes", "poll")), "a look at the ticket delivers nothing")
+	for _, poll := range []string{"", "?wait=5"} {
+		id = w.approveLate(t, "POST", "/proxy/api/routes", "poll"+poll)
+		require.Equal(t, http.StatusOK, w.a.send(t, "GET", "/v1/tickets/"+id+poll, "").status)
+		r := w.b.send(t, "POST", "/proxy/api/routes", "poll"+poll, "Prefer", "wait=0")
+		require.Equal(t, id, requireTheirs(t, r), "a poll carries no upstream response")
+	}
+}
+
+func saysJoinTerms(t *testing.T, w *holdWorld) {
+	t.Helper()
+	for want, c := range map[string]struct {
+		method  string
+		headers []string
+	}{
+		"until the result is fetched, for at most 24 hours":   {"POST", nil},
+		"until the result is fetched, for at most 10 minutes": {"PUT", nil},
+		"if it has the same idempotency key":                  {"POST", []string{"Idempotency-Key", "terms"}},
+		"only until the call ends":                            {"POST", []string{"Countersign-Callback-Url", w.upstream.URL + "/hook"}},
+	} {
+		r := w.a.send(t, c.method, "/proxy/api/terms", want, append(c.headers, "Prefer", "wait=0")...)
+		require.Contains(t, string(r.raw), "An identical request joins this ticket "+want)
+	}
+}
+
+func namesUncollectedCall(t *testing.T, w *holdWorld) {
+	t.Helper()
+	const path = "/proxy/api/uncollected"
+	id := w.approveLate(t, "PATCH", path, "v2")
+	w.approveLate(t, "PATCH", path, "v1")
+	r := w.b.send(t, "PATCH", path, "v2", "Prefer", "wait=0")
+	require.NotEqual(t, id, requireOurs(t, r, approvals.Pending))
+	require.Regexp(t, "An identical call was already sent .*"+id+"/result", string(r.raw))
+	require.Equal(t, http.StatusOK, w.a.send(t, "GET", "/v1/tickets/"+id+"/result", "").status)
+	require.NotContains(t, string(w.b.send(t, "PATCH", path, "v2", "Prefer", "wait=0").raw), "already sent")
+}
+
+// failOnce makes the upstream refuse the first call to a path, and respond to later ones with their key.
+func (w *holdWorld) failOnce(path string, status int) {
+	w.handle(path, func(rw http.ResponseWriter, r *http.Request) {
+		if w.sent(path) == 1 {
+			rw.Header().Set("Stripe-Should-Retry", "true")
+			rw.Header().Set("Retry-After", "1")
+			rw.WriteHeader(status)
+		}
+		_, _ = io.WriteString(rw, r.Header.Get("Idempotency-Key"))
+	})
+}
+
+func sendsRetry(t *testing.T, w *holdWorld) {
+	t.Helper()
+	for key, c := range map[string]struct {
+		route  string
+		status int
+	}{
+		"stripe-node-retry-429": {"/allowed/", 429}, "stripe-node-retry-409": {"/budgeted/", 409}, "order-503": {"/allowed/", 503},
+	} {
+		path := c.route + key
+		w.failOnce(path, c.status)
+		first := w.a.send(t, "POST", "/proxy/stripe"+path, "amount=5", "Idempotency-Key", key)
+		require.Equal(t, []any{c.status, "true"}, []any{first.status, first.header.Get("Stripe-Should-Retry")})
+		for range 2 { // the success is replayed
+			r := w.b.send(t, "POST", "/proxy/stripe"+path, "amount=5", "Idempotency-Key", key)
+			require.Equal(t, []any{http.StatusOK, key}, []any{r.status, string(r.raw)})
+			require.NotEqual(t, requireTheirs(t, first), requireTheirs(t, r))
+		}
+		require.Equal(t, 2, w.sent(path))
+	}
+
+	w.failOnce("/allowed/no-preset", http.StatusServiceUnavailable)
+	for range 2 {
+		require.Equal(t, http.StatusServiceUnavailable, w.a.send(t, "POST", "/proxy/plain/allowed/no-preset", "a", "Idempotency-Key", "no-preset").status)
+	}
+	require.Equal(t, 1, w.sent("/allowed/no-preset"))
+}
+
+func discouragesRetry(t *testing.T, w *holdWorld) {
+	t.Helper()
+	const path, key = "/proxy/stripe/approved-429", "stripe-node-retry-approved"
+	w.failOnce("/approved-429", http.StatusTooManyRequests)
+	id := askOnce(t, w.a, path, "Idempotency-Key", key)
+	w.b.approve(t, id, "bo")
+	w.b.until(t, id, approvals.Failed)
+	r := w.b.send(t, "POST", path, "amount=5", "Idempotency-Key", key)
+	require.Equal(t, id, requireTheirs(t, r))
+	require.Equal(t, []any{http.StatusTooManyRequests, "false", ""}, []any{r.status, r.header.Get("Stripe-Should-Retry"), r.header.Get("Retry-After")})
+	require.Equal(t, 1, w.sent("/approved-429"))
 }
 
 func keepsRefundJoinable(t *testing.T, w *holdWorld) {

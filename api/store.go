@@ -126,6 +126,10 @@ func (releasedStore) Depart(context.Context, repeat.Waiter, repeat.Departure) er
 
 func (releasedStore) EndHold(context.Context, string, string) error { return errReleasedStore }
 
+func (releasedStore) CallHistory(context.Context, approvals.Ticket, string) (repeat.History, error) {
+	return repeat.History{}, errReleasedStore
+}
+
 func (releasedStore) BudgetsUsed(context.Context, string, []approvals.Plan) (map[string]string, error) {
 	return nil, errReleasedStore
 }

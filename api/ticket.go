@@ -42,11 +42,6 @@ func (o operations) GetTicket(ctx context.Context, r GetTicketRequestObject) (Ge
 			a.setWaitApplied(wait)
 			return a, nil
 		}
-		if state.Final() && wait.Length > 0 {
-			if err := o.gate.Collect(ctx, x.Client, ref.ID); err != nil {
-				return nil, err
-			}
-		}
 	}
 	a, err := o.poll(ctx, x, ref)
 	if err != nil {

@@ -444,7 +444,7 @@ func (v *visit) consequence(t approvals.Ticket) string {
 	case v.now.Before(t.NotBefore):
 		return "Yours is the last approval. The call is sent on " + clock(t.NotBefore) + "."
 	case t.SentOnRepeat():
-		return "Yours is the last approval. If the requester has stopped waiting, the call is sent only when they repeat it."
+		return "Yours is the last approval. " + render.OnRepeat(t.Call)
 	}
 	return "The call is sent as soon as you approve."
 }

@@ -36,3 +36,14 @@ func (p *Planner) refreshSameCalls(ctx context.Context, t approvals.Ticket) erro
 	}
 	return p.store.RefreshCards(ctx, ids)
 }
+
+// refreshFirstCall updates the card of the only other ticket that waits for the same call as a new ticket, so that both
+// cards name each other. With more such tickets, their cards already say that the call waits on others.
+func (p *Planner) refreshFirstCall(ctx context.Context, t approvals.Ticket) error {
+	h, err := p.history(ctx, t)
+	if err != nil || len(h.Waiting) != 1 {
+		return err
+	}
+	defer p.c.Wake()
+	return p.store.RefreshCards(ctx, []string{h.Waiting[0].ID})
+}

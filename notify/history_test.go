@@ -22,7 +22,7 @@ func TestCardOfDeniedCallSaysSoAndStaysOutOfBatches(t *testing.T) {
 	require.Contains(t, string(card), "The same call is still waiting on 2 other tickets")
 }
 
-func TestOpenCardLearnsThatTheSameCallWasDenied(t *testing.T) {
+func TestOpenCardLearnsThatTheSameCallWaitsAndWasDenied(t *testing.T) {
 	t.Parallel()
 	s := newStation(t)
 	s.send()
@@ -30,9 +30,12 @@ func TestOpenCardLearnsThatTheSameCallWasDenied(t *testing.T) {
 	s.settled()
 	newer := s.submit("#approvals").ID
 	s.settled()
+	card, err := json.Marshal(s.cardOf(older))
+	require.NoError(t, err)
+	require.Contains(t, string(card), "The same call is still waiting on 1 other ticket")
 	s.deny(newer)
 	s.settled()
-	card, err := json.Marshal(s.cardOf(older))
+	card, err = json.Marshal(s.cardOf(older))
 	require.NoError(t, err)
 	require.Contains(t, string(card), "The same call was denied by ana")
 }

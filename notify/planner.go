@@ -91,7 +91,14 @@ func (p *Planner) Notify(ctx context.Context, events ...approvals.Notify) error 
 			return err
 		}
 		for _, e := range loaded {
-			p.logUnreachable(ctx, snapshots[e.TicketID], e)
+			s := snapshots[e.TicketID]
+			p.logUnreachable(ctx, s, e)
+			// After the posts are queued, because they may turn the first card into a batch.
+			if e.Type == approvals.EventCreated || e.Type == approvals.EventPreviewed {
+				if err := p.refreshFirstCall(ctx, s.ticket); err != nil {
+					return err
+				}
+			}
 		}
 		return nil
 	})

@@ -3,8 +3,10 @@ package gate
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"countersign/approvals"
+	"countersign/db"
 	"countersign/internal/problem"
 	"countersign/internal/repeat"
 	"countersign/policy"
@@ -26,26 +28,51 @@ func (h *Call) StillWaiting(ctx context.Context) error {
 	default:
 		status = "the call is being sent, and is still waiting for the upstream's response"
 	}
-	return AboutTicket(problem.New(problem.NoResult, "%s. %s Ticket: %s", status, h.repeatAdvice(ctx), h.gate.TicketLink(t.ID)), t)
+	advice := h.repeatAdvice(ctx)
+	if past, found := h.Uncollected(ctx); found {
+		advice = fmt.Sprintf("An identical call was already sent at %s, and this ticket is a second call; read the result of the first at %s/result. %s",
+			past.At.UTC().Format(time.RFC3339), TicketPath(past.ID), advice)
+	}
+	return AboutTicket(problem.New(problem.NoResult, "%s. %s Ticket: %s", status, advice, h.gate.TicketLink(t.ID)), t)
 }
 
 // repeatAdvice tells the client how to get the result. It promises only that an identical request joins: some programs
 // put the time into the body, so running them again makes another call.
 func (h *Call) repeatAdvice(ctx context.Context) string {
-	switch {
-	case !h.AwaitRepeat(ctx):
+	t := h.Ticket
+	joins := h.AwaitRepeat(ctx)
+	switch why := repeat.Unrepeatable(t.Call); {
+	case !joins:
 		return "Repeating the request makes a new call."
+	case why != "":
+		return why + ", so another run is a new call. It must be approved while the command waits; an operator can raise the upstream's hold."
 	case !h.client.APIKey.May(policy.ScopeRead):
 		return fmt.Sprintf("This key lacks the scope %q, so a repeat gets the result only with the same Idempotency-Key.", policy.ScopeRead)
 	}
-	advice := "An identical request joins this ticket and gets its result; one that differs, even by a timestamp, is a new call."
-	if h.effect() != repeat.Adds && !h.Ticket.SentOnRepeat() {
-		advice += fmt.Sprintf(" That holds for %.0f minutes after the call is sent, unless a later write goes to the same path.", repeat.StateWindow.Minutes())
-	}
-	if h.effect() == repeat.Reads && h.Ticket.State.Open() && !h.Ticket.SentOnRepeat() {
+	advice := "An identical request joins this ticket " + h.JoinTerms() + ". One that differs, even by a timestamp, is a new call."
+	if h.effect() == repeat.Reads && t.State.Open() && !t.SentOnRepeat() {
 		advice += fmt.Sprintf(" A response over %d bytes arrives only if a request is waiting when the call is approved.", h.Upstream.MaxResponseBytes)
 	}
 	return advice
+}
+
+// JoinTerms says for how long an identical request joins the unfinished ticket. It completes "joins this ticket". It
+// returns "" for a client that named the ticket, because the request that opened it is not known.
+func (h *Call) JoinTerms() string {
+	switch t, join := h.Ticket, h.request.Join; {
+	case join == nil:
+		return ""
+	case join.Mode == db.JoinByKey:
+		return "if it has the same idempotency key"
+	case t.SentOnRepeat() && t.State != approvals.Executing:
+		return "until the call is sent"
+	case t.Callback != nil:
+		return "only until the call ends; after that, take the result from the callback, because a repeat may be a new call"
+	case h.effect() != repeat.Adds:
+		return fmt.Sprintf("until the result is fetched, for at most %.0f minutes after the call is sent, and not after a later write to the same path or tool",
+			repeat.StateWindow.Minutes())
+	}
+	return fmt.Sprintf("until the result is fetched, for at most %.0f hours after the call ends", repeat.WriteWindow.Hours())
 }
 
 // TakenOverError returns the error for a request whose ticket a newer request has taken over.

@@ -41,6 +41,7 @@ type JoinStore interface {
 	Deliver(ctx context.Context, w repeat.Waiter, errorFor time.Duration) (current bool, err error)
 	Depart(ctx context.Context, w repeat.Waiter, how repeat.Departure) error
 	EndHold(ctx context.Context, ticketID, requestID string) error
+	CallHistory(ctx context.Context, t approvals.Ticket, preset string) (repeat.History, error)
 }
 
 // Sink receives an upstream's response as it arrives.

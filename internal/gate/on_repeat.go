@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/internal/repeat"
 )
 
 const (
@@ -65,11 +66,15 @@ func (h *Call) RequestSend(ctx context.Context) {
 
 // onRepeatStatus describes an unsent call that is sent only while a request waits.
 func onRepeatStatus(t approvals.Ticket) string {
-	const rule = "it is sent only while an identical request waits for it"
+	status := "the call is still waiting for approval and has not been sent"
+	when := fmt.Sprintf("within %s after the approval", t.Plan.ExecuteWithin)
 	if t.AwaitsRequest() {
-		return fmt.Sprintf("the call is approved but has not been sent; %s. Run the same command again before %s", rule, t.ExecuteBy.UTC().Format(time.RFC3339))
+		status, when = "the call is approved but has not been sent", "before "+t.ExecuteBy.UTC().Format(time.RFC3339)
 	}
-	status := fmt.Sprintf("the call is still waiting for approval and has not been sent; %s. Run the same command again within %s after the approval", rule, t.Plan.ExecuteWithin)
+	status += "; it is sent only while an identical request waits for it"
+	if repeat.Unrepeatable(t.Call) == "" {
+		status += ". Run the same command again " + when + "; that also repeats any calls that it made before this one"
+	}
 	if t.State == approvals.NeedsInfo && t.Question != nil {
 		status += fmt.Sprintf(". An approver asks: %q", t.Question.Text)
 	}

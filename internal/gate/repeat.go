@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -44,6 +45,9 @@ func joinOf(c *Client, r Request) *db.Join {
 	}
 	waiting.Identity = repeat.Identify(submit.Submission, r.Upstream.Preset)
 	waiting.Key = repeat.KeyOf(key, waiting.Identity)
+	waiting.ForwardsKey = r.Upstream.Preset != "" && slices.ContainsFunc(submit.Submission.Call.Headers, func(h approvals.Header) bool {
+		return strings.EqualFold(h.Name, "Idempotency-Key")
+	})
 	join := &db.Join{Mode: db.JoinUncollected, Request: waiting.Digest, Keyed: key != "", Waiting: waiting}
 	if onlyByKey || waiting.Key == repeat.ChosenKey {
 		join.Mode = db.JoinByKey
@@ -281,6 +285,36 @@ func (h *Call) depart(ctx context.Context, how repeat.Departure) (recorded bool)
 // Repeats reports whether the request joined a ticket by being equal to an earlier one, or by its key.
 func (h *Call) Repeats() bool { return h.Joined && !h.resumed }
 
+// ReplaysFailure reports whether the request got the failed ticket of an earlier one, and a retry with its key would get
+// that ticket again.
+func (h *Call) ReplaysFailure() bool {
+	t, join := h.Ticket, h.request.Join
+	if !h.Joined || join == nil || !join.Keyed || t.State != approvals.Failed || t.Result == nil {
+		return false
+	}
+	return !repeat.SendsAgain(*join.Waiting, repeat.Earlier{State: t.State, Status: t.Result.Status, Delayed: len(t.Decisions) > 0})
+}
+
+// Uncollected returns the caller's latest identical call that was sent, and whose outcome no client has got. The caller
+// may believe that this request joined it.
+func (h *Call) Uncollected(ctx context.Context) (_ repeat.Past, found bool) {
+	if ctx.Err() != nil {
+		return repeat.Past{}, false // the client has left
+	}
+	ctx, cancel := context.WithTimeout(ctx, h.gate.Timeout/3)
+	defer cancel()
+	history, err := h.gate.Store.CallHistory(ctx, h.Ticket, h.Upstream.Preset)
+	if err != nil {
+		h.gate.Log.WarnContext(ctx, "cannot look for an earlier identical call", slog.String("ticket_id", h.Ticket.ID), slog.Any("error", err))
+	}
+	for _, past := range history.Sent {
+		if past.Uncollected {
+			return past, true
+		}
+	}
+	return repeat.Past{}, false
+}
+
 // Age returns how old the outcome is, if it was stored before the request arrived.
 func (h *Call) Age() (age time.Duration, stored bool) {
 	return max(h.gate.Now().Sub(h.Ticket.FinishedAt), 0).Truncate(time.Second), h.arrivedLate
@@ -293,7 +327,7 @@ func (h *Call) AgeNotice() string {
 		age, h.Ticket.FinishedAt.UTC().Format(time.RFC3339), h.Ticket.ID)
 }
 
-// Collect records that a caller is about to get the outcome of its finished ticket from the REST API, so that a repeat
+// Collect records that a caller is about to get the result of its finished ticket from the REST API, so that a repeat
 // of the call through the proxy or MCP is a new call. A person who reads the outcome is not that caller.
 func (g *Gate) Collect(ctx context.Context, c *Client, ticketID string) error {
 	holdsRequests := func(name string) bool {

@@ -22,3 +22,19 @@ func TestCardSaysThatTheCallIsSentOnRepeat(t *testing.T) {
 	v.Ticket.State = approvals.Expired
 	require.Contains(t, pretty(t, render.Card(v)), "not repeated in time. Nothing was sent.")
 }
+
+func TestMultipartUploadMustBeApprovedWhileItsCommandWaits(t *testing.T) {
+	t.Parallel()
+	v := pendingView(t, func(s *approvals.Submission, p *approvals.Plan) {
+		s.Call.Method, s.Call.Query, s.Call.Body, p.OnRepeat = "POST", "uploadId=a", []byte("<CompleteMultipartUpload/>"), true
+	})
+	require.Contains(t, pretty(t, render.Card(v)), "must be approved while the command waits")
+	require.NotContains(t, pretty(t, render.Card(v)), "when they repeat it")
+
+	v.Ticket.State, v.Ticket.ApprovedAt, v.Ticket.ExecuteBy = approvals.Approved, v.Now, v.Ticket.ExpiresAt
+	require.Contains(t, pretty(t, render.Card(v)), "Another run needs a new approval")
+	notice := render.RepeatNotice(v)
+	require.NoError(t, render.Lint(notice))
+	require.Contains(t, pretty(t, notice), "must be approved while the command waits")
+	require.NotContains(t, pretty(t, notice), "Run the same command again")
+}

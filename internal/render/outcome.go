@@ -30,7 +30,7 @@ func (v View) happened() string {
 			return ":hourglass_flowing_sand: " + v.approved() + " The call is scheduled for " + date(t.NotBefore) + "."
 		}
 		if t.AwaitsRequest() {
-			return ":hourglass_flowing_sand: " + v.approved() + " The call is sent if its request is waiting, or is repeated before " + date(t.ExecuteBy) + "."
+			return ":hourglass_flowing_sand: " + v.approved() + " " + v.awaitedRequest()
 		}
 		return ":hourglass_flowing_sand: " + v.approved() + " The call is about to be sent."
 	case approvals.Executing:

@@ -9,6 +9,7 @@
 package repeat
 
 import (
+	"net/http"
 	"time"
 
 	"countersign/approvals"
@@ -59,11 +60,15 @@ type Request struct {
 	Denied bool
 	// MayRead means that the request's credential may read results, which a join requires.
 	MayRead bool
+	// ForwardsKey means that the upstream gets the request's own Idempotency-Key, as it would without the gate.
+	ForwardsKey bool
 }
 
 // Earlier is a ticket that the same caller opened for the same request.
 type Earlier struct {
 	State approvals.State
+	// Status is that of the upstream's response, or zero.
+	Status int
 	// SameKey means that the request's key opened or joined the ticket.
 	SameKey bool
 	// Delayed means that the call needed people's approval, or that a client was told that it was still waiting.
@@ -116,6 +121,8 @@ func decide(r Request, e Earlier, now time.Time) Verdict {
 		return NewCall // its ticket records the denial
 	case ended && e.Sent.IsZero() && e.State != approvals.Denied:
 		return NewCall // nothing was sent, so there is no outcome to protect
+	case e.SameKey && SendsAgain(r, e):
+		return NewCall
 	case e.SameKey:
 		return Replay
 	case r.Key == ChosenKey:
@@ -140,6 +147,18 @@ func decide(r Request, e Earlier, now time.Time) Verdict {
 		return joinIf(now.Before(e.Ended.Add(StateWindow)))
 	}
 	return joinIf(now.Before(e.Sent.Add(StateWindow)))
+}
+
+// SendsAgain reports whether a retry with the key of an earlier ticket is a new call, because the upstream refused that
+// one with an error that SDKs retry. An approval is for one call, so a delayed call is never sent again.
+func SendsAgain(r Request, e Earlier) bool {
+	return r.ForwardsKey && !e.Delayed && e.State == approvals.Failed && Retryable(e.Status)
+}
+
+// Retryable reports whether SDKs retry a response with this status by themselves.
+func Retryable(status int) bool {
+	return status == http.StatusRequestTimeout || status == http.StatusConflict || status == http.StatusTooManyRequests ||
+		status >= http.StatusInternalServerError
 }
 
 func joinIf(joins bool) Verdict {

@@ -38,6 +38,8 @@ func overwritten(e *repeat.Earlier) { e.Overwritten = true }
 func unsent(e *repeat.Earlier)      { e.Sent = time.Time{} }
 func executing(e *repeat.Earlier)   { e.State, e.Sent = approvals.Executing, now }
 
+func status(code int) func(*repeat.Earlier) { return func(e *repeat.Earlier) { e.Status = code } }
+
 func TestDecide(t *testing.T) {
 	t.Parallel()
 	const succeeded, unknown, denied, second, minute, hour = approvals.Succeeded, approvals.OutcomeUnknown, approvals.Denied, time.Second, time.Minute, time.Hour
@@ -47,6 +49,7 @@ func TestDecide(t *testing.T) {
 		get       = repeat.Request{Effect: repeat.Reads}
 		sdk       = repeat.Request{Key: repeat.GeneratedKey}
 		chosen    = repeat.Request{Key: repeat.ChosenKey}
+		retry     = repeat.Request{Key: repeat.GeneratedKey, ForwardsKey: true}
 		forbidden = repeat.Request{Key: repeat.GeneratedKey, Denied: true}
 	)
 	for name, c := range map[string]struct {
@@ -65,6 +68,15 @@ func TestDecide(t *testing.T) {
 		"SameKey/Expired":    {chosen, ended(approvals.Expired, second, sameKey, unsent), repeat.NewCall},
 		"ChosenKey/Pending":  {chosen, pending(), repeat.NewCall},
 		"ChosenKey/Unknown":  {chosen, ended(unknown, second), repeat.NewCall},
+
+		"Retry/RateLimited":     {retry, ended(approvals.Failed, second, sameKey, notDelayed, status(429)), repeat.NewCall},
+		"Retry/Conflict":        {retry, ended(approvals.Failed, second, sameKey, notDelayed, status(409)), repeat.NewCall},
+		"Retry/Unavailable":     {retry, ended(approvals.Failed, second, sameKey, notDelayed, status(503)), repeat.NewCall},
+		"Retry/FinalError":      {retry, ended(approvals.Failed, second, sameKey, notDelayed, status(402)), repeat.Replay},
+		"Retry/Success":         {retry, ended(succeeded, second, sameKey, notDelayed, status(409)), repeat.Replay},
+		"Retry/Unknown":         {retry, ended(unknown, second, sameKey, notDelayed), repeat.Replay},
+		"Retry/Approved":        {retry, ended(approvals.Failed, second, sameKey, status(429)), repeat.Replay},
+		"Retry/KeyNotForwarded": {sdk, ended(approvals.Failed, second, sameKey, notDelayed, status(429)), repeat.Replay},
 
 		"NotDelayed/Running":        {refund, pending(notDelayed, executing, connected), repeat.NewCall},
 		"NotDelayed/Uncollected":    {refund, ended(succeeded, second, notDelayed), repeat.NewCall},

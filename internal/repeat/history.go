@@ -22,6 +22,8 @@ type Past struct {
 	DeniedBy []string
 	// Failed means that the call was sent and did not succeed. Unknown means that it has no outcome yet.
 	Failed, Unknown bool
+	// Uncollected means that a held request left without the outcome, and that no client has got it since.
+	Uncollected bool
 }
 
 // Settled reports whether the same call was denied or sent. Such a ticket is not approved from a list.

@@ -51,7 +51,7 @@ func (m *Server) callTool(ctx context.Context, r *post, request *mcp.CallToolReq
 		return takenOverResult(h.Ticket), nil
 	case asTask && direct == nil && !h.Ticket.Done():
 		h.AwaitRepeat(ctx)
-		return &taskResult{ResultType: "task", taskFields: workingTask(h.Ticket, m.statusText(r.x, h.Ticket)+joinedText(h))}, nil
+		return &taskResult{ResultType: "task", taskFields: workingTask(h.Ticket, uncollectedText(ctx, h)+m.statusText(r.x, h.Ticket)+joinedText(h))}, nil
 	}
 	return m.outcome(ctx, r.x, h, direct, 0), nil
 }

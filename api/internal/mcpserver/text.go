@@ -126,13 +126,14 @@ func neededText(t approvals.Ticket, dir approvals.Directory) string {
 // unfinishedText is the result of a call whose hold has ended.
 func (m *Server) unfinishedText(ctx context.Context, x *exchange.Exchange, h *gate.Call) string {
 	t := h.Ticket
-	text := m.statusText(x, t) + joinedText(h) + "\nDo not report it as done. "
+	joins := h.AwaitRepeat(ctx) && x.APIKey.May(policy.ScopeRead)
+	text := uncollectedText(ctx, h) + m.statusText(x, t) + joinedText(h) + "\nDo not report it as done. "
 	if t.State == approvals.NeedsInfo {
 		text += fmt.Sprintf(`Call answer_question with {"ticket": %q, "answer": "..."} first. `, t.ID)
 	}
 	text += fmt.Sprintf(`To get the outcome, call wait_for_ticket with {"ticket": %q}, as often as needed.`, t.ID)
-	if h.AwaitRepeat(ctx) && x.APIKey.May(policy.ScopeRead) {
-		text += " A call with identical arguments also joins this ticket; any other call is a new one."
+	if terms := h.JoinTerms(); joins && terms != "" {
+		text += " A call with identical arguments also joins this ticket " + terms + ". Any other call is a new one."
 	}
 	if t.SentOnRepeat() && t.State != approvals.Executing {
 		text += " It is sent only while you wait for it, within " + t.Plan.ExecuteWithin.String() + " after its approval."
@@ -140,6 +141,16 @@ func (m *Server) unfinishedText(ctx context.Context, x *exchange.Exchange, h *ga
 		text += " If it is approved before " + t.ExpiresAt.UTC().Format(time.RFC3339) + ", it is sent even if you stop waiting; cancel_ticket withdraws it."
 	}
 	return text + "\nPeople can follow it at " + m.Gate.TicketLink(t.ID)
+}
+
+// uncollectedText names an earlier identical call that was sent, and whose outcome the caller has not got.
+func uncollectedText(ctx context.Context, h *gate.Call) string {
+	past, found := h.Uncollected(ctx)
+	if !found {
+		return ""
+	}
+	return fmt.Sprintf(`An earlier identical call WAS sent at %s. To get its outcome, call wait_for_ticket with {"ticket": %q}. `+
+		"What follows is about a second call, which cancel_ticket withdraws.\n", past.At.UTC().Format(time.RFC3339), past.ID)
 }
 
 // noResponseText describes a ticket that ended without a response: whether the call was made, why, and whether to retry.

@@ -9,6 +9,7 @@ import (
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/internal/gate"
+	"countersign/internal/repeat"
 )
 
 // accessHeader replaces ticketHeader for a call that has an access record. Only the upstream's responses have it.
@@ -41,6 +42,9 @@ func (p *Handler) respondStored(c echo.Context, x *exchange.Exchange, call *gate
 	if x.Replayed {
 		h.Set("Idempotent-Replayed", "true")
 	}
+	if call.ReplaysFailure() {
+		discourageRetry(h, result.Status)
+	}
 	if age, stored := call.Age(); stored {
 		seconds := strconv.Itoa(int(age.Seconds()))
 		h.Set("Age", seconds)
@@ -61,6 +65,17 @@ func (p *Handler) respondStored(c echo.Context, x *exchange.Exchange, call *gate
 	}
 	x.Abort = x.WriteErr != nil
 	return nil
+}
+
+// discourageRetry tells SDKs not to retry an upstream's error.
+func discourageRetry(h http.Header, status int) {
+	for _, name := range []string{"Stripe-Should-Retry", "X-Should-Retry"} {
+		if repeat.Retryable(status) || h.Get(name) != "" {
+			h.Set(name, "false")
+		}
+	}
+	h.Del("Retry-After")
+	h.Del("Retry-After-Ms")
 }
 
 // upstreamHeader replaces Countersign's usual response headers with the upstream's. It rewrites

@@ -27,6 +27,8 @@ const (
 // first, because a busy path must not push them out. It returns the encrypted call only if that may be the same call.
 const historySQL = `SELECT t.id, t.state, t.created_at, t.finished_at, d.sent, c.query,
 		ARRAY(SELECT x.person FROM decisions x WHERE x.ticket_id = t.id AND x.verdict = 'deny' ORDER BY x.seq),
+		d.sent IS NOT NULL AND NOT ` + calledBack + ` AND EXISTS (SELECT FROM ticket_joins j WHERE j.ticket_id = t.id AND NOT j.by_key
+			AND j.expires_at IS NULL AND (j.waiting_until > clock_timestamp()) IS NOT true OFFSET 0),
 		CASE WHEN d.alike THEN c.sealed END, CASE WHEN d.alike THEN ` + encryption.KeyOf + ` END
 	FROM hashtextextended($3::text || ' ' || $4::text || ' ' || $5::text, 0) AS target,
 		LATERAL (SELECT ticket_id, upstream, method, path, query, sealed ` + latestCalls + ` LIMIT $6) c,
@@ -61,7 +63,7 @@ func (s *Store) CallHistory(ctx context.Context, t approvals.Ticket, preset stri
 		key         encryption.KeptKey
 	)
 	call := t.Call
-	_, err = pgx.ForEachRow(rows, []any{&past.ID, &state, &past.At, &ended, &sent, &call.Query, &past.DeniedBy, &sealed, &key}, func() error {
+	_, err = pgx.ForEachRow(rows, []any{&past.ID, &state, &past.At, &ended, &sent, &call.Query, &past.DeniedBy, &past.Uncollected, &sealed, &key}, func() error {
 		// A call that was shredded or cannot be decrypted does not count as the same.
 		same := key != nil && encryption.OpenCall(s.box, sealed, key, past.ID, &call) == nil && identify(call).Digest == own.Digest
 		p := past

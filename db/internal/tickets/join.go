@@ -144,6 +144,7 @@ type candidate struct {
 	now         time.Time
 
 	state                approvals.State
+	status               int
 	sent, ended          *time.Time
 	delayed, overwritten bool
 	calledBack           bool
@@ -162,7 +163,7 @@ func (c *candidate) earlier(p *submission) repeat.Earlier {
 	w := c.waiting
 	delivered := w.deliveredFrom != nil && !w.deliveredFrom.After(c.now)
 	e := repeat.Earlier{
-		State: c.state, SameKey: c.found != foundByRequest, Delayed: c.delayed, Sent: orZero(c.sent), Ended: orZero(c.ended),
+		State: c.state, Status: c.status, SameKey: c.found != foundByRequest, Delayed: c.delayed, Sent: orZero(c.sent), Ended: orZero(c.ended),
 		Connected: orZero(w.until).After(c.now), Keyed: strings.HasPrefix(orZero(w.waiter), keyedWaiter),
 		Delivered: delivered || c.calledBack, Incomplete: w.deliveredFrom != nil && !delivered, Overwritten: c.overwritten,
 	}
@@ -184,6 +185,9 @@ func orZero[T any](p *T) (value T) {
 const sentAt = `CASE WHEN t.state IN ('executing', 'succeeded', 'outcome_unknown') OR t.result IS NOT NULL
 	OR t.problem->>'code' = 'resolved_as_failed' THEN coalesce(t.execution_started_at, t.finished_at) END`
 
+// calledBack is true if a callback has delivered the outcome of ticket t. That of an earlier event does not count.
+const calledBack = `(t.finished_at IS NOT NULL AND t.callback_state = 'delivered')`
+
 // candidatesSQL lists the candidates of one submit, oldest first. It leaves out the calls that passed at once, of which
 // there can be many.
 //
@@ -192,7 +196,7 @@ const sentAt = `CASE WHEN t.state IN ('executing', 'succeeded', 'outcome_unknown
 //
 // A write that was still running when the call was sent may have arrived later, so it counts as a later write.
 const candidatesSQL = `SELECT f.found, t.id, f.fingerprint, ` + encryption.KeyOf + `, f.told_waiting IS NULL, clock_timestamp(),
-		t.state, d.sent, t.finished_at, d.delayed, t.callback_state = 'delivered', f.waiter, f.waiting_until, f.expires_at,
+		t.state, coalesce((t.result->>'status')::int, 0), d.sent, t.finished_at, d.delayed, ` + calledBack + `, f.waiter, f.waiting_until, f.expires_at,
 		$5 AND f.found = 2 AND d.delayed AND d.sent IS NOT NULL AND EXISTS (
 			SELECT FROM unnest('{POST,PUT,PATCH,DELETE}'::text[]) AS m(method),
 				hashtextextended($6 || ' ' || m.method || ' ' || $7, 0) AS target,
@@ -279,7 +283,7 @@ func (p *submission) buckets() [][]byte {
 func scanCandidate(row pgx.CollectableRow) (*candidate, error) {
 	c := &candidate{}
 	return c, row.Scan(&c.found, &c.id, &c.fingerprint, &c.storedKey, &c.former, &c.now,
-		&c.state, &c.sent, &c.ended, &c.delayed, &c.calledBack, &c.waiting.waiter, &c.waiting.until, &c.waiting.deliveredFrom, &c.overwritten)
+		&c.state, &c.status, &c.sent, &c.ended, &c.delayed, &c.calledBack, &c.waiting.waiter, &c.waiting.until, &c.waiting.deliveredFrom, &c.overwritten)
 }
 
 // joinOne sets the result of a submit if it joins one of the candidates, or its error if it is refused.
