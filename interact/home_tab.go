@@ -239,7 +239,7 @@ func (d *Desk) listView(v viewer, t approvals.Ticket, handle string) slack.View 
 		Fingerprint: approvals.Fingerprint(d.c.FingerprintKey, t.Digest), SetBack: d.store.SetBack(),
 	}
 	if up, ok := v.config.Upstream(t.Call.Upstream); ok {
-		out.BaseURL = up.BaseURL.String()
+		out.BaseURL, out.SetHeaders = up.BaseURL.String(), up.SetHeaders
 	}
 	return out
 }

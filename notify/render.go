@@ -186,7 +186,7 @@ func (p *Planner) view(s snapshot, card db.Card) slack.View {
 	}
 	up, ok := config.Upstream(s.ticket.Call.Upstream)
 	if ok {
-		v.BaseURL = up.BaseURL.String()
+		v.BaseURL, v.SetHeaders = up.BaseURL.String(), up.SetHeaders
 	}
 	v.Moved = p.store.Moved(s.ticket, up.Digest)
 	v.Pinned, v.GrantOffer = config.GrantScope(s.ticket)

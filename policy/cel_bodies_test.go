@@ -190,3 +190,24 @@ func TestFixtureWithForm(t *testing.T) {
 	_, err = policy.ParseFixture("f.yaml", []byte(call+`form: "a=1", body: {}}}]`))
 	require.ErrorContains(t, err, "both form and a body")
 }
+
+func TestLoopsFailOnASpellingThatTheirTestMisses(t *testing.T) {
+	t.Parallel()
+	const gold, spelling = `form.exists(k, k.endsWith("[price]") && form[k] == "gold")`, "another spelling"
+	for _, tt := range []struct{ when, query, body, want string }{
+		{gold, "", "items[0][price][]=gold", spelling},
+		{gold, "", "items[0][price][0]=gold", spelling},
+		{gold, "", "items[0][Price]=gold", spelling},
+		{gold, "", "items[0][price]=gold&items[1][Price]=a", "true"},
+		{gold, "", "items[0][price]=a&items[1][price_data][currency]=eur&expand[]=a&expand[]=b&metadata[Order]=1", "false"},
+		{`form_all.exists(k, k.matches("price]$"))`, "", "items[0][price][]=gold", spelling},
+		{`form.filter(k, k != "a").exists(k, k.lowerAscii() == "force")`, "", "force[]=1", spelling},
+		{`form.exists(k, k == "items[0][price]")`, "", "items[][price]=a", spelling},
+		{`form.exists(k, k.endsWith("_id"))`, "", "valid=1", "false"},
+		{`form_all.all(k, k in ["amount", "expand[]"])`, "", "amount=1&expand[]=a&expand[]=b", "true"},
+		{`query.exists(k, "dry_run" == k)`, "dry.run=1", "", spelling},
+		{`query.exists(k, k.startsWith("opts["))`, "Opts[force]=1", "", spelling},
+	} {
+		requireOutcome(t, tt.want, tt.when, postCall(formType, tt.query, tt.body))
+	}
+}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/goccy/go-yaml/ast"
 
+	"countersign/internal/callcheck"
 	"countersign/policy/internal/config"
 	"countersign/policy/internal/yamlfile"
 )
@@ -55,7 +56,7 @@ func (d *decoder) setHeaders(dst *map[string]string) yamlfile.Field {
 // give all calls one idempotency key. Nor may it describe the body: the upstream would read another body than the rules do.
 func settable(lower string) bool {
 	return lower == "user-agent" || strings.HasPrefix(lower, "x-forwarded-") ||
-		callersHeader(lower) == nil && lower != "idempotency-key" && !strings.HasPrefix(lower, "content-")
+		callersHeader(lower) == nil && lower != "idempotency-key" && !strings.HasPrefix(callcheck.Normalize(lower), "content-")
 }
 
 // finishSetHeaders stops forwarding the caller's values of the fixed headers, so that rules and approvers never see a

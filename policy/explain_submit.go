@@ -58,6 +58,9 @@ func (u Upstream) Allowlist() callcheck.Allowlist {
 	if u.Auth != nil && u.Auth.Query != nil {
 		out.Parameter = u.Auth.Query.Name
 	}
+	for name := range u.SetHeaders {
+		out.Replaced = append(out.Replaced, name)
+	}
 	for _, c := range u.Credentials {
 		out.Credentials = append(out.Credentials, c.Header)
 	}

@@ -11,6 +11,8 @@ import (
 	"github.com/goccy/go-yaml/ast"
 
 	"countersign/approvals"
+	"countersign/internal/callcheck"
+	"countersign/internal/request"
 	"countersign/policy/internal/cel"
 	"countersign/policy/internal/phrase"
 	"countersign/policy/internal/yamlfile"
@@ -25,7 +27,8 @@ type Grants struct {
 	Same []string
 	// AtMost names the fields whose numbers must not exceed those of the approved call, sorted.
 	AtMost []string `json:",omitempty"`
-	// MayDiffer names which of the method, the tool and the operation need not equal those of the approved call, sorted.
+	// MayDiffer names which of the method, the tool, the operation and the selecting headers need not equal those of
+	// the approved call, sorted.
 	MayDiffer []string `json:",omitempty"`
 }
 
@@ -100,8 +103,9 @@ func (d *decoder) checkGrants(r ruleDraft, draft grantsDraft) {
 		d.checkGrantField(r, w, "at_most takes body.FIELD.FIELD, form.NAME, query.NAME, headers.NAME or vars.NAME, and args.FIELD for a tool")
 	}
 	for _, w := range draft.mayDiffer {
-		if !slices.Contains(impliedFields, w.Text) {
-			d.Problem(w.At, "any other field may differ unless same or at_most names it", "may_differ takes %s", phrase.List(impliedFields, "and"))
+		if header, ok := strings.CutPrefix(w.Text, "headers."); !slices.Contains(impliedFields, w.Text) && (!ok || !callcheck.Selector(header)) {
+			d.Problem(w.At, "any other field may differ unless same or at_most names it",
+				"may_differ takes %s, and headers.NAME for a header that selects an account, a target or a mode", phrase.List(impliedFields, "and"))
 		}
 	}
 	for _, w := range slices.Concat(draft.atMost, draft.mayDiffer) {
@@ -178,8 +182,41 @@ func (c *Config) grantOffer(m ruleMatch, q *cel.Input, path []string) (*approval
 		}
 		offer.Limits = append(offer.Limits, limit)
 	}
-	offer.Implied, offer.Reach, offer.OldPolicyDigest = impliedPins(c.Rules[i], q), c.reach(i, q), c.oldPolicyDigest
+	selectors, err := c.selectorPins(c.Rules[i], q.Call, maxPinnedBytes-size)
+	if err != nil {
+		return nil, err
+	}
+	offer.Implied, offer.Reach, offer.OldPolicyDigest = append(impliedPins(c.Rules[i], q), selectors...), c.reach(i, q), c.oldPolicyDigest
 	return &offer, nil
+}
+
+// selectorPins returns the caller's headers that select an account, a target or a mode, in at most room bytes. A call
+// that adds or omits one has other pins, so a grant does not cover it. The upstream's digest covers the headers that it
+// sets, and the operation covers X-Amz-Target.
+func (c *Config) selectorPins(r Rule, call approvals.Call, room int) (out []approvals.PinnedValue, err error) {
+	u, _ := c.Upstream(call.Upstream)
+	if u.Protocol == ProtocolMCP {
+		return nil, nil
+	}
+	named := slices.Concat(r.Grants.Same, r.Grants.AtMost, r.Grants.MayDiffer)
+	for _, h := range call.Headers {
+		pin := approvals.PinnedValue{Field: "headers." + strings.ToLower(h.Name), Value: cel.QuoteJSON(h.Value)}
+		if !callcheck.Selector(h.Name) || slices.Contains(named, pin.Field) || h.Value == request.SecretValue || u.SetHeaders[h.Name] != "" ||
+			pin.Field == "headers.x-amz-target" && u.Preset == "aws" && awsNamesOperations(u) {
+			continue
+		}
+		if room -= len(pin.Value); room < 0 || hidesField(r.Redact, pin.Field) {
+			return nil, fmt.Errorf("%s cannot be pinned: it is redacted or too long to show; list it in may_differ", pin.Field)
+		}
+		out = append(out, pin)
+	}
+	slices.SortFunc(out, func(a, b approvals.PinnedValue) int { return strings.Compare(a.Field, b.Field) })
+	return out, nil
+}
+
+func awsNamesOperations(u Upstream) bool {
+	_, prefixes := u.api().Vocabulary()
+	return len(prefixes) > 0
 }
 
 // impliedPins returns the values of impliedFields that a grant under a rule pins. It leaves out what the rule's match

@@ -1,6 +1,9 @@
 package policy
 
 import (
+	"slices"
+
+	"countersign/internal/callcheck"
 	"countersign/internal/request"
 	"countersign/policy/internal/cel"
 )
@@ -10,10 +13,18 @@ import (
 // APIs take the method and the content type from the last two.
 var overrides = []string{"_method", "_HttpMethod", "X-HTTP-Method-Override", "$httpMethod", "$ct"}
 
+// overrideHeaders do the same. Callers cannot send them, but an upstream's credentials could set one.
+var overrideHeaders = []string{"x-http-method", "x-http-method-override", "x-method-override"}
+
 // overrideReason returns why a call is denied because some servers may treat it as another method, or "".
 func overrideReason(q *cel.Input) string {
 	if q.Tool != "" {
 		return ""
+	}
+	for _, h := range q.Call.Headers {
+		if slices.Contains(overrideHeaders, callcheck.Normalize(h.Name)) {
+			return "the call would be sent with the method override " + h.Name + "; remove it from the upstream's configuration"
+		}
 	}
 	found, err := hasOverride(q.Reading(), q.Call.Method)
 	switch {

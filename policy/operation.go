@@ -29,7 +29,13 @@ func (u Upstream) api() preset.API {
 }
 
 // operation returns what a call does. A tool call is an unknown operation.
-func (c *Config) operation(call approvals.Call, r *request.Reading) preset.Operation {
+func (c *Config) operation(call approvals.Call) preset.Operation {
+	call = c.asSent(call)
+	return c.describe(call, request.Read(call))
+}
+
+// describe is [Config.operation] for a call as it is sent, and its reading.
+func (c *Config) describe(call approvals.Call, r *request.Reading) preset.Operation {
 	u, known := c.Upstream(call.Upstream)
 	if !known || u.Protocol == ProtocolMCP {
 		return preset.Operation{}
@@ -39,13 +45,13 @@ func (c *Config) operation(call approvals.Call, r *request.Reading) preset.Opera
 
 // Reads reports whether a call is known to change nothing. Rules match it as reads: true.
 func (c *Config) Reads(call approvals.Call) bool {
-	return c.operation(call, request.Read(call)).Reads
+	return c.operation(call).Reads
 }
 
 // ResultIsSecret reports whether the response to a call holds values that the preset hides from people, as that of a
 // Kubernetes Secret does. Only the caller may read it.
 func (c *Config) ResultIsSecret(call approvals.Call) bool {
-	return len(c.operation(call, request.Read(call)).Redact) > 0
+	return len(c.operation(call).Redact) > 0
 }
 
 // redactSecrets adds what the preset hides to a plan, for the call and for its preview.
@@ -53,7 +59,7 @@ func (c *Config) redactSecrets(plan *approvals.Plan, op *preset.Operation, upstr
 	secret := op.Redact
 	if p := plan.Preview; p != nil && len(secret) == 0 {
 		get := approvals.Call{Upstream: upstream, Method: "GET", Path: p.Path}
-		for _, rule := range c.operation(get, request.Read(get)).Redact {
+		for _, rule := range c.operation(get).Redact {
 			secret = append(secret, "preview"+strings.TrimPrefix(rule, "body"))
 		}
 	}
@@ -86,7 +92,7 @@ func (c *Config) operationSummary(plan approvals.Plan, call approvals.Call) *app
 	if plan.Action != approvals.ActionApprove || i < 0 {
 		return nil
 	}
-	op := c.operation(call, request.Read(call))
+	op := c.operation(call)
 	if op.Action == "" {
 		return nil
 	}

@@ -382,3 +382,31 @@ func TestMoneyUsesStripesUnitsOnAStripeUpstream(t *testing.T) {
 		require.Equal(t, want, explainWire(c, "POST /v1/refunds"+formBody+"amount=500&currency=ugx").Summary.Title)
 	}
 }
+
+func TestAMalformedSecretIsHiddenToo(t *testing.T) {
+	t.Parallel()
+	c := starter(t, "kubernetes", "https://api.internal")
+	shown := func(call string) string {
+		e := explainWire(c, call)
+		out, complete := display.NewRedaction(e.Plan.Redact).Call(wire(call))
+		require.True(t, complete, call)
+		return fmt.Sprintf("%s %+v %v", out.Body, e.Summary, e.Plan.Redact)
+	}
+	for _, body := range []string{
+		`{"metadata":{"annotations":{"kubernetes.io/change-cause":"kubectl patch canary"}}}`, `{"metadata":{"annotations":"canary"}}`,
+		`{"stringData":"canary"}`, `{"stringData":[{"a":"canary"}]}`, `{"string_data":{"a":"canary"}}`, `{"data":{},"data":"canary"}`,
+		`{"metadata":{"stringData":{"a":"canary"}}}`, `{"spec":{"a":"canary"}}`, `["canary"]`, `"canary"`, `{"data a":"canary"}`,
+		`{"metadata":{"annotations a":"canary"}}`,
+	} {
+		require.NotContains(t, shown("POST "+secrets+jsonBody+body), "canary", body)
+	}
+	for _, path := range []string{"/api/v1/namespaces/prod/Secrets", "/api/v1/namespaces/prod/configmaps", "/secrets"} {
+		require.NotContains(t, shown("POST "+path+jsonBody+`{"kind":"Secret","stringData":{"a":"canary"}}`), "canary", path)
+	}
+	require.NotContains(t, shown("PATCH /api/v1/namespaces/prod/Secrets/db"+jsonBody+`{"data":{"a":"canary"}}`), "canary")
+	ordinary := shown("POST " + secrets + jsonBody + `{"metadata":{"name":"db","creationTimestamp":null,"labels":{"app":"web"},` +
+		`"annotations":{"kubernetes.io/service-account.name":"admin"}},"data":{"password":"canary"}}`)
+	for _, want := range []string{`"app":"web"`, `"password":"[redacted]"`, "Service account Value:admin"} {
+		require.Contains(t, ordinary, want)
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/internal/request"
 	"countersign/internal/toolcall"
 	"countersign/policy/internal/cel"
 	"countersign/policy/internal/urlpath"
@@ -73,9 +74,22 @@ func (c *Config) plan(caller Caller, q *cel.Input) approvals.Plan {
 
 // input wraps a call as the input of conditions.
 func (c *Config) input(caller Caller, onBehalfOf string, call approvals.Call, now time.Time) *cel.Input {
-	q := &cel.Input{Caller: caller.Name, Owners: caller.Owners, PeopleNamed: c.peopleNamed, OnBehalfOf: onBehalfOf, Call: call, Tool: toolcall.Name(call), Now: now}
-	q.Operation = c.operation(call, q.Reading())
+	q := &cel.Input{Caller: caller.Name, Owners: caller.Owners, PeopleNamed: c.peopleNamed, OnBehalfOf: onBehalfOf, Call: c.asSent(call), Tool: toolcall.Name(call), Now: now}
+	q.Operation = c.describe(q.Call, q.Reading())
 	return q
+}
+
+// asSent returns a call with the headers that its upstream's configuration adds. It leaves out Authorization, which no
+// caller can send, so that a rule which lists a call's headers need not name it.
+func (c *Config) asSent(call approvals.Call) approvals.Call {
+	u, _ := c.Upstream(call.Upstream)
+	call = request.WithHeaders(call, u.SetHeaders)
+	for _, credential := range u.Credentials {
+		if credential.Header != "Authorization" {
+			call = request.WithHeaders(call, map[string]string{credential.Header: request.SecretValue})
+		}
+	}
+	return call
 }
 
 // refuse turns a plan into a denial because its rule's condition cannot be evaluated.

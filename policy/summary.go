@@ -52,8 +52,8 @@ func (c *Config) summarize(plan approvals.Plan, s approvals.Submission, now time
 		return nil
 	}
 	caller, _ := c.Caller(s.Caller)
-	call, _ := display.NewRedaction(plan.Redact).Call(s.Call)
 	q := c.input(caller, s.OnBehalfOf, s.Call, now)
+	call, _ := display.NewRedaction(plan.Redact).Call(q.Call)
 	path := c.matchedPath(q, i)
 	b := summaryBuilder{input: q.Redacted(call), route: &c.rules.paths[i], path: path}
 	if b.previewed = preview != nil; b.previewed {

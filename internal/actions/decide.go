@@ -149,7 +149,7 @@ func (u User) View(t approvals.Ticket, stage int, now time.Time) render.View {
 		Fingerprint: approvals.Fingerprint(u.FingerprintKey, t.Digest), Confirm: c.Confirm(t), Moved: u.moved(t), SetBack: u.Status.SetBack(),
 	}
 	if up, ok := c.Upstream(t.Call.Upstream); ok {
-		v.BaseURL = up.BaseURL.String()
+		v.BaseURL, v.SetHeaders = up.BaseURL.String(), up.SetHeaders
 	}
 	return v
 }

@@ -42,7 +42,11 @@ func Call(call approvals.Call, allowed Allowlist) []Problem {
 	var out []Problem
 	for _, h := range call.Headers {
 		err := Headers([]approvals.Header{h})
-		if err == nil && !allowed.Accepts(h.Name) && (h != JSONContentType() || len(call.Body) == 0) {
+		switch {
+		case err != nil:
+		case allowed.IsReplaced(h.Name):
+			err = errors.New("is set by the upstream's set_headers; leave it out")
+		case !allowed.Accepts(h.Name) && (h != JSONContentType() || len(call.Body) == 0):
 			err = fmt.Errorf("is not in the upstream's request_headers; add it there, or leave it out. This upstream takes: %s", allowed)
 		}
 		if err != nil {
@@ -71,6 +75,8 @@ type Allowlist struct {
 	Names []string
 	// Credentials are the headers that carry the upstream's credentials.
 	Credentials []string
+	// Replaced are the headers of the upstream's set_headers.
+	Replaced []string
 	// Parameter is the query parameter that carries the upstream's credential, or "".
 	Parameter string
 	// Ignored is the upstream's ignore_headers. It overrides Names.
@@ -105,6 +111,11 @@ func (a Allowlist) IsCredential(name string) bool {
 		}
 	}
 	return false
+}
+
+// IsReplaced reports whether the upstream's set_headers has the header.
+func (a Allowlist) IsReplaced(name string) bool {
+	return slices.ContainsFunc(a.Replaced, func(set string) bool { return strings.EqualFold(set, name) })
 }
 
 // String lists the names for a message.

@@ -154,8 +154,10 @@ func Query(rawQuery string) error {
 	}
 	for i := 0; i < len(rawQuery); i++ {
 		switch c := rawQuery[i]; {
-		case c <= ' ' || c >= 0x7f || c == '#' || c == ';':
-			return refuse("query has a character that must be percent-encoded")
+		case c == ';':
+			return refuse("query has a semicolon, at which some servers start a new parameter; write it as %%3B")
+		case c <= ' ' || c >= 0x7f || c == '#':
+			return refuse("query has a character that must be percent-encoded; write byte %d as %%%02X", i+1, c)
 		case c == '%':
 			if _, ok := escaped(rawQuery[i:]); !ok {
 				return refuse("query has an invalid escape")

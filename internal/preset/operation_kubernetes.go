@@ -1,7 +1,6 @@
 package preset
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 
@@ -59,6 +58,14 @@ func (a API) kubernetesSegments(r reading) []string {
 
 func (a API) describeKubernetes(call approvals.Call, r reading) Operation {
 	path := a.kubernetesSegments(r)
+	op := kubernetesOperation(path, call, r)
+	if concernsSecret(path, call, r) {
+		hideSecret(&op, call, r)
+	}
+	return op
+}
+
+func kubernetesOperation(path []string, call approvals.Call, r reading) Operation {
 	p, isResource := parseKubernetesPath(path)
 	verb := p.verb(call.Method, r)
 	switch {
@@ -79,9 +86,6 @@ func (a API) describeKubernetes(call approvals.Call, r reading) Operation {
 	}
 	if verb == "create" && p.name == "" {
 		op.Object = newObjectName(call.Body, r)
-	}
-	if p.group == "" && p.resource == "secrets" {
-		hideSecret(&op, call, r)
 	}
 	return op
 }
@@ -218,28 +222,4 @@ func newObjectName(body []byte, r reading) Detail {
 		return Detail{Value: prefix + "…", Field: "body.metadata.generateName"}
 	}
 	return Detail{Value: name, Field: "body.metadata.name"}
-}
-
-// secretValues are the places of a Secret's values: in the object, in the annotations where tools keep a copy of it, in
-// a JSON Patch, and in a list, which a preview can read.
-var secretValues = []string{
-	"body.data.*", "body.stringData.*", "body.metadata.annotations.kubectl.kubernetes.io/last-applied-configuration",
-	"body.metadata.annotations.kapp.k14s.io/original", "body.metadata.annotations.objectset.rio.cattle.io/applied",
-	"body.value", "body.items.data.*", "body.items.stringData.*", "body.items.metadata.annotations",
-}
-
-// hideSecret redacts a Secret's values. They cannot be located in protobuf or YAML, so all of such a body is hidden.
-func hideSecret(op *Operation, call approvals.Call, r reading) {
-	op.Redact = slices.Clone(secretValues)
-	if kind := r.BodyAlone().Kind(); len(call.Body) == 0 || kind == request.Object || kind == request.List {
-		return
-	}
-	op.Redact = append(op.Redact, "body")
-	if object, ok := protobufObject(call.Body, r); ok && call.Method != "DELETE" {
-		keys := slices.Concat(object.keys(fieldSecretData), object.keys(fieldSecretStringData))
-		op.Details = []Detail{
-			{Label: "Type", Value: cmp.Or(object.text(fieldSecretType), "Opaque"), Field: "body.type"},
-			{Label: "Keys", Value: cmp.Or(strings.Join(keys, ", "), "(none)"), Field: "body.data"},
-		}
-	}
 }

@@ -56,6 +56,7 @@ const exactly = 0
 func (v View) begin(room, lines int) *callWriter {
 	r := display.NewRedaction(v.Ticket.Plan.Redact)
 	e := &callWriter{screen: screen{room: room, ordered: true}, call: v.Ticket.Call, redaction: r, clear: !r.Unclear, lines: lines}
+	e.call = request.WithHeaders(e.call, v.SetHeaders)
 	e.reading = request.Read(e.call)
 	e.requestLine(v.address())
 	if e.line = e.out.String(); e.full {
@@ -133,6 +134,8 @@ type callWriter struct {
 	// parts is the body as it is shown. binary counts the runs of it that are shown by their size and hash.
 	parts  []display.Part
 	binary int
+	// extracted is set if the text values of a binary body are shown too.
+	extracted bool
 	// letters counts the \u escapes of the body that are shown decoded. literal turns that decoding off.
 	letters int
 	literal bool
@@ -225,6 +228,12 @@ func (e *callWriter) binaryBody() bool {
 		}
 		e.parts = append(e.parts, display.Part{Text: text})
 	}
+	if text := display.ProtobufText(e.call); text != "" {
+		text = "\n[text extracted from it, without field names, numbers and flags]\n" + text
+		e.write(text, lines)
+		e.parts[len(e.parts)-1].Text += text
+		e.extracted = true
+	}
 	return true
 }
 
@@ -289,6 +298,9 @@ func (e *callWriter) changes() (out []string) {
 func (e *callWriter) bodyAccount() string {
 	if len(e.call.Body) == 0 {
 		return "no body"
+	}
+	if e.extracted {
+		return "binary body, shown as its size, its hash and extracted text"
 	}
 	if e.binary > 0 && len(e.parts) == 1 {
 		return "binary body, shown as its size and hash"

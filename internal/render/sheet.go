@@ -43,7 +43,7 @@ type SheetWords struct{ Heading, Text string }
 // maxSheet is more than any call takes when every byte of it is spelled out.
 const maxSheet = 12 * (approvals.MaxBody + 1<<20)
 
-// NewSheet lays out the call of v.Ticket. It also uses v.BaseURL and v.Moved.
+// NewSheet lays out the call of v.Ticket. It also uses v.BaseURL, v.SetHeaders and v.Moved.
 func NewSheet(v View) Sheet {
 	e, call := v.begin(maxSheet, exactly), v.Ticket.Call
 	e.literal = true // a page has room for both
@@ -56,7 +56,7 @@ func NewSheet(v View) Sheet {
 	if call.Query != "" {
 		out.Query = pieces(e.redaction.QueryParts(call.Query), asciiLine)
 	}
-	for _, h := range shownHeaders(call) {
+	for _, h := range shownHeaders(e.call) {
 		value := Piece{Hidden: e.redaction.HidesHeader(h.Name)}
 		if !value.Hidden {
 			value.Text = inOrder(h.Value, oneLine)

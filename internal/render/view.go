@@ -46,6 +46,8 @@ type View struct {
 	PublicURL string
 	// BaseURL is the upstream's base URL, before Call.Path. Zero: its name is shown instead.
 	BaseURL string
+	// SetHeaders are the upstream's set_headers, which are shown with the call's own. Zero: it has none.
+	SetHeaders map[string]string
 	// Fingerprint is the request's [approvals.Fingerprint]. Zero: none is shown, and a request that needs it typed
 	// cannot be approved.
 	Fingerprint string

@@ -29,7 +29,7 @@ func (r *Reading) MediaType() string {
 		return ""
 	}
 	media, params, err := mime.ParseMediaType(declared[0])
-	if charset, named := params["charset"]; err != nil || named && !strings.EqualFold(charset, "utf-8") {
+	if charset, named := params["charset"]; err != nil || named && !strings.EqualFold(charset, "utf-8") && !strings.EqualFold(charset, "utf8") {
 		return ""
 	}
 	return media

@@ -22,6 +22,10 @@ type Reading struct {
 	json, body  lazy[Value]
 	bodyNames   lazy[*bodyNames]
 	graphql     lazy[GraphQL]
+	// decodedSize is the size of a compressed body once decoded, counted up to the limit.
+	decodedSize lazy[int64]
+	// searches holds the results of [Reading.Sets], by its arguments.
+	searches map[string]*lazy[bool]
 }
 
 // Read returns the reading of a call. It parses nothing yet.
@@ -51,15 +55,6 @@ func (l *lazy[T]) get(compute func() (T, error)) (T, error) {
 		l.done = true
 	}
 	return l.value, l.err
-}
-
-// Headers returns the headers by their lower-case names. A repeated header is ambiguous.
-func (r *Reading) Headers() Value {
-	p := newParams(errQuery)
-	for _, h := range r.call.Headers {
-		p.add(strings.ToLower(h.Name), h.Value)
-	}
-	return p.view(single).value()
 }
 
 // Many servers merge the query and the body into one set of parameters, and differ in which of them wins. So a name is

@@ -214,3 +214,26 @@ func TestJSONScalars(t *testing.T) {
 		assert.ErrorContains(t, parse(text).Err(), "not strict JSON", text)
 	}
 }
+
+func TestABodyBeyondTheLimitIsNotScanned(t *testing.T) {
+	t.Parallel()
+	late := strings.Repeat(" ", 2<<20) + `{"_method":"DELETE"}`
+	found, err := request.Read(compressed("gzip", post(jsonType, "", late))).Sets("_method")
+	require.NoError(t, err)
+	assert.True(t, found)
+
+	padding := strings.Repeat(" ", 32<<20)
+	found, err = request.Read(compressed("gzip", post(jsonType, "", late+padding))).Sets("_method")
+	assert.ErrorContains(t, err, "too large once decompressed")
+	assert.False(t, found, "the scan stops before the override")
+
+	_, err = request.Read(compressed("gzip", post(jsonType, "", "["+padding+"]"))).Sets("_method")
+	assert.NoError(t, err, "a list has no names, so it is not read")
+}
+
+func TestParamReadsEveryTypeOfJSON(t *testing.T) {
+	t.Parallel()
+	for _, contentType := range []string{"application/x-amz-json-1.0", "application/x-amz-json-1.1", jsonType + ";charset=utf8"} {
+		assert.Equal(t, "orders", request.Read(post(contentType, "", `{"TableName":"orders"}`)).Param("TableName").Text(), contentType)
+	}
+}

@@ -48,6 +48,17 @@ func (r *Reading) QuerySets(names ...string) (found bool) {
 // Sets is like [Reading.QuerySets], but also searches a form, a multipart body and the top level of JSON. It fails if
 // the body may hold parameters and cannot be read. The error is a [Reason] that completes "the body cannot be read: ".
 func (r *Reading) Sets(names ...string) (bool, error) {
+	key := strings.Join(names, "&")
+	if r.searches == nil {
+		r.searches = make(map[string]*lazy[bool])
+	}
+	if r.searches[key] == nil {
+		r.searches[key] = new(lazy[bool])
+	}
+	return r.searches[key].get(func() (bool, error) { return r.search(names) })
+}
+
+func (r *Reading) search(names []string) (bool, error) {
 	found := r.QuerySets(names...)
 	visit := matching(names, &found)
 	formats := r.formats()
@@ -184,14 +195,7 @@ func (r *Reading) decoded(scan func(io.Reader) error) error {
 	}
 	decoding <- struct{}{}
 	defer func() { <-decoding }()
-	in, err := decompress(codings[0], r.call.Body)
-	if err == nil {
-		defer func() { _ = in.Close() }() // reading has reported any error
-		limited := &io.LimitedReader{R: in, N: min(maxRatio*int64(len(r.call.Body))+MaxParsed, maxDecoded) + 1}
-		if err = scan(limited); limited.N == 0 {
-			return errExpands
-		}
-	}
+	err := r.scanDecoded(codings[0], scan)
 	var reason Reason
 	switch {
 	case err == nil || errors.As(err, &reason):
@@ -200,6 +204,38 @@ func (r *Reading) decoded(scan func(io.Reader) error) error {
 		return nil
 	}
 	return errCoding
+}
+
+// scanDecoded passes the decoded body to scan. Scanning is much slower than decoding, so a scan that goes beyond
+// [MaxParsed] is stopped, and repeated only if the body is within the limit.
+func (r *Reading) scanDecoded(coding string, scan func(io.Reader) error) error {
+	if n, err := readDecoded(coding, r.call.Body, MaxParsed, scan); n <= MaxParsed {
+		return err
+	}
+	limit := min(maxRatio*int64(len(r.call.Body))+MaxParsed, maxDecoded)
+	size, _ := r.decodedSize.get(func() (int64, error) { // the scan reports a corrupt body
+		return readDecoded(coding, r.call.Body, limit, func(in io.Reader) error {
+			_, err := io.Copy(io.Discard, in)
+			return err
+		})
+	})
+	if size > limit {
+		return errExpands
+	}
+	_, err := readDecoded(coding, r.call.Body, limit, scan)
+	return err
+}
+
+// readDecoded lets read take up to limit+1 bytes of a decoded body, and returns how many it took.
+func readDecoded(coding string, body []byte, limit int64, read func(io.Reader) error) (int64, error) {
+	in, err := decompress(coding, body)
+	if err != nil {
+		return 0, err
+	}
+	defer func() { _ = in.Close() }() // reading has reported any error
+	limited := &io.LimitedReader{R: in, N: limit + 1}
+	err = read(limited)
+	return limit + 1 - limited.N, err
 }
 
 func decompress(coding string, body []byte) (io.ReadCloser, error) {

@@ -129,6 +129,8 @@ func (f HeaderFilter) refusal(h approvals.Header) error {
 	switch {
 	case name == "upgrade" && h.Value == "h2c":
 		return nil // Java's client offers this on every plain HTTP request; it may be ignored (RFC 9110 section 7.8)
+	case f.Allowed.IsReplaced(h.Name):
+		return nil // rules read the value that is sent
 	case f.Allowed.Ignores(h.Name) && !f.readByRule(name):
 		return nil
 	case f.Allowed.IsCredential(name):

@@ -49,6 +49,8 @@ type Condition struct {
 	Names []nameUse
 	// patterns holds the compiled size of each regular expression.
 	patterns map[ref.Val]uint64
+	// loopTests are the tests that its loops apply to the names of the form and the query.
+	loopTests nameTests
 }
 
 // varUse is where a condition names a path variable.
@@ -132,7 +134,7 @@ func compile(environment func() (*cel.Env, error), text string, boolean bool, ch
 	if issues.Err() != nil {
 		return nil, issuesOf(issues)
 	}
-	c = &Condition{Text: text, tree: tree.NativeRep()}
+	c = &Condition{Text: text, tree: tree.NativeRep(), loopTests: loopTests(tree.NativeRep().Expr())}
 	if faults := c.check(); len(faults) > 0 {
 		return nil, faults
 	}

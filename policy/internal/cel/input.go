@@ -36,6 +36,9 @@ type Input struct {
 	// path that it matched.
 	route    *urlpath.Template
 	segments []string
+	// loopTests are those of that condition, and missed holds the results of [Input.loopMisses] for it.
+	loopTests nameTests
+	missed    map[string]bool
 	// spent is what the conditions have cost so far.
 	spent uint64
 	// results caches results after CacheResults has been called. Otherwise it is nil.
@@ -132,7 +135,7 @@ func (c *Condition) run(q *Input, route *urlpath.Template, path []string) (ref.V
 	if q.spent >= maxCostOfCall {
 		return nil, errTooCostly
 	}
-	q.route, q.segments = route, path
+	q.route, q.segments, q.loopTests, q.missed = route, path, c.loopTests, nil
 	out, details, err := c.program.Eval(q)
 	if cost := details.ActualCost(); cost != nil {
 		q.spent += *cost
@@ -160,13 +163,13 @@ func (q *Input) ResolveName(name string) (any, bool) {
 	case "vars":
 		return q.route.Values(q.segments), true
 	case "query":
-		return once(&q.query, func() any { return q.texts(q.Reading().Query()) }), true
+		return once(&q.query, func() any { return parameters("query", q.texts(q.Reading().Query())) }), true
 	case "query_all":
-		return once(&q.queryAll, func() any { return q.convert(q.Reading().QueryAll()) }), true
+		return once(&q.queryAll, func() any { return parameters("query", q.convert(q.Reading().QueryAll())) }), true
 	case "form":
-		return once(&q.form, func() any { return q.texts(q.Reading().Form()) }), true
+		return once(&q.form, func() any { return parameters("form", q.texts(q.Reading().Form())) }), true
 	case "form_all":
-		return once(&q.formAll, func() any { return q.convert(q.Reading().FormAll()) }), true
+		return once(&q.formAll, func() any { return parameters("form", q.convert(q.Reading().FormAll())) }), true
 	case "graphql.operation":
 		return q.convert(q.Reading().GraphQL().Operation), true
 	case "graphql.fields":

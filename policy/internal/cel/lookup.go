@@ -64,6 +64,8 @@ type lookup struct {
 	object request.Value
 	// missing is the value of an absent name. Nil makes reading one an error.
 	missing ref.Val
+	// source is "form" or "query" for those maps.
+	source string
 }
 
 // celMap is what lookup and the library's maps have in common.
@@ -112,6 +114,9 @@ func (l *lookup) Contains(key ref.Val) ref.Val {
 // Iterator implements traits.Iterable. It yields the names, and then an error if servers may see other names.
 func (l *lookup) Iterator() traits.Iterator {
 	names, err := l.object.Names()
+	if err == nil && l.input.loopMisses(l.source, names) {
+		err = request.ErrSpelling
+	}
 	out := types.NewStringList(types.DefaultTypeAdapter, names)
 	if err != nil {
 		out, _ = out.Add(types.NewRefValList(types.DefaultTypeAdapter, []ref.Val{types.WrapErr(err)})).(traits.Lister)
