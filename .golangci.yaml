@@ -65,6 +65,7 @@ linters:
       - {path: ^(egress|client)/|_test\.go$, linters: [forbidigo], text: calls go through egress}
       # gosec's taint analysis (G70x) reports an unchanged line in some runs and not in others. Tests have no untrusted input.
       - {path: _test\.go$, linters: [gosec], text: "^G70\\d"}
+      - {path: _test\.go$, linters: [gosec], text: "^G101"} # tests make up their credentials
       - {linters: [nolintlint], text: is unused for linter "gosec"}
       # Test programs are not part of the product. They use the real clock and plain HTTP clients.
       - {path: ^internal/testtools/(bench|compat|crash|harness|smoke)/, linters: [forbidigo, gosec, errcheck, noctx, contextcheck]}

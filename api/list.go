@@ -71,7 +71,7 @@ func (o operations) listResponse(ctx context.Context, x *exchange.Exchange, l li
 	for _, t := range tickets {
 		s := o.summary(t)
 		if x.Person.Name != "" {
-			redact(x, &s, t)
+			redact(&s, t)
 		}
 		out.Items = append(out.Items, s)
 	}

@@ -14,7 +14,7 @@ import (
 
 // redact removes what people may not see. The callback URL is reduced to its origin, because callers put tokens in the
 // rest.
-func redact(x *exchange.Exchange, s *TicketSummary, t approvals.Ticket) {
+func redact(s *TicketSummary, t approvals.Ticket) {
 	if s.RawQuery != "" && gate.HidesQuery(t.Plan) {
 		s.RawQuery = gate.Redacted
 	}

@@ -131,10 +131,10 @@ func (s *scenario) step() {
 	var callsBefore int
 	s.server.locked(func() { callsBefore = s.server.calls })
 	var results []string
-	switch kind := s.random.IntN(4); {
-	case kind == 0:
+	switch s.random.IntN(4) {
+	case 0:
 		step, results = "times out, then "+string(verdict), s.timeOut(op)
-	case kind == 1:
+	case 1:
 		step, results = "does not wait, then "+string(verdict), []string{s.send(s.t.Context(), s.request(op, "Prefer", "wait=0"))}
 	default:
 		step, results = fmt.Sprintf("%d at once, with %s", copies, verdict), s.sendAtOnce(op, copies, verdict)
@@ -206,10 +206,10 @@ func (s *scenario) start(ctx context.Context, op operation, copies int) (results
 	s.t.Cleanup(resume)
 	results = make(chan string, copies)
 	for range copies {
-		request := s.request(op)
+		request := s.request(op) //nolint:contextcheck // it uses the test's context
 		go func() { results <- s.send(ctx, request) }()
 	}
-	eventually(s.t, "the requests to arrive", func() (arrived bool) {
+	eventually(s.t, "the requests to arrive", func() (arrived bool) { //nolint:contextcheck // it uses the test's context
 		held := s.count(`held_requests JOIN calls USING (ticket_id) WHERE path = $1`, op.path)
 		s.server.locked(func() { arrived = s.server.calls > before || held+len(results) >= copies })
 		return arrived

@@ -120,7 +120,7 @@ func (s *Server) ticketResponse(ctx context.Context, x *exchange.Exchange, statu
 		details.Question = question(last)
 	}
 	if x.Person.Name != "" {
-		redact(x, &details.TicketSummary, t)
+		redact(&details.TicketSummary, t)
 		details.Call = shownCall(t)
 	}
 	return s.withTicketHeaders(t, status, details), nil

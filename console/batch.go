@@ -96,7 +96,7 @@ func (v *visit) batchList(ctx context.Context, outlines []approvals.Ticket) (bat
 	for _, t := range tickets {
 		row := render.NewRow(v.view(t))
 		lines, notice := row.Lines()
-		switch h, err := v.history(t); {
+		switch h, err := v.history(t); { //nolint:contextcheck // the visit has the request's context
 		case err != nil:
 			return list, err
 		case h.Settled():

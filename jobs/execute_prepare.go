@@ -52,7 +52,7 @@ func (x *execution) prepare(ctx context.Context) error {
 	defer cancel()
 	t, err := x.readTicket(bounded)
 	if x.freshness.cause = err; err != nil || !claimable(t) {
-		return nil //nolint:nilerr // the claim fails in the same way, or the ticket has just changed
+		return nil // the claim fails in the same way, or the ticket has just changed
 	}
 	if t.AwaitsRequest() && !x.client.waiting(x.r.cfg.Store.Now()) {
 		return errNoRequest // without a connection to the upstream

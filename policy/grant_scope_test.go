@@ -237,12 +237,24 @@ func TestGrantFromBeforeTheUpgradeIsNarrowed(t *testing.T) {
 func TestLossyConversionsAreErrors(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct{ expression, amount, want string }{
-		{"int(body.amount)", "7", "7"}, {"int(body.amount)", "7.0", "7"}, {"int(body.amount)", `"7"`, "7"}, {"uint(body.amount)", "7", "7"},
-		{"double(body.amount)", `"19.90"`, "19.9"}, {"int(body.amount * 100)", "19.99", "1999"}, {"body.amount / 100", "200", "2"},
+		{"int(body.amount)", "7", "7"},
+		{"int(body.amount)", "7.0", "7"},
+		{"int(body.amount)", `"7"`, "7"},
+		{"uint(body.amount)", "7", "7"},
+		{"double(body.amount)", `"19.90"`, "19.9"},
+		{"int(body.amount * 100)", "19.99", "1999"},
+		{"body.amount / 100", "200", "2"},
 		{"body.amount / 100.0", "99", "0.99"},
-		{"int(body.amount)", "0.99", ""}, {"uint(body.amount)", "0.99", ""}, {"int(body.amount)", `"0900000"`, ""}, {"int(body.amount)", `"x"`, ""},
-		{"double(body.amount)", `"010"`, ""}, {"double(body.amount)", `"0.10000000000000000001"`, ""}, {"double(body.amount)", `"NaN"`, ""},
-		{"double(body.amount)", "9007199254740993", ""}, {"int(body.amount)", "9007199254740993.0", ""}, {"int(body.amount)", "null", ""},
+		{"int(body.amount)", "0.99", ""},
+		{"uint(body.amount)", "0.99", ""},
+		{"int(body.amount)", `"0900000"`, ""},
+		{"int(body.amount)", `"x"`, ""},
+		{"double(body.amount)", `"010"`, ""},
+		{"double(body.amount)", `"0.10000000000000000001"`, ""},
+		{"double(body.amount)", `"NaN"`, ""},
+		{"double(body.amount)", "9007199254740993", ""},
+		{"int(body.amount)", "9007199254740993.0", ""},
+		{"int(body.amount)", "null", ""},
 		{"body.amount", "7.00000000000000000001", ""},
 	} {
 		c := ruled(t, budgetRule("small", `sum: "`+test.expression+`", max: 5000, per: 24h`), askRule)

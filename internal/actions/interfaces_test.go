@@ -62,7 +62,7 @@ func (in *installation) send(client *http.Client, method, path string, body io.R
 	req, err := http.NewRequestWithContext(in.t.Context(), method, in.url+path, body)
 	require.NoError(in.t, err)
 	for i := 0; i < len(headers); i += 2 {
-		req.Header.Set(headers[i], headers[i+1])
+		req.Header.Set(headers[i], headers[i+1]) //nolint:gosec // headers come in pairs
 	}
 	resp, err := client.Do(req)
 	require.NoError(in.t, err)

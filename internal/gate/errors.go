@@ -140,4 +140,7 @@ func AboutTicket(f *problem.Error, t approvals.Ticket) error {
 
 // TicketHeader and StateHeader tell the proxy's responses apart: the upstream's has only the
 // first, Countersign's own about a ticket has both. An upstream cannot set them.
-const TicketHeader, StateHeader = "Countersign-Ticket", "Countersign-State"
+const (
+	TicketHeader = "Countersign-Ticket"
+	StateHeader  = "Countersign-State"
+)

@@ -121,11 +121,11 @@ func (h *Call) send(ctx context.Context, w Wait) (responded bool) {
 	case h.sender == byWaiter && (ctx.Err() != nil || h.delayed() && !h.renew(ctx)): // the client has left, or was replaced
 		return false
 	}
-	return h.stream(ctx, w)
+	return h.stream(w)
 }
 
 // stream sends the call from this process, and passes its response to w.Receive.
-func (h *Call) stream(ctx context.Context, w Wait) (responded bool) {
+func (h *Call) stream(w Wait) (responded bool) {
 	id, delayed := h.Ticket.ID, h.delayed()
 	h.responded = w.Receive(func(ctx context.Context, sink Sink) error {
 		return h.gate.Direct(ctx, id, h.guardSink(ctx, sink, delayed))

@@ -39,7 +39,7 @@ func (h *Call) awaitStart(ctx context.Context, w Wait, length time.Duration) (re
 		case left <= 0, !h.renew(ctx): // a newer request may have taken over
 			return false
 		case h.streams && !h.Ticket.Plan.Sensitive:
-			if h.stream(ctx, w) {
+			if h.stream(w) {
 				return true
 			}
 		case left > requestedFor: // a later permission would outlast this request

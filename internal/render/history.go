@@ -96,7 +96,7 @@ func (v View) withHistory(blocks []slackgo.Block) []slackgo.Block {
 		return blocks
 	}
 	at := slices.IndexFunc(blocks, func(b slackgo.Block) bool { return b.ID() == blockFacts })
-	return slices.Insert(blocks, at, slackgo.Block(section(blockHistory, text)))
+	return slices.Insert(blocks, at, section(blockHistory, text))
 }
 
 func (v View) historyText(lines []HistoryLine) string {

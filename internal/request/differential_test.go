@@ -170,7 +170,7 @@ func report(w http.ResponseWriter, r *http.Request) {
 		return out
 	}
 	r.Body = http.MaxBytesReader(w, r.Body, 1<<20)
-	_ = r.ParseMultipartForm(1 << 20)
+	_ = r.ParseMultipartForm(1 << 20) //nolint:gosec // the test's own requests
 	got := seen{Query: flatten(r.URL.Query()), Body: flatten(r.PostForm)}
 	var fields struct {
 		Amount json.RawMessage `json:"amount,omitempty"`

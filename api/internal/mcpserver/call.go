@@ -170,7 +170,7 @@ func (m *Server) outcome(ctx context.Context, x *exchange.Exchange, h *gate.Call
 	if direct == nil && !h.Ticket.Done() {
 		return withTicket(textResult(m.unfinishedText(ctx, x, h), true), h.Ticket)
 	}
-	result, err := m.collectOutcome(ctx, x, h, direct, offset)
+	result, err := m.collectOutcome(ctx, h, direct, offset)
 	switch _, stored := h.Age(); {
 	case err != nil && h.TakenOver():
 		return takenOverResult(h.Ticket)
@@ -183,7 +183,7 @@ func (m *Server) outcome(ctx context.Context, x *exchange.Exchange, h *gate.Call
 }
 
 // collectOutcome returns the tool result of a finished call, and records that the client has it.
-func (m *Server) collectOutcome(ctx context.Context, x *exchange.Exchange, h *gate.Call, response *approvals.Result, offset int) (*mcp.CallToolResult, error) {
+func (m *Server) collectOutcome(ctx context.Context, h *gate.Call, response *approvals.Result, offset int) (*mcp.CallToolResult, error) {
 	t := h.Ticket
 	if response == nil {
 		var err error

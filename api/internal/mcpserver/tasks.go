@@ -143,7 +143,7 @@ func (m *Server) finishedTask(ctx context.Context, x *exchange.Exchange, h *gate
 		task.Status = "cancelled"
 		return task, nil
 	}
-	result, err := m.collectOutcome(postOf(ctx).http, x, h, nil, 0) //nolint:contextcheck // a client that has left collects nothing
+	result, err := m.collectOutcome(postOf(ctx).http, h, nil, 0) //nolint:contextcheck // a client that has left collects nothing
 	if err != nil {
 		return nil, err
 	}

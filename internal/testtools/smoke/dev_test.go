@@ -27,7 +27,7 @@ func TestE2ESmokeDev(t *testing.T) { //nolint:tparallel // the scenarios share o
 	dir, binary := build(t)
 	port := freePorts(t)
 	d := startDev(t, binary, dir, port)
-	for _, scenario := range []struct { //nolint:paralleltest // as above
+	for _, scenario := range []struct {
 		name string
 		run  func(*dev, *testing.T)
 	}{
@@ -82,6 +82,7 @@ func refund(why string) client.Call {
 var erasure = client.Call{Method: "DELETE", Path: "/customers/42", Justification: "asked for erasure"}
 
 func (d *dev) allowedByRule(t *testing.T) {
+	t.Helper()
 	ticket := d.submit(t, client.Call{Method: "GET", Path: "/customers/42"})
 	require.Equal(t, "approved by read-only", string(ticket.State)+" by "+ticket.Rule)
 	d.requireEnd(t, ticket.ID, client.Succeeded, 0)
@@ -89,12 +90,14 @@ func (d *dev) allowedByRule(t *testing.T) {
 }
 
 func (d *dev) deniedByRule(t *testing.T) {
+	t.Helper()
 	ticket := d.submit(t, client.Call{Method: "DELETE", Path: "/accounts/7"})
 	require.Equal(t, client.Denied, ticket.State)
 	require.EqualValues(t, "denied_by_policy", d.requireEnd(t, ticket.ID, client.Denied, 0).Error.Code)
 }
 
 func (d *dev) deniedInSlack(t *testing.T) {
+	t.Helper()
 	ticket := d.submit(t, refund("charged twice"))
 	require.Equal(t, []string{"bo", "chen"}, ticket.WaitingFor)
 	card := d.Slack.card(t, ticket.ID, 1, "Approval needed: Refund 42.00 EUR", d.Upstream+"/v1/refunds", "Charge: ch_1", `note: "a < b & c"`,
@@ -111,6 +114,7 @@ func (d *dev) deniedInSlack(t *testing.T) {
 }
 
 func (d *dev) questionThenApproval(t *testing.T) {
+	t.Helper()
 	const question, answer = "Which customer is <this>?", "customer 42"
 	call := refund("see the ticket")
 	call.CallbackEvents = []string{"ticket.question_asked"}
@@ -130,6 +134,7 @@ func (d *dev) questionThenApproval(t *testing.T) {
 
 // twoStages decides the first stage over the API and the second in Slack.
 func (d *dev) twoStages(t *testing.T) {
+	t.Helper()
 	ticket := d.submit(t, erasure)
 	require.Equal(t, []string{"dev"}, ticket.WaitingFor, "ana owns the caller")
 	d.Slack.requireRefused(t, bo, d.Slack.card(t, ticket.ID, 1, "[Approve]"), "approve", "not an approver")
@@ -147,6 +152,7 @@ func (d *dev) twoStages(t *testing.T) {
 }
 
 func (d *dev) cancelled(t *testing.T) {
+	t.Helper()
 	id := d.submit(t, refund("no longer needed")).ID
 	d.Slack.card(t, id, 1)
 	_, err := d.caller.Cancel(t.Context(), id, "solved otherwise")
@@ -155,6 +161,7 @@ func (d *dev) cancelled(t *testing.T) {
 }
 
 func (d *dev) superseded(t *testing.T) {
+	t.Helper()
 	call := refund("the right charge")
 	call.Supersedes = d.submit(t, refund("the wrong charge")).ID
 	d.Slack.card(t, call.Supersedes, 1)
@@ -168,6 +175,7 @@ func (d *dev) superseded(t *testing.T) {
 }
 
 func (d *dev) scheduled(t *testing.T) {
+	t.Helper()
 	call := refund("on the first of the month")
 	call.NotBefore = time.Now().Add(3 * time.Second).Truncate(time.Millisecond)
 	id := d.submit(t, call).ID
@@ -179,6 +187,7 @@ func (d *dev) scheduled(t *testing.T) {
 }
 
 func (d *dev) breakGlass(t *testing.T) {
+	t.Helper()
 	const why = "payments are down, incident 17"
 	id := d.submit(t, refund("cannot wait")).ID
 	card := d.Slack.card(t, id, 1, "[Approve]")
@@ -192,6 +201,7 @@ func (d *dev) breakGlass(t *testing.T) {
 
 //nolint:bodyclose // send closes the bodies
 func (d *dev) proxy(t *testing.T) {
+	t.Helper()
 	headers := []string{
 		"Authorization", "Bearer " + d.APIKey, "Countersign-Metadata", `{"case":"991 <&>"}`, "Countersign-Callback-Url", d.Callback + "/hook",
 		"Countersign-Justification", "through the proxy", "Prefer", "wait=60",
@@ -228,6 +238,7 @@ func (d *dev) proxy(t *testing.T) {
 
 // reload appends a rule to the demo's configuration, whose last section is its rules.
 func (d *dev) reload(t *testing.T) {
+	t.Helper()
 	call := client.Call{Method: "PUT", Path: "/customers/42"}
 	d.requireEnd(t, d.submit(t, call).ID, client.Denied, 0)
 	const rule = "\n  - {name: touch, match: {upstream: billing, methods: [PUT]}, action: allow}\n"
@@ -242,6 +253,7 @@ func (d *dev) reload(t *testing.T) {
 
 // totals checks what shows only across all tickets.
 func (d *dev) totals(t *testing.T) {
+	t.Helper()
 	var listed []string
 	for _, ticket := range slices.Backward(collect(t, d.caller.Tickets(t.Context(), client.Filter{PageSize: 2}))) {
 		listed = append(listed, ticket.ID)

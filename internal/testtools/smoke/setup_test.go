@@ -88,7 +88,7 @@ func send(ctx context.Context, method, url, body string, headers ...string) (*ht
 	if err != nil {
 		return nil, "", err
 	}
-	defer resp.Body.Close() //nolint:errcheck // it is read to its end
+	defer resp.Body.Close()
 	text, err := io.ReadAll(resp.Body)
 	return resp, string(text), err
 }
