@@ -39,3 +39,12 @@ func (r *Runner) ListTools(ctx context.Context, upstream, caller, want string) (
 	}
 	return r.sender.Tools(ctx, u, caller, want)
 }
+
+// ToolInstructions returns the instructions for models of an upstream with protocol mcp, or "". It works without Start.
+func (r *Runner) ToolInstructions(ctx context.Context, upstream, caller string) string {
+	u, known := r.cfg.Policy().Upstream(upstream)
+	if !known || u.Protocol != policy.ProtocolMCP {
+		return ""
+	}
+	return r.sender.Instructions(ctx, u, caller)
+}

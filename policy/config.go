@@ -77,7 +77,7 @@ type Upstream struct {
 	Name string
 	// Protocol is [ProtocolMCP] for an MCP server, and "" for an HTTP API.
 	Protocol string
-	// BaseURL has no query or user information. Only that of an MCP server may end in a slash.
+	// BaseURL has no user information. Only that of an MCP server may have a query or end in a slash.
 	BaseURL *url.URL
 	// Credentials are set on every call, after all other headers.
 	Credentials []Credential

@@ -6,6 +6,7 @@ import (
 
 	"github.com/goccy/go-yaml/ast"
 
+	"countersign/internal/callcheck"
 	"countersign/internal/toolcall"
 	"countersign/policy/internal/phrase"
 	"countersign/policy/internal/yamlfile"
@@ -16,8 +17,22 @@ const maxToolPatterns = 200
 // httpOnlyFields are the fields of an upstream that have no meaning for an MCP server.
 var httpOnlyFields = []string{"mcp", "preset", "methods", "success", "request_headers", "response_headers", "idle_timeout"}
 
+// cutQuery removes the query from the base_url of an MCP server, and returns it. Servers use one to select a project or
+// a set of tools.
+func (d *decoder) cutQuery(u *upstreamDraft, protocol yamlfile.Word) string {
+	address, query, found := strings.Cut(u.base.Text, "?")
+	if !found || address == "" || protocol.Text != ProtocolMCP {
+		return ""
+	}
+	if err := callcheck.Query(query); err != nil {
+		d.Problem(u.base.At, "", "base_url: %s", err)
+	}
+	u.base.Text = address
+	return query
+}
+
 // applyProtocol finishes an upstream with protocol mcp. The default, http, leaves the upstream and its digest as they are.
-func (d *decoder) applyProtocol(n ast.Node, u *upstreamDraft, protocol yamlfile.Word) {
+func (d *decoder) applyProtocol(n ast.Node, u *upstreamDraft, protocol yamlfile.Word, query string) {
 	m, ok := n.(*ast.MappingNode)
 	if !ok || protocol.Text != ProtocolMCP {
 		return
@@ -30,6 +45,9 @@ func (d *decoder) applyProtocol(n ast.Node, u *upstreamDraft, protocol yamlfile.
 	u.Protocol, u.Methods = ProtocolMCP, []string{toolcall.Method}
 	if u.BaseURL != nil && strings.HasSuffix(u.base.Text, "/") { // it is the endpoint itself, and servers tell /mcp from /mcp/
 		u.BaseURL = u.BaseURL.JoinPath("/")
+	}
+	if u.BaseURL != nil {
+		u.BaseURL.RawQuery = query
 	}
 }
 

@@ -105,8 +105,9 @@ func (d *decoder) upstream(n ast.Node) {
 	}
 	u.Methods, u.LateApproval = d.methods(methods), late.Text
 	d.applyPreset(n, &u)
+	query := d.cutQuery(&u, protocol)
 	d.finishUpstream(&u)
-	d.applyProtocol(n, &u, protocol)
+	d.applyProtocol(n, &u, protocol, query)
 	d.finishSetHeaders(&u)
 	d.finishAuth(&u)
 	d.finishMCP(&u, tools)

@@ -18,7 +18,7 @@ callers:
   - {name: agent, key_sha256: "` + "abababababababababababababababababababababababababababababababab" + `", upstreams: [tracker, billing]}
 upstreams:
   - {name: billing, base_url: "https://billing.internal"}
-  - {name: tracker, protocol: mcp, base_url: "https://tracker.internal/mcp/"}
+  - {name: tracker, protocol: mcp, base_url: "https://tracker.internal/mcp/?project=shop&read_only=true"}
 rules:
 `
 
@@ -83,10 +83,10 @@ func TestToolRules(t *testing.T) {
 		require.Equal(t, approvals.ActionDeny, c.Plan(agent, "", toolcall.New("billing", "x", "d", nil), noon).Action)
 		require.Equal(t, "http", c.Plan(agent, "", approvals.Call{Upstream: "billing", Method: "POST", Path: "/delete_repo"}, noon).Rule)
 	})
-	t.Run("KeepTheEndpointsTrailingSlash", func(t *testing.T) {
+	t.Run("KeepTheEndpointsTrailingSlashAndQuery", func(t *testing.T) {
 		t.Parallel()
 		tracker, _ := c.Upstream("tracker")
-		require.Equal(t, "https://tracker.internal/mcp/", tracker.BaseURL.String())
+		require.Equal(t, "https://tracker.internal/mcp/?project=shop&read_only=true", tracker.BaseURL.String())
 	})
 	t.Run("RunInFixtures", func(t *testing.T) {
 		t.Parallel()
@@ -109,6 +109,8 @@ func TestToolConfigurationMistakes(t *testing.T) {
 		toolsBase + "  - {name: a, match: {upstream: billing, tool: x}, action: allow}":                                         "tool needs an upstream with protocol: mcp",
 		toolsBase + "  - {name: a, match: {upstream: tracker, path: /x}, action: allow}":                                        "a tool call has no path",
 		toolsBase + "  - {name: a, match: {upstream: tracker, tool: []}, action: allow}":                                        "tool",
+		strings.Replace(toolsBase, "protocol: mcp", "protocol: http", 1) + allow:                                                "must not have a query",
+		strings.Replace(toolsBase, "=shop", "=shop#x", 1) + allow:                                                               "must be percent-encoded",
 		strings.Replace(toolsBase, "protocol: mcp", "protocol: mcp, preset: generic", 1) + allow:                                "preset does not apply",
 		toolsBase + "  - {name: a, match: {tool: 'get_*'}, action: allow}\n  - {name: b, match: {tool: get_key}, action: deny}": "can never match",
 	} {

@@ -44,6 +44,10 @@ func joinOf(c *Client, r Request) *db.Join {
 		return nil
 	}
 	waiting.Identity = repeat.Identify(submit.Submission, r.Upstream.Preset)
+	if former := submit.Submission; r.FormerHeaders != nil {
+		former.Call.Headers = r.FormerHeaders
+		waiting.FormerDigest = repeat.Identify(former, r.Upstream.Preset).Digest
+	}
 	waiting.Key = repeat.KeyOf(key, waiting.Identity)
 	waiting.ForwardsKey = r.Upstream.Preset != "" && slices.ContainsFunc(submit.Submission.Call.Headers, func(h approvals.Header) bool {
 		return strings.EqualFold(h.Name, "Idempotency-Key")

@@ -111,6 +111,8 @@ type Request struct {
 	StreamsAfter time.Duration
 	// Effect is what the definition of an MCP server's tool says about the call. An HTTP call does not need it.
 	Effect repeat.Effect
+	// FormerHeaders are the headers that an earlier release gave the same call, so that a repeat finds its ticket. It may be nil.
+	FormerHeaders []approvals.Header
 }
 
 // sender says who sends a call once it is approved.

@@ -2,7 +2,6 @@ package mcpclient
 
 import (
 	"context"
-	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -10,8 +9,7 @@ import (
 	"strings"
 
 	"countersign/egress"
-	"countersign/internal/callcheck"
-	"countersign/internal/request"
+	"countersign/internal/mcptool"
 	"countersign/internal/toolcall"
 )
 
@@ -31,16 +29,17 @@ func (c *Catalog) Call(ctx context.Context, up egress.Upstream, tool toolcall.To
 		return Result{Outcome: egress.Outcome{Kind: egress.NotSent, ErrorClass: egress.ErrorInvalid, Err: errors.New("the arguments are not JSON")}}
 	}
 	r = egress.Request{IdempotencyKey: r.IdempotencyKey, Receipt: r.Receipt, Over: r.Over}
-	if s.version == statelessVersion {
+	if s.version == mcptool.Stateless {
 		r.Headers = routingHeaders(tool, arguments)
 	}
-	got, reply := s.request(ctx, up, "tools/call", map[string]any{"name": tool.Name, "arguments": arguments}, r, beforeSend)
+	got, read := s.request(ctx, up, "tools/call", map[string]any{"name": tool.Name, "arguments": arguments}, r, beforeSend)
+	reply := read.reply
 	got.Stream, got.Headers = nil, withoutSession(got.Headers)
 	switch {
 	case got.Kind != egress.Answered:
 		return Result{Outcome: got}
 	case !got.Success:
-		if got.Status == http.StatusNotFound || got.Status == http.StatusBadRequest {
+		if got.Status == http.StatusNotFound || got.Status <= http.StatusBadRequest { // or a redirect
 			s.rejected.Store(true) // the next call opens a new session; this one is not repeated
 		}
 		if reply != nil && got.ErrorClass == egress.ErrorIncomplete { // this client ended the exchange
@@ -56,9 +55,10 @@ func (c *Catalog) Call(ctx context.Context, up egress.Upstream, tool toolcall.To
 	return resultOf(got, *reply, up.MaxResponseBytes)
 }
 
+// withoutSession removes the headers that say where the session is.
 func withoutSession(headers []egress.Header) (out []egress.Header) {
 	for _, h := range headers {
-		if !strings.EqualFold(h.Name, sessionHeader) {
+		if !strings.EqualFold(h.Name, sessionHeader) && !strings.EqualFold(h.Name, "Location") {
 			out = append(out, h)
 		}
 	}
@@ -69,7 +69,7 @@ func withoutSession(headers []egress.Header) (out []egress.Header) {
 func resultOf(got egress.Outcome, reply message, limit int64) Result {
 	body, failure := []byte(reply.Result), failureOf(reply)
 	if reply.Error != nil {
-		body = encode(map[string]json.RawMessage{"error": reply.Error})
+		body = mcptool.Encode(map[string]json.RawMessage{"error": reply.Error})
 	}
 	out := egress.Outcome{
 		Kind: egress.Answered, Status: got.Status, Success: failure == "", Scrubbed: got.Scrubbed, Duration: got.Duration,
@@ -90,7 +90,7 @@ func failureOf(reply message) string {
 	}
 	switch {
 	case reply.Error != nil:
-		return fmt.Sprintf("the MCP server responded with JSON-RPC error %d", reply.errorCode())
+		return fmt.Sprintf("the MCP server responded with JSON-RPC error %d", reply.rpcError().Code)
 	case json.Unmarshal(reply.Result, &result) != nil || result == nil:
 		return "the MCP server's result is not a tool result"
 	case result.IsError:
@@ -101,37 +101,12 @@ func failureOf(reply message) string {
 	return ""
 }
 
-// routingHeaders returns the headers that repeat the tool's name, and the arguments that its schema marks with
-// x-mcp-header. The stateless revision requires them.
+// routingHeaders returns the headers that repeat the tool's name and some of its arguments. The stateless revision
+// requires them.
 func routingHeaders(tool toolcall.Tool, arguments []byte) []egress.Header {
-	out := []egress.Header{{Name: "Mcp-Name", Value: headerText(tool.Name)}}
-	const mark = "x-mcp-header"
-	if !strings.Contains(string(tool.Definition), mark) {
-		return out
+	out := []egress.Header{{Name: "Mcp-Name", Value: mcptool.HeaderText(tool.Name)}}
+	for name, value := range mcptool.ParamHeaders(tool.Definition, arguments) {
+		out = append(out, egress.Header{Name: name, Value: value})
 	}
-	var walk func(schema, values request.Value)
-	walk = func(schema, values request.Value) {
-		properties := schema.Get("properties")
-		names, _ := properties.Names() // a schema without properties marks nothing
-		for _, name := range names {
-			value, header := values.Get(name), properties.At(name, mark)
-			switch kind := value.Kind(); {
-			case kind == request.Object:
-				walk(properties.Get(name), value)
-			case header.Kind() == request.String && value.Err() == nil && kind != request.List && kind != request.Null:
-				out = append(out, egress.Header{Name: "Mcp-Param-" + header.Text(), Value: headerText(value.Text())})
-			}
-		}
-	}
-	walk(request.ParseJSON(tool.Definition).Get("inputSchema"), request.ParseJSON(arguments))
 	return out
-}
-
-// headerText encodes a value that a header cannot carry as it is.
-func headerText(text string) string {
-	const prefix = "=?base64?"
-	if callcheck.PlainValue(text) && text == strings.TrimSpace(text) && !strings.HasPrefix(text, prefix) {
-		return text
-	}
-	return prefix + base64.StdEncoding.EncodeToString([]byte(text)) + "?="
 }

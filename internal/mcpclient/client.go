@@ -6,6 +6,7 @@ package mcpclient
 
 import (
 	"context"
+	"net/url"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -59,9 +60,23 @@ type Server struct {
 // Catalog is a server's tools, with the session that listed them.
 type Catalog struct {
 	Tools []toolcall.Tool
+	// Warnings say which of the server's tools are not among Tools, and why.
+	Warnings []string
 
 	session *session
 	asked   time.Time
+}
+
+// Instructions returns what the server wants models to know about its tools.
+func (c *Catalog) Instructions() string { return c.session.instructions }
+
+// Endpoint returns the address of the session. It differs from the base URL after a redirect.
+func (c *Catalog) Endpoint() url.URL { return c.session.endpoint }
+
+// Close ends the session.
+func (c *Catalog) Close(ctx context.Context, up egress.Upstream) {
+	c.session.rejected.Store(true)
+	c.session.end(ctx, up)
 }
 
 // Latest returns the last catalog, however old, or nil.
@@ -76,7 +91,8 @@ func (s *Server) Since(t time.Time) *Catalog {
 	return nil
 }
 
-// Refresh asks the server for its tools, and opens a session if it needs one. Concurrent calls share a request.
+// Refresh asks the server for its tools, and opens a session if it needs one. Concurrent calls share a request. The
+// base URL may have a query.
 func (s *Server) Refresh(ctx context.Context, up egress.Upstream) (*Catalog, error) {
 	started := s.client.now()
 	select {
@@ -100,7 +116,7 @@ func (s *Server) Refresh(ctx context.Context, up egress.Upstream) (*Catalog, err
 func (s *Server) fill(ctx context.Context, up egress.Upstream, c *Catalog) (err error) {
 	if before := s.latest.Load(); before != nil && !before.session.rejected.Load() {
 		c.session = before.session
-		if c.Tools, err = c.session.listTools(ctx, up); !isRejection(err) {
+		if err = c.list(ctx, up); !isRejection(err) {
 			return err
 		}
 		c.session.rejected.Store(true)
@@ -108,8 +124,14 @@ func (s *Server) fill(ctx context.Context, up egress.Upstream, c *Catalog) (err 
 	if c.session, err = openSession(ctx, s.client.executor, up); err != nil {
 		return err
 	}
-	if c.Tools, err = c.session.listTools(ctx, up); err != nil {
+	if err = c.list(ctx, up); err != nil {
 		c.session.end(ctx, up)
 	}
+	return err
+}
+
+func (c *Catalog) list(ctx context.Context, up egress.Upstream) error {
+	definitions, err := c.session.listTools(ctx, up)
+	c.Tools, c.Warnings = readTools(definitions)
 	return err
 }

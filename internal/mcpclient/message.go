@@ -3,9 +3,14 @@ package mcpclient
 import (
 	"bytes"
 	"encoding/json"
+	"strconv"
+	"strings"
 
 	"countersign/internal/boundedjson"
+	"countersign/internal/mcptool"
 )
+
+var byteOrderMark = []byte("\uFEFF")
 
 // message is a JSON-RPC request, notification or response.
 type message struct {
@@ -19,50 +24,42 @@ type message struct {
 
 func (m message) encode() []byte {
 	m.Version = "2.0"
-	return encode(m)
+	return mcptool.Encode(m)
 }
 
-// decodeMessage returns false for anything but one JSON-RPC message.
-func decodeMessage(data []byte) (m message, ok bool) {
-	if json.Unmarshal(data, &m) != nil {
-		return m, false
+// decodeMessages reads one JSON-RPC message or a list of them. It returns none for anything else.
+func decodeMessages(data []byte) (messages []message) {
+	if data = bytes.TrimSpace(bytes.TrimPrefix(data, byteOrderMark)); bytes.HasPrefix(data, []byte("[")) {
+		if boundedjson.Unmarshal(data, &messages) != nil {
+			return nil
+		}
+	} else if messages = make([]message, 1); json.Unmarshal(data, &messages[0]) != nil {
+		return nil
 	}
-	if string(m.Error) == "null" { // some servers send both members
-		m.Error = nil
+	for i, m := range messages {
+		if string(m.Error) == "null" { // some servers send both members
+			messages[i].Error = nil
+		}
 	}
-	return m, m.Method != "" || m.Result != nil || m.Error != nil
+	return messages
 }
 
-// answers reports whether the message is the response to a request. An error may lack the id.
-func (m message) answers(id json.RawMessage) bool {
-	return m.Method == "" && (bytes.Equal(m.ID, id) || m.Error != nil && (m.ID == nil || string(m.ID) == "null"))
+// answers reports whether the message is the response to a request. An error may lack the id. Some servers return the
+// id as a string or as a float.
+func (m message) answers(id int64) bool {
+	if m.Method != "" || m.Result == nil && m.Error == nil {
+		return false
+	}
+	given, err := strconv.ParseFloat(strings.Trim(string(m.ID), `"`), 64)
+	return err == nil && given == float64(id) || m.Error != nil && (m.ID == nil || string(m.ID) == "null")
 }
 
-func (m message) errorCode() int64 {
-	var e struct{ Code int64 }
+type rpcError struct {
+	Code    int64
+	Message string
+}
+
+func (m message) rpcError() (e rpcError) {
 	_ = json.Unmarshal(m.Error, &e) // a malformed error has code 0
-	return e.Code
-}
-
-// encode does not escape HTML, so that arguments are sent as they were approved.
-func encode(v any) []byte {
-	var out bytes.Buffer
-	encoder := json.NewEncoder(&out)
-	encoder.SetEscapeHTML(false)
-	_ = encoder.Encode(v) // all values are valid JSON
-	return bytes.TrimSuffix(out.Bytes(), []byte("\n"))
-}
-
-// decodeObject keeps numbers as they are written. It returns nil for anything but an object, and for one that is too
-// complex.
-func decodeObject(data []byte) (fields map[string]any) {
-	if boundedjson.Check(data, &fields) != nil {
-		return nil
-	}
-	decoder := json.NewDecoder(bytes.NewReader(data))
-	decoder.UseNumber()
-	if decoder.Decode(&fields) != nil {
-		return nil
-	}
-	return fields
+	return e
 }

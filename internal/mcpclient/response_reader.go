@@ -2,7 +2,6 @@ package mcpclient
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
 	"io"
 	"strconv"
@@ -21,7 +20,7 @@ var errTooLarge = errors.New("the message is too large")
 // responseReader finds the response to one request in a JSON body or in server-sent events. The executor writes to it
 // from another goroutine, which may outlive a timeout.
 type responseReader struct {
-	id        json.RawMessage
+	id        int64
 	limit     int // of one message, in bytes
 	onRequest func(message)
 
@@ -58,7 +57,7 @@ func (r *responseReader) open(stop func()) func(int, []egress.Header, int64) io.
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.events = strings.HasPrefix(strings.ToLower(headerValue(headers, "Content-Type")), "text/event-stream")
-		r.stop, r.pending, r.data, r.eventID = stop, nil, nil, r.lastEvent
+		r.stop, r.pending, r.data, r.eventID, r.afterCR = stop, nil, nil, r.lastEvent, false
 		return r
 	}
 }
@@ -87,7 +86,7 @@ func (r *responseReader) Write(b []byte) (int, error) {
 
 // line takes one line of a stream of events.
 func (r *responseReader) line(line []byte) {
-	name, value, _ := bytes.Cut(line, []byte(":"))
+	name, value, _ := bytes.Cut(bytes.TrimPrefix(line, byteOrderMark), []byte(":"))
 	value = bytes.TrimPrefix(value, []byte(" "))
 	switch {
 	case len(line) == 0:
@@ -104,25 +103,35 @@ func (r *responseReader) line(line []byte) {
 	}
 }
 
-// finish is called at the end of a complete body.
+// finish is called at the end of a body. It reads a last event that lacks its blank line. A message that was cut short
+// is not JSON, so it is ignored, and its event is not taken as received.
 func (r *responseReader) finish() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !r.events && r.reply == nil {
-		r.receive(r.pending)
+	if r.reply != nil || r.tooLarge {
+		return
 	}
+	if !r.events {
+		r.receive(r.pending)
+		return
+	}
+	if len(r.pending) > 0 {
+		r.line(r.pending)
+	}
+	r.receive(r.data)
 }
 
-// receive takes one message. It ignores notifications.
+// receive takes the messages of one event or body. It ignores notifications.
 func (r *responseReader) receive(data []byte) {
-	m, ok := decodeMessage(data)
-	switch {
-	case !ok:
-	case m.answers(r.id):
-		r.reply = &m
-		r.stop()
-	case m.Method != "" && m.ID != nil && r.requests < maxServerRequests:
-		r.requests++
-		r.onRequest(m)
+	for _, m := range decodeMessages(data) {
+		switch {
+		case m.answers(r.id):
+			r.reply = &m
+			r.stop()
+			return
+		case m.Method != "" && m.ID != nil && r.requests < maxServerRequests:
+			r.requests++
+			r.onRequest(m)
+		}
 	}
 }

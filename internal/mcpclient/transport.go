@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"countersign/egress"
+	"countersign/internal/mcptool"
 )
 
 const (
@@ -19,27 +20,27 @@ const (
 	minResumePause = 100 * time.Millisecond
 )
 
-// request sends a JSON-RPC request once. reply is nil if the server's response to it did not arrive. r carries further
+// request sends a JSON-RPC request once. read.reply is nil if the server's response to it did not arrive. r carries further
 // headers and options. beforeSend may be nil; see [egress.Executor.Do].
-func (s *session) request(ctx context.Context, up egress.Upstream, method string, params map[string]any, r egress.Request, beforeSend func(*http.Request) error) (got egress.Outcome, reply *message) {
-	if s.version == statelessVersion {
+func (s *session) request(ctx context.Context, up egress.Upstream, method string, params map[string]any, r egress.Request, beforeSend func(*http.Request) error) (got egress.Outcome, read readState) {
+	if s.version == mcptool.Stateless {
 		params["_meta"] = map[string]any{
 			"io.modelcontextprotocol/protocolVersion": s.version, "io.modelcontextprotocol/clientInfo": clientInfo,
 			"io.modelcontextprotocol/clientCapabilities": struct{}{},
 		}
 		r.Headers = append(r.Headers, egress.Header{Name: "Mcp-Method", Value: method})
 	}
-	id := strconv.AppendInt(nil, s.lastID.Add(1), 10)
-	r.Method, r.Body = http.MethodPost, message{ID: id, Method: method, Params: encode(params)}.encode()
+	id := s.lastID.Add(1)
+	r.Method, r.Body = http.MethodPost, message{ID: strconv.AppendInt(nil, id, 10), Method: method, Params: mcptool.Encode(params)}.encode()
 	reader := &responseReader{id: id, limit: maxListBytes, onRequest: func(m message) { s.tell(ctx, up, responseTo(m)) }}
 	if method == "tools/call" {
 		reader.limit = maxMessage
 	}
 	got = s.read(ctx, up, r, reader, beforeSend)
-	if got.Success && s.version != statelessVersion {
+	if got.Success && s.version != mcptool.Stateless {
 		s.resume(ctx, up, reader, up.Timeout-got.Duration)
 	}
-	return got, reader.result().reply
+	return got, reader.result()
 }
 
 // read makes one exchange. It ends as soon as the reader has its response, because a server may keep the stream open.
@@ -48,7 +49,8 @@ func (s *session) read(ctx context.Context, up egress.Upstream, r egress.Request
 	defer cancel()
 	r.Answer = reader.open(cancel)
 	got := s.do(ctx, up, r, beforeSend)
-	if got.Stream != nil && got.Stream.Wait() == nil {
+	if got.Stream != nil {
+		_ = got.Stream.Wait() // a body that broke off may still have the whole response
 		reader.finish()
 	}
 	return got
@@ -103,12 +105,14 @@ func (s *session) do(ctx context.Context, up egress.Upstream, r egress.Request, 
 	if len(r.Body) > 0 {
 		add("Content-Type", "application/json")
 	}
-	up.RequestHeaders, up.ResponseHeaders = nil, []string{"Content-Type", "Retry-After", sessionHeader}
+	up.RequestHeaders, up.ResponseHeaders = nil, []string{"Content-Type", "Location", "Retry-After", sessionHeader}
 	for _, h := range r.Headers {
 		up.RequestHeaders = append(up.RequestHeaders, h.Name)
 	}
 	up.Paths, up.IdleTimeout, up.SuccessStatus = []string{"base_url"}, 0, nil
-	if strings.HasSuffix(up.BaseURL.Path, "/") {
+	endpoint := s.endpoint
+	up.BaseURL, r.RawQuery, endpoint.RawQuery = &endpoint, s.endpoint.RawQuery, ""
+	if strings.HasSuffix(endpoint.Path, "/") {
 		r.Path = "/"
 	}
 	return s.executor.Do(ctx, up, r, beforeSend)

@@ -23,6 +23,8 @@ type Identity struct {
 	// Digest covers everything that makes two requests the same. It leaves out the justification, the metadata and the
 	// callback: rewording those must not send a call twice.
 	Digest [32]byte
+	// FormerDigest is the Digest that the same request had in an earlier release, or zero.
+	FormerDigest [32]byte
 	// Preset is that of the call's upstream.
 	Preset string
 	// Token is the idempotency token that an AWS SDK put into the call, or "".

@@ -8,6 +8,7 @@ package toolcall
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"net/url"
 	"strings"
 
@@ -31,9 +32,15 @@ type Tool struct {
 	Name string
 	// Definition is the tool as the server lists it.
 	Definition json.RawMessage
-	// Digest is the hex SHA-256 of the parts of Definition that say what the tool does.
+	// Digest is the hex SHA-256 of the parts of Definition that say what the tool does. The order of a set, such as required,
+	// does not count.
 	Digest string
+	// ExactDigest is the digest that release 5142a22 stored in tickets. Every order in a list counts.
+	ExactDigest string
 }
+
+// ErrPermanent matches an error of a [Lister] that lasts until an operator changes the configuration or the server.
+var ErrPermanent = errors.New("the fault is permanent")
 
 // Lister returns the tools that an upstream offers to a caller. If want is not "", it may use a recent list that has
 // this tool.

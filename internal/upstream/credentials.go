@@ -47,6 +47,10 @@ func target(u policy.Upstream, keys TLS) egress.Upstream {
 		RequestHeaders: u.RequestHeaders, ResponseHeaders: u.ResponseHeaders, Paths: u.Paths, SetHeaders: u.SetHeaders,
 		RootCAs: keys.Authorities, ClientCertificates: keys.Certificates, Proxy: u.Proxy, ObjectStore: upstreamauth.ObjectStore(u.Auth),
 	}
+	if u.BaseURL != nil && u.BaseURL.RawQuery != "" { // package mcpclient sends it with each request
+		out.BaseURL = new(*u.BaseURL)
+		out.BaseURL.RawQuery = ""
+	}
 	if !u.ProxyAuthorization.IsZero() {
 		out.ProxyAuthorization = egress.NewSecret(u.ProxyAuthorization.Reveal())
 	}

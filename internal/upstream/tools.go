@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"time"
 
 	"countersign/approvals"
+	"countersign/credential"
 	"countersign/egress"
 	"countersign/internal/mcpclient"
 	"countersign/internal/toolcall"
@@ -41,6 +43,39 @@ func (s *Sender) Tools(ctx context.Context, u policy.Upstream, caller, want stri
 	return nil, got.Err
 }
 
+// Instructions returns an MCP server's instructions for models. If the server does not respond before ctx ends, it
+// returns the last that are known, or "".
+func (s *Sender) Instructions(ctx context.Context, u policy.Upstream, caller string) string {
+	server := s.mcp.Server(u.Digest, caller)
+	if server.Since(s.cfg.Now().Add(-catalogMaxAge)) == nil {
+		s.Send(ctx, &Call{Upstream: u, Caller: caller})
+	}
+	if c := server.Latest(); c != nil {
+		return c.Instructions()
+	}
+	return ""
+}
+
+// CheckTools lists an MCP server's tools in a session of its own, as a call would. It runs the upstream's credential
+// programs, and calls no tool.
+func CheckTools(ctx context.Context, executor *egress.Executor, u policy.Upstream, now func() time.Time) (*mcpclient.Catalog, error) {
+	credentials, err := credential.New(credential.Config{Now: now})
+	if err != nil {
+		return nil, err
+	}
+	s := New(Config{Executor: executor, Credentials: credentials, Now: now})
+	up, err := s.withCredentials(ctx, &Call{Upstream: u})
+	if err != nil {
+		return nil, err
+	}
+	up.BaseURL = u.BaseURL // with its query
+	catalog, err := s.mcp.Server(u.Digest, "").Refresh(ctx, up)
+	if err == nil {
+		catalog.Close(ctx, up)
+	}
+	return catalog, err
+}
+
 func offers(c *mcpclient.Catalog, tool string) bool {
 	if c == nil {
 		return false
@@ -70,8 +105,14 @@ func (s *Sender) attemptTool(ctx context.Context, c *Call, up egress.Upstream) R
 // listTools does the handshake if it is needed, and sets c.catalog. The Status of a failure is that of the listing.
 func (s *Sender) listTools(ctx context.Context, c *Call, up egress.Upstream) Result {
 	c.Conn.Close() // a server may handle one connection at a time; the call opens it again
+	server := s.mcp.Server(c.Upstream.Digest, c.Caller)
+	before := server.Latest()
+	up.BaseURL = c.Upstream.BaseURL // with its query
 	var err error
-	c.catalog, err = s.mcp.Server(c.Upstream.Digest, c.Caller).Refresh(ctx, up)
+	if c.catalog, err = server.Refresh(ctx, up); err == nil && len(c.catalog.Warnings) > 0 && (before == nil || !slices.Equal(before.Warnings, c.catalog.Warnings)) {
+		s.cfg.Logger.WarnContext(ctx, "some tools of an MCP server are not offered; countersign doctor lists them all",
+			slog.String("upstream", up.Name), slog.Int("count", len(c.catalog.Warnings)), slog.String("first", c.catalog.Warnings[0]))
+	}
 	got := unsent(ToolsUnlisted, err)
 	if failed, ok := errors.AsType[*mcpclient.Error](err); ok {
 		s.cfg.Logger.WarnContext(ctx, "cannot list the tools of an MCP server; check its base_url and credentials",
@@ -99,7 +140,7 @@ func submittedTool(c *mcpclient.Catalog, call approvals.Call) (toolcall.Tool, er
 	switch {
 	case !found:
 		return tool, errors.New("the MCP server removed the tool after the call was submitted")
-	case tool.Digest != toolcall.Definition(call):
+	case tool.Digest != toolcall.Definition(call) && tool.ExactDigest != toolcall.Definition(call):
 		return tool, errors.New("the MCP server changed the tool's definition after the call was submitted")
 	}
 	return tool, nil

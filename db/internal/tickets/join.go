@@ -332,6 +332,8 @@ func (s *Store) sameRequests(ctx context.Context, tx *Tx, p *submission, found [
 				return nil, err
 			}
 			matches = repeat.IdentifyTicket(t, p.repeat.Preset).Digest == p.repeat.Digest
+		case c.found == foundByRequest && !matches && p.repeat.FormerDigest != [32]byte{}:
+			matches = bytes.Equal(c.fingerprint, joinFingerprint(p.repeat.FormerDigest, c.key))
 		}
 		if matches {
 			same = append(same, c)
