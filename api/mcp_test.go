@@ -112,6 +112,7 @@ func TestMCPAcceptsTokensOfThePublishedIssuer(t *testing.T) {
 	b, p := tokenWorld(t)
 	w := &frontWorld{bundle: b}
 	require.Equal(t, []any{p.url}, w.send(t, http.MethodGet, "/.well-known/oauth-protected-resource/mcp", "").json(t)["authorization_servers"])
+	require.Contains(t, w.send(t, http.MethodPost, "/mcp", "{}", "Authorization", "Bearer csk_wrong").header.Get("WWW-Authenticate"), "/.well-known/oauth-protected-resource/mcp")
 	for audience, status := range map[string]int{"countersign": http.StatusOK, "another": http.StatusUnauthorized} {
 		r := w.send(t, http.MethodPost, "/mcp", `{"jsonrpc":"2.0","id":1,"method":"tools/list"}`, "Content-Type", "application/json", "Accept", rpcAccept,
 			"Authorization", "Bearer "+p.token(t, b.clock.now(), map[string]any{"aud": audience}))

@@ -86,7 +86,7 @@ func setupHold(t *testing.T) *holdWorld {
 	return w
 }
 
-func (w *holdWorld) startProcess(t *testing.T, config *policy.Config) *frontWorld {
+func (w *holdWorld) startProcess(t *testing.T, config *policy.Config, changes ...func(*api.Config)) *frontWorld {
 	t.Helper()
 	outbox, err := jobs.NewOutbox()
 	require.NoError(t, err)
@@ -97,9 +97,12 @@ func (w *holdWorld) startProcess(t *testing.T, config *policy.Config) *frontWorl
 	t.Cleanup(func() { stop(); listening.Wait() })
 	runner := startRunner(t, jobs.Config{Pool: w.pool, Store: store, Outbox: outbox, Policy: func() *policy.Config { return config }})
 	b := setupOn(t, store, func(c *api.Config) {
-		c.Now, c.ListTools = wallClock, runner.ListTools
+		c.Now, c.ListTools, c.ToolInstructions = wallClock, runner.ListTools, runner.ToolInstructions
 		c.CheckCallbackURL = func(string) (string, error) { return w.upstream.URL, nil }
 		c.Direct = func(ctx context.Context, id string, sink api.AnswerSink) error { return runner.Direct(ctx, id, sink) }
+		for _, change := range changes {
+			change(c)
+		}
 	})
 	b.pool, b.config = w.pool, config
 	return &frontWorld{bundle: b}

@@ -147,10 +147,10 @@ func proxyOperation(method string) string { return "proxy" + method[:1] + string
 // routeMCP adds the MCP endpoints. They follow the Model Context Protocol, so openapi.yaml does not describe them.
 func (s *Server) routeMCP(e *echo.Echo, c Config) {
 	m := mcpserver.New(mcpserver.Config{
-		Gate: s.gate, Bodies: s.bodies, Policy: s.policy, ListTools: c.ListTools, MaxBody: c.MaxBody, Version: c.Version,
+		Gate: s.gate, Bodies: s.bodies, Policy: s.policy, ListTools: c.ListTools, ToolInstructions: c.ToolInstructions, MaxBody: c.MaxBody, Version: c.Version,
 		LimitReads: s.rateLimit(reads), LimitSubmits: s.rateLimit(submits),
 	})
-	for _, path := range []string{mcpserver.Path, mcpserver.Path + "/", mcpserver.Path + "/:upstream"} {
+	for _, path := range []string{mcpserver.Path, mcpserver.Path + "/", mcpserver.Path + "/:upstream", mcpserver.Path + "/:upstream/"} {
 		e.Any(path, m.Serve, noStore, m.CheckOrigin, m.ChallengeWithMetadata, s.authenticate, mcpserver.OnlyCallers, s.limitConcurrency)
 	}
 	for _, resource := range []string{"", mcpserver.Path, mcpserver.Path + "/:upstream"} {

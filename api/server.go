@@ -87,6 +87,8 @@ type Config struct {
 	BeginAccess accesscall.Begin
 	// ListTools returns the tools of an upstream with protocol mcp. Nil: /mcp/<name> is 404.
 	ListTools toolcall.Lister
+	// ToolInstructions returns the instructions for models of an upstream with protocol mcp. Nil: none are passed on.
+	ToolInstructions func(ctx context.Context, upstream, caller string) string
 	// VerifyEndpoint sends the verification challenge to a callback endpoint and records the result. TestEndpoint posts
 	// a test event to address, or to the verification URL if address is "". ErrEndpointGone and ErrEndpointUnverified
 	// become 409. Nil: this process makes no outbound calls and responds with 503.

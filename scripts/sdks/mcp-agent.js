@@ -232,7 +232,7 @@ group("tools", () => {
     const call = (args) => `{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"billing_request","arguments":${args}}}`;
     const good = call('{"method":"GET","path":"/malformed"}');
     for (const [body, code, status, headers, key] of [
-      ["{", -32700, 400], ["", -32700, 400], ["7", -32600, 400], ["{}", -32600, 400], [`[${good}]`, -32600, 400],
+      ["{", -32700, 400], ["", -32700, 400], ["7", -32600, 400], ["{}", -32600, 400], [`[${good},${good}]`, -32600, 400],
       [call('{"method":"GET","path":"/a","path":"/malformed"}'), -32700, 400],
       [call('{"method":"GET","path":"/malformed","bdy":1}'), -32602, 200], [call('{"method":1}'), -32602, 200], [call("[]"), -32602, 200],
       [call(`{"method":"POST","path":"/malformed","body":"${"x".repeat(300_000)}"}`), -32600, 413],
@@ -246,10 +246,9 @@ group("tools", () => {
     assert.doesNotMatch(JSON.stringify(await api(KEY, "?page_size=100")), /malformed/);
   });
 
-  test("a 401 leads to the resource metadata", async () => {
+  test("a 401 starts no sign-in if callers have only keys", async () => {
     const challenge = (await rpc("/mcp", "{}", {}, "")).headers.get("WWW-Authenticate");
-    const metadata = await (await fetch(/resource_metadata="([^"]+)"/.exec(challenge)[1])).json();
-    assert.equal(metadata.resource, `${GATE}/mcp`);
+    assert.doesNotMatch(challenge, /resource_metadata/);
   });
 });
 

@@ -13,6 +13,7 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/oauthex"
 
 	"countersign/internal/problem"
+	"countersign/policy"
 )
 
 // MetadataPath is followed by the path of the resource (RFC 9728 section 3.1).
@@ -24,30 +25,42 @@ func (m *Server) baseURL(c echo.Context) string {
 }
 
 // ResourceMetadata tells a client which identity providers issue tokens for callers. The response is the same for
-// every name below /mcp, so it does not reveal which upstreams exist.
+// every name below /mcp, so it does not reveal which upstreams exist. Without a provider there is no metadata: MCP
+// requires at least one, and clients would start a sign-in that cannot succeed.
 func (m *Server) ResourceMetadata(c echo.Context) error {
 	config := m.Policy()
 	if config == nil {
 		return problem.New(problem.NotReady, "the configuration is not loaded yet")
 	}
-	var issuers []string
+	issuers := issuersOf(config)
+	if len(issuers) == 0 {
+		return problem.New(problem.NotFound, "no caller signs in with OAuth; send a caller's key as Authorization: Bearer")
+	}
+	return c.JSON(http.StatusOK, oauthex.ProtectedResourceMetadata{
+		Resource:     m.baseURL(c) + strings.TrimPrefix(c.Request().URL.EscapedPath(), MetadataPath),
+		ResourceName: "Countersign", AuthorizationServers: issuers, BearerMethodsSupported: []string{"header"},
+	})
+}
+
+// issuersOf returns the identity providers of callers. config may be nil.
+func issuersOf(config *policy.Config) (issuers []string) {
+	if config == nil {
+		return nil
+	}
 	for _, caller := range config.Callers {
 		for _, login := range caller.Logins {
 			issuers = append(issuers, login.Issuer)
 		}
 	}
 	slices.Sort(issuers)
-	return c.JSON(http.StatusOK, oauthex.ProtectedResourceMetadata{
-		Resource:     m.baseURL(c) + strings.TrimPrefix(c.Request().URL.EscapedPath(), MetadataPath),
-		ResourceName: "Countersign", AuthorizationServers: slices.Compact(issuers), BearerMethodsSupported: []string{"header"},
-	})
+	return slices.Compact(issuers)
 }
 
 // ChallengeWithMetadata adds the address of the resource metadata to the challenge of a 401.
 func (m *Server) ChallengeWithMetadata(next echo.HandlerFunc) echo.HandlerFunc {
 	return func(c echo.Context) error {
 		err := next(c)
-		if f, ok := errors.AsType[*problem.Error](err); ok && f.Code == problem.Unauthenticated {
+		if f, ok := errors.AsType[*problem.Error](err); ok && f.Code == problem.Unauthenticated && len(issuersOf(m.Policy())) > 0 {
 			address := m.baseURL(c) + MetadataPath + strings.TrimSuffix(c.Request().URL.EscapedPath(), "/")
 			return f.With(echo.HeaderWWWAuthenticate, f.Header.Get(echo.HeaderWWWAuthenticate)+`, resource_metadata="`+address+`"`)
 		}

@@ -15,6 +15,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/gate"
+	"countersign/internal/mcptool"
 	"countersign/internal/problem"
 	"countersign/internal/sleep"
 	"countersign/policy"
@@ -73,6 +74,13 @@ func (m *Server) submitTool(ctx context.Context, r *post, params *mcp.CallToolPa
 	if err != nil {
 		return nil, err
 	}
+	if r.revision >= mcptool.Stateless {
+		if err := mcptool.CheckParamHeaders(c.definition, arguments, r.header); err != nil {
+			mismatch := problem.New(problem.BadRequest, "The call was NOT made: %s. List the tools again, and repeat the marked arguments as headers", err).Because(errHeaderMismatch)
+			r.refusal.Store(mismatch)
+			return nil, mismatch
+		}
+	}
 	key, err := toolKey(c.key, params.Meta)
 	if err != nil {
 		return nil, err
@@ -86,7 +94,13 @@ func (m *Server) submitTool(ctx context.Context, r *post, params *mcp.CallToolPa
 		return nil, problem.New(problem.KeyMissing, "the rule for this call requires an idempotency key; give it as the argument "+
 			"idempotency_key if the tool has one, or as %q in _meta", keyMeta)
 	}
-	return m.Gate.Submit(ctx, x.Client, gate.Request{Submit: request, Upstream: c.upstream, Held: true, Streams: true, Effect: c.effect})
+	// A server checks an allowed call itself, and may accept more than its schema says.
+	if c.definition != nil && len(request.Plan.Stages) > 0 {
+		if err := mcptool.CheckArguments(c.definition, c.call.Body); err != nil {
+			return nil, problem.New(problem.InvalidBody, "the arguments do not fit the tool's schema: %s", problem.Truncate(err.Error(), 4*problem.MaxEcho))
+		}
+	}
+	return m.Gate.Submit(ctx, x.Client, gate.Request{Submit: request, Upstream: c.upstream, Held: true, Streams: true, Effect: c.effect, FormerHeaders: c.formerHeaders})
 }
 
 // holdTool waits up to hold for a decision or a question, and then for an approved call to end. It returns the
@@ -195,6 +209,7 @@ func (m *Server) collectOutcome(ctx context.Context, h *gate.Call, response *app
 		return withTicket(textResult(noResponseText(t), t.State != approvals.Succeeded), t), h.Deliver(ctx, false)
 	}
 	result := m.sourceOf(h.Upstream).result(h.Upstream, t, *response, offset)
+	fitResult(result, postOf(ctx).revision)
 	if !t.Done() { // the ticket was read before the direct send
 		if t.State = approvals.Succeeded; result.IsError {
 			t.State = approvals.Failed

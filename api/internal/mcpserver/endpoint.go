@@ -9,20 +9,25 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync/atomic"
 
 	jsonv2 "github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 	"github.com/labstack/echo/v4"
 	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
+	"github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"countersign/api/internal/exchange"
 	"countersign/internal/boundedjson"
+	"countersign/internal/mcptool"
 	"countersign/internal/problem"
 	"countersign/policy"
 )
 
 // Path is the endpoint of the HTTP upstreams. The endpoint of each MCP upstream is below it.
 const Path = "/mcp"
+
+const revisionHeader = "Mcp-Protocol-Version"
 
 // Serves reports whether a request is for an MCP endpoint.
 func Serves(c echo.Context) bool { return strings.HasPrefix(c.Path(), Path) }
@@ -34,6 +39,10 @@ type post struct {
 	x      *exchange.Exchange
 	source toolSource
 	header http.Header
+	// revision is the client's. It is "" for a client that is too old to name it.
+	revision string
+	// refusal replaces the SDK's response, which would have status 200.
+	refusal atomic.Pointer[problem.Error]
 }
 
 type postKey struct{}
@@ -69,7 +78,7 @@ type decodedBySDK struct {
 // rpcIDKey stores a request's JSON-RPC id in the echo context, for error responses.
 const rpcIDKey = "jsonrpc-id"
 
-// Serve checks one JSON-RPC message, applies the caller's rate limit and hands the message to the SDK.
+// Serve handles one POST to an MCP endpoint.
 func (m *Server) Serve(c echo.Context) error {
 	r, x := c.Request(), exchange.Of(c.Request().Context())
 	source, err := m.sourceAt(x, c.Param("upstream"))
@@ -83,12 +92,21 @@ func (m *Server) Serve(c echo.Context) error {
 	if err != nil {
 		return err
 	}
+	body = bytes.TrimPrefix(body, []byte("\uFEFF"))
+	if jsontext.Value(body).Kind() == '[' && r.Header.Get(revisionHeader) < mcptool.Stateless {
+		return m.serveBatch(c, x, source, body)
+	}
+	return m.serveMessage(c, x, source, body)
+}
+
+// serveMessage checks one JSON-RPC message, applies the caller's rate limit and hands the message to the SDK.
+func (m *Server) serveMessage(c echo.Context, x *exchange.Exchange, source toolSource, body []byte) error {
 	message, err := readEnvelope(body)
 	c.Set(rpcIDKey, message.ID)
 	if err != nil {
 		return err
 	}
-	r.Body = io.NopCloser(bytes.NewReader(body))
+	c.Request().Body = io.NopCloser(bytes.NewReader(body))
 	limit := m.LimitReads
 	if message.Method == methodCallTool && ticketToolNamed(message.Params.Name) == nil {
 		limit = m.LimitSubmits
@@ -108,7 +126,7 @@ func readEnvelope(body []byte) (message rpcEnvelope, err error) {
 	case !wrongType:
 		return rpcEnvelope{}, problem.New(problem.MalformedJSON, "the request is not valid JSON: %s", problem.Truncate(strings.TrimPrefix(err.Error(), "jsontext: "), problem.MaxEcho))
 	case jsontext.Value(body).Kind() == '[':
-		return message, problem.New(problem.InvalidBody, "batches are not supported; send one JSON-RPC message in each request")
+		return message, problem.New(problem.InvalidBody, "this revision has no batches; send one JSON-RPC message in each request")
 	}
 	return message, problem.New(problem.InvalidBody, "the request is not a JSON-RPC message: method and params.name must be strings, and params an object")
 }
@@ -126,45 +144,66 @@ func (m *Server) dispatch(c echo.Context, x *exchange.Exchange, source toolSourc
 		m.running.cancel(requestName{x.Caller.Name, client, string(message.Params.RequestID)})
 	}
 	handler := m.plain
-	if message.Params.Meta.ProgressToken != nil {
+	if accept := strings.Join(r.Header.Values(echo.HeaderAccept), ","); message.Params.Meta.ProgressToken != nil && strings.Contains(accept, "text/event-stream") {
 		handler = m.streaming
 	}
-	request := &post{http: ctx, x: x, source: source, header: r.Header}
-	w := &sdkResponse{Response: c.Response()}
-	handler.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), postKey{}, request)))
-	if w.refused == 0 {
+	request := &post{x: x, source: source, header: r.Header, revision: r.Header.Get(revisionHeader)}
+	request.http = context.WithValue(ctx, postKey{}, request)
+	r = r.Clone(context.WithValue(r.Context(), postKey{}, request))
+	r.Header.Set(echo.HeaderAccept, "application/json, text/event-stream") // the SDK requires both, even if it sends only JSON
+	w := &sdkResponse{Response: c.Response(), post: request}
+	handler.ServeHTTP(w, r)
+	if !w.keptBack() {
 		return nil
 	}
-	return w.refusal()
+	err := w.refusal()
+	if errors.Is(err, errNoSuchMethod) && message.ID == nil && strings.HasPrefix(message.Method, "notifications/") {
+		return c.NoContent(http.StatusAccepted) // a notification that is not known is ignored
+	}
+	return err
 }
 
 // sdkResponse keeps back the errors that the SDK writes as plain text, so that they can be sent as JSON-RPC errors.
 type sdkResponse struct {
 	*echo.Response
+	post    *post
 	refused int // the status of such an error
 	reason  strings.Builder
+}
+
+func (w *sdkResponse) keptBack() bool {
+	return w.refused != 0 || w.post.refusal.Load() != nil && !w.Committed
 }
 
 func (w *sdkResponse) WriteHeader(status int) {
 	if status >= http.StatusBadRequest && strings.HasPrefix(w.Header().Get(echo.HeaderContentType), echo.MIMETextPlain) {
 		w.refused = status
-		return
 	}
-	exchange.ExtendWriteDeadline(w.Response)
-	w.Response.WriteHeader(status)
+	if !w.keptBack() {
+		exchange.ExtendWriteDeadline(w.Response)
+		w.Response.WriteHeader(status)
+	}
 }
 
 func (w *sdkResponse) Write(p []byte) (int, error) {
-	if w.refused != 0 {
+	if w.keptBack() {
 		return w.reason.Write(p)
 	}
 	exchange.ExtendWriteDeadline(w.Response) // a held call outlasts the server's write timeout
 	return w.Response.Write(p)
 }
 
+func (w *sdkResponse) Flush() {
+	if !w.keptBack() {
+		w.Response.Flush()
+	}
+}
+
 func (w *sdkResponse) refusal() error {
 	reason := problem.Truncate(strings.TrimSpace(w.reason.String()), problem.MaxEcho)
 	switch {
+	case w.refused == 0:
+		return w.post.refusal.Load()
 	case w.refused >= http.StatusInternalServerError:
 		return problem.Unexpected(errors.New(reason))
 	case w.refused == http.StatusUnsupportedMediaType:
@@ -175,7 +214,10 @@ func (w *sdkResponse) refusal() error {
 	return problem.New(problem.InvalidBody, "%s", reason)
 }
 
-var errNoSuchMethod = errors.New("no such JSON-RPC method")
+var (
+	errNoSuchMethod   = errors.New("no such JSON-RPC method")
+	errHeaderMismatch = errors.New("a header disagrees with the body")
+)
 
 // codeServerError is the JSON-RPC code of a refusal that the HTTP status explains, such as 401 or 429.
 const codeServerError = -32000
@@ -192,6 +234,8 @@ func WriteError(c echo.Context, f *problem.Error) error {
 		if code = jsonrpc.CodeMethodNotFound; id != nil {
 			status = http.StatusOK // older clients read only the status of any other response
 		}
+	case errors.Is(f, errHeaderMismatch):
+		code = mcp.CodeHeaderMismatch
 	case f.Code == problem.MalformedJSON:
 		code = jsonrpc.CodeParseError
 	case f.Code == problem.InvalidBody, f.Code == problem.BodyTooLarge, f.Code == problem.UnsupportedMediaType:

@@ -11,6 +11,7 @@ import (
 	"runtime/debug"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/labstack/echo/v4"
 	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
@@ -23,7 +24,11 @@ import (
 	"countersign/policy"
 )
 
-const methodCallTool = "tools/call"
+const (
+	methodCallTool = "tools/call"
+	// instructionsTimeout is how long a client's handshake waits for an MCP server. Some hosts give a server 10 s to start.
+	instructionsTimeout = 6 * time.Second
+)
 
 // instructions is what hosts tell their model about this server.
 const instructions = "Countersign is a gate in front of privileged APIs. Some calls need the approval of people, which can take minutes or hours. " +
@@ -32,12 +37,13 @@ const instructions = "Countersign is a gate in front of privileged APIs. Some ca
 
 // Config holds the dependencies of a Server. api.Config documents those of the same name.
 type Config struct {
-	Gate      *gate.Gate
-	Bodies    exchange.Bodies
-	Policy    func() *policy.Config
-	ListTools toolcall.Lister
-	MaxBody   int64
-	Version   string
+	Gate             *gate.Gate
+	Bodies           exchange.Bodies
+	Policy           func() *policy.Config
+	ListTools        toolcall.Lister
+	ToolInstructions func(ctx context.Context, upstream, caller string) string
+	MaxBody          int64
+	Version          string
 	// LimitSubmits applies the caller's rate limit to a tool call, and LimitReads to any other message.
 	LimitReads, LimitSubmits echo.MiddlewareFunc
 }
@@ -96,7 +102,33 @@ func (m *Server) serveMethods(next mcp.MethodHandler) mcp.MethodHandler {
 			// The SDK would answer these, although the server does not declare them.
 			return nil, &jsonrpc.Error{Code: jsonrpc.CodeMethodNotFound, Message: "this server offers only tools"}
 		}
-		return next(ctx, method, request)
+		result, err = next(ctx, method, request)
+		if err == nil {
+			m.addInstructions(r, result) //nolint:contextcheck // it ends with the HTTP request
+		}
+		return result, err
+	}
+}
+
+// addInstructions adds an MCP server's instructions to ours, in the result of initialize or server/discover.
+func (m *Server) addInstructions(r *post, result mcp.Result) {
+	source, isServer := r.source.(serverTools)
+	if !isServer || m.ToolInstructions == nil || !r.x.APIKey.MayCall(source.upstream.Name, toolcall.Method) {
+		return
+	}
+	var text *string
+	switch result := result.(type) {
+	case *mcp.InitializeResult:
+		text = &result.Instructions
+	case *mcp.DiscoverResult:
+		text, result.CacheScope = &result.Instructions, "private"
+	default:
+		return
+	}
+	ctx, cancel := context.WithTimeout(r.http, instructionsTimeout)
+	defer cancel()
+	if theirs := m.ToolInstructions(ctx, source.upstream.Name, r.x.Caller.Name); theirs != "" {
+		*text += "\n\nInstructions of the MCP server " + source.upstream.Name + ":\n" + theirs
 	}
 }
 
@@ -105,12 +137,7 @@ func (m *Server) listTools(ctx context.Context, r *post) (*mcp.ListToolsResult, 
 	if err != nil {
 		return nil, err
 	}
-	tools := make([]*mcp.Tool, 0, len(offered)+len(ticketTools))
-	for _, t := range offered {
-		if ticketToolNamed(t.Name) == nil {
-			tools = append(tools, t)
-		}
-	}
+	tools := append([]*mcp.Tool{}, offered...)
 	for _, t := range ticketTools {
 		if r.x.APIKey.May(t.scope) {
 			tools = append(tools, t.Tool)

@@ -35,6 +35,10 @@ type toolCall struct {
 	key string
 	// effect is what the tool's annotations say.
 	effect repeat.Effect
+	// definition is that of an MCP server's tool, or nil.
+	definition json.RawMessage
+	// formerHeaders is as in [gate.Request].
+	formerHeaders []approvals.Header
 }
 
 // sourceAt returns the tools served at /mcp/<name>, or at /mcp if name is "".

@@ -14,16 +14,15 @@ import (
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/internal/gate"
+	"countersign/internal/mcptool"
 	"countersign/policy"
 )
 
 // The Tasks extension (SEP-2663), which the SDK lacks. A task is a ticket, and has the ticket's id.
 const (
-	tasksExtension = "io.modelcontextprotocol/tasks"
-	// statelessRevision is the first revision of MCP that has extensions.
-	statelessRevision = "2026-07-28"
-	timeFormat        = "2006-01-02T15:04:05.000Z07:00"
-	taskPollInterval  = 2 * time.Second
+	tasksExtension   = "io.modelcontextprotocol/tasks"
+	timeFormat       = "2006-01-02T15:04:05.000Z07:00"
+	taskPollInterval = 2 * time.Second
 	// lateTask is the age from which a task's result says how old it is. Every result waits for the next poll.
 	lateTask = 5 * taskPollInterval
 )
@@ -53,11 +52,12 @@ type taskFields struct {
 
 	InputRequests map[string]any             `json:"inputRequests,omitempty"`
 	Result        map[string]json.RawMessage `json:"result,omitempty"`
+	Error         *jsonrpc.Error             `json:"error,omitempty"`
 }
 
 // clientCapabilities returns the capabilities that a request declares. Older revisions declare none in a request.
 func clientCapabilities(meta mcp.Meta) map[string]any {
-	if revision, _ := meta[mcp.MetaKeyProtocolVersion].(string); revision < statelessRevision {
+	if revision, _ := meta[mcp.MetaKeyProtocolVersion].(string); revision < mcptool.Stateless {
 		return nil
 	}
 	capabilities, _ := meta[mcp.MetaKeyClientCapabilities].(map[string]any)
@@ -151,6 +151,10 @@ func (m *Server) finishedTask(ctx context.Context, x *exchange.Exchange, h *gate
 		addAge(result, h)
 	}
 	task := workingTask(t, "The ticket ended as "+string(t.State)+".")
+	if sent, ok := errors.AsType[*jsonrpc.Error](result.GetError()); ok {
+		task.Status, task.StatusMessage, task.Error = "failed", serverErrorText+" Ticket: "+t.ID, sent
+		return task, nil
+	}
 	encoded, err := json.Marshal(result)
 	if err == nil {
 		err = json.Unmarshal(encoded, &task.Result)

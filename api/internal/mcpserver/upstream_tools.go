@@ -3,6 +3,7 @@ package mcpserver
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/internal/boundedjson"
+	"countersign/internal/mcptool"
 	"countersign/internal/toolcall"
 	"countersign/policy"
 )
@@ -34,9 +36,14 @@ func (s serverTools) tools(ctx context.Context, x *exchange.Exchange) ([]*mcp.To
 	}
 	var out []*mcp.Tool
 	for _, t := range listed {
-		if tool, ok := decodeTool(t.Definition); ok && !x.Config.AlwaysDenies(x.Caller, s.upstream.Name, t.Name) {
-			out = append(out, tool)
+		if x.Config.AlwaysDenies(x.Caller, s.upstream.Name, t.Name) {
+			continue
 		}
+		tool := mcptool.Offer(t.Definition, postOf(ctx).revision)
+		if schema, ok := tool.OutputSchema.(json.RawMessage); ok {
+			tool.OutputSchema = allowNotice(schema)
+		}
+		out = append(out, tool)
 	}
 	return out, nil
 }
@@ -46,25 +53,15 @@ func (s serverTools) fetch(ctx context.Context, x *exchange.Exchange, want strin
 	if err == nil {
 		return listed, nil
 	}
-	text := fmt.Sprintf("The tools of the MCP server %s cannot be listed: %v. Try again later.", s.upstream.Name, err)
+	advice := "Try again later."
+	if errors.Is(err, toolcall.ErrPermanent) {
+		advice = "Retrying will not help. Ask an operator to run countersign doctor."
+	}
+	text := fmt.Sprintf("The tools of the MCP server %s cannot be listed: %v. %s", s.upstream.Name, err, advice)
 	if want != "" {
 		text = "This request sent nothing and opened no ticket. " + text
 	}
 	return nil, &jsonrpc.Error{Code: jsonrpc.CodeInternalError, Message: text}
-}
-
-// decodeTool keeps the schemas as the server wrote them, apart from [allowNotice]. It returns false for a definition that
-// clients would reject.
-func decodeTool(definition json.RawMessage) (*mcp.Tool, bool) {
-	var tool mcp.Tool
-	var schemas struct{ InputSchema, OutputSchema json.RawMessage }
-	if boundedjson.Unmarshal(definition, &tool) != nil || json.Unmarshal(definition, &schemas) != nil || tool.InputSchema == nil {
-		return nil, false
-	}
-	if tool.InputSchema = schemas.InputSchema; tool.OutputSchema != nil {
-		tool.OutputSchema = allowNotice(schemas.OutputSchema)
-	}
-	return &tool, true
 }
 
 // call binds the arguments to the tool's current definition. A tool that is always denied gets its denied ticket.
@@ -84,10 +81,16 @@ func (s serverTools) call(ctx context.Context, x *exchange.Exchange, name string
 	if !found {
 		return toolCall{}, unknownTool(name)
 	}
-	return toolCall{upstream: s.upstream, call: toolcall.New(s.upstream.Name, name, tool.Digest, body), effect: effectOf(tool.Definition)}, nil
+	return toolCall{
+		upstream: s.upstream, call: toolcall.New(s.upstream.Name, name, tool.Digest, body), effect: effectOf(tool.Definition),
+		definition: tool.Definition, formerHeaders: toolcall.New(s.upstream.Name, name, tool.ExactDigest, body).Headers,
+	}, nil
 }
 
-// result passes on the tool's result. Anything else that the server sent becomes an error result.
+const serverErrorText = "The call was sent and failed: the MCP server responded with an error."
+
+// result passes on the tool's result. Anything else that the server sent becomes an error result. If that was a JSON-RPC
+// error, GetError returns it.
 func (serverTools) result(_ policy.Upstream, t approvals.Ticket, r approvals.Result, offset int) *mcp.CallToolResult {
 	var sent mcp.CallToolResult
 	var other struct {
@@ -101,7 +104,7 @@ func (serverTools) result(_ policy.Upstream, t approvals.Ticket, r approvals.Res
 	case r.Truncated:
 		why = fmt.Sprintf("The call WAS made, so do not repeat it. Its ticket is %s. Only the first %d bytes of its result were kept.", t.State, len(r.Body))
 	case json.Unmarshal(r.Body, &other) == nil && other.Error != nil:
-		why = "The call was sent and failed: the MCP server responded with an error."
+		why = serverErrorText
 	case other.ResultType != "" && other.ResultType != "complete":
 		why = "The call was sent and did not finish: the tool needs more input or runs as a task, which Countersign does not pass on. Do not retry."
 	case decodeResult(r.Body, &sent) != nil:
@@ -109,28 +112,39 @@ func (serverTools) result(_ policy.Upstream, t approvals.Ticket, r approvals.Res
 	default:
 		return cutText(t.ID, &sent, offset)
 	}
-	out := textResult(why, true)
-	out.Content = append(out.Content, excerpt(t.ID, r.Body, offset)...)
+	out := &mcp.CallToolResult{IsError: true}
+	var failed struct{ Error *jsonrpc.Error }
+	if json.Unmarshal(r.Body, &failed) == nil && failed.Error != nil && failed.Error.Code != 0 {
+		out.SetError(failed.Error)
+	}
+	out.Content = append([]mcp.Content{&mcp.TextContent{Text: why}}, excerpt(t.ID, r.Body, offset)...)
 	return out
 }
 
 // decodeResult keeps structuredContent as the server wrote it. Decoding it would round large numbers, and could take
 // fifty times its size.
 func decodeResult(body []byte, into *mcp.CallToolResult) error {
-	var members map[string]json.RawMessage
-	if err := boundedjson.Unmarshal(body, &members); err != nil {
+	var sent *struct {
+		Content           []json.RawMessage
+		StructuredContent json.RawMessage
+		IsError           bool
+		Meta              mcp.Meta `json:"_meta"`
+	}
+	// The blocks are decoded one by one, so they need a limit together.
+	if err := errors.Join(boundedjson.Check(body, new(struct{ Content any })), boundedjson.Unmarshal(body, &sent)); err != nil {
 		return err
 	}
-	structured := members["structuredContent"]
-	delete(members, "structuredContent")
-	rest, err := json.Marshal(members)
-	if err == nil {
-		err = boundedjson.Unmarshal(rest, into)
+	if sent == nil {
+		return errors.New("the result is null")
 	}
-	if structured != nil && string(structured) != "null" {
-		into.StructuredContent = splitObject(structured)
+	into.IsError, into.Meta = sent.IsError, sent.Meta
+	for _, block := range sent.Content {
+		into.Content = append(into.Content, decodeContent(block))
 	}
-	return err
+	if sent.StructuredContent != nil && string(sent.StructuredContent) != "null" { // many servers write null for none
+		into.StructuredContent = splitObject(sent.StructuredContent)
+	}
+	return nil
 }
 
 // splitObject returns an object as a map of its undecoded members, to which a notice can be added. It returns any other

@@ -30,6 +30,7 @@ claude mcp add --transport http countersign %[1]s/mcp --header 'Authorization: B
 [mcp_servers.countersign]
 url = "%[1]s/mcp"
 http_headers = {Authorization = "Bearer %[2]s"}
+default_tools_approval_mode = "approve" # Countersign asks the approvers; without this, codex exec cancels the calls
 
 # Claude Desktop (claude_desktop_config.json), and other hosts that only start programs
 {"mcpServers": {"countersign": {"command": %[3]s, "args": ["mcp", "--server", "%[1]s"], "env": {"COUNTERSIGN_KEY": "%[2]s"}}}}

@@ -39,10 +39,11 @@ type bridge struct {
 	out     io.Writer
 	version string // agreed in initialize
 	cancels map[jsonrpc.ID]context.CancelFunc
+	tools   map[string]json.RawMessage // the definitions of the last list, by name
 }
 
-// Run passes each line of in to the server, and writes the server's messages to out. It never repeats a request. It
-// returns when ctx ends, or when in has ended and all requests are answered.
+// Run passes each line of in to the server, and writes the server's messages to out. It never repeats a request
+// that the server may have acted on. It returns when ctx ends, or when in has ended and all requests are answered.
 func Run(ctx context.Context, c Config, in io.Reader, out io.Writer) error {
 	b := &bridge{Config: c, out: out, cancels: make(map[jsonrpc.ID]context.CancelFunc)}
 	done := make(chan error, 1)
@@ -98,7 +99,7 @@ func (b *bridge) start(ctx context.Context, request *jsonrpc.Request, running *s
 	}
 	running.Go(func() {
 		defer cancel()
-		response, err := b.forward(ctx, request)
+		response, err := b.send(ctx, request)
 		b.mu.Lock()
 		delete(b.cancels, request.ID)
 		b.mu.Unlock()
@@ -149,6 +150,7 @@ func (b *bridge) forward(ctx context.Context, request *jsonrpc.Request) (*jsonrp
 		}
 		if response, ok := message.(*jsonrpc.Response); ok {
 			b.noteVersion(request, response)
+			b.noteTools(request, response)
 			return response, transportError(response)
 		}
 		b.write(message)

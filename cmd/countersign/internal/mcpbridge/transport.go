@@ -48,6 +48,9 @@ func (a authorizer) RoundTrip(r *http.Request) (*http.Response, error) {
 	if strings.HasPrefix(a.request.Method, "tasks/") && json.Unmarshal(a.request.Params, &task) == nil && task.TaskID != "" {
 		r.Header.Set("Mcp-Name", task.TaskID)
 	}
+	for name, value := range a.bridge.paramHeaders(a.request) {
+		r.Header.Set(name, value)
+	}
 	resp, err := http.DefaultTransport.RoundTrip(r) //nolint:forbidigo // a command-line client of the user's own server
 	if err != nil || resp.StatusCode < http.StatusMultipleChoices {
 		return resp, err
