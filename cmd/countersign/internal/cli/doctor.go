@@ -20,8 +20,9 @@ type doctorCmd struct {
 // Help is shown below the flags.
 func (doctorCmd) Help() string {
 	return `Loads the configuration and its secrets, as serve does, and checks the database, Slack and the
-identity providers. It resolves the upstreams' host names but does not call them. It posts nothing
-and changes nothing, except that the run is recorded in the audit log. Each line has the form
+identity providers. It resolves the upstreams' host names and lists the tools of MCP servers, but
+makes no call. It posts nothing and changes nothing, except that the run is recorded in the audit
+log. Each line has the form
 
   ok | warn | fail   area   what was found; what to do about it
 

@@ -91,7 +91,8 @@ func (d *doctor) checkLogins(ctx context.Context) {
 // lookupTimeout bounds one DNS lookup.
 const lookupTimeout = 10 * time.Second
 
-// checkUpstreams resolves the host of each upstream, or of its proxy, and fetches its token. It calls no upstream.
+// checkUpstreams resolves the host of each upstream, or of its proxy, and fetches its token. It lists the tools of MCP
+// servers, and calls no other upstream.
 func (d *doctor) checkUpstreams(ctx context.Context) {
 	if len(d.config.Upstreams) == 0 {
 		d.warn("no upstreams are configured", "no call can be submitted")
@@ -113,6 +114,7 @@ func (d *doctor) checkUpstreams(ctx context.Context) {
 		}
 		d.ok(fmt.Sprintf("%s: %s resolves", up.Name, host))
 		d.checkSignIn(ctx, up)
+		d.checkTools(ctx, up)
 	}
 }
 
