@@ -131,6 +131,7 @@ func startFixtureServer(t *testing.T) string {
 		add(name, anyObject, handler)
 	}
 	add("json_schema_2020_12_tool", schemaWithAllKeywords, returning(false, text))
+	add("routed_by_region", regionSchema, returning(false, text))
 	upstream := httptest.NewServer(mcp.NewStreamableHTTPHandler(func(*http.Request) *mcp.Server { return server }, &mcp.StreamableHTTPOptions{Stateless: true}))
 	t.Cleanup(upstream.Close)
 	return upstream.URL

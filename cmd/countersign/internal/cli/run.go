@@ -46,7 +46,7 @@ type commands struct {
 	Tickets ticketsCmd `cmd:"" help:"List tickets, or show one." group:"Tickets"`
 	Answer  answerCmd  `cmd:"" help:"Answer an approver's question." group:"Tickets"`
 	Cancel  cancelCmd  `cmd:"" help:"Cancel a call." group:"Tickets"`
-	MCP     mcpCmd     `cmd:"" name:"mcp" help:"Connect an MCP host to the server, over standard input and output." group:"Tickets"`
+	MCP     mcpCmd     `cmd:"" name:"mcp" help:"Connect an MCP host to the server over standard input and output, or expose a local MCP server." group:"Tickets"`
 	Approve approveCmd `cmd:"" help:"Approve a call." group:"People"`
 	Deny    denyCmd    `cmd:"" help:"Deny a call." group:"People"`
 	Ask     askCmd     `cmd:"" help:"Ask the requester for details." group:"People"`
