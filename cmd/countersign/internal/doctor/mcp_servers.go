@@ -38,7 +38,7 @@ func (d *doctor) checkTools(ctx context.Context, up policy.Upstream) {
 		d.ok(fmt.Sprintf("%s: %s: %s", up.Name, term.Plural(len(names), "tool", "tools"), strings.Join(names, ", ")))
 	}
 	for _, warning := range catalog.Warnings {
-		d.warn(up.Name+": "+warning, "")
+		d.warn(up.Name+": "+warning, "if agents need it, change the tool on the server")
 	}
 	if endpoint := catalog.Endpoint(); endpoint.Path != up.BaseURL.Path {
 		d.warn(up.Name+": the server redirects to "+endpoint.EscapedPath(), "the redirect is followed; to avoid it, use that path in base_url")
