@@ -1,7 +1,6 @@
 package policy
 
 import (
-	"fmt"
 	"os"
 	"path/filepath"
 
@@ -12,8 +11,8 @@ import (
 	"countersign/policy/internal/yamlfile"
 )
 
-// maxOpenAPI bounds an OpenAPI document, in bytes.
-const maxOpenAPI = 16 << 20
+// maxToolWarnings bounds the warnings about one OpenAPI document.
+const maxToolWarnings = 20
 
 // MCP says how an upstream is offered to AI agents at /mcp.
 type MCP struct {
@@ -26,9 +25,9 @@ func (m *MCP) Tools() []*openapitool.Tool { return m.tools }
 
 // mcpDraft is an upstream's mcp setting as it is written.
 type mcpDraft struct {
-	enabled    bool
-	openAPI    yamlfile.Word
-	operations []yamlfile.Word
+	enabled, ignoreServers bool
+	openAPI                yamlfile.Word
+	operations             []yamlfile.Word
 }
 
 // mcp decodes true, false, or a mapping that names an OpenAPI document.
@@ -40,8 +39,9 @@ func (d *decoder) mcp(dst *mcpDraft) yamlfile.Field {
 		}
 		dst.enabled = true
 		d.Object(n, "mcp", yamlfile.Fields{
-			"openapi":    d.Word(&dst.openAPI),
-			"operations": d.Words("operations", &dst.operations),
+			"openapi":        d.Word(&dst.openAPI),
+			"operations":     d.Words("operations", &dst.operations),
+			"ignore_servers": d.Boolean(&dst.ignoreServers),
 		}, "openapi")
 	}
 }
@@ -53,31 +53,39 @@ func (d *decoder) finishMCP(u *upstreamDraft, m mcpDraft) {
 	}
 	u.MCP = &MCP{}
 	if m.openAPI.Text != "" {
-		document, err := d.readOpenAPI(m.openAPI.Text)
-		if err == nil {
-			u.MCP.tools, err = openapitool.Load(document, openapitool.Selection{Prefix: u.Name, Operations: yamlfile.Texts(m.operations), Methods: u.Methods})
-		}
-		if err != nil {
-			d.Problem(m.openAPI.At, "", "%s cannot be used for tools: %s", m.openAPI.Text, err)
-		}
+		d.loadTools(u, m)
 	}
 	d.checkToolNames(u)
 }
 
-// readOpenAPI reads a document. The file is watched for changes, like the file of a secret.
-func (d *decoder) readOpenAPI(path string) ([]byte, error) {
+// loadTools reads an OpenAPI document. The file is watched for changes, like the file of a secret.
+func (d *decoder) loadTools(u *upstreamDraft, m mcpDraft) {
+	name, path := m.openAPI, m.openAPI.Text
 	if !filepath.IsAbs(path) {
 		path = filepath.Join(d.Src.Dir(), path)
 	}
 	d.Files = append(d.Files, path)
-	info, err := os.Stat(path)
-	switch {
-	case err != nil || !info.Mode().IsRegular():
-		return nil, fmt.Errorf("it cannot be read: %s", config.FileReason(err))
-	case info.Size() > maxOpenAPI:
-		return nil, fmt.Errorf("it is larger than %s", yamlfile.FormatSize(maxOpenAPI))
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
+		d.Problem(name.At, "", "%s cannot be used for tools: it cannot be read: %s", name.Text, config.FileReason(err))
+		return
 	}
-	return os.ReadFile(path) //nolint:gosec // the operator names the file
+	o := openapitool.Options{Prefix: u.Name, Operations: yamlfile.Texts(m.operations), Methods: u.Methods, Allowed: u.Allowlist()}
+	if !m.ignoreServers {
+		o.BaseURL = u.BaseURL
+	}
+	set, err := openapitool.Load(path, o)
+	if err != nil {
+		d.Problem(name.At, "", "%s cannot be used for tools: %s", name.Text, err)
+		return
+	}
+	u.MCP.tools = set.Tools
+	for i, warning := range set.Warnings {
+		if i == maxToolWarnings {
+			d.Warn(name.At, "choose fewer operations to see them", "%s has %d more warnings", name.Text, len(set.Warnings)-i)
+			break
+		}
+		d.Warn(name.At, "", "%s: %s", name.Text, warning)
+	}
 }
 
 // checkToolNames reports a tool whose name is taken by an earlier upstream or by the endpoint's own tools.

@@ -2,6 +2,7 @@ package openapitool
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -10,9 +11,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/getkin/kin-openapi/openapi3"
-
 	"countersign/internal/boundedjson"
+	"countersign/internal/openapidoc"
 )
 
 // Request is the HTTP request for one call of a tool.
@@ -25,48 +25,36 @@ type Request struct {
 	Justification string
 }
 
-// encoding is how a body is written. Lower values are preferred.
-type encoding int
-
-const (
-	asJSON encoding = iota
-	asForm
-	asText
-	unsupported
-)
-
-func encodingOf(mediaType string) encoding {
-	switch name, _, _ := strings.Cut(strings.ToLower(mediaType), ";"); {
-	case name == "application/json", name == "*/*", strings.HasSuffix(name, "+json"):
-		return asJSON
-	case name == "application/x-www-form-urlencoded":
-		return asForm
-	case strings.HasPrefix(name, "multipart/"), strings.Contains(name, "*"):
-		return unsupported
-	}
-	return asText
-}
-
-// Request checks arguments, a JSON object, against the tool's schema and builds the request. A JSON body is sent as it
-// is written in arguments.
+// Request checks arguments, a JSON object, against the operation's schemas and builds the request. A JSON body is sent
+// as it is written in arguments.
 func (t *Tool) Request(arguments []byte) (Request, error) {
 	var instance map[string]any
 	var raw map[string]json.RawMessage
-	if err := errors.Join(boundedjson.Unmarshal(arguments, &instance), json.Unmarshal(arguments, &raw)); err != nil {
+	if err := boundedjson.Unmarshal(arguments, &instance); err != nil {
 		return Request{}, err
 	}
-	if err := t.validator.Validate(instance); err != nil {
+	if err := cmp.Or(json.Unmarshal(arguments, &raw), t.check(instance, "")); err != nil {
 		return Request{}, err
 	}
-	r := Request{Path: t.Path, Query: url.Values{}, Headers: map[string]string{}}
+	r := Request{Headers: map[string]string{}}
+	r.Query, _ = url.ParseQuery(t.query) // it keeps the pairs that are valid
 	r.Justification, _ = instance[justificationArgument].(string)
-	for _, name := range slices.Sorted(maps.Keys(t.parameters)) {
-		if err := r.setParameter(t.parameters[name], decode(raw[name])); err != nil {
-			return Request{}, fmt.Errorf("%s %w", name, err)
+	inPath := make(map[string]string)
+	for _, a := range t.arguments {
+		value := decode(raw[a.name])
+		if raw[a.name] == nil {
+			value = decode(a.standard)
+		}
+		if err := r.setParameter(a, value, inPath); err != nil {
+			return Request{}, fmt.Errorf("%s: %w", a.name, err)
 		}
 	}
-	if body := raw[bodyArgument]; instance[bodyArgument] != nil {
-		r.Headers["Content-Type"], r.Body = t.mediaType, encodeBody(encodingOf(t.mediaType), body)
+	r.Path = expand(t.Path, inPath)
+	if body := instance[bodyArgument]; body != nil || t.needsBody {
+		chosen, _ := instance[t.typeArgument].(string)
+		if err := t.setBody(&r, raw[bodyArgument], body, chosen); err != nil {
+			return Request{}, err
+		}
 	}
 	return r, nil
 }
@@ -81,64 +69,103 @@ func decode(raw json.RawMessage) (value any) {
 	return value
 }
 
-func (r *Request) setParameter(p *openapi3.Parameter, value any) error {
-	switch {
-	case p.In == openapi3.ParameterInPath:
-		text := join(value, ",")
-		if text == "" { // the path would be another operation's
-			return errors.New("must not be empty")
-		}
-		r.Path = strings.ReplaceAll(r.Path, "{"+p.Name+"}", url.PathEscape(text))
-	case value == nil:
-	case p.In == openapi3.ParameterInHeader:
-		r.Headers[p.Name] = join(value, ",")
-	default:
-		r.setQuery(p, value)
+func (r *Request) setParameter(a argument, value any, inPath map[string]string) (err error) {
+	p := a.parameter
+	if value == nil && !p.Required {
+		return nil
 	}
-	return nil
+	if a.isString && openapidoc.TakesJSON(p.MediaType) {
+		value = jsonText(value)
+	} else if p.MediaType != "" {
+		value = text(value)
+	}
+	switch p.In {
+	case "path":
+		inPath[p.Name], err = pathValue(p, value)
+	case "header":
+		r.Headers[p.Name] = strings.Join(parts(value, p.Explode, strings.Clone), separator(p.Style))
+	default:
+		addStyled(r.Query, p.Name, p.Encoding, value)
+	}
+	return err
 }
 
-// setQuery writes a query parameter in its OpenAPI style.
-func (r *Request) setQuery(p *openapi3.Parameter, value any) {
+// pathValue writes a parameter for the path, escaped.
+func pathValue(p openapidoc.Parameter, value any) (string, error) {
+	items := parts(value, p.Explode, url.PathEscape)
+	out := strings.Join(items, url.PathEscape(separator(p.Style)))
+	if separator(p.Style) == "," {
+		out = strings.Join(items, ",")
+	}
+	if p.MultiSegment {
+		out = strings.ReplaceAll(out, "%2F", "/")
+	}
+	for segment := range strings.SplitSeq(strings.TrimSuffix(out, "/"), "/") {
+		if segment == "" || segment == "." || segment == ".." { // the path would be another operation's
+			return "", errors.New(`must not be empty, "." or "..", or have such a segment`)
+		}
+	}
+	_, isObject := value.(map[string]any)
+	switch name := ";" + url.PathEscape(p.Name) + "="; {
+	case p.Style == "label" && p.Explode:
+		return "." + strings.Join(items, "."), nil
+	case p.Style == "label":
+		return "." + out, nil
+	case p.Style == "matrix" && p.Explode && isObject:
+		return ";" + strings.Join(items, ";"), nil
+	case p.Style == "matrix" && p.Explode:
+		return name + strings.Join(items, name), nil
+	case p.Style == "matrix":
+		return name + out, nil
+	}
+	return out, nil
+}
+
+// expand puts the escaped values into a path, and escapes the text between them where a URL needs it.
+func expand(path string, values map[string]string) string {
+	var out strings.Builder
+	placeholders := openapidoc.Placeholder.FindAllString(path, -1)
+	for i, literal := range openapidoc.Placeholder.Split(path, -1) {
+		for _, c := range []byte(literal) {
+			if c <= ' ' || c > '~' {
+				fmt.Fprintf(&out, "%%%02X", c)
+			} else {
+				out.WriteByte(c)
+			}
+		}
+		if i < len(placeholders) {
+			out.WriteString(values[openapidoc.PlaceholderName(placeholders[i])])
+		}
+	}
+	return out.String()
+}
+
+// addStyled writes a query parameter or a field of a form in its OpenAPI style.
+func addStyled(values url.Values, name string, e openapidoc.Encoding, value any) {
 	object, isObject := value.(map[string]any)
 	list, isList := value.([]any)
-	explode := p.Explode != nil && *p.Explode || p.Explode == nil && (p.Style == "" || p.Style == openapi3.SerializationForm)
 	switch {
-	case len(p.Content) > 0:
-		r.Query.Add(p.Name, text(value))
-	case p.Style == openapi3.SerializationDeepObject:
-		addNested(r.Query, p.Name, value)
-	case explode && isList:
+	case e.Style == "deepObject":
+		addNested(values, name, value)
+	case e.Explode && isList:
 		for _, item := range list {
-			r.Query.Add(p.Name, text(item))
+			values.Add(name, text(item))
 		}
-	case explode && isObject:
-		for name, item := range object {
-			r.Query.Add(name, text(item))
+	case e.Explode && isObject:
+		for key, item := range object {
+			if isNested(item) && openapidoc.AsObject(item) == nil {
+				addStyled(values, key, e, item)
+			} else {
+				values.Add(key, text(item))
+			}
 		}
-	case p.Style == openapi3.SerializationSpaceDelimited:
-		r.Query.Add(p.Name, join(value, " "))
-	case p.Style == openapi3.SerializationPipeDelimited:
-		r.Query.Add(p.Name, join(value, "|"))
 	default:
-		r.Query.Add(p.Name, join(value, ","))
+		values.Add(name, strings.Join(parts(value, false, strings.Clone), separator(e.Style)))
 	}
 }
 
-func encodeBody(e encoding, raw json.RawMessage) []byte {
-	if e == asJSON {
-		return raw
-	}
-	value := decode(raw)
-	object, isObject := value.(map[string]any)
-	if !isObject {
-		return []byte(text(value))
-	}
-	form := url.Values{}
-	for name, item := range object {
-		addNested(form, name, item)
-	}
-	return []byte(form.Encode())
+func separator(style string) string {
+	return cmp.Or(map[string]string{"spaceDelimited": " ", "pipeDelimited": "|", "tabDelimited": "\t"}[style], ",")
 }
 
 // addNested writes objects and lists with brackets, such as items[0][price].
@@ -157,22 +184,25 @@ func addNested(values url.Values, name string, value any) {
 	}
 }
 
-// join writes the items of a list, or the names and values of an object, with a separator.
-func join(value any, separator string) string {
-	var parts []string
+// parts returns the items of a list, or the names and values of an object. With explode, a member is one name=value.
+func parts(value any, explode bool, escape func(string) string) (out []string) {
 	switch v := value.(type) {
 	case []any:
 		for _, item := range v {
-			parts = append(parts, text(item))
+			out = append(out, escape(text(item)))
 		}
 	case map[string]any:
 		for _, name := range slices.Sorted(maps.Keys(v)) {
-			parts = append(parts, name, text(v[name]))
+			if explode {
+				out = append(out, escape(name)+"="+escape(text(v[name])))
+			} else {
+				out = append(out, escape(name), escape(text(v[name])))
+			}
 		}
 	default:
-		return text(v)
+		out = []string{escape(text(v))}
 	}
-	return strings.Join(parts, separator)
+	return out
 }
 
 // text returns a string as it is, null as "", and any other value as JSON.
@@ -180,6 +210,10 @@ func text(value any) string {
 	if s, isString := value.(string); isString || value == nil {
 		return s
 	}
+	return jsonText(value)
+}
+
+func jsonText(value any) string {
 	encoded, _ := json.Marshal(value) // it was decoded from JSON
 	return string(encoded)
 }

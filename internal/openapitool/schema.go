@@ -1,124 +1,237 @@
 package openapitool
 
 import (
+	"encoding/json"
+	"fmt"
 	"maps"
 	"regexp"
 	"slices"
 
-	"github.com/getkin/kin-openapi/openapi3"
-	"github.com/google/jsonschema-go/jsonschema"
+	"countersign/internal/openapidoc"
 )
 
-// maxSchemas bounds the schemas in one argument. References are inlined, so a small document could expand without end.
-const maxSchemas = 2000
+// Limits on a schema as JSON. References are inlined, so a small document could expand without end.
+const (
+	// MaxSchema bounds the InputSchema of a tool, which takes room in an agent's context.
+	MaxSchema = 32 << 10
+	// maxChecked bounds a schema that arguments are checked against.
+	maxChecked = 256 << 10
+)
+
+// levels says how far a schema goes. An argument is at level 0, and its properties are at level 1.
+type levels struct {
+	properties   int // the last level whose properties are listed; values below the next have only their types
+	descriptions int // the last level that has descriptions
+}
+
+// A schema gets the first levels with which it fits.
+var (
+	shownLevels   = []levels{{32, 32}, {32, 3}, {32, 2}, {32, 1}, {7, 1}, {6, 1}, {5, 1}, {4, 1}, {3, 1}, {2, 1}, {1, 1}, {0, 1}, {0, 0}, {-1, 0}, {-1, -1}, {-2, -1}}
+	checkedLevels = []levels{{32, -1}, {8, -1}, {5, -1}, {3, -1}, {1, -1}, {0, -1}, {-1, -1}, {-2, -1}}
+)
+
+// schema is a JSON Schema.
+type schema = map[string]any
+
+// fit returns the most detailed schema that is within a limit.
+func (b *builder) fit(attempts []levels, limit int, build func(*converter) schema) (json.RawMessage, error) {
+	for _, l := range attempts {
+		c := &converter{doc: b.doc, levels: l, left: limit}
+		s := build(c)
+		if c.left < 0 {
+			continue
+		}
+		if c.fault != nil && !slices.Contains(b.warnings, c.fault.Error()) {
+			b.warnings = append(b.warnings, c.fault.Error())
+		}
+		if text, err := json.Marshal(s); err != nil || len(text) <= limit {
+			return text, err
+		}
+	}
+	return nil, fmt.Errorf("its arguments need more than %d KiB to list", limit>>10)
+}
 
 // converter turns an OpenAPI schema into JSON Schema without references, which many hosts cannot follow. Where it
 // cannot translate a constraint, it leaves it out: the upstream still checks the request.
 type converter struct {
-	parents []*openapi3.Schema
-	count   int
+	doc *openapidoc.Document
+	levels
+	left    int      // bytes, estimated from below
+	parents []string // the references that are being converted
+	fault   error
 }
 
-func convert(ref *openapi3.SchemaRef) *jsonschema.Schema { return new(converter).schema(ref) }
+func (c *converter) convert(in openapidoc.Object, level int) schema {
+	return c.member(in, level, nil)
+}
 
-func falseSchema() *jsonschema.Schema { return &jsonschema.Schema{Not: &jsonschema.Schema{}} }
-
-func (c *converter) schema(ref *openapi3.SchemaRef) *jsonschema.Schema {
-	if ref == nil || ref.Value == nil {
-		return &jsonschema.Schema{Description: "Any value."}
+// member converts a schema. siblings are the schemas that describe the same value through allOf, or nil.
+func (c *converter) member(in openapidoc.Object, level int, siblings []openapidoc.Object) schema {
+	if c.left -= 10; c.left < 0 {
+		return schema{}
 	}
-	in := ref.Value
-	out := constraints(in)
-	if c.count++; c.count > maxSchemas || slices.Contains(c.parents, in) {
+	in, ref, err := c.doc.Resolve(in)
+	if err != nil {
+		c.fault = fmt.Errorf("%w, so a part of its arguments is not checked", err)
+	}
+	out := c.constraints(in, level)
+	if ref != "" && slices.Contains(c.parents, ref) || len(c.parents) > 100 {
 		return out
 	}
-	c.parents = append(c.parents, in)
+	c.parents = append(c.parents, ref)
 	defer func() { c.parents = c.parents[:len(c.parents)-1] }()
-	c.addProperties(out, in)
-	if in.Items != nil && len(in.PrefixItems) == 0 {
-		out.Items = c.schema(in.Items)
+	if siblings == nil {
+		siblings = c.doc.Members(in, "allOf")
+	}
+	if level <= c.properties {
+		c.addProperties(out, in, level, siblings)
+	}
+	if in.Child("items") != nil && in["prefixItems"] == nil {
+		out["items"] = c.convert(in.Child("items"), level)
+	} else if out["type"] == "array" { // some hosts refuse a list without items
+		out["items"] = schema{}
+	}
+	var all, some []schema
+	for _, item := range in.List("allOf") {
+		all = append(all, c.member(openapidoc.AsObject(item), level, siblings))
 	}
 	// oneOf becomes anyOf, because a value may fit two alternatives once a constraint is left out.
-	out.AllOf, out.AnyOf = c.schemas(in.AllOf), c.schemas(slices.Concat(in.AnyOf, in.OneOf))
-	if in.Nullable && len(out.AllOf)+len(out.AnyOf) > 0 {
-		return &jsonschema.Schema{AnyOf: []*jsonschema.Schema{out, {Type: "null"}}}
+	for _, item := range slices.Concat(in.List("anyOf"), in.List("oneOf")) {
+		alternative := openapidoc.AsObject(item)
+		some = append(some, c.member(alternative, level, slices.Concat(siblings, c.doc.Members(alternative, "allOf"))))
+	}
+	if all != nil {
+		out["allOf"] = all
+	}
+	if some != nil {
+		out["anyOf"] = some
+	}
+	if nullable(in) && len(all)+len(some) > 0 {
+		return schema{"anyOf": []schema{out, {"type": "null"}}}
 	}
 	return out
 }
 
-func (c *converter) schemas(refs openapi3.SchemaRefs) []*jsonschema.Schema {
-	var out []*jsonschema.Schema
-	for _, ref := range refs {
-		out = append(out, c.schema(ref))
-	}
-	return out
-}
+func nullable(in openapidoc.Object) bool { return in.Flag("nullable") || in.Flag("x-nullable") }
 
 // addProperties converts an object's properties, except those that only responses have.
-func (c *converter) addProperties(out *jsonschema.Schema, in *openapi3.Schema) {
-	out.Required = slices.Clone(in.Required)
-	if len(in.Properties) > 0 {
-		out.Properties = make(map[string]*jsonschema.Schema)
+func (c *converter) addProperties(out schema, in openapidoc.Object, level int, siblings []openapidoc.Object) {
+	readOnly := func(name string) bool {
+		return slices.ContainsFunc(siblings, func(s openapidoc.Object) bool {
+			return slices.ContainsFunc(c.doc.Members(s.Child("properties").Child(name), "allOf"), func(p openapidoc.Object) bool { return p.Flag("readOnly") })
+		})
 	}
-	for _, name := range slices.Sorted(maps.Keys(in.Properties)) {
-		if p := in.Properties[name]; p != nil && p.Value != nil && p.Value.ReadOnly {
-			out.Required = slices.DeleteFunc(out.Required, func(required string) bool { return required == name })
-			continue
+	if required := slices.DeleteFunc(in.Texts("required"), readOnly); len(required) > 0 {
+		out["required"] = slices.Compact(slices.Sorted(slices.Values(required)))
+		c.left -= len(jsonText(out["required"]))
+	}
+	properties := schema{}
+	for _, name := range slices.Sorted(maps.Keys(in.Child("properties"))) {
+		if c.left >= 0 && !readOnly(name) {
+			c.left -= len(name)
+			properties[name] = c.convert(in.Child("properties").Child(name), level+1)
 		}
-		out.Properties[name] = c.schema(in.Properties[name])
 	}
-	switch more := in.AdditionalProperties; {
-	case len(in.PatternProperties) > 0:
-	case more.Schema != nil:
-		out.AdditionalProperties = c.schema(more.Schema)
-	case more.Has != nil && !*more.Has:
-		out.AdditionalProperties = falseSchema()
+	if len(properties) > 0 {
+		out["properties"] = properties
+	}
+	switch {
+	case in["patternProperties"] != nil:
+	case in.Child("additionalProperties") != nil:
+		out["additionalProperties"] = c.convert(in.Child("additionalProperties"), level+1)
+	case in["additionalProperties"] == false:
+		out["additionalProperties"] = false
 	}
 }
 
-// constraints converts the keywords that contain no schema.
-func constraints(in *openapi3.Schema) *jsonschema.Schema {
-	out := &jsonschema.Schema{
-		Description: in.Description, Format: in.Format, Enum: slices.Clone(in.Enum), UniqueItems: in.UniqueItems,
-		MinLength: lowerLimit(in.MinLength), MaxLength: upperLimit(in.MaxLength), MinItems: lowerLimit(in.MinItems), MaxItems: upperLimit(in.MaxItems),
+func (c *converter) describe(out schema, description string, level int) {
+	if description != "" && level <= c.descriptions {
+		c.left -= len(description)
+		out["description"] = description
 	}
-	out.Minimum, out.ExclusiveMinimum = bound(in.Min, in.ExclusiveMin)
-	out.Maximum, out.ExclusiveMaximum = bound(in.Max, in.ExclusiveMax)
-	if in.Const != nil {
-		out.Enum = []any{in.Const}
+}
+
+var jsonTypes = []string{"array", "boolean", "integer", "null", "number", "object", "string"}
+
+// constraints converts the keywords that contain no schema. It drops those with a value of the wrong type.
+func (c *converter) constraints(in openapidoc.Object, level int) schema {
+	out := schema{}
+	c.describe(out, in.Text("description"), level)
+	var types []string
+	for _, name := range jsonTypes {
+		if slices.Contains(in.Texts("type"), name) || name == "null" && nullable(in) && in["type"] != nil {
+			types = append(types, name)
+		}
 	}
-	if _, err := regexp.Compile(in.Pattern); err == nil {
-		out.Pattern = in.Pattern
+	if len(types) > 1 {
+		out["type"] = types
+	} else if len(types) == 1 && (types[0] != "null" || !nullable(in)) {
+		out["type"] = types[0]
 	}
-	switch types := in.Type.Slice(); {
-	case len(types) > 0 && in.Nullable && !slices.Contains(types, "null"):
-		out.Types = append(slices.Clone(types), "null")
-	case len(types) == 1:
-		out.Type = types[0]
-	case len(types) > 1:
-		out.Types = types
+	if level > c.properties+1 {
+		return out
+	}
+	c.addValues(out, in)
+	addLimits(out, in)
+	for _, key := range []string{"format", "contentEncoding"} {
+		if in.Text(key) != "" {
+			c.left -= len(in.Text(key))
+			out[key] = in[key]
+		}
+	}
+	if pattern := in.Text("pattern"); pattern != "" {
+		if _, err := regexp.Compile(pattern); err == nil {
+			c.left -= len(pattern)
+			out["pattern"] = pattern
+		}
+	}
+	if in.Flag("uniqueItems") {
+		out["uniqueItems"] = true
 	}
 	return out
 }
 
-// bound converts a limit. OpenAPI 3.0 marks it as exclusive with a flag, and 3.1 gives a second number.
-func bound(limit *float64, exclusive openapi3.ExclusiveBound) (inclusiveLimit, exclusiveLimit *float64) {
-	if exclusive.Bool != nil && *exclusive.Bool {
-		return nil, limit
+// addValues converts enum, const and default.
+func (c *converter) addValues(out schema, in openapidoc.Object) {
+	values := slices.Clone(in.List("enum"))
+	if value, set := in["const"]; set {
+		values = []any{value}
 	}
-	return limit, exclusive.Value
+	// Some documents list the values of a list's items on the list itself, which no value could satisfy.
+	if len(values) > 0 && (in.Text("type") != "array" || slices.ContainsFunc(values, isNested)) {
+		for i, value := range values {
+			if number, isNumber := value.(json.Number); isNumber && in.Text("type") == "string" {
+				values[i] = number.String() // YAML without quotes
+			}
+		}
+		if nullable(in) && !slices.Contains(values, nil) {
+			values = append(values, nil)
+		}
+		c.left -= len(jsonText(values))
+		out["enum"] = values
+	}
+	if in["default"] != nil && c.descriptions >= 0 {
+		c.left -= len(jsonText(in["default"]))
+		out["default"] = in["default"]
+	}
 }
 
-func lowerLimit(n uint64) *int {
-	if n == 0 {
-		return nil
+func addLimits(out schema, in openapidoc.Object) {
+	for _, key := range []string{"minLength", "maxLength", "minItems", "maxItems"} {
+		number, _ := in[key].(json.Number)
+		if n, err := number.Int64(); err == nil && n >= 0 && n < 1<<31 {
+			out[key] = n
+		}
 	}
-	return upperLimit(&n)
-}
-
-func upperLimit(n *uint64) *int {
-	if n == nil || *n >= 1<<31 {
-		return nil
+	// OpenAPI 3.0 marks a limit as exclusive with a flag, and 3.1 gives a second number.
+	for inclusive, exclusive := range map[string]string{"minimum": "exclusiveMinimum", "maximum": "exclusiveMaximum"} {
+		for _, key := range []string{inclusive, exclusive} {
+			number, _ := in[key].(json.Number)
+			if _, err := number.Float64(); err == nil && in.Flag(exclusive) {
+				out[exclusive] = number
+			} else if err == nil {
+				out[key] = number
+			}
+		}
 	}
-	return new(int(*n))
 }

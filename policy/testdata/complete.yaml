@@ -226,7 +226,7 @@ upstreams:
   # Each way to sign in to an upstream.
   - name: crm
     base_url: https://crm.internal
-    mcp: {openapi: crm.openapi.json, operations: [getContact]}   # or true, for the one tool crm_request
+    mcp: {openapi: crm.openapi.json, operations: [getContact], ignore_servers: true}   # or true, for the one tool crm_request
     auth:
       oauth2:
         token_url: https://login.internal/oauth/token
