@@ -6,18 +6,19 @@ import (
 )
 
 type initCmd struct {
-	Upstream     string `help:"The API to gate." placeholder:"NAME=URL"`
-	Preset       string `help:"The API's preset. Default: chosen by its host, else generic." placeholder:"NAME"`
-	OpenAPI      string `help:"Draft a rule and a summary for each operation of this description that changes something." placeholder:"FILE" name:"openapi"`
-	AWSService   string `help:"The signing name of an AWS service. Default: chosen by its host." placeholder:"NAME" name:"aws-service"`
-	AWSRegion    string `help:"The region of an AWS service. Default: the one in its host." placeholder:"NAME" name:"aws-region"`
-	Channel      string `help:"Slack channel for approval requests." placeholder:"NAME"`
-	Approvers    string `help:"Handle of the Slack user group that approves, or member IDs separated by commas." placeholder:"GROUP"`
-	PublicURL    string `help:"The https address at which Slack reaches the service. Default: Socket Mode, which needs none." placeholder:"URL"`
-	Listen       string `help:"Address for the service to listen on." default:"127.0.0.1:8080" placeholder:"HOST:PORT"`
-	Dir          string `help:"Directory to write. Default: the current one." default:"." placeholder:"DIR"`
-	DataDir      string `help:"Directory that the service writes to. Default: data, inside --dir." placeholder:"DIR"`
-	DatabaseName string `help:"Name of the database to create. Default: countersign." default:"countersign" placeholder:"NAME"`
+	Upstream     string   `help:"The API to gate." placeholder:"NAME=URL"`
+	Preset       string   `help:"The API's preset. Default: chosen by its host, else generic." placeholder:"NAME"`
+	OpenAPI      string   `help:"Draft a rule and a summary for each operation of this description that changes something." placeholder:"FILE" name:"openapi"`
+	Operations   []string `help:"Draft rules only for these: IDs, \"METHOD /path\", patterns with *, or tag:NAME." placeholder:"LIST"`
+	AWSService   string   `help:"The signing name of an AWS service. Default: chosen by its host." placeholder:"NAME" name:"aws-service"`
+	AWSRegion    string   `help:"The region of an AWS service. Default: the one in its host." placeholder:"NAME" name:"aws-region"`
+	Channel      string   `help:"Slack channel for approval requests." placeholder:"NAME"`
+	Approvers    string   `help:"Handle of the Slack user group that approves, or member IDs separated by commas." placeholder:"GROUP"`
+	PublicURL    string   `help:"The https address at which Slack reaches the service. Default: Socket Mode, which needs none." placeholder:"URL"`
+	Listen       string   `help:"Address for the service to listen on." default:"127.0.0.1:8080" placeholder:"HOST:PORT"`
+	Dir          string   `help:"Directory to write. Default: the current one." default:"." placeholder:"DIR"`
+	DataDir      string   `help:"Directory that the service writes to. Default: data, inside --dir." placeholder:"DIR"`
+	DatabaseName string   `help:"Name of the database to create. Default: countersign." default:"countersign" placeholder:"NAME"`
 }
 
 // Help is shown below the flags.
@@ -40,7 +41,7 @@ these variables:
 func (c initCmd) Run(env environment) error {
 	return setup.Run(env.ctx, setup.Options{
 		Upstream: c.Upstream, Preset: c.Preset, OpenAPI: c.OpenAPI, Channel: c.Channel, Approvers: c.Approvers,
-		AWSService: c.AWSService, AWSRegion: c.AWSRegion,
+		Operations: c.Operations, AWSService: c.AWSService, AWSRegion: c.AWSRegion,
 		PublicURL: c.PublicURL, Listen: c.Listen, Dir: c.Dir, DataDir: c.DataDir, DatabaseName: c.DatabaseName,
 		Getenv: env.getenv, Stdin: env.stdin, Stdout: env.stdout,
 		Doctor: doctor.Options{Operator: operator(), Now: env.now, Style: stdoutStyle(env)},

@@ -18,6 +18,7 @@ import (
 	"countersign/audit"
 	"countersign/cmd/countersign/internal/envfile"
 	"countersign/envelope"
+	"countersign/internal/openapirule"
 	"countersign/policy"
 )
 
@@ -79,12 +80,8 @@ func (in *installation) render() (map[string]string, error) {
 		files[envfile.Name] += envfile.Line(name, in.env[name])
 	}
 	templates := template.Must(template.New("").Funcs(template.FuncMap{"quote": strconv.Quote}).ParseFS(templateFiles, "*.tmpl"))
-	var drafted strings.Builder
-	if err := templates.ExecuteTemplate(&drafted, "drafted", in); err != nil {
-		return nil, err
-	}
 	in.Starter = in.API.Starter("", "*approval")
-	in.Starter.More = drafted.String()
+	in.Starter.More = openapirule.YAML(in.Rules, in.API.Name, "*approval")
 	for _, name := range []string{ConfigFile, fixtureFile} {
 		var b strings.Builder
 		if err := templates.ExecuteTemplate(&b, name+".tmpl", in); err != nil {

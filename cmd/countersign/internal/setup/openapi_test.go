@@ -3,6 +3,7 @@ package setup
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -34,18 +35,21 @@ components:
     required: [in, password]
     properties: {amount: {type: integer}, in: {type: string}, password: {type: string}}
 `), 0o600))
-	rules, skipped, err := draftRules(file, "")
-	require.NoError(t, err)
-	require.Equal(t, []string{"POST /orders/{id}:cancel", "DELETE /orders/{other}"}, skipped)
-	require.Len(t, rules, 4)
-	require.Equal(t, "/v1/orders/~all", rules[1].Path)
-	require.Equal(t, []string{"write-2", "/v1/orders/{order_id}", "Delete body an order"}, []string{rules[2].Name, rules[2].Path, rules[2].Title})
-	require.Equal(t, []approvals.SummaryField{{Label: "in", Value: "body['in']"}, {Label: "amount", Value: "body.amount"}}, rules[3].Fields)
-	require.Equal(t, "/refunds", callPath("/v1", "/v1", "/refunds"))
-
 	api, err := ParseUpstream("s3=https://s3.eu-west-1.amazonaws.com", "", func(string) string { return "set" })
 	require.NoError(t, err)
-	files, err := (&installation{Options: Options{Listen: "127.0.0.1:8080", DataDir: "data"}, API: api, Rules: rules}).render()
+	var out strings.Builder
+	in := &installation{Options: Options{Listen: "127.0.0.1:8080", DataDir: "data", OpenAPI: file, Stdout: &out}, API: api}
+	in.Operations = []string{"POST *"}
+	require.NoError(t, in.draftRules())
+	require.Len(t, in.Rules, 2)
+	in.Operations = nil
+	require.NoError(t, in.draftRules())
+	require.Contains(t, out.String(), `"DELETE /orders/{other}" shares the rule write-2`)
+	require.Len(t, in.Rules, 5)
+	require.Equal(t, "/v1/orders/~all", in.Rules[1].Path)
+	require.Equal(t, []approvals.SummaryField{{Label: "in", Value: "body['in']"}, {Label: "amount", Value: "body.amount"}}, in.Rules[4].Fields)
+
+	files, err := in.render()
 	require.NoError(t, err)
 	config, err := policy.ParseUnresolved(ConfigFile, []byte(files[ConfigFile]))
 	require.NoError(t, err)

@@ -17,12 +17,15 @@ import (
 	"countersign/cmd/countersign/internal/doctor"
 	"countersign/cmd/countersign/internal/envfile"
 	"countersign/cmd/countersign/internal/service"
+	"countersign/internal/openapidoc"
+	"countersign/internal/openapirule"
 	"countersign/internal/preset"
 )
 
 // Options are the flags of init, and its inputs and outputs.
 type Options struct {
 	Upstream, Preset, OpenAPI  string
+	Operations                 []string
 	AWSService, AWSRegion      string
 	Channel, Approvers         string
 	PublicURL, Listen          string
@@ -38,7 +41,7 @@ type installation struct {
 	Options
 	API      *Upstream
 	Slack    *workspace // nil without Slack
-	Rules    []draftRule
+	Rules    []openapirule.Rule
 	Starter  preset.Starter
 	Database *database // nil for the embedded Postgres
 	// CallerHash and ApproverHash are the hashes of the generated keys.
@@ -87,15 +90,8 @@ func (in *installation) chooseUpstream(ctx context.Context) (err error) {
 	if err := in.chooseAWSSigning(ctx); err != nil {
 		return err
 	}
-	if in.OpenAPI != "" {
-		var skipped []string
-		if in.Rules, skipped, err = draftRules(in.OpenAPI, in.API.basePath); err != nil {
-			return fmt.Errorf("--openapi: %w", err)
-		}
-		in.printf("Drafted %d rules.\n", len(in.Rules))
-		for _, operation := range skipped {
-			in.printf("%q has no rule of its own. It still needs approval.\n", operation)
-		}
+	if err := in.draftRules(); err != nil {
+		return err
 	}
 	for _, variable := range in.API.variables() {
 		value, err := in.secret(ctx, "Its "+variable+" (empty for none)", variable)
@@ -113,6 +109,39 @@ func (in *installation) chooseUpstream(ctx context.Context) (err error) {
 		in.printf("%s is not set, so calls to %s carry no credentials.\n", in.API.variables()[0], in.API.Name)
 	}
 	return in.questions.ask(ctx, "Address to listen on", &in.Listen)
+}
+
+// manyRules is the number of drafted rules above which init suggests choosing operations.
+const manyRules = 50
+
+// draftRules drafts the rules for --openapi.
+func (in *installation) draftRules() error {
+	if in.OpenAPI == "" {
+		if len(in.Operations) > 0 {
+			return errors.New("--operations needs --openapi")
+		}
+		return nil
+	}
+	var doc *openapidoc.Document
+	var notes []string
+	text, err := openapidoc.ReadFile(in.OpenAPI)
+	if err == nil {
+		doc, err = openapidoc.Parse(text)
+	}
+	if err == nil {
+		in.Rules, notes, err = openapirule.Draft(doc, in.Operations, in.API.base)
+	}
+	if err != nil {
+		return fmt.Errorf("--openapi %s: %w", in.OpenAPI, err)
+	}
+	in.printf("Drafted %d rules. A write that matches none of them still needs approval.\n", len(in.Rules))
+	if len(in.Rules) > manyRules {
+		in.printf("For a shorter policy, choose operations with --operations, such as --operations 'tag:NAME,DELETE *'.\n")
+	}
+	for _, note := range notes {
+		in.printf("Note: %s.\n", note)
+	}
+	return nil
 }
 
 var awsName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9.-]{0,63}$`)

@@ -17,7 +17,7 @@ import (
 type Upstream struct {
 	Name, URL string
 	preset    string
-	basePath  string
+	base      *url.URL
 	aws       preset.AWSEndpoint // with the aws preset
 	secrets   map[string]string  // by variable
 }
@@ -50,7 +50,7 @@ func parseUpstream(text, presetName string, getenv func(string) string) (*Upstre
 		u.User != nil || u.RawQuery != "" || u.Fragment != "" {
 		return nil, errors.New("write the upstream as NAME=URL without a password or query, such as --upstream github=https://api.github.com")
 	}
-	up := &Upstream{Name: name, URL: u.String(), preset: cmp.Or(presetName, presetFor(u)), basePath: u.Path, secrets: map[string]string{}}
+	up := &Upstream{Name: name, URL: u.String(), preset: cmp.Or(presetName, presetFor(u)), base: u, secrets: map[string]string{}}
 	if up.preset == "aws" {
 		up.aws, _ = preset.ParseAWSHost(u.Hostname())
 	}
