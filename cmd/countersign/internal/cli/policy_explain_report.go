@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"time"
 
@@ -93,17 +94,30 @@ func (x explanation) notes() (out string) {
 	return out
 }
 
+// maxListedSteps is the number of rules above which an explanation hides those for other calls.
+const maxListedSteps = 20
+
+// otherCall matches the reasons for which a rule has nothing to do with a call. A near miss has a longer reason.
+var otherCall = regexp.MustCompile(`^the (upstream|method) is |^the path does not match \S+$`)
+
 func (x explanation) steps() string {
 	var rows [][]string
+	var matched []bool
 	for i, s := range x.e.Steps {
-		rows = append(rows, stepRow(i, s))
+		if len(x.e.Steps) <= maxListedSteps || !otherCall.MatchString(s.Why) {
+			rows, matched = append(rows, stepRow(i, s)), append(matched, s.Matched)
+		}
 	}
-	return term.Columns("", rows, func(row, _ int, text string) string {
-		if x.e.Steps[row].Matched {
+	out := term.Columns("", rows, func(row, _ int, text string) string {
+		if matched[row] {
 			return x.Bold(text)
 		}
 		return x.Dim(text)
 	})
+	if hidden := len(x.e.Steps) - len(rows); hidden > 0 {
+		out += x.Dim("   Not shown: "+term.Plural(hidden, "rule", "rules")+" for other paths, methods or upstreams. --json lists all.") + "\n"
+	}
+	return out
 }
 
 // verdict returns the policy's decision in one line.
