@@ -12,7 +12,7 @@ GO_TEST := go run ./db/dbtest/testcluster -- go test -vet=off
 # A test that is slow, or needs more than Go and Postgres, is named TestE2E….
 LONG := ^TestE2E
 
-.PHONY: help dev test test-long test-servers test-conformance smoke lint generate compat races faults histories crashpoints crash \
+.PHONY: help dev test test-long test-servers test-conformance test-openapi smoke lint generate compat races faults histories crashpoints crash \
 	tamper upgrade bench overload install release publish postgres
 
 help:
@@ -45,6 +45,9 @@ test-conformance: postgres ## Run the official MCP conformance suite
 	@scripts/ensure-sdks
 	@scripts/ensure-conformance
 	PATH="$(CURDIR)/bin/node/bin:$$PATH" $(GO_TEST) -tags conformance -timeout 15m -count 1 -v -run TestConformance ./internal/sdktest
+
+test-openapi: ## Make tools and rules from seven vendors' OpenAPI documents
+	@scripts/test-openapi
 
 smoke: postgres ## Take tickets through the built binary
 	go test -vet=off -count 1 -v ./internal/testtools/smoke
