@@ -66,6 +66,8 @@ func TestSlackMessagesOfATwoStageRequest(t *testing.T) {
 		require.Len(t, asked.Buttons, 1)
 		require.Equal(t, "cs.answer", asked.Buttons[0].ActionID)
 	}
+	// An answered question is no longer posted, so wait for it first.
+	space.await("the question in the thread", func(all []emulator.Message) bool { return len(all) == 2 })
 	w.answer(id, "Number 42")
 	for _, user := range []string{"U0DORA", "U0FAY"} {
 		said := space.awaitDirect(user, "Question answered")[0]
