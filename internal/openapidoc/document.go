@@ -154,6 +154,9 @@ func (c *yamlConverter) value(n *yaml.Node, depth int) any {
 	case json.Valid([]byte(n.Value)):
 		return json.Number(n.Value)
 	}
+	if m := leadingZeros.FindStringSubmatch(n.Value); m != nil { // octal only before YAML 1.2
+		return json.Number(m[1] + m[2])
+	}
 	var number float64
 	if n.Decode(&number) == nil {
 		if text, err := json.Marshal(number); err == nil {
@@ -167,6 +170,9 @@ func (c *yamlConverter) mapping(n *yaml.Node, depth int) map[string]any {
 	out := make(map[string]any, len(n.Content)/2)
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		key, value := n.Content[i], c.value(n.Content[i+1], depth+1)
+		if key.Value == "default" || key.Value == "const" || key.Value == "enum" {
+			value = withSpelling(n.Content[i+1], value)
+		}
 		if c.left -= len(key.Value); key.ShortTag() != "!!merge" {
 			out[key.Value] = value
 			continue

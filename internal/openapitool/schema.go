@@ -200,9 +200,7 @@ func (c *converter) addValues(out schema, in openapidoc.Object) {
 	// Some documents list the values of a list's items on the list itself, which no value could satisfy.
 	if len(values) > 0 && (in.Text("type") != "array" || slices.ContainsFunc(values, isNested)) {
 		for i, value := range values {
-			if number, isNumber := value.(json.Number); isNumber && in.Text("type") == "string" {
-				values[i] = number.String() // YAML without quotes
-			}
+			values[i] = c.doc.Value(in, value)
 		}
 		if nullable(in) && !slices.Contains(values, nil) {
 			values = append(values, nil)
@@ -212,7 +210,7 @@ func (c *converter) addValues(out schema, in openapidoc.Object) {
 	}
 	if in["default"] != nil && c.descriptions >= 0 {
 		c.left -= len(jsonText(in["default"]))
-		out["default"] = in["default"]
+		out["default"] = c.doc.Value(in, in["default"])
 	}
 }
 

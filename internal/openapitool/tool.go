@@ -218,7 +218,7 @@ func (b *builder) addArguments() {
 		}
 		schema, _, _ := b.doc.Resolve(p.Schema)
 		if standard := schema["default"]; p.Required && standard != nil {
-			a.standard, _ = json.Marshal(standard) // it was decoded from JSON
+			a.standard, _ = json.Marshal(b.doc.Value(schema, standard)) // it was decoded from JSON
 		}
 		a.isString, a.parameter.Schema = schema.Text("type") == "string", nil
 		b.schemas[a.name], b.tool.arguments = p.Schema, append(b.tool.arguments, a)

@@ -243,3 +243,24 @@ func TestADocumentIsParsedOncePerContent(t *testing.T) {
 	require.Equal(t, []string{"b", "c"}, names(load(t, path, Options{})))
 	require.Equal(t, []string{"b"}, names(load(t, path, Options{Operations: []string{"b"}})))
 }
+
+func TestUnquotedTextStaysAsItIsWritten(t *testing.T) {
+	t.Parallel()
+	set := load(t, write(t, `
+text: {type: string}
+paths:
+  /a:
+    get:
+      operationId: a
+      parameters:
+        - {name: a, in: query, required: true, schema: {type: string, default: 01234, enum: [01234, 1.10, 0x1F, 089, True]}}
+        - {name: b, in: query, required: true, schema: {$ref: "#/text", default: +049}}
+        - {name: c, in: query, required: true, schema: {type: array, items: {type: string}, default: [007]}}
+        - {name: n, in: query, required: true, schema: {type: integer, default: 010, enum: [010], minimum: 010}}
+`), Options{})
+	require.Equal(t, "/a?a=01234&b=%2B049&c=007&n=10", call(set, "a", `{}`))
+	for _, text := range []string{"01234", "1.10", "0x1F", "089", "True"} {
+		require.Equal(t, "/a?a="+text+"&b=%2B049&c=007&n=10", call(set, "a", `{"n":10,"a":"`+text+`"}`))
+	}
+	require.Contains(t, string(set.Tools[0].InputSchema), `"default":"01234"`)
+}
