@@ -154,13 +154,15 @@ func (b body) encode(raw json.RawMessage) ([]byte, error) {
 	}
 	form := url.Values{}
 	for _, name := range slices.Sorted(maps.Keys(object)) {
-		b.addField(form, name, object[name])
+		if err := b.addField(form, name, object[name]); err != nil {
+			return nil, fmt.Errorf("body.%.200s: %w", name, err)
+		}
 	}
 	return []byte(form.Encode()), nil
 }
 
 // addField writes a field of a form. By default, a list repeats the name and an object is JSON.
-func (b body) addField(form url.Values, name string, value any) {
+func (b body) addField(form url.Values, name string, value any) error {
 	e, described := b.fields[name]
 	items, isList := value.([]any)
 	if !isList {
@@ -168,7 +170,7 @@ func (b body) addField(form url.Values, name string, value any) {
 	}
 	switch {
 	case e.Style != "":
-		addStyled(form, name, e, value)
+		return addStyled(form, name, e, value)
 	case openapidoc.TakesJSON(e.MediaType):
 		form.Add(name, jsonText(value))
 	case !described && slices.ContainsFunc(items, isNested): // the document says nothing, and most servers read brackets
@@ -178,6 +180,7 @@ func (b body) addField(form url.Values, name string, value any) {
 			form.Add(name, text(item))
 		}
 	}
+	return nil
 }
 
 func isNested(value any) bool {

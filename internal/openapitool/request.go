@@ -84,18 +84,42 @@ func (r *Request) setParameter(a argument, value any, inPath map[string]string) 
 		inPath[p.Name], err = pathValue(p, value)
 	case "header":
 		r.Headers[p.Name] = strings.Join(parts(value, p.Explode, strings.Clone), separator(p.Style))
+		err = checkItems(value, separator(p.Style), p.Explode)
 	default:
-		addStyled(r.Query, p.Name, p.Encoding, value)
+		err = addStyled(r.Query, p.Name, p.Encoding, value)
 	}
 	return err
+}
+
+// checkItems refuses a list or an object that a server would split differently. A delimiter of "" is one that escaping
+// keeps apart from the items. With explode, a member is written as name=value.
+func checkItems(value any, delimiter string, explode bool) error {
+	items, _ := value.([]any)
+	for name, member := range openapidoc.AsObject(value) {
+		if explode && strings.Contains(name, "=") {
+			return errors.New(`a name must not contain "=", which separates it from its value`)
+		}
+		items = append(items, name, member)
+	}
+	if delimiter != "" && slices.ContainsFunc(items, func(item any) bool { return !isNested(item) && strings.Contains(text(item), delimiter) }) {
+		return fmt.Errorf("an item must not contain %q, which separates the items", delimiter)
+	}
+	return nil
 }
 
 // pathValue writes a parameter for the path, escaped.
 func pathValue(p openapidoc.Parameter, value any) (string, error) {
 	items := parts(value, p.Explode, url.PathEscape)
-	out := strings.Join(items, url.PathEscape(separator(p.Style)))
-	if separator(p.Style) == "," {
-		out = strings.Join(items, ",")
+	delimiter := separator(p.Style)
+	out := strings.Join(items, url.PathEscape(delimiter))
+	if delimiter == "," {
+		out, delimiter = strings.Join(items, ","), ""
+	}
+	if p.Style == "label" && p.Explode {
+		delimiter = "."
+	}
+	if err := checkItems(value, delimiter, p.Explode); err != nil {
+		return "", err
 	}
 	if p.MultiSegment {
 		out = strings.ReplaceAll(out, "%2F", "/")
@@ -141,7 +165,7 @@ func expand(path string, values map[string]string) string {
 }
 
 // addStyled writes a query parameter or a field of a form in its OpenAPI style.
-func addStyled(values url.Values, name string, e openapidoc.Encoding, value any) {
+func addStyled(values url.Values, name string, e openapidoc.Encoding, value any) error {
 	object, isObject := value.(map[string]any)
 	list, isList := value.([]any)
 	switch {
@@ -153,15 +177,19 @@ func addStyled(values url.Values, name string, e openapidoc.Encoding, value any)
 		}
 	case e.Explode && isObject:
 		for key, item := range object {
-			if isNested(item) && openapidoc.AsObject(item) == nil {
-				addStyled(values, key, e, item)
-			} else {
+			items, isList := item.([]any)
+			if !isList {
+				items = []any{item}
+			}
+			for _, item := range items {
 				values.Add(key, text(item))
 			}
 		}
 	default:
 		values.Add(name, strings.Join(parts(value, false, strings.Clone), separator(e.Style)))
+		return checkItems(value, separator(e.Style), false) // the delimiter is escaped like the items
 	}
+	return nil
 }
 
 func separator(style string) string {

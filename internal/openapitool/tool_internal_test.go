@@ -264,3 +264,32 @@ paths:
 	}
 	require.Contains(t, string(set.Tools[0].InputSchema), `"default":"01234"`)
 }
+
+func TestAnItemCannotHoldItsDelimiter(t *testing.T) {
+	t.Parallel()
+	set := load(t, write(t, `
+paths:
+  /a/{label}:
+    post:
+      operationId: a
+      parameters:
+        - {name: label, in: path, style: label, explode: true, schema: {default: x}}
+        - {name: csv, in: query, explode: false}
+        - {name: pipes, in: query, style: pipeDelimited}
+        - {name: h, in: header, explode: true}
+      requestBody: {content: {application/x-www-form-urlencoded: {encoding: {f: {explode: false}}}}}
+`), Options{Allowed: callcheck.Allowlist{Names: []string{"h"}}})
+	for arguments, want := range map[string]string{
+		`{"csv":["a,b","c"]}`:    `csv: an item must not contain ","`,
+		`{"csv":{"a":"b,c"}}`:    `csv: an item must not contain ","`,
+		`{"pipes":["a|b"]}`:      `pipes: an item must not contain "|"`,
+		`{"label":["a.b"]}`:      `label: an item must not contain "."`,
+		`{"h":["a,b"]}`:          `h: an item must not contain ","`,
+		`{"h":{"a=b":"c"}}`:      `h: a name must not contain "="`,
+		`{"body":{"f":["a,b"]}}`: `body.f: an item must not contain ","`,
+		`{"csv":"a,b"}`:          "/a/.x?csv=a%2Cb",
+		`{"pipes":["a,b","c"]}`:  "/a/.x?pipes=a%2Cb%7Cc",
+	} {
+		require.Contains(t, call(set, "a", arguments), want)
+	}
+}
