@@ -176,6 +176,11 @@ func (b *builder) build(op openapidoc.Operation) (err error) {
 	if b.in, err = op.Inputs(); err != nil {
 		return err
 	}
+	for _, p := range b.in.Parameters {
+		if p.In == "cookie" && p.Required && !b.Allowed.IsCredential("Cookie") && !b.Allowed.IsReplaced("Cookie") {
+			return fmt.Errorf("it needs the cookie %q, which a tool cannot send; set the header Cookie in credentials", p.Name)
+		}
+	}
 	b.addArguments()
 	if err := b.addBodies(); err != nil {
 		return err

@@ -293,3 +293,17 @@ paths:
 		require.Contains(t, call(set, "a", arguments), want)
 	}
 }
+
+func TestARequiredCookieMustComeFromTheUpstream(t *testing.T) {
+	t.Parallel()
+	path := write(t, `
+paths:
+  /a:
+    get: {operationId: optional, parameters: [{name: sid, in: cookie}]}
+    put: {operationId: required, parameters: [{name: sid, in: cookie, required: true}]}
+`)
+	set := load(t, path, Options{})
+	require.Equal(t, []string{"optional"}, names(set))
+	require.Contains(t, set.Warnings[0], `"required" is left out: it needs the cookie "sid"`)
+	require.Len(t, load(t, path, Options{Allowed: callcheck.Allowlist{Credentials: []string{"cookie"}}}).Tools, 2)
+}
