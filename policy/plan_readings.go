@@ -2,6 +2,7 @@ package policy
 
 import (
 	"reflect"
+	"slices"
 
 	"countersign/approvals"
 	"countersign/policy/internal/cel"
@@ -109,8 +110,11 @@ func (c *Config) stricter(before, m ruleMatch, reading urlpath.Reading) ruleMatc
 		return before
 	case reading.Alias && m.rule < before.rule && c.rules.paths[m.rule].IsLiteral(reading.From):
 		return m // an earlier rule names this very resource, such as /refs/heads/main for /refs/heads%2Fmain
+	case refines(c.Rules[before.rule], c.Rules[m.rule]):
+		return before
 	}
-	return ruleMatch{rule: -1, path: before.path, ambiguous: "a server may read the path as " + shownPath(m.path) + ", which needs other approvals"}
+	return ruleMatch{rule: -1, path: before.path, ambiguous: "a server may read the path as " + shownPath(m.path) +
+		", which needs other approvals; an operator can give both rules the same settings, or add exact_routing to the upstream's paths if the server routes before it decodes"}
 }
 
 func (c *Config) actionOf(m ruleMatch) approvals.Action {
@@ -124,6 +128,16 @@ func (c *Config) actionOf(m ruleMatch) approvals.Action {
 func sameApprovals(a, b Rule) bool {
 	a.Name, a.Match = b.Name, b.Match
 	return reflect.DeepEqual(a, b)
+}
+
+// refines reports whether a rule only adds a summary or redactions to another. The other must have no summary, because
+// approvers would not see it.
+func refines(rule, other Rule) bool {
+	if other.Summary != nil || slices.ContainsFunc(other.Redact, func(part string) bool { return !slices.Contains(rule.Redact, part) }) {
+		return false
+	}
+	rule.Summary, rule.Redact = nil, other.Redact
+	return sameApprovals(rule, other)
 }
 
 func shownPath(path []string) string { return phrase.Shorten("/" + urlpath.Join(path)) }

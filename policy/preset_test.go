@@ -201,3 +201,25 @@ func TestMistakesInAPresetAreNamed(t *testing.T) {
 		require.ErrorContains(t, problems(t, text), want, fields)
 	}
 }
+
+func TestARuleMayAddASummaryToTheRuleOfAnotherReading(t *testing.T) {
+	t.Parallel()
+	for settings, want := range map[string]approvals.Action{
+		"":                       approvals.ActionApprove,
+		"redact: [body.a], ":     approvals.ActionApprove,
+		"redact: [body.b], ":     approvals.ActionDeny,
+		"summary: {title: Hi}, ": approvals.ActionDeny,
+		"expires_in: 1h, ":       approvals.ActionDeny,
+	} {
+		config := parse(t, map[string]string{"upstreams": presetUpstream("preset: generic"), "rules": `rules:
+  - {name: issue, match: {path: "/projects/{id}/issues"}, redact: [body.a], summary: {title: "Issue in {{ vars.id }}"}, stages: ` + stageForBo + `}
+  - {name: write, match: {}, ` + settings + `stages: ` + stageForBo + "}\n"})
+		got := plan(t, config, "bot", "POST", "/projects/grp%2Fproj/issues")
+		require.Equal(t, want, got.Action, settings)
+		if want == approvals.ActionDeny {
+			require.Contains(t, got.Reason, "give both rules the same settings")
+		} else {
+			require.Equal(t, "issue", got.Rule)
+		}
+	}
+}
