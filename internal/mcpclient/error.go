@@ -1,13 +1,16 @@
 package mcpclient
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
+	"regexp"
 	"strings"
 
 	"countersign/egress"
+	"countersign/internal/mcptool"
 	"countersign/internal/toolcall"
 )
 
@@ -55,6 +58,9 @@ func cause(got egress.Outcome, read readState, base *url.URL) (why string, perma
 		return "the TLS handshake failed; check base_url, ca and certificate", true
 	case got.Kind != egress.Answered:
 		return "there was no response (" + got.ErrorClass + ")", got.ErrorClass == egress.ErrorInvalid || got.ErrorClass == egress.ErrorBlocked
+	case got.Status == http.StatusServiceUnavailable && read.reply != nil && strings.HasPrefix(read.reply.rpcError().Message, mcptool.KeepsExiting):
+		status := cmp.Or(exitStatus.FindString(read.reply.rpcError().Message), "no exit status")
+		return mcptool.KeepsExiting + " (" + status + "); see the output of countersign mcp expose", true
 	case !got.Success:
 		return statusCause(got, base)
 	case read.tooLarge:
@@ -73,6 +79,9 @@ func cause(got egress.Outcome, read readState, base *url.URL) (why string, perma
 	const firstServerCode = -32000 // servers use it for anything, like codeInternal
 	return fmt.Sprintf("the server responded with error %d", code), code < firstServerCode && code != codeInternal
 }
+
+// exitStatus finds the only part of a server's message that callers may see.
+var exitStatus = regexp.MustCompile(`exit status \d{1,10}|signal: [a-z ]{1,30}[a-z]`)
 
 const checkEndpoint = "base_url must be a Streamable HTTP endpoint, not a web page or the older /sse"
 

@@ -155,6 +155,7 @@ func TestFaultsNameTheirCause(t *testing.T) {
 		"does not have that method":        {on("tools/list", 200, "application/json", `{"id":ID,"error":{"code":-32601}}`), true},
 		"status 503":                       {on("tools/list", 503, "text/plain", ""), false},
 		"status 429":                       {on("initialize", 429, "text/plain", ""), false},
+		"keeps exiting (exit status 4)":    {on("initialize", 503, "application/json", `{"id":ID,"error":{"message":"the program keeps exiting: exit status 4"}}`), true},
 		"redirects to " + other.URL + "/v2;": {func(w http.ResponseWriter, r *http.Request, _, _ string) bool {
 			http.Redirect(w, r, other.URL+"/v2?state=x", http.StatusTemporaryRedirect)
 			return true

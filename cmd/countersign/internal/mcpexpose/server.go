@@ -11,6 +11,8 @@ import (
 	"net"
 	"net/http"
 	"time"
+
+	"countersign/internal/mcptool"
 )
 
 // Path is the path of the endpoint.
@@ -23,9 +25,14 @@ const (
 	minPause, maxPause = 100 * time.Millisecond, 10 * time.Second
 	// restartWait is how long a request waits for the program to come back.
 	restartWait = 15 * time.Second
+	// maxFailedStarts is the number of failed starts in a row after which requests no longer wait out the pause.
+	maxFailedStarts = 3
 	// drainTimeout is how long a shutdown waits for calls that were sent.
 	drainTimeout = 30 * time.Second
 )
+
+// errKeepsExiting starts the message that the gate's MCP client recognizes.
+var errKeepsExiting = errors.New(mcptool.KeepsExiting)
 
 // Config says what to serve. All fields are required.
 type Config struct {
@@ -44,6 +51,8 @@ type server struct {
 	Config
 	// running offers the current process to requests. It offers none during a restart.
 	running chan *process
+	// failing offers the reason between the starts of a program that keeps exiting.
+	failing chan error
 }
 
 // Serve runs the program and serves it until ctx ends. It restarts a program that exits, but fails if the first run does
@@ -59,7 +68,7 @@ func Serve(ctx context.Context, listener net.Listener, c Config) error {
 	} else if err != nil {
 		return fmt.Errorf("start %s: %w", c.Command[0], err)
 	}
-	s := &server{Config: c, running: make(chan *process)}
+	s := &server{Config: c, running: make(chan *process), failing: make(chan error)}
 	web := &http.Server{Handler: s, ReadHeaderTimeout: 10 * time.Second, IdleTimeout: time.Minute}
 	failed, stopped := make(chan error, 1), make(chan struct{})
 	go func() { failed <- web.Serve(listener) }()
@@ -79,12 +88,14 @@ func Serve(ctx context.Context, listener net.Listener, c Config) error {
 
 // supervise keeps the program running until ctx ends, and then waits for it to exit.
 func (s *server) supervise(ctx context.Context, p *process) {
+	failedStarts := 0
 	for pause := minPause; ; pause = min(2*pause, maxPause) {
 		var err error
 		if p == nil {
 			p, err = start(ctx, s.Config)
 		}
-		if p != nil {
+		if failedStarts++; p != nil {
+			failedStarts = 0
 			young := time.NewTimer(maxPause)
 			if err, p = s.offer(p), nil; !young.Stop() {
 				pause = minPause
@@ -95,6 +106,12 @@ func (s *server) supervise(ctx context.Context, p *process) {
 		}
 		s.Log(fmt.Sprintf("%s stopped: %v; restarting it in %s", s.Command[0], err, pause))
 		waiting, cancel := context.WithTimeout(ctx, pause)
+		for failedStarts >= maxFailedStarts && waiting.Err() == nil {
+			select {
+			case s.failing <- fmt.Errorf("%w, and the request was not sent: %w", errKeepsExiting, err):
+			case <-waiting.Done():
+			}
+		}
 		<-waiting.Done()
 		cancel()
 	}
@@ -142,6 +159,10 @@ func (s *server) post(w http.ResponseWriter, r *http.Request) {
 	}
 	response, err := s.forward(r.Context(), request)
 	switch {
+	case errors.Is(err, errKeepsExiting):
+		w.Header().Set("Content-Type", "application/json")
+		w.WriteHeader(http.StatusServiceUnavailable)
+		_, _ = w.Write(message{ID: request.ID, Error: mcptool.Encode(map[string]any{"code": -32603, "message": err.Error()})}.line()) // the client has left
 	case errors.Is(err, errNotSent):
 		http.Error(w, "the program is not running, and the request was not sent", http.StatusServiceUnavailable)
 	case err != nil:
@@ -162,6 +183,8 @@ func (s *server) forward(ctx context.Context, request message) (message, error) 
 		select {
 		case <-waiting.Done():
 			return message{}, errNotSent
+		case err := <-s.failing:
+			return message{}, err
 		case p := <-s.running:
 			switch {
 			case p.greeting != nil && request.Method == "initialize":

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -22,6 +23,9 @@ const testToken = "0123456789abcdef"
 func TestMain(m *testing.M) {
 	if len(os.Args) != 3 || os.Args[1] != "program" {
 		os.Exit(m.Run())
+	}
+	if _, err := os.Stat(os.Args[2] + ".broken"); err == nil { //nolint:gosec // a temporary file
+		os.Exit(4)
 	}
 	log, _ := os.OpenFile(os.Args[2], os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	fmt.Println("Server started")
@@ -134,4 +138,17 @@ func TestTokenIsCreatedOnceAndPrivate(t *testing.T) {
 	require.NoError(t, os.WriteFile(path, []byte("\n"), 0o600))
 	_, err = Token(path)
 	require.ErrorContains(t, err, "16 to 1000")
+}
+
+func TestServeReportsAProgramThatKeepsExiting(t *testing.T) {
+	t.Parallel()
+	log := filepath.Join(t.TempDir(), "calls")
+	endpoint, err := serve(t, os.Args[0], "program", log)
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(log+".broken", nil, 0o600))
+	require.Equal(t, "no response", post(t, endpoint, `{"id":1,"method":"tools/call","params":"crash"}`))
+	const list = `{"id":1,"method":"tools/list","params":{}}`
+	require.Regexp(t, `^503 .*"the program keeps exiting.*exit status 4`, post(t, endpoint, list))
+	require.NoError(t, os.Remove(log+".broken"))
+	require.Eventually(t, func() bool { return strings.HasPrefix(post(t, endpoint, list), "200 ") }, time.Minute, 50*time.Millisecond)
 }
