@@ -10,6 +10,8 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"os/signal"
+	"syscall"
 	"time"
 
 	"countersign/internal/mcptool"
@@ -55,10 +57,16 @@ type server struct {
 	failing chan error
 }
 
-// Serve runs the program and serves it until ctx ends. It restarts a program that exits, but fails if the first run does
-// not complete the handshake. It closes the listener.
+// Serve runs the program and serves it until ctx ends or SIGHUP arrives. It restarts a program that exits, but fails if
+// the first run does not complete the handshake. It closes the listener.
 func Serve(ctx context.Context, listener net.Listener, c Config) error {
 	defer func() { _ = listener.Close() }()
+	// The program has its own process group, so a closed terminal does not end it. Under nohup, both keep running.
+	if !signal.Ignored(syscall.SIGHUP) {
+		var stop context.CancelFunc
+		ctx, stop = signal.NotifyContext(ctx, syscall.SIGHUP)
+		defer stop()
+	}
 	life, end := context.WithCancel(context.WithoutCancel(ctx)) // the program outlasts ctx until its calls are answered
 	defer end()
 	started := context.AfterFunc(ctx, end)

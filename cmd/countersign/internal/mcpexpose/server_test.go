@@ -9,8 +9,10 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -151,4 +153,18 @@ func TestServeReportsAProgramThatKeepsExiting(t *testing.T) {
 	require.Regexp(t, `^503 .*"the program keeps exiting.*exit status 4`, post(t, endpoint, list))
 	require.NoError(t, os.Remove(log+".broken"))
 	require.Eventually(t, func() bool { return strings.HasPrefix(post(t, endpoint, list), "200 ") }, time.Minute, 50*time.Millisecond)
+}
+
+func TestServeEndsOnHangup(t *testing.T) { //nolint:paralleltest // the signal reaches every server in the process
+	if signal.Ignored(syscall.SIGHUP) {
+		t.Skip("the tests run under nohup")
+	}
+	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	self, err := os.FindProcess(os.Getpid())
+	require.NoError(t, err)
+	require.NoError(t, Serve(t.Context(), listener, Config{
+		Command: []string{os.Args[0], "program", filepath.Join(t.TempDir(), "calls")}, Token: testToken, Stderr: io.Discard, Log: func(string) {},
+		Ready: func() { require.NoError(t, self.Signal(syscall.SIGHUP)) },
+	}), "Serve returns only after the program has exited")
 }
