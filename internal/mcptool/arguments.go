@@ -3,13 +3,13 @@ package mcptool
 import (
 	"encoding/json"
 	"errors"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
 	"countersign/internal/boundedjson"
+	"countersign/internal/schemapattern"
 )
 
 const (
@@ -96,7 +96,7 @@ func (v *validation) validate(schema *jsonschema.Schema, value any) (wrong *json
 }
 
 func (v *validation) pattern(text string) (jsonschema.Regexp, error) {
-	if compiled, err := regexp.Compile(text); err == nil {
+	if compiled, err := schemapattern.Compile(text); err == nil {
 		return compiled, nil
 	}
 	return unknownPattern{v, text}, nil

@@ -12,6 +12,8 @@ import (
 	"github.com/santhosh-tekuri/jsonschema/v6/kind"
 	"golang.org/x/text/language"
 	"golang.org/x/text/message"
+
+	"countersign/internal/schemapattern"
 )
 
 // maxFaults bounds the faults in one message.
@@ -26,6 +28,7 @@ func newChecker(text json.RawMessage) checker {
 		const address = "urn:countersign:arguments"
 		var s any // its numbers are rounded like those of the values
 		c := jsonschema.NewCompiler()
+		c.UseRegexpEngine(func(source string) (jsonschema.Regexp, error) { return schemapattern.Compile(source) })
 		c.UseLoader(jsonschema.SchemeURLLoader{})
 		if err := errors.Join(json.Unmarshal(text, &s), c.AddResource(address, s)); err != nil {
 			return nil, err

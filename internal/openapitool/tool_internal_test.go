@@ -307,3 +307,17 @@ paths:
 	require.Contains(t, set.Warnings[0], `"required" is left out: it needs the cookie "sid"`)
 	require.Len(t, load(t, path, Options{Allowed: callcheck.Allowlist{Credentials: []string{"cookie"}}}).Tools, 2)
 }
+
+func TestPatternsKnowUnicodeSpaces(t *testing.T) {
+	t.Parallel()
+	for pattern, texts := range map[string][2]string{ // one that matches, and one that does not
+		`^\S+\s\S+$`: {`山田\u3000太郎`, `a\u3000b c`},
+		`^[\s-a]+$`:  {`\u00a0-a\ufeff`, "A"},
+		`^[^\S\n]$`:  {`\u2003`, "é"},
+		`^\\s\[\s]$`: {`\\s[\u2028]`, `\\ [ ]`},
+	} {
+		set := load(t, write(t, `paths: {/a: {get: {operationId: a, parameters: [{name: q, in: query, schema: {pattern: '`+pattern+`'}}]}}}`), Options{})
+		require.Contains(t, call(set, "a", `{"q":"`+texts[0]+`"}`), "/a?q=", pattern)
+		require.Contains(t, call(set, "a", `{"q":"`+texts[1]+`"}`), "does not match pattern", pattern)
+	}
+}
