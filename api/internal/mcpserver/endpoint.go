@@ -139,9 +139,9 @@ func (m *Server) dispatch(c echo.Context, x *exchange.Exchange, source toolSourc
 	case message.Method == "initialize":
 		c.Response().Header().Set(sessionHeader, rand.Text())
 	case client != "" && message.Method == methodCallTool:
-		defer m.running.add(requestName{x.Caller.Name, client, string(message.ID)}, cancel)()
+		defer m.running.add(requestName{x.Caller.Name, client, string(message.ID)}, cancel, m.Gate.Now())()
 	case client != "" && message.Method == "notifications/cancelled":
-		m.running.cancel(requestName{x.Caller.Name, client, string(message.Params.RequestID)})
+		m.running.cancel(requestName{x.Caller.Name, client, string(message.Params.RequestID)}, m.Gate.Now())
 	}
 	handler := m.plain
 	if accept := strings.Join(r.Header.Values(echo.HeaderAccept), ","); message.Params.Meta.ProgressToken != nil && strings.Contains(accept, "text/event-stream") {

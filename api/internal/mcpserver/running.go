@@ -2,8 +2,10 @@ package mcpserver
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"sync"
+	"time"
 )
 
 // sessionHeader tells the clients of one caller apart, because each numbers its requests from the start. Its value is
@@ -20,11 +22,25 @@ type requestName struct{ caller, client, id string }
 type runningCalls struct {
 	mu      sync.Mutex
 	cancels map[requestName][]*context.CancelFunc
+	// early has the time of each cancellation that found no call. It comes on its own connection, so it can overtake
+	// its call.
+	early map[requestName]time.Time
 }
 
-func (r *runningCalls) add(name requestName, cancel context.CancelFunc) (remove func()) {
+// A cancellation without a call is remembered for earlyFor. At most maxEarly are, each of up to maxEarlyName bytes.
+const (
+	earlyFor     = 10 * time.Second
+	maxEarly     = 4096
+	maxEarlyName = 256
+)
+
+func (r *runningCalls) add(name requestName, cancel context.CancelFunc, now time.Time) (remove func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if at, found := r.early[name]; found && now.Sub(at) < earlyFor {
+		cancel()
+	}
+	delete(r.early, name)
 	if r.cancels == nil {
 		r.cancels = make(map[requestName][]*context.CancelFunc)
 	}
@@ -39,10 +55,20 @@ func (r *runningCalls) add(name requestName, cancel context.CancelFunc) (remove 
 	}
 }
 
-func (r *runningCalls) cancel(name requestName) {
+func (r *runningCalls) cancel(name requestName, now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, cancel := range r.cancels[name] {
 		(*cancel)()
+	}
+	if len(r.cancels[name]) > 0 || len(name.client)+len(name.id) > maxEarlyName {
+		return
+	}
+	maps.DeleteFunc(r.early, func(_ requestName, at time.Time) bool { return now.Sub(at) >= earlyFor })
+	if r.early == nil {
+		r.early = make(map[requestName]time.Time)
+	}
+	if len(r.early) < maxEarly {
+		r.early[name] = now
 	}
 }

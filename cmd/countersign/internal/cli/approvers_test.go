@@ -65,7 +65,7 @@ func TestE2EEnrolledMembersApprove(t *testing.T) {
 	h.requireRefusedClick(t, "U02DEV", card, "You are not in the Slack user group @security; a Slack admin")
 	h.approve(t, "U02BO", card)
 	require.Equal(t, "slack:U02BO", h.await(t, id, "ticket.decided", 1).Actor["name"])
-	h.requireRefusedClick(t, "U03BO", card, "same e-mail address as slack:U02BO")
+	h.requireRefusedClick(t, "U03BO", card, "same e-mail address or mailbox as slack:U02BO")
 	h.slack.UpdateUser("U02CHEN", func(u *emulator.User) { u.Name, u.RealName = "bo", "Bo Lindqvist" })
 	h.approve(t, "U02CHEN", card)
 	require.Equal(t, "slack:U02CHEN", h.await(t, id, "ticket.decided", 2).Actor["name"])
