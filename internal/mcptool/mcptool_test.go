@@ -108,10 +108,18 @@ func TestCheckParamHeaders(t *testing.T) {
 		header []string
 		ok     bool
 	}{
-		{`"eu"`, []string{"eu"}, true}, {`"eu"`, []string{"us"}, false}, {`"eu"`, nil, false}, {`"eu"`, []string{"eu", "us"}, false},
-		{`"Hello"`, []string{"=?base64?SGVsbG8=?="}, true}, {`"Hello"`, []string{"=?base64?SGVsbG8?="}, false},
-		{`""`, []string{""}, true}, {`null`, nil, true}, {`null`, []string{"null"}, false},
-		{`42.0`, []string{"42"}, true}, {`"42.0"`, []string{"42"}, false}, {`true`, []string{"true"}, true},
+		{`"eu"`, []string{"eu"}, true},
+		{`"eu"`, []string{"us"}, false},
+		{`"eu"`, nil, false},
+		{`"eu"`, []string{"eu", "us"}, false},
+		{`"Hello"`, []string{"=?base64?SGVsbG8=?="}, true},
+		{`"Hello"`, []string{"=?base64?SGVsbG8?="}, false},
+		{`""`, []string{""}, true},
+		{`null`, nil, true},
+		{`null`, []string{"null"}, false},
+		{`42.0`, []string{"42"}, true},
+		{`"42.0"`, []string{"42"}, false},
+		{`true`, []string{"true"}, true},
 	} {
 		err := mcptool.CheckParamHeaders(definition, []byte(`{"in":{"a":`+c.value+`}}`), http.Header{"Mcp-Param-A": c.header})
 		require.Equal(t, c.ok, err == nil, "%+v: %v", c, err)

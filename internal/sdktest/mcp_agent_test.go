@@ -98,7 +98,7 @@ func TestE2EAgents(t *testing.T) {
 	})
 	control.HandleFunc("GET /kill-and-restart", func(http.ResponseWriter, *http.Request) {
 		g.server.Kill()
-		assert.NoError(t, g.server.Start(t.Context()))
+		assert.NoError(t, g.server.Start(t.Context())) //nolint:contextcheck // the restart belongs to the test, not to this request
 	})
 	controller := httptest.NewServer(control)
 	t.Cleanup(controller.Close)
