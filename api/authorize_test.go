@@ -410,7 +410,7 @@ func requirements(op *openapi3.Operation) (out []string) {
 
 func TestAnOperationThatIsInNoRowCannotBeRegistered(t *testing.T) {
 	t.Parallel()
-	require.PanicsWithValue(t, "api: add a row to accessTable, and x-access to openapi.yaml, for forgottenOperation",
+	require.PanicsWithValue(t, "api: add a row to permissions, and x-access to openapi.yaml, for forgottenOperation",
 		func() { api.Guard("forgottenOperation") })
 }
 

@@ -143,9 +143,6 @@ func (s slack) state(t *testing.T) emulator.Snapshot {
 	return fetch[emulator.Snapshot](t, string(s)+"/_emulator/state?limit=10000", nil)
 }
 
-// otherTicket matches where a card names a ticket that is not its own.
-var otherTicket = regexp.MustCompile(`(Superseded by|replaces) tkt_\S+`)
-
 func shortID(id string) string { return id[:8] + "…" + id[len(id)-4:] }
 
 // messages returns the top-level messages of a channel that contain a text, oldest first.
@@ -153,7 +150,7 @@ func (s slack) messages(t *testing.T, channel, text string) (found []emulator.Me
 	t.Helper()
 	for _, c := range s.state(t).Channels {
 		for _, m := range c.Messages {
-			if c.Name == channel && m.ThreadTS == "" && strings.Contains(otherTicket.ReplaceAllString(m.Text, ""), text) {
+			if c.Name == channel && m.ThreadTS == "" && strings.Contains(m.Text, text) {
 				found = append(found, m)
 			}
 		}
@@ -163,7 +160,7 @@ func (s slack) messages(t *testing.T, channel, text string) (found []emulator.Me
 
 func (s slack) cards(t *testing.T, id string) []emulator.Message {
 	t.Helper()
-	return s.messages(t, "billing-approvals", shortID(id))
+	return s.messages(t, "billing-approvals", shortID(id)+" · fingerprint") // other cards may name the ticket too
 }
 
 // card waits until the nth card of a ticket contains all the texts.
