@@ -3,11 +3,13 @@ package setup
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"embed"
 	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -31,6 +33,7 @@ const (
 	keysDir         = "keys"
 	callerKeyFile   = keysDir + "/caller.key"
 	approverKeyFile = keysDir + "/approver.key"
+	operatorKeyFile = keysDir + "/operator.key"
 )
 
 //go:embed *.tmpl
@@ -56,20 +59,30 @@ func (in *installation) checkDir(context.Context) (err error) {
 	return nil
 }
 
+// MetricsListen returns the address for /metrics: 10000 ports above the service's, such as 18080 for 8080. Installations
+// on one machine then differ in both, and the port is neither Prometheus's own nor one for outgoing connections.
+func (in *installation) MetricsListen() string {
+	_, text, _ := net.SplitHostPort(in.Listen)
+	port, _ := strconv.Atoi(text) // loading the configuration reports a bad address
+	return "127.0.0.1:" + strconv.Itoa(10000+port%20000)
+}
+
 // render generates the keys, and returns the content of each file by name.
 func (in *installation) render() (map[string]string, error) {
 	keyset, keysetErr := envelope.NewKeyset()
-	event, _, eventErr := audit.NewKey("countersign/events")
-	checkpoint, public, checkpointErr := audit.NewKey("countersign")
+	logName := "countersign/" + strings.ToLower(rand.Text()[:12]) // auditors and witnesses tell logs apart by name
+	event, _, eventErr := audit.NewKey(logName + "/events")
+	checkpoint, public, checkpointErr := audit.NewKey(logName)
 	caller, callerHash, callerErr := policy.NewKey()
 	approver, approverHash, approverErr := policy.NewPersonKey()
-	if err := errors.Join(keysetErr, eventErr, checkpointErr, callerErr, approverErr); err != nil {
+	operator, operatorHash, operatorErr := policy.NewPersonKey()
+	if err := errors.Join(keysetErr, eventErr, checkpointErr, callerErr, approverErr, operatorErr); err != nil {
 		return nil, fmt.Errorf("generate the keys: %w", err)
 	}
-	in.CallerHash, in.ApproverHash = callerHash, approverHash
+	in.CallerHash, in.ApproverHash, in.OperatorHash = callerHash, approverHash, operatorHash
 	files := map[string]string{
 		"keys/keyset.json": keyset + "\n", "keys/event.key": event + "\n", "keys/checkpoint.key": checkpoint + "\n",
-		"keys/checkpoint.pub": public + "\n", callerKeyFile: caller + "\n",
+		"keys/checkpoint.pub": public + "\n", callerKeyFile: caller + "\n", operatorKeyFile: operator + "\n",
 		envfile.Name: "# Secrets for " + ConfigFile + ". Countersign, systemd and shells can read this file.\n",
 		".gitignore": "/" + envfile.Name + "\n/keys/\n/data/\n",
 	}

@@ -44,10 +44,11 @@ type installation struct {
 	Rules    []openapirule.Rule
 	Starter  preset.Starter
 	Database *database // nil for the embedded Postgres
-	// CallerHash and ApproverHash are the hashes of the generated keys.
-	CallerHash, ApproverHash string
-	env                      map[string]string // the variables for the env file
-	questions                *prompter         // nil if init asks nothing
+	// CallerHash, ApproverHash and OperatorHash are the hashes of the generated keys.
+	CallerHash, ApproverHash, OperatorHash string
+
+	env       map[string]string // the variables for the env file
+	questions *prompter         // nil if init asks nothing
 }
 
 // Run writes the directory, runs doctor and prints the first call. If it fails before doctor, only the manifest stays.
