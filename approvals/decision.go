@@ -187,7 +187,7 @@ func (c *change) approve(reason string) { c.approveWith(reason, nil) }
 func (c *change) approveWith(reason string, grant *Grant) {
 	by := later(c.now, c.ticket.NotBefore).Add(c.ticket.Plan.ExecuteWithin)
 	c.record(EventApproved, Approved, Data{ExecuteBy: &by, Reason: reason, Grant: grant})
-	if !c.ticket.scheduled() {
+	if !c.ticket.scheduled() && c.ticket.Plan.Run == nil { // its caller starts a run
 		c.enqueue(Execute{TicketID: c.ticket.ID})
 	}
 	c.resetTimer()

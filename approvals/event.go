@@ -166,12 +166,14 @@ type Data struct {
 	Refusal *Refusal `json:"refusal,omitempty"`
 	// ticket.callback_*; ticket.redelivery_requested: the attempt that was asked for
 	Delivery *DeliveryAttempt `json:"delivery,omitempty"`
-	// ticket.approved: the grant that this approval creates, or that it comes from
+	// ticket.approved: the grant that this approval creates, or that it comes from; ticket.executing: a run's grant
 	Grant *Grant `json:"grant,omitempty"`
 	// ticket.grant_used
 	GrantUse *GrantUse `json:"grant_use,omitempty"`
 	// ticket.grant_ended
 	GrantEnd *GrantEnd `json:"grant_end,omitempty"`
+	// the outcomes of a run: the exit status that the caller reported
+	ExitStatus *int `json:"exit_status,omitempty"`
 	// ticket.previewed: the [Preview.Digest]. It does not reveal whether the preview succeeded.
 	PreviewDigest string `json:"preview_hmac,omitempty"`
 	// free text where a person or rule gave one

@@ -76,7 +76,7 @@ func (t Ticket) Claim(worker string, dir Directory, today Plan, now time.Time) (
 // claimable reports whether the ticket is unclaimed, and is either approved or may be sent again to an idempotent
 // upstream.
 func (t Ticket) claimable() bool {
-	if t.Worker != "" {
+	if t.Worker != "" || t.Plan.Run != nil {
 		return false
 	}
 	return t.State == Approved || (t.State == Executing && t.Plan.Idempotent)
@@ -274,6 +274,9 @@ func (t Ticket) Abandon(epoch int64, now time.Time) (Transition, error) {
 		return Transition{}, refuse(CodeConflict, "that claim is no longer current")
 	}
 	c := t.change(Actor{Kind: ActorTimer, Name: "sweeper", Via: "job"}, now)
+	if t.started() {
+		return c.loseRun(), nil
+	}
 	if t.State == Approved || t.mayTryAgain(c.now) {
 		c.record(EventClaimReleased, t.State, Data{Epoch: epoch, Worker: t.Worker, Reason: "its worker is gone"})
 		c.enqueue(Execute{TicketID: t.ID})

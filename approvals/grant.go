@@ -27,6 +27,8 @@ type Grant struct {
 	Used int `json:"used,omitempty"`
 	// Ended is nil until its end is recorded. See [Grant.State] for whether it can be used.
 	Ended *GrantEnd `json:"ended,omitempty"`
+	// Run is set if the grant is that of a run. It then covers only calls that are made with the run's key.
+	Run *GrantRun `json:"run,omitempty"`
 }
 
 // GrantState says whether a grant can be used, or why not.
@@ -49,6 +51,8 @@ type GrantEnd struct {
 	By string `json:"by,omitempty"`
 	// Reason is the text given with a revocation, or why the grant is invalid.
 	Reason string `json:"reason,omitempty"`
+	// Run is set if a run ended in a way that State cannot tell.
+	Run RunEnd `json:"run,omitempty"`
 }
 
 // String describes the end, such as "revoked by ana".
@@ -147,8 +151,21 @@ func (t Ticket) newGrant(dir Directory, now time.Time) *Grant {
 	if t.Plan.Grants == nil || t.Grant != nil || slices.ContainsFunc(t.Decisions, func(d Decision) bool { return d.Grant == nil }) {
 		return nil
 	}
-	offer := *t.Plan.Grants
-	g := &Grant{ID: t.ID, Same: offer.Same, Scope: offer.Scope, Tiers: t.Tiers, Distinct: t.Plan.Distinct}
+	g, offer := t.quorum(dir), *t.Plan.Grants
+	if g == nil {
+		return nil
+	}
+	for _, d := range g.Approvals {
+		offer.lower(*d.Grant)
+	}
+	g.Same, g.Scope = offer.Same, offer.Scope
+	g.Terms, g.ExpiresAt = GrantTerms{Duration: offer.MaxDuration, Calls: offer.MaxCalls}, dbTime(now.Add(offer.MaxDuration))
+	return g
+}
+
+// quorum returns a grant with the approvals that meet the ticket's stages, or nil if a stage is not met.
+func (t Ticket) quorum(dir Directory) *Grant {
+	g := &Grant{ID: t.ID, Tiers: t.Tiers, Distinct: t.Plan.Distinct}
 	for i, s := range t.Plan.Stages {
 		tally := t.Tally(i, dir)
 		if !tally.passes() {
@@ -157,14 +174,12 @@ func (t Ticket) newGrant(dir Directory, now time.Time) *Grant {
 		for _, d := range t.Decisions {
 			if d.Stage == i && slices.ContainsFunc(tally.Sets, func(set SetTally) bool { return slices.Contains(set.By, d.Person) }) {
 				g.Approvals = append(g.Approvals, d)
-				offer.lower(*d.Grant)
 			}
 		}
 		g.Stages = append(g.Stages, Stage{
 			Name: s.Name, Need: s.Need, Denials: s.Denials, Escalate: s.Escalate, Comment: s.Comment, Assurance: s.Assurance, Round: s.Round,
 		})
 	}
-	g.Terms, g.ExpiresAt = GrantTerms{Duration: offer.MaxDuration, Calls: offer.MaxCalls}, dbTime(now.Add(offer.MaxDuration))
 	return g
 }
 
@@ -184,7 +199,10 @@ func (g Grant) fails(t Ticket, dir Directory, today Plan) string {
 	if more := approved.demandsMore(today, dir); more != "" {
 		return more
 	}
-	if today.Rule != t.Plan.Rule || today.Grants == nil || !today.Grants.allows(g.Terms) || !slices.Equal(today.Grants.Same, g.Same) {
+	switch {
+	case g.Run != nil && (today.Rule != t.Plan.Rule || today.runDigest() != g.Scope):
+		return "its limits, rules or upstreams have changed"
+	case g.Run == nil && (today.Rule != t.Plan.Rule || today.Grants == nil || !today.Grants.allows(g.Terms) || !slices.Equal(today.Grants.Same, g.Same)):
 		return "the policy has changed and no longer offers it"
 	}
 	return ""
@@ -193,7 +211,7 @@ func (g Grant) fails(t Ticket, dir Directory, today Plan) string {
 // grantFails says why t's grant no longer covers t's own call under today's plan and people. It returns "" if it does.
 func (t Ticket) grantFails(dir Directory, today Plan) string {
 	why := t.Grant.fails(t, dir, today)
-	if why == "" && today.Grants != t.Plan.Grants && !t.sameScope(today) { // the frozen offer has no values to compare
+	if why == "" && t.Grant.Run == nil && today.Grants != t.Plan.Grants && !t.sameScope(today) { // the frozen offer has no values to compare
 		return "the policy has changed which calls it would cover"
 	}
 	return why

@@ -8,7 +8,7 @@ import "time"
 // another is never covered.
 func (t Ticket) GrantCovers(a Accepted, now time.Time) bool {
 	s, plan := a.submission, a.plan
-	if !t.OwnsGrant() || t.Grant.State(now) != GrantActive || a.offer == nil || t.Call.Key.IsZero() {
+	if !t.OwnsGrant() || t.Grant.Run != nil || t.Grant.State(now) != GrantActive || a.offer == nil || t.Call.Key.IsZero() {
 		return false
 	}
 	if s.Caller != t.Caller || plan.Rule != t.Plan.Rule || s.Call.Upstream != t.Call.Upstream || plan.UpstreamDigest != t.Plan.UpstreamDigest ||
@@ -39,6 +39,8 @@ func (t Ticket) GrantOver(dir Directory, today Plan, now time.Time) *GrantEnd {
 	switch {
 	case !t.OwnsGrant() || t.Grant.Ended != nil:
 		return nil
+	case t.runOver(now) != nil:
+		return t.runOver(now)
 	case !now.Before(t.Grant.ExpiresAt):
 		return &GrantEnd{State: GrantExpired}
 	case !t.ShreddedAt.IsZero():
@@ -71,15 +73,20 @@ func (t Ticket) EndGrant(actor Actor, end GrantEnd, dir Directory, now time.Time
 	c := t.change(actor, now)
 	c.record(EventGrantEnded, t.State, Data{GrantEnd: &end})
 	if t.OwnsGrant() {
-		c.notify()
+		if t.Grant.Run == nil { // a run is announced when its ticket ends
+			c.notify()
+		}
 		c.updateCard()
 	} else if t.State == Approved {
-		return c.done().Then(c.ticket.reopen(actor, 0, grantGone(end), dir, now)), nil
+		return c.done().Then(c.ticket.reopen(actor, 0, t.grantGone(end), dir, now)), nil
 	}
 	return c.done(), nil
 }
 
-func grantGone(end GrantEnd) string {
+func (t Ticket) grantGone(end GrantEnd) string {
+	if t.Grant.Run != nil {
+		return cleanDetail("its run has ended (" + end.ofRun() + ")")
+	}
 	return cleanDetail("its standing approval no longer applies (" + end.String() + ")")
 }
 
@@ -96,9 +103,9 @@ func (t Ticket) recheckGrant(actor Actor, dir Directory, today Plan, now time.Ti
 	case end == nil:
 		return Transition{}, nil
 	case t.State != Approved:
-		return t.giveUp(actor, "approval_withdrawn", "an attempt got no response, and "+grantGone(*end), now), refuse(CodeConflict, "%s", grantGone(*end))
+		return t.giveUp(actor, "approval_withdrawn", "an attempt got no response, and "+t.grantGone(*end), now), refuse(CodeConflict, "%s", t.grantGone(*end))
 	case today.Action == ActionDeny || today.OnStale == StaleEnd && t.Plan.OnStale != StaleEnd:
-		return t.failUnsent(actor, string(CodeStalePolicy), grantGone(*end)+"; nothing was sent", now), refuse(CodeStalePolicy, "%s", grantGone(*end))
+		return t.failUnsent(actor, string(CodeStalePolicy), t.grantGone(*end)+"; nothing was sent", now), refuse(CodeStalePolicy, "%s", t.grantGone(*end))
 	}
-	return t.reopen(actor, 0, grantGone(*end), dir, now), refuse(CodeConflict, "%s", grantGone(*end))
+	return t.reopen(actor, 0, t.grantGone(*end), dir, now), refuse(CodeConflict, "%s", t.grantGone(*end))
 }

@@ -82,6 +82,10 @@ type Plan struct {
 	OverBudget *Budget `json:"over_budget,omitempty"`
 	// OnRepeat means that the approved call is sent only while a request waits for it. Otherwise the ticket expires.
 	OnRepeat bool `json:"on_repeat,omitempty"`
+	// Run is set if the ticket approves a whole command instead of a call.
+	Run *RunScope `json:"run,omitempty"`
+	// InRun is set if the call was submitted with a run's key, under a rule that the run covers.
+	InRun *RunRef `json:"in_run,omitempty"`
 }
 
 // StatusRange is a range of HTTP statuses, ends included.

@@ -163,7 +163,11 @@ func (a Accepted) Open(now time.Time) Transition {
 	c.record(EventCreated, Pending, Data{Created: s.created(plan, expires)})
 	if a.grant != nil {
 		c.actor = Actor{Kind: ActorPolicy, Name: plan.Rule}
-		c.approveWith("covered by the standing approval "+a.grant.ID, a.grant)
+		reason := "covered by the standing approval "
+		if a.grant.Run != nil {
+			reason = "covered by the run "
+		}
+		c.approveWith(reason+a.grant.ID, a.grant)
 		return c.done()
 	}
 	c.begin(plan)

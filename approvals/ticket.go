@@ -215,8 +215,10 @@ func (t Ticket) apply(e Event) Ticket {
 		t.Worker = ""
 	case EventExecuting:
 		t.ExecutionStartedAt = e.At
+		t = t.applyRun(e)
 	case EventSucceeded, EventFailed, EventOutcomeUnknown, EventResolved:
 		t.Worker, t.Result, t.Problem = "", e.Data.Result, e.Data.Problem
+		t = t.applyRun(e)
 	case EventDenied, EventExpired, EventCancelled:
 		t.Worker, t.Problem, t.Question, t.Stalled = "", e.Data.Problem, nil, nil
 		t.SupersededBy = e.Data.SupersededBy

@@ -86,6 +86,9 @@ type Ticket struct {
 	// if an approval may cover similar calls.
 	Grant      *Grant      `json:"grant"`
 	GrantOffer *GrantOffer `json:"grant_offer"`
+	// Run is set if the ticket approves a whole command, and InRun if such a run covers this call.
+	Run   *Run   `json:"run"`
+	InRun *InRun `json:"in_run"`
 
 	// Raw is the JSON as received.
 	Raw json.RawMessage `json:"-"`
@@ -198,6 +201,9 @@ type Header struct {
 
 // Target is the call in one line: method, upstream and path.
 func (t Ticket) Target() string {
+	if t.Run != nil {
+		return "run " + t.Run.Name
+	}
 	out := t.Method + " " + t.Upstream + " " + t.Path
 	if t.RawQuery != "" {
 		out += "?" + t.RawQuery
