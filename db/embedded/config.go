@@ -41,6 +41,7 @@ type Config struct {
 	// Getenv reads DATABASE_URL, EMBEDDED_PG_BIN, PATH, HOME, XDG_DATA_HOME, XDG_CACHE_HOME and TZ. Nil means os.Getenv.
 	Getenv func(string) string
 
+	holder     string // what the lock file says before the process id
 	root       string // prefix of the system directories searched; a test's own tree
 	repository string // where binaries are downloaded from; empty means the library's default
 	download   string // version to download; empty means the library's for the wanted major

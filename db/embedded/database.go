@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"regexp"
-	"time"
+	"strings"
+	"sync"
 
 	"countersign/internal/sleep"
 )
@@ -64,7 +66,7 @@ func (c Config) start(ctx context.Context, base string) (*Database, error) {
 	if err != nil {
 		return nil, fmt.Errorf("resolve database directory: %w", err)
 	}
-	lock, err := lockBase(ctx, base)
+	lock, err := c.lockBase(ctx, base)
 	if err != nil {
 		return nil, err
 	}
@@ -161,15 +163,23 @@ func (d *Database) Done() <-chan struct{} {
 	return d.child.wait()
 }
 
+// lockTries is how often lockBase tries to take the lock from a service.
+const lockTries = 10
+
 // lockBase takes the directory for this process; the operating system gives it back however the process ends.
 //
 // It tries for a moment: a process that another part of the holder is just starting has a
-// copy of the lock until it becomes that program, and so outlives the holder by as much.
-func lockBase(ctx context.Context, base string) (*os.File, error) {
+// copy of the lock until it becomes that program, and so outlives the holder by as much. It waits for a command.
+func (c Config) lockBase(ctx context.Context, base string) (*os.File, error) {
 	path := filepath.Join(base, "lock")
 	lock, err := lockFile(path)
-	for try := 0; errors.Is(err, errLocked) && try < 10 && ctx.Err() == nil; try++ {
-		sleep.For(ctx, 50*time.Millisecond)
+	var logOnce sync.Once
+	for try := 0; errors.Is(err, errLocked) && try < lockTries && ctx.Err() == nil; try++ {
+		if other := holder(path); strings.HasPrefix(other, commandHolder) {
+			logOnce.Do(func() { c.Logger.WarnContext(ctx, "waiting for the embedded database", slog.String("holder", other)) })
+			try = 0
+		}
+		sleep.For(ctx, lockPause)
 		lock, err = lockFile(path)
 	}
 	if errors.Is(err, errLocked) {
@@ -180,7 +190,7 @@ func lockBase(ctx context.Context, base string) (*os.File, error) {
 		return nil, fmt.Errorf("lock database directory: %w", err)
 	}
 	if err := lock.Truncate(0); err == nil {
-		_, _ = fmt.Fprintf(lock, "process %d", os.Getpid()) // only for the error message of a second process
+		_, _ = fmt.Fprintf(lock, "%sprocess %d", c.holder, os.Getpid()) // for a second process
 	}
 	return lock, nil
 }

@@ -36,8 +36,7 @@ type auditCmd struct {
 }
 
 type auditExportCmd struct {
-	policyFlags
-	Database   string `name:"database-url" aliases:"database" help:"Postgres to export from (or $DATABASE_URL, or database.url in the configuration)." placeholder:"URL"`
+	databaseFlags
 	Out        string `help:"Tar file to write, - for standard output, or a directory if it ends in /." required:"" placeholder:"FILE"`
 	From       string `help:"Start of the range: a time, a date, or an age (12h, 7d)." placeholder:"TIME"`
 	To         string `help:"End of the range (exclusive), in the same formats." placeholder:"TIME"`
@@ -76,6 +75,7 @@ func (c auditExportCmd) Run(env environment) error {
 	if err != nil {
 		return err
 	}
+	defer from.close()
 	pool, role, err := openForExport(env, from.url)
 	if err != nil {
 		return err
@@ -156,42 +156,34 @@ func (c auditExportCmd) selection(now time.Time) (s db.Selection, err error) {
 
 // exportSource holds the database and the keys for an export.
 type exportSource struct {
-	url     string
+	*installation
 	readURL string        // optional standby to read from
 	signer  *audit.Signer // records the export; nil if it is not recorded
 	box     *envelope.Box // decrypts stored calls to check their digests; nil skips the check
 }
 
 func (c auditExportCmd) source(env environment) (out exportSource, err error) {
-	out.url = cmp.Or(c.Database, env.getenv("DATABASE_URL"))
+	if out.installation, err = c.openOptional(env); err != nil {
+		return out, err
+	}
 	if c.Database == "" {
 		out.readURL = env.getenv("READ_DATABASE_URL")
 	}
-	if path := cmp.Or(c.Config, env.getenv("COUNTERSIGN_CONFIG")); path != "" {
-		from := service.ConfigSource{Path: path, Getenv: env.getenv}
-		config, err := from.Load()
-		if err != nil {
-			return out, err
-		}
-		out.url = cmp.Or(c.Database, config.Database.URL.Reveal(), out.url)
-		if c.Database == "" {
-			out.readURL = cmp.Or(config.Database.ReadURL.Reveal(), out.readURL)
-		}
-		if out.box, err = service.LoadKeyset(env.ctx, config, ""); err != nil {
-			return out, err
-		}
-		if !c.Unrecorded {
-			keys, err := service.LoadAuditKeys(env.ctx, config, "")
-			if err != nil {
-				return out, err
-			}
-			out.signer = keys.Event
-		}
+	if out.config == nil {
+		return out, nil
 	}
-	if out.url == "" {
-		return out, usageError{errors.New("give --database-url URL, or set DATABASE_URL")}
+	if c.Database == "" {
+		out.readURL = cmp.Or(out.config.Database.ReadURL.Reveal(), out.readURL)
 	}
-	return out, nil
+	if out.box, err = out.keyset(env); err == nil && !c.Unrecorded {
+		var keys service.AuditKeys
+		keys, err = out.keys(env)
+		out.signer = keys.Event
+	}
+	if err != nil {
+		out.close()
+	}
+	return out, err
 }
 
 // operator returns the local user who runs the command, as an audit log actor.

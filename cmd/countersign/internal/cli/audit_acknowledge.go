@@ -10,11 +10,10 @@ import (
 
 type auditAcknowledgeCmd struct {
 	logFlags
-	policyFlags
-	Database string `name:"database-url" aliases:"database" help:"Postgres that holds the log (or $DATABASE_URL, or database.url in the configuration)." placeholder:"URL"`
-	Reason   string `help:"What you found out about the event. It is signed and shown to auditors." required:"" placeholder:"TEXT"`
-	Stream   string `arg:"" help:"The ticket or service stream that contains the event."`
-	Event    int64  `arg:"" help:"The event's sequence number."`
+	databaseFlags
+	Reason string `help:"What you found out about the event. It is signed and shown to auditors." required:"" placeholder:"TEXT"`
+	Stream string `arg:"" help:"The ticket or service stream that contains the event."`
+	Event  int64  `arg:"" help:"The event's sequence number."`
 }
 
 // Help is shown below the flags.
@@ -36,11 +35,16 @@ func (c auditAcknowledgeCmd) Run(env environment) error {
 	if err != nil {
 		return err
 	}
-	url, _, keys, err := loadAuditSetup(env, c.Config, c.Database)
+	in, err := c.open(env)
 	if err != nil {
 		return err
 	}
-	entries, err := db.Open(env.ctx, db.PoolConfig{URL: url, Role: db.IntegratorRole, MaxConns: 1, Logger: log})
+	defer in.close()
+	keys, err := in.keys(env)
+	if err != nil {
+		return err
+	}
+	entries, err := db.Open(env.ctx, db.PoolConfig{URL: in.url, Role: db.IntegratorRole, MaxConns: 1, Logger: log})
 	if err != nil {
 		return err
 	}
@@ -53,7 +57,7 @@ func (c auditAcknowledgeCmd) Run(env environment) error {
 	if err != nil {
 		return err
 	}
-	pool, err := db.Open(env.ctx, db.PoolConfig{URL: url, MaxConns: 1, Logger: log})
+	pool, err := db.Open(env.ctx, db.PoolConfig{URL: in.url, MaxConns: 1, Logger: log})
 	if err != nil {
 		return err
 	}

@@ -1,28 +1,24 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"log/slog"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"countersign/audit"
-	"countersign/cmd/countersign/internal/service"
 	"countersign/cmd/countersign/internal/term"
 	"countersign/db"
 )
 
 type auditRetainCmd struct {
-	policyFlags
-	Database string `name:"database-url" aliases:"database" help:"Postgres to delete from (or $DATABASE_URL, or database.url in the configuration)." placeholder:"URL"`
-	Before   string `help:"First day of the first month to keep, in UTC." required:"" placeholder:"2025-01-01"`
-	DryRun   bool   `help:"Only report what would be deleted."`
-	JSON     bool   `help:"Print one JSON object."`
+	databaseFlags
+	Before string `help:"First day of the first month to keep, in UTC." required:"" placeholder:"2025-01-01"`
+	DryRun bool   `help:"Only report what would be deleted."`
+	JSON   bool   `help:"Print one JSON object."`
 }
 
 // Help is shown below the flags.
@@ -50,28 +46,19 @@ func (c auditRetainCmd) Run(env environment) error {
 	if err != nil {
 		return usageError{errors.New("--before takes a day such as 2025-01-01")}
 	}
-	path := cmp.Or(c.Config, env.getenv("COUNTERSIGN_CONFIG"))
-	if path == "" {
-		return usageError{errors.New("give --config FILE, or set COUNTERSIGN_CONFIG: the deletion is signed with audit.event_key")}
-	}
-	from := service.ConfigSource{Path: path, Getenv: env.getenv}
-	config, err := from.Load()
+	in, err := c.open(env)
 	if err != nil {
 		return err
 	}
-	keys, err := service.LoadAuditKeys(env.ctx, config, "")
+	defer in.close()
+	keys, err := in.keys(env)
 	if err != nil {
 		return err
 	}
-	url := cmp.Or(c.Database, config.Database.URL.Reveal(), env.getenv("DATABASE_URL"))
-	if url == "" {
-		return usageError{errors.New("give --database-url URL, or set DATABASE_URL")}
-	}
-	pool, err := db.Open(env.ctx, db.PoolConfig{URL: url, MaxConns: 2, Logger: slog.New(slog.DiscardHandler)})
+	pool, err := in.pool(env)
 	if err != nil {
 		return err
 	}
-	defer pool.Close()
 	if c.DryRun {
 		progress := c.showScan(env)
 		what, due, err := db.WouldRetain(env.ctx, pool, keys.Event, month)

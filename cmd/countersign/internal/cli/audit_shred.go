@@ -1,29 +1,24 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"log/slog"
 	"time"
 
 	"countersign/approvals"
-	"countersign/cmd/countersign/internal/service"
 	"countersign/cmd/countersign/internal/term"
 	"countersign/db"
-	"countersign/jobs"
 )
 
 type auditShredCmd struct {
-	policyFlags
-	Database string `name:"database-url" aliases:"database" help:"Postgres (or $DATABASE_URL, or database.url in the configuration)." placeholder:"URL"`
-	Ticket   string `arg:"" optional:"" help:"Ticket whose data is destroyed."`
-	Before   string `help:"Instead of one ticket, all tickets created before this: a time, a date, or an age (365d)." placeholder:"TIME"`
-	Reason   string `help:"The reason. It stays in the audit log, so do not repeat the data in it." required:"" placeholder:"TEXT"`
-	DryRun   bool   `help:"Only report what would be destroyed."`
-	JSON     bool   `help:"Print one JSON object."`
+	databaseFlags
+	Ticket string `arg:"" optional:"" help:"Ticket whose data is destroyed."`
+	Before string `help:"Instead of one ticket, all tickets created before this: a time, a date, or an age (365d)." placeholder:"TIME"`
+	Reason string `help:"The reason. It stays in the audit log, so do not repeat the data in it." required:"" placeholder:"TEXT"`
+	DryRun bool   `help:"Only report what would be destroyed."`
+	JSON   bool   `help:"Print one JSON object."`
 }
 
 // Help is shown below the flags.
@@ -52,11 +47,15 @@ func (c auditShredCmd) Run(env environment) error {
 	if err != nil {
 		return usageError{err}
 	}
-	store, end, err := c.store(env)
+	in, err := c.open(env)
 	if err != nil {
 		return err
 	}
-	defer end()
+	defer in.close()
+	store, err := in.store(env)
+	if err != nil {
+		return err
+	}
 	if c.Ticket != "" {
 		return c.one(env, store)
 	}
@@ -91,53 +90,6 @@ func (c auditShredCmd) selection(now time.Time) (before time.Time, err error) {
 		err = errors.New("--before is in the future")
 	}
 	return before, err
-}
-
-// store opens a store without workers. The running service works the jobs that it enqueues.
-func (c auditShredCmd) store(env environment) (_ *db.Store, end func(), err error) {
-	path := cmp.Or(c.Config, env.getenv("COUNTERSIGN_CONFIG"))
-	if path == "" {
-		return nil, nil, usageError{errors.New("give --config FILE, or set COUNTERSIGN_CONFIG: shredding needs the encryption and audit keys")}
-	}
-	from := service.ConfigSource{Path: path, Getenv: env.getenv}
-	config, err := from.Load()
-	if err != nil {
-		return nil, nil, err
-	}
-	url := cmp.Or(c.Database, config.Database.URL.Reveal(), env.getenv("DATABASE_URL"))
-	if url == "" {
-		return nil, nil, usageError{errors.New("give --database-url URL, or set DATABASE_URL")}
-	}
-	keys, err := service.LoadAuditKeys(env.ctx, config, "")
-	if err != nil {
-		return nil, nil, err
-	}
-	box, err := service.LoadKeyset(env.ctx, config, "")
-	if err != nil {
-		return nil, nil, err
-	}
-	outbox, err := jobs.NewOutbox()
-	if err != nil {
-		return nil, nil, err
-	}
-	quiet := slog.New(slog.DiscardHandler)
-	pool, err := db.Open(env.ctx, db.PoolConfig{URL: url, MaxConns: 2, Logger: quiet})
-	if err != nil {
-		return nil, nil, err
-	}
-	store, err := db.New(db.Config{
-		Pool: pool, Outbox: outbox, Box: box, Signer: keys.Event, EventKeys: keys.EventKeys, PublicURL: config.Server.PublicURL, Logger: quiet,
-	})
-	if err != nil {
-		pool.Close()
-		return nil, nil, err
-	}
-	end = func() { store.Close(); pool.Close() }
-	if err := errors.Join(store.Ready(env.ctx), store.CheckKeys(env.ctx)); err != nil {
-		end()
-		return nil, nil, err
-	}
-	return store, end, nil
 }
 
 func (c auditShredCmd) shred(t approvals.Ticket, now time.Time) (approvals.Transition, error) {

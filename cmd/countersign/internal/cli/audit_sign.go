@@ -98,11 +98,10 @@ func privateKey(path, text, flag string) (*audit.Signer, error) {
 
 type auditContinueCmd struct {
 	logFlags
-	policyFlags
-	Database string `name:"database-url" aliases:"database" help:"Postgres that holds the log (or $DATABASE_URL, or database.url in the configuration)." placeholder:"URL"`
-	Key      string `help:"File that holds the private key for checkpoints, if the configuration has none." placeholder:"FILE"`
-	File     string `help:"File that checkpoints are published in, instead of audit.publish.file." placeholder:"FILE"`
-	Reason   string `help:"What happened, such as a restored backup. It is signed and shown to auditors." required:"" placeholder:"TEXT"`
+	databaseFlags
+	Key    string `help:"File that holds the private key for checkpoints, if the configuration has none." placeholder:"FILE"`
+	File   string `help:"File that checkpoints are published in, instead of audit.publish.file." placeholder:"FILE"`
+	Reason string `help:"What happened, such as a restored backup. It is signed and shown to auditors." required:"" placeholder:"TEXT"`
 }
 
 // Help is shown below the flags.
@@ -124,7 +123,13 @@ func (c auditContinueCmd) Run(env environment) error {
 	if err != nil {
 		return err
 	}
-	url, keys, err := c.source(env)
+	in, err := c.open(env)
+	if err != nil {
+		return err
+	}
+	defer in.close()
+	url := in.url
+	keys, err := c.keys(env, in)
 	if err != nil {
 		return err
 	}
@@ -182,41 +187,18 @@ func printDoubted(env environment, n int) error {
 	return err
 }
 
-// source returns the database URL and the keys, including the checkpoint key.
-func (c auditContinueCmd) source(env environment) (url string, keys service.AuditKeys, err error) {
-	url, config, keys, err := loadAuditSetup(env, c.Config, c.Database)
+// keys returns the audit keys, including the checkpoint key.
+func (c auditContinueCmd) keys(env environment, in *installation) (service.AuditKeys, error) {
+	keys, err := in.keys(env)
 	if err != nil {
-		return "", keys, err
+		return keys, err
 	}
 	keys.File = cmp.Or(c.File, keys.File)
 	if keys.Checkpoint == nil {
 		if keys.Checkpoint, err = privateKey(c.Key, env.getenv("COUNTERSIGN_CHECKPOINT_KEY"), "--key"); err != nil {
-			return "", keys, err
+			return keys, err
 		}
-		err = keys.LoadPublicKeys(config.Audit)
+		err = keys.LoadPublicKeys(in.config.Audit)
 	}
-	return url, keys, err
-}
-
-// loadAuditSetup loads a configuration and returns its database URL and audit keys.
-func loadAuditSetup(env environment, path, database string) (url string, config *policy.Config, keys service.AuditKeys, err error) {
-	if path = cmp.Or(path, env.getenv("COUNTERSIGN_CONFIG")); path == "" {
-		return "", nil, keys, usageError{errors.New("give --config FILE, or set COUNTERSIGN_CONFIG")}
-	}
-	from := service.ConfigSource{Path: path, Getenv: env.getenv}
-	if config, err = from.Load(); err != nil {
-		return "", nil, keys, err
-	}
-	url = cmp.Or(database, config.Database.URL.Reveal(), env.getenv("DATABASE_URL"))
-	if url == "" {
-		return "", nil, keys, usageError{errors.New("give --database-url URL, or set DATABASE_URL")}
-	}
-	dir := ""
-	if config.Database.URL.IsZero() && env.getenv("DATABASE_URL") == "" { // the embedded database keeps its keys in its directory
-		if dir, err = service.EmbeddedDir(config.Server.DataDir, env.getenv); err != nil {
-			return "", nil, keys, err
-		}
-	}
-	keys, err = service.LoadAuditKeys(env.ctx, config, dir)
-	return url, config, keys, err
+	return keys, err
 }

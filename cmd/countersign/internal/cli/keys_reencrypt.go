@@ -5,20 +5,17 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"log/slog"
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"countersign/cmd/countersign/internal/service"
 	"countersign/db"
 	"countersign/envelope"
 )
 
 type reencryptCmd struct {
-	policyFlags
-	Database string `name:"database-url" aliases:"database" help:"Postgres (or $DATABASE_URL, or database.url in the configuration)." placeholder:"URL"`
-	Look     bool   `help:"Only report the progress."`
-	JSON     bool   `help:"Print one JSON line."`
+	databaseFlags
+	Look bool `help:"Only report the progress."`
+	JSON bool `help:"Print one JSON line."`
 }
 
 // Help is shown below the flags.
@@ -41,11 +38,19 @@ var errKeyInUse = errors.New("nothing was re-encrypted: a process used an older 
 
 // Run re-encrypts all ticket keys, then reports what still needs an older key.
 func (c reencryptCmd) Run(env environment) error {
-	pool, box, err := c.open(env)
+	in, err := c.open(env)
 	if err != nil {
 		return err
 	}
-	defer pool.Close()
+	defer in.close()
+	box, err := in.keyset(env)
+	if err != nil {
+		return err
+	}
+	pool, err := in.pool(env)
+	if err != nil {
+		return err
+	}
 	if c.Look {
 		if err := db.CheckKeys(env.ctx, pool, box); err != nil {
 			return err
@@ -68,28 +73,6 @@ func (c reencryptCmd) Run(env environment) error {
 		}
 	}
 	return c.report(env, pool, box)
-}
-
-func (c reencryptCmd) open(env environment) (*pgxpool.Pool, *envelope.Box, error) {
-	path := cmp.Or(c.Config, env.getenv("COUNTERSIGN_CONFIG"))
-	if path == "" {
-		return nil, nil, usageError{errors.New("give --config FILE, which names the keyset")}
-	}
-	from := service.ConfigSource{Path: path, Getenv: env.getenv}
-	config, err := from.Load()
-	if err != nil {
-		return nil, nil, err
-	}
-	url := cmp.Or(c.Database, config.Database.URL.Reveal(), env.getenv("DATABASE_URL"))
-	if url == "" {
-		return nil, nil, usageError{errors.New("give --database-url URL, or set DATABASE_URL")}
-	}
-	box, err := service.LoadKeyset(env.ctx, config, "")
-	if err != nil {
-		return nil, nil, err
-	}
-	pool, err := db.Open(env.ctx, db.PoolConfig{URL: url, MaxConns: 1, Logger: slog.New(slog.DiscardHandler)})
-	return pool, box, err
 }
 
 // oldKeyUsage counts what still needs a key other than the primary one.

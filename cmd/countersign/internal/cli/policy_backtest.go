@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"os"
 	"strconv"
 	"strings"
@@ -22,8 +21,8 @@ type policyBacktestCmd struct {
 	Since     string `help:"Start of the range: a time, a date, or an age (12h, 7d). Default: 30d." default:"30d" placeholder:"TIME"`
 	Until     string `help:"End of the range, in the same formats. Default: now." placeholder:"TIME"`
 	Config    string `help:"Configuration to compare with, a file or a directory. Default: the plan recorded for each call." placeholder:"CURRENT"`
-	Database  string `name:"database-url" aliases:"database" help:"Postgres with the recorded calls (or $DATABASE_URL)." placeholder:"URL"`
-	Keyset    string `help:"File with the database's keyset, to decrypt headers and bodies (or its text in $COUNTERSIGN_KEYSET)." placeholder:"FILE" type:"path"`
+	Database  string `name:"database-url" aliases:"database" help:"Postgres with the recorded calls. Default: the configured database, or $DATABASE_URL." placeholder:"URL"`
+	Keyset    string `help:"File with the database's keyset, to decrypt headers and bodies (or its text in $COUNTERSIGN_KEYSET). Default: the configured one." placeholder:"FILE" type:"path"`
 	Limit     int    `help:"Replay only the latest N calls; 0, the default, means all." placeholder:"N"`
 	JSON      bool   `help:"Print one JSON object."`
 	Candidate string `arg:"" name:"new.yaml" help:"Candidate configuration: a file or a directory."`
@@ -34,9 +33,10 @@ func (policyBacktestCmd) Help() string {
 	return `Evaluates every recorded call against the candidate, as of the time it was submitted. Reports which
 verdicts change, how many approvals each person would give, which calls could not be approved, and
 which rules match no call. People, groups and callers come from the candidate. The command reads
-one snapshot of the database, writes nothing, and does not read the configurations' secrets.
+one snapshot of the database, and writes nothing. With a database URL and a keyset, it needs no
+other secret.
 
-  countersign policy backtest --since 30d --keyset keyset.json candidate.yaml`
+  countersign policy backtest --since 30d candidate.yaml`
 }
 
 // errLimitReached stops the scan at --limit.
@@ -48,23 +48,23 @@ func (c policyBacktestCmd) Run(env environment) error {
 	if err != nil {
 		return usageError{err}
 	}
-	url := cmp.Or(c.Database, env.getenv("DATABASE_URL"))
-	if url == "" {
-		return usageError{errors.New("give --database-url URL, or set DATABASE_URL")}
-	}
 	test, err := c.backtest(env)
 	if err != nil {
 		return err
 	}
-	box, err := c.box(env)
+	in, err := c.installation(env)
 	if err != nil {
 		return err
 	}
-	pool, err := db.Open(env.ctx, db.PoolConfig{URL: url, MaxConns: 1, Logger: slog.New(slog.DiscardHandler)})
+	defer in.close()
+	box, err := c.box(env, in)
 	if err != nil {
 		return err
 	}
-	defer pool.Close()
+	pool, err := in.pool(env)
+	if err != nil {
+		return err
+	}
 	progress := newProgress(env.stderr, c.Limit)
 	err = db.RecordedCalls(env.ctx, pool, box, since, until, func(r db.RecordedCall) error {
 		test.Add(policy.Recorded(r))
@@ -80,14 +80,26 @@ func (c policyBacktestCmd) Run(env environment) error {
 	return c.print(env, test.Report(), since, until)
 }
 
-// box loads the keyset that decrypts the calls. It returns nil if none was given.
-func (c policyBacktestCmd) box(env environment) (*envelope.Box, error) {
+// installation finds the database. With a URL, the backtest does not need a configuration whose secrets can be read.
+func (c policyBacktestCmd) installation(env environment) (*installation, error) {
+	in, err := databaseFlags{policyFlags{c.Config}, c.Database}.openOptional(env)
+	if url := cmp.Or(c.Database, env.getenv("DATABASE_URL")); err != nil && url != "" {
+		return &installation{url: url}, nil
+	}
+	return in, err
+}
+
+// box loads the keyset that decrypts the calls. It returns nil if none was given or configured.
+func (c policyBacktestCmd) box(env environment, in *installation) (*envelope.Box, error) {
 	text := env.getenv("COUNTERSIGN_KEYSET")
 	if c.Keyset != "" {
 		var err error
 		if text, err = readSmall(env, c.Keyset); err != nil {
 			return nil, usageError{fmt.Errorf("read the keyset: %w", err)}
 		}
+	}
+	if text == "" && in.config != nil && (in.dir != "" || !in.config.Encryption.Keyset.IsZero()) {
+		return in.keyset(env)
 	}
 	if text == "" {
 		return nil, nil //nolint:nilnil // older calls are not encrypted

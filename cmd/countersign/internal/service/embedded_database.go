@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
+	"testing"
 
 	"countersign/db"
 	"countersign/db/embedded"
@@ -20,39 +22,97 @@ type Database struct {
 	Stop func() error
 }
 
-// OpenDatabase returns the configured database, or starts the embedded one if none is configured.
-func OpenDatabase(ctx context.Context, config *policy.Config, getenv func(string) string, log *slog.Logger) (Database, error) {
-	if url := cmp.Or(config.Database.URL.Reveal(), getenv("DATABASE_URL")); url != "" {
-		return Database{URL: url, Stop: func() error { return nil }}, nil
+// ErrNoDatabase means that no URL is configured, and that the embedded database does not exist.
+var ErrNoDatabase = errors.New("DATABASE_URL is not set, and there is no embedded database")
+
+// DatabaseURL returns the URL of the configured database, or "" for the embedded one.
+func DatabaseURL(config *policy.Config, getenv func(string) string) string {
+	return cmp.Or(config.Database.URL.Reveal(), getenv("DATABASE_URL"))
+}
+
+func external(url string) Database { return Database{URL: url, Stop: func() error { return nil }} }
+
+// FindDatabase returns the database for a command: url if it is set, else the configured one. It creates and migrates
+// nothing. The embedded database's URL is a superuser's, and its server is started if the service is not running.
+func FindDatabase(ctx context.Context, url string, config *policy.Config, getenv func(string) string) (Database, error) {
+	if configured := DatabaseURL(config, getenv); configured != "" {
+		return external(cmp.Or(url, configured)), nil
+	}
+	dir, err := EmbeddedDir(config.Server.DataDir, getenv)
+	if config.Server.DataDir == "" && testing.Testing() {
+		dir, err = "", ErrNoDatabase // a test must not find this machine's installation
+	}
+	if url != "" {
+		found := external(url)
+		if hasEmbedded(dir) { // url may lead to the embedded database, whose keys can be in dir
+			found.Dir = dir
+		}
+		return found, nil
+	}
+	if err != nil {
+		return Database{}, ConfigError{Err: ErrNoDatabase}
+	}
+	pg, err := embedded.Open(ctx, embedded.Config{Dir: dir, Logger: slog.New(slog.DiscardHandler), Getenv: getenv})
+	if errors.Is(err, embedded.ErrNoData) {
+		return Database{}, ConfigError{Err: fmt.Errorf("%w in %s", ErrNoDatabase, dir)}
+	}
+	if err != nil {
+		return Database{}, err
+	}
+	return Database{URL: pg.URL.Reveal(), Dir: dir, Stop: func() error { return pg.Stop(context.WithoutCancel(ctx)) }}, nil
+}
+
+// OpenDatabase returns the database for the service, and starts the embedded one if none is configured. It refuses an
+// empty database if the installation has had another.
+func (s *ConfigSource) OpenDatabase(ctx context.Context, config *policy.Config, log *slog.Logger) (Database, error) {
+	configPath, getenv := s.Path, s.Getenv
+	if url := DatabaseURL(config, getenv); url != "" {
+		return external(url), checkDataMoved(ctx, configPath, config, url)
 	}
 	log.WarnContext(ctx, "no DATABASE_URL: using the embedded Postgres, which stores data only on this machine's disk")
 	dir, err := EmbeddedDir(config.Server.DataDir, getenv)
 	if err != nil {
 		return Database{}, err
 	}
-	return StartEmbedded(ctx, getenv, dir, false, log, nil)
+	lost := checkNeverStarted(configPath, config, dir)
+	if found, err := embedded.HasData(dir); err != nil || !found && lost != nil {
+		return Database{}, cmp.Or(err, lost)
+	}
+	data, err := startEmbedded(ctx, getenv, embedded.Config{Dir: dir, Logger: log}, lost, nil)
+	if err == nil {
+		MarkStarted(configPath)
+	}
+	return data, err
 }
 
 // StartEmbedded starts and migrates Postgres in dir. fresh deletes the existing data first. The returned URL is for a
 // login that owns nothing. prepare, if set, runs after the migrations with the owner's URL.
 func StartEmbedded(ctx context.Context, getenv func(string) string, dir string, fresh bool, log *slog.Logger, prepare func(ctx context.Context, owner string) error) (Database, error) {
-	withoutURL := func(name string) string {
+	return startEmbedded(ctx, getenv, embedded.Config{Dir: dir, Fresh: fresh, Logger: log}, nil, prepare)
+}
+
+// startEmbedded fails with ifEmpty, if that is set, instead of migrating an empty database.
+func startEmbedded(ctx context.Context, getenv func(string) string, c embedded.Config, ifEmpty error, prepare func(context.Context, string) error) (Database, error) {
+	c.Getenv = func(name string) string {
 		if name == "DATABASE_URL" {
 			return "" // the caller has chosen the embedded database
 		}
 		return getenv(name)
 	}
-	pg, err := embedded.Start(ctx, embedded.Config{Dir: dir, Fresh: fresh, Logger: log, Getenv: withoutURL})
+	pg, err := embedded.Start(ctx, c)
 	if err != nil {
 		return Database{}, err
 	}
 	stop := func() error { return pg.Stop(context.WithoutCancel(ctx)) }
+	if ifEmpty != nil && isEmpty(ctx, pg.URL.Reveal()) { // a restore failed
+		return Database{}, errors.Join(ifEmpty, stop())
+	}
 	from, to, err := db.Migrate(ctx, pg.URL.Reveal())
 	if err != nil {
 		return Database{}, errors.Join(err, stop())
 	}
 	if from != to {
-		log.InfoContext(ctx, "schema migrated", slog.Int("from", from), slog.Int("to", to))
+		c.Logger.InfoContext(ctx, "schema migrated", slog.Int("from", from), slog.Int("to", to))
 	}
 	if prepare != nil {
 		err = prepare(ctx, pg.URL.Reveal())
@@ -64,7 +124,7 @@ func StartEmbedded(ctx context.Context, getenv func(string) string, dir string, 
 	if err != nil {
 		return Database{}, errors.Join(err, stop())
 	}
-	return Database{URL: login, Dir: dir, Done: pg.Done(), Stop: stop}, nil
+	return Database{URL: login, Dir: c.Dir, Done: pg.Done(), Stop: stop}, nil
 }
 
 // EmbeddedDir returns dir, or the default data directory if dir is empty.
@@ -73,4 +133,9 @@ func EmbeddedDir(dir string, getenv func(string) string) (string, error) {
 		return dir, nil
 	}
 	return embedded.DefaultDir(getenv)
+}
+
+// OpenDatabase is [ConfigSource.OpenDatabase] for a configuration in the working directory.
+func OpenDatabase(ctx context.Context, config *policy.Config, getenv func(string) string, log *slog.Logger) (Database, error) {
+	return (&ConfigSource{Getenv: getenv}).OpenDatabase(ctx, config, log)
 }

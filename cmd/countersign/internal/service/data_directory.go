@@ -1,0 +1,142 @@
+package service
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"countersign/cmd/countersign/internal/envfile"
+	"countersign/db/embedded"
+	"countersign/internal/dbaccess"
+	"countersign/policy"
+)
+
+// startedMark is a file in init's folder. It outlives the data directory, and so shows that a database is missing.
+const startedMark = "keys/.database"
+
+// NewLogName returns a name for the audit log of a new installation. Witnesses tell logs apart by name.
+func NewLogName() string { return "countersign/" + strings.ToLower(rand.Text()[:12]) }
+
+// configDir returns the directory of a configuration's files.
+func configDir(configPath string) string {
+	if info, err := os.Stat(configPath); err == nil && info.IsDir() {
+		return configPath
+	}
+	return filepath.Dir(configPath)
+}
+
+func missing(path string) bool {
+	_, err := os.Stat(path)
+	return errors.Is(err, fs.ErrNotExist)
+}
+
+// isInitFolder reports whether init wrote the configuration's directory.
+func isInitFolder(configPath string) bool {
+	dir := configDir(configPath)
+	return !missing(filepath.Join(dir, envfile.Name)) && !missing(filepath.Join(dir, "keys", "checkpoint.pub"))
+}
+
+// locateData lets the data directory move with the configuration. A relative data_dir is beside the configuration if it
+// exists there, and otherwise below the working directory. An earlier init wrote the absolute path of its folder's
+// directory "data", which is gone after a move. A checkpoint file inside data_dir moves with it.
+func locateData(config *policy.Config, configPath string) {
+	written := config.Server.DataDir
+	name := written
+	if filepath.IsAbs(written) {
+		if name = filepath.Base(written); name != "data" || !missing(written) || !isInitFolder(configPath) {
+			return
+		}
+	}
+	beside, err := filepath.Abs(filepath.Join(configDir(configPath), name))
+	if written == "" || err != nil || missing(beside) || hasEmbedded(written) && !hasEmbedded(beside) && !isInitFolder(configPath) {
+		return
+	}
+	config.Server.DataDir = beside
+	if inside, err := filepath.Rel(written, config.Audit.Publish.File); err == nil && config.Audit.Publish.File != "" && filepath.IsLocal(inside) {
+		config.Audit.Publish.File = filepath.Join(beside, inside)
+	}
+}
+
+func hasEmbedded(dir string) bool {
+	found, _ := embedded.HasData(dir) // opening it reports the error
+	return found
+}
+
+// MarkStarted records in init's folder that the installation has a database. A read-only folder gets no mark.
+func MarkStarted(configPath string) {
+	if path := filepath.Join(configDir(configPath), startedMark); isInitFolder(configPath) && missing(path) {
+		_ = os.WriteFile(path, []byte("These keys belong to a database. While this file exists, serve does not create an empty one.\n"), 0o600)
+	}
+}
+
+// CheckFirstStart returns the error with which serve would refuse to create the embedded database, or nil.
+func CheckFirstStart(configPath string, config *policy.Config) error {
+	if config.Server.DataDir == "" {
+		return nil // a machine that only checks the configuration has none of the data
+	}
+	return checkNeverStarted(configPath, config, config.Server.DataDir)
+}
+
+// checkNeverStarted fails if there are traces of an earlier database.
+func checkNeverStarted(configPath string, config *policy.Config, dir string) error {
+	checkpoints := cmp.Or(config.Audit.Publish.File, filepath.Join(dir, checkpointsFile))
+	mark := filepath.Join(configDir(configPath), startedMark)
+	var trace string
+	switch info, err := os.Stat(checkpoints); {
+	case err == nil && info.Size() > 0:
+		trace = checkpoints + " has its checkpoints"
+	case isInitFolder(configPath) && !missing(mark):
+		trace = mark + " says so"
+	case isInitFolder(configPath) && filepath.IsAbs(dir) && missing(dir):
+		trace = "init created that directory"
+	default:
+		return nil
+	}
+	return fmt.Errorf("there is no database in %s, but this installation had one: %s. Nothing was changed. Correct server.data_dir, "+
+		"set DATABASE_URL, or run countersign restore. To start again without the data, run countersign init in a new folder", dir, trace)
+}
+
+// checkDataMoved refuses an unused external database while init's folder has an embedded one.
+func checkDataMoved(ctx context.Context, configPath string, config *policy.Config, url string) error {
+	if dir := config.Server.DataDir; isInitFolder(configPath) && hasEmbedded(dir) && isUnused(ctx, url) {
+		return fmt.Errorf("the configured database is empty, and this installation's data is in the embedded database in %s. "+
+			"Move it with countersign backup and countersign restore (docs/operations.md), or remove DATABASE_URL", dir)
+	}
+	return nil
+}
+
+// isEmpty reports whether a database has no schema.
+func isEmpty(ctx context.Context, url string) bool {
+	return ask(ctx, url, func(ctx context.Context, conn *pgx.Conn) bool {
+		version, err := dbaccess.Version(ctx, conn)
+		return err == nil && version == 0
+	})
+}
+
+// isUnused reports whether no service has run on a migrated database.
+func isUnused(ctx context.Context, url string) bool {
+	return ask(ctx, url, func(ctx context.Context, conn *pgx.Conn) (unused bool) {
+		return conn.QueryRow(ctx, `SELECT NOT EXISTS (SELECT FROM audit_keys)`).Scan(&unused) == nil && unused
+	})
+}
+
+// ask returns false if it cannot connect. The service's own connections then report why.
+func ask(ctx context.Context, url string, question func(context.Context, *pgx.Conn) bool) bool {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	conn, err := pgx.Connect(ctx, url)
+	if err != nil {
+		return false
+	}
+	defer conn.Close(ctx) //nolint:errcheck // only read
+	return question(ctx, conn)
+}

@@ -1,0 +1,98 @@
+package embedded
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"countersign/internal/sleep"
+)
+
+// ErrNoData reports that a directory has no database.
+var ErrNoData = errors.New("no database")
+
+const (
+	// commandHolder begins the lock file's text while [Open] runs the server. Other processes wait for such a holder.
+	commandHolder = "a command, "
+	lockPause     = 50 * time.Millisecond
+)
+
+// HasData reports whether dir contains a database.
+func HasData(dir string) (bool, error) {
+	major, err := newestData(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	return major > 0, err
+}
+
+// Open gives a short-lived command the database in config.Dir. It shares the server of a running service, and otherwise
+// starts one, which Stop ends. It never creates a database: the error then wraps ErrNoData.
+func Open(ctx context.Context, config Config) (*Database, error) {
+	config, err := config.withDefaults()
+	if err != nil {
+		return nil, err
+	}
+	base, err := config.baseDir()
+	if err != nil {
+		return nil, err
+	}
+	if found, err := HasData(base); err != nil {
+		return nil, err
+	} else if !found {
+		return nil, fmt.Errorf("%w in %s", ErrNoData, base)
+	}
+	config.holder = commandHolder
+	for waited := time.Duration(0); ; waited += lockPause {
+		if shared := sharedServer(base); shared != nil {
+			return shared, nil
+		}
+		started, err := config.start(ctx, base)
+		if !errors.Is(err, ErrInUse) || waited > startLimit/lockTries || ctx.Err() != nil { // a service may be starting or stopping
+			return started, err
+		}
+		sleep.For(ctx, lockPause)
+	}
+}
+
+// sharedServer returns the server that a service runs in base, or nil if none is ready.
+func sharedServer(base string) *Database {
+	path := filepath.Join(base, "lock")
+	lock, err := lockFile(path)
+	if err == nil {
+		_ = lock.Close() // nothing was written
+	}
+	if !errors.Is(err, errLocked) || strings.HasPrefix(holder(path), commandHolder) {
+		return nil
+	}
+	major, _ := newestData(base) // starting a server reports these errors
+	instance := instanceDir(base, major)
+	text, _ := os.ReadFile(filepath.Join(dataDir(instance), "postmaster.pid")) //nolint:gosec // a fixed name in our data directory
+	const pidLine, portLine, statusLine = 0, 3, 7
+	lines := strings.Split(string(text), "\n")
+	if len(lines) <= statusLine || strings.TrimSpace(lines[statusLine]) != "ready" {
+		return nil
+	}
+	pid, pidErr := strconv.Atoi(lines[pidLine])
+	port, portErr := strconv.Atoi(lines[portLine])
+	password, err := readPassword(instance)
+	if errors.Join(pidErr, portErr, err) != nil || !alive(pid) {
+		return nil
+	}
+	return &Database{URL: NewURL(connString(password, port, databaseName)), Major: major, Dir: base}
+}
+
+// ProgramDirs lists the directories in which Postgres's programs are looked for.
+func ProgramDirs(getenv func(string) string) []string {
+	dirs := []string{getenv(string(SourceEnvironment))}
+	for _, place := range (Config{Getenv: getenv}).places() {
+		dirs = append(dirs, place.dirs...)
+	}
+	return dirs
+}
