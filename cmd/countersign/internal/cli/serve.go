@@ -108,7 +108,7 @@ func (c serveCmd) Run(env environment) (err error) {
 		config.Server.PublicURL = "http://" + listener.Addr().String()
 	}
 	defer listener.Close() //nolint:errcheck // the server may have closed it already
-	data, err := service.OpenDatabase(env.ctx, config, env.getenv, log)
+	data, err := from.OpenDatabase(env.ctx, config, log)
 	if err != nil {
 		return err
 	}

@@ -24,11 +24,13 @@ import (
 const databaseTimeout = 20 * time.Second
 
 // checkDatabase connects as the service would and runs the database checks.
-func (d *doctor) checkDatabase(ctx context.Context, where string) {
-	if where == "" {
-		d.warn("DATABASE_URL is not set", "serve would use the embedded Postgres, which stores data only on this machine's disk")
+func (d *doctor) checkDatabase(ctx context.Context) {
+	var err error
+	if d.data, err = service.FindDatabase(ctx, d.opts.DatabaseURL, d.config, d.opts.Getenv); err != nil {
+		d.reportNoDatabase(err)
 		return
 	}
+	where := d.data.URL
 	ctx, cancel := context.WithTimeout(ctx, databaseTimeout)
 	defer cancel()
 	pool, err := db.Open(ctx, db.PoolConfig{URL: where, MaxConns: 1, Logger: slog.New(slog.DiscardHandler)})
@@ -41,7 +43,9 @@ func (d *doctor) checkDatabase(ctx context.Context, where string) {
 		return
 	}
 	d.usable = true
-	d.checkLogin(ctx, pool)
+	if d.data.Dir == "" { // on the embedded database, the service has another login than the commands
+		d.checkLogin(ctx, pool)
+	}
 	d.checkRoles(ctx, pool)
 	d.checkPrivileges(ctx, pool)
 	d.checkAccess(ctx, pool)
@@ -54,6 +58,17 @@ func (d *doctor) checkDatabase(ctx context.Context, where string) {
 	d.checkWaitingTickets(ctx, pool)
 	d.checkStandby(ctx, pool)
 	d.checkConnections(ctx, pool)
+}
+
+// reportNoDatabase explains why the embedded database cannot be opened.
+func (d *doctor) reportNoDatabase(err error) {
+	if !errors.Is(err, service.ErrNoDatabase) {
+		d.fail(oneLine(err), "")
+	} else if err := service.CheckFirstStart(d.opts.ConfigPath, d.config); err != nil {
+		d.fail(oneLine(err), "")
+	} else {
+		d.warn("DATABASE_URL is not set", "serve will create the embedded Postgres, which stores data only on this machine's disk")
+	}
 }
 
 // oneLine joins the lines of an error. pgx prints one for each attempt to connect.
@@ -160,7 +175,7 @@ func (d *doctor) checkLog(ctx context.Context, pool *pgxpool.Pool) {
 	case len(troubles) == 0:
 		d.ok("the audit log's checkpoints are up to date")
 	}
-	if d.config.Audit.Publish.File == "" && d.config.Audit.Publish.URL == "" {
+	if d.data.Dir == "" && d.config.Audit.Publish.File == "" && d.config.Audit.Publish.URL == "" {
 		d.warn("audit log checkpoints are not published outside the database",
 			"set audit.publish.file or url to a place that the database's administrators cannot write to")
 	}
@@ -168,7 +183,7 @@ func (d *doctor) checkLog(ctx context.Context, pool *pgxpool.Pool) {
 
 // checkKeys checks that the keyset loads and matches the database. It writes nothing.
 func (d *doctor) checkKeys(ctx context.Context, pool *pgxpool.Pool) {
-	box, err := service.LoadKeyset(ctx, d.config, "")
+	box, err := service.LoadKeyset(ctx, d.config, d.data.Dir)
 	if err != nil {
 		d.fail("there are no usable keys to encrypt results and callbacks with", "generate a keyset with countersign keys encryption, and set encryption: {keyset: file:PATH}")
 		return
@@ -326,7 +341,7 @@ func (d *doctor) checkDatabaseClock(ctx context.Context, pool *pgxpool.Pool) {
 
 // record writes this run and its counts to the audit log, if the database and the event key are available.
 func (d *doctor) record(ctx context.Context, where string) {
-	keys, err := service.LoadAuditKeys(ctx, d.config, "")
+	keys, err := service.LoadAuditKeys(ctx, d.config, d.data.Dir)
 	if err != nil || !d.usable {
 		return
 	}

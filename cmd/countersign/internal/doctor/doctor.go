@@ -2,7 +2,6 @@
 package doctor
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -51,6 +50,11 @@ func Run(ctx context.Context, o Options) error {
 		return d.result()
 	}
 	d.config = config
+	defer func() {
+		if d.data.Stop != nil {
+			_ = d.data.Stop() // the next start recovers the embedded database
+		}
+	}()
 	if o.Strict || len(o.Only) == 0 || slices.Contains(o.Only, "configuration") {
 		d.reportWarnings(o.Strict)
 	}
@@ -59,7 +63,7 @@ func Run(ctx context.Context, o Options) error {
 		check func(context.Context)
 	}{
 		{"configuration", d.checkConfig},
-		{"database", func(ctx context.Context) { d.checkDatabase(ctx, o.databaseURL(config)) }},
+		{"database", d.checkDatabase},
 		{"slack", d.checkSlack},
 		{"pagerduty", d.checkPagerDuty},
 		{"smtp", d.checkSMTP},
@@ -75,20 +79,18 @@ func Run(ctx context.Context, o Options) error {
 	if o.Deep {
 		d.area = "promises"
 		d.progress("checking: every ticket")
-		d.checkInvariants(ctx, o.databaseURL(config), o.Since) // no timeout
+		d.checkInvariants(ctx, d.data.URL, o.Since) // no timeout
 	}
-	d.record(ctx, o.databaseURL(config))
+	d.record(ctx, d.data.URL)
 	return d.result()
-}
-
-func (o Options) databaseURL(config *policy.Config) string {
-	return cmp.Or(o.DatabaseURL, config.Database.URL.Reveal(), o.Getenv("DATABASE_URL"))
 }
 
 // doctor holds the state of one run.
 type doctor struct {
 	opts   Options
 	config *policy.Config
+	// data is the database, once checkDatabase has found it.
+	data service.Database
 	// usable is set once the database is reachable and its schema is recent enough.
 	usable bool
 	// slackFacts is what the Slack checks looked up. It is zero if they did not run.

@@ -45,10 +45,10 @@ func (d *doctor) checkInvariants(ctx context.Context, where string, since time.T
 
 // invariantsConfig loads the keys and secrets that the invariant checks need.
 func (d *doctor) invariantsConfig(ctx context.Context, log *db.Log) (c invariants.Config, err error) {
-	if c.Box, err = service.LoadKeyset(ctx, d.config, ""); err != nil {
+	if c.Box, err = service.LoadKeyset(ctx, d.config, d.data.Dir); err != nil {
 		return c, err
 	}
-	keys, err := service.LoadAuditKeys(ctx, d.config, "")
+	keys, err := service.LoadAuditKeys(ctx, d.config, d.data.Dir)
 	if err != nil {
 		return c, err
 	}

@@ -16,7 +16,7 @@ import (
 
 // checkKillSwitch reports whether calls are halted, and whether the queue's state contradicts the signed events.
 func (d *doctor) checkKillSwitch(ctx context.Context, pool *pgxpool.Pool) {
-	keys, err := service.LoadAuditKeys(ctx, d.config, "")
+	keys, err := service.LoadAuditKeys(ctx, d.config, d.data.Dir)
 	if err != nil { // serve would not start either
 		d.warn("cannot check whether calls are halted without the audit keys: "+err.Error(), "set audit.event_key")
 		return

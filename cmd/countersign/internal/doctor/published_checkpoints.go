@@ -15,19 +15,19 @@ func (d *doctor) checkPublished(ctx context.Context, log *db.Log) {
 	const skipped = "the database was not compared with published checkpoints: "
 	const advice = "set audit.publish.file to the signer's checkpoint file, or to a copy of it"
 	publish := d.config.Audit.Publish
-	if publish.File == "" {
+	if publish.File == "" && d.data.Dir == "" {
 		if publish.URL != "" { // checkLog warns if neither is set
 			d.warn(skipped+"audit.publish.url cannot be read back", advice)
 		}
 		return
 	}
-	keys, err := service.LoadAuditKeys(ctx, d.config, "")
+	keys, err := service.LoadAuditKeys(ctx, d.config, d.data.Dir)
 	if err != nil {
 		d.fail(skipped+err.Error(), "give the configuration the audit keys that the service has")
 		return
 	}
 	var contradiction *ledger.Doubt
-	switch published, err := ledger.Compare(ctx, log, ledger.NewFile(publish.File), keys.LogKey); {
+	switch published, err := ledger.Compare(ctx, log, ledger.NewFile(keys.File), keys.LogKey); {
 	case errors.As(err, &contradiction):
 		d.fail("the audit log contradicts its checkpoints: "+err.Error(), "calls may have been sent that this database does not know of. "+
 			"Restore a newer backup, or start the service, which holds all calls, check the upstreams, and run countersign audit continue")
@@ -37,7 +37,7 @@ func (d *doctor) checkPublished(ctx context.Context, log *db.Log) {
 		d.ok("the audit log contains the last published checkpoint")
 	default:
 		if size, err := log.Size(ctx); err != nil || size > 0 { // a new installation has published nothing
-			d.warn(skipped+publish.File+" is missing or empty", advice)
+			d.warn(skipped+keys.File+" is missing or empty", advice)
 		}
 	}
 }

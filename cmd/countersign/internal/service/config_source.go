@@ -44,6 +44,7 @@ func (s *ConfigSource) Load() (*policy.Config, error) {
 	if err != nil {
 		return nil, ConfigError{Err: err}
 	}
+	locateData(config, s.Path)
 	if err := jobs.CheckUpstreams(config); err != nil {
 		return nil, ConfigError{Err: err}
 	}

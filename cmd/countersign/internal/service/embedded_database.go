@@ -134,8 +134,3 @@ func EmbeddedDir(dir string, getenv func(string) string) (string, error) {
 	}
 	return embedded.DefaultDir(getenv)
 }
-
-// OpenDatabase is [ConfigSource.OpenDatabase] for a configuration in the working directory.
-func OpenDatabase(ctx context.Context, config *policy.Config, getenv func(string) string, log *slog.Logger) (Database, error) {
-	return (&ConfigSource{Getenv: getenv}).OpenDatabase(ctx, config, log)
-}

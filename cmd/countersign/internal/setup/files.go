@@ -3,7 +3,6 @@ package setup
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"embed"
 	"errors"
 	"fmt"
@@ -19,6 +18,7 @@ import (
 
 	"countersign/audit"
 	"countersign/cmd/countersign/internal/envfile"
+	"countersign/cmd/countersign/internal/service"
 	"countersign/envelope"
 	"countersign/internal/openapirule"
 	"countersign/policy"
@@ -67,10 +67,18 @@ func (in *installation) MetricsListen() string {
 	return "127.0.0.1:" + strconv.Itoa(10000+port%20000)
 }
 
+// DataDirSetting returns server.data_dir. It is relative inside the folder, so that the folder can be moved.
+func (in *installation) DataDirSetting() string {
+	if inside, err := filepath.Rel(in.Dir, in.DataDir); err == nil && filepath.IsLocal(inside) {
+		return inside
+	}
+	return in.DataDir
+}
+
 // render generates the keys, and returns the content of each file by name.
 func (in *installation) render() (map[string]string, error) {
 	keyset, keysetErr := envelope.NewKeyset()
-	logName := "countersign/" + strings.ToLower(rand.Text()[:12]) // auditors and witnesses tell logs apart by name
+	logName := service.NewLogName()
 	event, _, eventErr := audit.NewKey(logName + "/events")
 	checkpoint, public, checkpointErr := audit.NewKey(logName)
 	caller, callerHash, callerErr := policy.NewKey()
