@@ -14,6 +14,7 @@ import (
 //	events/…         rows of audit_events, access_events and service_events, by stream and number, as JSON lines
 //	tickets/…        the row of each of those tickets, as JSON lines
 //	leaves/…         all hashes of the log, in order, 32 bytes each
+//	subtrees/…       in place of leaves, in the bundle of one ticket; see [BundleWriter.Pruned]
 //	checkpoints/…    every checkpoint, by size, as JSON lines
 //	keys/…           the certificates of the keys that may sign events
 //	continuations/…  where the log continued under a new name
@@ -40,7 +41,7 @@ const (
 )
 
 // parts lists every directory of a bundle.
-var parts = append([]string{eventsPart, ticketsPart, leavesPart, checkpointsPart, keysPart, continuedPart, unboundPart, acknowledgedPart, grantsPart, budgetsPart}, viewParts()...)
+var parts = append([]string{eventsPart, ticketsPart, leavesPart, subtreesPart, checkpointsPart, keysPart, continuedPart, unboundPart, acknowledgedPart, grantsPart, budgetsPart}, viewParts()...)
 
 const (
 	// bundleFormat is the value of [Manifest].Format.

@@ -25,6 +25,9 @@ type Bundle struct {
 	open     func(name string) (content, error)
 	close    func() error
 	leaves   []content // in order
+	// A pruned bundle has subtrees in place of leaves. proven has those that are one entry, by index.
+	subtrees []subtree
+	proven   map[int64]Hash
 }
 
 // content is a file of a bundle.
@@ -138,6 +141,9 @@ func (b *Bundle) load() (*Bundle, error) {
 	if err := json.NewDecoder(c.reader()).Decode(&b.Manifest); err != nil {
 		return nil, fmt.Errorf("%w: its manifest: %w", ErrBundle, err)
 	}
+	if b.pruned() {
+		return b, b.readSubtrees()
+	}
 	if b.Manifest.Format != bundleFormat {
 		return nil, fmt.Errorf("%w: its format is %.40q, not %q", ErrBundle, b.Manifest.Format, bundleFormat)
 	}
@@ -185,15 +191,21 @@ func (b *Bundle) Close() error {
 
 // leaf returns the hash at an index of the log, or false if the index is out of range.
 func (b *Bundle) leaf(index int64) (h Hash, ok bool) {
-	if index < 0 || index >= b.Manifest.Leaves {
-		return h, false
+	if b.pruned() || index < 0 || index >= b.Manifest.Leaves {
+		h, ok = b.proven[index]
+		return h, ok
 	}
 	_, err := b.leaves[index/leavesPerPart].ReadAt(h[:], index%leavesPerPart*int64(len(h)))
 	return h, err == nil || errors.Is(err, io.EOF)
 }
 
-// eachLeaf calls each with every hash of the log, in order. It stops at the first error.
-func (b *Bundle) eachLeaf(each func(Hash) error) error {
+// eachSubtree calls each with the leaves or subtrees that cover the log, in order. It stops at the first error.
+func (b *Bundle) eachSubtree(each func(subtree) error) error {
+	for _, s := range b.subtrees {
+		if err := each(s); err != nil {
+			return err
+		}
+	}
 	for _, c := range b.leaves {
 		r := bufio.NewReaderSize(c.reader(), 64<<10)
 		for range c.size / int64(len(Hash{})) {
@@ -201,7 +213,7 @@ func (b *Bundle) eachLeaf(each func(Hash) error) error {
 			if _, err := io.ReadFull(r, h[:]); err != nil {
 				return fmt.Errorf("%w: %w", ErrBundle, err)
 			}
-			if err := each(h); err != nil {
+			if err := each(subtree{hash: h}); err != nil {
 				return err
 			}
 		}

@@ -19,6 +19,7 @@ type BundleWriter struct {
 	end     func() error
 	parts   map[string]*part
 	leaves  int64
+	pruned  bool
 	written Manifest
 }
 
@@ -154,6 +155,9 @@ func (w *BundleWriter) Close(m Manifest) (Manifest, error) {
 		}
 	}
 	m.Format, m.Leaves, m.Views, m.Allowances = bundleFormat, w.leaves, w.written.Views, w.written.Allowances
+	if w.pruned {
+		m.Format = prunedFormat
+	}
 	m.Events, m.Tickets, m.Checkpoints = w.written.Events, w.written.Tickets, w.written.Checkpoints
 	text, err := json.MarshalIndent(m, "", "  ")
 	if err != nil {

@@ -10,10 +10,13 @@ type Tree struct {
 }
 
 // Add appends a leaf.
-func (t *Tree) Add(leaf Hash) {
-	t.peaks = append(t.peaks, leaf)
-	t.size++
-	for n := t.size; n&1 == 0; n >>= 1 {
+func (t *Tree) Add(leaf Hash) { t.add(subtree{hash: leaf}) }
+
+// add appends a subtree, whose size must divide the tree's.
+func (t *Tree) add(s subtree) {
+	t.peaks = append(t.peaks, s.hash)
+	t.size += 1 << s.height
+	for n := t.size >> s.height; n&1 == 0; n >>= 1 {
 		last := len(t.peaks) - 1
 		t.peaks[last-1] = parent(t.peaks[last-1], t.peaks[last])
 		t.peaks = t.peaks[:last]

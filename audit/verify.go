@@ -1,12 +1,10 @@
 package audit
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"math"
 	"runtime"
@@ -127,6 +125,8 @@ type Report struct {
 	Kept   int `json:"kept"`
 	Lost   int `json:"lost,omitempty"`
 	Absent int `json:"absent,omitempty"`
+	// Uncompared counts the external checkpoints for which the bundle of one ticket lacks the hashes.
+	Uncompared int `json:"uncompared,omitempty"`
 	// Continued lists where the log continued under a new name after it contradicted a published checkpoint. An
 	// operator took responsibility for what was lost each time.
 	Continued []Continuation `json:"continued,omitempty"`
@@ -171,22 +171,24 @@ type verification struct {
 	known  Acknowledgements
 	report Report
 	// matched has a bit for each log entry whose event was found.
-	matched []uint64
+	matched map[int64]uint64
 	kept    map[string][]Kept
 	// entries maps the hashes of external evidence to their indexes in the log, or to -1.
 	entries map[Hash]int64
 	// firstSigned and lastUnsigned locate the first signed and the last unsigned event.
 	firstSigned, lastUnsigned Finding
 	trail                     trail
-	// agreed is the size of the last external checkpoint that matches the log.
-	agreed     int64
-	rows       *lines
-	row        *BundleTicket
-	views      *viewCheck
-	grants     grantLedger
-	allowances *allowanceCheck
+	// agreed is the size of the last external checkpoint that matches the log, and skipped that of the last one
+	// that could not be compared.
+	agreed, skipped int64
+	rows            *parsedLines[BundleTicket]
+	views           *viewCheck
+	grants          grantLedger
+	allowances      *allowanceCheck
 	// firstTicket is the lowest id of the tickets that were replayed.
 	firstTicket string
+	// stops end the readers that parse ahead.
+	stops []func()
 }
 
 // VerifyBundle checks a bundle against the log's key and any evidence kept elsewhere. It needs no database or network,
@@ -198,7 +200,7 @@ func VerifyBundle(ctx context.Context, b *Bundle, c VerifyConfig) (Report, error
 	}
 	c.Workers, c.MaxFindings = cmp.Or(c.Workers, runtime.GOMAXPROCS(0)), cmp.Or(c.MaxFindings, 100)
 	v := &verification{
-		b: b, c: c, keys: make(Keyring), known: make(Acknowledgements), matched: make([]uint64, b.Manifest.Leaves/64+1),
+		b: b, c: c, keys: make(Keyring), known: make(Acknowledgements), matched: make(map[int64]uint64),
 		kept: make(map[string][]Kept), entries: make(map[Hash]int64),
 		report: Report{
 			Origin: c.Key.note.Name(), Manifest: b.Manifest, Quick: c.Quick,
@@ -220,7 +222,16 @@ func VerifyBundle(ctx context.Context, b *Bundle, c VerifyConfig) (Report, error
 	if err := v.checkTree(ctx); err != nil {
 		return v.report, err
 	}
+	if err := v.checkComparable(); err != nil {
+		return v.report, err
+	}
+	v.rows = newParsedLines[BundleTicket](v, ticketsPart)
 	v.views = newViewCheck(v)
+	defer func() {
+		for _, stop := range v.stops {
+			stop()
+		}
+	}()
 	var err error
 	if v.allowances, err = newAllowanceCheck(v); err != nil {
 		return v.report, err
@@ -370,148 +381,4 @@ func (v *verification) checkNotEmpty() {
 	case v.report.Events > 0 && v.report.Signed == 0:
 		v.found(Finding{Class: ClassCheckpointGone, Detail: "no checkpoint covers any of the log: if the log is new, export it again"})
 	}
-}
-
-// checkpointReader reads the bundle's valid checkpoints, smallest first.
-type checkpointReader struct {
-	v     *verification
-	lines *lines
-	size  int64
-	at    string
-	name  int // the generation of the log's name
-}
-
-// next returns nil after the last.
-func (s *checkpointReader) next() (*Checkpoint, string, error) {
-	for {
-		line, err := s.lines.next()
-		if errors.Is(err, io.EOF) {
-			return nil, "", nil
-		}
-		if err != nil {
-			return nil, "", err
-		}
-		row, c, err := readCheckpoint(line, s.v.c.Key)
-		if err != nil {
-			s.v.found(Finding{Class: ClassCheckpoint, Entry: new(s.size), Until: new(max(row.Size, s.size)), Detail: err.Error()})
-			continue
-		}
-		switch {
-		case !s.v.hadName(c.Origin) || Generation(c.Origin) < s.name:
-			s.v.found(Finding{Class: ClassCheckpoint, Entry: new(s.size), Until: new(max(c.Size, s.size)), Detail: fmt.Sprintf(
-				"the checkpoint of %d entries is for %s, but no continuation leads to that name", c.Size, c.Origin)})
-			continue
-		case c.Size <= s.size || row.At < s.at:
-			s.v.found(Finding{Class: ClassCheckpoint, Entry: new(c.Size), Until: new(max(c.Size, s.size)), Detail: fmt.Sprintf(
-				"the checkpoint of %d entries follows one of %d: size and time must not decrease", c.Size, s.size)})
-			continue
-		case row.PrevSize != s.size:
-			s.v.found(Finding{Class: ClassCheckpointGone, Entry: new(s.size), Until: new(c.Size), Detail: fmt.Sprintf(
-				"the checkpoint of %d entries follows one of %d, which is missing", c.Size, row.PrevSize)})
-		}
-		s.size, s.at, s.name = c.Size, row.At, Generation(c.Origin)
-		return &c, row.At, nil
-	}
-}
-
-// checkTree compares the log's root with every checkpoint.
-func (v *verification) checkTree(ctx context.Context) error {
-	external := slices.SortedFunc(slices.Values(v.c.Checkpoints), func(a, b Checkpoint) int { return cmp.Compare(a.Size, b.Size) })
-	signed := &checkpointReader{v: v, lines: v.b.lines(checkpointsPart)}
-	next, at, err := signed.next()
-	if err != nil {
-		return err
-	}
-	var t Tree
-	good := true
-	err = v.b.eachLeaf(func(leaf Hash) error {
-		if _, kept := v.entries[leaf]; kept {
-			v.entries[leaf] = t.Size()
-		}
-		t.Add(leaf)
-		if t.Size()%(1<<16) == 0 && ctx.Err() != nil {
-			return ctx.Err()
-		}
-		inBundle := next != nil && next.Size == t.Size()
-		for ; len(external) > 0 && external[0].Size <= t.Size(); external = external[1:] {
-			v.compareKept(external[0], t, inBundle, next == nil)
-		}
-		if !inBundle {
-			return nil
-		}
-		if next.Root == t.Root() {
-			v.report.Signed, v.report.SignedAt = next.Size, at
-			v.report.Checkpoints++
-		} else {
-			if good {
-				v.found(Finding{Class: ClassTree, Entry: new(v.report.Signed), Until: new(next.Size), Detail: fmt.Sprintf(
-					"the log does not match the checkpoint of %d entries", next.Size)})
-			}
-			good = false
-		}
-		next, at, err = signed.next()
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	for ; next != nil; next, _, err = signed.next() {
-		v.found(Finding{Class: ClassTruncated, Entry: new(v.report.Signed), Until: new(next.Size), Detail: fmt.Sprintf(
-			"a checkpoint covers %d entries, but the log has %d", next.Size, t.Size())})
-	}
-	for _, c := range external {
-		if v.accountedFor(c) {
-			v.report.Lost++
-			continue
-		}
-		v.found(Finding{Class: ClassTruncated, Entry: new(v.report.Signed), Until: new(c.Size), Detail: fmt.Sprintf(
-			"the checkpoint that you kept covers %d entries, but the log has %d: %s", c.Size, t.Size(), newerKept)})
-	}
-	return err
-}
-
-// newerKept is the advice for an external checkpoint that may have been copied after the export.
-const newerKept = "if it is newer than the bundle, export a new bundle and verify it with this same copy of the checkpoint"
-
-// compareKept compares an external checkpoint with the log at that size. inBundle means that the bundle has a
-// checkpoint of the same size, and last that it has none of that size or larger.
-func (v *verification) compareKept(c Checkpoint, t Tree, inBundle, last bool) {
-	if c.Size == 0 {
-		return
-	}
-	f := Finding{Entry: new(v.agreed), Until: new(c.Size)}
-	switch {
-	case c.Root == t.Root() && (inBundle || v.accountedFor(c)):
-		v.agreed = c.Size
-		v.report.Kept++
-		return
-	case v.accountedFor(c):
-		v.report.Lost++
-		return
-	case c.Root != t.Root():
-		f.Class, f.Detail = ClassFork, fmt.Sprintf("the log does not match the checkpoint of %d entries that you kept", c.Size)
-		if !v.hadName(c.Origin) {
-			f.Detail += fmt.Sprintf(": it is for %s, a continuation of the log that the bundle does not have; export a new bundle", c.Origin)
-		}
-	default:
-		f.Class, f.Detail = ClassCheckpointGone, fmt.Sprintf("the checkpoint of %d entries that you kept is not among the log's checkpoints", c.Size)
-		if last {
-			f.Detail += ": " + newerKept
-		}
-	}
-	v.found(f)
-}
-
-// readCheckpoint decodes and verifies a checkpoint's line. With an error, row holds what could be decoded.
-func readCheckpoint(line []byte, key PublicKey) (row BundleCheckpoint, c Checkpoint, err error) {
-	if err = parseLine(line, &row); err != nil {
-		return row, c, fmt.Errorf("checkpoints: %w", err)
-	}
-	if c, err = OpenAnyCheckpoint(row.Note, key); err != nil {
-		return row, c, fmt.Errorf("the checkpoint of %d entries: %w", row.Size, err)
-	}
-	if c.Size != row.Size || !bytes.Equal(c.Root[:], row.Root) {
-		return row, c, fmt.Errorf("the columns of the checkpoint of %d entries do not match its note", c.Size)
-	}
-	return row, c, nil
 }

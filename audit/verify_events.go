@@ -2,25 +2,13 @@ package audit
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
-	"sync"
 
 	"countersign/approvals"
 )
-
-// chunkBytes is the minimum size of the lines that one worker parses at a time.
-const chunkBytes = 128 << 10
-
-// chunk is a run of event lines and their parsed forms.
-type chunk struct {
-	lines  [][]byte
-	parsed []parsedEvent
-	done   chan struct{}
-}
 
 // parsedEvent is an event after the checks that need no other event.
 type parsedEvent struct {
@@ -28,40 +16,19 @@ type parsedEvent struct {
 	record Record
 	event  approvals.Event // of a ticket, unless Quick
 	hash   Hash
-	class  Class // "" when nothing is wrong
+	plan   []byte // the PlanHash of a ticket.created event
+	class  Class  // "" when nothing is wrong
 	detail string
 }
 
-// checkEvents parses and checks the events in parallel, and then follows each stream in order. It holds only a few
-// chunks in memory.
+// checkEvents parses and checks the events in parallel, and then follows each stream in order.
 func (v *verification) checkEvents(ctx context.Context) error {
-	ctx, stop := context.WithCancel(ctx)
-	defer stop()
-	work, inOrder := make(chan *chunk, v.c.Workers), make(chan *chunk, 2*v.c.Workers)
-	var failed error
-	var workers sync.WaitGroup
-	defer workers.Wait()
-	for range v.c.Workers {
-		workers.Go(func() {
-			for b := range work {
-				b.parsed = make([]parsedEvent, len(b.lines))
-				for i, line := range b.lines {
-					b.parsed[i] = v.parseEvent(line)
-				}
-				close(b.done)
-			}
-		})
-	}
-	workers.Go(func() {
-		defer close(inOrder)
-		defer close(work)
-		failed = v.readChunks(ctx, work, inOrder)
-	})
-	v.rows = v.b.lines(ticketsPart)
-	for b := range inOrder {
-		<-b.done
-		for i := range b.parsed {
-			v.checkEvent(&b.parsed[i])
+	for chunk, err := range parseAhead(v.b.lines(eventsPart), v.c.Workers, v.parseEvent) {
+		if err = cmp.Or(err, ctx.Err()); err != nil {
+			return err
+		}
+		for i := range chunk {
+			v.checkEvent(&chunk[i])
 		}
 		if v.c.Progress != nil {
 			v.c.Progress(v.report.Events)
@@ -69,31 +36,6 @@ func (v *verification) checkEvents(ctx context.Context) error {
 	}
 	v.endTrail()
 	v.skipRowsBefore("\xff") // sorts after every id
-	return failed
-}
-
-// readChunks sends each chunk of lines to a free worker, and to inOrder.
-func (v *verification) readChunks(ctx context.Context, work, inOrder chan<- *chunk) error {
-	for l, end := v.b.lines(eventsPart), false; !end; {
-		b, size := &chunk{done: make(chan struct{})}, 0
-		for size < chunkBytes {
-			line, err := l.next()
-			if errors.Is(err, io.EOF) {
-				end = true
-				break
-			}
-			if err != nil {
-				return err
-			}
-			b.lines, size = append(b.lines, line), size+len(line)
-		}
-		select {
-		case inOrder <- b:
-			work <- b
-		case <-ctx.Done():
-			return ctx.Err()
-		}
-	}
 	return nil
 }
 
@@ -146,6 +88,9 @@ func (v *verification) parseEvent(line []byte) (x parsedEvent) {
 	if err != nil {
 		return wrong(ClassCanon, "%v", err)
 	}
+	if created := x.event.Data.Created; created != nil {
+		x.plan, _ = PlanHash(created.Plan) // without it, the comparison hashes the plan itself
+	}
 	if column := r.differingColumn(*row); column != "" {
 		return wrong(ClassColumns, "the column %s does not match the bytes", column)
 	}
@@ -175,8 +120,8 @@ func (r Record) differingColumn(row BundleEvent) string {
 
 // markMatched records that a log entry has its event. It returns false if the entry already had one.
 func (v *verification) markMatched(index int64) bool {
-	word, bit := &v.matched[index/64], uint64(1)<<(index%64)
-	had := *word&bit != 0
-	*word |= bit
+	bit := uint64(1) << (index % 64)
+	had := v.matched[index/64]&bit != 0
+	v.matched[index/64] |= bit
 	return !had
 }

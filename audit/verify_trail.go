@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io"
+	"reflect"
 
 	"countersign/approvals"
 )
@@ -24,6 +24,7 @@ type trail struct {
 	acknowledged bool
 	genuine      int64
 	ticket       approvals.Ticket
+	created      *parsedEvent
 	sends        int
 	keyed        bool // the ticket was submitted with its own key
 }
@@ -108,6 +109,9 @@ func (v *verification) checkSequence(x *parsedEvent, first, known bool) (Class, 
 		return ClassInvariant, sentAfterInvalid
 	case v.c.Quick || t.unreplayable || !x.record.OfTicket():
 		return "", ""
+	}
+	if x.plan != nil {
+		t.created = x
 	}
 	class, broken := t.replay(x.event)
 	if class != ClassReplay {
@@ -239,45 +243,29 @@ func (v *verification) endTrail() {
 	v.noteTrail()
 	defer v.allowances.ticket(&v.trail)
 	defer v.views.ticket(&v.trail) // these findings come after those about the ticket's row
-	if row := v.peekRow(); row == nil || row.ID != v.trail.stream {
+	row := v.rows.peek()
+	if row == nil || row.ID != v.trail.stream {
 		v.found(Finding{Class: ClassTicket, Stream: v.trail.stream, Detail: "the ticket is missing, but its events exist"})
 		return
 	}
-	v.compareTicketRow(v.row)
-	v.row = nil
+	v.compareTicketRow(row)
+	v.rows.drop()
 }
 
 // skipRowsBefore reports the ticket rows before an id, which have no events.
 func (v *verification) skipRowsBefore(id string) {
-	for row := v.peekRow(); row != nil && row.ID < id; row = v.peekRow() {
+	for row := v.rows.peek(); row != nil && row.ID < id; row = v.rows.peek() {
 		v.found(Finding{Class: ClassMissing, Stream: row.ID, Seq: 1, Detail: "the ticket exists, but its events are missing"})
-		v.row = nil
+		v.rows.drop()
 	}
 }
 
-// peekRow returns the next ticket row without consuming it, or nil after the last.
-func (v *verification) peekRow() *BundleTicket {
-	for v.row == nil {
-		line, err := v.rows.next()
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		row := &BundleTicket{}
-		if err == nil {
-			err = parseLine(line, row)
-		}
-		if err != nil {
-			v.unreadable(fmt.Errorf("tickets: %w", err))
-		}
-		if line == nil { // the rest of the file is unreadable
-			v.rows = &lines{}
-			return nil
-		}
-		if err == nil {
-			v.row = row
-		}
+// planHash returns the PlanHash of the replayed ticket. A worker has already computed it, unless the plan was amended.
+func (t *trail) planHash() ([]byte, error) {
+	if t.created != nil && reflect.DeepEqual(t.created.event.Data.Created.Plan, t.ticket.Plan) {
+		return t.created.plan, nil
 	}
-	return v.row
+	return PlanHash(t.ticket.Plan)
 }
 
 // compareTicketRow compares the replayed ticket with its row.
@@ -313,8 +301,7 @@ func (v *verification) compareTicketRow(row *BundleTicket) {
 		if row.Contents == ContentsKept {
 			v.report.Contents++
 		}
-		plan, err := PlanHash(t.ticket.Plan)
-		if err == nil && bytes.Equal(plan, row.Plan) {
+		if plan, err := t.planHash(); err == nil && bytes.Equal(plan, row.Plan) {
 			return
 		}
 		f.Detail = "the ticket's plan differs from the one frozen at submit: its approvers were changed"

@@ -3,9 +3,7 @@ package audit
 import (
 	"cmp"
 	"encoding/hex"
-	"errors"
 	"fmt"
-	"io"
 	"slices"
 
 	"countersign/approvals"
@@ -31,7 +29,7 @@ func newViewCheck(v *verification) *viewCheck {
 	}
 	c := &viewCheck{v: v, readers: make(map[string]*viewReader), loads: make(approverLoads)}
 	for _, name := range viewNames {
-		c.readers[name] = &viewReader{v: v, view: name, lines: v.b.lines(viewPart(name))}
+		c.readers[name] = &viewReader{v: v, view: name, rows: newParsedLines[BundleViewRow](v, viewPart(name))}
 	}
 	v.report.ViewsChecked = true
 	return c
@@ -136,41 +134,26 @@ func (r *BundleViewRow) key() rowKey { return rowKey{r.Key, r.Seq} }
 
 // viewReader reads the exported rows of one view.
 type viewReader struct {
-	v     *verification
-	view  string
-	lines *lines
-	row   *BundleViewRow // read and not yet consumed
-	// failed means that the view could not be read to its end. Rows that are missing after that are not reported.
-	failed bool
+	v    *verification
+	view string
+	rows *parsedLines[BundleViewRow]
 }
 
 // peek returns the current row, or nil after the last.
 func (r *viewReader) peek() *BundleViewRow {
-	for r.row == nil && !r.failed {
-		line, err := r.lines.next()
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		row := &BundleViewRow{}
-		if r.failed = err != nil; !r.failed {
-			err = parseLine(line, row)
-		}
-		switch {
-		case err != nil:
-			r.v.unreadable(fmt.Errorf("%s: %w", viewPart(r.view), err))
-		case row.Error != "":
-			r.failed = true
-			r.report(rowKey{}, fmt.Sprintf("the export could not read the view: %.200s", row.Error))
-		default:
-			r.row = row
-		}
+	row := r.rows.peek()
+	if row == nil || row.Error == "" {
+		return row
 	}
-	return r.row
+	r.report(rowKey{}, fmt.Sprintf("the export could not read the view: %.200s", row.Error))
+	r.rows.drop()
+	r.rows.failed = true
+	return nil
 }
 
 // next consumes the current row and returns the following one.
 func (r *viewReader) next() *BundleViewRow {
-	r.row = nil
+	r.rows.drop()
 	return r.peek()
 }
 
@@ -200,7 +183,7 @@ func (r *viewReader) expect(key rowKey, want ...viewRow) {
 		}
 		want = slices.Delete(want, i, i+1)
 	})
-	for i := 0; i < len(want) && !r.failed; i++ {
+	for i := 0; i < len(want) && !r.rows.failed; i++ {
 		r.report(key, "a row is missing that the signed events record")
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -13,6 +15,7 @@ import (
 	"countersign/audit"
 	"countersign/db"
 	"countersign/envelope"
+	"countersign/internal/parallel"
 )
 
 const (
@@ -68,8 +71,8 @@ type checker struct {
 	known  audit.Acknowledgements
 }
 
-// Check checks a whole database. Violations are in the report, and an error means that the check itself failed. Give
-// ctx a deadline: 100,000 tickets take about a minute.
+// Check checks a whole database. Violations are in the report, and an error means that the check itself failed. It
+// takes time in proportion to the tickets, and uses every processor if the pool has two connections for each.
 func Check(ctx context.Context, pool *pgxpool.Pool, c Config) (Report, error) {
 	if c.Box == nil || len(c.Keys) == 0 {
 		return Report{}, errors.New("invariants.Check: Box and Keys are required")
@@ -109,46 +112,73 @@ func (x *checker) inSnapshot(ctx context.Context, f func(pgx.Tx) error) error {
 	})
 }
 
-// tickets checks every ticket, oldest first.
-func (x *checker) tickets(ctx context.Context) error {
-	after := ""
+// page is the tickets with ids above after, up to and including to.
+type page struct{ after, to string }
+
+// tickets checks every ticket, in parallel as far as the pool allows. It reports the oldest first.
+func (x *checker) tickets(ctx context.Context) (err error) {
+	next := page{}
 	if !x.c.Since.IsZero() {
-		if err := x.pool.QueryRow(ctx, `SELECT audit.first_ticket($1)`, x.c.Since).Scan(&after); err != nil {
+		if err := x.pool.QueryRow(ctx, `SELECT audit.first_ticket($1)`, x.c.Since).Scan(&next.to); err != nil {
 			return err
 		}
 	}
-	for after != lastID {
-		err := x.inSnapshot(ctx, func(tx pgx.Tx) (err error) {
-			after, err = x.page(ctx, tx, after)
-			return err
-		})
-		if err != nil {
-			return err
+	pages := func(yield func(page) bool) {
+		for next.to != lastID {
+			next.after = next.to
+			err = x.pool.QueryRow(ctx, `SELECT coalesce((SELECT id FROM tickets WHERE id > $1 ORDER BY id OFFSET $2 LIMIT 1), $3)`,
+				next.after, pageSize-1, lastID).Scan(&next.to)
+			if err != nil || !yield(next) {
+				return
+			}
+		}
+	}
+	// Twice the processors, because a page also waits for the database.
+	workers := min(2*runtime.GOMAXPROCS(0), int(x.pool.Config().MaxConns))
+	for part := range parallel.Map(workers, pages, func(p page) checkedPage { return x.page(ctx, p) }) {
+		if part.err != nil {
+			return part.err
+		}
+		x.report.Tickets += part.Tickets
+		x.report.Events += part.Events
+		x.report.Findings = append(x.report.Findings, part.Findings[:min(len(part.Findings), x.c.MaxFindings-len(x.report.Findings))]...)
+		for promise, n := range part.Counts {
+			x.report.Counts[promise] += n
 		}
 		if x.c.Progress != nil {
 			x.c.Progress(x.report.Tickets)
 		}
 	}
-	return nil
+	return err
 }
 
-// page checks the next page of tickets, and returns the last id that it covered.
-func (x *checker) page(ctx context.Context, tx pgx.Tx, after string) (string, error) {
-	trails, err := db.Trails(ctx, tx, x.c.Box, after, pageSize)
-	if err != nil {
-		return "", err
-	}
-	to := lastID
-	if len(trails) == pageSize {
-		to = trails[pageSize-1].Ticket.ID
-	}
-	for _, t := range trails {
-		x.report.Tickets++
-		x.report.Events += int64(len(t.Entries))
-		x.trail(t)
-		if err := x.budget(ctx, tx, t); err != nil {
-			return "", err
+type checkedPage struct {
+	Report
+	err error
+}
+
+// page checks one page in a snapshot of its own.
+func (x *checker) page(ctx context.Context, p page) checkedPage {
+	part := &checker{c: x.c, pool: x.pool, known: x.known, report: Report{Counts: make(map[Promise]int64)}}
+	err := x.inSnapshot(ctx, func(tx pgx.Tx) error {
+		for after := p.after; after < p.to; { // a page gains the tickets that commit after it was chosen
+			trails, err := db.Trails(ctx, tx, x.c.Box, after, pageSize)
+			if err != nil {
+				return err
+			}
+			if after = lastID; len(trails) == pageSize {
+				after = trails[pageSize-1].Ticket.ID
+			}
+			for _, t := range slices.DeleteFunc(trails, func(t db.Trail) bool { return t.Ticket.ID > p.to }) {
+				part.report.Tickets++
+				part.report.Events += int64(len(t.Entries))
+				part.trail(t)
+				if err := part.budget(ctx, tx, t); err != nil {
+					return err
+				}
+			}
 		}
-	}
-	return to, x.rows(ctx, tx, after, to)
+		return part.rows(ctx, tx, p.after, p.to)
+	})
+	return checkedPage{part.report, err}
 }

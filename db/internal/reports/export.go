@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -26,6 +27,9 @@ type Selection struct {
 	From, To time.Time
 	// Ticket, if set, limits the export to that ticket's events.
 	Ticket string
+	// Pruned, with Ticket, exports inclusion proofs in place of every hash and checkpoint of the log. The bundle then
+	// does not grow with the log, but release 5142a22 cannot read it.
+	Pruned bool
 }
 
 // String describes the selection. It is "" for the zero value.
@@ -50,6 +54,8 @@ const (
 	exportTimeout = "10min"
 	// maxUnbound is how many log entries without an event a bundle lists at most.
 	maxUnbound = 10_000
+	// recentCheckpoints is how many of the last checkpoints a verifier can compare with a pruned bundle.
+	recentCheckpoints = 24
 )
 
 // The queries of an export. Events are copied as they are stored, without parsing: first those of tickets, then access
@@ -77,7 +83,8 @@ const (
 	exportedTickets = ` t.id, t.version, t.state, t.head_hash, c.digest, coalesce(t.amended_plan, c.plan)::text,
 		EXISTS (SELECT FROM ticket_keys k WHERE k.ticket_id = t.id)` + tickets.From + `
 		WHERE t.id %s ORDER BY t.id`
-	exportedUnbound = `SELECT l.leaf_index, l.stream, l.seq FROM audit_leaves l WHERE l.leaf_index >= $1 AND l.leaf_index < $2
+	exportedCheckpoints = `SELECT size, prev_size, root, note, at FROM audit_checkpoints ORDER BY size`
+	exportedUnbound     = `SELECT l.leaf_index, l.stream, l.seq FROM audit_leaves l WHERE l.leaf_index >= $1 AND l.leaf_index < $2
 		AND NOT EXISTS (SELECT FROM audit_events e WHERE e.ticket_id = l.stream AND e.seq = l.seq)
 		AND NOT EXISTS (SELECT FROM service_events e WHERE e.stream = l.stream COLLATE "default" AND e.seq = l.seq)
 		AND NOT EXISTS (SELECT FROM access_events e WHERE e.stream = l.stream AND e.seq = l.seq)
@@ -91,6 +98,7 @@ const (
 // Export reads page by page, and passes the number of events written to progress. If box is not nil, it also checks
 // that the stored calls are unchanged.
 func Export(ctx context.Context, pool *pgxpool.Pool, box *envelope.Box, s Selection, to *audit.BundleWriter, progress func(events int64)) (audit.Manifest, error) {
+	s.Pruned = s.Pruned && s.Ticket != ""
 	x := &export{box: box, to: to, progress: progress, manifest: audit.Manifest{Selection: s.String()}}
 	options := pgx.TxOptions{IsoLevel: pgx.RepeatableRead, AccessMode: pgx.ReadOnly}
 	err := pgx.BeginTxFunc(ctx, pool, options, func(tx pgx.Tx) error {
@@ -170,21 +178,25 @@ func (x *export) writeAll(ctx context.Context, s Selection) error {
 	if x.box != nil {
 		columns = tickets.FullColumns + `,`
 	}
-	for _, kind := range []struct {
+	type rowKind struct {
 		sql  string
 		args []any
 		row  func(pgx.Rows) error
-	}{
-		{fmt.Sprintf(exportedEvents, ticketIDs), which, x.event},
-		{exportedAccessEvents, x.streamArgs(s), x.event},
-		{exportedServiceEvents, x.streamArgs(s), x.event},
+	}
+	kinds := []rowKind{{fmt.Sprintf(exportedEvents, ticketIDs), which, x.event}}
+	if s.Pruned {
+		kinds = append(kinds, rowKind{exportedCheckpoints + ` DESC LIMIT 1`, nil, x.checkpoint})
+	} else {
+		kinds = append(kinds, rowKind{exportedAccessEvents, x.streamArgs(s), x.event}, rowKind{exportedServiceEvents, x.streamArgs(s), x.event},
+			rowKind{exportedCheckpoints, nil, x.checkpoint})
+	}
+	for _, kind := range append(kinds, []rowKind{
 		{`SELECT` + columns + fmt.Sprintf(exportedTickets, ticketIDs), which, x.ticket},
-		{`SELECT size, prev_size, root, note, at FROM audit_checkpoints ORDER BY size`, nil, x.checkpoint},
 		{`SELECT key_id, certificate FROM audit_keys ORDER BY key_id`, nil, x.key},
 		{`SELECT origin, note FROM audit_continuations ORDER BY length(origin), origin`, nil, x.continuation},
 		{`SELECT canon, signature FROM service_events WHERE stream = 'audit' AND type = '` + audit.TypeAcknowledged + `' ORDER BY seq`, nil, x.acknowledged},
 		{exportedUnbound, []any{x.manifest.From, x.manifest.To, maxUnbound}, x.unbound},
-	} {
+	}...) {
 		if err := x.eachRow(ctx, kind.sql, kind.args, kind.row); err != nil {
 			return err
 		}
@@ -195,7 +207,29 @@ func (x *export) writeAll(ctx context.Context, s Selection) error {
 	if err := x.views(ctx, s); err != nil {
 		return err
 	}
+	if s.Pruned {
+		return x.proofs(ctx, s.Ticket)
+	}
 	return auditlog.EachLeaf(ctx, x.tx, x.size, x.to.Leaf)
+}
+
+// proofs writes the hashes that prove a ticket's events against the first checkpoint that covers them, and the last ones.
+func (x *export) proofs(ctx context.Context, ticket string) error {
+	var entries, sizes []int64
+	err := x.tx.QueryRow(ctx, `SELECT array(SELECT leaf_index FROM audit_leaves WHERE stream = $1),
+		array(SELECT size FROM audit_checkpoints ORDER BY size DESC LIMIT $2)`, ticket, recentCheckpoints).Scan(&entries, &sizes)
+	if err != nil {
+		return err
+	}
+	if len(entries) > 0 {
+		var first int64
+		if err := x.tx.QueryRow(ctx, `SELECT coalesce((SELECT size FROM audit_checkpoints WHERE size > $1 ORDER BY size LIMIT 1), 0)`,
+			slices.Max(entries)).Scan(&first); err != nil {
+			return err
+		}
+		sizes = append(sizes, first)
+	}
+	return x.to.Pruned(x.size, entries, sizes, func(ids []audit.TileID) ([]audit.Tile, error) { return auditlog.ReadTiles(ctx, x.tx, ids) })
 }
 
 // streamArgs returns the arguments of selectedStream.

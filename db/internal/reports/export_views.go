@@ -63,17 +63,20 @@ func (x *export) viewQueries(view exportedView, s Selection) []statement {
 		return statement{columns + `tickets t, LATERAL (SELECT * FROM audit.` + view.name + ` v WHERE ` + condition + ` OFFSET 0) v
 			WHERE t.id ` + tickets + ` ORDER BY t.id, 2`, args}
 	}
-	switch view.name {
-	case "approver_load": // totals over all tickets cannot be checked against a selection
+	ticketEvents := byTicket(`v.stream = t.id AND v.state IS NOT NULL`)
+	switch {
+	case view.name == "approver_load", view.name == "access" && s.Pruned: // totals cannot be checked against a selection
 		return nil
-	case "access":
+	case view.name == "timeline" && s.Pruned:
+		return []statement{ticketEvents}
+	case view.name == "access":
 		return []statement{{columns + `(SELECT DISTINCT e.stream FROM access_events e WHERE ` + selectedStream + `) s,
 			LATERAL (SELECT * FROM audit.access v WHERE v.stream = s.stream OFFSET 0) v` + sorted, x.streamArgs(s)}}
-	case "timeline":
+	case view.name == "timeline":
 		// Only the events of tickets have a state, so each query reads one half of the view.
 		service := columns + `audit.timeline v WHERE v.state IS NULL
 			AND v.stream IN (SELECT e.stream COLLATE "C" FROM service_events e WHERE ` + selectedStream + `)` + sorted
-		return []statement{byTicket(`v.stream = t.id AND v.state IS NOT NULL`), {service, x.streamArgs(s)}}
+		return []statement{ticketEvents, {service, x.streamArgs(s)}}
 	}
 	return []statement{byTicket(view.key + ` = t.id`)}
 }

@@ -44,10 +44,15 @@ func Trails(ctx context.Context, tx pgx.Tx, box *envelope.Box, after string, lim
 	if err != nil {
 		return nil, pg.Classify(fmt.Errorf("read tickets: %w", err))
 	}
+	b := &pgx.Batch{}
 	for i := range out {
-		if out[i].Entries, err = tickets.ReadEntries(ctx, tx, out[i].Ticket.ID, 0, 1<<30); err != nil {
-			return nil, pg.Classify(err)
-		}
+		b.Queue(tickets.EntriesSQL, out[i].Ticket.ID, 0, 1<<30).Query(func(rows pgx.Rows) (err error) {
+			out[i].Entries, err = pgx.CollectRows(rows, tickets.ScanEntry)
+			return err
+		})
+	}
+	if err := tx.SendBatch(ctx, b).Close(); err != nil {
+		return nil, pg.Classify(fmt.Errorf("read events: %w", err))
 	}
 	return out, nil
 }

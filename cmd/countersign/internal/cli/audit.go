@@ -41,6 +41,7 @@ type auditExportCmd struct {
 	From       string `help:"Start of the range: a time, a date, or an age (12h, 7d)." placeholder:"TIME"`
 	To         string `help:"End of the range (exclusive), in the same formats." placeholder:"TIME"`
 	Ticket     string `help:"Only the events of this ticket." placeholder:"ID"`
+	WholeLog   bool   `help:"With --ticket: include every hash and checkpoint of the log, not only proofs. Any older checkpoint can then be compared, and release 5142a22 can verify the bundle."`
 	Unrecorded bool   `help:"Do not record this export in the audit log. Use this if you have no signing key."`
 	JSON       bool   `help:"Print the bundle's manifest as JSON."`
 }
@@ -136,6 +137,7 @@ func (c auditExportCmd) checkRecording(env environment, role string, hasSigner b
 
 func (c auditExportCmd) selection(now time.Time) (s db.Selection, err error) {
 	if s.Ticket = c.Ticket; s.Ticket != "" {
+		s.Pruned = !c.WholeLog
 		if !approvals.ValidTicketID(s.Ticket) || c.From != "" || c.To != "" {
 			err = errors.New("--ticket takes a ticket id and cannot be combined with --from or --to")
 		}

@@ -57,6 +57,9 @@ func (c auditVerifyBundleCmd) Run(env environment) error {
 	config.Progress = progress.Update
 	report, err := audit.VerifyBundle(env.ctx, bundle, config)
 	progress.End()
+	if errors.Is(err, audit.ErrPruned) {
+		err = fmt.Errorf("%w. Export it again with --whole-log", err)
+	}
 	if err != nil {
 		return escapedError{err}
 	}
@@ -152,6 +155,10 @@ func (v verifyReport) text() string {
 		line(ok, "the log is consistent with %s kept elsewhere", term.Plural(r.Kept, "checkpoint or receipt", "checkpoints and receipts"))
 	} else {
 		line(open, "no outside checkpoint was compared, so a holder of all keys could have replaced the whole log; use --checkpoint")
+	}
+	if r.Uncompared > 0 {
+		line(open, "%s not compared: the bundle of one ticket has only a part of the log's hashes; export it with --whole-log to compare all",
+			term.Plural(r.Uncompared, "older checkpoint was", "older checkpoints were"))
 	}
 	if r.Absent > 0 {
 		line(open, "%s in the log but not in this bundle", term.Plural(r.Absent, "event with a receipt is", "events with receipts are"))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"runtime"
 	"time"
 
 	"countersign/audit"
@@ -13,13 +14,16 @@ import (
 	"countersign/invariants"
 )
 
+// maxCheckConns leaves connections to the service on a machine with many processors.
+const maxCheckConns = 32
+
 // checkInvariants checks every invariant on every ticket created after since.
 func (d *doctor) checkInvariants(ctx context.Context, where string, since time.Time) {
 	if !d.usable {
 		d.fail("cannot check the invariants without the database", "give --database-url")
 		return
 	}
-	pool, err := db.Open(ctx, db.PoolConfig{URL: where, MaxConns: 1, Logger: slog.New(slog.DiscardHandler)})
+	pool, err := db.Open(ctx, db.PoolConfig{URL: where, MaxConns: int32(min(2*runtime.GOMAXPROCS(0), maxCheckConns)), Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		d.fail(err.Error(), "check DATABASE_URL")
 		return
