@@ -105,7 +105,9 @@ const countActiveClaims = `(SELECT count(*) FROM (SELECT FROM deliveries c WHERE
 // terms returns the configuration of the endpoint. It is called under that lock and must be quick.
 func (s *Store) ClaimDelivery(ctx context.Context, w Wanted, worker string, terms func(Delivery) Terms) (DeliveryClaim, error) {
 	r := &claimRequest{wanted: w, endpointID: w.EndpointID, worker: worker, terms: terms}
-	if w.EndpointID == "" { // find the endpoint, and skip its lock if the delivery is not due
+	if t, ok := s.tickets.CachedTicket(w.TicketID); ok && t.Version == w.Seq && t.Callback != nil {
+		r.endpointID = endpointOf(t.Caller, t.Callback.URL) // no attempt is known, so it is probably due
+	} else if w.EndpointID == "" { // find the endpoint, and skip its lock if the delivery is not due
 		found, err := s.deliveries.Get(ctx, w)
 		switch {
 		case approvals.ErrorCode(err) == approvals.CodeNotFound:

@@ -37,7 +37,7 @@ type claimRequest struct {
 func (s *Store) newClaimBatcher() *batch.Batcher[*claimRequest] {
 	run := func(ctx context.Context, requests []*claimRequest) error {
 		return pg.Retry(ctx, func() error {
-			return pgx.BeginFunc(ctx, s.shared, func(tx pgx.Tx) error { return s.claimAll(ctx, tx, requests) })
+			return pg.InLazyTx(ctx, s.shared, func(tx *pg.LazyTx) error { return s.claimAll(ctx, tx, requests) })
 		})
 	}
 	return batch.New(batch.Config[*claimRequest]{
