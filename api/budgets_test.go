@@ -48,6 +48,7 @@ func setupBudgets(t *testing.T) *frontWorld {
 	w.bundle = setupOn(t, store, func(c *api.Config) {
 		c.Now = wallClock
 		c.Direct = func(ctx context.Context, id string, sink api.AnswerSink) error { return runner.Direct(ctx, id, sink) }
+		c.SubmitDirect = runner.SubmitDirect
 	})
 	w.pool, w.config, w.key = pool, config, key
 	return w

@@ -46,6 +46,7 @@ func startOnRepeatProcess(t *testing.T, w *holdWorld, config *policy.Config, key
 	b := setupOn(t, store, func(c *api.Config) {
 		if c.Now, c.RequestSend = wallClock, runner.RequestSend; workers {
 			c.Direct = func(ctx context.Context, id string, sink api.AnswerSink) error { return runner.Direct(ctx, id, sink) }
+			c.SubmitDirect = runner.SubmitDirect
 		}
 	})
 	b.pool, b.config, b.key = w.pool, config, key

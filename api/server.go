@@ -18,6 +18,7 @@ import (
 	"countersign/api/internal/proxy"
 	"countersign/api/internal/stream"
 	"countersign/approvals"
+	"countersign/db"
 	"countersign/identity"
 	"countersign/internal/accesscall"
 	"countersign/internal/gate"
@@ -80,6 +81,8 @@ type Config struct {
 	// was not sent here or got no response. An error afterwards means that sink did not get the whole body. Nil:
 	// workers send proxied calls, and the client gets the stored response.
 	Direct func(ctx context.Context, ticketID string, sink AnswerSink) error
+	// SubmitDirect opens the ticket of a call that Direct sends next, and may start that call. Nil: Store.Submit opens it.
+	SubmitDirect func(ctx context.Context, r db.SubmitRequest) (db.SubmitResult, error)
 	// RequestSend lets a worker send a call with late_approval: on_repeat, for a waiting request that cannot use Direct.
 	// Nil: such a request does not send its call.
 	RequestSend func(ctx context.Context, ticketID string) error
@@ -169,7 +172,7 @@ func New(c Config) (*Server, error) {
 	}
 	s.gate = gate.New(gate.Config{
 		Store: s.store, CheckCall: c.CheckCall, CheckCallbackURL: c.CheckCallbackURL, Direct: c.direct(), RequestSend: c.RequestSend,
-		PublicURL: s.publicURL, MaxWaiters: c.MaxWaitersPerCaller, Timeout: c.RequestTimeout, Now: c.Now, Log: c.Logger,
+		PublicURL: s.publicURL, MaxWaiters: c.MaxWaitersPerCaller, Timeout: c.RequestTimeout, Now: c.Now, Log: c.Logger, SubmitDirect: c.SubmitDirect,
 	})
 	s.failedLogins = authFailureLog{every: authFailureWindow, note: s.recordAuthFailures, by: make(map[authFailureSource]int)}
 	s.tokens.secret = func(ctx context.Context) ([]byte, error) { return c.Store.Secret(ctx, "page-tokens") }

@@ -43,13 +43,16 @@ type AnswerSink interface {
 //
 // A call that awaits a request is not started after ctx has ended, and no job takes it over. Its request must call Direct
 // again after ErrNotDirect.
+//
+// If [Runner.SubmitDirect] has started the call, Direct only receives its response.
 func (r *Runner) Direct(ctx context.Context, ticketID string, sink AnswerSink) error {
+	if started, ok := r.submittedCalls.LoadAndDelete(ticketID); ok {
+		return started.(*submittedCall).receive(ctx, sink)
+	}
 	streaming, endStream := context.WithCancel(ctx)
 	defer endStream()
-	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	ctx, timeout, cancel := r.directContext(ctx)
 	defer cancel()
-	timeout := time.AfterFunc(executeTimeout+r.longCallExtra(), cancel)
-	defer timeout.Stop()
 	leave, ok := r.directCalls.enter(cancel, r.cfg.Executions)
 	if ok && r.callsHalted(ctx) {
 		leave()
@@ -66,6 +69,21 @@ func (r *Runner) Direct(ctx context.Context, ticketID string, sink AnswerSink) e
 		r.runQueued(ctx, freed, time.Time{}) // as jobs, because the caller is waiting
 	}
 	return r.directError(ctx, ticketID, err)
+}
+
+// directContext returns the context of a direct call, which outlives its request, and the timer that cancels it.
+func (r *Runner) directContext(ctx context.Context) (context.Context, *time.Timer, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	timeout := time.AfterFunc(executeTimeout+r.longCallExtra(), cancel)
+	return ctx, timeout, func() { timeout.Stop(); cancel() }
+}
+
+// unlockDirect unlocks the ticket of a direct call. If a job arrived meanwhile, it leaves further work to a new job.
+func (r *Runner) unlockDirect(ctx context.Context, id string) {
+	if r.executing.mustRepeat(id) {
+		r.executing.unlock(id)
+		r.enqueueExecute(ctx, []string{id})
+	}
 }
 
 // directSink is the sink of a direct call.

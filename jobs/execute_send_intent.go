@@ -14,7 +14,8 @@ import (
 	"countersign/policy"
 )
 
-// commit is the only function that commits a send intent. A call is sent only after it has set x.begun.
+// commit commits the claim and the send intent that decide returns. Only SubmitDirect also does that, for an allowed
+// call. A call is sent only after x.begun is set.
 //
 // The first commit of an execution claims the ticket. If the call is ready to be sent, the same transaction has the
 // intent. Otherwise the slow work follows the claim, so the audit trail shows why a credential program ran, and a second
@@ -36,7 +37,7 @@ func (x *execution) commit(ctx context.Context) error {
 	retry, cancel := context.WithTimeout(ctx, beginTimeout)
 	defer cancel()
 	for errors.Is(err, db.ErrUnavailable) && (x.claimed || x.intended) && retry.Err() == nil {
-		sleep.For(retry, 200*time.Millisecond)
+		sleep.For(retry, commitRetry)
 		t, err = x.r.cfg.Store.Claim(retry, x.id, lanes, decide)
 	}
 	if err != nil {

@@ -23,6 +23,8 @@ const (
 	// beginTimeout bounds the retries to commit the send intent. finishTimeout bounds one attempt to record the outcome.
 	beginTimeout  = 20 * time.Second
 	finishTimeout = 20 * time.Second
+	// commitRetry is the pause between those retries.
+	commitRetry = 200 * time.Millisecond
 	// haltedSnooze is the wait while calls are blocked. unseenSnooze is the wait after db.ErrUnseen, which clears
 	// quickly.
 	haltedSnooze = 10 * time.Second
@@ -114,23 +116,25 @@ func (r *Runner) executeLocked(ctx context.Context, id string, c client) (freed 
 	for {
 		got, err := r.executeOnce(ctx, id, c)
 		freed = append(freed, got...)
-		if left = !r.executing.mustRepeat(id); left {
+		if left = c.sink != nil; left {
+			r.unlockDirect(ctx, id)
 			return freed, err
 		}
-		if c.sink != nil { // a direct call leaves further work to a job
-			r.executing.unlock(id)
-			left = true
-			r.enqueueExecute(ctx, []string{id})
+		if left = !r.executing.mustRepeat(id); left {
 			return freed, err
 		}
 	}
 }
 
+func (r *Runner) newExecution(id string, c client) *execution {
+	// Unless the caller set an Idempotency-Key, the ticket's id is used, so every attempt has the same key.
+	return &execution{r: r, id: id, client: c, call: upstream.Call{IdempotencyKey: id, Sink: c.sink, StreamEnd: c.gone}}
+}
+
 // executeOnce makes the call at most once. It connects, claims the ticket, reads the credentials, commits the send
 // intent, sends the request and records the outcome.
 func (r *Runner) executeOnce(ctx context.Context, id string, c client) (freed []db.Lane, err error) {
-	// Unless the caller set an Idempotency-Key, the ticket's id is used, so every attempt has the same key.
-	x := &execution{r: r, id: id, client: c, call: upstream.Call{IdempotencyKey: id, Sink: c.sink, StreamEnd: c.gone}}
+	x := r.newExecution(id, c)
 	if err := x.prepare(ctx); err != nil {
 		return nil, err
 	}
@@ -147,15 +151,21 @@ func (r *Runner) executeOnce(ctx context.Context, id string, c client) (freed []
 		x.logRefusal(ctx, err)
 		return nil, err
 	}
+	err = x.sendAndRecord(ctx)
+	return x.lanes, err
+}
+
+// sendAndRecord sends the call of a claimed ticket and records its outcome, or releases the claim.
+func (x *execution) sendAndRecord(ctx context.Context) error {
 	got, err := x.send(ctx)
 	if !x.begun {
-		return x.lanes, x.releaseClaim(ctx, err)
+		return x.releaseClaim(ctx, err)
 	}
-	r.logFailure(ctx, slog.String("ticket_id", id), x.call.Upstream.Name, got)
+	x.r.logFailure(ctx, slog.String("ticket_id", x.id), x.call.Upstream.Name, got)
 	crashpoint.Hit("execute.answered")
 	x.finish(ctx, x.outcomeOf(got), got.Verdict)
 	crashpoint.Hit("execute.recorded")
-	return x.lanes, awaitStream(got)
+	return awaitStream(got)
 }
 
 // send sends the call of a claimed ticket. If no send intent is committed, nothing was sent, and notBegun says why.

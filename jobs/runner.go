@@ -32,10 +32,12 @@ type Runner struct {
 	sender      *upstream.Sender
 	executing   ticketLocks
 	directCalls directCalls
-	postponed   postponedTickets
-	killSwitch  atomic.Pointer[killSwitchState]
-	queueTimer  *queueTimer
-	queueLog    *ratelimit.Limiter[string] // limits the warning about a full lane
+	// submittedCalls has the calls that SubmitDirect has started and Direct has yet to receive, by ticket id.
+	submittedCalls sync.Map
+	postponed      postponedTickets
+	killSwitch     atomic.Pointer[killSwitchState]
+	queueTimer     *queueTimer
+	queueLog       *ratelimit.Limiter[string] // limits the warning about a full lane
 
 	// Callbacks.
 	failureSlots semaphore

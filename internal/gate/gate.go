@@ -54,6 +54,8 @@ type Config struct {
 	CheckCallbackURL func(raw string) (origin string, err error)
 	// Direct sends an approved call from this process. Nil: workers send every call.
 	Direct func(ctx context.Context, ticketID string, sink Sink) error
+	// SubmitDirect replaces Store.Submit for a request that calls Direct next. It may be nil.
+	SubmitDirect func(ctx context.Context, r db.SubmitRequest) (db.SubmitResult, error)
 	// RequestSend lets a worker send a call that awaits a request. It may be nil.
 	RequestSend func(ctx context.Context, ticketID string) error
 	PublicURL   string

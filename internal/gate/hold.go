@@ -114,6 +114,7 @@ func (h *Call) awaitApproval(ctx context.Context, w Wait, length time.Duration) 
 // send sends an approved call, unless a worker does.
 func (h *Call) send(ctx context.Context, w Wait) (responded bool) {
 	switch {
+	case h.sender == byOpener && h.Ticket.State == approvals.Executing: // the submit has started the call
 	case h.sender == byWorker, h.Ticket.State != approvals.Approved, h.Ticket.Plan.Sensitive:
 		return false
 	case h.Ticket.AwaitsRequest(): // awaitStart sends it

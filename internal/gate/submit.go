@@ -193,7 +193,11 @@ func (g *Gate) submitOrFind(ctx context.Context, c *Client, request db.SubmitReq
 	ctx = context.WithoutCancel(ctx)
 	bounded, cancel := context.WithTimeout(ctx, g.Timeout)
 	defer cancel()
-	result, err := g.Store.Submit(bounded, request)
+	submit := g.Store.Submit
+	if request.Direct && g.SubmitDirect != nil {
+		submit = g.SubmitDirect
+	}
+	result, err := submit(bounded, request)
 	if err == nil {
 		return result, nil
 	}

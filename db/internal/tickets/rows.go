@@ -15,14 +15,17 @@ import (
 var insertTickets = pg.NewBulk(`INSERT INTO tickets
 	(id, version, state, caller, created_at, updated_at, expires_at, stage, stage_since, paused_us, tiers, reminders,
 	 wake_at, approved_at, execute_by, epoch, finished_at, problem, callback_state, callback_seq, refusals, head_hash, stalled, amended_plan,
+	 claimed_by, execution_started_at,
 	 grant_state, summary_hmac, summary)
 	SELECT id, version, state, caller, created_at, created_at, expires_at, 0, created_at, 0, tiers::int[], 0,
-	 wake_at, approved_at, execute_by, 0, finished_at, problem, callback_state, callback_seq, 0, head_hash, stalled, amended_plan,
+	 wake_at, approved_at, execute_by, epoch, finished_at, problem, callback_state, callback_seq, 0, head_hash, stalled, amended_plan,
+	 claimed_by, execution_started_at,
 	 grant_state, summary_hmac, summary
 	FROM $rows`, `
 	id text, version bigint, state text, caller text, created_at timestamptz, expires_at timestamptz, tiers text,
 	wake_at timestamptz, approved_at timestamptz, execute_by timestamptz, finished_at timestamptz, problem jsonb,
 	callback_state text, callback_seq bigint, head_hash bytea, stalled jsonb, amended_plan jsonb,
+	epoch bigint, claimed_by text, execution_started_at timestamptz,
 	grant_state jsonb, summary_hmac text, summary bytea`)
 
 // queueTicketInsert inserts a new ticket. submitted is its plan before any escalation at opening.
@@ -35,6 +38,7 @@ func (s *Store) queueTicketInsert(tx *Tx, t approvals.Ticket, submitted approval
 		t.ID, t.Version, string(t.State), t.Caller, t.CreatedAt, t.ExpiresAt, pg.IntArray(t.Tiers),
 		pg.Null(t.WakeAt), pg.Null(t.ApprovedAt), pg.Null(t.ExecuteBy), pg.Null(t.FinishedAt), pg.OptionalJSON(t.Problem),
 		string(t.CallbackState), t.CallbackSeq, t.Head[:], pg.OptionalJSON(t.Stalled), changedPlan(submitted, t.Plan),
+		t.Epoch, pg.NullText(t.Worker), pg.Null(t.ExecutionStartedAt),
 		pg.OptionalJSON(t.Grant), pg.NullText(t.SummaryDigest), summary)
 	return nil
 }

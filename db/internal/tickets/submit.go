@@ -60,6 +60,8 @@ type SubmitRequest struct {
 	Quota int
 	// Join, if set, makes a repeat of the request join its ticket, with or without the same Key.
 	Join *Join
+
+	sequel *Sequel // set by SubmitWith
 }
 
 // SubmitResult is the ticket that a submit opened or found.
@@ -127,6 +129,9 @@ func (s *Store) Submit(ctx context.Context, req SubmitRequest) (SubmitResult, er
 	if err != nil {
 		return SubmitResult{}, err
 	}
+	if req.sequel != nil {
+		ctx = context.WithoutCancel(ctx)
+	}
 	select {
 	case err := <-done:
 		if err != nil {
@@ -188,7 +193,7 @@ func (s *Store) openTickets(ctx context.Context, tx *Tx, submits []*submission) 
 		case p.req.Submission.Supersedes != "":
 			err = s.supersede(ctx, tx, p)
 		default:
-			err = s.insertTicket(ctx, tx, p, p.open(p.opening.Now))
+			err = s.insertTicket(ctx, tx, p, p.withSequel(p.open(p.opening.Now)))
 		}
 		if err != nil {
 			return err
@@ -262,6 +267,11 @@ func claimKeys(ctx context.Context, tx *Tx, submits []*submission) (map[string]t
 		_, err := pgx.ForEachRow(rows, []any{&id, &at}, func() error { fresh[id] = at.UTC(); return nil })
 		return err
 	})
+	for _, p := range submits {
+		if p.req.sequel != nil {
+			p.req.sequel.Read(tx)
+		}
+	}
 	if err := tx.Flush(ctx); err != nil {
 		return nil, fmt.Errorf("claim keys: %w", err)
 	}

@@ -234,7 +234,7 @@ func (s *Service) buildHandlers(ctx context.Context, current func() *policy.Conf
 			return egress.Origin(u), nil
 		},
 		MaxBody: c.Policy.Server.MaxBody, Now: c.Now, Logger: c.Log, Version: c.Version,
-		ListTools: s.runner.ListTools, ToolInstructions: s.runner.ToolInstructions,
+		ListTools: s.runner.ListTools, ToolInstructions: s.runner.ToolInstructions, SubmitDirect: s.runner.SubmitDirect,
 		RequestSend: s.runner.RequestSend, OnCall: s.onCallCheck(), Slack: clicks, Console: s.console, FingerprintKey: key, Identify: providers.verifier.Verify,
 		Observe: s.telemetry.Request, Direct: s.direct(), BeginAccess: s.beginAccess(), VerifyEndpoint: s.verifyEndpoint(), TestEndpoint: s.testEndpoint(), KeySet: s.keySet(current),
 	})

@@ -1,0 +1,169 @@
+package jobs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"sync"
+	"time"
+
+	"countersign/approvals"
+	"countersign/db"
+	"countersign/internal/sleep"
+	"countersign/internal/upstream"
+	"countersign/jobs/crashpoint"
+)
+
+// attachTimeout is how long a call that SubmitDirect has started keeps its response for Direct.
+const attachTimeout = 10 * time.Second
+
+// SubmitDirect is [db.Store.Submit] for a request that calls [Runner.Direct] next. If the call is allowed and can be sent
+// at once, one transaction commits the ticket, its claim and its send intent, and the returned ticket is executing.
+// Direct then only receives the response.
+//
+// The commit starts the call, and not the request. The call is therefore sent and recorded even if ctx ends, if the
+// commit's response is late or lost, or if Direct is never called.
+func (r *Runner) SubmitDirect(ctx context.Context, req db.SubmitRequest) (db.SubmitResult, error) {
+	if s := req.Submission; !req.Direct || s.Supersedes != "" || len(upstream.Lanes(r.cfg.Policy(), s.Call.Upstream, s.Caller)) > 0 {
+		return r.cfg.Store.Submit(ctx, req)
+	}
+	c := &submittedCall{req: req, submitted: make(chan struct{}), attached: make(chan struct{}), done: make(chan struct{})}
+	c.streaming, c.endStream = context.WithCancel(context.WithoutCancel(ctx))
+	go c.run(ctx, r)
+	select {
+	case <-c.submitted:
+		return c.result, c.submitErr
+	case <-ctx.Done():
+		c.attach(nil)
+		return db.SubmitResult{}, fmt.Errorf("submit: %w", ctx.Err())
+	}
+}
+
+// submittedCall is a call of SubmitDirect. It is the sink of its own execution, and passes the response on to the sink
+// that Direct attaches.
+type submittedCall struct {
+	req db.SubmitRequest
+
+	submitted chan struct{} // closed when result and submitErr are set
+	result    db.SubmitResult
+	submitErr error
+
+	attachOnce sync.Once
+	attached   chan struct{}   // closed when sink is set
+	sink       AnswerSink      // nil if no request wants the response
+	streaming  context.Context //nolint:containedctx // ends when the client has left
+	endStream  context.CancelFunc
+	abandon    *time.Timer // gives up on Direct
+
+	done chan struct{} // closed when err is set
+	err  error
+}
+
+// run submits the ticket, and makes its call if the send intent was committed with it.
+func (c *submittedCall) run(submitCtx context.Context, r *Runner) {
+	defer close(c.done)
+	defer c.endStream()
+	ctx, timeout, cancel := r.directContext(submitCtx)
+	defer cancel()
+	id := c.req.Submission.ID
+	x := r.newExecution(id, client{sink: directSink{c, timeout}, gone: c.streaming.Done()})
+	x.freshness.notNeeded = true // an allowed call has no approvers
+
+	// The slot and the lock are taken only for an intent, so that queued submits use up neither.
+	var leave func()
+	release := func() {
+		if leave != nil {
+			r.unlockDirect(ctx, id)
+			leave()
+		}
+	}
+	c.result, c.submitErr = r.cfg.Store.SubmitAndBegin(submitCtx, c.req, func(t approvals.Ticket, now time.Time) approvals.Transition {
+		tr := x.beginAtOpen(ctx, t, now)
+		if x.intended && leave == nil {
+			if leave, x.intended = r.directCalls.enter(cancel, r.cfg.Executions); x.intended {
+				r.executing.tryLock(id) // the id is new, so the lock is free
+			}
+		}
+		if !x.intended {
+			return approvals.Transition{}
+		}
+		return tr
+	})
+
+	switch t := c.result.Ticket; {
+	case c.submitErr == nil && t.ID == id && x.intended && x.hasOwnIntent(t):
+		x.ticket, x.claimed, x.begun = t, true, true
+		crashpoint.Hit("execute.begun")
+		c.abandon = time.AfterFunc(attachTimeout, func() { r.submittedCalls.Delete(id); c.attach(nil) })
+		r.submittedCalls.Store(id, c)
+	case c.submitErr != nil && x.intended: // the commit may have succeeded
+		c.attach(nil) // the request gets the error, and reads the stored response if it finds the ticket
+	default:
+		release() // first, because Direct needs the lock
+		close(c.submitted)
+		return
+	}
+	close(c.submitted)
+	defer release()
+	defer context.AfterFunc(r.directCalls.accepting(), c.endStream)() //nolint:contextcheck // it ends with the process
+	c.err = c.send(ctx, x)
+	if c.err != nil && !errors.Is(c.err, ErrIncomplete) && approvals.ErrorCode(c.err) == "" {
+		r.log.WarnContext(ctx, "cannot make an allowed call; the sweep will check its ticket", slog.String("ticket_id", id), slog.Any("error", c.err))
+	}
+}
+
+// beginAtOpen returns the claim and the send intent for a ticket that is being opened. It sets x.intended only if that is
+// all the call needs. Any other call is left to Direct, which also records a refusal.
+func (x *execution) beginAtOpen(ctx context.Context, t approvals.Ticket, now time.Time) approvals.Transition {
+	if x.intended = false; t.Plan.Action != approvals.ActionAllow || t.AwaitsRequest() {
+		return approvals.Transition{}
+	}
+	tr, err := x.decide(ctx, t, func() error { return nil }, now) // no row exists yet that could have been changed
+	x.intended = x.intended && err == nil && len(x.lanes) == 0
+	return tr
+}
+
+// send makes the call. If the commit's response was lost, it first finds out whether the ticket exists.
+func (c *submittedCall) send(ctx context.Context, x *execution) (err error) {
+	defer recoverAsError(&err)
+	if !x.begun {
+		retry, cancel := context.WithTimeout(ctx, beginTimeout)
+		defer cancel()
+		for x.r.cfg.Store.AwaitSubmit(retry, c.req) != nil && retry.Err() == nil {
+			sleep.For(retry, commitRetry)
+		}
+		if err := x.commit(ctx); err != nil {
+			return err
+		}
+	}
+	return x.sendAndRecord(ctx)
+}
+
+// attach sets the sink, unless one is set. nil means that no request wants the response.
+func (c *submittedCall) attach(sink AnswerSink) {
+	c.attachOnce.Do(func() {
+		if c.sink = sink; sink == nil {
+			c.endStream()
+		}
+		close(c.attached)
+	})
+}
+
+// receive is Direct for a call that has started.
+func (c *submittedCall) receive(ctx context.Context, sink AnswerSink) error {
+	c.abandon.Stop()
+	c.attach(sink)
+	defer context.AfterFunc(ctx, c.endStream)()
+	<-c.done
+	return c.err
+}
+
+// Head implements AnswerSink.
+func (c *submittedCall) Head(status int, headers []approvals.Header, length int64) io.Writer {
+	if <-c.attached; c.sink == nil {
+		return io.Discard
+	}
+	return c.sink.Head(status, headers, length)
+}

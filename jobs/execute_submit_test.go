@@ -1,0 +1,154 @@
+package jobs_test
+
+import (
+	"context"
+	"net/http"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/require"
+
+	"countersign/approvals"
+	"countersign/db"
+	"countersign/db/dbtest"
+	"countersign/jobs"
+)
+
+var allowedCall = call{method: http.MethodGet, direct: true, quiet: true}
+
+// requireSentOnce waits for the end of an allowed call.
+func (w *world) requireSentOnce(id string) {
+	w.tb.Helper()
+	w.await(id, "done", approvals.Ticket.Done)
+	w.requireEvents(id, approvals.EventCreated, approvals.EventApproved, approvals.EventClaimed, approvals.EventExecuting, approvals.EventSucceeded)
+	require.Equal(w.tb, 1, w.upstream.callsOf(id))
+}
+
+func TestSubmitDirectCommitsTheIntentWithTheTicket(t *testing.T) {
+	t.Parallel()
+	w := setup(t)
+	r, request, s := w.started(), w.request(allowedCall), newSink()
+	res, err := r.SubmitDirect(t.Context(), request)
+	require.NoError(t, err)
+	id := res.Ticket.ID
+	require.Equal(t, approvals.Executing, res.Ticket.State)
+	receive(t, "the call, which does not wait for Direct", w.upstream.got)
+
+	request.Submission.ID = w.request(allowedCall).Submission.ID
+	again, err := r.SubmitDirect(t.Context(), request)
+	require.NoError(t, err)
+	require.Equal(t, []any{true, id}, []any{again.Replayed, again.Ticket.ID})
+
+	require.NoError(t, r.Direct(t.Context(), id, s))
+	heads, status, _ := s.seen()
+	require.Equal(t, []int{1, http.StatusOK}, []int{heads, status})
+	w.requireSentOnce(id)
+	require.Len(t, w.upstream.requests(), 1)
+	require.Equal(t, 2, w.number(`SELECT count(DISTINCT xmin::text) FROM audit_events WHERE ticket_id = $1`, id), "transactions")
+}
+
+func TestSubmitDirectLeavesOtherCallsToDirect(t *testing.T) {
+	t.Parallel()
+	for name, change := range map[string]func(*shape){
+		"a credential program": inTwoSteps,
+		"a limit":              func(s *shape) { s.swap = []string{"idempotent: false", "concurrency: 1"} },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := setup(t, change)
+			r := w.started()
+			res, err := r.SubmitDirect(t.Context(), w.request(allowedCall))
+			require.NoError(t, err)
+			require.Equal(t, approvals.Approved, res.Ticket.State)
+			require.NoError(t, r.Direct(t.Context(), res.Ticket.ID, newSink()))
+			w.requireSentOnce(res.Ticket.ID)
+		})
+	}
+}
+
+func TestSubmitDirectCommitsNoIntentThatItMayNotSend(t *testing.T) {
+	t.Parallel()
+	for name, prepare := range map[string]func(*world) *jobs.Runner{
+		"no workers": func(w *world) *jobs.Runner { return w.runner() },
+		"a stricter policy": func(w *world) *jobs.Runner {
+			w.reload(func(s *shape) { s.asked = true })
+			return w.started()
+		},
+		"a halt": func(w *world) *jobs.Runner {
+			r := w.started()
+			eventually(w.tb, "the halt", func() bool { return r.Halt(w.tb.Context(), approvals.Actor{Kind: approvals.ActorPerson, Name: "olga", Via: "console"}, "a test") == nil })
+			return r
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := setup(t)
+			request := w.request(allowedCall)
+			res, err := prepare(w).SubmitDirect(t.Context(), request)
+			require.NoError(t, err)
+			require.Equal(t, approvals.Approved, res.Ticket.State)
+			require.Zero(t, count(w.requireWhole(res.Ticket.ID), approvals.EventClaimed))
+			require.Empty(t, w.upstream.requests())
+		})
+	}
+}
+
+// slowOutbox keeps transactions from committing until proceed is closed.
+type slowOutbox struct {
+	db.Outbox
+	reached chan struct{}
+	proceed chan struct{}
+}
+
+func (o slowOutbox) Enqueue(ctx context.Context, tx pgx.Tx, effects []approvals.Effect) error {
+	select {
+	case o.reached <- struct{}{}:
+	default:
+	}
+	<-o.proceed
+	return o.Outbox.Enqueue(ctx, tx, effects)
+}
+
+func TestCommitAfterTheRequestHasEndedStartsTheCall(t *testing.T) {
+	t.Parallel()
+	w := setup(t)
+	outbox := slowOutbox{w.outbox, make(chan struct{}, 1), make(chan struct{})}
+	r := w.started(func(c *jobs.Config) { c.Store = dbtest.Store(t, w.pool, outbox) })
+	request := w.request(allowedCall)
+	ctx, leave := context.WithCancel(t.Context())
+	go func() { <-outbox.reached; leave() }()
+	_, err := r.SubmitDirect(ctx, request)
+
+	brief, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+	defer cancel()
+	waited := w.store.AwaitSubmit(brief, request)
+	close(outbox.proceed)
+	require.ErrorIs(t, err, context.Canceled)
+	require.Error(t, waited, "the transaction has not ended")
+	require.NoError(t, w.store.AwaitSubmit(t.Context(), request))
+	w.requireSentOnce(request.Submission.ID)
+}
+
+func TestSubmitDirectSendsOnlyIfItsLostCommitSucceeded(t *testing.T) {
+	t.Parallel()
+	for name, persist := range map[string]bool{"rolled back": false, "committed": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := setup(t)
+			pool := dbtest.PoolOf(t, newWire(t, w.url, string(approvals.EventExecuting), persist, 1).url)
+			r := w.runner(func(c *jobs.Config) { c.Store = dbtest.Store(t, pool, w.outbox) })
+			require.NoError(t, r.Start(t.Context()))
+			request := w.request(allowedCall)
+			_, err := r.SubmitDirect(t.Context(), request)
+			w.halt(r) // waits for the call
+			require.ErrorIs(t, err, db.ErrUnavailable)
+			if persist {
+				w.requireSentOnce(request.Submission.ID)
+				return
+			}
+			require.Empty(t, w.upstream.requests())
+			require.Zero(t, w.number(`SELECT count(*) FROM idempotency_keys`))
+		})
+	}
+}
