@@ -1,0 +1,182 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"countersign/internal/testtools/harness"
+)
+
+const (
+	proxyConns = 32
+	apiConns   = 64
+	// pacedRate is in whole tickets a second.
+	pacedRate = 50
+	// polledTickets is how many tickets the polls choose from.
+	polledTickets = 10_000
+)
+
+// trial is a load under which the builds are compared.
+type trial struct {
+	name    string
+	workers bool
+	// prepare readies a build for the load, and returns the load.
+	prepare func(ctx context.Context, s *side) (load, error)
+	rows    []row
+}
+
+// load runs for one turn, and returns its figures and how many calls or tickets it completed. Each turn has a
+// different label.
+type load func(ctx context.Context, label string) (_ figures, completed int, err error)
+
+var trials = []trial{
+	{"allowed", true, proxying("ticket", proxyConns), []row{
+		{"allowed calls with a ticket, a second", perSecond},
+		{"… peak memory, MiB", memoryMiB},
+		{"… stored for each, KB", storedKB},
+	}},
+	{"lone", true, proxying("ticket", 1), []row{{"one allowed call with a ticket, ms", medianMS}}},
+	{"access", true, proxying("access", proxyConns), []row{
+		{"allowed calls with an access record, a second", perSecond},
+		{"… stored for each, KB", storedKB},
+	}},
+	{"whole", true, approving((*side).completeAtTopRate), []row{
+		{"whole tickets a second", perSecond},
+		{"… peak memory, MiB", memoryMiB},
+	}},
+	{"paced", true, approving((*side).completePaced), []row{
+		{"decision to upstream, ms", decisionMS},
+		{"response to callback, ms", callbackMS},
+	}},
+	{"submits", false, submitting, []row{{"submits a second", perSecond}, {"… peak memory, MiB", memoryMiB}}},
+	{"polls", false, polling, []row{{"polls a second", perSecond}}},
+}
+
+func trialNames() (names []string) {
+	for _, t := range trials {
+		names = append(names, t.name)
+	}
+	return names
+}
+
+// choose returns the trials that -only selects.
+func choose(only string) (chosen []trial, err error) {
+	if only == "" {
+		return trials, nil
+	}
+	for name := range strings.SplitSeq(only, ",") {
+		at := slices.Index(trialNames(), name)
+		if at < 0 {
+			return nil, fmt.Errorf("-only: unknown trial %q. Choose from %s", name, strings.Join(trialNames(), ", "))
+		}
+		chosen = append(chosen, trials[at])
+	}
+	return chosen, nil
+}
+
+// run measures both builds, each on a new database. A database from an earlier trial would have a backlog, and query
+// plans made for another load.
+func (t trial) run(ctx context.Context, o options, binaries [2]string) (got map[figure]pairs, err error) {
+	var sides [2]*side
+	var probes [2]probe
+	for i, name := range []string{"before", "now"} {
+		s := &side{options: o, name: t.name + "-" + name}
+		defer func() { err = errors.Join(err, s.stop()) }()
+		if err := s.start(ctx, binaries[i], t.workers); err != nil {
+			return nil, err
+		}
+		l, err := t.prepare(ctx, s)
+		if err != nil {
+			return nil, err
+		}
+		sides[i], probes[i] = s, s.probe(l)
+	}
+	if got, err = byTurns(ctx, o.turns, probes); err != nil {
+		return nil, err
+	}
+	got[memoryMiB], got[storedKB] = make(pairs, 1), make(pairs, 1)
+	for i, s := range sides {
+		got[memoryMiB][0][i] = harness.PeakResidentMiB(s.service.Process().Pid)
+		if got[storedKB][0][i], err = s.storedPerCall(ctx); err != nil {
+			return nil, err
+		}
+	}
+	return got, nil
+}
+
+// proxying sends GETs through /proxy, under the rule of that name.
+func proxying(rule string, conns int) func(context.Context, *side) (load, error) {
+	return func(ctx context.Context, s *side) (load, error) {
+		request := s.request(http.MethodGet, "/proxy/billing/"+rule+"/42", s.key, "", "")
+		// On a new database, calls are stopped until the signer has checked the log.
+		ctx, cancel := context.WithTimeout(ctx, harness.StartTimeout)
+		defer cancel()
+		err := s.connections(ctx, 1, func(c *conn, _ int) error {
+			return harness.Until(ctx, func() (bool, error) {
+				status, _, err := c.roundTrip(request)
+				return status == http.StatusOK, err
+			})
+		})
+		return s.repeat(conns, http.StatusOK, func(string) string { return request }), err
+	}
+}
+
+func submitting(_ context.Context, s *side) (load, error) {
+	return s.repeat(apiConns, http.StatusAccepted, s.submitRequest), nil
+}
+
+func polling(ctx context.Context, s *side) (load, error) {
+	ids := make([]string, polledTickets)
+	err := s.connections(ctx, apiConns, func(c *conn, first int) error {
+		for i := first; i < len(ids); i += apiConns {
+			t, err := c.open(s.submitRequest(fmt.Sprint("polled-", i)))
+			if err != nil {
+				return err
+			}
+			ids[i] = t.ID
+		}
+		return nil
+	})
+	return s.repeat(apiConns, http.StatusOK, func(string) string {
+		return s.request(http.MethodGet, "/v1/tickets/"+ids[rand.IntN(len(ids))], s.key, "", "")
+	}), err
+}
+
+// repeat returns a load that keeps one request in flight on each connection. request gets a unique label. A request
+// that is refused for overload does not count.
+func (s *side) repeat(conns, wantStatus int, request func(label string) string) load {
+	return func(ctx context.Context, label string) (figures, int, error) {
+		latencies, began := make([][]time.Duration, conns), time.Now()
+		err := s.connections(ctx, conns, func(c *conn, n int) error {
+			for i := 0; time.Since(began) < turnFor || len(latencies[n]) == 0 && ctx.Err() == nil; i++ {
+				text, sent := request(fmt.Sprintf("%s-%d-%d", label, n, i)), time.Now()
+				switch status, body, err := c.roundTrip(text); {
+				case err != nil:
+					return err
+				case status == wantStatus:
+					latencies[n] = append(latencies[n], time.Since(sent))
+				case status != http.StatusTooManyRequests && status != http.StatusServiceUnavailable || time.Since(began) > patience:
+					return fmt.Errorf("status %d: %s", status, body)
+				}
+			}
+			return nil
+		})
+		all := slices.Concat(latencies...)
+		return figures{perSecond: float64(len(all)) / time.Since(began).Seconds(), medianMS: median(all)}, len(all), err
+	}
+}
+
+// median is in milliseconds.
+func median(d []time.Duration) float64 {
+	if len(d) == 0 {
+		return 0
+	}
+	slices.Sort(d)
+	return d[len(d)/2].Seconds() * 1000
+}
