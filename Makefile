@@ -86,10 +86,10 @@ tamper: postgres ## Check that changes to the audit log are detected, N=1000 tim
 upgrade: postgres ## Rehearse a rolling upgrade under load, FROM=a git revision
 	@$(CRASH) -measure upgrade -from '$(FROM)' $(ARGS)
 
-bench: postgres ## Measure speed against the first release and pgbench
+bench: postgres ## Compare speed with the last release
 	go run ./internal/testtools/bench $(ARGS)
 
-overload: postgres ## Flood the service, then exhaust its connections and disk
+overload: postgres ## Check that a flood from one caller does not hurt another
 	@$(CRASH) -measure overload $(ARGS)
 
 install: ## Build the binary and install it in PREFIX/bin

@@ -46,6 +46,7 @@ func (w *peers) load(ctx context.Context, cycle, tickets int, seed uint64) error
 	failed := make(chan error, tickets+2)
 	all.Go(func() { failed <- w.loadBatch(ctx, cycle) })
 	all.Go(func() { failed <- w.loadGrant(ctx, cycle) })
+	all.Go(func() { w.loadDisconnects(ctx, cycle) })
 	for n := range tickets {
 		k := kinds[(n+cycle)%len(kinds)]
 		s := &submission{

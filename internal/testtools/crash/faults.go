@@ -49,6 +49,7 @@ func faults() []fault {
 			c.pause()
 			return c.postgres.failOver(ctx)
 		}},
+		{name: "clients: disconnect during allowed calls", during: disconnectOnly},
 		{name: "slack: down", during: func(_ context.Context, c *campaign) error {
 			c.peers.slack.SetOutage(true)
 			time.Sleep(2 * time.Second)

@@ -28,10 +28,6 @@ import (
 
 func main() {
 	embedded.RunChildIfAsked()
-	if len(os.Args) == 3 && os.Args[1] == stubCommand {
-		_, _ = fmt.Fprintln(os.Stderr, "crash:", serveStub(os.Args[2]))
-		os.Exit(1)
-	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	code := run(ctx, os.Args[1:], os.Stdout, os.Stderr)
 	stop()
@@ -63,8 +59,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	flags.IntVar(&o.cycles, "cycles", 20, "number of cycles")
 	flags.IntVar(&o.tickets, "tickets", 24, "tickets submitted in each cycle")
 	flags.Uint64Var(&o.seed, "seed", 0, "seed for the order and timing of faults; 0 picks a random one")
-	flags.StringVar(&o.faults, "faults", "", "run only these faults or overload scenarios, by their first word, such as kill,zombie or flood,disk")
-	flags.StringVar(&o.measure, "measure", "", "run a scenario instead of random faults: overload, replicas, upgrade or soak")
+	flags.StringVar(&o.faults, "faults", "", "run only these faults, by their first word, such as kill,zombie")
+	flags.StringVar(&o.measure, "measure", "", "run a scenario instead of random faults: overload, exhaustion, replicas, upgrade or soak")
 	flags.DurationVar(&o.lasts, "for", 30*time.Minute, "how long a soak lasts")
 	flags.StringVar(&o.from, "from", "", "git revision to upgrade from; the default is the last one before the newest migration")
 	flags.BoolVar(&o.hold, "hold", false, "after a failure, keep the processes running until Ctrl-C")
@@ -146,7 +142,7 @@ func newCampaign(ctx context.Context, o options, out io.Writer) (c *campaign, er
 	if c.binary, err = build(ctx, c.dir, o.measure == ""); err != nil {
 		return nil, err
 	}
-	if o.measure == "overload" {
+	if o.measure == "exhaustion" {
 		c.diskErr = mountSmallDisk(ctx, postgresDir(c.dir))
 	}
 	if o.measure == "upgrade" {
@@ -201,7 +197,7 @@ func (c *campaign) end() {
 	if c.postgres != nil {
 		c.postgres.stop()
 	}
-	if c.measure == "overload" && c.diskErr == nil {
+	if c.measure == "exhaustion" && c.diskErr == nil {
 		_ = exec.Command("umount", "--lazy", postgresDir(c.dir)).Run()
 	}
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -17,18 +16,14 @@ const responseTimeout = 10 * time.Second
 
 // traffic is the calls that one caller sent at a steady rate, and their responses.
 type traffic struct {
-	to    string // an address; "" means the replicas in turn
 	conns connPool
-	began time.Time
 	rate  float64 // the actual rate
 
 	mu       sync.Mutex
 	statuses map[int]int // by status; 0 means no response
 	bare     int         // 429 and 503 without Retry-After
 	took     []time.Duration
-	settled  []time.Duration      // the part of took that was sent after the onset
-	sent     map[string]time.Time // the accepted calls, by path
-	why      string               // the last error
+	why      string // the last error
 }
 
 const (
@@ -38,15 +33,7 @@ const (
 
 // send submits calls at a rate per second, and returns when each has a response.
 func (w *peers) send(ctx context.Context, name, key, method string, rate float64, during time.Duration) *traffic {
-	return w.sendTo(ctx, "", name, key, method, rate, during)
-}
-
-func newTraffic(to string) *traffic {
-	return &traffic{to: to, began: time.Now(), statuses: make(map[int]int), sent: make(map[string]time.Time)}
-}
-
-func (w *peers) sendTo(ctx context.Context, to, name, key, method string, rate float64, during time.Duration) *traffic {
-	t := newTraffic(to)
+	t := &traffic{statuses: make(map[int]int)}
 	defer t.conns.close()
 	var all sync.WaitGroup
 	began := time.Now()
@@ -78,7 +65,7 @@ func (w *peers) sendOne(ctx context.Context, t *traffic, key, method, name strin
 	var status int
 	var retryAfter string
 	var taken opened
-	resp, text, err := t.conns.submit(ctx, cmp.Or(t.to, w.replicas[n%len(w.replicas)].Addr), key, name, "{"+call+"}") //nolint:bodyclose // read and closed there
+	resp, text, err := t.conns.submit(ctx, w.replicas[n%len(w.replicas)].Addr, key, name, "{"+call+"}") //nolint:bodyclose // read and closed there
 	if err == nil {
 		status, retryAfter = resp.StatusCode, resp.Header.Get("Retry-After")
 		if status == http.StatusAccepted {
@@ -97,15 +84,10 @@ func (w *peers) sendOne(ctx context.Context, t *traffic, key, method, name strin
 	defer t.mu.Unlock()
 	t.statuses[status]++
 	t.took = append(t.took, took)
-	if began.Sub(t.began) > onset {
-		t.settled = append(t.settled, took)
-	}
 	if err != nil {
 		t.why = err.Error()
 	}
-	if taken.ID != "" {
-		t.sent[s.Path] = began
-	} else if status != 0 && retryAfter == "" {
+	if taken.ID == "" && status != 0 && retryAfter == "" {
 		t.bare++
 	}
 }
@@ -121,18 +103,6 @@ func (t *traffic) String() string {
 		text += fmt.Sprintf(" other=%d (%.200s)", len(t.took)-t.statuses[202]-t.statuses[429]-t.statuses[503]+t.bare, t.why)
 	}
 	return text + fmt.Sprintf(" slowest=%s", brief(slices.Max(append(t.took, 0))))
-}
-
-// calls returns the time from submit to upstream, for the calls that have arrived.
-func (w *peers) calls(t *traffic) (took []time.Duration) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for _, a := range w.arrivals {
-		if began, ok := t.sent[a.Path]; ok {
-			took = append(took, a.At.Sub(began))
-		}
-	}
-	return took
 }
 
 // p99 returns the 99th percentile, or zero for no values.
