@@ -27,8 +27,9 @@ dev: postgres ## Run the service with a database, a Slack emulator and a demo AP
 	@bin/countersign dev $(ARGS)
 
 # Many tests wait for timers or Postgres, so more of them run at once than there are processors.
+# GOGC trades memory for time.
 test: postgres ## Run the tests; needs only Go and Postgres
-	@$(GO_TEST) -p $$(($$(getconf _NPROCESSORS_ONLN) + 1)) -parallel 4 -timeout 15m -skip '$(LONG)' $(ARGS) $(PKGS)
+	@GOGC=400 $(GO_TEST) -p $$(($$(getconf _NPROCESSORS_ONLN) + 1)) -parallel 4 -timeout 15m -skip '$(LONG)' $(ARGS) $(PKGS)
 
 test-long: postgres ## Run the slow tests, and those with a browser or Node.js
 	@scripts/ensure-chromium

@@ -24,6 +24,9 @@ import (
 // login is the superuser that tests connect as. Its password is its name.
 const login = "countersign_test"
 
+// verifier stores that password with one SCRAM iteration. The usual 4,096 cost 7 ms on each of thousands of connections.
+const verifier = "SCRAM-SHA-256$1:Y291bnRlcnNpZ24tdGVzdA==$wRGPaQPOc5Hu/VR4e6OWDCTXVKtKZbJ8WEP9HrSLtsU=:sGWqNr7TAcMJ0DLl3hda8wBoPBTePVW5qR5FD4BjZK0="
+
 // factory creates and drops databases. It keeps its few connections for the whole run.
 type factory struct {
 	cluster     *url.URL
@@ -99,7 +102,7 @@ func (m *factory) ensureTemplate(ctx context.Context, conn *pgxpool.Conn) error 
 		return err
 	}
 	for _, sql := range []string{
-		`DO $$ BEGIN CREATE ROLE ` + login + ` SUPERUSER LOGIN PASSWORD '` + login + `'; EXCEPTION WHEN duplicate_object THEN END $$`,
+		`DO $$ BEGIN CREATE ROLE ` + login + ` SUPERUSER LOGIN PASSWORD '` + verifier + `'; EXCEPTION WHEN duplicate_object THEN END $$`,
 		`DROP DATABASE IF EXISTS ` + m.template, // left by an interrupted run
 		`CREATE DATABASE ` + m.template + ` OWNER ` + login,
 	} {

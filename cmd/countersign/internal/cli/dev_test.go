@@ -128,7 +128,7 @@ func TestE2EServiceExitsWithItsEmbeddedDatabase(t *testing.T) {
 	require.Contains(t, r.stderr.String(), "the embedded Postgres has stopped")
 }
 
-func TestDevSaysWhatItNeedsWhenAPortIsTaken(t *testing.T) {
+func TestE2EDevSaysWhatItNeedsWhenAPortIsTaken(t *testing.T) {
 	t.Parallel()
 	_, port := holdPort(t)
 	r := command(t, nil, "dev", "--port", port, "--dir", openDir(t))

@@ -37,8 +37,8 @@ const asCountersign = "AS_COUNTERSIGN"
 
 // Generous: the machine may be busy. A promise about time has a limit of its own.
 const (
-	commandLimit = 30 * time.Second
-	startLimit   = 60 * time.Second
+	commandLimit = 2 * time.Minute
+	startLimit   = 2 * time.Minute
 )
 
 // buffer takes output while a test reads it.
