@@ -152,7 +152,7 @@ const (
 func (in *installation) card(ctx context.Context, id string) (card emulator.Message, err error) {
 	err = waitFor(ctx, "the Slack card of "+id, func() (bool, error) {
 		for _, card = range in.slack.Messages(slackChannel) {
-			if _, ok := card.Button(approveButton); ok && strings.Contains(card.Text, id[:8]+"…"+id[len(id)-4:]+" · fingerprint") {
+			if _, ok := card.Button(approveButton); ok && strings.Contains(card.Text, id[:8]+"…"+id[len(id)-4:]+" · ") {
 				return true, nil
 			}
 		}

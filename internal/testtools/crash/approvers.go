@@ -67,7 +67,7 @@ func (w *peers) click(ctx context.Context, s *submission, t opened) bool {
 	_ = harness.Until(ctx, func() (bool, error) {
 		messages := w.slack.Messages(approvalsChannel)
 		i := slices.IndexFunc(messages, func(m emulator.Message) bool {
-			return len(m.Buttons) > 0 && strings.Contains(m.Text, t.ID[:8]+"…"+t.ID[len(t.ID)-4:]+" · fingerprint")
+			return len(m.Buttons) > 0 && strings.Contains(m.Text, t.ID[:8]+"…"+t.ID[len(t.ID)-4:]+" · ")
 		})
 		if i < 0 {
 			return clicked, nil // the card has no buttons left

@@ -178,7 +178,7 @@ func (h *hot) asked(t *testing.T, id string, nth int) (card emulator.Message) {
 	require.Eventually(t, func() bool {
 		cards := 0
 		for _, m := range h.slack.Messages("C01BILLING") {
-			if m.ThreadTS == "" && strings.Contains(m.Text, id[:8]+"…"+id[len(id)-4:]+" · fingerprint") { // other cards may name the ticket too
+			if m.ThreadTS == "" && strings.Contains(m.Text, id[:8]+"…"+id[len(id)-4:]+" · ") { // other cards may name the ticket too
 				card = m
 				cards++
 			}
