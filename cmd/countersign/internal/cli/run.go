@@ -42,6 +42,7 @@ type commands struct {
 	Audit   auditCmd   `cmd:"" help:"Search, export, verify and maintain the audit log."`
 
 	Submit  submitCmd  `cmd:"" help:"Submit a call for approval." group:"Tickets"`
+	Run     runCmd     `cmd:"" help:"Ask for approval once, then run a whole command." group:"Tickets"`
 	Wait    waitCmd    `cmd:"" help:"Follow a ticket until it ends." group:"Tickets"`
 	Tickets ticketsCmd `cmd:"" help:"List tickets, or show one." group:"Tickets"`
 	Answer  answerCmd  `cmd:"" help:"Answer an approver's question." group:"Tickets"`

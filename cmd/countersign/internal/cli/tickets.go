@@ -161,6 +161,7 @@ func formatTicket(p term.Style, t client.Ticket) string {
 			rows = append(rows, []string{name, term.Line(text)})
 		}
 	}
+	rows = append(rows, runRows(t)...)
 	if s := t.Summary; s != nil {
 		add("Summary", s.Title)
 		for _, f := range s.Fields {
@@ -186,7 +187,7 @@ func formatTicket(p term.Style, t client.Ticket) string {
 	for _, d := range t.Decisions {
 		add("Decision", fmt.Sprintf("%s: %s at stage %d, %s", d.Person, withReason(d.Verdict, d.Comment), d.Stage, formatLocal(d.At)))
 	}
-	if t.Grant != nil {
+	if t.Grant != nil && t.Run == nil && t.InRun == nil {
 		add("Grant", formatGrant(*t.Grant))
 	}
 	if q := t.Question; q != nil {

@@ -1,0 +1,39 @@
+package cli
+
+import (
+	"fmt"
+	"time"
+
+	"countersign/approvals"
+	"countersign/client"
+	"countersign/cmd/countersign/internal/term"
+	"countersign/internal/render"
+)
+
+// runRows returns the rows of formatTicket about a run, or about the run that covers a call.
+func runRows(t client.Ticket) (rows [][]string) {
+	if in := t.InRun; in != nil {
+		return [][]string{{"In run", term.Line(fmt.Sprintf("call %d of %s (%s)", in.Use, in.Name, in.ID))}}
+	}
+	r := t.Run
+	if r == nil {
+		return nil
+	}
+	heading, text := render.RunTerms(approvals.RunScope{
+		Covers: make([]approvals.RunCover, len(r.Covers)), MaxCalls: r.MaxCalls, MaxDuration: time.Duration(r.MaxDurationSeconds) * time.Second,
+	})
+	rows = append(rows, []string{heading, text})
+	for _, cover := range r.Covers {
+		rows = append(rows, []string{"", term.Line(cover.Calls)})
+	}
+	if r.EndsAt != nil && len(r.Covers) > 0 {
+		rows = append(rows, []string{"Calls", fmt.Sprint(r.Calls)})
+	}
+	if why := cutShort(t); why != "" {
+		rows = append(rows, []string{"Cut short", term.Line(why)})
+	}
+	if r.ExitStatus != nil {
+		rows = append(rows, []string{"Exit status", fmt.Sprint(*r.ExitStatus)})
+	}
+	return rows
+}
