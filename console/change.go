@@ -80,7 +80,7 @@ func (v *visit) change() error {
 // changeable reports whether the visitor can still supersede a ticket. A tool call cannot be superseded, because the
 // waiting agent would never learn of its replacement.
 func (v *visit) changeable(t approvals.Ticket) bool {
-	return toolcall.Name(t.Call) == "" && v.mayManage(t) && (t.State.Open() || t.State == approvals.Approved)
+	return toolcall.Name(t.Call) == "" && t.Plan.Run == nil && v.mayManage(t) && (t.State.Open() || t.State == approvals.Approved)
 }
 
 func (v *visit) showChange(status int, t approvals.Ticket, typed draft, trouble string) error {

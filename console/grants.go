@@ -47,6 +47,9 @@ func (v *visit) scopeOf(t approvals.Ticket) *grantScope {
 }
 
 func (v *visit) grantView(t approvals.Ticket) (out grantView, err error) {
+	if t.Grant != nil && t.Grant.Run != nil { // see runView
+		return grantView{Covered: t.UsesGrant()}, nil
+	}
 	if t.Plan.Grants == nil {
 		return out, nil
 	}

@@ -22,7 +22,7 @@ type pages map[string]*template.Template
 
 // parsePages parses all templates, so that a mistake is found at startup.
 func parsePages() (pages, error) {
-	base, err := template.New("layout.html").Funcs(funcs).ParseFS(files, "templates/layout.html", "templates/parts.html")
+	base, err := template.New("layout.html").Funcs(funcs).ParseFS(files, "templates/layout.html", "templates/parts.html", "templates/run.html")
 	if err != nil {
 		return nil, fmt.Errorf("read the layout of pages: %w", err)
 	}
@@ -33,7 +33,7 @@ func parsePages() (pages, error) {
 	out := make(pages)
 	for _, file := range names {
 		name := strings.TrimSuffix(path.Base(file), ".html")
-		if name == "layout" || name == "parts" {
+		if name == "layout" || name == "parts" || name == "run" {
 			continue
 		}
 		page := template.Must(base.Clone())

@@ -15,7 +15,7 @@ func shortPath(most int, path string) string { return short(most, display.URL(pa
 
 // describe adds the summary to a sheet, and the address and a form decoded where that differs from what is sent.
 func (s *sheetView) describe(t approvals.Ticket) {
-	s.Summary, s.Preview = t.ShownSummary(), previewOf(t)
+	s.Summary, s.Preview, s.Run = t.ShownSummary(), previewOf(t), runSheetOf(t)
 	call, _ := display.NewRedaction(t.Plan.Redact).Call(t.Call)
 	target := call.Path
 	if call.Query != "" {

@@ -55,6 +55,7 @@ type ticketPage struct {
 	Deliveries []db.Delivery
 	Form       form
 	Grant      grantView
+	Run        *runView
 	History    []render.HistoryLine
 	// Notice and Trouble say that the form just submitted succeeded or failed.
 	Notice, Trouble string
@@ -219,6 +220,9 @@ func (v *visit) ticketPage(t approvals.Ticket) (page ticketPage, body []byte, er
 	if page.Grant, err = v.grantView(t); err != nil {
 		return page, nil, err
 	}
+	if page.Run, err = v.runView(t); err != nil {
+		return page, nil, err
+	}
 	if page.Timeline, err = v.timeline(t); err != nil {
 		return page, nil, err
 	}
@@ -245,6 +249,8 @@ type sheetView struct {
 	Preview *previewView
 	// Similar is the scope of the standing approvals that the rule offers, or nil.
 	Similar *grantScope
+	// Run is nil unless the ticket is a run.
+	Run *runSheet
 	// Folded is true if only the beginning of the body is shown, and Lined if the body is laid out in lines.
 	Folded, Lined bool
 }
@@ -441,6 +447,8 @@ func (v *visit) consequence(t approvals.Ticket) string {
 		return plural.Count(left, "more approval is", "more approvals are") + " needed after yours."
 	case t.Stage+1 < len(t.Plan.Stages):
 		return "Your approval completes this stage. The next stage is “" + render.Spelled(t.Plan.Stages[t.Stage+1].Name) + "”."
+	case t.Plan.Run != nil:
+		return "The command starts as soon as you approve."
 	case v.now.Before(t.NotBefore):
 		return "Yours is the last approval. The call is sent on " + clock(t.NotBefore) + "."
 	case t.SentOnRepeat():

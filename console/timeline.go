@@ -40,7 +40,7 @@ func (v *visit) timeline(t approvals.Ticket) ([]timelineEntry, error) {
 		if i > 0 && e.Type == approvals.EventNotified && events[i-1].Type == e.Type {
 			continue // another copy of the same card
 		}
-		m := entryOf(e)
+		m := entryOf(e).inRun(t, e)
 		if !v.may(auditor) {
 			m.Shown = ""
 		}

@@ -25,7 +25,7 @@ func (s snapshot) planEvent(e approvals.Event) []plannedPost {
 	if e.Type == approvals.EventGlassBroken {
 		return s.planBreakGlass(e) // announced whatever the ticket's state is now
 	}
-	if isGrantEvent(e) {
+	if isGrantEvent(e) || s.endsRun(e) {
 		return s.planGrantNotes(e)
 	}
 	if !s.ticket.State.Open() || s.ticket.Stage >= len(s.ticket.Plan.Stages) {

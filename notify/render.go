@@ -95,7 +95,7 @@ func (p *Planner) stageCard(ctx context.Context, s snapshot, card db.Card) (Outg
 	}
 	return Outgoing{
 		Message: slack.Card(v), Version: s.ticket.Version, Keep: s.decidable(card), Priority: updatePriority(s.ticket),
-		Plain: func() slack.Message { return slack.Plain(v) },
+		Plain: func() slack.Message { return slack.Plain(v) }, onlyCounts: s.onlyCounts(card, v.Now),
 	}, nil
 }
 

@@ -41,6 +41,9 @@ func (p *Planner) notePost(ctx context.Context, s snapshot, post db.Post) (Outgo
 	if s.sharedNote(card, e) != "" {
 		return p.batchNotePost(ctx, s, card, e, post)
 	}
+	if card.TS != "" && s.endsRun(e) {
+		return p.runNotePost(ctx, s, card, post)
+	}
 	if card.TS != "" && isGrantEvent(e) {
 		return p.grantNotePost(ctx, s, card, e, post)
 	}

@@ -51,6 +51,8 @@ type Outgoing struct {
 
 	// batch is set if the message is shared by a batch. Version is then the batch's revision.
 	batch *batchContent
+	// onlyCounts is true if the message differs from the one in Slack only by a run's count of calls.
+	onlyCounts bool
 }
 
 // SenderConfig configures a [Sender].
@@ -104,6 +106,7 @@ type Sender struct {
 	freed         chan struct{} // a call has ended
 	slots         chan struct{}
 	running       sync.WaitGroup
+	counts        countPacer
 
 	// Only Run uses these.
 	pending                                 []task

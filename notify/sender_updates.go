@@ -50,6 +50,10 @@ func (s *Sender) update(ctx context.Context, due db.Place) (called bool) {
 		s.logCardError(ctx, "reschedule the update", p, s.store.PlaceLater(ctx, p, backoff(p.Attempts)))
 		return false
 	}
+	if wait := s.counts.delay(out, s.c.Now()); wait > 0 {
+		s.logCardError(ctx, "reschedule the update", p, s.store.PlaceLater(ctx, p, wait))
+		return false
+	}
 	err = s.edit(ctx, p, out.Message)
 	if blocksRejected(err) {
 		s.logInvalid(ctx, err, slog.String("ticket_id", p.Card.TicketID))

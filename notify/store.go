@@ -19,6 +19,7 @@ type plannerStore interface {
 	Deliveries(ctx context.Context, f db.DeliveryFilter) ([]db.Delivery, error)
 	EndpointByID(ctx context.Context, id string) (db.Endpoint, error)
 	Events(ctx context.Context, ref db.Ref, after int64, limit int) ([]approvals.Event, error)
+	GrantUses(ctx context.Context, id string) ([]approvals.Ticket, error)
 	Happened(ctx context.Context, wanted []approvals.Notify) ([]approvals.Event, error)
 	JoinBatches(ctx context.Context, all []db.BatchCard) error
 	LogTroubles(ctx context.Context) ([]db.Trouble, error)

@@ -47,7 +47,11 @@ func Render(c *policy.Config, t approvals.Ticket, e approvals.Event, to approval
 	if base := c.Server.PublicURL; base != "" {
 		b.WriteString("Read it in full and decide in the console:\n" + base + "/console/t/" + t.ID + "\n\n")
 	}
-	b.WriteString(field("Ticket", t.ID) + field("Call", call) + field("Caller", t.Caller) + field("On behalf of", t.OnBehalfOf) +
+	what := field("Ticket", t.ID) + field("Call", call)
+	if run := t.Plan.Run; run != nil {
+		what, call, summary = runText(*run)+field("Ticket", t.ID), "Run "+run.Name, approvals.Summary{}
+	}
+	b.WriteString(what + field("Caller", t.Caller) + field("On behalf of", t.OnBehalfOf) +
 		field("Rule", t.Plan.Rule) + field("Stage", t.Plan.Stages[t.Stage].Name) + field("Expires", t.ExpiresAt.UTC().Format("2006-01-02 15:04 UTC")) +
 		field("Caller's reason", t.Justification) + summaryText(summary))
 	b.WriteString("\nYou cannot approve or deny by replying to this mail.\n")

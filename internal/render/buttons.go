@@ -92,6 +92,9 @@ func (v View) viewButton() slackgo.BlockElement {
 
 // confirmation is the text of the confirmation dialog. A long target may be cut, because the card shows all of it.
 func (v View) confirmation() string {
+	if v.isRun() {
+		return v.summaryTitle(roomConfirm) + "\nfingerprint " + shorten(v.shownFingerprint(), 64, asciiLine) + "\n" + runConsequence
+	}
 	text := v.summaryTitle(roomConfirm * 2 / 3)
 	if text != "" {
 		text += "\n"

@@ -150,6 +150,9 @@ func (v View) title() string {
 		return fmt.Sprintf("Stage %d is on hold", v.Stage+1)
 	}
 	title, ok := titles[v.Ticket.State]
+	if v.isRun() {
+		title = v.runTitle(title)
+	}
 	if !ok {
 		return "Request"
 	}
@@ -250,6 +253,8 @@ type writing struct {
 	room   int
 	keep   charset
 	quoted bool
+	// code keeps even a short text in a block of its own.
+	code bool
 }
 
 const (
@@ -260,10 +265,10 @@ const (
 // writings returns the requester's non-empty texts.
 func (v View) writings() []writing {
 	t := v.Ticket
-	all := []writing{{"Why (from the requester): ", t.Justification, roomJustification, lines, true}}
-	all = append(all, writing{onBehalf, t.OnBehalfOf, roomOnBehalf, oneLine, true})
+	all := append(v.runWritings(), writing{"Why (from the requester): ", t.Justification, roomJustification, lines, true, false})
+	all = append(all, writing{onBehalf, t.OnBehalfOf, roomOnBehalf, oneLine, true, false})
 	if t.Callback != nil {
-		all = append(all, writing{resultTo, t.Callback.URL, roomCallback, asciiLine, false})
+		all = append(all, writing{resultTo, t.Callback.URL, roomCallback, asciiLine, false, false})
 	}
 	return slices.DeleteFunc(all, func(w writing) bool { return w.text == "" })
 }
@@ -282,7 +287,9 @@ func (v View) words(shown exhibit) (out []slackgo.RichTextElement, whole bool) {
 		}
 		switch text := s.out.String(); {
 		case w.heading == resultTo && shown.call != nil: // it is in the small print
-		case units(text) <= roomInline && !strings.Contains(text, "\n"):
+		case w.room == 0:
+			out = append(out, slackgo.NewRichTextSection(bold(w.heading), literal("in the full view")))
+		case !w.code && units(text) <= roomInline && !strings.Contains(text, "\n"):
 			out = append(out, slackgo.NewRichTextSection(bold(w.heading), literal(text)))
 		case w.quoted:
 			out = append(out, label(w.heading), quote(text))
@@ -391,6 +398,8 @@ func (v View) warnOfGap() string {
 // consequence says what approving does.
 func (v View) consequence() (text string) {
 	switch missing := v.Tally.Needed - v.Tally.Have - 1; {
+	case v.isRun():
+		text = runConsequence
 	case v.Stage+1 < len(v.Ticket.Plan.Stages):
 		text = "Your approval counts for this stage. The call is sent when the last stage is complete" + v.hour() + "."
 	case missing > 0:

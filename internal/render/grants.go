@@ -100,6 +100,9 @@ func (v View) grantInput() []slackgo.Block {
 
 // grantBlocks returns the state of the grant for a closed card, with a button to revoke it.
 func (v View) grantBlocks() []slackgo.Block {
+	if v.isRun() {
+		return v.runBlocks()
+	}
 	if !v.Ticket.OwnsGrant() {
 		return nil
 	}
@@ -167,6 +170,9 @@ func (v View) grantApproved() string {
 	by := slices.Clone(g.Approvers())
 	for i, name := range by {
 		by[i] = v.person(name)
+	}
+	if g.Run != nil {
+		return "Covered by the run " + v.otherLink(g.ID) + ", approved by " + list(by, " and ") + "."
 	}
 	return "Covered by the standing approval " + v.otherLink(g.ID) + " of " + list(by, " and ") + "."
 }

@@ -12,7 +12,7 @@ import (
 func (v View) outcome() string {
 	t := v.Ticket
 	text := v.happened()
-	if t.State == approvals.Executing && !t.CancelRequestedAt.IsZero() {
+	if t.State == approvals.Executing && !t.CancelRequestedAt.IsZero() && !v.isRun() {
 		text += " The caller's cancellation came too late."
 	}
 	if t.State.Final() {
@@ -22,6 +22,9 @@ func (v View) outcome() string {
 }
 
 func (v View) happened() string {
+	if v.isRun() && !v.Ticket.State.Open() {
+		return v.runOutcome()
+	}
 	switch t := v.Ticket; t.State {
 	case approvals.Pending, approvals.NeedsInfo:
 		return v.elsewhere()

@@ -54,6 +54,9 @@ const exactly = 0
 
 // begin renders the request line.
 func (v View) begin(room, lines int) *callWriter {
+	if v.isRun() {
+		return v.beginRun(room)
+	}
 	r := display.NewRedaction(v.Ticket.Plan.Redact)
 	e := &callWriter{screen: screen{room: room, ordered: true}, call: v.Ticket.Call, redaction: r, clear: !r.Unclear, lines: lines}
 	e.call = request.WithHeaders(e.call, v.SetHeaders)
@@ -128,6 +131,8 @@ type callWriter struct {
 	reading   *request.Reading
 	redaction display.Redaction
 	clear     bool
+	// run is true if the text is a run's scope, and not a call.
+	run bool
 
 	headersShown, headersHidden, queryHidden int
 	bodyShown, bodyHidden                    int
@@ -261,6 +266,9 @@ func (e *callWriter) writeJSON(text string) (shown int) {
 
 // account summarises what is shown, redacted and escaped.
 func (e *callWriter) account() []string {
+	if e.run {
+		return []string{"Countersign cannot check which command runs"}
+	}
 	out := []string{e.bodyAccount()}
 	if n := len(shownHeaders(e.call)); n > 0 {
 		text := "headers: " + plural.Number(e.headersShown) + " shown"

@@ -30,11 +30,17 @@ const between = "  ·  "
 
 // summaryTitle returns the title of the ticket's summary in at most room units, or "" if there is none.
 func (v View) summaryTitle(room int) string {
+	if v.isRun() {
+		return shortenInOrder("Run "+v.Ticket.Plan.Run.Name, room)
+	}
 	return shortenInOrder(v.Ticket.ShownSummary().Title, room)
 }
 
 // summaryFields renders the fields of the ticket's summary: on one line if they are short, otherwise one on each line.
 func (v View) summaryFields() []slackgo.RichTextElement {
+	if v.isRun() {
+		return v.runLead()
+	}
 	fields := v.Ticket.ShownSummary().Fields
 	width, separator := 0, between
 	for _, f := range fields {
@@ -90,7 +96,7 @@ func (v View) summaryFailure() string {
 // compact returns the request as a card shows it below a summary: the request line and the headers in small print, and
 // those fields of the body that the summary leaves out. It returns false if the card must show the plain call instead.
 func (v View) compact() (exhibit, bool) {
-	if v.Ticket.ShownSummary().Title == "" {
+	if v.Ticket.ShownSummary().Title == "" || v.isRun() {
 		return exhibit{}, false
 	}
 	e := v.begin(roomCall, 1)

@@ -1,0 +1,87 @@
+package console
+
+import (
+	"slices"
+	"time"
+
+	"countersign/approvals"
+	"countersign/internal/render"
+)
+
+// runSheet is what approving a run allows. It takes the place of the call on a sheet.
+type runSheet struct {
+	Heading, Text string
+	Covers        []approvals.RunCover
+}
+
+// runSheetOf returns nil unless the ticket is a run.
+func runSheetOf(t approvals.Ticket) *runSheet {
+	if t.Plan.Run == nil {
+		return nil
+	}
+	heading, text := render.RunTerms(*t.Plan.Run)
+	return &runSheet{Heading: heading, Text: text, Covers: t.Plan.Run.Covers}
+}
+
+// runView is a started run, on its own page or on that of a call that it covers.
+type runView struct {
+	ID, Name string
+	// Use is the number of a covered call, or 0 on the run's own page.
+	Use int
+	// Ending is "" while the command is running.
+	Count, Ending string
+	Until         time.Time
+	MayStop       bool
+	// Calls are the latest calls, the newest first.
+	Calls []item
+}
+
+// runView returns nil unless the ticket is a started run or one of its calls.
+func (v *visit) runView(t approvals.Ticket) (*runView, error) {
+	if t.Grant == nil || t.Grant.Run == nil {
+		return nil, nil
+	}
+	out := &runView{ID: t.Grant.ID, Name: t.Grant.Run.Name, Until: t.Grant.ExpiresAt}
+	if !t.OwnsGrant() {
+		out.Use = t.Grant.Used
+		return out, nil
+	}
+	out.Count, out.MayStop = render.RunCount(t), t.Running(v.now) && v.config.MayRevoke(v.name, t)
+	if !t.Running(v.now) {
+		out.Ending = render.RunEnding(t, v.now)
+	}
+	calls, err := v.c.Store.GrantUses(v.ctx(), t.ID)
+	calls = slices.DeleteFunc(calls, func(call approvals.Ticket) bool { return !v.config.Sees(v.name, call) })
+	slices.Reverse(calls)
+	out.Calls = v.items(calls[:min(len(calls), maxListed)])
+	return out, err
+}
+
+// runEvents words the events of a run's ticket that would otherwise speak of a call.
+var runEvents = map[approvals.EventType]string{
+	approvals.EventCreated: "asked to run a command", approvals.EventViewed: "was shown the whole request",
+	approvals.EventCancelled: "withdrew the request", approvals.EventCancelRequested: "stopped the run",
+	approvals.EventClaimed: "asked to start the command", approvals.EventExecuting: "started the command",
+	approvals.EventGrantUsed: "made a call", approvals.EventGrantEnded: "The run's key stopped working",
+	approvals.EventSucceeded: "reported exit status 0", approvals.EventFailed: "The run failed",
+	approvals.EventOutcomeUnknown: "The command's outcome is unknown",
+}
+
+// inRun rewords an event of a run, or of a call that a run covers.
+func (m timelineEntry) inRun(t approvals.Ticket, e approvals.Event) timelineEntry {
+	if g := e.Data.Grant; e.Type == approvals.EventApproved && g != nil && g.Run != nil {
+		m.Text = "Covered by the run " + render.Spelled(g.Run.Name)
+	}
+	text, ok := runEvents[e.Type]
+	if t.Plan.Run == nil || !ok || m.Who == "" && e.Type == approvals.EventCancelled {
+		return m
+	}
+	m.Text = text
+	if e.Type == approvals.EventFailed || e.Type == approvals.EventOutcomeUnknown {
+		m.Who = ""
+	}
+	if end := e.Data.GrantEnd; end != nil && end.By == "" {
+		m.Quote = render.Spelled(end.Reason)
+	}
+	return m
+}
