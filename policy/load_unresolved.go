@@ -63,6 +63,7 @@ var forms = map[string]func(sum [32]byte) string{
 	"secrets":             placeholderText,
 	"value":               placeholderText,
 	"ca":                  placeholderText,
+	"cert":                placeholderText,
 	"certificate":         placeholderText,
 	"key":                 placeholderText,
 	"keys":                placeholderText,
@@ -146,6 +147,9 @@ func (u *unresolved) restore() {
 	all := []*Secret{
 		&u.Service.Database.URL, &u.Service.Database.ReadURL, &u.Service.Slack.BotToken, &u.Service.Slack.AppToken, &u.Service.Slack.ClientSecret, &u.Service.Slack.RefreshToken,
 		&u.Service.Encryption.Keyset, &u.Service.Audit.EventKey, &u.Service.Audit.CheckpointKey, &u.Service.Operations.Token, &u.Service.Slack.ProxyAuthorization,
+	}
+	if t := u.Service.Server.TLS; t != nil {
+		all = append(all, &t.Cert, &t.Key)
 	}
 	for i := range u.Service.Slack.SigningSecrets {
 		all = append(all, &u.Service.Slack.SigningSecrets[i])

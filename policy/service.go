@@ -13,7 +13,9 @@ type (
 	Secret = config.Secret
 	// Server says how the service is reached and run.
 	Server = config.Server
-	// Operations configures the separate listener for metrics and profiles.
+	// ServerTLS is the certificate of the service's own listener.
+	ServerTLS = config.TLS
+	// Operations says where metrics and profiles are served.
 	Operations = config.Operations
 	// Database says where the tickets are kept.
 	Database = config.Database

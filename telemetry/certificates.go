@@ -6,7 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// certificates exports the expiry of the client certificates in the current configuration.
+// certificates exports the expiry of the certificates in the current configuration.
 type certificates struct {
 	ends func() map[string]time.Time
 	end  *prometheus.Desc
@@ -15,7 +15,7 @@ type certificates struct {
 // WatchCertificates exports the expiry times that ends returns, by destination.
 func (t *Telemetry) WatchCertificates(ends func() map[string]time.Time) {
 	t.registry.MustRegister(&certificates{ends: ends, end: prometheus.NewDesc(prometheus.BuildFQName(namespace, "", "certificate_end_timestamp_seconds"),
-		"Expiry of a client certificate for an upstream or a callback receiver, as a Unix time.", []string{"to"}, nil)})
+		"Expiry of the server's certificate, or of a client certificate for an upstream or a callback receiver, as a Unix time.", []string{"to"}, nil)})
 }
 
 // Describe implements [prometheus.Collector].

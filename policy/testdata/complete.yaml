@@ -3,6 +3,7 @@
 server:
   listen: 0.0.0.0:8443
   public_url: https://countersign.example.com
+  tls: {cert: env:CLIENT_CERTIFICATE, key: env:CLIENT_KEY}   # usually file:, which is reloaded
   data_dir: /var/lib/countersign
   trusted_proxies: [10.1.4.0/24]
   drain: 30s

@@ -19,8 +19,8 @@ import (
 type Server struct {
 	// Listen is host:port. Default 127.0.0.1:8080.
 	Listen string
-	// PublicURL is the base of the URLs that the service hands out, without a trailing slash. It defaults to http://
-	// and Listen if that is a loopback address with a port.
+	// PublicURL is the base of the URLs that the service hands out, without a trailing slash. It defaults to the
+	// scheme and Listen if that is a loopback address with a port.
 	PublicURL string
 	// DataDir is the embedded database's directory, relative to the working directory. If it is "", the program
 	// chooses.
@@ -33,11 +33,13 @@ type Server struct {
 	KeepTickets time.Duration
 	// MaxBody bounds the body of a submission, in bytes. Default 1 MiB.
 	MaxBody int64
+	// TLS is nil if the listener speaks plain HTTP.
+	TLS *TLS `json:",omitempty"`
 }
 
-// Operations configures the separate listener for metrics and profiles.
+// Operations says where metrics and profiles are served.
 type Operations struct {
-	// Listen is host:port. The default, "", disables the listener.
+	// Listen is host:port. With the default, "", the main listener serves the metrics if there is a token.
 	Listen string
 	// Token is the required bearer token. It may be zero only for a loopback address.
 	Token Secret
@@ -71,6 +73,7 @@ func (d *Decoder) Server(n ast.Node) {
 		"listen":          d.Word(&d.Service.listen),
 		"public_url":      d.Word(&d.Service.publicURL),
 		"data_dir":        d.Word(&dir),
+		"tls":             d.serverTLS,
 		"drain":           d.Duration(&s.Drain, time.Second, 20*time.Minute),
 		"keep_tickets":    d.Duration(&s.KeepTickets, day, maxKeep),
 		"max_body":        d.Size(&s.MaxBody, 1<<10, 16<<20),
@@ -101,6 +104,8 @@ func (d *Decoder) FinishServer() {
 		s.PublicURL = d.BaseURL(public, "public_url")
 		if u, err := url.Parse(s.PublicURL); err == nil && u.Scheme == "http" && !IsLoopback(u.Hostname()) {
 			d.Problem(public.At, "", "public_url must be https unless its host is a loopback address")
+		} else if err == nil && u.Scheme == "http" && s.TLS != nil {
+			d.Problem(public.At, "", "public_url must be https, because server.tls is set")
 		}
 		return
 	}
@@ -108,7 +113,7 @@ func (d *Decoder) FinishServer() {
 	case !local:
 		d.Problem(d.Service.listen.At, "set server.public_url", "public_url is needed when listen is not a loopback address")
 	case !strings.HasSuffix(s.Listen, ":0"):
-		s.PublicURL = "http://" + s.Listen
+		s.PublicURL = s.Scheme() + "://" + s.Listen
 	}
 }
 
@@ -126,7 +131,10 @@ func (d *Decoder) Operations(n ast.Node) {
 	d.Object(n, "operations", yamlfile.Fields{
 		"listen": d.Word(&listen),
 		"token":  d.Secret(&d.Service.Operations.Token, checkOperationsToken),
-	}, "listen")
+	})
+	if m, ok := n.(*ast.MappingNode); ok && !yamlfile.HasField(m, "listen") && !yamlfile.HasField(m, "token") {
+		d.Problem(d.At(n), "", "operations needs listen or token")
+	}
 	host, port, err := net.SplitHostPort(listen.Text)
 	if _, bad := strconv.ParseUint(port, 10, 16); listen.Text != "" && (err != nil || bad != nil) {
 		d.Problem(listen.At, "write host:port, such as 127.0.0.1:9090", "listen is not an address")

@@ -9,7 +9,6 @@ import (
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -82,8 +81,7 @@ func TestConfiguredLoginsAreAccepted(t *testing.T) {
 	path := write(t, "countersign.yaml", policy.yaml())
 	h := &hot{served: serve(t, dbtest.Database(t), path), policy: policy, path: path}
 	put := func(issuer string) map[string]any {
-		require.NoError(t, os.WriteFile(path+".new", []byte(text(issuer)), 0o600))
-		require.NoError(t, os.Rename(path+".new", path)) // never half written
+		replace(t, path, text(issuer))
 		hangUp(t)
 		return h.taken(t)
 	}

@@ -18,6 +18,7 @@ type mcpCmd struct {
 	AllowHTTP bool     `help:"Allow sending the key over plain http to another host." name:"allow-http"`
 	Upstream  string   `arg:"" optional:"" help:"An upstream with protocol: mcp. Default: the tools of the HTTP upstreams. Or the word expose, followed by a command."`
 	Command   []string `arg:"" optional:"" help:"With expose: the MCP server's program and its arguments, after --."`
+	trustFlag
 	exposeFlags
 }
 
@@ -52,6 +53,10 @@ func (c mcpCmd) bridge(env environment) error {
 		return usageError{errors.New("--key-file: standard input carries the MCP messages; name a file, or set COUNTERSIGN_KEY")}
 	}
 	server := strings.TrimRight(cmp.Or(c.Server, env.getenv("COUNTERSIGN_URL")), "/")
+	transport, err := c.transport(env)
+	if err != nil {
+		return err
+	}
 	flags := remoteFlags{Server: server, KeyFile: c.KeyFile, AllowHTTP: c.AllowHTTP}
 	if info, err := os.Stat(c.KeyFile); err == nil && !info.Mode().IsRegular() { // a pipe can be read only once
 		key, err := flags.key(env)
@@ -68,7 +73,7 @@ func (c mcpCmd) bridge(env environment) error {
 		endpoint += "/" + url.PathEscape(c.Upstream)
 	}
 	return mcpbridge.Run(env.ctx, mcpbridge.Config{
-		Endpoint: endpoint,
+		Endpoint: endpoint, Transport: transport,
 		Key: func() (string, error) {
 			key, err := flags.key(env)
 			return string(key), err

@@ -18,6 +18,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"countersign/cmd/countersign/internal/envfile"
 	"countersign/db/dbtest"
 	"countersign/slack/emulator"
 )
@@ -107,7 +108,8 @@ func hotService(t *testing.T, change ...func(*written)) *hot {
 // heedHangups keeps a SIGHUP from ending the tests: services come and go.
 var heedHangups = sync.OnceFunc(func() { signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP) })
 
-// hangUp has every service of this process read its configuration again.
+// hangUp has every service of this process read its configuration again. So a test must wait for the log line that
+// names its own change, and never for any reload.
 func hangUp(t *testing.T) {
 	t.Helper()
 	heedHangups()
@@ -120,10 +122,30 @@ func (h *hot) save(t *testing.T, change ...func(*written)) {
 	for _, f := range change {
 		f(&h.policy)
 	}
-	// Renamed into place: a file that is half written is another mistake than the one meant.
-	whole := h.path + ".new"
-	require.NoError(t, os.WriteFile(whole, []byte(h.policy.yaml()), 0o600))
-	require.NoError(t, os.Rename(whole, h.path))
+	replace(t, h.path, h.policy.yaml())
+}
+
+// replace writes a watched file atomically, because another test's SIGHUP can have it read at any moment.
+func replace(t *testing.T, path, text string) {
+	t.Helper()
+	next := filepath.Join(filepath.Dir(path), ".next")
+	require.NoError(t, os.WriteFile(next, []byte(text), 0o600))
+	require.NoError(t, os.Rename(next, path))
+}
+
+// awaitLine waits for the nth log line that has a message and contains a text.
+func (h *hot) awaitLine(t *testing.T, nth int, message, text string) {
+	t.Helper()
+	require.Eventually(t, func() bool {
+		return len(h.lines(message, func(l map[string]any) bool { return strings.Contains(fmt.Sprint(l), text) })) >= nth
+	}, startLimit, 10*time.Millisecond, "line %d of %q with %q", nth, message, text)
+}
+
+// requireSends asserts the token that the upstream gets with an allowed call.
+func (h *hot) requireSends(t *testing.T, token string) {
+	t.Helper()
+	h.submitAndExpect(t, "GET", "succeeded")
+	require.Equal(t, token, arrival(t, h.calls, "the call").header.Get("Authorization"))
 }
 
 // reload writes another policy and has it taken over.
@@ -346,11 +368,7 @@ func TestChangedFileIsReloaded(t *testing.T) {
 	require.NotContains(t, line, "people_changed")
 	h.submitAndExpect(t, "GET", "denied")
 
-	// Some tools replace a file instead of writing to it.
-	next := filepath.Join(filepath.Dir(h.path), "next")
-	h.policy.get = ""
-	require.NoError(t, os.WriteFile(next, []byte(h.policy.yaml()), 0o600))
-	require.NoError(t, os.Rename(next, h.path))
+	h.save(t, func(p *written) { p.get = "" })
 	h.taken(t)
 	h.submitAndExpect(t, "GET", "succeeded")
 }
@@ -374,14 +392,10 @@ func TestChangedSecretFileIsReloaded(t *testing.T) {
 	}
 	mount("first")
 	h := hotService(t, func(p *written) { p.token = "file:" + filepath.Join(dir, "data", "token") })
-	h.submitAndExpect(t, "GET", "succeeded")
-	require.Equal(t, "first", (<-h.calls).header.Get("Authorization"))
+	h.requireSends(t, "first")
 	mount("second")
-	require.Eventually(t, func() bool {
-		return len(h.lines("configuration reloaded", func(l map[string]any) bool { return l["upstreams_changed"] != nil })) > 0
-	}, startLimit, 10*time.Millisecond, "the new secret is noticed")
-	h.submitAndExpect(t, "GET", "succeeded")
-	require.Equal(t, "second", (<-h.calls).header.Get("Authorization"))
+	h.awaitLine(t, 1, "configuration reloaded", "upstreams_changed")
+	h.requireSends(t, "second")
 }
 
 // TestConfigurationIsReloadedWhenItsSecretAppears: a cluster brings the two when it likes.
@@ -391,10 +405,43 @@ func TestConfigurationIsReloadedWhenItsSecretAppears(t *testing.T) {
 	token := filepath.Join(t.TempDir(), "token")
 	h.save(t, func(p *written) { p.token = "file:" + token })
 	h.logged(t, "new configuration rejected; the old one stays in effect")
-	require.NoError(t, os.WriteFile(token, []byte("late\n"), 0o600))
-	require.Eventually(t, func() bool { return len(h.lines("configuration reloaded", all)) > 0 }, startLimit, 10*time.Millisecond, "the secret is noticed")
-	h.submitAndExpect(t, "GET", "succeeded")
-	require.Equal(t, "late", (<-h.calls).header.Get("Authorization"))
+	replace(t, token, "late\n")
+	h.awaitLine(t, 1, "configuration reloaded", "upstreams_changed")
+	h.requireSends(t, "late")
+}
+
+// The process also has the first token, as it does under systemd's EnvironmentFile.
+func TestEnvFileIsReloaded(t *testing.T) {
+	t.Parallel()
+	h := &hot{policy: written{origin: nowhere, slack: workspace(t).BaseURL()}}
+	h.policy.upstream, h.calls = recorder(t, http.StatusOK)
+	h.path = write(t, "countersign.yaml", h.policy.yaml())
+	dir, database := filepath.Dir(h.path), dbtest.Database(t)
+	file := filepath.Join(dir, envfile.Name)
+	replace(t, file, envfile.Line("BILLING_TOKEN", servingEnv(database)["BILLING_TOKEN"]))
+	h.served = serve(t, database, dir)
+
+	replace(t, file, "LOG_LEVEL=debug\nBILLING_TOKEN=second # prod\nKEYSET=other\n")
+	h.awaitLine(t, 1, "configuration reloaded", "upstreams_changed")
+	h.requireSends(t, "second")
+	h.awaitLine(t, 1, "some changed settings need a restart and are not in effect", "[LOG_LEVEL]")
+	h.awaitLine(t, 1, "warning in the configuration", "countersign.env:2:1: BILLING_TOKEN: systemd takes a comment")
+	h.awaitLine(t, 1, "warning in the configuration", "countersign.env:3:1: KEYSET: the process's environment has another value")
+
+	replace(t, file, "BILLING_TOKEN=second\nCRM_TOKEN=\"Bearer crm\"\n")
+	replace(t, filepath.Join(dir, "crm.yaml"),
+		`upstreams: [{name: crm, base_url: "http://127.0.0.1:1", credentials: {header: Authorization, prefix: "Bearer ", value: env:CRM_TOKEN}}]`)
+	checked := command(t, servingEnv(database), "serve", "--check", "--config", dir)
+	require.Equal(t, 0, checked.code, checked.stderr)
+	require.Contains(t, checked.stderr.String(), `countersign.env:2:1: CRM_TOKEN: the value starts with "Bearer "`)
+	hangUp(t)
+	h.awaitLine(t, 1, "configuration reloaded", "upstreams_added:[crm]")
+
+	replace(t, file, "CRM_TOKEN=crm\nBILLING_TOKEN=\"third\n")
+	hangUp(t)
+	h.awaitLine(t, 1, "problem in the new configuration", "countersign.env:2:1: a quote is not closed")
+	h.requireSends(t, "second")
+	require.NotContains(t, h.stderr.String(), "third")
 }
 
 func TestDirectoryIsReloadedAtomically(t *testing.T) {
@@ -405,9 +452,9 @@ func TestDirectoryIsReloadedAtomically(t *testing.T) {
 	h := &hot{served: serve(t, dbtest.Database(t), dir), policy: policy}
 	h.submitAndExpect(t, "PUT", "denied")
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "README"), []byte("not read"), 0o600))
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "20-more.yaml"), []byte(
+	replace(t, filepath.Join(dir, "20-more.yaml"),
 		"people: [{name: hal, slack: U02HAL}]\ngroups: [{name: putters, members: [hal]}]\nrules:\n"+
-			"  - {name: put, match: {upstream: billing, methods: [PUT]}, stages: [{name: one, need: [{from: [putters], approvals: 1}]}]}\n"), 0o600))
+			"  - {name: put, match: {upstream: billing, methods: [PUT]}, stages: [{name: one, need: [{from: [putters], approvals: 1}]}]}\n")
 	line := h.taken(t)
 	require.Equal(t, []any{"put"}, line["rules_added"])
 	require.Equal(t, []any{"hal"}, line["people_added"])

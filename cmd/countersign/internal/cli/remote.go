@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"cmp"
 	"context"
+	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -29,6 +30,7 @@ const (
 // remoteHelp is appended to the help of every command that calls a server.
 const remoteHelp = `The server is --server or $COUNTERSIGN_URL. The key is $COUNTERSIGN_KEY or the contents of --key-file.
 It is never part of the command line, which other users can read and the shell saves in its history.
+In a directory that init wrote, both default to that installation's.
 
 Exit codes: 0 done, 1 other error, 2 wrong usage, 3 denied, 4 expired or cancelled, 5 failed
 upstream, 6 outcome unknown, 7 the wait ended first, 8 not allowed or not found.`
@@ -39,6 +41,7 @@ type remoteFlags struct {
 	KeyFile   string `help:"File with the key, - for standard input (or the key itself in $COUNTERSIGN_KEY)." placeholder:"FILE" type:"path"`
 	AllowHTTP bool   `help:"Allow sending the key over plain http to another host." name:"allow-http"`
 	JSON      bool   `help:"Print the API's JSON, one object per line."`
+	trustFlag
 }
 
 // connect builds the API client.
@@ -51,13 +54,17 @@ func (f remoteFlags) connect(env environment) (*client.Client, error) {
 	if server == "" {
 		return nil, usageError{errors.New("give --server URL, or set COUNTERSIGN_URL")}
 	}
+	httpClient, err := f.httpClient(env)
+	if err != nil {
+		return nil, err
+	}
 	var renew func() (client.Secret, error)
 	if info, err := os.Stat(f.KeyFile); f.KeyFile != "-" && err == nil && info.Mode().IsRegular() { // a pipe can be read only once
 		// A token file may be rotated during a long wait.
 		renew = func() (client.Secret, error) { return f.key(env) }
 	}
 	c, err := client.New(client.Config{
-		BaseURL: server, Key: key, Renew: renew, AllowHTTP: f.AllowHTTP, UserAgent: "countersign/" + env.version, Now: env.now,
+		BaseURL: server, Key: key, Renew: renew, HTTPClient: httpClient, AllowHTTP: f.AllowHTTP, UserAgent: "countersign/" + env.version, Now: env.now,
 	})
 	if err != nil {
 		text := strings.NewReplacer("client: ", "", "Config.BaseURL", "--server", "Config.Key", "the key").Replace(err.Error())
@@ -120,6 +127,9 @@ func withExitCode(err error) error {
 	var problem *client.ProblemError
 	if errors.As(err, &problem) && problem.Status == http.StatusUnauthorized {
 		err = fmt.Errorf("the server rejected the key from --key-file or $COUNTERSIGN_KEY: %w", err)
+	}
+	if _, unknown := errors.AsType[x509.UnknownAuthorityError](err); unknown {
+		err = fmt.Errorf("%w; name the server's CA with --ca-file", err)
 	}
 	return codedError{escapedError{err}, codeOf(err)}
 }

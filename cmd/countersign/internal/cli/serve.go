@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"os"
 	"runtime/pprof"
 
@@ -33,9 +34,9 @@ READ_DATABASE_URL (or database.read_url) while that standby is up to date.
 
 SIGTERM or Ctrl-C drains: long polls are answered, calls in flight finish, then it exits 0.
 
-The configuration is reloaded on SIGHUP, and when its files or secret files change. A valid one
-takes effect at once. An invalid one is logged and the old one stays in effect. A reload can
-tighten the requirements of open tickets, but never loosen them.
+The configuration is reloaded on SIGHUP, and when its files, countersign.env or its secret files
+change. A valid one takes effect at once. An invalid one is logged and the old one stays in effect.
+A reload can tighten the requirements of open tickets, but never loosen them.
 
 A minimal configuration:
 
@@ -86,7 +87,9 @@ func (c serveCmd) Run(env environment) (err error) {
 	}
 	start := *config // before command-line overrides
 	if c.Check {
-		printWarnings(env, config)
+		for _, w := range from.Warnings(config) {
+			_, _ = fmt.Fprintln(env.stderr, "warning:", w)
+		}
 		if err := checkDatabaseURLs(env, config); err != nil {
 			return err
 		}
@@ -95,8 +98,7 @@ func (c serveCmd) Run(env environment) (err error) {
 		}
 		return printSummary(env.stdout, c.Config, config)
 	}
-	service.LogWarnings(env.ctx, log, config)
-	byDefault := config.Server.PublicURL == "" || config.Server.PublicURL == "http://"+config.Server.Listen
+	from.LogWarnings(env.ctx, log, config)
 	if c.Listen != "" {
 		config.Server.Listen = c.Listen
 	}
@@ -104,9 +106,7 @@ func (c serveCmd) Run(env environment) (err error) {
 	if err != nil {
 		return err
 	}
-	if byDefault { // use the address that was actually bound
-		config.Server.PublicURL = "http://" + listener.Addr().String()
-	}
+	config.Server.PublicURL = publicURLOf(start.Server, listener.Addr())
 	defer listener.Close() //nolint:errcheck // the server may have closed it already
 	data, err := from.OpenDatabase(env.ctx, config, log)
 	if err != nil {
@@ -134,6 +134,19 @@ func (c serveCmd) Run(env environment) (err error) {
 		slog.String("public_url", config.Server.PublicURL), slog.String("policy", config.Digest[:12]),
 		slog.Bool("workers", c.Workers), slog.String("version", env.version))
 	return s.Run(env.ctx)
+}
+
+// publicURLOf returns the configured public URL, or by default one for the address that was actually bound.
+func publicURLOf(s policy.Server, bound net.Addr) string {
+	if s.PublicURL != "" && s.PublicURL != s.Scheme()+"://"+s.Listen {
+		return s.PublicURL
+	}
+	host, port, _ := net.SplitHostPort(bound.String())
+	// A wildcard cannot be opened, and a certificate is valid for the configured name.
+	if configured, _, _ := net.SplitHostPort(s.Listen); net.ParseIP(host).IsUnspecified() || s.TLS != nil {
+		host = configured
+	}
+	return s.Scheme() + "://" + net.JoinHostPort(host, port)
 }
 
 // checkDatabaseURLs checks the form of the URLs that serve would connect to.

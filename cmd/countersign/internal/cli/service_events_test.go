@@ -42,7 +42,7 @@ func TestServiceEventsAreAudited(t *testing.T) {
 	require.Len(t, processes[0].Config, 64)
 	hangUp(t)
 	requireNoted(t, url, "config.reloaded", "SIGHUP", "no policy changes")
-	require.NoError(t, os.WriteFile(path, []byte("rules: ["), 0o600))
+	replace(t, path, "rules: [")
 	hangUp(t)
 	requireNoted(t, url, "config.refused", `"problems": 1`)
 }

@@ -2,38 +2,129 @@ package cli
 
 import (
 	"cmp"
+	"fmt"
+	"net"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/alecthomas/kong"
+	"github.com/goccy/go-yaml"
 
 	"countersign/cmd/countersign/internal/envfile"
 	"countersign/cmd/countersign/internal/setup"
 )
 
-// withEnvFile extends the environment of a command that has --config with the env file beside the configuration.
-// Variables of the process win. In a directory that init wrote, the configuration need not be named.
+// withEnvFile extends a command's environment with what the installation's directory says. A command with --config
+// gets the env file, and one that calls the API gets the server's address and a key. Variables of the process win. In a
+// directory that init wrote, the configuration need not be named.
 func withEnvFile(command *kong.Context, getenv func(string) string) (func(string) string, error) {
+	flags := map[string]string{}
 	for _, flag := range command.Flags() {
-		if flag.Name != "config" {
-			continue
+		flags[flag.Name], _ = command.FlagValue(flag).(string)
+	}
+	path := cmp.Or(flags["config"], getenv("COUNTERSIGN_CONFIG"))
+	if path == "" && isFile(envfile.Name) {
+		path = setup.ConfigFile
+	}
+	if _, err := os.Stat(path); err != nil { //nolint:gosec // the operator's own path
+		return getenv, nil //nolint:nilerr // a command that needs the configuration reports this
+	}
+	defaults, lookup := map[string]string{}, getenv
+	if _, calls := flags["key-file"]; calls {
+		var err error
+		if defaults, err = remoteDefaults(path, strings.Fields(command.Command())[0], cmp.Or(flags["server"], getenv("COUNTERSIGN_URL"))); err != nil {
+			return nil, usageError{err}
 		}
-		given, _ := command.FlagValue(flag).(string)
-		path := cmp.Or(given, getenv("COUNTERSIGN_CONFIG"))
-		if path == "" && isFile(envfile.Name) {
-			path = setup.ConfigFile
-		}
-		if !isFile(path) {
-			break
-		}
-		values, err := envfile.Read(filepath.Join(filepath.Dir(path), envfile.Name))
+	}
+	if _, configured := flags["config"]; configured {
+		file, err := envfile.Open(envfile.PathFor(path), getenv)
 		if err != nil {
 			return nil, usageError{err}
 		}
-		values["COUNTERSIGN_CONFIG"] = path
-		return func(name string) string { return cmp.Or(getenv(name), values[name]) }, nil
+		defaults["COUNTERSIGN_CONFIG"], lookup = path, file.Getenv
 	}
-	return getenv, nil
+	return func(name string) string { return cmp.Or(lookup(name), defaults[name]) }, nil
+}
+
+// remoteDefaults returns the variables with which a command reaches the installation of a configuration. It returns
+// none if the user named another server, which must not get this installation's keys.
+func remoteDefaults(path, command, named string) (map[string]string, error) {
+	dir, defaults := filepath.Dir(envfile.PathFor(path)), map[string]string{}
+	if !isFile(path) {
+		path = filepath.Join(dir, setup.ConfigFile)
+	}
+	if command == "mcp" || !isFile(path) { // an agent's directory must not choose its identity
+		return defaults, nil
+	}
+	addresses, cert, err := serverAddresses(path)
+	switch {
+	case named == "" && err != nil:
+		return nil, fmt.Errorf("cannot read the server's address from %s. Correct the file, or give --server and --key-file", path)
+	case named != "" && !slices.Contains(addresses, strings.TrimRight(named, "/")):
+		return defaults, nil
+	}
+	defaults["COUNTERSIGN_URL"] = addresses[0]
+	if file, ok := strings.CutPrefix(cert, "file:"); ok {
+		if !filepath.IsAbs(file) {
+			file = filepath.Join(dir, file)
+		}
+		if _, err := readSmall(environment{}, file); err == nil { // else the system's authorities may do
+			defaults["COUNTERSIGN_CA_FILE"] = file
+		}
+	}
+	for _, holder := range keyHolders(command) {
+		if key, err := readSmall(environment{}, filepath.Join(dir, "keys", holder+".key")); err == nil {
+			defaults["COUNTERSIGN_KEY"] = key
+			break
+		}
+	}
+	return defaults, nil
+}
+
+// keyHolders lists whose key in keys/ a command uses, in order of preference.
+func keyHolders(command string) []string {
+	switch command {
+	case "submit", "cancel", "answer", "run":
+		return []string{"caller"}
+	case "approve", "deny", "ask":
+		return []string{"approver", "operator"}
+	}
+	return []string{"operator", "approver"}
+}
+
+// serverAddresses returns a configuration's public URL if it has one, the URL of its listener, and the reference to its
+// certificate. It reads only the server section, so that an operator can halt calls while the rest has a mistake.
+func serverAddresses(path string) (addresses []string, cert string, err error) {
+	var config struct {
+		Server struct {
+			Listen    string `yaml:"listen"`
+			PublicURL string `yaml:"public_url"`
+			TLS       struct {
+				Cert string `yaml:"cert"`
+			} `yaml:"tls"`
+		} `yaml:"server"`
+	}
+	text, err := readUpTo(environment{}, filepath.Clean(path), 16<<20)
+	if err == nil {
+		err = yaml.Unmarshal([]byte(text), &config)
+	}
+	if err != nil {
+		return nil, "", err
+	}
+	s, scheme := config.Server, "http://"
+	if s.TLS.Cert != "" {
+		scheme = "https://"
+	}
+	if s.PublicURL != "" {
+		addresses = append(addresses, strings.TrimRight(s.PublicURL, "/"))
+	}
+	host, port, _ := net.SplitHostPort(cmp.Or(s.Listen, "127.0.0.1:8080"))
+	if host == "" || net.ParseIP(host).IsUnspecified() {
+		host = "127.0.0.1"
+	}
+	return append(addresses, scheme+net.JoinHostPort(host, port)), s.TLS.Cert, nil
 }
 
 func isFile(path string) bool {

@@ -28,6 +28,8 @@ type Config struct {
 	Endpoint string
 	// Key returns the caller's key. It is called for each request, so that a token file can be rotated.
 	Key func() (string, error)
+	// Transport sends the requests. Nil: the default transport.
+	Transport http.RoundTripper
 	// Log gets one line for each failure.
 	Log func(error)
 }

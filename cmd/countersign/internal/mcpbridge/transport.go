@@ -1,6 +1,7 @@
 package mcpbridge
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -51,7 +52,7 @@ func (a authorizer) RoundTrip(r *http.Request) (*http.Response, error) {
 	for name, value := range a.bridge.paramHeaders(a.request) {
 		r.Header.Set(name, value)
 	}
-	resp, err := http.DefaultTransport.RoundTrip(r) //nolint:forbidigo // a command-line client of the user's own server
+	resp, err := cmp.Or(a.bridge.Transport, http.DefaultTransport).RoundTrip(r) //nolint:forbidigo // a command-line client of the user's own server
 	if err != nil || resp.StatusCode < http.StatusMultipleChoices {
 		return resp, err
 	}

@@ -8,7 +8,12 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/pprof"
+	"net/url"
+	"slices"
+	"strings"
 	"time"
+
+	"countersign/policy"
 )
 
 // operationsServer builds the server for metrics and profiles, which has its own listener. It returns nil without
@@ -30,6 +35,31 @@ func (s *Service) operationsServer() *http.Server {
 		IdleTimeout:  2 * time.Minute, MaxHeaderBytes: 16 << 10,
 		ErrorLog: slog.NewLogLogger(s.cfg.Log.Handler(), slog.LevelDebug),
 	}
+}
+
+// withMetrics adds /metrics to the main listener if there is an operations.token and no operations.listen.
+func (s *Service) withMetrics(next http.Handler) http.Handler {
+	c := s.cfg.Policy.Operations
+	if c.Listen != "" || c.Token.IsZero() {
+		return next
+	}
+	metrics := requireToken(c.Token.Reveal(), s.telemetry.Metrics())
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/metrics" && !s.isUpstreamHost(r.Host) {
+			metrics.ServeHTTP(w, r)
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// isUpstreamHost reports whether a Host header selects an upstream, which may have a /metrics of its own.
+func (s *Service) isUpstreamHost(host string) bool {
+	host = strings.ToLower(host)
+	name := strings.TrimSuffix((&url.URL{Host: host}).Hostname(), ".")
+	return slices.ContainsFunc(s.config.snapshot().Upstreams, func(u policy.Upstream) bool {
+		return slices.Contains(u.Hosts, host) || slices.Contains(u.Hosts, name)
+	})
 }
 
 // requireToken rejects requests without the bearer token. An empty token allows everyone.

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"time"
 
+	"countersign/cmd/countersign/internal/envfile"
 	"countersign/policy"
 )
 
@@ -17,14 +18,16 @@ import (
 // half-written file is not loaded.
 const pollInterval = 2 * time.Second
 
-// reloader holds the current configuration. It replaces it atomically on SIGHUP, or when the configuration or secret
-// files change. Readers take one snapshot per decision.
+// reloader holds the current configuration. It replaces it atomically on SIGHUP, or when the configuration, its env
+// file or its secret files change. Readers take one snapshot per decision.
 type reloader struct {
 	source ConfigSource
-	// start is the configuration as first loaded. Settings that need a restart keep its values.
-	start   *policy.Config
-	current atomic.Pointer[policy.Config]
-	hangup  chan os.Signal
+	// start and startEnv are the configuration and the environment as first loaded. Settings that need a restart keep
+	// their values.
+	start    *policy.Config
+	startEnv *envfile.Env
+	current  atomic.Pointer[policy.Config]
+	hangup   chan os.Signal
 	// prepare is called before a new configuration takes effect.
 	prepare func(ctx context.Context, next *policy.Config)
 	// changed is called after each change.
@@ -38,7 +41,7 @@ type reloader struct {
 // the process.
 func newReloader(from ConfigSource, start, initial *policy.Config, log *slog.Logger) *reloader {
 	r := &reloader{
-		source: from, start: start, hangup: make(chan os.Signal, 1), log: log, prepare: func(context.Context, *policy.Config) {},
+		source: from, start: start, startEnv: from.env, hangup: make(chan os.Signal, 1), log: log, prepare: func(context.Context, *policy.Config) {},
 		changed: func(_, _ *policy.Config) {}, record: func(context.Context, string, string, map[string]any) {},
 	}
 	r.current.Store(initial)
@@ -80,9 +83,9 @@ func (r *reloader) reload(ctx context.Context, why string) {
 		r.reject(ctx, err, why)
 		return
 	}
-	LogWarnings(ctx, r.log, next)
+	r.source.LogWarnings(ctx, r.log, next)
 	before := r.snapshot()
-	if fixed := needRestart(r.start, next); len(fixed) > 0 {
+	if fixed := append(needRestart(r.start, next), startVariables(r.source.env.ChangedSince(r.startEnv))...); len(fixed) > 0 {
 		r.log.WarnContext(ctx, "some changed settings need a restart and are not in effect", slog.Any("needs_a_restart", fixed))
 	}
 	keepFixed(r.start, before, next)

@@ -3,6 +3,7 @@ package service
 import (
 	"fmt"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -18,6 +19,7 @@ func needRestart(start, next *policy.Config) (out []string) {
 	}{
 		{"server.listen", start.Server.Listen, next.Server.Listen},
 		{"server.public_url", start.Server.PublicURL, next.Server.PublicURL},
+		{"server.tls", start.Server.TLS != nil, next.Server.TLS != nil},
 		{"server.data_dir", start.Server.DataDir, next.Server.DataDir},
 		{"server.trusted_proxies", fmt.Sprint(start.Server.TrustedProxies), fmt.Sprint(next.Server.TrustedProxies)},
 		{"server.drain", start.Server.Drain, next.Server.Drain},
@@ -49,6 +51,14 @@ func needRestart(start, next *policy.Config) (out []string) {
 		out = append(out, "egress.callbacks")
 	}
 	return out
+}
+
+// readAtStart matches the variables that the process, its libraries or the Go runtime read only once.
+var readAtStart = regexp.MustCompile(`^((READ_)?DATABASE_URL|LOG_(LEVEL|FORMAT)|(OTEL|SSL_CERT)_.*|PG[A-Z]+|GO(GC|MEMLIMIT|MAXPROCS|DEBUG)|(?i:(https?|no)_proxy))$`)
+
+// startVariables returns those of the changed variables that need a restart.
+func startVariables(changed []string) []string {
+	return slices.DeleteFunc(changed, func(name string) bool { return !readAtStart.MatchString(name) })
 }
 
 // keyIdentity returns what to compare to detect a changed key: its value, or the command of an exec: reference.
@@ -83,7 +93,11 @@ func slackRestart(start, next policy.Slack) (out []string) {
 
 // keepFixed overwrites the settings of next that need a restart with their running values. next must not be shared yet.
 func keepFixed(start, initial, next *policy.Config) {
+	certificate := next.Server.TLS
 	next.Server, next.Database, next.Audit, next.Operations = initial.Server, initial.Database, initial.Audit, initial.Operations
+	if certificate != nil && initial.Server.TLS != nil {
+		next.Server.TLS = certificate
+	}
 	next.Egress.Callbacks = intersectEgress(start.Egress.Callbacks, next.Egress.Callbacks)
 	if start.Slack.Configured() != next.Slack.Configured() {
 		next.Slack = initial.Slack

@@ -242,7 +242,7 @@ func (s *Service) buildHandlers(ctx context.Context, current func() *policy.Conf
 		return err
 	}
 	s.api = server
-	s.http = httpServer(s.telemetry.Serve(server.Handler()), c.Log)
+	s.http = httpServer(s.withMetrics(s.telemetry.Serve(server.Handler())), c.Log)
 	s.operations = s.operationsServer()
 	return nil
 }
@@ -305,7 +305,7 @@ func (s *Service) Run(ctx context.Context) error {
 		}
 	}
 	failed := make(chan error, 2)
-	go func() { failed <- s.http.Serve(s.cfg.Listener) }()
+	go func() { failed <- s.http.Serve(s.withTLS(s.cfg.Listener)) }()
 	if err := s.serveOperations(ctx, failed); err != nil {
 		return errors.Join(err, s.drain(ctx))
 	}
