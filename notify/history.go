@@ -2,6 +2,7 @@ package notify
 
 import (
 	"context"
+	"slices"
 
 	"countersign/approvals"
 	"countersign/internal/repeat"
@@ -20,30 +21,29 @@ func (p *Planner) history(ctx context.Context, t approvals.Ticket) (repeat.Histo
 // already say that the call waits on other tickets, and each decision would cost as many Slack calls.
 const maxRefreshed = 3
 
-// refreshSameCalls updates the cards that wait for the same call as a ticket that people have decided, once it has ended.
-func (p *Planner) refreshSameCalls(ctx context.Context, t approvals.Ticket) error {
-	if !t.Done() || len(t.Decisions) == 0 {
+// refreshSameCalls updates the cards that wait for the same call as one of the tickets, unless more than limit other
+// tickets do. Tickets of one caller for one method and path share a query.
+func (p *Planner) refreshSameCalls(ctx context.Context, tickets []approvals.Ticket, limit int) error {
+	var stale []string
+	found := make(map[[4]string]map[[32]byte][]string)
+	for _, t := range tickets {
+		upstream, _ := p.c.Policy().Upstream(t.Call.Upstream)
+		target := [4]string{t.Caller, t.Call.Upstream, t.Call.Method, t.Call.Path}
+		if found[target] == nil {
+			waiting, err := p.store.WaitingCalls(ctx, t.Caller, t.Call, upstream.Preset)
+			if err != nil {
+				return err
+			}
+			found[target] = waiting
+		}
+		same := found[target][repeat.Identify(approvals.Submission{Call: t.Call}, upstream.Preset).Digest]
+		if others := slices.DeleteFunc(slices.Clone(same), func(id string) bool { return id == t.ID }); len(others) <= limit {
+			stale = append(stale, others...)
+		}
+	}
+	if len(stale) == 0 {
 		return nil
 	}
-	upstream, _ := p.c.Policy().Upstream(t.Call.Upstream)
-	h, err := p.store.CallHistory(ctx, t, upstream.Preset)
-	if err != nil || len(h.Waiting) == 0 || len(h.Waiting) > maxRefreshed {
-		return err
-	}
-	var ids []string
-	for _, waiting := range h.Waiting {
-		ids = append(ids, waiting.ID)
-	}
-	return p.store.RefreshCards(ctx, ids)
-}
-
-// refreshFirstCall updates the card of the only other ticket that waits for the same call as a new ticket, so that both
-// cards name each other. With more such tickets, their cards already say that the call waits on others.
-func (p *Planner) refreshFirstCall(ctx context.Context, t approvals.Ticket) error {
-	h, err := p.history(ctx, t)
-	if err != nil || len(h.Waiting) != 1 {
-		return err
-	}
 	defer p.c.Wake()
-	return p.store.RefreshCards(ctx, []string{h.Waiting[0].ID})
+	return p.store.RefreshCards(ctx, stale)
 }

@@ -90,17 +90,16 @@ func (p *Planner) Notify(ctx context.Context, events ...approvals.Notify) error 
 		if err := p.enqueueAll(ctx, updates); err != nil {
 			return err
 		}
+		var opened []approvals.Ticket
 		for _, e := range loaded {
 			s := snapshots[e.TicketID]
 			p.logUnreachable(ctx, s, e)
-			// After the posts are queued, because they may turn the first card into a batch.
-			if e.Type == approvals.EventCreated || e.Type == approvals.EventPreviewed {
-				if err := p.refreshFirstCall(ctx, s.ticket); err != nil {
-					return err
-				}
+			if s.ticket.State.Open() && (e.Type == approvals.EventCreated || e.Type == approvals.EventPreviewed) {
+				opened = append(opened, s.ticket)
 			}
 		}
-		return nil
+		// The first card for a call names the second. After the posts are queued, because they may turn it into a batch.
+		return p.refreshSameCalls(ctx, opened, 1)
 	})
 }
 
@@ -118,13 +117,14 @@ func (p *Planner) Changed(ctx context.Context, ticketIDs ...string) error {
 		if err := p.enqueueAll(ctx, updates); err != nil {
 			return err
 		}
+		defer p.c.Wake()
+		var decided []approvals.Ticket
 		for _, s := range snapshots {
-			if err := p.refreshSameCalls(ctx, s.ticket); err != nil {
-				return err
+			if s.ticket.Done() && len(s.ticket.Decisions) > 0 {
+				decided = append(decided, s.ticket)
 			}
 		}
-		p.c.Wake()
-		return nil
+		return p.refreshSameCalls(ctx, decided, maxRefreshed)
 	})
 }
 

@@ -35,6 +35,7 @@ type plannerStore interface {
 	ReopenConversation(ctx context.Context, conversation string, reasons []string) (int64, error)
 	SetBack() time.Time
 	TicketsByID(ctx context.Context, ids []string) ([]approvals.Ticket, error)
+	WaitingCalls(ctx context.Context, caller string, call approvals.Call, preset string) (map[[32]byte][]string, error)
 }
 
 // senderStore is the part of [db.Store] that a Sender uses.

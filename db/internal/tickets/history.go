@@ -86,3 +86,36 @@ func (s *Store) CallHistory(ctx context.Context, t approvals.Ticket, preset stri
 	}
 	return h, nil
 }
+
+// waitingSQL lists the latest waiting tickets of caller $1 for a method and path. It starts from the caller's unfinished
+// tickets, so the finished ones of a busy path cost nothing.
+const waitingSQL = `SELECT t.id, t.query, t.sealed, ` + encryption.KeyOf + ` FROM (
+	SELECT w.id, w.caller, c.query, c.sealed, sum(octet_length(c.sealed)) OVER (ORDER BY w.id DESC ROWS UNBOUNDED PRECEDING) AS bytes
+	FROM (SELECT * FROM (SELECT id, caller FROM tickets WHERE caller = $1 AND finished_at IS NULL AND ` + pg.UnindexedState + ` <> 'executing' OFFSET 0) unfinished
+			ORDER BY id DESC LIMIT $5) w,
+		LATERAL (SELECT * FROM calls WHERE ticket_id = w.id LIMIT 1) c
+	WHERE (c.upstream, c.method, c.path) = ($2, $3, $4) ORDER BY w.id DESC LIMIT $6) t
+	WHERE t.bytes <= $7`
+
+// WaitingCalls returns the ids of a caller's waiting tickets with the upstream, method and path of call, by the digest of
+// their [repeat.Identity]. It is much cheaper than [Store.CallHistory].
+func (s *Store) WaitingCalls(ctx context.Context, caller string, call approvals.Call, preset string) (map[[32]byte][]string, error) {
+	rows, _ := s.pool.Query(ctx, waitingSQL, caller, call.Upstream, call.Method, call.Path, historyScan, historyTickets, historyBytes) // ForEachRow returns the error
+	var (
+		id     string
+		sealed []byte
+		key    encryption.KeptKey
+	)
+	waiting := make(map[[32]byte][]string)
+	_, err := pgx.ForEachRow(rows, []any{&id, &call.Query, &sealed, &key}, func() error {
+		if key != nil && encryption.OpenCall(s.box, sealed, key, id, &call) == nil {
+			digest := repeat.Identify(approvals.Submission{Call: call}, preset).Digest
+			waiting[digest] = append(waiting[digest], id)
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, pg.Classify(fmt.Errorf("list the waiting calls of %s: %w", caller, err))
+	}
+	return waiting, nil
+}
