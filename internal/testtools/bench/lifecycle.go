@@ -57,12 +57,12 @@ func (s *side) completeAtTopRate(ctx context.Context, label string) (figures, in
 	return figures{perSecond: float64(done.Load()) / time.Since(began).Seconds()}, int(done.Load()), err
 }
 
-// completePaced starts tickets at pacedRate, each on its own connection, so that a slow one delays no other. It
+// completePaced starts tickets at a steady rate, each on its own connection, so that a slow one delays no other. It
 // measures the two delays that depend only on the service.
 func (s *side) completePaced(ctx context.Context, label string) (figures, int, error) {
-	ids, began := make([]string, pacedRate*turnFor/time.Second), time.Now()
+	ids, began := make([]string, s.rate), time.Now()
 	err := s.connections(ctx, len(ids), func(c *conn, n int) (err error) {
-		time.Sleep(time.Until(began.Add(time.Duration(n) * time.Second / pacedRate)))
+		time.Sleep(time.Until(began.Add(turnFor * time.Duration(n) / time.Duration(s.rate))))
 		ids[n], err = s.complete(ctx, c, fmt.Sprintf("%s-%d", label, n))
 		return err
 	})

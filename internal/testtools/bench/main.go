@@ -25,7 +25,7 @@ import (
 
 // options are the flags.
 type options struct {
-	turns                          int
+	turns, rate                    int
 	only, binary, against, profile string
 	verbose                        bool
 }
@@ -34,6 +34,7 @@ func main() {
 	embedded.RunChildIfAsked()
 	var o options
 	flag.IntVar(&o.turns, "turns", 16, "turns of one second for each build, in each trial")
+	flag.IntVar(&o.rate, "rate", 50, "tickets a second in the trial paced")
 	flag.StringVar(&o.only, "only", "", "run only these trials, such as paced,polls: "+strings.Join(trialNames(), ", "))
 	flag.StringVar(&o.binary, "binary", "", "measure this build of countersign instead of this tree")
 	flag.StringVar(&o.against, "against", "", "compare with this build of countersign instead of the last release")
@@ -54,8 +55,8 @@ func run(ctx context.Context, o options) error {
 	if err != nil {
 		return err
 	}
-	if o.turns < 2 {
-		return errors.New("-turns must be at least 2")
+	if o.turns < 2 || o.rate < 1 {
+		return errors.New("-turns must be at least 2, and -rate at least 1")
 	}
 	dir, err := harness.TempDir("bench")
 	if err != nil {

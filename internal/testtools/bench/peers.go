@@ -149,7 +149,5 @@ rules:
   - name: two
     match: {upstream: billing, methods: [DELETE]}
     stages: [{name: security, need: [{from: [security], approvals: 2}]}]
-  - {name: ticket, match: {upstream: billing, methods: [GET], path: "/ticket/{id}"}, action: allow}
-  - {name: access, match: {upstream: billing, methods: [GET], path: "/access/{id}"}, action: allow, record: access}
 `, listen, listen, w.slack.URL, team, app, strings.Join(entries, ", "), strings.Join(names, ", "), w.receiver.URL, w.upstream.URL), env
 }

@@ -30,7 +30,7 @@ type side struct {
 }
 
 // start starts Postgres and the service. Call stop even if it fails.
-func (s *side) start(ctx context.Context, binary string, workers bool) (err error) {
+func (s *side) start(ctx context.Context, binary string, t trial) (err error) {
 	if s.dir, err = harness.TempDir("bench"); err != nil {
 		return err
 	}
@@ -50,14 +50,14 @@ func (s *side) start(ctx context.Context, binary string, workers bool) (err erro
 	}
 	yaml, env := s.peers.configuration(addr, hash)
 	config := filepath.Join(s.dir, "bench.yaml")
-	if err := os.WriteFile(config, []byte(yaml), 0o600); err != nil {
+	if err := os.WriteFile(config, []byte(yaml+t.rule), 0o600); err != nil {
 		return err
 	}
 	s.service = harness.Server{
 		Name: "the service", Addr: addr, Binary: binary, Log: os.Stderr,
 		Args: []string{"serve", "--config", config, "--log-level", "warn"}, Env: append(env, "DATABASE_URL="+s.postgres.URL.Reveal()),
 	}
-	if s.workers = workers; !workers {
+	if s.workers = t.workers; !t.workers {
 		s.service.Args = append(s.service.Args, "--no-workers")
 	}
 	if s.profile != "" {

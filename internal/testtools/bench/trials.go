@@ -16,8 +16,6 @@ import (
 const (
 	proxyConns = 32
 	apiConns   = 64
-	// pacedRate is in whole tickets a second.
-	pacedRate = 50
 	// polledTickets is how many tickets the polls choose from.
 	polledTickets = 10_000
 )
@@ -26,6 +24,7 @@ const (
 type trial struct {
 	name    string
 	workers bool
+	rule    string // added to the rule that needs two approvals
 	// prepare readies a build for the load, and returns the load.
 	prepare func(ctx context.Context, s *side) (load, error)
 	rows    []row
@@ -35,27 +34,29 @@ type trial struct {
 // different label.
 type load func(ctx context.Context, label string) (_ figures, completed int, err error)
 
+const allowGET = "  - {name: read, match: {upstream: billing, methods: [GET]}, action: allow"
+
 var trials = []trial{
-	{"allowed", true, proxying("ticket", proxyConns), []row{
+	{"allowed", true, allowGET + "}", proxying(proxyConns), []row{
 		{"allowed calls with a ticket, a second", perSecond},
 		{"… peak memory, MiB", memoryMiB},
 		{"… stored for each, KB", storedKB},
 	}},
-	{"lone", true, proxying("ticket", 1), []row{{"one allowed call with a ticket, ms", medianMS}}},
-	{"access", true, proxying("access", proxyConns), []row{
+	{"lone", true, allowGET + "}", proxying(1), []row{{"one allowed call with a ticket, ms", medianMS}}},
+	{"access", true, allowGET + ", record: access}", proxying(proxyConns), []row{
 		{"allowed calls with an access record, a second", perSecond},
 		{"… stored for each, KB", storedKB},
 	}},
-	{"whole", true, approving((*side).completeAtTopRate), []row{
+	{"whole", true, "", approving((*side).completeAtTopRate), []row{
 		{"whole tickets a second", perSecond},
 		{"… peak memory, MiB", memoryMiB},
 	}},
-	{"paced", true, approving((*side).completePaced), []row{
+	{"paced", true, "", approving((*side).completePaced), []row{
 		{"decision to upstream, ms", decisionMS},
 		{"response to callback, ms", callbackMS},
 	}},
-	{"submits", false, submitting, []row{{"submits a second", perSecond}, {"… peak memory, MiB", memoryMiB}}},
-	{"polls", false, polling, []row{{"polls a second", perSecond}}},
+	{"submits", false, "", submitting, []row{{"submits a second", perSecond}, {"… peak memory, MiB", memoryMiB}}},
+	{"polls", false, "", polling, []row{{"polls a second", perSecond}}},
 }
 
 func trialNames() (names []string) {
@@ -88,7 +89,7 @@ func (t trial) run(ctx context.Context, o options, binaries [2]string) (got map[
 	for i, name := range []string{"before", "now"} {
 		s := &side{options: o, name: t.name + "-" + name}
 		defer func() { err = errors.Join(err, s.stop()) }()
-		if err := s.start(ctx, binaries[i], t.workers); err != nil {
+		if err := s.start(ctx, binaries[i], t); err != nil {
 			return nil, err
 		}
 		l, err := t.prepare(ctx, s)
@@ -110,10 +111,10 @@ func (t trial) run(ctx context.Context, o options, binaries [2]string) (got map[
 	return got, nil
 }
 
-// proxying sends GETs through /proxy, under the rule of that name.
-func proxying(rule string, conns int) func(context.Context, *side) (load, error) {
+// proxying sends GETs through /proxy.
+func proxying(conns int) func(context.Context, *side) (load, error) {
 	return func(ctx context.Context, s *side) (load, error) {
-		request := s.request(http.MethodGet, "/proxy/billing/"+rule+"/42", s.key, "", "")
+		request := s.request(http.MethodGet, "/proxy/billing/customers/42", s.key, "", "")
 		// On a new database, calls are stopped until the signer has checked the log.
 		ctx, cancel := context.WithTimeout(ctx, harness.StartTimeout)
 		defer cancel()
