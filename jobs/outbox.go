@@ -31,6 +31,8 @@ type Outbox struct {
 	quietClient *river.Client[pgx.Tx] // sends fewer NOTIFYs; used with the local wake-up
 	local       riverx.LocalNotifier
 	hasWorkers  atomic.Bool // a started Runner listens to local
+	// notifies reports whether Slack or mail is set up. New sets it; without a Runner, the Outbox assumes so.
+	notifies atomic.Pointer[func() bool]
 }
 
 // NewOutbox returns an Outbox. It needs no connection of its own.
@@ -70,7 +72,9 @@ func (o *Outbox) Enqueue(ctx context.Context, tx pgx.Tx, effects []approvals.Eff
 			}
 		}
 	}
-	params = append(append(params, notifyJobs(events)...), cardUpdateJobs(updated)...)
+	if notifies := o.notifies.Load(); notifies == nil || (*notifies)() {
+		params = append(append(params, notifyJobs(events)...), cardUpdateJobs(updated)...)
+	}
 	if len(params) == 0 {
 		return nil
 	}

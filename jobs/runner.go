@@ -77,12 +77,22 @@ func New(c Config) (*Runner, error) {
 			return nil, err
 		}
 	}
+	c.Outbox.notifies.Store(new(r.notifies))
 	r.sender = upstream.New(upstream.Config{Executor: c.Executor, Credentials: c.Credentials, Store: c.Store, Worker: r.id, Now: c.Now, Logger: c.Logger})
 	r.river, err = river.NewClient(r.riverDriver(), r.riverConfig())
 	if err != nil {
 		return nil, fmt.Errorf("create River client: %w", err)
 	}
 	return r, nil
+}
+
+// notifies reports whether notify and update_card jobs have anything to do.
+func (r *Runner) notifies() bool {
+	if r.cfg.Notifier != nil {
+		return true
+	}
+	config := r.cfg.Policy()
+	return config.Slack.Configured() || config.SMTP.Configured()
 }
 
 // Start starts the workers and the background loops. They run until Stop, even if ctx ends.
