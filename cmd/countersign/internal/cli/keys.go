@@ -15,6 +15,7 @@ import (
 	"strings"
 
 	"countersign/audit"
+	"countersign/cmd/countersign/internal/service"
 	"countersign/cmd/countersign/internal/term"
 	"countersign/envelope"
 	"countersign/policy"
@@ -38,9 +39,9 @@ type newKeyCmd struct {
 
 // Run generates an API key.
 func (c newKeyCmd) Run(env environment) error {
-	generate, holder, section := policy.NewKey, "the caller", "callers"
+	generate, holder, section, more := policy.NewKey, "the caller", "callers", "      upstreams: […]    # the upstreams that it may call\n"
 	if c.Person {
-		generate, holder, section = policy.NewPersonKey, "the person", "people"
+		generate, holder, section, more = policy.NewPersonKey, "the person", "people", ""
 	}
 	key, hash, err := generate()
 	if err != nil {
@@ -58,7 +59,7 @@ not secret, into the configuration:
   %s:
     - name: …
       key_sha256: %s
-`, key, hash, holder, section, hash)
+%s`, key, hash, holder, section, hash, more)
 	return err
 }
 
@@ -194,8 +195,7 @@ func (callbackKeyCmd) Run(env environment) error {
 	if _, err := rand.Read(random[:]); err != nil {
 		return fmt.Errorf("read random bytes: %w", err)
 	}
-	_, err := fmt.Fprintln(env.stdout, "whsec_"+base64.StdEncoding.EncodeToString(random[:]))
-	return err
+	return printSecret(env, "whsec_"+base64.StdEncoding.EncodeToString(random[:]))
 }
 
 type signingKeyCmd struct {
@@ -255,12 +255,22 @@ func (c encryptionKeyCmd) Run(env environment) error {
 		}
 		return err
 	}
-	_, err = fmt.Fprintln(env.stdout, text)
+	return printSecret(env, text)
+}
+
+// printSecret prints a line. If standard output is a file, it first makes the file private.
+func printSecret(env environment, text string) error {
+	if file, ok := env.stdout.(*os.File); ok {
+		if info, err := file.Stat(); err == nil && info.Mode().IsRegular() {
+			_ = file.Chmod(info.Mode().Perm() & 0o700) // only the owner can; doctor reports a file that stays open
+		}
+	}
+	_, err := fmt.Fprintln(env.stdout, text)
 	return err
 }
 
 type auditKeyCmd struct {
-	Name string `default:"countersign" help:"Name of the log: letters, digits and ._/- such as countersign.example.com/1. Auditors pin it together with the public key."`
+	Name string `help:"Name of the log: letters, digits and ._/- such as countersign.example.com/1. Auditors pin it together with the public key. Default: a unique name."`
 	Dir  string `help:"Write the private keys to this directory, as event.key and checkpoint.key, readable by their owner only." placeholder:"DIR" type:"path"`
 	JSON bool   `help:"Print one JSON line."`
 }
@@ -278,6 +288,7 @@ the log without trusting the service or its database.`
 
 // Run generates the event and checkpoint keys.
 func (c auditKeyCmd) Run(env environment) error {
+	c.Name = cmp.Or(c.Name, service.NewLogName())
 	eventPrivate, eventPublic, err := audit.NewKey(c.Name + "/events")
 	if err != nil {
 		return usageError{err}

@@ -4,22 +4,28 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
 
+	"countersign/cmd/countersign/internal/backup"
+	"countersign/cmd/countersign/internal/service"
 	"countersign/db"
 	"countersign/internal/dbaccess"
 )
 
 type migrateCmd struct {
-	DatabaseURL string   `help:"Postgres to migrate, as a login that may create tables and roles (or $MIGRATE_DATABASE_URL, or $DATABASE_URL)." placeholder:"URL"`
+	policyFlags
+	DatabaseURL string   `help:"Postgres to migrate, as a login that may create tables and roles (or $MIGRATE_DATABASE_URL). Default: the configured database." placeholder:"URL"`
 	Login       []string `help:"Let this login or group connect to the database. May be repeated." placeholder:"NAME"`
 }
 
 // Help is shown below the flags.
 func (migrateCmd) Help() string {
-	return `Applies the missing migrations, including River's. The objects belong to the role
-countersign_owner, which cannot log in. Each part of the service has its own role (docs/production.md).
+	return `Applies the missing migrations, including River's. It refuses a database other than the one that
+the configuration or DATABASE_URL gives to the service. The embedded database needs no URL.
+
+The objects belong to the role countersign_owner, which cannot log in (docs/production.md).
 The login that migrates owns the database and may create roles. If it lacks a privilege, migrate
 changes nothing and prints the SQL for an administrator.
 
@@ -43,11 +49,21 @@ Processes that migrate at the same time wait for each other. Safe to repeat.`
 
 // Run migrates the database and restricts who may connect to it.
 func (c migrateCmd) Run(env environment) error {
-	c.DatabaseURL = cmp.Or(c.DatabaseURL, env.getenv("MIGRATE_DATABASE_URL"), env.getenv("DATABASE_URL"))
-	if c.DatabaseURL == "" {
+	in, err := c.configured(env)
+	if err != nil {
+		return err
+	}
+	defer in.close()
+	if c.DatabaseURL = cmp.Or(c.DatabaseURL, env.getenv("MIGRATE_DATABASE_URL"), in.url); c.DatabaseURL == "" {
 		return usageError{errors.New("give --database-url, or set MIGRATE_DATABASE_URL or DATABASE_URL")}
 	}
+	if err := c.checkSame(env, in); err != nil {
+		return err
+	}
 	from, to, err := db.Migrate(env.ctx, c.DatabaseURL)
+	if err != nil && in.dir == "" && c.DatabaseURL == in.url && strings.Contains(err.Error(), "lacks privileges") {
+		return fmt.Errorf("this is the service's login: %w. Otherwise:\n%w", backup.ErrPrivileges, err)
+	}
 	if err != nil {
 		return err
 	}
@@ -59,6 +75,57 @@ func (c migrateCmd) Run(env environment) error {
 		return err
 	}
 	return c.restrictAccess(env, from == 0)
+}
+
+// configured finds the service's database. Its URL is "" if that is not known. A job that only migrates need not have the
+// service's secrets, so DATABASE_URL stands in for a configuration that does not load.
+func (c migrateCmd) configured(env environment) (*installation, error) {
+	path, err := c.path(env)
+	if err != nil && c.DatabaseURL != "" {
+		return &installation{}, nil //nolint:nilerr // without a configuration, the flag overrides the environment
+	}
+	fallback := &installation{url: env.getenv("DATABASE_URL")}
+	if err != nil {
+		return fallback, nil //nolint:nilerr // the configuration is optional
+	}
+	in, err := databaseFlags{policyFlags: c.policyFlags}.open(env)
+	switch {
+	case err == nil:
+		return in, nil
+	case errors.Is(err, service.ErrNoDatabase) && service.IsInitFolder(path):
+		return nil, fmt.Errorf("%w. serve creates and migrates it", err)
+	case fallback.url != "" || errors.Is(err, service.ErrNoDatabase):
+		return fallback, nil
+	case cmp.Or(c.DatabaseURL, env.getenv("MIGRATE_DATABASE_URL")) != "" && !service.IsInitFolder(path):
+		_, _ = fmt.Fprintln(env.stderr, "warning: the configuration does not load here, so the database is not compared with the service's")
+		return fallback, nil
+	}
+	return nil, err
+}
+
+// checkSame refuses to migrate another database than the service's. Before the service's login can connect, it compares names.
+func (c migrateCmd) checkSame(env environment, in *installation) error {
+	if in.url == "" || in.url == c.DatabaseURL {
+		return nil
+	}
+	given, err := backup.ParseAddress(c.DatabaseURL)
+	if err != nil {
+		return err
+	}
+	configured, err := backup.ParseAddress(in.url)
+	if err != nil {
+		return err
+	}
+	same, err := backup.Same(env.ctx, given, configured)
+	switch {
+	case same || err != nil && given.Database() == configured.Database():
+		return nil
+	case in.dir != "":
+		return usageError{fmt.Errorf("the URL leads to %s, but the service uses the embedded database. Nothing was changed. "+
+			"Unset MIGRATE_DATABASE_URL, and leave out --database-url", given)}
+	}
+	return usageError{fmt.Errorf("the URL leads to %s, but the service uses %s. Nothing was changed. "+
+		"Name that server and database in MIGRATE_DATABASE_URL or --database-url, as in postgres://admin@host/%s", given, configured, configured.Database())}
 }
 
 // restrictAccess keeps the logins of other installations out of the database.

@@ -35,6 +35,8 @@ type commands struct {
 	Dev     devCmd     `cmd:"" help:"Try everything on this machine: database, Slack emulator, demo upstream and receiver, demo policy. Nothing to configure."`
 	Serve   serveCmd   `cmd:"" help:"Run the service with a configuration file and a real Slack."`
 	Migrate migrateCmd `cmd:"" help:"Migrate a database to the schema of this build."`
+	Backup  backupCmd  `cmd:"" help:"Write a checked backup of the database."`
+	Restore restoreCmd `cmd:"" help:"Restore a backup, or move the data to another Postgres."`
 	Policy  policyCmd  `cmd:"" help:"Test, explain and backtest policies."`
 	Slack   slackCmd   `cmd:"" help:"Print the Slack app's manifest, or run a local Slack emulator."`
 	Doctor  doctorCmd  `cmd:"" help:"Check what the service needs: database, configuration, Slack, upstreams."`

@@ -6,6 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
+	"path/filepath"
+	"runtime"
 	"strings"
 	"time"
 
@@ -18,6 +21,7 @@ import (
 	"countersign/envelope"
 	"countersign/internal/dbconns"
 	"countersign/migrations"
+	"countersign/policy"
 )
 
 // databaseTimeout bounds the database checks.
@@ -25,6 +29,7 @@ const databaseTimeout = 20 * time.Second
 
 // checkDatabase connects as the service would and runs the database checks.
 func (d *doctor) checkDatabase(ctx context.Context) {
+	d.checkKeyFiles()
 	var err error
 	if d.data, err = service.FindDatabase(ctx, d.opts.DatabaseURL, d.config, d.opts.Getenv); err != nil {
 		d.reportNoDatabase(err)
@@ -196,6 +201,19 @@ func (d *doctor) checkKeys(ctx context.Context, pool *pgxpool.Pool) {
 	default:
 		d.ok("results and callbacks are encrypted, and the keyset matches the database")
 		d.checkKeyRotation(ctx, pool, box)
+	}
+}
+
+// checkKeyFiles warns about private keys that every user of the machine can read.
+func (d *doctor) checkKeyFiles() {
+	for _, key := range []policy.Secret{d.config.Encryption.Keyset, d.config.Audit.EventKey, d.config.Audit.CheckpointKey} {
+		path, isFile := strings.CutPrefix(key.Ref(), "file:")
+		if !filepath.IsAbs(path) {
+			path = filepath.Join(service.ConfigDir(d.opts.ConfigPath), path)
+		}
+		if info, err := os.Stat(path); isFile && err == nil && info.Mode().Perm()&0o004 != 0 && runtime.GOOS != "windows" {
+			d.warn(fmt.Sprintf("the key in %s is readable by everyone (mode %04o)", path, info.Mode().Perm()), "run chmod 600 on it")
+		}
 	}
 }
 

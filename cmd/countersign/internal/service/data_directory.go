@@ -26,8 +26,8 @@ const startedMark = "keys/.database"
 // NewLogName returns a name for the audit log of a new installation. Witnesses tell logs apart by name.
 func NewLogName() string { return "countersign/" + strings.ToLower(rand.Text()[:12]) }
 
-// configDir returns the directory of a configuration's files.
-func configDir(configPath string) string {
+// ConfigDir returns the directory of a configuration's files.
+func ConfigDir(configPath string) string {
 	if info, err := os.Stat(configPath); err == nil && info.IsDir() {
 		return configPath
 	}
@@ -39,9 +39,9 @@ func missing(path string) bool {
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-// isInitFolder reports whether init wrote the configuration's directory.
-func isInitFolder(configPath string) bool {
-	dir := configDir(configPath)
+// IsInitFolder reports whether init wrote the configuration's directory.
+func IsInitFolder(configPath string) bool {
+	dir := ConfigDir(configPath)
 	return !missing(filepath.Join(dir, envfile.Name)) && !missing(filepath.Join(dir, "keys", "checkpoint.pub"))
 }
 
@@ -52,12 +52,12 @@ func locateData(config *policy.Config, configPath string) {
 	written := config.Server.DataDir
 	name := written
 	if filepath.IsAbs(written) {
-		if name = filepath.Base(written); name != "data" || !missing(written) || !isInitFolder(configPath) {
+		if name = filepath.Base(written); name != "data" || !missing(written) || !IsInitFolder(configPath) {
 			return
 		}
 	}
-	beside, err := filepath.Abs(filepath.Join(configDir(configPath), name))
-	if written == "" || err != nil || missing(beside) || hasEmbedded(written) && !hasEmbedded(beside) && !isInitFolder(configPath) {
+	beside, err := filepath.Abs(filepath.Join(ConfigDir(configPath), name))
+	if written == "" || err != nil || missing(beside) || hasEmbedded(written) && !hasEmbedded(beside) && !IsInitFolder(configPath) {
 		return
 	}
 	config.Server.DataDir = beside
@@ -73,7 +73,7 @@ func hasEmbedded(dir string) bool {
 
 // MarkStarted records in init's folder that the installation has a database. A read-only folder gets no mark.
 func MarkStarted(configPath string) {
-	if path := filepath.Join(configDir(configPath), startedMark); isInitFolder(configPath) && missing(path) {
+	if path := filepath.Join(ConfigDir(configPath), startedMark); IsInitFolder(configPath) && missing(path) {
 		_ = os.WriteFile(path, []byte("These keys belong to a database. While this file exists, serve does not create an empty one.\n"), 0o600)
 	}
 }
@@ -89,14 +89,14 @@ func CheckFirstStart(configPath string, config *policy.Config) error {
 // checkNeverStarted fails if there are traces of an earlier database.
 func checkNeverStarted(configPath string, config *policy.Config, dir string) error {
 	checkpoints := cmp.Or(config.Audit.Publish.File, filepath.Join(dir, checkpointsFile))
-	mark := filepath.Join(configDir(configPath), startedMark)
+	mark := filepath.Join(ConfigDir(configPath), startedMark)
 	var trace string
 	switch info, err := os.Stat(checkpoints); {
 	case err == nil && info.Size() > 0:
 		trace = checkpoints + " has its checkpoints"
-	case isInitFolder(configPath) && !missing(mark):
+	case IsInitFolder(configPath) && !missing(mark):
 		trace = mark + " says so"
-	case isInitFolder(configPath) && filepath.IsAbs(dir) && missing(dir):
+	case IsInitFolder(configPath) && filepath.IsAbs(dir) && missing(dir):
 		trace = "init created that directory"
 	default:
 		return nil
@@ -107,7 +107,7 @@ func checkNeverStarted(configPath string, config *policy.Config, dir string) err
 
 // checkDataMoved refuses an unused external database while init's folder has an embedded one.
 func checkDataMoved(ctx context.Context, configPath string, config *policy.Config, url string) error {
-	if dir := config.Server.DataDir; isInitFolder(configPath) && hasEmbedded(dir) && isUnused(ctx, url) {
+	if dir := config.Server.DataDir; IsInitFolder(configPath) && hasEmbedded(dir) && isUnused(ctx, url) {
 		return fmt.Errorf("the configured database is empty, and this installation's data is in the embedded database in %s. "+
 			"Move it with countersign backup and countersign restore (docs/operations.md), or remove DATABASE_URL", dir)
 	}

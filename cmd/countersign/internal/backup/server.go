@@ -1,0 +1,190 @@
+// Package backup copies a database to a file and back, with pg_dump and pg_restore.
+package backup
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"countersign/db/embedded"
+	"countersign/internal/pgurl"
+)
+
+const connectTimeout = 30 * time.Second
+
+// Address is a database with a login for it.
+type Address struct {
+	config *pgx.ConnConfig
+	raw    string
+}
+
+// ParseAddress parses a Postgres URL, or key=value settings.
+func ParseAddress(raw string) (Address, error) {
+	raw, err := pgurl.Clean(raw)
+	if err != nil {
+		return Address{}, fmt.Errorf("the database URL is %w", err)
+	}
+	config, err := pgx.ParseConfig(raw)
+	if err != nil {
+		return Address{}, fmt.Errorf("parse the database URL: %w", err)
+	}
+	config.Database, config.ConnectTimeout = cmp.Or(config.Database, config.User), cmp.Or(config.ConnectTimeout, connectTimeout)
+	return Address{config: config, raw: raw}, nil
+}
+
+// Database returns the database's name.
+func (a Address) Database() string { return a.config.Database }
+
+// String names the database and its server, without the login.
+func (a Address) String() string {
+	return fmt.Sprintf("the database %s on %s:%d", a.config.Database, a.config.Host, a.config.Port)
+}
+
+// in returns the same login for another database of the server.
+func (a Address) in(database string) Address {
+	a.config = a.config.Copy()
+	a.config.Database = database
+	return a
+}
+
+// connect opens a session without the operator's timeouts, because it waits for pg_dump and pg_restore.
+func (a Address) connect(ctx context.Context) (*pgx.Conn, error) {
+	conn, err := pgx.ConnectConfig(ctx, a.config)
+	if err != nil {
+		return nil, fmt.Errorf("connect to the database: %w", err)
+	}
+	if _, err = conn.Exec(ctx, `SET statement_timeout = 0; SET idle_in_transaction_session_timeout = 0; SET idle_session_timeout = 0`); err != nil {
+		return nil, errors.Join(err, conn.Close(ctx))
+	}
+	return conn, nil
+}
+
+// Same reports whether two addresses lead to one database. Names cannot tell, because a pooler has its own host and can
+// rename a database. An advisory lock can: it is visible only within its database.
+func Same(ctx context.Context, a, b Address) (same bool, err error) {
+	key := rand.Int64() //nolint:gosec // not a secret
+	for _, address := range []Address{a, b} {
+		conn, err := address.connect(ctx)
+		if err != nil {
+			return false, err
+		}
+		defer conn.Close(ctx) //nolint:errcheck // ends the transaction and its lock
+		tx, err := conn.Begin(ctx)
+		if err != nil {
+			return false, err
+		}
+		if err := tx.QueryRow(ctx, `SELECT NOT pg_try_advisory_xact_lock($1)`, pgx.QueryExecModeSimpleProtocol, key).Scan(&same); err != nil {
+			return false, err
+		}
+	}
+	return same, nil
+}
+
+// administer returns admin's login for the service's database. admin may name that database, or the one that init used.
+func administer(ctx context.Context, admin, service Address) (Address, error) {
+	same, err := Same(ctx, admin, service)
+	if !same && admin.Database() != service.Database() {
+		admin = admin.in(service.Database())
+		same, err = Same(ctx, admin, service)
+	}
+	if err == nil && !same {
+		err = fmt.Errorf("MIGRATE_DATABASE_URL leads to %s, but the service uses %s. Give an administrator of the service's server", admin, service)
+	}
+	return admin, err
+}
+
+// libpqSetting finds the settings that pgx does not expose, in a URL's query or among key=value settings.
+var libpqSetting = regexp.MustCompile(`(?:^|[?&\s])(ssl(?:mode|cert|key|rootcert|crl|sni|negotiation)|target_session_attrs|channel_binding|options)\s*=\s*(?:'([^']*)'|([^&\s]*))`)
+
+// environ describes the address to libpq. Other users can read a command line, but not an environment.
+func (a Address) environ() []string {
+	c := a.config
+	var hosts, ports []string
+	add := func(host string, port uint16) {
+		if n, p := len(hosts), strconv.Itoa(int(port)); n == 0 || hosts[n-1] != host || ports[n-1] != p { // pgx lists a host with TLS and without
+			hosts, ports = append(hosts, host), append(ports, p)
+		}
+	}
+	add(c.Host, c.Port)
+	for _, other := range c.Fallbacks {
+		add(other.Host, other.Port)
+	}
+	env := []string{
+		"PGHOST=" + strings.Join(hosts, ","), "PGPORT=" + strings.Join(ports, ","), "PGDATABASE=" + c.Database,
+		"PGUSER=" + c.User, "PGPASSWORD=" + c.Password, "PGCONNECT_TIMEOUT=" + strconv.Itoa(int(c.ConnectTimeout.Seconds())),
+	}
+	for _, m := range libpqSetting.FindAllStringSubmatch(a.raw, -1) {
+		value := m[2] + m[3]
+		if plain, err := url.QueryUnescape(value); err == nil && strings.HasPrefix(a.raw, "postgres") {
+			value = plain
+		}
+		env = append(env, "PG"+strings.ToUpper(strings.ReplaceAll(m[1], "_", ""))+"="+value)
+	}
+	return env
+}
+
+// tools is a directory with pg_dump and pg_restore.
+type tools struct {
+	dir   string
+	major int
+}
+
+var toolVersion = regexp.MustCompile(`\(PostgreSQL\) (\d+)`)
+
+// findTools lists the installed tools that support a server, oldest first. An older pg_dump refuses the server, and a
+// newer one writes SQL that the server may reject.
+func findTools(ctx context.Context, getenv func(string) string, server *pgx.Conn) ([]tools, error) {
+	var major int
+	if err := server.QueryRow(ctx, `SELECT current_setting('server_version_num')::int / 10000`).Scan(&major); err != nil {
+		return nil, err
+	}
+	var found []tools
+	for _, dir := range embedded.ProgramDirs(getenv) {
+		if _, err := os.Stat(filepath.Join(dir, "pg_restore")); err != nil || !filepath.IsAbs(dir) {
+			continue
+		}
+		t := tools{dir: dir}
+		var out bytes.Buffer
+		_ = t.run(ctx, nil, nil, &out, "pg_dump", "--version") // a broken one prints no version
+		if m := toolVersion.FindStringSubmatch(out.String()); m != nil {
+			if t.major, _ = strconv.Atoi(m[1]); t.major >= major {
+				found = append(found, t)
+			}
+		}
+	}
+	if len(found) == 0 {
+		return nil, cmp.Or(ctx.Err(), fmt.Errorf("pg_dump and pg_restore for Postgres %d were not found. "+
+			"Install them (apt-get install postgresql-client-%[1]d, or brew install postgresql@%[1]d), or add their directory to PATH", major))
+	}
+	slices.SortStableFunc(found, func(a, b tools) int { return cmp.Compare(a.major, b.major) })
+	return found, nil
+}
+
+// run runs a program. Its error has what the program printed.
+func (t tools) run(ctx context.Context, env []string, stdin io.Reader, stdout io.Writer, program string, args ...string) error {
+	cmd := exec.CommandContext(ctx, filepath.Join(t.dir, program), args...) //nolint:gosec // an installed program of Postgres
+	cmd.Env = append(slices.DeleteFunc(os.Environ(), func(v string) bool {
+		return strings.HasPrefix(v, "PGSERVICE=") || strings.HasPrefix(v, "PGHOSTADDR=") // they would override env
+	}), env...)
+	var stderr bytes.Buffer
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = stdin, stdout, &stderr
+	if err := cmd.Run(); err != nil {
+		return cmp.Or(ctx.Err(), fmt.Errorf("%s failed (%w): %.1000s", program, err, strings.Join(strings.Fields(stderr.String()), " ")))
+	}
+	return nil
+}
