@@ -783,6 +783,13 @@ paths:
           in: query
           description: Newest or oldest first.
           schema: {type: string, enum: [newest, oldest], x-go-type: string}
+        - name: cursor
+          in: query
+          description: |
+            Follows the log without missing an event: `start`, or the `next_cursor` of an earlier response. Events come in the
+            order in which they entered the log. A cursor does not expire, but a restore of the database can invalidate it.
+            Not with `order`, `page_token` or an export.
+          schema: {type: string, maxLength: 100}
         - name: page_size
           in: query
           description: The page size. 0 means the default, values above 200 mean 200, and negative values are refused. Not for exports.
@@ -3573,6 +3580,7 @@ components:
           type: array
           items: {$ref: "#/components/schemas/AuditEvent"}
         next_page_token: {type: string, description: "Pass it as `page_token` for the next page. Absent at the end."}
+        next_cursor: {type: string, description: "Only in response to `cursor`. Pass it as the next `cursor`. At the end of the log, it does not change."}
     AuditEvent:
       type: object
       required: [at, stream, sequence, type, actor, data]

@@ -26,6 +26,9 @@ func (o operations) ListAuditEvents(ctx context.Context, r ListAuditEventsReques
 	if err != nil {
 		return nil, err
 	}
+	if r.Params.Cursor != "" {
+		return o.followAudit(ctx, x, f, r.Params)
+	}
 	if x.Export != "" {
 		if r.Params.PageSize != "" || r.Params.PageToken != "" {
 			return nil, problem.BadParameter("page_size", "an export has no pages; leave out page_size and page_token")
@@ -52,18 +55,24 @@ func (o operations) listAudit(ctx context.Context, x *exchange.Exchange, f db.Au
 		found = found[:list.limit]
 		next = &found[list.limit-1].AuditPlace
 	}
-	out := AuditEventList{Items: make([]AuditEvent, 0, len(found))}
-	for _, e := range found {
+	var out AuditEventList
+	if next != nil {
+		if out.NextPageToken, err = o.nextPageToken(ctx, list, encodeAuditCursor(*next)); err != nil {
+			return nil, err
+		}
+	}
+	return auditPage(out, found)
+}
+
+// auditPage completes a page with its events.
+func auditPage(out AuditEventList, events []db.AuditEvent) (ListAuditEventsResponseObject, error) {
+	out.Items = make([]AuditEvent, 0, len(events))
+	for _, e := range events {
 		shown, err := renderAuditEvent(e)
 		if err != nil {
 			return nil, err
 		}
 		out.Items = append(out.Items, shown)
-	}
-	if next != nil {
-		if out.NextPageToken, err = o.nextPageToken(ctx, list, encodeAuditCursor(*next)); err != nil {
-			return nil, err
-		}
 	}
 	a := privateResponse(out)
 	a.header.Set("Vary", "Accept")

@@ -196,6 +196,9 @@ type AuditEvent struct {
 type AuditEventList struct {
 	Items []AuditEvent `json:"items"`
 
+	// NextCursor Only in response to `cursor`. Pass it as the next `cursor`. At the end of the log, it does not change.
+	NextCursor string `json:"next_cursor,omitempty"`
+
 	// NextPageToken Pass it as `page_token` for the next page. Absent at the end.
 	NextPageToken string `json:"next_page_token,omitempty"`
 }
@@ -1602,6 +1605,11 @@ type ListAuditEventsParams struct {
 	// Order Newest or oldest first.
 	Order string `form:"order,omitempty" json:"order,omitempty"`
 
+	// Cursor Follows the log without missing an event: `start`, or the `next_cursor` of an earlier response. Events come in the
+	// order in which they entered the log. A cursor does not expire, but a restore of the database can invalidate it.
+	// Not with `order`, `page_token` or an export.
+	Cursor string `form:"cursor,omitempty" json:"cursor,omitempty"`
+
 	// PageSize The page size. 0 means the default, values above 200 mean 200, and negative values are refused. Not for exports.
 	PageSize string `form:"page_size,omitempty" json:"page_size,omitempty"`
 
@@ -2029,6 +2037,13 @@ func (w *ServerInterfaceWrapper) ListAuditEvents(ctx echo.Context) error {
 	err = runtime.BindQueryParameterWithOptions("form", true, false, "order", ctx.QueryParams(), &params.Order, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
 	if err != nil {
 		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter order: %s", err))
+	}
+
+	// ------------- Optional query parameter "cursor" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "cursor", ctx.QueryParams(), &params.Cursor, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter cursor: %s", err))
 	}
 
 	// ------------- Optional query parameter "page_size" -------------

@@ -68,7 +68,7 @@ var queryParameters = map[string][]string{
 	"listTicketEvents": {"after", "page_size"},
 	"listEvents":       {"after", "page_size"},
 	"listGrants":       {"page_size", "page_token"},
-	"listAuditEvents":  {"since", "until", "caller", "person", "upstream", "type", "state", "ticket", "stream", "text", "order", "page_size", "page_token"},
+	"listAuditEvents":  {"since", "until", "caller", "person", "upstream", "type", "state", "ticket", "stream", "text", "order", "cursor", "page_size", "page_token"},
 
 	"listCallbackEndpoints":          {"caller", "disabled", "page_size", "page_token"},
 	"getCallbackEndpointStats":       {"since"},

@@ -93,6 +93,7 @@ type laterStore interface {
 	gate.JoinStore
 	BudgetsUsed(ctx context.Context, caller string, plans []approvals.Plan) (map[string]string, error)
 	Grants(ctx context.Context, caller string) ([]approvals.Ticket, error)
+	FollowLog(ctx context.Context, f db.AuditFilter, from db.LogCursor) ([]db.AuditEvent, db.LogCursor, error)
 	EndGrant(ctx context.Context, ref db.Ref, actor approvals.Actor, end approvals.GrantEnd, dir approvals.Directory) (approvals.Ticket, error)
 }
 
@@ -122,6 +123,10 @@ func (releasedStore) Deliver(context.Context, repeat.Waiter, time.Duration) (boo
 
 func (releasedStore) Depart(context.Context, repeat.Waiter, repeat.Departure) error {
 	return errReleasedStore
+}
+
+func (releasedStore) FollowLog(context.Context, db.AuditFilter, db.LogCursor) ([]db.AuditEvent, db.LogCursor, error) {
+	return nil, db.LogCursor{}, errReleasedStore
 }
 
 func (releasedStore) EndHold(context.Context, string, string) error { return errReleasedStore }

@@ -13,6 +13,8 @@ import (
 )
 
 type (
+	// LogCursor is [auditlog.LogCursor].
+	LogCursor = auditlog.LogCursor
 	// AuditFilter is [auditlog.AuditFilter].
 	AuditFilter = auditlog.AuditFilter
 	// AuditPlace is [auditlog.AuditPlace].
@@ -75,3 +77,6 @@ func EachLeaf(ctx context.Context, q pg.Querier, to int64, each func(index int64
 func NoteServiceEvent(ctx context.Context, pool *pgxpool.Pool, signer *audit.Signer, stream, typ string, actor approvals.Actor, data any) error {
 	return auditlog.NoteServiceEvent(ctx, pool, signer, stream, typ, actor, data)
 }
+
+// ErrCursor is [auditlog.ErrCursor].
+var ErrCursor = auditlog.ErrCursor

@@ -81,7 +81,7 @@ func auditEvents(ctx context.Context, pool *pgxpool.Pool, f AuditFilter) (out []
 	deadline, cancel := context.WithTimeout(ctx, searchTimeLimit)
 	defer cancel()
 	for size := max(minScan, f.Limit+1); ; size = min(2*size, maxScan) {
-		found, last, more, err := scanEvents(ctx, pool, f, f.Limit-len(out), size)
+		found, last, more, err := scanEvents(ctx, pool, f, f.Limit-len(out), size, nil, nil)
 		if err != nil {
 			return nil, nil, pg.Classify(fmt.Errorf("read the audit events: %w", err))
 		}
@@ -141,15 +141,19 @@ FROM numbered l LEFT JOIN LATERAL (
 WHERE m.found OR l.n = l.total ORDER BY l.n LIMIT $14`
 
 // scanEvents scans the next size events and returns up to limit matches. last is the next cursor, and more reports
-// whether events may follow it.
-func scanEvents(ctx context.Context, pool *pgxpool.Pool, f AuditFilter, limit, size int) (out []AuditEvent, last AuditPlace, more bool, err error) {
+// whether events may follow it. streams and seqs, if set, name the only events to scan, in place of f.Streams.
+func scanEvents(ctx context.Context, pool *pgxpool.Pool, f AuditFilter, limit, size int, streams []string, seqs []int64) (out []AuditEvent, last AuditPlace, more bool, err error) {
 	after, order, from, to := "<", "DESC", f.Since, f.After.At
 	if f.OldestFirst {
 		after, order, from, to = ">", "ASC", f.After.At, f.Until
 	}
 	args := []any{from, to, f.After.At, f.After.Stream, f.After.Seq, f.Until, size, f.Caller, f.Upstream, f.Text, f.Type, f.State, f.Person, limit}
 	var ofTickets, ofService string
-	if len(f.Streams) > 0 {
+	if streams != nil {
+		const named = ` IN (SELECT * FROM unnest($15::text[], $16::bigint[]))`
+		ofTickets, ofService = ` AND (ticket_id, seq)`+named, ` AND (stream, seq)`+named
+		args = append(args, streams, seqs)
+	} else if len(f.Streams) > 0 {
 		ofTickets, ofService = ` AND ticket_id = ANY($15)`, ` AND stream = ANY($15)`
 		args = append(args, f.Streams)
 	}

@@ -133,13 +133,20 @@ func auditRow(e client.AuditEvent) []string {
 type auditTailCmd struct {
 	remoteFlags
 	auditFlags
-	Lines int `help:"Begin with the latest N events." default:"10" placeholder:"N"`
+	Lines  int    `help:"Begin with the latest N events. Not with --cursor." default:"10" placeholder:"N"`
+	Cursor string `help:"Continue after the position in this file, and keep it up to date. Without the file, begin at the start of the log." placeholder:"FILE" type:"path"`
+	Once   bool   `help:"With --cursor, exit at the end of the log."`
 }
 
 // Help is shown below the flags.
 func (auditTailCmd) Help() string {
 	return `Prints ticket and service events as they happen, until Ctrl-C. It needs an auditor's or an
 operator's key.
+
+For a log shipper, add --cursor. It misses no event, however it is stopped. After a kill, it can
+print up to 200 events again; their stream and sequence identify them.
+
+  countersign audit tail --json --cursor audit.cursor >> audit.jsonl
 
 ` + remoteHelp
 }
@@ -157,9 +164,15 @@ func (c auditTailCmd) Run(env environment) error {
 	if c.Lines < 0 || c.Lines > 200 {
 		return usageError{errors.New("--lines must be between 0 and 200")}
 	}
+	if c.Once && c.Cursor == "" {
+		return usageError{errors.New("--once needs --cursor FILE")}
+	}
 	remote, err := c.connect(env)
 	if err != nil {
 		return err
+	}
+	if c.Cursor != "" {
+		return c.follow(env, remote)
 	}
 	t := &tail{env: env, json: c.JSON, shown: make(map[eventKey]time.Time)}
 	var latest []client.AuditEvent
@@ -229,13 +242,17 @@ func (t *tail) printOnce(e client.AuditEvent, show bool) error {
 	if e.At.After(t.last) {
 		t.last = e.At
 	}
-	switch {
-	case !show:
+	if !show {
 		return nil
-	case t.json:
-		return printJSON(t.env, e.Raw)
 	}
-	_, err := io.WriteString(t.env.stdout, strings.Join(auditRow(e), "  ")+"\n")
+	return printEvent(t.env, e, t.json)
+}
+
+func printEvent(env environment, e client.AuditEvent, asJSON bool) error {
+	if asJSON {
+		return printJSON(env, e.Raw)
+	}
+	_, err := io.WriteString(env.stdout, strings.Join(auditRow(e), "  ")+"\n")
 	return err
 }
 

@@ -1,0 +1,77 @@
+package cli
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"strings"
+
+	"countersign/client"
+	"countersign/internal/sleep"
+)
+
+// follow prints the events after the cursor file's position, in the order of the log. It moves the cursor only after it
+// has written the events, so a kill can repeat one page and loses nothing.
+func (c auditTailCmd) follow(env environment, remote *client.Client) error {
+	cursor, err := readSmall(env, c.Cursor)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return usageError{fmt.Errorf("--cursor: %w", err)}
+	}
+	cursor = strings.TrimSpace(cursor)
+	filter := c.filter()
+	filter.PageSize = 200
+	for {
+		events, next, err := remote.FollowAudit(env.ctx, filter, cursor)
+		switch {
+		case env.ctx.Err() != nil:
+			return nil
+		case err != nil && strings.Contains(err.Error(), "cursor is not in"):
+			return fmt.Errorf("%w. Delete %s to print the log from its start", err, c.Cursor)
+		case err != nil:
+			return withExitCode(err)
+		case next == cursor && c.Once:
+			return nil
+		case next == cursor:
+			sleep.For(env.ctx, tailInterval)
+			continue
+		}
+		if err := c.printPage(env, events); err != nil {
+			return err
+		}
+		if err := saveCursor(c.Cursor, next); err != nil {
+			return fmt.Errorf("save the cursor: %w", err)
+		}
+		cursor = next
+	}
+}
+
+// printPage writes the events at once, so that a kill leaves no half line. It syncs them if they go to a file.
+func (c auditTailCmd) printPage(env environment, events []client.AuditEvent) error {
+	var page bytes.Buffer
+	buffered := env
+	buffered.stdout = &page
+	for _, e := range events {
+		if err := printEvent(buffered, e, c.JSON); err != nil {
+			return err
+		}
+	}
+	if _, err := page.WriteTo(env.stdout); err != nil {
+		return err
+	}
+	if file, ok := env.stdout.(*os.File); ok && len(events) > 0 {
+		if info, err := file.Stat(); err == nil && info.Mode().IsRegular() {
+			return file.Sync()
+		}
+	}
+	return nil
+}
+
+// saveCursor replaces the file atomically. After a power cut, it may have an earlier cursor, or none.
+func saveCursor(path, cursor string) error {
+	if err := os.WriteFile(path+".new", []byte(cursor+"\n"), 0o600); err != nil {
+		return err
+	}
+	return os.Rename(path+".new", path)
+}
