@@ -23,6 +23,10 @@ type (
 	DayFigure = reports.DayFigure
 	// PaceFigure is [reports.PaceFigure].
 	PaceFigure = reports.PaceFigure
+	// RuleFigure is [reports.RuleFigure].
+	RuleFigure = reports.RuleFigure
+	// UpstreamHealth is [reports.UpstreamHealth].
+	UpstreamHealth = reports.UpstreamHealth
 	// PersonFigure is [reports.PersonFigure].
 	PersonFigure = reports.PersonFigure
 	// ProblemFigure is [reports.ProblemFigure].

@@ -89,6 +89,7 @@ type Store struct {
 
 	pool    *pgxpool.Pool
 	own     *Own
+	keyUses keyUses
 	stop    context.CancelFunc
 	running sync.WaitGroup
 }

@@ -25,6 +25,10 @@ type (
 	SubmitResult = tickets.SubmitResult
 	// Seen is [tickets.Seen].
 	Seen = tickets.Seen
+	// Narrowing is [tickets.Narrowing].
+	Narrowing = tickets.Narrowing
+	// Scanned is [tickets.Scanned].
+	Scanned = tickets.Scanned
 )
 
 // ResultRead is [tickets.ResultRead].

@@ -13,13 +13,15 @@ import (
 	"countersign/health"
 )
 
-// Figures is the data of the console's charts. It counts the tickets of a period in the audit views.
+// Figures is the data of the console's charts. It counts the tickets of a period.
 type Figures struct {
 	Days     []DayFigure
 	Rules    []PaceFigure
 	Stages   []PaceFigure
 	People   []PersonFigure
 	Problems []ProblemFigure
+	// Attention has a row for each rule that needed approvals, those with the most cards first.
+	Attention []RuleFigure
 }
 
 // DayFigure counts the tickets created on a day (UTC) that are now in a state.
@@ -33,6 +35,17 @@ type DayFigure struct {
 type PaceFigure struct {
 	Name         string
 	Count        int64
+	Median, Slow time.Duration
+}
+
+// RuleFigure is what a rule asked of approvers.
+type RuleFigure struct {
+	Rule string
+	// Cards counts the tickets on which people were asked. Covered counts those that a grant or a run approved instead.
+	Cards, Covered int64
+	// Approved, Denied and Expired count cards. An approval that expired unused counts as approved.
+	Approved, Denied, Expired int64
+	// Median and Slow (the 90th percentile) are times from the submit to the approval or the denial.
 	Median, Slow time.Duration
 }
 
@@ -52,8 +65,15 @@ type ProblemFigure struct {
 	Tickets           int64
 }
 
-// maxFigures bounds the rows of one chart.
-const maxFigures = 12
+// maxFigures bounds the rows of one chart, and maxRules those of Figures.Attention.
+const maxFigures, maxRules = 12, 200
+
+// withStages defines x, the tickets since $1 whose rule needs approvals. asked is false if a grant or a run gave them.
+const withStages = `WITH x AS (SELECT p->>'rule' AS rule, t.state, t.approved_at - t.created_at AS approved_after,
+		coalesce(t.approved_at, CASE WHEN t.state = 'denied' THEN t.finished_at END) - t.created_at AS decided_after,
+		coalesce(t.grant_state->>'id', t.id) = t.id OR p ? 'reopened' AS asked
+	FROM tickets t JOIN calls c ON c.ticket_id = t.id, coalesce(t.amended_plan, c.plan) p
+	WHERE t.id >= audit.first_ticket($1) AND p ? 'stages') `
 
 // Figures counts the tickets submitted since a time. It reads all of them, so it can be slow. It may read from the
 // standby.
@@ -70,9 +90,16 @@ func figures(ctx context.Context, pool *pgxpool.Pool, since time.Time) (Figures,
 	b := &pgx.Batch{}
 	collect(b, &f.Days, `SELECT date_trunc('day', created_at AT TIME ZONE 'UTC') AT TIME ZONE 'UTC', state, count(*)
 		FROM audit.tickets WHERE ticket >= audit.first_ticket($1) GROUP BY 1, 2 ORDER BY 1, 2`, since)
-	collect(b, &f.Rules, `SELECT rule, count(*), percentile_cont(0.5) WITHIN GROUP (ORDER BY approved_after), percentile_cont(0.9) WITHIN GROUP (ORDER BY approved_after)
-		FROM audit.tickets WHERE ticket >= audit.first_ticket($1) AND stages > 0 AND approved_after IS NOT NULL
-		GROUP BY 1 ORDER BY 2 DESC, 1 LIMIT $2`, since, maxFigures)
+	var rules []struct {
+		RuleFigure
+		ApprovalMedian, ApprovalSlow time.Duration
+	}
+	collect(b, &rules, withStages+`SELECT rule, count(*) FILTER (WHERE asked), count(*) FILTER (WHERE NOT asked),
+		count(approved_after) FILTER (WHERE asked), count(*) FILTER (WHERE asked AND state = 'denied'),
+		count(*) FILTER (WHERE asked AND state = 'expired' AND approved_after IS NULL),
+		`+percentile("0.5", "decided_after")+`, `+percentile("0.9", "decided_after")+`,
+		`+percentile("0.5", "approved_after")+`, `+percentile("0.9", "approved_after")+`
+		FROM x GROUP BY 1 ORDER BY 2 DESC, 1 LIMIT $2`, since, maxRules)
 	collect(b, &f.Stages, `SELECT rule || ' · ' || stage_name, count(*), percentile_cont(0.5) WITHIN GROUP (ORDER BY after), percentile_cont(0.9) WITHIN GROUP (ORDER BY after)
 		FROM audit.decisions WHERE ticket >= audit.first_ticket($1) AND stage_name IS NOT NULL AND after IS NOT NULL
 		GROUP BY 1 ORDER BY 2 DESC, 1 LIMIT $2`, since, maxFigures)
@@ -85,7 +112,17 @@ func figures(ctx context.Context, pool *pgxpool.Pool, since time.Time) (Figures,
 	if err := pool.SendBatch(ctx, b).Close(); err != nil {
 		return Figures{}, pg.Classify(fmt.Errorf("count tickets: %w", err))
 	}
+	for _, r := range rules {
+		if f.Attention = append(f.Attention, r.RuleFigure); r.Approved > 0 && len(f.Rules) < maxFigures {
+			f.Rules = append(f.Rules, PaceFigure{r.Rule, r.Approved, r.ApprovalMedian, r.ApprovalSlow})
+		}
+	}
 	return f, nil
+}
+
+// percentile returns the SQL for a percentile of a column of [withStages], over the tickets on which people were asked.
+func percentile(share, column string) string {
+	return `coalesce(percentile_cont(` + share + `) WITHIN GROUP (ORDER BY ` + column + `) FILTER (WHERE asked), '0')`
 }
 
 func collect[T any](b *pgx.Batch, to *[]T, sql string, args ...any) {

@@ -6,10 +6,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
 
 	"countersign/approvals"
 	"countersign/audit"
@@ -52,80 +50,6 @@ func (s *Store) Version(ctx context.Context, ref Ref) (int64, approvals.State, e
 		return 0, "", pg.NotFound()
 	}
 	return c.Version, c.State, err
-}
-
-// Cursor is the position after a ticket in a list. The zero Cursor is the start.
-type Cursor struct {
-	CreatedAt time.Time
-	ID        string
-}
-
-// Filter selects tickets for a list, newest first. One caller's tickets are ordered by creation time. Those of all
-// callers are ordered by id, which begins with that time. An empty field matches every ticket.
-type Filter struct {
-	Caller        string
-	States        []approvals.State
-	CreatedAfter  time.Time
-	CreatedBefore time.Time
-	// EndedSince omits tickets that ended before this time.
-	EndedSince time.Time
-	Limit      int
-	After      Cursor
-	// MayLag allows reading from the standby, which may lack the latest changes.
-	MayLag bool
-}
-
-// endedSinceSQL returns the SQL condition on tickets t for [Filter].EndedSince. No ticket stays unfinished for more than 61
-// days (two periods of 30 days, plus one), so the bound on created_at ends the scan there.
-func endedSinceSQL(argument string) string {
-	return ` AND (` + argument + `::timestamptz IS NULL OR t.created_at > ` + argument + `::timestamptz - interval '62 days'
-		AND (t.finished_at IS NULL OR t.finished_at >= ` + argument + `))`
-}
-
-// Tickets lists tickets without the headers and bodies of their calls and without
-// their decisions.
-func (s *Store) Tickets(ctx context.Context, f Filter) (out []approvals.Ticket, err error) {
-	list := s.listByCaller
-	if f.Caller == "" {
-		list = s.listAll
-	}
-	if !f.MayLag {
-		return list(ctx, s.pool, f)
-	}
-	err = s.standby.MayLag(ctx, func(pool *pgxpool.Pool) (err error) {
-		out, err = list(ctx, pool, f)
-		return err
-	})
-	return out, err
-}
-
-func (s *Store) listByCaller(ctx context.Context, pool *pgxpool.Pool, f Filter) ([]approvals.Ticket, error) {
-	rows, err := pool.Query(ctx, `SELECT`+listColumns+From+`
-		WHERE t.caller = $1 AND ($2::text[] IS NULL OR t.state = ANY($2))
-		AND ($3::timestamptz IS NULL OR t.created_at > $3) AND ($4::timestamptz IS NULL OR t.created_at < $4)
-		AND ($5::timestamptz IS NULL OR (t.created_at, t.id) < ($5, $6))`+endedSinceSQL("$8")+`
-		ORDER BY t.created_at DESC, t.id DESC LIMIT $7`,
-		f.Caller, f.States, pg.Null(f.CreatedAfter), pg.Null(f.CreatedBefore), pg.Null(f.After.CreatedAt), f.After.ID, f.Limit, pg.Null(f.EndedSince))
-	if err != nil {
-		return nil, pg.Classify(fmt.Errorf("list tickets: %w", err))
-	}
-	out, err := pgx.CollectRows(rows, s.scanListed)
-	return out, pg.Classify(err)
-}
-
-// listAll scans the primary key, because another index would slow every submit.
-func (s *Store) listAll(ctx context.Context, pool *pgxpool.Pool, f Filter) ([]approvals.Ticket, error) {
-	rows, err := pool.Query(ctx, `SELECT`+listColumns+From+`
-		WHERE ($1::text[] IS NULL OR t.state = ANY($1))
-		AND ($2::timestamptz IS NULL OR t.created_at > $2) AND ($3::timestamptz IS NULL OR t.created_at < $3)
-		AND t.id < coalesce(nullif($4, ''), '~')`+endedSinceSQL("$6")+` -- behind every id
-		ORDER BY t.id DESC LIMIT $5`,
-		f.States, pg.Null(f.CreatedAfter), pg.Null(f.CreatedBefore), f.After.ID, f.Limit, pg.Null(f.EndedSince))
-	if err != nil {
-		return nil, pg.Classify(fmt.Errorf("list tickets: %w", err))
-	}
-	out, err := pgx.CollectRows(rows, s.scanListed)
-	return out, pg.Classify(err)
 }
 
 // Events reads, in order, up to limit events of a ticket whose sequence number is above after. The error has

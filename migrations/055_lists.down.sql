@@ -1,0 +1,2 @@
+DROP INDEX IF EXISTS tickets_finished;
+DROP TABLE IF EXISTS key_uses;
