@@ -378,8 +378,10 @@ paths:
       summary: List your tickets, newest first
       description: |
         Lists a caller's own tickets, or those that a person may see. Items are summaries; read a ticket for its decisions
-        and progress. Only an empty `next_page_token` marks the end. For people, at most 1,000 tickets are scanned per page,
-        so a page may be short or empty and still have a next one. Unknown parameters are refused.
+        and progress. Only an empty `next_page_token` marks the end. Unknown parameters are refused.
+
+        With `rule`, `upstream`, `person`, `path`, `q` or `waiting_for`, and for people who do not see every ticket, at most
+        20,000 tickets are examined per page. A page that ends there has `searched_back_to`, and may be short or empty.
 
         To wait for a change, send `?wait=30s` or `Prefer: wait=30`. The query takes precedence, and the maximum is 60
         seconds. With the page's `ETag` in `If-None-Match`, the response comes as soon as the page changes, or is a 304 when
@@ -397,15 +399,37 @@ paths:
             items: {type: string, maxLength: 200, examples: [pending, "succeeded,failed"]}
         - name: created_after
           in: query
-          description: Only tickets created after this time (RFC 3339).
+          description: Only tickets created after this time (RFC 3339). A date means the start of that day in UTC.
           schema: {type: string, format: date-time, x-go-type: string}
         - name: created_before
           in: query
-          description: Only tickets created before this time (RFC 3339).
+          description: Only tickets created before this time (RFC 3339). A date means the start of that day in UTC.
           schema: {type: string, format: date-time, x-go-type: string}
         - name: caller
           in: query
           description: Only tickets of this caller. A caller sees only its own tickets, so any other name gives an empty list.
+          schema: {type: string, maxLength: 200}
+        - name: rule
+          in: query
+          description: Only tickets under this rule.
+          schema: {type: string, maxLength: 200}
+        - name: upstream
+          in: query
+          description: Only calls to this upstream.
+          schema: {type: string, maxLength: 200}
+        - name: person
+          in: query
+          description: Only tickets that this person decided, also through a grant or a run, or that were submitted on their behalf.
+          schema: {type: string, maxLength: 200}
+        - name: path
+          in: query
+          description: Only calls whose path contains this text, in any case.
+          schema: {type: string, maxLength: 200}
+        - name: q
+          in: query
+          description: |
+            Only tickets that contain each of these words, in any case, in their id, summary, justification, path, query or
+            metadata values. Bodies, previews and redacted values are not searched.
           schema: {type: string, maxLength: 200}
         - name: waiting_for
           in: query
@@ -3233,6 +3257,11 @@ components:
           type: array
           items: {$ref: "#/components/schemas/TicketSummary"}
         next_page_token: {type: string, description: "Empty at the end."}
+        searched_back_to:
+          type: string
+          format: date-time
+          description: Present if the page ended before the history did. Older tickets were not examined; continue with `next_page_token`.
+          x-go-type: "*Timestamp"
 
     DeliveryState:
       type: string

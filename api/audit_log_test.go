@@ -19,6 +19,7 @@ import (
 	"countersign/api"
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/termtext"
 )
 
 const auditPath = "/v1/audit/events"
@@ -156,7 +157,7 @@ func TestExportEscapesFormulas(t *testing.T) {
 		"a=1+2":              `"a=1+2"`,
 		`{"a":-1,"b":"=x"}`:  `"{""a"":-1,""b"":""=x""}"`,
 	} {
-		require.Equal(t, want, api.CSVField(text), "%q", text)
+		require.Equal(t, want, termtext.CSVField(text), "%q", text)
 	}
 	b := setup(t)
 	b.submit(t, `{"upstream":"billing","method":"DELETE","path":"/x","justification":"=cmd|' /C calc'!A0"}`)

@@ -91,6 +91,7 @@ func (s *Server) acceptCallerKey(ctx context.Context, x *exchange.Exchange, call
 		return
 	}
 	x.Caller, x.APIKey = restrictToKey(caller, key), key
+	s.store.NoteKeyUse(key.Hash, s.now())
 	if key.Name != "" {
 		x.Ref = problem.Truncate("key "+key.Name, maxRef)
 	}

@@ -22,6 +22,7 @@ import (
 	"countersign/internal/gate"
 	"countersign/internal/problem"
 	"countersign/internal/ratelimit"
+	"countersign/internal/ticketlist"
 	"countersign/policy"
 )
 
@@ -130,9 +131,6 @@ func RefusedFields() []string {
 	return proxy.RefusedNames()
 }
 
-// CSVField is a field of an export.
-var CSVField = csvField
-
 // ReadWait is how long a Prefer header, or ?wait=, asks to wait; at most a minute is granted.
 func ReadWait(query, prefer string) (time.Duration, error) {
 	w, err := exchange.ParseWait(query, prefer, time.Minute)
@@ -167,12 +165,12 @@ func ReopenPlace(id string) (again string, err error) {
 // PageToken makes a token for a place in the list of a caller, and OpensPageToken reports whether one
 // opens there.
 func PageToken(caller string, at db.Cursor) (string, error) {
-	return (&pageTokens{secret: fixedSecret}).seal(context.Background(), listing{filter: db.Filter{Caller: caller}}, at)
+	return (&pageTokens{secret: fixedSecret}).seal(context.Background(), listing{Request: ticketlist.Request{Query: ticketlist.Query{Caller: caller}}}, at)
 }
 
 // OpensPageToken is described at [PageToken].
 func OpensPageToken(caller, token string) bool {
-	_, err := (&pageTokens{secret: fixedSecret}).open(context.Background(), listing{filter: db.Filter{Caller: caller}}, token)
+	_, err := (&pageTokens{secret: fixedSecret}).open(context.Background(), listing{Request: ticketlist.Request{Query: ticketlist.Query{Caller: caller}}}, token)
 	return err == nil
 }
 

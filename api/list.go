@@ -2,7 +2,9 @@ package api
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,6 +15,7 @@ import (
 	"countersign/db"
 	"countersign/internal/lenient"
 	"countersign/internal/problem"
+	"countersign/internal/ticketlist"
 )
 
 const (
@@ -28,10 +31,10 @@ func (o operations) ListTickets(ctx context.Context, r ListTicketsRequestObject)
 		return nil, err
 	}
 	if !x.SeesAll() {
-		l.filter.EndedSince = o.gate.RetentionCutoff(x.Client)
+		l.EndedSince = o.gate.RetentionCutoff(x.Client)
 	}
 	if r.Params.PageToken != "" {
-		if l.filter.After, err = o.tokens.open(ctx, l, r.Params.PageToken); err != nil {
+		if l.From, err = o.tokens.open(ctx, l, r.Params.PageToken); err != nil {
 			return nil, err
 		}
 	}
@@ -44,7 +47,7 @@ func (o operations) ListTickets(ctx context.Context, r ListTicketsRequestObject)
 		return nil, err
 	}
 	fresh := known.given || wait.Length > 0 // a client that watches for changes must not read a lagging replica
-	if l.filter.MayLag = !fresh && !l.waitingForMe; !l.empty && fresh {
+	if l.MayLag = !fresh && !l.waitingForMe; !l.empty && fresh {
 		tag, err := o.awaitList(ctx, x, l, wait, known)
 		if err != nil {
 			return nil, fmt.Errorf("wait for the list: %w", err)
@@ -58,38 +61,35 @@ func (o operations) ListTickets(ctx context.Context, r ListTicketsRequestObject)
 
 // listResponse reads and renders one page.
 func (o operations) listResponse(ctx context.Context, x *exchange.Exchange, l listing, wait exchange.Wait) (ListTicketsResponseObject, error) {
-	var tickets []approvals.Ticket
-	var next db.Cursor
-	var err error
-	if !l.empty {
-		tickets, next, err = o.page(ctx, x, l)
-	}
+	page, err := o.page(ctx, x, l)
 	if err != nil {
 		return nil, fmt.Errorf("list tickets: %w", err)
 	}
-	out := TicketList{Items: make([]TicketSummary, 0, len(tickets))}
-	for _, t := range tickets {
+	out := TicketList{Items: make([]TicketSummary, 0, len(page.Tickets))}
+	for _, t := range page.Tickets {
 		s := o.summary(t)
 		if x.Person.Name != "" {
 			redact(&s, t)
 		}
 		out.Items = append(out.Items, s)
 	}
-	if next != (db.Cursor{}) {
-		if out.NextPageToken, err = o.tokens.seal(ctx, l, next); err != nil {
+	if page.Partial {
+		out.SearchedBackTo = &Timestamp{page.Next.CreatedAt}
+	}
+	if page.Next != (db.Cursor{}) {
+		if out.NextPageToken, err = o.tokens.seal(ctx, l, page.Next); err != nil {
 			return nil, err
 		}
 	}
 	a := privateResponse(out)
-	a.setETag(l.tag(x, versionsOf(tickets), next))
+	a.setETag(l.tag(x, versionsOf(page.Tickets), page.Next))
 	a.setWaitApplied(wait)
 	return a, nil
 }
 
 // listing is a request for a list of tickets.
 type listing struct {
-	// filter is the database filter. Its Limit is the page size.
-	filter db.Filter
+	ticketlist.Request
 	// person is the client's name, or "" for a caller.
 	person string
 	// waitingForMe restricts the list to tickets that wait for the person.
@@ -99,26 +99,24 @@ type listing struct {
 }
 
 func listingOf(x *exchange.Exchange, p ListTicketsParams) (listing, error) {
-	l := listing{person: x.Person.Name}
-	var err error
+	q, err := ticketlist.Parse(url.Values{
+		"q": {p.Q}, "state": p.State, "rule": {p.Rule}, "upstream": {p.Upstream}, "caller": {p.Caller}, "person": {p.Person}, "path": {p.Path},
+		"created_after": {p.CreatedAfter}, "created_before": {p.CreatedBefore},
+	})
+	var invalid *ticketlist.Error
+	if errors.As(err, &invalid) {
+		return listing{}, problem.BadParameter(invalid.Parameter, "%s", invalid.Message)
+	}
+	l := listing{Request: ticketlist.Request{Query: q, Config: x.Config}, person: x.Person.Name}
 	if l.person == "" {
-		if l.filter.Caller, err = x.Owner(); err != nil {
+		if l.Query.Caller, err = x.Owner(); err != nil {
 			return listing{}, err
 		}
-		l.empty = p.Caller != "" && p.Caller != x.Caller.Name
-	} else {
-		l.filter.Caller = p.Caller
+		l.empty = q.Caller != "" && q.Caller != x.Caller.Name
+	} else if !x.SeesAll() {
+		l.Viewer = l.person
 	}
-	if l.filter.States, err = parseStates(p.State); err != nil {
-		return listing{}, err
-	}
-	if l.filter.CreatedAfter, err = parseTime("created_after", p.CreatedAfter); err != nil {
-		return listing{}, err
-	}
-	if l.filter.CreatedBefore, err = parseTime("created_before", p.CreatedBefore); err != nil {
-		return listing{}, err
-	}
-	if l.filter.Limit, err = parsePage(p.PageSize); err != nil {
+	if l.Size, err = parsePage(p.PageSize); err != nil {
 		return listing{}, err
 	}
 	return l, l.filterWaitingFor(p.WaitingFor)
@@ -135,75 +133,39 @@ func (l *listing) filterWaitingFor(who string) error {
 		return problem.BadParameter("waiting_for", "waiting_for=me needs a personal key or token")
 	}
 	l.waitingForMe = true
-	l.filter.Limit = min(l.filter.Limit, maxWaitingPage)
+	l.Size = min(l.Size, maxWaitingPage)
 	open := slices.DeleteFunc(approvals.States(), func(s approvals.State) bool { return !s.Open() })
-	if len(l.filter.States) > 0 {
-		open = slices.DeleteFunc(open, func(s approvals.State) bool { return !slices.Contains(l.filter.States, s) })
+	if len(l.Query.States) > 0 {
+		open = slices.DeleteFunc(open, func(s approvals.State) bool { return !slices.Contains(l.Query.States, s) })
 	}
 	slices.Sort(open)
-	l.filter.States, l.empty = open, len(open) == 0
+	l.Query.States, l.empty = open, len(open) == 0
 	return nil
 }
 
 const (
-	// maxScan bounds the rows scanned for one page of a person's list.
+	// maxScan bounds the rows scanned for one page of endpoints or deliveries.
 	maxScan = 1000
 	// maxWaitingPage bounds a page of waiting_for=me, because each ticket is read in full.
 	maxWaitingPage = 50
 )
 
-// page returns one page and the cursor of the next, which is zero at the end.
-func (o operations) page(ctx context.Context, x *exchange.Exchange, l listing) (out []approvals.Ticket, next db.Cursor, err error) {
-	f := l.filter
-	for scanned := 0; scanned < maxScan; scanned += f.Limit {
-		f.Limit = min(l.filter.Limit+1, maxScan-scanned) // the extra row shows whether there is a next page
-		if l.person != "" && !x.SeesAll() || l.waitingForMe {
-			f.Limit = min(maxPage, maxScan-scanned)
-		}
-		tickets, err := o.store.Tickets(ctx, f)
-		if err != nil {
-			return nil, db.Cursor{}, err
-		}
-		for _, t := range tickets {
-			if len(out) == l.filter.Limit {
-				return out, f.After, nil
+// page reads one page.
+func (o operations) page(ctx context.Context, x *exchange.Exchange, l listing) (ticketlist.Page, error) {
+	if l.empty {
+		return ticketlist.Page{}, nil
+	}
+	if l.waitingForMe {
+		dir := x.Config.Directory().At(o.now())
+		l.Also = func(t approvals.Ticket) (bool, error) {
+			if !slices.Contains(t.WaitingFor(dir), l.person) {
+				return false, nil
 			}
-			t, ok, err := o.belongs(ctx, x, l, t)
-			if err != nil {
-				return nil, db.Cursor{}, err
-			}
-			if f.After = (db.Cursor{CreatedAt: t.CreatedAt, ID: t.ID}); ok {
-				out = append(out, t)
-			}
-		}
-		if len(tickets) < f.Limit {
-			return out, db.Cursor{}, nil
+			whole, err := o.store.Ticket(ctx, db.Ref{ID: t.ID}) // a released Store lists tickets without their decisions
+			return err == nil && slices.Contains(whole.WaitingFor(dir), l.person), err
 		}
 	}
-	return out, f.After, nil
-}
-
-// belongs reports whether a ticket belongs on the list. For waiting_for=me it reads the full ticket, because the result
-// depends on its decisions.
-func (o operations) belongs(ctx context.Context, x *exchange.Exchange, l listing, t approvals.Ticket) (approvals.Ticket, bool, error) {
-	if l.person == "" {
-		return t, true, nil
-	}
-	if !x.Sees(t) {
-		return t, false, nil
-	}
-	if !l.waitingForMe {
-		return t, true, nil
-	}
-	dir := x.Config.Directory().At(o.now())
-	if !slices.Contains(t.WaitingFor(dir), l.person) { // decisions can only remove people from this list
-		return t, false, nil
-	}
-	whole, err := o.store.Ticket(ctx, db.Ref{ID: t.ID})
-	if err != nil {
-		return t, false, err
-	}
-	return t, slices.Contains(whole.WaitingFor(dir), l.person), nil
+	return ticketlist.Read(ctx, o.store, l.Request)
 }
 
 // unknownState returns the message for an invalid state, with the valid ones.
@@ -213,23 +175,6 @@ func unknownState[S ~string](given string, states []S) string {
 		names[i] = string(s)
 	}
 	return "there is no state " + problem.Quote(given) + "; use one of: " + strings.Join(names, ", ")
-}
-
-// parseStates parses repeated or comma-separated states into a sorted set.
-func parseStates(values []string) ([]approvals.State, error) {
-	var out []approvals.State
-	for _, word := range strings.Split(strings.Join(values, ","), ",") {
-		state := approvals.State(strings.TrimSpace(word))
-		if state == "" {
-			continue
-		}
-		if !slices.Contains(approvals.States(), state) {
-			return nil, problem.BadParameter("state", "%s", unknownState(word, approvals.States()))
-		}
-		out = append(out, state)
-	}
-	slices.Sort(out)
-	return slices.Compact(out), nil
 }
 
 func parseTime(name, text string) (time.Time, error) {

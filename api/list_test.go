@@ -1,6 +1,7 @@
 package api_test
 
 import (
+	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
 	"net/http"
@@ -171,4 +172,37 @@ func TestPageTokenOfOneReplicaServesAnother(t *testing.T) {
 	r := replica.get(t, "/v1/tickets?page_size=1&page_token="+token)
 	require.Equal(t, http.StatusOK, r.status, "status: %s", r.raw)
 	require.Empty(t, r.field(t, "next_page_token"), "the last page")
+}
+
+func TestListSearchesAndBindsItsTokenToTheSearch(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	first, second := b.submit(t, deletion).id(t), b.submit(t, deletion).id(t)
+	other := b.submit(t, `{"upstream":"billing","method":"GET","path":"/x"}`).id(t)
+	b.decide(t, first, "bo", approvals.Deny)
+	for query, want := range map[string][]string{
+		"q=CASE+991": {second, first}, "path=/customers/42": {second, first}, "person=bo": {first}, "upstream=crm": nil,
+		"rule=" + b.stored(t, other).Plan.Rule: {other}, "q=991&state=pending&created_after=2020-01-01T00:00:00Z": {second},
+	} {
+		ids, _ := b.page(t, query)
+		require.Equal(t, want, ids, query)
+	}
+	_, next := b.page(t, "q=991&page_size=1")
+	ids, _ := b.page(t, "q=991&page_token="+next)
+	require.Equal(t, []string{first}, ids)
+	require.Equal(t, http.StatusBadRequest, b.get(t, "/v1/tickets?q=99&page_token="+next).status)
+	require.Equal(t, http.StatusBadRequest, b.get(t, "/v1/tickets?q=a%00b").status)
+	tag := b.get(t, "/v1/tickets?q=991").header.Get("ETag")
+	require.Equal(t, http.StatusNotModified, b.get(t, "/v1/tickets?q=991", "If-None-Match", tag).status)
+	require.JSONEq(t, `{"items":[],"next_page_token":""}`, string(b.do(t, call{method: "GET", path: "/v1/tickets?q=991", key: b.other}).raw))
+}
+
+func TestUseOfAKeyIsRecorded(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.do(t, call{method: "GET", path: "/v1/tickets", key: b.other})
+	usedAt, err := b.store.KeyUses(t.Context())
+	require.NoError(t, err)
+	require.NotZero(t, usedAt(sha256.Sum256([]byte(b.other))))
+	require.Zero(t, usedAt(sha256.Sum256([]byte("another key"))))
 }

@@ -13,6 +13,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/sleep"
+	"countersign/internal/ticketlist"
 )
 
 const (
@@ -26,7 +27,7 @@ const (
 // filters, the tickets' versions and the end of the page.
 func (l listing) tag(x *exchange.Exchange, tickets []db.Seen, next db.Cursor) string {
 	h := sha256.New()
-	_, _ = fmt.Fprintf(h, "%q %s %d ", x.Principal(), x.Config.Digest, l.filter.Limit)
+	_, _ = fmt.Fprintf(h, "%q %s %d ", x.Principal(), x.Config.Digest, l.Size)
 	_, _ = h.Write(filterHash(l))
 	var version [8]byte
 	for _, t := range tickets {
@@ -49,20 +50,20 @@ func versionsOf(tickets []approvals.Ticket) []db.Seen {
 // currentTag returns the page's current ETag. If the database filter alone determines the page, it reads only ids and
 // versions.
 func (o operations) currentTag(ctx context.Context, x *exchange.Exchange, l listing) (string, error) {
-	if l.waitingForMe || l.person != "" && !x.SeesAll() {
-		tickets, next, err := o.page(ctx, x, l)
-		return l.tag(x, versionsOf(tickets), next), err
+	if l.waitingForMe || l.Viewer != "" || l.Query.Unindexed != (ticketlist.Unindexed{}) {
+		page, err := o.page(ctx, x, l)
+		return l.tag(x, versionsOf(page.Tickets), page.Next), err
 	}
-	f := l.filter
+	f := l.Filter()
 	f.Limit++ // the extra row shows whether there is a next page
 	tickets, err := o.store.Validators(ctx, f)
 	if err != nil {
 		return "", err
 	}
 	var next db.Cursor
-	if len(tickets) > l.filter.Limit {
-		tickets = tickets[:l.filter.Limit]
-		next = tickets[l.filter.Limit-1].Cursor
+	if len(tickets) > l.Size {
+		tickets = tickets[:l.Size]
+		next = tickets[l.Size-1].Cursor
 	}
 	return l.tag(x, tickets, next), nil
 }
@@ -80,7 +81,7 @@ func (o operations) awaitList(ctx context.Context, x *exchange.Exchange, l listi
 		return "", err
 	}
 	defer leave()
-	sub := o.store.Subscribe(db.Topic{Caller: l.filter.Caller})
+	sub := o.store.Subscribe(db.Topic{Caller: l.Query.Caller})
 	defer sub.Close()
 	tag, err := o.currentTag(ctx, x, l)
 	if !known.given {

@@ -1416,6 +1416,9 @@ type TicketList struct {
 
 	// NextPageToken Empty at the end.
 	NextPageToken string `json:"next_page_token"`
+
+	// SearchedBackTo Present if the page ended before the history did. Older tickets were not examined; continue with `next_page_token`.
+	SearchedBackTo *Timestamp `json:"searched_back_to,omitempty"`
 }
 
 // TicketSummary defines model for TicketSummary.
@@ -1699,14 +1702,30 @@ type ListTicketsParams struct {
 	// State Only tickets in these states. Repeat the parameter, or separate states with commas.
 	State []string `form:"state,omitempty" json:"state,omitempty"`
 
-	// CreatedAfter Only tickets created after this time (RFC 3339).
+	// CreatedAfter Only tickets created after this time (RFC 3339). A date means the start of that day in UTC.
 	CreatedAfter string `form:"created_after,omitempty" json:"created_after,omitempty"`
 
-	// CreatedBefore Only tickets created before this time (RFC 3339).
+	// CreatedBefore Only tickets created before this time (RFC 3339). A date means the start of that day in UTC.
 	CreatedBefore string `form:"created_before,omitempty" json:"created_before,omitempty"`
 
 	// Caller Only tickets of this caller. A caller sees only its own tickets, so any other name gives an empty list.
 	Caller string `form:"caller,omitempty" json:"caller,omitempty"`
+
+	// Rule Only tickets under this rule.
+	Rule string `form:"rule,omitempty" json:"rule,omitempty"`
+
+	// Upstream Only calls to this upstream.
+	Upstream string `form:"upstream,omitempty" json:"upstream,omitempty"`
+
+	// Person Only tickets that this person decided, also through a grant or a run, or that were submitted on their behalf.
+	Person string `form:"person,omitempty" json:"person,omitempty"`
+
+	// Path Only calls whose path contains this text, in any case.
+	Path string `form:"path,omitempty" json:"path,omitempty"`
+
+	// Q Only tickets that contain each of these words, in any case, in their id, summary, justification, path, query or
+	// metadata values. Bodies, previews and redacted values are not searched.
+	Q string `form:"q,omitempty" json:"q,omitempty"`
 
 	// WaitingFor `me` lists only the open tickets that you can decide on now. For people only. The page size is at most 50.
 	WaitingFor string `form:"waiting_for,omitempty" json:"waiting_for,omitempty"`
@@ -2485,6 +2504,41 @@ func (w *ServerInterfaceWrapper) ListTickets(ctx echo.Context) error {
 	err = runtime.BindQueryParameterWithOptions("form", true, false, "caller", ctx.QueryParams(), &params.Caller, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
 	if err != nil {
 		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter caller: %s", err))
+	}
+
+	// ------------- Optional query parameter "rule" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "rule", ctx.QueryParams(), &params.Rule, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter rule: %s", err))
+	}
+
+	// ------------- Optional query parameter "upstream" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "upstream", ctx.QueryParams(), &params.Upstream, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter upstream: %s", err))
+	}
+
+	// ------------- Optional query parameter "person" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "person", ctx.QueryParams(), &params.Person, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter person: %s", err))
+	}
+
+	// ------------- Optional query parameter "path" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "path", ctx.QueryParams(), &params.Path, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter path: %s", err))
+	}
+
+	// ------------- Optional query parameter "q" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "q", ctx.QueryParams(), &params.Q, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter q: %s", err))
 	}
 
 	// ------------- Optional query parameter "waiting_for" -------------

@@ -13,6 +13,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/problem"
+	"countersign/internal/ticketlist"
 )
 
 // pageTokens signs list positions. A token is bound to its list's filters and grants no access: the client still needs
@@ -32,10 +33,13 @@ const (
 
 // filterHash identifies a list's client and filters, without the page size.
 func filterHash(l listing) []byte {
-	f, h := l.filter, sha256.New()
+	f, h := l.Filter(), sha256.New()
 	_, _ = fmt.Fprintf(h, "%q %q %d %d", f.Caller, f.States, stamp(f.CreatedAfter), stamp(f.CreatedBefore))
 	if l.person != "" {
 		_, _ = fmt.Fprintf(h, " person %q %t", l.person, l.waitingForMe)
+	}
+	if l.Query.Unindexed != (ticketlist.Unindexed{}) {
+		_, _ = fmt.Fprintf(h, " %q", l.Query.Unindexed)
 	}
 	return h.Sum(nil)
 }

@@ -11,6 +11,7 @@ import (
 	"countersign/db"
 	"countersign/internal/gate"
 	"countersign/internal/repeat"
+	"countersign/internal/ticketlist"
 )
 
 // Store is the part of [db.Store] that the first release of the API used. The methods are documented there. With a
@@ -91,6 +92,8 @@ var _ store = (*db.Store)(nil)
 // laterStore has the methods that were added after [Store] was released. Add new ones here.
 type laterStore interface {
 	gate.JoinStore
+	ticketlist.Store
+	NoteKeyUse(hash [32]byte, at time.Time)
 	BudgetsUsed(ctx context.Context, caller string, plans []approvals.Plan) (map[string]string, error)
 	Grants(ctx context.Context, caller string) ([]approvals.Ticket, error)
 	FollowLog(ctx context.Context, f db.AuditFilter, from db.LogCursor) ([]db.AuditEvent, db.LogCursor, error)
@@ -112,6 +115,22 @@ var errReleasedStore = errors.New("api.Config.Store lacks a method that this req
 
 // Collect does nothing, so that results can still be read. Such a store cannot deliver to a request that joined.
 func (releasedStore) Collect(context.Context, string, time.Time) error { return nil }
+
+// NoteKeyUse does nothing, so that keys still work.
+func (releasedStore) NoteKeyUse([32]byte, time.Time) {}
+
+// ScanTickets keeps every ticket, which is slower but gives the same list. The tickets lack their decisions.
+func (s releasedStore) ScanTickets(ctx context.Context, f db.Filter, n db.Narrowing) (db.Scanned, error) {
+	if n.Person != "" {
+		return db.Scanned{}, errReleasedStore
+	}
+	all, err := s.Tickets(ctx, f)
+	if len(all) == 0 {
+		return db.Scanned{}, err
+	}
+	last := all[len(all)-1]
+	return db.Scanned{Tickets: all, Count: len(all), Last: db.Cursor{CreatedAt: last.CreatedAt, ID: last.ID}}, err
+}
 
 func (releasedStore) RenewWaiter(context.Context, repeat.Waiter) (bool, error) {
 	return false, errReleasedStore

@@ -20,6 +20,14 @@ type Filter struct {
 	CreatedAfter, CreatedBefore time.Time
 	// Caller matches one caller's tickets. It is for people who can see several callers.
 	Caller string
+	// Rule and Upstream match the tickets of one rule or one upstream.
+	Rule, Upstream string
+	// Person matches the tickets that a person decided, or that were submitted on their behalf.
+	Person string
+	// Path matches the calls whose path contains this text, in any case.
+	Path string
+	// Search matches the tickets that contain each of its words in their summary, justification, path, query or metadata.
+	Search string
 	// Mine matches the tickets that the authenticated person can decide on now. It is for people only.
 	Mine bool
 	// PageSize is the number of tickets per request, at most 200. Zero means the server's default.
@@ -36,8 +44,10 @@ func (f Filter) query() url.Values {
 			q.Set(name, at.UTC().Format(time.RFC3339Nano))
 		}
 	}
-	if f.Caller != "" {
-		q.Set("caller", f.Caller)
+	for name, text := range map[string]string{"caller": f.Caller, "rule": f.Rule, "upstream": f.Upstream, "person": f.Person, "path": f.Path, "q": f.Search} {
+		if text != "" {
+			q.Set(name, text)
+		}
 	}
 	if f.Mine {
 		q.Set("waiting_for", "me")

@@ -411,6 +411,12 @@ func TestTicketsAreATableForPeopleAndLinesOfJSONForScripts(t *testing.T) {
 	only := o.run(t, "bot", "tickets", "--state", "cancelled,expired", "--since", "1h")
 	require.Contains(t, only.stdout.String(), first)
 	require.NotContains(t, only.stdout.String(), second)
+	found := o.run(t, "bot", "tickets", "--search", second, "--path", "/").stdout.String()
+	require.Contains(t, found, second)
+	require.NotContains(t, found, first)
+	for _, filter := range []string{"--rule=none", "--upstream=none", "--person=none", "--path=none", "--until=1h"} {
+		require.NotContains(t, o.run(t, "bot", "tickets", filter).stdout.String(), second, filter)
+	}
 	o.run(t, "bot", "tickets", "--state", "no-such").requireRefused(t, exitFailed, "state")
 }
 

@@ -16,13 +16,19 @@ import (
 
 type ticketsCmd struct {
 	remoteFlags
-	State  []string `help:"Only tickets in this state. May be repeated or comma-separated." placeholder:"STATE"`
-	Mine   bool     `help:"Only tickets that wait for your decision. Needs a person's key."`
-	Caller string   `help:"Only tickets of this caller." placeholder:"NAME"`
-	Since  string   `help:"Only tickets submitted since: a time, a date, or an age (12h, 7d)." placeholder:"TIME"`
-	Limit  int      `help:"Maximum number of rows (default 50)." placeholder:"N"`
-	Result bool     `help:"Print only the ticket's upstream response body."`
-	ID     string   `arg:"" optional:"" help:"Ticket to show in full. Default: list tickets, newest first."`
+	State    []string `help:"Only tickets in this state. May be repeated or comma-separated." placeholder:"STATE"`
+	Mine     bool     `help:"Only tickets that wait for your decision. Needs a person's key."`
+	Caller   string   `help:"Only tickets of this caller." placeholder:"NAME"`
+	Rule     string   `help:"Only tickets under this rule." placeholder:"NAME"`
+	Upstream string   `help:"Only calls to this upstream." placeholder:"NAME"`
+	Person   string   `help:"Only tickets that this person decided, or that were submitted on their behalf." placeholder:"NAME"`
+	Path     string   `help:"Only calls whose path contains this text." placeholder:"TEXT"`
+	Search   string   `help:"Only tickets with all these words in their summary, justification, path, query or metadata." placeholder:"WORDS"`
+	Since    string   `help:"Only tickets submitted since: a time, a date, or an age (12h, 7d)." placeholder:"TIME"`
+	Until    string   `help:"Only tickets submitted before: a time, a date, or an age." placeholder:"TIME"`
+	Limit    int      `help:"Maximum number of rows (default 50)." placeholder:"N"`
+	Result   bool     `help:"Print only the ticket's upstream response body."`
+	ID       string   `arg:"" optional:"" help:"Ticket to show in full. Default: list tickets, newest first."`
 }
 
 // Help is shown below the flags.
@@ -30,6 +36,7 @@ func (ticketsCmd) Help() string {
 	return `Lists the tickets that the key may see, newest first, or shows one in full:
 
   countersign tickets --mine
+  countersign tickets --search cus_42 --since 30d
   countersign tickets --state pending,needs_info --json
   countersign tickets tkt_01jd8xk3r4f6v8w9y0z1a2b3c4
 
@@ -79,13 +86,19 @@ func (c ticketsCmd) one(env environment, remote *client.Client) error {
 }
 
 func (c ticketsCmd) list(env environment, remote *client.Client) error {
-	filter := client.Filter{Caller: c.Caller, Mine: c.Mine}
+	filter := client.Filter{Caller: c.Caller, Mine: c.Mine, Rule: c.Rule, Upstream: c.Upstream, Person: c.Person, Path: c.Path, Search: c.Search}
 	for _, s := range c.State {
 		filter.States = append(filter.States, client.State(s))
 	}
 	if c.Since != "" {
 		var err error
 		if filter.CreatedAfter, err = parseTime("--since", c.Since, env.now()); err != nil {
+			return usageError{err}
+		}
+	}
+	if c.Until != "" {
+		var err error
+		if filter.CreatedBefore, err = parseTime("--until", c.Until, env.now()); err != nil {
 			return usageError{err}
 		}
 	}

@@ -22,6 +22,7 @@ func (s *Service) runHeartbeat(ctx context.Context) {
 		case <-ctx.Done():
 			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordTimeout)
 			defer cancel()
+			_ = s.Store.SaveKeyUses(ctx) // after an error, the uses of the last seconds are lost
 			if err := s.Store.ForgetProcess(ctx, s.id); err != nil {
 				s.cfg.Log.DebugContext(ctx, "cannot unregister this process; its entry will expire", slog.Any("error", err))
 			}
@@ -50,6 +51,12 @@ func (s *Service) heartbeat(ctx context.Context) {
 	err := s.Store.ReportProcess(ctx, db.Process{
 		ID: s.id, Host: thisProcess().Name, PID: os.Getpid(), Version: s.cfg.Version, Works: s.cfg.Workers, Config: s.config.snapshot().Digest,
 	})
+	if err == nil && s.slack != nil && s.slack.socket != nil && s.slack.socket.Open() > 0 {
+		err = s.Store.ReportSocket(ctx, db.ProcessSeen)
+	}
+	if err == nil {
+		err = s.Store.SaveKeyUses(ctx)
+	}
 	if err != nil && ctx.Err() == nil {
 		s.cfg.Log.WarnContext(ctx, "cannot write the process heartbeat", slog.Any("error", err))
 	}

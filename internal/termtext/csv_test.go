@@ -1,11 +1,13 @@
-package api
+package termtext_test
 
 import (
-	rfc4180 "encoding/csv"
+	"encoding/csv"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"countersign/internal/termtext"
 )
 
 func FuzzATextIsOneCellAndNoFormula(f *testing.F) {
@@ -14,8 +16,8 @@ func FuzzATextIsOneCellAndNoFormula(f *testing.F) {
 	}
 	alike := strings.NewReplacer("'", "", "\r", "")
 	f.Fuzz(func(t *testing.T, text string) {
-		line := csvField("first") + "," + csvField(text)
-		rows, err := rfc4180.NewReader(strings.NewReader(line)).ReadAll()
+		line := termtext.CSVField("first") + "," + termtext.CSVField(text)
+		rows, err := csv.NewReader(strings.NewReader(line)).ReadAll()
 		require.NoError(t, err)
 		require.Len(t, rows, 1)
 		require.Len(t, rows[0], 2)
