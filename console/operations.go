@@ -21,6 +21,9 @@ type operationsPage struct {
 	Endpoints      []db.Endpoint
 	DeadLetters    []db.Delivery
 	Lanes          []db.HeldUp
+	// Slack is nil if the configuration has no Slack app. Socket is true in Socket Mode.
+	Slack  *db.SlackStatus
+	Socket bool
 	// Switch is true if there is a kill switch, and Halted if it stops all calls.
 	Switch, Halted bool
 	// Notice is the result of the action that was just taken.
@@ -36,7 +39,7 @@ var operationNotices = map[string]string{
 	"on": "The receiver gets callbacks again.", "off": "The receiver is switched off. Its callbacks are kept until you switch it on again.",
 }
 
-// operations shows queues, unknown outcomes, callback endpoints and undelivered callbacks.
+// operations shows the connection to Slack, queues, unknown outcomes, callback endpoints and undelivered callbacks.
 func (v *visit) operations() error {
 	page := operationsPage{Operates: v.may(operator), Now: v.now, Notice: operationNotices[v.r.URL.Query().Get("done")]}
 	var err error
@@ -66,6 +69,13 @@ func (v *visit) operations() error {
 	}
 	if page.Lanes, err = v.c.Store.HeldUp(v.ctx()); err != nil {
 		return err
+	}
+	if page.Socket = v.config.Slack.Mode == "socket"; v.config.Slack.Configured() {
+		slack, err := v.c.Store.SlackConnection(v.ctx())
+		if err != nil {
+			return err
+		}
+		page.Slack = &slack
 	}
 	if page.Switch = v.c.Calls != nil; page.Switch {
 		if page.Halted, err = v.c.Calls.Halted(v.ctx()); err != nil {

@@ -36,6 +36,8 @@ var routes = []route{
 	{http.MethodGet, "/console", public, (*visit).redirectHome, false},
 	{http.MethodGet, "/console/{$}", loggedIn, (*visit).inbox, false},
 	{http.MethodPost, "/console/{$}", loggedIn, (*visit).decideBatch, false},
+	{http.MethodGet, ticketsPath, loggedIn, (*visit).ticketList, false},
+	{http.MethodGet, ticketsPath + ".csv", loggedIn, (*visit).exportTickets, true},
 	{http.MethodGet, "/console/t/{id}", loggedIn, (*visit).ticket, false},
 	{http.MethodGet, "/console/t/{id}/live", loggedIn, (*visit).live, true},
 	{http.MethodGet, "/console/t/{id}/result", providerLogin, (*visit).result, false},
@@ -56,6 +58,7 @@ var routes = []route{
 	{http.MethodPost, "/console/policies", auditor, (*visit).policies, false},
 	{http.MethodGet, "/console/policies/backtest", auditor, (*visit).backtest, false},
 	{http.MethodPost, "/console/policies/backtest", auditor, (*visit).backtest, false},
+	{http.MethodGet, "/console/in-force", auditor, (*visit).inForce, false},
 	{http.MethodGet, "/console/operations", auditor, (*visit).operations, false},
 	{http.MethodGet, "/console/river/", operator, (*visit).river, false},
 	{http.MethodPost, "/console/operations/calls", operator, (*visit).switchCalls, false},
@@ -93,8 +96,10 @@ type menuItem struct {
 // menu lists the links. A visitor sees only those that they may open.
 var menu = []menuItem{
 	{"/console/", "Inbox", loggedIn},
+	{ticketsPath, "Tickets", loggedIn},
 	{"/console/audit", "Audit", auditor},
 	{"/console/policies", "Policies", auditor},
+	{"/console/in-force", "In force", auditor},
 	{"/console/operations", "Operations", auditor},
 	{"/console/figures", "Figures", auditor},
 }

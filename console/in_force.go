@@ -1,0 +1,169 @@
+package console
+
+import (
+	"cmp"
+	"maps"
+	"net/http"
+	"slices"
+	"strconv"
+	"time"
+
+	"countersign/approvals"
+	"countersign/db"
+	"countersign/policy"
+)
+
+// healthTickets is how many of the newest tickets the health of upstreams is read from.
+const healthTickets = 5000
+
+// inForcePage shows who can call what at this moment.
+type inForcePage struct {
+	Grants, Runs []grantRow
+	Budgets      []budgetRow
+	Upstreams    []upstreamRow
+	Callers      []policy.Caller
+	People       []personRow
+	// UsedAt returns the last use of the key with a hash, or zero.
+	UsedAt        func(hash [32]byte) time.Time
+	HealthTickets int
+	Now           time.Time
+}
+
+// grantRow is a standing approval or a run that can still be used.
+type grantRow struct {
+	ticketRow
+	MayRevoke bool
+}
+
+// budgetRow is one caller's use of a budget. Caller is "" if no caller has used it.
+type budgetRow struct {
+	approvals.Budget
+	Caller, Used string
+	// Percent is the share that is used, up to 100.
+	Percent string
+	UsedUp  bool
+}
+
+// upstreamRow is an upstream with its health. Its URL is left out, because that of an MCP server can hold a secret.
+type upstreamRow struct {
+	Name, Host string
+	Recent     db.UpstreamHealth
+	Lane       db.HeldUp
+}
+
+// personRow is a person with what they may do.
+type personRow struct {
+	approvals.Person
+	Shown        string
+	Roles        policy.Roles
+	Groups, Owns []string
+	// Inactive is why the person cannot decide, or "". AwayUntil is zero unless they are away.
+	Inactive  string
+	AwayUntil time.Time
+}
+
+// inForce shows the open grants and runs, the budgets, the upstreams, the callers and the people.
+func (v *visit) inForce() error {
+	page := inForcePage{Callers: v.config.Callers, People: v.personRows(), HealthTickets: healthTickets, Now: v.now}
+	err := concurrently(
+		func() (err error) { page.Grants, page.Runs, err = v.grantRows(); return err },
+		func() (err error) { page.Budgets, err = v.budgetRows(); return err },
+		func() (err error) { page.Upstreams, err = v.upstreamRows(); return err },
+		func() (err error) { page.UsedAt, err = v.c.Store.KeyUses(v.ctx()); return err },
+	)
+	if err != nil {
+		return err
+	}
+	return v.render(http.StatusOK, "in_force", page)
+}
+
+func (v *visit) grantRows() (grants, runs []grantRow, _ error) {
+	all, err := v.c.Store.Grants(v.ctx(), "")
+	for _, t := range all {
+		row := grantRow{v.ticketRow(v.withPreview(t)), v.config.MayRevoke(v.name, t)}
+		switch {
+		case t.Running(v.now):
+			runs = append(runs, row)
+		case t.Plan.Run == nil && t.Grant.State(v.now) == approvals.GrantActive:
+			grants = append(grants, row)
+		}
+	}
+	return grants, runs, err
+}
+
+// budgetRows returns a row for each caller that has used a budget in its window, and one for each unused budget.
+func (v *visit) budgetRows() (rows []budgetRow, _ error) {
+	var plans []approvals.Plan
+	for _, r := range v.config.Rules {
+		if b := r.Budget; b != nil {
+			plans = append(plans, approvals.Plan{Rule: r.Name, Budget: &approvals.Budget{Rule: r.Name, Sum: b.Sum, Max: b.Max, Per: b.Per}})
+		}
+	}
+	byRule := make(map[string][]budgetRow)
+	for _, c := range v.config.Callers {
+		used, err := v.c.Store.BudgetsUsed(v.ctx(), c.Name, plans)
+		if err != nil {
+			return nil, err
+		}
+		for _, p := range plans {
+			amount, _ := strconv.ParseFloat(used[p.Rule], 64) // only for the bar
+			if most, _ := strconv.ParseFloat(p.Budget.Max, 64); amount > 0 {
+				byRule[p.Rule] = append(byRule[p.Rule], budgetRow{*p.Budget, c.Name, used[p.Rule], decimal(min(100*amount/most, 100)), amount >= most})
+			}
+		}
+	}
+	for _, p := range plans {
+		if rows = append(rows, byRule[p.Rule]...); len(byRule[p.Rule]) == 0 {
+			rows = append(rows, budgetRow{Budget: *p.Budget})
+		}
+	}
+	return rows, nil
+}
+
+func (v *visit) upstreamRows() (rows []upstreamRow, _ error) {
+	recent, err := v.c.Store.UpstreamsHealth(v.ctx(), healthTickets)
+	if err != nil {
+		return nil, err
+	}
+	lanes, err := v.c.Store.HeldUp(v.ctx())
+	for _, u := range v.config.Upstreams {
+		row := upstreamRow{Name: u.Name, Host: u.BaseURL.Host}
+		if i := slices.IndexFunc(recent, func(h db.UpstreamHealth) bool { return h.Upstream == u.Name }); i >= 0 {
+			row.Recent = recent[i]
+		}
+		if i := slices.IndexFunc(lanes, func(l db.HeldUp) bool { return l.Name == db.Lane{Upstream: u.Name}.Name() }); i >= 0 {
+			row.Lane = lanes[i]
+		}
+		rows = append(rows, row)
+	}
+	return rows, err
+}
+
+func (v *visit) personRows() (rows []personRow) {
+	dir := v.config.Directory()
+	groups, owns := byMember(dir.Groups), byMember(dir.Owners)
+	operators, auditors := dir.Members(v.config.Operators), dir.Members(v.config.Auditors)
+	for name, p := range dir.People {
+		row := personRow{
+			Person: p, Shown: v.who(name), Roles: policy.Roles{Operator: operators[name], Auditor: auditors[name]},
+			Groups: groups[name], Owns: owns[name], Inactive: dir.Inactive[name],
+		}
+		if until := dir.Away[name].Until; until.After(v.now) {
+			row.AwayUntil = until
+		}
+		rows = append(rows, row)
+	}
+	slices.SortFunc(rows, func(a, b personRow) int { return cmp.Or(cmp.Compare(a.Shown, b.Shown), cmp.Compare(a.Name, b.Name)) })
+	return rows
+}
+
+// byMember inverts a map from names to their members.
+func byMember(members map[string][]string) map[string][]string {
+	out := make(map[string][]string)
+	for _, name := range slices.Sorted(maps.Keys(members)) {
+		for _, member := range members[name] {
+			out[member] = append(out[member], name)
+		}
+	}
+	return out
+}
