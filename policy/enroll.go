@@ -105,10 +105,10 @@ func (c *Config) addressHolders(f Facts) map[string]int {
 }
 
 // needsAddresses reports whether only an address can show that an account belongs to another person. That is so if a
-// listed person has no Slack account, or if one human can have accounts in several workspaces.
+// listed person has only an address, or if one human can have accounts in several workspaces.
 func (c *Config) needsAddresses() bool {
 	return len(c.Slack.TeamIDs) > 1 || len(c.Slack.EnterpriseIDs) > 0 ||
-		slices.ContainsFunc(c.People, func(p approvals.Person) bool { return p.Slack == "" })
+		slices.ContainsFunc(c.People, func(p approvals.Person) bool { return p.Slack == "" && p.Email != "" })
 }
 
 // addAliases gives each person the enrolled names of their other accounts. A ticket that was submitted on behalf of such
@@ -145,7 +145,7 @@ func (c *Config) knowsRequester(name string) bool {
 }
 
 // checkEnroll reports the listed people who could be enrolled a second time, because nothing ties them to a Slack
-// account. That is an error for a person who approves or owns a caller.
+// account. That is an error for a person who approves or owns a caller. An operator who does neither has no vote.
 func (d *decoder) checkEnroll() {
 	if !slices.ContainsFunc(d.draft.groups, func(g groupDraft) bool { return g.enroll }) {
 		return
@@ -158,6 +158,8 @@ func (d *decoder) checkEnroll() {
 		report := d.Warn
 		if slices.Contains(involved, p.name.Text) {
 			report = d.Problem
+		} else if slices.Contains(yamlfile.Texts(d.draft.operators), p.name.Text) {
+			continue
 		}
 		report(p.at, "add their slack or email", "with enroll: true, the Slack account of %q would count as a second person", p.name.Text)
 	}
