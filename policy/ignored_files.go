@@ -16,7 +16,27 @@ var (
 	configExtensions = []string{"", ".json", ".jsonc", ".json5", ".txt", ".conf", ".cfg", ".yaml", ".yml"}
 	// sectionStart finds a section of the configuration in YAML or JSON.
 	sectionStart = regexp.MustCompile(`(?m)(^|")(rules|callers|people|groups|upstreams|logins|operators|auditors|server|slack|egress|database|encryption|audit|operations|signing)"?\s*:`)
+	// companionStart finds the key that marks a policy test or a Slack manifest, and companionKey any of their keys.
+	companionStart = regexp.MustCompile(`(?m)^(cases|display_information):`)
+	companionKey   = regexp.MustCompile(`^(cases|usergroups|x-[\w-]+|_metadata|display_information|features|oauth_config|settings):`)
 )
+
+// isCompanion reports whether a file is a policy test or a Slack manifest, which init writes beside the configuration.
+// A file with any other key or a second document is not: skipping it could skip a rule.
+func isCompanion(f configFile) bool {
+	text := strings.ReplaceAll(yamlfile.PlainText(f.content), "\r", "\n")
+	started := false
+	for line := range strings.Lines(text) {
+		switch trimmed := strings.TrimSpace(line); {
+		case trimmed == "" || trimmed[0] == '#' || trimmed == "---" && !started:
+		case companionKey.MatchString(line):
+			started = true
+		case !started || line[0] != ' ' && !strings.HasPrefix(line, "- "):
+			return false
+		}
+	}
+	return companionStart.MatchString(text)
+}
 
 // warnIgnored warns about an entry of the configuration directory that holds configuration but
 // is not read. Other files, such as a keyset, are not mentioned.

@@ -19,8 +19,8 @@ const defaultDrain, drainMargin = time.Minute, 10 * time.Second
 const maxFiles = 256
 
 // Load reads a configuration from a file, or from the *.yaml files of a directory in name order. It skips files whose
-// names begin with a dot. getenv resolves env: references and may be nil. The error is [Problems] if the content is
-// invalid, and wraps the cause if a file cannot be read.
+// names begin with a dot, policy tests and Slack manifests. getenv resolves env: references and may be nil. The error
+// is [Problems] if the content is invalid, and wraps the cause if a file cannot be read.
 func Load(path string, getenv func(string) string) (*Config, error) {
 	return newDecoder(getenv).load(path)
 }
@@ -104,6 +104,9 @@ func (d *decoder) dir(path string) (*Config, error) {
 		if files[i].content, err = yamlfile.ReadFile(name); err != nil {
 			return nil, err
 		}
+	}
+	if files = slices.DeleteFunc(files, isCompanion); len(files) == 0 && len(d.Problems) == 0 {
+		return nil, fmt.Errorf("read configuration: %s has only policy tests or a Slack manifest", path)
 	}
 	return d.decode(files, path)
 }
