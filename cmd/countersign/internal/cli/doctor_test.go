@@ -8,7 +8,9 @@ import (
 	"encoding/json"
 	"encoding/pem"
 	"fmt"
+	"io"
 	"math/big"
+	"net/http"
 	"net/http/httptest"
 	"net/url"
 	"slices"
@@ -37,7 +39,7 @@ type clinic struct {
 }
 
 const doctorConfig = `
-server: {listen: "127.0.0.1:1", public_url: "https://countersign.example.com"}
+server: {listen: "127.0.0.1:1", public_url: "%URL%"}
 encryption: {keyset: env:KEYSET}
 audit: {event_key: env:EVENT_KEY, checkpoint_key: env:CHECKPOINT_KEY, publish: {url: "https://witness.example.com"}}
 slack:
@@ -67,7 +69,13 @@ rules:
 func newClinic(t *testing.T) *clinic {
 	t.Helper()
 	c := &clinic{emu: emulator.New(emulator.Config{Workspace: emulator.Demo(), BotToken: "xoxb-test"}), env: servingEnv(""), text: doctorConfig}
-	workspace := httptest.NewServer(c.emu)
+	mux := http.NewServeMux()
+	mux.Handle("/", c.emu)
+	mux.HandleFunc("POST /slack/events", func(w http.ResponseWriter, r *http.Request) { // stands in for the service
+		body, _ := io.ReadAll(r.Body)
+		_, _ = w.Write(body)
+	})
+	workspace := httptest.NewServer(mux)
 	t.Cleanup(workspace.Close)
 	t.Cleanup(c.emu.Close)
 	c.url = workspace.URL
@@ -151,9 +159,9 @@ func TestDoctorPassesAHealthyInstallation(t *testing.T) {
 	findings, r := c.examine(t)
 	require.Equal(t, 0, r.code, r.stderr)
 	require.Zero(t, levels(findings)[doctor.LevelFail])
-	require.Equal(t, 1, levels(findings)[doctor.LevelWarn], "the login of a test owns everything: %+v", findings)
+	require.Equal(t, 2, levels(findings)[doctor.LevelWarn], "the address is local, and the login of a test owns everything: %+v", findings)
 	for _, words := range []string{
-		"valid: rules 1", "public_url is https", "reachable, Postgres", "encrypted, and the keyset matches", "has the privileges it needs", "the database's clock", "HTTP, with one signing secret",
+		"valid: rules 1", "the request URL responds", "reachable, Postgres", "encrypted, and the keyset matches", "has the privileges it needs", "the database's clock", "HTTP, with one signing secret",
 		"workspace Acme (T0EMULATOR)", "all scopes", "without channels:history", "Slack's clock", "#billing-approvals (slack.channel) exists",
 		"C03SECURITY (rule refund) exists", "3 people found", "group security (@security): 2 people in Slack, 2 of them in the configuration", "billing: 127.0.0.1 resolves",
 	} {
@@ -256,7 +264,7 @@ func TestTheDoctorFindsWhatIsWrongInSlack(t *testing.T) {
 		"guest in quorum": {person("U02CHEN", func(u *emulator.User) { u.IsRestricted = true }), doctor.LevelFail, []string{
 			"rule refund, stage peer needs 2 approvals from security, but 1 can approve",
 		}},
-		"no public address":  {configured("https://countersign.example.com", "http://127.0.0.1:8080"), doctor.LevelWarn, []string{"links work on this machine only"}},
+		"no public address":  {configured(`public_url: "%URL%"`, `public_url: "%URL%/"`), doctor.LevelWarn, []string{"links work on this machine only"}},
 		"two secrets":        {configured("[env:SLACK_SIGNING_SECRET]", "[env:SLACK_SIGNING_SECRET, env:SLACK_BOT_TOKEN]"), doctor.LevelOK, []string{"2 signing secrets", "remove the older one"}},
 		"no such upstream":   {configured("http://127.0.0.1:9/v1", "https://billing.invalid/v1"), doctor.LevelFail, []string{"billing: billing.invalid does not resolve", "base_url"}},
 		"known to its proxy": {configured(`base_url: "http://127.0.0.1:9/v1"`, `proxy: "http://127.0.0.1:9", base_url: "https://billing.invalid/v1"`), doctor.LevelOK, []string{"billing: 127.0.0.1 resolves"}},
@@ -338,10 +346,31 @@ func TestTheDoctorLooksAtSocketMode(t *testing.T) {
 	c := newClinic(t)
 	c.replace(t, "  signing_secrets: [env:SLACK_SIGNING_SECRET]\n", "  mode: socket\n  app_token: env:SLACK_APP_TOKEN\n")
 	c.env["SLACK_APP_TOKEN"] = "xapp-emulator"
+	findings, _ := c.examine(t, "--only", "slack")
+	requireFound(t, findings, doctor.LevelFail, "no click can arrive", "socket mode is turned off")
+	c.emu.SetSocketMode(true)
 	findings, r := c.examine(t, "--only", "slack")
 	require.Equal(t, 0, r.code, "%+v", findings)
-	requireFound(t, findings, doctor.LevelOK, "Socket Mode", "no connection was opened")
-	require.Zero(t, c.emu.Sockets())
+	requireFound(t, findings, doctor.LevelOK, "Socket Mode", "accepts the app-level token")
+	require.Zero(t, c.emu.Sockets(), "a connection would take clicks from the service")
+	for token, want := range map[string]string{
+		"xapp-wrong": "invalid_auth", "xoxb-test": "does not begin with xapp-", "xapp-1-A0OTHER-1-abc": "belongs to the app A0OTHER",
+	} {
+		c.env["SLACK_APP_TOKEN"] = token
+		findings, _ = c.examine(t, "--only", "slack")
+		requireFound(t, findings, doctor.LevelFail, "no click can arrive", want)
+	}
+}
+
+func TestDoctorFailsIfTheRequestURLDoesNotLeadToTheService(t *testing.T) {
+	t.Parallel()
+	for status, want := range map[int]string{http.StatusOK: "not as Countersign does", http.StatusBadGateway: "status 502", http.StatusUnauthorized: "another signing secret"} {
+		c := newClinic(t)
+		other, _ := recorder(t, status)
+		c.replace(t, `public_url: "%URL%"`, "public_url: "+other)
+		findings, _ := c.examine(t, "--only", "slack")
+		requireFound(t, findings, doctor.LevelFail, "no click can arrive", want)
+	}
 }
 
 func TestTheDoctorUsesUpNoRotatingToken(t *testing.T) {

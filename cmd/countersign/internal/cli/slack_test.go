@@ -68,6 +68,7 @@ func TestSlackDoctorAcceptsAnOrgWideInstall(t *testing.T) {
 	t.Parallel()
 	c := newClinic(t)
 	c.emu = orgWideWorkspace(t)
+	c.replace(t, `public_url: "%URL%"`, "public_url: "+c.url)
 	c.url = c.emu.BaseURL()
 	findings, _ := c.examine(t, "--only", "slack")
 	requireFound(t, findings, doctor.LevelOK, "organisation E0GRID")

@@ -52,11 +52,11 @@ func (d *doctor) checkPublicURL() {
 	switch overHTTP := d.config.Slack.Configured() && !d.socketMode(); {
 	case err != nil || u.Host == "":
 		d.warn("server.public_url is not set", "set it, or links in responses, callbacks and cards will not work")
+	case overHTTP && service.IsLoopbackURL(u.String()) && !service.IsLoopbackURL(d.config.Slack.APIURL):
+		d.fail("server.public_url is "+d.config.Server.PublicURL+", and Slack calls public https addresses only",
+			"set it to the address that Slack reaches, or set slack.mode to socket")
 	case u.Scheme == "https":
 		d.ok("server.public_url is " + d.config.Server.PublicURL)
-	case overHTTP && !service.IsLoopbackURL(d.config.Slack.APIURL):
-		d.fail("server.public_url is "+d.config.Server.PublicURL+", and Slack calls https addresses only",
-			"set it to the address that Slack reaches, or set slack.mode to socket")
 	default: // the configuration allows http only for loopback addresses
 		d.warn("server.public_url is "+d.config.Server.PublicURL, "links work on this machine only, which is enough for testing; cards in a real Slack workspace do not link to the console")
 	}

@@ -31,6 +31,7 @@ type Options struct {
 	Deep           bool      // also check the invariants of every ticket
 	Since          time.Time // with Deep: skip older tickets
 	JSON           bool
+	NotStarted     bool            // the service cannot be running yet, so it is not called
 	Operator       approvals.Actor // recorded in the audit log
 	Getenv         func(string) string
 	Now            func() time.Time
@@ -74,6 +75,9 @@ func Run(ctx context.Context, o Options) error {
 			d.area = area.name
 			d.progress("checking: " + area.name)
 			area.check(limited)
+		}
+		if ctx.Err() != nil {
+			return errors.New("doctor was interrupted, so its last findings may be wrong")
 		}
 	}
 	if o.Deep {

@@ -25,7 +25,7 @@ func (d *doctor) checkSlack(ctx context.Context) {
 		}
 		return
 	}
-	d.checkSlackTransport()
+	d.checkClicks(ctx)
 	s := d.config.Slack
 	client, err := slack.New(slack.Config{
 		Token: slack.Secret(s.BotToken.Reveal()), APIURL: s.APIURL, ResponseHosts: s.ResponseHosts,
@@ -46,33 +46,6 @@ func (d *doctor) checkSlack(ctx context.Context) {
 	x.checkQuorums()
 	x.checkPreviews(ctx)
 	d.slackFacts = x.facts
-}
-
-func (d *doctor) socketMode() bool { return d.config.Slack.Mode == "socket" }
-
-// checkSlackTransport checks the secrets that Slack's requests need.
-func (d *doctor) checkSlackTransport() {
-	s := d.config.Slack
-	if d.socketMode() {
-		if !strings.HasPrefix(s.AppToken.Reveal(), "xapp-") {
-			d.fail("slack.app_token does not begin with xapp-", "Socket Mode needs an app-level token with the scope connections:write "+
-				"(Basic Information, App-Level Tokens)")
-		} else {
-			d.ok("Socket Mode, with an app-level token; no connection was opened")
-		}
-		return
-	}
-	switch n := len(s.SigningSecrets); {
-	case n == 0:
-		d.fail("there are no signing secrets", "every request from Slack will be refused; set slack.signing_secrets")
-	case n > 1:
-		d.ok(fmt.Sprintf("HTTP, with %d signing secrets; remove the older one when the rotation is over", n))
-	default:
-		d.ok("HTTP, with one signing secret")
-	}
-	if prefix := "xoxb-"; !strings.HasPrefix(s.BotToken.Reveal(), prefix) && !strings.HasPrefix(s.BotToken.Reveal(), "xoxe.") {
-		d.warn("slack.bot_token does not look like a bot token (xoxb-…)", "use the Bot User OAuth Token")
-	}
 }
 
 // slackChecker runs the checks that call Slack's API.
