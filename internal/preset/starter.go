@@ -10,6 +10,8 @@ import (
 // Starter writes the first policy for an upstream, as parts of YAML files. Reads pass, reads of secrets ask, and so
 // does everything else.
 type Starter struct {
+	// Caller makes the calls of the test cases. Empty: "caller".
+	Caller string
 	// Preset is the upstream's preset, and Service its AWS signing name.
 	Preset, Service string
 	Upstream        string
@@ -30,7 +32,7 @@ func (s Starter) Settings() string { return s.render("settings") }
 // Rules returns entries for the section rules, indented by two spaces.
 func (s Starter) Rules() string { return s.render("rules") }
 
-// Cases returns entries for the cases of a policy test, indented by two spaces. Their caller is named "caller".
+// Cases returns entries for the cases of a policy test, indented by two spaces.
 func (s Starter) Cases() string { return s.render("cases") }
 
 // awsSecretReads lists, by service, the reads whose response can hold a secret.

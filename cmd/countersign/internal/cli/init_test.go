@@ -1,12 +1,17 @@
 package cli
 
 import (
+	"io"
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"countersign/cmd/countersign/internal/service"
 )
 
 func namesIn(t *testing.T, dir string) (names []string) {
@@ -25,7 +30,7 @@ func TestInitCanBeRepeatedUntilItSucceeds(t *testing.T) {
 	env := map[string]string{"SLACK_API_URL": socketWorkspace(t).BaseURL() + "/api/", "SHOP_TOKEN": `a"$b-7f3k9q2m8x4w6z1v`}
 	run := func(flags ...string) *running {
 		return command(t, env, append([]string{
-			"init", "--dir", dir, "--upstream", "shop=http://127.0.0.1:9", "--channel", "#billing-approvals", "--approvers", "U02BO,U02CHEN",
+			"init", "--dir", dir, "--upstream", "shop=http://127.0.0.1:9", "--channel", "#billing-approvals", "--approvers", "security",
 		}, flags...)...)
 	}
 	run().requireRefused(t, exitUsage, "SLACK_BOT_TOKEN", "again")
@@ -34,7 +39,7 @@ func TestInitCanBeRepeatedUntilItSucceeds(t *testing.T) {
 	run("--channel", "nowhere").requireRefused(t, exitUsage, "/invite")
 	run("--approvers", "nobody").requireRefused(t, exitUsage, `"security"`)
 	require.Equal(t, exitUsage, run("--listen", "nonsense").code)
-	require.Equal(t, []string{"data", "slack-manifest.yaml"}, namesIn(t, dir))
+	require.Equal(t, []string{"slack-manifest.yaml"}, namesIn(t, dir))
 
 	done := run()
 	require.Equal(t, 0, done.code, "%s%s", done.stdout, done.stderr)
@@ -44,11 +49,75 @@ func TestInitCanBeRepeatedUntilItSucceeds(t *testing.T) {
 		require.Equal(t, os.FileMode(0o600), info.Mode().Perm(), name)
 	}
 	run().requireRefused(t, exitUsage, "never overwrites")
-	config := filepath.Join(dir, "countersign.yaml")
 	for _, args := range [][]string{{"serve", "--check", "--strict"}, {"policy", "test", filepath.Join(dir, "policy-test.yaml")}} {
-		r := command(t, nil, append(args, "--config", config)...)
+		r := command(t, nil, append(args, "--config", dir)...) // as in a container
 		require.Equal(t, 0, r.code, "%s%s", r.stdout, r.stderr)
 	}
+}
+
+func TestE2EInitAsksAgainAfterEachMistake(t *testing.T) {
+	t.Parallel()
+	server, dir := newPrivateServer(t, `CREATE ROLE admin LOGIN CREATEROLE CREATEDB PASSWORD 'secret'`,
+		`CREATE ROLE reader LOGIN PASSWORD 'secret'`, `CREATE ROLE countersign_gate`), t.TempDir()
+	admin := server.url(t, "admin", "postgres")
+	var answers, complaints []string
+	for _, line := range [][2]string{
+		{"shop=127.0.0.1:9", "must begin with https://"},
+		{"shop=http://127.0.0.1:9"},
+		{`Authorization: Bearer 7f3k9q2m8x4w6z1v`},
+		{"localhost:eighty", "as HOST:PORT"},
+		{"0.0.0.0:8080"},
+		{"gate.example.com", "as https://HOST"},
+		{"", "needs a public https address"},
+		{"8090"},
+		{"localhost:5432", "not a Postgres URL"},
+		{strings.Replace(admin, "secret", "wrong", 1), "administrator: the server at 127.0.0.1 refused: FATAL: password authentication failed"},
+		{server.url(t, "reader", "postgres")},
+		{"Shop!", "lower-case letters"},
+		{"shop", "needs CREATEROLE"},
+		{admin},
+		{"xapp-test", "this is the app-level token"},
+		{"xoxb-wrong", "invalid_auth"},
+		{"Bearer xoxb-test"},
+		{"xoxb-test", "does not begin with xapp-"},
+		{"xapp-wrong", "was refused"},
+		{"SLACK_APP_TOKEN='xapp-test'"},
+		{"nowhere", "/invite"},
+		{"#billing-approvals"},
+		{"Lindqvist", "bo@example.com"},
+		{"gus@contractor.example", "cannot approve"},
+		{"Bo Lindqvist, chen@example.com, @dev, U02BO"},
+		{"refunds!", "a name is"},
+		{"refund job"},
+	} {
+		if answers = append(answers, line[0]); line[1] != "" {
+			complaints = append(complaints, "That did not work: .*"+regexp.QuoteMeta(line[1]))
+		}
+	}
+	env := map[string]string{"SLACK_API_URL": socketWorkspace(t, "users:read.email").BaseURL() + "/api/"}
+	r := launchWith(t, env, strings.NewReader(strings.Join(answers, "\n")), "init", "--dir", dir)
+	r.end(t, startLimit)
+	require.Equal(t, 0, r.code, "%s%s", r.stdout, r.stderr)
+	require.Regexp(t, strings.Join(complaints, "(?s:.*)"), r.stdout.String())
+	require.Equal(t, len(complaints), strings.Count(r.stdout.String(), "That did not work"), r.stdout)
+
+	config, err := (&service.ConfigSource{Path: dir, Getenv: func(string) string { return "" }}).Load()
+	require.NoError(t, err)
+	credential := config.Upstreams[0].Credentials[0]
+	require.Equal(t, "Bearer 7f3k9q2m8x4w6z1v", credential.Prefix+credential.Value.Reveal())
+	require.Equal(t, "127.0.0.1:8090", config.Server.Listen)
+	require.Equal(t, "refund-job", config.Callers[0].Name)
+	require.ElementsMatch(t, []string{"bo", "chen", "dev"}, config.Groups[0].Members)
+}
+
+func TestInitSaysThatItWasInterrupted(t *testing.T) {
+	t.Parallel()
+	stdin, typing := io.Pipe()
+	t.Cleanup(func() { _ = typing.Close() })
+	r := launchWith(t, nil, stdin, "init", "--dir", t.TempDir())
+	r.stop()
+	r.end(t, commandLimit)
+	r.requireRefused(t, exitFailed, "interrupted", "installed nothing")
 }
 
 func TestE2EInitWithEmbeddedPostgresAndNoSlack(t *testing.T) {

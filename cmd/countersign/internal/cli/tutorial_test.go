@@ -61,9 +61,11 @@ func TestE2ETutorial(t *testing.T) {
 	t.Logf("the configuration has %d lines", strings.Count(string(config), "\n"))
 }
 
-func socketWorkspace(t *testing.T) *emulator.Server {
+func socketWorkspace(t *testing.T, moreScopes ...string) *emulator.Server {
 	t.Helper()
-	s := emulator.New(emulator.Config{BotToken: "xoxb-test", AppToken: "xapp-test", Workspace: emulator.Demo(), SocketMode: true})
+	s := emulator.New(emulator.Config{
+		BotToken: "xoxb-test", AppToken: "xapp-test", Scopes: append(emulator.DefaultScopes(), moreScopes...), Workspace: emulator.Demo(), SocketMode: true,
+	})
 	_, err := s.Start(context.WithoutCancel(t.Context()), "127.0.0.1:0")
 	require.NoError(t, err)
 	t.Cleanup(s.Close)

@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -14,6 +15,7 @@ import (
 
 	"countersign/db"
 	"countersign/internal/dbaccess"
+	"countersign/internal/pgurl"
 )
 
 // database is the external database to create, and the service's login for it.
@@ -25,21 +27,67 @@ type database struct {
 
 var databaseName = regexp.MustCompile(`^[a-z][a-z0-9_]{0,49}$`)
 
+var errBadDatabaseName = errors.New("a database name has up to 50 lower-case letters, digits and underscores, and begins with a letter")
+
+// errInUse means that another installation has the database's name.
+var errInUse = errors.New("already in use")
+
 func (in *installation) chooseDatabase(ctx context.Context) error {
-	raw, err := in.secret(ctx, "Postgres administrator's URL (empty for the embedded Postgres)", "MIGRATE_DATABASE_URL")
-	if err != nil || raw == "" {
+	return in.questions.repeat(ctx, func() error {
+		raw, err := in.secret(ctx, "Postgres administrator's URL (empty for the embedded Postgres)", "MIGRATE_DATABASE_URL")
+		if err != nil || raw == "" {
+			return err
+		}
+		admin, err := url.Parse(raw)
+		if err != nil || (admin.Scheme != "postgres" && admin.Scheme != "postgresql") {
+			return errors.New("the administrator's URL is not a Postgres URL. Write postgres://user:password@host:5432/postgres, and percent-encode the password")
+		}
+		use := func() error { return in.useDatabase(ctx, admin) }
+		if err = use(); in.questions != nil && errors.Is(err, errInUse) {
+			return in.chooseDatabaseName(ctx, use)
+		}
 		return err
-	}
-	admin, err := url.Parse(raw)
-	if err != nil || (admin.Scheme != "postgres" && admin.Scheme != "postgresql") {
-		return errors.New("the administrator's URL is not a Postgres URL. Write postgres://user:password@host:5432/postgres")
-	}
+	})
+}
+
+// chooseDatabaseName asks until a name is free. Any other error of use is about the URL, so it is returned.
+func (in *installation) chooseDatabaseName(ctx context.Context, use func() error) (other error) {
+	err := in.questions.ask(ctx, "The database's name is in use. Another name", &in.DatabaseName, func() error {
+		if other = use(); errors.Is(other, errInUse) || errors.Is(other, errBadDatabaseName) {
+			return other
+		}
+		return nil
+	})
+	return cmp.Or(err, other)
+}
+
+// useDatabase selects the database, if the administrator can create it.
+func (in *installation) useDatabase(ctx context.Context, admin *url.URL) error {
 	if !databaseName.MatchString(in.DatabaseName) {
-		return errors.New("--database-name takes up to 50 lower-case letters, digits and underscores, and begins with a letter")
+		return errBadDatabaseName
 	}
 	d := &database{admin: admin, name: in.DatabaseName, login: in.DatabaseName + "_gate", password: rand.Text()}
+	if err := d.checkUnused(ctx); err != nil {
+		return err
+	}
+	if in.questions != nil { // create reports this too, but by then the other answers would be lost
+		if err := d.checkPrivileges(ctx); err != nil {
+			return err
+		}
+	}
 	in.Database, in.env["DATABASE_URL"] = d, d.url(url.UserPassword(d.login, d.password))
-	return d.checkUnused(ctx)
+	return nil
+}
+
+func (d *database) checkPrivileges(ctx context.Context) error {
+	return connect(ctx, d.admin.String(), func(conn *pgx.Conn) error {
+		var enough bool
+		err := conn.QueryRow(ctx, `SELECT rolsuper OR rolcreaterole AND (rolcreatedb OR $1) FROM pg_roles WHERE rolname = current_user`, d.exists).Scan(&enough)
+		if err == nil && !enough {
+			return errors.New("the administrator needs CREATEROLE and CREATEDB")
+		}
+		return err
+	})
 }
 
 // url returns the new database's URL for a login, or for the administrator if login is nil.
@@ -62,7 +110,7 @@ func connect(ctx context.Context, address string, use func(*pgx.Conn) error) err
 	defer cancel()
 	conn, err := pgx.Connect(limited, address)
 	if err != nil {
-		return fmt.Errorf("connect as the Postgres administrator: %w", err)
+		return fmt.Errorf("connect as the Postgres administrator: %s", pgurl.Explain(err))
 	}
 	defer conn.Close(ctx) //nolint:errcheck // the work is done
 	return use(conn)
@@ -81,7 +129,7 @@ func (d *database) checkUnused(ctx context.Context) error {
 		})
 	}
 	if err == nil && used {
-		return fmt.Errorf("the database %s or the login %s is already in use. Choose another name with --database-name", d.name, d.login)
+		return fmt.Errorf("the database %s or the login %s is %w. Choose another name with --database-name", d.name, d.login, errInUse)
 	}
 	return err
 }

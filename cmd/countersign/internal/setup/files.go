@@ -3,12 +3,12 @@ package setup
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"embed"
 	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -59,14 +59,6 @@ func (in *installation) checkDir(context.Context) (err error) {
 	return nil
 }
 
-// MetricsListen returns the address for /metrics: 10000 ports above the service's, such as 18080 for 8080. Installations
-// on one machine then differ in both, and the port is neither Prometheus's own nor one for outgoing connections.
-func (in *installation) MetricsListen() string {
-	_, text, _ := net.SplitHostPort(in.Listen)
-	port, _ := strconv.Atoi(text) // loading the configuration reports a bad address
-	return "127.0.0.1:" + strconv.Itoa(10000+port%20000)
-}
-
 // DataDirSetting returns server.data_dir. It is relative inside the folder, so that the folder can be moved.
 func (in *installation) DataDirSetting() string {
 	if inside, err := filepath.Rel(in.Dir, in.DataDir); err == nil && filepath.IsLocal(inside) {
@@ -91,8 +83,9 @@ func (in *installation) render() (map[string]string, error) {
 	files := map[string]string{
 		"keys/keyset.json": keyset + "\n", "keys/event.key": event + "\n", "keys/checkpoint.key": checkpoint + "\n",
 		"keys/checkpoint.pub": public + "\n", callerKeyFile: caller + "\n", operatorKeyFile: operator + "\n",
-		envfile.Name: "# Secrets for " + ConfigFile + ". Countersign, systemd and shells can read this file.\n",
-		".gitignore": "/" + envfile.Name + "\n/keys/\n/data/\n",
+		"keys/metrics.token": rand.Text() + rand.Text() + "\n",
+		envfile.Name:         "# Secrets for " + ConfigFile + ". Countersign, systemd and shells can read this file.\n",
+		".gitignore":         "/" + envfile.Name + "\n/keys/\n/data/\n",
 	}
 	if in.Slack == nil {
 		files[approverKeyFile] = approver + "\n"
@@ -102,6 +95,7 @@ func (in *installation) render() (map[string]string, error) {
 	}
 	templates := template.Must(template.New("").Funcs(template.FuncMap{"quote": strconv.Quote}).ParseFS(templateFiles, "*.tmpl"))
 	in.Starter = in.API.Starter("", "*approval")
+	in.Starter.Caller = in.CallerName()
 	in.Starter.More = openapirule.YAML(in.Rules, in.API.Name, "*approval")
 	for _, name := range []string{ConfigFile, fixtureFile} {
 		var b strings.Builder

@@ -11,7 +11,12 @@ import (
 	"strings"
 
 	"golang.org/x/term"
+
+	"countersign/internal/termtext"
 )
+
+// errInputEnded ends the questions: no later one could be answered.
+var errInputEnded = errors.New("the input ended before the last answer. To run without questions, give --upstream NAME=URL")
 
 // prompter asks questions and reads one line for each. A nil prompter asks nothing.
 type prompter struct {
@@ -28,17 +33,33 @@ func newPrompter(in io.Reader, out io.Writer) *prompter {
 	return p
 }
 
-// ask replaces value with the answer. An empty answer keeps it.
-func (p *prompter) ask(ctx context.Context, question string, value *string) error {
+// repeat runs step, which asks questions and checks the answers, until it succeeds. A nil prompter runs it once.
+func (p *prompter) repeat(ctx context.Context, step func() error) error {
+	for {
+		err := step()
+		if err == nil || p == nil || ctx.Err() != nil || errors.Is(err, errInputEnded) {
+			return err
+		}
+		_, _ = fmt.Fprintf(p.out, "That did not work: %s.\n", termtext.Escape(err.Error()))
+	}
+}
+
+// ask replaces value with the answer, and asks again until check accepts it. An empty answer keeps the value.
+func (p *prompter) ask(ctx context.Context, question string, value *string, check func() error) error {
 	if p == nil {
-		return nil
+		return check()
 	}
-	if *value != "" {
-		question += " [" + *value + "]"
+	initial := *value
+	if initial != "" {
+		question += " [" + initial + "]"
 	}
-	answer, err := p.prompt(ctx, question, p.readLine)
-	*value = cmp.Or(answer, *value)
-	return err
+	return p.repeat(ctx, func() error {
+		answer, err := p.prompt(ctx, question, p.readLine)
+		if *value = cmp.Or(answer, initial); err != nil {
+			return err
+		}
+		return check()
+	})
 }
 
 // askSecret reads an answer without echoing it.
@@ -61,7 +82,7 @@ func (p *prompter) askSecret(ctx context.Context, question string) (string, erro
 
 func (p *prompter) readLine() (string, error) {
 	if !p.lines.Scan() {
-		return "", cmp.Or(p.lines.Err(), errors.New("the input ended before the last answer. To run without questions, give --upstream NAME=URL"))
+		return "", cmp.Or(p.lines.Err(), io.EOF)
 	}
 	return p.lines.Text(), nil
 }
@@ -77,8 +98,14 @@ func (p *prompter) prompt(ctx context.Context, question string, read func() (str
 	}()
 	select {
 	case err := <-done:
-		return strings.TrimSpace(answer), err
+		if errors.Is(err, io.EOF) {
+			return "", errInputEnded
+		} else if err != nil {
+			return "", fmt.Errorf("%w (%w)", errInputEnded, err)
+		}
+		return strings.TrimSpace(answer), nil
 	case <-ctx.Done():
+		_, _ = fmt.Fprintln(p.out)
 		return "", ctx.Err()
 	}
 }

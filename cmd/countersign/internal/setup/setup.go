@@ -8,9 +8,12 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"net"
+	"net/url"
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"unicode"
 
@@ -20,6 +23,7 @@ import (
 	"countersign/internal/openapidoc"
 	"countersign/internal/openapirule"
 	"countersign/internal/preset"
+	"countersign/policy"
 )
 
 // Options are the flags of init, and its inputs and outputs.
@@ -27,8 +31,9 @@ type Options struct {
 	Upstream, Preset, OpenAPI  string
 	Operations                 []string
 	AWSService, AWSRegion      string
-	Channel, Approvers         string
+	Channel, Approvers, Caller string
 	PublicURL, Listen          string
+	Socket                     bool // use Socket Mode although PublicURL is set
 	Dir, DataDir, DatabaseName string
 	Getenv                     func(string) string
 	Stdin                      io.Reader
@@ -48,31 +53,77 @@ type installation struct {
 	CallerHash, ApproverHash, OperatorHash string
 
 	env       map[string]string // the variables for the env file
+	asked     map[string]bool   // the variables whose value from the environment has been tried
 	questions *prompter         // nil if init asks nothing
 }
 
 // Run writes the directory, runs doctor and prints the first call. If it fails before doctor, only the manifest stays.
 func Run(ctx context.Context, o Options) error {
-	in := &installation{Options: o, env: map[string]string{}}
+	in := newInstallation(o)
 	if o.Upstream == "" && o.Preset == "" {
 		in.questions = newPrompter(o.Stdin, o.Stdout)
 	}
-	for _, step := range []func(context.Context) error{in.checkDir, in.chooseUpstream, in.chooseDatabase, in.chooseSlack} {
-		if err := step(ctx); err != nil {
-			return service.ConfigError{Err: err}
-		}
+	err := in.choose(ctx)
+	if err == nil {
+		err = in.install(ctx)
 	}
-	if err := in.install(ctx); err != nil {
+	if err != nil && ctx.Err() != nil {
+		return errors.New("init was interrupted, and installed nothing. Run it again when you are ready")
+	} else if err != nil {
 		return err
 	}
 	check := o.Doctor
+	check.NotStarted = true
 	check.ConfigPath, check.Getenv, check.Stdout, check.Stderr = in.path(ConfigFile), in.lookup, o.Stdout, io.Discard
-	err := doctor.Run(ctx, check)
+	err = doctor.Run(ctx, check)
 	in.printNextSteps()
 	if err != nil {
 		return fmt.Errorf("%w. The files are written: fix what failed, then run countersign doctor in %s", err, in.Dir)
 	}
 	return nil
+}
+
+func newInstallation(o Options) *installation {
+	o.Socket = o.Socket || o.PublicURL == ""
+	return &installation{Options: o, env: map[string]string{}, asked: map[string]bool{}}
+}
+
+// choose completes the settings. It checks the flags before the first question, and each answer at its prompt.
+func (in *installation) choose(ctx context.Context) error {
+	for _, step := range []func(context.Context) error{
+		in.checkFlags, in.checkDir, in.chooseUpstream, in.chooseListen, in.chooseDatabase, in.chooseSlack, in.chooseCaller,
+	} {
+		if err := step(ctx); err != nil {
+			return service.ConfigError{Err: err}
+		}
+	}
+	return nil
+}
+
+func (in *installation) checkFlags(context.Context) error {
+	if len(in.Operations) > 0 && in.OpenAPI == "" {
+		return errors.New("--operations needs --openapi")
+	}
+	if !databaseName.MatchString(in.DatabaseName) {
+		return errBadDatabaseName
+	}
+	if in.PublicURL != "" {
+		return in.checkPublicURL()
+	}
+	return nil
+}
+
+// checkSettings parses the configuration that the answers so far would give. Its errors name no file, because none
+// has been written.
+func (in *installation) checkSettings() error {
+	files, err := in.render()
+	if err == nil {
+		_, err = policy.ParseUnresolved(ConfigFile, []byte(files[ConfigFile]))
+	}
+	if problems, ok := errors.AsType[policy.Problems](err); ok {
+		return errors.New(strings.TrimSuffix(problems[0].Message+"; "+problems[0].Hint, "; "))
+	}
+	return err
 }
 
 func (in *installation) path(name string) string   { return filepath.Join(in.Dir, name) }
@@ -81,35 +132,101 @@ func (in *installation) printf(format string, args ...any) {
 	_, _ = fmt.Fprintf(in.Stdout, format, args...)
 }
 
-func (in *installation) chooseUpstream(ctx context.Context) (err error) {
-	if err := in.questions.ask(ctx, "API to gate, as NAME=URL", &in.Upstream); err != nil {
-		return err
-	}
-	if in.API, err = parseUpstream(in.Upstream, in.Preset, in.Getenv); err != nil {
-		return err
-	}
-	if err := in.chooseAWSSigning(ctx); err != nil {
+func (in *installation) chooseUpstream(ctx context.Context) error {
+	err := in.questions.ask(ctx, "API to gate, as NAME=URL", &in.Upstream, func() (err error) {
+		if in.API, err = parseUpstream(in.Upstream, in.Preset); err != nil {
+			return err
+		}
+		if err := in.chooseAWSSigning(ctx); err != nil {
+			return err
+		}
+		api := *in.API // the credentials and the address come later
+		api.secrets = map[string]string{api.variables()[0]: "assumed"}
+		draft := installation{Options: Options{Listen: "127.0.0.1:8080", DataDir: in.DataDir}, API: &api}
+		return draft.checkSettings()
+	})
+	if err != nil {
 		return err
 	}
 	if err := in.draftRules(); err != nil {
 		return err
 	}
+	if err := in.questions.repeat(ctx, func() error { return in.chooseCredentials(ctx) }); err != nil {
+		return err
+	}
+	if maps.Copy(in.env, in.API.secrets); len(in.API.secrets) == 0 {
+		in.printf("%s is not set, so calls to %s carry no credentials.\n", in.API.variables()[0], in.API.Name)
+	}
+	return nil
+}
+
+func (in *installation) chooseCredentials(ctx context.Context) error {
+	clear(in.API.secrets)
 	for _, variable := range in.API.variables() {
 		value, err := in.secret(ctx, "Its "+variable+" (empty for none)", variable)
 		if err != nil {
 			return err
 		}
-		if value != "" {
-			in.API.secrets[variable], in.env[variable] = value, value
-		}
+		in.API.setSecret(variable, value)
 	}
-	if len(in.API.secrets) == 0 && in.API.serviceNeedsAuth() {
+	switch n := len(in.API.secrets); {
+	case n == 0 && in.API.serviceNeedsAuth():
 		return errors.New("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Without them, the configuration cannot say which AWS service this host is")
+	case n > 0 && n < len(in.API.variables()):
+		return errors.New("set both AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or neither")
 	}
-	if len(in.API.secrets) == 0 {
-		in.printf("%s is not set, so calls to %s carry no credentials.\n", in.API.variables()[0], in.API.Name)
+	return nil
+}
+
+// chooseListen also asks for the public address, if the service listens beyond this machine.
+func (in *installation) chooseListen(ctx context.Context) error {
+	return in.questions.ask(ctx, "Address to listen on", &in.Listen, func() error {
+		if in.Listen = strings.TrimSuffix(strings.TrimPrefix(in.Listen, "http://"), "/"); !strings.Contains(in.Listen, ":") {
+			in.Listen = "127.0.0.1:" + in.Listen
+		}
+		_, port, err := net.SplitHostPort(in.Listen)
+		if _, bad := strconv.ParseUint(port, 10, 16); err != nil || bad != nil {
+			return errors.New("write the address to listen on as HOST:PORT, such as 127.0.0.1:8080")
+		}
+		if in.PublicURL == "" && !service.IsLoopbackURL("http://"+in.Listen) {
+			if err := in.questions.ask(ctx, "Its public https address (empty to listen elsewhere)", &in.PublicURL, in.checkPublicURL); err != nil {
+				return err
+			}
+			if in.PublicURL == "" {
+				return errors.New("an address that is not local needs a public https address (--public-url)")
+			}
+		}
+		draft := *in
+		draft.Caller = "" // its own question checks it
+		return draft.checkSettings()
+	})
+}
+
+func (in *installation) checkPublicURL() error {
+	if in.PublicURL == "" {
+		return nil
 	}
-	return in.questions.ask(ctx, "Address to listen on", &in.Listen)
+	in.PublicURL = strings.TrimRight(in.PublicURL, "/")
+	if u, err := url.Parse(in.PublicURL); err != nil || u.Scheme != "https" || u.Host == "" || u.User != nil || u.RawQuery+u.Fragment != "" {
+		return errors.New("write the public address (--public-url) as https://HOST, such as https://countersign.example.com")
+	}
+	return nil
+}
+
+// CallerName returns the name of the first caller.
+func (in *installation) CallerName() string { return cmp.Or(in.Caller, in.API.Name+"-bot") }
+
+// chooseCaller asks last, and accepts the end of the input: scripts that pipe in the other answers keep working.
+func (in *installation) chooseCaller(ctx context.Context) error {
+	in.Caller = in.CallerName()
+	err := in.questions.ask(ctx, "Name of the program that will call, as approvers will see it", &in.Caller, func() error {
+		in.Caller = strings.Join(strings.Fields(in.Caller), "-")
+		return in.checkSettings()
+	})
+	if errors.Is(err, errInputEnded) {
+		return nil
+	}
+	return err
 }
 
 // manyRules is the number of drafted rules above which init suggests choosing operations.
@@ -118,9 +235,6 @@ const manyRules = 50
 // draftRules drafts the rules for --openapi.
 func (in *installation) draftRules() error {
 	if in.OpenAPI == "" {
-		if len(in.Operations) > 0 {
-			return errors.New("--operations needs --openapi")
-		}
 		return nil
 	}
 	var doc *openapidoc.Document
@@ -164,31 +278,49 @@ func (in *installation) chooseAWSSigning(ctx context.Context) error {
 		{&aws.Service, "signing name", "s3", "--aws-service"},
 		{&aws.Region, "region", "eu-west-1", "--aws-region"},
 	} {
-		if *part.value == "" {
-			if err := in.questions.ask(ctx, "Its AWS "+part.what+", such as "+part.example, part.value); err != nil {
-				return err
+		check := func() error {
+			if !awsName.MatchString(*part.value) {
+				return fmt.Errorf("init needs the AWS %s of %s. Give it with %s, such as %[3]s %s", part.what, in.API.URL, part.flag, part.example)
 			}
+			return nil
 		}
-		if !awsName.MatchString(*part.value) {
-			return fmt.Errorf("init needs the AWS %s of %s. Give it with %s, such as %[3]s %s", part.what, in.API.URL, part.flag, part.example)
+		if check() == nil {
+			continue
+		}
+		if err := in.questions.ask(ctx, "Its AWS "+part.what+", such as "+part.example, part.value, check); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
-// secret returns a variable's value, and asks for it if it is not set.
+// secret returns a variable's value. It asks for it if the variable is not set, or if its value was not accepted.
 func (in *installation) secret(ctx context.Context, question, variable string) (value string, err error) {
 	switch value = strings.TrimSpace(in.Getenv(variable)); {
 	case in.questions == nil:
-	case value == "":
+	case value == "" || in.asked[variable]:
 		value, err = in.questions.askSecret(ctx, question)
 	default:
 		in.printf("Using %s from the environment.\n", variable)
 	}
+	in.asked[variable] = true
 	if strings.ContainsFunc(value, unicode.IsControl) {
 		return "", fmt.Errorf("%s has a line break or a control character. Copy it again", variable)
 	}
-	return value, err
+	return unwrap(value, variable), err
+}
+
+// unwrap removes what is often copied along with a secret: an assignment, a header's name, and quotes.
+func unwrap(value, variable string) string {
+	for _, prefix := range []string{"export ", variable + "=", "Authorization:", "Private-Token:", "X-Api-Key:"} {
+		if len(value) > len(prefix) && strings.EqualFold(value[:len(prefix)], prefix) {
+			value = strings.TrimSpace(value[len(prefix):])
+		}
+	}
+	if n := len(value); n >= 2 && value[0] == value[n-1] && strings.ContainsAny(value[:1], `"'`) {
+		return unwrap(value[1:n-1], variable)
+	}
+	return value
 }
 
 // install writes the files, loads them as serve would, and creates the database. A failure removes the files.
@@ -237,7 +369,8 @@ Then make a call that needs approval. Replace PATH with a path of the API:
 `, in.Dir, address, in.API.Name, callerKeyFile)
 	if in.Slack != nil {
 		in.printf("Approve it in #%s.\n", in.Slack.ChannelName)
-		return
+	} else {
+		in.printf("List it with countersign tickets, and approve it with countersign approve ID.\n")
 	}
-	in.printf("List it with:  countersign tickets --server %[1]s --key-file %[2]s\nApprove it with:  countersign approve ID --server %[1]s --key-file %[2]s\n", address, approverKeyFile)
+	in.printf("Open the console with countersign login. Stop all calls with countersign halt --reason TEXT.\n")
 }

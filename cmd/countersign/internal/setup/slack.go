@@ -1,21 +1,20 @@
 package setup
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
-	"regexp"
-	"slices"
 	"strings"
 
 	"github.com/goccy/go-yaml"
 
+	"countersign/cmd/countersign/internal/doctor"
 	"countersign/cmd/countersign/internal/service"
 	"countersign/cmd/countersign/internal/slackapp"
+	"countersign/internal/termtext"
 	"countersign/policy"
 	"countersign/slack"
 )
@@ -25,74 +24,107 @@ type workspace struct {
 	APIURL, TeamID, AppID  string
 	ChannelID, ChannelName string
 	GroupID                string
-	Members                []string // instead of GroupID
+	Members                []member // instead of GroupID
+	client                 *slack.Client
 }
-
-var memberIDs = regexp.MustCompile(`^[UW][A-Z0-9]{2,}(,[UW][A-Z0-9]{2,})*$`)
 
 // chooseSlack writes the manifest first, because the operator needs it to get a bot token.
 func (in *installation) chooseSlack(ctx context.Context) error {
-	if in.PublicURL = strings.TrimRight(in.PublicURL, "/"); in.PublicURL != "" && !strings.HasPrefix(in.PublicURL, "https://") {
-		return errors.New("--public-url must begin with https://. Leave it out to use Socket Mode")
-	}
 	if err := in.writeManifest(); err != nil {
 		return err
-	}
-	second, question := "SLACK_APP_TOKEN", "App-level token with connections:write (Basic Information)"
-	if in.PublicURL != "" {
-		second, question = "SLACK_SIGNING_SECRET", "Signing secret (Basic Information)"
 	}
 	if in.Getenv("SLACK_BOT_TOKEN") == "" {
 		in.printf("\nTo approve in Slack, create an app from %s at https://api.slack.com/apps\n"+
 			"(Create New App, From a manifest). Install it, and /invite @countersign to a channel.\n\n", in.path(manifestFile))
 	}
-	token, err := in.secret(ctx, "Bot token (OAuth & Permissions; empty for no Slack)", "SLACK_BOT_TOKEN")
-	if err != nil || token == "" && in.Channel == "" && in.Approvers == "" {
+	w := &workspace{APIURL: in.Getenv("SLACK_API_URL")}
+	if err := in.questions.repeat(ctx, func() error { return in.chooseBotToken(ctx, w) }); err != nil || w.client == nil {
 		return err
 	}
-	if token != "" {
-		if in.env[second], err = in.secret(ctx, question, second); err != nil {
-			return err
-		}
-	}
-	if in.env["SLACK_BOT_TOKEN"] = token; in.env[second] == "" {
-		return fmt.Errorf("only the manifest was written. Set SLACK_BOT_TOKEN and %s, then run this command again", second)
-	}
-	in.Slack = &workspace{APIURL: in.Getenv("SLACK_API_URL")}
-	client, err := slack.New(slack.Config{
-		Token: slack.Secret(token), APIURL: in.Slack.APIURL, HTTP: service.SlackHTTPClient(policy.Slack{APIURL: in.Slack.APIURL}),
-	})
-	if err != nil {
+	if err := in.questions.repeat(ctx, func() error { return in.chooseClickSecret(ctx, w) }); err != nil {
 		return err
 	}
-	if err := in.Slack.findApp(ctx, client); err != nil {
-		return fmt.Errorf("look up the Slack app: %w. Check the bot token, and that the app was created from the manifest", err)
-	}
-	if err := in.askUntilFound(ctx, "Channel for requests", &in.Channel, client, in.Slack.findChannel); err != nil {
+	if err := in.questions.ask(ctx, "Channel for requests", &in.Channel, func() error { return w.findChannel(ctx, in.Channel) }); err != nil {
 		return err
 	}
-	return in.askUntilFound(ctx, "User group that approves, or member IDs", &in.Approvers, client, in.Slack.findApprovers)
+	err := in.questions.ask(ctx, "User group that approves, or people's names or e-mail addresses", &in.Approvers,
+		func() error { return w.findApprovers(ctx, in.Approvers) })
+	for _, m := range w.Members {
+		in.printf("Approver %s is %s (%s).\n", m.Name, termtext.Escape(m.fullName), m.ID)
+	}
+	in.Slack = w
+	return err
 }
 
-// askUntilFound repeats a question until find accepts the answer. Without questions, it tries the flag once.
-func (in *installation) askUntilFound(ctx context.Context, question string, value *string, client *slack.Client,
-	find func(context.Context, *slack.Client, string) error,
-) error {
-	for {
-		if err := in.questions.ask(ctx, question, value); err != nil {
-			return err
-		}
-		err := find(ctx, client, *value)
-		if err == nil || in.questions == nil {
-			return err
-		}
-		in.printf("%v.\n", err)
+// clickSecret returns the variable with which Slack's requests are received, and the question for it.
+func (in *installation) clickSecret() (variable, question string) {
+	if in.Socket {
+		return "SLACK_APP_TOKEN", "App-level token with connections:write (Basic Information)"
 	}
+	return "SLACK_SIGNING_SECRET", "Signing secret (Basic Information)"
+}
+
+// slackSecret asks for one of Slack's secrets. Slack's own examples show them after "Bearer".
+func (in *installation) slackSecret(ctx context.Context, question, variable string) (string, error) {
+	value, err := in.secret(ctx, question, variable)
+	if m := withScheme.FindStringSubmatch(value); m != nil {
+		value = m[2]
+	}
+	return value, err
+}
+
+func (in *installation) missingSlackSecret() error {
+	if in.questions != nil {
+		return errors.New("it is needed for approvals in Slack")
+	}
+	variable, _ := in.clickSecret()
+	return fmt.Errorf("only the manifest was written. Set SLACK_BOT_TOKEN and %s, then run this command again", variable)
+}
+
+// chooseBotToken leaves w without a client if there is to be no Slack.
+func (in *installation) chooseBotToken(ctx context.Context, w *workspace) error {
+	token, err := in.slackSecret(ctx, "Bot token (OAuth & Permissions; empty for no Slack)", "SLACK_BOT_TOKEN")
+	switch {
+	case err != nil || token == "" && in.Channel == "" && in.Approvers == "":
+		return err
+	case token == "":
+		return in.missingSlackSecret()
+	case strings.HasPrefix(token, "xapp-"):
+		return errors.New("the bot token (SLACK_BOT_TOKEN) begins with xoxb-, and this is the app-level token (SLACK_APP_TOKEN)")
+	case strings.HasPrefix(token, "xoxp-"):
+		return errors.New("this is a user's token. Give the Bot User OAuth Token, which begins with xoxb-")
+	}
+	client, err := slack.New(slack.Config{Token: slack.Secret(token), APIURL: w.APIURL, HTTP: service.SlackHTTPClient(policy.Slack{APIURL: w.APIURL})})
+	if err == nil {
+		err = w.findApp(ctx, client)
+	}
+	if err != nil {
+		return fmt.Errorf("look up the Slack app: %w. Check the bot token, and that the app was created from the manifest", err)
+	}
+	w.client, in.env["SLACK_BOT_TOKEN"] = client, token
+	return nil
+}
+
+func (in *installation) chooseClickSecret(ctx context.Context, w *workspace) error {
+	variable, question := in.clickSecret()
+	value, err := in.slackSecret(ctx, question, variable)
+	in.env[variable] = value
+	switch {
+	case err != nil:
+		return err
+	case value == "":
+		return in.missingSlackSecret()
+	case in.Socket:
+		return doctor.CheckAppToken(ctx, policy.Slack{APIURL: w.APIURL, AppID: w.AppID}, value)
+	case strings.HasPrefix(value, "xox") || strings.HasPrefix(value, "xapp-"):
+		return errors.New("this is a token. The signing secret (SLACK_SIGNING_SECRET) is under Basic Information, App Credentials")
+	}
+	return nil
 }
 
 // writeManifest keeps the manifest of an earlier run.
 func (in *installation) writeManifest() error {
-	app := slackapp.Options{Name: "Countersign", URL: in.PublicURL, Socket: in.PublicURL == "", Groups: true, Email: true}
+	app := slackapp.Options{Name: "Countersign", URL: in.PublicURL, Socket: in.Socket, Groups: true, Email: true}
 	text, err := json.Marshal(slackapp.NewManifest(app))
 	if err == nil {
 		text, err = yaml.JSONToYAML(text)
@@ -126,11 +158,11 @@ func (w *workspace) findApp(ctx context.Context, client *slack.Client) error {
 }
 
 // findChannel searches the channels that the bot is in, because it cannot post in others.
-func (w *workspace) findChannel(ctx context.Context, client *slack.Client, name string) error {
+func (w *workspace) findChannel(ctx context.Context, name string) error {
 	if name = strings.TrimPrefix(name, "#"); name == "" {
 		return errors.New("name the channel for requests, such as --channel approvals")
 	}
-	channels, _, err := client.JoinedChannels(ctx, "", "")
+	channels, _, err := w.client.JoinedChannels(ctx, "", "")
 	if err != nil {
 		return fmt.Errorf("list the app's channels: %w", err)
 	}
@@ -141,29 +173,4 @@ func (w *workspace) findChannel(ctx context.Context, client *slack.Client, name 
 		}
 	}
 	return fmt.Errorf("the app is not in a channel named %q. Type /invite @countersign there, and try again", name)
-}
-
-func (w *workspace) findApprovers(ctx context.Context, client *slack.Client, name string) error {
-	if ids := strings.Join(strings.Fields(strings.ReplaceAll(name, ",", " ")), ","); memberIDs.MatchString(ids) {
-		w.Members = slices.Compact(slices.Sorted(strings.SplitSeq(ids, ",")))
-		return nil
-	}
-	groups, err := client.UserGroups(ctx)
-	if err != nil {
-		return fmt.Errorf("list the user groups: %w. Without user groups, give member IDs", err)
-	}
-	name = strings.TrimPrefix(name, "@")
-	var handles []string
-	for _, g := range groups {
-		if g.Disabled {
-			continue
-		}
-		if name != "" && (g.ID == name || strings.EqualFold(g.Handle, name)) {
-			w.GroupID = g.ID
-			return nil
-		}
-		handles = append(handles, fmt.Sprintf("%q", g.Handle))
-	}
-	return fmt.Errorf("there is no user group %q for --approvers. Give member IDs, or a user group (found: %s)",
-		name, cmp.Or(strings.Join(handles[:min(len(handles), 20)], ", "), "none"))
 }

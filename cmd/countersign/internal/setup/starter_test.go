@@ -15,7 +15,7 @@ import (
 func chosen(t *testing.T, o Options, answers string) (*installation, error) {
 	t.Helper()
 	o.Listen, o.DataDir, o.Stdout, o.Getenv = "127.0.0.1:8080", "data", io.Discard, func(string) string { return "set" }
-	in := &installation{Options: o, env: map[string]string{}}
+	in := newInstallation(o)
 	if answers != "" {
 		in.questions = newPrompter(strings.NewReader(answers), io.Discard)
 	}
@@ -50,6 +50,18 @@ func TestStarterPoliciesPassTheirOwnTests(t *testing.T) {
 		for _, result := range fixture.Run(config) {
 			require.Empty(t, result.Differences, "%s %s: %s", o.Preset, o.Upstream, result.Name)
 		}
+	}
+}
+
+func TestPastedTokensAreSentOnce(t *testing.T) {
+	t.Parallel()
+	for pasted, want := range map[string]string{
+		"abc": "Bearer abc", "Bearer abc": "Bearer abc", `"Authorization: Bearer  abc"`: "Bearer abc", `export API_TOKEN='abc'`: "Bearer abc",
+		"Basic YTpi": "Basic YTpi", "Token token=abc": "Token token=abc",
+	} {
+		in := newInstallation(Options{Upstream: "api=https://api.internal", DataDir: "data", Getenv: func(string) string { return pasted }})
+		require.NoError(t, in.chooseUpstream(t.Context()))
+		require.Equal(t, want, in.API.scheme+in.env["API_TOKEN"], pasted)
 	}
 }
 

@@ -19,6 +19,7 @@ type Upstream struct {
 	preset    string
 	base      *url.URL
 	aws       preset.AWSEndpoint // with the aws preset
+	scheme    string             // sent before the token in Authorization, such as "Bearer "
 	secrets   map[string]string  // by variable
 }
 
@@ -32,34 +33,56 @@ var upstreamName = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_-]{0,39}$`)
 
 // ParseUpstream reads NAME=URL, and the API's credentials from the environment. An empty preset is chosen by the host.
 func ParseUpstream(text, presetName string, getenv func(string) string) (*Upstream, error) {
-	up, err := parseUpstream(text, presetName, getenv)
-	if err == nil && up.preset == "aws" && (up.aws.Service == "" || up.aws.Region == "") {
+	up, err := parseUpstream(text, presetName)
+	if err != nil {
+		return nil, err
+	}
+	for _, variable := range up.variables() {
+		if value := strings.TrimSpace(getenv(variable)); value != "" {
+			if up.secrets[variable] = value; withScheme.MatchString(value) {
+				up.scheme = "" // the variable is sent as it is
+			}
+		}
+	}
+	if up.preset == "aws" && (up.aws.Service == "" || up.aws.Region == "") {
 		return nil, errors.New("the host does not say how to sign for this AWS service. Use countersign init, with --aws-service and --aws-region")
 	}
-	return up, err
+	return up, nil
 }
 
 // parseUpstream leaves out what the host does not say about an AWS service.
-func parseUpstream(text, presetName string, getenv func(string) string) (*Upstream, error) {
+func parseUpstream(text, presetName string) (*Upstream, error) {
 	if presetName != "" && !slices.Contains(preset.Names(), presetName) {
 		return nil, fmt.Errorf("there is no preset %q. Use one of %s", presetName, strings.Join(preset.Names(), ", "))
 	}
 	name, address, _ := strings.Cut(cmp.Or(text, presetName+"="+presetURLs[presetName]), "=")
+	name, address = strings.TrimSpace(name), strings.TrimSpace(address)
+	if upstreamName.MatchString(name) && address != "" && !strings.Contains(address, "://") {
+		return nil, errors.New("the upstream's URL must begin with https:// or http://, such as github=https://api.github.com")
+	}
 	u, err := url.Parse(strings.TrimRight(address, "/"))
 	if err != nil || !upstreamName.MatchString(name) || u.Host == "" || (u.Scheme != "https" && u.Scheme != "http") ||
 		u.User != nil || u.RawQuery != "" || u.Fragment != "" {
-		return nil, errors.New("write the upstream as NAME=URL without a password or query, such as --upstream github=https://api.github.com")
+		return nil, errors.New("write the upstream as NAME=URL without a password or query, such as github=https://api.github.com")
 	}
-	up := &Upstream{Name: name, URL: u.String(), preset: cmp.Or(presetName, presetFor(u)), base: u, secrets: map[string]string{}}
+	up := &Upstream{Name: name, URL: u.String(), preset: cmp.Or(presetName, presetFor(u)), base: u, scheme: "Bearer ", secrets: map[string]string{}}
 	if up.preset == "aws" {
 		up.aws, _ = preset.ParseAWSHost(u.Hostname())
 	}
-	for _, variable := range up.variables() {
-		if value := strings.TrimSpace(getenv(variable)); value != "" {
-			up.secrets[variable] = value
-		}
-	}
 	return up, nil
+}
+
+// withScheme matches a credential that begins with its scheme, such as "Bearer abc" or "Basic abc".
+var withScheme = regexp.MustCompile(`^([A-Za-z][A-Za-z-]{0,29}) +(\S.*)$`)
+
+// setSecret keeps a credential. If it was copied with its scheme, that becomes the prefix, so it is sent once.
+func (u *Upstream) setSecret(variable, value string) {
+	if m := withScheme.FindStringSubmatch(value); m != nil {
+		u.scheme, value = m[1]+" ", m[2]
+	}
+	if value != "" {
+		u.secrets[variable] = value
+	}
 }
 
 func presetFor(u *url.URL) string {
@@ -92,7 +115,10 @@ func (u *Upstream) variables() []string {
 
 // YAML returns the entry for the upstreams section. Without credentials, their line is a comment.
 func (u *Upstream) YAML() string {
-	header := cmp.Or(map[string]string{"gitlab": "Private-Token", "anthropic": "X-Api-Key"}[u.preset], `Authorization, prefix: "Bearer "`)
+	header := cmp.Or(map[string]string{"gitlab": "Private-Token", "anthropic": "X-Api-Key"}[u.preset], "Authorization")
+	if header == "Authorization" && u.scheme != "" {
+		header += fmt.Sprintf(", prefix: %q", u.scheme)
+	}
 	signIn := fmt.Sprintf("credentials: {header: %s, value: env:%s}", header, u.variables()[0])
 	if u.preset == "aws" {
 		signIn = fmt.Sprintf("auth: {aws: {service: %s, region: %s, access_key_id: env:AWS_ACCESS_KEY_ID, secret_access_key: env:AWS_SECRET_ACCESS_KEY}}", u.aws.Service, u.aws.Region)

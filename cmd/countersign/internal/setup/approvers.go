@@ -1,0 +1,157 @@
+package setup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"countersign/slack"
+)
+
+// member is an approver. Name is the name in the configuration and in the audit log.
+type member struct{ Name, ID, fullName string }
+
+const (
+	// maxUserPages bounds the search for a name to 10,000 users. Slack allows 20 such pages a minute.
+	maxUserPages = 20
+	// maxSuggestions bounds the groups or people that a message lists.
+	maxSuggestions = 20
+)
+
+var (
+	memberID   = regexp.MustCompile(`^[UW][A-Z0-9]{2,}$`)
+	notInNames = regexp.MustCompile(`[^a-z0-9._-]+`)
+)
+
+// findApprovers resolves a user group, or else a list of people.
+func (w *workspace) findApprovers(ctx context.Context, text string) error {
+	w.GroupID, w.Members = "", nil
+	wanted := splitPeople(text)
+	if len(wanted) == 0 {
+		return errors.New("name a user group or people, such as --approvers security")
+	}
+	var groups []string
+	if len(wanted) == 1 && !isAccount(wanted[0]) {
+		all, _ := w.client.UserGroups(ctx) // a free plan has none
+		for _, g := range slices.DeleteFunc(all, func(g slack.GroupFacts) bool { return g.Disabled }) {
+			if g.ID == wanted[0] || strings.EqualFold(g.Handle, wanted[0]) || strings.EqualFold(g.Name, wanted[0]) {
+				w.GroupID = g.ID
+				return nil
+			}
+			groups = append(groups, fmt.Sprintf("%q", g.Handle))
+		}
+	}
+	var members []member
+	var everyone []slack.UserFacts
+	for _, name := range wanted {
+		u, err := w.findUser(ctx, name, &everyone)
+		if err != nil && len(groups) > 0 {
+			return fmt.Errorf("%w. The user groups are %s", err, suggestions(groups))
+		} else if err != nil {
+			return err
+		}
+		if !slices.ContainsFunc(members, func(m member) bool { return m.ID == u.ID }) {
+			members = append(members, member{Name: personName(u, members), ID: u.ID, fullName: u.Name})
+		}
+	}
+	w.Members = members
+	return nil
+}
+
+// isAccount reports whether text is a member ID or an e-mail address.
+func isAccount(text string) bool { return memberID.MatchString(text) || strings.Index(text, "@") > 0 }
+
+// splitPeople splits a list at commas and semicolons, and at spaces unless they are within a name.
+func splitPeople(text string) (out []string) {
+	for item := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ',' || r == ';' }) {
+		words := strings.Fields(item)
+		if slices.ContainsFunc(words, func(w string) bool { return !isAccount(w) && w[0] != '@' }) {
+			words = []string{strings.Join(words, " ")}
+		}
+		for _, word := range words {
+			out = append(out, strings.TrimPrefix(word, "@"))
+		}
+	}
+	return out
+}
+
+// findUser returns a user who can approve. everyone keeps the workspace's users between calls.
+func (w *workspace) findUser(ctx context.Context, name string, everyone *[]slack.UserFacts) (u slack.UserFacts, err error) {
+	switch {
+	case memberID.MatchString(name):
+		u, err = w.client.UserInfo(ctx, name)
+	case isAccount(name):
+		u, err = w.client.UserByEmail(ctx, name)
+	default:
+		if *everyone == nil {
+			*everyone, err = w.listUsers(ctx)
+		}
+		if err == nil {
+			u, err = userNamed(*everyone, name)
+		}
+	}
+	if err != nil {
+		return u, fmt.Errorf("look up %q in Slack: %w", name, err)
+	}
+	if !canApprove(u) {
+		return u, fmt.Errorf("%q is a guest, a bot, deactivated or from another workspace, and cannot approve", name)
+	}
+	return u, nil
+}
+
+func canApprove(u slack.UserFacts) bool { return !u.Deleted && !u.Bot && !u.Guest && !u.Stranger }
+
+func (w *workspace) listUsers(ctx context.Context) (all []slack.UserFacts, err error) {
+	cursor := ""
+	for range maxUserPages {
+		var page []slack.UserFacts
+		if page, cursor, err = w.client.Users(ctx, "", cursor); err != nil {
+			return nil, err
+		}
+		if all = append(all, page...); cursor == "" {
+			return all, nil
+		}
+	}
+	return nil, errors.New("the workspace is too large to search by name. Give an e-mail address")
+}
+
+// userNamed returns the one user with this full name, or with an address that begins with it. It only suggests
+// partial matches, because a wrong guess would let the wrong person approve.
+func userNamed(everyone []slack.UserFacts, name string) (slack.UserFacts, error) {
+	var found []slack.UserFacts
+	var similar []string
+	for _, u := range everyone {
+		mailbox, _, _ := strings.Cut(u.Email, "@")
+		exact := strings.EqualFold(u.Name, name) || strings.EqualFold(mailbox, name)
+		if !canApprove(u) || !exact && !strings.Contains(strings.ToLower(u.Name), strings.ToLower(name)) {
+			continue
+		}
+		if similar = append(similar, fmt.Sprintf("%q (%s)", u.Name, cmp.Or(u.Email, u.ID))); exact {
+			found = append(found, u)
+		}
+	}
+	switch {
+	case len(found) == 1:
+		return found[0], nil
+	case len(similar) > 0:
+		return slack.UserFacts{}, fmt.Errorf("give the address of the person you mean: %s", suggestions(similar))
+	}
+	return slack.UserFacts{}, errors.New("no member who can approve has this name")
+}
+
+func suggestions(all []string) string { return strings.Join(all[:min(len(all), maxSuggestions)], ", ") }
+
+// personName derives a readable name that neither the template nor an earlier member uses.
+func personName(u slack.UserFacts, earlier []member) string {
+	mailbox, _, _ := strings.Cut(u.Email, "@")
+	name := notInNames.ReplaceAllString(strings.ToLower(cmp.Or(mailbox, u.Name)), ".")
+	name = strings.Trim(name[:min(len(name), 40)], "._-")
+	if name == "" || name == "operator" || name == "approvers" || slices.ContainsFunc(earlier, func(m member) bool { return m.Name == name }) {
+		return strings.TrimPrefix(name+"."+u.ID, ".")
+	}
+	return name
+}

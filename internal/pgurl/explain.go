@@ -1,0 +1,22 @@
+package pgurl
+
+import (
+	"errors"
+	"strings"
+
+	"github.com/jackc/pgx/v5/pgconn"
+)
+
+// Explain returns an error's text, with a failed connection on one line. The driver lists every attempt, with and
+// without TLS and for each address. If a server refused one of them, only that refusal is kept.
+func Explain(err error) string {
+	connect, ok := errors.AsType[*pgconn.ConnectError](err)
+	if !ok {
+		return err.Error()
+	}
+	text := err.Error()
+	if refusal, ok := errors.AsType[*pgconn.PgError](connect); ok {
+		text = strings.Replace(text, connect.Error(), "the server at "+connect.Config.Host+" refused: "+refusal.Error(), 1)
+	}
+	return strings.Join(strings.Fields(text), " ")
+}
