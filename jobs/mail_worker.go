@@ -2,16 +2,17 @@ package jobs
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
+	"time"
 
 	"github.com/riverqueue/river"
 
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/mailer"
+	"countersign/policy"
 )
 
 const (
@@ -22,6 +23,10 @@ const (
 	maxMailRecipients = 500
 	// maxLaterEvents bounds the search for an event that makes a notice obsolete.
 	maxLaterEvents = 200
+	// maxMailedBatch bounds the tickets that are read for the notice of a batch.
+	maxMailedBatch = 1000
+	// slowRetryAfter is the age from which a failing notice is retried every slowRetryWait, without using up attempts.
+	slowRetryAfter, slowRetryWait = 6 * time.Hour, 30 * time.Minute
 )
 
 // mailArgs is the job that mails an event to a person. Without a person, it inserts one such job for each approver, so
@@ -30,7 +35,33 @@ type mailArgs struct {
 	TicketID string `json:"ticket_id"`
 	Seq      int64  `json:"seq"`
 	Person   string `json:"person,omitempty"`
+	// Batch is set if the mail is about every ticket of a batch that waits for the person.
+	Batch *mailedBatch `json:"batch,omitempty"`
 }
+
+// mailedBatch identifies one notice of a batch.
+type mailedBatch struct {
+	Caller   string              `json:"caller"`
+	Rule     string              `json:"rule"`
+	Stage    int                 `json:"stage"`
+	Event    approvals.EventType `json:"event"`
+	Fallback bool                `json:"fallback"`
+	Due      time.Time           `json:"due"`
+}
+
+// batchMailArgs inserts mailArgs that are unique by person and batch, whichever of the batch's tickets inserts them.
+type batchMailArgs struct {
+	TicketID string       `json:"ticket_id"`
+	Seq      int64        `json:"seq"`
+	Person   string       `json:"person" river:"unique"`
+	Batch    *mailedBatch `json:"batch" river:"unique"`
+}
+
+// Kind implements river.JobArgs.
+func (batchMailArgs) Kind() string { return kindMail }
+
+// InsertOpts implements river.JobArgsWithInsertOpts.
+func (batchMailArgs) InsertOpts() river.InsertOpts { return mailArgs{}.InsertOpts() }
 
 // Kind implements river.JobArgs.
 func (mailArgs) Kind() string { return kindMail }
@@ -87,6 +118,9 @@ func (r *Runner) mail(ctx context.Context, args mailArgs) error {
 	if err != nil || len(events) == 0 {
 		return err
 	}
+	if args.Batch != nil {
+		return r.mailBatch(ctx, args, events[0])
+	}
 	t, err := r.cfg.Store.Ticket(ctx, ref)
 	if err != nil {
 		return err
@@ -98,34 +132,65 @@ func (r *Runner) mail(ctx context.Context, args mailArgs) error {
 	case !wanted:
 		return nil
 	case args.Person == "":
-		return r.planMail(ctx, t, args.Seq, route, dir)
+		return r.planMail(ctx, t, events[0], route, dir)
 	case !slices.Contains(t.WaitingFor(dir), args.Person):
 		return nil
 	}
-	err = mailer.Send(ctx, config.SMTP, mailer.Render(config, t, events[0], dir.People[args.Person], route))
-	if errors.Is(err, mailer.ErrRejected) {
-		r.log.ErrorContext(ctx, "a mail was rejected and is not retried; check the person's address and the mail server",
-			slog.String("ticket_id", t.ID), slog.String("person", args.Person), slog.Any("error", err))
-		return nil
+	return r.sendMail(ctx, config, events[0], mailer.Render(config, t, events[0], dir.People[args.Person], route))
+}
+
+// mailBatch mails the tickets of a batch that wait for the person now. The job's own ticket need not be among them.
+func (r *Runner) mailBatch(ctx context.Context, args mailArgs, e approvals.Event) error {
+	config, now, b := r.cfg.Policy(), r.cfg.Store.Now(), args.Batch
+	if wait := b.Due.Sub(now); wait > 0 {
+		return river.JobSnooze(max(wait, minSnooze))
+	}
+	dir := config.Directory().At(now)
+	tickets, err := r.cfg.Store.OpenAtStage(ctx, b.Caller, b.Rule, b.Stage, maxMailedBatch)
+	tickets = slices.DeleteFunc(tickets, func(t approvals.Ticket) bool { return !slices.Contains(t.WaitingFor(dir), args.Person) })
+	if err != nil || len(tickets) == 0 || !config.SMTP.Configured() {
+		return err
+	}
+	return r.sendMail(ctx, config, e, mailer.RenderBatch(config, tickets, args.TicketID, e, dir.People[args.Person], mailer.Route{Fallback: b.Fallback}))
+}
+
+// sendMail sends the notice of event e. It never gives up: the job ends when its ticket no longer waits.
+func (r *Runner) sendMail(ctx context.Context, config *policy.Config, e approvals.Event, n mailer.Notice) error {
+	if n.To == "" {
+		return nil // the address was removed from the configuration
+	}
+	err := r.mailSender.Send(ctx, config, n)
+	if err != nil && r.cfg.Store.Now().Sub(e.At) > slowRetryAfter {
+		r.log.ErrorContext(ctx, "a mail has failed for hours; run countersign doctor --only smtp", slog.Any("error", err))
+		return river.JobSnooze(slowRetryWait)
 	}
 	return err
 }
 
 // planMail inserts a job for each approver who has an address. A fallback first waits for Slack.
-func (r *Runner) planMail(ctx context.Context, t approvals.Ticket, seq int64, route mailer.Route, dir approvals.Directory) error {
+func (r *Runner) planMail(ctx context.Context, t approvals.Ticket, e approvals.Event, route mailer.Route, dir approvals.Directory) error {
 	if route.Fallback {
 		if wait := route.Due.Sub(r.cfg.Store.Now()); wait > 0 {
 			return river.JobSnooze(max(wait, minSnooze))
 		}
-		if delivered, err := r.deliveredInSlack(ctx, t, seq); err != nil || delivered {
+		if delivered, err := r.deliveredInSlack(ctx, t, e.Seq); err != nil || delivered {
 			return err
 		}
+	}
+	batch, err := r.mailedBatchOf(ctx, t, e, route)
+	if err != nil {
+		return err
 	}
 	var jobs []river.InsertManyParams
 	approvers := t.WaitingFor(dir)
 	for _, name := range approvers {
-		if dir.People[name].Email != "" && len(jobs) < maxMailRecipients {
-			jobs = append(jobs, river.InsertManyParams{Args: mailArgs{TicketID: t.ID, Seq: seq, Person: name}})
+		args := mailArgs{TicketID: t.ID, Seq: e.Seq, Person: name, Batch: batch}
+		switch {
+		case dir.People[name].Email == "" || len(jobs) == maxMailRecipients:
+		case batch != nil:
+			jobs = append(jobs, river.InsertManyParams{Args: batchMailArgs(args)})
+		default:
+			jobs = append(jobs, river.InsertManyParams{Args: args})
 		}
 	}
 	if len(jobs) < len(approvers) {
@@ -133,6 +198,19 @@ func (r *Runner) planMail(ctx context.Context, t approvals.Ticket, seq int64, ro
 			slog.String("ticket_id", t.ID), slog.Int("written_to", len(jobs)), slog.Int("left_out", len(approvers)-len(jobs)))
 	}
 	return r.insertMail(ctx, jobs)
+}
+
+// mailedBatchOf returns the notice that an event shares with other tickets, or nil if its ticket is not batched.
+func (r *Runner) mailedBatchOf(ctx context.Context, t approvals.Ticket, e approvals.Event, route mailer.Route) (*mailedBatch, error) {
+	if !r.cfg.Policy().Batches(t) {
+		return nil, nil
+	}
+	oldest, err := r.cfg.Store.OpenAtStage(ctx, t.Caller, t.Plan.Rule, t.Stage, 1)
+	if err != nil {
+		return nil, err
+	}
+	due := mailer.BatchDue(t, e, route, append(oldest, t)[0].CreatedAt)
+	return &mailedBatch{Caller: t.Caller, Rule: t.Plan.Rule, Stage: t.Stage, Event: e.Type, Fallback: route.Fallback, Due: due.UTC()}, nil
 }
 
 // deliveredInSlack reports whether the current stage has a card in Slack, and one of the event's thread notes, if it

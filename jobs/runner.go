@@ -16,6 +16,7 @@ import (
 
 	"countersign/credential"
 	"countersign/db"
+	"countersign/internal/mailer"
 	"countersign/internal/ratelimit"
 	"countersign/internal/upstream"
 )
@@ -42,6 +43,9 @@ type Runner struct {
 	// Callbacks.
 	failureSlots semaphore
 	unreachable  unreachableEndpoints
+
+	// E-mail notices.
+	mailSender *mailer.Sender
 
 	// Background loops.
 	runningJobs   runningJobs
@@ -79,6 +83,7 @@ func New(c Config) (*Runner, error) {
 	}
 	c.Outbox.notifies.Store(new(r.notifies))
 	r.sender = upstream.New(upstream.Config{Executor: c.Executor, Credentials: c.Credentials, Store: c.Store, Worker: r.id, Now: c.Now, Logger: c.Logger})
+	r.mailSender = mailer.NewSender(c.Executor, c.Now)
 	r.river, err = river.NewClient(r.riverDriver(), r.riverConfig())
 	if err != nil {
 		return nil, fmt.Errorf("create River client: %w", err)

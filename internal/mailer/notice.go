@@ -3,10 +3,13 @@ package mailer
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"countersign/approvals"
+	"countersign/internal/amounts"
 	"countersign/internal/display"
+	"countersign/internal/plural"
 	"countersign/internal/termtext"
 	"countersign/policy"
 )
@@ -17,6 +20,13 @@ const (
 	maxValue   = 1000
 )
 
+const (
+	// maxListed bounds the calls that a batch's notice names.
+	maxListed  = 50
+	timeFormat = "2006-01-02 15:04 UTC"
+	footer     = "\nYou cannot approve or deny by replying to this mail.\n"
+)
+
 // Notice is a plain-text mail to one approver.
 type Notice struct {
 	// ID is the same in every attempt, so that mail servers can drop a duplicate.
@@ -25,47 +35,93 @@ type Notice struct {
 }
 
 // Render returns the notice of an event for a person. It has no body, query or header of the call, and nothing that
-// grants access.
+// grants access. The summary comes first, because a list of mails shows only their beginning.
 func Render(c *policy.Config, t approvals.Ticket, e approvals.Event, to approvals.Person, route Route) Notice {
 	if !c.Requester(to.Name, t) {
 		t = t.ForApprovers()
 	}
-	summary := t.ShownSummary()
-	call := t.Call.Method + " " + t.Call.Upstream + " " + display.URL(t.Call.Path)
-	prefix, opening := "Approval needed", "A request needs your decision."
-	if e.Type == approvals.EventReminded {
-		prefix, opening = "Reminder", "A request is still waiting for your decision."
-	}
-	if e.Type == approvals.EventEscalated {
-		prefix, opening = "Escalated", "A request was not decided in time and has been escalated. It needs your decision."
-	}
-	if route.Fallback {
-		opening += " This notice could not be delivered in Slack."
-	}
-	var b strings.Builder
-	b.WriteString(opening + "\n\n")
-	if base := c.Server.PublicURL; base != "" {
-		b.WriteString("Read it in full and decide in the console:\n" + base + "/console/t/" + t.ID + "\n\n")
-	}
-	what := field("Ticket", t.ID) + field("Call", call)
+	prefix, request := wording(e, route, "This request")
+	details, call := summaryFields(t.ShownSummary()), field("Call", callOf(t))
 	if run := t.Plan.Run; run != nil {
-		what, call, summary = runText(*run)+field("Ticket", t.ID), "Run "+run.Name, approvals.Summary{}
+		details, call = runText(*run), ""
 	}
-	b.WriteString(what + field("Caller", t.Caller) + field("On behalf of", t.OnBehalfOf) +
-		field("Rule", t.Plan.Rule) + field("Stage", t.Plan.Stages[t.Stage].Name) + field("Expires", t.ExpiresAt.UTC().Format("2006-01-02 15:04 UTC")) +
-		field("Caller's reason", t.Justification) + summaryText(summary))
-	b.WriteString("\nYou cannot approve or deny by replying to this mail.\n")
-	return Notice{
-		ID: fmt.Sprintf("%s.%d.%x", t.ID, e.Seq, to.Name), To: to.Email, Body: b.String(),
-		// A mail program would decode "=?" as the start of an encoded word.
-		Subject: prefix + ": " + strings.ReplaceAll(oneLine(cmp.Or(summary.Title, call), maxSubject), "=?", "= ?"),
-	}
+	body := oneLine(title(t), maxValue) + "\n" + details + "\n" + request + link(c, "t/"+t.ID) +
+		field("Ticket", t.ID) + call + field("Caller", t.Caller) + field("On behalf of", t.OnBehalfOf) +
+		field("Rule", t.Plan.Rule) + field("Stage", t.Plan.Stages[t.Stage].Name) + field("Expires", t.ExpiresAt.UTC().Format(timeFormat)) +
+		field("Caller's reason", t.Justification) + footer
+	return Notice{ID: fmt.Sprintf("%s.%d.%x", t.ID, e.Seq, to.Name), To: to.Email, Subject: subject(prefix, title(t)), Body: body}
 }
 
-func summaryText(s approvals.Summary) string {
-	text := field("Summary", s.Title)
+// RenderBatch returns one notice for all tickets of a batch that wait for a person. e is the event that caused it, on
+// the ticket with the ID ticketID.
+func RenderBatch(c *policy.Config, tickets []approvals.Ticket, ticketID string, e approvals.Event, to approvals.Person, route Route) Notice {
+	id := fmt.Sprintf("%s.%d.%x", ticketID, e.Seq, to.Name)
+	first := slices.MinFunc(tickets, func(a, b approvals.Ticket) int { return a.ExpiresAt.Compare(b.ExpiresAt) })
+	if len(tickets) == 1 {
+		single := Render(c, first, e, to, route)
+		single.ID = id
+		return single
+	}
+	heading := plural.Count(len(tickets), "call", "calls") + " from " + first.Caller
+	totals, without := amounts.Totals(tickets)
+	if len(totals) > 0 && without > 0 {
+		totals = append(totals, plural.Count(without, "call", "calls")+" without a number")
+	}
+	body := heading + "\n" + field("Total", strings.Join(totals, "; "))
+	amounts.Sort(tickets)
+	for _, t := range tickets[:min(len(tickets), maxListed)] {
+		body += "- " + oneLine(title(t), maxSubject) + " (" + t.ID + ")\n"
+	}
+	if rest := len(tickets) - maxListed; rest > 0 {
+		body += "and " + plural.Number(rest) + " more\n"
+	}
+	prefix, request := wording(e, route, "This batch")
+	body += "\n" + request + link(c, "") + field("Rule", first.Plan.Rule) + field("Stage", first.Plan.Stages[first.Stage].Name) +
+		field("The first expires", first.ExpiresAt.UTC().Format(timeFormat)) + footer
+	return Notice{ID: id, To: to.Email, Subject: subject(prefix, heading), Body: body}
+}
+
+// wording returns the subject's prefix, and the paragraph that asks for a decision on what.
+func wording(e approvals.Event, route Route, what string) (prefix, request string) {
+	prefix, request = "Approval needed", what+" needs your decision."
+	if e.Type == approvals.EventReminded {
+		prefix, request = "Reminder", what+" is still waiting for your decision."
+	}
+	if e.Type == approvals.EventEscalated {
+		prefix, request = "Escalated", what+" was not decided in time and has been escalated. It needs your decision."
+	}
+	if route.Fallback {
+		request += " This notice could not be delivered in Slack."
+	}
+	return prefix, request + "\n\n"
+}
+
+// subject breaks up "=?", which a mail program would decode as the start of an encoded word.
+func subject(prefix, text string) string {
+	return prefix + ": " + strings.ReplaceAll(oneLine(text, maxSubject), "=?", "= ?")
+}
+
+func link(c *policy.Config, page string) string {
+	if c.Server.PublicURL == "" {
+		return ""
+	}
+	return "Read it in full and decide in the console:\n" + c.Server.PublicURL + "/console/" + page + "\n\n"
+}
+
+func title(t approvals.Ticket) string {
+	if run := t.Plan.Run; run != nil {
+		return "Run " + run.Name
+	}
+	return cmp.Or(t.ShownSummary().Title, callOf(t))
+}
+
+func callOf(t approvals.Ticket) string {
+	return t.Call.Method + " " + t.Call.Upstream + " " + display.URL(t.Call.Path)
+}
+
+func summaryFields(s approvals.Summary) (text string) {
 	if s.Error != "" {
-		text += "The summary could not be computed. Read the call in the console.\n"
+		text = "The summary could not be computed. Read the call in the console.\n"
 	}
 	for _, f := range s.Fields {
 		text += "  " + field(oneLine(f.Label, maxSubject), cmp.Or(f.Value, "(empty)"))

@@ -45,3 +45,26 @@ func Plan(c *policy.Config, t approvals.Ticket, e approvals.Event, later []appro
 	})
 	return Route{Fallback: delay > 0, Due: e.At.Add(delay)}, !replaced
 }
+
+const (
+	// batchDelay is how long the first notice of a batch waits for further calls.
+	batchDelay = 15 * time.Second
+	// joinPeriod is the time between the notices of calls that join a batch later.
+	joinPeriod = 5 * time.Minute
+	// commitMargin lets the transactions of a period commit before its notice is rendered.
+	commitMargin = 2 * time.Second
+)
+
+// BatchDue returns when event e of a batched ticket is mailed. Events with the same result share a notice. The periods
+// count from oldest, when the batch's oldest waiting ticket was created, so that no boundary splits a burst of calls.
+func BatchDue(t approvals.Ticket, e approvals.Event, route Route, oldest time.Time) time.Time {
+	period := batchDelay
+	if e.Type == approvals.EventCreated {
+		period = joinPeriod
+	} else if e.Type == approvals.EventReminded {
+		period = max(period, t.Plan.Stages[t.Stage].RemindEvery)
+	}
+	first := oldest.Add(batchDelay)
+	periods := (max(e.At.Sub(first), 0) + period - 1) / period
+	return first.Add(periods*period + route.Due.Sub(e.At) + commitMargin)
+}

@@ -34,3 +34,27 @@ func TestPlan(t *testing.T) {
 	ticket.State = approvals.Approved
 	require.False(t, mailed(ticket, approvals.EventPreviewed))
 }
+
+func TestBatchDue(t *testing.T) {
+	t.Parallel()
+	oldest := time.Date(2026, 11, 23, 11, 59, 55, 0, time.UTC)
+	ticket := approvals.Ticket{Plan: approvals.Plan{Stages: []approvals.Stage{{RemindEvery: time.Hour}}}}
+	for _, c := range []struct {
+		typ                approvals.EventType
+		at, fallback, want string
+	}{
+		{approvals.EventCreated, "0s", "0s", "17s"},
+		{approvals.EventCreated, "15s", "0s", "17s"},
+		{approvals.EventCreated, "16s", "0s", "5m17s"},
+		{approvals.EventCreated, "5m", "0s", "5m17s"},
+		{approvals.EventCreated, "3s", "10m", "10m17s"},
+		{approvals.EventReminded, "1h1s", "0s", "1h0m17s"},
+		{approvals.EventReminded, "1h20m", "0s", "2h0m17s"},
+		{approvals.EventStageCompleted, "40m1s", "0s", "40m17s"},
+	} {
+		at, _ := time.ParseDuration(c.at)
+		fallback, _ := time.ParseDuration(c.fallback)
+		e := approvals.Event{Type: c.typ, At: oldest.Add(at)}
+		require.Equal(t, c.want, mailer.BatchDue(ticket, e, mailer.Route{Due: e.At.Add(fallback)}, oldest).Sub(oldest).String(), c)
+	}
+}

@@ -40,6 +40,7 @@ smtp:
   address: smtp.example.com:587
   from: "Countersign <countersign@example.com>"
   tls: starttls
+  helo: countersign.example.com
   ca: env:PRIVATE_CA
   username: countersign
   password: env:HOOKS_TOKEN

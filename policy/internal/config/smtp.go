@@ -3,6 +3,7 @@ package config
 import (
 	"net"
 	"net/mail"
+	"regexp"
 	"strconv"
 	"time"
 
@@ -21,9 +22,12 @@ type SMTP struct {
 	// TLS is "starttls", "implicit" or "none". CA holds further certificate authorities to trust, as PEM.
 	TLS string
 	CA  Secret
-	// Username and Password are both set or both zero.
+	// Helo is the name in the greeting, or "" for the default.
+	Helo string `json:",omitempty"`
+	// Username logs in with either Password or Auth, which gets a token for XOAUTH2. It is "" without a login.
 	Username string
 	Password Secret
+	Auth     *Auth `json:",omitempty"`
 	// FallbackAfter is how long Slack may fail to deliver a notice before it is mailed. Zero: never.
 	FallbackAfter time.Duration
 }
@@ -41,6 +45,9 @@ const (
 // smtpsPort is the port for implicit TLS (RFC 8314).
 const smtpsPort = 465
 
+// heloName matches a host name or an address literal (RFC 5321, section 4.1.3).
+var heloName = regexp.MustCompile(`^([A-Za-z0-9][A-Za-z0-9.-]{0,252}|\[[A-Za-z0-9.:]{1,50}\])$`)
+
 // SMTP decodes the smtp section.
 func (d *Decoder) SMTP(n ast.Node) {
 	s := &d.Service.SMTP
@@ -51,6 +58,8 @@ func (d *Decoder) SMTP(n ast.Node) {
 		"from":           d.Word(&from),
 		"tls":            d.Choice(&mode, smtpStartTLS, smtpImplicit, smtpNoTLS),
 		"ca":             d.Secret(&s.CA, Authorities),
+		"helo":           d.textMatching(&s.Helo, heloName, "helo is a host name, such as countersign.example.com"),
+		"auth":           d.Auth(&s.Auth),
 		"username":       d.Word(&user),
 		"password":       d.WithPos(&passwordAt, d.Secret(&s.Password, nil)),
 		"fallback_after": d.Duration(&s.FallbackAfter, time.Second, 30*day),
@@ -68,7 +77,11 @@ func (d *Decoder) SMTP(n ast.Node) {
 		s.TLS = s.defaultTLS()
 	}
 	switch {
-	case (user.Text != "") != (passwordAt.Src != nil):
+	case s.Auth != nil && (passwordAt.Src != nil || user.Text == ""):
+		d.Problem(d.At(n), "set username to the mailbox, and remove password", "smtp.auth needs a username and no password")
+	case s.Auth != nil && s.Auth.OAuth2 == nil && s.Auth.GCP == nil:
+		d.Problem(d.At(n), "", "smtp.auth takes oauth2 or gcp")
+	case s.Auth == nil && (user.Text != "") != (passwordAt.Src != nil):
 		d.Problem(d.At(n), "set both, or neither", "smtp has only one of username and password")
 	case user.Text != "" && s.TLS == smtpNoTLS && !IsLoopback(host):
 		d.Problem(mode.At, "use TLS, or remove username and password", "with tls: none, the password would be sent unencrypted")

@@ -196,6 +196,7 @@ func TestE2EMailWithoutSlack(t *testing.T) {
 	got := server.await(t, id, "bo@", "Approval needed")
 	require.Equal(t, `Approval needed: Refund ü\r\nBcc: x@example.com\r\n.\r\n= ?utf-8?q?x?= \u202e https[:]//x`, got.subject)
 	require.Empty(t, got.header.Get("Bcc"))
+	require.Regexp(t, "^Refund ü", got.body, "the summary comes first")
 	require.Contains(t, got.body, publicURL+"/console/t/"+id+"\r\n")
 	require.Equal(t, 1, strings.Count(got.body, "://"), "the console is the only link")
 	require.NotContains(t, got.body, "\nBcc")
@@ -221,11 +222,39 @@ func TestE2EMailIsRetriedUntilTheTicketCloses(t *testing.T) {
 	require.Eventually(t, func() bool { return server.tried("bo@example.com") > 0 && server.tried("chen@example.com") > 0 }, startLimit, 20*time.Millisecond)
 	server.refuse("bo@example.com", 0)
 	server.await(t, id, "bo@", "Approval needed: POST billing /refunds")
+	server.refuse("chen@example.com", 0) // the operator has fixed the cause of the permanent rejection
+	server.await(t, id, "chen@", "Approval needed")
 
 	require.Equal(t, http.StatusOK, h.do(t, http.MethodPost, "/v1/tickets/"+id+"/cancel", []byte(`{"reason":"a mistake"}`)).status)
 	h.awaitMailJobs(t, id) // dev is still refused, so that job can only end because the ticket has closed
-	require.Len(t, server.about(id, "", ""), 1)
-	require.Equal(t, 1, server.tried("chen@example.com"), "a permanent rejection is not retried")
+	require.Len(t, server.about(id, "", ""), 2)
+}
+
+func TestE2EABatchIsOneMail(t *testing.T) {
+	t.Parallel()
+	server := newMailServer(t, "none")
+	h := &hot{policy: written{members: "ana, bo", rule: "    batch: true\n    summary: {title: 'Refund {{ money(body.amount, \"EUR\") }}'}\n"}}
+	serveWithMail(t, h, server.section(t, ""))
+	server.refuse("bo@example.com", 451) // until every call is submitted, however slow this machine is
+	var ids []string
+	for n := range 12 {
+		ids = append(ids, h.refund(t, map[string]any{"body": map[string]any{"amount": 100 * (n + 1)}}))
+	}
+	pool := dbtest.PoolOf(t, h.database)
+	dbtest.Eventually(t, "every call has joined the notice", func() (done bool) {
+		err := pool.QueryRow(t.Context(), `SELECT count(DISTINCT args->>'ticket_id') = 12 FROM river_job
+			WHERE kind = 'mail' AND args->>'seq' = '1' AND NOT args ? 'person' AND state = 'completed'`).Scan(&done)
+		return err == nil && done
+	})
+	require.Equal(t, http.StatusOK, h.do(t, http.MethodPost, "/v1/tickets/"+ids[0]+"/cancel", []byte(`{"reason":"a mistake"}`)).status)
+	server.refuse("bo@example.com", 0)
+
+	require.Eventually(t, func() bool { return len(server.about(ids[1], "bo@", "")) > 0 }, 2*startLimit, 50*time.Millisecond)
+	mails := server.about("", "", "")
+	require.Len(t, mails, 1)
+	require.Equal(t, "Approval needed: 11 calls from bot", mails[0].subject)
+	require.Regexp(t, `^11 calls from bot\r\nTotal: [\d,.]+ EUR\r\n- Refund .* \(`+ids[11], mails[0].body)
+	require.NotContains(t, mails[0].body, ids[0])
 }
 
 func TestE2EMailIsTheFallbackForSlack(t *testing.T) {
@@ -260,6 +289,6 @@ func TestMailRequiresTLS(t *testing.T) {
 	for mode, want := range map[string]string{"none": "does not support STARTTLS", "starttls": "certificate"} {
 		c, err := load(newMailServer(t, mode).section(t, "tls: starttls"))
 		require.NoError(t, err)
-		require.ErrorContains(t, mailer.Check(t.Context(), c.SMTP), want)
+		require.ErrorContains(t, mailer.NewSender(nil, time.Now).Check(t.Context(), c, ""), want)
 	}
 }

@@ -1,12 +1,14 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"strings"
 
 	"countersign/approvals"
+	"countersign/egress"
 	"countersign/internal/mailer"
 	"countersign/policy"
 )
@@ -18,16 +20,21 @@ func (d *doctor) checkSMTP(ctx context.Context) {
 		return
 	}
 	server := fmt.Sprintf("%s, port %d (tls: %s)", c.SMTP.Host, c.SMTP.Port, c.SMTP.TLS)
-	if err := mailer.Check(ctx, c.SMTP); err != nil {
-		d.fail(server+": "+err.Error(), "no mail can be sent; check smtp.address, tls, ca, username and password")
-	} else {
-		d.ok(server + " accepts the connection")
-	}
 	var missing []string
+	var recipient string
 	for _, p := range c.People {
-		if p.Email == "" {
+		if recipient = cmp.Or(recipient, p.Email); p.Email == "" {
 			missing = append(missing, p.Name)
 		}
+	}
+	executor, err := egress.NewExecutor(egress.ExecutorConfig{Now: d.opts.Now})
+	if err == nil {
+		err = mailer.NewSender(executor, d.opts.Now).Check(ctx, c, recipient)
+	}
+	if err != nil {
+		d.fail(server+": "+err.Error(), "no mail can be sent; check smtp.address, tls, ca, helo, from and the login")
+	} else {
+		d.ok(server + " accepts the connection")
 	}
 	if len(missing) > 0 {
 		d.warn("these people have no address and get no mail: "+strings.Join(missing, ", "), "set email under people")
