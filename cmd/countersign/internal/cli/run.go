@@ -14,11 +14,11 @@ import (
 	"time"
 
 	"github.com/alecthomas/kong"
-	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/lmittmann/tint"
 
 	"countersign/cmd/countersign/internal/service"
 	"countersign/cmd/countersign/internal/term"
+	"countersign/internal/pgurl"
 	"countersign/internal/termtext"
 	"countersign/policy"
 	"countersign/telemetry"
@@ -134,10 +134,9 @@ func exitCode(err error, stderr io.Writer) int {
 	if err == nil {
 		return 0
 	}
-	text := err.Error()
-	var connect *pgconn.ConnectError
-	if errors.As(err, &connect) {
-		text = strings.Join(strings.Fields(text), " ") // pgx prints one line per attempt; join them
+	text := pgurl.Explain(err)
+	if errors.Is(err, context.Canceled) {
+		text = strings.ReplaceAll(text, context.Canceled.Error(), "interrupted")
 	}
 	var reported reportedError
 	if !errors.As(err, &reported) {

@@ -20,6 +20,7 @@ import (
 	"countersign/db"
 	"countersign/envelope"
 	"countersign/internal/dbconns"
+	"countersign/internal/pgurl"
 	"countersign/migrations"
 	"countersign/policy"
 )
@@ -77,7 +78,7 @@ func (d *doctor) reportNoDatabase(err error) {
 }
 
 // oneLine joins the lines of an error. pgx prints one for each attempt to connect.
-func oneLine(err error) string { return strings.Join(strings.Fields(err.Error()), " ") }
+func oneLine(err error) string { return strings.Join(strings.Fields(pgurl.Explain(err)), " ") }
 
 // connectAdvice returns advice for a connection error, based on its SQLSTATE.
 func connectAdvice(err error) string {
