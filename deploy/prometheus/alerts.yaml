@@ -1,4 +1,4 @@
-# Each alert links to its section in docs/operations.md. Every replica reports the same value for
+# Each alert links to its section in the manual. Every replica reports the same value for
 # installation-wide metrics, so the rules use max.
 groups:
   - name: countersign
@@ -33,6 +33,11 @@ groups:
         for: 1m
         labels: {severity: page}
         annotations: {summary: "No worker is running. Approved calls are not sent.", runbook: "docs/operations.md#queues"}
+      - alert: CountersignNoSlackConnection
+        expr: max(countersign_slack_socket_connections) < 1
+        for: 2m
+        labels: {severity: page}
+        annotations: {summary: "No worker is connected to Slack. Clicks do not arrive.", runbook: "docs/troubleshooting.md#a-click-does-nothing"}
       - alert: CountersignNobodyLeads
         expr: max(countersign_river_led) < 1 and max(countersign_workers) > 0
         for: 5m

@@ -12,6 +12,7 @@ tests:
       - {series: 'countersign_database_up{instance="a"}', values: 1x120}
       - {series: 'countersign_database_up{instance="b"}', values: 0x120} # the other replica is connected
       - {series: 'countersign_workers{instance="a"}', values: 2x120}
+      - {series: 'countersign_slack_socket_connections{instance="a"}', values: 2x60 0 2x60} # it reconnects
       - {series: 'countersign_river_led{instance="a"}', values: 1x60 0x1 1x60} # another worker takes over
       - {series: 'countersign_configurations{instance="a"}', values: 1x60 2x5 1x60} # a rollout in progress
       - {series: 'countersign_calls_on_hold{reason="halted"}', values: 1x120} # an operator halted calls
@@ -46,6 +47,7 @@ tests:
       - {series: 'countersign_executions_stuck{instance="a"}', values: 1x90}
       - {series: 'countersign_approved_oldest_seconds{instance="a"}', values: 400x90}
       - {series: 'countersign_workers{instance="a"}', values: 1x90}
+      - {series: 'countersign_slack_socket_connections{instance="a"}', values: 0x90}
       - {series: 'countersign_river_led{instance="a"}', values: 0x90}
       - {series: 'countersign_configurations{instance="a"}', values: 2x90}
       - {series: 'countersign_calls_on_hold{reason="log_held"}', values: 1x90}
@@ -71,6 +73,7 @@ tests:
           - {labels: '{alertname="CountersignExecutionsStuck"}', value: 1}
           - {labels: '{alertname="CountersignJobsFailing"}', value: 1}
           - {labels: '{alertname="CountersignNoCalls"}', value: 1}
+          - {labels: '{alertname="CountersignNoSlackConnection"}', value: 1}
           - {labels: '{alertname="CountersignNobodyLeads"}', value: 1}
           - {labels: '{alertname="CountersignOutcomeUnknown"}', value: 1}
           - {labels: '{alertname="CountersignQueueOld"}', value: 1}

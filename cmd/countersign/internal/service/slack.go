@@ -107,6 +107,9 @@ func (c *slackApp) connect(s *Service) (err error) {
 		AppToken: slack.Secret(config.AppToken.Reveal()), APIURL: config.APIURL, HTTP: s.cfg.SlackHTTP, Dial: plain, DialTLS: secure,
 		Handle: c.envelope, Now: s.cfg.Now, Logger: s.cfg.Log,
 	})
+	if err == nil && s.cfg.Workers {
+		s.telemetry.WatchSlackSocket(c.socket.Open)
+	}
 	return err
 }
 
