@@ -19,16 +19,15 @@ archives:
   - formats: [tar.gz]
     format_overrides: [{goos: windows, formats: [zip]}]
     builds_info: {owner: root, group: root, mode: 0755, mtime: "{{ .CommitDate }}"}
-    files: # by name, because deploy/ may hold secrets from trying compose.yaml
+    files:
       - {src: LICENSE, info: &plain {owner: root, group: root, mode: 0644, mtime: "{{ .CommitDate }}"}}
       - {src: README.md, info: *plain}
       - {src: CHANGELOG.md, info: *plain}
       - {src: openapi.yaml, info: *plain}
       - {src: docs/*, info: *plain}
-      - {src: deploy/init.sql, info: *plain}
       - {src: deploy/grafana/countersign.json, info: *plain}
-      - {src: deploy/kubernetes/countersign.yaml, info: *plain}
-      - {src: deploy/kubernetes/migrate.yaml, info: *plain}
+      - {src: deploy/helm/countersign/*.yaml, info: *plain}
+      - {src: deploy/helm/countersign/templates/*, info: *plain}
       - {src: deploy/prometheus/alerts.yaml, info: *plain}
 nfpms:
   - formats: [deb]

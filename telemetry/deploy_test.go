@@ -32,6 +32,7 @@ func TestAlertsAndDashboardsUseExistingMetrics(t *testing.T) {
 		Queues: []db.QueueVitals{{Name: "execute"}}, Open: map[approvals.State]int64{approvals.Pending: 1}, Checkpoint: &age,
 	}})
 	tm.WatchCertificates(func() map[string]time.Time { return map[string]time.Time{"upstream billing": at} })
+	tm.WatchSlackSocket(func() int { return 2 })
 	tm.Request(t.Context(), "GET", "/readyz", 200, time.Millisecond, "")
 	require.NoError(t, tm.Job(t.Context(), "execute", "", 0, nil, func(context.Context) error { return nil }))
 	ticket := approvals.Ticket{CreatedAt: at, ExecutionStartedAt: at, FinishedAt: at, Plan: approvals.Plan{Stages: []approvals.Stage{{}}}}
@@ -81,72 +82,13 @@ func TestE2EAlertRulesFire(t *testing.T) {
 	require.NoError(t, err, "%s", out)
 }
 
-// TestSecretsOfADeploymentGoNowhereElse: what compose.yaml reads of yours lies within the repository and
-// the context of the image, and what is the owner's is not shown to the service.
-func TestSecretsOfADeploymentGoNowhereElse(t *testing.T) {
-	t.Parallel()
-	text, err := os.ReadFile("../deploy/compose.yaml")
-	require.NoError(t, err)
-	yours := regexp.MustCompile(`\./([a-z]+(?:\.env)?)[:/\s]`).FindAllStringSubmatch(string(text), -1)
-	require.NotEmpty(t, yours)
-	for _, ignore := range []string{"../.gitignore", "../.dockerignore"} {
-		ignored, err := os.ReadFile(ignore) //nolint:gosec // of this repository
-		require.NoError(t, err)
-		for _, m := range yours {
-			require.Contains(t, string(ignored), "deploy/"+m[1]+"\n", ignore)
-		}
-	}
-	service, _, _ := strings.Cut(string(text), "\nservices:")
-	require.NotContains(t, service, "./owner")
-	require.Contains(t, string(text), "./owner/migrate.env")
-}
-
-// TestDeploymentWaitsForDatabaseInitialisation: the image's server of the first minutes is on its socket alone.
-func TestDeploymentWaitsForDatabaseInitialisation(t *testing.T) {
-	t.Parallel()
-	text, err := os.ReadFile("../deploy/compose.yaml")
-	require.NoError(t, err)
-	require.Contains(t, string(text), "[CMD, pg_isready, -h, 127.0.0.1,")
-	require.Contains(t, string(text), "up --wait postgres\n")
-}
-
-// TestNonRootUserCanReadItsSecrets: those that Kubernetes mounts belong to root and to fsGroup.
-func TestNonRootUserCanReadItsSecrets(t *testing.T) {
-	t.Parallel()
-	text, err := os.ReadFile("../deploy/kubernetes/countersign.yaml")
-	require.NoError(t, err)
-	require.Contains(t, string(text), "defaultMode: 0440")
-	require.Regexp(t, `runAsUser: (\d+), runAsGroup: \d+, fsGroup: \d+`, string(text))
-}
-
-// TestANewServerGetsAllRoles: they are not in a backup, which cannot be restored without them.
-func TestANewServerGetsAllRoles(t *testing.T) {
-	t.Parallel()
-	roles, err := os.ReadFile("../deploy/init.sql")
-	require.NoError(t, err)
-	files, err := filepath.Glob("../migrations/*.up.sql")
-	require.NoError(t, err)
-	made := 0
-	for _, file := range files {
-		text, err := os.ReadFile(file) //nolint:gosec // of this repository
-		require.NoError(t, err)
-		for _, list := range regexp.MustCompile(`CREATE ROLE countersign_\w+|ARRAY\['countersign_[^]]+\] LOOP`).FindAllString(string(text), -1) {
-			for _, role := range named.FindAllString(list, -1) {
-				require.Contains(t, string(roles), "CREATE ROLE "+role+" NOLOGIN;", file)
-				made++
-			}
-		}
-	}
-	require.Positive(t, made)
-}
-
 // TestWhatIsDeployedCanBeRead: every file is of its kind, and every alarm leads to a section that
 // says what to do.
 func TestWhatIsDeployedCanBeRead(t *testing.T) {
 	t.Parallel()
 	files, err := filepath.Glob("../deploy/*/*.yaml")
 	require.NoError(t, err)
-	files = append(files, "../deploy/compose.yaml", "../.goreleaser.yaml")
+	files = append(files, "../.goreleaser.yaml")
 	for _, file := range files {
 		text, err := os.ReadFile(file) //nolint:gosec // of this repository
 		require.NoError(t, err)
@@ -155,18 +97,6 @@ func TestWhatIsDeployedCanBeRead(t *testing.T) {
 			require.NoError(t, yaml.Unmarshal([]byte(document), &out), file)
 		}
 	}
-	image, err := os.ReadFile("../deploy/Dockerfile")
-	require.NoError(t, err)
-	for _, m := range regexp.MustCompile(`(?m)^COPY ([^-].*) \S+$`).FindAllStringSubmatch(string(image), -1) {
-		for _, path := range strings.Fields(m[1]) {
-			_, err := os.Stat(filepath.Join("..", path)) //nolint:gosec // of this repository
-			require.NoError(t, err, "the image copies it")
-		}
-	}
-	module, err := os.ReadFile("../go.mod")
-	require.NoError(t, err)
-	required := regexp.MustCompile(`(?m)^go (\d+\.\d+)`).FindSubmatch(module)[1]
-	require.Contains(t, string(image), "FROM golang:"+string(required)+"-", "the image is built with the Go that go.mod wants")
 
 	dashboard, err := os.ReadFile("../deploy/grafana/countersign.json")
 	require.NoError(t, err)

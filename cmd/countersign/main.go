@@ -9,6 +9,7 @@ import (
 	"os/signal"
 	"runtime/debug"
 	"syscall"
+	_ "time/tzdata" // for systems without time zones, such as the image
 
 	"countersign/cmd/countersign/internal/cli"
 	"countersign/db/embedded"

@@ -1,0 +1,5 @@
+apiVersion: v2
+name: countersign
+description: Approval gate for privileged APIs, on your own Postgres
+version: 1.0.0
+kubeVersion: ">=1.30.0-0" # for the preStop sleep

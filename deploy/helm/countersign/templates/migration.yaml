@@ -1,0 +1,28 @@
+{{- if .Values.migration.enabled }}
+# If this job fails, Helm stops and the running pods stay as they are.
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ printf "%s-migrate" .Release.Name | quote }}
+  labels: {{- include "countersign.labels" . | nindent 4 }}
+  annotations:
+    helm.sh/hook: pre-install,pre-upgrade
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+spec:
+  backoffLimit: 0
+  template:
+    metadata:
+      labels: {{- include "countersign.labels" . | nindent 8 }}
+    spec:
+      {{- include "countersign.pod" . | nindent 6 }}
+      restartPolicy: Never
+      initContainers:
+        - name: check
+          args: [serve, --check, --config, /etc/countersign]
+          {{- include "countersign.container" . | nindent 10 }}
+      containers:
+        - name: migrate
+          args: [migrate, --config, /etc/countersign]
+          envFrom: [{secretRef: {name: {{ .Values.migration.secret | quote }}}}]
+          {{- include "countersign.container" . | nindent 10 }}
+{{- end }}
