@@ -27,7 +27,7 @@ type auditCmd struct {
 	Export      auditExportCmd      `cmd:"" help:"Export the log and its proofs as a bundle."`
 	Verify      auditVerifyCmd      `cmd:"" help:"Verify a bundle or a receipt offline."`
 	Sign        auditSignCmd        `cmd:"" help:"Sign checkpoints in a separate process."`
-	Continue    auditContinueCmd    `cmd:"" help:"Resume a log that contradicts its published checkpoints."`
+	Continue    auditContinueCmd    `cmd:"" help:"Resume the log and the calls after a restore."`
 	Acknowledge auditAcknowledgeCmd `cmd:"" help:"Resume a log that stopped at an event that is not genuine."`
 	Query       auditQueryCmd       `cmd:"" help:"Search audit events."`
 	Tail        auditTailCmd        `cmd:"" help:"Print audit events as they happen."`

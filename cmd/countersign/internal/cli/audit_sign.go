@@ -106,11 +106,11 @@ type auditContinueCmd struct {
 
 // Help is shown below the flags.
 func (auditContinueCmd) Help() string {
-	return `If the database is older than its published checkpoints, or contradicts them, signing stops and
-all calls are held. First find out what happened, and whether calls were sent that the database has
+	return `After countersign restore, or if the database contradicts its published checkpoints, signing and
+all calls stop. First find out what happened, and whether calls were sent that the database has
 lost. Then resume the log under a new name:
 
-  countersign audit continue --config countersign.yaml --reason "restored the backup of 03:00 after a disk failure"
+  countersign audit continue --reason "restored the backup of 03:00 after a disk failure"
 
 Auditors see the break, the last known checkpoint, who continued the log, and why.
 Calls that were approved before the log was held may have been sent without a record. They are not

@@ -26,7 +26,7 @@ command does it now and reports the progress. It is safe to interrupt and repeat
 
   countersign keys encryption --rotate keyset.json > next.json     adds a new primary key
   (replace keyset.json with next.json for every process, and send each a SIGHUP)
-  countersign keys reencrypt --config countersign.yaml --look`
+  countersign keys reencrypt --look`
 }
 
 // reencryptBatch is how many ticket keys one transaction re-encrypts.
