@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/riverqueue/river"
 
 	"countersign/approvals"
 	"countersign/db"
@@ -17,14 +18,20 @@ func (r *Runner) Halted(ctx context.Context) (bool, error) {
 	return found.Forbids() != nil, err
 }
 
-// Halt turns the kill switch on. No process starts an upstream call until [Runner.Resume], even if the queue is resumed
-// directly in the database. Calls in flight finish. Approved tickets wait until their execution deadline.
+// Halt turns the kill switch on. Once it has returned nil, no process starts an upstream call until [Runner.Resume], even
+// if the queue is resumed directly in the database. Calls in flight finish. Approved tickets wait until their execution
+// deadline.
 func (r *Runner) Halt(ctx context.Context, by approvals.Actor, why string) error {
-	// Halt and Resume avoid River's pool, because a crash may undo its commits.
-	if err := pgx.BeginFunc(ctx, r.cfg.Pool, func(tx pgx.Tx) error { return r.river.QueuePauseTx(ctx, tx, kindExecute, nil) }); err != nil {
+	if err := r.switchQueue(ctx, r.river.QueuePauseTx); err != nil {
 		return fmt.Errorf("halt all calls: %w", err)
 	}
-	return r.cfg.Store.NoteServiceEvent(ctx, db.CallsStream, db.CallsHalted, by, map[string]string{"reason": why})
+	if err := r.cfg.Store.NoteServiceEvent(ctx, db.CallsStream, db.CallsHalted, by, map[string]string{"reason": why}); err != nil {
+		return err
+	}
+	if err := r.awaitEarlierReaders(ctx); err != nil {
+		return fmt.Errorf("calls are halted, but a transaction from before may still start one: %w", err)
+	}
+	return nil
 }
 
 // Resume turns the kill switch off. It writes the audit event first.
@@ -32,10 +39,45 @@ func (r *Runner) Resume(ctx context.Context, by approvals.Actor, why string) err
 	if err := r.cfg.Store.NoteServiceEvent(ctx, db.CallsStream, db.CallsResumed, by, map[string]string{"reason": why}); err != nil {
 		return err
 	}
-	if err := pgx.BeginFunc(ctx, r.cfg.Pool, func(tx pgx.Tx) error { return r.river.QueueResumeTx(ctx, tx, kindExecute, nil) }); err != nil {
+	if err := r.switchQueue(ctx, r.river.QueueResumeTx); err != nil {
 		return fmt.Errorf("resume calls: %w", err)
 	}
 	return nil
+}
+
+// switchQueue pauses or resumes the execute queue, also before any worker has created it. It avoids River's pool,
+// because a crash may undo its commits.
+func (r *Runner) switchQueue(ctx context.Context, change func(context.Context, pgx.Tx, string, *river.QueuePauseOpts) error) error {
+	return pgx.BeginFunc(ctx, r.cfg.Pool, func(tx pgx.Tx) error {
+		if _, err := tx.Exec(ctx, `INSERT INTO river_queue (name, updated_at) VALUES ($1, now()) ON CONFLICT DO NOTHING`, kindExecute); err != nil {
+			return err
+		}
+		return change(ctx, tx, kindExecute, nil)
+	})
+}
+
+// switchReadersSQL lists the open transactions that have read the kill switch, optionally only those among $1. Such a
+// transaction keeps a lock on river_queue until it ends. A backup has that lock too, and sends nothing.
+const switchReadersSQL = `SELECT coalesce(array_agg(l.virtualtransaction), '{}') FROM pg_locks l JOIN pg_stat_activity a USING (pid)
+	WHERE l.relation = 'river_queue'::regclass AND l.mode = 'AccessShareLock' AND a.datname = current_database()
+	AND a.application_name <> 'pg_dump' AND ($1::text[] IS NULL OR l.virtualtransaction = ANY ($1))`
+
+// awaitEarlierReaders waits for the transactions that may have seen the switch off, because each can still commit a send
+// intent or an access record. This costs the calls nothing, unlike a lock that all of them would take.
+func (r *Runner) awaitEarlierReaders(ctx context.Context) error {
+	tick := time.NewTicker(20 * time.Millisecond)
+	defer tick.Stop()
+	var open []string
+	for {
+		if err := r.cfg.Pool.QueryRow(ctx, switchReadersSQL, open).Scan(&open); err != nil || len(open) == 0 {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-tick.C:
+		}
+	}
 }
 
 const (
@@ -51,7 +93,7 @@ type killSwitchState struct {
 }
 
 // callsHalted reports whether the kill switch is on, or cannot be read. River stops fetching execute jobs by itself, so
-// only code that makes a call without a job of its own needs to ask.
+// only code that makes a call without a job of its own needs to ask. The result may be stale: the send intent decides.
 func (r *Runner) callsHalted(ctx context.Context) bool {
 	now := r.cfg.Now()
 	if last := r.killSwitch.Load(); last != nil && now.Sub(last.readAt) < killSwitchTTL {

@@ -81,7 +81,7 @@ func (r *Runner) readPreview(ctx context.Context, t approvals.Ticket) (approvals
 		return approvals.Preview{Error: "the upstream's circuit breaker is open"}, nil
 	case isFull:
 		return approvals.Preview{}, river.JobSnooze(max(full.Wait, previewSnooze))
-	case r.callsHalted(ctx) || r.cfg.Store.Hold() != "":
+	case r.sender.Stopped(ctx) != nil:
 		return approvals.Preview{Error: "calls to upstreams are halted"}, nil
 	case err != nil:
 		return approvals.Preview{}, err

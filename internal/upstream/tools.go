@@ -20,11 +20,17 @@ import (
 const catalogMaxAge = 10 * time.Second
 
 // Tools returns the tools that an MCP server offers to a caller. If want is "", it asks the server. Otherwise it may
-// return a cached list that has that tool.
+// return a cached list that has that tool. While calls are stopped, it returns the last known list.
 func (s *Sender) Tools(ctx context.Context, u policy.Upstream, caller, want string) ([]toolcall.Tool, error) {
 	server := s.mcp.Server(u.Digest, caller)
 	if c := server.Since(s.cfg.Now().Add(-catalogMaxAge)); offers(c, want) {
 		return c.Tools, nil
+	}
+	if err := s.Stopped(ctx); err != nil {
+		if c := server.Latest(); c != nil && (want == "" || offers(c, want)) {
+			return c.Tools, nil
+		}
+		return nil, err
 	}
 	call := &Call{Upstream: u, Caller: caller}
 	got := s.Send(ctx, call)
@@ -47,7 +53,7 @@ func (s *Sender) Tools(ctx context.Context, u policy.Upstream, caller, want stri
 // returns the last that are known, or "".
 func (s *Sender) Instructions(ctx context.Context, u policy.Upstream, caller string) string {
 	server := s.mcp.Server(u.Digest, caller)
-	if server.Since(s.cfg.Now().Add(-catalogMaxAge)) == nil {
+	if server.Since(s.cfg.Now().Add(-catalogMaxAge)) == nil && s.Stopped(ctx) == nil {
 		s.Send(ctx, &Call{Upstream: u, Caller: caller})
 	}
 	if c := server.Latest(); c != nil {
