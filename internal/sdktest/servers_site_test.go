@@ -116,25 +116,22 @@ func (s *site) sentToSlack() string {
 	return s.toSlack.String()
 }
 
-// nginxConfiguration keeps nginx's defaults for buffering, and sets no X-Forwarded-Proto.
+// nginxConfiguration runs the manual's server block with nginx's defaults.
 const nginxConfiguration = `
 daemon off; master_process off; pid DIR/pid; error_log stderr;
 events {}
 http {
   access_log off;
   client_body_temp_path DIR/body; proxy_temp_path DIR/proxy; fastcgi_temp_path DIR/f; uwsgi_temp_path DIR/u; scgi_temp_path DIR/s;
-  server {
-    listen %s ssl; ssl_certificate %s; ssl_certificate_key %s;
-    client_max_body_size 0;
-    location / { proxy_pass %s; proxy_http_version 1.1; proxy_set_header Host $host; proxy_read_timeout 15m; }
-  }
-}
+SERVER}
 `
 
 func (s *site) startNginx(t *testing.T) (address string) {
 	t.Helper()
 	address = "127.0.0.1:" + freePort(t)
-	text := fmt.Sprintf(strings.ReplaceAll(nginxConfiguration, "DIR", t.TempDir()), address, s.certificate, s.certificateKey, s.url)
+	server := strings.NewReplacer("443", address, "/etc/nginx/countersign.crt", s.certificate, "/etc/nginx/countersign.key", s.certificateKey,
+		"http://127.0.0.1:8080", s.url).Replace(recipe(t, "Behind nginx", "nginx"))
+	text := strings.NewReplacer("DIR", t.TempDir(), "SERVER", server).Replace(nginxConfiguration)
 	launch(t, "nginx", func() bool {
 		conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", address)
 		return err == nil && conn.Close() == nil
