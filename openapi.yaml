@@ -1201,6 +1201,105 @@ paths:
         "500": {$ref: "#/components/responses/Internal"}
         "503": {$ref: "#/components/responses/Unavailable"}
 
+  /v1/calls/halt:
+    post:
+      operationId: haltCalls
+      x-access: {people: [operator]}
+      tags: [people]
+      summary: Halt all upstream calls
+      description: |
+        After a 200, no process starts an upstream call until an operator resumes calls. Calls in flight finish. Approved
+        tickets wait until their `execute_by`. The reason goes to the audit log. It is safe to repeat.
+      security:
+        - person: []
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/HaltRequest"}
+            example: {reason: a caller's key has leaked}
+      responses:
+        "200":
+          description: Calls are halted.
+          headers:
+            Cache-Control: {$ref: "#/components/headers/CacheControl"}
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/KillSwitch"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "406": {$ref: "#/components/responses/NotAcceptable"}
+        "413": {$ref: "#/components/responses/ContentTooLarge"}
+        "415": {$ref: "#/components/responses/UnsupportedMediaType"}
+        "422": {$ref: "#/components/responses/Unprocessable"}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "500": {$ref: "#/components/responses/Internal"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+
+  /v1/calls/resume:
+    post:
+      operationId: resumeCalls
+      x-access: {people: [operator]}
+      tags: [people]
+      summary: Resume upstream calls
+      description: |
+        Ends a halt. Approved tickets that waited are sent. It does not end a restore stop. It is safe to repeat.
+      security:
+        - person: []
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/CancelRequest"}
+            example: {reason: the key is replaced}
+      responses:
+        "200":
+          description: The halt has ended.
+          headers:
+            Cache-Control: {$ref: "#/components/headers/CacheControl"}
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/KillSwitch"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "406": {$ref: "#/components/responses/NotAcceptable"}
+        "413": {$ref: "#/components/responses/ContentTooLarge"}
+        "415": {$ref: "#/components/responses/UnsupportedMediaType"}
+        "422": {$ref: "#/components/responses/Unprocessable"}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "500": {$ref: "#/components/responses/Internal"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+
+  /v1/login-links:
+    post:
+      operationId: createLoginLink
+      x-access: {people: [anybody]}
+      tags: [people]
+      summary: Get a link that logs in to the console
+      description: |
+        The link works once, for five minutes. It needs a personal key: a token gets 403 `not_a_person`. The session has the
+        person's roles, ends when the key is removed, and cannot change passkeys or Slack accounts.
+      security:
+        - person: []
+      responses:
+        "200":
+          description: The link.
+          headers:
+            Cache-Control: {$ref: "#/components/headers/CacheControl"}
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/LoginLink"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "406": {$ref: "#/components/responses/NotAcceptable"}
+        "413": {$ref: "#/components/responses/ContentTooLarge"}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "500": {$ref: "#/components/responses/Internal"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+
   /v1/explain:
     post:
       operationId: explainCall
@@ -2726,6 +2825,26 @@ components:
       additionalProperties: false
       properties:
         reason: {type: string, maxLength: 1000, description: "The reason. At most 1,000 characters."}
+
+    HaltRequest:
+      type: object
+      additionalProperties: false
+      required: [reason]
+      properties:
+        reason: {type: string, minLength: 1, maxLength: 1000, description: "The reason. At most 1,000 characters."}
+
+    KillSwitch:
+      type: object
+      required: [halted]
+      properties:
+        halted: {type: boolean, description: "Whether an operator has halted all calls."}
+
+    LoginLink:
+      type: object
+      required: [url, expires_at]
+      properties:
+        url: {type: string, description: "Open it in a browser. Anyone who has it can log in as the person."}
+        expires_at: {$ref: "#/components/schemas/Time"}
 
     DecisionRequest:
       type: object

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/api"
+	"countersign/approvals"
 	"countersign/identity"
 	"countersign/policy"
 )
@@ -122,6 +123,8 @@ type cell struct {
 	want int
 	// absent is the status for whom it is for when there is no such object. 0: 404.
 	absent int
+	// keyOnly refuses a person's token.
+	keyOnly bool
 }
 
 func (c cell) of(t *testing.T, b *bundle, id, caller string) string {
@@ -157,6 +160,9 @@ var matrix = map[string]cell{
 	"answerTicket":     {body: `{"answer":"because"}`, prepare: asked, want: 200},
 	"resolveTicket":    {body: `{"outcome":"succeeded","reason":"seen"}`, prepare: doubt, want: 200},
 	"shredTicket":      {body: `{"reason":"erasure"}`, prepare: ended, want: 200},
+	"haltCalls":        {about: nothing, body: `{"reason":"a leak"}`, want: 200},
+	"resumeCalls":      {about: nothing, want: 200},
+	"createLoginLink":  {about: nothing, keyOnly: true, want: 200},
 	"listGrants":       {about: nothing, want: 200},
 	"revokeGrant":      {make: newGrant, want: 200},
 	"explainCall": {
@@ -218,7 +224,7 @@ func (c cell) expected(w who, to entitled, owner string) int {
 		return http.StatusUnauthorized
 	case w.caller != "" && (to.Callers == "" || w.scopes != nil && !slices.Contains(w.scopes, to.Callers)):
 		return http.StatusForbidden
-	case w.person != "" && len(to.People) == 0:
+	case w.person != "" && len(to.People) == 0, c.keyOnly && !strings.HasPrefix(w.key, "csp_"):
 		return http.StatusForbidden
 	case c.about == nothing && (w.caller != "" || slices.Contains(to.People, "anybody")):
 		return c.want
@@ -278,7 +284,14 @@ func TestEveryOperationEnforcesTheAccessTable(t *testing.T) {
 	t.Parallel()
 	spec, err := loadContract()
 	require.NoError(t, err, "load openapi.yaml")
-	b := setup(t, func(c *api.Config) { c.Identify = tokens }, quiet)
+	b := setup(t, func(c *api.Config) {
+		c.Identify = tokens
+		c.Halt = func(context.Context, approvals.Actor, string) error { return nil }
+		c.Resume = c.Halt
+		c.LoginLink = func(context.Context, approvals.Actor, string) (string, time.Time, error) {
+			return publicURL, c.Now(), nil
+		}
+	}, quiet)
 	b.config = parseConfig(t, b.text(t, grantRule+`
   - name: by-hand
     match: {upstream: billing, path: /by-hand}

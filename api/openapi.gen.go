@@ -893,6 +893,12 @@ type GrantTerms struct {
 	DurationSeconds int64 `json:"duration_seconds"`
 }
 
+// HaltRequest defines model for HaltRequest.
+type HaltRequest struct {
+	// Reason The reason. At most 1,000 characters.
+	Reason string `json:"reason"`
+}
+
 // Header defines model for Header.
 type Header struct {
 	Name  string `json:"name"`
@@ -950,6 +956,12 @@ type KeySetKeysKty string
 // KeySetKeysUse defines model for KeySet.Keys.Use.
 type KeySetKeysUse string
 
+// KillSwitch defines model for KillSwitch.
+type KillSwitch struct {
+	// Halted Whether an operator has halted all calls.
+	Halted bool `json:"halted"`
+}
+
 // Links Absolute URLs.
 type Links struct {
 	Cancel string `json:"cancel"`
@@ -990,6 +1002,17 @@ type LoggedAttempt struct {
 	// Timing How long each phase took; 0 for one that did not happen.
 	Timing  AttemptTiming `json:"timing"`
 	Trigger string        `json:"trigger"`
+}
+
+// LoginLink defines model for LoginLink.
+type LoginLink struct {
+	// ExpiresAt RFC 3339 in UTC with milliseconds.
+	//
+	// Examples: 2026-03-02T09:00:00.000Z
+	ExpiresAt Time `json:"expires_at"`
+
+	// URL Open it in a browser. Anyone who has it can log in as the person.
+	URL string `json:"url"`
 }
 
 // Notification Whether the approvers have been notified in Slack. It can change without a change to the ticket's version.

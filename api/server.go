@@ -97,6 +97,11 @@ type Config struct {
 	// become 409. Nil: this process makes no outbound calls and responds with 503.
 	VerifyEndpoint func(ctx context.Context, id string) error
 	TestEndpoint   func(ctx context.Context, id, address string) (EndpointTest, error)
+	// Halt and Resume turn the kill switch on and off. Nil: those operations respond with 503.
+	Halt, Resume func(ctx context.Context, by approvals.Actor, why string) error
+	// LoginLink returns a link to the console for the holder of the personal key with this SHA-256 in hex. Nil: that
+	// operation responds with 503.
+	LoginLink func(ctx context.Context, by approvals.Actor, keyHash string) (url string, expires time.Time, err error)
 	// KeySet returns the JWK set of the keys that sign callbacks. Nil: an empty set.
 	KeySet func() []byte
 	// Slack handles POST /slack/interactions, /slack/commands and /slack/events. It gets the raw body. Nil: those paths
@@ -140,6 +145,8 @@ type Server struct {
 	keySet         func() []byte
 	verifyEndpoint func(ctx context.Context, id string) error
 	testEndpoint   func(ctx context.Context, id, address string) (EndpointTest, error)
+	halt, resume   func(ctx context.Context, by approvals.Actor, why string) error
+	loginLink      func(ctx context.Context, by approvals.Actor, keyHash string) (string, time.Time, error)
 	authFailures   *ratelimit.Limiter[netip.Prefix]
 	failedLogins   authFailureLog
 	limiter        *ratelimit.Limiter[bucket]
@@ -165,6 +172,7 @@ func New(c Config) (*Server, error) {
 		publicURL: strings.TrimSuffix(c.PublicURL, "/"), maxBody: c.MaxBody, maxWait: c.MaxWait, timeout: c.RequestTimeout,
 		now: c.Now, log: c.Logger, observe: c.Observe, version: c.Version, fingerprint: c.FingerprintKey, identify: c.Identify,
 		keySet: c.KeySet, verifyEndpoint: c.VerifyEndpoint, testEndpoint: c.TestEndpoint,
+		halt: c.Halt, resume: c.Resume, loginLink: c.LoginLink,
 		authFailures: ratelimit.New[netip.Prefix](maxFailingNetworks), limiter: ratelimit.New[bucket](maxBuckets),
 		bodies: exchange.NewBodies(c.RequestTimeout), responses: newResponseCache(),
 		heartbeat: c.Heartbeat, streamWrite: c.StreamWriteTimeout,

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -25,6 +26,8 @@ type loginPage struct {
 	People []choice
 	// Slack is set if /approvals login works.
 	Slack bool
+	// Server is the address for countersign login, or "" if no one needs that command.
+	Server string
 }
 
 // choice is a person in the demo login.
@@ -37,7 +40,12 @@ func (v *visit) login() error {
 		return v.redirect(to)
 	}
 	page := loginPage{To: to, Providers: v.providers(), Slack: v.c.SlackFacts != nil}
-	v.keepDestination(to)
+	if len(v.config.PersonalKeys(v.now)) > 0 || len(page.Providers) == 0 && !page.Slack {
+		page.Server = cmp.Or(v.c.PublicURL, "URL")
+	}
+	if page.Slack || page.Server != "" {
+		v.keepDestination(to)
+	}
 	if v.c.Choice {
 		page.People = v.choices()
 	}

@@ -119,10 +119,12 @@ type passkeysPage struct {
 	Keys, Waiting []db.Passkey
 	Possible      bool
 	Operator      bool
+	// FromKey is set if the visitor logged in with a personal key, and so can change nothing here.
+	FromKey bool
 }
 
 func (v *visit) passkeys() error {
-	page := passkeysPage{Possible: v.relyingParty != nil, Operator: v.roles.Operator}
+	page := passkeysPage{Possible: v.relyingParty != nil, Operator: v.roles.Operator && !v.session.FromKey(), FromKey: v.session.FromKey()}
 	var err error
 	if page.Keys, err = v.c.Store.Passkeys(v.ctx(), v.name); err != nil {
 		return err

@@ -83,6 +83,8 @@ var routes = []route{
 	{http.MethodPost, "/console/login", public, (*visit).demoLogin, false},
 	{http.MethodGet, "/console/login/slack", public, (*visit).showSlackLogin, false},
 	{http.MethodPost, "/console/login/slack", public, (*visit).useSlackLogin, false},
+	{http.MethodGet, "/console/login/key", public, (*visit).showKeyLogin, false},
+	{http.MethodPost, "/console/login/key", public, (*visit).useKeyLogin, false},
 	{http.MethodGet, "/console/login/at", public, (*visit).beginLogin, false},
 	{http.MethodGet, "/console/login/return", public, (*visit).finishLogin, false},
 }

@@ -133,6 +133,9 @@ func (v *visit) sessionRefusal(x db.Session) string {
 	if x.FromSlack() {
 		return v.slackRefusal(x)
 	}
+	if x.FromKey() {
+		return v.keyRefusal(x)
+	}
 	if x.How == "dev" {
 		if !v.c.Choice {
 			return "the demo login is switched off"

@@ -77,9 +77,9 @@ func (v *visit) slackLogin(token string) (db.Session, []byte, error) {
 	return x, hash[:], err
 }
 
-// keepDestination remembers the page that the visitor wanted, while they fetch a link from Slack.
+// keepDestination remembers the page that the visitor wanted, while they fetch a login link.
 func (v *visit) keepDestination(to string) {
-	if v.c.SlackFacts != nil && to != home && len(to) <= maxDestination {
+	if to != home && len(to) <= maxDestination {
 		v.setCookie("to", base64.RawURLEncoding.EncodeToString([]byte(to)), loginTimeout)
 	}
 }

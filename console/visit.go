@@ -71,6 +71,8 @@ func (v *visit) handle(r route) error {
 		}
 	}
 	switch {
+	case v.session.FromKey() && r.changesProofs():
+		return errKeySession
 	case v.may(r.audience):
 		return r.serve(v)
 	case v.name == "" && v.r.Method == http.MethodGet:

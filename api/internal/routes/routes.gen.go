@@ -31,17 +31,44 @@ type ListGrantsParams struct {
 
 // ServerInterface represents all server handlers.
 type ServerInterface interface {
+	// HaltCalls Halt all upstream calls
+	// (POST /v1/calls/halt)
+	HaltCalls(ctx echo.Context) error
+	// ResumeCalls Resume upstream calls
+	// (POST /v1/calls/resume)
+	ResumeCalls(ctx echo.Context) error
 	// ListGrants List standing approvals
 	// (GET /v1/grants)
 	ListGrants(ctx echo.Context, params ListGrantsParams) error
 	// RevokeGrant Revoke a standing approval
 	// (POST /v1/grants/{id}/revoke)
 	RevokeGrant(ctx echo.Context, id TicketID) error
+	// CreateLoginLink Get a link that logs in to the console
+	// (POST /v1/login-links)
+	CreateLoginLink(ctx echo.Context) error
 }
 
 // ServerInterfaceWrapper converts echo contexts to parameters.
 type ServerInterfaceWrapper struct {
 	Handler ServerInterface
+}
+
+// HaltCalls converts echo context to params.
+func (w *ServerInterfaceWrapper) HaltCalls(ctx echo.Context) error {
+	var err error
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.HaltCalls(ctx)
+	return err
+}
+
+// ResumeCalls converts echo context to params.
+func (w *ServerInterfaceWrapper) ResumeCalls(ctx echo.Context) error {
+	var err error
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.ResumeCalls(ctx)
+	return err
 }
 
 // ListGrants converts echo context to params.
@@ -82,6 +109,15 @@ func (w *ServerInterfaceWrapper) RevokeGrant(ctx echo.Context) error {
 
 	// Invoke the callback with all the unmarshaled arguments
 	err = w.Handler.RevokeGrant(ctx, id)
+	return err
+}
+
+// CreateLoginLink converts echo context to params.
+func (w *ServerInterfaceWrapper) CreateLoginLink(ctx echo.Context) error {
+	var err error
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.CreateLoginLink(ctx)
 	return err
 }
 
@@ -132,7 +168,10 @@ func RegisterHandlersWithOptions(router EchoRouter, si ServerInterface, options 
 		Handler: si,
 	}
 
+	router.POST(options.BaseURL+"/v1/calls/halt", wrapper.HaltCalls, options.OperationMiddlewares["haltCalls"]...)
+	router.POST(options.BaseURL+"/v1/calls/resume", wrapper.ResumeCalls, options.OperationMiddlewares["resumeCalls"]...)
 	router.GET(options.BaseURL+"/v1/grants", wrapper.ListGrants, options.OperationMiddlewares["listGrants"]...)
 	router.POST(options.BaseURL+"/v1/grants/:id/revoke", wrapper.RevokeGrant, options.OperationMiddlewares["revokeGrant"]...)
+	router.POST(options.BaseURL+"/v1/login-links", wrapper.CreateLoginLink, options.OperationMiddlewares["createLoginLink"]...)
 
 }

@@ -21,7 +21,7 @@ type Session struct {
 	// ID is set by [Store.OpenSession].
 	ID     string
 	Person string
-	// How is the login method: "login" for an identity provider or Slack, or "dev" for the demo's user list.
+	// How is the login method: "login" for an identity provider, Slack or a personal key, or "dev" for the demo's user list.
 	How string
 	// Issuer, Subject and Email come from the identity provider. They are empty for "dev".
 	Issuer, Subject, Email string
@@ -40,14 +40,18 @@ const sessionRetention = "7 days"
 // OpenSession stores a session that expires after life, and records the login in the audit log. hash is the SHA-256 of
 // the browser's token.
 func (s *Store) OpenSession(ctx context.Context, x Session, hash []byte, life time.Duration) (Session, error) {
-	return s.openSession(ctx, x, hash, life, func(pgx.Tx) error { return nil })
+	return s.openSession(ctx, newSessionID(), x, hash, life, func(pgx.Tx) error { return nil })
+}
+
+func newSessionID() string {
+	var b [16]byte
+	rand.Read(b[:])
+	return "ses_" + hex.EncodeToString(b[:])
 }
 
 // openSession runs first and stores the session, in one transaction.
-func (s *Store) openSession(ctx context.Context, x Session, hash []byte, life time.Duration, first func(pgx.Tx) error) (Session, error) {
-	var b [16]byte
-	rand.Read(b[:])
-	x.ID = "ses_" + hex.EncodeToString(b[:])
+func (s *Store) openSession(ctx context.Context, id string, x Session, hash []byte, life time.Duration, first func(pgx.Tx) error) (Session, error) {
+	x.ID = id
 	err := s.withEvent(ctx, x.stream(), "session.opened", x.actor(), x.eventData(), func(tx pgx.Tx) (err error) {
 		if err := first(tx); err != nil {
 			return err

@@ -64,7 +64,7 @@ func (s *Store) OfferedSlackLogin(ctx context.Context, hash []byte) (Session, er
 // OpenSlackSession is [Store.OpenSession] for a session from [Store.OfferedSlackLogin]. It uses up the link with the
 // hash link in the same transaction, and returns CodeNotFound if the link is no longer valid.
 func (s *Store) OpenSlackSession(ctx context.Context, link []byte, x Session, hash []byte, life time.Duration) (Session, error) {
-	return s.openSession(ctx, x, hash, life, func(tx pgx.Tx) error {
+	return s.openSession(ctx, newSessionID(), x, hash, life, func(tx pgx.Tx) error {
 		return tx.QueryRow(ctx, `DELETE FROM slack_link_offers WHERE token_hash = $1 AND slack_user = $2 AND expires_at > clock_timestamp()
 			RETURNING slack_user`, link, x.Subject).Scan(nil)
 	})

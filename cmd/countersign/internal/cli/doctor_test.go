@@ -52,7 +52,7 @@ slack:
 callers:
   - {name: bot, key_sha256: 9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08, owners: [ana], upstreams: [billing]}
 people:
-  - {name: ana, slack: U02ANA}
+  - {name: ana, slack: U02ANA, key_sha256: 2bb80d537b1da3e38bd30361aa855686bde0eacd7162fef6a25fe97bf527a25b}
   - {name: bo, slack: U02BO}
   - {name: chen, slack: U02CHEN}
 groups:
@@ -317,7 +317,7 @@ func TestDoctorChecksEmailMatching(t *testing.T) {
 	t.Parallel()
 	c := newClinic(t)
 	c.emu.SetScopes(append(emulator.DefaultScopes(), "users:read.email"))
-	c.replace(t, "{name: ana, slack: U02ANA}", "{name: ana, email: ana@example.com}")
+	c.replace(t, "slack: U02ANA", "email: ana@example.com")
 	c.replace(t, "  app_id:", "  match_email: true\n  email_domains: [example.com]\n  app_id:")
 	findings, r := c.examine(t, "--only", "slack")
 	require.Equal(t, 0, r.code, "%+v", findings)

@@ -55,6 +55,9 @@ type commands struct {
 	Ask     askCmd     `cmd:"" help:"Ask the requester for details." group:"People"`
 	Grants  grantsCmd  `cmd:"" help:"List and revoke standing approvals." group:"People"`
 	Resolve resolveCmd `cmd:"" help:"Record the result of a call whose outcome is unknown." group:"People"`
+	Login   loginCmd   `cmd:"" help:"Print a single-use link that logs you in to the console." group:"People"`
+	Halt    haltCmd    `cmd:"" help:"Halt all upstream calls." group:"People"`
+	Resume  resumeCmd  `cmd:"" help:"Resume upstream calls after a halt." group:"People"`
 
 	Callbacks callbacksCmd `cmd:"" help:"Manage callback endpoints and list their deliveries." group:"Callbacks"`
 	Redeliver redeliverCmd `cmd:"" help:"Send callbacks again." group:"Callbacks"`

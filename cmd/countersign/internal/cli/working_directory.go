@@ -22,7 +22,7 @@ import (
 func withEnvFile(command *kong.Context, getenv func(string) string) (func(string) string, error) {
 	flags := map[string]string{}
 	for _, flag := range command.Flags() {
-		flags[flag.Name], _ = command.FlagValue(flag).(string)
+		flags[flag.Name] = fmt.Sprint(command.FlagValue(flag))
 	}
 	path := cmp.Or(flags["config"], getenv("COUNTERSIGN_CONFIG"))
 	if path == "" && isFile(envfile.Name) {
@@ -33,8 +33,12 @@ func withEnvFile(command *kong.Context, getenv func(string) string) (func(string
 	}
 	defaults, lookup := map[string]string{}, getenv
 	if _, calls := flags["key-file"]; calls {
+		name := strings.Fields(command.Command())[0]
+		if flags["mine"] == "true" { // the tickets that approve can decide
+			name = "approve"
+		}
 		var err error
-		if defaults, err = remoteDefaults(path, strings.Fields(command.Command())[0], cmp.Or(flags["server"], getenv("COUNTERSIGN_URL"))); err != nil {
+		if defaults, err = remoteDefaults(path, name, cmp.Or(flags["server"], getenv("COUNTERSIGN_URL"))); err != nil {
 			return nil, usageError{err}
 		}
 	}

@@ -23,15 +23,13 @@ func (d *doctor) checkConfig(context.Context) {
 	d.checkPublicURL()
 	d.checkDrain()
 	d.checkCertificates()
-	if len(c.Operators) == 0 {
-		d.warn("there are no operators", "calls with an unknown outcome cannot be resolved; list people or groups under operators")
-	}
+	d.checkServerName()
 }
 
 // renewBefore is how long before expiry a certificate gets a warning.
 const renewBefore = 14 * 24 * time.Hour
 
-// checkCertificates checks the expiry of the client certificates.
+// checkCertificates checks the expiry of the certificates.
 func (d *doctor) checkCertificates() {
 	ends := d.config.CertificatesEnd()
 	for _, to := range slices.Sorted(maps.Keys(ends)) {
@@ -72,8 +70,9 @@ func (d *doctor) checkDrain() {
 	}
 }
 
-// checkLogins fetches the signing keys of each identity provider.
+// checkLogins fetches the signing keys of each identity provider, and checks that an operator can sign in.
 func (d *doctor) checkLogins(ctx context.Context) {
+	d.checkOperators()
 	verifier, err := service.NewLoginVerifier(func() *policy.Config { return d.config }, d.opts.Now)
 	if err != nil {
 		d.fail(err.Error(), "")

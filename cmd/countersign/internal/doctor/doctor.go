@@ -57,7 +57,7 @@ func Run(ctx context.Context, o Options) error {
 		}
 	}()
 	if o.Strict || len(o.Only) == 0 || slices.Contains(o.Only, "configuration") {
-		d.reportWarnings(o.Strict)
+		d.reportWarnings(from.Warnings(config), o.Strict)
 	}
 	for _, area := range []struct {
 		name  string
@@ -106,13 +106,13 @@ type doctor struct {
 func (d *doctor) progress(text string) { _, _ = fmt.Fprintln(d.opts.Stderr, text) }
 
 // reportWarnings lists the warnings of the configuration, as failures when strict is set.
-func (d *doctor) reportWarnings(strict bool) {
+func (d *doctor) reportWarnings(warnings policy.Problems, strict bool) {
 	d.area = "configuration"
 	level := LevelWarn
 	if strict {
 		level = LevelFail
 	}
-	for _, w := range d.config.Warnings() {
+	for _, w := range warnings {
 		d.add(level, w.String(), "")
 	}
 }

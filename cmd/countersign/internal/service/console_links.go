@@ -4,7 +4,9 @@ import (
 	"context"
 	"net/netip"
 	"net/url"
+	"time"
 
+	"countersign/approvals"
 	"countersign/policy"
 )
 
@@ -19,6 +21,15 @@ func (c Config) loginURL() string {
 		return ""
 	}
 	return c.consoleURL() + "/console"
+}
+
+// loginLinkLife is how long a link from countersign login works.
+const loginLinkLife = 5 * time.Minute
+
+// loginLink returns a single-use link to the console for the holder of a personal key.
+func (s *Service) loginLink(ctx context.Context, by approvals.Actor, keyHash string) (string, time.Time, error) {
+	token, expires, err := s.Store.OfferKeyLogin(ctx, by, keyHash, loginLinkLife)
+	return s.cfg.consoleURL() + "/console/login/key?token=" + token, expires, err
 }
 
 // pageURL returns the base of the ticket links on Slack cards, or "" if their readers could not log in there. A
