@@ -1300,6 +1300,257 @@ paths:
         "500": {$ref: "#/components/responses/Internal"}
         "503": {$ref: "#/components/responses/Unavailable"}
 
+  /v1/runs:
+    post:
+      operationId: requestRun
+      x-access: {callers: submit}
+      tags: [tickets]
+      summary: Ask for the approval of a whole command
+      description: |
+        Opens a ticket for one of the caller's configured runs. Follow, cancel and decide it like any other ticket. Once it is
+        `approved`, start it before its `execute_by`. The same Idempotency-Key with the same body returns the same ticket, so a
+        restarted job can resume it. A run's key cannot ask for a run.
+      security:
+        - apiKey: []
+      parameters:
+        - {$ref: "#/components/parameters/IdempotencyKey"}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/RunRequest"}
+            example: {name: deploy, command: [./deploy.sh], justification: release 4.2}
+      responses:
+        "202":
+          description: The ticket.
+          headers:
+            Location: {$ref: "#/components/headers/Location"}
+            Operation-Location: {$ref: "#/components/headers/OperationLocation"}
+            ETag: {$ref: "#/components/headers/ETag"}
+            Retry-After: {$ref: "#/components/headers/RetryAfter"}
+            Idempotent-Replayed:
+              description: "`true` if an identical request used this key before."
+              schema: {type: string, const: "true"}
+            Cache-Control: {$ref: "#/components/headers/CacheControl"}
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Ticket"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "406": {$ref: "#/components/responses/NotAcceptable"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "413": {$ref: "#/components/responses/ContentTooLarge"}
+        "415": {$ref: "#/components/responses/UnsupportedMediaType"}
+        "422": {$ref: "#/components/responses/Unprocessable"}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "500": {$ref: "#/components/responses/Internal"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+    get:
+      operationId: listRuns
+      x-access: {callers: read, people: [anybody]}
+      tags: [tickets]
+      summary: List running runs
+      description: |
+        Lists the tickets of the runs that were started and have not ended, oldest first. A caller sees its own. A person sees
+        those that they may see.
+      security:
+        - apiKey: []
+        - person: []
+      parameters:
+        - name: page_size
+          in: query
+          description: The page size. 0 means the default, values above 200 mean 200, and negative values are refused.
+          schema: {type: integer, minimum: 0, default: 50, x-go-type: string}
+        - name: page_token
+          in: query
+          description: The previous page's `next_page_token`. Empty for the first page.
+          allowEmptyValue: true
+          schema: {type: string, maxLength: 512}
+      responses:
+        "200":
+          description: One page.
+          headers:
+            Cache-Control: {$ref: "#/components/headers/CacheControl"}
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/RunList"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "406": {$ref: "#/components/responses/NotAcceptable"}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "500": {$ref: "#/components/responses/Internal"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+
+  /v1/runs/{id}/start:
+    parameters:
+      - {$ref: "#/components/parameters/TicketID"}
+    post:
+      operationId: startRun
+      x-access: {callers: submit}
+      tags: [tickets]
+      summary: Start an approved run
+      description: |
+        Uses up the approval, and returns the run's own key. Calls with that key need no further approval under the covered
+        rules. It has the restrictions of the key that starts the run.
+
+        Send a new random Idempotency-Key from each process. A repeat with the same key gets the same response, and any other
+        start gets 409 `conflict`. So does a `command` or a file that differs from the approved one.
+      security:
+        - apiKey: []
+      parameters:
+        - {$ref: "#/components/parameters/IdempotencyKey"}
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/RunStartRequest"}
+            example: {command: [./deploy.sh]}
+      responses:
+        "200":
+          description: The run has started.
+          headers:
+            Cache-Control: {$ref: "#/components/headers/CacheControl"}
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/StartedRun"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "406": {$ref: "#/components/responses/NotAcceptable"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "410": {$ref: "#/components/responses/Gone"}
+        "413": {$ref: "#/components/responses/ContentTooLarge"}
+        "415": {$ref: "#/components/responses/UnsupportedMediaType"}
+        "422": {$ref: "#/components/responses/Unprocessable"}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "500": {$ref: "#/components/responses/Internal"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+
+  /v1/runs/{id}/heartbeat:
+    parameters:
+      - {$ref: "#/components/parameters/TicketID"}
+    post:
+      operationId: heartbeatRun
+      x-access: {callers: submit}
+      tags: [tickets]
+      summary: Keep a run alive
+      description: |
+        Needs the run's own key. After a minute without a heartbeat, the run ends and its ticket becomes `outcome_unknown`.
+        If `run.ended` is set in the response, stop the command and report its exit status.
+      security:
+        - apiKey: []
+      responses:
+        "200":
+          description: The run's ticket.
+          headers:
+            ETag: {$ref: "#/components/headers/ETag"}
+            Retry-After: {$ref: "#/components/headers/RetryAfter"}
+            Cache-Control: {$ref: "#/components/headers/CacheControl"}
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Ticket"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "406": {$ref: "#/components/responses/NotAcceptable"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "410": {$ref: "#/components/responses/Gone"}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "500": {$ref: "#/components/responses/Internal"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+
+  /v1/runs/{id}/finish:
+    parameters:
+      - {$ref: "#/components/parameters/TicketID"}
+    post:
+      operationId: finishRun
+      x-access: {callers: submit}
+      tags: [tickets]
+      summary: Report a run's exit status
+      description: |
+        Needs the run's own key, and works even if the run has ended. The ticket succeeds for the status 0, unless the run
+        covers rules and had ended before. Calls of the run that are not sent yet fail. With the status 0, they first get up to
+        5 seconds. Repeating the report changes nothing.
+      security:
+        - apiKey: []
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/RunFinishRequest"}
+            example: {exit_status: 0}
+      responses:
+        "200":
+          description: The run's ticket.
+          headers:
+            ETag: {$ref: "#/components/headers/ETag"}
+            Retry-After: {$ref: "#/components/headers/RetryAfter"}
+            Cache-Control: {$ref: "#/components/headers/CacheControl"}
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Ticket"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "406": {$ref: "#/components/responses/NotAcceptable"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "410": {$ref: "#/components/responses/Gone"}
+        "413": {$ref: "#/components/responses/ContentTooLarge"}
+        "415": {$ref: "#/components/responses/UnsupportedMediaType"}
+        "422": {$ref: "#/components/responses/Unprocessable"}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "500": {$ref: "#/components/responses/Internal"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+
+  /v1/runs/{id}/stop:
+    parameters:
+      - {$ref: "#/components/parameters/TicketID"}
+    post:
+      operationId: stopRun
+      x-access: {callers: cancel, people: [requester, approver, operator]}
+      tags: [tickets]
+      summary: Stop a run
+      description: |
+        The run's key stops working, and its calls that are not sent yet fail. The ticket ends when the exit status is
+        reported. Stopping a run that has ended changes nothing.
+      security:
+        - apiKey: []
+        - person: []
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/CancelRequest"}
+            example: {reason: wrong release}
+      responses:
+        "200":
+          description: The run's ticket.
+          headers:
+            ETag: {$ref: "#/components/headers/ETag"}
+            Retry-After: {$ref: "#/components/headers/RetryAfter"}
+            Cache-Control: {$ref: "#/components/headers/CacheControl"}
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Ticket"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "404": {$ref: "#/components/responses/NotFound"}
+        "406": {$ref: "#/components/responses/NotAcceptable"}
+        "409": {$ref: "#/components/responses/Conflict"}
+        "410": {$ref: "#/components/responses/Gone"}
+        "413": {$ref: "#/components/responses/ContentTooLarge"}
+        "415": {$ref: "#/components/responses/UnsupportedMediaType"}
+        "422": {$ref: "#/components/responses/Unprocessable"}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "500": {$ref: "#/components/responses/Internal"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+
   /v1/explain:
     post:
       operationId: explainCall
@@ -2913,6 +3164,87 @@ components:
       properties:
         items: {type: array, items: {$ref: "#/components/schemas/Grant"}}
         next_page_token: {type: string, description: "Empty at the end."}
+    RunRequest:
+      type: object
+      additionalProperties: false
+      required: [name]
+      properties:
+        name: {type: string, description: "The name of one of the caller's runs."}
+        command: {type: array, items: {type: string}, description: "The command line, which approvers see. Leave secrets out."}
+        files: {type: array, items: {$ref: "#/components/schemas/RunFile"}, description: "Files that the approval is bound to."}
+        show: {type: string, description: "A text for the approvers, such as a plan."}
+        justification: {type: string, maxLength: 4096}
+        on_behalf_of: {type: string, maxLength: 320, description: "As in a submit. The run's calls inherit it."}
+        metadata: {type: object, additionalProperties: {type: string}}
+        callback:
+          x-go-type-skip-optional-pointer: false
+          $ref: "#/components/schemas/CallbackRequest"
+    RunFile:
+      type: object
+      additionalProperties: false
+      required: [name, sha256]
+      properties:
+        name: {type: string, minLength: 1}
+        sha256: {type: string, pattern: "^[0-9a-fA-F]{64}$"}
+    RunStartRequest:
+      type: object
+      additionalProperties: false
+      description: The command and the files as they are now. They must be those of the request.
+      properties:
+        command: {type: array, items: {type: string}}
+        files: {type: array, items: {$ref: "#/components/schemas/RunFile"}}
+    RunFinishRequest:
+      type: object
+      additionalProperties: false
+      required: [exit_status]
+      properties:
+        exit_status: {type: integer, minimum: 0, maximum: 255, x-go-type: "*int"}
+    StartedRun:
+      type: object
+      required: [key, heartbeat_seconds, ticket]
+      properties:
+        key: {type: string, description: "The run's key. Only its hash is stored."}
+        heartbeat_seconds: {type: integer, description: "How often to send a heartbeat."}
+        ticket: {$ref: "#/components/schemas/Ticket"}
+    Run:
+      type: object
+      required: [name, covers, max_duration_seconds, max_calls, calls, ends_at, ended, exit_status]
+      properties:
+        name: {type: string}
+        covers:
+          type: array
+          description: The rules whose calls need no further approval. Empty if the run only gates the start of a command.
+          items: {$ref: "#/components/schemas/RunCover"}
+        max_duration_seconds: {type: integer, format: int64}
+        max_calls: {type: integer}
+        calls: {type: integer, description: "The number of calls that the run has covered."}
+        ends_at: {$ref: "#/components/schemas/NullableTime"}
+        ended:
+          type: string
+          description: Empty until the run ends. Then `exited`, `lost`, `stopped`, `time_limit`, `call_limit` or `invalid`.
+        stopped_by: {type: string}
+        reason: {type: string, description: "Why it was stopped, or is invalid."}
+        exit_status: {type: [integer, "null"], description: "As the caller reported it.", x-go-type: "*int", x-go-type-skip-optional-pointer: true}
+    RunCover:
+      type: object
+      required: [rule, upstreams, calls]
+      properties:
+        rule: {type: string}
+        upstreams: {type: array, items: {type: string}}
+        calls: {type: string, description: "The calls that the rule matches, in words."}
+    InRun:
+      type: object
+      required: [id, name, use]
+      properties:
+        id: {type: string, description: "The run's ticket."}
+        name: {type: string}
+        use: {type: integer, description: "The number of this call, from 1."}
+    RunList:
+      type: object
+      required: [items, next_page_token]
+      properties:
+        items: {type: array, items: {$ref: "#/components/schemas/TicketSummary"}}
+        next_page_token: {type: string, description: "Empty at the end."}
     QuestionRequest:
       type: object
       additionalProperties: false
@@ -2984,6 +3316,7 @@ components:
           x-go-type-import: {path: countersign/approvals}
         reason: {type: string, description: "The reason for a `deny`."}
         problem: {type: string, description: "Why a submit would be refused although a rule matches, such as that no one could approve it. Otherwise empty."}
+        runs: {type: array, items: {type: string}, description: "The caller's runs in which the call would need no further approval."}
         summary:
           x-go-type: "*CallSummary"
           description: What the call does, in the words of its rule. Absent if the rule has no summary.
@@ -3232,6 +3565,14 @@ components:
           x-go-type: "*CallSummary"
           description: What the call does, in the words of its rule. Absent if the rule has no summary, or the ticket was shredded.
           allOf: [{$ref: "#/components/schemas/CallSummary"}]
+        run:
+          x-go-type: "*Run"
+          description: Set if the ticket approves a whole command. Its `method` is then `RUN`, and its `upstream` is empty.
+          allOf: [{$ref: "#/components/schemas/Run"}]
+        in_run:
+          x-go-type: "*InRun"
+          description: Set if a run covers this call.
+          allOf: [{$ref: "#/components/schemas/InRun"}]
         digest: {type: string, description: "An HMAC-SHA256, in hex, over everything that an approval is bound to. Each ticket has its own key."}
         fingerprint: {type: string, description: "The short form of the digest that approvers see."}
         error:
@@ -3894,6 +4235,7 @@ components:
               oneOf:
                 - {$ref: "#/components/schemas/Result"}
                 - {type: "null"}
+            exit_status: {type: integer, description: "The exit status that the caller reported for a run."}
             result_omitted:
               type: [string, "null"]
               description: Why the result was left out, such as `too_large`. Read it at the result link.

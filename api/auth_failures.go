@@ -84,7 +84,7 @@ func (r *authFailureLog) flush(ctx context.Context) {
 func keyHint(key string) string {
 	const kind = len(personPrefix)
 	switch {
-	case len(key) > 20 && (strings.HasPrefix(key, personPrefix) || strings.HasPrefix(key, "csk_")):
+	case len(key) > 20 && (strings.HasPrefix(key, personPrefix) || strings.HasPrefix(key, "csk_") || strings.HasPrefix(key, approvals.RunKeyPrefix)):
 		return strings.ToValidUTF8(key[:kind+4], "?") + "…"
 	case strings.Count(key, ".") == 2:
 		return "a token"

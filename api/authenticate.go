@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 
@@ -30,7 +31,7 @@ func (s *Server) authenticate(next echo.HandlerFunc) echo.HandlerFunc {
 		if config == nil {
 			return problem.New(problem.NotReady, "the configuration is not loaded yet").RetryAfter(time.Second)
 		}
-		x.Config = config
+		x.Config, x.ReportsRun = config, slices.Contains(runReports, c.Path())
 		if err := s.resolveIdentity(c.Request().Context(), x, key, c.RealIP()); err != nil {
 			return err
 		}
@@ -62,6 +63,8 @@ func (s *Server) resolveIdentity(ctx context.Context, x *exchange.Exchange, key,
 	switch {
 	case key == "":
 		return nil
+	case approvals.RunOfKey(key) != "":
+		return s.resolveRunKey(ctx, x, key, ip)
 	case strings.HasPrefix(key, personPrefix):
 		if person, known := x.Config.PersonByKey(key, s.now()); known {
 			x.Person, x.Ref = person, "key"

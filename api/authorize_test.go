@@ -165,6 +165,12 @@ var matrix = map[string]cell{
 	"createLoginLink":  {about: nothing, keyOnly: true, want: 200},
 	"listGrants":       {about: nothing, want: 200},
 	"revokeGrant":      {make: newGrant, want: 200},
+	"requestRun":       {about: nothing, body: `{"name":"deploy"}`, want: 202},
+	"listRuns":         {about: nothing, want: 200},
+	"startRun":         {make: newApprovedRun, want: 200},
+	"heartbeatRun":     {make: newStartedRun, want: 409}, // it needs the run's own key
+	"finishRun":        {make: newStartedRun, body: `{"exit_status":0}`, want: 409},
+	"stopRun":          {make: newStartedRun, want: 200},
 	"explainCall": {
 		about: aCaller, body: `{"caller":"CALLER","upstream":"billing","method":"DELETE","path":"/x"}`, want: 200, absent: 422,
 	},
@@ -296,7 +302,7 @@ func TestEveryOperationEnforcesTheAccessTable(t *testing.T) {
   - name: by-hand
     match: {upstream: billing, path: /by-hand}
     stages: [{name: peer, need: [{from: [security], approvals: 1}], notify: {channel: "#c"}}]
-`, ""))
+`, "")+runsSection)
 	operations, cells := 0, &atomic.Int64{}
 	t.Cleanup(func() { t.Logf("%d operations, %d cells", operations, cells.Load()) })
 	for path, item := range spec.doc.Paths.Map() {

@@ -235,7 +235,7 @@ func TestTicketHasExactlyTheDocumentedFields(t *testing.T) {
 			want[name] = true
 		}
 	}
-	for _, name := range []string{"summary", "grant", "grant_offer"} { // only under a rule that configures them
+	for _, name := range []string{"summary", "grant", "grant_offer", "run", "in_run"} { // only under a rule or run that configures them
 		require.Contains(t, want, name)
 		delete(want, name)
 	}

@@ -88,7 +88,7 @@ func visibleSteps(config *policy.Config, caller policy.Caller, steps []policy.St
 
 func explanation(caller string, e policy.Explanation) Explanation {
 	out := Explanation{
-		Caller: caller, Rule: e.Plan.Rule, Action: e.Plan.Action, Reason: e.Plan.Reason, Problem: e.Problem, GrantOffer: renderOffer(e.Plan.Grants),
+		Caller: caller, Rule: e.Plan.Rule, Action: e.Plan.Action, Reason: e.Plan.Reason, Problem: e.Problem, GrantOffer: renderOffer(e.Plan.Grants), Runs: e.Runs,
 		Steps: make([]ExplanationStep, 0, len(e.Steps)), Stages: make([]ExplanationStage, 0, len(e.Stages)),
 	}
 	if e.Summary != nil {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/labstack/echo/v4"
@@ -19,51 +20,46 @@ import (
 // ListGrants lists the standing approvals that have not ended, oldest first.
 func (o laterOperations) ListGrants(c echo.Context, p routes.ListGrantsParams) error {
 	ctx, x := c.Request().Context(), exchange.Of(c.Request().Context())
-	size, err := parsePage(p.PageSize)
+	unexpired := func(t approvals.Ticket) bool { return t.Plan.Run == nil && o.now().Before(t.Grant.ExpiresAt) }
+	page, next, err := o.grantPage(ctx, p.PageSize, p.PageToken, unexpired)
 	if err != nil {
 		return err
 	}
-	after := p.PageToken
-	if after != "" && !approvals.ValidTicketID(after) {
-		return problem.New(problem.BadPageToken, "page_token is not from this list; start again without it")
-	}
-	owners, err := o.visibleGrants(ctx, x)
-	if err != nil {
-		return fmt.Errorf("list standing approvals: %w", err)
-	}
-	out := GrantList{Items: []Grant{}}
-	for _, id := range owners {
-		if id <= after {
-			continue
-		}
-		if len(out.Items) == size {
-			out.NextPageToken = out.Items[size-1].ID
-			break
-		}
-		t, err := o.store.Ticket(ctx, db.Ref{ID: id}) // the pinned values need the whole call
+	out := GrantList{Items: []Grant{}, NextPageToken: next}
+	for _, outline := range page {
+		t, err := o.store.Ticket(ctx, db.Ref{ID: outline.ID}) // the pinned values need the whole call
 		if err != nil {
-			return fmt.Errorf("read ticket %s: %w", id, err)
+			return fmt.Errorf("read ticket %s: %w", outline.ID, err)
 		}
 		out.Items = append(out.Items, *o.renderGrant(x, t))
 	}
 	return privateResponse(out).write(c.Response())
 }
 
-// visibleGrants returns the ids of the unexpired grants that the client may see.
-func (o operations) visibleGrants(ctx context.Context, x *exchange.Exchange) (ids []string, err error) {
+// grantPage returns a page of the tickets with a grant that the client may see and that keep accepts.
+func (o operations) grantPage(ctx context.Context, pageSize, after string, keep func(approvals.Ticket) bool) (page []approvals.Ticket, next string, err error) {
+	x := exchange.Of(ctx)
+	size, err := parsePage(pageSize)
+	if err != nil {
+		return nil, "", err
+	}
+	if after != "" && !approvals.ValidTicketID(after) {
+		return nil, "", problem.New(problem.BadPageToken, "page_token is not from this list; start again without it")
+	}
 	var caller string
 	if x.Person.Name == "" {
 		if caller, err = x.Owner(); err != nil {
-			return nil, err
+			return nil, "", err
 		}
 	}
-	owners, err := o.store.Grants(ctx, caller)
-	for _, t := range owners {
-		if (caller != "" || x.Sees(t)) && o.now().Before(t.Grant.ExpiresAt) {
-			ids = append(ids, t.ID)
-		}
+	if page, err = o.store.Grants(ctx, caller); err != nil {
+		return nil, "", fmt.Errorf("list grants: %w", err)
 	}
-	return ids, err
+	page = slices.DeleteFunc(page, func(t approvals.Ticket) bool { return t.ID <= after || caller == "" && !x.Sees(t) || !keep(t) })
+	if len(page) > size {
+		return page[:size], page[size-1].ID, nil
+	}
+	return page, "", nil
 }
 
 // RevokeGrant ends a standing approval, and withdraws it from the calls that were not sent yet.
@@ -81,6 +77,9 @@ func (o laterOperations) RevokeGrant(c echo.Context, id string) error {
 	if err != nil {
 		return fmt.Errorf("read ticket %s: %w", ref.ID, err)
 	}
+	if t.Plan.Run != nil {
+		return problem.New(problem.Conflict, "this ticket is a run; stop it with POST /v1/runs/%s/stop", t.ID)
+	}
 	if t, err = x.User().Revoke(ctx, o.store, t, body.Reason); err != nil {
 		return fmt.Errorf("revoke the standing approval %s: %w", ref.ID, err)
 	}
@@ -89,7 +88,7 @@ func (o laterOperations) RevokeGrant(c echo.Context, id string) error {
 
 // renderGrant renders the grant that was approved on a ticket or that covers it. It returns nil if there is none.
 func (s *Server) renderGrant(x *exchange.Exchange, t approvals.Ticket) *Grant {
-	if !t.OwnsGrant() && !t.UsesGrant() {
+	if !t.OwnsGrant() && !t.UsesGrant() || t.Grant.Run != nil {
 		return nil
 	}
 	g := t.Grant

@@ -794,6 +794,9 @@ type Explanation struct {
 	// Rule The rule that matches; empty when none does.
 	Rule string `json:"rule"`
 
+	// Runs The caller's runs in which the call would need no further approval.
+	Runs []string `json:"runs,omitempty"`
+
 	// Stages The stages that the rule requires.
 	Stages []ExplanationStage `json:"stages"`
 
@@ -927,6 +930,16 @@ type HealthAuditLog string
 
 // HealthCalls Only at `/readyz`. Whether upstreams are being called, or why not. See a ticket's `on_hold`.
 type HealthCalls string
+
+// InRun defines model for InRun.
+type InRun struct {
+	// ID The run's ticket.
+	ID   string `json:"id"`
+	Name string `json:"name"`
+
+	// Use The number of this call, from 1.
+	Use int `json:"use"`
+}
 
 // KeySet defines model for KeySet.
 type KeySet struct {
@@ -1287,6 +1300,89 @@ type ResultSummary struct {
 	Truncated  bool  `json:"truncated"`
 }
 
+// Run defines model for Run.
+type Run struct {
+	// Calls The number of calls that the run has covered.
+	Calls int `json:"calls"`
+
+	// Covers The rules whose calls need no further approval. Empty if the run only gates the start of a command.
+	Covers []RunCover `json:"covers"`
+
+	// Ended Empty until the run ends. Then `exited`, `lost`, `stopped`, `time_limit`, `call_limit` or `invalid`.
+	Ended string `json:"ended"`
+
+	// EndsAt RFC 3339 in UTC with milliseconds, or null if it has not happened.
+	//
+	// Examples: 2026-03-02T09:00:00.000Z
+	EndsAt NullableTime `json:"ends_at"`
+
+	// ExitStatus As the caller reported it.
+	ExitStatus         *int   `json:"exit_status"`
+	MaxCalls           int    `json:"max_calls"`
+	MaxDurationSeconds int64  `json:"max_duration_seconds"`
+	Name               string `json:"name"`
+
+	// Reason Why it was stopped, or is invalid.
+	Reason    string `json:"reason,omitempty"`
+	StoppedBy string `json:"stopped_by,omitempty"`
+}
+
+// RunCover defines model for RunCover.
+type RunCover struct {
+	// Calls The calls that the rule matches, in words.
+	Calls     string   `json:"calls"`
+	Rule      string   `json:"rule"`
+	Upstreams []string `json:"upstreams"`
+}
+
+// RunFile defines model for RunFile.
+type RunFile struct {
+	Name   string `json:"name"`
+	Sha256 string `json:"sha256"`
+}
+
+// RunFinishRequest defines model for RunFinishRequest.
+type RunFinishRequest struct {
+	ExitStatus *int `json:"exit_status"`
+}
+
+// RunList defines model for RunList.
+type RunList struct {
+	Items []TicketSummary `json:"items"`
+
+	// NextPageToken Empty at the end.
+	NextPageToken string `json:"next_page_token"`
+}
+
+// RunRequest defines model for RunRequest.
+type RunRequest struct {
+	// Callback Where to post events. The URL must be under a callback origin configured for the caller.
+	Callback *CallbackRequest `json:"callback,omitempty"`
+
+	// Command The command line, which approvers see. Leave secrets out.
+	Command []string `json:"command,omitempty"`
+
+	// Files Files that the approval is bound to.
+	Files         []RunFile         `json:"files,omitempty"`
+	Justification string            `json:"justification,omitempty"`
+	Metadata      map[string]string `json:"metadata,omitempty"`
+
+	// Name The name of one of the caller's runs.
+	Name string `json:"name"`
+
+	// OnBehalfOf As in a submit. The run's calls inherit it.
+	OnBehalfOf string `json:"on_behalf_of,omitempty"`
+
+	// Show A text for the approvers, such as a plan.
+	Show string `json:"show,omitempty"`
+}
+
+// RunStartRequest The command and the files as they are now. They must be those of the request.
+type RunStartRequest struct {
+	Command []string  `json:"command,omitempty"`
+	Files   []RunFile `json:"files,omitempty"`
+}
+
 // ShownCall The rest of the call as it will be sent, with `[redacted]` for the parts that its rule hides. Only people get this
 // field. If `complete` is false, part of the call cannot be shown; do not approve based on it.
 type ShownCall struct {
@@ -1335,6 +1431,19 @@ type Stall struct {
 	//
 	// Examples: 2026-03-02T09:00:00.000Z
 	Since Time `json:"since"`
+}
+
+// StartedRun defines model for StartedRun.
+type StartedRun struct {
+	// HeartbeatSeconds How often to send a heartbeat.
+	HeartbeatSeconds int `json:"heartbeat_seconds"`
+
+	// Key The run's key. Only its hash is stored.
+	Key string `json:"key"`
+
+	// Ticket One privileged call and its state. If a ticket did not succeed, `execution_started_at` shows whether it can have had
+	// side effects: null means that nothing was sent.
+	Ticket Ticket `json:"ticket"`
 }
 
 // State The state of a ticket. See the table in the introduction.
@@ -1498,7 +1607,10 @@ type TicketSummary struct {
 	FinishedAt NullableTime `json:"finished_at"`
 
 	// ID Sorts by time; otherwise opaque.
-	ID            string `json:"id"`
+	ID string `json:"id"`
+
+	// InRun Set if a run covers this call.
+	InRun         *InRun `json:"in_run,omitempty"`
 	Justification string `json:"justification"`
 
 	// Links Absolute URLs.
@@ -1520,6 +1632,9 @@ type TicketSummary struct {
 
 	// Rule The matching rule, or empty if none matched.
 	Rule string `json:"rule"`
+
+	// Run Set if the ticket approves a whole command. Its `method` is then `RUN`, and its `upstream` is empty.
+	Run *Run `json:"run,omitempty"`
 
 	// Stalled Set while the remaining approvers cannot complete the ticket.
 	Stalled *Stall `json:"stalled"`

@@ -82,6 +82,7 @@ func (s *Server) summary(t approvals.Ticket) TicketSummary {
 		Justification: t.Justification, Metadata: orEmptyMap(t.Metadata), Callback: callback(t),
 		Summary: callSummary(t.ShownSummary()),
 		Rule:    t.Plan.Rule, Digest: t.Digest, Fingerprint: approvals.Fingerprint(s.fingerprint, t.Digest),
+		Run: renderRun(t, s.now()), InRun: renderInRun(t),
 		Error:     ticketError(t.Problem),
 		CreatedAt: Timestamp{t.CreatedAt}, UpdatedAt: Timestamp{t.UpdatedAt}, ExpiresAt: Timestamp{t.ExpiresAt},
 		ApprovedAt: Timestamp{t.ApprovedAt}, ExecuteBy: Timestamp{t.ExecuteBy},
@@ -153,6 +154,9 @@ var errorTitles = map[string]string{
 	"approval_withdrawn": "An approval is no longer valid",
 	"policy_tightened":   "The current policy requires more approval",
 	"binding_violation":  "The call or its upstream changed after it was submitted",
+	"run_failed":         "The command failed",
+	"run_ended":          "The run ended before its command",
+	"run_lost":           "The command's outcome was not reported",
 	"resolved_as_failed": "An operator found that the call failed",
 }
 

@@ -42,6 +42,8 @@ type Config struct {
 	// OnCall refreshes the PagerDuty schedules that a decision depends on, and returns the configuration with the
 	// result. After an error, the decision is refused. It may be nil.
 	OnCall func(ctx context.Context, t approvals.Ticket, person string) (*policy.Config, error)
+	// Fresh refreshes the people and groups that a ticket's approvals depend on, before a run is started. It may be nil.
+	Fresh func(ctx context.Context, t approvals.Ticket) error
 	// CheckCall returns an error if a call cannot be sent. The path is escaped and the query has no "?". The error is
 	// shown to the caller. Required.
 	CheckCall func(path, rawQuery string, headers []approvals.Header) error
@@ -131,6 +133,7 @@ type Server struct {
 	store          store
 	gate           *gate.Gate
 	policy         func() *policy.Config
+	fresh          func(context.Context, approvals.Ticket) error
 	onCall         func(context.Context, approvals.Ticket, string) (*policy.Config, error)
 	publicURL      string
 	maxBody        int64
@@ -168,7 +171,7 @@ func New(c Config) (*Server, error) {
 	c = c.withDefaults()
 	s := &Server{
 		store:  completeStore(c.Store),
-		policy: c.Policy, onCall: c.OnCall,
+		policy: c.Policy, onCall: c.OnCall, fresh: c.Fresh,
 		publicURL: strings.TrimSuffix(c.PublicURL, "/"), maxBody: c.MaxBody, maxWait: c.MaxWait, timeout: c.RequestTimeout,
 		now: c.Now, log: c.Logger, observe: c.Observe, version: c.Version, fingerprint: c.FingerprintKey, identify: c.Identify,
 		keySet: c.KeySet, verifyEndpoint: c.VerifyEndpoint, testEndpoint: c.TestEndpoint,

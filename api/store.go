@@ -15,7 +15,7 @@ import (
 )
 
 // Store is the part of [db.Store] that the first release of the API used. The methods are documented there. With a
-// store that has only these methods, repeats, grants and budgets fail.
+// store that has only these methods, repeats, grants, runs and budgets fail.
 type Store interface {
 	ticketStore
 	eventStore
@@ -98,6 +98,11 @@ type laterStore interface {
 	Grants(ctx context.Context, caller string) ([]approvals.Ticket, error)
 	FollowLog(ctx context.Context, f db.AuditFilter, from db.LogCursor) ([]db.AuditEvent, db.LogCursor, error)
 	EndGrant(ctx context.Context, ref db.Ref, actor approvals.Actor, end approvals.GrantEnd, dir approvals.Directory) (approvals.Ticket, error)
+	Claim(ctx context.Context, id string, lanes func(approvals.Ticket) []db.Lane, claim db.DecideClaim) (approvals.Ticket, error)
+	NewerConfigs(ctx context.Context, config string) ([]string, error)
+	RunHeartbeat(ctx context.Context, id string) error
+	UnsentUses(ctx context.Context, id string) (bool, error)
+	FinishRun(ctx context.Context, ref db.Ref, actor approvals.Actor, status int, dir approvals.Directory) (approvals.Ticket, error)
 }
 
 // completeStore adapts an outside program's Store, which may lack the later methods.
@@ -163,5 +168,23 @@ func (releasedStore) Grants(context.Context, string) ([]approvals.Ticket, error)
 }
 
 func (releasedStore) EndGrant(context.Context, db.Ref, approvals.Actor, approvals.GrantEnd, approvals.Directory) (approvals.Ticket, error) {
+	return approvals.Ticket{}, errReleasedStore
+}
+
+func (releasedStore) Claim(context.Context, string, func(approvals.Ticket) []db.Lane, db.DecideClaim) (approvals.Ticket, error) {
+	return approvals.Ticket{}, errReleasedStore
+}
+
+func (releasedStore) NewerConfigs(context.Context, string) ([]string, error) {
+	return nil, errReleasedStore
+}
+
+func (releasedStore) RunHeartbeat(context.Context, string) error { return errReleasedStore }
+
+func (releasedStore) UnsentUses(context.Context, string) (bool, error) {
+	return false, errReleasedStore
+}
+
+func (releasedStore) FinishRun(context.Context, db.Ref, approvals.Actor, int, approvals.Directory) (approvals.Ticket, error) {
 	return approvals.Ticket{}, errReleasedStore
 }

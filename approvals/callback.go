@@ -56,6 +56,7 @@ type callbackData struct {
 	Question      *Question         `json:"question,omitempty"`
 	Reason        string            `json:"reason,omitempty"`
 	SupersededBy  string            `json:"superseded_by,omitempty"`
+	ExitStatus    *int              `json:"exit_status,omitempty"`
 	Result        *ResultBody       `json:"result"`
 	ResultOmitted *string           `json:"result_omitted"`
 	Evidence      Evidence          `json:"evidence"`
@@ -136,7 +137,7 @@ func CallbackPayload(t Ticket, e Event, r *Result, base string, evidence Evidenc
 	data := callbackData{
 		TicketID: t.ID, Caller: t.Caller, State: e.State, Done: e.State.Final(), Sequence: e.Seq, Version: e.Seq,
 		Metadata: t.Metadata, Links: Links(t.ID, base), Error: e.Data.Problem, Question: e.Data.Question,
-		Reason: reasonOf(e), SupersededBy: e.Data.SupersededBy, Evidence: evidence,
+		Reason: reasonOf(e), SupersededBy: e.Data.SupersededBy, ExitStatus: e.Data.ExitStatus, Evidence: evidence,
 	}
 	if data.Metadata == nil {
 		data.Metadata = map[string]string{}

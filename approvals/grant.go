@@ -59,6 +59,8 @@ type GrantEnd struct {
 func (e GrantEnd) String() string {
 	text := string(e.State)
 	switch {
+	case e.Run != "":
+		return "ended: " + e.ofRun()
 	case e.By != "":
 		text += " by " + e.By
 	case e.State == GrantInvalid:

@@ -9,6 +9,9 @@ func (t Ticket) AwaitsRequest() bool { return t.State == Approved && t.SentOnRep
 
 // unusedApproval is the problem of an approved ticket that was not sent before its deadline.
 func (t Ticket) unusedApproval() Problem {
+	if t.Plan.Run != nil {
+		return Problem{Code: "approval_stale", Detail: "approved, but the run was not started in time"}
+	}
 	if t.SentOnRepeat() {
 		return Problem{Code: "approval_stale", Detail: "approved, but the request was not repeated in time; nothing was sent"}
 	}

@@ -55,6 +55,8 @@ func (t Ticket) ShownSummary() Summary {
 		t.Summary = p.Summary
 	}
 	switch {
+	case t.Plan.Run != nil:
+		return Summary{Title: "Run " + t.Plan.Run.Name}
 	case t.Summary == nil:
 		return Summary{}
 	case len(t.Plan.Redact) > t.Summary.Redactions:

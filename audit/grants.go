@@ -11,10 +11,12 @@ import (
 	"countersign/approvals"
 )
 
-// ReceiptGrant is the standing approval that covered a call.
+// ReceiptGrant is the standing approval or the run that covered a call.
 type ReceiptGrant struct {
 	// ID is the ticket on which it was approved.
 	ID string `json:"id"`
+	// Run is the run's name, or "" for a standing approval.
+	Run string `json:"run,omitempty"`
 	// Use is this call's number, from 1 to MaxCalls.
 	Use       int       `json:"use"`
 	MaxCalls  int       `json:"max_calls"`
@@ -31,7 +33,11 @@ func receiptGrant(t approvals.Ticket) *ReceiptGrant {
 		return nil
 	}
 	g := t.Grant
-	return &ReceiptGrant{ID: g.ID, Use: g.Used, MaxCalls: g.Terms.Calls, ExpiresAt: g.ExpiresAt.UTC(), Same: g.Same, Decisions: receiptDecisions(g.Approvals)}
+	out := &ReceiptGrant{ID: g.ID, Use: g.Used, MaxCalls: g.Terms.Calls, ExpiresAt: g.ExpiresAt.UTC(), Same: g.Same, Decisions: receiptDecisions(g.Approvals)}
+	if g.Run != nil {
+		out.Run = g.Run.Name
+	}
+	return out
 }
 
 // withoutDecisions returns a copy for a shortened receipt. g may be nil.
@@ -48,6 +54,10 @@ func (g *ReceiptGrant) withoutDecisions() *ReceiptGrant {
 func grantBreach(t approvals.Ticket, e approvals.Event) string {
 	g := e.Data.Grant
 	switch {
+	case e.Type == approvals.EventExecuting && (g != nil || t.Plan.Run != nil && e.Data.Reason == ""):
+		return checkRunStart(t, g, e.At)
+	case e.Type == approvals.EventGrantUsed && t.Plan.Run != nil && !t.Running(e.At):
+		return "a run covered a call although it was not running"
 	case e.Type == approvals.EventApproved && g != nil && g.ID == t.ID:
 		return checkNewGrant(t, *g, e.At)
 	case e.Type == approvals.EventApproved && g != nil:
@@ -63,20 +73,40 @@ func grantBreach(t approvals.Ticket, e approvals.Event) string {
 // checkNewGrant checks that the full quorum approved at least what a grant allows.
 func checkNewGrant(t approvals.Ticket, g approvals.Grant, at time.Time) string {
 	offer := t.Plan.Grants
-	if offer == nil || t.Grant != nil || g.Used != 0 || g.Scope != offer.Scope || !slices.Equal(g.Same, offer.Same) ||
+	if offer == nil || t.Grant != nil || g.Run != nil || g.Used != 0 || g.Scope != offer.Scope || !slices.Equal(g.Same, offer.Same) ||
 		g.Terms.Calls > offer.MaxCalls || g.Terms.Duration > offer.MaxDuration || g.ExpiresAt.After(at.Add(g.Terms.Duration)) {
 		return "the standing approval goes beyond what the rule offers"
 	}
 	for _, d := range g.Approvals {
-		given := slices.ContainsFunc(t.Decisions, func(o approvals.Decision) bool { return reflect.DeepEqual(o, d) })
-		if !given || d.Grant == nil || d.Grant.Calls < g.Terms.Calls || d.Grant.Duration < g.Terms.Duration {
+		if d.Grant == nil || d.Grant.Calls < g.Terms.Calls || d.Grant.Duration < g.Terms.Duration {
 			return fmt.Sprintf("%s did not approve the standing approval's terms", d.Person)
+		}
+	}
+	return checkQuorum(t, g, "standing approval")
+}
+
+// checkRunStart checks that a run's grant is what its quorum approved.
+func checkRunStart(t approvals.Ticket, g *approvals.Grant, at time.Time) string {
+	scope := t.Plan.Run
+	if scope == nil || g == nil || g.Run == nil || t.Grant != nil || g.ID != t.ID || g.Used != 0 || g.Scope != scope.Digest ||
+		g.Terms.Calls > scope.MaxCalls || g.ExpiresAt.After(at.Add(scope.MaxDuration)) ||
+		!slices.EqualFunc(g.Run.Rules, scope.Covers, func(rule string, c approvals.RunCover) bool { return rule == c.Rule }) {
+		return "the run was started with another scope than was approved"
+	}
+	return checkQuorum(t, *g, "run")
+}
+
+// checkQuorum checks that the approvals of a grant were given on its ticket, and meet every stage.
+func checkQuorum(t approvals.Ticket, g approvals.Grant, what string) string {
+	for _, d := range g.Approvals {
+		if !slices.ContainsFunc(t.Decisions, func(o approvals.Decision) bool { return reflect.DeepEqual(o, d) }) {
+			return fmt.Sprintf("%s did not approve the %s's terms", d.Person, what)
 		}
 	}
 	t.Decisions = g.Approvals
 	for i, stage := range t.Plan.Stages {
 		if !t.Tally(i, trailDirectory(t)).Met() {
-			return fmt.Sprintf("the standing approval lacks the quorum of stage %q", stage.Name)
+			return fmt.Sprintf("the %s lacks the quorum of stage %q", what, stage.Name)
 		}
 	}
 	return ""
@@ -84,9 +114,11 @@ func checkNewGrant(t approvals.Ticket, g approvals.Grant, at time.Time) string {
 
 // checkGrantUse checks what a ticket says about the grant that covers it. grantLedger checks that the grant agrees.
 func checkGrantUse(t approvals.Ticket, g approvals.Grant, at time.Time) string {
-	offer := t.Plan.Grants
+	offer, run := t.Plan.Grants, t.Plan.InRun
 	switch {
-	case t.Version != 1 || offer == nil || !slices.Equal(g.Same, offer.Same) || len(g.Approvals) == 0:
+	case g.Run != nil && (run == nil || run.ID != g.ID || run.Digest != g.Scope || !slices.Contains(g.Run.Rules, t.Plan.Rule)):
+		return "the call is outside the scope of its run"
+	case t.Version != 1 || len(g.Approvals) == 0 || t.Plan.Action != approvals.ActionApprove || g.Run == nil && (offer == nil || !slices.Equal(g.Same, offer.Same)):
 		return "the rule does not let a standing approval cover this call"
 	case g.Ended != nil || !at.Before(g.ExpiresAt) || g.Used < 1 || g.Used > g.Terms.Calls:
 		return "the call was approved by a standing approval that had ended"
@@ -109,6 +141,7 @@ type grantRecord struct {
 	scope   [sha256.Size]byte
 	uses    []string // ticket ids, in order
 	endedAt time.Time
+	run     *approvals.RunScope // nil for a standing approval
 	// unproven is set if the ticket's events failed verification. That is already a finding.
 	unproven bool
 }
@@ -118,12 +151,24 @@ type useRecord struct {
 	number        int
 	scope         [sha256.Size]byte
 	sentAt        time.Time // of the last send intent under the grant
+
+	kind                   string // "run" or "standing approval"
+	rule, upstream, method string
+}
+
+// shown reports whether the approvers of a run were shown a use's rule, upstream and method.
+func (u *useRecord) shown(run *approvals.RunScope) bool {
+	return slices.ContainsFunc(run.Covers, func(c approvals.RunCover) bool {
+		return c.Rule == u.rule && slices.Contains(c.Upstreams, u.upstream) && (len(c.Methods) == 0 || slices.Contains(c.Methods, u.method))
+	})
 }
 
 // grantScope hashes what a use and its grant must have in common.
 func grantScope(t approvals.Ticket) [sha256.Size]byte {
 	g := *t.Grant
-	g.Used = 0
+	if g.Used = 0; g.Run != nil { // a run has several rules and upstreams
+		t.Plan.Rule, t.Call.Upstream = "", ""
+	}
 	text, _ := json.Marshal([]any{g, t.Caller, t.Plan.Rule, t.Call.Upstream}) // these types always encode
 	return sha256.Sum256(text)
 }
@@ -135,13 +180,20 @@ func (l *grantLedger) note(t approvals.Ticket, e approvals.Event) {
 	}
 	own := l.grants[t.ID]
 	switch {
-	case e.Type == approvals.EventApproved && e.Data.Grant != nil && t.OwnsGrant():
-		l.add(t.ID, &grantRecord{scope: grantScope(t)})
+	case e.Data.Grant != nil && t.OwnsGrant():
+		l.add(t.ID, &grantRecord{scope: grantScope(t), run: t.Plan.Run})
 	case e.Type == approvals.EventApproved && e.Data.Grant != nil:
-		l.uses = append(l.uses, &useRecord{ticket: t.ID, grant: t.Grant.ID, number: t.Grant.Used, scope: grantScope(t)})
+		kind := "standing approval"
+		if t.Grant.Run != nil {
+			kind = "run"
+		}
+		l.uses = append(l.uses, &useRecord{
+			ticket: t.ID, grant: t.Grant.ID, number: t.Grant.Used, scope: grantScope(t),
+			kind: kind, rule: t.Plan.Rule, upstream: t.Call.Upstream, method: t.Call.Method,
+		})
 	case e.Type == approvals.EventGrantUsed && own != nil:
 		own.uses = append(own.uses, e.Data.GrantUse.TicketID)
-	case e.Type == approvals.EventGrantEnded && own != nil:
+	case e.Type == approvals.EventGrantEnded && own != nil && e.Data.GrantEnd.State != approvals.GrantExhausted: // calls within the limit are still sent
 		own.endedAt = e.At
 	case e.Type == approvals.EventExecuting && t.UsesGrant() && e.Data.Reason == "":
 		l.uses[len(l.uses)-1].sentAt = e.At
@@ -180,7 +232,7 @@ func (v *verification) checkGrantUses() {
 		case g == nil:
 			detail = "does not exist"
 		case g.unproven:
-		case g.scope != use.scope:
+		case g.scope != use.scope, g.run != nil && !use.shown(g.run):
 			detail = "has another scope"
 		case use.number < 1 || use.number > len(g.uses) || g.uses[use.number-1] != use.ticket:
 			detail = "did not count it"
@@ -190,7 +242,7 @@ func (v *verification) checkGrantUses() {
 			v.report.GrantUses++
 		}
 		if detail != "" {
-			v.found(Finding{Class: ClassInvariant, Stream: use.ticket, Detail: fmt.Sprintf("its standing approval %.40q %s", use.grant, detail)})
+			v.found(Finding{Class: ClassInvariant, Stream: use.ticket, Detail: fmt.Sprintf("its %s %.40q %s", use.kind, use.grant, detail)})
 		}
 	}
 }

@@ -101,7 +101,7 @@ func breach(t approvals.Ticket, e approvals.Event, sends int) Breach {
 	case approvals.EventExecuting:
 		b = checkSend(t, e, sends)
 	case approvals.EventSucceeded, approvals.EventFailed:
-		b = Breach{Promise: Guessed, Detail: checkOutcome(e)}
+		b = Breach{Promise: Guessed, Detail: checkOutcome(t, e)}
 	}
 	if b.Detail == "" {
 		return Breach{}
@@ -110,8 +110,14 @@ func breach(t approvals.Ticket, e approvals.Event, sends int) Breach {
 	return b
 }
 
-// checkOutcome checks that an outcome has a response, or a reason why nothing was sent.
-func checkOutcome(e approvals.Event) string {
+// checkOutcome checks that an outcome has a response, or a reason why nothing was sent. A run has an exit status instead.
+func checkOutcome(t approvals.Ticket, e approvals.Event) string {
+	if status := e.Data.ExitStatus; t.Plan.Run != nil && e.Type == approvals.EventSucceeded {
+		if status == nil || *status != 0 {
+			return "the run is recorded as succeeded, but not with the exit status 0"
+		}
+		return ""
+	}
 	if e.Data.Result == nil && (e.Type == approvals.EventSucceeded || e.Data.Problem == nil) {
 		return "the outcome is recorded as known, but there is no response"
 	}

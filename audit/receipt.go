@@ -49,7 +49,7 @@ type Receipt struct {
 	// Stages are the plan's requirements. They are omitted from a header that would be too long.
 	Stages    []ReceiptStage    `json:"stages,omitempty"`
 	Decisions []ReceiptDecision `json:"decisions"`
-	// Grant is the standing approval that covered the call, or nil. With one, Decisions is empty.
+	// Grant is the standing approval or the run that covered the call, or nil. With one, Decisions is empty.
 	Grant *ReceiptGrant `json:"grant,omitempty"`
 	// Shortened reports that fields were omitted to fit a header.
 	Shortened bool           `json:"shortened,omitempty"`
@@ -98,6 +98,8 @@ type ReceiptResult struct {
 	Status     int        `json:"status,omitempty"`
 	Digest     string     `json:"digest,omitempty"`
 	ExecutedAt *time.Time `json:"executed_at,omitempty"`
+	// ExitStatus is what the caller reported for a run.
+	ExitStatus *int `json:"exit_status,omitempty"`
 }
 
 // NewReceipt returns the receipt for a ticket as of the given event.
@@ -123,6 +125,9 @@ func NewReceipt(t approvals.Ticket, e approvals.Event, leaf Hash) Receipt {
 	}
 	if e.State.Final() {
 		r.Result = &ReceiptResult{State: e.State}
+		if t.Plan.Run != nil && t.Grant != nil {
+			r.Result.ExitStatus = t.Grant.Run.ExitStatus
+		}
 		if t.Result != nil {
 			at := t.Result.ExecutedAt.UTC()
 			r.Result.Status, r.Result.Digest, r.Result.ExecutedAt = t.Result.Status, t.Result.Digest, &at

@@ -488,6 +488,7 @@ var privileges = []string{
 	"countersign_app: INSERT SELECT UPDATE on tickets",
 	"countersign_app: DELETE INSERT SELECT on traces",
 	"countersign_app: DELETE INSERT SELECT on held_requests",
+	"countersign_app: DELETE INSERT SELECT on run_heartbeats",
 	"countersign_app: DELETE INSERT SELECT UPDATE on ticket_joins",
 	"countersign_app: INSERT SELECT UPDATE on upstream_lanes",
 	"countersign_app: INSERT SELECT on upstream_settings",

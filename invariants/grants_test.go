@@ -50,7 +50,7 @@ func TestUsesAreCheckedAgainstTheirGrant(t *testing.T) {
 	w.send(late)
 	w.sign()
 	uncovered := func(id string) invariants.Finding {
-		return invariants.Finding{Promise: audit.Unapproved, Ticket: id, Detail: "its standing approval does not cover it"}
+		return invariants.Finding{Promise: audit.Unapproved, Ticket: id, Detail: "its standing approval or run does not cover it"}
 	}
 	require.Equal(t, []invariants.Finding{uncovered(late)}, w.check(time.Hour).Findings)
 

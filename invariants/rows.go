@@ -30,7 +30,7 @@ var rowChecks = []struct {
 	{Duplicated, "its Idempotency-Key belongs to another caller, or it has more than one", `SELECT k.ticket_id FROM idempotency_keys k
 		JOIN tickets t ON t.id = k.ticket_id WHERE k.ticket_id > $1 AND k.ticket_id <= $2
 		GROUP BY k.ticket_id HAVING count(*) > 1 OR bool_or(k.caller <> t.caller)`},
-	{audit.Unapproved, "its standing approval does not cover it", uncoveredGrantUses},
+	{audit.Unapproved, "its standing approval or run does not cover it", uncoveredGrantUses},
 	{audit.Unapproved, "it is in a batch that it may not be in", wronglyBatched},
 	{Lost, "it waits in a batch that has no Slack message", batchedWithoutMessage},
 	{Forged, "the log has an entry for one of its events, but the event is missing", `SELECT DISTINCT l.stream FROM audit_leaves l

@@ -11,7 +11,7 @@ import (
 	"countersign/policy"
 )
 
-// grantWatch records the end of standing approvals that have expired or become invalid. Submits and send intents check
+// grantWatch records the end of standing approvals and runs that have expired or become invalid. Submits and send intents check
 // a grant themselves. The record makes the end permanent, tells the approvers, and reopens scheduled uses.
 type grantWatch struct {
 	r *Runner
@@ -30,12 +30,12 @@ func (w *grantWatch) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if len(owners) == 0 && !slices.ContainsFunc(config.Rules, func(r policy.Rule) bool { return r.Grants != nil }) {
+	if len(owners) == 0 && len(config.Runs) == 0 && !slices.ContainsFunc(config.Rules, func(r policy.Rule) bool { return r.Grants != nil }) {
 		w.idle = config
 	}
-	valid := make(map[string]*policy.Config, len(owners))
+	valid, now := make(map[string]*policy.Config, len(owners)), w.r.cfg.Store.Now()
 	for _, t := range owners {
-		if w.valid[t.ID] != config || !t.ShreddedAt.IsZero() || w.restoredSince(t) || !w.r.cfg.Store.Now().Before(t.Grant.ExpiresAt) {
+		if w.valid[t.ID] != config || !t.ShreddedAt.IsZero() || w.restoredSince(t) || !now.Before(t.Grant.ExpiresAt) || t.RunEnd(now) != "" {
 			if failed := w.endIfOver(ctx, t.ID); failed != nil {
 				err = errors.Join(err, failed)
 				continue

@@ -25,6 +25,7 @@ func (d *decoder) check() {
 	d.checkHosts()
 	d.checkCallers()
 	d.checkRules()
+	d.checkRuns()
 	d.checkLateApproval()
 	d.checkMail()
 	d.checkQuorums()
@@ -246,9 +247,12 @@ func (d *decoder) checkRules() {
 	rules := registry{}
 	upstreams, callers := phrase.NewNameSet(d.upstreamNames()), phrase.NewNameSet(d.callerNames())
 	approvers, hours, told := phrase.NewNameSet(d.approverNames()), d.groupHours(), d.reachable()
-	for i := range d.draft.rules {
-		r, before := &d.draft.rules[i], len(d.Problems)
-		d.add(rules, "the rule", r.name)
+	for i, r := range d.draft.rulesAndRuns() {
+		before, what := len(d.Problems), "the rule"
+		if i >= len(d.draft.rules) {
+			what = "the rule or run" // tickets name either as their rule
+		}
+		d.add(rules, what, r.name)
 		if d.known("upstream", r.upstream, upstreams) {
 			d.checkMethods(*r)
 			d.checkTools(*r)
@@ -339,7 +343,7 @@ func (d *decoder) checkMail() {
 	if d.sections["smtp"] {
 		return
 	}
-	for _, r := range d.draft.rules {
+	for _, r := range d.draft.rulesAndRuns() {
 		if i := slices.IndexFunc(r.stages, func(s stageDraft) bool { return s.email }); i >= 0 {
 			d.Problem(r.stages[i].at, "add an smtp section, or remove notify.email", "the stage notifies by e-mail, but there is no mail server")
 		}

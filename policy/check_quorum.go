@@ -88,16 +88,16 @@ func (d *decoder) checkQuorums() {
 	for _, c := range d.draft.callers {
 		mostOwners = max(mostOwners, len(c.owners))
 	}
-	for _, r := range d.draft.rules {
+	for _, r := range d.draft.rulesAndRuns() {
 		if r.Action != approvals.ActionApprove {
 			continue
 		}
 		// More people never make a quorum harder, so a rule that passes with a sample passes.
 		// The full directory is needed only to word a problem.
 		before := len(d.Problems)
-		if d.checkQuorum(r, r.sample(everyone, mostOwners)); len(d.Problems) > before {
+		if d.checkQuorum(*r, r.sample(everyone, mostOwners)); len(d.Problems) > before {
 			d.Problems = d.Problems[:before]
-			d.checkQuorum(r, everyone)
+			d.checkQuorum(*r, everyone)
 		}
 	}
 }

@@ -36,6 +36,8 @@ type Config struct {
 	// SMTP is zero when the file has no such section.
 	SMTP      SMTP `json:",omitzero"`
 	PagerDuty PagerDuty
+	// Runs are the commands that callers can have approved as a whole.
+	Runs []Run `json:",omitempty"`
 
 	warnings    Problems
 	base        *Config         // the configuration before With; nil if this is it

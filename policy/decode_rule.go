@@ -61,15 +61,7 @@ func (d *decoder) rule(n ast.Node) {
 	}, "name", "match")
 	r.KeyRequired = idempotency.Text == "required"
 	r.Name, r.Summary = r.name.Text, summary.finish(&r)
-	if distinct.Text == "stage" {
-		r.Distinct = approvals.DistinctStage
-	}
-	if stale.Text == "end" {
-		r.OnStale = approvals.StaleEnd
-	}
-	if r.Confirm = approvals.Confirm(confirm.Text); confirm.Text == "dialog" {
-		r.Confirm = approvals.ConfirmDialog
-	}
+	r.setChoices(distinct, stale, confirm)
 	d.finishRule(&r, n)
 	r.Preview = preview.finish(&r)
 	d.setRecord(&r, record)
@@ -86,6 +78,19 @@ func (d *decoder) rule(n ast.Node) {
 	d.checkBatch(r, batchAt, assurance)
 	r.broken = len(d.Problems) > before
 	d.draft.rules = append(d.draft.rules, r)
+}
+
+// setChoices sets the fields whose default is the empty value.
+func (r *ruleDraft) setChoices(distinct, stale, confirm yamlfile.Word) {
+	if distinct.Text == "stage" {
+		r.Distinct = approvals.DistinctStage
+	}
+	if stale.Text == "end" {
+		r.OnStale = approvals.StaleEnd
+	}
+	if r.Confirm = approvals.Confirm(confirm.Text); confirm.Text == "dialog" {
+		r.Confirm = approvals.ConfirmDialog
+	}
 }
 
 // requireAssurance applies the assurance level to every approval of a rule.

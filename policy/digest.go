@@ -88,6 +88,7 @@ type canonicalConfig struct {
 	Signing  []string `json:",omitempty"`
 
 	PagerDuty []string `json:",omitempty"`
+	Runs      []Run    `json:",omitempty"`
 }
 
 // canonicalPerson omits API keys, as canonicalCaller does.
@@ -207,6 +208,7 @@ func (c *Config) digest() string {
 	out := canonicalConfig{
 		People: c.canonicalPeople(), Rules: c.Rules, Egress: c.Egress, Logins: slices.Clone(c.logins), Operators: sorted(c.Operators),
 		Slack: canonicalSlackOf(c.Slack), Auditors: sorted(c.Auditors), Signing: refs(c.Signing.Keys), PagerDuty: canonicalPagerDuty(c.PagerDuty),
+		Runs: c.Runs,
 	}
 	slices.SortFunc(out.Logins, func(a, b Login) int { return cmp.Compare(a.Issuer, b.Issuer) })
 	for _, g := range c.Groups {

@@ -21,6 +21,7 @@ type draft struct {
 	groups    []groupDraft
 	upstreams []upstreamDraft
 	rules     []ruleDraft
+	runs      []runDraft
 	logins    []loginDraft
 	operators []yamlfile.Word           // people and groups
 	auditors  []yamlfile.Word           // people and groups
@@ -183,6 +184,7 @@ func (d *decoder) top(n ast.Node) {
 		"groups":     d.List("groups", d.group),
 		"upstreams":  d.List("upstreams", d.upstream),
 		"rules":      d.List("rules", d.rule),
+		"runs":       d.List("runs", d.run),
 		"logins":     d.List("logins", d.login),
 		"operators":  d.Words("operators", &d.draft.operators),
 		"auditors":   d.Words("auditors", &d.draft.auditors),

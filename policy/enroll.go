@@ -173,7 +173,7 @@ func (d *decoder) approversAndOwners() (names []string) {
 	for _, c := range d.draft.callers {
 		names = append(names, yamlfile.Texts(c.owners)...)
 	}
-	for _, r := range d.draft.rules {
+	for _, r := range d.draft.rulesAndRuns() {
 		asked, _ := r.demands()
 		names = append(names, asked...)
 	}

@@ -35,6 +35,8 @@ type Explanation struct {
 	Problem string `json:"problem,omitempty"`
 	// NoGrant says why a rule with grants offers none for this call. Otherwise it is "".
 	NoGrant string `json:"no_grant,omitempty"`
+	// Runs names the runs of the caller in which the call would need no further approval.
+	Runs []string `json:"runs,omitempty"`
 	// Unknown lists the plan's groups whose members have not been fetched from Slack. They count as empty here.
 	Unknown []string `json:"unknown,omitempty"`
 }
@@ -109,7 +111,7 @@ func (c *Config) explain(caller Caller, onBehalfOf string, call approvals.Call, 
 	if c.RecordsAccess(out.Plan, call) {
 		out.Record = RecordAccess
 	}
-	out.Unknown = c.unknownGroups(out.Plan)
+	out.Unknown, out.Runs = c.unknownGroups(out.Plan), c.runsCovering(caller.Name, out.Plan)
 	if out.Plan.Action == approvals.ActionApprove && out.Plan.Grants == nil {
 		i := slices.IndexFunc(c.Rules, func(r Rule) bool { return r.Name == out.Plan.Rule })
 		_, err := c.grantOffer(ruleMatch{rule: i, path: path}, q, path)

@@ -223,6 +223,9 @@ func (d *decoder) build() *Config {
 	for _, r := range draft.rules {
 		c.Rules = append(c.Rules, r.Rule)
 	}
+	for _, r := range draft.runs {
+		c.Runs = append(c.Runs, r.run())
+	}
 	c.Digest, c.oldPolicyDigest = c.digest(), c.oldDigest()
 	return c
 }

@@ -116,7 +116,13 @@ func (c *Config) today(t approvals.Ticket) approvals.Plan {
 	if !ok {
 		return approvals.Plan{Action: approvals.ActionDeny, Reason: noCaller, PolicyDigest: c.Digest}
 	}
+	if t.Plan.Run != nil {
+		return c.PlanRun(t.Caller, t.OnBehalfOf, t.Plan.Run.Name, t.CreatedAt)
+	}
 	plan := c.planAt(caller, t.OnBehalfOf, t.Call, t.CreatedAt, t.NotBefore)
+	if t.Plan.InRun != nil {
+		plan = c.InRun(plan, t.Caller, *t.Plan.InRun)
+	}
 	if t.Plan.Budget == nil {
 		return plan
 	}
@@ -181,7 +187,10 @@ func (c *Config) fill(plan *approvals.Plan, i int, now time.Time) {
 		plan.Reason = noRule
 		return
 	}
-	r := c.Rules[i]
+	c.fillFrom(plan, c.Rules[i], now)
+}
+
+func (c *Config) fillFrom(plan *approvals.Plan, r Rule, now time.Time) {
 	plan.Rule, plan.Action, plan.Reason = r.Name, r.Action, r.Reason
 	plan.ExpiresIn, plan.ExecuteWithin = r.ExpiresIn, r.ExecuteWithin
 	plan.Redact, plan.Stages = slices.Clone(r.Redact), slices.Clone(r.Stages)

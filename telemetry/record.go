@@ -25,7 +25,7 @@ func (t *Telemetry) Committed(tr approvals.Transition) {
 		}
 		if e.State.Final() && e.At.Equal(ticket.FinishedAt) && ended(e.Type) {
 			t.finished.WithLabelValues(ticket.Plan.Rule, string(e.State)).Inc()
-			if !ticket.ExecutionStartedAt.IsZero() {
+			if !ticket.ExecutionStartedAt.IsZero() && ticket.Plan.Run == nil {
 				t.upstream.WithLabelValues(ticket.Call.Upstream, string(e.State)).Observe(e.At.Sub(ticket.ExecutionStartedAt).Seconds())
 			}
 		}

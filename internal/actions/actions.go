@@ -105,18 +105,20 @@ type GrantStore interface {
 	EndGrant(ctx context.Context, ref db.Ref, actor approvals.Actor, end approvals.GrantEnd, dir approvals.Directory) (approvals.Ticket, error)
 }
 
-// Revoke ends the standing approval that was approved on t, and returns the changed ticket. Revoking it again changes
-// nothing.
+// Revoke ends the standing approval that was approved on t, or stops its run, and returns the changed ticket. Revoking it
+// again changes nothing.
 func (u User) Revoke(ctx context.Context, store GrantStore, t approvals.Ticket, reason string) (approvals.Ticket, error) {
 	ref := db.Ref{ID: t.ID}
 	switch {
+	case t.Grant == nil && t.Plan.Run != nil:
+		return t, &approvals.Error{Code: approvals.CodeConflict, Message: "this run was not started"}
 	case t.Grant == nil:
 		return t, &approvals.Error{Code: approvals.CodeConflict, Message: "this ticket has no standing approval"}
 	case !t.OwnsGrant():
 		return t, &approvals.Error{Code: approvals.CodeConflict, Message: "this ticket only used a standing approval; revoke " + t.Grant.ID + " instead"}
 	case !u.isCaller() && !u.Config.MayRevoke(u.Actor.Name, t):
 		return store.Advance(ctx, ref, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-			return u.refuse(t, "revoke", approvals.CodeNotApprover, "only the rule's approvers, the requester and operators can revoke a standing approval", now)
+			return u.refuse(t, "revoke", approvals.CodeNotApprover, "only the rule's approvers, the requester and operators can revoke a standing approval or stop a run", now)
 		})
 	}
 	return store.EndGrant(ctx, ref, u.Actor, approvals.GrantEnd{State: approvals.GrantRevoked, By: u.Actor.Name, Reason: reason}, u.Config.Directory())

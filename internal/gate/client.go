@@ -19,6 +19,8 @@ type Client struct {
 	Person approvals.Person
 	// APIKey is the caller's key. For a token it is the zero value, which allows everything.
 	APIKey policy.CallerKey
+	// Run is the ticket of the run whose key the client used, as it was when the request arrived. Otherwise it is nil.
+	Run *approvals.Ticket
 	// Ref names the key or account in the audit log. Via is the channel, if it is not the API.
 	Ref, Via string
 	// Trace is the traceparent, which callbacks repeat.
@@ -80,7 +82,7 @@ func (c *Client) Owns(caller string) bool {
 // MayCall refuses a call that the caller may make but this key may not. A key's restrictions limit what it submits, not
 // which of the caller's tickets it sees.
 func (c *Client) MayCall(call approvals.Call) error {
-	if c.APIKey.MayCall(call.Upstream, call.Method) {
+	if c.APIKey.MayCall(call.Upstream, call.Method) || call.Method == approvals.RunMethod { // the run's key inherits the limits
 		return nil
 	}
 	f := problem.List(problem.UpstreamMethod, []problem.Item{{

@@ -43,10 +43,10 @@ func joinOf(c *Client, r Request) *db.Join {
 	if onlyByKey && key == "" {
 		return nil
 	}
-	waiting.Identity = repeat.Identify(submit.Submission, r.Upstream.Preset)
+	waiting.Identity = repeat.Identify(submit.Submission, r.Upstream.Preset).InRun(submit.Plan.InRun)
 	if former := submit.Submission; r.FormerHeaders != nil {
 		former.Call.Headers = r.FormerHeaders
-		waiting.FormerDigest = repeat.Identify(former, r.Upstream.Preset).Digest
+		waiting.FormerDigest = repeat.Identify(former, r.Upstream.Preset).InRun(submit.Plan.InRun).Digest
 	}
 	waiting.Key = repeat.KeyOf(key, waiting.Identity)
 	waiting.ForwardsKey = r.Upstream.Preset != "" && slices.ContainsFunc(submit.Submission.Call.Headers, func(h approvals.Header) bool {

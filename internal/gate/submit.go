@@ -31,6 +31,9 @@ func (g *Gate) Prepare(ctx context.Context, c *Client, call approvals.Call, body
 	if err != nil {
 		return approvals.Submission{}, err
 	}
+	if c.Run != nil && body.OnBehalfOf == "" {
+		body.OnBehalfOf = c.Run.OnBehalfOf
+	}
 	person, err := checkAnnotations(c.Config.Directory(), body)
 	if err != nil {
 		return approvals.Submission{}, err
@@ -54,6 +57,9 @@ func (g *Gate) Prepare(ctx context.Context, c *Client, call approvals.Call, body
 func (g *Gate) Plan(c *Client, submission approvals.Submission, key db.IdempotencyKey) db.SubmitRequest {
 	now := g.Now()
 	plan := c.Config.PlanAt(c.Caller, submission.OnBehalfOf, submission.Call, now, submission.NotBefore)
+	if c.Run != nil {
+		plan = c.Config.InRun(plan, c.Caller.Name, approvals.RunRef{ID: c.Run.ID, Name: c.Run.Plan.Run.Name})
+	}
 	submission.Summary = c.Config.Summarize(plan, submission, now)
 	request := db.SubmitRequest{
 		Submission: submission, Key: key, Directory: c.Config.Directory().At(now),

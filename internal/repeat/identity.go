@@ -66,7 +66,16 @@ func Identify(s approvals.Submission, preset string) Identity {
 
 // IdentifyTicket returns the identity of the request that opened a ticket.
 func IdentifyTicket(t approvals.Ticket, preset string) Identity {
-	return Identify(approvals.Submission{Caller: t.Caller, OnBehalfOf: t.OnBehalfOf, Call: t.Call, Supersedes: t.Supersedes, NotBefore: t.NotBefore}, preset)
+	return Identify(approvals.Submission{Caller: t.Caller, OnBehalfOf: t.OnBehalfOf, Call: t.Call, Supersedes: t.Supersedes, NotBefore: t.NotBefore}, preset).InRun(t.Plan.InRun)
+}
+
+// InRun returns the identity of the same request if a run covers it. run may be nil. Such a request repeats only calls of
+// that run: it must not wait for the card of a call from outside.
+func (id Identity) InRun(run *approvals.RunRef) Identity {
+	if run != nil {
+		id.Digest = Hash(string(id.Digest[:]), run.ID)
+	}
+	return id
 }
 
 // Hash returns the SHA-256 of some texts, each preceded by its length.

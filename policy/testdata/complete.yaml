@@ -363,3 +363,20 @@ rules:
   - name: describe-tables
     match: {upstream: tables, operation: ["dynamodb:Describe*", dynamodb:ListTables], reads: true}
     action: allow
+
+runs:
+  - name: cleanup                             # one approval for a whole command
+    callers: [payroll-bot]
+    covers: [delete-customer]                 # rules whose calls need no further approval during the run
+    max_duration: 30m
+    max_calls: 200
+    expires_in: 4h
+    execute_within: 10m                       # the time to start after the approval
+    distinct: ticket
+    on_stale: end
+    confirm: modal
+    assurance: none
+    redact: [body.show]
+    stages:
+      - name: security
+        need: [{from: [security], approvals: 2}]

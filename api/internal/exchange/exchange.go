@@ -18,6 +18,9 @@ type Exchange struct {
 	Key  string
 	Body strictjson.Document
 
+	// ReportsRun is true for a heartbeat or an exit status, which the key of a run that has ended may still send.
+	ReportsRun bool
+
 	// Stream is true for an event stream or an export. Those call Reauthenticate periodically to check that the client
 	// still has access.
 	Stream         bool

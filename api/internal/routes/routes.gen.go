@@ -17,6 +17,9 @@ type DeliveryID = string
 // EndpointID Examples: end_01jd8xk3r4f6v8w9y0z1a2b3c4
 type EndpointID = string
 
+// IdempotencyKey Examples: "8e03978e-40d5-43e8-bc93-6894a57f9324"
+type IdempotencyKey = string
+
 // TicketID Examples: tkt_01jd8xk3r4f6v8w9y0z1a2b3c4
 type TicketID = string
 
@@ -27,6 +30,29 @@ type ListGrantsParams struct {
 
 	// PageToken The previous page's `next_page_token`. Empty for the first page.
 	PageToken string `form:"page_token,omitempty" json:"page_token,omitempty"`
+}
+
+// ListRunsParams defines parameters for ListRuns.
+type ListRunsParams struct {
+	// PageSize The page size. 0 means the default, values above 200 mean 200, and negative values are refused.
+	PageSize string `form:"page_size,omitempty" json:"page_size,omitempty"`
+
+	// PageToken The previous page's `next_page_token`. Empty for the first page.
+	PageToken string `form:"page_token,omitempty" json:"page_token,omitempty"`
+}
+
+// RequestRunParams defines parameters for RequestRun.
+type RequestRunParams struct {
+	// IdempotencyKey 1 to 255 printable ASCII characters, bare or as a Structured Fields string (`"8e03978e-…"`). Choose a new key for
+	// each call, and reuse it for retries. Keys are scoped to the caller.
+	IdempotencyKey IdempotencyKey `json:"Idempotency-Key"`
+}
+
+// StartRunParams defines parameters for StartRun.
+type StartRunParams struct {
+	// IdempotencyKey 1 to 255 printable ASCII characters, bare or as a Structured Fields string (`"8e03978e-…"`). Choose a new key for
+	// each call, and reuse it for retries. Keys are scoped to the caller.
+	IdempotencyKey IdempotencyKey `json:"Idempotency-Key"`
 }
 
 // ServerInterface represents all server handlers.
@@ -46,6 +72,24 @@ type ServerInterface interface {
 	// CreateLoginLink Get a link that logs in to the console
 	// (POST /v1/login-links)
 	CreateLoginLink(ctx echo.Context) error
+	// ListRuns List running runs
+	// (GET /v1/runs)
+	ListRuns(ctx echo.Context, params ListRunsParams) error
+	// RequestRun Ask for the approval of a whole command
+	// (POST /v1/runs)
+	RequestRun(ctx echo.Context, params RequestRunParams) error
+	// FinishRun Report a run's exit status
+	// (POST /v1/runs/{id}/finish)
+	FinishRun(ctx echo.Context, id TicketID) error
+	// HeartbeatRun Keep a run alive
+	// (POST /v1/runs/{id}/heartbeat)
+	HeartbeatRun(ctx echo.Context, id TicketID) error
+	// StartRun Start an approved run
+	// (POST /v1/runs/{id}/start)
+	StartRun(ctx echo.Context, id TicketID, params StartRunParams) error
+	// StopRun Stop a run
+	// (POST /v1/runs/{id}/stop)
+	StopRun(ctx echo.Context, id TicketID) error
 }
 
 // ServerInterfaceWrapper converts echo contexts to parameters.
@@ -121,6 +165,148 @@ func (w *ServerInterfaceWrapper) CreateLoginLink(ctx echo.Context) error {
 	return err
 }
 
+// ListRuns converts echo context to params.
+func (w *ServerInterfaceWrapper) ListRuns(ctx echo.Context) error {
+	var err error
+
+	// Parameter object where we will unmarshal all parameters from the context
+	var params ListRunsParams
+	// ------------- Optional query parameter "page_size" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "page_size", ctx.QueryParams(), &params.PageSize, runtime.BindQueryParameterOptions{Type: "integer", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter page_size: %s", err))
+	}
+
+	// ------------- Optional query parameter "page_token" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "page_token", ctx.QueryParams(), &params.PageToken, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter page_token: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.ListRuns(ctx, params)
+	return err
+}
+
+// RequestRun converts echo context to params.
+func (w *ServerInterfaceWrapper) RequestRun(ctx echo.Context) error {
+	var err error
+
+	// Parameter object where we will unmarshal all parameters from the context
+	var params RequestRunParams
+
+	headers := ctx.Request().Header
+	// ------------- Required header parameter "Idempotency-Key" -------------
+	if valueList, found := headers[http.CanonicalHeaderKey("Idempotency-Key")]; found {
+		var IdempotencyKey IdempotencyKey
+		n := len(valueList)
+		if n != 1 {
+			return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Expected one value for Idempotency-Key, got %d", n))
+		}
+
+		err = runtime.BindStyledParameterWithOptions("simple", "Idempotency-Key", valueList[0], &IdempotencyKey, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationHeader, Explode: false, Required: true, Type: "string", Format: ""})
+		if err != nil {
+			return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter Idempotency-Key: %s", err))
+		}
+
+		params.IdempotencyKey = IdempotencyKey
+	} else {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Header parameter Idempotency-Key is required, but not found"))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.RequestRun(ctx, params)
+	return err
+}
+
+// FinishRun converts echo context to params.
+func (w *ServerInterfaceWrapper) FinishRun(ctx echo.Context) error {
+	var err error
+	// ------------- Path parameter "id" -------------
+	var id TicketID
+
+	err = runtime.BindStyledParameterWithOptions("simple", "id", ctx.Param("id"), &id, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationPath, Explode: false, Required: true, Type: "string", Format: "", ValueIsUnescaped: ctx.Request().URL.RawPath == ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter id: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.FinishRun(ctx, id)
+	return err
+}
+
+// HeartbeatRun converts echo context to params.
+func (w *ServerInterfaceWrapper) HeartbeatRun(ctx echo.Context) error {
+	var err error
+	// ------------- Path parameter "id" -------------
+	var id TicketID
+
+	err = runtime.BindStyledParameterWithOptions("simple", "id", ctx.Param("id"), &id, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationPath, Explode: false, Required: true, Type: "string", Format: "", ValueIsUnescaped: ctx.Request().URL.RawPath == ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter id: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.HeartbeatRun(ctx, id)
+	return err
+}
+
+// StartRun converts echo context to params.
+func (w *ServerInterfaceWrapper) StartRun(ctx echo.Context) error {
+	var err error
+	// ------------- Path parameter "id" -------------
+	var id TicketID
+
+	err = runtime.BindStyledParameterWithOptions("simple", "id", ctx.Param("id"), &id, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationPath, Explode: false, Required: true, Type: "string", Format: "", ValueIsUnescaped: ctx.Request().URL.RawPath == ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter id: %s", err))
+	}
+
+	// Parameter object where we will unmarshal all parameters from the context
+	var params StartRunParams
+
+	headers := ctx.Request().Header
+	// ------------- Required header parameter "Idempotency-Key" -------------
+	if valueList, found := headers[http.CanonicalHeaderKey("Idempotency-Key")]; found {
+		var IdempotencyKey IdempotencyKey
+		n := len(valueList)
+		if n != 1 {
+			return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Expected one value for Idempotency-Key, got %d", n))
+		}
+
+		err = runtime.BindStyledParameterWithOptions("simple", "Idempotency-Key", valueList[0], &IdempotencyKey, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationHeader, Explode: false, Required: true, Type: "string", Format: ""})
+		if err != nil {
+			return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter Idempotency-Key: %s", err))
+		}
+
+		params.IdempotencyKey = IdempotencyKey
+	} else {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Header parameter Idempotency-Key is required, but not found"))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.StartRun(ctx, id, params)
+	return err
+}
+
+// StopRun converts echo context to params.
+func (w *ServerInterfaceWrapper) StopRun(ctx echo.Context) error {
+	var err error
+	// ------------- Path parameter "id" -------------
+	var id TicketID
+
+	err = runtime.BindStyledParameterWithOptions("simple", "id", ctx.Param("id"), &id, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationPath, Explode: false, Required: true, Type: "string", Format: "", ValueIsUnescaped: ctx.Request().URL.RawPath == ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter id: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.StopRun(ctx, id)
+	return err
+}
+
 // This is a simple interface which specifies echo.Route addition functions which
 // are present on both echo.Echo and echo.Group, since we want to allow using
 // either of them for path registration
@@ -173,5 +359,11 @@ func RegisterHandlersWithOptions(router EchoRouter, si ServerInterface, options 
 	router.GET(options.BaseURL+"/v1/grants", wrapper.ListGrants, options.OperationMiddlewares["listGrants"]...)
 	router.POST(options.BaseURL+"/v1/grants/:id/revoke", wrapper.RevokeGrant, options.OperationMiddlewares["revokeGrant"]...)
 	router.POST(options.BaseURL+"/v1/login-links", wrapper.CreateLoginLink, options.OperationMiddlewares["createLoginLink"]...)
+	router.GET(options.BaseURL+"/v1/runs", wrapper.ListRuns, options.OperationMiddlewares["listRuns"]...)
+	router.POST(options.BaseURL+"/v1/runs", wrapper.RequestRun, options.OperationMiddlewares["requestRun"]...)
+	router.POST(options.BaseURL+"/v1/runs/:id/finish", wrapper.FinishRun, options.OperationMiddlewares["finishRun"]...)
+	router.POST(options.BaseURL+"/v1/runs/:id/heartbeat", wrapper.HeartbeatRun, options.OperationMiddlewares["heartbeatRun"]...)
+	router.POST(options.BaseURL+"/v1/runs/:id/start", wrapper.StartRun, options.OperationMiddlewares["startRun"]...)
+	router.POST(options.BaseURL+"/v1/runs/:id/stop", wrapper.StopRun, options.OperationMiddlewares["stopRun"]...)
 
 }

@@ -19,7 +19,8 @@ type Claim struct {
 // Orphans lists claims whose worker was retired or dismissed, or never sent a heartbeat.
 func (s *Store) Orphans(ctx context.Context, limit int) ([]Claim, error) {
 	rows, err := s.pool.Query(ctx, `SELECT t.id, t.epoch FROM tickets t LEFT JOIN workers w ON w.id = t.claimed_by
-		WHERE t.state IN ('approved', 'executing') AND t.claimed_by IS NOT NULL AND w.id IS NULL ORDER BY t.updated_at LIMIT $1`, limit)
+		WHERE t.state IN ('approved', 'executing') AND t.claimed_by IS NOT NULL AND w.id IS NULL AND NOT `+RunAlive("'0'")+`
+		ORDER BY t.updated_at LIMIT $1`, limit)
 	if err != nil {
 		return nil, pg.Classify(fmt.Errorf("list orphans: %w", err))
 	}

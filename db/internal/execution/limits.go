@@ -149,7 +149,7 @@ func (k laneSnapshot) claimed(l Lane) (n int) {
 
 // claimedByLane counts the running calls, with and without a ticket.
 const claimedByLane = `SELECT upstream, caller, count(*) FROM (
-	SELECT c.upstream, t.caller FROM tickets t JOIN calls c ON c.ticket_id = t.id WHERE t.claimed_by IS NOT NULL
+	SELECT c.upstream, t.caller FROM tickets t JOIN calls c ON c.ticket_id = t.id WHERE t.claimed_by IS NOT NULL AND NOT ` + isRun + `
 	UNION ALL SELECT upstream, caller FROM access_slots) running`
 
 // lockLanes locks lanes in the order of their names, and then counts their claimed calls. It
@@ -313,7 +313,7 @@ const takeWaiting = `
 		SELECT (SELECT caller FROM lane_waiting WHERE lane = $1 AND caller > name ORDER BY caller LIMIT 1) FROM callers WHERE name IS NOT NULL
 	), busy AS (
 		SELECT t.caller, count(*) AS n FROM tickets t JOIN calls c ON c.ticket_id = t.id
-		WHERE t.claimed_by IS NOT NULL AND $1 IN ('upstream/' || c.upstream, 'caller/' || t.caller) GROUP BY 1
+		WHERE t.claimed_by IS NOT NULL AND NOT ` + isRun + ` AND $1 IN ('upstream/' || c.upstream, 'caller/' || t.caller) GROUP BY 1
 	), first AS (
 		SELECT w.ticket_id, w.since, coalesce(b.n, 0) + row_number() OVER (PARTITION BY w.caller ORDER BY w.since, w.ticket_id) AS turn
 		FROM callers CROSS JOIN LATERAL (

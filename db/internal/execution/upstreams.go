@@ -93,7 +93,7 @@ func (s *Store) Moved(t approvals.Ticket, upstream string) bool {
 }
 
 // strandedTickets selects the unclaimed waiting tickets whose upstream digest and method are not in $1.
-const strandedTickets = ` FROM tickets t JOIN calls c ON c.ticket_id = t.id WHERE t.wake_at IS NOT NULL AND t.claimed_by IS NULL
+const strandedTickets = ` FROM tickets t JOIN calls c ON c.ticket_id = t.id WHERE t.wake_at IS NOT NULL AND t.claimed_by IS NULL AND NOT ` + isRun + `
 	AND (c.plan ->> 'upstream_digest') || ' ' || c.method <> ALL ($1::text[])`
 
 // sendable lists the digests and methods that upstreams accept, for strandedTickets.

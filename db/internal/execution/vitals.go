@@ -80,7 +80,7 @@ const (
 	stuckCalls = `SELECT count(*) FROM tickets t JOIN calls c ON c.ticket_id = t.id
 		WHERE t.state = 'executing' AND t.updated_at < clock_timestamp() - interval '3 minutes' - make_interval(secs => greatest(0, (
 			SELECT substring(s.settings FROM '"Timeout":([0-9]{1,15})')::bigint / 1e9 - 50 FROM upstream_settings s WHERE s.digest = c.plan->>'upstream_digest')))
-		AND NOT (c.method = 'GET' AND c.plan->>'action' = 'allow' AND EXISTS (SELECT FROM workers w WHERE w.id = t.claimed_by))`
+		AND NOT ` + isRun + ` AND NOT (c.method = 'GET' AND c.plan->>'action' = 'allow' AND EXISTS (SELECT FROM workers w WHERE w.id = t.claimed_by))`
 	otherVitals = `SELECT
 		(SELECT count(*) FROM (SELECT FROM tickets WHERE state = 'outcome_unknown' LIMIT 50000) u),
 		(` + stuckCalls + `),

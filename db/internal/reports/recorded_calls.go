@@ -39,7 +39,7 @@ const recordedCalls = `SELECT t.id, t.created_at, t.caller, t.state, c.on_behalf
 		coalesce((SELECT json_agg(json_build_object('person', d.person, 'verdict', d.verdict, 'stage', d.stage,
 			'comment', d.comment, 'at', d.at) ORDER BY d.seq) FROM decisions d WHERE d.ticket_id = t.id), '[]')
 	FROM tickets t JOIN calls c ON c.ticket_id = t.id
-	WHERE t.id < $1 AND t.id >= $2 AND t.created_at >= $3 AND t.created_at < $4
+	WHERE t.id < $1 AND t.id >= $2 AND t.created_at >= $3 AND t.created_at < $4 AND c.method <> '` + approvals.RunMethod + `'
 	ORDER BY t.id DESC LIMIT $5`
 
 // RecordedCalls runs [RecordedCalls] on the store's database, or on its standby.

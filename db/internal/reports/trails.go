@@ -59,8 +59,9 @@ func Trails(ctx context.Context, tx pgx.Tx, box *envelope.Box, after string, lim
 
 // staleClaimsSQL selects claims by their worker's heartbeat. Unlike [execution.Store.Orphans], it also works when no
 // sweeper is left to dismiss workers.
-const staleClaimsSQL = `SELECT t.id FROM tickets t LEFT JOIN workers w ON w.id = t.claimed_by
+var staleClaimsSQL = `SELECT t.id FROM tickets t LEFT JOIN workers w ON w.id = t.claimed_by
 	WHERE t.state IN ('approved', 'executing') AND t.claimed_by IS NOT NULL AND (w.id IS NULL OR NOT ` + execution.WorkerAlive + `)
+	AND NOT ` + execution.RunAlive("$1") + `
 	ORDER BY t.updated_at LIMIT $2`
 
 // Stuck maps the ids of stalled tickets to the reason. A ticket is stalled if, for longer than grace, its timer was

@@ -12,8 +12,8 @@ import (
 // PlanChooser chooses the plans of new tickets inside their transaction. It locks the rows that decide, counts what the
 // tickets use, and sets Opening.Chosen. It must lock rows in a fixed order. An error rolls the transaction back.
 //
-// It gets only submits that open a ticket and that have candidates or a rule with grants. It never sees a replay, and
-// other submits cost nothing.
+// It gets only submits that open a ticket and that have candidates, a rule with grants or a run. It never sees a replay,
+// and other submits cost nothing.
 type PlanChooser func(ctx context.Context, tx *Tx, openings []*Opening) error
 
 // AddPlanChoosers adds choosers, which run in order. Call it before s is used.
@@ -50,7 +50,9 @@ func accept(req SubmitRequest) (*submission, error) {
 }
 
 // conditional reports whether the submit's plan depends on rows in the database.
-func (p *submission) conditional() bool { return len(p.candidates) > 0 || p.req.Plan.Grants != nil }
+func (p *submission) conditional() bool {
+	return len(p.candidates) > 0 || p.req.Plan.Grants != nil || p.req.Plan.InRun != nil
+}
 
 // choosePlans sets the opening of each submit in fresh, which has the creation times by ticket id.
 func (s *Store) choosePlans(ctx context.Context, tx *Tx, submits []*submission, fresh map[string]time.Time) error {

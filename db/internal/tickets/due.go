@@ -17,8 +17,8 @@ import (
 // The queries of the sweeper. $1 is the grace period and $2 the limit.
 const (
 	OverdueSQL = `SELECT id FROM tickets WHERE wake_at < statement_timestamp() - $1::interval ORDER BY wake_at LIMIT $2`
-	// AwaitsRequestSQL is [approvals.Ticket.AwaitsRequest] for tickets t and calls c.
-	AwaitsRequestSQL = `(t.state = 'approved' AND c.plan ? 'on_repeat'
+	// AwaitsRequestSQL is [approvals.Ticket.AwaitsRequest] for tickets t and calls c, or a run that awaits its start.
+	AwaitsRequestSQL = `(t.state = 'approved' AND c.plan ?| '{on_repeat,run}'
 		AND (t.grant_state IS NULL OR t.grant_state->>'id' = t.id OR coalesce(t.amended_plan, c.plan) ? 'reopened'))`
 	// UnstartedSQL uses EXCEPT, because a job lookup per ticket would take quadratic time while calls are halted.
 	// Execute jobs are never scheduled more than minutes ahead, unless River runs in a process whose clock is fast, so

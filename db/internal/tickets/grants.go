@@ -21,11 +21,11 @@ const unendedGrant = `t.grant_state->>'id' = t.id AND t.grant_state->'ended' IS 
 // the flush.
 type Prover func(tx *Tx, id string) func(approvals.Ticket) error
 
-// GrantChooser returns the chooser that covers new calls with standing approvals. A use is an event of the grant's
+// GrantChooser returns the chooser that covers new calls with standing approvals and runs. A use is an event of the grant's
 // ticket, so that ticket's lock makes the count exact. A grant whose ticket fails prove covers nothing.
 func GrantChooser(s *Store, prove Prover) PlanChooser {
 	return func(ctx context.Context, tx *Tx, openings []*Opening) error {
-		openings = slices.DeleteFunc(openings, func(o *Opening) bool { return o.Chosen.Plan().Grants == nil })
+		openings = slices.DeleteFunc(openings, func(o *Opening) bool { return o.Chosen.Plan().Grants == nil && o.Chosen.Plan().InRun == nil })
 		if len(openings) == 0 {
 			return nil
 		}
@@ -59,20 +59,33 @@ func GrantChooser(s *Store, prove Prover) PlanChooser {
 func useGrant(t approvals.Ticket, openings []*Opening, now time.Time) (all approvals.Transition, left []*Opening) {
 	for _, o := range openings {
 		tr, covered, err := t.UseGrant(o.Chosen, now)
+		if run := o.Chosen.Plan().InRun; run != nil && run.ID == t.ID {
+			tr, covered = t.UseRun(o.Chosen, now)
+			err = nil
+		}
 		if err != nil {
 			left = append(left, o)
 			continue
 		}
-		o.Chosen, o.Now, t, all = covered, now, tr.Ticket, all.Then(tr)
+		if o.Chosen, o.Now = covered, now; !tr.Empty() {
+			t, all = tr.Ticket, all.Then(tr)
+		}
 	}
 	return all, left
 }
 
-// coveringGrants returns the ids of the grants that cover at least one opening, oldest first. It locks nothing.
+// coveringGrants returns the ids of the grants that cover at least one opening, oldest first, and of their runs. It locks nothing.
 func (s *Store) coveringGrants(ctx context.Context, tx *Tx, openings []*Opening) (ids []string, err error) {
 	var callers, rules []string
 	for _, o := range openings {
-		callers, rules = append(callers, o.Request.Submission.Caller), append(rules, o.Chosen.Plan().Rule)
+		if run := o.Chosen.Plan().InRun; run == nil {
+			callers, rules = append(callers, o.Request.Submission.Caller), append(rules, o.Chosen.Plan().Rule)
+		} else if !slices.Contains(ids, run.ID) {
+			ids = append(ids, run.ID)
+		}
+	}
+	if len(callers) == 0 {
+		return ids, nil
 	}
 	tx.Queue(`SELECT`+Columns+`, `+encryption.KeyOf+From+`WHERE `+unendedGrant+` AND t.caller = ANY($1) AND c.plan->>'rule' = ANY($2) ORDER BY t.id`,
 		callers, rules).Query(func(rows pgx.Rows) error {
@@ -96,8 +109,8 @@ func (s *Store) coveringGrants(ctx context.Context, tx *Tx, openings []*Opening)
 	return ids, nil
 }
 
-// Grants returns the tickets whose standing approval has not been recorded as ended, oldest first. It returns those of
-// one caller, or of all if caller is "". The tickets have no headers and no body.
+// Grants returns the tickets whose standing approval or run has not been recorded as ended, oldest first. It returns
+// those of one caller, or of all if caller is "". The tickets have no headers and no body.
 func (s *Store) Grants(ctx context.Context, caller string) ([]approvals.Ticket, error) {
 	return s.queryOutlines(ctx, "list standing approvals", From+`WHERE `+unendedGrant+` AND $1 IN ('', t.caller) ORDER BY t.id`, caller)
 }
@@ -123,8 +136,30 @@ func (s *Store) EndGrant(ctx context.Context, ref Ref, actor approvals.Actor, en
 		}
 		return t.EndGrant(actor, end, dir, now)
 	}}
+	return s.endUses(ctx, owner, actor, end, dir)
+}
+
+// FinishRun records the exit status of a run, and fails its calls that were not sent. Errors are as for
+// [approvals.Ticket.FinishRun] and [Store.Advance].
+func (s *Store) FinishRun(ctx context.Context, ref Ref, actor approvals.Actor, status int, dir approvals.Directory) (approvals.Ticket, error) {
+	owner := &Change{Ref: ref, Decide: func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		return t.FinishRun(actor, status, now)
+	}}
+	return s.endUses(ctx, owner, actor, approvals.GrantEnd{State: approvals.GrantExpired, Run: approvals.RunExited}, dir)
+}
+
+// UnsentUses reports whether a call that a grant covers is approved and waits to be sent.
+func (s *Store) UnsentUses(ctx context.Context, id string) (unsent bool, err error) {
+	err = s.pool.QueryRow(ctx, `SELECT EXISTS (SELECT FROM tickets WHERE id = ANY(ARRAY(`+grantUses+`)) AND state = 'approved')`, id).Scan(&unsent)
+	return unsent, pg.Classify(err)
+}
+
+// endUses commits a change that ends a grant, together with the end of each unfinished use.
+func (s *Store) endUses(ctx context.Context, owner *Change, actor approvals.Actor, end approvals.GrantEnd, dir approvals.Directory) (approvals.Ticket, error) {
+	ref := owner.Ref
 	withdraw := func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-		if owner.Transition.Empty() {
+		// A run that ended at its limit of calls has left those within the limit to be sent.
+		if owner.Refusal != nil || owner.Transition.Empty() && owner.Before.Plan.Run == nil {
 			return approvals.Transition{}, nil
 		}
 		return t.EndGrant(actor, end, dir, now)

@@ -43,8 +43,10 @@ type grantCall struct {
 
 func approved(r Recorded) bool { return sent(r.State) || r.State == approvals.Approved }
 
-// usedGrant reports whether a grant approved a recorded call. Such a call has no decisions to replay.
-func usedGrant(r Recorded) bool { return r.Plan.Grants != nil && len(r.Decisions) == 0 && approved(r) }
+// usedGrant reports whether a grant or a run approved a recorded call. Such a call has no decisions to replay.
+func usedGrant(r Recorded) bool {
+	return (r.Plan.Grants != nil || r.Plan.InRun != nil) && len(r.Decisions) == 0 && approved(r)
+}
 
 // noteGrant remembers a call for which the candidate offers a grant.
 func (b *Comparison) noteGrant(r Recorded, plan approvals.Plan) {

@@ -74,7 +74,9 @@ func formatReceipt(p term.Style, r audit.Receipt) string {
 		rows = append(rows, []string{"Decision", term.Line(fmt.Sprintf("%s: %s at stage %d, by %s, %s", d.Person, d.Verdict, d.Stage, d.Method, formatUTC(d.At)))})
 	}
 	rows = append(rows, receiptGrantRows(r.Grant)...)
-	if r.Result != nil {
+	if r.Result != nil && r.Result.ExitStatus != nil {
+		rows = append(rows, []string{"Result", term.Line(fmt.Sprintf("%s, exit status %d as the caller reported it", r.Result.State, *r.Result.ExitStatus))})
+	} else if r.Result != nil {
 		rows = append(rows, []string{"Result", term.Line(fmt.Sprintf("%s, status %d", r.Result.State, r.Result.Status))})
 	}
 	rows = append(rows, []string{"Signed by", term.Line(r.SignedBy)})

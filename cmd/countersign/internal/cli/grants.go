@@ -137,6 +137,9 @@ func receiptGrantRows(g *audit.ReceiptGrant) [][]string {
 		return nil
 	}
 	rows := [][]string{{"Grant", fmt.Sprintf("call %d of %d under %s, valid until %s", g.Use, g.MaxCalls, term.Line(g.ID), formatUTC(g.ExpiresAt))}}
+	if g.Run != "" {
+		rows = append(rows, []string{"Run", term.Line(g.Run)})
+	}
 	for _, d := range g.Decisions {
 		rows = append(rows, []string{"Granted by", term.Line(fmt.Sprintf("%s at stage %d, by %s, %s", d.Person, d.Stage, d.Method, formatUTC(d.At)))})
 	}

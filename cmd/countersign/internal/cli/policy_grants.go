@@ -8,8 +8,17 @@ import (
 	"countersign/cmd/countersign/internal/term"
 )
 
-// grants describes the standing approval that the rule offers for the call.
+// grants describes how the call could be approved in advance.
 func (x explanation) grants() []string {
+	out := x.grantOffer()
+	for _, run := range x.e.Runs {
+		out = append(out, fmt.Sprintf("The run %s covers this call: with its key, the call needs no further approval.", term.Line(run)))
+	}
+	return out
+}
+
+// grantOffer describes the standing approval that the rule offers for the call.
+func (x explanation) grantOffer() []string {
 	offer := x.e.Plan.Grants
 	switch {
 	case x.e.NoGrant != "":

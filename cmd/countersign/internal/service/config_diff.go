@@ -28,6 +28,7 @@ func diffConfigs(before, after *policy.Config) ConfigDiff {
 	return ConfigDiff{
 		kinds: []change{
 			diffByName("rules", before.Rules, after.Rules, func(r policy.Rule) string { return r.Name }),
+			diffByName("runs", before.Runs, after.Runs, func(r policy.Run) string { return r.Name }),
 			diffByName("people", before.People, after.People, func(p approvals.Person) string { return p.Name }),
 			diffByName("groups", before.Groups, after.Groups, func(g policy.Group) string { return g.Name }),
 			diffByName("callers", before.Callers, after.Callers, func(c policy.Caller) string { return c.Name }),

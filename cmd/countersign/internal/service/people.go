@@ -27,6 +27,9 @@ func (s *Service) openDirectory(ctx context.Context, client *slack.Client) (err 
 
 // freshFor refreshes the users, groups and schedules that a ticket's execution depends on.
 func (s *Service) freshFor(ctx context.Context, t approvals.Ticket) error {
+	if s.people == nil {
+		return nil
+	}
 	_, err := s.people.FreshFor(ctx, t)
 	return err
 }

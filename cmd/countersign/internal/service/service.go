@@ -235,7 +235,7 @@ func (s *Service) buildHandlers(ctx context.Context, current func() *policy.Conf
 		},
 		MaxBody: c.Policy.Server.MaxBody, Now: c.Now, Logger: c.Log, Version: c.Version,
 		ListTools: s.runner.ListTools, ToolInstructions: s.runner.ToolInstructions, SubmitDirect: s.runner.SubmitDirect,
-		RequestSend: s.runner.RequestSend, OnCall: s.onCallCheck(), Slack: clicks, Console: s.console, FingerprintKey: key, Identify: providers.verifier.Verify,
+		RequestSend: s.runner.RequestSend, OnCall: s.onCallCheck(), Fresh: s.freshFor, Slack: clicks, Console: s.console, FingerprintKey: key, Identify: providers.verifier.Verify,
 		Halt: s.runner.Halt, Resume: s.runner.Resume, LoginLink: s.loginLink,
 		Observe: s.telemetry.Request, Direct: s.direct(), BeginAccess: s.beginAccess(), VerifyEndpoint: s.verifyEndpoint(), TestEndpoint: s.testEndpoint(), KeySet: s.keySet(current),
 	})
