@@ -59,7 +59,7 @@ func (v *visit) operations() error {
 	}
 	late := v.now.Add(-stuckAfter)
 	page.Unknown = v.items(unknown)
-	page.Stuck = v.items(slices.DeleteFunc(executing, func(t approvals.Ticket) bool { return t.UpdatedAt.After(late) }))
+	page.Stuck = v.items(slices.DeleteFunc(executing, func(t approvals.Ticket) bool { return t.UpdatedAt.After(late) || t.Plan.Run != nil }))
 	if page.Endpoints, err = v.c.Store.Endpoints(v.ctx(), db.EndpointFilter{}); err != nil {
 		return err
 	}

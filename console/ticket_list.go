@@ -64,6 +64,9 @@ type ticketRow struct {
 
 func (v *visit) ticketRow(t approvals.Ticket) ticketRow {
 	row := ticketRow{Ticket: t, Title: t.ShownSummary().Title, Asked: len(t.Plan.Stages) > 0 && !t.UsesGrant()}
+	if t.Plan.Run != nil {
+		row.Title = "Run " + t.Plan.Run.Name
+	}
 	var approved, denied []string
 	for _, d := range ticketlist.Decisions(t) {
 		to := &approved

@@ -162,6 +162,7 @@ func TestRead(t *testing.T) {
 		"q=vip":                         {allowed},
 		"q=case-991":                    {allowed},
 		"q=" + closed:                   {closed},
+		"q=" + closed[:20]:              nil,
 		"q=hunter2":                     nil, // redacted
 		"q=4242-4242":                   nil,
 		"q=acme":                        nil, // only in a preview

@@ -130,7 +130,7 @@ func (u Unindexed) matchesTexts(t approvals.Ticket) bool {
 		return true
 	}
 	summary := t.ShownSummary()
-	texts := []string{t.ID, summary.Title, t.Justification, withDecoded(t.Call.Path)}
+	texts := []string{summary.Title, t.Justification, withDecoded(t.Call.Path)}
 	if !gate.HidesQuery(t.Plan) {
 		texts = append(texts, withDecoded(t.Call.Query))
 	}
@@ -142,7 +142,7 @@ func (u Unindexed) matchesTexts(t approvals.Ticket) bool {
 	}
 	all := strings.ToLower(strings.Join(texts, "\n"))
 	for word := range strings.FieldsSeq(u.Text) {
-		if !strings.Contains(all, word) {
+		if word != t.ID && !strings.Contains(all, word) { // a part of an id would match by chance
 			return false
 		}
 	}

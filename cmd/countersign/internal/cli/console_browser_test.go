@@ -219,6 +219,11 @@ func consoleExports(d demo) {
 	require.Contains(d.t, rows[1], id)
 	page := fetch(http.MethodGet, "audit?type=audit.exported", "")
 	require.Contains(d.t, string(page.body), `chen <span class="dim">by console</span>`, "that it was taken is on record")
+
+	rows, err = csv.NewReader(bytes.NewReader(fetch(http.MethodGet, "tickets.csv?q="+id, "").body)).ReadAll()
+	require.NoError(d.t, err)
+	require.Len(d.t, rows, 2, "a heading and the one ticket that matches")
+	require.Contains(d.t, string(fetch(http.MethodGet, "in-force", "").body), "last used", "the caller's key")
 }
 
 // Slack has not confirmed mo's address, so that an operator has to.
