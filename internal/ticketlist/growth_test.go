@@ -67,10 +67,10 @@ type cost struct {
 	buffers float64
 }
 
-// measure reads a page eight times, so that Postgres also tries its generic plan.
+// measure reads a page at least eight times, so that Postgres also tries its generic plan. A benchmark goes on for a
+// second, so that a short disturbance does not set the best time.
 func (g *grown) measure(tb testing.TB, viewer, query string) cost {
 	tb.Helper()
-	const times = 8
 	pool := dbtest.PoolOf(tb, g.url)
 	defer pool.Close()
 	store := dbtest.Store(tb, pool, &dbtest.Outbox{})
@@ -90,11 +90,14 @@ func (g *grown) measure(tb testing.TB, viewer, query string) cost {
 	_, err := g.admin.Exec(tb.Context(), `SELECT pg_stat_force_next_flush()`)
 	require.NoError(tb, err)
 	before, out := buffers(), cost{took: math.MaxInt64}
-	for range times {
+	_, benchmark := tb.(*testing.B)
+	var times float64
+	for spent := time.Duration(0); times < 8 || benchmark && spent < time.Second; times++ {
 		began := time.Now() //nolint:forbidigo // a measurement
 		_, err := ticketlist.Read(tb.Context(), store, ticketlist.Request{Query: parse(tb, query), Config: g.config, Viewer: viewer, Size: 50})
 		require.NoError(tb, err, query)
-		out.took = min(out.took, time.Since(began)) //nolint:forbidigo // likewise
+		took := time.Since(began) //nolint:forbidigo // likewise
+		out.took, spent = min(out.took, took), spent+took
 	}
 	out.buffers = (buffers() - before) / times
 	return out
