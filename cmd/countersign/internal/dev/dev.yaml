@@ -135,3 +135,13 @@ rules:
     match: {upstream: billing, methods: [DELETE], path: "/accounts/{id}"}
     action: deny
     reason: accounts are closed by the finance team, never over the API
+
+runs:
+  - name: refunds                         # (k) one approval for all the refunds that one command makes
+    callers: [demo-bot]
+    covers: [refund]
+    max_duration: 10m
+    max_calls: 20
+    stages:
+      - name: security
+        need: [{from: [security], approvals: 1}]
