@@ -95,7 +95,7 @@ func TestEveryCertificateOfOursSaysWhenItEnds(t *testing.T) {
 	t.Parallel()
 	c, _ := complete(t)
 	end := noon.AddDate(10, 0, 0)
-	require.Equal(t, map[string]time.Time{"upstream billing": end, "https://hooks.example.com:443": end}, c.CertificatesEnd())
+	require.Equal(t, map[string]time.Time{"upstream billing": end, "server.tls": end, "https://hooks.example.com:443": end}, c.CertificatesEnd())
 	c, err := policy.LoadUnresolved("testdata/complete.yaml")
 	require.NoError(t, err)
 	require.Empty(t, c.CertificatesEnd(), "of those that were not read")
