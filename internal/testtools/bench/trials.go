@@ -135,7 +135,7 @@ func submitting(_ context.Context, s *side) (load, error) {
 func polling(ctx context.Context, s *side) (load, error) {
 	ids := make([]string, polledTickets)
 	err := s.connections(ctx, apiConns, func(c *conn, first int) error {
-		for i := first; i < len(ids); i += apiConns {
+		for i := first; i < len(ids) && ctx.Err() == nil; i += apiConns {
 			t, err := c.open(s.submitRequest(fmt.Sprint("polled-", i)))
 			if err != nil {
 				return err
