@@ -74,7 +74,7 @@ func TestE2ERestoreDoesNotRepeatACallThatWasSentAfterTheBackup(t *testing.T) {
 	succeeds(t, env, "doctor", "--deep", "--only", "database")
 
 	fails(t, env, "but the service uses the database shop", "migrate")
-	requireText(t, string(server), `SELECT count(*)::text FROM pg_stat_user_tables`, "0")
+	requireText(t, server.url(t, "", "postgres"), `SELECT count(*)::text FROM pg_stat_user_tables`, "0")
 	require.Contains(t, succeeds(t, env, "backup", "--out", dump+"2"), "2 tickets")
 	env["MIGRATE_DATABASE_URL"] = server.url(t, "admin", "shop")
 	require.Contains(t, succeeds(t, env, "migrate"), "nothing to do")

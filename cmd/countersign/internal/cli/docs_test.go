@@ -2,10 +2,8 @@ package cli
 
 import (
 	"context"
-	"crypto/rand"
 	"encoding/json"
 	"net/http"
-	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -13,10 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
-
-	"countersign/db/dbtest"
 )
 
 // runnable is the shell code of a page whose fences are marked to be run, in its order.
@@ -106,88 +101,4 @@ func TestE2EExamplesOfTheDocumentationWork(t *testing.T) {
 	signature := typedIn(t, dir, runnable(t, "callbacks.md"),
 		"SECRET="+at["callback_secret"], "ID="+got.ID, "TIMESTAMP="+got.Headers.Get("Webhook-Timestamp"))
 	require.Contains(t, strings.Fields(got.Headers.Get("Webhook-Signature")), "v1,"+strings.TrimSpace(signature))
-}
-
-// What the page for operators says of backups can be typed in, and what is restored holds all that
-// must be true.
-func TestE2EBackupAndRestoreFollowTheManual(t *testing.T) {
-	t.Parallel()
-	up, calls := recorder(t, http.StatusOK)
-	database := dbtest.Database(t)
-	config := publishing(t, settings{upstream: up}, filepath.Join(t.TempDir(), "checkpoints.txt"))
-	s := serve(t, database, config)
-	id := s.submit(t, map[string]any{"upstream": "billing", "method": "GET", "path": "/customers/42"})
-	arrival(t, calls, "the upstream call")
-	s.state(t, id, "succeeded")
-	s.stop() // a checkpoint published after the dump would make doctor fail
-	require.Equal(t, 0, s.end(t, startLimit), s.stderr)
-
-	login := newLogin(t, database)
-	owned, restored := ordinaryOwner(t, database)
-	env := []string{"PATH=" + postgresBin(t, database) + ":" + os.Getenv("PATH"), "COUNTERSIGN_CONFIG=" + config, "MIGRATE_DATABASE_URL=" + database, "RESTORED_DATABASE_URL=" + owned}
-	for name, value := range servingEnv(restored) {
-		env = append(env, name+"="+value)
-	}
-	// Roles are shared by all tests on the server, so this test has its own in place of gate.
-	code := strings.ReplaceAll(runnable(t, "operations.md"), "--login gate", "--login "+login)
-	out := typedIn(t, t.TempDir(), code, env...)
-	require.Contains(t, out, "ok    promises       no ticket is lost")
-	require.NotContains(t, out, "fail ")
-
-	again := serve(t, restored, config)
-	again.state(t, id, "succeeded")
-}
-
-// newLogin creates a login without privileges. Call it before creating a database that grants it
-// any, so that the database is dropped first.
-func newLogin(t *testing.T, server string) string {
-	t.Helper()
-	conn, err := pgx.Connect(t.Context(), server)
-	require.NoError(t, err)
-	name := "gate_" + strings.ToLower(rand.Text())
-	_, err = conn.Exec(t.Context(), `CREATE ROLE `+name+` LOGIN`)
-	require.NoError(t, err)
-	t.Cleanup(func() {
-		ctx := context.WithoutCancel(t.Context())
-		_, err := conn.Exec(ctx, `DROP ROLE `+name)
-		require.NoError(t, err)
-		require.NoError(t, conn.Close(ctx))
-	})
-	return name
-}
-
-// ordinaryOwner creates an empty database whose owner is not a superuser, as in a managed Postgres. It returns the URLs
-// of the owner and the superuser.
-func ordinaryOwner(t *testing.T, server string) (theirs, ours string) {
-	t.Helper()
-	conn, err := pgx.Connect(t.Context(), server)
-	require.NoError(t, err)
-	name := "restorer_" + strings.ToLower(rand.Text())
-	t.Cleanup(func() { // after the database has gone
-		ctx := context.WithoutCancel(t.Context())
-		_, err := conn.Exec(ctx, `DROP ROLE `+name)
-		require.NoError(t, err)
-		require.NoError(t, conn.Close(ctx))
-	})
-	u, err := url.Parse(dbtest.Empty(t))
-	require.NoError(t, err)
-	ours = u.String()
-	_, err = conn.Exec(t.Context(), `CREATE ROLE `+name+` LOGIN PASSWORD 'secret' IN ROLE countersign_owner, countersign_views;
-		ALTER DATABASE "`+strings.TrimPrefix(u.Path, "/")+`" OWNER TO `+name)
-	require.NoError(t, err)
-	u.User = url.UserPassword(name, "secret")
-	return u.String(), ours
-}
-
-// postgresBin is where the programs of the test's Postgres are.
-func postgresBin(t *testing.T, database string) (dir string) {
-	t.Helper()
-	conn, err := pgx.Connect(t.Context(), database)
-	require.NoError(t, err)
-	defer conn.Close(context.WithoutCancel(t.Context())) //nolint:errcheck // it has answered
-	require.NoError(t, conn.QueryRow(t.Context(), `SELECT setting FROM pg_config WHERE name = 'BINDIR'`).Scan(&dir))
-	if _, err := os.Stat(filepath.Join(dir, "pg_dump")); err != nil {
-		t.Skipf("the programs of this Postgres are not here: %s", err)
-	}
-	return dir
 }

@@ -6,9 +6,11 @@ import (
 	"encoding/json"
 	"io"
 	"os"
+	"os/signal"
 	"path/filepath"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -20,7 +22,10 @@ import (
 // TestMain unsets the variables that flags are read from, so that no test reaches a real database.
 func TestMain(m *testing.M) {
 	if os.Getenv(asCountersign) != "" {
-		os.Exit(Run(context.Background(), testVersion, os.Args[1:], os.Getenv, os.Stdin, os.Stdout, os.Stderr))
+		ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+		code := Run(ctx, testVersion, os.Args[1:], os.Getenv, os.Stdin, os.Stdout, os.Stderr)
+		stop()
+		os.Exit(code)
 	}
 	for _, name := range []string{"DATABASE_URL", "MIGRATE_DATABASE_URL", "COUNTERSIGN_CONFIG", "LOG_LEVEL", "LOG_FORMAT", "CRASH"} {
 		if err := os.Unsetenv(name); err != nil {
