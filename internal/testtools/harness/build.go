@@ -43,7 +43,11 @@ func extract(ctx context.Context, commit, tree string) error {
 	}
 	defer os.RemoveAll(staging)
 	archive := filepath.Join(staging, "tree.tar")
-	if _, err := Output(ctx, "", nil, "git", "archive", "--prefix=tree/", "--output", archive, commit); err != nil {
+	root, err := Output(ctx, "", nil, "git", "rev-parse", "--show-toplevel") // in a subdirectory, git archives only that
+	if err != nil {
+		return err
+	}
+	if _, err := Output(ctx, root, nil, "git", "archive", "--prefix=tree/", "--output", archive, commit); err != nil {
 		return err
 	}
 	if _, err := Output(ctx, staging, nil, "tar", "-xf", archive); err != nil {
