@@ -74,7 +74,7 @@ func TestBudgets(t *testing.T) {
 
 		told := w.explain(t, w.key, refund(999))
 		require.Equal(t, "ask", told.field(t, "rule"))
-		require.Contains(t, string(told.raw), "the budget is used up")
+		require.Contains(t, string(told.raw), "the call would exceed the budget")
 		require.NotContains(t, string(told.raw), "of body.amount", "a caller does not see the limit")
 		requireOurs(t, w.send(t, "POST", "/proxy/billing/refunds", `{"amount":3}`, "Content-Type", "application/json"), approvals.Pending)
 		require.Equal(t, "ask", w.submit(t, refund(-999)).field(t, "rule"))

@@ -103,7 +103,7 @@ func (c *Config) describeBudgets(steps []Step, budgeted []approvals.Plan) {
 			continue
 		}
 		b := *plan.Budget
-		steps[i].Why = "the budget is used up"
+		steps[i].Why = "the call would exceed the budget"
 		if steps[i].Matched {
 			steps[i].Why = "it matches, and the call is within the budget"
 		}

@@ -90,7 +90,7 @@ func TestExplainBudget(t *testing.T) {
 		notBefore          time.Time
 	}{
 		{amount: "500", rule: "small", step: "within the budget: the limit is 5000 of body.amount per 24h, 4500 is used, and this call adds 500"},
-		{amount: "501", rule: "ask", step: "the budget is used up"},
+		{amount: "501", rule: "ask", step: "the call would exceed the budget"},
 		{amount: "-1", rule: "ask", step: "the amount is negative"},
 		{amount: "1", rule: "ask", step: "not_before", notBefore: noon.Add(time.Hour)},
 	} {

@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 	"unicode"
@@ -18,6 +19,9 @@ const (
 	maxSummaryFields = 10
 	maxSummaryLabel  = 40 // characters
 )
+
+// placeholder matches what other template languages expand, and a field of the call outside {{ }}.
+var placeholder = regexp.MustCompile(`[$#%]?\{[^{}]*[\w)][^{}]*\}|\}\}|\$\([\w.]+\)|\$?\b(body|args|vars|form|query|headers|preview)\.[a-zA-Z_][\w.]*`)
 
 // summaryDecoder decodes the summary of one rule.
 type summaryDecoder struct {
@@ -76,6 +80,10 @@ func (d *summaryDecoder) title(n ast.Node) {
 	for at := 0; ; {
 		literal, rest, found := strings.Cut(text[at:], "{{")
 		d.out.texts = append(d.out.texts, strings.ReplaceAll(literal, "\n", " "))
+		if m := placeholder.FindStringIndex(literal); m != nil {
+			d.Warn(positionIn(place, text[:at+m[0]], 1, 0), "put an expression between {{ and }}, as in {{ body.amount }}",
+				"the title has %q in it, which is shown as it is", phrase.Shorten(literal[m[0]:m[1]]))
+		}
 		if !found {
 			break
 		}
@@ -127,6 +135,9 @@ func (d *summaryDecoder) expression(place yamlfile.StringPos, before, text strin
 		d.Problem(positionIn(place, before, f.Line, f.Col), f.Hint, "%s", f.Message)
 	}
 	if e != nil {
+		for _, f := range e.Doubts {
+			d.Warn(positionIn(place, before, f.Line, f.Col), f.Hint, "%s", f.Message)
+		}
 		for _, use := range e.Vars {
 			d.vars = append(d.vars, yamlfile.Word{Text: use.Name, At: positionIn(place, before, use.Line, use.Col)})
 		}

@@ -21,6 +21,15 @@ func (c *Config) Enrolls() bool {
 // returns "" for any other account.
 func (c *Config) EnrollRefusal(account string) string { return c.notEnrolled[account] }
 
+// DisplayName returns a person's name for people to read. For an enrolled person, that is their name in Slack. They can
+// choose that name, so it is marked and cannot pass for a listed person's. Any other name is returned unchanged.
+func (c *Config) DisplayName(person string) string {
+	if id, enrolled := extid.Account(person); enrolled && c.facts.Users[id].Name != "" {
+		return c.facts.Users[id].Name + " (Slack)"
+	}
+	return person
+}
+
 // enroll adds a person for each unlisted member of an enrolling user group.
 //
 // An account that shares a [mailbox] with another person is refused, so that one human has one vote. It is not

@@ -125,8 +125,8 @@ func (b *summaryBuilder) value(e *cel.Expression, label string, limit int) (stri
 		v.Text = display.Marker
 	}
 	// A redacted result shows nothing: money() hides its amount even if only the currency is redacted.
-	if v.Whole && v.Text != display.Marker {
-		b.out.Shows = append(b.out.Shows, e.Shows...)
+	if v.Text != display.Marker {
+		b.out.Shows = append(b.out.Shows, v.Shows...)
 	}
 	if v.Number != "" {
 		b.out.Numbers = append(b.out.Numbers, approvals.SummaryNumber{Label: label, Value: v.Number, Currency: v.Currency})

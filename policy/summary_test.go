@@ -38,7 +38,7 @@ func TestSummary(t *testing.T) {
 			{Label: "Refund", Value: "ré"}, {Label: "Reason", Value: "(not set)"}, {Label: "Units", Value: "2"}, {Label: "Items", Value: "1 item"},
 		},
 		Numbers: []approvals.SummaryNumber{{Value: "9900.00", Currency: "EUR"}, {Label: "Units", Value: "2"}},
-		Shows:   [][]string{{"body", "amount"}, {"body", "currency"}, {"body", "customer"}, {"vars", "id"}, {"body", "items", "0", "n"}},
+		Shows:   [][]string{{"body", "currency"}, {"body", "customer"}, {"vars", "id"}, {"body", "items", "0", "n"}},
 	}, got)
 
 	got = summarize(t, c, "application/json", `{"amount":1,"currency":"eur","customer":"`+strings.Repeat("é", 500)+`","items":[{"n":2}]}`)
@@ -57,6 +57,11 @@ func TestSummaryValues(t *testing.T) {
 		{expression: `money(form.a, form.c)`, body: `a=4200&c=usd`, want: "42.00 USD"},
 		{expression: `money(body.a, 'EUR')`, body: `{"a":1.5}`, failure: "whole number of minor units"},
 		{expression: `money(body.a, body.c)`, body: `{"a":1,"c":"<b>"}`, failure: "three-letter currency code"},
+		{expression: `money_major(body.a, 'eur')`, body: `{"a":5000}`, want: "5,000.00 EUR"},
+		{expression: `money_major(body.a, 'EUR')`, body: `{"a":-19.999}`, want: "-19.999 EUR"},
+		{expression: `money_major(form.a, 'JPY')`, body: `a=1200.0`, want: "1,200 JPY"},
+		{expression: `money_major(body.a, 'EUR')`, body: `{"a":"1e3"}`, failure: "needs a number"},
+		{expression: `body.a / 100.0`, body: `{"a":5050}`, want: "50.5"},
 		{expression: `date(body.a)`, body: `{"a":"2026-03-02T23:00:00+01:00"}`, want: "2 Mar 2026 22:00 UTC"},
 		{expression: `date(body.a)`, body: `{"a":1772488801}`, want: "2 Mar 2026 22:00:01 UTC"},
 		{expression: `date(body.a)`, body: `{"a":"2026-03-02"}`, want: "2 Mar 2026"},
@@ -95,13 +100,53 @@ func TestSummaryMistakesAreReportedAtLoad(t *testing.T) {
 		`{title: "a {{ }}"}`:                        "no expression between",
 		`{title: "{{ vars.ID }}"}`:                  `path has no variable "ID"`,
 		`{title: "{{ money(body.a, 'euro') }}"}`:    "three-letter currency code",
-		`{title: "{{ money(body.a) }}"}`:            "no matching overload",
+		`{title: "{{ money(body.a) }}"}`:            "money_major(body.amount, 'EUR') for euros",
 		`{title: a, fields: {A: "{{ body.a }}"}}`:   "not a template",
 		`{title: a, fields: {A: "body.a +"}}`:       "the expression is not valid",
+		"\n      title: {{ body.a }} gets a refund": "put the title in quotes",
+		"Refund":                                    `write summary: {title:`,
+		"{title: a}\n    preview: true":             `write preview: {path:`,
+		"{title: a}\n    budget: 20/h":              `write budget: {calls: 20, per: 1h}`,
 		`{title: a, fields: [body.a]}`:              "fields must be a mapping",
 		`{title: ` + strings.Repeat("a", 121) + `}`: "more than 120 characters",
 	} {
 		_, err := policy.Parse("config.yaml", []byte(sections(summaryRules("summary: "+summary))), getenv)
 		require.ErrorContains(t, err, want, summary)
+	}
+}
+
+func TestSummaryThatWouldMisleadLoadsWithAWarning(t *testing.T) {
+	t.Parallel()
+	for title, want := range map[string]string{
+		"Refund ${body.amount}":          `"${body.amount}" in it`,
+		"Refund {body.amount}":           `"{body.amount}" in it`,
+		"Refund {id}":                    `"{id}" in it`,
+		"Refund $body.amount":            `"$body.amount" in it`,
+		"{{ vars.id }}: body.amount":     `"body.amount" in it`,
+		"{{ body.amount / 100 }} EUR":    "drops the remainder",
+		"Refund ${{ body.amount }}":      "",
+		"{{ body.amount / 100.0 }} EUR":  "",
+		"{{ body.a * 1.0 / body.b }} kg": "",
+		"Change the body. Then pay $5":   "",
+	} {
+		warnings := parse(t, summaryRules(`summary: {title: "`+title+`"}`)).Warnings()
+		if want == "" {
+			require.Empty(t, warnings, title)
+			continue
+		}
+		require.ErrorContains(t, warnings, want, title)
+	}
+}
+
+// A field that does not count as shown is listed on the card.
+func TestConvertedAmountDoesNotCountAsShown(t *testing.T) {
+	t.Parallel()
+	for expression, shown := range map[string]bool{
+		"money(body.a, 'EUR')": false, "money(body.a, 'JPY', 2)": false, "body.a / 100.0": false,
+		"money(body.a, 'JPY')": true, "money_major(body.a, 'EUR')": true,
+	} {
+		got := summarize(t, parse(t, summaryRules(`summary: {title: "{{ `+expression+` }}"}`)), "application/json", `{"a":5000}`)
+		require.Equal(t, shown, len(got.Shows) == 1, expression)
+		require.Len(t, got.Numbers, 1, expression)
 	}
 }

@@ -2,6 +2,7 @@ package cel
 
 import (
 	"errors"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -17,8 +18,8 @@ import (
 // Expression is a compiled expression of a summary. It is safe for concurrent use.
 type Expression struct {
 	*Condition
-	// Shows lists the values of the call that the result shows unchanged or only reformatted, such as ["body", "amount"].
-	Shows [][]string
+	// Doubts are the likely mistakes in the expression.
+	Doubts []Fault
 	// field is set if the expression only names a field. money is set if its result always comes from money().
 	field, money bool
 	// stripe returns the same expression with Stripe's minor units. It is compiled on first use.
@@ -32,6 +33,8 @@ type Value struct {
 	Whole bool
 	// Number is the decimal value of a number or of money, and otherwise "". Currency is set for money.
 	Number, Currency string
+	// Shows lists the values of the call that Text shows unchanged or only reformatted, such as ["body", "customer"].
+	Shows [][]string
 }
 
 // summaries returns the environment of summaries: that of conditions, and the formatting functions. A function cannot
@@ -59,6 +62,11 @@ func CompileExpression(text string) (*Expression, []Fault) {
 	}
 	for i := range faults {
 		faults[i].Message = asExpression.Replace(faults[i].Message)
+		for name, example := range examples {
+			if strings.Contains(faults[i].Message, "overload for '"+name+"'") {
+				faults[i].Hint = "write " + example
+			}
+		}
 	}
 	if len(faults) > 0 {
 		return nil, faults
@@ -68,7 +76,7 @@ func CompileExpression(text string) (*Expression, []Fault) {
 		again, _ := compile(stripeSummaries, text, false, exactConversions) // the declarations are the same, so it has no faults
 		return again
 	})
-	return &Expression{Condition: c, Shows: shownFields(root), field: fieldPath(root) != nil, money: isMoney(root), stripe: stripe}, nil
+	return &Expression{Condition: c, Doubts: c.wholeDivisions(), field: fieldPath(root) != nil, money: isMoney(root), stripe: stripe}, nil
 }
 
 // Format evaluates the expression, and returns its result as text of at most limit characters. Show the error only
@@ -86,6 +94,9 @@ func (e *Expression) Format(q *Input, route *urlpath.Template, path []string, li
 	v, err := formatValue(out, limit)
 	if amount, currency, ok := strings.Cut(v.Text, " "); e.money && ok && v.Whole {
 		v.Number, v.Currency = strings.ReplaceAll(amount, ",", ""), currency
+	}
+	if v.Whole {
+		v.Shows = shownFields(e.tree.Expr(), strings.Contains(v.Number, "."))
 	}
 	return v, err
 }
@@ -123,10 +134,14 @@ func fieldPath(e celast.Expr) []string {
 }
 
 // shownFields returns the fields whose values can be read from an expression's result. That is so for a field itself,
-// and for the amount and currency of money() and the time of date(). Any other function may lose information.
-func shownFields(e celast.Expr) (out [][]string) {
+// and for the arguments of money(), money_major() and date(). Any other function may lose information. If money() has
+// moved the decimal point, its amount does not count: approvers must also see the number that is sent.
+func shownFields(e celast.Expr, hasDecimals bool) (out [][]string) {
 	args := []celast.Expr{e}
-	if call := e.AsCall(); call.FunctionName() == "money" && len(call.Args()) == 2 || call.FunctionName() == "date" {
+	switch call := e.AsCall(); {
+	case call.FunctionName() == "money" && hasDecimals:
+		args = call.Args()[1:2]
+	case isMoneyCall(call), call.FunctionName() == "date":
 		args = call.Args()
 	}
 	for _, arg := range args {
@@ -145,5 +160,26 @@ func isMoney(e celast.Expr) bool {
 	if call.FunctionName() == operators.Conditional {
 		return isMoney(call.Args()[1]) && isMoney(call.Args()[2])
 	}
-	return call.FunctionName() == "money"
+	return isMoneyCall(call)
+}
+
+func isMoneyCall(call celast.CallExpr) bool {
+	return call.FunctionName() == "money" || call.FunctionName() == "money_major"
+}
+
+// wholeDivisions reports each division that drops the remainder if the call has a whole number.
+func (c *Condition) wholeDivisions() []Fault {
+	k := checker{Condition: c}
+	celast.PreOrderVisit(c.tree.Expr(), celast.NewExprVisitor(func(e celast.Expr) {
+		if call := e.AsCall(); call.FunctionName() == operators.Divide && !slices.ContainsFunc(call.Args(), c.isDecimal) {
+			k.fault(e, "divide by a decimal such as 100.0, or write "+examples["money"], "this division drops the remainder, so 5050 / 100 is shown as 50")
+		}
+	}))
+	return k.faults
+}
+
+// isDecimal reports whether a number is a double for every call. Arithmetic with one double gives a double.
+func (c *Condition) isDecimal(e celast.Expr) bool {
+	call := e.AsCall()
+	return c.tree.GetType(e.ID()).IsExactType(types.DoubleType) || arithmetic[call.FunctionName()] != nil && slices.ContainsFunc(call.Args(), c.isDecimal)
 }

@@ -18,14 +18,21 @@ import (
 )
 
 const (
-	errMinorUnits = inputError("money() needs a whole number of minor units")
+	errMinorUnits = inputError("money() needs a whole number of minor units; money_major() takes major units")
+	errMajorUnits = inputError("money_major() needs a number")
 	errCurrency   = inputError("money() needs a three-letter currency code")
 	errDigits     = inputError("money() takes 0 to 18 decimal places")
 	errDate       = inputError("date() needs an RFC 3339 time, a date, or Unix seconds")
 	errCount      = inputError("count() needs a whole number, a list or an object")
 )
 
-// formatFunctions declares money, date and count. places returns the digits of a currency's minor unit.
+// examples show a valid call of each function.
+var examples = map[string]string{
+	"money":       "money(body.amount, 'EUR') for cents, or money_major(body.amount, 'EUR') for euros",
+	"money_major": "money_major(body.amount, 'EUR')", "date": "date(body.at)", "count": "count(body.items, 'item')",
+}
+
+// formatFunctions declares money, money_major, date and count. places returns the digits of a currency's minor unit.
 func formatFunctions(places func(currency string) int64) []cel.EnvOption {
 	money := func(args []ref.Val) (string, error) { return formatMoney(args, places) }
 	overload := func(id string, format func([]ref.Val) (string, error), more ...*cel.Type) cel.FunctionOpt {
@@ -44,6 +51,7 @@ func formatFunctions(places func(currency string) int64) []cel.EnvOption {
 	}
 	return []cel.EnvOption{
 		cel.Function("money", overload("money_code", money, cel.StringType), overload("money_digits", money, cel.StringType, cel.IntType)),
+		cel.Function("money_major", overload("money_major_code", formatMajor, cel.StringType)),
 		cel.Function("date", overload("date_utc", date)),
 		cel.Function("count", overload("count_bare", count), overload("count_noun", count, cel.StringType),
 			overload("count_nouns", count, cel.StringType, cel.StringType)),
@@ -96,6 +104,24 @@ func formatMoney(args []ref.Val, placesOf func(currency string) int64) (string, 
 	}
 	scale := new(big.Int).Exp(big.NewInt(10), big.NewInt(places), nil)
 	return groupDigits(new(big.Rat).SetFrac(big.NewInt(amount), scale).FloatString(int(places))) + " " + code, nil
+}
+
+var decimalPattern = regexp.MustCompile(`^-?(0|[1-9]\d{0,17})(\.\d{1,18})?$`)
+
+// formatMajor formats an amount in major units. It has at least the currency's decimal places, and is never rounded.
+func formatMajor(args []ref.Val) (string, error) {
+	amount, err := scalarText(args[0])
+	if err != nil || !decimalPattern.MatchString(amount) {
+		return "", errMajorUnits
+	}
+	code, _ := args[1].Value().(string)
+	if !currencyPattern.MatchString(code) {
+		return "", errCurrency
+	}
+	code = strings.ToUpper(code)
+	exact, _ := new(big.Rat).SetString(amount)
+	digits, _ := exact.FloatPrec()
+	return groupDigits(exact.FloatString(max(digits, int(decimalPlaces(code))))) + " " + code, nil
 }
 
 // wholeNumber accepts an integer, a double without a fraction, and the digits that a form carries. It refuses leading
@@ -181,7 +207,7 @@ func count(args []ref.Val) (string, error) {
 func (c *Condition) checkCurrencies() []Fault {
 	k := checker{Condition: c}
 	celast.PreOrderVisit(c.tree.Expr(), celast.NewExprVisitor(func(e celast.Expr) {
-		if call := e.AsCall(); call.FunctionName() == "money" {
+		if call := e.AsCall(); isMoneyCall(call) {
 			if code, literal := literalText(call.Args()[1]); literal && !currencyPattern.MatchString(code) {
 				k.fault(call.Args()[1], `write a code such as "EUR"`, string(errCurrency))
 			}

@@ -71,7 +71,7 @@ func (d *Decoder) At(n ast.Node) Pos {
 func (d *Decoder) Object(n ast.Node, what string, known Fields, required ...string) {
 	m, ok := n.(*ast.MappingNode)
 	if !ok {
-		d.WrongType(n, what+" must be a mapping of fields")
+		d.Problem(d.At(n), examples[what], "%s must be a mapping of fields, not %s", what, Kind(n))
 		return
 	}
 	seen := make(map[string]Pos, len(m.Values))

@@ -40,6 +40,8 @@ func (d *Decoder) syntax(doc document, err error) {
 var (
 	slackHandle     = regexp.MustCompile(`\bslack: +\[? *@`)
 	startsWithAt    = regexp.MustCompile(`(: |[\[,-]) *@`)
+	titleLine       = regexp.MustCompile(`\btitle: +[^"' ]`)
+	summaryField    = regexp.MustCompile(`: +\{\{ *((body|args|vars|form|query|headers|preview)\b|(money|money_major|date|count)\()`)
 	conditionLine   = regexp.MustCompile(`\b` + conditionField + `["']?:( |$)`)
 	hiddenByComment = regexp.MustCompile(`^[^\s#][^\s]*( *,.*|.*[\]}].*)$`)
 )
@@ -68,6 +70,10 @@ func syntaxHint(at Pos) string {
 		return commentHint
 	case strings.ContainsFunc(line, func(r rune) bool { return r > unicode.MaxASCII && unicode.IsSpace(r) }):
 		return "the line has a no-break space or another Unicode space: replace it with an ordinary one"
+	case titleLine.MatchString(line) && strings.Contains(line, "{{"):
+		return `put the title in quotes: title: "{{ body.customer }} gets a refund"`
+	case summaryField.MatchString(line):
+		return "the value of a summary's field is an expression without {{ and }}: Amount: body.amount"
 	case strings.Contains(line, "{{"), strings.Contains(line, "${"):
 		return variableHint
 	case strings.Contains(line, "/{"):
