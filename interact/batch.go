@@ -13,6 +13,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/render"
 	"countersign/slack"
 )
 
@@ -78,6 +79,11 @@ func (d *Desk) openList(ctx context.Context, p *interaction, cards map[string]db
 	rows := make([]slack.Row, len(tickets))
 	for _, t := range tickets {
 		rows[slices.Index(ids, t.ID)] = slack.NewRow(d.view(p.forCard(cards[t.ID], p.now), t))
+	}
+	if p.clearsList() {
+		p.outcome = "cleared"
+		list := render.ClearedList(first, p.action(), rows, len(ids), p.View.Hash)
+		return d.outlastAck(ctx, p, func(ctx context.Context, p *interaction) error { return d.updateModal(ctx, p, list) })
 	}
 	return d.openModal(ctx, p, slack.List(first, p.ActionID, rows, len(ids)), nil)
 }

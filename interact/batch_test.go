@@ -9,6 +9,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/render"
 	"countersign/notify"
 	"countersign/slack"
 	"countersign/slack/emulator"
@@ -86,8 +87,9 @@ func TestListDecidesOnlyWhatWasShownAndSelected(t *testing.T) {
 	require.Equal(t, []string{"bo", "checked", ticket.Digest}, []string{ticket.Decisions[0].Person, ticket.Decisions[0].Comment, ticket.Decisions[0].Digest})
 	shown, err := o.store.Rendering(t.Context(), ids[2], ticket.Decisions[0].Rendered)
 	require.NoError(t, err)
-	require.Contains(t, string(shown), fingerprint(ticket))
-	require.NotContains(t, string(shown), fingerprint(o.ticket(t, ids[0])), "a ticket's record holds nothing of the others")
+	require.Contains(t, string(shown), "POST /refunds")
+	require.Contains(t, string(shown), "on billing", "the record has what the list says of each call")
+	require.NotContains(t, string(shown), "too long to show here", "a ticket's record holds nothing of the others")
 
 	list = o.openModal(t, chen, message, slack.ActionApproveBatch)
 	seen, err = o.emu.Do(t.Context(), emulator.Action{User: chen, ViewID: list.ID, BlockID: "row:1", ActionID: slack.ActionView})
@@ -109,7 +111,9 @@ func TestListKeepsEachQuorum(t *testing.T) {
 	require.Equal(t, []approvals.State{approvals.Pending, approvals.Pending}, o.states(t, ids...))
 
 	list := o.openModal(t, chen, message, slack.ActionApproveBatch)
-	seen, err := o.emu.SubmitView(t.Context(), chen, list.ID, map[string]map[string]string{"row:0": {slack.ActionSelect: ""}, "row:1": {slack.ActionSelect: ""}})
+	_, err := o.emu.Do(t.Context(), emulator.Action{User: chen, ViewID: list.ID, BlockID: "act", ActionID: render.ActionSelectNone})
+	require.NoError(t, err)
+	seen, err := o.emu.SubmitView(t.Context(), chen, list.ID, nil)
 	require.NoError(t, err)
 	require.Contains(t, seen.Errors[slack.CommentBlock], "select at least one call")
 	_, err = o.emu.CloseView(t.Context(), chen, list.ID)

@@ -1,12 +1,14 @@
 package interact_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
 	"countersign/slack"
+	"countersign/slack/emulator"
 )
 
 func TestStandingApprovalsInSlack(t *testing.T) {
@@ -19,7 +21,7 @@ func TestStandingApprovalsInSlack(t *testing.T) {
 	// chen approves only this call while bo's full view is open.
 	c := o.ask(t, call)
 	view := o.openModal(t, bo, c, slack.ActionView)
-	require.Contains(t, view.Text, `path = "/customers/42"`)
+	require.Contains(t, view.Text, `path is "/customers/42"`)
 	o.mustClick(t, chen, c, slack.ActionApprove)
 	require.Contains(t, o.approveFrom(t, bo, view.ID, similar).Errors[slack.CommentBlock], "approve only this call")
 	require.True(t, o.approveFrom(t, bo, view.ID, map[string]string{slack.SimilarBlock: "once"}).Closed)
@@ -28,7 +30,7 @@ func TestStandingApprovalsInSlack(t *testing.T) {
 
 	c = o.ask(t, call)
 	for _, user := range []string{bo, chen} {
-		require.True(t, o.approveFrom(t, user, o.openModal(t, user, c, slack.ActionView).ID, similar).Closed)
+		require.True(t, o.approveFrom(t, user, o.openModal(t, user, c, slack.ActionSimilar).ID, nil).Closed, "similar calls are preselected")
 	}
 	shown, err := o.store.Rendering(t.Context(), c.ticket, o.ticket(t, c.ticket).Decisions[0].Rendered)
 	require.NoError(t, err)
@@ -44,4 +46,19 @@ func TestStandingApprovalsInSlack(t *testing.T) {
 	o.mustClick(t, ana, c, slack.ActionRevoke)
 	require.Equal(t, "revoked by ana", o.ticket(t, c.ticket).Grant.Ended.String())
 	require.Equal(t, approvals.Pending, o.ticket(t, use).State)
+}
+
+func TestSimilarDialogKeepsItsChoiceAcrossPages(t *testing.T) {
+	t.Parallel()
+	o := setup(t)
+	o.rewrite("  - name: one-person\n", "  - name: one-person\n    grants: {max_duration: 1h, max_calls: 5}\n")
+	c := o.ask(t, `{"upstream":"billing","method":"POST","path":"/refunds","body":"`+strings.Repeat("x", 10_000)+`"}`)
+	view := o.openModal(t, bo, c, slack.ActionSimilar)
+	for _, turn := range []string{slack.ActionNext, slack.ActionPrev, slack.ActionNext} {
+		_, err := o.emu.Do(t.Context(), emulator.Action{User: bo, ViewID: view.ID, BlockID: "act", ActionID: turn})
+		require.NoError(t, err)
+		require.Contains(t, o.emu.OpenViews(bo)[0].Text, "May differ: every value")
+	}
+	require.True(t, o.approveFrom(t, bo, view.ID, nil).Closed)
+	require.True(t, o.ticket(t, c.ticket).OwnsGrant())
 }

@@ -9,6 +9,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/render"
 	"countersign/slack"
 )
 
@@ -95,9 +96,12 @@ var auditActions = map[string]string{
 	slack.ActionApproveBatch: "approve", slack.ActionDenyBatch: "deny",
 }
 
-// action returns the button that was clicked, or that opened the modal.
+// clearsList reports whether the user clicked Select none in a list.
+func (p *interaction) clearsList() bool { return p.ActionID == render.ActionSelectNone && p.InList() }
+
+// action returns the button that was clicked, or that opened the modal. Select none repeats the button of its list.
 func (p *interaction) action() string {
-	if p.Type == slack.BlockActions {
+	if p.Type == slack.BlockActions && !p.clearsList() {
 		return p.ActionID
 	}
 	return p.View.CallbackID
@@ -166,7 +170,7 @@ func (p *interaction) actionValid() bool {
 		return false // these need a review handle
 	case p.Type == slack.ViewSubmission && (action == slack.ActionSimilar || action == slack.ActionRevoke):
 		return false // these have no modal
-	case p.Surface == slack.SurfaceModal && p.Type == slack.BlockActions:
+	case p.Surface == slack.SurfaceModal && p.Type == slack.BlockActions && !p.clearsList():
 		return p.InList() && p.card.Batch != "" && slices.Contains(rowActions, action)
 	case batchVerdicts[action] != "":
 		return p.card.Batch == p.card.Handle

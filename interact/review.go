@@ -10,6 +10,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/actions"
+	"countersign/internal/render"
 	"countersign/slack"
 )
 
@@ -59,9 +60,17 @@ func (d *Desk) openReview(ctx context.Context, p *interaction, t approvals.Ticke
 	if err != nil {
 		return fmt.Errorf("%w: %w", errDialogFailed, err)
 	}
-	return d.openModal(ctx, p, whole.Modal(review.Handle, 1, offer), func(ctx context.Context, p *interaction) {
+	return d.openModal(ctx, p, p.page(whole, review.Handle, 1, offer), func(ctx context.Context, p *interaction) {
 		d.recordViewed(ctx, p, review, whole.Obstacle())
 	})
+}
+
+// page renders a page of a full view. It leads with the scope of similar calls if the user asked for those.
+func (p *interaction) page(whole slack.Review, handle string, page int, offer slack.ReviewOffer) slack.ModalView {
+	if p.ActionID == slack.ActionSimilar || p.View.CallbackID == slack.ActionSimilar || p.GrantTerms() != nil {
+		return render.SimilarModal(whole, handle, page, offer)
+	}
+	return whole.Modal(handle, page, offer)
 }
 
 // recordViewed records a viewed event after the last page has been displayed. If that write fails, the user can still
@@ -93,7 +102,7 @@ func (d *Desk) turnPage(ctx context.Context, p *interaction) error {
 	if changed {
 		return d.updateModal(ctx, p, slack.Notice("This request or its display has changed since you opened it. Please close this and open it again."))
 	}
-	if err := d.updateModal(ctx, p, whole.Modal(r.Handle, to, d.offer(p, p.ticket))); err != nil {
+	if err := d.updateModal(ctx, p, p.page(whole, r.Handle, to, d.offer(p, p.ticket))); err != nil {
 		return err
 	}
 	if p.outcome == "overtaken" {

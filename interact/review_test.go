@@ -165,7 +165,7 @@ func TestConfirmCodeMustMatch(t *testing.T) {
 	whole := fingerprint(o.ticket(t, c.ticket))
 	digits := whole[len(whole)-4:]
 	view := o.openModal(t, bo, c, slack.ActionApprove)
-	require.NotContains(t, view.Text, digits, "they are to be read elsewhere")
+	require.Contains(t, view.Text, "digits of the fingerprint "+whole, "the dialog covers the card")
 	wrong := "0000"
 	if digits == wrong {
 		wrong = "1111"

@@ -10,6 +10,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/directory"
+	"countersign/internal/ruletext"
 	"countersign/slack"
 )
 
@@ -188,7 +189,7 @@ func (p *Planner) view(s snapshot, card db.Card) slack.View {
 	if ok {
 		v.BaseURL, v.SetHeaders = up.BaseURL.String(), up.SetHeaders
 	}
-	v.Moved = p.store.Moved(s.ticket, up.Digest)
+	v.Moved, v.Matches = p.store.Moved(s.ticket, up.Digest), ruletext.Matches(config, s.ticket)
 	v.Pinned, v.GrantOffer = config.GrantScope(s.ticket)
 	reader, _ := v.Directory.BySlack(card.SlackUser)
 	v.Reader = reader.Name

@@ -12,6 +12,7 @@ import (
 	"countersign/db"
 	"countersign/internal/refusal"
 	"countersign/internal/render"
+	"countersign/internal/ruletext"
 	"countersign/policy"
 )
 
@@ -147,6 +148,7 @@ func (u User) View(t approvals.Ticket, stage int, now time.Time) render.View {
 	v := render.View{
 		Ticket: WithPreview(c, u.Actor.Name, t), Tally: t.Tally(stage, c.Directory().At(now)), Directory: c.Directory(), Now: now, Stage: stage,
 		Fingerprint: approvals.Fingerprint(u.FingerprintKey, t.Digest), Confirm: c.Confirm(t), Moved: u.moved(t), SetBack: u.Status.SetBack(),
+		Matches: ruletext.Matches(c, t),
 	}
 	if up, ok := c.Upstream(t.Call.Upstream); ok {
 		v.BaseURL, v.SetHeaders = up.BaseURL.String(), up.SetHeaders

@@ -38,9 +38,6 @@ func URL(text string) string {
 	})
 }
 
-// latinLike are the Cyrillic and Greek letters that look like Latin ones.
-const latinLike = "аеорсухіјѕԁԛԝһӏАВЕКМНОРСТУХІЈЅοινυρκχαΑΒΕΖΗΙΚΜΝΟΡΤΥΧ"
-
 // deceptive reports whether a word has a character that is invisible, is a variant of another one, or is punctuation
 // that could pass for a delimiter, or whether it imitates a Latin word in another script.
 func deceptive(word string) bool {

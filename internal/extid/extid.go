@@ -2,7 +2,10 @@
 // signed plans and events, so their form must not change. Each has a colon, which a configured name cannot have.
 package extid
 
-import "strings"
+import (
+	"regexp"
+	"strings"
+)
 
 const (
 	personPrefix   = "slack:"
@@ -14,6 +17,13 @@ func Person(account string) string { return personPrefix + account }
 
 // Account returns the Slack account in an enrolled person's name. It returns false for any other name.
 func Account(name string) (string, bool) { return strings.CutPrefix(name, personPrefix) }
+
+var personName = regexp.MustCompile(`\b` + personPrefix + `[UW][A-Z0-9]+\b`)
+
+// ReplacePeople replaces each enrolled person's name in a text.
+func ReplacePeople(text string, replace func(name string) string) string {
+	return personName.ReplaceAllStringFunc(text, replace)
+}
 
 // Group returns the ID of a PagerDuty schedule as a live group. Slack user groups use their own IDs.
 func Group(schedule string) string { return schedulePrefix + schedule }

@@ -11,6 +11,7 @@ import (
 	"countersign/approvals"
 	"countersign/internal/amounts"
 	"countersign/internal/plural"
+	"countersign/internal/toolcall"
 )
 
 // maxPreviewed is how many calls a batch's message names, and maxTotals how many totals it shows.
@@ -144,6 +145,9 @@ func (b Batch) outcomes() string {
 // facts names the rule and the stage, and says who is asked until when.
 func (b Batch) facts(waiting []approvals.Ticket) string {
 	text := "Rule " + code(b.First.Ticket.Plan.Rule, roomName)
+	if toolcall.ByAgent(b.First.Ticket) {
+		text = b.First.requestedBy() + " · rule " + code(b.First.Ticket.Plan.Rule, roomName)
+	}
 	if len(b.First.Ticket.Plan.Stages) > 1 {
 		text += " · " + b.First.place()
 	}

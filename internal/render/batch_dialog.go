@@ -3,6 +3,7 @@ package render
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	slackgo "github.com/slack-go/slack"
 
@@ -20,13 +21,16 @@ const (
 // submission holds the final state.
 const ActionSelect = "cs.batch.select"
 
+// ActionSelectNone is the button that clears all checkboxes of a list; see [ClearedList].
+const ActionSelectNone = "cs.batch.none"
+
 const (
-	// MaxRows is the most tickets in one list. Each takes at least two of a modal's 100 blocks.
+	// MaxRows is the most tickets in one list. A row with details takes two of a modal's 100 blocks.
 	MaxRows = 47
 	// maxListBytes bounds the rows of a list. Slack sends the whole view back, form-encoded, with each interaction.
 	maxListBytes = 150_000
-	// maxRowBlocks leaves room for the heading, a common notice, the remainder and the comment.
-	maxRowBlocks = maxViewBlocks - 5
+	// maxRowBlocks leaves room for the heading, the shared facts and notice, a button, the remainder and the comment.
+	maxRowBlocks = maxViewBlocks - 6
 )
 
 // IsList reports whether a callback id is that of a batch's list.
@@ -37,15 +41,39 @@ func IsList(callbackID string) bool {
 // List renders the dialog that a button of a batch's message opens. first is the view of the batch's first card. rows are
 // the first of the approver's waiting tickets, and it lists as many as fit. See [Row.Preselected] for which start selected.
 func List(first View, action string, rows []Row, waiting int) ModalView {
+	return newList(first, action, rows, waiting, "")
+}
+
+// ClearedList is [List] with no row selected, to replace the open list that has this hash. Slack keeps the state of an
+// input whose block id stays the same, so the rows get new ids.
+func ClearedList(first View, action string, rows []Row, waiting int, hash string) ModalView {
+	return newList(first, action, rows, waiting, ":"+hashOf([]byte(hash))[:8])
+}
+
+// listLayout is what the rows of one list have in common. cleared ends their block ids if none is selected.
+type listLayout struct {
+	verdict         approvals.Verdict
+	facts           []string
+	notice, cleared string
+}
+
+func newList(first View, action string, rows []Row, waiting int, cleared string) ModalView {
 	verdict, word, input, prompt := approvals.Approve, "Approve", CommentBlock, "Comment (kept in the audit log)"
 	if action == ActionDenyBatch {
 		verdict, word, input, prompt = approvals.Deny, "Deny", ReasonBlock, "Reason (sent to the requester and kept in the audit log)"
 	}
-	common := commonNotice(rows)
-	listed, n := listBlocks(rows, verdict, common)
+	l := listLayout{verdict: verdict, facts: SharedFacts(rows), notice: commonNotice(rows), cleared: cleared}
+	listed, n := l.blocks(rows)
 	blocks := []slackgo.Block{section(blockWho, listHeading(rows[:n], verdict))}
-	if common != "" {
-		blocks = append(blocks, section(blockOutcome, common))
+	if len(l.facts) > 0 {
+		blocks = append(blocks, rich(blockRequest, slackgo.NewRichTextSection(bold("Each call: "), literal(strings.Join(l.facts, factSeparator)))))
+	}
+	if l.notice != "" {
+		blocks = append(blocks, section(blockOutcome, l.notice))
+	}
+	if n > 1 {
+		blocks = append(blocks, slackgo.NewActionBlock(blockActions,
+			slackgo.NewButtonBlockElement(ActionSelectNone, first.carried(first.Handle), plainText("Select none"))))
 	}
 	blocks = append(blocks, listed...)
 	if n < waiting {
@@ -84,11 +112,11 @@ func commonNotice(rows []Row) string {
 	return rows[0].notice
 }
 
-// listBlocks returns the blocks of the first n rows, as many as fit in a modal.
-func listBlocks(rows []Row, verdict approvals.Verdict, common string) (out []slackgo.Block, n int) {
+// blocks returns the blocks of the first n rows, as many as fit in a modal.
+func (l listLayout) blocks(rows []Row) (out []slackgo.Block, n int) {
 	size := 0
 	for i, r := range rows[:min(len(rows), MaxRows)] {
-		blocks := r.blocks(i, verdict, common)
+		blocks := l.row(r, i)
 		if size += len(encode(blocks)); i > 0 && (size > maxListBytes || len(out)+len(blocks) > maxRowBlocks) {
 			break
 		}
@@ -97,50 +125,36 @@ func listBlocks(rows []Row, verdict approvals.Verdict, common string) (out []sla
 	return out, n
 }
 
-// blocks renders a row: a checkbox and a menu, and the request below them. Each row has a checkbox element of its own,
-// because an option has no room for a request.
-func (r Row) blocks(i int, verdict approvals.Verdict, common string) []slackgo.Block {
-	v, detail := r.view, indented(r.detail)
-	title := r.Title
-	if units(title) > maxButtonText {
-		title, detail = title[:cutAt(title, len(title), maxButtonText-1)]+"…", append([]slackgo.RichTextElement{label(r.Title)}, detail...)
+// row renders a checkbox and a menu. The row's own facts follow its title if they fit, and otherwise go below it. Each
+// row has a checkbox element of its own, because an option has no room for more.
+func (l listLayout) row(r Row, i int) []slackgo.Block {
+	v, title := r.view, r.Title
+	line, _ := OwnFacts(r, l.facts)
+	if line != "" && units(title+factSeparator+line) <= maxButtonText {
+		title, line = title+factSeparator+line, ""
 	}
-	var controls []slackgo.BlockElement
-	if r.Approvable || verdict == approvals.Deny {
-		option := slackgo.NewOptionBlockObject(v.Handle+"."+r.Proof(), plainText(title), nil)
-		box := slackgo.NewCheckboxGroupsBlockElement(ActionSelect, option)
-		if r.Preselected() {
+	detail, selectable := r.below(line), r.Approvable || l.verdict == approvals.Deny
+	if !selectable || units(title) > maxButtonText {
+		detail = append([]slackgo.RichTextElement{label(title)}, detail...)
+	}
+	var control slackgo.BlockElement = slackgo.NewButtonBlockElement(ActionView, v.carried(v.Handle), plainText("Open…"))
+	if selectable {
+		if units(title) > maxButtonText {
+			title = title[:cutAt(title, len(title), maxButtonText-1)] + "…"
+		}
+		box := slackgo.NewCheckboxGroupsBlockElement(ActionSelect, slackgo.NewOptionBlockObject(v.Handle+"."+r.Proof(), plainText(title), nil))
+		if control = box; r.Preselected() && l.cleared == "" {
 			box.InitialOptions = box.Options
 		}
-		controls = append(controls, box)
-	} else {
-		controls = append(controls, slackgo.NewButtonBlockElement(ActionView, v.carried(v.Handle), plainText("Open…")))
-		if title == r.Title {
-			detail = append([]slackgo.RichTextElement{label(title)}, detail...)
-		}
 	}
-	out := []slackgo.Block{slackgo.NewActionBlock(fmt.Sprintf("row:%d", i), append(controls, r.menu())...), rich(fmt.Sprintf("req:%d", i), detail...)}
-	if r.notice != "" && common == "" {
+	out := []slackgo.Block{slackgo.NewActionBlock(fmt.Sprintf("row:%d%s", i, l.cleared), control, r.menu())}
+	if len(detail) > 0 {
+		out = append(out, rich(fmt.Sprintf("req:%d", i), detail...))
+	}
+	if r.notice != "" && l.notice == "" {
 		out = append(out, contextLine(fmt.Sprintf("note:%d", i), r.notice))
 	}
 	return out
-}
-
-// indented joins lines of text into one quote, which sets a row's details apart from the next row's title. It changes
-// nothing if there is anything but plain lines, so that the requester's quoted text stays distinct.
-func indented(elements []slackgo.RichTextElement) []slackgo.RichTextElement {
-	out := &slackgo.RichTextQuote{Type: slackgo.RTEQuote}
-	for i, e := range elements {
-		line, ok := e.(*slackgo.RichTextSection)
-		if !ok {
-			return elements
-		}
-		if i > 0 {
-			out.Elements = append(out.Elements, literal("\n"))
-		}
-		out.Elements = append(out.Elements, line.Elements...)
-	}
-	return []slackgo.RichTextElement{out}
 }
 
 // menu returns the card's menu, with Ask for details added.

@@ -9,6 +9,7 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
+	"countersign/internal/toolcall"
 )
 
 // Row is one ticket in a list from which several are decided at once. It shows what the ticket's card would show.
@@ -19,8 +20,10 @@ type Row struct {
 	// warning calls for the full view.
 	Approvable bool
 
-	view   View
-	shown  exhibit
+	view  View
+	shown exhibit
+	// facts are short, escaped texts. detail is what does not fit on a line.
+	facts  []string
 	detail []slackgo.RichTextElement
 	// notice is mrkdwn, or "".
 	notice string
@@ -31,54 +34,122 @@ type Row struct {
 func NewRow(v View) Row {
 	v.Reader = ""
 	shown, notes := v.face()
+	if short, ok := v.inFields(); shown.complete && ok && short.complete {
+		shown = short
+	}
 	stage, _ := v.stage()
 	c := v.Ticket.Call
 	r := Row{view: v, shown: shown, Title: cmp.Or(v.summaryTitle(roomTitle), shorten(c.Method, 10, asciiLine)+" "+shortPath(c.Path, roomTitlePath))}
 	r.Approvable = v.asking() && shown.complete && !v.wantsReview() && stage.Assurance == approvals.AssuranceNone &&
 		v.warnOfGap() == "" && !v.Ticket.MayHaveBeenMade(v.SetBack)
 	r.notice = strings.ReplaceAll(v.notices(shown), "Click Review…", "Open it")
-	if !shown.complete { // the full view is needed anyway, so the row stays short
-		r.detail = append(v.summaryFields(), preformatted(v.line(roomItem)))
-		return r
+	for _, f := range v.Ticket.ShownSummary().Fields {
+		r.facts = append(r.facts, shorten(f.Label, roomFieldLabel, oneLine)+": "+orDash(shortenInOrder(f.Value, roomField)))
 	}
-	for _, b := range v.layOut(shown, notes) {
-		if text, ok := b.(*slackgo.RichTextBlock); ok {
-			r.detail = append(r.detail, text.Elements...)
-		}
+	r.addCall()
+	r.addContext()
+	if shown.complete { // otherwise the full view is needed anyway, so the row stays short
+		preview, _ := v.cardPreview()
+		r.detail = slices.Concat(r.detail, preview, notes)
 	}
-	r.detail = append(r.detail, slackgo.NewRichTextSection(literal(r.smallPrint())))
 	return r
+}
+
+// addCall adds the fields, the request line and the headers. The upstream's name stands for its base URL.
+func (r *Row) addCall() {
+	v, call := r.view, r.shown.call
+	switch {
+	case !r.shown.complete:
+		call = []string{v.line(roomItem)}
+	case call == nil:
+		r.detail, r.facts = append(r.detail, preformatted(r.shown.text)), append(r.facts, r.shown.account...)
+		return
+	case r.shown.text != "":
+		r.facts = append(r.facts, strings.Split(r.shown.text, "\n")...)
+	}
+	line := call[0]
+	if base, ok := v.base(); ok && toolcall.Name(v.Ticket.Call) == "" {
+		line = strings.Replace(line, " "+base, " ", 1)
+	}
+	if line != r.Title {
+		r.facts = append(r.facts, line)
+	}
+	r.facts = append(append(r.facts, "on "+shorten(v.Ticket.Call.Upstream, roomName, oneLine)), call[1:]...)
+	if r.shown.complete {
+		r.facts = append(r.facts, r.shown.account...)
+	}
+}
+
+// addContext adds who asks, for when and why.
+func (r *Row) addContext() {
+	t := r.view.Ticket
+	if toolcall.ByAgent(t) {
+		r.facts = append(r.facts, "by an AI agent")
+	}
+	if !t.NotBefore.IsZero() {
+		r.facts = append(r.facts, "not sent before "+t.NotBefore.UTC().Format("2006-01-02 15:04 UTC"))
+	}
+	if t.OnBehalfOf != "" {
+		r.facts = append(r.facts, "on behalf of “"+shortenInOrder(t.OnBehalfOf, roomOnBehalf)+"”")
+	}
+	switch why := shortenInOrder(t.Justification, roomItem); {
+	case why == "":
+	case !r.shown.complete, !strings.Contains(t.Justification, "\n") && units(inOrder(t.Justification, oneLine)) <= roomItem:
+		r.facts = append(r.facts, "why: “"+why+"”")
+	default:
+		r.detail = append(r.detail, label(whyHeading), quote(shorten(t.Justification, roomJustification, lines)))
+	}
 }
 
 // Preselected reports whether the row's checkbox starts selected. A row whose summary failed does not, because the
 // list's total leaves it out.
 func (r Row) Preselected() bool { return r.view.Ticket.ShownSummary().Error == "" }
 
-// smallPrint returns what a card has in small print about the request itself.
-func (r Row) smallPrint() string {
-	v, t := r.view, r.view.Ticket
-	parts := slices.Concat(v.smallCall(r.shown), r.shown.account)
-	if v.behalf() != "" {
-		parts = append(parts, "on behalf of "+shorten(t.OnBehalfOf, roomName, oneLine))
+// factSeparator stands between the facts on one line.
+const factSeparator = " · "
+
+// SharedFacts returns the facts that all of two or more rows have. A list states them once, above the rows.
+func SharedFacts(rows []Row) []string {
+	if len(rows) < 2 {
+		return nil
 	}
-	if !t.NotBefore.IsZero() {
-		parts = append(parts, "not sent before "+t.NotBefore.UTC().Format("2006-01-02 15:04 UTC"))
-	}
-	return strings.Join(append(parts, "fingerprint "+v.shownFingerprint()), " · ")
+	return slices.DeleteFunc(slices.Clone(rows[0].facts), func(fact string) bool {
+		return slices.ContainsFunc(rows, func(r Row) bool { return !slices.Contains(r.facts, fact) })
+	})
+}
+
+// OwnFacts returns the other facts of a row as one line, and the paragraphs that do not fit on a line.
+func OwnFacts(r Row, shared []string) (line string, paragraphs []string) {
+	own := slices.DeleteFunc(slices.Clone(r.facts), func(fact string) bool { return slices.Contains(shared, fact) })
+	paragraphs, _ = Transcript(Message{Blocks: []slackgo.Block{rich(blockRequest, r.detail...)}}.JSON()) // our own JSON always parses
+	return strings.Join(own, factSeparator), paragraphs
 }
 
 // Message returns the row's content, to store as the evidence of what an approver saw.
 func (r Row) Message() Message {
-	m := Message{Text: r.Title, Blocks: []slackgo.Block{newSection(blockHeader, plainText(r.Title)), rich(blockRequest, r.detail...)}}
+	m := Message{Text: r.Title, Blocks: []slackgo.Block{
+		newSection(blockHeader, plainText(r.Title)), rich(blockRequest, r.below(strings.Join(r.facts, factSeparator))...),
+	}}
 	if r.notice != "" {
 		m.Blocks = append(m.Blocks, section(blockOutcome, r.notice))
 	}
 	return m
 }
 
+// below returns a line of facts, unless it is empty, and the row's detail.
+func (r Row) below(line string) []slackgo.RichTextElement {
+	if line == "" {
+		return r.detail
+	}
+	return append([]slackgo.RichTextElement{quote(line)}, r.detail...)
+}
+
 // Lines returns the text below the title, and the notice, for a web page.
 func (r Row) Lines() (lines []string, notice string) {
-	lines, _ = Transcript(Message{Blocks: []slackgo.Block{rich(blockRequest, r.detail...)}}.JSON()) // our own JSON always parses
+	line, lines := OwnFacts(r, nil)
+	if line != "" {
+		lines = append([]string{line}, lines...)
+	}
 	return lines, noticeMarkup.Replace(withoutMarkup(slackgo.MarkdownType, r.notice))
 }
 

@@ -73,6 +73,11 @@ func bold(text string) slackgo.RichTextSectionElement {
 	return slackgo.NewRichTextSectionTextElement(text, &slackgo.RichTextSectionTextStyle{Bold: true})
 }
 
+// monospace is [literal] for a field of the call among other text.
+func monospace(text string) slackgo.RichTextSectionElement {
+	return slackgo.NewRichTextSectionTextElement(text, &slackgo.RichTextSectionTextStyle{Code: true})
+}
+
 // literal is text that Slack shows unchanged, without links, mentions or emoji.
 func literal(text string) slackgo.RichTextSectionElement {
 	return slackgo.NewRichTextSectionTextElement(text, nil)

@@ -10,10 +10,21 @@ import (
 	"countersign/internal/render"
 )
 
-func TestCardSaysThatTheBudgetIsUsedUp(t *testing.T) {
+func TestCardSaysThatTheCallWouldExceedTheBudget(t *testing.T) {
 	t.Parallel()
 	card := pretty(t, render.Card(pendingView(t, func(_ *approvals.Submission, p *approvals.Plan) {
 		p.OverBudget = &approvals.Budget{Rule: "small", Max: "20", Per: 24 * time.Hour}
 	})))
-	require.Contains(t, card, "*The budget is used up.* Rule `small` allows `20 calls per 24h`")
+	require.Contains(t, card, "*This call would exceed a budget.* Without approval, rule `small` allows 20 calls per day.")
+}
+
+func TestBudgetLimitIsInWords(t *testing.T) {
+	t.Parallel()
+	for want, b := range map[string]approvals.Budget{
+		"1 call per 1 h 30 min":             {Max: "1", Per: 90 * time.Minute},
+		"a total amount of 10,000 per hour": {Sum: "body.amount", Max: "10000", Per: time.Hour},
+		"a total of 1,234.5678 per week":    {Sum: "body.n * body.price", Max: "1234.5678", Per: 7 * 24 * time.Hour},
+	} {
+		require.Equal(t, want, render.BudgetLimit(b))
+	}
 }

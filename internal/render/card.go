@@ -10,6 +10,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/plural"
+	"countersign/internal/toolcall"
 )
 
 // Card renders a ticket's card, in every state and for every copy. It is pure, and stays within Block Kit's limits for
@@ -28,8 +29,29 @@ func Card(v View) Message {
 	if notes := v.notes(); len(notes) > 0 {
 		m.Blocks = append(m.Blocks, rich(blockNotes, notes...))
 	}
-	m.Blocks = append(append(m.Blocks, v.grantBlocks()...), contextLine(blockHash, v.footer()))
+	m.Blocks = v.withBackground(append(append(m.Blocks, v.grantBlocks()...), contextLine(blockHash, v.footer())))
 	return m
+}
+
+// withBackground adds the justification and the changes below the request of a closed card, if they fit.
+func (v View) withBackground(blocks []slackgo.Block) []slackgo.Block {
+	var elements []slackgo.RichTextElement
+	if p := v.Ticket.ShownPreview(); p != nil && p.Compared {
+		elements, _ = v.cardPreview()
+	}
+	if why := v.Ticket.Justification; why != "" {
+		elements = append(elements, writing{heading: whyHeading, quoted: true}.elements(shorten(why, roomItem, lines))...)
+	}
+	if elements == nil {
+		return blocks
+	}
+	at := slices.IndexFunc(blocks, func(b slackgo.Block) bool { return b.ID() == blockRequest })
+	longer := slices.Insert(slices.Clone(blocks), at+1, rich(blockPreview, elements...))
+	l := linter{ids: map[string]bool{}}
+	if l.blocks(longer); l.text > maxAllText {
+		return blocks
+	}
+	return longer
 }
 
 // askingBlocks returns the blocks of a card that is open for decisions.
@@ -53,7 +75,7 @@ func (v View) face() (exhibit, []slackgo.RichTextElement) {
 	if !ok || v.size(shown, notes)+max(kept, 0) > roomCard {
 		shown = v.plainCall(notes, max(kept, 0))
 	}
-	if _, whole := v.words(shown); !whole {
+	if _, whole := v.words(); !whole {
 		shown.complete = false
 	}
 	if _, whole := v.cardPreview(); !whole {
@@ -85,11 +107,15 @@ func (v View) size(shown exhibit, notes []slackgo.RichTextElement) int {
 
 // layOut arranges an open card. What needs attention is in normal type, and what is routine is in small print.
 func (v View) layOut(shown exhibit, notes []slackgo.RichTextElement) []slackgo.Block {
-	request, call := v.summaryFields(), v.smallCall(shown)
-	if shown.text != "" {
+	request, call := v.summaryFields(), shown.call
+	switch {
+	case shown.text == "":
+	case call != nil && units(shown.text) <= roomInline/2 && !strings.Contains(shown.text, "\n"):
+		request = joinShort(append(request, slackgo.NewRichTextSection(monospace(shown.text))))
+	default:
 		request = append(request, preformatted(shown.text))
 	}
-	words, _ := v.words(shown)
+	words, _ := v.words()
 	request = joinShort(append(request, words...))
 	if len(request) == 0 { // Slack refuses an edit that removes the rich text of a message
 		request, call = append(request, preformatted(call[0])), call[1:]
@@ -105,19 +131,14 @@ func (v View) layOut(shown exhibit, notes []slackgo.RichTextElement) []slackgo.B
 	if text := v.notices(shown); text != "" {
 		blocks = append(blocks, section(blockOutcome, text))
 	}
-	blocks = append(blocks, contextLine(blockFacts, v.who(), v.progress()), contextLine(blockHash, v.account(shown)...))
+	blocks = append(blocks, contextLine(blockFacts, v.who(), v.progress()))
+	if remarks := v.remarks(shown); remarks != nil {
+		blocks = append(blocks, contextLine(blockHash, remarks...))
+	}
 	if buttons := v.buttons(shown); buttons != nil {
 		blocks = append(blocks, buttons)
 	}
 	return blocks
-}
-
-// smallCall returns the request line, the headers and the callback URL of a compact card.
-func (v View) smallCall(shown exhibit) []string {
-	if callback := v.Ticket.Callback; shown.call != nil && callback != nil {
-		return append(slices.Clone(shown.call), resultTo+shorten(callback.URL, roomCallback, asciiLine))
-	}
-	return shown.call
 }
 
 // Plain renders a minimal card, for when Slack rejects the normal one with invalid_blocks. It shows only the request
@@ -189,14 +210,23 @@ func (v View) sentenceOf(title string) string {
 		entities.Replace(objectOf(c, 200)), mrkdwn(c.Upstream, roomName), mrkdwn(v.Ticket.Caller, roomName))
 }
 
+// requestedBy names the caller, and says if it is an agent.
+func (v View) requestedBy() string {
+	text := "Requested by *" + mrkdwn(v.Ticket.Caller, roomName) + "*"
+	if toolcall.ByAgent(v.Ticket) {
+		text += " (an AI agent)"
+	}
+	return text
+}
+
 func (v View) who() string {
 	t := v.Ticket
-	text := "Requested by *" + mrkdwn(t.Caller, roomName) + "*"
+	text := v.requestedBy()
 	if id := v.behalf(); id != "" {
 		text += " for <@" + id + ">"
 	}
 	stage, _ := v.stage()
-	text += " · rule " + code(t.Plan.Rule, roomName)
+	text += " · " + v.ticketLink() + " · rule " + code(t.Plan.Rule, roomName)
 	if len(t.Plan.Stages) > 1 || v.Tally.Needed > 1 {
 		text += " · *" + v.place() + "* (" + mrkdwn(stage.Name, roomName) + ", " + v.quorum() + ")"
 	}
@@ -249,7 +279,7 @@ func (v View) quorum() string {
 // writing is a text that the requester sent along with the call.
 type writing struct {
 	heading, text string
-	// room is its size limit on a card.
+	// room is its size limit on a card, or 0 if only the full view has it.
 	room   int
 	keep   charset
 	quoted bool
@@ -258,46 +288,52 @@ type writing struct {
 }
 
 const (
-	onBehalf = "On behalf of (from the requester): "
-	resultTo = "The result is sent to: "
+	whyHeading = "Why (from the requester): "
+	onBehalf   = "On behalf of (from the requester): "
+	resultTo   = "The result is sent to: "
 )
 
 // writings returns the requester's non-empty texts.
 func (v View) writings() []writing {
 	t := v.Ticket
-	all := append(v.runWritings(), writing{"Why (from the requester): ", t.Justification, roomJustification, lines, true, false})
+	all := append(v.runWritings(), writing{whyHeading, t.Justification, roomJustification, lines, true, false})
 	all = append(all, writing{onBehalf, t.OnBehalfOf, roomOnBehalf, oneLine, true, false})
 	if t.Callback != nil {
-		all = append(all, writing{resultTo, t.Callback.URL, roomCallback, asciiLine, false, false})
+		all = append(all, writing{resultTo, t.Callback.URL, 0, asciiLine, false, false})
 	}
 	return slices.DeleteFunc(all, func(w writing) bool { return w.text == "" })
 }
 
-// words renders the requester's texts. whole is false if any was cut.
-func (v View) words(shown exhibit) (out []slackgo.RichTextElement, whole bool) {
+// words renders the requester's texts for a card. whole is false if any was cut.
+func (v View) words() (out []slackgo.RichTextElement, whole bool) {
 	whole = true
 	for _, w := range v.writings() {
-		if w.heading == onBehalf && v.behalf() != "" {
-			continue // mentioned above
+		if w.heading == resultTo || w.heading == onBehalf && v.behalf() != "" { // a known person is mentioned in the small print
+			continue
 		}
 		s := screen{room: w.room}
 		if s.write(w.text, w.keep); s.full {
 			whole = false
 			s.out.WriteString("… (cut)")
 		}
-		switch text := s.out.String(); {
-		case w.heading == resultTo && shown.call != nil: // it is in the small print
-		case w.room == 0:
+		if w.room == 0 {
 			out = append(out, slackgo.NewRichTextSection(bold(w.heading), literal("in the full view")))
-		case !w.code && units(text) <= roomInline && !strings.Contains(text, "\n"):
-			out = append(out, slackgo.NewRichTextSection(bold(w.heading), literal(text)))
-		case w.quoted:
-			out = append(out, label(w.heading), quote(text))
-		default:
-			out = append(out, label(w.heading), preformatted(text))
+			continue
 		}
+		out = append(out, w.elements(s.out.String())...)
 	}
 	return out, whole
+}
+
+// elements puts an escaped text beside its heading if it is short, and otherwise below it.
+func (w writing) elements(text string) []slackgo.RichTextElement {
+	switch {
+	case !w.code && units(text) <= roomInline && !strings.Contains(text, "\n"):
+		return []slackgo.RichTextElement{slackgo.NewRichTextSection(bold(w.heading), literal(text))}
+	case w.quoted:
+		return []slackgo.RichTextElement{label(w.heading), quote(text)}
+	}
+	return []slackgo.RichTextElement{label(w.heading), preformatted(text)}
 }
 
 // progress is "Approvals 1 of 2: @bo (15:16) · waiting for @chen · expires …". It lists each set if there are several.
@@ -411,7 +447,6 @@ func (v View) consequence() (text string) {
 	default:
 		text = "The call is sent as soon as you approve."
 	}
-	text = strings.TrimSpace(text + " " + v.onRepeat())
 	if v.Ticket.Plan.Idempotent {
 		text += " If the response is lost, the call may be sent again. It is configured as safe to repeat."
 	}
@@ -481,16 +516,20 @@ func (v View) wanted() string {
 	return ""
 }
 
-// account is the footer: the ticket, its fingerprint, how much of the request is shown, and what approving does.
-func (v View) account(shown exhibit) []string {
-	var effect []string
-	if shown.call == nil && !v.Ticket.MayHaveBeenMade(v.SetBack) { // a compact card omits it, and a doubt is among the notices
-		effect = append(effect, v.unsent())
+// remarks returns the small print that most cards do not need: what is hidden or spelled out, a fingerprint that must
+// be typed, and the time of a scheduled call.
+func (v View) remarks(shown exhibit) (out []string) {
+	account := shown.account
+	if v.confirm() == approvals.ConfirmCode {
+		account = append([]string{"fingerprint " + v.fingerprint()}, account...)
 	}
-	if shown.obstacle == "" {
-		effect = append(effect, v.consequence())
+	if len(account) > 0 {
+		out = append(out, strings.Join(account, " · "))
 	}
-	return []string{strings.Join(append([]string{v.footer()}, shown.account...), " · "), orDash(strings.Join(effect, " "))}
+	if shown.obstacle == "" && v.hour() != "" {
+		out = append(out, v.consequence())
+	}
+	return out
 }
 
 // fingerprint formats View.Fingerprint. This package never has the key to compute one.

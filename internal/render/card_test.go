@@ -167,9 +167,9 @@ func TestCardStatesTheEffect(t *testing.T) {
 	t.Parallel()
 	all := states(t)
 	for name, want := range map[string]string{
-		"pending":           "Nothing has been sent. 1 more approval is needed after yours. The call is sent after the last one.",
-		"progress":          "Nothing has been sent. The call is sent as soon as you approve.",
-		"stage_1_of_2":      "Nothing has been sent. Your approval counts for this stage. The call is sent when the last stage is complete.",
+		"pending":           "",
+		"progress":          "",
+		"stage_1_of_2":      "",
 		"denied":            ":no_entry: Denied by <@U02CHEN>. Nothing was sent. Callback not delivered yet.",
 		"expired":           ":hourglass: The request expired without a decision. Nothing was sent. Callback not delivered yet.",
 		"succeeded":         ":white_check_mark: Approved by <@U02BO> and <@U02CHEN>. The upstream responded with *200* in 312 ms. Callback not delivered yet.",
@@ -177,19 +177,18 @@ func TestCardStatesTheEffect(t *testing.T) {
 		"allowed_by_policy": ":hourglass_flowing_sand: Allowed by rule `read-only`. No approval was needed. The call is about to be sent.",
 		"held":              ":hourglass_flowing_sand: Approved by <@U02BO> and <@U02CHEN>. The call is scheduled for " + inThreeHours + ".",
 		"released":          ":hourglass_flowing_sand: Approved by <@U02BO> and <@U02CHEN>. The call is about to be sent.",
-		"scheduled":         "Nothing has been sent. The call is sent after you approve, not before " + inThreeHours + ".",
+		"scheduled":         "The call is sent after you approve, not before " + inThreeHours + ".",
 		"superseded":        ":leftwards_arrow_with_hook: Superseded by <https://countersign.example.com/t/" + otherTicket + "|tkt_01k9…r7q8>. Nothing was sent. Callback not delivered yet.",
 		"glass_broken":      ":hourglass_flowing_sand: *Glass broken by* <@U02DEV>: 2 approvals were bypassed. The call is about to be sent.",
 		"glass_broken_succeeded": ":white_check_mark: *Glass broken by* <@U02DEV>: 1 approval was bypassed. Already approved by <@U02BO>. " +
 			"The upstream responded with *200* in 312 ms. Callback not delivered yet.",
 		"denied_in_a_place": ":no_entry: Denied by <@U02DAN> for <@U02CHEN>. Nothing was sent. Callback not delivered yet.",
-		"stalled": ":warning: *Too few eligible approvers remain:* of 2 needed approvals only 1 can be given by the remaining approvers. " +
-			"Nothing has been sent. 1 more approval is needed after yours. The call is sent after the last one.",
+		"stalled":           ":warning: *Too few eligible approvers remain:* of 2 needed approvals only 1 can be given by the remaining approvers.",
 		"asked_again_elsewhere": ":white_check_mark: Stage 1 is complete, approved by <@U02BO> and <@U02CHEN>. " +
 			"The policy became stricter: *approval needed again*. Stage 2 of 3 (security) is waiting for approval. Nothing has been sent.",
-		"comment_to_approve": "Click Review… to read the whole request and approve. Approving needs a comment. Nothing has been sent. The call is sent as soon as you approve.",
-		"comment_to_deny":    "Nothing has been sent. The call is sent as soon as you approve.",
-		"comment_always":     "Click Review… to read the whole request and approve. Either decision needs a comment. Nothing has been sent. The call is sent as soon as you approve.",
+		"comment_to_approve": "Click Review… to read the whole request and approve. Approving needs a comment.",
+		"comment_to_deny":    "",
+		"comment_always":     "Click Review… to read the whole request and approve. Either decision needs a comment.",
 		"stage_complete":     ":white_check_mark: Stage 1 is complete, approved by <@U02DEV>. Stage 2 of 2 (security) is waiting for approval. Nothing has been sent.",
 	} {
 		require.Equal(t, want, effectOf(render.Card(all[name])), name)
@@ -202,7 +201,7 @@ func effectOf(m render.Message) string {
 	if out, ok := block(m, "out").(*slackgo.SectionBlock); ok {
 		texts = append(texts, out.Text.Text)
 	}
-	if block(m, "facts") != nil {
+	if remarks, ok := block(m, "hash").(*slackgo.ContextBlock); ok && len(remarks.ContextElements.Elements) > 1 {
 		texts = append(texts, smallPrint(m, "hash", 1))
 	}
 	return strings.Join(texts, " ")
@@ -218,17 +217,29 @@ func TestTheConfirmationNamesVerbTargetAndFingerprint(t *testing.T) {
 		"\nThe call is sent right after the last approval.", confirm.Text.Text)
 }
 
-func TestCardMentionsIdempotentRetries(t *testing.T) {
+func TestFullViewStatesTheEffect(t *testing.T) {
+	t.Parallel()
+	all := states(t)
+	for name, want := range map[string]string{
+		"pending":      "Nothing has been sent. 1 more approval is needed after yours. The call is sent after the last one.",
+		"progress":     "Nothing has been sent. The call is sent as soon as you approve.",
+		"stage_1_of_2": "Nothing has been sent. Your approval counts for this stage. The call is sent when the last stage is complete.",
+	} {
+		require.Contains(t, textsOf(t, render.NewReview(all[name]).Modal(reviewHandle, 1, render.ReviewApprove)).all(), want, name)
+	}
+}
+
+func TestFullViewMentionsIdempotentRetries(t *testing.T) {
 	t.Parallel()
 	v := pendingView(t, func(_ *approvals.Submission, p *approvals.Plan) { p.Idempotent = true })
-	require.Contains(t, textsOf(t, render.Card(v).Blocks).all(), "the call may be sent again")
+	require.Contains(t, textsOf(t, render.NewReview(v).Modal(reviewHandle, 1, render.ReviewApprove)).all(), "the call may be sent again")
 }
 
 func TestCardWarnsAfterRestore(t *testing.T) {
 	t.Parallel()
 	v := pendingView(t, nil)
 	v.SetBack = v.Ticket.CreatedAt
-	require.Contains(t, textsOf(t, render.Card(v).Blocks).all(), "Nothing has been sent.", "it was asked for afterwards")
+	require.NotContains(t, textsOf(t, render.Card(v).Blocks).all(), "may already have been sent", "it was asked for afterwards")
 	v.SetBack = v.SetBack.Add(time.Second)
 	got := textsOf(t, render.Card(v).Blocks).all()
 	require.Contains(t, got, "This call may already have been sent")

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"countersign/internal/display"
 )
 
 // charset selects the characters of untrusted text that are shown unchanged. All others are escaped, as \u202e or \xff.
@@ -54,7 +56,7 @@ func (s *screen) write(text string, keep charset) (shown int) {
 			shown += n
 			continue
 		}
-		shown += s.writeMarked(text[shown:], keep)
+		shown += s.writeMarked(text[shown:], keep, display.Imitates(text, shown))
 	}
 	return shown
 }
@@ -110,8 +112,12 @@ func (s *screen) writePlain(text string, keep charset) (n int) {
 	return n
 }
 
-// writeMarked writes the first character of text with up to maxMarks of its combining marks.
-func (s *screen) writeMarked(text string, keep charset) (n int) {
+// writeMarked writes the first character of text with up to maxMarks of its combining marks. It spells out one that
+// imitates a Latin letter.
+func (s *screen) writeMarked(text string, keep charset, imitates bool) (n int) {
+	if imitates {
+		keep = asciiLine
+	}
 	var pieces strings.Builder
 	spelled := 0
 	for n < len(text) {

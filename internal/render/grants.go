@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// ActionSimilar opens the full view, in which an approval can also cover similar calls.
+	// ActionSimilar opens the dialog of [SimilarModal].
 	ActionSimilar = "cs.similar"
 	// ActionRevoke revokes the standing approval that was approved on a card's ticket.
 	ActionRevoke = "cs.revoke"
@@ -58,22 +58,6 @@ func (v View) grantNotice() string {
 	return ""
 }
 
-// grantScope says what counts as a similar call.
-func (v View) grantScope() slackgo.Block {
-	t := v.Ticket
-	text := fmt.Sprintf("calls from %s to %s under rule %s", shorten(t.Caller, roomName, oneLine),
-		shorten(t.Call.Upstream, roomName, oneLine), shorten(t.Plan.Rule, roomName, oneLine))
-	if len(v.Pinned) == 0 {
-		return rich(blockGrantScope, slackgo.NewRichTextSection(bold("Similar calls: "), literal("all "+text+", whatever they contain.")))
-	}
-	var lines []string
-	for _, p := range v.Pinned {
-		lines = append(lines, shorten(p.String(), roomPinned, oneLine))
-	}
-	return rich(blockGrantScope, slackgo.NewRichTextSection(bold("Similar calls: "), literal(text+" with these values. Everything else may differ.")),
-		preformatted(strings.Join(lines, "\n")))
-}
-
 // grantContent returns the scope for the last page of a full view, so that it is part of the record of what was shown.
 func (r Review) grantContent(at int) []slackgo.Block {
 	if t := r.view.Ticket; t.Plan.Grants == nil || t.Grant != nil || at != len(r.pages)-1 {
@@ -82,20 +66,43 @@ func (r Review) grantContent(at int) []slackgo.Block {
 	return []slackgo.Block{r.view.grantScope()}
 }
 
-// grantInput returns the choice between this call alone and the terms on offer.
-func (v View) grantInput() []slackgo.Block {
+// grantInput returns the choice between the terms on offer. With once, it starts at "Only this call".
+func (v View) grantInput(once bool) []slackgo.Block {
 	if !v.offersGrant() {
 		return nil
 	}
-	options := []*slackgo.OptionBlockObject{slackgo.NewOptionBlockObject(onlyThisCall, plainText("Only this call"), nil)}
+	var options []*slackgo.OptionBlockObject
+	if once {
+		options = append(options, slackgo.NewOptionBlockObject(onlyThisCall, plainText("Only this call"), nil))
+	}
 	for _, terms := range v.GrantOffer.Choices() {
-		text := fmt.Sprintf("Also up to %s for %s", plural.Count(terms.Calls, "similar call", "similar calls"), spoken(terms.Duration))
+		text := fmt.Sprintf("This call and up to %s for %s", plural.Count(terms.Calls, "similar call", "similar calls"), spoken(terms.Duration))
 		options = append(options, slackgo.NewOptionBlockObject(terms.Code(), plainText(text), nil))
 	}
 	choice := slackgo.NewRadioButtonsBlockElement(InputAction, options...)
 	choice.InitialOption = options[0]
 	hint := plainText("Similar calls are sent without asking, if every approver chooses this. You can revoke it on the card.")
 	return []slackgo.Block{slackgo.NewInputBlock(SimilarBlock, plainText("Approve"), hint, choice)}
+}
+
+// SimilarModal is [Review.Modal] for an approver who chose "Approve similar calls…". It leads with the scope and the
+// terms, and does not offer this call alone. Its earlier pages have the callback id [ActionSimilar].
+func SimilarModal(r Review, handle string, page int, offer ReviewOffer) ModalView {
+	m := r.Modal(handle, page, offer)
+	if offer != ReviewApprove || r.obstacle != "" || !r.view.offersGrant() {
+		return m
+	}
+	m.Title = plainText("Approve similar calls")
+	lead := []slackgo.Block{r.view.grantScope()}
+	if m.CallbackID == CallbackApprove {
+		lead = append(lead, r.view.grantInput(false)...)
+	} else {
+		m.CallbackID = ActionSimilar
+	}
+	m.Blocks.BlockSet = append(lead, slices.DeleteFunc(m.Blocks.BlockSet, func(b slackgo.Block) bool {
+		return b.ID() == blockGrantScope || b.ID() == SimilarBlock
+	})...)
+	return m
 }
 
 // grantBlocks returns the state of the grant for a closed card, with a button to revoke it.
@@ -124,7 +131,7 @@ func (b Batch) grantBlocks() (out []slackgo.Block) {
 		text := "*Standing approval* " + v.otherLink(g.ID) + " until " + date(g.ExpiresAt) + ": " + grantUsage(g) + "."
 		var scope []string
 		for _, p := range v.Pinned {
-			scope = append(scope, p.String())
+			scope = append(scope, pinInWords(p))
 		}
 		if scope != nil {
 			text += "\n" + code(strings.Join(scope, " and "), roomBatchScope)

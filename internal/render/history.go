@@ -8,6 +8,7 @@ import (
 
 	slackgo "github.com/slack-go/slack"
 
+	"countersign/internal/extid"
 	"countersign/internal/plural"
 	"countersign/internal/repeat"
 )
@@ -102,7 +103,7 @@ func (v View) withHistory(blocks []slackgo.Block) []slackgo.Block {
 func (v View) historyText(lines []HistoryLine) string {
 	var out []string
 	for _, line := range lines {
-		text := mrkdwn(line.Text, roomLine/10)
+		text := extid.ReplacePeople(mrkdwn(line.Text, roomLine/10), v.person)
 		if !line.At.IsZero() {
 			text += " " + date(line.At)
 		}

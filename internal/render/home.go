@@ -127,7 +127,7 @@ func (v View) summary(note string) string {
 	} else if t.State.Final() {
 		text += " · closed " + date(t.FinishedAt)
 	}
-	text += "\nRequested by *" + mrkdwn(t.Caller, roomName) + "* · " + v.ticketLink() + " · fingerprint " + v.fingerprint()
+	text += "\n" + v.requestedBy() + " · " + v.ticketLink() + " · fingerprint " + v.fingerprint()
 	if link := v.permalink("Open in its channel"); link != "" {
 		text += " · " + link
 	}

@@ -92,8 +92,8 @@ func mrkdwnOf(t *testing.T, views []render.View) (out []string) {
 		for _, m := range messagesOf(v) {
 			for _, text := range textsOf(t, m.Blocks).mrkdwn {
 				text = strings.ReplaceAll(text, v.Fingerprint, "F")
-				if _, account, ok := strings.Cut(text, "fingerprint `F` · "); ok && strings.Contains(account, "body") {
-					require.Regexp(t, `^[ ·a-zURL0-9,:\\…]*$`, account)
+				if m.Blocks[0].ID() == "hdr" && block(m, "facts") != nil && text == accountOf(m) { // it only counts
+					require.Regexp(t, `^[·a-zA-Z0-9,:\\… ]*$`, text)
 					continue
 				}
 				out = append(out, text)
@@ -213,7 +213,7 @@ func TestTicketLinkRequiresValidURL(t *testing.T) {
 	for _, public := range []string{"", "https://x.example/|a", "https://x.example/><!channel>", "https://x.example/ y", "https://x/" + strings.Repeat("a", 300)} {
 		v := pendingView(t, nil)
 		v.PublicURL = public
-		require.Regexp(t, "^tkt_01k9…r7q4 · fingerprint", accountOf(render.Card(v)), public)
+		require.Contains(t, smallPrint(render.Card(v), "facts", 0), " · tkt_01k9…r7q4 · ", public)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
+	"countersign/internal/extid"
 	"countersign/internal/plural"
 )
 
@@ -113,7 +114,11 @@ func (v View) byline(before, person, place, after string) slackgo.RichTextElemen
 
 // named mentions a person in rich text, or shows their name if they have no Slack id.
 func (v View) named(name string) slackgo.RichTextSectionElement {
-	if id := v.Directory.People[name].Slack; personPattern.MatchString(id) {
+	id, enrolled := extid.Account(name)
+	if !enrolled {
+		id = v.Directory.People[name].Slack
+	}
+	if personPattern.MatchString(id) {
 		return slackgo.NewRichTextSectionUserElement(id, nil)
 	}
 	if name == "" {

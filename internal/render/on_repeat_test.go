@@ -1,6 +1,7 @@
 package render_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -12,7 +13,7 @@ import (
 func TestCardSaysThatTheCallIsSentOnRepeat(t *testing.T) {
 	t.Parallel()
 	v := pendingView(t, func(_ *approvals.Submission, p *approvals.Plan) { p.OnRepeat = true })
-	require.Contains(t, pretty(t, render.Card(v)), "the call is sent only when they repeat it")
+	require.Equal(t, 1, strings.Count(pretty(t, render.Card(v)), "the call is sent only when they repeat it"))
 	require.NotContains(t, pretty(t, render.Card(v)), "right after the last approval")
 
 	v.Ticket.State, v.Ticket.ApprovedAt, v.Ticket.ExecuteBy = approvals.Approved, v.Now, v.Ticket.ExpiresAt

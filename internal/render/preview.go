@@ -1,7 +1,9 @@
 package render
 
 import (
+	"encoding/json"
 	"net/http"
+	"slices"
 
 	slackgo "github.com/slack-go/slack"
 
@@ -78,7 +80,7 @@ const (
 // object. whole is false if changes are left for the full view.
 func (v View) cardPreview() (out []slackgo.RichTextElement, whole bool) {
 	switch p := v.Ticket.ShownPreview(); {
-	case p == nil:
+	case p == nil, v.Ticket.PreviewInFullViewOnly():
 	case p.Compared && len(p.Changes) == 0:
 		out = append(out, label(noChanges))
 	case p.Compared:
@@ -87,6 +89,28 @@ func (v View) cardPreview() (out []slackgo.RichTextElement, whole bool) {
 		out, _ = previewList(headingObject, fieldLines(p.Fields), p.MoreFields, maxCardFields, roomCardObject)
 	}
 	return out, true
+}
+
+// cardChanges returns the changes that a card shows, or nil if it leaves any for the full view.
+func (v View) cardChanges() []approvals.FieldChange {
+	if list, whole := v.cardPreview(); list == nil || !whole {
+		return nil
+	}
+	return v.Ticket.ShownPreview().Changes
+}
+
+// isChange reports whether a list of changes shows a field with its whole JSON value.
+func isChange(changes []approvals.FieldChange, name, value string) bool {
+	return slices.ContainsFunc(changes, func(c approvals.FieldChange) bool {
+		return c.Name == name && (c.New == value || sameString(c.New, value)) &&
+			units(inOrder(name, oneLine)) <= roomObjectName && units(inOrder(c.New, oneLine)) <= roomObjectValue
+	})
+}
+
+// sameString reports whether two JSON strings differ only in their escapes.
+func sameString(a, b string) bool {
+	var x, y string
+	return json.Unmarshal([]byte(a), &x) == nil && json.Unmarshal([]byte(b), &y) == nil && x == y && a[0] == b[0]
 }
 
 // previewBlocks returns the preview of an open card, and what happens if the object changes.

@@ -126,14 +126,18 @@ func (e *callWriter) decodeForm(parts []display.Part) bool {
 const maxLaidOut = 8 << 10
 
 // laidOut returns the call as a card lays it out, but whole, for the top of the full view. It returns nothing if the
-// body is large, or if the layout would only repeat the exact bytes.
+// body is large, or if the exact bytes are as easy to read.
 func (v View) laidOut(exact string) []passage {
 	if len(v.Ticket.Call.Body) > maxLaidOut {
 		return nil
 	}
 	e := v.reveal(2*pageBytes, maxLaidOut)
-	if e.full || e.out.String() == exact {
+	text := e.out.String()
+	if e.full || text == exact || len(v.Ticket.Call.Body) <= lineWidth && !e.decoded && !e.reading.IsForm() {
 		return nil
 	}
-	return []passage{{heading: "Laid out for reading: ", text: e.out.String()}}
+	if head, body, _ := strings.Cut(text, "\n\n"); strings.HasPrefix(exact, head+"\n\n") { // only the body differs
+		text = body
+	}
+	return []passage{{heading: "Laid out for reading: ", text: text}}
 }

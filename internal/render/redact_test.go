@@ -1,7 +1,6 @@
 package render_test
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 
@@ -165,7 +164,7 @@ func FuzzRedactedBodyShowsNoCanary(f *testing.F) {
 		s.Call.Body, p.Redact = []byte(before+`"canary"`+after), []string{"body." + path}
 		m := render.Card(viewOf(submitted(t, s, p), 0))
 		require.NoError(t, render.Lint(m))
-		if strings.Contains(accountOf(m), "redacted · headers") { // something of the body is hidden: the rest must be the frame
+		if strings.Contains(accountOf(m), "part redacted") { // something of the body is hidden: the rest must be the frame
 			_, shown, _ := strings.Cut(shownRequest(m), "\n\n")
 			require.LessOrEqual(t, strings.Count(shown, "canary"), 1)
 		}
@@ -181,13 +180,14 @@ func TestNamesInJSONAreReadInSlackAsLetters(t *testing.T) {
 		})
 		require.True(t, render.ShowsAll(v))
 		card := render.Card(v)
-		require.Contains(t, textsOf(t, render.NewReview(v).Modal(reviewHandle, 1, render.ReviewApprove)).all(), shownRequest(card), "nor in the full view")
+		_, shown, _ := strings.Cut(shownRequest(card), "\n\n")
+		require.Contains(t, textsOf(t, render.NewReview(v).Modal(reviewHandle, 1, render.ReviewApprove)).all(), shown, "nor in the full view")
 		return shownRequest(card), accountOf(card)
 	}
 	const body = `{"name":"M\u00fcller \u6771\u4eac \ud83d\ude80","odd":"\u202e \u0022 \\u00fc \ud83d"}`
 	request, account := show("application/json; charset=utf-8", body)
 	require.Contains(t, request, `"name": "Müller 東京 🚀",`+"\n"+`  "odd": "\u202e \u0022 \\u00fc \ud83d"`, "what has no ink, or would be something else, stays")
-	require.Contains(t, account, fmt.Sprintf("body %d of %d bytes shown", len(body), len(body)))
+	require.NotContains(t, account, "bytes shown", "all of them are")
 	require.Contains(t, account, `4 letters sent as \u…`)
 	require.NotContains(t, account, "spelled out")
 	request, account = show("text/plain", body)

@@ -67,7 +67,7 @@ func TestCardNeverReportsSuccessEarly(t *testing.T) {
 			require.NotContains(t, text, "Executed", name)
 		}
 		if v.Ticket.State.Open() {
-			require.Contains(t, text, "Nothing has been sent.", name)
+			require.Regexp(t, `^(Approval needed|Question open|Stage \d)`, text, name)
 		}
 		if v.Ticket.State == approvals.Approved {
 			require.Regexp(t, `The call is (about to be sent|scheduled for)`, text, name)
@@ -117,7 +117,7 @@ func TestACallOf64HeadersHasAWholeCardAndACallOf100AWholeReview(t *testing.T) {
 	v := pendingView(t, headers(64, 40))
 	require.NoError(t, render.Lint(render.Card(v)))
 	require.True(t, render.Offers(v, render.ActionApprove))
-	require.Contains(t, accountOf(render.Card(v)), "headers: 64 shown")
+	require.Equal(t, 64, strings.Count(shownRequest(render.Card(v)), "\nX-H"))
 	v = pendingView(t, headers(100, 8192))
 	requireReviewed(t, v)
 	read, _ := readOf(render.NewReview(v))

@@ -3,6 +3,7 @@ package render
 import (
 	"fmt"
 	"net/url"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -21,7 +22,7 @@ type exhibit struct {
 	call []string
 	// omitted counts the fields of the body that a compact card does not show.
 	omitted int
-	// account summarises how much is shown.
+	// account says what is hidden, cut or spelled out.
 	account []string
 	// complete is true if everything except redacted values is shown.
 	complete bool
@@ -32,8 +33,11 @@ type exhibit struct {
 
 // exhibit shows the call in at most room units, with its body laid out in at most so many lines.
 func (v View) exhibit(room, lines int) exhibit {
-	e := v.reveal(room, lines)
-	out := exhibit{text: orEllipsis(e.out.String()), account: e.account(), obstacle: v.defect(e)}
+	e := v.begin(room, lines)
+	e.skipRoutine()
+	e.headers()
+	e.body()
+	out := exhibit{text: orEllipsis(e.out.String()), account: e.account(false), obstacle: v.defect(e)}
 	out.complete = out.obstacle == "" && !e.full
 	return out
 }
@@ -60,7 +64,7 @@ func (v View) begin(room, lines int) *callWriter {
 	r := display.NewRedaction(v.Ticket.Plan.Redact)
 	e := &callWriter{screen: screen{room: room, ordered: true}, call: v.Ticket.Call, redaction: r, clear: !r.Unclear, lines: lines}
 	e.call = request.WithHeaders(e.call, v.SetHeaders)
-	e.reading = request.Read(e.call)
+	e.reading, e.listed = request.Read(e.call), shownHeaders(e.call)
 	e.requestLine(v.address())
 	if e.line = e.out.String(); e.full {
 		e.line += "…"
@@ -133,6 +137,8 @@ type callWriter struct {
 	clear     bool
 	// run is true if the text is a run's scope, and not a call.
 	run bool
+	// listed are the headers to show.
+	listed []approvals.Header
 
 	headersShown, headersHidden, queryHidden int
 	bodyShown, bodyHidden                    int
@@ -169,8 +175,23 @@ func (e *callWriter) requestLine(address string) {
 	}
 }
 
+// routineHeaders are what HTTP clients send by default. They do not change what a call does.
+var routineHeaders = []approvals.Header{
+	{Name: "Accept", Value: "*/*"},
+	{Name: "Accept", Value: "application/json"},
+	{Name: "Accept", Value: "application/json, */*"},
+	{Name: "Accept", Value: "application/json, text/plain, */*"},
+}
+
+// skipRoutine leaves the routine headers, and any others that are given, to the full view.
+func (e *callWriter) skipRoutine(more ...approvals.Header) {
+	e.listed = slices.DeleteFunc(slices.Clone(e.listed), func(h approvals.Header) bool {
+		return slices.Contains(routineHeaders, h) || slices.Contains(more, h)
+	})
+}
+
 func (e *callWriter) headers() {
-	for _, h := range shownHeaders(e.call) {
+	for _, h := range e.listed {
 		e.put("\n")
 		e.write(h.Name, asciiLine)
 		e.put(": ")
@@ -247,7 +268,7 @@ func (e *callWriter) writeJSON(text string) (shown int) {
 	within := text[:min(len(text), (e.room+1)*len(`\u00fc`))]
 	for _, run := range display.LetterRuns(within) {
 		letters := display.Letters(text[run[0]:run[1]])
-		if letters == text[run[0]:run[1]] {
+		if letters == text[run[0]:run[1]] || display.ImitatesBetween(text[:run[0]], letters, text[run[1]:]) {
 			continue
 		}
 		if shown += e.write(text[shown:run[0]], lines); e.full {
@@ -264,13 +285,15 @@ func (e *callWriter) writeJSON(text string) (shown int) {
 	return shown + e.write(text[shown:], lines)
 }
 
-// account summarises what is shown, redacted and escaped.
-func (e *callWriter) account() []string {
+// account summarises what is redacted, cut and escaped. With all, it also counts the parts that are shown whole.
+func (e *callWriter) account(all bool) (out []string) {
 	if e.run {
 		return []string{"Countersign cannot check which command runs"}
 	}
-	out := []string{e.bodyAccount()}
-	if n := len(shownHeaders(e.call)); n > 0 {
+	if all || e.bodyShown < len(e.call.Body) || e.bodyHidden > 0 {
+		out = append(out, e.bodyAccount())
+	}
+	if n := len(e.listed); n > e.headersShown || all && n > 0 {
 		text := "headers: " + plural.Number(e.headersShown) + " shown"
 		if e.headersHidden > 0 {
 			text += ", " + plural.Number(e.headersHidden) + " redacted"

@@ -50,7 +50,7 @@ type reviewPage struct {
 // NewReview lays out the whole request of a view.
 func NewReview(v View) Review {
 	e := v.reveal(MaxReviewPages*pageBytes, exactly)
-	r := Review{view: v, account: e.account()}
+	r := Review{view: v, account: e.account(true)}
 	exact := passage{text: e.out.String()}
 	laidOut := v.laidOut(exact.text)
 	if laidOut != nil {
@@ -128,10 +128,10 @@ func (r Review) Modal(handle string, page int, offer ReviewOffer) slackgo.ModalV
 func (r Review) content(at int) []slackgo.Block {
 	p := r.pages[at]
 	where := fmt.Sprintf("Page %s of %s · bytes %s–%s of %s · fingerprint %s", plural.Number(at+1), plural.Number(len(r.pages)),
-		plural.Number(p.from+1), plural.Number(p.to), plural.Number(r.total), r.fingerprint())
+		plural.Number(p.from+1), plural.Number(p.to), plural.Number(r.total), r.view.fingerprint())
 	blocks := []slackgo.Block{contextLine("page", where)}
 	if at == 0 {
-		blocks = append(blocks, section(blockWho, "Requested by *"+mrkdwn(r.view.Ticket.Caller, roomName)+"* · rule "+
+		blocks = append(blocks, section(blockWho, r.view.requestedBy()+" · rule "+
 			code(r.view.Ticket.Plan.Rule, roomName)+" · "+r.view.ticketLink()))
 		if summary := r.view.titled(r.view.summaryFields()...); summary != nil {
 			blocks = append(blocks, rich(blockSummary, summary...))
@@ -143,16 +143,6 @@ func (r Review) content(at int) []slackgo.Block {
 		}
 	}
 	return append(append(blocks, contextLine(blockHash, strings.Join(r.account, " · "))), r.grantContent(at)...)
-}
-
-// fingerprint omits the digits that the approver must type. They come from the card, and a forged card would show
-// different ones.
-func (r Review) fingerprint() string {
-	shown := r.view.shownFingerprint()
-	if n := len(shown); r.view.confirm() == approvals.ConfirmCode && n >= 4 {
-		return code(strings.TrimSpace(shown[:n-4]), 64) + " and the four digits that its card shows after these"
-	}
-	return code(shown, 64)
 }
 
 // says explains what the user can do on a page.
@@ -168,7 +158,7 @@ func (r Review) says(offer ReviewOffer, last bool) string {
 	case !last:
 		return v.warnOfGap() + v.unsent() + " Read every page. You can approve on the last one."
 	default:
-		return v.stalled() + v.warnOfGap() + v.unsent() + " " + v.consequence() + v.wanted()
+		return v.stalled() + v.warnOfGap() + v.unsent() + " " + strings.TrimSpace(v.consequence()+" "+v.onRepeat()) + v.wanted()
 	}
 }
 
@@ -189,13 +179,13 @@ func (r Review) turning(handle string, at int) slackgo.Block {
 // inputs returns the inputs for an approval. They are all on the last page, because turning a page discards typed text.
 func (r Review) inputs() []slackgo.Block {
 	v := r.view
-	out := append(v.grantInput(), written(CommentBlock, "Comment (kept in the audit log)", MaxReason,
+	out := append(v.grantInput(true), written(CommentBlock, "Comment (kept in the audit log)", MaxReason,
 		CommentRequired(v.Ticket, v.Stage, approvals.Approve)))
 	if v.confirm() != approvals.ConfirmCode {
 		return out
 	}
 	digits := slackgo.NewPlainTextInputBlockElement(plainText("0000"), InputAction).WithMinLength(4).WithMaxLength(4)
-	return append(out, slackgo.NewInputBlock(CodeBlock, plainText("Last four digits of the fingerprint (see the card or the ticket's page)"), nil, digits))
+	return append(out, slackgo.NewInputBlock(CodeBlock, plainText("Last four digits of the fingerprint "+v.shownFingerprint()), nil, digits))
 }
 
 // confirm returns the confirmation mode. An unknown mode counts as the strictest.

@@ -289,15 +289,14 @@ func TestE2ECallOf400PagesCanBeApproved(t *testing.T) {
 	require.Less(t, len(render.NewReview(binary).JSON()), 16<<20)
 }
 
-func TestACodeIsReadElsewhereAndTypedOnTheLastPage(t *testing.T) {
+func TestACodeIsShownBesideItsInput(t *testing.T) {
 	t.Parallel()
 	v := withConfirm(pendingView(t, nil), approvals.ConfirmCode)
 	r := render.NewReview(v)
 	m := r.Modal(reviewHandle, 1, render.ReviewApprove)
 	text := textsOf(t, m.Blocks.BlockSet).all()
 	last := v.Fingerprint[len(v.Fingerprint)-4:]
-	require.NotContains(t, text, v.Fingerprint)
-	require.Contains(t, text, v.Fingerprint[:len(v.Fingerprint)-5]+"`")
+	require.Contains(t, text, "Last four digits of the fingerprint "+v.Fingerprint, "the dialog covers the card")
 	require.Contains(t, textsOf(t, render.Card(v).Blocks).all(), v.Fingerprint)
 	input := m.Blocks.BlockSet[len(m.Blocks.BlockSet)-1].(*slackgo.InputBlock)
 	require.Equal(t, render.CodeBlock, input.BlockID)

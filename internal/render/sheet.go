@@ -38,7 +38,11 @@ type SheetHeader struct {
 }
 
 // SheetWords is one of the requester's texts, with a heading.
-type SheetWords struct{ Heading, Text string }
+type SheetWords struct {
+	Heading, Text string
+	// Minor is true for a text that belongs after the call, or after the terms of a run.
+	Minor bool
+}
 
 // maxSheet is more than any call takes when every byte of it is spelled out.
 const maxSheet = 12 * (approvals.MaxBody + 1<<20)
@@ -51,7 +55,7 @@ func NewSheet(v View) Sheet {
 	e.body()
 	out := Sheet{
 		Method: spelled(verbOf(call), asciiLine), Address: spelled(v.address(), asciiLine),
-		BodyBytes: len(call.Body), Account: e.account(), Obstacle: v.defect(e),
+		BodyBytes: len(call.Body), Account: e.account(true), Obstacle: v.defect(e),
 	}
 	if call.Query != "" {
 		out.Query = pieces(e.redaction.QueryParts(call.Query), asciiLine)
@@ -68,7 +72,7 @@ func NewSheet(v View) Sheet {
 		out.Body = pieces(out.body, lines)
 	}
 	for _, w := range v.writings() {
-		out.Words = append(out.Words, SheetWords{Heading: w.heading, Text: spelled(w.text, w.keep)})
+		out.Words = append(out.Words, SheetWords{Heading: w.heading, Text: spelled(w.text, w.keep), Minor: w.heading == resultTo || v.isRun()})
 	}
 	return out
 }

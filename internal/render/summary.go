@@ -6,6 +6,7 @@ import (
 
 	slackgo "github.com/slack-go/slack"
 
+	"countersign/approvals"
 	"countersign/internal/display"
 	"countersign/internal/plural"
 )
@@ -69,7 +70,7 @@ func joinShort(elements []slackgo.RichTextElement) []slackgo.RichTextElement {
 	}
 	first, ok := elements[0].(*slackgo.RichTextSection)
 	second, also := elements[1].(*slackgo.RichTextSection)
-	if !ok || !also || len(second.Elements) < 2 { // a heading alone belongs to what follows it
+	if !ok || !also || len(second.Elements) < 2 && len(elements) > 2 { // a heading alone belongs to what follows it
 		return elements
 	}
 	first.Elements = append(append(first.Elements, literal(between)), second.Elements...)
@@ -93,21 +94,30 @@ func (v View) summaryFailure() string {
 	return ":warning: *The summary could not be shown* (" + mrkdwn(why, roomReason) + "), so this is the plain call. "
 }
 
-// compact returns the request as a card shows it below a summary: the request line and the headers in small print, and
-// those fields of the body that the summary leaves out. It returns false if the card must show the plain call instead.
+// compact returns the request as a card shows it below a summary or a list of changes. It returns false if the card must
+// show the plain call instead.
 func (v View) compact() (exhibit, bool) {
-	if v.Ticket.ShownSummary().Title == "" || v.isRun() {
+	if v.Ticket.ShownSummary().Title == "" && len(v.cardChanges()) == 0 {
+		return exhibit{}, false
+	}
+	return v.inFields()
+}
+
+// inFields returns the request line, the headers, and those fields of the body that the summary and the changes leave
+// out. It returns false if the call is not made of a few headers and fields.
+func (v View) inFields() (exhibit, bool) {
+	if v.isRun() {
 		return exhibit{}, false
 	}
 	e := v.begin(roomCall, 1)
+	if e.skipRoutine(); e.reading.IsJSON() { // the fields imply it
+		e.skipRoutine(approvals.Header{Name: "Content-Type", Value: "application/json"})
+	}
 	e.headers()
-	if e.full || len(e.call.Headers) > maxCallHeaders || v.defect(e) != "" {
+	if e.full || len(e.listed) > maxCallHeaders || v.defect(e) != "" {
 		return exhibit{}, false
 	}
 	out := exhibit{call: strings.Split(e.out.String(), "\n")}
-	if i := slices.Index(out.call, "Content-Type: application/json"); i > 0 && e.reading.IsJSON() { // the fields imply it
-		out.call = slices.Delete(out.call, i, i+1)
-	}
 	others, count, ok := v.otherFields(e)
 	if !ok {
 		return exhibit{}, false
@@ -133,7 +143,7 @@ func (v View) compact() (exhibit, bool) {
 	return out, true
 }
 
-// otherFields counts the fields of the body that the summary does not show, and returns the first of them as lines. It
+// otherFields counts the fields of the body that the card does not show yet, and returns the first of them as lines. It
 // returns false if the body has no fields or cannot be redacted.
 func (v View) otherFields(e *callWriter) (lines []string, count int, ok bool) {
 	parts, understood := e.redaction.BodyParts(e.call)
@@ -145,7 +155,7 @@ func (v View) otherFields(e *callWriter) (lines []string, count int, ok bool) {
 			e.bodyHidden++
 		}
 	}
-	shows := v.summaryShows()
+	shows, changes := v.summaryShows(), v.cardChanges()
 	listed := func(variable string, field []string) bool {
 		if slices.ContainsFunc(shows, func(path []string) bool {
 			return len(path) > 1 && path[0] == variable && slices.Equal(path[1:], field)
@@ -159,7 +169,7 @@ func (v View) otherFields(e *callWriter) (lines []string, count int, ok bool) {
 	switch {
 	case e.reading.IsJSON():
 		ok = display.JSONLeaves(call.Body, func(leaf display.Leaf) {
-			if listed("body", leaf.Path) {
+			if !isChange(changes, leaf.Name(), leaf.Value) && listed("body", leaf.Path) {
 				lines = append(lines, leaf.Name()+": "+leaf.Value)
 			}
 		})
@@ -167,7 +177,7 @@ func (v View) otherFields(e *callWriter) (lines []string, count int, ok bool) {
 		var fields []display.Field
 		fields, ok = display.FormFields(call.Body)
 		for _, f := range fields {
-			if listed("form", []string{f.Name}) {
+			if !isChange(changes, f.Name, string(encode(f.Value))) && listed("form", []string{f.Name}) {
 				lines = append(lines, f.Name+" = "+f.Value)
 			}
 		}

@@ -163,7 +163,6 @@ func TestCallsAreLaidOutForReading(t *testing.T) {
 	card := render.Card(v)
 	require.Contains(t, shownRequest(card), "/kunden/müller%2F1/%D0%B0dmin?to=a@b.example%26c\n")
 	require.Contains(t, shownRequest(card), "{\n  \"a\": [\n    1,\n    {\n      \"b\": \"x, {y}\\\"\"\n    }\n  ],\n  \"a\": {}\n}")
-	require.Contains(t, accountOf(card), "body 33 of 33 bytes shown")
 	require.Contains(t, card.Text, "/kunden/müller")
 	full := textsOf(t, render.NewReview(v).Modal(reviewHandle, 1, render.ReviewOnly)).all()
 	require.Contains(t, full, "/kunden/m%C3%BCller%2F1/")

@@ -168,3 +168,6 @@ func spoken(d time.Duration) string {
 	}
 	return strings.Join(parts, " ")
 }
+
+// Spoken formats a duration for people, such as "1 h 30 min".
+func Spoken(d time.Duration) string { return spoken(d) }

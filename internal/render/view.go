@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/internal/extid"
 	"countersign/internal/plural"
 	"countersign/internal/repeat"
 )
@@ -65,6 +66,9 @@ type View struct {
 	// advance. Zero: only this call can be approved.
 	Pinned     []approvals.PinnedValue
 	GrantOffer *approvals.GrantOffer
+	// Matches names the methods and paths, or the tools, that the ticket's rule matches, such as "POST /refunds/{id}".
+	// Zero: the scope of a standing approval names only the rule.
+	Matches string
 
 	// binding caches the digest check; see [View.checked].
 	binding verdictOnBinding
@@ -78,7 +82,6 @@ const (
 	roomJustification = 1500
 	roomNotes         = 1600
 	roomThread        = 4500
-	roomCallback      = 800
 	roomOnBehalf      = 320
 	roomList          = 500
 	roomName          = 60
@@ -115,6 +118,9 @@ func mention(id string) string {
 func (v View) person(name string) string {
 	if m := mention(v.Directory.People[name].Slack); m != "" && !strings.HasPrefix(m, "<!") {
 		return m
+	}
+	if id, enrolled := extid.Account(name); enrolled && personPattern.MatchString(id) { // they have left the group
+		return mention(id)
 	}
 	return "*" + mrkdwn(name, roomName) + "*"
 }

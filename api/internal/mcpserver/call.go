@@ -18,6 +18,7 @@ import (
 	"countersign/internal/mcptool"
 	"countersign/internal/problem"
 	"countersign/internal/sleep"
+	"countersign/internal/toolcall"
 	"countersign/policy"
 )
 
@@ -85,7 +86,7 @@ func (m *Server) submitTool(ctx context.Context, r *post, params *mcp.CallToolPa
 	if err != nil {
 		return nil, err
 	}
-	submission, err := m.Gate.Prepare(ctx, x.Client, c.call, gate.Options{Justification: c.justification})
+	submission, err := m.Gate.Prepare(ctx, x.Client, c.call, gate.Options{Justification: c.justification, Metadata: toolcall.AgentMetadata()})
 	if err != nil {
 		return nil, err
 	}

@@ -101,7 +101,7 @@ func (d *dev) deniedInSlack(t *testing.T) {
 	ticket := d.submit(t, refund("charged twice"))
 	require.Equal(t, []string{"bo", "chen"}, ticket.WaitingFor)
 	card := d.Slack.card(t, ticket.ID, 1, "Approval needed: Refund 42.00 EUR", d.Upstream+"/v1/refunds", "Charge: ch_1", `note: "a < b & c"`,
-		"charged twice", "demo-bot", "0 of 1", "@bo, @chen", ticket.Fingerprint, "[Approve]", "[Deny…]")
+		"charged twice", "demo-bot", "0 of 1", "@bo, @chen", "amount: 4200", "[Approve]", "[Deny…]")
 	d.Slack.requireRefused(t, eva, card, "approve", "not an approver")
 	d.Slack.requireRefused(t, ana, card, "deny", "requester")
 	dialog := d.Slack.click(t, bo, card, "deny")

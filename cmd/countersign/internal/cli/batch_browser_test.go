@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -34,6 +35,8 @@ func batchInSlack(d demo) {
 	phone.Press(shared, "Review and approve…")
 	phone.Await(modal, "Rebate of 30.00 EUR", "Rebate of 1.00 EUR")
 	phone.Screenshot("batch-list-phone")
+	phone.Press(modal, "Select none")
+	phone.AwaitNone("#modal input:checked")
 	phone.Press(modal, "Cancel")
 
 	tab := d.look("U02BO", "C01BILLING", desktopSize)
@@ -41,7 +44,7 @@ func batchInSlack(d demo) {
 	tab.AwaitNone("main article ~ article")
 	tab.Screenshot("batch-message")
 	tab.Press(shared, "Review and approve…")
-	tab.Await(modal, "30 calls", "autumn campaign")
+	require.Equal(d.t, 1, strings.Count(tab.Await(modal, "30 calls", "autumn campaign", "cus_30 · amount: 3000"), "/rebates"))
 	late := d.rebate(5000)
 	tab.Await(shared, "31 calls")
 	tab.Click(`#modal [data-block="row:0"] input`)
@@ -74,8 +77,12 @@ func batchInConsole(d demo) {
 		tab.Screenshot("batch-inbox-" + name)
 	}
 	tab.RequireAccessible("the inbox")
+	require.NotContains(d.t, tab.Await("#waiting-list", "Waiting for you"), "Refresh the list")
 	late := d.rebate(300)
-	tab.Click("#row-" + large)
+	tab.Run(`refresh()`)
+	tab.Await("#waiting-list", "4 calls", "Refresh the list")
+	tab.Press(`//section[@class="batch"]`, "Select none")
+	tab.Click("#row-" + small)
 	tab.Click("#row-" + hidden)
 	tab.Press(`//section[@class="batch"]`, "Approve selected")
 	tab.Await("main", "Your approval is counted for 1 of 2 selected.", "cannot be approved from a list")

@@ -68,7 +68,7 @@ func (d demo) do(req *http.Request, key string) (int, map[string]any) {
 	return resp.StatusCode, out
 }
 
-// fingerprint is what people tell a request by, on every message about it.
+// fingerprint is what people tell a request by.
 func (d demo) fingerprint(id string) string { return d.ticket(id, "")["fingerprint"].(string) }
 
 // look opens a channel of the Slack emulator as a user.
@@ -81,6 +81,9 @@ func (d demo) look(user, channel string, size browsertest.Size) *browsertest.Tab
 func message(text string) string {
 	return fmt.Sprintf(`//main//article[contains(., %q)]`, text)
 }
+
+// cardOf is the card of a ticket. Where another card names the ticket, no separator follows.
+func cardOf(id string) string { return message(id[:8] + "…" + id[len(id)-4:] + " · ") }
 
 // messagesTab appears after the app has sent the user a message.
 const messagesTab = "#tabs button.tab:last-child:not(:first-child)"
@@ -115,9 +118,9 @@ func TestE2EBrowserSlack(t *testing.T) { //nolint:tparallel // one person has on
 func browserDenies(d demo) {
 	id := d.ask("/refunds", "refund 4711 of the angry customer", map[string]any{"charge": "ch_1", "amount": 4200})
 	tab := d.look("U02BO", "C01BILLING", browsertest.Size{})
-	card := message(d.fingerprint(id))
-	shown := tab.Await(card, "Approval needed", "POST", "/refunds", "Refund 42.00 EUR", "fingerprint")
-	require.Contains(d.t, shown, "The call is sent as soon as you approve.")
+	card := cardOf(id)
+	shown := tab.Await(card, "Approval needed", "POST", "/refunds", "Refund 42.00 EUR", "amount: 4200")
+	require.NotContains(d.t, shown, "fingerprint")
 	tab.Screenshot("card-pending")
 	tab.Press(card, "Deny…")
 	tab.Await(modal, "Deny request", "/refunds")
@@ -140,7 +143,7 @@ func browserDenies(d demo) {
 func browserApproves(d demo) {
 	id := d.ask("/refunds", "refund 4712 was charged twice", map[string]any{"charge": "ch_2", "amount": 100})
 	tab := d.look("U02CHEN", "C01BILLING", browsertest.Size{Dark: true})
-	card := message(d.fingerprint(id))
+	card := cardOf(id)
 	tab.Await(card, "Approval needed")
 	tab.Press(card, "Approve")
 	asked := tab.Await(dialog, "Approve this request?", "POST", "fingerprint", "The call is sent right after")
@@ -155,7 +158,7 @@ func browserApproves(d demo) {
 func browserReviews(d demo) {
 	id := d.ask("/refunds", "refund 4713 of a whole month", map[string]any{"charges": strings.Repeat("ch_0123456789, ", 1500), "last": "the end of it all"})
 	tab := d.look("U02BO", "C01BILLING", browsertest.Size{})
-	card := message(d.fingerprint(id))
+	card := cardOf(id)
 	shown := tab.Await(card, "Approval needed", "bytes shown")
 	require.NotContains(d.t, shown, "the end of it all")
 	tab.Press(card, "Review…")
@@ -180,10 +183,10 @@ func browserCode(d demo) {
 	tab := d.look("U02CHEN", "home", browsertest.Size{})
 	tab.Reach(messagesTab, messagesTab+".here") // there once the app has written to her
 	fingerprint := d.fingerprint(id)
-	card := message(fingerprint)
+	card := cardOf(id)
 	tab.Await(card, "Approval needed", "/transfers", "last four digits")
 	tab.Press(card, "Review…")
-	tab.Await(modal, "DE02 1203", "Last four")
+	tab.Await(modal, "DE02 1203", "Last four digits of the fingerprint "+fingerprint)
 	tab.Screenshot("review-code")
 	tab.Type(`#modal input[type="text"]`, "0000")
 	tab.Press(modal, "Approve")
@@ -201,7 +204,7 @@ func (d demo) events(id string) map[string]any { return d.ticket(id, "/events") 
 func browserAsks(d demo) {
 	id := d.ask("/refunds", "refund 4714 for reasons", map[string]any{"charge": "ch_4"})
 	tab := d.look("U02BO", "C01BILLING", browsertest.Size{})
-	card := message(d.fingerprint(id))
+	card := cardOf(id)
 	tab.Await(card, "Approval needed")
 	tab.Press(card, "Ask for details…")
 	tab.Await(modal, "Ask for details")

@@ -66,7 +66,7 @@ func (d demo) approveSimilarInCLI(id string) string {
 func (d demo) approveSimilarInConsole(person, id string, size browsertest.Size, shot string) *browsertest.Tab {
 	d.t.Helper()
 	tab := d.be(person, "/console/t/"+id, size)
-	tab.Await("#similar-scope", "calls from demo-bot to billing under rule coupon", "body.customer = ")
+	tab.Await("#similar-scope", "POST /coupons on billing, from demo-bot, under rule coupon", "customer is ")
 	tab.Run(`{ const s = document.getElementById("similar"); s.value = "1800/20"; s.scrollIntoView({block: "center"}); }`)
 	tab.RequireWhole("the decision form")
 	tab.Screenshot(shot)
@@ -77,9 +77,10 @@ func (d demo) approveSimilarInConsole(person, id string, size browsertest.Size, 
 
 func grantInSlack(d demo) {
 	id, _ := d.coupon("cus_slack", 500, 0)
-	card := message(d.fingerprint(id))
+	card := cardOf(id)
 	choose := func(tab *browsertest.Tab, shot string) {
-		tab.Await(modal, "Similar calls:", `body.customer = "cus_slack"`, "body.amount at most 500", "Only this call", "Also up to 20 similar calls for 30 min")
+		shown := tab.Await(modal, "Approve similar calls", "POST /coupons", `customer is "cus_slack"`, "amount is at most 500", "up to 20 similar calls for 30 min")
+		require.NotContains(d.t, shown, "Only this call")
 		tab.Click(`#modal input[value="1800/20"]`)
 		tab.Screenshot(shot)
 		tab.Press(modal, "Approve")
@@ -116,7 +117,7 @@ func grantInSlack(d demo) {
 	bo.Press(dialog, "Revoke")
 	bo.Await(card, "It was revoked by")
 	bo.Await("#thread", "The standing approval covered 2 calls.")
-	bo.Await(message(d.fingerprint(scheduled)), "Approval needed", "ended before this call was sent")
+	bo.Await(cardOf(scheduled), "Approval needed", "ended before this call was sent")
 	bo.Screenshot("grant-revoked")
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -42,7 +43,7 @@ func (d demo) patchContact(contact string, body map[string]any) (id, card string
 		"callback": map[string]string{"url": d.at["callback"] + "/hook"},
 	})
 	require.Equal(d.t, http.StatusAccepted, status, "%v", out)
-	return out["id"].(string), message(out["fingerprint"].(string))
+	return out["id"].(string), cardOf(out["id"].(string))
 }
 
 // fetched returns a JSON document of the demo's upstream or receiver as text.
@@ -72,10 +73,10 @@ func previewChanges(d demo) {
 	for name, size := range map[string]browsertest.Size{"desktop": desktopSize, "phone": phoneSize} {
 		tab := d.look("U02BO", "C01BILLING", size)
 		require.NotRegexp(d.t, "DE02|DE89", tab.Await(card, want...))
-		tab.Await(lateCard, "5 → 6")
+		require.NotContains(d.t, tab.Await(lateCard, "5 → 6"), "seats: 6")
 		tab.Screenshot("preview-card-" + name)
 		page := d.be("bo", "/console/t/"+id, size)
-		require.NotRegexp(d.t, "DE02|DE89", page.Await("#sheet", want...))
+		require.NotRegexp(d.t, "DE02|DE89", page.Await("main", want...))
 		page.RequireWhole("the ticket")
 		page.RequireAccessible("the ticket")
 		page.Screenshot("preview-console-" + name)
@@ -96,7 +97,7 @@ func previewChanges(d demo) {
 	tab.Press(modal, "Close")
 	tab.Press(card, "Approve")
 	tab.Press(dialog, "Approve")
-	tab.Await(card, "Executed: Update Example Trading Ltd")
+	require.Equal(d.t, 1, strings.Count(tab.Await(card, "Executed: Update Example Trading Ltd", "5 → 50", "they upgraded"), "business"))
 	page := d.be("bo", "/console/t/"+late, desktopSize)
 	page.Press(`//*[@id="act"]`, "Approve")
 	tab.Await(lateCard, "Failed", "412", "the object changed")
