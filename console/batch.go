@@ -28,12 +28,14 @@ type batchList struct {
 	Totals  []string
 	Without int
 	Rows    []batchRow
+	// Shared are the facts that all rows have. Newest is the latest ticket, by which the script tells that the list has changed.
+	Shared, Newest string
 }
 
 // batchRow is a ticket with a checkbox.
 type batchRow struct {
-	ID, Title, Notice string
-	Lines             []string
+	ID, Title, Facts, Notice string
+	Lines                    []string
 	// Value is what the checkbox submits: the ticket, its stage, its digest and the row's proof.
 	Value                   string
 	Approvable, Preselected bool
@@ -93,9 +95,19 @@ func (v *visit) batchList(ctx context.Context, outlines []approvals.Ticket) (bat
 	}
 	tickets, err := v.c.Store.TicketsByID(ctx, ids)
 	amounts.Sort(tickets)
-	for _, t := range tickets {
-		row := render.NewRow(v.view(t))
-		lines, notice := row.Lines()
+	rows := make([]render.Row, len(tickets))
+	for i, t := range tickets {
+		rows[i] = render.NewRow(v.view(t))
+	}
+	shared := render.SharedFacts(rows)
+	list.Shared = strings.Join(shared, " · ")
+	for _, t := range outlines {
+		list.Newest = max(list.Newest, t.ID)
+	}
+	for i, t := range tickets {
+		row := rows[i]
+		_, notice := row.Lines()
+		facts, lines := render.OwnFacts(row, shared)
 		switch h, err := v.history(t); { //nolint:contextcheck // the visit has the request's context
 		case err != nil:
 			return list, err
@@ -103,7 +115,7 @@ func (v *visit) batchList(ctx context.Context, outlines []approvals.Ticket) (bat
 			notice, row.Approvable = render.HistoryLines(h)[0].Text+". "+notice, false
 		}
 		list.Rows = append(list.Rows, batchRow{
-			ID: t.ID, Title: row.Title, Lines: lines, Notice: notice, Approvable: row.Approvable, Preselected: row.Preselected(),
+			ID: t.ID, Title: row.Title, Facts: facts, Lines: lines, Notice: notice, Approvable: row.Approvable, Preselected: row.Preselected(),
 			Value: fmt.Sprintf("%s %d %s %s", t.ID, t.Stage, t.Digest, row.Proof()),
 		})
 	}

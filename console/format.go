@@ -1,7 +1,6 @@
 package console
 
 import (
-	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,30 +10,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/render"
-	"countersign/policy"
 )
-
-// aboutRule describes the calls that a rule matches.
-func aboutRule(m policy.Match) string {
-	var out []string
-	out = append(out, cmp.Or(strings.Join(m.Methods, ", "), "any method"))
-	if m.Upstream != "" {
-		out = append(out, "to "+m.Upstream)
-	}
-	if m.Path != "" {
-		out = append(out, m.Path)
-	}
-	if len(m.Operations) > 0 {
-		out = append(out, "for "+strings.Join(m.Operations, " or "))
-	}
-	if m.Reads != nil {
-		out = append(out, map[bool]string{true: "that only reads", false: "that is not a read"}[*m.Reads])
-	}
-	if len(m.Callers) > 0 {
-		out = append(out, "from "+strings.Join(m.Callers, " or "))
-	}
-	return strings.Join(out, " ")
-}
 
 // tierWords describes whom an escalation asks.
 func tierWords(t approvals.Tier) string {

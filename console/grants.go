@@ -6,13 +6,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/plural"
+	"countersign/internal/render"
 )
-
-// grantScope is what counts as a similar call.
-type grantScope struct {
-	Caller, Upstream, Rule string
-	Pinned                 []approvals.PinnedValue
-}
 
 // grantChoice is an option of the decision form.
 type grantChoice struct {
@@ -22,7 +17,7 @@ type grantChoice struct {
 
 // grantView is a ticket's standing approval as its page shows it.
 type grantView struct {
-	Scope grantScope
+	Scope render.GrantScope
 	// Choices are what the visitor may approve in advance. Begun means that the earlier approvers all did.
 	Choices []grantChoice
 	Begun   bool
@@ -38,12 +33,13 @@ type grantView struct {
 }
 
 // scopeOf returns what counts as a call similar to a ticket's, or nil if its rule offers no standing approvals.
-func (v *visit) scopeOf(t approvals.Ticket) *grantScope {
+func (v *visit) scopeOf(t approvals.Ticket) *render.GrantScope {
 	if t.Plan.Grants == nil {
 		return nil
 	}
-	pinned, _ := v.config.GrantScope(t)
-	return &grantScope{Caller: t.Caller, Upstream: t.Call.Upstream, Rule: t.Plan.Rule, Pinned: pinned}
+	view := v.view(t)
+	view.Pinned, _ = v.config.GrantScope(t)
+	return new(render.NewGrantScope(view))
 }
 
 func (v *visit) grantView(t approvals.Ticket) (out grantView, err error) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/internal/toolcall"
 )
 
 const (
@@ -38,9 +39,11 @@ func (p inboxPage) More(list []item) bool { return !p.Older && len(list) == maxL
 
 // item is a ticket in a list.
 type item struct {
-	ID, Method, Path, Upstream, Caller, Why, Fingerprint string
-	State                                                approvals.State
-	Stage, Stages, Have, Needed                          int
+	ID, Method, Path, Upstream, Caller, Why string
+	State                                   approvals.State
+	Stage, Stages, Have, Needed             int
+	// Agent is true if the call came over MCP.
+	Agent bool
 	// Title is that of the ticket's summary, or "".
 	Title string
 	// At is when the visitor decided on it, or else when it was created. Due is when it expires, or zero if it is
@@ -151,7 +154,7 @@ func (v *visit) items(tickets []approvals.Ticket) []item {
 func (v *visit) item(t approvals.Ticket) item {
 	i := item{
 		ID: t.ID, Method: t.Call.Method, Path: t.Call.Path, Upstream: t.Call.Upstream, Caller: t.Caller, Why: t.Justification,
-		Fingerprint: approvals.Fingerprint(v.c.FingerprintKey, t.Digest), State: t.State, At: t.CreatedAt, Title: v.withPreview(t).ShownSummary().Title,
+		Agent: toolcall.ByAgent(t), State: t.State, At: t.CreatedAt, Title: v.withPreview(t).ShownSummary().Title,
 	}
 	if t.State.Open() && t.Stage < len(t.Plan.Stages) {
 		tally := t.Tally(t.Stage, v.dir())

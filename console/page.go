@@ -12,6 +12,9 @@ import (
 	"net/http"
 	"path"
 	"strings"
+
+	"countersign/internal/extid"
+	"countersign/policy"
 )
 
 //go:embed templates static
@@ -57,14 +60,21 @@ type frame struct {
 	FromSlack bool
 	// Page is the view model of the page.
 	Page any
+
+	config *policy.Config
+}
+
+// Who replaces the ids of enrolled people in a name or a sentence with their names in Slack.
+func (f frame) Who(text string) string {
+	return extid.ReplacePeople(text, func(name string) string { return short(60, f.config.DisplayName(name)) })
 }
 
 // render responds with a page. It renders into a buffer first, so nothing is written if it returns an error.
 func (v *visit) render(status int, name string, model any) error {
 	var b bytes.Buffer
-	f := frame{Name: v.name, Path: v.r.URL.Path, Demo: v.c.Choice, CSRF: v.csrf(), FromSlack: v.session.FromSlack(), Page: model}
+	f := frame{config: v.config, Name: v.name, Path: v.r.URL.Path, Demo: v.c.Choice, CSRF: v.csrf(), FromSlack: v.session.FromSlack(), Page: model}
 	if v.name != "" {
-		f.Menu = v.menuOf()
+		f.Name, f.Menu = f.Who(v.name), v.menuOf()
 	}
 	if err := v.pages[name].Execute(&b, f); err != nil {
 		return fmt.Errorf("render page %s: %w", name, err)

@@ -9,12 +9,13 @@ import (
 
 	"countersign/db"
 	"countersign/internal/callcheck"
+	"countersign/internal/ruletext"
 	"countersign/policy"
 )
 
 // policiesPage shows the rules, and a form to try a call against them.
 type policiesPage struct {
-	Rules     []policy.Rule
+	Rules     []ruletext.Rule
 	Digest    string
 	Processes []db.Process
 	// Loaded lists the latest configuration loads of all processes.
@@ -38,7 +39,10 @@ const maxTried = 64 << 10
 
 // policies shows the current rules, and explains a call if the form was posted. It writes nothing.
 func (v *visit) policies() error {
-	page := policiesPage{Rules: v.config.Rules, Digest: v.config.Digest, Methods: policy.Methods(), Upstreams: v.upstreams()}
+	page := policiesPage{Digest: v.config.Digest, Methods: policy.Methods(), Upstreams: v.upstreams()}
+	for _, r := range v.config.Rules {
+		page.Rules = append(page.Rules, ruletext.Describe(r))
+	}
 	for _, c := range v.config.Callers {
 		page.Callers = append(page.Callers, c.Name)
 	}

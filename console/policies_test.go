@@ -2,6 +2,7 @@ package console_test
 
 import (
 	"net/url"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -23,4 +24,16 @@ func TestTriedCallIsRefusedWhereTheServiceRefusesIt(t *testing.T) {
 		require.NotContains(t, page, "by rule <b>")
 	}
 	require.Contains(t, try("/transfers", "mallory"), "There is no person")
+}
+
+func TestPoliciesPageShowsTheSettingsOfARule(t *testing.T) {
+	t.Parallel()
+	h := setup(t)
+	h.reload(t, strings.Replace(configuration, "rules:\n", `rules:
+  - {name: small, match: {path: /credits}, action: allow, budget: {sum: body.amount, max: 10000, per: 1h}, redact: [body.iban]}
+`, 1))
+	page := h.as(t, "vera").get("/console/policies").body
+	for _, want := range []string{"allows within a budget", "a total amount of 10,000 per hour", "<code>body.iban</code>"} {
+		require.Contains(t, page, want)
+	}
 }

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"html/template"
-	"math"
-	"strconv"
 	"strings"
 	"time"
 
@@ -18,10 +16,10 @@ import (
 // funcs are the functions that templates can call.
 var funcs = template.FuncMap{
 	"asset": assetURL, "clock": clock, "exact": exact, "iso": iso, "grouped": plural.Number, "bytes": inBytes, "bytes64": func(n int) string { return inBytes(int64(n)) }, "state": stateWord, "tone": toneOf,
-	"seal": seal, "hue": hue, "plural": plural.Count, "spelled": render.Spelled, "short": short, "dict": dict, "rings": rings, "initial": initial,
+	"plural": plural.Count, "spelled": render.Spelled, "short": short, "dict": dict, "initial": initial,
 	"grouped64": func(n int64) string { return plural.Number(int(n)) }, "plural64": func(n int64, one, many string) string { return plural.Count(int(n), one, many) },
 	"noun": noun, "path": shortPath, "line": inline,
-	"list": func(items ...any) []any { return items }, "about": aboutRule, "span": span, "share": share, "slowest": slowest, "tones": toneWord, "differ": db.Differ, "browser": browserName, "within": within, "tier": tierWords, "spaced": func(code string) string { return strings.ReplaceAll(code, "_", " ") }, "sentence": sentence,
+	"list": func(items ...any) []any { return items }, "budget": render.BudgetLimit, "span": span, "share": share, "slowest": slowest, "tones": toneWord, "differ": db.Differ, "browser": browserName, "within": within, "tier": tierWords, "spaced": func(code string) string { return strings.ReplaceAll(code, "_", " ") }, "sentence": sentence,
 }
 
 // clock formats a time to the minute. The page's script replaces it with a relative time.
@@ -102,87 +100,6 @@ func toneOf(s approvals.State) string {
 	case approvals.Expired, approvals.Cancelled:
 	}
 	return "still"
-}
-
-// seal draws a fingerprint as a rosette: an SVG path of two curves that depend on its digits. The same request looks
-// the same on every page. It is only a visual aid; the digits are what counts.
-func seal(fingerprint string) string {
-	digits := strings.ReplaceAll(fingerprint, " ", "")
-	d := func(i int) float64 {
-		n, err := strconv.ParseUint(digits[min(i, len(digits)):min(i+1, len(digits))], 16, 8)
-		if err != nil {
-			return 0
-		}
-		return float64(n)
-	}
-	var b strings.Builder
-	const steps = 90
-	for curve := range 2 {
-		k := 8 * curve
-		petals, waves := 3+math.Mod(d(k), 6), 7+math.Mod(d(k+1), 9)
-		deep, fine := 4+d(k+2)/3, 1.5+d(k+3)/5
-		turn, shift := d(k+4)/16*2*math.Pi, d(k+5)/16*2*math.Pi
-		x, y := 0, 0
-		for i := range steps {
-			a := 2 * math.Pi * float64(i) / steps
-			r := 21 + deep*math.Cos(petals*a+turn) + fine*math.Sin(waves*a+shift)
-			// Relative integer steps, in quarter units, keep the path short. A list has a hundred seals.
-			toX, toY := int(math.Round(4*(32+r*math.Cos(a)))), int(math.Round(4*(32+r*math.Sin(a))))
-			if i < 2 {
-				b.WriteByte("Ml"[i])
-			}
-			b.WriteString(step(toX-x, i > 1) + step(toY-y, true))
-			x, y = toX, toY
-		}
-		b.WriteString("Z")
-	}
-	return b.String()
-}
-
-// step formats a number of a path, with a leading space only where one is needed.
-func step(n int, follows bool) string {
-	if n >= 0 && follows {
-		return " " + strconv.Itoa(n)
-	}
-	return strconv.Itoa(n)
-}
-
-// hue picks one of six colours for a fingerprint.
-func hue(fingerprint string) int {
-	n, _ := strconv.ParseUint(strings.ReplaceAll(fingerprint, " ", ""), 16, 64) // 0 for none
-	return int(n % 6)
-}
-
-// arc is one required approval in a stage's ring.
-type arc struct {
-	Path string
-	Done bool
-}
-
-// rings draws a stage as a ring with one arc for each required approval. The arcs of given approvals are filled.
-func rings(have, needed int) []arc {
-	if needed < 1 || needed > 24 { // more arcs would be too small to see
-		have, needed = have/max(needed, 1), 1
-	}
-	gap := 0.0
-	if needed > 1 {
-		gap = 0.16
-	}
-	out := make([]arc, 0, needed)
-	for i := range needed {
-		from := 2*math.Pi*float64(i)/float64(needed) - math.Pi/2 + gap
-		to := 2*math.Pi*float64(i+1)/float64(needed) - math.Pi/2 - gap
-		if needed == 1 {
-			to -= 0.001 // an SVG arc cannot be a full circle
-		}
-		large := 0
-		if to-from > math.Pi {
-			large = 1
-		}
-		out = append(out, arc{Done: i < have, Path: fmt.Sprintf("M%.2f %.2fA12 12 0 %d 1 %.2f %.2f",
-			16+12*math.Cos(from), 16+12*math.Sin(from), large, 16+12*math.Cos(to), 16+12*math.Sin(to))})
-	}
-	return out
 }
 
 // browserName shortens a User-Agent to a name such as "Firefox on Linux".

@@ -20,6 +20,7 @@ import (
 	"countersign/internal/display"
 	"countersign/internal/plural"
 	"countersign/internal/render"
+	"countersign/internal/toolcall"
 )
 
 // ticketPage is a ticket with everything that the visitor may see and do.
@@ -37,6 +38,8 @@ type ticketPage struct {
 	Supersedes, SupersededBy                   string
 	Metadata                                   map[string]string
 
+	// Agent is true if the call came over MCP.
+	Agent bool
 	// Title is that of the ticket's summary, or "".
 	Title string
 	// Call is the rendered sheet, which is stored as evidence. If Folded is true, it shows only the beginning of the
@@ -206,8 +209,8 @@ func (v *visit) ticketPage(t approvals.Ticket) (page ticketPage, body []byte, er
 		State: t.State, OnHold: t.OnHold(v.c.Store.Hold()), Version: t.Version, Method: sheet.Method, Path: t.Call.Path, Problem: t.Problem, Stalled: t.Stalled,
 		CreatedAt: t.CreatedAt, ExpiresAt: t.ExpiresAt, ExecuteBy: t.ExecuteBy, NotBefore: t.NotBefore, Supersedes: t.Supersedes, SupersededBy: t.SupersededBy,
 		OverBudget: t.Plan.OverBudget, Metadata: t.Metadata, Question: t.Question, Result: t.Result, Callback: t.CallbackState, DenialReason: denialReason(t), Title: v.withPreview(t).ShownSummary().Title,
-		MayRead: t.Result != nil && (v.mayManage(t) || v.roles.Operator),
-		Stages:  v.stages(t), People: v.people(t), Form: v.form(t, sheet),
+		Agent: toolcall.ByAgent(t), MayRead: t.Result != nil && (v.mayManage(t) || v.roles.Operator),
+		Stages: v.stages(t), People: v.people(t), Form: v.form(t, sheet),
 	}
 	if page.Folded = isLong(sheet) && v.r.FormValue("all") == ""; page.Folded {
 		page.Call, err = v.foldedSheet(t, sheet)
@@ -248,7 +251,7 @@ type sheetView struct {
 	// Preview is nil if the ticket has none or the visitor may not see it.
 	Preview *previewView
 	// Similar is the scope of the standing approvals that the rule offers, or nil.
-	Similar *grantScope
+	Similar *render.GrantScope
 	// Run is nil unless the ticket is a run.
 	Run *runSheet
 	// Folded is true if only the beginning of the body is shown, and Lined if the body is laid out in lines.

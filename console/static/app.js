@@ -47,6 +47,7 @@ function swap(old, next) {
   const typed = new Map([...old.querySelectorAll(fields)].map((f) => [f.id, f.value]));
   [...next.querySelectorAll("details")].forEach((d, i) => { d.open = open.get(key(d, i)) ?? d.open; });
   for (const f of next.querySelectorAll(fields)) f.value = typed.get(f.id) || f.value;
+  for (const p of next.querySelectorAll("[data-batch]")) p.hidden = !!document.querySelector(`[data-rows="${p.dataset.batch}"]`);
   old.replaceWith(next);
   showRelativeTimes(next);
   if (!focused) return;
@@ -151,6 +152,14 @@ addEventListener("pageshow", () => { for (const f of document.forms) delete f.da
 showRelativeTimes(document);
 setInterval(() => showRelativeTimes(document), 30000);
 watchChanges();
+
+// A batch's list can be selected or cleared at once.
+for (const p of document.querySelectorAll("[data-select]")) {
+  p.hidden = false;
+  p.addEventListener("click", ({ target }) => {
+    if (target.value) for (const box of target.form.querySelectorAll('[name="row"]')) box.checked = target.value === "all";
+  });
+}
 
 // A file that is dropped on a field is read into it.
 for (const f of document.querySelectorAll("[data-drop]")) {

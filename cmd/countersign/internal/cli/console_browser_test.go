@@ -88,7 +88,7 @@ func consoleRests(d demo) {
 func consoleRemembers(d demo) {
 	id := d.ask("/refunds", "customer was charged twice, case 54", map[string]any{"charge": "ch_54", "amount": 4200})
 	slack := d.look("U02BO", "C01BILLING", browsertest.Size{})
-	slack.Press(message(d.fingerprint(id)), "Approve")
+	slack.Press(cardOf(id), "Approve")
 	slack.Press(dialog, "Approve")
 	require.Equal(d.t, "succeeded", d.ticket(id, "?wait=20s")["state"])
 	dev := d.be("dev", "/console/t/"+id, browsertest.Size{})
@@ -150,7 +150,7 @@ func consoleSigns(d demo) {
 	id := d.ask("/payouts", "salaries of March", map[string]any{"to": "DE02 1203", "amount": 182000})
 	// Neither Slack nor the API can approve it.
 	slack := d.look("U02BO", "C01BILLING", browsertest.Size{})
-	slack.Await(message(d.fingerprint(id)), "Approve with a passkey")
+	slack.Await(cardOf(id), "Approve with a passkey")
 	slack.Screenshot("card-passkey")
 	status, out := d.post("/v1/tickets/"+id+"/decisions", d.at["person_key"], map[string]any{"verdict": "approve", "digest": d.ticket(id, "")["digest"]})
 	require.Equal(d.t, http.StatusConflict, status, "%v", out)

@@ -1,8 +1,11 @@
 package cli
 
 import (
+	"context"
 	"fmt"
 	"net/http"
+	"strings"
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -14,7 +17,7 @@ import (
 const menu = `//*[@id="menu"]`
 
 // maxCardHeight is the most that the demo refund's card may take, in pixels.
-const maxCardHeight = 231
+const maxCardHeight = 205
 
 var (
 	desktopSize = browsertest.Size{}
@@ -32,6 +35,8 @@ func TestE2EBrowserSummary(t *testing.T) { //nolint:tparallel // the subtests sh
 	}{
 		{"the card is compact and leads to the exact bytes", summaryCard},
 		{"the console shows the summary", summaryConsole},
+		{"the policies page shows every setting", summaryPolicies},
+		{"an agent's call says so", summaryAgent},
 		{"fields that are left out need the full view", summaryLeavesOut},
 		{"a failed summary falls back to the readable call", summaryFallsBack},
 	} {
@@ -45,9 +50,9 @@ func summaryCard(d demo) {
 		"body": map[string]any{"charge": "ch_1", "amount": 4200}, "callback": map[string]string{"url": d.at["callback"] + "/hook"},
 	})
 	require.Equal(d.t, http.StatusAccepted, status, "%v", out)
-	card := message(out["fingerprint"].(string))
+	card := cardOf(out["id"].(string))
 	tab := d.look("U02BO", "C01BILLING", desktopSize)
-	tab.Await(card, "Approval needed: Refund 42.00 EUR", "Charge: ch_1", "/v1/refunds", "customer was charged twice", "/hook")
+	tab.Await(card, "Approval needed: Refund 42.00 EUR", "Charge: ch_1", "/v1/refunds", "customer was charged twice", "amount: 4200")
 	tab.Screenshot("summary-card")
 	tab.Run(fmt.Sprintf(`{ const card = document.evaluate(%q, document, null, XPathResult.FIRST_ORDERED_NODE_TYPE).singleNodeValue;
 		card.dataset.height = Math.ceil(card.getBoundingClientRect().height); }`, card))
@@ -62,7 +67,7 @@ func summaryCard(d demo) {
 	phone.Await(menu, "View full request", "Break glass…")
 	phone.Screenshot("summary-card-phone")
 	phone.Press(menu, "View full request")
-	phone.Await(modal, "Refund 42.00 EUR", `{"amount":4200,"charge":"ch_1"}`)
+	phone.Await(modal, "Refund 42.00 EUR", `{"amount":4200,"charge":"ch_1"}`, "/hook")
 	phone.Screenshot("summary-full-view-phone")
 	phone.Press(modal, "Close")
 
@@ -81,11 +86,14 @@ func summaryConsole(d demo) {
 	id := d.ask("/refunds", "a large one", map[string]any{"charge": "<b>ch_2</b>", "amount": 99000000})
 	for name, size := range map[string]browsertest.Size{"desktop": desktopSize, "phone": phoneSize} {
 		tab := d.be("bo", "/console/", size)
-		tab.Await("#waiting-list", "Refund 990,000.00 EUR")
+		tab.Await("#waiting-list", "Refund 990,000.00 EUR", "0 of 1 approval")
 		tab.RequireWhole("the inbox")
 		tab.Screenshot("summary-inbox-" + name)
 		tab.Click(`a[href="/console/t/` + id + `"]`)
-		tab.Await("#sheet", "Refund 990,000.00 EUR", "Charge", "<b>ch_2</b>")
+		tab.Await("#sheet", "Charge", "<b>ch_2</b>")
+		page := tab.Await("main", "Refund 990,000.00 EUR")
+		require.Equal(d.t, 1, strings.Count(page, "Refund 990,000.00 EUR"))
+		require.Regexp(d.t, `(?s)a large one.*"amount": 99000000`, page, "the reason comes before the body")
 		tab.RequireWhole("the ticket")
 		tab.Screenshot("summary-ticket-" + name)
 	}
@@ -99,9 +107,9 @@ func summaryLeavesOut(d demo) {
 	for i := range 12 {
 		body[fmt.Sprintf("line_%02d", i)] = i
 	}
-	card := message(d.fingerprint(d.ask("/refunds", "many lines", body)))
+	card := cardOf(d.ask("/refunds", "many lines", body))
 	tab := d.look("U02BO", "C01BILLING", desktopSize)
-	require.NotContains(d.t, tab.Await(card, "Refund 1.00 EUR", "The summary leaves out 12 fields."), "line_11")
+	require.NotContains(d.t, tab.Await(card, "Refund 1.00 EUR", "The summary leaves out 13 fields."), "line_11")
 	tab.Press(card, "Review…")
 	tab.Await(modal, `"line_11": 11`)
 	tab.Screenshot("summary-review")
@@ -118,9 +126,40 @@ func summaryFallsBack(d demo) {
 	require.Equal(d.t, http.StatusAccepted, status, "%v", out)
 	want := []string{"The summary could not be shown", "body.amount", "name=Müller", "👩‍👩‍👧", "می\u200cخواهم", `\u202egnp.exe`}
 	tab := d.look("U02BO", "C01BILLING", desktopSize)
-	tab.Await(message(out["fingerprint"].(string)), want...)
+	tab.Await(cardOf(out["id"].(string)), want...)
 	tab.Screenshot("summary-fallback")
 	page := d.be("bo", "/console/t/"+out["id"].(string), phoneSize)
 	page.Await("#sheet", want...)
 	page.Screenshot("summary-fallback-console-phone")
+}
+
+func summaryPolicies(d demo) {
+	for name, size := range map[string]browsertest.Size{"desktop": {Width: 1280, Height: 2200}, "phone": phoneSize} {
+		tab := d.be("dev", "/console/policies", size)
+		tab.Await(".rules", "allows within a budget", "a total amount of 10,000 per hour", "up to 20 similar calls", "GET /contacts/{id}", "from one list", "body.iban")
+		tab.RequireWhole("the policies")
+		tab.Screenshot("policies-" + name)
+	}
+}
+
+func summaryAgent(d demo) {
+	ctx, cancel := context.WithCancel(d.t.Context())
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, d.at["api"]+"/mcp", strings.NewReader(`{"jsonrpc":"2.0","id":1,"method":"tools/call","params":
+		{"name":"billing_request","arguments":{"method":"POST","path":"/refunds","body":{"charge":"ch_42","amount":4900},"justification":"asked in a chat"}}}`))
+	require.NoError(d.t, err)
+	req.Header = http.Header{
+		"Authorization": {"Bearer " + d.at["api_key"]}, "Content-Type": {"application/json"}, "Accept": {"application/json, text/event-stream"},
+	}
+	var held sync.WaitGroup
+	defer held.Wait()
+	defer cancel()
+	held.Go(func() {
+		if resp, err := http.DefaultClient.Do(req); err == nil {
+			_ = resp.Body.Close()
+		}
+	})
+	tab := d.look("U02BO", "C01BILLING", desktopSize)
+	tab.Await(message("asked in a chat"), "demo-bot (an AI agent)")
+	tab.Screenshot("summary-agent")
+	d.be("bo", "/console/", desktopSize).Await("#waiting-list", "asked in a chat", "demo-bot (an AI agent)")
 }
