@@ -19,7 +19,8 @@ type devCmd struct {
 func (devCmd) Help() string {
 	return `Starts everything on this machine, with nothing to configure: an embedded Postgres, the service,
 a local Slack to click in, a demo upstream, a demo callback receiver that checks signatures, and a
-demo policy. Prints their addresses, an API key, and a curl command for each of
+demo policy. Prints the links and a first call, and then one line for every event. The file
+examples.txt in its directory has all keys, the settings for agents, and a command for each of
 
   (a) a call that is allowed outright        (c) two stages, a quorum of two, an escalation
   (b) a call that needs one approver         (d) a call that is denied by rule
@@ -27,9 +28,9 @@ demo policy. Prints their addresses, an API key, and a curl command for each of
   (f) a call that is approved with a passkey in the console
   (g) calls within a budget                  (i) thirty calls that share one message
   (h) a standing approval                    (j) a preview of old and new values
+  (k) one approval for a whole command
 
-and then one line for every event. Ctrl-C stops everything. Tickets and your edits to the demo
-policy are kept for the next start.`
+Ctrl-C stops everything. Tickets and your edits to the demo policy are kept for the next start.`
 }
 
 // Run runs the demo until the process is stopped.

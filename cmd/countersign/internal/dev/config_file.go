@@ -117,6 +117,6 @@ func (p *demo) addUpstream(text string) (string, error) {
 
 // announceUpstream prints how to call the API of --upstream.
 func (p *demo) announceUpstream(w io.Writer) {
-	_, _ = fmt.Fprintf(w, "\n# your API, %s: reads are sent at once, and bo or chen approves the rest\ncurl -i %s/proxy/%s/PATH -H 'Authorization: Bearer %s'\n\n",
+	_, _ = fmt.Fprintf(w, "\n# your API, %s: reads are sent at once, and bo or chen approves the rest\ncurl -i %s/proxy/%s/PATH -H 'Authorization: Bearer %s'\n",
 		p.gated.URL, p.addresses.API, p.gated.Name, p.secrets.APIKey)
 }

@@ -108,6 +108,9 @@ func Run(ctx context.Context, o Options) (err error) {
 	if err != nil {
 		return fmt.Errorf("demo configuration: %w\nCorrect %s, or delete it to get the built-in one", err, p.configPath())
 	}
+	if err := p.saveExamples(data.URL); err != nil {
+		return err
+	}
 	out := newPrinter(o.Stdout, o.JSON)
 	s, err := service.New(ctx, service.Config{
 		Policy: config, Loaded: config, Source: from, Reloaded: out.policy,
@@ -120,9 +123,6 @@ func Run(ctx context.Context, o Options) (err error) {
 		return err
 	}
 	p.announce(o.Stdout, data.URL, o.JSON)
-	if p.gated != nil && !o.JSON {
-		p.announceUpstream(o.Stdout)
-	}
 	live := follow(ctx, s.Store, out, begun)
 	p.receiver.listen(live.received)
 	err = s.Run(ctx)

@@ -75,3 +75,22 @@ func TestEventOutputIsEscaped(t *testing.T) {
 	require.Equal(t, 2, strings.Count(out.String(), `\u001b[2J`))
 	require.False(t, strings.ContainsAny(out.String(), "\x1b\u009b\r\u202e"), out.String())
 }
+
+func TestDevPrintsOneScreenAndSavesTheRest(t *testing.T) {
+	t.Parallel()
+	secrets, err := loadSecrets(filepath.Join(t.TempDir(), "keys.json"), false)
+	require.NoError(t, err)
+	p := &demo{dir: t.TempDir(), secrets: secrets, backup: "old.yaml", addresses: addresses{Slack: "http://127.0.0.1:2"}}
+	var out strings.Builder
+	p.announce(&out, "postgres://demo", false)
+	require.LessOrEqual(t, strings.Count(out.String(), "\n"), 20)
+	for _, want := range []string{p.addresses.Slack, "KEY=" + secrets.APIKey, p.examplesPath()} {
+		require.Contains(t, out.String(), want)
+	}
+	require.NoError(t, p.saveExamples("postgres://demo"))
+	saved, err := os.ReadFile(p.examplesPath())
+	require.NoError(t, err)
+	for _, want := range []string{"postgres://demo", secrets.PersonKey, "/contacts/7", "claude mcp add"} {
+		require.Contains(t, string(saved), want)
+	}
+}

@@ -7,13 +7,18 @@ import (
 	"os"
 )
 
+// program returns the path of this program.
+func program() string {
+	path, err := os.Executable()
+	if err != nil {
+		return "countersign"
+	}
+	return path
+}
+
 // announceMCP prints the configuration that connects common MCP hosts to the demo.
 func (p *demo) announceMCP(w io.Writer) {
-	program, err := os.Executable()
-	if err != nil {
-		program = "countersign"
-	}
-	command, _ := json.Marshal(program) // a string always marshals
+	command, _ := json.Marshal(program()) // a string always marshals
 	_, _ = fmt.Fprintf(w, `
 Connect an AI agent, and ask it to refund charge ch_1:
 

@@ -1,10 +1,13 @@
 package dev
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
 	"io"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"time"
@@ -16,7 +19,7 @@ import (
 	"countersign/internal/termtext"
 )
 
-// announce prints the addresses, the keys and example calls.
+// announce prints what a first call needs, on one screen. With asJSON, it prints all addresses and keys.
 func (p *demo) announce(w io.Writer, databaseURL string, asJSON bool) {
 	a := p.addresses
 	if asJSON {
@@ -31,20 +34,48 @@ func (p *demo) announce(w io.Writer, databaseURL string, asJSON bool) {
 	_, _ = fmt.Fprintf(w, `
 Countersign is running.
 
-  Slack (click here)   %s/#U02BO/C01BILLING        you are bo; switch users at the bottom left
-  console              %s/console/        decide without Slack; log in as any user
-  API                  %s        document: %s/openapi.yaml
-  demo upstream        %s        calls it got: %s/calls
-  demo receiver        %s        callbacks it got: %s/received
-  demo policy          %s
-                       edits apply within seconds, and are kept for the next start%s
-  database             %s
-  API key              %s        (caller demo-bot, owned by ana)
-  personal key         %s        (lets dev decide over the API)
-  audit log's key      %s        (for countersign audit verify)
+  Slack (click here)  %[1]s/#U02BO/C01BILLING
+  console             %[2]s/console/
+  demo policy         %[3]s%[4]s
+  more examples       %[5]s
 
-Try:
-`, a.Slack, a.Console, a.API, a.API, a.Upstream, a.Upstream, a.Callback, a.Callback, p.configPath(), p.backupNotice(), databaseURL, p.secrets.APIKey, p.secrets.PersonKey, p.logKey)
+Ask for a refund, then approve it in Slack as bo:
+
+URL=%[6]s KEY=%[7]s
+curl -s $URL/v1/tickets -H "Authorization: Bearer $KEY" \
+  -H 'Content-Type: application/json' -H "Idempotency-Key: $(date +%%s)" \
+  -d '{"upstream": "billing", "method": "POST", "path": "/refunds",
+  "body": {"charge": "ch_1", "amount": 4200}, "justification": "charged twice"}'
+`, a.Slack, a.Console, p.configPath(), p.backupNotice(), p.examplesPath(), a.API, p.secrets.APIKey)
+	if p.gated != nil {
+		p.announceUpstream(w)
+	}
+	_, _ = fmt.Fprint(w, "\nCtrl-C stops. Events:\n")
+}
+
+func (p *demo) examplesPath() string { return filepath.Join(p.dir, "examples.txt") }
+
+// saveExamples writes the other addresses and keys, a call for each demo rule, and the settings for agents to a file.
+func (p *demo) saveExamples(databaseURL string) error {
+	var text bytes.Buffer
+	p.writeExamples(&text, databaseURL)
+	return os.WriteFile(p.examplesPath(), text.Bytes(), 0o600)
+}
+
+func (p *demo) writeExamples(w io.Writer, databaseURL string) {
+	a := p.addresses
+	_, _ = fmt.Fprintf(w, `Paste these into a shell while the demo runs. In Slack, switch users at the bottom left. In the console, log in as any user.
+Edits to the demo policy apply within seconds, and are kept for the next start.
+
+URL=%[1]s # the API; its contract is $URL/openapi.yaml
+KEY=%[2]s # the caller demo-bot, owned by ana
+PKEY=%[3]s # lets dev decide over the API
+HOOK=%[4]s/hook # the demo receiver; %[4]s/received lists the callbacks that it got
+
+# the calls that the demo upstream got: %[5]s/calls
+# the database: %[6]s
+# the audit log's key, for countersign audit verify: %[7]s
+`, a.API, p.secrets.APIKey, p.secrets.PersonKey, a.Callback, a.Upstream, databaseURL, p.logKey)
 	for _, e := range []struct{ title, method, path, why string }{
 		{"(a) allowed outright", "GET", "/customers/42", "look at a customer"},
 		{"(b) one approver: bo or chen; eva may break the glass", "POST", "/refunds", "customer was charged twice"},
@@ -60,6 +91,12 @@ Try:
 	}
 	_, _ = fmt.Fprintf(w, "\n# (i) thirty calls share one message; bo or chen decides them from a list\nfor n in $(seq 30); do %s; done\n", p.rebateCurl())
 	_, _ = fmt.Fprintf(w, `
+# (k) one approval for a whole command: bo or chen; watch the count on the card, or press Stop
+COUNTERSIGN_URL=%s COUNTERSIGN_KEY=%s %q run refunds --justification 'the outage on Monday' -- sh -c 'for n in 1 2 3 4 5; do
+  curl -s $COUNTERSIGN_URL/proxy/billing/refunds -H "Authorization: Bearer $COUNTERSIGN_KEY" -H "Prefer: wait=10" \
+    -H "Content-Type: application/json" -d "{\"charge\":\"ch_$n\",\"amount\":500}"; sleep 3; done'
+`, a.API, p.secrets.APIKey, program())
+	_, _ = fmt.Fprintf(w, `
 # then get a ticket by its id
 curl -s %[1]s/v1/tickets/<id> -H 'Authorization: Bearer %[2]s'
 
@@ -71,7 +108,6 @@ curl -s %[1]s/v1/tickets/<id>/decisions -H 'Authorization: Bearer %[3]s' -H 'Con
   -d '{"verdict":"approve","digest":"<digest>"}'
 `, a.API, p.secrets.APIKey, p.secrets.PersonKey)
 	p.announceMCP(w)
-	_, _ = fmt.Fprint(w, "\nCtrl-C stops. Events:\n")
 }
 
 // backupNotice says where the user's edits to the demo policy went, if there were any.
@@ -79,7 +115,7 @@ func (p *demo) backupNotice() string {
 	if p.backup == "" {
 		return ""
 	}
-	return "\n                       your earlier edits are not in effect: they were moved to " + p.backup
+	return "\n                      your earlier edits are not in effect: they were moved to " + p.backup
 }
 
 func (p *demo) curl(method, path, why string) string {
