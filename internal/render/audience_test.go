@@ -85,6 +85,6 @@ func TestWithoutAFingerprintNoneIsMadeUp(t *testing.T) {
 	v := pendingView(t, nil)
 	v.Fingerprint = ""
 	text := textsOf(t, render.Card(v).Blocks).all()
-	require.Contains(t, text, "fingerprint `not known`")
+	require.Contains(t, text, "fingerprint not known")
 	require.NotContains(t, text, v.Ticket.Digest[:4]+" "+v.Ticket.Digest[4:8])
 }

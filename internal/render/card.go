@@ -516,11 +516,11 @@ func (v View) wanted() string {
 	return ""
 }
 
-// remarks returns the small print that most cards do not need: what is hidden or spelled out, a fingerprint that must
-// be typed, and the time of a scheduled call.
+// remarks returns the small print that most cards do not need: what is hidden or spelled out, and the time of a
+// scheduled call. It has the fingerprint if that must be typed, or if the card cannot tell this call from another.
 func (v View) remarks(shown exhibit) (out []string) {
 	account := shown.account
-	if v.confirm() == approvals.ConfirmCode {
+	if v.confirm() == approvals.ConfirmCode || !shown.complete {
 		account = append([]string{"fingerprint " + v.fingerprint()}, account...)
 	}
 	if len(account) > 0 {

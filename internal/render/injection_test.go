@@ -92,8 +92,8 @@ func mrkdwnOf(t *testing.T, views []render.View) (out []string) {
 		for _, m := range messagesOf(v) {
 			for _, text := range textsOf(t, m.Blocks).mrkdwn {
 				text = strings.ReplaceAll(text, v.Fingerprint, "F")
-				if m.Blocks[0].ID() == "hdr" && block(m, "facts") != nil && text == accountOf(m) { // it only counts
-					require.Regexp(t, `^[·a-zA-Z0-9,:\\… ]*$`, text)
+				if block(m, "facts") != nil && text == strings.ReplaceAll(accountOf(m), v.Fingerprint, "F") { // it only counts
+					require.Regexp(t, `^[·a-zA-Z0-9,:\x60\\… ]*$`, text)
 					continue
 				}
 				out = append(out, text)

@@ -6,13 +6,15 @@ import (
 	"unicode"
 	"unicode/utf16"
 	"unicode/utf8"
+
+	"countersign/internal/display"
 )
 
 // maxMarks bounds consecutive combining marks. A tall stack of them covers the lines above.
 const maxMarks = 3
 
-// Line escapes untrusted text as one line. It escapes control characters, direction marks, invisible characters and
-// invalid UTF-8.
+// Line escapes untrusted text as one line. It escapes control characters, direction marks, invisible characters,
+// letters that imitate Latin ones, and invalid UTF-8.
 func Line(text string) string {
 	var b strings.Builder
 	marks := 0
@@ -24,7 +26,7 @@ func Line(text string) string {
 		switch {
 		case r == utf8.RuneError && size == 1:
 			fmt.Fprintf(&b, `\x%02x`, text[i])
-		case visible(r) && marks <= maxMarks:
+		case visible(r) && marks <= maxMarks && !display.Imitates(text, i):
 			b.WriteRune(r)
 		case r > 0xffff:
 			fmt.Fprintf(&b, `\U%08x`, r)

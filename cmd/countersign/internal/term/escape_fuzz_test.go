@@ -25,3 +25,8 @@ func FuzzNoTextSpeaksToTheTerminal(f *testing.F) {
 		require.JSONEq(t, string(encoded), JSON(string(encoded)))
 	})
 }
+
+func TestLineSpellsOutLettersThatImitateLatin(t *testing.T) {
+	t.Parallel()
+	require.Equal(t, `cus_\u0430cme Вера`, Line("cus_\u0430cme Вера"))
+}
