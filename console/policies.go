@@ -15,9 +15,9 @@ import (
 
 // policiesPage shows the rules, and a form to try a call against them.
 type policiesPage struct {
-	Rules     []ruletext.Rule
-	Digest    string
-	Processes []db.Process
+	Rules, Runs []ruletext.Rule
+	Digest      string
+	Processes   []db.Process
 	// Loaded lists the latest configuration loads of all processes.
 	Loaded  []auditRow
 	Callers []string
@@ -42,6 +42,9 @@ func (v *visit) policies() error {
 	page := policiesPage{Digest: v.config.Digest, Methods: policy.Methods(), Upstreams: v.upstreams()}
 	for _, r := range v.config.Rules {
 		page.Rules = append(page.Rules, ruletext.Describe(r))
+	}
+	for _, r := range v.config.Runs {
+		page.Runs = append(page.Runs, ruletext.DescribeRun(r))
 	}
 	for _, c := range v.config.Callers {
 		page.Callers = append(page.Callers, c.Name)

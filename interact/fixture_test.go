@@ -355,7 +355,9 @@ func (o *fixture) prepare(t *testing.T, id string) (db.Card, approvals.Ticket) {
 func (o *fixture) viewOf(ticket approvals.Ticket, c db.Card) slack.View {
 	config := o.facts.Policy()
 	dir := config.Directory()
+	pinned, offer := config.GrantScope(ticket)
 	return slack.View{
+		Pinned: pinned, GrantOffer: offer,
 		Ticket: ticket, Tally: ticket.Tally(c.Stage, dir), Directory: dir, Now: o.clock.now(), Stage: c.Stage, Handle: c.Handle,
 		PublicURL: publicURL, BaseURL: "https://billing.internal/v1", Fingerprint: fingerprint(ticket), Confirm: config.Confirm(ticket),
 	}

@@ -48,6 +48,18 @@ func Describe(r policy.Rule) Rule {
 	return out
 }
 
+// DescribeRun puts a run into words.
+func DescribeRun(r policy.Run) Rule {
+	out := Describe(r.Rule)
+	out.Calls = "a command from " + either(r.Match.Callers)
+	covers := Fact{Label: "Covers", Text: "No calls. The command has its own credentials, so Countersign cannot enforce the run."}
+	if len(r.Covers) > 0 {
+		covers.Text = "Up to " + plural.Count(r.MaxCalls, "call", "calls") + " under the rule " + either(r.Covers) + ", sent without further approval."
+	}
+	out.Facts = append([]Fact{covers, {Label: "Lasts", Text: "Up to " + render.Spoken(r.MaxDuration) + " from its start."}}, out.Facts...)
+	return out
+}
+
 var effects = map[approvals.Action]string{approvals.ActionAllow: "allows", approvals.ActionDeny: "denies", approvals.ActionApprove: "needs approval"}
 
 // Matches names the methods and paths, or the tools, that the rule of a ticket with a grant offer matches. It leaves out

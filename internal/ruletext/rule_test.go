@@ -2,6 +2,7 @@ package ruletext_test
 
 import (
 	"reflect"
+	"strings"
 	"testing"
 	"time"
 
@@ -19,9 +20,6 @@ var choices = map[string]string{
 	"Comment": string(approvals.CommentBoth), "Mode": string(approvals.ModeReplace),
 }
 
-// planOnly are the fields that only a ticket's plan sets.
-var planOnly = map[string]bool{"Rule.Stages.Hours": true, "Rule.Stages.Round": true}
-
 // fill sets every exported field below v, and visits each value that has none inside it.
 func fill(v reflect.Value, name, path string, visit func(path string, leaf reflect.Value)) {
 	switch v.Kind() { //nolint:exhaustive // the default case fails for a new kind
@@ -35,7 +33,7 @@ func fill(v reflect.Value, name, path string, visit func(path string, leaf refle
 		return
 	case reflect.Struct:
 		for i := range v.NumField() {
-			if f := v.Type().Field(i); f.IsExported() && !planOnly[path+"."+f.Name] {
+			if f := v.Type().Field(i); f.IsExported() {
 				fill(v.Field(i), f.Name, path+"."+f.Name, visit)
 			}
 		}
@@ -54,20 +52,32 @@ func fill(v reflect.Value, name, path string, visit func(path string, leaf refle
 	visit(path, v)
 }
 
-// The Policies page prints all that Describe returns.
-func TestEveryFieldOfARuleIsDescribed(t *testing.T) {
-	t.Parallel()
-	var rule policy.Rule
+// requireDescribed fails for each field of a rule or a run that does not change its description.
+func requireDescribed[T any](t *testing.T, describe func(T) ruletext.Rule, skip func(path string) bool) {
+	t.Helper()
+	var rule T
 	leaves := make(map[string]reflect.Value)
-	fill(reflect.ValueOf(&rule).Elem(), "", "Rule", func(path string, leaf reflect.Value) { leaves[path] = leaf })
-	require.Contains(t, leaves, "Rule.Budget.Max")
-	whole := ruletext.Describe(rule)
+	fill(reflect.ValueOf(&rule).Elem(), "", "", func(path string, leaf reflect.Value) { leaves[path] = leaf })
+	require.NotEmpty(t, leaves)
+	whole := describe(rule)
 	for path, leaf := range leaves {
 		before := reflect.ValueOf(leaf.Interface())
-		leaf.SetZero()
-		require.NotEqual(t, whole, ruletext.Describe(rule), "the Policies page does not show %s: add it to ruletext.Describe", path)
+		if leaf.SetZero(); !skip(path) {
+			require.NotEqual(t, whole, describe(rule), "the Policies page does not show %T%s: add it to rule.go", rule, path)
+		}
 		leaf.Set(before)
 	}
+}
+
+// The Policies page prints all that Describe and DescribeRun return.
+func TestEveryFieldIsDescribed(t *testing.T) {
+	t.Parallel()
+	requireDescribed(t, ruletext.Describe, func(path string) bool { // only a ticket's plan sets these
+		return strings.HasPrefix(path, ".Stages.Hours.") || path == ".Stages.Round"
+	})
+	requireDescribed(t, ruletext.DescribeRun, func(path string) bool { // checked above, but a run names its callers itself
+		return strings.HasPrefix(path, ".Rule.") && path != ".Rule.Match.Callers"
+	})
 }
 
 func TestBudgetIsNotAnUnlimitedAllow(t *testing.T) {
