@@ -32,7 +32,7 @@ func TestPoliciesPageShowsTheSettingsOfARule(t *testing.T) {
 	h.reload(t, strings.Replace(configuration, "rules:\n", `rules:
   - {name: small, match: {path: /credits}, action: allow, budget: {sum: body.amount, max: 10000, per: 1h}, redact: [body.iban]}
 `, 1)+`runs:
-  - {name: deploy, callers: [payroll], covers: [change], max_calls: 7, stages: [{name: s, need: [{from: [bo], approvals: 1}], notify: {channel: "#c"}}]}
+  - {name: deploy, callers: [payroll], covers: [change], max_calls: 7, stages: [{name: s, need: [{from: [security], approvals: 2}], notify: {channel: "#c"}}]}
 `)
 	page := h.as(t, "vera").get("/console/policies").body
 	for _, want := range []string{"allows within a budget", "a total amount of 10,000 per hour", "<code>body.iban</code>", "Up to 7 calls under the rule change"} {

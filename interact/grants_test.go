@@ -57,7 +57,7 @@ func TestSimilarDialogKeepsItsChoiceAcrossPages(t *testing.T) {
 	for _, turn := range []string{slack.ActionNext, slack.ActionPrev, slack.ActionNext} {
 		_, err := o.emu.Do(t.Context(), emulator.Action{User: bo, ViewID: view.ID, BlockID: "act", ActionID: turn})
 		require.NoError(t, err)
-		require.Contains(t, o.emu.OpenViews(bo)[0].Text, "May differ: every value")
+		require.Contains(t, o.emu.OpenViews(bo)[0].Text, "May differ: any other value")
 	}
 	require.True(t, o.approveFrom(t, bo, view.ID, nil).Closed)
 	require.True(t, o.ticket(t, c.ticket).OwnsGrant())
