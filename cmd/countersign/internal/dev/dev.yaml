@@ -60,6 +60,8 @@ rules:
 
   - name: delete-customer                 # (c) two stages, a quorum of two, a short escalation
     match: {upstream: billing, methods: [DELETE], path: "/customers/{id}"}
+    summary:
+      title: "Delete customer {{`{{ vars.id }}`}}"
     expires_in: 1h
     execute_within: 15m
     stages:
@@ -73,6 +75,8 @@ rules:
 
   - name: transfer                        # (e) also sent by direct message; the approver types the fingerprint
     match: {upstream: billing, methods: [POST], path: /transfers}
+    summary:
+      title: "Transfer {{`{{ money(body.amount, 'EUR') }}`}}"
     expires_in: 1h
     confirm: code
     stages:
@@ -82,6 +86,8 @@ rules:
 
   - name: payout                          # (f) approved in the console with a passkey
     match: {upstream: billing, methods: [POST], path: /payouts}
+    summary:
+      title: "Pay out {{`{{ money(body.amount, 'EUR') }}`}}"
     expires_in: 1h
     assurance: passkey
     stages:
@@ -95,6 +101,8 @@ rules:
 
   - name: credit
     match: {upstream: billing, methods: [POST], path: /credits}
+    summary:
+      title: "Credit {{`{{ money(body.amount, 'EUR') }}`}}"
     expires_in: 1h
     stages:
       - name: security
