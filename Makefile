@@ -99,7 +99,7 @@ install: ## Build the binary and install it in PREFIX/bin
 	install -m 755 bin/countersign "$(DESTDIR)$(PREFIX)/bin/countersign"
 	@case ":$$PATH:" in *":$(PREFIX)/bin:"*) ;; *) echo "Add $(PREFIX)/bin to your PATH." ;; esac
 
-release: ## Build archives, Debian packages and SBOMs in out/release
+release: ## Build archives, Debian packages, images and SBOMs in out/release
 	@VERSION=$(VERSION) scripts/release $(ONLY)
 
 publish: ## Write a copy for go install, as MODULE at VERSION
