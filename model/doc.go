@@ -11,7 +11,7 @@
 //   - a call to an upstream that is not idempotent is sent at most once;
 //   - a call is sent only in time, under the sender's own recorded claim, and with approvals that are valid under both
 //     the original and the current policy;
-//   - nothing is sent under a standing approval that has expired, was revoked or is invalid;
+//   - nothing is sent under a standing approval or a run that has expired, was revoked or is invalid;
 //   - an approval from the list of a batch counts only for the stage that the list showed;
 //   - a ticket that ended as cancelled, expired, denied or failed was never sent and never will be;
 //   - a final state never changes, except when an unknown outcome is resolved;

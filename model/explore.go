@@ -23,6 +23,8 @@ type Config struct {
 	Cancels, Leaves, Reloads int
 	// Granted explores a call that a standing approval covers, and that may be revoked at any time.
 	Granted bool
+	// InRun is Granted for a call that a run covers. A reload then changes the scope of the run.
+	InRun bool
 	// Listed lets fay approve from the list of a batch.
 	Listed bool
 	// Views lets ana open the full view before the ticket is final.

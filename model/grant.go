@@ -43,7 +43,7 @@ func revoke(t approvals.Ticket, s inputs) (approvals.Transition, error) {
 
 // revocation adds the step in which the grant is revoked.
 func (e *explorer) revocation(w world) {
-	if !e.machine.config.Granted || w.revoked {
+	if c := e.machine.config; !c.Granted && !c.InRun || w.revoked {
 		return
 	}
 	got := e.advance(w, "revoke", "bo", 0, e.machine.revoke)
@@ -62,27 +62,28 @@ func uncovered(w world) string {
 	case w.gone:
 		return "ana, who approved the grant, had left"
 	case w.policy > 0:
-		return "the policy had become stricter than the grant"
+		return "the policy had become stricter than the grant, or had changed the scope of the run"
 	}
 	return ""
 }
 
-// grantMutants lists bugs in the handling of grants.
-func grantMutants() []Mutant {
-	// sending replaces what the claim and the send intent know.
-	sending := func(edit func(*inputs)) func(*machine) {
-		return func(m *machine) {
-			claim, begin := m.claim, m.begin
-			m.claim = func(t approvals.Ticket, worker string, s inputs) (approvals.Transition, error) {
-				edit(&s)
-				return claim(t, worker, s)
-			}
-			m.begin = func(t approvals.Ticket, epoch int64, worker string, s inputs) (approvals.Transition, error) {
-				edit(&s)
-				return begin(t, epoch, worker, s)
-			}
+// sending replaces what the claim and the send intent know.
+func sending(edit func(*inputs)) func(*machine) {
+	return func(m *machine) {
+		claim, begin := m.claim, m.begin
+		m.claim = func(t approvals.Ticket, worker string, s inputs) (approvals.Transition, error) {
+			edit(&s)
+			return claim(t, worker, s)
+		}
+		m.begin = func(t approvals.Ticket, epoch int64, worker string, s inputs) (approvals.Transition, error) {
+			edit(&s)
+			return begin(t, epoch, worker, s)
 		}
 	}
+}
+
+// grantMutants lists bugs in the handling of grants.
+func grantMutants() []Mutant {
 	return []Mutant{
 		{Name: "a revocation skips a claimed use", needs: Config{Granted: true}, apply: func(m *machine) {
 			m.revoke = func(t approvals.Ticket, s inputs) (approvals.Transition, error) {

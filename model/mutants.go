@@ -1,6 +1,8 @@
 package model
 
 import (
+	"slices"
+
 	"countersign/approvals"
 )
 
@@ -22,7 +24,7 @@ func (m Mutant) Config() Config {
 
 // Mutants lists the bugs that the checker must catch.
 func Mutants() []Mutant {
-	return append(grantMutants(), []Mutant{
+	return slices.Concat(grantMutants(), runMutants(), []Mutant{
 		listMutant(),
 		{Name: "the send intent does not check the epoch", needs: Config{Faults: 1}, apply: func(m *machine) {
 			begin := m.begin
@@ -132,5 +134,5 @@ func Mutants() []Mutant {
 				return tr, err
 			}
 		}},
-	}...)
+	})
 }

@@ -52,7 +52,9 @@ func plan(c Config) approvals.Plan {
 // today returns the current policy's plan: the original, or a stricter one that asks fay.
 func today(c Config, policy int8) approvals.Plan {
 	p := plan(c)
-	if policy > 0 {
+	if c.InRun {
+		p.InRun = runRef(policy)
+	} else if policy > 0 {
 		p.PolicyDigest = "now"
 		p.Stages = []approvals.Stage{{Name: "boss", Need: []approvals.ApproverSet{{From: []string{"fay"}, Approvals: 1}}, Denials: 1}}
 	}
@@ -67,6 +69,9 @@ func submitted(c Config) (approvals.Ticket, error) {
 	}
 	if c.Delayed {
 		s.NotBefore = at(1)
+	}
+	if c.InRun {
+		return coveredByRun(s, today(c, 0))
 	}
 	if c.Granted {
 		return coveredByGrant(s, plan(c))
