@@ -43,10 +43,11 @@ var kinds = []struct{ upstream, method, path string }{
 func (w *peers) load(ctx context.Context, cycle, tickets int, seed uint64) error {
 	random := rand.New(rand.NewPCG(seed, 0))
 	var all sync.WaitGroup
-	failed := make(chan error, tickets+2)
+	failed := make(chan error, tickets+3)
 	all.Go(func() { failed <- w.loadBatch(ctx, cycle) })
 	all.Go(func() { failed <- w.loadGrant(ctx, cycle) })
 	all.Go(func() { w.loadDisconnects(ctx, cycle) })
+	all.Go(func() { failed <- w.loadRun(ctx, cycle) })
 	for n := range tickets {
 		k := kinds[(n+cycle)%len(kinds)]
 		s := &submission{
@@ -106,8 +107,17 @@ func request(s *submission, upstream, receiver, body string) map[string]any {
 }
 
 // submit retries on alternating replicas until it gets a ticket.
-func (w *peers) submit(ctx context.Context, s *submission, upstream string, n int) (t opened, err error) {
-	err = w.retry(ctx, n, http.MethodPost, "/v1/tickets", w.key, s.Key, request(s, upstream, w.receiver, s.Body), func(status int, body []byte) (bool, error) {
+func (w *peers) submit(ctx context.Context, s *submission, upstream string, n int) (opened, error) {
+	return w.submitWith(ctx, w.key, s, upstream, n)
+}
+
+var errKeyRefused = errors.New("the key was refused")
+
+func (w *peers) submitWith(ctx context.Context, key string, s *submission, upstream string, n int) (t opened, err error) {
+	err = w.retry(ctx, n, http.MethodPost, "/v1/tickets", key, s.Key, request(s, upstream, w.receiver, s.Body), func(status int, body []byte) (bool, error) {
+		if status == http.StatusUnauthorized {
+			return false, errKeyRefused
+		}
 		if status != http.StatusAccepted && status != http.StatusOK {
 			return false, fmt.Errorf("submit %s: %d %s", s.Key, status, body)
 		}

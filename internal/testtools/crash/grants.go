@@ -100,8 +100,8 @@ func (w *peers) grantCall(cycle, n, pinned int) *submission {
 	return s
 }
 
-// overgranted reports calls that reached the upstream beyond a grant's count. It counts what the upstream received, so
-// it does not rely on the service's own count.
+// overgranted reports calls that reached the upstream beyond the count of a grant or a run. It counts what the upstream
+// received, so it does not rely on the service's own count.
 func (w *peers) overgranted() (found []invariants.Finding) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -109,7 +109,7 @@ func (w *peers) overgranted() (found []invariants.Finding) {
 	for _, a := range w.arrivals {
 		if cycle, n := path.Split(a.Path); strings.Contains(cycle, grantPath) && n != "0" {
 			if uses[cycle]++; uses[cycle] > grantCalls {
-				detail := fmt.Sprintf("the upstream got %d calls under a standing approval for %d", uses[cycle], grantCalls)
+				detail := fmt.Sprintf("the upstream got %d calls under a standing approval or run for %d", uses[cycle], grantCalls)
 				found = append(found, invariants.Finding{Promise: audit.Unapproved, Ticket: a.Ticket, Detail: detail})
 			}
 		}
