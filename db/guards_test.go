@@ -489,6 +489,8 @@ var privileges = []string{
 	"countersign_app: DELETE INSERT SELECT on traces",
 	"countersign_app: DELETE INSERT SELECT on held_requests",
 	"countersign_app: DELETE INSERT SELECT on run_heartbeats",
+	"countersign_app: UPDATE on run_heartbeats.heartbeat_at",
+	"countersign_app: INSERT SELECT UPDATE on key_uses",
 	"countersign_app: DELETE INSERT SELECT UPDATE on ticket_joins",
 	"countersign_app: INSERT SELECT UPDATE on upstream_lanes",
 	"countersign_app: INSERT SELECT on upstream_settings",
