@@ -161,7 +161,10 @@ func TestChartServer(t *testing.T) { //nolint:paralleltest // the chart's port i
 	postgres, err := dbtest.StartCluster(t.Context(), slog.New(slog.DiscardHandler))
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, postgres.Stop(context.WithoutCancel(t.Context()))) })
-	admin, err := pgx.Connect(t.Context(), postgres.URL().Reveal())
+	owner, err := url.Parse(postgres.URL().Reveal())
+	require.NoError(t, err)
+	owner.Path = "/postgres"
+	admin, err := pgx.Connect(t.Context(), owner.String())
 	require.NoError(t, err)
 	defer admin.Close(t.Context()) //nolint:errcheck // the server is stopped next
 	sql := func(statements ...string) {
@@ -170,8 +173,6 @@ func TestChartServer(t *testing.T) { //nolint:paralleltest // the chart's port i
 			require.NoError(t, err)
 		}
 	}
-	owner, err := url.Parse(postgres.URL().Reveal())
-	require.NoError(t, err)
 	owner.Path = "/countersign"
 	chart, err := filepath.Abs("../../deploy/helm/countersign")
 	require.NoError(t, err)
@@ -181,7 +182,7 @@ func TestChartServer(t *testing.T) { //nolint:paralleltest // the chart's port i
 	install, _, _ := strings.Cut(blocks[1], "```")
 	upgrade, _, _ := strings.Cut(blocks[2], "```")
 
-	n.env = append(offline(t), "PATH="+filepath.Dir(n.server.Binary)+":"+filepath.Dir(program(t, "helm"))+":/usr/bin:/bin")
+	n.env = append(offline(t), "SSL_CERT_FILE="+n.certificate, "PATH="+filepath.Dir(n.server.Binary)+":"+filepath.Dir(program(t, "helm"))+":/usr/bin:/bin")
 	n.run(t, n.direct+"kubectl label namespace default pod-security.kubernetes.io/warn=restricted")
 	n.run(t, "MIGRATE_DATABASE_URL='"+postgres.URL().Reveal()+"' countersign init --upstream self=http://127.0.0.1:8080")
 	n.helm(t, install)
