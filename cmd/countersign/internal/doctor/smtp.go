@@ -39,8 +39,11 @@ func (d *doctor) checkSMTP(ctx context.Context) {
 	if len(missing) > 0 {
 		d.warn("these people have no address and get no mail: "+strings.Join(missing, ", "), "set email under people")
 	}
-	if !slices.ContainsFunc(c.Logins(), func(l policy.Login) bool { return l.ClientID != "" }) {
-		d.warn("mails link to the console, but no one can log in there without Slack", "add an identity provider with a client_id under logins")
+	keys := c.PersonalKeys(d.opts.Now())
+	if !slices.ContainsFunc(c.Logins(), func(l policy.Login) bool { return l.ClientID != "" }) &&
+		slices.ContainsFunc(c.People, func(p approvals.Person) bool { return p.Email != "" && len(keys[p.Name]) == 0 }) {
+		d.warn("mails link to the console, but some recipients cannot log in there without Slack",
+			"give them personal keys for countersign login, or add an identity provider with a client_id under logins")
 	}
 	mailed := slices.ContainsFunc(c.Rules, func(r policy.Rule) bool {
 		return slices.ContainsFunc(r.Stages, func(s approvals.Stage) bool { return s.Email })
