@@ -145,7 +145,7 @@ func (v *visit) personRows() (rows []personRow) {
 	operators, auditors := dir.Members(v.config.Operators), dir.Members(v.config.Auditors)
 	for name, p := range dir.People {
 		row := personRow{
-			Person: p, Shown: v.who(name), Roles: policy.Roles{Operator: operators[name], Auditor: auditors[name]},
+			Person: p, Shown: v.config.DisplayName(name), Roles: policy.Roles{Operator: operators[name], Auditor: auditors[name]},
 			Groups: groups[name], Owns: owns[name], Inactive: dir.Inactive[name],
 		}
 		if until := dir.Away[name].Until; until.After(v.now) {

@@ -174,7 +174,7 @@ func TestInForce(t *testing.T) {
 	h.store.NoteKeyUse(sha256.Sum256([]byte("test2")), time.Date(2026, 3, 2, 9, 0, 0, 0, time.UTC))
 	got := olga.get("/console/in-force")
 	require.Equal(t, []string{owner, run}, listed(got))
-	for _, want := range []string{"payroll bo 1 of 10", "payroll bo 0 of 100", "payroll 4200 of 5000", "responding", "0 of 1 call", "last used 2 Mar 2026, 09:00 UTC"} {
+	for _, want := range []string{"payroll bo 1 of 10", "payroll bo 0 of 100", "20 calls per hour", "payroll 4200 of 5000", "responding", "0 of 1 call", "last used 2 Mar 2026, 09:00 UTC"} {
 		require.Contains(t, plain(got), want)
 	}
 	require.NotContains(t, h.as(t, "vera").get("/console/in-force").body, "/revoke", "an auditor only reads")

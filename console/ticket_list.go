@@ -73,9 +73,7 @@ func (v *visit) ticketRow(t approvals.Ticket) ticketRow {
 		if d.Verdict == approvals.Deny {
 			to = &denied
 		}
-		if name := v.who(d.Person); !slices.Contains(*to, name) {
-			*to = append(*to, name)
-		}
+		*to = append(*to, v.config.DisplayName(d.Person))
 	}
 	row.Approved, row.Denied = strings.Join(approved, ", "), strings.Join(denied, ", ")
 	switch {
@@ -88,9 +86,6 @@ func (v *visit) ticketRow(t approvals.Ticket) ticketRow {
 	}
 	return row
 }
-
-// who returns a person's name as it is shown.
-func (v *visit) who(name string) string { return name }
 
 // listRequest reads the filters of the URL. It also returns those that are not empty, as GET /v1/tickets takes them.
 func (v *visit) listRequest(size int) (r ticketlist.Request, filters url.Values, err error) {
