@@ -26,6 +26,7 @@ func runRows(t client.Ticket) (rows [][]string) {
 	for _, cover := range r.Covers {
 		rows = append(rows, []string{"", term.Line(cover.Calls)})
 	}
+	rows = append(rows, []string{"Command", "The requester states it in the body. Countersign cannot check which command runs."})
 	if r.EndsAt != nil && len(r.Covers) > 0 {
 		rows = append(rows, []string{"Calls", fmt.Sprint(r.Calls)})
 	}
