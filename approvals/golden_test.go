@@ -258,6 +258,16 @@ func actions() []action {
 			tr, _, err := t.UseGrant(similarCall(nil), now)
 			return tr, err
 		}},
+		{"StartRun", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+			return t.StartRun(person("ana"), approvals.RunStart{}, dir, t.Plan, now)
+		}},
+		{"UseRun", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+			tr, _ := t.UseRun(similarCall(nil), now)
+			return tr, nil
+		}},
+		{"FinishRun", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+			return t.FinishRun(person("ana"), 0, now)
+		}},
 		{"EndGrant", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 			return t.EndGrant(person("ana"), approvals.GrantEnd{State: approvals.GrantRevoked, By: "ana"}, dir, now)
 		}},

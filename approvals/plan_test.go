@@ -235,6 +235,7 @@ func TestGoldenPlanHasEveryField(t *testing.T) {
 	plan.Budget, plan.OverBudget = &approvals.Budget{}, &approvals.Budget{} // see TestStoredBudgetHidesTheAmount
 	plan.Preview = &approvals.PreviewRequest{}
 	plan.Stages[0].Email, plan.OnRepeat = true, true
+	plan.Run, plan.InRun = &approvals.RunScope{}, &approvals.RunRef{} // see the samples of package audit
 	for _, v := range []reflect.Value{reflect.ValueOf(plan), reflect.ValueOf(plan.Stages[0]), reflect.ValueOf(*plan.BreakGlass)} {
 		for i := range v.NumField() {
 			name := v.Type().Name() + "." + v.Type().Field(i).Name

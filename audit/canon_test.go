@@ -97,6 +97,12 @@ func events() map[string]approvals.Event {
 	}
 	mailed := *created
 	mailed.Plan.Stages = []approvals.Stage{{Name: "finance", Denials: 1, Email: true}}
+	run := offered
+	run.Plan.Grants, run.Plan.InRun = nil, &approvals.RunRef{ID: "tkt_01jd3f8k2m4n6p8q0r2s4t6v8y", Name: "deploy", Digest: "scope"}
+	run.Plan.Run = &approvals.RunScope{Name: "deploy", MaxDuration: time.Hour, MaxCalls: 5, Digest: "scope", Covers: []approvals.RunCover{{
+		Rule: "writes", Upstreams: []string{"cluster"}, Methods: []string{"PUT"}, Path: "/api", Operations: []string{"update:*"},
+		Tools: []string{"apply"}, Reads: new(false), When: "true",
+	}}}
 	ended := &approvals.GrantEnd{State: approvals.GrantRevoked, By: "ana", Reason: "enough"}
 	return map[string]approvals.Event{
 		"created_with_offers": event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &offered}),
@@ -108,6 +114,12 @@ func events() map[string]approvals.Event {
 			Approvals: []approvals.Decision{{Person: "ana", Verdict: approvals.Approve, Digest: "d", At: at, Via: "slack", Grant: &terms}},
 			Stages:    created.Plan.Stages, Tiers: []int{0}, Distinct: approvals.DistinctStage, Used: 1, Ended: ended,
 		}}),
+		"run_created": event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &run}),
+		"run_started": event(5, approvals.EventExecuting, approvals.Executing, approvals.Data{Grant: &approvals.Grant{
+			ExpiresAt: at, Ended: &approvals.GrantEnd{State: approvals.GrantExpired, Run: approvals.RunExited},
+			Run: &approvals.GrantRun{Name: "deploy", Rules: []string{"writes"}, KeyHash: "hash", CallerKey: "key", ExitStatus: new(1)},
+		}}),
+		"run_finished": event(7, approvals.EventSucceeded, approvals.Succeeded, approvals.Data{ExitStatus: new(0)}),
 		"grant_used": event(4, approvals.EventGrantUsed, approvals.Succeeded, approvals.Data{
 			GrantUse: &approvals.GrantUse{TicketID: "tkt_01jd3f8k2m4n6p8q0r2s4t6v8y", Number: 1},
 		}),
