@@ -428,8 +428,8 @@ paths:
         - name: q
           in: query
           description: |
-            Only tickets that contain each of these words, in any case, in their id, summary, justification, path, query or
-            metadata values. Bodies, previews and redacted values are not searched.
+            Only tickets that contain each of these words, in any case, in their summary, justification, path, query or
+            metadata values. A whole ticket id also matches. Bodies, previews and redacted values are not searched.
           schema: {type: string, maxLength: 200}
         - name: waiting_for
           in: query

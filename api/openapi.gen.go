@@ -1861,8 +1861,8 @@ type ListTicketsParams struct {
 	// Path Only calls whose path contains this text, in any case.
 	Path string `form:"path,omitempty" json:"path,omitempty"`
 
-	// Q Only tickets that contain each of these words, in any case, in their id, summary, justification, path, query or
-	// metadata values. Bodies, previews and redacted values are not searched.
+	// Q Only tickets that contain each of these words, in any case, in their summary, justification, path, query or
+	// metadata values. A whole ticket id also matches. Bodies, previews and redacted values are not searched.
 	Q string `form:"q,omitempty" json:"q,omitempty"`
 
 	// WaitingFor `me` lists only the open tickets that you can decide on now. For people only. The page size is at most 50.
