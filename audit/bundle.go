@@ -3,6 +3,7 @@ package audit
 import (
 	"crypto/sha256"
 	"encoding/json"
+	"strings"
 	"time"
 
 	"countersign/approvals"
@@ -77,6 +78,9 @@ type Manifest struct {
 	// Allowances is set if the bundle holds the stored state of grants and budgets.
 	Allowances bool `json:"allowances,omitempty"`
 }
+
+// ticket returns the id of the one ticket that was selected, if any.
+func (m Manifest) ticket() (id string, one bool) { return strings.CutPrefix(m.Selection, "ticket ") }
 
 // BundleEvent is an event's database row: the signed bytes and the readable columns.
 type BundleEvent struct {

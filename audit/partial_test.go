@@ -213,3 +213,20 @@ func TestUnsentTicketEndsOnlyByAPersonOrATimer(t *testing.T) {
 		require.Equal(t, map[audit.Class]int64{audit.ClassInvariant: 1}, worldOf(s).verify(t, audit.VerifyConfig{}).Counts, e.Type)
 	}
 }
+
+func TestBundleOfOneTicketIsOfThatTicket(t *testing.T) {
+	t.Parallel()
+	w := approvedWorld()
+	w.only(w.tickets[2].ID)
+	w.manifest.Selection = "ticket " + w.tickets[0].ID
+	require.Equal(t, map[audit.Class]int64{audit.ClassBundle: 1}, w.verify(t, audit.VerifyConfig{}).Counts)
+}
+
+func TestReceiptShowsThatATicketsLastEventsWereLeftOut(t *testing.T) {
+	t.Parallel()
+	w := approvedWorld()
+	later := w.keptOf(0) // an entry of the log that the bundle has no event for
+	later.Stream, later.Seq = w.tickets[2].ID, 99
+	w.only(later.Stream)
+	require.Equal(t, map[audit.Class]int64{audit.ClassTruncated: 1}, w.verify(t, audit.VerifyConfig{Kept: []audit.Kept{later}}).Counts)
+}

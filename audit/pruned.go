@@ -71,8 +71,9 @@ func (b *Bundle) pruned() bool { return b.Manifest.Format == prunedFormat }
 // readSubtrees reads the subtrees, which must cover the log exactly.
 func (b *Bundle) readSubtrees() error {
 	names := b.filesOf(subtreesPart)
-	if m := b.Manifest; len(names) != 1 || m.Selection == "" || m.From != m.To {
-		return fmt.Errorf("%w: its format is for one ticket, with one file of subtrees", ErrBundle)
+	m := b.Manifest
+	if _, one := m.ticket(); !one || len(names) != 1 || m.From != m.To || m.Views == 0 || !m.Allowances {
+		return fmt.Errorf("%w: its format is for one ticket, with its views and one file of subtrees", ErrBundle)
 	}
 	c, err := b.open(names[0])
 	if err != nil {
@@ -111,7 +112,7 @@ func (v *verification) checkComparable() error {
 		return nil
 	}
 	for _, k := range v.c.Kept {
-		if v.b.Manifest.Selection != "ticket "+k.Stream {
+		if id, _ := v.b.Manifest.ticket(); id != k.Stream {
 			return fmt.Errorf("cannot compare the receipt of %s: %w", k.Stream, ErrPruned)
 		}
 	}

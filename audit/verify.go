@@ -173,6 +173,8 @@ type verification struct {
 	// matched has a bit for each log entry whose event was found.
 	matched map[int64]uint64
 	kept    map[string][]Kept
+	// begun has the streams with external evidence that are in the bundle.
+	begun map[string]bool
 	// entries maps the hashes of external evidence to their indexes in the log, or to -1.
 	entries map[Hash]int64
 	// firstSigned and lastUnsigned locate the first signed and the last unsigned event.
@@ -201,7 +203,7 @@ func VerifyBundle(ctx context.Context, b *Bundle, c VerifyConfig) (Report, error
 	c.Workers, c.MaxFindings = cmp.Or(c.Workers, runtime.GOMAXPROCS(0)), cmp.Or(c.MaxFindings, 100)
 	v := &verification{
 		b: b, c: c, keys: make(Keyring), known: make(Acknowledgements), matched: make(map[int64]uint64),
-		kept: make(map[string][]Kept), entries: make(map[Hash]int64),
+		kept: make(map[string][]Kept), begun: make(map[string]bool), entries: make(map[Hash]int64),
 		report: Report{
 			Origin: c.Key.note.Name(), Manifest: b.Manifest, Quick: c.Quick,
 			Findings: []Finding{}, Counts: make(map[Class]int64),
@@ -356,12 +358,12 @@ func (v *verification) requiredRange() (from, to int64) {
 	return max(m.From, 0), min(m.To, m.Leaves)
 }
 
-// checkAbsentReceipts checks the receipts whose events are not in the bundle. A selection or a retention may omit an
-// event, but the log must still have its entry.
+// checkAbsentReceipts checks the receipts whose events are not in the bundle. A selection or a retention may omit a
+// whole stream, but the log must still have its entries.
 func (v *verification) checkAbsentReceipts() {
 	for _, stream := range slices.Sorted(maps.Keys(v.kept)) {
 		for _, k := range v.kept[stream] {
-			if i := v.entries[k.Hash]; i >= 0 && i < v.report.Signed {
+			if i := v.entries[k.Hash]; i >= 0 && i < v.report.Signed && !v.begun[stream] {
 				v.report.Kept++
 				v.report.Absent++
 				continue

@@ -216,9 +216,15 @@ func (v *verification) enterStream(stream string) {
 	if !follows(before, stream) {
 		v.found(Finding{Class: ClassSequence, Stream: stream, Detail: "its events are not contiguous in the bundle"})
 	}
+	if len(v.kept[stream]) > 0 {
+		v.begun[stream] = true
+	}
 	if !isTicket(stream) {
 		v.report.Streams++
 		return
+	}
+	if named, one := v.b.Manifest.ticket(); one && named != stream {
+		v.found(Finding{Class: ClassBundle, Stream: stream, Detail: fmt.Sprintf("the manifest says that the bundle is of %.100q", named)})
 	}
 	v.report.Tickets++
 	v.skipRowsBefore(stream)

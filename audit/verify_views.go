@@ -24,6 +24,9 @@ type viewCheck struct {
 
 // newViewCheck returns nil if the bundle has no views that this build can check.
 func newViewCheck(v *verification) *viewCheck {
+	if v.b.Manifest.Views == 0 && len(v.b.filesOf("views")) > 0 {
+		v.found(Finding{Class: ClassBundle, Detail: "the bundle has rows of views, but its manifest says that it has none"})
+	}
 	if v.c.Quick || v.b.Manifest.Views != viewsVersion {
 		return nil
 	}

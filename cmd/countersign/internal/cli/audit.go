@@ -138,8 +138,11 @@ func (c auditExportCmd) checkRecording(env environment, role string, hasSigner b
 func (c auditExportCmd) selection(now time.Time) (s db.Selection, err error) {
 	if s.Ticket = c.Ticket; s.Ticket != "" {
 		s.Pruned = !c.WholeLog
-		if !approvals.ValidTicketID(s.Ticket) || c.From != "" || c.To != "" {
-			err = errors.New("--ticket takes a ticket id and cannot be combined with --from or --to")
+		switch {
+		case !approvals.ValidTicketID(s.Ticket):
+			err = fmt.Errorf("--ticket: %q is not a ticket id", s.Ticket)
+		case c.From != "" || c.To != "":
+			err = errors.New("--ticket cannot be combined with --from or --to")
 		}
 		return s, err
 	}
@@ -204,8 +207,12 @@ func (c auditExportCmd) write(env environment, pool *pgxpool.Pool, box *envelope
 		return err
 	}
 	progress := &term.Progress{Out: env.stderr, Label: "events written"}
+	progress.Show("reading the audit log")
 	manifest, err := db.Export(env.ctx, pool, box, selection, bundle, progress.Update)
 	progress.End()
+	if err == nil && selection.Ticket != "" && manifest.Events+manifest.Tickets == 0 {
+		err = fmt.Errorf("there is no ticket %s, or retention has deleted it", selection.Ticket)
+	}
 	if err = errors.Join(err, end(err == nil)); err != nil {
 		return err
 	}
@@ -216,7 +223,7 @@ func (c auditExportCmd) write(env environment, pool *pgxpool.Pool, box *envelope
 	if c.JSON {
 		return json.NewEncoder(to).Encode(manifest)
 	}
-	_, err = fmt.Fprintf(to, "%s of %s and of the service, %s of the log, %s\n\nVerify it on a machine that the log's operators cannot access:\n\n  countersign audit verify %s --key PUBLIC-KEY\n",
+	_, err = fmt.Fprintf(to, "%s of %s and of the service, %s of the log, %s\n\nVerify it on a machine that the log's operators cannot access:\n\n  countersign audit verify %s --key PUBLIC-KEY --checkpoint COPY-FROM-BEFORE-THE-EXPORT\n",
 		term.Plural(int(manifest.Events), "event", "events"), term.Plural(int(manifest.Tickets), "ticket", "tickets"),
 		term.Plural(int(manifest.Leaves), "entry", "entries"), term.Plural(int(manifest.Checkpoints), "checkpoint", "checkpoints"), term.Line(c.Out))
 	return err

@@ -63,6 +63,9 @@ func (c auditVerifyBundleCmd) Run(env environment) error {
 	if err != nil {
 		return escapedError{err}
 	}
+	if report.OK() && !c.Quick && report.Manifest.Views > 0 && !report.ViewsChecked {
+		return errors.New("cannot check the bundle's audit.* views, because a later version of countersign made it. Verify it with that version")
+	}
 	if c.JSON {
 		err = encodeJSON(env, verifyResult{report.OK(), report})
 	} else {
@@ -156,6 +159,9 @@ func (v verifyReport) text() string {
 	} else {
 		line(open, "no outside checkpoint was compared, so a holder of all keys could have replaced the whole log; use --checkpoint")
 	}
+	if strings.HasPrefix(r.Manifest.Selection, "ticket ") {
+		line(open, "only a full export or the ticket's receipt shows that its last events were not left out")
+	}
 	if r.Uncompared > 0 {
 		line(open, "%s not compared: the bundle of one ticket has only a part of the log's hashes; export it with --whole-log to compare all",
 			term.Plural(r.Uncompared, "older checkpoint was", "older checkpoints were"))
@@ -204,7 +210,7 @@ func (v verifyReport) views(line func(mark, format string, args ...any)) {
 	case r.Quick:
 		line(v.Alert("open"), "the audit.* views were not checked (--quick)")
 	case !r.ViewsChecked:
-		line(v.Alert("open"), "the audit.* views were not checked: another version of countersign made this bundle. Export and verify with the same version")
+		line(v.Alert("open"), "the audit.* views were not checked: an older version of countersign made this bundle. Export it again")
 	case r.Manifest.Selection != "":
 		line(v.Good("ok  "), "the audit.* views match the signed events in this selection; export everything to check their other rows and audit.approver_load")
 	default:
