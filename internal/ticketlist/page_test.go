@@ -117,11 +117,11 @@ func TestRead(t *testing.T) {
 	t.Parallel()
 	f := setup(t, dbtest.Database(t))
 	actor := approvals.Actor{Kind: approvals.ActorPerson, Name: "bo", Via: "api"}
-	denied := f.submit(t, f.request("payroll", "", "billing/refunds?token=hunter2", `{"customer":"cus_42","charge":"ch_7","card":"4242-4242"}`, "Charged twice"))
+	denied := f.submit(t, f.request("payroll", "", "billing/refunds?token=hunter2&x=shown4", `{"customer":"cus_42","charge":"ch_7","card":"4242-4242"}`, "Charged twice"))
 	f.advance(t, denied, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.Decide(actor, approvals.Decision{Person: "bo", Verdict: approvals.Deny, Digest: x.Digest, Comment: "no"}, f.config.Directory(), now)
 	})
-	pending := f.submit(t, f.request("support", "", "billing/refunds", `{"customer":"cus_7","charge":"ch_8"}`, "Für die Müllers"))
+	pending := f.submit(t, f.request("support", "", "billing/refunds", `{"customer":"cus_7","charge":"ch_8"}`, "Für die Müllers, ΟΔΟΣ Straße Jose\u0301 İzmir cus_\u0430cme"))
 	withMetadata := f.request("support", "sam@example.com", "crm/customers/cus_42/J%C3%BCrgen?tag=vip", `{}`, "100% sure")
 	withMetadata.Submission.Metadata = map[string]string{"case": "case-991"}
 	allowed := f.submit(t, withMetadata)
@@ -135,37 +135,45 @@ func TestRead(t *testing.T) {
 	at := url.QueryEscape(first.CreatedAt.Format(time.RFC3339Nano))
 
 	for query, want := range map[string][]string{
-		"":                              {previewed, closed, allowed, pending, denied},
-		"state=denied":                  {closed, denied},
-		"state=denied,pending,approved": {previewed, closed, allowed, pending, denied},
-		"state=failed":                  nil,
-		"state=pending&caller=support":  {pending},
-		"state=denied&caller=support":   nil,
-		"caller=payroll":                {previewed, closed, denied},
-		"created_after=" + at:           {previewed, closed, allowed, pending},
-		"created_before=2020-01-01":     nil,
-		"rule=refunds":                  {pending, denied},
-		"rule=refunds&state=pending":    {pending},
-		"upstream=crm":                  {allowed},
-		"person=bo":                     {denied},
-		"person=BO@example.com":         {denied},
-		"person=sam":                    {allowed},
-		"person=chen":                   nil,
-		"path=/Customers/cus_42":        {allowed},
-		"path=jürgen":                   {allowed},
-		"q=cus_42":                      {allowed, denied},
-		"q=cus_42+TWICE":                {denied},
-		"q=ch_8":                        {pending},
-		"q=MÜLLERS":                     {pending},
-		"q=%25+sure":                    {allowed},
-		"q=cus_4_":                      nil,
-		"q=vip":                         {allowed},
-		"q=case-991":                    {allowed},
-		"q=" + closed:                   {closed},
-		"q=" + closed[:20]:              nil,
-		"q=hunter2":                     nil, // redacted
-		"q=4242-4242":                   nil,
-		"q=acme":                        nil, // only in a preview
+		"":                               {previewed, closed, allowed, pending, denied},
+		"state=denied":                   {closed, denied},
+		"state=denied,pending,approved":  {previewed, closed, allowed, pending, denied},
+		"state=failed":                   nil,
+		"state=pending&caller=support":   {pending},
+		"state=denied&caller=support":    nil,
+		"caller=payroll":                 {previewed, closed, denied},
+		"created_after=" + at:            {previewed, closed, allowed, pending},
+		"created_before=2020-01-01":      nil,
+		"rule=refunds":                   {pending, denied},
+		"rule=refunds&state=pending":     {pending},
+		"upstream=crm":                   {allowed},
+		"person=bo":                      {denied},
+		"person=BO@example.com":          {denied},
+		"person=sam":                     {allowed},
+		"person=chen":                    nil,
+		"path=/Customers/cus_42":         {allowed},
+		"path=jürgen":                    {allowed},
+		"q=cus_42":                       {allowed, denied},
+		"q=cus_42+TWICE":                 {denied},
+		"q=ch_8":                         {pending},
+		"q=MÜLLERS":                      {pending},
+		"q=%25+sure":                     {allowed},
+		"q=cus_4_":                       nil,
+		"q=vip":                          {allowed},
+		"q=case-991":                     {allowed},
+		"q=" + closed:                    {closed},
+		"q=" + closed[:20]:               nil,
+		"q=hunter2":                      nil, // redacted
+		"q=4242-4242":                    nil,
+		"q=shown4":                       {denied}, // beside a redacted parameter
+		"q=οδος+STRASSE+Jos\u00e9+izmir": {pending},
+		"q=Mu\u0308llers":                {pending},
+		"path=JU\u0308RGEN":              {allowed},
+		`q=cus_\u0430cme`:                {pending}, // as a card spells it
+		"q=cus_\u0430cme":                {pending},
+		"q=" + closed[:8] + "…" + closed[len(closed)-4:]: {closed},
+		"q=" + closed[:8] + "…":                          nil,
+		"q=acme":                                         nil, // only in a preview
 	} {
 		require.Equal(t, want, f.all(t, ticketlist.Request{}, query), query)
 	}

@@ -12,10 +12,14 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"golang.org/x/text/cases"
+	"golang.org/x/text/unicode/norm"
+
 	"countersign/approvals"
-	"countersign/internal/gate"
+	"countersign/internal/display"
 	"countersign/internal/lenient"
 	"countersign/internal/problem"
+	"countersign/internal/render"
 	"countersign/policy"
 )
 
@@ -39,7 +43,7 @@ type Unindexed struct {
 	Rule, Upstream string
 	// Person has decided on the ticket, or it was submitted on their behalf.
 	Person string
-	// Path is a part of the path. Each word of Text is a part of one of the ticket's texts. Both are in lower case.
+	// Path is a part of the path. Each word of Text is a part of one of the ticket's texts. Both are folded.
 	Path, Text string
 }
 
@@ -57,7 +61,7 @@ func Parse(values url.Values) (q Query, err error) {
 		}
 	}
 	q.Caller = get("caller")
-	q.Unindexed = Unindexed{Rule: get("rule"), Upstream: get("upstream"), Person: get("person"), Path: strings.ToLower(get("path")), Text: strings.ToLower(get("q"))}
+	q.Unindexed = Unindexed{Rule: get("rule"), Upstream: get("upstream"), Person: get("person"), Path: fold(get("path")), Text: fold(get("q"))}
 	if q.States, err = parseStates(values["state"]); err != nil {
 		return q, err
 	}
@@ -123,7 +127,7 @@ func involves(t approvals.Ticket, person string, dir approvals.Directory) bool {
 
 // matchesTexts checks Path and Text.
 func (u Unindexed) matchesTexts(t approvals.Ticket) bool {
-	if u.Path != "" && !strings.Contains(strings.ToLower(withDecoded(t.Call.Path)), u.Path) {
+	if u.Path != "" && !strings.Contains(searchable(withDecoded(t.Call.Path)), u.Path) {
 		return false
 	}
 	if u.Text == "" {
@@ -131,8 +135,12 @@ func (u Unindexed) matchesTexts(t approvals.Ticket) bool {
 	}
 	summary := t.ShownSummary()
 	texts := []string{summary.Title, t.Justification, withDecoded(t.Call.Path)}
-	if !gate.HidesQuery(t.Plan) {
-		texts = append(texts, withDecoded(t.Call.Query))
+	if t.Call.Query != "" {
+		for _, part := range display.NewRedaction(t.Plan.Redact).QueryParts(t.Call.Query) {
+			if !part.Hidden {
+				texts = append(texts, withDecoded(part.Text))
+			}
+		}
 	}
 	for _, f := range summary.Fields {
 		texts = append(texts, f.Value)
@@ -140,13 +148,39 @@ func (u Unindexed) matchesTexts(t approvals.Ticket) bool {
 	for _, value := range t.Metadata {
 		texts = append(texts, value)
 	}
-	all := strings.ToLower(strings.Join(texts, "\n"))
+	all := searchable(strings.Join(texts, "\n"))
 	for word := range strings.FieldsSeq(u.Text) {
-		if word != t.ID && !strings.Contains(all, word) { // a part of an id would match by chance
+		if !namesID(word, t.ID) && !strings.Contains(all, word) {
 			return false
 		}
 	}
 	return true
+}
+
+// namesID reports whether a word is a ticket's id, whole or as a card shortens it. Any other part would match by chance.
+func namesID(word, id string) bool {
+	head, tail, _ := strings.Cut(strings.Replace(word, "...", "…", 1), "…")
+	return word == id || len(head) >= 8 && len(tail) >= 4 && strings.HasPrefix(id, head) && strings.HasSuffix(id, tail)
+}
+
+// searchable folds a text. It adds the form that cards show, in which invisible and imitating characters are spelled out.
+func searchable(text string) string {
+	if !isASCII(text) {
+		text += "\n" + render.Spelled(text)
+	}
+	return fold(text)
+}
+
+// fold removes the differences of case, and those between the encodings of an accent.
+func fold(text string) string {
+	if isASCII(text) {
+		return strings.ToLower(text)
+	}
+	return norm.NFC.String(cases.Fold().String(strings.ToLower(norm.NFC.String(text)))) // ToLower makes İ a plain i
+}
+
+func isASCII(text string) bool {
+	return !strings.ContainsFunc(text, func(r rune) bool { return r >= utf8.RuneSelf })
 }
 
 // withDecoded returns a part of a URL as it is sent, followed by its decoded form if that differs.
