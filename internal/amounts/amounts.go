@@ -14,12 +14,11 @@ import (
 // maxDigits bounds the text of a number that is added up.
 const maxDigits = 64
 
-// amount is the number of one ticket. unit is a currency or a field's label, or "" for a plain number in the title.
+// amount is the number of one ticket. currency is "" for a plain number.
 type amount struct {
 	value    *big.Rat
 	decimals int
-	unit     string
-	money    bool
+	currency string
 }
 
 // amountOf returns a summary's first amount of money, or else its first number. A plain number comes second because it
@@ -35,7 +34,7 @@ func amountOf(t approvals.Ticket) (amount, bool) {
 	}
 	value, ok := new(big.Rat).SetString(n.Value)
 	_, fraction, _ := strings.Cut(n.Value, ".")
-	return amount{value: value, decimals: len(fraction), unit: cmp.Or(n.Currency, n.Label), money: n.Currency != ""}, ok
+	return amount{value: value, decimals: len(fraction), currency: n.Currency}, ok
 }
 
 // Sort puts the largest amounts first, ignoring sign and currency. Tickets without a number come before them, because
@@ -61,18 +60,18 @@ func Sort(tickets []approvals.Ticket) {
 	})
 }
 
-// Totals returns one total for each currency or label, such as "1,290.00 EUR" or "Seats 12", and how many tickets name
-// no number. Negative amounts have a total of their own, so that they cannot hide positive ones. The texts are not
-// escaped.
+// Totals returns one total for each currency, such as "1,290.00 EUR", and how many tickets name no money. A plain number
+// is not added up, because it may be an id. Negative amounts have a total of their own, so that they cannot hide
+// positive ones. The texts are not escaped.
 func Totals(tickets []approvals.Ticket) (totals []string, without int) {
 	sums := make(map[string]amount)
 	for _, t := range tickets {
 		a, ok := amountOf(t)
-		if !ok {
+		if !ok || a.currency == "" {
 			without++
 			continue
 		}
-		key := a.unit + "\x00"
+		key := a.currency + "\x00"
 		if a.value.Sign() < 0 {
 			key += "-"
 		}
@@ -96,8 +95,5 @@ func (a amount) String() string {
 	if point {
 		whole += "." + fraction
 	}
-	if a.money {
-		return whole + " " + a.unit
-	}
-	return strings.TrimSpace(a.unit + " " + whole)
+	return whole + " " + a.currency
 }

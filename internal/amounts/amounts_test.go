@@ -23,8 +23,8 @@ func TestTotalsAndOrder(t *testing.T) {
 		ticket("f"),
 	}
 	totals, without := amounts.Totals(tickets)
-	require.Equal(t, []string{"1,000.30 EUR", "-100,000.00 EUR", "500 JPY", "Seats 12"}, totals)
-	require.Equal(t, 1, without)
+	require.Equal(t, []string{"1,000.30 EUR", "-100,000.00 EUR", "500 JPY"}, totals)
+	require.Equal(t, 2, without, "a plain number may be an id")
 
 	amounts.Sort(tickets)
 	order := ""

@@ -65,7 +65,7 @@ func RenderBatch(c *policy.Config, tickets []approvals.Ticket, ticketID string, 
 	heading := plural.Count(len(tickets), "call", "calls") + " from " + first.Caller
 	totals, without := amounts.Totals(tickets)
 	if len(totals) > 0 && without > 0 {
-		totals = append(totals, plural.Count(without, "call", "calls")+" without a number")
+		totals = append(totals, plural.Count(without, "call", "calls")+" without an amount")
 	}
 	body := heading + "\n" + field("Total", strings.Join(totals, "; "))
 	amounts.Sort(tickets)

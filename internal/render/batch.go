@@ -103,7 +103,7 @@ func totals(tickets []approvals.Ticket) string {
 		parts = append(parts, plural.Count(rest, "more total", "more totals"))
 	}
 	if without > 0 {
-		parts = append(parts, plural.Count(without, "call", "calls")+" without a number")
+		parts = append(parts, plural.Count(without, "call", "calls")+" without an amount")
 	}
 	return "Total: " + strings.Join(parts, " · ")
 }
