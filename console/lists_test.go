@@ -24,6 +24,10 @@ import (
 // listsConfiguration adds Slack, a budget, a grant and summaries.
 var listsConfiguration = `slack: {bot_token: env:BOT, mode: socket, app_token: env:APP, team_ids: [T0123ABCD], app_id: A0123ABCD, channel: "#c"}` +
 	strings.Replace(configuration, "rules:\n", `rules:
+  - name: emergencies
+    match: {upstream: billing, methods: [POST], path: /emergencies}
+    break_glass: {from: [olga], announce: "#c"}
+    stages: [{name: one, need: [{from: [security], approvals: 1}], notify: {channel: "#c"}}]
   - {name: small-credits, match: {upstream: billing, methods: [POST], path: /credits}, action: allow, budget: {sum: body.amount, max: 5000, per: 24h}}
   - {name: few-reminders, match: {upstream: billing, methods: [POST], path: /reminders}, action: allow, budget: {calls: 20, per: 1h}}
   - name: retries
@@ -82,7 +86,7 @@ func (h *fixture) running(t *testing.T) string {
 	command := []string{"terraform", "apply"}
 	id := h.open(t, "/transfers", "{}", "release 12", func(r *db.SubmitRequest) {
 		r.Submission.Call = approvals.RunRequest{Command: command}.Call("deploy")
-		r.Plan.Rule, r.Plan.Run = "deploy", &approvals.RunScope{Name: "deploy", Covers: []approvals.RunCover{{Rule: "change"}}, MaxDuration: time.Hour, MaxCalls: 100, Digest: "d"}
+		r.Plan.Rule, r.Plan.Run = "deploy", &approvals.RunScope{Name: "deploy", Covers: []approvals.RunCover{{Rule: "erasures"}}, MaxDuration: time.Hour, MaxCalls: 100, Digest: "d"}
 	})
 	h.vote(t, id, "bo", approvals.Approve)
 	h.advance(t, id, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
@@ -115,6 +119,19 @@ func listed(got response) (ids []string) {
 	return ids
 }
 
+// onlyRow returns the values of a CSV with one ticket, by column.
+func onlyRow(t *testing.T, file response) map[string]string {
+	t.Helper()
+	rows, err := csv.NewReader(strings.NewReader(strings.TrimPrefix(file.body, "\ufeff"))).ReadAll()
+	require.NoError(t, err)
+	require.Len(t, rows, 2)
+	row := make(map[string]string)
+	for i, name := range rows[0] {
+		row[name] = rows[1][i]
+	}
+	return row
+}
+
 func TestTicketList(t *testing.T) {
 	t.Parallel()
 	h := setupLists(t)
@@ -143,20 +160,80 @@ func TestTicketList(t *testing.T) {
 		require.Contains(t, plain(got), want)
 	}
 
-	file := bo.get("/console/tickets.csv?q=cus_42")
-	rows, err := csv.NewReader(strings.NewReader(strings.TrimPrefix(file.body, "\ufeff"))).ReadAll()
-	require.NoError(t, err)
-	require.Len(t, rows, 2)
-	row := make(map[string]string)
-	for i, name := range rows[0] {
-		row[name] = rows[1][i]
-	}
-	require.Subset(t, row, map[string]string{
+	require.Subset(t, onlyRow(t, bo.get("/console/tickets.csv?q=cus_42")), map[string]string{
 		"ticket": erasure, "title": "Erase customer cus_42", "rule": "erasures", "denied_by": "chen", "state": "denied", "justification": `'=HYPERLINK("x") <b>`,
 	})
 	recorded := strings.Join(h.serviceEvents(t, "audit"), "\n")
 	require.Contains(t, recorded, "tickets.exported")
 	require.NotContains(t, recorded, "cus_42")
+}
+
+func TestTicketListMarksABreakGlassAndKeepsTextAsText(t *testing.T) {
+	t.Parallel()
+	h := setupLists(t)
+	h.vote(t, h.open(t, "/emergencies", "{}", "0012345"), "olga", approvals.GlassBroken)
+	h.open(t, "/erasures", `{"customer":"cus_\u0430cme"}`, "")
+	vera := h.as(t, "vera")
+	require.Contains(t, plain(vera.get("/console/tickets")), "emergencies olga break glass approved")
+	row := onlyRow(t, vera.get("/console/tickets.csv?rule=emergencies"))
+	require.Subset(t, row, map[string]string{"approved_by": "olga", "approved_through": "break glass", "justification": "'0012345"})
+	require.Regexp(t, `^[\d.]+$`, row["waited_seconds"], "a number stays a number")
+	require.Subset(t, onlyRow(t, vera.get("/console/tickets.csv?rule=erasures")), map[string]string{"title": `Erase customer cus_\u0430cme`, "approved_through": ""})
+}
+
+func TestTicketListPointsOutDoubtfulFilters(t *testing.T) {
+	t.Parallel()
+	h := setupLists(t)
+	vera := h.as(t, "vera")
+	for query, want := range map[string]string{
+		"rule=refnd": `has no rule "refnd"`, "upstream=biling": `has no upstream "biling"`, "caller=x": `has no caller "x"`, "person=bob": `has no person "bob"`,
+		"created_after=2026-01-01&created_before=2026-01-01": "The period is empty",
+	} {
+		require.Contains(t, plain(vera.get("/console/tickets?"+query)), want)
+	}
+	require.NotContains(t, vera.get("/console/tickets?rule=coded&person=bo@example.com&created_before=2026-01-01").body, `class="notice"`)
+	limited := plain(h.as(t, "bo").get("/console/tickets?rule=refnd"))
+	require.Contains(t, limited, "Check the spelling")
+	require.NotContains(t, limited, "has no rule", "bo may not read the policy")
+}
+
+func TestTryCallNamesOpenStandingApprovals(t *testing.T) {
+	t.Parallel()
+	h := setupLists(t)
+	vera := h.as(t, "vera")
+	try := func(path string) string {
+		return vera.post("/console/policies", url.Values{"caller": {"payroll"}, "method": {"POST"}, "upstream": {"billing"}, "path": {path}}).body
+	}
+	require.NotContains(t, try("/retries"), "sent without asking if")
+	owner, _ := h.grantWithUse(t)
+	require.Contains(t, try("/retries"), "sent without asking if a standing approval covers it")
+	require.Contains(t, try("/retries"), owner)
+	require.NotContains(t, try("/erasures"), owner)
+}
+
+func TestShreddedTicketSaysWhatStays(t *testing.T) {
+	t.Parallel()
+	h := setup(t)
+	id := h.withResponse(t, "{}")
+	h.advance(t, id, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		return x.Shred(approvals.Actor{Kind: approvals.ActorPerson, Name: "olga", Via: "api"}, "erasure", now)
+	})
+	page := plain(h.as(t, "vera").get("/console/t/" + id))
+	require.Contains(t, page, "Its path, query, justification, metadata and comments stay")
+	require.NotContains(t, page, "No one can approve")
+}
+
+func TestCallUnderARunIsNoCard(t *testing.T) {
+	t.Parallel()
+	h := setupLists(t)
+	run := h.running(t)
+	h.open(t, "/erasures", `{"customer":"cus_1"}`, "", func(r *db.SubmitRequest) { r.Plan.InRun = &approvals.RunRef{ID: run, Name: "deploy", Digest: "d"} })
+	vera := h.as(t, "vera")
+	require.Contains(t, plain(vera.get("/console/figures")), "erasures 0 none yet 0 none yet 1")
+	require.Contains(t, plain(vera.get("/console/tickets")), "erasures bo (run) approved")
+	inbox := plain(h.as(t, "bo").get("/console/"))
+	require.Contains(t, inbox, "Run deploy")
+	require.NotContains(t, inbox, "→ ·", "a run has no upstream")
 }
 
 func TestInForce(t *testing.T) {
@@ -233,7 +310,7 @@ func TestFiguresShowWhereAttentionIsWasted(t *testing.T) {
 	vera := h.as(t, "vera")
 	got := vera.get("/console/figures")
 	for _, want := range []string{
-		"erasures 5 100% (5 of 5) 0 2 s 0", "coded 5 40% (2 of 5) 2 2 s 0", "erasures is always approved within seconds", "coded often expires: 2 of 5 cards",
+		"erasures 5 100% (5 of 5) 0 2 s 0", "coded 5 40% (2 of 5) 2 2 s 0", "erasures is always approved within seconds", "coded often expires: 2 of 5 cards did not get enough approvals in time",
 		"retries 1 100% (1 of 1) 0 2 s 1", // the call under the grant is no card, and no approval in 0 s
 	} {
 		require.Contains(t, plain(got), want)

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -27,6 +28,8 @@ type policiesPage struct {
 	Try       trialCall
 	// Explanation is the policy's decision on the call, or nil if none was tried.
 	Explanation *policy.Explanation
+	// Grants are the caller's open standing approvals under the rule. One of them may cover the call.
+	Grants []grantRow
 	// Mistake says why the call could not be tried.
 	Mistake string
 }
@@ -57,6 +60,12 @@ func (v *visit) policies() error {
 		page.Explanation, page.Mistake = v.try(page.Try)
 	}
 	var err error
+	if e := page.Explanation; e != nil && e.Plan.Grants != nil {
+		if page.Grants, _, err = v.grantRows(); err != nil {
+			return err
+		}
+		page.Grants = slices.DeleteFunc(page.Grants, func(g grantRow) bool { return g.Caller != page.Try.Caller || g.Plan.Rule != e.Plan.Rule })
+	}
 	if page.Processes, err = v.c.Store.Processes(v.ctx()); err != nil {
 		return err
 	}

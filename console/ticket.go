@@ -256,6 +256,8 @@ type sheetView struct {
 	Run *runSheet
 	// Folded is true if only the beginning of the body is shown, and Lined if the body is laid out in lines.
 	Folded, Lined bool
+	// Done is true if the ticket has ended, and Shredded if its key was destroyed since.
+	Done, Shredded bool
 }
 
 // layOutBody lays out a JSON body as a tree, or in lines if it is long.
@@ -278,6 +280,7 @@ func (s *sheetView) layOutBody(t approvals.Ticket) {
 // their hash.
 func (v *visit) sheet(t approvals.Ticket, s render.Sheet) (part template.HTML, body []byte, hash string, err error) {
 	model := sheetView{Sheet: s, Fingerprint: approvals.Fingerprint(v.c.FingerprintKey, t.Digest), Similar: v.scopeOf(t)}
+	model.Done, model.Shredded = t.Done(), !t.ShreddedAt.IsZero()
 	model.layOutBody(t)
 	model.describe(v.withPreview(t))
 	var b bytes.Buffer
@@ -308,7 +311,7 @@ func isLong(s render.Sheet) bool {
 
 // foldedSheet renders a sheet with only the beginning of the body.
 func (v *visit) foldedSheet(t approvals.Ticket, s render.Sheet) (template.HTML, error) {
-	model := sheetView{Sheet: s, Folded: true}
+	model := sheetView{Sheet: s, Folded: true, Done: t.Done()}
 	model.layOutBody(t)
 	model.describe(v.withPreview(t))
 	s = model.Sheet

@@ -16,8 +16,10 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/httpstream"
+	"countersign/internal/render"
 	"countersign/internal/termtext"
 	"countersign/internal/ticketlist"
+	"countersign/policy"
 )
 
 const (
@@ -41,6 +43,8 @@ type ticketListPage struct {
 	SearchedBackTo time.Time
 	SeesAll        bool
 	Mistake        string
+	// Doubts say why the filters may not be what the visitor meant.
+	Doubts []string
 }
 
 // InputType returns the type of the input for a time filter. A date input cannot hold a time of day.
@@ -57,6 +61,8 @@ type ticketRow struct {
 	Title string
 	// Approved and Denied name those who decided so. Through is "standing approval" or "run" if one approved the call.
 	Approved, Denied, Through string
+	// BrokeGlass is true if someone approved in place of the rule's approvers.
+	BrokeGlass bool
 	// Asked is true if people were asked. Waited is then the time from the submit to the decision, the end or now.
 	Asked  bool
 	Waited time.Duration
@@ -74,6 +80,7 @@ func (v *visit) ticketRow(t approvals.Ticket) ticketRow {
 			to = &denied
 		}
 		*to = append(*to, v.config.DisplayName(d.Person))
+		row.BrokeGlass = row.BrokeGlass || d.Verdict == approvals.GlassBroken
 	}
 	row.Approved, row.Denied = strings.Join(approved, ", "), strings.Join(denied, ", ")
 	switch {
@@ -134,6 +141,7 @@ func (v *visit) ticketList() error {
 	for _, t := range found.Tickets {
 		page.Rows = append(page.Rows, v.ticketRow(t))
 	}
+	page.Doubts = v.doubts(r.Query, page.Names)
 	page.File = ticketsPath + ".csv?" + filters.Encode()
 	if found.Next.ID != "" {
 		older := maps.Clone(filters)
@@ -144,6 +152,26 @@ func (v *visit) ticketList() error {
 		page.SearchedBackTo = found.Next.CreatedAt
 	}
 	return v.render(http.StatusOK, "tickets", page)
+}
+
+// doubts points out an empty period, and names that are not configured. Such a name is no error, because it may have
+// tickets from before it was removed. names is nil for a visitor who may not read the policy.
+func (v *visit) doubts(q ticketlist.Query, names map[string][]string) (out []string) {
+	if !q.Before.IsZero() && !q.After.Before(q.Before) {
+		out = append(out, "The period is empty: Before must be later than From. For one day, set Before to the next day.")
+	}
+	if names == nil {
+		return out
+	}
+	for _, f := range [][2]string{{"rule", q.Rule}, {"upstream", q.Upstream}, {"caller", q.Caller}} {
+		if filter, name := f[0], f[1]; name != "" && !slices.Contains(names[filter], name) {
+			out = append(out, "The current configuration has no "+filter+` "`+name+`".`)
+		}
+	}
+	if _, known := policy.PersonOf(v.config.Directory(), q.Person); !known {
+		out = append(out, `The current configuration has no person "`+q.Person+`".`)
+	}
+	return out
 }
 
 func ticketsURL(filters url.Values) string {
@@ -157,6 +185,9 @@ func (v *visit) filterNames() map[string][]string {
 	}
 	names := make(map[string][]string)
 	for _, r := range v.config.Rules {
+		names["rule"] = append(names["rule"], r.Name)
+	}
+	for _, r := range v.config.Runs {
 		names["rule"] = append(names["rule"], r.Name)
 	}
 	for _, u := range v.config.Upstreams {
@@ -186,14 +217,17 @@ func (r ticketRow) csv() string {
 	if !r.FinishedAt.IsZero() {
 		finished = iso(r.FinishedAt)
 	}
-	fields := []string{
-		r.ID, iso(r.CreatedAt), r.Title, r.Caller, r.OnBehalfOf, r.Call.Upstream, r.Call.Method, r.Call.Path, r.Plan.Rule, r.Justification,
-		r.Approved, r.Denied, r.Through, string(r.State), status, code, waited, finished,
+	through := r.Through
+	if r.BrokeGlass {
+		through = strings.TrimPrefix(through+", break glass", ", ")
 	}
-	for i, text := range fields {
-		fields[i] = termtext.CSVField(termtext.Escape(text))
-	}
-	return strings.Join(fields, ",") + "\r\n"
+	value := termtext.CSVField
+	text := func(s string) string { return termtext.CSVText(termtext.Escape(render.Spelled(s))) }
+	return strings.Join([]string{
+		text(r.ID), value(iso(r.CreatedAt)), text(r.Title), text(r.Caller), text(r.OnBehalfOf), text(r.Call.Upstream), text(r.Call.Method),
+		text(r.Call.Path), text(r.Plan.Rule), text(r.Justification), text(r.Approved), text(r.Denied), text(through), text(string(r.State)),
+		value(status), text(code), value(waited), value(finished),
+	}, ",") + "\r\n"
 }
 
 // exportTickets downloads every ticket that matches the filters, from the whole history. The export is recorded in the

@@ -14,8 +14,15 @@ func (v View) overBudget() string {
 	if b == nil {
 		return ""
 	}
-	return "*This call would exceed a budget.* Without approval, rule " + code(b.Rule, roomName) + " allows " + mrkdwn(BudgetLimit(*b), 2*roomName) + ". "
+	text := "*This call would exceed a budget.* Without approval, rule " + code(b.Rule, roomName) + " allows " + mrkdwn(BudgetLimit(*b), 2*roomName) + ". "
+	if b.Sum != "" {
+		text += BudgetUnit + " "
+	}
+	return text
 }
+
+// BudgetUnit explains the limit of a budget with a sum, because a title beside it may show a converted amount.
+const BudgetUnit = "A total is in the unit that the calls send, which may be cents."
 
 var (
 	// summedField matches a sum that only names a field, such as body.amount or int(form.amount).

@@ -28,3 +28,15 @@ func FuzzATextIsOneCellAndNoFormula(f *testing.F) {
 		}
 	})
 }
+
+func TestCSVTextMarksWhatASpreadsheetWouldConvert(t *testing.T) {
+	t.Parallel()
+	for _, text := range []string{
+		"0012345", "12345678901234567890", "1e5", "3/4", " =2+2", "=A1", "-5", "$1,200.50", "50%", "(12)", "2026-03-02T09:00:00Z", "9:30 PM", "MARCH1", "2 Sep 2026", "TRUE",
+	} {
+		require.Equal(t, `"'`+text+`"`, termtext.CSVText(text))
+	}
+	for _, text := range []string{"", "cus_42", "3 refunds", "Refund 42.00 EUR", "May", "true story", "/refunds/7"} {
+		require.Equal(t, `"`+text+`"`, termtext.CSVText(text))
+	}
+}

@@ -23,9 +23,9 @@ type auditShredCmd struct {
 
 // Help is shown below the flags.
 func (auditShredCmd) Help() string {
-	return `Destroys the encryption keys of finished tickets. Their requests, responses, callback bodies and
-the copies shown to approvers become permanently unreadable. The tickets, their decisions and all
-proofs stay. Pending callbacks are dropped.
+	return `Destroys the encryption keys of finished tickets. Their headers, bodies, summaries, responses,
+callback bodies and the copies shown to approvers become permanently unreadable. Their paths, queries,
+justifications, metadata, decisions, comments and proofs stay. Pending callbacks are dropped.
 
   countersign audit shred tkt_01jd8xk3r4f6v8w9y0z1a2b3c4 --reason "erasure, case 4711"
   countersign audit shred --before 365d --reason "kept for a year" --dry-run

@@ -417,6 +417,8 @@ func TestTicketsAreATableForPeopleAndLinesOfJSONForScripts(t *testing.T) {
 	for _, filter := range []string{"--rule=none", "--upstream=none", "--person=none", "--path=none", "--until=1h"} {
 		require.NotContains(t, o.run(t, "bot", "tickets", filter).stdout.String(), second, filter)
 	}
+	require.Contains(t, o.run(t, "bot", "tickets", "--rule", "refnd").stderr.String(), "Check the spelling")
+	o.run(t, "bot", "tickets", "--since", "2027-01-01", "--until", "2026-01-01").requireRefused(t, exitUsage, "--until must be later")
 	o.run(t, "bot", "tickets", "--state", "no-such").requireRefused(t, exitFailed, "state")
 }
 

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -24,8 +25,8 @@ type ticketsCmd struct {
 	Person   string   `help:"Only tickets that this person decided, or that were submitted on their behalf." placeholder:"NAME"`
 	Path     string   `help:"Only calls whose path contains this text." placeholder:"TEXT"`
 	Search   string   `help:"Only tickets with all these words in their summary, justification, path, query or metadata." placeholder:"WORDS"`
-	Since    string   `help:"Only tickets submitted since: a time, a date, or an age (12h, 7d)." placeholder:"TIME"`
-	Until    string   `help:"Only tickets submitted before: a time, a date, or an age." placeholder:"TIME"`
+	Since    string   `help:"Only tickets submitted since: a time, a date (in UTC), or an age (12h, 7d)." placeholder:"TIME"`
+	Until    string   `help:"Only tickets submitted before: a time, a date (in UTC), or an age." placeholder:"TIME"`
 	Limit    int      `help:"Maximum number of rows (default 50)." placeholder:"N"`
 	Result   bool     `help:"Print only the ticket's upstream response body."`
 	ID       string   `arg:"" optional:"" help:"Ticket to show in full. Default: list tickets, newest first."`
@@ -102,16 +103,20 @@ func (c ticketsCmd) list(env environment, remote *client.Client) error {
 			return usageError{err}
 		}
 	}
+	if c.Until != "" && !filter.CreatedAfter.Before(filter.CreatedBefore) {
+		return usageError{errors.New("--until must be later than --since. For one day, set --until to the next day")}
+	}
 	limit := cmp.Or(c.Limit, defaultLimit)
 	filter.PageSize = min(limit, 200)
 	p := stdoutStyle(env)
 	rows := [][]string{{"ID", "STATE", "AGE", "CALLER", "CALL", "WHY"}}
 	var states []client.State
+	found := false
 	for t, err := range remote.Tickets(env.ctx, filter) {
 		if err != nil {
 			return withExitCode(err)
 		}
-		if c.JSON {
+		if found = true; c.JSON {
 			if err := printJSON(env, t.Raw); err != nil {
 				return err
 			}
@@ -122,6 +127,9 @@ func (c ticketsCmd) list(env environment, remote *client.Client) error {
 		if limit--; limit == 0 {
 			break
 		}
+	}
+	if !found && cmp.Or(c.Caller, c.Rule, c.Upstream, c.Person) != "" {
+		_, _ = fmt.Fprintln(env.stderr, "No tickets match. Check the spelling: an unknown name also matches nothing.")
 	}
 	if c.JSON {
 		return nil
