@@ -25,6 +25,7 @@ const (
 
 // historySQL lists the caller's waiting, denied and sent tickets for the method and path of ticket $1. Denials come
 // first, because a busy path must not push them out. It returns the encrypted call only if that may be the same call.
+// The caller is compared outside the lookup of a ticket, or Postgres may read all of the caller's tickets for each call.
 const historySQL = `SELECT t.id, t.state, t.created_at, t.finished_at, d.sent, c.query,
 		ARRAY(SELECT x.person FROM decisions x WHERE x.ticket_id = t.id AND x.verdict = 'deny' ORDER BY x.seq),
 		d.sent IS NOT NULL AND NOT ` + calledBack + ` AND EXISTS (SELECT FROM ticket_joins j WHERE j.ticket_id = t.id AND NOT j.by_key
@@ -32,10 +33,10 @@ const historySQL = `SELECT t.id, t.state, t.created_at, t.finished_at, d.sent, c
 		CASE WHEN d.alike THEN c.sealed END, CASE WHEN d.alike THEN ` + encryption.KeyOf + ` END
 	FROM hashtextextended($3::text || ' ' || $4::text || ' ' || $5::text, 0) AS target,
 		LATERAL (SELECT ticket_id, upstream, method, path, query, sealed ` + latestCalls + ` LIMIT $6) c,
-		LATERAL (SELECT * FROM tickets t WHERE t.id = c.ticket_id AND t.caller = $2 LIMIT 1) t,
+		LATERAL (SELECT * FROM tickets t WHERE t.id = c.ticket_id LIMIT 1) t,
 		LATERAL (SELECT ` + sentAt + ` AS sent, ($7::text IS NULL OR c.query = $7)
 			AND abs(octet_length(c.sealed) - (SELECT octet_length(sealed) FROM calls WHERE ticket_id = $1)) < $8 AS alike) d
-	WHERE t.id <> $1 AND (c.upstream, c.method, c.path) = ($3, $4, $5) AND (t.state IN ('pending', 'needs_info', 'approved')
+	WHERE t.id <> $1 AND t.caller = $2 AND (c.upstream, c.method, c.path) = ($3, $4, $5) AND (t.state IN ('pending', 'needs_info', 'approved')
 		OR d.alike AND (t.state = 'denied' OR d.sent IS NOT NULL) AND coalesce(t.finished_at, 'infinity') > clock_timestamp() - $9::interval)
 	ORDER BY t.state = 'denied' DESC, t.id DESC LIMIT $10`
 
