@@ -119,6 +119,12 @@ func (r *Runner) finishPass(ctx context.Context, p *reassessPass) {
 		slog.Int("changed", p.changed), slog.Int("failed", p.failed), slog.Float64("duration_ms", milliseconds(r.cfg.Store.Now().Sub(p.began))))
 }
 
+// missingCardPlanner is a Notifier that can post the cards of tickets that were opened while a process had no Slack.
+// Adding Slack takes a restart, and each restart starts a pass.
+type missingCardPlanner interface {
+	PlanMissingCards(ctx context.Context, open []approvals.Ticket) error
+}
+
 // reassessPage logs and skips a ticket that cannot be written. An unavailable database ends the run.
 func (r *Runner) reassessPage(ctx context.Context, p *reassessPass, page []approvals.Ticket) error {
 	if len(page) == 0 {
@@ -127,6 +133,13 @@ func (r *Runner) reassessPage(ctx context.Context, p *reassessPass, page []appro
 	now, err := r.databaseTime(ctx, page[0].ID)
 	if err != nil {
 		return err
+	}
+	if planner, ok := r.cfg.Notifier.(missingCardPlanner); ok {
+		if err := planner.PlanMissingCards(ctx, page); errors.Is(err, db.ErrUnavailable) {
+			return err
+		} else if err != nil && ctx.Err() == nil {
+			r.log.ErrorContext(ctx, "cannot queue the missing cards of open tickets", slog.Any("error", err))
+		}
 	}
 	for _, t := range page {
 		changed, err := r.reassessOne(ctx, p.config, t, now)

@@ -68,6 +68,14 @@ func (s snapshot) planStage() []plannedPost {
 	return out
 }
 
+// stagePlanned reports whether a card of the current stage was ever queued, alone or in a batch.
+func (s snapshot) stagePlanned() bool {
+	return slices.ContainsFunc(s.cards, func(c db.Card) bool {
+		queued := c.TS != "" || c.Shared() || slices.ContainsFunc(s.posts, func(p db.Post) bool { return p.Handle == c.Handle })
+		return c.Stage == s.ticket.Stage && c.Kind == db.CardStage && queued
+	})
+}
+
 // usesDMs reports whether the approvers of the current stage get direct messages. They always do if the stage has no
 // channel.
 func (s snapshot) usesDMs() bool {
