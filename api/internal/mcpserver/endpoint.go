@@ -149,7 +149,13 @@ func (m *Server) dispatch(c echo.Context, x *exchange.Exchange, source toolSourc
 	}
 	request := &post{x: x, source: source, header: r.Header, revision: r.Header.Get(revisionHeader)}
 	request.http = context.WithValue(ctx, postKey{}, request)
-	r = r.Clone(context.WithValue(r.Context(), postKey{}, request))
+	sdkCtx := r.Context()
+	if message.Method == methodCallTool {
+		// The SDK writes nothing once its context has ended, but a client that only half-closed still reads. The call's
+		// own wait ends with request.http.
+		sdkCtx = context.WithoutCancel(sdkCtx)
+	}
+	r = r.Clone(context.WithValue(sdkCtx, postKey{}, request))
 	r.Header.Set(echo.HeaderAccept, "application/json, text/event-stream") // the SDK requires both, even if it sends only JSON
 	w := &sdkResponse{Response: c.Response(), post: request}
 	handler.ServeHTTP(w, r)
