@@ -28,6 +28,9 @@ func (h *Call) StillWaiting(ctx context.Context) error {
 	default:
 		status = "the call is being sent, and is still waiting for the upstream's response"
 	}
+	if stop := t.OnHold(h.gate.Store.Hold()); stop != approvals.HoldNone {
+		status += ". No call is sent now, because " + stop.Why()
+	}
 	advice := h.repeatAdvice(ctx)
 	if past, found := h.Uncollected(ctx); found {
 		advice = fmt.Sprintf("An identical call was already sent at %s, and this ticket is a second call; read the result of the first at %s/result. %s",

@@ -13,8 +13,10 @@ import (
 )
 
 const (
-	// startGrace is the least time for which a request waits for its approved call to start.
-	startGrace = 10 * time.Second
+	// startGrace is the least time for which a request waits for its approved call to start, unless calls are stopped.
+	// The request checks that every stopCheckEvery.
+	startGrace     = 10 * time.Second
+	stopCheckEvery = time.Second
 	// RecordingGrace is how long a request waits for a call beyond the upstream's timeout.
 	RecordingGrace = 30 * time.Second
 )
@@ -72,7 +74,7 @@ func (h *Call) Wait(ctx context.Context, w Wait) (responded bool) {
 		if h.Ticket.State.Open() || h.TakenOver() {
 			return false
 		}
-		if h.awaitStart(ctx, w, max(deadline.Sub(h.gate.Now()), startGrace)) {
+		if h.awaitStart(ctx, w, deadline.Sub(h.gate.Now())) {
 			return true
 		}
 		h.awaitWhile(ctx, h.Upstream.Timeout+RecordingGrace, approvals.Executing)
@@ -87,14 +89,32 @@ func (h *Call) waitUnheld(ctx context.Context, w Wait) (responded bool) {
 	if h.send(ctx, w) {
 		return true
 	}
-	length := w.For
+	var grace time.Duration
 	if h.Ticket.Plan.Action == approvals.ActionAllow || h.Ticket.UsesGrant() {
-		length = max(length, h.Upstream.Timeout)
+		grace = h.Upstream.Timeout
 	}
-	if length > 0 {
-		h.Ticket, _ = h.gate.AwaitTicket(ctx, h.client, h.Ticket, length, UntilDone) // after an error, the client polls
+	if w.For > 0 || grace > 0 {
+		h.awaitWithGrace(ctx, w.For, grace, UntilDone) // after an error, the client polls
 	}
 	return false
+}
+
+// awaitWithGrace waits up to length until ok is true. It extends the wait to grace, except while calls are stopped.
+func (h *Call) awaitWithGrace(ctx context.Context, length, grace time.Duration, ok WaitCondition) {
+	for length = max(length, 0); ; length = min(grace, stopCheckEvery) {
+		var err error
+		h.Ticket, err = h.gate.AwaitTicket(ctx, h.client, h.Ticket, length, ok)
+		grace -= length
+		if err != nil || grace <= 0 || ok(h.Ticket.Version, h.Ticket.State) || ctx.Err() != nil || h.gate.Drained() || h.stopped() {
+			return
+		}
+	}
+}
+
+// stopped reports whether the approved call waits for an operator to end a halt or a restore stop.
+func (h *Call) stopped() bool {
+	stop := h.Ticket.OnHold(h.gate.Store.Hold())
+	return stop == approvals.HoldHalted || stop == approvals.HoldLog
 }
 
 // awaitApproval waits while the ticket is open, and sends the call if that is this request's job.

@@ -24,15 +24,15 @@ func onRepeat(c *Client, r Request) bool {
 	return r.Held && r.Submit.Submission.NotBefore.IsZero() && c.Config.OnRepeat(r.Upstream.Name, r.Submit.Plan)
 }
 
-// awaitStart waits up to length for an approved call to start. No worker starts a call that awaits a request, so this
-// request keeps trying: a limit may refuse it at first. It returns true as soon as w.Receive does.
+// awaitStart waits up to length or startGrace for an approved call to start. No worker starts a call that awaits a
+// request, so this request keeps trying: a limit may refuse it at first. It returns true as soon as w.Receive does.
 func (h *Call) awaitStart(ctx context.Context, w Wait, length time.Duration) (responded bool) {
+	started := func(_ int64, state approvals.State) bool { return state != approvals.Approved }
 	if !h.Ticket.AwaitsRequest() {
-		h.awaitWhile(ctx, length, approvals.Approved)
+		h.awaitWithGrace(ctx, length, startGrace, started)
 		return false
 	}
-	started := func(_ int64, state approvals.State) bool { return state != approvals.Approved }
-	deadline := h.gate.Now().Add(length)
+	asked, deadline := h.gate.Now().Add(length), h.gate.Now().Add(max(length, startGrace))
 	for pause := minSendRetry; h.Ticket.AwaitsRequest() && ctx.Err() == nil && !h.gate.Drained(); pause = min(2*pause, maxSendRetry) {
 		var err error
 		switch left := deadline.Sub(h.gate.Now()); {
@@ -45,7 +45,7 @@ func (h *Call) awaitStart(ctx context.Context, w Wait, length time.Duration) (re
 		case left > requestedFor: // a later permission would outlast this request
 			h.RequestSend(ctx)
 		}
-		if h.Ticket, err = h.gate.AwaitTicket(ctx, h.client, h.Ticket, pause, started); err != nil {
+		if h.Ticket, err = h.gate.AwaitTicket(ctx, h.client, h.Ticket, pause, started); err != nil || h.stopped() && h.gate.Now().After(asked) {
 			return false
 		}
 	}

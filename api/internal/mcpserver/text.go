@@ -93,13 +93,13 @@ func notSubmittedText(f *problem.Error) string {
 // statusText says where an unfinished ticket stands.
 func (m *Server) statusText(x *exchange.Exchange, t approvals.Ticket) string {
 	const notYet = "The call has NOT been made yet. "
-	switch {
+	switch stop := t.OnHold(m.Gate.Store.Hold()); {
 	case t.State == approvals.NeedsInfo && t.Question != nil:
 		return notYet + fmt.Sprintf("The approver %s asks: %q Reply with answer_question. Ticket: %s", t.Question.Person, t.Question.Text, t.ID)
 	case t.State.Open():
 		return notYet + neededText(t, x.Config.Directory().At(m.Gate.Now())) + " Ticket: " + t.ID
-	case t.OnHold(m.Gate.Store.Hold()) != approvals.HoldNone:
-		return notYet + "It is approved, but all calls are on hold. Ticket: " + t.ID
+	case stop != approvals.HoldNone:
+		return notYet + "It is approved, but no call is sent now, because " + stop.Why() + ". Ticket: " + t.ID
 	case t.State == approvals.Approved:
 		return notYet + "It is approved and waits to be sent. Ticket: " + t.ID
 	}
