@@ -1473,8 +1473,8 @@ paths:
       summary: Report a run's exit status
       description: |
         Needs the run's own key, and works even if the run has ended. The ticket succeeds for the status 0, unless the run
-        covers rules and had ended before. Calls of the run that are not sent yet fail. With the status 0, they first get up to
-        5 seconds. Repeating the report changes nothing.
+        was cut short or one of its accepted calls was never sent. Calls of the run that are not sent yet fail. With the status 0,
+        they first get up to 5 seconds. Repeating the report changes nothing.
       security:
         - apiKey: []
       requestBody:
@@ -1517,7 +1517,7 @@ paths:
       summary: Stop a run
       description: |
         The run's key stops working, and its calls that are not sent yet fail. The ticket ends when the exit status is
-        reported. Stopping a run that has ended changes nothing.
+        reported. A run that was not started is cancelled. Stopping a run that has ended changes nothing.
       security:
         - apiKey: []
         - person: []

@@ -78,7 +78,7 @@ func (o laterOperations) RevokeGrant(c echo.Context, id string) error {
 		return fmt.Errorf("read ticket %s: %w", ref.ID, err)
 	}
 	if t.Plan.Run != nil {
-		return problem.New(problem.Conflict, "this ticket is a run; stop it with POST /v1/runs/%s/stop", t.ID)
+		return problem.New(problem.Conflict, "this ticket is a run; stop it with countersign stop, or POST /v1/runs/%s/stop", t.ID)
 	}
 	if t, err = x.User().Revoke(ctx, o.store, t, body.Reason); err != nil {
 		return fmt.Errorf("revoke the standing approval %s: %w", ref.ID, err)

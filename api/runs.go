@@ -296,7 +296,7 @@ func (o laterOperations) awaitUses(ctx context.Context, id string) {
 	}
 }
 
-// StopRun ends a started run.
+// StopRun ends a started run, or cancels one that was not started.
 func (o laterOperations) StopRun(c echo.Context, id string) error {
 	ctx, x := c.Request().Context(), exchange.Of(c.Request().Context())
 	var body CancelRequest
@@ -306,9 +306,6 @@ func (o laterOperations) StopRun(c echo.Context, id string) error {
 	t, err := o.findRun(ctx, x, id)
 	if err != nil {
 		return err
-	}
-	if !t.OwnsGrant() {
-		return withState(problem.New(problem.Conflict, "this run was not started; its caller can cancel the ticket"), t.State)
 	}
 	if t, err = x.User().Revoke(ctx, o.store, t, body.Reason); err != nil {
 		return fmt.Errorf("stop the run %s: %w", id, err)

@@ -309,3 +309,78 @@ func TestBadRunRequestsAreRefused(t *testing.T) {
 	require.Zero(t, b.tickets(t))
 	requireProblem(t, b.keyed(t, b.key, "/v1/runs/"+b.submit(t, deletion).id(t)+"/start", ""), http.StatusConflict, "conflict")
 }
+
+func TestRunSucceedsOnlyIfItDidAllItsWork(t *testing.T) {
+	t.Parallel()
+	endGrant := func(t *testing.T, b *bundle, id string, state approvals.GrantState) {
+		t.Helper()
+		b.advance(t, id, func(tk approvals.Ticket, now time.Time) (approvals.Transition, error) {
+			return tk.EndGrant(approvals.Actor{Kind: approvals.ActorTimer, Name: "sweeper", Via: "job"}, approvals.GrantEnd{State: state}, b.config.Directory(), now)
+		})
+	}
+	for name, c := range map[string]struct {
+		run, code string
+		meanwhile func(t *testing.T, b *bundle, id, key string)
+	}{
+		"stopped": {"apply", "run_ended", func(t *testing.T, b *bundle, id, _ string) {
+			t.Helper()
+			b.as(t, "bo", "POST", "/v1/runs/"+id+"/stop", "")
+		}},
+		"time limit": {"apply", "run_ended", func(t *testing.T, b *bundle, id, _ string) { t.Helper(); endGrant(t, b, id, approvals.GrantExpired) }},
+		"a call failed before it was sent": {"deploy", "run_incomplete", func(t *testing.T, b *bundle, _, key string) {
+			t.Helper()
+			endGrant(t, b, b.keyed(t, key, "/v1/tickets", deletion).id(t), approvals.GrantInvalid)
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := setupRuns(t)
+			id, key := b.startedRun(t, b.key, c.run)
+			c.meanwhile(t, b, id, key)
+			require.Equal(t, c.code, b.keyed(t, key, "/v1/runs/"+id+"/finish", `{"exit_status":0}`).field(t, "error", "code"))
+		})
+	}
+}
+
+func TestE2ERunFailsIfACallStillWaitsAtItsExit(t *testing.T) {
+	t.Parallel()
+	b := setupRuns(t)
+	id, key := b.startedRun(t, b.key, "deploy")
+	b.sendUnderPolicy(t, b.keyed(t, key, "/v1/tickets", deletion).id(t))
+	b.cancel(t, b.keyed(t, key, "/v1/tickets", deletion).id(t), "")
+	b.keyed(t, key, "/v1/tickets", deletion)
+	require.Contains(t, b.keyed(t, key, "/v1/runs/"+id+"/finish", `{"exit_status":0}`).field(t, "error", "detail"), "never sent 1 of the calls")
+	b.requireInvariants(t)
+}
+
+func TestStopCancelsARunThatWasNotStarted(t *testing.T) {
+	t.Parallel()
+	b := setupRuns(t)
+	id := b.approvedRun(t, b.key, `{"name":"deploy","command":["a"]}`)
+	require.Contains(t, b.keyed(t, b.key, "/v1/runs/"+id+"/start", "").field(t, "detail"), "repeat the approved command")
+	requireProblem(t, b.keyed(t, b.other, "/v1/runs/"+id+"/stop", ""), http.StatusNotFound, "not_found")
+	for range 2 {
+		r := b.as(t, "bo", "POST", "/v1/runs/"+id+"/stop", `{"reason":"too late"}`)
+		require.Equal(t, "the run was not started (it was stopped by bo: too late)", r.field(t, "error", "detail"))
+	}
+	require.Contains(t, b.keyed(t, b.key, "/v1/runs/"+id+"/start", `{"command":["a"]}`).field(t, "detail"), "is cancelled")
+	b.requireInvariants(t)
+}
+
+func TestRunIsNotLostForAnOutageOfTheGate(t *testing.T) {
+	t.Parallel()
+	b := setupRuns(t)
+	id, _ := b.startedRun(t, b.key, "deploy")
+	lostAfter := func(sql string) []db.Claim {
+		_, err := b.pool.Exec(t.Context(), sql)
+		require.NoError(t, err)
+		require.NoError(t, b.store.Heartbeat(t.Context(), "worker-7"))
+		lost, err := b.store.Orphans(t.Context(), 10)
+		require.NoError(t, err)
+		return lost
+	}
+	const silent = `UPDATE run_heartbeats SET heartbeat_at = now() - interval '5 minutes'; `
+	require.Empty(t, lostAfter(`INSERT INTO run_heartbeats VALUES ('`+id+`', now() - interval '5 minutes')`), "after a restart")
+	require.Empty(t, lostAfter(silent+`UPDATE workers SET heartbeat_at = now() - interval '5 minutes'`), "after the database was down")
+	require.Len(t, lostAfter(silent+`UPDATE workers SET heartbeat_at = now() + interval '25 seconds'`), 1, "while the gate was up")
+}

@@ -266,7 +266,7 @@ func actions() []action {
 			return tr, nil
 		}},
 		{"FinishRun", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-			return t.FinishRun(person("ana"), 0, now)
+			return t.FinishRun(person("ana"), 0, 0, now)
 		}},
 		{"EndGrant", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 			return t.EndGrant(person("ana"), approvals.GrantEnd{State: approvals.GrantRevoked, By: "ana"}, dir, now)

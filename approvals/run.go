@@ -275,6 +275,8 @@ func (t Ticket) StartRun(actor Actor, s RunStart, dir Directory, today Plan, now
 		return Transition{}, refuse(CodeConflict, "this run cannot start, because its ticket is %s", t.State)
 	case s.Unproven || !t.bound(t.Binding(t.Plan.UpstreamDigest).Digest()):
 		return t.change(actor, now).failBinding(""), refuse(CodeDigestMismatch, "the stored ticket was changed outside Countersign")
+	case len(s.Command) == 0 && len(asked.Command) > 0, len(s.Files) == 0 && len(asked.Files) > 0:
+		return Transition{}, refuse(CodeConflict, "repeat the approved command and files in the body of the start")
 	case !slices.Equal(s.Command, asked.Command):
 		return t.refused(actor, "start", refuse(CodeConflict, "the command differs from the approved one; ask for a new run"), now)
 	case !slices.Equal(s.Files, asked.Files):
@@ -351,11 +353,12 @@ func (a Accepted) denied(reason string) Accepted {
 }
 
 // FinishRun records the exit status that the caller reports, and ends the run. The transaction must also apply
-// [Ticket.EndGrant] to each unfinished use. The ticket succeeds if the status is 0, unless the run had lost its access to
-// the covered rules before. A report after the run was lost resolves its outcome. A repeated report changes nothing.
+// [Ticket.EndGrant] to each unfinished use. unsent counts the calls that the run accepted and that will never be sent.
+// The ticket succeeds if both numbers are 0 and the run had not ended before. A report after the run was lost resolves its
+// outcome, and can be a success if the run covers no calls. A repeated report changes nothing.
 //
 // Errors: CodeInvalid for a status outside 0 to 255; CodeConflict if the run was not started; CodeAlreadyFinal.
-func (t Ticket) FinishRun(actor Actor, status int, now time.Time) (Transition, error) {
+func (t Ticket) FinishRun(actor Actor, status, unsent int, now time.Time) (Transition, error) {
 	switch {
 	case status < 0 || status > 255:
 		return Transition{}, refuse(CodeInvalid, "an exit status is from 0 to 255")
@@ -369,10 +372,12 @@ func (t Ticket) FinishRun(actor Actor, status int, now time.Time) (Transition, e
 	c, end := t.change(actor, now), t.runOver(now)
 	typ, state, data := EventFailed, Failed, Data{Epoch: t.Epoch, ExitStatus: &status}
 	switch exit := fmt.Sprintf("the command exited with status %d", status); {
-	case end != nil && (status != 0 || len(t.Plan.Run.Covers) > 0):
+	case end != nil && (status != 0 || len(t.Plan.Run.Covers) > 0 || end.runEnd() != RunLost):
 		data.Problem = &Problem{Code: "run_ended", Detail: cleanDetail(exit + ", after the run had ended (" + end.ofRun() + ")")}
 	case status != 0:
 		data.Problem = &Problem{Code: "run_failed", Detail: exit}
+	case unsent > 0:
+		data.Problem = &Problem{Code: "run_incomplete", Detail: fmt.Sprintf("%s, but the gate never sent %d of the calls that it had accepted", exit, unsent)}
 	default:
 		typ, state = EventSucceeded, Succeeded
 	}

@@ -248,7 +248,11 @@ func (t Ticket) Cancel(actor Actor, reason string, now time.Time) (Transition, e
 	c := t.change(actor, now)
 	switch t.State {
 	case Pending, NeedsInfo, Approved:
-		c.record(EventCancelled, Cancelled, Data{Reason: reason, Problem: &Problem{Code: "cancelled", Detail: cancelDetail(reason)}})
+		detail := cancelDetail(reason)
+		if t.Plan.Run != nil && actor.Kind == ActorPerson {
+			detail = cleanDetail("the run was not started (" + GrantEnd{State: GrantRevoked, By: actor.Name, Reason: reason}.ofRun() + ")")
+		}
+		c.record(EventCancelled, Cancelled, Data{Reason: reason, Problem: &Problem{Code: "cancelled", Detail: detail}})
 		c.updateCard()
 	case Executing:
 		if t.CancelRequestedAt.IsZero() {

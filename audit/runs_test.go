@@ -42,7 +42,7 @@ func newRunStory() grantStory {
 	use.write(covered.Open(at))
 	use.write(must(use.ticket.Claim("w1", directory, plan, at)))
 	use.write(must(use.ticket.BeginExecution(1, "w1", use.ticket.Digest, directory, plan, at.Add(time.Minute))))
-	run.write(must(run.ticket.FinishRun(runCaller, 0, at.Add(2*time.Minute))))
+	run.write(must(run.ticket.FinishRun(runCaller, 0, 0, at.Add(2*time.Minute))))
 	return grantStory{run, use}
 }
 
@@ -102,7 +102,7 @@ func TestEveryOrderOfARunsStepsVerifies(t *testing.T) {
 			return t.EndGrant(runCaller, approvals.GrantEnd{State: approvals.GrantRevoked}, directory, now)
 		},
 		func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-			return t.FinishRun(runCaller, 0, now)
+			return t.FinishRun(runCaller, 0, 0, now)
 		},
 		func(t approvals.Ticket, now time.Time) (approvals.Transition, error) { return t.Abandon(t.Epoch, now) },
 		func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {

@@ -110,15 +110,20 @@ type GrantStore interface {
 func (u User) Revoke(ctx context.Context, store GrantStore, t approvals.Ticket, reason string) (approvals.Ticket, error) {
 	ref := db.Ref{ID: t.ID}
 	switch {
-	case t.Grant == nil && t.Plan.Run != nil:
-		return t, &approvals.Error{Code: approvals.CodeConflict, Message: "this run was not started"}
-	case t.Grant == nil:
+	case t.Grant == nil && t.Plan.Run == nil:
 		return t, &approvals.Error{Code: approvals.CodeConflict, Message: "this ticket has no standing approval"}
-	case !t.OwnsGrant():
+	case t.Grant != nil && !t.OwnsGrant():
 		return t, &approvals.Error{Code: approvals.CodeConflict, Message: "this ticket only used a standing approval; revoke " + t.Grant.ID + " instead"}
 	case !u.isCaller() && !u.Config.MayRevoke(u.Actor.Name, t):
 		return store.Advance(ctx, ref, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 			return u.refuse(t, "revoke", approvals.CodeNotApprover, "only the rule's approvers, the requester and operators can revoke a standing approval or stop a run", now)
+		})
+	case t.Grant == nil: // a run that was not started; if it has started meanwhile, cancelling stops it
+		return store.Advance(ctx, ref, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+			if t.Done() {
+				return approvals.Transition{}, nil
+			}
+			return t.Cancel(u.Actor, reason, now)
 		})
 	}
 	return store.EndGrant(ctx, ref, u.Actor, approvals.GrantEnd{State: approvals.GrantRevoked, By: u.Actor.Name, Reason: reason}, u.Config.Directory())

@@ -132,13 +132,13 @@ func TestRunCardFollowsTheRun(t *testing.T) {
 	require.NotContains(t, runText(t, card), "<!here>")
 	require.Empty(t, buttons(card))
 
-	tr, err = ticket.FinishRun(runCaller, 143, runStart)
+	tr, err = ticket.FinishRun(runCaller, 143, 0, runStart)
 	requireInOrder(t, runText(t, render.Card(runView(next(t, tr, err)))), "Failed: Run deploy", "exit status 143", "stopped by bo")
 }
 
 func TestRunEndedListsFailuresFirst(t *testing.T) {
 	t.Parallel()
-	tr, err := startedRun(t).FinishRun(runCaller, 0, runStart)
+	tr, err := startedRun(t).FinishRun(runCaller, 0, 0, runStart)
 	var calls []approvals.Ticket
 	for i := range 30 {
 		calls = append(calls, approvals.Ticket{

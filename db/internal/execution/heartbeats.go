@@ -16,10 +16,10 @@ import (
 const WorkerAlive = `w.heartbeat_at BETWEEN clock_timestamp() - $1::interval AND clock_timestamp() + $1::interval`
 
 // Heartbeat records that a worker is alive, even one that was dismissed. A worker keeps its claims until it is retired
-// or dismissed.
+// or dismissed. The first heartbeat after an outage also counts for every run, because runs could not send their own.
 func (s *Store) Heartbeat(ctx context.Context, worker string) error {
-	_, err := s.pool.Exec(ctx, `INSERT INTO workers (id) VALUES ($1)
-		ON CONFLICT (id) DO UPDATE SET heartbeat_at = clock_timestamp()`, worker)
+	_, err := s.pool.Exec(ctx, `WITH runs AS (`+excuseRuns+`) INSERT INTO workers (id) VALUES ($2)
+		ON CONFLICT (id) DO UPDATE SET heartbeat_at = clock_timestamp()`, outage, worker)
 	return pg.Classify(err)
 }
 

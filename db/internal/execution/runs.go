@@ -11,6 +11,15 @@ import (
 // isRun is the SQL condition that the call c is that of a run. A run has no upstream, and takes no slot of its caller.
 const isRun = `(c.method = '` + approvals.RunMethod + `')`
 
+// outage is how long no worker must have sent a heartbeat for the service to count as down. A run outlasts a shorter gap.
+const outage = approvals.RunTimeout / 2
+
+// excuseRuns records a heartbeat for each started run, if no worker has sent one within $1.
+const excuseRuns = `INSERT INTO run_heartbeats (ticket_id, heartbeat_at)
+	SELECT t.id, clock_timestamp() FROM tickets t WHERE t.state = 'executing' AND t.claimed_by IS NOT NULL AND t.claimed_by = 'run:' || t.id
+		AND NOT EXISTS (SELECT FROM workers w WHERE ` + WorkerAlive + `) ORDER BY t.id
+	ON CONFLICT (ticket_id) DO UPDATE SET heartbeat_at = excluded.heartbeat_at`
+
 // RunAlive returns the SQL condition that the claim of ticket t is a run's, whose last heartbeat is more recent than
 // [approvals.RunTimeout] and a grace period. grace is an SQL interval.
 func RunAlive(grace string) string {

@@ -142,9 +142,16 @@ func (s *Store) EndGrant(ctx context.Context, ref Ref, actor approvals.Actor, en
 // FinishRun records the exit status of a run, and fails its calls that were not sent. Errors are as for
 // [approvals.Ticket.FinishRun] and [Store.Advance].
 func (s *Store) FinishRun(ctx context.Context, ref Ref, actor approvals.Actor, status int, dir approvals.Directory) (approvals.Ticket, error) {
+	var unsent int
 	owner := &Change{Ref: ref, Decide: func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-		return t.FinishRun(actor, status, now)
+		return t.FinishRun(actor, status, unsent, now)
 	}}
+	owner.Hook.Read = func(tx *Tx) { // the unfinished uses are locked by now, so no worker sends one after the count
+		tx.Queue(`SELECT count(*) FROM tickets WHERE id = ANY(ARRAY(`+grantUses+`))
+			AND (state = 'approved' OR state IN ('failed', 'expired') AND execution_started_at IS NULL)`, ref.ID).QueryRow(func(row pgx.Row) error {
+			return row.Scan(&unsent)
+		})
+	}
 	return s.endUses(ctx, owner, actor, approvals.GrantEnd{State: approvals.GrantExpired, Run: approvals.RunExited}, dir)
 }
 
