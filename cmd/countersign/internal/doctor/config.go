@@ -151,14 +151,27 @@ func (d *doctor) namedChannels() (names []string, where map[string][]string) {
 	}
 	add(d.config.Slack.Channel, "slack.channel")
 	add(d.config.Slack.FallbackChannel, "slack.fallback_channel")
-	for _, r := range d.config.Rules {
+	for _, r := range rulesAndRuns(d.config) {
 		for _, s := range r.Stages {
-			add(s.Channel, "rule "+r.Name)
-			add(s.Fallback, "rule "+r.Name)
+			add(s.Channel, r.Name)
+			add(s.Fallback, r.Name)
 		}
 		if r.BreakGlass != nil {
-			add(r.BreakGlass.Announce, "rule "+r.Name)
+			add(r.BreakGlass.Announce, r.Name)
 		}
 	}
 	return names, where
+}
+
+// rulesAndRuns returns everything that can have stages, with names such as "rule refund" and "run deploy".
+func rulesAndRuns(c *policy.Config) (out []policy.Rule) {
+	for _, r := range c.Rules {
+		r.Name = "rule " + r.Name
+		out = append(out, r)
+	}
+	for _, r := range c.Runs {
+		r.Name = "run " + r.Name
+		out = append(out, r.Rule)
+	}
+	return out
 }

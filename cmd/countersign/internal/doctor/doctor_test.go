@@ -6,6 +6,9 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"countersign/approvals"
+	"countersign/policy"
 )
 
 func TestClocksThatDifferAreFound(t *testing.T) {
@@ -18,4 +21,11 @@ func TestClocksThatDifferAreFound(t *testing.T) {
 		d.reportSkew("the database's", by, "harm")
 		require.Contains(t, out.String(), `"level":"`+string(want)+`"`, by.String())
 	}
+}
+
+func TestTheStagesOfRunsAreChecked(t *testing.T) {
+	t.Parallel()
+	run := policy.Run{Rule: policy.Rule{Name: "deploy", Stages: []approvals.Stage{{Channel: "#releases"}}}}
+	_, where := (&doctor{config: &policy.Config{Runs: []policy.Run{run}}}).namedChannels()
+	require.Equal(t, map[string][]string{"#releases": {"run deploy"}}, where)
 }

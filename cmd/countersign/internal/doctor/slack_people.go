@@ -148,7 +148,7 @@ func (x *slackChecker) checkQuorums() {
 			x.ok(what)
 		}
 	}
-	for _, r := range with.Rules {
+	for _, r := range rulesAndRuns(with) {
 		for _, s := range r.Stages {
 			x.checkStage(dir, r.Name, s)
 		}
@@ -173,7 +173,7 @@ func (x *slackChecker) checkStage(dir approvals.Directory, rule string, s approv
 			continue // checkPagerDuty reports who is on call
 		}
 		if have := len(dir.Members(set.From)); have < set.Approvals {
-			x.fail(fmt.Sprintf("rule %s, stage %s needs %s from %s, but %d can approve",
+			x.fail(fmt.Sprintf("%s, stage %s needs %s from %s, but %d can approve",
 				rule, s.Name, term.Plural(set.Approvals, "approval", "approvals"), strings.Join(set.From, " or "), have),
 				"its calls cannot be approved: add people to the group, or require fewer approvals")
 		}

@@ -45,7 +45,7 @@ func (d *doctor) checkSMTP(ctx context.Context) {
 		d.warn("mails link to the console, but some recipients cannot log in there without Slack",
 			"give them personal keys for countersign login, or add an identity provider with a client_id under logins")
 	}
-	mailed := slices.ContainsFunc(c.Rules, func(r policy.Rule) bool {
+	mailed := slices.ContainsFunc(rulesAndRuns(c), func(r policy.Rule) bool {
 		return slices.ContainsFunc(r.Stages, func(s approvals.Stage) bool { return s.Email })
 	})
 	if c.Slack.Configured() && c.SMTP.FallbackAfter == 0 && !mailed {
