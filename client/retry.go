@@ -32,9 +32,13 @@ type request struct {
 	wait time.Duration
 	// safe means that repeating the request does no harm.
 	safe bool
+	// prompt means that the error is returned if the server asks for a pause of promptPause or more.
+	prompt bool
 	// limit bounds the response body, in bytes. Zero: 8 MiB.
 	limit int64
 }
+
+const promptPause = 5 * time.Second
 
 // response is a response with its whole body.
 type response struct {
@@ -55,7 +59,7 @@ func (c *Client) do(ctx context.Context, r request) (response, error) {
 			err = problemOf(res.status, res.header, res.body, c.now())
 		}
 		err = r.explain(err)
-		if attempt >= c.attempts || ctx.Err() != nil || !r.again(err) {
+		if attempt >= c.attempts || ctx.Err() != nil || !r.again(err) || r.prompt && asked(err) >= promptPause {
 			return response{}, err
 		}
 		if wait := max(jitter(pause), asked(err)); !reaches(ctx, wait) || !sleep(ctx, wait) {

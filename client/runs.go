@@ -81,7 +81,7 @@ func (c *Client) RequestRun(ctx context.Context, r RunRequest) (Ticket, error) {
 	if r.CallbackURL != "" {
 		body.Callback = &submittedCallback{r.CallbackURL, r.CallbackEvents}
 	}
-	res, err := c.postKeyed(ctx, "/v1/runs", r.IdempotencyKey, body)
+	res, err := c.postKeyed(ctx, "/v1/runs", r.IdempotencyKey, false, body)
 	if err != nil {
 		return Ticket{}, err
 	}
@@ -100,9 +100,10 @@ type StartedRun struct {
 }
 
 // StartRun uses up the approval of a run. command and files must be those of the request. It retries safely, but only
-// one call of StartRun succeeds for each ticket; any other returns ErrConflict.
+// one call of StartRun succeeds for each ticket; any other returns ErrConflict. It does not wait for the end of a halt,
+// so that the caller can check the files again before it tries again.
 func (c *Client) StartRun(ctx context.Context, id string, command []string, files []RunFile) (*StartedRun, error) {
-	res, err := c.postKeyed(ctx, runPath(id)+"/start", "", struct {
+	res, err := c.postKeyed(ctx, runPath(id)+"/start", "", true, struct {
 		Command []string  `json:"command,omitempty"`
 		Files   []RunFile `json:"files,omitempty"`
 	}{command, files})
@@ -135,7 +136,8 @@ func (r *StartedRun) Finish(ctx context.Context, exitStatus int) (Ticket, error)
 	return r.client.post(ctx, runPath(r.Ticket.ID)+"/finish", map[string]any{"exit_status": exitStatus}, true)
 }
 
-// StopRun ends a started run. Its key stops working, and its calls that were not sent yet fail. The reason may be empty.
+// StopRun ends a started run. Its key stops working, and its calls that were not sent yet fail. A run that was
+// not started is cancelled. The reason may be empty.
 func (c *Client) StopRun(ctx context.Context, id, reason string) (Ticket, error) {
 	return c.post(ctx, runPath(id)+"/stop", map[string]any{"reason": reason}, true)
 }
@@ -148,7 +150,7 @@ func (c *Client) Runs(ctx context.Context) iter.Seq2[Ticket, error] {
 func runPath(id string) string { return "/v1/runs/" + url.PathEscape(id) }
 
 // postKeyed posts JSON under an Idempotency-Key, which is random if key is "".
-func (c *Client) postKeyed(ctx context.Context, path, key string, body any) (response, error) {
+func (c *Client) postKeyed(ctx context.Context, path, key string, prompt bool, body any) (response, error) {
 	raw, err := json.Marshal(body)
 	if err != nil {
 		return response{}, fmt.Errorf("write the request as JSON: %w", err)
@@ -156,7 +158,7 @@ func (c *Client) postKeyed(ctx context.Context, path, key string, body any) (res
 	if key == "" {
 		key = rand.Text()
 	}
-	return c.do(ctx, request{method: http.MethodPost, path: path, body: raw, safe: true, header: http.Header{
+	return c.do(ctx, request{method: http.MethodPost, path: path, body: raw, safe: true, prompt: prompt, header: http.Header{
 		"Content-Type": {"application/json"}, "Idempotency-Key": {quote(key)},
 	}})
 }

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	_ "time/tzdata" // for systems without time zones, such as the image
 
+	"countersign/cmd/countersign/internal/child"
 	"countersign/cmd/countersign/internal/cli"
 	"countersign/db/embedded"
 )
@@ -28,8 +29,9 @@ func buildVersion() string {
 
 func main() {
 	embedded.RunChildIfAsked() // the embedded database is a child of this very binary
+	child.WatchIfAsked()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	code := cli.Run(ctx, buildVersion(), os.Args[1:], os.Getenv, os.Stdin, os.Stdout, os.Stderr)
 	stop()
-	os.Exit(code)
+	child.Exit(code)
 }

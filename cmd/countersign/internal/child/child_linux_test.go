@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
+	"path/filepath"
 	"strconv"
 	"syscall"
 	"testing"
@@ -17,12 +18,19 @@ import (
 
 // TestMain lets the test binary be the parent, and a command that prints the signals that it gets.
 func TestMain(m *testing.M) {
+	WatchIfAsked()
 	switch os.Args[len(os.Args)-1] {
 	case "parent":
 		cmd := exec.CommandContext(context.Background(), os.Args[0], "command")
+		if len(os.Args) > 2 {
+			cmd = exec.CommandContext(context.Background(), "sh", "-c", os.Args[1], os.Args[0])
+		}
 		cmd.Stdin, cmd.Stdout = os.Stdin, os.Stdout
-		status, _ := Run(cmd, nil)
-		os.Exit(status)
+		r, _ := Run(cmd, nil)
+		if r.Interrupted {
+			Exit(Interrupted)
+		}
+		Exit(r.Status)
 	case "command":
 		signals := make(chan os.Signal, 8)
 		signal.Notify(signals, forwarded...)
@@ -39,14 +47,14 @@ func TestMain(m *testing.M) {
 func TestRunReturnsTheExitStatus(t *testing.T) {
 	t.Parallel()
 	for script, want := range map[string]int{"exit 0": 0, "exit 3": 3, "exit 255": 255, "kill -KILL $$": 137, "kill -TERM $$": 143} {
-		status, err := Run(exec.CommandContext(t.Context(), "sh", "-c", script), nil)
+		r, err := Run(exec.CommandContext(t.Context(), "sh", "-c", script), nil)
 		require.NoError(t, err)
-		require.Equal(t, want, status, script)
+		require.Equal(t, want, r.Status, script)
 	}
 	for name, want := range map[string]int{"no-such-program": 127, "./no-such-file": 127, "./child.go": 126} {
-		status, err := Run(exec.CommandContext(t.Context(), name), nil)
+		r, err := Run(exec.CommandContext(t.Context(), name), nil)
 		require.Error(t, err)
-		require.Equal(t, want, status, name)
+		require.Equal(t, want, r.Status, name)
 	}
 }
 
@@ -54,15 +62,16 @@ func TestStopTerminatesTheCommand(t *testing.T) {
 	t.Parallel()
 	stop := make(chan struct{})
 	close(stop)
-	status, err := Run(exec.CommandContext(t.Context(), "sleep", "3600"), stop)
+	r, err := Run(exec.CommandContext(t.Context(), "sleep", "3600"), stop)
 	require.NoError(t, err)
-	require.Equal(t, 143, status)
+	require.Equal(t, 143, r.Status)
 }
 
 // startParent starts a parent in a new session, and waits until its command is ready. terminal may be nil.
-func startParent(t *testing.T, terminal *os.File) (parent *exec.Cmd, next func() string) {
+// A script replaces the command, which it can start as "$0" command.
+func startParent(t *testing.T, terminal *os.File, script ...string) (parent *exec.Cmd, next func() string) {
 	t.Helper()
-	parent = exec.CommandContext(t.Context(), os.Args[0], "parent")
+	parent = exec.CommandContext(t.Context(), os.Args[0], append(script, "parent")...)
 	parent.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if terminal != nil {
 		parent.Stdin, parent.SysProcAttr.Setctty = terminal, true
@@ -102,20 +111,25 @@ func TestEachSignalArrivesOnceWithoutATerminal(t *testing.T) {
 	requireNoMoreSignals(t, parent, next)
 }
 
-func TestCtrlCArrivesOnceOnATerminal(t *testing.T) {
-	t.Parallel()
+func openTerminal(t *testing.T) (keyboard, terminal *os.File) {
+	t.Helper()
 	keyboard, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = keyboard.Close() })
 	require.NoError(t, unix.IoctlSetPointerInt(int(keyboard.Fd()), unix.TIOCSPTLCK, 0))
 	number, err := unix.IoctlGetUint32(int(keyboard.Fd()), unix.TIOCGPTN)
 	require.NoError(t, err)
-	terminal, err := os.OpenFile("/dev/pts/"+strconv.Itoa(int(number)), os.O_RDWR|unix.O_NOCTTY, 0)
+	terminal, err = os.OpenFile("/dev/pts/"+strconv.Itoa(int(number)), os.O_RDWR|unix.O_NOCTTY, 0)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = terminal.Close() })
+	return keyboard, terminal
+}
 
+func TestCtrlCArrivesOnceOnATerminal(t *testing.T) {
+	t.Parallel()
+	keyboard, terminal := openTerminal(t)
 	parent, next := startParent(t, terminal)
-	_, err = keyboard.WriteString("\x03")
+	_, err := keyboard.WriteString("\x03")
 	require.NoError(t, err)
 	require.Equal(t, "got interrupt", next())
 	// The kernel may merge two signals that arrive together, so the parent also gets one alone.
@@ -129,4 +143,81 @@ func TestTheCommandEndsIfItsParentIsKilled(t *testing.T) {
 	require.NoError(t, parent.Process.Kill())
 	require.Equal(t, "got terminated", next())
 	require.Error(t, parent.Wait())
+}
+
+func TestTheCommandsChildrenEndWithIt(t *testing.T) {
+	t.Parallel()
+	for name, script := range map[string]string{
+		"a step":     `"$0" command; echo next step`,
+		"a session":  `setsid "$0" command; echo next step`,
+		"an orphan":  `("$0" command &); sleep 3600`,
+		"a pipeline": `sleep 3600 | sh -c '"$0" command; echo next step' "$0"`,
+	} {
+		for _, s := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
+			for _, onTerminal := range []bool{false, true} {
+				t.Run(fmt.Sprintf("%s/%s/terminal=%t", name, s, onTerminal), func(t *testing.T) {
+					t.Parallel()
+					var terminal *os.File
+					if onTerminal {
+						_, terminal = openTerminal(t)
+					}
+					// The parent leads its session, so its death also hangs up the terminal.
+					parent, next := startParent(t, terminal, "trap '' HUP; "+script)
+					require.NoError(t, parent.Process.Signal(s))
+					var lines []string
+					for line := next(); line != ""; line = next() { // until the last process has closed the pipe
+						if line != "got hangup" {
+							lines = append(lines, line)
+						}
+					}
+					require.Equal(t, []string{"got terminated"}, lines)
+					require.Error(t, parent.Wait())
+				})
+			}
+		}
+	}
+}
+
+func TestRunWaitsForChildrenThatCleanUp(t *testing.T) {
+	t.Parallel()
+	trace := filepath.Join(t.TempDir(), "clean")
+	parent, _ := startParent(t, nil, `(trap 'sleep 0.3 && touch "`+trace+`"; exit' TERM; echo ready; while :; do sleep 1; done); echo next step`)
+	require.NoError(t, parent.Process.Signal(syscall.SIGTERM))
+	require.EqualError(t, parent.Wait(), "exit status 143")
+	require.FileExists(t, trace)
+}
+
+func TestTheParentDiesOfCtrlCIfItsCommandDoes(t *testing.T) {
+	t.Parallel()
+	if signal.Ignored(syscall.SIGINT) {
+		t.Skip("the tests run in the background, so their children ignore SIGINT")
+	}
+	keyboard, terminal := openTerminal(t)
+	parent, _ := startParent(t, terminal, `echo ready; read -r line`)
+	_, err := keyboard.WriteString("\x03")
+	require.NoError(t, err)
+	require.EqualError(t, parent.Wait(), "signal: interrupt")
+}
+
+func TestResolveReadsAScriptsFirstLine(t *testing.T) {
+	t.Parallel()
+	resolve := func(text string) (string, []string, error) {
+		path := filepath.Join(t.TempDir(), "script")
+		require.NoError(t, os.WriteFile(path, []byte(text), 0o700)) //nolint:gosec // it must be executable
+		words, err := Resolve([]string{path, "a"})
+		return path, words, err
+	}
+	for _, text := range []string{"#!/bin/sh\n", "#! /bin/sh -e\n", "\x7fELF\x02\x00"} {
+		path, words, err := resolve(text)
+		require.NoError(t, err)
+		require.Equal(t, []string{path, "a"}, words)
+	}
+	path, words, err := resolve("echo hello\n")
+	require.NoError(t, err)
+	require.Equal(t, []string{"/bin/sh", path, "a"}, words)
+	for _, text := range []string{"#!/bin/nope\n", "#!/bin/sh\r\n"} {
+		_, _, err := resolve(text)
+		require.ErrorContains(t, err, "needs the interpreter")
+		require.Equal(t, 127, FailureStatus(err))
+	}
 }

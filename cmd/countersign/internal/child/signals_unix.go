@@ -3,22 +3,18 @@
 package child
 
 import (
+	"context"
 	"os"
-	"os/exec"
+	"os/signal"
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
+
+	"countersign/internal/sleep"
 )
 
 var forwarded = []os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2}
-
-// prepare chooses the command's process group. On a terminal the command shares ours, so that prompts and job control
-// work. Elsewhere it gets its own: a signal to our group then reaches it once, and so does a signal to this process.
-func prepare(cmd *exec.Cmd) {
-	attached, _ := terminal()
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: !attached}
-	endWithParent(cmd.SysProcAttr)
-}
 
 // terminal reports whether this process has a controlling terminal, and whether it is in the foreground there.
 func terminal() (attached, foreground bool) {
@@ -33,15 +29,22 @@ func terminal() (attached, foreground bool) {
 
 // forward passes a signal on, unless the terminal has already sent it to the whole group. Many programs take a second
 // Ctrl-C as an order to stop without cleaning up.
-func forward(cmd *exec.Cmd, s os.Signal) {
+func (t *tree) forward(s os.Signal) {
 	number, _ := s.(syscall.Signal)
-	if cmd.SysProcAttr.Setpgid {
-		_ = syscall.Kill(-cmd.Process.Pid, number) // it fails only if the processes are gone
+	if t.ownGroup {
+		_ = syscall.Kill(-t.root, number) // it fails only if the processes are gone
 		return
 	}
 	if _, foreground := terminal(); !foreground || (number != syscall.SIGINT && number != syscall.SIGQUIT) {
-		_ = cmd.Process.Signal(s)
+		_ = syscall.Kill(t.root, number)
 	}
 }
 
-func terminate(cmd *exec.Cmd) { forward(cmd, syscall.SIGTERM) }
+// dieOfInterrupt returns only if SIGINT cannot end this process.
+func dieOfInterrupt() {
+	if os.Getpid() != 1 { // the kernel drops the signal for process 1, and Go then exits with 2
+		signal.Reset(syscall.SIGINT)
+		_ = syscall.Kill(os.Getpid(), syscall.SIGINT)
+		sleep.For(context.Background(), time.Second) // another thread may handle it
+	}
+}

@@ -62,10 +62,14 @@ const maxReceiptFile = 1 << 20
 
 // formatReceipt formats a verified receipt as text.
 func formatReceipt(p term.Style, r audit.Receipt) string {
+	call := r.Call.Method + " to " + r.Call.Upstream
+	if r.Call.Upstream == "" {
+		call = "run " + r.Rule
+	}
 	rows := [][]string{
 		{"Ticket", fmt.Sprintf("%s, event %d: %s", term.Line(r.TicketID), r.Sequence, term.Line(string(r.Event)))},
 		{"At", formatUTC(r.At)},
-		{"Call", term.Line(fmt.Sprintf("%s to %s, target SHA-256 %s", r.Call.Method, r.Call.Upstream, cmp.Or(r.Call.TargetSHA256, "left out")))},
+		{"Call", term.Line(fmt.Sprintf("%s, target SHA-256 %s", call, cmp.Or(r.Call.TargetSHA256, "left out")))},
 		{"Body", "SHA-256 " + term.Line(cmp.Or(r.Call.BodySHA256, "left out"))},
 		{"By", term.Line(r.Caller)},
 		{"Rule", term.Line(fmt.Sprintf("%s (%s)", cmp.Or(r.Rule, "none"), r.Action))},

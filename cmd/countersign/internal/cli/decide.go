@@ -137,6 +137,9 @@ func (f remoteFlags) printState(env environment, t client.Ticket) error {
 	if s := t.Stage; s != nil && !t.Done && t.ApprovedAt == nil {
 		line += fmt.Sprintf(", stage %d of %d: %d of %d approvals", s.Index, s.Of, s.Have, s.Needed)
 	}
+	if why := cutShort(t); why != "" {
+		line += "; " + term.Line(why)
+	}
 	if t.Grant != nil {
 		line += "\nstanding approval: " + formatGrant(*t.Grant)
 	}
@@ -158,7 +161,9 @@ func formatCall(p term.Style, t client.Ticket) string {
 		for _, h := range c.Headers {
 			b.WriteString("  " + term.Line(h.Name) + ": " + term.Line(h.Value) + "\n")
 		}
-		switch {
+		switch run := runStatement(t); {
+		case run.Command != "":
+			b.WriteString(formatStatement(p, run))
 		case c.BodyBase64 != "":
 			fmt.Fprintf(&b, "%s\n  %d bytes of binary data, in base64:\n%s", p.Dim("Body"), c.BodyBytes, term.Lines("  ", c.BodyBase64))
 		case c.Body != "":

@@ -16,16 +16,18 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"countersign/cmd/countersign/internal/child"
 	"countersign/db/dbtest"
 )
 
 // TestMain unsets the variables that flags are read from, so that no test reaches a real database.
 func TestMain(m *testing.M) {
+	child.WatchIfAsked()
 	if os.Getenv(asCountersign) != "" {
-		ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+		ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 		code := Run(ctx, testVersion, os.Args[1:], os.Getenv, os.Stdin, os.Stdout, os.Stderr)
 		stop()
-		os.Exit(code)
+		child.Exit(code)
 	}
 	for _, name := range []string{"DATABASE_URL", "MIGRATE_DATABASE_URL", "COUNTERSIGN_CONFIG", "LOG_LEVEL", "LOG_FORMAT", "CRASH"} {
 		if err := os.Unsetenv(name); err != nil {

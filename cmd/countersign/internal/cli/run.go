@@ -54,6 +54,7 @@ type commands struct {
 	Deny    denyCmd    `cmd:"" help:"Deny a call." group:"People"`
 	Ask     askCmd     `cmd:"" help:"Ask the requester for details." group:"People"`
 	Grants  grantsCmd  `cmd:"" help:"List and revoke standing approvals." group:"People"`
+	Stop    stopCmd    `cmd:"" help:"Stop a run." group:"People"`
 	Resolve resolveCmd `cmd:"" help:"Record the result of a call whose outcome is unknown." group:"People"`
 	Login   loginCmd   `cmd:"" help:"Print a single-use link that logs you in to the console." group:"People"`
 	Halt    haltCmd    `cmd:"" help:"Halt all upstream calls." group:"People"`
@@ -88,7 +89,7 @@ result to the caller's callback.
 
 Start with:  countersign init   (or countersign dev, for a local demo)`
 
-// Run executes one command line and returns the exit code. It prints errors to stderr, one line per problem.
+// Run executes one command line and returns the code for child.Exit. It prints errors to stderr, one line per problem.
 func Run(ctx context.Context, version string, args []string, getenv func(string) string, stdin io.Reader, stdout, stderr io.Writer) int {
 	code := -1
 	parser, err := newParser(stdout, stderr, func(n int) { code = n })

@@ -27,7 +27,7 @@ type runCmd struct {
 	Justification  string    `help:"Why the command must run. The approvers read it." placeholder:"TEXT" short:"m" aliases:"why,reason"`
 	File           []string  `help:"Bind the approval to this file's hash. May be repeated." placeholder:"FILE" sep:"none"`
 	Show           string    `help:"Text file that approvers must read in the full view." placeholder:"FILE"`
-	Redact         []string  `help:"Secret to remove from the command line and --show before they are sent. May be repeated." placeholder:"TEXT" sep:"none"`
+	Redact         []string  `help:"Secret to remove from the command line, --justification and --show before they are sent. May be repeated." placeholder:"TEXT" sep:"none"`
 	Metadata       []string  `help:"Metadata that comes back with the ticket, as name=value. May be repeated." placeholder:"K=V" sep:"none"`
 	Callback       string    `help:"Where the outcome is posted." placeholder:"URL"`
 	OnBehalfOf     string    `help:"Person the run is for, who then cannot approve it." placeholder:"PERSON"`
@@ -58,6 +58,8 @@ const (
 	// runReportLimit bounds the attempts to report the exit status, and runRequestLimit one heartbeat or cancellation.
 	runReportLimit  = 2 * time.Minute
 	runRequestLimit = 10 * time.Second
+	// maxStopReason is in characters.
+	maxStopReason = 200
 )
 
 // gatedCommand is one use of the run command.
@@ -72,6 +74,24 @@ type gatedCommand struct {
 	progress string
 	// stop is closed when the command must be terminated.
 	stop chan struct{}
+	// interrupts holds a SIGINT that the command did not handle.
+	interrupts chan os.Signal
+}
+
+type stopCmd struct {
+	remoteFlags
+	Reason string `help:"The reason, for the caller and the audit log." placeholder:"TEXT" short:"m" aliases:"why"`
+	ID     string `arg:"" help:"The run's ticket."`
+}
+
+// Help is shown below the flags.
+func (stopCmd) Help() string {
+	return "The run's key stops working, and its command is terminated. A run that was not started is cancelled.\n\n" + remoteHelp
+}
+
+// Run stops a run.
+func (c stopCmd) Run(env environment) error {
+	return c.act(env, func(remote *client.Client) (client.Ticket, error) { return remote.StopRun(env.ctx, c.ID, c.Reason) })
 }
 
 // Run asks for approval and runs the command.
@@ -80,11 +100,23 @@ func (c runCmd) Run(env environment) error {
 	if err != nil {
 		return err
 	}
-	t, err := g.remote.RequestRun(env.ctx, g.request)
+	signal.Notify(g.interrupts, os.Interrupt)
+	err = g.run()
+	if signal.Stop(g.interrupts); len(g.interrupts) > 0 {
+		return codedError{cmp.Or[error](err, reportedError{context.Canceled}), child.Interrupted}
+	}
+	return err
+}
+
+func (g *gatedCommand) run() error {
+	t, err := g.remote.RequestRun(g.env.ctx, g.request)
+	if p, ok := errors.AsType[*client.ProblemError](err); ok && p.Status == http.StatusRequestEntityTooLarge && g.Show != "" {
+		err = fmt.Errorf("--show: %s is too large for the server; show a summary, and bind the whole file with --file: %w", g.Show, err)
+	}
 	if err != nil {
 		return withExitCode(err)
 	}
-	g.say("run %s is ticket %s", c.Name, t.ID)
+	g.say("run %s is ticket %s", g.Name, t.ID)
 	started, err := g.awaitStart(t.ID)
 	if err != nil {
 		return err
@@ -98,10 +130,10 @@ func (c runCmd) prepare(env environment) (g *gatedCommand, err error) {
 	if len(c.Command) == 0 {
 		return nil, usageError{fmt.Errorf("give the command after --, as in: countersign run %s -- ./deploy.sh", term.Line(c.Name))}
 	}
-	if _, err := exec.LookPath(c.Command[0]); err != nil {
+	if _, err := child.Resolve(c.Command); err != nil {
 		return nil, codedError{escapedError{fmt.Errorf("no approval was requested: %w", err)}, child.FailureStatus(err)}
 	}
-	g = &gatedCommand{runCmd: c, env: env, stop: make(chan struct{})}
+	g = &gatedCommand{runCmd: c, env: env, stop: make(chan struct{}), interrupts: make(chan os.Signal, 1)}
 	if g.remote, err = c.connect(env); err != nil {
 		return nil, err
 	}
@@ -144,7 +176,9 @@ func (g *gatedCommand) awaitStart(id string) (*client.StartedRun, error) {
 	case err == nil:
 		return started, nil
 	case errors.As(err, &changed):
-		return nil, fmt.Errorf("the command was not started: %w; %s", escapedError{err}, g.cancel(id, err.Error()))
+		return nil, codedError{fmt.Errorf("the command was not started: %w; %s", escapedError{err}, g.cancel(id, err.Error())), exitEnded}
+	case codeOf(err) == exitUpstream: // a run has no upstream: its approval no longer holds
+		return nil, codedError{fmt.Errorf("the command was not started: %w", escapedError{err}), exitEnded}
 	case ctx.Err() == nil:
 		return nil, withExitCode(fmt.Errorf("the command was not started: %w", err))
 	}
@@ -199,7 +233,11 @@ func (g *gatedCommand) start(ctx context.Context, id string) (*client.StartedRun
 			refusal = err // the ticket may have a better reason
 			continue
 		}
-		g.sayProgress("approved, but the run cannot start yet: " + err.Error())
+		why := err.Error()
+		if p, ok := errors.AsType[*client.ProblemError](err); ok {
+			why = cmp.Or(p.Detail, why)
+		}
+		g.sayProgress("approved, and waiting to start: " + why)
 		sleep.For(ctx, runRetryPause)
 	}
 }
@@ -249,19 +287,34 @@ func withDenials(t client.Ticket) error {
 // execute runs the command and keeps the run alive meanwhile. An error means that the command did not start.
 func (g *gatedCommand) execute(started *client.StartedRun) (status int, err error) {
 	if err := cmp.Or(checkFiles(g.request.Files), g.env.ctx.Err()); err != nil { // StartRun may have retried for a while
-		return exitFailed, err
+		return exitEnded, err
+	}
+	words, err := child.Resolve(replaceKey(g.Command, g.callerKey, string(started.Key)))
+	if err != nil {
+		return child.FailureStatus(err), err
 	}
 	g.say("approved; starting the command")
 	ctx, cancel := context.WithCancel(context.WithoutCancel(g.env.ctx)) // a signal is the command's to handle
 	defer cancel()
 	go g.keepAlive(ctx, started)
 
-	words := replaceKey(g.Command, g.callerKey, string(started.Key))
 	cmd := exec.CommandContext(ctx, words[0], words[1:]...) //nolint:gosec // the user's own command
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = g.env.stdin, g.env.stdout, g.env.stderr
 	cmd.Env = append(replaceKey(os.Environ(), g.callerKey, string(started.Key)), "COUNTERSIGN_KEY="+string(started.Key),
 		"COUNTERSIGN_URL="+cmp.Or(g.Server, g.env.getenv("COUNTERSIGN_URL")), "COUNTERSIGN_RUN="+started.Ticket.ID)
-	return child.Run(cmd, g.stop)
+	result, err := child.Run(cmd, g.stop)
+	if len(result.Left) > 0 {
+		_, _ = fmt.Fprintln(g.env.stderr, "countersign: the command has exited, but these of its processes still run after SIGTERM:", result.Left)
+	}
+	signal.Stop(g.interrupts)
+	if len(g.interrupts) > 0 { // it was the command's to handle
+		<-g.interrupts
+	}
+	if result.Interrupted {
+		g.interrupts <- os.Interrupt
+	}
+	signal.Notify(g.interrupts, os.Interrupt)
+	return result.Status, err
 }
 
 // keepAlive sends heartbeats, and has the command terminated once the run was stopped or has reached a limit. An
@@ -290,7 +343,7 @@ func cutShort(t client.Ticket) string {
 	case "", approvals.RunExited, approvals.RunLost:
 		return ""
 	case approvals.RunStopped:
-		return withReason("the run was stopped by "+cmp.Or(r.StoppedBy, "the server"), r.Reason)
+		return withReason("the run was stopped by "+cmp.Or(r.StoppedBy, "its caller"), r.Reason)
 	case approvals.RunTimeLimit:
 		return "the run reached its limit of " + formatDuration(time.Duration(r.MaxDurationSeconds)*time.Second)
 	case approvals.RunCallLimit:
@@ -302,6 +355,12 @@ func cutShort(t client.Ticket) string {
 
 // finish reports the exit status and returns it. A command that hid the early end of its run does not count as a success.
 func (g *gatedCommand) finish(started *client.StartedRun, status int, notStarted error) error {
+	if notStarted != nil { // otherwise the record reads as if the command had run and failed
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(g.env.ctx), runRequestLimit)
+		defer cancel()
+		reason := term.Truncate("the command was not started: "+g.hide(notStarted.Error()), maxStopReason)
+		_, _ = g.remote.StopRun(ctx, started.Ticket.ID, reason) // the report still ends the run
+	}
 	t, err := g.report(started, status)
 	if err != nil {
 		_, _ = fmt.Fprintln(g.env.stderr, "countersign: the exit status was not reported, so the ticket's outcome will be unknown:", term.Line(err.Error()))

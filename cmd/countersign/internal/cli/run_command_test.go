@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -9,6 +10,7 @@ import (
 	"net/url"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -18,6 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/client"
+	"countersign/cmd/countersign/internal/term"
 	"countersign/db/dbtest"
 	"countersign/slack/emulator"
 )
@@ -152,12 +155,13 @@ func waitsForApproval(t *testing.T, r *running) string {
 func TestE2ERunCoversItsCallsWithOneCard(t *testing.T) {
 	t.Parallel()
 	g := newRunGate(t)
-	p := spawn(t, g.env, "run", "refunds", "--justification", "the outage", "--redact", "hunter2", "--",
+	p := spawn(t, g.env, "run", "refunds", "--justification", "the outage, hunter2", "--redact", "hunter2", "--",
 		"sh", "-c", `echo "$COUNTERSIGN_KEY $AWS_ACCESS_KEY_ID $2 ready"; read -r line; echo "$line $1" >&2; exit 3`, "sh", "--password=hunter2", apiKey)
 	id := waitsForApproval(t, p.running)
 	card := g.message(t, id, false, "Up to 20 calls within 1 h")
 	require.Contains(t, card.Text, "POST on billing, path /refunds")
 	require.Contains(t, card.Text, "--password=[redacted] '$COUNTERSIGN_KEY'")
+	require.NotContains(t, card.Text, "hunter2")
 	g.await(t, id, "ticket.notified", 1)
 	g.approve(t, "U02BO", card)
 	prints(t, p.running, p.stderr, "has 1 of 2 approvals; waiting for chen, dev")
@@ -198,6 +202,58 @@ func TestE2EStopTerminatesTheCommand(t *testing.T) {
 	require.Equal(t, exitEnded, p.end(t, startLimit), p.stderr)
 	require.Contains(t, p.stderr.String(), "the run was stopped by bo")
 	g.message(t, id, true, "stopped by bo")
+	g.state(t, id, "failed")
+}
+
+func TestE2ERunDiesOfAnInterrupt(t *testing.T) {
+	t.Parallel()
+	if signal.Ignored(os.Interrupt) {
+		t.Skip("the tests run in the background, so their children ignore SIGINT")
+	}
+	g := newRunGate(t)
+	interrupt := func(script string, approve bool) string {
+		p := spawn(t, g.env, "run", "apply", "--", "sh", "-c", script)
+		if id := waitsForApproval(t, p.running); approve {
+			g.decide(t, "approve", id)
+			prints(t, p.running, p.stdout, "ready")
+		}
+		require.NoError(t, p.cmd.Process.Signal(os.Interrupt))
+		p.end(t, startLimit)
+		return p.cmd.ProcessState.String()
+	}
+	require.Equal(t, "signal: interrupt", interrupt("true", false))
+	require.Equal(t, "signal: interrupt", interrupt("echo ready; read -r line", true))
+	require.Equal(t, "exit status 9", interrupt("trap 'exit 9' INT; echo ready; while :; do sleep 1; done", true))
+}
+
+func TestE2ERunChecksItsFilesAgainDuringAHalt(t *testing.T) {
+	t.Parallel()
+	g, plan := newRunGate(t), write(t, "plan.out", "create")
+	halted := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !strings.HasSuffix(r.URL.Path, "/start") {
+			httputil.NewSingleHostReverseProxy(g.backend.Load()).ServeHTTP(w, r)
+			return
+		}
+		w.Header().Set("Content-Type", "application/problem+json")
+		w.Header().Set("Retry-After", "10")
+		w.WriteHeader(http.StatusServiceUnavailable)
+		_, _ = io.WriteString(w, `{"status":503,"code":"unavailable","detail":"calls are halted"}`)
+	}))
+	t.Cleanup(halted.Close)
+	r := launch(t, map[string]string{"COUNTERSIGN_URL": halted.URL, "COUNTERSIGN_KEY": apiKey}, "run", "apply", "--file", plan, "--", "true")
+	id := waitsForApproval(t, r)
+	g.decide(t, "approve", id)
+	prints(t, r, r.stderr, "waiting to start: calls are halted")
+	require.NoError(t, os.WriteFile(plan, []byte("destroy"), 0o600))
+	require.Equal(t, exitEnded, r.end(t, startLimit), r.stderr)
+	g.state(t, id, "cancelled")
+}
+
+func TestFormatCallShowsARunAsText(t *testing.T) {
+	t.Parallel()
+	var ticket client.Ticket
+	require.NoError(t, json.Unmarshal([]byte(`{"run":{},"call":{"complete":true,"body":"{\"command\":[\"tofu\",\"a b\"],\"show\":\"one\\ntwo\"}"}}`), &ticket))
+	require.Regexp(t, `(?s)Command +tofu 'a b'.*\n  one\n  two\n`, formatCall(term.Style(false), ticket))
 }
 
 func TestE2ERunResumesAndOutlastsRestarts(t *testing.T) {
@@ -256,8 +312,12 @@ func TestE2ERunStartsNothingWithoutAValidApproval(t *testing.T) {
 	require.Contains(t, command(t, g.asBo(), "tickets", id, "--json").stdout.String(), "+ one bucket")
 	require.NoError(t, os.WriteFile(plan, []byte("destroy"), 0o600))
 	g.decide(t, "approve", id)
-	requireUnstarted(r, exitFailed, "plan.out has changed")
+	requireUnstarted(r, exitEnded, "plan.out has changed")
 	g.state(t, id, "cancelled")
+
+	r = start("apply")
+	require.Contains(t, command(t, g.asBo(), "stop", waitsForApproval(t, r)).stdout.String(), "cancelled")
+	requireUnstarted(r, exitEnded, "stopped by bo")
 
 	r = start("apply")
 	id = waitsForApproval(t, r)

@@ -26,7 +26,9 @@ func runRows(t client.Ticket) (rows [][]string) {
 	for _, cover := range r.Covers {
 		rows = append(rows, []string{"", term.Line(cover.Calls)})
 	}
-	rows = append(rows, []string{"Command", "The requester states it in the body. Countersign cannot check which command runs."})
+	if command := runStatement(t).Command; command != "" {
+		rows = append(rows, []string{"Command", term.Line(command)}, []string{"", "The requester states it. Countersign cannot check which command runs."})
+	}
 	if r.EndsAt != nil && len(r.Covers) > 0 {
 		rows = append(rows, []string{"Calls", fmt.Sprint(r.Calls)})
 	}
@@ -37,4 +39,23 @@ func runRows(t client.Ticket) (rows [][]string) {
 		rows = append(rows, []string{"Exit status", fmt.Sprint(*r.ExitStatus)})
 	}
 	return rows
+}
+
+// runStatement returns what the requester says about a run. It is zero unless the response has the run's body.
+func runStatement(t client.Ticket) (s render.RunStatement) {
+	if t.Run != nil && t.Call != nil {
+		s, _ = render.ShownRun(approvals.Ticket{Call: approvals.Call{Body: []byte(t.Call.Body)}}) // the server has redacted it
+	}
+	return s
+}
+
+// formatStatement formats the files and the text of a run. [runRows] has its command.
+func formatStatement(p term.Style, s render.RunStatement) (text string) {
+	if s.Files != "" {
+		text += p.Dim("Files (stated by the requester)") + "\n" + term.Lines("  ", s.Files)
+	}
+	if s.Show != "" {
+		text += p.Dim("Attached text (from the requester)") + "\n" + term.Lines("  ", s.Show)
+	}
+	return text
 }

@@ -30,10 +30,13 @@ func (a *arguments) Decode(ctx *kong.DecodeContext) error {
 // newRequest returns what the approvers are asked. It has neither the caller's key nor the values of --redact.
 func (g *gatedCommand) newRequest() (r client.RunRequest, err error) {
 	r = client.RunRequest{
-		Name: g.Name, Justification: g.Justification, OnBehalfOf: g.OnBehalfOf, CallbackURL: g.Callback, IdempotencyKey: g.IdempotencyKey,
+		Name: g.Name, Justification: g.hide(g.Justification), OnBehalfOf: g.OnBehalfOf, CallbackURL: g.Callback, IdempotencyKey: g.IdempotencyKey,
 	}
 	if r.Metadata, err = pairs("--metadata", g.Metadata); err != nil {
 		return r, err
+	}
+	for name, value := range r.Metadata {
+		r.Metadata[name] = g.hide(value)
 	}
 	for _, name := range g.File {
 		sum, err := hashFile(name)
@@ -47,12 +50,16 @@ func (g *gatedCommand) newRequest() (r client.RunRequest, err error) {
 			return r, fmt.Errorf("--show: %w", err)
 		}
 	}
-	texts := replaceKey(append([]string{r.Show}, g.Command...), g.callerKey, "$COUNTERSIGN_KEY")
-	for i, text := range texts {
-		texts[i] = strings.ToValidUTF8(redact(text, g.Redact), "\uFFFD")
+	r.Show = g.hide(r.Show)
+	for _, word := range g.Command {
+		r.Command = append(r.Command, g.hide(word))
 	}
-	r.Show, r.Command = texts[0], texts[1:]
 	return r, nil
+}
+
+// hide removes the caller's key and the values of --redact from a text for the server.
+func (g *gatedCommand) hide(text string) string {
+	return strings.ToValidUTF8(redact(replaceKey([]string{text}, g.callerKey, "$COUNTERSIGN_KEY")[0], g.Redact), "\uFFFD")
 }
 
 // redact replaces every occurrence of the secrets, also where they overlap.
