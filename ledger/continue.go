@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"countersign/audit"
+	"countersign/db"
 )
 
 // ErrNotHeld means that there is no restore stop, so there is nothing to continue.
@@ -28,8 +29,13 @@ func (s *Signer) Continue(ctx context.Context, by, reason string, record func(co
 }
 
 func (s *Signer) continueLocked(ctx context.Context, by, reason string, record func(context.Context, audit.Continuation) error) (c audit.Continuation, err error) {
-	if stop, err := s.restoreStop(ctx); err != nil || stop == nil {
+	stop, err := s.restoreStop(ctx)
+	if err != nil || stop == nil {
 		return c, errors.Join(err, ErrNotHeld)
+	}
+	// Record the stop for this copy of the database, as a round does. The next round would otherwise stop calls again.
+	if err := s.c.Log.Report(ctx, db.Signer, stop.Error(), true); err != nil {
+		return c, err
 	}
 	outside, published, err := s.lastPublished()
 	if err != nil {
@@ -58,6 +64,11 @@ func (s *Signer) continueLocked(ctx context.Context, by, reason string, record f
 	note, err := audit.SignContinuation(s.c.Key, c)
 	if err != nil {
 		return c, err
+	}
+	if !published && s.c.File != nil && last.note != "" { // the operator accepts that the file was lost
+		if err := s.c.File.Publish(ctx, last.note); err != nil {
+			return c, err
+		}
 	}
 	return c, s.c.Log.Continue(ctx, c.Origin, note)
 }

@@ -149,10 +149,17 @@ func (s *Signer) round(ctx context.Context) error {
 	if err != nil || stop != nil {
 		return errors.Join(err, stop)
 	}
+	past, err := s.c.Log.Provenance(ctx)
+	if err != nil {
+		return err
+	}
+	if past.Loaded { // this process's file may be missing, or as old as the dump
+		return doubt("the database was loaded from a dump, so it may lack calls that were sent since")
+	}
 	// Read the file first: every checkpoint in it was stored in the database earlier.
 	outside, published, err := s.lastPublished()
 	if err == nil && !published {
-		err = s.checkFileNotLost(ctx)
+		err = s.checkFileNotLost(ctx, past.NeedsFile)
 	}
 	if err != nil {
 		return err
@@ -195,7 +202,9 @@ func (s *Signer) restoreStop(ctx context.Context) (stop, err error) {
 
 // checkFileNotLost fails if the database says that checkpoints were published to the file, which is now empty. A lost
 // file must not make the log look new. The error is not a [Doubt], because the log itself may be intact.
-func (s *Signer) checkFileNotLost(ctx context.Context) error {
+//
+// If the database needs a comparison, any other file counts too: a new replica has nothing to compare it with.
+func (s *Signer) checkFileNotLost(ctx context.Context, needed bool) error {
 	if s.c.File == nil {
 		return nil
 	}
@@ -203,6 +212,10 @@ func (s *Signer) checkFileNotLost(ctx context.Context) error {
 	if err == nil && size > 0 {
 		err = fmt.Errorf("a checkpoint over %d events was published in %s, but it is missing now: restore the file, or create it "+
 			"with a checkpoint that was kept elsewhere", size, s.c.File.path)
+	}
+	if err == nil && needed {
+		err = fmt.Errorf("the database must be compared with its published checkpoints, but %s has none: start a process that has "+
+			"its checkpoint file, or create the file with a checkpoint that was kept elsewhere", s.c.File.path)
 	}
 	return err
 }

@@ -1,0 +1,31 @@
+package auditlog
+
+import (
+	"context"
+
+	"countersign/db/internal/pg"
+)
+
+// Provenance is what the database shows about its past, compared with the server_timeline() that the signer last recorded.
+type Provenance struct {
+	// Loaded means that the rows were loaded into new tables, as by pg_restore. A restart, a failover and pg_upgrade do not
+	// set it.
+	Loaded bool
+	// NeedsFile means that the server was started, promoted or restored, and that a checkpoint file exists somewhere to
+	// compare it with.
+	NeedsFile bool
+}
+
+// loadedSQL detects a load by the table's OID. A new server can assign the same OID again, so there the newest two
+// checkpoints are examined too: the signer commits each one separately, and a load commits them together.
+const loadedSQL = `SELECT substring(timeline FROM '/(\d+)/[\d.]+$') <> 'public.audit_status'::regclass::oid::text
+	OR timeline ~ '^\d+/' AND server_timeline() ~ '^\d+/' AND split_part(timeline, '/', 1) <> split_part(server_timeline(), '/', 1)
+		AND (SELECT count(*) > count(DISTINCT tx) FROM (SELECT xmin::text AS tx FROM audit_checkpoints ORDER BY size DESC LIMIT 2) c)
+	FROM audit_status WHERE part = 'signer'`
+
+// Provenance reads what has happened to the database since the signer last compared it.
+func (l *Log) Provenance(ctx context.Context) (p Provenance, err error) {
+	err = l.pool.QueryRow(ctx, `SELECT coalesce((`+loadedSQL+`), false),
+		`+NotCompared+` AND EXISTS (SELECT FROM audit_publications WHERE sink LIKE 'file %' AND size > 0)`).Scan(&p.Loaded, &p.NeedsFile)
+	return p, pg.Classify(err)
+}
