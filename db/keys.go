@@ -47,3 +47,8 @@ func Reencrypt(ctx context.Context, pool *pgxpool.Pool, box *envelope.Box, settl
 func StillUnder(ctx context.Context, pool *pgxpool.Pool, box *envelope.Box) (ticketKeys, older int64, err error) {
 	return keys.StillUnder(ctx, pool, box)
 }
+
+// CheckTestValues calls [keys.CheckTestValues].
+func CheckTestValues(box *envelope.Box, sealed [][]byte) error {
+	return keys.CheckTestValues(box, sealed)
+}

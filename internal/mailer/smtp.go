@@ -65,7 +65,7 @@ func (s *Sender) Check(ctx context.Context, c *policy.Config, to string) error {
 			return fmt.Errorf("the sender is refused: %w", err)
 		}
 		if err := conn.Rcpt("<" + to + ">"); err != nil {
-			return fmt.Errorf("a mail to %s is refused: %w", to, err)
+			return fmt.Errorf("a mail to %s %w: %w", to, ErrRecipientRefused, err)
 		}
 		return nil
 	})
@@ -179,3 +179,6 @@ func trusted(pem string) *x509.CertPool {
 	pool.AppendCertsFromPEM([]byte(pem)) // checked when the configuration was loaded
 	return pool
 }
+
+// ErrRecipientRefused means that the server accepted the session and the sender, but not the recipient of [Sender.Check].
+var ErrRecipientRefused = errors.New("is refused")

@@ -80,6 +80,11 @@ func checkDecryptsAll(ctx context.Context, from pg.Querier, box *envelope.Box) e
 	if err != nil {
 		return fmt.Errorf("read the keys' test values: %w", err)
 	}
+	return CheckTestValues(box, texts)
+}
+
+// CheckTestValues returns ErrKeys unless box decrypts each value of the column encryption_keys.sealed.
+func CheckTestValues(box *envelope.Box, texts [][]byte) error {
 	for _, sealed := range texts {
 		if text, err := box.Open(sealed, checkContext); err != nil || string(text) != checkText {
 			return ErrKeys

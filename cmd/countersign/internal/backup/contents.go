@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"encoding/hex"
 	"errors"
 	"io"
 	"os"
@@ -18,6 +19,8 @@ type Contents struct {
 	Schema int
 	// Tickets counts the tickets, and Events the entries of the audit log.
 	Tickets, Events int64
+	// KeyTests are the test values of the encryption keys, which only the right keyset decrypts.
+	KeyTests [][]byte
 	// running means that a process of the service was running, or had crashed shortly before.
 	running bool
 	// roles own an object or have a privilege. Their names are quoted for SQL.
@@ -37,6 +40,7 @@ func (t tools) read(ctx context.Context, file *os.File) (Contents, error) {
 
 var (
 	copyStatement = regexp.MustCompile(`^COPY (\S+) .*FROM stdin;$`)
+	secondBytea   = regexp.MustCompile(`^[^\t]*\t\\\\x((?:[0-9a-f]{2})+)\t`)
 	roleStatement = regexp.MustCompile(`^(?:ALTER .* OWNER TO|GRANT .* TO|ALTER DEFAULT PRIVILEGES .* TO|REVOKE .* FROM) ("(?:[^"]|"")+"|[a-z_][a-z0-9_$]*)(?: WITH GRANT OPTION)?;$`)
 )
 
@@ -60,6 +64,11 @@ func scan(script io.Reader) (c Contents, err error) {
 		case table == "public.schema_migrations":
 			if version, clean := bytes.CutSuffix(line, []byte("\tf")); clean {
 				c.Schema, _ = strconv.Atoi(string(version))
+			}
+		case table == "public.encryption_keys": // its second column
+			if m := secondBytea.FindSubmatch(line); m != nil {
+				sealed, _ := hex.DecodeString(string(m[1])) // the pattern admits only hex
+				c.KeyTests = append(c.KeyTests, sealed)
 			}
 		case table != "":
 			rows[table]++

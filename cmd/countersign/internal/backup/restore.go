@@ -43,7 +43,9 @@ type Restored struct {
 //
 // The schema version is written last, in one transaction with the stop. No service starts on a database without a
 // version, so an interrupted restore cannot send a call.
-func (d Database) Restore(ctx context.Context, path string, latest bool) (r Restored, err error) {
+//
+// accept can refuse the backup before anything is changed.
+func (d Database) Restore(ctx context.Context, path string, latest bool, accept func(Contents) error) (r Restored, err error) {
 	defer func() { err = explain(err) }()
 	file, err := os.Open(path) //nolint:gosec // the operator names the file
 	if err != nil {
@@ -51,6 +53,9 @@ func (d Database) Restore(ctx context.Context, path string, latest bool) (r Rest
 	}
 	defer file.Close() //nolint:errcheck // only read
 	server, err := d.connectToServer(ctx)
+	if err != nil && d.Admin.raw == d.Service.raw {
+		return r, fmt.Errorf("%w; %w", err, ErrPrivileges)
+	}
 	if err != nil {
 		return r, err
 	}
@@ -61,6 +66,9 @@ func (d Database) Restore(ctx context.Context, path string, latest bool) (r Rest
 	}
 	if latest && contents.running {
 		return r, errors.New("the service was running during this backup, so it may have sent calls since. Stop it and back up again, or restore without --latest")
+	}
+	if err := accept(contents); err != nil {
+		return r, err
 	}
 	admin, err := d.create(ctx, server)
 	if err != nil {
@@ -244,11 +252,17 @@ func finish(ctx context.Context, conn *pgx.Conn, r Restored) error {
 		if tickets != r.Tickets || events != r.Events {
 			return fmt.Errorf("the database has %d of %d tickets and %d of %d events", tickets, r.Tickets, events, r.Events)
 		}
+		if err := dbaccess.AllowBackups(ctx, tx); err != nil {
+			return err
+		}
 		b := &pgx.Batch{}
 		if r.Stopped {
 			b.Queue(`INSERT INTO audit_status (part, red_since, reason, held, held_since, timeline) VALUES ('signer', now(), $1, true, now(), server_timeline())
 				ON CONFLICT (part) DO UPDATE SET red_since = now(), reason = $1, held = true, held_since = now(), timeline = excluded.timeline`, stopReason)
 			b.Queue(`UPDATE slack_inbound SET state = 'done', body = NULL, lease_until = NULL, done_at = now(), outcome = 'restored' WHERE state = 'received'`)
+		} else { // The signer then sees a restart instead of a load, and accepts that the checkpoint file stayed behind.
+			b.Queue(`UPDATE audit_status SET timeline = regexp_replace(server_timeline(), '[^/]*$', '0') WHERE part = 'signer'`)
+			b.Queue(`DELETE FROM audit_publications WHERE sink LIKE 'file %'`)
 		}
 		b.Queue(`DELETE FROM processes`)
 		b.Queue(`REVOKE CREATE ON SCHEMA audit FROM countersign_views`)

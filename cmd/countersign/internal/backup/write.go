@@ -60,7 +60,7 @@ func (d Database) Write(ctx context.Context, path string) (Contents, error) {
 	}
 	defer os.Remove(file.Name()) //nolint:errcheck // fails after the rename
 	defer file.Close()           //nolint:errcheck // Sync reports a failed write
-	if err := found[0].run(ctx, admin.environ(), nil, file, "pg_dump", "--format=custom", "--no-password", "--snapshot="+snapshot); err != nil {
+	if err := found[0].run(ctx, admin.environ(), nil, file, "pg_dump", "--format=custom", "--no-password", "--enable-row-security", "--snapshot="+snapshot); err != nil {
 		return Contents{}, err
 	}
 	got, err := found[0].read(ctx, file)
@@ -73,10 +73,26 @@ func (d Database) Write(ctx context.Context, path string) (Contents, error) {
 	return got, keep(file, path)
 }
 
+// hiddenSQL selects a table or sequence that the login cannot read, or of which a policy may hide rows, or "".
+const hiddenSQL = `SELECT coalesce(min(c.oid::regclass::text), '') FROM pg_class c
+	WHERE relkind IN ('r', 'p', 'S') AND relnamespace::regnamespace::text IN ('public', 'audit')
+	AND NOT EXISTS (SELECT FROM pg_depend WHERE objid = c.oid AND deptype = 'e')
+	AND (NOT has_table_privilege(c.oid, 'SELECT') OR row_security_active(c.oid) AND (
+		NOT EXISTS (SELECT FROM pg_policy WHERE polrelid = c.oid AND polpermissive AND polroles = '{0}' AND polcmd = '*' AND pg_get_expr(polqual, polrelid) = 'true')
+		OR EXISTS (SELECT FROM pg_policy, unnest(polroles) r WHERE polrelid = c.oid AND NOT polpermissive
+			AND CASE WHEN r = 0 THEN true ELSE pg_has_role(r, 'USAGE') END)))`
+
 // beginSnapshot starts a transaction that pg_dump can share, and counts its rows. It fails if the login sees only some.
 func beginSnapshot(ctx context.Context, conn *pgx.Conn) (snapshot string, c Contents, err error) {
-	if _, err = conn.Exec(ctx, `BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET row_security = off`); err != nil {
+	if _, err = conn.Exec(ctx, `BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET row_security = on`); err != nil {
 		return "", c, err
+	}
+	var hidden string
+	if err = conn.QueryRow(ctx, hiddenSQL).Scan(&hidden); err != nil {
+		return "", c, err
+	}
+	if hidden != "" {
+		return "", c, fmt.Errorf("this login cannot read all of %s; %w. After the next countersign migrate, the service's login is enough", hidden, ErrPrivileges)
 	}
 	err = conn.QueryRow(ctx, countSQL+`, pg_export_snapshot()`).Scan(&c.Tickets, &c.Events, &snapshot)
 	return snapshot, c, err

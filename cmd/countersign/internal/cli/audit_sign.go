@@ -8,6 +8,8 @@ import (
 	"log/slog"
 	"os"
 
+	"github.com/jackc/pgx/v5/pgxpool"
+
 	"countersign/audit"
 	"countersign/cmd/countersign/internal/service"
 	"countersign/cmd/countersign/internal/term"
@@ -155,6 +157,9 @@ func (c auditContinueCmd) Run(env environment) error {
 		return err
 	}
 	defer pool.Close()
+	if err := c.checkFile(env, pool, keys); err != nil {
+		return err
+	}
 	doubted, err := db.Doubted(env.ctx, pool) // counted while calls are still held
 	if err != nil {
 		return err
@@ -176,6 +181,26 @@ func (c auditContinueCmd) Run(env environment) error {
 		return err
 	}
 	return printDoubted(env, doubted)
+}
+
+// checkFile refuses to continue without checkpoints while the service runs on another host. That host's file would
+// contradict the continuation, and stop calls again.
+func (c auditContinueCmd) checkFile(env environment, pool *pgxpool.Pool, keys service.AuditKeys) error {
+	if c.File != "" || keys.File == "" {
+		return nil
+	}
+	if _, published, err := ledger.NewFile(keys.File).Last(keys.LogKey); err != nil || published {
+		return err
+	}
+	running, err := db.Processes(env.ctx, pool)
+	here, _ := os.Hostname()
+	for _, p := range running {
+		if p.Works && p.Host != here {
+			return fmt.Errorf("%s has no checkpoints here, and the service runs on %s. Nothing was changed. Run this command where the "+
+				"newest checkpoint file is. If every file is lost, add --file %[1]s", term.Line(keys.File), term.Line(p.Host))
+		}
+	}
+	return err
 }
 
 func printDoubted(env environment, n int) error {

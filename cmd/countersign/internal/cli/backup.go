@@ -11,16 +11,16 @@ import (
 
 	"countersign/cmd/countersign/internal/backup"
 	"countersign/cmd/countersign/internal/service"
+	"countersign/cmd/countersign/internal/setup"
 	"countersign/cmd/countersign/internal/term"
 	"countersign/db"
 	"countersign/db/embedded"
+	"countersign/ledger"
 	"countersign/migrations"
 	"countersign/policy"
 )
 
-const adminHelp = `The embedded database needs no setting. For a Postgres of your own, set MIGRATE_DATABASE_URL to the
-administrator that you gave to init, or to the login that migrates. pg_dump and pg_restore must be
-installed, in the server's version or a newer one.`
+const toolsHelp = `pg_dump and pg_restore must be installed, in the server's version or a newer one.`
 
 type backupCmd struct {
 	policyFlags
@@ -34,7 +34,10 @@ file back and compares it with the snapshot, and then lists the keys that a rest
 
   countersign backup --out "countersign-$(date +%F).dump"
 
-` + adminHelp
+The service's login is enough. A database that this release has not migrated yet needs its
+administrator in MIGRATE_DATABASE_URL.
+
+` + toolsHelp
 }
 
 // Run writes and checks the backup.
@@ -42,7 +45,7 @@ func (c backupCmd) Run(env environment) error {
 	if c.Out == "-" {
 		return usageError{errors.New("--out takes a file, because the backup is read back before it counts")}
 	}
-	in, err := databaseFlags{policyFlags: c.policyFlags}.open(env)
+	in, err := c.openOrCreate(env)
 	if err != nil {
 		return err
 	}
@@ -135,7 +138,10 @@ again.
 To move from the embedded database to another Postgres, stop the service and back up. Then add
 DATABASE_URL to countersign.env, with a new login and password, and restore with --latest.
 
-` + adminHelp
+A Postgres of your own needs the administrator that you gave to init, or the login that migrates.
+Set MIGRATE_DATABASE_URL, or give the URL when the command asks for it on a terminal.
+
+` + toolsHelp
 }
 
 // Run restores the backup, and says what to do next.
@@ -152,7 +158,15 @@ func (c restoreCmd) Run(env environment) error {
 	if err != nil {
 		return err
 	}
-	restored, err := database.Restore(env.ctx, c.File, c.Latest)
+	accept := func(contents backup.Contents) error { return c.accept(env, in, contents) }
+	restored, err := database.Restore(env.ctx, c.File, c.Latest, accept)
+	if errors.Is(err, backup.ErrPrivileges) && in.dir == "" {
+		if admin := askAdministrator(env, database.Service.Database()); admin != "" {
+			if database.Admin, err = backup.ParseAddress(admin); err == nil {
+				restored, err = database.Restore(env.ctx, c.File, c.Latest, accept)
+			}
+		}
+	}
 	switch {
 	case errors.Is(err, backup.ErrNotEmpty) && in.dir != "":
 		return fmt.Errorf("the embedded database %w. Move the directory pg* out of %s, keep the other files there, and restore again", backup.ErrNotEmpty, in.dir)
@@ -164,13 +178,42 @@ func (c restoreCmd) Run(env environment) error {
 	for _, note := range restored.Notes {
 		_, _ = fmt.Fprintln(env.stderr, term.Line(note))
 	}
-	if _, err := fmt.Fprintf(env.stdout, "Restored %s.\n\n%s", describeBackup(restored.Contents), nextAfterRestore(in, restored)); err != nil {
+	_, err = fmt.Fprintf(env.stdout, "Restored %s.\n\n%s", describeBackup(restored.Contents), nextAfterRestore(in, restored))
+	return err
+}
+
+// accept refuses a backup that the keyset cannot decrypt, and with --latest one that is older than the checkpoint file.
+func (c restoreCmd) accept(env environment, in *installation, contents backup.Contents) error {
+	box, err := in.keyset(env)
+	if err != nil {
 		return err
 	}
-	if err := in.checkKeyset(env); err != nil {
-		return fmt.Errorf("the data is restored, but the service cannot read it. Put back the keys that were kept with the backup: %w", err)
+	if db.CheckTestValues(box, contents.KeyTests) != nil {
+		return fmt.Errorf("the configured keyset cannot decrypt %s, and nothing was restored. Choose a backup of this installation, "+
+			"or put back the keys that were kept with the backup", c.File)
 	}
-	return nil
+	if !c.Latest {
+		return nil
+	}
+	keys, err := in.keys(env)
+	if err != nil || keys.File == "" {
+		return err
+	}
+	last, _, err := ledger.NewFile(keys.File).Last(keys.LogKey)
+	if err == nil && last.Size > contents.Events {
+		err = fmt.Errorf("%s is not the latest backup: it has %d audit events, and %s covers %d. Nothing was restored. "+
+			"Stop the service and back up again, or restore without --latest", c.File, contents.Events, keys.File, last.Size)
+	}
+	return err
+}
+
+// askAdministrator asks for MIGRATE_DATABASE_URL on a terminal, if it is not set. It returns "" without an answer.
+func askAdministrator(env environment, database string) string {
+	if env.getenv("MIGRATE_DATABASE_URL") != "" {
+		return ""
+	}
+	answer, _ := setup.AskSecret(env.ctx, env.stdin, env.stderr, "Postgres administrator's URL, as in postgres://admin:password@host/"+database)
+	return answer // after Ctrl-C, the caller reports the missing privilege
 }
 
 // destination finds the configured database. It creates the embedded one if that is missing.

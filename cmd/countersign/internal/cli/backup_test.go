@@ -81,8 +81,10 @@ func TestE2ERestoreDoesNotRepeatACallThatWasSentAfterTheBackup(t *testing.T) {
 	env["MIGRATE_DATABASE_URL"] = live
 	fails(t, env, "but the service uses", "migrate")
 	delete(env, "MIGRATE_DATABASE_URL")
-	fails(t, env, "MIGRATE_DATABASE_URL", "backup", "--out", dump+"3")
-	require.Equal(t, []string{"b.dump", "b.dump2"}, namesIn(t, filepath.Dir(dump)))
+	require.Contains(t, succeeds(t, env, "backup", "--out", dump+"3"), "2 tickets")
+	runSQL(t, server.url(t, "", "shop"), `REVOKE SELECT ON auditor_limits FROM countersign_app`)
+	fails(t, env, "MIGRATE_DATABASE_URL", "backup", "--out", dump+"4")
+	require.Equal(t, []string{"b.dump", "b.dump2", "b.dump3"}, namesIn(t, filepath.Dir(dump)))
 }
 
 func TestE2ECommandsFindTheEmbeddedDatabaseInAMovedFolder(t *testing.T) {

@@ -3,12 +3,14 @@ package cli
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"log/slog"
 	"slices"
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"countersign/cmd/countersign/internal/service"
+	"countersign/cmd/countersign/internal/term"
 	"countersign/db"
 	"countersign/envelope"
 	"countersign/jobs"
@@ -51,6 +53,30 @@ func (f databaseFlags) open(env environment) (*installation, error) {
 	}
 	stop := func() { _ = data.Stop() } // the next start recovers the embedded database
 	return &installation{config: config, url: data.URL, dir: data.Dir, cleanups: []func(){stop}}, nil
+}
+
+// openOrCreate is open, but in init's folder it first creates the embedded database if serve would. If the database was
+// lost, it returns serve's error.
+func (f policyFlags) openOrCreate(env environment) (*installation, error) {
+	in, err := databaseFlags{policyFlags: f}.open(env)
+	path, _ := f.path(env) // open reports the error
+	if !errors.Is(err, service.ErrNoDatabase) || !service.IsInitFolder(path) {
+		return in, err
+	}
+	from := service.ConfigSource{Path: path, Getenv: env.getenv}
+	config, err := from.Load()
+	if err != nil {
+		return nil, err
+	}
+	data, err := from.OpenDatabase(env.ctx, config, slog.New(slog.DiscardHandler))
+	if err != nil {
+		return nil, err
+	}
+	_, _ = fmt.Fprintln(env.stderr, "created the embedded database in", term.Line(data.Dir))
+	if err := data.Stop(); err != nil {
+		return nil, err
+	}
+	return databaseFlags{policyFlags: f}.open(env)
 }
 
 // openOptional is open for a command that also works with only a URL.

@@ -1,8 +1,16 @@
 package cli
 
 import (
+	"cmp"
+	"context"
+	"encoding/json"
 	"fmt"
+	"io"
+	"net/http"
+	"strings"
+	"time"
 
+	"countersign/approvals"
 	"countersign/client"
 )
 
@@ -54,7 +62,42 @@ func (f remoteFlags) switchCalls(env environment, halted bool, change func(*clie
 	text := "Calls are resumed."
 	if halted {
 		text = "Calls are halted. Those in flight finish, and approved ones wait for countersign resume."
+	} else if stop := f.otherStop(env); stop != "" {
+		text = "The halt has ended, but " + stop
 	}
 	_, err = fmt.Fprintln(env.stdout, text)
 	return err
+}
+
+// otherStop says what else stops all calls, or returns "". The halt has ended by now, so it does not fail.
+func (f remoteFlags) otherStop(env environment) string {
+	const unknown = "/readyz did not say whether anything else stops calls."
+	httpClient, err := f.httpClient(env)
+	if err != nil {
+		return unknown
+	}
+	ctx, cancel := context.WithTimeout(env.ctx, time.Minute)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, strings.TrimRight(cmp.Or(f.Server, env.getenv("COUNTERSIGN_URL")), "/")+"/readyz", nil)
+	if err != nil {
+		return unknown
+	}
+	resp, err := cmp.Or(httpClient, &http.Client{}).Do(req)
+	if err != nil {
+		return unknown
+	}
+	defer resp.Body.Close() //nolint:errcheck // only read
+	var health struct {
+		Calls    string `json:"calls"`
+		AuditLog string `json:"audit_log"`
+	}
+	switch {
+	case json.NewDecoder(io.LimitReader(resp.Body, 4<<10)).Decode(&health) != nil || health.Calls == "":
+		return unknown
+	case health.Calls == string(approvals.HoldLog) || health.AuditLog == "held":
+		return "calls stay stopped after a restore. Check the upstreams, then run countersign audit continue."
+	case health.Calls == string(approvals.HoldUnseen):
+		return "calls stay stopped until the signer has compared the database with its checkpoint file. If that lasts, run countersign doctor."
+	}
+	return ""
 }

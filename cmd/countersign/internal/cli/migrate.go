@@ -57,11 +57,24 @@ func (c migrateCmd) Run(env environment) error {
 	if c.DatabaseURL = cmp.Or(c.DatabaseURL, env.getenv("MIGRATE_DATABASE_URL"), in.url); c.DatabaseURL == "" {
 		return usageError{errors.New("give --database-url, or set MIGRATE_DATABASE_URL or DATABASE_URL")}
 	}
+	return c.migrate(env, in)
+}
+
+func (c migrateCmd) migrate(env environment, in *installation) error {
 	if err := c.checkSame(env, in); err != nil {
 		return err
 	}
+	if in.config != nil {
+		if err := service.CheckNotEmptied(env.ctx, in.config, c.DatabaseURL); err != nil {
+			return err
+		}
+	}
 	from, to, err := db.Migrate(env.ctx, c.DatabaseURL)
 	if err != nil && in.dir == "" && c.DatabaseURL == in.url && strings.Contains(err.Error(), "lacks privileges") {
+		address, _ := backup.ParseAddress(in.url) // Migrate has connected to it
+		if c.DatabaseURL = askAdministrator(env, address.Database()); c.DatabaseURL != "" {
+			return c.migrate(env, in)
+		}
 		return fmt.Errorf("this is the service's login: %w. Otherwise:\n%w", backup.ErrPrivileges, err)
 	}
 	if err != nil {
@@ -74,7 +87,7 @@ func (c migrateCmd) Run(env environment) error {
 	if _, err := fmt.Fprintln(env.stdout, done); err != nil {
 		return err
 	}
-	return c.restrictAccess(env, from == 0)
+	return c.restrictAccess(env, from == 0, in.dir == "")
 }
 
 // configured finds the service's database. Its URL is "" if that is not known. A job that only migrates need not have the
@@ -88,12 +101,10 @@ func (c migrateCmd) configured(env environment) (*installation, error) {
 	if err != nil {
 		return fallback, nil //nolint:nilerr // the configuration is optional
 	}
-	in, err := databaseFlags{policyFlags: c.policyFlags}.open(env)
+	in, err := c.openOrCreate(env)
 	switch {
 	case err == nil:
 		return in, nil
-	case errors.Is(err, service.ErrNoDatabase) && service.IsInitFolder(path):
-		return nil, fmt.Errorf("%w. serve creates and migrates it", err)
 	case fallback.url != "" || errors.Is(err, service.ErrNoDatabase):
 		return fallback, nil
 	case cmp.Or(c.DatabaseURL, env.getenv("MIGRATE_DATABASE_URL")) != "" && !service.IsInitFolder(path):
@@ -128,8 +139,9 @@ func (c migrateCmd) checkSame(env environment, in *installation) error {
 		"Name that server and database in MIGRATE_DATABASE_URL or --database-url, as in postgres://admin@host/%s", given, configured, configured.Database())}
 }
 
-// restrictAccess keeps the logins of other installations out of the database.
-func (c migrateCmd) restrictAccess(env environment, fresh bool) error {
+// restrictAccess keeps the logins of other installations out of the database. In an external one, it lets the service's
+// login take backups.
+func (c migrateCmd) restrictAccess(env environment, fresh, external bool) error {
 	conn, err := pgx.Connect(env.ctx, c.DatabaseURL)
 	if err != nil {
 		return fmt.Errorf("connect to the database: %w", err)
@@ -143,5 +155,8 @@ func (c migrateCmd) restrictAccess(env environment, fresh bool) error {
 	for _, message := range messages {
 		_, _ = fmt.Fprintln(env.stderr, message)
 	}
-	return err
+	if err != nil || !external {
+		return err
+	}
+	return dbaccess.AllowBackups(env.ctx, conn)
 }

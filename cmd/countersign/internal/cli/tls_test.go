@@ -172,6 +172,15 @@ func TestCertificateIsReplacedOnlyByAWholePair(t *testing.T) {
 	hangUp(t)
 	f.awaitLine(t, 1, "problem in the new configuration", "has an incomplete PEM block")
 
+	expired := issue(t, f.ca, 4, -time.Minute)
+	f.put(t, "tls.crt", expired.certPEM)
+	f.put(t, "tls.key", expired.keyPEM)
+	hangUp(t)
+	f.awaitLine(t, 1, "problem in the new configuration", "has expired")
+	require.EqualValues(t, 2, serial())
+	require.Contains(t, command(t, f.env, "serve", "--check").stderr.String(), "server.tls expired at")
+
+	f.put(t, "tls.key", next.keyPEM)
 	f.put(t, "tls.crt", next.certPEM+f.ca.certPEM)
 	hangUp(t)
 	require.Eventually(t, func() bool { return serial() == 3 }, startLimit, 10*time.Millisecond)

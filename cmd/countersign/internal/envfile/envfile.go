@@ -72,6 +72,9 @@ func (e *Env) Reread() (*Env, error) {
 	maps.Copy(next.inherited, e.inherited)
 	for _, name := range slices.Sorted(maps.Keys(next.variables)) {
 		v, set := next.variables[name], e.process(name)
+		if v.replaces > 0 {
+			next.Notes = append(next.Notes, next.At(name, fmt.Sprintf("this line replaces the value of line %d", v.replaces), "remove one of them"))
+		}
 		more, same := strings.CutPrefix(set, v.value)
 		switch {
 		case set == "" || next.inherited[name]:

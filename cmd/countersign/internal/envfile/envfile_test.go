@@ -144,3 +144,16 @@ func TestVariablesThatCameFromTheFileFollowIt(t *testing.T) {
 	require.Len(t, next.Notes, 1)
 	require.Contains(t, next.Notes.Error(), Name+":3:1: OWN: the process's environment has another value")
 }
+
+func TestRepeatedAndJoinedAssignmentsGetAMessage(t *testing.T) {
+	t.Parallel()
+	env := open(t, "A=1\nB=1\nA=2\nB=1\n", nil)
+	require.Len(t, env.Notes, 1)
+	require.Contains(t, env.Notes[0].Message, "A: this line replaces the value of line 1")
+	for _, text := range []string{`A="x"BILLING_TOKEN="Bearer y"`, `A=xBILLING_TOKEN="Bearer y"`, `A='x'TOKEN=y`} {
+		env := open(t, text+"\nB=2\n", nil)
+		require.Empty(t, env.Getenv("A"), text)
+		require.Equal(t, "2", env.Getenv("B"), text)
+		require.ErrorContains(t, env.Problems, "second assignment", text)
+	}
+}

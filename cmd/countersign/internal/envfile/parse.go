@@ -10,6 +10,7 @@ import (
 type variable struct {
 	value, comment string
 	line           int
+	replaces       int // the line of an earlier assignment with another value, or 0
 }
 
 // difference describes text that shells and systemd do not read alike. It never quotes the text.
@@ -18,6 +19,7 @@ type difference struct{ message, hint string }
 var (
 	notAssignment  = difference{"the line is not an assignment, and is skipped", `write NAME="value", or start a comment with #`}
 	unclosedQuote  = difference{"a quote is not closed, so the line is skipped", "close the quote"}
+	joinedLines    = difference{"the line has a second assignment, and is skipped", "start each assignment on a new line"}
 	notText        = difference{"the line has a NUL or is not UTF-8, and is skipped", "save the file as UTF-8"}
 	exported       = difference{"systemd skips a line with export; Countersign reads it", "remove export"}
 	spacedEquals   = difference{"a shell does not allow spaces around =; Countersign drops them", "remove the spaces"}
@@ -35,6 +37,12 @@ var (
 	unescape  = strings.NewReplacer(`\\`, `\`, `\"`, `"`, `\$`, "$", "\\`", "`", "\\\n", "")
 )
 
+// These find a line that was appended to a file without a final newline. Its secret must not become part of another.
+var (
+	leadingAssignment = regexp.MustCompile(`^[A-Z][A-Z0-9_]{2,}=`)
+	quotedAssignment  = regexp.MustCompile(`[A-Z]_[A-Z0-9_]+=["']`)
+)
+
 // parse returns the variables of a file, and reports each line that shells and systemd read differently.
 func parse(text string, report func(line int, d difference)) map[string]variable {
 	if at := strings.Index(text, "\r\n"); at >= 0 || strings.HasPrefix(text, "\uFEFF") {
@@ -45,7 +53,9 @@ func parse(text string, report func(line int, d difference)) map[string]variable
 	for line := 1; text != ""; {
 		name, v, rest, d := statement(strings.TrimLeft(text, " \t"))
 		if name != "" {
-			v.line = line
+			if v.line = line; variables[name].value != v.value {
+				v.replaces = variables[name].line
+			}
 			variables[name] = v
 			if d.message != "" {
 				d.message = name + ": " + d.message
@@ -74,7 +84,7 @@ func statement(text string) (name string, v variable, rest string, d difference)
 	}
 	v, after, d := value(text[len(head[0]):])
 	switch {
-	case d == unclosedQuote:
+	case d == unclosedQuote, d == joinedLines:
 		return "", v, rest, d
 	case !utf8.ValidString(v.value) || strings.Contains(v.value, "\x00"):
 		return "", v, after, notText
@@ -108,6 +118,9 @@ func value(text string) (v variable, rest string, d difference) {
 		return v, rest, unclosedQuote
 	}
 	plain := plainPart.FindString(rest)
+	if quotedAssignment.MatchString(plain) || b.Len() > 0 && leadingAssignment.MatchString(plain) {
+		return v, rest, joinedLines
+	}
 	switch bare := escaped.ReplaceAllString(plain, ""); {
 	case strings.ContainsAny(bare, "$`"):
 		d = expansion

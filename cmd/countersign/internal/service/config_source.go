@@ -57,7 +57,7 @@ func (s *ConfigSource) Load() (*policy.Config, error) {
 		return nil, ConfigError{Err: err}
 	}
 	locateData(config, s.Path)
-	if err := jobs.CheckUpstreams(config); err != nil {
+	if err := errors.Join(checkNotCopied(config, s.Path), jobs.CheckUpstreams(config)); err != nil {
 		return nil, ConfigError{Err: err}
 	}
 	if err := refuse(s.mistakes(config), s.Strict); err != nil {
@@ -81,7 +81,7 @@ func (s *ConfigSource) readEnv() (err error) {
 
 // Warnings lists the warnings about the configuration that Load returned last, and about its env file.
 func (s *ConfigSource) Warnings(config *policy.Config) policy.Problems {
-	return append(s.mistakes(config), s.env.Notes...)
+	return slices.Concat(s.mistakes(config), s.env.Notes, certificateWarnings(s.Path, config))
 }
 
 // mistakes lists the warnings that --strict refuses.

@@ -66,6 +66,20 @@ func locateData(config *policy.Config, configPath string) {
 	}
 }
 
+// checkNotCopied refuses a copy of init's folder whose absolute data_dir is still the original's. Either database could
+// be the current one.
+func checkNotCopied(config *policy.Config, configPath string) error {
+	written, beside := config.Server.DataDir, filepath.Join(ConfigDir(configPath), "data")
+	theirs, theirErr := os.Stat(written)
+	ours, ourErr := os.Stat(beside)
+	if theirErr == nil && ourErr == nil && !os.SameFile(theirs, ours) && filepath.IsAbs(written) &&
+		IsInitFolder(configPath) && IsInitFolder(filepath.Dir(filepath.Clean(written))) && hasEmbedded(beside) {
+		return fmt.Errorf("this folder has its own embedded database, but server.data_dir is %s, in another installation's folder. "+
+			"To use this copy, set server.data_dir to data, and change audit.publish.file likewise. To use the other database, move %s away", written, beside)
+	}
+	return nil
+}
+
 func hasEmbedded(dir string) bool {
 	found, _ := embedded.HasData(dir) // opening it reports the error
 	return found
@@ -110,6 +124,16 @@ func checkDataMoved(ctx context.Context, configPath string, config *policy.Confi
 	if dir := config.Server.DataDir; IsInitFolder(configPath) && hasEmbedded(dir) && isUnused(ctx, url) {
 		return fmt.Errorf("the configured database is empty, and this installation's data is in the embedded database in %s. "+
 			"Move it with countersign backup and countersign restore (docs/operations.md), or remove DATABASE_URL", dir)
+	}
+	return nil
+}
+
+// CheckNotEmptied refuses a database without a schema if the checkpoint file shows that the installation had data.
+func CheckNotEmptied(ctx context.Context, config *policy.Config, url string) error {
+	file := config.Audit.Publish.File
+	if info, err := os.Stat(file); err == nil && info.Size() > 0 && isEmpty(ctx, url) {
+		return fmt.Errorf("the database is empty, but this installation had data: %s has its checkpoints. Nothing was changed. "+
+			"Run countersign restore. To start again without the data, run countersign init in a new folder", file)
 	}
 	return nil
 }

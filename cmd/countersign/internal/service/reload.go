@@ -79,6 +79,9 @@ func (r *reloader) watch(ctx context.Context) {
 // reload applies the configuration on disk if it is valid. why names the trigger.
 func (r *reloader) reload(ctx context.Context, why string) {
 	next, err := r.source.Load()
+	if err == nil {
+		err = checkNewCertificate(r.snapshot(), next)
+	}
 	if err != nil {
 		r.reject(ctx, err, why)
 		return

@@ -174,6 +174,9 @@ func (d *database) migrate(ctx context.Context, quotedLogin string, out io.Write
 		if _, err := conn.Exec(ctx, `GRANT countersign_app, countersign_integrator, countersign_signer, countersign_shredder TO `+quotedLogin); err != nil {
 			return fmt.Errorf("grant the service's roles: %w", err)
 		}
+		if err := dbaccess.AllowBackups(ctx, conn); err != nil {
+			return err
+		}
 		messages, err := dbaccess.Restrict(ctx, conn, []string{d.login}, true)
 		for _, message := range messages {
 			_, _ = fmt.Fprintln(out, message)

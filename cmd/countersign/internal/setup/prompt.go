@@ -33,6 +33,19 @@ func newPrompter(in io.Reader, out io.Writer) *prompter {
 	return p
 }
 
+// AskSecret reads one answer from a terminal, without echoing it. It returns "" if in is no terminal.
+func AskSecret(ctx context.Context, in io.Reader, out io.Writer, question string) (string, error) {
+	p := newPrompter(in, out)
+	if p.terminal == nil {
+		return "", nil
+	}
+	answer, err := p.askSecret(ctx, question)
+	if errors.Is(err, errInputEnded) {
+		return "", nil
+	}
+	return answer, err
+}
+
 // repeat runs step, which asks questions and checks the answers, until it succeeds. A nil prompter runs it once.
 func (p *prompter) repeat(ctx context.Context, step func() error) error {
 	for {
