@@ -577,7 +577,7 @@ func TestDoctorReportsCertificateExpiry(t *testing.T) {
 		c.env["OURS"], c.env["OURS_KEY"] = selfSigned(t, now.Add(x.left))
 		findings, _ := c.examine(t, "--only", "configuration")
 		t.Log(name)
-		requireFound(t, findings, x.level, "the certificate for upstream billing expires at")
+		requireFound(t, findings, x.level, "the certificate for upstream billing expire")
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	"countersign/cmd/countersign/internal/service"
@@ -23,7 +24,6 @@ func (d *doctor) checkConfig(context.Context) {
 	d.checkPublicURL()
 	d.checkDrain()
 	d.checkCertificates()
-	d.checkServerName()
 }
 
 // renewBefore is how long before expiry a certificate gets a warning.
@@ -36,7 +36,7 @@ func (d *doctor) checkCertificates() {
 		what := fmt.Sprintf("the certificate for %s expires at %s", to, ends[to].Format(time.RFC3339))
 		switch left := ends[to].Sub(d.opts.Now()); {
 		case left <= 0:
-			d.fail(what, "nothing can be sent there; replace the certificate file")
+			d.fail(strings.Replace(what, " expires at ", " expired at ", 1), "TLS handshakes fail until you replace the certificate file")
 		case left < renewBefore:
 			d.warn(what, "replace the certificate file; it is reloaded automatically")
 		default:

@@ -1,7 +1,6 @@
 package doctor
 
 import (
-	"net/url"
 	"slices"
 	"strings"
 
@@ -35,13 +34,5 @@ func (d *doctor) checkOperators() {
 		d.warn("whether an operator can sign in depends on the members of a Slack group or a schedule", do)
 	default:
 		d.fail("no operator can sign in, so no one can halt calls or resolve unknown outcomes", do)
-	}
-}
-
-// checkServerName warns if clients of the public URL would refuse the listener's certificate.
-func (d *doctor) checkServerName() {
-	pair := d.config.Server.TLS.Certificate()
-	if u, err := url.Parse(d.config.Server.PublicURL); pair != nil && err == nil && u.Host != "" && pair.Leaf.VerifyHostname(u.Hostname()) != nil {
-		d.warn("the certificate in server.tls is not valid for "+u.Hostname(), "use one for the host of server.public_url, unless a proxy in front has one")
 	}
 }

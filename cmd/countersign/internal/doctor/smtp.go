@@ -3,6 +3,7 @@ package doctor
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -31,9 +32,12 @@ func (d *doctor) checkSMTP(ctx context.Context) {
 	if err == nil {
 		err = mailer.NewSender(executor, d.opts.Now).Check(ctx, c, recipient)
 	}
-	if err != nil {
+	switch {
+	case errors.Is(err, mailer.ErrRecipientRefused):
+		d.fail(server+": "+err.Error(), "check that person's email under people. If it is right, the server may need a login to relay")
+	case err != nil:
 		d.fail(server+": "+err.Error(), "no mail can be sent; check smtp.address, tls, ca, helo, from and the login")
-	} else {
+	default:
 		d.ok(server + " accepts the connection")
 	}
 	if len(missing) > 0 {
