@@ -3,6 +3,7 @@ package api_test
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"github.com/getkin/kin-openapi/openapi3filter"
 	"github.com/getkin/kin-openapi/routers"
 	"github.com/getkin/kin-openapi/routers/gorillamux"
+	"github.com/santhosh-tekuri/jsonschema/v6"
 	"github.com/stretchr/testify/require"
 
 	"countersign"
@@ -25,6 +27,7 @@ import (
 type contract struct {
 	doc    *openapi3.T
 	router routers.Router
+	bodies *bodySchemas
 }
 
 var loadContract = sync.OnceValues(func() (contract, error) {
@@ -32,9 +35,68 @@ var loadContract = sync.OnceValues(func() (contract, error) {
 	if err != nil {
 		return contract{}, err
 	}
-	router, err := gorillamux.NewRouter(doc)
-	return contract{doc: doc, router: router}, err
+	bodies := &bodySchemas{compiler: jsonschema.NewCompiler(), compiled: make(map[*openapi3.SchemaRef]*jsonschema.Schema)}
+	bodies.compiler.AssertFormat()
+	if err := bodies.add("openapi.json", doc); err != nil {
+		return contract{}, err
+	}
+	// For 3.1, kin-openapi compiles a schema on every use. It checks only parameters and headers, where 3.0 is the same.
+	simple := *doc
+	simple.OpenAPI = "3.0.3"
+	router, err := gorillamux.NewRouter(&simple)
+	return contract{doc: doc, router: router, bodies: bodies}, err
 })
+
+// bodySchemas compiles each schema of a JSON body once.
+type bodySchemas struct {
+	mu       sync.Mutex
+	compiler *jsonschema.Compiler
+	compiled map[*openapi3.SchemaRef]*jsonschema.Schema
+}
+
+func (b *bodySchemas) add(name string, schema any) error {
+	text, err := json.Marshal(schema)
+	if err != nil {
+		return err
+	}
+	value, err := jsonschema.UnmarshalJSON(strings.NewReader(strings.ReplaceAll(string(text), `"#/components/`, `"openapi.json#/components/`)))
+	if err != nil {
+		return err
+	}
+	return b.compiler.AddResource(name, value)
+}
+
+func (b *bodySchemas) compile(ref *openapi3.SchemaRef) (_ *jsonschema.Schema, err error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.compiled[ref] == nil {
+		name := fmt.Sprintf("%p.json", ref)
+		if err = b.add(name, ref); err == nil {
+			b.compiled[ref], err = b.compiler.Compile(name)
+		}
+	}
+	return b.compiled[ref], err
+}
+
+func (b *bodySchemas) require(t *testing.T, ref *openapi3.SchemaRef, raw []byte) {
+	t.Helper()
+	schema, err := b.compile(ref)
+	require.NoError(t, err, "compile a schema")
+	value, err := jsonschema.UnmarshalJSON(bytes.NewReader(raw))
+	require.NoError(t, err, "decode %s", raw)
+	require.NoError(t, schema.Validate(value), "openapi.yaml does not allow %s", raw)
+}
+
+// checked checks a body and returns true, if the document has a JSON schema for its type.
+func (b *bodySchemas) checked(t *testing.T, content openapi3.Content, header http.Header, raw []byte) bool {
+	t.Helper()
+	typ, _, _ := strings.Cut(header.Get("Content-Type"), ";")
+	if media := content[typ]; len(raw) > 0 && media != nil && media.Schema != nil && (typ == "application/json" || strings.HasSuffix(typ, "+json")) {
+		b.require(t, media.Schema, raw)
+		return true
+	}
+	return false
+}
 
 // requireContract asserts that an answer is one that openapi.yaml allows. A request that
 // was granted must itself be one that the document allows.
@@ -65,7 +127,13 @@ func requireContract(t *testing.T, req *http.Request, c call, res *http.Response
 		IncludeResponseStatus: true, AuthenticationFunc: openapi3filter.NoopAuthenticationFunc, MultiError: true,
 	}
 	in := &openapi3filter.RequestValidationInput{Request: at, PathParams: params, Route: route, Options: options}
+	if response := route.Operation.Responses.Status(res.StatusCode); response != nil {
+		options.ExcludeResponseBody = spec.bodies.checked(t, response.Value.Content, res.Header, raw)
+	}
 	if res.StatusCode < 400 {
+		if body := route.Operation.RequestBody; body != nil {
+			options.ExcludeRequestBody = spec.bodies.checked(t, body.Value.Content, req.Header, []byte(c.body))
+		}
 		require.NoError(t, openapi3filter.ValidateRequest(t.Context(), in),
 			"%s %s was granted, but openapi.yaml does not have it", req.Method, req.URL.Path)
 	}
@@ -84,10 +152,7 @@ func readCloser(s string) stringBody { return stringBody{strings.NewReader(s)} }
 
 func requireSchema(t *testing.T, spec contract, name string, raw []byte) {
 	t.Helper()
-	var value any
-	require.NoError(t, json.Unmarshal(raw, &value), "decode %s", raw)
-	schema := spec.doc.Components.Schemas[name].Value
-	require.NoError(t, schema.VisitJSON(value, openapi3.EnableJSONSchema2020(), openapi3.MultiErrors()), "%s as %s", raw, name)
+	spec.bodies.require(t, spec.doc.Components.Schemas[name], raw)
 }
 
 func TestOpenAPIIsValid(t *testing.T) {

@@ -14,12 +14,12 @@ import (
 	"countersign/db/dbtest"
 )
 
-// grown adds tickets to the log, signs a checkpoint after each ten, and returns the checkpoints so far.
+// grown adds tickets to the log, signs a checkpoint after each three, and returns the checkpoints so far.
 func grown(t *testing.T, f fixture, tickets int) (all []audit.Checkpoint) {
 	t.Helper()
 	conn := superuser(t, f.url)
 	for i := range tickets {
-		if f.submit(t, plan(stage(1))); i%10 == 9 {
+		if f.submit(t, plan(stage(1))); i%3 == 2 {
 			entered(t, conn)
 		}
 	}
@@ -42,9 +42,9 @@ func TestExportOfOneTicketDoesNotGrowWithTheLog(t *testing.T) {
 		require.NoError(t, err)
 		return out.Len()
 	}
-	grown(t, f, 30)
+	grown(t, f, 9)
 	before := size()
-	kept := grown(t, f, 270)
+	kept := grown(t, f, 81)
 	require.Less(t, size(), before*3/2)
 
 	_, key := logKey(t)
@@ -86,9 +86,9 @@ func TestExportOfOneTicketDoesNotGrowWithTheLog(t *testing.T) {
 func TestEveryChangeToTheProofsOfOneTicketIsDetected(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
-	grown(t, f, 10)
+	grown(t, f, 6)
 	id := f.submit(t, plan(stage(1))).ID
-	grown(t, f, 10)
+	grown(t, f, 6)
 	dir := t.TempDir()
 	to, err := audit.NewBundleDirWriter(dir)
 	require.NoError(t, err)

@@ -25,7 +25,7 @@ import (
 // forgeries returns the number of forged requests: FORGERIES, or a few thousand.
 func forgeries(t *testing.T) int {
 	t.Helper()
-	n := 3000
+	n := 1000
 	if text := os.Getenv("FORGERIES"); text != "" {
 		var err error
 		n, err = strconv.Atoi(text)

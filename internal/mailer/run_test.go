@@ -24,7 +24,7 @@ func TestNoticeOfARunLeadsWithItsScope(t *testing.T) {
 		return mailer.Render(&policy.Config{}, ticket, approvals.Event{}, approvals.Person{Name: "bo"}, mailer.Route{})
 	}
 	require.Equal(t, "Approval needed: Run deploy", render().Subject)
-	require.Regexp(t, "\n\nRun: deploy\nEnforced: Up to 200 calls within 30 min.*\n  PUT on cluster, any path\n", render().Body)
+	require.Regexp(t, "^Run deploy\nRun: deploy\nEnforced: Up to 200 calls within 30 min.*\n  PUT on cluster, any path\n", render().Body)
 	require.NotContains(t, render().Body, "s3cr3t")
 	scope.Covers = nil
 	require.Contains(t, render().Body, "Countersign cannot enforce this run")

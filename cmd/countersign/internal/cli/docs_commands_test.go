@@ -25,7 +25,7 @@ func TestDocumentedCommandsExist(t *testing.T) {
 	t.Parallel()
 	pages, err := filepath.Glob("../../../../docs/*.md")
 	require.NoError(t, err)
-	commands := 0
+	commands, seen := 0, map[string]bool{}
 	for _, page := range append(pages, "../../../../README.md", "../../../../CHANGELOG.md") {
 		text, err := os.ReadFile(page) //nolint:gosec // a page of ours
 		require.NoError(t, err)
@@ -35,6 +35,10 @@ func TestDocumentedCommandsExist(t *testing.T) {
 			for i := range args {
 				args[i] = strings.Trim(args[i], `"'\[]`)
 			}
+			if seen[line] {
+				continue
+			}
+			seen[line] = true
 			parser, err := newParser(io.Discard, io.Discard, func(int) {})
 			require.NoError(t, err)
 			commands++
