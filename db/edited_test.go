@@ -5,9 +5,11 @@ import (
 	"maps"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"countersign/approvals"
 	"countersign/db"
 )
 
@@ -28,11 +30,19 @@ func TestNoTransitionPanicsOnAnEditedPlan(t *testing.T) {
 	steps := []string{"Decide", "Claim", "BeginExecution", "FinishExecution"}
 	for _, what := range slices.Sorted(maps.Keys(edits)) {
 		for n := range len(steps) + 1 {
+			id, changed := "", true
 			for _, name := range slices.Sorted(maps.Keys(verbs)) {
-				id := prepare(t, f.store, verb{after: steps[:n]})
-				_, err := super.Exec(t.Context(), edits[what], id)
-				require.NoError(t, err)
-				require.NotPanics(t, func() { _, _ = f.store.Advance(t.Context(), db.Ref{ID: id}, verbs[name].do) }, fmt.Sprintf("%s after %v, then %s", what, steps[:n], name))
+				if changed { // most verbs are refused, and leave the ticket for the next
+					id, changed = prepare(t, f.store, verb{after: steps[:n]}), false
+					_, err := super.Exec(t.Context(), edits[what], id)
+					require.NoError(t, err)
+				}
+				do := func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+					tr, err := verbs[name].do(x, now)
+					changed = changed || len(tr.Events) > 0
+					return tr, err
+				}
+				require.NotPanics(t, func() { _, _ = f.store.Advance(t.Context(), db.Ref{ID: id}, do) }, fmt.Sprintf("%s after %v, then %s", what, steps[:n], name))
 			}
 		}
 	}

@@ -143,6 +143,16 @@ func previewed(_ *testing.T, _ *db.Store, r *db.SubmitRequest) {
 	r.Plan.Preview = &approvals.PreviewRequest{Path: "/customers/42"}
 }
 
+// asRun asks for a run that covers the calls of eventful.
+func asRun(_ *testing.T, _ *db.Store, r *db.SubmitRequest) {
+	r.Submission.Call = approvals.RunRequest{}.Call("deploy")
+	r.Plan.Rule, r.Plan.Run = "deploy", &approvals.RunScope{
+		Name: "deploy", MaxDuration: time.Hour, MaxCalls: 1, Digest: "scope", Covers: []approvals.RunCover{{Rule: r.Plan.Rule}},
+	}
+}
+
+var runCaller = approvals.Actor{Kind: approvals.ActorCaller, Name: "payroll-bot", Via: "api"}
+
 // eventful is a plan with a place for every verb.
 func eventful() approvals.Plan {
 	s := stage(1)
@@ -187,6 +197,20 @@ var verbs = map[string]verb{
 	}},
 	"Cancel": {do: func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.Cancel(approvals.Actor{Kind: approvals.ActorCaller, Name: "payroll-bot", Via: "api"}, "no longer needed", now)
+	}},
+	"StartRun": {with: asRun, after: []string{"Decide"}, do: func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		return x.StartRun(runCaller, approvals.RunStart{}, directory, x.Plan, now)
+	}},
+	"UseRun": {with: asRun, after: []string{"Decide", "StartRun"}, do: func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		p := eventful()
+		p.InRun = &approvals.RunRef{ID: x.ID, Name: "deploy", Digest: "scope"}
+		call := approvals.Call{Upstream: "billing", Method: "DELETE", Path: "/customers/42"}
+		accepted, err := approvals.Accept(approvals.Submission{ID: approvals.TicketID([16]byte{1}), Caller: x.Caller, Call: call}, p, directory)
+		tr, _ := x.UseRun(accepted, now)
+		return tr, err
+	}},
+	"FinishRun": {with: asRun, after: []string{"Decide", "StartRun"}, do: func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		return x.FinishRun(runCaller, 0, 0, now)
 	}},
 	"EndStranded": {do: approvals.Ticket.EndStranded},
 	"EndGrant": {with: granted, do: func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {

@@ -77,7 +77,9 @@ func TestSubmitDirectCommitsNoIntentThatItMayNotSend(t *testing.T) {
 		},
 		"a halt": func(w *world) *jobs.Runner {
 			r := w.started()
-			eventually(w.tb, "the halt", func() bool { return r.Halt(w.tb.Context(), approvals.Actor{Kind: approvals.ActorPerson, Name: "olga", Via: "console"}, "a test") == nil })
+			eventually(w.tb, "the halt", func() bool {
+				return r.Halt(w.tb.Context(), approvals.Actor{Kind: approvals.ActorPerson, Name: "olga", Via: "console"}, "a test") == nil
+			})
 			return r
 		},
 	} {

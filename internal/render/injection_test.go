@@ -1,7 +1,6 @@
 package render_test
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 	"unicode/utf8"
@@ -220,14 +219,13 @@ func TestTicketLinkRequiresValidURL(t *testing.T) {
 func TestTheEmulatorShowsHostileTextLiterally(t *testing.T) {
 	t.Parallel()
 	emu, client := workspace(t)
-	for i, text := range hostile {
+	for _, text := range hostile {
 		for _, v := range everywhere(t, text) {
 			for _, m := range messagesOf(v) {
 				_, err := client.Post(t.Context(), channel, m, slack.PostOptions{})
 				require.NoError(t, err, "%q", text)
 			}
 		}
-		require.NotEmpty(t, emu.Messages(channel), fmt.Sprint(i))
 	}
 	for _, n := range emu.Notifications("U02DEV") {
 		require.NotContains(t, n.Text, "evil.example/login>")
@@ -236,6 +234,7 @@ func TestTheEmulatorShowsHostileTextLiterally(t *testing.T) {
 	ref, err := client.Post(t.Context(), channel, render.Card(v), slack.PostOptions{})
 	require.NoError(t, err)
 	all := emu.Messages(channel)
+	require.Greater(t, len(all), len(hostile))
 	require.Equal(t, ref.TS, all[len(all)-1].TS)
 	require.Contains(t, all[len(all)-1].Text, "<!channel> <@U02BO>")
 }
