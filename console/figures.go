@@ -67,8 +67,8 @@ type ruleFigure struct{ db.RuleFigure }
 const (
 	// enoughCards is how many cards must have ended before a rule is pointed out.
 	enoughCards = 5
-	// withinSeconds is the time in which nine of ten approvals must come.
-	withinSeconds = 30 * time.Second
+	// quickApproval is the time in which nine of ten approvals must come.
+	quickApproval = 30 * time.Second
 )
 
 // Ended counts the cards that were approved or denied, or expired.
@@ -79,7 +79,7 @@ func (r ruleFigure) ApprovedPercent() int64 { return 100 * r.Approved / max(r.En
 
 // AlwaysApproved reports whether every card was approved, and nearly all within seconds.
 func (r ruleFigure) AlwaysApproved() bool {
-	return r.Approved >= enoughCards && r.Approved == r.Ended() && r.Slow <= withinSeconds
+	return r.Approved >= enoughCards && r.Approved == r.Ended() && r.Slow <= quickApproval
 }
 
 // OftenExpires reports whether a fifth of the cards or more expired, and not just one.

@@ -295,7 +295,7 @@ func (h *fixture) wasteAttention(t *testing.T) {
 		h.vote(t, h.open(t, "/erasures", fmt.Sprintf(`{"customer":"cus_4%d"}`, i), "asked for erasure"), "bo", approvals.Approve)
 		id := h.open(t, "/transfers", "{}", "month end")
 		if i < 3 {
-			h.vote(t, id, "chen", []approvals.Verdict{approvals.Approve, approvals.Approve, approvals.Deny}[i])
+			h.vote(t, id, "chen", map[int]approvals.Verdict{0: approvals.Approve, 1: approvals.Approve, 2: approvals.Deny}[i])
 		}
 	}
 	h.grantWithUse(t)

@@ -104,7 +104,7 @@ func TestEveryChangeToTheProofsOfOneTicketIsDetected(t *testing.T) {
 	}
 	require.True(t, verified())
 	name := filepath.Join(dir, "subtrees", "00000001.bin")
-	proofs, err := os.ReadFile(name)
+	proofs, err := os.ReadFile(name) //nolint:gosec // a directory of the test
 	require.NoError(t, err)
 	for i := range proofs {
 		if i%33 > 1 { // each height, and the first byte of each hash

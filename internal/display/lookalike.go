@@ -29,7 +29,7 @@ func Imitates(text string, at int) bool {
 	before, after := text[max(at-wordReach, 0):at], text[at+size:min(at+size+wordReach, len(text))]
 	if end := strings.LastIndexFunc(before, endsWord); end >= 0 {
 		_, n := utf8.DecodeRuneInString(before[end:])
-		if escaped := before[end] == '\\' && end+1 < len(before) && strings.Contains("nrt", before[end+1:end+2]); escaped {
+		if escaped := before[end] == '\\' && end+1 < len(before) && strings.ContainsAny(before[end+1:end+2], "nrt"); escaped {
 			n++ // the n of \n in JSON is not a letter
 		}
 		before = before[end+n:]

@@ -61,7 +61,8 @@ func BatchDue(t approvals.Ticket, e approvals.Event, route Route, oldest time.Ti
 	period := batchDelay
 	if e.Type == approvals.EventCreated {
 		period = joinPeriod
-	} else if e.Type == approvals.EventReminded {
+	}
+	if e.Type == approvals.EventReminded {
 		period = max(period, t.Plan.Stages[t.Stage].RemindEvery)
 	}
 	first := oldest.Add(batchDelay)

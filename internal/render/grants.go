@@ -99,9 +99,9 @@ func SimilarModal(r Review, handle string, page int, offer ReviewOffer) ModalVie
 	} else {
 		m.CallbackID = ActionSimilar
 	}
-	m.Blocks.BlockSet = append(lead, slices.DeleteFunc(m.Blocks.BlockSet, func(b slackgo.Block) bool {
+	m.Blocks.BlockSet = slices.Concat(lead, slices.DeleteFunc(m.Blocks.BlockSet, func(b slackgo.Block) bool {
 		return b.ID() == blockGrantScope || b.ID() == SimilarBlock
-	})...)
+	}))
 	return m
 }
 

@@ -167,7 +167,7 @@ func (s *Store) endUses(ctx context.Context, owner *Change, actor approvals.Acto
 	withdraw := func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		// A run that ended at its limit of calls has left those within the limit to be sent.
 		if owner.Refusal != nil || owner.Transition.Empty() && owner.Before.Plan.Run == nil {
-			return approvals.Transition{}, nil
+			return approvals.Transition{}, nil //nolint:nilerr // the owner's change reports its refusal
 		}
 		return t.EndGrant(actor, end, dir, now)
 	}

@@ -21,9 +21,9 @@ func TestMain(m *testing.M) {
 	WatchIfAsked()
 	switch os.Args[len(os.Args)-1] {
 	case "parent":
-		cmd := exec.CommandContext(context.Background(), os.Args[0], "command")
+		cmd := exec.CommandContext(context.Background(), os.Args[0], "command") //nolint:gosec // a command of the test
 		if len(os.Args) > 2 {
-			cmd = exec.CommandContext(context.Background(), "sh", "-c", os.Args[1], os.Args[0])
+			cmd = exec.CommandContext(context.Background(), "sh", "-c", os.Args[1], os.Args[0]) //nolint:gosec // a command of the test
 		}
 		cmd.Stdin, cmd.Stdout = os.Stdin, os.Stdout
 		r, _ := Run(cmd, nil)
@@ -47,12 +47,12 @@ func TestMain(m *testing.M) {
 func TestRunReturnsTheExitStatus(t *testing.T) {
 	t.Parallel()
 	for script, want := range map[string]int{"exit 0": 0, "exit 3": 3, "exit 255": 255, "kill -KILL $$": 137, "kill -TERM $$": 143} {
-		r, err := Run(exec.CommandContext(t.Context(), "sh", "-c", script), nil)
+		r, err := Run(exec.CommandContext(t.Context(), "sh", "-c", script), nil) //nolint:gosec // a command of the test
 		require.NoError(t, err)
 		require.Equal(t, want, r.Status, script)
 	}
 	for name, want := range map[string]int{"no-such-program": 127, "./no-such-file": 127, "./child.go": 126} {
-		r, err := Run(exec.CommandContext(t.Context(), name), nil)
+		r, err := Run(exec.CommandContext(t.Context(), name), nil) //nolint:gosec // a command of the test
 		require.Error(t, err)
 		require.Equal(t, want, r.Status, name)
 	}
@@ -71,7 +71,7 @@ func TestStopTerminatesTheCommand(t *testing.T) {
 // A script replaces the command, which it can start as "$0" command.
 func startParent(t *testing.T, terminal *os.File, script ...string) (parent *exec.Cmd, next func() string) {
 	t.Helper()
-	parent = exec.CommandContext(t.Context(), os.Args[0], append(script, "parent")...)
+	parent = exec.CommandContext(t.Context(), os.Args[0], append(script, "parent")...) //nolint:gosec // a command of the test
 	parent.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if terminal != nil {
 		parent.Stdin, parent.SysProcAttr.Setctty = terminal, true

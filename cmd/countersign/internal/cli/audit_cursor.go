@@ -26,7 +26,7 @@ func (c auditTailCmd) follow(env environment, remote *client.Client) error {
 		events, next, err := remote.FollowAudit(env.ctx, filter, cursor)
 		switch {
 		case env.ctx.Err() != nil:
-			return nil
+			return nil //nolint:nilerr // a signal is the normal end
 		case err != nil && strings.Contains(err.Error(), "cursor is not in"):
 			return fmt.Errorf("%w. Delete %s to print the log from its start", err, c.Cursor)
 		case err != nil:

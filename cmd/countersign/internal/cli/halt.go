@@ -82,7 +82,7 @@ func (f remoteFlags) otherStop(env environment) string {
 	if err != nil {
 		return unknown
 	}
-	resp, err := cmp.Or(httpClient, &http.Client{}).Do(req)
+	resp, err := cmp.Or(httpClient, &http.Client{}).Do(req) //nolint:forbidigo // it asks our own service, not an upstream
 	if err != nil {
 		return unknown
 	}

@@ -289,6 +289,6 @@ func TestMailRequiresTLS(t *testing.T) {
 	for mode, want := range map[string]string{"none": "does not support STARTTLS", "starttls": "certificate"} {
 		c, err := load(newMailServer(t, mode).section(t, "tls: starttls"))
 		require.NoError(t, err)
-		require.ErrorContains(t, mailer.NewSender(nil, time.Now).Check(t.Context(), c, ""), want)
+		require.ErrorContains(t, mailer.NewSender(nil, time.Now).Check(t.Context(), c, ""), want) //nolint:forbidigo // no token expires in this test
 	}
 }

@@ -95,7 +95,7 @@ func (c migrateCmd) migrate(env environment, in *installation) error {
 func (c migrateCmd) configured(env environment) (*installation, error) {
 	path, err := c.path(env)
 	if err != nil && c.DatabaseURL != "" {
-		return &installation{}, nil //nolint:nilerr // without a configuration, the flag overrides the environment
+		return &installation{}, nil // without a configuration, the flag overrides the environment
 	}
 	fallback := &installation{url: env.getenv("DATABASE_URL")}
 	if err != nil {

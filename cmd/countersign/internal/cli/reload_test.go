@@ -133,12 +133,12 @@ func replace(t *testing.T, path, text string) {
 	require.NoError(t, os.Rename(next, path))
 }
 
-// awaitLine waits for the nth log line that has a message and contains a text.
-func (h *hot) awaitLine(t *testing.T, nth int, message, text string) {
+// awaitLine waits for a log line that has a message and contains a text.
+func (h *hot) awaitLine(t *testing.T, message, text string) {
 	t.Helper()
 	require.Eventually(t, func() bool {
-		return len(h.lines(message, func(l map[string]any) bool { return strings.Contains(fmt.Sprint(l), text) })) >= nth
-	}, startLimit, 10*time.Millisecond, "line %d of %q with %q", nth, message, text)
+		return len(h.lines(message, func(l map[string]any) bool { return strings.Contains(fmt.Sprint(l), text) })) > 0
+	}, startLimit, 10*time.Millisecond, "a line %q with %q", message, text)
 }
 
 // requireSends asserts the token that the upstream gets with an allowed call.
@@ -394,7 +394,7 @@ func TestChangedSecretFileIsReloaded(t *testing.T) {
 	h := hotService(t, func(p *written) { p.token = "file:" + filepath.Join(dir, "data", "token") })
 	h.requireSends(t, "first")
 	mount("second")
-	h.awaitLine(t, 1, "configuration reloaded", "upstreams_changed")
+	h.awaitLine(t, "configuration reloaded", "upstreams_changed")
 	h.requireSends(t, "second")
 }
 
@@ -406,7 +406,7 @@ func TestConfigurationIsReloadedWhenItsSecretAppears(t *testing.T) {
 	h.save(t, func(p *written) { p.token = "file:" + token })
 	h.logged(t, "new configuration rejected; the old one stays in effect")
 	replace(t, token, "late\n")
-	h.awaitLine(t, 1, "configuration reloaded", "upstreams_changed")
+	h.awaitLine(t, "configuration reloaded", "upstreams_changed")
 	h.requireSends(t, "late")
 }
 
@@ -422,11 +422,11 @@ func TestEnvFileIsReloaded(t *testing.T) {
 	h.served = serve(t, database, dir)
 
 	replace(t, file, "LOG_LEVEL=debug\nBILLING_TOKEN=second # prod\nKEYSET=other\n")
-	h.awaitLine(t, 1, "configuration reloaded", "upstreams_changed")
+	h.awaitLine(t, "configuration reloaded", "upstreams_changed")
 	h.requireSends(t, "second")
-	h.awaitLine(t, 1, "some changed settings need a restart and are not in effect", "[LOG_LEVEL]")
-	h.awaitLine(t, 1, "warning in the configuration", "countersign.env:2:1: BILLING_TOKEN: systemd takes a comment")
-	h.awaitLine(t, 1, "warning in the configuration", "countersign.env:3:1: KEYSET: the process's environment has another value")
+	h.awaitLine(t, "some changed settings need a restart and are not in effect", "[LOG_LEVEL]")
+	h.awaitLine(t, "warning in the configuration", "countersign.env:2:1: BILLING_TOKEN: systemd takes a comment")
+	h.awaitLine(t, "warning in the configuration", "countersign.env:3:1: KEYSET: the process's environment has another value")
 
 	replace(t, file, "BILLING_TOKEN=second\nCRM_TOKEN=\"Bearer crm\"\n")
 	replace(t, filepath.Join(dir, "crm.yaml"),
@@ -435,11 +435,11 @@ func TestEnvFileIsReloaded(t *testing.T) {
 	require.Equal(t, 0, checked.code, checked.stderr)
 	require.Contains(t, checked.stderr.String(), `countersign.env:2:1: CRM_TOKEN: the value starts with "Bearer "`)
 	hangUp(t)
-	h.awaitLine(t, 1, "configuration reloaded", "upstreams_added:[crm]")
+	h.awaitLine(t, "configuration reloaded", "upstreams_added:[crm]")
 
 	replace(t, file, "CRM_TOKEN=crm\nBILLING_TOKEN=\"third\n")
 	hangUp(t)
-	h.awaitLine(t, 1, "problem in the new configuration", "countersign.env:2:1: a quote is not closed")
+	h.awaitLine(t, "problem in the new configuration", "countersign.env:2:1: a quote is not closed")
 	h.requireSends(t, "second")
 	require.NotContains(t, h.stderr.String(), "third")
 }

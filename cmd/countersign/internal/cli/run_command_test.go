@@ -114,7 +114,7 @@ type spawned struct {
 
 func spawn(t *testing.T, env map[string]string, args ...string) spawned {
 	t.Helper()
-	p := spawned{running: &running{stdout: &buffer{}, stderr: &buffer{}, done: make(chan struct{})}, cmd: exec.CommandContext(t.Context(), os.Args[0], args...)}
+	p := spawned{running: &running{stdout: &buffer{}, stderr: &buffer{}, done: make(chan struct{})}, cmd: exec.CommandContext(t.Context(), os.Args[0], args...)} //nolint:gosec // the test binary
 	p.cmd.Env = []string{asCountersign + "=1", "PATH=" + os.Getenv("PATH"), "AWS_ACCESS_KEY_ID=" + apiKey}
 	for name, value := range env {
 		p.cmd.Env = append(p.cmd.Env, name+"="+value)

@@ -193,7 +193,7 @@ func TestE2ESlackLogin(t *testing.T) { //nolint:tparallel // the subtests share 
 	t.Run("EnrolledPersonIsLoggedInWhileInTheGroup", func(t *testing.T) { //nolint:paralleltest // the subtests share state
 		c := h.loggedInFromSlack(t, "U02ENR")
 		_, page := c.open("/console/you", nil)
-		require.Contains(t, page, "slack:U02ENR")
+		require.Contains(t, page, "u02enr (Slack)")
 		require.True(t, team.UpdateUserGroup("S0CREW", func(g *emulator.UserGroup) { g.Members = []string{"U02BO"} }))
 		require.Eventually(t, func() bool {
 			_, page := c.open("/console/", nil)

@@ -128,8 +128,8 @@ func (f *folder) open(t *testing.T, method, path, body string, headers ...string
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), method, f.base+path, strings.NewReader(body))
 	require.NoError(t, err)
-	for i := 0; i < len(headers); i += 2 {
-		req.Header.Set(headers[i], headers[i+1])
+	for ; len(headers) >= 2; headers = headers[2:] {
+		req.Header.Set(headers[0], headers[1])
 	}
 	req.Host = req.Header.Get("Host")
 	resp, err := f.client.Do(req)
@@ -165,18 +165,18 @@ func TestCertificateIsReplacedOnlyByAWholePair(t *testing.T) {
 	next := issue(t, f.ca, 3, time.Hour)
 	f.put(t, "tls.crt", next.certPEM)
 	hangUp(t)
-	f.awaitLine(t, 1, "problem in the new configuration", "is not a matching certificate and key")
+	f.awaitLine(t, "problem in the new configuration", "is not a matching certificate and key")
 	require.EqualValues(t, 2, serial())
 	f.put(t, "tls.crt", next.certPEM+f.ca.certPEM[:200])
 	f.put(t, "tls.key", next.keyPEM)
 	hangUp(t)
-	f.awaitLine(t, 1, "problem in the new configuration", "has an incomplete PEM block")
+	f.awaitLine(t, "problem in the new configuration", "has an incomplete PEM block")
 
 	expired := issue(t, f.ca, 4, -time.Minute)
 	f.put(t, "tls.crt", expired.certPEM)
 	f.put(t, "tls.key", expired.keyPEM)
 	hangUp(t)
-	f.awaitLine(t, 1, "problem in the new configuration", "has expired")
+	f.awaitLine(t, "problem in the new configuration", "has expired")
 	require.EqualValues(t, 2, serial())
 	require.Contains(t, command(t, f.env, "serve", "--check").stderr.String(), "server.tls expired at")
 

@@ -23,7 +23,7 @@ func (d *doctor) checkInvariants(ctx context.Context, where string, since time.T
 		d.fail("cannot check the invariants without the database", "give --database-url")
 		return
 	}
-	pool, err := db.Open(ctx, db.PoolConfig{URL: where, MaxConns: int32(min(2*runtime.GOMAXPROCS(0), maxCheckConns)), Logger: slog.New(slog.DiscardHandler)})
+	pool, err := db.Open(ctx, db.PoolConfig{URL: where, MaxConns: int32(min(2*runtime.GOMAXPROCS(0), maxCheckConns)), Logger: slog.New(slog.DiscardHandler)}) //nolint:gosec // at most maxCheckConns
 	if err != nil {
 		d.fail(err.Error(), "check DATABASE_URL")
 		return
