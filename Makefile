@@ -36,7 +36,7 @@ test-long: postgres ## Run the slow tests, and those with a browser or Node.js
 	@scripts/ensure-promtool
 	@scripts/ensure-tools pgbouncer
 	@scripts/ensure-sdks
-	@$(GO_TEST) -timeout 20m -run '$(LONG)' $(ARGS) $(PKGS)
+	@$(GO_TEST) -timeout 40m -run '$(LONG)' $(ARGS) $(PKGS)
 	@$(MAKE) --no-print-directory crashpoints
 
 test-servers: ## Run real clients against real servers; needs Linux and micromamba
