@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
-	"strings"
 	"text/template"
 	"time"
 
@@ -150,9 +150,12 @@ const (
 
 // card waits until the channel shows a card with an Approve button for a ticket.
 func (in *installation) card(ctx context.Context, id string) (card emulator.Message, err error) {
+	// Other cards may name the ticket too. Its own has it in the footer, or under "Ticket" in the first release.
+	short := id[:8] + "…" + id[len(id)-4:]
+	own := regexp.MustCompile(short + ` · |Ticket\W*` + short)
 	err = waitFor(ctx, "the Slack card of "+id, func() (bool, error) {
 		for _, card = range in.slack.Messages(slackChannel) {
-			if _, ok := card.Button(approveButton); ok && strings.Contains(card.Text, id[:8]+"…"+id[len(id)-4:]+" · ") {
+			if _, ok := card.Button(approveButton); ok && own.MatchString(card.Text) {
 				return true, nil
 			}
 		}

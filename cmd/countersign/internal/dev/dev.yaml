@@ -42,6 +42,16 @@ upstreams:
 egress:
   callbacks: {allow_loopback: true, allow_http: true}     # the demo receiver is on this machine
 
+runs:
+  - name: refunds                         # (k) one approval for all the refunds that one command makes
+    callers: [demo-bot]
+    covers: [refund]
+    max_duration: 10m
+    max_calls: 20
+    stages:
+      - name: security
+        need: [{from: [security], approvals: 1}]
+
 rules:
   - name: read-only                       # (a) allowed outright
     match: {upstream: billing, methods: [GET, HEAD]}
@@ -143,13 +153,3 @@ rules:
     match: {upstream: billing, methods: [DELETE], path: "/accounts/{id}"}
     action: deny
     reason: accounts are closed by the finance team, never over the API
-
-runs:
-  - name: refunds                         # (k) one approval for all the refunds that one command makes
-    callers: [demo-bot]
-    covers: [refund]
-    max_duration: 10m
-    max_calls: 20
-    stages:
-      - name: security
-        need: [{from: [security], approvals: 1}]
