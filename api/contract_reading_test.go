@@ -87,7 +87,8 @@ func TestContractPoll(t *testing.T) {
 	t.Run("HEAD is answered as GET is, without the body", func(t *testing.T) {
 		t.Parallel()
 		proves(t)
-		for _, at := range []string{path, "/v1/tickets", path + "/events", "/openapi.yaml", "/healthz", "/v1/tickets/" + noTicketID} {
+		// The list is filtered, because the other subtests open tickets.
+		for _, at := range []string{path, "/v1/tickets?state=failed", path + "/events", "/openapi.yaml", "/healthz", "/v1/tickets/" + noTicketID} {
 			whole, head := b.bare(t, call{method: "GET", path: at}), b.bare(t, call{method: "HEAD", path: at})
 			require.Equal(t, whole.status, head.status, at)
 			require.Empty(t, head.raw, at)

@@ -217,8 +217,9 @@ func TestUnsentTicketEndsOnlyByAPersonOrATimer(t *testing.T) {
 func TestBundleOfOneTicketIsOfThatTicket(t *testing.T) {
 	t.Parallel()
 	w := approvedWorld()
+	other := w.tickets[0].ID
 	w.only(w.tickets[2].ID)
-	w.manifest.Selection = "ticket " + w.tickets[0].ID
+	w.manifest.Selection = "ticket " + other
 	require.Equal(t, map[audit.Class]int64{audit.ClassBundle: 1}, w.verify(t, audit.VerifyConfig{}).Counts)
 }
 

@@ -231,11 +231,11 @@ func TestContinuationAccountsOnlyForKnownCheckpoints(t *testing.T) {
 	}
 }
 
-func TestAReceiptNeedsItsEventOrASignedEntry(t *testing.T) {
+func TestAReceiptNeedsItsEventIfItsStreamIsInTheBundle(t *testing.T) {
 	t.Parallel()
 	gone := findings{"log_truncated a#2: a receipt was issued for this event, but the event is missing"}
 	tamperings{
-		"a signed entry": {func(e *evidence) { e.events = e.events[:1] }, nil},
+		"a signed entry": {func(e *evidence) { e.events = e.events[:1] }, gone}, // an export has whole streams
 		"an open entry":  {func(e *evidence) { e.events = e.events[:1]; e.signAt(1) }, gone},
 		"no entry":       {func(e *evidence) { e.events, e.leaves = e.events[:1], e.leaves[:1]; e.signAt(1) }, gone},
 		"another event":  {func(e *evidence) { e.against.Kept[1].Hash[0]++ }, findings{"log_forked a#2 @1: a receipt was issued for a different event at this position"}},
