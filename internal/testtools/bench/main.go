@@ -34,7 +34,7 @@ func main() {
 	embedded.RunChildIfAsked()
 	var o options
 	flag.IntVar(&o.turns, "turns", 16, "turns of one second for each build, in each trial")
-	flag.IntVar(&o.rate, "rate", 50, "tickets a second in the trial paced")
+	flag.IntVar(&o.rate, "rate", 15, "tickets a second in the trial paced")
 	flag.StringVar(&o.only, "only", "", "run only these trials, such as paced,polls: "+strings.Join(trialNames(), ", "))
 	flag.StringVar(&o.binary, "binary", "", "measure this build of countersign instead of this tree")
 	flag.StringVar(&o.against, "against", "", "compare with this build of countersign instead of the last release")
