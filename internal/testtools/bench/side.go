@@ -89,8 +89,18 @@ func (s *side) startPostgres(ctx context.Context, binary string) (err error) {
 	if err := harness.Migrate(ctx, binary, s.postgres.URL.Reveal()); err != nil {
 		return err
 	}
-	s.db, err = pgx.Connect(ctx, s.postgres.URL.Reveal())
-	return err
+	if s.db, err = pgx.Connect(ctx, s.postgres.URL.Reveal()); err != nil || s.profile == "" {
+		return err
+	}
+	for _, sql := range []string{
+		`CREATE EXTENSION pg_stat_statements`, `ALTER SYSTEM SET pg_stat_statements.track_planning = on`,
+		`SELECT pg_reload_conf(), pg_stat_statements_reset()`,
+	} {
+		if _, err := s.db.Exec(ctx, sql); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (s *side) postgresDir() string { return filepath.Join(s.dir, "data") }
@@ -154,15 +164,13 @@ func (s *side) storedPerCall(ctx context.Context) (size float64, err error) {
 	return (size - s.emptySize) / float64(s.completed) / 1000, err
 }
 
-// writeStatements lists the statements with their executions and their time for each call or ticket. A busy machine
+// writeStatements lists the statements with their executions, their plans and their time for each call or ticket. A busy machine
 // inflates that time, but not that of the fastest execution.
 func (s *side) writeStatements(ctx context.Context) error {
-	if _, err := s.db.Exec(ctx, `CREATE EXTENSION pg_stat_statements`); err != nil {
-		return err
-	}
 	var text string
-	err := s.db.QueryRow(ctx, `SELECT string_agg(format(E'%6s calls %5s µs, fastest %4s  %s\n', round(calls / $1::numeric, 2), round(total_exec_time * 1000 / $1),
-		round(min_exec_time * 1000), regexp_replace(query, '\s+', ' ', 'g')), '' ORDER BY total_exec_time DESC) FROM pg_stat_statements WHERE calls > 10`, max(s.completed, 1)).Scan(&text)
+	err := s.db.QueryRow(ctx, `SELECT string_agg(format(E'%6s calls %5s µs, fastest %4s; %5s plans %4s µs  %s\n', round(calls / $1::numeric, 2),
+		round(total_exec_time * 1000 / $1), round(min_exec_time * 1000), round(plans / $1::numeric, 2), round(total_plan_time * 1000 / $1),
+		regexp_replace(query, '\s+', ' ', 'g')), '' ORDER BY total_exec_time + total_plan_time DESC) FROM pg_stat_statements WHERE calls > 10`, max(s.completed, 1)).Scan(&text)
 	if err != nil {
 		return err
 	}
