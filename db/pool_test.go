@@ -75,20 +75,20 @@ func TestQueryPlansAreRenewedByUseNotByTime(t *testing.T) {
 	pool, err := db.Open(t.Context(), db.PoolConfig{URL: dbtest.Database(t), MaxConns: 1, Tracer: &said})
 	require.NoError(t, err)
 	defer pool.Close()
-	after := func(uses int, seconds float64) int32 {
-		for range uses {
-			require.NoError(t, pool.Ping(t.Context()))
-		}
+	after := func(seconds float64) int32 {
 		_, err := pool.Exec(t.Context(), `SELECT pg_sleep($1)`, seconds)
 		require.NoError(t, err)
 		require.NoError(t, pool.Ping(t.Context())) // it has been given back by then
 		return said.Swap(0)
 	}
-	require.NotZero(t, after(10, 1.1))
-	require.Zero(t, after(0, 2.1))
-	require.NotZero(t, after(30, 0))
+	other := dbtest.PoolOf(t, pool.Config().ConnString())
+	_, err = other.Exec(t.Context(), `SELECT pg_sleep(1.1)`)
+	require.NoError(t, err)
+	require.Zero(t, after(0), "an idle connection keeps its plans")
+	require.NotZero(t, after(1.1))
+	require.Zero(t, after(1.1), "the second plans last longer than the first")
 	pool.Reset()
-	require.NotZero(t, after(10, 1.1), "a new connection of a pool that has done much")
+	require.NotZero(t, after(1.1), "a new connection of a pool that has done much")
 }
 
 // discards counts how often plans are thrown away.

@@ -14,12 +14,9 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/aftercommit"
+	"countersign/internal/ratelimit"
 	"countersign/jobs/internal/riverx"
 )
-
-// localWakeUp makes a process wake its own workers directly after a commit. If it is false, all
-// wake-ups go through River's NOTIFY.
-const localWakeUp = true
 
 // remoteNotifyEvery limits NOTIFYs per queue in a process that wakes its own workers. Its jobs are cheapest
 // there, because it has their tickets and signatures cached. Other processes take what it has no room for.
@@ -27,31 +24,23 @@ const remoteNotifyEvery = 250 * time.Millisecond
 
 // Outbox turns effects into River jobs, in the transaction that caused them.
 type Outbox struct {
-	client      *river.Client[pgx.Tx]
-	quietClient *river.Client[pgx.Tx] // sends fewer NOTIFYs; used with the local wake-up
-	local       riverx.LocalNotifier
-	hasWorkers  atomic.Bool // a started Runner listens to local
+	client     *river.Client[pgx.Tx]      // inserts unique jobs
+	announced  *ratelimit.Limiter[string] // the NOTIFYs of each queue
+	local      riverx.LocalNotifier
+	hasWorkers atomic.Bool // a started Runner listens to local
 	// notifies reports whether Slack or mail is set up. New sets it; without a Runner, the Outbox assumes so.
 	notifies atomic.Pointer[func() bool]
 }
 
 // NewOutbox returns an Outbox. It needs no connection of its own.
-func NewOutbox() (_ *Outbox, err error) {
-	o := &Outbox{}
-	if o.client, err = newInsertClient(fetchCooldown); err == nil {
-		o.quietClient, err = newInsertClient(remoteNotifyEvery)
-	}
+func NewOutbox() (*Outbox, error) {
+	client, err := river.NewClient(riverpgxv5.New(nil), &river.Config{
+		FetchCooldown: fetchCooldown, Middleware: []rivertype.Middleware{riverx.DatabaseTime()},
+	})
 	if err != nil {
 		return nil, fmt.Errorf("create insert-only River client: %w", err)
 	}
-	return o, nil
-}
-
-// newInsertClient returns a client that sends at most one NOTIFY per queue and interval.
-func newInsertClient(notifyEvery time.Duration) (*river.Client[pgx.Tx], error) {
-	return river.NewClient(riverpgxv5.New(nil), &river.Config{
-		FetchCooldown: notifyEvery, Middleware: []rivertype.Middleware{riverx.DatabaseTime()},
-	})
+	return &Outbox{client: client, announced: ratelimit.New[string](len(kinds))}, nil
 }
 
 // Enqueue inserts the jobs for effects. All notifications share one job, and so do all card updates. A timer with a due
@@ -84,19 +73,29 @@ func (o *Outbox) Enqueue(ctx context.Context, tx pgx.Tx, effects []approvals.Eff
 	return nil
 }
 
-// insert takes one round trip, and a second if River sends a NOTIFY. InsertManyFastTx would take more, for its COPY.
-func (o *Outbox) insert(ctx context.Context, tx pgx.Tx, params []river.InsertManyParams) error {
-	var queues []string
-	client := o.client
-	if localWakeUp && o.hasWorkers.Load() && aftercommit.Register(ctx, func() { o.local.Notify(queues...) }) {
-		client = o.quietClient
+// queuingTx is a ticket's transaction. It sends a queued statement together with its own writes.
+type queuingTx interface {
+	Queue(sql string, args ...any) *pgx.QueuedQuery
+}
+
+// insert inserts jobs, and wakes the workers of their queues.
+func (o *Outbox) insert(ctx context.Context, tx pgx.Tx, params []river.InsertManyParams) (err error) {
+	var insert riverx.Insert
+	every := fetchCooldown
+	if o.hasWorkers.Load() && aftercommit.Register(ctx, func() { o.local.Notify(insert.Available...) }) {
+		every = remoteNotifyEvery
 	}
-	inserted, err := client.InsertManyTx(ctx, tx, params)
-	for _, result := range inserted {
-		if result.Job.State == rivertype.JobStateAvailable {
-			queues = append(queues, result.Job.Queue)
-		}
+	insert, err = riverx.NewInsert(params, func(queue string) bool {
+		return o.announced.Take(queue, 1, every, time.Now()).Allowed //nolint:forbidigo // a rate, never stored
+	})
+	if err != nil {
+		return err
 	}
+	if queuing, ok := tx.(queuingTx); ok {
+		queuing.Queue(insert.SQL, insert.Args...)
+		return nil
+	}
+	_, err = tx.Exec(ctx, insert.SQL, insert.Args...)
 	return err
 }
 

@@ -113,10 +113,9 @@ func Open(ctx context.Context, c PoolConfig) (*pgxpool.Pool, error) {
 		installWatchdog(cfg.ConnConfig, c.Logger)
 	}
 	var once sync.Once
-	replanner := &replanner{always: c.Replan}
-	cfg.AfterRelease = replanner.discardIfDue
+	plans := replanner{byClock: c.Replan}
+	cfg.PrepareConn, cfg.AfterRelease = plans.acquire, plans.discardIfDue
 	cfg.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
-		replanner.open(conn)
 		return setUpSession(ctx, conn, c.Role, setup, &once, c.Logger)
 	}
 	pool, err := pgxpool.NewWithConfig(ctx, cfg)

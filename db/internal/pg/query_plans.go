@@ -2,58 +2,63 @@ package pg
 
 import (
 	"context"
-	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 )
 
 const (
-	// A connection keeps its plans for at least minPlanAge. It discards them when the pool's uses since it was opened
-	// have grown by the factor planGrowth. [PoolConfig.Replan] ignores the growth.
-	minPlanAge = time.Second
-	planGrowth = 3
+	// A connection discards its plans after it has been in use for firstReplan, and again whenever its time in use has
+	// grown by the factor replanGrowth. With [PoolConfig.Replan], it discards them every firstReplan by the clock.
+	firstReplan  = time.Second
+	replanGrowth = 3
 )
 
 // replanner discards the outdated query plans of a pool's connections.
-type replanner struct {
-	always bool
-	uses   atomic.Int64
-}
+type replanner struct{ byClock bool }
 
-// planState records when a connection's plans were made (zero if not yet), and the pool's use count at that time and when
-// the connection was opened.
+// planState is what a replanner knows about one connection.
 type planState struct {
-	at           time.Time
-	uses, opened int64
+	acquired, planned time.Time
+	// used is how long the connection has been in use. Its plans are outdated once that reaches replanAt.
+	used, replanAt time.Duration
 }
 
 const plansKey = "countersign plans"
 
-func (p *replanner) open(conn *pgx.Conn) {
-	conn.PgConn().CustomData()[plansKey] = planState{opened: p.uses.Load()}
+//nolint:forbidigo // an age, never stored
+func (replanner) acquire(_ context.Context, conn *pgx.Conn) (bool, error) {
+	data, now := conn.PgConn().CustomData(), time.Now()
+	state, ok := data[plansKey].(*planState)
+	if !ok {
+		state = &planState{planned: now, replanAt: firstReplan}
+		data[plansKey] = state
+	}
+	state.acquired = now
+	return true, nil
 }
 
 // discardIfDue discards the plans of a released connection if they are due. A plan suits the table sizes at the time it was
 // made, and Postgres replans only after it analyzes a table, about a minute after it grew. Until then, a bad plan may
-// scan a whole index for each ticket. Tables grow with use and not with time, so a connection that was idle before a
-// burst keeps the plans that it makes then.
-func (p *replanner) discardIfDue(conn *pgx.Conn) bool {
-	data := conn.PgConn().CustomData()
-	made, _ := data[plansKey].(planState)
-	now := planState{time.Now(), p.uses.Add(1), made.opened} //nolint:forbidigo // an age, never stored
-	if !made.at.IsZero() {
-		if now.at.Sub(made.at) < minPlanAge || !p.always && now.uses-made.opened < planGrowth*(made.uses-made.opened) {
-			return true
-		}
-		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
-		defer cancel()
-		if _, err := conn.Exec(ctx, "DISCARD PLANS"); err != nil {
-			return false
-		}
+// scan a whole index for each ticket. Such a plan keeps its connection in use, so it is soon discarded. A connection with
+// little work keeps its plans, because making them again would cost more than that work.
+//
+//nolint:forbidigo // an age, never stored
+func (p replanner) discardIfDue(conn *pgx.Conn) bool {
+	state, ok := conn.PgConn().CustomData()[plansKey].(*planState)
+	if !ok {
+		return true
 	}
-	data[plansKey] = now
-	return true
+	now := time.Now()
+	state.used += now.Sub(state.acquired)
+	if p.byClock && now.Sub(state.planned) < firstReplan || !p.byClock && state.used < state.replanAt {
+		return true
+	}
+	state.planned, state.replanAt = now, replanGrowth*state.used
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	defer cancel()
+	_, err := conn.Exec(ctx, "DISCARD PLANS")
+	return err == nil
 }
 
 // UnindexedState is the column state, written so that no index matches it. Use it in statements that find rows by key. The
