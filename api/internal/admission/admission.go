@@ -1,7 +1,8 @@
 // Package admission limits how many submits of each caller are handled at once.
 //
 // A request over the limit waits in a short queue before its body is read, so a caller that floods the service
-// costs little memory and cannot take another caller's slots.
+// costs little memory and cannot take another caller's slots. It would still take the processors, and fill the
+// transactions that it shares with the others. So it gets fewer slots for as long as it floods and another caller is active.
 package admission
 
 import (
@@ -18,17 +19,25 @@ const (
 	QueueLength = 256
 	// MaxWait is how long a request waits for a slot.
 	MaxWait = time.Second
+	// FloodLimit is the concurrency limit of a caller whose queue has overflowed, until that queue is empty.
+	FloodLimit = 12
+	// ActiveFor is how long after another caller's request FloodLimit applies.
+	ActiveFor = time.Minute
 )
 
 // Limiter is a semaphore for each caller. The zero value is ready to use.
 type Limiter struct {
 	mu      sync.Mutex
 	callers map[string]*slots // only callers that hold a slot
+	// latest is the caller of the latest request, and latestAt its time. otherAt is when any other caller was last seen.
+	latest            string
+	latestAt, otherAt time.Time
 }
 
 type slots struct {
 	limit, active int
 	queue         []chan struct{} // closed when the request is given a slot
+	flooding      bool            // the queue has overflowed since it was last empty
 }
 
 // Acquire takes one of a caller's limit slots, waiting in order of arrival. It returns false if the queue is full, or
@@ -66,13 +75,28 @@ func (l *Limiter) enqueue(caller string, limit int) chan struct{} {
 		l.callers[caller] = s
 	}
 	s.limit = max(limit, 1)
-	if len(s.queue) >= QueueLength {
+	full := len(s.queue) >= QueueLength
+	s.flooding = full || s.flooding && len(s.queue) > 0
+	if shared := l.arrive(caller); shared && s.flooding {
+		s.limit = min(s.limit, FloodLimit)
+	}
+	if full {
 		return nil
 	}
 	granted := make(chan struct{})
 	s.queue = append(s.queue, granted)
 	s.grant()
 	return granted
+}
+
+// arrive notes a request, and reports whether another caller has sent one within ActiveFor.
+func (l *Limiter) arrive(caller string) (shared bool) {
+	now := time.Now() //nolint:forbidigo // a load measure, never stored
+	if caller != l.latest {
+		l.latest, l.otherAt = caller, l.latestAt
+	}
+	l.latestAt = now
+	return now.Sub(l.otherAt) < ActiveFor
 }
 
 // dequeue removes a waiting request. It returns false if the request was given a slot in the meantime.

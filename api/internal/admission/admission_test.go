@@ -4,6 +4,7 @@ import (
 	"context"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -66,4 +67,38 @@ func TestLoweredLimitAppliesAsSlotsAreReleased(t *testing.T) {
 		l.Release("busy")
 		require.True(t, <-results)
 	})
+}
+
+func TestFloodingCallerGetsFewerSlotsOnlyBesideAnother(t *testing.T) {
+	t.Parallel()
+	const limit = admission.DefaultLimit
+	for name, c := range map[string]struct {
+		otherAgo       time.Duration
+		waiting, slots int
+	}{
+		"flood beside another caller": {time.Second, admission.QueueLength + 1, admission.FloodLimit},
+		"flood alone":                 {admission.ActiveFor, admission.QueueLength + 1, limit},
+		"burst that fits the queue":   {time.Second, admission.QueueLength, limit},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			synctest.Test(t, func(t *testing.T) {
+				var l admission.Limiter
+				require.True(t, l.Acquire(t.Context(), "other", limit))
+				time.Sleep(c.otherAgo) //nolint:forbidigo // the bubble's clock
+				require.Len(t, enqueue(t.Context(), &l, limit, limit), limit)
+				results := enqueue(t.Context(), &l, c.waiting, limit)
+				refused := len(results)
+				for range limit {
+					l.Release("busy")
+				}
+				synctest.Wait()
+				require.Len(t, results, refused+c.slots)
+
+				time.Sleep(admission.MaxWait) //nolint:forbidigo // the bubble's clock
+				synctest.Wait()
+				require.Len(t, enqueue(t.Context(), &l, limit-c.slots, limit), limit-c.slots, "an empty queue ends the flood")
+			})
+		})
+	}
 }
