@@ -61,9 +61,9 @@ type Recorded struct {
 func (s *Store) RecordAttempt(ctx context.Context, rec AttemptRecord, decide func(approvals.Ticket, Delivery, time.Time) (approvals.Transition, error)) (Recorded, error) {
 	var out Recorded
 	var current deliveryState
-	var skippedHealth bool
+	var waiting *bool // set if the health write was skipped
 	write := func(ctx context.Context, tx *tickets.Tx, c *tickets.Change) error {
-		out, skippedHealth = Recorded{Endpoint: current.endpoint}, false
+		out, waiting = Recorded{Endpoint: *current.endpoint}, nil
 		switch {
 		case c.Transition.Empty():
 			return nil
@@ -72,9 +72,8 @@ func (s *Store) RecordAttempt(ctx context.Context, rec AttemptRecord, decide fun
 			if err := s.writeHealth(ctx, tx, rec, &out, c.Transition.Events[0]); err != nil {
 				return err
 			}
-		case s.successes.skipHealthWrite(current.endpoint, current.now):
-			skippedHealth = true
-			queueBacklogCheck(tx, rec, &out.Waiting)
+		case s.successes.skipHealthWrite(*current.endpoint, current.now):
+			waiting = queueBacklogCheck(tx, rec)
 		default:
 			c.Block() // the health write needs the endpoint's lock
 			return nil
@@ -94,7 +93,8 @@ func (s *Store) RecordAttempt(ctx context.Context, rec AttemptRecord, decide fun
 			return tr, err
 		},
 	})
-	if err == nil && skippedHealth {
+	if err == nil && waiting != nil {
+		out.Waiting = *waiting
 		s.successes.add(rec.Delivery.EndpointID)
 	}
 	return out, err
@@ -117,7 +117,7 @@ func (rec AttemptRecord) setRef(events []approvals.Event) {
 
 // deliveryState is a delivery and its endpoint, read under the lock of the ticket.
 type deliveryState struct {
-	endpoint Endpoint
+	endpoint *Endpoint
 	delivery Delivery
 	now      time.Time
 }
@@ -128,12 +128,13 @@ func (s *deliveryState) queueRead(tx *tickets.Tx, d Delivery) {
 	if tx.Exclusive {
 		query += ` FOR NO KEY UPDATE`
 	}
-	tx.Queue(query, d.EndpointID).Query(func(rows pgx.Rows) (err error) {
-		if s.endpoint, err = pgx.CollectExactlyOneRow(rows, scanEndpoint); err != nil {
-			return fmt.Errorf("read endpoint %s: %w", d.EndpointID, err)
+	s.endpoint = tickets.QueueShared(tx, query, func(row pgx.Row) (Endpoint, error) {
+		e, err := scanEndpointAnd(row)
+		if err != nil {
+			return e, fmt.Errorf("read endpoint %s: %w", d.EndpointID, err)
 		}
-		return nil
-	})
+		return e, nil
+	}, d.EndpointID)
 	tx.Queue(`SELECT `+deliveryColumns+`, clock_timestamp()`+fromDeliveries+`WHERE d.ticket_id = $1 AND d.seq = $2`, d.TicketID, d.Seq).QueryRow(func(row pgx.Row) (err error) {
 		if s.delivery, err = scanDeliveryAnd(row, &s.now); err != nil {
 			return fmt.Errorf("read the delivery: %w", err)
@@ -147,11 +148,15 @@ const ownJobGrace = 300 * time.Millisecond
 
 // queueBacklogCheck finds out whether a due delivery at the endpoint may have been refused a slot: half of the slots
 // are taken, or it has been due for ownJobGrace. It runs before this attempt's slot is freed.
-func queueBacklogCheck(tx *tickets.Tx, rec AttemptRecord, waiting *bool) {
-	tx.Queue(`SELECT coalesce((SELECT d.next_attempt_at FROM deliveries d WHERE d.endpoint_id = $1 AND d.state = 'pending'
+func queueBacklogCheck(tx *tickets.Tx, rec AttemptRecord) *bool {
+	return tickets.QueueShared(tx, `SELECT coalesce((SELECT d.next_attempt_at FROM deliveries d WHERE d.endpoint_id = $1 AND d.state = 'pending'
 		AND (d.claimed_until IS NULL OR d.claimed_until <= statement_timestamp()) ORDER BY d.next_attempt_at LIMIT 1)
 		<= statement_timestamp() - CASE WHEN 2 * `+countActiveClaims+` >= $2 THEN interval '0' ELSE $3 END, false)`,
-		rec.Delivery.EndpointID, rec.Concurrency, ownJobGrace).QueryRow(func(row pgx.Row) error { return row.Scan(waiting) })
+		func(row pgx.Row) (waiting bool, err error) {
+			err = row.Scan(&waiting)
+			return waiting, err
+		},
+		rec.Delivery.EndpointID, rec.Concurrency, ownJobGrace)
 }
 
 // checkClaim returns a conflict if the delivery is no longer the one that was claimed.

@@ -107,7 +107,7 @@ const endpointColumns = `e.id, e.caller, e.origin, e.probe_url, e.verification, 
 
 func scanEndpoint(r pgx.CollectableRow) (Endpoint, error) { return scanEndpointAnd(r) }
 
-func scanEndpointAnd(r pgx.CollectableRow, more ...any) (Endpoint, error) {
+func scanEndpointAnd(r pgx.Row, more ...any) (Endpoint, error) {
 	var e Endpoint
 	var times [9]*time.Time
 	targets := []any{

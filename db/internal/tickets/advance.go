@@ -104,8 +104,8 @@ func (s *Store) newChangeBatcher() *batch.Batcher[*Change] {
 		Run: func(ctx context.Context, changes []*Change) error {
 			return s.commitChanges(ctx, s.shared, false, changes)
 		},
-		Workers: ChangeWorkers, MaxSize: maxChanges, Timeout: pg.BatchTimeout, Fatal: pg.Unavailable, AwaitResult: true,
-		Logger: pg.BatchLog(s.log, "changes"),
+		Workers: ChangeWorkers, MaxSize: maxChanges, Delay: parallelDelay,
+		Timeout: pg.BatchTimeout, Fatal: pg.Unavailable, AwaitResult: true, Logger: pg.BatchLog(s.log, "changes"),
 	})
 }
 

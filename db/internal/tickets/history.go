@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// historyScan is how many of the latest calls to a method and path are searched for the caller's tickets.
+	// historyScan is how many of the latest calls to a method and path, and of the caller's latest denials, are searched.
 	historyScan = 2000
 	// historyTickets and historyBytes bound the calls that are decrypted for one history.
 	historyTickets = 200
@@ -23,39 +23,61 @@ const (
 	sizeSlack = 1024
 )
 
-// historySQL lists the caller's waiting, denied and sent tickets for the method and path of ticket $1. Denials come
-// first, because a busy path must not push them out. It returns the encrypted call only if that may be the same call.
+// historyRows selects the waiting, denied and sent tickets t of caller $2 for the method and path of ticket $1. It
+// returns the encrypted call c only if that may be the same call. from must select c and t, newest first.
 // The caller is compared outside the lookup of a ticket, or Postgres may read all of the caller's tickets for each call.
-const historySQL = `SELECT t.id, t.state, t.created_at, t.finished_at, d.sent, c.query,
-		ARRAY(SELECT x.person FROM decisions x WHERE x.ticket_id = t.id AND x.verdict = 'deny' ORDER BY x.seq),
+func historyRows(from, order string) string {
+	return `SELECT t.id, t.state, t.created_at, t.finished_at, d.sent, c.query,
+		CASE WHEN t.state = 'denied' THEN ARRAY(SELECT x.person FROM decisions x WHERE x.ticket_id = t.id AND x.verdict = 'deny' ORDER BY x.seq) END,
 		d.sent IS NOT NULL AND NOT ` + calledBack + ` AND EXISTS (SELECT FROM ticket_joins j WHERE j.ticket_id = t.id AND NOT j.by_key
 			AND j.expires_at IS NULL AND (j.waiting_until > clock_timestamp()) IS NOT true OFFSET 0),
 		CASE WHEN d.alike THEN c.sealed END, CASE WHEN d.alike THEN ` + encryption.KeyOf + ` END
-	FROM hashtextextended($3::text || ' ' || $4::text || ' ' || $5::text, 0) AS target,
-		LATERAL (SELECT ticket_id, upstream, method, path, query, sealed ` + latestCalls + ` LIMIT $6) c,
-		LATERAL (SELECT * FROM tickets t WHERE t.id = c.ticket_id LIMIT 1) t,
+	FROM ` + from + `,
 		LATERAL (SELECT ` + sentAt + ` AS sent, ($7::text IS NULL OR c.query = $7)
 			AND abs(octet_length(c.sealed) - (SELECT octet_length(sealed) FROM calls WHERE ticket_id = $1)) < $8 AS alike) d
 	WHERE t.id <> $1 AND t.caller = $2 AND (c.upstream, c.method, c.path) = ($3, $4, $5) AND (t.state IN ('pending', 'needs_info', 'approved')
 		OR d.alike AND (t.state = 'denied' OR d.sent IS NOT NULL) AND coalesce(t.finished_at, 'infinity') > clock_timestamp() - $9::interval)
-	ORDER BY t.state = 'denied' DESC, t.id DESC LIMIT $10`
+	ORDER BY ` + order + ` LIMIT $10`
+}
+
+var (
+	// latestSQL searches the latest calls to the method and path. Its order is that of an index, so it stops at its limit.
+	latestSQL = historyRows(`(SELECT hashtextextended($3::text || ' ' || $4::text || ' ' || $5::text, 0) AS target) x,
+		LATERAL (SELECT `+targetOfCall+` AS hash, ticket_id, upstream, method, path, query, sealed `+latestCalls+` LIMIT $6) c,
+		LATERAL (SELECT * FROM tickets t WHERE t.id = c.ticket_id LIMIT 1) t`, `c.hash DESC, c.ticket_id DESC`)
+	// deniedSQL searches the caller's latest denials.
+	deniedSQL = historyRows(`(SELECT * FROM tickets WHERE state = 'denied' COLLATE "C" AND caller = $2 COLLATE "C" AND finished_at IS NOT NULL
+			ORDER BY created_at DESC, id DESC LIMIT $6) t,
+		LATERAL (SELECT * FROM calls WHERE ticket_id = t.id AND t.finished_at > clock_timestamp() - $9::interval LIMIT 1) c`, `t.created_at DESC, t.id DESC`)
+)
 
 // CallHistory returns what the card of a ticket says about its caller's other tickets. t must include its call's headers
 // and body. preset is that of its upstream.
-func (s *Store) CallHistory(ctx context.Context, t approvals.Ticket, preset string) (h repeat.History, err error) {
-	identify := func(call approvals.Call) repeat.Identity {
-		return repeat.Identify(approvals.Submission{Call: call}, preset)
+func (s *Store) CallHistory(ctx context.Context, t approvals.Ticket, preset string) (repeat.History, error) {
+	h, full, err := s.readHistory(ctx, latestSQL, t, preset)
+	if err == nil && full { // a busy path must not push a denial out
+		var denials repeat.History
+		denials, _, err = s.readHistory(ctx, deniedSQL, t, preset)
+		if len(denials.Denied) > len(h.Denied) {
+			h.Denied = denials.Denied
+		}
 	}
-	own := identify(t.Call)
+	if err != nil {
+		return repeat.History{}, pg.Classify(fmt.Errorf("read the history of ticket %s: %w", t.ID, err))
+	}
+	return h, nil
+}
+
+// readHistory runs a query of historyRows, and reports whether it reached its limit.
+func (s *Store) readHistory(ctx context.Context, sql string, t approvals.Ticket, preset string) (h repeat.History, full bool, err error) {
+	own := repeat.Identify(approvals.Submission{Call: t.Call}, preset)
 	query := &t.Call.Query
 	if own.Token != "" { // it may be in the query
 		query = nil
 	}
 	limit := max(min(historyTickets, historyBytes/(len(t.Call.Body)+sizeSlack)), 4)
-	rows, err := s.pool.Query(ctx, historySQL, t.ID, t.Caller, t.Call.Upstream, t.Call.Method, t.Call.Path, historyScan, query, sizeSlack, repeat.HistoryWindow, limit)
-	if err != nil {
-		return h, pg.Classify(fmt.Errorf("read the history of ticket %s: %w", t.ID, err))
-	}
+	// Only the pool for batches has no bitmap scans, which would read and sort every call to the path.
+	rows, _ := s.shared.Query(ctx, sql, t.ID, t.Caller, t.Call.Upstream, t.Call.Method, t.Call.Path, historyScan, query, sizeSlack, repeat.HistoryWindow, limit) // ForEachRow returns the error
 	var (
 		past        repeat.Past
 		state       approvals.State
@@ -64,10 +86,9 @@ func (s *Store) CallHistory(ctx context.Context, t approvals.Ticket, preset stri
 		key         encryption.KeptKey
 	)
 	call := t.Call
-	_, err = pgx.ForEachRow(rows, []any{&past.ID, &state, &past.At, &ended, &sent, &call.Query, &past.DeniedBy, &past.Uncollected, &sealed, &key}, func() error {
-		// A call that was shredded or cannot be decrypted does not count as the same.
-		same := key != nil && encryption.OpenCall(s.box, sealed, key, past.ID, &call) == nil && identify(call).Digest == own.Digest
-		p := past
+	tag, err := pgx.ForEachRow(rows, []any{&past.ID, &state, &past.At, &ended, &sent, &call.Query, &past.DeniedBy, &past.Uncollected, &sealed, &key}, func() error {
+		digest, ok := s.callDigest(past.ID, call, sealed, key, preset)
+		same, p := ok && digest == own.Digest, past
 		switch waiting := ended == nil && sent == nil; {
 		case waiting && same:
 			h.Waiting = append(h.Waiting, p)
@@ -82,10 +103,24 @@ func (s *Store) CallHistory(ctx context.Context, t approvals.Ticket, preset stri
 		}
 		return nil
 	})
-	if err != nil {
-		return repeat.History{}, pg.Classify(fmt.Errorf("read the history of ticket %s: %w", t.ID, err))
+	return h, tag.RowsAffected() == int64(limit), err
+}
+
+// callDigest returns the digest of the [repeat.Identity] of a stored call. A call that was shredded or cannot be
+// decrypted has none. call needs no headers or body.
+func (s *Store) callDigest(id string, call approvals.Call, sealed []byte, key encryption.KeptKey, preset string) (digest [32]byte, ok bool) {
+	if key == nil {
+		return digest, false
 	}
-	return h, nil
+	if digest, ok = s.cache.digests.Get([2]string{id, preset}); ok {
+		return digest, true
+	}
+	if encryption.OpenCall(s.box, sealed, key, id, &call) != nil {
+		return digest, false
+	}
+	digest = repeat.Identify(approvals.Submission{Call: call}, preset).Digest
+	s.cache.digests.Add([2]string{id, preset}, digest)
+	return digest, true
 }
 
 // waitingSQL lists the latest waiting tickets of caller $1 for a method and path. It starts from the caller's unfinished
@@ -109,8 +144,7 @@ func (s *Store) WaitingCalls(ctx context.Context, caller string, call approvals.
 	)
 	waiting := make(map[[32]byte][]string)
 	_, err := pgx.ForEachRow(rows, []any{&id, &call.Query, &sealed, &key}, func() error {
-		if key != nil && encryption.OpenCall(s.box, sealed, key, id, &call) == nil {
-			digest := repeat.Identify(approvals.Submission{Call: call}, preset).Digest
+		if digest, ok := s.callDigest(id, call, sealed, key, preset); ok {
 			waiting[digest] = append(waiting[digest], id)
 		}
 		return nil

@@ -16,10 +16,6 @@ const (
 	maxSubmits = 64
 	// maxQueueWait is how long a caller's oldest submit may have waited before its next is refused.
 	maxQueueWait = 2 * time.Second
-	// A transaction costs Postgres as much as about ten submits. While one runs, a second starts
-	// only for minParallelSubmits submits, or after parallelSubmitDelay.
-	minParallelSubmits  = 16
-	parallelSubmitDelay = 5 * time.Millisecond
 	// A caller with more than heavyCallerSubmits in this window and the last gets low-priority execute jobs.
 	heavyCallerSubmits = 100
 	heavyCallerWindow  = 10 * time.Second
@@ -46,16 +42,9 @@ func newSubmitQueue(workers, size int, log *slog.Logger, commit func(context.Con
 		commit: commit, superseding: make(chan struct{}, size), keys: make(map[[3]string]bool),
 		batches: batch.New(batch.Config[*submission]{
 			Run: commit, Workers: workers, MaxSize: maxSubmits, Timeout: pg.BatchTimeout, Fatal: pg.Unavailable,
-			MaxQueued: size, MaxWait: maxQueueWait, Delay: submitDelay, Logger: log,
+			MaxQueued: size, MaxWait: maxQueueWait, Delay: parallelDelay, Logger: log,
 		}),
 	}
-}
-
-func submitDelay(l batch.Load) time.Duration {
-	if l.Running == 0 || l.Queued >= minParallelSubmits {
-		return 0
-	}
-	return parallelSubmitDelay - l.Waited
 }
 
 // start admits a submit. The channel receives the result of its transaction.

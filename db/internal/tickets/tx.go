@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -12,6 +13,7 @@ import (
 	"countersign/db/internal/feed"
 	"countersign/db/internal/pg"
 	"countersign/internal/aftercommit"
+	"countersign/internal/batch"
 )
 
 // Tx is a transaction that opens or changes tickets. The methods of pgx.Tx run at once. Queue and AddRow collect
@@ -24,8 +26,24 @@ type Tx struct {
 
 	queued   pgx.Batch
 	bulks    []bulkRows
-	shared   map[string]any // the results of QueueShared, by SQL
+	shared   map[[2]string]any // the results of QueueShared
 	recorded []*Change
+}
+
+// A transaction costs as much as about ten of its submits or changes. While one runs, another starts only for
+// minParallelBatch items, or for an item that has waited for maxParallelDelay. The queue is checked every parallelPoll.
+const (
+	minParallelBatch = 16
+	maxParallelDelay = 50 * time.Millisecond
+	parallelPoll     = 2 * time.Millisecond
+)
+
+// parallelDelay is the [batch.Config.Delay] of submits and changes.
+func parallelDelay(l batch.Load) time.Duration {
+	if l.Running == 0 || l.Queued >= minParallelBatch {
+		return 0
+	}
+	return min(maxParallelDelay-l.Waited, parallelPoll)
 }
 
 // inTicketTx runs write in a transaction, enqueues the jobs of the recorded transitions and
@@ -80,18 +98,19 @@ func (tx *Tx) Queue(sql string, args ...any) *pgx.QueuedQuery {
 	return tx.queued.Queue(sql, args...)
 }
 
-// QueueShared queues a query for one row, unless the next flush already has it. The changes of a batch thus share the
-// query. The result is set by that flush. The same sql must always come with the same scan.
-func QueueShared[T any](tx *Tx, sql string, scan func(pgx.Row) (T, error)) *T {
-	if result, ok := tx.shared[sql].(*T); ok {
+// QueueShared queues a query for one row, unless the next flush has it with the same args. The changes of a batch thus
+// share the query. That flush sets the result. The same sql must always come with the same scan.
+func QueueShared[T any](tx *Tx, sql string, scan func(pgx.Row) (T, error), args ...any) *T {
+	key := [2]string{sql, fmt.Sprintf("%#v", args)}
+	if result, ok := tx.shared[key].(*T); ok {
 		return result
 	}
 	if tx.shared == nil {
-		tx.shared = make(map[string]any)
+		tx.shared = make(map[[2]string]any)
 	}
 	result := new(T)
-	tx.shared[sql] = result
-	tx.Queue(sql).QueryRow(func(row pgx.Row) (err error) {
+	tx.shared[key] = result
+	tx.Queue(sql, args...).QueryRow(func(row pgx.Row) (err error) {
 		*result, err = scan(row)
 		return err
 	})
