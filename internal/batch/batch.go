@@ -54,7 +54,7 @@ type Config[T any] struct {
 
 // Load is the state of a Batcher as Config.Delay sees it.
 type Load struct {
-	// Queued counts the waiting items and Running the batches in progress.
+	// Queued counts the waiting items, and Running the items of the batches in progress.
 	Queued, Running int
 	// Waited is the age of the oldest waiting item.
 	Waited time.Duration
@@ -68,6 +68,7 @@ type Batcher[T any] struct {
 	queue   queue[T]
 	workers int
 	running []string // for each running batch, the key of its first item
+	items   int      // in the running batches
 }
 
 // New returns a Batcher.
@@ -166,7 +167,7 @@ func (b *Batcher[T]) take() ([]*Call[T], time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.config.Delay != nil && b.queue.size > 0 {
-		load := Load{Queued: b.queue.size, Running: len(b.running), Waited: now().Sub(b.queue.oldest())}
+		load := Load{Queued: b.queue.size, Running: b.items, Waited: now().Sub(b.queue.oldest())}
 		if delay := b.config.Delay(load); delay > 0 {
 			return nil, delay
 		}
@@ -185,7 +186,7 @@ func (b *Batcher[T]) take() ([]*Call[T], time.Duration) {
 		b.workers--
 		return nil, 0
 	}
-	b.running = append(b.running, calls[0].key)
+	b.running, b.items = append(b.running, calls[0].key), b.items+len(calls)
 	return calls, 0
 }
 
@@ -194,7 +195,7 @@ func (b *Batcher[T]) process(calls []*Call[T]) {
 	retry, err := b.attempt(calls)
 	b.mu.Lock()
 	i := slices.Index(b.running, calls[0].key)
-	b.running = slices.Delete(b.running, i, i+1)
+	b.running, b.items = slices.Delete(b.running, i, i+1), b.items-len(calls)
 	b.mu.Unlock()
 	for _, c := range calls {
 		c.retry, c.err = retry, err

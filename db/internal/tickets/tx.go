@@ -30,17 +30,17 @@ type Tx struct {
 	recorded []*Change
 }
 
-// A transaction costs as much as about ten of its submits or changes. While one runs, another starts only for
-// minParallelBatch items, or for an item that has waited for maxParallelDelay. The queue is checked every parallelPoll.
+// A transaction costs as much as about ten of its submits or changes. So another starts only for as many items as are
+// running, or for minParallelBatch, or for an item that has waited for maxParallelDelay. Light traffic hardly waits.
 const (
 	minParallelBatch = 16
 	maxParallelDelay = 50 * time.Millisecond
-	parallelPoll     = 2 * time.Millisecond
+	parallelPoll     = 2 * time.Millisecond // how often the queue is checked meanwhile
 )
 
 // parallelDelay is the [batch.Config.Delay] of submits and changes.
 func parallelDelay(l batch.Load) time.Duration {
-	if l.Running == 0 || l.Queued >= minParallelBatch {
+	if l.Queued >= min(l.Running, minParallelBatch) {
 		return 0
 	}
 	return min(maxParallelDelay-l.Waited, parallelPoll)
