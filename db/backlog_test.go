@@ -5,6 +5,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -308,4 +309,48 @@ func rowsRead(t *testing.T, pool *pgxpool.Pool, q pgx.QueuedQuery) float64 {
 	var done []struct{ Plan node }
 	require.NoError(t, pool.QueryRow(t.Context(), `EXPLAIN (ANALYZE, FORMAT JSON) `+q.SQL, q.Arguments...).Scan(&done), q.SQL)
 	return done[0].Plan.read()
+}
+
+func TestHistoryOfABusyPathKeepsItsDenialAndReadsFewRows(t *testing.T) {
+	t.Parallel()
+	f, pool := listed(t)
+	denied := f.submit(t, plan(stage(1)))
+	_, err := f.store.Advance(t.Context(), db.Ref{ID: denied.ID}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		return x.Decide(person("ana"), approvals.Decision{Person: "ana", Verdict: approvals.Deny, Comment: "no", Digest: x.Digest}, directory, now)
+	})
+	require.NoError(t, err)
+	var later sync.WaitGroup
+	for range 210 {
+		r := request(t, plan(stage(1)))
+		later.Go(func() {
+			_, err := f.store.Submit(t.Context(), r)
+			assert.NoError(t, err)
+		})
+	}
+	later.Wait()
+	owner := superuser(t, f.url)
+	exec(t, owner, `SET session_replication_role = replica`)
+	exec(t, owner, `INSERT INTO calls SELECT (jsonb_populate_record(c, jsonb_build_object('ticket_id', 'tkt_' || lpad(n::text, 26, '0')))).*
+		FROM calls c, generate_series(1, 5000) n WHERE c.ticket_id = $1`, denied.ID)
+
+	var list []pgx.QueuedQuery
+	h, err := f.store.CallHistory(context.WithValue(t.Context(), made{}, &list), f.submit(t, plan(stage(1))), "")
+	require.NoError(t, err)
+	require.Len(t, h.Waiting, 200)
+	require.Len(t, h.Denied, 1)
+	require.Equal(t, denied.ID, h.Denied[0].ID)
+	require.Equal(t, []string{"ana"}, h.Denied[0].DeniedBy)
+
+	var read int
+	require.NoError(t, pgx.BeginFunc(t.Context(), pool, func(tx pgx.Tx) error {
+		const sofar = `SELECT seq_tup_read + idx_tup_fetch FROM pg_stat_xact_user_tables WHERE relname = 'calls'`
+		var before int
+		require.NoError(t, tx.QueryRow(t.Context(), sofar).Scan(&before))
+		for _, q := range list {
+			_, err := tx.Exec(t.Context(), q.SQL, q.Arguments...)
+			require.NoError(t, err)
+		}
+		return tx.QueryRow(t.Context(), `SELECT (`+sofar+`) - $1`, before).Scan(&read)
+	}))
+	require.InDelta(t, 200, read, 20)
 }

@@ -739,3 +739,40 @@ func TestCloseFinishesWhatIsQueuedAndTakesNoMore(t *testing.T) {
 	requireChain(t, f.store, second.Submission.ID)
 	f.store.Close() // again, harmlessly
 }
+
+// An Outbox of another program may refer to the ticket's rows.
+func TestOutboxSeesTheTicketsWrites(t *testing.T) {
+	t.Parallel()
+	outbox := &hook{}
+	store := dbtest.Store(t, dbtest.PoolOf(t, dbtest.Database(t)), outbox)
+	const count = `SELECT count(*) FROM tickets WHERE id = $1`
+	for name, read := range map[string]func(ctx context.Context, tx pgx.Tx, id string, n *int) error{
+		"QueryRow": func(ctx context.Context, tx pgx.Tx, id string, n *int) error {
+			return tx.QueryRow(ctx, count, id).Scan(n)
+		},
+		"Query": func(ctx context.Context, tx pgx.Tx, id string, n *int) (err error) {
+			rows, _ := tx.Query(ctx, count, id)
+			*n, err = pgx.CollectExactlyOneRow(rows, pgx.RowTo[int])
+			return err
+		},
+		"Exec": func(ctx context.Context, tx pgx.Tx, id string, n *int) error {
+			tag, err := tx.Exec(ctx, `SELECT FROM tickets WHERE id = $1`, id)
+			*n = int(tag.RowsAffected())
+			return err
+		},
+		"SendBatch": func(ctx context.Context, tx pgx.Tx, id string, n *int) error {
+			b := &pgx.Batch{}
+			b.Queue(count, id).QueryRow(func(row pgx.Row) error { return row.Scan(n) })
+			return tx.SendBatch(ctx, b).Close()
+		},
+		"Begin": func(ctx context.Context, tx pgx.Tx, id string, n *int) error {
+			return pgx.BeginFunc(ctx, tx, func(nested pgx.Tx) error { return nested.QueryRow(ctx, count, id).Scan(n) })
+		},
+	} {
+		req, found := request(t, plan(stage(1))), 0
+		outbox.set(func(ctx context.Context, tx pgx.Tx) error { return read(ctx, tx, req.Submission.ID, &found) })
+		_, err := store.Submit(t.Context(), req)
+		require.NoError(t, err, name)
+		require.Equal(t, 1, found, name)
+	}
+}

@@ -1,8 +1,8 @@
 // Package batch combines concurrent calls into batches, so that they share a query or a commit.
 //
-// A worker takes the items that are queued and does not wait for more. A lone item therefore runs
-// at once, and batches grow with the load. Workers start on demand and exit when the queue is
-// empty, so a Batcher has nothing to close.
+// A worker takes the items that are queued and does not wait for more, unless Config.Delay says so.
+// A lone item therefore runs at once, and batches grow with the load. Workers start on demand and
+// exit when the queue is empty, so a Batcher has nothing to close.
 package batch
 
 import (

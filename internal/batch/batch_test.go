@@ -144,6 +144,17 @@ func TestDelayAndTimeout(t *testing.T) {
 	})
 }
 
+func TestDelaySeesTheRunningItems(t *testing.T) {
+	t.Parallel()
+	untilAsMany := func(l batch.Load) time.Duration { return time.Duration(min(l.Running-l.Queued, 1)) * time.Second }
+	withRig(t, batch.Config[string]{Workers: 3, Delay: untilAsMany}, func(r *rig) {
+		r.add("x!", "y!", "a")
+		require.Equal(t, 1, r.Len(), "one item does not start a batch beside two")
+		require.NoError(t, r.add("b")[0].Wait())
+		require.Equal(t, []string{"x!", "y!", "a b"}, r.release())
+	})
+}
+
 func TestLoaderFetchesEachKeyOnce(t *testing.T) {
 	t.Parallel()
 	loader := batch.NewLoader(batch.LoaderConfig[int, int]{Workers: 2, Fetch: func(_ context.Context, keys []int) (map[int]int, error) {

@@ -123,12 +123,16 @@ func Seal(box *envelope.Box, plain []byte, key approvals.Key, ticketID, field st
 // Open decrypts what [Seal] returned for the same field and event. It returns ErrShredded if the ticket's key was
 // deleted.
 func Open(box *envelope.Box, sealed []byte, stored KeptKey, ticketID, field string, seq int64) ([]byte, error) {
-	binding := []string{ticketID, field, strconv.FormatInt(seq, 10)}
-	var plain []byte
 	key, err := Unwrap(box, stored, ticketID)
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, err
+	}
+	return openUnwrapped(box, sealed, key, ticketID, field, seq)
+}
+
+func openUnwrapped(box *envelope.Box, sealed []byte, key approvals.Key, ticketID, field string, seq int64) (plain []byte, err error) {
+	binding := []string{ticketID, field, strconv.FormatInt(seq, 10)}
+	switch {
 	case !envelope.OfData(sealed):
 		plain, err = box.Open(sealed, binding...)
 	case key.IsZero():
@@ -165,7 +169,7 @@ func OpenCall(box *envelope.Box, sealed []byte, stored KeptKey, ticketID string,
 	if c.Key, err = Unwrap(box, stored, ticketID); err != nil || c.Key.IsZero() || sealed == nil {
 		return err
 	}
-	plain, err := Open(box, sealed, stored, ticketID, fieldCall, 0)
+	plain, err := openUnwrapped(box, sealed, c.Key, ticketID, fieldCall, 0)
 	if err != nil {
 		return err
 	}

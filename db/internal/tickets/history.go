@@ -76,8 +76,6 @@ func (s *Store) readHistory(ctx context.Context, sql string, t approvals.Ticket,
 		query = nil
 	}
 	limit := max(min(historyTickets, historyBytes/(len(t.Call.Body)+sizeSlack)), 4)
-	// Only the pool for batches has no bitmap scans, which would read and sort every call to the path.
-	rows, _ := s.shared.Query(ctx, sql, t.ID, t.Caller, t.Call.Upstream, t.Call.Method, t.Call.Path, historyScan, query, sizeSlack, repeat.HistoryWindow, limit) // ForEachRow returns the error
 	var (
 		past        repeat.Past
 		state       approvals.State
@@ -86,7 +84,7 @@ func (s *Store) readHistory(ctx context.Context, sql string, t approvals.Ticket,
 		key         encryption.KeptKey
 	)
 	call := t.Call
-	tag, err := pgx.ForEachRow(rows, []any{&past.ID, &state, &past.At, &ended, &sent, &call.Query, &past.DeniedBy, &past.Uncollected, &sealed, &key}, func() error {
+	add := func() error {
 		digest, ok := s.callDigest(past.ID, call, sealed, key, preset)
 		same, p := ok && digest == own.Digest, past
 		switch waiting := ended == nil && sent == nil; {
@@ -102,8 +100,16 @@ func (s *Store) readHistory(ctx context.Context, sql string, t approvals.Ticket,
 			h.Sent = append(h.Sent, p)
 		}
 		return nil
+	}
+	b := &pgx.Batch{}
+	b.Queue(`SELECT set_config('enable_bitmapscan', 'off', true)`) // such a scan would read and sort every call to the path
+	b.Queue(sql, t.ID, t.Caller, t.Call.Upstream, t.Call.Method, t.Call.Path, historyScan, query, sizeSlack, repeat.HistoryWindow, limit).Query(func(rows pgx.Rows) error {
+		tag, err := pgx.ForEachRow(rows, []any{&past.ID, &state, &past.At, &ended, &sent, &call.Query, &past.DeniedBy, &past.Uncollected, &sealed, &key}, add)
+		full = tag.RowsAffected() == int64(limit)
+		return err
 	})
-	return h, tag.RowsAffected() == int64(limit), err
+	err = s.shared.SendBatch(ctx, b).Close()
+	return h, full, err
 }
 
 // callDigest returns the digest of the [repeat.Identity] of a stored call. A call that was shredded or cannot be
