@@ -2,7 +2,6 @@ package jobs_test
 
 import (
 	"context"
-	"strings"
 	"sync"
 	"testing"
 
@@ -22,9 +21,6 @@ type trips struct {
 }
 
 func (c *trips) TraceQueryStart(ctx context.Context, conn *pgx.Conn, q pgx.TraceQueryStartData) context.Context {
-	if strings.Contains(q.SQL, "name: PGNotifyMany") { // River sends it only once per cooldown
-		return ctx
-	}
 	return c.sent(ctx, conn, q.SQL, q.SQL)
 }
 
@@ -63,8 +59,8 @@ func (c *trips) take() []int {
 	return took
 }
 
-// The round trips are: begin with the read, write, jobs and commit, without River's occasional NOTIFY. Each one lengthens the time that locks are held.
-func TestATicketIsOpenedAndChangedWithItsJobsInFourRoundTrips(t *testing.T) {
+// The round trips are: begin with the read, the writes with the jobs, and commit. Each one lengthens the time that locks are held.
+func TestATicketIsOpenedAndChangedWithItsJobsInThreeRoundTrips(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	counted := &trips{open: make(map[*pgx.Conn]int)}
@@ -72,11 +68,10 @@ func TestATicketIsOpenedAndChangedWithItsJobsInFourRoundTrips(t *testing.T) {
 	require.NoError(t, err)
 	t.Cleanup(pool.Close)
 	w.store = dbtest.Store(t, pool, w.outbox)
-	w.submit(call{}) // River asks once which Postgres it has
 	counted.take()
 	id := w.submit(call{}).ID
-	require.Equal(t, []int{4}, counted.take())
+	require.Equal(t, []int{3}, counted.take())
 	w.decide(id, "ana", approvals.Approve)
-	require.Equal(t, []int{4}, counted.take())
+	require.Equal(t, []int{3}, counted.take())
 	require.Equal(t, 1, w.number(`SELECT count(*) FROM river_job WHERE kind = 'execute'`))
 }

@@ -20,10 +20,11 @@ func TestSubmitRatesCoverTwoWindows(t *testing.T) {
 	require.Equal(t, 2, rates.add("busy", now.Add(2*heavyCallerWindow+2*time.Second)))
 }
 
-func TestFewSubmitsWaitForTheRunningBatch(t *testing.T) {
+func TestFewItemsWaitForLargerRunningBatches(t *testing.T) {
 	t.Parallel()
-	require.Zero(t, submitDelay(batch.Load{Queued: 1}))
-	require.Equal(t, parallelSubmitDelay, submitDelay(batch.Load{Queued: 1, Running: 1}))
-	require.Zero(t, submitDelay(batch.Load{Queued: 1, Running: 1, Waited: parallelSubmitDelay}))
-	require.Zero(t, submitDelay(batch.Load{Queued: minParallelSubmits, Running: 1}))
+	require.Zero(t, parallelDelay(batch.Load{Queued: 1}))
+	require.Zero(t, parallelDelay(batch.Load{Queued: 1, Running: 1}))
+	require.Equal(t, parallelPoll, parallelDelay(batch.Load{Queued: 1, Running: 2}))
+	require.Zero(t, parallelDelay(batch.Load{Queued: 1, Running: 2, Waited: maxParallelDelay}))
+	require.Zero(t, parallelDelay(batch.Load{Queued: minParallelBatch, Running: maxSubmits}))
 }
