@@ -84,7 +84,7 @@ func (s *Store) readHistory(ctx context.Context, sql string, t approvals.Ticket,
 		key         encryption.KeptKey
 	)
 	call := t.Call
-	add := func() error {
+	add := func() {
 		digest, ok := s.callDigest(past.ID, call, sealed, key, preset)
 		same, p := ok && digest == own.Digest, past
 		switch waiting := ended == nil && sent == nil; {
@@ -99,12 +99,12 @@ func (s *Store) readHistory(ctx context.Context, sql string, t approvals.Ticket,
 			p.At, p.Failed, p.Unknown = *sent, state == approvals.Failed, state == approvals.Executing || state == approvals.OutcomeUnknown
 			h.Sent = append(h.Sent, p)
 		}
-		return nil
 	}
 	b := &pgx.Batch{}
 	b.Queue(`SELECT set_config('enable_bitmapscan', 'off', true)`) // such a scan would read and sort every call to the path
 	b.Queue(sql, t.ID, t.Caller, t.Call.Upstream, t.Call.Method, t.Call.Path, historyScan, query, sizeSlack, repeat.HistoryWindow, limit).Query(func(rows pgx.Rows) error {
-		tag, err := pgx.ForEachRow(rows, []any{&past.ID, &state, &past.At, &ended, &sent, &call.Query, &past.DeniedBy, &past.Uncollected, &sealed, &key}, add)
+		columns := []any{&past.ID, &state, &past.At, &ended, &sent, &call.Query, &past.DeniedBy, &past.Uncollected, &sealed, &key}
+		tag, err := pgx.ForEachRow(rows, columns, func() error { add(); return nil })
 		full = tag.RowsAffected() == int64(limit)
 		return err
 	})
