@@ -13,6 +13,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"countersign/internal/stack"
 )
 
 // ErrFull means that the queue refused an item. See Config.MaxQueued and Config.MaxWait.
@@ -146,6 +148,7 @@ func (b *Batcher[T]) withdraw(c *Call[T]) bool {
 
 // work runs batches until none is left to take.
 func (b *Batcher[T]) work() {
+	stack.Grow()
 	for {
 		// Go schedules a new goroutine ahead of the others. Yield, so that callers that are
 		// ready to add their items get into this batch.
