@@ -81,12 +81,11 @@ func TestQueryPlansAreRenewedByUseNotByTime(t *testing.T) {
 		require.NoError(t, pool.Ping(t.Context())) // it has been given back by then
 		return said.Swap(0)
 	}
-	other := dbtest.PoolOf(t, pool.Config().ConnString())
-	_, err = other.Exec(t.Context(), `SELECT pg_sleep(1.1)`)
+	require.NotZero(t, after(2.1))
+	require.Zero(t, after(1.1), "the second plans last until three times that use")
+	_, err = dbtest.PoolOf(t, pool.Config().ConnString()).Exec(t.Context(), `SELECT pg_sleep(4)`)
 	require.NoError(t, err)
 	require.Zero(t, after(0), "an idle connection keeps its plans")
-	require.NotZero(t, after(1.1))
-	require.Zero(t, after(1.1), "the second plans last longer than the first")
 	pool.Reset()
 	require.NotZero(t, after(1.1), "a new connection of a pool that has done much")
 }
