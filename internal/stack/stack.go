@@ -1,7 +1,7 @@
 // Package stack grows a goroutine's stack in one step.
 //
 // A stack starts small and is copied each time it doubles. A ticket is a large value, so a new goroutine that handles
-// one doubles its stack several times, deep in its calls. That was 8% of the processor time under light traffic.
+// one doubles its stack several times, deep in its calls. Each copy then has many frames to adjust.
 package stack
 
 import "runtime"
