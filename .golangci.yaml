@@ -14,7 +14,7 @@ linters:
             {pkg: database/sql, desc: the domain knows nothing of storage}]}
         audit-is-pure:
           {list-mode: strict, files: ["**/audit/*.go", "!$test"],
-            allow: [$gostd, countersign/approvals, countersign/internal/parallel, golang.org/x/mod, github.com/transparency-dev/formats], deny: [
+            allow: [$gostd, countersign/approvals, countersign/internal/concurrency/parallel, golang.org/x/mod, github.com/transparency-dev/formats], deny: [
             {pkg: net/http, desc: verifying needs no network}, {pkg: database/sql, desc: verifying needs no database}]}
         client-is-light: {list-mode: strict, files: ["**/client/*.go", "!$test"], allow: [$gostd, countersign/audit]}
         health-is-pure:
@@ -26,7 +26,7 @@ linters:
         model-is-pure:
           {list-mode: strict, files: ["**/model/*.go", "!$test"], allow: [$gostd, countersign/approvals]}
         leaves-look-down:
-          {files: ["**/policy/*.go", "**/policy/**/*.go", "**/egress/*.go", "**/slack/*.go", "**/slack/**/*.go", "**/internal/render/*.go", "**/identity/*.go", "!$test"], deny: [
+          {files: ["**/policy/*.go", "**/policy/**/*.go", "**/egress/*.go", "**/slack/*.go", "**/slack/**/*.go", "**/identity/*.go", "!$test"], deny: [
             {pkg: countersign/db, desc: below db}, {pkg: countersign/jobs, desc: below jobs}, {pkg: countersign/api, desc: below api}]}
         db-looks-down:
           {files: ["**/db/*.go", "**/db/internal/**/*.go", "!$test"], deny: [
@@ -37,7 +37,7 @@ linters:
             {pkg: countersign/jobs, desc: siblings}, {pkg: countersign/egress, desc: handlers never call out}]}
         slack-is-one-interface:
           {files: ["**/api/*.go", "**/api/internal/**/*.go", "**/console/*.go", "**/internal/actions/*.go", "**/internal/gate/*.go", "!$test"], deny: [
-            {pkg: countersign/slack, desc: use internal/actions and internal/render}]}
+            {pkg: countersign/slack, desc: use internal/actions and internal/slack/render}]}
         beside-each-other:
           {files: ["**/interact/*.go", "**/notify/*.go", "**/directory/*.go", "!$test"], deny: [
             {pkg: countersign/api, desc: siblings}, {pkg: countersign/jobs$, desc: siblings}, {pkg: countersign/egress, desc: cmd hands in the ways out}]}
@@ -49,7 +49,7 @@ linters:
         notify-beside-interact: {files: ["**/notify/*.go", "!$test"], deny: [{pkg: countersign/interact, desc: siblings}]}
         cel-in-policy: {files: ["!**/policy/internal/cel/*.go"], deny: [{pkg: cel.dev/cel-go, desc: only policy/internal/cel}]}
         slack-go-in-slack:
-          {files: ["!**/slack/*.go", "!**/slack/**/*.go", "!**/internal/render/*.go"], deny: [{pkg: github.com/slack-go/slack, desc: only slack and render}]}
+          {files: ["!**/slack/*.go", "!**/slack/**/*.go"], deny: [{pkg: github.com/slack-go/slack, desc: only slack and render}]}
         river-in-jobs: {files: ["!**/jobs/*.go", "!**/jobs/internal/riverx/*.go"], deny: [{pkg: riverqueue.com/riverui, desc: only jobs}, {pkg: github.com/riverqueue/river, desc: only jobs}]}
         oidc-in-identity: {files: ["!**/identity/*.go"], deny: [{pkg: github.com/coreos/go-oidc, desc: only identity}]}
         echo-in-api: {files: ["!**/api/*.go", "!**/api/internal/**/*.go"], deny: [{pkg: github.com/labstack/echo, desc: only api}]}

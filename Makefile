@@ -45,7 +45,7 @@ test-servers: ## Run real clients against real servers; needs Linux and micromam
 test-conformance: postgres ## Run the official MCP conformance suite
 	@scripts/ensure-sdks
 	@scripts/ensure-conformance
-	PATH="$(CURDIR)/bin/node/bin:$$PATH" $(GO_TEST) -tags conformance -timeout 15m -count 1 -v -run TestConformance ./internal/sdktest
+	PATH="$(CURDIR)/bin/node/bin:$$PATH" $(GO_TEST) -tags conformance -timeout 15m -count 1 -v -run TestConformance ./internal/testtools/sdktest
 
 test-openapi: ## Make tools and rules from seven vendors' OpenAPI documents
 	@scripts/test-openapi

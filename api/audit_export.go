@@ -16,9 +16,9 @@ import (
 	"countersign/api/internal/stream"
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/httpstream"
-	"countersign/internal/problem"
-	"countersign/internal/termtext"
+	"countersign/internal/text/termtext"
+	"countersign/internal/web/httpstream"
+	"countersign/internal/web/problem"
 )
 
 // exportFormat is a file format for exports.

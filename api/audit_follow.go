@@ -10,7 +10,7 @@ import (
 
 	"countersign/api/internal/exchange"
 	"countersign/db"
-	"countersign/internal/problem"
+	"countersign/internal/web/problem"
 )
 
 // logStart is the cursor before the log's first entry.

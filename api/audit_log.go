@@ -13,7 +13,7 @@ import (
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/problem"
+	"countersign/internal/web/problem"
 )
 
 // ListAuditEvents searches or exports the events of all tickets and of the service.

@@ -19,7 +19,7 @@ import (
 	"countersign/api"
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/termtext"
+	"countersign/internal/text/termtext"
 )
 
 const auditPath = "/v1/audit/events"

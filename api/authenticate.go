@@ -16,8 +16,8 @@ import (
 	"countersign/api/internal/proxy"
 	"countersign/approvals"
 	"countersign/identity"
-	"countersign/internal/preset"
-	"countersign/internal/problem"
+	"countersign/internal/call/preset"
+	"countersign/internal/web/problem"
 	"countersign/policy"
 )
 

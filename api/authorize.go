@@ -6,7 +6,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"countersign/api/internal/exchange"
-	"countersign/internal/problem"
+	"countersign/internal/web/problem"
 	"countersign/policy"
 )
 

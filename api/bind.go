@@ -11,7 +11,7 @@ import (
 
 	"countersign/api/internal/exchange"
 	"countersign/api/internal/strictjson"
-	"countersign/internal/problem"
+	"countersign/internal/web/problem"
 )
 
 // binder decodes request bodies strictly. echo's own binder would also bind path and query parameters into the struct,

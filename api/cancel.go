@@ -8,7 +8,7 @@ import (
 
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
-	"countersign/internal/problem"
+	"countersign/internal/web/problem"
 )
 
 // CancelTicket cancels a ticket. If the call is already being sent, it only records the request.

@@ -11,7 +11,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/actions"
-	"countersign/internal/problem"
+	"countersign/internal/web/problem"
 )
 
 // approver returns the client with current PagerDuty data for a ticket.

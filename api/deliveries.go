@@ -10,8 +10,8 @@ import (
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/lenient"
-	"countersign/internal/problem"
+	"countersign/internal/text/lenient"
+	"countersign/internal/web/problem"
 )
 
 func noDelivery() *problem.Error { return problem.New(problem.NotFound, "there is no such delivery") }

@@ -13,7 +13,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/gate"
-	"countersign/internal/problem"
+	"countersign/internal/web/problem"
 	"countersign/policy"
 )
 

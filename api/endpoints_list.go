@@ -9,7 +9,7 @@ import (
 
 	"countersign/api/internal/exchange"
 	"countersign/db"
-	"countersign/internal/problem"
+	"countersign/internal/web/problem"
 )
 
 // ListCallbackEndpoints lists the endpoints that the client may see.

@@ -8,7 +8,7 @@ import (
 	"countersign/api/internal/exchange"
 	"countersign/api/internal/stream"
 	"countersign/approvals"
-	"countersign/internal/problem"
+	"countersign/internal/web/problem"
 )
 
 // ListTicketEvents lists or streams a ticket's events, oldest first.

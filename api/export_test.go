@@ -19,10 +19,10 @@ import (
 	"countersign/api/internal/strictjson"
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/concurrency/ratelimit"
 	"countersign/internal/gate"
-	"countersign/internal/problem"
-	"countersign/internal/ratelimit"
-	"countersign/internal/ticketlist"
+	"countersign/internal/web/problem"
+	"countersign/internal/web/ticketlist"
 	"countersign/policy"
 )
 

@@ -14,7 +14,7 @@ import (
 	"countersign/api/internal/routes"
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/problem"
+	"countersign/internal/web/problem"
 )
 
 // ListGrants lists the standing approvals that have not ended, oldest first.

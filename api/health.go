@@ -8,7 +8,7 @@ import (
 	"countersign"
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/problem"
+	"countersign/internal/web/problem"
 )
 
 // readyTimeout bounds the database queries of /readyz.

@@ -10,7 +10,7 @@ import (
 	"countersign/api/internal/strictjson"
 	"countersign/db"
 	"countersign/internal/gate"
-	"countersign/internal/problem"
+	"countersign/internal/web/problem"
 )
 
 // submitRoute scopes the Idempotency-Keys of submits.

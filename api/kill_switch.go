@@ -11,7 +11,7 @@ import (
 
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
-	"countersign/internal/problem"
+	"countersign/internal/web/problem"
 )
 
 // HaltCalls stops all upstream calls.

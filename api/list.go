@@ -13,9 +13,9 @@ import (
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/lenient"
-	"countersign/internal/problem"
-	"countersign/internal/ticketlist"
+	"countersign/internal/text/lenient"
+	"countersign/internal/web/problem"
+	"countersign/internal/web/ticketlist"
 )
 
 const (

@@ -12,8 +12,8 @@ import (
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/sleep"
-	"countersign/internal/ticketlist"
+	"countersign/internal/concurrency/sleep"
+	"countersign/internal/web/ticketlist"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"countersign/api/internal/exchange"
-	"countersign/internal/problem"
+	"countersign/internal/web/problem"
 )
 
 // CreateLoginLink returns a single-use link to the console.

@@ -13,7 +13,7 @@ import (
 
 	"countersign/api"
 	"countersign/approvals"
-	"countersign/internal/toolcall"
+	"countersign/internal/mcp/toolcall"
 )
 
 // ledgerServer is an MCP server whose tools use what only revision 2026-07-28 allows. It lists required in another order

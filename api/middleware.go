@@ -19,7 +19,7 @@ import (
 	"countersign/api/internal/proxy"
 	"countersign/approvals"
 	"countersign/internal/gate"
-	"countersign/internal/problem"
+	"countersign/internal/web/problem"
 )
 
 func setContext(ctx context.Context, c echo.Context) { c.SetRequest(c.Request().WithContext(ctx)) }

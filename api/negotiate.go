@@ -9,7 +9,7 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"countersign/internal/problem"
+	"countersign/internal/web/problem"
 )
 
 // acceptJSON refuses requests that do not accept JSON (RFC 9110 section 12.5.1).

@@ -12,8 +12,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/problem"
-	"countersign/internal/ticketlist"
+	"countersign/internal/web/problem"
+	"countersign/internal/web/ticketlist"
 )
 
 // pageTokens signs list positions. A token is bound to its list's filters and grants no access: the client still needs

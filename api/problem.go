@@ -11,7 +11,7 @@ import (
 	"countersign/api/internal/exchange"
 	"countersign/api/internal/mcpserver"
 	"countersign/api/internal/proxy"
-	"countersign/internal/problem"
+	"countersign/internal/web/problem"
 )
 
 // handleError is echo's error handler. It writes every error.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"countersign/internal/problem"
+	"countersign/internal/web/problem"
 )
 
 // problemHelp is the text of a problem's help page.

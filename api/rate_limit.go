@@ -8,8 +8,8 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"countersign/api/internal/exchange"
-	"countersign/internal/problem"
-	"countersign/internal/ratelimit"
+	"countersign/internal/concurrency/ratelimit"
+	"countersign/internal/web/problem"
 	"countersign/policy"
 )
 

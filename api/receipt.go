@@ -7,7 +7,7 @@ import (
 
 	"countersign/api/internal/exchange"
 	"countersign/db"
-	"countersign/internal/problem"
+	"countersign/internal/web/problem"
 )
 
 // GetTicketReceipt returns the receipt of a call that was sent.

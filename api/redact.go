@@ -9,7 +9,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/gate"
-	"countersign/internal/problem"
+	"countersign/internal/web/problem"
 )
 
 // redact removes what people may not see. The callback URL is reduced to its origin, because callers put tokens in the

@@ -10,7 +10,7 @@ import (
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/problem"
+	"countersign/internal/web/problem"
 )
 
 // maxBulk bounds the ids in one bulk request.

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/internal/problem"
-	"countersign/internal/render"
+	"countersign/internal/slack/render"
+	"countersign/internal/web/problem"
 )
 
 // TicketDetails is a ticket as its caller sees it.

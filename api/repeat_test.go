@@ -15,7 +15,7 @@ import (
 	"countersign/db"
 )
 
-// These are quick copies of the cases that internal/sdktest runs with real programs.
+// These are quick copies of the cases that internal/testtools/sdktest runs with real programs.
 func TestRepeats(t *testing.T) {
 	t.Parallel()
 	w := setupHold(t)

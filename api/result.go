@@ -9,7 +9,7 @@ import (
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/problem"
+	"countersign/internal/web/problem"
 )
 
 // GetTicketResult returns the upstream's response, wrapped in JSON or raw.

@@ -18,8 +18,8 @@ import (
 	"countersign/api/internal/routes"
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/problem"
-	"countersign/internal/sleep"
+	"countersign/internal/concurrency/sleep"
+	"countersign/internal/web/problem"
 )
 
 const (

@@ -20,10 +20,10 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/identity"
-	"countersign/internal/accesscall"
+	"countersign/internal/call/accesscall"
+	"countersign/internal/concurrency/ratelimit"
 	"countersign/internal/gate"
-	"countersign/internal/ratelimit"
-	"countersign/internal/toolcall"
+	"countersign/internal/mcp/toolcall"
 	"countersign/policy"
 )
 

@@ -9,9 +9,9 @@ import (
 	"countersign/approvals"
 	"countersign/audit"
 	"countersign/db"
+	"countersign/internal/call/repeat"
 	"countersign/internal/gate"
-	"countersign/internal/repeat"
-	"countersign/internal/ticketlist"
+	"countersign/internal/web/ticketlist"
 )
 
 // Store is the part of [db.Store] that the first release of the API used. The methods are documented there. With a

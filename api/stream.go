@@ -11,8 +11,8 @@ import (
 	"countersign/api/internal/exchange"
 	"countersign/db"
 	"countersign/internal/gate"
-	"countersign/internal/httpstream"
-	"countersign/internal/problem"
+	"countersign/internal/web/httpstream"
+	"countersign/internal/web/problem"
 )
 
 // streams are the operations that offer server-sent events as well as JSON.

@@ -8,7 +8,7 @@ import (
 
 	"countersign/api/internal/exchange"
 	"countersign/db"
-	"countersign/internal/problem"
+	"countersign/internal/web/problem"
 )
 
 // ListEvents lists or streams the events of a caller's tickets. Auditors and operators get the events of all tickets.

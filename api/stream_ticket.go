@@ -10,7 +10,7 @@ import (
 	"countersign/api/internal/stream"
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/httpstream"
+	"countersign/internal/web/httpstream"
 )
 
 // ticketStream sends the events of one ticket to one client.

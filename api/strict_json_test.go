@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/api"
-	"countersign/internal/lenient"
+	"countersign/internal/text/lenient"
 )
 
 func TestParseKeyReadsBothForms(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"io"
 	"iter"
 
-	"countersign/internal/parallel"
+	"countersign/internal/concurrency/parallel"
 )
 
 // chunkBytes is the minimum size of the lines that one worker parses at a time.

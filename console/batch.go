@@ -13,8 +13,8 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/actions"
-	"countersign/internal/amounts"
-	"countersign/internal/render"
+	"countersign/internal/call/amounts"
+	"countersign/internal/slack/render"
 )
 
 // maxBatchRows bounds the rows of one batch in the inbox, and maxBatches the batches that are listed with checkboxes.

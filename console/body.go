@@ -3,7 +3,7 @@ package console
 import (
 	"strings"
 
-	"countersign/internal/render"
+	"countersign/internal/slack/render"
 )
 
 // maxTree is the longest body, in bytes, that is laid out as a tree. A tree's HTML is many times the size of the

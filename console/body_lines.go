@@ -3,7 +3,7 @@ package console
 import (
 	"strings"
 
-	"countersign/internal/render"
+	"countersign/internal/slack/render"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/render"
-	"countersign/internal/toolcall"
+	"countersign/internal/mcp/toolcall"
+	"countersign/internal/slack/render"
 )
 
 // changePage is the form in which a requester edits a call.

@@ -15,8 +15,8 @@ import (
 	"countersign/approvals"
 	"countersign/audit"
 	"countersign/db"
-	"countersign/internal/callcheck"
-	"countersign/internal/render"
+	"countersign/internal/call/callcheck"
+	"countersign/internal/slack/render"
 	"countersign/policy"
 )
 

@@ -8,7 +8,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/actions"
-	"countersign/internal/render"
+	"countersign/internal/slack/render"
 )
 
 // user returns the visitor as package actions knows them.

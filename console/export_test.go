@@ -2,7 +2,7 @@ package console
 
 import (
 	"countersign/approvals"
-	"countersign/internal/render"
+	"countersign/internal/slack/render"
 )
 
 // Route is a row of the table of routes.

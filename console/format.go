@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 
 	"countersign/approvals"
-	"countersign/internal/render"
+	"countersign/internal/slack/render"
 )
 
 // tierWords describes whom an escalation asks.

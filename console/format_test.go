@@ -11,7 +11,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/console"
-	"countersign/internal/render"
+	"countersign/internal/slack/render"
 )
 
 func TestEveryEventHasTimelineText(t *testing.T) {

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"countersign/approvals"
-	"countersign/internal/plural"
-	"countersign/internal/render"
+	"countersign/internal/slack/render"
+	"countersign/internal/text/plural"
 )
 
 // grantChoice is an option of the decision form.

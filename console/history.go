@@ -2,7 +2,7 @@ package console
 
 import (
 	"countersign/approvals"
-	"countersign/internal/repeat"
+	"countersign/internal/call/repeat"
 )
 
 // history returns what the page of an open ticket says about its caller's other tickets. It says no more than the card

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/internal/toolcall"
+	"countersign/internal/mcp/toolcall"
 )
 
 const (

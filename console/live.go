@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"countersign/db"
-	"countersign/internal/httpstream"
+	"countersign/internal/web/httpstream"
 )
 
 const (

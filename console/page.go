@@ -13,7 +13,7 @@ import (
 	"path"
 	"strings"
 
-	"countersign/internal/extid"
+	"countersign/internal/text/extid"
 	"countersign/policy"
 )
 

@@ -27,7 +27,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/render"
+	"countersign/internal/slack/render"
 )
 
 // newRelyingParty returns the WebAuthn relying party for the public URL's domain. It returns nil if there is no domain, as

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"countersign/db"
-	"countersign/internal/callcheck"
-	"countersign/internal/ruletext"
+	"countersign/internal/call/callcheck"
+	"countersign/internal/text/ruletext"
 	"countersign/policy"
 )
 

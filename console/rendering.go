@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"countersign/approvals"
-	"countersign/internal/render"
+	"countersign/internal/slack/render"
 )
 
 // renderingPage is a stored rendering of a call: the console's sheet, or the text of a Slack message.

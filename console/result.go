@@ -7,7 +7,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/render"
+	"countersign/internal/slack/render"
 )
 
 // resultPage shows the upstream's response.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/internal/render"
+	"countersign/internal/slack/render"
 )
 
 // runSheet is what approving a run allows. It takes the place of the call on a sheet.

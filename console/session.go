@@ -16,7 +16,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/render"
+	"countersign/internal/slack/render"
 )
 
 const (

@@ -5,9 +5,9 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/display"
-	"countersign/internal/render"
-	"countersign/internal/request"
+	"countersign/internal/call/display"
+	"countersign/internal/call/request"
+	"countersign/internal/slack/render"
 )
 
 // shortPath is [short] for a path, with its percent escapes decoded.

@@ -9,8 +9,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/plural"
-	"countersign/internal/render"
+	"countersign/internal/slack/render"
+	"countersign/internal/text/plural"
 )
 
 // funcs are the functions that templates can call.

@@ -17,10 +17,10 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/actions"
-	"countersign/internal/display"
-	"countersign/internal/plural"
-	"countersign/internal/render"
-	"countersign/internal/toolcall"
+	"countersign/internal/call/display"
+	"countersign/internal/mcp/toolcall"
+	"countersign/internal/slack/render"
+	"countersign/internal/text/plural"
 )
 
 // ticketPage is a ticket with everything that the visitor may see and do.

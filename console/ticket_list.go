@@ -15,10 +15,10 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/httpstream"
-	"countersign/internal/render"
-	"countersign/internal/termtext"
-	"countersign/internal/ticketlist"
+	"countersign/internal/slack/render"
+	"countersign/internal/text/termtext"
+	"countersign/internal/web/httpstream"
+	"countersign/internal/web/ticketlist"
 	"countersign/policy"
 )
 

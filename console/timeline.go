@@ -8,8 +8,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/plural"
-	"countersign/internal/render"
+	"countersign/internal/slack/render"
+	"countersign/internal/text/plural"
 )
 
 // maxTimeline bounds how many events of a ticket its page shows.

@@ -9,7 +9,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/repeat"
+	"countersign/internal/call/repeat"
 )
 
 // heldRequest is a request without a key that waits for its outcome. Requests with the same path are equal.

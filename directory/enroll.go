@@ -8,7 +8,7 @@ import (
 	"slices"
 
 	"countersign/approvals"
-	"countersign/internal/extid"
+	"countersign/internal/text/extid"
 	"countersign/policy"
 	"countersign/slack"
 )

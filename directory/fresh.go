@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"countersign/approvals"
-	"countersign/internal/extid"
+	"countersign/internal/text/extid"
 	"countersign/policy"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/internal/extid"
+	"countersign/internal/text/extid"
 	"countersign/policy"
 )
 

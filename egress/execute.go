@@ -17,7 +17,7 @@ import (
 
 	"golang.org/x/net/http/httpguts"
 
-	"countersign/internal/callcheck"
+	"countersign/internal/call/callcheck"
 )
 
 const (

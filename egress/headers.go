@@ -9,7 +9,7 @@ import (
 	"golang.org/x/net/http/httpguts"
 
 	"countersign/approvals"
-	"countersign/internal/callcheck"
+	"countersign/internal/call/callcheck"
 )
 
 // Header is one HTTP header.

@@ -19,7 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/egress"
-	"countersign/internal/callcheck"
+	"countersign/internal/call/callcheck"
 )
 
 // joiner joins URLs and parses the resulting requests.

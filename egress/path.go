@@ -3,7 +3,7 @@ package egress
 import (
 	"fmt"
 
-	"countersign/internal/callcheck"
+	"countersign/internal/call/callcheck"
 )
 
 // ErrRequest is wrapped by every error of CheckMethod, CheckPath, CheckQuery and CheckHeaders. These errors never quote

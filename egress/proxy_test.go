@@ -20,7 +20,7 @@ import (
 
 	"countersign/egress"
 	"countersign/egress/egresstest"
-	"countersign/internal/dial"
+	"countersign/internal/outbound/dial"
 )
 
 const proxyPassword = "Basic cHJveHk6czNjcjN0LXByb3h5LXdvcmQ=" //nolint:gosec // of a proxy in this file

@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"countersign/internal/dial"
+	"countersign/internal/outbound/dial"
 )
 
 const (

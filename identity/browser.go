@@ -14,7 +14,7 @@ import (
 	"net/url"
 	"strings"
 
-	"countersign/internal/boundedjson"
+	"countersign/internal/text/boundedjson"
 )
 
 // endpoints are the provider's URLs for a browser login.

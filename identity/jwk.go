@@ -15,7 +15,7 @@ import (
 	"github.com/coreos/go-oidc/v3/oidc"
 	"github.com/go-jose/go-jose/v4"
 
-	"countersign/internal/boundedjson"
+	"countersign/internal/text/boundedjson"
 )
 
 const (

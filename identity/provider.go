@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"countersign/internal/boundedjson"
+	"countersign/internal/text/boundedjson"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"countersign/approvals"
-	"countersign/internal/refusal"
+	"countersign/internal/slack/refusal"
 	"countersign/policy"
 	"countersign/slack"
 )

@@ -13,7 +13,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/render"
+	"countersign/internal/slack/render"
 	"countersign/slack"
 )
 

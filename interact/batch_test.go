@@ -9,7 +9,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/render"
+	"countersign/internal/slack/render"
 	"countersign/notify"
 	"countersign/slack"
 	"countersign/slack/emulator"

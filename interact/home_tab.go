@@ -11,7 +11,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/actions"
-	refusals "countersign/internal/refusal"
+	refusals "countersign/internal/slack/refusal"
 	"countersign/policy"
 	"countersign/slack"
 )

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/internal/refusal"
+	"countersign/internal/slack/refusal"
 	"countersign/policy"
 	"countersign/slack"
 )

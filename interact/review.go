@@ -10,7 +10,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/actions"
-	"countersign/internal/render"
+	"countersign/internal/slack/render"
 	"countersign/slack"
 )
 

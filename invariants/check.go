@@ -15,7 +15,7 @@ import (
 	"countersign/audit"
 	"countersign/db"
 	"countersign/envelope"
-	"countersign/internal/parallel"
+	"countersign/internal/concurrency/parallel"
 )
 
 const (

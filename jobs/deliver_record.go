@@ -10,7 +10,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/egress"
-	"countersign/internal/sleep"
+	"countersign/internal/concurrency/sleep"
 	"countersign/policy"
 )
 

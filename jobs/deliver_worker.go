@@ -11,7 +11,7 @@ import (
 	"countersign/db"
 	"countersign/egress"
 	"countersign/health"
-	"countersign/internal/sleep"
+	"countersign/internal/concurrency/sleep"
 	"countersign/jobs/crashpoint"
 	"countersign/policy"
 )

@@ -12,7 +12,7 @@ import (
 	"countersign/audit"
 	"countersign/db"
 	"countersign/egress"
-	"countersign/internal/accesscall"
+	"countersign/internal/call/accesscall"
 	"countersign/internal/upstream"
 	"countersign/policy"
 )

@@ -11,7 +11,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/sleep"
+	"countersign/internal/concurrency/sleep"
 	"countersign/internal/upstream"
 	"countersign/jobs/crashpoint"
 	"countersign/policy"

@@ -22,7 +22,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/credential"
-	"countersign/internal/dial"
+	"countersign/internal/outbound/dial"
 	"countersign/jobs"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/mailer"
+	"countersign/internal/outbound/mailer"
 	"countersign/policy"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/riverqueue/river"
 	"github.com/riverqueue/river/rivertype"
 
-	"countersign/internal/stack"
+	"countersign/internal/concurrency/stack"
 )
 
 // middleware tracks and logs each job, and passes it through Config.Around.

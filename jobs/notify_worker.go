@@ -9,7 +9,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/batch"
+	"countersign/internal/concurrency/batch"
 )
 
 const (

@@ -13,8 +13,8 @@ import (
 	"github.com/riverqueue/river/rivertype"
 
 	"countersign/approvals"
-	"countersign/internal/aftercommit"
-	"countersign/internal/ratelimit"
+	"countersign/internal/concurrency/ratelimit"
+	"countersign/internal/postgres/aftercommit"
 	"countersign/jobs/internal/riverx"
 )
 

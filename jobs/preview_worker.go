@@ -15,7 +15,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/egress"
-	"countersign/internal/accesscall"
+	"countersign/internal/call/accesscall"
 	"countersign/internal/upstream"
 	"countersign/policy"
 )

@@ -8,7 +8,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/sleep"
+	"countersign/internal/concurrency/sleep"
 	"countersign/policy"
 )
 

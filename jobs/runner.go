@@ -16,8 +16,8 @@ import (
 
 	"countersign/credential"
 	"countersign/db"
-	"countersign/internal/mailer"
-	"countersign/internal/ratelimit"
+	"countersign/internal/concurrency/ratelimit"
+	"countersign/internal/outbound/mailer"
 	"countersign/internal/upstream"
 )
 

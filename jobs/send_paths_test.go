@@ -15,8 +15,8 @@ import (
 	"countersign/approvals"
 	"countersign/audit"
 	"countersign/db"
-	"countersign/internal/accesscall"
-	"countersign/internal/toolcall"
+	"countersign/internal/call/accesscall"
+	"countersign/internal/mcp/toolcall"
 	"countersign/jobs"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"countersign/egress"
-	"countersign/internal/toolcall"
+	"countersign/internal/mcp/toolcall"
 	"countersign/internal/upstream"
 	"countersign/policy"
 )

@@ -8,7 +8,7 @@ import (
 
 	"countersign/audit"
 	"countersign/db"
-	"countersign/internal/sleep"
+	"countersign/internal/concurrency/sleep"
 )
 
 const (

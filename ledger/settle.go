@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"countersign/db"
-	"countersign/internal/sleep"
+	"countersign/internal/concurrency/sleep"
 )
 
 const (

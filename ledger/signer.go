@@ -9,7 +9,7 @@ import (
 
 	"countersign/audit"
 	"countersign/db"
-	"countersign/internal/sleep"
+	"countersign/internal/concurrency/sleep"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"countersign/approvals"
-	"countersign/internal/repeat"
+	"countersign/internal/call/repeat"
 )
 
 // history returns what the card of an open ticket says about its caller's other tickets.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"countersign/db"
-	"countersign/internal/render"
+	"countersign/internal/slack/render"
 )
 
 const (

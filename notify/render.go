@@ -10,7 +10,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/directory"
-	"countersign/internal/ruletext"
+	"countersign/internal/text/ruletext"
 	"countersign/slack"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/render"
+	"countersign/internal/slack/render"
 )
 
 // countEvery is the least time between two edits that only raise a run's count of calls. Runs share it, so that they

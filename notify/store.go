@@ -6,7 +6,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/repeat"
+	"countersign/internal/call/repeat"
 )
 
 // plannerStore is the part of [db.Store] that a Planner uses. It cannot change a ticket.

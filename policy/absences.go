@@ -7,7 +7,7 @@ import (
 	"github.com/goccy/go-yaml/ast"
 
 	"countersign/approvals"
-	"countersign/internal/lenient"
+	"countersign/internal/text/lenient"
 	"countersign/policy/internal/yamlfile"
 )
 

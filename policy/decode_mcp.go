@@ -6,7 +6,7 @@ import (
 
 	"github.com/goccy/go-yaml/ast"
 
-	"countersign/internal/openapitool"
+	"countersign/internal/openapi/openapitool"
 	"countersign/policy/internal/config"
 	"countersign/policy/internal/yamlfile"
 )

@@ -9,8 +9,8 @@ import (
 
 	"github.com/goccy/go-yaml/ast"
 
-	"countersign/internal/callcheck"
-	"countersign/internal/preset"
+	"countersign/internal/call/callcheck"
+	"countersign/internal/call/preset"
 	"countersign/policy/internal/phrase"
 	"countersign/policy/internal/yamlfile"
 )

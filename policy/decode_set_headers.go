@@ -8,7 +8,7 @@ import (
 
 	"github.com/goccy/go-yaml/ast"
 
-	"countersign/internal/callcheck"
+	"countersign/internal/call/callcheck"
 	"countersign/policy/internal/config"
 	"countersign/policy/internal/yamlfile"
 )

@@ -6,8 +6,8 @@ import (
 
 	"github.com/goccy/go-yaml/ast"
 
-	"countersign/internal/callcheck"
-	"countersign/internal/toolcall"
+	"countersign/internal/call/callcheck"
+	"countersign/internal/mcp/toolcall"
 	"countersign/policy/internal/phrase"
 	"countersign/policy/internal/yamlfile"
 )

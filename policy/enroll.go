@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"countersign/approvals"
-	"countersign/internal/extid"
+	"countersign/internal/text/extid"
 	"countersign/policy/internal/config"
 	"countersign/policy/internal/yamlfile"
 )

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/internal/callcheck"
+	"countersign/internal/call/callcheck"
 )
 
 // ExplainSubmit is [Config.Explain] plus the checks that the service makes on a submit. A call that the service would

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/internal/toolcall"
+	"countersign/internal/mcp/toolcall"
 	"countersign/policy"
 )
 

@@ -11,8 +11,8 @@ import (
 	"github.com/goccy/go-yaml/ast"
 
 	"countersign/approvals"
-	"countersign/internal/callcheck"
-	"countersign/internal/request"
+	"countersign/internal/call/callcheck"
+	"countersign/internal/call/request"
 	"countersign/policy/internal/cel"
 	"countersign/policy/internal/phrase"
 	"countersign/policy/internal/yamlfile"

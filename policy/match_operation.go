@@ -8,7 +8,7 @@ import (
 
 	"github.com/goccy/go-yaml/ast"
 
-	"countersign/internal/preset"
+	"countersign/internal/call/preset"
 	"countersign/policy/internal/phrase"
 	"countersign/policy/internal/yamlfile"
 )

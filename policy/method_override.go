@@ -3,8 +3,8 @@ package policy
 import (
 	"slices"
 
-	"countersign/internal/callcheck"
-	"countersign/internal/request"
+	"countersign/internal/call/callcheck"
+	"countersign/internal/call/request"
 	"countersign/policy/internal/cel"
 )
 

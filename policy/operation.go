@@ -5,9 +5,9 @@ import (
 	"strings"
 
 	"countersign/approvals"
-	"countersign/internal/display"
-	"countersign/internal/preset"
-	"countersign/internal/request"
+	"countersign/internal/call/display"
+	"countersign/internal/call/preset"
+	"countersign/internal/call/request"
 	"countersign/policy/internal/urlpath"
 )
 

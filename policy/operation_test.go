@@ -11,8 +11,8 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"countersign/approvals"
-	"countersign/internal/display"
-	"countersign/internal/preset"
+	"countersign/internal/call/display"
+	"countersign/internal/call/preset"
 	"countersign/policy"
 )
 

@@ -7,7 +7,7 @@ import (
 	"github.com/goccy/go-yaml/ast"
 
 	"countersign/approvals"
-	"countersign/internal/extid"
+	"countersign/internal/text/extid"
 	"countersign/policy/internal/yamlfile"
 )
 

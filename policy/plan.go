@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/internal/request"
-	"countersign/internal/toolcall"
+	"countersign/internal/call/request"
+	"countersign/internal/mcp/toolcall"
 	"countersign/policy/internal/cel"
 	"countersign/policy/internal/urlpath"
 )

@@ -5,9 +5,9 @@ import (
 	"unicode/utf8"
 
 	"countersign/approvals"
-	"countersign/internal/display"
-	"countersign/internal/objectdiff"
+	"countersign/internal/call/display"
 	"countersign/policy/internal/cel"
+	"countersign/policy/internal/objectdiff"
 	"countersign/policy/internal/urlpath"
 )
 

@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/internal/callcheck"
+	"countersign/internal/call/callcheck"
 )
 
 func TestRulesAndTitlesReadTheHeadersThatAreSent(t *testing.T) {

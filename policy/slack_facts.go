@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/internal/extid"
+	"countersign/internal/text/extid"
 )
 
 // Facts are the data fetched from Slack about users and user groups. Anything absent is unknown.

@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 
 	"countersign/approvals"
-	"countersign/internal/display"
+	"countersign/internal/call/display"
 	"countersign/policy/internal/cel"
 	"countersign/policy/internal/urlpath"
 )

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/internal/toolcall"
+	"countersign/internal/mcp/toolcall"
 )
 
 // ProtocolMCP is the value of [Upstream].Protocol for "protocol: mcp".

@@ -1,6 +1,6 @@
 // Package slack renders Slack messages, calls Slack's Web API, and parses inbound Slack requests. It never reads the
-// database. It holds the released names of three internal packages, one for each of these jobs: internal/render,
-// slack/internal/webapi and slack/internal/inbound.
+// database. It holds the released names of three internal packages, one for each of these jobs: internal/slack/render,
+// internal/slack/webapi and internal/slack/inbound.
 //
 // Handle an inbound request in this order: [Verifier.Verify] on the raw bytes, [ReplayKey] for the replay table, then
 // [ParseInteraction], [ParseCommand] or [ParseEvent], and only then check the user. Socket Mode payloads use

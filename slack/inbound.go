@@ -3,7 +3,7 @@ package slack
 import (
 	"net/http"
 
-	"countersign/slack/internal/inbound"
+	"countersign/internal/slack/inbound"
 )
 
 // MaxCommandText bounds what is typed after a slash command, in bytes.

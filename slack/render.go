@@ -6,7 +6,7 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
-	"countersign/internal/render"
+	"countersign/internal/slack/render"
 )
 
 // MaxAnswer bounds an answer typed into a modal, in characters. Slack's limit is lower than [approvals.MaxAnswer].

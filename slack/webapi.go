@@ -1,8 +1,8 @@
 package slack
 
 import (
-	"countersign/slack/internal/webapi"
-	"countersign/slack/internal/wire"
+	"countersign/internal/slack/webapi"
+	"countersign/internal/slack/wire"
 )
 
 // Doer makes one HTTP request. It must not follow redirects, because requests carry the token. It need not retry.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"sync"
 
-	"countersign/internal/sleep"
+	"countersign/internal/concurrency/sleep"
 )
 
 // Database is a Postgres ready for connections.

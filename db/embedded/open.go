@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"countersign/internal/sleep"
+	"countersign/internal/concurrency/sleep"
 )
 
 // ErrNoData reports that a directory has no database.

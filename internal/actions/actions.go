@@ -12,7 +12,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/refusal"
+	"countersign/internal/slack/refusal"
 	"countersign/policy"
 )
 

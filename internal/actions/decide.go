@@ -10,9 +10,9 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/refusal"
-	"countersign/internal/render"
-	"countersign/internal/ruletext"
+	"countersign/internal/slack/refusal"
+	"countersign/internal/slack/render"
+	"countersign/internal/text/ruletext"
 	"countersign/policy"
 )
 

@@ -14,8 +14,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/callcheck"
-	"countersign/internal/problem"
+	"countersign/internal/call/callcheck"
+	"countersign/internal/web/problem"
 	"countersign/policy"
 )
 

@@ -9,8 +9,8 @@ import (
 	"unicode/utf8"
 
 	"countersign/approvals"
-	"countersign/internal/lenient"
-	"countersign/internal/problem"
+	"countersign/internal/text/lenient"
+	"countersign/internal/web/problem"
 	"countersign/policy"
 )
 

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"countersign/approvals"
-	"countersign/internal/problem"
+	"countersign/internal/web/problem"
 	"countersign/policy"
 )
 

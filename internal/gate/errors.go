@@ -7,8 +7,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/problem"
-	"countersign/internal/repeat"
+	"countersign/internal/call/repeat"
+	"countersign/internal/web/problem"
 	"countersign/policy"
 )
 

@@ -14,8 +14,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/accesscall"
-	"countersign/internal/repeat"
+	"countersign/internal/call/accesscall"
+	"countersign/internal/call/repeat"
 )
 
 // Store is the part of [db.Store] that the gate uses. The methods are documented there.

@@ -7,7 +7,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/problem"
+	"countersign/internal/web/problem"
 )
 
 // CallKey binds a key to a call through the proxy or MCP: SHA-256 over the method, upstream, path, query and raw body. Headers are left

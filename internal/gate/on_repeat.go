@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/internal/repeat"
+	"countersign/internal/call/repeat"
 )
 
 const (

@@ -14,8 +14,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/callcheck"
-	"countersign/internal/repeat"
+	"countersign/internal/call/callcheck"
+	"countersign/internal/call/repeat"
 	"countersign/policy"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/problem"
+	"countersign/internal/web/problem"
 )
 
 // FindTicket returns a reference to a ticket that the client may see. Any other ticket is a 404. A ticket past its

@@ -12,7 +12,7 @@ import (
 	"countersign/approvals"
 	"countersign/credential"
 	"countersign/egress"
-	"countersign/internal/upstreamauth"
+	"countersign/internal/upstream/upstreamauth"
 	"countersign/policy"
 )
 

@@ -12,7 +12,7 @@ import (
 	"countersign/db"
 	"countersign/egress"
 	"countersign/health"
-	"countersign/internal/sleep"
+	"countersign/internal/concurrency/sleep"
 	"countersign/policy"
 )
 

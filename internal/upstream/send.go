@@ -19,10 +19,10 @@ import (
 	"countersign/credential"
 	"countersign/db"
 	"countersign/egress"
-	"countersign/internal/accesscall"
-	"countersign/internal/mcpclient"
-	"countersign/internal/sleep"
-	"countersign/internal/upstreamauth"
+	"countersign/internal/call/accesscall"
+	"countersign/internal/concurrency/sleep"
+	"countersign/internal/mcp/mcpclient"
+	"countersign/internal/upstream/upstreamauth"
 	"countersign/policy"
 )
 

@@ -10,8 +10,8 @@ import (
 	"countersign/approvals"
 	"countersign/credential"
 	"countersign/egress"
-	"countersign/internal/mcpclient"
-	"countersign/internal/toolcall"
+	"countersign/internal/mcp/mcpclient"
+	"countersign/internal/mcp/toolcall"
 	"countersign/policy"
 )
 

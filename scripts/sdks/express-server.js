@@ -1,4 +1,4 @@
-// Reports what Express reads from a request, for the differential test of internal/request. Prints its port.
+// Reports what Express reads from a request, for the differential test of internal/call/request. Prints its port.
 import express from "express";
 
 /** @param {boolean} extended whether names with brackets are nested */

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"countersign/internal/dial"
+	"countersign/internal/outbound/dial"
 )
 
 // Config configures a workspace and its one installed app.

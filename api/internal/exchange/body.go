@@ -12,7 +12,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"countersign/db"
-	"countersign/internal/problem"
+	"countersign/internal/web/problem"
 )
 
 // largeBody is the size from which a body needs one of the few slots for parsing. Evaluating rules can take fifty times

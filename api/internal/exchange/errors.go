@@ -9,7 +9,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"countersign/approvals"
-	"countersign/internal/problem"
+	"countersign/internal/web/problem"
 )
 
 // SetErrorHeaders sets the headers of an error response.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"countersign/internal/problem"
+	"countersign/internal/web/problem"
 )
 
 // Wait is how long a client asked to wait.

@@ -8,8 +8,8 @@ import (
 	jsonv2 "github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 
-	"countersign/internal/boundedjson"
-	"countersign/internal/problem"
+	"countersign/internal/text/boundedjson"
+	"countersign/internal/web/problem"
 )
 
 // canonicalJSON sorts names and removes spaces, so that a repeated call has the same bytes. Numbers keep their digits.

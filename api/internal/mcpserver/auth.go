@@ -12,7 +12,7 @@ import (
 	"github.com/labstack/echo/v4"
 	"github.com/modelcontextprotocol/go-sdk/oauthex"
 
-	"countersign/internal/problem"
+	"countersign/internal/web/problem"
 	"countersign/policy"
 )
 

@@ -8,8 +8,8 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"countersign/api/internal/exchange"
-	"countersign/internal/boundedjson"
-	"countersign/internal/problem"
+	"countersign/internal/text/boundedjson"
+	"countersign/internal/web/problem"
 )
 
 const (

@@ -14,11 +14,11 @@ import (
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/concurrency/sleep"
 	"countersign/internal/gate"
-	"countersign/internal/mcptool"
-	"countersign/internal/problem"
-	"countersign/internal/sleep"
-	"countersign/internal/toolcall"
+	"countersign/internal/mcp/mcptool"
+	"countersign/internal/mcp/toolcall"
+	"countersign/internal/web/problem"
 	"countersign/policy"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
-	"countersign/internal/mcptool"
+	"countersign/internal/mcp/mcptool"
 )
 
 // decodeContent reads one block of a result. A block that clients would reject becomes text, so that the others still

@@ -18,9 +18,9 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"countersign/api/internal/exchange"
-	"countersign/internal/boundedjson"
-	"countersign/internal/mcptool"
-	"countersign/internal/problem"
+	"countersign/internal/mcp/mcptool"
+	"countersign/internal/text/boundedjson"
+	"countersign/internal/web/problem"
 	"countersign/policy"
 )
 

@@ -15,10 +15,10 @@ import (
 
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
-	"countersign/internal/callcheck"
+	"countersign/internal/call/callcheck"
 	"countersign/internal/gate"
-	"countersign/internal/openapitool"
-	"countersign/internal/problem"
+	"countersign/internal/openapi/openapitool"
+	"countersign/internal/web/problem"
 	"countersign/policy"
 )
 

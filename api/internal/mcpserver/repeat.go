@@ -9,8 +9,8 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"countersign/approvals"
+	"countersign/internal/call/repeat"
 	"countersign/internal/gate"
-	"countersign/internal/repeat"
 )
 
 const (

@@ -19,8 +19,8 @@ import (
 
 	"countersign/api/internal/exchange"
 	"countersign/internal/gate"
-	"countersign/internal/problem"
-	"countersign/internal/toolcall"
+	"countersign/internal/mcp/toolcall"
+	"countersign/internal/web/problem"
 	"countersign/policy"
 )
 

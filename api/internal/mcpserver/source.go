@@ -8,8 +8,8 @@ import (
 
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
-	"countersign/internal/problem"
-	"countersign/internal/repeat"
+	"countersign/internal/call/repeat"
+	"countersign/internal/web/problem"
 	"countersign/policy"
 )
 

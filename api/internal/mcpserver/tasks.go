@@ -14,7 +14,7 @@ import (
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/internal/gate"
-	"countersign/internal/mcptool"
+	"countersign/internal/mcp/mcptool"
 	"countersign/policy"
 )
 

@@ -14,7 +14,7 @@ import (
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/internal/gate"
-	"countersign/internal/problem"
+	"countersign/internal/web/problem"
 	"countersign/policy"
 )
 

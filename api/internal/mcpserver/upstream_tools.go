@@ -13,9 +13,9 @@ import (
 
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
-	"countersign/internal/boundedjson"
-	"countersign/internal/mcptool"
-	"countersign/internal/toolcall"
+	"countersign/internal/mcp/mcptool"
+	"countersign/internal/mcp/toolcall"
+	"countersign/internal/text/boundedjson"
 	"countersign/policy"
 )
 

@@ -12,9 +12,9 @@ import (
 	"countersign/approvals"
 	"countersign/audit"
 	"countersign/db"
-	"countersign/internal/accesscall"
+	"countersign/internal/call/accesscall"
 	"countersign/internal/gate"
-	"countersign/internal/problem"
+	"countersign/internal/web/problem"
 )
 
 // recordsAccess reports whether a proxied call gets an access record instead of a ticket. It needs a ticket if it

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"strings"
 
-	"countersign/internal/problem"
+	"countersign/internal/web/problem"
 )
 
 // targetFailure converts an error of [proxy.ParseTarget].

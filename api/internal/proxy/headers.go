@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"countersign/approvals"
-	"countersign/internal/callcheck"
-	"countersign/internal/preset"
+	"countersign/internal/call/callcheck"
+	"countersign/internal/call/preset"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 
 	"countersign/api/internal/proxy"
 	"countersign/approvals"
-	"countersign/internal/callcheck"
+	"countersign/internal/call/callcheck"
 )
 
 func TestAReplacedHeaderIsDroppedEvenIfARuleReadsIt(t *testing.T) {

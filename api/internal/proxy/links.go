@@ -11,7 +11,7 @@ import (
 
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
-	"countersign/internal/callcheck"
+	"countersign/internal/call/callcheck"
 )
 
 // droppedLinks names the response headers from which a URL was removed.

@@ -12,7 +12,7 @@ import (
 	"countersign/api/internal/strictjson"
 	"countersign/approvals"
 	"countersign/internal/gate"
-	"countersign/internal/problem"
+	"countersign/internal/web/problem"
 )
 
 // optionHeaders parse the Countersign-* request headers into the fields of a submit. Text is UTF-8. Any byte may be

@@ -9,9 +9,9 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"countersign/api/internal/exchange"
+	"countersign/internal/call/preset"
 	"countersign/internal/gate"
-	"countersign/internal/preset"
-	"countersign/internal/problem"
+	"countersign/internal/web/problem"
 	"countersign/policy"
 )
 

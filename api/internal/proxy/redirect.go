@@ -8,9 +8,9 @@ import (
 
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
+	"countersign/internal/call/preset"
 	"countersign/internal/gate"
-	"countersign/internal/preset"
-	"countersign/internal/problem"
+	"countersign/internal/web/problem"
 )
 
 // locationHeader has the target of a redirect that was not passed on.

@@ -11,9 +11,9 @@ import (
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/call/preset"
 	"countersign/internal/gate"
-	"countersign/internal/preset"
-	"countersign/internal/problem"
+	"countersign/internal/web/problem"
 	"countersign/policy"
 )
 

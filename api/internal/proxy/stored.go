@@ -8,8 +8,8 @@ import (
 
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
+	"countersign/internal/call/repeat"
 	"countersign/internal/gate"
-	"countersign/internal/repeat"
 )
 
 // accessHeader replaces ticketHeader for a call that has an access record. Only the upstream's responses have it.

@@ -11,7 +11,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/httpstream"
+	"countersign/internal/web/httpstream"
 )
 
 const (

@@ -14,9 +14,9 @@ import (
 	jsonv2 "github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
 
-	"countersign/internal/boundedjson"
-	"countersign/internal/lenient"
-	"countersign/internal/problem"
+	"countersign/internal/text/boundedjson"
+	"countersign/internal/text/lenient"
+	"countersign/internal/web/problem"
 )
 
 // maxDepth bounds how deep a request body may nest.

@@ -11,7 +11,7 @@ import (
 
 	"countersign/db/internal/pg"
 	"countersign/envelope"
-	"countersign/internal/batch"
+	"countersign/internal/concurrency/batch"
 )
 
 const (

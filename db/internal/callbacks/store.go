@@ -10,7 +10,7 @@ import (
 	"countersign/db/internal/pg"
 	"countersign/db/internal/tickets"
 	"countersign/envelope"
-	"countersign/internal/batch"
+	"countersign/internal/concurrency/batch"
 )
 
 // Config configures a Store. All fields but PublicURL are required.

@@ -13,7 +13,7 @@ import (
 
 	"countersign/audit"
 	"countersign/db/internal/pg"
-	"countersign/internal/batch"
+	"countersign/internal/concurrency/batch"
 )
 
 const (

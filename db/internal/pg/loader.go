@@ -6,7 +6,7 @@ import (
 	"log/slog"
 	"time"
 
-	"countersign/internal/batch"
+	"countersign/internal/concurrency/batch"
 )
 
 const (

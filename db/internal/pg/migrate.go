@@ -18,9 +18,9 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/stdlib"
 
-	"countersign/internal/dbaccess"
-	"countersign/internal/dbconns"
-	"countersign/internal/pgurl"
+	"countersign/internal/postgres/dbaccess"
+	"countersign/internal/postgres/dbconns"
+	"countersign/internal/postgres/pgurl"
 	"countersign/migrations"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"countersign/internal/dbaccess"
+	"countersign/internal/postgres/dbaccess"
 )
 
 // OwnerRole is the Postgres role that owns Countersign's objects. It cannot log in.

@@ -11,8 +11,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"countersign/internal/dbconns"
-	"countersign/internal/pgurl"
+	"countersign/internal/postgres/dbconns"
+	"countersign/internal/postgres/pgurl"
 )
 
 // The Postgres roles that the parts of the service use. They own no objects.

@@ -15,7 +15,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"countersign/internal/dbconns"
+	"countersign/internal/postgres/dbconns"
 )
 
 const (

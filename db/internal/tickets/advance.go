@@ -15,7 +15,7 @@ import (
 	"countersign/db/internal/auditlog"
 	"countersign/db/internal/encryption"
 	"countersign/db/internal/pg"
-	"countersign/internal/batch"
+	"countersign/internal/concurrency/batch"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"countersign/approvals"
 	"countersign/db/internal/encryption"
 	"countersign/db/internal/pg"
-	"countersign/internal/repeat"
+	"countersign/internal/call/repeat"
 )
 
 const (

@@ -17,8 +17,8 @@ import (
 	"countersign/db/internal/auditlog"
 	"countersign/db/internal/encryption"
 	"countersign/db/internal/pg"
-	"countersign/internal/repeat"
-	"countersign/internal/toolcall"
+	"countersign/internal/call/repeat"
+	"countersign/internal/mcp/toolcall"
 )
 
 // JoinMode says which earlier tickets of the same request a submit may join. The ticket of its own key always counts.

@@ -12,8 +12,8 @@ import (
 	"countersign/db/internal/feed"
 	"countersign/db/internal/pg"
 	"countersign/envelope"
-	"countersign/internal/batch"
-	"countersign/internal/repeat"
+	"countersign/internal/call/repeat"
+	"countersign/internal/concurrency/batch"
 )
 
 // Config configures a Store. All fields are required.

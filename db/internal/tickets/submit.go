@@ -17,7 +17,7 @@ import (
 	"countersign/audit"
 	"countersign/db/internal/encryption"
 	"countersign/db/internal/pg"
-	"countersign/internal/repeat"
+	"countersign/internal/call/repeat"
 )
 
 // IdempotencyKey is a caller's key for a request, with the digest of that request.

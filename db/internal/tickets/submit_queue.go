@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"countersign/db/internal/pg"
-	"countersign/internal/batch"
+	"countersign/internal/concurrency/batch"
 )
 
 const (

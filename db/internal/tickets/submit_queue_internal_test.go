@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/internal/batch"
+	"countersign/internal/concurrency/batch"
 )
 
 func TestSubmitRatesCoverTwoWindows(t *testing.T) {

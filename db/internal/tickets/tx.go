@@ -12,8 +12,8 @@ import (
 	"countersign/approvals"
 	"countersign/db/internal/feed"
 	"countersign/db/internal/pg"
-	"countersign/internal/aftercommit"
-	"countersign/internal/batch"
+	"countersign/internal/concurrency/batch"
+	"countersign/internal/postgres/aftercommit"
 )
 
 // Tx is a transaction that opens or changes tickets. The methods of pgx.Tx run at once. Queue and AddRow collect

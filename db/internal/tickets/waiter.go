@@ -8,7 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"countersign/db/internal/pg"
-	"countersign/internal/repeat"
+	"countersign/internal/call/repeat"
 )
 
 // RenewWaiter records that a request is still connected. It returns false if another request has taken over its ticket.

@@ -12,7 +12,7 @@ import (
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/interpreter"
 
-	"countersign/internal/request"
+	"countersign/internal/call/request"
 	"countersign/policy/internal/phrase"
 )
 

@@ -8,8 +8,8 @@ import (
 	"cel.dev/cel-go/common/types/ref"
 
 	"countersign/approvals"
-	"countersign/internal/preset"
-	"countersign/internal/request"
+	"countersign/internal/call/preset"
+	"countersign/internal/call/request"
 	"countersign/policy/internal/urlpath"
 )
 

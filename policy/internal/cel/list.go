@@ -7,7 +7,7 @@ import (
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/common/types/traits"
 
-	"countersign/internal/request"
+	"countersign/internal/call/request"
 )
 
 // list is a list of the call, without its first skip elements. It converts each element on demand, because a converted

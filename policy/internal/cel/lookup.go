@@ -8,7 +8,7 @@ import (
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/common/types/traits"
 
-	"countersign/internal/request"
+	"countersign/internal/call/request"
 )
 
 // convert returns a value of the call as a CEL value. An absent or ambiguous value becomes an error value.

@@ -9,7 +9,7 @@ import (
 	"cel.dev/cel-go/common/operators"
 	"cel.dev/cel-go/common/types"
 
-	"countersign/internal/request"
+	"countersign/internal/call/request"
 )
 
 // A lookup such as form["price"] fails if the call has another spelling of the name. A loop sees the names as they are

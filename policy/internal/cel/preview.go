@@ -4,7 +4,7 @@ import (
 	celast "cel.dev/cel-go/common/ast"
 	"cel.dev/cel-go/common/types"
 
-	"countersign/internal/request"
+	"countersign/internal/call/request"
 )
 
 const errPreview = inputError("the preview is not strict JSON")

@@ -1,6 +1,6 @@
 package cel
 
-import "countersign/internal/request"
+import "countersign/internal/call/request"
 
 const errNotKnown = inputError("it depends on more than the caller and the tool")
 

@@ -14,7 +14,7 @@ import (
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/common/types/traits"
 
-	"countersign/internal/display"
+	"countersign/internal/call/display"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"countersign/internal/request"
+	"countersign/internal/call/request"
 )
 
 // Fold maps all case variants of a segment to one form, as for the names of parameters.

@@ -22,7 +22,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"countersign/db/embedded"
-	"countersign/internal/pgurl"
+	"countersign/internal/postgres/pgurl"
 )
 
 const connectTimeout = 30 * time.Second

@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"countersign/internal/sleep"
+	"countersign/internal/concurrency/sleep"
 )
 
 // The exit statuses that shells use.

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"countersign/internal/sleep"
+	"countersign/internal/concurrency/sleep"
 )
 
 var forwarded = []os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2}

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"countersign/client"
-	"countersign/internal/sleep"
+	"countersign/internal/concurrency/sleep"
 )
 
 // follow prints the events after the cursor file's position, in the order of the log. It moves the cursor only after it

@@ -11,7 +11,7 @@ import (
 
 	"countersign/client"
 	"countersign/cmd/countersign/internal/term"
-	"countersign/internal/termtext"
+	"countersign/internal/text/termtext"
 )
 
 // auditFlags filter audit events.

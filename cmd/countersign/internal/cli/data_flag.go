@@ -11,8 +11,8 @@ import (
 	"unicode/utf8"
 
 	"countersign/approvals"
-	"countersign/internal/callcheck"
-	"countersign/internal/lenient"
+	"countersign/internal/call/callcheck"
+	"countersign/internal/text/lenient"
 )
 
 // maxData bounds --data, in bytes.

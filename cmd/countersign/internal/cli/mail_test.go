@@ -23,7 +23,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/db/dbtest"
-	"countersign/internal/mailer"
+	"countersign/internal/outbound/mailer"
 	"countersign/policy"
 )
 

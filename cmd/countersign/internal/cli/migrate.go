@@ -11,7 +11,7 @@ import (
 	"countersign/cmd/countersign/internal/backup"
 	"countersign/cmd/countersign/internal/service"
 	"countersign/db"
-	"countersign/internal/dbaccess"
+	"countersign/internal/postgres/dbaccess"
 )
 
 type migrateCmd struct {

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/internal/callcheck"
-	"countersign/internal/lenient"
-	"countersign/internal/toolcall"
+	"countersign/internal/call/callcheck"
+	"countersign/internal/mcp/toolcall"
+	"countersign/internal/text/lenient"
 	"countersign/policy"
 )
 

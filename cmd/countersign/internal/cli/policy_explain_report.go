@@ -8,7 +8,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/cmd/countersign/internal/term"
-	"countersign/internal/toolcall"
+	"countersign/internal/mcp/toolcall"
 	"countersign/policy"
 )
 

@@ -18,8 +18,8 @@ import (
 
 	"countersign/cmd/countersign/internal/service"
 	"countersign/cmd/countersign/internal/term"
-	"countersign/internal/pgurl"
-	"countersign/internal/termtext"
+	"countersign/internal/postgres/pgurl"
+	"countersign/internal/text/termtext"
 	"countersign/policy"
 	"countersign/telemetry"
 )

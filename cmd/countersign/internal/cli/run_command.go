@@ -18,7 +18,7 @@ import (
 	"countersign/client"
 	"countersign/cmd/countersign/internal/child"
 	"countersign/cmd/countersign/internal/term"
-	"countersign/internal/sleep"
+	"countersign/internal/concurrency/sleep"
 )
 
 type runCmd struct {

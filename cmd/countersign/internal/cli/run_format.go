@@ -7,7 +7,7 @@ import (
 	"countersign/approvals"
 	"countersign/client"
 	"countersign/cmd/countersign/internal/term"
-	"countersign/internal/render"
+	"countersign/internal/slack/render"
 )
 
 // runRows returns the rows of formatTicket about a run, or about the run that covers a call.

@@ -13,7 +13,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/client"
-	"countersign/internal/display"
+	"countersign/internal/call/display"
 )
 
 // arguments is a command line.

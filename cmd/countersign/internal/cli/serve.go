@@ -11,7 +11,7 @@ import (
 	"runtime/pprof"
 
 	"countersign/cmd/countersign/internal/service"
-	"countersign/internal/pgurl"
+	"countersign/internal/postgres/pgurl"
 	"countersign/policy"
 )
 

@@ -15,7 +15,7 @@ import (
 
 	"countersign/client"
 	"countersign/cmd/countersign/internal/term"
-	"countersign/internal/lenient"
+	"countersign/internal/text/lenient"
 )
 
 type submitCmd struct {

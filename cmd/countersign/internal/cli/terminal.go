@@ -10,7 +10,7 @@ import (
 	"github.com/lmittmann/tint"
 
 	"countersign/cmd/countersign/internal/term"
-	"countersign/internal/termtext"
+	"countersign/internal/text/termtext"
 )
 
 // writeBody writes a response body. A terminal gets it escaped; a file or pipe gets the exact bytes.

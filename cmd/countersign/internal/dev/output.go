@@ -16,7 +16,7 @@ import (
 	"countersign/cmd/countersign/internal/service"
 	"countersign/cmd/countersign/internal/term"
 	"countersign/db"
-	"countersign/internal/termtext"
+	"countersign/internal/text/termtext"
 )
 
 // announce prints what a first call needs, on one screen. With asJSON, it prints all addresses and keys.

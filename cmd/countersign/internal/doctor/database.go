@@ -19,8 +19,8 @@ import (
 	"countersign/cmd/countersign/internal/service"
 	"countersign/db"
 	"countersign/envelope"
-	"countersign/internal/dbconns"
-	"countersign/internal/pgurl"
+	"countersign/internal/postgres/dbconns"
+	"countersign/internal/postgres/pgurl"
 	"countersign/migrations"
 	"countersign/policy"
 )

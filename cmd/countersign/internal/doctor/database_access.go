@@ -6,7 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"countersign/internal/dbaccess"
+	"countersign/internal/postgres/dbaccess"
 )
 
 // checkAccess lists who else can reach the data: other installations, other logins, and roles with grants of their own.

@@ -8,7 +8,7 @@ import (
 
 	"countersign/cmd/countersign/internal/service"
 	"countersign/db"
-	"countersign/internal/dbconns"
+	"countersign/internal/postgres/dbconns"
 )
 
 // checkConnections compares the connections that the running processes may open with what the server offers. With

@@ -13,7 +13,7 @@ import (
 	"countersign/approvals"
 	"countersign/cmd/countersign/internal/service"
 	"countersign/cmd/countersign/internal/term"
-	"countersign/internal/termtext"
+	"countersign/internal/text/termtext"
 	"countersign/invariants"
 	"countersign/policy"
 )

@@ -8,8 +8,8 @@ import (
 
 	"countersign/cmd/countersign/internal/term"
 	"countersign/egress"
-	"countersign/internal/mcpclient"
-	"countersign/internal/toolcall"
+	"countersign/internal/mcp/mcpclient"
+	"countersign/internal/mcp/toolcall"
 	"countersign/internal/upstream"
 	"countersign/policy"
 )

@@ -8,7 +8,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/cmd/countersign/internal/service"
-	"countersign/internal/extid"
+	"countersign/internal/text/extid"
 	"countersign/policy"
 )
 

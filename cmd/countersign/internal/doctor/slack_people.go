@@ -9,7 +9,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/cmd/countersign/internal/term"
-	"countersign/internal/extid"
+	"countersign/internal/text/extid"
 	"countersign/policy"
 	"countersign/slack"
 )

@@ -10,7 +10,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/egress"
-	"countersign/internal/mailer"
+	"countersign/internal/outbound/mailer"
 	"countersign/policy"
 )
 

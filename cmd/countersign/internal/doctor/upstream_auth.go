@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"countersign/egress"
-	"countersign/internal/upstreamauth"
+	"countersign/internal/upstream/upstreamauth"
 	"countersign/jobs"
 	"countersign/policy"
 )

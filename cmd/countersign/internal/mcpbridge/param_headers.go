@@ -8,8 +8,8 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
-	"countersign/internal/boundedjson"
-	"countersign/internal/mcptool"
+	"countersign/internal/mcp/mcptool"
+	"countersign/internal/text/boundedjson"
 )
 
 // Over HTTP, a tool call repeats some arguments as Mcp-Param-* headers. The tool's definition says which. A host that

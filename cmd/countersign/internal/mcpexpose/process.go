@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"countersign/internal/mcptool"
+	"countersign/internal/mcp/mcptool"
 )
 
 const (

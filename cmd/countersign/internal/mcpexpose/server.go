@@ -14,7 +14,7 @@ import (
 	"syscall"
 	"time"
 
-	"countersign/internal/mcptool"
+	"countersign/internal/mcp/mcptool"
 )
 
 // Path is the path of the endpoint.

@@ -16,7 +16,7 @@ import (
 
 	"countersign/cmd/countersign/internal/envfile"
 	"countersign/db/embedded"
-	"countersign/internal/dbaccess"
+	"countersign/internal/postgres/dbaccess"
 	"countersign/policy"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"countersign/db"
-	"countersign/internal/dbconns"
+	"countersign/internal/postgres/dbconns"
 	"countersign/policy"
 )
 

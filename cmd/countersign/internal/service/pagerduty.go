@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"countersign/egress"
-	"countersign/internal/pagerduty"
+	"countersign/internal/outbound/pagerduty"
 	"countersign/policy"
 )
 

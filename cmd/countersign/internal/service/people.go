@@ -5,7 +5,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/directory"
-	"countersign/internal/refusal"
+	"countersign/internal/slack/refusal"
 	"countersign/slack"
 )
 

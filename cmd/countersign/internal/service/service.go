@@ -22,7 +22,7 @@ import (
 	"countersign/directory"
 	"countersign/egress"
 	"countersign/envelope"
-	"countersign/internal/dbconns"
+	"countersign/internal/postgres/dbconns"
 	"countersign/jobs"
 	"countersign/policy"
 	"countersign/slack"

@@ -14,8 +14,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"countersign/db"
-	"countersign/internal/dbaccess"
-	"countersign/internal/pgurl"
+	"countersign/internal/postgres/dbaccess"
+	"countersign/internal/postgres/pgurl"
 )
 
 // database is the external database to create, and the service's login for it.

@@ -20,7 +20,7 @@ import (
 	"countersign/cmd/countersign/internal/envfile"
 	"countersign/cmd/countersign/internal/service"
 	"countersign/envelope"
-	"countersign/internal/openapirule"
+	"countersign/internal/openapi/openapirule"
 	"countersign/policy"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/term"
 
-	"countersign/internal/termtext"
+	"countersign/internal/text/termtext"
 )
 
 // errInputEnded ends the questions: no later one could be answered.

@@ -20,9 +20,9 @@ import (
 	"countersign/cmd/countersign/internal/doctor"
 	"countersign/cmd/countersign/internal/envfile"
 	"countersign/cmd/countersign/internal/service"
-	"countersign/internal/openapidoc"
-	"countersign/internal/openapirule"
-	"countersign/internal/preset"
+	"countersign/internal/call/preset"
+	"countersign/internal/openapi/openapidoc"
+	"countersign/internal/openapi/openapirule"
 	"countersign/policy"
 )
 

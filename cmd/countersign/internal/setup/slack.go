@@ -14,7 +14,7 @@ import (
 	"countersign/cmd/countersign/internal/doctor"
 	"countersign/cmd/countersign/internal/service"
 	"countersign/cmd/countersign/internal/slackapp"
-	"countersign/internal/termtext"
+	"countersign/internal/text/termtext"
 	"countersign/policy"
 	"countersign/slack"
 )

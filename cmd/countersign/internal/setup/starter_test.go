@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/internal/preset"
+	"countersign/internal/call/preset"
 	"countersign/policy"
 )
 

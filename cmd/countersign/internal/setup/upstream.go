@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"countersign/internal/preset"
+	"countersign/internal/call/preset"
 )
 
 // Upstream is the API to gate.

@@ -7,7 +7,7 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
-	"countersign/internal/display"
+	"countersign/internal/call/display"
 )
 
 // maxMarks bounds consecutive combining marks. A tall stack of them covers the lines above.

@@ -1,0 +1,146 @@
+// Package refusal explains why a person may not decide on a ticket, and who can change that. Slack, the console and the
+// API show the same explanations. They are plain text, and are not part of the audit log.
+package refusal
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"countersign/approvals"
+	"countersign/internal/text/extid"
+	"countersign/policy"
+)
+
+// maxNamed bounds the operators and the groups that one explanation names.
+const maxNamed = 3
+
+// OnCallCheck refreshes the PagerDuty schedules that a person's decision on a ticket depends on, and returns the
+// configuration with the result. After an error, the decision must not be counted.
+type OnCallCheck = func(ctx context.Context, t approvals.Ticket, person string) (*policy.Config, error)
+
+// OnCallUnknown is the message for a failed [OnCallCheck].
+const OnCallUnknown = "PagerDuty did not say who is on call, so the decision was not counted; " +
+	"try again, and if it keeps failing ask an operator to run countersign doctor"
+
+// Explain adds [Advice] to a refusal with the code not_approver. It returns any other error unchanged.
+func Explain(err error, c *policy.Config, t approvals.Ticket, d approvals.Decision) error {
+	refused, ok := errors.AsType[*approvals.Error](err)
+	if !ok || refused.Code != approvals.CodeNotApprover {
+		return err
+	}
+	advice := Advice(c, t, d.Person, d.Verdict == approvals.GlassBroken)
+	if advice == "" {
+		return err
+	}
+	return &approvals.Error{Code: refused.Code, Message: refused.Message + ". " + strings.TrimSuffix(advice, ".")}
+}
+
+// Advice says why a person is not an approver of the current stage, or may not break the glass.
+func Advice(c *policy.Config, t approvals.Ticket, person string, breakGlass bool) string {
+	dir, asked := c.Directory(), askedNames(c, t, breakGlass)
+	switch {
+	case dir.Inactive[person] != "":
+		return "You are inactive, because " + dir.Inactive[person] + ". Ask a Slack admin to restore your main account, or ask " +
+			Operator(c) + " to configure another one."
+	case t.Directory(dir).Members(asked)[person]:
+		return ""
+	case dir.Members(asked)[person]:
+		return "You became an approver after this request was submitted. The requester can submit it again."
+	}
+	var reasons []string
+	for _, name := range asked {
+		if reason := notIn(c, name, person); !slices.Contains(reasons, reason) && len(reasons) < maxNamed {
+			reasons = append(reasons, reason)
+		}
+	}
+	return strings.Join(reasons, " ")
+}
+
+func askedNames(c *policy.Config, t approvals.Ticket, breakGlass bool) (names []string) {
+	if !breakGlass {
+		for _, set := range t.Tally(t.Stage, c.Directory()).Sets {
+			names = append(names, set.From...)
+		}
+	} else if t.Plan.BreakGlass != nil {
+		names = t.Plan.BreakGlass.From
+	}
+	return names
+}
+
+// notIn says why a person is not among those whom a name stands for.
+func notIn(c *policy.Config, name, person string) string {
+	i := slices.IndexFunc(c.Groups, func(g policy.Group) bool { return g.Name == name })
+	if i < 0 {
+		return "The rule names other people; " + Operator(c) + " can change it."
+	}
+	switch g := c.Groups[i]; {
+	case g.PagerDutySchedule != "":
+		return notOnCall(c, g, c.Directory().People[person])
+	case g.SlackUsergroup != "":
+		return notInUserGroup(c, g, c.Directory().People[person])
+	}
+	return fmt.Sprintf("You are not in the group %s; %s can add you for future requests.", name, Operator(c))
+}
+
+func notOnCall(c *policy.Config, g policy.Group, p approvals.Person) string {
+	if p.Email == "" {
+		return fmt.Sprintf("Countersign has no e-mail address for you, so it cannot find you in the PagerDuty schedule %s; %s can add it under people.",
+			g.PagerDutySchedule, Operator(c))
+	}
+	return fmt.Sprintf("Your address %s is not on call in the PagerDuty schedule %s (group %s); a manager of that schedule can add an override.",
+		p.Email, g.PagerDutySchedule, g.Name)
+}
+
+func notInUserGroup(c *policy.Config, g policy.Group, p approvals.Person) string {
+	facts := c.SlackGroup(g.SlackUsergroup)
+	label := g.SlackUsergroup
+	if facts.Handle != "" {
+		label = "@" + facts.Handle
+	}
+	switch {
+	case facts.ID == "":
+		return fmt.Sprintf("Slack has not listed the members of the user group %s yet; try again, or tell %s.", label, Operator(c))
+	case facts.Disabled:
+		return fmt.Sprintf("The Slack user group %s is disabled or does not exist; a Slack admin can enable it.", label)
+	case p.Slack == "" || slices.Contains(facts.Members, p.Slack):
+		return fmt.Sprintf("The Slack user group %s counts only accounts that are listed under people; %s can add yours.", label, Operator(c))
+	}
+	return fmt.Sprintf("You are not in the Slack user group %s; a Slack admin or a manager of that group can add you.", label)
+}
+
+// Unlisted says why a full member of the workspace is not a person in Countersign.
+func Unlisted(c *policy.Config, account string) string {
+	if why := c.EnrollRefusal(account); why != "" {
+		return why + "."
+	}
+	var groups []string
+	for _, g := range c.Groups {
+		if g.Enroll && len(groups) < maxNamed {
+			groups = append(groups, notInUserGroup(c, g, approvals.Person{Slack: account}))
+		}
+	}
+	if len(groups) > 0 {
+		return strings.Join(groups, " ")
+	}
+	return fmt.Sprintf("Your Slack account %s is not listed under people; %s can add it.", account, Operator(c))
+}
+
+// Operator returns a phrase for an operator, with a few of their names.
+func Operator(c *policy.Config) string {
+	names := approvals.Names(c.Directory().Members(c.Operators))
+	if len(names) == 0 {
+		return "a Countersign operator"
+	}
+	names = names[:min(len(names), maxNamed)]
+	for i, name := range names {
+		if account, enrolled := extid.Account(name); enrolled {
+			u, _ := c.SlackUser(account)
+			names[i] = cmp.Or(u.Name, name)
+		}
+	}
+	return "a Countersign operator (" + strings.Join(names, ", ") + ")"
+}

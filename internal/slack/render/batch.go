@@ -1,0 +1,216 @@
+package render
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	slackgo "github.com/slack-go/slack"
+
+	"countersign/approvals"
+	"countersign/internal/call/amounts"
+	"countersign/internal/mcp/toolcall"
+	"countersign/internal/text/plural"
+)
+
+// maxPreviewed is how many calls a batch's message names, and maxTotals how many totals it shows.
+const (
+	maxPreviewed = 5
+	maxTotals    = 6
+)
+
+// Batch is the input for rendering a message that several tickets share.
+type Batch struct {
+	// First is the view of the card that owns the message. It gives the caller, the rule, the stage and the handle.
+	First View
+	// Tickets are all tickets of the batch. They need no headers and no body.
+	Tickets []approvals.Ticket
+	// Grants are the views of the tickets whose grants can still be revoked, each with the handle of its own card.
+	Grants []View
+}
+
+// Waiting returns the tickets that are open at the batch's stage, largest first.
+func (b Batch) Waiting() []approvals.Ticket {
+	out := slices.DeleteFunc(slices.Clone(b.Tickets), func(t approvals.Ticket) bool { return !b.viewOf(t).asking() })
+	amounts.Sort(out)
+	return out
+}
+
+func (b Batch) viewOf(t approvals.Ticket) View {
+	v := b.First
+	v.Ticket = t
+	return v
+}
+
+// Message renders the shared message: the count, the totals, the largest calls, and what became of the others. No
+// decision is made on it, so it does not need to show whole requests.
+func (b Batch) Message() Message {
+	waiting := b.Waiting()
+	title, listed := "Approval needed", waiting
+	if len(waiting) == 0 {
+		title, listed = "No longer waiting", slices.Clone(b.Tickets)
+		amounts.Sort(listed)
+	}
+	m := b.heading(title, listed)
+	if outcomes := b.outcomes(); outcomes != "" {
+		m.Blocks = append(m.Blocks, section(blockOutcome, outcomes))
+	}
+	m.Blocks = append(append(m.Blocks, b.grantBlocks()...), contextLine(blockFacts, b.facts(waiting)))
+	if len(waiting) > 0 {
+		value := b.First.carried(b.First.Handle)
+		m.Blocks = append(m.Blocks, slackgo.NewActionBlock(blockActions,
+			slackgo.NewButtonBlockElement(ActionApproveBatch, value, plainText("Review and approve…")).WithStyle(slackgo.StylePrimary),
+			slackgo.NewButtonBlockElement(ActionDenyBatch, value, plainText("Deny…")).WithStyle(slackgo.StyleDanger)))
+	}
+	return m
+}
+
+// heading begins a message with the count and the totals of sorted tickets, and names the first of them.
+func (b Batch) heading(title string, tickets []approvals.Ticket) Message {
+	title += ": " + plural.Count(len(tickets), "call", "calls") + " from " + shorten(b.First.Ticket.Caller, roomName, oneLine)
+	m := Message{Text: entities.Replace(title), Blocks: []slackgo.Block{header(title)}}
+	if sums := totals(tickets); sums != "" {
+		m.Blocks = append(m.Blocks, section(blockSummary, sums))
+	}
+	var lines []string
+	for _, t := range tickets[:min(len(tickets), maxPreviewed)] {
+		v := b.viewOf(t)
+		line := "• " + cmp.Or(v.summaryTitle(roomTitle), shorten(t.Call.Method, 10, asciiLine)+" "+shortPath(t.Call.Path, roomTitlePath))
+		if !v.asking() {
+			line += " (" + strings.ToLower(v.title()) + ")"
+		}
+		lines = append(lines, line)
+	}
+	if rest := len(tickets) - len(lines); rest > 0 {
+		lines = append(lines, "and "+plural.Number(rest)+" more")
+	}
+	m.Blocks = append(m.Blocks, rich(blockRequest, slackgo.NewRichTextSection(literal(strings.Join(lines, "\n")))))
+	return m
+}
+
+// totals returns the totals of the tickets' amounts as mrkdwn, or "" if they name none.
+func totals(tickets []approvals.Ticket) string {
+	sums, without := amounts.Totals(tickets)
+	if len(sums) == 0 {
+		return ""
+	}
+	var parts []string
+	for _, sum := range sums[:min(len(sums), maxTotals)] {
+		parts = append(parts, "*"+mrkdwn(sum, 2*roomName)+"*")
+	}
+	if rest := len(sums) - len(parts); rest > 0 {
+		parts = append(parts, plural.Count(rest, "more total", "more totals"))
+	}
+	if without > 0 {
+		parts = append(parts, plural.Count(without, "call", "calls")+" without an amount")
+	}
+	return "Total: " + strings.Join(parts, " · ")
+}
+
+// outcomes counts the tickets that are past the stage by their state, and names who decided.
+func (b Batch) outcomes() string {
+	counts := make(map[string]int)
+	var states, parts, approvers, deniers []string
+	for _, t := range b.Tickets {
+		v := b.viewOf(t)
+		if !v.asking() {
+			if counts[v.title()]++; counts[v.title()] == 1 {
+				states = append(states, v.title())
+			}
+		}
+		for _, d := range t.Decisions {
+			by := &approvers
+			if d.Verdict == approvals.Deny {
+				by = &deniers
+			}
+			if who := v.person(d.Person); d.Stage == v.Stage && !slices.Contains(*by, who) {
+				*by = append(*by, who)
+			}
+		}
+	}
+	slices.Sort(states)
+	for _, state := range states {
+		parts = append(parts, fmt.Sprintf("%s: *%s*", state, plural.Number(counts[state])))
+	}
+	if len(approvers) > 0 {
+		parts = append(parts, "Approvals by "+list(approvers, " and "))
+	}
+	if len(deniers) > 0 {
+		parts = append(parts, "Denials by "+list(deniers, " and "))
+	}
+	return strings.Join(parts, " · ")
+}
+
+// facts names the rule and the stage, and says who is asked until when.
+func (b Batch) facts(waiting []approvals.Ticket) string {
+	text := "Rule " + code(b.First.Ticket.Plan.Rule, roomName)
+	if toolcall.ByAgent(b.First.Ticket) {
+		text = b.First.requestedBy() + " · rule " + code(b.First.Ticket.Plan.Rule, roomName)
+	}
+	if len(b.First.Ticket.Plan.Stages) > 1 {
+		text += " · " + b.First.place()
+	}
+	if len(waiting) == 0 {
+		return text
+	}
+	if needed := b.First.Tally.Needed; needed > 1 {
+		text += fmt.Sprintf(" · each call needs %d approvals", needed)
+	}
+	return text + " · " + b.waitingFor(waiting)
+}
+
+// waitingFor mentions the approvers who may still decide on any of the tickets, and gives the first expiry.
+func (b Batch) waitingFor(waiting []approvals.Ticket) string {
+	var who []string
+	expiry := waiting[0].ExpiresAt
+	for _, t := range waiting {
+		for _, mention := range b.viewOf(t).deciders() {
+			if !slices.Contains(who, mention) {
+				who = append(who, mention)
+			}
+		}
+		if t.ExpiresAt.Before(expiry) {
+			expiry = t.ExpiresAt
+		}
+	}
+	if len(who) == 0 {
+		return "no eligible approver · the first expires " + date(expiry)
+	}
+	return "waiting for " + list(who, "") + " · the first expires " + date(expiry)
+}
+
+// Note renders one thread note for a reminder, an escalation, a stall or a lost approval, which stands for that event
+// on all tickets of the batch.
+func (b Batch) Note(e approvals.Event) Message {
+	waiting := b.Waiting()
+	heading, text := "Reminder", ":bell: Reminder."
+	switch e.Type { //nolint:exhaustive // the others are reminders or have no shared note
+	case approvals.EventEscalated:
+		heading, text = "Escalation", ":rotating_light: "+why(e.Data)+"."
+	case approvals.EventStalled:
+		heading, text = "Stalled", ":warning: *Too few eligible approvers remain:* "+mrkdwn(orDash(e.Data.Reason), roomReason)+"."
+	case approvals.EventReopened, approvals.EventTightened:
+		heading, text = "Approval needed again", ":leftwards_arrow_with_hook: Earlier approvals no longer count: "+mrkdwn(orDash(e.Data.Reason), roomReason)+"."
+	}
+	calls := plural.Count(len(b.Tickets), "call", "calls") + " from " + mrkdwn(b.First.Ticket.Caller, roomName)
+	if len(waiting) > 0 {
+		calls = plural.Count(len(waiting), "call", "calls") + " from " + mrkdwn(b.First.Ticket.Caller, roomName)
+		text += " " + calls + " · " + b.waitingFor(waiting) + "."
+	}
+	return Message{Text: heading + ": " + calls, Blocks: []slackgo.Block{section(blockOutcome, text)}}
+}
+
+// Outcome renders one direct message to a requester about tickets that have finished.
+func (b Batch) Outcome() Message {
+	tickets := slices.Clone(b.Tickets)
+	amounts.Sort(tickets)
+	m := b.heading("Finished", tickets)
+	m.Blocks = append(m.Blocks, section(blockOutcome, b.outcomes()))
+	var links []string
+	for _, t := range tickets[:min(len(tickets), maxPreviewed)] {
+		links = append(links, b.First.otherLink(t.ID))
+	}
+	m.Blocks = append(m.Blocks, contextLine(blockFacts, b.facts(nil)+" · "+strings.Join(links, " · ")))
+	return m
+}

@@ -1,0 +1,187 @@
+package render
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"strings"
+
+	slackgo "github.com/slack-go/slack"
+
+	"countersign/approvals"
+	"countersign/internal/mcp/toolcall"
+)
+
+// Row is one ticket in a list from which several are decided at once. It shows what the ticket's card would show.
+type Row struct {
+	// Title is the summary's title, or else the method and the path. It is escaped, and is not markup.
+	Title string
+	// Approvable is false if the request must be approved by itself: the row does not show all of it, or its rule or a
+	// warning calls for the full view.
+	Approvable bool
+
+	view  View
+	shown exhibit
+	// facts are short, escaped texts. detail is what does not fit on a line.
+	facts  []string
+	detail []slackgo.RichTextElement
+	// notice is mrkdwn, or "".
+	notice string
+}
+
+// NewRow lays out v.Ticket for a list. The result does not depend on the progress of the ticket, so it can be compared
+// with the row that an approver saw.
+func NewRow(v View) Row {
+	v.Reader = ""
+	shown, notes := v.face()
+	if short, ok := v.inFields(); shown.complete && ok && short.complete {
+		shown = short
+	}
+	stage, _ := v.stage()
+	c := v.Ticket.Call
+	r := Row{view: v, shown: shown, Title: cmp.Or(v.summaryTitle(roomTitle), shorten(c.Method, 10, asciiLine)+" "+shortPath(c.Path, roomTitlePath))}
+	r.Approvable = v.asking() && shown.complete && !v.wantsReview() && stage.Assurance == approvals.AssuranceNone &&
+		v.warnOfGap() == "" && !v.Ticket.MayHaveBeenMade(v.SetBack)
+	r.notice = strings.ReplaceAll(v.notices(shown), "Click Review…", "Open it")
+	for _, f := range v.Ticket.ShownSummary().Fields {
+		r.facts = append(r.facts, shorten(f.Label, roomFieldLabel, oneLine)+": "+orDash(shortenInOrder(f.Value, roomField)))
+	}
+	r.addCall()
+	r.addContext()
+	if shown.complete { // otherwise the full view is needed anyway, so the row stays short
+		preview, _ := v.cardPreview()
+		r.detail = slices.Concat(r.detail, preview, notes)
+	}
+	return r
+}
+
+// addCall adds the fields, the request line and the headers. The upstream's name stands for its base URL.
+func (r *Row) addCall() {
+	v, call := r.view, r.shown.call
+	switch {
+	case !r.shown.complete:
+		call = []string{v.line(roomItem)}
+	case call == nil:
+		r.detail, r.facts = append(r.detail, preformatted(r.shown.text)), append(r.facts, r.shown.account...)
+		return
+	case r.shown.text != "":
+		r.facts = append(r.facts, strings.Split(r.shown.text, "\n")...)
+	}
+	line := call[0]
+	if base, ok := v.base(); ok && toolcall.Name(v.Ticket.Call) == "" {
+		line = strings.Replace(line, " "+base, " ", 1)
+	}
+	if line != r.Title {
+		r.facts = append(r.facts, line)
+	}
+	r.facts = append(append(r.facts, "on "+shorten(v.Ticket.Call.Upstream, roomName, oneLine)), call[1:]...)
+	if r.shown.complete {
+		r.facts = append(r.facts, r.shown.account...)
+	}
+}
+
+// addContext adds who asks, for when and why.
+func (r *Row) addContext() {
+	t := r.view.Ticket
+	if toolcall.ByAgent(t) {
+		r.facts = append(r.facts, "by an AI agent")
+	}
+	if !t.NotBefore.IsZero() {
+		r.facts = append(r.facts, "not sent before "+t.NotBefore.UTC().Format("2006-01-02 15:04 UTC"))
+	}
+	if t.OnBehalfOf != "" {
+		r.facts = append(r.facts, "on behalf of “"+shortenInOrder(t.OnBehalfOf, roomOnBehalf)+"”")
+	}
+	switch why := shortenInOrder(t.Justification, roomItem); {
+	case why == "":
+	case !r.shown.complete, !strings.Contains(t.Justification, "\n") && units(inOrder(t.Justification, oneLine)) <= roomItem:
+		r.facts = append(r.facts, "why: “"+why+"”")
+	default:
+		r.detail = append(r.detail, label(whyHeading), quote(shorten(t.Justification, roomJustification, lines)))
+	}
+}
+
+// Preselected reports whether the row's checkbox starts selected. A row whose summary failed does not, because the
+// list's total leaves it out.
+func (r Row) Preselected() bool { return r.view.Ticket.ShownSummary().Error == "" }
+
+// factSeparator stands between the facts on one line.
+const factSeparator = " · "
+
+// SharedFacts returns the facts that all of two or more rows have. A list states them once, above the rows.
+func SharedFacts(rows []Row) []string {
+	if len(rows) < 2 {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(rows[0].facts), func(fact string) bool {
+		return slices.ContainsFunc(rows, func(r Row) bool { return !slices.Contains(r.facts, fact) })
+	})
+}
+
+// OwnFacts returns the other facts of a row as one line, and the paragraphs that do not fit on a line.
+func OwnFacts(r Row, shared []string) (line string, paragraphs []string) {
+	own := slices.DeleteFunc(slices.Clone(r.facts), func(fact string) bool { return slices.Contains(shared, fact) })
+	paragraphs, _ = Transcript(Message{Blocks: []slackgo.Block{rich(blockRequest, r.detail...)}}.JSON()) // our own JSON always parses
+	return strings.Join(own, factSeparator), paragraphs
+}
+
+// Message returns the row's content, to store as the evidence of what an approver saw.
+func (r Row) Message() Message {
+	m := Message{Text: r.Title, Blocks: []slackgo.Block{
+		newSection(blockHeader, plainText(r.Title)), rich(blockRequest, r.below(strings.Join(r.facts, factSeparator))...),
+	}}
+	if r.notice != "" {
+		m.Blocks = append(m.Blocks, section(blockOutcome, r.notice))
+	}
+	return m
+}
+
+// below returns a line of facts, unless it is empty, and the row's detail.
+func (r Row) below(line string) []slackgo.RichTextElement {
+	if line == "" {
+		return r.detail
+	}
+	return append([]slackgo.RichTextElement{quote(line)}, r.detail...)
+}
+
+// Lines returns the text below the title, and the notice, for a web page.
+func (r Row) Lines() (lines []string, notice string) {
+	line, lines := OwnFacts(r, nil)
+	if line != "" {
+		lines = append([]string{line}, lines...)
+	}
+	return lines, noticeMarkup.Replace(withoutMarkup(slackgo.MarkdownType, r.notice))
+}
+
+var noticeMarkup = strings.NewReplacer(":warning: ", "", "*", "", "`", "")
+
+// Proof binds a checkbox to the ticket, its digest, the stage and the content of the row. Only a holder of the ticket's
+// key can compute it.
+func (r Row) Proof() string {
+	t := r.view.Ticket
+	subject := strings.Join([]string{"row", t.ID, t.Digest, strconv.Itoa(r.view.Stage), r.Message().Hash()}, "/")
+	return t.Call.Key.Commit(approvals.CommitButton, []byte(subject))[:32]
+}
+
+// Decide returns the transition for one ticket of a list. r must be laid out from the locked ticket, and proof is the
+// value of the checkbox that the approver selected. Repeating a decision changes nothing, so a list can be retried.
+func (r Row) Decide(actor approvals.Actor, d approvals.Decision, proof string) (approvals.Transition, error) {
+	v := r.view
+	tr, err := v.Ticket.Decide(actor, d, v.Directory, v.Now)
+	why := &approvals.Error{Code: approvals.CodeDigestMismatch}
+	switch {
+	case err != nil && slices.ContainsFunc(v.Ticket.Decisions, func(made approvals.Decision) bool {
+		return made.Person == d.Person && made.Stage == d.Stage && made.Verdict == d.Verdict
+	}):
+		return approvals.Transition{}, nil
+	case err != nil:
+		return tr, err
+	case proof != r.Proof():
+		why.Message = "the request or its display changed after the list was opened"
+	case d.Verdict != approvals.Deny && (d.Verdict != approvals.Approve || !r.Approvable):
+		why.Message = "this request cannot be approved from a list"
+	default:
+		return tr, nil
+	}
+	return v.Ticket.Refuse(actor, string(d.Verdict), why, v.Now)
+}

@@ -1,0 +1,56 @@
+package render_test
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"countersign/approvals"
+	"countersign/internal/slack/render"
+)
+
+func TestABinaryBodyIsShownAsItsHashAndCanBeApproved(t *testing.T) {
+	t.Parallel()
+	body := strings.Repeat("\x00\xff\x10x", 2<<20)
+	v := pendingView(t, withBody(body))
+	want := fmt.Sprintf("[binary, 8,388,608 bytes, SHA-256 %x]", sha256.Sum256([]byte(body)))
+	require.Contains(t, shownRequest(render.Card(v)), want)
+	require.True(t, render.Offers(v, render.ActionApprove))
+	require.False(t, render.NeedsReview(v))
+	require.Empty(t, render.NewReview(v).Obstacle())
+	require.Equal(t, []render.Piece{{Text: want}}, render.NewSheet(v).Body)
+}
+
+func TestACardSaysThatTheQueryAndTheBodyDisagree(t *testing.T) {
+	t.Parallel()
+	v := pendingView(t, func(s *approvals.Submission, _ *approvals.Plan) {
+		s.Call.Query, s.Call.Body = "amount=900000", []byte(`{"amount":5}`)
+	})
+	require.Contains(t, accountOf(render.Card(v)), "1 name is in both the query and the body")
+}
+
+func TestACardShowsTheTextOfProtobufUnlessItIsRedacted(t *testing.T) {
+	t.Parallel()
+	card := func(redact ...string) string {
+		return shownRequest(render.Card(pendingView(t, func(s *approvals.Submission, p *approvals.Plan) {
+			s.Call.Headers = []approvals.Header{{Name: "Content-Type", Value: "application/vnd.kubernetes.protobuf"}}
+			s.Call.Body, p.Redact = []byte("k8s\x00\x12\x11\x1a\x0f\x1a\x0dcluster-admin"), redact
+		})))
+	}
+	require.Contains(t, card(), "[text extracted from it")
+	require.Contains(t, card(), `"cluster-admin"`)
+	require.NotContains(t, card("body"), "cluster-admin")
+	require.NotContains(t, card("body.roleRef"), "cluster-admin")
+}
+
+func TestACardShowsTheHeadersThatTheUpstreamSets(t *testing.T) {
+	t.Parallel()
+	v := pendingView(t, withBody("{}"))
+	v.SetHeaders = map[string]string{"X-Mode": "live"}
+	require.Contains(t, shownRequest(render.Card(v)), "X-Mode: live")
+	require.Contains(t, render.NewSheet(v).Headers, render.SheetHeader{Name: "X-Mode", Value: render.Piece{Text: "live"}})
+	require.True(t, render.Offers(v, render.ActionApprove))
+}

@@ -1,0 +1,133 @@
+package render
+
+import (
+	"regexp"
+	"slices"
+
+	slackgo "github.com/slack-go/slack"
+
+	"countersign/approvals"
+	"countersign/internal/text/plural"
+)
+
+// GlassBroken renders the announcement of a break-glass approval, for a card's thread or another channel. It shows who
+// broke the glass, the call, the reason and the number of bypassed approvals, and mentions the bypassed approvers.
+func GlassBroken(v View, d approvals.Decision) Message {
+	n := v.missing(d)
+	request := []slackgo.RichTextElement{preformatted(v.line(roomLine))}
+	if d.Comment != "" {
+		request = append(request, v.byline("Glass broken by ", d.Person, "", ": "), quote(shorten(d.Comment, roomThread, lines)))
+	}
+	m := Message{
+		Text: v.sentenceOf("Glass broken by "+mrkdwn(d.Person, roomName)) + "; " + bypassed(n),
+		Blocks: []slackgo.Block{
+			header(v.headlineOf("Glass broken")),
+			section("glass", ":rotating_light: "+v.glass(d)+" The call is sent without further approvals"+
+				v.hour()+"."),
+			rich(blockRequest, request...),
+		},
+	}
+	if who := v.bypassedApprovers(d); len(who) > 0 {
+		m.Blocks = append(m.Blocks, section("asked", "Bypassed approvers: "+list(who, " and ")+"."))
+	}
+	return v.withReference(m, "Glass broken")
+}
+
+// bypass returns the break-glass decision that approved the ticket, if that approval still counts.
+func (v View) bypass() (approvals.Decision, bool) {
+	t := v.Ticket
+	for _, d := range t.Decisions {
+		if d.Verdict == approvals.GlassBroken && !t.ApprovedAt.IsZero() && d.At.Equal(t.ApprovedAt) {
+			return d, true
+		}
+	}
+	return approvals.Decision{}, false
+}
+
+// glass says who broke the glass and how many approvals that bypassed.
+func (v View) glass(d approvals.Decision) string {
+	return "*Glass broken by* " + v.person(d.Person) + ": " + bypassed(v.missing(d)) + "."
+}
+
+func bypassed(n int) string {
+	if n == 1 {
+		return "1 approval was bypassed"
+	}
+	return plural.Number(n) + " approvals were bypassed"
+}
+
+// missing counts the approvals that were outstanding when the glass was broken, in that stage and later ones.
+func (v View) missing(d approvals.Decision) int {
+	t := v.Ticket
+	if i := slices.IndexFunc(t.Decisions, func(x approvals.Decision) bool {
+		return x.Verdict == approvals.GlassBroken && x.At.Equal(d.At) && x.Person == d.Person
+	}); i >= 0 {
+		t.Decisions = t.Decisions[:i]
+	}
+	t.Stage = d.Stage
+	return missingApprovals(t, v.Directory.At(v.Now))
+}
+
+// missingApprovals counts the approvals that a ticket still lacks.
+func missingApprovals(t approvals.Ticket, dir approvals.Directory) (n int) {
+	for i := max(t.Stage, 0); i < len(t.Plan.Stages); i++ {
+		tally := t.Tally(i, dir)
+		n += max(tally.Needed-tally.Have, 0)
+	}
+	return n
+}
+
+// bypassedApprovers mentions the approvers who had not decided when the glass was broken.
+func (v View) bypassedApprovers(d approvals.Decision) []string {
+	t, asked := v.Ticket, make(map[string]bool)
+	for _, set := range t.Tally(d.Stage, v.Directory.At(v.Now)).Sets {
+		for name := range v.dir().Members(set.From) {
+			asked[name] = !v.requester(name)
+		}
+	}
+	for _, x := range t.Decisions {
+		asked[x.Person] = false
+	}
+	var out []string
+	for _, name := range approvals.Names(asked) {
+		if asked[name] {
+			out = append(out, v.person(name))
+		}
+	}
+	return out
+}
+
+// requester reports whether a person counts as the requester of the call.
+func (v View) requester(name string) bool {
+	return slices.Contains(v.Ticket.Plan.Excluded, name) || slices.Contains(v.Directory.Owners[v.Ticket.Caller], name)
+}
+
+// hour returns a "not before" clause if the call is scheduled for later.
+func (v View) hour() string {
+	if !v.Now.Before(v.Ticket.NotBefore) {
+		return ""
+	}
+	return ", not before " + date(v.Ticket.NotBefore)
+}
+
+var channelPattern = regexp.MustCompile(`^[CG][A-Z0-9]{1,30}$`)
+
+// channelMention mentions a configured channel.
+func channelMention(channel string) string {
+	if channelPattern.MatchString(channel) {
+		return "<#" + channel + ">"
+	}
+	return "*" + mrkdwn(channel, roomName) + "*"
+}
+
+// announceChannels lists the channels in which a bypass is announced.
+func (v View) announceChannels() (out []string) {
+	stage, _ := v.stage()
+	if stage.Channel != "" {
+		out = append(out, channelMention(stage.Channel))
+	}
+	if p := v.Ticket.Plan.BreakGlass; p != nil && p.Announce != "" && p.Announce != stage.Channel {
+		out = append(out, channelMention(p.Announce))
+	}
+	return out
+}

@@ -1,0 +1,551 @@
+package render
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"unicode"
+
+	slackgo "github.com/slack-go/slack"
+
+	"countersign/approvals"
+	"countersign/internal/mcp/toolcall"
+	"countersign/internal/text/plural"
+)
+
+// Card renders a ticket's card, in every state and for every copy. It is pure, and stays within Block Kit's limits for
+// any input; see [Lint]. Only a card that is open for decisions has buttons, and it approves directly only if it shows
+// the whole request.
+func Card(v View) Message {
+	m := Message{Text: v.sentence()}
+	if v.asking() {
+		m.Blocks = v.askingBlocks()
+		return m
+	}
+	m.Blocks = []slackgo.Block{
+		header(v.headline()), section(blockOutcome, v.outcome()),
+		rich(blockRequest, append(v.summaryFields(), preformatted(v.line(roomLine)))...),
+	}
+	if notes := v.notes(); len(notes) > 0 {
+		m.Blocks = append(m.Blocks, rich(blockNotes, notes...))
+	}
+	m.Blocks = v.withBackground(append(append(m.Blocks, v.grantBlocks()...), contextLine(blockHash, v.footer())))
+	return m
+}
+
+// withBackground adds the justification and the changes below the request of a closed card, if they fit.
+func (v View) withBackground(blocks []slackgo.Block) []slackgo.Block {
+	var elements []slackgo.RichTextElement
+	if p := v.Ticket.ShownPreview(); p != nil && p.Compared {
+		elements, _ = v.cardPreview()
+	}
+	if why := v.Ticket.Justification; why != "" {
+		elements = append(elements, writing{heading: whyHeading, quoted: true}.elements(shorten(why, roomItem, lines))...)
+	}
+	if elements == nil {
+		return blocks
+	}
+	at := slices.IndexFunc(blocks, func(b slackgo.Block) bool { return b.ID() == blockRequest })
+	longer := slices.Insert(slices.Clone(blocks), at+1, rich(blockPreview, elements...))
+	l := linter{ids: map[string]bool{}}
+	if l.blocks(longer); l.text > maxAllText {
+		return blocks
+	}
+	return longer
+}
+
+// askingBlocks returns the blocks of a card that is open for decisions.
+func (v View) askingBlocks() []slackgo.Block {
+	shown, notes := v.face()
+	return v.withHistory(v.layOut(shown, notes))
+}
+
+// face returns the request as the card shows it, and the notes. Room for answers is reserved from the first question on,
+// so the visible part of the request does not depend on whether the answers were loaded.
+func (v View) face() (exhibit, []slackgo.RichTextElement) {
+	v = v.checked()
+	notes, kept := v.notes(), 0
+	if v.Ticket.Questions > 0 {
+		kept = roomAnswers
+		for _, e := range notes {
+			kept -= sizeOf(e)
+		}
+	}
+	shown, ok := v.compact()
+	if !ok || v.size(shown, notes)+max(kept, 0) > roomCard {
+		shown = v.plainCall(notes, max(kept, 0))
+	}
+	if _, whole := v.words(); !whole {
+		shown.complete = false
+	}
+	if _, whole := v.cardPreview(); !whole {
+		shown.complete = false
+	}
+	if !shown.complete && shown.obstacle == "" {
+		shown.obstacle = NewReview(v).Obstacle()
+	}
+	return shown, notes
+}
+
+// plainCall shows the call in the room that the other blocks leave, less what is reserved. A call that does not fit
+// gets a preview and must be read in the full view.
+func (v View) plainCall(notes []slackgo.RichTextElement, reserved int) exhibit {
+	room := max(roomCard-v.size(v.exhibit(1, 1), notes)-reserved, 1)
+	shown := v.exhibit(room, maxCardLines)
+	if !shown.complete && shown.obstacle == "" {
+		shown = v.exhibit(min(room, roomPreview), maxPreviewLines)
+	}
+	return shown
+}
+
+// size returns the text of an open card, in units as [Lint] counts them.
+func (v View) size(shown exhibit, notes []slackgo.RichTextElement) int {
+	l := linter{ids: map[string]bool{}}
+	l.blocks(v.layOut(shown, notes))
+	return l.text
+}
+
+// layOut arranges an open card. What needs attention is in normal type, and what is routine is in small print.
+func (v View) layOut(shown exhibit, notes []slackgo.RichTextElement) []slackgo.Block {
+	request, call := v.summaryFields(), shown.call
+	switch {
+	case shown.text == "":
+	case call != nil && units(shown.text) <= roomInline/2 && !strings.Contains(shown.text, "\n"):
+		request = joinShort(append(request, slackgo.NewRichTextSection(monospace(shown.text))))
+	default:
+		request = append(request, preformatted(shown.text))
+	}
+	words, _ := v.words()
+	request = joinShort(append(request, words...))
+	if len(request) == 0 { // Slack refuses an edit that removes the rich text of a message
+		request, call = append(request, preformatted(call[0])), call[1:]
+	}
+	blocks := []slackgo.Block{header(v.headline()), rich(blockRequest, request...)}
+	blocks = append(blocks, v.previewBlocks()...)
+	if len(call) > 0 {
+		blocks = append(blocks, smallPrint(blockCall, plainText, call))
+	}
+	if len(notes) > 0 {
+		blocks = append(blocks, rich(blockNotes, notes...))
+	}
+	if text := v.notices(shown); text != "" {
+		blocks = append(blocks, section(blockOutcome, text))
+	}
+	blocks = append(blocks, contextLine(blockFacts, v.who(), v.progress()))
+	if remarks := v.remarks(shown); remarks != nil {
+		blocks = append(blocks, contextLine(blockHash, remarks...))
+	}
+	if buttons := v.buttons(shown); buttons != nil {
+		blocks = append(blocks, buttons)
+	}
+	return blocks
+}
+
+// Plain renders a minimal card, for when Slack rejects the normal one with invalid_blocks. It shows only the request
+// line, so it has no Approve button.
+func Plain(v View) Message {
+	m := Message{Text: v.sentence(), Blocks: []slackgo.Block{
+		newSection(blockOutcome, plainText(v.headline())),
+		rich(blockRequest, preformatted(v.line(roomLine))),
+		contextLine(blockHash, v.footer()),
+	}}
+	if v.asking() && ValidHandle(v.Handle) {
+		m.Blocks = append(m.Blocks, slackgo.NewActionBlock(blockActions, v.denyButton(), v.viewButton()))
+	}
+	return m
+}
+
+// titles holds the card title for each state.
+var titles = map[approvals.State]string{
+	approvals.Pending: "Approval needed", approvals.NeedsInfo: "Question open", approvals.Approved: "Approved",
+	approvals.Executing: "Executing", approvals.Succeeded: "Executed", approvals.Failed: "Failed",
+	approvals.OutcomeUnknown: "Outcome unknown", approvals.Denied: "Denied", approvals.Expired: "Expired",
+	approvals.Cancelled: "Cancelled",
+}
+
+func (v View) title() string {
+	if v.Ticket.State.Open() && !v.asking() {
+		if v.Ticket.Stage > v.Stage {
+			return fmt.Sprintf("Stage %d complete", v.Stage+1)
+		}
+		return fmt.Sprintf("Stage %d is on hold", v.Stage+1)
+	}
+	title, ok := titles[v.Ticket.State]
+	if v.isRun() {
+		title = v.runTitle(title)
+	}
+	if !ok {
+		return "Request"
+	}
+	if v.Ticket.State == approvals.Cancelled && v.Ticket.SupersededBy != "" {
+		return "Superseded"
+	}
+	if _, broken := v.bypass(); broken {
+		return title + " (glass broken)"
+	}
+	return title
+}
+
+func (v View) headline() string { return v.headlineOf(v.title()) }
+
+// headlineOf returns the plain-text header: title, and the summary's title or else method, upstream and path.
+func (v View) headlineOf(title string) string {
+	if summary := v.summaryTitle(min(roomTitle, maxHeaderText-units(title+": "))); summary != "" {
+		return title + ": " + summary
+	}
+	c := v.Ticket.Call
+	text := title + ": " + shorten(verbOf(c), 10, asciiLine) + " · " + shorten(c.Upstream, 30, oneLine) + " "
+	return text + objectOf(c, min(roomTitlePath, maxHeaderText-units(text)))
+}
+
+// sentence is the fallback text for notifications and screen readers.
+func (v View) sentence() string { return v.sentenceOf(v.title()) }
+
+func (v View) sentenceOf(title string) string {
+	if summary := v.summaryTitle(roomTitle); summary != "" {
+		return fmt.Sprintf("%s: %s, requested by %s", title, entities.Replace(summary), mrkdwn(v.Ticket.Caller, roomName))
+	}
+	c := v.Ticket.Call
+	return fmt.Sprintf("%s: %s %s on %s, requested by %s", title, entities.Replace(shorten(verbOf(c), 10, asciiLine)),
+		entities.Replace(objectOf(c, 200)), mrkdwn(c.Upstream, roomName), mrkdwn(v.Ticket.Caller, roomName))
+}
+
+// requestedBy names the caller, and says if it is an agent.
+func (v View) requestedBy() string {
+	text := "Requested by *" + mrkdwn(v.Ticket.Caller, roomName) + "*"
+	if toolcall.ByAgent(v.Ticket) {
+		text += " (an AI agent)"
+	}
+	return text
+}
+
+func (v View) who() string {
+	t := v.Ticket
+	text := v.requestedBy()
+	if id := v.behalf(); id != "" {
+		text += " for <@" + id + ">"
+	}
+	stage, _ := v.stage()
+	text += " · " + v.ticketLink() + " · rule " + code(t.Plan.Rule, roomName)
+	if len(t.Plan.Stages) > 1 || v.Tally.Needed > 1 {
+		text += " · *" + v.place() + "* (" + mrkdwn(stage.Name, roomName) + ", " + v.quorum() + ")"
+	}
+	if stage.Round > 0 {
+		text += " · the policy became stricter: *approval needed again*"
+	}
+	if t.Supersedes != "" {
+		text += " · replaces " + v.otherLink(t.Supersedes)
+	}
+	return text
+}
+
+func (v View) place() string {
+	return fmt.Sprintf("stage %d of %d", v.Stage+1, len(v.Ticket.Plan.Stages))
+}
+
+// behalf returns the Slack id of the on_behalf_of person, if the directory knows them. Any other value is shown as the
+// caller's own text.
+func (v View) behalf() string {
+	id := v.Directory.People[v.Ticket.OnBehalfOf].Slack
+	if !personPattern.MatchString(id) {
+		return ""
+	}
+	return id
+}
+
+// quorum says how many approvals are needed from how many people. It counts those who may still decide and those who
+// already did.
+func (v View) quorum() string {
+	people := make(map[string]bool)
+	for _, name := range v.Ticket.WaitingFor(v.dir()) {
+		people[name] = true
+	}
+	for _, set := range v.Tally.Sets {
+		for _, name := range set.By {
+			people[name] = true
+		}
+	}
+	for _, d := range v.Ticket.Decisions {
+		if d.Stage == v.Stage && d.Verdict == approvals.Deny && !v.requester(d.Person) {
+			people[d.Person] = true
+		}
+	}
+	if left := len(people); left < v.Tally.Needed {
+		return fmt.Sprintf("needs %s, has %d", plural.Count(v.Tally.Needed, "person", "people"), left)
+	}
+	return fmt.Sprintf("needs %d of %s", v.Tally.Needed, plural.Count(len(people), "person", "people"))
+}
+
+// writing is a text that the requester sent along with the call.
+type writing struct {
+	heading, text string
+	// room is its size limit on a card, or 0 if only the full view has it.
+	room   int
+	keep   charset
+	quoted bool
+	// code keeps even a short text in a block of its own.
+	code bool
+}
+
+const (
+	whyHeading = "Why (from the requester): "
+	onBehalf   = "On behalf of (from the requester): "
+	resultTo   = "The result is sent to: "
+)
+
+// writings returns the requester's non-empty texts.
+func (v View) writings() []writing {
+	t := v.Ticket
+	all := append(v.runWritings(), writing{whyHeading, t.Justification, roomJustification, lines, true, false})
+	all = append(all, writing{onBehalf, t.OnBehalfOf, roomOnBehalf, oneLine, true, false})
+	if t.Callback != nil {
+		all = append(all, writing{resultTo, t.Callback.URL, 0, asciiLine, false, false})
+	}
+	return slices.DeleteFunc(all, func(w writing) bool { return w.text == "" })
+}
+
+// words renders the requester's texts for a card. whole is false if any was cut.
+func (v View) words() (out []slackgo.RichTextElement, whole bool) {
+	whole = true
+	for _, w := range v.writings() {
+		if w.heading == resultTo || w.heading == onBehalf && v.behalf() != "" { // a known person is mentioned in the small print
+			continue
+		}
+		s := screen{room: w.room}
+		if s.write(w.text, w.keep); s.full {
+			whole = false
+			s.out.WriteString("… (cut)")
+		}
+		if w.room == 0 {
+			out = append(out, slackgo.NewRichTextSection(bold(w.heading), literal("in the full view")))
+			continue
+		}
+		out = append(out, w.elements(s.out.String())...)
+	}
+	return out, whole
+}
+
+// elements puts an escaped text beside its heading if it is short, and otherwise below it.
+func (w writing) elements(text string) []slackgo.RichTextElement {
+	switch {
+	case !w.code && units(text) <= roomInline && !strings.Contains(text, "\n"):
+		return []slackgo.RichTextElement{slackgo.NewRichTextSection(bold(w.heading), literal(text))}
+	case w.quoted:
+		return []slackgo.RichTextElement{label(w.heading), quote(text)}
+	}
+	return []slackgo.RichTextElement{label(w.heading), preformatted(text)}
+}
+
+// progress is "Approvals 1 of 2: @bo (15:16) · waiting for @chen · expires …". It lists each set if there are several.
+func (v View) progress() string {
+	lines := []string{fmt.Sprintf("Approvals %d of %d", v.Tally.Have, v.Tally.Needed)}
+	if by := v.votes(approvals.Approve); len(by) > 0 {
+		lines[0] += ": " + list(by, "")
+	}
+	if v.Tally.Denials > 0 {
+		lines = append(lines, fmt.Sprintf("denied by %d of %d: %s", v.Tally.Denials, v.Tally.DenialsNeeded, list(v.votes(approvals.Deny), "")))
+	}
+	if n := len(v.Tally.Sets); n > 1 && n <= 3 {
+		for _, set := range v.Tally.Sets {
+			lines = append(lines, fmt.Sprintf("%d of %d from %s", len(set.By), set.Approvals, mrkdwn(strings.Join(set.From, " or "), 40)))
+		}
+	}
+	waiting := "no eligible approver"
+	if who := v.deciders(); len(who) > 0 {
+		waiting = "waiting for " + list(who, "")
+	}
+	return strings.Join(append(lines, waiting, "expires "+date(v.Ticket.ExpiresAt)), " · ")
+}
+
+// votes lists who gave a verdict in this stage, and when. It marks an approval that no longer counts because its
+// approver lost eligibility.
+func (v View) votes(verdict approvals.Verdict) (out []string) {
+	for _, d := range v.Ticket.Decisions {
+		if d.Verdict != verdict || d.Stage != v.Stage {
+			continue
+		}
+		vote := v.voter(d) + " (" + clock(d.At)
+		if verdict == approvals.Approve && !slices.ContainsFunc(v.Tally.Sets, func(s approvals.SetTally) bool { return slices.Contains(s.By, d.Person) }) {
+			vote += ", no longer counts"
+		}
+		out = append(out, vote+")")
+	}
+	return out
+}
+
+// orPage offers the ticket's page as an alternative, if there is one.
+func (v View) orPage() string {
+	if v.PublicURL == "" {
+		return ""
+	}
+	return ", or view it on " + v.link("its page")
+}
+
+// notices returns what an approver should know beyond the routine, or "".
+func (v View) notices(shown exhibit) string {
+	text := v.stalled() + v.onRepeat() + v.overBudget() + v.grantNotice() + v.readerDecision() + v.previewFailure() + v.summaryFailure() + v.warnOfGap()
+	if v.Ticket.MayHaveBeenMade(v.SetBack) {
+		text += v.unsent() + " "
+	}
+	if shown.obstacle != "" {
+		return text + "*This request cannot be approved from here:* " + shown.obstacle + ". You can deny it" + v.orPage() + "."
+	}
+	advice := v.reviewing(shown)
+	if CommentRequired(v.Ticket, v.Stage, approvals.Approve) { // that a denial needs a reason is left to its dialog
+		advice += v.wanted()
+	}
+	return strings.TrimSpace(text + strings.TrimSpace(advice))
+}
+
+// unsent says that nothing has been sent, or warns if a database restore makes that uncertain.
+func (v View) unsent() string {
+	if v.Ticket.MayHaveBeenMade(v.SetBack) {
+		return "*This call may already have been sent:* the database was restored to an earlier point in time. Check the upstream before you approve."
+	}
+	return "Nothing has been sent."
+}
+
+const (
+	// lineWidth is roughly the width of a line in Slack. maxGap is the run of whitespace that triggers a warning.
+	lineWidth = 80
+	maxGap    = 5 * lineWidth
+)
+
+// warnOfGap warns if text follows so much whitespace that an approver might not scroll to it.
+func (v View) warnOfGap() string {
+	for _, text := range []string{string(v.Ticket.Call.Body), v.Ticket.Justification} {
+		width := 0
+		for _, r := range strings.ReplaceAll(text, `\u3000`, "\u3000") {
+			switch {
+			case r == '\n':
+				width += lineWidth
+			case unicode.IsSpace(r):
+				width++
+			case width >= maxGap:
+				return ":warning: *This request contains a long run of whitespace.* Scroll down and read what follows it. "
+			default:
+				width = 0
+			}
+		}
+	}
+	return ""
+}
+
+// consequence says what approving does.
+func (v View) consequence() (text string) {
+	switch missing := v.Tally.Needed - v.Tally.Have - 1; {
+	case v.isRun():
+		text = runConsequence
+	case v.Stage+1 < len(v.Ticket.Plan.Stages):
+		text = "Your approval counts for this stage. The call is sent when the last stage is complete" + v.hour() + "."
+	case missing > 0:
+		text = plural.Count(missing, "more approval is", "more approvals are") + " needed after yours. The call is sent after the last one" + v.hour() + "."
+	case v.hour() != "":
+		text = "The call is sent after you approve" + v.hour() + "."
+	case v.Ticket.SentOnRepeat():
+		text = "Yours is the last approval."
+	default:
+		text = "The call is sent as soon as you approve."
+	}
+	if v.Ticket.Plan.Idempotent {
+		text += " If the response is lost, the call may be sent again. It is configured as safe to repeat."
+	}
+	return text
+}
+
+// reviewing explains why the request must be approved from the full view, if it must.
+func (v View) reviewing(shown exhibit) (text string) {
+	switch {
+	case !shown.complete:
+		text = " *This request is too long to show here.*"
+		if shown.omitted > 0 {
+			text = " *The summary leaves out " + plural.Count(shown.omitted, "field", "fields") + ".*"
+		}
+		text += " Click Review… to read all of it and approve."
+		if v.Ticket.Plan.BreakGlass != nil {
+			text += " You must also read it there before you can break the glass."
+		}
+	case v.wantsReview():
+		text = " Click Review… to read the whole request and approve."
+	}
+	if v.confirm() == approvals.ConfirmCode {
+		text += " You will need to type the last four digits of the fingerprint below."
+	}
+	return text
+}
+
+// readerDecision tells the recipient of a direct message whether they have decided.
+func (v View) readerDecision() string {
+	if v.Reader == "" {
+		return ""
+	}
+	for _, d := range v.Ticket.Decisions {
+		if d.Person != v.Reader || d.Stage != v.Stage {
+			continue
+		}
+		switch d.Verdict {
+		case approvals.Approve:
+			return "*You approved this request* (" + clock(d.At) + "). "
+		case approvals.Deny:
+			return "*You denied this request* (" + clock(d.At) + "). "
+		case approvals.GlassBroken:
+		}
+	}
+	return "*Your decision is needed.* "
+}
+
+// stalled warns that too few approvers remain to complete the ticket.
+func (v View) stalled() string {
+	if v.Ticket.Stalled == nil {
+		return ""
+	}
+	return ":warning: *Too few eligible approvers remain:* " + mrkdwn(v.Ticket.Stalled.Reason, roomReason) + ". "
+}
+
+// wanted says which decisions need a comment.
+func (v View) wanted() string {
+	yes, no := CommentRequired(v.Ticket, v.Stage, approvals.Approve), CommentRequired(v.Ticket, v.Stage, approvals.Deny)
+	switch {
+	case yes && no:
+		return " Either decision needs a comment."
+	case yes:
+		return " Approving needs a comment."
+	case no:
+		return " Denying needs a reason."
+	}
+	return ""
+}
+
+// remarks returns the small print that most cards do not need: what is hidden or spelled out, and the time of a
+// scheduled call. It has the fingerprint if that must be typed, or if the card cannot tell this call from another.
+func (v View) remarks(shown exhibit) (out []string) {
+	account := shown.account
+	if v.confirm() == approvals.ConfirmCode || !shown.complete {
+		account = append([]string{"fingerprint " + v.fingerprint()}, account...)
+	}
+	if len(account) > 0 {
+		out = append(out, strings.Join(account, " · "))
+	}
+	if shown.obstacle == "" && v.hour() != "" {
+		out = append(out, v.consequence())
+	}
+	return out
+}
+
+// fingerprint formats View.Fingerprint. This package never has the key to compute one.
+func (v View) fingerprint() string { return code(v.shownFingerprint(), 64) }
+
+func (v View) shownFingerprint() string {
+	if v.Fingerprint == "" {
+		return "not known"
+	}
+	return v.Fingerprint
+}
+
+func (v View) footer() string {
+	text := v.ticketLink() + " · fingerprint " + v.fingerprint()
+	if v.Ticket.State.Final() {
+		text += " · closed " + date(v.Ticket.FinishedAt)
+	}
+	return text
+}

@@ -1,0 +1,49 @@
+package render_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"countersign/internal/call/repeat"
+	"countersign/internal/slack/render"
+)
+
+func TestCardRemembers(t *testing.T) {
+	t.Parallel()
+	v := pendingView(t, withBody("{}"))
+	at := time.Date(2026, 3, 2, 9, 30, 0, 0, time.UTC)
+	past := func(deniedBy ...string) repeat.Past { return repeat.Past{ID: v.Ticket.ID, At: at, DeniedBy: deniedBy} }
+	for want, h := range map[string]repeat.History{
+		"The same call was denied by bo <!date^":                         {Denied: []repeat.Past{past("bo")}},
+		"denied by bo and a rule 3 times, most recently <!date^":         {Denied: []repeat.Past{past("bo"), past(), past("bo")}},
+		"denied by &lt;!channel&gt; ":                                    {Denied: []repeat.Past{past("<!channel>")}},
+		"The same call was already sent <!date^":                         {Sent: []repeat.Past{past()}},
+		"already sent and failed":                                        {Sent: []repeat.Past{{Failed: true}}},
+		"already sent, with no known outcome, 2 times":                   {Sent: []repeat.Past{{Failed: true}, {Unknown: true}}},
+		"The same call is still waiting on 1 other ticket (<":            {Waiting: []repeat.Past{past()}},
+		"2 different calls are waiting for the same method and path (<h": {Nearby: []repeat.Past{past(), past()}},
+	} {
+		v.History = h
+		card := render.Card(v)
+		require.Contains(t, strings.NewReplacer(`\u003c`, "<", `\u0026`, "&").Replace(string(card.JSON())), want)
+		require.NoError(t, render.Lint(card))
+	}
+}
+
+func TestHistoryTakesNoRoomFromTheRequest(t *testing.T) {
+	t.Parallel()
+	for size := 7000; size < 9500; size += 50 {
+		v := pendingView(t, withBody(strings.Repeat("a", size)))
+		v.PublicURL = "https://" + strings.Repeat("h", 100)
+		without := render.Card(v)
+		all := []repeat.Past{{ID: v.Ticket.ID, At: v.Ticket.CreatedAt, DeniedBy: []string{strings.Repeat("&", 99), strings.Repeat("<", 99), "c", "d"}}}
+		v.History = repeat.History{Denied: all, Sent: all, Waiting: all, Nearby: all}
+		with := render.Card(v)
+		require.NoError(t, render.Lint(with))
+		require.Len(t, with.Blocks, len(without.Blocks)+1)
+		require.Subset(t, with.Blocks, without.Blocks)
+	}
+}

@@ -1,0 +1,134 @@
+package render
+
+import (
+	"encoding/json"
+
+	slackgo "github.com/slack-go/slack"
+
+	"countersign/approvals"
+	"countersign/internal/text/plural"
+)
+
+// Length limits for the text typed into a modal, in characters.
+const (
+	MinTyped    = 5
+	MaxReason   = approvals.MaxComment
+	MaxQuestion = approvals.MaxQuestion
+)
+
+// Modal renders the modal for a button. It must be opened within 3 s of the click. It carries only v.Handle, and the
+// user is checked again on submit. Modal returns false for a button without a modal, such as Approve, which may open a
+// [Review] instead.
+func Modal(v View, action string) (slackgo.ModalViewRequest, bool) {
+	switch action {
+	case ActionDeny:
+		return DenyModal(v), true
+	case ActionAsk:
+		return AskModal(v), true
+	case ActionBreakGlass:
+		return BreakGlassModal(v), true
+	case ActionAnswer:
+		return AnswerModal(v), true
+	}
+	return slackgo.ModalViewRequest{}, false
+}
+
+// DenyModal asks for the reason of a denial. The reason is optional unless the rule requires it.
+func DenyModal(v View) slackgo.ModalViewRequest {
+	return v.modal(CallbackDeny, "Deny request", "Deny", nil, typing(ReasonBlock, "Reason (sent to the requester and kept in the audit log)",
+		MaxReason, CommentRequired(v.Ticket, v.Stage, approvals.Deny)))
+}
+
+// AskModal asks an approver for their question to the requester.
+func AskModal(v View) slackgo.ModalViewRequest {
+	return v.modal(CallbackAsk, "Ask for details", "Send question",
+		section(blockOutcome, "Reminders and escalation pause until the question is answered. The request still expires "+
+			date(v.Ticket.ExpiresAt)+"."),
+		typing(QuestionBlock, "Question (sent to the requester and kept in the audit log)", MaxQuestion, true))
+}
+
+// BreakGlassModal explains the effect of breaking the glass, and asks for a reason.
+func BreakGlassModal(v View) slackgo.ModalViewRequest {
+	text := ":rotating_light: *You are approving this call alone.* This bypasses " +
+		plural.Count(missingApprovals(v.Ticket, v.Directory.At(v.Now)), "required approval", "required approvals") + ". The call is sent"
+	if hour := v.hour(); hour != "" {
+		text += " later" + hour
+	} else {
+		text += " immediately"
+	}
+	text += ". The audit log records that you broke the glass"
+	if where := v.announceChannels(); len(where) > 0 {
+		text += ", and it is announced in " + list(where, " and ") + " with your name and comment"
+	}
+	return v.modal(CallbackBreakGlass, "Break glass", "Break glass", section(blockOutcome, text+"."),
+		typing(CommentBlock, "Why it cannot wait (announced and kept in the audit log)", MaxReason, true))
+}
+
+// modal renders the request line, the effect of submitting, and one input.
+func (v View) modal(callback, title, submit string, effect, input slackgo.Block) slackgo.ModalViewRequest {
+	blocks := []slackgo.Block{
+		rich(blockRequest, v.titled(preformatted(v.line(roomLine)))...),
+		contextLine(blockHash, "Request fingerprint "+v.fingerprint()),
+	}
+	if effect != nil {
+		blocks = append(blocks, effect)
+	}
+	return slackgo.ModalViewRequest{
+		Type: slackgo.VTModal, CallbackID: callback, PrivateMetadata: pointer{v.carried(v.Handle)}.encode(),
+		Title: plainText(title), Submit: plainText(submit), Close: plainText("Cancel"),
+		Blocks: slackgo.Blocks{BlockSet: append(blocks, input)},
+	}
+}
+
+// typing returns a multi-line input that has the focus.
+func typing(id, label string, longest int, required bool) slackgo.Block {
+	block := written(id, label, longest, required)
+	block.Element.(*slackgo.PlainTextInputBlockElement).FocusOnLoad = true
+	return block
+}
+
+// written returns a multi-line input without the focus, for a view that must be read first.
+func written(id, label string, longest int, required bool) *slackgo.InputBlock {
+	input := slackgo.NewPlainTextInputBlockElement(nil, InputAction).WithMultiline(true).WithMaxLength(longest)
+	if required {
+		input = input.WithMinLength(MinTyped)
+	}
+	return slackgo.NewInputBlock(id, plainText(label), nil, input).WithOptional(!required)
+}
+
+// AckError returns the response to a view_submission that keeps the modal open and shows text below the input block,
+// such as [ReasonBlock]. Send it as application/json with status 200, or Slack shows its own error.
+func AckError(block, text string) []byte {
+	return encode(map[string]any{"response_action": "errors", "errors": map[string]string{block: shorten(text, 500, lines)}})
+}
+
+// AckNotice returns the response to a view_submission that replaces the modal with a text. Use it when the user cannot
+// correct the problem. Send it like [AckError].
+func AckNotice(text string) []byte {
+	return encode(map[string]any{"response_action": "update", "view": Notice(text)})
+}
+
+// Notice renders a modal that shows only plain text.
+func Notice(text string) slackgo.ModalViewRequest {
+	return slackgo.ModalViewRequest{
+		Type: slackgo.VTModal, Title: plainText("Countersign"), Close: plainText("Close"),
+		Blocks: slackgo.Blocks{BlockSet: []slackgo.Block{
+			newSection(blockOutcome, plainText(shorten(orDash(text), 2900, lines))),
+		}},
+	}
+}
+
+// ReplyText escapes and shortens plain text for a message without blocks.
+func ReplyText(text string) string { return entities.Replace(shorten(orDash(text), 2500, lines)) }
+
+func orDash(text string) string {
+	if text == "" {
+		return "–"
+	}
+	return text
+}
+
+func encode(v any) []byte {
+	raw, _ := json.Marshal(v) // strings, and views made here, always marshal
+	return raw
+}

@@ -1,0 +1,49 @@
+package render
+
+import (
+	slackgo "github.com/slack-go/slack"
+
+	"countersign/approvals"
+	"countersign/internal/call/repeat"
+)
+
+// RepeatNotice tells a requester to run their command again, because the approved call awaits a request.
+func RepeatNotice(v View) Message {
+	t := v.Ticket
+	title, advice := "Approved, run it again", "*Run the same command again before "+date(t.ExecuteBy)+".* The call from *"+
+		mrkdwn(t.Caller, roomName)+"* is sent only when the same request comes again."
+	if why := repeat.Unrepeatable(t.Call); why != "" {
+		title, advice = "Approved, but not sent", "*The call from "+mrkdwn(t.Caller, roomName)+" must be approved while the command waits.* "+
+			why+", so another run needs a new approval. Have an approver ready for it."
+	}
+	return Message{Text: v.sentenceOf(title), Blocks: []slackgo.Block{
+		header(v.headlineOf(title)),
+		section(blockOutcome, v.approved()+" "+advice+" Nothing has been sent."),
+		rich(blockRequest, append(v.summaryFields(), preformatted(v.line(roomLine)))...),
+		contextLine(blockHash, v.footer()),
+	}}
+}
+
+// OnRepeat tells approvers that their approval alone may not send a call that is sent only while a request waits.
+func OnRepeat(call approvals.Call) string {
+	if repeat.Unrepeatable(call) != "" {
+		return "The call must be approved while the command waits, because another run makes a different call."
+	}
+	return "If the requester has stopped waiting, the call is sent only when they repeat it."
+}
+
+// onRepeat is [OnRepeat] and a space, or "" for other tickets.
+func (v View) onRepeat() string {
+	if !v.Ticket.SentOnRepeat() {
+		return ""
+	}
+	return OnRepeat(v.Ticket.Call) + " "
+}
+
+// awaitedRequest says when an approved call that awaits a request is sent.
+func (v View) awaitedRequest() string {
+	if repeat.Unrepeatable(v.Ticket.Call) != "" {
+		return "The call is sent only if the command is still waiting. Another run needs a new approval."
+	}
+	return "The call is sent if its request is waiting, or is repeated before " + date(v.Ticket.ExecuteBy) + "."
+}

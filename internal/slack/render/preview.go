@@ -1,0 +1,166 @@
+package render
+
+import (
+	"encoding/json"
+	"net/http"
+	"slices"
+
+	slackgo "github.com/slack-go/slack"
+
+	"countersign/approvals"
+	"countersign/internal/text/plural"
+)
+
+const (
+	blockPreview = "preview"
+	// An open card lists at most maxCardChanges changes or maxCardFields fields, within roomCardObject units.
+	maxCardChanges = 10
+	maxCardFields  = 5
+	roomCardObject = 1200
+	// roomObjectName and roomObjectValue bound the texts of a preview after escaping.
+	roomObjectName  = 80
+	roomObjectValue = 210
+)
+
+// previewLine is a field of a preview, escaped.
+type previewLine struct{ name, value string }
+
+func changeLines(changes []approvals.FieldChange) (out []previewLine) {
+	for _, c := range changes {
+		before, after := "(not set)", "(left out)"
+		if c.Old != "" {
+			before = shortenInOrder(c.Old, roomObjectValue)
+		}
+		if c.New != "" {
+			after = shortenInOrder(c.New, roomObjectValue)
+		}
+		out = append(out, previewLine{shortenInOrder(c.Name, roomObjectName), before + " → " + after})
+	}
+	return out
+}
+
+func fieldLines(fields []approvals.SummaryField) (out []previewLine) {
+	for _, f := range fields {
+		out = append(out, previewLine{shortenInOrder(f.Label, roomObjectName), shortenInOrder(f.Value, roomObjectValue)})
+	}
+	return out
+}
+
+// previewList renders a heading and at most limit lines within room units. It counts the other lines, and more. whole
+// is false if it leaves out any of lines.
+func previewList(heading string, lines []previewLine, more, limit, room int) (out []slackgo.RichTextElement, whole bool) {
+	var list []slackgo.RichTextSectionElement
+	shown := 0
+	for _, l := range lines[:min(len(lines), limit)] {
+		if room -= units(l.name+l.value) + 3; room < 0 {
+			break
+		}
+		name := l.name + ": "
+		if shown++; shown > 1 {
+			name = "\n" + name
+		}
+		list = append(list, bold(name), literal(l.value))
+	}
+	if left := len(lines) - shown + more; left > 0 {
+		list = append(list, literal("\n…and "+plural.Number(left)+" more"))
+	}
+	if list == nil {
+		return nil, true
+	}
+	return []slackgo.RichTextElement{label(heading), &slackgo.RichTextQuote{Type: slackgo.RTEQuote, Elements: list}}, shown == len(lines)
+}
+
+const (
+	headingChanges = "Changes (old → new)"
+	headingObject  = "The object before the call"
+	noChanges      = "No field changes."
+)
+
+// cardPreview renders the preview for an open card: the changes, or the first fields unless the summary describes the
+// object. whole is false if changes are left for the full view.
+func (v View) cardPreview() (out []slackgo.RichTextElement, whole bool) {
+	switch p := v.Ticket.ShownPreview(); {
+	case p == nil, v.Ticket.PreviewInFullViewOnly():
+	case p.Compared && len(p.Changes) == 0:
+		out = append(out, label(noChanges))
+	case p.Compared:
+		return previewList(headingChanges, changeLines(p.Changes), p.MoreChanges, maxCardChanges, roomCardObject)
+	case p.Summary == nil || p.Summary.Title == "":
+		out, _ = previewList(headingObject, fieldLines(p.Fields), p.MoreFields, maxCardFields, roomCardObject)
+	}
+	return out, true
+}
+
+// cardChanges returns the changes that a card shows, or nil if it leaves any for the full view.
+func (v View) cardChanges() []approvals.FieldChange {
+	if list, whole := v.cardPreview(); list == nil || !whole {
+		return nil
+	}
+	return v.Ticket.ShownPreview().Changes
+}
+
+// isChange reports whether a list of changes shows a field with its whole JSON value.
+func isChange(changes []approvals.FieldChange, name, value string) bool {
+	return slices.ContainsFunc(changes, func(c approvals.FieldChange) bool {
+		return c.Name == name && (c.New == value || sameString(c.New, value)) &&
+			units(inOrder(name, oneLine)) <= roomObjectName && units(inOrder(c.New, oneLine)) <= roomObjectValue
+	})
+}
+
+// sameString reports whether two JSON strings differ only in their escapes.
+func sameString(a, b string) bool {
+	var x, y string
+	return json.Unmarshal([]byte(a), &x) == nil && json.Unmarshal([]byte(b), &y) == nil && x == y && a[0] == b[0]
+}
+
+// previewBlocks returns the preview of an open card, and what happens if the object changes.
+func (v View) previewBlocks() (out []slackgo.Block) {
+	if v.Ticket.PreviewInFullViewOnly() {
+		return []slackgo.Block{contextLine(blockPreview+":note", "The preview is in the full view.")}
+	}
+	if elements, _ := v.cardPreview(); elements != nil {
+		out = append(out, rich(blockPreview, elements...))
+	}
+	if note := v.Ticket.PreviewNote(); note != "" {
+		out = append(out, contextLine(blockPreview+":note", note))
+	}
+	return out
+}
+
+// previewPassages returns the whole preview for the full view.
+func (v View) previewPassages() (out []passage) {
+	p := v.Ticket.ShownPreview()
+	if p == nil {
+		return nil
+	}
+	add := func(heading string, lines []previewLine, more int) {
+		text := ""
+		for _, l := range lines {
+			text += l.name + ": " + l.value + "\n"
+		}
+		if more > 0 {
+			text += "…and " + plural.Number(more) + " more\n"
+		}
+		if text != "" {
+			out = append(out, passage{heading: heading + ": ", text: text[:len(text)-1]})
+		}
+	}
+	add(headingChanges, changeLines(p.Changes), p.MoreChanges)
+	add(headingObject, fieldLines(p.Fields), p.MoreFields)
+	if p.Error != "" {
+		out = append(out, passage{heading: "The preview failed: ", text: p.Error})
+	}
+	return out
+}
+
+// previewFailure says that the preview failed or could not be compared with the call, or returns "".
+func (v View) previewFailure() string {
+	switch p, method := v.Ticket.ShownPreview(), v.Ticket.Call.Method; {
+	case p == nil:
+	case p.Error != "":
+		return ":warning: *The preview failed* (" + mrkdwn(p.Error, roomReason) + "), so this card does not show the object. "
+	case !p.Compared && (method == http.MethodPut || method == http.MethodPatch):
+		return ":warning: *The body cannot be compared with the preview.* "
+	}
+	return ""
+}

@@ -1,0 +1,143 @@
+package render
+
+import (
+	"encoding/json"
+	"strings"
+
+	"countersign/internal/call/display"
+)
+
+// Limits on the lines of a body that is laid out on a card. A longer one gets a preview and must be read in the full
+// view.
+const (
+	maxCardLines    = 40
+	maxPreviewLines = 12
+)
+
+// writeURL writes a part of a URL. It decodes percent escapes if the call is being laid out for reading.
+func (e *callWriter) writeURL(text string) {
+	if e.lines != exactly {
+		if decoded := display.URL(text); decoded != text {
+			e.write(decoded, oneLine)
+			e.decoded = true
+			return
+		}
+	}
+	e.write(text, asciiLine)
+}
+
+// shortPath returns a path for a title, in at most room units.
+func shortPath(path string, room int) string {
+	if decoded := display.URL(path); decoded != path {
+		return shortenInOrder(decoded, room)
+	}
+	return shorten(path, room, asciiLine)
+}
+
+// layOutBody writes a JSON body indented, or a form decoded. It returns false for any other body.
+func (e *callWriter) layOutBody(parts []display.Part) bool {
+	switch {
+	case e.reading.IsJSON() && json.Valid(e.call.Body):
+		e.indentJSON(parts)
+		return true
+	case e.reading.IsForm() && !json.Valid(e.call.Body):
+		return e.decodeForm(parts)
+	}
+	return false
+}
+
+// newLine starts an indented line, if the limit allows another.
+func (e *callWriter) newLine(depth int) {
+	if e.linesUsed++; e.linesUsed >= e.lines {
+		e.full = true
+	}
+	e.put("\n" + strings.Repeat("  ", depth))
+}
+
+// indentJSON changes only the white space between tokens, so the order and repeated names stay as they are sent.
+func (e *callWriter) indentJSON(parts []display.Part) {
+	depth, previous := 0, byte(0)
+	for token := range display.JSONTokens(parts) {
+		if e.full {
+			return
+		}
+		if token.Text[0] <= ' ' {
+			e.bodyShown += len(token.Text)
+			continue
+		}
+		depth = e.spaceBetween(previous, token.Text[0], depth)
+		previous = token.Text[0]
+		if !token.Hidden {
+			e.bodyShown += e.writeJSON(token.Text)
+		} else if e.put(token.Text) {
+			e.bodyHidden++
+		}
+	}
+}
+
+// spaceBetween writes the white space between two tokens, given their first bytes, and returns the new depth.
+func (e *callWriter) spaceBetween(previous, next byte, depth int) int {
+	opened, closes := previous == '{' || previous == '[', next == '}' || next == ']'
+	switch {
+	case opened && closes:
+	case opened:
+		depth++
+		e.newLine(depth)
+	case closes:
+		depth--
+		e.newLine(depth)
+	case previous == ',':
+		e.newLine(depth)
+	case previous == ':':
+		e.put(" ")
+	}
+	return depth
+}
+
+// decodeForm writes one field on each line.
+func (e *callWriter) decodeForm(parts []display.Part) bool {
+	call, _ := e.redaction.Call(e.call)
+	fields, ok := display.FormFields(call.Body)
+	if !ok {
+		return false
+	}
+	visible := 0
+	for _, p := range parts {
+		if p.Hidden {
+			e.bodyHidden++
+		} else {
+			visible += len(p.Text)
+		}
+	}
+	for i, f := range fields {
+		if i > 0 {
+			e.newLine(0)
+		}
+		if e.write(f.Name+" = "+f.Value, oneLine); e.full {
+			break
+		}
+		e.bodyShown = min(e.bodyShown+f.Bytes, visible)
+	}
+	e.decoded = true
+	return true
+}
+
+// maxLaidOut is the largest body, in bytes, that the full view shows laid out as well as exactly.
+const maxLaidOut = 8 << 10
+
+// laidOut returns the call as a card lays it out, but whole, for the top of the full view. It returns nothing if the
+// body is large, or if the exact bytes are as easy to read.
+func (v View) laidOut(exact string) []passage {
+	if len(v.Ticket.Call.Body) > maxLaidOut {
+		return nil
+	}
+	e := v.reveal(2*pageBytes, maxLaidOut)
+	text := e.out.String()
+	if e.full || text == exact || len(v.Ticket.Call.Body) <= lineWidth && !e.decoded && !e.reading.IsForm() {
+		return nil
+	}
+	if head, body, _ := strings.Cut(text, "\n\n"); strings.HasPrefix(exact, head+"\n\n") { // only the body differs
+		text = body
+	}
+	return []passage{{heading: "Laid out for reading: ", text: text}}
+}

@@ -1,0 +1,271 @@
+package render
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	slackgo "github.com/slack-go/slack"
+
+	"countersign/approvals"
+	"countersign/internal/call/display"
+	"countersign/internal/text/plural"
+)
+
+const (
+	blockRun = "run"
+	// Size limits on a card, in UTF-16 units.
+	roomCommand, roomFiles = 1200, 800
+	// maxRunCalls bounds the lines of a run's list of calls.
+	maxRunCalls = 10
+)
+
+// isRun reports whether the ticket asks to run a command. A run is shown as a call is, with the covered calls in place
+// of the request line, and the command among the requester's texts.
+func (v View) isRun() bool { return v.Ticket.Plan.Run != nil }
+
+// RunTerms says what approving a run allows, and whether Countersign can enforce that.
+func RunTerms(s approvals.RunScope) (heading, text string) {
+	if len(s.Covers) == 0 {
+		return "Not enforced", "Countersign cannot enforce this run. The command has its own credentials, and the caller reports the outcome. " +
+			"It is approved to start once, for up to " + spoken(s.MaxDuration) + "."
+	}
+	return "Enforced", fmt.Sprintf("Up to %s within %s, sent without further approval, if they match:",
+		plural.Count(s.MaxCalls, "call", "calls"), spoken(s.MaxDuration))
+}
+
+// runTitle replaces a card title that speaks of a call.
+func (v View) runTitle(title string) string {
+	switch t := v.Ticket; {
+	case t.Running(v.Now):
+		return "Running"
+	case t.State == approvals.Executing:
+		return "Stopping"
+	case t.State == approvals.Succeeded:
+		return "Finished"
+	}
+	return title
+}
+
+// runLead returns the first lines of a run's card.
+func (v View) runLead() []slackgo.RichTextElement {
+	heading, text := RunTerms(*v.Ticket.Plan.Run)
+	return []slackgo.RichTextElement{slackgo.NewRichTextSection(bold(heading+": "), literal(text))}
+}
+
+// beginRun is [View.begin] for a run. The writer has no call, so it adds no headers and no body.
+func (v View) beginRun(room int) *callWriter {
+	e := &callWriter{screen: screen{room: room, ordered: true}, run: true}
+	_, e.clear = ShownRun(v.Ticket)
+	for i, cover := range v.Ticket.Plan.Run.Covers {
+		e.put(strings.Repeat("\n", min(i, 1)))
+		e.write(cover.String(), oneLine)
+	}
+	if len(v.Ticket.Plan.Run.Covers) == 0 {
+		e.put("No call through Countersign is covered.")
+	}
+	if e.line = e.out.String(); e.full {
+		e.line += "…"
+	}
+	return e
+}
+
+// RunStatement is what the requester says about a run. It is redacted, but not escaped.
+type RunStatement struct {
+	// Command is quoted as for a shell. Files has a line for each file, with its hash.
+	Command, Files, Show string
+}
+
+// ShownRun returns a run's statement. complete is false if the values that the run redacts could not be located.
+func ShownRun(t approvals.Ticket) (s RunStatement, complete bool) {
+	call, complete := display.NewRedaction(t.Plan.Redact).Call(t.Call)
+	var body struct {
+		Command, Files json.RawMessage
+		Show           string
+	}
+	if len(call.Body) == 0 || json.Unmarshal(call.Body, &body) != nil {
+		return s, complete && len(call.Body) == 0
+	}
+	s.Show = body.Show
+	var words []string
+	if json.Unmarshal(body.Command, &words) != nil {
+		s.Command = display.Marker
+	}
+	for i, word := range words {
+		s.Command += strings.Repeat(" ", min(i, 1)) + shellQuote(word)
+	}
+	var files []approvals.RunFile
+	if body.Files != nil && json.Unmarshal(body.Files, &files) != nil {
+		s.Files, files = display.Marker, nil
+	}
+	for i, f := range files {
+		s.Files += strings.Repeat("\n", min(i, 1)) + "SHA-256 " + f.SHA256 + "  " + shellQuote(f.Name)
+	}
+	return s, complete
+}
+
+var plainWord = regexp.MustCompile(`^[\w@%+=:,./\[\]-]+$`)
+
+// shellQuote keeps the bounds of a word visible, and the word on one line.
+func shellQuote(word string) string {
+	switch {
+	case plainWord.MatchString(word):
+		return word
+	case strings.ContainsAny(word, "'\n\r"):
+		return strconv.Quote(word)
+	}
+	return "'" + word + "'"
+}
+
+// runWritings returns the requester's texts about a run. The text of --show has no room on a card.
+func (v View) runWritings() []writing {
+	if !v.isRun() {
+		return nil
+	}
+	s, _ := ShownRun(v.Ticket)
+	return []writing{
+		{heading: "Command (stated by the requester): ", text: s.Command, room: roomCommand, keep: oneLine, code: true},
+		{heading: "Files (stated by the requester): ", text: s.Files, room: roomFiles, keep: lines, code: true},
+		{heading: "Attached text (from the requester): ", text: s.Show, keep: lines, code: true},
+	}
+}
+
+// runConsequence says what approving a run does.
+const runConsequence = "The command starts once, after the last approval."
+
+// runOutcome is [View.happened] for a run that is no longer open.
+func (v View) runOutcome() string {
+	t := v.Ticket
+	icon := ":x: "
+	switch {
+	case t.State == approvals.Approved:
+		return ":hourglass_flowing_sand: " + v.approved() + " The caller can start the command until " + date(t.ExecuteBy) + "."
+	case t.Grant == nil:
+		return v.runNotStarted()
+	case t.State == approvals.Executing:
+		icon = ":hourglass_flowing_sand: "
+	case t.State == approvals.Succeeded:
+		icon = ":white_check_mark: "
+	case t.State == approvals.OutcomeUnknown:
+		icon = ":warning: "
+	}
+	return icon + v.approved() + " " + v.runProgress()
+}
+
+func (v View) runNotStarted() string {
+	const notStarted = "The command was not started."
+	switch t := v.Ticket; {
+	case t.State == approvals.Denied:
+		return strings.Replace(v.denied(), "Nothing was sent.", notStarted, 1)
+	case t.State == approvals.Expired && t.ApprovedAt.IsZero():
+		return ":hourglass: The request expired without a decision. " + notStarted
+	case t.State == approvals.Expired:
+		return ":hourglass: " + v.approved() + " The approval expired. " + notStarted
+	case t.State == approvals.Cancelled:
+		return ":leftwards_arrow_with_hook: Cancelled. " + notStarted
+	}
+	return ":x: " + v.approved() + " " + notStarted
+}
+
+// runProgress describes a started run in mrkdwn.
+func (v View) runProgress() string {
+	t := v.Ticket
+	if t.Running(v.Now) {
+		return strings.TrimSpace("The command is running, until " + date(t.Grant.ExpiresAt) + " at the latest. " + RunCount(t))
+	}
+	return strings.TrimSpace(mrkdwn(RunEnding(t, v.Now), 2*roomReason) + " " + RunCount(t))
+}
+
+// RunCount says how many calls a started run has made. It is "" for a run that covers none.
+func RunCount(t approvals.Ticket) string {
+	if len(t.Plan.Run.Covers) == 0 {
+		return ""
+	}
+	return plural.Number(t.Grant.Used) + " of " + plural.Count(t.Plan.Run.MaxCalls, "call", "calls") + " used."
+}
+
+// RunEnding gives the exit status of a run that has ended, and what ended it if that was not the exit. It is not escaped.
+func RunEnding(t approvals.Ticket, now time.Time) string {
+	if t.RunEnd(now) == approvals.RunExited {
+		return runExit(t)
+	}
+	return runExit(t) + " " + capital(t.RunEnded(now)) + "."
+}
+
+func runExit(t approvals.Ticket) string {
+	switch status := t.Grant.Run.ExitStatus; {
+	case status != nil:
+		return fmt.Sprintf("The caller reports exit status %d.", *status)
+	case t.State.Final():
+		return "No exit status was reported."
+	}
+	return "No exit status was reported yet."
+}
+
+// runBlocks returns the command for a closed card, and the button that stops a running run.
+func (v View) runBlocks() (out []slackgo.Block) {
+	if w := v.runWritings()[0]; w.text != "" {
+		out = append(out, rich(blockRun, label(w.heading), preformatted(shorten(w.text, w.room, w.keep))))
+	}
+	if !v.Ticket.Running(v.Now) || !ValidHandle(v.Handle) {
+		return out
+	}
+	stop := slackgo.NewButtonBlockElement(ActionRevoke, v.carried(v.Handle), plainText("Stop")).WithStyle(slackgo.StyleDanger)
+	return append(out, slackgo.NewActionBlock(blockActions, stop))
+}
+
+// RunEnded renders the end of a run for the thread of its card. calls are the tickets that it covered, oldest first.
+func RunEnded(v View, calls []approvals.Ticket) Message {
+	var list []slackgo.RichTextElement
+	if len(calls) > 0 {
+		list = append(list, preformatted(runCallLines(calls)))
+	}
+	return v.threadMessage(blockRun, ":checkered_flag: "+v.runProgress(), "Run ended", list...)
+}
+
+// runCallLines lists calls, first those that did not succeed. Equal lines are counted.
+func runCallLines(calls []approvals.Ticket) string {
+	calls = slices.Clone(calls)
+	slices.SortStableFunc(calls, func(a, b approvals.Ticket) int { return cmp.Compare(succeeded(a), succeeded(b)) })
+	var lines []string
+	counts, rest := map[string]int{}, 0
+	for _, t := range calls {
+		line := shorten(verbOf(t.Call), 10, asciiLine) + " " + shorten(t.Call.Upstream, 30, oneLine) + " " + objectOf(t.Call, roomGist) + " → " + callResult(t)
+		switch {
+		case counts[line] > 0:
+			counts[line]++
+		case len(lines) < maxRunCalls:
+			lines, counts[line] = append(lines, line), 1
+		default:
+			rest++
+		}
+	}
+	for i, line := range lines {
+		if n := counts[line]; n > 1 {
+			lines[i] += " (" + plural.Number(n) + " times)"
+		}
+	}
+	if rest > 0 {
+		lines = append(lines, "… and "+plural.Count(rest, "more call", "more calls"))
+	}
+	return strings.Join(lines, "\n")
+}
+
+func succeeded(t approvals.Ticket) int {
+	if t.State == approvals.Succeeded {
+		return 1
+	}
+	return 0
+}
+
+func callResult(t approvals.Ticket) string {
+	if t.Result != nil && t.Result.Status > 0 {
+		return strconv.Itoa(t.Result.Status)
+	}
+	return strings.ReplaceAll(string(t.State), "_", " ")
+}

@@ -1,0 +1,122 @@
+package render
+
+import (
+	"countersign/approvals"
+	"countersign/internal/call/display"
+)
+
+// Sheet is a whole call and the requester's texts, in parts for a web page to lay out. It is redacted and escaped by
+// the same code as the card.
+type Sheet struct {
+	// Method and Address are the request line without the query.
+	Method, Address string
+	Query           []Piece
+	Headers         []SheetHeader
+	Body            []Piece
+	// BodyBytes is the length of the body as it will be sent.
+	BodyBytes int
+	// Words are the requester's texts: the justification, on_behalf_of and the callback URL.
+	Words []SheetWords
+	// Account says what is shown, hidden and spelled out.
+	Account []string
+	// Obstacle is why the call cannot be approved, or "". It completes "it cannot be approved, because …".
+	Obstacle string
+
+	body []display.Part
+}
+
+// Piece is a run of text, or a redacted value if Hidden is true.
+type Piece struct {
+	Text   string
+	Hidden bool
+}
+
+// SheetHeader is a header of the call.
+type SheetHeader struct {
+	Name  string
+	Value Piece
+}
+
+// SheetWords is one of the requester's texts, with a heading.
+type SheetWords struct {
+	Heading, Text string
+	// Minor is true for a text that belongs after the call, or after the terms of a run.
+	Minor bool
+}
+
+// maxSheet is more than any call takes when every byte of it is spelled out.
+const maxSheet = 12 * (approvals.MaxBody + 1<<20)
+
+// NewSheet lays out the call of v.Ticket. It also uses v.BaseURL, v.SetHeaders and v.Moved.
+func NewSheet(v View) Sheet {
+	e, call := v.begin(maxSheet, exactly), v.Ticket.Call
+	e.literal = true // a page has room for both
+	e.headers()
+	e.body()
+	out := Sheet{
+		Method: spelled(verbOf(call), asciiLine), Address: spelled(v.address(), asciiLine),
+		BodyBytes: len(call.Body), Account: e.account(true), Obstacle: v.defect(e),
+	}
+	if call.Query != "" {
+		out.Query = pieces(e.redaction.QueryParts(call.Query), asciiLine)
+	}
+	for _, h := range shownHeaders(e.call) {
+		value := Piece{Hidden: e.redaction.HidesHeader(h.Name)}
+		if !value.Hidden {
+			value.Text = inOrder(h.Value, oneLine)
+		}
+		out.Headers = append(out.Headers, SheetHeader{Name: spelled(h.Name, asciiLine), Value: value})
+	}
+	if len(call.Body) > 0 {
+		out.body = e.parts
+		out.Body = pieces(out.body, lines)
+	}
+	for _, w := range v.writings() {
+		out.Words = append(out.Words, SheetWords{Heading: w.heading, Text: spelled(w.text, w.keep), Minor: w.heading == resultTo || v.isRun()})
+	}
+	return out
+}
+
+// Readable returns a JSON body with its \u escapes decoded; see [Letters].
+func (s Sheet) Readable() []Piece {
+	read := make([]display.Part, 0, len(s.body))
+	for _, p := range s.body {
+		read = append(read, display.Part{Text: Letters(p.Text), Hidden: p.Hidden})
+	}
+	return pieces(read, lines)
+}
+
+// Letters is [display.Letters].
+func Letters(text string) string { return display.Letters(text) }
+
+func pieces(parts []display.Part, keep charset) []Piece {
+	out := make([]Piece, 0, len(parts))
+	for _, p := range parts {
+		switch {
+		case p.Hidden:
+			out = append(out, Piece{Hidden: true})
+		case p.Text != "":
+			out = append(out, Piece{Text: inOrder(p.Text, keep)})
+		}
+	}
+	return out
+}
+
+// Spelled escapes the invisible characters in untrusted text. It keeps line breaks and tabs.
+func Spelled(text string) string { return spelled(text, lines) }
+
+// Data is [Spelled] for structured text such as JSON. It also prevents bidirectional reordering.
+func Data(text string) string { return inOrder(text, lines) }
+
+func spelled(text string, keep charset) string {
+	s := screen{room: maxSheet}
+	s.write(text, keep)
+	return s.out.String()
+}
+
+// inOrder is spelled for structured text; see [screen.keepOrder].
+func inOrder(text string, keep charset) string {
+	s := screen{room: maxSheet, ordered: true}
+	s.write(text, keep)
+	return s.out.String()
+}

@@ -1,0 +1,30 @@
+package render_test
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"countersign/internal/slack/render"
+)
+
+func TestATranscriptHasAllThatACardShowed(t *testing.T) {
+	t.Parallel()
+	for file, want := range map[string][]string{
+		"card_pending.json": {"gdpr erasure", "Approvals 0 of 2", "expires 2026-11-24 15:00 UTC"},
+		"review_only.json":  {"https://payroll.example.com/hooks/countersign"},
+	} {
+		raw, err := os.ReadFile("testdata/" + file) //nolint:gosec // one of our own files
+		require.NoError(t, err)
+		got, err := render.Transcript(raw)
+		require.NoError(t, err)
+		for _, text := range want {
+			require.Contains(t, strings.Join(got, "\n"), text, file)
+		}
+		require.NotContains(t, strings.Join(got, "\n"), "Approve", "no buttons")
+	}
+	_, err := render.Transcript([]byte(`<p>`))
+	require.Error(t, err)
+}

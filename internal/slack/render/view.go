@@ -1,0 +1,268 @@
+package render
+
+import (
+	"fmt"
+	"net/url"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"countersign/approvals"
+	"countersign/internal/call/repeat"
+	"countersign/internal/text/extid"
+	"countersign/internal/text/plural"
+)
+
+// View is the input for rendering a message about a ticket.
+type View struct {
+	// Ticket must include the call's headers and body. If they do not match the digest, there is no Approve button.
+	Ticket approvals.Ticket
+	// Tally is the progress of the stage Stage.
+	Tally approvals.Tally
+	// Directory maps people to Slack ids. Pass it unfiltered: the renderers apply the ticket's roster and Now. Zero:
+	// names are shown without mentions.
+	Directory approvals.Directory
+	// Now is the time of rendering. It decides who is away and whether not_before has passed. Zero: no one is away, and
+	// not_before is in the future.
+	Now time.Time
+	// Answered holds the answered questions, oldest first. The newest are shown as far as they fit. Zero: none are
+	// shown.
+	Answered []approvals.Question
+	// History is what an open card says about the caller's other tickets. Zero: nothing.
+	History repeat.History
+	// SetBack is when the database was last restored to an earlier point in time; see
+	// [approvals.Ticket.MayHaveBeenMade]. Zero: never.
+	SetBack time.Time
+	// Moved is true if the upstream's configuration changed after the call was submitted. The call would be refused, so
+	// approval is not offered.
+	Moved bool
+	// Stage is the index of the stage that this copy of the card was posted for.
+	Stage int
+	// Handle is the value of the buttons; see [ValidHandle]. Zero: no buttons.
+	Handle string
+	// PublicURL is the address of Countersign, such as "https://countersign.example.com";
+	// a ticket's page is PublicURL + "/t/" + its id. Zero: no links.
+	PublicURL string
+	// BaseURL is the upstream's base URL, before Call.Path. Zero: its name is shown instead.
+	BaseURL string
+	// SetHeaders are the upstream's set_headers, which are shown with the call's own. Zero: it has none.
+	SetHeaders map[string]string
+	// Fingerprint is the request's [approvals.Fingerprint]. Zero: none is shown, and a request that needs it typed
+	// cannot be approved.
+	Fingerprint string
+	// Confirm is the confirmation mode that currently applies. Zero: a dialog.
+	Confirm approvals.Confirm
+	// Permalink leads to the card in Slack, from messages elsewhere. Zero: no link.
+	Permalink string
+	// Reader is the recipient if this copy of the card is a direct message. Zero: it is in a channel.
+	Reader string
+	// Mention overrides who is mentioned as an approver: at most 20 Slack ids of users (U…, W…) or user groups (S…).
+	// Zero: the people in Directory who may still decide.
+	Mention []string
+
+	// Pinned are the values that similar calls have in common. GrantOffer is what the next approver may approve in
+	// advance. Zero: only this call can be approved.
+	Pinned     []approvals.PinnedValue
+	GrantOffer *approvals.GrantOffer
+	// Matches names the methods and paths, or the tools, that the ticket's rule matches, such as "POST /refunds/{id}".
+	// Zero: the scope of a standing approval names only the rule.
+	Matches string
+
+	// binding caches the digest check; see [View.checked].
+	binding verdictOnBinding
+}
+
+// Size limits for untrusted text, in UTF-16 units. The request gets what the other blocks leave of roomCard, which is
+// safely below Slack's limit for a message.
+const (
+	roomCard          = 9400
+	roomLine          = 2500
+	roomJustification = 1500
+	roomNotes         = 1600
+	roomThread        = 4500
+	roomOnBehalf      = 320
+	roomList          = 500
+	roomName          = 60
+	roomTitlePath     = 80
+	roomReason        = 400
+	roomConfirm       = 160
+	roomItem          = 300
+	roomGist          = 150
+	roomPreview       = 2000
+	roomListing       = 9000
+)
+
+// maxPeople is how many people one message mentions or names.
+const maxPeople = 20
+
+var (
+	personPattern = regexp.MustCompile(`^[UW][A-Z0-9]{1,30}$`)
+	groupPattern  = regexp.MustCompile(`^S[A-Z0-9]{1,30}$`)
+)
+
+// mention turns a Slack id into a mention; "" when it is no such id.
+func mention(id string) string {
+	switch {
+	case personPattern.MatchString(id):
+		return "<@" + id + ">"
+	case groupPattern.MatchString(id):
+		return "<!subteam^" + id + ">"
+	default:
+		return ""
+	}
+}
+
+// person mentions a person, or shows their name if they have no Slack id.
+func (v View) person(name string) string {
+	if m := mention(v.Directory.People[name].Slack); m != "" && !strings.HasPrefix(m, "<!") {
+		return m
+	}
+	if id, enrolled := extid.Account(name); enrolled && personPattern.MatchString(id) { // they have left the group
+		return mention(id)
+	}
+	return "*" + mrkdwn(name, roomName) + "*"
+}
+
+// list joins names or mentions, with last before the last one, and counts those beyond
+// maxPeople or what there is room for.
+func list(items []string, last string) string {
+	n, room := 0, roomList
+	for n < min(len(items), maxPeople) && units(items[n]) < room {
+		room -= units(items[n]) + 2
+		n++
+	}
+	if n < len(items) {
+		items = append(slices.Clone(items[:n]), plural.Number(len(items)-n)+" more")
+	}
+	if n := len(items); n > 1 && last != "" {
+		return strings.Join(items[:n-1], ", ") + last + items[n-1]
+	}
+	return strings.Join(items, ", ")
+}
+
+// deciders mentions those who may still decide on the ticket.
+func (v View) deciders() []string {
+	var out []string
+	if len(v.Mention) > 0 {
+		for _, id := range v.Mention {
+			if m := mention(id); m != "" {
+				out = append(out, m)
+			}
+		}
+		return out
+	}
+	return v.waiting(func(string) bool { return true })
+}
+
+// waiting mentions the eligible approvers for whom wanted is true. It mentions a user group instead of its members if
+// the stage names the group and all its eligible members are wanted.
+func (v View) waiting(wanted func(name string) bool) (out []string) {
+	people := v.Ticket.WaitingFor(v.dir())
+	named := make(map[string]bool)
+	for _, group := range v.userGroups() {
+		inside := v.dir().Members([]string{group})
+		asked := slices.DeleteFunc(slices.Clone(people), func(name string) bool { return !inside[name] })
+		if len(asked) == 0 || slices.ContainsFunc(asked, func(name string) bool { return !wanted(name) }) {
+			continue
+		}
+		for _, name := range asked {
+			named[name] = true
+		}
+		out = append(out, mention(v.Ticket.Plan.Live[group]))
+	}
+	for _, name := range people {
+		if wanted(name) && !named[name] {
+			out = append(out, v.person(name))
+		}
+	}
+	return out
+}
+
+// userGroups returns the stage's groups that are Slack user groups in both the plan and the current configuration.
+func (v View) userGroups() (out []string) {
+	for _, set := range v.Tally.Sets {
+		for _, name := range set.From {
+			id := v.Ticket.Plan.Live[name]
+			if groupPattern.MatchString(id) && v.Directory.Live[name] == id && !slices.Contains(out, name) {
+				out = append(out, name)
+			}
+		}
+	}
+	return out
+}
+
+// dir returns the directory restricted to the ticket's roster, at v.Now.
+func (v View) dir() approvals.Directory { return v.Ticket.Directory(v.Directory.At(v.Now)) }
+
+// stage returns the stage of this card, and false when the plan has no such stage.
+func (v View) stage() (approvals.Stage, bool) {
+	if v.Stage < 0 || v.Stage >= len(v.Ticket.Plan.Stages) {
+		return approvals.Stage{}, false
+	}
+	return v.Ticket.Plan.Stages[v.Stage], true
+}
+
+// asking reports whether this card is one that people can decide on now.
+func (v View) asking() bool {
+	_, ok := v.stage()
+	return ok && v.Ticket.State.Open() && v.Ticket.Stage == v.Stage
+}
+
+// link leads to the ticket's page.
+func (v View) link(label string) string { return v.linkTo(v.Ticket.ID, label) }
+
+// linkTo leads to the page of a ticket.
+func (v View) linkTo(id, label string) string {
+	label = mrkdwn(label, roomName)
+	if page := v.pageOf(id); page != "" {
+		return "<" + page + "|" + label + ">"
+	}
+	return label
+}
+
+// pageOf is the address of a ticket's page, "" where there is none.
+func (v View) pageOf(id string) string {
+	if v.PublicURL == "" || !approvals.ValidTicketID(id) || len(v.PublicURL) > 200 || strings.ContainsAny(v.PublicURL, "<>|& \n") {
+		return ""
+	}
+	return strings.TrimRight(v.PublicURL, "/") + "/t/" + id
+}
+
+// ticketLink is link with the ticket's id, shortened in the middle.
+func (v View) ticketLink() string { return v.otherLink(v.Ticket.ID) }
+
+// otherLink is ticketLink for a ticket other than this one.
+func (v View) otherLink(id string) string {
+	label := id
+	if approvals.ValidTicketID(id) {
+		label = id[:8] + "…" + id[len(id)-4:]
+	}
+	return v.linkTo(id, label)
+}
+
+// permalink leads to the card in Slack; "" when there is no address that can be a link.
+func (v View) permalink(label string) string {
+	u, err := url.Parse(v.Permalink)
+	if err != nil || u.Host == "" || (u.Scheme != "https" && u.Scheme != "http") || len(v.Permalink) > 500 || strings.ContainsAny(v.Permalink, "<>|& \n") {
+		return ""
+	}
+	return "<" + v.Permalink + "|" + mrkdwn(label, roomName) + ">"
+}
+
+// date shows a moment in each reader's own time, and in UTC where that fails.
+func date(t time.Time) string { return stamp(t, "{date_short_pretty} {time}", "2006-01-02 15:04 UTC") }
+
+// clock is date without the day.
+func clock(t time.Time) string { return stamp(t, "{time}", "15:04 UTC") }
+
+func stamp(t time.Time, format, fallback string) string {
+	if t.IsZero() {
+		return "not known"
+	}
+	if y := t.UTC().Year(); y < 1970 || y > 9999 {
+		return "the year " + strconv.Itoa(y)
+	}
+	return fmt.Sprintf("<!date^%d^%s|%s>", t.Unix(), format, t.UTC().Format(fallback))
+}

@@ -1,0 +1,159 @@
+package webapi
+
+import (
+	"cmp"
+	"context"
+	"net/url"
+	"slices"
+	"strings"
+
+	"countersign/internal/slack/wire"
+)
+
+// UserFacts describes a Slack user.
+type UserFacts struct {
+	// ID is the one that was asked for.
+	ID string
+	// TeamID is the workspace they belong to, EnterpriseID the organisation; Teams are all
+	// of their workspaces in it.
+	TeamID, EnterpriseID string
+	Teams                []string
+	// Name is for display only. Users choose it themselves, so it proves nothing.
+	Name string
+	// Email is "" without the scope users:read.email.
+	Email                                                  string
+	EmailConfirmed, Deleted, Bot, Guest, Stranger, Invited bool
+}
+
+// slackbot is a member of every workspace. It is not flagged as a bot.
+const slackbot = "USLACKBOT"
+
+type wireUser struct {
+	ID             string `json:"id"`
+	TeamID         string `json:"team_id"`
+	Name           string `json:"name"`
+	RealName       string `json:"real_name"`
+	Deleted        bool   `json:"deleted"`
+	Bot            bool   `json:"is_bot"`
+	ConnectorBot   bool   `json:"is_connector_bot"`
+	WorkflowBot    bool   `json:"is_workflow_bot"`
+	Restricted     bool   `json:"is_restricted"`
+	UltraRestrict  bool   `json:"is_ultra_restricted"`
+	Stranger       bool   `json:"is_stranger"`
+	Invited        bool   `json:"is_invited_user"`
+	EmailConfirmed bool   `json:"is_email_confirmed"`
+	Profile        struct {
+		Email    string `json:"email"`
+		Team     string `json:"team"`
+		RealName string `json:"real_name"`
+	} `json:"profile"`
+	Enterprise struct {
+		ID           string   `json:"id"`
+		EnterpriseID string   `json:"enterprise_id"`
+		Teams        []string `json:"teams"`
+	} `json:"enterprise_user"`
+}
+
+// facts leaves is_app_user out: it marks people who have authorised an app, not bots.
+func (u wireUser) facts(id string) UserFacts {
+	return UserFacts{
+		ID: id, TeamID: cmp.Or(u.Profile.Team, u.TeamID), EnterpriseID: u.Enterprise.EnterpriseID, Teams: u.Enterprise.Teams,
+		Name: cmp.Or(u.RealName, u.Profile.RealName, u.Name), Email: u.Profile.Email, EmailConfirmed: u.EmailConfirmed,
+		Deleted: u.Deleted, Bot: u.Bot || u.ConnectorBot || u.WorkflowBot || id == slackbot,
+		Guest: u.Restricted || u.UltraRestrict, Stranger: u.Stranger, Invited: u.Invited,
+	}
+}
+
+// UserInfo looks up a user (users.info; scope users:read, and users:read.email for the address). An unknown user is a
+// [Permanent] error with the code user_not_found.
+func (c *Client) UserInfo(ctx context.Context, id string) (UserFacts, error) {
+	const method = "users.info"
+	if err := c.checkID(ctx, method, id); err != nil {
+		return UserFacts{}, err
+	}
+	var got struct {
+		envelope
+		User wireUser `json:"user"`
+	}
+	if _, err := c.call(ctx, method, url.Values{"user": {id}}, &got); err != nil {
+		return UserFacts{}, err
+	}
+	if got.User.ID != id && got.User.Enterprise.ID != id {
+		return UserFacts{}, c.missingData(ctx, method) // the response is about another user, or none
+	}
+	return got.User.facts(id), nil
+}
+
+// UserByEmail looks up a user by email address (users.lookupByEmail; scope users:read.email). An unknown address is a
+// [Permanent] error with the code users_not_found.
+func (c *Client) UserByEmail(ctx context.Context, email string) (UserFacts, error) {
+	const method = "users.lookupByEmail"
+	var got struct {
+		envelope
+		User wireUser `json:"user"`
+	}
+	if _, err := c.call(ctx, method, url.Values{"email": {email}}, &got); err != nil {
+		return UserFacts{}, err
+	}
+	if !wire.ValidID(got.User.ID) || !strings.EqualFold(got.User.Profile.Email, email) {
+		return UserFacts{}, c.missingData(ctx, method)
+	}
+	return got.User.facts(got.User.ID), nil
+}
+
+// GroupFacts describes a Slack user group.
+type GroupFacts struct {
+	ID, TeamID string
+	// Handle is the group's mention without the @. Name is its display name.
+	Handle, Name string
+	// Members are ids, sorted.
+	Members  []string
+	Disabled bool
+}
+
+// UserGroups lists all user groups with their members, including disabled groups (usergroups.list; scope
+// usergroups:read). An org-wide token must name the workspaces in teams. Empty: the token's workspace.
+func (c *Client) UserGroups(ctx context.Context, teams ...string) ([]GroupFacts, error) {
+	if len(teams) == 0 {
+		return c.userGroups(ctx, "")
+	}
+	var out []GroupFacts
+	for _, team := range teams {
+		some, err := c.userGroups(ctx, team)
+		if err != nil {
+			return nil, err
+		}
+		out = append(out, some...)
+	}
+	return out, nil
+}
+
+func (c *Client) userGroups(ctx context.Context, team string) ([]GroupFacts, error) {
+	var got struct {
+		envelope
+		Groups *[]struct {
+			ID         string   `json:"id"`
+			TeamID     string   `json:"team_id"`
+			Handle     string   `json:"handle"`
+			Name       string   `json:"name"`
+			DateDelete int64    `json:"date_delete"`
+			Users      []string `json:"users"`
+		} `json:"usergroups"`
+	}
+	args := url.Values{"include_users": {"true"}, "include_disabled": {"true"}}
+	if team != "" {
+		args.Set("team_id", team)
+	}
+	if _, err := c.call(ctx, "usergroups.list", args, &got); err != nil {
+		return nil, err
+	}
+	if got.Groups == nil { // a response without the list must not empty every group
+		return nil, c.missingData(ctx, "usergroups.list")
+	}
+	out := make([]GroupFacts, 0, len(*got.Groups))
+	for _, g := range *got.Groups {
+		slices.Sort(g.Users)
+		out = append(out, GroupFacts{ID: g.ID, TeamID: g.TeamID, Handle: g.Handle, Name: g.Name, Members: slices.Compact(g.Users), Disabled: g.DateDelete != 0})
+	}
+	return out, nil
+}

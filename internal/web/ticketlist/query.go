@@ -1,0 +1,193 @@
+// Package ticketlist filters and searches tickets, for the console and for GET /v1/tickets.
+//
+// Indexes serve the state, the caller and the time. The other filters are checked ticket by ticket, on what the viewer
+// is shown, so a filter cannot reveal a hidden value.
+package ticketlist
+
+import (
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"golang.org/x/text/cases"
+	"golang.org/x/text/unicode/norm"
+
+	"countersign/approvals"
+	"countersign/internal/call/display"
+	"countersign/internal/slack/render"
+	"countersign/internal/text/lenient"
+	"countersign/internal/web/problem"
+	"countersign/policy"
+)
+
+// Parameters are the names of the filters in a URL.
+var Parameters = []string{"q", "state", "rule", "upstream", "caller", "person", "path", "created_after", "created_before"}
+
+// maxValue bounds the characters of a filter.
+const maxValue = 200
+
+// Query is a set of filters. A ticket must match all of them, and an empty one matches every ticket.
+type Query struct {
+	// States is sorted, and has no duplicates.
+	States        []approvals.State
+	Caller        string
+	After, Before time.Time
+	Unindexed
+}
+
+// Unindexed are the filters that no index serves.
+type Unindexed struct {
+	Rule, Upstream string
+	// Person has decided on the ticket, or it was submitted on their behalf.
+	Person string
+	// Path is a part of the path. Each word of Text is a part of one of the ticket's texts. Both are folded.
+	Path, Text string
+}
+
+// Error is an invalid filter.
+type Error struct{ Parameter, Message string }
+
+func (e *Error) Error() string { return e.Message }
+
+// Parse reads the filters of a URL, and ignores its other parameters. The error is an [*Error].
+func Parse(values url.Values) (q Query, err error) {
+	get := func(name string) string { return strings.TrimSpace(values.Get(name)) }
+	for _, name := range Parameters {
+		if text := get(name); utf8.RuneCountInString(text) > maxValue || !utf8.ValidString(text) || strings.ContainsRune(text, 0) {
+			return q, &Error{name, fmt.Sprintf("%s must be text of at most %d characters", name, maxValue)}
+		}
+	}
+	q.Caller = get("caller")
+	q.Unindexed = Unindexed{Rule: get("rule"), Upstream: get("upstream"), Person: get("person"), Path: fold(get("path")), Text: fold(get("q"))}
+	if q.States, err = parseStates(values["state"]); err != nil {
+		return q, err
+	}
+	if q.After, err = parseTime("created_after", get("created_after")); err != nil {
+		return q, err
+	}
+	q.Before, err = parseTime("created_before", get("created_before"))
+	return q, err
+}
+
+// parseStates parses repeated or comma-separated states.
+func parseStates(values []string) (out []approvals.State, _ error) {
+	for word := range strings.SplitSeq(strings.Join(values, ","), ",") {
+		switch state := approvals.State(strings.TrimSpace(word)); {
+		case slices.Contains(approvals.States(), state):
+			out = append(out, state)
+		case state != "":
+			var names []string
+			for _, s := range approvals.States() {
+				names = append(names, string(s))
+			}
+			return nil, &Error{"state", "there is no state " + problem.Quote(word) + "; use one of: " + strings.Join(names, ", ")}
+		}
+	}
+	slices.Sort(out)
+	return slices.Compact(out), nil
+}
+
+// parseTime parses a time, or a date as the start of that day in UTC.
+func parseTime(name, text string) (time.Time, error) {
+	t, valid := lenient.Time(text)
+	if day, err := time.Parse(time.DateOnly, text); err == nil {
+		t, valid = day, true
+	}
+	if text != "" && (!valid || t.Year() < 1970) {
+		return time.Time{}, &Error{name, name + " must be a time such as 2026-03-02T09:00:00Z, or a date"}
+	}
+	return t, nil
+}
+
+// matches reports whether a ticket, as the viewer is shown it, matches. The ticket needs its decisions.
+func (q Query) matches(t approvals.Ticket, dir approvals.Directory) bool {
+	return (len(q.States) == 0 || slices.Contains(q.States, t.State)) && // it may have changed during the scan
+		(q.Rule == "" || q.Rule == t.Plan.Rule) && (q.Upstream == "" || q.Upstream == t.Call.Upstream) &&
+		(q.Person == "" || involves(t, q.Person, dir)) && q.matchesTexts(t)
+}
+
+// Decisions returns the decisions that count for a ticket: its own, or those of the grant or run that approved it.
+func Decisions(t approvals.Ticket) []approvals.Decision {
+	if t.UsesGrant() {
+		return t.Grant.Approvals
+	}
+	return t.Decisions
+}
+
+func involves(t approvals.Ticket, person string, dir approvals.Directory) bool {
+	if t.OnBehalfOf == person || slices.ContainsFunc(Decisions(t), func(d approvals.Decision) bool { return d.Person == person || d.For == person }) {
+		return true
+	}
+	behalf, _ := policy.PersonOf(dir, t.OnBehalfOf)
+	return behalf == person
+}
+
+// matchesTexts checks Path and Text.
+func (u Unindexed) matchesTexts(t approvals.Ticket) bool {
+	if u.Path != "" && !strings.Contains(searchable(withDecoded(t.Call.Path)), u.Path) {
+		return false
+	}
+	if u.Text == "" {
+		return true
+	}
+	summary := t.ShownSummary()
+	texts := []string{summary.Title, t.Justification, withDecoded(t.Call.Path)}
+	if t.Call.Query != "" {
+		for _, part := range display.NewRedaction(t.Plan.Redact).QueryParts(t.Call.Query) {
+			if !part.Hidden {
+				texts = append(texts, withDecoded(part.Text))
+			}
+		}
+	}
+	for _, f := range summary.Fields {
+		texts = append(texts, f.Value)
+	}
+	for _, value := range t.Metadata {
+		texts = append(texts, value)
+	}
+	all := searchable(strings.Join(texts, "\n"))
+	for word := range strings.FieldsSeq(u.Text) {
+		if !namesID(word, t.ID) && !strings.Contains(all, word) {
+			return false
+		}
+	}
+	return true
+}
+
+// namesID reports whether a word is a ticket's id, whole or as a card shortens it. Any other part would match by chance.
+func namesID(word, id string) bool {
+	head, tail, _ := strings.Cut(strings.Replace(word, "...", "…", 1), "…")
+	return word == id || len(head) >= 8 && len(tail) >= 4 && strings.HasPrefix(id, head) && strings.HasSuffix(id, tail)
+}
+
+// searchable folds a text. It adds the form that cards show, in which invisible and imitating characters are spelled out.
+func searchable(text string) string {
+	if !isASCII(text) {
+		text += "\n" + render.Spelled(text)
+	}
+	return fold(text)
+}
+
+// fold removes the differences of case, and those between the encodings of an accent.
+func fold(text string) string {
+	if isASCII(text) {
+		return strings.ToLower(text)
+	}
+	return norm.NFC.String(cases.Fold().String(strings.ToLower(norm.NFC.String(text)))) // ToLower makes İ a plain i
+}
+
+func isASCII(text string) bool {
+	return !strings.ContainsFunc(text, func(r rune) bool { return r >= utf8.RuneSelf })
+}
+
+// withDecoded returns a part of a URL as it is sent, followed by its decoded form if that differs.
+func withDecoded(text string) string {
+	if !strings.Contains(text, "%") {
+		return text
+	}
+	decoded, _ := url.PathUnescape(text) // "" if it is malformed
+	return text + "\n" + decoded
+}
