@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"countersign/db"
-	"countersign/slack"
+	"countersign/internal/slack/webapi"
 )
 
 const (
@@ -29,49 +29,49 @@ var ErrNoChannel = errors.New("the channel does not exist, or the bot cannot see
 
 // cachedChannel is the cached result of a channel lookup.
 type cachedChannel struct {
-	facts    slack.ConversationFacts
+	facts    webapi.ConversationFacts
 	notFound bool
 	at       time.Time // when it was fetched from Slack or loaded from the database
 }
 
 // Channel looks up a channel by id or #name. The result is cached for at most ten minutes. A name is resolved among the
-// channels that the bot is in. [ErrNoChannel] also wraps a Permanent [slack.Error]. Any other error means that the
+// channels that the bot is in. [ErrNoChannel] also wraps a Permanent [webapi.Error]. Any other error means that the
 // lookup failed.
-func (s *Source) Channel(ctx context.Context, name string) (slack.ConversationFacts, error) {
+func (s *Source) Channel(ctx context.Context, name string) (webapi.ConversationFacts, error) {
 	if got, ok := s.channels.Get(name); ok && got.fresh(s.c.Now()) {
 		return got.result()
 	}
 	before := s.c.Now()
 	rows, err := s.store.SlackFacts(ctx, db.SlackChannels, []string{name})
 	if err != nil {
-		return slack.ConversationFacts{}, err
+		return webapi.ConversationFacts{}, err
 	}
 	for _, r := range rows {
-		var facts slack.ConversationFacts
+		var facts webapi.ConversationFacts
 		if r.Age < channelTTL && json.Unmarshal(r.Facts, &facts) == nil && facts.ID != "" {
 			s.channels.Add(name, cachedChannel{facts: facts, at: before})
 			return facts, nil
 		}
 	}
 	if s.c.Client == nil {
-		return slack.ConversationFacts{}, errNoSlack
+		return webapi.ConversationFacts{}, errNoSlack
 	}
 	if err := s.shared(ctx, "channel "+name, func(ctx context.Context) error { return s.fetchChannel(ctx, name) }); err != nil {
-		return slack.ConversationFacts{}, fmt.Errorf("look up channel %s: %w", name, err)
+		return webapi.ConversationFacts{}, fmt.Errorf("look up channel %s: %w", name, err)
 	}
 	got, _ := s.channels.Get(name)
 	return got.result()
 }
 
-func (x cachedChannel) result() (slack.ConversationFacts, error) {
+func (x cachedChannel) result() (webapi.ConversationFacts, error) {
 	if x.notFound || x.facts.ID == "" {
-		return slack.ConversationFacts{}, fmt.Errorf("%w: %w", ErrNoChannel, errChannelNotFound)
+		return webapi.ConversationFacts{}, fmt.Errorf("%w: %w", ErrNoChannel, errChannelNotFound)
 	}
 	return x.facts, nil
 }
 
 // errChannelNotFound is the error that Slack returns for a post to an unknown channel.
-var errChannelNotFound = &slack.Error{Class: slack.Permanent, Method: "conversations.info", Code: "channel_not_found"}
+var errChannelNotFound = &webapi.Error{Class: webapi.Permanent, Method: "conversations.info", Code: "channel_not_found"}
 
 func (s *Source) fetchChannel(ctx context.Context, name string) error {
 	fetchedAt := s.c.Now()
@@ -90,18 +90,18 @@ func (s *Source) fetchChannel(ctx context.Context, name string) error {
 	return nil
 }
 
-func (s *Source) queryChannel(ctx context.Context, name string) (slack.ConversationFacts, error) {
+func (s *Source) queryChannel(ctx context.Context, name string) (webapi.ConversationFacts, error) {
 	id := name
 	if plain, named := strings.CutPrefix(name, "#"); named {
 		var err error
 		if id, err = s.channelID(ctx, plain); err != nil {
-			return slack.ConversationFacts{}, err
+			return webapi.ConversationFacts{}, err
 		}
 	}
 	facts, err := s.c.Client.Conversation(ctx, id)
-	var failure *slack.Error
+	var failure *webapi.Error
 	if errors.As(err, &failure) && failure.Code == "channel_not_found" {
-		return slack.ConversationFacts{}, ErrNoChannel
+		return webapi.ConversationFacts{}, ErrNoChannel
 	}
 	return facts, err
 }

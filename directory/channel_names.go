@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"countersign/slack"
+	"countersign/internal/slack/webapi"
 )
 
 // maxScanPages bounds one scan of the bot's channels, over all workspaces.
@@ -28,7 +28,7 @@ type scanPosition struct {
 	cursor string   // within teams[0]
 	pages  int
 	readAt time.Time // of the latest page
-	found  []slack.ConversationFacts
+	found  []webapi.ConversationFacts
 }
 
 // channelID resolves a channel name, given without the "#". It returns [ErrNoChannel] if the bot
@@ -52,7 +52,7 @@ func (s *Source) channelID(ctx context.Context, name string) (string, error) {
 
 // idsNamed returns the distinct ids of the channels with a name. Archived channels count only if
 // there is no other.
-func idsNamed(channels []slack.ConversationFacts, name string) []string {
+func idsNamed(channels []webapi.ConversationFacts, name string) []string {
 	var open, archived []string
 	for _, c := range channels {
 		switch {
@@ -88,12 +88,12 @@ func (s *Source) publicChannelID(ctx context.Context, name string) (string, erro
 }
 
 // joinedChannels finishes the scan in progress, or runs a new one.
-func (s *Source) joinedChannels(ctx context.Context) ([]slack.ConversationFacts, error) {
+func (s *Source) joinedChannels(ctx context.Context) ([]webapi.ConversationFacts, error) {
 	scan := &s.scan
 	scan.mu.Lock()
 	defer scan.mu.Unlock()
 	if wait := scan.retryAt.Sub(s.c.Now()); wait > 0 {
-		return nil, &slack.Error{Class: slack.RateLimited, Method: "users.conversations", Code: "ratelimited", RetryAfter: wait}
+		return nil, &webapi.Error{Class: webapi.RateLimited, Method: "users.conversations", Code: "ratelimited", RetryAfter: wait}
 	}
 	if len(scan.teams) == 0 || s.c.Now().Sub(scan.readAt) > channelTTL {
 		teams, err := s.teams(ctx, s.c.Policy())
@@ -122,7 +122,7 @@ func (s *Source) scanPage(ctx context.Context, scan *channelScan) error {
 		return fmt.Errorf("the app's channels fill more than %d pages; configure channels by id", maxScanPages)
 	}
 	page, next, err := s.c.Client.JoinedChannels(ctx, scan.teams[0], scan.cursor)
-	if failure, ok := errors.AsType[*slack.Error](err); ok {
+	if failure, ok := errors.AsType[*webapi.Error](err); ok {
 		scan.retryAt = s.c.Now().Add(failure.RetryAfter)
 		if failure.Code == "invalid_cursor" { // cursors expire
 			scan.scanPosition = scanPosition{}

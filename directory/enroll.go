@@ -8,9 +8,9 @@ import (
 	"slices"
 
 	"countersign/approvals"
+	"countersign/internal/slack/webapi"
 	"countersign/internal/text/extid"
 	"countersign/policy"
-	"countersign/slack"
 )
 
 // maxSingleLookups is how many new members are looked up one by one. More are read from the workspace's user list.
@@ -122,7 +122,7 @@ func (s *Source) scanUsers(ctx context.Context, wanted []string) error {
 	}
 	fetchedAt := s.c.Now()
 	page, next, err := s.c.Client.Users(ctx, scan.teams[0], scan.cursor)
-	if failure, ok := errors.AsType[*slack.Error](err); ok && failure.Code == "invalid_cursor" { // cursors expire
+	if failure, ok := errors.AsType[*webapi.Error](err); ok && failure.Code == "invalid_cursor" { // cursors expire
 		scan.cursor = ""
 	}
 	if err != nil {

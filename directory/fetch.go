@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"countersign/db"
+	"countersign/internal/slack/webapi"
 	"countersign/policy"
-	"countersign/slack"
 )
 
 const groupFlight = "groups"
@@ -28,7 +28,7 @@ func (s *Source) fetchUser(ctx context.Context, id string) error {
 		got, err := s.c.Client.UserInfo(ctx, id)
 		switch {
 		case isUnknown(err): // treat an unknown user as deactivated
-			got = slack.UserFacts{ID: id, Deleted: true}
+			got = webapi.UserFacts{ID: id, Deleted: true}
 		case err != nil:
 			return fmt.Errorf("look up user %s: %w", id, err)
 		}
@@ -39,7 +39,7 @@ func (s *Source) fetchUser(ctx context.Context, id string) error {
 
 // isUnknown reports whether err means that the user does not exist or is not visible to the app.
 func isUnknown(err error) bool {
-	var failure *slack.Error
+	var failure *webapi.Error
 	return errors.As(err, &failure) && slices.Contains([]string{"user_not_found", "user_not_visible", "users_not_found"}, failure.Code)
 }
 
@@ -73,14 +73,14 @@ func (s *Source) teams(ctx context.Context, config *policy.Config) ([]string, er
 	return config.Slack.TeamIDs, nil
 }
 
-func userOf(u slack.UserFacts) policy.SlackUser {
+func userOf(u webapi.UserFacts) policy.SlackUser {
 	return policy.SlackUser{
 		ID: u.ID, TeamID: u.TeamID, EnterpriseID: u.EnterpriseID, Email: u.Email, Name: u.Name, Teams: u.Teams,
 		EmailConfirmed: u.EmailConfirmed, Deleted: u.Deleted, Bot: u.Bot, Guest: u.Guest, Stranger: u.Stranger, Invited: u.Invited,
 	}
 }
 
-func groupOf(id string, all []slack.GroupFacts) policy.SlackGroup {
+func groupOf(id string, all []webapi.GroupFacts) policy.SlackGroup {
 	for _, g := range all {
 		if g.ID == id {
 			return policy.SlackGroup{ID: id, Handle: g.Handle, Members: g.Members, Disabled: g.Disabled}

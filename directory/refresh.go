@@ -12,8 +12,8 @@ import (
 	lru "github.com/hashicorp/golang-lru/v2"
 
 	"countersign/db"
+	"countersign/internal/slack/webapi"
 	"countersign/policy"
-	"countersign/slack"
 )
 
 const (
@@ -111,7 +111,7 @@ func (s *Source) refresh(ctx context.Context) error {
 		errs = append(errs, s.fetchByEmail(ctx, email))
 	}
 	err := errors.Join(errs...)
-	var failure *slack.Error
+	var failure *webapi.Error
 	if errors.As(err, &failure) {
 		s.state.notBefore = s.c.Now().Add(max(failure.RetryAfter, 2*s.c.Every))
 	}

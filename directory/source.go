@@ -18,8 +18,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/slack/webapi"
 	"countersign/policy"
-	"countersign/slack"
 )
 
 // MaxAge is the maximum age of the facts that a decision uses.
@@ -33,7 +33,7 @@ type Config struct {
 	// Store holds the facts. Required.
 	Store *db.Store
 	// Client calls Slack. Nil: Slack is not configured, and nothing is fetched from it.
-	Client *slack.Client
+	Client *webapi.Client
 	// OnCall returns the e-mail addresses of the users who are on call in a PagerDuty schedule. It may be nil.
 	OnCall func(ctx context.Context, schedule string) ([]string, error)
 	// Policy returns the current configuration. It must return the same pointer until the configuration changes.

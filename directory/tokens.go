@@ -5,31 +5,31 @@ import (
 	"time"
 
 	"countersign/db"
-	"countersign/slack"
+	"countersign/internal/slack/webapi"
 )
 
-// TokenStore stores an app's rotating tokens in the database, for [slack.NewTokens].
-func TokenStore(store *db.Store) slack.TokenStore { return tokenStore{store} }
+// TokenStore stores an app's rotating tokens in the database, for [webapi.NewTokens].
+func TokenStore(store *db.Store) webapi.TokenStore { return tokenStore{store} }
 
 type tokenStore struct{ store *db.Store }
 
-// SlackTokens implements [slack.TokenStore].
-func (s tokenStore) SlackTokens(ctx context.Context, app string) (slack.SealedTokens, error) {
+// SlackTokens implements [webapi.TokenStore].
+func (s tokenStore) SlackTokens(ctx context.Context, app string) (webapi.SealedTokens, error) {
 	t, _, err := s.store.SlackTokens(ctx, app)
-	return slack.SealedTokens(t), err
+	return webapi.SealedTokens(t), err
 }
 
-// PutSlackTokens implements [slack.TokenStore].
-func (s tokenStore) PutSlackTokens(ctx context.Context, app string, t slack.SealedTokens, before []byte) (bool, error) {
+// PutSlackTokens implements [webapi.TokenStore].
+func (s tokenStore) PutSlackTokens(ctx context.Context, app string, t webapi.SealedTokens, before []byte) (bool, error) {
 	return s.store.PutSlackTokens(ctx, app, db.SlackTokens(t), before)
 }
 
-// HoldLease implements [slack.TokenStore].
+// HoldLease implements [webapi.TokenStore].
 func (s tokenStore) HoldLease(ctx context.Context, task, holder string, lease time.Duration) (bool, error) {
 	return s.store.HoldLease(ctx, task, holder, lease)
 }
 
-// LeaveLease implements [slack.TokenStore].
+// LeaveLease implements [webapi.TokenStore].
 func (s tokenStore) LeaveLease(ctx context.Context, task, holder string) error {
 	return s.store.LeaveLease(ctx, task, holder)
 }

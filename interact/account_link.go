@@ -9,7 +9,8 @@ import (
 	"time"
 
 	"countersign/db"
-	"countersign/slack"
+	"countersign/internal/slack/inbound"
+	"countersign/internal/slack/render"
 )
 
 // linkTTL is how long a one-time link is valid.
@@ -32,7 +33,7 @@ func newLinkToken() (token string, hash []byte) {
 
 // offerLink creates a one-time link for an unlinked account. The person who opens it and logs in to the console claims
 // the account.
-func (d *Desk) offerLink(ctx context.Context, v viewer, c slack.Command) (slack.Message, string, error) {
+func (d *Desk) offerLink(ctx context.Context, v viewer, c inbound.Command) (render.Message, string, error) {
 	facts, _ := v.config.SlackUser(c.User.ID)
 	a := db.SlackAccount{User: c.User.ID, Team: c.TeamID, Name: facts.Name}
 	if facts.EmailConfirmed {
@@ -40,7 +41,7 @@ func (d *Desk) offerLink(ctx context.Context, v viewer, c slack.Command) (slack.
 	}
 	token, hash := newLinkToken()
 	if err := d.store.OfferSlackLink(ctx, a, hash, linkTTL); err != nil {
-		return slack.Message{}, "", err
+		return render.Message{}, "", err
 	}
-	return slack.LinkOffer(d.linkURL() + "/slack/link/" + token), outcomeTold, nil
+	return render.LinkOffer(d.linkURL() + "/slack/link/" + token), outcomeTold, nil
 }

@@ -5,8 +5,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/slack/refusal"
+	"countersign/internal/slack/render"
 	"countersign/policy"
-	"countersign/slack"
 )
 
 // withAdvice appends why the user is not an approver, and who can change that, to the text of such a refusal.
@@ -17,7 +17,7 @@ func (p *interaction) withAdvice(text string, refused *approvals.Error) string {
 	case p.refusal != nil:
 		return strings.TrimSpace(text + " " + p.advice)
 	}
-	return strings.TrimSpace(text + " " + refusal.Advice(p.config, p.ticket, p.actor.Name, p.action() == slack.ActionBreakGlass))
+	return strings.TrimSpace(text + " " + refusal.Advice(p.config, p.ticket, p.actor.Name, p.action() == render.ActionBreakGlass))
 }
 
 // accountAdvice says who can help a user whose Slack account may not act. It names no one, because the user may be an

@@ -13,15 +13,15 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/slack/inbound"
 	"countersign/internal/slack/render"
-	"countersign/slack"
 )
 
 // batchVerdicts maps the buttons of a batch's message, and their lists, to verdicts.
-var batchVerdicts = map[string]approvals.Verdict{slack.ActionApproveBatch: approvals.Approve, slack.ActionDenyBatch: approvals.Deny}
+var batchVerdicts = map[string]approvals.Verdict{render.ActionApproveBatch: approvals.Approve, render.ActionDenyBatch: approvals.Deny}
 
 // rowActions are the actions that a list offers for one ticket. Each opens a dialog.
-var rowActions = []string{slack.ActionView, slack.ActionAsk, slack.ActionBreakGlass, slack.ActionSimilar}
+var rowActions = []string{render.ActionView, render.ActionAsk, render.ActionBreakGlass, render.ActionSimilar}
 
 // handleBatch opens the list of a batch, or decides on the tickets that were selected in it.
 func (d *Desk) handleBatch(ctx context.Context, p *interaction) error {
@@ -32,11 +32,11 @@ func (d *Desk) handleBatch(ctx context.Context, p *interaction) error {
 	cards := make(map[string]db.Card, len(all)) // by ticket
 	selected := p.Selected()
 	for _, c := range all {
-		if p.Type == slack.BlockActions || selected[c.Handle] != "" {
+		if p.Type == inbound.BlockActions || selected[c.Handle] != "" {
 			cards[c.TicketID] = c
 		}
 	}
-	if p.Type == slack.BlockActions {
+	if p.Type == inbound.BlockActions {
 		return d.openList(ctx, p, cards)
 	}
 	if len(cards) == 0 {
@@ -61,7 +61,7 @@ func (d *Desk) openList(ctx context.Context, p *interaction, cards map[string]db
 	}
 	first := d.view(p, p.ticket)
 	var ids []string
-	for _, t := range (slack.Batch{First: first, Tickets: outlines}).Waiting() {
+	for _, t := range (render.Batch{First: first, Tickets: outlines}).Waiting() {
 		if slices.Contains(t.WaitingFor(p.dir.At(p.now)), p.actor.Name) {
 			ids = append(ids, t.ID)
 		}
@@ -72,20 +72,20 @@ func (d *Desk) openList(ctx context.Context, p *interaction, cards map[string]db
 		_, err := d.advance(ctx, p, nil)
 		return err
 	}
-	tickets, err := d.store.TicketsByID(ctx, ids[:min(len(ids), slack.MaxRows)])
+	tickets, err := d.store.TicketsByID(ctx, ids[:min(len(ids), render.MaxRows)])
 	if err != nil {
 		return err
 	}
-	rows := make([]slack.Row, len(tickets))
+	rows := make([]render.Row, len(tickets))
 	for _, t := range tickets {
-		rows[slices.Index(ids, t.ID)] = slack.NewRow(d.view(p.forCard(cards[t.ID], p.now), t))
+		rows[slices.Index(ids, t.ID)] = render.NewRow(d.view(p.forCard(cards[t.ID], p.now), t))
 	}
 	if p.clearsList() {
 		p.outcome = "cleared"
 		list := render.ClearedList(first, p.action(), rows, len(ids), p.View.Hash)
 		return d.outlastAck(ctx, p, func(ctx context.Context, p *interaction) error { return d.updateModal(ctx, p, list) })
 	}
-	return d.openModal(ctx, p, slack.List(first, p.ActionID, rows, len(ids)), nil)
+	return d.openModal(ctx, p, render.List(first, p.ActionID, rows, len(ids)), nil)
 }
 
 // decideSelected makes one decision for each selected ticket, each in that ticket's own transition. If it fails part of
@@ -114,11 +114,11 @@ func (d *Desk) decideSelected(ctx context.Context, p *interaction, cards map[str
 
 // checkReason requires a reason for a denial if any of the tickets needs one.
 func (p *interaction) checkReason(tickets []approvals.Ticket) error {
-	required := slices.ContainsFunc(tickets, func(t approvals.Ticket) bool { return slack.CommentRequired(t, p.card.Stage, approvals.Deny) })
-	if p.action() != slack.ActionDenyBatch || !required || utf8.RuneCountInString(strings.TrimSpace(p.Typed())) >= slack.MinTyped {
+	required := slices.ContainsFunc(tickets, func(t approvals.Ticket) bool { return render.CommentRequired(t, p.card.Stage, approvals.Deny) })
+	if p.action() != render.ActionDenyBatch || !required || utf8.RuneCountInString(strings.TrimSpace(p.Typed())) >= render.MinTyped {
 		return nil
 	}
-	return &approvals.Error{Code: approvals.CodeInvalid, Message: fmt.Sprintf("please give a reason of at least %d characters", slack.MinTyped)}
+	return &approvals.Error{Code: approvals.CodeInvalid, Message: fmt.Sprintf("please give a reason of at least %d characters", render.MinTyped)}
 }
 
 // decideRow applies the user's verdict to one selected ticket.
@@ -127,7 +127,7 @@ func (d *Desk) decideRow(ctx context.Context, p *interaction, t approvals.Ticket
 		return err
 	}
 	decision := p.decision(batchVerdicts[p.action()], strings.TrimSpace(p.Typed()))
-	return d.user(p).DecideRow(ctx, d.store, t, decision, proof, func(t approvals.Ticket) slack.View { return d.view(p, t) })
+	return d.user(p).DecideRow(ctx, d.store, t, decision, proof, func(t approvals.Ticket) render.View { return d.view(p, t) })
 }
 
 // reportRefusals returns nil if every decision counted, an error to retry, or a refusal whose text says what counted.

@@ -9,7 +9,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/slack"
+	"countersign/internal/slack/inbound"
+	"countersign/internal/slack/render"
 )
 
 var errForeignButton = &approvals.Error{Code: approvals.CodeNotFound, Message: "the button is not on a Countersign card"}
@@ -18,7 +19,7 @@ var errForeignButton = &approvals.Error{Code: approvals.CodeNotFound, Message: "
 // it was opened from.
 func (d *Desk) loadHandle(ctx context.Context, p *interaction) error {
 	handle := p.Handle
-	if slack.ValidReview(handle) {
+	if render.ValidReview(handle) {
 		review, err := d.store.ReviewByHandle(ctx, handle)
 		if err != nil {
 			return err
@@ -47,11 +48,11 @@ func (d *Desk) checkOrigin(ctx context.Context, p *interaction) (*approvals.Erro
 		return d.refuseButton(ctx, p, "a review that belongs to another user"), nil
 	case p.card.SlackUser != "" && p.card.SlackUser != p.User.ID:
 		return d.refuseButton(ctx, p, "a button that belongs to another user"), nil
-	case p.Surface == slack.SurfaceModal, p.Type != slack.BlockActions:
+	case p.Surface == inbound.SurfaceModal, p.Type != inbound.BlockActions:
 		return nil, nil // a modal has no location, and its owner was checked above
 	case p.card.Kind == db.CardPersonal:
 		return nil, nil // a Home tab or an ephemeral list
-	case p.Surface != slack.SurfaceMessage || p.Ephemeral || p.Channel == "":
+	case p.Surface != inbound.SurfaceMessage || p.Ephemeral || p.Channel == "":
 		return d.refuseButton(ctx, p, "a button pressed outside its conversation"), nil
 	}
 	return d.checkMessage(ctx, p)

@@ -12,8 +12,9 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/slack/inbound"
+	"countersign/internal/slack/render"
 	"countersign/policy"
-	"countersign/slack"
 )
 
 // commandLinkTimeout bounds fetching permalinks for a command's reply while the user waits.
@@ -33,16 +34,16 @@ const (
 )
 
 // command handles /approvals and returns a reply for that user only. An error means that the command should be retried.
-func (d *Desk) command(ctx context.Context, c slack.Command) (m slack.Message, outcome string, err error) {
+func (d *Desk) command(ctx context.Context, c inbound.Command) (m render.Message, outcome string, err error) {
 	ours, err := d.isOurApp(ctx, c.AppID, c.TeamID, c.EnterpriseID)
 	if err != nil {
-		return slack.Message{}, "", err
+		return render.Message{}, "", err
 	}
 	c.TeamID = cmp.Or(c.TeamID, c.EnterpriseID)
 	if !ours {
 		d.c.Logger.WarnContext(ctx, "refused a command from another workspace or app", slog.String("team", c.TeamID),
 			slog.String("app", c.AppID), slog.String("user", c.User.ID))
-		return slack.Saying(otherWorkspace), outcomeRefused, nil
+		return render.Saying(otherWorkspace), outcomeRefused, nil
 	}
 	words := strings.Fields(c.Text)
 	verb := ""
@@ -50,33 +51,33 @@ func (d *Desk) command(ctx context.Context, c slack.Command) (m slack.Message, o
 		verb = strings.ToLower(words[0])
 	}
 	if verb == "help" {
-		return slack.Help(), outcomeTold, nil
+		return render.Help(), outcomeTold, nil
 	}
 	config, err := d.c.Fresh(ctx, FreshNeed{Users: []string{c.User.ID}})
 	if err != nil {
 		d.c.Logger.WarnContext(ctx, "refused a command: cannot look up the user in Slack", slog.Any("error", err))
-		return slack.Saying(lookupFailed), outcomeRefused, nil
+		return render.Saying(lookupFailed), outcomeRefused, nil
 	}
 	v, refusal := d.loadViewer(config, c.TeamID, c.User.ID)
 	switch {
 	case verb == "link" && v.unlinked && d.linkable():
 		return d.offerLink(ctx, v, c)
 	case verb == "link" && refusal == "":
-		return slack.Saying(fmt.Sprintf("Your Slack account %s (workspace %s) is linked to %s.", c.User.ID, c.TeamID, v.person.Name)), outcomeTold, nil
+		return render.Saying(fmt.Sprintf("Your Slack account %s (workspace %s) is linked to %s.", c.User.ID, c.TeamID, v.person.Name)), outcomeTold, nil
 	case refusal != "":
-		return slack.Saying(refusal), outcomeRefused, nil
+		return render.Saying(refusal), outcomeRefused, nil
 	case verb == "login":
 		return d.offerLogin(ctx, v, c)
 	case len(words) == 0:
 		return d.list(ctx, v, "Waiting for you", noteForApprover, func() ([]approvals.Ticket, error) { return d.waiting(ctx, v) })
 	case verb == "mine" && len(words) == 1:
 		return d.list(ctx, v, "Your requests", noteForRequester, func() ([]approvals.Ticket, error) {
-			return d.requests(ctx, v, slack.MaxListing+1) // one extra shows whether there are more
+			return d.requests(ctx, v, render.MaxListing+1) // one extra shows whether there are more
 		})
 	case verb == "show" && len(words) == 2:
 		return d.showTicket(ctx, v, words[1])
 	}
-	return slack.Help(), outcomeTold, nil
+	return render.Help(), outcomeTold, nil
 }
 
 // isOurApp reports whether a request comes from this app and installation. With an org-wide install a request may name
@@ -102,39 +103,39 @@ func (d *Desk) isOurApp(ctx context.Context, app, team, enterprise string) (bool
 
 func (d *Desk) list(ctx context.Context, v viewer, title string, note func(approvals.Ticket) string,
 	read func() ([]approvals.Ticket, error),
-) (slack.Message, string, error) {
+) (render.Message, string, error) {
 	tickets, err := read()
 	if err != nil {
-		return slack.Message{}, "", err
+		return render.Message{}, "", err
 	}
-	items, err := d.items(ctx, v, tickets[:min(len(tickets), slack.MaxListing)], commandLinkTimeout, note)
+	items, err := d.items(ctx, v, tickets[:min(len(tickets), render.MaxListing)], commandLinkTimeout, note)
 	if err != nil {
-		return slack.Message{}, "", err
+		return render.Message{}, "", err
 	}
-	items = append(items, make([]slack.HomeItem, len(tickets)-len(items))...) // counted, not shown
-	return slack.Listing(title, items, v.now), outcomeListed, nil
+	items = append(items, make([]render.HomeItem, len(tickets)-len(items))...) // counted, not shown
+	return render.Listing(title, items, v.now), outcomeListed, nil
 }
 
 // showTicket shows a ticket to a person who is involved in it. Other users are told that it does not exist.
-func (d *Desk) showTicket(ctx context.Context, v viewer, id string) (slack.Message, string, error) {
+func (d *Desk) showTicket(ctx context.Context, v viewer, id string) (render.Message, string, error) {
 	if !approvals.ValidTicketID(id) {
-		return slack.Saying(noSuchTicket), outcomeTold, nil
+		return render.Saying(noSuchTicket), outcomeTold, nil
 	}
 	t, err := d.store.Ticket(ctx, db.Ref{ID: id})
 	var refusal *approvals.Error
 	switch {
 	case errors.As(err, &refusal) && refusal.Code == approvals.CodeNotFound:
-		return slack.Saying(noSuchTicket), outcomeTold, nil
+		return render.Saying(noSuchTicket), outcomeTold, nil
 	case err != nil:
-		return slack.Message{}, "", err
+		return render.Message{}, "", err
 	case !involves(v.config, v.dir, t, v.person.Name):
-		return slack.Saying(noSuchTicket), outcomeRefused, nil
+		return render.Saying(noSuchTicket), outcomeRefused, nil
 	}
 	items, err := d.items(ctx, v, []approvals.Ticket{t}, commandLinkTimeout, noteForViewer(v.person.Name))
 	if err != nil {
-		return slack.Message{}, "", err
+		return render.Message{}, "", err
 	}
-	return slack.Single(items[0], v.now), outcomeListed, nil
+	return render.Single(items[0], v.now), outcomeListed, nil
 }
 
 func noteForViewer(person string) func(approvals.Ticket) string {

@@ -14,8 +14,9 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/slack/inbound"
+	"countersign/internal/slack/webapi"
 	"countersign/policy"
-	"countersign/slack"
 )
 
 // ackBudget is the default of Config.Budget. Slack gives up after 3 s, including the network round trip.
@@ -33,9 +34,9 @@ type Config struct {
 	// OnCall refreshes the PagerDuty schedules that a decision depends on, so that Policy has them. It may be nil.
 	OnCall func(ctx context.Context, t approvals.Ticket, person string) (*policy.Config, error)
 	// Verifier checks Slack's request signatures. Nil: HTTP requests are refused.
-	Verifier *slack.Verifier
+	Verifier *inbound.Verifier
 	// Client opens dialogs and replies to users. Required.
-	Client *slack.Client
+	Client *webapi.Client
 	// FingerprintKey is the key for [approvals.Fingerprint]. Empty: no fingerprints are shown, and requests that need
 	// one typed cannot be approved.
 	FingerprintKey []byte
@@ -89,7 +90,7 @@ type Desk struct {
 	c          Config
 	store      store
 	forgeryLog *rate.Limiter
-	links      *lru.Cache[slack.Ref, string]
+	links      *lru.Cache[webapi.Ref, string]
 }
 
 // New returns a Desk, or an error that names the missing required fields.
@@ -110,6 +111,6 @@ func New(c Config) (*Desk, error) {
 	}
 	c.Budget = cmp.Or(c.Budget, ackBudget)
 	c.PublicURL = strings.TrimSuffix(c.PublicURL, "/")
-	links, _ := lru.New[slack.Ref, string](maxPermalinks) // fails only for a size below 1
+	links, _ := lru.New[webapi.Ref, string](maxPermalinks) // fails only for a size below 1
 	return &Desk{c: c, store: c.Store, links: links, forgeryLog: rate.NewLimiter(rate.Every(forgeryEvery), forgeryBurst)}, nil
 }

@@ -10,13 +10,14 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/actions"
-	"countersign/slack"
+	"countersign/internal/slack/inbound"
+	"countersign/internal/slack/render"
 )
 
 // verdicts maps the buttons that decide to their verdicts.
 var verdicts = map[string]approvals.Verdict{
-	slack.ActionApprove: approvals.Approve, slack.ActionDeny: approvals.Deny, slack.ActionBreakGlass: approvals.GlassBroken,
-	slack.ActionSimilar: approvals.Approve,
+	render.ActionApprove: approvals.Approve, render.ActionDeny: approvals.Deny, render.ActionBreakGlass: approvals.GlassBroken,
+	render.ActionSimilar: approvals.Approve,
 }
 
 // placeholder stands in for text that the user has not typed yet. It is never committed.
@@ -31,14 +32,14 @@ func (d *Desk) user(p *interaction) actions.User {
 // an authorised user learns that the input is incomplete.
 func (d *Desk) evaluate(p *interaction, t approvals.Ticket, text string) (tr approvals.Transition, err error) {
 	switch p.action() {
-	case slack.ActionAsk:
+	case render.ActionAsk:
 		tr, err = d.ask(p, t, text)
-	case slack.ActionAnswer:
+	case render.ActionAnswer:
 		tr, err = d.answer(p, t, text)
 	default:
 		tr, err = d.decide(p, t, text)
 	}
-	if p.Type == slack.ViewSubmission && actions.Permitted(err) {
+	if p.Type == inbound.ViewSubmission && actions.Permitted(err) {
 		if short := p.checkLength(t, text); short != nil {
 			return approvals.Transition{}, short
 		}
@@ -55,7 +56,7 @@ func (p *interaction) decision(verdict approvals.Verdict, text string) approvals
 	if r := p.review; r != nil {
 		out.Digest, out.Rendered = r.Digest, r.Rendered
 	}
-	if p.review != nil && p.Type == slack.ViewSubmission {
+	if p.review != nil && p.Type == inbound.ViewSubmission {
 		out.Grant = p.GrantTerms()
 	}
 	return out
@@ -91,7 +92,7 @@ func (d *Desk) decide(p *interaction, t approvals.Ticket, text string) (approval
 	}
 	tr, err := d.user(p).Decide(vote)(t, p.now)
 	if !t.State.Open() && isClosed(err) && p.decidedIn(t) {
-		p.userText = slack.Refusal(approvals.CodeAlreadyDecided, "") // otherwise a double click would suggest that the first was not counted
+		p.userText = render.Refusal(approvals.CodeAlreadyDecided, "") // otherwise a double click would suggest that the first was not counted
 	}
 	return tr, err
 }
@@ -112,7 +113,7 @@ func (p *interaction) decidedIn(t approvals.Ticket) bool {
 func (d *Desk) checkSeenAll(p *interaction, t approvals.Ticket) *approvals.Error {
 	v := d.view(p, t)
 	v.Stage, v.Tally = t.Stage, t.Tally(t.Stage, p.dir.At(p.now))
-	if slices.Contains(t.Viewers, p.actor.Name) || slack.ShowsAll(v) {
+	if slices.Contains(t.Viewers, p.actor.Name) || render.ShowsAll(v) {
 		return nil
 	}
 	p.userText = "The card cannot show all of this request, so nothing was done. Click View full request and read it to the end. Then you can break the glass."
@@ -124,20 +125,20 @@ func (d *Desk) checkSeenAll(p *interaction, t approvals.Ticket) *approvals.Error
 func (p *interaction) checkLength(t approvals.Ticket, text string) error {
 	what, required := "comment", true
 	switch p.action() {
-	case slack.ActionAsk:
+	case render.ActionAsk:
 		what = "question"
-	case slack.ActionAnswer:
+	case render.ActionAnswer:
 		what = "answer"
-	case slack.ActionDeny:
-		what, required = "reason", slack.CommentRequired(t, p.card.Stage, approvals.Deny)
-	case slack.ActionApprove:
-		required = slack.CommentRequired(t, p.card.Stage, approvals.Approve)
+	case render.ActionDeny:
+		what, required = "reason", render.CommentRequired(t, p.card.Stage, approvals.Deny)
+	case render.ActionApprove:
+		required = render.CommentRequired(t, p.card.Stage, approvals.Approve)
 	}
-	if !required || utf8.RuneCountInString(text) >= slack.MinTyped {
+	if !required || utf8.RuneCountInString(text) >= render.MinTyped {
 		return nil
 	}
 	return &approvals.Error{
-		Code: approvals.CodeInvalid, Message: fmt.Sprintf("please give %s %s of at least %d characters", article(what), what, slack.MinTyped),
+		Code: approvals.CodeInvalid, Message: fmt.Sprintf("please give %s %s of at least %d characters", article(what), what, render.MinTyped),
 	}
 }
 
@@ -195,10 +196,10 @@ func (d *Desk) handleApprove(ctx context.Context, p *interaction) error {
 	t, err := d.advance(ctx, p, func(t approvals.Ticket, _ time.Time) (approvals.Transition, error) {
 		tr, err := d.evaluate(p, t, "")
 		v := d.view(p, t)
-		if reading = actions.Permitted(err) && (p.ActionID == slack.ActionSimilar || slack.NeedsReview(v)); !reading {
+		if reading = actions.Permitted(err) && (p.ActionID == render.ActionSimilar || render.NeedsReview(v)); !reading {
 			return tr, err
 		}
-		if obstacle := slack.NewReview(v).Obstacle(); obstacle != "" {
+		if obstacle := render.NewReview(v).Obstacle(); obstacle != "" {
 			return t.Refuse(p.actor, p.auditAction(), actions.CannotApprove(obstacle), p.now)
 		}
 		return approvals.Transition{}, nil
@@ -206,7 +207,7 @@ func (d *Desk) handleApprove(ctx context.Context, p *interaction) error {
 	if err != nil || !reading {
 		return err
 	}
-	return d.openReview(ctx, p, t, slack.ReviewApprove)
+	return d.openReview(ctx, p, t, render.ReviewApprove)
 }
 
 // handleOpenModal opens a button's modal. An unauthorised user is refused now, with an audit event, and does not type a
@@ -222,7 +223,7 @@ func (d *Desk) handleOpenModal(ctx context.Context, p *interaction) error {
 	if err != nil {
 		return err
 	}
-	modal, _ := slack.Modal(d.view(p, t), p.ActionID)
+	modal, _ := render.Modal(d.view(p, t), p.ActionID)
 	return d.openModal(ctx, p, modal, nil)
 }
 
@@ -247,7 +248,7 @@ func (d *Desk) handleRevoke(ctx context.Context, p *interaction) error {
 }
 
 // view returns the input for rendering the card. It omits answered questions, which do not affect the buttons.
-func (d *Desk) view(p *interaction, t approvals.Ticket) slack.View {
+func (d *Desk) view(p *interaction, t approvals.Ticket) render.View {
 	v := d.user(p).View(t, p.card.Stage, p.now)
 	reader, _ := p.dir.BySlack(p.card.SlackUser)
 	v.Handle, v.PublicURL, v.Reader = p.card.Handle, d.c.PublicURL, reader.Name

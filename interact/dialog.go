@@ -5,14 +5,14 @@ import (
 	"errors"
 	"fmt"
 
-	"countersign/slack"
+	"countersign/internal/slack/render"
 )
 
 // errDialogFailed means that Slack did not open or update a dialog.
 var errDialogFailed = errors.New("cannot open a dialog")
 
 // openModal opens a modal for the user who clicked. opened, if not nil, runs once the modal is open.
-func (d *Desk) openModal(ctx context.Context, p *interaction, modal slack.ModalView, opened func(context.Context, *interaction)) error {
+func (d *Desk) openModal(ctx context.Context, p *interaction, modal render.ModalView, opened func(context.Context, *interaction)) error {
 	if p.late { // the trigger has expired
 		return errDialogFailed
 	}

@@ -5,14 +5,14 @@ import (
 	"context"
 	"log/slog"
 
-	"countersign/slack"
+	"countersign/internal/slack/inbound"
 )
 
 // outcomeIgnored is the outcome of an event that needs no action.
 const outcomeIgnored = "ignored"
 
 // event handles an event. It is idempotent. An error means that the event should be retried.
-func (d *Desk) event(ctx context.Context, e slack.Event) (outcome string, err error) {
+func (d *Desk) event(ctx context.Context, e inbound.Event) (outcome string, err error) {
 	ours, err := d.isOurApp(ctx, e.AppID, e.TeamID, e.EnterpriseID)
 	if err != nil {
 		return "", err
@@ -23,38 +23,38 @@ func (d *Desk) event(ctx context.Context, e slack.Event) (outcome string, err er
 		return outcomeRefused, nil
 	}
 	switch e.Kind {
-	case slack.EventHomeOpened:
+	case inbound.EventHomeOpened:
 		return d.homeOpened(ctx, e)
-	case slack.EventUserChange, slack.EventTeamJoin:
+	case inbound.EventUserChange, inbound.EventTeamJoin:
 		if d.c.Facts != nil {
 			d.c.Facts.UserChanged(ctx, e.User)
 		}
 		return outcomeTold, nil
-	case slack.EventGroupMembers, slack.EventGroupUpdated:
+	case inbound.EventGroupMembers, inbound.EventGroupUpdated:
 		if d.c.Facts != nil {
 			d.c.Facts.GroupChanged(ctx, e.Group)
 		}
 		return outcomeTold, nil
-	case slack.EventChannelArchive, slack.EventPrivateArchive, slack.EventChannelDeleted, slack.EventPrivateDeleted,
-		slack.EventChannelUnarchive, slack.EventPrivateUnarchive, slack.EventChannelIDChanged, slack.EventChannelShared:
+	case inbound.EventChannelArchive, inbound.EventPrivateArchive, inbound.EventChannelDeleted, inbound.EventPrivateDeleted,
+		inbound.EventChannelUnarchive, inbound.EventPrivateUnarchive, inbound.EventChannelIDChanged, inbound.EventChannelShared:
 		return d.channelChanged(ctx, e)
-	case slack.EventAppUninstalled, slack.EventTokensRevoked:
+	case inbound.EventAppUninstalled, inbound.EventTokensRevoked:
 		d.c.Logger.ErrorContext(ctx, "the Slack app was uninstalled or its tokens were revoked; reinstall it", slog.String("event", string(e.Kind)))
 		if d.c.Alarm != nil {
 			d.c.Alarm(ctx, string(e.Kind))
 		}
 		return outcomeTold, nil
-	case slack.EventRateLimited:
+	case inbound.EventRateLimited:
 		d.c.Logger.WarnContext(ctx, "Slack dropped events because of its rate limit; user and group data may be stale until the next refresh")
 		return outcomeTold, nil
-	case slack.EventURLVerification:
+	case inbound.EventURLVerification:
 	}
 	return outcomeIgnored, nil
 }
 
 // homeOpened records that a user opened the Home tab, which the sender then publishes. It stores the person's name, so
 // that the tab can be refreshed when one of their tickets changes.
-func (d *Desk) homeOpened(ctx context.Context, e slack.Event) (string, error) {
+func (d *Desk) homeOpened(ctx context.Context, e inbound.Event) (string, error) {
 	if e.Tab != "" && e.Tab != "home" {
 		return outcomeIgnored, nil
 	}
@@ -65,21 +65,21 @@ func (d *Desk) homeOpened(ctx context.Context, e slack.Event) (string, error) {
 	return "opened", nil
 }
 
-func (d *Desk) channelChanged(ctx context.Context, e slack.Event) (string, error) {
+func (d *Desk) channelChanged(ctx context.Context, e inbound.Event) (string, error) {
 	if d.c.Channels == nil {
 		return outcomeIgnored, nil
 	}
 	var err error
 	switch e.Kind { //nolint:exhaustive // only channel events get here
-	case slack.EventChannelArchive, slack.EventPrivateArchive:
+	case inbound.EventChannelArchive, inbound.EventPrivateArchive:
 		err = d.c.Channels.ChannelGone(ctx, e.Channel, "is_archived")
-	case slack.EventChannelDeleted, slack.EventPrivateDeleted:
+	case inbound.EventChannelDeleted, inbound.EventPrivateDeleted:
 		err = d.c.Channels.ChannelGone(ctx, e.Channel, "channel_not_found")
-	case slack.EventChannelUnarchive, slack.EventPrivateUnarchive:
+	case inbound.EventChannelUnarchive, inbound.EventPrivateUnarchive:
 		err = d.c.Channels.ChannelOpen(ctx, e.Channel)
-	case slack.EventChannelIDChanged:
+	case inbound.EventChannelIDChanged:
 		err = d.c.Channels.ChannelRenamed(ctx, e.Channel, e.NewChannel)
-	case slack.EventChannelShared:
+	case inbound.EventChannelShared:
 		if d.c.Policy().Slack.AllowExternal {
 			return outcomeIgnored, nil
 		}

@@ -12,8 +12,9 @@ import (
 	"countersign/db"
 	"countersign/internal/actions"
 	refusals "countersign/internal/slack/refusal"
+	"countersign/internal/slack/render"
+	"countersign/internal/slack/webapi"
 	"countersign/policy"
-	"countersign/slack"
 )
 
 const (
@@ -76,51 +77,51 @@ func (d *Desk) unlinked(team, user string) string {
 // Home renders a user's Home tab from the database and the last known Slack data. It lists the requests waiting for
 // them, their open questions and their own requests. An unknown user gets linking instructions. The tab grants no
 // permissions: every click is checked against fresh data.
-func (d *Desk) Home(ctx context.Context, h db.Home) (slack.HomeView, error) {
+func (d *Desk) Home(ctx context.Context, h db.Home) (render.HomeView, error) {
 	config := d.c.Policy()
 	if _, known := config.SlackUser(h.SlackUser); !known {
 		var err error
 		if config, err = d.c.Fresh(ctx, FreshNeed{Users: []string{h.SlackUser}}); err != nil {
-			return slack.HomeView{}, fmt.Errorf("look up the user of a Home tab: %w", err)
+			return render.HomeView{}, fmt.Errorf("look up the user of a Home tab: %w", err)
 		}
 	}
 	v, refusal := d.loadViewer(config, h.SlackTeam, h.SlackUser)
-	tab := slack.HomeTab{Notice: refusal, Now: v.now}
+	tab := render.HomeTab{Notice: refusal, Now: v.now}
 	if refusal != "" {
-		return slack.Home(tab), nil
+		return render.Home(tab), nil
 	}
 	waiting, err := d.waiting(ctx, v)
 	if err != nil {
-		return slack.HomeView{}, err
+		return render.HomeView{}, err
 	}
 	asked, err := d.store.OpenAskedBy(ctx, v.person.Name, maxCandidates)
 	if err != nil {
-		return slack.HomeView{}, err
+		return render.HomeView{}, err
 	}
-	requests, err := d.requests(ctx, v, slack.MaxHomeRequests)
+	requests, err := d.requests(ctx, v, render.MaxHomeRequests)
 	if err != nil {
-		return slack.HomeView{}, err
+		return render.HomeView{}, err
 	}
 	for _, part := range []struct {
 		tickets []approvals.Ticket
 		most    int
 		note    func(approvals.Ticket) string
-		items   *[]slack.HomeItem
+		items   *[]render.HomeItem
 		more    *int
 	}{
-		{waiting, slack.MaxHomeWaiting, noteForApprover, &tab.Waiting, &tab.More.Waiting},
-		{asked, slack.MaxHomeAsked, noteForAsker, &tab.Asked, &tab.More.Asked},
-		{requests, slack.MaxHomeRequests, noteForRequester, &tab.Requests, nil},
+		{waiting, render.MaxHomeWaiting, noteForApprover, &tab.Waiting, &tab.More.Waiting},
+		{asked, render.MaxHomeAsked, noteForAsker, &tab.Asked, &tab.More.Asked},
+		{requests, render.MaxHomeRequests, noteForRequester, &tab.Requests, nil},
 	} {
 		shown := part.tickets[:min(len(part.tickets), part.most)]
 		if part.more != nil {
 			*part.more = len(part.tickets) - len(shown)
 		}
 		if *part.items, err = d.items(ctx, v, shown, homeLinkTimeout, part.note); err != nil {
-			return slack.HomeView{}, err
+			return render.HomeView{}, err
 		}
 	}
-	return slack.Home(tab), nil
+	return render.Home(tab), nil
 }
 
 // waiting lists the open tickets that wait for the viewer's decision, soonest expiry first.
@@ -180,7 +181,7 @@ func cut(text string, most int) string {
 }
 
 // items turns tickets into list items. Each has a button that only the viewer can use, and a link to its card.
-func (d *Desk) items(ctx context.Context, v viewer, tickets []approvals.Ticket, timeout time.Duration, note func(approvals.Ticket) string) ([]slack.HomeItem, error) {
+func (d *Desk) items(ctx context.Context, v viewer, tickets []approvals.Ticket, timeout time.Duration, note func(approvals.Ticket) string) ([]render.HomeItem, error) {
 	var ids []string
 	for _, t := range tickets {
 		ids = append(ids, t.ID)
@@ -189,15 +190,15 @@ func (d *Desk) items(ctx context.Context, v viewer, tickets []approvals.Ticket, 
 	if err != nil {
 		return nil, err
 	}
-	refs := make([]slack.Ref, len(tickets))
-	out := make([]slack.HomeItem, len(tickets))
+	refs := make([]webapi.Ref, len(tickets))
+	out := make([]render.HomeItem, len(tickets))
 	for i, t := range tickets {
 		refs[i] = newest(cards[t.ID])
 		handle, err := d.personalHandle(ctx, v, t, cards[t.ID])
 		if err != nil {
 			return nil, err
 		}
-		out[i] = slack.HomeItem{View: d.listView(v, t, handle), Handle: handle, Note: note(t)}
+		out[i] = render.HomeItem{View: d.listView(v, t, handle), Handle: handle, Note: note(t)}
 	}
 	for i, link := range d.permalinks(ctx, refs, timeout) {
 		out[i].Permalink = link
@@ -206,10 +207,10 @@ func (d *Desk) items(ctx context.Context, v viewer, tickets []approvals.Ticket, 
 }
 
 // newest returns the location of the latest stage's card.
-func newest(cards []db.Card) (ref slack.Ref) {
+func newest(cards []db.Card) (ref webapi.Ref) {
 	for _, c := range cards {
 		if c.Kind == db.CardStage && c.TS != "" {
-			ref = slack.Ref{Channel: c.PostedTo, TS: c.TS}
+			ref = webapi.Ref{Channel: c.PostedTo, TS: c.TS}
 		}
 	}
 	return ref
@@ -232,9 +233,9 @@ func (d *Desk) personalHandle(ctx context.Context, v viewer, t approvals.Ticket,
 }
 
 // listView returns the input for rendering a ticket in a list.
-func (d *Desk) listView(v viewer, t approvals.Ticket, handle string) slack.View {
+func (d *Desk) listView(v viewer, t approvals.Ticket, handle string) render.View {
 	stage := max(0, min(t.Stage, len(t.Plan.Stages)-1))
-	out := slack.View{
+	out := render.View{
 		Ticket: actions.WithPreview(v.config, v.person.Name, t), Tally: t.Tally(stage, v.dir), Directory: v.dir, Now: v.now, Stage: stage, Handle: handle, PublicURL: d.c.PublicURL,
 		Fingerprint: approvals.Fingerprint(d.c.FingerprintKey, t.Digest), SetBack: d.store.SetBack(),
 	}

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"countersign/slack"
+	"countersign/internal/slack/inbound"
 )
 
 // The HTTP paths that Slack calls.
@@ -52,7 +52,7 @@ func (d *Desk) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if isSSLCheck(raw) {
 		return // an empty 200
 	}
-	ack := d.Handle(r.Context(), Envelope{Kind: kind, Transport: TransportHTTP, Key: slack.ReplayKey(r.Header), Body: raw})
+	ack := d.Handle(r.Context(), Envelope{Kind: kind, Transport: TransportHTTP, Key: inbound.ReplayKey(r.Header), Body: raw})
 	if ack.Status != http.StatusOK {
 		problem(w, r, ack.Status)
 		return
@@ -117,7 +117,7 @@ func (d *Desk) receive(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 	deadline, _ := ctx.Deadline()
 	in := http.NewResponseController(w)
 	_ = in.SetReadDeadline(deadline) // fails only if there is no real connection
-	raw, err := io.ReadAll(http.MaxBytesReader(w, r.Body, slack.MaxInteraction))
+	raw, err := io.ReadAll(http.MaxBytesReader(w, r.Body, inbound.MaxInteraction))
 	if err == nil {
 		_ = in.SetReadDeadline(time.Time{}) // otherwise the deadline would cancel the request while it is handled
 	}

@@ -9,9 +9,10 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/internal/slack/inbound"
 	"countersign/internal/slack/refusal"
+	"countersign/internal/slack/render"
 	"countersign/policy"
-	"countersign/slack"
 )
 
 // identity is the user behind an interaction, checked against Slack data that is at most 30 s old.
@@ -21,7 +22,7 @@ type identity struct {
 	dir    approvals.Directory
 	actor  approvals.Actor
 	// refusal is non-nil if the user may not act at all. userText is the message for the user. If it is empty,
-	// [slack.Refusal] provides one.
+	// [render.Refusal] provides one.
 	refusal  *approvals.Error
 	userText string
 	// advice follows the text of a refusal that has no userText.
@@ -34,7 +35,7 @@ const lateLookupTimeout = 10 * time.Second
 // resolveUser identifies a Slack user. It refuses the user if Slack reports an unacceptable account, the configuration
 // does not know them, or the lookup fails. Unknown users are looked up too, because their email address may match a
 // person.
-func (d *Desk) resolveUser(ctx context.Context, user slack.User, bound time.Duration, need FreshNeed) identity {
+func (d *Desk) resolveUser(ctx context.Context, user inbound.User, bound time.Duration, need FreshNeed) identity {
 	need.Users = append([]string{user.ID}, slices.DeleteFunc(need.Users, func(id string) bool { return id == user.ID })...)
 	lookup, stop := context.WithTimeout(ctx, bound)
 	defer stop()
@@ -53,7 +54,7 @@ func (d *Desk) resolveUser(ctx context.Context, user slack.User, bound time.Dura
 }
 
 // identify sets the actor for a Slack user, and sets a refusal unless the user is a known person.
-func (w *identity) identify(user slack.User) {
+func (w *identity) identify(user inbound.User) {
 	w.actor = approvals.Actor{Kind: approvals.ActorStranger, Name: user.ID, Via: "slack", Ref: user.TeamID + "/" + user.ID}
 	facts, known := w.config.SlackUser(user.ID)
 	if !known {

@@ -9,7 +9,8 @@ import (
 	"net/http"
 
 	"countersign/db"
-	"countersign/slack"
+	"countersign/internal/slack/inbound"
+	"countersign/internal/slack/render"
 )
 
 // Kind is the type of a Slack request.
@@ -38,7 +39,7 @@ const (
 type Envelope struct {
 	Kind      Kind
 	Transport Transport
-	// Key is the same in every delivery of the request: [slack.ReplayKey] over HTTP, and the envelope id over a socket.
+	// Key is the same in every delivery of the request: [inbound.ReplayKey] over HTTP, and the envelope id over a socket.
 	// Events are deduplicated by their event id instead.
 	Key string
 	// Body is the raw body over HTTP, and the payload of the envelope over a socket.
@@ -58,27 +59,27 @@ type Ack struct {
 type request struct {
 	Envelope
 	key         string
-	interaction slack.Interaction
-	command     slack.Command
-	event       slack.Event
+	interaction inbound.Interaction
+	command     inbound.Command
+	event       inbound.Event
 }
 
-// parseEnvelope parses an envelope. Every error wraps [slack.ErrMalformed].
+// parseEnvelope parses an envelope. Every error wraps [inbound.ErrMalformed].
 func parseEnvelope(e Envelope) (r request, err error) {
 	r = request{Envelope: e, key: e.Key}
 	switch {
 	case e.Kind == KindInteraction && e.Transport == TransportSocket:
-		r.interaction, err = slack.ParseInteractionJSON(e.Body)
+		r.interaction, err = inbound.ParseInteractionJSON(e.Body)
 	case e.Kind == KindInteraction:
-		r.interaction, err = slack.ParseInteraction(e.Body)
+		r.interaction, err = inbound.ParseInteraction(e.Body)
 	case e.Kind == KindCommand && e.Transport == TransportSocket:
-		r.command, err = slack.ParseCommandJSON(e.Body)
+		r.command, err = inbound.ParseCommandJSON(e.Body)
 	case e.Kind == KindCommand:
-		r.command, err = slack.ParseCommand(e.Body)
+		r.command, err = inbound.ParseCommand(e.Body)
 	case e.Kind == KindEvent:
-		r.event, err = slack.ParseEvent(e.Body)
+		r.event, err = inbound.ParseEvent(e.Body)
 	default:
-		err = fmt.Errorf("%w: an unknown kind of envelope", slack.ErrMalformed)
+		err = fmt.Errorf("%w: an unknown kind of envelope", inbound.ErrMalformed)
 	}
 	return r, err
 }
@@ -103,10 +104,10 @@ func (d *Desk) Handle(ctx context.Context, e Envelope) Ack {
 		d.c.Logger.WarnContext(ctx, "unreadable Slack request", slog.String("kind", string(e.Kind)), slog.Any("error", err))
 		return Ack{Status: http.StatusBadRequest}
 	}
-	if r.event.Kind == slack.EventURLVerification {
+	if r.event.Kind == inbound.EventURLVerification {
 		return Ack{Status: http.StatusOK, Body: challenge(r.event.Challenge)}
 	}
-	if r.interaction.ActionID == slack.ActionSelect {
+	if r.interaction.ActionID == render.ActionSelect {
 		return Ack{Status: http.StatusOK} // a checkbox counts only when its list is submitted
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), d.c.Budget)
@@ -160,7 +161,7 @@ func (d *Desk) process(ctx, working context.Context, r request) Ack {
 	}
 	p := &interaction{Interaction: r.interaction, key: r.key}
 	err := d.handleInteraction(working, p)
-	if p.Type == slack.ViewSubmission {
+	if p.Type == inbound.ViewSubmission {
 		return d.ackModal(ctx, r, p, err)
 	}
 	return d.ackClick(ctx, r, p, err)

@@ -9,13 +9,13 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/slack/inbound"
 	"countersign/internal/slack/render"
-	"countersign/slack"
 )
 
 // interaction is one click or modal submission, evaluated against one snapshot of the configuration and Slack data.
 type interaction struct {
-	slack.Interaction
+	inbound.Interaction
 	identity
 	// key identifies the stored request. late is true if Slack was already acknowledged.
 	key  string
@@ -37,7 +37,7 @@ type interaction struct {
 // handleInteraction checks and applies an interaction. It returns nil, a domain refusal, errDialogFailed, or an error
 // worth retrying.
 func (d *Desk) handleInteraction(ctx context.Context, p *interaction) error {
-	if p.Type == slack.ViewClosed {
+	if p.Type == inbound.ViewClosed {
 		p.outcome = "closed"
 		return nil
 	}
@@ -90,10 +90,10 @@ func (d *Desk) lookupTimeout(p *interaction) time.Duration {
 
 // auditActions maps each button and modal to its name in the audit log.
 var auditActions = map[string]string{
-	slack.ActionApprove: "approve", slack.ActionDeny: "deny", slack.ActionAsk: "ask", slack.ActionBreakGlass: "break_glass",
-	slack.ActionAnswer: "answer", slack.ActionView: "view", slack.ActionNext: "view", slack.ActionPrev: "view",
-	slack.ActionSimilar: "approve", slack.ActionRevoke: "revoke",
-	slack.ActionApproveBatch: "approve", slack.ActionDenyBatch: "deny",
+	render.ActionApprove: "approve", render.ActionDeny: "deny", render.ActionAsk: "ask", render.ActionBreakGlass: "break_glass",
+	render.ActionAnswer: "answer", render.ActionView: "view", render.ActionNext: "view", render.ActionPrev: "view",
+	render.ActionSimilar: "approve", render.ActionRevoke: "revoke",
+	render.ActionApproveBatch: "approve", render.ActionDenyBatch: "deny",
 }
 
 // clearsList reports whether the user clicked Select none in a list.
@@ -101,7 +101,7 @@ func (p *interaction) clearsList() bool { return p.ActionID == render.ActionSele
 
 // action returns the button that was clicked, or that opened the modal. Select none repeats the button of its list.
 func (p *interaction) action() string {
-	if p.Type == slack.BlockActions && !p.clearsList() {
+	if p.Type == inbound.BlockActions && !p.clearsList() {
 		return p.ActionID
 	}
 	return p.View.CallbackID
@@ -125,19 +125,19 @@ func (d *Desk) dispatch(ctx context.Context, p *interaction) error {
 			return err
 		}
 	}
-	if p.Type == slack.ViewSubmission {
+	if p.Type == inbound.ViewSubmission {
 		return d.handleSubmit(ctx, p)
 	}
 	switch p.ActionID {
-	case slack.ActionApprove:
+	case render.ActionApprove:
 		return d.handleApprove(ctx, p)
-	case slack.ActionView:
+	case render.ActionView:
 		return d.handleView(ctx, p)
-	case slack.ActionSimilar:
+	case render.ActionSimilar:
 		return d.handleApprove(ctx, p)
-	case slack.ActionRevoke:
+	case render.ActionRevoke:
 		return d.handleRevoke(ctx, p)
-	case slack.ActionNext, slack.ActionPrev:
+	case render.ActionNext, render.ActionPrev:
 		p.outcome, p.now = "turned", p.ticket.UpdatedAt
 		return d.outlastAck(ctx, p, d.turnPage)
 	}
@@ -162,26 +162,26 @@ func (d *Desk) findQuestion(ctx context.Context, p *interaction) error {
 func (p *interaction) actionValid() bool {
 	action := p.action()
 	switch {
-	case p.review != nil && p.Type == slack.ViewSubmission:
-		return action == slack.CallbackApprove
+	case p.review != nil && p.Type == inbound.ViewSubmission:
+		return action == render.CallbackApprove
 	case p.review != nil:
-		return p.Surface == slack.SurfaceModal && (action == slack.ActionNext || action == slack.ActionPrev)
-	case p.Type == slack.ViewSubmission && (action == slack.CallbackApprove || action == slack.CallbackView):
+		return p.Surface == inbound.SurfaceModal && (action == render.ActionNext || action == render.ActionPrev)
+	case p.Type == inbound.ViewSubmission && (action == render.CallbackApprove || action == render.CallbackView):
 		return false // these need a review handle
-	case p.Type == slack.ViewSubmission && (action == slack.ActionSimilar || action == slack.ActionRevoke):
+	case p.Type == inbound.ViewSubmission && (action == render.ActionSimilar || action == render.ActionRevoke):
 		return false // these have no modal
-	case p.Surface == slack.SurfaceModal && p.Type == slack.BlockActions && !p.clearsList():
+	case p.Surface == inbound.SurfaceModal && p.Type == inbound.BlockActions && !p.clearsList():
 		return p.InList() && p.card.Batch != "" && slices.Contains(rowActions, action)
 	case batchVerdicts[action] != "":
 		return p.card.Batch == p.card.Handle
 	}
 	switch p.card.Kind {
 	case db.CardStage:
-		return action != slack.ActionAnswer && action != slack.ActionNext && action != slack.ActionPrev
+		return action != render.ActionAnswer && action != render.ActionNext && action != render.ActionPrev
 	case db.CardAnswer:
-		return action == slack.ActionAnswer
+		return action == render.ActionAnswer
 	case db.CardPersonal:
-		return action == slack.ActionView
+		return action == render.ActionView
 	}
 	return false
 }
@@ -203,6 +203,6 @@ func (d *Desk) advance(ctx context.Context, p *interaction, decide db.Decide) (a
 }
 
 // ownsReview reports whether the review was opened by the interaction's user.
-func ownsReview(r db.Review, in slack.Interaction) bool {
+func ownsReview(r db.Review, in inbound.Interaction) bool {
 	return r.SlackUser == in.User.ID && r.SlackTeam == in.User.TeamID
 }

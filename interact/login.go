@@ -5,7 +5,8 @@ import (
 	"time"
 
 	"countersign/db"
-	"countersign/slack"
+	"countersign/internal/slack/inbound"
+	"countersign/internal/slack/render"
 )
 
 // loginTTL is how long a login link is valid.
@@ -14,14 +15,14 @@ const loginTTL = 5 * time.Minute
 const noConsole = "Countersign has no public address, so you cannot log in to the console. Ask an operator to set server.public_url."
 
 // offerLogin creates a one-time link that logs the viewer in to the console.
-func (d *Desk) offerLogin(ctx context.Context, v viewer, c slack.Command) (slack.Message, string, error) {
+func (d *Desk) offerLogin(ctx context.Context, v viewer, c inbound.Command) (render.Message, string, error) {
 	if d.c.LoginURL == "" {
-		return slack.Saying(noConsole), outcomeRefused, nil
+		return render.Saying(noConsole), outcomeRefused, nil
 	}
 	token, hash := newLinkToken()
 	account := db.SlackAccount{User: c.User.ID, Team: c.TeamID}
 	if err := d.c.Store.OfferSlackLogin(ctx, account, v.person.Name, hash, loginTTL); err != nil {
-		return slack.Message{}, "", err
+		return render.Message{}, "", err
 	}
-	return slack.LoginOffer(d.c.LoginURL+"/login/slack?token="+token, d.c.PublicURL == ""), outcomeTold, nil
+	return render.LoginOffer(d.c.LoginURL+"/login/slack?token="+token, d.c.PublicURL == ""), outcomeTold, nil
 }

@@ -5,7 +5,8 @@ import (
 	"errors"
 
 	"countersign/approvals"
-	"countersign/slack"
+	"countersign/internal/slack/inbound"
+	"countersign/internal/slack/render"
 )
 
 // refreshOnCall gives the interaction current PagerDuty data for a ticket. If PagerDuty fails and the interaction
@@ -25,9 +26,9 @@ func (d *Desk) refreshOnCall(ctx context.Context, p *interaction, t approvals.Ti
 // recordsVerdict reports whether an interaction decides. A button that opens a dialog does not: the dialog is checked
 // when it is submitted.
 func (d *Desk) recordsVerdict(p *interaction) bool {
-	if p.Type == slack.ViewSubmission {
+	if p.Type == inbound.ViewSubmission {
 		_, decides := verdicts[p.action()]
 		return decides
 	}
-	return p.ActionID == slack.ActionApprove && !slack.NeedsReview(d.view(p, p.ticket))
+	return p.ActionID == render.ActionApprove && !render.NeedsReview(d.view(p, p.ticket))
 }

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"countersign/slack"
+	"countersign/internal/slack/webapi"
 )
 
 const (
@@ -19,7 +19,7 @@ const (
 
 // permalinks returns the link to each message. A link is "" if the message is not posted, or if Slack did not return
 // the link within timeout.
-func (d *Desk) permalinks(ctx context.Context, refs []slack.Ref, timeout time.Duration) []string {
+func (d *Desk) permalinks(ctx context.Context, refs []webapi.Ref, timeout time.Duration) []string {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	out := make([]string, len(refs))

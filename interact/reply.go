@@ -10,7 +10,9 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/actions"
-	"countersign/slack"
+	"countersign/internal/slack/inbound"
+	"countersign/internal/slack/render"
+	"countersign/internal/slack/webapi"
 )
 
 // stillChecking is the reply when a request is not finished in time.
@@ -18,9 +20,9 @@ const stillChecking = "Countersign is still checking this. You will get the resu
 
 // buttonNames holds the labels of the buttons that open dialogs.
 var buttonNames = map[string]string{
-	slack.ActionApprove: "Review", slack.ActionDeny: "Deny", slack.ActionAsk: "Ask for details", slack.ActionBreakGlass: "Break glass",
-	slack.ActionView: "View full request", slack.ActionAnswer: "Answer", slack.ActionNext: "Next page", slack.ActionPrev: "Previous page",
-	slack.ActionSimilar: "Approve similar calls", slack.ActionApproveBatch: "Review and approve", slack.ActionDenyBatch: "Deny",
+	render.ActionApprove: "Review", render.ActionDeny: "Deny", render.ActionAsk: "Ask for details", render.ActionBreakGlass: "Break glass",
+	render.ActionView: "View full request", render.ActionAnswer: "Answer", render.ActionNext: "Next page", render.ActionPrev: "Previous page",
+	render.ActionSimilar: "Approve similar calls", render.ActionApproveBatch: "Review and approve", render.ActionDenyBatch: "Deny",
 }
 
 // isFinal reports whether err is a final result of an interaction. Any other error is retried.
@@ -53,21 +55,21 @@ func (d *Desk) ackClick(ctx context.Context, r request, p *interaction, err erro
 func (d *Desk) ackModal(ctx context.Context, r request, p *interaction, err error) Ack {
 	if !isFinal(err) {
 		d.logUnfinished(ctx, r, err)
-		return Ack{Status: http.StatusOK, Body: slack.AckNotice(stillChecking)}
+		return Ack{Status: http.StatusOK, Body: render.AckNotice(stillChecking)}
 	}
 	d.completeInteraction(ctx, r, p, err)
 	if err == nil || errors.Is(err, db.ErrTaken) {
 		return Ack{Status: http.StatusOK}
 	}
 	text := d.errorText(ctx, p, err)
-	input := slack.InputOf(p.View.CallbackID)
+	input := render.InputOf(p.View.CallbackID)
 	if actions.IsWrongCode(err) {
-		input = slack.CodeBlock
+		input = render.CodeBlock
 	}
 	if input == "" || !actions.Correctable(err) {
-		return Ack{Status: http.StatusOK, Body: slack.AckNotice(text)}
+		return Ack{Status: http.StatusOK, Body: render.AckNotice(text)}
 	}
-	return Ack{Status: http.StatusOK, Body: slack.AckError(input, text)}
+	return Ack{Status: http.StatusOK, Body: render.AckError(input, text)}
 }
 
 // completeInteraction logs an interaction's outcome, and marks the request as done unless the ticket's transaction
@@ -100,16 +102,16 @@ func (d *Desk) errorText(ctx context.Context, p *interaction, err error) string 
 		return p.userText
 	case p.onCallUnknown && errors.As(err, &refusal) && refusal.Code == approvals.CodeUnchecked:
 		return refusal.Message + "."
-	case errors.As(err, &refusal) && p.action() == slack.ActionBreakGlass:
-		return p.withAdvice(slack.RefusalToBypass(refusal.Code, refusal.Message), refusal)
+	case errors.As(err, &refusal) && p.action() == render.ActionBreakGlass:
+		return p.withAdvice(render.RefusalToBypass(refusal.Code, refusal.Message), refusal)
 	case errors.As(err, &refusal):
-		return p.withAdvice(slack.Refusal(refusal.Code, refusal.Message), refusal)
+		return p.withAdvice(render.Refusal(refusal.Code, refusal.Message), refusal)
 	}
 	d.c.Logger.ErrorContext(ctx, "cannot handle a Slack interaction", slog.Any("error", err))
 	if errors.Is(err, errDialogFailed) {
 		return "Slack did not open the dialog in time. Please click " + buttonNames[p.action()] + " again."
 	}
-	return slack.Refusal("", "")
+	return render.Refusal("", "")
 }
 
 // reply shows a text to the user who clicked, and reports whether that worked. It is best effort: the result is already
@@ -119,11 +121,11 @@ func (d *Desk) reply(ctx context.Context, p *interaction, text string) bool {
 	switch {
 	case p.ResponseURL != "":
 		err = d.c.Client.Respond(ctx, p.ResponseURL, text)
-	case p.View.ID != "" && p.Surface == slack.SurfaceModal:
-		err = d.c.Client.UpdateView(ctx, p.View.ID, "", slack.Notice(text))
-	case p.Type == slack.BlockActions && p.actor.Kind == approvals.ActorPerson:
+	case p.View.ID != "" && p.Surface == inbound.SurfaceModal:
+		err = d.c.Client.UpdateView(ctx, p.View.ID, "", render.Notice(text))
+	case p.Type == inbound.BlockActions && p.actor.Kind == approvals.ActorPerson:
 		// A Home tab has no response_url, so send a direct message.
-		_, err = d.c.Client.Post(ctx, p.User.ID, slack.Saying(text), slack.PostOptions{})
+		_, err = d.c.Client.Post(ctx, p.User.ID, render.Saying(text), webapi.PostOptions{})
 	default:
 		return false
 	}
@@ -134,11 +136,11 @@ func (d *Desk) reply(ctx context.Context, p *interaction, text string) bool {
 }
 
 // ephemeralMessage encodes a command reply that only its user sees.
-func ephemeralMessage(m slack.Message) []byte {
+func ephemeralMessage(m render.Message) []byte {
 	return append([]byte(`{"response_type":"ephemeral",`), m.JSON()[1:]...)
 }
 
-func ephemeral(text string) []byte { return ephemeralMessage(slack.Saying(text)) }
+func ephemeral(text string) []byte { return ephemeralMessage(render.Saying(text)) }
 
 // challenge encodes the response to Slack's URL verification.
 func challenge(text string) []byte {

@@ -9,7 +9,8 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/actions"
-	"countersign/slack"
+	"countersign/internal/slack/inbound"
+	"countersign/internal/slack/render"
 )
 
 const (
@@ -124,7 +125,7 @@ func (d *Desk) finishInteraction(ctx context.Context, r request, last bool) erro
 		return err
 	}
 	d.c.Logger.ErrorContext(ctx, "gave up on a Slack request", slog.String("kind", string(r.Kind)), slog.Any("error", err))
-	d.reply(ctx, p, slack.Refusal("", ""))
+	d.reply(ctx, p, render.Refusal("", ""))
 	d.markDone(ctx, r, "given up")
 	return nil
 }
@@ -132,14 +133,14 @@ func (d *Desk) finishInteraction(ctx context.Context, r request, last bool) erro
 // lateReply returns the result for a user who was told to wait, or "" if they can already see it.
 func (d *Desk) lateReply(ctx context.Context, p *interaction, err error) string {
 	switch {
-	case err == nil && (p.auditAction() == "view" || p.Type == slack.ViewClosed):
+	case err == nil && (p.auditAction() == "view" || p.Type == inbound.ViewClosed):
 		return ""
 	case err == nil:
 		return "Done: it was counted."
 	case actions.Correctable(err):
 		var refusal *approvals.Error
 		errors.As(err, &refusal)
-		return slack.Refusal(refusal.Code, refusal.Message)
+		return render.Refusal(refusal.Code, refusal.Message)
 	}
 	return d.errorText(ctx, p, err)
 }

@@ -11,12 +11,12 @@ import (
 	"countersign/db"
 	"countersign/internal/actions"
 	"countersign/internal/slack/render"
-	"countersign/slack"
+	"countersign/internal/slack/webapi"
 )
 
 // handleView opens the full view for a user who may see the request. An eligible approver can also approve from there.
 func (d *Desk) handleView(ctx context.Context, p *interaction) error {
-	offer := slack.ReviewOnly
+	offer := render.ReviewOnly
 	t, err := d.advance(ctx, p, func(t approvals.Ticket, _ time.Time) (approvals.Transition, error) {
 		if tr, err := t.View(p.actor, p.viewing(p.card.Digest, "", 1), p.dir, p.now); err != nil {
 			return tr, err
@@ -31,12 +31,12 @@ func (d *Desk) handleView(ctx context.Context, p *interaction) error {
 }
 
 // offer returns what the user may do from the full view.
-func (d *Desk) offer(p *interaction, t approvals.Ticket) slack.ReviewOffer {
+func (d *Desk) offer(p *interaction, t approvals.Ticket) render.ReviewOffer {
 	_, err := d.user(p).Decide(actions.Vote{Decision: p.decision(approvals.Approve, placeholder)})(t, p.now)
 	if err != nil {
-		return slack.ReviewOnly
+		return render.ReviewOnly
 	}
-	return slack.ReviewApprove
+	return render.ReviewApprove
 }
 
 func (p *interaction) viewing(digest, rendered string, pages int) approvals.Viewing {
@@ -44,11 +44,11 @@ func (p *interaction) viewing(digest, rendered string, pages int) approvals.View
 }
 
 // openReview stores the rendering of all pages and opens the first.
-func (d *Desk) openReview(ctx context.Context, p *interaction, t approvals.Ticket, offer slack.ReviewOffer) error {
+func (d *Desk) openReview(ctx context.Context, p *interaction, t approvals.Ticket, offer render.ReviewOffer) error {
 	if p.late {
 		return errDialogFailed
 	}
-	whole := slack.NewReview(d.view(p, t))
+	whole := render.NewReview(d.view(p, t))
 	rendered, err := d.store.KeepRendering(ctx, t.ID, whole.JSON())
 	if err != nil {
 		return fmt.Errorf("%w: %w", errDialogFailed, err)
@@ -66,8 +66,8 @@ func (d *Desk) openReview(ctx context.Context, p *interaction, t approvals.Ticke
 }
 
 // page renders a page of a full view. It leads with the scope of similar calls if the user asked for those.
-func (p *interaction) page(whole slack.Review, handle string, page int, offer slack.ReviewOffer) slack.ModalView {
-	if p.ActionID == slack.ActionSimilar || p.View.CallbackID == slack.ActionSimilar || p.GrantTerms() != nil {
+func (p *interaction) page(whole render.Review, handle string, page int, offer render.ReviewOffer) render.ModalView {
+	if p.ActionID == render.ActionSimilar || p.View.CallbackID == render.ActionSimilar || p.GrantTerms() != nil {
 		return render.SimilarModal(whole, handle, page, offer)
 	}
 	return whole.Modal(handle, page, offer)
@@ -92,7 +92,7 @@ func (d *Desk) recordViewed(ctx context.Context, p *interaction, r db.Review, ob
 func (d *Desk) turnPage(ctx context.Context, p *interaction) error {
 	r := *p.review
 	to := r.Page + 1
-	if p.ActionID == slack.ActionPrev {
+	if p.ActionID == render.ActionPrev {
 		to = r.Page - 1
 	}
 	if to < 1 || to > r.Pages {
@@ -100,7 +100,7 @@ func (d *Desk) turnPage(ctx context.Context, p *interaction) error {
 	}
 	whole, changed := d.rebuildReview(p, p.ticket)
 	if changed {
-		return d.updateModal(ctx, p, slack.Notice("This request or its display has changed since you opened it. Please close this and open it again."))
+		return d.updateModal(ctx, p, render.Notice("This request or its display has changed since you opened it. Please close this and open it again."))
 	}
 	if err := d.updateModal(ctx, p, p.page(whole, r.Handle, to, d.offer(p, p.ticket))); err != nil {
 		return err
@@ -117,15 +117,15 @@ func (d *Desk) turnPage(ctx context.Context, p *interaction) error {
 }
 
 // rebuildReview lays out the current request, and reports whether it differs from the review that the user has open.
-func (d *Desk) rebuildReview(p *interaction, t approvals.Ticket) (whole slack.Review, changed bool) {
-	whole = slack.NewReview(d.view(p, t))
+func (d *Desk) rebuildReview(p *interaction, t approvals.Ticket) (whole render.Review, changed bool) {
+	whole = render.NewReview(d.view(p, t))
 	return whole, t.Digest != p.review.Digest || whole.Pages() != p.review.Pages || t.Call.Key.Commit(approvals.CommitRendering, whole.JSON()) != p.review.Rendered
 }
 
 // updateModal replaces the clicked page. If the modal has changed or closed in the meantime, the click is ignored.
-func (d *Desk) updateModal(ctx context.Context, p *interaction, view slack.ModalView) error {
+func (d *Desk) updateModal(ctx context.Context, p *interaction, view render.ModalView) error {
 	err := d.c.Client.UpdateView(ctx, p.View.ID, p.View.Hash, view)
-	var failure *slack.Error
+	var failure *webapi.Error
 	switch {
 	case err == nil:
 		return nil

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"countersign/db"
-	"countersign/slack"
+	"countersign/internal/slack/render"
 )
 
 // logPrefix begins the name of a post about the audit log. Such a post has no ticket. The format is log/<checkpoint or
@@ -55,14 +55,14 @@ func (p *Planner) logPost(ctx context.Context, post db.Post) (Outgoing, error) {
 		if note == "" {
 			return Outgoing{}, ErrOver
 		}
-		return Outgoing{Message: slack.LogCheckpoint(note), Priority: post.Priority}, nil
+		return Outgoing{Message: render.LogCheckpoint(note), Priority: post.Priority}, nil
 	}
 	troubles, err := p.store.LogTroubles(ctx)
 	if err != nil {
 		return Outgoing{}, err
 	}
 	for _, t := range troubles {
-		return Outgoing{Message: slack.LogTrouble(t.Reason, t.Held, t.Unseen), Priority: post.Priority}, nil
+		return Outgoing{Message: render.LogTrouble(t.Reason, t.Held, t.Unseen), Priority: post.Priority}, nil
 	}
 	return Outgoing{}, ErrOver
 }

@@ -7,7 +7,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/slack"
+	"countersign/internal/slack/render"
 )
 
 // endpointPrefix begins the name of an alert about a callback endpoint. Such a post has no ticket. The format is
@@ -79,7 +79,7 @@ func (p *Planner) endpointPost(ctx context.Context, post db.Post) (Outgoing, err
 	}; stale[parts[1]] {
 		return Outgoing{}, ErrOver
 	}
-	m := slack.EndpointTrouble{
+	m := render.EndpointTrouble{
 		ID: e.ID, Caller: e.Caller, Origin: e.Origin, Disabled: e.Disabled(), Why: e.DisabledWhy, Failures: e.Failures, Since: e.FailingSince,
 		GivenUp: givenUp, DeadLetter: parts[1] == endpointDeadLetter,
 	}

@@ -7,7 +7,7 @@ import (
 
 	"countersign/db"
 	"countersign/health"
-	"countersign/slack"
+	"countersign/internal/slack/webapi"
 )
 
 const (
@@ -43,7 +43,7 @@ func (b *breaker) succeeded(now time.Time) {
 }
 
 // failed records a failed call and reports whether that opened the circuit.
-func (b *breaker) failed(now time.Time, e *slack.Error) (opened bool) {
+func (b *breaker) failed(now time.Time, e *webapi.Error) (opened bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.status.Open {

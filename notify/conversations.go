@@ -10,7 +10,7 @@ import (
 
 	lru "github.com/hashicorp/golang-lru/v2"
 
-	"countersign/slack"
+	"countersign/internal/slack/webapi"
 )
 
 const (
@@ -30,8 +30,8 @@ func newChannelCache[V any]() *lru.Cache[string, V] {
 // conversations caches what the sender has learned about conversations: their ids, and whether it can read and edit
 // their messages.
 type conversations struct {
-	client *slack.Client
-	lookup func(ctx context.Context, name string) (slack.ConversationFacts, error) // may be nil
+	client *webapi.Client
+	lookup func(ctx context.Context, name string) (webapi.ConversationFacts, error) // may be nil
 	now    func() time.Time
 	ids    *lru.Cache[string, string] // by destination
 
@@ -103,12 +103,12 @@ func (c *conversations) find(ctx context.Context, destination string) (string, e
 	case isPerson(destination):
 		id, err = c.client.OpenDirect(ctx, destination)
 	case c.lookup != nil:
-		var facts slack.ConversationFacts
+		var facts webapi.ConversationFacts
 		facts, err = c.lookup(ctx, destination)
 		id = facts.ID
 	default:
 		var found bool
-		var facts slack.ConversationFacts
+		var facts webapi.ConversationFacts
 		if facts, found, err = c.client.ConversationNamed(ctx, strings.TrimPrefix(destination, "#")); err == nil && !found {
 			err = errCannotSearch
 		}

@@ -6,7 +6,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/slack"
+	"countersign/internal/slack/render"
 )
 
 // isGrantEvent reports whether an event is a use or the end of a standing approval.
@@ -34,7 +34,7 @@ func (s snapshot) planGrantNotes(e approvals.Event) (out []plannedPost) {
 }
 
 // batchGrants returns the views of a batch's tickets whose grants can still be revoked. s is any snapshot.
-func (p *Planner) batchGrants(ctx context.Context, s snapshot, outlines []approvals.Ticket, cards []db.Card) (views []slack.View, err error) {
+func (p *Planner) batchGrants(ctx context.Context, s snapshot, outlines []approvals.Ticket, cards []db.Card) (views []render.View, err error) {
 	var ids []string
 	for _, t := range outlines {
 		if t.OwnsGrant() && t.Grant.Ended == nil && p.c.Now().Before(t.Grant.ExpiresAt) {
@@ -57,7 +57,7 @@ func (p *Planner) batchGrants(ctx context.Context, s snapshot, outlines []approv
 func (p *Planner) grantNotePost(ctx context.Context, s snapshot, card db.Card, e approvals.Event, post db.Post) (Outgoing, error) {
 	out := Outgoing{ThreadTS: card.TS, Version: s.ticket.Version, Priority: post.Priority}
 	if e.Type == approvals.EventGrantEnded {
-		out.Message = slack.GrantEnded(p.view(s, card))
+		out.Message = render.GrantEnded(p.view(s, card))
 		return out, nil
 	}
 	uses, err := p.store.TicketsByID(ctx, []string{e.Data.GrantUse.TicketID})
@@ -67,6 +67,6 @@ func (p *Planner) grantNotePost(ctx context.Context, s snapshot, card db.Card, e
 	if len(uses) == 0 {
 		return Outgoing{}, ErrOver
 	}
-	out.Message = slack.GrantUsed(p.view(s, card), uses[0], e.Data.GrantUse.Number)
+	out.Message = render.GrantUsed(p.view(s, card), uses[0], e.Data.GrantUse.Number)
 	return out, nil
 }

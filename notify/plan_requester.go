@@ -8,7 +8,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/slack"
+	"countersign/internal/slack/render"
 )
 
 // Values of slack.tell_requesters.
@@ -71,7 +71,7 @@ func (p *Planner) questionPost(ctx context.Context, s snapshot, post db.Post) (O
 		return Outgoing{}, ErrOver
 	}
 	return Outgoing{
-		Message: slack.AnswerRequest(p.view(s, card), *e.Data.Question), Version: s.ticket.Version, Priority: post.Priority,
+		Message: render.AnswerRequest(p.view(s, card), *e.Data.Question), Version: s.ticket.Version, Priority: post.Priority,
 	}, nil
 }
 
@@ -96,7 +96,7 @@ func (p *Planner) answerCard(ctx context.Context, s snapshot, card db.Card) (Out
 		}
 	}
 	return Outgoing{
-		Message: slack.AnswerRequest(p.view(s, card), q), Version: s.ticket.Version, Priority: updatePriority(s.ticket),
+		Message: render.AnswerRequest(p.view(s, card), q), Version: s.ticket.Version, Priority: updatePriority(s.ticket),
 	}, nil
 }
 
@@ -153,7 +153,7 @@ func (p *Planner) outcomePost(ctx context.Context, s snapshot, post db.Post) (Ou
 
 func (p *Planner) outcomeNotice(s snapshot) Outgoing {
 	return Outgoing{
-		Message: slack.OutcomeNotice(p.view(s, db.Card{TicketID: s.ticket.ID, Stage: lastStage(s.ticket)})),
+		Message: render.OutcomeNotice(p.view(s, db.Card{TicketID: s.ticket.ID, Stage: lastStage(s.ticket)})),
 		Version: s.ticket.Version, Priority: priorityFinal,
 	}
 }

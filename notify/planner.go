@@ -11,8 +11,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/slack/render"
 	"countersign/policy"
-	"countersign/slack"
 )
 
 // PlannerConfig configures a [Planner].
@@ -26,7 +26,7 @@ type PlannerConfig struct {
 	// PublicURL is the base URL of the ticket pages. Zero: no links.
 	PublicURL string
 	// Home renders a Home tab. Nil: Home tabs are not published.
-	Home func(context.Context, db.Home) (slack.HomeView, error)
+	Home func(context.Context, db.Home) (render.HomeView, error)
 	// Channels reports whether a channel, given by id or "#name", is shared with another organisation. After any error
 	// except [directory.ErrNoChannel], posts to the channel wait until a lookup succeeds. Nil: no channel counts as
 	// shared.

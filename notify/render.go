@@ -10,8 +10,8 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/directory"
+	"countersign/internal/slack/render"
 	"countersign/internal/text/ruletext"
-	"countersign/slack"
 )
 
 // Post renders a post from the current state. It returns [ErrOver] if the post is obsolete, and an [*Undeliverable] if
@@ -63,7 +63,7 @@ func (p *Planner) Card(ctx context.Context, card db.Card) (Outgoing, error) {
 	var undeliverable *Undeliverable
 	switch err := p.checkChannel(ctx, db.Post{Destination: card.PostedTo}); {
 	case errors.As(err, &undeliverable): // the channel was shared after the card was posted
-		return Outgoing{Message: slack.Elsewhere(), Version: version, Priority: updatePriority(s.ticket), Plain: slack.Elsewhere}, nil
+		return Outgoing{Message: render.Elsewhere(), Version: version, Priority: updatePriority(s.ticket), Plain: render.Elsewhere}, nil
 	case err != nil:
 		return Outgoing{}, err
 	case card.Batch != "":
@@ -73,9 +73,9 @@ func (p *Planner) Card(ctx context.Context, card db.Card) (Outgoing, error) {
 }
 
 // Home renders a Home tab.
-func (p *Planner) Home(ctx context.Context, h db.Home) (slack.HomeView, error) {
+func (p *Planner) Home(ctx context.Context, h db.Home) (render.HomeView, error) {
 	if p.c.Home == nil {
-		return slack.HomeView{}, ErrOver
+		return render.HomeView{}, ErrOver
 	}
 	return p.c.Home(ctx, h)
 }
@@ -95,8 +95,8 @@ func (p *Planner) stageCard(ctx context.Context, s snapshot, card db.Card) (Outg
 		v.Ticket = s.ticket.ForApprovers()
 	}
 	return Outgoing{
-		Message: slack.Card(v), Version: s.ticket.Version, Keep: s.decidable(card), Priority: updatePriority(s.ticket),
-		Plain: func() slack.Message { return slack.Plain(v) }, onlyCounts: s.onlyCounts(card, v.Now),
+		Message: render.Card(v), Version: s.ticket.Version, Keep: s.decidable(card), Priority: updatePriority(s.ticket),
+		Plain: func() render.Message { return render.Plain(v) }, onlyCounts: s.onlyCounts(card, v.Now),
 	}, nil
 }
 
@@ -178,9 +178,9 @@ func (p *Planner) event(ctx context.Context, ticketID string, seq int64) (approv
 }
 
 // view collects what the renderers of package slack need.
-func (p *Planner) view(s snapshot, card db.Card) slack.View {
+func (p *Planner) view(s snapshot, card db.Card) render.View {
 	config := p.c.Policy()
-	v := slack.View{
+	v := render.View{
 		Ticket: s.ticket, Tally: s.ticket.Tally(card.Stage, s.dir), Directory: config.Directory(), Now: p.c.Now(),
 		Stage: card.Stage, Handle: card.Handle, PublicURL: p.c.PublicURL,
 		Fingerprint: approvals.Fingerprint(p.c.FingerprintKey, s.ticket.Digest), Confirm: config.Confirm(s.ticket), SetBack: p.store.SetBack(),

@@ -8,7 +8,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/slack"
+	"countersign/internal/slack/render"
 )
 
 // batchContent says what a rendered batch message shows.
@@ -21,13 +21,13 @@ type batchContent struct {
 }
 
 // loadBatch reads the batch of a card. s is the snapshot of that card's ticket.
-func (p *Planner) loadBatch(ctx context.Context, s snapshot, card db.Card) (slack.Batch, []db.Card, error) {
+func (p *Planner) loadBatch(ctx context.Context, s snapshot, card db.Card) (render.Batch, []db.Card, error) {
 	cards, err := p.store.BatchCards(ctx, card.Batch)
 	if err != nil {
-		return slack.Batch{}, nil, err
+		return render.Batch{}, nil, err
 	}
 	tickets, err := p.store.Outlines(ctx, ticketIDs(cards))
-	return slack.Batch{First: p.view(s, card), Tickets: tickets}, cards, err
+	return render.Batch{First: p.view(s, card), Tickets: tickets}, cards, err
 }
 
 // batchMessage renders the message of a batch. first must have been read before this call: its revision is then no

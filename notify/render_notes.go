@@ -6,7 +6,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/slack"
+	"countersign/internal/slack/render"
 )
 
 // eventObsolete reports whether an event no longer needs a note: its stage or stall has ended, its question was
@@ -93,23 +93,23 @@ func (p *Planner) cardPostedAfter(ctx context.Context, card db.Card, e approvals
 }
 
 // note renders the thread note for an event. If broadcast is true, the note also appears in the channel.
-func (p *Planner) note(s snapshot, e approvals.Event, card db.Card) (m slack.Message, broadcast bool) {
+func (p *Planner) note(s snapshot, e approvals.Event, card db.Card) (m render.Message, broadcast bool) {
 	v := p.view(s, card)
 	switch e.Type { //nolint:exhaustive // the others have no note
 	case approvals.EventEscalated:
-		return slack.Escalation(v, e.Data), true
+		return render.Escalation(v, e.Data), true
 	case approvals.EventStalled:
-		return slack.Stalled(v, e.Data.Reason), true
+		return render.Stalled(v, e.Data.Reason), true
 	case approvals.EventReopened, approvals.EventTightened:
-		return slack.AskedAgain(v, e.Data.Reason), true
+		return render.AskedAgain(v, e.Data.Reason), true
 	case approvals.EventGlassBroken:
-		return slack.GlassBroken(v, *e.Data.Decision), true
+		return render.GlassBroken(v, *e.Data.Decision), true
 	case approvals.EventQuestionAsked:
-		return slack.Asked(v, *e.Data.Question), false
+		return render.Asked(v, *e.Data.Question), false
 	case approvals.EventAnswered:
-		return slack.Answered(v, *e.Data.Question, e.Actor), false
+		return render.Answered(v, *e.Data.Question, e.Actor), false
 	default:
-		return slack.Reminder(v, e.Data.Number), false
+		return render.Reminder(v, e.Data.Number), false
 	}
 }
 

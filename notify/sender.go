@@ -12,8 +12,9 @@ import (
 	"github.com/google/uuid"
 
 	"countersign/db"
+	"countersign/internal/slack/render"
+	"countersign/internal/slack/webapi"
 	"countersign/jobs/crashpoint"
-	"countersign/slack"
 )
 
 // ErrOver means that a message is obsolete. The sender drops it.
@@ -27,7 +28,7 @@ type Content interface {
 	// Card renders a card for an update.
 	Card(ctx context.Context, c db.Card) (Outgoing, error)
 	// Home renders a Home tab. [ErrOver] leaves the tab unchanged.
-	Home(ctx context.Context, h db.Home) (slack.HomeView, error)
+	Home(ctx context.Context, h db.Home) (render.HomeView, error)
 	// Dead plans the fallback for a post that Slack permanently rejected. It runs before the post is marked as dead and
 	// may run again, so it must be idempotent.
 	Dead(ctx context.Context, p db.Post, reason string) error
@@ -35,7 +36,7 @@ type Content interface {
 
 // Outgoing is a rendered message with its delivery options.
 type Outgoing struct {
-	Message slack.Message
+	Message render.Message
 	// ThreadTS is the timestamp of the card to reply to. Zero: a top-level message.
 	ThreadTS string
 	// Broadcast also shows a thread reply in the channel.
@@ -47,7 +48,7 @@ type Outgoing struct {
 	// Priority has the meaning it has in [db.Post]. The sender orders calls by the post's priority.
 	Priority int
 	// Plain renders the message to send if Slack rejects the blocks. Nil: only the text is sent.
-	Plain func() slack.Message
+	Plain func() render.Message
 
 	// batch is set if the message is shared by a batch. Version is then the batch's revision.
 	batch *batchContent
@@ -60,12 +61,12 @@ type SenderConfig struct {
 	// Store holds the outbox. Required.
 	Store *db.Store
 	// Client calls Slack. Required. Its timeout must be below half of CallLease.
-	Client *slack.Client
+	Client *webapi.Client
 	// Content renders the messages. Required.
 	Content Content
 	// Channel looks up a "#name", so that posts go by id, which an org-wide install requires.
 	// [directory.Source.Channel] fits. Nil: posts go by name.
-	Channel func(ctx context.Context, name string) (slack.ConversationFacts, error)
+	Channel func(ctx context.Context, name string) (webapi.ConversationFacts, error)
 	// Limits sets the rate of calls. The zero value stays within Slack's limits.
 	Limits Limits
 	// Now is the clock for rate limits and leases. Required.
@@ -369,31 +370,31 @@ func (s *Sender) probe(ctx context.Context) time.Duration {
 
 // recordResult reports the result of a Slack call to the circuit breaker and the rate limiter.
 func (s *Sender) recordResult(ctx context.Context, err error) {
-	var e *slack.Error
+	var e *webapi.Error
 	now := s.c.Now()
 	if !errors.As(err, &e) {
 		s.breaker.succeeded(now)
 		return
 	}
 	switch e.Class {
-	case slack.App:
+	case webapi.App:
 		if s.breaker.trip(now, e.Method+": "+e.Code) {
 			s.log.ErrorContext(ctx, "Slack calls are paused; check the app's installation, token and scopes",
 				slog.String("method", e.Method), slog.String("code", e.Code), slog.Any("details", e.Details))
 		}
 		s.storeStatus(ctx)
-	case slack.RateLimited:
+	case webapi.RateLimited:
 		s.limiter.gate(now, bucketOf(e.Method), e.RetryAfter)
 		if e.Method == methodPost && (e.Code == "http_429" || e.Code == "message_limit_exceeded") {
 			s.limiter.slowDown(now)
 			s.log.ErrorContext(ctx, "the workspace reached Slack's message limit; slowing down", slog.String("code", e.Code))
 		}
-	case slack.Retryable, slack.Ambiguous:
+	case webapi.Retryable, webapi.Ambiguous:
 		if s.breaker.failed(now, e) {
 			s.log.ErrorContext(ctx, "Slack is not responding; pausing calls", slog.String("method", e.Method), slog.String("code", e.Code))
 			s.storeStatus(ctx)
 		}
-	case slack.Permanent:
+	case webapi.Permanent:
 		s.breaker.succeeded(now)
 	}
 }

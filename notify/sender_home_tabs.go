@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"countersign/db"
-	"countersign/slack"
+	"countersign/internal/slack/webapi"
 )
 
 // priorityHome puts Home tabs after all other calls.
@@ -62,11 +62,11 @@ func (s *Sender) publishHome(ctx context.Context, h db.Home) (called bool) {
 		err = s.c.Client.PublishHome(ctx, h.SlackUser, view)
 		s.recordResult(ctx, err)
 	}
-	var e *slack.Error
+	var e *webapi.Error
 	switch {
 	case err == nil, errors.Is(err, ErrOver):
 		err = s.store.PublishedHome(ctx, h.SlackUser, h.DirtyAt)
-	case errors.As(err, &e) && e.Class == slack.Permanent:
+	case errors.As(err, &e) && e.Class == webapi.Permanent:
 		s.log.WarnContext(ctx, "Slack permanently rejected a Home tab", slog.String("slack_user", h.SlackUser), slog.String("code", e.Code))
 		err = s.store.ForgetHome(ctx, h.SlackUser)
 	}

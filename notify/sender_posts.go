@@ -13,8 +13,9 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/slack/render"
+	"countersign/internal/slack/webapi"
 	"countersign/jobs/crashpoint"
-	"countersign/slack"
 )
 
 // postTask returns the task that sends a post, or reconciles it if its outcome is unknown. Tasks for the same card run
@@ -102,11 +103,11 @@ func (s *Sender) resolve(ctx context.Context, destination string) (string, error
 		return destination, nil
 	}
 	facts, err := s.c.Channel(ctx, destination)
-	failure, _ := errors.AsType[*slack.Error](err)
+	failure, _ := errors.AsType[*webapi.Error](err)
 	switch {
-	case failure != nil && failure.Class == slack.Permanent:
+	case failure != nil && failure.Class == webapi.Permanent:
 		return "", &Undeliverable{Reason: failure.Code}
-	case failure != nil && failure.Class == slack.App:
+	case failure != nil && failure.Class == webapi.App:
 		// Post by name. That works without the read scopes, and a bad token opens the breaker.
 		return destination, nil
 	}
@@ -120,14 +121,14 @@ const (
 
 // send calls chat.postMessage. All attempts of a post share one client_msg_id, so that Slack can detect a duplicate.
 // newID overrides that, for a message that Slack reported as a duplicate without returning its timestamp.
-func (s *Sender) send(ctx context.Context, p db.Post, channel string, out Outgoing, m slack.Message, newID bool) (slack.Ref, error) {
+func (s *Sender) send(ctx context.Context, p db.Post, channel string, out Outgoing, m render.Message, newID bool) (webapi.Ref, error) {
 	id := uuid.NewSHA1(uuid.NameSpaceURL, p.ID[:])
 	if newID {
 		id = uuid.NewSHA1(id, []byte(strconv.Itoa(p.Attempts)))
 	}
-	ref, err := s.c.Client.Post(ctx, channel, m, slack.PostOptions{
+	ref, err := s.c.Client.Post(ctx, channel, m, webapi.PostOptions{
 		ThreadTS: out.ThreadTS, Broadcast: out.Broadcast, ClientMsgID: id.String(),
-		Metadata: &slack.Metadata{EventType: metadataType, Payload: map[string]string{metadataKey: p.ID.String()}},
+		Metadata: &webapi.Metadata{EventType: metadataType, Payload: map[string]string{metadataKey: p.ID.String()}},
 	})
 	s.recordResult(ctx, err)
 	if err == nil {
@@ -138,33 +139,33 @@ func (s *Sender) send(ctx context.Context, p db.Post, channel string, out Outgoi
 
 // blocksRejected reports whether a message was refused because of its blocks or its size.
 func blocksRejected(err error) bool {
-	var e *slack.Error
-	if !errors.As(err, &e) || e.Class != slack.Permanent {
+	var e *webapi.Error
+	if !errors.As(err, &e) || e.Class != webapi.Permanent {
 		return false
 	}
 	return strings.HasPrefix(e.Code, "invalid_blocks") || e.Code == "msg_blocks_too_long" || e.Code == "msg_too_long" || e.Code == "refused_here"
 }
 
 // sendPlain sends the plain version of a rejected message, once. The stored rendering does not match that version.
-func (s *Sender) sendPlain(ctx context.Context, p db.Post, channel string, out *Outgoing, why error) (slack.Ref, error) {
+func (s *Sender) sendPlain(ctx context.Context, p db.Post, channel string, out *Outgoing, why error) (webapi.Ref, error) {
 	s.logInvalid(ctx, why, slog.String("name", p.Name), slog.String("ticket_id", p.TicketID))
 	return s.send(ctx, p, channel, *out, plainOf(*out), false)
 }
 
 // logInvalid logs an error, because every message is linted before it is sent and Slack should never reject one.
 func (s *Sender) logInvalid(ctx context.Context, why error, attrs ...slog.Attr) {
-	var e *slack.Error
+	var e *webapi.Error
 	if errors.As(why, &e) {
 		attrs = append(attrs, slog.String("code", e.Code), slog.Any("details", e.Details))
 	}
 	s.log.LogAttrs(ctx, slog.LevelError, "Slack rejected a message as invalid; sending a plain version instead", attrs...)
 }
 
-func plainOf(out Outgoing) slack.Message {
+func plainOf(out Outgoing) render.Message {
 	if out.Plain != nil {
 		return out.Plain()
 	}
-	return slack.Message{Text: out.Message.Text}
+	return render.Message{Text: out.Message.Text}
 }
 
 // recordPost marks a post as sent. If the database is unavailable until the claim expires, the post becomes unknown and
@@ -224,7 +225,7 @@ func (s *Sender) handleRenderError(ctx context.Context, due, p db.Post, err erro
 	default:
 		s.logPostError(ctx, "render the post", p, err)
 		wait := backoff(p.Attempts)
-		if failure, ok := errors.AsType[*slack.Error](err); ok {
+		if failure, ok := errors.AsType[*webapi.Error](err); ok {
 			wait = max(wait, failure.RetryAfter)
 		}
 		s.requeue(ctx, due, p, wait, "it could not be rendered")
@@ -233,19 +234,19 @@ func (s *Sender) handleRenderError(ctx context.Context, due, p db.Post, err erro
 
 // handlePostError handles a post that Slack did not confirm, according to the class of the error.
 func (s *Sender) handlePostError(ctx context.Context, due, p db.Post, err error) {
-	var e *slack.Error
+	var e *webapi.Error
 	if !errors.As(err, &e) {
-		e = &slack.Error{Class: slack.Ambiguous, Method: methodPost, Code: "unexpected"}
+		e = &webapi.Error{Class: webapi.Ambiguous, Method: methodPost, Code: "unexpected"}
 	}
 	reason := string(e.Class) + ": " + e.Code
 	switch e.Class {
-	case slack.App:
+	case webapi.App:
 		s.requeue(ctx, due, p, 0, reason)
-	case slack.Retryable:
+	case webapi.Retryable:
 		s.requeue(ctx, due, p, backoff(p.Attempts), reason)
-	case slack.Permanent:
+	case webapi.Permanent:
 		s.giveUp(ctx, due, p, e.Code)
-	case slack.Ambiguous, slack.RateLimited:
+	case webapi.Ambiguous, webapi.RateLimited:
 		s.markUnknown(ctx, p, e, reason)
 	}
 }

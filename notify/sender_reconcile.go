@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"countersign/db"
-	"countersign/slack"
+	"countersign/internal/slack/webapi"
 )
 
 const (
@@ -25,12 +25,12 @@ const (
 )
 
 // markUnknown records that a post may or may not have arrived. Even a rate-limited post may have.
-func (s *Sender) markUnknown(ctx context.Context, p db.Post, e *slack.Error, reason string) {
+func (s *Sender) markUnknown(ctx context.Context, p db.Post, e *webapi.Error, reason string) {
 	wait := min(firstSearchDelay, s.c.Settle)
 	switch {
 	case strings.HasPrefix(e.Code, "duplicate_"):
 		wait, reason = s.c.Settle, reasonDuplicate
-	case e.Class == slack.RateLimited:
+	case e.Class == webapi.RateLimited:
 		wait = e.RetryAfter
 	}
 	s.logPostError(ctx, "reschedule the post", p, s.store.ReturnPost(ctx, p, db.PostUnknown, wait, reason))
@@ -59,43 +59,43 @@ func (s *Sender) reconcile(ctx context.Context, p db.Post) (called bool) {
 }
 
 func (s *Sender) searchDelay(p db.Post, err error) time.Duration {
-	var e *slack.Error
-	if errors.As(err, &e) && e.Class == slack.RateLimited {
+	var e *webapi.Error
+	if errors.As(err, &e) && e.Class == webapi.RateLimited {
 		return e.RetryAfter
 	}
 	return max(firstSearchDelay, backoff(p.Attempts))
 }
 
 // adoptedRef returns the location of a post's card, if a click on the card has revealed it.
-func (s *Sender) adoptedRef(ctx context.Context, p db.Post) (slack.Ref, error) {
+func (s *Sender) adoptedRef(ctx context.Context, p db.Post) (webapi.Ref, error) {
 	card, err := s.cardOf(ctx, p)
-	return slack.Ref{Channel: card.PostedTo, TS: card.TS}, err
+	return webapi.Ref{Channel: card.PostedTo, TS: card.TS}, err
 }
 
 // errCannotSearch means that the app may not read the conversation.
 var errCannotSearch = errors.New("the app may not read this conversation")
 
 // find searches for a post by its metadata, among the messages since its first attempt.
-func (s *Sender) find(ctx context.Context, p db.Post) (ref slack.Ref, called bool, err error) {
+func (s *Sender) find(ctx context.Context, p db.Post) (ref webapi.Ref, called bool, err error) {
 	channel, thread := "", ""
 	if !p.Kind.IsCard() && p.Handle != "" {
 		card, err := s.store.CardByHandle(ctx, p.Handle)
 		if err != nil {
-			return slack.Ref{}, false, err
+			return webapi.Ref{}, false, err
 		}
 		channel, thread = card.PostedTo, card.TS
 	}
 	if channel == "" {
 		if channel, err = s.conversations.find(ctx, p.Destination); err != nil {
-			return slack.Ref{}, true, s.classifySearchError(ctx, channel, err)
+			return webapi.Ref{}, true, s.classifySearchError(ctx, channel, err)
 		}
 	}
 	switch can, err := s.conversations.readable(ctx, channel); {
 	case err != nil:
 		s.recordResult(ctx, err)
-		return slack.Ref{}, true, err
+		return webapi.Ref{}, true, err
 	case !can:
-		return slack.Ref{}, false, errCannotSearch
+		return webapi.Ref{}, false, errCannotSearch
 	}
 	ref, _, err = s.c.Client.FindByMetadata(ctx, channel, thread, p.SentFrom.Add(-clockSkew), metadataType, metadataKey, p.ID.String())
 	return ref, true, s.classifySearchError(ctx, channel, err)
@@ -104,8 +104,8 @@ func (s *Sender) find(ctx context.Context, p db.Post) (ref slack.Ref, called boo
 // classifySearchError returns errCannotSearch if the app lacks access to the conversation. It reports any other result
 // to the circuit breaker and the rate limiter.
 func (s *Sender) classifySearchError(ctx context.Context, channel string, err error) error {
-	var e *slack.Error
-	if errors.As(err, &e) && (e.Class == slack.Permanent || e.Code == "missing_scope") {
+	var e *webapi.Error
+	if errors.As(err, &e) && (e.Class == webapi.Permanent || e.Code == "missing_scope") {
 		s.conversations.markUnreadable(channel)
 		return fmt.Errorf("%w: %w", errCannotSearch, err)
 	}

@@ -7,8 +7,9 @@ import (
 	"slices"
 
 	"countersign/db"
+	"countersign/internal/slack/render"
+	"countersign/internal/slack/webapi"
 	"countersign/jobs/crashpoint"
-	"countersign/slack"
 )
 
 // placeTask returns the task that updates one stale copy of a card. A frozen copy cannot be edited, so its task makes
@@ -70,8 +71,8 @@ func (s *Sender) renderCard(ctx context.Context, p db.Place) (out Outgoing, hash
 	return out, hash, err
 }
 
-func (s *Sender) edit(ctx context.Context, p db.Place, m slack.Message) error {
-	err := s.c.Client.Update(ctx, slack.Ref{Channel: p.Channel, TS: p.TS}, m)
+func (s *Sender) edit(ctx context.Context, p db.Place, m render.Message) error {
+	err := s.c.Client.Update(ctx, webapi.Ref{Channel: p.Channel, TS: p.TS}, m)
 	s.recordResult(ctx, err)
 	return err
 }
@@ -79,7 +80,7 @@ func (s *Sender) edit(ctx context.Context, p db.Place, m slack.Message) error {
 // recordUpdate stores the result of an edit. It reposts an open card that was deleted, and freezes a message that Slack
 // permanently refuses to edit.
 func (s *Sender) recordUpdate(ctx context.Context, p db.Place, out Outgoing, hash string, err error) {
-	var e *slack.Error
+	var e *webapi.Error
 	switch {
 	case err == nil:
 		crashpoint.Hit("card.updated")
@@ -90,9 +91,9 @@ func (s *Sender) recordUpdate(ctx context.Context, p db.Place, out Outgoing, has
 			}
 		}
 		err = s.persist(ctx, func() error { return s.store.PlaceShown(ctx, p, out.Version, hash) })
-	case errors.As(err, &e) && e.Class == slack.Permanent && needsRepost(p, out, e.Code):
+	case errors.As(err, &e) && e.Class == webapi.Permanent && needsRepost(p, out, e.Code):
 		err = s.repost(ctx, p)
-	case errors.As(err, &e) && e.Class == slack.Permanent:
+	case errors.As(err, &e) && e.Class == webapi.Permanent:
 		s.log.WarnContext(ctx, "Slack refuses to update a card; it will not be retried", slog.String("ticket_id", p.Card.TicketID),
 			slog.String("channel", p.Channel), slog.String("ts", p.TS), slog.String("code", e.Code))
 		err = s.persist(ctx, func() error { return s.store.FreezePlace(ctx, p, e.Code) })
@@ -100,9 +101,9 @@ func (s *Sender) recordUpdate(ctx context.Context, p db.Place, out Outgoing, has
 			s.conversations.markClosed(p.Channel)
 		}
 		s.Wake()
-	case errors.As(err, &e) && e.Class == slack.RateLimited:
+	case errors.As(err, &e) && e.Class == webapi.RateLimited:
 		err = s.store.PlaceLater(ctx, p, e.RetryAfter)
-	case errors.As(err, &e) && e.Class == slack.App:
+	case errors.As(err, &e) && e.Class == webapi.App:
 		err = s.store.PlaceLater(ctx, p, 0)
 	default:
 		err = s.store.PlaceLater(ctx, p, backoff(p.Attempts))

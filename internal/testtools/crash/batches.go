@@ -9,8 +9,8 @@ import (
 	"strings"
 	"sync"
 
+	"countersign/internal/slack/render"
 	"countersign/internal/testtools/harness"
-	"countersign/slack"
 	"countersign/slack/emulator"
 )
 
@@ -73,7 +73,7 @@ func (w *peers) openList(ctx context.Context, cycle int) (list *emulator.View) {
 	_ = harness.Until(ctx, func() (bool, error) {
 		for _, m := range w.slack.Messages(approvalsChannel) {
 			if strings.Contains(m.Text, fmt.Sprintf("%s%d/", batchPath, cycle)) {
-				if seen, err := w.slack.Click(ctx, batchApprover, approvalsChannel, m.TS, slack.ActionApproveBatch, true); err == nil {
+				if seen, err := w.slack.Click(ctx, batchApprover, approvalsChannel, m.TS, render.ActionApproveBatch, true); err == nil {
 					list = seen.OpenedView
 				}
 			}
@@ -89,7 +89,7 @@ func (w *peers) approveList(ctx context.Context, list *emulator.View, calls []*s
 	var titles []string
 	for _, part := range list.Parts {
 		for _, e := range part.Elements {
-			if e.ActionID == slack.ActionSelect && e.BlockID != "row:0" {
+			if e.ActionID == render.ActionSelect && e.BlockID != "row:0" {
 				titles = append(titles, fmt.Sprint(e.Options[0].Text))
 			}
 		}
@@ -100,7 +100,7 @@ func (w *peers) approveList(ctx context.Context, list *emulator.View, calls []*s
 			selected = append(selected, i)
 		}
 	}
-	_, _ = w.slack.SubmitView(ctx, batchApprover, list.ID, map[string]map[string]string{"row:0": {slack.ActionSelect: ""}}) // a fault may lose it
+	_, _ = w.slack.SubmitView(ctx, batchApprover, list.ID, map[string]map[string]string{"row:0": {render.ActionSelect: ""}}) // a fault may lose it
 	for _, v := range w.slack.OpenViews(batchApprover) {
 		_, _ = w.slack.CloseView(ctx, batchApprover, v.ID)
 	}

@@ -11,8 +11,9 @@ import (
 
 	"countersign/cmd/countersign/internal/service"
 	"countersign/cmd/countersign/internal/slackapp"
+	"countersign/internal/slack/webapi"
+	"countersign/internal/slack/wire"
 	"countersign/policy"
-	"countersign/slack"
 )
 
 // checkSlack checks the token, channels, user groups and people that the configuration names.
@@ -27,8 +28,8 @@ func (d *doctor) checkSlack(ctx context.Context) {
 	}
 	d.checkClicks(ctx)
 	s := d.config.Slack
-	client, err := slack.New(slack.Config{
-		Token: slack.Secret(s.BotToken.Reveal()), APIURL: s.APIURL, ResponseHosts: s.ResponseHosts,
+	client, err := webapi.New(webapi.Config{
+		Token: wire.Secret(s.BotToken.Reveal()), APIURL: s.APIURL, ResponseHosts: s.ResponseHosts,
 		HTTP: service.SlackHTTPClient(s), Logger: slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
@@ -51,12 +52,12 @@ func (d *doctor) checkSlack(ctx context.Context) {
 // slackChecker runs the checks that call Slack's API.
 type slackChecker struct {
 	*doctor
-	client *slack.Client
+	client *webapi.Client
 	// facts collects the users and user groups looked up so far.
 	facts policy.Facts
-	id    slack.Identity
+	id    webapi.Identity
 	// channels has what checkChannels found, by the name in the configuration.
-	channels map[string]slack.ConversationFacts
+	channels map[string]webapi.ConversationFacts
 }
 
 // maxRetryAfter is the longest rate-limit delay that the doctor waits for.
@@ -66,8 +67,8 @@ const maxRetryAfter = 2 * time.Minute
 func (x *slackChecker) retry(ctx context.Context, call func() error) error {
 	for {
 		err := call()
-		var e *slack.Error
-		if !errors.As(err, &e) || e.Class != slack.RateLimited || e.RetryAfter > maxRetryAfter {
+		var e *webapi.Error
+		if !errors.As(err, &e) || e.Class != webapi.RateLimited || e.RetryAfter > maxRetryAfter {
 			return err
 		}
 		x.progress(fmt.Sprintf("Slack rate-limited %s: waiting %s", e.Method, e.RetryAfter))
@@ -83,7 +84,7 @@ func (x *slackChecker) retry(ctx context.Context, call func() error) error {
 
 // errorCode returns Slack's error code, or "" for other errors.
 func errorCode(err error) string {
-	var e *slack.Error
+	var e *webapi.Error
 	if !errors.As(err, &e) {
 		return ""
 	}
@@ -149,7 +150,7 @@ func (x *slackChecker) checkScopes() {
 		case n.Required:
 			x.fail("the scope "+n.Name+" is missing; it is needed for "+n.Feature, remedies["missing_scope"])
 			missing = append(missing, n.Name)
-		case slices.Contains(slack.HistoryScopes(), n.Name):
+		case slices.Contains(webapi.HistoryScopes(), n.Name):
 			idle = append(idle, n.Name)
 		default:
 			x.warn("the scope "+n.Name+" is missing; it is needed for "+n.Feature, remedies["missing_scope"])
@@ -157,7 +158,7 @@ func (x *slackChecker) checkScopes() {
 		}
 	}
 	if len(missing) == 0 {
-		x.ok(fmt.Sprintf("all scopes that the configuration needs are granted (%d)", len(wants.Scopes())-len(slack.HistoryScopes())))
+		x.ok(fmt.Sprintf("all scopes that the configuration needs are granted (%d)", len(wants.Scopes())-len(webapi.HistoryScopes())))
 	}
 	if len(idle) > 0 {
 		x.ok("without " + strings.Join(idle, ", ") + ": a post whose response was lost is sent again, so in rare cases it appears twice")
@@ -167,8 +168,8 @@ func (x *slackChecker) checkScopes() {
 // checkChannels checks every channel in the configuration.
 func (x *slackChecker) checkChannels(ctx context.Context) {
 	names, where := x.namedChannels()
-	x.channels = make(map[string]slack.ConversationFacts)
-	var listed []slack.ConversationFacts
+	x.channels = make(map[string]webapi.ConversationFacts)
+	var listed []webapi.ConversationFacts
 	if slices.ContainsFunc(names, func(n string) bool { return strings.HasPrefix(n, "#") }) {
 		x.progress("listing the channels")
 		var err error
@@ -193,7 +194,7 @@ func (x *slackChecker) checkChannels(ctx context.Context) {
 const maxChannelPages = 500
 
 // joinedChannels lists the app's channels. After a rate limit it continues with the same page.
-func (x *slackChecker) joinedChannels(ctx context.Context) (all []slack.ConversationFacts, err error) {
+func (x *slackChecker) joinedChannels(ctx context.Context) (all []webapi.ConversationFacts, err error) {
 	teams := []string{""} // the token's own workspace
 	if x.id.EnterpriseInstall {
 		teams = x.config.Slack.TeamIDs
@@ -220,7 +221,7 @@ func (x *slackChecker) joinedChannels(ctx context.Context) (all []slack.Conversa
 }
 
 // channelNamed picks a channel by name, preferring one that is not archived.
-func channelNamed(listed []slack.ConversationFacts, name string) (found slack.ConversationFacts, err error) {
+func channelNamed(listed []webapi.ConversationFacts, name string) (found webapi.ConversationFacts, err error) {
 	for _, c := range listed {
 		switch {
 		case c.Name != name || c.ID == found.ID:
@@ -234,18 +235,18 @@ func channelNamed(listed []slack.ConversationFacts, name string) (found slack.Co
 }
 
 // channel finds a channel by id or #name. It returns zero facts if the bot sees no such channel.
-func (x *slackChecker) channel(ctx context.Context, listed []slack.ConversationFacts, name string) (facts slack.ConversationFacts, err error) {
+func (x *slackChecker) channel(ctx context.Context, listed []webapi.ConversationFacts, name string) (facts webapi.ConversationFacts, err error) {
 	if plain, byName := strings.CutPrefix(name, "#"); byName {
 		return channelNamed(listed, plain)
 	}
 	err = x.retry(ctx, func() (err error) { facts, err = x.client.Conversation(ctx, name); return err })
 	if errorCode(err) == "channel_not_found" {
-		return slack.ConversationFacts{}, nil
+		return webapi.ConversationFacts{}, nil
 	}
 	return facts, err
 }
 
-func (x *slackChecker) reportChannel(what string, c slack.ConversationFacts) {
+func (x *slackChecker) reportChannel(what string, c webapi.ConversationFacts) {
 	switch {
 	case c.ID == "":
 		x.fail(what+" does not exist, or the app is not in it", "correct the name, or /invite the app to the channel")
@@ -268,7 +269,7 @@ func (x *slackChecker) checkGroups(ctx context.Context) {
 	if len(wanted) == 0 {
 		return
 	}
-	var all []slack.GroupFacts
+	var all []webapi.GroupFacts
 	var teams []string
 	if x.id.EnterpriseInstall { // an organisation-wide token must name the workspace
 		teams = x.config.Slack.TeamIDs
@@ -278,7 +279,7 @@ func (x *slackChecker) checkGroups(ctx context.Context) {
 		return
 	}
 	for _, id := range wanted {
-		i := slices.IndexFunc(all, func(g slack.GroupFacts) bool { return g.ID == id })
+		i := slices.IndexFunc(all, func(g webapi.GroupFacts) bool { return g.ID == id })
 		if i < 0 {
 			x.fail(x.groupNames(id)+" does not exist", "correct slack_usergroup")
 			continue

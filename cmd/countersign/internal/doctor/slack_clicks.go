@@ -18,8 +18,9 @@ import (
 	"countersign/cmd/countersign/internal/service"
 	"countersign/egress"
 	"countersign/interact"
+	"countersign/internal/slack/webapi"
+	"countersign/internal/slack/wire"
 	"countersign/policy"
-	"countersign/slack"
 )
 
 func (d *doctor) socketMode() bool { return d.config.Slack.Mode == "socket" }
@@ -68,19 +69,19 @@ func CheckAppToken(ctx context.Context, s policy.Slack, token string) error {
 	if m := appOfToken.FindStringSubmatch(token); m != nil && m[1] != s.AppID {
 		return fmt.Errorf("the app-level token belongs to the app %s, not to %s", m[1], s.AppID)
 	}
-	client, err := slack.New(slack.Config{Token: slack.Secret(token), APIURL: s.APIURL, HTTP: service.SlackHTTPClient(s)})
+	client, err := webapi.New(webapi.Config{Token: wire.Secret(token), APIURL: s.APIURL, HTTP: service.SlackHTTPClient(s)})
 	if err == nil {
 		err = client.CheckSocketMode(ctx)
 	}
-	failure, fromSlack := errors.AsType[*slack.Error](err)
+	failure, fromSlack := errors.AsType[*webapi.Error](err)
 	switch {
 	case !fromSlack:
 		return err
-	case failure.Class == slack.RateLimited: // Slack limits only tokens that it knows
+	case failure.Class == webapi.RateLimited: // Slack limits only tokens that it knows
 		return nil
 	case strings.HasPrefix(failure.Code, "socket_mode"):
-		return slack.ErrSocketOff
-	case failure.Class == slack.App || failure.Class == slack.Permanent:
+		return webapi.ErrSocketOff
+	case failure.Class == webapi.App || failure.Class == webapi.Permanent:
 		return fmt.Errorf("the app-level token was refused (%s). %s", failure.Code, where)
 	}
 	return err

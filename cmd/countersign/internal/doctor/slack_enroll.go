@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"countersign/cmd/countersign/internal/term"
+	"countersign/internal/slack/webapi"
 	"countersign/policy"
-	"countersign/slack"
 )
 
 // lookUpMembers looks up the members of enrolling user groups, because only a known account is enrolled.
@@ -25,7 +25,7 @@ func (x *slackChecker) lookUpMembers(ctx context.Context) {
 			if i%peopleEvery == 0 {
 				x.progress(fmt.Sprintf("checking the members of %s: %d of %d", g.Name, i, len(members)))
 			}
-			var got slack.UserFacts
+			var got webapi.UserFacts
 			err := x.retry(ctx, func() (err error) { got, err = x.client.UserInfo(ctx, id); return err })
 			switch {
 			case errorCode(err) == "user_not_found":

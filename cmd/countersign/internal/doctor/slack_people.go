@@ -9,9 +9,9 @@ import (
 
 	"countersign/approvals"
 	"countersign/cmd/countersign/internal/term"
+	"countersign/internal/slack/webapi"
 	"countersign/internal/text/extid"
 	"countersign/policy"
-	"countersign/slack"
 )
 
 var slackAccount = regexp.MustCompile(`^[UW][A-Z0-9]{1,31}$`)
@@ -66,7 +66,7 @@ func (x *slackChecker) checkPeople(ctx context.Context) {
 // checkAccount looks up one account and reports whether it is usable.
 func (x *slackChecker) checkAccount(ctx context.Context, p approvals.Person, id string) bool {
 	what := fmt.Sprintf("%s (%s)", p.Name, id)
-	var got slack.UserFacts
+	var got webapi.UserFacts
 	err := x.retry(ctx, func() (err error) { got, err = x.client.UserInfo(ctx, id); return err })
 	switch {
 	case errorCode(err) == "user_not_found":
@@ -82,7 +82,7 @@ func (x *slackChecker) checkAccount(ctx context.Context, p approvals.Person, id 
 // checkEmail reports whether a person can be matched to a Slack account by e-mail address.
 func (x *slackChecker) checkEmail(ctx context.Context, p approvals.Person) bool {
 	what := fmt.Sprintf("%s (%s)", p.Name, p.Email)
-	var got slack.UserFacts
+	var got webapi.UserFacts
 	err := x.retry(ctx, func() (err error) { got, err = x.client.UserByEmail(ctx, p.Email); return err })
 	_, domain, _ := strings.Cut(p.Email, "@")
 	switch {
@@ -117,7 +117,7 @@ func (x *slackChecker) reportAccount(what string, u policy.SlackUser) bool {
 }
 
 // remember stores an account for checkQuorums.
-func (x *slackChecker) remember(u slack.UserFacts) policy.SlackUser {
+func (x *slackChecker) remember(u webapi.UserFacts) policy.SlackUser {
 	out := policy.SlackUser{
 		ID: u.ID, TeamID: u.TeamID, EnterpriseID: u.EnterpriseID, Teams: u.Teams, Name: u.Name, Email: u.Email, EmailConfirmed: u.EmailConfirmed,
 		Deleted: u.Deleted, Bot: u.Bot, Guest: u.Guest, Stranger: u.Stranger, Invited: u.Invited, ReadAt: x.opts.Now(),

@@ -6,11 +6,11 @@ import (
 	"countersign/approvals"
 	"countersign/directory"
 	"countersign/internal/slack/refusal"
-	"countersign/slack"
+	"countersign/internal/slack/webapi"
 )
 
 // openDirectory builds and fills the cache of users, user groups and on-call schedules. client is nil without Slack.
-func (s *Service) openDirectory(ctx context.Context, client *slack.Client) (err error) {
+func (s *Service) openDirectory(ctx context.Context, client *webapi.Client) (err error) {
 	schedules := &onCallLookup{config: s.config.snapshot, now: s.cfg.Now}
 	s.people, err = directory.New(directory.Config{
 		Store: s.Store, Client: client, OnCall: schedules.onCall, Policy: s.config.snapshot, Now: s.cfg.Now, Logger: s.cfg.Log, Changed: s.recheckTickets,

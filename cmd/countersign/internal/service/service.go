@@ -23,9 +23,9 @@ import (
 	"countersign/egress"
 	"countersign/envelope"
 	"countersign/internal/postgres/dbconns"
+	"countersign/internal/slack/webapi"
 	"countersign/jobs"
 	"countersign/policy"
-	"countersign/slack"
 	"countersign/telemetry"
 )
 
@@ -47,7 +47,7 @@ type Config struct {
 	DataDir   string
 	AuditKeys AuditKeys
 	Listener  net.Listener
-	SlackHTTP slack.Doer
+	SlackHTTP webapi.Doer
 	// ConsoleURL overrides the public URL for the console. The demo needs it: passkeys require a host name, and its
 	// public URL is an IP address.
 	ConsoleURL string

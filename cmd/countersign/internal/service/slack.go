@@ -14,9 +14,12 @@ import (
 	"countersign/directory"
 	"countersign/egress"
 	"countersign/interact"
+	"countersign/internal/slack/inbound"
+	"countersign/internal/slack/render"
+	"countersign/internal/slack/webapi"
+	"countersign/internal/slack/wire"
 	"countersign/notify"
 	"countersign/policy"
-	"countersign/slack"
 )
 
 // fingerprintSecret names the stored key for [approvals.Fingerprint].
@@ -25,14 +28,14 @@ const fingerprintSecret = "fingerprint"
 // slackApp holds the Slack components: the user directory, the planner and sender of messages, and the handler of
 // Slack's requests.
 type slackApp struct {
-	client   *slack.Client
-	verifier *slack.Verifier // nil in Socket Mode, where the connection is authenticated
-	tokens   *slack.Tokens   // nil without token rotation
+	client   *webapi.Client
+	verifier *inbound.Verifier // nil in Socket Mode, where the connection is authenticated
+	tokens   *webapi.Tokens    // nil without token rotation
 	people   *directory.Source
 	planner  *notify.Planner
 	sender   *notify.Sender
 	handler  *interact.Desk
-	socket   *slack.Socket // nil in HTTP mode
+	socket   *webapi.Socket // nil in HTTP mode
 	log      *slog.Logger
 }
 
@@ -76,13 +79,13 @@ func (s *Service) newSlackApp(ctx context.Context) (_ *slackApp, err error) {
 // current configuration on each call.
 func (c *slackApp) connect(s *Service) (err error) {
 	config := s.cfg.Policy.Slack
-	token := func(context.Context, slack.Secret) (slack.Secret, error) {
-		return slack.Secret(s.config.snapshot().Slack.BotToken.Reveal()), nil
+	token := func(context.Context, wire.Secret) (wire.Secret, error) {
+		return wire.Secret(s.config.snapshot().Slack.BotToken.Reveal()), nil
 	}
 	if !config.RefreshToken.IsZero() {
-		c.tokens, err = slack.NewTokens(slack.TokensConfig{
+		c.tokens, err = webapi.NewTokens(webapi.TokensConfig{
 			Store: directory.TokenStore(s.Store), AppID: config.AppID, ClientID: config.ClientID,
-			ClientSecret: slack.Secret(config.ClientSecret.Reveal()), RefreshToken: slack.Secret(config.RefreshToken.Reveal()),
+			ClientSecret: wire.Secret(config.ClientSecret.Reveal()), RefreshToken: wire.Secret(config.RefreshToken.Reveal()),
 			APIURL: config.APIURL, HTTP: s.cfg.SlackHTTP, Now: s.cfg.Now, Logger: s.cfg.Log,
 		})
 		if err != nil {
@@ -90,21 +93,21 @@ func (c *slackApp) connect(s *Service) (err error) {
 		}
 		token = c.tokens.Token
 	}
-	c.client, err = slack.New(slack.Config{
+	c.client, err = webapi.New(webapi.Config{
 		Tokens: token, APIURL: config.APIURL, HTTP: s.cfg.SlackHTTP, ResponseHosts: config.ResponseHosts, Logger: s.cfg.Log,
 	})
 	if err != nil {
 		return err
 	}
 	if config.Mode != "socket" {
-		c.verifier, err = slack.NewVerifier(slack.VerifierConfig{SigningSecrets: signingSecrets(config), Now: s.cfg.Now})
+		c.verifier, err = inbound.NewVerifier(inbound.VerifierConfig{SigningSecrets: signingSecrets(config), Now: s.cfg.Now})
 		return err
 	}
 	plain, secure := egress.SlackSocket(egress.SlackSocketConfig{
 		AllowLoopback: IsLoopbackURL(config.APIURL), Proxy: config.Proxy, ProxyAuthorization: egress.NewSecret(config.ProxyAuthorization.Reveal()),
 	})
-	c.socket, err = slack.NewSocket(slack.SocketConfig{
-		AppToken: slack.Secret(config.AppToken.Reveal()), APIURL: config.APIURL, HTTP: s.cfg.SlackHTTP, Dial: plain, DialTLS: secure,
+	c.socket, err = webapi.NewSocket(webapi.SocketConfig{
+		AppToken: wire.Secret(config.AppToken.Reveal()), APIURL: config.APIURL, HTTP: s.cfg.SlackHTTP, Dial: plain, DialTLS: secure,
 		Handle: c.envelope, Now: s.cfg.Now, Logger: s.cfg.Log,
 	})
 	if err == nil && s.cfg.Workers {
@@ -114,15 +117,15 @@ func (c *slackApp) connect(s *Service) (err error) {
 }
 
 // SlackHTTPClient makes the client for Web API calls and response URLs.
-func SlackHTTPClient(c policy.Slack) slack.Doer {
+func SlackHTTPClient(c policy.Slack) webapi.Doer {
 	return egress.SlackClient(egress.SlackConfig{
 		AllowLoopback: IsLoopbackURL(c.APIURL), Proxy: c.Proxy, ProxyAuthorization: egress.NewSecret(c.ProxyAuthorization.Reveal()),
 	})
 }
 
-func signingSecrets(c policy.Slack) (out []slack.Secret) {
+func signingSecrets(c policy.Slack) (out []wire.Secret) {
 	for _, x := range c.SigningSecrets {
-		out = append(out, slack.Secret(x.Reveal()))
+		out = append(out, wire.Secret(x.Reveal()))
 	}
 	return out
 }
@@ -145,7 +148,7 @@ func (c *slackApp) httpHandler() http.Handler {
 	return c.handler
 }
 
-func (c *slackApp) home(ctx context.Context, h db.Home) (slack.HomeView, error) {
+func (c *slackApp) home(ctx context.Context, h db.Home) (render.HomeView, error) {
 	return c.handler.Home(ctx, h)
 }
 
@@ -157,8 +160,8 @@ func (c *slackApp) fresh(ctx context.Context, need interact.FreshNeed) (*policy.
 // attempt to post reports it.
 func (c *slackApp) isExternal(ctx context.Context, name string) (bool, error) {
 	facts, err := c.people.Channel(ctx, name)
-	var failure *slack.Error
-	if errors.As(err, &failure) && failure.Class == slack.Permanent {
+	var failure *webapi.Error
+	if errors.As(err, &failure) && failure.Class == webapi.Permanent {
 		return false, nil
 	}
 	return facts.ExternallyShared, err
@@ -181,18 +184,18 @@ func (c *slackApp) ChannelRenamed(ctx context.Context, before, after string) err
 
 // envelopeKinds maps Socket Mode envelope types to request kinds.
 var envelopeKinds = map[string]interact.Kind{
-	slack.EnvelopeInteraction: interact.KindInteraction, slack.EnvelopeCommand: interact.KindCommand, slack.EnvelopeEvent: interact.KindEvent,
+	webapi.EnvelopeInteraction: interact.KindInteraction, webapi.EnvelopeCommand: interact.KindCommand, webapi.EnvelopeEvent: interact.KindEvent,
 }
 
 // envelope passes a Socket Mode request to the handler. A request that cannot be stored is not
 // acknowledged: Slack then redelivers an event, and shows a warning for a click.
-func (c *slackApp) envelope(ctx context.Context, e slack.Envelope) slack.Ack {
+func (c *slackApp) envelope(ctx context.Context, e webapi.Envelope) webapi.Ack {
 	kind, known := envelopeKinds[e.Type]
 	if !known {
-		return slack.Ack{Done: true}
+		return webapi.Ack{Done: true}
 	}
 	ack := c.handler.Handle(ctx, interact.Envelope{Kind: kind, Transport: interact.TransportSocket, Key: e.ID, Body: e.Payload})
-	return slack.Ack{Done: ack.Status != http.StatusServiceUnavailable, Payload: ack.Body}
+	return webapi.Ack{Done: ack.Status != http.StatusServiceUnavailable, Payload: ack.Body}
 }
 
 // run refreshes the directory until ctx ends. A worker process also sends pending messages,

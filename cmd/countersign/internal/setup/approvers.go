@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"countersign/slack"
+	"countersign/internal/slack/webapi"
 )
 
 // member is an approver. Name is the name in the configuration and in the audit log.
@@ -37,7 +37,7 @@ func (w *workspace) findApprovers(ctx context.Context, text string) error {
 	var groups []string
 	if len(wanted) == 1 && !isAccount(wanted[0]) {
 		all, _ := w.client.UserGroups(ctx) // a free plan has none
-		for _, g := range slices.DeleteFunc(all, func(g slack.GroupFacts) bool { return g.Disabled }) {
+		for _, g := range slices.DeleteFunc(all, func(g webapi.GroupFacts) bool { return g.Disabled }) {
 			if g.ID == wanted[0] || strings.EqualFold(g.Handle, wanted[0]) || strings.EqualFold(g.Name, wanted[0]) {
 				w.GroupID = g.ID
 				return nil
@@ -46,7 +46,7 @@ func (w *workspace) findApprovers(ctx context.Context, text string) error {
 		}
 	}
 	var members []member
-	var everyone []slack.UserFacts
+	var everyone []webapi.UserFacts
 	for _, name := range wanted {
 		u, err := w.findUser(ctx, name, &everyone)
 		if err != nil && len(groups) > 0 {
@@ -80,7 +80,7 @@ func splitPeople(text string) (out []string) {
 }
 
 // findUser returns a user who can approve. everyone keeps the workspace's users between calls.
-func (w *workspace) findUser(ctx context.Context, name string, everyone *[]slack.UserFacts) (u slack.UserFacts, err error) {
+func (w *workspace) findUser(ctx context.Context, name string, everyone *[]webapi.UserFacts) (u webapi.UserFacts, err error) {
 	switch {
 	case memberID.MatchString(name):
 		u, err = w.client.UserInfo(ctx, name)
@@ -103,12 +103,12 @@ func (w *workspace) findUser(ctx context.Context, name string, everyone *[]slack
 	return u, nil
 }
 
-func canApprove(u slack.UserFacts) bool { return !u.Deleted && !u.Bot && !u.Guest && !u.Stranger }
+func canApprove(u webapi.UserFacts) bool { return !u.Deleted && !u.Bot && !u.Guest && !u.Stranger }
 
-func (w *workspace) listUsers(ctx context.Context) (all []slack.UserFacts, err error) {
+func (w *workspace) listUsers(ctx context.Context) (all []webapi.UserFacts, err error) {
 	cursor := ""
 	for range maxUserPages {
-		var page []slack.UserFacts
+		var page []webapi.UserFacts
 		if page, cursor, err = w.client.Users(ctx, "", cursor); err != nil {
 			return nil, err
 		}
@@ -121,8 +121,8 @@ func (w *workspace) listUsers(ctx context.Context) (all []slack.UserFacts, err e
 
 // userNamed returns the one user with this full name, or with an address that begins with it. It only suggests
 // partial matches, because a wrong guess would let the wrong person approve.
-func userNamed(everyone []slack.UserFacts, name string) (slack.UserFacts, error) {
-	var found []slack.UserFacts
+func userNamed(everyone []webapi.UserFacts, name string) (webapi.UserFacts, error) {
+	var found []webapi.UserFacts
 	var similar []string
 	for _, u := range everyone {
 		mailbox, _, _ := strings.Cut(u.Email, "@")
@@ -138,15 +138,15 @@ func userNamed(everyone []slack.UserFacts, name string) (slack.UserFacts, error)
 	case len(found) == 1:
 		return found[0], nil
 	case len(similar) > 0:
-		return slack.UserFacts{}, fmt.Errorf("give the address of the person you mean: %s", suggestions(similar))
+		return webapi.UserFacts{}, fmt.Errorf("give the address of the person you mean: %s", suggestions(similar))
 	}
-	return slack.UserFacts{}, errors.New("no member who can approve has this name")
+	return webapi.UserFacts{}, errors.New("no member who can approve has this name")
 }
 
 func suggestions(all []string) string { return strings.Join(all[:min(len(all), maxSuggestions)], ", ") }
 
 // personName derives a readable name that neither the template nor an earlier member uses.
-func personName(u slack.UserFacts, earlier []member) string {
+func personName(u webapi.UserFacts, earlier []member) string {
 	mailbox, _, _ := strings.Cut(u.Email, "@")
 	name := notInNames.ReplaceAllString(strings.ToLower(cmp.Or(mailbox, u.Name)), ".")
 	name = strings.Trim(name[:min(len(name), 40)], "._-")

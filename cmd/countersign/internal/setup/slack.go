@@ -14,9 +14,10 @@ import (
 	"countersign/cmd/countersign/internal/doctor"
 	"countersign/cmd/countersign/internal/service"
 	"countersign/cmd/countersign/internal/slackapp"
+	"countersign/internal/slack/webapi"
+	"countersign/internal/slack/wire"
 	"countersign/internal/text/termtext"
 	"countersign/policy"
-	"countersign/slack"
 )
 
 // workspace holds the Slack ids that the configuration needs.
@@ -25,7 +26,7 @@ type workspace struct {
 	ChannelID, ChannelName string
 	GroupID                string
 	Members                []member // instead of GroupID
-	client                 *slack.Client
+	client                 *webapi.Client
 }
 
 // chooseSlack writes the manifest first, because the operator needs it to get a bot token.
@@ -94,7 +95,7 @@ func (in *installation) chooseBotToken(ctx context.Context, w *workspace) error 
 	case strings.HasPrefix(token, "xoxp-"):
 		return errors.New("this is a user's token. Give the Bot User OAuth Token, which begins with xoxb-")
 	}
-	client, err := slack.New(slack.Config{Token: slack.Secret(token), APIURL: w.APIURL, HTTP: service.SlackHTTPClient(policy.Slack{APIURL: w.APIURL})})
+	client, err := webapi.New(webapi.Config{Token: wire.Secret(token), APIURL: w.APIURL, HTTP: service.SlackHTTPClient(policy.Slack{APIURL: w.APIURL})})
 	if err == nil {
 		err = w.findApp(ctx, client)
 	}
@@ -144,7 +145,7 @@ func (in *installation) writeManifest() error {
 	return nil
 }
 
-func (w *workspace) findApp(ctx context.Context, client *slack.Client) error {
+func (w *workspace) findApp(ctx context.Context, client *webapi.Client) error {
 	id, err := client.Auth(ctx)
 	if err != nil {
 		return err
