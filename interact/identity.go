@@ -11,7 +11,6 @@ import (
 	"countersign/approvals"
 	"countersign/internal/slack/inbound"
 	"countersign/internal/slack/refusal"
-	"countersign/internal/slack/render"
 	"countersign/policy"
 )
 
