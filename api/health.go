@@ -3,11 +3,13 @@ package api
 import (
 	"bytes"
 	"context"
+	"errors"
 	"time"
 
 	"countersign"
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/postgres/durable"
 	"countersign/internal/web/problem"
 )
 
@@ -27,13 +29,27 @@ func (o operations) Readyz(ctx context.Context, _ ReadyzRequestObject) (ReadyzRe
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 	if err := o.store.Ready(ctx); err != nil {
-		return nil, problem.New(problem.NotReady, "the database is not ready").RetryAfter(5 * time.Second).Because(err)
+		return nil, databaseNotReady(err)
 	}
 	troubles, err := o.store.LogTroubles(ctx)
 	if err != nil {
-		return nil, problem.New(problem.NotReady, "the database is not ready").RetryAfter(5 * time.Second).Because(err)
+		return nil, databaseNotReady(err)
 	}
 	return Readyz200JSONResponse{Status: "ready", Version: o.version, AuditLog: logHealth(troubles), Calls: callHealth(o.store.Hold())}, nil
+}
+
+// databaseNotReady names the cause. The error itself is only logged: it may have addresses, and /readyz needs no key.
+func databaseNotReady(err error) *problem.Error {
+	detail := "the database is not ready"
+	switch outage := durable.Cause(err); {
+	case outage != nil:
+		detail = outage.What
+	case errors.Is(err, context.DeadlineExceeded):
+		detail += ": Postgres does not respond in time"
+	case errors.Is(err, db.ErrUnavailable):
+		detail += ": Postgres is down, or cannot be reached"
+	}
+	return problem.New(problem.NotReady, "%s", detail).RetryAfter(5 * time.Second).Because(err)
 }
 
 // logHealth summarizes the state of the audit log. It does not affect readiness: tickets can be submitted and decided

@@ -27,6 +27,7 @@ import (
 	"countersign/db/internal/slackstate"
 	"countersign/db/internal/tickets"
 	"countersign/envelope"
+	"countersign/internal/postgres/durable"
 	"countersign/migrations"
 )
 
@@ -88,6 +89,7 @@ type Store struct {
 	*reportStore
 
 	pool    *pgxpool.Pool
+	shared  *pgxpool.Pool
 	own     *Own
 	keyUses keyUses
 	stop    context.CancelFunc
@@ -141,7 +143,7 @@ func New(c Config) (*Store, error) {
 // compose builds the stores, each after those that it uses.
 func compose(c Config, standby *pg.Standby, trusted audit.Keyring) *Store {
 	shared := cmp.Or(c.Shared, c.Pool)
-	s := &Store{pool: c.Pool, own: auditlog.NewOwn(auditlog.OwnEvents)}
+	s := &Store{pool: c.Pool, shared: shared, own: auditlog.NewOwn(auditlog.OwnEvents)}
 	s.auditStore = auditlog.New(c.Pool, standby, c.Signer, s.own)
 	s.feedStore = feed.New(c.Pool, shared, c.Logger)
 	s.ticketStore = tickets.New(tickets.Config{
@@ -187,9 +189,12 @@ func (s *Store) Close() {
 // Own returns the signature cache of this process.
 func (s *Store) Own() *Own { return s.own }
 
-// Ready returns nil if the database is reachable and has the schema of this build. A later migration, even a running or
-// failed one, belongs to the next release and does not make this process unready.
+// Ready returns nil if the database can make a change durable and has the schema of this build. A later migration, even a
+// running or failed one, belongs to the next release and does not make this process unready.
 func (s *Store) Ready(ctx context.Context) error {
+	if err := durable.Probe(ctx, s.pool, s.shared); err != nil {
+		return fmt.Errorf("%w: %w", ErrUnavailable, err)
+	}
 	var version int
 	var dirty bool
 	err := s.pool.QueryRow(ctx, `SELECT version, dirty FROM schema_migrations`).Scan(&version, &dirty)

@@ -15,6 +15,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/internal/pg"
+	"countersign/internal/postgres/durable"
 )
 
 const (
@@ -214,7 +215,8 @@ func (s *Store) listen(ctx context.Context) error {
 	}
 }
 
-// pingAfter is how long the listening connection may be idle. Only a ping detects a dead connection.
+// pingAfter is how long the listening connection may be idle. Only a query detects that the connection is dead, or
+// that its server has turned read-only.
 const pingAfter = 5 * time.Second
 
 func nextNotification(ctx context.Context, conn *pgx.Conn) (*pgconn.Notification, error) {
@@ -225,7 +227,7 @@ func nextNotification(ctx context.Context, conn *pgx.Conn) (*pgconn.Notification
 		if !pgconn.Timeout(err) || ctx.Err() != nil {
 			return n, err
 		}
-		if err := conn.Ping(ctx); err != nil {
+		if err := durable.CheckWritable(ctx, conn); err != nil {
 			return nil, err
 		}
 	}

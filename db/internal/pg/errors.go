@@ -12,10 +12,11 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"countersign/approvals"
+	"countersign/internal/postgres/durable"
 )
 
-// ErrUnavailable means that the database is unreachable or shutting down, or that the store is closed. A write may or
-// may not have happened. It is safe to repeat with the same idempotency key or version.
+// ErrUnavailable means that the database is unreachable or cannot make a change durable, or that the store is closed. A
+// write may or may not have happened. It is safe to repeat with the same idempotency key or version.
 var ErrUnavailable = errors.New("the database is unavailable")
 
 // ConflictError means that a guarded write did not affect the expected number of rows. For tickets
@@ -66,12 +67,15 @@ func NotMigrated(err error) bool {
 
 // Unavailable reports whether err means that the database is unreachable or cannot serve requests.
 func Unavailable(err error) bool {
+	if durable.Cause(err) != nil {
+		return true
+	}
 	var pg *pgconn.PgError
 	if errors.As(err, &pg) {
 		// A terminated session, a lock or statement timeout (nothing was written), a connection exception, a shutdown,
-		// exhausted connections or resources, or a read-only server after a failover.
+		// or exhausted connections or resources.
 		return pg.SeverityUnlocalized == "FATAL" || pg.Code == "55P03" || pg.Code == "57014" || strings.HasPrefix(pg.Code, "08") ||
-			strings.HasPrefix(pg.Code, "57P") || strings.HasPrefix(pg.Code, "53") || pg.Code == "25006"
+			strings.HasPrefix(pg.Code, "57P") || strings.HasPrefix(pg.Code, "53")
 	}
 	var connect *pgconn.ConnectError
 	var network net.Error

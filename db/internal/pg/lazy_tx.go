@@ -2,6 +2,7 @@ package pg
 
 import (
 	"context"
+	"errors"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -17,6 +18,9 @@ type LazyTx struct {
 }
 
 // InLazyTx is [pgx.BeginFunc] for a [LazyTx]: it commits if f returns nil, and otherwise rolls back.
+//
+// If the rollback fails, its error replaces that of f. What f read is then not known to be durable, so a refusal that
+// rests on it must not reach a client.
 func InLazyTx(ctx context.Context, pool *pgxpool.Pool, f func(*LazyTx) error) error {
 	tx := &LazyTx{pool: pool}
 	defer func() {
@@ -24,10 +28,17 @@ func InLazyTx(ctx context.Context, pool *pgxpool.Pool, f func(*LazyTx) error) er
 			_ = tx.Rollback(ctx) // does nothing after a commit; a failure closes the connection
 		}
 	}()
-	if err := f(tx); err != nil || tx.Tx == nil {
+	err := f(tx)
+	switch {
+	case tx.Tx == nil, Unavailable(err), errors.Is(err, context.Canceled):
 		return err
+	case err == nil:
+		return tx.Commit(ctx)
 	}
-	return tx.Commit(ctx)
+	if failed := tx.Rollback(ctx); failed != nil && !errors.Is(failed, pgx.ErrTxClosed) {
+		return failed
+	}
+	return err
 }
 
 // SendBatch implements [pgx.Tx].

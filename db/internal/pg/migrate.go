@@ -46,7 +46,7 @@ func MigrateTo(ctx context.Context, url string, version int) (from, to int, err 
 	conn := stdlib.OpenDB(*cfg, stdlib.OptionAfterConnect(func(ctx context.Context, conn *pgx.Conn) error {
 		// The operator's timeouts do not suit migrations: building an index is slow, and the lock's session is idle meanwhile.
 		// From Postgres 16 on, the creator of a role can act as it only with createrole_self_grant.
-		_, err := conn.Exec(ctx, `SET statement_timeout = 0; SET idle_session_timeout = 0; SET lock_timeout = '`+lockWait+`';
+		_, err := conn.Exec(ctx, dbconns.FixedSettings+`; SET statement_timeout = 0; SET idle_session_timeout = 0; SET lock_timeout = '`+lockWait+`';
 			SELECT set_config('createrole_self_grant', 'set, inherit', false) WHERE current_setting('server_version_num')::int >= 160000`)
 		return err
 	}))

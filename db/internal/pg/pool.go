@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"countersign/internal/postgres/dbconns"
+	"countersign/internal/postgres/durable"
 	"countersign/internal/postgres/pgurl"
 )
 
@@ -41,7 +42,7 @@ type PoolConfig struct {
 	// large at any time.
 	Replan bool
 	// Hasty turns synchronous_commit off: a commit returns before it reaches the disk or a standby. A Postgres crash
-	// may lose it, unless a synchronous commit followed.
+	// may lose it, unless a synchronous commit followed. Reads do not wait for a standby either.
 	Hasty bool
 	// MaxConns bounds the connections; 0 means 20.
 	MaxConns int32
@@ -55,7 +56,7 @@ type PoolConfig struct {
 
 // Open returns a pool whose connections use c.Role and have statement, lock and idle-transaction timeouts. Unless
 // c.Standby is set, it fails if the database is unreachable, or if the role is missing because the database was never
-// migrated.
+// migrated. With a synchronous standby, the pool returns only what that standby has; see package [durable].
 func Open(ctx context.Context, c PoolConfig) (*pgxpool.Pool, error) {
 	if c.Logger == nil {
 		c.Logger = slog.Default()
@@ -102,7 +103,7 @@ func Open(ctx context.Context, c PoolConfig) (*pgxpool.Pool, error) {
 	if c.Standby {
 		settings["default_transaction_read_only"] = "on"
 	}
-	setup := "SET ROLE " + c.Role
+	setup := "SET ROLE " + c.Role + "; " + dbconns.FixedSettings
 	for name, value := range settings { // poolers refuse these as startup parameters
 		setup += fmt.Sprintf("; SET %s = '%s'", name, value)
 	}
@@ -118,12 +119,12 @@ func Open(ctx context.Context, c PoolConfig) (*pgxpool.Pool, error) {
 	cfg.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
 		return setUpSession(ctx, conn, c.Role, setup, &once, c.Logger)
 	}
-	pool, err := pgxpool.NewWithConfig(ctx, cfg)
+	if c.Standby {
+		return pgxpool.NewWithConfig(ctx, cfg) // it connects later
+	}
+	pool, err := durable.NewPool(ctx, cfg, durable.Options{Unconfirmed: c.Hasty})
 	if err != nil {
 		return nil, fmt.Errorf("connect to the database: %w", err)
-	}
-	if c.Standby {
-		return pool, nil
 	}
 	if err := pool.Ping(ctx); err != nil {
 		pool.Close()

@@ -12,6 +12,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
+
+	"countersign/internal/postgres/durable"
 )
 
 const (
@@ -57,7 +59,10 @@ type walSample struct {
 func (b *Standby) MayLag(ctx context.Context, read func(*pgxpool.Pool) error) error {
 	if b.usable.Load() {
 		err := read(b.pool)
-		if err == nil || ctx.Err() != nil {
+		if err == nil {
+			return durable.ConfirmReplicaRead(ctx, b.primary)
+		}
+		if ctx.Err() != nil {
 			return err
 		}
 		b.log.InfoContext(ctx, "a read on the standby failed; retrying on the primary", slog.Any("error", err))

@@ -3,6 +3,7 @@ package tickets
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
@@ -62,10 +63,11 @@ func (s *Store) OpenAskedBy(ctx context.Context, person string, limit int) ([]ap
 // RequestedBy lists the newest tickets that one of callers submitted, or that were submitted on behalf of one of names,
 // ignoring case. Each caller and each name is an index scan. It loads the same fields as [Store.OpenNaming].
 func (s *Store) RequestedBy(ctx context.Context, names, callers []string, limit int) ([]approvals.Ticket, error) {
-	lower := make([]string, 0, len(names))
+	// The database's locale decides what lower() does, so it is applied to both sides. In the C locale, it changes only ASCII.
+	spellings := make([]string, 0, 2*len(names))
 	for _, n := range names {
 		if n != "" {
-			lower = append(lower, strings.ToLower(n))
+			spellings = append(spellings, n, strings.ToLower(n))
 		}
 	}
 	return s.queryOutlines(ctx, "list the requests of a person", From+`WHERE t.id IN (
@@ -73,7 +75,7 @@ func (s *Store) RequestedBy(ctx context.Context, names, callers []string, limit 
 				SELECT id FROM tickets WHERE tickets.caller = by.caller ORDER BY created_at DESC, id DESC LIMIT $3) newest
 			UNION
 			SELECT ticket_id FROM unnest($2::text[]) AS who (name), LATERAL (
-				SELECT ticket_id FROM calls WHERE on_behalf_of <> '' AND lower(on_behalf_of) = who.name
+				SELECT ticket_id FROM calls WHERE on_behalf_of <> '' AND lower(on_behalf_of) = lower(who.name)
 				ORDER BY ticket_id DESC LIMIT $3) newest)
-		ORDER BY t.id DESC LIMIT $3`, callers, lower, limit)
+		ORDER BY t.id DESC LIMIT $3`, callers, slices.Compact(spellings), limit)
 }

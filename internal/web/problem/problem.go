@@ -12,6 +12,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/postgres/durable"
 )
 
 // Error is an error that becomes a problem document. Every field is shown to the client except Cause, which is only
@@ -145,6 +146,8 @@ func storeFailure(err error) *Error {
 		return New(KeyInProgress, "the first request with this Idempotency-Key is still running").RetryAfter(time.Second)
 	case errors.Is(err, db.ErrOverloaded):
 		return New(Overloaded, "too many submits are waiting; nothing was done, try again").RetryAfter(time.Second)
+	case durable.Cause(err) != nil:
+		return New(Unavailable, "%s", durable.Cause(err).What).RetryAfter(5 * time.Second).Because(err)
 	case errors.Is(err, db.ErrUnavailable):
 		return New(Unavailable, "the database cannot be reached").RetryAfter(5 * time.Second).Because(err)
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):

@@ -20,6 +20,7 @@ import (
 	"countersign/db"
 	"countersign/envelope"
 	"countersign/internal/postgres/dbconns"
+	"countersign/internal/postgres/durable"
 	"countersign/internal/postgres/pgurl"
 	"countersign/migrations"
 	"countersign/policy"
@@ -45,7 +46,7 @@ func (d *doctor) checkDatabase(ctx context.Context) {
 		return
 	}
 	defer pool.Close()
-	if !d.checkSchema(ctx, pool) {
+	if !d.checkDurable(ctx, pool) || !d.checkSchema(ctx, pool) {
 		return
 	}
 	d.usable = true
@@ -84,6 +85,9 @@ func oneLine(err error) string { return strings.Join(strings.Fields(pgurl.Explai
 func connectAdvice(err error) string {
 	if errors.Is(err, dbconns.ErrTransactionMode) || errors.Is(err, dbconns.ErrPoolerFull) {
 		return "" // the error says what to do
+	}
+	if outage := durable.Cause(err); outage != nil {
+		return outage.Advice
 	}
 	var pgErr *pgconn.PgError
 	if !errors.As(err, &pgErr) {

@@ -1,0 +1,11 @@
+package dbconns
+
+// FixedSettings is a script that makes a session independent of how the server, the database or the login is set to
+// display and parse values. A transaction's isolation is fixed too, because a read after a lock must see the latest rows.
+//
+// The client's encoding becomes that of the database, so Postgres converts no text.
+const FixedSettings = `SET timezone = 'UTC'; SET datestyle = 'ISO, MDY'; SET intervalstyle = 'postgres';
+	SET bytea_output = 'hex'; SET extra_float_digits = 1; SET quote_all_identifiers = off;
+	SET standard_conforming_strings = on; SET array_nulls = on; SET transform_null_equals = off;
+	SET default_transaction_isolation = 'read committed';
+	SELECT set_config('client_encoding', current_setting('server_encoding'), false)`
