@@ -35,6 +35,7 @@ type order struct {
 	Throwaway      bool   `json:"throwaway,omitempty"`
 	MaxConnections int    `json:"max_connections"`
 	Preload        string `json:"preload,omitempty"`
+	Restart        bool   `json:"restart,omitempty"`
 }
 
 type answer struct {
@@ -97,7 +98,7 @@ func (c *child) run(ctx context.Context, stdout io.Writer) int {
 		return fail(stdout, err, false)
 	}
 	_ = json.NewEncoder(stdout).Encode(answer{URL: srv.url, FirstStart: srv.first}) // if the parent is gone, stdin is closed too
-	return c.serve(ctx, srv)
+	return c.serve(ctx, srv, stdout)
 }
 
 // takeOver waits for the child of a parent that was killed: its Postgres may still be writing its last checkpoint.
@@ -109,19 +110,26 @@ func (c *child) takeOver(ctx context.Context) (*os.File, error) {
 	return lock, nil
 }
 
-// serve lasts until the parent is gone or Postgres is.
-func (c *child) serve(ctx context.Context, srv *server) int {
+// serve lasts until the parent is gone or Postgres is and stays so.
+func (c *child) serve(ctx context.Context, srv *server, parent io.Writer) int {
 	tick := time.NewTicker(watchInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-c.parentGone:
+			if ended(srv.pid) { // pg_ctl would wait for the dead process, which only we can reap
+				srv.removeSockets()
+				return 2
+			}
 			if err := srv.stop(ctx); err != nil {
 				return 1
 			}
 			return 0
 		case <-tick.C:
-			if ended(srv.pid) {
+			if !ended(srv.pid) {
+				continue
+			}
+			if !c.Restart || !c.restart(ctx, srv, parent) {
 				srv.removeSockets()
 				return 2
 			}

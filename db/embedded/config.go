@@ -39,6 +39,7 @@ type Config struct {
 	// Logger receives one line for each step of the search for Postgres. Nil means slog.Default().
 	Logger *slog.Logger
 	// Getenv reads DATABASE_URL, EMBEDDED_PG_BIN, PATH, HOME, XDG_DATA_HOME, XDG_CACHE_HOME and TZ. Nil means os.Getenv.
+	// If it returns "1" for EMBEDDED_PG_RESTART, a server that ends by itself is started again, with the same URL.
 	Getenv func(string) string
 
 	holder     string // what the lock file says before the process id

@@ -21,6 +21,8 @@ const (
 	// commandHolder begins the lock file's text while [Open] runs the server. Other processes wait for such a holder.
 	commandHolder = "a command, "
 	lockPause     = 50 * time.Millisecond
+	// maxTriesWithoutServer gives a service about ten seconds to launch Postgres.
+	maxTriesWithoutServer = 20
 )
 
 // HasData reports whether dir contains a database.
@@ -49,6 +51,7 @@ func Open(ctx context.Context, config Config) (*Database, error) {
 		return nil, fmt.Errorf("%w in %s", ErrNoData, base)
 	}
 	config.holder = commandHolder
+	triesWithoutServer := 0
 	for waited := time.Duration(0); ; waited += lockPause {
 		if shared := sharedServer(base); shared != nil {
 			return shared, nil
@@ -57,8 +60,21 @@ func Open(ctx context.Context, config Config) (*Database, error) {
 		if !errors.Is(err, ErrInUse) || waited > startLimit/lockTries || ctx.Err() != nil { // a service may be starting or stopping
 			return started, err
 		}
+		if !serverRuns(base) {
+			triesWithoutServer++
+		}
+		if triesWithoutServer > maxTriesWithoutServer {
+			return nil, fmt.Errorf("the embedded Postgres of the running service is down; the service's log says why: %w", err)
+		}
 		sleep.For(ctx, lockPause)
 	}
+}
+
+// serverRuns reports whether Postgres runs in base, even if it is not ready.
+func serverRuns(base string) bool {
+	major, _ := newestData(base) // starting a server reports this error
+	pid, err := postmasterPID(dataDir(instanceDir(base, major)))
+	return err == nil && alive(pid)
 }
 
 // sharedServer returns the server that a service runs in base, or nil if none is ready.

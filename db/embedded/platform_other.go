@@ -29,5 +29,6 @@ func lockFile(string) (*os.File, error)      { return nil, supported() }
 func restrict()                              {}
 func quit(int)                               {}
 func kill(int)                               {}
+func reapOrphans()                           {}
 func alive(int) bool                         { return false }
 func ended(int) bool                         { return true }

@@ -155,3 +155,12 @@ func ended(pid int) bool {
 	}
 	return !alive(pid)
 }
+
+// reapOrphans collects the backends of a crashed server, which the child has adopted. No command may be running.
+func reapOrphans() {
+	for {
+		if pid, err := unix.Wait4(-1, nil, unix.WNOHANG, nil); pid <= 0 || err != nil {
+			return
+		}
+	}
+}

@@ -35,7 +35,7 @@ func (c Config) order(base, instance string, chosen binaries) order {
 	return order{
 		Bin: chosen.dir, Version: chosen.version, Major: chosen.major, Instance: instance, Cache: cacheDir(base),
 		Repository: c.repository, TemplateDir: c.TemplateDir, Fast: c.Fast, Throwaway: c.Throwaway,
-		MaxConnections: c.MaxConnections, Preload: c.Preload,
+		MaxConnections: c.MaxConnections, Preload: c.Preload, Restart: c.Getenv(restartVariable) == "1",
 	}
 }
 
@@ -55,6 +55,9 @@ func (c Config) spawn(ctx context.Context, owner *account, what order) (*process
 	var got answer
 	err = json.NewDecoder(io.LimitReader(stdout, answerLimit)).Decode(&got)
 	if err == nil && got.Error == "" && stillWanted() {
+		if what.Restart {
+			go logRestarts(context.WithoutCancel(ctx), c.Logger, stdout)
+		}
 		return p, got, nil
 	}
 	ended := p.stop(context.WithoutCancel(ctx)) // the child has reported an error, has exited, or is abandoned

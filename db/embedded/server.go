@@ -28,6 +28,7 @@ type server struct {
 	owner   *child
 	sockets string
 	pid     int
+	port    int
 	url     string
 	first   bool
 }
@@ -107,7 +108,7 @@ func (s *server) try(ctx context.Context, port int, password string) error {
 	if s.pid, err = postmasterPID(dataDir(s.owner.Instance)); err != nil {
 		return err
 	}
-	s.url = connString(password, port, databaseName)
+	s.port, s.url = port, connString(password, port, databaseName)
 	return ensureDatabase(ctx, connString(password, port, "postgres"))
 }
 

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"countersign/db/dbtest"
 )
 
 // openDir is a directory that the database's account can reach: t.TempDir keeps its parent
@@ -107,7 +109,7 @@ func TestE2EDevRestartPrintsOnlyNewEvents(t *testing.T) {
 	require.Equal(t, 0, again.end(t, startLimit), again.stderr)
 }
 
-func TestE2EServiceExitsWithItsEmbeddedDatabase(t *testing.T) {
+func TestE2EServiceRestartsItsEmbeddedDatabase(t *testing.T) {
 	t.Parallel()
 	dir := openDir(t)
 	r := launch(t, nil, "dev", "--json", "--port", "0", "--dir", dir)
@@ -123,9 +125,14 @@ func TestE2EServiceExitsWithItsEmbeddedDatabase(t *testing.T) {
 	require.NoError(t, err)
 	postmaster, err := os.FindProcess(pid)
 	require.NoError(t, err)
-	require.NoError(t, postmaster.Signal(syscall.SIGQUIT), "somebody ends Postgres, as the kernel does when memory is short")
-	require.Equal(t, exitFailed, r.end(t, startLimit), "whoever looks after the service starts it again")
+	require.NoError(t, postmaster.Signal(syscall.SIGKILL), "the kernel does this when memory is short")
+	dbtest.Eventually(t, "Postgres is restarted", func() bool {
+		return strings.Contains(r.stderr.String(), "the embedded Postgres is running again")
+	})
 	require.Contains(t, r.stderr.String(), "the embedded Postgres has stopped")
+	dbtest.Eventually(t, "it serves again", func() bool { return listed(t, at["api"], at["api_key"]) == http.StatusOK })
+	r.stop()
+	require.Equal(t, 0, r.end(t, startLimit), r.stderr)
 }
 
 func TestE2EDevSaysWhatItNeedsWhenAPortIsTaken(t *testing.T) {

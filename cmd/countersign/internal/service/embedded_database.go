@@ -17,7 +17,7 @@ import (
 type Database struct {
 	URL string
 	Dir string // "" for an external database
-	// Done is closed when the embedded database exits. It is nil for an external database.
+	// Done is closed when the embedded database has exited and will not be restarted. It is nil for an external database.
 	Done <-chan struct{}
 	Stop func() error
 }
@@ -94,8 +94,11 @@ func StartEmbedded(ctx context.Context, getenv func(string) string, dir string, 
 // startEmbedded fails with ifEmpty, if that is set, instead of migrating an empty database.
 func startEmbedded(ctx context.Context, getenv func(string) string, c embedded.Config, ifEmpty error, prepare func(context.Context, string) error) (Database, error) {
 	c.Getenv = func(name string) string {
-		if name == "DATABASE_URL" {
+		switch name {
+		case "DATABASE_URL":
 			return "" // the caller has chosen the embedded database
+		case "EMBEDDED_PG_RESTART":
+			return "1"
 		}
 		return getenv(name)
 	}

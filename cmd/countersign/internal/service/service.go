@@ -316,8 +316,9 @@ func (s *Service) Run(ctx context.Context) error {
 	case <-ctx.Done():
 	case cause = <-failed:
 		cause = fmt.Errorf("serve HTTP: %w", cause)
-	case <-s.cfg.DatabaseDone: // only a restart of this process restarts it
+	case <-s.cfg.DatabaseDone: // the process that restarts Postgres is gone itself
 		cause = errors.New("the embedded Postgres has stopped; restart countersign to recover it")
+		s.cfg.Log.ErrorContext(ctx, "the process that runs the embedded Postgres has exited")
 	}
 	return errors.Join(cause, s.drain(ctx))
 }
