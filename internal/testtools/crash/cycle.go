@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -38,6 +37,9 @@ func (c *campaign) cycle(ctx context.Context, n int, f fault) error {
 	ctx, cancel := context.WithTimeout(ctx, cycleLimit)
 	defer cancel()
 	began := time.Now()
+	if err := c.postgres.replicate(ctx, f.replicated); err != nil {
+		return err
+	}
 	if f.before != nil {
 		if err := f.before(ctx, c); err != nil {
 			return err
@@ -45,12 +47,26 @@ func (c *campaign) cycle(ctx context.Context, n int, f fault) error {
 	}
 	loaded := make(chan error, 1)
 	random := c.random.Uint64()
-	go func() { loaded <- c.peers.load(ctx, n, c.tickets, random) }()
+	var callers []*caller
+	go func() {
+		var err error
+		if f.recorded {
+			callers, err = c.peers.loadRecorded(ctx, n, c.tickets, c.outage, random)
+		} else {
+			err = c.peers.load(ctx, n, c.tickets, random)
+		}
+		loaded <- err
+	}()
 	injected := f.during(ctx, c)
 	if injected != nil {
 		cancel()
+		<-loaded
+		return injected
 	}
-	if err := errors.Join(injected, <-loaded); err != nil {
+	if err := <-loaded; err != nil {
+		return err
+	}
+	if err := lookAgain(ctx, callers); err != nil {
 		return err
 	}
 	states, err := c.checker.waitIdle(ctx, n)
@@ -58,7 +74,7 @@ func (c *campaign) cycle(ctx context.Context, n int, f fault) error {
 		return err
 	}
 	took := time.Since(began)
-	found, err := c.checker.check(ctx, began.Add(-time.Minute))
+	found, err := c.check(ctx, began, callers)
 	if err != nil {
 		return err
 	}
@@ -76,6 +92,18 @@ func (c *campaign) cycle(ctx context.Context, n int, f fault) error {
 	return nil
 }
 
+// check returns the new findings of a cycle. A cycle with recording callers is checked from their side alone. The
+// database is then checked once, at the end of the run.
+func (c *campaign) check(ctx context.Context, began time.Time, callers []*caller) ([]invariants.Finding, error) {
+	if len(callers) == 0 {
+		return c.checker.check(ctx, began.Add(-time.Minute))
+	}
+	if err := lookAgain(ctx, callers); err != nil {
+		return nil, err
+	}
+	return c.checker.record(c.peers.checkRecords()), nil
+}
+
 // passed reports whether no invariant was violated.
 func (c *campaign) passed() bool { return len(c.checker.counts) == 0 }
 
@@ -86,6 +114,9 @@ func (c *campaign) summarise(took time.Duration) {
 	line := fmt.Sprintf("cycles=%d tickets=%d calls=%d callbacks=%d", c.done, len(c.peers.submissions), len(c.peers.arrivals), len(c.peers.callbacks))
 	for _, p := range invariants.Promises() {
 		line += fmt.Sprintf(" %s=%d", p.Promise, c.checker.counts[p.Promise])
+	}
+	if c.slowestRecovery > 0 {
+		line += fmt.Sprintf(" slowest_recovery=%.1fs", c.slowestRecovery.Seconds())
 	}
 	_, _ = fmt.Fprintf(c.out, "\n%s points=%d/%d seed=%d seconds=%.0f\n", line, len(c.reached), len(points), c.seed, took.Seconds())
 }

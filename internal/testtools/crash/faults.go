@@ -19,6 +19,8 @@ type fault struct {
 	name   string
 	before func(ctx context.Context, c *campaign) error
 	during func(ctx context.Context, c *campaign) error
+	// replicated gives Postgres a synchronous standby. recorded replaces the usual load with recording callers.
+	replicated, recorded bool
 }
 
 // points are the crash points of a build with the tag faultinject.
@@ -45,7 +47,7 @@ func faults() []fault {
 			c.postgres.stop()
 			return c.postgres.start(ctx)
 		}},
-		{name: "promotion: postgres killed, its standby takes over", before: func(ctx context.Context, c *campaign) error { return c.postgres.follow(ctx) }, during: func(ctx context.Context, c *campaign) error {
+		{name: "promotion: postgres killed, its standby takes over", replicated: true, during: func(ctx context.Context, c *campaign) error {
 			c.pause()
 			return c.postgres.failOver(ctx)
 		}},
@@ -63,7 +65,7 @@ func faults() []fault {
 			return nil
 		}},
 	}
-	all = append(all, networkFaults()...)
+	all = slices.Concat(all, networkFaults(), failoverFaults())
 	for _, point := range points {
 		all = append(all, killAtPoint(point))
 	}

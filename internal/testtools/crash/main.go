@@ -4,6 +4,7 @@
 //
 //	go run ./internal/testtools/crash -cycles 100
 //	go run ./internal/testtools/crash -seed 42 -faults kill,zombie     repeats a run
+//	go run ./internal/testtools/crash -faults failover -from 5a8088d   runs the faults against a release
 //
 // It prints a line for each cycle and a summary. If an invariant is violated, it exits 1 and keeps its directory with
 // the logs, the recorded requests and the database.
@@ -40,7 +41,7 @@ type options struct {
 	seed            uint64
 	faults, measure string
 	from            string
-	lasts           time.Duration
+	lasts, outage   time.Duration
 	hold, keep      bool
 }
 
@@ -62,10 +63,11 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	flags.StringVar(&o.faults, "faults", "", "run only these faults, by their first word, such as kill,zombie")
 	flags.StringVar(&o.measure, "measure", "", "run a scenario instead of random faults: overload, exhaustion, replicas, upgrade or soak")
 	flags.DurationVar(&o.lasts, "for", 30*time.Minute, "how long a soak lasts")
-	flags.StringVar(&o.from, "from", "", "git revision to upgrade from; the default is the last one before the newest migration")
+	flags.StringVar(&o.from, "from", "", "git revision to run the faults against, or to upgrade from; an upgrade's default is the last one before the newest migration")
+	flags.DurationVar(&o.outage, "outage", 1500*time.Millisecond, "how long a failover fault lasts before the promotion; 25s outlasts the service's timeouts")
 	flags.BoolVar(&o.hold, "hold", false, "after a failure, keep the processes running until Ctrl-C")
 	flags.BoolVar(&o.keep, "keep", false, "keep the directory even after a success")
-	if err := flags.Parse(args); err != nil || flags.NArg() > 0 || (o.measure != "" && measures[o.measure] == nil) {
+	if err := flags.Parse(args); err != nil || flags.NArg() > 0 || o.outage <= 0 || (o.measure != "" && measures[o.measure] == nil) {
 		flags.Usage()
 		return 2
 	}
@@ -123,6 +125,8 @@ type campaign struct {
 	older      string // the binary that is upgraded from
 	missedGoal bool
 	diskErr    error // why the database's disk cannot be filled
+	// slowestRecovery is the longest time from a failover until every replica worked again.
+	slowestRecovery time.Duration
 }
 
 func newCampaign(ctx context.Context, o options, out io.Writer) (c *campaign, err error) {
@@ -139,7 +143,7 @@ func newCampaign(ctx context.Context, o options, out io.Writer) (c *campaign, er
 			started.end()
 		}
 	}()
-	if c.binary, err = build(ctx, c.dir, o.measure == ""); err != nil {
+	if c.binary, err = build(ctx, c.dir, o); err != nil {
 		return nil, err
 	}
 	if o.measure == "exhaustion" {

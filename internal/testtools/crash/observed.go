@@ -60,12 +60,13 @@ type observed struct {
 	arrivals    []arrival
 	callbacks   []callback
 	submissions []*submission
+	readings    []reading
 	files       map[string]*json.Encoder
 }
 
 func newObserved(dir string) (l observed, err error) {
 	l = observed{mu: &sync.Mutex{}, files: make(map[string]*json.Encoder)}
-	for _, name := range []string{"upstream", "callbacks", "submissions"} {
+	for _, name := range []string{"upstream", "callbacks", "submissions", "readings"} {
 		file, err := os.Create(filepath.Join(dir, name+".jsonl"))
 		if err != nil {
 			return l, err

@@ -4,14 +4,12 @@ import (
 	"context"
 	"fmt"
 	"net/url"
-	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
 	"time"
 
 	toxiproxy "github.com/Shopify/toxiproxy/v2"
-	"github.com/jackc/pgx/v5"
 
 	"countersign/db"
 	"countersign/db/dbtest"
@@ -31,6 +29,8 @@ type postgres struct {
 	login, direct string
 	// standby is its synchronous standby, or nil.
 	standby *postgres
+	// killed is the server that was killed last. Its process id may have been reused.
+	killed *embedded.Database
 }
 
 func postgresDir(dir string) string { return filepath.Join(dir, "postgres") }
@@ -76,60 +76,25 @@ func (p *postgres) start(ctx context.Context) (err error) {
 	return nil
 }
 
-// follow starts a synchronous standby.
-func (p *postgres) follow(ctx context.Context) (err error) {
-	dir, err := os.MkdirTemp(filepath.Dir(p.dir), "postgres-")
-	if err != nil {
-		return err
-	}
-	p.standby = &postgres{dir: dir}
-	if p.standby.db, err = dbtest.StartStandby(ctx, p.db, harness.PostgresConfig(dir)); err != nil {
-		return err
-	}
-	conn, err := pgx.Connect(ctx, p.owner())
-	if err != nil {
-		return err
-	}
-	defer conn.Close(ctx)
-	for _, statement := range []string{`ALTER SYSTEM SET synchronous_standby_names = '*'`, `SELECT pg_reload_conf()`} {
-		if _, err := conn.Exec(ctx, statement); err != nil {
-			return err
-		}
-	}
-	return harness.Until(ctx, func() (synchronous bool, err error) {
-		err = conn.QueryRow(ctx, `SELECT EXISTS (SELECT FROM pg_stat_replication WHERE sync_state = 'sync')`).Scan(&synchronous)
-		return synchronous, err
-	})
-}
-
-// failOver kills the server and promotes its standby.
-func (p *postgres) failOver(ctx context.Context) error {
-	if err := p.crash(ctx); err != nil {
-		return err
-	}
-	conn, err := pgx.Connect(ctx, p.standby.owner())
-	if err != nil {
-		return err
-	}
-	defer conn.Close(ctx)
-	if _, err := conn.Exec(ctx, `SELECT pg_promote()`); err != nil {
-		return err
-	}
-	p.dir, p.db, p.standby = p.standby.dir, p.standby.db, nil
-	p.proxy.LeadTo(hostOf(p.owner()))
-	return nil
-}
-
 // owner returns the owner's URL, without the proxies.
 func (p *postgres) owner() string { return p.db.URL.Reveal() }
 
-// crash kills the server with SIGKILL and waits for it to exit.
-func (p *postgres) crash(ctx context.Context) error {
+// kill sends SIGKILL to the server, once.
+func (p *postgres) kill() error {
+	if p.killed == p.db {
+		return nil
+	}
 	pid, err := harness.PostmasterPID(p.dir)
 	if err != nil {
 		return err
 	}
-	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
+	p.killed = p.db
+	return syscall.Kill(pid, syscall.SIGKILL)
+}
+
+// crash kills the server and waits for it to exit.
+func (p *postgres) crash(ctx context.Context) error {
+	if err := p.kill(); err != nil {
 		return err
 	}
 	select {

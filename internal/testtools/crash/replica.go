@@ -13,13 +13,19 @@ import (
 // lease is how long a replica may be silent before the other takes over. Only a faultinject build can set it.
 const lease = 1500 * time.Millisecond
 
-// build compiles the working tree, with or without crash points.
-func build(ctx context.Context, dir string, points bool) (string, error) {
-	binary := filepath.Join(dir, "countersign")
-	if points {
-		return binary, harness.Build(ctx, "", binary, "-tags", "faultinject")
+// build compiles the program under test. Only the faults need crash points, and only they can run against a revision.
+func build(ctx context.Context, dir string, o options) (binary string, err error) {
+	binary = filepath.Join(dir, "countersign")
+	if o.measure != "" {
+		return binary, harness.Build(ctx, "", binary)
 	}
-	return binary, harness.Build(ctx, "", binary)
+	var tree string // the working tree
+	if o.from != "" {
+		if tree, err = harness.Checkout(ctx, o.from); err != nil {
+			return "", err
+		}
+	}
+	return binary, harness.Build(ctx, tree, binary, "-tags", "faultinject")
 }
 
 // replica is a process of countersign serve.
