@@ -26,6 +26,8 @@ type upgrade struct {
 	documents     map[string]any              // API responses about finished tickets
 	proxied       string                      // the response to a call through /proxy
 	featureChecks []dataCheck
+	runChecks     []dataCheck
+	backedUp      map[string]any // the audit views at the time of the backup; nil without one
 	problems      []string
 }
 
@@ -44,13 +46,13 @@ func checkData(ctx context.Context, b *builds) ([]string, error) {
 	return withInstallation(ctx, b, "data", b.released, func(in *installation) ([]string, error) {
 		u := &upgrade{installation: in, builds: b, cards: map[string]emulator.Message{}}
 		for _, step := range []func(context.Context) error{
-			u.writeFinished, u.writePending, u.writeFeatures, u.keepEvidence, u.writeUndelivered, u.replaceRelease,
+			u.writeFinished, u.writePending, u.writeFeatures, u.keepEvidence, u.writeRuns, u.writeUndelivered, u.replaceRelease,
 		} {
 			if err := step(ctx); err != nil {
 				return u.problems, err
 			}
 		}
-		for _, c := range slices.Concat([]dataCheck{
+		for _, c := range slices.Concat(u.runChecks, []dataCheck{
 			{"finished tickets", u.checkFinished},
 			{"idempotency keys", u.checkIdempotency},
 			{"pending tickets", u.checkPending},
@@ -60,6 +62,7 @@ func checkData(ctx context.Context, b *builds) ([]string, error) {
 			{"the release's bundle and receipt", u.checkOldEvidence},
 			{"audit export", u.checkExport},
 			{"invariants", u.checkInvariants},
+			{"the release's backup", u.checkBackup},
 		}) {
 			if err := c.run(ctx); err != nil {
 				u.problems = append(u.problems, c.name+": "+err.Error())
@@ -121,6 +124,9 @@ func (u *upgrade) replaceRelease(ctx context.Context) error {
 	}
 	before, err := u.database.viewRows(ctx, u.features)
 	if err != nil {
+		return err
+	}
+	if err := u.keepBackup(ctx, before); err != nil {
 		return err
 	}
 	if err := u.database.migrate(ctx, u.builds.current); err != nil {

@@ -20,11 +20,10 @@ type database struct {
 
 // newDatabase starts Postgres in dir and has the release create the schema.
 func newDatabase(ctx context.Context, dir string, b *builds) (*database, error) {
-	postgres, err := embedded.Start(ctx, harness.PostgresConfig(filepath.Join(dir, "postgres")))
+	d, err := newEmptyDatabase(ctx, dir)
 	if err != nil {
 		return nil, err
 	}
-	d := &database{postgres: postgres, password: rand.Text()}
 	if err := d.initialize(ctx, b); err != nil {
 		d.stop()
 		return nil, err
@@ -32,23 +31,39 @@ func newDatabase(ctx context.Context, dir string, b *builds) (*database, error) 
 	return d, nil
 }
 
-func (d *database) initialize(ctx context.Context, b *builds) error {
-	login := " LOGIN PASSWORD '" + d.password + "'"
-	for _, statement := range []string{"CREATE ROLE migrator CREATEROLE" + login, "CREATE DATABASE compat OWNER migrator"} {
+// newEmptyDatabase starts Postgres in dir, with a database that the login migrator owns.
+func newEmptyDatabase(ctx context.Context, dir string) (*database, error) {
+	postgres, err := embedded.Start(ctx, harness.PostgresConfig(filepath.Join(dir, "postgres")))
+	if err != nil {
+		return nil, err
+	}
+	d := &database{postgres: postgres, password: rand.Text()}
+	for _, statement := range []string{
+		"CREATE ROLE migrator CREATEROLE LOGIN PASSWORD '" + d.password + "'",
+		"CREATE DATABASE compat OWNER migrator",
+	} {
 		if _, err := query(ctx, d.postgres.URL.Reveal(), statement); err != nil {
-			return err
+			d.stop()
+			return nil, err
 		}
 	}
+	return d, nil
+}
+
+func (d *database) addLogin(ctx context.Context, name, roles string) error {
+	_, err := query(ctx, d.url("migrator"), "CREATE ROLE "+name+" LOGIN PASSWORD '"+d.password+"' IN ROLE "+roles)
+	return err
+}
+
+func (d *database) initialize(ctx context.Context, b *builds) error {
 	if err := d.migrate(ctx, b.released); err != nil {
 		return err
 	}
-	for _, statement := range []string{
-		"CREATE ROLE gate" + login + " IN ROLE countersign_app, countersign_integrator, countersign_signer",
-		"CREATE ROLE auditor" + login + " IN ROLE countersign_auditor",
-	} {
-		if _, err := query(ctx, d.url("migrator"), statement); err != nil {
-			return err
-		}
+	if err := d.addLogin(ctx, "gate", "countersign_app, countersign_integrator, countersign_signer"); err != nil {
+		return err
+	}
+	if err := d.addLogin(ctx, "auditor", "countersign_auditor"); err != nil {
+		return err
 	}
 	if b.release.commit == harness.FirstRelease { // it lets every login connect
 		return nil

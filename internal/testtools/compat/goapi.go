@@ -9,10 +9,18 @@ import (
 	"countersign/internal/testtools/harness"
 )
 
-// checkGoAPI reports exported Go names that were removed or changed.
+// reusable lists the packages that are meant for reuse. Only they may export new names.
+var reusable = []string{"approvals", "audit", "client", "policy", "slack/emulator"}
+
+// checkGoAPI reports exported Go names that were removed or changed. Against the last release, it also reports new
+// ones in packages that are not meant for reuse.
 func checkGoAPI(ctx context.Context, b *builds) ([]string, error) {
 	tool := filepath.Join(b.current.tree, "internal", "testtools", "compat", "apicheck")
-	out, err := harness.Output(ctx, tool, nil, "go", "run", ".", b.released.tree, b.current.tree)
+	command := []string{"go", "run", ".", b.released.tree, b.current.tree}
+	if b.release == releases[len(releases)-1] {
+		command = append(command, reusable...)
+	}
+	out, err := harness.Output(ctx, tool, nil, command...)
 	return slices.DeleteFunc(lines(out), func(change string) bool {
 		return strings.HasPrefix(change, "migrations.Latest: value changed ") // it grows with every migration
 	}), err

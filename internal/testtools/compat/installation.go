@@ -32,7 +32,7 @@ const (
 type installation struct {
 	dir, config, operations string
 	env                     []string
-	features                bool // see release
+	features, runs          bool // see release
 	secrets                 secrets
 	database                *database
 	server                  harness.Server
@@ -46,7 +46,7 @@ type installation struct {
 func withInstallation(ctx context.Context, b *builds, name string, first build, check func(*installation) ([]string, error)) ([]string, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	in := &installation{features: b.release.features}
+	in := &installation{features: b.release.features, runs: b.release.runs}
 	defer in.close()
 	var err error
 	if in.dir, err = b.prepare(ctx, name); err != nil {
@@ -111,7 +111,7 @@ func (in *installation) configure(ctx context.Context) (err error) {
 	var text bytes.Buffer
 	if err := template.Must(template.New("config").Parse(configTemplate)).Execute(&text, map[string]any{
 		"Listen": in.server.Addr, "Operations": in.operations, "Slack": in.slack.APIURL(), "Upstream": in.upstream.URL,
-		"Receiver": in.receiver.URL, "PersonKeyHash": in.secrets.personKeyHash, "Features": in.features,
+		"Receiver": in.receiver.URL, "PersonKeyHash": in.secrets.personKeyHash, "Features": in.features, "Runs": in.runs,
 	}); err != nil {
 		return err
 	}

@@ -44,7 +44,25 @@ upstreams:
     hold: 1s
     mcp: true
 {{- end}}
+{{- if .Runs}}
+runs:
+  - name: deploy
+    callers: [payroll-bot]
+    covers: [deploy]
+    max_duration: 30m
+    max_calls: 10
+    stages: [{name: security, need: [{from: [security], approvals: 1}]}]
+{{- end}}
 rules:
+{{- if .Runs}}
+  - name: deploy
+    match: {methods: [POST], path: /deploy}
+    stages: [{name: security, need: [{from: [security], approvals: 1}]}]
+  - name: on-repeat
+    match: {methods: [POST], path: /calls/on-repeat}
+    late_approval: on_repeat
+    stages: [{name: security, need: [{from: [security], approvals: 1}]}]
+{{- end}}
 {{- if .Features}}
   - {name: access, match: {methods: [GET], path: /access}, action: allow, record: access}
   - {name: budget, match: {methods: [POST], path: /budget}, action: allow, budget: {sum: body.amount, max: 3000, per: 24h}}

@@ -1,13 +1,13 @@
 // Command compat checks that the working tree is compatible with each release. Run it from the
 // root of the repository. Its arguments select releases by commit, and these parts; the default is all:
 //
-//	api        exported Go names (apidiff)
+//	api        exported Go names (apidiff), and new ones in packages that are not meant for reuse
 //	openapi    breaking changes in openapi.yaml (oasdiff)
 //	cli        commands and flags
 //	config     config keys
 //	views      columns of the audit views
 //	metrics    names, types and labels of metrics
-//	data       a database, bundle and receipt that the release wrote
+//	data       a database, backup, bundle and receipt that the release wrote
 //
 // It prints one line for each incompatibility and exits 1 if there is any.
 package main
@@ -31,9 +31,15 @@ type release struct {
 	commit string
 	// features says that it has grants, budgets, batches, previews, held requests, access records and MCP.
 	features bool
+	// runs says that it has runs, late_approval and backups.
+	runs bool
 }
 
-var releases = []release{{commit: harness.FirstRelease}, {commit: harness.SecondRelease, features: true}}
+var releases = []release{
+	{commit: harness.FirstRelease},
+	{commit: harness.SecondRelease, features: true},
+	{commit: harness.ThirdRelease, features: true, runs: true},
+}
 
 // part is one check. It returns the incompatibilities it found, and an error if it could not finish.
 type part struct {

@@ -11,6 +11,7 @@ import (
 const (
 	FirstRelease  = "1215b06" // schema 40
 	SecondRelease = "5142a22" // schema 50
+	ThirdRelease  = "5a8088d" // schema 56
 )
 
 // Checkout returns a directory with the source of a git revision. The directory is kept in the
