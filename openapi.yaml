@@ -601,7 +601,8 @@ paths:
               description: "`true` if the body is incomplete. Only with `raw=true`."
               schema: {type: string, const: "true"}
           content:
-            "*/*": {}
+            "*/*":
+              schema: {type: string, format: binary, description: "Only with `raw=true`."}
             application/json:
               schema: {$ref: "#/components/schemas/Result"}
               example:

@@ -1,0 +1,35 @@
+"""Receive signed callbacks on a port: python receiver.py 9000"""
+
+import os
+import sys
+from http.server import BaseHTTPRequestHandler, HTTPServer
+
+from standardwebhooks import Webhook, WebhookVerificationError
+
+webhook = Webhook(os.environ["CALLBACK_SECRET"])
+handled: set[str] = set()  # keep these in your database
+
+
+class Receiver(BaseHTTPRequestHandler):
+    def do_POST(self) -> None:
+        size = int(self.headers.get("Content-Length", "0"))
+        if not 0 <= size <= 1 << 20:
+            return self.reply(413)
+        try:
+            event = webhook.verify(self.rfile.read(size), dict(self.headers))
+        except (WebhookVerificationError, ValueError):
+            return self.reply(401)
+        if event["type"] == "endpoint.verification":
+            return self.reply(200, event["data"]["challenge"])
+        if self.headers["Webhook-Id"] not in handled:  # a callback can arrive twice
+            handled.add(self.headers["Webhook-Id"])
+            print(event["type"], event["data"].get("ticket_id"), event["data"].get("result"), flush=True)
+        self.reply(200)
+
+    def reply(self, status: int, body: str = "") -> None:
+        self.send_response(status)
+        self.end_headers()
+        self.wfile.write(body.encode())
+
+
+HTTPServer(("127.0.0.1", int(sys.argv[1])), Receiver).serve_forever()
