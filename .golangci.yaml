@@ -50,7 +50,7 @@ linters:
         cel-in-policy: {files: ["!**/policy/internal/cel/*.go"], deny: [{pkg: cel.dev/cel-go, desc: only policy/internal/cel}]}
         slack-go-in-slack:
           {files: ["!**/slack/*.go", "!**/slack/**/*.go"], deny: [{pkg: github.com/slack-go/slack, desc: only slack and render}]}
-        river-in-jobs: {files: ["!**/jobs/*.go", "!**/jobs/internal/riverx/*.go"], deny: [{pkg: riverqueue.com/riverui, desc: only jobs}, {pkg: github.com/riverqueue/river, desc: only jobs}]}
+        river-in-jobs: {files: ["!**/jobs/*.go", "!**/jobs/internal/riverx/*.go", "!**/riversql/*_test.go"], deny: [{pkg: riverqueue.com/riverui, desc: only jobs}, {pkg: github.com/riverqueue/river, desc: only jobs}]}
         oidc-in-identity: {files: ["!**/identity/*.go"], deny: [{pkg: github.com/coreos/go-oidc, desc: only identity}]}
         echo-in-api: {files: ["!**/api/*.go", "!**/api/internal/**/*.go"], deny: [{pkg: github.com/labstack/echo, desc: only api}]}
     forbidigo:

@@ -9,6 +9,7 @@ import (
 
 	"countersign/audit"
 	"countersign/db"
+	"countersign/internal/postgres/riversql"
 )
 
 // rowChecks are queries over the tickets with ids after $1, up to $2. Each returns the ids that violate its invariant.
@@ -94,7 +95,7 @@ func (x *checker) stuck(ctx context.Context) error {
 // jobs reports secrets in the arguments and errors of jobs.
 func (x *checker) jobs(ctx context.Context) error {
 	return x.inSnapshot(ctx, func(tx pgx.Tx) error {
-		rows, err := tx.Query(ctx, `SELECT id, args::text || coalesce(array_to_string(errors, ' '), '') FROM river_job`)
+		rows, err := tx.Query(ctx, riversql.JobTexts)
 		if err != nil {
 			return err
 		}

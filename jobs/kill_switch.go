@@ -10,6 +10,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/postgres/riversql"
 )
 
 // Halted reports whether the kill switch is on. See [Runner.Halt].
@@ -49,7 +50,7 @@ func (r *Runner) Resume(ctx context.Context, by approvals.Actor, why string) err
 // because a crash may undo its commits.
 func (r *Runner) switchQueue(ctx context.Context, change func(context.Context, pgx.Tx, string, *river.QueuePauseOpts) error) error {
 	return pgx.BeginFunc(ctx, r.cfg.Pool, func(tx pgx.Tx) error {
-		if _, err := tx.Exec(ctx, `INSERT INTO river_queue (name, updated_at) VALUES ($1, now()) ON CONFLICT DO NOTHING`, kindExecute); err != nil {
+		if _, err := tx.Exec(ctx, riversql.EnsureQueue, kindExecute); err != nil {
 			return err
 		}
 		return change(ctx, tx, kindExecute, nil)
@@ -59,7 +60,7 @@ func (r *Runner) switchQueue(ctx context.Context, change func(context.Context, p
 // switchReadersSQL lists the open transactions that have read the kill switch, optionally only those among $1. Such a
 // transaction keeps a lock on river_queue until it ends. A backup has that lock too, and sends nothing.
 const switchReadersSQL = `SELECT coalesce(array_agg(l.virtualtransaction), '{}') FROM pg_locks l JOIN pg_stat_activity a USING (pid)
-	WHERE l.relation = 'river_queue'::regclass AND l.mode = 'AccessShareLock' AND a.datname = current_database()
+	WHERE l.relation = '` + riversql.QueueTable + `'::regclass AND l.mode = 'AccessShareLock' AND a.datname = current_database()
 	AND a.application_name <> 'pg_dump' AND ($1::text[] IS NULL OR l.virtualtransaction = ANY ($1))`
 
 // awaitEarlierReaders waits for the transactions that may have seen the switch off, because each can still commit a send

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"countersign/db/internal/pg"
+	"countersign/internal/postgres/riversql"
 )
 
 // Claim is a ticket held by a worker.
@@ -39,24 +40,17 @@ func (s *Store) ClaimsOf(ctx context.Context, worker string) ([]Claim, error) {
 	return out, pg.Classify(err)
 }
 
-// requeueSQL is the SET clause that makes a job available again, or discards it after its last attempt.
-const requeueSQL = `scheduled_at = clock_timestamp(), state = CASE WHEN attempt < max_attempts THEN 'available' ELSE 'discarded' END::river_job_state,
-	finalized_at = CASE WHEN attempt >= max_attempts THEN clock_timestamp() END`
-
 // RescueJobs requeues running jobs and returns their number. It takes all jobs whose worker is gone, and jobs of the
 // given kinds that have run for more than longest, whose result was never recorded. The attempt still counts, so a job
 // that crashes its process is eventually discarded.
 func (s *Store) RescueJobs(ctx context.Context, longest time.Duration, kinds []string) (int64, error) {
-	tag, err := s.pool.Exec(ctx, `UPDATE river_job j SET `+requeueSQL+`
-		WHERE j.state = 'running' AND (j.kind = ANY($2) AND j.attempted_at < clock_timestamp() - $1::interval OR NOT EXISTS (
-			SELECT 1 FROM workers w WHERE w.id = j.attempted_by[array_upper(j.attempted_by, 1)]))`, longest, kinds)
+	tag, err := s.pool.Exec(ctx, riversql.RescueJobs, longest, kinds)
 	return tag.RowsAffected(), pg.Classify(err)
 }
 
 // StrayJobs lists the running jobs that a worker took more than lease ago.
 func (s *Store) StrayJobs(ctx context.Context, worker string, lease time.Duration) ([]int64, error) {
-	rows, err := s.pool.Query(ctx, `SELECT id FROM river_job
-		WHERE state = 'running' AND attempted_by[array_upper(attempted_by, 1)] = $1 AND attempted_at < clock_timestamp() - $2::interval`, worker, lease)
+	rows, err := s.pool.Query(ctx, riversql.StrayJobs, worker, lease)
 	if err != nil {
 		return nil, pg.Classify(err)
 	}
@@ -67,18 +61,14 @@ func (s *Store) StrayJobs(ctx context.Context, worker string, lease time.Duratio
 // ReturnJobs requeues jobs from [Store.StrayJobs] that the worker is not working on. As in RescueJobs, the attempt
 // still counts.
 func (s *Store) ReturnJobs(ctx context.Context, worker string, lease time.Duration, ids []int64) error {
-	_, err := s.pool.Exec(ctx, `UPDATE river_job SET `+requeueSQL+`
-		WHERE id = ANY($3) AND state = 'running' AND attempted_by[array_upper(attempted_by, 1)] = $1 AND attempted_at < clock_timestamp() - $2::interval`,
-		worker, lease, ids)
+	_, err := s.pool.Exec(ctx, riversql.ReturnJobs, worker, lease, ids)
 	return pg.Classify(err)
 }
 
 // Promote gives normal priority to low-priority jobs of a queue that have waited longer than after, so that a heavy
 // caller does not starve. It moves up to limit jobs, longest waiting first, to the end of the queue.
 func (s *Store) Promote(ctx context.Context, queue string, after time.Duration, limit int) error {
-	_, err := s.pool.Exec(ctx, `UPDATE river_job SET priority = 1, scheduled_at = clock_timestamp() WHERE id IN (
-		SELECT id FROM river_job WHERE state = 'available' AND queue = $1 AND priority > 1 AND scheduled_at < clock_timestamp() - $2::interval
-		ORDER BY priority, scheduled_at, id LIMIT $3 FOR UPDATE SKIP LOCKED)`, queue, after, limit)
+	_, err := s.pool.Exec(ctx, riversql.PromoteJobs, queue, after, limit)
 	return pg.Classify(err)
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"countersign/audit"
 	"countersign/db/internal/pg"
+	"countersign/internal/postgres/riversql"
 )
 
 // CallsStream is the stream of kill switch events. CallsHalted and CallsResumed are their types.
@@ -51,7 +52,7 @@ func (s Switch) Forbids() error {
 // switchColumns and switchTables select whether the queue is paused, the switch's latest event with its signature and
 // key certificate, and the highest sequence number that the log has for the switch.
 const (
-	switchColumns = `EXISTS (SELECT FROM river_queue WHERE name = 'execute' AND paused_at IS NOT NULL),
+	switchColumns = riversql.ExecutePaused + `,
 		coalesce(e.canon, ''), coalesce(e.signature, ''), coalesce(k.certificate, ''),
 		(SELECT coalesce(max(seq), 0) FROM audit_leaves WHERE stream = '` + CallsStream + `')`
 	switchTables = ` FROM (SELECT) AS one

@@ -11,6 +11,7 @@ import (
 	"countersign/db/internal/auditlog"
 	"countersign/db/internal/pg"
 	"countersign/db/internal/tickets"
+	"countersign/internal/postgres/riversql"
 )
 
 // Vitals is the health of the whole installation: its backlogs and what needs an operator.
@@ -57,11 +58,7 @@ type QueueVitals struct {
 // The age of a Slack message counts from its creation. While Slack is down, each message is repeatedly postponed by up
 // to a minute, so by its due time none would look late.
 const (
-	queueVitals = `
-		SELECT k.kind, count(j.scheduled_at), coalesce(clock_timestamp() - min(j.scheduled_at), '0')
-		FROM unnest($1::text[]) AS k(kind) LEFT JOIN LATERAL (
-			SELECT scheduled_at FROM river_job WHERE state = 'available' AND queue = k.kind AND scheduled_at <= clock_timestamp() LIMIT 50000) j ON true
-		GROUP BY k.kind
+	queueVitals = riversql.Backlog + `
 		UNION ALL
 		SELECT 'slack', count(*), coalesce(clock_timestamp() - min(created_at), '0') FROM (
 			SELECT created_at FROM slack_outbox WHERE state = 'sending'
@@ -90,8 +87,8 @@ const (
 		coalesce(clock_timestamp() - (` + auditlog.UnsignedSince + `), '0'),
 		(SELECT clock_timestamp() - at FROM audit_checkpoints ORDER BY size DESC LIMIT 1),
 		(SELECT count(*) FROM workers WHERE heartbeat_at BETWEEN clock_timestamp() - interval '10 seconds' AND clock_timestamp() + interval '10 seconds'),
-		(SELECT count(*) FROM (SELECT FROM river_job WHERE state = 'discarded' AND finalized_at IS NOT NULL LIMIT 50000) j),
-		EXISTS (SELECT FROM river_leader WHERE expires_at > clock_timestamp()),
+		(` + riversql.CountDiscarded + `),
+		EXISTS (` + riversql.Leader + `),
 		(SELECT count(DISTINCT config) FROM processes WHERE seen_at > clock_timestamp() - $1::interval)`
 )
 

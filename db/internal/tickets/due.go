@@ -12,6 +12,7 @@ import (
 	"countersign/approvals"
 	"countersign/db/internal/pg"
 	"countersign/envelope"
+	"countersign/internal/postgres/riversql"
 )
 
 // The queries of the sweeper. $1 is the grace period and $2 the limit.
@@ -21,13 +22,10 @@ const (
 	AwaitsRequestSQL = `(t.state = 'approved' AND c.plan ?| '{on_repeat,run}'
 		AND (t.grant_state IS NULL OR t.grant_state->>'id' = t.id OR coalesce(t.amended_plan, c.plan) ? 'reopened'))`
 	// UnstartedSQL uses EXCEPT, because a job lookup per ticket would take quadratic time while calls are halted.
-	// Execute jobs are never scheduled more than minutes ahead, unless River runs in a process whose clock is fast, so
-	// later jobs are ignored.
 	UnstartedSQL = `SELECT t.id FROM tickets t JOIN calls c ON c.ticket_id = t.id
 		WHERE t.id = ANY (ARRAY(
 			SELECT id FROM tickets WHERE state IN ('approved', 'executing') AND claimed_by IS NULL AND updated_at < clock_timestamp() - $1::interval
-			EXCEPT SELECT args->>'ticket_id' FROM river_job WHERE queue = 'execute' AND state IN ('available', 'scheduled', 'retryable', 'running')
-				AND scheduled_at < clock_timestamp() + interval '5 minutes'
+			EXCEPT ` + riversql.TicketsWithExecuteJob + `
 			EXCEPT SELECT ticket_id FROM lane_waiting))
 		AND NOT (t.state = 'approved' AND t.released_at IS NULL AND c.not_before IS NOT NULL AND c.not_before > t.approved_at)
 		AND NOT ` + AwaitsRequestSQL + `

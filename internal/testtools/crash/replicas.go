@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"countersign/internal/postgres/riversql"
 	"countersign/internal/testtools/harness"
 )
 
@@ -111,7 +112,7 @@ func (c *campaign) takeOver(ctx context.Context, conn *pgx.Conn) error {
 func (c *campaign) loseLeader(ctx context.Context, conn *pgx.Conn) error {
 	var leader string
 	lead := func() (bool, error) {
-		err := conn.QueryRow(ctx, `SELECT leader_id FROM river_leader WHERE expires_at > now()`).Scan(&leader)
+		err := conn.QueryRow(ctx, riversql.Leader).Scan(&leader)
 		if errors.Is(err, pgx.ErrNoRows) {
 			err = nil
 		}

@@ -8,16 +8,9 @@ import (
 	"time"
 
 	"github.com/riverqueue/river"
-)
 
-// insertSQL inserts jobs with the database's clock, and announces the queues in $7 as River's client does.
-const insertSQL = `WITH inserted AS (
-	INSERT INTO river_job (kind, queue, args, max_attempts, priority, state, scheduled_at)
-	SELECT kind, queue, args::jsonb, max_attempts, priority,
-		CASE WHEN due IS NULL THEN 'available'::river_job_state ELSE 'scheduled' END, coalesce(due, now())
-	FROM unnest($1::text[], $2::text[], $3::text[], $4::smallint[], $5::smallint[], $6::timestamptz[])
-		AS job(kind, queue, args, max_attempts, priority, due))
-	SELECT pg_notify(current_schema() || '.` + insertTopic + `', '{"queue":' || to_json(queue) || '}') FROM unnest($7::text[]) AS queue`
+	"countersign/internal/postgres/riversql"
+)
 
 // Insert is a statement that inserts jobs. River's own insert takes two round trips and returns every column. This
 // statement can share a round trip with other writes.
@@ -56,7 +49,7 @@ func NewInsert(jobs []river.InsertManyParams, announce func(queue string) bool) 
 			}
 		}
 	}
-	return Insert{SQL: insertSQL, Args: []any{kinds, queues, encoded, attempts, priorities, due, announced}, Available: available}, nil
+	return Insert{SQL: riversql.InsertJobs, Args: []any{kinds, queues, encoded, attempts, priorities, due, announced}, Available: available}, nil
 }
 
 // optionsOf returns a job's own options, completed by those of its kind and then by River's defaults.

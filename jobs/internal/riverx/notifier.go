@@ -8,10 +8,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/riverqueue/river/riverdriver"
-)
 
-// insertTopic is the topic on which River announces new jobs.
-const insertTopic = "river_insert"
+	"countersign/internal/postgres/riversql"
+)
 
 // LocalNotifier wakes this process's River client without a Postgres NOTIFY.
 //
@@ -74,7 +73,7 @@ func (l listener) WaitForNotification(ctx context.Context) (*riverdriver.Notific
 		wait, interrupt := context.WithCancel(ctx)
 		if queue := l.local.next(interrupt); queue != "" {
 			interrupt()
-			return &riverdriver.Notification{Topic: insertTopic, Payload: fmt.Sprintf(`{"queue":%q}`, queue)}, nil
+			return &riverdriver.Notification{Topic: riversql.InsertTopic, Payload: fmt.Sprintf(`{"queue":%q}`, queue)}, nil
 		}
 		n, err := l.Listener.WaitForNotification(wait)
 		interrupted := wait.Err() != nil

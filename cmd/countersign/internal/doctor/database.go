@@ -21,6 +21,7 @@ import (
 	"countersign/envelope"
 	"countersign/internal/postgres/dbconns"
 	"countersign/internal/postgres/pgurl"
+	"countersign/internal/postgres/riversql"
 	"countersign/migrations"
 	"countersign/policy"
 )
@@ -312,9 +313,9 @@ var privileges = []struct {
 	{"callback_endpoints", "DELETE", false},
 	{"service_events", "INSERT", true},
 	{"service_events", "UPDATE", false},
-	{"river_job", "INSERT", true},
-	{"river_job", "UPDATE", true},
-	{"river_job", "DELETE", true},
+	{riversql.JobTable, "INSERT", true},
+	{riversql.JobTable, "UPDATE", true},
+	{riversql.JobTable, "DELETE", true},
 	{"slack_inbound", "INSERT", true},
 	{"slack_outbox", "INSERT", true},
 	{"slack_outbox", "UPDATE", true},
