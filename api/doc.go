@@ -5,4 +5,6 @@
 // strictly, and reaches a handler. The handler applies an operation of package approvals through the [Store] and
 // renders the result. Handlers make no approval decisions. errors.go maps every error to a problem document and its
 // HTTP status.
+//
+// This package is not meant for reuse. Its released names stay, and it gets no new ones.
 package api

@@ -13,4 +13,6 @@
 //
 // States, events and fields that this package does not know yet are passed on and never an error. A Client is safe for
 // concurrent use. Keys and secrets are of type Secret, which prints as ***.
+//
+// This package is meant for reuse in other programs.
 package client

@@ -18,4 +18,6 @@
 //   - [reports]: the audit export, figures and recorded calls.
 //   - [encryption]: the encryption of a ticket's data.
 //   - [pg]: pools, the watchdog, the standby and migrations.
+//
+// This package is not meant for reuse. Its released names stay, and it gets no new ones.
 package db

@@ -8,4 +8,6 @@
 // The handler trusts only the user id, the location, the action and the opaque handle of a request. It reads the
 // handle's card from the database, and checks the user against Slack data that is at most 30 s old. If a check is not
 // possible, it refuses the request, tells the user and records the refusal.
+//
+// This package is not meant for reuse. Its released names stay, and it gets no new ones.
 package interact

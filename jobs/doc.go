@@ -14,4 +14,6 @@
 // starts the next call, and the sweep starts any that are left.
 //
 // Start reading at runner.go. workers.go lists the jobs, and loops.go the background loops.
+//
+// This package is not meant for reuse. Its released names stay, and it gets no new ones.
 package jobs

@@ -5,4 +5,6 @@
 // each card must show. Posts have deterministic names, so planning is idempotent. The sender claims a post, asks the
 // planner to render it from the current state, and calls Slack outside any transaction. A crash or a Slack outage
 // therefore loses nothing, and messages that became obsolete in the meantime are dropped.
+//
+// This package is not meant for reuse. Its released names stay, and it gets no new ones.
 package notify

@@ -25,4 +25,6 @@
 // any is accepted), socket_mode, sockets, limits and now_ms. POST /_emulator/home {user} opens the Home tab, and POST
 // /_emulator/commands {user, channel, command, text} types a command. Both return a [Seen]. README.md lists every
 // endpoint.
+//
+// This package is meant for reuse in other programs.
 package emulator
