@@ -12,7 +12,7 @@ GO_TEST := go run ./db/dbtest/testcluster -- go test -vet=off
 # A test that is slow, or needs more than Go and Postgres, is named TestE2E….
 LONG := ^TestE2E
 
-.PHONY: help dev test test-long test-servers test-conformance test-openapi smoke lint generate compat races faults histories crashpoints crash \
+.PHONY: help dev test test-long test-seeds test-servers test-examples test-conformance test-openapi smoke recording lint lint-examples generate compat races faults histories crashpoints crash \
 	tamper upgrade bench overload install release publish postgres
 
 help:
@@ -27,20 +27,29 @@ dev: postgres ## Run the service with a database, a Slack emulator and a demo AP
 	@bin/countersign dev $(ARGS)
 
 # Many tests wait for timers or Postgres, so more of them run at once than there are processors.
-# GOGC trades memory for time.
+# GOGC trades memory for time. Go's test cache does not notice another server in TEST_DATABASE_URL, so that turns it off.
 test: postgres ## Run the tests; needs only Go and Postgres
-	@GOGC=400 $(GO_TEST) -p $$(($$(getconf _NPROCESSORS_ONLN) + 1)) -parallel 4 -timeout 15m -skip '$(LONG)' $(ARGS) $(PKGS)
+	@echo "Compiling the tests and starting Postgres. The first time, this takes several minutes."
+	@GOGC=400 RAPID_SEED=1 $(GO_TEST) $(if $(TEST_DATABASE_URL),-count 1) -p $$(($$(getconf _NPROCESSORS_ONLN) + 1)) -parallel 4 -timeout 15m -skip '$(LONG)' $(ARGS) $(PKGS)
 
 test-long: postgres ## Run the slow tests, and those with a browser or Node.js
 	@scripts/ensure-chromium
 	@scripts/ensure-promtool
 	@scripts/ensure-tools pgbouncer
 	@scripts/ensure-sdks
-	@$(GO_TEST) -timeout 40m -run '$(LONG)' $(ARGS) $(PKGS)
+	@RAPID_SEED=1 $(GO_TEST) -count 1 -timeout 40m -run '$(LONG)' $(ARGS) $(PKGS)
 	@$(MAKE) --no-print-directory crashpoints
+
+test-seeds: postgres ## Run the property tests with a new seed, or with SEED
+	@seed=$(or $(SEED),$$((RANDOM * 32768 + RANDOM + 1))); echo "SEED=$$seed"; \
+	SEED=$$seed RAPID_SEED=$$seed $(GO_TEST) -count 1 -timeout 20m -skip '$(LONG)' $(ARGS) \
+		$$(grep -rlE --include='*_test.go' 'pgregory.net/rapid|Getenv\("SEED"\)' . | xargs -n 1 dirname | sort -u)
 
 test-servers: ## Run real clients against real servers; needs Linux and micromamba
 	@scripts/test-servers
+
+test-examples: ## Check the examples, and run each against the gate; needs Linux and micromamba
+	@scripts/test-examples
 
 test-conformance: postgres ## Run the official MCP conformance suite
 	@scripts/ensure-sdks
@@ -53,8 +62,16 @@ test-openapi: ## Make tools and rules from seven vendors' OpenAPI documents
 smoke: postgres ## Take tickets through the built binary
 	go test -vet=off -count 1 -v ./internal/testtools/smoke
 
+recording: postgres ## Record docs/demo.gif from the demo, in a real browser
+	@scripts/ensure-chromium
+	RECORDING=$(CURDIR)/docs/demo.gif go test -vet=off -count 1 -v -run TestRecording ./internal/testtools/smoke
+
 lint: ## Run the linters
 	go run $(GOLANGCI) run $(PKGS)
+
+lint-examples:
+	cd examples/temporal && go run $(GOLANGCI) run --no-config .
+	go run $(GOLANGCI) run --build-tags examples ./internal/testtools/sdktest
 
 generate: ## Generate the API code from openapi.yaml
 	go generate .

@@ -77,7 +77,7 @@ func TestConnectDetectsARejectedClientCertificate(t *testing.T) {
 
 // Up to TLS 1.2, the handshake ends after the server has checked our certificate. In TLS 1.3, a session ticket shows
 // that it has.
-func TestConnectDoesNotWaitOnceTheCertificateIsAccepted(t *testing.T) {
+func TestE2EConnectDoesNotWaitOnceTheCertificateIsAccepted(t *testing.T) {
 	t.Parallel()
 	ours := newAuthority(t, "ours")
 	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {

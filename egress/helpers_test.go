@@ -23,6 +23,7 @@ import (
 	"golang.org/x/net/dns/dnsmessage"
 
 	"countersign/egress"
+	"countersign/internal/testtools/ports"
 )
 
 // proxyHits counts connections to the proxy that the environment of every test names.
@@ -100,7 +101,7 @@ func (s *rawServer) stop() { s.stopped() }
 // serveRaw runs handle for each connection, and closes the connection after it.
 func serveRaw(tb testing.TB, handle func(s *rawServer, conn net.Conn, r *bufio.Reader)) *rawServer {
 	tb.Helper()
-	listener, err := new(net.ListenConfig).Listen(context.Background(), "tcp", "127.0.0.1:0")
+	listener, err := new(net.ListenConfig).Listen(context.Background(), "tcp", ports.Reserve(tb)) // no other test gets the port after stop
 	require.NoError(tb, err)
 	s := &rawServer{addr: listener.Addr().String()}
 	var group sync.WaitGroup

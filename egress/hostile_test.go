@@ -137,7 +137,7 @@ const hostileTimeout = 700 * time.Millisecond
 
 // Twelve hostile servers get four calls each, half of them streamed. The test runs in its own process, so that it
 // measures only their memory.
-func TestHostileUpstreamsCostNeitherTimeNorMemory(t *testing.T) {
+func TestE2EHostileUpstreamsCostNeitherTimeNorMemory(t *testing.T) {
 	t.Parallel()
 	if os.Getenv("EGRESS_HOSTILE") == "" {
 		binary, err := os.Executable()
@@ -145,7 +145,7 @@ func TestHostileUpstreamsCostNeitherTimeNorMemory(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 		defer cancel()
 		child := exec.CommandContext(ctx, binary, "-test.run=^"+t.Name()+"$", "-test.v") //nolint:gosec // ourselves
-		child.Env = append(os.Environ(), "EGRESS_HOSTILE=1")
+		child.Env = append(os.Environ(), "EGRESS_HOSTILE=1", "GOGC=100")                 // the bound on memory assumes Go's default
 		out, err := child.CombinedOutput()
 		require.NoError(t, err, "%s", out)
 		require.Contains(t, string(out), "--- PASS", "%s", out)

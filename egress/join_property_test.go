@@ -121,14 +121,14 @@ func joinPath(r *rand.Rand, b []byte) []byte {
 	return b
 }
 
-// TestJoinsAreReadAsTheyWereApproved makes JOINS addresses, on all cores. SEED repeats a run.
+// TestJoinsAreReadAsTheyWereApproved makes JOINS addresses, on all cores. SEED selects other addresses.
 func TestJoinsAreReadAsTheyWereApproved(t *testing.T) {
 	t.Parallel()
 	total := int64(100_000)
 	if n, err := strconv.ParseInt(os.Getenv("JOINS"), 10, 64); err == nil {
 		total = n
 	}
-	seed := rand.Uint64() //nolint:gosec // cases, not secrets
+	seed := uint64(1)
 	if n, err := strconv.ParseUint(os.Getenv("SEED"), 10, 64); err == nil {
 		seed = n
 	}

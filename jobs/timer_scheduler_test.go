@@ -11,9 +11,9 @@ import (
 	"countersign/jobs"
 )
 
-// TestTimersFireSoonAfterTheyAreDue, by the database's clock: sooner than River's scheduler
+// TestE2ETimersFireSoonAfterTheyAreDue, by the database's clock: sooner than River's scheduler
 // would even look, on a machine that is busy with other tests.
-func TestTimersFireSoonAfterTheyAreDue(t *testing.T) {
+func TestE2ETimersFireSoonAfterTheyAreDue(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.run()

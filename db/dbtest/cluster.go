@@ -7,6 +7,8 @@
 //
 // Tests reuse databases and their connections. [Database] deletes the rows of the previous test, and creates a new
 // database if that test changed the schema.
+//
+// This package is not meant for reuse. Its released names stay, and it gets no new ones.
 package dbtest
 
 import (
@@ -27,6 +29,10 @@ const (
 	clusterConnections = 300
 	clusterStopLimit   = 30 * time.Second
 )
+
+// givenCluster is read before the tests start. Go's test cache ignores such a read, so a new port does not make the
+// cached results stale.
+var givenCluster = os.Getenv("TEST_DATABASE_URL")
 
 var (
 	mainRuns atomic.Bool
@@ -53,8 +59,8 @@ func Main(m interface{ Run() int }) {
 // It is never skipped.
 func ClusterURL(tb testing.TB) string {
 	tb.Helper()
-	if dsn := os.Getenv("TEST_DATABASE_URL"); dsn != "" {
-		return dsn
+	if givenCluster != "" {
+		return givenCluster
 	}
 	if !mainRuns.Load() {
 		tb.Fatal("dbtest: this package needs func TestMain(m *testing.M) { dbtest.Main(m) }")

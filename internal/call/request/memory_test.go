@@ -37,7 +37,7 @@ func readAll(v request.Value) {
 	}
 }
 
-func TestAReadingKeepsAtMost30TimesTheBody(t *testing.T) { //nolint:paralleltest // it measures the heap
+func TestE2EAReadingKeepsAtMost30TimesTheBody(t *testing.T) { //nolint:paralleltest // it measures the heap
 	repeated := func(item string) string {
 		return "[" + strings.Repeat(item+",", request.MaxParsed/(len(item)+1)-1) + "0]"
 	}

@@ -54,7 +54,7 @@ func TestAFieldThatTheQueryAlsoSetsIsNotCompared(t *testing.T) {
 	}
 }
 
-func TestManyFieldsWithLongNamesAreOnlyCounted(t *testing.T) { //nolint:paralleltest // it measures allocations
+func TestE2EManyFieldsWithLongNamesAreOnlyCounted(t *testing.T) { //nolint:paralleltest // it measures allocations
 	body := `{"` + strings.Repeat("k", 200) + `":` + strings.Repeat("[", 28) + strings.Repeat("0,", 499_999) + "0" + strings.Repeat("]", 28) + "}"
 	small, _ := objectdiff.Read([]byte(`{"seats":5}`))
 	call := patch("", body)

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -22,7 +21,7 @@ import (
 
 const accessPolicy = `audit: {event_key: env:EVENT_KEY, checkpoint_key: env:CHECKPOINT_KEY}
 encryption: {keyset: env:KEYSET}
-operations: {listen: "%[3]s"}
+operations: {listen: "127.0.0.1:0"}
 callers:
   - {name: ci, key_sha256: %[1]s, upstreams: [billing, narrow, slow, flaky]}
 upstreams:
@@ -40,8 +39,8 @@ const accessHeader = "Countersign-Access-Record"
 // accessWorld is a service whose reads get access records, and its upstream.
 type accessWorld struct {
 	served
-	url, config, operations string
-	conn                    *pgx.Conn
+	url, config string
+	conn        *pgx.Conn
 }
 
 func newAccessWorld(t *testing.T) accessWorld {
@@ -71,14 +70,11 @@ func newAccessWorld(t *testing.T) accessWorld {
 		}
 	}))
 	t.Cleanup(up.Close)
-	l, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	w.operations = l.Addr().String()
-	require.NoError(t, l.Close())
-	w.config = write(t, "gate.yaml", fmt.Sprintf(accessPolicy, hashOf("bot"), up.URL, w.operations))
+	w.config = write(t, "gate.yaml", fmt.Sprintf(accessPolicy, hashOf("bot"), up.URL))
 	w.served = serve(t, w.url, w.config)
-	w.conn, err = pgx.Connect(t.Context(), w.url)
+	conn, err := pgx.Connect(t.Context(), w.url)
 	require.NoError(t, err)
+	w.conn = conn
 	t.Cleanup(func() { _ = w.conn.Close(t.Context()) })
 	return w
 }
@@ -177,7 +173,7 @@ func TestAccessRecords(t *testing.T) {
 		require.Contains(t, string(got.body), "halted all calls")
 	})
 	t.Run("Counts", func(t *testing.T) {
-		metrics := string(served{base: "http://" + w.operations}.get(t, "/metrics").body)
+		metrics := string(served{base: "http://" + w.operationsAddress(t)}.get(t, "/metrics").body)
 		require.Contains(t, metrics, `countersign_access_calls_total{outcome="failed",rule="reads",upstream="flaky"} 1`)
 		require.Contains(t, metrics, `countersign_access_calls_total{outcome="refused",rule="reads",upstream="slow"} 1`)
 		require.Contains(t, metrics, `countersign_access_calls_total{outcome="responded",rule="search",upstream="billing"} 1`)
@@ -200,7 +196,7 @@ func TestAccessRecords(t *testing.T) {
 
 func TestAccessRulesAreCheckedAndExplained(t *testing.T) {
 	t.Parallel()
-	text := fmt.Sprintf(accessPolicy, hashOf("bot"), "https://billing.internal", "127.0.0.1:9090")
+	text := fmt.Sprintf(accessPolicy, hashOf("bot"), "https://billing.internal")
 	explain := func(text string) string {
 		r := command(t, servingEnv(""), "policy", "explain", "--config", write(t, "gate.yaml", text), "--caller", "ci", "billing", "GET", "/customers")
 		return r.stdout.String() + r.stderr.String()

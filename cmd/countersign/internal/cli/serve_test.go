@@ -5,9 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/json"
-	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httptrace"
@@ -40,6 +38,14 @@ func serve(t *testing.T, databaseURL, config string, flags ...string) served {
 	s := served{running: r, base: "http://" + address}
 	require.Eventually(t, func() bool { return s.get(t, "/readyz").status == http.StatusOK }, startLimit, 10*time.Millisecond, "it gets ready")
 	return s
+}
+
+// operationsAddress waits until the listener for metrics is open, and returns its address.
+func (s served) operationsAddress(t *testing.T) string {
+	t.Helper()
+	address, ok := s.logged(t, "metrics and profiles")["address"].(string)
+	require.True(t, ok)
+	return address
 }
 
 // answer is a response read to its end.
@@ -240,11 +246,8 @@ func TestLinksLeadToTheServiceWhenNoPublicURLIsGiven(t *testing.T) {
 
 func TestOperationsListenerIsSeparateAndNeedsItsToken(t *testing.T) {
 	t.Parallel()
-	l, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	address := l.Addr().String()
-	require.NoError(t, l.Close())
-	s := serve(t, dbtest.Database(t), settings{more: fmt.Sprintf("operations: {listen: %q, token: env:OPERATIONS_TOKEN}\n", address)}.file(t))
+	s := serve(t, dbtest.Database(t), settings{more: "operations: {listen: 127.0.0.1:0, token: env:OPERATIONS_TOKEN}\n"}.file(t))
+	address := s.operationsAddress(t)
 	ask := func(base, path, token string) (int, string) {
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, base+path, nil)
 		require.NoError(t, err)

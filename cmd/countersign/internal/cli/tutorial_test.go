@@ -3,7 +3,6 @@ package cli
 import (
 	"context"
 	"log/slog"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -15,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/db/embedded"
+	"countersign/internal/testtools/ports"
 	"countersign/slack/emulator"
 )
 
@@ -105,11 +105,8 @@ func unprivilegedShell(t *testing.T, code string) *exec.Cmd {
 	return cmd
 }
 
-// unusedAddress returns a loopback address whose port was free a moment ago.
+// unusedAddress returns a loopback address that is reserved for the test.
 func unusedAddress(t *testing.T) string {
 	t.Helper()
-	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	require.NoError(t, listener.Close())
-	return listener.Addr().String()
+	return ports.Reserve(t)
 }
