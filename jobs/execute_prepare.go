@@ -43,7 +43,8 @@ var (
 // prepare does the slow work that may fail, before anything is locked or committed. Its only error is errNoRequest.
 func (x *execution) prepare(ctx context.Context) error {
 	direct := x.call.Sink != nil
-	if x.freshness.notNeeded = x.r.cfg.Fresh == nil; direct && x.freshness.notNeeded {
+	x.freshness.notNeeded = x.r.cfg.Fresh == nil
+	if direct && x.freshness.notNeeded {
 		if t, ok := x.r.cfg.Store.CachedTicket(x.id); ok && t.Plan.Action == approvals.ActionAllow {
 			return nil
 		}
@@ -51,7 +52,8 @@ func (x *execution) prepare(ctx context.Context) error {
 	bounded, cancel := context.WithTimeout(ctx, freshTimeout)
 	defer cancel()
 	t, err := x.readTicket(bounded)
-	if x.freshness.cause = err; err != nil || !claimable(t) {
+	x.freshness.cause = err
+	if err != nil || !claimable(t) {
 		return nil // the claim fails in the same way, or the ticket has just changed
 	}
 	if t.AwaitsRequest() && !x.client.waiting(x.r.cfg.Store.Now()) {
@@ -93,8 +95,8 @@ func (r *Runner) hasStaleConfig(ctx context.Context, t approvals.Ticket) bool {
 // connect opens the connection before the claim. While the upstream is unreachable, no send intent is committed.
 // Another process can then try, and the approval is not used up.
 func (x *execution) connect(ctx context.Context, t approvals.Ticket) {
-	x.config = x.r.cfg.Policy()
-	if u, ok := x.config.Upstream(t.Call.Upstream); ok {
+	x.connectedUnder = x.r.cfg.Policy()
+	if u, ok := x.connectedUnder.Upstream(t.Call.Upstream); ok {
 		x.call.Conn, x.unreachable = x.r.sender.Connect(ctx, u)
 	}
 }
@@ -140,7 +142,7 @@ func (x *execution) checkFreshness(ctx context.Context, t approvals.Ticket) {
 
 // covers reports whether the check applies to the ticket's current approvals.
 func (f freshness) covers(t approvals.Ticket) bool {
-	return f.notNeeded || f.done && f.revision == approvalRevision(t)
+	return f.notNeeded || (f.done && f.revision == approvalRevision(t))
 }
 
 func (f freshness) postponement() error {

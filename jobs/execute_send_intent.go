@@ -14,21 +14,50 @@ import (
 	"countersign/policy"
 )
 
+// stage is what an execution has committed.
+type stage int
+
+const (
+	unclaimed stage = iota
+	claimed
+	// begun means that the send intent is committed. A call is sent only in this stage.
+	begun
+)
+
+// claim is what claiming a ticket fixes about its call.
+type claim struct {
+	call          upstream.Call
+	config        *policy.Config // the configuration at the time of the claim
+	epoch         int64
+	lanes         []db.Lane // the limits that the call counts against
+	earlierIntent time.Time // time of an earlier attempt's send intent, or zero
+}
+
+// decision is what one transaction is to commit. It takes effect only through [execution.adopt].
+type decision struct {
+	transition approvals.Transition
+	claim      claim
+	// intent means that the ticket has this claim's send intent once the transaction commits.
+	intent bool
+}
+
 // commit commits the claim and the send intent that decide returns. Only SubmitDirect also does that, for an allowed
-// call. A call is sent only after x.begun is set.
+// call.
 //
 // The first commit of an execution claims the ticket. If the call is ready to be sent, the same transaction has the
 // intent. Otherwise the slow work follows the claim, so the audit trail shows why a credential program ran, and a second
 // commit has the intent.
 func (x *execution) commit(ctx context.Context) error {
+	last := x.lastDecision
+	decide := func(t approvals.Ticket, verify func() error, now time.Time) (_ approvals.Transition, err error) {
+		last, err = x.decide(ctx, last, t, verify, now)
+		return last.transition, err
+	}
 	lanes := func(approvals.Ticket) []db.Lane {
-		if x.claimed {
+		if x.stage != unclaimed {
 			return nil // the claim has entered them
 		}
-		return x.lanes
-	}
-	decide := func(t approvals.Ticket, verify func() error, now time.Time) (approvals.Transition, error) {
-		return x.decide(ctx, t, verify, now)
+		return last.claim.lanes
 	}
 	t, err := x.r.cfg.Store.Claim(ctx, x.id, lanes, decide)
 
@@ -36,86 +65,109 @@ func (x *execution) commit(ctx context.Context) error {
 	// ticket, and so waits for a commit that is still in progress.
 	retry, cancel := context.WithTimeout(ctx, beginTimeout)
 	defer cancel()
-	for errors.Is(err, db.ErrUnavailable) && (x.claimed || x.intended) && retry.Err() == nil {
+	for errors.Is(err, db.ErrUnavailable) && (x.stage != unclaimed || last.intent) && retry.Err() == nil {
 		sleep.For(retry, commitRetry)
 		t, err = x.r.cfg.Store.Claim(retry, x.id, lanes, decide)
 	}
+	x.lastDecision = last
 	if err != nil {
 		return err
 	}
-	if x.ticket, x.claimed, x.begun = t, true, x.intended; x.begun {
-		crashpoint.Hit("execute.begun")
-	}
+	x.adopt(last, t)
 	return nil
 }
 
-// decide returns the transition for commit. It runs under the ticket's lock, and may run more than once. A refusal from
-// the domain comes with a transition that records it.
-func (x *execution) decide(ctx context.Context, t approvals.Ticket, verify func() error, now time.Time) (approvals.Transition, error) {
-	var none, claim approvals.Transition
+// adopt takes over a decision whose transaction has committed t. No other function changes x.stage.
+func (x *execution) adopt(d decision, t approvals.Ticket) {
+	x.ticket = t
+	if x.stage == unclaimed {
+		if x.connectionOutdated(d.claim) {
+			x.call.Conn.Close()
+		}
+		x.claim = d.claim
+		x.stage = claimed
+	}
+	if d.intent {
+		x.stage = begun
+		crashpoint.Hit("execute.begun")
+	}
+}
 
+// decide returns what a transaction is to commit. It runs under the ticket's lock, may run more than once, and does not
+// change x. previous is what it returned last, which may or may not have been committed. A refusal from the domain comes
+// with a transition that records it.
+func (x *execution) decide(ctx context.Context, previous decision, t approvals.Ticket, verify func() error, now time.Time) (decision, error) {
 	// 1. An earlier try has committed the intent, but its response was lost.
-	if x.intended = x.intended && x.hasOwnIntent(t); x.intended {
-		return none, nil
+	if previous.intent && x.hasOwnIntent(previous.claim, t) {
+		return decision{claim: previous.claim, intent: true}, nil
 	}
 
 	// 2. With late_approval: on_repeat, a request must be waiting.
 	if t.AwaitsRequest() && !x.client.waiting(now) {
-		return none, errNoRequest
+		return decision{}, errNoRequest
 	}
 
 	// 3. Claim the ticket, unless the first commit has.
-	locked := t
-	if !x.claimed {
+	locked, first := t, x.stage == unclaimed
+	d := decision{claim: x.claim}
+	if first {
 		if due(t, now) && !x.freshness.covers(t) {
-			return none, x.freshness.postponement()
+			return decision{}, x.freshness.postponement()
 		}
 		var err error
-		if claim, err = x.claim(t, now); err != nil {
-			return x.refuse(locked, claim, err, now)
+		if d, err = x.decideClaim(t, now); err != nil {
+			return x.refuse(locked, d, err, now)
 		}
-		t = claim.Ticket
+		t = d.transition.Ticket
 	}
 
 	// 4. Verify the ticket's signed events, its digest, and its approvals under the current policy.
-	intent, err := x.authorize(t, verify(), now)
+	intent, err := x.authorize(d.claim, t, verify(), now)
 	if errors.Is(err, db.ErrUnnamed) { // the ticket is usable again once the key is configured
-		return none, err
+		return decision{}, err
 	} else if err != nil {
-		return x.refuse(locked, claim.Then(intent), err, now)
+		d.transition = d.transition.Then(intent)
+		return x.refuse(locked, d, err, now)
 	}
 
 	// 5. Commit no intent for a call that cannot be sent at once. The approval is then not used up.
-	if !x.claimed {
+	if first {
 		if later := x.waitForUpstream(t, now); later != nil {
-			return none, later
+			return decision{}, later
 		}
-		if ctx.Err() != nil || !x.r.sender.Ready(&x.call) {
-			return claim, nil //nolint:nilerr // the claim is released if the second commit fails
+		if ctx.Err() != nil || x.connectionOutdated(d.claim) || !x.r.sender.Ready(&d.claim.call) {
+			return d, nil //nolint:nilerr // the claim is released if the second commit fails
 		}
 	}
 
 	// 6. From this commit on, the call may have been sent.
-	x.intended = true
-	return claim.Then(intent), nil
+	return decision{transition: d.transition.Then(intent), claim: d.claim, intent: true}, nil
 }
 
-// claim returns the claim's transition, and sets up the call under the configuration that is current now.
-func (x *execution) claim(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-	if config := x.r.cfg.Policy(); config != x.config {
-		x.config = config
-		x.call.Conn.Close() // the upstream's address may have changed
-	}
-	tr, err := t.Claim(x.r.id, x.config.Directory(), x.config.Today(t), now)
-	x.epoch, x.earlierIntent, x.lanes = tr.Ticket.Epoch, t.ExecutionStartedAt, upstream.Lanes(x.config, t.Call.Upstream, t.Caller)
-	x.call.Upstream, _ = x.config.Upstream(t.Call.Upstream) // it exists if the claim succeeds
-	x.call.Request, x.call.Caller, x.call.Success = withIfMatch(t), t.Caller, t.Plan.Success
-	x.call.CachedTools = t.Plan.Action == approvals.ActionAllow
-	return tr, err
+// decideClaim returns the claim, with the call as the current configuration has it.
+func (x *execution) decideClaim(t approvals.Ticket, now time.Time) (decision, error) {
+	config := x.r.cfg.Policy()
+	tr, err := t.Claim(x.r.id, config.Directory(), config.Today(t), now)
+	call := x.call
+	call.Upstream, _ = config.Upstream(t.Call.Upstream) // it exists if the claim succeeds
+	call.Request = withIfMatch(t)
+	call.Caller = t.Caller
+	call.Success = t.Plan.Success
+	call.CachedTools = t.Plan.Action == approvals.ActionAllow
+	return decision{transition: tr, claim: claim{
+		call: call, config: config, epoch: tr.Ticket.Epoch, earlierIntent: t.ExecutionStartedAt,
+		lanes: upstream.Lanes(config, t.Call.Upstream, t.Caller),
+	}}, err
+}
+
+// connectionOutdated reports whether prepare connected under another configuration, in which the upstream may have had
+// another address.
+func (x *execution) connectionOutdated(c claim) bool {
+	return c.call.Conn != nil && c.config != x.connectedUnder
 }
 
 // authorize returns the transition to executing. unproven is set if the ticket does not match its signed events.
-func (x *execution) authorize(t approvals.Ticket, unproven error, now time.Time) (approvals.Transition, error) {
+func (x *execution) authorize(c claim, t approvals.Ticket, unproven error, now time.Time) (approvals.Transition, error) {
 	config, digest := x.r.cfg.Policy(), "" // an empty digest matches no ticket
 	switch {
 	case errors.Is(unproven, db.ErrUnnamed):
@@ -123,27 +175,27 @@ func (x *execution) authorize(t approvals.Ticket, unproven error, now time.Time)
 	case unproven != nil:
 		x.r.log.Error("a ticket was modified outside Countersign, so its call is refused; run countersign audit verify", slog.String("ticket_id", x.id), slog.Any("error", unproven))
 	default:
-		digest = x.digest(t, config) // the policy may have changed since the claim
+		digest = x.digest(c, t, config) // the policy may have changed since the claim
 	}
-	return t.BeginExecution(x.epoch, x.r.id, digest, config.Directory(), config.Today(t), now)
+	return t.BeginExecution(c.epoch, x.r.id, digest, config.Directory(), config.Today(t), now)
 }
 
 // refuse records a refusal. But if the ticket was submitted under a newer configuration than this process has, this
 // process's policy is no reason to fail the call or to ask for approval again.
-func (x *execution) refuse(t approvals.Ticket, tr approvals.Transition, refusal error, now time.Time) (approvals.Transition, error) {
+func (x *execution) refuse(t approvals.Ticket, d decision, refusal error, now time.Time) (decision, error) {
 	if left := untilFinalAttempt(t, now); x.staleConfig && due(t, now) && left > 0 {
-		return approvals.Transition{}, &postponement{
+		return decision{}, &postponement{
 			reason: "it was submitted under a newer configuration than this process has", cause: errStaleConfig, limit: left, offer: true,
 		}
 	}
-	return tr, refusal
+	return d, refusal
 }
 
 // digest recomputes the request digest from what is about to be sent. Both the upstream that was claimed and the one
 // configured now must be compatible with the ticket's. Otherwise the digest differs, and the call is refused.
-func (x *execution) digest(t approvals.Ticket, config *policy.Config) string {
+func (x *execution) digest(c claim, t approvals.Ticket, config *policy.Config) string {
 	current, _ := config.Upstream(t.Call.Upstream) // a removed upstream has an empty digest
-	for _, u := range []policy.Upstream{current, x.call.Upstream} {
+	for _, u := range []policy.Upstream{current, c.call.Upstream} {
 		if !x.r.cfg.Store.CompatibleUpstream(t.Plan.UpstreamDigest, u.Digest) {
 			return t.Binding(u.Digest).Digest()
 		}
@@ -151,8 +203,8 @@ func (x *execution) digest(t approvals.Ticket, config *policy.Config) string {
 	return t.Binding(t.Plan.UpstreamDigest).Digest()
 }
 
-// hasOwnIntent reports whether the ticket has a send intent from this claim. A repeated idempotent call is already
+// hasOwnIntent reports whether the ticket has a send intent from the claim c. A repeated idempotent call is already
 // executing, so the intent's time must differ too.
-func (x *execution) hasOwnIntent(t approvals.Ticket) bool {
-	return t.State == approvals.Executing && t.Epoch == x.epoch && t.Worker == x.r.id && !t.ExecutionStartedAt.Equal(x.earlierIntent)
+func (x *execution) hasOwnIntent(c claim, t approvals.Ticket) bool {
+	return t.State == approvals.Executing && t.Epoch == c.epoch && t.Worker == x.r.id && !t.ExecutionStartedAt.Equal(c.earlierIntent)
 }

@@ -13,7 +13,6 @@ import (
 	"countersign/db"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/upstream"
-	"countersign/jobs/crashpoint"
 )
 
 // attachTimeout is how long a call that SubmitDirect has started keeps its response for Direct.
@@ -79,26 +78,30 @@ func (c *submittedCall) run(submitCtx context.Context, r *Runner) {
 			leave()
 		}
 	}
-	c.result, c.submitErr = r.cfg.Store.SubmitAndBegin(submitCtx, c.req, func(t approvals.Ticket, now time.Time) approvals.Transition {
-		tr := x.beginAtOpen(ctx, t, now)
-		if x.intended && leave == nil {
-			if leave, x.intended = r.directCalls.enter(cancel, r.cfg.Executions); x.intended {
+	enter := func() (admitted bool) {
+		if leave == nil {
+			if leave, admitted = r.directCalls.enter(cancel, r.cfg.Executions); admitted {
 				r.executing.tryLock(id) // the id is new, so the lock is free
 			}
 		}
-		if !x.intended {
-			return approvals.Transition{}
+		return leave != nil
+	}
+	var last decision
+	c.result, c.submitErr = r.cfg.Store.SubmitAndBegin(submitCtx, c.req, func(t approvals.Ticket, now time.Time) approvals.Transition {
+		last = x.decideAtOpen(ctx, t, now)
+		if last.intent && !enter() {
+			last = decision{}
 		}
-		return tr
+		return last.transition
 	})
+	x.lastDecision = last
 
 	switch t := c.result.Ticket; {
-	case c.submitErr == nil && t.ID == id && x.intended && x.hasOwnIntent(t):
-		x.ticket, x.claimed, x.begun = t, true, true
-		crashpoint.Hit("execute.begun")
+	case c.submitErr == nil && t.ID == id && last.intent && x.hasOwnIntent(last.claim, t):
+		x.adopt(last, t)
 		c.abandon = time.AfterFunc(attachTimeout, func() { r.submittedCalls.Delete(id); c.attach(nil) })
 		r.submittedCalls.Store(id, c)
-	case c.submitErr != nil && x.intended: // the commit may have succeeded
+	case c.submitErr != nil && last.intent: // the commit may have succeeded
 		c.attach(nil) // the request gets the error, and reads the stored response if it finds the ticket
 	default:
 		release() // first, because Direct needs the lock
@@ -114,21 +117,23 @@ func (c *submittedCall) run(submitCtx context.Context, r *Runner) {
 	}
 }
 
-// beginAtOpen returns the claim and the send intent for a ticket that is being opened. It sets x.intended only if that is
-// all the call needs. Any other call is left to Direct, which also records a refusal.
-func (x *execution) beginAtOpen(ctx context.Context, t approvals.Ticket, now time.Time) approvals.Transition {
-	if x.intended = false; t.Plan.Action != approvals.ActionAllow || t.AwaitsRequest() {
-		return approvals.Transition{}
+// decideAtOpen returns the claim and the send intent for a ticket that is being opened, if that is all the call needs.
+// For any other call it returns the zero value. That call is left to Direct, which also records a refusal.
+func (x *execution) decideAtOpen(ctx context.Context, t approvals.Ticket, now time.Time) decision {
+	if t.Plan.Action != approvals.ActionAllow || t.AwaitsRequest() {
+		return decision{}
 	}
-	tr, err := x.decide(ctx, t, func() error { return nil }, now) // no row exists yet that could have been changed
-	x.intended = x.intended && err == nil && len(x.lanes) == 0
-	return tr
+	d, err := x.decide(ctx, decision{}, t, func() error { return nil }, now) // no row exists yet that could have been changed
+	if err != nil || !d.intent || len(d.claim.lanes) > 0 {
+		return decision{}
+	}
+	return d
 }
 
 // send makes the call. If the commit's response was lost, it first finds out whether the ticket exists.
 func (c *submittedCall) send(ctx context.Context, x *execution) (err error) {
 	defer recoverAsError(&err)
-	if !x.begun {
+	if x.stage != begun {
 		retry, cancel := context.WithTimeout(ctx, beginTimeout)
 		defer cancel()
 		for x.r.cfg.Store.AwaitSubmit(retry, c.req) != nil && retry.Err() == nil {
@@ -144,7 +149,8 @@ func (c *submittedCall) send(ctx context.Context, x *execution) (err error) {
 // attach sets the sink, unless one is set. nil means that no request wants the response.
 func (c *submittedCall) attach(sink AnswerSink) {
 	c.attachOnce.Do(func() {
-		if c.sink = sink; sink == nil {
+		c.sink = sink
+		if sink == nil {
 			c.endStream()
 		}
 		close(c.attached)

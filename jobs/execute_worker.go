@@ -44,24 +44,22 @@ var (
 type execution struct {
 	r      *Runner
 	id     string
-	call   upstream.Call
 	client client
 
 	// Set by prepare.
 	freshness   freshness
 	unreachable error // why the connection to the upstream failed
 	staleConfig bool  // the ticket comes from a newer configuration than this process has
+	// connectedUnder is the configuration under which call.Conn was opened.
+	connectedUnder *policy.Config
 
-	// Set by decide, so they may describe a transaction that was not committed.
-	config        *policy.Config // the configuration at the time of the claim
-	epoch         int64
-	lanes         []db.Lane // the limits that the call counts against
-	earlierIntent time.Time // time of an earlier attempt's send intent, or zero
-	intended      bool      // the transaction has the send intent
+	// lastDecision is that of the latest transaction, which may not have been committed.
+	lastDecision decision
 
-	// Set by commit.
-	ticket         approvals.Ticket
-	claimed, begun bool // the claim is committed; the send intent is committed
+	// Set by adopt, so they describe what is committed. Before the claim, call has only its client and its connection.
+	claim
+	stage  stage
+	ticket approvals.Ticket
 }
 
 // client is the request that waits for a call. It is the zero value if none does.
@@ -128,7 +126,8 @@ func (r *Runner) executeLocked(ctx context.Context, id string, c client) (freed 
 
 func (r *Runner) newExecution(id string, c client) *execution {
 	// Unless the caller set an Idempotency-Key, the ticket's id is used, so every attempt has the same key.
-	return &execution{r: r, id: id, client: c, call: upstream.Call{IdempotencyKey: id, Sink: c.sink, StreamEnd: c.gone}}
+	call := upstream.Call{IdempotencyKey: id, Sink: c.sink, StreamEnd: c.gone}
+	return &execution{r: r, id: id, client: c, claim: claim{call: call}}
 }
 
 // executeOnce makes the call at most once. It connects, claims the ticket, reads the credentials, commits the send
@@ -158,7 +157,7 @@ func (r *Runner) executeOnce(ctx context.Context, id string, c client) (freed []
 // sendAndRecord sends the call of a claimed ticket and records its outcome, or releases the claim.
 func (x *execution) sendAndRecord(ctx context.Context) error {
 	got, err := x.send(ctx)
-	if !x.begun {
+	if x.stage != begun {
 		return x.releaseClaim(ctx, err)
 	}
 	x.r.logFailure(ctx, slog.String("ticket_id", x.id), x.call.Upstream.Name, got)
@@ -176,7 +175,7 @@ func (x *execution) send(ctx context.Context) (got upstream.Result, notBegun err
 	if x.call.Upstream.Receipt {
 		x.call.Receipt = x.receipt
 	}
-	if !x.begun {
+	if x.stage != begun {
 		crashpoint.Hit("execute.claimed")
 		x.call.BeforeSend = func() error {
 			crashpoint.Hit("execute.credentials")
@@ -185,7 +184,7 @@ func (x *execution) send(ctx context.Context) (got upstream.Result, notBegun err
 		}
 	}
 	got = x.r.sender.Send(ctx, &x.call)
-	if !x.begun && unsendable(got) != nil {
+	if x.stage != begun && unsendable(got) != nil {
 		// Only an executing ticket can fail. The commit reports the better reason if the configuration has changed.
 		notBegun = x.commit(ctx)
 	}
@@ -203,9 +202,9 @@ func (x *execution) receipt() string {
 
 // logRefusal logs a refusal by the domain, unless it only means that there is nothing to do now.
 func (x *execution) logRefusal(ctx context.Context, err error) {
-	if code := approvals.ErrorCode(err); code != "" && (x.claimed || code == approvals.CodeDigestMismatch) {
+	if code := approvals.ErrorCode(err); code != "" && (x.stage != unclaimed || code == approvals.CodeDigestMismatch) {
 		x.r.log.WarnContext(ctx, "execution refused", slog.String("ticket_id", x.id),
-			slog.String("upstream", x.call.Request.Upstream), slog.String("code", string(code)))
+			slog.String("upstream", x.lastDecision.claim.call.Request.Upstream), slog.String("code", string(code)))
 	}
 }
 

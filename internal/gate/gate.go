@@ -2,7 +2,8 @@
 // earlier one, holds the request while the ticket waits, and records that the client has the result. The REST API, the
 // proxy and MCP are adapters over it.
 //
-// submit.go and hold.go have that flow, in order. [sender] says who sends the call. repeat.go has what repeats add.
+// submit.go and hold.go have that flow, in order. state.go says who sends the call, and when its outcome counts as
+// delivered. repeat.go has what repeats add.
 package gate
 
 import (

@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"sync"
 	"time"
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/call/repeat"
 	"countersign/policy"
 )
 
@@ -33,14 +35,36 @@ type Call struct {
 	client  *Client
 	request db.SubmitRequest
 	held    bool
-	streams bool // this request can send the call and stream its response
-	sender  sender
-	// waiter is nil if the ticket does not track this request.
-	waiter *waiter
+	// canStream means that this request can send the call and stream its response.
+	canStream bool
 	// resumed means that the client named the ticket. arrivedLate means that the ticket had ended before this request.
 	resumed, arrivedLate bool
-	// responded means that the client got the response of a call that this request sent.
-	responded bool
+	// waiter is the request's place at its ticket, unless its delivery is untracked.
+	waiter repeat.Waiter
+
+	// mu guards state, which the goroutines that send the call and renew the lease use too. It is held while the store
+	// records a change, so that the store sees the changes in order.
+	mu    sync.Mutex
+	state state
+}
+
+// observe applies an event that the store need not record, and returns the new state.
+func (h *Call) observe(e event) state {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.state = h.state.next(e)
+	return h.state
+}
+
+// sender returns who sends the call of h.Ticket.
+func (h *Call) sender() sender {
+	return h.observe(ticketRead{onRepeat: h.Ticket.SentOnRepeat(), sensitive: h.Ticket.Plan.Sensitive, canStream: h.canStream}).sender
+}
+
+func (h *Call) delivery() delivery {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.state.delivery
 }
 
 // Send sends a call from this process and streams its response to sink. The end of ctx does not cancel the call. It
@@ -131,38 +155,46 @@ func (h *Call) awaitApproval(ctx context.Context, w Wait, length time.Duration) 
 	return h.send(ctx, w)
 }
 
-// send sends an approved call, unless a worker does.
+// send sends the call if it is due and this request is its sender.
 func (h *Call) send(ctx context.Context, w Wait) (responded bool) {
-	switch {
-	case h.sender == byOpener && h.Ticket.State == approvals.Executing: // the submit has started the call
-	case h.sender == byWorker, h.Ticket.State != approvals.Approved, h.Ticket.Plan.Sensitive:
-		return false
-	case h.Ticket.AwaitsRequest(): // awaitStart sends it
-		return false
-	case h.sender == byWaiter && (ctx.Err() != nil || h.delayed() && !h.renew(ctx)): // the client has left, or was replaced
-		return false
+	approved := h.Ticket.State == approvals.Approved
+	switch h.sender() {
+	case byOpener:
+		startedBySubmit := h.Ticket.State == approvals.Executing
+		return (approved || startedBySubmit) && h.stream(w)
+	case byWaiter:
+		return approved && h.stillWaits(ctx) && h.stream(w)
+	case byWorker, byWaiterOnly, byRequestedWorker: // awaitStart waits for the worker, or keeps trying
 	}
-	return h.stream(w)
+	return false
+}
+
+// stillWaits returns false if the client has left, or if a newer request has replaced it.
+func (h *Call) stillWaits(ctx context.Context) bool {
+	return ctx.Err() == nil && (!h.delayed() || h.renew(ctx))
 }
 
 // stream sends the call from this process, and passes its response to w.Receive.
 func (h *Call) stream(w Wait) (responded bool) {
 	id, delayed := h.Ticket.ID, h.delayed()
-	h.responded = w.Receive(func(ctx context.Context, sink Sink) error {
+	responded = w.Receive(func(ctx context.Context, sink Sink) error {
 		return h.gate.Direct(ctx, id, h.guardSink(ctx, sink, delayed))
 	})
-	return h.responded
+	if responded {
+		h.observe(responseRelayed{})
+	}
+	return responded
 }
 
 // awaitWhile waits up to length while the ticket is in one of the states. If the wait fails, h.Ticket stays as it is.
 func (h *Call) awaitWhile(ctx context.Context, length time.Duration, states ...approvals.State) {
-	left := func(_ int64, state approvals.State) bool { return !slices.Contains(states, state) }
-	h.Ticket, _ = h.gate.AwaitTicket(ctx, h.client, h.Ticket, length, left)
+	moved := func(_ int64, state approvals.State) bool { return !slices.Contains(states, state) }
+	h.Ticket, _ = h.gate.AwaitTicket(ctx, h.client, h.Ticket, length, moved)
 }
 
 // endHold lets the workers send the call without delay. If that fails, they send it a few seconds later.
 func (h *Call) endHold(ctx context.Context) {
-	if h.sender != byWaiter {
+	if join := h.request.Join; join == nil || join.Hold == 0 {
 		return
 	}
 	bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), h.gate.Timeout/3)

@@ -35,17 +35,19 @@ func (h *Call) awaitStart(ctx context.Context, w Wait, length time.Duration) (re
 	asked, deadline := h.gate.Now().Add(length), h.gate.Now().Add(max(length, startGrace))
 	for pause := minSendRetry; h.Ticket.AwaitsRequest() && ctx.Err() == nil && !h.gate.Drained(); pause = min(2*pause, maxSendRetry) {
 		var err error
-		switch left := deadline.Sub(h.gate.Now()); {
-		case left <= 0, !h.renew(ctx): // a newer request may have taken over
+		switch remaining := deadline.Sub(h.gate.Now()); {
+		case remaining <= 0, !h.renew(ctx): // a newer request may have taken over
 			return false
-		case h.streams && !h.Ticket.Plan.Sensitive:
+		case h.sender() == byWaiterOnly:
 			if h.stream(w) {
 				return true
 			}
-		case left > requestedFor: // a later permission would outlast this request
+		case remaining > requestedFor: // a later permission would outlast this request
 			h.RequestSend(ctx)
 		}
-		if h.Ticket, err = h.gate.AwaitTicket(ctx, h.client, h.Ticket, pause, started); err != nil || h.stopped() && h.gate.Now().After(asked) {
+		h.Ticket, err = h.gate.AwaitTicket(ctx, h.client, h.Ticket, pause, started)
+		haltOutlastsHold := h.stopped() && h.gate.Now().After(asked)
+		if err != nil || haltOutlastsHold {
 			return false
 		}
 	}

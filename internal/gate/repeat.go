@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"countersign/approvals"
@@ -34,12 +33,14 @@ func joinOf(c *Client, r Request) *db.Join {
 		Denied: submit.Plan.Action == approvals.ActionDeny && len(submit.Candidates) == 0,
 	}
 	if call := submit.Submission.Call; r.Upstream.Protocol != policy.ProtocolMCP {
-		if waiting.Effect = repeat.EffectOf(call); waiting.Effect != repeat.Reads && c.Config.Reads(call) {
+		waiting.Effect = repeat.EffectOf(call)
+		if waiting.Effect != repeat.Reads && c.Config.Reads(call) {
 			waiting.Effect = repeat.Reads
 		}
 	}
 	// An allowed read does no harm if it is repeated, and its client wants a fresh response.
-	onlyByKey := waiting.Denied || waiting.Effect == repeat.Reads && submit.Plan.Action == approvals.ActionAllow
+	allowedRead := waiting.Effect == repeat.Reads && submit.Plan.Action == approvals.ActionAllow
+	onlyByKey := waiting.Denied || allowedRead
 	if onlyByKey && key == "" {
 		return nil
 	}
@@ -72,44 +73,15 @@ func sameSelectors(a, b approvals.Call) bool {
 	return slices.Equal(selectors(a), selectors(b))
 }
 
-// waiterState is where a request stands as its ticket's waiter.
-type waiterState int
-
-const (
-	waiting waiterState = iota
-	// takenOver: a newer request is the waiter.
-	takenOver
-	// delivering: the store has recorded the delivery.
-	delivering
-	// streaming is delivering for a response of unknown length. Its client may leave once it has what it wants.
-	streaming
-	// departed: nothing is left to record.
-	departed
-)
-
-// waiter is a request's place at its ticket. The goroutine that sends the call uses it too.
-type waiter struct {
-	repeat.Waiter
-	mu    sync.Mutex
-	state waiterState
-}
-
 // TakenOver reports whether a newer request has taken over the ticket.
-func (h *Call) TakenOver() bool {
-	if h.waiter == nil {
-		return false
-	}
-	h.waiter.mu.Lock()
-	defer h.waiter.mu.Unlock()
-	return h.waiter.state == takenOver
-}
+func (h *Call) TakenOver() bool { return h.delivery() == takenOver }
 
 // delayed reports whether a repeat can join the ticket although its call has a response.
 func (h *Call) delayed() bool { return h.Joined || len(h.Ticket.Decisions) > 0 }
 
 // watchWaiter renews the request's lease until stop is called. The returned context ends if the request is taken over.
 func (h *Call) watchWaiter(ctx context.Context) (_ context.Context, stop func()) {
-	if h.waiter == nil || h.Ticket.Done() {
+	if h.delivery() == untracked || h.Ticket.Done() {
 		return ctx, func() {}
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -132,58 +104,49 @@ func (h *Call) watchWaiter(ctx context.Context) (_ context.Context, stop func())
 
 // renew returns false if the request was taken over. It ignores a failure of the store, because the delivery checks again.
 func (h *Call) renew(ctx context.Context) bool {
-	w := h.waiter
-	if w == nil {
-		return true
-	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.state == waiting {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.state.delivery == waiting {
 		bounded, cancel := context.WithTimeout(ctx, h.gate.Timeout)
 		defer cancel()
-		if current, err := h.gate.Store.RenewWaiter(bounded, w.Waiter); err == nil && !current {
-			w.state = takenOver
+		if current, err := h.gate.Store.RenewWaiter(bounded, h.waiter); err == nil && !current {
+			h.state = h.state.next(replaced{})
 		}
 	}
-	return w.state != takenOver
+	return h.state.delivery != takenOver
 }
 
 var errTakenOver = errors.New("a newer request took over the ticket")
 
-// recordDelivery moves the waiter to the state next, unless its client has left or it was taken over.
-func (h *Call) recordDelivery(ctx context.Context, next waiterState, errorFor time.Duration) error {
-	w := h.waiter
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if err := ctx.Err(); err != nil && w.state != takenOver {
+// recordDelivery records the delivery in the store, unless the client has left or the request was taken over.
+func (h *Call) recordDelivery(ctx context.Context, e deliveryRecorded, errorFor time.Duration) error {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if err := ctx.Err(); err != nil && h.state.delivery != takenOver {
 		return err
 	}
 	// The write must not outlive this function, or it could follow the departure.
 	bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), h.gate.Timeout)
 	defer cancel()
-	switch current, err := h.gate.Store.Deliver(bounded, w.Waiter, errorFor); {
+	switch current, err := h.gate.Store.Deliver(bounded, h.waiter, errorFor); {
 	case err != nil:
 		return err
 	case !current:
-		w.state = takenOver
+		h.state = h.state.next(replaced{})
 		return errTakenOver
 	}
-	w.state = next
+	h.state = h.state.next(e)
 	return nil
 }
 
 // deliveringSink records the delivery before it passes on a response. If it cannot, the client gets none of it.
 type deliveringSink struct {
 	sink   Sink
-	record func(next waiterState) error
+	record func(deliveryRecorded) error
 }
 
 func (s deliveringSink) Head(status int, headers []approvals.Header, length int64) io.Writer {
-	next := delivering
-	if length < 0 {
-		next = streaming
-	}
-	if err := s.record(next); err != nil {
+	if err := s.record(deliveryRecorded{unknownLength: length < 0}); err != nil {
 		return failingWriter{err}
 	}
 	return s.sink.Head(status, headers, length)
@@ -195,10 +158,10 @@ func (w failingWriter) Write([]byte) (int, error) { return 0, w.err }
 
 // guardSink wraps the sink of a call that this request sends.
 func (h *Call) guardSink(ctx context.Context, sink Sink, delayed bool) Sink {
-	if h.waiter == nil || !delayed {
+	if !delayed || h.delivery() == untracked {
 		return sink
 	}
-	return deliveringSink{sink, func(next waiterState) error { return h.recordDelivery(ctx, next, 0) }}
+	return deliveringSink{sink, func(e deliveryRecorded) error { return h.recordDelivery(ctx, e, 0) }}
 }
 
 // Deliver records that the client is about to get the stored outcome, so that the same request is a new call. Call it
@@ -213,17 +176,19 @@ func (h *Call) Deliver(ctx context.Context, incomplete bool) error {
 	case incomplete, t.State == approvals.OutcomeUnknown:
 		errorFor = repeat.RetryWindow
 	}
+	isWaiter := h.delivery() != untracked
+	joinsByRequest := h.request.Join != nil && h.request.Join.Mode != db.JoinByKey
 	switch {
-	case h.waiter == nil && (h.resumed || h.request.Join != nil && h.request.Join.Mode != db.JoinByKey):
+	case !isWaiter && (h.resumed || joinsByRequest):
 		var until time.Time
 		if errorFor > 0 {
 			until = now.Add(errorFor)
 		}
 		return h.gate.collect(ctx, t.ID, until)
-	case h.waiter == nil, !h.delayed() && errorFor == 0:
+	case !isWaiter, !h.delayed() && errorFor == 0:
 		return nil
 	}
-	err := h.recordDelivery(ctx, delivering, errorFor)
+	err := h.recordDelivery(ctx, deliveryRecorded{}, errorFor)
 	switch {
 	case !errors.Is(err, errTakenOver):
 		return err
@@ -246,42 +211,38 @@ func (h *Call) AwaitRepeat(ctx context.Context) (joins bool) {
 	if ctx.Err() != nil {
 		return false // the client has left, and is told nothing
 	}
-	if h.waiter == nil {
-		return h.request.Join != nil && h.request.Join.Waiting.Key == repeat.ChosenKey || h.Ticket.State.Open()
+	if h.delivery() == untracked {
+		hasChosenKey := h.request.Join != nil && h.request.Join.Waiting.Key == repeat.ChosenKey
+		return hasChosenKey || h.Ticket.State.Open()
 	}
-	return h.depart(ctx, repeat.ToldToRepeat) || h.delayed() || h.Ticket.State.Open()
+	return h.depart(ctx, holdExpired{}) || h.delayed() || h.Ticket.State.Open()
 }
 
 // Close ends the request's part in its ticket. broken means that the client did not get the whole response. A repeat can
 // then still join the ticket.
 func (h *Call) Close(ctx context.Context, broken bool) {
-	w := h.waiter
-	if w == nil {
-		return
-	}
-	w.mu.Lock()
-	state := w.state
-	w.mu.Unlock()
-	switch {
-	case state == departed, state == takenOver:
-	case state == streaming && ctx.Err() != nil, state != waiting && !broken:
-	case !broken && !h.delayed() && (h.responded || h.Ticket.Done() && h.Ticket.State != approvals.OutcomeUnknown):
-		h.depart(ctx, repeat.Served)
-	default:
-		h.depart(ctx, repeat.Left)
-	}
+	settled := h.Ticket.Done() && h.Ticket.State != approvals.OutcomeUnknown
+	h.depart(ctx, closed{broken: broken, clientLeft: ctx.Err() != nil, delayed: h.delayed(), settled: settled})
 }
 
-func (h *Call) depart(ctx context.Context, how repeat.Departure) (recorded bool) {
-	w := h.waiter
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.state = departed
+// departures says what the store records when a request enters one of these states.
+var departures = map[delivery]repeat.Departure{toldToRepeat: repeat.ToldToRepeat, served: repeat.Served, left: repeat.Left}
+
+// depart applies an event that may end the request's wait, and records the departure if it does.
+func (h *Call) depart(ctx context.Context, e event) (recorded bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	before := h.state.delivery
+	h.state = h.state.next(e)
+	how, departs := departures[h.state.delivery]
+	if !departs || h.state.delivery == before {
+		return false
+	}
 	bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), h.gate.Timeout/3)
 	defer cancel()
-	err := h.gate.Store.Depart(bounded, w.Waiter, how)
+	err := h.gate.Store.Depart(bounded, h.waiter, how)
 	if err != nil {
-		h.gate.Log.WarnContext(ctx, "cannot record that a request has ended", slog.String("ticket_id", w.TicketID), slog.Any("error", err))
+		h.gate.Log.WarnContext(ctx, "cannot record that a request has ended", slog.String("ticket_id", h.waiter.TicketID), slog.Any("error", err))
 	}
 	return err == nil
 }

@@ -121,49 +121,18 @@ type Request struct {
 	FormerHeaders []approvals.Header
 }
 
-// sender says who sends a call once it is approved.
-type sender int
-
-const (
-	// byWorker: a job sends the call, and the request reads the stored response.
-	byWorker sender = iota
-	// byOpener: the ticket has no job. The request that opened it sends the call, even if its client has left.
-	byOpener
-	// byWaiter: the job leaves the call to the request for as long as that waits. After that, the job sends it.
-	byWaiter
-)
-
-// chooseSender decides who sends the call of a new ticket. canSend is false in a process without workers.
-func chooseSender(r Request, canSend bool) sender {
-	plan := r.Submit.Plan
-	// Budgets decide in the store whether they cover the call. A held request sends it in either case, as byWaiter.
-	atOnce := plan.Action == approvals.ActionAllow || len(r.Submit.Candidates) > 0 && !r.Held
-	switch {
-	case !canSend || !r.Streams || plan.Sensitive: // reading a sensitive result must be audited first
-		return byWorker
-	case atOnce && !AnyPlan(r.Submit, func(p approvals.Plan) bool { return p.Sensitive }):
-		return byOpener
-	case r.Held && r.StreamsAfter > 0:
-		return byWaiter
-	}
-	return byWorker
-}
-
 // Submit opens a ticket for a request, or joins the caller's earlier ticket for the same request. It frees the
 // request's concurrency slots.
 func (g *Gate) Submit(ctx context.Context, c *Client, r Request) (*Call, error) {
-	call := &Call{Upstream: r.Upstream, gate: g, client: c, request: r.Submit, held: r.Held, sender: chooseSender(r, g.Direct != nil)}
-	call.streams, call.request.Plan.OnRepeat = r.Streams && g.Direct != nil, onRepeat(c, r)
-	call.request.Direct = call.sender == byOpener
+	call := &Call{Upstream: r.Upstream, gate: g, client: c, request: r.Submit, held: r.Held, canStream: r.Streams && g.Direct != nil}
+	call.request.Plan.OnRepeat = onRepeat(c, r)
 	if r.Held {
 		call.request.Join = joinOf(c, r)
 	}
-	if call.sender == byWaiter {
-		if call.request.Join != nil {
-			call.request.Join.Hold = r.StreamsAfter
-		} else {
-			call.sender = byWorker // nothing tells the job that a request waits
-		}
+	call.state = firstState(r, call.canStream, r.Held && call.request.Join != nil)
+	call.request.Direct = call.state.sender == byOpener
+	if call.state.sender == byWaiter {
+		call.request.Join.Hold = r.StreamsAfter
 	}
 	result, err := g.submitOrFind(ctx, c, call.request)
 	switch {
@@ -177,15 +146,13 @@ func (g *Gate) Submit(ctx context.Context, c *Client, r Request) (*Call, error) 
 	t := result.Ticket
 	call.Ticket, call.Joined, call.arrivedLate = t, result.Replayed, result.Replayed && t.Done()
 	if result.Waiter != nil {
-		call.waiter = &waiter{Waiter: *result.Waiter}
+		call.waiter = *result.Waiter
 	}
+	call.observe(submitted{joined: result.Replayed, isWaiter: result.Waiter != nil})
 	if result.Replayed && t.ShreddedAt.IsZero() && !sameSelectors(t.Call, r.Submit.Submission.Call) {
 		call.endHold(ctx)
 		call.Close(ctx, true)
 		return nil, &db.KeyReusedError{Ticket: t.ID} // the key's fingerprint does not cover headers
-	}
-	if result.Replayed && call.sender == byOpener {
-		call.sender = byWorker // another request opened the ticket
 	}
 	c.Ticket, c.Replayed = t.ID, result.Replayed
 	return call, nil
@@ -211,7 +178,8 @@ func (g *Gate) submitOrFind(ctx context.Context, c *Client, request db.SubmitReq
 	defer cancel()
 	before, missing := g.Store.Keyed(look, c.Caller.Name, request.Key)
 	join := request.Join
-	if missing != nil || before.ID != request.Submission.ID && join != nil && (join.Waiting.Denied || !join.Waiting.MayRead) {
+	mayNotJoin := join != nil && (join.Waiting.Denied || !join.Waiting.MayRead)
+	if missing != nil || (before.ID != request.Submission.ID && mayNotJoin) {
 		return db.SubmitResult{}, err
 	}
 	return db.SubmitResult{Ticket: before, Replayed: true}, nil

@@ -1,0 +1,187 @@
+package gate
+
+import (
+	"countersign/approvals"
+)
+
+// This file is the state machine of one request. Every function is pure. The other files observe events, pass them to
+// [state.next], and do what the resulting state says.
+
+// state is where a request stands.
+type state struct {
+	sender   sender
+	delivery delivery
+}
+
+// sender says who sends a call once it is approved.
+type sender int
+
+const (
+	// byWorker: a job sends the call, and the request reads the stored response.
+	byWorker sender = iota
+	// byOpener: the ticket has no job. The request that opened it sends the call, even if its client has left.
+	byOpener
+	// byWaiter: the job leaves the call to the request for as long as that waits. After that, the job sends it.
+	byWaiter
+	// byWaiterOnly: late_approval is on_repeat. The request sends the call, and no job does so after it has left.
+	byWaiterOnly
+	// byRequestedWorker: late_approval is on_repeat, but the request cannot stream. It asks a worker while it waits.
+	byRequestedWorker
+)
+
+// delivery says whether the outcome has reached the request's client.
+type delivery int
+
+const (
+	// untracked: the request is not its ticket's waiter, so it has nothing to record.
+	untracked delivery = iota
+	// waiting: the request is the waiter, and its client has nothing yet.
+	waiting
+	// relayed: the client got the response of a call that this request sent, and the store has no record of that.
+	relayed
+	// delivered: the store has recorded that the client gets the outcome.
+	delivered
+	// streaming is delivered for a response of unknown length. Its client may leave once it has what it wants.
+	streaming
+
+	// takenOver: a newer request is the waiter.
+	takenOver
+	// toldToRepeat: the client is told that the call is still waiting.
+	toldToRepeat
+	// served: the client got the outcome of a call that was not delayed, so no repeat can join the ticket.
+	served
+	// left: the client got no outcome, or only a part of it, so a repeat can still join the ticket.
+	left
+)
+
+// event is something that happens to a request. It is one of the types below.
+type event interface{ event() }
+
+type (
+	// submitted: the store has opened a ticket for the request, or found an earlier one.
+	submitted struct {
+		joined   bool // an earlier request opened the ticket
+		isWaiter bool
+	}
+	// ticketRead: the request is about to act on its ticket. A plan can differ from the one that the request was given,
+	// because the ticket is older, or because a budget or a grant covers it.
+	ticketRead struct {
+		onRepeat, sensitive bool
+		canStream           bool // this request can send the call and stream its response
+	}
+	// replaced: the store names a newer request as the waiter.
+	replaced struct{}
+	// deliveryRecorded: the store has recorded the delivery.
+	deliveryRecorded struct{ unknownLength bool }
+	// responseRelayed: the client got the response of a call that this request sent.
+	responseRelayed struct{}
+	// holdExpired: the client is about to be told that the call is still waiting.
+	holdExpired struct{}
+	// closed: the request ends.
+	closed struct {
+		broken     bool // the client did not get the whole response
+		clientLeft bool
+		delayed    bool // a repeat can join the ticket although its call has a response
+		settled    bool // the ticket has ended with a known outcome
+	}
+)
+
+func (submitted) event()        {}
+func (ticketRead) event()       {}
+func (replaced) event()         {}
+func (deliveryRecorded) event() {}
+func (responseRelayed) event()  {}
+func (holdExpired) event()      {}
+func (closed) event()           {}
+
+// firstState returns the state of a request before it is submitted. canStream is false in a process without workers.
+// joinable means that the store will track the request, which is how a job learns that it waits.
+func firstState(r Request, canStream, joinable bool) state {
+	plan := r.Submit.Plan
+	// Budgets decide in the store whether they cover the call. A held request sends it in either case, as byWaiter.
+	budgeted := len(r.Submit.Candidates) > 0 && !r.Held
+	atOnce := plan.Action == approvals.ActionAllow || budgeted
+	switch {
+	case !canStream || plan.Sensitive: // reading a sensitive result must be audited first
+		return state{sender: byWorker}
+	case atOnce && !AnyPlan(r.Submit, func(p approvals.Plan) bool { return p.Sensitive }):
+		return state{sender: byOpener}
+	case joinable && r.StreamsAfter > 0:
+		return state{sender: byWaiter}
+	}
+	return state{sender: byWorker}
+}
+
+// next is the transition table.
+func (s state) next(e event) state {
+	return state{sender: s.sender.next(e), delivery: s.delivery.next(e)}
+}
+
+func (s sender) next(e event) sender {
+	switch e := e.(type) {
+	case submitted:
+		if e.joined && s == byOpener {
+			return byWorker
+		}
+	case ticketRead:
+		switch {
+		case e.onRepeat && e.canStream && !e.sensitive:
+			return byWaiterOnly
+		case e.onRepeat:
+			return byRequestedWorker
+		case e.sensitive:
+			return byWorker
+		}
+	}
+	return s
+}
+
+func (d delivery) next(e event) delivery {
+	if e, ok := e.(submitted); ok && e.isWaiter {
+		return waiting
+	}
+	if d == untracked {
+		return untracked
+	}
+	switch e := e.(type) {
+	case replaced:
+		return takenOver
+	case deliveryRecorded:
+		if e.unknownLength {
+			return streaming
+		}
+		return delivered
+	case responseRelayed:
+		if d == waiting {
+			return relayed
+		}
+	case holdExpired:
+		return toldToRepeat
+	case closed:
+		return d.afterClose(e)
+	}
+	return d
+}
+
+// afterClose decides whether the outcome counts as delivered, and so whether a repeat is sent again.
+func (d delivery) afterClose(e closed) delivery {
+	switch d {
+	case streaming:
+		// A client that leaves a stream has read what it wanted. Only a stream that breaks off by itself is taken back.
+		if e.broken && !e.clientLeft {
+			return left
+		}
+	case delivered:
+		if e.broken {
+			return left
+		}
+	case waiting, relayed:
+		gotOutcome := d == relayed || e.settled
+		if gotOutcome && !e.broken && !e.delayed {
+			return served
+		}
+		return left
+	case untracked, takenOver, toldToRepeat, served, left: // nothing is left to record
+	}
+	return d
+}
