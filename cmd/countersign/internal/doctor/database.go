@@ -22,6 +22,7 @@ import (
 	"countersign/internal/postgres/dbconns"
 	"countersign/internal/postgres/durable"
 	"countersign/internal/postgres/pgurl"
+	"countersign/internal/postgres/riversql"
 	"countersign/migrations"
 	"countersign/policy"
 )
@@ -316,9 +317,9 @@ var privileges = []struct {
 	{"callback_endpoints", "DELETE", false},
 	{"service_events", "INSERT", true},
 	{"service_events", "UPDATE", false},
-	{"river_job", "INSERT", true},
-	{"river_job", "UPDATE", true},
-	{"river_job", "DELETE", true},
+	{riversql.JobTable, "INSERT", true},
+	{riversql.JobTable, "UPDATE", true},
+	{riversql.JobTable, "DELETE", true},
 	{"slack_inbound", "INSERT", true},
 	{"slack_outbox", "INSERT", true},
 	{"slack_outbox", "UPDATE", true},
