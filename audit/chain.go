@@ -137,24 +137,33 @@ func Prove(ticketID string, entries []Entry, keys Keyring, ours func(Entry) bool
 	return chainCheck{keys: keys, ours: ours}.verify(ticketID, entries)
 }
 
+// ProveAfter is Prove for the entries that follow last, the final entry of a trail that the caller has proven before.
+func ProveAfter(last Entry, entries []Entry, keys Keyring, ours func(Entry) bool) error {
+	return chainCheck{keys: keys, ours: ours, after: &last}.verify(last.Event.TicketID, entries)
+}
+
 // chainCheck holds what is needed to verify a ticket's trail.
 type chainCheck struct {
 	keys  Keyring
 	known Acknowledgements
 	ours  func(Entry) bool
+	// after is the proven entry that the entries follow. It is nil if they are the whole trail.
+	after *Entry
 }
 
 func (c chainCheck) verify(ticketID string, entries []Entry) error {
 	fault := func(seq int64, class Class, format string, args ...any) error {
 		return &Fault{TicketID: ticketID, Seq: seq, Class: class, Detail: fmt.Sprintf(format, args...)}
 	}
-	if len(entries) == 0 {
+	first, prev, state, signed := int64(1), Genesis(ticketID), approvals.State(""), false
+	if a := c.after; a != nil {
+		first, prev, state, signed = a.Event.Seq+1, a.Hash, a.Event.State, a.KeyID != ""
+	} else if len(entries) == 0 {
 		return fault(1, ClassSequence, "no events")
 	}
-	prev, state, signed := Genesis(ticketID), approvals.State(""), false
 	acknowledged, stateUnknown := false, false
 	for i, entry := range entries {
-		want := int64(i + 1)
+		want := first + int64(i)
 		if _, ok := c.known.Of(ticketID, want, entry.Hash[:], entry.Canon); ok {
 			prev, acknowledged, stateUnknown = entry.Hash, true, true
 			continue
