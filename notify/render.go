@@ -211,7 +211,7 @@ func (p *Planner) answered(ctx context.Context, t approvals.Ticket) (out []appro
 				out = append(out, *e.Data.Question)
 			}
 		}
-		more = len(events) == eventPage
+		more = len(events) == eventPage && len(out) < t.Questions // a run has an event for each of its calls
 	}
 	return out, nil
 }
