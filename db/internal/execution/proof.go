@@ -73,7 +73,12 @@ func (r ticketEvents) hasUntrustedKey(trusted audit.Keyring) bool {
 
 // queueRead queues the queries that fill r.
 func (r *ticketEvents) queueRead(tx *tickets.Tx, id string) {
-	tx.Queue(tickets.EntriesSQL, id, 0, 1<<30).Query(func(rows pgx.Rows) (err error) {
+	r.queue(tx, id, tx.Queue(tickets.EntriesSQL, id, 0, 1<<30))
+}
+
+// queue fills r from a queued query for entries, and from one for the log.
+func (r *ticketEvents) queue(tx *tickets.Tx, id string, entries *pgx.QueuedQuery) {
+	entries.Query(func(rows pgx.Rows) (err error) {
 		r.entries, err = pgx.CollectRows(rows, tickets.ScanEntry)
 		for i := range r.entries {
 			r.entries[i].Data = nil // already decoded; only a full audit checks its unknown fields
@@ -86,25 +91,42 @@ func (r *ticketEvents) queueRead(tx *tickets.Tx, id string) {
 }
 
 func (s *Store) verifyTicket(t approvals.Ticket, r ticketEvents) error {
-	entries := r.entries
-	if err := audit.Prove(t.ID, entries, s.trusted, func(e audit.Entry) bool { return auditlog.HasSignature(s.signatures, e) }); err != nil {
-		if r.hasUntrustedKey(s.trusted) {
-			return fmt.Errorf("%w: %w", ErrUnnamed, err)
-		}
-		return fmt.Errorf("%w: %w", tickets.ErrUnproven, err)
+	_, err := s.verifyAfter(nil, t, r)
+	return err
+}
+
+// provenTrail is the result of verifying a ticket's events up to one of them.
+type provenTrail struct {
+	last audit.Entry
+	// ticket is the replay of those events.
+	ticket approvals.Ticket
+}
+
+// verifyAfter checks a ticket against its events. r has those that follow earlier, or all of them if earlier is nil.
+func (s *Store) verifyAfter(earlier *provenTrail, t approvals.Ticket, r ticketEvents) (proven provenTrail, err error) {
+	ours := func(e audit.Entry) bool { return auditlog.HasSignature(s.signatures, e) }
+	if earlier == nil {
+		err = audit.Prove(t.ID, r.entries, s.trusted, ours)
+	} else {
+		proven = *earlier
+		err = audit.ProveAfter(earlier.last, r.entries, s.trusted, ours)
 	}
-	if r.loggedSeq > int64(len(entries)) { // the remaining events verify, but the call may have been sent
-		return fmt.Errorf("%w: the log has %d of its events, but the table has only %d: the ticket was rolled back", tickets.ErrUnproven, r.loggedSeq, len(entries))
+	if err != nil && r.hasUntrustedKey(s.trusted) {
+		return provenTrail{}, fmt.Errorf("%w: %w", ErrUnnamed, err)
 	}
-	events := make([]approvals.Event, 0, len(entries))
-	for _, e := range entries {
-		events = append(events, e.Event)
+	if err != nil {
+		return provenTrail{}, fmt.Errorf("%w: %w", tickets.ErrUnproven, err)
 	}
-	if entries[len(entries)-1].Hash != t.Head {
-		return fmt.Errorf("%w: its head_hash is not the hash of its last event", tickets.ErrUnproven)
+	for _, e := range r.entries {
+		proven = provenTrail{last: e, ticket: proven.ticket.After(e.Event)}
 	}
-	if !reflect.DeepEqual(t.Folded(), approvals.Replay(events)) {
-		return fmt.Errorf("%w: its rows were changed", tickets.ErrUnproven)
+	switch stored := proven.last.Event.Seq; {
+	case r.loggedSeq > stored: // the remaining events verify, but the call may have been sent
+		return provenTrail{}, fmt.Errorf("%w: the log has %d of its events, but the table has only %d: the ticket was rolled back", tickets.ErrUnproven, r.loggedSeq, stored)
+	case proven.last.Hash != t.Head:
+		return provenTrail{}, fmt.Errorf("%w: its head_hash is not the hash of its last event", tickets.ErrUnproven)
+	case !reflect.DeepEqual(t.Folded(), proven.ticket):
+		return provenTrail{}, fmt.Errorf("%w: its rows were changed", tickets.ErrUnproven)
 	}
-	return nil
+	return proven, nil
 }

@@ -120,6 +120,10 @@ const entryColumns = `ticket_id, seq, type, at, actor_kind, actor_name, actor_vi
 // EntriesSQL selects up to $3 events of ticket $1 whose sequence number is above $2.
 const EntriesSQL = `SELECT ` + entryColumns + ` FROM audit_events WHERE ticket_id = $1 AND seq > $2 ORDER BY seq LIMIT $3`
 
+// EntriesFromSQL selects the events of ticket $1 from number $2 on, if that event has the hash $3. Otherwise it selects all.
+const EntriesFromSQL = `SELECT ` + entryColumns + ` FROM audit_events WHERE ticket_id = $1
+	AND seq >= coalesce((SELECT seq FROM audit_events WHERE ticket_id = $1 AND seq = $2 AND hash = $3), 0) ORDER BY seq`
+
 // ReadEntries runs [EntriesSQL] on a pool or a transaction.
 func ReadEntries(ctx context.Context, q interface {
 	Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error)
