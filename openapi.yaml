@@ -130,7 +130,7 @@ info:
     Its pending deliveries are kept until it is enabled again.
 
     ### JSON request bodies
-    `null` for an optional field means that the field is absent. A number or boolean is accepted where a string is expected.
+    `null` for an optional field, or for an entry of `query`, `headers` or `metadata`, means that it is absent. A number or boolean is accepted where a string is expected.
     A byte order mark is ignored.
 
     ### HEAD
@@ -1477,6 +1477,13 @@ paths:
         they first get up to 5 seconds. Repeating the report changes nothing.
       security:
         - apiKey: []
+      parameters:
+        - name: Countersign-Time-Limit
+          in: header
+          description: |
+            `true` says that the caller terminated the command shortly before `ends_at`, so that it could clean up. The run
+            then ends with `time_limit`, and fails whatever the exit status.
+          schema: {type: boolean}
       requestBody:
         required: true
         content:

@@ -48,6 +48,13 @@ type RequestRunParams struct {
 	IdempotencyKey IdempotencyKey `json:"Idempotency-Key"`
 }
 
+// FinishRunParams defines parameters for FinishRun.
+type FinishRunParams struct {
+	// CountersignTimeLimit `true` says that the caller terminated the command shortly before `ends_at`, so that it could clean up. The run
+	// then ends with `time_limit`, and fails whatever the exit status.
+	CountersignTimeLimit bool `json:"Countersign-Time-Limit,omitempty"`
+}
+
 // StartRunParams defines parameters for StartRun.
 type StartRunParams struct {
 	// IdempotencyKey 1 to 255 printable ASCII characters, bare or as a Structured Fields string (`"8e03978e-…"`). Choose a new key for
@@ -80,7 +87,7 @@ type ServerInterface interface {
 	RequestRun(ctx echo.Context, params RequestRunParams) error
 	// FinishRun Report a run's exit status
 	// (POST /v1/runs/{id}/finish)
-	FinishRun(ctx echo.Context, id TicketID) error
+	FinishRun(ctx echo.Context, id TicketID, params FinishRunParams) error
 	// HeartbeatRun Keep a run alive
 	// (POST /v1/runs/{id}/heartbeat)
 	HeartbeatRun(ctx echo.Context, id TicketID) error
@@ -232,8 +239,28 @@ func (w *ServerInterfaceWrapper) FinishRun(ctx echo.Context) error {
 		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter id: %s", err))
 	}
 
+	// Parameter object where we will unmarshal all parameters from the context
+	var params FinishRunParams
+
+	headers := ctx.Request().Header
+	// ------------- Optional header parameter "Countersign-Time-Limit" -------------
+	if valueList, found := headers[http.CanonicalHeaderKey("Countersign-Time-Limit")]; found {
+		var CountersignTimeLimit bool
+		n := len(valueList)
+		if n != 1 {
+			return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Expected one value for Countersign-Time-Limit, got %d", n))
+		}
+
+		err = runtime.BindStyledParameterWithOptions("simple", "Countersign-Time-Limit", valueList[0], &CountersignTimeLimit, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationHeader, Explode: false, Required: false, Type: "boolean", Format: ""})
+		if err != nil {
+			return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter Countersign-Time-Limit: %s", err))
+		}
+
+		params.CountersignTimeLimit = CountersignTimeLimit
+	}
+
 	// Invoke the callback with all the unmarshaled arguments
-	err = w.Handler.FinishRun(ctx, id)
+	err = w.Handler.FinishRun(ctx, id, params)
 	return err
 }
 
