@@ -156,7 +156,7 @@ func (a API) describeGit(call approvals.Call, r reading) (Operation, bool) {
 	case service == "git-upload-pack":
 		return Operation{Name: "git.fetch", Reads: true, Action: "Fetch from " + name}, true
 	case service == "git-receive-pack": // before a large push, Git tests its credentials with an empty one
-		return Operation{Name: "git.push", Reads: string(call.Body) == "0000", Action: "Push to " + name}, true
+		return describePush(name, call.Body), true
 	}
 	return Operation{}, false
 }
