@@ -230,7 +230,7 @@ var refusals = map[string]struct {
 	"null for the path":      {strings.Replace(deletion, `"/customers/42"`, `null`, 1), nil, 400, "invalid_body", "#/path", "must be a string, not null"},
 	"wrong type inside":      {strings.Replace(deletion, "{", `{"metadata":{"a/b":{}},`, 1), nil, 400, "invalid_body", "#/metadata/a~1b", "must be a string, not an object"},
 	"wrong query":            {strings.Replace(deletion, "{", `{"query":{"a":[null]},`, 1), nil, 400, "invalid_body", "#/query/a/0", "must be a string"},
-	"null in the query":      {strings.Replace(deletion, "{", `{"query":{"customer":null},`, 1), nil, 400, "invalid_body", "#/query/customer", "not null"},
+	"null in the query":      {strings.Replace(deletion, "{", `{"query":{"customer":[null]},`, 1), nil, 400, "invalid_body", "#/query/customer/0", "not null"},
 	"time without an offset": {strings.Replace(deletion, "{", `{"not_before":"2030-01-07 12:00:00",`, 1), nil, 422, "validation_failed", "#/not_before", "UTC offset"},
 	"encoded slash":          {strings.Replace(deletion, "/customers/42", "/projects/group%2Fproject", 1), nil, 422, "call_invalid", "#/path", "encodes a slash"},
 	"query of objects":       {strings.Replace(deletion, "{", `{"query":{"a":{}},`, 1), nil, 400, "invalid_body", "#/query/a", "a string or an array of strings"},

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -15,6 +16,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 
 	"countersign/internal/text/boundedjson"
+	"countersign/internal/text/jsonedit"
 	"countersign/internal/text/lenient"
 	"countersign/internal/web/problem"
 )
@@ -37,7 +39,7 @@ type Document struct {
 // reported at once, with its JSON pointer.
 //
 // It accepts what has only one meaning: a byte order mark, UTF-16, null for an optional
-// field, and a number or boolean where a string is expected.
+// field or an entry of a map, and a number or boolean where a string is expected.
 func Decode(raw []byte, dst any) (Document, error) {
 	raw = lenient.UTF8(raw)
 	if !utf8.Valid(raw) {
@@ -61,6 +63,13 @@ func decodeWalked(raw []byte, dst any) (Document, error) {
 	}
 	if len(w.items) > 0 {
 		return Document{}, problem.List(problem.InvalidBody, w.items)
+	}
+	if len(w.nullEntries) > 0 && json.Valid(raw) { // editing would drop data after the value
+		without, err := jsonedit.WithoutMembers(raw, w.nullEntries)
+		if err != nil {
+			return Document{}, syntaxFailure(err)
+		}
+		return decodeWalked(without, dst)
 	}
 	if len(w.unquoted) > 0 {
 		return decodeWalked(quoteRanges(raw, w.unquoted, ""), dst)
@@ -98,6 +107,8 @@ type walker struct {
 	inexact [][2]int
 	// unquoted are the byte ranges of numbers and booleans that stand where a string is expected.
 	unquoted [][2]int
+	// nullEntries are the entries of maps that are null, and so absent.
+	nullEntries []jsonedit.Path
 }
 
 // value checks the next value against t. A nil type accepts any JSON.
@@ -178,6 +189,10 @@ func (w *walker) object(t reflect.Type, at string, depth int) error {
 // member returns the type of an object's member, and reports an unknown one.
 func (w *walker) member(t reflect.Type, fields []field, name, at string) reflect.Type {
 	if t == nil {
+		return nil
+	}
+	if t.Kind() == reflect.Map && t.Elem() != anyJSON && w.dec.PeekKind() == 'n' {
+		w.nullEntries = append(w.nullEntries, slices.Collect(w.dec.StackPointer().Tokens()))
 		return nil
 	}
 	if t.Kind() == reflect.Map {

@@ -1,6 +1,7 @@
 package mcptool
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"slices"
@@ -8,8 +9,10 @@ import (
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
+	"countersign/internal/openapi/schemanull"
 	"countersign/internal/openapi/schemapattern"
 	"countersign/internal/text/boundedjson"
+	"countersign/internal/text/jsonedit"
 )
 
 const (
@@ -25,22 +28,41 @@ var errTooManySteps = errors.New("the check takes too many steps")
 // CheckArguments returns an error if arguments certainly do not fit a tool's input schema. Whatever cannot be checked
 // here is left to the server: formats, patterns that are not RE2, and schemas that are invalid or refer to other documents.
 func CheckArguments(definition json.RawMessage, arguments []byte) error {
-	input, _ := decodeObject(definition)["inputSchema"].(map[string]any)
-	var v validation
-	var value any
-	schema, err := v.compile(Encode(objectSchema(input)))
-	if err != nil || boundedjson.Unmarshal(arguments, &value) != nil {
-		return nil //nolint:nilerr // see above
-	}
-	v.guess = true
-	wrong := v.validate(schema, value)
-	if v.guess = false; wrong == nil || v.guessed && v.validate(schema, value) == nil {
+	_, wrong := validateArguments(definition, arguments)
+	if wrong == nil {
 		return nil
 	}
 	found := mistakes(wrong, nil)
 	slices.Sort(found)
 	found = slices.Compact(found)
 	return errors.New(strings.Join(found[:min(len(found), maxMistakes)], "; "))
+}
+
+// WithoutNulls returns arguments without the properties that are null although the tool's schema forbids that. Hosts
+// write null for an optional argument that the model did not use.
+func WithoutNulls(definition json.RawMessage, arguments []byte) ([]byte, error) {
+	if !bytes.Contains(arguments, []byte("null")) {
+		return arguments, nil
+	}
+	value, wrong := validateArguments(definition, arguments)
+	return jsonedit.WithoutMembers(arguments, schemanull.Rejected(wrong, value))
+}
+
+// validateArguments returns the decoded arguments, and a failure if they certainly do not fit the schema.
+func validateArguments(definition json.RawMessage, arguments []byte) (value any, wrong *jsonschema.ValidationError) {
+	input, _ := decodeObject(definition)["inputSchema"].(map[string]any)
+	var v validation
+	schema, err := v.compile(Encode(objectSchema(input)))
+	if err != nil || boundedjson.Unmarshal(arguments, &value) != nil {
+		return nil, nil //nolint:nilerr // the server checks them
+	}
+	v.guess = true
+	wrong = v.validate(schema, value)
+	v.guess = false
+	if wrong != nil && v.guessed && v.validate(schema, value) == nil {
+		return value, nil
+	}
+	return value, wrong
 }
 
 // validation is the state of one check.

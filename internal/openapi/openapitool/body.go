@@ -31,7 +31,7 @@ const binaryHelp = "The bytes to send, in base64."
 type body struct {
 	mediaType string
 	kind      bodyKind
-	check     checker
+	checker   checker
 	// fields has the encoding of each field that the document describes for a form.
 	fields map[string]openapidoc.Encoding
 }
@@ -67,7 +67,8 @@ func (b *builder) addBodies() error {
 		if err != nil {
 			return err
 		}
-		if c.check = newChecker(checked); strings.Contains(c.mediaType, "*") {
+		c.checker = newChecker(checked)
+		if strings.Contains(c.mediaType, "*") {
 			c.mediaType = "application/json"
 		}
 		b.tool.bodies, b.bodies = append(b.tool.bodies, c.body), append(b.bodies, c.schema)
@@ -114,18 +115,27 @@ func (b *builder) bodyOf(in openapidoc.Body) (out body, argument openapidoc.Obje
 	return out, openapidoc.Object{"type": "string", "description": "The text to send as " + in.MediaType + "."}, true
 }
 
-// setBody writes the body in the chosen media type, or else in the first that fits its value.
-func (t *Tool) setBody(r *Request, raw json.RawMessage, value any, chosen string) error {
+// setBody writes the body in the chosen media type, or else in the first that fits its value. A type that takes the body
+// with its nulls is preferred to one that takes it without them.
+func (t *Tool) setBody(r *Request, raw json.RawMessage, chosen string) error {
+	if t.setFittingBody(r, raw, chosen, false) == nil {
+		return nil
+	}
+	return t.setFittingBody(r, raw, chosen, true)
+}
+
+func (t *Tool) setFittingBody(r *Request, raw json.RawMessage, chosen string, omitNulls bool) error {
 	var faults []string
 	for _, b := range t.bodies {
 		if chosen != "" && chosen != b.mediaType {
 			continue
 		}
-		err := b.check(value, bodyArgument)
+		nullDeletes := strings.Contains(b.mediaType, "merge-patch") // RFC 7396
+		checked, err := b.checker.check(raw, bodyArgument, omitNulls && !nullDeletes)
 		if err == nil {
 			maps.DeleteFunc(r.Headers, func(name, _ string) bool { return strings.EqualFold(name, "Content-Type") })
 			r.Headers["Content-Type"] = b.mediaType
-			r.Body, err = b.encode(raw)
+			r.Body, err = b.encode(checked)
 			return err
 		}
 		if len(t.bodies) == 1 {

@@ -13,18 +13,22 @@ import (
 	"golang.org/x/text/language"
 	"golang.org/x/text/message"
 
+	"countersign/internal/openapi/schemanull"
 	"countersign/internal/openapi/schemapattern"
+	"countersign/internal/text/jsonedit"
 )
 
 // maxFaults bounds the faults in one message.
 const maxFaults = 5
 
-// checker validates a value, and says which argument needs what. name is the value's own, or "" for the arguments.
-type checker func(value any, name string) error
+// checker validates values against one schema.
+type checker struct {
+	// compiled compiles the schema when it is first used, because most tools are never called.
+	compiled func() (*jsonschema.Schema, error)
+}
 
-// newChecker compiles a schema when it is first used, because most tools are never called.
 func newChecker(text json.RawMessage) checker {
-	compiled := sync.OnceValues(func() (*jsonschema.Schema, error) {
+	return checker{sync.OnceValues(func() (*jsonschema.Schema, error) {
 		const address = "urn:countersign:arguments"
 		var s any // its numbers are rounded like those of the values
 		c := jsonschema.NewCompiler()
@@ -34,18 +38,32 @@ func newChecker(text json.RawMessage) checker {
 			return nil, err
 		}
 		return c.Compile(address)
-	})
-	return func(value any, name string) error {
-		s, err := compiled()
-		if err != nil {
-			return fmt.Errorf("the operation's schema is invalid: %w", err)
-		}
-		err = s.Validate(value)
-		if invalid, ok := errors.AsType[*jsonschema.ValidationError](err); ok {
-			return errors.New(explain(invalid, name, message.NewPrinter(language.English)))
-		}
-		return err
+	})}
+}
+
+// check validates a JSON value, and says which argument needs what. name is the value's own, or "" for the arguments. With
+// omitNulls, it first removes the properties that are null although the schema forbids that. It returns what it has checked.
+func (c checker) check(raw json.RawMessage, name string, omitNulls bool) (json.RawMessage, error) {
+	s, err := c.compiled()
+	if err != nil {
+		return nil, fmt.Errorf("the operation's schema is invalid: %w", err)
 	}
+	var value any
+	if err := json.Unmarshal(raw, &value); err != nil {
+		return nil, err
+	}
+	err = s.Validate(value)
+	invalid, ok := errors.AsType[*jsonschema.ValidationError](err)
+	if !ok {
+		return raw, err
+	}
+	if nulls := schemanull.Rejected(invalid, value); omitNulls && len(nulls) > 0 {
+		if raw, err = jsonedit.WithoutMembers(raw, nulls); err != nil {
+			return nil, err
+		}
+		return c.check(raw, name, false)
+	}
+	return nil, errors.New(explain(invalid, name, message.NewPrinter(language.English)))
 }
 
 func explain(e *jsonschema.ValidationError, name string, p *message.Printer) string {

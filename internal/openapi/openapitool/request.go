@@ -26,14 +26,18 @@ type Request struct {
 }
 
 // Request checks arguments, a JSON object, against the operation's schemas and builds the request. A JSON body is sent
-// as it is written in arguments.
+// as it is written in arguments, except that a null which the schema forbids counts as absent.
 func (t *Tool) Request(arguments []byte) (Request, error) {
 	var instance map[string]any
-	var raw map[string]json.RawMessage
 	if err := boundedjson.Unmarshal(arguments, &instance); err != nil {
 		return Request{}, err
 	}
-	if err := cmp.Or(json.Unmarshal(arguments, &raw), t.check(instance, "")); err != nil {
+	arguments, err := t.checker.check(arguments, "", true)
+	if err != nil {
+		return Request{}, err
+	}
+	var raw map[string]json.RawMessage
+	if err := json.Unmarshal(arguments, &raw); err != nil {
 		return Request{}, err
 	}
 	r := Request{Headers: map[string]string{}}
@@ -50,9 +54,9 @@ func (t *Tool) Request(arguments []byte) (Request, error) {
 		}
 	}
 	r.Path = expand(t.Path, inPath)
-	if body := instance[bodyArgument]; body != nil || t.needsBody {
+	if instance[bodyArgument] != nil || t.needsBody {
 		chosen, _ := instance[t.typeArgument].(string)
-		if err := t.setBody(&r, raw[bodyArgument], body, chosen); err != nil {
+		if err := t.setBody(&r, raw[bodyArgument], chosen); err != nil {
 			return Request{}, err
 		}
 	}

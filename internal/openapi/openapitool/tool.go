@@ -42,7 +42,7 @@ type Tool struct {
 	operation string // "METHOD /path", as the document writes it
 	query     string // fixed by the document's path
 	arguments []argument
-	check     checker // of every argument but the body
+	checker   checker // of every argument but the body
 	bodies    []body  // in the order of preference
 	needsBody bool
 	// typeArgument names the argument that chooses among several bodies.
@@ -189,7 +189,7 @@ func (b *builder) build(op openapidoc.Operation) (err error) {
 	if err != nil {
 		return err
 	}
-	b.tool.check = newChecker(checked)
+	b.tool.checker = newChecker(checked)
 	b.tool.InputSchema, err = b.fit(shownLevels, MaxSchema, b.inputSchema)
 	return err
 }
