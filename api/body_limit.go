@@ -1,6 +1,7 @@
 package api
 
 import (
+	"fmt"
 	"io"
 	"net/http"
 	"slices"
@@ -22,14 +23,25 @@ const (
 // discardedByServer is the size below which net/http discards an unread body itself, to keep the connection.
 const discardedByServer = 256 << 10
 
-// bodyLimit returns the largest body of a request, in bytes. At the proxy, the upstream's max_body replaces the server's.
-func (s *Server) bodyLimit(c echo.Context) int64 {
+// bodyLimit returns the largest body of a request, in bytes, and the setting that it comes from. At the proxy, the
+// upstream's max_body replaces the server's.
+func (s *Server) bodyLimit(c echo.Context) (limit int64, setting string) {
 	if config := s.policy(); config != nil && strings.HasPrefix(c.Path(), proxy.Prefix) {
 		if upstream, _ := config.Upstream(c.Param("upstream")); upstream.MaxBody > 0 {
-			return upstream.MaxBody
+			return upstream.MaxBody, "the upstream's max_body"
 		}
 	}
-	return s.maxBody
+	return s.maxBody, "server.max_body"
+}
+
+// bodyTooLarge returns the detail of the error for a body over its limit.
+func (s *Server) bodyTooLarge(c echo.Context) string {
+	limit, setting := s.bodyLimit(c)
+	detail := fmt.Sprintf("the request body is over the limit of %d bytes (%s)", limit, setting)
+	if upstream, _ := proxy.PresetUpstream(c.Request()); upstream.Preset == "aws" && c.Request().Method == http.MethodPut {
+		detail += "; have the client upload in smaller parts"
+	}
+	return detail
 }
 
 // limitBody refuses a body over its limit. It also delivers any error to a client that is still sending.
@@ -39,7 +51,8 @@ func (s *Server) limitBody(next echo.HandlerFunc) echo.HandlerFunc {
 		if r.ContentLength == 0 || slices.Contains(slackPaths, c.Path()) {
 			return next(c)
 		}
-		body := &limitedBody{ReadCloser: r.Body, left: s.bodyLimit(c)}
+		limit, _ := s.bodyLimit(c)
+		body := &limitedBody{ReadCloser: r.Body, left: limit}
 		r.Body = body
 		var err error = echo.ErrStatusRequestEntityTooLarge
 		if r.ContentLength <= body.left {

@@ -2,12 +2,13 @@ package api
 
 import (
 	"cmp"
+	"time"
 
 	"github.com/labstack/echo/v4"
 
 	"countersign/api/internal/admission"
 	"countersign/api/internal/exchange"
-	"countersign/db"
+	"countersign/internal/web/problem"
 )
 
 // limitConcurrency holds one of the caller's limits.submitting slots until the request ends or starts to wait.
@@ -15,9 +16,10 @@ func (s *Server) limitConcurrency(next echo.HandlerFunc) echo.HandlerFunc {
 	return func(c echo.Context) error {
 		ctx := c.Request().Context()
 		x := exchange.Of(ctx)
-		who := x.Principal()
-		if !s.submitting.Acquire(ctx, who, cmp.Or(x.Caller.Limits.Submitting, admission.DefaultLimit)) {
-			return db.ErrOverloaded
+		who, limit := x.Principal(), cmp.Or(x.Caller.Limits.Submitting, admission.DefaultLimit)
+		if !s.submitting.Acquire(ctx, who, limit) {
+			return problem.New(problem.Overloaded, "too many submits are waiting, because at most %d are handled at once (the caller's limits.submitting); "+
+				"nothing was done, try again", limit).RetryAfter(time.Second)
 		}
 		x.OnRelease(func() { s.submitting.Release(who) })
 		return next(c)

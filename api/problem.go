@@ -2,7 +2,6 @@ package api
 
 import (
 	"errors"
-	"fmt"
 	"net/http"
 	"time"
 
@@ -18,7 +17,7 @@ import (
 func (s *Server) handleError(err error, c echo.Context) {
 	f := classify(err)
 	if f.Code == problem.BodyTooLarge {
-		f.Detail = fmt.Sprintf("the request body is over the limit of %d bytes", s.bodyLimit(c))
+		f.Detail = s.bodyTooLarge(c)
 	}
 	x := exchange.Of(c.Request().Context())
 	x.Code, x.Cause = f.Code, f.Cause

@@ -2,6 +2,8 @@ package api
 
 import (
 	"fmt"
+	"maps"
+	"net/http"
 	"strconv"
 	"time"
 
@@ -54,7 +56,7 @@ func (s *Server) take(b bucket, limit policy.Rate) ratelimit.Result {
 }
 
 // rateLimit counts a request against the client's limit, before the body is read. Without a configured limit it does
-// nothing.
+// nothing. Only its plan says whether a run covers a call, so the handler counts the submits of a run's key.
 func (s *Server) rateLimit(of class) echo.MiddlewareFunc {
 	return func(next echo.HandlerFunc) echo.HandlerFunc {
 		return func(c echo.Context) error {
@@ -63,18 +65,41 @@ func (s *Server) rateLimit(of class) echo.MiddlewareFunc {
 			if limit.IsZero() {
 				return next(c)
 			}
-			g := s.take(b, limit)
-			setRateLimitHeaders(c, b.class, limit, g)
-			if !g.Allowed {
-				x.Unlogged = !s.take(bucket{"logged refusals", x.Principal()}, loggedRefusals).Allowed
-				return rateLimited(b.class, limit, g)
+			if of == submits && x.Run != nil {
+				x.CountSubmit = func() error {
+					_, err := s.count(x, b, limit)
+					return err
+				}
+				return next(c)
 			}
+			g, err := s.count(x, b, limit)
+			if err != nil {
+				return err
+			}
+			maps.Copy(c.Response().Header(), rateLimitHeaders(b.class, limit, g))
 			if g.Remaining == 0 {
 				s.delayRetryAfter(c, of, s.now().Add(g.Reset))
 			}
 			return next(c)
 		}
 	}
+}
+
+// count takes one request from a bucket. It returns the refusal if the bucket is empty.
+func (s *Server) count(x *exchange.Exchange, b bucket, limit policy.Rate) (ratelimit.Result, error) {
+	g := s.take(b, limit)
+	if g.Allowed {
+		return g, nil
+	}
+	x.Unlogged = !s.take(bucket{"logged refusals", x.Principal()}, loggedRefusals).Allowed
+	setting := "the caller's limits." + b.class.name()
+	if b.class == personRequests || b.who != x.Caller.Name {
+		setting = "a fixed limit"
+	}
+	f := problem.New(problem.QuotaExceeded, "more than %d requests in %s seconds (%s); nothing was done, retry with the same Idempotency-Key",
+		limit.N, problem.Seconds(limit.Per), setting)
+	f.Violated, f.Header = []string{b.class.name()}, rateLimitHeaders(b.class, limit, g)
+	return g, f.RetryAfter(g.Reset)
 }
 
 // rateLimitFor returns the bucket and limit that apply to a request.
@@ -84,15 +109,18 @@ func rateLimitFor(x *exchange.Exchange, of class) (bucket, policy.Rate) {
 		return bucket{personRequests, x.Person.Name}, personRate
 	case of == submits:
 		return bucket{of, x.Caller.Name}, x.Caller.Limits.Submit
+	case x.Run != nil && x.ReportsRun && !x.Caller.Limits.Read.IsZero(): // the command's own reads must not starve its heartbeats
+		return bucket{of, "run " + x.Run.ID}, personRate
 	}
 	return bucket{of, x.Caller.Name}, x.Caller.Limits.Read
 }
 
-// setRateLimitHeaders follows draft-ietf-httpapi-ratelimit-headers of September 2025.
-func setRateLimitHeaders(c echo.Context, of class, limit policy.Rate, g ratelimit.Result) {
-	h := c.Response().Header()
-	h["RateLimit-Policy"] = []string{fmt.Sprintf(`%q;q=%d;w=%s`, of.name(), limit.N, problem.Seconds(limit.Per))}
-	h["RateLimit"] = []string{fmt.Sprintf(`%q;r=%d;t=%s`, of.name(), g.Remaining, problem.Seconds(g.Reset))}
+// rateLimitHeaders follows draft-ietf-httpapi-ratelimit-headers of September 2025.
+func rateLimitHeaders(of class, limit policy.Rate, g ratelimit.Result) http.Header {
+	return http.Header{
+		"RateLimit-Policy": {fmt.Sprintf(`%q;q=%d;w=%s`, of.name(), limit.N, problem.Seconds(limit.Per))},
+		"RateLimit":        {fmt.Sprintf(`%q;r=%d;t=%s`, of.name(), g.Remaining, problem.Seconds(g.Reset))},
+	}
 }
 
 // delayRetryAfter raises the response's Retry-After to the time when the rate limit allows the next request. For
@@ -109,11 +137,4 @@ func (s *Server) delayRetryAfter(c echo.Context, of class, at time.Time) {
 			res.Header().Set("Retry-After", problem.Seconds(left))
 		}
 	})
-}
-
-func rateLimited(of class, limit policy.Rate, g ratelimit.Result) error {
-	f := problem.New(problem.QuotaExceeded, "more than %d requests in %s seconds; nothing was done, retry with the same Idempotency-Key",
-		limit.N, problem.Seconds(limit.Per)).RetryAfter(g.Reset)
-	f.Violated = []string{of.name()}
-	return f
 }

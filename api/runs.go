@@ -48,15 +48,23 @@ func (s *Server) resolveRunKey(ctx context.Context, x *exchange.Exchange, key, i
 		return nil
 	}
 	if ended := t.RunEnded(s.now()); ended != "" && !x.ReportsRun {
-		return problem.New(problem.Unauthenticated, "this key no longer works: %s", ended).With("WWW-Authenticate", `Bearer realm="countersign", error="invalid_token"`)
+		return endedRunKey(ended)
 	}
 	caller, k, ok := x.Config.RunCaller(t, s.now())
-	if addr, _ := netip.ParseAddr(ip); ok && !k.MayFrom(addr) {
-		s.reportWrongNetwork(ctx, caller, k, ip)
-	} else if ok {
-		x.Caller, x.APIKey, x.Run, x.Ref = restrictToKey(caller, k), k, &t, "run "+id
+	if !ok {
+		return endedRunKey("the key or the caller that started its run has expired or was removed")
 	}
+	if addr, _ := netip.ParseAddr(ip); !k.MayFrom(addr) {
+		s.reportWrongNetwork(ctx, caller, k, ip)
+		return nil
+	}
+	x.Caller, x.APIKey, x.Run, x.Ref = restrictToKey(caller, k), k, &t, "run "+id
 	return nil
+}
+
+func endedRunKey(why string) error {
+	return problem.New(problem.Unauthenticated, "this key no longer works: %s; ask for a new run", why).
+		With("WWW-Authenticate", `Bearer realm="countersign", error="invalid_token"`).Because(problem.ErrRunKey)
 }
 
 // RequestRun opens the ticket of a run, or returns the one that the Idempotency-Key opened before.
@@ -264,7 +272,7 @@ func (o laterOperations) HeartbeatRun(c echo.Context, id string) error {
 }
 
 // FinishRun records the exit status of a run's command.
-func (o laterOperations) FinishRun(c echo.Context, id string) error {
+func (o laterOperations) FinishRun(c echo.Context, id string, p routes.FinishRunParams) error {
 	ctx, x := c.Request().Context(), exchange.Of(c.Request().Context())
 	var body RunFinishRequest
 	if err := c.Bind(&body); err != nil {
@@ -278,6 +286,12 @@ func (o laterOperations) FinishRun(c echo.Context, id string) error {
 	}
 	if *body.ExitStatus == 0 && x.Run.Grant.Used > 0 {
 		o.awaitUses(ctx, id)
+	}
+	if p.CountersignTimeLimit && x.Run.Running(o.now()) { // so that a command that cleaned up and exited with 0 is no success
+		end := approvals.GrantEnd{State: approvals.GrantExpired, Run: approvals.RunTimeLimit}
+		if _, err := o.store.EndGrant(ctx, db.Ref{ID: id}, x.Actor(), end, x.Config.Directory()); err != nil {
+			return fmt.Errorf("end the run %s: %w", id, err)
+		}
 	}
 	t, err := o.store.FinishRun(ctx, db.Ref{ID: id}, x.Actor(), *body.ExitStatus, x.Config.Directory())
 	if err != nil {

@@ -89,7 +89,8 @@ func (o operations) prepare(ctx context.Context, x *exchange.Exchange, body Subm
 	if err != nil {
 		return db.SubmitRequest{}, err
 	}
-	return o.gate.Plan(x.Client, submission, key), nil
+	request := o.gate.Plan(x.Client, submission, key)
+	return request, x.LimitSubmit(request)
 }
 
 func (r SubmitRequest) call() gate.CallFields {

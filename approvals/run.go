@@ -166,7 +166,8 @@ func (e GrantEnd) runEnd() RunEnd {
 func (e GrantEnd) ofRun() string {
 	text := map[RunEnd]string{
 		RunExited: "its command exited", RunLost: "its heartbeats stopped", RunStopped: "it was stopped",
-		RunTimeLimit: "it reached its time limit", RunCallLimit: "it reached its limit of calls", RunInvalid: "it is no longer valid",
+		RunTimeLimit: "it reached its time limit, max_duration", RunCallLimit: "it reached its limit of calls, max_calls",
+		RunInvalid: "it is no longer valid",
 	}[e.runEnd()]
 	if e.By != "" {
 		text += " by " + e.By
@@ -332,18 +333,28 @@ func (t Ticket) UseRun(a Accepted, now time.Time) (Transition, Accepted) {
 		return Transition{}, a.denied(t.RunEnded(now))
 	case plan.InRun.Digest != g.Scope || !slices.Contains(g.Run.Rules, plan.Rule):
 		return Transition{}, a.denied("the run's limits, rules or upstreams have changed since it was approved; ask for a new run")
-	case s.Supersedes != "" || !s.NotBefore.IsZero() || g.fails(Ticket{Caller: s.Caller, OnBehalfOf: s.OnBehalfOf, Plan: plan}, a.dir.At(now), plan) != "":
+	case !t.RunCovers(s, plan, a.dir.At(now)):
 		return Transition{}, a
 	case g.Used >= g.Terms.Calls: // the calls within the limit are still sent
 		c.record(EventGrantEnded, t.State, Data{GrantEnd: &GrantEnd{State: GrantExhausted}})
 		c.updateCard()
-		return c.done(), a.denied(fmt.Sprintf("the run has ended, because this call exceeds its limit of %d", g.Terms.Calls))
+		return c.done(), a.denied(fmt.Sprintf("the run has ended, because this call exceeds its limit of %d (max_calls)", g.Terms.Calls))
 	}
 	c.record(EventGrantUsed, t.State, Data{GrantUse: &GrantUse{TicketID: s.ID, Number: t.Grant.Used + 1}})
 	c.updateCard()
 	// A call that outlives its run fails. No command waits for it, so approvers are not asked.
 	a.grant, a.firstStageShort, a.plan.OnStale = c.ticket.Grant, false, StaleEnd
 	return c.done(), a
+}
+
+// RunCovers reports whether the approvals of the run t stand for a new call, so that [Ticket.UseRun] counts it instead of
+// asking approvers. It does not check whether the run has ended.
+func (t Ticket) RunCovers(s Submission, plan Plan, dir Directory) bool {
+	inRun := t.started() && plan.InRun != nil && plan.InRun.ID == t.ID
+	if !inRun || s.Supersedes != "" || !s.NotBefore.IsZero() {
+		return false
+	}
+	return t.Grant.fails(Ticket{Caller: s.Caller, OnBehalfOf: s.OnBehalfOf, Plan: plan}, dir, plan) == ""
 }
 
 func (a Accepted) denied(reason string) Accepted {

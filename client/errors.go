@@ -81,7 +81,7 @@ func (e *NotDoneError) Unwrap() []error { return []error{&e.TicketError, e.Reaso
 
 // Error says that the response was truncated.
 func (e *TruncatedError) Error() string {
-	return "ticket " + e.Ticket.ID + ": the upstream's response was truncated at its limit; read the stored part with Result"
+	return "ticket " + e.Ticket.ID + ": the upstream's response was truncated at its limit (max_response), or broke off; read the stored part with Result"
 }
 
 // Error says why there is no response.

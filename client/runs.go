@@ -136,6 +136,19 @@ func (r *StartedRun) Finish(ctx context.Context, exitStatus int) (Ticket, error)
 	return r.client.post(ctx, runPath(r.Ticket.ID)+"/finish", map[string]any{"exit_status": exitStatus}, true)
 }
 
+// FinishAtTimeLimit is [StartedRun.Finish] for a command that was terminated shortly before the run's time limit, so that
+// it could still use its key to clean up. The run fails, even if the exit status is 0.
+func (r *StartedRun) FinishAtTimeLimit(ctx context.Context, exitStatus int) (Ticket, error) {
+	res, err := r.client.do(ctx, request{
+		method: http.MethodPost, path: runPath(r.Ticket.ID) + "/finish", body: fmt.Appendf(nil, `{"exit_status":%d}`, exitStatus), safe: true,
+		header: http.Header{"Content-Type": {"application/json"}, "Countersign-Time-Limit": {"true"}},
+	})
+	if err != nil {
+		return Ticket{}, err
+	}
+	return readTicket(res)
+}
+
 // StopRun ends a started run. Its key stops working, and its calls that were not sent yet fail. A run that was
 // not started is cancelled. The reason may be empty.
 func (c *Client) StopRun(ctx context.Context, id, reason string) (Ticket, error) {

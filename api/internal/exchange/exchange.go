@@ -20,6 +20,8 @@ type Exchange struct {
 
 	// ReportsRun is true for a heartbeat or an exit status, which the key of a run that has ended may still send.
 	ReportsRun bool
+	// CountSubmit is set only for a run's key; see [Exchange.LimitSubmit].
+	CountSubmit func() error
 
 	// Stream is true for an event stream or an export. Those call Reauthenticate periodically to check that the client
 	// still has access.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/labstack/echo/v4"
@@ -70,9 +71,9 @@ func refusedAccess(err error) error {
 	full, isFull := errors.AsType[*db.NoRoomError](err)
 	switch {
 	case isFull && full.Open:
-		return problem.New(problem.Unavailable, "the circuit breaker of %s is open, so the call was not sent; try again later", full.Lane).RetryAfter(full.Wait)
+		return problem.New(problem.Unavailable, "the circuit breaker of %s is open (the upstream's breaker), so the call was not sent; try again later", full.Lane).RetryAfter(full.Wait)
 	case isFull:
-		return problem.New(problem.QuotaExceeded, "%s is at its limit, so the call was not sent; try again later", full.Lane).RetryAfter(full.Wait)
+		return problem.New(problem.QuotaExceeded, "%s is at its limit (%s), so the call was not sent; try again later", full.Lane, limitSetting(full)).RetryAfter(full.Wait)
 	case errors.Is(err, db.ErrHalted):
 		return problem.New(problem.Unavailable, "an operator has halted all calls, so this one was not sent; try again later").RetryAfter(10 * time.Second).Because(err)
 	case errors.Is(err, db.ErrLogHeld), errors.Is(err, db.ErrUnseen):
@@ -81,6 +82,17 @@ func refusedAccess(err error) error {
 		return problem.New(problem.Overloaded, "this server cannot start another call now; try again").RetryAfter(time.Second)
 	}
 	return fmt.Errorf("record a call: %w", err)
+}
+
+// limitSetting names the setting whose limit is reached.
+func limitSetting(full *db.NoRoomError) string {
+	switch {
+	case strings.HasPrefix(full.Lane, "caller/"):
+		return "the caller's limits.executing"
+	case full.Wait > 0:
+		return "the upstream's rate"
+	}
+	return "the upstream's concurrency"
 }
 
 // failedAccess returns the problem for a recorded call that has no response.
@@ -93,6 +105,8 @@ func failedAccess(err error) error {
 		return problem.New(problem.CallFailed, "the upstream's credential could not be read, so nothing was sent; tell an operator")
 	case !f.Sent:
 		return problem.New(problem.UpstreamUnreachable, "the upstream could not be reached, so nothing was sent (%s); try again later", f.Class)
+	case f.Class == "timeout" && !f.Responded:
+		return problem.New(problem.OutcomeUnknown, "the request was sent, but no response arrived within the upstream's timeout; try again")
 	case f.Responded:
 		return problem.New(problem.AnswerTruncated, "the upstream responded, but its response cannot be passed on (%s); tell an operator", f.Class)
 	}

@@ -82,7 +82,7 @@ func (p *Handler) Serve(c echo.Context) error {
 	case h.Ticket.Done():
 		return p.respondStored(c, x, h)
 	case held:
-		return h.StillWaiting(ctx)
+		return withHelmAdvice(c.Request(), h.StillWaiting(ctx))
 	}
 	return p.Accepted(c, h.Ticket, f.wait)
 }

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"errors"
 	"net/http"
 	"net/url"
 	"slices"
@@ -27,8 +28,8 @@ var retryableCodes = []string{problem.QuotaExceeded, problem.Overloaded, problem
 
 // WriteError writes an error of a proxied request in the format of the upstream's API.
 func WriteError(c echo.Context, f *problem.Error, upstream policy.Upstream) error {
-	if f.Code == problem.Unauthenticated {
-		f.Detail = "send a valid Countersign key as " + preset.KeyUsage(upstream.KeyFrom)
+	if f.Code == problem.Unauthenticated && !errors.Is(f, problem.ErrRunKey) {
+		f.Detail = keyAdvice(c.Request(), upstream)
 	}
 	format := upstream.ErrorFormat
 	e := presetError(f, format, exchange.RequestID(c))
@@ -54,6 +55,15 @@ func WriteError(c echo.Context, f *problem.Error, upstream policy.Upstream) erro
 		return exchange.WriteProblem(c, f, e.Status)
 	}
 	return exchange.WriteError(c, e.Status, preset.Render(format, h, e, c.Request()))
+}
+
+// keyAdvice tells the client of a request without a valid key how to send one.
+func keyAdvice(r *http.Request, upstream policy.Upstream) string {
+	advice := "send a valid Countersign key as " + preset.KeyUsage(upstream.KeyFrom)
+	if strings.HasPrefix(r.UserAgent(), "GitHub CLI") && r.Header.Get("Authorization") == "" {
+		advice += ". gh does not send GH_TOKEN to an api_host with a port; put the key in GH_ENTERPRISE_TOKEN too"
+	}
+	return advice
 }
 
 // presetError puts all that a problem says into one message, because most SDKs show nothing else.

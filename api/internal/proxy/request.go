@@ -12,6 +12,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/call/preset"
+	"countersign/internal/call/unsupported"
 	"countersign/internal/gate"
 	"countersign/internal/web/problem"
 	"countersign/policy"
@@ -50,7 +51,15 @@ func (p *Handler) readRequest(c echo.Context, x *exchange.Exchange) (plannedCall
 		return plannedCall{}, err
 	}
 	request, err := p.plan(x, r, call, options)
-	return plannedCall{request: request, upstream: upstream, wait: wait}, err
+	if err != nil {
+		return plannedCall{}, err
+	}
+	if request.Plan.Sensitive && request.Plan.Action != approvals.ActionDeny {
+		if why := unsupported.SensitiveStream(upstream.Preset, call, upstream.Timeout); why != "" {
+			return plannedCall{}, problem.Unsupported(why)
+		}
+	}
+	return plannedCall{request: request, upstream: upstream, wait: wait}, nil
 }
 
 // readTarget returns the upstream's name and the call's raw path and query.
@@ -141,5 +150,5 @@ func (p *Handler) plan(x *exchange.Exchange, r *http.Request, call approvals.Cal
 	if gate.NeedsKey(x.Client, request) {
 		return db.SubmitRequest{}, gate.NoKey("the rule for this call requires")
 	}
-	return request, nil
+	return request, x.LimitSubmit(request)
 }

@@ -12,6 +12,7 @@ const (
 	otherUser  = "would make a server act for another user"
 	credential = "is a second credential; Countersign adds the upstream's own"
 	connection = "is about the connection and cannot be passed on"
+	upgrade    = "asks for a WebSocket or another protocol, which Countersign does not support; use plain HTTP requests"
 )
 
 // sensitiveHeaders is keyed by normalized name.
@@ -30,9 +31,10 @@ var sensitiveHeaders = map[string]string{
 	"x-auth-token": credential, "x-access-token": credential, "x-forwarded-access-token": credential, "x-amz-security-token": credential,
 	"x-authorization": credential, "x-csrf-token": credential,
 
-	"upgrade": connection, "te": connection, "trailer": connection, "proxy": connection,
-	"early-data": connection, "sec-websocket-key": connection, "sec-websocket-protocol": connection,
-	"sec-websocket-version": connection, "sec-websocket-extensions": connection,
+	"te": connection, "trailer": connection, "proxy": connection, "early-data": connection,
+
+	"upgrade": upgrade, "sec-websocket-key": upgrade, "sec-websocket-protocol": upgrade,
+	"sec-websocket-version": upgrade, "sec-websocket-extensions": upgrade,
 }
 
 // sensitivePrefixes begin the names of further headers that act for another user.

@@ -167,7 +167,7 @@ const openRetry = 10 * time.Second
 // tooManyOpen returns the error for a caller that has reached its limit of open tickets.
 func tooManyOpen(limit int) *Error {
 	n := strconv.Itoa(limit)
-	f := New(QuotaExceeded, "this caller has reached its limit of %d open tickets; cancel some, or wait", limit)
+	f := New(QuotaExceeded, "this caller has reached its limit of %d open tickets (limits.open); cancel some, or wait", limit)
 	f.Violated = []string{"open-tickets"}
 	return f.RetryAfter(openRetry).
 		With("RateLimit-Policy", `"open-tickets";q=`+n).With("RateLimit", `"open-tickets";r=0`)
@@ -176,4 +176,13 @@ func tooManyOpen(limit int) *Error {
 // BadParameter returns the problem for one query parameter.
 func BadParameter(name, format string, args ...any) *Error {
 	return List(InvalidParameter, []Item{{Parameter: name, Detail: fmt.Sprintf(format, args...)}})
+}
+
+// ErrRunKey is the cause of an [Unauthenticated] problem for a run's key that no longer works. Its detail says why, so no
+// interface replaces it with advice on how to send a key.
+var ErrRunKey = errors.New("the run's key no longer works")
+
+// Unsupported returns the problem for a call that needs a feature that the gate does not have.
+func Unsupported(why string) *Error {
+	return List(CallInvalid, []Item{{Pointer: "#/path", Detail: why}})
 }

@@ -11,10 +11,10 @@ import (
 	"os/signal"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
-	"countersign/approvals"
 	"countersign/client"
 	"countersign/cmd/countersign/internal/child"
 	"countersign/cmd/countersign/internal/term"
@@ -72,8 +72,10 @@ type gatedCommand struct {
 	callerKey string
 	// progress is the line about the approval that was printed last.
 	progress string
-	// stop is closed when the command must be terminated.
-	stop chan struct{}
+	// askedAt is when this process sent the request that started the run.
+	askedAt time.Time
+	// termination says whether and why the command was told to terminate.
+	termination termination
 	// interrupts holds a SIGINT that the command did not handle.
 	interrupts chan os.Signal
 }
@@ -133,7 +135,7 @@ func (c runCmd) prepare(env environment) (g *gatedCommand, err error) {
 	if _, err := child.Resolve(c.Command); err != nil {
 		return nil, codedError{escapedError{fmt.Errorf("no approval was requested: %w", err)}, child.FailureStatus(err)}
 	}
-	g = &gatedCommand{runCmd: c, env: env, stop: make(chan struct{}), interrupts: make(chan os.Signal, 1)}
+	g = &gatedCommand{runCmd: c, env: env, termination: termination{stop: make(chan struct{})}, interrupts: make(chan os.Signal, 1)}
 	if g.remote, err = c.connect(env); err != nil {
 		return nil, err
 	}
@@ -225,6 +227,7 @@ func (g *gatedCommand) start(ctx context.Context, id string) (*client.StartedRun
 		if err := checkFiles(g.request.Files); err != nil {
 			return nil, err
 		}
+		g.askedAt = g.env.now()
 		started, err := g.remote.StartRun(ctx, id, g.request.Command, g.request.Files)
 		if err == nil {
 			return started, nil
@@ -295,14 +298,17 @@ func (g *gatedCommand) execute(started *client.StartedRun) (status int, err erro
 	}
 	g.say("approved; starting the command")
 	ctx, cancel := context.WithCancel(context.WithoutCancel(g.env.ctx)) // a signal is the command's to handle
+	var watching sync.WaitGroup
+	defer watching.Wait()
 	defer cancel()
-	go g.keepAlive(ctx, started)
+	watching.Go(func() { g.keepAlive(ctx, started) })
+	watching.Go(func() { g.watchTimeLimit(ctx, started) })
 
 	cmd := exec.CommandContext(ctx, words[0], words[1:]...) //nolint:gosec // the user's own command
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = g.env.stdin, g.env.stdout, g.env.stderr
 	cmd.Env = append(replaceKey(os.Environ(), g.callerKey, string(started.Key)), "COUNTERSIGN_KEY="+string(started.Key),
 		"COUNTERSIGN_URL="+cmp.Or(g.Server, g.env.getenv("COUNTERSIGN_URL")), "COUNTERSIGN_RUN="+started.Ticket.ID)
-	result, err := child.Run(cmd, g.stop)
+	result, err := child.Run(cmd, g.termination.stop)
 	if len(result.Left) > 0 {
 		_, _ = fmt.Fprintln(g.env.stderr, "countersign: the command has exited, but these of its processes still run after SIGTERM:", result.Left)
 	}
@@ -315,42 +321,6 @@ func (g *gatedCommand) execute(started *client.StartedRun) (status int, err erro
 	}
 	signal.Notify(g.interrupts, os.Interrupt)
 	return result.Status, err
-}
-
-// keepAlive sends heartbeats, and has the command terminated once the run was stopped or has reached a limit. An
-// unreachable server does not end the command.
-func (g *gatedCommand) keepAlive(ctx context.Context, started *client.StartedRun) {
-	for ctx.Err() == nil {
-		sleep.For(ctx, started.HeartbeatEvery)
-		one, cancel := context.WithTimeout(ctx, runRequestLimit)
-		t, err := started.Heartbeat(one)
-		cancel()
-		if why := cutShort(t); err == nil && why != "" {
-			g.say("%s; terminating the command", why)
-			close(g.stop)
-			return
-		}
-	}
-}
-
-// cutShort says why the gate ended a run before its command exited, or returns "".
-func cutShort(t client.Ticket) string {
-	r := t.Run
-	if r == nil {
-		return ""
-	}
-	switch approvals.RunEnd(r.Ended) {
-	case "", approvals.RunExited, approvals.RunLost:
-		return ""
-	case approvals.RunStopped:
-		return withReason("the run was stopped by "+cmp.Or(r.StoppedBy, "its caller"), r.Reason)
-	case approvals.RunTimeLimit:
-		return "the run reached its limit of " + formatDuration(time.Duration(r.MaxDurationSeconds)*time.Second)
-	case approvals.RunCallLimit:
-		return "the run reached its limit of " + term.Plural(r.MaxCalls, "call", "calls")
-	case approvals.RunInvalid:
-	}
-	return withReason("the run's approval no longer holds", r.Reason)
 }
 
 // finish reports the exit status and returns it. A command that hid the early end of its run does not count as a success.
@@ -367,13 +337,7 @@ func (g *gatedCommand) finish(started *client.StartedRun, status int, notStarted
 	} else {
 		g.sayJSON(t)
 	}
-	terminated := false
-	select {
-	case <-g.stop:
-		terminated = true
-	default:
-	}
-	switch {
+	switch terminated := g.termination.begun; {
 	case notStarted != nil:
 		return codedError{escapedError{fmt.Errorf("the command was not started: %w", notStarted)}, status}
 	case status == 0 && terminated:
@@ -397,8 +361,12 @@ func (g *gatedCommand) report(started *client.StartedRun, status int) (client.Ti
 	if status < 0 || status > 255 { // Windows has larger ones
 		status = 255
 	}
+	finish := started.Finish
+	if g.termination.atTimeLimit {
+		finish = started.FinishAtTimeLimit
+	}
 	for {
-		t, err := started.Finish(ctx, status)
+		t, err := finish(ctx, status)
 		if err == nil || !mayPass(err) {
 			return t, err
 		}

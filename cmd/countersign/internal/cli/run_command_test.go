@@ -29,6 +29,7 @@ const runsSection = `
 runs:
   - {name: refunds, callers: [bot], covers: [refund], max_calls: 20, stages: [{name: review, need: [{from: [security], approvals: 2}]}]}
   - {name: apply, callers: [bot], stages: [{name: review, need: [{from: [bo], approvals: 1}]}]}
+  - {name: brief, callers: [bot], covers: [refund], max_duration: 15s, stages: [{name: review, need: [{from: [security], approvals: 2}]}]}
   - {name: hurried, callers: [bot], expires_in: 1s, stages: [{name: review, need: [{from: [bo], approvals: 1}]}]}
 rules:
 `
@@ -370,8 +371,9 @@ func TestRedactHidesEveryOccurrence(t *testing.T) {
 func TestCutShortNamesTheLimit(t *testing.T) {
 	t.Parallel()
 	for ended, want := range map[string]string{
-		"": "", "exited": "", "lost": "", "time_limit": "the run reached its limit of 30m", "call_limit": "the run reached its limit of 5 calls",
-		"invalid": "the run's approval no longer holds", "a later value": "the run's approval no longer holds",
+		"": "", "exited": "", "lost": "", "time_limit": "the run reached its limit of 30m (max_duration)",
+		"call_limit": "the run reached its limit of 5 calls (max_calls)",
+		"invalid":    "the run's approval no longer holds", "a later value": "the run's approval no longer holds",
 	} {
 		require.Equal(t, want, cutShort(client.Ticket{Run: &client.Run{Ended: ended, MaxCalls: 5, MaxDurationSeconds: 1800}}))
 	}

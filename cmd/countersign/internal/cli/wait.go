@@ -111,7 +111,7 @@ func printBody(env environment, result client.Result) error {
 		return err
 	}
 	if result.Truncated {
-		_, _ = fmt.Fprintln(env.stderr, "countersign: the upstream's response was truncated at its size limit")
+		_, _ = fmt.Fprintln(env.stderr, "countersign: the upstream's response was truncated at its size limit (max_response), or broke off")
 	}
 	return nil
 }

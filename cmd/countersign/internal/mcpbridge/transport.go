@@ -67,6 +67,8 @@ func statusError(resp *http.Response) error {
 	}
 	_ = json.NewDecoder(io.LimitReader(resp.Body, maxErrorBody)).Decode(&body) // the status is enough
 	switch {
+	case resp.StatusCode == http.StatusUnauthorized && body.Error != nil && strings.HasPrefix(body.Error.Message, "this key no longer works"):
+		return &refusedError{"Countersign rejected the key: " + body.Error.Message + "."} // the key of a run
 	case resp.StatusCode == http.StatusUnauthorized:
 		return &refusedError{"Countersign rejected the key. Check $COUNTERSIGN_KEY or --key-file."}
 	case body.Error != nil:

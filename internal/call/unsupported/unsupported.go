@@ -1,0 +1,63 @@
+// Package unsupported recognises features of usual clients that cannot work through the gate. Refusing their first request
+// by name spares approvers a card for a call that would fail anyway. This is no security boundary: a call that is not
+// recognised goes to the rules as usual.
+package unsupported
+
+import (
+	"net/http"
+	"net/url"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"countersign/approvals"
+)
+
+var (
+	lfsPath       = regexp.MustCompile(`/info/lfs/(objects/batch|locks(/verify|/[^/]+/unlock)?)$`)
+	podStreamPath = regexp.MustCompile(`/namespaces/[^/]+/pods/[^/]+/(exec|attach|portforward)$`)
+	podLogPath    = regexp.MustCompile(`/namespaces/[^/]+/pods/[^/]+/log$`)
+)
+
+// podStreamCommands names the commands that use each subresource of a pod.
+var podStreamCommands = map[string]string{
+	"exec": "kubectl exec and kubectl cp are", "attach": "kubectl attach is", "portforward": "kubectl port-forward is",
+}
+
+// Feature says which unsupported feature a call belongs to, and what to do instead. It returns "" for any other call.
+func Feature(preset string, call approvals.Call) string {
+	if lfsPath.MatchString(call.Path) {
+		return "Git LFS is not supported, because its files do not pass through Countersign. " +
+			"Set GIT_LFS_SKIP_SMUDGE=1 to clone without them, or point lfs.url at the server itself"
+	}
+	if m := podStreamPath.FindStringSubmatch(call.Path); m != nil && preset == "kubernetes" {
+		return podStreamCommands[m[1]] + " not supported, because a two-way stream cannot be approved as one call. Use a context that does not go through Countersign"
+	}
+	return ""
+}
+
+// SensitiveStream says why a call cannot be made under a sensitive rule, or returns "". Such a rule stores the whole
+// response before the client gets any of it, so a stream must end within the upstream's timeout.
+func SensitiveStream(preset string, call approvals.Call, timeout time.Duration) string {
+	if preset != "kubernetes" || call.Method != http.MethodGet {
+		return ""
+	}
+	const why = " is not supported under a rule with sensitive: true, which stores a response before it is passed on. "
+	query, _ := url.ParseQuery(call.Query) // the parameters that parse are enough
+	seconds, _ := strconv.ParseInt(query.Get("timeoutSeconds"), 10, 32)
+	endsInTime := seconds > 0 && time.Duration(seconds)*time.Second < timeout
+	switch {
+	case isSet(query, "watch") && !endsInTime:
+		return "a watch, as of kubectl get --watch or kubectl wait," + why + "Poll with kubectl get instead"
+	case isSet(query, "follow") && podLogPath.MatchString(call.Path):
+		return "kubectl logs --follow" + why + "Leave out --follow"
+	}
+	return ""
+}
+
+// isSet reads a boolean parameter as Kubernetes does.
+func isSet(query url.Values, name string) bool {
+	value := query.Get(name)
+	return query.Has(name) && value != "0" && !strings.EqualFold(value, "false")
+}
