@@ -15,6 +15,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/call/callcheck"
+	"countersign/internal/call/unsupported"
 	"countersign/internal/web/problem"
 	"countersign/policy"
 )
@@ -49,6 +50,9 @@ func compareHeaders(a, b approvals.Header) int { return strings.Compare(a.Name, 
 // CheckSendable refuses a call that cannot be sent as it is. The error lists the items already
 // found, then those found here. Written has the header names as the caller spelled them.
 func (g *Gate) CheckSendable(upstream policy.Upstream, call approvals.Call, items []problem.Item, written map[string]string) error {
+	if why := unsupported.Feature(upstream.Preset, call); why != "" {
+		return problem.Unsupported(why)
+	}
 	if limit := upstream.MaxBody; limit > 0 && int64(len(call.Body)) > limit {
 		items = append(items, problem.At("#/body", fmt.Errorf("is larger than the upstream's max_body, which is %d bytes", limit)))
 	}

@@ -135,7 +135,7 @@ func (g *Gate) Drained() bool {
 
 func tooManyWaiters(limit int) error {
 	n := strconv.Itoa(limit)
-	f := problem.New(problem.QuotaExceeded, "you already have %d requests waiting; poll without waiting, or close some", limit)
+	f := problem.New(problem.QuotaExceeded, "you already have %d requests waiting (a caller's limits.waiting); poll without waiting, or close some", limit)
 	f.Violated = []string{"waiting"}
 	return f.RetryAfter(5*time.Second).
 		With("RateLimit-Policy", `"waiting";q=`+n+`;qu="concurrent-requests"`).

@@ -91,6 +91,9 @@ func (m *Server) submitTool(ctx context.Context, r *post, params *mcp.CallToolPa
 		return nil, err
 	}
 	request := m.Gate.Plan(x.Client, submission, gate.CallKey(key, submission))
+	if err := x.LimitSubmit(request); err != nil {
+		return nil, err
+	}
 	if gate.NeedsKey(x.Client, request) {
 		return nil, problem.New(problem.KeyMissing, "the rule for this call requires an idempotency key; give it as the argument "+
 			"idempotency_key if the tool has one, or as %q in _meta", keyMeta)

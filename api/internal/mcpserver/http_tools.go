@@ -245,7 +245,7 @@ func (httpTools) result(upstream policy.Upstream, t approvals.Ticket, r approval
 		fmt.Fprintf(&head, "The call was made. The upstream responded with status %d.", r.Status)
 	}
 	if r.Truncated {
-		fmt.Fprintf(&head, " The response is incomplete: only its first %d bytes were kept.", len(r.Body))
+		fmt.Fprintf(&head, " The response is incomplete: only its first %d bytes were kept.%s", len(r.Body), maxResponseText(upstream, r))
 	}
 	head.WriteString(" Ticket: " + t.ID)
 	for _, h := range r.Headers {

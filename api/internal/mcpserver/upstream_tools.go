@@ -81,6 +81,9 @@ func (s serverTools) call(ctx context.Context, x *exchange.Exchange, name string
 	if !found {
 		return toolCall{}, unknownTool(name)
 	}
+	if body, err = mcptool.WithoutNulls(tool.Definition, body); err != nil {
+		return toolCall{}, err
+	}
 	return toolCall{
 		upstream: s.upstream, call: toolcall.New(s.upstream.Name, name, tool.Digest, body), effect: effectOf(tool.Definition),
 		definition: tool.Definition, formerHeaders: toolcall.New(s.upstream.Name, name, tool.ExactDigest, body).Headers,
@@ -91,7 +94,7 @@ const serverErrorText = "The call was sent and failed: the MCP server responded 
 
 // result passes on the tool's result. Anything else that the server sent becomes an error result. If that was a JSON-RPC
 // error, GetError returns it.
-func (serverTools) result(_ policy.Upstream, t approvals.Ticket, r approvals.Result, offset int) *mcp.CallToolResult {
+func (serverTools) result(upstream policy.Upstream, t approvals.Ticket, r approvals.Result, offset int) *mcp.CallToolResult {
 	var sent mcp.CallToolResult
 	var other struct {
 		Error      json.RawMessage
@@ -103,6 +106,10 @@ func (serverTools) result(_ policy.Upstream, t approvals.Ticket, r approvals.Res
 		why = fmt.Sprintf("The call was sent and failed: the MCP server responded with status %d.", r.Status)
 	case r.Truncated:
 		why = fmt.Sprintf("The call WAS made, so do not repeat it. Its ticket is %s. Only the first %d bytes of its result were kept.", t.State, len(r.Body))
+		why += maxResponseText(upstream, r)
+		if hasBinaryContent.Match(r.Body) { // a model can do nothing with a part of an image in base64
+			return textResult(why, true)
+		}
 	case json.Unmarshal(r.Body, &other) == nil && other.Error != nil:
 		why = serverErrorText
 	case other.ResultType != "" && other.ResultType != "complete":

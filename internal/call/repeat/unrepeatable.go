@@ -19,6 +19,8 @@ func Unrepeatable(call approvals.Call) string {
 		return "A command such as aws s3 cp starts a new multipart upload on each run"
 	case writes && bytes.Contains(call.Body, []byte("helm.sh/release.v1")):
 		return "Helm puts the time into its release record"
+	case isHelmChange(call):
+		return "Helm marks its release as pending before it changes an object, and does not resume it"
 	case call.Method == http.MethodPatch && bytes.HasPrefix(call.Body, []byte(restartPatch)):
 		return "The command kubectl rollout restart puts the time into its request"
 	}
@@ -32,4 +34,10 @@ const restartPatch = `{"spec":{"template":{"metadata":{"annotations":{"kubectl.k
 func inMultipartUpload(call approvals.Call) bool {
 	query, _ := url.ParseQuery(call.Query) // the parameters that parse are enough
 	return query.Has("uploadId") && (query.Has("partNumber") || bytes.Contains(call.Body, []byte("<CompleteMultipartUpload")))
+}
+
+// isHelmChange reports whether a call is Helm's write of one of a release's objects.
+func isHelmChange(call approvals.Call) bool {
+	query, _ := url.ParseQuery(call.Query) // the parameters that parse are enough
+	return query.Get("fieldManager") == "helm" && !query.Has("dryRun")
 }
