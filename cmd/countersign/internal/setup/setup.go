@@ -373,4 +373,20 @@ Then make a call that needs approval. Replace PATH with a path of the API:
 		in.printf("List it with countersign tickets, and approve it with countersign approve ID.\n")
 	}
 	in.printf("Open the console with countersign login. Stop all calls with countersign halt --reason TEXT.\n")
+	if in.API.preset == "kubernetes" {
+		in.printKubernetesSteps()
+	}
+}
+
+// printKubernetesSteps names the two settings that kubectl needs and that init cannot write.
+func (in *installation) printKubernetesSteps() {
+	in.printf(`
+Before you use kubectl, edit %s:
+
+  * Countersign must trust the cluster. Save the cluster's CA, and uncomment the upstream's line "ca":
+      kubectl get configmap kube-root-ca.crt -o 'jsonpath={.data.ca\.crt}' >keys/cluster-ca.pem
+  * kubectl sends its token only over https. Unless a proxy terminates TLS, set server.public_url to an https address, and add:
+      server.tls: {cert: file:keys/tls.crt, key: file:keys/tls.key}
+    For a certificate from a private CA, give kubectl that CA with --certificate-authority.
+`, ConfigFile)
 }

@@ -126,6 +126,9 @@ func (u *Upstream) YAML() string {
 	if len(u.secrets) == 0 {
 		signIn = "# " + signIn
 	}
+	if u.preset == "kubernetes" {
+		signIn += "\n    # ca: file:keys/cluster-ca.pem    # the cluster's certificate authority, unless it is a public one"
+	}
 	return fmt.Sprintf("  - name: %q\n    preset: %s\n    base_url: %q\n    %s\n", u.Name, u.preset, u.URL, signIn) + u.Starter("", "").Settings()
 }
 
