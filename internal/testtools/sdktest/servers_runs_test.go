@@ -31,12 +31,13 @@ func runsExample(t *testing.T, heading, language string) string {
 }
 
 // serveRun serves an installation with the run "deploy", and returns the shell code that makes countersign usable.
-func (s *site) serveRun(t *testing.T, in install, covers string) (setUp string) {
+func (s *site) serveRun(t *testing.T, in install, covers string, settings ...string) (setUp string) {
 	t.Helper()
 	s.serve(t, in)
 	text, err := os.ReadFile(s.config)
 	require.NoError(t, err)
-	s.restart(t, fmt.Sprintf("%s\nruns: [{name: deploy, callers: [bot], covers: [%s], stages: %s}]\n", text, covers, stages))
+	fields := strings.Join(append(settings, "stages: "+stages), ", ")
+	s.restart(t, fmt.Sprintf("%s\nruns: [{name: deploy, callers: [bot], covers: [%s], %s}]\n", text, covers, fields))
 	return "export PATH=" + filepath.Dir(s.server.Binary) + ":$PATH COUNTERSIGN_URL=https://" + publicHost + "\n"
 }
 
@@ -79,13 +80,13 @@ func TestS3RunServer(t *testing.T) { //nolint:paralleltest // one server at a ti
 	s.server.Env = append(s.server.Env, "AWS_ACCESS_KEY_ID="+s3AccessKey, "AWS_SECRET_ACCESS_KEY="+upstreamSecret)
 	s.setUp(t, "aws")
 	direct := "AWS_ACCESS_KEY_ID=" + s3AccessKey + " AWS_SECRET_ACCESS_KEY=" + upstreamSecret + " aws --endpoint-url " + server
-	s.run(t, direct+" s3 mb s3://docs; mkdir site; for n in $(seq 25); do echo page $n >site/$n.html; done")
+	s.run(t, direct+" s3 mb s3://docs; mkdir site; for n in $(seq 300); do echo page $n >site/$n.html; done")
 
-	cards, _ := s.costs(t, 1, s.serveRun(t, install{recipe: "aws", server: server}, "write")+runsExample(t, "AWS CLI", "sh"))
+	cards, _ := s.costs(t, 1, s.serveRun(t, install{recipe: "aws", server: server}, "write", "max_calls: 500")+runsExample(t, "AWS CLI", "sh"))
 	s.run(t, direct+" s3 sync s3://docs/site copy; diff -r site copy")
 	note := s.awaitRunEnd(t, cards[0])
-	require.Regexp(t, `(2[5-9]|3\d) of 100 calls used`, note, "25, and the CLI's retries if the server has only just started")
-	require.Regexp(t, `and \d\d more calls`, note)
+	require.Regexp(t, `3\d\d of 500 calls used`, note, "300, and the CLI's retries if the server has only just started")
+	require.Regexp(t, `and \d\d\d more calls`, note)
 	require.Len(t, s.slack.Messages(channel), 2, "one card and one reply")
 }
 

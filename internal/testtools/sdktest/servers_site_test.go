@@ -143,7 +143,8 @@ func (s *site) startNginx(t *testing.T) (address string) {
 func startTunnel(t *testing.T, nginx string) (address string) {
 	t.Helper()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Method != http.MethodConnect || !strings.HasSuffix("."+r.Host, "."+publicHost+":443") {
+		host, _, _ := net.SplitHostPort(r.Host)
+		if r.Method != http.MethodConnect || !strings.HasSuffix("."+host, "."+publicHost) {
 			t.Errorf("a client tried to reach %s", r.Host)
 			w.WriteHeader(http.StatusForbidden)
 			return
