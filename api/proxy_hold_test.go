@@ -124,7 +124,7 @@ func deniesWithReason(t *testing.T, w *holdWorld) {
 	require.Equal(t, http.StatusForbidden, r.status)
 	require.Equal(t, id, requireOurs(t, r, approvals.Denied))
 	require.Contains(t, string(r.raw), "denied by bo: looks right")
-	require.NotEqual(t, id, askOnce(t, w.a, "/proxy/api/denied"), "the denial was delivered")
+	require.Equal(t, id, requireOurs(t, receive(t, postAsync(t, w.a, "/proxy/api/denied")), approvals.Denied), "an automatic retry")
 }
 
 func survivesDisconnect(t *testing.T, w *holdWorld) {

@@ -2,6 +2,7 @@ package api_test
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"testing"
 
@@ -44,25 +45,34 @@ func TestRepeatedToolCalls(t *testing.T) {
 		return id
 	}
 
-	t.Run("OnlyAWriteThatSetsStateIsUndoneByALaterCall", func(t *testing.T) {
-		t.Parallel()
-		for tool, joins := range map[string]bool{"write_file": false, "read_file": true, "append_file": true} {
-			id := approveLate(t, tool, `{"content":"v2"}`)
-			approveLate(t, tool, `{"content":"v1"}`)
-			again := use(t, w.b, "/mcp/files", tool, `{"content":"v2"}`)
-			require.Equal(t, joins, again.ticket() == id, tool)
-			require.Equal(t, joins, !again.IsError, tool)
-			if !joins {
-				require.Regexp(t, `^An earlier identical call WAS sent .*`+id, again.text())
-				require.Contains(t, again.text(), "for at most 10 minutes")
-			}
+	// The other subtests write to the same server. They start only when this function returns.
+	for i, c := range []struct {
+		tool, later string
+		joins       bool
+	}{
+		{"write_file", "write_file", false},
+		{"write_file", "append_file", false},
+		{"write_file", "read_file", true},
+		{"read_file", "write_file", false},
+		{"read_file", "read_file", true},
+		{"append_file", "append_file", true},
+	} {
+		arguments := fmt.Sprintf(`{"content":"v%d"}`, i)
+		id := approveLate(t, c.tool, arguments)
+		approveLate(t, c.later, fmt.Sprintf(`{"content":"later %d"}`, i))
+		again := use(t, w.b, "/mcp/files", c.tool, arguments)
+		require.Equal(t, c.joins, again.ticket() == id, c)
+		require.Equal(t, c.joins, !again.IsError, c)
+		if !c.joins {
+			require.Regexp(t, `^An earlier identical call WAS sent .*`+id, again.text())
+			require.Contains(t, again.text(), "for at most 10 minutes")
 		}
-	})
+	}
 	t.Run("StoredResultSaysItsAgeAndFitsTheListedSchema", func(t *testing.T) {
 		t.Parallel()
 		approveLate(t, "append_file", `{"content":"age"}`)
 		result := use(t, w.b, "/mcp/files", "append_file", `{"content":"age"}`)
-		require.Regexp(t, `this result was stored \w+ ago`, result.text())
+		require.Regexp(t, `this result was stored \w+ ago`, result.Content[0].Text)
 		require.Regexp(t, `this result was stored \w+ ago`, result.StructuredContent["countersign_notice"])
 		require.Equal(t, "age", result.StructuredContent["content"])
 		var list struct {

@@ -4,9 +4,11 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"maps"
 	"math/rand/v2"
 	"net/http"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -18,7 +20,8 @@ import (
 	"countersign/db"
 )
 
-// statefulServer is an upstream with values and counters. Each response names the call that caused it.
+// statefulServer is an upstream with values, counters and sets. A DELETE also removes everything below its path.
+// Each response names the call that caused it.
 type statefulServer struct {
 	mu       sync.Mutex
 	values   map[string]string
@@ -34,10 +37,14 @@ func (s *statefulServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if key := strings.Trim(r.Header.Get("Idempotency-Key"), `"`); key != "" { // the ticket's id, or the client's own key
 		s.byTicket[key]++
 	}
-	switch r.Method {
-	case http.MethodPut:
+	switch {
+	case r.Method == http.MethodPut:
 		s.values[r.URL.Path] = string(body)
-	case http.MethodPost:
+	case r.Method == http.MethodDelete:
+		maps.DeleteFunc(s.values, func(path, _ string) bool { return strings.HasPrefix(path+"/", r.URL.Path+"/") })
+	case r.Method == http.MethodPost && string(body) == member:
+		s.values[r.URL.Path+"/"+member] = member
+	case r.Method == http.MethodPost:
 		n, _ := strconv.Atoi(s.values[r.URL.Path])
 		s.values[r.URL.Path] = strconv.Itoa(n + 1)
 	}
@@ -55,6 +62,19 @@ func (s *statefulServer) locked(f func()) {
 	f()
 }
 
+// member is the body of a POST that adds to a set, and the last segment of the path that it creates.
+const member = "member"
+
+// objects lists, for each object of the server, the operations on it. Several undo one another from different paths.
+var objects = [][]operation{
+	{
+		{method: http.MethodPut, path: "/tree/value", body: "v0"}, {method: http.MethodPut, path: "/tree/value", body: "v1"},
+		{method: http.MethodGet, path: "/tree/value"}, {method: http.MethodDelete, path: "/tree"},
+	},
+	{{method: http.MethodPost, path: "/set", body: member}, {method: http.MethodDelete, path: "/set/" + member}},
+	{{method: http.MethodPost, path: "/counter", body: "add"}},
+}
+
 // operation is a request that a client may send any number of times.
 type operation struct {
 	method, path, body string
@@ -63,19 +83,22 @@ type operation struct {
 
 // scenario drives one seeded run. One step runs at a time, so the server's state is settled between steps.
 type scenario struct {
-	t         *testing.T
-	w         *holdWorld
-	server    *statefulServer
-	random    *rand.Rand
-	paths     []string
+	t      *testing.T
+	w      *holdWorld
+	server *statefulServer
+	random *rand.Rand
+	// root starts the paths of the scenario. object and allowed are those of the previous step.
+	root      string
+	object    []operation
+	allowed   bool
 	keys      int
 	successes map[string]bool
 	log       []string
 }
 
 // TestE2ERepeatsAgainstStatefulUpstream checks that every success has its own call, that an allowed request never gets an
-// earlier call's response, that a successful PUT or GET agrees with the server, and that no ticket is sent twice. SEED=n
-// runs one seed.
+// earlier call's response, that every success agrees with the server although later writes undo earlier ones, and that no
+// ticket is sent twice. SEED=n runs one seed.
 func TestE2ERepeatsAgainstStatefulUpstream(t *testing.T) {
 	t.Parallel()
 	seeds := []uint64{1, 2, 3, 4}
@@ -90,12 +113,12 @@ func TestE2ERepeatsAgainstStatefulUpstream(t *testing.T) {
 				t: t, w: w, random: rand.New(rand.NewPCG(seed, seed)), successes: make(map[string]bool), //nolint:gosec // a repeatable test
 				server: &statefulServer{values: make(map[string]string), byTicket: make(map[string]int)},
 			}
-			for _, name := range []string{"/%d/value", "/%d/counter", "/allowed/%d/value", "/allowed/%d/counter"} {
-				path := fmt.Sprintf(name, seed)
-				s.paths = append(s.paths, path)
-				w.handle(path, s.server.ServeHTTP)
+			s.root, s.object = fmt.Sprint("/", seed), objects[0]
+			for _, op := range slices.Concat(objects...) {
+				w.handle(s.root+op.path, s.server.ServeHTTP)
+				w.handle("/allowed"+s.root+op.path, s.server.ServeHTTP)
 			}
-			for range 40 {
+			for range 60 {
 				s.step()
 			}
 			s.server.locked(func() {
@@ -115,14 +138,21 @@ func (s *scenario) check(ok bool, format string, args ...any) {
 	}
 }
 
-func (s *scenario) step() {
-	op := operation{method: http.MethodPost, path: s.paths[[]int{0, 0, 0, 1, 1, 2, 3}[s.random.IntN(7)]], body: "add", keyed: s.random.IntN(3) == 0}
-	if strings.HasSuffix(op.path, "value") {
-		op.method, op.body = http.MethodPut, fmt.Sprint("v", s.random.IntN(2))
-		if s.random.IntN(4) == 0 {
-			op.method, op.body = http.MethodGet, ""
-		}
+// nextOperation mostly stays with one object, so that a call, its undoing and its repeat follow each other.
+func (s *scenario) nextOperation() operation {
+	if s.random.IntN(6) == 0 {
+		s.object, s.allowed = objects[s.random.IntN(len(objects))], s.random.IntN(4) == 0
 	}
+	op := s.object[s.random.IntN(len(s.object))]
+	op.path, op.keyed = s.root+op.path, s.random.IntN(3) == 0
+	if s.allowed {
+		op.path = "/allowed" + op.path
+	}
+	return op
+}
+
+func (s *scenario) step() {
+	op := s.nextOperation()
 	verdict, copies := approvals.Approve, 1+s.random.IntN(3)
 	if s.random.IntN(6) == 0 {
 		verdict = approvals.Deny
@@ -147,6 +177,11 @@ func (s *scenario) step() {
 		s.decideOpen(op.path, verdict)
 	}
 	s.settle(op.path)
+	if s.random.IntN(2) == 0 { // the client has stopped retrying a denial
+		_, err := s.w.pool.Exec(s.t.Context(), `UPDATE ticket_joins SET expires_at = now() WHERE ticket_id = ANY($1) AND expires_at > now()`,
+			s.ticketIDs(op.path, `state = 'denied'`))
+		require.NoError(s.t, err)
+	}
 }
 
 // checkSuccess checks the body of a 200. "" stands for any other end of a request.
@@ -159,11 +194,16 @@ func (s *scenario) checkSuccess(op operation, result string, callsBefore int) {
 	var number int
 	_, err := fmt.Sscanf(result, "call %d:", &number)
 	s.check(err == nil && (number > callsBefore || !strings.HasPrefix(op.path, "/allowed/")), "an allowed request got an old response: %s", result)
-	var current string
-	s.server.locked(func() { current = s.server.values[op.path] })
+	var values map[string]string
+	s.server.locked(func() { values = maps.Clone(s.server.values) })
+	current := values[op.path]
 	switch op.method {
 	case http.MethodPut:
 		s.check(current == op.body, "PUT %s succeeded, but the server has %q", op.body, current)
+	case http.MethodDelete:
+		s.check(current+values[op.path+"/value"] == "", "DELETE %s succeeded, but the server has %q", op.path, values)
+	case http.MethodPost:
+		s.check(op.body != member || values[op.path+"/"+member] != "", "POST %s succeeded, but the server has %q", op.path, values)
 	case http.MethodGet:
 		s.check(strings.HasSuffix(result, ": "+current), "GET returned %q, but the server has %q", result, current)
 	}
@@ -172,7 +212,7 @@ func (s *scenario) checkSuccess(op operation, result string, callsBefore int) {
 // request builds a request to one of the two processes.
 func (s *scenario) request(op operation, pairs ...string) *http.Request {
 	if s.keys++; op.keyed {
-		pairs = append(pairs, "Idempotency-Key", fmt.Sprintf("stripe-node-retry-%s-%d", s.paths[0], s.keys))
+		pairs = append(pairs, "Idempotency-Key", fmt.Sprintf("stripe-node-retry-%s-%d", s.root, s.keys))
 	}
 	process := []*frontWorld{s.w.a, s.w.b}[s.random.IntN(2)]
 	return process.request(s.t, call{method: op.method, path: "/proxy/api" + op.path, body: op.body, header: headers(pairs...)})

@@ -3,6 +3,7 @@ package gate
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"countersign/approvals"
@@ -72,16 +73,35 @@ func (h *Call) JoinTerms() string {
 	case t.Callback != nil:
 		return "only until the call ends; after that, take the result from the callback, because a repeat may be a new call"
 	case h.effect() != repeat.Adds:
-		return fmt.Sprintf("until the result is fetched, for at most %.0f minutes after the call is sent, and not after a later write to the same path or tool",
+		return fmt.Sprintf("until the result is fetched, for at most %.0f minutes after the call is sent, and not after a later write that may have changed its object",
 			repeat.StateWindow.Minutes())
 	}
-	return fmt.Sprintf("until the result is fetched, for at most %.0f hours after the call ends", repeat.WriteWindow.Hours())
+	terms := fmt.Sprintf("until the result is fetched, for at most %.0f hours after the call ends", repeat.WriteWindow.Hours())
+	if h.Upstream.Protocol != policy.ProtocolMCP {
+		terms += ", and not after a later DELETE that may have undone it"
+	}
+	return terms
 }
 
 // TakenOverError returns the error for a request whose ticket a newer request has taken over.
 func (h *Call) TakenOverError() error {
 	return AboutTicket(problem.New(problem.NoResult, "a newer identical request took over this ticket and gets its outcome; the call is sent at most once. "+
 		"To make two calls, give each its own Idempotency-Key. Ticket: %s", h.gate.TicketLink(h.Ticket.ID)), h.Ticket)
+}
+
+// CaveatError returns the error for a request whose stored response has a [Call.Caveat].
+func (h *Call) CaveatError(caveat string) error {
+	return AboutTicket(problem.New(problem.NoResult, "%s The result of the first call is at %s/result", caveat, TicketPath(h.Ticket.ID)), h.Ticket)
+}
+
+// DenialNotice tells a client that repeats a denied call how to ask again. It returns "" for any other request.
+func (h *Call) DenialNotice() string {
+	join := h.request.Join
+	if !h.Repeats() || h.Ticket.State != approvals.Denied || join == nil || join.Mode == db.JoinByKey || !h.arrivedLate {
+		return ""
+	}
+	return fmt.Sprintf("This request repeats the denied call, so no approver was asked. To ask again, wait %.0f minutes, or choose a new idempotency key",
+		repeat.DenialPause.Minutes())
 }
 
 // Incomplete returns the error for a stored response that is cut.
@@ -103,7 +123,8 @@ var problemCodes = map[string]string{
 }
 
 // NoResponse returns the problem for a ticket that ended without an upstream response.
-func NoResponse(t approvals.Ticket) error {
+func (h *Call) NoResponse() error {
+	t := h.Ticket
 	detail := "the ticket is " + string(t.State)
 	var code string
 	if t.Problem != nil {
@@ -112,6 +133,9 @@ func NoResponse(t approvals.Ticket) error {
 	}
 	if reason := DenialReason(t); reason != "" {
 		detail += ": " + reason
+	}
+	if notice := h.DenialNotice(); notice != "" {
+		detail = strings.TrimSuffix(detail, ".") + ". " + notice
 	}
 	switch {
 	case code != "":

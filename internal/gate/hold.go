@@ -79,6 +79,8 @@ type Wait struct {
 	UntilQuestion bool
 	// Receive is called if this request sends the call. It calls send, and reports whether the client got a response.
 	Receive func(send Send) (responded bool)
+	// Buffers means that Receive only keeps the response. The client gets it after [Call.Deliver].
+	Buffers bool
 }
 
 // Wait waits for the approval, and then for the call to end. It returns true as soon as w.Receive does. Otherwise
@@ -178,7 +180,10 @@ func (h *Call) stillWaits(ctx context.Context) bool {
 func (h *Call) stream(w Wait) (responded bool) {
 	id, delayed := h.Ticket.ID, h.delayed()
 	responded = w.Receive(func(ctx context.Context, sink Sink) error {
-		return h.gate.Direct(ctx, id, h.guardSink(ctx, sink, delayed))
+		if delayed && !w.Buffers {
+			sink = h.guardSink(ctx, sink)
+		}
+		return h.gate.Direct(ctx, id, sink)
 	})
 	if responded {
 		h.observe(responseRelayed{})

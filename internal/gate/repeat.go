@@ -29,8 +29,9 @@ func joinOf(c *Client, r Request) *db.Join {
 		key = submit.Key.Key
 	}
 	waiting := &repeat.Request{
-		Effect: r.Effect, MayRead: c.APIKey.May(policy.ScopeRead),
-		Denied: submit.Plan.Action == approvals.ActionDeny && len(submit.Candidates) == 0,
+		Effect: r.Effect, ToolReads: r.ToolReads, MayRead: c.APIKey.May(policy.ScopeRead),
+		MaySkipCard: AnyPlan(submit, func(p approvals.Plan) bool { return len(p.Stages) == 0 || p.Grants != nil || p.InRun != nil }),
+		Denied:      submit.Plan.Action == approvals.ActionDeny && len(submit.Candidates) == 0,
 	}
 	if call := submit.Submission.Call; r.Upstream.Protocol != policy.ProtocolMCP {
 		waiting.Effect = repeat.EffectOf(call)
@@ -156,26 +157,46 @@ type failingWriter struct{ err error }
 
 func (w failingWriter) Write([]byte) (int, error) { return 0, w.err }
 
-// guardSink wraps the sink of a call that this request sends.
-func (h *Call) guardSink(ctx context.Context, sink Sink, delayed bool) Sink {
-	if !delayed || h.delivery() == untracked {
+// guardSink wraps the sink of a delayed call that this request sends.
+func (h *Call) guardSink(ctx context.Context, sink Sink) Sink {
+	if h.delivery() == untracked {
 		return sink
 	}
 	return deliveringSink{sink, func(e deliveryRecorded) error { return h.recordDelivery(ctx, e, 0) }}
 }
 
-// Deliver records that the client is about to get the stored outcome, so that the same request is a new call. Call it
-// before any part of the response is written, and respond with its error if there is one. incomplete means that the
-// client gets an error because the stored response is cut.
-func (h *Call) Deliver(ctx context.Context, incomplete bool) error {
-	t, now := h.Ticket, h.gate.Now()
-	var errorFor time.Duration // clients retry these errors by themselves, which would send the call again
+// Handover describes how a client gets its outcome.
+type Handover struct {
+	// Incomplete means that the client gets an error because the stored response is cut.
+	Incomplete bool
+	// Unconfirmed means that the client may have given up without closing its connection.
+	Unconfirmed bool
+}
+
+// joinsFor returns how long a repeat still joins the ticket after its outcome is handed over. Clients retry these
+// outcomes by themselves, which would open a second card or send the call again.
+func (h *Call) joinsFor(how Handover, now time.Time) time.Duration {
+	t := h.Ticket
 	switch {
-	case incomplete && h.effect() != repeat.Reads:
-		errorFor = max(repeat.RetryWindow, t.FinishedAt.Add(repeat.UnknownWindow).Sub(now))
-	case incomplete, t.State == approvals.OutcomeUnknown:
-		errorFor = repeat.RetryWindow
+	case h.waiter.Caveat == repeat.MayBeUndone:
+		return 0
+	case how.Incomplete && h.effect() != repeat.Reads:
+		return max(repeat.RetryWindow, t.FinishedAt.Add(repeat.UnknownWindow).Sub(now))
+	case how.Incomplete, t.State == approvals.OutcomeUnknown:
+		return repeat.RetryWindow
+	case t.State == approvals.Denied && h.delayed():
+		return max(min(repeat.DenialPause, t.FinishedAt.Add(repeat.DenialWindow).Sub(now)), 0)
+	case how.Unconfirmed && h.delayed():
+		return repeat.UnconfirmedWindow
 	}
+	return 0
+}
+
+// Deliver records that the client is about to get the outcome, so that the same request is a new call. Call it before
+// any part of the response is written, and respond with its error if there is one.
+func (h *Call) Deliver(ctx context.Context, how Handover) error {
+	t, now := h.Ticket, h.gate.Now()
+	errorFor := h.joinsFor(how, now)
 	isWaiter := h.delivery() != untracked
 	joinsByRequest := h.request.Join != nil && h.request.Join.Mode != db.JoinByKey
 	switch {
@@ -192,7 +213,7 @@ func (h *Call) Deliver(ctx context.Context, incomplete bool) error {
 	switch {
 	case !errors.Is(err, errTakenOver):
 		return err
-	case t.Result == nil && t.State != approvals.Succeeded:
+	case t.Done() && t.Result == nil && t.State != approvals.Succeeded:
 		return nil // any number of requests may get a denial or an unknown outcome
 	}
 	return h.TakenOverError()
@@ -290,6 +311,20 @@ func (h *Call) AgeNotice() string {
 	age, _ := h.Age()
 	return fmt.Sprintf("Countersign: this result was stored %s ago, at %s, for ticket %s. The call was not sent again for this request.",
 		age, h.Ticket.FinishedAt.UTC().Format(time.RFC3339), h.Ticket.ID)
+}
+
+// Caveat returns what the client must be told instead of a success, or "". how is what [Call.Deliver] was given.
+func (h *Call) Caveat(how Handover) string {
+	age, _ := h.Age()
+	made := fmt.Sprintf("The call was NOT made again. An identical call WAS made %s ago, as ticket %s", age, h.Ticket.ID)
+	const again = " To make a second call, send the same request once more."
+	switch {
+	case h.waiter.Caveat == repeat.MayBeUndone:
+		return made + ". A later DELETE may have undone it, so check the upstream." + again
+	case h.waiter.Caveat == repeat.MayBeSeen && !how.Incomplete:
+		return made + ". If this is a retry after a timeout, that was your call: do not retry it." + again
+	}
+	return ""
 }
 
 // Collect records that a caller is about to get the result of its finished ticket from the REST API, so that a repeat

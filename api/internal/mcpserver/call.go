@@ -101,7 +101,9 @@ func (m *Server) submitTool(ctx context.Context, r *post, params *mcp.CallToolPa
 			return nil, problem.New(problem.InvalidBody, "the arguments do not fit the tool's schema: %s", problem.Truncate(err.Error(), 4*problem.MaxEcho))
 		}
 	}
-	return m.Gate.Submit(ctx, x.Client, gate.Request{Submit: request, Upstream: c.upstream, Held: true, Streams: true, Effect: c.effect, FormerHeaders: c.formerHeaders})
+	return m.Gate.Submit(ctx, x.Client, gate.Request{
+		Submit: request, Upstream: c.upstream, Held: true, Streams: true, Effect: c.effect, ToolReads: c.toolReads, FormerHeaders: c.formerHeaders,
+	})
 }
 
 // holdTool waits up to hold for a decision or a question, and then for an approved call to end. It returns the
@@ -111,7 +113,7 @@ func (m *Server) holdTool(ctx context.Context, x *exchange.Exchange, h *gate.Cal
 		return nil
 	}
 	defer m.reportProgress(ctx, x, h.Ticket, request)()
-	h.Wait(ctx, gate.Wait{For: hold, UntilQuestion: true, Receive: func(send gate.Send) bool {
+	h.Wait(ctx, gate.Wait{For: hold, UntilQuestion: true, Buffers: true, Receive: func(send gate.Send) bool {
 		direct = sendBuffered(ctx, send, h.Upstream)
 		return direct != nil
 	}})
@@ -185,20 +187,20 @@ func (m *Server) outcome(ctx context.Context, x *exchange.Exchange, h *gate.Call
 	if direct == nil && !h.Ticket.Done() {
 		return withTicket(textResult(m.unfinishedText(ctx, x, h), true), h.Ticket)
 	}
-	result, err := m.collectOutcome(ctx, h, direct, offset)
-	switch _, stored := h.Age(); {
+	_, stored := h.Age()
+	result, err := m.collectOutcome(ctx, h, direct, offset, stored && offset == 0)
+	switch {
 	case err != nil && h.TakenOver():
 		return takenOverResult(h.Ticket)
 	case err != nil:
 		return withTicket(textResult(unreadText(h.Ticket, m.noteFailure(ctx, x, err)), true), h.Ticket)
-	case stored && offset == 0:
-		addAge(result, h)
 	}
 	return result
 }
 
-// collectOutcome returns the tool result of a finished call, and records that the client has it.
-func (m *Server) collectOutcome(ctx context.Context, h *gate.Call, response *approvals.Result, offset int) (*mcp.CallToolResult, error) {
+// collectOutcome returns the tool result of a finished call, and records that the client has it. withAge adds the
+// age of the upstream's response.
+func (m *Server) collectOutcome(ctx context.Context, h *gate.Call, response *approvals.Result, offset int, withAge bool) (*mcp.CallToolResult, error) {
 	t := h.Ticket
 	if response == nil {
 		var err error
@@ -206,15 +208,23 @@ func (m *Server) collectOutcome(ctx context.Context, h *gate.Call, response *app
 			return nil, err
 		}
 	}
+	how := gate.Handover{Unconfirmed: postOf(ctx).mayHaveGivenUp(m.Gate.Now())}
 	if response == nil {
-		return withTicket(textResult(noResponseText(t), t.State != approvals.Succeeded), t), h.Deliver(ctx, false)
+		result := textResult(noResponseText(t), t.State != approvals.Succeeded)
+		if notice := h.DenialNotice(); notice != "" {
+			result.Content = append(result.Content, &mcp.TextContent{Text: notice + "."})
+		}
+		return withTicket(result, t), h.Deliver(ctx, how)
 	}
 	result := m.sourceOf(h.Upstream).result(h.Upstream, t, *response, offset)
 	fitResult(result, postOf(ctx).revision)
 	if !t.Done() { // the ticket was read before the direct send
-		if t.State = approvals.Succeeded; result.IsError {
+		t.State = approvals.Succeeded
+		if result.IsError {
 			t.State = approvals.Failed
 		}
 	}
-	return withTicket(result, t), h.Deliver(ctx, response.Truncated && result.IsError)
+	how.Incomplete = response.Truncated && result.IsError
+	addNotice(withTicket(result, t), h, how, withAge)
+	return result, h.Deliver(ctx, how)
 }

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	jsonv2 "github.com/go-json-experiment/json"
 	"github.com/go-json-experiment/json/jsontext"
@@ -41,6 +42,7 @@ type post struct {
 	header http.Header
 	// revision is the client's. It is "" for a client that is too old to name it.
 	revision string
+	arrived  time.Time
 	// refusal replaces the SDK's response, which would have status 200.
 	refusal atomic.Pointer[problem.Error]
 }
@@ -147,7 +149,7 @@ func (m *Server) dispatch(c echo.Context, x *exchange.Exchange, source toolSourc
 	if accept := strings.Join(r.Header.Values(echo.HeaderAccept), ","); message.Params.Meta.ProgressToken != nil && strings.Contains(accept, "text/event-stream") {
 		handler = m.streaming
 	}
-	request := &post{x: x, source: source, header: r.Header, revision: r.Header.Get(revisionHeader)}
+	request := &post{x: x, source: source, header: r.Header, revision: r.Header.Get(revisionHeader), arrived: m.Gate.Now()}
 	request.http = context.WithValue(ctx, postKey{}, request)
 	sdkCtx := r.Context()
 	if message.Method == methodCallTool {

@@ -3,14 +3,19 @@ package mcpserver
 import (
 	"encoding/json"
 	"maps"
+	"net/url"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"countersign/approvals"
 	"countersign/internal/call/repeat"
 	"countersign/internal/gate"
+	"countersign/internal/mcp/mcptool"
+	"countersign/internal/mcp/toolcall"
 )
 
 const (
@@ -49,6 +54,15 @@ func effectOf(definition json.RawMessage) repeat.Effect {
 	return repeat.Adds
 }
 
+// toolReads returns a function that reports whether a call with this path is one of a read-only tool.
+func toolReads(tools []toolcall.Tool) func(path string) bool {
+	return func(path string) bool {
+		name, _ := url.PathUnescape(strings.TrimPrefix(path, "/")) // "" names no tool
+		tool, found := toolcall.Find(tools, name)
+		return found && effectOf(tool.Definition) == repeat.Reads
+	}
+}
+
 func takenOverResult(t approvals.Ticket) *mcp.CallToolResult {
 	return withTicket(textResult("The call was NOT made for this request: a newer identical call took over its ticket and gets the outcome. "+
 		"The call is made at most once. To make it twice, wait for that outcome first, or give each call its own idempotency key. Ticket: "+t.ID, true), t)
@@ -62,20 +76,37 @@ func joinedText(h *gate.Call) string {
 	return "\nThis call joined the ticket of an earlier identical call. Together they are one call."
 }
 
-// addAge says in a result that it was stored before the request arrived. The text comes last, so that programs find the
-// other content in its usual place.
-func addAge(result *mcp.CallToolResult, h *gate.Call) {
-	if h.Ticket.Result == nil {
+// addNotice says in the first text of a result that the call was made for an earlier request. With a caveat, the result
+// is an error, because one call must not be two successes.
+func addNotice(result *mcp.CallToolResult, h *gate.Call, how gate.Handover, withAge bool) {
+	var notice string
+	switch caveat := h.Caveat(how); {
+	case caveat != "":
+		notice = caveat + " The result of the first call follows."
+		result.IsError = true
+	case withAge:
+		notice = h.AgeNotice()
+	default:
 		return
 	}
 	age, _ := h.Age()
 	result.Meta[ageMeta] = strconv.Itoa(int(age.Seconds()))
-	result.Content = append(result.Content, &mcp.TextContent{Text: h.AgeNotice()})
+	result.Content = slices.Insert(result.Content, 0, mcp.Content(&mcp.TextContent{Text: notice}))
 	if structured, ok := result.StructuredContent.(map[string]any); ok {
 		structured = maps.Clone(structured)
-		structured[noticeProperty] = h.AgeNotice()
+		structured[noticeProperty] = notice
 		result.StructuredContent = structured
 	}
+}
+
+// shortestPatience is a little less than the shortest time for which a known host waits for a tool. OpenAI's Agents SDK
+// waits 5 s.
+const shortestPatience = 4 * time.Second
+
+// mayHaveGivenUp reports whether the client may have stopped waiting without a sign. Before the revision 2026-07-28, a
+// client need neither cancel its request nor close its connection, and the Python SDK does neither.
+func (r *post) mayHaveGivenUp(now time.Time) bool {
+	return r.revision < mcptool.Stateless && now.Sub(r.arrived) >= shortestPatience
 }
 
 // allowNotice adds noticeProperty to an output schema that forbids other properties, because clients validate results.

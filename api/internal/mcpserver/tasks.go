@@ -143,12 +143,10 @@ func (m *Server) finishedTask(ctx context.Context, h *gate.Call) (*taskFields, e
 		task.Status = "cancelled"
 		return task, nil
 	}
-	result, err := m.collectOutcome(postOf(ctx).http, h, nil, 0) //nolint:contextcheck // a client that has left collects nothing
+	age, _ := h.Age()
+	result, err := m.collectOutcome(postOf(ctx).http, h, nil, 0, age > lateTask) //nolint:contextcheck // a client that has left collects nothing
 	if err != nil {
 		return nil, err
-	}
-	if age, _ := h.Age(); age > lateTask {
-		addAge(result, h)
 	}
 	task := workingTask(t, "The ticket ended as "+string(t.State)+".")
 	if sent, ok := errors.AsType[*jsonrpc.Error](result.GetError()); ok {

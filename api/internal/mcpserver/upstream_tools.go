@@ -83,7 +83,7 @@ func (s serverTools) call(ctx context.Context, x *exchange.Exchange, name string
 	}
 	return toolCall{
 		upstream: s.upstream, call: toolcall.New(s.upstream.Name, name, tool.Digest, body), effect: effectOf(tool.Definition),
-		definition: tool.Definition, formerHeaders: toolcall.New(s.upstream.Name, name, tool.ExactDigest, body).Headers,
+		toolReads: toolReads(listed), definition: tool.Definition, formerHeaders: toolcall.New(s.upstream.Name, name, tool.ExactDigest, body).Headers,
 	}, nil
 }
 

@@ -24,14 +24,17 @@ const ageHeader = "Countersign-Result-Age"
 func (p *Handler) respondStored(c echo.Context, x *exchange.Exchange, call *gate.Call) error {
 	ctx, t := c.Request().Context(), call.Ticket
 	result, err := call.Result(ctx)
+	how := gate.Handover{Incomplete: result != nil && result.Truncated}
 	if err == nil {
-		err = call.Deliver(ctx, result != nil && result.Truncated)
+		err = call.Deliver(ctx, how)
 	}
-	switch {
+	switch caveat := call.Caveat(how); {
 	case err != nil:
 		return err
 	case result == nil:
-		return gate.NoResponse(t)
+		return call.NoResponse()
+	case caveat != "":
+		return call.CaveatError(caveat)
 	case result.Truncated:
 		return call.Incomplete(result)
 	}
@@ -45,21 +48,19 @@ func (p *Handler) respondStored(c echo.Context, x *exchange.Exchange, call *gate
 	if call.ReplaysFailure() {
 		discourageRetry(h, result.Status)
 	}
+	status, body := result.Status, result.Body
 	if age, stored := call.Age(); stored {
 		seconds := strconv.Itoa(int(age.Seconds()))
 		h.Set("Age", seconds)
 		h.Set(ageHeader, seconds)
-		if call.Upstream.Preset == "kubernetes" { // kubectl and Helm print warnings
-			h.Add("Warning", "299 - "+strconv.Quote(call.AgeNotice()))
-		}
+		status, body = withAgeNotice(call.Upstream, h, status, body, call.AgeNotice())
 	}
-	body := result.Body
-	if Bodiless(c.Request().Method, result.Status) {
+	if Bodiless(c.Request().Method, status) {
 		body = nil
 	} else {
 		h.Set("Content-Length", strconv.Itoa(len(body)))
 	}
-	c.Response().WriteHeader(result.Status)
+	c.Response().WriteHeader(status)
 	if len(body) > 0 {
 		_, x.WriteErr = c.Response().Write(body)
 	}

@@ -30,7 +30,7 @@ func historyRows(from, order string) string {
 	return `SELECT t.id, t.state, t.created_at, t.finished_at, d.sent, c.query,
 		CASE WHEN t.state = 'denied' THEN ARRAY(SELECT x.person FROM decisions x WHERE x.ticket_id = t.id AND x.verdict = 'deny' ORDER BY x.seq) END,
 		d.sent IS NOT NULL AND NOT ` + calledBack + ` AND EXISTS (SELECT FROM ticket_joins j WHERE j.ticket_id = t.id AND NOT j.by_key
-			AND j.expires_at IS NULL AND (j.waiting_until > clock_timestamp()) IS NOT true OFFSET 0),
+			AND (j.expires_at > clock_timestamp()) IS NOT false AND (j.waiting_until > clock_timestamp()) IS NOT true OFFSET 0),
 		CASE WHEN d.alike THEN c.sealed END, CASE WHEN d.alike THEN ` + encryption.KeyOf + ` END
 	FROM ` + from + `,
 		LATERAL (SELECT ` + sentAt + ` AS sent, ($7::text IS NULL OR c.query = $7)
@@ -39,6 +39,13 @@ func historyRows(from, order string) string {
 		OR d.alike AND (t.state = 'denied' OR d.sent IS NOT NULL) AND coalesce(t.finished_at, 'infinity') > clock_timestamp() - $9::interval)
 	ORDER BY ` + order + ` LIMIT $10`
 }
+
+// latestCalls selects the calls to a target, newest first. The range keeps the hash in the sort order, which only the
+// index calls_by_target has. With an equality, the planner may walk the primary key through the whole table.
+const latestCalls = `FROM calls WHERE ` + targetOfCall + ` BETWEEN target AND target ORDER BY ` + targetOfCall + ` DESC, ticket_id DESC`
+
+// targetOfCall is the expression of the index calls_by_target.
+const targetOfCall = `hashtextextended(upstream || ' ' || method || ' ' || path, 0)`
 
 var (
 	// latestSQL searches the latest calls to the method and path. Its order is that of an index, so it stops at its limit.

@@ -18,7 +18,6 @@ import (
 	"countersign/db/internal/encryption"
 	"countersign/db/internal/pg"
 	"countersign/internal/call/repeat"
-	"countersign/internal/mcp/toolcall"
 )
 
 // JoinMode says which earlier tickets of the same request a submit may join. The ticket of its own key always counts.
@@ -64,7 +63,8 @@ func (r SubmitRequest) repeatRequest() repeat.Request {
 		return *r.Join.Waiting
 	}
 	out := repeat.Request{Identity: repeat.Identify(r.Submission, ""), Effect: repeat.EffectOf(r.Submission.Call), MayRead: true}
-	if out.Digest = r.Join.Request; r.Join.Keyed {
+	out.Digest = r.Join.Request
+	if r.Join.Keyed {
 		out.Key = repeat.GeneratedKey
 	}
 	return out
@@ -149,7 +149,7 @@ type candidate struct {
 	delayed, overwritten bool
 	calledBack           bool
 	waiting              waitState
-	locked               bool // waiting was read under the row's lock
+	locked               bool // overwritten is set, and waiting was read under the row's lock
 }
 
 // waitState is the part of a row of ticket_joins that changes.
@@ -162,10 +162,12 @@ type waitState struct {
 func (c *candidate) earlier(p *submission) repeat.Earlier {
 	w := c.waiting
 	delivered := w.deliveredFrom != nil && !w.deliveredFrom.After(c.now)
+	incomplete := w.deliveredFrom != nil && !delivered
+	retriesDenial := incomplete && c.state == approvals.Denied // a callback does not stop a client's retries
 	e := repeat.Earlier{
 		State: c.state, Status: c.status, SameKey: c.found != foundByRequest, Delayed: c.delayed, Sent: orZero(c.sent), Ended: orZero(c.ended),
 		Connected: orZero(w.until).After(c.now), Keyed: strings.HasPrefix(orZero(w.waiter), keyedWaiter),
-		Delivered: delivered || c.calledBack, Incomplete: w.deliveredFrom != nil && !delivered, Overwritten: c.overwritten,
+		Delivered: delivered || (c.calledBack && !retriesDenial), Incomplete: incomplete, Overwritten: c.overwritten,
 	}
 	if orZero(w.waiter) == p.waiterName(c.key) && e.Connected && e.Delayed { // a retry with the same AWS token
 		e.SameKey = true
@@ -193,16 +195,8 @@ const calledBack = `(t.finished_at IS NOT NULL AND t.callback_state = 'delivered
 //
 // A call needed approval if its ticket is open or has decisions. An older release did not record that it told a client
 // to repeat; it did so when a call had not started after ten seconds.
-//
-// A write that was still running when the call was sent may have arrived later, so it counts as a later write.
 const candidatesSQL = `SELECT f.found, t.id, f.fingerprint, ` + encryption.KeyOf + `, f.told_waiting IS NULL, clock_timestamp(),
-		t.state, coalesce((t.result->>'status')::int, 0), d.sent, t.finished_at, d.delayed, ` + calledBack + `, f.waiter, f.waiting_until, f.expires_at,
-		$5 AND f.found = 2 AND d.delayed AND d.sent IS NOT NULL AND EXISTS (
-			SELECT FROM unnest('{POST,PUT,PATCH,DELETE}'::text[]) AS m(method),
-				hashtextextended($6 || ' ' || m.method || ' ' || $7, 0) AS target,
-				LATERAL (SELECT ticket_id ` + latestCalls + ` LIMIT 500) c,
-				LATERAL (SELECT * FROM tickets w WHERE w.id = c.ticket_id LIMIT 1) w
-			WHERE w.id <> t.id AND w.execution_started_at IS NOT NULL AND coalesce(w.finished_at, 'infinity') > d.sent)
+		t.state, coalesce((t.result->>'status')::int, 0), d.sent, t.finished_at, d.delayed, ` + calledBack + `, f.waiter, f.waiting_until, f.expires_at
 	FROM (SELECT 0 AS found, ticket_id, fingerprint, false AS told_waiting, NULL AS waiter, NULL::timestamptz AS waiting_until, NULL::timestamptz AS expires_at
 			FROM idempotency_keys WHERE caller = $1 AND route = $2 AND key = $3
 		UNION ALL SELECT CASE WHEN by_key THEN 1 ELSE 2 END, ticket_id, fingerprint, told_waiting, waiter, waiting_until, expires_at
@@ -213,13 +207,6 @@ const candidatesSQL = `SELECT f.found, t.id, f.fingerprint, ` + encryption.KeyOf
 			OR EXISTS (SELECT FROM decisions x WHERE x.ticket_id = t.id OFFSET 0) AS delayed OFFSET 0) d
 	WHERE f.found < 2 OR t.state = 'outcome_unknown' OR coalesce(f.expires_at > clock_timestamp(), d.delayed)
 	ORDER BY f.found, t.id`
-
-// latestCalls selects the calls to a target, newest first. The range keeps the hash in the sort order, which only the
-// index calls_by_target has. With an equality, the planner may walk the primary key through the whole table.
-const latestCalls = `FROM calls WHERE ` + targetOfCall + ` BETWEEN target AND target ORDER BY ` + targetOfCall + ` DESC, ticket_id DESC`
-
-// targetOfCall is the expression of the index calls_by_target.
-const targetOfCall = `hashtextextended(upstream || ' ' || method || ' ' || path, 0)`
 
 // joinEarlier gives each submit that repeats a request its earlier ticket, and returns the other submits. It makes no
 // query unless a submit has a Join.
@@ -254,10 +241,7 @@ func readCandidates(ctx context.Context, tx *Tx, joining []*submission) ([][]*ca
 	tx.Queue(`SELECT pg_advisory_xact_lock(l) FROM unnest($1::bigint[]) AS u(l)`, locks)
 	out := make([][]*candidate, len(joining))
 	for i, p := range joining {
-		call := p.req.Submission.Call
-		// The calls of a read-only tool share a path, and none of them is a write.
-		canBeOverwritten := p.repeat.Effect == repeat.Sets || p.repeat.Effect == repeat.Reads && toolcall.Name(call) == ""
-		tx.Queue(candidatesSQL, p.req.Submission.Caller, p.req.Key.Route, p.req.Key.Key, p.buckets(), canBeOverwritten, call.Upstream, call.Path).
+		tx.Queue(candidatesSQL, p.req.Submission.Caller, p.req.Key.Route, p.req.Key.Key, p.buckets()).
 			Query(func(rows pgx.Rows) (err error) {
 				out[i], err = pgx.CollectRows(rows, scanCandidate)
 				return err
@@ -283,7 +267,7 @@ func (p *submission) buckets() [][]byte {
 func scanCandidate(row pgx.CollectableRow) (*candidate, error) {
 	c := &candidate{}
 	return c, row.Scan(&c.found, &c.id, &c.fingerprint, &c.storedKey, &c.former, &c.now,
-		&c.state, &c.status, &c.sent, &c.ended, &c.delayed, &c.calledBack, &c.waiting.waiter, &c.waiting.until, &c.waiting.deliveredFrom, &c.overwritten)
+		&c.state, &c.status, &c.sent, &c.ended, &c.delayed, &c.calledBack, &c.waiting.waiter, &c.waiting.until, &c.waiting.deliveredFrom)
 }
 
 // joinOne sets the result of a submit if it joins one of the candidates, or its error if it is refused.
@@ -312,7 +296,8 @@ func (s *Store) joinOne(ctx context.Context, tx *Tx, p *submission, found []*can
 // request. Only this submit fails then, not its batch.
 func (s *Store) sameRequests(ctx context.Context, tx *Tx, p *submission, found []*candidate) (same []*candidate, err error) {
 	for _, c := range found {
-		if c.key, p.err = encryption.Unwrap(s.box, c.storedKey, c.id); p.err != nil {
+		c.key, p.err = encryption.Unwrap(s.box, c.storedKey, c.id)
+		if p.err != nil {
 			return nil, nil //nolint:nilerr // see above
 		}
 		digest := p.req.Key.Fingerprint
@@ -342,8 +327,8 @@ func (s *Store) sameRequests(ctx context.Context, tx *Tx, p *submission, found [
 	return same, nil
 }
 
-// decideLocked decides a submit. Before it joins a ticket, it locks that ticket's row in ticket_joins and decides again:
-// the waiter may have been given the outcome in the meantime.
+// decideLocked decides a submit. Before it joins a ticket, it looks for later writes, locks the ticket's row in
+// ticket_joins and decides again: the waiter may have been given the outcome in the meantime.
 func decideLocked(ctx context.Context, tx *Tx, p *submission, candidates []*candidate) (repeat.Verdict, *candidate, error) {
 	for len(candidates) > 0 {
 		earlier, now := make([]repeat.Earlier, len(candidates)), time.Time{}
@@ -361,8 +346,12 @@ func decideLocked(ctx context.Context, tx *Tx, p *submission, candidates []*cand
 		if c.locked || c.found != foundByRequest {
 			return verdict, c, nil
 		}
-		c.locked = true
-		err := tx.QueryRow(ctx, `SELECT *, clock_timestamp() FROM (SELECT waiter, waiting_until, expires_at FROM ticket_joins
+		undone, err := mayBeUndone(ctx, tx, p, c)
+		if err != nil {
+			return 0, nil, err
+		}
+		c.overwritten, c.locked = undone, true
+		err = tx.QueryRow(ctx, `SELECT *, clock_timestamp() FROM (SELECT waiter, waiting_until, expires_at FROM ticket_joins
 			WHERE ticket_id = $1 AND NOT by_key FOR NO KEY UPDATE) j`, c.id).Scan(&c.waiting.waiter, &c.waiting.until, &c.waiting.deliveredFrom, &c.now)
 		switch {
 		case errors.Is(err, pgx.ErrNoRows):
@@ -404,13 +393,17 @@ func (s *Store) joinTicket(ctx context.Context, tx *Tx, p *submission, c *candid
 	if w == nil {
 		return nil
 	}
+	w.Caveat = repeat.CaveatOf(verdict, c.earlier(p))
 	// Not queued: the next submit of this batch may be the same request. A delivered outcome has no waiter any more.
-	tag, err := tx.Exec(ctx, `UPDATE ticket_joins SET waiter = $2, waiting_until = clock_timestamp() + $3::interval
-		WHERE ticket_id = $1 AND NOT by_key AND (expires_at > clock_timestamp()) IS NOT false`, w.TicketID, w.Name, repeat.Lease)
+	// Each retry of a denied call starts the pause after which the denial counts as delivered again.
+	tag, err := tx.Exec(ctx, `UPDATE ticket_joins SET waiter = $2, waiting_until = clock_timestamp() + $3::interval,
+			expires_at = CASE WHEN NOT $4 THEN expires_at END
+		WHERE ticket_id = $1 AND NOT by_key AND (expires_at > clock_timestamp()) IS NOT false`,
+		w.TicketID, w.Name, repeat.Lease, t.State == approvals.Denied)
 	if err != nil {
 		return fmt.Errorf("become the waiter of ticket %s: %w", t.ID, err)
 	}
-	if tag.RowsAffected() > 0 {
+	if tag.RowsAffected() > 0 || w.Caveat != repeat.NoCaveat { // the caveat holds even if the row has just expired
 		p.res.Waiter = w
 	}
 	return nil

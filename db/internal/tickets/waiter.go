@@ -49,8 +49,8 @@ func (s *Store) renewWaiters(ctx context.Context, waiters []repeat.Waiter) (map[
 // Call it before the client can see any part of the response. It returns false if another request has taken over the
 // ticket; this waiter must then not be given a success.
 //
-// errorFor is zero for a final outcome. For an error that clients retry by themselves, it is how long the same request
-// still joins the ticket. A further error does not extend that time.
+// errorFor is zero for a final outcome. For an outcome that clients retry by themselves, it is how long the same request
+// still joins the ticket. A further delivery does not extend that time, except that of a denial.
 func (s *Store) Deliver(ctx context.Context, w repeat.Waiter, errorFor time.Duration) (current bool, err error) {
 	err = s.pool.QueryRow(ctx, `WITH delivered AS (UPDATE ticket_joins SET waiting_until = NULL,
 			expires_at = CASE WHEN $4::interval = '0' THEN least(expires_at, clock_timestamp()) ELSE coalesce(expires_at, clock_timestamp() + $4) END,

@@ -2,7 +2,7 @@
 //
 // Two rules hold:
 //
-//  1. One call is never two successes, and an old response never passes for a new one.
+//  1. One call is never two successes, and no old response is returned after a write that may have undone its call.
 //  2. A call that the gate did not delay behaves as it would without the gate.
 //
 // In doubt, a request opens a new ticket, whose card says what happened before.
@@ -24,6 +24,11 @@ const (
 	UnknownWindow = time.Hour
 	// WriteWindow is how long the outcome of any other write waits for its client.
 	WriteWindow = 24 * time.Hour
+	// DenialPause is the longest pause between a client's automatic retries, and DenialWindow how long they go on. restic
+	// pauses for up to 90 s, and gives up after 15 minutes.
+	DenialPause, DenialWindow = 2 * time.Minute, 20 * time.Minute
+	// UnconfirmedWindow is how long a repeat still joins a ticket whose outcome went to a client that may have given up.
+	UnconfirmedWindow = time.Hour
 )
 
 // Key says where the idempotency key of a request came from.
@@ -62,6 +67,10 @@ type Request struct {
 	MayRead bool
 	// ForwardsKey means that the upstream gets the request's own Idempotency-Key, as it would without the gate.
 	ForwardsKey bool
+	// MaySkipCard means that a rule, a budget, a grant or a run may let a new call pass, so that no approver sees its history.
+	MaySkipCard bool
+	// ToolReads is set for a call of an MCP server's tool. It reports whether the tool with this path only reads.
+	ToolReads func(path string) bool
 }
 
 // Earlier is a ticket that the same caller opened for the same request.
@@ -81,9 +90,10 @@ type Earlier struct {
 	Ended time.Time
 	// Delivered means that a client has the outcome, or is receiving it.
 	Delivered bool
-	// Incomplete means that a client was just given an error instead of the upstream's response.
+	// Incomplete means that a client was just given an error instead of the upstream's response, or was given the
+	// response when it may have stopped listening.
 	Incomplete bool
-	// Overwritten means that another write may have reached the same path or tool after this call.
+	// Overwritten means that a later write may have undone this call; see [Request.UndoneBy].
 	Overwritten bool
 }
 
@@ -93,6 +103,9 @@ type Verdict int
 const (
 	// NewCall opens a new ticket.
 	NewCall Verdict = iota
+	// Warn gives the request an earlier ticket only to tell its client that the call was made, and may have been undone.
+	// The next repeat is a new call.
+	Warn
 	// TakeOver gives the request an earlier ticket. The request that waited for that ticket gets an error.
 	TakeOver
 	// Join gives the request an earlier ticket that no other request waits for.
@@ -132,7 +145,7 @@ func decide(r Request, e Earlier, now time.Time) Verdict {
 	case e.Connected && e.Keyed && r.Key != NoKey:
 		return NewCall // an SDK keeps its key for its own retries, so the program made two calls
 	case unknown:
-		return joinIf(now.Before(e.Ended.Add(UnknownWindow)) || !e.Delivered && now.Before(e.Ended.Add(WriteWindow)))
+		return joinIf(now.Before(e.Ended.Add(UnknownWindow)) || (!e.Delivered && now.Before(e.Ended.Add(WriteWindow))))
 	case r.Effect != Adds && e.Overwritten:
 		return NewCall
 	case e.Connected:
@@ -141,12 +154,16 @@ func decide(r Request, e Earlier, now time.Time) Verdict {
 		return NewCall
 	case !ended:
 		return Join
-	case r.Effect == Adds:
-		return joinIf(now.Before(e.Ended.Add(WriteWindow)))
-	case e.Sent.IsZero(): // denied
-		return joinIf(now.Before(e.Ended.Add(StateWindow)))
+	case r.Effect != Adds && e.Sent.IsZero(): // denied
+		return joinIf(now.Before(e.Ended.Add(DenialWindow)))
+	case r.Effect != Adds:
+		return joinIf(now.Before(e.Sent.Add(StateWindow)))
+	case !now.Before(e.Ended.Add(WriteWindow)):
+		return NewCall
+	case e.Overwritten && r.MaySkipCard:
+		return Warn // the DELETE may have been for another object, and no card would say that this is a second call
 	}
-	return joinIf(now.Before(e.Sent.Add(StateWindow)))
+	return joinIf(!e.Overwritten)
 }
 
 // SendsAgain reports whether a retry with the key of an earlier ticket is a new call, because the upstream refused that

@@ -45,6 +45,7 @@ func TestDecide(t *testing.T) {
 	const succeeded, unknown, denied, second, minute, hour = approvals.Succeeded, approvals.OutcomeUnknown, approvals.Denied, time.Second, time.Minute, time.Hour
 	var (
 		refund    = repeat.Request{}
+		noCard    = repeat.Request{MaySkipCard: true}
 		put       = repeat.Request{Effect: repeat.Sets}
 		get       = repeat.Request{Effect: repeat.Reads}
 		sdk       = repeat.Request{Key: repeat.GeneratedKey}
@@ -110,7 +111,15 @@ func TestDecide(t *testing.T) {
 		"State/Denial":         {put, ended(denied, minute, unsent), repeat.Join},
 		"State/OldDenial":      {put, ended(denied, hour, unsent), repeat.NewCall},
 
-		"Refund/LaterRefund":   {refund, ended(succeeded, 23*hour, overwritten), repeat.Join},
+		"Refund/Uncollected":   {refund, ended(succeeded, 23*hour), repeat.Join},
+		"Refund/LaterDelete":   {refund, ended(succeeded, second, overwritten), repeat.NewCall},
+		"Refund/StillRunning":  {refund, pending(executing, overwritten), repeat.Join},
+		"Refund/Unconfirmed":   {refund, ended(succeeded, minute, incomplete), repeat.Join},
+		"NoCard/Uncollected":   {noCard, ended(succeeded, second), repeat.Join},
+		"NoCard/LaterDelete":   {noCard, ended(succeeded, second, overwritten), repeat.Warn},
+		"NoCard/Warned":        {noCard, ended(succeeded, second, overwritten, delivered), repeat.NewCall},
+		"Denial/Retried":       {put, ended(denied, 19*minute, unsent, incomplete), repeat.Join},
+		"Denial/AfterAPause":   {put, ended(denied, 3*minute, unsent, delivered), repeat.NewCall},
 		"Refund/Old":           {refund, ended(succeeded, 24*hour), repeat.NewCall},
 		"Refund/UpstreamError": {refund, ended(approvals.Failed, hour), repeat.Join},
 		"Refund/Denial":        {refund, ended(denied, hour, unsent), repeat.Join},

@@ -23,6 +23,31 @@ type Waiter struct {
 	RequestID string
 	// Name is what the ticket knows its waiter by. Requests with the same key share it, because they are one call.
 	Name string
+	// Caveat says why this waiter must not be given the stored response as a success.
+	Caveat Caveat
+}
+
+// Caveat is a reason to tell a client that its call was made before, instead of reporting a success.
+type Caveat int
+
+const (
+	// NoCaveat means that the outcome is the waiter's own.
+	NoCaveat Caveat = iota
+	// MayBeSeen means that an earlier request may have got the outcome, so the waiter may be meant as a second call.
+	MayBeSeen
+	// MayBeUndone means that a later DELETE may have undone the call.
+	MayBeUndone
+)
+
+// CaveatOf returns the caveat for a request that got an earlier ticket.
+func CaveatOf(v Verdict, e Earlier) Caveat {
+	switch {
+	case v == Warn:
+		return MayBeUndone
+	case v != Replay && e.Incomplete:
+		return MayBeSeen
+	}
+	return NoCaveat
 }
 
 // Departure says how a waiter's request ended.
