@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -130,23 +131,27 @@ func putsAgeOnSideBand(t *testing.T, w *holdWorld) {
 func putsAgeInWarnings(t *testing.T, w *holdWorld) {
 	t.Helper()
 	vault := w.processWith(t, strings.NewReplacer("preset: generic, max_response", "preset: generic, error_format: vault, max_response"))
-	const notice = `"Countersign: this result was stored [^"]*"`
+	const version = `"created_time":"then","version":12345678901234567890`
+	notice := regexp.MustCompile(`"Countersign: this result was stored [^"]*"`)
 	for name, c := range map[string]struct {
+		method     string
 		status     int
 		body, want string
 	}{
-		"kv1":    {http.StatusNoContent, "", `^\{"warnings":\[` + notice + `\]\}$`},
-		"kv2":    {http.StatusOK, `{"data":{"version":12345678901234567890},"warnings":["old"]}`, `^\{"data":\{"version":12345678901234567890\},"warnings":\[` + notice + `,"old"\]\}$`},
-		"keyset": {http.StatusOK, `{"keys": []}`, `^\{"keys": \[\]\}$`},
+		"kv1":    {"PUT", http.StatusNoContent, "", `{"data":{"countersign_notice":NOTICE},"warnings":[NOTICE]}`},
+		"kv2":    {"PUT", http.StatusOK, `{"data":{` + version + `},"warnings":["old"]}`, `{"data":{"countersign_notice":NOTICE,` + version + `},"warnings":[NOTICE,"old"]}`},
+		"secret": {"GET", http.StatusOK, `{"data":{` + version + `},"warnings":null}`, `{"data":{` + version + `},"warnings":[NOTICE]}`},
+		"issued": {"PUT", http.StatusOK, `{"data":{"key":"k"}}`, `{"data":{"key":"k"},"warnings":[NOTICE]}`},
+		"keyset": {"GET", http.StatusOK, `{"keys": []}`, `{"keys": []}`},
 	} {
 		w.handle("/vault/"+name, func(rw http.ResponseWriter, _ *http.Request) {
 			rw.WriteHeader(c.status)
 			_, _ = io.WriteString(rw, c.body)
 		})
-		w.approveLate(t, "PUT", "/proxy/api/vault/"+name, "value")
-		r := vault.send(t, "PUT", "/proxy/api/vault/"+name, "value")
+		w.approveLate(t, c.method, "/proxy/api/vault/"+name, "")
+		r := vault.send(t, c.method, "/proxy/api/vault/"+name, "")
 		require.Equal(t, http.StatusOK, r.status)
-		require.Regexp(t, c.want, string(r.raw))
+		require.Equal(t, c.want, notice.ReplaceAllString(string(r.raw), "NOTICE"))
 	}
 }
 

@@ -8,13 +8,14 @@ import (
 	"strconv"
 	"strings"
 
+	"countersign/internal/gate"
 	"countersign/internal/text/boundedjson"
-	"countersign/policy"
 )
 
 // withAgeNotice puts the age of a stored response where the upstream's usual client prints it. It returns the status and
 // the body to send, and leaves them as they are if it knows no such place.
-func withAgeNotice(upstream policy.Upstream, h http.Header, status int, body []byte, notice string) (int, []byte) {
+func withAgeNotice(call *gate.Call, h http.Header, status int, body []byte) (int, []byte) {
+	upstream, notice := call.Upstream, call.AgeNotice()
 	switch {
 	case strings.HasPrefix(h.Get("Content-Type"), "application/x-git-"):
 		return status, withGitMessage(body, notice)
@@ -22,9 +23,9 @@ func withAgeNotice(upstream policy.Upstream, h http.Header, status int, body []b
 		h.Add("Warning", "299 - "+strconv.Quote(notice))
 	case upstream.ErrorFormat == "vault" && status == http.StatusNoContent: // Vault does the same when it has a warning
 		h.Set("Content-Type", "application/json")
-		return http.StatusOK, withVaultWarning([]byte(`{"warnings":null}`), notice)
+		return http.StatusOK, withVaultWarning([]byte(`{"data":{}}`), notice, call.Ticket.Call.Method)
 	case upstream.ErrorFormat == "vault":
-		return status, withVaultWarning(body, notice)
+		return status, withVaultWarning(body, notice, call.Ticket.Call.Method)
 	}
 	return status, body
 }
@@ -51,8 +52,8 @@ func withGitMessage(body []byte, message string) []byte {
 }
 
 // withVaultWarning adds a warning to Vault's usual response. Any other body, such as a certificate or a key set, stays
-// as it is.
-func withVaultWarning(body []byte, warning string) []byte {
+// as it is. method is that of the call.
+func withVaultWarning(body []byte, warning, method string) []byte {
 	var members map[string]json.RawMessage
 	var warnings []string
 	if boundedjson.Unmarshal(body, &members) != nil {
@@ -62,6 +63,15 @@ func withVaultWarning(body []byte, warning string) []byte {
 	isUsual := hasWarnings || members["request_id"] != nil || members["data"] != nil
 	if !isUsual || (hasWarnings && boundedjson.Unmarshal(old, &warnings) != nil) {
 		return body
+	}
+	// vault kv put prints no warnings, but it prints data. That is changed only where it cannot be a secret's value: after
+	// a write, if it is empty or describes the new version.
+	var data map[string]json.RawMessage
+	if !gate.IsRead(method) && boundedjson.Unmarshal(members["data"], &data) == nil && data != nil {
+		if describesVersion := data["version"] != nil && data["created_time"] != nil; describesVersion || len(data) == 0 {
+			data["countersign_notice"], _ = json.Marshal(warning)
+			members["data"], _ = json.Marshal(data)
+		}
 	}
 	members["warnings"], _ = json.Marshal(append([]string{warning}, warnings...)) // strings always encode
 	changed, _ := json.Marshal(members)                                           // it was decoded from JSON

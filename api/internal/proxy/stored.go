@@ -53,7 +53,7 @@ func (p *Handler) respondStored(c echo.Context, x *exchange.Exchange, call *gate
 		seconds := strconv.Itoa(int(age.Seconds()))
 		h.Set("Age", seconds)
 		h.Set(ageHeader, seconds)
-		status, body = withAgeNotice(call.Upstream, h, status, body, call.AgeNotice())
+		status, body = withAgeNotice(call, h, status, body)
 	}
 	if Bodiless(c.Request().Method, status) {
 		body = nil
