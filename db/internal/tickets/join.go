@@ -385,7 +385,8 @@ func (s *Store) joinTicket(ctx context.Context, tx *Tx, p *submission, c *candid
 		return err
 	}
 	p.res, p.verdict = SubmitResult{Ticket: t, Replayed: true}, verdict
-	if p.req.Join.Keyed && c.found == foundByRequest {
+	caveat := repeat.CaveatOf(verdict, c.earlier(p))
+	if p.req.Join.Keyed && c.found == foundByRequest && caveat == repeat.NoCaveat { // a replay by the key would have no caveat
 		tx.AddRow(insertJoins, t.ID, p.req.keyBucket(), true, p.req.Key.keyedFingerprint(t.Call.Key), nil)
 	}
 	queueHeldRequest(tx, p)
@@ -393,7 +394,7 @@ func (s *Store) joinTicket(ctx context.Context, tx *Tx, p *submission, c *candid
 	if w == nil {
 		return nil
 	}
-	w.Caveat = repeat.CaveatOf(verdict, c.earlier(p))
+	w.Caveat = caveat
 	// Not queued: the next submit of this batch may be the same request. A delivered outcome has no waiter any more.
 	// Each retry of a denied call starts the pause after which the denial counts as delivered again.
 	tag, err := tx.Exec(ctx, `UPDATE ticket_joins SET waiter = $2, waiting_until = clock_timestamp() + $3::interval,
