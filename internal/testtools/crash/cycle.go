@@ -48,15 +48,15 @@ func (c *campaign) cycle(ctx context.Context, n int, f fault) error {
 	loaded := make(chan error, 1)
 	random := c.random.Uint64()
 	var callers []*caller
-	go func() {
+	if f.recorded {
 		var err error
-		if f.recorded {
-			callers, err = c.peers.loadRecorded(ctx, n, c.tickets, c.outage, random)
-		} else {
-			err = c.peers.load(ctx, n, c.tickets, random)
+		if callers, err = c.peers.newCallers(ctx, n, c.tickets, c.outage); err != nil {
+			return err
 		}
-		loaded <- err
-	}()
+		go func() { loaded <- runCallers(ctx, callers, c.outage, random) }()
+	} else {
+		go func() { loaded <- c.peers.load(ctx, n, c.tickets, random) }()
+	}
 	injected := f.during(ctx, c)
 	if injected != nil {
 		cancel()

@@ -9,59 +9,69 @@ import (
 	"io"
 	"math/rand/v2"
 	"net/http"
-	"sync"
 	"sync/atomic"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 )
 
 // pollEvery is a recording caller's pause between two polls or retries.
 const pollEvery = 250 * time.Millisecond
 
-// loadRecorded runs callers that retry, cancel and poll across a fault, and record what they are told. It returns them
-// when each has seen its ticket end.
-func (w *peers) loadRecorded(ctx context.Context, cycle, tickets int, outage time.Duration, seed uint64) ([]*caller, error) {
-	random := rand.New(rand.NewPCG(seed, 0))
-	within := func(d time.Duration) time.Duration { return time.Duration(random.Int64N(int64(d))) }
-	began := time.Now()
-	callers, errs := make([]*caller, tickets), make([]error, tickets)
-	var all sync.WaitGroup
+// newCallers returns the recording callers of a cycle. Half of them already have a ticket, which waits for a decision or for
+// its time.
+func (w *peers) newCallers(ctx context.Context, cycle, tickets int, outage time.Duration) ([]*caller, error) {
+	callers := make([]*caller, tickets)
+	submits, ctx := errgroup.WithContext(ctx)
 	for n := range tickets {
 		key := fmt.Sprintf("cycle-%d-%d", cycle, n)
-		early, during := within(beforeFault/2), beforeFault+within(outage)
 		var c *caller
-		start, act := early, func(context.Context) error { return nil }
 		switch n % 6 {
-		case 0, 1: // an allowed call during the outage
-			c, start = w.newCaller(key, http.MethodGet, "/ok/", w.replicas...), during
-		case 2: // a call that is in flight when the outage begins
-			c, start = w.newCaller(key, http.MethodGet, "/slow/", w.replicas...), early+beforeFault/2
-		case 3: // a scheduled call that is cancelled during the outage
+		case 0, 1:
 			c = w.newCaller(key, http.MethodGet, "/ok/", w.replicas...)
-			c.notBefore, act = began.Add(beforeFault+outage+5*time.Second), c.cancel
+		case 2:
+			c = w.newCaller(key, http.MethodGet, "/slow/", w.replicas...)
+			c.early = true
+		case 3:
+			c = w.newCaller(key, http.MethodGet, "/ok/", w.replicas...)
+			c.notBefore, c.decide = time.Now().Add(outage+8*time.Second), c.cancel
 		case 4:
 			c = w.newCaller(key, http.MethodDelete, "/ok/", w.replicas...)
-			act = c.approve
+			c.decide = c.approve
 		case 5:
 			c = w.newCaller(key, http.MethodDelete, "/ok/", w.replicas...)
-			act = c.cancel
+			c.decide = c.cancel
 		}
 		callers[n], c.requests = c, n/6
-		all.Go(func() {
-			time.Sleep(start)
-			if errs[n] = c.submit(ctx); errs[n] != nil {
-				return
-			}
-			time.Sleep(time.Until(began.Add(during)))
-			acted := make(chan error, 1)
-			go func() {
-				acted <- act(ctx)
-				c.decided.Store(true)
-			}()
-			errs[n] = errors.Join(c.pollUntilDone(ctx), <-acted)
-		})
+		if c.decide != nil {
+			submits.Go(func() error { return c.submit(ctx) })
+		}
 	}
-	all.Wait()
-	return callers, errors.Join(errs...)
+	return callers, submits.Wait()
+}
+
+// runCallers has each caller submit or decide at a random moment of the outage, and poll until its ticket has ended.
+func runCallers(ctx context.Context, callers []*caller, outage time.Duration, seed uint64) error {
+	random := rand.New(rand.NewPCG(seed, 0))
+	all, ctx := errgroup.WithContext(ctx)
+	for _, c := range callers {
+		pause := beforeFault + time.Duration(random.Int64N(int64(outage)))
+		if c.early {
+			pause = time.Duration(random.Int64N(int64(beforeFault)))
+		}
+		all.Go(func() error {
+			time.Sleep(pause)
+			if c.decide == nil {
+				return c.awaitCall(ctx)
+			}
+			defer c.decided.Store(true)
+			return c.decide(ctx)
+		})
+		if c.decide != nil {
+			all.Go(func() error { return c.pollUntilDone(ctx) })
+		}
+	}
+	return all.Wait()
 }
 
 // caller follows one call, and records each response about it.
@@ -70,6 +80,8 @@ type caller struct {
 	replicas   []*replica
 	submission *submission
 	notBefore  time.Time
+	early      bool                        // it submits just before the outage, so that its call is in flight
+	decide     func(context.Context) error // approves or cancels during the outage; may be nil
 	ticket     opened
 	decided    atomic.Bool // its approval or cancel got a response
 	requests   int         // selects the next replica; guarded by peers.mu
