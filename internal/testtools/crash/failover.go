@@ -60,7 +60,7 @@ func restartAndPromote(ctx context.Context, c *campaign) error {
 	if err := c.postgres.start(ctx); err != nil {
 		return err
 	}
-	time.Sleep(c.outage / 2)
+	time.Sleep(c.outage) // the replicas must reconnect before they can read those rows
 	return c.failOver(ctx)
 }
 
