@@ -329,7 +329,7 @@ func TestUsersExposeTheirAccountFlags(t *testing.T) {
 
 	one := b.ok("users.list", "limit", "6")
 	two := b.ok("users.list", "limit", "6", "cursor", at(one, "response_metadata", "next_cursor").(string))
-	require.Len(t, append(pluck(one["members"], "id"), pluck(two["members"], "id")...), 1+len(emulator.Demo().Users))
+	require.Len(t, append(pluck(one["members"], "id"), pluck(two["members"], "id")...), len(emulator.Demo().Users), "with the bot, and without the member of another workspace")
 }
 
 func TestUserGroupsFollowEditsAtOnce(t *testing.T) {

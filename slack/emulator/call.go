@@ -56,7 +56,7 @@ type endpoint struct {
 
 func endpoints() map[string]endpoint {
 	return map[string]endpoint{
-		"apps.connections.open": {"connections:write", tier1, appToken, openConnection},
+		"apps.connections.open": {"connections:write", tier3, appToken, openConnection},
 		"auth.test":             {"", hundreds, botToken, authTest},
 		"bots.info":             {"users:read", tier3, botToken, botInfo},
 		"chat.delete":           {"chat:write", tier3, botToken, deleteMessage},
@@ -89,6 +89,7 @@ func endpoints() map[string]endpoint {
 
 func (s *Server) serveAPI(w http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("method")
+	s.addLatency(r)
 	fault := s.takeFault(name)
 	if s.applyFault(fault, w, r) {
 		return
@@ -118,7 +119,7 @@ func (a reply) write(w http.ResponseWriter) {
 	if a.retryAfter > 0 {
 		w.Header().Set("Retry-After", strconv.Itoa(a.retryAfter))
 	}
-	writeText(w, a.status, a.body)
+	writeText(w, a.status, strings.ReplaceAll(a.body, "/", `\/`)) // as Slack does, which makes URLs longer
 }
 
 // runMethod runs one method. Like Slack, it reports every error except a rate limit in the body of a 200.
@@ -299,13 +300,13 @@ func (c *call) flag(name string) bool {
 	}
 }
 
-// limit returns the page size: the argument, or usual, at most 999.
+// limit returns the page size: the argument, or usual, at most maxPage.
 func (c *call) limit(usual int) int {
 	n, err := strconv.Atoi(c.str("limit"))
 	if err != nil || n <= 0 {
 		return usual
 	}
-	return min(n, 999)
+	return min(n, maxPage)
 }
 
 // structured returns an argument that is JSON: as such, or as a string of JSON in a form.

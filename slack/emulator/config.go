@@ -69,6 +69,14 @@ type Config struct {
 	EditWindow time.Duration
 	// Limits are the rate limits. Zero: none; see [Server.SetLimits].
 	Limits Limits
+	// Latency is how long, in real time, each call to the Web API or a response_url takes. Zero: no delay.
+	Latency time.Duration
+	// ShortPages returns fewer items than a list method asks for, as Slack may. Channels are filtered after the page is
+	// cut, so a page can be empty and still have a cursor. Zero: every page but the last is full.
+	ShortPages bool
+	// OmitUntouched leaves a modal's checkboxes, radio buttons and menus out of its state until the user changes them.
+	// Zero: the state has their initial options.
+	OmitUntouched bool
 	// BaseURL is where the app reaches this server, for response_urls. Zero: set by
 	// [Server.Start], else learned from the Host header of the first request.
 	BaseURL string

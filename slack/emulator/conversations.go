@@ -3,6 +3,7 @@ package emulator
 import (
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -48,17 +49,24 @@ func (c *call) listChannels(include func(*channel) bool, adjust func(*channel, o
 	if err != nil {
 		return nil, err
 	}
+	if n, _ := strconv.Atoi(c.str("limit")); n > maxPage {
+		return nil, fail("invalid_limit")
+	}
 	var found []*channel
 	for _, id := range c.channelOrder {
-		ch := c.channels[id]
-		if include(ch) && c.teamOf(ch) == c.listedTeam() && slices.Contains(kinds, ch.typeOf()) && (!ch.Archived || !c.flag("exclude_archived")) {
+		if ch := c.channels[id]; c.teamOf(ch) == c.listedTeam() && slices.Contains(kinds, ch.typeOf()) {
 			found = append(found, ch)
 		}
+	}
+	excluded := func(ch *channel) bool { return !include(ch) || (ch.Archived && c.flag("exclude_archived")) }
+	if !c.cfg.ShortPages {
+		found = slices.DeleteFunc(found, excluded)
 	}
 	found, next, err := page(c, found, 100)
 	if err != nil {
 		return nil, err
 	}
+	found = slices.DeleteFunc(found, excluded)
 	wired := make([]object, 0, len(found))
 	for _, ch := range found {
 		o := c.wireChannel(ch)

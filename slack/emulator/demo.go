@@ -1,5 +1,7 @@
 package emulator
 
+import "fmt"
+
 // Demo returns a small sample workspace: two channels, a private one, a shared one, two user groups, and one user of
 // each kind that needs special handling. The bot is in the channels only if its user id is U0BOT, the default.
 func Demo() Workspace {
@@ -27,4 +29,26 @@ func Demo() Workspace {
 			{ID: "S0ONCALL", Handle: "oncall", Name: "On call", Members: []string{"U02DEV"}},
 		},
 	}
+}
+
+// Large returns [Demo] with made-up members and public channels added, up to the given totals. They come before the
+// demo's in every list. The bot is in none of the added channels. Member 7 is U0M000007, with the name Member 000007
+// and the address member7@example.com.
+func Large(members, channels int) Workspace {
+	demo := Demo()
+	w := Workspace{UserGroups: demo.UserGroups}
+	for i := range members - len(demo.Users) {
+		name := fmt.Sprintf("member%d", i)
+		w.Users = append(w.Users, User{
+			ID: fmt.Sprintf("U0M%06d", i), Name: name, RealName: fmt.Sprintf("Member %06d", i), Email: name + "@example.com",
+			Title: "Senior Software Engineer, Payments Platform",
+		})
+	}
+	for i := range channels - len(demo.Channels) {
+		w.Channels = append(w.Channels, Channel{
+			ID: fmt.Sprintf("C0M%06d", i), Name: fmt.Sprintf("project-%d", i), Topic: "Plans, questions and decisions of one of many projects",
+		})
+	}
+	w.Users, w.Channels = append(w.Users, demo.Users...), append(w.Channels, demo.Channels...)
+	return w
 }

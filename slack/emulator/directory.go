@@ -37,33 +37,15 @@ func teamInfo(c *call) (object, error) {
 }
 
 func botInfo(c *call) (object, error) {
+	if c.cfg.OrgInstall && c.str("team_id") == "" {
+		return nil, fail("missing_argument")
+	}
 	if id := c.str("bot"); id != "" && id != c.cfg.BotID {
 		return nil, fail("bot_not_found")
 	}
 	return object{"bot": object{
 		"id": c.cfg.BotID, "deleted": false, "name": c.cfg.BotName, "updated": 1700000000, "app_id": c.cfg.AppID, "user_id": c.cfg.BotUserID,
 	}}, nil
-}
-
-// wireUser returns a person as users.info shows them; the address needs its own scope.
-func (c *call) wireUser(u *User) object {
-	profile := object{"real_name": u.RealName, "display_name": u.Name, "title": u.Title, "team": u.TeamID}
-	if c.need("users:read.email") == nil && u.Email != "" && !u.IsStranger {
-		profile["email"] = u.Email
-	}
-	o := object{
-		"id": u.ID, "team_id": u.TeamID, "name": u.Name, "real_name": u.RealName, "deleted": u.Deleted, "profile": profile,
-		"is_bot": u.IsBot, "is_app_user": u.IsAppUser, "is_restricted": u.IsRestricted || u.IsUltraRestricted, "is_ultra_restricted": u.IsUltraRestricted,
-		"is_stranger": u.IsStranger, "is_invited_user": u.IsInvited, "is_email_confirmed": !u.EmailUnconfirmed && !u.IsBot,
-		"is_admin": false, "is_owner": false, "tz": "Etc/UTC", "tz_offset": 0, "updated": c.now.Unix(),
-	}
-	if u.EnterpriseUserID != "" || c.cfg.EnterpriseID != "" && u.TeamID == c.cfg.TeamID {
-		o["enterprise_user"] = object{
-			"id": cmp.Or(u.EnterpriseUserID, u.ID), "enterprise_id": cmp.Or(u.EnterpriseID, c.cfg.EnterpriseID), "enterprise_name": c.cfg.EnterpriseName,
-			"is_admin": false, "is_owner": false, "teams": u.teams(),
-		}
-	}
-	return o
 }
 
 // teams are the workspaces of the Grid a person is in.
@@ -102,7 +84,11 @@ func userList(c *call) (object, error) {
 	if err := c.inTeam(); err != nil {
 		return nil, err
 	}
-	ids, next, err := page(c, c.userOrder, 999)
+	if c.str("limit") == "" && len(c.userOrder) > maxPage {
+		return nil, fail("limit_required")
+	}
+	listed := slices.DeleteFunc(slices.Clone(c.userOrder), func(id string) bool { return !slices.Contains(c.users[id].teams(), c.listedTeam()) })
+	ids, next, err := page(c, listed, maxPage)
 	if err != nil {
 		return nil, err
 	}
@@ -113,13 +99,20 @@ func userList(c *call) (object, error) {
 	return object{"members": members, "cache_ts": c.now.Unix(), "response_metadata": object{"next_cursor": next}}, nil
 }
 
+// maxPage is the most items that one page has.
+const maxPage = 999
+
 // page cuts one page out of all by the limit and cursor arguments.
 func page[T any](c *call, all []T, usual int) (items []T, next string, err error) {
 	from, err := cursorOf(c.str("cursor"))
 	if err != nil || from > len(all) {
 		return nil, "", fail("invalid_cursor")
 	}
-	to := min(from+c.limit(usual), len(all))
+	size := c.limit(usual)
+	if c.cfg.ShortPages {
+		size -= size / 10
+	}
+	to := min(from+size, len(all))
 	if to < len(all) {
 		next = base64.StdEncoding.EncodeToString([]byte("next:" + strconv.Itoa(to)))
 	}
@@ -275,6 +268,10 @@ func (c *call) wireChannel(ch *channel) object {
 	} else {
 		o["name"], o["name_normalized"], o["is_general"] = ch.Name, ch.Name, ch.Name == "general"
 		o["topic"] = object{"value": ch.Topic, "creator": "", "last_set": 0}
+		o["purpose"] = object{"value": ch.Topic, "creator": "", "last_set": 0}
+		o["creator"], o["updated"], o["unlinked"], o["parent_conversation"] = c.cfg.BotUserID, 1700000000000, 0, nil
+		o["shared_team_ids"], o["previous_names"] = []string{c.teamOf(ch)}, []string{}
+		o["pending_shared"], o["pending_connected_team_ids"] = []string{}, []string{}
 	}
 	return o
 }

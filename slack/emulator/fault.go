@@ -223,6 +223,13 @@ func (s *Server) hang(r *http.Request) {
 	}
 }
 
+// addLatency delays a call by Config.Latency.
+func (s *Server) addLatency(r *http.Request) {
+	if s.cfg.Latency > 0 {
+		s.delay(r, s.cfg.Latency)
+	}
+}
+
 func (s *Server) delay(r *http.Request, d time.Duration) {
 	drain(r)
 	t := time.NewTimer(d)

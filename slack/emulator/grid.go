@@ -1,6 +1,9 @@
 package emulator
 
-import "cmp"
+import (
+	"cmp"
+	"strings"
+)
 
 // inTeam checks the team_id argument, which list methods require with an org-wide token.
 func (c *call) inTeam() error {
@@ -43,6 +46,19 @@ func (s *Server) payloadTeam() any {
 		return nil
 	}
 	return object{"id": s.cfg.TeamID, "domain": s.cfg.TeamDomain}
+}
+
+// describeView adds a view to a payload. For a user of another workspace, such as in a shared channel, the payload's team
+// is then the user's. Only app_installed_team_id names the app's.
+func (s *Server) describeView(payload object, u *User, v *view) {
+	wired := s.wireView(v)
+	if s.cfg.OmitUntouched {
+		wired["state"] = object{"values": v.touchedValues()}
+	}
+	if u.TeamID != s.cfg.TeamID && !s.cfg.OrgInstall {
+		payload["team"], wired["team_id"] = object{"id": u.TeamID, "domain": strings.ToLower(u.TeamID)}, u.TeamID
+	}
+	payload["view"] = wired
 }
 
 // installedTeam is the team_id of an event's authorization: null with an org-wide install.

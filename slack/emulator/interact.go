@@ -158,11 +158,12 @@ func (s *Server) pressInView(u *User, a Action) (pressed, error) {
 	}
 	if el["type"] != "button" && el["type"] != "overflow" {
 		chosen, _ := chosen(el, a.Value)
-		v.set(field{block: block, action: a.ActionID}, chosen)
+		v.change(field{block: block, action: a.ActionID}, chosen)
 	}
 	p := s.interaction("block_actions", u, v.stacked())
 	p.payload["container"] = object{"type": "view", "view_id": v.id}
-	p.payload["view"], p.payload["actions"] = s.wireView(v), []any{act}
+	s.describeView(p.payload, u, v)
+	p.payload["actions"] = []any{act}
 	p.place = Warning{User: u.ID, ViewID: v.id, ActionID: a.ActionID}
 	return p.seal(), nil
 }

@@ -29,7 +29,6 @@ type Limits struct {
 
 // Calls per minute of Slack's tiers. hundreds is for methods whose documented limit is "hundreds".
 const (
-	tier1    = 1
 	tier2    = 20
 	tier3    = 50
 	tier4    = 100

@@ -37,6 +37,7 @@ func (s *Server) newResponseURL(user, channel, ts string) string {
 }
 
 func (s *Server) serveResponseURL(w http.ResponseWriter, r *http.Request) {
+	s.addLatency(r)
 	fault := s.takeFault("response_url")
 	if s.applyFault(fault, w, r) {
 		return

@@ -120,13 +120,19 @@ func (s *Server) join(conn *websocket.Conn) (*socket, bool) {
 	return k, true
 }
 
-func (s *Server) leave(k *socket) {
+// retire stops counting and using a socket. It precedes each close, so that an app which has seen the close never
+// finds the socket still counted.
+func (s *Server) retire(k *socket) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.sockets = slices.DeleteFunc(s.sockets, func(o *socket) bool { return o == k })
+	s.touch()
+}
+
+func (s *Server) leave(k *socket) {
+	s.retire(k)
 	close(k.gone)
 	_ = k.conn.CloseNow()
-	s.touch()
 }
 
 func (s *Server) hello() object {
@@ -334,6 +340,7 @@ func (s *Server) dismiss(k *socket, reason string, due time.Time) {
 	_ = s.speak(s.life(), k.conn, s.goodbye(reason))
 	go func() {
 		if s.clock.until(due, s.done) {
+			s.retire(k)
 			_ = k.conn.Close(websocket.StatusNormalClosure, "")
 		}
 	}()
@@ -345,6 +352,7 @@ func (s *Server) CutSockets() {
 	all := slices.Clone(s.sockets)
 	s.mu.Unlock()
 	for _, k := range all {
+		s.retire(k)
 		_ = k.conn.CloseNow()
 	}
 }

@@ -49,7 +49,8 @@ func (s *Server) prepareSubmit(user, viewID string, values map[string]map[string
 		return p, v.errors, nil
 	}
 	p = s.interaction("view_submission", u, v.id)
-	p.payload["view"], p.payload["response_urls"] = s.wireView(v), []any{}
+	s.describeView(p.payload, u, v)
+	p.payload["response_urls"] = []any{}
 	p.place = Warning{User: user, ViewID: v.id}
 	return p.seal(), nil, nil
 }
@@ -87,7 +88,7 @@ func (v *view) enter(values map[string]map[string]string) error {
 			if err != nil {
 				return err
 			}
-			v.set(fields[i], c)
+			v.change(fields[i], c)
 		}
 	}
 	return nil
@@ -271,6 +272,7 @@ func (s *Server) prepareClose(user, viewID string) (pressed, error) {
 	p := s.interaction("view_closed", u, "")
 	delete(p.payload, "trigger_id")
 	delete(s.triggers, p.trigger)
-	p.payload["view"], p.payload["is_cleared"] = s.wireView(v), cleared
+	s.describeView(p.payload, u, v)
+	p.payload["is_cleared"] = cleared
 	return p.seal(), nil
 }

@@ -16,8 +16,9 @@ type view struct {
 	id, user, hash, root, previous string
 	home                           bool
 	body                           object
-	values                         map[string]object // block_id → action_id → what is entered
-	errors                         map[string]string // block_id → error message
+	values                         map[string]object  // block_id → action_id → what is entered
+	errors                         map[string]string  // block_id → error message
+	touched                        map[[2]string]bool // the block_id and action_id of each element that the user changed
 }
 
 // trigger is a user action that lets the app open one modal within a short time.
@@ -178,6 +179,26 @@ func (v *view) set(f field, chosen object) {
 		v.values[f.block] = object{}
 	}
 	v.values[f.block][f.action] = chosen
+}
+
+// change is set for a value that the user chose.
+func (v *view) change(f field, chosen object) {
+	if v.touched == nil {
+		v.touched = map[[2]string]bool{}
+	}
+	v.touched[[2]string{f.block, f.action}] = true
+	v.set(f, chosen)
+}
+
+// touchedValues returns the view's values, without the elements with options that the user has not changed.
+func (v *view) touchedValues() map[string]object {
+	out := view{values: map[string]object{}}
+	for _, f := range v.fields() {
+		if held, ok := v.values[f.block][f.action].(object); ok && (v.touched[[2]string{f.block, f.action}] || !holdings[str(f.el, "type")].options) {
+			out.set(f, held)
+		}
+	}
+	return out.values
 }
 
 func updateView(c *call) (object, error) {
