@@ -13,8 +13,9 @@ import (
 	"countersign/policy"
 )
 
-// maxSingleLookups is how many new members are looked up one by one. More are read from the workspace's user list.
-const maxSingleLookups = 10
+// maxSingleLookups is how many new members are looked up one by one. That is half of what Slack allows in a minute.
+// More are read from the user list, which takes two minutes for 20,000 users.
+const maxSingleLookups = 50
 
 // memberScan is the position in the user list, which is read one page per tick.
 type memberScan struct {

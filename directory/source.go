@@ -42,7 +42,7 @@ type Config struct {
 	// Changed is called when new facts change who may decide, so that open tickets can be evaluated again. It must not
 	// block. It may be nil.
 	Changed func()
-	// ClickBudget bounds [Source.Fresh], and ClaimBudget bounds [Source.FreshFor]. Zero: 1.2 s and 5 s.
+	// ClickBudget bounds [Source.Fresh], and ClaimBudget bounds [Source.FreshFor]. Zero: 10 s and 5 s.
 	ClickBudget, ClaimBudget time.Duration
 	// Every is the tick interval of [Source.Run]. Each tick fetches at most one user. Zero: 3 s.
 	Every time.Duration
@@ -93,7 +93,7 @@ func New(c Config) (*Source, error) {
 	if c.Changed == nil {
 		c.Changed = func() {}
 	}
-	c.ClickBudget = cmp.Or(c.ClickBudget, 1200*time.Millisecond)
+	c.ClickBudget = cmp.Or(c.ClickBudget, lookupTimeout)
 	c.ClaimBudget = cmp.Or(c.ClaimBudget, 5*time.Second)
 	c.Every = cmp.Or(c.Every, 3*time.Second)
 	c.GroupsEvery = cmp.Or(c.GroupsEvery, 20*time.Second)

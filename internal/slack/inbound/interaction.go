@@ -37,8 +37,8 @@ const (
 // handle. Fields that do not apply are empty.
 type Interaction struct {
 	Type InteractionType
-	// TeamID is the workspace in which it happened. In a shared channel, it may not be the user's. EnterpriseID is the
-	// Grid organisation. At least one is set.
+	// TeamID is the workspace in which the app received it. In a shared channel, it may not be the user's. EnterpriseID
+	// is the Grid organisation. At least one is set.
 	TeamID, EnterpriseID string
 	// EnterpriseInstall says that the app is installed for the whole organisation.
 	EnterpriseInstall bool

@@ -2,6 +2,7 @@ package inbound
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"io"
 	"strings"
@@ -11,6 +12,7 @@ import (
 
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/wire"
+	"countersign/internal/text/boundedjson"
 )
 
 // payload holds the fields that are read from an interaction. The message is left out on purpose: it proves nothing,
@@ -44,11 +46,13 @@ type payload struct {
 		} `json:"selected_option"`
 	} `json:"actions"`
 	View *struct {
-		ID              string `json:"id"`
-		Type            string `json:"type"`
-		CallbackID      string `json:"callback_id"`
-		Hash            string `json:"hash"`
-		PrivateMetadata string `json:"private_metadata"`
+		ID              string          `json:"id"`
+		Type            string          `json:"type"`
+		CallbackID      string          `json:"callback_id"`
+		Hash            string          `json:"hash"`
+		PrivateMetadata string          `json:"private_metadata"`
+		InstalledIn     string          `json:"app_installed_team_id"`
+		Blocks          json.RawMessage `json:"blocks"` // decoded only for a list
 		State           struct {
 			Values map[string]map[string]struct {
 				Value  *string `json:"value"`
@@ -81,10 +85,23 @@ func (p payload) check() error {
 	default:
 		return malformed("an unknown type")
 	}
-	if err := identify(User{p.User.ID, p.User.TeamID}, p.AppID, p.Team.id(), p.Enterprise.id()); err != nil {
+	team, enterprise := p.installation()
+	if err := identify(User{p.User.ID, p.User.TeamID}, p.AppID, team, enterprise); err != nil {
 		return err
 	}
 	return checkIDs(p.Channel.id(), p.Container.ChannelID)
+}
+
+// installation returns the workspace and the organisation that a request is for. In a shared channel, a modal's team is
+// the user's workspace, and only the view names the app's.
+func (p payload) installation() (team, enterprise string) {
+	switch {
+	case p.View == nil || p.View.InstalledIn == "":
+		return p.Team.id(), p.Enterprise.id()
+	case strings.HasPrefix(p.View.InstalledIn, "E"):
+		return p.Team.id(), p.View.InstalledIn
+	}
+	return p.View.InstalledIn, p.Enterprise.id()
 }
 
 // identify requires a user, an app, and a workspace or organisation.
@@ -109,8 +126,9 @@ func checkIDs(ids ...string) error {
 }
 
 func (p payload) common() Interaction {
+	team, enterprise := p.installation()
 	return Interaction{
-		Type: p.Type, TeamID: p.Team.id(), EnterpriseID: p.Enterprise.id(), AppID: p.AppID,
+		Type: p.Type, TeamID: team, EnterpriseID: enterprise, AppID: p.AppID,
 		EnterpriseInstall: p.OrgInstall, User: User{ID: p.User.ID, TeamID: p.User.TeamID},
 		TriggerID: p.TriggerID, ResponseURL: p.ResponseURL,
 	}
@@ -195,6 +213,37 @@ func (p payload) state() ModalState {
 				out.State[block][action] = typed.Chosen.Value
 			case len(typed.Checked) == 1:
 				out.State[block][action] = typed.Checked[0].Value
+			}
+		}
+	}
+	for block, value := range p.preselected() {
+		if _, reported := p.View.State.Values[block][render.ActionSelect]; !reported {
+			out.State[block] = map[string]string{render.ActionSelect: value}
+		}
+	}
+	return out
+}
+
+// preselected returns the values of a list's checkboxes that started selected, by block id. Slack may leave a checkbox
+// that no one touched out of the state. It reports a cleared one with no selected options.
+func (p payload) preselected() map[string]string {
+	var blocks []struct {
+		ID       string `json:"block_id"`
+		Elements []struct {
+			ActionID string `json:"action_id"`
+			Initial  []struct {
+				Value string `json:"value"`
+			} `json:"initial_options"`
+		} `json:"elements"`
+	}
+	if !render.IsList(p.View.CallbackID) || boundedjson.Unmarshal(p.View.Blocks, &blocks) != nil {
+		return nil
+	}
+	out := make(map[string]string)
+	for _, block := range blocks {
+		for _, element := range block.Elements {
+			if element.ActionID == render.ActionSelect && len(element.Initial) == 1 {
+				out[block.ID] = element.Initial[0].Value
 			}
 		}
 	}

@@ -16,12 +16,13 @@ import (
 	"countersign/internal/text/boundedjson"
 )
 
-// maxList bounds the response of a list method, in bytes. One response holds the members of all user groups.
+// maxList bounds the response of a list method, in bytes. One response holds the members of all user groups, and a
+// page of users takes more than 2 kB for each.
 const maxList = 8 << 20
 
 func limitOf(method string) int64 {
 	switch method {
-	case "usergroups.list", "conversations.list", "users.conversations", "conversations.history", "conversations.replies":
+	case "users.list", "usergroups.list", "conversations.list", "users.conversations", "conversations.history", "conversations.replies":
 		return maxList
 	}
 	return maxResponse

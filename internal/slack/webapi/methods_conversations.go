@@ -92,12 +92,12 @@ func (c *Client) JoinedChannels(ctx context.Context, team, cursor string) (chann
 	return channels, got.Metadata.Cursor, nil
 }
 
-// maxChannelPages bounds a list of channels: 50,000 of them.
+// maxChannelPages bounds a list of channels. A page has at most 999, and Slack may return fewer.
 const maxChannelPages = 50
 
 // Conversations lists the public channels of the workspace and the private ones that the
 // bot is in, archived ones too (conversations.list; scopes channels:read and groups:read).
-// More than 50,000 are an error with the code too_many_pages.
+// More than 50 pages are an error with the code too_many_pages.
 func (c *Client) Conversations(ctx context.Context) ([]ConversationFacts, error) {
 	var out []ConversationFacts
 	err := c.conversations(ctx, func(f ConversationFacts) bool {
@@ -122,7 +122,7 @@ func (c *Client) ConversationNamed(ctx context.Context, name string) (Conversati
 }
 
 func (c *Client) conversations(ctx context.Context, each func(ConversationFacts) (enough bool)) error {
-	args := url.Values{"types": {"public_channel,private_channel"}, "exclude_archived": {"false"}, "limit": {"1000"}}
+	args := url.Values{"types": {"public_channel,private_channel"}, "exclude_archived": {"false"}, "limit": {"999"}}
 	return c.pages(ctx, "conversations.list", args, maxChannelPages, func() (response, func() bool) {
 		var got struct {
 			envelope

@@ -41,7 +41,7 @@ type wireUser struct {
 	UltraRestrict  bool   `json:"is_ultra_restricted"`
 	Stranger       bool   `json:"is_stranger"`
 	Invited        bool   `json:"is_invited_user"`
-	EmailConfirmed bool   `json:"is_email_confirmed"`
+	EmailConfirmed *bool  `json:"is_email_confirmed"`
 	Profile        struct {
 		Email    string `json:"email"`
 		Team     string `json:"team"`
@@ -55,10 +55,17 @@ type wireUser struct {
 }
 
 // facts leaves is_app_user out: it marks people who have authorised an app, not bots.
+//
+// Slack omits is_email_confirmed for a deactivated account. Its address still counts as confirmed, so that a person
+// who was matched by it becomes inactive, and is not just left without an account.
 func (u wireUser) facts(id string) UserFacts {
+	confirmed := u.Deleted
+	if u.EmailConfirmed != nil {
+		confirmed = *u.EmailConfirmed
+	}
 	return UserFacts{
 		ID: id, TeamID: cmp.Or(u.Profile.Team, u.TeamID), EnterpriseID: u.Enterprise.EnterpriseID, Teams: u.Enterprise.Teams,
-		Name: cmp.Or(u.RealName, u.Profile.RealName, u.Name), Email: u.Profile.Email, EmailConfirmed: u.EmailConfirmed,
+		Name: cmp.Or(u.RealName, u.Profile.RealName, u.Name), Email: u.Profile.Email, EmailConfirmed: confirmed,
 		Deleted: u.Deleted, Bot: u.Bot || u.ConnectorBot || u.WorkflowBot || id == slackbot,
 		Guest: u.Restricted || u.UltraRestrict, Stranger: u.Stranger, Invited: u.Invited,
 	}

@@ -31,6 +31,15 @@ func (c *Client) UpdateView(ctx context.Context, viewID, hash string, view slack
 	return c.view(ctx, method, args, view)
 }
 
+// UpdateExternalView is [Client.UpdateView] for the modal that was opened with an external id.
+func UpdateExternalView(ctx context.Context, c *Client, externalID string, view slackgo.ModalViewRequest) error {
+	const method = "views.update"
+	if err := render.LintModal(view); err != nil {
+		return c.failed(ctx, invalidCall(method, fmt.Errorf("modal breaks block kit limits: %w", err)))
+	}
+	return c.view(ctx, method, map[string]any{"external_id": externalID, "view": view}, view)
+}
+
 // PushView opens a modal on top of the one in which the user clicked (views.push; no scope).
 func (c *Client) PushView(ctx context.Context, triggerID string, view slackgo.ModalViewRequest) error {
 	const method = "views.push"

@@ -91,3 +91,29 @@ func (b withoutAuthorization) Do(req *http.Request) (*http.Response, error) {
 	req.Header.Del("Authorization")
 	return b.doer.Do(req)
 }
+
+// The errors of [StoredToken].
+var (
+	ErrNoStoredToken     = errors.New("no stored token descends from the refresh token")
+	ErrOtherClientSecret = errors.New("the stored tokens were encrypted with another client secret")
+)
+
+// StoredToken returns the access token that [Tokens] with this configuration would load from a sealed pair. It needs
+// only the app's id and secrets, and uses up no refresh token.
+func StoredToken(c TokensConfig, sealed []byte) (wire.Secret, error) {
+	if sealed == nil {
+		return "", ErrNoStoredToken
+	}
+	s, err := newSealer(c.ClientSecret, c.AppID)
+	if err != nil {
+		return "", err
+	}
+	p, err := s.open(sealed)
+	if err != nil {
+		return "", ErrOtherClientSecret
+	}
+	if p.Seed != seedOf(c.RefreshToken) {
+		return "", ErrNoStoredToken
+	}
+	return p.Access, nil
+}
