@@ -1,6 +1,7 @@
 package interact
 
 import (
+	"slices"
 	"strings"
 
 	"countersign/approvals"
@@ -30,4 +31,15 @@ func accountAdvice(u policy.SlackUser) string {
 		return " Only full members of the workspace can decide. A Slack admin can make you one."
 	}
 	return " A Countersign operator can add your workspace."
+}
+
+// unconfirmedAdvice explains why an account is not matched to the person who has its address. It returns "" if that is
+// not the problem. Accounts that single sign-on created can be unconfirmed.
+func unconfirmedAdvice(c *policy.Config, u policy.SlackUser) string {
+	hasAddress := func(p approvals.Person) bool { return p.Slack == "" && strings.EqualFold(p.Email, u.Email) }
+	if !c.Slack.MatchEmail || u.Email == "" || u.EmailConfirmed || !slices.ContainsFunc(c.People, hasAddress) {
+		return ""
+	}
+	return "Slack has not confirmed your e-mail address, so Countersign cannot identify you by it. Ask " + refusal.Operator(c) +
+		" to add your member id to your entry in people, as slack: " + u.ID + "."
 }

@@ -98,7 +98,10 @@ func (d *Desk) decideSelected(ctx context.Context, p *interaction, cards map[str
 	if err := p.checkReason(tickets); err != nil {
 		return err
 	}
-	if p.identity = d.resolveUser(ctx, p.User, d.lookupTimeout(p), factsNeededForAll(tickets, p.dir)); p.refusal != nil {
+	if err := d.resolveUser(ctx, p, factsNeededForAll(tickets, p.dir)); err != nil {
+		return err
+	}
+	if p.refusal != nil {
 		_, err := d.advance(ctx, p, nil)
 		return err
 	}

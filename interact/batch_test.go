@@ -23,7 +23,12 @@ type batchFixture struct {
 
 func setupBatch(t *testing.T) batchFixture {
 	t.Helper()
-	o := setup(t)
+	return setupBatchIn(t, emulator.Config{})
+}
+
+func setupBatchIn(t *testing.T, install emulator.Config) batchFixture {
+	t.Helper()
+	o := setupIn(t, install)
 	o.rewrite("name: one-person", "name: one-person\n    batch: true", "name: two-people", "name: two-people\n    batch: true")
 	planner, err := notify.NewPlanner(notify.PlannerConfig{Store: o.store, Policy: o.facts.Policy, Now: o.clock.now, FingerprintKey: fingerprintKey})
 	require.NoError(t, err)
@@ -100,6 +105,24 @@ func TestListDecidesOnlyWhatWasShownAndSelected(t *testing.T) {
 	list = o.openModal(t, bo, message, slack.ActionDenyBatch)
 	o.mustSubmitModal(t, bo, list.ID, slack.ReasonBlock, "not these")
 	require.Equal(t, []approvals.State{approvals.Denied, approvals.Denied, approvals.Denied}, o.states(t, ids[1], ids[3], ids[4]))
+}
+
+func TestListCountsUntouchedCheckboxesThatSlackOmits(t *testing.T) {
+	t.Parallel()
+	o := setupBatchIn(t, emulator.Config{OmitUntouched: true})
+	ids := o.join(t, oneApproval, oneApproval, oneApproval)
+	message := o.postBatch(t)
+	list := o.openModal(t, chen, message, slack.ActionApproveBatch)
+	_, err := o.emu.Do(t.Context(), emulator.Action{User: chen, ViewID: list.ID, BlockID: "act", ActionID: render.ActionSelectNone})
+	require.NoError(t, err)
+	require.Contains(t, o.submitModal(t, chen, list.ID, slack.CommentBlock, "").Errors[slack.CommentBlock], "select at least one call")
+
+	list = o.openModal(t, bo, message, slack.ActionApproveBatch)
+	_, err = o.emu.Do(t.Context(), emulator.Action{User: bo, ViewID: list.ID, BlockID: "row:1", ActionID: slack.ActionSelect})
+	require.NoError(t, err)
+	o.mustSubmitModal(t, bo, list.ID, slack.CommentBlock, "")
+	require.Equal(t, 1, strings.Count(o.newest(t).Body, "selected_options"), "only the cleared checkbox is in the state")
+	require.Equal(t, []approvals.State{approvals.Approved, approvals.Pending, approvals.Approved}, o.states(t, ids...))
 }
 
 func TestListKeepsEachQuorum(t *testing.T) {

@@ -44,7 +44,7 @@ func (d *Desk) checkOrigin(ctx context.Context, p *interaction) (*approvals.Erro
 	switch {
 	case !p.ShownWith(p.ticket, p.stage()):
 		return d.refuseButton(ctx, p, "a button that was shown with another request"), nil
-	case p.review != nil && (!ownsReview(*p.review, p.Interaction) || p.refusal == nil && p.review.Person != p.actor.Name):
+	case p.review != nil && !p.ownsReview():
 		return d.refuseButton(ctx, p, "a review that belongs to another user"), nil
 	case p.card.SlackUser != "" && p.card.SlackUser != p.User.ID:
 		return d.refuseButton(ctx, p, "a button that belongs to another user"), nil
@@ -58,9 +58,20 @@ func (d *Desk) checkOrigin(ctx context.Context, p *interaction) (*approvals.Erro
 	return d.checkMessage(ctx, p)
 }
 
+// ownsReview reports whether the interaction's user opened the review. It does not compare workspaces: on Enterprise
+// Grid, two requests of one user may name different ones, and workspaceMatches has checked this one.
+func (p *interaction) ownsReview() bool {
+	otherPerson := p.refusal == nil && p.review.Person != p.actor.Name
+	return p.review.SlackUser == p.User.ID && !otherPerson
+}
+
 // checkMessage is checkOrigin for a button on a message.
 func (d *Desk) checkMessage(ctx context.Context, p *interaction) (*approvals.Error, error) {
-	if !d.inCardChannel(ctx, p) {
+	inPlace, err := d.inCardChannel(ctx, p)
+	if err != nil {
+		return nil, err
+	}
+	if !inPlace {
 		return d.refuseButton(ctx, p, "a button pressed outside its conversation"), nil
 	}
 	if p.card.TS == p.MessageTS || !timestamp.MatchString(p.MessageTS) {
@@ -96,21 +107,23 @@ var (
 
 // inCardChannel reports whether the click came from the card's conversation. Until the post's response is stored, it
 // compares with the card's intended destination.
-func (d *Desk) inCardChannel(ctx context.Context, p *interaction) bool {
+func (d *Desk) inCardChannel(ctx context.Context, p *interaction) (bool, error) {
 	to := p.card.Channel
 	switch {
 	case p.card.PostedTo != "":
-		return p.card.PostedTo == p.Channel
+		return p.card.PostedTo == p.Channel, nil
 	case channelID.MatchString(to):
-		return to == p.Channel
+		return to == p.Channel, nil
 	case p.card.SlackUser != "": // checkOrigin has verified that this is the user who clicked
-		return strings.HasPrefix(p.Channel, "D")
+		return strings.HasPrefix(p.Channel, "D"), nil
 	case accountID.MatchString(to):
-		return to == p.User.ID && strings.HasPrefix(p.Channel, "D")
+		return to == p.User.ID && strings.HasPrefix(p.Channel, "D"), nil
 	}
 	there, err := d.c.Client.Conversation(ctx, p.Channel)
-	// A failed lookup refuses the click.
-	return err == nil && there.Name != "" && there.Name == strings.TrimPrefix(to, "#")
+	if err != nil && mayRecover(err) {
+		return false, errLookupPending
+	}
+	return err == nil && there.Name != "" && there.Name == strings.TrimPrefix(to, "#"), nil
 }
 
 // messageTS returns the timestamp of the clicked message. It goes into the audit log, so its format is checked. For a

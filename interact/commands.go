@@ -54,6 +54,9 @@ func (d *Desk) command(ctx context.Context, c inbound.Command) (m render.Message
 		return render.Help(), outcomeTold, nil
 	}
 	config, err := d.c.Fresh(ctx, FreshNeed{Users: []string{c.User.ID}})
+	if errors.Is(err, context.DeadlineExceeded) {
+		return render.Message{}, "", errLookupPending
+	}
 	if err != nil {
 		d.c.Logger.WarnContext(ctx, "refused a command: cannot look up the user in Slack", slog.Any("error", err))
 		return render.Saying(lookupFailed), outcomeRefused, nil

@@ -20,7 +20,7 @@ import (
 )
 
 // ackBudget is the default of Config.Budget. Slack gives up after 3 s, including the network round trip.
-const ackBudget = 2 * time.Second
+const ackBudget = 2500 * time.Millisecond
 
 // Config configures a [Desk].
 type Config struct {
@@ -55,8 +55,8 @@ type Config struct {
 	// logged.
 	Alarm func(ctx context.Context, what string)
 	// Budget is the time allowed until Slack is acknowledged. Three fifths are for handling the
-	// request, including two fifths for looking up the user. The rest is for telling the user.
-	// A call that opens or updates a dialog may continue after that. Zero: 2 s.
+	// request, including half for looking up the user. The rest is for telling the user.
+	// A reply, or a call that opens or updates a dialog, may continue after that. Zero: 2.5 s.
 	Budget time.Duration
 	// Now is the clock for the age of clicks, absences, and the rate limit on forgery logs. Required.
 	Now func() time.Time

@@ -5,24 +5,40 @@ import (
 	"errors"
 	"fmt"
 
+	"countersign/internal/slack/inbound"
 	"countersign/internal/slack/render"
+	"countersign/internal/slack/webapi"
 )
 
 // errDialogFailed means that Slack did not open or update a dialog.
 var errDialogFailed = errors.New("cannot open a dialog")
 
+// stillOpening is the text of a placeholder.
+const stillOpening = "Countersign is checking your account. The dialog appears here in a moment."
+
+// opensDialog reports whether an interaction is a click that opens a modal.
+func (d *Desk) opensDialog(p *interaction) bool {
+	return p.Type == inbound.BlockActions && p.ActionID != render.ActionRevoke && !p.updatesModal() && !d.recordsVerdict(p)
+}
+
+// openPlaceholder uses a click's trigger, which expires after 3 s, before the user has been checked. The placeholder
+// shows nothing of the ticket. The attempt that finishes the request replaces it with the dialog or with a refusal.
+func (d *Desk) openPlaceholder(ctx context.Context, p *interaction) error {
+	placeholder := render.Notice(stillOpening)
+	placeholder.ExternalID = p.key
+	return d.openModal(ctx, p, placeholder, nil)
+}
+
+// replacePlaceholder fails if the click opened no placeholder, or if the user has closed it.
+func (d *Desk) replacePlaceholder(ctx context.Context, p *interaction, modal render.ModalView) error {
+	return webapi.UpdateExternalView(ctx, d.c.Client, p.key, modal)
+}
+
 // openModal opens a modal for the user who clicked. opened, if not nil, runs once the modal is open.
 func (d *Desk) openModal(ctx context.Context, p *interaction, modal render.ModalView, opened func(context.Context, *interaction)) error {
-	if p.late { // the trigger has expired
-		return errDialogFailed
-	}
 	p.outcome = "opened"
 	return d.outlastAck(ctx, p, func(ctx context.Context, p *interaction) error {
-		open := d.c.Client.OpenView
-		if p.InList() {
-			open = d.c.Client.PushView
-		}
-		if err := open(ctx, p.TriggerID, modal); err != nil {
+		if err := d.showModal(ctx, p, modal); err != nil {
 			return fmt.Errorf("%w: %w", errDialogFailed, err)
 		}
 		if opened != nil {
@@ -32,6 +48,16 @@ func (d *Desk) openModal(ctx context.Context, p *interaction, modal render.Modal
 	})
 }
 
+func (d *Desk) showModal(ctx context.Context, p *interaction, modal render.ModalView) error {
+	switch {
+	case p.late: // the trigger has expired
+		return d.replacePlaceholder(ctx, p, modal)
+	case p.InList():
+		return d.c.Client.PushView(ctx, p.TriggerID, modal)
+	}
+	return d.c.Client.OpenView(ctx, p.TriggerID, modal)
+}
+
 // outlastAck runs a dialog call that may outlast the acknowledgement. If the call finishes before
 // ctx ends, outlastAck returns its error. Otherwise it returns nil, so that Slack is acknowledged
 // in time, and the call continues and reports a failure to the user itself.
@@ -39,7 +65,7 @@ func (d *Desk) outlastAck(ctx context.Context, p *interaction, call func(context
 	own := *p // the handler goes on using p
 	result := make(chan error)
 	go func() {
-		// 5 s by default: the trigger's 3 s, and time for the response.
+		// About 6 s by default: the trigger's 3 s, and time for the response.
 		calling, cancel := context.WithTimeout(context.WithoutCancel(ctx), d.c.Budget*5/2)
 		defer cancel()
 		err := call(calling, &own)

@@ -79,12 +79,32 @@ func (o *fixture) finishAll(t *testing.T) int {
 	return len(due)
 }
 
-func TestSlowClickIsAcknowledgedAndFinishedOnce(t *testing.T) {
+// timingOut makes the transaction of each click time out at once, so that a test need not wait for the ack budget.
+func (o *fixture) timingOut(t *testing.T) (release func()) {
+	t.Helper()
+	o.execAsSuperuser(t, `CREATE FUNCTION too_slow() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE query_canceled; END'`)
+	o.execAsSuperuser(t, `CREATE TRIGGER too_slow BEFORE UPDATE ON slack_inbound FOR EACH ROW EXECUTE FUNCTION too_slow()`)
+	return func() { o.execAsSuperuser(t, `DROP FUNCTION too_slow CASCADE`) }
+}
+
+func TestE2EClickOnALockedTicketIsAcknowledged(t *testing.T) {
 	t.Parallel()
 	o := setup(t, shortBudget)
 	c := o.ask(t, twoApprovals)
-	view := o.openDialog(t, chen, c)
 	release := o.locked(t, c.ticket)
+	o.mustClick(t, bo, c, slack.ActionApprove)
+	dbtest.Eventually(t, "bo is asked to wait", func() bool { return len(o.ephemerals(bo)) == 1 })
+	release()
+	require.Equal(t, 1, o.finishAll(t))
+	o.trail(t, c.ticket, approvals.EventDecided)
+}
+
+func TestSlowClickIsAcknowledgedAndFinishedOnce(t *testing.T) {
+	t.Parallel()
+	o := setup(t)
+	c := o.ask(t, twoApprovals)
+	view := o.openDialog(t, chen, c)
+	release := o.timingOut(t)
 	o.mustClick(t, bo, c, slack.ActionApprove)
 	o.requireEphemeral(t, bo, "Countersign is still checking this")
 	o.mustClick(t, dev, c, slack.ActionApprove)
@@ -216,41 +236,6 @@ func TestFailedReplyMakesSlackWarn(t *testing.T) {
 	o.emu.SetOutage(true)
 	o.mustClick(t, bo, c, slack.ActionApprove) // an approval with cached user data needs no call to Slack
 	o.trail(t, c.ticket, approvals.EventViewed, approvals.EventDecided, approvals.EventApproved)
-}
-
-func TestClickIsRefusedIfUserLookupFails(t *testing.T) {
-	t.Parallel()
-	for name, fault := range map[string]emulator.Fault{
-		"hanging": {Kind: emulator.Hang}, "broken": {Kind: emulator.Drop}, "failing": {Kind: emulator.ServerError},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			o := setup(t, shortBudget)
-			c := o.ask(t, oneApproval)
-			fault.Method, fault.Times = "users.info", 10
-			o.emu.AddFault(fault)
-			o.mustClick(t, bo, c, slack.ActionApprove)
-			o.requireEphemeral(t, bo, "Countersign could not look up your Slack account, so your click was not counted")
-			o.requireRefused(t, c.ticket, approvals.ActorStranger, bo, approvals.CodeUnchecked)
-			require.Contains(t, o.last(t, c.ticket, approvals.EventRefused).Data.Refusal.Message, "could not be looked up")
-			o.emu.ClearFaults()
-			o.emu.ReleaseHangs()
-			o.mustClick(t, bo, c, slack.ActionApprove)
-			o.trail(t, c.ticket, approvals.EventRefused, approvals.EventDecided, approvals.EventApproved)
-		})
-	}
-}
-
-// Slack still delivers clicks, but its Web API and response URLs are down.
-func TestSlackOutageWarnsOfLostApproval(t *testing.T) {
-	t.Parallel()
-	o := setup(t, shortBudget)
-	c := o.ask(t, oneApproval)
-	o.emu.SetOutage(true)
-	require.NotEmpty(t, o.click(t, bo, c, slack.ActionApprove).Warning)
-	o.emu.SetOutage(false)
-	o.mustClick(t, bo, c, slack.ActionApprove)
-	o.trail(t, c.ticket, approvals.EventRefused, approvals.EventDecided, approvals.EventApproved)
 }
 
 func TestReplyGoesOnlyToSlackHosts(t *testing.T) {

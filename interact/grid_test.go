@@ -2,6 +2,8 @@ package interact_test
 
 import (
 	"net/http"
+	"net/url"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -43,6 +45,21 @@ func TestGridAcceptsMembersOfAConfiguredWorkspace(t *testing.T) {
 			})
 		}
 	}
+}
+
+// A dialog's team is the user's workspace. The app's is only in view.app_installed_team_id.
+func TestDialogCountsOnlyForTheAppsWorkspace(t *testing.T) {
+	t.Parallel()
+	o := setupIn(t, gridInstalls["Workspace"])
+	o.moveHome(bo, "T0OTHER", "T0OTHER", "T0EMULATOR")
+	c := o.ask(t, commented)
+	view := o.openModal(t, bo, c, slack.ActionApprove)
+	o.mustSubmitModal(t, bo, view.ID, slack.CommentBlock, "as agreed")
+	require.Contains(t, o.newest(t).Body, url.QueryEscape(`"domain":"t0other"`))
+	require.Equal(t, approvals.Approved, o.ticket(t, c.ticket).State)
+
+	elsewhere := strings.Replace(o.newest(t).Body, url.QueryEscape(`installed_team_id":"T0EMULATOR`), url.QueryEscape(`installed_team_id":"T0THIRD`), 1)
+	require.Contains(t, o.send(t, elsewhere).Body, "no longer leads to a request")
 }
 
 func TestGridRefusesPeopleOutsideTheConfiguredWorkspaces(t *testing.T) {

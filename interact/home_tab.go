@@ -53,6 +53,9 @@ func (d *Desk) loadViewer(config *policy.Config, team, user string) (v viewer, r
 	switch {
 	case !known:
 		v.unlinked = true
+		if advice := unconfirmedAdvice(config, facts); advice != "" {
+			return v, "Countersign cannot show you any requests. " + advice
+		}
 		if config.Enrolls() {
 			return v, "Countersign cannot show you any requests. " + refusals.Unlisted(config, user)
 		}

@@ -1,7 +1,9 @@
 package interact
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"regexp"
 	"slices"
@@ -11,6 +13,7 @@ import (
 	"countersign/approvals"
 	"countersign/internal/slack/inbound"
 	"countersign/internal/slack/refusal"
+	"countersign/internal/slack/webapi"
 	"countersign/policy"
 )
 
@@ -31,25 +34,44 @@ type identity struct {
 // lateLookupTimeout bounds the user lookup after Slack has been acknowledged.
 const lateLookupTimeout = 10 * time.Second
 
-// resolveUser identifies a Slack user. It refuses the user if Slack reports an unacceptable account, the configuration
-// does not know them, or the lookup fails. Unknown users are looked up too, because their email address may match a
+// errLookupPending means that Slack has not provided the data that a request depends on. The request stays stored and
+// is tried again.
+var errLookupPending = errors.New("the lookup of the user is not complete")
+
+// resolveUser sets the identity of the interaction's user. It refuses the user if Slack reports an unacceptable account
+// or the configuration does not know them. Unknown users are looked up too, because their email address may match a
 // person.
-func (d *Desk) resolveUser(ctx context.Context, user inbound.User, bound time.Duration, need FreshNeed) identity {
+//
+// If the lookup fails, it returns errLookupPending. It refuses the user instead if no later attempt can succeed.
+func (d *Desk) resolveUser(ctx context.Context, p *interaction, need FreshNeed) error {
+	user := p.User
 	need.Users = append([]string{user.ID}, slices.DeleteFunc(need.Users, func(id string) bool { return id == user.ID })...)
-	lookup, stop := context.WithTimeout(ctx, bound)
+	lookup, stop := context.WithTimeout(ctx, d.lookupTimeout(p))
 	defer stop()
 	config, err := d.c.Fresh(lookup, need)
 	if err != nil {
 		d.c.Logger.WarnContext(ctx, "cannot look up a user in Slack", slog.String("user", user.ID), slog.Any("error", err))
 		config = d.c.Policy()
 	}
-	w := identity{config: config, dir: config.Directory()}
-	w.identify(user)
-	if err != nil {
-		w.refusal = &approvals.Error{Code: approvals.CodeUnchecked, Message: "the user could not be looked up in Slack"}
-		w.userText = "Countersign could not look up your Slack account, so your click was not counted. Please try again."
+	p.identity = identity{config: config, dir: config.Directory()}
+	p.identify(user)
+	// A denial counts on the last known data, because an approval could overtake it while it waits. Its user was checked
+	// when the dialog opened, and a denial sends nothing.
+	if err == nil || (p.denies() && p.refusal == nil) {
+		return nil
 	}
-	return w
+	if !p.lastAttempt && mayRecover(err) {
+		return errLookupPending
+	}
+	p.refusal = &approvals.Error{Code: approvals.CodeUnchecked, Message: "the user could not be looked up in Slack"}
+	p.userText = "Countersign could not look up your Slack account, so your click was not counted. Please try again."
+	return nil
+}
+
+// mayRecover reports whether a failed lookup may succeed later without an operator's help.
+func mayRecover(err error) bool {
+	failure, fromSlack := errors.AsType[*webapi.Error](err)
+	return !fromSlack || (failure.Class != webapi.App && failure.Class != webapi.Permanent)
 }
 
 // identify sets the actor for a Slack user, and sets a refusal unless the user is a known person.
@@ -71,7 +93,7 @@ func (w *identity) identify(user inbound.User) {
 	person, known := w.dir.BySlack(user.ID)
 	if !known {
 		w.refuse("the Slack account is not linked to a person in Countersign", "")
-		w.advice = refusal.Unlisted(w.config, user.ID)
+		w.advice = cmp.Or(unconfirmedAdvice(w.config, facts), refusal.Unlisted(w.config, user.ID))
 		return
 	}
 	w.actor.Kind, w.actor.Name = approvals.ActorPerson, person.Name

@@ -154,7 +154,7 @@ func TestQuorumIgnoresDeactivatedUser(t *testing.T) {
 	require.Equal(t, approvals.Approved, o.ticket(t, c.ticket).State)
 }
 
-func TestClickIsRefusedIfGroupLookupFails(t *testing.T) {
+func TestClickIsRefusedIfGroupLookupKeepsFailing(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	o.withGroup(t)
@@ -162,7 +162,12 @@ func TestClickIsRefusedIfGroupLookupFails(t *testing.T) {
 	o.halfAMinuteLater(t)
 	o.emu.AddFault(emulator.Fault{Method: "usergroups.list", Kind: emulator.ErrorReply, Error: "internal_error", Times: 10})
 	o.mustClick(t, bo, c, slack.ActionApprove)
-	o.requireEphemeral(t, bo, "Countersign could not look up your Slack account, so your click was not counted")
+	o.trail(t, c.ticket)
+	due, err := o.store.DueInbound(t.Context(), 0, 1)
+	require.NoError(t, err)
+	due[0].Attempts = 20
+	require.NoError(t, o.handler.Finish(t.Context(), due[0]))
+	require.Contains(t, o.ephemerals(bo)[1], "Countersign could not look up your Slack account, so your click was not counted")
 	o.trail(t, c.ticket, approvals.EventRefused)
 	e := o.last(t, c.ticket, approvals.EventRefused)
 	require.Equal(t, []any{approvals.ActorPerson, "bo"}, []any{e.Actor.Kind, e.Actor.Name}, "the click is kept for the audit")
@@ -196,4 +201,30 @@ func TestAnOrganisationIsTrustedOnlyWhereItIsConfigured(t *testing.T) {
 			o.requireRefused(t, c.ticket, approvals.ActorStranger, bo, approvals.CodeNotApprover)
 		})
 	}
+}
+
+func TestUnconfirmedAddressIsExplained(t *testing.T) {
+	t.Parallel()
+	o := setup(t)
+	o.rewrite("app_id: A0EMULATOR", "app_id: A0EMULATOR, match_email: true, email_domains: [example.com]", "{name: bo, slack: U02BO}", "{name: bo, email: bo@example.com}")
+	o.emu.UpdateUser(bo, func(u *emulator.User) { u.EmailUnconfirmed = true })
+	c := o.ask(t, oneApproval)
+	o.mustClick(t, bo, c, slack.ActionApprove)
+	o.requireEphemeral(t, bo, "Slack has not confirmed your e-mail address")
+	o.requireRefused(t, c.ticket, approvals.ActorStranger, bo, approvals.CodeNotApprover)
+	require.Contains(t, o.slash(t, bo, "").Text, "as slack: U02BO")
+}
+
+// Slack does not say whether the address of a deactivated account was confirmed.
+func TestQuorumIgnoresDeactivatedUserWhoWasMatchedByAddress(t *testing.T) {
+	t.Parallel()
+	o := setup(t)
+	o.rewrite("app_id: A0EMULATOR", "app_id: A0EMULATOR, match_email: true, email_domains: [example.com]", "{name: bo, slack: U02BO}", "{name: bo, email: bo@example.com}")
+	c := o.ask(t, twoApprovals)
+	o.mustClick(t, bo, c, slack.ActionApprove)
+	o.trail(t, c.ticket, approvals.EventDecided)
+	o.emu.UpdateUser(bo, func(u *emulator.User) { u.Deleted = true })
+	o.halfAMinuteLater(t)
+	o.mustClick(t, chen, c, slack.ActionApprove)
+	require.Equal(t, approvals.Pending, o.ticket(t, c.ticket).State, "one of two that count")
 }

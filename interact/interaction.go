@@ -17,9 +17,11 @@ import (
 type interaction struct {
 	inbound.Interaction
 	identity
-	// key identifies the stored request. late is true if Slack was already acknowledged.
-	key  string
-	late bool
+	// key identifies the stored request. late is true if Slack was already acknowledged, and lastAttempt if the request
+	// will not be tried again.
+	key         string
+	late        bool
+	lastAttempt bool
 	// card is the card behind the handle. review is set if the handle belongs to a full view.
 	card   db.Card
 	review *db.Review
@@ -62,7 +64,9 @@ func (d *Desk) handleInteraction(ctx context.Context, p *interaction) error {
 		return err
 	}
 	p.ticket = ticket
-	p.identity = d.resolveUser(ctx, p.User, d.lookupTimeout(p), factsNeeded(ticket, p.config.Directory()))
+	if err := d.resolveUser(ctx, p, factsNeeded(ticket, p.config.Directory())); err != nil {
+		return err
+	}
 	refusal, err := d.checkOrigin(ctx, p)
 	switch {
 	case err != nil:
@@ -85,7 +89,7 @@ func (d *Desk) lookupTimeout(p *interaction) time.Duration {
 	if p.late {
 		return lateLookupTimeout
 	}
-	return d.c.Budget * 2 / 5
+	return d.c.Budget / 2
 }
 
 // auditActions maps each button and modal to its name in the audit log.
@@ -98,6 +102,16 @@ var auditActions = map[string]string{
 
 // clearsList reports whether the user clicked Select none in a list.
 func (p *interaction) clearsList() bool { return p.ActionID == render.ActionSelectNone && p.InList() }
+
+// denies reports whether the user submitted a denial.
+func (p *interaction) denies() bool {
+	return p.Type == inbound.ViewSubmission && (p.action() == render.ActionDeny || p.action() == render.ActionDenyBatch)
+}
+
+// updatesModal reports whether the user clicked a button that changes the open modal in place.
+func (p *interaction) updatesModal() bool {
+	return p.ActionID == render.ActionNext || p.ActionID == render.ActionPrev || p.clearsList()
+}
 
 // action returns the button that was clicked, or that opened the modal. Select none repeats the button of its list.
 func (p *interaction) action() string {
@@ -200,9 +214,4 @@ func (d *Desk) advance(ctx context.Context, p *interaction, decide db.Decide) (a
 	var refusal *approvals.Error
 	p.markedDone = decided && (err == nil || errors.As(err, &refusal))
 	return t, err
-}
-
-// ownsReview reports whether the review was opened by the interaction's user.
-func ownsReview(r db.Review, in inbound.Interaction) bool {
-	return r.SlackUser == in.User.ID && r.SlackTeam == in.User.TeamID
 }

@@ -16,8 +16,12 @@ func (d *Desk) refreshOnCall(ctx context.Context, p *interaction, t approvals.Ti
 	lookup, stop := context.WithTimeout(ctx, d.lookupTimeout(p))
 	defer stop()
 	u, err := d.user(p).RefreshOnCall(lookup, d.c.OnCall, t, d.c.Logger)
+	if err != nil && ctx.Err() != nil { // the lookups have left no time for the rest
+		return errLookupPending
+	}
 	p.config, p.dir = u.Config, u.Config.Directory()
-	if p.onCallUnknown = err != nil && decides(); p.onCallUnknown && !p.late && errors.Is(err, context.DeadlineExceeded) {
+	p.onCallUnknown = err != nil && decides()
+	if p.onCallUnknown && !p.late && errors.Is(err, context.DeadlineExceeded) {
 		return err
 	}
 	return nil

@@ -31,23 +31,53 @@ func isFinal(err error) bool {
 	return err == nil || errors.As(err, &refusal) || errors.Is(err, errDialogFailed) || errors.Is(err, db.ErrTaken)
 }
 
-// ackClick tells the user about a refused click and returns the response for Slack. If the reply fails, it returns 503
-// so that Slack warns the user, because silence would look like success.
+// ackClick tells the user about a click that was refused or is not finished, and returns the response for Slack. If a
+// refusal is not delivered in time, it returns 503 so that Slack warns the user, because silence would look like success.
 func (d *Desk) ackClick(ctx context.Context, r request, p *interaction, err error) Ack {
 	if !isFinal(err) {
 		d.logUnfinished(ctx, r, err)
-		d.reply(ctx, p, stillChecking)
-		return Ack{Status: http.StatusOK}
-	}
-	replied := true
-	if err != nil && !errors.Is(err, db.ErrTaken) {
-		replied = d.reply(ctx, p, d.errorText(ctx, p, err))
+		if err = d.askToWait(ctx, p, err); err == nil {
+			return Ack{Status: http.StatusOK}
+		}
 	}
 	d.completeInteraction(ctx, r, p, err)
-	if !replied {
+	if err == nil || errors.Is(err, db.ErrTaken) {
+		return Ack{Status: http.StatusOK} // the card or the dialog shows the result
+	}
+	if !d.replyBeforeAck(ctx, p, d.errorText(ctx, p, err)) {
 		return Ack{Status: http.StatusServiceUnavailable}
 	}
-	return Ack{Status: http.StatusOK} // the card or the dialog shows the result
+	return Ack{Status: http.StatusOK}
+}
+
+// askToWait tells the user that their click will be finished later. It returns errDialogFailed if the click needs a
+// placeholder and none opened.
+func (d *Desk) askToWait(ctx context.Context, p *interaction, cause error) error {
+	switch {
+	case errors.Is(cause, errLookupPending) && d.opensDialog(p):
+		return d.openPlaceholder(ctx, p)
+	case p.updatesModal(): // a reply would replace the modal
+		return nil
+	}
+	d.replyBeforeAck(ctx, p, stillChecking)
+	return nil
+}
+
+// replyBeforeAck reports whether a reply was delivered before ctx ended. A slower reply continues after that.
+func (d *Desk) replyBeforeAck(ctx context.Context, p *interaction, text string) bool {
+	own := *p
+	delivered := make(chan bool, 1)
+	go func() {
+		replying, cancel := context.WithTimeout(context.WithoutCancel(ctx), max(finishWithin, d.c.Budget))
+		defer cancel()
+		delivered <- d.reply(replying, &own, text)
+	}()
+	select {
+	case ok := <-delivered:
+		return ok
+	case <-ctx.Done():
+		return false
+	}
 }
 
 // ackModal returns the response for a submitted modal. The modal closes on success, stays open with the typed text
@@ -123,9 +153,11 @@ func (d *Desk) reply(ctx context.Context, p *interaction, text string) bool {
 		err = d.c.Client.Respond(ctx, p.ResponseURL, text)
 	case p.View.ID != "" && p.Surface == inbound.SurfaceModal:
 		err = d.c.Client.UpdateView(ctx, p.View.ID, "", render.Notice(text))
+		if err != nil && p.late { // the user may have closed the modal while they waited
+			err = d.replyDirectly(ctx, p, text)
+		}
 	case p.Type == inbound.BlockActions && p.actor.Kind == approvals.ActorPerson:
-		// A Home tab has no response_url, so send a direct message.
-		_, err = d.c.Client.Post(ctx, p.User.ID, render.Saying(text), webapi.PostOptions{})
+		err = d.replyDirectly(ctx, p, text) // a Home tab has no response_url
 	default:
 		return false
 	}
@@ -133,6 +165,12 @@ func (d *Desk) reply(ctx context.Context, p *interaction, text string) bool {
 		d.c.Logger.WarnContext(ctx, "cannot reply to the user in Slack", slog.Any("error", err))
 	}
 	return err == nil
+}
+
+// replyDirectly sends a text as a direct message.
+func (d *Desk) replyDirectly(ctx context.Context, p *interaction, text string) error {
+	_, err := d.c.Client.Post(ctx, p.User.ID, render.Saying(text), webapi.PostOptions{})
+	return err
 }
 
 // ephemeralMessage encodes a command reply that only its user sees.

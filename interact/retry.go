@@ -83,7 +83,7 @@ func (d *Desk) Finish(ctx context.Context, in db.Inbound) error {
 		}
 	case KindInteraction:
 		if d.c.Now().Sub(in.At) > maxClickAge {
-			d.reply(ctx, &interaction{Interaction: r.interaction, key: r.key, late: true}, tooLate)
+			d.reportFailure(ctx, &interaction{Interaction: r.interaction, key: r.key, late: true}, tooLate)
 			d.markDone(ctx, r, "too late")
 			return nil
 		}
@@ -110,36 +110,47 @@ func (d *Desk) finishCommand(ctx context.Context, r request) error {
 }
 
 func (d *Desk) finishInteraction(ctx context.Context, r request, last bool) error {
-	p := &interaction{Interaction: r.interaction, key: r.key, late: true}
+	p := &interaction{Interaction: r.interaction, key: r.key, late: true, lastAttempt: last}
 	err := d.handleInteraction(ctx, p)
-	switch {
-	case errors.Is(err, db.ErrTaken):
+	if errors.Is(err, db.ErrTaken) {
 		return nil
-	case isFinal(err):
-		if text := d.lateReply(ctx, p, err); text != "" {
-			d.reply(ctx, p, text)
-		}
-		d.completeInteraction(ctx, r, p, err)
-		return nil
-	case !last:
+	}
+	if !isFinal(err) && !last {
 		return err
 	}
-	d.c.Logger.ErrorContext(ctx, "gave up on a Slack request", slog.String("kind", string(r.Kind)), slog.Any("error", err))
-	d.reply(ctx, p, render.Refusal("", ""))
-	d.markDone(ctx, r, "given up")
+	// A slow lookup must not use up the time for the reply.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishWithin)
+	defer cancel()
+	if !isFinal(err) {
+		d.c.Logger.ErrorContext(ctx, "gave up on a Slack request", slog.String("kind", string(r.Kind)), slog.Any("error", err))
+		d.markDone(ctx, r, "given up")
+		d.reportFailure(ctx, p, render.Refusal("", ""))
+		return nil
+	}
+	d.completeInteraction(ctx, r, p, err)
+	if err != nil {
+		d.reportFailure(ctx, p, d.lateErrorText(ctx, p, err))
+	} else if !p.showsResult() {
+		d.reply(ctx, p, "Done: it was counted.")
+	}
 	return nil
 }
 
-// lateReply returns the result for a user who was told to wait, or "" if they can already see it.
-func (d *Desk) lateReply(ctx context.Context, p *interaction, err error) string {
-	switch {
-	case err == nil && (p.auditAction() == "view" || p.Type == inbound.ViewClosed):
-		return ""
-	case err == nil:
-		return "Done: it was counted."
-	case actions.Correctable(err):
-		var refusal *approvals.Error
-		errors.As(err, &refusal)
+// showsResult reports whether the user can see the result of a successful interaction without a reply.
+func (p *interaction) showsResult() bool {
+	return p.outcome == "opened" || p.updatesModal() || p.Type == inbound.ViewClosed
+}
+
+// reportFailure tells a user who has waited why nothing was done. The text replaces their placeholder, if they have one.
+func (d *Desk) reportFailure(ctx context.Context, p *interaction, text string) {
+	if p.Type != inbound.BlockActions || d.replacePlaceholder(ctx, p, render.Notice(text)) != nil {
+		d.reply(ctx, p, text)
+	}
+}
+
+// lateErrorText is errorText for a user whose modal is gone, so that they cannot correct their input in it.
+func (d *Desk) lateErrorText(ctx context.Context, p *interaction, err error) string {
+	if refusal, ok := errors.AsType[*approvals.Error](err); ok && actions.Correctable(err) {
 		return render.Refusal(refusal.Code, refusal.Message)
 	}
 	return d.errorText(ctx, p, err)

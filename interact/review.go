@@ -45,9 +45,6 @@ func (p *interaction) viewing(digest, rendered string, pages int) approvals.View
 
 // openReview stores the rendering of all pages and opens the first.
 func (d *Desk) openReview(ctx context.Context, p *interaction, t approvals.Ticket, offer render.ReviewOffer) error {
-	if p.late {
-		return errDialogFailed
-	}
 	whole := render.NewReview(d.view(p, t))
 	rendered, err := d.store.KeepRendering(ctx, t.ID, whole.JSON())
 	if err != nil {
