@@ -382,8 +382,8 @@ func TestTheDoctorUsesUpNoRotatingToken(t *testing.T) {
 	c.replace(t, "  app_id:", "  client_id: \"1.2\"\n  client_secret: env:CLIENT_SECRET\n  refresh_token: env:REFRESH_TOKEN\n  app_id:")
 	c.env["CLIENT_SECRET"], c.env["REFRESH_TOKEN"] = "client-secret", "xoxe-1-refresh"
 	findings, r := c.examine(t, "--only", "slack")
-	requireFound(t, findings, doctor.LevelWarn, "has expired, which is normal with token rotation")
-	require.Equal(t, 0, r.code)
+	requireFound(t, findings, doctor.LevelFail, "has expired, so Slack was not checked", "start the service")
+	require.Equal(t, exitFailed, r.code)
 }
 
 func TestTheDoctorWaitsAsLongAsSlackAsks(t *testing.T) {

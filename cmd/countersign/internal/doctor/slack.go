@@ -12,7 +12,6 @@ import (
 	"countersign/cmd/countersign/internal/service"
 	"countersign/cmd/countersign/internal/slackapp"
 	"countersign/internal/slack/webapi"
-	"countersign/internal/slack/wire"
 	"countersign/policy"
 )
 
@@ -27,23 +26,28 @@ func (d *doctor) checkSlack(ctx context.Context) {
 		return
 	}
 	d.checkClicks(ctx)
+	token, ok := d.botToken(ctx)
+	if !ok {
+		return
+	}
 	s := d.config.Slack
 	client, err := webapi.New(webapi.Config{
-		Token: wire.Secret(s.BotToken.Reveal()), APIURL: s.APIURL, ResponseHosts: s.ResponseHosts,
+		Token: token, APIURL: s.APIURL, ResponseHosts: s.ResponseHosts,
 		HTTP: service.SlackHTTPClient(s), Logger: slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
 		d.fail(err.Error(), "correct the slack section")
 		return
 	}
-	x := &slackChecker{doctor: d, client: client, facts: policy.Facts{Users: map[string]policy.SlackUser{}, Groups: map[string]policy.SlackGroup{}}}
+	x := &slackChecker{doctor: d, client: client, users: map[string]webapi.UserFacts{}, facts: policy.Facts{Users: map[string]policy.SlackUser{}, Groups: map[string]policy.SlackGroup{}}}
 	if !x.checkToken(ctx) {
 		return
 	}
 	x.checkChannels(ctx)
 	x.checkGroups(ctx)
-	x.checkPeople(ctx)
+	x.listUsers(ctx)
 	x.lookUpMembers(ctx)
+	x.checkPeople(ctx)
 	x.checkQuorums()
 	x.checkPreviews(ctx)
 	d.slackFacts = x.facts
@@ -58,28 +62,8 @@ type slackChecker struct {
 	id    webapi.Identity
 	// channels has what checkChannels found, by the name in the configuration.
 	channels map[string]webapi.ConversationFacts
-}
-
-// maxRetryAfter is the longest rate-limit delay that the doctor waits for.
-const maxRetryAfter = 2 * time.Minute
-
-// retry runs call, and repeats it after each rate-limit delay.
-func (x *slackChecker) retry(ctx context.Context, call func() error) error {
-	for {
-		err := call()
-		var e *webapi.Error
-		if !errors.As(err, &e) || e.Class != webapi.RateLimited || e.RetryAfter > maxRetryAfter {
-			return err
-		}
-		x.progress(fmt.Sprintf("Slack rate-limited %s: waiting %s", e.Method, e.RetryAfter))
-		later := time.NewTimer(e.RetryAfter)
-		select {
-		case <-ctx.Done():
-			later.Stop()
-			return ctx.Err()
-		case <-later.C:
-		}
-	}
+	// users has what Slack has returned so far, by id.
+	users map[string]webapi.UserFacts
 }
 
 // errorCode returns Slack's error code, or "" for other errors.
@@ -111,10 +95,13 @@ func remedy(err error, otherwise string) string {
 // checkToken checks the bot token's workspace and scopes, and Slack's clock.
 func (x *slackChecker) checkToken(ctx context.Context) bool {
 	before := x.opts.Now()
-	err := x.retry(ctx, func() (err error) { before = x.opts.Now(); x.id, err = x.client.Auth(ctx); return err })
+	id, err := webapi.Await(ctx, x.progress, func() (webapi.Identity, error) {
+		before = x.opts.Now()
+		return x.client.Auth(ctx)
+	})
+	x.id = id
 	if errorCode(err) == "token_expired" && !x.config.Slack.RefreshToken.IsZero() {
-		x.warn("slack.bot_token has expired, which is normal with token rotation: the other Slack checks are skipped",
-			"serve has a newer token; read its log, or run doctor with a newly issued token")
+		x.fail("the bot token has expired, so Slack was not checked", "start the service, which renews it, and run doctor again")
 		return false
 	}
 	if err != nil {
@@ -190,32 +177,24 @@ func (x *slackChecker) checkChannels(ctx context.Context) {
 	}
 }
 
-// maxChannelPages bounds the list of the app's channels in one workspace.
-const maxChannelPages = 500
-
-// joinedChannels lists the app's channels. After a rate limit it continues with the same page.
-func (x *slackChecker) joinedChannels(ctx context.Context) (all []webapi.ConversationFacts, err error) {
-	teams := []string{""} // the token's own workspace
-	if x.id.EnterpriseInstall {
-		teams = x.config.Slack.TeamIDs
+// teams returns the workspaces that a list method must be called for. "" is the token's own.
+func (x *slackChecker) teams() []string {
+	if x.id.EnterpriseInstall && len(x.config.Slack.TeamIDs) > 0 {
+		return x.config.Slack.TeamIDs
 	}
-	for _, team := range teams {
-		cursor := ""
-		for pages := 0; pages == 0 || cursor != ""; pages++ {
-			if pages == maxChannelPages {
-				return nil, fmt.Errorf("the app's channels fill more than %d pages", maxChannelPages)
-			}
-			err := x.retry(ctx, func() error {
-				page, next, err := x.client.JoinedChannels(ctx, team, cursor)
-				if err == nil {
-					all, cursor = append(all, page...), next
-				}
-				return err
-			})
-			if err != nil {
-				return nil, err
-			}
+	return []string{""}
+}
+
+// joinedChannels lists the app's channels.
+func (x *slackChecker) joinedChannels(ctx context.Context) (all []webapi.ConversationFacts, err error) {
+	for _, team := range x.teams() {
+		some, err := webapi.ListAll(ctx, x.progress, func(cursor string) ([]webapi.ConversationFacts, string, error) {
+			return x.client.JoinedChannels(ctx, team, cursor)
+		})
+		if err != nil {
+			return nil, err
 		}
+		all = append(all, some...)
 	}
 	return all, nil
 }
@@ -239,7 +218,7 @@ func (x *slackChecker) channel(ctx context.Context, listed []webapi.Conversation
 	if plain, byName := strings.CutPrefix(name, "#"); byName {
 		return channelNamed(listed, plain)
 	}
-	err = x.retry(ctx, func() (err error) { facts, err = x.client.Conversation(ctx, name); return err })
+	facts, err = webapi.Await(ctx, x.progress, func() (webapi.ConversationFacts, error) { return x.client.Conversation(ctx, name) })
 	if errorCode(err) == "channel_not_found" {
 		return webapi.ConversationFacts{}, nil
 	}
@@ -269,12 +248,8 @@ func (x *slackChecker) checkGroups(ctx context.Context) {
 	if len(wanted) == 0 {
 		return
 	}
-	var all []webapi.GroupFacts
-	var teams []string
-	if x.id.EnterpriseInstall { // an organisation-wide token must name the workspace
-		teams = x.config.Slack.TeamIDs
-	}
-	if err := x.retry(ctx, func() (err error) { all, err = x.client.UserGroups(ctx, teams...); return err }); err != nil {
+	all, err := webapi.Await(ctx, x.progress, func() ([]webapi.GroupFacts, error) { return x.client.UserGroups(ctx, x.teams()...) })
+	if err != nil {
 		x.fail("cannot list the user groups: "+err.Error(), remedy(err, "user groups need a paid plan"))
 		return
 	}

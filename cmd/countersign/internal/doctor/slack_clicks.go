@@ -16,6 +16,7 @@ import (
 	"strings"
 
 	"countersign/cmd/countersign/internal/service"
+	"countersign/cmd/countersign/internal/slackapp"
 	"countersign/egress"
 	"countersign/interact"
 	"countersign/internal/slack/webapi"
@@ -49,7 +50,7 @@ func (d *doctor) checkClicks(ctx context.Context) {
 		d.ok("HTTP, with one signing secret")
 	}
 	if d.opts.NotStarted {
-		d.warn("the request URL was not checked", "start the service, then run countersign doctor")
+		d.warn("the request URL was not checked", "start the service, then run countersign doctor. "+slackapp.VerifyURL)
 	} else if err := d.callRequestURL(ctx); err != nil {
 		d.fail("no click can arrive: "+err.Error(), "start the service, and forward the paths below "+d.config.Server.PublicURL+"/slack/ to it; or set slack.mode to socket")
 	} else {

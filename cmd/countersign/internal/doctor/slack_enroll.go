@@ -7,10 +7,12 @@ import (
 
 	"countersign/cmd/countersign/internal/term"
 	"countersign/internal/slack/webapi"
+	"countersign/internal/text/extid"
 	"countersign/policy"
 )
 
-// lookUpMembers looks up the members of enrolling user groups, because only a known account is enrolled.
+// lookUpMembers looks up the members of the user groups. Only a known account is enrolled, matched by its address or
+// refused.
 func (x *slackChecker) lookUpMembers(ctx context.Context) {
 	if x.config.Enrolls() && !slices.Contains(x.id.Scopes, "users:read.email") {
 		x.warn("the scope users:read.email is missing; enrolled people have no e-mail address, so on_behalf_of, logins and PagerDuty cannot find them by it",
@@ -19,22 +21,18 @@ func (x *slackChecker) lookUpMembers(ctx context.Context) {
 	for _, g := range x.config.Groups {
 		members := x.facts.Groups[g.SlackUsergroup].Members
 		for i, id := range members {
-			if _, known := x.facts.Users[id]; known || !g.Enroll {
-				continue
-			}
 			if i%peopleEvery == 0 {
 				x.progress(fmt.Sprintf("checking the members of %s: %d of %d", g.Name, i, len(members)))
 			}
-			var got webapi.UserFacts
-			err := x.retry(ctx, func() (err error) { got, err = x.client.UserInfo(ctx, id); return err })
-			switch {
-			case errorCode(err) == "user_not_found":
-			case err != nil:
+			got, err := x.user(ctx, id)
+			if isUnknownUser(err) {
+				got, err = webapi.UserFacts{ID: id, Deleted: true}, nil // as the service treats it
+			}
+			if err != nil {
 				x.fail(fmt.Sprintf("cannot look up the members of group %s: %s", g.Name, err), remedy(err, "try again"))
 				return
-			default:
-				x.remember(got)
 			}
+			x.remember(got)
 		}
 	}
 }
@@ -42,14 +40,39 @@ func (x *slackChecker) lookUpMembers(ctx context.Context) {
 // reportEnrolled reports how many members of an enrolling group can approve, and why the others cannot.
 func (x *slackChecker) reportEnrolled(with *policy.Config, g policy.Group, approvers int) {
 	facts := x.facts.Groups[g.SlackUsergroup]
-	what := fmt.Sprintf("group %s (@%s)", g.Name, facts.Handle)
-	x.ok(fmt.Sprintf("%s: %s in Slack, %d can approve", what, term.Plural(len(facts.Members), "account", "accounts"), approvers))
+	x.ok(fmt.Sprintf("group %s (@%s): %s in Slack, %d can approve", g.Name, facts.Handle, term.Plural(len(facts.Members), "account", "accounts"), approvers))
+	x.reportSkipped(with, g)
+}
+
+// reportSkipped names each member of a user group whose account or address does not count, and says why.
+func (x *slackChecker) reportSkipped(with *policy.Config, g policy.Group) {
+	facts, dir := x.facts.Groups[g.SlackUsergroup], with.Directory()
 	for _, id := range facts.Members {
 		u, known := x.facts.Users[id]
-		if why := with.SlackRefusal(u); known && why != "" {
-			x.warn(fmt.Sprintf("%s: %s cannot approve, because %s", what, id, why), "remove the account from the user group")
-		} else if why := with.EnrollRefusal(id); why != "" {
-			x.warn(fmt.Sprintf("%s: %s is not enrolled", what, id), why)
+		if !known { // lookUpMembers has reported the failure
+			continue
+		}
+		what := fmt.Sprintf("group %s (@%s): %s", g.Name, facts.Handle, id)
+		whose := ""
+		if u.Name != "" {
+			whose = fmt.Sprintf(" (%s)", u.Name)
+		}
+		person, isPerson := dir.BySlack(id)
+		unconfirmed := u.Email != "" && !u.EmailConfirmed
+		switch {
+		case with.SlackRefusal(u) != "":
+			x.warn(what+" cannot approve, because "+with.SlackRefusal(u)+whose, "remove the account from the user group")
+		case with.EnrollRefusal(id) != "":
+			x.warn(what+" is not enrolled"+whose, with.EnrollRefusal(id))
+		case !isPerson && unconfirmed && with.Slack.MatchEmail:
+			x.warn(what+" cannot approve, because Slack has not confirmed its address"+whose, "list it under people, as slack: "+id)
+		case !isPerson:
+			x.warn(what+" cannot approve, because it is not listed under people"+whose, "list it as slack: "+id+", or set enroll: true")
+		case dir.Inactive[person.Name] != "":
+			x.warn(what+" cannot approve, because "+person.Name+"'s main account is refused"+whose, "put this account first in their slack accounts")
+		case unconfirmed && person.Name == extid.Person(id):
+			x.warn(what+" can approve, but Slack has not confirmed its address"+whose,
+				"logins, PagerDuty and e-mail cannot find this person; list them under people, with slack and email")
 		}
 	}
 }

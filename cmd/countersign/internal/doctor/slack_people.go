@@ -21,7 +21,8 @@ const peopleEvery = 25
 
 // checkPeople looks up the Slack accounts of all configured people.
 func (x *slackChecker) checkPeople(ctx context.Context) {
-	fine, without := 0, 0
+	fine := 0
+	var without []string
 	for i, p := range x.config.People {
 		if i%peopleEvery == 0 {
 			x.progress(fmt.Sprintf("checking people: %d of %d", i, len(x.config.People)))
@@ -30,12 +31,7 @@ func (x *slackChecker) checkPeople(ctx context.Context) {
 			x.fail(fmt.Sprintf("timed out before checking %s of %d", term.Plural(len(x.config.People)-i, "person", "people"), len(x.config.People)), "try again")
 			return
 		}
-		var accounts []string
-		for _, id := range append([]string{p.Slack}, p.Accounts...) {
-			if slackAccount.MatchString(id) {
-				accounts = append(accounts, id)
-			}
-		}
+		accounts := accountsOf(p)
 		switch {
 		case len(accounts) > 0:
 			bad := 0
@@ -52,24 +48,24 @@ func (x *slackChecker) checkPeople(ctx context.Context) {
 				fine++
 			}
 		default:
-			without++
+			without = append(without, p.Name)
 		}
 	}
 	if fine > 0 {
 		x.ok(term.Plural(fine, "person", "people") + " found and active in the workspace")
 	}
-	if without > 0 {
-		x.ok(term.Plural(without, "person has", "people have") + " no Slack account: they cannot decide in Slack")
+	if len(without) > 0 {
+		x.ok(term.Plural(len(without), "person has", "people have") + " no Slack account in the configuration, and cannot decide in Slack without linking one: " +
+			strings.Join(without, ", "))
 	}
 }
 
 // checkAccount looks up one account and reports whether it is usable.
 func (x *slackChecker) checkAccount(ctx context.Context, p approvals.Person, id string) bool {
 	what := fmt.Sprintf("%s (%s)", p.Name, id)
-	var got webapi.UserFacts
-	err := x.retry(ctx, func() (err error) { got, err = x.client.UserInfo(ctx, id); return err })
+	got, err := x.user(ctx, id)
 	switch {
-	case errorCode(err) == "user_not_found":
+	case isUnknownUser(err):
 		x.fail(what+" does not exist", "correct the member id: profile, three dots, Copy member ID")
 		return false
 	case err != nil:
@@ -82,8 +78,7 @@ func (x *slackChecker) checkAccount(ctx context.Context, p approvals.Person, id 
 // checkEmail reports whether a person can be matched to a Slack account by e-mail address.
 func (x *slackChecker) checkEmail(ctx context.Context, p approvals.Person) bool {
 	what := fmt.Sprintf("%s (%s)", p.Name, p.Email)
-	var got webapi.UserFacts
-	err := x.retry(ctx, func() (err error) { got, err = x.client.UserByEmail(ctx, p.Email); return err })
+	got, err := webapi.Await(ctx, x.progress, func() (webapi.UserFacts, error) { return x.client.UserByEmail(ctx, p.Email) })
 	_, domain, _ := strings.Cut(p.Email, "@")
 	switch {
 	case errorCode(err) == "users_not_found":
@@ -96,10 +91,17 @@ func (x *slackChecker) checkEmail(ctx context.Context, p approvals.Person) bool 
 		x.fail(what+" is not in slack.email_domains", "the address is not used for matching; add the domain, or set slack to their member id")
 		return false
 	case !got.EmailConfirmed:
-		x.fail(what+" is not confirmed in Slack", "the address is not used for matching until they confirm it; or set slack to their member id")
+		x.fail(what+" is not confirmed in Slack", "they cannot decide in Slack. Single sign-on can leave an address unconfirmed, so set slack: "+got.ID+" after checking that this is their account")
 		return false
 	}
-	return x.reportAccount(fmt.Sprintf("%s, %s", what, got.ID), x.remember(got))
+	if !x.reportAccount(fmt.Sprintf("%s, %s", what, got.ID), x.remember(got)) {
+		return false
+	}
+	if x.config.With(x.facts).Directory().People[p.Name].Slack != got.ID {
+		x.fail(what+" is not matched to "+got.ID+", because the address or the account is not theirs alone", "set slack to their member id")
+		return false
+	}
+	return true
 }
 
 // reportAccount reports whether an account may act, and adds a finding if not.
@@ -147,6 +149,7 @@ func (x *slackChecker) checkQuorums() {
 		} else {
 			x.ok(what)
 		}
+		x.reportSkipped(with, g)
 	}
 	for _, r := range rulesAndRuns(with) {
 		for _, s := range r.Stages {

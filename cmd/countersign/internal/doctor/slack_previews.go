@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"countersign/approvals"
+	"countersign/internal/slack/webapi"
 	"countersign/policy"
 )
 
@@ -81,20 +82,9 @@ func mayMatch(c *policy.Config, r policy.Rule, caller policy.Caller) bool {
 	return (len(r.Match.Callers) == 0 || slices.Contains(r.Match.Callers, caller.Name)) && (r.Match.Upstream == "" || c.MayUse(caller, r.Match.Upstream))
 }
 
-// channelMembers lists the members of a channel. After a rate limit it continues with the same page.
-func (x *slackChecker) channelMembers(ctx context.Context, channel string) (all []string, err error) {
-	cursor := ""
-	for pages := 0; err == nil && (pages == 0 || cursor != ""); pages++ {
-		if pages == maxChannelPages {
-			return nil, fmt.Errorf("its members fill more than %d pages", maxChannelPages)
-		}
-		err = x.retry(ctx, func() error {
-			page, next, err := x.client.ChannelMembers(ctx, channel, cursor)
-			if err == nil {
-				all, cursor = append(all, page...), next
-			}
-			return err
-		})
-	}
-	return all, err
+// channelMembers lists the members of a channel.
+func (x *slackChecker) channelMembers(ctx context.Context, channel string) ([]string, error) {
+	return webapi.ListAll(ctx, x.progress, func(cursor string) ([]string, string, error) {
+		return x.client.ChannelMembers(ctx, channel, cursor)
+	})
 }

@@ -79,7 +79,7 @@ func NewManifest(w Options) Manifest {
 		Display:  manifestDisplay{Name: w.Name, Description: "Approve privileged API calls", BackgroundColor: "#1d2433"},
 	}
 	home := &m.Features.AppHome
-	home.HomeTabEnabled, home.MessagesTabEnabled, home.MessagesTabReadOnlyEnabled = true, true, true
+	home.HomeTabEnabled, home.MessagesTabEnabled = true, true // not read-only, so that /approvals can be typed there
 	m.Features.BotUser.DisplayName, m.Features.BotUser.AlwaysOnline = "countersign", true
 	m.Features.SlashCommands = []manifestCommand{{
 		Command: "/approvals", URL: w.address("/slack/commands"), Description: "Your pending approvals",
@@ -166,6 +166,10 @@ type Options struct {
 	Socket, Groups, Email, History, Rotation, Org bool
 }
 
+// VerifyURL is the last setup step in HTTP mode. Slack's own check fails when the app is created, because the service
+// cannot run before it has the app's secrets.
+const VerifyURL = "Then open Event Subscriptions in the app's settings, and click Retry to verify the request URL: Slack sends no events before that"
+
 // NextSteps lists the setup steps that remain after the manifest is printed.
 func (w Options) NextSteps() string {
 	steps := []string{"create the app from it at https://api.slack.com/apps (Create New App, From a manifest) and install it to the workspace"}
@@ -178,6 +182,9 @@ func (w Options) NextSteps() string {
 	steps = append(steps,
 		"put the Bot User OAuth Token, Signing Secret, App ID and workspace ID into the slack section of the configuration",
 		"/invite the app to each channel that rules name, then run countersign doctor")
+	if !w.Socket {
+		steps = append(steps, "start the service. "+VerifyURL)
+	}
 	var b strings.Builder
 	for i, s := range steps {
 		fmt.Fprintf(&b, "%d. %s\n", i+1, s)
