@@ -42,7 +42,8 @@ func TestStarterPoliciesPassTheirOwnTests(t *testing.T) {
 		require.NoError(t, err, files[ConfigFile])
 		require.Empty(t, config.Warnings())
 		upstream := config.Upstreams[0]
-		require.Equal(t, upstream.Preset == "aws" || upstream.Preset == "kubernetes", strings.Contains(files[ConfigFile], "late_approval: on_repeat"))
+		hasCommandLineClient := map[string]bool{"aws": true, "kubernetes": true, "github": true, "gitlab": true}[upstream.Preset]
+		require.Equal(t, hasCommandLineClient, strings.Contains(files[ConfigFile], "late_approval: on_repeat"))
 		require.Equal(t, in.Starter.Service == "s3", upstream.MaxBody == 16<<20)
 		fixture, err := policy.ParseFixture(fixtureFile, []byte(files[fixtureFile]))
 		require.NoError(t, err, files[fixtureFile])
