@@ -26,7 +26,8 @@ type Plan struct {
 	// Rule is the name of the rule that matched, "" when none did.
 	Rule   string `json:"rule"`
 	Action Action `json:"action"`
-	// Reason is shown to the caller with ActionDeny.
+	// Reason is shown to the caller with ActionDeny. With ActionApprove, it tells approvers which rules were added
+	// because they match another reading of the call, and why.
 	Reason string `json:"reason,omitempty"`
 	// PolicyDigest identifies the configuration that made this plan.
 	PolicyDigest string `json:"policy_digest"`
@@ -86,6 +87,8 @@ type Plan struct {
 	Run *RunScope `json:"run,omitempty"`
 	// InRun is set if the call was submitted with a run's key, under a rule that the run covers.
 	InRun *RunRef `json:"in_run,omitempty"`
+	// Rules names the rules of a call that has several, its exact rule first. It is nil otherwise, and on a ticket.
+	Rules []string `json:"-"`
 }
 
 // StatusRange is a range of HTTP statuses, ends included.
@@ -412,7 +415,7 @@ func (p Plan) freeze(dir Directory, excluded ...[]string) Plan {
 	}
 	live := p.liveGroups(dir, p.Asks())
 	p.Roster, p.Delegates = p.extendRoster(dir, p.asked(), live)
-	p.Live = live
+	p.Live, p.Rules = live, nil
 	return p
 }
 
