@@ -52,7 +52,9 @@ func (c *Config) BudgetPlans(caller Caller, onBehalfOf string, call approvals.Ca
 	q.CacheResults()
 	amounts := make(map[int]string)
 	q.WithinBudget = func(rule int, amount string) bool {
-		amounts[rule] = cmp.Or(amounts[rule], amount) // the exact path is evaluated first
+		if smaller := (approvals.Budget{Amount: amount, Max: amounts[rule]}).Covers("0"); !smaller {
+			amounts[rule] = amount // of all readings, the largest amount counts
+		}
 		return false
 	}
 	c.plan(caller, q)

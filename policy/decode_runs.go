@@ -129,13 +129,12 @@ func (d *decoder) checkRunCallers(run runDraft, covered []Match) {
 // every approval of the run also meets the rule, as the check before each covered call demands.
 func needsLess(run, rule Rule, dir approvals.Directory) (less, hint string) {
 	some := func(r Rule, test func(approvals.Stage) bool) bool { return slices.ContainsFunc(r.Stages, test) }
-	signed := func(s approvals.Stage) bool { return s.Assurance != approvals.AssuranceNone }
 	commented := func(s approvals.Stage) bool { return s.Comment.Demands(approvals.Approve) }
 	fewestDenials := slices.MinFunc(rule.Stages, func(a, b approvals.Stage) int { return a.Denials - b.Denials }).Denials
 	switch {
 	case run.Confirm.Stricter(rule.Confirm) != run.Confirm:
 		return "the rule has a stricter confirmation", "give the run the rule's confirm"
-	case some(rule, signed) && !some(run, signed):
+	case needsPasskey(rule) && !needsPasskey(run):
 		return "the rule needs a passkey", "add assurance: passkey to the run"
 	case sameStages(run, rule):
 		return "", ""
@@ -144,6 +143,15 @@ func needsLess(run, rule Rule, dir approvals.Directory) (less, hint string) {
 	case some(run, func(s approvals.Stage) bool { return s.Denials > fewestDenials }):
 		return fmt.Sprintf("%s a call under the rule", count(fewestDenials, "denial ends", "denials end")), "lower denials in the run's stages"
 	}
+	if less = approvalGap(run, rule, dir); less == "" {
+		return "", ""
+	}
+	return less, "give the run the rule's stages, or need more approvals from the rule's approvers"
+}
+
+// approvalGap describes an approver set of a rule that the approvers of a run, or of another rule, may not fill. It
+// returns "" if they always fill all.
+func approvalGap(run, rule Rule, dir approvals.Directory) (gap string) {
 	var needed []approvals.ApproverSet
 	for _, s := range rule.Stages {
 		needed = append(needed, s.Need...)
@@ -154,11 +162,11 @@ func needsLess(run, rule Rule, dir approvals.Directory) (less, hint string) {
 		ways = slices.Collect(slices.Chunk(run.Stages, 1))
 	}
 	for _, stages := range ways {
-		if less = quorumGap(stages, needed, dir); less == "" {
-			return "", ""
+		if gap = quorumGap(stages, needed, dir); gap == "" {
+			break
 		}
 	}
-	return less, "give the run the rule's stages, or need more approvals from the rule's approvers"
+	return gap
 }
 
 // sameStages reports whether a run has exactly the requirements of a rule's stages.

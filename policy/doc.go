@@ -28,9 +28,9 @@
 // starts a new segment. A path that servers could read in different ways is denied: one with dot
 // segments, empty segments or invalid escapes.
 //
-// Many servers ignore case, a trailing slash or a format suffix such as .json. A rule that requires
-// approval or denies therefore also matches those variants of its path, if a later rule would
-// otherwise decide. A rule that allows matches only its exact path.
+// Many servers ignore case, a trailing slash or a format suffix such as .json. An earlier rule that
+// requires approval or denies is therefore added to a call's exact rule if it matches such a
+// variant. An added rule can only restrict the call. A rule that allows matches only its exact path.
 //
 // Working hours go into a plan as fixed intervals that cover the ticket's lifetime. Later changes
 // to the time zone or the file do not affect them.

@@ -15,7 +15,7 @@ import (
 
 // Explanation shows how a configuration arrives at the plan for a call, and who could approve it.
 type Explanation struct {
-	// Steps are the rules in order, up to the one that decides. It is empty if the call is denied before any rule is
+	// Steps are the rules in order, up to the last one that decides. It is empty if the call is denied before any rule is
 	// evaluated.
 	Steps []Step `json:"steps"`
 	// Plan is the result of [Config.Plan], or one of [Config.BudgetPlans].
@@ -44,8 +44,8 @@ type Explanation struct {
 // Step is the result of evaluating one rule.
 type Step struct {
 	Rule string `json:"rule"`
-	// Matched is set on the last step if its rule matches. It is not set if the rule's condition fails and the call is
-	// denied for that.
+	// Matched is set if the rule applies to the call, exactly or in another reading. It is not set if the rule's
+	// condition fails and the call is denied for that.
 	Matched bool `json:"matched"`
 	// Why says why the rule does or does not match. It never quotes the condition.
 	Why string `json:"why"`
@@ -103,8 +103,13 @@ func (c *Config) explain(caller Caller, onBehalfOf string, call approvals.Call, 
 	u, known := c.Upstream(call.Upstream)
 	path, plain := u.splitPath(call.Path)
 	if known && plain && c.MayUse(caller, call.Upstream) && slices.Contains(u.Methods, call.Method) && u.wrongProtocol(call) == "" && q.Operation.Refusal == "" {
-		out.Steps = c.walk(q, c.matchRule(q, u, path), path)
+		m := c.matchRules(q, u, path)
+		out.Steps = c.walk(q, m)
 		c.describeBudgets(out.Steps, budgeted)
+		if plan.Action == approvals.ActionApprove && plan.Grants == nil {
+			_, err := c.grantOffer(m, q)
+			out.NoGrant = trial.Message(err)
+		}
 	}
 	s := approvals.Submission{Caller: caller.Name, OnBehalfOf: onBehalfOf, Call: call}
 	out.Summary = c.Summarize(out.Plan, s, now)
@@ -112,77 +117,62 @@ func (c *Config) explain(caller Caller, onBehalfOf string, call approvals.Call, 
 		out.Record = RecordAccess
 	}
 	out.Unknown, out.Runs = c.unknownGroups(out.Plan), c.runsCovering(caller.Name, out.Plan)
-	if out.Plan.Action == approvals.ActionApprove && out.Plan.Grants == nil {
-		i := slices.IndexFunc(c.Rules, func(r Rule) bool { return r.Name == out.Plan.Rule })
-		_, err := c.grantOffer(ruleMatch{rule: i, path: path}, q, path)
-		out.NoGrant = trial.Message(err)
-	}
 	if out.Plan.Action != approvals.ActionDeny {
 		c.explainStages(&out, s, now)
 	}
 	return out
 }
 
-// walk evaluates the rules like [Config.Plan] and records a step for each.
-func (c *Config) walk(q *cel.Input, m ruleMatch, written []string) []Step {
-	if m.ambiguous != "" && slices.Equal(m.path, written) {
-		return []Step{} // no single rule decides; the plan's reason says why
-	}
-	decides, unclear, path := m.rule, m.err, m.path
-	rules := c.Rules
-	if decides >= 0 {
-		rules = rules[:decides]
-	}
-	out := []Step{}
-	for i := range rules {
-		if len(out) == maxSteps-1 {
-			break
+// walk returns a step for each rule, up to the last one that the plan depends on.
+func (c *Config) walk(q *cel.Input, m ruleMatch) []Step {
+	out, path, last := []Step{}, m.exact.path, m.exact.rule
+	if denial, denied := c.denial(m); denied {
+		path, last = denial.path, denial.rule
+		if denial.unreadable {
+			return out // no rule decides; the plan's reason says why
 		}
-		why, condition := c.whyNot(i, q, path)
-		out = append(out, Step{Rule: rules[i].Name, Why: why, Condition: condition})
+	} else if asking := c.asking(m); len(asking) > 0 {
+		last = slices.MaxFunc(asking, func(a, b match) int { return a.rule - b.rule }).rule
 	}
-	if decides < 0 {
+	before := last
+	if last < 0 {
+		before = len(c.Rules)
+	}
+	for i := range min(before, maxSteps-1) {
+		out = append(out, c.step(i, q, m, path))
+	}
+	if last < 0 {
 		return out
 	}
-	last := Step{Rule: c.Rules[decides].Name, Matched: true, Why: c.why(decides, q, path)}
-	if !slices.Equal(path, written) {
-		last.Why = "it matches " + shownPath(path) + ", which is how a server may read the path"
+	step := c.step(last, q, m, path)
+	if skipped := last - len(out); skipped > 0 {
+		step.Why += fmt.Sprintf(" (%d rules before it are not listed)", skipped)
 	}
-	if unclear != nil {
-		last.Matched = false
-		part, words := c.rules.when[decides].SplitError(unclear)
-		last.Why, last.Condition = isError+words+", so the call is denied", part
-	}
-	if skipped := decides - len(out); skipped > 0 {
-		last.Why += fmt.Sprintf(" (%d rules before it are not listed)", skipped)
-	}
-	return append(out, last)
+	return append(out, step)
 }
 
-// why says why a rule matches.
-func (c *Config) why(i int, q *cel.Input, path []string) string {
-	template, when := &c.rules.paths[i], c.rules.when[i]
-	holds := func(reading []string) bool {
-		if !template.Matches(reading) || when == nil {
-			return template.Matches(reading)
-		}
-		yes, _ := when.Eval(q, i, template, reading)
-		return yes
+// step says why rule i applies to a call, or why it does not match a path.
+func (c *Config) step(i int, q *cel.Input, m ruleMatch, path []string) Step {
+	out := Step{Rule: c.Rules[i].Name}
+	all := m.all()
+	at := slices.IndexFunc(all, func(x match) bool { return x.rule == i && x.err != nil })
+	if at >= 0 {
+		part, words := c.rules.when[i].SplitError(all[at].err)
+		out.Why, out.Condition = isError+words+", so the call is denied", part
+		return out
 	}
-	shorter, _ := urlpath.TrimSlash(path)
+	at = slices.IndexFunc(m.added, func(x addedMatch) bool { return x.rule == i })
 	switch {
-	case !c.Rules[i].Match.matchesOperation(&q.Operation, false):
-		return c.Rules[i].Match.whyLoosely(&q.Operation)
-	case holds(path):
-		return "it is the first rule that matches"
-	case holds(shorter):
-		return "it matches without the trailing slash, which many servers ignore"
-	case holds(append(slices.Clone(path), "")):
-		return "it matches with a trailing slash, which many servers ignore"
-	case template.DiffersInFormat(shorter):
-		return "it matches except for a format suffix such as .json, which many servers ignore"
+	case i == m.exact.rule && slices.ContainsFunc(m.added, func(x addedMatch) bool { return x.rule != i }):
+		out.Matched, out.Why = true, "it is the first rule that matches the call as it is written"
+	case i == m.exact.rule:
+		out.Matched, out.Why = true, "it is the first rule that matches"
+	case at >= 0:
+		out.Matched, out.Why = true, m.added[at].why
+	default:
+		out.Why, out.Condition = c.whyNot(i, q, path)
 	}
-	return "it matches except for upper and lower case, which some servers ignore"
+	return out
 }
 
 // whyNot returns why an earlier rule does not match, and the relevant part of its condition.

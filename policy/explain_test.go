@@ -3,6 +3,7 @@ package policy_test
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -150,7 +151,7 @@ func TestAnExplanationIsBounded(t *testing.T) {
 }
 
 // Whatever the rules and the call are: the explanation is about the plan, its steps are the
-// rules in order, exactly the last one matches, and it is the rule of the plan.
+// rules in order, and only the rules of the plan match. With one rule, that is the last step.
 func TestExplanationsAgreeWithPlans(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
@@ -172,6 +173,10 @@ func checkSteps(t require.TestingT, c *policy.Config, got policy.Explanation) {
 		last := i == len(got.Steps)-1
 		require.Equal(t, c.Rules[i].Name, step.Rule)
 		require.NotEmpty(t, step.Why)
+		if slices.Contains(got.Plan.Rules, step.Rule) && (!last || got.Plan.Action != approvals.ActionDeny) {
+			require.True(t, step.Matched || strings.Contains(step.Why, "condition error"))
+			continue
+		}
 		if !last || got.Plan.Rule == "" {
 			require.False(t, step.Matched)
 			require.NotContains(t, step.Why, "it does not hold", "%+v", got)

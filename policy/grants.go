@@ -149,17 +149,54 @@ func hidesField(redact []string, field string) bool {
 	})
 }
 
-// grantOffer returns what the matched rule offers for a call, with the call's pinned values. It returns nil if the rule has no
-// grants. If a pinned value cannot be read or shown, it returns nil and the reason.
-func (c *Config) grantOffer(m ruleMatch, q *cel.Input, path []string) (*approvals.GrantOffer, error) {
-	i := m.rule
-	if i < 0 || m.err != nil || c.Rules[i].Grants == nil {
-		return nil, nil //nolint:nilerr // the plan reports a condition that failed
+// grantOffer returns what the rule that asks about a call offers, with the call's pinned values. It returns nil if no such
+// rule has grants. If a grant must not cover the call, it returns nil and the reason.
+func (c *Config) grantOffer(m ruleMatch, q *cel.Input) (*approvals.GrantOffer, error) {
+	asking := c.asking(m)
+	if !slices.ContainsFunc(asking, func(x match) bool { return c.Rules[x.rule].Grants != nil }) {
+		return nil, nil
 	}
-	if !slices.Equal(m.path, path) {
+	if len(asking) > 1 {
+		return nil, fmt.Errorf("rules %q and %q both ask about this call, and a standing approval covers only its own rule",
+			c.Rules[asking[0].rule].Name, c.Rules[asking[1].rule].Name)
+	}
+	own := asking[0]
+	if own.rerouted {
 		return nil, errors.New(badPath)
 	}
-	g := c.Rules[i].Grants
+	r := c.Rules[own.rule]
+	r.Redact = redactions(c.rulesIn(m))
+	offer, err := c.pinCall(r, own.rule, q, m.exact.path)
+	if err != nil {
+		return nil, err
+	}
+	// The pins describe the call as it is written. If a server could read other values, only the same path is similar.
+	for _, other := range m.added {
+		if other.rule == own.rule && other.rerouted && !slices.Contains(offer.Same, "path") && !c.samePins(offer, other.match, q) {
+			if len(q.Call.Path) > maxPinnedBytes {
+				return nil, errors.New(badPath)
+			}
+			offer.Implied = append(offer.Implied, approvals.PinnedValue{Field: "path", Value: cel.QuoteJSON(q.Call.Path)})
+			break
+		}
+	}
+	return offer, nil
+}
+
+// samePins reports whether another reading of a call has the operation and the values that an offer pins.
+func (c *Config) samePins(offer *approvals.GrantOffer, other match, q *cel.Input) bool {
+	again, err := c.pinCall(c.Rules[other.rule], other.rule, q, other.path)
+	return err == nil && other.operation == q.Operation.Name && slices.Equal(again.Values, offer.Values) && slices.Equal(again.Limits, offer.Limits)
+}
+
+// pinCall returns the offer of r, which is rule i, with the values of a call. It fails if a value cannot be read or shown.
+func (c *Config) pinCall(r Rule, i int, q *cel.Input, path []string) (*approvals.GrantOffer, error) {
+	g := r.Grants
+	for _, name := range slices.Concat(g.Same, g.AtMost) {
+		if hidesField(r.Redact, bodyField(name)) {
+			return nil, fmt.Errorf("%s cannot be pinned: another rule of this call redacts it", name)
+		}
+	}
 	if q.Operation.AnyOf != "" && !slices.Contains(g.MayDiffer, "operation") {
 		return nil, errors.New("operation cannot be pinned: the upstream's preset cannot name it")
 	}
@@ -182,11 +219,11 @@ func (c *Config) grantOffer(m ruleMatch, q *cel.Input, path []string) (*approval
 		}
 		offer.Limits = append(offer.Limits, limit)
 	}
-	selectors, err := c.selectorPins(c.Rules[i], q.Call, maxPinnedBytes-size)
+	selectors, err := c.selectorPins(r, q.Call, maxPinnedBytes-size)
 	if err != nil {
 		return nil, err
 	}
-	offer.Implied, offer.Reach, offer.OldPolicyDigest = append(impliedPins(c.Rules[i], q), selectors...), c.reach(i, q), c.oldPolicyDigest
+	offer.Implied, offer.Reach, offer.OldPolicyDigest = append(impliedPins(r, q), selectors...), c.reach(i, q), c.oldPolicyDigest
 	return &offer, nil
 }
 

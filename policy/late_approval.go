@@ -17,9 +17,10 @@ const (
 // OnRepeat reports whether late_approval is on_repeat for a call that needs approval. It applies only to held requests,
 // so [Config.Plan] does not set [approvals.Plan.OnRepeat].
 func (c *Config) OnRepeat(upstream string, plan approvals.Plan) bool {
-	i := slices.IndexFunc(c.Rules, func(r Rule) bool { return r.Name == plan.Rule })
 	u, _ := c.Upstream(upstream)
-	return i >= 0 && plan.Action == approvals.ActionApprove && cmp.Or(c.Rules[i].LateApproval, u.LateApproval) == lateOnRepeat
+	return plan.Action == approvals.ActionApprove && slices.ContainsFunc(c.rulesOf(plan), func(r Rule) bool {
+		return r.Action == approvals.ActionApprove && cmp.Or(r.LateApproval, u.LateApproval) == lateOnRepeat
+	})
 }
 
 // holdsRequests reports whether clients can wait for this upstream's approvals without following a ticket.

@@ -104,7 +104,7 @@ func (m *Match) whyNotOperation(op *preset.Operation) string {
 // whyLoosely says why an operation that a match does not list fits it anyway.
 func (m *Match) whyLoosely(op *preset.Operation) string {
 	if name := m.included(op); name != "" {
-		return fmt.Sprintf("it matches %s, which the operation %s includes", name, op.Name)
+		return fmt.Sprintf("it matches %s, which the operation %s includes", phrase.Shorten(name), phrase.Shorten(op.Name))
 	}
 	return "the operation is unknown, so it could be one that the rule names"
 }

@@ -86,10 +86,13 @@ func denyUnapprovable(plan approvals.Plan, call approvals.Call) approvals.Plan {
 }
 
 // operationSummary describes a call that waits for approval under a rule without a summary. It returns nil if the
-// preset has no title for it. It leaves out the values that the rule redacts.
+// preset has no title for it. It leaves out the values that the rules redact.
 func (c *Config) operationSummary(plan approvals.Plan, call approvals.Call) *approvals.Summary {
-	i := slices.IndexFunc(c.Rules, func(r Rule) bool { return r.Name == plan.Rule })
-	if plan.Action != approvals.ActionApprove || i < 0 {
+	if plan.Action != approvals.ActionApprove {
+		return nil
+	}
+	rules := c.rulesOf(plan)
+	if len(rules) == 0 {
 		return nil
 	}
 	op := c.operation(call)
@@ -97,7 +100,7 @@ func (c *Config) operationSummary(plan approvals.Plan, call approvals.Call) *app
 		return nil
 	}
 	shown := func(d preset.Detail) bool {
-		return d.Value != "" && (d.Field == "" || !hidesField(c.Rules[i].Redact, d.Field))
+		return d.Value != "" && (d.Field == "" || !hidesField(redactions(rules), d.Field))
 	}
 	title := []string{op.Action}
 	if shown(op.Object) {

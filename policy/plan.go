@@ -2,7 +2,6 @@ package policy
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -26,7 +25,7 @@ const (
 )
 
 // Plan returns what the first matching rule requires of a call, or [approvals.ActionDeny] when no
-// rule matches. onBehalfOf is the person the caller acts for, by name, Slack ID or e-mail address,
+// rule matches. Rules that match another reading of the call add their restrictions. onBehalfOf is the person the caller acts for, by name, Slack ID or e-mail address,
 // or "". Like the caller's owners, that person may not decide. Plan also denies an upstream or
 // method that is not allowed, an ambiguous path, a method override, a call that the preset refuses, and
 // one that no one could approve. now is the time of submission, used for conditions and working hours.
@@ -37,7 +36,7 @@ func (c *Config) Plan(caller Caller, onBehalfOf string, call approvals.Call, now
 
 // plan implements [Config.Plan] for a prepared input, except for [denyUnapprovable].
 func (c *Config) plan(caller Caller, q *cel.Input) approvals.Plan {
-	onBehalfOf, call, now := q.OnBehalfOf, q.Call, q.Now
+	onBehalfOf, call := q.OnBehalfOf, q.Call
 	plan := approvals.Plan{
 		Action: approvals.ActionDeny, PolicyDigest: c.Digest, Excluded: c.excluded(caller, onBehalfOf),
 		ExpiresIn: defaultExpires, ExecuteWithin: defaultExecute,
@@ -59,14 +58,7 @@ func (c *Config) plan(caller Caller, q *cel.Input) approvals.Plan {
 	case q.Operation.Refusal != "":
 		plan.Reason = q.Operation.Refusal
 	default:
-		m := c.matchRule(q, upstream, path)
-		c.fill(&plan, m.rule, now)
-		plan.Reason = cmp.Or(m.ambiguous, plan.Reason)
-		plan.Grants, _ = c.grantOffer(m, q, path) // a call whose values cannot be pinned is approved by itself
-		plan.Preview = c.previewRequest(m, call, path)
-		if m.err != nil {
-			c.refuse(&plan, m.rule, m.err)
-		}
+		c.applyRules(&plan, c.matchRules(q, upstream, path), q)
 	}
 	c.redactSecrets(&plan, &q.Operation, call.Upstream)
 	return plan
@@ -92,12 +84,6 @@ func (c *Config) asSent(call approvals.Call) approvals.Call {
 	return call
 }
 
-// refuse turns a plan into a denial because its rule's condition cannot be evaluated.
-func (c *Config) refuse(plan *approvals.Plan, i int, err error) {
-	plan.Action, plan.Stages, plan.BreakGlass = approvals.ActionDeny, nil, nil
-	plan.Reason = fmt.Sprintf("the condition of rule %q cannot be evaluated: %s", plan.Rule, c.rules.when[i].Describe(err))
-}
-
 // Today returns what this configuration requires of a ticket's call, which may have been submitted
 // under an older one. It denies the call when its caller is gone. It also denies it when the person
 // it is made for is gone, because under a new name that person could approve it. Time conditions
@@ -108,6 +94,20 @@ func (c *Config) Today(t approvals.Ticket) approvals.Plan {
 		return approvals.Plan{Action: approvals.ActionDeny, Reason: noPerson, PolicyDigest: c.Digest}
 	}
 	return c.today(t)
+}
+
+// AtSend is [Config.Today] for a call that is about to be sent. If the rules would deny the same call when it is
+// submitted now, as during a freeze, it returns that denial. The approvals that the call needs do not change with time.
+func (c *Config) AtSend(t approvals.Ticket, now time.Time) approvals.Plan {
+	today := c.Today(t)
+	if !c.rules.timed || today.Action == approvals.ActionDeny {
+		return today
+	}
+	t.CreatedAt, t.NotBefore = now, time.Time{}
+	if then := c.today(t); then.Action == approvals.ActionDeny {
+		return then
+	}
+	return today
 }
 
 // today is [Config.Today] without the check that the person still exists.
@@ -129,67 +129,7 @@ func (c *Config) today(t approvals.Ticket) approvals.Plan {
 	return t.RecheckBudget(c.BudgetPlans(caller, t.OnBehalfOf, t.Call, t.CreatedAt, time.Time{}), plan)
 }
 
-// ruleFor returns the index of the rule that decides a call, or -1, and the error of its condition.
-// Many servers treat /customers/42/ and /Customers/42 as /customers/42. A rule that requires approval
-// or denies therefore also matches regardless of case, a trailing slash or a format suffix, when a
-// later rule would otherwise decide. So it does for an operation that the call includes or could be.
-// A rule that allows matches only its exact path and operation.
-func (c *Config) ruleFor(q *cel.Input, path []string) (int, error) {
-	capitals := urlpath.HasUpper(path)
-	shorter, slashed := urlpath.TrimSlash(path)
-	loose := c.rules.loose || len(q.Operation.Includes) > 0 || q.Operation.AnyOf != "" || capitals || urlpath.MayHaveFormat(shorter[len(shorter)-1])
-	if loose {
-		q.CacheResults() // the same conditions are evaluated more than once
-	}
-	found, err := c.rules.first(q, path, false, 0)
-	stricter := func(reading []string) {
-		if i, unclear := c.stricterRule(q, reading, loose, found); i >= 0 {
-			found, err = i, unclear
-		}
-	}
-	if loose {
-		stricter(path)
-	}
-	if slashed {
-		stricter(shorter)
-	}
-	if capitals { // conditions usually name paths in lower case
-		stricter(urlpath.ToLower(path))
-		if slashed {
-			stricter(urlpath.ToLower(shorter))
-		}
-	}
-	return found, err
-}
-
-// stricterRule returns a rule before found that denies a reading of the call or asks about it, or -1. A rule that fits
-// only an operation which the call includes, or could be, never weakens another. So if it asks, a denial after it still
-// counts, and so does a rule that names the operation itself.
-func (c *Config) stricterRule(q *cel.Input, path []string, loose bool, found int) (int, error) {
-	asks := -1
-	for i, err := c.rules.first(q, path, loose, 0); i >= 0 && i < found; i, err = c.rules.first(q, path, loose, i+1) {
-		r, decided := &c.Rules[i], &c.Rules[found]
-		switch {
-		case r.Action == approvals.ActionAllow:
-			return asks, nil
-		case r.Action == approvals.ActionDeny || err != nil || r.Match.matchesOperation(&q.Operation, false):
-			return i, err
-		case asks < 0 && (decided.Action == approvals.ActionAllow || decided.Action == approvals.ActionApprove && len(decided.Match.Operations) == 0):
-			asks = i
-		}
-	}
-	return asks, nil
-}
-
-// fill copies the requirements of rule i into a plan. i is negative if no rule matched.
-func (c *Config) fill(plan *approvals.Plan, i int, now time.Time) {
-	if i < 0 {
-		plan.Reason = noRule
-		return
-	}
-	c.fillFrom(plan, c.Rules[i], now)
-}
-
+// fillFrom copies the settings of one rule into a plan.
 func (c *Config) fillFrom(plan *approvals.Plan, r Rule, now time.Time) {
 	plan.Rule, plan.Action, plan.Reason = r.Name, r.Action, r.Reason
 	plan.ExpiresIn, plan.ExecuteWithin = r.ExpiresIn, r.ExecuteWithin
@@ -243,6 +183,7 @@ type ruleIndex struct {
 	when  []*cel.Condition   // by rule, nil: always
 
 	budgets bool // some rule has a budget
+	timed   bool // some condition may read the time
 
 	readHeaders  []int          // the rules whose conditions read headers
 	encodedSlash []int          // the rules whose paths have %2F
@@ -274,6 +215,7 @@ func newRuleIndex(rules []ruleDraft) ruleIndex {
 			x.encodedSlash = append(x.encodedSlash, i)
 		}
 		entry.budget, x.budgets = r.Budget, x.budgets || r.Budget != nil
+		x.timed = x.timed || strings.Contains(r.Match.When, "now")
 		if r.Summary != nil {
 			x.summaries[r.Name] = i
 		}

@@ -2,6 +2,7 @@ package policy
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"countersign/approvals"
@@ -23,7 +24,7 @@ func (c *Config) planAt(caller Caller, onBehalfOf string, call approvals.Call, n
 		return plan
 	}
 	then := c.plan(caller, c.input(caller, onBehalfOf, call, notBefore))
-	if then.Rule == plan.Rule && then.Action == plan.Action {
+	if then.Rule == plan.Rule && then.Action == plan.Action && slices.Equal(then.Rules, plan.Rules) {
 		return plan
 	}
 	plan.Reason = fmt.Sprintf("the policy says something else at not_before: %s now, %s then; submit the call closer to that time",
@@ -36,6 +37,9 @@ func (c *Config) planAt(caller Caller, onBehalfOf string, call approvals.Call, n
 func (c *Config) decider(plan approvals.Plan) string {
 	if plan.Rule == "" {
 		return "no rule"
+	}
+	if plan.Action != approvals.ActionDeny && len(plan.Rules) > 1 {
+		return fmt.Sprintf("rules %q", plan.Rules)
 	}
 	for _, r := range c.Rules {
 		if r.Name == plan.Rule && r.Action != plan.Action {

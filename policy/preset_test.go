@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -57,7 +58,7 @@ func TestPresetPathsGetTheStrictestRule(t *testing.T) {
 		"two different approvals": {
 			"generic",
 			[]string{"light bo /customers/{id}", "strict chen /{rest...}"},
-			map[string]string{"/customers/7": "light", "/customers/7%2Frefund": none},
+			map[string]string{"/customers/7": "light", "/customers/7%2Frefund": "light strict"},
 		},
 		"GitLab ids": {
 			"gitlab",
@@ -77,7 +78,7 @@ func TestPresetPathsGetTheStrictestRule(t *testing.T) {
 				`public allow /contents/{file...} !vars.file.startsWith("secrets/")`,
 			},
 			map[string]string{
-				"/refs/heads%2Fmain": "main", "/refs/heads%2Ffix": "refs", "/refs/heads/release": "release", "/refs/heads%2frelease": "release",
+				"/refs/heads%2Fmain": "refs main", "/refs/heads%2Ffix": "refs", "/refs/heads/release": "release", "/refs/heads%2frelease": "release",
 				"/labels/area%2Fapi": "labels", "/contents/docs%2Fa.md": "public", "/contents/secrets%2Fkey": none, "/contents/%2Fsecrets%2Fkey": none,
 			},
 		},
@@ -86,11 +87,17 @@ func TestPresetPathsGetTheStrictestRule(t *testing.T) {
 			t.Parallel()
 			config := withPreset(t, c.preset, c.rules...)
 			bot, _ := config.Caller("bot")
-			for target, rule := range c.want {
+			for target, rules := range c.want {
+				rule, added, _ := strings.Cut(rules, " ")
 				got := config.Explain(bot, "", approvals.Call{Upstream: "billing", Method: "POST", Path: target}, noon)
 				require.Equal(t, rule, got.Plan.Rule, "%s: %s", target, got.Plan.Reason)
 				if rule == none {
 					require.Equal(t, approvals.ActionDeny, got.Plan.Action, target)
+					continue
+				}
+				if added != "" {
+					require.Equal(t, []string{rule, added}, got.Plan.Rules, target)
+					require.Len(t, got.Plan.Stages, 2, target)
 					continue
 				}
 				require.Equal(t, rule, got.Steps[len(got.Steps)-1].Rule, "the explanation of %s", target)
@@ -146,7 +153,7 @@ func TestNoSpellingOfAPathBypassesARule(t *testing.T) {
 	require.Greater(t, allowed, 10_000)
 }
 
-func TestASummaryReadsThePathThatItsRuleMatched(t *testing.T) {
+func TestTheRuleOfAnotherReadingGivesNoSummary(t *testing.T) {
 	t.Parallel()
 	config := parse(t, map[string]string{"upstreams": presetUpstream("preset: generic"), "rules": `rules:
   - name: refund
@@ -157,7 +164,9 @@ func TestASummaryReadsThePathThatItsRuleMatched(t *testing.T) {
 `})
 	for _, target := range []string{"/customers//7/refund", "/customers/7%2Frefund"} {
 		s := approvals.Submission{Caller: "bot", Call: approvals.Call{Upstream: "billing", Method: "POST", Path: target}}
-		require.Equal(t, "Refund 7", config.Summarize(plan(t, config, "bot", "POST", target), s, noon).Title, target)
+		got := plan(t, config, "bot", "POST", target)
+		require.Nil(t, config.Summarize(got, s, noon), target)
+		require.Contains(t, got.Reason, `Rule "refund" was added: it matches /customers/7/refund, which is how a server may read the path.`, target)
 	}
 }
 
@@ -202,24 +211,12 @@ func TestMistakesInAPresetAreNamed(t *testing.T) {
 	}
 }
 
-func TestARuleMayAddASummaryToTheRuleOfAnotherReading(t *testing.T) {
+func TestTheRuleOfAnotherReadingAddsItsSettings(t *testing.T) {
 	t.Parallel()
-	for settings, want := range map[string]approvals.Action{
-		"":                       approvals.ActionApprove,
-		"redact: [body.a], ":     approvals.ActionApprove,
-		"redact: [body.b], ":     approvals.ActionDeny,
-		"summary: {title: Hi}, ": approvals.ActionDeny,
-		"expires_in: 1h, ":       approvals.ActionDeny,
-	} {
-		config := parse(t, map[string]string{"upstreams": presetUpstream("preset: generic"), "rules": `rules:
+	config := parse(t, map[string]string{"upstreams": presetUpstream("preset: generic"), "rules": `rules:
   - {name: issue, match: {path: "/projects/{id}/issues"}, redact: [body.a], summary: {title: "Issue in {{ vars.id }}"}, stages: ` + stageForBo + `}
-  - {name: write, match: {}, ` + settings + `stages: ` + stageForBo + "}\n"})
-		got := plan(t, config, "bot", "POST", "/projects/grp%2Fproj/issues")
-		require.Equal(t, want, got.Action, settings)
-		if want == approvals.ActionDeny {
-			require.Contains(t, got.Reason, "give both rules the same settings")
-		} else {
-			require.Equal(t, "issue", got.Rule)
-		}
-	}
+  - {name: write, match: {}, redact: [body.b], summary: {title: Hi}, expires_in: 1h, stages: ` + stageForBo + "}\n"})
+	e := explainWire(config, "POST /projects/grp%2Fproj/issues")
+	require.Equal(t, []any{"issue", "Issue in grp/proj", []string{"body.a", "body.b"}, time.Hour}, []any{e.Plan.Rule, e.Summary.Title, e.Plan.Redact, e.Plan.ExpiresIn})
+	require.Len(t, e.Plan.Stages, 1)
 }

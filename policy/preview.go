@@ -29,17 +29,15 @@ type Preview struct {
 	route urlpath.Template
 }
 
-// previewRequest returns the preview of a call under the rule that it matched, or nil. written is the call's path.
-func (c *Config) previewRequest(m ruleMatch, call approvals.Call, written []string) *approvals.PreviewRequest {
-	if c.actionOf(m) != approvals.ActionApprove || c.Rules[m.rule].Preview == nil {
+// previewRequest returns the preview of a call under its exact rule, or nil.
+func (c *Config) previewRequest(exact exactMatch, call approvals.Call) *approvals.PreviewRequest {
+	p := c.Rules[exact.rule].Preview
+	if p == nil || c.Rules[exact.rule].Action != approvals.ActionApprove {
 		return nil
 	}
-	p := c.Rules[m.rule].Preview
+	u, _ := c.Upstream(call.Upstream)
 	out := &approvals.PreviewRequest{NoIfMatch: p.NoIfMatch, FullViewOnly: p.FullViewOnly}
-	if slices.Equal(m.path, written) || len(p.route.Variables()) == 0 { // another reading has other variables
-		u, _ := c.Upstream(call.Upstream)
-		out.Path, _ = p.route.Expand(c.rules.paths[m.rule], call.Path, u.pathOptions().ExactRouting)
-	}
+	out.Path, _ = p.route.Expand(c.rules.paths[exact.rule], call.Path, u.pathOptions().ExactRouting)
 	return out
 }
 

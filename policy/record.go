@@ -16,13 +16,9 @@ func (c *Config) RecordsAccess(plan approvals.Plan, call approvals.Call) bool {
 	if plan.Action != approvals.ActionAllow || len(call.Body) > 0 {
 		return false
 	}
-	for i := range c.Rules {
-		if r := &c.Rules[i]; r.Record == RecordAccess && r.Name == plan.Rule {
-			upstream, _ := c.Upstream(call.Upstream)
-			return !upstream.Receipt
-		}
-	}
-	return false
+	rules := c.rulesOf(plan)
+	upstream, _ := c.Upstream(call.Upstream)
+	return len(rules) > 0 && !upstream.Receipt && !slices.ContainsFunc(rules, func(r Rule) bool { return r.Record != RecordAccess })
 }
 
 // setRecord checks and applies the field record. The default, ticket, leaves the rule and its digest as they are.

@@ -52,17 +52,23 @@ func (c *Config) PlanRun(caller, onBehalfOf, name string, now time.Time) approva
 	return plan
 }
 
-// InRun returns the plan of a call that a caller submits with the key of a run. Unless the run covers the plan's rule,
-// the plan is unchanged.
+// InRun returns the plan of a call that a caller submits with the key of a run. Unless the run covers every rule
+// that asks about the call, the plan is unchanged.
 func (c *Config) InRun(plan approvals.Plan, caller string, run approvals.RunRef) approvals.Plan {
 	r, ok := c.run(caller, run.Name)
-	if !ok || plan.Action != approvals.ActionApprove || !slices.Contains(r.Covers, plan.Rule) {
+	if !ok || !c.covers(r, plan) {
 		return plan
 	}
 	who, _ := c.Caller(caller)
 	run.Digest = c.runScope(who, r).Digest
 	plan.InRun, plan.Grants = &run, nil
 	return plan
+}
+
+// covers reports whether a plan needs approval, and a run covers each of its rules that asks.
+func (c *Config) covers(run Run, plan approvals.Plan) bool {
+	uncovered := func(r Rule) bool { return r.Action == approvals.ActionApprove && !slices.Contains(run.Covers, r.Name) }
+	return plan.Action == approvals.ActionApprove && slices.Contains(run.Covers, plan.Rule) && !slices.ContainsFunc(c.rulesOf(plan), uncovered)
 }
 
 // runScope returns what a run lets a caller do.
@@ -99,10 +105,10 @@ func (m Match) upstreamsOf(caller string, upstreams []string) []string {
 	return slices.DeleteFunc(sorted(upstreams), func(name string) bool { return m.Upstream != "" && m.Upstream != name })
 }
 
-// runsCovering names the runs of a caller that cover a plan's rule.
+// runsCovering names the runs of a caller that cover a plan.
 func (c *Config) runsCovering(caller string, plan approvals.Plan) (names []string) {
 	for _, r := range c.RunsOf(caller) {
-		if plan.Action == approvals.ActionApprove && slices.Contains(r.Covers, plan.Rule) {
+		if c.covers(r, plan) {
 			names = append(names, r.Name)
 		}
 	}

@@ -32,7 +32,7 @@ type Summary struct {
 	title, fields []*cel.Expression
 }
 
-// Summarize evaluates the summary of the rule that made plan. If the rule has none, it returns the preset's title for
+// Summarize evaluates the summary of the call's exact rule. If the rule has none, it returns the preset's title for
 // a call that needs approval, or nil. Expressions see the call only after the plan's redactions, so a summary cannot
 // reveal a hidden value. If an expression fails, the result has only an Error.
 //
@@ -44,7 +44,11 @@ func (c *Config) Summarize(plan approvals.Plan, s approvals.Submission, now time
 
 // summarize evaluates a summary with a redacted preview, or without one if it is nil.
 func (c *Config) summarize(plan approvals.Plan, s approvals.Submission, now time.Time, preview []byte) *approvals.Summary {
-	i, ok := c.rules.summaries[plan.Rule]
+	exact := plan.Rule
+	if len(plan.Rules) > 0 {
+		exact = plan.Rules[0]
+	}
+	i, ok := c.rules.summaries[exact]
 	if !ok {
 		return c.operationSummary(plan, s.Call)
 	}
@@ -54,7 +58,8 @@ func (c *Config) summarize(plan approvals.Plan, s approvals.Submission, now time
 	caller, _ := c.Caller(s.Caller)
 	q := c.input(caller, s.OnBehalfOf, s.Call, now)
 	call, _ := display.NewRedaction(plan.Redact).Call(q.Call)
-	path := c.matchedPath(q, i)
+	u, _ := c.Upstream(s.Call.Upstream)
+	path, _ := u.splitPath(s.Call.Path)
 	b := summaryBuilder{input: q.Redacted(call), route: &c.rules.paths[i], path: path}
 	if b.previewed = preview != nil; b.previewed {
 		b.input.SetPreview(preview)

@@ -110,6 +110,20 @@ func (t Template) Fits(path []string, loose bool) bool {
 	return true
 }
 
+// Respell returns a path that fits the template loosely, with the template's own spelling of each literal.
+func (t Template) Respell(path []string) []string {
+	out := slices.Clone(path)
+	for i, s := range t.segs {
+		switch {
+		case i == len(out): // the template's trailing slash
+			out = append(out, s.text)
+		case !s.variable:
+			out[i] = s.text
+		}
+	}
+	return out
+}
+
 // differInFormat reports whether two names differ only in a format suffix. Many servers treat /orders.json and
 // /orders.xml as /orders. Versions such as 1.2 and 1.3 are different names.
 func differInFormat(a, b string) bool {

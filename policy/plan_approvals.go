@@ -1,0 +1,139 @@
+package policy
+
+import (
+	"cmp"
+	"slices"
+
+	"countersign/approvals"
+)
+
+// combine returns the first of some rules that ask, changed so that its approval satisfies each of them. excluded are the
+// people who may not decide.
+func (c *Config) combine(rules []Rule, excluded []string) Rule {
+	out, dir := rules[0], c.Directory()
+	if len(rules) == 1 {
+		return out
+	}
+	for _, r := range rules[1:] {
+		out.ExpiresIn, out.ExecuteWithin = min(out.ExpiresIn, r.ExpiresIn), min(out.ExecuteWithin, r.ExecuteWithin)
+		out.Confirm, out.OnStale = out.Confirm.Stricter(r.Confirm), cmp.Or(out.OnStale, r.OnStale)
+		out.BreakGlass = commonBreakGlass(out.BreakGlass, r.BreakGlass, dir)
+	}
+	kept := necessaryRules(rules, dir)
+	out.Stages, out.Distinct = nil, approvals.DistinctStage
+	for _, r := range kept {
+		for _, s := range r.Stages {
+			if r.Name != out.Name {
+				s.Name = r.Name + ": " + s.Name
+			}
+			out.Stages = append(out.Stages, s)
+		}
+		if r.Distinct == approvals.DistinctTicket {
+			out.Distinct = approvals.DistinctTicket
+		}
+	}
+	if slices.ContainsFunc(rules, needsPasskey) {
+		for i := range out.Stages {
+			out.Stages[i].Assurance = approvals.AssurancePasskey
+		}
+	}
+
+	// Two rules may both need the same person. That person then approves once for each, if no rule counts them twice.
+	countsTwice := func(r Rule) bool { return len(r.Stages) > 1 && r.Distinct == approvals.DistinctTicket }
+	plan := approvals.Plan{Action: approvals.ActionApprove, Stages: out.Stages, Distinct: out.Distinct, Excluded: excluded, ExpiresIn: out.ExpiresIn}
+	if len(kept) > 1 && !slices.ContainsFunc(kept, countsTwice) && plan.Check(dir) != nil {
+		out.Distinct = approvals.DistinctStage
+	}
+	return out
+}
+
+func needsPasskey(r Rule) bool {
+	return slices.ContainsFunc(r.Stages, func(s approvals.Stage) bool { return s.Assurance != approvals.AssuranceNone })
+}
+
+// necessaryRules leaves out each rule whose approvals another rule needs anyway. Of two equal rules it keeps the first.
+func necessaryRules(rules []Rule, dir approvals.Directory) (kept []Rule) {
+	for _, r := range rules {
+		if i := slices.IndexFunc(kept, func(k Rule) bool { return needsAsMuch(k, r, dir) }); i >= 0 {
+			kept[i] = absorb(kept[i], r)
+			continue
+		}
+		var others []Rule
+		for _, k := range kept {
+			if needsAsMuch(r, k, dir) {
+				r = absorb(r, k)
+			} else {
+				others = append(others, k)
+			}
+		}
+		kept = slices.Concat(others, []Rule{r})
+	}
+	return kept
+}
+
+// needsAsMuch reports whether the people who complete the stages of a rule always meet the approver sets of another.
+func needsAsMuch(r, other Rule, dir approvals.Directory) bool {
+	stageByStage := slices.EqualFunc(r.Stages, other.Stages, func(a, b approvals.Stage) bool { return stageNeedsAsMuch(a, b, dir) })
+	if stageByStage && (len(r.Stages) == 1 || r.Distinct == other.Distinct || r.Distinct == approvals.DistinctTicket) {
+		return true
+	}
+	return approvalGap(r, other, dir) == ""
+}
+
+// stageNeedsAsMuch compares two stages before and after each escalation. The stage s must not escalate sooner.
+func stageNeedsAsMuch(s, other approvals.Stage, dir approvals.Directory) bool {
+	for fired := range len(s.Escalate) + 1 {
+		firedInOther := 0
+		for firedInOther < min(fired, len(other.Escalate)) && firesNoSooner(s.Escalate[firedInOther], other.Escalate[firedInOther]) {
+			firedInOther++
+		}
+		if _, short := unfilled(after(s, fired).Need, after(other, firedInOther).Need, dir); short {
+			return false
+		}
+	}
+	return true
+}
+
+func firesNoSooner(t, other approvals.Tier) bool {
+	return t.After >= other.After && t.OffHours == other.OffHours
+}
+
+// absorb returns a rule whose stages also need the comments of a rule that is left out, and end on as few denials.
+func absorb(r, left Rule) Rule {
+	if sameStages(r, left) {
+		return r
+	}
+	r.Stages = slices.Clone(r.Stages)
+	for i := range r.Stages {
+		s := &r.Stages[i]
+		for _, other := range left.Stages {
+			s.Denials, s.Comment = min(s.Denials, other.Denials), bothComments(s.Comment, other.Comment)
+		}
+	}
+	return r
+}
+
+func bothComments(a, b approvals.CommentRule) approvals.CommentRule {
+	if a == b || a == approvals.CommentNever || b == approvals.CommentNever {
+		return cmp.Or(a, b)
+	}
+	return approvals.CommentBoth
+}
+
+// commonBreakGlass returns the bypass for the people whom two rules both allow it, or nil if there are none.
+func commonBreakGlass(a, b *approvals.BreakGlass, dir approvals.Directory) *approvals.BreakGlass {
+	if a == nil || b == nil {
+		return nil
+	}
+	from := slices.DeleteFunc(slices.Clone(a.From), func(name string) bool { return !slices.Contains(b.From, name) })
+	named, inB := dir.Members(from), dir.Members(b.From)
+	for _, person := range approvals.Names(dir.Members(a.From)) {
+		if inB[person] && !named[person] {
+			from = append(from, person)
+		}
+	}
+	if len(from) == 0 {
+		return nil
+	}
+	return &approvals.BreakGlass{From: from, Announce: cmp.Or(a.Announce, b.Announce), Assurance: cmp.Or(a.Assurance, b.Assurance)}
+}

@@ -1,0 +1,130 @@
+package policy
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"countersign/approvals"
+	"countersign/policy/internal/cel"
+)
+
+// This file turns the rules of a call into its plan. What restricts comes from all of them. What permits must hold for
+// all of them. What describes comes from the exact rule.
+
+// maxAddedShown bounds the added rules that a plan's reason explains.
+const maxAddedShown = 3
+
+// applyRules fills a plan from the rules of a call. The plan is named after the rule that denies the call. Otherwise it
+// is named after the exact rule, unless that allows the call and another rule asks.
+func (c *Config) applyRules(plan *approvals.Plan, m ruleMatch, q *cel.Input) {
+	asking := c.asking(m)
+	switch denial, denied := c.denial(m); {
+	case denied:
+		c.deny(plan, denial, q)
+	case len(asking) == 0:
+		c.fillFrom(plan, c.Rules[m.exact.rule], q.Now)
+	default:
+		c.ask(plan, m, asking, q)
+	}
+	if len(m.added) == 0 {
+		return
+	}
+	rules := c.rulesIn(m)
+	if len(rules) < 2 && plan.Rule != "" {
+		return
+	}
+	plan.Redact = redactions(rules)
+	for _, r := range rules {
+		plan.Rules = append(plan.Rules, r.Name)
+		plan.Sensitive = plan.Sensitive || r.Sensitive
+		if plan.Action == approvals.ActionAllow {
+			plan.ExecuteWithin = min(plan.ExecuteWithin, r.ExecuteWithin)
+		}
+	}
+}
+
+func (c *Config) deny(plan *approvals.Plan, denial match, q *cel.Input) {
+	switch {
+	case denial.unreadable:
+		plan.Reason = badPath
+	case denial.rule < 0 && denial.rerouted:
+		plan.Reason = "a server may read the path as " + shownPath(denial.path) + ", and no rule matches that"
+	case denial.rule < 0:
+		plan.Reason = noRule
+	default:
+		c.fillFrom(plan, c.Rules[denial.rule], q.Now)
+	}
+	if denial.err != nil {
+		plan.Action, plan.Stages, plan.BreakGlass = approvals.ActionDeny, nil, nil
+		plan.Reason = fmt.Sprintf("the condition of rule %q cannot be evaluated: %s", plan.Rule, c.rules.when[denial.rule].Describe(denial.err))
+	}
+}
+
+// ask fills the plan of a call that needs the approvals of some rules.
+func (c *Config) ask(plan *approvals.Plan, m ruleMatch, asking []match, q *cel.Input) {
+	var rules []Rule
+	for _, x := range asking {
+		rules = append(rules, c.Rules[x.rule])
+	}
+	combined := c.combine(rules, plan.Excluded)
+	combined.Success = c.Rules[m.exact.rule].Success
+	c.fillFrom(plan, combined, q.Now)
+	if len(plan.Stages) > maxStages {
+		plan.Action, plan.Stages, plan.BreakGlass = approvals.ActionDeny, nil, nil
+		plan.Reason = fmt.Sprintf("this call can be read in several ways, and their rules together have more than %d stages; "+
+			"write it so that one rule matches it exactly", maxStages)
+		return
+	}
+	plan.Reason = c.explainAdded(m, asking)
+	plan.Grants, _ = c.grantOffer(m, q) // a call whose values cannot be pinned is approved by itself
+	plan.Preview = c.previewRequest(m.exact, q.Call)
+}
+
+// explainAdded tells approvers which rules ask besides the exact one, and why. It returns "" if there are none.
+func (c *Config) explainAdded(m ruleMatch, asking []match) string {
+	var sentences []string
+	for _, x := range asking {
+		if x.rule != m.exact.rule {
+			at := slices.IndexFunc(m.added, func(a addedMatch) bool { return a.rule == x.rule })
+			sentences = append(sentences, wasAdded(c.Rules[x.rule].Name)+m.added[at].why+".")
+		}
+	}
+	if more := len(sentences) - maxAddedShown; more > 0 {
+		sentences = append(sentences[:maxAddedShown], count(more, "more rule was", "more rules were")+" added.")
+	}
+	if exact := c.Rules[m.exact.rule]; exact.Action == approvals.ActionAllow {
+		sentences = append(sentences, fmt.Sprintf("Rule %q alone would allow the call.", exact.Name))
+	}
+	return approvals.Mend(strings.Join(sentences, " "), maxReason)
+}
+
+func wasAdded(rule string) string { return fmt.Sprintf("Rule %q was added: ", rule) }
+
+// namesAddedRule reports whether a plan is named after an added rule. It also works for the plan of a ticket, which has
+// no list of rules.
+func namesAddedRule(plan approvals.Plan) bool {
+	return plan.Reason != "" && strings.HasPrefix(plan.Reason, wasAdded(plan.Rule))
+}
+
+// rulesOf returns the rules of a plan that this configuration has just made.
+func (c *Config) rulesOf(plan approvals.Plan) (out []Rule) {
+	for i := range c.Rules {
+		if name := c.Rules[i].Name; name == plan.Rule || slices.Contains(plan.Rules, name) {
+			out = append(out, c.Rules[i])
+		}
+	}
+	return out
+}
+
+// redactions returns what any of the rules redacts.
+func redactions(rules []Rule) (out []string) {
+	for _, r := range rules {
+		for _, part := range r.Redact {
+			if !slices.Contains(out, part) {
+				out = append(out, part)
+			}
+		}
+	}
+	return out
+}
