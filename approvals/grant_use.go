@@ -104,7 +104,7 @@ func (t Ticket) recheckGrant(actor Actor, dir Directory, today Plan, now time.Ti
 		return Transition{}, nil
 	case t.State != Approved:
 		return t.giveUp(actor, "approval_withdrawn", "an attempt got no response, and "+t.grantGone(*end), now), refuse(CodeConflict, "%s", t.grantGone(*end))
-	case today.Action == ActionDeny || today.OnStale == StaleEnd && t.Plan.OnStale != StaleEnd:
+	case today.OnStale == StaleEnd && t.Plan.OnStale != StaleEnd:
 		return t.failUnsent(actor, string(CodeStalePolicy), t.grantGone(*end)+"; nothing was sent", now), refuse(CodeStalePolicy, "%s", t.grantGone(*end))
 	}
 	return t.reopen(actor, 0, t.grantGone(*end), dir, now), refuse(CodeConflict, "%s", t.grantGone(*end))

@@ -34,10 +34,13 @@ func (t Ticket) recheck(actor Actor, dir Directory, today Plan, now time.Time) (
 	stage, unmet := t.firstUnmetStage(dir)
 	more := t.demandsMore(today, dir)
 	if t.UsesGrant() { // it has no decisions of its own
+		unmet = false
+	}
+	if t.UsesGrant() && today.Action != ActionDeny { // a denial stops the call, and says nothing about its grant
 		if tr, err := t.recheckGrant(actor, dir, today, now); err != nil && !t.tooLate(today, now) {
 			return tr, err
 		}
-		unmet, more = false, ""
+		more = ""
 	}
 	switch late := t.tooLate(today, now); {
 	case late && t.State == Approved:
@@ -86,7 +89,7 @@ func (t Ticket) demandsMore(today Plan, dir Directory) string {
 	case today.Action == ActionAllow:
 		return ""
 	case today.Action != ActionApprove || len(today.Stages) == 0: // an approve rule without stages fails closed
-		return "the current policy denies this call: " + cleanDetail(today.Reason)
+		return today.denial()
 	}
 	if d, ok := t.bypass(); ok { // checked even if the round already has today's digest
 		unsigned := today.BreakGlass != nil && today.BreakGlass.Assurance != AssuranceNone && d.Assertion == nil
@@ -99,6 +102,18 @@ func (t Ticket) demandsMore(today Plan, dir Directory) string {
 		return ""
 	}
 	return fmt.Sprintf("the policy has changed: rule %q now requires more than was approved", today.Rule)
+}
+
+// denial says that the current policy denies a call, by which rule, and why.
+func (p Plan) denial() string {
+	text := "the current policy denies this call"
+	if p.Rule != "" && p.Reason != "denied by rule "+p.Rule { // that is the default reason
+		text += fmt.Sprintf(" by rule %q", p.Rule)
+	}
+	if p.Reason != "" {
+		text += ": " + p.Reason
+	}
+	return cleanDetail(text)
 }
 
 // meetsSameStages reports whether the ticket's latest round has today's stages, and is still met without the people
@@ -218,7 +233,7 @@ func (t Ticket) lostApprovers(stage int, dir Directory) string {
 func (t Ticket) tighten(actor Actor, today Plan, why string, dir Directory, now time.Time) Transition {
 	dir = dir.At(now)
 	amendment, ok := t.amendment(today, dir)
-	if !ok {
+	if !ok && today.Action != ActionDeny {
 		why += ", and there are too few approvers or the request was reopened too often"
 	}
 	if !ok || t.Plan.OnStale == StaleEnd || today.OnStale == StaleEnd || !now.Before(t.ExpiresAt) {
