@@ -106,7 +106,7 @@ func (x *execution) claim(t approvals.Ticket, now time.Time) (approvals.Transiti
 		x.config = config
 		x.call.Conn.Close() // the upstream's address may have changed
 	}
-	tr, err := t.Claim(x.r.id, x.config.Directory(), x.config.Today(t), now)
+	tr, err := t.Claim(x.r.id, x.config.Directory(), x.config.AtSend(t, now), now)
 	x.epoch, x.earlierIntent, x.lanes = tr.Ticket.Epoch, t.ExecutionStartedAt, upstream.Lanes(x.config, t.Call.Upstream, t.Caller)
 	x.call.Upstream, _ = x.config.Upstream(t.Call.Upstream) // it exists if the claim succeeds
 	x.call.Request, x.call.Caller, x.call.Success = withIfMatch(t), t.Caller, t.Plan.Success
@@ -125,7 +125,7 @@ func (x *execution) authorize(t approvals.Ticket, unproven error, now time.Time)
 	default:
 		digest = x.digest(t, config) // the policy may have changed since the claim
 	}
-	return t.BeginExecution(x.epoch, x.r.id, digest, config.Directory(), config.Today(t), now)
+	return t.BeginExecution(x.epoch, x.r.id, digest, config.Directory(), config.AtSend(t, now), now)
 }
 
 // refuse records a refusal. But if the ticket was submitted under a newer configuration than this process has, this
