@@ -100,7 +100,9 @@ func AnyPlan(r db.SubmitRequest, test func(approvals.Plan) bool) bool {
 
 // NeedsKey reports whether a submit lacks an idempotency key that its rule requires.
 func NeedsKey(c *Client, r db.SubmitRequest) bool {
-	return r.Key.Route == unkeyedRoute && AnyPlan(r, func(p approvals.Plan) bool { return c.Config.KeyRequired(p.Rule) })
+	return r.Key.Route == unkeyedRoute && AnyPlan(r, func(p approvals.Plan) bool {
+		return c.Config.KeyRequired(p.Rule) || slices.ContainsFunc(p.Rules, c.Config.KeyRequired)
+	})
 }
 
 // Request is a call whose client wants the upstream's response in return: a request to the proxy, or a tool call.

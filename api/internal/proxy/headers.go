@@ -193,7 +193,7 @@ func DecidingHeader(call approvals.Call, dropped []approvals.Header, plan func(a
 		with := call
 		with.Headers = slices.Concat(call.Headers, dropped[:last+1])
 		p := plan(with)
-		return p.Rule != without.Rule || p.Action != without.Action
+		return p.Rule != without.Rule || p.Action != without.Action || !slices.Equal(p.Rules, without.Rules)
 	}
 	if !differs(len(dropped) - 1) {
 		return nil
