@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -77,7 +76,7 @@ func (v View) beginRun(room int) *callWriter {
 
 // RunStatement is what the requester says about a run. It is redacted, but not escaped.
 type RunStatement struct {
-	// Command is quoted as for a shell. Files has a line for each file, with its hash.
+	// Command is quoted as for a shell, and a script in it keeps its lines. Files has a line for each file, with its hash.
 	Command, Files, Show string
 }
 
@@ -94,32 +93,23 @@ func ShownRun(t approvals.Ticket) (s RunStatement, complete bool) {
 	s.Show = body.Show
 	var words []string
 	if json.Unmarshal(body.Command, &words) != nil {
-		s.Command = display.Marker
+		words = []string{display.Marker}
 	}
 	for i, word := range words {
-		s.Command += strings.Repeat(" ", min(i, 1)) + shellQuote(word)
+		words[i] = shellQuote(word)
 	}
+	s.Command = strings.Join(words, " ")
 	var files []approvals.RunFile
 	if body.Files != nil && json.Unmarshal(body.Files, &files) != nil {
-		s.Files, files = display.Marker, nil
+		s.Files = display.Marker
+		return s, complete
 	}
+	list := make([]string, len(files))
 	for i, f := range files {
-		s.Files += strings.Repeat("\n", min(i, 1)) + "SHA-256 " + f.SHA256 + "  " + shellQuote(f.Name)
+		list[i] = "SHA-256 " + f.SHA256 + "  " + shellQuoteInLine(f.Name)
 	}
+	s.Files = strings.Join(list, "\n")
 	return s, complete
-}
-
-var plainWord = regexp.MustCompile(`^[\w@%+=:,./\[\]-]+$`)
-
-// shellQuote keeps the bounds of a word visible, and the word on one line.
-func shellQuote(word string) string {
-	switch {
-	case plainWord.MatchString(word):
-		return word
-	case strings.ContainsAny(word, "'\n\r"):
-		return strconv.Quote(word)
-	}
-	return "'" + word + "'"
 }
 
 // runWritings returns the requester's texts about a run. The text of --show has no room on a card.
@@ -129,7 +119,7 @@ func (v View) runWritings() []writing {
 	}
 	s, _ := ShownRun(v.Ticket)
 	return []writing{
-		{heading: "Command (stated by the requester): ", text: s.Command, room: roomCommand, keep: oneLine, code: true},
+		{heading: "Command (stated by the requester): ", text: s.Command, room: roomCommand, keep: lines, code: true},
 		{heading: "Files (stated by the requester): ", text: s.Files, room: roomFiles, keep: lines, code: true},
 		{heading: "Attached text (from the requester): ", text: s.Show, keep: lines, code: true},
 	}
@@ -172,13 +162,28 @@ func (v View) runNotStarted() string {
 	return ":x: " + v.approved() + " " + notStarted
 }
 
-// runProgress describes a started run in mrkdwn.
+// runProgress describes a started run in mrkdwn. It leaves the reason for its end to [View.runReason].
 func (v View) runProgress() string {
 	t := v.Ticket
 	if t.Running(v.Now) {
 		return strings.TrimSpace("The command is running, until " + date(t.Grant.ExpiresAt) + " at the latest. " + RunCount(t))
 	}
+	if t.Grant.Ended != nil {
+		grant, end := *t.Grant, *t.Grant.Ended
+		end.Reason = ""
+		grant.Ended = &end
+		t.Grant = &grant
+	}
 	return strings.TrimSpace(mrkdwn(RunEnding(t, v.Now), 2*roomReason) + " " + RunCount(t))
+}
+
+// runReason quotes why a run was stopped or became invalid. A person may have written it, so it is never mrkdwn.
+func (v View) runReason() []slackgo.RichTextElement {
+	g := v.Ticket.Grant
+	if g == nil || g.Ended == nil || g.Ended.Reason == "" {
+		return nil
+	}
+	return writing{heading: "Reason: ", quoted: true}.elements(shorten(g.Ended.Reason, 2*roomReason, lines))
 }
 
 // RunCount says how many calls a started run has made. It is "" for a run that covers none.
@@ -207,10 +212,14 @@ func runExit(t approvals.Ticket) string {
 	return "No exit status was reported yet."
 }
 
-// runBlocks returns the command for a closed card, and the button that stops a running run.
+// runBlocks returns the reason for a run's end and the command for a closed card, and the button that stops a running run.
 func (v View) runBlocks() (out []slackgo.Block) {
+	elements := v.runReason()
 	if w := v.runWritings()[0]; w.text != "" {
-		out = append(out, rich(blockRun, label(w.heading), preformatted(shorten(w.text, w.room, w.keep))))
+		elements = append(elements, label(w.heading), preformatted(shorten(w.text, w.room, w.keep)))
+	}
+	if elements != nil {
+		out = append(out, rich(blockRun, elements...))
 	}
 	if !v.Ticket.Running(v.Now) || !ValidHandle(v.Handle) {
 		return out
@@ -221,7 +230,7 @@ func (v View) runBlocks() (out []slackgo.Block) {
 
 // RunEnded renders the end of a run for the thread of its card. calls are the tickets that it covered, oldest first.
 func RunEnded(v View, calls []approvals.Ticket) Message {
-	var list []slackgo.RichTextElement
+	list := v.runReason()
 	if len(calls) > 0 {
 		list = append(list, preformatted(runCallLines(calls)))
 	}

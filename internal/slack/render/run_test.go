@@ -2,6 +2,7 @@ package render_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -129,7 +130,7 @@ func TestRunCardFollowsTheRun(t *testing.T) {
 	ticket = next(t, tr, err)
 	card = render.Card(runView(ticket))
 	requireInOrder(t, runText(t, card), "Stopping: Run deploy", "No exit status was reported yet", "stopped by bo")
-	require.NotContains(t, runText(t, card), "<!here>")
+	require.NotContains(t, strings.Join(textsOf(t, card.Blocks).mrkdwn, ""), "<!here>")
 	require.Empty(t, buttons(card))
 
 	tr, err = ticket.FinishRun(runCaller, 143, 0, runStart)
@@ -149,4 +150,48 @@ func TestRunEndedListsFailuresFirst(t *testing.T) {
 	calls[29].State, calls[29].Result = approvals.OutcomeUnknown, nil
 	requireInOrder(t, runText(t, render.RunEnded(runView(next(t, tr, err)), calls)), "The caller reports exit status 0.",
 		"PUT s3 /docs/29 → outcome unknown", "PUT s3 /docs/2 → 200 (3 times)", "… and 18 more calls")
+}
+
+func TestRunShowsItsCommandAsAShellWouldReadIt(t *testing.T) {
+	t.Parallel()
+	const script = "for n in 1 2; do\n  curl -d \"{\\\"n\\\":$n}\" \\\n    $URL; done"
+	for word, want := range map[string]string{
+		script:                "'" + script + "'",
+		"":                    "''",
+		"it's":                `"it's"`,
+		`echo 'a' "$B"`:       `'echo '\''a'\'' "$B"'`,
+		"a\r\nb":              `$'a\r\nb'`,
+		"true\n\n \n\nrm 'x'": `$'true\n\n \n\nrm \'x\''`,
+	} {
+		shown, _ := render.ShownRun(runTicket(t, approvals.RunRequest{Command: []string{"sh", "-c", word}}, nil))
+		require.Equal(t, "sh -c "+want, shown.Command)
+	}
+	card := render.Card(runView(runTicket(t, approvals.RunRequest{Command: []string{"sh", "-c", script}}, nil)))
+	paragraphs, err := render.Transcript(card.JSON())
+	require.NoError(t, err)
+	require.Contains(t, paragraphs, "sh -c '"+script+"'")
+
+	shown, _ := render.ShownRun(runTicket(t, approvals.RunRequest{Command: []string{"ls"}, Files: []approvals.RunFile{{Name: "a\nb", SHA256: "00"}}}, nil))
+	require.Equal(t, `SHA-256 00  $'a\nb'`, shown.Files)
+}
+
+func TestRunWithVeryManyWordsGetsItsCard(t *testing.T) {
+	t.Parallel()
+	const words = 50_000
+	ticket := runTicket(t, approvals.RunRequest{Command: slices.Repeat([]string{"a"}, words)}, deployCovers)
+	shown, _ := render.ShownRun(ticket)
+	require.Len(t, shown.Command, 2*words-1)
+	require.Contains(t, runText(t, render.Card(runView(ticket))), "too long to show here")
+}
+
+func TestRunsStopReasonStaysText(t *testing.T) {
+	t.Parallel()
+	const reason = "x *b* _y_ `z`"
+	tr, err := startedRun(t).EndGrant(approvals.Actor{Kind: approvals.ActorPerson, Name: "bo"},
+		approvals.GrantEnd{State: approvals.GrantRevoked, By: "bo", Reason: reason}, directory(), runStart)
+	v := runView(next(t, tr, err))
+	for _, m := range []render.Message{render.Card(v), render.RunEnded(v, nil)} {
+		requireInOrder(t, runText(t, m), "stopped by bo", reason)
+		require.NotContains(t, strings.Join(textsOf(t, m.Blocks).mrkdwn, ""), "*b*")
+	}
 }
