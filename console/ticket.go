@@ -38,6 +38,8 @@ type ticketPage struct {
 	Supersedes, SupersededBy                   string
 	Metadata                                   map[string]string
 
+	// AddedRules says which rules apply besides the exact one, and why.
+	AddedRules string
 	// Agent is true if the call came over MCP.
 	Agent bool
 	// Title is that of the ticket's summary, or "".
@@ -208,6 +210,7 @@ func (v *visit) ticketPage(t approvals.Ticket) (page ticketPage, body []byte, er
 		ID: t.ID, Fingerprint: approvals.Fingerprint(v.c.FingerprintKey, t.Digest), Digest: t.Digest, Rule: t.Plan.Rule, Caller: t.Caller, OnBehalf: t.OnBehalfOf, Upstream: t.Call.Upstream,
 		State: t.State, OnHold: t.OnHold(v.c.Store.Hold()), Version: t.Version, Method: sheet.Method, Path: t.Call.Path, Problem: t.Problem, Stalled: t.Stalled,
 		CreatedAt: t.CreatedAt, ExpiresAt: t.ExpiresAt, ExecuteBy: t.ExecuteBy, NotBefore: t.NotBefore, Supersedes: t.Supersedes, SupersededBy: t.SupersededBy,
+		AddedRules: addedRules(t.Plan),
 		OverBudget: t.Plan.OverBudget, Metadata: t.Metadata, Question: t.Question, Result: t.Result, Callback: t.CallbackState, DenialReason: denialReason(t), Title: v.withPreview(t).ShownSummary().Title,
 		Agent: toolcall.ByAgent(t), MayRead: t.Result != nil && (v.mayManage(t) || v.roles.Operator),
 		Stages: v.stages(t), People: v.people(t), Form: v.form(t, sheet),

@@ -191,7 +191,7 @@ func (b Batch) Note(e approvals.Event) Message {
 	case approvals.EventStalled:
 		heading, text = "Stalled", ":warning: *Too few eligible approvers remain:* "+mrkdwn(orDash(e.Data.Reason), roomReason)+"."
 	case approvals.EventReopened, approvals.EventTightened:
-		heading, text = "Approval needed again", ":leftwards_arrow_with_hook: Earlier approvals no longer count: "+mrkdwn(orDash(e.Data.Reason), roomReason)+"."
+		heading, text = "Approval needed again", ":leftwards_arrow_with_hook: Earlier approvals no longer count: "+prose(orDash(e.Data.Reason), roomReason)+"."
 	}
 	calls := plural.Count(len(b.Tickets), "call", "calls") + " from " + mrkdwn(b.First.Ticket.Caller, roomName)
 	if len(waiting) > 0 {

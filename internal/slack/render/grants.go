@@ -166,7 +166,7 @@ func (v View) grantEnd() string {
 		text = "It was revoked by " + v.person(end.By)
 	}
 	if end.Reason != "" {
-		text += ": " + mrkdwn(end.Reason, roomReason)
+		text += ": " + prose(end.Reason, roomReason)
 	}
 	return text + "."
 }

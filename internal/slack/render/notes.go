@@ -57,6 +57,9 @@ func (v View) notes() []slackgo.RichTextElement {
 	if t.Problem != nil && v.explains() {
 		n.add(label("Why: "), t.Problem.Detail)
 	}
+	if t.Plan.Action == approvals.ActionApprove {
+		n.add(label("More than one rule applies: "), t.Plan.Reason)
+	}
 	return n.out
 }
 

@@ -103,7 +103,7 @@ func Stalled(v View, reason string) Message {
 // AskedAgain renders the thread note that explains why and where an approved ticket needs approval again.
 func AskedAgain(v View, reason string) Message {
 	now := v.Ticket.Stage
-	text := ":leftwards_arrow_with_hook: The approval of this request no longer counts: " + mrkdwn(orDash(reason), roomReason) +
+	text := ":leftwards_arrow_with_hook: The approval of this request no longer counts: " + prose(orDash(reason), roomReason) +
 		". Nothing was sent."
 	if now >= 0 && now < len(v.Ticket.Plan.Stages) {
 		text += fmt.Sprintf(" Stage %d of %d needs approval", now+1, len(v.Ticket.Plan.Stages))

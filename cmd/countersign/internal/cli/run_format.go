@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"countersign/approvals"
@@ -27,7 +28,12 @@ func runRows(t client.Ticket) (rows [][]string) {
 		rows = append(rows, []string{"", term.Line(cover.Calls)})
 	}
 	if command := runStatement(t).Command; command != "" {
-		rows = append(rows, []string{"Command", term.Line(command)}, []string{"", "The requester states it. Countersign cannot check which command runs."})
+		label := "Command"
+		for line := range strings.SplitSeq(command, "\n") {
+			rows = append(rows, []string{label, term.Line(line)})
+			label = ""
+		}
+		rows = append(rows, []string{"", "The requester states it. Countersign cannot check which command runs."})
 	}
 	if r.EndsAt != nil && len(r.Covers) > 0 {
 		rows = append(rows, []string{"Calls", fmt.Sprint(r.Calls)})
