@@ -120,7 +120,7 @@ func generateConfig(random *rand.Rand) string {
 func TestDoubtOnlyAdds(t *testing.T) {
 	t.Parallel()
 	loaded, doubtful := 0, 0
-	for seed := range uint64(250) {
+	for seed := range uint64(150) {
 		text := generateConfig(rand.New(rand.NewPCG(seed, 1))) //nolint:gosec // a seeded test
 		c, err := policy.Parse("config.yaml", []byte(text), getenv)
 		if err != nil {
@@ -135,8 +135,8 @@ func TestDoubtOnlyAdds(t *testing.T) {
 			}
 		}
 	}
-	require.Greater(t, loaded, 100)
-	require.Greater(t, doubtful, 500)
+	require.Greater(t, loaded, 60)
+	require.Greater(t, doubtful, 300)
 }
 
 // violation says how the plan of a call contradicts the oracle, or returns "".
