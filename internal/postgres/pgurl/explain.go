@@ -10,6 +10,9 @@ import (
 // Explain returns an error's text, with a failed connection on one line. The driver lists every attempt, with and
 // without TLS and for each address. If a server refused one of them, only that refusal is kept.
 func Explain(err error) string {
+	if invalid, ok := errors.AsType[*pgconn.ParseConfigError](err); ok { // the driver masks only some forms of a password
+		return strings.Replace(err.Error(), invalid.Error(), withoutInput(invalid), 1)
+	}
 	connect, ok := errors.AsType[*pgconn.ConnectError](err)
 	if !ok {
 		return err.Error()

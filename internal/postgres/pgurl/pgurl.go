@@ -4,6 +4,7 @@
 package pgurl
 
 import (
+	"cmp"
 	"errors"
 	"regexp"
 	"strings"
@@ -12,17 +13,27 @@ import (
 var keyValue = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_.]*\s*=`)
 
 // Clean returns a connection string without surrounding white space. It returns an error if the
-// text is neither a Postgres URL nor key=value settings. The error never quotes the text.
+// text is neither a Postgres URL nor key=value settings, or if the driver would print a part of its
+// password. The error never quotes the text.
 func Clean(raw string) (string, error) {
 	text := strings.TrimSpace(strings.TrimPrefix(raw, "\ufeff"))
 	switch {
-	case raw == "", strings.HasPrefix(text, "postgres://"), strings.HasPrefix(text, "postgresql://"):
+	case raw == "":
+		return "", nil
+	case strings.HasPrefix(text, "postgres://"), strings.HasPrefix(text, "postgresql://"):
+		_, address, _ := strings.Cut(text, "://")
+		if err := cmp.Or(checkLogin(address), checkSyntax(text, encodePassword)); err != nil {
+			return "", err
+		}
 		return text, nil
 	case strings.HasPrefix(text, "jdbc:"):
 		return "", errors.New(`not a Postgres URL: it is a JDBC URL. Remove "jdbc:" and write postgres://user:password@host:5432/database`)
 	case strings.HasPrefix(text, `"`), strings.HasPrefix(text, "'"):
 		return "", errors.New("not a Postgres URL: it begins with a quotation mark. Remove the quotes from the value")
 	case keyValue.MatchString(text):
+		if err := checkSyntax(text, `Put the password in single quotes, and write ' as \' and \ as \\`); err != nil {
+			return "", err
+		}
 		return text, nil
 	}
 	return "", errors.New("not a Postgres URL. Write postgres://user:password@host:5432/database")

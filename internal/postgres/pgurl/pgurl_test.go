@@ -3,6 +3,7 @@ package pgurl_test
 import (
 	"testing"
 
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
 	"countersign/internal/postgres/pgurl"
@@ -36,4 +37,36 @@ func TestCleanNamesTheMistakeWithoutQuotingIt(t *testing.T) {
 		require.ErrorContains(t, err, want)
 		require.NotContains(t, err.Error(), "canary")
 	}
+}
+
+func TestCleanAcceptsPasswordsThatTheDriverReadsWhole(t *testing.T) {
+	t.Parallel()
+	for _, raw := range []string{
+		"postgres://gate:Xq7%40Zr9%2Fk@db/x", "postgres://gate:a?b:c#d&e=f@db:5432/x?sslmode=disable", "postgres://me%40corp:pw@[::1]:5432,db/x",
+		"postgres://db/x?user=me@corp&password=a@b", "postgres://gate:pw@db/x?sslmode=verify-full&sslrootcert=/missing.pem", `host=db password='a b\'c'`,
+	} {
+		_, err := pgurl.Clean(raw)
+		require.NoError(t, err, raw)
+	}
+}
+
+func TestCleanPrintsNoPartOfAPassword(t *testing.T) {
+	t.Parallel()
+	for _, password := range []string{
+		"Xq7@canary", "canary/canary", "123/canary", "/canary", "a@b/canary", "a@b?canary=canary", "1/b?canary=canary", "a/b?user=canary", "canary%zz", "can ary%",
+	} {
+		_, err := pgurl.Clean("postgres://gate:" + password + "@db/x")
+		require.ErrorContains(t, err, "Percent-encode the password", password)
+		require.NotContains(t, err.Error(), "canary")
+	}
+	for _, raw := range []string{
+		"postgres://db/x?password=a&canary", "postgres://db:5432?password=a@canary", "host=db password=a canary", "host=db password = canary port=x",
+	} {
+		_, err := pgurl.Clean(raw)
+		require.ErrorContains(t, err, "the password", raw)
+		require.NotContains(t, err.Error(), "canary")
+	}
+	_, err := pgconn.ParseConfig("host=db password = canary sslmode=verify-full sslrootcert=/missing.pem")
+	require.Contains(t, pgurl.Explain(err), "/missing.pem")
+	require.NotContains(t, pgurl.Explain(err), "canary")
 }
