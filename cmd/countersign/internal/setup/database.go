@@ -42,6 +42,9 @@ func (in *installation) chooseDatabase(ctx context.Context) error {
 		if err != nil || (admin.Scheme != "postgres" && admin.Scheme != "postgresql") {
 			return errors.New("the administrator's URL is not a Postgres URL. Write postgres://user:password@host:5432/postgres, and percent-encode the password")
 		}
+		if _, err := pgurl.Clean(admin.String()); err != nil {
+			return fmt.Errorf("the administrator's URL is %w", err)
+		}
 		use := func() error { return in.useDatabase(ctx, admin) }
 		if err = use(); in.questions != nil && errors.Is(err, errInUse) {
 			return in.chooseDatabaseName(ctx, use)
