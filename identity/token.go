@@ -73,8 +73,8 @@ func (c claims) text(name string) string {
 	return out
 }
 
-// comparable returns the claims that are strings or lists. It leaves out an address that the issuer marks as
-// unverified, because the user may have typed any address.
+// comparable returns the claims that are strings or lists. It leaves out an address that the issuer has not
+// verified, because the user may have typed any address.
 func (c claims) comparable() map[string]any {
 	out := make(map[string]any, len(c))
 	for name, raw := range c {
@@ -87,7 +87,7 @@ func (c claims) comparable() map[string]any {
 			out[name] = v
 		}
 	}
-	if verified, stated := c.emailVerified(); stated && !verified {
+	if verified, _ := c.emailVerified(); !verified {
 		delete(out, "email")
 	}
 	return out

@@ -81,7 +81,7 @@ func TestAnAddressThatIsNotVerifiedIsNoClaim(t *testing.T) {
 		require.NotContains(t, w.accept(t, w.token(t, "email_verified", not), "not verified").Claims, "email", not)
 	}
 	require.Equal(t, "ana@example.com", w.accept(t, w.token(t, "email_verified", true), "verified").Claims["email"])
-	require.Contains(t, w.accept(t, w.token(t, "email_verified", nil), "some never say").Claims, "email")
+	require.NotContains(t, w.accept(t, w.token(t, "email_verified", nil), "some never say").Claims, "email")
 }
 
 func TestForgedTokensAreRefused(t *testing.T) {
