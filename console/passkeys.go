@@ -27,6 +27,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/postgres/identities"
 	"countersign/internal/slack/render"
 )
 
@@ -114,9 +115,10 @@ func (v *visit) takeCeremony() (c ceremony, err error) {
 	return c, json.Unmarshal(raw, &c)
 }
 
-// passkeysPage lists the visitor's passkeys. For an operator, it also lists those that need confirmation.
+// passkeysPage lists the visitor's passkeys. For an operator, it also lists other people's.
 type passkeysPage struct {
 	Keys, Waiting []db.Passkey
+	Others        []identities.Passkey
 	Possible      bool
 	Operator      bool
 	// FromKey is set if the visitor logged in with a personal key, and so can change nothing here.
@@ -134,6 +136,10 @@ func (v *visit) passkeys() error {
 			return err
 		}
 		page.Waiting = slices.DeleteFunc(page.Waiting, func(k db.Passkey) bool { return k.Person == v.name })
+		if page.Others, err = identities.ConfirmedPasskeys(v.ctx(), v.c.Store); err != nil {
+			return err
+		}
+		page.Others = slices.DeleteFunc(page.Others, func(k identities.Passkey) bool { return k.Person == v.name })
 	}
 	return v.render(http.StatusOK, "passkeys", page)
 }

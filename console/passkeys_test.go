@@ -187,3 +187,18 @@ func TestPasskeyNeedsConfirmation(t *testing.T) {
 	next := h.submit(t, "/payouts", payout).ID
 	require.Equal(t, http.StatusConflict, bo.post("/console/t/"+next+"/sign", with(bo.form(next), "verdict", "approve")).status, "a revoked one signs nothing")
 }
+
+func TestOperatorRevokesAnotherPersonsPasskey(t *testing.T) {
+	t.Parallel()
+	h := setup(t)
+	passkey := h.addPasskey(t, "bo", newAuthenticator(t), true)
+	olga, chen := h.as(t, "olga"), h.as(t, "chen")
+	form := url.Values{"passkey": {passkey}}
+	require.NotContains(t, chen.get("/console/passkeys").body, passkey)
+	require.Equal(t, http.StatusNotFound, chen.post("/console/passkeys/revoke", clone(form)).status)
+
+	require.Contains(t, olga.get("/console/passkeys").body, `value="`+passkey+`"><button class="deny" aria-label="Revoke test of bo permanently">`)
+	require.Equal(t, http.StatusOK, olga.post("/console/passkeys/revoke", form).status)
+	require.NotContains(t, olga.get("/console/passkeys").body, passkey)
+	require.Contains(t, strings.Join(h.serviceEvents(t, "person/bo"), "\n"), "passkey.revoked")
+}

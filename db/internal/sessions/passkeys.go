@@ -94,8 +94,8 @@ func (s *Store) ConfirmPasskey(ctx context.Context, id string, by approvals.Acto
 		WHERE id = $1 AND confirmed_at IS NULL AND revoked_at IS NULL AND person <> $2 RETURNING `+passkeyColumns)
 }
 
-// RevokePasskey revokes a passkey. Its earlier signatures stay valid. It returns CodeNotFound if there is no unrevoked
-// passkey with this id.
+// RevokePasskey revokes a passkey. The approvals that it signed stop counting for calls that are not sent yet. It
+// returns CodeNotFound if there is no unrevoked passkey with this id.
 func (s *Store) RevokePasskey(ctx context.Context, id string, by approvals.Actor) error {
 	return s.updatePasskey(ctx, id, "passkey.revoked", by, `UPDATE passkeys SET revoked_at = clock_timestamp(), revoked_by = $2, seal = NULL
 		WHERE id = $1 AND revoked_at IS NULL RETURNING `+passkeyColumns)
