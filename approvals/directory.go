@@ -58,6 +58,9 @@ type Directory struct {
 	// Inactive maps each inactive person to the reason. Inactive people belong to no group and can neither decide nor
 	// answer. It may be nil.
 	Inactive map[string]string
+	// RevokedPasskeys holds the credential IDs of revoked passkeys. An approval that one of them signed does not count.
+	// It may be nil.
+	RevokedPasskeys map[string]bool
 
 	// now is the time at which absences are evaluated; zero means that no one is away. People who return before backBy
 	// count as present.

@@ -86,6 +86,11 @@ func (d Decision) VerifyAssertion(ticketID string) error {
 	return a.checkSignature()
 }
 
+// revoked reports whether a decision was signed with a passkey that has been revoked.
+func (d Directory) revoked(decision Decision) bool {
+	return decision.Assertion != nil && d.RevokedPasskeys[string(decision.Assertion.CredentialID)]
+}
+
 // checkAuthenticator checks the domain in the authenticator data, and that the user was present and verified (flags UP
 // and UV).
 func (a *Assertion) checkAuthenticator() error {

@@ -17,7 +17,7 @@ const MaxRounds = 5
 // firstUnmetStage returns the first stage whose quorum is no longer valid. Break glass meets all stages, as long as its
 // person may still bypass them.
 func (t Ticket) firstUnmetStage(dir Directory) (int, bool) {
-	if d, ok := t.bypass(); ok && t.mayBypass(d.Person, t.Plan, dir) {
+	if d, ok := t.bypass(); ok && !dir.revoked(d) && t.mayBypass(d.Person, t.Plan, dir) {
 		return 0, false
 	}
 	for i := range t.Plan.Stages {
@@ -90,7 +90,7 @@ func (t Ticket) demandsMore(today Plan, dir Directory) string {
 	}
 	if d, ok := t.bypass(); ok { // checked even if the round already has today's digest
 		unsigned := today.BreakGlass != nil && today.BreakGlass.Assurance != AssuranceNone && d.Assertion == nil
-		if (unsigned || !t.mayBypass(d.Person, today, dir)) && !t.meetsPooled(today, dir) {
+		if (unsigned || dir.revoked(d) || !t.mayBypass(d.Person, today, dir)) && !t.meetsPooled(today, dir) {
 			return "the current policy does not let " + d.Person + " bypass its stages"
 		}
 		return ""
@@ -154,7 +154,7 @@ func (t Ticket) placeAll(a *assignment, today Plan, self map[string]bool, dir Di
 	signed := slices.ContainsFunc(today.Stages, func(s Stage) bool { return s.Assurance != AssuranceNone })
 	seated := make(map[string]bool)
 	for _, d := range t.Decisions {
-		if d.Verdict != Approve || self[d.Person] || self[d.For] || seated[d.Person] || seated[d.principal()] || (comment && strings.TrimSpace(d.Comment) == "") || (signed && d.Assertion == nil) {
+		if d.Verdict != Approve || dir.revoked(d) || self[d.Person] || self[d.For] || seated[d.Person] || seated[d.principal()] || (comment && strings.TrimSpace(d.Comment) == "") || (signed && d.Assertion == nil) {
 			continue
 		}
 		seated[d.Person], seated[d.principal()] = true, true

@@ -135,8 +135,8 @@ func (a *assignment) fill() *shortage {
 }
 
 // Tally counts a stage's decisions using the current membership in dir. An approval stops counting when the approver
-// leaves the group. No decision counts from a person who has become an owner of the caller. A denial still counts after
-// the person leaves.
+// leaves the group, or its passkey is revoked. No decision counts from a person who has become an owner of the caller.
+// A denial still counts after the person leaves.
 func (t Ticket) Tally(stage int, dir Directory) Tally { return t.tally(stage, dir, t.requesters(dir)) }
 
 // tally is Tally with the given people counting as the requester.
@@ -154,7 +154,8 @@ func (t Ticket) tally(stage int, dir Directory, self map[string]bool) Tally {
 		}
 		switch d.Verdict {
 		case Approve:
-			if s.Assurance != AssuranceNone && d.Assertion == nil {
+			unsigned := s.Assurance != AssuranceNone && d.Assertion == nil
+			if unsigned || dir.revoked(d) {
 				continue
 			}
 			a.applyDelegation(d, dir)
