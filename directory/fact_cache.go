@@ -109,15 +109,35 @@ func (m *factCache) add(users []fact[policy.SlackUser], groups []fact[policy.Sla
 	return true
 }
 
-// setLinks replaces the linked accounts and reports whether they changed.
-func (m *factCache) setLinks(links map[string]string) (changed bool) {
+// setLinks replaces the current and the former links, and reports whether they changed.
+func (m *factCache) setLinks(links, everLinked map[string]string) (changed bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	next := *m.current.Load()
-	if maps.Equal(next.Links, links) {
+	for account, person := range next.EverLinked { // a slow, older read must not forget a link
+		if _, read := everLinked[account]; !read {
+			everLinked[account] = person
+		}
+	}
+	if maps.Equal(next.Links, links) && maps.Equal(next.EverLinked, everLinked) {
 		return false
 	}
-	next.Links = links
+	next.Links, next.EverLinked = links, everLinked
+	m.current.Store(&next)
+	return true
+}
+
+// addRevoked adds revoked passkeys and reports whether any is new. It never removes one, because an older read may end
+// after a newer one. It takes ownership of the map.
+func (m *factCache) addRevoked(revoked map[string]bool) (changed bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	next := *m.current.Load()
+	maps.Copy(revoked, next.RevokedPasskeys)
+	if len(revoked) == len(next.RevokedPasskeys) {
+		return false
+	}
+	next.RevokedPasskeys = revoked
 	m.current.Store(&next)
 	return true
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"countersign/db"
+	"countersign/internal/postgres/identities"
 	"countersign/internal/slack/webapi"
 	"countersign/policy"
 )
@@ -127,6 +128,9 @@ func row(id string, facts any, fetchedAt time.Time) db.SlackFact {
 
 // loadStored loads the stored facts that are no older than within. Zero loads all.
 func (s *Source) loadStored(ctx context.Context, within time.Duration) error {
+	if err := s.loadRevokedPasskeys(ctx); err != nil {
+		return err
+	}
 	before := s.c.Now()
 	users, err := s.store.RecentSlackFacts(ctx, db.SlackUsers, within)
 	if err != nil {
@@ -157,8 +161,12 @@ func (s *Source) loadLinks(ctx context.Context) error {
 			links[l.Person] = l.User
 		}
 	}
+	everLinked, err := identities.EverLinked(ctx, s.store) // read second, so that it has every link that has just ended
+	if err != nil {
+		return err
+	}
 	before := s.Policy()
-	if s.cache.setLinks(links) && s.Policy() != before {
+	if s.cache.setLinks(links, everLinked) && s.Policy() != before {
 		s.c.Changed()
 	}
 	return nil

@@ -35,8 +35,12 @@ func (s *Source) Fresh(ctx context.Context, users, groups []string) (*policy.Con
 
 // FreshFor is [Source.Fresh] for everything that a ticket's approval depends on: the user groups of its plan and of the
 // current policy's plan, and the users who decided in Slack. It uses the longer Config.ClaimBudget, because no user is
-// waiting. If there are no such groups or users, it makes no call. It includes [Source.FreshOnCall].
+// waiting. If there are no such groups or users, it makes no call. It includes [Source.FreshOnCall], and reloads the
+// revoked passkeys if an approval is signed.
 func (s *Source) FreshFor(ctx context.Context, t approvals.Ticket) (*policy.Config, error) {
+	if err := s.freshPasskeys(ctx, t); err != nil {
+		return nil, err
+	}
 	if _, err := s.FreshOnCall(ctx, t, ""); err != nil {
 		return nil, err
 	}

@@ -140,7 +140,8 @@ func (s *Source) join() *joined {
 
 // sameApprovers reports whether two directories of one configuration agree on who may decide.
 func sameApprovers(a, b approvals.Directory) bool {
-	return reflect.DeepEqual(a.People, b.People) && reflect.DeepEqual(a.Groups, b.Groups) && maps.Equal(a.Inactive, b.Inactive)
+	return reflect.DeepEqual(a.People, b.People) && reflect.DeepEqual(a.Groups, b.Groups) && maps.Equal(a.Inactive, b.Inactive) &&
+		maps.Equal(a.RevokedPasskeys, b.RevokedPasskeys)
 }
 
 func (s *Source) current() *joined {

@@ -5,10 +5,12 @@ import (
 	"time"
 
 	"countersign/db"
+	"countersign/internal/postgres/identities"
 )
 
 // factStore is the part of [db.Store] that a Source uses.
 type factStore interface {
+	identities.Store
 	ForgetSlackFacts(ctx context.Context, age time.Duration) error
 	HoldLease(ctx context.Context, task, holder string, lease time.Duration) (mine bool, err error)
 	LeaveLease(ctx context.Context, task, holder string) error

@@ -33,17 +33,23 @@ func (c *Config) DisplayName(person string) string {
 // enroll adds a person for each unlisted member of an enrolling user group.
 //
 // An account that shares a [mailbox] with another person is refused, so that one human has one vote. It is not
-// merged into that person, because a changed address would then give it that person's name and rights.
+// merged into that person, because a changed address would then give it that person's name and rights. An account
+// that was linked to a person is refused in the same way.
 func (c *Config) enroll(f Facts) {
 	if !c.Enrolls() {
 		return
 	}
 	c.People, c.byEmail, c.notEnrolled = slices.Clone(c.People), maps.Clone(c.byEmail), make(map[string]string)
 	holders, listed, needAddress := c.addressHolders(f), c.accounts(), c.needsAddresses()
+	formerOwners := c.formerOwners(f, listed, holders)
 	for _, u := range c.unlistedMembers(f, listed) {
 		address := mailbox(u.Email)
 		holder, taken := holders[address]
+		owner, wasLinked := formerOwners[u.ID]
 		switch {
+		case wasLinked:
+			c.notEnrolled[u.ID] = "This account was linked to " + c.People[owner].Name + ", and one person has one vote. " +
+				"Have an operator add " + u.ID + " to its owner's slack accounts under people"
 		case address == "" && needAddress:
 			c.notEnrolled[u.ID] = "Countersign cannot read this account's e-mail address, so it cannot rule out a second vote by one person. " +
 				"An operator must give the Slack app the scope users:read.email"
@@ -57,7 +63,28 @@ func (c *Config) enroll(f Facts) {
 			c.addEnrolled(u)
 		}
 	}
-	c.addAliases(f, holders)
+	c.addAliases(f, holders, formerOwners)
+}
+
+// formerOwners maps each account whose link no longer applies to the index of its person, unless the account now
+// belongs to a listed person. It adds the accounts' addresses to holders.
+func (c *Config) formerOwners(f Facts, listed map[string]string, holders map[string]int) map[string]int {
+	index, out := make(map[string]int, len(c.People)), make(map[string]int)
+	for i, p := range c.People {
+		index[p.Name] = i
+	}
+	for _, id := range slices.Sorted(maps.Keys(f.EverLinked)) {
+		i, known := index[f.EverLinked[id]]
+		if _, taken := listed[id]; taken || !known {
+			continue
+		}
+		out[id] = i
+		address := mailbox(f.Users[id].Email)
+		if _, held := holders[address]; !held && address != "" {
+			holders[address] = i
+		}
+	}
+	return out
 }
 
 // addEnrolled adds the person of an account. An unconfirmed address identifies a requester, but cannot be used to log
@@ -122,13 +149,14 @@ func (c *Config) needsAddresses() bool {
 
 // addAliases gives each person the enrolled names of their other accounts. A ticket that was submitted on behalf of such
 // a name then still excludes the same human, for example after they were added to people.
-func (c *Config) addAliases(f Facts, holders map[string]int) {
+func (c *Config) addAliases(f Facts, holders, formerOwners map[string]int) {
 	owners := make(map[string]int)
 	for id, u := range f.Users {
 		if i, held := holders[mailbox(u.Email)]; held {
 			owners[id] = i
 		}
 	}
+	maps.Copy(owners, formerOwners)
 	for i, p := range c.People {
 		for _, id := range append([]string{p.Slack}, p.Accounts...) {
 			if config.UserPattern.MatchString(id) {

@@ -18,6 +18,10 @@ type Facts struct {
 	Groups map[string]SlackGroup `json:"groups,omitempty"`
 	// Links maps a person's name to the Slack account that they linked themselves.
 	Links map[string]string `json:"links,omitempty"`
+	// EverLinked maps each Slack account that is or was linked to the person of its latest link.
+	EverLinked map[string]string `json:"ever_linked,omitempty"`
+	// RevokedPasskeys becomes [approvals.Directory.RevokedPasskeys].
+	RevokedPasskeys map[string]bool `json:"-"`
 }
 
 // SlackUser is Slack's data about one account.
@@ -115,7 +119,7 @@ func (c *Config) With(f Facts) *Config {
 	for _, p := range out.People {
 		dir.People[p.Name] = p
 	}
-	dir.Inactive = out.inactive(f)
+	dir.Inactive, dir.RevokedPasskeys = out.inactive(f), f.RevokedPasskeys
 	dir.Groups = maps.Clone(c.directory.Groups)
 	out.knownGroups = make(map[string]bool)
 	for _, g := range out.Groups {

@@ -29,9 +29,7 @@ func (s *Service) newRunner(ctx context.Context, outbox *jobs.Outbox, current fu
 	if s.slack != nil {
 		config.Notifier = s.slack.planner
 	}
-	if s.people != nil {
-		config.Fresh = s.freshFor
-	}
+	config.Fresh = s.freshFor
 	if s.conns.River > 0 {
 		river := jobs.RiverPool()
 		river.MaxConns = s.conns.River

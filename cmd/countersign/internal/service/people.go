@@ -25,19 +25,13 @@ func (s *Service) openDirectory(ctx context.Context, client *webapi.Client) (err
 	return nil
 }
 
-// freshFor refreshes the users, groups and schedules that a ticket's execution depends on.
+// freshFor refreshes the users, groups, schedules and passkeys that a ticket's execution depends on.
 func (s *Service) freshFor(ctx context.Context, t approvals.Ticket) error {
-	if s.people == nil {
-		return nil
-	}
 	_, err := s.people.FreshFor(ctx, t)
 	return err
 }
 
-// onCallCheck returns the check that precedes a decision, or nil if there is no directory.
+// onCallCheck returns the check that precedes a decision.
 func (s *Service) onCallCheck() refusal.OnCallCheck {
-	if s.people == nil {
-		return nil
-	}
 	return s.people.FreshOnCall
 }

@@ -71,8 +71,8 @@ type Service struct {
 	config     *reloader
 	conns      dbconns.Budget
 	Store      *db.Store
-	slack      *slackApp         // nil without a slack section
-	people     *directory.Source // nil without a slack or pagerduty section
+	slack      *slackApp // nil without a slack section
+	people     *directory.Source
 	runner     *jobs.Runner
 	auditLog   *logWorkers // nil without workers
 	api        *api.Server
@@ -134,7 +134,7 @@ func New(ctx context.Context, c Config) (_ *Service, err error) {
 	} else if !c.Policy.SMTP.Configured() {
 		c.Log.WarnContext(ctx, "no slack section in the configuration: approvers are not notified")
 	}
-	if s.slack == nil && !c.Policy.PagerDuty.Token.IsZero() {
+	if s.slack == nil { // on-call schedules and revoked passkeys need a directory too
 		if err := s.openDirectory(ctx, nil); err != nil {
 			return nil, err
 		}
@@ -291,7 +291,7 @@ func (s *Service) Run(ctx context.Context) error {
 	background.Go(func() { s.watchKeys(listening) })
 	if s.slack != nil {
 		background.Go(func() { s.slack.run(listening, s.cfg.Workers) })
-	} else if s.people != nil {
+	} else {
 		background.Go(func() { s.people.Run(listening) })
 	}
 	if s.cfg.Workers {
