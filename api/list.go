@@ -52,6 +52,9 @@ func (o operations) ListTickets(ctx context.Context, r ListTicketsRequestObject)
 		if err != nil {
 			return nil, fmt.Errorf("wait for the list: %w", err)
 		}
+		if err := o.checkStillRunning(ctx, x); err != nil {
+			return nil, err
+		}
 		if known.has(tag) {
 			return listNotModified(tag, wait), nil
 		}

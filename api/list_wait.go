@@ -13,6 +13,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/concurrency/sleep"
+	"countersign/internal/web/problem"
 	"countersign/internal/web/ticketlist"
 )
 
@@ -101,6 +102,22 @@ func (o operations) awaitList(ctx context.Context, x *exchange.Exchange, l listi
 		}
 	}
 	return tag, err
+}
+
+// checkStillRunning refuses a run's key if the run has ended while its request waited.
+func (o operations) checkStillRunning(ctx context.Context, x *exchange.Exchange) error {
+	if x.Run == nil {
+		return nil
+	}
+	run, err := o.store.Ticket(ctx, db.Ref{ID: x.Run.ID})
+	if err != nil {
+		return fmt.Errorf("read the run of a key: %w", err)
+	}
+	if ended := run.RunEnded(o.now()); ended != "" {
+		return problem.New(problem.Unauthenticated, "this key no longer works: %s", ended).
+			With("WWW-Authenticate", `Bearer realm="countersign", error="invalid_token"`)
+	}
+	return nil
 }
 
 // listNotModified returns the 304 for a page.

@@ -95,13 +95,22 @@ func (s *Server) sendEmptyStream(w http.ResponseWriter) error {
 }
 
 // runStream runs a stream until it is done, the client leaves, the server drains or the client loses access. It calls
-// send at the start and whenever there may be new events. It calls check on each heartbeat, with the client's current
-// identity.
+// send at the start and whenever there may be new events. It calls check with the client's current identity on each
+// heartbeat, and before new events if the client may have lost access.
 func (s *Server) runStream(ctx context.Context, x *exchange.Exchange, sub *db.Subscription, out *httpstream.Events,
 	send func() (done bool, err error), check func(now *exchange.Exchange) error,
 ) error {
 	ticker := time.NewTicker(s.heartbeat)
 	defer ticker.Stop()
+	checkedUnder := x.Config
+	checkAccess := func() error {
+		now, err := x.Reauthenticate(ctx)
+		if err != nil {
+			return err
+		}
+		checkedUnder = now.Config
+		return check(now)
+	}
 	for {
 		done, err := send()
 		if err := errors.Join(err, out.Flush()); err != nil || done {
@@ -109,12 +118,14 @@ func (s *Server) runStream(ctx context.Context, x *exchange.Exchange, sub *db.Su
 		}
 		select {
 		case <-sub.C:
-		case <-ticker.C:
-			now, err := x.Reauthenticate(ctx)
-			if err == nil {
-				err = check(now)
+			if x.Run == nil && s.policy() == checkedUnder { // a run can end at any time, other keys only with a reload
+				continue
 			}
-			if err := errors.Join(err, out.Heartbeat()); err != nil {
+			if err := checkAccess(); err != nil {
+				return err
+			}
+		case <-ticker.C:
+			if err := errors.Join(checkAccess(), out.Heartbeat()); err != nil {
 				return err
 			}
 		case <-s.store.Closed():
