@@ -26,6 +26,9 @@ type Call struct {
 	Query    string   `json:"query,omitempty"`
 	Headers  []Header `json:"headers,omitempty"`
 	Body     []byte   `json:"body,omitempty"`
+	// RecordedQuery is Query without its redacted values, or "" if it has none. Events and tables then hold only this
+	// text, and Query is encrypted with the body. A call that was read without its body has this text as its Query.
+	RecordedQuery string `json:"-"`
 	// Key is the ticket's key.
 	Key Key `json:"-"`
 }

@@ -72,6 +72,9 @@ func TestDigestChangesWithEverySingleField(t *testing.T) {
 	want, seen := binding().Digest(), map[string]string{}
 	b := binding()
 	leaves(t, "Binding", reflect.ValueOf(&b).Elem(), func(path string, v reflect.Value) {
+		if path == "Binding.Call.RecordedQuery" { // it is derived from Query, and is never sent
+			return
+		}
 		old := reflect.New(v.Type()).Elem()
 		old.Set(v)
 		for _, other := range changes(old) {

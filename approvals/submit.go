@@ -1,6 +1,7 @@
 package approvals
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -214,7 +215,7 @@ func (c *change) begin(plan Plan) {
 func (s Submission) created(plan Plan, expires time.Time) *CreatedData {
 	out := &CreatedData{
 		Caller: s.Caller, OnBehalfOf: s.OnBehalfOf, Upstream: s.Call.Upstream,
-		Method: s.Call.Method, Path: s.Call.Path, Query: s.Call.Query,
+		Method: s.Call.Method, Path: s.Call.Path, Query: cmp.Or(s.Call.RecordedQuery, s.Call.Query),
 		BodyBytes:     len(s.Call.Body),
 		Digest:        s.binding(plan.UpstreamDigest, expires).Digest(),
 		SummaryDigest: s.Summary.Digest(s.Call.Key),

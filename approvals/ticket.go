@@ -247,7 +247,10 @@ func (t Ticket) applyCreated(e Event) Ticket {
 	t.ID, t.CreatedAt = e.TicketID, e.At
 	t.Caller, t.OnBehalfOf, t.Digest = c.Caller, c.OnBehalfOf, c.Digest
 	t.Justification, t.Metadata, t.Callback = c.Justification, maps.Clone(c.Metadata), c.Callback
-	t.Call.Upstream, t.Call.Method, t.Call.Path, t.Call.Query = c.Upstream, c.Method, c.Path, c.Query
+	t.Call.Upstream, t.Call.Method, t.Call.Path = c.Upstream, c.Method, c.Path
+	if t.Call.RecordedQuery == "" { // otherwise the event lacks a part of the query
+		t.Call.Query = c.Query
+	}
 	t.Plan, t.ExpiresAt, t.NotBefore, t.Supersedes = c.Plan, c.ExpiresAt, c.NotBefore, c.Supersedes
 	t.SummaryDigest = c.SummaryDigest
 	t.Tiers = make([]int, len(c.Plan.Stages))
@@ -319,6 +322,9 @@ func (t Ticket) refused(actor Actor, tried string, why *Error, now time.Time) (T
 func (t Ticket) Folded() Ticket {
 	t.Call.Headers, t.Call.Body, t.Call.Key, t.Head = nil, nil, Key{}, [32]byte{}
 	t.Summary, t.Preview = nil, nil
+	if t.Call.RecordedQuery != "" {
+		t.Call.Query, t.Call.RecordedQuery = t.Call.RecordedQuery, ""
+	}
 	return t
 }
 

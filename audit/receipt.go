@@ -68,7 +68,8 @@ type ReceiptCall struct {
 	// TargetSHA256 is the hash of the path under the base URL, with "?" and the query if there is one. It and
 	// BodySHA256 are empty in a receipt for a person from whom the rule hides parts of the call.
 	TargetSHA256 string `json:"target_sha256,omitempty"`
-	// BodySHA256 is also empty in a receipt requested after the ticket was shredded.
+	// BodySHA256 is also empty in a receipt requested after the ticket was shredded. So is TargetSHA256, if the rule
+	// redacts a part of the query.
 	BodySHA256 string `json:"body_sha256,omitempty"`
 }
 
@@ -119,6 +120,9 @@ func NewReceipt(t approvals.Ticket, e approvals.Event, leaf Hash) Receipt {
 	}
 	if !t.ShreddedAt.IsZero() {
 		r.Call.BodySHA256 = ""
+		if len(t.Plan.Redact) > 0 && strings.Contains(t.Call.Query, "[redacted]") { // the real query is destroyed
+			r.Call.TargetSHA256 = ""
+		}
 	}
 	for _, s := range t.Plan.Stages {
 		r.Stages = append(r.Stages, ReceiptStage{Name: s.Name, Need: s.Need})

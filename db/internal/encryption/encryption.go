@@ -154,9 +154,13 @@ func openWithKey(key approvals.Key, sealed []byte, binding ...string) ([]byte, e
 	return data.Open(sealed, binding...)
 }
 
-// SealCall encrypts the headers and the body of a call.
+// SealCall encrypts the headers and the body of a call, and its query if that has a redacted value.
 func SealCall(box *envelope.Box, ticketID string, c approvals.Call) ([]byte, error) {
-	plain, err := pack(bodyMeta{Headers: c.Headers}, c.Body)
+	head := bodyMeta{Headers: c.Headers}
+	if c.RecordedQuery != "" {
+		head.Query = c.Query
+	}
+	plain, err := pack(head, c.Body)
 	if err != nil {
 		return nil, err
 	}
@@ -164,7 +168,8 @@ func SealCall(box *envelope.Box, ticketID string, c approvals.Call) ([]byte, err
 }
 
 // OpenCall sets the key, the headers and the body of c. If the ticket has no key, because it was shredded or is older
-// than ticket keys, the headers and the body are left as they are.
+// than ticket keys, the headers and the body are left as they are. c.Query must be the recorded query, which
+// OpenCall replaces if the real one is encrypted.
 func OpenCall(box *envelope.Box, sealed []byte, stored KeptKey, ticketID string, c *approvals.Call) (err error) {
 	if c.Key, err = Unwrap(box, stored, ticketID); err != nil || c.Key.IsZero() || sealed == nil {
 		return err
@@ -175,6 +180,9 @@ func OpenCall(box *envelope.Box, sealed []byte, stored KeptKey, ticketID string,
 	}
 	head, body, err := unpack(plain)
 	c.Headers, c.Body = head.Headers, body
+	if head.Query != "" {
+		c.Query, c.RecordedQuery = head.Query, c.Query
+	}
 	return err
 }
 
@@ -204,6 +212,8 @@ type bodyMeta struct {
 	// Digest is the plain digest of a result, whose row has the keyed one. It is empty for older results, whose rows
 	// have the plain one.
 	Digest string `json:"digest,omitempty"`
+	// Query is the query of a call, if its row lacks the redacted values.
+	Query string `json:"query,omitempty"`
 }
 
 // pack returns the length of head's JSON, that JSON, and the unmodified body.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/internal/call/display"
 )
 
 // PlanChooser chooses the plans of new tickets inside their transaction. It locks the rows that decide, counts what the
@@ -34,6 +35,7 @@ type Opening struct {
 // accept checks a submit under each of its plans. A plan that cannot be met refuses the submit only if no candidate is
 // chosen instead.
 func accept(req SubmitRequest) (*submission, error) {
+	req.Submission.Call.RecordedQuery = recordedQuery(req)
 	p := &submission{req: req}
 	p.accepted, p.unmet = approvals.Accept(req.Submission, req.Plan, req.Directory)
 	if p.unmet != nil && len(req.Candidates) == 0 {
@@ -47,6 +49,19 @@ func accept(req SubmitRequest) (*submission, error) {
 		p.candidates = append(p.candidates, candidate)
 	}
 	return p, nil
+}
+
+// recordedQuery returns the query of a submit without the values that any of its plans redacts, or "" if they redact
+// none. Events can be neither edited nor shredded, so they must not hold such a value.
+func recordedQuery(req SubmitRequest) string {
+	rules, query := req.Plan.Redact, req.Submission.Call.Query
+	for _, plan := range req.Candidates {
+		rules = slices.Concat(rules, plan.Redact)
+	}
+	if recorded := display.NewRedaction(rules).Query(query); recorded != query {
+		return recorded
+	}
+	return ""
 }
 
 // conditional reports whether the submit's plan depends on rows in the database.

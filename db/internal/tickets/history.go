@@ -72,7 +72,7 @@ func (s *Store) CallHistory(ctx context.Context, t approvals.Ticket, preset stri
 func (s *Store) readHistory(ctx context.Context, sql string, t approvals.Ticket, preset string) (h repeat.History, full bool, err error) {
 	own := repeat.Identify(approvals.Submission{Call: t.Call}, preset)
 	query := &t.Call.Query
-	if own.Token != "" { // it may be in the query
+	if own.Token != "" || t.Call.RecordedQuery != "" { // the token may be in the query, and rows lack redacted values
 		query = nil
 	}
 	limit := max(min(historyTickets, historyBytes/(len(t.Call.Body)+sizeSlack)), 4)

@@ -143,7 +143,7 @@ func (s *Store) queueCall(tx *Tx, t approvals.Ticket, submitted approvals.Plan) 
 		}
 	}
 	tx.AddRow(insertCalls,
-		t.ID, t.Call.Upstream, t.Call.Method, t.Call.Path, t.Call.Query, sealed,
+		t.ID, t.Call.Upstream, t.Call.Method, t.Call.Path, t.Folded().Call.Query, sealed,
 		t.Digest, t.OnBehalfOf, t.Justification, metadata,
 		url, strings.Join(events, ","), payload, pg.MustJSON(submitted), pg.Null(t.NotBefore), pg.NullText(t.Supersedes))
 	tx.AddRow(insertTicketKeys, t.ID, key)

@@ -91,6 +91,9 @@ func (r Redaction) QueryParts(raw string) []Part {
 	return cutSpans(raw, spans)
 }
 
+// Query returns a raw query with [Marker] in place of each hidden value.
+func (r Redaction) Query(raw string) string { return join(r.QueryParts(raw), Marker) }
+
 // maxSpans bounds the hidden values in a text of some size, and so the memory for showing it.
 func maxSpans(size int) int { return 10_000 + size/16 }
 
@@ -168,7 +171,7 @@ func cutSpans(body string, spans []span) []Part {
 // located, so that more was hidden.
 func (r Redaction) Call(call approvals.Call) (out approvals.Call, complete bool) {
 	out = call
-	out.Query, out.Headers = join(r.QueryParts(call.Query), Marker), nil
+	out.Query, out.Headers = r.Query(call.Query), nil
 	for _, h := range call.Headers {
 		if r.HidesHeader(h.Name) {
 			h.Value = Marker
