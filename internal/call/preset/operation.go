@@ -59,6 +59,12 @@ type reading struct {
 // Describe returns the operation of a call, given the decoded segments of its path and its reading.
 func (a API) Describe(call approvals.Call, path []string, read *request.Reading) Operation {
 	r := reading{Reading: read, path: path}
+	op := a.describe(call, r)
+	a.hideSecretFields(&op, call, r)
+	return op
+}
+
+func (a API) describe(call approvals.Call, r reading) Operation {
 	switch a.Preset {
 	case "aws":
 		return a.describeAWS(call, r)

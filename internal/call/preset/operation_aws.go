@@ -78,7 +78,7 @@ var (
 	awsRead = regexp.MustCompile(`^((Batch|Transact)?(Get|Describe)|List|Query|Scan|Search|Lookup|Filter)([A-Z]|$)`)
 	// awsNotRead matches the operations with such a verb that issue a credential, claim work or send a message.
 	awsNotRead = regexp.MustCompile(`^Get(.*(Token|Credentials|Presigned|AccessDetails|VerificationCode|UnlockCode).*|` +
-		`Id|ActivityTask|ComputeAccess|SessionEndpoint|ParametersFor(Im|Ex)port|(Dashboard|Depot)Url|FileUploadURL)$`)
+		`Id|ActivityTask|(Compute|Instance)Access|(ThirdParty)?JobDetails|SessionEndpoint|ParametersFor(Im|Ex)port|(Dashboard|Depot)Url|FileUploadURL)$`)
 )
 
 var dynamoWrites = []string{"dynamodb:PutItem", "dynamodb:UpdateItem", "dynamodb:DeleteItem"}

@@ -23,6 +23,7 @@ var restAPIs = map[string]restAPI{
 		DELETE /subscriptions/{id}            subscriptions.cancel    Cancel subscription {id}
 		DELETE /customers/{c}/subscriptions/{id} subscriptions.cancel Cancel subscription {id}
 		POST   /invoices/create_preview       invoices.createPreview  reads
+		GET    /apps/secrets/{rest...}        apps.secrets.find       Read app secrets
 		GET    /issuing/cards/{id}            issuing.cards.retrieve  Read card {id}`)},
 
 	// {repo} is owner/name or an id. GitHub accepts a POST in place of a PATCH.
@@ -43,6 +44,7 @@ var restAPIs = map[string]restAPI{
 		POST       /repos/{repo}/actions/workflows/{id}/dispatches actions.createWorkflowDispatch Run workflow {id} in {repo}
 		PUT        /repos/{repo}/actions/secrets/{name}    actions.createOrUpdateRepoSecret Set secret {name} in {repo}
 		GET        /{kind}/{owner}/secret-scanning/alerts/{rest...} secretScanning.alerts   Read leaked secrets of {owner}
+		GET        /{kind}/{owner}/actions/runners/downloads runnerDownloads.list           Read runner download tokens of {owner}
 		POST       /markdown                               markdown.render                  reads`)},
 
 	"gitlab": {root: []string{"api", "v4"}, others: gitOperations, routes: routes(`
@@ -61,6 +63,10 @@ var restAPIs = map[string]restAPI{
 		GET    /projects/{id}/triggers/{rest...}                 triggerTokens.show      Read trigger tokens of project {id}
 		GET    /projects/{id}/secure_files/{n}/download          secureFiles.download    Download secure file {n} of project {id}
 		GET    /projects/{id}/terraform/state/{name...}          terraformState.show     Read Terraform state {name} of project {id}
+		GET    /application/settings                             applicationSettings.show Read the instance's settings and keys
+		GET    /{kind}/{id}/integrations/{name}                  integrations.show       Read integration {name} of {kind}/{id}
+		GET    /projects/{id}/services/{name}                    integrations.show       Read integration {name} of projects/{id}
+		POST   /projects/{id}/remote_mirrors                     remoteMirrors.create    Add a push mirror to project {id}
 		POST   /markdown                                         markdown.render         reads`)},
 
 	"openai": {root: []string{"v1"}, routes: routes(`
@@ -79,6 +85,7 @@ var restAPIs = map[string]restAPI{
 		POST   /messages/count_tokens  messages.countTokens     reads
 		POST   /messages/batches       messages.batches.create  Create message batch
 		DELETE /messages/batches/{id}  messages.batches.delete  Delete message batch {id}
+		GET    /environments/{id}/work/poll environments.work.poll Take work and its credential from environment {id}
 		POST   /files                  files.upload             Upload file
 		DELETE /files/{id}             files.delete             Delete file {id}`)},
 }

@@ -2,13 +2,14 @@ package preset
 
 import (
 	_ "embed"
+	"slices"
 	"strconv"
 	"strings"
 	"text/template"
 )
 
-// Starter writes the first policy for an upstream, as parts of YAML files. Reads pass, reads of secrets ask, and so
-// does everything else.
+// Starter writes the first policy for an upstream, as parts of YAML files. Reads pass, unless they are known to
+// return a secret or belong to an AWS service that was not checked. Everything else asks.
 type Starter struct {
 	// Caller makes the calls of the test cases. Empty: "caller".
 	Caller string
@@ -35,40 +36,15 @@ func (s Starter) Rules() string { return s.render("rules") }
 // Cases returns entries for the cases of a policy test, indented by two spaces.
 func (s Starter) Cases() string { return s.render("cases") }
 
-// awsSecretReads lists, by service, the reads whose response can hold a secret.
-var awsSecretReads = map[string][]string{
-	"autoscaling":    {"DescribeLaunchConfigurations"},
-	"cognito-idp":    {"DescribeUserPoolClient", "DescribeIdentityProvider", "GetIdentityProviderByIdentifier", "ListUserPoolClientSecrets"},
-	"ec2":            {"GetPasswordData", "DescribeInstanceAttribute", "DescribeLaunchTemplateVersions", "GetLaunchTemplateData", "DescribeVpnConnections", "GetVpnConnectionDeviceSampleConfiguration"},
-	"glue":           {"GetConnection*"},
-	"lightsail":      {"GetRelationalDatabaseMasterUserPassword"},
-	"secretsmanager": {"GetSecretValue", "BatchGetSecretValue"},
-	"ssm":            {"GetParameter*"},
-	"storagegateway": {"DescribeChapCredentials"},
-}
-
-// secretReads returns the operations that can return a secret.
-func (s Starter) secretReads() (out []string) {
-	for _, action := range awsSecretReads[s.Service] {
-		out = append(out, s.Service+":"+action)
-	}
-	return append(out, map[string][]string{
-		"kubernetes": {"* secrets"}, // a write and a dry run return the Secret too
-		"github":     {"secretScanning.alerts"},
-		"gitlab":     {"variables.show", "triggerTokens.show", "secureFiles.download", "terraformState.show"},
-		"stripe":     {"issuing.cards.retrieve"},
-	}[s.Preset]...)
-}
-
 func (s Starter) render(part string) string {
 	var out strings.Builder
 	protocols := awsProtocols()[s.Service]
 	t := template.Must(template.New("").Funcs(template.FuncMap{
 		"quote": strconv.Quote, "secretReads": s.secretReads,
-		"name":  func(name string) string { return strconv.Quote(s.Prefix + name) },
-		"json":  func() bool { return protocols&awsJSON != 0 },
-		"query": func() bool { return protocols&awsQuery != 0 },
-		"rest":  func() bool { return protocols == 0 && s.Service != "s3" },
+		"name":      func(name string) string { return strconv.Quote(s.Prefix + name) },
+		"json":      func() bool { return protocols&awsJSON != 0 },
+		"query":     func() bool { return protocols&awsQuery != 0 },
+		"unchecked": func() bool { return s.Preset == "aws" && !slices.Contains(awsChecked, s.Service) },
 	}).Parse(starterText))
 	if err := t.ExecuteTemplate(&out, part, s); err != nil {
 		panic(err) // the template is embedded, and tested for each preset
