@@ -18,7 +18,7 @@ var secretEndings = strings.Fields(`
 	importmanifesturl policysignature presignedurl samlassertion`)
 
 // secretMaps name the objects whose keys are the caller's, and whose values are all secret.
-var secretMaps = []string{"credentialsmap", "runtimeenvironmentsecrets"}
+var secretMaps = []string{"credentialsmap", "customauthenticationcredentials", "runtimeenvironmentsecrets"}
 
 // bare returns a name in lower case, without separators.
 func bare(name string) string {

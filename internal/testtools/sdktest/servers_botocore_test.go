@@ -166,7 +166,7 @@ func (m *botocoreModel) call(operation string, x member) approvals.Call {
 func starterPolicy(t *testing.T, service string) *policy.Config {
 	t.Helper()
 	text := fmt.Sprintf(`
-people: [{name: bo}]
+people: [{name: bo, email: bo@example.com}]
 callers: [{name: bot, key_sha256: %s, upstreams: [aws]}]
 upstreams:
   - {name: aws, preset: aws, base_url: "https://aws.internal", auth: {aws: {region: eu-west-1, service: %s, access_key_id: A, secret_access_key: env:KEY}}}
@@ -177,8 +177,8 @@ rules:
 	return c
 }
 
-// TestBotocoreModelsServer checks init's rules against the models that come with the AWS CLI. The names in the lists above
-// were judged from the models' own documentation. A new sensitive member fails the test until it is hidden or listed.
+// TestBotocoreModelsServer checks init's rules against the models that come with the AWS CLI. A new sensitive member fails
+// the test until it is hidden, its operation asks, or it is in one of the lists above.
 func TestBotocoreModelsServer(t *testing.T) {
 	t.Parallel()
 	files, err := filepath.Glob("../../../bin/servers/lib/python3.??/site-packages/awscli/botocore/data/*/*/service-2.json")

@@ -24,7 +24,7 @@ import (
 const passkeyPolicy = `audit: {event_key: env:EVENT_KEY, checkpoint_key: env:CHECKPOINT_KEY}
 encryption: {keyset: env:KEYSET}
 callers: [{name: ci, key_sha256: %s, upstreams: [billing]}]
-people: [{name: bo}, {name: chen, key_sha256: %s}]
+people: [{name: bo, email: bo@example.com}, {name: chen, key_sha256: %s}]
 operators: [chen]
 upstreams: [{name: billing, base_url: %q}]
 rules:
