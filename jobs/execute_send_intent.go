@@ -147,7 +147,7 @@ func (x *execution) decide(ctx context.Context, previous decision, t approvals.T
 // decideClaim returns the claim, with the call as the current configuration has it.
 func (x *execution) decideClaim(t approvals.Ticket, now time.Time) (decision, error) {
 	config := x.r.cfg.Policy()
-	tr, err := t.Claim(x.r.id, config.Directory(), config.Today(t), now)
+	tr, err := t.Claim(x.r.id, config.Directory(), config.AtSend(t, now), now)
 	call := x.call
 	call.Upstream, _ = config.Upstream(t.Call.Upstream) // it exists if the claim succeeds
 	call.Request = withIfMatch(t)
@@ -177,7 +177,7 @@ func (x *execution) authorize(c claim, t approvals.Ticket, unproven error, now t
 	default:
 		digest = x.digest(c, t, config) // the policy may have changed since the claim
 	}
-	return t.BeginExecution(c.epoch, x.r.id, digest, config.Directory(), config.Today(t), now)
+	return t.BeginExecution(c.epoch, x.r.id, digest, config.Directory(), config.AtSend(t, now), now)
 }
 
 // refuse records a refusal. But if the ticket was submitted under a newer configuration than this process has, this

@@ -12,6 +12,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/postgres/durable"
 )
 
 // Error is an error that becomes a problem document. Every field is shown to the client except Cause, which is only
@@ -145,6 +146,8 @@ func storeFailure(err error) *Error {
 		return New(KeyInProgress, "the first request with this Idempotency-Key is still running").RetryAfter(time.Second)
 	case errors.Is(err, db.ErrOverloaded):
 		return New(Overloaded, "too many submits are waiting; nothing was done, try again").RetryAfter(time.Second)
+	case durable.Cause(err) != nil:
+		return New(Unavailable, "%s", durable.Cause(err).What).RetryAfter(5 * time.Second).Because(err)
 	case errors.Is(err, db.ErrUnavailable):
 		return New(Unavailable, "the database cannot be reached").RetryAfter(5 * time.Second).Because(err)
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
@@ -167,7 +170,7 @@ const openRetry = 10 * time.Second
 // tooManyOpen returns the error for a caller that has reached its limit of open tickets.
 func tooManyOpen(limit int) *Error {
 	n := strconv.Itoa(limit)
-	f := New(QuotaExceeded, "this caller has reached its limit of %d open tickets; cancel some, or wait", limit)
+	f := New(QuotaExceeded, "this caller has reached its limit of %d open tickets (limits.open); cancel some, or wait", limit)
 	f.Violated = []string{"open-tickets"}
 	return f.RetryAfter(openRetry).
 		With("RateLimit-Policy", `"open-tickets";q=`+n).With("RateLimit", `"open-tickets";r=0`)
@@ -176,4 +179,13 @@ func tooManyOpen(limit int) *Error {
 // BadParameter returns the problem for one query parameter.
 func BadParameter(name, format string, args ...any) *Error {
 	return List(InvalidParameter, []Item{{Parameter: name, Detail: fmt.Sprintf(format, args...)}})
+}
+
+// ErrRunKey is the cause of an [Unauthenticated] problem for a run's key that no longer works. Its detail says why, so no
+// interface replaces it with advice on how to send a key.
+var ErrRunKey = errors.New("the run's key no longer works")
+
+// Unsupported returns the problem for a call that needs a feature that the gate does not have.
+func Unsupported(why string) *Error {
+	return List(CallInvalid, []Item{{Pointer: "#/path", Detail: why}})
 }
