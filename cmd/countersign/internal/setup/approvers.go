@@ -15,12 +15,8 @@ import (
 // member is an approver. Name is the name in the configuration and in the audit log.
 type member struct{ Name, ID, fullName string }
 
-const (
-	// maxUserPages bounds the search for a name to 10,000 users. Slack allows 20 such pages a minute.
-	maxUserPages = 20
-	// maxSuggestions bounds the groups or people that a message lists.
-	maxSuggestions = 20
-)
+// maxSuggestions bounds the groups or people that a message lists.
+const maxSuggestions = 20
 
 var (
 	memberID   = regexp.MustCompile(`^[UW][A-Z0-9]{2,}$`)
@@ -36,8 +32,11 @@ func (w *workspace) findApprovers(ctx context.Context, text string) error {
 	}
 	var groups []string
 	if len(wanted) == 1 && !isAccount(wanted[0]) {
-		all, _ := w.client.UserGroups(ctx) // a free plan has none
-		for _, g := range slices.DeleteFunc(all, func(g webapi.GroupFacts) bool { return g.Disabled }) {
+		all, err := w.listGroups(ctx)
+		if err != nil {
+			return fmt.Errorf("list the user groups: %w. Try again", err)
+		}
+		for _, g := range all {
 			if g.ID == wanted[0] || strings.EqualFold(g.Handle, wanted[0]) || strings.EqualFold(g.Name, wanted[0]) {
 				w.GroupID = g.ID
 				return nil
@@ -46,9 +45,8 @@ func (w *workspace) findApprovers(ctx context.Context, text string) error {
 		}
 	}
 	var members []member
-	var everyone []webapi.UserFacts
 	for _, name := range wanted {
-		u, err := w.findUser(ctx, name, &everyone)
+		u, err := w.findUser(ctx, name)
 		if err != nil && len(groups) > 0 {
 			return fmt.Errorf("%w. The user groups are %s", err, suggestions(groups))
 		} else if err != nil {
@@ -79,20 +77,15 @@ func splitPeople(text string) (out []string) {
 	return out
 }
 
-// findUser returns a user who can approve. everyone keeps the workspace's users between calls.
-func (w *workspace) findUser(ctx context.Context, name string, everyone *[]webapi.UserFacts) (u webapi.UserFacts, err error) {
+// findUser returns a user who can approve.
+func (w *workspace) findUser(ctx context.Context, name string) (u webapi.UserFacts, err error) {
 	switch {
 	case memberID.MatchString(name):
-		u, err = w.client.UserInfo(ctx, name)
+		u, err = webapi.Await(ctx, w.progress, func() (webapi.UserFacts, error) { return w.client.UserInfo(ctx, name) })
 	case isAccount(name):
-		u, err = w.client.UserByEmail(ctx, name)
+		u, err = webapi.Await(ctx, w.progress, func() (webapi.UserFacts, error) { return w.client.UserByEmail(ctx, name) })
 	default:
-		if *everyone == nil {
-			*everyone, err = w.listUsers(ctx)
-		}
-		if err == nil {
-			u, err = userNamed(*everyone, name)
-		}
+		u, err = w.findUserNamed(ctx, name)
 	}
 	if err != nil {
 		return u, fmt.Errorf("look up %q in Slack: %w", name, err)
@@ -105,18 +98,27 @@ func (w *workspace) findUser(ctx context.Context, name string, everyone *[]webap
 
 func canApprove(u webapi.UserFacts) bool { return !u.Deleted && !u.Bot && !u.Guest && !u.Stranger }
 
-func (w *workspace) listUsers(ctx context.Context) (all []webapi.UserFacts, err error) {
-	cursor := ""
-	for range maxUserPages {
-		var page []webapi.UserFacts
-		if page, cursor, err = w.client.Users(ctx, "", cursor); err != nil {
-			return nil, err
-		}
-		if all = append(all, page...); cursor == "" {
-			return all, nil
-		}
+// listGroups returns the enabled user groups. A free plan has none, and the app may lack the scope.
+func (w *workspace) listGroups(ctx context.Context) ([]webapi.GroupFacts, error) {
+	all, err := webapi.Await(ctx, w.progress, func() ([]webapi.GroupFacts, error) { return w.client.UserGroups(ctx) })
+	if failure, ok := errors.AsType[*webapi.Error](err); ok && (failure.Class == webapi.Permanent || failure.Class == webapi.App) {
+		return nil, nil
 	}
-	return nil, errors.New("the workspace is too large to search by name. Give an e-mail address")
+	return slices.DeleteFunc(all, func(g webapi.GroupFacts) bool { return g.Disabled }), err
+}
+
+// findUserNamed searches the whole user list, because a name must be unique. It reads the list only once.
+func (w *workspace) findUserNamed(ctx context.Context, name string) (_ webapi.UserFacts, err error) {
+	if w.users == nil {
+		w.progress("Searching the workspace's members by name. That takes about a minute for every 10,000; an e-mail address is quicker")
+		w.users, err = webapi.ListAll(ctx, w.progress, func(cursor string) ([]webapi.UserFacts, string, error) {
+			return w.client.Users(ctx, "", cursor)
+		})
+	}
+	if err != nil {
+		return webapi.UserFacts{}, err
+	}
+	return userNamed(w.users, name)
 }
 
 // userNamed returns the one user with this full name, or with an address that begins with it. It only suggests

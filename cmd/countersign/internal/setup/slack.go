@@ -27,6 +27,8 @@ type workspace struct {
 	GroupID                string
 	Members                []member // instead of GroupID
 	client                 *webapi.Client
+	users                  []webapi.UserFacts // all members, once a name was searched
+	progress               func(string)       // prints a line while Slack is slow
 }
 
 // chooseSlack writes the manifest first, because the operator needs it to get a bot token.
@@ -38,7 +40,7 @@ func (in *installation) chooseSlack(ctx context.Context) error {
 		in.printf("\nTo approve in Slack, create an app from %s at https://api.slack.com/apps\n"+
 			"(Create New App, From a manifest). Install it, and /invite @countersign to a channel.\n\n", in.path(manifestFile))
 	}
-	w := &workspace{APIURL: in.Getenv("SLACK_API_URL")}
+	w := &workspace{APIURL: in.Getenv("SLACK_API_URL"), progress: func(line string) { in.printf("%s.\n", line) }}
 	if err := in.questions.repeat(ctx, func() error { return in.chooseBotToken(ctx, w) }); err != nil || w.client == nil {
 		return err
 	}
@@ -163,7 +165,9 @@ func (w *workspace) findChannel(ctx context.Context, name string) error {
 	if name = strings.TrimPrefix(name, "#"); name == "" {
 		return errors.New("name the channel for requests, such as --channel approvals")
 	}
-	channels, _, err := w.client.JoinedChannels(ctx, "", "")
+	channels, err := webapi.ListAll(ctx, w.progress, func(cursor string) ([]webapi.ConversationFacts, string, error) {
+		return w.client.JoinedChannels(ctx, "", cursor)
+	})
 	if err != nil {
 		return fmt.Errorf("list the app's channels: %w", err)
 	}
