@@ -51,16 +51,21 @@ func (s *Server) notify(ch *channel, m *message) {
 	if ch.isIM() {
 		ring(ch.User, "dm")
 	}
-	s.mentions(r, ch, ring)
+	s.mentions(m, ch, ring)
 	if m.threadTS != "" {
 		s.followers(ch, m.threadTS, ring)
 	}
 	s.notifications = lastOf(s.notifications, maxNotes)
 }
 
-// mentions notifies each user whom a message mentions. It reads the blocks if the message has any.
-func (s *Server) mentions(r *rendered, ch *channel, ring func(user, reason string)) {
-	for _, p := range r.parts {
+// mentions notifies each user whom a message mentions. Slack does not say that a mention in a context block
+// notifies, so here it does not.
+func (s *Server) mentions(m *message, ch *channel, ring func(user, reason string)) {
+	text := Part{Flow: s.mrkdwn(m.text, false)}
+	for _, p := range append([]Part{text}, s.render(m).parts...) {
+		if p.Kind == "context" {
+			continue
+		}
 		for _, piece := range slices.Concat(append([][]Piece{p.Flow}, p.Fields...)...) {
 			for _, sp := range piece.Spans {
 				switch sp.Kind {
@@ -96,7 +101,7 @@ func (s *Server) followers(ch *channel, parent string, ring func(user, reason st
 	}
 	inThread := func(user, _ string) { ring(user, "thread") }
 	inThread(first.user, "")
-	s.mentions(s.render(first), ch, inThread)
+	s.mentions(first, ch, inThread)
 	for _, m := range ch.replies(parent) {
 		inThread(m.user, "")
 	}

@@ -58,6 +58,7 @@ func (b Batch) Message() Message {
 	}
 	m.Blocks = append(append(m.Blocks, b.grantBlocks()...), contextLine(blockFacts, b.facts(waiting)))
 	if len(waiting) > 0 {
+		m.Text += b.First.notifying(b.deciders(waiting))
 		value := b.First.carried(b.First.Handle)
 		m.Blocks = append(m.Blocks, slackgo.NewActionBlock(blockActions,
 			slackgo.NewButtonBlockElement(ActionApproveBatch, value, plainText("Review and approve…")).WithStyle(slackgo.StylePrimary),
@@ -160,16 +161,22 @@ func (b Batch) facts(waiting []approvals.Ticket) string {
 	return text + " · " + b.waitingFor(waiting)
 }
 
-// waitingFor mentions the approvers who may still decide on any of the tickets, and gives the first expiry.
-func (b Batch) waitingFor(waiting []approvals.Ticket) string {
-	var who []string
-	expiry := waiting[0].ExpiresAt
+// deciders mentions the approvers who may still decide on any of the tickets.
+func (b Batch) deciders(waiting []approvals.Ticket) (who []string) {
 	for _, t := range waiting {
 		for _, mention := range b.viewOf(t).deciders() {
 			if !slices.Contains(who, mention) {
 				who = append(who, mention)
 			}
 		}
+	}
+	return who
+}
+
+// waitingFor mentions the deciders, and gives the first expiry.
+func (b Batch) waitingFor(waiting []approvals.Ticket) string {
+	who, expiry := b.deciders(waiting), waiting[0].ExpiresAt
+	for _, t := range waiting {
 		if t.ExpiresAt.Before(expiry) {
 			expiry = t.ExpiresAt
 		}

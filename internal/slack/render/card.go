@@ -19,6 +19,7 @@ import (
 func Card(v View) Message {
 	m := Message{Text: v.sentence()}
 	if v.asking() {
+		m.Text += v.notifying(v.deciders())
 		m.Blocks = v.askingBlocks()
 		return m
 	}
@@ -150,6 +151,7 @@ func Plain(v View) Message {
 		contextLine(blockHash, v.footer()),
 	}}
 	if v.asking() && ValidHandle(v.Handle) {
+		m.Text += v.notifying(v.deciders())
 		m.Blocks = append(m.Blocks, slackgo.NewActionBlock(blockActions, v.denyButton(), v.viewButton()))
 	}
 	return m

@@ -195,7 +195,7 @@ func TestConfiguredNamesAreEscapedInMrkdwn(t *testing.T) {
 	require.Contains(t, who, "*&lt;!channel&gt;&amp;*")
 	require.Contains(t, who, "`r'&lt;x&gt;'`")
 	require.Contains(t, who, "("+strings.Repeat("&amp;", 11)+"…,")
-	require.NotContains(t, render.Card(v).Text, "<")
+	require.NotContains(t, strings.TrimSuffix(render.Card(v).Text, ". Waiting for <@U02BO>, <@U02CHEN>"), "<")
 }
 
 func TestInvalidIDsAreNotMentioned(t *testing.T) {

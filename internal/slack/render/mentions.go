@@ -1,0 +1,16 @@
+package render
+
+import (
+	"slices"
+	"strings"
+)
+
+// notifying returns the end of a message's text, which mentions the approvers. The blocks mention them only in a
+// context block, and Slack does not say that this notifies anyone. A direct message notifies its reader anyway.
+func (v View) notifying(approvers []string) string {
+	mentions := slices.DeleteFunc(approvers, func(who string) bool { return !strings.HasPrefix(who, "<") })
+	if len(mentions) == 0 || v.Reader != "" {
+		return ""
+	}
+	return ". Waiting for " + list(mentions, "")
+}
