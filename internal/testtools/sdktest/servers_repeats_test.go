@@ -102,3 +102,20 @@ func TestRepeatsAtGitServer(t *testing.T) { //nolint:paralleltest // the subtest
 		require.Contains(t, s.run(t, "gh api "+rules), "rel-"+late)
 	})
 }
+
+func TestRetriesOfADenialAtS3Server(t *testing.T) { //nolint:paralleltest // real servers are heavy
+	s, server := newSite(t), startSeaweedFS(t)
+	s.server.Env = append(s.server.Env, "AWS_ACCESS_KEY_ID="+s3AccessKey, "AWS_SECRET_ACCESS_KEY="+upstreamSecret)
+	s.setUp(t, "aws")
+	direct := "AWS_ACCESS_KEY_ID=" + s3AccessKey + " AWS_SECRET_ACCESS_KEY=" + upstreamSecret
+	const restic = " RESTIC_PASSWORD=test AWS_DEFAULT_REGION=eu-west-1 "
+	s.run(t, direct+" aws --endpoint-url "+server+" s3 mb s3://docs; echo text >small.txt; "+direct+restic+"restic -r s3:"+server+"/docs/restic init")
+	s.serve(t, install{recipe: "aws", server: server, settings: []string{"hosts: [s3." + publicHost + "]"}})
+
+	for _, script := range []string{
+		"env -u AWS_CA_BUNDLE rclone --s3-provider Other --s3-env-auth --s3-endpoint $AWS_ENDPOINT_URL_S3 --s3-no-check-bucket copyto small.txt :s3:docs/small",
+		restic + "timeout -s KILL 30 restic -r s3:https://s3." + publicHost + "/docs/restic backup small.txt", // it would retry for 15 minutes
+	} {
+		require.Contains(t, s.denied(t, script), "no approver was asked", "the program has retried")
+	}
+}
