@@ -103,7 +103,7 @@ func mistakesOfService() []mistake {
 		{promise: "a level that is none", section: "rules", text: rule("confirm: ➤pin, stages: [{name: one, need: [{from: [bo], approvals: 1}]}]"), message: `confirm must be none, dialog, modal or code`},
 		{promise: "confirming what nobody is asked", section: "rules", text: rule("action: allow, confirm: ➤modal"), message: `confirm applies only to rules with stages`},
 		{promise: "fallback that is not a channel", section: "rules", text: stage("need: [{from: [bo], approvals: 1}], notify: {fallback: ➤Approvals}"), message: `a channel is "#name" in lower case, quoted, or an id such as C0123ABCD`},
-		{promise: "no network", section: "egress", text: "egress: {callbacks: {allow_prefixes: [➤10.0.0.1]}}\n", message: `this is not a network (write 10.1.0.0/16)`},
+		{promise: "no network", section: "egress", text: "egress: {callbacks: {allow_prefixes: [➤10.0.0]}}\n", message: `this is not a network (write 10.1.0.0/16)`},
 		{promise: "network with host bits", section: "egress", text: "egress: {callbacks: {allow_prefixes: [➤10.1.2.3/16]}}\n", message: `the network has host bits set (write 10.1.0.0/16)`},
 		{promise: "network that is everything", section: "egress", text: "egress: {callbacks: {allow_prefixes: [➤0.0.0.0/0]}}\n", message: `the network is too wide; at least /8 is required`},
 		{promise: "port out of range", section: "egress", text: "egress: {callbacks: {allow_ports: [➤0]}}\n", message: `allow_ports must be between 1 and 65535`},

@@ -29,7 +29,7 @@ func mistakesOfCallers() []mistake {
 		key("key for a hash", "sha256: ➤csk_abc", `sha256 must be the SHA-256 of the key: 64 hex digits (this is the key itself: put its hash here, and keep the key out of the file)`),
 		key("key that expires some day", sha+", expires: ➤christmas", `this is not a date, or a time with a zone (write 2026-12-24 or 2026-12-24T09:00:00+01:00)`),
 		key("unknown scope", sha+", scopes: [read, ➤sumbit]", `unknown scope "sumbit" (did you mean "submit"?)`),
-		key("key of no network", sha+", networks: [➤10.0.0.1]", `this is not a network (write 10.1.0.0/16)`),
+		key("key of no network", sha+", networks: [➤10.0.0]", `this is not a network (write 10.1.0.0/16)`),
 		key("key of an odd network", sha+", networks: [➤10.0.0.1/8]", `the network has host bits set (write 10.0.0.0/8)`),
 		key("key for an upstream that is not its caller's", sha+", upstreams: [➤biling]", `the caller "bot" may not use upstream "biling" (did you mean "billing"?)`),
 		key("key for an unknown method", sha+", methods: [➤GETS]", `unknown method "GETS" (did you mean "GET"?)`),

@@ -85,8 +85,12 @@ func (d *Decoder) prefix(w yamlfile.Word) (netip.Prefix, bool) {
 	return p, ok
 }
 
-// Network reads a network of any width.
+// Network reads a network of any width, or a single address.
 func (d *Decoder) Network(w yamlfile.Word) (netip.Prefix, bool) {
+	if address, err := netip.ParseAddr(w.Text); err == nil && address.Zone() == "" {
+		address = address.Unmap()
+		return netip.PrefixFrom(address, address.BitLen()), true
+	}
 	p, err := netip.ParsePrefix(w.Text)
 	switch {
 	case err != nil:

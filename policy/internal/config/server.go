@@ -106,6 +106,8 @@ func (d *Decoder) FinishServer() {
 			d.Problem(public.At, "", "public_url must be https unless its host is a loopback address")
 		} else if err == nil && u.Scheme == "http" && s.TLS != nil {
 			d.Problem(public.At, "", "public_url must be https, because server.tls is set")
+		} else if err == nil && u.Path != "" {
+			d.Warn(public.At, "give Countersign a host of its own", "public_url has a path, and the console does not work below one")
 		}
 		return
 	}
