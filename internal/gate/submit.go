@@ -100,7 +100,9 @@ func AnyPlan(r db.SubmitRequest, test func(approvals.Plan) bool) bool {
 
 // NeedsKey reports whether a submit lacks an idempotency key that its rule requires.
 func NeedsKey(c *Client, r db.SubmitRequest) bool {
-	return r.Key.Route == unkeyedRoute && AnyPlan(r, func(p approvals.Plan) bool { return c.Config.KeyRequired(p.Rule) })
+	return r.Key.Route == unkeyedRoute && AnyPlan(r, func(p approvals.Plan) bool {
+		return c.Config.KeyRequired(p.Rule) || slices.ContainsFunc(p.Rules, c.Config.KeyRequired)
+	})
 }
 
 // Request is a call whose client wants the upstream's response in return: a request to the proxy, or a tool call.
@@ -117,6 +119,8 @@ type Request struct {
 	StreamsAfter time.Duration
 	// Effect is what the definition of an MCP server's tool says about the call. An HTTP call does not need it.
 	Effect repeat.Effect
+	// ToolReads is as in [repeat.Request].
+	ToolReads func(path string) bool
 	// FormerHeaders are the headers that an earlier release gave the same call, so that a repeat finds its ticket. It may be nil.
 	FormerHeaders []approvals.Header
 }
