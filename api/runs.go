@@ -19,6 +19,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/concurrency/sleep"
+	"countersign/internal/gate"
 	"countersign/internal/web/problem"
 )
 
@@ -114,6 +115,7 @@ func (o laterOperations) openRun(ctx context.Context, x *exchange.Exchange, body
 	}
 	now := o.now()
 	plan := x.Config.PlanRun(x.Caller.Name, submission.OnBehalfOf, body.Name, now)
+	plan = gate.Justify(x.Config, plan, submission.Justification, gate.ViaRun)
 	result, err := o.store.Submit(ctx, db.SubmitRequest{
 		Submission: submission, Key: key, Plan: plan, Directory: x.Config.Directory().At(now), Quota: x.Caller.Limits.Open, Traceparent: x.Trace,
 	})

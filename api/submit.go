@@ -89,7 +89,7 @@ func (o operations) prepare(ctx context.Context, x *exchange.Exchange, body Subm
 	if err != nil {
 		return db.SubmitRequest{}, err
 	}
-	request := o.gate.Plan(x.Client, submission, key)
+	request := o.gate.Plan(x.Client, submission, key, gate.ViaREST)
 	return request, x.LimitSubmit(request)
 }
 

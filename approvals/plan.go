@@ -89,6 +89,16 @@ type Plan struct {
 	InRun *RunRef `json:"in_run,omitempty"`
 	// Rules names the rules of a call that has several, its exact rule first. It is nil otherwise, and on a ticket.
 	Rules []string `json:"-"`
+	// References are the parts of the justification that the rules link to. No one has checked them.
+	References []Reference `json:"references,omitempty"`
+	// Refusal is why no ticket may be opened under this plan, or "". It is never stored.
+	Refusal string `json:"-"`
+}
+
+// Reference is a part of a justification, such as the number of a change, with the address of its page.
+type Reference struct {
+	Text string `json:"text"`
+	URL  string `json:"url"`
 }
 
 // StatusRange is a range of HTTP statuses, ends included.

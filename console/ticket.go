@@ -251,6 +251,8 @@ type sheetView struct {
 	Summary approvals.Summary
 	Decoded string
 	Form    []display.Field
+	// References link parts of the justification.
+	References []approvals.Reference
 	// Preview is nil if the ticket has none or the visitor may not see it.
 	Preview *previewView
 	// Similar is the scope of the standing approvals that the rule offers, or nil.
@@ -284,6 +286,7 @@ func (s *sheetView) layOutBody(t approvals.Ticket) {
 func (v *visit) sheet(t approvals.Ticket, s render.Sheet) (part template.HTML, body []byte, hash string, err error) {
 	model := sheetView{Sheet: s, Fingerprint: approvals.Fingerprint(v.c.FingerprintKey, t.Digest), Similar: v.scopeOf(t)}
 	model.Done, model.Shredded = t.Done(), !t.ShreddedAt.IsZero()
+	model.References = t.Plan.References
 	model.layOutBody(t)
 	model.describe(v.withPreview(t))
 	var b bytes.Buffer
@@ -314,7 +317,7 @@ func isLong(s render.Sheet) bool {
 
 // foldedSheet renders a sheet with only the beginning of the body.
 func (v *visit) foldedSheet(t approvals.Ticket, s render.Sheet) (template.HTML, error) {
-	model := sheetView{Sheet: s, Folded: true, Done: t.Done()}
+	model := sheetView{Sheet: s, Folded: true, Done: t.Done(), References: t.Plan.References}
 	model.layOutBody(t)
 	model.describe(v.withPreview(t))
 	s = model.Sheet

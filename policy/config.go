@@ -203,6 +203,8 @@ type Rule struct {
 	Success []StatusRange `json:",omitempty"`
 	// KeyRequired requires an Idempotency-Key, through both the API and the proxy.
 	KeyRequired bool `json:",omitempty"`
+	// Justification is what the caller must say about a call. Nil means that it may say nothing.
+	Justification *Justification `json:",omitempty"`
 	// Sensitive keeps the result out of callbacks, so that every read of it is recorded.
 	Sensitive bool `json:",omitempty"`
 	// Record is [RecordAccess] if proxied calls get an access record instead of a ticket. Otherwise it is "".

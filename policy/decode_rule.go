@@ -53,6 +53,7 @@ func (d *decoder) rule(n ast.Node) {
 		"assurance":       d.Choice(&assurance, "none", "passkey"),
 		"success":         d.WithPos(&r.successAt, d.List("success", d.status(&r.Success))),
 		"idempotency_key": d.WithPos(&r.keyAt, d.Choice(&idempotency, "optional", "required")),
+		"justification":   d.justification(&r),
 		"grants":          d.grants(&r.Grants, &grants),
 		"batch":           d.WithPos(&batchAt, d.Boolean(&r.Batch)),
 		"late_approval":   d.Choice(&late, lateSend, lateOnRepeat),
@@ -158,7 +159,7 @@ func (d *decoder) checkApplies(r ruleDraft, distinct, stale, confirm yamlfile.Wo
 	for _, f := range []struct {
 		name string
 		at   yamlfile.Pos
-	}{{"on_stale", stale.At}, {"success", r.successAt}, {"idempotency_key", r.keyAt}, {"sensitive", r.sensitiveAt}} {
+	}{{"on_stale", stale.At}, {"success", r.successAt}, {"idempotency_key", r.keyAt}, {"sensitive", r.sensitiveAt}, {"justification", r.justificationAt}} {
 		if f.at.Src != nil {
 			d.Problem(f.at, "", "%s has no effect in a deny rule", f.name)
 		}

@@ -51,6 +51,7 @@ func (d *decoder) run(n ast.Node) {
 		"distinct":       d.Choice(&distinct, "ticket", "stage"),
 		"on_stale":       d.Choice(&stale, "reopen", "end"),
 		"confirm":        d.Choice(&confirm, "none", "dialog", "modal", "code"),
+		"justification":  d.justification(&r.ruleDraft),
 		"assurance":      d.Choice(&assurance, "none", "passkey"),
 	}, "name", "callers", "stages")
 	r.Name, r.Match.Callers = r.name.Text, yamlfile.Texts(r.callers)

@@ -105,9 +105,10 @@ type ruleDraft struct {
 	successAt, keyAt, sensitiveAt, toolAt, readsAt yamlfile.Pos
 	operations                                     []yamlfile.Word
 	// broken is set once the rule has a problem, to suppress follow-on problems.
-	broken bool
-	route  urlpath.Template
-	when   whenDraft
+	broken          bool
+	route           urlpath.Template
+	when            whenDraft
+	justificationAt yamlfile.Pos
 }
 
 type stageDraft struct {

@@ -73,7 +73,7 @@ var harmless = map[string][]string{
 	"the credential is the same, whenever it was printed":                       {"Upstream.Credentials.Cache"},
 	"the upstream is told of the approval besides, and gets the same call":      {"Upstream.Receipt"},
 	"it is made of all the others":                                              {"Upstream.Digest"},
-	"it is checked at submit":                                                   {"Rule.KeyRequired", "Rule.Record"},
+	"it is checked at submit":                                                   {"Rule.Justification", "Rule.Justification.Pattern", "Rule.Justification.Link", "Rule.KeyRequired", "Rule.Record"},
 	"a ticket keeps what its plan says of its result":                           {"Rule.Sensitive", "Rule.Success[]", "Rule.Success.From", "Rule.Success.To"},
 	"a ticket keeps its plan's handling of stale approvals":                     {"Rule.OnStale"},
 	"people were shown what the plan said, and their decisions are bound to it": {"Rule.Redact"},

@@ -54,7 +54,7 @@ func (g *Gate) Prepare(ctx context.Context, c *Client, call approvals.Call, body
 }
 
 // Plan evaluates the policy for a submission.
-func (g *Gate) Plan(c *Client, submission approvals.Submission, key db.IdempotencyKey) db.SubmitRequest {
+func (g *Gate) Plan(c *Client, submission approvals.Submission, key db.IdempotencyKey, via Via) db.SubmitRequest {
 	now := g.Now()
 	plan := c.Config.PlanAt(c.Caller, submission.OnBehalfOf, submission.Call, now, submission.NotBefore)
 	if c.Run != nil {
@@ -66,6 +66,13 @@ func (g *Gate) Plan(c *Client, submission approvals.Submission, key db.Idempoten
 		Plan: plan, Quota: c.Caller.Limits.Open, Traceparent: c.Trace,
 	}
 	addBudgetPlans(c, &request, now)
+
+	text := justificationOf(c, submission.Justification, append([]approvals.Plan{plan}, request.Candidates...))
+	request.Submission.Justification = text
+	request.Plan = Justify(c.Config, plan, text, via)
+	for i, candidate := range request.Candidates {
+		request.Candidates[i] = Justify(c.Config, candidate, text, via)
+	}
 	return request
 }
 

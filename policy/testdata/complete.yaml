@@ -326,6 +326,7 @@ rules:
     on_stale: end                             # a stale approval ends the ticket
     success: [2xx, 404, 410]                  # already deleted counts as success
     idempotency_key: required
+    justification: {pattern: 'CHG-[0-9]+', link: "https://tickets.example.com/{match}"}
     sensitive: true                           # callbacks never carry the result
     grants: {max_duration: 1h, max_calls: 50, same: [vars.id, body.reason], at_most: [body.refund], may_differ: [method]}
     confirm: code                             # compare the fingerprint, and type its last four digits

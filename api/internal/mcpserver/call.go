@@ -90,7 +90,11 @@ func (m *Server) submitTool(ctx context.Context, r *post, params *mcp.CallToolPa
 	if err != nil {
 		return nil, err
 	}
-	request := m.Gate.Plan(x.Client, submission, gate.CallKey(key, submission))
+	via := gate.ViaTool
+	if c.definition != nil {
+		via = gate.ViaServerTool
+	}
+	request := m.Gate.Plan(x.Client, submission, gate.CallKey(key, submission), via)
 	if err := x.LimitSubmit(request); err != nil {
 		return nil, err
 	}

@@ -43,6 +43,9 @@ func (s serverTools) tools(ctx context.Context, x *exchange.Exchange) ([]*mcp.To
 		if schema, ok := tool.OutputSchema.(json.RawMessage); ok {
 			tool.OutputSchema = allowNotice(schema)
 		}
+		if mayRequireJustification(x.Config, s.upstream.Name) {
+			tool.InputSchema = withJustification(tool.InputSchema)
+		}
 		out = append(out, tool)
 	}
 	return out, nil
@@ -70,6 +73,10 @@ func (s serverTools) call(ctx context.Context, x *exchange.Exchange, name string
 	if err != nil {
 		return toolCall{}, err
 	}
+	body, justification, err := takeJustification(body)
+	if err != nil {
+		return toolCall{}, err
+	}
 	if !toolcall.ValidName(name) {
 		return toolCall{}, unknownTool(name)
 	}
@@ -86,7 +93,7 @@ func (s serverTools) call(ctx context.Context, x *exchange.Exchange, name string
 	}
 	return toolCall{
 		upstream: s.upstream, call: toolcall.New(s.upstream.Name, name, tool.Digest, body), effect: effectOf(tool.Definition),
-		toolReads: toolReads(listed), definition: tool.Definition, formerHeaders: toolcall.New(s.upstream.Name, name, tool.ExactDigest, body).Headers,
+		toolReads: toolReads(listed), justification: justification, definition: tool.Definition, formerHeaders: toolcall.New(s.upstream.Name, name, tool.ExactDigest, body).Headers,
 	}, nil
 }
 

@@ -146,7 +146,7 @@ func (p *Handler) plan(x *exchange.Exchange, r *http.Request, call approvals.Cal
 	if err != nil {
 		return db.SubmitRequest{}, err
 	}
-	request := p.Gate.Plan(x.Client, submission, gate.CallKey(key, submission))
+	request := p.Gate.Plan(x.Client, submission, gate.CallKey(key, submission), gate.ViaProxy)
 	if gate.NeedsKey(x.Client, request) {
 		return db.SubmitRequest{}, gate.NoKey("the rule for this call requires")
 	}

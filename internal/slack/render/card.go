@@ -226,7 +226,7 @@ func (v View) who() string {
 		text += " for <@" + id + ">"
 	}
 	stage, _ := v.stage()
-	text += " · " + v.ticketLink() + " · rule " + code(t.Plan.Rule, roomName)
+	text += " · " + v.ticketLink() + " · rule " + code(t.Plan.Rule, roomName) + v.references()
 	if len(t.Plan.Stages) > 1 || v.Tally.Needed > 1 {
 		text += " · *" + v.place() + "* (" + mrkdwn(stage.Name, roomName) + ", " + v.quorum() + ")"
 	}
@@ -545,7 +545,7 @@ func (v View) shownFingerprint() string {
 func (v View) footer() string {
 	text := v.ticketLink() + " · fingerprint " + v.fingerprint()
 	if v.Ticket.State.Final() {
-		text += " · closed " + date(v.Ticket.FinishedAt)
+		text += " · closed " + date(v.Ticket.FinishedAt) + v.references()
 	}
 	return text
 }

@@ -141,6 +141,9 @@ func (r *Rule) addSending(p policy.Rule) {
 	r.add("Late approval", map[string]string{
 		"send": "The call is sent even if the caller has stopped waiting.", "on_repeat": "The call is sent only while a request waits for it.",
 	}[p.LateApproval])
+	if j := p.Justification; j != nil {
+		r.add("Justification", "Required."+words(j.Pattern != "", " It must contain a match for "+j.Pattern+".")+words(j.Link != "", " The card links to "+j.Link+"."))
+	}
 	r.add("Idempotency key", words(p.KeyRequired, "Required."))
 	var statuses []string
 	for _, s := range p.Success {
