@@ -232,7 +232,7 @@ func csvHead() string {
 	for _, c := range columns {
 		names = append(names, c.name)
 	}
-	return strings.Join(names, ",") + "\r\n"
+	return "\ufeff" + strings.Join(names, ",") + "\r\n" // without the byte order mark, Excel does not read UTF-8
 }
 
 func csvLine(b *strings.Builder, e AuditEvent) error {

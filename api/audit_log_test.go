@@ -166,6 +166,7 @@ func TestExportEscapesFormulas(t *testing.T) {
 	rows, err := csv.NewReader(strings.NewReader(string(r.raw))).ReadAll()
 	require.NoError(t, err)
 	require.Len(t, rows, 2)
+	require.Equal(t, "\ufeffat", rows[0][0], "Excel needs the byte order mark")
 	require.Equal(t, "justification", rows[0][12])
 	require.Equal(t, `'=cmd|' /C calc'!A0`, rows[1][12])
 }

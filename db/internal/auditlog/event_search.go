@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -11,6 +12,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/internal/pg"
+	"countersign/internal/text/fold"
 )
 
 // AuditFilter selects ticket events and service events. Zero fields match everything.
@@ -113,7 +115,8 @@ func (f AuditFilter) withDefaults() AuditFilter {
 }
 
 // scanSQL reads a range of events through the time index, and then filters them. It always returns the last scanned
-// event, matching or not, as the next cursor.
+// event, matching or not, as the next cursor. It searches only justifications in ASCII, and leaves the others to
+// scanEvents.
 const scanSQL = `WITH looked AS MATERIALIZED (
 	SELECT * FROM (
 		(SELECT at, ticket_id AS stream, seq, type, actor_kind, actor_name, actor_via, state, data, hash FROM audit_events
@@ -132,7 +135,7 @@ SELECT l.at, l.stream, l.seq, l.total, m.found IS NOT NULL, l.type, l.actor_kind
 FROM numbered l LEFT JOIN LATERAL (
 	SELECT true AS found, t.caller, c.upstream, c.method, c.path, c.justification FROM tickets t JOIN calls c ON c.ticket_id = t.id
 	WHERE l.likely AND l.state <> '' AND t.id = l.stream AND ($8 = '' OR t.caller = $8) AND ($9 = '' OR c.upstream = $9)
-		AND ($10 = '' OR strpos(lower(c.justification), lower($10)) > 0)
+		AND ($10 = '' OR strpos(lower(c.justification COLLATE "C"), $10) > 0 OR c.justification ~ '[^\x01-\x7f]')
 	UNION ALL
 	SELECT true, coalesce(e.caller, CASE l.actor_kind WHEN 'caller' THEN l.actor_name END), NULL, NULL, NULL, NULL
 	FROM (SELECT) one LEFT JOIN callback_endpoints e ON e.id = substr(l.stream, 10) AND l.stream LIKE 'endpoint/%%'
@@ -147,7 +150,11 @@ func scanEvents(ctx context.Context, pool *pgxpool.Pool, f AuditFilter, limit, s
 	if f.OldestFirst {
 		after, order, from, to = ">", "ASC", f.After.At, f.Until
 	}
-	args := []any{from, to, f.After.At, f.After.Stream, f.After.Seq, f.Until, size, f.Caller, f.Upstream, f.Text, f.Type, f.State, f.Person, limit}
+	text, candidates := fold.Text(f.Text), limit
+	if text != "" { // not every row will match
+		candidates = size
+	}
+	args := []any{from, to, f.After.At, f.After.Stream, f.After.Seq, f.Until, size, f.Caller, f.Upstream, text, f.Type, f.State, f.Person, candidates}
 	var ofTickets, ofService string
 	if streams != nil {
 		const named = ` IN (SELECT * FROM unnest($15::text[], $16::bigint[]))`
@@ -169,8 +176,12 @@ func scanEvents(ctx context.Context, pool *pgxpool.Pool, f AuditFilter, limit, s
 		&e.At, &e.Stream, &e.Seq, &total, &matches, &e.Type, &e.Actor.Kind, &e.Actor.Name, &e.Actor.Via, &e.State, &e.Data, &e.Hash,
 		&e.Caller, &e.Upstream, &e.Method, &e.Path, &e.Justification,
 	}, func() error {
+		if len(out) == limit {
+			return nil
+		}
 		e.At = e.At.UTC()
-		if last = e.AuditPlace; matches {
+		last = e.AuditPlace
+		if matches && (text == "" || strings.Contains(fold.Text(e.Justification), text)) {
 			out = append(out, e)
 		}
 		e.Data, e.Hash = nil, nil // so that the next scan does not reuse the buffers

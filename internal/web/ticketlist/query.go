@@ -12,12 +12,10 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"golang.org/x/text/cases"
-	"golang.org/x/text/unicode/norm"
-
 	"countersign/approvals"
 	"countersign/internal/call/display"
 	"countersign/internal/slack/render"
+	"countersign/internal/text/fold"
 	"countersign/internal/text/lenient"
 	"countersign/internal/web/problem"
 	"countersign/policy"
@@ -61,7 +59,7 @@ func Parse(values url.Values) (q Query, err error) {
 		}
 	}
 	q.Caller = get("caller")
-	q.Unindexed = Unindexed{Rule: get("rule"), Upstream: get("upstream"), Person: get("person"), Path: fold(get("path")), Text: fold(get("q"))}
+	q.Unindexed = Unindexed{Rule: get("rule"), Upstream: get("upstream"), Person: get("person"), Path: fold.Text(get("path")), Text: fold.Text(get("q"))}
 	if q.States, err = parseStates(values["state"]); err != nil {
 		return q, err
 	}
@@ -165,22 +163,10 @@ func namesID(word, id string) bool {
 
 // searchable folds a text. It adds the form that cards show, in which invisible and imitating characters are spelled out.
 func searchable(text string) string {
-	if !isASCII(text) {
+	if !fold.IsASCII(text) {
 		text += "\n" + render.Spelled(text)
 	}
-	return fold(text)
-}
-
-// fold removes the differences of case, and those between the encodings of an accent.
-func fold(text string) string {
-	if isASCII(text) {
-		return strings.ToLower(text)
-	}
-	return norm.NFC.String(cases.Fold().String(strings.ToLower(norm.NFC.String(text)))) // ToLower makes İ a plain i
-}
-
-func isASCII(text string) bool {
-	return !strings.ContainsFunc(text, func(r rune) bool { return r >= utf8.RuneSelf })
+	return fold.Text(text)
 }
 
 // withDecoded returns a part of a URL as it is sent, followed by its decoded form if that differs.
