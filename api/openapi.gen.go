@@ -320,7 +320,12 @@ type Decision struct {
 
 	// Groups The groups through which the person could decide.
 	Groups []string `json:"groups,omitempty"`
-	Person string   `json:"person"`
+
+	// LapsedAt RFC 3339 in UTC with milliseconds.
+	//
+	// Examples: 2026-03-02T09:00:00.000Z
+	LapsedAt *Time  `json:"lapsed_at,omitempty"`
+	Person   string `json:"person"`
 
 	// Stage Counted from 1.
 	Stage   int               `json:"stage"`
@@ -656,7 +661,7 @@ type Event struct {
 	// State The state of a ticket. See the table in the introduction.
 	State State `json:"state"`
 
-	// Subtype The event's name in the audit log if `type` has no value for it: `ticket.grant_used`, `ticket.grant_ended` or `ticket.previewed`. `type` is then `ticket.notified`.
+	// Subtype The event's name in the audit log if `type` has no value for it: `ticket.grant_used`, `ticket.grant_ended`, `ticket.previewed`, `ticket.delegated`, `ticket.approval_lapsed` or `ticket.approval_restored`. `type` is then `ticket.notified`.
 	Subtype  string `json:"subtype,omitempty"`
 	TicketID string `json:"ticket_id"`
 
@@ -666,7 +671,7 @@ type Event struct {
 
 // EventData The details of the event. The fields depend on its type.
 type EventData struct {
-	// Asked The people whom an escalation notifies.
+	// Asked The people whom an escalation notifies, or the new delegates.
 	Asked []string `json:"asked,omitempty"`
 
 	// Decision One verdict of one person on one stage.
@@ -684,7 +689,7 @@ type EventData struct {
 	// Examples: 2026-03-02T09:00:00.000Z
 	ExecuteBy *Time `json:"execute_by,omitempty"`
 
-	// Number The number of the reminder or escalation tier.
+	// Number The number of the reminder or escalation tier, or the position of an approval in the ticket's `decisions`.
 	Number int `json:"number,omitempty"`
 
 	// Progress The stage's tally after the event.
@@ -1865,7 +1870,7 @@ type ListTicketsParams struct {
 	// metadata values. A whole ticket id also matches. Bodies, previews and redacted values are not searched.
 	Q string `form:"q,omitempty" json:"q,omitempty"`
 
-	// WaitingFor `me` lists only the open tickets that you can decide on now. For people only. The page size is at most 50.
+	// WaitingFor `me` lists only the open tickets that you can approve now. For people only. The page size is at most 50.
 	WaitingFor string `form:"waiting_for,omitempty" json:"waiting_for,omitempty"`
 
 	// PageSize The page size. 0 means the default, values above 200 mean 200, and negative values are refused.

@@ -66,7 +66,7 @@ func (s *Server) renderCacheable(t approvals.Ticket, dir approvals.Directory) ca
 	}
 	for _, d := range t.Decisions {
 		out.Decisions = append(out.Decisions, decision(d))
-		if d.Verdict == approvals.GlassBroken && d.At.Equal(t.ApprovedAt) { // only while that approval is in force
+		if d.Verdict == approvals.GlassBroken && d.At.Equal(t.ApprovedAt) && !d.Lapsed() { // only while that approval is in force
 			out.BreakGlass = &GlassBroken{Person: d.Person, Comment: d.Comment, At: Timestamp{d.At}}
 		}
 	}
@@ -130,10 +130,14 @@ func progress(t approvals.Ticket, dir approvals.Directory) *StageProgress {
 }
 
 func decision(d approvals.Decision) Decision {
-	return Decision{
+	out := Decision{
 		Person: d.Person, For: d.For, Verdict: d.Verdict, Stage: d.Stage + 1, Groups: d.Groups,
 		Comment: d.Comment, Via: d.Via, At: Timestamp{d.At}, Grant: renderTerms(d.Grant),
 	}
+	if d.Lapsed() {
+		out.LapsedAt = optionalTimestamp(&d.LapsedAt)
+	}
+	return out
 }
 
 func question(q *approvals.Question) *Question {

@@ -182,10 +182,10 @@ func omissionReason(t Ticket, r Result) string {
 	return ""
 }
 
-// reasonOf returns the reason that a callback gives for a change in how a ticket is approved.
+// reasonOf returns the reason that a callback gives for a denial, or for a change in how a ticket is approved.
 func reasonOf(e Event) string {
 	switch e.Type { //nolint:exhaustive // other reasons are in the error, or are not for the caller
-	case EventEscalated, EventStalled, EventReopened, EventTightened:
+	case EventDenied, EventEscalated, EventStalled, EventReopened, EventTightened:
 		return e.Data.Reason
 	default:
 		return ""

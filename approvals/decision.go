@@ -1,6 +1,7 @@
 package approvals
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -45,6 +46,9 @@ type Decision struct {
 	Assertion *Assertion `json:"assertion,omitempty"`
 	// Grant is set if the approval also covers similar calls, within the plan's [GrantOffer].
 	Grant *GrantTerms `json:"grant,omitempty"`
+	// LapsedAt is when the ticket recorded that this approval no longer counts, or zero. It comes from later events, so
+	// it is no part of the signed decision.
+	LapsedAt time.Time `json:"-"`
 }
 
 // principal returns the person whose place in an approver set the decision takes.
@@ -65,7 +69,7 @@ func (t Ticket) Decide(actor Actor, d Decision, dir Directory, now time.Time) (T
 	if !slices.Contains(Verdicts(), d.Verdict) {
 		return Transition{}, refuse(CodeInvalid, "a decision is approve, deny or break_glass, not %q", d.Verdict)
 	}
-	dir, d.For = dir.At(now), ""
+	dir, d.For, d.LapsedAt = dir.At(now), "", time.Time{}
 	for _, f := range []struct {
 		what, text string
 		limit      int
@@ -109,6 +113,9 @@ func (t Ticket) Decide(actor Actor, d Decision, dir Directory, now time.Time) (T
 		return c.done(), nil
 	}
 	d.For, d.Groups = place.principal, place.sets
+	if d.For != "" { // the record names a delegate before their decision
+		c.recordDelegates(dir)
+	}
 	c.vote(d, dir)
 	return c.done(), nil
 }
@@ -145,6 +152,7 @@ func (c *change) vote(d Decision, dir Directory) {
 // settle advances the ticket as far as the current votes allow. Denials are checked first, so they win over approvals.
 // It continues through stages that were met before the ticket was reopened, because their approvers cannot vote again.
 func (c *change) settle(dir Directory) {
+	c.recordLapses(dir)
 	for moved := false; c.ticket.State.Open(); moved = true {
 		stage := c.ticket.Stage
 		tally := c.ticket.Tally(stage, dir)
@@ -172,7 +180,8 @@ func (c *change) deny(stage int, dir Directory) {
 	self := c.ticket.requesters(dir)
 	for _, d := range c.ticket.Decisions {
 		if d.Stage == stage && d.Verdict == Deny && !self[d.Person] && !self[d.For] {
-			names, reason = append(names, d.Person), d.Comment
+			names = append(names, d.Person)
+			reason = cmp.Or(d.Comment, reason)
 		}
 	}
 	c.record(EventDenied, Denied, Data{
@@ -243,10 +252,9 @@ func (t Ticket) useful(vote Decision, dir Directory) bool {
 }
 
 // blocksLaterStages reports whether this vote would leave too few approvers for the rest of a plan that can now be met.
-// A plan that can be met without a replacing escalation must stay so. In the last stage this matters only if people are
-// away, because a delegate has just one vote.
+// A plan that can be met without a replacing escalation must stay so.
 func (t Ticket) blocksLaterStages(vote Decision, dir Directory) bool {
-	if t.Stage+1 >= len(t.Plan.Stages) && len(dir.Away) == 0 {
+	if !t.mayBlockLaterStages(dir) {
 		return false
 	}
 	r := t.remaining(dir.returningWithin(t.ExpiresAt.Sub(dir.now)), false)
@@ -258,6 +266,12 @@ func (t Ticket) blocksLaterStages(vote Decision, dir Directory) bool {
 		}
 	}
 	return false // the plan cannot be met with or without this vote
+}
+
+// mayBlockLaterStages reports whether any vote could block later stages. In the last stage that is possible only if
+// people are away, because a delegate has just one vote.
+func (t Ticket) mayBlockLaterStages(dir Directory) bool {
+	return t.Stage+1 < len(t.Plan.Stages) || len(dir.Away) > 0
 }
 
 // expireLate expires a ticket whose deadline passed before its timer fired, and returns CodeExpired.

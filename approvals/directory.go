@@ -65,11 +65,10 @@ type Directory struct {
 	// now is the time at which absences are evaluated; zero means that no one is away. People who return before backBy
 	// count as present.
 	now, backBy time.Time
-	// frozen means that roster and live limit the members of names, and delegates limits who acts for whom; see [Plan].
-	frozen    bool
-	roster    map[string][]string
-	live      map[string]string
-	delegates map[string]string
+	// frozen means that roster and live limit the members of names; see [Plan].
+	frozen bool
+	roster map[string][]string
+	live   map[string]string
 	// resolved caches the result of resolve for one name.
 	resolved map[string][]string
 }
@@ -116,8 +115,7 @@ func (d Directory) NextReturn(after time.Time) (next time.Time) {
 const maxDelegates = 10
 
 // delegate returns the first present person on an absent person's chain of delegates. It returns "" if the person is
-// present or no delegate is. A delegation that was not frozen into the plan does not count, because a waiting ticket
-// must not gain approvers.
+// present or no delegate is.
 func (d Directory) delegate(person string) string {
 	to := person
 	for range maxDelegates {
@@ -127,9 +125,6 @@ func (d Directory) delegate(person string) string {
 		to = d.Away[to].Delegate
 	}
 	if to == person || !d.active(to) || d.away(to) {
-		return ""
-	}
-	if d.frozen && d.delegates[person] != to {
 		return ""
 	}
 	return to

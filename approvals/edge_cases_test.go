@@ -205,7 +205,7 @@ func TestTicketIsNotReopenedPastItsDeadline(t *testing.T) {
 	dir.Groups["team"] = []string{"bo"}
 	tr, err := tk.Claim(worker, dir, tk.Plan, s.NotBefore)
 	requireCode(t, approvals.CodeConflict, err)
-	require.Equal(t, []approvals.EventType{approvals.EventFailed}, types(tr.Events))
+	require.Equal(t, []approvals.EventType{approvals.EventApprovalLapsed, approvals.EventFailed}, types(tr.Events))
 	require.Equal(t, "approval_withdrawn", tr.Ticket.Problem.Code)
 	tr, err = tk.Claim(worker, office(), stricter(plan), s.NotBefore)
 	requireCode(t, approvals.CodeStalePolicy, err)

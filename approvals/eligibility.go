@@ -20,6 +20,28 @@ type Eligibility struct {
 	Reason string `json:"reason,omitempty"`
 }
 
+// WaitingFor lists the people whose approval [Ticket.Decide] would accept now, ordered by name. Everything that names or
+// notifies approvers uses it. It leaves out an approver whose sets are complete, or who is needed in a later stage,
+// although they may still deny.
+func (t Ticket) WaitingFor(dir Directory) []string {
+	if !t.State.Open() || t.Stage >= len(t.Plan.Stages) {
+		return nil
+	}
+	var from []string
+	sets := t.setsOf(t.Stage)
+	for _, set := range sets {
+		from = append(from, set.From...)
+	}
+	dir = dir.cacheResolved(t.OnBehalfOf)
+	self, spent := t.requesters(dir), t.Plan.spent(t.Decisions, t.Stage)
+	people := sortedUnion(make([]string, 0, dir.maxMembers(from)), t.restrict(dir).voters(from, self, spent))
+	if len(sets) == 1 && !t.mayBlockLaterStages(dir) { // every vote helps, so a large group costs no more
+		return people
+	}
+	evaluate := t.evaluator(dir)
+	return slices.DeleteFunc(people, func(person string) bool { return !evaluate(person).Can })
+}
+
 // Eligible evaluates the approvers of the current stage and their delegates, ordered by name.
 // It returns nil when no stage is open.
 func (t Ticket) Eligible(dir Directory) []Eligibility {
@@ -31,28 +53,36 @@ func (t Ticket) Eligible(dir Directory) []Eligibility {
 	for _, set := range t.setsOf(t.Stage) {
 		for person := range all.Members(set.From) {
 			named[person] = true
-			if to := t.restrict(dir).delegate(person); to != "" {
+			if to := dir.delegate(person); to != "" {
 				named[to] = true
 			}
 		}
 	}
-	dir = dir.cacheResolved(t.OnBehalfOf)
-	classes, byClass := t.classes(dir), make(map[string]Eligibility)
+	evaluate := t.evaluator(dir.cacheResolved(t.OnBehalfOf))
 	var out []Eligibility
 	for _, person := range Names(named) {
-		class := classes[person]
-		e, known := byClass[class]
-		if !known {
-			e = t.eligible(person, dir)
-			byClass[class] = e
-		}
+		e := evaluate(person)
 		e.Person, e.Sets = person, slices.Clone(e.Sets)
 		out = append(out, e)
 	}
 	return out
 }
 
-// classes gives interchangeable people the same key, so that Eligible evaluates one of them and
+// evaluator returns [Ticket.eligible] with one result for each class of people. The result's Person may be another member
+// of the class.
+func (t Ticket) evaluator(dir Directory) func(person string) Eligibility {
+	classes, byClass := t.classes(dir), make(map[string]Eligibility)
+	return func(person string) Eligibility {
+		e, known := byClass[classes[person]]
+		if !known {
+			e = t.eligible(person, dir)
+			byClass[classes[person]] = e
+		}
+		return e
+	}
+}
+
+// classes gives interchangeable people the same key, so that one of them is evaluated and
 // not every member of a large group. People are interchangeable when they are in the same groups
 // and rosters, and nothing else in the ticket or the directory names them.
 func (t Ticket) classes(dir Directory) map[string]string {
@@ -86,9 +116,6 @@ func (t Ticket) individuals(dir Directory) []string {
 		if dir.away(person) {
 			out = append(out, person, absence.Delegate)
 		}
-	}
-	for person, delegate := range t.Plan.Delegates {
-		out = append(out, person, delegate)
 	}
 	return out
 }

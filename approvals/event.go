@@ -44,6 +44,9 @@ const (
 	EventGrantUsed           EventType = "ticket.grant_used"
 	EventGrantEnded          EventType = "ticket.grant_ended"
 	EventPreviewed           EventType = "ticket.previewed"
+	EventDelegated           EventType = "ticket.delegated"
+	EventApprovalLapsed      EventType = "ticket.approval_lapsed"
+	EventApprovalRestored    EventType = "ticket.approval_restored"
 )
 
 // EventTypes lists every type of event.
@@ -55,7 +58,7 @@ func EventTypes() []EventType {
 		EventReopened, EventTightened, EventExecuting,
 		EventSucceeded, EventFailed, EventOutcomeUnknown, EventResolved, EventRefused,
 		EventCallbackDelivered, EventCallbackFailed, EventCallbackExhausted, EventRedeliveryRequested, EventShredded,
-		EventGrantUsed, EventGrantEnded, EventPreviewed,
+		EventGrantUsed, EventGrantEnded, EventPreviewed, EventDelegated, EventApprovalLapsed, EventApprovalRestored,
 	}
 }
 
@@ -137,12 +140,13 @@ type Data struct {
 	// ticket.question_asked, ticket.answered
 	Question *Question `json:"question,omitempty"`
 	// ticket.reminded, ticket.escalated, ticket.stage_completed, ticket.reopened,
-	// ticket.tightened, ticket.stalled, ticket.unstalled
+	// ticket.tightened, ticket.stalled, ticket.unstalled, ticket.delegated, ticket.approval_*
 	Stage *int `json:"stage,omitempty"`
-	// ticket.reminded: the reminder's number; ticket.escalated: the tier, from 1
+	// ticket.reminded: the reminder's number; ticket.escalated: the tier, from 1;
+	// ticket.approval_*: the approval's position among the ticket's decisions, from 1
 	Number int `json:"number,omitempty"`
 	// ticket.escalated: the tier, the people it asks, and the plan's roster and delegates
-	// with them
+	// with them; ticket.delegated: the new delegates, in Asked and Delegates
 	Tier      *Tier               `json:"tier,omitempty"`
 	Asked     []string            `json:"asked,omitempty"`
 	Roster    map[string][]string `json:"roster,omitempty"`

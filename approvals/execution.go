@@ -64,11 +64,10 @@ func (t Ticket) Claim(worker string, dir Directory, today Plan, now time.Time) (
 	if now.Before(t.NotBefore) {
 		return Transition{}, notDue(t.NotBefore)
 	}
-	actor := Actor{Kind: ActorWorker, Name: worker, Via: "job"}
-	if tr, err := t.recheck(actor, dir.At(now), today, now); err != nil {
+	c := t.change(Actor{Kind: ActorWorker, Name: worker, Via: "job"}, now)
+	if tr, err := c.recheck(dir.At(now), today, now); err != nil {
 		return tr, err
 	}
-	c := t.change(actor, now)
 	c.record(EventClaimed, t.State, Data{Epoch: t.Epoch + 1, Worker: worker})
 	return c.done(), nil
 }
@@ -94,12 +93,11 @@ func (t Ticket) BeginExecution(epoch int64, worker, digest string, dir Directory
 	if !t.mayBegin(epoch, worker) {
 		return Transition{}, refuse(CodeConflict, "the claim is no longer held: the ticket is %s", t.State)
 	}
-	actor := Actor{Kind: ActorWorker, Name: worker, Via: "job"}
-	c := t.change(actor, now)
+	c := t.change(Actor{Kind: ActorWorker, Name: worker, Via: "job"}, now)
 	if digest == "" { // its stored plan and approvals cannot be trusted
 		return c.failBinding(digest), refuse(CodeDigestMismatch, "the stored ticket was changed outside Countersign")
 	}
-	if tr, err := t.recheck(actor, dir.At(now), today, now); err != nil {
+	if tr, err := c.recheck(dir.At(now), today, now); err != nil {
 		return tr, err
 	}
 	if !t.bound(digest) {

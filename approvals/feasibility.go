@@ -126,10 +126,9 @@ func (r feasibility) directoryFor(options [][]scenario, chosen []int) Directory 
 	}
 	names = slices.DeleteFunc(names, func(name string) bool { _, asked := dir.roster[name]; return asked })
 	if len(names) > 0 {
-		dir.frozen, dir.roster, dir.live, dir.delegates = false, nil, nil, nil
-		before := Plan{Stages: r.plan.Stages, BreakGlass: r.plan.BreakGlass, Roster: r.dir.roster, Delegates: r.dir.delegates, Live: r.dir.live}
-		roster, delegates := before.extendRoster(dir, names, before.Live)
-		dir.frozen, dir.roster, dir.live, dir.delegates = true, roster, before.Live, delegates
+		dir.frozen, dir.roster, dir.live = false, nil, nil
+		roster, _ := Plan{Roster: r.dir.roster}.extendRoster(dir, names, r.dir.live)
+		dir.frozen, dir.roster, dir.live = true, roster, r.dir.live
 	}
 	return dir
 }

@@ -239,6 +239,9 @@ func actions() []action {
 		{"Reassess, everybody gone", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 			return t.Reassess(emptyOffice(), now)
 		}},
+		{"Reassess, an approver away", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+			return t.Reassess(away(office(), "chen", "gus", 1000), now)
+		}},
 		{"Reassess, past expires_at", func(t approvals.Ticket, _ time.Time) (approvals.Transition, error) {
 			return t.Reassess(dir, t.ExpiresAt)
 		}},

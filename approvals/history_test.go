@@ -38,6 +38,7 @@ type history struct {
 	jobs       int                // Execute effects that no worker has taken
 	deliveries map[int64]int      // Deliver effects by event
 	broken     string             // who broke the glass for the current approval
+	delegated  map[string]string  // by the latest ticket.delegated
 	sends      int                //
 	began      map[int64]bool     //
 	past       []approvals.Ticket // every receiver so far, with its bytes
@@ -241,7 +242,7 @@ func (l *history) submitted() {
 			l.frozen = append(l.frozen, who)
 		}
 	}
-	l.asked, l.deputies, l.votes, l.round, l.distinct = map[string][]string{}, map[string]string{}, nil, 0, l.plan.Distinct
+	l.asked, l.votes, l.round, l.distinct = map[string][]string{}, nil, 0, l.plan.Distinct
 	l.live = map[string]string{}
 	l.steps, l.glass, l.broken = nil, nil, ""
 	l.addStages(l.plan)
@@ -583,7 +584,7 @@ func (l *history) checkDecision(d approvals.Decision) verb {
 		got := approvals.ErrorCode(err)
 		l.require(got == want, "%s says %s to stage %d: %v, want %q", d.Person, d.Verdict, d.Stage, err, want)
 		if err == nil && d.Verdict != approvals.GlassBroken {
-			given := *tr.Events[0].Data.Decision
+			given := tr.Ticket.Decisions[len(t.Decisions)]
 			l.require(slices.ContainsFunc(seats, func(b ballot) bool { return b.place == place(given) }),
 				"%s says %s in the place of %q, want one of %v", d.Person, d.Verdict, given.For, seats)
 		}
@@ -675,8 +676,7 @@ func (l *history) checkPeople() {
 		l.require(!is || (e.Can == (want == "") && e.Code == want), "%s is listed as %+v, want %q", who, e, want)
 		l.require(is || want == approvals.CodeNotApprover || want == approvals.CodeSelfApproval || want == approvals.CodeAlreadyDecided,
 			"%s is not listed, want %q", who, want)
-		no, _ := l.verdict(t.Stage, who, approvals.Deny, "x")
-		l.require(slices.Contains(waiting, who) == (no == ""), "waiting for %v, and %s could deny: %q", waiting, who, no)
+		l.require(slices.Contains(waiting, who) == (err == nil), "waiting for %v, and the approval of %s gets %v", waiting, who, err)
 	}
 }
 
@@ -740,6 +740,10 @@ func (l *history) take(name string, before approvals.Ticket, tr approvals.Transi
 	l.checkTicket()
 	if l.ticket.State.Open() && slices.ContainsFunc(tr.Events, reassesses) || (name == "reassess" && l.ticket.State.Open()) {
 		l.checkReassessed()
+		l.checkRecord()
+	}
+	if slices.ContainsFunc(tr.Events, approvesOrSends) && before.ExecutionStartedAt.IsZero() && l.broken == "" {
+		l.checkRecord()
 	}
 	if !l.quick {
 		l.require(string(asJSON(l.replay(l.events))) == string(asJSON(l.ticket)), "the events do not fold into the ticket")
@@ -762,8 +766,31 @@ func (l *history) checkReassessed() {
 	l.require(!l.met(t.Stage) && !l.refused(t.Stage), "stage %d is decided, and the ticket stays there", t.Stage)
 }
 
+func isLapse(e approvals.Event) bool {
+	return e.Type == approvals.EventApprovalLapsed || e.Type == approvals.EventApprovalRestored
+}
+
+func approvesOrSends(e approvals.Event) bool {
+	return e.Type == approvals.EventApproved || e.Type == approvals.EventExecuting
+}
+
+// checkRecord checks that the approvals without a mark are exactly enough to fill the places that the model can fill.
+func (l *history) checkRecord() {
+	for stage := range l.steps {
+		var unmarked []ballot
+		for i, d := range l.ticket.Decisions {
+			if d.Stage == stage && d.Verdict == approvals.Approve && !d.Lapsed() {
+				unmarked = append(unmarked, l.votes[i])
+			}
+		}
+		filled := l.most(stage, l.votes)
+		l.require(len(unmarked) == filled && l.most(stage, unmarked) == filled, "stage %d has %d places filled, and the record counts %v", stage, filled, unmarked)
+	}
+}
+
 func (l *history) judgeEvents(before approvals.Ticket, tr approvals.Transition, err error) {
 	state := before.State
+	cause := slices.IndexFunc(tr.Events, func(e approvals.Event) bool { return !isLapse(e) })
 	for i, e := range tr.Events {
 		l.note("event %s", e.Type)
 		l.require(e.Seq == before.Version+int64(i)+1 && e.TicketID == ticketID, "sequence has a gap at %d", e.Seq)
@@ -772,7 +799,7 @@ func (l *history) judgeEvents(before approvals.Ticket, tr approvals.Transition, 
 		if state.Final() {
 			l.judgeAfterEnd(before, e)
 		}
-		if err != nil && i == 0 { // the later events of a reopened ticket follow from this one
+		if err != nil && i == cause { // the later events of a reopened ticket follow from this one
 			l.require(slices.Contains([]approvals.EventType{
 				approvals.EventRefused, approvals.EventExpired, approvals.EventReopened,
 				approvals.EventFailed, approvals.EventOutcomeUnknown, approvals.EventTightened,
@@ -800,6 +827,8 @@ func (l *history) judgeAfterEnd(before approvals.Ticket, e approvals.Event) {
 func (l *history) checkEvent(before approvals.Ticket, e approvals.Event) {
 	inTime := l.now.Before(l.end)
 	switch e.Type { //nolint:exhaustive // the others are checked through the resulting ticket
+	case approvals.EventDelegated:
+		l.delegated = e.Data.Delegates
 	case approvals.EventDecided:
 		l.judgeVote(before, e)
 	case approvals.EventGlassBroken:
@@ -897,6 +926,7 @@ func (l *history) judgeVote(before approvals.Ticket, e approvals.Event) {
 	l.require(l.spent(d.Stage, l.votes)&(bit(d.Person)|bit(place(d))) == 0, "%s voted twice", d.Person)
 	l.require(d.Stage == before.Stage && l.in(slices.Concat(places(l.steps[d.Stage].Stage, l.steps[d.Stage].fired)...), place(d)),
 		"%s is no approver of stage %d", d.Person, d.Stage)
+	l.require(d.For == "" || before.Plan.Delegates[d.For] == d.Person || l.delegated[d.For] == d.Person, "no event names the delegate %s", d.Person)
 	l.require(len(d.Groups) > 0 && !slices.Contains(d.Groups, "forged"), "voted through %v", d.Groups)
 	met, have := l.met(d.Stage), l.most(d.Stage, l.votes)
 	l.remember(d)

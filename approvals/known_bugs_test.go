@@ -222,7 +222,6 @@ func TestJoiningAGroupGivesNoVoteOnOpenTickets(t *testing.T) {
 	for _, group := range []string{"team", "board", "oncall"} {
 		later.Groups[group] = append(later.Groups[group], "gus", "hal")
 	}
-	later = away(later, "ana", "gus", 1000)
 	for _, name := range []string{"gus", "hal"} {
 		_, err := vote(tk, name, approvals.Approve, later, after(time.Minute))
 		requireCode(t, approvals.CodeNotApprover, err)

@@ -56,7 +56,7 @@ type Plan struct {
 	// Only people in the roster can decide, even if others join the group later. It is nil in plans that predate
 	// rosters.
 	Roster map[string][]string `json:"roster,omitempty"`
-	// Delegates maps the people who were away at that time to their delegates.
+	// Delegates maps the approvers who were away, then or while the ticket waited, to their latest delegates.
 	Delegates map[string]string `json:"delegates,omitempty"`
 	// Round counts how often a stricter policy added stages. Reopened counts how often the ticket reopened because an
 	// approval was no longer valid.
@@ -413,7 +413,7 @@ func (p Plan) excluded(more ...[]string) map[string]bool {
 }
 
 // freeze records who is excluded, the members of each approver name, and the delegates of absent people. From then on
-// the set of approvers can only shrink.
+// the members can only become fewer.
 func (p Plan) freeze(dir Directory, excluded ...[]string) Plan {
 	known := p.excluded()
 	p.Excluded = slices.Clone(p.Excluded)
@@ -479,7 +479,6 @@ func (p Plan) asked() []string {
 // live group since the plan was made gets none.
 func (p Plan) extendRoster(dir Directory, asked []string, live map[string]string) (roster map[string][]string, delegates map[string]string) {
 	roster, delegates = maps.Clone(p.Roster), maps.Clone(p.Delegates)
-	before := p.alreadyAsked(dir)
 	for _, name := range asked {
 		if _, known := roster[name]; known {
 			continue
@@ -495,8 +494,7 @@ func (p Plan) extendRoster(dir Directory, asked []string, live map[string]string
 			roster[name] = people
 		}
 		for _, person := range people {
-			// A person who was asked earlier keeps the delegate that they had then, or none.
-			if to := dir.delegate(person); to != "" && !before[person] {
+			if to := dir.delegate(person); to != "" {
 				if delegates == nil {
 					delegates = make(map[string]string)
 				}
@@ -505,26 +503,4 @@ func (p Plan) extendRoster(dir Directory, asked []string, live map[string]string
 		}
 	}
 	return roster, delegates
-}
-
-// alreadyAsked returns everyone whom the plan has asked so far.
-func (p Plan) alreadyAsked(dir Directory) map[string]bool {
-	out := make(map[string]bool)
-	for _, people := range p.Roster {
-		for _, person := range people {
-			out[person] = true
-		}
-	}
-	for person := range p.Delegates {
-		out[person] = true
-	}
-	if len(p.Live) == 0 {
-		return out
-	}
-	for _, name := range p.asked() {
-		if p.Live[name] != "" && p.Live[name] == dir.Live[name] {
-			maps.Copy(out, dir.Members([]string{name}))
-		}
-	}
-	return out
 }

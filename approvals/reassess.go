@@ -4,8 +4,8 @@ import "time"
 
 // Reassess re-evaluates an open ticket after membership changed. If the existing votes now meet the stage, the ticket
 // advances, because there may be no one left to vote. If the current approvers can no longer complete the stage, the
-// next tier fires at once. If no one can, the ticket is marked stalled and the caller is notified. Otherwise nothing
-// changes.
+// next tier fires at once. If no one can, the ticket is marked stalled and the caller is notified. Approvals that
+// have lapsed and new delegates are recorded. Otherwise nothing changes.
 //
 // It returns CodeConflict if the ticket is not open, and expires a ticket that is past its deadline.
 func (t Ticket) Reassess(dir Directory, now time.Time) (Transition, error) {
@@ -23,8 +23,11 @@ func (t Ticket) Reassess(dir Directory, now time.Time) (Transition, error) {
 }
 
 // reassess fires the tiers of an open ticket until its approvers can complete the stage, and then updates the stall.
+// It also records lapsed approvals and new delegates.
 func (c *change) reassess(dir Directory) {
 	for c.ticket.State.Open() {
+		c.recordLapses(dir)
+		c.recordDelegates(dir)
 		missing := c.ticket.remaining(dir, true).shortfall(1)
 		if missing == nil || c.ticket.tiersOf(c.ticket.Stage) >= len(c.ticket.Plan.Stages[c.ticket.Stage].Escalate) {
 			c.updateStall(dir)

@@ -37,7 +37,6 @@ type reference struct {
 	behalf    string
 	frozen    []string            // who counted as the requester at submit
 	asked     map[string][]string // the members of each name when it was asked
-	deputies  map[string]string   // the delegates at that time; nil means the current ones
 	live      map[string]string   // the user group of each name when it was asked
 	steps     []step
 	round     int
@@ -90,7 +89,7 @@ func (b *reference) acts(who, place string) bool {
 	if who == place {
 		return !b.away(who)
 	}
-	return b.deputy(place) == who && (b.deputies == nil || b.deputies[place] == who)
+	return b.deputy(place) == who
 }
 
 func (b *reference) meant(name, who string) bool {
@@ -98,19 +97,8 @@ func (b *reference) meant(name, who string) bool {
 	return b.exists(who) && ((group && slices.Contains(members, who)) || (!group && name == who))
 }
 
-// ask freezes the members of names and their delegates. A user group's members are looked up on each check.
+// ask freezes the members of names. A user group's members are looked up on each check.
 func (b *reference) ask(names ...string) {
-	known := map[string]bool{} // a person who was asked earlier keeps their delegate, or none
-	for _, who := range crowd {
-		known[who] = b.deputies[who] != "" || slices.ContainsFunc(b.names(), func(name string) bool {
-			return b.live[name] != "" && b.counts(name, who)
-		})
-	}
-	for _, members := range b.asked {
-		for _, who := range members {
-			known[who] = true
-		}
-	}
 	for _, name := range names {
 		if _, done := b.asked[name]; done {
 			continue
@@ -125,22 +113,8 @@ func (b *reference) ask(names ...string) {
 			if b.live[name] == "" {
 				b.asked[name] = append(b.asked[name], who)
 			}
-			if to := b.deputy(who); to != "" && !known[who] {
-				b.deputies[who] = to
-			}
 		}
 	}
-}
-
-// names lists the initial approvers of all stages, and who may break the glass.
-func (b *reference) names() []string {
-	out := slices.Clone(b.glass)
-	for _, s := range b.steps {
-		for _, need := range s.Need {
-			out = append(out, need.From...)
-		}
-	}
-	return out
 }
 
 // join remembers which of the names of a plan are user groups, by which id.
@@ -359,7 +333,7 @@ func (b *reference) completable(stages []int, votes []ballot, patient bool) bool
 // asking returns the model after the given tiers have fired and frozen their names.
 func (b *reference) asking(stages, tiers []int) *reference {
 	next := *b
-	next.asked, next.deputies = maps.Clone(b.asked), maps.Clone(b.deputies)
+	next.asked = maps.Clone(b.asked)
 	for i, stage := range stages {
 		for k := b.steps[stage].fired; k < tiers[i]; k++ {
 			next.ask(tierNames(b.steps[stage].Escalate[k])...)

@@ -5,13 +5,13 @@ import (
 	"slices"
 )
 
-// restrict limits a directory to the people and delegates that were frozen into the ticket's plan, so the approvers of
-// an open ticket can only shrink.
+// restrict limits a directory to the people that were frozen into the ticket's plan, so an open ticket gains no places
+// for approvers. A delegate only takes the place of one of those people.
 func (t Ticket) restrict(dir Directory) Directory {
 	if !t.Plan.frozen() {
 		return dir
 	}
-	dir.frozen, dir.roster, dir.live, dir.delegates = true, t.Plan.Roster, t.Plan.Live, t.Plan.Delegates
+	dir.frozen, dir.roster, dir.live = true, t.Plan.Roster, t.Plan.Live
 	return dir
 }
 

@@ -122,7 +122,7 @@ func TestReopenedTicketNamesTheLostApproval(t *testing.T) {
 	dir.Inactive = map[string]string{"bo": "left"}
 	tr, err := tk.Claim(worker, dir, tk.Plan, start)
 	require.EqualError(t, err, "conflict: stage 2 is no longer met")
-	require.Equal(t, "an approval is no longer valid (from bo)", tr.Events[0].Data.Reason)
+	require.Equal(t, "an approval is no longer valid (from bo)", tr.Events[1].Data.Reason)
 
 	tk = must(t)(executing(t, idempotent).Abandon(1, after(3*time.Minute)))
 	_, err = tk.Claim(worker, emptyOffice(), tk.Plan, after(3*time.Minute))

@@ -2,6 +2,7 @@ package approvals
 
 import (
 	"fmt"
+	"slices"
 )
 
 // Tally is the progress of a stage.
@@ -148,7 +149,7 @@ func (t Ticket) tally(stage int, dir Directory, self map[string]bool) Tally {
 	a := &assignment{}
 	a.add(t.setsOf(stage), t.Decisions, t.restrict(dir))
 	out := Tally{DenialsNeeded: max(s.Denials, 1), Needed: a.needed()}
-	for _, d := range t.Decisions {
+	for _, d := range lapsedLast(t.Decisions) {
 		if d.Stage != stage || self[d.Person] || self[d.For] {
 			continue
 		}
@@ -172,6 +173,21 @@ func (t Ticket) tally(stage int, dir Directory, self map[string]bool) Tally {
 	return out
 }
 
+// lapsedLast moves the lapsed approvals to the end. One that is valid again then takes only a free place, and does not
+// displace the approval that replaced it.
+func lapsedLast(decisions []Decision) []Decision {
+	if !slices.ContainsFunc(decisions, Decision.Lapsed) {
+		return decisions
+	}
+	out := slices.DeleteFunc(slices.Clone(decisions), Decision.Lapsed)
+	for _, d := range decisions {
+		if d.Lapsed() {
+			out = append(out, d)
+		}
+	}
+	return out
+}
+
 // setsOf returns the approver sets of a stage with the tiers that have fired in it.
 func (t Ticket) setsOf(stage int) []ApproverSet {
 	return t.Plan.Stages[stage].sets(t.tiersOf(stage))
@@ -181,18 +197,4 @@ func (t Ticket) setsOf(stage int) []ApproverSet {
 // the person it acts for.
 func (t Ticket) requesters(dir Directory) map[string]bool {
 	return t.Plan.excluded(dir.Owners[t.Caller], dir.resolve(t.OnBehalfOf))
-}
-
-// WaitingFor lists the people who can still decide on the current stage. All may deny, but not every approval may be
-// needed.
-func (t Ticket) WaitingFor(dir Directory) []string {
-	if !t.State.Open() || t.Stage >= len(t.Plan.Stages) {
-		return nil
-	}
-	var from []string
-	for _, set := range t.setsOf(t.Stage) {
-		from = append(from, set.From...)
-	}
-	self, spent := t.requesters(dir), t.Plan.spent(t.Decisions, t.Stage)
-	return sortedUnion(make([]string, 0, dir.maxMembers(from)), t.restrict(dir).voters(from, self, spent))
 }

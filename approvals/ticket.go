@@ -25,7 +25,7 @@ type Ticket struct {
 	// [Preview.Digest], which outlives shredding. Both are zero until the preview has been read or has failed.
 	Preview       *Preview
 	PreviewDigest string
-	// Plan is the plan frozen at submit, plus what escalation tiers and stricter policies have added since.
+	// Plan is the plan frozen at submit, plus what escalation tiers, absences and stricter policies have added since.
 	Plan      Plan
 	CreatedAt time.Time
 	ExpiresAt time.Time
@@ -179,6 +179,10 @@ func (t Ticket) apply(e Event) Ticket {
 		t.Decisions = append(slices.Clone(t.Decisions), *e.Data.Decision)
 	case EventGlassBroken:
 		t.Decisions = append(slices.Clone(t.Decisions), *e.Data.Decision)
+	case EventApprovalLapsed, EventApprovalRestored:
+		t = t.applyLapse(e)
+	case EventDelegated:
+		t = t.applyDelegated(e)
 	case EventStageCompleted:
 		t = t.enterStage(*e.Data.Stage+1, e.At)
 	case EventApproved:

@@ -38,7 +38,7 @@ func TestFormerMemberOfALiveGroupDoesNotCountAtSend(t *testing.T) {
 	tr, err := tk.Claim(worker, watched("bo"), now(tk.Plan), after(2*time.Minute))
 	requireCode(t, approvals.CodeConflict, err)
 	require.Equal(t, approvals.Pending, tr.Ticket.State)
-	require.Contains(t, tr.Events[0].Data.Reason, "from ana")
+	require.Contains(t, tr.Events[1].Data.Reason, "from ana")
 }
 
 func TestLiveGroupWithANewIDHasNoMembers(t *testing.T) {
@@ -104,14 +104,13 @@ func TestAPlanThatNeedsAnEmptyUserGroupIsRefusedAndNamesIt(t *testing.T) {
 	}
 }
 
-func TestDelegatesInALiveGroupAreFrozen(t *testing.T) {
+func TestDelegatesOfALiveGroupDecide(t *testing.T) {
 	t.Parallel()
 	dir := away(watched("ana", "bo"), "ana", "gus", 1000)
 	tk := submit(t, planOf(stage("watch", set(1, "watch"))), dir)
 	require.Equal(t, "ana", must(t)(vote(tk, "gus", approvals.Approve, dir, after(time.Minute))).Decisions[0].For)
 	later := away(watched("ana", "bo"), "bo", "eve", 1000)
-	_, err := vote(tk, "eve", approvals.Approve, later, after(time.Minute))
-	requireCode(t, approvals.CodeNotApprover, err) // bo was there when it was asked
+	require.Equal(t, "bo", must(t)(vote(tk, "eve", approvals.Approve, later, after(time.Minute))).Decisions[0].For)
 }
 
 func TestInactivePersonCannotAct(t *testing.T) {
@@ -152,11 +151,11 @@ func TestVoteOfAnInactivePersonStopsCounting(t *testing.T) {
 	require.Zero(t, tk.Tally(0, gone.At(after(2*time.Minute))).Have)
 	tr, err := tk.Reassess(gone, after(2*time.Minute))
 	require.NoError(t, err)
-	require.Equal(t, []approvals.EventType{approvals.EventEscalated}, types(tr.Events), "too few are left: the next are asked at once")
+	require.Equal(t, []approvals.EventType{approvals.EventApprovalLapsed, approvals.EventEscalated}, types(tr.Events), "too few are left: the next are asked at once")
 	full := must(t)(vote(tk, "bo", approvals.Approve, dir, after(2*time.Minute)))
 	tr, err = full.Claim(worker, gone, now(full.Plan), after(3*time.Minute))
 	requireCode(t, approvals.CodeConflict, err)
-	require.Equal(t, approvals.EventReopened, tr.Events[0].Type)
+	require.Equal(t, approvals.EventReopened, tr.Events[1].Type)
 }
 
 func TestStricterPolicyUsesCurrentUserGroups(t *testing.T) {

@@ -75,6 +75,8 @@ type Manifest struct {
 	Checkpoints int64 `json:"checkpoints"`
 	// Views is the version of the audit.* views whose rows the bundle holds; 0 means none.
 	Views int `json:"views,omitempty"`
+	// ApprovalsView is set if those views include audit.approvals.
+	ApprovalsView bool `json:"approvals_view,omitempty"`
 	// Allowances is set if the bundle holds the stored state of grants and budgets.
 	Allowances bool `json:"allowances,omitempty"`
 }

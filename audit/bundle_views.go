@@ -7,13 +7,15 @@ import (
 )
 
 // viewsVersion is [Manifest].Views for the views and columns that this build exports and checks.
-// Raise it when a view or a column is added, and keep checking bundles of the earlier versions.
+// Raise it when a column is added, and keep checking bundles of the earlier versions. Released verifiers refuse a later
+// version, so a new view gets a field in the manifest instead.
 const viewsVersion = 1
 
 // The views in schema audit.
 const (
 	ticketsView    = "tickets"
 	decisionsView  = "decisions"
+	approvalsView  = "approvals"
 	executionsView = "executions"
 	deliveriesView = "deliveries"
 	timelineView   = "timeline"
@@ -21,7 +23,7 @@ const (
 	accessView     = "access"
 )
 
-var viewNames = []string{ticketsView, decisionsView, executionsView, deliveriesView, timelineView, loadView, accessView}
+var viewNames = []string{ticketsView, decisionsView, approvalsView, executionsView, deliveriesView, timelineView, loadView, accessView}
 
 // viewPart is the directory of a bundle that holds the rows of a view.
 func viewPart(view string) string { return "views/" + view }
@@ -46,7 +48,7 @@ type BundleViewRow struct {
 }
 
 // BeginViews marks the bundle as one that holds the views. A view without rows is then an empty view.
-func (w *BundleWriter) BeginViews() { w.written.Views = viewsVersion }
+func (w *BundleWriter) BeginViews() { w.written.Views, w.written.ApprovalsView = viewsVersion, true }
 
 // ViewRow adds a row of a view, which is named without its schema. Rows must be sorted like events:
 // tickets first, then by Key and Seq.

@@ -155,6 +155,7 @@ func (w *BundleWriter) Close(m Manifest) (Manifest, error) {
 		}
 	}
 	m.Format, m.Leaves, m.Views, m.Allowances = bundleFormat, w.leaves, w.written.Views, w.written.Allowances
+	m.ApprovalsView = w.written.ApprovalsView
 	if w.pruned {
 		m.Format = prunedFormat
 	}

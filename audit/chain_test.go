@@ -409,6 +409,16 @@ func TestEveryKindOfEventVerifies(t *testing.T) {
 		{vote("ana", approvals.Deny), vote("bo", approvals.Deny)},
 		{func(x ticket) (transition, error) { return x.Expire(x.ExpiresAt) }},
 		{cancel},
+		{
+			vote("ana", approvals.Approve),
+			func(x ticket) (transition, error) { return x.Reassess(withoutAna, at) },
+			func(x ticket) (transition, error) {
+				boAway := directory
+				boAway.Away = map[string]approvals.Absence{"bo": {Until: at.Add(time.Hour), Delegate: "chen"}}
+				return x.Reassess(boAway, at)
+			},
+			vote("chen", approvals.Approve),
+		},
 		{vote("chen", approvals.GlassBroken), claim},
 		{
 			func(x ticket) (transition, error) { return x.Reassess(approvals.Directory{}, at) },

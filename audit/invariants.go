@@ -86,6 +86,10 @@ func breach(t approvals.Ticket, e approvals.Event, sends int) Breach {
 		}
 	case approvals.EventApproved:
 		b = Breach{Promise: Unapproved, Detail: checkApproval(t, e)}
+	case approvals.EventApprovalLapsed:
+		if sends > 0 {
+			b = Breach{Promise: Redecided, Detail: "an approval lapsed after the call was sent"}
+		}
 	case approvals.EventDenied:
 		if t.Plan.Action == approvals.ActionApprove && t.Denied() == 0 {
 			b = Breach{Promise: Redecided, Detail: "the call was denied without a denial"}
@@ -186,6 +190,8 @@ func checkSend(t approvals.Ticket, e approvals.Event, sends int) Breach {
 		return Breach{Promise: Doubled, Detail: "the call was made twice"}
 	case t.ApprovedAt.IsZero():
 		return Breach{Promise: Unapproved, Detail: "the call was made without an approval"}
+	case e.Data.Reason == "" && needsLapsedApproval(t):
+		return Breach{Promise: Unapproved, Detail: "the call was made with an approval that had lapsed"}
 	case e.Data.Digest != t.Digest:
 		return Breach{Promise: Altered, Detail: "what was sent is not what was approved"}
 	case !e.At.Before(t.ExecuteBy) && e.Data.Reason == "": // a send intent with a reason was recorded later, after a restore
@@ -196,6 +202,15 @@ func checkSend(t approvals.Ticket, e approvals.Event, sends int) Breach {
 		return Breach{Promise: Doubled, Detail: "the call was made by a process that did not hold the ticket"}
 	}
 	return Breach{}
+}
+
+// needsLapsedApproval reports whether an approved ticket falls short without its lapsed approvals.
+func needsLapsedApproval(t approvals.Ticket) bool {
+	if !slices.ContainsFunc(t.Decisions, approvals.Decision.Lapsed) {
+		return false
+	}
+	t.Decisions = slices.DeleteFunc(slices.Clone(t.Decisions), approvals.Decision.Lapsed)
+	return checkApproval(t, approvals.Event{At: t.ApprovedAt}) != ""
 }
 
 // trailDirectory returns the group memberships that a ticket's own events prove: the rosters in its plan. Events do not

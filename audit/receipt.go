@@ -90,6 +90,8 @@ type ReceiptDecision struct {
 	Method string `json:"method"`
 	// Rendered is the SHA-256 of what the person was shown, or "" if Countersign did not render it.
 	Rendered string `json:"rendered,omitempty"`
+	// LapsedAt is when this approval stopped counting. It is zero if the approval counted when the call was sent.
+	LapsedAt time.Time `json:"lapsed_at,omitzero"`
 }
 
 // ReceiptResult is the outcome of the call.
@@ -145,6 +147,7 @@ func receiptDecisions(decisions []approvals.Decision) []ReceiptDecision {
 	for _, d := range decisions {
 		out = append(out, ReceiptDecision{
 			Person: d.Person, For: d.For, Verdict: d.Verdict, Stage: d.Stage + 1, At: d.At.UTC(), Method: d.Via, Rendered: d.Rendered,
+			LapsedAt: d.LapsedAt.UTC(),
 		})
 	}
 	return out

@@ -75,7 +75,7 @@ func (c *viewCheck) ticket(t *trail) {
 	c.events = nil
 	if t.unreplayable || t.badHead {
 		c.incomplete = true
-		for _, name := range []string{ticketsView, decisionsView, executionsView, deliveriesView} {
+		for _, name := range []string{ticketsView, decisionsView, approvalsView, executionsView, deliveriesView} {
 			c.readers[name].skip(key)
 		}
 		return
@@ -84,6 +84,9 @@ func (c *viewCheck) ticket(t *trail) {
 	c.loads.add(t.ticket, decisions, c.v.b.Manifest.MadeAt)
 	c.readers[ticketsView].expect(key, ticketViewRow(t.ticket))
 	c.readers[decisionsView].expect(key, decisionViewRows(t.ticket, decisions)...)
+	if c.v.b.Manifest.ApprovalsView {
+		c.readers[approvalsView].expect(key, approvalViewRows(t.ticket)...)
+	}
 	c.readers[executionsView].expect(key, executionViewRows(t.ticket, events)...)
 	var rows []viewRow
 	for _, d := range replayDeliveries(t.ticket, events) {

@@ -102,7 +102,7 @@ func timedDecisions(events []approvals.Event) (out []timedDecision) {
 
 // decisionViewRows returns the ticket's rows in audit.decisions.
 func decisionViewRows(t approvals.Ticket, decisions []timedDecision) (out []viewRow) {
-	for _, d := range decisions {
+	for i, d := range decisions {
 		r := viewRow{
 			"person": d.Person, "verdict": d.Verdict, "comment": orNull(d.Comment), "at": BundleTime(d.At), "after": interval(d.asked, d.At),
 			"stage": nil, "stage_name": nil, "in_place_of": orNull(d.For), "groups": append([]string{}, d.Groups...), "via": d.Via,
@@ -116,11 +116,54 @@ func decisionViewRows(t approvals.Ticket, decisions []timedDecision) (out []view
 				r["stage_name"] = t.Plan.Stages[d.Stage].Name
 			}
 		}
+		if d.Verdict == approvals.Approve && t.Decisions[i].Lapsed() {
+			r["verdict"] = "lapsed"
+		}
 		if d.Via == "slack" { // Ref is "TEAM/USER"
 			slash := strings.LastIndexByte(d.Ref, '/')
 			r["slack_team"], r["slack_user"] = orNull(d.Ref[:max(slash, 0)]), orNull(d.Ref[slash+1:])
 		}
 		out = append(out, r)
+	}
+	return out
+}
+
+// approvalViewRows returns the ticket's rows in audit.approvals.
+func approvalViewRows(t approvals.Ticket) (out []viewRow) {
+	if t.ExecutionStartedAt.IsZero() {
+		return nil
+	}
+	row := func(basis, approvedOn string, d approvals.Decision) viewRow {
+		r := viewRow{
+			"sent_at": BundleTime(t.ExecutionStartedAt), "state": t.State, "basis": basis, "approved_on": orNull(approvedOn),
+			"person": orNull(d.Person), "in_place_of": orNull(d.For), "stage": nil, "at": timeOrNull(d.At), "lapsed_at": timeOrNull(d.LapsedAt),
+		}
+		r.setCall(t)
+		if d.Verdict == approvals.Approve {
+			r["stage"] = d.Stage + 1
+		}
+		return r
+	}
+	for _, d := range t.Decisions {
+		switch d.Verdict {
+		case approvals.Approve:
+			out = append(out, row("approval", t.ID, d))
+		case approvals.GlassBroken:
+			out = append(out, row("break_glass", t.ID, d))
+		case approvals.Deny:
+		}
+	}
+	if t.UsesGrant() {
+		basis := "grant"
+		if t.Grant.Run != nil {
+			basis = "run"
+		}
+		for _, d := range t.Grant.Approvals {
+			out = append(out, row(basis, t.Grant.ID, d))
+		}
+	}
+	if len(out) == 0 {
+		out = append(out, row("rule", "", approvals.Decision{}))
 	}
 	return out
 }

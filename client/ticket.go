@@ -168,6 +168,8 @@ type Decision struct {
 	Comment string    `json:"comment"`
 	Via     string    `json:"via"`
 	At      time.Time `json:"at"`
+	// LapsedAt is when this approval stopped counting, or zero.
+	LapsedAt time.Time `json:"lapsed_at,omitzero"`
 }
 
 // GlassBroken says who bypassed the stages.

@@ -79,7 +79,9 @@ func (v *visit) ticketRow(t approvals.Ticket) ticketRow {
 		if d.Verdict == approvals.Deny {
 			to = &denied
 		}
-		*to = append(*to, v.config.DisplayName(d.Person))
+		if !d.Lapsed() {
+			*to = append(*to, v.config.DisplayName(d.Person))
+		}
 		row.BrokeGlass = row.BrokeGlass || d.Verdict == approvals.GlassBroken
 	}
 	row.Approved, row.Denied = strings.Join(approved, ", "), strings.Join(denied, ", ")

@@ -117,6 +117,12 @@ func entryOf(e approvals.Event) timelineEntry {
 			how = "instead of the earlier approvers"
 		}
 		m.Text, m.Tone = fmt.Sprintf("Escalated (tier %d): %s asked %s", d.Number, joinNames(d.Asked), how), "wait"
+	case approvals.EventDelegated:
+		m.Who, m.Text, m.Quote = "", "A delegate was asked", d.Reason
+	case approvals.EventApprovalLapsed:
+		m.Who, m.Text, m.Quote, m.Tone = "", "An approval lapsed", d.Reason, "doubt"
+	case approvals.EventApprovalRestored:
+		m.Who, m.Text, m.Quote = "", "An approval counts again", d.Reason
 	case approvals.EventStalled:
 		m.Text, m.Quote, m.Tone = "Not enough approvers are available", d.Reason, "doubt"
 	case approvals.EventUnstalled:

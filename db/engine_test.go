@@ -335,7 +335,11 @@ func TestAStaleApprovalThatEndsTheTicketEndsItUnsent(t *testing.T) {
 		id := f.submit(t, p).ID
 		f.advance(t, id, votes("ana", approvals.Approve, directory))
 		f.turned(t, id, c.code, claims(c.dir, c.today))
-		got := f.whole(t, id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved, approvals.EventFailed)
+		trail := []approvals.EventType{approvals.EventCreated, approvals.EventDecided, approvals.EventApproved}
+		if c.why == "approval_withdrawn" {
+			trail = append(trail, approvals.EventApprovalLapsed)
+		}
+		got := f.whole(t, id, append(trail, approvals.EventFailed)...)
 		require.Equal(t, c.why, got.Problem.Code, name)
 		require.Zero(t, got.ExecutionStartedAt, name)
 	}

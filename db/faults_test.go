@@ -147,7 +147,7 @@ func previewed(_ *testing.T, _ *db.Store, r *db.SubmitRequest) {
 func asRun(_ *testing.T, _ *db.Store, r *db.SubmitRequest) {
 	r.Submission.Call = approvals.RunRequest{}.Call("deploy")
 	r.Plan.Rule, r.Plan.Run = "deploy", &approvals.RunScope{
-		Name: "deploy", MaxDuration: time.Hour, MaxCalls: 1, Digest: "scope", Covers: []approvals.RunCover{{Rule: r.Plan.Rule}},
+		Name: "deploy", MaxDuration: time.Hour, MaxCalls: 1, Digest: "scope", Covers: []approvals.RunCover{{Rule: r.Plan.Rule, Upstreams: []string{"billing"}}},
 	}
 }
 

@@ -501,6 +501,7 @@ var privileges = []string{
 	"countersign_app: SELECT on first_access_stream",
 	"countersign_app: DELETE INSERT SELECT on budget_uses",
 	"countersign_app: SELECT on audit.access",
+	"countersign_app: SELECT on audit.approvals",
 	"countersign_app: SELECT on audit.approver_load",
 	"countersign_app: SELECT on audit.decisions",
 	"countersign_app: SELECT on audit.deliveries",

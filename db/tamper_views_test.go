@@ -181,7 +181,7 @@ func TestTamperingWithViewTables(t *testing.T) {
 	exec(t, w.conn, `UPDATE decisions SET person = 'eve' WHERE person = 'ana'`)
 	for _, s := range []db.Selection{{Ticket: w.approved}, {From: retired}} {
 		r := w.verify(t, s)
-		require.Equal(t, map[audit.Class]int64{audit.ClassView: 1}, r.Counts, s)
+		require.Equal(t, map[audit.Class]int64{audit.ClassView: 2}, r.Counts, "in audit.decisions and audit.approvals: %v", s)
 		require.Equal(t, w.approved, r.Findings[0].Stream)
 	}
 }

@@ -92,7 +92,8 @@ func (s snapshot) sharedNote(card db.Card, e approvals.Event) string {
 	case approvals.EventReminded:
 		period := max(s.ticket.Plan.Stages[card.Stage].RemindEvery, time.Second)
 		return fmt.Sprintf("%s%s/%s/%d", batchPrefix, card.Batch, e.Type, e.At.Truncate(period).Unix())
-	case approvals.EventEscalated, approvals.EventStalled, approvals.EventReopened, approvals.EventTightened:
+	case approvals.EventEscalated, approvals.EventStalled, approvals.EventReopened, approvals.EventTightened,
+		approvals.EventDelegated, approvals.EventApprovalLapsed:
 		return fmt.Sprintf("%s%s/%s/%d/%d", batchPrefix, card.Batch, e.Type, e.Data.Number, e.At.Truncate(notePeriod).Unix())
 	}
 	return ""

@@ -39,7 +39,8 @@ func (s snapshot) planEvent(e approvals.Event) []plannedPost {
 		return s.planStage()
 	case approvals.EventReopened, approvals.EventTightened:
 		return append(s.planStage(), s.planReapproval(e)...)
-	case approvals.EventReminded, approvals.EventEscalated, approvals.EventStalled, approvals.EventAnswered:
+	case approvals.EventReminded, approvals.EventEscalated, approvals.EventStalled, approvals.EventAnswered,
+		approvals.EventDelegated, approvals.EventApprovalLapsed:
 		return s.planNotes(e)
 	case approvals.EventQuestionAsked:
 		return append(s.planNotes(e), s.planQuestion(e)...)
@@ -152,7 +153,7 @@ func (s snapshot) planNote(card db.Card, e approvals.Event) plannedPost {
 	switch e.Type { //nolint:exhaustive // the others are progress
 	case approvals.EventReminded:
 		priority = priorityReminder
-	case approvals.EventEscalated, approvals.EventReopened, approvals.EventTightened, approvals.EventGlassBroken:
+	case approvals.EventEscalated, approvals.EventReopened, approvals.EventTightened, approvals.EventGlassBroken, approvals.EventDelegated:
 		priority = priorityNew
 	}
 	return plannedPost{

@@ -9,8 +9,8 @@ import (
 	"countersign/internal/slack/render"
 )
 
-// eventObsolete reports whether an event no longer needs a note: its stage or stall has ended, its question was
-// answered (the answer's note repeats the question), or a later reminder or escalation followed it.
+// eventObsolete reports whether an event no longer needs a note: its stage or stall has ended, its approval
+// counts again, its question was answered (the answer's note repeats the question), or a later reminder or escalation followed it.
 func eventObsolete(t approvals.Ticket, e approvals.Event) bool {
 	if e.Data.Stage != nil && *e.Data.Stage != t.Stage {
 		return true
@@ -22,6 +22,8 @@ func eventObsolete(t approvals.Ticket, e approvals.Event) bool {
 		return t.Stage < len(t.Tiers) && t.Tiers[t.Stage] > e.Data.Number
 	case approvals.EventStalled:
 		return t.Stalled == nil
+	case approvals.EventApprovalLapsed:
+		return e.Data.Number > len(t.Decisions) || !t.Decisions[e.Data.Number-1].Lapsed()
 	case approvals.EventQuestionAsked:
 		return t.Question == nil || !t.Question.AskedAt.Equal(e.Data.Question.AskedAt)
 	}
@@ -69,15 +71,20 @@ func (s snapshot) noteRelevant(card db.Card, e approvals.Event) bool {
 	if !s.ticket.State.Open() || eventObsolete(s.ticket, e) {
 		return false
 	}
+	if e.Type == approvals.EventDelegated { // a delegate gets a card of their own, and other approvers need no note
+		return card.SlackUser == ""
+	}
 	return card.SlackUser == "" || !isNudge(e) || s.awaits(card.SlackUser)
 }
 
-// isNudge reports whether an event is a reminder or an escalation.
+// isNudge reports whether an event asks the approvers of a stage that has already begun.
 func isNudge(e approvals.Event) bool {
-	return e.Type == approvals.EventReminded || e.Type == approvals.EventEscalated
+	return slices.Contains([]approvals.EventType{
+		approvals.EventReminded, approvals.EventEscalated, approvals.EventDelegated, approvals.EventApprovalLapsed,
+	}, e.Type)
 }
 
-// cardPostedAfter reports whether a card was posted after a reminder or escalation. The card then notified the
+// cardPostedAfter reports whether a card was posted after a nudge. The card then notified the
 // approvers itself, so the reminders missed during a Slack outage are skipped.
 func (p *Planner) cardPostedAfter(ctx context.Context, card db.Card, e approvals.Event) (bool, error) {
 	if !isNudge(e) {
@@ -98,6 +105,8 @@ func (p *Planner) note(s snapshot, e approvals.Event, card db.Card) (m render.Me
 	switch e.Type { //nolint:exhaustive // the others have no note
 	case approvals.EventEscalated:
 		return render.Escalation(v, e.Data), true
+	case approvals.EventDelegated, approvals.EventApprovalLapsed:
+		return render.ApproversChanged(v, e), false
 	case approvals.EventStalled:
 		return render.Stalled(v, e.Data.Reason), true
 	case approvals.EventReopened, approvals.EventTightened:

@@ -20,6 +20,7 @@ type exportedView struct{ name, key, seq string }
 var exportedViews = []exportedView{
 	{"tickets", "v.ticket", "NULL"},
 	{"decisions", "v.ticket", "NULL"},
+	{"approvals", "v.ticket", "NULL"},
 	{"executions", "v.ticket", "NULL"},
 	{"deliveries", "v.ticket", "NULL"},
 	{"timeline", "v.stream", "v.sequence"},

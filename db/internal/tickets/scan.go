@@ -19,7 +19,7 @@ const Columns = `
 	t.result, t.problem, t.callback_state, t.callback_seq, t.refusals, t.viewers, t.grant_state, t.head_hash,
 	c.upstream, c.method, c.path, c.query, c.digest, c.on_behalf_of, c.justification, c.metadata, c.callback_url,
 	c.callback_events, c.callback_payload, c.not_before, c.supersedes, coalesce(t.amended_plan, c.plan), t.summary_hmac, t.summary,
-	t.preview_hmac, t.preview`
+	t.preview_hmac, t.preview, t.lapses`
 
 // listColumns add the key of a ticket that has a summary or a preview to Columns. scanListed reads them.
 const listColumns = Columns + `, CASE WHEN t.summary IS NOT NULL OR t.preview IS NOT NULL THEN ` + encryption.KeyOf + ` END`
@@ -46,6 +46,7 @@ type Row struct {
 	times               [9]*time.Time
 	texts               [5]*string
 	summary, preview    []byte // encrypted
+	lapses              lapses
 }
 
 // Targets returns the scan targets for Columns.
@@ -58,7 +59,7 @@ func (r *Row) Targets() []any {
 		&t.Result, &t.Problem, &t.CallbackState, &t.CallbackSeq, &t.Refusals, &t.Viewers, &t.Grant, &r.head,
 		&t.Call.Upstream, &t.Call.Method, &t.Call.Path, &t.Call.Query, &t.Digest, &t.OnBehalfOf, &t.Justification,
 		&t.Metadata, &r.callbackURL, &r.events, &r.callbackPayload, &r.times[7], &r.texts[2], &t.Plan,
-		&r.texts[3], &r.summary, &r.texts[4], &r.preview,
+		&r.texts[3], &r.summary, &r.texts[4], &r.preview, &r.lapses,
 	}
 }
 
@@ -93,6 +94,7 @@ func (r *Row) Ticket() approvals.Ticket {
 	}
 	for i := range t.Decisions {
 		t.Decisions[i].At = t.Decisions[i].At.UTC()
+		t.Decisions[i].LapsedAt = r.lapses[i+1].UTC()
 		if len(t.Decisions[i].Groups) == 0 {
 			t.Decisions[i].Groups = nil
 		}

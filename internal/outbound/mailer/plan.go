@@ -14,6 +14,11 @@ var requestEvents = []approvals.EventType{
 	approvals.EventCreated, approvals.EventPreviewed, approvals.EventStageCompleted, approvals.EventReopened, approvals.EventTightened,
 }
 
+// nudgeEvents ask the approvers of a stage that has already begun.
+var nudgeEvents = []approvals.EventType{
+	approvals.EventReminded, approvals.EventEscalated, approvals.EventDelegated, approvals.EventApprovalLapsed,
+}
+
 // Route says how an event is mailed.
 type Route struct {
 	// Fallback means that the mail is sent only if Slack has not delivered the event by Due.
@@ -28,7 +33,7 @@ func Plan(c *policy.Config, t approvals.Ticket, e approvals.Event, later []appro
 	switch {
 	case !c.SMTP.Configured() || !t.State.Open() || t.Stage >= len(t.Plan.Stages) || t.AwaitsPreview():
 		return Route{}, false
-	case !reminder && e.Type != approvals.EventEscalated && !slices.Contains(requestEvents, e.Type):
+	case !slices.Contains(nudgeEvents, e.Type) && !slices.Contains(requestEvents, e.Type):
 		return Route{}, false
 	case reminder && t.State != approvals.Pending:
 		return Route{}, false

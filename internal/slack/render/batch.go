@@ -124,7 +124,7 @@ func (b Batch) outcomes() string {
 			if d.Verdict == approvals.Deny {
 				by = &deniers
 			}
-			if who := v.person(d.Person); d.Stage == v.Stage && !slices.Contains(*by, who) {
+			if who := v.person(d.Person); d.Stage == v.Stage && !d.Lapsed() && !slices.Contains(*by, who) {
 				*by = append(*by, who)
 			}
 		}
@@ -180,7 +180,7 @@ func (b Batch) waitingFor(waiting []approvals.Ticket) string {
 	return "waiting for " + list(who, "") + " · the first expires " + date(expiry)
 }
 
-// Note renders one thread note for a reminder, an escalation, a stall or a lost approval, which stands for that event
+// Note renders one thread note for a reminder, an escalation, a stall, a delegate or a lost approval, which stands for that event
 // on all tickets of the batch.
 func (b Batch) Note(e approvals.Event) Message {
 	waiting := b.Waiting()
@@ -188,6 +188,8 @@ func (b Batch) Note(e approvals.Event) Message {
 	switch e.Type { //nolint:exhaustive // the others are reminders or have no shared note
 	case approvals.EventEscalated:
 		heading, text = "Escalation", ":rotating_light: "+why(e.Data)+"."
+	case approvals.EventDelegated, approvals.EventApprovalLapsed:
+		heading, text = approverChange(e)
 	case approvals.EventStalled:
 		heading, text = "Stalled", ":warning: *Too few eligible approvers remain:* "+mrkdwn(orDash(e.Data.Reason), roomReason)+"."
 	case approvals.EventReopened, approvals.EventTightened:

@@ -37,7 +37,7 @@ func GlassBroken(v View, d approvals.Decision) Message {
 func (v View) bypass() (approvals.Decision, bool) {
 	t := v.Ticket
 	for _, d := range t.Decisions {
-		if d.Verdict == approvals.GlassBroken && !t.ApprovedAt.IsZero() && d.At.Equal(t.ApprovedAt) {
+		if d.Verdict == approvals.GlassBroken && !t.ApprovedAt.IsZero() && d.At.Equal(t.ApprovedAt) && !d.Lapsed() {
 			return d, true
 		}
 	}

@@ -474,7 +474,7 @@ func (v View) reviewing(shown exhibit) (text string) {
 	return text
 }
 
-// readerDecision tells the recipient of a direct message whether they have decided.
+// readerDecision tells the recipient of a direct message whether they have decided, or are waited for.
 func (v View) readerDecision() string {
 	if v.Reader == "" {
 		return ""
@@ -485,11 +485,17 @@ func (v View) readerDecision() string {
 		}
 		switch d.Verdict {
 		case approvals.Approve:
+			if d.Lapsed() {
+				return "*Your approval no longer counts* (" + clock(d.At) + "). "
+			}
 			return "*You approved this request* (" + clock(d.At) + "). "
 		case approvals.Deny:
 			return "*You denied this request* (" + clock(d.At) + "). "
 		case approvals.GlassBroken:
 		}
+	}
+	if !slices.Contains(v.Ticket.WaitingFor(v.dir()), v.Reader) {
+		return "*This request is not waiting for your approval.* "
 	}
 	return "*Your decision is needed.* "
 }

@@ -123,7 +123,7 @@ func TestADenialAsksForItsReasonAndCanBeCorrected(t *testing.T) {
 		require.NoError(t, err)
 		return seen
 	}
-	require.False(t, submit("no").Sent, "shorter than the modal allows")
+	require.False(t, submit("").Sent, "the reason is required")
 	require.Equal(t, map[string]string{"reason": "Please say more."}, submit("again: no").Errors)
 	require.Empty(t, submit("late as it is").Warning)
 	views := emu.OpenViews("U02CHEN")

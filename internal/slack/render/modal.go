@@ -11,7 +11,6 @@ import (
 
 // Length limits for the text typed into a modal, in characters.
 const (
-	MinTyped    = 5
 	MaxReason   = approvals.MaxComment
 	MaxQuestion = approvals.MaxQuestion
 )
@@ -90,9 +89,6 @@ func typing(id, label string, longest int, required bool) slackgo.Block {
 // written returns a multi-line input without the focus, for a view that must be read first.
 func written(id, label string, longest int, required bool) *slackgo.InputBlock {
 	input := slackgo.NewPlainTextInputBlockElement(nil, InputAction).WithMultiline(true).WithMaxLength(longest)
-	if required {
-		input = input.WithMinLength(MinTyped)
-	}
 	return slackgo.NewInputBlock(id, plainText(label), nil, input).WithOptional(!required)
 }
 

@@ -50,8 +50,13 @@ func (v View) notes() []slackgo.RichTextElement {
 	}
 	v.noteAnswers(n)
 	for _, d := range t.Decisions {
-		if says := map[approvals.Verdict]string{approvals.Approve: " approved: ", approvals.Deny: " denied: "}[d.Verdict]; says != "" {
-			n.add(v.byline("", d.Person, d.For, says), d.Comment)
+		switch {
+		case d.Verdict == approvals.Deny:
+			n.add(v.byline("", d.Person, d.For, " denied: "), d.Comment)
+		case d.Verdict == approvals.Approve && d.Lapsed():
+			n.add(v.byline("", d.Person, d.For, " approved, which no longer counts: "), d.Comment)
+		case d.Verdict == approvals.Approve:
+			n.add(v.byline("", d.Person, d.For, " approved: "), d.Comment)
 		}
 	}
 	if t.Problem != nil && v.explains() {

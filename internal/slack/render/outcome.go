@@ -3,6 +3,7 @@ package render
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"countersign/approvals"
 	"countersign/internal/text/plural"
@@ -72,7 +73,7 @@ func (v View) elsewhere() string {
 		return fmt.Sprintf(":leftwards_arrow_with_hook: An earlier approval no longer counts, so stage %d%s must be approved again first. ", now+1, name) + v.unsent()
 	}
 	text := fmt.Sprintf(":white_check_mark: Stage %d is complete", v.Stage+1)
-	if by := v.approvers(func(d approvals.Decision) bool { return d.Stage == v.Stage }); len(by) > 0 {
+	if by := v.approvers(func(d approvals.Decision) bool { return d.Stage == v.Stage && !d.Lapsed() }); len(by) > 0 {
 		text += ", approved by " + list(by, " and ")
 	}
 	text += ". "
@@ -107,8 +108,22 @@ func (v View) approvers(counts func(approvals.Decision) bool) (out []string) {
 	return out
 }
 
+// approved says on whose approval the call rests, and whose approval has lapsed.
 func (v View) approved() string {
-	by := v.approvers(func(approvals.Decision) bool { return true })
+	lapsed := v.approvers(approvals.Decision.Lapsed)
+	if len(lapsed) == 0 {
+		return v.approvedBy()
+	}
+	text := "The approval of " + lapsed[0] + " no longer counts."
+	if len(lapsed) > 1 {
+		text = "The approvals of " + list(lapsed, " and ") + " no longer count."
+	}
+	return strings.TrimSpace(v.approvedBy() + " " + text)
+}
+
+// approvedBy returns "" if every approval has lapsed.
+func (v View) approvedBy() string {
+	by := v.approvers(func(d approvals.Decision) bool { return !d.Lapsed() })
 	d, broken := v.bypass()
 	switch {
 	case v.Ticket.UsesGrant():
@@ -117,6 +132,8 @@ func (v View) approved() string {
 		return v.glass(d) + " Already approved by " + list(by, " and ") + "."
 	case broken:
 		return v.glass(d)
+	case len(by) == 0 && len(v.Ticket.Decisions) > 0:
+		return ""
 	case len(by) == 0:
 		return "Allowed by rule " + code(v.Ticket.Plan.Rule, roomName) + ". No approval was needed."
 	}

@@ -185,7 +185,7 @@ func (r Review) inputs() []slackgo.Block {
 		return out
 	}
 	digits := slackgo.NewPlainTextInputBlockElement(plainText("0000"), InputAction).WithMinLength(4).WithMaxLength(4)
-	return append(out, slackgo.NewInputBlock(CodeBlock, plainText("Last four digits of the fingerprint "+v.shownFingerprint()), nil, digits))
+	return append(out, slackgo.NewInputBlock(CodeBlock, plainText("Last four digits of the fingerprint "+shorten(v.shownFingerprint(), 64, oneLine)), nil, digits))
 }
 
 // confirm returns the confirmation mode. An unknown mode counts as the strictest.

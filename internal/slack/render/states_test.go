@@ -1,6 +1,7 @@
 package render_test
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -57,7 +58,7 @@ func changed(t *testing.T, ticket approvals.Ticket, dir approvals.Directory, tod
 	t.Helper()
 	tr, err := ticket.Claim("w1", dir, today, start.Add(18*time.Minute))
 	require.Error(t, err)
-	return tr.Ticket, tr.Events[0]
+	return tr.Ticket, tr.Events[slices.IndexFunc(tr.Events, func(e approvals.Event) bool { return e.Type != approvals.EventApprovalLapsed })]
 }
 
 func without(people ...string) approvals.Directory {

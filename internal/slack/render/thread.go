@@ -100,6 +100,28 @@ func Stalled(v View, reason string) Message {
 	return v.threadMessage("stall", text, "Stalled")
 }
 
+// ApproversChanged renders a ticket.delegated or ticket.approval_lapsed event for a card's thread. It mentions the new
+// delegates, or else everyone who can approve now.
+func ApproversChanged(v View, e approvals.Event) Message {
+	heading, text := approverChange(e)
+	who := v.waiting(func(name string) bool {
+		return e.Type != approvals.EventDelegated || slices.Contains(e.Data.Asked, name)
+	})
+	if len(who) > 0 {
+		text += " " + list(who, " and ") + ", please review; expires " + date(v.Ticket.ExpiresAt) + "."
+	}
+	return v.threadMessage("changed", text, heading)
+}
+
+// approverChange puts the event of [ApproversChanged] into words.
+func approverChange(e approvals.Event) (heading, text string) {
+	reason := mrkdwn(orDash(e.Data.Reason), roomReason)
+	if e.Type == approvals.EventDelegated {
+		return "Delegated", ":bell: An approver is away: " + reason + "."
+	}
+	return "Approval lapsed", ":leftwards_arrow_with_hook: " + capital(reason) + "."
+}
+
 // AskedAgain renders the thread note that explains why and where an approved ticket needs approval again.
 func AskedAgain(v View, reason string) Message {
 	now := v.Ticket.Stage

@@ -157,7 +157,7 @@ func (v View) deciders() []string {
 }
 
 // waiting mentions the eligible approvers for whom wanted is true. It mentions a user group instead of its members if
-// the stage names the group and all its eligible members are wanted.
+// the stage names the group and all its eligible members are wanted, unless that would ask a member who is needed later.
 func (v View) waiting(wanted func(name string) bool) (out []string) {
 	people := v.Ticket.WaitingFor(v.dir())
 	named := make(map[string]bool)
@@ -165,6 +165,9 @@ func (v View) waiting(wanted func(name string) bool) (out []string) {
 		inside := v.dir().Members([]string{group})
 		asked := slices.DeleteFunc(slices.Clone(people), func(name string) bool { return !inside[name] })
 		if len(asked) == 0 || slices.ContainsFunc(asked, func(name string) bool { return !wanted(name) }) {
+			continue
+		}
+		if len(asked) <= maxPeople && v.neededLater(inside) { // more cannot be mentioned one by one
 			continue
 		}
 		for _, name := range asked {
@@ -178,6 +181,13 @@ func (v View) waiting(wanted func(name string) bool) (out []string) {
 		}
 	}
 	return out
+}
+
+// neededLater reports whether one of the people must keep their vote for a later stage.
+func (v View) neededLater(people map[string]bool) bool {
+	return v.Ticket.Stage+1 < len(v.Ticket.Plan.Stages) && slices.ContainsFunc(v.Ticket.Eligible(v.dir()), func(e approvals.Eligibility) bool {
+		return people[e.Person] && e.Code == approvals.CodeNeededLater
+	})
 }
 
 // userGroups returns the stage's groups that are Slack user groups in both the plan and the current configuration.

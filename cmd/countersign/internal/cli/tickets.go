@@ -206,7 +206,7 @@ func formatTicket(p term.Style, t client.Ticket) string {
 	}
 	add("Waits for", strings.Join(t.WaitingFor, ", "))
 	for _, d := range t.Decisions {
-		add("Decision", fmt.Sprintf("%s: %s at stage %d, %s", d.Person, withReason(d.Verdict, d.Comment), d.Stage, formatLocal(d.At)))
+		add("Decision", fmt.Sprintf("%s: %s at stage %d, %s", d.Person, withReason(d.Verdict, d.Comment), d.Stage, formatLocal(d.At))+lapseMark(d.LapsedAt))
 	}
 	if t.Grant != nil && t.Run == nil && t.InRun == nil {
 		add("Grant", formatGrant(*t.Grant))
@@ -255,3 +255,11 @@ func stateLine(t client.Ticket) string {
 }
 
 func formatLocal(at time.Time) string { return at.Local().Format("2006-01-02 15:04:05 MST") }
+
+// lapseMark returns the remark after an approval that has lapsed, or "".
+func lapseMark(lapsedAt time.Time) string {
+	if lapsedAt.IsZero() {
+		return ""
+	}
+	return " (lapsed: it does not count)"
+}
