@@ -434,7 +434,7 @@ paths:
         - name: waiting_for
           in: query
           description: |
-            `me` lists only the open tickets that you can decide on now. For people only. The page size is at most 50.
+            `me` lists only the open tickets that you can approve now. For people only. The page size is at most 50.
           schema: {type: string, enum: [me], x-go-type: string}
         - name: page_size
           in: query
@@ -3505,6 +3505,10 @@ components:
           x-go-type-skip-optional-pointer: false
           $ref: "#/components/schemas/GrantTerms"
         at: {$ref: "#/components/schemas/Time"}
+        lapsed_at:
+          description: When this approval stopped counting. Absent while it counts.
+          x-go-type-skip-optional-pointer: false
+          $ref: "#/components/schemas/Time"
     CallSummary:
       type: object
       description: Its texts quote the call and are not escaped. Redacted values read `[redacted]`.
@@ -4106,7 +4110,7 @@ components:
         ticket_id: {type: string}
         sequence: {type: integer, format: int64, minimum: 1, description: "The ticket's version after the event."}
         type: {$ref: "#/components/schemas/EventType"}
-        subtype: {type: string, description: "The event's name in the audit log if `type` has no value for it: `ticket.grant_used`, `ticket.grant_ended` or `ticket.previewed`. `type` is then `ticket.notified`."}
+        subtype: {type: string, description: "The event's name in the audit log if `type` has no value for it: `ticket.grant_used`, `ticket.grant_ended`, `ticket.previewed`, `ticket.delegated`, `ticket.approval_lapsed` or `ticket.approval_restored`. `type` is then `ticket.notified`."}
         at: {$ref: "#/components/schemas/Time"}
         state: {$ref: "#/components/schemas/State"}
         done: {type: boolean}
@@ -4139,10 +4143,10 @@ components:
           $ref: "#/components/schemas/Question"
         stage: {type: integer, minimum: 1, description: "Counted from 1."}
         round: {type: integer, minimum: 1, description: "How often a stricter policy has added stages, this time included."}
-        asked: {type: array, items: {type: string}, description: "The people whom an escalation notifies."}
+        asked: {type: array, items: {type: string}, description: "The people whom an escalation notifies, or the new delegates."}
         used_by: {type: string, description: "The ticket that used this ticket's standing approval."}
         superseded_by: {type: string, description: "The ticket that replaced this one."}
-        number: {type: integer, minimum: 1, description: "The number of the reminder or escalation tier."}
+        number: {type: integer, minimum: 1, description: "The number of the reminder or escalation tier, or the position of an approval in the ticket's `decisions`."}
         execute_by:
           x-go-type-skip-optional-pointer: false
           $ref: "#/components/schemas/Time"
@@ -4235,7 +4239,7 @@ components:
             question: {$ref: "#/components/schemas/Question"}
             reason:
               type: string
-              description: Why a ticket was escalated, stalled, reopened or tightened.
+              description: Why a ticket was denied, escalated, stalled, reopened or tightened.
             superseded_by:
               type: string
               description: The ticket that replaced this cancelled one.

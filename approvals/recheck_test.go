@@ -37,7 +37,7 @@ func TestOneApprovalDoesNotCountInTwoCurrentStages(t *testing.T) {
 	requireCode(t, approvals.CodeStalePolicy, err)
 }
 
-func TestTierAddsNoDelegateForAnEarlierApprover(t *testing.T) {
+func TestDelegateDecidesALaterStage(t *testing.T) {
 	t.Parallel()
 	dir, late := office(), office()
 	late.Away = map[string]approvals.Absence{"ana": {Until: after(48 * time.Hour), Delegate: "gus"}}
@@ -46,8 +46,7 @@ func TestTierAddsNoDelegateForAnEarlierApprover(t *testing.T) {
 	tk := submit(t, planOf(one, stage("two", set(1, "ana"))), dir)
 	tk = must(t)(tk.Escalate(0, 1, late, after(time.Hour)))
 	tk = must(t)(vote(tk, "bo", approvals.Approve, late, after(2*time.Hour)))
-	_, err := vote(tk, "gus", approvals.Approve, late, after(3*time.Hour))
-	requireCode(t, approvals.CodeNotApprover, err)
+	require.Equal(t, approvals.Approved, must(t)(vote(tk, "gus", approvals.Approve, late, after(3*time.Hour))).State)
 }
 
 func TestVoteOfAReplacedDelegateDoesNotCount(t *testing.T) {

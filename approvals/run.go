@@ -287,10 +287,11 @@ func (t Ticket) StartRun(actor Actor, s RunStart, dir Directory, today Plan, now
 		return t.failUnsent(actor, string(CodeStalePolicy), why, now), refuse(CodeStalePolicy, why)
 	}
 	dir = dir.At(now)
-	if tr, err := t.recheck(actor, dir, today, now); err != nil {
+	c := t.change(actor, now)
+	if tr, err := c.recheck(dir, today, now); err != nil {
 		return tr, err
 	}
-	g := t.quorum(dir)
+	g := c.ticket.quorum(dir)
 	if g == nil {
 		return Transition{}, refuse(CodeConflict, "this run lacks its quorum")
 	}
@@ -299,7 +300,7 @@ func (t Ticket) StartRun(actor Actor, s RunStart, dir Directory, today Plan, now
 	for _, cover := range scope.Covers {
 		g.Run.Rules = append(g.Run.Rules, cover.Rule)
 	}
-	c, epoch, worker := t.change(actor, now), t.Epoch+1, runWorker+t.ID
+	epoch, worker := t.Epoch+1, runWorker+t.ID
 	c.record(EventClaimed, Approved, Data{Epoch: epoch, Worker: worker})
 	c.record(EventExecuting, Executing, Data{Epoch: epoch, Worker: worker, Digest: t.Digest, Grant: g})
 	c.updateCard()

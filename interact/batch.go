@@ -9,7 +9,6 @@ import (
 	"strings"
 	"sync"
 	"time"
-	"unicode/utf8"
 
 	"countersign/approvals"
 	"countersign/db"
@@ -62,7 +61,7 @@ func (d *Desk) openList(ctx context.Context, p *interaction, cards map[string]db
 	first := d.view(p, p.ticket)
 	var ids []string
 	for _, t := range (render.Batch{First: first, Tickets: outlines}).Waiting() {
-		if slices.Contains(t.WaitingFor(p.dir.At(p.now)), p.actor.Name) {
+		if p.listable(t) {
 			ids = append(ids, t.ID)
 		}
 	}
@@ -115,13 +114,25 @@ func (d *Desk) decideSelected(ctx context.Context, p *interaction, cards map[str
 	return p.reportRefusals(errs)
 }
 
+// listable reports whether the user's list has a ticket. An approver whose approval is not needed may still deny.
+func (p *interaction) listable(t approvals.Ticket) bool {
+	dir := p.dir.At(p.now)
+	if p.action() != render.ActionDenyBatch {
+		return slices.Contains(t.WaitingFor(dir), p.actor.Name)
+	}
+	return slices.ContainsFunc(t.Eligible(dir), func(e approvals.Eligibility) bool {
+		mayDeny := e.Can || e.Code == approvals.CodeNotNeeded || e.Code == approvals.CodeNeededLater
+		return e.Person == p.actor.Name && mayDeny
+	})
+}
+
 // checkReason requires a reason for a denial if any of the tickets needs one.
 func (p *interaction) checkReason(tickets []approvals.Ticket) error {
 	required := slices.ContainsFunc(tickets, func(t approvals.Ticket) bool { return render.CommentRequired(t, p.card.Stage, approvals.Deny) })
-	if p.action() != render.ActionDenyBatch || !required || utf8.RuneCountInString(strings.TrimSpace(p.Typed())) >= render.MinTyped {
+	if p.action() != render.ActionDenyBatch || !required || strings.TrimSpace(p.Typed()) != "" {
 		return nil
 	}
-	return &approvals.Error{Code: approvals.CodeInvalid, Message: fmt.Sprintf("please give a reason of at least %d characters", render.MinTyped)}
+	return &approvals.Error{Code: approvals.CodeInvalid, Message: "please give a reason"}
 }
 
 // decideRow applies the user's verdict to one selected ticket.

@@ -2,11 +2,9 @@ package interact
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"countersign/approvals"
 	"countersign/internal/actions"
@@ -120,7 +118,7 @@ func (d *Desk) checkSeenAll(p *interaction, t approvals.Ticket) *approvals.Error
 	return &approvals.Error{Code: approvals.CodeDigestMismatch, Message: "the approver has not viewed the whole request"}
 }
 
-// checkLength returns an error if the typed text is too short. A comment or reason may be omitted unless the rule
+// checkLength returns an error if the typed text is empty. A comment or reason may be omitted unless the rule
 // requires one.
 func (p *interaction) checkLength(t approvals.Ticket, text string) error {
 	what, required := "comment", true
@@ -134,12 +132,10 @@ func (p *interaction) checkLength(t approvals.Ticket, text string) error {
 	case render.ActionApprove:
 		required = render.CommentRequired(t, p.card.Stage, approvals.Approve)
 	}
-	if !required || utf8.RuneCountInString(text) >= render.MinTyped {
+	if !required || text != "" {
 		return nil
 	}
-	return &approvals.Error{
-		Code: approvals.CodeInvalid, Message: fmt.Sprintf("please give %s %s of at least %d characters", article(what), what, render.MinTyped),
-	}
+	return &approvals.Error{Code: approvals.CodeInvalid, Message: "please give " + article(what) + " " + what}
 }
 
 func article(noun string) string {

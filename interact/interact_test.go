@@ -61,7 +61,7 @@ func TestDenyAsksForReason(t *testing.T) {
 	require.Contains(t, shown.Text, fingerprint(o.ticket(t, c.ticket)))
 	o.trail(t, c.ticket) // nothing is decided before there is a reason
 
-	require.NotEmpty(t, o.giveReason(t, bo, view, "no").Errors, "a reason has five characters")
+	require.NotEmpty(t, o.giveReason(t, bo, view, "").Errors, "the reason is required")
 	o.trail(t, c.ticket)
 	seen := o.giveReason(t, bo, view, "  the customer has changed their mind\n")
 	require.Empty(t, seen.Warning)
@@ -77,9 +77,9 @@ func TestBlankReasonIsRefused(t *testing.T) {
 	o := setup(t)
 	c := o.ask(t, oneApproval)
 	view := o.openDialog(t, bo, c)
-	seen := o.giveReason(t, bo, view, "  no      \n\t ")
+	seen := o.giveReason(t, bo, view, "        \n\t ")
 	require.True(t, seen.Sent, "Slack counts spaces")
-	require.Contains(t, seen.Errors[slack.ReasonBlock], "at least 5 characters")
+	require.Contains(t, seen.Errors[slack.ReasonBlock], "give a reason")
 	o.trail(t, c.ticket)
 }
 

@@ -34,8 +34,7 @@ func TestQuestionStaysOpenUntilAnswered(t *testing.T) {
 	require.Contains(t, view.Text, "The request still expires")
 	o.trail(t, c.ticket) // nothing is asked before there is a question
 
-	require.NotEmpty(t, o.submitModal(t, bo, view.ID, slack.QuestionBlock, "why?").Errors, "a question has five characters")
-	require.Contains(t, o.submitModal(t, bo, view.ID, slack.QuestionBlock, "   ?   ").Errors[slack.QuestionBlock], "give a question of at least 5 characters")
+	require.Contains(t, o.submitModal(t, bo, view.ID, slack.QuestionBlock, "      ").Errors[slack.QuestionBlock], "give a question")
 	o.trail(t, c.ticket)
 	o.mustSubmitModal(t, bo, view.ID, slack.QuestionBlock, " Which <!channel> is this for? \n")
 	o.trail(t, c.ticket, approvals.EventQuestionAsked)
@@ -124,7 +123,7 @@ func TestAnApprovalWithACommentAsksForItInADialog(t *testing.T) {
 	require.Contains(t, view.Text, fingerprint(o.ticket(t, c.ticket)))
 	o.trail(t, c.ticket, approvals.EventViewed) // nothing is approved before there is a comment
 	require.NotEmpty(t, o.submitModal(t, bo, view.ID, slack.CommentBlock, "").Errors)
-	require.Contains(t, o.submitModal(t, bo, view.ID, slack.CommentBlock, "      ").Errors[slack.CommentBlock], "give a comment of at least 5 characters")
+	require.Contains(t, o.submitModal(t, bo, view.ID, slack.CommentBlock, "      ").Errors[slack.CommentBlock], "give a comment")
 	o.mustSubmitModal(t, bo, view.ID, slack.CommentBlock, "checked with legal")
 	o.trail(t, c.ticket, approvals.EventViewed, approvals.EventDecided, approvals.EventApproved)
 	d := o.ticket(t, c.ticket).Decisions[0]

@@ -41,7 +41,7 @@ func TestAQuestionIsAnsweredInADirectMessage(t *testing.T) {
 	c, question := o.asked(t)
 	view := o.openModal(t, ana, question, slack.ActionAnswer)
 	require.Contains(t, view.Text, "Which customer?")
-	require.Contains(t, o.submitModal(t, ana, view.ID, slack.AnswerBlock, "      ").Errors[slack.AnswerBlock], "give an answer of at least 5 characters")
+	require.Contains(t, o.submitModal(t, ana, view.ID, slack.AnswerBlock, "      ").Errors[slack.AnswerBlock], "give an answer")
 	o.mustSubmitModal(t, ana, view.ID, slack.AnswerBlock, " The one of case 991 ")
 	o.trail(t, c.ticket, approvals.EventQuestionAsked, approvals.EventAnswered)
 	e := o.last(t, c.ticket, approvals.EventAnswered)

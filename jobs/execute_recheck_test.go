@@ -45,7 +45,7 @@ func TestRemovedApproverInvalidatesTheApproval(t *testing.T) {
 	w.decide(id, "bo", approvals.Approve)
 	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
 	require.Equal(t, 1, w.upstream.callsOf(id))
-	w.requireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved, approvals.EventReopened,
+	w.requireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved, approvals.EventApprovalLapsed, approvals.EventReopened,
 		approvals.EventDecided, approvals.EventApproved, approvals.EventClaimed, approvals.EventExecuting,
 		approvals.EventSucceeded, approvals.EventCallbackDelivered)
 }
@@ -62,7 +62,7 @@ func TestInvalidApprovalEndsTheTicketWithOnStaleEnd(t *testing.T) {
 	require.Equal(t, "approval_withdrawn", w.callbacks(id)[0].Data.Error.Code)
 	require.Empty(t, w.upstream.requests())
 	w.requireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved,
-		approvals.EventFailed, approvals.EventCallbackDelivered)
+		approvals.EventApprovalLapsed, approvals.EventFailed, approvals.EventCallbackDelivered)
 }
 
 func TestStricterPolicyIsMetBeforeTheCallIsMade(t *testing.T) {

@@ -215,9 +215,13 @@ type ModalView = render.ModalView
 // Message is a Slack message: blocks, and an escaped fallback text for notifications and screen readers.
 type Message = render.Message
 
+// MinTyped was the shortest text that a modal accepted.
+//
+// Deprecated: a modal accepts any text that is not blank.
+const MinTyped = 5
+
 // Length limits for the text typed into a modal, in characters.
 const (
-	MinTyped    = render.MinTyped
 	MaxReason   = render.MaxReason
 	MaxQuestion = render.MaxQuestion
 )

@@ -35,7 +35,7 @@ func (g *Gate) FindTicket(ctx context.Context, c *Client, id string) (db.Ref, er
 		return db.Ref{}, cmp.Or(g.CheckRetention(ctx, c, db.Ref{ID: id}), err)
 	case err != nil:
 		return db.Ref{}, fmt.Errorf("read ticket %s: %w", id, err)
-	case !c.Sees(t):
+	case !c.Sees(t) && !slices.Contains(t.WaitingFor(c.Config.Directory().At(g.Now())), c.Person.Name): // the plan may lack a new delegate
 		return db.Ref{}, problem.NoTicket()
 	case c.SeesAll():
 		return db.Ref{ID: id}, nil

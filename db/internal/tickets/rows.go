@@ -1,6 +1,7 @@
 package tickets
 
 import (
+	"maps"
 	"strings"
 
 	"countersign/approvals"
@@ -52,7 +53,7 @@ var updateTickets = pg.NewBulk(`UPDATE tickets t SET
 	result = u.result, problem = u.problem, callback_state = u.callback_state, callback_seq = u.callback_seq, refusals = u.refusals,
 	superseded_by = u.superseded_by, shredded_at = u.shredded_at,
 	amended_plan = coalesce(u.amended_plan, t.amended_plan), viewers = coalesce(u.viewers, t.viewers),
-	grant_state = coalesce(u.grant_state, t.grant_state),
+	grant_state = coalesce(u.grant_state, t.grant_state), lapses = coalesce(u.lapses, t.lapses),
 	preview_hmac = coalesce(u.preview_hmac, t.preview_hmac), preview = coalesce(u.preview, t.preview)
 	FROM $rows WHERE t.id = u.id AND t.version = u.old_version`, `
 	id text, old_version bigint,
@@ -63,7 +64,7 @@ var updateTickets = pg.NewBulk(`UPDATE tickets t SET
 	execution_started_at timestamptz, finished_at timestamptz, cancel_requested_at timestamptz,
 	result jsonb, problem jsonb, callback_state text, callback_seq bigint, refusals int,
 	superseded_by text, shredded_at timestamptz,
-	amended_plan jsonb, viewers jsonb, grant_state jsonb,
+	amended_plan jsonb, viewers jsonb, grant_state jsonb, lapses jsonb,
 	preview_hmac text, preview bytea`).Guard("tickets")
 
 // queueTicketUpdate writes t, provided that its row still has the version of before.
@@ -83,16 +84,16 @@ func (s *Store) queueTicketUpdate(tx *Tx, before, t approvals.Ticket) (err error
 		pg.Null(t.ExecutionStartedAt), pg.Null(t.FinishedAt), pg.Null(t.CancelRequestedAt),
 		pg.OptionalJSON(t.Result), pg.OptionalJSON(t.Problem), string(t.CallbackState), t.CallbackSeq, t.Refusals,
 		pg.NullText(t.SupersededBy), pg.Null(t.ShreddedAt),
-		changedPlan(before.Plan, t.Plan), changedViewers(before, t), changedGrant(before, t),
+		changedPlan(before.Plan, t.Plan), changedViewers(before, t), changedGrant(before, t), changedLapses(before, t),
 		pg.NullText(t.PreviewDigest), preview)
 	return nil
 }
 
 // changedPlan returns the new plan, or nil if it is unchanged, so that most updates do not rewrite
-// that large column. Rosters and delegates only grow, and only a new round adds stages.
+// that large column. Rosters only grow, and only a new round adds stages.
 func changedPlan(before, after approvals.Plan) *string {
 	if after.Round == before.Round && after.Reopened == before.Reopened && len(after.Roster) == len(before.Roster) &&
-		len(after.Delegates) == len(before.Delegates) {
+		maps.Equal(after.Delegates, before.Delegates) {
 		return nil
 	}
 	return pg.OptionalJSON(&after)
