@@ -1,0 +1,28 @@
+package console_test
+
+import (
+	"net/http"
+	"testing"
+
+	"github.com/google/uuid"
+	"github.com/stretchr/testify/require"
+
+	"countersign/approvals"
+	"countersign/db"
+)
+
+func TestTicketPageSaysWhichRuleWasAdded(t *testing.T) {
+	t.Parallel()
+	h := setup(t)
+	caller, _ := h.policy().Caller("payroll")
+	id := approvals.TicketID(uuid.Must(uuid.NewV7()))
+	call := approvals.Call{Upstream: "billing", Method: http.MethodPost, Path: "/refunds"}
+	plan := h.policy().Plan(caller, "", call, realTime())
+	plan.Reason = "Rule a was added: it matches /<b>."
+	_, err := h.store.Submit(t.Context(), db.SubmitRequest{
+		Submission: approvals.Submission{ID: id, Caller: "payroll", Call: call},
+		Plan:       plan, Directory: h.policy().Directory(), Key: db.IdempotencyKey{Route: "POST /v1/tickets", Key: id},
+	})
+	require.NoError(t, err)
+	require.Contains(t, h.as(t, "bo").get("/console/t/"+id).body, "More than one rule applies. Rule a was added: it matches /&lt;b&gt;.")
+}
