@@ -3322,7 +3322,7 @@ components:
           description: The rule's action, or `deny` if no rule matches.
           x-go-type: approvals.Action
           x-go-type-import: {path: countersign/approvals}
-        reason: {type: string, description: "The reason for a `deny`."}
+        reason: {type: string, description: "The reason for a `deny`. With `approve`, the rules that were added for another reading of the call."}
         problem: {type: string, description: "Why a submit would be refused although a rule matches, such as that no one could approve it. Otherwise empty."}
         runs: {type: array, items: {type: string}, description: "The caller's runs in which the call would need no further approval."}
         summary:

@@ -788,7 +788,7 @@ type Explanation struct {
 	// Problem Why a submit would be refused although a rule matches, such as that no one could approve it. Otherwise empty.
 	Problem string `json:"problem"`
 
-	// Reason The reason for a `deny`.
+	// Reason The reason for a `deny`. With `approve`, the rules that were added for another reading of the call.
 	Reason string `json:"reason"`
 
 	// Rule The rule that matches; empty when none does.
