@@ -226,7 +226,7 @@ func (v View) who() string {
 		text += " for <@" + id + ">"
 	}
 	stage, _ := v.stage()
-	text += " · " + v.ticketLink() + " · rule " + code(t.Plan.Rule, roomName)
+	text += " · " + v.ticketLink() + " · rule " + code(t.Plan.Rule, roomName) + v.references()
 	if len(t.Plan.Stages) > 1 || v.Tally.Needed > 1 {
 		text += " · *" + v.place() + "* (" + mrkdwn(stage.Name, roomName) + ", " + v.quorum() + ")"
 	}
@@ -474,7 +474,7 @@ func (v View) reviewing(shown exhibit) (text string) {
 	return text
 }
 
-// readerDecision tells the recipient of a direct message whether they have decided.
+// readerDecision tells the recipient of a direct message whether they have decided, or are waited for.
 func (v View) readerDecision() string {
 	if v.Reader == "" {
 		return ""
@@ -485,11 +485,17 @@ func (v View) readerDecision() string {
 		}
 		switch d.Verdict {
 		case approvals.Approve:
+			if d.Lapsed() {
+				return "*Your approval no longer counts* (" + clock(d.At) + "). "
+			}
 			return "*You approved this request* (" + clock(d.At) + "). "
 		case approvals.Deny:
 			return "*You denied this request* (" + clock(d.At) + "). "
 		case approvals.GlassBroken:
 		}
+	}
+	if !slices.Contains(v.Ticket.WaitingFor(v.dir()), v.Reader) {
+		return "*This request is not waiting for your approval.* "
 	}
 	return "*Your decision is needed.* "
 }
@@ -545,7 +551,7 @@ func (v View) shownFingerprint() string {
 func (v View) footer() string {
 	text := v.ticketLink() + " · fingerprint " + v.fingerprint()
 	if v.Ticket.State.Final() {
-		text += " · closed " + date(v.Ticket.FinishedAt)
+		text += " · closed " + date(v.Ticket.FinishedAt) + v.references()
 	}
 	return text
 }
