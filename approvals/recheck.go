@@ -17,7 +17,7 @@ const MaxRounds = 5
 // firstUnmetStage returns the first stage whose quorum is no longer valid. Break glass meets all stages, as long as its
 // person may still bypass them.
 func (t Ticket) firstUnmetStage(dir Directory) (int, bool) {
-	if d, ok := t.bypass(); ok && t.mayBypass(d.Person, t.Plan, dir) {
+	if d, ok := t.bypass(); ok && !dir.revoked(d) && t.mayBypass(d.Person, t.Plan, dir) {
 		return 0, false
 	}
 	for i := range t.Plan.Stages {
@@ -34,10 +34,13 @@ func (t Ticket) recheck(actor Actor, dir Directory, today Plan, now time.Time) (
 	stage, unmet := t.firstUnmetStage(dir)
 	more := t.demandsMore(today, dir)
 	if t.UsesGrant() { // it has no decisions of its own
+		unmet = false
+	}
+	if t.UsesGrant() && today.Action != ActionDeny { // a denial stops the call, and says nothing about its grant
 		if tr, err := t.recheckGrant(actor, dir, today, now); err != nil && !t.tooLate(today, now) {
 			return tr, err
 		}
-		unmet, more = false, ""
+		more = ""
 	}
 	switch late := t.tooLate(today, now); {
 	case late && t.State == Approved:
@@ -86,11 +89,11 @@ func (t Ticket) demandsMore(today Plan, dir Directory) string {
 	case today.Action == ActionAllow:
 		return ""
 	case today.Action != ActionApprove || len(today.Stages) == 0: // an approve rule without stages fails closed
-		return "the current policy denies this call: " + cleanDetail(today.Reason)
+		return today.denial()
 	}
 	if d, ok := t.bypass(); ok { // checked even if the round already has today's digest
 		unsigned := today.BreakGlass != nil && today.BreakGlass.Assurance != AssuranceNone && d.Assertion == nil
-		if (unsigned || !t.mayBypass(d.Person, today, dir)) && !t.meetsPooled(today, dir) {
+		if (unsigned || dir.revoked(d) || !t.mayBypass(d.Person, today, dir)) && !t.meetsPooled(today, dir) {
 			return "the current policy does not let " + d.Person + " bypass its stages"
 		}
 		return ""
@@ -99,6 +102,18 @@ func (t Ticket) demandsMore(today Plan, dir Directory) string {
 		return ""
 	}
 	return fmt.Sprintf("the policy has changed: rule %q now requires more than was approved", today.Rule)
+}
+
+// denial says that the current policy denies a call, by which rule, and why.
+func (p Plan) denial() string {
+	text := "the current policy denies this call"
+	if p.Rule != "" && p.Reason != "denied by rule "+p.Rule { // that is the default reason
+		text += fmt.Sprintf(" by rule %q", p.Rule)
+	}
+	if p.Reason != "" {
+		text += ": " + p.Reason
+	}
+	return cleanDetail(text)
 }
 
 // meetsSameStages reports whether the ticket's latest round has today's stages, and is still met without the people
@@ -154,7 +169,7 @@ func (t Ticket) placeAll(a *assignment, today Plan, self map[string]bool, dir Di
 	signed := slices.ContainsFunc(today.Stages, func(s Stage) bool { return s.Assurance != AssuranceNone })
 	seated := make(map[string]bool)
 	for _, d := range t.Decisions {
-		if d.Verdict != Approve || self[d.Person] || self[d.For] || seated[d.Person] || seated[d.principal()] || (comment && strings.TrimSpace(d.Comment) == "") || (signed && d.Assertion == nil) {
+		if d.Verdict != Approve || dir.revoked(d) || self[d.Person] || self[d.For] || seated[d.Person] || seated[d.principal()] || (comment && strings.TrimSpace(d.Comment) == "") || (signed && d.Assertion == nil) {
 			continue
 		}
 		seated[d.Person], seated[d.principal()] = true, true
@@ -218,7 +233,7 @@ func (t Ticket) lostApprovers(stage int, dir Directory) string {
 func (t Ticket) tighten(actor Actor, today Plan, why string, dir Directory, now time.Time) Transition {
 	dir = dir.At(now)
 	amendment, ok := t.amendment(today, dir)
-	if !ok {
+	if !ok && today.Action != ActionDeny {
 		why += ", and there are too few approvers or the request was reopened too often"
 	}
 	if !ok || t.Plan.OnStale == StaleEnd || today.OnStale == StaleEnd || !now.Before(t.ExpiresAt) {

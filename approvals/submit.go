@@ -1,6 +1,7 @@
 package approvals
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -127,6 +128,9 @@ func Accept(s Submission, plan Plan, dir Directory) (Accepted, error) {
 	if err := s.check(); err != nil {
 		return Accepted{}, err
 	}
+	if plan.Refusal != "" {
+		return Accepted{}, &Error{Code: CodeInvalid, Message: plan.Refusal}
+	}
 	if s.Callback != nil && len(s.Callback.Events) == 0 {
 		s.Callback = &Callback{URL: s.Callback.URL, Payload: s.Callback.Payload} // an empty list becomes nil, as it does in storage
 	}
@@ -214,7 +218,7 @@ func (c *change) begin(plan Plan) {
 func (s Submission) created(plan Plan, expires time.Time) *CreatedData {
 	out := &CreatedData{
 		Caller: s.Caller, OnBehalfOf: s.OnBehalfOf, Upstream: s.Call.Upstream,
-		Method: s.Call.Method, Path: s.Call.Path, Query: s.Call.Query,
+		Method: s.Call.Method, Path: s.Call.Path, Query: cmp.Or(s.Call.RecordedQuery, s.Call.Query),
 		BodyBytes:     len(s.Call.Body),
 		Digest:        s.binding(plan.UpstreamDigest, expires).Digest(),
 		SummaryDigest: s.Summary.Digest(s.Call.Key),
