@@ -15,6 +15,10 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 )
 
+// reconnectPause is how long a pool opens no connection after one has led to a read-only server. Each query would
+// otherwise open its own, and keep that server busy with logins.
+const reconnectPause = 500 * time.Millisecond
+
 // Options configures [NewPool].
 type Options struct {
 	// Unconfirmed passes responses on without waiting for the standby. Use it only for data whose loss is harmless.
@@ -28,6 +32,9 @@ type Options struct {
 func NewPool(ctx context.Context, config *pgxpool.Config, o Options) (*pgxpool.Pool, error) {
 	state := &poolState{confirms: !o.Unconfirmed}
 	config.BeforeConnect = func(_ context.Context, c *pgx.ConnConfig) error {
+		if state.readOnlyAt.within(reconnectPause) {
+			return ErrReadOnly
+		}
 		state.attachGuard(c)
 		return nil
 	}
@@ -63,6 +70,8 @@ type poolState struct {
 
 	wasWritable atomic.Bool // some connection has led to a server that accepted writes
 	synchronous atomic.Bool // the server that was checked last has a synchronous standby
+	// readOnlyAt is when a server was last refused as read-only, if no writable one was seen since.
+	readOnlyAt moment
 	// unconfirmedSince is when a connection began to wait for the standby, if no wait has succeeded since.
 	unconfirmedSince moment
 	// diskFullAt is the time of the last error about a full disk, and diskProbedAt that of the last successful probe.

@@ -15,6 +15,8 @@ const (
 	diskFullFor = 5 * time.Second
 	// probeDiskEvery limits how often a healthy disk is probed, because Postgres may log each temporary file.
 	probeDiskEvery = 10 * time.Second
+	// readOnlyFor is how long a read-only server gets the blame for a timeout.
+	readOnlyFor = 5 * time.Second
 	// standbyLateAfter is how long the standby must have been silent to get the blame for a timeout.
 	standbyLateAfter = time.Second
 )
@@ -29,8 +31,11 @@ func Probe(ctx context.Context, pool *pgxpool.Pool, others ...*pgxpool.Pool) err
 	state := stateOf(pool)
 	var readOnly bool
 	err := pool.QueryRow(ctx, `SELECT `+isReadOnly).Scan(&readOnly)
+	timedOut := errors.Is(err, context.DeadlineExceeded)
 	switch {
-	case errors.Is(err, context.DeadlineExceeded) && state.unconfirmedSince.olderThan(standbyLateAfter):
+	case timedOut && state.readOnlyAt.within(readOnlyFor):
+		return fmt.Errorf("%w: %w", ErrReadOnly, err)
+	case timedOut && state.unconfirmedSince.olderThan(standbyLateAfter):
 		return fmt.Errorf("%w: %w", ErrNotReplicated, err)
 	case err != nil:
 		return err

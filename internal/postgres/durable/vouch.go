@@ -52,7 +52,9 @@ func (g *guard) checkServer() error {
 	readOnly, synchronous := string(reply.row[0]) == "t", string(reply.row[1]) == "t"
 	if !readOnly {
 		g.pool.wasWritable.Store(true)
+		g.pool.readOnlyAt.unset()
 	} else if g.pool.wasWritable.Load() {
+		g.pool.readOnlyAt.set()
 		return ErrReadOnly
 	}
 	g.checkedAt, g.synchronous = now(), synchronous
