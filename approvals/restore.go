@@ -2,24 +2,49 @@ package approvals
 
 import (
 	"cmp"
+	"slices"
 	"time"
 )
 
-// Doubt ends an approved call that may have been sent without a record. since is when the database was found to be
-// behind its published log, after a restore or a failover to a lagging standby. A call that could have been sent before
-// then becomes outcome_unknown, and Doubt returns CodeConflict. Nothing happens to calls that were approved or due
-// later, or whose upstream is idempotent.
+// Doubt ends a call that no person has decided on since a restore. since is when the restore was found, or zero. The
+// database then lacks what happened after its backup: the call may have been sent, cancelled or denied.
+//
+// A call that could have been sent before since becomes outcome_unknown. One that could not, because it is scheduled for
+// later or was submitted later under an old grant, fails. In both cases Doubt returns CodeConflict.
 func (t Ticket) Doubt(since, now time.Time) (Transition, error) {
-	if t.State != Approved || t.Plan.Idempotent || !later(t.ApprovedAt, t.NotBefore).Before(since) {
+	mayBeSentAgain := t.State == Executing && t.Plan.Idempotent && t.Plan.Run == nil
+	if (t.State != Approved && !mayBeSentAgain) || !t.approvalPredates(since) {
 		return Transition{}, nil
 	}
-	worker := cmp.Or(t.Worker, "restore") // this worker may still report a response
-	c := t.restoreSendIntent(Actor{Kind: ActorTimer, Name: "restore", Via: "job"}, worker, now)
-	c.record(EventOutcomeUnknown, OutcomeUnknown, Data{Epoch: c.ticket.Epoch, Problem: &Problem{
-		Code: "trace_lost", Detail: "the database was restored to an earlier state; the call may have been sent since, and is not sent again",
-	}})
+	const (
+		code        = "trace_lost"
+		restored    = "the database was restored to an earlier state"
+		maybeSent   = restored + "; the call may have been sent since, and is not sent again"
+		maybeUndone = restored + ", so the approval may have been withdrawn; nothing was sent; submit the call again"
+	)
+	actor := Actor{Kind: ActorTimer, Name: "restore", Via: "job"}
+	if mayBeSentAgain {
+		return t.giveUp(actor, code, maybeSent, now), refuse(CodeConflict, "the call may have been made already")
+	}
+	if !later(t.CreatedAt, t.NotBefore).Before(since) {
+		return t.failUnsent(actor, code, maybeUndone, now), refuse(CodeConflict, "the approval is from before a restore")
+	}
+	c := t.restoreSendIntent(actor, cmp.Or(t.Worker, "restore"), now) // that worker may still report a response
+	c.record(EventOutcomeUnknown, OutcomeUnknown, Data{Epoch: c.ticket.Epoch, Problem: &Problem{Code: code, Detail: maybeSent}})
 	c.updateCard()
 	return c.done(), refuse(CodeConflict, "the call may have been made already")
+}
+
+// approvalPredates reports whether nothing that allows the call happened at or after since. The time of the approval
+// cannot tell, because an escalation or a change of members can complete a quorum without a new decision.
+func (t Ticket) approvalPredates(since time.Time) bool {
+	decisions := t.Decisions
+	if t.UsesGrant() {
+		decisions = t.Grant.Approvals
+	} else if !t.CreatedAt.Before(since) {
+		return false
+	}
+	return !since.IsZero() && !slices.ContainsFunc(decisions, func(d Decision) bool { return d.Verdict != Deny && !d.At.Before(since) })
 }
 
 // MayHaveBeenMade reports whether an open ticket may already have been approved and sent, with the record lost.

@@ -27,23 +27,39 @@ func TestCallDueBeforeARestoreBecomesUnknown(t *testing.T) {
 	require.Equal(t, int64(1), tr.Ticket.Epoch, "the claim that was there may be the one that was used")
 }
 
-func TestCallThatCannotHaveBeenSentSurvivesARestore(t *testing.T) {
+func TestNothingFromBeforeARestoreIsSentWithoutANewDecision(t *testing.T) {
 	t.Parallel()
-	scheduled := approved(t, nil)
-	scheduled.NotBefore = after(time.Hour)
+	since := after(30 * time.Minute)
+	with := func(change func(*approvals.Ticket)) approvals.Ticket {
+		tk := approved(t, nil)
+		change(&tk)
+		return tk
+	}
+	usingGrant := func(approvedAt time.Time) approvals.Ticket {
+		return with(func(tk *approvals.Ticket) {
+			tk.CreatedAt, tk.ApprovedAt, tk.Decisions = after(time.Hour), after(time.Hour), nil
+			tk.Grant = &approvals.Grant{ID: "another", Approvals: []approvals.Decision{{Verdict: approvals.Approve, At: approvedAt}}}
+		})
+	}
 	for name, c := range map[string]struct {
 		tk    approvals.Ticket
 		since time.Time
+		want  approvals.State // "" if the ticket is left alone
 	}{
-		"approved in the same moment":         {approved(t, nil), approved(t, nil).ApprovedAt},
-		"due later":                           {scheduled, after(30 * time.Minute)},
-		"an upstream that may be asked again": {approved(t, idempotent), after(2 * time.Minute)},
-		"never held":                          {approved(t, nil), time.Time{}},
-		"begun, as everybody can see":         {executing(t, nil), after(time.Hour)},
+		"scheduled for later":         {with(func(tk *approvals.Ticket) { tk.NotBefore = after(time.Hour) }), since, approvals.Failed},
+		"scheduled, and due by then":  {with(func(tk *approvals.Ticket) { tk.NotBefore = after(10 * time.Minute) }), since, approvals.OutcomeUnknown},
+		"idempotent":                  {approved(t, idempotent), since, approvals.OutcomeUnknown},
+		"idempotent, before a retry":  {executing(t, idempotent), since, approvals.OutcomeUnknown},
+		"approved later by old votes": {with(func(tk *approvals.Ticket) { tk.ApprovedAt = after(time.Hour) }), since, approvals.OutcomeUnknown},
+		"under an old grant":          {usingGrant(after(time.Minute)), since, approvals.Failed},
+		"under a new grant":           {usingGrant(since), since, ""},
+		"decided in the same moment":  {approved(t, nil), approved(t, nil).ApprovedAt, ""},
+		"never restored":              {approved(t, nil), time.Time{}, ""},
+		"sent, and never sent again":  {executing(t, nil), since, ""},
 	} {
 		tr, err := c.tk.Doubt(c.since, after(2*time.Hour))
-		require.NoError(t, err, name)
-		require.True(t, tr.Empty(), name)
+		require.Equal(t, c.want, tr.Ticket.State, name)
+		require.Equal(t, c.want != "", err != nil, name)
 	}
 }
 
