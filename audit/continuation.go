@@ -42,6 +42,12 @@ func SignContinuation(s *Signer, c Continuation) (string, error) {
 
 // OpenContinuation parses a continuation and checks that the key signed it. Errors are ErrContinuation.
 func OpenContinuation(text string, log PublicKey) (Continuation, error) {
+	for _, former := range log.former {
+		// A key that has leaked must not excuse a loss after it was replaced.
+		if c, err := OpenContinuation(text, former.key); err == nil && Generation(c.Origin) <= former.generation {
+			return c, nil
+		}
+	}
 	body, err := openNote(text, log)
 	if err != nil {
 		return Continuation{}, ErrContinuation
@@ -100,8 +106,19 @@ func Generation(origin string) int {
 }
 
 // OpenAnyCheckpoint is like [OpenCheckpoint], but accepts any of the log's names. The caller must check the
-// [Continuation] between two names.
+// [Continuation] between two names. It also accepts the key's former keys; see [PublicKey.WithFormer].
 func OpenAnyCheckpoint(text string, key PublicKey) (Checkpoint, error) {
+	c, err := openOwnCheckpoint(text, key)
+	for _, former := range key.former {
+		if err != nil {
+			c, err = openOwnCheckpoint(text, former.key)
+		}
+	}
+	return c, err
+}
+
+// openOwnCheckpoint is [OpenAnyCheckpoint] without the former keys.
+func openOwnCheckpoint(text string, key PublicKey) (Checkpoint, error) {
 	origin, _, _ := strings.Cut(text, "\n")
 	if origin == key.Name() {
 		return OpenCheckpoint(text, key)

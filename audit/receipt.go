@@ -282,7 +282,7 @@ func openReceipt(text string, key PublicKey) (r Receipt, err error) {
 	}
 	signer := key
 	if header.KeyID != key.ID {
-		if signer, err = OpenCertificate(header.Certificate, key); err != nil || signer.ID != header.KeyID {
+		if signer, err = openAnyCertificate(header.Certificate, key); err != nil || signer.ID != header.KeyID {
 			return r, fmt.Errorf("the key %q, which signed it, is not certified by %s", header.KeyID, key.ID)
 		}
 	}

@@ -117,6 +117,8 @@ type PublicKey struct {
 	Text string
 	Key  ed25519.PublicKey
 	note note.Verifier
+	// former are the keys that this one has replaced; see [PublicKey.WithFormer].
+	former []formerKey
 }
 
 // ParsePublicKey reads a public key. Errors are ErrKey.

@@ -9,6 +9,7 @@ import (
 	"math"
 	"runtime"
 	"slices"
+	"strings"
 )
 
 // The classes that VerifyBundle reports in addition to those of VerifyChain.
@@ -130,6 +131,8 @@ type Report struct {
 	// Continued lists where the log continued under a new name after it contradicted a published checkpoint. An
 	// operator took responsibility for what was lost each time.
 	Continued []Continuation `json:"continued,omitempty"`
+	// Replaced lists the ids of the log's former keys.
+	Replaced []string `json:"replaced,omitempty"`
 	// Unsigned counts events that predate signatures. Open counts events that no checkpoint covers yet.
 	Unsigned int64 `json:"unsigned"`
 	Open     int64 `json:"open"`
@@ -200,6 +203,7 @@ func VerifyBundle(ctx context.Context, b *Bundle, c VerifyConfig) (Report, error
 	if c.Key.note == nil {
 		return Report{}, errors.New("verify a bundle: the key of the log is required")
 	}
+	c.Key = b.WithFormer(c.Key)
 	c.Workers, c.MaxFindings = cmp.Or(c.Workers, runtime.GOMAXPROCS(0)), cmp.Or(c.MaxFindings, 100)
 	v := &verification{
 		b: b, c: c, keys: make(Keyring), known: make(Acknowledgements), matched: make(map[int64]uint64),
@@ -271,7 +275,10 @@ func (v *verification) unreadable(err error) {
 func (v *verification) certificates() error {
 	return each(v.b, keysPart, func(k BundleKey) error {
 		key, err := OpenCertificate(k.Certificate, v.c.Key)
-		if err == nil && key.ID != k.KeyID {
+		if _, formerErr := openAnyCertificate(k.Certificate, v.c.Key); err != nil && formerErr == nil {
+			return nil // the key counts only if the pinned key has certified it again
+		}
+		if id, _, _ := strings.Cut(k.KeyID, " "); err == nil && key.ID != id {
 			err = fmt.Errorf("the certificate is for %s", key.ID)
 		}
 		if err != nil {
@@ -287,7 +294,14 @@ func (v *verification) certificates() error {
 func (v *verification) continuations() error {
 	name := v.c.Key.Name()
 	return each(v.b, continuedPart, func(row BundleContinuation) error {
+		if v.c.Key.IsReplacement(row.Note) {
+			v.report.Replaced = v.c.Key.formerIDs()
+			return nil
+		}
 		c, err := OpenContinuation(row.Note, v.c.Key)
+		if err != nil && strings.HasPrefix(row.Note, replacementKind+"\n") {
+			err = errReplaced
+		}
 		if err == nil && (c.Origin != row.Origin || c.Origin != NextOrigin(name, c.Known)) {
 			err = fmt.Errorf("%s cannot follow %s", c.Origin, name)
 		}

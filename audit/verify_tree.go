@@ -17,6 +17,8 @@ type checkpointReader struct {
 	size  int64
 	at    string
 	name  int // the generation of the log's name
+	// pinned means that a checkpoint so far was signed by the pinned key itself, and not by a former key.
+	pinned bool
 }
 
 // next returns nil after the last.
@@ -34,7 +36,12 @@ func (s *checkpointReader) next() (*Checkpoint, string, error) {
 			s.v.found(Finding{Class: ClassCheckpoint, Entry: new(s.size), Until: new(max(row.Size, s.size)), Detail: err.Error()})
 			continue
 		}
+		pinned := s.v.c.Key.signedItself(row.Note)
 		switch {
+		case s.pinned && !pinned:
+			s.v.found(Finding{Class: ClassCheckpoint, Entry: new(s.size), Until: new(max(c.Size, s.size)), Detail: fmt.Sprintf(
+				"the checkpoint of %d entries is signed by a key that had been replaced", c.Size)})
+			continue
 		case !s.v.hadName(c.Origin) || Generation(c.Origin) < s.name:
 			s.v.found(Finding{Class: ClassCheckpoint, Entry: new(s.size), Until: new(max(c.Size, s.size)), Detail: fmt.Sprintf(
 				"the checkpoint of %d entries is for %s, but no continuation leads to that name", c.Size, c.Origin)})
@@ -48,6 +55,7 @@ func (s *checkpointReader) next() (*Checkpoint, string, error) {
 				"the checkpoint of %d entries follows one of %d, which is missing", c.Size, row.PrevSize)})
 		}
 		s.size, s.at, s.name = c.Size, row.At, Generation(c.Origin)
+		s.pinned = pinned
 		return &c, row.At, nil
 	}
 }
@@ -96,6 +104,9 @@ func (v *verification) checkTree(ctx context.Context) error {
 	for ; next != nil; next, _, err = signed.next() {
 		v.found(Finding{Class: ClassTruncated, Entry: new(v.report.Signed), Until: new(next.Size), Detail: fmt.Sprintf(
 			"a checkpoint covers %d entries, but the log has %d", next.Size, t.Size())})
+	}
+	if signed.size > 0 && !signed.pinned { // a former key may have leaked, so it proves nothing alone
+		v.found(Finding{Class: ClassCheckpointGone, Detail: "only a replaced key has signed the log's checkpoints: if the key is new, export the log again"})
 	}
 	for _, c := range external {
 		if v.accountedFor(c) {
