@@ -85,7 +85,7 @@ func (in *installation) render() (map[string]string, error) {
 		"keys/checkpoint.pub": public + "\n", callerKeyFile: caller + "\n", operatorKeyFile: operator + "\n",
 		"keys/metrics.token": rand.Text() + rand.Text() + "\n",
 		envfile.Name:         "# Secrets for " + ConfigFile + ". Countersign, systemd and shells can read this file.\n",
-		".gitignore":         "/" + envfile.Name + "\n/keys/\n/data/\n",
+		".gitignore":         "/" + envfile.Name + "\n/keys/\n/data/\n" + ignoredCopies,
 	}
 	if in.Slack == nil {
 		files[approverKeyFile] = approver + "\n"
@@ -122,13 +122,16 @@ func (in *installation) write(files map[string]string, created *createdPaths) er
 		}
 		err := created.writeFile(in.path(name), files[name], mode)
 		if name == ".gitignore" && errors.Is(err, fs.ErrExist) {
-			in.printf("Add %s, keys/ and data/ to your .gitignore.\n", envfile.Name)
+			in.printf("Add %s, keys/ and data/ to your .gitignore. Also add: %s\n", envfile.Name, strings.Join(strings.Fields(ignoredCopies), " "))
 		} else if err != nil {
 			return err
 		}
 	}
 	return nil
 }
+
+// ignoredCopies are the backups, archives and logs that the manual's commands leave in the folder.
+const ignoredCopies = "*.dump\n.incomplete-backup-*\n*.tar\n*.bak\n*.before-upgrade\n*.log\n/audit.jsonl\n/audit.cursor\n/lost/\n/moved/\n"
 
 // createdPaths lists what this run has created, so that a failure removes nothing else.
 type createdPaths []string
