@@ -59,6 +59,9 @@ func (w *grantWatch) endIfOver(ctx context.Context, id string) error {
 	}
 	end, dir := over()
 	if w.restoredSince(t) {
+		if err := w.endRestoredUses(ctx, id); err != nil {
+			return err
+		}
 		return w.end(ctx, id, approvals.GrantEnd{State: approvals.GrantInvalid, Reason: "the database was restored to an earlier state"}, dir)
 	}
 	if end != nil && end.State == approvals.GrantInvalid && w.r.cfg.Fresh != nil {
@@ -83,7 +86,21 @@ func (w *grantWatch) endIfOver(ctx context.Context, id string) error {
 // restoredSince reports whether the database was restored after a grant was approved. Uses of the grant, or its
 // revocation, may then have been lost.
 func (w *grantWatch) restoredSince(t approvals.Ticket) bool {
-	return w.r.cfg.Store.SetBack().After(t.Grant.ExpiresAt.Add(-t.Grant.Terms.Duration))
+	setBack := w.r.cfg.Store.SetBack()
+	return !setBack.IsZero() && !slices.ContainsFunc(t.Grant.Approvals, func(d approvals.Decision) bool { return !d.At.Before(setBack) })
+}
+
+// endRestoredUses ends the uses of a grant that may have been sent after the backup. The end of the grant would record
+// them as unsent.
+func (w *grantWatch) endRestoredUses(ctx context.Context, id string) error {
+	uses, err := w.r.cfg.Store.GrantUses(ctx, id)
+	setBack := w.r.cfg.Store.SetBack()
+	for _, use := range uses {
+		if use.State == approvals.Approved && use.CreatedAt.Before(setBack) {
+			err = errors.Join(err, w.r.endRestored(ctx, use.ID, setBack))
+		}
+	}
+	return err
 }
 
 func (w *grantWatch) end(ctx context.Context, id string, end approvals.GrantEnd, dir approvals.Directory) error {

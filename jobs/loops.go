@@ -40,7 +40,8 @@ func (r *Runner) loops(endpoints []db.EndpointSpec) []loop {
 			reassessment.restartIfDue(r.cfg.Policy(), r.cfg.Store.Now())
 			return errors.Join(r.endStranded(ctx, reassessment, stranded), r.reassessExclusively(ctx, reassessment))
 		}},
-		{name: "grants", every: r.cfg.SweepEvery, timeout: sweepTimeout, run: (&grantWatch{r: r}).run},
+		{name: "grants", every: r.cfg.SweepEvery, atStart: true, timeout: sweepTimeout, run: (&grantWatch{r: r}).run},
+		{name: "restore", every: r.cfg.SweepEvery, timeout: sweepTimeout, run: (&restoreWatch{r: r}).run},
 		{name: "endpoints", every: verifyEvery, timeout: verifyTimeout, run: func(ctx context.Context) error {
 			return r.maintainEndpoints(ctx, &endpoints)
 		}},

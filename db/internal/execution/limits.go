@@ -59,12 +59,12 @@ type DecideClaim func(t approvals.Ticket, unproven func() error, now time.Time) 
 //
 // claim may also begin the call: unproven returns what AdvanceProven would pass to it.
 //
-// A ticket whose call may have been sent before the database was restored is abandoned instead.
+// A ticket that was approved before the database was restored is ended instead.
 //
 // Errors as for Advance, a *NoRoomError, ErrHalted, ErrLogHeld and ErrUnseen.
 func (s *Store) Claim(ctx context.Context, id string, lanes func(approvals.Ticket) []Lane, claim DecideClaim) (approvals.Ticket, error) {
 	c := s.provenChange(tickets.Ref{ID: id}, func(t approvals.Ticket, unproven func() error, stops *stopState, now time.Time) (approvals.Transition, error) {
-		if tr, err := stops.abandonIfMaybeSent(t, now); err != nil {
+		if tr, err := stops.endIfRestored(t, now); err != nil {
 			return tr, err
 		}
 		return claim(t, unproven, now)

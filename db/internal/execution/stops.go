@@ -44,12 +44,17 @@ func (s *Store) readStops(row pgx.Row) (h stopState, err error) {
 	return h, nil
 }
 
-// abandonIfMaybeSent abandons a call that may have been sent before the restore stop; see [approvals.Ticket.Doubt].
-func (h *stopState) abandonIfMaybeSent(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-	if h.heldSince == nil || h.check() != nil {
-		return approvals.Transition{}, nil //nolint:nilerr // the claim reports the stop
+// endIfRestored ends a call that was approved before the last restore stop; see [approvals.Ticket.Doubt]. While calls are
+// stopped, it returns that error instead, so that the claim cannot record the call as expired and unsent.
+func (h *stopState) endIfRestored(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	if h.heldSince == nil {
+		return approvals.Transition{}, nil
 	}
-	return t.Doubt(*h.heldSince, now)
+	tr, err := t.Doubt(*h.heldSince, now)
+	if stopped := h.check(); err != nil && stopped != nil {
+		return approvals.Transition{}, stopped
+	}
+	return tr, err
 }
 
 // reason returns the result of check as an [approvals.Hold].
@@ -75,10 +80,10 @@ func (h stopState) check() error {
 	return h.killSwitch.Forbids()
 }
 
-// Doubted counts the approved calls that will be abandoned because they may have been sent before the restore stop.
+// Doubted counts the calls that will end because they were approved before the restore stop.
 func Doubted(ctx context.Context, pool *pgxpool.Pool) (n int, err error) {
-	err = pool.QueryRow(ctx, `SELECT count(*) FROM tickets t JOIN calls c ON c.ticket_id = t.id
-		WHERE t.state = 'approved' AND NOT coalesce((c.plan ->> 'idempotent')::boolean, false)
-		AND greatest(t.approved_at, c.not_before) < (SELECT held_since FROM audit_status WHERE part = 'signer')`).Scan(&n)
+	err = pool.QueryRow(ctx, `SELECT count(*) FROM tickets t JOIN calls c ON c.ticket_id = t.id JOIN audit_status s ON s.part = 'signer'
+		WHERE (t.state = 'approved' OR t.state = 'executing' AND (c.plan ->> 'idempotent')::boolean) AND t.created_at < s.held_since
+		AND NOT EXISTS (SELECT FROM decisions d WHERE d.ticket_id = t.id AND d.verdict <> 'deny' AND d.at >= s.held_since)`).Scan(&n)
 	return n, pg.Classify(err)
 }

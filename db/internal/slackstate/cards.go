@@ -171,7 +171,9 @@ func (s *Store) WantCards(ctx context.Context, ticketID string, version int64) e
 
 // RefreshCards marks the cards of tickets for an update although the tickets have not changed.
 func (s *Store) RefreshCards(ctx context.Context, ticketIDs []string) error {
-	_, err := s.pool.Exec(ctx, `UPDATE cards SET desired = shown, shown = shown - 1, due_at = clock_timestamp()
+	_, err := s.pool.Exec(ctx, `WITH copies AS (UPDATE card_copies SET desired = shown, shown = shown - 1, due_at = clock_timestamp()
+			WHERE handle IN (SELECT handle FROM cards WHERE ticket_id = ANY($1) AND batch = '') AND shown >= desired AND shown > 0)
+		UPDATE cards SET desired = shown, shown = shown - 1, due_at = clock_timestamp()
 		WHERE ticket_id = ANY($1) AND batch = '' AND shown >= desired AND shown > 0`, ticketIDs)
 	return pg.Classify(err)
 }

@@ -54,11 +54,13 @@ func (s *Store) TakeInbound(ctx context.Context, in Inbound) (fresh bool, err er
 // inboundLease is how long a handler has a request to itself, and so also the retry delay.
 const inboundLease = 15 * time.Second
 
-// DueInbound leases unfinished requests that are older than olderThan for 15 seconds, oldest first.
+// DueInbound leases unfinished requests that are older than olderThan for 15 seconds, oldest first. It skips those from
+// before a restore stop: the lost database may have counted one and sent its call.
 func (s *Store) DueInbound(ctx context.Context, olderThan time.Duration, limit int) ([]Inbound, error) {
 	rows, err := s.pool.Query(ctx, `UPDATE slack_inbound SET lease_until = clock_timestamp() + $3::interval, attempts = attempts + 1
 		WHERE replay_key = ANY (ARRAY(SELECT replay_key FROM slack_inbound
 			WHERE state = 'received' AND at <= clock_timestamp() - $1::interval AND (lease_until IS NULL OR lease_until < clock_timestamp())
+				AND at >= coalesce((SELECT held_since FROM audit_status WHERE part = 'signer'), '-infinity')
 			ORDER BY at LIMIT $2 FOR UPDATE SKIP LOCKED))
 		RETURNING replay_key, kind, transport, body, attempts, at`, olderThan, limit, inboundLease)
 	if err != nil {

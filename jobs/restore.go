@@ -1,0 +1,115 @@
+package jobs
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"countersign/approvals"
+	"countersign/db"
+)
+
+// restoreKnownAfter is how long after a restore stop every process knows of it, and so draws cards with the warning.
+const restoreKnownAfter = 2 * time.Second
+
+// restoreWatch visits the unfinished tickets from before a restore stop. It redraws their cards, which may show a later
+// state or lack the warning. When the stop has ended, it ends the approved ones. The claim checks each call itself, but a
+// scheduled call or an unstarted run would read approved until then.
+type restoreWatch struct {
+	r *Runner
+	// redrawn and ended are the restore stops for which each step is complete.
+	redrawn, ended time.Time
+}
+
+func (w *restoreWatch) run(ctx context.Context) error {
+	store := w.r.cfg.Store
+	setBack := store.SetBack()
+	if !setBack.Equal(w.redrawn) && store.Now().Sub(setBack) >= restoreKnownAfter {
+		if err := w.eachPage(ctx, setBack, func(ids []string) error { return w.redraw(ctx, ids) }); err != nil {
+			return err
+		}
+		w.redrawn = setBack
+	}
+	if setBack.Equal(w.ended) || store.Hold() == approvals.HoldLog {
+		return nil
+	}
+	err := w.eachPage(ctx, setBack, func(ids []string) error {
+		for _, id := range ids {
+			if err := w.r.endRestored(ctx, id, setBack); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err == nil {
+		w.ended = setBack
+	}
+	return err
+}
+
+// eachPage passes the ids of the unfinished tickets that were created before a time to visit.
+func (w *restoreWatch) eachPage(ctx context.Context, before time.Time, visit func(ids []string) error) error {
+	for after := ""; ; {
+		rows, err := w.r.cfg.Pool.Query(ctx, `SELECT id FROM tickets WHERE finished_at IS NULL AND created_at < $1
+			AND id || '' > $2 ORDER BY id || '' LIMIT $3`, before, after, sweepBatch) // || keeps the plan off the index of all tickets
+		if err != nil {
+			return fmt.Errorf("list the tickets from before a restore: %w", err)
+		}
+		ids, err := pgx.CollectRows(rows, pgx.RowTo[string])
+		if err != nil || len(ids) == 0 {
+			return err
+		}
+		if err := visit(ids); err != nil {
+			return err
+		}
+		after = ids[len(ids)-1]
+	}
+}
+
+func (w *restoreWatch) redraw(ctx context.Context, ids []string) error {
+	if err := w.r.cfg.Store.RefreshCards(ctx, ids); err != nil {
+		return err
+	}
+	updates := make([]approvals.Effect, 0, len(ids)) // for batches and Home tabs
+	for _, id := range ids {
+		updates = append(updates, approvals.UpdateCard{TicketID: id})
+	}
+	return w.r.enqueue(ctx, updates...)
+}
+
+// endRestored ends a ticket if it was approved before a restore. Only an unavailable database is an error, so one bad
+// ticket does not block the rest.
+func (r *Runner) endRestored(ctx context.Context, id string, setBack time.Time) error {
+	_, err := advance(ctx, r.cfg.Store, id, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		return t.Doubt(setBack, now)
+	})
+	if errors.Is(err, db.ErrUnavailable) || ctx.Err() != nil {
+		return errors.Join(err, ctx.Err())
+	}
+	if ignoreRefusal(err) != nil {
+		r.log.ErrorContext(ctx, "cannot end a ticket from before a restore", slog.String("ticket_id", id), slog.Any("error", err))
+	}
+	return nil
+}
+
+// unlessRestored keeps a job from ending an approved ticket as unsent, as an expiry does, if the call may have been sent
+// after the backup.
+func unlessRestored(setBack time.Time, decide db.Decide) db.Decide {
+	if setBack.IsZero() {
+		return decide
+	}
+	return func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		tr, err := decide(t, now)
+		if t.State != approvals.Approved || !tr.Ticket.Done() {
+			return tr, err
+		}
+		if doubted, refusal := t.Doubt(setBack, now); refusal != nil {
+			return doubted, refusal
+		}
+		return tr, err
+	}
+}
