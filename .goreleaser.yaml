@@ -27,6 +27,7 @@ archives:
       - {src: docs/*, info: *plain}
       - {src: deploy/grafana/countersign.json, info: *plain}
       - {src: deploy/helm/countersign/*.yaml, info: *plain}
+      - {src: deploy/helm/countersign/values.schema.json, info: *plain}
       - {src: deploy/helm/countersign/templates/*, info: *plain}
       - {src: deploy/prometheus/alerts.yaml, info: *plain}
 nfpms:
