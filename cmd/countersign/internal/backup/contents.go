@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"regexp"
@@ -21,6 +22,11 @@ type Contents struct {
 	Tickets, Events int64
 	// KeyTests are the test values of the encryption keys, which only the right keyset decrypts.
 	KeyTests [][]byte
+	// Checkpoint is the audit log's last checkpoint, or "". Continuations are the log's other signed notes.
+	Checkpoint    string
+	Continuations []string
+	// NeedsTools is the oldest major version of pg_restore that reads the file.
+	NeedsTools int
 	// running means that a process of the service was running, or had crashed shortly before.
 	running bool
 	// roles own an object or have a privilege. Their names are quoted for SQL.
@@ -29,18 +35,46 @@ type Contents struct {
 
 // read has pg_restore decode every row of a backup. That finds a truncated or damaged file.
 func (t tools) read(ctx context.Context, file *os.File) (Contents, error) {
-	if _, err := file.Seek(0, io.SeekStart); err != nil {
+	script, err := t.script(ctx, file)
+	if err != nil {
 		return Contents{}, err
 	}
-	script, w := io.Pipe()
 	defer script.Close() //nolint:errcheck // ends pg_restore if the scan has failed
-	go func() { _ = w.CloseWithError(t.run(ctx, nil, file, w, "pg_restore", "--file=-")) }()
-	return scan(script)
+	c, err := scan(script)
+	c.NeedsTools = toolsFor(file)
+	return c, err
+}
+
+// script returns a backup as SQL. Reading it fails if pg_restore does. The target server may lack the source's tablespaces.
+func (t tools) script(ctx context.Context, file *os.File) (io.ReadCloser, error) {
+	if _, err := file.Seek(0, io.SeekStart); err != nil {
+		return nil, err
+	}
+	script, w := io.Pipe()
+	go func() { _ = w.CloseWithError(t.run(ctx, nil, file, w, "pg_restore", "--file=-", "--no-tablespaces")) }()
+	return script, nil
+}
+
+// toolsFor returns the oldest major version of pg_restore that reads an archive, by the format's version in its header.
+// For a format that is newer than this program, that is only a lower bound.
+func toolsFor(file io.ReaderAt) int {
+	const oldestSupported = 14
+	var header [7]byte
+	if _, err := file.ReadAt(header[:], 0); err != nil || string(header[:6]) != "PGDMP\x01" {
+		return oldestSupported
+	}
+	switch minor := header[6]; {
+	case minor <= 14:
+		return oldestSupported
+	case minor == 15:
+		return 16
+	case minor == 16:
+		return 17
+	}
+	return 19
 }
 
 var (
-	copyStatement = regexp.MustCompile(`^COPY (\S+) .*FROM stdin;$`)
-	secondBytea   = regexp.MustCompile(`^[^\t]*\t\\\\x((?:[0-9a-f]{2})+)\t`)
 	roleStatement = regexp.MustCompile(`^(?:ALTER .* OWNER TO|GRANT .* TO|ALTER DEFAULT PRIVILEGES .* TO|REVOKE .* FROM) ("(?:[^"]|"")+"|[a-z_][a-z0-9_$]*)(?: WITH GRANT OPTION)?;$`)
 )
 
@@ -48,6 +82,8 @@ var (
 func scan(script io.Reader) (c Contents, err error) {
 	rows := map[string]int64{}
 	table := "" // set within a table's rows
+	var current entry
+	var checkpointSize int64
 	for r := bufio.NewReaderSize(script, 64<<10); ; {
 		line, long, err := r.ReadLine()
 		for cut := long; cut && err == nil; line = nil { // no statement of interest is this long
@@ -65,18 +101,29 @@ func scan(script io.Reader) (c Contents, err error) {
 			if version, clean := bytes.CutSuffix(line, []byte("\tf")); clean {
 				c.Schema, _ = strconv.Atoi(string(version))
 			}
-		case table == "public.encryption_keys": // its second column
-			if m := secondBytea.FindSubmatch(line); m != nil {
-				sealed, _ := hex.DecodeString(string(m[1])) // the pattern admits only hex
+		case table == "public.encryption_keys":
+			sealed, err := parseBytea(column(line, 1))
+			if err != nil {
+				return c, fmt.Errorf("the test value of an encryption key cannot be read: %w", err)
+			}
+			if len(sealed) > 0 {
 				c.KeyTests = append(c.KeyTests, sealed)
 			}
+		case table == "public.audit_checkpoints":
+			if size, _ := strconv.ParseInt(column(line, 0), 10, 64); size > checkpointSize {
+				checkpointSize, c.Checkpoint = size, column(line, 3)
+			}
+		case table == "public.audit_continuations":
+			c.Continuations = append(c.Continuations, column(line, 1))
 		case table != "":
 			rows[table]++
 		default:
-			if m := copyStatement.FindSubmatch(line); m != nil {
+			if next, ok := parseEntry(string(line)); ok {
+				current = next
+			} else if m := copyStatement.FindSubmatch(line); m != nil {
 				table = string(m[1])
-			} else if m := roleStatement.FindStringSubmatch(string(line)); m != nil && !slices.Contains(c.roles, m[1]) && !strings.HasPrefix(m[1], "pg_") {
-				c.roles = append(c.roles, m[1])
+			} else if !current.skipped() {
+				c.addRole(string(line))
 			}
 		}
 	}
@@ -85,6 +132,31 @@ func scan(script io.Reader) (c Contents, err error) {
 	}
 	c.Tickets, c.Events, c.running = rows["public.tickets"], rows["public.audit_leaves"], rows["public.processes"] > 0
 	return c, nil
+}
+
+// addRole records the role that a statement gives an object or a privilege to.
+func (c *Contents) addRole(statement string) {
+	if m := roleStatement.FindStringSubmatch(statement); m != nil && !slices.Contains(c.roles, m[1]) && !strings.HasPrefix(m[1], "pg_") {
+		c.roles = append(c.roles, m[1])
+	}
+}
+
+// parseBytea reads both formats that the server's bytea_output selects. It returns nothing for a null.
+func parseBytea(text string) (out []byte, err error) {
+	if text == `\N` {
+		return nil, nil
+	}
+	if digits, ok := strings.CutPrefix(text, `\x`); ok {
+		return hex.DecodeString(digits)
+	}
+	for text != "" { // its escapes are Go's: three octal digits, or a second backslash
+		var b rune
+		if b, _, text, err = strconv.UnquoteChar(text, 0); err != nil {
+			return nil, err
+		}
+		out = append(out, byte(b)) //nolint:gosec // the text is ASCII
+	}
+	return out, nil
 }
 
 // countSQL selects Tickets and Events from a database.

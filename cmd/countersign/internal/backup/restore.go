@@ -1,13 +1,10 @@
 package backup
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
-	"regexp"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
@@ -31,6 +28,8 @@ type Restored struct {
 	Contents
 	// Stopped means that no call is sent until an operator ends the restore stop.
 	Stopped bool
+	// Unfinished is what the restore has stopped.
+	Unfinished []Stopped
 	// Notes are messages for the operator.
 	Notes []string
 }
@@ -60,7 +59,7 @@ func (d Database) Restore(ctx context.Context, path string, latest bool, accept 
 		return r, err
 	}
 	defer server.Close(ctx) //nolint:errcheck // each statement has committed
-	t, contents, err := d.check(ctx, server, file)
+	t, contents, err := d.check(ctx, file)
 	if r.Contents, r.Stopped = contents, !latest; err != nil {
 		return r, err
 	}
@@ -82,10 +81,12 @@ func (d Database) Restore(ctx context.Context, path string, latest bool, accept 
 	if r.Notes, err = d.prepare(ctx, conn, contents.roles); err != nil {
 		return r, err
 	}
-	if err := t.load(ctx, admin, file); err != nil {
+	leftOut, err := t.load(ctx, admin, file)
+	if err != nil {
 		return r, fmt.Errorf("nothing was restored: %w", err)
 	}
-	if err := finish(ctx, conn, r); err != nil {
+	r.Notes = append(r.Notes, leftOut...)
+	if err := finish(ctx, conn, &r); err != nil {
 		return r, fmt.Errorf("the restore is incomplete, and no service starts on it. Remove the database and restore again: %w", err)
 	}
 	return r, nil
@@ -101,12 +102,12 @@ func (d Database) connectToServer(ctx context.Context) (*pgx.Conn, error) {
 }
 
 // check reads the whole backup, with the oldest tools that can.
-func (d Database) check(ctx context.Context, server *pgx.Conn, file *os.File) (t tools, c Contents, err error) {
-	found, err := findTools(ctx, d.Getenv, server)
+func (d Database) check(ctx context.Context, file *os.File) (t tools, c Contents, err error) {
+	found, err := d.findTools(ctx, "pg_restore", toolsFor(file))
 	if err != nil {
 		return t, c, err
 	}
-	for _, t = range found {
+	for _, t = range found { // the format may be newer than toolsFor knows
 		if c, err = t.read(ctx, file); err == nil || !strings.Contains(err.Error(), "unsupported version") {
 			break
 		}
@@ -123,7 +124,8 @@ func (d Database) create(ctx context.Context, server *pgx.Conn) (Address, error)
 	service := d.Service.config
 	admin := d.Admin.in(service.Database)
 	rows, err := server.Query(ctx, `
-		SELECT format('CREATE DATABASE %I', $1::text) WHERE NOT EXISTS (SELECT FROM pg_database WHERE datname = $1) UNION ALL
+		SELECT format('CREATE DATABASE %I', $1::text) || coalesce((SELECT $$ TEMPLATE template0 ENCODING 'UTF8' LOCALE 'C'$$ FROM pg_database
+			WHERE datname = 'template1' AND encoding <> pg_char_to_encoding('UTF8')), '') WHERE NOT EXISTS (SELECT FROM pg_database WHERE datname = $1) UNION ALL
 		SELECT format('CREATE ROLE %I LOGIN PASSWORD %L', $2::text, nullif($3, '')) WHERE NOT EXISTS (SELECT FROM pg_roles WHERE rolname = $2)`,
 		service.Database, service.User, service.Password)
 	if err != nil {
@@ -207,43 +209,10 @@ func (d Database) grant(ctx context.Context, conn *pgx.Conn) error {
 	return err
 }
 
-// skippedEntry matches the schema version, and the schemas, which exist already.
-var skippedEntry = regexp.MustCompile(`^\d+; \d+ \d+ (TABLE DATA public schema_migrations|SCHEMA - (audit|public)|COMMENT - SCHEMA public) `)
-
-// load restores a backup in one transaction.
-func (t tools) load(ctx context.Context, to Address, file *os.File) error {
-	run := func(stdout io.Writer, args ...string) error {
-		if _, err := file.Seek(0, io.SeekStart); err != nil {
-			return err
-		}
-		return t.run(ctx, to.environ(), file, stdout, "pg_restore", args...)
-	}
-	var entries bytes.Buffer
-	if err := run(&entries, "--list"); err != nil {
-		return err
-	}
-	list, err := os.CreateTemp("", "countersign-restore-*")
-	if err != nil {
-		return err
-	}
-	defer os.Remove(list.Name()) //nolint:errcheck // it has only names
-	var kept strings.Builder
-	for entry := range strings.Lines(entries.String()) {
-		if !skippedEntry.MatchString(entry) {
-			kept.WriteString(entry)
-		}
-	}
-	_, err = list.WriteString(kept.String())
-	if err = errors.Join(err, list.Close()); err != nil {
-		return err
-	}
-	return run(nil, "--single-transaction", "--no-password", "--dbname=", "--use-list="+list.Name())
-}
-
 // finish checks the rows, records the restore stop, and makes the database usable.
 //
 // It also drops unfinished clicks from Slack. The lost database may have counted one and sent its call.
-func finish(ctx context.Context, conn *pgx.Conn, r Restored) error {
+func finish(ctx context.Context, conn *pgx.Conn, r *Restored) error {
 	return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
 		var tickets, events int64
 		if err := tx.QueryRow(ctx, countSQL).Scan(&tickets, &events); err != nil {
@@ -257,6 +226,10 @@ func finish(ctx context.Context, conn *pgx.Conn, r Restored) error {
 		}
 		b := &pgx.Batch{}
 		if r.Stopped {
+			var err error
+			if r.Unfinished, err = listStopped(ctx, tx); err != nil {
+				return err
+			}
 			b.Queue(`INSERT INTO audit_status (part, red_since, reason, held, held_since, timeline) VALUES ('signer', now(), $1, true, now(), server_timeline())
 				ON CONFLICT (part) DO UPDATE SET red_since = now(), reason = $1, held = true, held_since = now(), timeline = excluded.timeline`, stopReason)
 			b.Queue(`UPDATE slack_inbound SET state = 'done', body = NULL, lease_until = NULL, done_at = now(), outcome = 'restored' WHERE state = 'received'`)

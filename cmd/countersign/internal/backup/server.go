@@ -21,7 +21,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"countersign/db/embedded"
 	"countersign/internal/postgres/pgurl"
 )
 
@@ -62,13 +61,18 @@ func (a Address) in(database string) Address {
 	return a
 }
 
-// connect opens a session without the operator's timeouts, because it waits for pg_dump and pg_restore.
+// sessionSQL turns off the operator's timeouts, because a session waits for pg_dump and pg_restore. It also overrides the
+// settings that change how names and text are written.
+const sessionSQL = `SET client_encoding = 'UTF8'; SET standard_conforming_strings = on; SET quote_all_identifiers = off; SET search_path = public;
+	SELECT pg_catalog.set_config(name, '0', false) FROM pg_catalog.pg_settings
+	WHERE name IN ('statement_timeout', 'idle_in_transaction_session_timeout', 'idle_session_timeout', 'transaction_timeout')`
+
 func (a Address) connect(ctx context.Context) (*pgx.Conn, error) {
 	conn, err := pgx.ConnectConfig(ctx, a.config)
 	if err != nil {
 		return nil, fmt.Errorf("connect to the database: %w", err)
 	}
-	if _, err = conn.Exec(ctx, `SET statement_timeout = 0; SET idle_in_transaction_session_timeout = 0; SET idle_session_timeout = 0`); err != nil {
+	if _, err = conn.Exec(ctx, sessionSQL); err != nil {
 		return nil, errors.Join(err, conn.Close(ctx))
 	}
 	return conn, nil
@@ -146,21 +150,17 @@ type tools struct {
 
 var toolVersion = regexp.MustCompile(`\(PostgreSQL\) (\d+)`)
 
-// findTools lists the installed tools that support a server, oldest first. An older pg_dump refuses the server, and a
-// newer one writes SQL that the server may reject.
-func findTools(ctx context.Context, getenv func(string) string, server *pgx.Conn) ([]tools, error) {
-	var major int
-	if err := server.QueryRow(ctx, `SELECT current_setting('server_version_num')::int / 10000`).Scan(&major); err != nil {
-		return nil, err
-	}
+// findTools lists the installed tools of at least a major version, oldest first. program is the one that the caller needs
+// besides pg_restore.
+func (d Database) findTools(ctx context.Context, program string, major int) ([]tools, error) {
 	var found []tools
-	for _, dir := range embedded.ProgramDirs(getenv) {
+	for _, dir := range d.ProgramDirs {
 		if _, err := os.Stat(filepath.Join(dir, "pg_restore")); err != nil || !filepath.IsAbs(dir) {
 			continue
 		}
 		t := tools{dir: dir}
 		var out bytes.Buffer
-		_ = t.run(ctx, nil, nil, &out, "pg_dump", "--version") // a broken one prints no version
+		_ = t.run(ctx, nil, nil, &out, program, "--version") // a broken one prints no version
 		if m := toolVersion.FindStringSubmatch(out.String()); m != nil {
 			if t.major, _ = strconv.Atoi(m[1]); t.major >= major {
 				found = append(found, t)
@@ -168,8 +168,9 @@ func findTools(ctx context.Context, getenv func(string) string, server *pgx.Conn
 		}
 	}
 	if len(found) == 0 {
-		return nil, cmp.Or(ctx.Err(), fmt.Errorf("pg_dump and pg_restore for Postgres %d were not found. "+
-			"Install them (apt-get install postgresql-client-%[1]d, or brew install postgresql@%[1]d), or add their directory to PATH", major))
+		return nil, cmp.Or(ctx.Err(), fmt.Errorf("%s of Postgres %d or newer was not found. "+
+			"Install it (apt-get install postgresql-client-%[2]d, or brew install postgresql@%[2]d), or add its directory to PATH",
+			strings.Join(slices.Compact([]string{program, "pg_restore"}), " with "), major))
 	}
 	slices.SortStableFunc(found, func(a, b tools) int { return cmp.Compare(a.major, b.major) })
 	return found, nil
@@ -181,6 +182,7 @@ func (t tools) run(ctx context.Context, env []string, stdin io.Reader, stdout io
 	cmd.Env = append(slices.DeleteFunc(os.Environ(), func(v string) bool {
 		return strings.HasPrefix(v, "PGSERVICE=") || strings.HasPrefix(v, "PGHOSTADDR=") // they would override env
 	}), env...)
+	cmd.Env = append(cmd.Env, "LC_ALL=C") // its messages are quoted in English ones
 	var stderr bytes.Buffer
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = stdin, stdout, &stderr
 	if err := cmd.Run(); err != nil {

@@ -16,8 +16,8 @@ type Database struct {
 	Service Address
 	// Admin is a login on the same server that owns the database or may create it.
 	Admin Address
-	// Getenv says where Postgres's programs are.
-	Getenv func(string) string
+	// ProgramDirs are the directories that may have pg_dump and pg_restore.
+	ProgramDirs []string
 }
 
 // ErrPrivileges means that Admin is not an administrator.
@@ -46,7 +46,11 @@ func (d Database) Write(ctx context.Context, path string) (Contents, error) {
 		return Contents{}, err
 	}
 	defer conn.Close(ctx) //nolint:errcheck // only read
-	found, err := findTools(ctx, d.Getenv, conn)
+	var major int
+	if err := conn.QueryRow(ctx, `SELECT current_setting('server_version_num')::int / 10000`).Scan(&major); err != nil {
+		return Contents{}, err
+	}
+	found, err := d.findTools(ctx, "pg_dump", major) // an older one refuses the server, and more tools read the oldest one's file
 	if err != nil {
 		return Contents{}, err
 	}
@@ -60,7 +64,7 @@ func (d Database) Write(ctx context.Context, path string) (Contents, error) {
 	}
 	defer os.Remove(file.Name()) //nolint:errcheck // fails after the rename
 	defer file.Close()           //nolint:errcheck // Sync reports a failed write
-	if err := found[0].run(ctx, admin.environ(), nil, file, "pg_dump", "--format=custom", "--no-password", "--enable-row-security", "--snapshot="+snapshot); err != nil {
+	if err := found[0].run(ctx, admin.environ(), nil, file, "pg_dump", "--format=custom", "--encoding=UTF8", "--no-password", "--enable-row-security", "--snapshot="+snapshot); err != nil {
 		return Contents{}, err
 	}
 	got, err := found[0].read(ctx, file)
