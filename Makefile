@@ -35,6 +35,7 @@ test-long: postgres ## Run the slow tests, and those with a browser or Node.js
 	@scripts/ensure-chromium
 	@scripts/ensure-promtool
 	@scripts/ensure-tools pgbouncer
+	@scripts/ensure-postgres-versions
 	@scripts/ensure-sdks
 	@$(GO_TEST) -timeout 40m -run '$(LONG)' $(ARGS) $(PKGS)
 	@$(MAKE) --no-print-directory crashpoints
