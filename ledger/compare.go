@@ -23,7 +23,7 @@ func doubt(format string, args ...any) error { return &Doubt{Why: fmt.Sprintf(fo
 // has no checkpoint. A contradiction is a [*Doubt].
 func Compare(ctx context.Context, log *db.Log, file *File, key audit.PublicKey) (published bool, err error) {
 	c := comparer{log: log, file: file, public: key}
-	outside, published, err := c.lastPublished()
+	outside, published, err := c.lastPublished(ctx)
 	if err != nil || !published {
 		return false, err
 	}
@@ -39,8 +39,13 @@ type comparer struct {
 	signed audit.Checkpoint // the last checkpoint that this process signed, stored or not
 }
 
-// lastPublished reads the last published checkpoint.
-func (c *comparer) lastPublished() (audit.Checkpoint, bool, error) {
+// lastPublished reads the last published checkpoint. It first reads the log's former keys, which a comparison needs.
+func (c *comparer) lastPublished(ctx context.Context) (audit.Checkpoint, bool, error) {
+	notes, err := c.log.Continuations(ctx)
+	if err != nil {
+		return audit.Checkpoint{}, false, err
+	}
+	c.public = c.public.WithFormer(notes)
 	if c.file == nil {
 		return audit.Checkpoint{}, false, nil
 	}
@@ -72,6 +77,9 @@ func (c *comparer) origin(ctx context.Context, outside audit.Checkpoint, publish
 	name, _, _ := strings.Cut(c.public.Text, "+")
 	accounted := false
 	for _, text := range notes {
+		if c.public.IsReplacement(text) {
+			continue
+		}
 		next, err := audit.OpenContinuation(text, c.public)
 		if err != nil || !audit.SameLog(next.Origin, name) || audit.Generation(next.Origin) <= audit.Generation(name) {
 			return "", doubt("the database holds a continuation of the log that is not signed by the log's key, or is out of place")

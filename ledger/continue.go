@@ -37,7 +37,7 @@ func (s *Signer) continueLocked(ctx context.Context, by, reason string, record f
 	if err := s.c.Log.Report(ctx, db.Signer, stop.Error(), true); err != nil {
 		return c, err
 	}
-	outside, published, err := s.lastPublished()
+	outside, published, err := s.lastPublished(ctx)
 	if err != nil {
 		return c, err
 	}

@@ -157,7 +157,7 @@ func (s *Signer) round(ctx context.Context) error {
 		return doubt("the database was loaded from a dump, so it may lack calls that were sent since")
 	}
 	// Read the file first: every checkpoint in it was stored in the database earlier.
-	outside, published, err := s.lastPublished()
+	outside, published, err := s.lastPublished(ctx)
 	if err == nil && !published {
 		err = s.checkFileNotLost(ctx, past.NeedsFile)
 	}

@@ -57,7 +57,14 @@ const (
 	switchTables = ` FROM (SELECT) AS one
 		LEFT JOIN LATERAL (SELECT canon, signature, key_id FROM service_events WHERE stream = '` + CallsStream + `' AND seq IS NOT NULL
 			ORDER BY seq DESC LIMIT 1) e ON true
-		LEFT JOIN audit_keys k ON k.key_id = e.key_id`
+		LEFT JOIN LATERAL (` + certificateOf + `e.key_id` + newestCertificate + `) k ON true`
+)
+
+// certificateOf, a key's id and newestCertificate select that key's certificate. Each replacement of the log's key adds
+// one, in a row whose key_id ends with a space and the number of the replacement.
+const (
+	certificateOf     = `SELECT certificate FROM audit_keys WHERE split_part(key_id, ' ', 1) = `
+	newestCertificate = ` ORDER BY length(key_id) DESC, key_id DESC LIMIT 1`
 )
 
 // switchRow is the result of switchColumns.

@@ -53,7 +53,7 @@ func (s *Store) LookAtLog(ctx context.Context) error {
 	b := &pgx.Batch{}
 	b.Queue(`SELECT coalesce(c.note, ''), coalesce(c.size, 0), coalesce(k.certificate, '') FROM (SELECT) one
 		LEFT JOIN audit_publications p ON p.sink = $1 LEFT JOIN audit_checkpoints c ON c.size = p.size
-		LEFT JOIN audit_keys k ON k.key_id = $2`, auditlog.Acknowledged, s.signer.ID()).QueryRow(func(row pgx.Row) error {
+		LEFT JOIN LATERAL (`+certificateOf+`$2`+newestCertificate+`) k ON true`, auditlog.Acknowledged, s.signer.ID()).QueryRow(func(row pgx.Row) error {
 		return row.Scan(&p.checkpoint, &p.size, &p.certificate)
 	})
 	b.Queue(stopsSQL).QueryRow(func(row pgx.Row) (err error) {

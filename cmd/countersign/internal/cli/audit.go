@@ -28,6 +28,7 @@ type auditCmd struct {
 	Verify      auditVerifyCmd      `cmd:"" help:"Verify a bundle or a receipt offline."`
 	Sign        auditSignCmd        `cmd:"" help:"Sign checkpoints in a separate process."`
 	Continue    auditContinueCmd    `cmd:"" help:"Resume the log and the calls after a restore."`
+	ReplaceKey  auditReplaceKeyCmd  `cmd:"" help:"Replace the key that signs checkpoints."`
 	Acknowledge auditAcknowledgeCmd `cmd:"" help:"Resume a log that stopped at an event that is not genuine."`
 	Query       auditQueryCmd       `cmd:"" help:"Search audit events."`
 	Tail        auditTailCmd        `cmd:"" help:"Print audit events as they happen."`

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"countersign/audit"
+	"countersign/cmd/countersign/internal/logkey"
 	"countersign/cmd/countersign/internal/service"
 	"countersign/cmd/countersign/internal/term"
 	"countersign/db"
@@ -68,6 +69,9 @@ func (c auditSignCmd) Run(env environment) error {
 	if err != nil {
 		return err
 	}
+	if err := logkey.Check(env.ctx, db.NewLog(pool, nil), keys.LogKey); err != nil {
+		return err
+	}
 	if err := signer.Certify(env.ctx); err != nil {
 		return err
 	}
@@ -99,10 +103,7 @@ func privateKey(path, text, flag string) (*audit.Signer, error) {
 }
 
 type auditContinueCmd struct {
-	logFlags
-	databaseFlags
-	Key    string `help:"File that holds the private key for checkpoints, if the configuration has none." placeholder:"FILE"`
-	File   string `help:"File that checkpoints are published in, instead of audit.publish.file." placeholder:"FILE"`
+	signerFlags
 	Reason string `help:"What happened, such as a restored backup. It is signed and shown to auditors." required:"" placeholder:"TEXT"`
 }
 
@@ -115,48 +116,21 @@ lost. Then resume the log under a new name:
   countersign audit continue --reason "restored the backup of 03:00 after a disk failure"
 
 Auditors see the break, the last known checkpoint, who continued the log, and why.
-Calls that were approved before the log was held may have been sent without a record. They are not
-sent again: they become outcome_unknown, unless their upstream allows retries.`
+Calls that were approved before the log was held may have been sent or cancelled without a record.
+None is sent: they become outcome_unknown, or fail if they were scheduled for later.`
 }
 
 // Run resumes a held log under a new origin.
 func (c auditContinueCmd) Run(env environment) error {
-	log, err := c.logger(env)
+	k, err := c.openLog(env)
 	if err != nil {
 		return err
 	}
-	in, err := c.open(env)
-	if err != nil {
+	defer k.close()
+	keys, pool, signer, integrator := k.keys, k.pool, k.signer, k.integrator
+	if err := logkey.Check(env.ctx, db.NewLog(pool, nil), keys.LogKey); err != nil {
 		return err
 	}
-	defer in.close()
-	url := in.url
-	keys, err := c.keys(env, in)
-	if err != nil {
-		return err
-	}
-	var logs [2]*db.Log
-	for i, role := range []string{db.SignerRole, db.IntegratorRole} {
-		pool, err := db.Open(env.ctx, db.PoolConfig{URL: url, Role: role, MaxConns: 3, Logger: log})
-		if err != nil {
-			return err
-		}
-		defer pool.Close()
-		logs[i] = db.NewLog(pool, nil)
-	}
-	signer, err := service.NewSigner(logs[0], keys, policy.Audit{}, log)
-	if err != nil {
-		return err
-	}
-	integrator, err := ledger.NewIntegrator(ledger.IntegratorConfig{Log: logs[1], Known: keys.EventKeys, LogKey: keys.LogKey, Now: env.now, Logger: log})
-	if err != nil {
-		return err
-	}
-	pool, err := db.Open(env.ctx, db.PoolConfig{URL: url, MaxConns: 1, Logger: log})
-	if err != nil {
-		return err
-	}
-	defer pool.Close()
 	if err := c.checkFile(env, pool, keys); err != nil {
 		return err
 	}
@@ -189,7 +163,11 @@ func (c auditContinueCmd) checkFile(env environment, pool *pgxpool.Pool, keys se
 	if c.File != "" || keys.File == "" {
 		return nil
 	}
-	if _, published, err := ledger.NewFile(keys.File).Last(keys.LogKey); err != nil || published {
+	key, err := logkey.WithFormer(env.ctx, db.NewLog(pool, nil), keys.LogKey)
+	if err != nil {
+		return err
+	}
+	if _, published, err := ledger.NewFile(keys.File).Last(key); err != nil || published {
 		return err
 	}
 	running, err := db.Processes(env.ctx, pool)
@@ -207,23 +185,7 @@ func printDoubted(env environment, n int) error {
 	if n == 0 {
 		return nil
 	}
-	_, err := fmt.Fprintf(env.stdout, "%s approved earlier may already have been sent. None is sent again: each becomes outcome_unknown, for an operator to resolve\n",
+	_, err := fmt.Fprintf(env.stdout, "%s approved earlier may already have been sent or cancelled. None is sent: each becomes outcome_unknown, or fails if it was scheduled for later\n",
 		term.Plural(n, "call that was", "calls that were"))
 	return err
-}
-
-// keys returns the audit keys, including the checkpoint key.
-func (c auditContinueCmd) keys(env environment, in *installation) (service.AuditKeys, error) {
-	keys, err := in.keys(env)
-	if err != nil {
-		return keys, err
-	}
-	keys.File = cmp.Or(c.File, keys.File)
-	if keys.Checkpoint == nil {
-		if keys.Checkpoint, err = privateKey(c.Key, env.getenv("COUNTERSIGN_CHECKPOINT_KEY"), "--key"); err != nil {
-			return keys, err
-		}
-		err = keys.LoadPublicKeys(in.config.Audit)
-	}
-	return keys, err
 }

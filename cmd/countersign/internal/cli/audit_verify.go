@@ -44,15 +44,19 @@ Exit codes: 0 verified, 1 could not be checked, 2 wrong usage, 9 verification fa
 
 // Run verifies a bundle.
 func (c auditVerifyBundleCmd) Run(env environment) error {
-	config, err := c.config(env)
+	key, err := readPublicKey(env, c.Key)
 	if err != nil {
-		return err
+		return usageError{err}
 	}
 	bundle, err := audit.OpenBundle(c.Bundle)
 	if err != nil {
 		return escapedError{err}
 	}
 	defer bundle.Close() //nolint:errcheck // it was only read
+	config, err := c.config(env, bundle.WithFormer(key))
+	if err != nil {
+		return err
+	}
 	progress := &term.Progress{Out: env.stderr, Label: "events verified"}
 	config.Progress = progress.Update
 	report, err := audit.VerifyBundle(env.ctx, bundle, config)
@@ -83,11 +87,7 @@ type verifyResult struct {
 	audit.Report
 }
 
-func (c auditVerifyBundleCmd) config(env environment) (audit.VerifyConfig, error) {
-	key, err := readPublicKey(env, c.Key)
-	if err != nil {
-		return audit.VerifyConfig{}, usageError{err}
-	}
+func (c auditVerifyBundleCmd) config(env environment, key audit.PublicKey) (audit.VerifyConfig, error) {
 	config := audit.VerifyConfig{Key: key, Quick: c.Quick, MaxFindings: c.Findings}
 	for _, name := range c.Checkpoint {
 		text, err := os.ReadFile(name) //nolint:gosec // the user names the file
@@ -96,7 +96,7 @@ func (c auditVerifyBundleCmd) config(env environment) (audit.VerifyConfig, error
 		}
 		checkpoints, err := audit.ReadCheckpoints(string(text), key)
 		if err != nil {
-			return config, usageError{fmt.Errorf("--checkpoint %s: %w", name, err)}
+			return config, usageError{fmt.Errorf("--checkpoint %s: %w. If the log's key was replaced, give the new one", name, err)}
 		}
 		config.Checkpoints = append(config.Checkpoints, checkpoints...)
 	}
@@ -188,6 +188,9 @@ func (v verifyReport) text() string {
 	for _, a := range r.Acknowledged {
 		line(open, "event %d of %s is not genuine, so what followed from it is unproven; acknowledged by %s: %s",
 			a.Seq, term.Line(a.Stream), term.Line(a.By.Name+"@"+a.By.Ref), term.Line(a.Reason))
+	}
+	if len(r.Replaced) > 0 {
+		line(ok, "this key has replaced %s, and has signed the whole log again", term.Line(strings.Join(r.Replaced, ", ")))
 	}
 	for _, c := range r.Continued {
 		line(open, "%s continued the log as %s after %d known entries; events lost at that point cannot be proven: %s",

@@ -1,26 +1,27 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
-	"path/filepath"
+	"os"
 	"strings"
 
+	"countersign/audit"
 	"countersign/cmd/countersign/internal/backup"
+	"countersign/cmd/countersign/internal/logkey"
 	"countersign/cmd/countersign/internal/service"
 	"countersign/cmd/countersign/internal/setup"
 	"countersign/cmd/countersign/internal/term"
 	"countersign/db"
 	"countersign/db/embedded"
+	"countersign/internal/text/termtext"
 	"countersign/ledger"
-	"countersign/migrations"
-	"countersign/policy"
 )
 
-const toolsHelp = `pg_dump and pg_restore must be installed, in the server's version or a newer one.`
+const toolsHelp = `It needs only the configuration's database and keys. Postgres's pg_dump and pg_restore must be
+installed, in the server's version or a newer one.`
 
 type backupCmd struct {
 	policyFlags
@@ -30,7 +31,7 @@ type backupCmd struct {
 // Help is shown below the flags.
 func (backupCmd) Help() string {
 	return `Writes a snapshot of the configured database, while the service runs or is stopped. It reads the
-file back and compares it with the snapshot, and then lists the keys that a restore needs.
+file back and compares it with the snapshot, and then lists everything else that a restore needs.
 
   countersign backup --out "countersign-$(date +%F).dump"
 
@@ -45,7 +46,7 @@ func (c backupCmd) Run(env environment) error {
 	if c.Out == "-" {
 		return usageError{errors.New("--out takes a file, because the backup is read back before it counts")}
 	}
-	in, err := c.openOrCreate(env)
+	in, storage, err := c.openStorage(env)
 	if err != nil {
 		return err
 	}
@@ -54,21 +55,49 @@ func (c backupCmd) Run(env environment) error {
 	if err != nil {
 		return err
 	}
-	if err := in.checkKeyset(env); err != nil {
-		_, _ = fmt.Fprintln(env.stderr, "warning: the configured keyset may not decrypt this backup:", term.Line(err.Error()))
+	if storage.Invalid != nil {
+		_, _ = fmt.Fprintf(env.stderr, "warning: serve would refuse the configuration; backing up %s anyway:\n%s\n", database.Service, termtext.Escape(storage.Invalid.Error()))
+	}
+	keysErr := storage.MissingKeys
+	if keysErr == nil {
+		keysErr = in.checkKeyset(env)
+	}
+	if keysErr != nil {
+		_, _ = fmt.Fprintln(env.stderr, "warning: the configured keys may not work with this backup:", term.Line(keysErr.Error()))
 	}
 	contents, err := database.Write(env.ctx, c.Out)
 	if err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(env.stdout, "Wrote and checked %s: %s.\n\nThe backup has no keys. Keep a copy of these, apart from the backup:\n\n%s\n"+
-		"Without the keyset, the calls and results in the backup cannot be read. Keep the configuration too.\n",
-		term.Line(c.Out), describeBackup(contents), term.Columns("  ", in.keysToKeep(), nil))
+	_, err = fmt.Fprintf(env.stdout, "Wrote and checked %s: %s.\n\n%s", term.Line(c.Out), describeBackup(contents), describeKept(contents, storage.ToKeep(in.dir)))
 	return err
 }
 
-func describeBackup(c backup.Contents) string {
-	return fmt.Sprintf("%s, %s, schema %d", term.Plural(int(c.Tickets), "ticket", "tickets"), term.Plural(int(c.Events), "audit event", "audit events"), c.Schema)
+// loadStorage reads what the configuration says about the database and its keys, even if the rest has a mistake.
+func (f policyFlags) loadStorage(env environment) (service.Storage, error) {
+	path, err := f.path(env)
+	if err != nil {
+		return service.Storage{}, err
+	}
+	from := service.ConfigSource{Path: path, Getenv: env.getenv}
+	return from.LoadStorage()
+}
+
+// openStorage is openOrCreate with loadStorage. It creates no database for an invalid configuration.
+func (f policyFlags) openStorage(env environment) (*installation, service.Storage, error) {
+	storage, err := f.loadStorage(env)
+	if err != nil {
+		return nil, storage, err
+	}
+	if storage.Invalid == nil {
+		in, err := f.openOrCreate(env)
+		return in, storage, err
+	}
+	in, err := databaseFlags{policyFlags: f}.find(env, storage.Config)
+	if errors.Is(err, service.ErrNoDatabase) { // the mistake may have hidden it
+		err = errors.Join(err, storage.Invalid)
+	}
+	return in, storage, err
 }
 
 // administered returns the database with its administrator. The service's login does if it owns the database.
@@ -76,7 +105,7 @@ func (in *installation) administered(env environment) (d backup.Database, err er
 	if d.Service, err = backup.ParseAddress(in.url); err != nil {
 		return d, usageError{err}
 	}
-	d.Admin, d.Getenv = d.Service, env.getenv
+	d.Admin, d.ProgramDirs = d.Service, embedded.ProgramDirs(env.getenv)
 	if admin := env.getenv("MIGRATE_DATABASE_URL"); admin != "" && in.dir == "" {
 		if d.Admin, err = backup.ParseAddress(admin); err != nil {
 			return d, usageError{fmt.Errorf("MIGRATE_DATABASE_URL: %w", err)}
@@ -98,26 +127,6 @@ func (in *installation) checkKeyset(env environment) error {
 	return db.CheckKeys(env.ctx, pool, box)
 }
 
-// keysToKeep lists each key's setting and where the key is.
-func (in *installation) keysToKeep() (rows [][]string) {
-	for _, key := range []struct {
-		setting   string
-		secret    policy.Secret
-		generated string // in the embedded database's directory
-	}{
-		{"encryption.keyset", in.config.Encryption.Keyset, "keyset.json"},
-		{"audit.event_key", in.config.Audit.EventKey, "audit-event.key"},
-		{"audit.checkpoint_key", in.config.Audit.CheckpointKey, "audit-checkpoint.key"},
-	} {
-		where := strings.TrimPrefix(key.secret.Ref(), "file:")
-		if where == "" && in.dir != "" {
-			where = filepath.Join(in.dir, key.generated)
-		}
-		rows = append(rows, []string{key.setting, term.Line(cmp.Or(where, "(not in this configuration)"))})
-	}
-	return rows
-}
-
 type restoreCmd struct {
 	policyFlags
 	File   string `arg:"" help:"File that countersign backup wrote."`
@@ -129,9 +138,9 @@ func (restoreCmd) Help() string {
 	return `Loads a backup into the configured database, which must be missing or empty, and not in use. It
 creates the database, the roles and the service's login. It does not migrate.
 
-A backup lacks the calls that were sent after it. So no call is sent until you have checked the
-upstreams and run countersign audit continue. Calls that the backup has as approved are not sent
-again.
+A backup lacks what happened after it. So no call is sent until you have checked the upstreams and
+run countersign audit continue. Nothing in the backup is sent until a person has decided again. That
+includes scheduled and idempotent calls, grants and runs. The command lists them.
 
   countersign restore countersign-2026-03-01.dump
 
@@ -149,7 +158,11 @@ func (c restoreCmd) Run(env environment) error {
 	if !isFile(c.File) {
 		return usageError{fmt.Errorf("%s is not a file", c.File)}
 	}
-	in, err := c.destination(env)
+	storage, err := c.loadStorage(env)
+	if err != nil {
+		return err
+	}
+	in, err := c.destination(env, storage)
 	if err != nil {
 		return err
 	}
@@ -175,8 +188,11 @@ func (c restoreCmd) Run(env environment) error {
 	case err != nil:
 		return err
 	}
-	for _, note := range restored.Notes {
+	for _, note := range append(restored.Notes, in.auditWarnings(env, restored.Contents)...) {
 		_, _ = fmt.Fprintln(env.stderr, term.Line(note))
+	}
+	if storage.Invalid != nil {
+		_, _ = fmt.Fprintf(env.stderr, "warning: the service will not start until you correct this:\n%s\n", termtext.Escape(storage.Invalid.Error()))
 	}
 	_, err = fmt.Fprintf(env.stdout, "Restored %s.\n\n%s", describeBackup(restored.Contents), nextAfterRestore(in, restored))
 	return err
@@ -199,12 +215,31 @@ func (c restoreCmd) accept(env environment, in *installation, contents backup.Co
 	if err != nil || keys.File == "" {
 		return err
 	}
-	last, _, err := ledger.NewFile(keys.File).Last(keys.LogKey)
+	last, _, err := ledger.NewFile(keys.File).Last(keys.LogKey.WithFormer(contents.Continuations))
 	if err == nil && last.Size > contents.Events {
 		err = fmt.Errorf("%s is not the latest backup: it has %d audit events, and %s covers %d. Nothing was restored. "+
 			"Stop the service and back up again, or restore without --latest", c.File, contents.Events, keys.File, last.Size)
 	}
 	return err
+}
+
+// auditWarnings names what the restored audit log lacks. Neither is a reason to refuse the restore, because it may be lost.
+func (in *installation) auditWarnings(env environment, contents backup.Contents) (warnings []string) {
+	keys, err := in.keys(env)
+	if err != nil {
+		return []string{"warning: " + err.Error()}
+	}
+	if contents.Checkpoint == "" || keys.Checkpoint == nil {
+		return nil
+	}
+	if _, err := audit.OpenAnyCheckpoint(contents.Checkpoint, keys.LogKey.WithFormer(contents.Continuations)); err != nil {
+		warnings = append(warnings, fmt.Sprintf("warning: %v, so the service will not start. %s", logkey.ErrOtherKey, logkey.Remedy))
+	}
+	if info, err := os.Stat(keys.File); keys.File != "" && (err != nil || info.Size() == 0) {
+		warnings = append(warnings, fmt.Sprintf("warning: the checkpoint file %s is missing. Put back its newest copy, or an auditor's newest "+
+			"checkpoint, before you start the service. Otherwise an auditor's check can fail with log_truncated", keys.File))
+	}
+	return warnings
 }
 
 // askAdministrator asks for MIGRATE_DATABASE_URL on a terminal, if it is not set. It returns "" without an answer.
@@ -217,17 +252,20 @@ func askAdministrator(env environment, database string) string {
 }
 
 // destination finds the configured database. It creates the embedded one if that is missing.
-func (c restoreCmd) destination(env environment) (*installation, error) {
-	config, err := c.loadWithSecrets(env)
-	if err != nil {
-		return nil, err
+func (c restoreCmd) destination(env environment, storage service.Storage) (_ *installation, err error) {
+	if storage.MissingKeys != nil {
+		return nil, fmt.Errorf("nothing was restored, because a key is missing: %w. Put back what countersign backup said to keep", storage.MissingKeys)
 	}
+	config := storage.Config
 	in := &installation{config: config, url: service.DatabaseURL(config, env.getenv)}
 	if in.url != "" {
 		return in, service.CheckKeys(env.ctx, config, env.getenv)
 	}
 	if in.dir, err = service.EmbeddedDir(config.Server.DataDir, env.getenv); err != nil {
 		return nil, err
+	}
+	if lacking := storage.MissingGenerated(in.dir); len(lacking) > 0 { // loading the keys would generate new ones
+		return nil, fmt.Errorf("nothing was restored, because a key is missing: %s. Put back what countersign backup said to keep", strings.Join(lacking, ", "))
 	}
 	pg, err := embedded.Start(env.ctx, embedded.Config{Dir: in.dir, Getenv: env.getenv, Logger: slog.New(slog.DiscardHandler)})
 	if errors.Is(err, embedded.ErrInUse) {
@@ -240,24 +278,4 @@ func (c restoreCmd) destination(env environment) (*installation, error) {
 	service.MarkStarted(path)
 	in.url, in.cleanups = pg.URL.Reveal(), []func(){func() { _ = pg.Stop(context.WithoutCancel(env.ctx)) }} // the next start recovers it
 	return in, nil
-}
-
-func nextAfterRestore(in *installation, r backup.Restored) (text string) {
-	if r.Schema < migrations.Latest {
-		text = fmt.Sprintf("This build needs schema %d. Run countersign migrate, or use the release that wrote the backup.\n", migrations.Latest)
-	}
-	if in.dir == "" && in.config.Audit.Publish.File == "" {
-		text += "Set audit.publish.file, so that a later failover is detected. The embedded database used audit-checkpoints.txt in its directory.\n"
-	}
-	if !r.Stopped {
-		return text + "Start the service. Do not start the old database's service again: both would send the same calls.\n"
-	}
-	return text + `Calls are stopped, because the backup lacks those that were sent after it.
-
-  1. Start the service.
-  2. Cancel or deny each open ticket whose call an upstream has already received.
-  3. Run: countersign audit continue --reason "what happened"
-
-Calls that the backup has as approved are not sent again. docs/operations.md has the details.
-`
 }

@@ -47,6 +47,11 @@ func (f databaseFlags) open(env environment) (*installation, error) {
 	if err != nil {
 		return nil, err
 	}
+	return f.find(env, config)
+}
+
+// find finds the database of a configuration.
+func (f databaseFlags) find(env environment, config *policy.Config) (*installation, error) {
 	data, err := service.FindDatabase(env.ctx, f.Database, config, env.getenv)
 	if err != nil {
 		return nil, err

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"strings"
 	"time"
@@ -16,7 +18,9 @@ import (
 
 type haltCmd struct {
 	remoteFlags
-	Reason string `help:"The reason, for the audit log." required:"" placeholder:"TEXT" short:"m" aliases:"why"`
+	Reason  string `help:"The reason, for the audit log." required:"" placeholder:"TEXT" short:"m" aliases:"why"`
+	Offline bool   `help:"Halt in the database instead of through the service, as before a start. It needs the configuration's database and keys."`
+	policyFlags
 }
 
 // Help is shown below the flags.
@@ -24,12 +28,26 @@ func (haltCmd) Help() string {
 	return `Once this command succeeds, no process starts an upstream call until countersign resume. Calls in
 flight finish. Approved calls wait until their deadline. It needs an operator's key.
 
+While the service is stopped, add --offline. The service then starts with its calls halted.
+
 ` + remoteHelp
 }
 
 // Run halts all calls.
 func (c haltCmd) Run(env environment) error {
-	return c.switchCalls(env, true, func(remote *client.Client) error { return remote.Halt(env.ctx, c.Reason) })
+	if c.Offline {
+		if err := c.haltOffline(env); err != nil {
+			return err
+		}
+		return c.printSwitch(env, true)
+	}
+	return c.switchCalls(env, true, func(remote *client.Client) error {
+		err := remote.Halt(env.ctx, c.Reason)
+		if _, unreachable := errors.AsType[*net.OpError](err); unreachable {
+			err = fmt.Errorf("%w; if the service is stopped, add --offline", err)
+		}
+		return err
+	})
 }
 
 type resumeCmd struct {
@@ -56,6 +74,10 @@ func (f remoteFlags) switchCalls(env environment, halted bool, change func(*clie
 	if err := change(remote); err != nil {
 		return withExitCode(err)
 	}
+	return f.printSwitch(env, halted)
+}
+
+func (f remoteFlags) printSwitch(env environment, halted bool) error {
 	if f.JSON {
 		return encodeJSON(env, map[string]bool{"halted": halted})
 	}
@@ -65,7 +87,7 @@ func (f remoteFlags) switchCalls(env environment, halted bool, change func(*clie
 	} else if stop := f.otherStop(env); stop != "" {
 		text = "The halt has ended, but " + stop
 	}
-	_, err = fmt.Fprintln(env.stdout, text)
+	_, err := fmt.Fprintln(env.stdout, text)
 	return err
 }
 

@@ -1,17 +1,23 @@
 package cli
 
 import (
+	"context"
+	"log/slog"
 	"net/http"
+	"net/http/httptest"
+	"net/url"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"countersign/db/dbtest"
 	"countersign/internal/testtools/harness"
 )
 
@@ -28,62 +34,156 @@ kill $!; wait $!
 unset MIGRATE_DATABASE_URL
 `
 
-// TestE2EProductionPage runs the commands of docs/production.md, in a folder from this build and in one from the last
-// release, on both kinds of database. Only addresses and secrets are replaced.
+// pageCode returns the shell code of a page that is unmarked, or marked with one of kinds.
+func pageCode(t *testing.T, name string, kinds ...string) (code string) {
+	t.Helper()
+	page, err := os.ReadFile("../../../../docs/" + name) //nolint:gosec // a page of ours
+	require.NoError(t, err)
+	for _, block := range markedBlock.FindAllStringSubmatch(string(page), -1) {
+		if block[1] == "promote" && slices.Contains(kinds, block[1]) {
+			code += "curl -fsS $STOP_PRIMARY\n" // the page leaves this to the reader's platform
+		}
+		if slices.Contains(kinds, block[1]) {
+			code += block[2]
+		}
+	}
+	return code
+}
+
+// site is what the pages' addresses stand for.
+type site struct {
+	server                    privateServer
+	githubCalls, billingCalls <-chan recorded
+	local                     *strings.Replacer
+	env                       []string
+	dir                       string // the folder, once run has returned
+}
+
+// newSite starts the servers. With postgres17, the directory of the programs that the recovery page upgrades to, it also
+// starts the page's standby.
+func newSite(t *testing.T, postgres17 string) *site {
+	t.Helper()
+	primary, err := dbtest.StartCluster(t.Context(), slog.New(slog.DiscardHandler))
+	require.NoError(t, err)
+	stopPrimary := sync.OnceValue(func() error { return primary.Stop(context.WithoutCancel(t.Context())) })
+	t.Cleanup(func() { require.NoError(t, stopPrimary()) })
+	s := &site{server: privateServer(primary.URL().Reveal())}
+	runSQL(t, string(s.server), `CREATE ROLE admin LOGIN CREATEROLE CREATEDB PASSWORD 'secret'`)
+	runSQL(t, s.server.url(t, "", "postgres"), `DROP DATABASE countersign`)
+	first, err := url.Parse(string(s.server))
+	require.NoError(t, err)
+	var github, billing string
+	github, s.githubCalls = recorder(t, http.StatusOK)
+	billing, s.billingCalls = recorder(t, http.StatusOK)
+	replacements := []string{
+		"https://api.github.com", github, "https://billing.example.com", billing, "127.0.0.1:8080", unusedAddress(t), "bil_…", "bil_token_of_the_test",
+		"admin:…", "admin:secret", "postgres:…", first.User.String(), "db.example.com", first.Host, "/usr/lib/postgresql/17/bin", postgres17,
+	}
+	platform := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if stopPrimary() != nil {
+			w.WriteHeader(http.StatusInternalServerError)
+		}
+	}))
+	t.Cleanup(platform.Close)
+	s.env = []string{"SLACK_API_URL=" + socketWorkspace(t).BaseURL() + "/api/", "FIRST=countersign", "STOP_PRIMARY=" + platform.URL}
+	if postgres17 != "" {
+		standby, err := primary.Standby(t.Context())
+		require.NoError(t, err)
+		t.Cleanup(func() { require.NoError(t, standby.Stop(context.WithoutCancel(t.Context()))) })
+		second, err := url.Parse(standby.URL().Reveal())
+		require.NoError(t, err)
+		replacements = append(replacements, "standby.example.com", second.Host)
+	}
+	s.local = strings.NewReplacer(replacements...)
+	return s
+}
+
+// run runs code in a new folder from the tutorial, and returns the output and the states of the tickets.
+func (s *site) run(t *testing.T, code string) (output string, states []string) {
+	t.Helper()
+	code = "set -o pipefail\n" + tutorialFolder + code + "countersign tickets --json > tickets.json\nstop\n"
+	shell, out := unprivilegedShell(t, s.local.Replace(code)), &buffer{}
+	shell.Env, shell.Stdout, shell.Stderr = append(shell.Env, s.env...), out, out
+	require.NoError(t, shell.Run(), "%s", out)
+	s.dir = shell.Dir
+	tickets, err := os.ReadFile(filepath.Join(shell.Dir, "tickets.json"))
+	require.NoError(t, err)
+	for line := range strings.Lines(string(tickets)) {
+		states = append(states, document(t, line)["state"].(string))
+	}
+	require.Len(t, s.githubCalls, 1, "only the read was sent, and once")
+	return out.String(), states
+}
+
+// TestE2EProductionPage runs the commands of docs/production.md and then those of docs/recovery.md, in a folder from this
+// build and in one from an earlier release, on both kinds of database. Only addresses and secrets are replaced.
 func TestE2EProductionPage(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../../../docs/production.md")
-	require.NoError(t, err)
-	released := releasedBinary(t)
+	postgres15, postgres17 := harness.PostgresPrograms(t, 15), harness.PostgresPrograms(t, 17)
 	for _, kinds := range [][]string{{"embedded", harness.SecondRelease}, {"postgres", harness.SecondRelease}, {"embedded"}, {"postgres"}} {
 		t.Run(strings.Join(kinds, " from "), func(t *testing.T) {
 			t.Parallel()
-			github, githubCalls := recorder(t, http.StatusOK)
-			billing, billingCalls := recorder(t, http.StatusOK)
-			server := newPrivateServer(t, `CREATE ROLE admin LOGIN CREATEROLE CREATEDB PASSWORD 'secret'`)
-			maintenance := server.url(t, "", "postgres")
-			runSQL(t, maintenance, `DROP DATABASE countersign`)
-			host := regexp.MustCompile(`@([^/]+)/`).FindStringSubmatch(string(server))[1]
-			code := tutorialFolder
-			for _, block := range markedBlock.FindAllStringSubmatch(string(page), -1) {
-				if block[1] == "" || slices.Contains(kinds, block[1]) {
-					code += block[2]
-				}
-			}
-			code += "countersign tickets --json > tickets.json\nstop\n"
-			local := strings.NewReplacer("https://api.github.com", github, "https://billing.example.com", billing, "127.0.0.1:8080", unusedAddress(t),
-				"admin:…@db.example.com", "admin:secret@"+host, "db.example.com", host, "bil_…", "bil_token_of_the_test")
-
-			shell, out := unprivilegedShell(t, "set -o pipefail\n"+local.Replace(code)), &buffer{}
-			shell.Env = append(shell.Env, "SLACK_API_URL="+socketWorkspace(t).BaseURL()+"/api/", "FIRST=countersign")
+			s := newSite(t, postgres17)
+			s.env = append(s.env, "EMBEDDED_PG_BIN="+postgres15)
 			want := []string{"pending", "succeeded"}
 			if len(kinds) > 1 {
 				want = append(want, "succeeded") // the release opens a ticket for a read
-				shell.Env = append(shell.Env, "FIRST="+released)
+				s.env = append(s.env, "FIRST="+releasedBinary(t))
 			}
 			if kinds[0] == "postgres" {
-				shell.Env = append(shell.Env, "MIGRATE_DATABASE_URL="+server.url(t, "admin", "postgres"))
+				s.env = append(s.env, "MIGRATE_DATABASE_URL="+s.server.url(t, "admin", "postgres"))
 			}
-			shell.Stdout, shell.Stderr = out, out
-			require.NoError(t, shell.Run(), "%s", out)
+			kinds := append([]string{"", "always", "promote"}, kinds...)
+			out, states := s.run(t, pageCode(t, "production.md", kinds...)+pageCode(t, "recovery.md", kinds...))
 
-			for _, text := range []string{"countersign_build_info", "Calls are halted", "Restored", "the log continues as", "VERIFIED", "no ticket is lost"} {
-				require.Contains(t, out.String(), text)
+			for _, text := range []string{"countersign_build_info", "Calls are halted", "Restored", "the log continues as", "this key has replaced", "VERIFIED", "no ticket is lost"} {
+				require.Contains(t, out, text)
 			}
-			tickets, err := os.ReadFile(filepath.Join(shell.Dir, "tickets.json"))
-			require.NoError(t, err)
-			var states []string
-			for line := range strings.Lines(string(tickets)) {
-				states = append(states, document(t, line)["state"].(string))
-			}
+			require.Regexp(t, `tkt_\w+ +open .* github DELETE /repos/acme/shop`, out, "restore lists what it has stopped")
+			require.NotContains(t, out, "the checkpoint file is in the database's directory")
+			require.NotContains(t, out, "warning: the")
 			require.ElementsMatch(t, want, states)
-			require.Len(t, githubCalls, 1, "only the read was sent, and once")
-			require.Len(t, billingCalls, 1)
-			require.Equal(t, "Bearer bil_token_of_the_test", (<-billingCalls).header.Get("Authorization"))
-			requireText(t, server.url(t, "", "countersign"), `SELECT count(*)::text FROM tickets`, strconv.Itoa(len(want)))
-			requireText(t, maintenance, `SELECT count(*)::text FROM pg_stat_user_tables`, "0")
+			require.Len(t, s.billingCalls, 1)
+			require.Equal(t, "Bearer bil_token_of_the_test", (<-s.billingCalls).header.Get("Authorization"))
+			if slices.Contains(kinds, "embedded") {
+				require.DirExists(t, filepath.Join(s.dir, "moved/old-postgres/pg15"))
+				require.DirExists(t, filepath.Join(s.dir, "moved/pg17"))
+			}
+			if !slices.Contains(kinds, harness.SecondRelease) {
+				requireOnlyPublicFilesInGit(t, s.dir)
+			}
 		})
 	}
+}
+
+func requireOnlyPublicFilesInGit(t *testing.T, dir string) {
+	t.Helper()
+	repository := t.TempDir()
+	require.NoError(t, exec.CommandContext(t.Context(), "git", "init", "--quiet", "--bare", repository).Run())                                              //nolint:gosec // the test's directory
+	out, err := exec.CommandContext(t.Context(), "git", "--git-dir", repository, "--work-tree", dir, "ls-files", "--others", "--exclude-standard").Output() //nolint:gosec // likewise
+	require.NoError(t, err)
+	for name := range strings.FieldsSeq(string(out)) {
+		require.Regexp(t, `^(\.gitignore|[\w-]+\.yaml|auditor\.txt|published\.txt|tickets\.json|checkpoints/.*)$`, name)
+	}
+}
+
+// TestE2ERecoveryPageUndoesAnUpgrade runs the part of docs/recovery.md that needs an earlier release.
+func TestE2ERecoveryPageUndoesAnUpgrade(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "")
+	s.env = append(s.env, "FIRST="+releasedBinary(t))
+	const upgrade = `countersign-old() { exec "$FIRST" "$@"; }
+cp countersign.yaml countersign.yaml.before-upgrade
+countersign backup --out before-upgrade.dump
+countersign migrate
+`
+	const calls = `until ready | grep '"calls":"made"'; do sleep 1; done
+export COUNTERSIGN_KEY=$(cat keys/caller.key)
+`
+	out, states := s.run(t, upgrade+pageCode(t, "recovery.md", "always", "rollback")+calls)
+	require.Contains(t, out, "still run countersign audit continue with this build")
+	require.Contains(t, out, "the log continues as")
+	require.ElementsMatch(t, []string{"pending", "succeeded"}, states)
 }
 
 // releasedBinary builds the last release, from the source and the build cache that make compat uses. RELEASED_BINARY

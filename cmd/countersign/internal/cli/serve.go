@@ -96,6 +96,9 @@ func (c serveCmd) Run(env environment) (err error) {
 		if err := service.CheckKeys(env.ctx, config, env.getenv); err != nil {
 			return err
 		}
+		if err := service.CheckLogKey(env.ctx, config); err != nil {
+			return err
+		}
 		return printSummary(env.stdout, c.Config, config)
 	}
 	from.LogWarnings(env.ctx, log, config)

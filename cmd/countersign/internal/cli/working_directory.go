@@ -32,7 +32,7 @@ func withEnvFile(command *kong.Context, getenv func(string) string) (func(string
 		return getenv, nil //nolint:nilerr // a command that needs the configuration reports this
 	}
 	defaults, lookup := map[string]string{}, getenv
-	if _, calls := flags["key-file"]; calls {
+	if _, calls := flags["key-file"]; calls && flags["offline"] != "true" {
 		name := strings.Fields(command.Command())[0]
 		if flags["mine"] == "true" { // the tickets that approve can decide
 			name = "approve"
@@ -42,7 +42,7 @@ func withEnvFile(command *kong.Context, getenv func(string) string) (func(string
 			return nil, usageError{err}
 		}
 	}
-	if _, configured := flags["config"]; configured {
+	if _, configured := flags["config"]; configured && flags["offline"] != "false" { // a plain halt must not depend on the env file
 		file, err := envfile.Open(envfile.PathFor(path), getenv)
 		if err != nil {
 			return nil, usageError{err}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"countersign/audit"
+	"countersign/cmd/countersign/internal/logkey"
 	"countersign/cmd/countersign/internal/service"
 	"countersign/cmd/countersign/internal/term"
 	"countersign/db"
@@ -60,8 +61,9 @@ func (d *doctor) invariantsConfig(ctx context.Context, log *db.Log) (c invariant
 	if err != nil {
 		return c, err
 	}
-	c.Keys, c.Log, c.Secrets = audit.NewKeyring(append(certified, keys.EventKeys...)...), keys.LogKey, d.config.Secrets()
-	return c, nil
+	c.Keys, c.Secrets = audit.NewKeyring(append(certified, keys.EventKeys...)...), d.config.Secrets()
+	c.Log, err = logkey.WithFormer(ctx, log, keys.LogKey)
+	return c, err
 }
 
 // reportHeld lists the invariants without a violation. Call it only after a complete scan.

@@ -14,6 +14,8 @@ import (
 func (d *doctor) checkPublished(ctx context.Context, log *db.Log) {
 	const skipped = "the database was not compared with published checkpoints: "
 	const advice = "set audit.publish.file to the signer's checkpoint file, or to a copy of it"
+	d.checkCheckpointPlace()
+	d.checkLogKey(ctx, log)
 	publish := d.config.Audit.Publish
 	if publish.File == "" && d.data.Dir == "" {
 		if publish.URL != "" { // checkLog warns if neither is set

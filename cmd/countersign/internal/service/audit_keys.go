@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 
 	"countersign/audit"
+	"countersign/cmd/countersign/internal/logkey"
 	"countersign/policy"
 )
 
@@ -73,6 +74,30 @@ func LoadAuditKeys(ctx context.Context, config *policy.Config, dir string) (Audi
 		}
 	}
 	return keys, keys.LoadPublicKeys(config.Audit)
+}
+
+// CheckLogKey refuses a configured checkpoint key that has not signed the checkpoint file. It needs no database.
+func CheckLogKey(ctx context.Context, config *policy.Config) error {
+	text, err := resolveSecret(ctx, config.Audit.CheckpointKey, "audit.checkpoint_key")
+	if err != nil || text == "" {
+		return err
+	}
+	private, err := audit.ParseSigner(text)
+	if err != nil {
+		return ConfigError{Err: fmt.Errorf("audit.checkpoint_key: %w", err)}
+	}
+	public, err := audit.ParsePublicKey(private.Public())
+	if err != nil {
+		return err
+	}
+	file := config.Audit.Publish.File
+	if file == "" && config.Server.DataDir != "" {
+		file = filepath.Join(config.Server.DataDir, checkpointsFile)
+	}
+	if err := logkey.CheckFile(file, public); err != nil {
+		return ConfigError{Err: err}
+	}
+	return nil
 }
 
 // LoadPublicKeys fills in LogKey and EventKeys. It rejects a key that is used for both events and checkpoints.

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"countersign/cmd/countersign/internal/logkey"
 	"countersign/db"
 	"countersign/egress"
 	"countersign/ledger"
@@ -28,6 +29,7 @@ const (
 type logWorkers struct {
 	integrator *ledger.Integrator
 	signer     *ledger.Signer // nil if another process signs
+	store      *db.Store
 	log        *slog.Logger
 }
 
@@ -38,7 +40,7 @@ func (s *Service) newLogWorkers(ctx context.Context) (*logWorkers, error) {
 	if err != nil {
 		return nil, err
 	}
-	k := &logWorkers{log: c.Log}
+	k := &logWorkers{store: s.Store, log: c.Log}
 	k.integrator, err = ledger.NewIntegrator(ledger.IntegratorConfig{
 		Log: entries, Known: c.AuditKeys.EventKeys, LogKey: c.AuditKeys.LogKey, Beat: s.Store.BeatLog, Now: c.Now, Logger: c.Log,
 	})
@@ -47,6 +49,9 @@ func (s *Service) newLogWorkers(ctx context.Context) (*logWorkers, error) {
 	}
 	checkpoints, err := s.openLog(ctx, db.SignerRole, s.conns.Signer, nil)
 	if err != nil {
+		return nil, err
+	}
+	if err := logkey.Check(ctx, checkpoints, c.AuditKeys.LogKey); err != nil { // the log would stop while calls go on
 		return nil, err
 	}
 	if k.signer, err = NewSigner(checkpoints, c.AuditKeys, c.Policy.Audit, c.Log); err != nil {
@@ -88,6 +93,7 @@ func (k *logWorkers) checkAtStart(ctx context.Context) {
 	if err := k.signer.Round(ctx); err != nil {
 		k.log.WarnContext(ctx, "cannot sign the audit log at startup", slog.Any("error", err))
 	}
+	_ = k.store.LookAtLog(ctx) // so that the first timers know of a restore stop; a background loop tries again
 }
 
 // announceLog posts audit log news to audit.publish.channel until ctx ends. The messages go through the Slack outbox

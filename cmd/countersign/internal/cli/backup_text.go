@@ -1,0 +1,74 @@
+package cli
+
+import (
+	"fmt"
+	"strings"
+
+	"countersign/cmd/countersign/internal/backup"
+	"countersign/cmd/countersign/internal/service"
+	"countersign/cmd/countersign/internal/term"
+	"countersign/migrations"
+)
+
+func describeBackup(c backup.Contents) string {
+	return fmt.Sprintf("%s, %s, schema %d", term.Plural(int(c.Tickets), "ticket", "tickets"), term.Plural(int(c.Events), "audit event", "audit events"), c.Schema)
+}
+
+// describeKept says what a restore on an empty machine needs besides the backup.
+func describeKept(c backup.Contents, kept []service.Kept) string {
+	var rows [][]string
+	for _, k := range kept {
+		rows = append(rows, []string{k.What, term.Line(k.Where)})
+	}
+	return fmt.Sprintf("The backup has no keys and no configuration. Keep a copy of these, apart from the backup:\n\n%s\n"+
+		"Without the keyset, the calls and results in the backup cannot be read. Copy the checkpoint file after each backup.\n"+
+		"A restore needs pg_restore %d or newer.\n", term.Columns("  ", rows, nil), c.NeedsTools)
+}
+
+// stoppedFates says what becomes of each kind of ticket after a restore.
+var stoppedFates = map[string]string{
+	"open":      "must be decided; its card warns",
+	"approved":  "becomes outcome_unknown",
+	"scheduled": "fails; submit it again",
+	"executing": "becomes outcome_unknown",
+	"run":       "ends; ask for a new run",
+	"grant":     "ends; later calls ask again",
+}
+
+func describeStopped(all []backup.Stopped) string {
+	if len(all) == 0 {
+		return "The backup has no unfinished ticket, grant or run.\n"
+	}
+	var rows [][]string
+	for _, s := range all {
+		call := strings.TrimSpace(s.Upstream + " " + s.Method + " " + s.Path)
+		rows = append(rows, []string{s.ID, s.Kind, stoppedFates[s.Kind], term.Line(call)})
+	}
+	text := "None of these is sent until a person has decided again:\n\n" + term.Columns("  ", rows, nil)
+	if more := all[0].Total - len(all); more > 0 {
+		text += fmt.Sprintf("  and %d more; countersign tickets lists them\n", more)
+	}
+	return text
+}
+
+func nextAfterRestore(in *installation, r backup.Restored) (text string) {
+	if r.Schema < migrations.Latest {
+		text = fmt.Sprintf("This build needs schema %d. Run countersign migrate, or use the release that wrote the backup.\n", migrations.Latest)
+		if r.Stopped {
+			text += "With that release, still run countersign audit continue with this build.\n"
+		}
+	}
+	if in.dir == "" && in.config.Audit.Publish.File == "" {
+		text += "Set audit.publish.file, so that a later failover is detected. The embedded database used audit-checkpoints.txt in its directory.\n"
+	}
+	if !r.Stopped {
+		return text + "Start the service. Do not start the old database's service again: both would send the same calls.\n"
+	}
+	return text + "Calls are stopped, because the backup lacks what happened after it.\n" + describeStopped(r.Unfinished) + `
+  1. Start the service.
+  2. Deny or cancel each open ticket whose call an upstream has already received.
+  3. Run: countersign audit continue --reason "what happened"
+
+docs/recovery.md has the details.
+`
+}
