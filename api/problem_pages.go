@@ -94,7 +94,7 @@ var problemTexts = map[string]problemHelp{
 	"request_invalid":        {"The request breaks a rule of the upstream or of HTTP. Nothing was sent.", "Correct the call and submit it again."},
 	"no_answer":              {"The request was sent, and no response arrived. The call may have taken effect.", "Check the upstream before you repeat it."},
 	"worker_lost":            {"The process that sent the call died before it recorded a response. The call may have taken effect.", "Check the upstream before you repeat it."},
-	"trace_lost":             {"The database was restored to an earlier point. The call was approved before that point and may have been sent after it.", "Check the upstream before you repeat it."},
+	"trace_lost":             {"The database was restored to an earlier point, and the call may have been sent or cancelled after that point. It is not sent now.", "If the outcome is unknown, check the upstream. Then submit the call again if you still need it."},
 	"tool_changed":           {"The MCP server changed or removed the tool after the call was submitted. Nothing was sent.", "List the tools again, and make a new call."},
 	"credential_unavailable": {"The upstream's credential could not be obtained. Nothing was sent.", "Ask an operator to check the log. It is safe to submit the call again."},
 }

@@ -15,11 +15,11 @@ import (
 func (w *world) stopForRestore(t *testing.T) (end func()) {
 	t.Helper()
 	super := superuser(t, w.url)
-	_, err := super.Exec(t.Context(), `INSERT INTO audit_status (part, held, red_since, held_since) VALUES ('signer', true, now(), clock_timestamp())`)
+	_, err := super.Exec(t.Context(), `INSERT INTO audit_status (part, reason, held, red_since, held_since) VALUES ('signer', 'restored', true, now(), clock_timestamp())`)
 	require.NoError(t, err)
 	require.NoError(t, w.store.LookAtLog(t.Context()))
 	return func() {
-		_, err := super.Exec(t.Context(), `UPDATE audit_status SET held = false, red_since = NULL`)
+		_, err := super.Exec(t.Context(), `UPDATE audit_status SET held = false, red_since = NULL, reason = ''`)
 		require.NoError(t, err)
 	}
 }

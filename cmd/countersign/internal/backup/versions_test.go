@@ -14,9 +14,12 @@ import (
 
 	"countersign/cmd/countersign/internal/backup"
 	"countersign/db"
+	"countersign/db/dbtest"
 	"countersign/db/embedded"
 	"countersign/internal/testtools/harness"
 )
+
+func TestMain(m *testing.M) { dbtest.Main(m) }
 
 // oddSettings change how a server writes names, bytes, times and text.
 const oddSettings = `bytea_output=escape quote_all_identifiers=on standard_conforming_strings=off DateStyle=German IntervalStyle=sql_standard

@@ -69,7 +69,6 @@ func newSite(t *testing.T, postgres17 string) *site {
 	t.Cleanup(func() { require.NoError(t, stopPrimary()) })
 	s := &site{server: privateServer(primary.URL().Reveal())}
 	runSQL(t, string(s.server), `CREATE ROLE admin LOGIN CREATEROLE CREATEDB PASSWORD 'secret'`)
-	runSQL(t, s.server.url(t, "", "postgres"), `DROP DATABASE countersign`)
 	first, err := url.Parse(string(s.server))
 	require.NoError(t, err)
 	var github, billing string
@@ -94,6 +93,7 @@ func newSite(t *testing.T, postgres17 string) *site {
 		require.NoError(t, err)
 		replacements = append(replacements, "standby.example.com", second.Host)
 	}
+	runSQL(t, s.server.url(t, "", "postgres"), `DROP DATABASE countersign WITH (FORCE)`)
 	s.local = strings.NewReplacer(replacements...)
 	return s
 }

@@ -97,13 +97,21 @@ func hidesDatabase(invalid error) bool {
 	return slices.ContainsFunc(problems, func(p policy.Problem) bool { return databaseMistake.MatchString(p.Message + " " + p.Hint) })
 }
 
+// requiredSections make a configuration of the storage settings. They deny every call.
+const requiredSections = `
+---
+upstreams: [{name: none, base_url: "https://none.invalid"}]
+callers: [{name: none, key_sha256: "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef", upstreams: [none]}]
+rules: [{name: none, match: {upstream: none}, action: deny}]
+`
+
 // parse decodes settings as Load would. Its error has no positions, because the text is not the file's.
 func (st Storage) parse(settings storageSettings) (*policy.Config, error) {
 	text, err := json.Marshal(settings)
 	if err != nil {
 		return nil, err
 	}
-	config, err := policy.Parse(filepath.Join(ConfigDir(st.source.Path), "storage.yaml"), text, st.source.env.Getenv)
+	config, err := policy.Parse(filepath.Join(ConfigDir(st.source.Path), "storage.yaml"), append(text, requiredSections...), st.source.env.Getenv)
 	if problems, ok := errors.AsType[policy.Problems](err); ok {
 		var messages []string
 		for _, p := range problems {
