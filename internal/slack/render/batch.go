@@ -58,6 +58,7 @@ func (b Batch) Message() Message {
 	}
 	m.Blocks = append(append(m.Blocks, b.grantBlocks()...), contextLine(blockFacts, b.facts(waiting)))
 	if len(waiting) > 0 {
+		m.Text += b.First.notifying(b.deciders(waiting))
 		value := b.First.carried(b.First.Handle)
 		m.Blocks = append(m.Blocks, slackgo.NewActionBlock(blockActions,
 			slackgo.NewButtonBlockElement(ActionApproveBatch, value, plainText("Review and approve…")).WithStyle(slackgo.StylePrimary),
@@ -124,7 +125,7 @@ func (b Batch) outcomes() string {
 			if d.Verdict == approvals.Deny {
 				by = &deniers
 			}
-			if who := v.person(d.Person); d.Stage == v.Stage && !slices.Contains(*by, who) {
+			if who := v.person(d.Person); d.Stage == v.Stage && !d.Lapsed() && !slices.Contains(*by, who) {
 				*by = append(*by, who)
 			}
 		}
@@ -160,16 +161,22 @@ func (b Batch) facts(waiting []approvals.Ticket) string {
 	return text + " · " + b.waitingFor(waiting)
 }
 
-// waitingFor mentions the approvers who may still decide on any of the tickets, and gives the first expiry.
-func (b Batch) waitingFor(waiting []approvals.Ticket) string {
-	var who []string
-	expiry := waiting[0].ExpiresAt
+// deciders mentions the approvers who may still decide on any of the tickets.
+func (b Batch) deciders(waiting []approvals.Ticket) (who []string) {
 	for _, t := range waiting {
 		for _, mention := range b.viewOf(t).deciders() {
 			if !slices.Contains(who, mention) {
 				who = append(who, mention)
 			}
 		}
+	}
+	return who
+}
+
+// waitingFor mentions the deciders, and gives the first expiry.
+func (b Batch) waitingFor(waiting []approvals.Ticket) string {
+	who, expiry := b.deciders(waiting), waiting[0].ExpiresAt
+	for _, t := range waiting {
 		if t.ExpiresAt.Before(expiry) {
 			expiry = t.ExpiresAt
 		}
@@ -180,7 +187,7 @@ func (b Batch) waitingFor(waiting []approvals.Ticket) string {
 	return "waiting for " + list(who, "") + " · the first expires " + date(expiry)
 }
 
-// Note renders one thread note for a reminder, an escalation, a stall or a lost approval, which stands for that event
+// Note renders one thread note for a reminder, an escalation, a stall, a delegate or a lost approval, which stands for that event
 // on all tickets of the batch.
 func (b Batch) Note(e approvals.Event) Message {
 	waiting := b.Waiting()
@@ -188,6 +195,8 @@ func (b Batch) Note(e approvals.Event) Message {
 	switch e.Type { //nolint:exhaustive // the others are reminders or have no shared note
 	case approvals.EventEscalated:
 		heading, text = "Escalation", ":rotating_light: "+why(e.Data)+"."
+	case approvals.EventDelegated, approvals.EventApprovalLapsed:
+		heading, text = approverChange(e)
 	case approvals.EventStalled:
 		heading, text = "Stalled", ":warning: *Too few eligible approvers remain:* "+mrkdwn(orDash(e.Data.Reason), roomReason)+"."
 	case approvals.EventReopened, approvals.EventTightened:

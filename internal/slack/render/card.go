@@ -19,6 +19,7 @@ import (
 func Card(v View) Message {
 	m := Message{Text: v.sentence()}
 	if v.asking() {
+		m.Text += v.notifying(v.deciders())
 		m.Blocks = v.askingBlocks()
 		return m
 	}
@@ -150,6 +151,7 @@ func Plain(v View) Message {
 		contextLine(blockHash, v.footer()),
 	}}
 	if v.asking() && ValidHandle(v.Handle) {
+		m.Text += v.notifying(v.deciders())
 		m.Blocks = append(m.Blocks, slackgo.NewActionBlock(blockActions, v.denyButton(), v.viewButton()))
 	}
 	return m
@@ -226,7 +228,7 @@ func (v View) who() string {
 		text += " for <@" + id + ">"
 	}
 	stage, _ := v.stage()
-	text += " · " + v.ticketLink() + " · rule " + code(t.Plan.Rule, roomName)
+	text += " · " + v.ticketLink() + " · rule " + code(t.Plan.Rule, roomName) + v.references()
 	if len(t.Plan.Stages) > 1 || v.Tally.Needed > 1 {
 		text += " · *" + v.place() + "* (" + mrkdwn(stage.Name, roomName) + ", " + v.quorum() + ")"
 	}
@@ -474,7 +476,7 @@ func (v View) reviewing(shown exhibit) (text string) {
 	return text
 }
 
-// readerDecision tells the recipient of a direct message whether they have decided.
+// readerDecision tells the recipient of a direct message whether they have decided, or are waited for.
 func (v View) readerDecision() string {
 	if v.Reader == "" {
 		return ""
@@ -485,11 +487,17 @@ func (v View) readerDecision() string {
 		}
 		switch d.Verdict {
 		case approvals.Approve:
+			if d.Lapsed() {
+				return "*Your approval no longer counts* (" + clock(d.At) + "). "
+			}
 			return "*You approved this request* (" + clock(d.At) + "). "
 		case approvals.Deny:
 			return "*You denied this request* (" + clock(d.At) + "). "
 		case approvals.GlassBroken:
 		}
+	}
+	if !slices.Contains(v.Ticket.WaitingFor(v.dir()), v.Reader) {
+		return "*This request is not waiting for your approval.* "
 	}
 	return "*Your decision is needed.* "
 }
@@ -545,7 +553,7 @@ func (v View) shownFingerprint() string {
 func (v View) footer() string {
 	text := v.ticketLink() + " · fingerprint " + v.fingerprint()
 	if v.Ticket.State.Final() {
-		text += " · closed " + date(v.Ticket.FinishedAt)
+		text += " · closed " + date(v.Ticket.FinishedAt) + v.references()
 	}
 	return text
 }
