@@ -36,6 +36,7 @@ test-long: postgres ## Run the slow tests, and those with a browser or Node.js
 	@scripts/ensure-chromium
 	@scripts/ensure-promtool
 	@scripts/ensure-tools pgbouncer
+	@scripts/ensure-postgres-versions
 	@scripts/ensure-sdks
 	@RAPID_SEED=1 $(GO_TEST) -count 1 -timeout 40m -run '$(LONG)' $(ARGS) $(PKGS)
 	@$(MAKE) --no-print-directory crashpoints
