@@ -37,7 +37,7 @@ func (h *Call) StillWaiting(ctx context.Context) error {
 		advice = fmt.Sprintf("An identical call was already sent at %s, and this ticket is a second call; read the result of the first at %s/result. %s",
 			past.At.UTC().Format(time.RFC3339), TicketPath(past.ID), advice)
 	}
-	return AboutTicket(problem.New(problem.NoResult, "%s. %s Ticket: %s", status, advice, h.gate.TicketLink(t.ID)), t)
+	return AboutTicket(problem.New(problem.NoResult, "%s.%s %s Ticket: %s", status, h.waitLimit(), advice, h.gate.TicketLink(t.ID)), t)
 }
 
 // repeatAdvice tells the client how to get the result. It promises only that an identical request joins: some programs
@@ -55,7 +55,7 @@ func (h *Call) repeatAdvice(ctx context.Context) string {
 	}
 	advice := "An identical request joins this ticket " + h.JoinTerms() + ". One that differs, even by a timestamp, is a new call."
 	if h.effect() == repeat.Reads && t.State.Open() && !t.SentOnRepeat() {
-		advice += fmt.Sprintf(" A response over %d bytes arrives only if a request is waiting when the call is approved.", h.Upstream.MaxResponseBytes)
+		advice += fmt.Sprintf(" A response over %d bytes (max_response) arrives only if a request is waiting when the call is approved.", h.Upstream.MaxResponseBytes)
 	}
 	return advice
 }
@@ -107,9 +107,12 @@ func (h *Call) DenialNotice() string {
 // Incomplete returns the error for a stored response that is cut.
 func (h *Call) Incomplete(r *approvals.Result) error {
 	detail := fmt.Sprintf("the upstream responded with %d, but its response is incomplete; read the stored part at %s/result", r.Status, TicketPath(h.Ticket.ID))
-	if int64(len(r.Body)) >= h.Upstream.MaxResponseBytes && h.effect() == repeat.Reads && !h.Ticket.Plan.Sensitive {
+	switch overLimit := r.Size >= h.Upstream.MaxResponseBytes; {
+	case overLimit && h.effect() == repeat.Reads && !h.Ticket.Plan.Sensitive:
 		detail += fmt.Sprintf(". Only %d bytes (max_response) are stored, so the whole response can only be streamed to a waiting request. "+
 			"Repeat the request after a minute and have it approved while it waits, or ask an operator to set late_approval: on_repeat", h.Upstream.MaxResponseBytes)
+	case overLimit:
+		detail += fmt.Sprintf(". Only %d bytes (max_response) are stored; an operator can raise that", h.Upstream.MaxResponseBytes)
 	}
 	return AboutTicket(problem.New(problem.AnswerTruncated, "%s", detail), h.Ticket)
 }
@@ -129,7 +132,7 @@ func (h *Call) NoResponse() error {
 	var code string
 	if t.Problem != nil {
 		code = problemCodes[t.Problem.Code]
-		detail = t.Problem.Detail
+		detail = ProblemDetail(*t.Problem)
 	}
 	if reason := DenialReason(t); reason != "" {
 		detail += ": " + reason

@@ -34,6 +34,8 @@ type Call struct {
 	gate    *Gate
 	client  *Client
 	request db.SubmitRequest
+	// waitErr is why the last wait ended early, or nil.
+	waitErr error
 	held    bool
 	// canStream means that this request can send the call and stream its response.
 	canStream bool
@@ -194,7 +196,7 @@ func (h *Call) stream(w Wait) (responded bool) {
 // awaitWhile waits up to length while the ticket is in one of the states. If the wait fails, h.Ticket stays as it is.
 func (h *Call) awaitWhile(ctx context.Context, length time.Duration, states ...approvals.State) {
 	moved := func(_ int64, state approvals.State) bool { return !slices.Contains(states, state) }
-	h.Ticket, _ = h.gate.AwaitTicket(ctx, h.client, h.Ticket, length, moved)
+	h.Ticket, h.waitErr = h.gate.AwaitTicket(ctx, h.client, h.Ticket, length, moved)
 }
 
 // endHold lets the workers send the call without delay. If that fails, they send it a few seconds later.

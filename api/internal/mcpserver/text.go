@@ -157,7 +157,7 @@ func uncollectedText(ctx context.Context, h *gate.Call) string {
 func noResponseText(t approvals.Ticket) string {
 	var code, reason string
 	if t.Problem != nil {
-		code, reason = t.Problem.Code, t.Problem.Detail
+		code, reason = t.Problem.Code, gate.ProblemDetail(*t.Problem)
 	}
 	if comment := gate.DenialReason(t); comment != "" {
 		reason += ": " + comment

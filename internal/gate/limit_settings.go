@@ -1,0 +1,32 @@
+package gate
+
+import (
+	"strings"
+
+	"countersign/approvals"
+	"countersign/internal/web/problem"
+)
+
+// ProblemDetail returns the detail of a ticket's problem. If a time limit ended the ticket, it adds the name of the setting.
+func ProblemDetail(p approvals.Problem) string {
+	switch {
+	case p.Code == "expired":
+		return p.Detail + " (the rule's expires_in)"
+	case p.Code == "approval_stale":
+		return p.Detail + " (the rule's execute_within)"
+	case p.Code == "no_answer" && strings.HasSuffix(p.Detail, "(timeout)"):
+		return p.Detail + "; an operator can raise the upstream's timeout"
+	}
+	return p.Detail
+}
+
+// waitLimit returns a sentence about the setting that ended a request's wait for approval, after a space, or "".
+func (h *Call) waitLimit() string {
+	switch {
+	case h.waitErr != nil && problem.Of(h.waitErr).Code == problem.QuotaExceeded:
+		return " This request was not held, because too many others are waiting (the caller's limits.waiting)."
+	case h.waitErr == nil && h.Ticket.State.Open():
+		return " The upstream's hold limits the wait."
+	}
+	return ""
+}
