@@ -95,7 +95,7 @@ func TestToolCalls(t *testing.T) {
 		t.Parallel()
 		w.handle("/allowed/long", func(rw http.ResponseWriter, _ *http.Request) { _, _ = rw.Write([]byte(strings.Repeat("€", 2000))) })
 		text, _ := callTool(t, a, key, "api_request", `{"method":"POST","path":"/allowed/long"}`)
-		require.Contains(t, text, "only its first 1024 bytes were kept")
+		require.Contains(t, text, "only its first 1024 bytes were kept. That is the upstream's max_response")
 		require.Contains(t, text, "€€€")
 		require.Equal(t, 1, w.sent("/allowed/long"))
 	})

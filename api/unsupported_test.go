@@ -1,11 +1,15 @@
 package api_test
 
 import (
+	"encoding/json"
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"countersign/approvals"
 )
 
 func TestRefusalsNameTheirCause(t *testing.T) {
@@ -55,4 +59,47 @@ func TestNullEntryOfAMapIsAbsent(t *testing.T) {
 	require.Empty(t, ticket.Metadata)
 	require.JSONEq(t, `{"d":null}`, string(ticket.Call.Body))
 	requireProblem(t, submit(body+"{}"), http.StatusBadRequest, "malformed_json")
+}
+
+func TestErrorsOfHeldCallsNameTheirLimit(t *testing.T) {
+	t.Parallel()
+	p := setupLimited(t, "submit: 2/h, read: 2/h", "waiting: 1", "preset: github", "preset: github, hold: 1m")
+	waiting := string(p.send(t, "PATCH", "/proxy/cluster/api/v1/configmaps/shop?fieldManager=helm", "", "User-Agent", "Helm/4.0.0").raw)
+	for _, text := range []string{"The upstream's hold limits the wait", "does not resume it", "helm uninstall"} {
+		require.Contains(t, waiting, text)
+	}
+
+	responses := make(chan string, 2)
+	for _, path := range []string{"/proxy/git/first", "/proxy/git/second"} {
+		go func() { responses <- string(p.send(t, "POST", path, "").raw) }()
+	}
+	require.Contains(t, <-responses, "limits.waiting")
+	p.server.Drain()
+	require.NotContains(t, <-responses, "limits.waiting")
+}
+
+func TestToolOfAnMCPServerWithNullAndALargeImage(t *testing.T) {
+	t.Parallel()
+	w := setupHold(t)
+	w.handle("/files", func(rw http.ResponseWriter, r *http.Request) {
+		var m struct {
+			ID     json.RawMessage
+			Method string
+		}
+		_ = json.NewDecoder(r.Body).Decode(&m)
+		rw.Header().Set("Content-Type", "application/json")
+		_, _ = fmt.Fprintf(rw, `{"jsonrpc":"2.0","id":%s,"result":%s}`, m.ID, map[string]string{
+			"server/discover": `{"supportedVersions":["2026-07-28"]}`,
+			"tools/list":      `{"tools":[{"name":"read","inputSchema":{"type":"object","properties":{"head":{"type":"integer"}}}}]}`,
+			"tools/call":      `{"content":[{"type":"image","mimeType":"image/png","data":"` + strings.Repeat("A", 1<<20) + `"}]}`,
+		}[m.Method])
+	})
+	var asked, result toolResult
+	rpc(t, w.a, "/mcp/files", "tools/call", `{"name":"read","arguments":{"head":null}}`, &asked)
+	require.JSONEq(t, `{}`, string(w.a.stored(t, asked.ticket()).Call.Body))
+	w.a.approve(t, asked.ticket(), "bo")
+	w.a.until(t, asked.ticket(), approvals.Succeeded)
+	rpc(t, w.a, "/mcp/files", "tools/call", `{"name":"wait_for_ticket","arguments":{"offset":null,"ticket":"`+asked.ticket()+`"}}`, &result)
+	require.Contains(t, result.Content[0].Text, "max_response")
+	require.NotContains(t, fmt.Sprint(result.Content), "AAAA")
 }

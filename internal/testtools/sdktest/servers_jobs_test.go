@@ -124,10 +124,10 @@ func TestHelmStopsHalfwayServer(t *testing.T) { //nolint:paralleltest // one clu
 	const installRelease = "helm install shop%d ./chart --set version=v1"
 	all, _, err := c.approveFirst(t, 100, fmt.Sprintf(installRelease, 100))
 	require.NoError(t, err)
+	require.Equal(t, 4, all)
 	for approvals := range all {
 		_, output, _ := c.approveFirst(t, approvals, fmt.Sprintf(installRelease, approvals))
 		status := c.run(t, fmt.Sprintf("%shelm status shop%d 2>&1 || true", c.direct, approvals))
-		t.Log(status)
 		require.Contains(t, output, "Countersign:")
 		if strings.Contains(status, "release: not found") {
 			continue
