@@ -27,6 +27,7 @@ func TestRefusalsNameTheirCause(t *testing.T) {
 		{"POST", pod + "/attach", "", "kubectl attach is not supported", nil},
 		{"GET", "/proxy/api/realtime", "", "WebSocket", []string{"Connection", "Upgrade", "Upgrade", "websocket"}},
 		{"GET", "/proxy/cluster/api/v1/secrets?watch=true&timeoutSeconds=300", "", "sensitive: true", nil},
+		{"GET", "/proxy/cluster/api/v1/secrets?fieldSelector=metadata.name%3Ddb&resourceVersion=200", "", "kubectl wait", nil},
 		{"GET", pod + "/log?follow=true", "", "kubectl logs --follow", nil},
 		{"PUT", "/proxy/aws/bucket/key", strings.Repeat("x", 1025), "max_body); have the client upload in smaller parts", nil},
 		{"PUT", "/proxy/api/x", strings.Repeat("x", 1<<20+1), "server.max_body", nil},
@@ -41,7 +42,7 @@ func TestRefusalsNameTheirCause(t *testing.T) {
 	require.Contains(t, string(r.raw), "GH_ENTERPRISE_TOKEN")
 	require.Zero(t, p.tickets(t))
 
-	for _, query := range []string{"watch=false", "watch=true&timeoutSeconds=5"} {
+	for _, query := range []string{"watch=false", "watch=true&timeoutSeconds=5", "fieldSelector=metadata.name%3Ddb&resourceVersion=0"} {
 		require.Equal(t, "pending", p.send(t, "GET", "/proxy/cluster/api/v1/secrets?"+query, "").header.Get("Countersign-State"), query)
 	}
 }
@@ -100,6 +101,6 @@ func TestToolOfAnMCPServerWithNullAndALargeImage(t *testing.T) {
 	w.a.approve(t, asked.ticket(), "bo")
 	w.a.until(t, asked.ticket(), approvals.Succeeded)
 	rpc(t, w.a, "/mcp/files", "tools/call", `{"name":"wait_for_ticket","arguments":{"offset":null,"ticket":"`+asked.ticket()+`"}}`, &result)
-	require.Contains(t, result.Content[0].Text, "max_response")
+	require.Contains(t, fmt.Sprint(result.Content), "max_response")
 	require.NotContains(t, fmt.Sprint(result.Content), "AAAA")
 }

@@ -54,10 +54,8 @@ func (p *Handler) readRequest(c echo.Context, x *exchange.Exchange) (plannedCall
 	if err != nil {
 		return plannedCall{}, err
 	}
-	if request.Plan.Sensitive && request.Plan.Action != approvals.ActionDeny {
-		if why := unsupported.SensitiveStream(upstream.Preset, call, upstream.Timeout); why != "" {
-			return plannedCall{}, problem.Unsupported(why)
-		}
+	if why := unsupported.SensitiveStream(upstream.Preset, call, request.Plan, upstream.Timeout); why != "" {
+		return plannedCall{}, problem.Unsupported(why)
 	}
 	return plannedCall{request: request, upstream: upstream, wait: wait}, nil
 }

@@ -37,23 +37,33 @@ func Feature(preset string, call approvals.Call) string {
 	return ""
 }
 
-// SensitiveStream says why a call cannot be made under a sensitive rule, or returns "". Such a rule stores the whole
-// response before the client gets any of it, so a stream must end within the upstream's timeout.
-func SensitiveStream(preset string, call approvals.Call, timeout time.Duration) string {
-	if preset != "kubernetes" || call.Method != http.MethodGet {
+// SensitiveStream says why a call cannot be made under its plan, or returns "". A sensitive rule stores the whole response
+// before the client gets any of it, so a stream must end within the upstream's timeout.
+func SensitiveStream(preset string, call approvals.Call, plan approvals.Plan, timeout time.Duration) string {
+	if preset != "kubernetes" || call.Method != http.MethodGet || !plan.Sensitive || plan.Action == approvals.ActionDeny {
 		return ""
 	}
 	const why = " is not supported under a rule with sensitive: true, which stores a response before it is passed on. "
 	query, _ := url.ParseQuery(call.Query) // the parameters that parse are enough
 	seconds, _ := strconv.ParseInt(query.Get("timeoutSeconds"), 10, 32)
 	endsInTime := seconds > 0 && time.Duration(seconds)*time.Second < timeout
+	endlessWatch := isSet(query, "watch") && !endsInTime
+	opensCard := plan.Action == approvals.ActionApprove && plan.InRun == nil
 	switch {
-	case isSet(query, "watch") && !endsInTime:
+	case endlessWatch, opensCard && retriesWatch(query):
 		return "a watch, as of kubectl get --watch or kubectl wait," + why + "Poll with kubectl get instead"
 	case isSet(query, "follow") && podLogPath.MatchString(call.Path):
 		return "kubectl logs --follow" + why + "Leave out --follow"
 	}
 	return ""
+}
+
+// retriesWatch reports whether a query is the list with which kubectl wait starts again after each refused watch. Its
+// first list has the version 0, and can be enough.
+func retriesWatch(query url.Values) bool {
+	version := query.Get("resourceVersion")
+	resumes := version != "" && version != "0" && !query.Has("resourceVersionMatch")
+	return resumes && !query.Has("watch") && strings.HasPrefix(query.Get("fieldSelector"), "metadata.name=")
 }
 
 // isSet reads a boolean parameter as Kubernetes does.

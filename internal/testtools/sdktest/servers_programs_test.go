@@ -63,8 +63,9 @@ kubectl patch pod web --subresource status --patch '{"status": {"phase": "Runnin
 	require.Error(t, err)
 	require.Len(t, cards, 1, "for the list before the watch")
 	require.Contains(t, output, "sensitive: true")
-	_, output, err = c.decideAll(t, "kubectl wait secret/db --for jsonpath={.data.absent} --timeout 10s", "approve", "fine")
+	cards, output, err = c.decideAll(t, "kubectl wait secret/db --for jsonpath={.data.absent} --timeout 10s", "approve", "fine")
 	require.Error(t, err)
+	require.Len(t, cards, 2, "for the get and the list before the watch")
 	require.Contains(t, output, "sensitive: true")
 }
 
