@@ -58,15 +58,17 @@ type Directory struct {
 	// Inactive maps each inactive person to the reason. Inactive people belong to no group and can neither decide nor
 	// answer. It may be nil.
 	Inactive map[string]string
+	// RevokedPasskeys holds the credential IDs of revoked passkeys. An approval that one of them signed does not count.
+	// It may be nil.
+	RevokedPasskeys map[string]bool
 
 	// now is the time at which absences are evaluated; zero means that no one is away. People who return before backBy
 	// count as present.
 	now, backBy time.Time
-	// frozen means that roster and live limit the members of names, and delegates limits who acts for whom; see [Plan].
-	frozen    bool
-	roster    map[string][]string
-	live      map[string]string
-	delegates map[string]string
+	// frozen means that roster and live limit the members of names; see [Plan].
+	frozen bool
+	roster map[string][]string
+	live   map[string]string
 	// resolved caches the result of resolve for one name.
 	resolved map[string][]string
 }
@@ -113,8 +115,7 @@ func (d Directory) NextReturn(after time.Time) (next time.Time) {
 const maxDelegates = 10
 
 // delegate returns the first present person on an absent person's chain of delegates. It returns "" if the person is
-// present or no delegate is. A delegation that was not frozen into the plan does not count, because a waiting ticket
-// must not gain approvers.
+// present or no delegate is.
 func (d Directory) delegate(person string) string {
 	to := person
 	for range maxDelegates {
@@ -124,9 +125,6 @@ func (d Directory) delegate(person string) string {
 		to = d.Away[to].Delegate
 	}
 	if to == person || !d.active(to) || d.away(to) {
-		return ""
-	}
-	if d.frozen && d.delegates[person] != to {
 		return ""
 	}
 	return to

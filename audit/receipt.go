@@ -68,7 +68,8 @@ type ReceiptCall struct {
 	// TargetSHA256 is the hash of the path under the base URL, with "?" and the query if there is one. It and
 	// BodySHA256 are empty in a receipt for a person from whom the rule hides parts of the call.
 	TargetSHA256 string `json:"target_sha256,omitempty"`
-	// BodySHA256 is also empty in a receipt requested after the ticket was shredded.
+	// BodySHA256 is also empty in a receipt requested after the ticket was shredded. So is TargetSHA256, if the rule
+	// redacts a part of the query.
 	BodySHA256 string `json:"body_sha256,omitempty"`
 }
 
@@ -89,6 +90,8 @@ type ReceiptDecision struct {
 	Method string `json:"method"`
 	// Rendered is the SHA-256 of what the person was shown, or "" if Countersign did not render it.
 	Rendered string `json:"rendered,omitempty"`
+	// LapsedAt is when this approval stopped counting. It is zero if the approval counted when the call was sent.
+	LapsedAt time.Time `json:"lapsed_at,omitzero"`
 }
 
 // ReceiptResult is the outcome of the call.
@@ -119,6 +122,9 @@ func NewReceipt(t approvals.Ticket, e approvals.Event, leaf Hash) Receipt {
 	}
 	if !t.ShreddedAt.IsZero() {
 		r.Call.BodySHA256 = ""
+		if len(t.Plan.Redact) > 0 && strings.Contains(t.Call.Query, "[redacted]") { // the real query is destroyed
+			r.Call.TargetSHA256 = ""
+		}
 	}
 	for _, s := range t.Plan.Stages {
 		r.Stages = append(r.Stages, ReceiptStage{Name: s.Name, Need: s.Need})
@@ -141,6 +147,7 @@ func receiptDecisions(decisions []approvals.Decision) []ReceiptDecision {
 	for _, d := range decisions {
 		out = append(out, ReceiptDecision{
 			Person: d.Person, For: d.For, Verdict: d.Verdict, Stage: d.Stage + 1, At: d.At.UTC(), Method: d.Via, Rendered: d.Rendered,
+			LapsedAt: d.LapsedAt.UTC(),
 		})
 	}
 	return out

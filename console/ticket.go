@@ -38,6 +38,8 @@ type ticketPage struct {
 	Supersedes, SupersededBy                   string
 	Metadata                                   map[string]string
 
+	// AddedRules says which rules apply besides the exact one, and why.
+	AddedRules string
 	// Agent is true if the call came over MCP.
 	Agent bool
 	// Title is that of the ticket's summary, or "".
@@ -208,6 +210,7 @@ func (v *visit) ticketPage(t approvals.Ticket) (page ticketPage, body []byte, er
 		ID: t.ID, Fingerprint: approvals.Fingerprint(v.c.FingerprintKey, t.Digest), Digest: t.Digest, Rule: t.Plan.Rule, Caller: t.Caller, OnBehalf: t.OnBehalfOf, Upstream: t.Call.Upstream,
 		State: t.State, OnHold: t.OnHold(v.c.Store.Hold()), Version: t.Version, Method: sheet.Method, Path: t.Call.Path, Problem: t.Problem, Stalled: t.Stalled,
 		CreatedAt: t.CreatedAt, ExpiresAt: t.ExpiresAt, ExecuteBy: t.ExecuteBy, NotBefore: t.NotBefore, Supersedes: t.Supersedes, SupersededBy: t.SupersededBy,
+		AddedRules: addedRules(t.Plan),
 		OverBudget: t.Plan.OverBudget, Metadata: t.Metadata, Question: t.Question, Result: t.Result, Callback: t.CallbackState, DenialReason: denialReason(t), Title: v.withPreview(t).ShownSummary().Title,
 		Agent: toolcall.ByAgent(t), MayRead: t.Result != nil && (v.mayManage(t) || v.roles.Operator),
 		Stages: v.stages(t), People: v.people(t), Form: v.form(t, sheet),
@@ -248,6 +251,8 @@ type sheetView struct {
 	Summary approvals.Summary
 	Decoded string
 	Form    []display.Field
+	// References link parts of the justification.
+	References []approvals.Reference
 	// Preview is nil if the ticket has none or the visitor may not see it.
 	Preview *previewView
 	// Similar is the scope of the standing approvals that the rule offers, or nil.
@@ -281,6 +286,7 @@ func (s *sheetView) layOutBody(t approvals.Ticket) {
 func (v *visit) sheet(t approvals.Ticket, s render.Sheet) (part template.HTML, body []byte, hash string, err error) {
 	model := sheetView{Sheet: s, Fingerprint: approvals.Fingerprint(v.c.FingerprintKey, t.Digest), Similar: v.scopeOf(t)}
 	model.Done, model.Shredded = t.Done(), !t.ShreddedAt.IsZero()
+	model.References = t.Plan.References
 	model.layOutBody(t)
 	model.describe(v.withPreview(t))
 	var b bytes.Buffer
@@ -311,7 +317,7 @@ func isLong(s render.Sheet) bool {
 
 // foldedSheet renders a sheet with only the beginning of the body.
 func (v *visit) foldedSheet(t approvals.Ticket, s render.Sheet) (template.HTML, error) {
-	model := sheetView{Sheet: s, Folded: true, Done: t.Done()}
+	model := sheetView{Sheet: s, Folded: true, Done: t.Done(), References: t.Plan.References}
 	model.layOutBody(t)
 	model.describe(v.withPreview(t))
 	s = model.Sheet
