@@ -50,6 +50,9 @@ func (c auditVerifyBundleCmd) Run(env environment) error {
 	}
 	bundle, err := audit.OpenBundle(c.Bundle)
 	if err != nil {
+		if _, wrongUsage := c.config(env, key); wrongUsage != nil { // it decides the exit code
+			return fmt.Errorf("%w; %w", escapedError{err}, wrongUsage)
+		}
 		return escapedError{err}
 	}
 	defer bundle.Close() //nolint:errcheck // it was only read
