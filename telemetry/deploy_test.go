@@ -104,7 +104,7 @@ func TestWhatIsDeployedCanBeRead(t *testing.T) {
 
 	alerts, err := os.ReadFile("../deploy/prometheus/alerts.yaml")
 	require.NoError(t, err)
-	guide, err := os.ReadFile("../docs/operations.md")
+	guide, err := os.ReadFile("../docs/runbook.md")
 	require.NoError(t, err)
 	sections := make(map[string]bool)
 	for _, line := range strings.Split(string(guide), "\n") {
@@ -113,6 +113,6 @@ func TestWhatIsDeployedCanBeRead(t *testing.T) {
 		}
 	}
 	for _, m := range regexp.MustCompile(`docs/operations\.md#([a-z-]+)`).FindAllStringSubmatch(string(alerts), -1) {
-		require.True(t, sections[m[1]], "docs/operations.md has no section for %s", m[1])
+		require.True(t, sections[m[1]], "docs/runbook.md has no section for %s", m[1])
 	}
 }

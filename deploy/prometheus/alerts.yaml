@@ -7,32 +7,32 @@ groups:
         expr: absent(countersign_build_info)
         for: 2m
         labels: {severity: page}
-        annotations: {summary: "No process reports metrics, so no other alert can fire", runbook: "docs/operations.md#watching"}
+        annotations: {summary: "No process reports metrics, so no other alert can fire", runbook: "docs/runbook.md#watching"}
       - alert: CountersignOutcomeUnknown
         expr: max(countersign_outcomes_unknown) > 0
         for: 5m
         labels: {severity: page}
-        annotations: {summary: "{{ $value }} calls have an unknown outcome", runbook: "docs/operations.md#outcome-unknown"}
+        annotations: {summary: "{{ $value }} calls have an unknown outcome", runbook: "docs/runbook.md#outcome-unknown"}
       - alert: CountersignExecutionsStuck
         expr: max(countersign_executions_stuck) > 0
         for: 2m
         labels: {severity: page}
-        annotations: {summary: "{{ $value }} calls have been executing for too long", runbook: "docs/operations.md#stuck-executions"}
+        annotations: {summary: "{{ $value }} calls have been executing for too long", runbook: "docs/runbook.md#stuck-executions"}
       - alert: CountersignApprovedNotMade
         expr: max(countersign_approved_oldest_seconds) > 300
         for: 1m
         labels: {severity: page}
-        annotations: {summary: "A call was approved {{ $value | humanizeDuration }} ago and has not been sent. It will expire.", runbook: "docs/operations.md#approved-and-not-made"}
+        annotations: {summary: "A call was approved {{ $value | humanizeDuration }} ago and has not been sent. It will expire.", runbook: "docs/runbook.md#approved-and-not-made"}
       - alert: CountersignDatabaseDown
         expr: max(countersign_database_up) < 1
         for: 1m
         labels: {severity: page}
-        annotations: {summary: "No replica can reach the database. Submits and approvals fail.", runbook: "docs/operations.md#database"}
+        annotations: {summary: "No replica can reach the database. Submits and approvals fail.", runbook: "docs/runbook.md#database"}
       - alert: CountersignNoWorkers
         expr: max(countersign_workers) < 1
         for: 1m
         labels: {severity: page}
-        annotations: {summary: "No worker is running. Approved calls are not sent.", runbook: "docs/operations.md#queues"}
+        annotations: {summary: "No worker is running. Approved calls are not sent.", runbook: "docs/runbook.md#queues"}
       - alert: CountersignNoSlackConnection
         expr: max(countersign_slack_socket_connections) < 1
         for: 2m
@@ -42,45 +42,45 @@ groups:
         expr: max(countersign_river_led) < 1 and max(countersign_workers) > 0
         for: 5m
         labels: {severity: ticket}
-        annotations: {summary: "River has no leader. Failed jobs are not retried.", runbook: "docs/operations.md#queues"}
+        annotations: {summary: "River has no leader. Failed jobs are not retried.", runbook: "docs/runbook.md#queues"}
       - alert: CountersignConfigurationsDiffer
         expr: max(countersign_configurations) > 1
         for: 10m
         labels: {severity: ticket}
-        annotations: {summary: "Processes have {{ $value }} different configurations, so the same call can match different rules", runbook: "docs/operations.md#different-configurations"}
+        annotations: {summary: "Processes have {{ $value }} different configurations, so the same call can match different rules", runbook: "docs/runbook.md#different-configurations"}
       - alert: CountersignQueueOld
         expr: max by (queue) (countersign_queue_oldest_seconds) > 120
         for: 5m
         labels: {severity: ticket}
-        annotations: {summary: "Queue {{ $labels.queue }} is {{ $value | humanizeDuration }} behind", runbook: "docs/operations.md#queues"}
+        annotations: {summary: "Queue {{ $labels.queue }} is {{ $value | humanizeDuration }} behind", runbook: "docs/runbook.md#queues"}
       - alert: CountersignNoCalls
         expr: max by (reason) (countersign_calls_on_hold{reason!="halted"}) > 0
         for: 30s
         labels: {severity: page}
-        annotations: {summary: "All upstream calls are stopped ({{ $labels.reason }})", runbook: "docs/operations.md#no-calls"}
+        annotations: {summary: "All upstream calls are stopped ({{ $labels.reason }})", runbook: "docs/runbook.md#no-calls"}
       - alert: CountersignAuditBehind
         expr: max(countersign_audit_lag_seconds) > 60 or max(countersign_audit_checkpoint_age_seconds) > 1800
         for: 5m
         labels: {severity: page}
-        annotations: {summary: "Audit checkpoints are late. The log has stopped or cannot keep up.", runbook: "docs/operations.md#audit-log"}
+        annotations: {summary: "Audit checkpoints are late. The log has stopped or cannot keep up.", runbook: "docs/runbook.md#audit-log"}
       - alert: CountersignReceiverFailing
         expr: max(countersign_endpoints_failing{state="disabled"}) > 0
         for: 5m
         labels: {severity: ticket}
-        annotations: {summary: "{{ $value }} callback receivers are disabled. Their callbacks stay pending.", runbook: "docs/operations.md#callbacks"}
+        annotations: {summary: "{{ $value }} callback receivers are disabled. Their callbacks stay pending.", runbook: "docs/runbook.md#callbacks"}
       - alert: CountersignErrors
         # Excludes /proxy, which passes on upstream errors, and probes, whose volume would hide failing submits.
         expr: sum(rate(countersign_http_request_seconds_count{status=~"5..",route!~"/proxy/.*|/healthz|/readyz"}[5m])) / sum(rate(countersign_http_request_seconds_count{route!~"/proxy/.*|/healthz|/readyz"}[5m])) > 0.02
         for: 5m
         labels: {severity: page}
-        annotations: {summary: "{{ $value | humanizePercentage }} of requests fail", runbook: "docs/operations.md#overload"}
+        annotations: {summary: "{{ $value | humanizePercentage }} of requests fail", runbook: "docs/runbook.md#overload"}
       - alert: CountersignJobsFailing
         expr: sum by (kind) (rate(countersign_job_seconds_count{result="error"}[10m])) > 0.1
         for: 10m
         labels: {severity: ticket}
-        annotations: {summary: "Jobs of kind {{ $labels.kind }} are failing and being retried", runbook: "docs/operations.md#queues"}
+        annotations: {summary: "Jobs of kind {{ $labels.kind }} are failing and being retried", runbook: "docs/runbook.md#queues"}
       - alert: CountersignCertificateEnds
         expr: min by (to) (countersign_certificate_end_timestamp_seconds) - time() < 14 * 86400
         for: 1h
         labels: {severity: ticket}
-        annotations: {summary: "The certificate for {{ $labels.to }} expires in {{ $value | humanizeDuration }}. Renew it.", runbook: "docs/operations.md#keys-and-secrets"}
+        annotations: {summary: "The certificate for {{ $labels.to }} expires in {{ $value | humanizeDuration }}. Renew it.", runbook: "docs/runbook.md#keys-and-secrets"}
