@@ -20,6 +20,7 @@ import (
 	"countersign/db"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/gate"
+	"countersign/internal/postgres/notready"
 	"countersign/internal/web/problem"
 )
 
@@ -177,7 +178,7 @@ func (o laterOperations) StartRun(c echo.Context, id string, _ routes.StartRunPa
 	noLanes := func(approvals.Ticket) []db.Lane { return nil }
 	t, err = o.store.Claim(ctx, id, noLanes, func(t approvals.Ticket, verify func() error, now time.Time) (approvals.Transition, error) {
 		unproven := verify()
-		if errors.Is(unproven, db.ErrUnnamed) { // the ticket is usable again once the key is configured
+		if errors.Is(unproven, notready.ErrEventKeyMissing) { // the ticket is usable again once the key is configured
 			return approvals.Transition{}, unproven
 		}
 		config, start := o.policy(), start
@@ -223,7 +224,7 @@ func refusedStart(err error, t approvals.Ticket) error {
 	switch {
 	case errors.Is(err, db.ErrHalted):
 		return problem.New(problem.Unavailable, "an operator has halted all calls, so the run was not started; try again later").RetryAfter(10 * time.Second).Because(err)
-	case errors.Is(err, db.ErrLogHeld), errors.Is(err, db.ErrUnseen), errors.Is(err, db.ErrUnnamed):
+	case errors.Is(err, db.ErrLogHeld), errors.Is(err, notready.ErrLogUnchecked), errors.Is(err, notready.ErrEventKeyMissing):
 		return problem.New(problem.Unavailable, "the audit log cannot be checked now, so the run was not started; try again later").RetryAfter(2 * time.Second).Because(err)
 	case refusal != nil && refusal.Code == approvals.CodeStalePolicy:
 		err = problem.New(problem.Conflict, "%s", refusal.Message)

@@ -7,6 +7,7 @@ import (
 
 	"countersign/audit"
 	"countersign/db/internal/execution"
+	"countersign/internal/postgres/notready"
 	"countersign/policy"
 )
 
@@ -46,12 +47,16 @@ const (
 	ProcessSeen  = execution.ProcessSeen
 )
 
+// These values are documented in package [notready].
+var (
+	ErrUnseen  = notready.ErrLogUnchecked
+	ErrUnnamed = notready.ErrEventKeyMissing
+)
+
 // These values are documented in package [execution].
 var (
 	ErrLogHeld   = execution.ErrLogHeld
-	ErrUnseen    = execution.ErrUnseen
 	ErrHalted    = execution.ErrHalted
-	ErrUnnamed   = execution.ErrUnnamed
 	ErrNoReceipt = execution.ErrNoReceipt
 	JobQueues    = execution.JobQueues
 )

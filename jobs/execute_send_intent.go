@@ -9,6 +9,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/concurrency/sleep"
+	"countersign/internal/postgres/notready"
 	"countersign/internal/upstream"
 	"countersign/jobs/crashpoint"
 	"countersign/policy"
@@ -123,7 +124,7 @@ func (x *execution) decide(ctx context.Context, previous decision, t approvals.T
 
 	// 4. Verify the ticket's signed events, its digest, and its approvals under the current policy.
 	intent, err := x.authorize(d.claim, t, verify(), now)
-	if errors.Is(err, db.ErrUnnamed) { // the ticket is usable again once the key is configured
+	if errors.Is(err, notready.ErrEventKeyMissing) { // the ticket is usable again once the key is configured
 		return decision{}, err
 	} else if err != nil {
 		d.transition = d.transition.Then(intent)
@@ -170,7 +171,7 @@ func (x *execution) connectionOutdated(c claim) bool {
 func (x *execution) authorize(c claim, t approvals.Ticket, unproven error, now time.Time) (approvals.Transition, error) {
 	config, digest := x.r.cfg.Policy(), "" // an empty digest matches no ticket
 	switch {
-	case errors.Is(unproven, db.ErrUnnamed):
+	case errors.Is(unproven, notready.ErrEventKeyMissing):
 		return approvals.Transition{}, unproven
 	case unproven != nil:
 		x.r.log.Error("a ticket was modified outside Countersign, so its call is refused; run countersign audit verify", slog.String("ticket_id", x.id), slog.Any("error", unproven))

@@ -12,6 +12,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/concurrency/sleep"
+	"countersign/internal/postgres/notready"
 	"countersign/internal/upstream"
 	"countersign/jobs/crashpoint"
 	"countersign/policy"
@@ -25,7 +26,7 @@ const (
 	finishTimeout = 20 * time.Second
 	// commitRetry is the pause between those retries.
 	commitRetry = 200 * time.Millisecond
-	// haltedSnooze is the wait while calls are blocked. unseenSnooze is the wait after db.ErrUnseen, which clears
+	// haltedSnooze is the wait while calls are blocked. unseenSnooze is the wait after notready.ErrLogUnchecked, which clears
 	// quickly.
 	haltedSnooze = 10 * time.Second
 	unseenSnooze = 2 * time.Second
@@ -88,11 +89,11 @@ func (r *Runner) execute(ctx context.Context, args ExecuteArgs) error {
 		r.enqueueExecute(ctx, []string{args.TicketID})
 		return nil
 	}
-	if errors.Is(err, db.ErrLogHeld) || errors.Is(err, db.ErrHalted) || errors.Is(err, db.ErrUnnamed) {
+	if errors.Is(err, db.ErrLogHeld) || errors.Is(err, db.ErrHalted) || errors.Is(err, notready.ErrEventKeyMissing) {
 		r.log.ErrorContext(ctx, "a call is not made while calls are blocked; it will be retried", slog.String("ticket_id", args.TicketID), slog.Any("error", err))
 		return river.JobSnooze(haltedSnooze)
 	}
-	if errors.Is(err, db.ErrUnseen) {
+	if errors.Is(err, notready.ErrLogUnchecked) {
 		r.log.WarnContext(ctx, "a call is postponed briefly", slog.String("ticket_id", args.TicketID), slog.Any("error", err))
 		return river.JobSnooze(unseenSnooze)
 	}

@@ -15,6 +15,7 @@ import (
 	"countersign/db"
 	"countersign/internal/call/accesscall"
 	"countersign/internal/gate"
+	"countersign/internal/postgres/notready"
 	"countersign/internal/web/problem"
 )
 
@@ -76,7 +77,7 @@ func refusedAccess(err error) error {
 		return problem.New(problem.QuotaExceeded, "%s is at its limit (%s), so the call was not sent; try again later", full.Lane, limitSetting(full)).RetryAfter(full.Wait)
 	case errors.Is(err, db.ErrHalted):
 		return problem.New(problem.Unavailable, "an operator has halted all calls, so this one was not sent; try again later").RetryAfter(10 * time.Second).Because(err)
-	case errors.Is(err, db.ErrLogHeld), errors.Is(err, db.ErrUnseen):
+	case errors.Is(err, db.ErrLogHeld), errors.Is(err, notready.ErrLogUnchecked):
 		return problem.New(problem.Unavailable, "calls are held while the audit log is checked, so this one was not sent; try again later").RetryAfter(2 * time.Second).Because(err)
 	case errors.Is(err, accesscall.ErrBusy):
 		return problem.New(problem.Overloaded, "this server cannot start another call now; try again").RetryAfter(time.Second)

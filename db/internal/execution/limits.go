@@ -61,7 +61,7 @@ type DecideClaim func(t approvals.Ticket, unproven func() error, now time.Time) 
 //
 // A ticket that was approved before the database was restored is ended instead.
 //
-// Errors as for Advance, a *NoRoomError, ErrHalted, ErrLogHeld and ErrUnseen.
+// Errors as for Advance, a *NoRoomError, ErrHalted, ErrLogHeld and notready.ErrLogUnchecked.
 func (s *Store) Claim(ctx context.Context, id string, lanes func(approvals.Ticket) []Lane, claim DecideClaim) (approvals.Ticket, error) {
 	c := s.provenChange(tickets.Ref{ID: id}, func(t approvals.Ticket, unproven func() error, stops *stopState, now time.Time) (approvals.Transition, error) {
 		if tr, err := stops.endIfRestored(t, now); err != nil {

@@ -2,7 +2,6 @@ package execution
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"reflect"
 	"slices"
@@ -14,19 +13,16 @@ import (
 	"countersign/audit"
 	"countersign/db/internal/auditlog"
 	"countersign/db/internal/tickets"
+	"countersign/internal/postgres/notready"
 )
-
-// ErrUnnamed means that events of a ticket are signed by a key that the log certifies but this
-// process is not configured to trust, such as a former key. It does not indicate tampering.
-var ErrUnnamed = errors.New("events of this ticket are signed by a key that is not in audit.event_keys: add the key to send the call")
 
 // AdvanceProven is Advance for a change that must not rely on the rows alone. decide gets nil if the
 // ticket matches its events, they form one chain signed by trusted keys, and the log has no later
-// ones. Otherwise it gets ErrUnproven or ErrUnnamed. decide should return ErrUnnamed, because the
+// ones. Otherwise it gets ErrUnproven or notready.ErrEventKeyMissing. decide should return notready.ErrEventKeyMissing, because the
 // ticket is usable again once the key is configured.
 //
 // Errors as for Advance. While calls are stopped, a transition is not written and the error is
-// ErrHalted, ErrLogHeld or ErrUnseen.
+// ErrHalted, ErrLogHeld or notready.ErrLogUnchecked.
 func (s *Store) AdvanceProven(ctx context.Context, ref tickets.Ref, decide func(t approvals.Ticket, unproven error, now time.Time) (approvals.Transition, error)) (approvals.Ticket, error) {
 	return tickets.Commit(ctx, s.tickets, s.provenChange(ref, func(t approvals.Ticket, unproven func() error, _ *stopState, now time.Time) (approvals.Transition, error) {
 		return decide(t, unproven(), now)
@@ -112,7 +108,7 @@ func (s *Store) verifyAfter(earlier *provenTrail, t approvals.Ticket, r ticketEv
 		err = audit.ProveAfter(earlier.last, r.entries, s.trusted, ours)
 	}
 	if err != nil && r.hasUntrustedKey(s.trusted) {
-		return provenTrail{}, fmt.Errorf("%w: %w", ErrUnnamed, err)
+		return provenTrail{}, fmt.Errorf("%w: %w", notready.ErrEventKeyMissing, err)
 	}
 	if err != nil {
 		return provenTrail{}, fmt.Errorf("%w: %w", tickets.ErrUnproven, err)

@@ -11,15 +11,13 @@ import (
 	"countersign/approvals"
 	"countersign/db/internal/auditlog"
 	"countersign/db/internal/pg"
+	"countersign/internal/postgres/notready"
 )
 
 var (
 	// ErrLogHeld means that calls are stopped because the audit log contradicts its published checkpoints. An operator
 	// must end this restore stop.
 	ErrLogHeld = errors.New("the audit log contradicts its published checkpoints, so calls are stopped: investigate, then run countersign audit continue")
-	// ErrUnseen means that calls are stopped because the database was started, promoted or restored, and the signer has
-	// not yet compared the log with its published checkpoints. That normally takes seconds.
-	ErrUnseen = errors.New("the database was started, promoted or restored: calls are stopped until the signer has compared the audit log with its published checkpoints")
 )
 
 // stopsSQL selects everything that stops all calls: whether there is a restore stop, whether the signer has yet to
@@ -62,7 +60,7 @@ func (h stopState) reason() approvals.Hold {
 	switch err := h.check(); {
 	case errors.Is(err, ErrLogHeld):
 		return approvals.HoldLog
-	case errors.Is(err, ErrUnseen):
+	case errors.Is(err, notready.ErrLogUnchecked):
 		return approvals.HoldUnseen
 	case errors.Is(err, ErrHalted):
 		return approvals.HoldHalted
@@ -75,7 +73,7 @@ func (h stopState) check() error {
 	case h.logHeld:
 		return ErrLogHeld
 	case h.logUnchecked:
-		return ErrUnseen
+		return notready.ErrLogUnchecked
 	}
 	return h.killSwitch.Forbids()
 }
