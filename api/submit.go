@@ -23,9 +23,7 @@ func (o operations) SubmitTicket(ctx context.Context, r SubmitTicketRequestObjec
 	}
 	late := !request.Submission.NotBefore.IsZero() && !request.Submission.NotBefore.After(o.now())
 	if late {
-		// not_before has passed, but this may be a retry of a submit that was in time. The store replays a known
-		// key first, and then refuses to supersede a ticket that does not exist. So this opens no new ticket.
-		request.Submission.Supersedes = request.Submission.ID
+		request = gate.ReplayOnly(request) // this may be a retry of a submit that was in time
 	}
 	result, err := o.store.Submit(ctx, request)
 	if err != nil {

@@ -109,19 +109,27 @@ func (t Ticket) sameScope(plan Plan) bool {
 // only that call's own ticket qualifies, and only for what its row holds.
 func (t Ticket) sameOldScope(plan Plan) bool {
 	o := plan.Grants
-	return (t.Plan.PolicyDigest == plan.PolicyDigest || t.Plan.PolicyDigest == o.OldPolicyDigest) && len(o.AtMost) == 0 &&
+	samePolicy := t.Plan.PolicyDigest == plan.PolicyDigest || t.Plan.PolicyDigest == o.OldPolicyDigest
+	uncheckable := func(p PinnedValue) bool {
+		inOwnCall := p.Field == "method" || p.Field == "tool"
+		return t.UsesGrant() || !inOwnCall
+	}
+	return samePolicy && len(o.AtMost) == 0 &&
 		GrantOffer{Same: o.Same, Values: o.Values}.scope(t.Call.Key) == t.Plan.Grants.Scope &&
-		!slices.ContainsFunc(o.Implied, func(p PinnedValue) bool { return t.UsesGrant() || p.Field != "method" && p.Field != "tool" })
+		!slices.ContainsFunc(o.Implied, uncheckable)
 }
 
 // similar reports whether a new call is within the scope and the limits that were frozen on t.
 func (t Ticket) similar(a Accepted) bool {
 	plan, call := a.plan, a.submission.Call
-	if plan.Grants = a.offer; !t.sameScope(plan) {
+	plan.Grants = a.offer
+	if !t.sameScope(plan) {
 		return false
 	}
 	for _, p := range a.offer.Implied { // an old scope does not cover these; a tool's name is its path
-		if p.Field == "method" && call.Method != t.Call.Method || p.Field == "tool" && call.Path != t.Call.Path {
+		otherMethod := p.Field == "method" && call.Method != t.Call.Method
+		otherTool := p.Field == "tool" && call.Path != t.Call.Path
+		if otherMethod || otherTool {
 			return false
 		}
 	}

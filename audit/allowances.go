@@ -157,7 +157,8 @@ func (c *allowanceCheck) checkGrant(t approvals.Ticket, stored Hash, hasRow bool
 	for _, d := range t.Decisions {
 		terms, needsRow = append(terms, d.Grant), needsRow || d.Grant != nil
 	}
-	if needsRow != hasRow || hasRow && stored != grantHash(t.Grant, terms) {
+	rowDiffers := hasRow && stored != grantHash(t.Grant, terms)
+	if needsRow != hasRow || rowDiffers {
 		c.edited(t.ID, "its stored standing approval, or the terms that an approver chose, differ from its events")
 	}
 }
@@ -238,8 +239,12 @@ func (c *allowanceCheck) checkTotals(h *budgetHistory) {
 	previous := budgetUse{total: new(big.Rat)}
 	sums := []*big.Rat{new(big.Rat)} // sums[i] is the sum of the first i amounts
 	for i, use := range h.uses {
-		gap := c.v.b.Manifest.Selection != "" || i == 0 && c.v.report.Retained > 0 || !h.lastGap.IsZero() && !h.lastGap.Before(previous.at)
-		if order := use.total.Cmp(new(big.Rat).Add(previous.total, use.amount)); order < 0 || order > 0 && !gap {
+		earlierDeleted := i == 0 && c.v.report.Retained > 0
+		gapSincePrevious := !h.lastGap.IsZero() && !h.lastGap.Before(previous.at)
+		gap := c.v.b.Manifest.Selection != "" || earlierDeleted || gapSincePrevious
+		order := use.total.Cmp(new(big.Rat).Add(previous.total, use.amount))
+		tooLow, tooHigh := order < 0, order > 0 && !gap
+		if tooLow || tooHigh {
 			c.edited(use.ticket, "the running total of the budget of rule %q is not the sum of its calls", use.limit.Rule)
 		}
 		previous, sums = use, append(sums, new(big.Rat).Add(sums[i], use.amount))

@@ -53,8 +53,9 @@ func (g *ReceiptGrant) withoutDecisions() *ReceiptGrant {
 // grantBreach checks the grant data of an event against its own ticket. t is the ticket before the event.
 func grantBreach(t approvals.Ticket, e approvals.Event) string {
 	g := e.Data.Grant
+	startsRun := t.Plan.Run != nil && e.Data.Reason == ""
 	switch {
-	case e.Type == approvals.EventExecuting && (g != nil || t.Plan.Run != nil && e.Data.Reason == ""):
+	case e.Type == approvals.EventExecuting && (g != nil || startsRun):
 		return checkRunStart(t, g, e.At)
 	case e.Type == approvals.EventGrantUsed && t.Plan.Run != nil && !t.Running(e.At):
 		return "a run covered a call although it was not running"
@@ -115,16 +116,18 @@ func checkQuorum(t approvals.Ticket, g approvals.Grant, what string) string {
 // checkGrantUse checks what a ticket says about the grant that covers it. grantLedger checks that the grant agrees.
 func checkGrantUse(t approvals.Ticket, g approvals.Grant, at time.Time) string {
 	offer, run := t.Plan.Grants, t.Plan.InRun
+	notOffered := g.Run == nil && (offer == nil || !slices.Equal(g.Same, offer.Same))
 	switch {
 	case g.Run != nil && (run == nil || run.ID != g.ID || run.Digest != g.Scope || !slices.Contains(g.Run.Rules, t.Plan.Rule)):
 		return "the call is outside the scope of its run"
-	case t.Version != 1 || len(g.Approvals) == 0 || t.Plan.Action != approvals.ActionApprove || g.Run == nil && (offer == nil || !slices.Equal(g.Same, offer.Same)):
+	case t.Version != 1 || len(g.Approvals) == 0 || t.Plan.Action != approvals.ActionApprove || notOffered:
 		return "the rule does not let a standing approval cover this call"
 	case g.Ended != nil || !at.Before(g.ExpiresAt) || g.Used < 1 || g.Used > g.Terms.Calls:
 		return "the call was approved by a standing approval that had ended"
 	}
 	for _, d := range g.Approvals {
-		if slices.Contains(t.Plan.Excluded, d.Person) || d.For != "" && slices.Contains(t.Plan.Excluded, d.For) {
+		forRequester := d.For != "" && slices.Contains(t.Plan.Excluded, d.For)
+		if slices.Contains(t.Plan.Excluded, d.Person) || forRequester {
 			return fmt.Sprintf("%s counts as the requester, and approved the standing approval", d.Person)
 		}
 	}
@@ -166,7 +169,8 @@ func (u *useRecord) shown(run *approvals.RunScope) bool {
 // grantScope hashes what a use and its grant must have in common.
 func grantScope(t approvals.Ticket) [sha256.Size]byte {
 	g := *t.Grant
-	if g.Used = 0; g.Run != nil { // a run has several rules and upstreams
+	g.Used = 0
+	if g.Run != nil { // a run has several rules and upstreams
 		t.Plan.Rule, t.Call.Upstream = "", ""
 	}
 	text, _ := json.Marshal([]any{g, t.Caller, t.Plan.Rule, t.Call.Upstream}) // these types always encode

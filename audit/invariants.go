@@ -161,7 +161,8 @@ func checkDecision(t approvals.Ticket, e approvals.Event) Breach {
 
 // checkApproval checks that an approval comes from an allow rule, from break glass, or from the quorum of every stage.
 func checkApproval(t approvals.Ticket, e approvals.Event) string {
-	if g := e.Data.Grant; t.Plan.Action == approvals.ActionAllow || g != nil && g.ID != t.ID { // grantBreach has checked a use
+	usesGrant := e.Data.Grant != nil && e.Data.Grant.ID != t.ID
+	if t.Plan.Action == approvals.ActionAllow || usesGrant { // grantBreach has checked a use
 		return ""
 	}
 	dir := trailDirectory(t)

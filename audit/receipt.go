@@ -266,7 +266,8 @@ func VerifyReceipt(receipt []byte, key PublicKey) (Receipt, error) {
 	if doc.Proof == nil || r.SignedBy == key.ID {
 		return r, nil
 	}
-	if r.Proven, err = doc.Proof.check(r.Leaf, key); err != nil {
+	r.Proven, err = doc.Proof.check(r.Leaf, key)
+	if err != nil {
 		return Receipt{}, fmt.Errorf("%w: %w", ErrReceipt, err)
 	}
 	return r, nil

@@ -66,7 +66,8 @@ func ParseRecord(canon []byte) (Record, error) {
 	switch got := rd.text(); {
 	case rd.err != nil || got == unsignedSchema:
 	case got == signedSchema:
-		if r.KeyID = rd.text(); r.KeyID == "" && rd.err == nil {
+		r.KeyID = rd.text()
+		if r.KeyID == "" && rd.err == nil {
 			rd.err = errors.New("a signed event names no key")
 		}
 	default:
@@ -141,7 +142,8 @@ type Sealed struct {
 // SealRecord signs a record with s. data is any value that can be encoded as JSON.
 func SealRecord(r Record, data any, s *Signer) (Sealed, error) {
 	var err error
-	if r.Data, err = CanonicalJSON(data); err != nil {
+	r.Data, err = CanonicalJSON(data)
+	if err != nil {
 		return Sealed{}, fmt.Errorf("seal event %s/%d: %w", r.Stream, r.Seq, err)
 	}
 	if len(r.Data) > maxField { // it could not be parsed again, which would stop the log

@@ -239,7 +239,8 @@ func VerifyBundle(ctx context.Context, b *Bundle, c VerifyConfig) (Report, error
 		}
 	}()
 	var err error
-	if v.allowances, err = newAllowanceCheck(v); err != nil {
+	v.allowances, err = newAllowanceCheck(v)
+	if err != nil {
 		return v.report, err
 	}
 	if err := v.checkEvents(ctx); err != nil {
@@ -328,7 +329,8 @@ func (v *verification) accountedFor(c Checkpoint) bool {
 	return slices.ContainsFunc(v.report.Continued, func(by Continuation) bool {
 		lost := name <= Generation(c.Origin) && Generation(c.Origin) < Generation(by.Known.Origin)
 		name = Generation(by.Origin)
-		return lost || by.Known == c || by.Known.Origin == c.Origin && c.Size < by.Known.Size
+		beforeKnown := by.Known.Origin == c.Origin && c.Size < by.Known.Size
+		return lost || by.Known == c || beforeKnown
 	})
 }
 

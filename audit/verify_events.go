@@ -54,7 +54,8 @@ func (v *verification) parseEvent(line []byte) (x parsedEvent) {
 	}
 	row := &x.row
 	var err error
-	if x.record, err = ParseRecord(row.Canon); err != nil {
+	x.record, err = ParseRecord(row.Canon)
+	if err != nil {
 		return wrong(ClassCanon, "%v", err)
 	}
 	r := x.record

@@ -79,7 +79,8 @@ func (l *parsedLines[V]) peek() *V {
 		switch {
 		case len(l.chunk) == 0:
 			var more bool
-			if l.chunk, err, more = l.pull(); !more {
+			l.chunk, err, more = l.pull()
+			if !more {
 				return nil
 			}
 			l.failed = err != nil

@@ -80,7 +80,8 @@ func (v *verification) checkTree(ctx context.Context) error {
 		}
 		inBundle := next != nil && next.Size == t.Size()
 		for ; len(external) > 0 && external[0].Size <= t.Size(); external = external[1:] {
-			v.compareKept(external[0], t, inBundle || next != nil && v.b.pruned(), next == nil)
+			mayBePruned := next != nil && v.b.pruned()
+			v.compareKept(external[0], t, inBundle || mayBePruned, next == nil)
 		}
 		if !inBundle {
 			return nil

@@ -53,7 +53,8 @@ func (c *viewCheck) event(x *parsedEvent, t *trail, faulty bool) {
 	if ofTicket && !t.unreplayable {
 		c.events = append(c.events, x.event)
 	}
-	if faulty || ofTicket && t.unreplayable {
+	cannotReplay := ofTicket && t.unreplayable
+	if faulty || cannotReplay {
 		timeline.skip(key)
 		return
 	}

@@ -44,8 +44,11 @@ func equalJSON(want any, got []byte) bool {
 func (r viewRow) differences(got map[string]json.RawMessage) (columns []string) {
 	for name, want := range r {
 		value, present := got[name]
-		m, loose := want.(matcher)
-		if !present || loose && !m.matches(value) || !loose && !equalJSON(want, value) {
+		matches := func(value json.RawMessage) bool { return equalJSON(want, value) }
+		if m, loose := want.(matcher); loose {
+			matches = m.matches
+		}
+		if !present || !matches(value) {
 			columns = append(columns, name)
 		}
 	}

@@ -92,7 +92,8 @@ func (d *Deliverer) challenge(ctx context.Context, c ChallengeRequest, at time.T
 		Timeout: c.Timeout, RootCAs: c.RootCAs, ClientCertificates: c.ClientCertificates,
 	}
 	var err error
-	if a.Body, err = challengeBody(c, at); err != nil {
+	a.Body, err = challengeBody(c, at)
+	if err != nil {
 		return ChallengeResult{AttemptResult: AttemptResult{
 			Verdict: Verdict{Class: Failed, Retry: true}, ErrorClass: ErrorInvalid, Err: failureText[ErrorInvalid], Cause: err,
 		}}

@@ -56,7 +56,8 @@ func decodeBody(ctx context.Context, resp *http.Response) bool {
 		return true
 	}
 	stack, supported := decodersOf(resp.Header)
-	if !supported || len(stack) > 0 && resp.StatusCode == http.StatusPartialContent { // a range of compressed bytes
+	compressedRange := len(stack) > 0 && resp.StatusCode == http.StatusPartialContent
+	if !supported || compressedRange {
 		return false
 	}
 	resp.Header.Del("Content-Encoding")
@@ -157,7 +158,9 @@ func startsWithText(in *bufio.Reader) bool {
 			continue
 		}
 		r, size := utf8.DecodeRune(head[checked:])
-		if r == utf8.RuneError && size == 1 || r < ' ' && r != '\t' && r != '\r' && r != '\n' {
+		notUTF8 := r == utf8.RuneError && size == 1
+		isControl := r < ' ' && r != '\t' && r != '\r' && r != '\n'
+		if notUTF8 || isControl {
 			return false
 		}
 		checked += size

@@ -144,8 +144,9 @@ func CheckUpstream(up Upstream) error {
 		problems = append(problems, checkCredential(c))
 	}
 	for name, value := range up.SetHeaders {
-		if canonical := http.CanonicalHeaderKey(name); !httpguts.ValidHeaderFieldName(name) || !plainValue(value) ||
-			canonical != "User-Agent" && slices.Contains(ownHeaders, canonical) {
+		canonical := http.CanonicalHeaderKey(name)
+		reserved := canonical != "User-Agent" && slices.Contains(ownHeaders, canonical)
+		if !httpguts.ValidHeaderFieldName(name) || !plainValue(value) || reserved {
 			problems = append(problems, fmt.Errorf("header %q cannot be set to that value", name))
 		}
 	}

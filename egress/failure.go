@@ -68,7 +68,8 @@ func withCause(ctx context.Context, err error) error {
 
 func isDial(err error) bool {
 	op, ok := errors.AsType[*net.OpError](err)
-	return errors.Is(err, errTargetUnreached) || ok && op.Op == "dial"
+	dialFailed := ok && op.Op == "dial"
+	return errors.Is(err, errTargetUnreached) || dialFailed
 }
 
 func isTLS(err error) bool {

@@ -31,7 +31,8 @@ type publishTransport struct {
 // RoundTrip implements http.RoundTripper.
 func (t *publishTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	var refusal error
-	if t.target == nil || req.URL.Host != t.target.Host || req.URL.Scheme != t.target.Scheme || req.URL.Scheme != "https" && !t.local {
+	unencrypted := req.URL.Scheme != "https" && !t.local
+	if t.target == nil || req.URL.Host != t.target.Host || req.URL.Scheme != t.target.Scheme || unencrypted {
 		refusal = blocked("%s is not where checkpoints are published", req.URL.Host)
 	}
 	return boundedRoundTrip(t.base, req, refusal, 64<<10)

@@ -73,7 +73,8 @@ func (r *Runner) recordAttempt(ctx context.Context, c db.DeliveryClaim, e policy
 		if got.Class == egress.Delivered {
 			return t.Delivered(r.id, a, now)
 		}
-		if a.NextAt = r.nextAttemptAt(e, d, a.Number, got, now); a.NextAt.IsZero() && got.Retry {
+		a.NextAt = r.nextAttemptAt(e, d, a.Number, got, now)
+		if a.NextAt.IsZero() && got.Retry {
 			a.Error += lastAttempt
 		}
 		return t.DeliveryFailed(r.id, a, now)

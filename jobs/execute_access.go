@@ -66,7 +66,8 @@ type accessCall struct {
 // Errors: a *db.NoRoomError, and those of [db.Store.RecordAccess]. It also fails while this process is stopping or full.
 func (r *Runner) BeginAccess(ctx context.Context, request accesscall.Request) (_ accesscall.Call, err error) {
 	a := &accessCall{r: r, request: request}
-	if a.admission, err = r.admit(ctx, request.Config, request.Record.Upstream, request.Record.Caller); err == nil {
+	a.admission, err = r.admit(ctx, request.Config, request.Record.Upstream, request.Record.Caller)
+	if err == nil {
 		a.record, err = r.cfg.Store.RecordAccess(ctx, request.Record)
 	}
 	if err != nil {

@@ -77,7 +77,8 @@ func New(c Config) (*Runner, error) {
 		riverNow:      time.Now, //nolint:forbidigo // River always uses the system clock
 	}
 	if c.Credentials == nil {
-		if c.Credentials, err = credential.New(credential.Config{Now: c.Now}); err != nil {
+		c.Credentials, err = credential.New(credential.Config{Now: c.Now})
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -85,7 +85,8 @@ func (c *comparer) origin(ctx context.Context, outside audit.Checkpoint, publish
 			return "", doubt("the database holds a continuation of the log that is not signed by the log's key, or is out of place")
 		}
 		name = next.Origin
-		accounted = accounted || outside.Origin == next.Known.Origin && outside.Size <= next.Known.Size
+		withinKnown := outside.Origin == next.Known.Origin && outside.Size <= next.Known.Size
+		accounted = accounted || withinKnown
 	}
 	if published && !accounted && audit.Generation(outside.Origin) < audit.Generation(name) {
 		return "", doubt("the log was continued as %s without accounting for the %d events published as %s", name, outside.Size, outside.Origin)
@@ -111,14 +112,17 @@ func (c *comparer) compare(ctx context.Context, origin string) (last signedCheck
 		return last, now, err
 	}
 	if stored.Size > 0 {
-		if last.Checkpoint, err = audit.OpenAnyCheckpoint(stored.Note, c.public); err != nil {
+		last.Checkpoint, err = audit.OpenAnyCheckpoint(stored.Note, c.public)
+		if err != nil {
 			return last, now, doubt("the checkpoint over %d events in the database is not signed by %s", stored.Size, c.public.ID)
 		}
-		if last.note = stored.Note; last.Size != stored.Size || string(last.Root[:]) != string(stored.Root) {
+		last.note = stored.Note
+		if last.Size != stored.Size || string(last.Root[:]) != string(stored.Root) {
 			return last, now, doubt("the columns of the checkpoint over %d events do not match its note", stored.Size)
 		}
 	}
-	if now.Size, err = c.log.Size(ctx); err != nil {
+	now.Size, err = c.log.Size(ctx)
+	if err != nil {
 		return last, now, err
 	}
 	now.Size = min(now.Size, last.Size+maxGrowth)

@@ -84,7 +84,8 @@ func (f *File) Last(key audit.PublicKey) (c audit.Checkpoint, ok bool, err error
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	text, err := readTail(f.path)
-	if errors.Is(err, os.ErrNotExist) || err == nil && text == "" {
+	isEmpty := err == nil && text == ""
+	if errors.Is(err, os.ErrNotExist) || isEmpty {
 		return c, false, nil
 	}
 	if err != nil {

@@ -9,8 +9,9 @@ import (
 // MayRevoke reports whether a person may revoke the grant of a ticket, or stop its run. Its approvers, the people
 // whom its plan names, its requester and operators may. Being an auditor is not enough.
 func (c *Config) MayRevoke(person string, t approvals.Ticket) bool {
+	approvedIt := t.Grant != nil && slices.Contains(t.Grant.Approvers(), person)
 	return person != "" && (t.OwnsGrant() || t.Plan.Run != nil) &&
-		(t.Grant != nil && slices.Contains(t.Grant.Approvers(), person) || c.enrolled(person, t) || c.Own(person, t) || c.Operator(person))
+		(approvedIt || c.enrolled(person, t) || c.Own(person, t) || c.Operator(person))
 }
 
 // GrantScope returns a ticket's pinned values, and what its next approver may choose or nil. Both are nil if its rule

@@ -50,7 +50,8 @@ func (c *Config) mayIntercept(earlier, later int, q *cel.Input) bool {
 func mayShare(a, b []string) bool {
 	return len(a) == 0 || len(b) == 0 || slices.ContainsFunc(a, func(x string) bool {
 		return slices.ContainsFunc(b, func(y string) bool {
-			return matchesPattern(x, y) || matchesPattern(y, x) || strings.Contains(x, "*") && strings.Contains(y, "*")
+			bothWild := strings.Contains(x, "*") && strings.Contains(y, "*")
+			return matchesPattern(x, y) || matchesPattern(y, x) || bothWild
 		})
 	})
 }

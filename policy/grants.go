@@ -142,7 +142,8 @@ func hidesField(redact []string, field string) bool {
 	return secretHeader.MatchString(strings.ToLower(field)) || slices.ContainsFunc(redact, func(rule string) bool {
 		hidden := steps(rule)
 		if i := slices.Index(hidden, "*"); i >= 0 {
-			return hidden[0] == pinned[0] && (i == len(hidden)-1 && len(pinned) >= i && slices.Equal(hidden[:i], pinned[:i]) ||
+			belowWildcard := i == len(hidden)-1 && len(pinned) >= i && slices.Equal(hidden[:i], pinned[:i])
+			return hidden[0] == pinned[0] && (belowWildcard ||
 				slices.Contains(pinned, hidden[len(hidden)-1]))
 		}
 		return len(hidden) <= len(pinned) && slices.Equal(hidden, pinned[:len(hidden)])
@@ -238,8 +239,9 @@ func (c *Config) selectorPins(r Rule, call approvals.Call, room int) (out []appr
 	named := slices.Concat(r.Grants.Same, r.Grants.AtMost, r.Grants.MayDiffer)
 	for _, h := range call.Headers {
 		pin := approvals.PinnedValue{Field: "headers." + strings.ToLower(h.Name), Value: cel.QuoteJSON(h.Value)}
+		pinnedAsOperation := pin.Field == "headers.x-amz-target" && u.Preset == "aws" && awsNamesOperations(u)
 		if !callcheck.Selector(h.Name) || slices.Contains(named, pin.Field) || h.Value == request.SecretValue || u.SetHeaders[h.Name] != "" ||
-			pin.Field == "headers.x-amz-target" && u.Preset == "aws" && awsNamesOperations(u) {
+			pinnedAsOperation {
 			continue
 		}
 		if room -= len(pin.Value); room < 0 || hidesField(r.Redact, pin.Field) {

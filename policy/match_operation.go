@@ -51,7 +51,10 @@ func (m *Match) matchesOperation(op *preset.Operation, loose bool) bool {
 	if m.Reads != nil && *m.Reads != op.Reads {
 		return false
 	}
-	return len(m.Operations) == 0 || namesOperation(m.Operations, op.Name) || loose && (m.included(op) != "" || m.couldBe(op))
+	if len(m.Operations) == 0 || namesOperation(m.Operations, op.Name) {
+		return true
+	}
+	return loose && (m.included(op) != "" || m.couldBe(op))
 }
 
 // included returns an operation of the match that op includes, or "".
@@ -70,7 +73,8 @@ func (m *Match) couldBe(op *preset.Operation) bool {
 // mayStartWith reports whether a pattern fits some name that starts with a prefix in lower case.
 func mayStartWith(pattern, prefix string) bool {
 	literal, _, wild := strings.Cut(strings.ToLower(pattern), "*")
-	return strings.HasPrefix(literal, prefix) || wild && strings.HasPrefix(prefix, literal)
+	wildcardMayComplete := wild && strings.HasPrefix(prefix, literal)
+	return strings.HasPrefix(literal, prefix) || wildcardMayComplete
 }
 
 // namesOperation reports whether a pattern fits a name, ignoring case. No pattern fits the empty name.
@@ -84,8 +88,10 @@ func (m *Match) coversOperations(later *Match) bool {
 	if m.Reads != nil && (later.Reads == nil || *m.Reads != *later.Reads) {
 		return false
 	}
-	return len(m.Operations) == 0 ||
-		len(later.Operations) > 0 && !slices.ContainsFunc(later.Operations, func(p string) bool { return !namesOperation(m.Operations, p) })
+	if len(m.Operations) == 0 {
+		return true
+	}
+	return len(later.Operations) > 0 && !slices.ContainsFunc(later.Operations, func(p string) bool { return !namesOperation(m.Operations, p) })
 }
 
 // whyNotOperation says why an operation does not fit a match.
@@ -124,7 +130,8 @@ func (d *decoder) checkOperations(r ruleDraft) {
 			kubernetes, http = kubernetes || u.Preset == "kubernetes", http || u.Protocol != ProtocolMCP
 		}
 	}
-	if r.Match.Reads != nil && *r.Match.Reads && (!http && r.Match.Upstream != "" || len(r.Match.Tools) > 0) {
+	ofMCPServer := !http && r.Match.Upstream != ""
+	if r.Match.Reads != nil && *r.Match.Reads && (ofMCPServer || len(r.Match.Tools) > 0) {
 		d.Problem(r.readsAt, "list the tools that only read", "the rule can never match: a tool call is not known to be a read")
 	}
 	for _, w := range r.operations {

@@ -143,7 +143,8 @@ func (c *Config) fillFrom(plan *approvals.Plan, r Rule, now time.Time) {
 		s := &plan.Stages[i]
 		s.Hours = c.hoursOf(*s, now, now.Add(r.ExpiresIn))
 		s.Channel, s.Fallback = cmp.Or(s.Channel, c.Slack.Channel), cmp.Or(s.Fallback, c.Slack.FallbackChannel)
-		s.Direct = s.Direct || s.Channel == "" && c.Slack.Configured()
+		lacksChannel := s.Channel == "" && c.Slack.Configured()
+		s.Direct = s.Direct || lacksChannel
 	}
 }
 
@@ -249,7 +250,8 @@ func (x ruleIndex) first(q *cel.Input, path []string, loose bool, from int) (int
 	named, other := x.named[ruleKey{q.Call.Upstream, q.Call.Method}], x.any[q.Call.Method]
 	for len(named)+len(other) > 0 {
 		var r *route
-		if len(other) == 0 || len(named) > 0 && named[0].rule < other[0].rule {
+		namedIsNext := len(other) == 0 || (len(named) > 0 && named[0].rule < other[0].rule)
+		if namedIsNext {
 			r, named = &named[0], named[1:]
 		} else {
 			r, other = &other[0], other[1:]

@@ -107,7 +107,8 @@ func (u User) RefreshOnCall(ctx context.Context, check refusal.OnCallCheck, t ap
 		return u, nil
 	}
 	fresh, err := check(ctx, t, u.Actor.Name)
-	if u.OnCallUnknown = err != nil; u.OnCallUnknown {
+	u.OnCallUnknown = err != nil
+	if u.OnCallUnknown {
 		log.WarnContext(ctx, "cannot look up who is on call", slog.String("ticket_id", t.ID), slog.Any("error", err))
 		return u, err
 	}
@@ -126,7 +127,8 @@ type RowStore interface {
 func (u User) DecideRow(ctx context.Context, store RowStore, t approvals.Ticket, d approvals.Decision, proof string, view func(approvals.Ticket) render.View) (err error) {
 	d.Person, d.Rendered = u.Actor.Name, ""
 	if row := render.NewRow(view(t)); row.Proof() == proof && t.State.Open() {
-		if d.Rendered, err = store.KeepRendering(ctx, t.ID, row.Message().JSON()); err != nil {
+		d.Rendered, err = store.KeepRendering(ctx, t.ID, row.Message().JSON())
+		if err != nil {
 			return err
 		}
 	}
@@ -134,7 +136,9 @@ func (u User) DecideRow(ctx context.Context, store RowStore, t approvals.Ticket,
 		locked := view(t)
 		locked.Now, locked.Directory = now, u.Config.Directory()
 		tr, err := render.NewRow(locked).Decide(u.Actor, d, proof)
-		if repeated := err == nil && tr.Empty(); repeated || err != nil && !u.OnCallUnknown {
+		repeated := err == nil && tr.Empty()
+		refusedForCertain := err != nil && !u.OnCallUnknown
+		if repeated || refusedForCertain {
 			return tr, err
 		}
 		return u.Decide(Vote{Decision: d})(t, now)

@@ -73,7 +73,9 @@ func unknownEvent(e approvals.EventType) string {
 // configured path, or else to the submit's callback URL.
 func (g *Gate) checkVerified(ctx context.Context, c *Client, e policy.Endpoint, address string) error {
 	id := db.EndpointID(c.Caller.Name, e.Origin)
-	if at, cached := g.verified.Get(id); e.Waived || cached && g.Now().Before(at.Add(verifiedFor)) {
+	at, cached := g.verified.Get(id)
+	recentlyVerified := cached && g.Now().Before(at.Add(verifiedFor))
+	if e.Waived || recentlyVerified {
 		return nil
 	}
 	found, err := g.Store.Endpoint(ctx, c.Caller.Name, e.Origin)

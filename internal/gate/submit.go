@@ -76,22 +76,30 @@ func (g *Gate) Plan(c *Client, submission approvals.Submission, key db.Idempoten
 	return request
 }
 
-// RefusedSubmit translates the store's "not found", which is about the superseded ticket. late means that not_before
-// has passed.
+// ReplayOnly returns a submit that opens no ticket. It gets the ticket of its key, also of a submit that is still being
+// committed, or else a refusal.
+func ReplayOnly(r db.SubmitRequest) db.SubmitRequest {
+	r.Plan = approvals.Plan{Refusal: "the key has no ticket"}
+	r.Candidates, r.Quota, r.Submission.Supersedes = nil, 0, ""
+	return r
+}
+
+// RefusedSubmit translates the store's refusal. late means that not_before has passed, so that the submit was [ReplayOnly].
 func RefusedSubmit(err error, late bool) error {
-	switch {
-	case approvals.ErrorCode(err) != approvals.CodeNotFound:
-		return err
-	case late:
+	switch code := approvals.ErrorCode(err); {
+	case late && code == approvals.CodeInvalid:
 		return tooLate()
+	case code == approvals.CodeNotFound:
+		return problem.List(problem.ValidationFailed, []problem.Item{{Pointer: "#/supersedes", Detail: "this caller has no such ticket"}})
 	}
-	return problem.List(problem.ValidationFailed, []problem.Item{{Pointer: "#/supersedes", Detail: "this caller has no such ticket"}})
+	return err
 }
 
 // addBudgetPlans adds the plans that a submit gets if their budget covers it.
 func addBudgetPlans(c *Client, r *db.SubmitRequest, now time.Time) {
 	s := r.Submission
-	if r.Candidates = c.Config.BudgetPlans(c.Caller, s.OnBehalfOf, s.Call, now, s.NotBefore); len(r.Candidates) == 0 {
+	r.Candidates = c.Config.BudgetPlans(c.Caller, s.OnBehalfOf, s.Call, now, s.NotBefore)
+	if len(r.Candidates) == 0 {
 		return
 	}
 	r.Summaries = make(map[string]*approvals.Summary)

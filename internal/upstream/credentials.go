@@ -68,13 +68,16 @@ func (s *Sender) withCredentials(ctx context.Context, c *Call) (egress.Upstream,
 	for _, h := range c.Request.Headers {
 		up.RequestHeaders = append(up.RequestHeaders, h.Name)
 	}
-	if up.SuccessStatus = c.Upstream.Succeeded; c.Success != nil {
+	up.SuccessStatus = c.Upstream.Succeeded
+	if c.Success != nil {
 		up.SuccessStatus = func(status int) bool { return approvals.Plan{}.Succeeded(status, c.Success) }
 	}
-	if up.Credentials, err = s.ReadCredentials(ctx, c.Upstream.Credentials); err != nil {
+	up.Credentials, err = s.ReadCredentials(ctx, c.Upstream.Credentials)
+	if err != nil {
 		return egress.Upstream{}, err
 	}
-	if up.Auth = c.auth; up.Auth == nil {
+	up.Auth = c.auth
+	if up.Auth == nil {
 		up.Auth, err = s.auth.Get(ctx, c.Upstream, up)
 	}
 	return up, err
@@ -125,7 +128,8 @@ type TLS struct {
 // ParseTLS parses an upstream's certificates. Its errors never quote them.
 func ParseTLS(u policy.Upstream) (out TLS, err error) {
 	if !u.CA.IsZero() {
-		if out.Authorities, err = x509.SystemCertPool(); err != nil {
+		out.Authorities, err = x509.SystemCertPool()
+		if err != nil {
 			out.Authorities = x509.NewCertPool() // the system has no CAs
 		}
 		if !out.Authorities.AppendCertsFromPEM([]byte(u.CA.Reveal())) {

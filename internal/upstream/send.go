@@ -185,7 +185,8 @@ func (s *Sender) Connect(ctx context.Context, u policy.Upstream) (*egress.Connec
 // listing or new connection. It does no I/O. It keeps the cached token and tools in c, so that they cannot expire before Send.
 func (s *Sender) Ready(c *Call) bool {
 	var cached bool
-	if c.auth, cached = s.auth.Cached(c.Upstream); !cached || runsProgram(c.Upstream) || c.Conn != nil && !c.Conn.Stands() {
+	c.auth, cached = s.auth.Cached(c.Upstream)
+	if !cached || runsProgram(c.Upstream) || c.Conn != nil && !c.Conn.Stands() {
 		c.auth = nil
 		return false
 	}

@@ -115,7 +115,8 @@ func (s *Sender) listTools(ctx context.Context, c *Call, up egress.Upstream) Res
 	before := server.Latest()
 	up.BaseURL = c.Upstream.BaseURL // with its query
 	var err error
-	if c.catalog, err = server.Refresh(ctx, up); err == nil && len(c.catalog.Warnings) > 0 && (before == nil || !slices.Equal(before.Warnings, c.catalog.Warnings)) {
+	c.catalog, err = server.Refresh(ctx, up)
+	if err == nil && len(c.catalog.Warnings) > 0 && (before == nil || !slices.Equal(before.Warnings, c.catalog.Warnings)) {
 		s.cfg.Logger.WarnContext(ctx, "some tools of an MCP server are not offered; countersign doctor lists them all",
 			slog.String("upstream", up.Name), slog.Int("count", len(c.catalog.Warnings)), slog.String("first", c.catalog.Warnings[0]))
 	}

@@ -89,7 +89,9 @@ func (f HeaderFilter) Apply(r *http.Request) Filtered {
 			continue
 		}
 		var err error
-		keep := f.Allowed.Accepts(name) && !callcheck.Forbidden(name) || f.HasBody && h == callcheck.JSONContentType()
+		forwarded := f.Allowed.Accepts(name) && !callcheck.Forbidden(name)
+		describesJSON := f.HasBody && h == callcheck.JSONContentType()
+		keep := forwarded || describesJSON
 		switch {
 		case !keep:
 			err = f.refusal(h)
@@ -177,8 +179,9 @@ func (f HeaderFilter) readByRule(name string) bool {
 
 // onlySavesTransfer reports whether dropping a precondition just yields the whole response.
 func (f HeaderFilter) onlySavesTransfer(name string) bool {
-	return name == "if-none-match" && (f.Method == http.MethodGet || f.Method == http.MethodHead) ||
-		name == "if-range" && !f.Allowed.Accepts("Range")
+	revalidates := name == "if-none-match" && (f.Method == http.MethodGet || f.Method == http.MethodHead)
+	rangeDropped := name == "if-range" && !f.Allowed.Accepts("Range")
+	return revalidates || rangeDropped
 }
 
 // DecidingHeader refuses a dropped header with which the rules would decide differently. It is for

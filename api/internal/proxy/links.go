@@ -181,7 +181,7 @@ func (r *linkRewriter) leadsElsewhere(written *url.URL) bool {
 	if !isWeb(written) {
 		return written.Scheme != "" && !r.redirect // such as urn: or mailto:
 	}
-	if written.Host == "" || r.atUpstream(written) && !r.redirect {
+	if written.Host == "" || (r.atUpstream(written) && !r.redirect) {
 		return false
 	}
 	host := hostName(written.Hostname())

@@ -31,7 +31,8 @@ type redirectGuard struct {
 
 func (p *Handler) guardRedirects(c echo.Context, x *exchange.Exchange, t approvals.Ticket, sink gate.Sink) *redirectGuard {
 	g := &redirectGuard{ticket: t, sink: sink}
-	if g.keyHeader = preset.KeySurvivesRedirect(c.Request().Header, presetRouteOf(c.Request()).upstream.KeyFrom); g.keyHeader != "" {
+	g.keyHeader = preset.KeySurvivesRedirect(c.Request().Header, presetRouteOf(c.Request()).upstream.KeyFrom)
+	if g.keyHeader != "" {
 		g.origins = p.origins(c, x, t.Call)
 	}
 	return g
@@ -60,7 +61,8 @@ func (g *redirectGuard) check(status int, headers []approvals.Header) error {
 
 // Head implements [gate.Sink].
 func (g *redirectGuard) Head(status int, headers []approvals.Header, length int64) io.Writer {
-	if g.refused = g.check(status, headers); g.refused != nil {
+	g.refused = g.check(status, headers)
+	if g.refused != nil {
 		return io.Discard
 	}
 	return g.sink.Head(status, headers, length)

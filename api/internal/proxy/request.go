@@ -37,13 +37,16 @@ func (p *Handler) readRequest(c echo.Context, x *exchange.Exchange) (plannedCall
 		return plannedCall{}, err
 	}
 	call := approvals.Call{Upstream: upstream.Name, Method: r.Method, Path: path, Query: query}
-	if call.Body, err = p.Bodies.Read(r); err != nil {
+	call.Body, err = p.Bodies.Read(r)
+	if err != nil {
 		return plannedCall{}, err
 	}
-	if call.Body, err = decodeAWSBody(r, upstream, call.Body); err != nil {
+	call.Body, err = decodeAWSBody(r, upstream, call.Body)
+	if err != nil {
 		return plannedCall{}, err
 	}
-	if call.Headers, err = p.callHeaders(c, upstream, call, options.OnBehalfOf); err != nil {
+	call.Headers, err = p.callHeaders(c, upstream, call, options.OnBehalfOf)
+	if err != nil {
 		return plannedCall{}, err
 	}
 	wait, err := exchange.ParseWait("", PreferredWait(r.Header), p.MaxWait)

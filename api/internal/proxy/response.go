@@ -12,7 +12,8 @@ import (
 func SetResponseHeaders(h http.Header, method string, upstream []approvals.Header) {
 	maps.DeleteFunc(h, func(name string, _ []string) bool { return name != DroppedHeaders })
 	for _, f := range upstream {
-		if Forwardable(f.Name) || method == http.MethodHead && strings.EqualFold(f.Name, "Content-Length") {
+		lengthOfHead := method == http.MethodHead && strings.EqualFold(f.Name, "Content-Length")
+		if Forwardable(f.Name) || lengthOfHead {
 			h.Add(f.Name, f.Value)
 		}
 	}

@@ -106,7 +106,8 @@ func (r *leafReader) fillFromTiles(ctx context.Context, from int64, hashes [][]b
 	for i, hash := range hashes {
 		if hash == nil && !r.isDeleted(from+int64(i)) { // retention may have run since the ranges were read
 			var err error
-			if r.deleted, err = deletedRanges(ctx, r.q); err != nil {
+			r.deleted, err = deletedRanges(ctx, r.q)
+			if err != nil {
 				return err
 			}
 			break
@@ -132,7 +133,8 @@ func (r *leafReader) fillFromTiles(ctx context.Context, from int64, hashes [][]b
 
 func (r *leafReader) isDeleted(index int64) bool {
 	after, found := slices.BinarySearchFunc(r.deleted, index, func(e [2]int64, index int64) int { return cmp.Compare(e[0], index) })
-	return found || after > 0 && index <= r.deleted[after-1][1]
+	inEarlierRange := after > 0 && index <= r.deleted[after-1][1]
+	return found || inEarlierRange
 }
 
 // next returns the index of the first leaf at or after from, or to if there is none.

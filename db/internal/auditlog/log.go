@@ -67,7 +67,8 @@ func (l *Log) Report(ctx context.Context, part Part, reason string, held bool) e
 	if err := l.writeStatus(ctx, part, reason, held); err != nil {
 		return pg.Classify(errors.Join(fmt.Errorf("record the status of the audit log: %w", err), blockErr))
 	}
-	if held || part == Signer && reason == "" {
+	signerRecovered := part == Signer && reason == ""
+	if held || signerRecovered {
 		l.block.release(ctx)
 	}
 	return nil

@@ -144,7 +144,8 @@ func (all balances) choose(tx *tickets.Tx, o *tickets.Opening) (err error) {
 func (all balances) count(tx *tickets.Tx, s approvals.Submission, b approvals.Budget, now time.Time) {
 	k := keyOf(s.Caller, b)
 	one := all[k]
-	if one.last = one.last.Add(time.Microsecond); now.After(one.last) {
+	one.last = one.last.Add(time.Microsecond)
+	if now.After(one.last) {
 		one.last = now
 	}
 	one.total = b.Add(one.total)

@@ -136,7 +136,8 @@ func (s *deliveryState) queueRead(tx *tickets.Tx, d Delivery) {
 		return e, nil
 	}, d.EndpointID)
 	tx.Queue(`SELECT `+deliveryColumns+`, clock_timestamp()`+fromDeliveries+`WHERE d.ticket_id = $1 AND d.seq = $2`, d.TicketID, d.Seq).QueryRow(func(row pgx.Row) (err error) {
-		if s.delivery, err = scanDeliveryAnd(row, &s.now); err != nil {
+		s.delivery, err = scanDeliveryAnd(row, &s.now)
+		if err != nil {
 			return fmt.Errorf("read the delivery: %w", err)
 		}
 		return nil
@@ -197,7 +198,8 @@ func (s *Store) writeHealth(ctx context.Context, tx pgx.Tx, rec AttemptRecord, o
 		return fmt.Errorf("write endpoint health: %w", err)
 	}
 	out.Endpoint = after
-	if out.Tripped && after.Health.Trips == 1 || out.Closed {
+	firstTrip := out.Tripped && after.Health.Trips == 1
+	if firstTrip || out.Closed {
 		if err := s.noteBreaker(ctx, tx, rec, out, e); err != nil {
 			return err
 		}

@@ -73,7 +73,8 @@ func (s *Store) claimAll(ctx context.Context, tx pgx.Tx, requests []*claimReques
 			r.claim = DeliveryClaim{Admission: NothingDue}
 			continue
 		}
-		if r.claim = d.at(q.now); r.claim.Admission != Admitted {
+		r.claim = d.at(q.now)
+		if r.claim.Admission != Admitted {
 			continue
 		}
 		switch terms := r.terms(d.Delivery); {
@@ -85,7 +86,8 @@ func (s *Store) claimAll(ctx context.Context, tx pgx.Tx, requests []*claimReques
 			}
 			return s.claimAll(ctx, tx, requests)
 		default:
-			if r.claim, err = s.lease(q, d, r.worker, terms); err != nil {
+			r.claim, err = s.lease(q, d, r.worker, terms)
+			if err != nil {
 				return err
 			}
 		}
@@ -110,10 +112,12 @@ func (s *Store) lease(q *endpointQueue, d *DeliveryClaim, worker string, terms T
 		q.writes.Queue(`UPDATE deliveries SET endpoint_id = $3 WHERE ticket_id = $1 AND seq = $2`, d.TicketID, d.Seq, d.EndpointID)
 	}
 	health, admission, wait := checkEndpoint(q.endpoint, terms, q.sending, q.now)
-	if c.Admission, c.Wait = admission, wait; admission != Admitted {
+	c.Admission, c.Wait = admission, wait
+	if admission != Admitted {
 		return c, nil
 	}
-	if c.Payload, err = s.payload(c.Delivery, c.stored); errors.Is(err, envelope.ErrSealed) {
+	c.Payload, err = s.payload(c.Delivery, c.stored)
+	if errors.Is(err, envelope.ErrSealed) {
 		c.Admission, d.NextAttemptAt = Unreadable, q.now.Add(unreadableDelay)
 		q.writes.Queue(`UPDATE deliveries SET next_attempt_at = $3 WHERE ticket_id = $1 AND seq = $2`, d.TicketID, d.Seq, d.NextAttemptAt)
 		return c, nil

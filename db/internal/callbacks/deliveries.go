@@ -190,7 +190,8 @@ func (s *Store) scanAttempt(r pgx.CollectableRow) (Attempt, error) {
 	}
 	a.At, a.NextAt = a.At.UTC(), pg.UTC(next)
 	if err == nil && sealed != nil {
-		if a.Snippet, err = encryption.Open(s.box, sealed, kept, ticketID, snippetField(a.Number), seq); errors.Is(err, encryption.ErrShredded) {
+		a.Snippet, err = encryption.Open(s.box, sealed, kept, ticketID, snippetField(a.Number), seq)
+		if errors.Is(err, encryption.ErrShredded) {
 			err = nil // list the attempt without its snippet
 		}
 	}

@@ -171,7 +171,8 @@ func SealCall(box *envelope.Box, ticketID string, c approvals.Call) ([]byte, err
 // than ticket keys, the headers and the body are left as they are. c.Query must be the recorded query, which
 // OpenCall replaces if the real one is encrypted.
 func OpenCall(box *envelope.Box, sealed []byte, stored KeptKey, ticketID string, c *approvals.Call) (err error) {
-	if c.Key, err = Unwrap(box, stored, ticketID); err != nil || c.Key.IsZero() || sealed == nil {
+	c.Key, err = Unwrap(box, stored, ticketID)
+	if err != nil || c.Key.IsZero() || sealed == nil {
 		return err
 	}
 	plain, err := openUnwrapped(box, sealed, c.Key, ticketID, fieldCall, 0)

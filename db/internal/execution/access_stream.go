@@ -61,7 +61,8 @@ func (s *accessStream) takesCalls(now time.Time) bool {
 // complete reports whether nothing remains to be written. A first event that is unconfirmed is not repeated: its calls
 // were not sent, and an outage would leave one such stream for every batch.
 func (s *accessStream) complete() bool {
-	return s.lost || s.seq == 0 || s.unconfirmed == nil && s.running == 0 && len(s.results) == 0
+	allRecorded := s.unconfirmed == nil && s.running == 0 && len(s.results) == 0
+	return s.lost || s.seq == 0 || allRecorded
 }
 
 func (s *accessStream) addResult(key string, result audit.AccessResult, now time.Duration) {
@@ -86,11 +87,14 @@ type accessEvent struct {
 
 // sealAccess signs the next event of a stream. The view access_events must rebuild the same bytes.
 func (s *Store) sealAccess(stream *accessStream, calls []audit.AccessRecord, results map[string]audit.AccessResult) (e accessEvent, err error) {
-	if e.calls, err = canonicalJSON(calls); err != nil {
+	e.calls, err = canonicalJSON(calls)
+	if err != nil {
 		return e, err
 	}
-	if e.results = []byte("{}"); len(results) > 0 {
-		if e.results, err = canonicalJSON(results); err != nil {
+	e.results = []byte("{}")
+	if len(results) > 0 {
+		e.results, err = canonicalJSON(results)
+		if err != nil {
 			return e, err
 		}
 	}

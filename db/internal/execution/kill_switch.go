@@ -103,7 +103,8 @@ func (k *killSwitch) evaluate(r switchRow) Switch {
 			k.canon, k.last = r.canon, read
 		}
 	}
-	if out.Last = k.last; out.Flaw == "" && r.loggedSeq > k.last.Seq {
+	out.Last = k.last
+	if out.Flaw == "" && r.loggedSeq > k.last.Seq {
 		out.Flaw = fmt.Sprintf("kill switch event %d was deleted", r.loggedSeq)
 	}
 	return out

@@ -140,7 +140,8 @@ type claimedCalls struct {
 
 func (k laneSnapshot) claimed(l Lane) (n int) {
 	for _, c := range k.calls {
-		if c.Upstream == l.Upstream || l.Upstream == "" && c.Caller == l.Caller {
+		ofLimitedCaller := l.Upstream == "" && c.Caller == l.Caller
+		if c.Upstream == l.Upstream || ofLimitedCaller {
 			n += c.N
 		}
 	}

@@ -69,7 +69,8 @@ func (s *Store) Receipt(ctx context.Context, ref tickets.Ref) (audit.ReceiptDocu
 		WHERE e.ticket_id = $1 AND e.type IN ('ticket.succeeded', 'ticket.failed', 'ticket.outcome_unknown', 'ticket.resolved')
 		ORDER BY e.seq DESC LIMIT 1`, t.ID).Scan(&e.Seq, &e.Type, &e.At, &e.State, &hash, &index)
 	e.TicketID = t.ID
-	if errors.Is(err, pgx.ErrNoRows) || err == nil && !endsCall(t, e) {
+	stillOpen := err == nil && !endsCall(t, e)
+	if errors.Is(err, pgx.ErrNoRows) || stillOpen {
 		return audit.ReceiptDocument{}, ErrNoReceipt
 	}
 	if err != nil {
@@ -81,7 +82,8 @@ func (s *Store) Receipt(ctx context.Context, ref tickets.Ref) (audit.ReceiptDocu
 	if ref.Caller == "" && len(t.Plan.Redact) > 0 {
 		receipt.Call.TargetSHA256, receipt.Call.BodySHA256 = "", ""
 	}
-	if out.Receipt, err = receipt.Sign(s.signer, known.certificate); err != nil {
+	out.Receipt, err = receipt.Sign(s.signer, known.certificate)
+	if err != nil {
 		return out, err
 	}
 	if index < 0 || index >= known.size {

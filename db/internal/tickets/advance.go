@@ -162,7 +162,8 @@ func hasInvalidStage(t approvals.Ticket) bool { return t.State.Open() && t.Stage
 func (s *Store) applyOne(ctx context.Context, tx *Tx, c *Change, t approvals.Ticket, now time.Time) (err error) {
 	c.Before = t
 	c.Transition, c.Refusal = c.Decide(t, now)
-	if c.Entries, err = s.sign(t.Head, c.Transition.Events); err != nil {
+	c.Entries, err = s.sign(t.Head, c.Transition.Events)
+	if err != nil {
 		return err
 	}
 	if c.Hook.Write != nil {

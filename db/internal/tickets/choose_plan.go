@@ -38,7 +38,8 @@ func accept(req SubmitRequest) (*submission, error) {
 	req.Submission.Call.RecordedQuery = recordedQuery(req)
 	p := &submission{req: req}
 	p.accepted, p.unmet = approvals.Accept(req.Submission, req.Plan, req.Directory)
-	if p.unmet != nil && len(req.Candidates) == 0 {
+	replayOnly := req.Plan.Action == "" && req.Plan.Refusal != "" // it is refused only if its key is new
+	if p.unmet != nil && len(req.Candidates) == 0 && !replayOnly {
 		return nil, p.unmet
 	}
 	for _, plan := range req.Candidates {

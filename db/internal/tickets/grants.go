@@ -67,7 +67,8 @@ func useGrant(t approvals.Ticket, openings []*Opening, now time.Time) (all appro
 			left = append(left, o)
 			continue
 		}
-		if o.Chosen, o.Now = covered, now; !tr.Empty() {
+		o.Chosen, o.Now = covered, now
+		if !tr.Empty() {
 			t, all = tr.Ticket, all.Then(tr)
 		}
 	}
@@ -166,7 +167,8 @@ func (s *Store) endUses(ctx context.Context, owner *Change, actor approvals.Acto
 	ref := owner.Ref
 	withdraw := func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		// A run that ended at its limit of calls has left those within the limit to be sent.
-		if owner.Refusal != nil || owner.Transition.Empty() && owner.Before.Plan.Run == nil {
+		grantUnchanged := owner.Transition.Empty() && owner.Before.Plan.Run == nil
+		if owner.Refusal != nil || grantUnchanged {
 			return approvals.Transition{}, nil //nolint:nilerr // the owner's change reports its refusal
 		}
 		return t.EndGrant(actor, end, dir, now)

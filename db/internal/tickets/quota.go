@@ -113,7 +113,8 @@ type callerSubmits struct {
 // byCaller groups the submits of a sorted batch that count against a quota.
 func byCaller(submits []*submission) (groups []callerSubmits) {
 	for _, p := range submits {
-		if p.req.Quota == 0 || p.req.Submission.Supersedes != "" || p.req.Plan.Action == approvals.ActionDeny && len(p.candidates) == 0 {
+		deniedAtOnce := p.req.Plan.Action == approvals.ActionDeny && len(p.candidates) == 0
+		if p.req.Quota == 0 || p.req.Submission.Supersedes != "" || deniedAtOnce {
 			continue
 		}
 		if n := len(groups); n == 0 || groups[n-1].caller != p.req.Submission.Caller {

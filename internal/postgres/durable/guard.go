@@ -140,7 +140,8 @@ func (g *guard) endResponse() error {
 	idle := g.conn != nil && ready[headerSize] == noTransaction
 	onlyPrepared := g.prepared && !g.executed // a statement of the guard would drop an unnamed prepared statement
 	if idle && !onlyPrepared {
-		if g.failed = g.vouch(); g.failed != nil {
+		g.failed = g.vouch()
+		if g.failed != nil {
 			return g.failed
 		}
 	}

@@ -164,7 +164,8 @@ func (t *token) usable() bool { return !t.rejected.Load() && t.now().Before(t.re
 
 // Responded marks the token as rejected, so that the next call fetches a new one.
 func (t *token) Responded(status int) {
-	if status == http.StatusUnauthorized || status == http.StatusForbidden && t.now().Sub(t.fetched) >= minAgeOnForbidden {
+	mayHaveExpired := status == http.StatusForbidden && t.now().Sub(t.fetched) >= minAgeOnForbidden
+	if status == http.StatusUnauthorized || mayHaveExpired {
 		t.rejected.Store(true)
 	}
 }

@@ -41,7 +41,8 @@ func (n *LocalNotifier) Notify(queues ...string) {
 func (n *LocalNotifier) next(interrupt context.CancelFunc) (queue string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.interrupt = interrupt; len(n.queues) > 0 {
+	n.interrupt = interrupt
+	if len(n.queues) > 0 {
 		queue, n.queues = n.queues[0], n.queues[1:]
 	}
 	return queue
