@@ -66,7 +66,7 @@ func (v *visit) changeRequest(t approvals.Ticket, typed draft) (db.SubmitRequest
 		s.NotBefore = t.NotBefore
 	}
 	plan := v.config.PlanAt(caller, v.name, call, v.now, s.NotBefore)
-	plan = v.config.Justify(plan, s.Justification)
+	plan = v.config.Justify(v.config.WithRedactions(plan, caller, call), s.Justification)
 	if err := checkRedactions(t, plan, render.NewSheet(v.view(t))); err != nil {
 		return db.SubmitRequest{}, err
 	}

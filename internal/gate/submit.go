@@ -60,6 +60,7 @@ func (g *Gate) Plan(c *Client, submission approvals.Submission, key db.Idempoten
 	if c.Run != nil {
 		plan = c.Config.InRun(plan, c.Caller.Name, approvals.RunRef{ID: c.Run.ID, Name: c.Run.Plan.Run.Name})
 	}
+	plan = c.Config.WithRedactions(plan, c.Caller, submission.Call)
 	submission.Summary = c.Config.Summarize(plan, submission, now)
 	request := db.SubmitRequest{
 		Submission: submission, Key: key, Directory: c.Config.Directory().At(now),
