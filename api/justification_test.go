@@ -60,4 +60,6 @@ func TestCallsOfARunGetItsJustification(t *testing.T) {
 		require.Equal(t, "CHG-7", ticket.Justification)
 		require.Equal(t, covered, ticket.State != approvals.Pending)
 	}
+	own := p.keyed(t, key, "/v1/tickets", `{"upstream":"api","method":"POST","path":"/x","justification":"step 2"}`)
+	require.Equal(t, "step 2\nCHG-7", own.field(t, "justification"))
 }

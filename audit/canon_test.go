@@ -95,6 +95,8 @@ func events() map[string]approvals.Event {
 	capped.Plan.Grants = &approvals.GrantOffer{
 		MaxDuration: time.Hour, MaxCalls: 50, AtMost: []string{"body.amount"}, MayDiffer: []string{"method"}, Scope: "scope", EncryptedLimits: []byte("limits"),
 	}
+	linked := capped
+	linked.Plan.References = []approvals.Reference{{Text: "CHG-1", URL: "https://tickets.example.com/CHG-1"}}
 	mailed := *created
 	mailed.Plan.Stages = []approvals.Stage{{Name: "finance", Denials: 1, Email: true}}
 	run := offered
@@ -107,6 +109,7 @@ func events() map[string]approvals.Event {
 	return map[string]approvals.Event{
 		"created_with_offers": event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &offered}),
 		"created_capped":      event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &capped}),
+		"created_linked":      event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &linked}),
 		"created_mailed":      event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &mailed}),
 		"previewed":           event(2, approvals.EventPreviewed, approvals.Pending, approvals.Data{PreviewDigest: "p"}),
 		"granted": event(3, approvals.EventApproved, approvals.Approved, approvals.Data{Grant: &approvals.Grant{

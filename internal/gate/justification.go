@@ -1,6 +1,8 @@
 package gate
 
 import (
+	"unicode/utf8"
+
 	"countersign/approvals"
 	"countersign/policy"
 )
@@ -30,17 +32,22 @@ func Justify(config *policy.Config, plan approvals.Plan, text string, via Via) a
 	return plan
 }
 
-// justificationOf returns the justification of a call. A call with a run's key gets the run's if it needs one and has
-// none, because the run's command usually cannot give one.
+// justificationOf returns the justification of a call. If a call with a run's key lacks a fitting one, the run's is added
+// to its text, because the run's command usually cannot give one.
 func justificationOf(c *Client, text string, plans []approvals.Plan) string {
-	if text != "" || c.Run == nil {
+	if c.Run == nil {
 		return text
 	}
 	for _, plan := range plans {
-		plan.InRun = nil // a covered call needs none, but its record should have it
-		if c.Config.Justify(plan, "").Refusal != "" {
+		plan.InRun = nil // a covered call is never refused, but its record should have the reason
+		if c.Config.Justify(plan, text).Refusal == "" {
+			continue
+		}
+		both := text + "\n" + c.Run.Justification
+		if text == "" || utf8.RuneCountInString(both) > approvals.MaxJustification {
 			return c.Run.Justification
 		}
+		return both
 	}
-	return ""
+	return text
 }
