@@ -34,12 +34,15 @@ kill $!; wait $!
 unset MIGRATE_DATABASE_URL
 `
 
-// pageCode returns the shell code of a page that is unmarked, or marked with one of kinds.
+// pageCode returns the shell code of a page that is marked with one of kinds. The empty kind selects the plain mark.
+// A section named Upgrade ends its page, but runs before step 1, because the steps need an upgraded folder.
 func pageCode(t *testing.T, name string, kinds ...string) (code string) {
 	t.Helper()
 	page, err := os.ReadFile("../../../../docs/" + name) //nolint:gosec // a page of ours
 	require.NoError(t, err)
-	for _, block := range markedBlock.FindAllStringSubmatch(string(page), -1) {
+	text, upgrade, _ := strings.Cut(string(page), "\n## Upgrade\n")
+	intro, steps, _ := strings.Cut(text, "\n## 1. ")
+	for _, block := range markedBlock.FindAllStringSubmatch(intro+upgrade+steps, -1) {
 		if block[1] == "promote" && slices.Contains(kinds, block[1]) {
 			code += "curl -fsS $STOP_PRIMARY\n" // the page leaves this to the reader's platform
 		}
