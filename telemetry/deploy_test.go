@@ -112,7 +112,7 @@ func TestWhatIsDeployedCanBeRead(t *testing.T) {
 			sections[strings.NewReplacer(" ", "-", ",", "").Replace(strings.ToLower(heading))] = true
 		}
 	}
-	for _, m := range regexp.MustCompile(`docs/operations\.md#([a-z-]+)`).FindAllStringSubmatch(string(alerts), -1) {
+	for _, m := range regexp.MustCompile(`docs/runbook\.md#([a-z-]+)`).FindAllStringSubmatch(string(alerts), -1) {
 		require.True(t, sections[m[1]], "docs/runbook.md has no section for %s", m[1])
 	}
 }
