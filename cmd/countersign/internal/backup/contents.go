@@ -27,6 +27,8 @@ type Contents struct {
 	Continuations []string
 	// NeedsTools is the oldest major version of pg_restore that reads the file.
 	NeedsTools int
+	// encoding is that of the source database.
+	encoding string
 	// running means that a process of the service was running, or had crashed shortly before.
 	running bool
 	// roles own an object or have a privilege. Their names are quoted for SQL.
@@ -42,6 +44,9 @@ func (t tools) read(ctx context.Context, file *os.File) (Contents, error) {
 	defer script.Close() //nolint:errcheck // ends pg_restore if the scan has failed
 	c, err := scan(script)
 	c.NeedsTools = toolsFor(file)
+	if err == nil {
+		c.encoding, err = t.encoding(ctx, file)
+	}
 	return c, err
 }
 

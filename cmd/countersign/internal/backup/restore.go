@@ -69,7 +69,7 @@ func (d Database) Restore(ctx context.Context, path string, latest bool, accept 
 	if err := accept(contents); err != nil {
 		return r, err
 	}
-	admin, err := d.create(ctx, server)
+	admin, err := d.create(ctx, server, contents.encoding)
 	if err != nil {
 		return r, err
 	}
@@ -119,15 +119,18 @@ func (d Database) check(ctx context.Context, file *os.File) (t tools, c Contents
 }
 
 // create makes the database and the service's login if they are missing, and refuses a database that is in use.
-// It returns the administrator's address of the database.
-func (d Database) create(ctx context.Context, server *pgx.Conn) (Address, error) {
+// A new database gets the backup's encoding. It returns the administrator's address of the database.
+func (d Database) create(ctx context.Context, server *pgx.Conn, encoding string) (Address, error) {
 	service := d.Service.config
 	admin := d.Admin.in(service.Database)
+	if err := checkEncoding(ctx, server, admin, encoding); err != nil {
+		return admin, err
+	}
 	rows, err := server.Query(ctx, `
-		SELECT format('CREATE DATABASE %I', $1::text) || coalesce((SELECT $$ TEMPLATE template0 ENCODING 'UTF8' LOCALE 'C'$$ FROM pg_database
-			WHERE datname = 'template1' AND encoding <> pg_char_to_encoding('UTF8')), '') WHERE NOT EXISTS (SELECT FROM pg_database WHERE datname = $1) UNION ALL
+		SELECT format('CREATE DATABASE %I', $1::text) || coalesce((SELECT format($$ TEMPLATE template0 ENCODING %L LOCALE 'C'$$, $4::text) FROM pg_database
+			WHERE datname = 'template1' AND encoding <> pg_char_to_encoding($4::text::name)), '') WHERE NOT EXISTS (SELECT FROM pg_database WHERE datname = $1) UNION ALL
 		SELECT format('CREATE ROLE %I LOGIN PASSWORD %L', $2::text, nullif($3, '')) WHERE NOT EXISTS (SELECT FROM pg_roles WHERE rolname = $2)`,
-		service.Database, service.User, service.Password)
+		service.Database, service.User, service.Password, encoding)
 	if err != nil {
 		return admin, err
 	}

@@ -47,7 +47,8 @@ func (d Database) Write(ctx context.Context, path string) (Contents, error) {
 	}
 	defer conn.Close(ctx) //nolint:errcheck // only read
 	var major int
-	if err := conn.QueryRow(ctx, `SELECT current_setting('server_version_num')::int / 10000`).Scan(&major); err != nil {
+	var encoding string // the service stores UTF-8 bytes under any encoding, so the dump must not convert them
+	if err := conn.QueryRow(ctx, `SELECT current_setting('server_version_num')::int / 10000, current_setting('server_encoding')`).Scan(&major, &encoding); err != nil {
 		return Contents{}, err
 	}
 	found, err := d.findTools(ctx, "pg_dump", major) // an older one refuses the server, and more tools read the oldest one's file
@@ -64,7 +65,7 @@ func (d Database) Write(ctx context.Context, path string) (Contents, error) {
 	}
 	defer os.Remove(file.Name()) //nolint:errcheck // fails after the rename
 	defer file.Close()           //nolint:errcheck // Sync reports a failed write
-	if err := found[0].run(ctx, admin.environ(), nil, file, "pg_dump", "--format=custom", "--encoding=UTF8", "--no-password", "--enable-row-security", "--snapshot="+snapshot); err != nil {
+	if err := found[0].run(ctx, admin.environ(), nil, file, "pg_dump", "--format=custom", "--encoding="+encoding, "--no-password", "--enable-row-security", "--snapshot="+snapshot); err != nil {
 		return Contents{}, err
 	}
 	got, err := found[0].read(ctx, file)

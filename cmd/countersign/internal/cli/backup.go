@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"path/filepath"
+	"strconv"
 	"strings"
 
 	"countersign/audit"
@@ -162,11 +164,18 @@ func (c restoreCmd) Run(env environment) error {
 	if err != nil {
 		return err
 	}
-	in, err := c.destination(env, storage)
+	in, created, err := c.destination(env, storage)
 	if err != nil {
 		return err
 	}
-	defer in.close()
+	defer func() {
+		in.close()
+		if created != "" { // serve would prefer this empty database to the one that the operator puts back
+			if err := os.RemoveAll(created); err != nil {
+				_, _ = fmt.Fprintf(env.stderr, "warning: %s. Remove the unused directory %s before you start the service\n", term.Line(err.Error()), term.Line(created))
+			}
+		}
+	}()
 	database, err := in.administered(env)
 	if err != nil {
 		return err
@@ -188,6 +197,7 @@ func (c restoreCmd) Run(env environment) error {
 	case err != nil:
 		return err
 	}
+	created = "" // it has the restored data now
 	for _, note := range append(restored.Notes, in.auditWarnings(env, restored.Contents)...) {
 		_, _ = fmt.Fprintln(env.stderr, term.Line(note))
 	}
@@ -251,31 +261,35 @@ func askAdministrator(env environment, database string) string {
 	return answer // after Ctrl-C, the caller reports the missing privilege
 }
 
-// destination finds the configured database. It creates the embedded one if that is missing.
-func (c restoreCmd) destination(env environment, storage service.Storage) (_ *installation, err error) {
+// destination finds the configured database. It creates the embedded one if that is missing, and then returns its
+// directory as created.
+func (c restoreCmd) destination(env environment, storage service.Storage) (_ *installation, created string, err error) {
 	if storage.MissingKeys != nil {
-		return nil, fmt.Errorf("nothing was restored, because a key is missing: %w. Put back what countersign backup said to keep", storage.MissingKeys)
+		return nil, "", fmt.Errorf("nothing was restored, because a key is missing: %w. Put back what countersign backup said to keep", storage.MissingKeys)
 	}
 	config := storage.Config
 	in := &installation{config: config, url: service.DatabaseURL(config, env.getenv)}
 	if in.url != "" {
-		return in, service.CheckKeys(env.ctx, config, env.getenv)
+		return in, "", service.CheckKeys(env.ctx, config, env.getenv)
 	}
 	if in.dir, err = service.EmbeddedDir(config.Server.DataDir, env.getenv); err != nil {
-		return nil, err
+		return nil, "", err
 	}
 	if lacking := storage.MissingGenerated(in.dir); len(lacking) > 0 { // loading the keys would generate new ones
-		return nil, fmt.Errorf("nothing was restored, because a key is missing: %s. Put back what countersign backup said to keep", strings.Join(lacking, ", "))
+		return nil, "", fmt.Errorf("nothing was restored, because a key is missing: %s. Put back what countersign backup said to keep", strings.Join(lacking, ", "))
 	}
 	pg, err := embedded.Start(env.ctx, embedded.Config{Dir: in.dir, Getenv: env.getenv, Logger: slog.New(slog.DiscardHandler)})
 	if errors.Is(err, embedded.ErrInUse) {
-		return nil, errors.New("the embedded database is in use, and nothing was changed. Stop the service first")
+		return nil, "", errors.New("the embedded database is in use, and nothing was changed. Stop the service first")
 	}
 	if err != nil {
-		return nil, err
+		return nil, "", err
 	}
 	path, _ := c.path(env) // it was loaded
 	service.MarkStarted(path)
 	in.url, in.cleanups = pg.URL.Reveal(), []func(){func() { _ = pg.Stop(context.WithoutCancel(env.ctx)) }} // the next start recovers it
-	return in, nil
+	if pg.FirstStart {
+		created = filepath.Join(pg.Dir, "pg"+strconv.Itoa(pg.Major))
+	}
+	return in, created, nil
 }

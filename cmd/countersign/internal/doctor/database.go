@@ -355,7 +355,7 @@ func (d *doctor) checkPrivileges(ctx context.Context, pool *pgxpool.Pool) {
 func (d *doctor) checkDatabaseClock(ctx context.Context, pool *pgxpool.Pool) {
 	before := d.opts.Now()
 	var theirs time.Time
-	if err := pool.QueryRow(ctx, `SELECT clock_timestamp()`, pgx.QueryExecModeSimpleProtocol).Scan(&theirs); err != nil {
+	if err := pool.QueryRow(ctx, `SELECT clock_timestamp()`, pgx.QueryExecModeExec).Scan(&theirs); err != nil {
 		d.fail("cannot read the database's clock: "+err.Error(), "")
 		return
 	}
