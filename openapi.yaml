@@ -3615,7 +3615,7 @@ components:
       x-go-type: TicketDetails
       description: |
         One privileged call and its state. If a ticket did not succeed, `execution_started_at` shows whether it can have had
-        side effects: null means that nothing was sent.
+        side effects: null means that nothing was sent, unless `may_have_been_made` is true.
       allOf:
         - {$ref: "#/components/schemas/TicketSummary"}
         - type: object
@@ -3654,8 +3654,9 @@ components:
             may_have_been_made:
               type: boolean
               description: |
-                True for an open ticket if the database was restored to an earlier point after it was submitted. The call
-                may have been approved and sent without a record. Check the upstream before you approve it.
+                True if the database was restored to an earlier point after the ticket was submitted, so the call may have
+                been sent without a record. It stays true if the ticket is then denied or cancelled, expires, or fails
+                without a response. Check the upstream before you approve the call or submit it again.
             on_hold:
               type: string
               enum: ["", halted, log_held, log_unseen]
@@ -4243,6 +4244,9 @@ components:
             superseded_by:
               type: string
               description: The ticket that replaced this cancelled one.
+            may_have_been_made:
+              type: boolean
+              description: Present and true in a final event if the call may have been sent before a database restore, whatever the state.
             result:
               oneOf:
                 - {$ref: "#/components/schemas/Result"}

@@ -1447,7 +1447,7 @@ type StartedRun struct {
 	Key string `json:"key"`
 
 	// Ticket One privileged call and its state. If a ticket did not succeed, `execution_started_at` shows whether it can have had
-	// side effects: null means that nothing was sent.
+	// side effects: null means that nothing was sent, unless `may_have_been_made` is true.
 	Ticket Ticket `json:"ticket"`
 }
 
@@ -1533,7 +1533,7 @@ type TestEndpointRequest struct {
 }
 
 // Ticket One privileged call and its state. If a ticket did not succeed, `execution_started_at` shows whether it can have had
-// side effects: null means that nothing was sent.
+// side effects: null means that nothing was sent, unless `may_have_been_made` is true.
 type Ticket = TicketDetails
 
 // TicketError Why a ticket ended without success, as a problem object (RFC 9457).

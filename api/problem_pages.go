@@ -40,7 +40,7 @@ var problemTexts = map[string]problemHelp{
 	problem.SelfApproval:         {"You count as the requester of this call, so you cannot decide on it.", "Ask another person to decide."},
 	problem.NotApprover:          {"You are not an approver of the ticket's current stage.", "The ticket's waiting_for field lists the approvers."},
 	problem.Away:                 {"You are marked as away, so your delegate decides.", "Ask the delegate, or end the absence in the configuration."},
-	problem.Denied:               {"An approver or a rule denied the call. It was not sent.", "Read the ticket's decisions. To ask again, submit a new ticket."},
+	problem.Denied:               {"An approver or a rule denied the call. It was not sent" + unlessRestored, "Read the ticket's decisions. To ask again, submit a new ticket."},
 	problem.NotFound:             {"The resource does not exist, or you may not see it.", "Check the URL, and that the ticket is yours."},
 	problem.Gone:                 {"The ticket is past its retention period. The state field says how it ended.", "Read results before the period ends. Auditors can still read the events."},
 	problem.MethodNotAllowed:     {"The path exists but does not allow that method.", "Use a method from the Allow header."},
@@ -48,14 +48,14 @@ var problemTexts = map[string]problemHelp{
 	problem.KeyInProgress:        {"The first request with this Idempotency-Key is still running.", retryAdvice},
 	problem.AlreadyFinal:         {"The ticket has ended and cannot be changed.", "Read the ticket. Submit a new one if you still want the call."},
 	problem.NoResult:             {"The ticket has no upstream response.", "Read the ticket's state and error for the reason."},
-	problem.Cancelled:            {"The caller cancelled or superseded the ticket. The call was not sent.", "Submit again if you still want the call."},
-	problem.BindingViolation:     {"The request, its upstream or the policy changed after approval. Nothing was sent.", "Submit again to get a new approval."},
+	problem.Cancelled:            {"The caller cancelled or superseded the ticket. The call was not sent" + unlessRestored, "Submit again if you still want the call."},
+	problem.BindingViolation:     {"The request, its upstream or the policy changed after approval. Nothing was sent" + unlessRestored, "Submit again to get a new approval."},
 	problem.CallFailed:           {"The call was not sent, because of a problem in the request or in Countersign.", "Read the detail or the ticket's error for the reason."},
 	problem.UpstreamUnreachable:  {"Several attempts to connect to the upstream failed. Nothing was sent.", "Submit the call again when the upstream is back. That is safe."},
 	problem.AnswerTruncated:      {"The call was sent, but the upstream's response was too large or broke off.", "Do not repeat the call. Read the stored part at the ticket's result."},
 	problem.OutcomeUnknown:       {"The call may have been sent, and no response arrived. It may have taken effect.", "Check the upstream before you repeat it. An operator can record the real outcome."},
 	problem.Conflict:             {"The current state of the ticket, endpoint or delivery does not allow that.", "Read the detail and the current state before you try again."},
-	problem.Expired:              {"A deadline passed before the call was decided or started. It was not sent.", "Submit again if you still want the call."},
+	problem.Expired:              {"A deadline passed before the call was decided or started. It was not sent" + unlessRestored, "Submit again if you still want the call."},
 	problem.AlreadyDecided:       {"You have already decided, and each person counts once.", "No action is needed."},
 	problem.NotNeeded:            {"Your approver sets already have enough approvals.", "The ticket's waiting_for field lists who still has to decide."},
 	problem.NeededLater:          {"Your approval is needed in a later stage, and each person counts once.", "Approve when the ticket reaches that stage."},
@@ -81,10 +81,10 @@ var problemTexts = map[string]problemHelp{
 	problem.NotReady:             {"The service is starting, or shutting down.", retryAdvice},
 
 	"denied_by_policy":       {"A rule denies this call, or no rule allows it. It was not sent.", "POST /v1/explain shows the rule and the reason."},
-	"approval_stale":         {"The call was not started before its approval expired. It was not sent.", "Submit again if you still want the call."},
-	"approval_withdrawn":     {"An approver lost the right to approve, and the rule ends the ticket in that case. The call was not sent.", "Submit again to get new approvals."},
-	"policy_tightened":       {"The policy became stricter, and the rule ends the ticket in that case. The call was not sent.", "Submit again under the current policy."},
-	"superseded":             {"The caller replaced this ticket with another. The call was not sent.", "The ticket's superseded_by field names the new one."},
+	"approval_stale":         {"The call was not started before its approval expired. It was not sent" + unlessRestored, "Submit again if you still want the call."},
+	"approval_withdrawn":     {"An approver lost the right to approve, and the rule ends the ticket in that case. The call was not sent" + unlessRestored, "Submit again to get new approvals."},
+	"policy_tightened":       {"The policy became stricter, and the rule ends the ticket in that case. The call was not sent" + unlessRestored, "Submit again under the current policy."},
+	"superseded":             {"The caller replaced this ticket with another. The call was not sent" + unlessRestored, "The ticket's superseded_by field names the new one."},
 	"resolved_as_failed":     {"The outcome was unknown, and an operator found that the call failed.", "The ticket's events have the operator's reason."},
 	"run_failed":             {"The command of a run exited with a status other than 0, as its caller reported.", "Read the command's output. To try again, ask for a new run."},
 	"run_incomplete":         {"The command of a run exited with 0, but the gate had accepted calls from it that were never sent.", "Check which of its calls were sent. Have the command wait for each call, and ask for a new run."},
@@ -152,3 +152,6 @@ var problemTemplate = template.Must(template.New("problem").Parse(`<!doctype htm
 </body>
 </html>
 `))
+
+// unlessRestored ends a sentence which says that a ticket's call was not sent.
+const unlessRestored = ", unless the ticket's may_have_been_made is true."

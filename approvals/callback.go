@@ -45,21 +45,23 @@ type callbackData struct {
 	TicketID string `json:"ticket_id"`
 	// Caller is the recipient. One key signs for all callers, so without this field a caller could replay its own event
 	// to another.
-	Caller        string            `json:"caller"`
-	State         State             `json:"state"`
-	Done          bool              `json:"done"`
-	Sequence      int64             `json:"sequence"`
-	Version       int64             `json:"version"`
-	Metadata      map[string]string `json:"metadata"`
-	Links         map[string]string `json:"links"`
-	Error         *Problem          `json:"error"`
-	Question      *Question         `json:"question,omitempty"`
-	Reason        string            `json:"reason,omitempty"`
-	SupersededBy  string            `json:"superseded_by,omitempty"`
-	ExitStatus    *int              `json:"exit_status,omitempty"`
-	Result        *ResultBody       `json:"result"`
-	ResultOmitted *string           `json:"result_omitted"`
-	Evidence      Evidence          `json:"evidence"`
+	Caller       string            `json:"caller"`
+	State        State             `json:"state"`
+	Done         bool              `json:"done"`
+	Sequence     int64             `json:"sequence"`
+	Version      int64             `json:"version"`
+	Metadata     map[string]string `json:"metadata"`
+	Links        map[string]string `json:"links"`
+	Error        *Problem          `json:"error"`
+	Question     *Question         `json:"question,omitempty"`
+	Reason       string            `json:"reason,omitempty"`
+	SupersededBy string            `json:"superseded_by,omitempty"`
+	// MayHaveBeenMade is set in a final event; see [Ticket.MayHaveBeenMade].
+	MayHaveBeenMade bool        `json:"may_have_been_made,omitempty"`
+	ExitStatus      *int        `json:"exit_status,omitempty"`
+	Result          *ResultBody `json:"result"`
+	ResultOmitted   *string     `json:"result_omitted"`
+	Evidence        Evidence    `json:"evidence"`
 }
 
 // ResultBody is an upstream's response as callbacks and the result endpoint present it. Body holds JSON as JSON, unless
@@ -138,6 +140,7 @@ func CallbackPayload(t Ticket, e Event, r *Result, base string, evidence Evidenc
 		TicketID: t.ID, Caller: t.Caller, State: e.State, Done: e.State.Final(), Sequence: e.Seq, Version: e.Seq,
 		Metadata: t.Metadata, Links: Links(t.ID, base), Error: e.Data.Problem, Question: e.Data.Question,
 		Reason: reasonOf(e), SupersededBy: e.Data.SupersededBy, ExitStatus: e.Data.ExitStatus, Evidence: evidence,
+		MayHaveBeenMade: e.State.Final() && t.MayHaveBeenMade(time.Time{}),
 	}
 	if data.Metadata == nil {
 		data.Metadata = map[string]string{}

@@ -322,6 +322,10 @@ func actions() []action {
 		{"Doubt, approved later", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 			return t.Doubt(t.ApprovedAt, now)
 		}},
+		{"AfterRestore, cancelled", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+			tr, err := t.Cancel(client(), "", now)
+			return t.AfterRestore(tr, err, now, now)
+		}},
 		{"FinishUntraced, answered 200", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 			return t.FinishUntraced(worker, answer(200), now)
 		}},

@@ -3,7 +3,22 @@ package approvals
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
+)
+
+const (
+	// traceLost is the problem code of a call that [Ticket.Doubt] has ended.
+	traceLost = "trace_lost"
+	// restoreWarning starts the problem detail of a ticket that ended without a response, although its call may have been
+	// sent after the backup. Released verifiers reject new event fields, so this stored text is the only record of that.
+	// It must not change. A caller's text never starts a detail, so a caller cannot imitate it.
+	restoreWarning = "the call may already have been sent, because the database was restored to an earlier state; "
+)
+
+// dropUnsentClaims removes the parts of a detail that contradict restoreWarning.
+var dropUnsentClaims = strings.NewReplacer(
+	"; nothing was sent", "", "; the call was not sent", "", "; submit the call again", "", "the run was not started", "the run was withdrawn",
 )
 
 // Doubt ends a call that no person has decided on since a restore. since is when the restore was found, or zero. The
@@ -17,20 +32,19 @@ func (t Ticket) Doubt(since, now time.Time) (Transition, error) {
 		return Transition{}, nil
 	}
 	const (
-		code        = "trace_lost"
 		restored    = "the database was restored to an earlier state"
 		maybeSent   = restored + "; the call may have been sent since, and is not sent again"
 		maybeUndone = restored + ", so the approval may have been withdrawn; nothing was sent; submit the call again"
 	)
 	actor := Actor{Kind: ActorTimer, Name: "restore", Via: "job"}
 	if mayBeSentAgain {
-		return t.giveUp(actor, code, maybeSent, now), refuse(CodeConflict, "the call may have been made already")
+		return t.giveUp(actor, traceLost, maybeSent, now), refuse(CodeConflict, "the call may have been made already")
 	}
 	if !later(t.CreatedAt, t.NotBefore).Before(since) {
-		return t.failUnsent(actor, code, maybeUndone, now), refuse(CodeConflict, "the approval is from before a restore")
+		return t.failUnsent(actor, traceLost, maybeUndone, now), refuse(CodeConflict, "the approval is from before a restore")
 	}
 	c := t.restoreSendIntent(actor, cmp.Or(t.Worker, "restore"), now) // that worker may still report a response
-	c.record(EventOutcomeUnknown, OutcomeUnknown, Data{Epoch: c.ticket.Epoch, Problem: &Problem{Code: code, Detail: maybeSent}})
+	c.record(EventOutcomeUnknown, OutcomeUnknown, Data{Epoch: c.ticket.Epoch, Problem: &Problem{Code: traceLost, Detail: maybeSent}})
 	c.updateCard()
 	return c.done(), refuse(CodeConflict, "the call may have been made already")
 }
@@ -47,10 +61,53 @@ func (t Ticket) approvalPredates(since time.Time) bool {
 	return !since.IsZero() && !slices.ContainsFunc(decisions, func(d Decision) bool { return d.Verdict != Deny && !d.At.Before(since) })
 }
 
-// MayHaveBeenMade reports whether an open ticket may already have been approved and sent, with the record lost.
-// Approvers must be warned of this. setBack is when the database was last restored to an earlier state, or zero.
+// MayHaveBeenMade reports whether the call may have been sent without a record, because a restore lost that record.
+// setBack is when the database was last restored to an earlier state, or zero. A final ticket does not need setBack,
+// because its problem holds the answer.
 func (t Ticket) MayHaveBeenMade(setBack time.Time) bool {
-	return t.State.Open() && t.CreatedAt.Before(setBack)
+	dueBefore := later(t.CreatedAt, t.NotBefore).Before(setBack)
+	switch t.State {
+	case Pending, NeedsInfo:
+		return t.CreatedAt.Before(setBack)
+	case Approved:
+		return dueBefore
+	case Executing: // approved again after the restore, so this attempt may be the second
+		return dueBefore && t.Plan.Run == nil && !t.ExecutionStartedAt.Before(setBack)
+	case OutcomeUnknown:
+		return t.Problem != nil && t.Problem.Code == traceLost
+	case Denied, Expired, Cancelled, Failed:
+		return t.Problem != nil && strings.HasPrefix(t.Problem.Detail, restoreWarning)
+	case Succeeded:
+	}
+	return false
+}
+
+// AfterRestore corrects the result of any verb on t, so that it does not report a call as unsent that may have been sent
+// before the restore at setBack. A call that was approved in the backup becomes outcome_unknown instead, as in
+// [Ticket.Doubt]. Any other ticket ends as the verb says, with a warning in its problem.
+func (t Ticket) AfterRestore(tr Transition, refusal error, setBack, now time.Time) (Transition, error) {
+	ended := tr.Ticket
+	endsUnsent := slices.Contains([]State{Denied, Expired, Cancelled, Failed}, ended.State) && ended.Result == nil
+	if t.Done() || !endsUnsent || !t.MayHaveBeenMade(setBack) {
+		return tr, refusal
+	}
+	if doubted, err := t.Doubt(setBack, now); doubted.Ticket.State == OutcomeUnknown {
+		return doubted, err
+	}
+	tr.Events = slices.Clone(tr.Events)
+	for i := range tr.Events {
+		e := &tr.Events[i]
+		if !e.Type.final() || e.Data.Problem == nil {
+			continue
+		}
+		p := *e.Data.Problem
+		if e.Data.Reason == p.Detail {
+			e.Data.Reason = dropUnsentClaims.Replace(p.Detail)
+		}
+		p.Detail = cleanDetail(restoreWarning + dropUnsentClaims.Replace(p.Detail))
+		e.Data.Problem, tr.Ticket.Problem = &p, &p
+	}
+	return tr, refusal
 }
 
 // restoreSendIntent records a send intent again, after a restore has lost the original.

@@ -85,3 +85,41 @@ func TestResponseIsRecordedAfterARestore(t *testing.T) {
 		require.Equal(t, approvals.CodeConflict, approvals.ErrorCode(err), name)
 	}
 }
+
+func TestTicketFromBeforeARestoreNeverEndsAsUnsent(t *testing.T) {
+	t.Parallel()
+	since, now := after(2*time.Minute), after(3*time.Minute)
+	for name, verb := range map[string]func(approvals.Ticket) (approvals.Transition, error){
+		"cancel":    func(tk approvals.Ticket) (approvals.Transition, error) { return tk.Cancel(client(), "", now) },
+		"supersede": func(tk approvals.Ticket) (approvals.Transition, error) { return tk.Supersede(client(), "another", now) },
+		"expire":    func(tk approvals.Ticket) (approvals.Transition, error) { return tk.Expire(after(1000 * time.Hour)) },
+		"strand":    func(tk approvals.Ticket) (approvals.Transition, error) { return tk.EndStranded(now) },
+	} {
+		open := submit(t, twoStages(), office())
+		plain, err := verb(open)
+		require.NoError(t, err, name)
+		tr, err := open.AfterRestore(plain, nil, since, now)
+		require.NoError(t, err, name)
+		require.Equal(t, plain.Ticket.State, tr.Ticket.State, name)
+		require.True(t, tr.Ticket.MayHaveBeenMade(time.Time{}), name)
+		require.NotContains(t, tr.Ticket.Problem.Detail, "nothing was sent", name)
+		require.Equal(t, tr.Ticket, open.After(tr.Events[0]), name)
+		body, err := approvals.CallbackPayload(tr.Ticket, tr.Events[0], nil, "", approvals.Evidence{})
+		require.NoError(t, err, name)
+		require.Contains(t, string(body), `"may_have_been_made":true`, name)
+
+		tr, _ = open.AfterRestore(plain, nil, start, now)
+		require.False(t, tr.Ticket.MayHaveBeenMade(since), "%s: it ended before this restore", name)
+
+		due := approved(t, nil)
+		plain, err = verb(due)
+		require.NoError(t, err, name)
+		tr, err = due.AfterRestore(plain, nil, since, now)
+		requireCode(t, approvals.CodeConflict, err)
+		require.Equal(t, approvals.OutcomeUnknown, tr.Ticket.State, name)
+
+		due.NotBefore = after(time.Hour)
+		tr, _ = due.AfterRestore(plain, nil, since, now)
+		require.Equal(t, plain, tr, "%s: a call that was not due cannot have been sent", name)
+	}
+}

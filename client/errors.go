@@ -31,11 +31,14 @@ func (e *TicketError) Error() string {
 
 // Errors for unsuccessful outcomes. Each unwraps to *TicketError.
 type (
-	// DeniedError means that an approver or a rule refused the call. Nothing was sent.
+	// DeniedError means that an approver or a rule refused the call. Nothing was sent,
+	// unless Ticket.MayHaveBeenMade is set.
 	DeniedError struct{ TicketError }
-	// ExpiredError means that the call was not decided, or not started, in time. Nothing was sent.
+	// ExpiredError means that the call was not decided, or not started, in time. Nothing was sent,
+	// unless Ticket.MayHaveBeenMade is set.
 	ExpiredError struct{ TicketError }
-	// CancelledError means that the call was withdrawn, or superseded by another ticket. Nothing was sent.
+	// CancelledError means that the call was withdrawn, or superseded by another ticket. Nothing was sent,
+	// unless Ticket.MayHaveBeenMade is set.
 	CancelledError struct{ TicketError }
 	// FailedError means that the upstream responded with an unsuccessful status, or was provably never reached.
 	// Ticket.ExecutionStartedAt tells which.

@@ -42,6 +42,8 @@ type CallbackData struct {
 	Question     *Question         `json:"question"`
 	Reason       string            `json:"reason"`
 	SupersededBy string            `json:"superseded_by"`
+	// MayHaveBeenMade warns that the call may have been sent, whatever State says, because the database was restored.
+	MayHaveBeenMade bool `json:"may_have_been_made"`
 	// Result is the upstream's response. If ResultOmitted is set, fetch it with Client.Result.
 	Result        *ResultDocument `json:"result"`
 	ResultOmitted string          `json:"result_omitted"`

@@ -53,7 +53,7 @@ type Ticket struct {
 	ExpiresAt  time.Time      `json:"expires_at"`
 	ApprovedAt *time.Time     `json:"approved_at"`
 	ExecuteBy  *time.Time     `json:"execute_by"`
-	// ExecutionStartedAt, when nil, means that nothing was sent.
+	// ExecutionStartedAt, when nil, means that nothing was sent, unless MayHaveBeenMade is set.
 	ExecutionStartedAt *time.Time `json:"execution_started_at"`
 	FinishedAt         *time.Time `json:"finished_at"`
 	CancelRequestedAt  *time.Time `json:"cancel_requested_at"`
@@ -75,8 +75,8 @@ type Ticket struct {
 	Evidence *Evidence `json:"evidence"`
 	// Call is the rest of the call, as approvers see it.
 	Call *ShownCall `json:"call"`
-	// MayHaveBeenMade warns that the database lost data in a restore, so this open ticket may already have been
-	// approved and sent.
+	// MayHaveBeenMade warns that the database lost data in a restore, so the call may already have been sent.
+	// It stays true if the ticket is then denied or cancelled, expires, or fails without a response.
 	MayHaveBeenMade bool `json:"may_have_been_made"`
 	// OnHold says why an approved call is waiting while all upstream calls are paused: "halted" by an operator,
 	// "log_held" or "log_unseen". Otherwise it is "".

@@ -27,6 +27,8 @@ import (
 type ticketPage struct {
 	ID, Fingerprint, Digest, Rule, Caller, OnBehalf, Upstream string
 	State                                                     approvals.State
+	// MayHaveBeenMade means that a restore may have lost the record of the call.
+	MayHaveBeenMade bool
 	// OnHold is why an approved call is not being sent.
 	OnHold                                     approvals.Hold
 	Version                                    int64
@@ -142,6 +144,9 @@ func (v *visit) noticeOf(t approvals.Ticket, word string) string {
 	if word == string(approvals.Deny) && t.State.Open() {
 		return "Your denial is counted. The rule needs more denials before the call is denied."
 	}
+	if word == string(approvals.Deny) && t.MayHaveBeenMade(v.c.Store.SetBack()) {
+		return "Denied."
+	}
 	return notices[word]
 }
 
@@ -210,7 +215,7 @@ func (v *visit) ticketPage(t approvals.Ticket) (page ticketPage, body []byte, er
 		ID: t.ID, Fingerprint: approvals.Fingerprint(v.c.FingerprintKey, t.Digest), Digest: t.Digest, Rule: t.Plan.Rule, Caller: t.Caller, OnBehalf: t.OnBehalfOf, Upstream: t.Call.Upstream,
 		State: t.State, OnHold: t.OnHold(v.c.Store.Hold()), Version: t.Version, Method: sheet.Method, Path: t.Call.Path, Problem: t.Problem, Stalled: t.Stalled,
 		CreatedAt: t.CreatedAt, ExpiresAt: t.ExpiresAt, ExecuteBy: t.ExecuteBy, NotBefore: t.NotBefore, Supersedes: t.Supersedes, SupersededBy: t.SupersededBy,
-		AddedRules: addedRules(t.Plan),
+		AddedRules: addedRules(t.Plan), MayHaveBeenMade: t.MayHaveBeenMade(v.c.Store.SetBack()),
 		OverBudget: t.Plan.OverBudget, Metadata: t.Metadata, Question: t.Question, Result: t.Result, Callback: t.CallbackState, DenialReason: denialReason(t), Title: v.withPreview(t).ShownSummary().Title,
 		Agent: toolcall.ByAgent(t), MayRead: t.Result != nil && (v.mayManage(t) || v.roles.Operator),
 		Stages: v.stages(t), People: v.people(t), Form: v.form(t, sheet),

@@ -41,6 +41,9 @@ func (v *visit) timeline(t approvals.Ticket) ([]timelineEntry, error) {
 			continue // another copy of the same card
 		}
 		m := entryOf(e).inRun(t, e)
+		if t.MayHaveBeenMade(v.c.Store.SetBack()) {
+			m.Text = dropUnsentClaims.Replace(m.Text)
+		}
 		if !v.may(auditor) {
 			m.Shown = ""
 		}
@@ -49,6 +52,9 @@ func (v *visit) timeline(t approvals.Ticket) ([]timelineEntry, error) {
 	slices.Reverse(out)
 	return out, nil
 }
+
+// dropUnsentClaims corrects the entries of a ticket whose call may have been sent before a restore.
+var dropUnsentClaims = strings.NewReplacer("; nothing is sent", "", "; nothing was sent", "")
 
 // entryOf puts an event into words.
 func entryOf(e approvals.Event) timelineEntry {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"countersign/approvals"
 	"countersign/db"
@@ -13,13 +12,12 @@ import (
 // advancer changes tickets. *db.Store implements it.
 type advancer interface {
 	Advance(ctx context.Context, ref db.Ref, decide db.Decide) (approvals.Ticket, error)
-	SetBack() time.Time
 }
 
 // advance changes one ticket, and returns a panic as an error.
 func advance(ctx context.Context, store advancer, id string, decide db.Decide) (_ approvals.Ticket, err error) {
 	defer recoverAsError(&err)
-	return store.Advance(ctx, db.Ref{ID: id}, unlessRestored(store.SetBack(), decide))
+	return store.Advance(ctx, db.Ref{ID: id}, decide)
 }
 
 // recoverAsError turns a panic into an error. Defer it around the work on one ticket in a loop. The domain may panic on

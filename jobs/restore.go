@@ -95,21 +95,3 @@ func (r *Runner) endRestored(ctx context.Context, id string, setBack time.Time) 
 	}
 	return nil
 }
-
-// unlessRestored keeps a job from ending an approved ticket as unsent, as an expiry does, if the call may have been sent
-// after the backup.
-func unlessRestored(setBack time.Time, decide db.Decide) db.Decide {
-	if setBack.IsZero() {
-		return decide
-	}
-	return func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-		tr, err := decide(t, now)
-		if t.State != approvals.Approved || !tr.Ticket.Done() {
-			return tr, err
-		}
-		if doubted, refusal := t.Doubt(setBack, now); refusal != nil {
-			return doubted, refusal
-		}
-		return tr, err
-	}
-}

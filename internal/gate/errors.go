@@ -29,6 +29,10 @@ func (h *Call) StillWaiting(ctx context.Context) error {
 	default:
 		status = "the call is being sent, and is still waiting for the upstream's response"
 	}
+	if t.MayHaveBeenMade(h.gate.Store.SetBack()) {
+		status = strings.NewReplacer(" and has not been sent", "", " but has not been sent", "").Replace(status) +
+			". It may already have been sent, because the database was restored to an earlier state"
+	}
 	if stop := t.OnHold(h.gate.Store.Hold()); stop != approvals.HoldNone {
 		status += ". No call is sent now, because " + stop.Why()
 	}

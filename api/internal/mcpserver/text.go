@@ -90,9 +90,17 @@ func notSubmittedText(f *problem.Error) string {
 	return "The call was NOT made: " + f.Detail + ". Do not retry it unchanged."
 }
 
+// notYetText says that an unfinished ticket's call was not made, or warns if a database restore makes that uncertain.
+func (m *Server) notYetText(t approvals.Ticket) string {
+	if t.MayHaveBeenMade(m.Gate.Store.SetBack()) {
+		return "The call MAY already have been made, because the database was restored to an earlier state. "
+	}
+	return "The call has NOT been made yet. "
+}
+
 // statusText says where an unfinished ticket stands.
 func (m *Server) statusText(x *exchange.Exchange, t approvals.Ticket) string {
-	const notYet = "The call has NOT been made yet. "
+	notYet := m.notYetText(t)
 	switch stop := t.OnHold(m.Gate.Store.Hold()); {
 	case t.State == approvals.NeedsInfo && t.Question != nil:
 		return notYet + fmt.Sprintf("The approver %s asks: %q Reply with answer_question. Ticket: %s", t.Question.Person, t.Question.Text, t.ID)
@@ -168,6 +176,8 @@ func noResponseText(t approvals.Ticket) string {
 		what, advice = "The outcome is UNKNOWN: the call may or may not have been made.", "Do not retry it. Check the upstream, or ask an operator to resolve the ticket."
 	case t.State == approvals.Succeeded:
 		what, advice = "The call was made, but its response is not available.", "Do not retry it."
+	case t.MayHaveBeenMade(time.Time{}):
+		what, advice = "The call MAY have been made, although its ticket is "+string(t.State)+".", "Do not retry it. Check the upstream, and tell the user."
 	case code == "resolved_as_failed":
 		what = "The call FAILED. It may have been sent, and an operator found that it did not succeed."
 	case t.State == approvals.Denied:

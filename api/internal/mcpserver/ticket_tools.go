@@ -93,7 +93,7 @@ func (m *Server) answerQuestion(ctx context.Context, x *exchange.Exchange, _ *mc
 	if err != nil {
 		return nil, err
 	}
-	return withTicket(textResult(fmt.Sprintf("The call has NOT been made yet. Your answer was passed to the approvers. "+
+	return withTicket(textResult(m.notYetText(t)+fmt.Sprintf("Your answer was passed to the approvers. "+
 		`To get the outcome, call wait_for_ticket with {"ticket": %q}.`, t.ID), false), t), nil
 }
 
@@ -107,6 +107,8 @@ func (m *Server) cancelTicket(ctx context.Context, x *exchange.Exchange, _ *mcp.
 	}
 	t, err := m.changeTicket(ctx, x, a.Ticket, x.User().Cancel(a.Reason))
 	switch {
+	case t.Done() && t.MayHaveBeenMade(m.Gate.Store.SetBack()):
+		return withTicket(textResult(noResponseText(t), err != nil), t), nil
 	case err != nil:
 		return nil, err
 	case t.State != approvals.Cancelled:

@@ -131,7 +131,7 @@ func (s *Store) commitChanges(ctx context.Context, pool *pgxpool.Pool, exclusive
 
 // apply is the only function that changes tickets. It locks them, and decides and writes each change.
 func (s *Store) apply(ctx context.Context, tx *Tx, changes []*Change) error {
-	locked, now, err := s.lockTickets(ctx, tx, changes)
+	locked, at, err := s.lockTickets(ctx, tx, changes)
 	if err != nil {
 		return err
 	}
@@ -147,7 +147,7 @@ func (s *Store) apply(ctx context.Context, tx *Tx, changes []*Change) error {
 		case hasInvalidStage(t):
 			c.Discard(fmt.Errorf("%w: ticket %s is open at stage %d of %d", ErrUnproven, t.ID, t.Stage+1, len(t.Plan.Stages)))
 		default:
-			if err := s.applyOne(ctx, tx, c, t, now); err != nil {
+			if err := s.applyOne(ctx, tx, c, t, at); err != nil {
 				return err
 			}
 		}
@@ -159,9 +159,10 @@ func (s *Store) apply(ctx context.Context, tx *Tx, changes []*Change) error {
 func hasInvalidStage(t approvals.Ticket) bool { return t.State.Open() && t.Stage >= len(t.Plan.Stages) }
 
 // applyOne decides one change of a locked ticket, runs its hook and queues its writes.
-func (s *Store) applyOne(ctx context.Context, tx *Tx, c *Change, t approvals.Ticket, now time.Time) (err error) {
+func (s *Store) applyOne(ctx context.Context, tx *Tx, c *Change, t approvals.Ticket, at lockTimes) (err error) {
 	c.Before = t
-	c.Transition, c.Refusal = c.Decide(t, now)
+	tr, refusal := c.Decide(t, at.now)
+	c.Transition, c.Refusal = t.AfterRestore(tr, refusal, at.setBack, at.now)
 	c.Entries, err = s.sign(t.Head, c.Transition.Events)
 	if err != nil {
 		return err
@@ -180,12 +181,18 @@ func (s *Store) applyOne(ctx context.Context, tx *Tx, c *Change, t approvals.Tic
 	return s.record(ctx, tx, c)
 }
 
+// lockTimes are read after the tickets are locked.
+type lockTimes struct {
+	now     time.Time // the database's clock
+	setBack time.Time // the last restore stop, or zero
+}
+
 // lockTickets locks and reads tickets, and runs the reads of their hooks, usually in one round trip. The
 // result leaves out tickets that are missing or, unless tx is exclusive, locked elsewhere.
 //
 // The lock has its own statement, so that the later ones see the state and the clock after the
 // wait. FOR NO KEY UPDATE does not block the foreign keys of new rows.
-func (s *Store) lockTickets(ctx context.Context, tx *Tx, changes []*Change) (map[string]approvals.Ticket, time.Time, error) {
+func (s *Store) lockTickets(ctx context.Context, tx *Tx, changes []*Change) (map[string]approvals.Ticket, lockTimes, error) {
 	var ids, callers, cacheable []string
 	for _, c := range changes {
 		if slices.Contains(ids, c.Ref.ID) {
@@ -205,22 +212,28 @@ func (s *Store) lockTickets(ctx context.Context, tx *Tx, changes []*Change) (map
 	read.queue(&tx.queued, lock, ids, callers)
 	var now time.Time
 	var firstKept string
-	tx.Queue(`SELECT clock_timestamp(), coalesce(max(before), '') FROM retentions`).QueryRow(func(row pgx.Row) error { return row.Scan(&now, &firstKept) })
+	var heldSince *time.Time
+	tx.Queue(`SELECT clock_timestamp(), coalesce(max(before), ''), (SELECT held_since FROM audit_status WHERE part = 'signer')
+		FROM retentions`).QueryRow(func(row pgx.Row) error { return row.Scan(&now, &firstKept, &heldSince) })
 	for _, c := range changes {
 		if c.Hook.Read != nil {
 			c.Hook.Read(tx)
 		}
 	}
 	if err := tx.Flush(ctx); err != nil {
-		return nil, now, fmt.Errorf("lock tickets: %w", err)
+		return nil, lockTimes{}, fmt.Errorf("lock tickets: %w", err)
 	}
 	locked, err := read.finish(ctx, tx)
 	if err != nil {
-		return nil, now, fmt.Errorf("read locked tickets: %w", err)
+		return nil, lockTimes{}, fmt.Errorf("read locked tickets: %w", err)
 	}
 	// A ticket past retention gets no new event: no range of the log would cover it.
 	maps.DeleteFunc(locked, func(id string, _ approvals.Ticket) bool { return id < firstKept })
-	return locked, now.UTC(), nil
+	at := lockTimes{now: now.UTC()}
+	if heldSince != nil {
+		at.setBack = *heldSince
+	}
+	return locked, at, nil
 }
 
 // sign serializes, chains and signs events. head is the hash of the event before them.

@@ -402,7 +402,7 @@ func (v View) notices(shown exhibit) string {
 // unsent says that nothing has been sent, or warns if a database restore makes that uncertain.
 func (v View) unsent() string {
 	if v.Ticket.MayHaveBeenMade(v.SetBack) {
-		return "*This call may already have been sent:* the database was restored to an earlier point in time. Check the upstream before you approve."
+		return restoreWarning + " Check the upstream before you approve."
 	}
 	return "Nothing has been sent."
 }

@@ -244,6 +244,14 @@ func TestCardWarnsAfterRestore(t *testing.T) {
 	got := textsOf(t, render.Card(v).Blocks).all()
 	require.Contains(t, got, "This call may already have been sent")
 	require.NotContains(t, got, "Nothing has been sent")
+
+	tr, err := v.Ticket.Expire(v.Ticket.ExpiresAt)
+	tr, err = v.Ticket.AfterRestore(tr, err, v.SetBack, v.Ticket.ExpiresAt)
+	require.NoError(t, err)
+	v.Ticket = tr.Ticket
+	got = textsOf(t, render.Card(v).Blocks).all()
+	require.Contains(t, got, "This call may already have been sent")
+	require.NotContains(t, got, "Nothing was sent")
 }
 
 func TestMentionOverridesApprovers(t *testing.T) {

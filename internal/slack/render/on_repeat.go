@@ -16,9 +16,13 @@ func RepeatNotice(v View) Message {
 		title, advice = "Approved, but not sent", "*The call from "+mrkdwn(t.Caller, roomName)+" must be approved while the command waits.* "+
 			why+", so another run needs a new approval. Have an approver ready for it."
 	}
+	unsent := "Nothing has been sent."
+	if t.MayHaveBeenMade(v.SetBack) {
+		unsent = restoreWarning
+	}
 	return Message{Text: v.sentenceOf(title), Blocks: []slackgo.Block{
 		header(v.headlineOf(title)),
-		section(blockOutcome, v.approved()+" "+advice+" Nothing has been sent."),
+		section(blockOutcome, v.approved()+" "+advice+" "+unsent),
 		rich(blockRequest, append(v.summaryFields(), preformatted(v.line(roomLine)))...),
 		contextLine(blockHash, v.footer()),
 	}}

@@ -146,6 +146,9 @@ const unreachable = "upstream_unreachable"
 // answer describes the upstream's response, if there is one.
 func (v View) answer() string {
 	r := v.Ticket.Result
+	if r == nil && v.Ticket.MayHaveBeenMade(v.SetBack) {
+		return " The ticket failed" + v.problemCode() + ". " + v.nothingSent()
+	}
 	if r == nil && v.Ticket.State == approvals.Failed && v.Ticket.ExecutionStartedAt.IsZero() {
 		return " *Nothing was sent*" + v.problemCode() + "."
 	}
@@ -169,6 +172,17 @@ func (v View) problemCode() string {
 	return ""
 }
 
+// restoreWarning replaces the statement that nothing was sent; see [approvals.Ticket.MayHaveBeenMade].
+const restoreWarning = "*This call may already have been sent:* the database was restored to an earlier point in time."
+
+// nothingSent says that the call was not sent, or warns if a database restore makes that uncertain.
+func (v View) nothingSent() string {
+	if v.Ticket.MayHaveBeenMade(v.SetBack) {
+		return restoreWarning + " Check the upstream."
+	}
+	return "Nothing was sent."
+}
+
 func (v View) denied() string {
 	var by []string
 	for _, d := range v.Ticket.Decisions {
@@ -177,30 +191,30 @@ func (v View) denied() string {
 		}
 	}
 	if len(by) == 0 {
-		return ":no_entry: Denied by rule " + code(v.Ticket.Plan.Rule, roomName) + ". Nothing was sent."
+		return ":no_entry: Denied by rule " + code(v.Ticket.Plan.Rule, roomName) + ". " + v.nothingSent()
 	}
-	return ":no_entry: Denied by " + list(by, " and ") + ". Nothing was sent."
+	return ":no_entry: Denied by " + list(by, " and ") + ". " + v.nothingSent()
 }
 
 func (v View) expired() string {
 	if !v.Ticket.ApprovedAt.IsZero() && v.Ticket.SentOnRepeat() {
-		return ":hourglass: " + v.approved() + " The request was not repeated in time. Nothing was sent."
+		return ":hourglass: " + v.approved() + " The request was not repeated in time. " + v.nothingSent()
 	}
 	if !v.Ticket.ApprovedAt.IsZero() {
-		return ":hourglass: " + v.approved() + " The approval expired before the call could be sent. Nothing was sent."
+		return ":hourglass: " + v.approved() + " The approval expired before the call could be sent. " + v.nothingSent()
 	}
-	return ":hourglass: The request expired without a decision. Nothing was sent."
+	return ":hourglass: The request expired without a decision. " + v.nothingSent()
 }
 
 func (v View) cancelled() string {
 	if by := v.Ticket.SupersededBy; by != "" {
-		return ":leftwards_arrow_with_hook: Superseded by " + v.otherLink(by) + ". Nothing was sent."
+		return ":leftwards_arrow_with_hook: Superseded by " + v.otherLink(by) + ". " + v.nothingSent()
 	}
 	if p := v.Ticket.Problem; p != nil && p.Code == "binding_violation" {
 		return ":leftwards_arrow_with_hook: Cancelled: the upstream's configuration changed after this call was submitted. " +
-			"Nothing was sent. The caller must submit it again."
+			v.nothingSent() + " The caller must submit it again."
 	}
-	return ":leftwards_arrow_with_hook: Cancelled by the caller. Nothing was sent."
+	return ":leftwards_arrow_with_hook: Cancelled by the caller. " + v.nothingSent()
 }
 
 func (v View) callback() string {

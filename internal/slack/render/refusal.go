@@ -13,7 +13,7 @@ var refusals = map[approvals.Code]string{
 	approvals.CodeSelfApproval:   "You count as the requester of this call, so another person must decide on it. Your click was not counted.",
 	approvals.CodeAlreadyDecided: "You have already decided on this request, and that decision stands. Each person counts once.",
 	approvals.CodeDigestMismatch: "This button does not match the current request, so your click was not counted. Please use the newest card.",
-	approvals.CodeExpired:        "This request has expired, so your click was not counted. Nothing was sent. If the call is still needed, submit it again.",
+	approvals.CodeExpired:        "This request has expired, so your click was not counted. Its card says whether anything was sent. If the call is still needed, submit it again.",
 	approvals.CodeNotFound:       "This button no longer leads to a request, so nothing was counted. Type /approvals to list the requests waiting for you.",
 	approvals.CodeAway: "You are marked as away, so your click was not counted. Until you are back, your delegate decides in your place. " +
 		"If you are back, ask a Countersign operator to end your absence.",
@@ -21,7 +21,7 @@ var refusals = map[approvals.Code]string{
 		"Click the button again and add a comment.",
 	approvals.CodeAssuranceRequired: "This request needs a passkey. Approve it on its page in Countersign, which the button opens in your browser. " +
 		"If the page did not open, click the ticket id on the card.",
-	approvals.CodeStalePolicy: "The policy became stricter after this request was approved, so it needs approval again. Nothing was sent. " +
+	approvals.CodeStalePolicy: "The policy became stricter after this request was approved, so it needs approval again. " +
 		"Please use the newest card of this request.",
 }
 

@@ -148,10 +148,13 @@ func (v View) runOutcome() string {
 }
 
 func (v View) runNotStarted() string {
-	const notStarted = "The command was not started."
+	notStarted := "The command was not started."
+	if v.Ticket.MayHaveBeenMade(v.SetBack) {
+		notStarted = "*The command may already have run:* the database was restored to an earlier point in time."
+	}
 	switch t := v.Ticket; {
 	case t.State == approvals.Denied:
-		return strings.Replace(v.denied(), "Nothing was sent.", notStarted, 1)
+		return strings.Replace(v.denied(), v.nothingSent(), notStarted, 1)
 	case t.State == approvals.Expired && t.ApprovedAt.IsZero():
 		return ":hourglass: The request expired without a decision. " + notStarted
 	case t.State == approvals.Expired:

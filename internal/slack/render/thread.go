@@ -126,7 +126,7 @@ func approverChange(e approvals.Event) (heading, text string) {
 func AskedAgain(v View, reason string) Message {
 	now := v.Ticket.Stage
 	text := ":leftwards_arrow_with_hook: The approval of this request no longer counts: " + prose(orDash(reason), roomReason) +
-		". Nothing was sent."
+		". " + v.nothingSent()
 	if now >= 0 && now < len(v.Ticket.Plan.Stages) {
 		text += fmt.Sprintf(" Stage %d of %d needs approval", now+1, len(v.Ticket.Plan.Stages))
 		if channel := v.Ticket.Plan.Stages[now].Channel; now != v.Stage && channel != "" {
