@@ -119,8 +119,9 @@ func (r *Runner) finishPass(ctx context.Context, p *reassessPass) {
 		slog.Int("changed", p.changed), slog.Int("failed", p.failed), slog.Float64("duration_ms", milliseconds(r.cfg.Store.Now().Sub(p.began))))
 }
 
-// missingCardPlanner is a Notifier that can post the cards of tickets that were opened while a process had no Slack.
-// Adding Slack takes a restart, and each restart starts a pass.
+// missingCardPlanner is a Notifier that can bring the cards of open tickets up to date without an event. It redraws
+// those whose approvers have changed, and posts those that are missing. Adding Slack takes a restart, and each restart
+// starts a pass.
 type missingCardPlanner interface {
 	PlanMissingCards(ctx context.Context, open []approvals.Ticket) error
 }
@@ -138,7 +139,7 @@ func (r *Runner) reassessPage(ctx context.Context, p *reassessPass, page []appro
 		if err := planner.PlanMissingCards(ctx, page); errors.Is(err, db.ErrUnavailable) {
 			return err
 		} else if err != nil && ctx.Err() == nil {
-			r.log.ErrorContext(ctx, "cannot queue the missing cards of open tickets", slog.Any("error", err))
+			r.log.ErrorContext(ctx, "cannot update the cards of open tickets", slog.Any("error", err))
 		}
 	}
 	for _, t := range page {

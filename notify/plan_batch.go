@@ -57,7 +57,7 @@ func (p *Planner) joinBatches(ctx context.Context, all []outboxUpdate) error {
 }
 
 // batchPost returns what to queue in place of the post of a batched card. That is nothing, because the batch has its
-// post, unless Slack rejected it. Then all its cards share one retry.
+// post, unless that was rejected or dropped. Then all its cards share one retry.
 func (p *Planner) batchPost(ctx context.Context, s snapshot, card db.Card, post db.Post) ([]db.Post, error) {
 	known, ok := s.card(card.Handle)
 	if !ok || s.live(known) {
@@ -67,7 +67,14 @@ func (p *Planner) batchPost(ctx context.Context, s snapshot, card db.Card, post 
 	if err != nil {
 		return nil, err
 	}
+	_, posts, err := p.store.Messages(ctx, []string{first.TicketID})
+	if err != nil {
+		return nil, err
+	}
 	post.Name = fmt.Sprintf("%s%s/retry/%d", batchPrefix, first.Handle, p.c.Now().Truncate(notePeriod).Unix())
+	if first.TS == "" {
+		post.Name += afterDrops(posts[first.TicketID], first.Handle)
+	}
 	post.TicketID, post.Handle = first.TicketID, first.Handle
 	return []db.Post{post}, nil
 }

@@ -169,15 +169,21 @@ func (s snapshot) fallbackChannel() string {
 	return ""
 }
 
-// tried reports whether a card of the current stage was ever queued for a destination.
+// tried reports whether a card of the current stage is queued, posted or rejected at a destination.
 func (s snapshot) tried(destination string) bool {
 	return slices.ContainsFunc(s.cards, func(c db.Card) bool {
-		return c.Stage == s.ticket.Stage && c.Kind == db.CardStage && c.Channel == destination && (c.Shared() || s.planned(c.Handle))
+		return c.Stage == s.ticket.Stage && c.Kind == db.CardStage && c.Channel == destination && s.planned(c)
 	})
 }
 
-func (s snapshot) planned(handle string) bool {
-	return slices.ContainsFunc(s.posts, func(p db.Post) bool { return p.Handle == handle && p.Kind == db.PostCard })
+// planned reports whether a card is queued, posted or rejected. A post that was dropped as obsolete does not count.
+func (s snapshot) planned(c db.Card) bool {
+	if c.Shared() {
+		return c.Frozen != db.Pointless
+	}
+	return c.TS != "" || slices.ContainsFunc(s.posts, func(p db.Post) bool {
+		return p.Handle == c.Handle && p.Kind == db.PostCard && p.State != db.PostDropped
+	})
 }
 
 // hasOtherCard reports whether another card of the same stage is posted or pending.

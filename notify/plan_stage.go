@@ -38,7 +38,7 @@ func (s snapshot) planEvent(e approvals.Event) []plannedPost {
 	case approvals.EventCreated, approvals.EventPreviewed, approvals.EventStageCompleted:
 		return s.planStage()
 	case approvals.EventReopened, approvals.EventTightened:
-		return append(s.planStage(), s.planReapproval(e)...)
+		return append(s.planReopenedStage(e), s.planReapproval(e)...)
 	case approvals.EventReminded, approvals.EventEscalated, approvals.EventStalled, approvals.EventAnswered,
 		approvals.EventDelegated, approvals.EventApprovalLapsed:
 		return s.planNotes(e)
@@ -69,11 +69,19 @@ func (s snapshot) planStage() []plannedPost {
 	return out
 }
 
-// stagePlanned reports whether a card of the current stage was ever queued, alone or in a batch.
+// planReopenedStage plans the cards of a stage that needs approval again. If none of its cards is in Slack, they get new
+// posts: a post that still looks pending may be about to be dropped, because the ticket was approved.
+func (s snapshot) planReopenedStage(e approvals.Event) []plannedPost {
+	if s.stagePlanned() && len(s.postedCards(s.ticket.Stage)) == 0 {
+		return s.planRetry(e.Seq)
+	}
+	return s.planStage()
+}
+
+// stagePlanned reports whether a card of the current stage is queued, posted or rejected, alone or in a batch.
 func (s snapshot) stagePlanned() bool {
 	return slices.ContainsFunc(s.cards, func(c db.Card) bool {
-		queued := c.TS != "" || c.Shared() || slices.ContainsFunc(s.posts, func(p db.Post) bool { return p.Handle == c.Handle })
-		return c.Stage == s.ticket.Stage && c.Kind == db.CardStage && queued
+		return c.Stage == s.ticket.Stage && c.Kind == db.CardStage && s.planned(c)
 	})
 }
 
@@ -115,8 +123,30 @@ func (s snapshot) cardFor(slackUser string) plannedPost {
 	return w
 }
 
+// cardName names the post of a card. A card whose post was dropped gets a new name, because the outbox ignores a name
+// that it already has.
 func (s snapshot) cardName(destination string) string {
-	return fmt.Sprintf("card/%s/%d/%s", s.ticket.ID, s.ticket.Stage, destination)
+	name := fmt.Sprintf("card/%s/%d/%s", s.ticket.ID, s.ticket.Stage, destination)
+	for _, c := range s.cards {
+		if c.Stage == s.ticket.Stage && c.Channel == destination && !s.live(c) {
+			return name + afterDrops(s.posts, c.Handle)
+		}
+	}
+	return name
+}
+
+// afterDrops returns a suffix for the name of a card's next post. It changes whenever a post of the card is dropped.
+func afterDrops(posts []db.Post, handle string) string {
+	dropped := 0
+	for _, p := range posts {
+		if p.Handle == handle && p.Kind == db.PostCard && p.State == db.PostDropped {
+			dropped++
+		}
+	}
+	if dropped == 0 {
+		return ""
+	}
+	return fmt.Sprintf("/after-%d", dropped)
 }
 
 // planNotes plans a thread note below every card of the stage, because editing a card notifies no one. If Slack

@@ -128,50 +128,6 @@ func (p *Planner) Changed(ctx context.Context, ticketIDs ...string) error {
 	})
 }
 
-// notifyGrace is how long after a ticket's last change its notify job may still be on its way.
-const notifyGrace = 2 * time.Second
-
-// PlanMissingCards queues the cards of open tickets whose current stage never had one, as when Slack was added after
-// the submit. It leaves alone a card that Slack rejected, and a ticket that has just changed.
-func (p *Planner) PlanMissingCards(ctx context.Context, open []approvals.Ticket) error {
-	var ids []string
-	for _, t := range open {
-		if p.c.Now().Sub(t.UpdatedAt) >= notifyGrace {
-			ids = append(ids, t.ID)
-		}
-	}
-	if len(ids) == 0 {
-		return nil
-	}
-	cards, posts, err := p.store.Messages(ctx, ids)
-	if err != nil {
-		return err
-	}
-	var missing []string
-	for _, t := range open {
-		if s := (snapshot{ticket: t, cards: cards[t.ID], posts: posts[t.ID]}); slices.Contains(ids, t.ID) && !s.stagePlanned() {
-			missing = append(missing, t.ID)
-		}
-	}
-	if len(missing) == 0 {
-		return nil
-	}
-	return allOrEach(ctx, missing, func(ctx context.Context, ids []string) error {
-		snapshots, err := p.loadSnapshots(ctx, ids)
-		if err != nil {
-			return err
-		}
-		var updates []outboxUpdate
-		for _, id := range ids {
-			s := snapshots[id]
-			if first := s.planEvent(approvals.Event{Type: approvals.EventCreated}); len(first) > 0 && !s.stagePlanned() {
-				updates = append(updates, outboxUpdate{snapshot: s, posts: first})
-			}
-		}
-		return p.enqueueAll(ctx, updates)
-	})
-}
-
 // allOrEach calls do with all items. If that fails, it calls do with each item alone, so that one bad item does not
 // block the others.
 func allOrEach[T any](ctx context.Context, all []T, do func(context.Context, []T) error) error {

@@ -30,6 +30,9 @@ func (p *Planner) Post(ctx context.Context, post db.Post) (Outgoing, error) {
 	if err != nil {
 		return Outgoing{}, err
 	}
+	if strings.HasPrefix(post.Name, newcomerPrefix) {
+		return p.newcomerPost(ctx, s, post)
+	}
 	switch post.Kind {
 	case db.PostCard:
 		return p.cardPost(ctx, s, post)

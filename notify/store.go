@@ -32,6 +32,7 @@ type plannerStore interface {
 	PrepareCards(ctx context.Context, all []db.NewCard) ([]db.Card, error)
 	QueuePosts(ctx context.Context, posts []db.Post) error
 	RefreshCards(ctx context.Context, ticketIDs []string) error
+	Rendering(ctx context.Context, ticketID, hash string) ([]byte, error)
 	ReopenConversation(ctx context.Context, conversation string, reasons []string) (int64, error)
 	SetBack() time.Time
 	TicketsByID(ctx context.Context, ids []string) ([]approvals.Ticket, error)

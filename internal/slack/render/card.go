@@ -132,7 +132,7 @@ func (v View) layOut(shown exhibit, notes []slackgo.RichTextElement) []slackgo.B
 	if text := v.notices(shown); text != "" {
 		blocks = append(blocks, section(blockOutcome, text))
 	}
-	blocks = append(blocks, contextLine(blockFacts, v.who(), v.progress()))
+	blocks = append(blocks, v.factsBlock())
 	if remarks := v.remarks(shown); remarks != nil {
 		blocks = append(blocks, contextLine(blockHash, remarks...))
 	}
@@ -141,6 +141,9 @@ func (v View) layOut(shown exhibit, notes []slackgo.RichTextElement) []slackgo.B
 	}
 	return blocks
 }
+
+// factsBlock returns the small print that says who asks, who has decided and who is awaited.
+func (v View) factsBlock() slackgo.Block { return contextLine(blockFacts, v.who(), v.progress()) }
 
 // Plain renders a minimal card, for when Slack rejects the normal one with invalid_blocks. It shows only the request
 // line, so it has no Approve button.
@@ -354,7 +357,7 @@ func (v View) progress() string {
 	}
 	waiting := "no eligible approver"
 	if who := v.deciders(); len(who) > 0 {
-		waiting = "waiting for " + list(who, "")
+		waiting = awaitedLabel + list(who, "")
 	}
 	return strings.Join(append(lines, waiting, "expires "+date(v.Ticket.ExpiresAt)), " · ")
 }

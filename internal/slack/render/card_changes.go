@@ -1,0 +1,81 @@
+package render
+
+import (
+	"encoding/json"
+	"regexp"
+	"slices"
+	"strings"
+
+	slackgo "github.com/slack-go/slack"
+)
+
+// ApproversSince compares an open card with kept, its earlier [Message.JSON]. stale is true if the card would now say
+// something else about who has approved or who can. newcomers are the Slack ids of the people whom only the new card
+// mentions as awaited.
+func ApproversSince(v View, kept []byte) (stale bool, newcomers []string) {
+	if !v.asking() {
+		return false, nil
+	}
+	before, now := factsOf(kept), factsOf(Message{Blocks: []slackgo.Block{v.factsBlock()}}.JSON())
+	switch before {
+	case now:
+		return false, nil
+	case "": // the card had another layout
+		return true, nil
+	}
+	named := awaitedIn(before)
+	return true, slices.DeleteFunc(awaitedIn(now), func(id string) bool { return slices.Contains(named, id) })
+}
+
+// factsOf returns the text of a card's small print about people, or "" if the card has none.
+func factsOf(message []byte) string {
+	var m struct {
+		Blocks []struct {
+			ID       string          `json:"block_id"`
+			Elements json.RawMessage `json:"elements"`
+		} `json:"blocks"`
+	}
+	if json.Unmarshal(message, &m) != nil {
+		return ""
+	}
+	var text strings.Builder
+	for _, b := range m.Blocks {
+		var elements []struct {
+			Text string `json:"text"`
+		}
+		if b.ID != blockFacts || json.Unmarshal(b.Elements, &elements) != nil {
+			continue
+		}
+		for _, e := range elements {
+			text.WriteString(e.Text + "\n")
+		}
+	}
+	return text.String()
+}
+
+// awaitedLabel begins the list of the approvers whom a card waits for.
+const awaitedLabel = "waiting for "
+
+var personMention = regexp.MustCompile(`<@([UW][A-Z0-9]{1,30})>`)
+
+// awaitedIn returns the Slack ids of the people whom a card's facts mention as awaited.
+func awaitedIn(facts string) (ids []string) {
+	at := strings.LastIndex(facts, awaitedLabel)
+	if at < 0 {
+		return nil
+	}
+	for _, match := range personMention.FindAllStringSubmatch(facts[at:], -1) {
+		ids = append(ids, match[1])
+	}
+	return ids
+}
+
+// NowAwaited renders the thread note for people who have become able to approve, given by their Slack ids.
+func NowAwaited(v View, ids []string) Message {
+	who := make([]string, 0, len(ids))
+	for _, id := range ids {
+		who = append(who, mention(id))
+	}
+	text := ":bell: " + list(who, " and ") + ", you can now approve this request. Please review; expires " + date(v.Ticket.ExpiresAt) + "."
+	return v.threadMessage("awaited", text, "Approvers changed")
+}

@@ -1,0 +1,188 @@
+package notify
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"countersign/approvals"
+	"countersign/db"
+	"countersign/internal/slack/render"
+)
+
+const (
+	// notifyGrace is how long after a ticket's last change its notify job may still be on its way.
+	notifyGrace = 2 * time.Second
+	// newcomerPrefix begins the name of a note to people who have become able to approve. No event records that, so the
+	// name ends in their Slack ids. maxNewcomers is how many ids fit in a name.
+	newcomerPrefix = "awaited/"
+	maxNewcomers   = 7
+)
+
+// PlanMissingCards brings Slack up to date with changes that no event of the open tickets records. It queues the cards
+// that are missing, as when Slack was added after the submit, or an approver has returned. It redraws the cards that
+// name other approvers than the current ones, and tells the new ones. It leaves alone a card that Slack rejected.
+func (p *Planner) PlanMissingCards(ctx context.Context, open []approvals.Ticket) error {
+	ids := make([]string, 0, len(open))
+	for _, t := range open {
+		ids = append(ids, t.ID)
+	}
+	cards, posts, err := p.store.Messages(ctx, ids)
+	if err != nil {
+		return err
+	}
+	config := p.c.Policy()
+	dir := config.Directory().At(p.c.Now())
+	snapshots := make([]snapshot, 0, len(open))
+	for _, t := range open {
+		if t.State.Open() && t.Stage < len(t.Plan.Stages) && !t.AwaitsPreview() {
+			snapshots = append(snapshots, snapshot{ticket: t, cards: cards[t.ID], posts: posts[t.ID], slack: config.Slack, dir: dir})
+		}
+	}
+	return errors.Join(allOrEach(ctx, snapshots, p.reassessCards), p.redrawBatches(ctx, snapshots))
+}
+
+// reassessCards queues the missing cards and the notes of open tickets, and then redraws their stale cards. In the other
+// order, a crash could lose a note, because the redrawn card no longer shows who is new.
+func (p *Planner) reassessCards(ctx context.Context, snapshots []snapshot) error {
+	var updates []outboxUpdate
+	var redraw []string
+	for _, s := range snapshots {
+		stale, posts, err := p.compareCards(ctx, s)
+		if err != nil {
+			return err
+		}
+		if stale {
+			redraw = append(redraw, s.ticket.ID)
+		}
+		if posts = append(posts, s.planMissing(p.c.Now())...); stale || len(posts) > 0 {
+			updates = append(updates, outboxUpdate{snapshot: s, posts: posts})
+		}
+	}
+	if err := p.enqueueAll(ctx, updates); err != nil || len(redraw) == 0 {
+		return err
+	}
+	defer p.c.Wake()
+	return p.store.RefreshCards(ctx, redraw)
+}
+
+// redrawBatches redraws the messages of the batches that the tickets wait in. No rendering of a batch is stored, so it
+// cannot be compared first.
+func (p *Planner) redrawBatches(ctx context.Context, snapshots []snapshot) error {
+	var batches []string
+	for _, s := range snapshots {
+		for _, card := range s.liveCards(s.ticket.Stage) {
+			if card.Batch != "" {
+				batches = append(batches, card.Batch)
+			}
+		}
+	}
+	if len(batches) == 0 {
+		return nil
+	}
+	defer p.c.Wake()
+	return p.store.Owe(ctx, db.Owed{Batches: batches})
+}
+
+// planMissing plans the cards of the current stage that were never queued, or whose post was dropped.
+func (s snapshot) planMissing(now time.Time) []plannedPost {
+	if !s.stagePlanned() && now.Sub(s.ticket.UpdatedAt) < notifyGrace {
+		return nil
+	}
+	wanted := s.planStage()
+	live := s.liveCards(s.ticket.Stage)
+	onlyDirect := len(live) > 0 && !slices.ContainsFunc(live, func(c db.Card) bool { return c.SlackUser == "" })
+	if onlyDirect && !s.usesDMs() { // Slack rejected every channel
+		ids, _ := s.reachable()
+		for _, id := range ids {
+			wanted = append(wanted, s.cardFor(id))
+		}
+	}
+	return slices.DeleteFunc(wanted, func(w plannedPost) bool { return s.tried(w.destination) })
+}
+
+// compareCards reports whether a posted card of the current stage is wrong about its approvers. It plans notes for the
+// approvers whom that card does not mention, because an edit notifies no one.
+func (p *Planner) compareCards(ctx context.Context, s snapshot) (stale bool, notes []plannedPost, err error) {
+	for _, card := range s.postedCards(s.ticket.Stage) {
+		if card.Batch != "" || card.Rendered == "" || card.Frozen != "" {
+			continue
+		}
+		kept, err := p.store.Rendering(ctx, s.ticket.ID, card.Rendered)
+		if err != nil {
+			return false, nil, fmt.Errorf("read what the card of ticket %s shows: %w", s.ticket.ID, err)
+		}
+		changed, newcomers := render.ApproversSince(p.view(s, card), kept)
+		stale = stale || changed
+		notes = append(notes, s.planNewcomerNotes(card, newcomers, p.c.Now())...)
+	}
+	return stale, notes, nil
+}
+
+// planNewcomerNotes plans the notes to new approvers below a card. Processes that notice the same change plan the same
+// name, or find the note pending. A note waits for notifyGrace, because the change may yet cause an event with a note of
+// its own.
+func (s snapshot) planNewcomerNotes(card db.Card, ids []string, now time.Time) (out []plannedPost) {
+	ids = slices.DeleteFunc(ids, func(id string) bool {
+		othersCard := card.SlackUser != "" && card.SlackUser != id
+		return othersCard || s.newcomerNotePending(card, id)
+	})
+	for some := range slices.Chunk(ids, maxNewcomers) {
+		out = append(out, plannedPost{
+			name: fmt.Sprintf("%s%s/%d/%s", newcomerPrefix, card.Handle, now.Truncate(time.Minute).Unix(), strings.Join(some, ",")),
+			kind: db.PostNote, handle: card.Handle, destination: cardDestination(card), seq: card.Shown,
+			priority: priorityNew, due: now.Add(notifyGrace),
+		})
+	}
+	return out
+}
+
+func (s snapshot) newcomerNotePending(card db.Card, id string) bool {
+	return slices.ContainsFunc(s.posts, func(p db.Post) bool {
+		pending := p.State == db.PostQueued || p.State == db.PostSending || p.State == db.PostUnknown
+		return pending && p.Handle == card.Handle && slices.Contains(newcomersOf(p), id)
+	})
+}
+
+// newcomersOf returns the Slack ids that a note to new approvers is for, or nil for any other post.
+func newcomersOf(post db.Post) []string {
+	if !strings.HasPrefix(post.Name, newcomerPrefix) {
+		return nil
+	}
+	return strings.Split(post.Name[strings.LastIndex(post.Name, "/")+1:], ",")
+}
+
+// newcomerPost renders a note to new approvers. It leaves out those who are no longer awaited, and those whom the note of
+// an event asks. post.Seq is the last event that the stale card showed.
+func (p *Planner) newcomerPost(ctx context.Context, s snapshot, post db.Post) (Outgoing, error) {
+	card, ok := s.card(post.Handle)
+	if !ok || card.TS == "" || !s.decidable(card) {
+		return Outgoing{}, ErrOver
+	}
+	events, err := p.store.Events(ctx, db.Ref{ID: post.TicketID}, post.Seq, eventPage)
+	if err != nil {
+		return Outgoing{}, err
+	}
+	ids := slices.DeleteFunc(newcomersOf(post), func(id string) bool {
+		return !s.awaits(id) || slices.ContainsFunc(events, func(e approvals.Event) bool { return s.noteAsks(card, e, id) })
+	})
+	if len(ids) == 0 {
+		return Outgoing{}, ErrOver
+	}
+	return Outgoing{Message: render.NowAwaited(p.view(s, card), ids), ThreadTS: card.TS, Version: s.ticket.Version, Priority: post.Priority}, nil
+}
+
+// noteAsks reports whether an event that changed the approvers has a note below a card that asks this one.
+func (s snapshot) noteAsks(card db.Card, e approvals.Event, slackUser string) bool {
+	switch e.Type { //nolint:exhaustive // the others do not change who is asked
+	case approvals.EventDelegated, approvals.EventEscalated:
+		asked := slices.ContainsFunc(e.Data.Asked, func(name string) bool { return s.dir.People[name].Slack == slackUser })
+		return asked && s.noteRelevant(card, e)
+	case approvals.EventApprovalLapsed, approvals.EventReopened, approvals.EventTightened:
+		return s.noteRelevant(card, e)
+	}
+	return false
+}
