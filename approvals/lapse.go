@@ -8,6 +8,17 @@ import (
 // Lapsed reports whether the ticket has recorded that this approval no longer counts.
 func (d Decision) Lapsed() bool { return !d.LapsedAt.IsZero() }
 
+// ApprovalsHold reports whether the ticket's approvals, or those of the grant that it uses, meet both its own plan and
+// today's. It does not check the ticket's state or its deadlines.
+func (t Ticket) ApprovalsHold(dir Directory, today Plan, now time.Time) bool {
+	dir = dir.At(now)
+	if t.UsesGrant() {
+		return t.grantFails(dir, today) == ""
+	}
+	_, unmet := t.firstUnmetStage(dir)
+	return !unmet && t.demandsMore(today, dir) == ""
+}
+
 // recordLapses records each approval that has stopped counting, and each that counts again. The record follows
 // [Ticket.Tally] and never overrules it, so a membership that was missing for a moment does not cost an approval.
 //

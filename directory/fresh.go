@@ -3,6 +3,7 @@ package directory
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -33,35 +34,66 @@ func (s *Source) Fresh(ctx context.Context, users, groups []string) (*policy.Con
 	return s.freshWithin(ctx, s.c.ClickBudget, users, groups)
 }
 
-// FreshFor is [Source.Fresh] for everything that a ticket's approval depends on: the user groups of its plan and of the
-// current policy's plan, and the users who decided in Slack. It uses the longer Config.ClaimBudget, because no user is
-// waiting. If there are no such groups or users, it makes no call. It includes [Source.FreshOnCall], and reloads the
-// revoked passkeys if an approval is signed.
+// FreshFor is [Source.Fresh] for everything that a ticket's approval depends on. That is the users who decided in Slack,
+// and the revoked passkeys if an approval is signed. It is also the schedules ([Source.FreshOnCall]) and user groups of
+// the ticket's plan and of the current policy's plan, unless the approvals hold whoever is in them. It uses the longer
+// Config.ClaimBudget, because no user is waiting. If there are no such groups or users, it makes no call.
 func (s *Source) FreshFor(ctx context.Context, t approvals.Ticket) (*policy.Config, error) {
 	if err := s.freshPasskeys(ctx, t); err != nil {
 		return nil, err
 	}
+	if !s.onlyPagerDuty() { // users come first, because an approver who has become inactive can make a group matter
+		if _, err := s.freshWithin(ctx, s.c.ClaimBudget, usersOf(s.Policy().Directory(), t), nil); err != nil {
+			return nil, err
+		}
+	}
+	if s.holdsWithout(t, func(string) bool { return true }) {
+		return s.Known(), nil
+	}
 	if _, err := s.FreshOnCall(ctx, t, ""); err != nil {
 		return nil, err
 	}
-	if s.onlyPagerDuty() {
+	if s.onlyPagerDuty() || s.holdsWithout(t, isUserGroup) {
 		return s.Known(), nil
 	}
-	users, groups := s.need(t)
-	return s.freshWithin(ctx, s.c.ClaimBudget, users, groups)
+	return s.freshWithin(ctx, s.c.ClaimBudget, nil, groupsOf(s.Policy(), t))
 }
 
-// need lists the users and groups that a ticket's approval depends on.
-func (s *Source) need(t approvals.Ticket) (users, groups []string) {
+// holdsWithout reports whether a ticket's approvals would hold if some user groups or schedules had no members. ignored
+// selects them by id.
+func (s *Source) holdsWithout(t approvals.Ticket, ignored func(id string) bool) bool {
 	config := s.Policy()
 	dir := config.Directory()
-	if len(dir.Live) > 0 { // without Slack user groups, there is no need to plan the ticket again
-		for _, name := range slices.Concat(t.Plan.Asks(), config.Today(t).Asks()) {
-			if id, ok := dir.Live[name]; ok {
-				groups = append(groups, id)
-			}
+	if len(dir.Live) == 0 { // there is no need to plan the ticket again
+		return true
+	}
+	dir.Groups = maps.Clone(dir.Groups)
+	for name, id := range dir.Live {
+		if ignored(id) {
+			delete(dir.Groups, name)
 		}
 	}
+	return t.ApprovalsHold(dir, config.Today(t), s.c.Now())
+}
+
+func isUserGroup(id string) bool {
+	_, schedule := extid.Schedule(id)
+	return !schedule
+}
+
+// groupsOf lists the user groups and schedules that a ticket's plan or the current policy's plan asks.
+func groupsOf(config *policy.Config, t approvals.Ticket) (groups []string) {
+	for _, name := range slices.Concat(t.Plan.Asks(), config.Today(t).Asks()) {
+		if id, ok := config.Directory().Live[name]; ok {
+			groups = append(groups, id)
+		}
+	}
+	slices.Sort(groups)
+	return slices.Compact(groups)
+}
+
+// usersOf lists the Slack users that a ticket's approval depends on.
+func usersOf(dir approvals.Directory, t approvals.Ticket) (users []string) {
 	users = enrolledApprovers(dir, t)
 	for _, d := range approvalsOf(t) {
 		// A delegate's decision also depends on the person they stood in for.
@@ -79,8 +111,7 @@ func (s *Source) need(t approvals.Ticket) (users, groups []string) {
 		}
 	}
 	slices.Sort(users)
-	slices.Sort(groups)
-	return slices.Compact(users), slices.Compact(groups)
+	return slices.Compact(users)
 }
 
 func (s *Source) freshWithin(ctx context.Context, budget time.Duration, users, groups []string) (*policy.Config, error) {
@@ -101,7 +132,7 @@ func needs(users, groups []string) []key {
 		out = append(out, key{ofUser, id})
 	}
 	for _, id := range groups {
-		if _, schedule := extid.Schedule(id); !schedule { // FreshOnCall fetches those
+		if isUserGroup(id) { // FreshOnCall fetches schedules
 			out = append(out, key{ofGroup, id})
 		}
 	}

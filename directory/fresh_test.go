@@ -3,6 +3,7 @@ package directory_test
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -231,4 +232,43 @@ func TestNothingIsFreshWithoutTheDatabase(t *testing.T) {
 	_, err := s.Fresh(t.Context(), nobody, live)
 	require.ErrorIs(t, err, directory.ErrStale)
 	require.False(t, errors.Is(err, context.DeadlineExceeded))
+}
+
+func TestSendWaitsForAGroupOnlyIfAnApprovalNeedsIt(t *testing.T) {
+	t.Parallel()
+	const (
+		glass  = `stages: [{name: s, need: [{from: [security], approvals: 1}]}], break_glass: {from: [oncall], announce: "#out"}`
+		tier   = `stages: [{name: s, need: [{from: [security], approvals: 1}], escalate: [{after: 10m, to: [oncall], mode: add}]}]`
+		either = `stages: [{name: s, need: [{from: [bo, oncall], approvals: 1}]}]`
+		byName = `stages: [{name: s, need: [{from: [oncall], approvals: 1}]}], break_glass: {from: [bo], announce: "#out"}`
+	)
+	for name, c := range map[string]struct {
+		rule, person string
+		verdict      approvals.Verdict
+		waits        bool
+	}{
+		"unused break glass":         {glass, "ana", approvals.Approve, false},
+		"break glass by a member":    {glass, "ana", approvals.GlassBroken, true},
+		"break glass by name":        {byName, "bo", approvals.GlassBroken, false},
+		"a tier that has not fired":  {tier, "bo", approvals.Approve, false},
+		"an approver who is listed":  {either, "bo", approvals.Approve, false},
+		"an approver from the group": {either, "ana", approvals.Approve, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := setup(t)
+			rules := "rules:\n  - {name: put, match: {upstream: billing, methods: [PUT]}, " + c.rule + "}"
+			w.config.Store(parse(t, strings.Replace(text("", ""), "rules:", rules, 1)))
+			s := w.source()
+			fresh(t, s, nobody, live)
+			x := w.ticket(s, "PUT", approvals.Decision{Person: c.person, Verdict: c.verdict, Via: "api", At: w.clock.now()})
+			x.ApprovedAt = x.Decisions[0].At
+			require.Equal(t, "put", x.Plan.Rule)
+			require.True(t, x.ApprovalsHold(s.Policy().Directory(), s.Policy().Today(x), w.clock.now()))
+			w.emu.SetOutage(true)
+			w.age()
+			_, err := s.FreshFor(t.Context(), x)
+			require.Equal(t, c.waits, errors.Is(err, directory.ErrStale), err)
+		})
+	}
 }
