@@ -75,7 +75,7 @@ func formatReceipt(p term.Style, r audit.Receipt) string {
 		{"Rule", term.Line(fmt.Sprintf("%s (%s)", cmp.Or(r.Rule, "none"), r.Action))},
 	}
 	for _, d := range r.Decisions {
-		rows = append(rows, []string{"Decision", term.Line(fmt.Sprintf("%s: %s at stage %d, by %s, %s", d.Person, d.Verdict, d.Stage, d.Method, formatUTC(d.At))) + lapseMark(d.LapsedAt)})
+		rows = append(rows, []string{"Decision", term.Line(fmt.Sprintf("%s: %s at stage %d, by %s, %s", receiptApprover(d), d.Verdict, d.Stage, d.Method, formatUTC(d.At))) + lapseMark(d.LapsedAt)})
 	}
 	rows = append(rows, receiptGrantRows(r.Grant)...)
 	if r.Result != nil && r.Result.ExitStatus != nil {
@@ -89,6 +89,14 @@ func formatReceipt(p term.Style, r audit.Receipt) string {
 		proof = fmt.Sprintf("%s  its event is in the log, under the checkpoint of %d entries", p.Good("ok  "), r.Proven.Size)
 	}
 	return term.Columns("", rows, nil) + "\n" + strings.Join([]string{proof, p.Good("VERIFIED")}, "\n\n") + "\n"
+}
+
+// receiptApprover names who decided, and for whom if they were a delegate.
+func receiptApprover(d audit.ReceiptDecision) string {
+	if d.For == "" {
+		return d.Person
+	}
+	return d.Person + " for " + d.For
 }
 
 // addReceipt makes the verification require that the log contains the receipt's event.

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/audit"
+	"countersign/cmd/countersign/internal/term"
 	"countersign/db/dbtest"
 )
 
@@ -51,4 +52,12 @@ func TestReceiptIsVerifiedAndComparedWithTheLog(t *testing.T) {
 	r = command(t, nil, "audit", "verify", out, "--key", key, "--receipt", file)
 	require.Equal(t, exitTampered, r.code, r.stdout)
 	require.Contains(t, r.stdout.String(), string(audit.ClassTruncated)+"  "+id)
+}
+
+func TestReceiptSaysForWhomADelegateDecided(t *testing.T) {
+	t.Parallel()
+	var plain term.Style
+	decisions := []audit.ReceiptDecision{{Person: "mo", For: "bo", Verdict: "approve", Stage: 1}}
+	require.Contains(t, formatReceipt(plain, audit.Receipt{Decisions: decisions}), "mo for bo: approve at stage 1")
+	require.Contains(t, formatReceipt(plain, audit.Receipt{Grant: &audit.ReceiptGrant{Decisions: decisions}}), "mo for bo at stage 1")
 }

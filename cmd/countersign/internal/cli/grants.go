@@ -141,7 +141,7 @@ func receiptGrantRows(g *audit.ReceiptGrant) [][]string {
 		rows = append(rows, []string{"Run", term.Line(g.Run)})
 	}
 	for _, d := range g.Decisions {
-		rows = append(rows, []string{"Granted by", term.Line(fmt.Sprintf("%s at stage %d, by %s, %s", d.Person, d.Stage, d.Method, formatUTC(d.At)))})
+		rows = append(rows, []string{"Granted by", term.Line(fmt.Sprintf("%s at stage %d, by %s, %s", receiptApprover(d), d.Stage, d.Method, formatUTC(d.At)))})
 	}
 	return rows
 }
