@@ -62,6 +62,7 @@ func TestTheAuditTrailIsSearchedByEachFilter(t *testing.T) {
 		"until=" + at:                    all[4:],
 		"caller=other":                   {created},
 		"person=bo":                      {"ticket.denied", decided},
+		"person=BO":                      {"ticket.denied", decided},
 		"upstream=crm":                   {"ticket.approved", decided, created},
 		"type=config.loaded":             {"config.loaded"},
 		"type=ticket.denied":             {"ticket.denied"},

@@ -19,7 +19,7 @@ import (
 type AuditFilter struct {
 	// Since (inclusive) and Until (exclusive) bound the event time.
 	Since, Until time.Time
-	// Caller owns the ticket or callback endpoint. Person is the actor.
+	// Caller owns the ticket or callback endpoint. Person is the actor, in upper or lower case.
 	Caller, Person string
 	// Upstream, Text and State match only ticket events. Text is a case-insensitive substring of the justification, and
 	// State is the ticket's state after the event.
@@ -115,8 +115,8 @@ func (f AuditFilter) withDefaults() AuditFilter {
 }
 
 // scanSQL reads a range of events through the time index, and then filters them. It always returns the last scanned
-// event, matching or not, as the next cursor. It searches only justifications in ASCII, and leaves the others to
-// scanEvents.
+// event, matching or not, as the next cursor. It compares only names and justifications in ASCII, and leaves the others
+// to scanEvents.
 const scanSQL = `WITH looked AS MATERIALIZED (
 	SELECT * FROM (
 		(SELECT at, ticket_id AS stream, seq, type, actor_kind, actor_name, actor_via, state, data, hash FROM audit_events
@@ -127,7 +127,8 @@ const scanSQL = `WITH looked AS MATERIALIZED (
 	) both_kinds ORDER BY at %[2]s, stream %[2]s, seq %[2]s LIMIT $7
 ), numbered AS (
 	SELECT *, row_number() OVER (ORDER BY at %[2]s, stream %[2]s, seq %[2]s) AS n, count(*) OVER () AS total,
-		($11 = '' OR type = $11) AND ($12 = '' OR state = $12) AND ($13 = '' OR actor_name = $13 AND actor_kind = 'person') AS likely
+		($11 = '' OR type = $11) AND ($12 = '' OR state = $12)
+		AND ($13 = '' OR (actor_kind = 'person' AND (lower(actor_name COLLATE "C") = $13 OR actor_name ~ '[^\x01-\x7f]'))) AS likely
 	FROM looked
 )
 SELECT l.at, l.stream, l.seq, l.total, m.found IS NOT NULL, l.type, l.actor_kind, l.actor_name, l.actor_via, l.state, l.data, l.hash,
@@ -150,11 +151,11 @@ func scanEvents(ctx context.Context, pool *pgxpool.Pool, f AuditFilter, limit, s
 	if f.OldestFirst {
 		after, order, from, to = ">", "ASC", f.After.At, f.Until
 	}
-	text, candidates := fold.Text(f.Text), limit
-	if text != "" { // not every row will match
+	text, person, candidates := fold.Text(f.Text), fold.Text(f.Person), limit
+	if text != "" || person != "" { // not every row will match
 		candidates = size
 	}
-	args := []any{from, to, f.After.At, f.After.Stream, f.After.Seq, f.Until, size, f.Caller, f.Upstream, text, f.Type, f.State, f.Person, candidates}
+	args := []any{from, to, f.After.At, f.After.Stream, f.After.Seq, f.Until, size, f.Caller, f.Upstream, text, f.Type, f.State, person, candidates}
 	var ofTickets, ofService string
 	if streams != nil {
 		const named = ` IN (SELECT * FROM unnest($15::text[], $16::bigint[]))`
@@ -181,7 +182,9 @@ func scanEvents(ctx context.Context, pool *pgxpool.Pool, f AuditFilter, limit, s
 		}
 		e.At = e.At.UTC()
 		last = e.AuditPlace
-		if matches && (text == "" || strings.Contains(fold.Text(e.Justification), text)) {
+		hasText := text == "" || strings.Contains(fold.Text(e.Justification), text)
+		byPerson := person == "" || fold.Text(e.Actor.Name) == person
+		if matches && hasText && byPerson {
 			out = append(out, e)
 		}
 		e.Data, e.Hash = nil, nil // so that the next scan does not reuse the buffers

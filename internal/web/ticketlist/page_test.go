@@ -149,6 +149,7 @@ func TestRead(t *testing.T) {
 		"upstream=crm":                   {allowed},
 		"person=bo":                      {denied},
 		"person=BO@example.com":          {denied},
+		"person=BO":                      {denied},
 		"person=sam":                     {allowed},
 		"person=chen":                    nil,
 		"path=/Customers/cus_42":         {allowed},

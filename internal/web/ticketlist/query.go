@@ -116,11 +116,13 @@ func Decisions(t approvals.Ticket) []approvals.Decision {
 }
 
 func involves(t approvals.Ticket, person string, dir approvals.Directory) bool {
-	if t.OnBehalfOf == person || slices.ContainsFunc(Decisions(t), func(d approvals.Decision) bool { return d.Person == person || d.For == person }) {
+	person = fold.Text(person)
+	is := func(name string) bool { return fold.Text(name) == person }
+	if is(t.OnBehalfOf) || slices.ContainsFunc(Decisions(t), func(d approvals.Decision) bool { return is(d.Person) || is(d.For) }) {
 		return true
 	}
 	behalf, _ := policy.PersonOf(dir, t.OnBehalfOf)
-	return behalf == person
+	return is(behalf)
 }
 
 // matchesTexts checks Path and Text.
