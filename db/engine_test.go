@@ -133,7 +133,7 @@ func TestBrokenGlassIsKeptAsExactlyThat(t *testing.T) {
 
 	f.turned(t, id, approvals.CodeConflict, claims(leaving(directory, "bo"), asSubmitted))
 	f.advance(t, id, votes("bo", approvals.Approve, directory), votes("bo", approvals.GlassBroken, directory))
-	got = f.whole(t, id, approvals.EventCreated, approvals.EventGlassBroken, approvals.EventApproved, approvals.EventReopened,
+	got = f.whole(t, id, approvals.EventCreated, approvals.EventGlassBroken, approvals.EventApproved, approvals.EventApprovalLapsed, approvals.EventReopened,
 		approvals.EventDecided, approvals.EventGlassBroken, approvals.EventApproved)
 	require.Len(t, got.Decisions, 3, "a bypass is no vote, and may come twice")
 }

@@ -32,3 +32,5 @@ func kill(int)                               {}
 func reapOrphans()                           {}
 func alive(int) bool                         { return false }
 func ended(int) bool                         { return true }
+
+func killGroup(child *os.Process) { _ = child.Kill() }

@@ -164,3 +164,10 @@ func reapOrphans() {
 		}
 	}
 }
+
+// killGroup kills the child and its helpers. An initdb that outlived it would delete the next start's directory.
+func killGroup(child *os.Process) {
+	if child.Signal(syscall.Signal(0)) == nil { // the id of a child that has ended may belong to another process
+		_ = syscall.Kill(-child.Pid, syscall.SIGKILL)
+	}
+}

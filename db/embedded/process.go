@@ -130,7 +130,7 @@ func executable() (string, error) {
 // abandon stops a child that is no longer needed, and kills it if it does not exit.
 func (p *process) abandon() {
 	_ = p.stdin.Close()
-	time.AfterFunc(abandonLimit, func() { _ = p.cmd.Process.Kill() })
+	time.AfterFunc(abandonLimit, func() { killGroup(p.cmd.Process) })
 }
 
 func (p *process) stop(ctx context.Context) error {

@@ -220,9 +220,10 @@ func (h *hot) approve(t *testing.T, user string, card emulator.Message) {
 
 // event is the part of a ticket's history that the tests look at.
 type event struct {
-	Type  string         `json:"type"`
-	Actor map[string]any `json:"actor"`
-	Data  map[string]any `json:"data"`
+	Type    string         `json:"type"`
+	Subtype string         `json:"subtype"`
+	Actor   map[string]any `json:"actor"`
+	Data    map[string]any `json:"data"`
 }
 
 // events returns the events of a type.
@@ -234,7 +235,7 @@ func (h *hot) events(t *testing.T, id, typ string) (out []event) {
 	got := h.get(t, "/v1/tickets/"+id+"/events")
 	require.NoError(t, json.Unmarshal(got.body, &page), "%s", got.body)
 	for _, e := range page.Items {
-		if e.Type == typ {
+		if e.Type == typ && e.Subtype == "" {
 			out = append(out, e)
 		}
 	}
