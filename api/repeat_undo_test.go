@@ -15,6 +15,7 @@ import (
 	"countersign/api"
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/db/dbtest"
 )
 
 // These are quick copies of the cases that internal/testtools/sdktest runs with Vault, gh, git and OpenAI's Agents SDK.
@@ -23,6 +24,7 @@ func TestOldResultNeverPassesForANewOne(t *testing.T) {
 	w := setupHold(t)
 	for name, test := range map[string]func(*testing.T, *holdWorld){
 		"UndoingWriteEndsTheJoin":           opensTicketAfterUndo,
+		"AWSActionsAreToldApart":            tellsAWSActionsApart,
 		"UnrelatedWriteDoesNot":             joinsAfterUnrelatedWrite,
 		"WriteThatWasOpenedEarlierCounts":   seesWriteApprovedLater,
 		"SecondCallWithoutACardIsAnnounced": warnsWithoutCard,
@@ -52,6 +54,8 @@ func opensTicketAfterUndo(t *testing.T, w *holdWorld) {
 		{"POST", "/proxy/api/v1/sys/mounts/pki1", "DELETE", "/proxy/api/v1/sys/mounts/pki1"},
 		{"POST", "/proxy/api/repos/acme/api/branch_protections", "DELETE", "/proxy/api/repos/acme/api/branch_protections/rel1"},
 		{"POST", "/proxy/api/acme/shop.git/git-receive-pack", "POST", "/proxy/stripe/repos/acme/shop/branches"},
+		{"POST", "/proxy/api/issues/1/labels", "PUT", "/proxy/api/issues/1/labels"},
+		{"POST", "/proxy/stripe/repos/acme/site/branches", "POST", "/proxy/api/acme/site.git/git-receive-pack"},
 		{"PATCH", "/proxy/cluster/deployments/web", "PATCH", "/proxy/cluster/deployments/web/scale"},
 		{"DELETE", "/proxy/cluster/configmaps/web", "POST", "/proxy/cluster/configmaps"},
 	} {
@@ -81,6 +85,31 @@ func joinsAfterUnrelatedWrite(t *testing.T, w *holdWorld) {
 	require.Equal(t, put, requireTheirs(t, w.b.send(t, "PUT", "/proxy/api/flags/a", "on", "Prefer", "wait=0")))
 }
 
+func tellsAWSActionsApart(t *testing.T, w *holdWorld) {
+	t.Helper()
+	const path, body = "/proxy/ssm/", `{"Name":"a"}`
+	config := strings.NewReplacer("name: aws,", "name: ssm,", " aws, cluster", " ssm, cluster").Replace(w.configText)
+	own := &holdWorld{pool: dbtest.Pool(t), upstream: w.upstream} // a worker of w would not know the upstream
+	own.a = own.startProcess(t, parseConfig(t, config))
+	own.b, own.a.key = own.a, w.a.key
+	action := func(name string) []string {
+		return []string{"Content-Type", "application/x-amz-json-1.1", "X-Amz-Target", "AmazonSSM." + name, "Prefer", "wait=0"}
+	}
+	put := own.approveLate(t, "POST", path, body, action("PutParameter")...)
+	own.approveLate(t, "POST", path, body, action("GetParameter")...)
+	require.Equal(t, put, requireTheirs(t, own.a.send(t, "POST", path, body, action("PutParameter")...)), "a read undoes nothing")
+
+	command := own.approveLate(t, "POST", path, body, action("SendCommand")...)
+	own.approveLate(t, "POST", path, `{"Name":"b"}`, action("SendCommand")...)
+	require.Equal(t, command, requireTheirs(t, own.a.send(t, "POST", path, body, action("SendCommand")...)), "both only add")
+
+	put = own.approveLate(t, "POST", path, body, action("PutParameter")...)
+	own.approveLate(t, "POST", path, body, action("DeleteParameter")...)
+	r := own.a.send(t, "POST", path, body, action("PutParameter")...)
+	require.NotEqual(t, put, requireOurs(t, r, approvals.Pending))
+	require.Regexp(t, "An identical call was already sent .*"+put, string(r.raw))
+}
+
 func seesWriteApprovedLater(t *testing.T, w *holdWorld) {
 	t.Helper()
 	undo := requireOurs(t, w.a.send(t, "DELETE", "/proxy/api/hooks/1", "", "Prefer", "wait=0", "Authorization", "Bearer "+w.a.other), approvals.Pending)
@@ -99,7 +128,7 @@ func warnsWithoutCard(t *testing.T, w *holdWorld) {
 	r := lenient.send(t, "POST", path, "name=a")
 	require.Equal(t, http.StatusFailedDependency, r.status)
 	require.Equal(t, id, requireOurs(t, r, approvals.Succeeded))
-	require.Contains(t, string(r.raw), "A later DELETE may have undone it")
+	require.Contains(t, string(r.raw), "A later write may have undone it")
 	require.Equal(t, 1, w.sent("/customers"))
 	require.NotEqual(t, id, requireTheirs(t, lenient.send(t, "POST", path, "name=a")))
 	require.Equal(t, 2, w.sent("/customers"))

@@ -76,11 +76,8 @@ func (h *Call) JoinTerms() string {
 		return fmt.Sprintf("until the result is fetched, for at most %.0f minutes after the call is sent, and not after a later write that may have changed its object",
 			repeat.StateWindow.Minutes())
 	}
-	terms := fmt.Sprintf("until the result is fetched, for at most %.0f hours after the call ends", repeat.WriteWindow.Hours())
-	if h.Upstream.Protocol != policy.ProtocolMCP {
-		terms += ", and not after a later DELETE that may have undone it"
-	}
-	return terms
+	return fmt.Sprintf("until the result is fetched, for at most %.0f hours after the call ends, and not after a later write that may have undone it",
+		repeat.WriteWindow.Hours())
 }
 
 // TakenOverError returns the error for a request whose ticket a newer request has taken over.

@@ -29,7 +29,7 @@ func joinOf(c *Client, r Request) *db.Join {
 		key = submit.Key.Key
 	}
 	waiting := &repeat.Request{
-		Effect: r.Effect, ToolReads: r.ToolReads, MayRead: c.APIKey.May(policy.ScopeRead),
+		Effect: r.Effect, ToolReads: r.ToolReads, CallReads: c.Config.Reads, MayRead: c.APIKey.May(policy.ScopeRead),
 		MaySkipCard: AnyPlan(submit, func(p approvals.Plan) bool { return len(p.Stages) == 0 || p.Grants != nil || p.InRun != nil }),
 		Denied:      submit.Plan.Action == approvals.ActionDeny && len(submit.Candidates) == 0,
 	}
@@ -45,10 +45,10 @@ func joinOf(c *Client, r Request) *db.Join {
 	if onlyByKey && key == "" {
 		return nil
 	}
-	waiting.Identity = repeat.Identify(submit.Submission, r.Upstream.Preset).InRun(submit.Plan.InRun)
-	if former := submit.Submission; r.FormerHeaders != nil {
-		former.Call.Headers = r.FormerHeaders
-		waiting.FormerDigest = repeat.Identify(former, r.Upstream.Preset).InRun(submit.Plan.InRun).Digest
+	waiting.Identity = repeat.Identify(submit.Submission, r.Upstream.Preset)
+	waiting.OtherDigests = waiting.Aliases(submit.Submission, c.Run, r.FormerHeaders)
+	if submit.Plan.InRun != nil {
+		waiting.CoveredSince = c.Run.ExecutionStartedAt
 	}
 	waiting.Key = repeat.KeyOf(key, waiting.Identity)
 	waiting.ForwardsKey = r.Upstream.Preset != "" && slices.ContainsFunc(submit.Submission.Call.Headers, func(h approvals.Header) bool {
@@ -320,7 +320,7 @@ func (h *Call) Caveat(how Handover) string {
 	const again = " To make a second call, send the same request once more."
 	switch {
 	case h.waiter.Caveat == repeat.MayBeUndone:
-		return made + ". A later DELETE may have undone it, so check the upstream." + again
+		return made + ". A later write may have undone it, so check the upstream." + again
 	case h.waiter.Caveat == repeat.MayBeSeen && !how.Incomplete:
 		return made + ". If this is a retry after a timeout, that was your call: do not retry it." + again
 	}

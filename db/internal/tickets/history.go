@@ -75,6 +75,11 @@ func (s *Store) CallHistory(ctx context.Context, t approvals.Ticket, preset stri
 	return h, nil
 }
 
+// historyLimit is how many tickets the history of a call compares with it.
+func historyLimit(call approvals.Call) int {
+	return max(min(historyTickets, historyBytes/(len(call.Body)+sizeSlack)), 4)
+}
+
 // readHistory runs a query of historyRows, and reports whether it reached its limit.
 func (s *Store) readHistory(ctx context.Context, sql string, t approvals.Ticket, preset string) (h repeat.History, full bool, err error) {
 	own := repeat.Identify(approvals.Submission{Call: t.Call}, preset)
@@ -82,7 +87,7 @@ func (s *Store) readHistory(ctx context.Context, sql string, t approvals.Ticket,
 	if own.Token != "" || t.Call.RecordedQuery != "" { // the token may be in the query, and rows lack redacted values
 		query = nil
 	}
-	limit := max(min(historyTickets, historyBytes/(len(t.Call.Body)+sizeSlack)), 4)
+	limit := historyLimit(t.Call)
 	var (
 		past        repeat.Past
 		state       approvals.State

@@ -143,13 +143,14 @@ type candidate struct {
 	former      bool // the release with schema 50 stored the row
 	now         time.Time
 
-	state                approvals.State
-	status               int
-	sent, ended          *time.Time
-	delayed, overwritten bool
-	calledBack           bool
-	waiting              waitState
-	locked               bool // overwritten is set, and waiting was read under the row's lock
+	state       approvals.State
+	status      int
+	sent, ended *time.Time
+	delayed     bool
+	later       laterWrites
+	calledBack  bool
+	waiting     waitState
+	locked      bool // later is set, and waiting was read under the row's lock
 }
 
 // waitState is the part of a row of ticket_joins that changes.
@@ -167,7 +168,8 @@ func (c *candidate) earlier(p *submission) repeat.Earlier {
 	e := repeat.Earlier{
 		State: c.state, Status: c.status, SameKey: c.found != foundByRequest, Delayed: c.delayed, Sent: orZero(c.sent), Ended: orZero(c.ended),
 		Connected: orZero(w.until).After(c.now), Keyed: strings.HasPrefix(orZero(w.waiter), keyedWaiter),
-		Delivered: delivered || (c.calledBack && !retriesDenial), Incomplete: incomplete, Overwritten: c.overwritten,
+		Delivered: delivered || (c.calledBack && !retriesDenial), Incomplete: incomplete,
+		Overwritten: c.later.undo, Buried: c.later.bury,
 	}
 	if orZero(w.waiter) == p.waiterName(c.key) && e.Connected && e.Delayed { // a retry with the same AWS token
 		e.SameKey = true
@@ -276,7 +278,7 @@ func (s *Store) joinOne(ctx context.Context, tx *Tx, p *submission, found []*can
 	if err != nil || p.err != nil {
 		return err
 	}
-	verdict, c, err := decideLocked(ctx, tx, p, candidates)
+	verdict, c, err := s.decideLocked(ctx, tx, p, candidates)
 	switch {
 	case err != nil:
 		return err
@@ -317,8 +319,10 @@ func (s *Store) sameRequests(ctx context.Context, tx *Tx, p *submission, found [
 				return nil, err
 			}
 			matches = repeat.IdentifyTicket(t, p.repeat.Preset).Digest == p.repeat.Digest
-		case c.found == foundByRequest && !matches && p.repeat.FormerDigest != [32]byte{}:
-			matches = bytes.Equal(c.fingerprint, joinFingerprint(p.repeat.FormerDigest, c.key))
+		case c.found == foundByRequest && !matches:
+			matches = slices.ContainsFunc(p.repeat.OtherDigests, func(other [32]byte) bool {
+				return bytes.Equal(c.fingerprint, joinFingerprint(other, c.key))
+			})
 		}
 		if matches {
 			same = append(same, c)
@@ -329,7 +333,7 @@ func (s *Store) sameRequests(ctx context.Context, tx *Tx, p *submission, found [
 
 // decideLocked decides a submit. Before it joins a ticket, it looks for later writes, locks the ticket's row in
 // ticket_joins and decides again: the waiter may have been given the outcome in the meantime.
-func decideLocked(ctx context.Context, tx *Tx, p *submission, candidates []*candidate) (repeat.Verdict, *candidate, error) {
+func (s *Store) decideLocked(ctx context.Context, tx *Tx, p *submission, candidates []*candidate) (repeat.Verdict, *candidate, error) {
 	for len(candidates) > 0 {
 		earlier, now := make([]repeat.Earlier, len(candidates)), time.Time{}
 		for i, c := range candidates {
@@ -346,11 +350,11 @@ func decideLocked(ctx context.Context, tx *Tx, p *submission, candidates []*cand
 		if c.locked || c.found != foundByRequest {
 			return verdict, c, nil
 		}
-		undone, err := mayBeUndone(ctx, tx, p, c)
+		later, err := s.laterWrites(ctx, tx, p, c)
 		if err != nil {
 			return 0, nil, err
 		}
-		c.overwritten, c.locked = undone, true
+		c.later, c.locked = later, true
 		err = tx.QueryRow(ctx, `SELECT *, clock_timestamp() FROM (SELECT waiter, waiting_until, expires_at FROM ticket_joins
 			WHERE ticket_id = $1 AND NOT by_key FOR NO KEY UPDATE) j`, c.id).Scan(&c.waiting.waiter, &c.waiting.until, &c.waiting.deliveredFrom, &c.now)
 		switch {

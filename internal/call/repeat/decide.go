@@ -59,6 +59,11 @@ const (
 // Request is a request that may repeat an earlier one.
 type Request struct {
 	Identity
+	// OtherDigests also identify the request; see [Identity.Aliases].
+	OtherDigests [][32]byte
+	// CoveredSince is when the run that covers the call started, or zero.
+	CoveredSince time.Time
+
 	Key    Key
 	Effect Effect
 	// Denied means that the current rules deny the request.
@@ -71,6 +76,8 @@ type Request struct {
 	MaySkipCard bool
 	// ToolReads is set for a call of an MCP server's tool. It reports whether the tool with this path only reads.
 	ToolReads func(path string) bool
+	// CallReads reports whether an HTTP call, with its headers and body, is known to change nothing. It may be nil.
+	CallReads func(approvals.Call) bool
 }
 
 // Earlier is a ticket that the same caller opened for the same request.
@@ -95,6 +102,8 @@ type Earlier struct {
 	Incomplete bool
 	// Overwritten means that a later write may have undone this call; see [Request.UndoneBy].
 	Overwritten bool
+	// Buried means that so many calls to its path have followed that a new card might not name this one.
+	Buried bool
 }
 
 // Verdict is what a request gets. If several tickets qualify, the highest verdict counts.
@@ -140,6 +149,8 @@ func decide(r Request, e Earlier, now time.Time) Verdict {
 		return Replay
 	case r.Key == ChosenKey:
 		return NewCall
+	case e.State == approvals.Denied && e.Ended.Before(r.CoveredSince):
+		return NewCall // nothing was sent, and the run started after the denial
 	case !e.Delayed:
 		return joinIf(r.Effect != Reads && (unknown || e.Incomplete) && now.Before(e.Ended.Add(RetryWindow)))
 	case e.Connected && e.Keyed && r.Key != NoKey:
@@ -160,8 +171,8 @@ func decide(r Request, e Earlier, now time.Time) Verdict {
 		return joinIf(now.Before(e.Sent.Add(StateWindow)))
 	case !now.Before(e.Ended.Add(WriteWindow)):
 		return NewCall
-	case e.Overwritten && r.MaySkipCard:
-		return Warn // the DELETE may have been for another object, and no card would say that this is a second call
+	case e.Overwritten && (r.MaySkipCard || e.Buried):
+		return Warn // the write may have been for another object, and no card would say that this is a second call
 	}
 	return joinIf(!e.Overwritten)
 }

@@ -35,6 +35,7 @@ func keyed(e *repeat.Earlier)       { e.Keyed = true }
 func delivered(e *repeat.Earlier)   { e.Delivered = true }
 func incomplete(e *repeat.Earlier)  { e.Incomplete = true }
 func overwritten(e *repeat.Earlier) { e.Overwritten = true }
+func buried(e *repeat.Earlier)      { e.Buried = true }
 func unsent(e *repeat.Earlier)      { e.Sent = time.Time{} }
 func executing(e *repeat.Earlier)   { e.State, e.Sent = approvals.Executing, now }
 
@@ -46,6 +47,7 @@ func TestDecide(t *testing.T) {
 	var (
 		refund    = repeat.Request{}
 		noCard    = repeat.Request{MaySkipCard: true}
+		covered   = repeat.Request{MaySkipCard: true, CoveredSince: now.Add(-minute)}
 		put       = repeat.Request{Effect: repeat.Sets}
 		get       = repeat.Request{Effect: repeat.Reads}
 		sdk       = repeat.Request{Key: repeat.GeneratedKey}
@@ -111,20 +113,25 @@ func TestDecide(t *testing.T) {
 		"State/Denial":         {put, ended(denied, minute, unsent), repeat.Join},
 		"State/OldDenial":      {put, ended(denied, hour, unsent), repeat.NewCall},
 
-		"Refund/Uncollected":   {refund, ended(succeeded, 23*hour), repeat.Join},
-		"Refund/LaterDelete":   {refund, ended(succeeded, second, overwritten), repeat.NewCall},
-		"Refund/StillRunning":  {refund, pending(executing, overwritten), repeat.Join},
-		"Refund/Unconfirmed":   {refund, ended(succeeded, minute, incomplete), repeat.Join},
-		"NoCard/Uncollected":   {noCard, ended(succeeded, second), repeat.Join},
-		"NoCard/LaterDelete":   {noCard, ended(succeeded, second, overwritten), repeat.Warn},
-		"NoCard/Warned":        {noCard, ended(succeeded, second, overwritten, delivered), repeat.NewCall},
-		"Denial/Retried":       {put, ended(denied, 19*minute, unsent, incomplete), repeat.Join},
-		"Denial/AfterAPause":   {put, ended(denied, 3*minute, unsent, delivered), repeat.NewCall},
-		"Refund/Old":           {refund, ended(succeeded, 24*hour), repeat.NewCall},
-		"Refund/UpstreamError": {refund, ended(approvals.Failed, hour), repeat.Join},
-		"Refund/Denial":        {refund, ended(denied, hour, unsent), repeat.Join},
-		"Refund/NeverSent":     {refund, ended(approvals.Failed, second, unsent), repeat.NewCall},
-		"Refund/Cancelled":     {refund, ended(approvals.Cancelled, second, unsent), repeat.NewCall},
+		"Refund/Uncollected":     {refund, ended(succeeded, 23*hour), repeat.Join},
+		"Refund/LaterDelete":     {refund, ended(succeeded, second, overwritten), repeat.NewCall},
+		"Refund/StillRunning":    {refund, pending(executing, overwritten), repeat.Join},
+		"Refund/Unconfirmed":     {refund, ended(succeeded, minute, incomplete), repeat.Join},
+		"Refund/Buried":          {refund, ended(succeeded, second, buried), repeat.Join},
+		"Refund/BuriedAndUndone": {refund, ended(succeeded, second, buried, overwritten), repeat.Warn},
+		"Run/EarlierDenial":      {covered, ended(denied, hour, unsent), repeat.NewCall},
+		"Run/LaterDenial":        {covered, ended(denied, second, unsent), repeat.Join},
+		"Run/EarlierCall":        {covered, ended(succeeded, hour), repeat.Join},
+		"NoCard/Uncollected":     {noCard, ended(succeeded, second), repeat.Join},
+		"NoCard/LaterDelete":     {noCard, ended(succeeded, second, overwritten), repeat.Warn},
+		"NoCard/Warned":          {noCard, ended(succeeded, second, overwritten, delivered), repeat.NewCall},
+		"Denial/Retried":         {put, ended(denied, 19*minute, unsent, incomplete), repeat.Join},
+		"Denial/AfterAPause":     {put, ended(denied, 3*minute, unsent, delivered), repeat.NewCall},
+		"Refund/Old":             {refund, ended(succeeded, 24*hour), repeat.NewCall},
+		"Refund/UpstreamError":   {refund, ended(approvals.Failed, hour), repeat.Join},
+		"Refund/Denial":          {refund, ended(denied, hour, unsent), repeat.Join},
+		"Refund/NeverSent":       {refund, ended(approvals.Failed, second, unsent), repeat.NewCall},
+		"Refund/Cancelled":       {refund, ended(approvals.Cancelled, second, unsent), repeat.NewCall},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -23,8 +23,6 @@ type Identity struct {
 	// Digest covers everything that makes two requests the same. It leaves out the justification, the metadata and the
 	// callback: rewording those must not send a call twice.
 	Digest [32]byte
-	// FormerDigest is the Digest that the same request had in an earlier release, or zero.
-	FormerDigest [32]byte
 	// Preset is that of the call's upstream.
 	Preset string
 	// Token is the idempotency token that an AWS SDK put into the call, or "".
@@ -66,16 +64,29 @@ func Identify(s approvals.Submission, preset string) Identity {
 
 // IdentifyTicket returns the identity of the request that opened a ticket.
 func IdentifyTicket(t approvals.Ticket, preset string) Identity {
-	return Identify(approvals.Submission{Caller: t.Caller, OnBehalfOf: t.OnBehalfOf, Call: t.Call, Supersedes: t.Supersedes, NotBefore: t.NotBefore}, preset).InRun(t.Plan.InRun)
+	return Identify(approvals.Submission{Caller: t.Caller, OnBehalfOf: t.OnBehalfOf, Call: t.Call, Supersedes: t.Supersedes, NotBefore: t.NotBefore}, preset)
 }
 
-// InRun returns the identity of the same request if a run covers it. run may be nil. Such a request repeats only calls of
-// that run: it must not wait for the card of a call from outside.
-func (id Identity) InRun(run *approvals.RunRef) Identity {
-	if run != nil {
-		id.Digest = Hash(string(id.Digest[:]), run.ID)
+// Aliases returns the other digests under which the ticket of the same request may be stored. run is the run whose key
+// the request has, or nil. formerHeaders are the headers that an earlier release gave the call, or nil.
+func (id Identity) Aliases(s approvals.Submission, run *approvals.Ticket, formerHeaders []approvals.Header) [][32]byte {
+	digests := [][32]byte{id.Digest}
+	if formerHeaders != nil {
+		former := s
+		former.Call.Headers = formerHeaders
+		digests = append(digests, Identify(former, id.Preset).Digest)
 	}
-	return id
+	if run == nil {
+		return digests[1:]
+	}
+	for _, digest := range slices.Clone(digests) { // an earlier release added the run to the digest of a covered call
+		digests = append(digests, Hash(string(digest[:]), run.ID))
+	}
+	if s.OnBehalfOf != "" && s.OnBehalfOf == run.OnBehalfOf { // a request that names nobody gets the run's person
+		s.OnBehalfOf = ""
+		digests = append(digests, Identify(s, id.Preset).Digest)
+	}
+	return digests[1:]
 }
 
 // Hash returns the SHA-256 of some texts, each preceded by its length.

@@ -3,40 +3,75 @@ package repeat
 import (
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 
 	"countersign/approvals"
 )
 
-// UndoingMethods returns the methods of the later calls that can undo the request's call.
-func (r Request) UndoingMethods() []string {
-	if r.Effect == Adds {
-		return []string{http.MethodDelete}
-	}
-	return []string{http.MethodPost, http.MethodPut, http.MethodPatch, http.MethodDelete}
-}
-
-// UndoneBy reports whether a later call may have changed the object of the request's call. It reads only the upstream,
-// the method and the path of each.
+// UndoneBy reports whether a later write may have changed the object of the request's call. It reads the headers and the
+// body of later only if [Request.NeedsContent] says so.
 //
 // A wrong yes costs a second card, and a wrong no passes an old result for a new one. So paths are compared loosely.
 func (r Request) UndoneBy(call, later approvals.Call) bool {
 	sameUpstream := call.Upstream == later.Upstream
 	switch {
-	case !slices.Contains(r.UndoingMethods(), later.Method):
-		return false
 	case r.ToolReads != nil: // nothing says which objects a tool touches
-		return sameUpstream && !r.ToolReads(later.Path)
+		opposed := r.Effect != Adds || namesRemoval(call.Path) != namesRemoval(later.Path)
+		return sameUpstream && opposed && !r.ToolReads(later.Path)
 	case EffectOf(later) == Reads:
 		return false
+	case r.NeedsContent(call, later):
+		return r.undoneByAWSAction(call, later)
 	}
 	path, laterPath := segments(call.Path), segments(later.Path)
-	if sameUpstream && nested(path, laterPath) {
+	related := sameUpstream && nested(path, laterPath)
+	// A host's Git endpoint and its API are often two upstreams.
+	inRepository := sameRepository(repositoryOf(path), repositoryOf(laterPath))
+	if r.Effect != Adds {
+		return related || inRepository
+	}
+	// Another POST only adds, as a second refund does. A PUT or PATCH below the path edits one member, which stays.
+	sets := EffectOf(later) == Sets
+	replaces := sets && len(laterPath) <= len(path)
+	opposed := later.Method == http.MethodDelete || removes(call) != removes(later)
+	movesRefs := sets && touchesRefs(path) && touchesRefs(laterPath)
+	return (related && (replaces || opposed)) || (inRepository && movesRefs)
+}
+
+// removes reports whether an HTTP call says that it removes something. Some APIs use a POST for that, such as
+// /orders/7/cancel, or S3's /bucket?delete.
+func removes(call approvals.Call) bool {
+	query, _ := url.ParseQuery(call.Query) // the valid parameters are enough
+	path := segments(call.Path)
+	if call.Method == http.MethodDelete || query.Has("delete") {
 		return true
 	}
-	// A host's Git endpoint and its API are often two upstreams.
-	return r.Effect != Adds && sameRepository(repositoryOf(path), repositoryOf(laterPath))
+	return call.Method == http.MethodPost && len(path) > 0 && namesRemoval(path[len(path)-1])
+}
+
+var (
+	// nameWord matches the words of names such as delete_file, deleteFile and DELETE-FILE.
+	nameWord     = regexp.MustCompile(`[A-Z]?[a-z]+|[A-Z]+`)
+	removalVerbs = []string{"delete", "remove", "destroy", "purge", "drop", "revoke", "cancel"}
+)
+
+// namesRemoval reports whether the name of a tool or an action has a verb that removes something.
+func namesRemoval(name string) bool {
+	return slices.ContainsFunc(nameWord.FindAllString(name, -1), func(word string) bool {
+		return slices.Contains(removalVerbs, strings.ToLower(word))
+	})
+}
+
+// refSegments mark a push, and the routes of GitHub, Gitea and GitLab whose objects are or depend on branches and tags.
+var refSegments = []string{
+	"git-receive-pack", "git", "branches", "tags", "releases", "contents", "diffpatch", "merges", "merge-upstream", "pulls",
+	"repository", "merge_requests",
+}
+
+func touchesRefs(path []string) bool {
+	return slices.ContainsFunc(path, func(segment string) bool { return slices.Contains(refSegments, segment) })
 }
 
 // segments splits a path as the most lenient server would: decoded, in lower case, and without empty segments.

@@ -13,7 +13,8 @@ import (
 // parseCall reads "METHOD /path", with an optional upstream after it.
 func parseCall(text string) approvals.Call {
 	fields := append(strings.Fields(text), "api")
-	return approvals.Call{Method: fields[0], Path: fields[1], Upstream: fields[2]}
+	path, query, _ := strings.Cut(fields[1], "?")
+	return approvals.Call{Method: fields[0], Path: path, Query: query, Upstream: fields[2]}
 }
 
 func TestUndoneBy(t *testing.T) {
@@ -43,6 +44,21 @@ func TestUndoneBy(t *testing.T) {
 		{"POST /refunds", "POST /refunds", false},
 		{"POST /refunds", "PUT /refunds/re_1", false},
 		{"POST /refunds", "DELETE /refunds/re_1 other", false},
+		{"POST /refunds", "POST /refunds/re_1", false},
+		{"POST /refunds", "POST /refunds/re_1/cancel", true},
+		{"POST /orders/7/cancel", "POST /orders/7/cancel", false},
+		{"POST /issues/1/labels", "PUT /issues/1/labels", true},
+		{"POST /issues/1/labels", "PATCH /issues/1", true},
+		{"POST /issues/1/labels", "PATCH /issues/2", false},
+		{"POST /bucket/key?uploadId=1", "POST /bucket?delete", true},
+		{"POST /bucket?delete", "PUT /bucket/key", true},
+		{"POST /repos/acme/shop/branches", push, true},
+		{"POST /repos/acme/shop/git/refs", push, true},
+		{"POST /api/v4/projects/42/repository/tags", push, true},
+		{"POST /repos/acme/shop/branches", "DELETE /repos/acme/shop/git/refs/heads/nb", true},
+		{"POST /repos/acme/shop/branches", "POST /repos/acme/shop/branches", false},
+		{"POST /repos/acme/shop/branches", "POST /acme/shop.git/git-upload-pack git", false},
+		{"POST /repos/acme/site/branches", push, false},
 
 		{push, push, true},
 		{push, "POST /Acme/shop/git-receive-pack git", true},
@@ -78,4 +94,32 @@ func TestToolCallIsUndoneByAnyToolThatWrites(t *testing.T) {
 	require.False(t, undone(repeat.Sets, "POST /read_file"))
 	require.False(t, undone(repeat.Sets, "POST /move_file other"))
 	require.False(t, undone(repeat.Adds, "POST /move_file"))
+	require.False(t, undone(repeat.Adds, "POST /write_file"))
+	require.False(t, undone(repeat.Adds, "POST /write_dropbox"))
+	require.True(t, undone(repeat.Adds, "POST /delete_file"))
+	require.True(t, undone(repeat.Adds, "POST /fileRemove"))
+}
+
+func TestAWSActionIsUndoneUnlessBothOnlyAdd(t *testing.T) {
+	t.Parallel()
+	for protocol, build := range map[string]func(action string) approvals.Call{
+		"JSON": func(action string) approvals.Call {
+			return approvals.Call{Method: "POST", Path: "/", Headers: []approvals.Header{{Name: "x-amz-target", Value: "Service." + action}}}
+		},
+		"Query": func(action string) approvals.Call {
+			return approvals.Call{Method: "POST", Path: "/", Body: []byte("Version=1&Action=" + action)}
+		},
+		"CBOR": func(action string) approvals.Call {
+			return approvals.Call{Method: "POST", Path: "/service/Service/operation/" + action}
+		},
+	} {
+		for pair, want := range map[string]bool{
+			"PutParameter DeleteParameter": true, "PutParameter PutParameter": true, "DeleteQueue CreateQueue": true,
+			"StartInstances StopInstances": true, "SendMessage SendMessage": false, "CreateQueue SendMessage": false,
+		} {
+			call, later, _ := strings.Cut(pair, " ")
+			r := repeat.Request{Identity: repeat.Identity{Preset: "aws"}}
+			require.Equal(t, want, r.UndoneBy(build(call), build(later)), "%s: %s", protocol, pair)
+		}
+	}
 }

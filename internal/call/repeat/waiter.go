@@ -35,7 +35,7 @@ const (
 	NoCaveat Caveat = iota
 	// MayBeSeen means that an earlier request may have got the outcome, so the waiter may be meant as a second call.
 	MayBeSeen
-	// MayBeUndone means that a later DELETE may have undone the call.
+	// MayBeUndone means that a later write may have undone the call.
 	MayBeUndone
 )
 

@@ -1,0 +1,94 @@
+package api_test
+
+import (
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"countersign/approvals"
+	"countersign/db/dbtest"
+	"countersign/policy"
+)
+
+const coveredConfiguration = `
+callers: [{name: ci, key_sha256: KEY_HASH, upstreams: [api]}]
+people: [{name: ana, email: ana@example.com}, {name: bo, email: bo@example.com}]
+upstreams: [{name: api, base_url: "UPSTREAM", preset: generic, hold: 0s, mcp: true}]
+rules:
+  - {name: change, match: {}, stages: &bo [{name: peer, need: [{from: [bo], approvals: 1}], notify: {channel: "#c"}}]}
+runs:
+  - {name: deploy, callers: [ci], covers: [change], stages: *bo}
+`
+
+// A client was told that its repeat joins the ticket. That must hold if the repeat would need no card.
+func TestRepeatThatNeedsNoCardJoins(t *testing.T) {
+	t.Parallel()
+	w := &holdWorld{pool: dbtest.Pool(t), calls: make(map[string]int), handlers: make(map[string]http.HandlerFunc)}
+	upstream := httptest.NewServer(http.HandlerFunc(w.serve))
+	t.Cleanup(upstream.Close)
+	own, hash, err := policy.NewKey()
+	require.NoError(t, err)
+	w.configText = strings.NewReplacer("KEY_HASH", hash, "UPSTREAM", upstream.URL).Replace(coveredConfiguration)
+	p := w.startProcess(t, parseConfig(t, w.configText))
+	w.a, w.b, p.key = p, p, own
+	post := func(key, path string) reply {
+		return p.send(t, "POST", "/proxy/api"+path, "amount=5", "Authorization", "Bearer "+key, "Prefer", "wait=0")
+	}
+
+	const arguments = `{"method":"POST","path":"/tool"}`
+	_, tool := callTool(t, p, own, "api_request", arguments)
+	p.approve(t, tool, "bo")
+	p.until(t, tool, approvals.Succeeded)
+	sent := w.approveLate(t, "POST", "/proxy/api/sent", "amount=5")
+	named := w.approveLate(t, "POST", "/proxy/api/named", "amount=5")
+	waiting, denied := askOnce(t, p, "/proxy/api/waiting"), askOnce(t, p, "/proxy/api/denied")
+	p.decide(t, denied, "bo", approvals.Deny)
+	run, key := p.startedRun(t, own, "deploy")
+
+	_, joined := callTool(t, p, key, "api_request", arguments)
+	require.Equal(t, tool, joined)
+	require.Equal(t, sent, requireTheirs(t, post(key, "/sent")))
+	require.Equal(t, waiting, requireOurs(t, post(key, "/waiting"), approvals.Pending))
+	p.approve(t, waiting, "bo")
+	p.until(t, waiting, approvals.Succeeded)
+	require.Equal(t, waiting, requireTheirs(t, post(key, "/waiting")))
+	require.Zero(t, p.stored(t, run).Grant.Used, "a join is no call of the run")
+
+	// The run's calls inherit its person, whom the first request did not name.
+	forAna := p.approvedRun(t, own, `{"name":"deploy","on_behalf_of":"ana"}`)
+	anasKey, _ := p.keyed(t, own, "/v1/runs/"+forAna+"/start", "").field(t, "key").(string)
+	require.Equal(t, named, requireTheirs(t, post(anasKey, "/named")))
+	for _, path := range []string{"/tool", "/sent", "/waiting", "/named"} {
+		require.Equal(t, 1, w.sent(path), path)
+	}
+
+	require.NotEqual(t, denied, requireTheirs(t, post(key, "/denied")), "the run started after the denial")
+	require.NotEqual(t, requireTheirs(t, post(key, "/sent")), requireTheirs(t, post(key, "/sent")))
+	require.Equal(t, 3, w.sent("/sent"), "equal calls that the run lets pass are separate calls")
+}
+
+func TestRepeatUnderGrantOrBudgetJoins(t *testing.T) {
+	t.Parallel()
+	w := setupHold(t)
+	lenient := w.processWith(t, strings.NewReplacer("rules:\n", "rules:\n  - {name: few, match: {path: /few}, action: allow, budget: {calls: 5, per: 1h}}\n"))
+	waiting := askOnce(t, w.a, "/proxy/api/few")
+	require.Equal(t, waiting, askOnce(t, lenient, "/proxy/api/few"))
+	require.Zero(t, w.sent("/few"))
+
+	own := &holdWorld{pool: dbtest.Pool(t), upstream: w.upstream}
+	p := own.startProcess(t, parseConfig(t, strings.Replace(w.configText, "match: {}\n", "match: {}\n    grants: {max_duration: 1h, max_calls: 5}\n", 1)))
+	own.a, own.b, p.key = p, p, w.a.key
+	waiting = askOnce(t, p, "/proxy/api/granted")
+	grant := requireOurs(t, p.send(t, "POST", "/proxy/api/granted", "amount=6", "Prefer", "wait=0"), approvals.Pending)
+	p.advance(t, grant, func(tk approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		return tk.Decide(approvals.Actor{Kind: approvals.ActorPerson, Name: "bo", Via: "slack", Ref: "T1/U1"}, approvals.Decision{
+			Person: "bo", Verdict: approvals.Approve, Stage: tk.Stage, Digest: tk.Digest, Grant: &approvals.GrantTerms{Duration: time.Hour, Calls: 5},
+		}, p.config.Directory(), now)
+	})
+	requireTheirs(t, p.send(t, "POST", "/proxy/api/granted", "amount=7"))
+	require.Equal(t, waiting, requireOurs(t, p.send(t, "POST", "/proxy/api/granted", "amount=5", "Prefer", "wait=0"), approvals.Pending))
+}
