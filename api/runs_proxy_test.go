@@ -41,11 +41,10 @@ func TestE2ERunKeyWorksOnTheProxyAndMCP(t *testing.T) {
 	config := parseConfig(t, strings.NewReplacer("KEY_HASH", hash, "UPSTREAM", upstream.URL).Replace(runConfiguration))
 	a, b := w.startProcess(t, config), w.startProcess(t, config)
 	a.key = own
-	askOnce(t, a, "/proxy/api/earlier")
 	id, key := a.startedRun(t, own, "deploy")
 
 	for path, authorization := range map[string]string{
-		"/proxy/api/earlier":                        "Bearer " + key, // it does not wait for the card of the same call
+		"/proxy/api/earlier":                        "Bearer " + key,
 		"/proxy/plain/x":                            "Bearer " + key,
 		"/proxy/cluster/api/v1/namespaces":          "Bearer " + key,
 		"/proxy/git/acme/site.git/git-receive-pack": "Basic " + base64.StdEncoding.EncodeToString([]byte("git:"+key)),
