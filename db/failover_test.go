@@ -141,7 +141,7 @@ func TestE2EStoreLeavesAPrimaryThatTurnsReadOnly(t *testing.T) {
 	alterSystem(t, admin, "default_transaction_read_only", "on")
 	dbtest.Eventually(t, "reads fail, because they may be stale", func() bool {
 		_, err := f.store.Ticket(t.Context(), db.Ref{ID: id})
-		return durable.Cause(err) == durable.ErrReadOnly //nolint:errorlint // Cause has unwrapped it
+		return durable.Cause(err) == durable.ErrReadOnly
 	})
 	require.ErrorIs(t, f.store.Ready(t.Context()), durable.ErrReadOnly)
 

@@ -47,9 +47,9 @@ func largeGrid(t *testing.T) (grid *emulator.Server, outage time.Duration) {
 // timed runs a step and logs how long it took.
 func timed(t *testing.T, what string, step func()) {
 	t.Helper()
-	began := time.Now() //nolint:forbidigo // the duration is only logged
+	began := time.Now()
 	step()
-	t.Logf("%6.1f s  %s", time.Since(began).Seconds(), what) //nolint:forbidigo // as above
+	t.Logf("%6.1f s  %s", time.Since(began).Seconds(), what)
 }
 
 // awaitCard waits for the nth card of a ticket. It avoids a snapshot, which has every member and channel.
@@ -136,9 +136,9 @@ func TestE2ELargeWorkspace(t *testing.T) {
 		id = submit(2)
 		card = awaitCard(t, grid, id, 1)
 		grid.SetOutage(true)
-		<-time.After(31 * time.Second) //nolint:forbidigo // the service's data about bo expires in real time
+		<-time.After(31 * time.Second)
 		workspace.click(t, bo, card, "approve")
-		<-time.After(outage) //nolint:forbidigo // the outage lasts real time
+		<-time.After(outage)
 		grid.SetOutage(false)
 		timed(t, "from the end of an outage until the click made in it counts", func() {
 			dbtest.Eventually(t, "the approval", func() bool {

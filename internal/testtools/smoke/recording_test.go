@@ -31,7 +31,7 @@ const (
 
 // TestRecording records the README's picture to the file in RECORDING: a call, its card, the approval and the result.
 // The upper half shows the real output of the command, and the lower half is the emulator's page.
-func TestRecording(t *testing.T) { //nolint:paralleltest // it sets SCREENSHOTS
+func TestRecording(t *testing.T) {
 	out := os.Getenv("RECORDING")
 	if out == "" {
 		t.Skip("make recording runs this")

@@ -16,5 +16,5 @@ func (d *doctor) checkDurable(ctx context.Context, pool *pgxpool.Pool) (readable
 	}
 	d.fail(oneLine(err), connectAdvice(err))
 	cause := durable.Cause(err)
-	return cause == durable.ErrReadOnly || cause == durable.ErrDiskFull //nolint:errorlint // Cause has unwrapped it
+	return cause == durable.ErrReadOnly || cause == durable.ErrDiskFull
 }
