@@ -68,8 +68,10 @@ const member = "member"
 // objects lists, for each object of the server, the operations on it. Several undo one another from different paths.
 var objects = [][]operation{
 	{
-		{method: http.MethodPut, path: "/tree/value", body: "v0"}, {method: http.MethodPut, path: "/tree/value", body: "v1"},
-		{method: http.MethodGet, path: "/tree/value"}, {method: http.MethodDelete, path: "/tree"},
+		{method: http.MethodPut, path: "/tree/value", body: "v0"},
+		{method: http.MethodPut, path: "/tree/value", body: "v1"},
+		{method: http.MethodGet, path: "/tree/value"},
+		{method: http.MethodDelete, path: "/tree"},
 	},
 	{{method: http.MethodPost, path: "/set", body: member}, {method: http.MethodDelete, path: "/set/" + member}},
 	{{method: http.MethodPost, path: "/counter", body: "add"}},

@@ -45,7 +45,7 @@ func TestManualConfigurationCheckRejectsMistakes(t *testing.T) {
 		"colour: blue\n":                     "neither configuration nor",
 		"- {name: a}\n":                      "neither configuration nor",
 		"server: {trusted_proxies: [ten]}\n": "ten",
-		"cases: [{nmae: a}]\n":               "nmae",
+		"cases: [{nmae: a}]\n":               "nmae", //nolint:misspell // a deliberate typo
 		"grants: {max_calls: 5}\n":           "max_duration",
 		"match: {when: 'bdy.amount > 1'}\n":  "bdy",
 		"summary: {title: '${body.id}'}\n":   "warning",

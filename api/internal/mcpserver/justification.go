@@ -38,7 +38,7 @@ func withJustification(schema any) any {
 func takeJustification(arguments []byte) (rest []byte, text string, err error) {
 	var members map[string]json.RawMessage
 	if boundedjson.Unmarshal(arguments, &members) != nil || members[gate.JustificationArgument] == nil {
-		return arguments, "", nil
+		return arguments, "", nil //nolint:nilerr // other checks refuse arguments that are not an object
 	}
 	if json.Unmarshal(members[gate.JustificationArgument], &text) != nil {
 		return nil, "", invalidArguments(gate.JustificationArgument + " must be a string")

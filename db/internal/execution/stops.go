@@ -14,11 +14,9 @@ import (
 	"countersign/internal/postgres/notready"
 )
 
-var (
-	// ErrLogHeld means that calls are stopped because the audit log contradicts its published checkpoints. An operator
-	// must end this restore stop.
-	ErrLogHeld = errors.New("the audit log contradicts its published checkpoints, so calls are stopped: investigate, then run countersign audit continue")
-)
+// ErrLogHeld means that calls are stopped because the audit log contradicts its published checkpoints. An operator
+// must end this restore stop.
+var ErrLogHeld = errors.New("the audit log contradicts its published checkpoints, so calls are stopped: investigate, then run countersign audit continue")
 
 // stopsSQL selects everything that stops all calls: whether there is a restore stop, whether the signer has yet to
 // check the log, when the last restore stop began, and the kill switch.

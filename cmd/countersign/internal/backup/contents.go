@@ -74,9 +74,7 @@ func toolsFor(file io.ReaderAt) int {
 	return 19
 }
 
-var (
-	roleStatement = regexp.MustCompile(`^(?:ALTER .* OWNER TO|GRANT .* TO|ALTER DEFAULT PRIVILEGES .* TO|REVOKE .* FROM) ("(?:[^"]|"")+"|[a-z_][a-z0-9_$]*)(?: WITH GRANT OPTION)?;$`)
-)
+var roleStatement = regexp.MustCompile(`^(?:ALTER .* OWNER TO|GRANT .* TO|ALTER DEFAULT PRIVILEGES .* TO|REVOKE .* FROM) ("(?:[^"]|"")+"|[a-z_][a-z0-9_$]*)(?: WITH GRANT OPTION)?;$`)
 
 // scan reads the SQL script of a backup.
 func scan(script io.Reader) (c Contents, err error) {

@@ -96,7 +96,7 @@ func TestE2EBackupAndRestoreNeedOnlyTheDatabasesSettings(t *testing.T) {
 	require.NoError(t, err)
 	for name, mistake := range map[string]string{
 		"token":  "---\nupstreams: [{name: b, base_url: 'https://b.example', credentials: {header: X-Key, value: env:UNSET_TOKEN}}]\n",
-		"field":  "  - {nmae: typo}\n",
+		"field":  "  - {nmae: typo}\n", //nolint:misspell // a deliberate typo
 		"syntax": "  - {name: [unclosed\n",
 	} {
 		replace(t, config, string(good)+mistake)
