@@ -129,7 +129,7 @@ func TestDoubtOnlyAdds(t *testing.T) {
 		}
 		loaded++
 		for _, call := range slices.Concat(variedCalls("a", "x"), variedCalls("b", "x"), variedCalls("a", "y")) {
-			require.Empty(t, violation(c, call), "seed %d: %s\n%s", seed, call.request, text[strings.Index(text, "rules:"):])
+			require.Empty(t, violation(c, call), "seed %d: %s\n%s", seed, call.request, text)
 			if len(bindingRules(c.Rules, call, "")) > 1 {
 				doubtful++
 			}

@@ -24,9 +24,10 @@ const (
 	UnknownWindow = time.Hour
 	// WriteWindow is how long the outcome of any other write waits for its client.
 	WriteWindow = 24 * time.Hour
-	// DenialPause is the longest pause between a client's automatic retries, and DenialWindow how long they go on. restic
-	// pauses for up to 90 s, and gives up after 15 minutes.
-	DenialPause, DenialWindow = 2 * time.Minute, 20 * time.Minute
+	// DenialPause is the longest pause between a client's automatic retries. restic pauses for up to 90 s.
+	DenialPause = 2 * time.Minute
+	// DenialWindow is how long those retries go on. restic gives up after 15 minutes.
+	DenialWindow = 20 * time.Minute
 	// UnconfirmedWindow is how long a repeat still joins a ticket whose outcome went to a client that may have given up.
 	UnconfirmedWindow = time.Hour
 )

@@ -10,7 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-const encodePassword = "Percent-encode the password and the names: write @ as %40, / as %2F, ? as %3F, & as %26, = as %3D and % as %25"
+const encodePassword = "Percent-encode the password and the names: write @ as %40, / as %2F, ? as %3F, & as %26, = as %3D and % as %25" //nolint:gosec // advice, not a password
 
 var (
 	// textSetting matches the query parameters whose values can have an @.
