@@ -99,6 +99,9 @@ func (t Ticket) whyLapsed(d Decision, dir Directory) string {
 			return person + " now counts as the requester"
 		}
 	}
+	if d.Stage < 0 || d.Stage >= len(t.Plan.Stages) { // the rows were edited; the proof before the send reports that
+		return "the plan lacks its stage"
+	}
 	inStage := t
 	inStage.Stage = d.Stage
 	switch {
