@@ -246,6 +246,10 @@ var verbs = map[string]verb{
 		tr, _ := x.Doubt(now, now)
 		return tr, nil // recorded, and not an error to these tests
 	}},
+	"AfterRestore": {do: func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		tr, err := x.EndStranded(now)
+		return x.AfterRestore(tr, err, now, now)
+	}},
 	"FinishUntraced": {after: []string{"Decide"}, do: func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.FinishUntraced("w1", approvals.Outcome{Kind: approvals.Answered, Success: true, Result: &approvals.Result{
 			ResultSummary: approvals.ResultSummary{Status: 200, Size: 2, Digest: "d", ExecutedAt: now}, Body: []byte("{}"),
