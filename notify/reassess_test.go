@@ -183,9 +183,12 @@ func TestReopenedTicketGetsTheCardThatWasDropped(t *testing.T) {
 			s.reopen(id, c.rule, "[chen]")
 			s.send()
 			s.settled()
-			n, err := s.store.Notified(t.Context(), id, 0)
-			require.NoError(t, err)
-			require.Equal(t, 1, n.Sent, s.posts(id))
+			// A batch's other cards are marked as sent after its post is.
+			s.eventually("the card is on record", func() bool {
+				n, err := s.store.Notified(t.Context(), id, 0)
+				require.NoError(t, err)
+				return n.Sent == 1
+			})
 			require.Equal(t, 1, s.calls.count("chat.postMessage"))
 		})
 	}
