@@ -41,6 +41,7 @@ SELECT coalesce(d.person, o.person) AS person, coalesce(o.open, 0) AS open, coal
     coalesce(d.denials, 0) AS denials, coalesce(d.glass_broken, 0) AS glass_broken, d.median, d.fastest, d.last_at
 FROM decided d FULL JOIN open o ON o.person = d.person;
 
+REVOKE SELECT (lapses) ON tickets FROM countersign_views;
 ALTER TABLE tickets DROP COLUMN IF EXISTS lapses;
 ALTER TABLE audit_events DROP CONSTRAINT IF EXISTS audit_events_type_check;
 ALTER TABLE audit_events ADD CONSTRAINT audit_events_type_check CHECK (type IN (

@@ -29,7 +29,7 @@ func joinOf(c *Client, r Request) *db.Join {
 		key = submit.Key.Key
 	}
 	waiting := &repeat.Request{
-		Effect: r.Effect, ToolReads: r.ToolReads, CallReads: c.Config.Reads, MayRead: c.APIKey.May(policy.ScopeRead),
+		Effect: r.Effect, Hints: &repeat.Hints{ToolReads: r.ToolReads, CallReads: c.Config.Reads}, MayRead: c.APIKey.May(policy.ScopeRead),
 		MaySkipCard: AnyPlan(submit, func(p approvals.Plan) bool { return len(p.Stages) == 0 || p.Grants != nil || p.InRun != nil }),
 		Denied:      submit.Plan.Action == approvals.ActionDeny && len(submit.Candidates) == 0,
 	}
@@ -46,7 +46,7 @@ func joinOf(c *Client, r Request) *db.Join {
 		return nil
 	}
 	waiting.Identity = repeat.Identify(submit.Submission, r.Upstream.Preset)
-	waiting.OtherDigests = waiting.Aliases(submit.Submission, c.Run, r.FormerHeaders)
+	waiting.Hints.OtherDigests = waiting.Aliases(submit.Submission, c.Run, r.FormerHeaders)
 	if submit.Plan.InRun != nil {
 		waiting.CoveredSince = c.Run.ExecutionStartedAt
 	}

@@ -135,7 +135,7 @@ type Request struct {
 	StreamsAfter time.Duration
 	// Effect is what the definition of an MCP server's tool says about the call. An HTTP call does not need it.
 	Effect repeat.Effect
-	// ToolReads is as in [repeat.Request].
+	// ToolReads is as in [repeat.Hints].
 	ToolReads func(path string) bool
 	// FormerHeaders are the headers that an earlier release gave the same call, so that a repeat finds its ticket. It may be nil.
 	FormerHeaders []approvals.Header

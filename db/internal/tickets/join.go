@@ -320,7 +320,7 @@ func (s *Store) sameRequests(ctx context.Context, tx *Tx, p *submission, found [
 			}
 			matches = repeat.IdentifyTicket(t, p.repeat.Preset).Digest == p.repeat.Digest
 		case c.found == foundByRequest && !matches:
-			matches = slices.ContainsFunc(p.repeat.OtherDigests, func(other [32]byte) bool {
+			matches = slices.ContainsFunc(repeat.OtherDigests(p.repeat), func(other [32]byte) bool {
 				return bytes.Equal(c.fingerprint, joinFingerprint(other, c.key))
 			})
 		}

@@ -60,8 +60,6 @@ const (
 // Request is a request that may repeat an earlier one.
 type Request struct {
 	Identity
-	// OtherDigests also identify the request; see [Identity.Aliases].
-	OtherDigests [][32]byte
 	// CoveredSince is when the run that covers the call started, or zero.
 	CoveredSince time.Time
 
@@ -75,10 +73,34 @@ type Request struct {
 	ForwardsKey bool
 	// MaySkipCard means that a rule, a budget, a grant or a run may let a new call pass, so that no approver sees its history.
 	MaySkipCard bool
+	// Hints may be nil. It is a pointer because Request is released as a comparable type.
+	Hints *Hints
+}
+
+// Hints are what the gate knows about a request beyond its identity.
+type Hints struct {
+	// OtherDigests also identify the request; see [Identity.Aliases].
+	OtherDigests [][32]byte
 	// ToolReads is set for a call of an MCP server's tool. It reports whether the tool with this path only reads.
 	ToolReads func(path string) bool
 	// CallReads reports whether an HTTP call, with its headers and body, is known to change nothing. It may be nil.
 	CallReads func(approvals.Call) bool
+}
+
+// hints returns the request's hints, or their zero value.
+func (r Request) hints() Hints {
+	if r.Hints == nil {
+		return Hints{}
+	}
+	return *r.Hints
+}
+
+// OtherDigests returns the digests besides Digest that identify a request.
+func OtherDigests(r Request) [][32]byte {
+	if r.FormerDigest == [32]byte{} {
+		return r.hints().OtherDigests
+	}
+	return append([][32]byte{r.FormerDigest}, r.hints().OtherDigests...)
 }
 
 // Earlier is a ticket that the same caller opened for the same request.

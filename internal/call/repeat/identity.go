@@ -23,6 +23,8 @@ type Identity struct {
 	// Digest covers everything that makes two requests the same. It leaves out the justification, the metadata and the
 	// callback: rewording those must not send a call twice.
 	Digest [32]byte
+	// FormerDigest is the Digest that the same request had in an earlier release, or zero.
+	FormerDigest [32]byte
 	// Preset is that of the call's upstream.
 	Preset string
 	// Token is the idempotency token that an AWS SDK put into the call, or "".
@@ -67,6 +69,14 @@ func IdentifyTicket(t approvals.Ticket, preset string) Identity {
 	return Identify(approvals.Submission{Caller: t.Caller, OnBehalfOf: t.OnBehalfOf, Call: t.Call, Supersedes: t.Supersedes, NotBefore: t.NotBefore}, preset)
 }
 
+// InRun returns the identity under which release 0.3.0 stored a request that a run covers. run may be nil.
+func (id Identity) InRun(run *approvals.RunRef) Identity {
+	if run != nil {
+		id.Digest = Hash(string(id.Digest[:]), run.ID)
+	}
+	return id
+}
+
 // Aliases returns the other digests under which the ticket of the same request may be stored. run is the run whose key
 // the request has, or nil. formerHeaders are the headers that an earlier release gave the call, or nil.
 func (id Identity) Aliases(s approvals.Submission, run *approvals.Ticket, formerHeaders []approvals.Header) [][32]byte {
@@ -80,7 +90,7 @@ func (id Identity) Aliases(s approvals.Submission, run *approvals.Ticket, former
 		return digests[1:]
 	}
 	for _, digest := range slices.Clone(digests) { // an earlier release added the run to the digest of a covered call
-		digests = append(digests, Hash(string(digest[:]), run.ID))
+		digests = append(digests, Identity{Digest: digest}.InRun(&approvals.RunRef{ID: run.ID}).Digest)
 	}
 	if s.OnBehalfOf != "" && s.OnBehalfOf == run.OnBehalfOf { // a request that names nobody gets the run's person
 		s.OnBehalfOf = ""

@@ -17,9 +17,9 @@ import (
 func (r Request) UndoneBy(call, later approvals.Call) bool {
 	sameUpstream := call.Upstream == later.Upstream
 	switch {
-	case r.ToolReads != nil: // nothing says which objects a tool touches
+	case r.hints().ToolReads != nil: // nothing says which objects a tool touches
 		opposed := r.Effect != Adds || namesRemoval(call.Path) != namesRemoval(later.Path)
-		return sameUpstream && opposed && !r.ToolReads(later.Path)
+		return sameUpstream && opposed && !r.hints().ToolReads(later.Path)
 	case EffectOf(later) == Reads:
 		return false
 	case r.NeedsContent(call, later):

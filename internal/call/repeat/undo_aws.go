@@ -28,7 +28,7 @@ func isAWSAction(call approvals.Call) bool {
 
 // undoneByAWSAction counts every later action that writes, unless both actions only add. An unknown action counts.
 func (r Request) undoneByAWSAction(call, later approvals.Call) bool {
-	if r.CallReads != nil && r.CallReads(later) {
+	if r.hints().CallReads != nil && r.hints().CallReads(later) {
 		return false
 	}
 	return !awsAdds.MatchString(awsAction(call)) || !awsAdds.MatchString(awsAction(later))

@@ -87,7 +87,7 @@ func TestToolCallIsUndoneByAnyToolThatWrites(t *testing.T) {
 	t.Parallel()
 	reads := func(path string) bool { return path == "/read_file" }
 	undone := func(effect repeat.Effect, later string) bool {
-		return repeat.Request{Effect: effect, ToolReads: reads}.UndoneBy(parseCall("POST /write_file"), parseCall(later))
+		return repeat.Request{Effect: effect, Hints: &repeat.Hints{ToolReads: reads}}.UndoneBy(parseCall("POST /write_file"), parseCall(later))
 	}
 	require.True(t, undone(repeat.Sets, "POST /move_file"))
 	require.True(t, undone(repeat.Reads, "POST /move_file"))

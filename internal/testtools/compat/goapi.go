@@ -12,6 +12,10 @@ import (
 // reusable lists the packages that are meant for reuse. Only they may export new names.
 var reusable = []string{"approvals", "audit", "client", "policy", "slack/emulator"}
 
+// generatedSince lists the fields that package api has gained since the last release, because openapi.yaml has a new
+// JSON field. Empty it after a release.
+var generatedSince = []string{"api.Decision.LapsedAt"}
+
 // checkGoAPI reports exported Go names that were removed or changed. Against the last release, it also reports new
 // ones in packages that are not meant for reuse.
 func checkGoAPI(ctx context.Context, b *builds) ([]string, error) {
@@ -22,6 +26,9 @@ func checkGoAPI(ctx context.Context, b *builds) ([]string, error) {
 	}
 	out, err := harness.Output(ctx, tool, nil, command...)
 	return slices.DeleteFunc(lines(out), func(change string) bool {
+		if name, _, added := strings.Cut(change, ": added to a package"); added {
+			return slices.Contains(generatedSince, name)
+		}
 		return strings.HasPrefix(change, "migrations.Latest: value changed ") // it grows with every migration
 	}), err
 }
