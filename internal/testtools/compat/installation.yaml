@@ -48,14 +48,14 @@ upstreams:
 runs:
   - name: deploy
     callers: [payroll-bot]
-    covers: [deploy]
+    covers: [deployment]
     max_duration: 30m
     max_calls: 10
     stages: [{name: security, need: [{from: [security], approvals: 1}]}]
 {{- end}}
 rules:
 {{- if .Runs}}
-  - name: deploy
+  - name: deployment
     match: {methods: [POST], path: /deploy}
     stages: [{name: security, need: [{from: [security], approvals: 1}]}]
   - name: on-repeat
