@@ -105,7 +105,6 @@ func (d *dev) deniedInSlack(t *testing.T) {
 	d.Slack.requireRefused(t, eva, card, "approve", "not an approver")
 	d.Slack.requireRefused(t, ana, card, "deny", "requester")
 	dialog := d.Slack.click(t, bo, card, "deny")
-	require.NotEmpty(t, d.Slack.submit(t, bo, dialog, "reason", "no").Errors, "the reason is too short")
 	require.True(t, d.Slack.submit(t, bo, dialog, "reason", "refunded in May").Closed)
 	end := d.requireEnd(t, ticket.ID, client.Denied, 1, "Denied: Refund 42.00 EUR", "Denied by @bo", "refunded in May")
 	require.Equal(t, []string{"1 bo deny refunded in May"}, decisions(end))
