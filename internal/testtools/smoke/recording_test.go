@@ -40,7 +40,7 @@ func TestRecording(t *testing.T) {
 	dir, binary := build(t)
 	d := startDev(t, binary, dir, freePorts(t))
 	r := recorder{
-		terminal: browsertest.Open(t, "about:blank", browsertest.Size{Width: recordingWidth, Height: 170}),
+		terminal: browsertest.Open(t, "about:blank", browsertest.Size{Width: recordingWidth, Height: 196}),
 		slack:    browsertest.Open(t, string(d.Slack)+"/#U02BO/C01BILLING", browsertest.Size{Width: recordingWidth, Height: 430}),
 	}
 	r.slack.Await("body", "billing-approvals")
