@@ -140,8 +140,8 @@ func TestOneProcessReassessesAtATime(t *testing.T) {
 	w.await(id, "stalled", stalled)
 }
 
-// Ana's delegate is away too, so chen acts for her. When the delegate returns, chen no longer does, and bo is not in
-// the roster. The first pass finds no ticket.
+// Ana's delegate is away too, so chen acts for her. When the delegate returns, he takes chen's
+// place. The first pass finds no ticket.
 func TestE2EEndOfAnAbsenceTriggersAReassessment(t *testing.T) {
 	t.Parallel()
 	for name, off := range offClocks() {
@@ -160,9 +160,9 @@ func TestE2EEndOfAnAbsenceTriggersAReassessment(t *testing.T) {
 			eventually(t, "it has looked", func() bool { return len(log.of(t, "reassessed open tickets")) > 0 })
 			x := w.submit(call{})
 			require.Equal(t, []string{"chen"}, x.WaitingFor(w.config.Load().Directory().At(x.CreatedAt)))
-			x = w.await(x.ID, "stalled", stalled)
-			require.False(t, x.Stalled.Since.Before(back.Truncate(time.Second)), "not before bo is back")
-			require.WithinDuration(t, back, x.Stalled.Since, 40*time.Second)
+			x = w.await(x.ID, "delegated to bo", func(x approvals.Ticket) bool { return x.Plan.Delegates["ana"] == "bo" })
+			require.False(t, x.UpdatedAt.Before(back.Truncate(time.Second)), "not before bo is back")
+			require.WithinDuration(t, back, x.UpdatedAt, 40*time.Second)
 			w.requireWhole(x.ID)
 		})
 	}

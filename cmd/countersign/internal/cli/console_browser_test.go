@@ -31,12 +31,13 @@ func TestE2EBrowserConsole(t *testing.T) {
 	t.Parallel()
 	dev := launch(t, nil, "dev", "--json", "--port", "0", "--dir", openDir(t))
 	at := announced(t, dev)
+	// This story ends all of bo's sessions, so it runs before the others.
+	consoleSigns(demo{t, at})
 	for _, test := range []struct {
 		name string
 		do   func(demo)
 	}{
 		{"somebody finds what waits for them and approves it", consoleApproves},
-		{"a passkey is added and confirmed and signs an approval", consoleSigns},
 		{"the requester changes a call that somebody had a question about", consoleChanges},
 		{"an auditor sees what somebody saw in Slack when they approved", consoleRemembers},
 		{"somebody ties their Slack account to themselves", consoleLinks},
