@@ -11,6 +11,9 @@ VERSION  ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev
 GO_TEST := go run ./db/dbtest/testcluster -- go test -vet=off
 # A test that is slow, or needs more than Go and Postgres, is named TestE2E….
 LONG := ^TestE2E
+# Go links every test binary again in each run, unless -o keeps it. Packages with tests therefore need different names.
+KEEP_BINARIES := -o bin/tests/ -ldflags '-s -w'
+TESTED = $$(go list -e -f '{{if or .TestGoFiles .XTestGoFiles .Error}}{{.ImportPath}}{{end}}' $(PKGS))
 
 .PHONY: help dev test test-long test-seeds test-servers test-examples test-conformance test-openapi smoke recording lint lint-examples generate compat races faults histories crashpoints crash \
 	tamper upgrade bench overload install release publish postgres
@@ -30,7 +33,8 @@ dev: postgres ## Run the service with a database, a Slack emulator and a demo AP
 # GOGC trades memory for time. Go's test cache does not notice another server in TEST_DATABASE_URL, so that turns it off.
 test: postgres ## Run the tests; needs only Go and Postgres
 	@echo "Compiling the tests and starting Postgres. The first time, this takes several minutes."
-	@GOGC=400 RAPID_SEED=1 $(GO_TEST) $(if $(TEST_DATABASE_URL),-count 1) -p $$(($$(getconf _NPROCESSORS_ONLN) + 1)) -parallel 4 -timeout 15m -skip '$(LONG)' $(ARGS) $(PKGS)
+	@GOGC=400 RAPID_SEED=1 $(GO_TEST) $(KEEP_BINARIES) $(if $(TEST_DATABASE_URL),-count 1) \
+		-p $$(($$(getconf _NPROCESSORS_ONLN) + 1)) -parallel 4 -timeout 15m -skip '$(LONG)' $(ARGS) $(TESTED)
 
 test-long: postgres ## Run the slow tests, and those with a browser or Node.js
 	@scripts/ensure-chromium
@@ -38,7 +42,7 @@ test-long: postgres ## Run the slow tests, and those with a browser or Node.js
 	@scripts/ensure-tools pgbouncer
 	@scripts/ensure-postgres-versions
 	@scripts/ensure-sdks
-	@RAPID_SEED=1 $(GO_TEST) -count 1 -timeout 40m -run '$(LONG)' $(ARGS) $(PKGS)
+	@RAPID_SEED=1 $(GO_TEST) $(KEEP_BINARIES) -count 1 -parallel 4 -timeout 40m -run '$(LONG)' $(ARGS) $(TESTED)
 	@$(MAKE) --no-print-directory crashpoints
 
 test-seeds: postgres ## Run the property tests with a new seed, or with SEED
@@ -87,7 +91,7 @@ faults: postgres ## Cut the database connection at every commit of the store
 	FAULTS=all $(GO_TEST) -timeout 20m -count 1 -v -run TestEveryWriteMay ./db
 
 histories: postgres ## Check that N=10000 concurrent histories are linearizable
-	HISTORIES=$(or $(N),10000) $(GO_TEST) -timeout 180m -count 1 -v -run TestHistories ./db
+	HISTORIES=$(or $(N),10000) $(GO_TEST) -timeout 180m -count 1 -v -run TestE2EHistories ./db
 
 crashpoints: postgres ## Kill a worker at each crash point, N=1 times
 	$(GO_TEST) -timeout 10m -tags faultinject -run Crash -v -count $(or $(N),1) ./jobs/ ./notify/
@@ -99,8 +103,8 @@ crash: postgres ## Inject faults under load, CYCLES=100 times
 	@$(CRASH) -cycles $(or $(CYCLES),100) -seed $(or $(SEED),0) $(ARGS)
 
 tamper: postgres ## Check that changes to the audit log are detected, N=1000 times
-	TAMPER=$(or $(N),1000) go test -vet=off -timeout 600m -count 1 -v -run TestTampering ./audit
-	TAMPER=1 go test -vet=off -timeout 60m -count 1 -v -run 'TestTampering|TestE2ETampering' ./db
+	TAMPER=$(or $(N),1000) go test -vet=off -timeout 600m -count 1 -v -run TestE2ETampering ./audit
+	TAMPER=1 go test -vet=off -timeout 60m -count 1 -v -run TestE2ETampering ./db
 
 upgrade: postgres ## Rehearse a rolling upgrade under load, FROM=a git revision
 	@$(CRASH) -measure upgrade -from '$(FROM)' $(ARGS)

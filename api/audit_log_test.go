@@ -37,7 +37,7 @@ func (b *bundle) audited(t *testing.T, query string) (types []string, next strin
 	return types, next
 }
 
-func TestTheAuditTrailIsSearchedByEachFilter(t *testing.T) {
+func TestE2ETheAuditTrailIsSearchedByEachFilter(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	require.NoError(t, b.store.NoteServiceEvent(t.Context(), "config", "config.loaded", approvals.Actor{Kind: approvals.ActorWorker}, nil))
@@ -98,7 +98,7 @@ func reversed(s []string) []string {
 	return out
 }
 
-func TestPagesOfTheAuditTrailAreTheExportOfIt(t *testing.T) {
+func TestE2EPagesOfTheAuditTrailAreTheExportOfIt(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	for range 7 {
@@ -200,7 +200,7 @@ func (b *bundle) export(t *testing.T) *http.Response {
 	return res
 }
 
-func TestExportStopsWhenItsReaderLosesAccess(t *testing.T) {
+func TestE2EExportStopsWhenItsReaderLosesAccess(t *testing.T) {
 	t.Parallel()
 	for name, leave := range map[string]func(b *bundle, res *http.Response){
 		"the client leaves":      func(_ *bundle, res *http.Response) { _ = res.Body.Close() },

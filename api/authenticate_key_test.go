@@ -174,8 +174,8 @@ func TestKeyNameIsAuditedButNotReturned(t *testing.T) {
 	require.NotContains(t, string(b.get(t, "/v1/tickets/"+id+"/events").raw), "cancels", "which key is not shown")
 }
 
-// TestADumpOfTheDatabaseAuthenticatesNothing tries all that could be a key or token.
-func TestADumpOfTheDatabaseAuthenticatesNothing(t *testing.T) {
+// TestE2EADumpOfTheDatabaseAuthenticatesNothing tries all that could be a key or token.
+func TestE2EADumpOfTheDatabaseAuthenticatesNothing(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	id := b.submit(t, strings.Replace(deletion, "{", `{"callback":{"url":"https://hooks.example.com/x"},`, 1)).id(t)

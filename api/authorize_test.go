@@ -286,7 +286,7 @@ func (c cell) object(t *testing.T, b *bundle, owner string) string {
 	return id
 }
 
-func TestEveryOperationEnforcesTheAccessTable(t *testing.T) {
+func TestE2EEveryOperationEnforcesTheAccessTable(t *testing.T) {
 	t.Parallel()
 	spec, err := loadContract()
 	require.NoError(t, err, "load openapi.yaml")
@@ -433,7 +433,7 @@ func TestAnOperationThatIsInNoRowCannotBeRegistered(t *testing.T) {
 		func() { api.Guard("forgottenOperation") })
 }
 
-func TestNoOperationTakesFieldsItDoesNotHave(t *testing.T) {
+func TestE2ENoOperationTakesFieldsItDoesNotHave(t *testing.T) {
 	t.Parallel()
 	spec, err := loadContract()
 	require.NoError(t, err, "load openapi.yaml")

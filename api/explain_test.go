@@ -128,7 +128,7 @@ func TestExplainTakesTheBodyOfASubmit(t *testing.T) {
 }
 
 // Large bodies must not delay small ones. Without the limit, 60 requests of a megabyte took three gigabytes.
-func TestLargeBodyParsingIsLimited(t *testing.T) {
+func TestE2ELargeBodyParsingIsLimited(t *testing.T) {
 	t.Parallel()
 	places := max(2, runtime.GOMAXPROCS(0))
 	inside, release := make(chan bool, places), make(chan bool)

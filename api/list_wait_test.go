@@ -74,7 +74,7 @@ func (c call) now() call {
 	return out
 }
 
-func TestUnchangedListIsNotModified(t *testing.T) {
+func TestE2EUnchangedListIsNotModified(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.submit(t, deletion)

@@ -47,7 +47,7 @@ var fates = map[string]fate{
 // single lists the kept headers that are ambiguous when repeated.
 var single = []string{"Content-Type", "Idempotency-Key", "X-Request-Id"}
 
-func TestProxyKeepsDropsOrRefusesEachHeader(t *testing.T) {
+func TestE2EProxyKeepsDropsOrRefusesEachHeader(t *testing.T) {
 	t.Parallel()
 	w := setupFront(t, false)
 	cases := 0

@@ -22,7 +22,7 @@ func (w *frontWorld) redirects(t *testing.T, status int, location string) {
 	}
 }
 
-func TestUpstreamCannotRedirectProxyClientsToOurAPI(t *testing.T) {
+func TestE2EUpstreamCannotRedirectProxyClientsToOurAPI(t *testing.T) {
 	t.Parallel()
 	w := setupFront(t, true)
 	for _, location := range []string{

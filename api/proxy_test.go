@@ -333,7 +333,7 @@ func TestProxyWithoutWorkersReturnsTheTicket(t *testing.T) {
 	require.Empty(t, r.header.Get("Preference-Applied"), "nothing was asked")
 }
 
-func TestWorkersMakeTheCallWhenItIsNotMadeDirectly(t *testing.T) {
+func TestE2EWorkersMakeTheCallWhenItIsNotMadeDirectly(t *testing.T) {
 	t.Parallel()
 	for name, direct := range map[string]func(context.Context, string, api.AnswerSink) error{
 		"not at all": nil,
@@ -633,7 +633,7 @@ func TestDetailsNameTheHeaderAndTheLimit(t *testing.T) {
 	require.Contains(t, r.field(t, "detail"), "1048576 bytes")
 }
 
-func TestProxyResponsesForbidSharedCaching(t *testing.T) {
+func TestE2EProxyResponsesForbidSharedCaching(t *testing.T) {
 	t.Parallel()
 	w := setupFront(t, true)
 	for theirs, want := range map[string]string{

@@ -57,7 +57,7 @@ const frontHead = "Host: countersign\r\nAuthorization: Bearer KEY\r\n"
 
 // A request whose bytes two servers could read in two ways is refused, or read in the one
 // way that the RFC prescribes. A smuggled request never becomes a call.
-func TestRawRequestIsStoredExactlyOrRefused(t *testing.T) {
+func TestE2ERawRequestIsStoredExactlyOrRefused(t *testing.T) {
 	t.Parallel()
 	w := setupFront(t, false)
 	type stored struct{ path, query, body string }

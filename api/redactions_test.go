@@ -27,7 +27,7 @@ func TestSecretStaysHiddenIfAnotherRuleDecides(t *testing.T) {
 	require.Empty(t, redacts("POST", "/elsewhere", ""))
 }
 
-func TestAllowedCallsOfARunAreNotRateLimited(t *testing.T) {
+func TestE2EAllowedCallsOfARunAreNotRateLimited(t *testing.T) {
 	t.Parallel()
 	p := setupLimited(t, "  - {name: change,", "  - {name: parts, match: {path: /part}, action: allow}\n  - {name: change,")
 	_, key := p.startedRun(t, p.key, "deploy")

@@ -25,7 +25,7 @@ runs:
 `
 
 // A client was told that its repeat joins the ticket. That must hold if the repeat would need no card.
-func TestRepeatThatNeedsNoCardJoins(t *testing.T) {
+func TestE2ERepeatThatNeedsNoCardJoins(t *testing.T) {
 	t.Parallel()
 	w := &holdWorld{pool: dbtest.Pool(t), calls: make(map[string]int), handlers: make(map[string]http.HandlerFunc)}
 	upstream := httptest.NewServer(http.HandlerFunc(w.serve))
@@ -71,7 +71,7 @@ func TestRepeatThatNeedsNoCardJoins(t *testing.T) {
 	require.Equal(t, 3, w.sent("/sent"), "equal calls that the run lets pass are separate calls")
 }
 
-func TestRepeatUnderGrantOrBudgetJoins(t *testing.T) {
+func TestE2ERepeatUnderGrantOrBudgetJoins(t *testing.T) {
 	t.Parallel()
 	w := setupHold(t)
 	lenient := w.processWith(t, strings.NewReplacer("rules:\n", "rules:\n  - {name: few, match: {path: /few}, action: allow, budget: {calls: 5, per: 1h}}\n"))

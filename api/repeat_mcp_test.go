@@ -28,7 +28,7 @@ func fileServer() http.HandlerFunc {
 	return mcp.NewStreamableHTTPHandler(func(*http.Request) *mcp.Server { return server }, &mcp.StreamableHTTPOptions{Stateless: true, JSONResponse: true}).ServeHTTP
 }
 
-func TestRepeatedToolCalls(t *testing.T) {
+func TestE2ERepeatedToolCalls(t *testing.T) {
 	t.Parallel()
 	w := setupHold(t)
 	w.handle("/files", fileServer())

@@ -16,7 +16,7 @@ import (
 )
 
 // These are quick copies of the cases that internal/testtools/sdktest runs with real programs.
-func TestRepeats(t *testing.T) {
+func TestE2ERepeats(t *testing.T) {
 	t.Parallel()
 	w := setupHold(t)
 	for name, test := range map[string]func(*testing.T, *holdWorld){

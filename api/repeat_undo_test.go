@@ -19,7 +19,7 @@ import (
 )
 
 // These are quick copies of the cases that internal/testtools/sdktest runs with Vault, gh, git and OpenAI's Agents SDK.
-func TestOldResultNeverPassesForANewOne(t *testing.T) {
+func TestE2EOldResultNeverPassesForANewOne(t *testing.T) {
 	t.Parallel()
 	w := setupHold(t)
 	for name, test := range map[string]func(*testing.T, *holdWorld){

@@ -13,7 +13,7 @@ import (
 	"countersign/db"
 )
 
-func TestResultIsTheUpstreamResponse(t *testing.T) {
+func TestE2EResultIsTheUpstreamResponse(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	for name, c := range map[string]struct {

@@ -98,7 +98,7 @@ func TestRunThatWasTerminatedBeforeItsTimeLimitFails(t *testing.T) {
 }
 
 // A process verifies only the new events of a long run. Its rows are still compared with the whole trail.
-func TestLongRunIsStillVerified(t *testing.T) {
+func TestE2ELongRunIsStillVerified(t *testing.T) {
 	t.Parallel()
 	for name, tampering := range map[string]string{
 		"count":     `UPDATE tickets SET grant_state = jsonb_set(grant_state, '{used}', '1') WHERE id = '%s'`,

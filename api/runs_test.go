@@ -207,7 +207,7 @@ func TestRunCountsRacingCallsExactly(t *testing.T) {
 	b.requireInvariants(t)
 }
 
-func TestRunEnds(t *testing.T) {
+func TestE2ERunEnds(t *testing.T) {
 	t.Parallel()
 	for want, end := range map[string]func(t *testing.T, b *bundle, id string){
 		"stopped by chen: wrong release": func(t *testing.T, b *bundle, id string) {
@@ -310,7 +310,7 @@ func TestBadRunRequestsAreRefused(t *testing.T) {
 	requireProblem(t, b.keyed(t, b.key, "/v1/runs/"+b.submit(t, deletion).id(t)+"/start", ""), http.StatusConflict, "conflict")
 }
 
-func TestRunSucceedsOnlyIfItDidAllItsWork(t *testing.T) {
+func TestE2ERunSucceedsOnlyIfItDidAllItsWork(t *testing.T) {
 	t.Parallel()
 	endGrant := func(t *testing.T, b *bundle, id string, state approvals.GrantState) {
 		t.Helper()

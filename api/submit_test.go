@@ -60,7 +60,7 @@ func TestSubmitReturnsATicketAndItsLocation(t *testing.T) {
 	dbtest.RequireTrail(t, b.store, id, approvals.EventCreated)
 }
 
-func TestSubmitKeepsTheBytesOfTheBody(t *testing.T) {
+func TestE2ESubmitKeepsTheBytesOfTheBody(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	for name, c := range map[string]struct{ field, want, contentType string }{

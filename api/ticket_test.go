@@ -163,7 +163,7 @@ func TestTicketOfAnotherCallerLooksLikeNone(t *testing.T) {
 	dbtest.RequireTrail(t, b.store, theirs, approvals.EventCreated) // nothing was written on it
 }
 
-func TestLongPollReturnsWhenTheTicketIsDone(t *testing.T) {
+func TestE2ELongPollReturnsWhenTheTicketIsDone(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	for name, c := range map[string]struct {
@@ -213,7 +213,7 @@ func TestLongPollWithAVersionReturnsAtTheNextOne(t *testing.T) {
 	require.Equal(t, http.StatusOK, b.get(t, path, "If-None-Match", `"1"`).status, "status for an old version")
 }
 
-func TestLongPollTimeoutReturnsTheCurrentTicket(t *testing.T) {
+func TestE2ELongPollTimeoutReturnsTheCurrentTicket(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	path := "/v1/tickets/" + b.submit(t, deletion).id(t)

@@ -62,7 +62,7 @@ func TestNullEntryOfAMapIsAbsent(t *testing.T) {
 	requireProblem(t, submit(body+"{}"), http.StatusBadRequest, "malformed_json")
 }
 
-func TestErrorsOfHeldCallsNameTheirLimit(t *testing.T) {
+func TestE2EErrorsOfHeldCallsNameTheirLimit(t *testing.T) {
 	t.Parallel()
 	p := setupLimited(t, "submit: 2/h, read: 2/h", "waiting: 1", "preset: github", "preset: github, hold: 1m")
 	waiting := string(p.send(t, "PATCH", "/proxy/cluster/api/v1/configmaps/shop?fieldManager=helm", "", "User-Agent", "Helm/4.0.0").raw)
@@ -79,7 +79,7 @@ func TestErrorsOfHeldCallsNameTheirLimit(t *testing.T) {
 	require.NotContains(t, <-responses, "limits.waiting")
 }
 
-func TestToolOfAnMCPServerWithNullAndALargeImage(t *testing.T) {
+func TestE2EToolOfAnMCPServerWithNullAndALargeImage(t *testing.T) {
 	t.Parallel()
 	w := setupHold(t)
 	w.handle("/files", func(rw http.ResponseWriter, r *http.Request) {

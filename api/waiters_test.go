@@ -48,7 +48,7 @@ func setupCounted(t *testing.T) (b *bundle, asked *statements) {
 	return b, asked
 }
 
-func TestAThousandLongPollsCostOneReadEach(t *testing.T) {
+func TestE2EAThousandLongPollsCostOneReadEach(t *testing.T) {
 	t.Parallel()
 	const tickets, each, changed = 100, 10, 10
 	b, asked := setupCounted(t)

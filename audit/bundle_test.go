@@ -280,7 +280,7 @@ func TestDirectoryAndArchiveGiveTheSameReport(t *testing.T) {
 }
 
 // Random verbs on several tickets must give a log without findings.
-func TestGeneratedLogsVerify(t *testing.T) {
+func TestE2EGeneratedLogsVerify(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(rt *rapid.T) {
 		var stories []*story

@@ -456,7 +456,7 @@ func TestEveryKindOfEventVerifies(t *testing.T) {
 }
 
 // This seals the events of random verbs, and verifies the trail after each.
-func TestGeneratedTrailsVerify(t *testing.T) {
+func TestE2EGeneratedTrailsVerify(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(rt *rapid.T) {
 		s := beginAfter(rapid.SampledFrom([]time.Time{{}, at.Add(time.Minute)}).Draw(rt, "not before"))

@@ -90,7 +90,7 @@ func usage(t *testing.T) (cpu time.Duration, peak int64) {
 }
 
 // This verifies a bundle of EVIDENCE events (default 3000) and logs the cost; see make evidence.
-func TestManyEventsAreVerifiedAsAStream(t *testing.T) {
+func TestE2EManyEventsAreVerifiedAsAStream(t *testing.T) {
 	t.Parallel()
 	events, err := strconv.ParseInt(os.Getenv("EVIDENCE"), 10, 64)
 	if err != nil {

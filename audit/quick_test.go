@@ -32,7 +32,7 @@ func TestForgedRetentionCoversNoEntries(t *testing.T) {
 
 // An event that cannot be parsed again would stop the log for good. The writer must get an error, so that its action
 // does not happen.
-func TestOversizedRecordIsNotSealed(t *testing.T) {
+func TestE2EOversizedRecordIsNotSealed(t *testing.T) {
 	t.Parallel()
 	_, err := audit.SealRecord(audit.Record{Stream: "audit", Seq: 1, Type: "audit.retained"}, strings.Repeat("x", 16<<20), signer)
 	require.ErrorContains(t, err, "too long")

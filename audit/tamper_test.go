@@ -514,9 +514,9 @@ func anyWorld(r *rand.Rand) *world {
 	return worldOf(stories...)
 }
 
-// TestTampering applies each kind of tampering TAMPER times (default 5). The verifier must report its class and
+// TestE2ETampering applies each kind of tampering TAMPER times (default 5). The verifier must report its class and
 // position, and nothing for an untouched log.
-func TestTampering(t *testing.T) {
+func TestE2ETampering(t *testing.T) {
 	t.Parallel()
 	runs, err := strconv.Atoi(os.Getenv("TAMPER"))
 	if err != nil {

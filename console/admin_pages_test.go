@@ -100,7 +100,7 @@ func TestAuditSearch(t *testing.T) {
 	require.Contains(t, wrong.body, `value="yesterday"`, "what was typed is still there")
 }
 
-func TestAuditPagesMissNoEvent(t *testing.T) {
+func TestE2EAuditPagesMissNoEvent(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	want := make(map[string]bool)

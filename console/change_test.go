@@ -22,7 +22,7 @@ func (g *browser) draft(id string) url.Values {
 	return url.Values{"path": {t.Call.Path}, "query": {t.Call.Query}, "body": {string(t.Call.Body)}, "justification": {t.Justification}}
 }
 
-func TestChangeSupersedesOpenTicket(t *testing.T) {
+func TestE2EChangeSupersedesOpenTicket(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	old := h.submit(t, "/refunds?x=1", "{\n \"amount\": 4200\n}")

@@ -25,7 +25,7 @@ type role struct {
 	stranger, loggedOut bool
 }
 
-func TestEveryPageForEveryRole(t *testing.T) {
+func TestE2EEveryPageForEveryRole(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	h.tryAll(t, map[string]role{
@@ -169,7 +169,7 @@ func TestAnonymousFormsAreBounded(t *testing.T) {
 	require.Contains(t, got.Body.String(), "kept", "whose session is over gets back what they typed")
 }
 
-func TestOpenFormWorksAfterNewLogin(t *testing.T) {
+func TestE2EOpenFormWorksAfterNewLogin(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	bo := h.as(t, "bo")

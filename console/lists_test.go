@@ -236,7 +236,7 @@ func TestCallUnderARunIsNoCard(t *testing.T) {
 	require.NotContains(t, inbox, "→ ·", "a run has no upstream")
 }
 
-func TestInForce(t *testing.T) {
+func TestE2EInForce(t *testing.T) {
 	t.Parallel()
 	h := setupLists(t)
 	olga := h.as(t, "olga")
@@ -303,7 +303,7 @@ func (h *fixture) wasteAttention(t *testing.T) {
 		UPDATE tickets SET approved_at = created_at + interval '2 s' WHERE id IN (SELECT ticket_id FROM decisions WHERE verdict = 'approve')`)
 }
 
-func TestFiguresShowWhereAttentionIsWasted(t *testing.T) {
+func TestE2EFiguresShowWhereAttentionIsWasted(t *testing.T) {
 	t.Parallel()
 	h := setupLists(t)
 	h.wasteAttention(t)

@@ -55,7 +55,7 @@ func TestKeyLoginLinkWorksOnceAndLeadsToTheWantedPage(t *testing.T) {
 	require.Equal(t, http.StatusForbidden, h.visitor(t).post("/console/login/key", unused).status)
 }
 
-func TestKeySessionCannotEnrolOrBypassAPasskey(t *testing.T) {
+func TestE2EKeySessionCannotEnrolOrBypassAPasskey(t *testing.T) {
 	t.Parallel()
 	h := setupWithKey(t)
 	olga := h.visitor(t)

@@ -15,7 +15,7 @@ import (
 // maxPageBytes bounds the size of a page, in bytes.
 const maxPageBytes = 100_000
 
-func TestLongCallIsFoldedUntilViewed(t *testing.T) {
+func TestE2ELongCallIsFoldedUntilViewed(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	long := `{"note":"` + strings.Repeat("x", 1<<20-20) + `the end"}`
@@ -41,7 +41,7 @@ func TestLongCallIsFoldedUntilViewed(t *testing.T) {
 	require.Equal(t, approvals.Pending, h.ticket(t, id).State)
 }
 
-func TestLongBodyIsLaidOutCompletely(t *testing.T) {
+func TestE2ELongBodyIsLaidOutCompletely(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	var rows []string
@@ -59,7 +59,7 @@ func TestLongBodyIsLaidOutCompletely(t *testing.T) {
 	require.Len(t, h.ticket(t, id).Decisions, 1)
 }
 
-func TestFullInboxStaysSmall(t *testing.T) {
+func TestE2EFullInboxStaysSmall(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	bo := h.as(t, "bo")

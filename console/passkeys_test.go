@@ -132,7 +132,7 @@ func TestPasskeyApprovalIsVerifiable(t *testing.T) {
 	require.Error(t, d.VerifyAssertion(h.submit(t, "/payouts", payout).ID), "another ticket")
 }
 
-func TestSignatureMustMatchDecision(t *testing.T) {
+func TestE2ESignatureMustMatchDecision(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	id, other, key := h.submit(t, "/payouts", payout).ID, h.submit(t, "/payouts", `{"amount":1}`).ID, newAuthenticator(t)
@@ -159,7 +159,7 @@ func TestSignatureMustMatchDecision(t *testing.T) {
 	require.Len(t, h.ticket(t, id).Decisions, 1)
 }
 
-func TestPasskeyNeedsConfirmation(t *testing.T) {
+func TestE2EPasskeyNeedsConfirmation(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	id, key := h.submit(t, "/payouts", payout).ID, newAuthenticator(t)

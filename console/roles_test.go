@@ -31,7 +31,7 @@ func (h *fixture) logInWithGroups(t *testing.T, p *provider, name string, groups
 	return g
 }
 
-func TestEveryPageForEveryClaimedRole(t *testing.T) {
+func TestE2EEveryPageForEveryClaimedRole(t *testing.T) {
 	t.Parallel()
 	h, p, _ := setupRoles(t)
 	auditor, operator := policy.Roles{Auditor: true}, policy.Roles{Operator: true}

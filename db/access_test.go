@@ -41,7 +41,7 @@ func accessRows(t *testing.T, conn *pgx.Conn) []string {
 	return queryTexts(t, conn, `SELECT concat_ws(' ', path, status, error) FROM audit.access ORDER BY path, at`)
 }
 
-func TestAccessRecordsAreBatchedExportedAndVerified(t *testing.T) {
+func TestE2EAccessRecordsAreBatchedExportedAndVerified(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	const calls = 200
@@ -81,7 +81,7 @@ func TestAccessRecordsAreBatchedExportedAndVerified(t *testing.T) {
 	require.Empty(t, rowsOf(t, limited, `SELECT * FROM audit_export.access_events`))
 }
 
-func TestTamperingWithAccessRecordsIsFound(t *testing.T) {
+func TestE2ETamperingWithAccessRecordsIsFound(t *testing.T) {
 	t.Parallel()
 	w := newTamperWorld(t)
 	restore := w.snapshot(t)
@@ -172,7 +172,7 @@ func TestAccessStartsANewStreamAfterAFailover(t *testing.T) {
 	require.Empty(t, verify(t, exported(t, f, db.Selection{})).Findings)
 }
 
-func TestRetentionDeletesAccessRecords(t *testing.T) {
+func TestE2ERetentionDeletesAccessRecords(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	at := func(when time.Time) func(*db.Config) {

@@ -78,7 +78,7 @@ func (f fixture) submits(t *testing.T, n int) (ids []string) {
 	return ids
 }
 
-func TestChangesThatWaitShareTransactions(t *testing.T) {
+func TestE2EChangesThatWaitShareTransactions(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	ids := f.submits(t, 20)

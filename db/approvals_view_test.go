@@ -13,8 +13,8 @@ import (
 	"countersign/db/dbtest"
 )
 
-// TestTheManualsQuerySaysWhoApprovedEveryCall sends a call on each basis, and one after an approval has lapsed.
-func TestTheManualsQuerySaysWhoApprovedEveryCall(t *testing.T) {
+// TestE2ETheManualsQuerySaysWhoApprovedEveryCall sends a call on each basis, and one after an approval has lapsed.
+func TestE2ETheManualsQuerySaysWhoApprovedEveryCall(t *testing.T) {
 	t.Parallel()
 	f, gone := setup(t), leaving(directory, "bo")
 	send := func(id string, first ...db.Decide) string {

@@ -86,7 +86,7 @@ func listed(t *testing.T) (fixture, *pgxpool.Pool) {
 
 // A query that runs every second, or on every page view, must cost only what it returns. It must not read the history
 // or the whole backlog.
-func TestPeriodicQueriesDoNotScanTheBacklog(t *testing.T) {
+func TestE2EPeriodicQueriesDoNotScanTheBacklog(t *testing.T) {
 	t.Parallel()
 	f, pool := listed(t)
 	f.queue(t, note("first", "C1", 1))
@@ -124,7 +124,7 @@ func TestPeriodicQueriesDoNotScanTheBacklog(t *testing.T) {
 
 // Postgres keeps plans that it made while nothing was pending, when the index of pending rows was the quickest way to
 // any row.
-func TestQueryPlansFromBeforeABacklogDoNotScanIt(t *testing.T) {
+func TestE2EQueryPlansFromBeforeABacklogDoNotScanIt(t *testing.T) {
 	t.Parallel()
 	for name, history := range map[string]int{"a new database": 0, "an old one": 10_000} {
 		t.Run(name, func(t *testing.T) { t.Parallel(); planBeforeABacklog(t, history) })
@@ -175,7 +175,7 @@ func readAsPlanned(t *testing.T, owner *pgx.Conn, q pgx.QueuedQuery, counted str
 }
 
 // While there are few callbacks, the index of all that an endpoint ever had looks as good as any.
-func TestQueryPlansForFewCallbacksDoNotScanLaterOnes(t *testing.T) {
+func TestE2EQueryPlansForFewCallbacksDoNotScanLaterOnes(t *testing.T) {
 	t.Parallel()
 	f, _ := listed(t)
 	owner := superuser(t, f.url)
@@ -208,7 +208,7 @@ func TestQueryPlansForFewCallbacksDoNotScanLaterOnes(t *testing.T) {
 	}
 }
 
-func TestTheCallbacksOfAQuietEndpointAreListedWithoutReadingThoseOfOthers(t *testing.T) {
+func TestE2ETheCallbacksOfAQuietEndpointAreListedWithoutReadingThoseOfOthers(t *testing.T) {
 	t.Parallel()
 	f, pool := listed(t)
 	fill(t, superuser(t, f.url), f.submit(t, plan(stage(1))).ID)
@@ -247,7 +247,7 @@ func statementsOfTelling(t *testing.T, f fixture, x approvals.Ticket) (list []pg
 }
 
 // Starting another process takes Postgres longer than any of our statements does, and it decides by guesses.
-func TestNoStatementUsesParallelWorkers(t *testing.T) {
+func TestE2ENoStatementUsesParallelWorkers(t *testing.T) {
 	t.Parallel()
 	f, pool := listed(t)
 	fill(t, superuser(t, f.url), f.submit(t, plan(stage(1))).ID)
@@ -261,7 +261,7 @@ func TestNoStatementUsesParallelWorkers(t *testing.T) {
 	require.NotContains(t, planned, "Gather")
 }
 
-func TestAnExportOfOneTicketReadsNoOthers(t *testing.T) {
+func TestE2EAnExportOfOneTicketReadsNoOthers(t *testing.T) {
 	t.Parallel()
 	f, pool := listed(t)
 	open := f.submit(t, plan(stage(1)))

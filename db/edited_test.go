@@ -22,7 +22,7 @@ var edits = map[string]string{
 	"tiers":          `UPDATE tickets SET tiers = '{9,9,9}' WHERE id = $1`,
 }
 
-func TestNoTransitionPanicsOnAnEditedPlan(t *testing.T) {
+func TestE2ENoTransitionPanicsOnAnEditedPlan(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	super := superuser(t, f.url)

@@ -168,7 +168,7 @@ func TestOnePersonMayDecideInEveryStageWhereThePlanSaysSo(t *testing.T) {
 	f.whole(t, id, approvals.EventCreated, approvals.EventDecided, approvals.EventStageCompleted, approvals.EventDecided, approvals.EventApproved)
 }
 
-func TestQuestionsAreCountedAndPauseTheHoursOfWork(t *testing.T) {
+func TestE2EQuestionsAreCountedAndPauseTheHoursOfWork(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	now := f.now(t)
@@ -345,7 +345,7 @@ func TestAStaleApprovalThatEndsTheTicketEndsItUnsent(t *testing.T) {
 	}
 }
 
-func TestAReopenedTicketGoesThroughAllItsStatesAgain(t *testing.T) {
+func TestE2EAReopenedTicketGoesThroughAllItsStatesAgain(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	for _, end := range []string{"Decide", "Ask", "Cancel", "Expire", "Remind"} {

@@ -31,7 +31,7 @@ func grown(t *testing.T, f fixture, tickets int) (all []audit.Checkpoint) {
 	return all
 }
 
-func TestExportOfOneTicketDoesNotGrowWithTheLog(t *testing.T) {
+func TestE2EExportOfOneTicketDoesNotGrowWithTheLog(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	pool := dbtest.PoolOf(t, f.url)

@@ -42,7 +42,7 @@ func TestReleasedBundleVerifiesWithoutViews(t *testing.T) {
 	require.False(t, r.ViewsChecked)
 }
 
-func TestReleasedRowsVerifyWithViewsAfterMigrating(t *testing.T) {
+func TestE2EReleasedRowsVerifyWithViewsAfterMigrating(t *testing.T) {
 	t.Parallel()
 	url := dbtest.Empty(t)
 	migrateTo(t, url, releasedSchema, 0, releasedSchema)

@@ -81,7 +81,7 @@ func everyVerb(t *testing.T, f fixture) {
 	}
 }
 
-func TestExportVerifiesAfterEveryTransition(t *testing.T) {
+func TestE2EExportVerifiesAfterEveryTransition(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	conn := superuser(t, f.url)
@@ -160,8 +160,8 @@ func TestExportOfATimeRangeIsComplete(t *testing.T) {
 	require.Equal(t, within, r.Findings[0].Stream, "whoever leaves out a ticket of the range is found out")
 }
 
-// TestEveryReceiptAgreesWithTheLog also when it is asked for long after, and the data of its ticket is destroyed.
-func TestEveryReceiptAgreesWithTheLog(t *testing.T) {
+// TestE2EEveryReceiptAgreesWithTheLog also when it is asked for long after, and the data of its ticket is destroyed.
+func TestE2EEveryReceiptAgreesWithTheLog(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	everyVerb(t, f)

@@ -80,7 +80,7 @@ func TestAuditorRunsTheReadmeQueries(t *testing.T) {
 	require.NotZero(t, queries, "the README has no SQL")
 }
 
-func TestAuditorExportVerifiesWithRetainedAndShreddedTickets(t *testing.T) {
+func TestE2EAuditorExportVerifiesWithRetainedAndShreddedTickets(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	conn := superuser(t, f.url)

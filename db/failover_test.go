@@ -166,7 +166,7 @@ func TestStoreIsNotReadyAfterTheDiskWasFull(t *testing.T) {
 	require.ErrorIs(t, store.Ready(t.Context()), durable.ErrDiskFull)
 }
 
-func TestSessionsIgnoreTheDatabasesDisplaySettings(t *testing.T) {
+func TestE2ESessionsIgnoreTheDatabasesDisplaySettings(t *testing.T) {
 	t.Parallel()
 	url := dbtest.Empty(t)
 	admin := superuser(t, url)

@@ -334,9 +334,9 @@ func TestEveryTransitionIsTested(t *testing.T) {
 	require.ElementsMatch(t, want, slices.Collect(maps.Keys(verbs)))
 }
 
-// TestEveryTransitionIsAtomic fails each statement of each verb in turn, the audit
+// TestE2EEveryTransitionIsAtomic fails each statement of each verb in turn, the audit
 // insert among them: the tables a verb writes are found out by watching it.
-func TestEveryTransitionIsAtomic(t *testing.T) {
+func TestE2EEveryTransitionIsAtomic(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	saboteur := sabotage(t, f.url)

@@ -23,7 +23,7 @@ func proxied(t *testing.T, dsn string) (*dbtest.Proxy, string) {
 	return p, u.String()
 }
 
-func TestHalfOpenConnectionsAreReplacedAndTheirLocksFreed(t *testing.T) {
+func TestE2EHalfOpenConnectionsAreReplacedAndTheirLocksFreed(t *testing.T) {
 	t.Parallel()
 	proxy, dsn := proxied(t, dbtest.Database(t))
 	pool := dbtest.PoolOf(t, dsn)
@@ -41,7 +41,7 @@ func TestHalfOpenConnectionsAreReplacedAndTheirLocksFreed(t *testing.T) {
 	require.NoError(t, err)
 }
 
-func TestAStatementThatTakesLongIsNotTakenForLost(t *testing.T) {
+func TestE2EAStatementThatTakesLongIsNotTakenForLost(t *testing.T) {
 	t.Parallel()
 	pool := dbtest.Pool(t)
 	idle := dbtest.Hold(t, pool, `SELECT`)
@@ -66,7 +66,7 @@ func TestTheProxyRecognisesTheCommitOfATicket(t *testing.T) {
 }
 
 // The kernel keeps a frozen process's connections alive, so no other process could sign the log.
-func TestLockIsReleasedWhenItsHolderFreezes(t *testing.T) {
+func TestE2ELockIsReleasedWhenItsHolderFreezes(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	ctx, cancel := context.WithTimeout(t.Context(), dbtest.Stretch(time.Second))

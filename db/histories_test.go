@@ -164,9 +164,9 @@ func history(t *testing.T, stores []*db.Store, r *rand.Rand, req db.SubmitReques
 	return out
 }
 
-// TestHistoriesAreLinearizable records HISTORIES (default 8) of them, and looks whether there is an
+// TestE2EHistoriesAreLinearizable records HISTORIES (default 8) of them, and looks whether there is an
 // order in which the domain would have given the same answers.
-func TestHistoriesAreLinearizable(t *testing.T) {
+func TestE2EHistoriesAreLinearizable(t *testing.T) {
 	t.Parallel()
 	n, err := strconv.Atoi(os.Getenv("HISTORIES"))
 	if err != nil {

@@ -71,7 +71,7 @@ func signalled(t *testing.T, sub *db.Subscription, what string) {
 	}
 }
 
-func TestAThousandWaitersCostNoQueriesOfTheirOwn(t *testing.T) {
+func TestE2EAThousandWaitersCostNoQueriesOfTheirOwn(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	ids := f.submitMany(t, 1000)
@@ -123,7 +123,7 @@ func TestWaiterIsNotWokenForAKnownVersion(t *testing.T) {
 	require.Equal(t, approvals.Approved, c.State, "the newest state, known without asking")
 }
 
-func TestNothingIsLostWhileTheListeningConnectionIsCut(t *testing.T) {
+func TestE2ENothingIsLostWhileTheListeningConnectionIsCut(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	ids := f.submitMany(t, 20)
@@ -149,7 +149,7 @@ func TestNothingIsLostWhileTheListeningConnectionIsCut(t *testing.T) {
 	}
 }
 
-func TestWaitersLearnThatATicketIsGone(t *testing.T) {
+func TestE2EWaitersLearnThatATicketIsGone(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	id := f.submit(t, plan(stage(1))).ID
@@ -183,7 +183,7 @@ func TestACallersSubscriptionHearsOfItsTicketsOnly(t *testing.T) {
 	require.Empty(t, foreign.Take().IDs, "another caller's")
 }
 
-func TestResyncFindsUnannouncedChanges(t *testing.T) {
+func TestE2EResyncFindsUnannouncedChanges(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	deaf, _ := f.counted(t) // it does not listen
@@ -201,7 +201,7 @@ func TestResyncFindsUnannouncedChanges(t *testing.T) {
 	require.GreaterOrEqual(t, news.Horizon, first.Horizon, "the horizon moves on")
 }
 
-func TestSlowSubscriberGetsAnOverflowSignal(t *testing.T) {
+func TestE2ESlowSubscriberGetsAnOverflowSignal(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	sub := f.store.Subscribe(db.Topic{Caller: "payroll-bot"})

@@ -42,7 +42,7 @@ func (s switched) claims(t *testing.T, by *db.Store) error {
 }
 
 // The database's owner can resume the queue there without any key.
-func TestCallsStayHaltedUntilASignedResume(t *testing.T) {
+func TestE2ECallsStayHaltedUntilASignedResume(t *testing.T) {
 	t.Parallel()
 	s := switchable(t)
 	require.NoError(t, s.claims(t, s.store), "nobody has ever halted them")
@@ -59,7 +59,7 @@ func TestCallsStayHaltedUntilASignedResume(t *testing.T) {
 	require.NoError(t, err)
 }
 
-func TestAKillSwitchIsNotUndoneByTakingItsEventsAway(t *testing.T) {
+func TestE2EAKillSwitchIsNotUndoneByTakingItsEventsAway(t *testing.T) {
 	t.Parallel()
 	s := switchable(t)
 	s.note(t, db.CallsHalted)

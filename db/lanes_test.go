@@ -78,7 +78,7 @@ func requireNoRoom(t *testing.T, err error, lane string) (wait time.Duration, op
 
 var billing = db.Lane{Upstream: "billing", Slots: 3}
 
-func TestConcurrentClaimsRespectTheLimit(t *testing.T) {
+func TestE2EConcurrentClaimsRespectTheLimit(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	other := dbtest.Store(t, dbtest.PoolOf(t, f.url), f.outbox) // another process
@@ -120,7 +120,7 @@ func TestConcurrentClaimsRespectTheLimit(t *testing.T) {
 	}
 }
 
-func TestQueuedCallIsNotUnstartedAndIsRemovedWhenFinal(t *testing.T) {
+func TestE2EQueuedCallIsNotUnstartedAndIsRemovedWhenFinal(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	ids := f.readies(t, 2, "payroll-bot")

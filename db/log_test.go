@@ -67,7 +67,7 @@ func requireLog(t *testing.T, url string, log *db.Log) int64 {
 	return edge.Size()
 }
 
-func TestEveryEventGetsOneLogIndexWith32Writers(t *testing.T) {
+func TestE2EEveryEventGetsOneLogIndexWith32Writers(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	log := integrator(t, f.url)
@@ -167,7 +167,7 @@ func forged(t *testing.T, s *audit.Signer, stream string, seq int64, prev audit.
 	return e
 }
 
-func TestAForgedEventStopsTheLogAndNothingPassesIt(t *testing.T) {
+func TestE2EAForgedEventStopsTheLogAndNothingPassesIt(t *testing.T) {
 	t.Parallel()
 	private, _, err := audit.NewKey("test/events") // the same name, another key
 	require.NoError(t, err)
@@ -265,7 +265,7 @@ func TestSignatureCacheRecognisesOwnEvents(t *testing.T) {
 	require.Error(t, err, "one that was signed elsewhere needs its key")
 }
 
-func TestUnsignedOldEventsStartTheLog(t *testing.T) {
+func TestE2EUnsignedOldEventsStartTheLog(t *testing.T) {
 	t.Parallel()
 	url := dbtest.Empty(t)
 	migrateTo(t, url, before, 0, before)

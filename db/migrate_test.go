@@ -154,9 +154,9 @@ func TestE2EConcurrentMigratorsAllSucceed(t *testing.T) {
 	require.Equal(t, schemaOf(t, dbtest.Database(t)), schemaOf(t, url))
 }
 
-// TestMigrateLocksBeforeItReadsTheVersion: a look without the lock may see the
+// TestE2EMigrateLocksBeforeItReadsTheVersion: a look without the lock may see the
 // mark of a step that is under way.
-func TestMigrateLocksBeforeItReadsTheVersion(t *testing.T) {
+func TestE2EMigrateLocksBeforeItReadsTheVersion(t *testing.T) {
 	t.Parallel()
 	url := dbtest.Empty(t)
 	other := superuser(t, url)
@@ -184,7 +184,7 @@ func TestMigrateLocksBeforeItReadsTheVersion(t *testing.T) {
 	require.ErrorIs(t, err, context.Canceled, "waiting ends with the context")
 }
 
-func TestAFailedMigrationSaysWhatIsWrongAndHowToGoOn(t *testing.T) {
+func TestE2EAFailedMigrationSaysWhatIsWrongAndHowToGoOn(t *testing.T) {
 	t.Parallel()
 	url := dbtest.Empty(t)
 	migrateTo(t, url, rivers, 0, rivers)
@@ -207,7 +207,7 @@ func TestAFailedMigrationSaysWhatIsWrongAndHowToGoOn(t *testing.T) {
 }
 
 // A statement that waits for a table lock blocks all later ones. The operator's statement timeout does not apply to it.
-func TestMigrationDoesNotBlockOthersBehindABackup(t *testing.T) {
+func TestE2EMigrationDoesNotBlockOthersBehindABackup(t *testing.T) {
 	t.Parallel()
 	t.Run("a step that is one transaction", func(t *testing.T) { t.Parallel(); migrateBesideABackup(t, 30) })
 	t.Run("a step that begins its own", func(t *testing.T) { t.Parallel(); migrateBesideABackup(t, 14) })
@@ -242,7 +242,7 @@ func migrateBesideABackup(t *testing.T, from int) {
 	migrateTo(t, url, migrations.Latest, migrations.Latest, migrations.Latest)
 }
 
-func TestTheFirstMigrationMayFailToo(t *testing.T) {
+func TestE2ETheFirstMigrationMayFailToo(t *testing.T) {
 	t.Parallel()
 	url := dbtest.Empty(t)
 	conn := superuser(t, url)
@@ -256,8 +256,8 @@ func TestTheFirstMigrationMayFailToo(t *testing.T) {
 	migrateTo(t, url, migrations.Latest, 0, migrations.Latest)
 }
 
-// TestMigrateWorksWithExistingRolesWithoutCreateRole: where a database's administrator makes roles, and the owner may not.
-func TestMigrateWorksWithExistingRolesWithoutCreateRole(t *testing.T) {
+// TestE2EMigrateWorksWithExistingRolesWithoutCreateRole: where a database's administrator makes roles, and the owner may not.
+func TestE2EMigrateWorksWithExistingRolesWithoutCreateRole(t *testing.T) {
 	t.Parallel()
 	_ = dbtest.Database(t) // its server has the roles
 	owner, err := url.Parse(dbtest.Empty(t))

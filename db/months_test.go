@@ -99,7 +99,7 @@ func prepared(ctx context.Context, url string, ahead int) error {
 	}
 }
 
-func TestRetentionDropsAWholePartition(t *testing.T) {
+func TestE2ERetentionDropsAWholePartition(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	super := superuser(t, f.url)
@@ -131,8 +131,8 @@ func TestRetentionDropsAWholePartition(t *testing.T) {
 	require.Positive(t, report.Retained)
 }
 
-// TestUpgradePartitionsExistingEventsWithoutLoss goes back to the schema before and up again, with tickets in it.
-func TestUpgradePartitionsExistingEventsWithoutLoss(t *testing.T) {
+// TestE2EUpgradePartitionsExistingEventsWithoutLoss goes back to the schema before and up again, with tickets in it.
+func TestE2EUpgradePartitionsExistingEventsWithoutLoss(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	super := superuser(t, f.url)
@@ -157,8 +157,8 @@ func TestUpgradePartitionsExistingEventsWithoutLoss(t *testing.T) {
 	refusedAtCommit(t, super, "version_has_its_event", `UPDATE tickets SET version = version + 1 WHERE id = '`+open+`'`)
 }
 
-// TestPartitionsAreCreatedDuringWrites: it locks the tables in orders of its own, and neither side may be ended for the other.
-func TestPartitionsAreCreatedDuringWrites(t *testing.T) {
+// TestE2EPartitionsAreCreatedDuringWrites: it locks the tables in orders of its own, and neither side may be ended for the other.
+func TestE2EPartitionsAreCreatedDuringWrites(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	migrateTo(t, f.url, 28, migrations.Latest, 28)

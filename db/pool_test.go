@@ -55,7 +55,7 @@ func first(conn net.Conn) pgproto3.FrontendMessage {
 	return m
 }
 
-func TestYoungQueryPlansAreRenewedEverySecond(t *testing.T) {
+func TestE2EYoungQueryPlansAreRenewedEverySecond(t *testing.T) {
 	t.Parallel()
 	var said discards
 	pool, err := db.Open(t.Context(), db.PoolConfig{URL: dbtest.Database(t), MaxConns: 1, Replan: true, Tracer: &said})
@@ -69,7 +69,7 @@ func TestYoungQueryPlansAreRenewedEverySecond(t *testing.T) {
 	})
 }
 
-func TestQueryPlansAreRenewedByUseNotByTime(t *testing.T) {
+func TestE2EQueryPlansAreRenewedByUseNotByTime(t *testing.T) {
 	t.Parallel()
 	var said discards
 	pool, err := db.Open(t.Context(), db.PoolConfig{URL: dbtest.Database(t), MaxConns: 1, Tracer: &said})

@@ -43,8 +43,8 @@ func (f fixture) keyedOf(t *testing.T, at time.Time, after ...string) string {
 
 var retired = time.Date(2025, 3, 1, 0, 0, 0, 0, time.UTC)
 
-// TestRetentionDeletesOldTicketsAndTheRestStillVerifies lets months go and verifies the log.
-func TestRetentionDeletesOldTicketsAndTheRestStillVerifies(t *testing.T) {
+// TestE2ERetentionDeletesOldTicketsAndTheRestStillVerifies lets months go and verifies the log.
+func TestE2ERetentionDeletesOldTicketsAndTheRestStillVerifies(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	delivered := []string{"Decide", "Claim", "BeginExecution", "FinishExecution", "DeliveryFailed", "Delivered"}
@@ -98,9 +98,9 @@ func TestRetentionDeletesOldTicketsAndTheRestStillVerifies(t *testing.T) {
 	require.False(t, verify(t, exported(t, f, db.Selection{})).OK(), "another event that is gone is missed all the same")
 }
 
-// TestTicketMarkedForDeletionCannotChange: the event would be one that nothing answers for, and, without a place in
+// TestE2ETicketMarkedForDeletionCannotChange: the event would be one that nothing answers for, and, without a place in
 // the log yet, stop the log for ever.
-func TestTicketMarkedForDeletionCannotChange(t *testing.T) {
+func TestE2ETicketMarkedForDeletionCannotChange(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	over := []string{"Cancel", "DeliveryFailed", "Delivered"}
@@ -164,7 +164,7 @@ func requireNoTraceOf(t *testing.T, f fixture, id string) {
 	}
 }
 
-func TestRetentionKeepsTicketsThatAreStillNeeded(t *testing.T) {
+func TestE2ERetentionKeepsTicketsThatAreStillNeeded(t *testing.T) {
 	t.Parallel()
 	for want, c := range map[string]struct {
 		after []string
@@ -220,7 +220,7 @@ func letGo(t *testing.T) (f fixture, old, kept string) {
 }
 
 // Any other gap in the log is evidence of a deletion.
-func TestOnlyEntriesCoveredByRetentionCanBeDeleted(t *testing.T) {
+func TestE2EOnlyEntriesCoveredByRetentionCanBeDeleted(t *testing.T) {
 	t.Parallel()
 	f, old, kept := letGo(t)
 	super := superuser(t, f.url)
@@ -246,8 +246,8 @@ func TestOnlyEntriesCoveredByRetentionCanBeDeleted(t *testing.T) {
 	require.Len(t, rowsOf(t, super, `SELECT 1 FROM audit_leaves WHERE stream = $1`, old), 1, "that one")
 }
 
-// TestAnEntryStaysWhoseHashTheTreeDoesNotHave: it would be the only one to say what was there.
-func TestAnEntryStaysWhoseHashTheTreeDoesNotHave(t *testing.T) {
+// TestE2EAnEntryStaysWhoseHashTheTreeDoesNotHave: it would be the only one to say what was there.
+func TestE2EAnEntryStaysWhoseHashTheTreeDoesNotHave(t *testing.T) {
 	t.Parallel()
 	f, old, _ := letGo(t)
 	super := superuser(t, f.url)
@@ -261,8 +261,8 @@ func TestAnEntryStaysWhoseHashTheTreeDoesNotHave(t *testing.T) {
 	require.Len(t, rowsOf(t, super, `SELECT 1 FROM audit_leaves WHERE stream = $1 AND seq = 2`, old), 1)
 }
 
-// TestDeletedEntryIsDetectedBesideRetention: the tiles have its hash as well.
-func TestDeletedEntryIsDetectedBesideRetention(t *testing.T) {
+// TestE2EDeletedEntryIsDetectedBesideRetention: the tiles have its hash as well.
+func TestE2EDeletedEntryIsDetectedBesideRetention(t *testing.T) {
 	t.Parallel()
 	f, _, kept := letGo(t)
 	super := superuser(t, f.url)
@@ -282,7 +282,7 @@ func TestDeletedEntryIsDetectedBesideRetention(t *testing.T) {
 }
 
 // This test migrates a database in which retention deleted months but not their log entries.
-func TestRetentionOfAnEarlierReleaseIsFinished(t *testing.T) {
+func TestE2ERetentionOfAnEarlierReleaseIsFinished(t *testing.T) {
 	t.Parallel()
 	f, old, _ := letGo(t)
 	super := superuser(t, f.url)
@@ -300,7 +300,7 @@ func TestRetentionOfAnEarlierReleaseIsFinished(t *testing.T) {
 }
 
 // An attacker with write access restores the ticket from a backup, after the log has dropped it.
-func TestDeletedTicketCannotBeReinserted(t *testing.T) {
+func TestE2EDeletedTicketCannotBeReinserted(t *testing.T) {
 	t.Parallel()
 	f, old, _ := letGo(t)
 	super := superuser(t, f.url)

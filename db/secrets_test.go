@@ -51,7 +51,7 @@ func blobs(t *testing.T, f fixture) (id string, out []blob) {
 }
 
 // An attacker with write access moves ciphertexts to other rows and columns.
-func TestNothingEncryptedCanBeReadAnywhereButWhereItBelongs(t *testing.T) {
+func TestE2ENothingEncryptedCanBeReadAnywhereButWhereItBelongs(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	_, all := blobs(t, f)

@@ -24,7 +24,7 @@ func instead(t *testing.T, id string) db.SubmitRequest {
 	return req
 }
 
-func TestASupersedingSubmitClosesTheOldTicketAndLinksBoth(t *testing.T) {
+func TestE2EASupersedingSubmitClosesTheOldTicketAndLinksBoth(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	for _, after := range [][]string{nil, {"Ask"}, {"Decide"}, {"Decide", "Claim"}} {
@@ -75,7 +75,7 @@ func TestASupersedingSubmitClosesTheOldTicketAndLinksBoth(t *testing.T) {
 	}
 }
 
-func TestATicketThatCannotBeSupersededLeavesNothingOfTheNewOne(t *testing.T) {
+func TestE2EATicketThatCannotBeSupersededLeavesNothingOfTheNewOne(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	conn := superuser(t, f.url)
@@ -113,8 +113,8 @@ func TestATicketThatCannotBeSupersededLeavesNothingOfTheNewOne(t *testing.T) {
 	}
 }
 
-// TestOneOfConcurrentSupersedesWins races two processes, and an approver.
-func TestOneOfConcurrentSupersedesWins(t *testing.T) {
+// TestE2EOneOfConcurrentSupersedesWins races two processes, and an approver.
+func TestE2EOneOfConcurrentSupersedesWins(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	other := dbtest.Store(t, dbtest.PoolOf(t, f.url), &dbtest.Outbox{})
@@ -199,7 +199,7 @@ func TestE2ESupersedesDoNotDeadlock(t *testing.T) {
 	require.Zero(t, deadlocks)
 }
 
-func TestASupersedingSubmitIsAllOrNothing(t *testing.T) {
+func TestE2EASupersedingSubmitIsAllOrNothing(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	s := sabotage(t, f.url)

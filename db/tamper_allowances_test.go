@@ -10,7 +10,7 @@ import (
 	"countersign/db"
 )
 
-func TestTamperingWithGrantsAndBudgets(t *testing.T) {
+func TestE2ETamperingWithGrantsAndBudgets(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	conn := superuser(t, f.url)

@@ -64,8 +64,8 @@ var crimesInSQL = []struct {
 	}, []audit.Class{audit.ClassTruncated}},
 }
 
-// TestTamperingByASuperuserIsDetected tampers with a real database, and looks at what an export of it says.
-func TestTamperingByASuperuserIsDetected(t *testing.T) {
+// TestE2ETamperingByASuperuserIsDetected tampers with a real database, and looks at what an export of it says.
+func TestE2ETamperingByASuperuserIsDetected(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	conn := superuser(t, f.url)

@@ -137,8 +137,8 @@ func copyRows(table, condition, replaced string) string {
 		table, condition, replaced)
 }
 
-// TestTamperingWithViewTables edits, inserts and deletes rows behind the views, and checks what verification says.
-func TestTamperingWithViewTables(t *testing.T) {
+// TestE2ETamperingWithViewTables edits, inserts and deletes rows behind the views, and checks what verification says.
+func TestE2ETamperingWithViewTables(t *testing.T) {
 	t.Parallel()
 	w := newTamperWorld(t)
 	restore := w.snapshot(t)
@@ -195,9 +195,9 @@ func requireFinding(t *testing.T, r audit.Report, want, what string) {
 	require.Contains(t, strings.Join(details, "\n"), want, what)
 }
 
-// TestTamperingWithViewDefinitions redefines each view, as a superuser can. It finds the views and columns in the catalog,
+// TestE2ETamperingWithViewDefinitions redefines each view, as a superuser can. It finds the views and columns in the catalog,
 // so it fails for one that verification does not cover. With TAMPER set it exports once for each column, and otherwise once for each view.
-func TestTamperingWithViewDefinitions(t *testing.T) {
+func TestE2ETamperingWithViewDefinitions(t *testing.T) {
 	t.Parallel()
 	w := newTamperWorld(t)
 	for _, view := range auditViews(t, w.conn) {

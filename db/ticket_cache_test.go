@@ -13,7 +13,7 @@ import (
 	"countersign/db/dbtest"
 )
 
-func TestCachedTicketEqualsStoredTicket(t *testing.T) {
+func TestE2ECachedTicketEqualsStoredTicket(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	for name, v := range verbs {

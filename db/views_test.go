@@ -129,7 +129,7 @@ func TestAuditViewsHoldNoSecrets(t *testing.T) {
 	}
 }
 
-func TestALimitedAuditorSeesOneCallersTicketsOnly(t *testing.T) {
+func TestE2EALimitedAuditorSeesOneCallersTicketsOnly(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	eventfulWorld(t, f)
@@ -177,7 +177,7 @@ func TestFirstTicketIsTheLowestIDOfItsTime(t *testing.T) {
 }
 
 // An auditor who asks which calls were made is not told that one was not, when nobody knows.
-func TestAnExecutionIsSaidToBeUnsentOnlyWhereNothingLeft(t *testing.T) {
+func TestE2EAnExecutionIsSaidToBeUnsentOnlyWhereNothingLeft(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	conn := asRole(t, f.url, "countersign_auditor")

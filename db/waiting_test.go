@@ -49,7 +49,7 @@ func TestWakeupsRespectTheEndpointLimit(t *testing.T) {
 	require.Equal(t, 5, f.woken(t, unlisted), "those are to be given up")
 }
 
-func TestEndpointsThatFailAreWokenAFewAtATime(t *testing.T) {
+func TestE2EEndpointsThatFailAreWokenAFewAtATime(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	const endpoints = 30

@@ -78,7 +78,7 @@ func TestConcurrentLookupsShareOneRequest(t *testing.T) {
 	require.Equal(t, 1, w.called("users.info"))
 }
 
-func TestNothingIsFreshWhenSlackCannotBeAsked(t *testing.T) {
+func TestE2ENothingIsFreshWhenSlackCannotBeAsked(t *testing.T) {
 	t.Parallel()
 	for name, f := range map[string]emulator.Fault{
 		"limited": {Kind: emulator.RateLimited, RetryAfter: 30}, "away": {Kind: emulator.Drop}, "silent no": {Kind: emulator.SilentFailure},

@@ -54,7 +54,7 @@ func TestTheNextProcessGoesOnWhereOneStops(t *testing.T) {
 	w.until("the other reads", func() bool { return slices.Equal(oncall(second.Policy()), []string{"bo", "chen"}) })
 }
 
-func TestChangesAreNoticedAndSaidOnce(t *testing.T) {
+func TestE2EChangesAreNoticedAndSaidOnce(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	var changes atomic.Int64

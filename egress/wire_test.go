@@ -152,7 +152,7 @@ func compareGolden(t *testing.T, path, got string) {
 }
 
 // This compares every header and value that an upstream could send with what is kept.
-func TestResponseHeadersMatchTheGoldenFile(t *testing.T) {
+func TestE2EResponseHeadersMatchTheGoldenFile(t *testing.T) {
 	t.Parallel()
 	names := append(slices.Clone(forbiddenNames),
 		"Content-Disposition", "Content-Encoding", "Content-Language", "Content-Location", "Content-Type", "ETag", "Last-Modified", "Link", "Location",

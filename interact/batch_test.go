@@ -68,7 +68,7 @@ func (o batchFixture) states(t *testing.T, ids ...string) (out []approvals.State
 	return out
 }
 
-func TestListDecidesOnlyWhatWasShownAndSelected(t *testing.T) {
+func TestE2EListDecidesOnlyWhatWasShownAndSelected(t *testing.T) {
 	t.Parallel()
 	o := setupBatch(t)
 	hidden := fmt.Sprintf(`{"upstream":"billing","method":"POST","path":"/refunds","body":%q}`, strings.Repeat("x", 20_000))

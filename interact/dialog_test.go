@@ -42,7 +42,7 @@ func TestDialogOpensAfterTheClickIsAcknowledged(t *testing.T) {
 	require.Empty(t, o.ephemerals(bo))
 }
 
-func TestPageTurnsAfterTheClickIsAcknowledged(t *testing.T) {
+func TestE2EPageTurnsAfterTheClickIsAcknowledged(t *testing.T) {
 	t.Parallel()
 	o := setupSlow(t)
 	c := o.ask(t, long(oneApproval))

@@ -33,7 +33,7 @@ func (o *fixture) outage(t *testing.T) (restore func()) {
 	return func() { allow("true") }
 }
 
-func TestDatabaseOutageFailsClickCleanly(t *testing.T) {
+func TestE2EDatabaseOutageFailsClickCleanly(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, oneApproval)
@@ -99,7 +99,7 @@ func TestE2EClickOnALockedTicketIsAcknowledged(t *testing.T) {
 	o.trail(t, c.ticket, approvals.EventDecided)
 }
 
-func TestSlowClickIsAcknowledgedAndFinishedOnce(t *testing.T) {
+func TestE2ESlowClickIsAcknowledgedAndFinishedOnce(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, twoApprovals)
@@ -126,7 +126,7 @@ func TestSlowClickIsAcknowledgedAndFinishedOnce(t *testing.T) {
 }
 
 // A process may die after it stores a request and before it decides.
-func TestARequestOfAProcessThatDiedIsFinishedOnce(t *testing.T) {
+func TestE2EARequestOfAProcessThatDiedIsFinishedOnce(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, twoApprovals)
@@ -184,7 +184,7 @@ func TestHandlerAndWorkerRaceDecidesOnce(t *testing.T) {
 	o.trail(t, c.ticket, approvals.EventDecided)
 }
 
-func TestSlowModalIsAcknowledgedWithNotice(t *testing.T) {
+func TestE2ESlowModalIsAcknowledgedWithNotice(t *testing.T) {
 	t.Parallel()
 	for name, fault := range map[string]emulator.Fault{
 		"slow":         {Kind: emulator.Slow, DelayMS: 60_000},
@@ -209,7 +209,7 @@ func TestSlowModalIsAcknowledgedWithNotice(t *testing.T) {
 	}
 }
 
-func TestRefusalStandsIfReplyFails(t *testing.T) {
+func TestE2ERefusalStandsIfReplyFails(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []emulator.FaultKind{emulator.Drop, emulator.Hang, emulator.ServerError} {
 		t.Run(string(kind), func(t *testing.T) {
@@ -224,7 +224,7 @@ func TestRefusalStandsIfReplyFails(t *testing.T) {
 	}
 }
 
-func TestFailedReplyMakesSlackWarn(t *testing.T) {
+func TestE2EFailedReplyMakesSlackWarn(t *testing.T) {
 	t.Parallel()
 	o := setup(t, shortBudget)
 	c := o.ask(t, oneApproval)

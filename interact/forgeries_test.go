@@ -136,7 +136,7 @@ var actionsOfOurs = map[string]bool{
 }
 
 // Replayed, edited and invented requests cause nothing but audited refusals, whether or not they are signed.
-func TestForgeries(t *testing.T) {
+func TestE2EForgeries(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	f := &forger{o: o, rnd: rand.New(rand.NewPCG(4, 2))} //nolint:gosec // the same campaign every time

@@ -11,7 +11,7 @@ import (
 	"countersign/slack/emulator"
 )
 
-func TestStandingApprovalsInSlack(t *testing.T) {
+func TestE2EStandingApprovalsInSlack(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	o.rewrite("  - name: two-people\n", "  - name: two-people\n    grants: {max_duration: 1h, max_calls: 5, same: [path]}\n")

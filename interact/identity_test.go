@@ -12,7 +12,7 @@ import (
 	"countersign/slack/emulator"
 )
 
-func TestUnacceptableAccountsAreRefused(t *testing.T) {
+func TestE2EUnacceptableAccountsAreRefused(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
 		change func(*emulator.User)

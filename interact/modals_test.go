@@ -146,7 +146,7 @@ func TestCommentedApprovalIsCheckedOnClickAndSubmit(t *testing.T) {
 	o.trail(t, c.ticket, approvals.EventRefused, approvals.EventRefused, approvals.EventViewed, approvals.EventDecided, approvals.EventDenied, approvals.EventRefused)
 }
 
-func TestReasonIsOptionalIfRuleSaysSo(t *testing.T) {
+func TestE2EReasonIsOptionalIfRuleSaysSo(t *testing.T) {
 	t.Parallel()
 	for _, reason := range []string{"", "no", "  not before the audit "} {
 		o := setup(t)

@@ -31,7 +31,7 @@ func TestUnknownUserIsRefusedAndAudited(t *testing.T) {
 	}
 }
 
-func TestAuditedRefusalsAreBounded(t *testing.T) {
+func TestE2EAuditedRefusalsAreBounded(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, oneApproval)
@@ -111,7 +111,7 @@ func TestClickOnClosedTicketIsExplained(t *testing.T) {
 	o.trail(t, c.ticket, approvals.EventDecided, approvals.EventDenied, approvals.EventRefused)
 }
 
-func TestAClickAfterExpiryExpiresTheTicket(t *testing.T) {
+func TestE2EAClickAfterExpiryExpiresTheTicket(t *testing.T) {
 	t.Parallel()
 	for _, action := range []string{slack.ActionApprove, slack.ActionDeny} {
 		t.Run(action, func(t *testing.T) {
@@ -236,7 +236,7 @@ func TestAButtonOutsideOfAnyConversationIsRefused(t *testing.T) {
 
 // Each of N handles is clicked on every other ticket's card. That causes only N² − N refusals, each on the handle's own
 // ticket.
-func TestHandleOnOtherTicketsCardIsRefused(t *testing.T) {
+func TestE2EHandleOnOtherTicketsCardIsRefused(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	var cards []card

@@ -14,7 +14,7 @@ import (
 )
 
 // An acknowledgement covers one event. Other violations of its ticket are still found.
-func TestAcknowledgementCoversOnlyItsEvent(t *testing.T) {
+func TestE2EAcknowledgementCoversOnlyItsEvent(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		harm string

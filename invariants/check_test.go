@@ -160,7 +160,7 @@ func TestHealthyDatabaseHasNoFindings(t *testing.T) {
 }
 
 // This deletes log entries, first through retention and then without it.
-func TestRetentionIsNoFinding(t *testing.T) {
+func TestE2ERetentionIsNoFinding(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	id := uuid.Must(uuid.NewV7())

@@ -245,7 +245,7 @@ func (w *world) withoutGuards(f func()) {
 	w.sql(`ALTER TABLE tickets ENABLE TRIGGER guard`)
 }
 
-func TestEachViolationIsFoundAndNoOther(t *testing.T) {
+func TestE2EEachViolationIsFoundAndNoOther(t *testing.T) {
 	t.Parallel()
 	for _, s := range violations {
 		t.Run(string(s.promise)+", "+s.name, func(t *testing.T) {

@@ -65,7 +65,7 @@ func (m mute) Notify(context.Context, ...approvals.Notify) error {
 func (mute) Changed(context.Context, ...string) error { return nil }
 
 // A failed job is retried neither at once, which would use up its attempts, nor minutes late.
-func TestFailedJobIsRetriedOnTimeDespiteClockSkew(t *testing.T) {
+func TestE2EFailedJobIsRetriedOnTimeDespiteClockSkew(t *testing.T) {
 	t.Parallel()
 	for name, off := range offClocks() {
 		t.Run(name, func(t *testing.T) {

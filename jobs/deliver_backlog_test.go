@@ -21,7 +21,7 @@ func (w *world) jobless() {
 	w.sql(`DELETE FROM river_job WHERE kind = 'deliver'`)
 }
 
-func TestBacklogDoesNotBlockOtherEndpoints(t *testing.T) {
+func TestE2EBacklogDoesNotBlockOtherEndpoints(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	items := []string{fmt.Sprintf(`{origin: %q, concurrency: 100}`, w.receiver.url())}

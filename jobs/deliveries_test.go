@@ -41,7 +41,7 @@ func requireSameMessage(tb testing.TB, requests []received) {
 	}
 }
 
-func TestReceiverThatIsDownIsTriedAgainUntilItIsUp(t *testing.T) {
+func TestE2EReceiverThatIsDownIsTriedAgainUntilItIsUp(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.receiver.statuses(500, 503, 200)
@@ -85,7 +85,7 @@ func (w *world) requireSchedule(id string, waits ...time.Duration) {
 	}
 }
 
-func TestExhaustedCallbackLeavesTheOutcomeUnchanged(t *testing.T) {
+func TestE2EExhaustedCallbackLeavesTheOutcomeUnchanged(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.receiver.status(http.StatusInternalServerError)
@@ -125,7 +125,7 @@ func TestGoneReceiverGetsNothingMore(t *testing.T) {
 	}
 }
 
-func TestReceiverThatCannotBeReachedIsTriedBySchedule(t *testing.T) {
+func TestE2EReceiverThatCannotBeReachedIsTriedBySchedule(t *testing.T) {
 	t.Parallel()
 	w := setup(t, func(s *shape) { s.receiver = "http://" + egresstest.Refusing(t) })
 	w.run()
@@ -143,7 +143,7 @@ func TestReceiverThatCannotBeReachedIsTriedBySchedule(t *testing.T) {
 	}
 }
 
-func TestRedirectOfAReceiverIsNotFollowed(t *testing.T) {
+func TestE2ERedirectOfAReceiverIsNotFollowed(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.receiver.answers(func(rw http.ResponseWriter, r *http.Request) {

@@ -69,7 +69,7 @@ func only(status int) http.HandlerFunc {
 	return func(rw http.ResponseWriter, _ *http.Request) { rw.WriteHeader(status) }
 }
 
-func TestEachReceiverResponseHasItsEffect(t *testing.T) {
+func TestE2EEachReceiverResponseHasItsEffect(t *testing.T) {
 	t.Parallel()
 	const soon, slow, never = 10 * time.Second, time.Minute, time.Duration(0)
 	rows := map[string]struct {
@@ -161,7 +161,7 @@ func hangUp(rw http.ResponseWriter, _ *http.Request) {
 
 func sleepy(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }
 
-func TestHangingEndpointBlocksOnlyItsOwnSlots(t *testing.T) {
+func TestE2EHangingEndpointBlocksOnlyItsOwnSlots(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	hung := serve(t)
@@ -213,7 +213,7 @@ func TestE2ETwoProcessesMakeEveryAttemptOnce(t *testing.T) {
 	require.Len(t, w.receiver.requests(), len(ids))
 }
 
-func TestRetryAfterPausesTheEndpointAcrossARestart(t *testing.T) {
+func TestE2ERetryAfterPausesTheEndpointAcrossARestart(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.receiver.answers(header(503, "Retry-After", "5"))
@@ -332,7 +332,7 @@ func (w *world) attempt(id string, number int) db.Attempt {
 	return all[number-1]
 }
 
-func TestRedeliveryAskedForDuringAnAttemptFollowsItAtOnce(t *testing.T) {
+func TestE2ERedeliveryAskedForDuringAnAttemptFollowsItAtOnce(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	proceed := make(chan struct{})
@@ -417,7 +417,7 @@ func TestEndpointThatNeverRespondsIsDisabled(t *testing.T) {
 	}
 }
 
-func TestDisabledEndpointAlertsOnce(t *testing.T) {
+func TestE2EDisabledEndpointAlertsOnce(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t), newWorkspace(t)
 	w.reload(func(s *shape) {
@@ -436,7 +436,7 @@ func TestDisabledEndpointAlertsOnce(t *testing.T) {
 	require.Equal(t, 1, w.number(`SELECT count(*) FROM slack_outbox`))
 }
 
-func TestUnverifiedEndpointGetsNoCallbacks(t *testing.T) {
+func TestE2EUnverifiedEndpointGetsNoCallbacks(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.receiver.status(http.StatusOK) // which says nothing

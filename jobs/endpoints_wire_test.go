@@ -39,7 +39,7 @@ func (w *world) by(p egress.Policy) func(*jobs.Config) {
 	}
 }
 
-func TestEndpointSignatureAndTLSFollowItsConfiguration(t *testing.T) {
+func TestE2EEndpointSignatureAndTLSFollowItsConfiguration(t *testing.T) {
 	t.Parallel()
 	certificate, key, ours := identity(t)
 	receiver := serve(t)
@@ -124,7 +124,7 @@ func TestACallbackCarriesAsMuchOfTheResultAsItsEndpointWants(t *testing.T) {
 	}
 }
 
-func TestANameThatCannotBeResolvedIsTriedBySchedule(t *testing.T) {
+func TestE2EANameThatCannotBeResolvedIsTriedBySchedule(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.origins(`"https://receiver.invalid"`)
@@ -221,7 +221,7 @@ func TestPendingCallbacksAreSentWhenTheEndpointIsEnabled(t *testing.T) {
 	}
 }
 
-func TestDeadLetterAlertsAreRateLimitedAcrossProcesses(t *testing.T) {
+func TestE2EDeadLetterAlertsAreRateLimitedAcrossProcesses(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t), newWorkspace(t)
 	w.reload(func(s *shape) {
@@ -260,7 +260,7 @@ func TestDeadLetterAlertsAreRateLimitedAcrossProcesses(t *testing.T) {
 	space.awaitTitles("A callback could not be delivered", "A callback could not be delivered")
 }
 
-func TestFailedVerificationLogsItsReason(t *testing.T) {
+func TestE2EFailedVerificationLogsItsReason(t *testing.T) {
 	t.Parallel()
 	w, log := setup(t), &logbook{}
 	w.reload(func(s *shape) { s.swap = append(s.swap, "verification: waived, ", "") })

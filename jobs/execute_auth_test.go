@@ -21,7 +21,7 @@ func withOAuth2(tokens *server, scope string) func(*shape) {
 	}
 }
 
-func TestUpstreamAuth(t *testing.T) {
+func TestE2EUpstreamAuth(t *testing.T) {
 	t.Parallel()
 	tokens := serve(t)
 	w := setup(t, withOAuth2(tokens, "read"))

@@ -53,7 +53,7 @@ func (w *world) waitsForUpstream(id string) {
 	})
 }
 
-func TestApprovedCallWaitsForItsUpstreamAndIsMadeOnce(t *testing.T) {
+func TestE2EApprovedCallWaitsForItsUpstreamAndIsMadeOnce(t *testing.T) {
 	t.Parallel()
 	for name, change := range map[string]func(*shape){"at once": func(*shape) {}, "in two steps": inTwoSteps, "with a lane": bounded("concurrency: 1")} {
 		t.Run(name, func(t *testing.T) {
@@ -108,7 +108,7 @@ func TestAProcessThatCannotReachAnUpstreamLeavesItsCallsToOthers(t *testing.T) {
 	}
 }
 
-func TestCallThatWaitsForItsUpstreamCanBeStopped(t *testing.T) {
+func TestE2ECallThatWaitsForItsUpstreamCanBeStopped(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		stop func(w *world, id string)
@@ -135,7 +135,7 @@ func TestCallThatWaitsForItsUpstreamCanBeStopped(t *testing.T) {
 	}
 }
 
-func TestCallToAnUnreachableUpstreamFailsAtItsDeadline(t *testing.T) {
+func TestE2ECallToAnUnreachableUpstreamFailsAtItsDeadline(t *testing.T) {
 	t.Parallel()
 	w := setup(t, func(s *shape) { s.more = "execute_within: 18s" })
 	w.down()

@@ -137,7 +137,7 @@ func TestDirectCallIsRecordedAfterTheClientLeaves(t *testing.T) {
 	w.requireWhole(id)
 }
 
-func TestDirectCallToAnUnreachableUpstreamFails(t *testing.T) {
+func TestE2EDirectCallToAnUnreachableUpstreamFails(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.reload(func(s *shape) { s.upstream = "http://127.0.0.1:" + refusingPort(t) })

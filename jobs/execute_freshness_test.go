@@ -140,7 +140,7 @@ func TestApproverRemovedBeforeTheClaimIsDetected(t *testing.T) {
 	}
 }
 
-func TestApprovedCallWaitsForSlackAndThenGoesOn(t *testing.T) {
+func TestE2EApprovedCallWaitsForSlackAndThenGoesOn(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
 		meanwhile func(*company)
@@ -172,7 +172,7 @@ func TestApprovedCallWaitsForSlackAndThenGoesOn(t *testing.T) {
 	}
 }
 
-func TestCallWhoseApproversCannotBeConfirmedExpires(t *testing.T) {
+func TestE2ECallWhoseApproversCannotBeConfirmedExpires(t *testing.T) {
 	t.Parallel()
 	c := withGroup(t, func(s *shape) { s.more = "execute_within: 3s" })
 	id := c.asks()

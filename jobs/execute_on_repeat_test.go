@@ -58,7 +58,7 @@ func TestOnRepeatStreamsALargeResponseAfterARestart(t *testing.T) {
 		approvals.EventClaimed, approvals.EventExecuting, approvals.EventSucceeded)
 }
 
-func TestOnRepeatExpiresWithNothingSent(t *testing.T) {
+func TestE2EOnRepeatExpiresWithNothingSent(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	r := w.started(sweeping)
@@ -126,7 +126,7 @@ func TestOnRepeatIsNotSentFromTheQueueOfALimit(t *testing.T) {
 	require.Equal(t, 1, w.upstream.callsOf(id))
 }
 
-func TestOnRepeatTellsOnlyARequesterWhoHasStoppedWaiting(t *testing.T) {
+func TestE2EOnRepeatTellsOnlyARequesterWhoHasStoppedWaiting(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t), newWorkspace(t)
 	waiting, late := onRepeat, onRepeat

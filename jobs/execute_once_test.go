@@ -94,7 +94,7 @@ func (w *world) settled() {
 }
 
 // The call needs no approval.
-func TestUpstreamThatRefusesConnectionsIsTriedForSecondsAndNothingIsSent(t *testing.T) {
+func TestE2EUpstreamThatRefusesConnectionsIsTriedForSecondsAndNothingIsSent(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	port := refusingPort(t)
@@ -208,7 +208,7 @@ func TestStatusOutsideTheSuccessSetFails(t *testing.T) {
 	w.requireWhole(id)
 }
 
-func TestIdempotentCallIsRetriedWithTheSameKey(t *testing.T) {
+func TestE2EIdempotentCallIsRetriedWithTheSameKey(t *testing.T) {
 	t.Parallel()
 	w := setup(t, func(s *shape) { s.idempotent, s.timeout = true, 300*time.Millisecond })
 	w.upstream.hangs()
@@ -227,7 +227,7 @@ func TestIdempotentCallIsRetriedWithTheSameKey(t *testing.T) {
 		approvals.EventSucceeded, approvals.EventCallbackDelivered)
 }
 
-func TestCallChangedAfterApprovalIsNotSent(t *testing.T) {
+func TestE2ECallChangedAfterApprovalIsNotSent(t *testing.T) {
 	t.Parallel()
 	for name, change := range map[string]func(*shape){
 		"another address":        func(s *shape) { s.upstream = "http://127.0.0.1:1" },
@@ -317,7 +317,7 @@ func TestRemovedOriginGetsNoCallbacks(t *testing.T) {
 	}
 }
 
-func TestWakeUpThatComesWhileItsTicketIsBusyIsNotLost(t *testing.T) {
+func TestE2EWakeUpThatComesWhileItsTicketIsBusyIsNotLost(t *testing.T) {
 	t.Parallel()
 	w := setup(t, func(s *shape) { s.idempotent, s.timeout = true, 1500*time.Millisecond })
 	w.upstream.hangs()

@@ -121,7 +121,7 @@ func (w *world) waiting(lane string) int {
 	return w.number(`SELECT count(*) FROM lane_waiting WHERE lane = $1`, lane)
 }
 
-func TestSlowCallsDoNotBlockAnotherUpstream(t *testing.T) {
+func TestE2ESlowCallsDoNotBlockAnotherUpstream(t *testing.T) {
 	t.Parallel()
 	fast := serve(t)
 	w := setup(t, bounded("concurrency: 4"), beside("fast", fast.url()), func(s *shape) { s.timeout = 50 * time.Second })
@@ -206,7 +206,7 @@ func TestCallerConcurrencyLimitHolds(t *testing.T) {
 	require.Equal(t, 1, fast.callsOf(id))
 }
 
-func TestDirectCallAtALimitIsQueued(t *testing.T) {
+func TestE2EDirectCallAtALimitIsQueued(t *testing.T) {
 	t.Parallel()
 	w := setup(t, bounded("concurrency: 1"))
 	slow := gather(w.upstream)
@@ -226,7 +226,7 @@ func TestDirectCallAtALimitIsQueued(t *testing.T) {
 	w.awaitState(second, approvals.Succeeded)
 }
 
-func TestRateSpreadsCallsOverTime(t *testing.T) {
+func TestE2ERateSpreadsCallsOverTime(t *testing.T) {
 	t.Parallel()
 	w := setup(t, bounded("rate: 5/s"))
 	w.run(slowly) // not by the sweeper
@@ -241,7 +241,7 @@ func TestRateSpreadsCallsOverTime(t *testing.T) {
 	require.GreaterOrEqual(t, wallClock().Sub(began), 1900*time.Millisecond, "five at once, and ten more at five a second")
 }
 
-func TestBreakerQueuesCallsUntilTheUpstreamRecovers(t *testing.T) {
+func TestE2EBreakerQueuesCallsUntilTheUpstreamRecovers(t *testing.T) {
 	t.Parallel()
 	w := setup(t, bounded("breaker: {failures: 3, within: 1m, for: 1s}"))
 	told := &logbook{}
@@ -267,7 +267,7 @@ func TestBreakerQueuesCallsUntilTheUpstreamRecovers(t *testing.T) {
 	require.Equal(t, 1, strings.Count(told.text(), "calls are queued behind a limit"), "said once a minute")
 }
 
-func TestCallQueuedBehindABreakerExpires(t *testing.T) {
+func TestE2ECallQueuedBehindABreakerExpires(t *testing.T) {
 	t.Parallel()
 	w := setupWithClock(t, bounded("breaker: {failures: 1, within: 1m, for: 1h}"))
 	w.upstream.status(http.StatusBadGateway)
@@ -281,7 +281,7 @@ func TestCallQueuedBehindABreakerExpires(t *testing.T) {
 	w.requireEvents(id, approvals.EventCreated, approvals.EventApproved, approvals.EventExpired)
 }
 
-func TestRetryQueuedBehindABreakerEndsAsUnknown(t *testing.T) {
+func TestE2ERetryQueuedBehindABreakerEndsAsUnknown(t *testing.T) {
 	t.Parallel()
 	w := setupWithClock(t, bounded("breaker: {failures: 1, within: 1m, for: 1h}"), func(s *shape) { s.idempotent, s.timeout = true, 200*time.Millisecond })
 	w.upstream.hangs()
@@ -295,7 +295,7 @@ func TestRetryQueuedBehindABreakerEndsAsUnknown(t *testing.T) {
 		approvals.EventClaimReleased, approvals.EventOutcomeUnknown)
 }
 
-func TestDeadWorkerFreesItsSlot(t *testing.T) {
+func TestE2EDeadWorkerFreesItsSlot(t *testing.T) {
 	t.Parallel()
 	w := setup(t, bounded("concurrency: 1"))
 	dead := w.claimedByTheDead(true)
@@ -424,7 +424,7 @@ func (l *logbook) logger() *slog.Logger {
 	return slog.New(slog.NewJSONHandler(l, &slog.HandlerOptions{Level: slog.LevelDebug}))
 }
 
-func TestStatementsOfACall(t *testing.T) {
+func TestE2EStatementsOfACall(t *testing.T) {
 	t.Parallel()
 	for name, fields := range map[string]string{
 		"without limits": "", "concurrency": "concurrency: 4, ", "all limits": "concurrency: 4, rate: 100/s, breaker: {failures: 3, within: 1m, for: 1m}, ",

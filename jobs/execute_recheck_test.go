@@ -50,7 +50,7 @@ func TestRemovedApproverInvalidatesTheApproval(t *testing.T) {
 		approvals.EventSucceeded, approvals.EventCallbackDelivered)
 }
 
-func TestInvalidApprovalEndsTheTicketWithOnStaleEnd(t *testing.T) {
+func TestE2EInvalidApprovalEndsTheTicketWithOnStaleEnd(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	id := w.approved(call{plan: func(p *approvals.Plan) { p.OnStale = approvals.StaleEnd }}).ID
@@ -65,7 +65,7 @@ func TestInvalidApprovalEndsTheTicketWithOnStaleEnd(t *testing.T) {
 		approvals.EventApprovalLapsed, approvals.EventFailed, approvals.EventCallbackDelivered)
 }
 
-func TestStricterPolicyIsMetBeforeTheCallIsMade(t *testing.T) {
+func TestE2EStricterPolicyIsMetBeforeTheCallIsMade(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
 		method  string
@@ -107,7 +107,7 @@ func (w *world) awaitTightened(id string) approvals.Ticket {
 	return w.await(id, "asked again", func(x approvals.Ticket) bool { return x.State == approvals.Pending && x.Plan.Round == 1 })
 }
 
-func TestPolicyThatNowDeniesTheCallEndsIt(t *testing.T) {
+func TestE2EPolicyThatNowDeniesTheCallEndsIt(t *testing.T) {
 	t.Parallel()
 	raised := func(s *shape) { quorumOfTwo(s); ends(s) }
 	for name, test := range map[string]struct {
@@ -149,7 +149,7 @@ func TestPolicyThatNowDeniesTheCallEndsIt(t *testing.T) {
 	}
 }
 
-func TestDecisionsThatMeetTheStricterPolicyTooAreEnough(t *testing.T) {
+func TestE2EDecisionsThatMeetTheStricterPolicyTooAreEnough(t *testing.T) {
 	t.Parallel()
 	for name, change := range map[string]func(*shape){
 		"each by name":       func(s *shape) { s.need = "{from: [ana], approvals: 1}, {from: [bo], approvals: 1}" },
@@ -173,7 +173,7 @@ func TestDecisionsThatMeetTheStricterPolicyTooAreEnough(t *testing.T) {
 	}
 }
 
-func TestShorterExecuteWithinApplies(t *testing.T) {
+func TestE2EShorterExecuteWithinApplies(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	id := w.approved(call{}).ID
@@ -211,7 +211,7 @@ func (w *world) swapping(id string, change func(*shape)) func(*jobs.Config) {
 	}
 }
 
-func TestPolicyChangeBetweenClaimAndIntentApplies(t *testing.T) {
+func TestE2EPolicyChangeBetweenClaimAndIntentApplies(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
 		change func(*shape)
@@ -273,7 +273,7 @@ func TestUpstreamChangedOnlyDuringTheClaimIsNotCalled(t *testing.T) {
 	require.Empty(t, w.upstream.requests())
 }
 
-func TestUnknownCallIsNotRetriedUnderAStricterPolicy(t *testing.T) {
+func TestE2EUnknownCallIsNotRetriedUnderAStricterPolicy(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
 		change func(*shape)
@@ -302,7 +302,7 @@ func TestUnknownCallIsNotRetriedUnderAStricterPolicy(t *testing.T) {
 }
 
 // Only hal may bypass the stages.
-func TestBreakGlassIsValidWhileThePolicyAllowsIt(t *testing.T) {
+func TestE2EBreakGlassIsValidWhileThePolicyAllowsIt(t *testing.T) {
 	t.Parallel()
 	mayBreak := func(s *shape) { s.more = "break_glass: {from: [hal]}" }
 	for name, test := range map[string]struct {

@@ -34,7 +34,7 @@ func (w *world) laggard() (behind func(*jobs.Config), catchUp func()) {
 	}, func() { close(caughtUp) }
 }
 
-func TestACallApprovedUnderANewConfigurationWaitsForAProcessThatHasIt(t *testing.T) {
+func TestE2EACallApprovedUnderANewConfigurationWaitsForAProcessThatHasIt(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		method        string

@@ -66,7 +66,7 @@ func TestCredentialProgramRunsForTheCallAndIsCached(t *testing.T) {
 		"it is read again when it was refused")
 }
 
-func TestCallWithoutItsCredentialIsNotMade(t *testing.T) {
+func TestE2ECallWithoutItsCredentialIsNotMade(t *testing.T) {
 	t.Parallel()
 	w := setup(t, func(s *shape) { s.credential = "exec:/bin/false" })
 	w.run()
@@ -78,7 +78,7 @@ func TestCallWithoutItsCredentialIsNotMade(t *testing.T) {
 		approvals.EventFailed, approvals.EventCallbackDelivered)
 }
 
-func TestProgramIsNotRunUntilThereIsACallToMake(t *testing.T) {
+func TestE2EProgramIsNotRunUntilThereIsACallToMake(t *testing.T) {
 	t.Parallel()
 	mark := filepath.Join(t.TempDir(), "it-ran")
 	w := setup(t, func(s *shape) { s.credential = "exec:/usr/bin/touch " + mark })
@@ -106,7 +106,7 @@ func TestRuleDefinesSuccess(t *testing.T) {
 	w.awaitState(w.submit(call{method: http.MethodGet, quiet: true}).ID, approvals.Failed)
 }
 
-func TestEveryAttemptCarriesTheKeyThatTheCallerChose(t *testing.T) {
+func TestE2EEveryAttemptCarriesTheKeyThatTheCallerChose(t *testing.T) {
 	t.Parallel()
 	w := setup(t, func(s *shape) { s.idempotent, s.timeout = true, 300*time.Millisecond })
 	w.upstream.hangs()
@@ -142,7 +142,7 @@ func identity(tb testing.TB) (certificate, key string, pool *x509.CertPool) {
 		string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: encoded})), pool
 }
 
-func TestUpstreamWithAPrivateCAGetsTheClientCertificate(t *testing.T) {
+func TestE2EUpstreamWithAPrivateCAGetsTheClientCertificate(t *testing.T) {
 	t.Parallel()
 	certificate, key, ours := identity(t)
 	private := httptest.NewUnstartedServer(http.HandlerFunc(func(rw http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(rw, "hello") }))

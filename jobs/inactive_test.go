@@ -55,7 +55,7 @@ func (s workspace) leaves(people *directory.Source, user string) {
 	people.UserChanged(s.tb.Context(), user)
 }
 
-func TestDeactivatedApproverStallsTheTicketAndNotifies(t *testing.T) {
+func TestE2EDeactivatedApproverStallsTheTicketAndNotifies(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t, func(s *shape) { s.need = "{from: [ana, bo], approvals: 2}" }), newWorkspace(t)
 	people := w.informed(space)

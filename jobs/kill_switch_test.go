@@ -60,7 +60,7 @@ func TestKillSwitchStopsEveryProcessAndIsAudited(t *testing.T) {
 }
 
 // A program prints the credential between the claim and the call: here it waits for a file.
-func TestKillSwitchStopsAClaimedCall(t *testing.T) {
+func TestE2EKillSwitchStopsAClaimedCall(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	script := filepath.Join(dir, "credential")
@@ -83,7 +83,7 @@ func TestKillSwitchStopsAClaimedCall(t *testing.T) {
 }
 
 // The database's owner can write to River's tables, but has no signing key.
-func TestUnsignedResumeDoesNotEndAHalt(t *testing.T) {
+func TestE2EUnsignedResumeDoesNotEndAHalt(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	r, other := w.started(), w.started()

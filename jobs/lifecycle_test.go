@@ -123,7 +123,7 @@ func TestDeniedCallIsNeverMadeAndTheCallerIsTold(t *testing.T) {
 	}
 }
 
-func TestTicketExpiresAtItsDeadline(t *testing.T) {
+func TestE2ETicketExpiresAtItsDeadline(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.run()
@@ -133,7 +133,7 @@ func TestTicketExpiresAtItsDeadline(t *testing.T) {
 	require.Equal(t, "expired", w.callbacks(id)[0].Data.Error.Code)
 }
 
-func TestRemindersAndEscalationsFireInTheirOrder(t *testing.T) {
+func TestE2ERemindersAndEscalationsFireInTheirOrder(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.run()
@@ -154,7 +154,7 @@ func TestRemindersAndEscalationsFireInTheirOrder(t *testing.T) {
 	}
 }
 
-func TestEarlyTimerIsSnoozedAndDuplicateTimerIsIgnored(t *testing.T) {
+func TestE2EEarlyTimerIsSnoozedAndDuplicateTimerIsIgnored(t *testing.T) {
 	t.Parallel()
 	w := setupWithClock(t)
 	id := w.submit(call{plan: func(p *approvals.Plan) { p.ExpiresIn = time.Hour }}).ID
@@ -173,7 +173,7 @@ func TestEarlyTimerIsSnoozedAndDuplicateTimerIsIgnored(t *testing.T) {
 	require.Equal(t, 1, count(w.requireWhole(id), approvals.EventExpired))
 }
 
-func TestApprovalThatIsNotUsedInTimeExpires(t *testing.T) {
+func TestE2EApprovalThatIsNotUsedInTimeExpires(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	id := w.submit(call{plan: func(p *approvals.Plan) { p.ExecuteWithin = 200 * time.Millisecond }}).ID

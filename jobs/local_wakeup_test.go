@@ -14,7 +14,7 @@ import (
 func onlyWhenTold(c *jobs.Config) { c.PollEvery, c.SweepEvery = time.Hour, time.Hour }
 
 // River leaves a notification out that would come soon after another.
-func TestAJobThatCloselyFollowsAnotherWaitsForNoPoll(t *testing.T) {
+func TestE2EAJobThatCloselyFollowsAnotherWaitsForNoPoll(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.run(onlyWhenTold)

@@ -123,7 +123,7 @@ func (w *wire) forward(client, server net.Conn, swallow *atomic.Bool) {
 	}
 }
 
-func TestLostCommitStillSendsOnceAndRecordsTheOutcome(t *testing.T) {
+func TestE2ELostCommitStillSendsOnceAndRecordsTheOutcome(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {
 		name  string
@@ -202,7 +202,7 @@ func (w *world) surely(query string) (n int) {
 	return n
 }
 
-func TestRetriedCallCommitsANewIntentDespiteLostCommits(t *testing.T) {
+func TestE2ERetriedCallCommitsANewIntentDespiteLostCommits(t *testing.T) {
 	t.Parallel()
 	for name, persist := range map[string]bool{"not persisted": false, "yet persisted": true} {
 		t.Run(name, func(t *testing.T) {

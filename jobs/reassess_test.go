@@ -31,7 +31,7 @@ func (w *world) runs(change ...func(*jobs.Config)) *jobs.Runner {
 	return r
 }
 
-func TestUnreachableQuorumEscalatesAndThenStalls(t *testing.T) {
+func TestE2EUnreachableQuorumEscalatesAndThenStalls(t *testing.T) {
 	t.Parallel()
 	w := setup(t, quorumOfTwo, func(s *shape) { s.stage = ", escalate: [{after: 20h, to: [hal], mode: add}]" })
 	r := w.runs(slowly)
@@ -87,7 +87,7 @@ func TestChangedPolicyIsNoticedByTheSweepToo(t *testing.T) {
 	w.await(id, "stalled", stalled)
 }
 
-func TestTicketsThatNeedNothingAreNotWritten(t *testing.T) {
+func TestE2ETicketsThatNeedNothingAreNotWritten(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	var ids []string
@@ -123,7 +123,7 @@ func TestE2ETwoProcessesReassessEveryPageOnce(t *testing.T) {
 	}
 }
 
-func TestOneProcessReassessesAtATime(t *testing.T) {
+func TestE2EOneProcessReassessesAtATime(t *testing.T) {
 	t.Parallel()
 	w := setup(t, quorumOfTwo)
 	other := superuser(t, w.url)

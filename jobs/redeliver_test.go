@@ -41,7 +41,7 @@ func (w *world) recovery() db.Recovery {
 	return r
 }
 
-func TestARecoveryGoesOnWhereAnotherProcessStopped(t *testing.T) {
+func TestE2EARecoveryGoesOnWhereAnotherProcessStopped(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	ids := w.missed(4)
@@ -100,7 +100,7 @@ func TestARecoveryStopsWhenItsEndpointIsDisabled(t *testing.T) {
 	require.ErrorIs(t, err, db.ErrEndpointDisabled)
 }
 
-func TestCallbacksRepeatTheTraceContextOfTheSubmit(t *testing.T) {
+func TestE2ECallbacksRepeatTheTraceContextOfTheSubmit(t *testing.T) {
 	t.Parallel()
 	const trace = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 	w := setup(t)

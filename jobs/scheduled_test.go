@@ -12,7 +12,7 @@ import (
 )
 
 // One ticket is approved long before its time, and one needs no approval.
-func TestScheduledCallIsSentAtItsTime(t *testing.T) {
+func TestE2EScheduledCallIsSentAtItsTime(t *testing.T) {
 	t.Parallel()
 	for name, method := range map[string]string{"approved": "DELETE", "allowed": http.MethodGet} {
 		t.Run(name, func(t *testing.T) {
@@ -36,7 +36,7 @@ func TestScheduledCallIsSentAtItsTime(t *testing.T) {
 	}
 }
 
-func TestScheduledCallApprovedLateIsSentAtOnce(t *testing.T) {
+func TestE2EScheduledCallApprovedLateIsSentAtOnce(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.run()
@@ -49,7 +49,7 @@ func TestScheduledCallApprovedLateIsSentAtOnce(t *testing.T) {
 	require.Zero(t, count(w.requireWhole(x.ID), approvals.EventReleased), "it was never held back")
 }
 
-func TestScheduledCallCanBeCancelledUntilItsTime(t *testing.T) {
+func TestE2EScheduledCallCanBeCancelledUntilItsTime(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.run(sweeping)
@@ -81,7 +81,7 @@ func TestUnsentScheduledCallExpires(t *testing.T) {
 }
 
 // No process is running and no job is left when the time comes.
-func TestScheduledCallOutlivesEveryProcess(t *testing.T) {
+func TestE2EScheduledCallOutlivesEveryProcess(t *testing.T) {
 	t.Parallel()
 	w := setupWithClock(t)
 	first := w.runner()
@@ -97,7 +97,7 @@ func TestScheduledCallOutlivesEveryProcess(t *testing.T) {
 	require.Equal(t, 1, count(w.requireWhole(x.ID), approvals.EventReleased))
 }
 
-func TestScheduledCallIsCheckedAgainstThePolicyAtItsTime(t *testing.T) {
+func TestE2EScheduledCallIsCheckedAgainstThePolicyAtItsTime(t *testing.T) {
 	t.Parallel()
 	w := setupWithClock(t)
 	w.run()

@@ -50,7 +50,7 @@ func (w *world) submitTool(r *jobs.Runner) string {
 	return w.decide(res.Ticket.ID, "ana", approvals.Approve).ID
 }
 
-func TestToolCallIsSentOnlyWithItsSubmittedDefinition(t *testing.T) {
+func TestE2EToolCallIsSentOnlyWithItsSubmittedDefinition(t *testing.T) {
 	t.Parallel()
 	tools := &toolServer{Server: mcp.NewServer(&mcp.Implementation{Name: "test"}, nil)}
 	tools.define("first")
@@ -88,7 +88,7 @@ func TestToolCallIsSentOnlyWithItsSubmittedDefinition(t *testing.T) {
 	require.EqualValues(t, 1, tools.calls.Load())
 }
 
-func TestPreviewIsReadWithCredentialsAndGuardsTheCall(t *testing.T) {
+func TestE2EPreviewIsReadWithCredentialsAndGuardsTheCall(t *testing.T) {
 	t.Parallel()
 	w := setup(t, func(s *shape) {
 		s.more = `preview: {path: "/customers/42", if_match: true}`

@@ -76,7 +76,7 @@ func (o operatorLog) alarms() []string {
 	return append([]string{}, *o.lines...)
 }
 
-func TestRejectedCardGoesToTheFallbackChannel(t *testing.T) {
+func TestE2ERejectedCardGoesToTheFallbackChannel(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t, func(s *shape) { s.slack = `, fallback_channel: "#last"` }), newWorkspace(t)
 	space.open("C0SECOND", "C0LAST")
@@ -97,7 +97,7 @@ func TestRejectedCardGoesToTheFallbackChannel(t *testing.T) {
 	w.requireWhole(id)
 }
 
-func TestCardWithoutAChannelGoesToTheApprovers(t *testing.T) {
+func TestE2ECardWithoutAChannelGoesToTheApprovers(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t, func(s *shape) { s.slack = `, fallback_channel: "#last"` }), newWorkspace(t)
 	space.open("C0LAST")
@@ -117,7 +117,7 @@ func TestCardWithoutAChannelGoesToTheApprovers(t *testing.T) {
 	w.requireWhole(id)
 }
 
-func TestUndeliverableCardIsLoggedOnce(t *testing.T) {
+func TestE2EUndeliverableCardIsLoggedOnce(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t), newWorkspace(t)
 	space.AddFault(emulator.Fault{Method: "chat.postMessage", Kind: emulator.ErrorReply, Error: "restricted_action", Times: 50})
@@ -186,7 +186,7 @@ func TestOneFailedDirectMessageCausesNoFallback(t *testing.T) {
 	require.Empty(t, space.Messages("C0LAST"))
 }
 
-func TestPostWaitsForTheChannelLookup(t *testing.T) {
+func TestE2EPostWaitsForTheChannelLookup(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t), newWorkspace(t)
 	asked := make(chan struct{}, 100)
@@ -210,7 +210,7 @@ func TestPostWaitsForTheChannelLookup(t *testing.T) {
 	space.awaitTitles("Approval needed")
 }
 
-func TestOpenTicketsAreShownElsewhereWhenTheirChannelIsGone(t *testing.T) {
+func TestE2EOpenTicketsAreShownElsewhereWhenTheirChannelIsGone(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t, func(s *shape) { s.slack = `, fallback_channel: "#last"` }), newWorkspace(t)
 	space.open("C0LAST")

@@ -43,7 +43,7 @@ func (s workspace) awaitDirect(user string, want ...string) []emulator.Message {
 	return s.direct(user)
 }
 
-func TestSlackMessagesOfATwoStageRequest(t *testing.T) {
+func TestE2ESlackMessagesOfATwoStageRequest(t *testing.T) {
 	t.Parallel()
 	w, space := setupWithClock(t), newWorkspace(t)
 	w.run(w.withSlack(space.client()))
@@ -157,7 +157,7 @@ func TestApproversGetDirectMessagesWithoutAChannel(t *testing.T) {
 	w.requireWhole(id)
 }
 
-func TestEscalationSendsDirectMessagesIfTheStageDid(t *testing.T) {
+func TestE2EEscalationSendsDirectMessagesIfTheStageDid(t *testing.T) {
 	t.Parallel()
 	w, space := setupWithClock(t), newWorkspace(t)
 	w.run(w.withSlack(space.client()))

@@ -60,7 +60,7 @@ func saying(tb testing.TB, all []emulator.Message, text string) emulator.Message
 	return found[0]
 }
 
-func TestQuestionAndAnswerAppearInTheThreadAndOnTheCard(t *testing.T) {
+func TestE2EQuestionAndAnswerAppearInTheThreadAndOnTheCard(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t), newWorkspace(t)
 	w.run(w.withSlack(space.client()))
@@ -108,7 +108,7 @@ func TestAnsweredQuestionIsPostedOnce(t *testing.T) {
 	}
 }
 
-func TestBreakGlassIsBroadcastAfterTheDecision(t *testing.T) {
+func TestE2EBreakGlassIsBroadcastAfterTheDecision(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t, withGlass), newWorkspace(t)
 	space.openLoud()
@@ -140,7 +140,7 @@ func TestBreakGlassIsBroadcastAfterTheDecision(t *testing.T) {
 		approvals.EventClaimed, approvals.EventExecuting, approvals.EventSucceeded, approvals.EventCallbackDelivered)
 }
 
-func TestBrokenGlassIsAnnouncedWhereThereIsNoCardYet(t *testing.T) {
+func TestE2EBrokenGlassIsAnnouncedWhereThereIsNoCardYet(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t, withGlass), newWorkspace(t)
 	space.openLoud()
@@ -154,7 +154,7 @@ func TestBrokenGlassIsAnnouncedWhereThereIsNoCardYet(t *testing.T) {
 	require.Len(t, space.loud(), 1)
 }
 
-func TestBrokenGlassIsAnnouncedInOneChannelWhereTheOtherIsMissing(t *testing.T) {
+func TestE2EBrokenGlassIsAnnouncedInOneChannelWhereTheOtherIsMissing(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t, withGlass), newWorkspace(t) // no channel "loud"
 	w.run(w.withSlack(space.client()))
@@ -168,7 +168,7 @@ func TestBrokenGlassIsAnnouncedInOneChannelWhereTheOtherIsMissing(t *testing.T) 
 	space.awaitTitles("Executed (glass broken)", "Glass broken by @chen")
 }
 
-func TestBrokenGlassIsAnnouncedWhenSlackIsBack(t *testing.T) {
+func TestE2EBrokenGlassIsAnnouncedWhenSlackIsBack(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t, withGlass), newWorkspace(t)
 	space.openLoud()
@@ -226,7 +226,7 @@ func TestStallIsBroadcast(t *testing.T) {
 // asksMore is a policy that wants two people where one was enough.
 func asksMore(s *shape) { s.need = "{from: [security], approvals: 2}" }
 
-func TestAStricterPolicyAsksAgainOnACardOfItsOwnAndSaysWhy(t *testing.T) {
+func TestE2EAStricterPolicyAsksAgainOnACardOfItsOwnAndSaysWhy(t *testing.T) {
 	t.Parallel()
 	w, space := setupWithClock(t), newWorkspace(t)
 	w.run(w.withSlack(space.client()))
@@ -257,7 +257,7 @@ func TestAStricterPolicyAsksAgainOnACardOfItsOwnAndSaysWhy(t *testing.T) {
 	w.requireWhole(id)
 }
 
-func TestInvalidApprovalIsNotedInTheThread(t *testing.T) {
+func TestE2EInvalidApprovalIsNotedInTheThread(t *testing.T) {
 	t.Parallel()
 	w, space := setupWithClock(t), newWorkspace(t)
 	w.run(w.withSlack(space.client()))

@@ -24,7 +24,7 @@ func (w *world) ends(id string, state approvals.State) {
 	w.settled()
 }
 
-func TestOutcomeRecipients(t *testing.T) {
+func TestE2EOutcomeRecipients(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		behalf string
@@ -69,7 +69,7 @@ func TestOutcomeRecipients(t *testing.T) {
 	}
 }
 
-func TestResolvedOutcomeIsSentAgain(t *testing.T) {
+func TestE2EResolvedOutcomeIsSentAgain(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t, func(s *shape) { s.timeout = 300 * time.Millisecond }), newWorkspace(t)
 	w.upstream.hangs()
@@ -87,7 +87,7 @@ func TestResolvedOutcomeIsSentAgain(t *testing.T) {
 	require.Len(t, space.direct("U0FAY"), 2)
 }
 
-func TestHiddenPartsOfACallAreHiddenFromItsRequesterToo(t *testing.T) {
+func TestE2EHiddenPartsOfACallAreHiddenFromItsRequesterToo(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t), newWorkspace(t)
 	w.run(w.withSlack(space.client()))
@@ -117,7 +117,7 @@ func TestQuestionsFollowTellRequesters(t *testing.T) {
 	require.Empty(t, space.direct("U0DORA"))
 }
 
-func TestEachQuestionHasItsOwnMessage(t *testing.T) {
+func TestE2EEachQuestionHasItsOwnMessage(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t), newWorkspace(t)
 	w.run(w.withSlack(space.client()))

@@ -77,7 +77,7 @@ func (s workspace) awaitTitles(titles ...string) []emulator.Message {
 	})
 }
 
-func TestCardIsPostedAndFollowsTheTicketToItsEnd(t *testing.T) {
+func TestE2ECardIsPostedAndFollowsTheTicketToItsEnd(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t), newWorkspace(t)
 	w.run(w.withSlack(space.client()))
@@ -100,7 +100,7 @@ func TestCardIsPostedAndFollowsTheTicketToItsEnd(t *testing.T) {
 	require.Empty(t, space.Snapshot().Warnings)
 }
 
-func TestEveryStageHasACardOfItsOwn(t *testing.T) {
+func TestE2EEveryStageHasACardOfItsOwn(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t), newWorkspace(t)
 	w.run(w.withSlack(space.client()))
@@ -115,7 +115,7 @@ func TestEveryStageHasACardOfItsOwn(t *testing.T) {
 
 func twoStages(p *approvals.Plan) { p.Stages = append(p.Stages[:1:1], p.Stages[0]) }
 
-func TestRemindersAndEscalationsGoToTheThread(t *testing.T) {
+func TestE2ERemindersAndEscalationsGoToTheThread(t *testing.T) {
 	t.Parallel()
 	w, space := setupWithClock(t), newWorkspace(t)
 	w.run(w.withSlack(space.client()))
@@ -154,7 +154,7 @@ func TestSecondNotificationPostsNoSecondCard(t *testing.T) {
 	w.requireEvents(id, approvals.EventCreated, approvals.EventNotified)
 }
 
-func TestDecidedTicketGetsNoCard(t *testing.T) {
+func TestE2EDecidedTicketGetsNoCard(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t), newWorkspace(t)
 	id := w.submit(call{}).ID
@@ -179,7 +179,7 @@ func TestCardFromACrashedPostIsUpdated(t *testing.T) {
 	require.Len(t, messages(space.Snapshot()), 1)
 }
 
-func TestNewerOfTwoRacingUpdatesWins(t *testing.T) {
+func TestE2ENewerOfTwoRacingUpdatesWins(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t), newWorkspace(t)
 	w.run(w.withSlack(space.client()))
@@ -223,7 +223,7 @@ func TestUneditableCardGetsItsOutcomeInTheThread(t *testing.T) {
 	require.Len(t, messages(space.Snapshot()), 3, "and once")
 }
 
-func TestCardIsPostedWhenSlackIsBack(t *testing.T) {
+func TestE2ECardIsPostedWhenSlackIsBack(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t), newWorkspace(t)
 	space.SetOutage(true)
@@ -255,7 +255,7 @@ func TestE2EUndeliverableCardIsRetriedAtTheNextEvent(t *testing.T) {
 	w.requireWhole(id)
 }
 
-func TestSlackRateLimitIsRespectedAndCardsShareOneTicket(t *testing.T) {
+func TestE2ESlackRateLimitIsRespectedAndCardsShareOneTicket(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t), newWorkspace(t)
 	space.AddFault(emulator.Fault{Method: "chat.postMessage", Kind: emulator.RateLimited, RetryAfter: 1})

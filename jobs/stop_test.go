@@ -13,7 +13,7 @@ import (
 	"countersign/jobs"
 )
 
-func TestStopWaitsForARunningCall(t *testing.T) {
+func TestE2EStopWaitsForARunningCall(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	release := w.upstream.hangs()
@@ -72,7 +72,7 @@ func TestForcedStopRecordsUnknownAndDoesNotResend(t *testing.T) {
 		approvals.EventExecuting, approvals.EventOutcomeUnknown, approvals.EventCallbackDelivered)
 }
 
-func TestForcedStopLeavesTheCallbackToTheNextProcess(t *testing.T) {
+func TestE2EForcedStopLeavesTheCallbackToTheNextProcess(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.receiver.hangs()
@@ -93,7 +93,7 @@ func TestForcedStopLeavesTheCallbackToTheNextProcess(t *testing.T) {
 	require.Len(t, w.attempts(id), 1, "what we cut off ourselves is not charged to the receiver")
 }
 
-func TestStopDuringAnIdempotentCallLetsTheNextProcessMakeItAgain(t *testing.T) {
+func TestE2EStopDuringAnIdempotentCallLetsTheNextProcessMakeItAgain(t *testing.T) {
 	t.Parallel()
 	w := setup(t, func(s *shape) { s.idempotent = true })
 	w.upstream.hangs()
@@ -125,7 +125,7 @@ func TestRunnerGoesOnWhenTheContextOfItsStartEnds(t *testing.T) {
 }
 
 // The frozen process has a lock on an endpoint.
-func TestStartDoesNotWaitForAFrozenProcess(t *testing.T) {
+func TestE2EStartDoesNotWaitForAFrozenProcess(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.run()

@@ -21,7 +21,7 @@ func (w *world) lost(kind string) {
 	require.NotZero(w.tb, w.sql(`DELETE FROM river_job WHERE kind = $1`, kind), "there was no job to lose")
 }
 
-func TestTicketGoesOnWhenItsJobIsLost(t *testing.T) {
+func TestE2ETicketGoesOnWhenItsJobIsLost(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {
 		kind  string
@@ -64,7 +64,7 @@ func TestTicketGoesOnWhenItsJobIsLost(t *testing.T) {
 	}
 }
 
-func TestNextAttemptOfADeliveryIsMadeWhenItsJobIsLost(t *testing.T) {
+func TestE2ENextAttemptOfADeliveryIsMadeWhenItsJobIsLost(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.receiver.statuses(500, 200)
@@ -103,7 +103,7 @@ func (w *world) claimedByTheDead(sent bool) string {
 
 func shortLease(c *jobs.Config) { c.Lease = 1500 * time.Millisecond }
 
-func TestUnsentClaimOfADeadWorkerIsExecutedByAnother(t *testing.T) {
+func TestE2EUnsentClaimOfADeadWorkerIsExecutedByAnother(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	id := w.claimedByTheDead(false)
@@ -115,7 +115,7 @@ func TestUnsentClaimOfADeadWorkerIsExecutedByAnother(t *testing.T) {
 		approvals.EventCallbackDelivered)
 }
 
-func TestSentClaimOfADeadWorkerLeavesTheOutcomeUnknown(t *testing.T) {
+func TestE2ESentClaimOfADeadWorkerLeavesTheOutcomeUnknown(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	id := w.claimedByTheDead(true)
@@ -129,7 +129,7 @@ func TestSentClaimOfADeadWorkerLeavesTheOutcomeUnknown(t *testing.T) {
 		approvals.EventExecuting, approvals.EventOutcomeUnknown, approvals.EventCallbackDelivered)
 }
 
-func TestSentClaimOfADeadWorkerIsRetriedIfIdempotent(t *testing.T) {
+func TestE2ESentClaimOfADeadWorkerIsRetriedIfIdempotent(t *testing.T) {
 	t.Parallel()
 	w := setup(t, func(s *shape) { s.idempotent = true })
 	id := w.claimedByTheDead(true)
@@ -140,7 +140,7 @@ func TestSentClaimOfADeadWorkerIsRetriedIfIdempotent(t *testing.T) {
 	w.requireWhole(id)
 }
 
-func TestClaimOfALivingWorkerIsNotTaken(t *testing.T) {
+func TestE2EClaimOfALivingWorkerIsNotTaken(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	release := w.upstream.hangs()
@@ -158,7 +158,7 @@ func TestClaimOfALivingWorkerIsNotTaken(t *testing.T) {
 	require.Zero(t, count(w.requireWhole(id), approvals.EventClaimReleased))
 }
 
-func TestDatabaseStallMarksNoWorkerDead(t *testing.T) {
+func TestE2EDatabaseStallMarksNoWorkerDead(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	release := w.upstream.hangs()
@@ -187,7 +187,7 @@ func TestDatabaseStallMarksNoWorkerDead(t *testing.T) {
 		approvals.EventExecuting, approvals.EventSucceeded, approvals.EventCallbackDelivered)
 }
 
-func TestDatabaseClockJumpKeepsLiveClaims(t *testing.T) {
+func TestE2EDatabaseClockJumpKeepsLiveClaims(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	release := w.upstream.hangs()
@@ -238,7 +238,7 @@ func TestE2EWorkerWithHeartbeatsKeepsItsClaim(t *testing.T) {
 }
 
 // A new process has not seen the outage or the clock jump that preceded its start.
-func TestNewProcessWaitsForHeartbeatsBeforeItSweeps(t *testing.T) {
+func TestE2ENewProcessWaitsForHeartbeatsBeforeItSweeps(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	id := w.claimedByTheDead(true)
@@ -250,7 +250,7 @@ func TestNewProcessWaitsForHeartbeatsBeforeItSweeps(t *testing.T) {
 	require.Equal(t, approvals.Executing, w.ticket(id).State)
 }
 
-func TestADeadWorkerIsFoundAlthoughTheDatabasesClockWasSetBack(t *testing.T) {
+func TestE2EADeadWorkerIsFoundAlthoughTheDatabasesClockWasSetBack(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	id := w.claimedByTheDead(false)
@@ -348,7 +348,7 @@ func TestProcessReleasesItsOwnStrayClaim(t *testing.T) {
 	require.Equal(t, 1, count(w.requireWhole(id), approvals.EventClaimReleased))
 }
 
-func TestStuckSweepDoesNotBlockOtherProcesses(t *testing.T) {
+func TestE2EStuckSweepDoesNotBlockOtherProcesses(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	stuck := superuser(t, w.url)
@@ -363,7 +363,7 @@ func TestStuckSweepDoesNotBlockOtherProcesses(t *testing.T) {
 }
 
 // The database shows the job as running in a live process, which never received it.
-func TestJobWhoseFetchWasLostIsRescued(t *testing.T) {
+func TestE2EJobWhoseFetchWasLostIsRescued(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	id := w.approved(call{}).ID

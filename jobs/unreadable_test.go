@@ -39,7 +39,7 @@ func TestUnreadableTicketDoesNotBlockReassessment(t *testing.T) {
 	w.await(other, "stalled", stalled)
 }
 
-func TestPagesOfUnreadableTicketsAreSkipped(t *testing.T) {
+func TestE2EPagesOfUnreadableTicketsAreSkipped(t *testing.T) {
 	t.Parallel()
 	w := setup(t, quorumOfTwo)
 	var ids []string

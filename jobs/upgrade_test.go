@@ -12,9 +12,9 @@ import (
 	"countersign/jobs"
 )
 
-// TestJobsOfTheNextReleaseAreLeftToIt: while processes are replaced the old ones see jobs of kinds that they do
+// TestE2EJobsOfTheNextReleaseAreLeftToIt: while processes are replaced the old ones see jobs of kinds that they do
 // not know, and one of them leads. River would discard those that run, or seem to.
-func TestJobsOfTheNextReleaseAreLeftToIt(t *testing.T) {
+func TestE2EJobsOfTheNextReleaseAreLeftToIt(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	require.NoError(t, w.store.Heartbeat(t.Context(), "next"))

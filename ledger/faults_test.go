@@ -92,7 +92,7 @@ func pump(to io.Writer, from io.Reader, pass func([]byte) bool) {
 	}
 }
 
-func TestSignerSurvivesEachFailedOrUnacknowledgedWrite(t *testing.T) {
+func TestE2ESignerSurvivesEachFailedOrUnacknowledgedWrite(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	wire, through := between(t, w.url)

@@ -20,7 +20,7 @@ func signedTwice(t *testing.T) *world {
 	return w
 }
 
-func TestALoadedDumpStopsCallsButAnUpgradeOrFailoverDoesNot(t *testing.T) {
+func TestE2EALoadedDumpStopsCallsButAnUpgradeOrFailoverDoesNot(t *testing.T) {
 	t.Parallel()
 	const (
 		otherServer = `UPDATE audit_status SET timeline = '1/00000001/' || 'audit_status'::regclass::oid || '/1.5'`

@@ -12,7 +12,7 @@ import (
 )
 
 // A cancelled round returns before Postgres ends its session, which holds the lock until then.
-func TestSettleSignsAfterAnInterruptedRound(t *testing.T) {
+func TestE2ESettleSignsAfterAnInterruptedRound(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.addEvents(1)

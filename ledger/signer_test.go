@@ -148,7 +148,7 @@ func (w *world) requireStopped(why string) {
 	require.Equal(w.t, before, after, "nothing was signed")
 }
 
-func TestTheLogIsSignedAsItGrowsAndPublished(t *testing.T) {
+func TestE2ETheLogIsSignedAsItGrowsAndPublished(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	require.NoError(t, w.signer.Round(t.Context()), "there is nothing to sign yet")
@@ -171,7 +171,7 @@ func TestTheLogIsSignedAsItGrowsAndPublished(t *testing.T) {
 	require.Equal(t, before, c)
 }
 
-func TestTwoSignersNeverSignTwoHistories(t *testing.T) {
+func TestE2ETwoSignersNeverSignTwoHistories(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	for round := range 5 {
@@ -199,7 +199,7 @@ func TestTwoSignersNeverSignTwoHistories(t *testing.T) {
 	w.requireStopped("is not signed by")
 }
 
-func TestADatabaseThatWasRolledBackIsNotSigned(t *testing.T) {
+func TestE2EADatabaseThatWasRolledBackIsNotSigned(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.addEvents(5)
@@ -230,7 +230,7 @@ func TestADatabaseThatWasRolledBackIsNotSigned(t *testing.T) {
 
 // Postgres may have restarted on an older copy of its files, which no timeline reveals. The signer must check the log
 // even if it cannot sign.
-func TestCallsWaitForTheSignerAfterPostgresRestarts(t *testing.T) {
+func TestE2ECallsWaitForTheSignerAfterPostgresRestarts(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.addEvents(1)
@@ -256,7 +256,7 @@ func TestKeyIsCertifiedAgainAfterARestore(t *testing.T) {
 	w.addEvents(1) // the integrator accepts only certified keys
 }
 
-func TestALogThatContradictsItsCheckpointsIsNotSigned(t *testing.T) {
+func TestE2EALogThatContradictsItsCheckpointsIsNotSigned(t *testing.T) {
 	t.Parallel()
 	other := audit.Hash{7}
 	for name, c := range map[string]struct {
@@ -338,7 +338,7 @@ func TestUnwritableFileStopsOnlySigning(t *testing.T) {
 	require.Empty(t, troubles, "it is well again by itself")
 }
 
-func TestTornCheckpointInTheFileIsIgnored(t *testing.T) {
+func TestE2ETornCheckpointInTheFileIsIgnored(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.addEvents(1)
@@ -394,7 +394,7 @@ func TestNextProcessRecordsAnUnrecordedPublication(t *testing.T) {
 	require.ErrorContains(t, w.newSigner(w.log, w.path).Round(t.Context()), "restore the file")
 }
 
-func TestCheckpointIsPostedUntilAccepted(t *testing.T) {
+func TestE2ECheckpointIsPostedUntilAccepted(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	asked, posted := 0, make(chan string, 10)
@@ -436,7 +436,7 @@ func TestTheLogIsSignedAfterTheClockOfTheDatabaseWasSetBack(t *testing.T) {
 	require.Equal(t, int64(2), w.last().Size)
 }
 
-func TestIdleLogGetsAHeartbeat(t *testing.T) {
+func TestE2EIdleLogGetsAHeartbeat(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.addEvents(1)

@@ -202,7 +202,7 @@ func (s budgetState) check() string {
 	return ""
 }
 
-func TestNoInterleavingExceedsABudget(t *testing.T) {
+func TestE2ENoInterleavingExceedsABudget(t *testing.T) {
 	t.Parallel()
 	r := exploreBudget("")
 	require.Empty(t, r.Wrong, "after %q", r.Trace)

@@ -56,7 +56,7 @@ func (s *station) onlyMessage(channel string) string {
 	return texts[0]
 }
 
-func TestBatchSharesOneMessage(t *testing.T) {
+func TestE2EBatchSharesOneMessage(t *testing.T) {
 	t.Parallel()
 	s := newBatchStation(t)
 	s.send()
@@ -153,7 +153,7 @@ func TestE2EBatchOf500TakesOnePost(t *testing.T) {
 	require.LessOrEqual(t, s.calls.count("chat.update"), 1)
 }
 
-func TestBatchSurvivesSlackFailures(t *testing.T) {
+func TestE2EBatchSurvivesSlackFailures(t *testing.T) {
 	t.Parallel()
 	t.Run("the response to its post is lost", func(t *testing.T) {
 		t.Parallel()

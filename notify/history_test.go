@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestCardOfDeniedCallSaysSoAndStaysOutOfBatches(t *testing.T) {
+func TestE2ECardOfDeniedCallSaysSoAndStaysOutOfBatches(t *testing.T) {
 	t.Parallel()
 	s := newBatchStation(t)
 	s.send()

@@ -88,7 +88,7 @@ func anaIsAway() string {
 	return `slack: U0ANA, away: {until: "` + wallClock().Add(30*time.Minute).UTC().Format(time.RFC3339) + `", delegate: chen}}`
 }
 
-func TestCardFollowsItsApproversWithoutAnEvent(t *testing.T) {
+func TestE2ECardFollowsItsApproversWithoutAnEvent(t *testing.T) {
 	t.Parallel()
 	for name, end := range map[string]func(*changingStation){
 		"a reload ends the absence": func(s *changingStation) { s.reload(everyone, "[ana, bo]") },
@@ -117,7 +117,7 @@ func TestCardFollowsItsApproversWithoutAnEvent(t *testing.T) {
 	}
 }
 
-func TestCardDropsAnApproverWhoLeft(t *testing.T) {
+func TestE2ECardDropsAnApproverWhoLeft(t *testing.T) {
 	t.Parallel()
 	for name, rule := range map[string]string{"alone": "{name: ask,", "in a batch": batched} {
 		t.Run(name, func(t *testing.T) {
@@ -155,7 +155,7 @@ func TestNewDelegateGetsOneNote(t *testing.T) {
 	require.Contains(t, s.notes()[0], "chen decides for ana")
 }
 
-func TestReopenedTicketGetsTheCardThatWasDropped(t *testing.T) {
+func TestE2EReopenedTicketGetsTheCardThatWasDropped(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		rule, channel string

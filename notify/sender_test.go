@@ -27,7 +27,7 @@ var badAnswers = map[string]emulator.Fault{
 	"twice in doubt":                 {Kind: emulator.CommitThenDrop, Times: 2},
 }
 
-func TestLostResponseAtAnyStepLeavesOneCorrectCard(t *testing.T) {
+func TestE2ELostResponseAtAnyStepLeavesOneCorrectCard(t *testing.T) {
 	t.Parallel()
 	for name, fault := range badAnswers {
 		for _, method := range []string{"chat.postMessage", "conversations.history", "chat.update", "auth.test"} {
@@ -55,7 +55,7 @@ func TestLostResponseAtAnyStepLeavesOneCorrectCard(t *testing.T) {
 	}
 }
 
-func TestWithoutHistoryADuplicateIsAcceptedAndFollowsOnceItIsPressed(t *testing.T) {
+func TestE2EWithoutHistoryADuplicateIsAcceptedAndFollowsOnceItIsPressed(t *testing.T) {
 	t.Parallel()
 	for name, change := range map[string]func(*emulator.Config){
 		"slack knows the message again": func(*emulator.Config) {},
@@ -82,7 +82,7 @@ func TestWithoutHistoryADuplicateIsAcceptedAndFollowsOnceItIsPressed(t *testing.
 	}
 }
 
-func TestWithoutHistoryANoteIsNotPostedTwice(t *testing.T) {
+func TestE2EWithoutHistoryANoteIsNotPostedTwice(t *testing.T) {
 	t.Parallel()
 	s := newStation(t, mute)
 	s.send()
@@ -140,7 +140,7 @@ func TestAnArchivedChannelHasItsFallback(t *testing.T) {
 	require.Equal(t, "is_archived", posts[0].Reason)
 }
 
-func TestACardThatCannotBeUpdatedHasItsOutcomeBelowOnce(t *testing.T) {
+func TestE2EACardThatCannotBeUpdatedHasItsOutcomeBelowOnce(t *testing.T) {
 	t.Parallel()
 	for _, code := range []string{"edit_window_closed", "cant_update_message", "is_inactive", "block_mismatch"} {
 		t.Run(code, func(t *testing.T) {
@@ -173,7 +173,7 @@ func TestACardThatCannotBeUpdatedHasItsOutcomeBelowOnce(t *testing.T) {
 	}
 }
 
-func TestCardsOfAnArchivedChannelAreBroughtUpToDateWhenItIsOpenAgain(t *testing.T) {
+func TestE2ECardsOfAnArchivedChannelAreBroughtUpToDateWhenItIsOpenAgain(t *testing.T) {
 	t.Parallel()
 	archive := func(s *station, archived bool) {
 		require.True(t, s.space.UpdateChannel("C0APPROVALS", func(c *emulator.Channel) { c.Archived = archived }))
@@ -207,7 +207,7 @@ func TestCardsOfAnArchivedChannelAreBroughtUpToDateWhenItIsOpenAgain(t *testing.
 	}
 }
 
-func TestDeletedCardIsRepostedWhileTheStageIsOpen(t *testing.T) {
+func TestE2EDeletedCardIsRepostedWhileTheStageIsOpen(t *testing.T) {
 	t.Parallel()
 	for name, next := range map[string]func(*station, string){"reminded": (*station).remind, "changed": (*station).progress} {
 		t.Run(name, func(t *testing.T) {
@@ -232,7 +232,7 @@ func TestDeletedCardIsRepostedWhileTheStageIsOpen(t *testing.T) {
 	}
 }
 
-func TestDeletedCardIsDetectedWithoutATicketChange(t *testing.T) {
+func TestE2EDeletedCardIsDetectedWithoutATicketChange(t *testing.T) {
 	t.Parallel()
 	s := newStation(t)
 	s.send(func(c *notify.SenderConfig) { c.Look = 100 * time.Millisecond })
@@ -266,7 +266,7 @@ func TestBlocksThatSlackDoesNotTakeAreReplacedByPlainText(t *testing.T) {
 	require.Empty(t, cards[0].Rendered, "what was kept is not what is shown")
 }
 
-func TestUpdatesAreCoalescedToTheLast(t *testing.T) {
+func TestE2EUpdatesAreCoalescedToTheLast(t *testing.T) {
 	t.Parallel()
 	s := newStation(t)
 	sender, _ := s.send()
@@ -287,7 +287,7 @@ func TestUpdatesAreCoalescedToTheLast(t *testing.T) {
 	require.Equal(t, before+2, s.calls.count("chat.update"), "one while it changed, and one for all that came meanwhile")
 }
 
-func TestOutcomesAreSentFirst(t *testing.T) {
+func TestE2EOutcomesAreSentFirst(t *testing.T) {
 	t.Parallel()
 	s := newStation(t)
 	_, stop := s.send()
@@ -316,7 +316,7 @@ func TestOutcomesAreSentFirst(t *testing.T) {
 	s.calls.before(t, "chat.postMessage", "views.publish")
 }
 
-func TestTheBreakerStopsEverythingAndClosesByItself(t *testing.T) {
+func TestE2ETheBreakerStopsEverythingAndClosesByItself(t *testing.T) {
 	t.Parallel()
 	s := newStation(t)
 	sender, _ := s.send()
@@ -340,7 +340,7 @@ func TestTheBreakerStopsEverythingAndClosesByItself(t *testing.T) {
 	require.Len(t, s.channel("approvals"), 10)
 }
 
-func TestARevokedTokenStopsEverythingUntilItIsReplaced(t *testing.T) {
+func TestE2EARevokedTokenStopsEverythingUntilItIsReplaced(t *testing.T) {
 	t.Parallel()
 	s := newStation(t)
 	sender, _ := s.send()
@@ -358,7 +358,7 @@ func TestARevokedTokenStopsEverythingUntilItIsReplaced(t *testing.T) {
 	require.Len(t, s.channel("approvals"), 1)
 }
 
-func TestOfTwoSendersOneSendsAndTheOtherTakesOver(t *testing.T) {
+func TestE2EOfTwoSendersOneSendsAndTheOtherTakesOver(t *testing.T) {
 	t.Parallel()
 	s := newStation(t)
 	short := func(c *notify.SenderConfig) { c.Lease = 2 * time.Second }
@@ -378,7 +378,7 @@ func TestOfTwoSendersOneSendsAndTheOtherTakesOver(t *testing.T) {
 	require.Equal(t, 32, s.calls.count("chat.postMessage"))
 }
 
-func TestASenderThatCannotReachSlackLeavesItToOthers(t *testing.T) {
+func TestE2EASenderThatCannotReachSlackLeavesItToOthers(t *testing.T) {
 	t.Parallel()
 	s := newStation(t)
 	cutOff, _ := s.send(func(c *notify.SenderConfig) {

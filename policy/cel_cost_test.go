@@ -37,7 +37,7 @@ var (
 )
 
 // The list is so short that only the cost of scanning the text can reach the limit.
-func TestScanningALongTextCountsAsCost(t *testing.T) {
+func TestE2EScanningALongTextCountsAsCost(t *testing.T) {
 	t.Parallel()
 	call := large(500)
 	for want, conditions := range map[string][]string{unclear + "it costs too much to evaluate": scanning, "guarded": constant} {

@@ -70,7 +70,7 @@ func FuzzConditions(f *testing.F) {
 }
 
 // The same, with conditions that often fail: put together from parts that do.
-func TestNoAllowDecisionComesOutOfAnErringCondition(t *testing.T) {
+func TestE2ENoAllowDecisionComesOutOfAnErringCondition(t *testing.T) {
 	t.Parallel()
 	parts := []string{
 		"true", "false", `query.x == "1"`, `query.x != "1"`, `body.n > 1`, `body.n == "a"`, `1 / body.n == 1`, `headers["x-two"] == "1"`, `int(query.x) == 1`,

@@ -21,7 +21,7 @@ func requireVerdicts(t *testing.T, cases []verdictCase) {
 	}
 }
 
-func TestComparingDifferentTypesIsAnError(t *testing.T) {
+func TestE2EComparingDifferentTypesIsAnError(t *testing.T) {
 	t.Parallel()
 	samples := []string{`true`, `1`, `"1"`, `[1]`, `{"k": 1}`}
 	var cases []verdictCase

@@ -232,7 +232,7 @@ func TestASlashAtTheEndNeverGetsRoundACondition(t *testing.T) {
 
 // What a condition would cost is bounded when it is evaluated, for one and for all of a
 // call's together.
-func TestConditionsThatCostTooMuchAreErrors(t *testing.T) {
+func TestE2EConditionsThatCostTooMuchAreErrors(t *testing.T) {
 	t.Parallel()
 	call := customer()
 	call.Body = []byte("[" + strings.Repeat("1,", 50_000) + "1]")

@@ -14,7 +14,7 @@ import (
 
 // For every pair of templates: the later rule is refused exactly when no path is its alone.
 // The paths are all of up to four segments over an alphabet that holds every literal.
-func TestRuleIsUnreachableIfNoPathIsLeftToIt(t *testing.T) {
+func TestE2ERuleIsUnreachableIfNoPathIsLeftToIt(t *testing.T) {
 	t.Parallel()
 	templates := []string{
 		"", "/", "/{a...}", "/{a}", "/a", "/a/", "/a/{x}", "/a/{x...}", "/{x}/a", "/a/b", "/a/b/", "/{x}/{y}", "/{x}/{y...}",

@@ -152,7 +152,7 @@ func TestAnExplanationIsBounded(t *testing.T) {
 
 // Whatever the rules and the call are: the explanation is about the plan, its steps are the
 // rules in order, and only the rules of the plan match. With one rule, that is the last step.
-func TestExplanationsAgreeWithPlans(t *testing.T) {
+func TestE2EExplanationsAgreeWithPlans(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		c := drawConfig(t)

@@ -270,7 +270,7 @@ func others(t *testing.T, v reflect.Value, path string) (out []reflect.Value) {
 
 // One field of the upstream, the rule or the caller changes between the approval and the call. The worker must then
 // send what was approved, or nothing.
-func TestEveryConfigChangeIsDetectedBeforeACallOrListedAsHarmless(t *testing.T) {
+func TestE2EEveryConfigChangeIsDetectedBeforeACallOrListedAsHarmless(t *testing.T) {
 	t.Parallel()
 	config := loaded(t, approvedUnder)
 	tickets := []approvals.Ticket{

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestKilledParentLeavesNoServerAndLosesNothing(t *testing.T) {
+func TestE2EKilledParentLeavesNoServerAndLosesNothing(t *testing.T) {
 	t.Parallel()
 	dir := openDir(t)
 	parent, dsn := startParent(t, dir)
@@ -36,7 +36,7 @@ func TestStartRightAfterAKillWaitsForTheOldServer(t *testing.T) {
 	start(t, fast(dir))
 }
 
-func TestThrowawayDataIsDeletedEvenAfterAKill(t *testing.T) {
+func TestE2EThrowawayDataIsDeletedEvenAfterAKill(t *testing.T) {
 	t.Parallel()
 	dir := openDir(t)
 	parent, _ := startParent(t, dir, "EMBEDDED_TEST_THROWAWAY=1")
@@ -47,7 +47,7 @@ func TestThrowawayDataIsDeletedEvenAfterAKill(t *testing.T) {
 	})
 }
 
-func TestInterruptFromTheTerminalLeavesTheDatabaseRunning(t *testing.T) {
+func TestE2EInterruptFromTheTerminalLeavesTheDatabaseRunning(t *testing.T) {
 	t.Parallel()
 	parent, dsn := startParent(t, openDir(t))
 	require.NoError(t, syscall.Kill(-parent.Process.Pid, syscall.SIGINT))
@@ -55,7 +55,7 @@ func TestInterruptFromTheTerminalLeavesTheDatabaseRunning(t *testing.T) {
 	require.Equal(t, 1, query[int](t, conn, `SELECT 1`))
 }
 
-func TestServerOfAKilledChildIsStoppedAtTheNextStart(t *testing.T) {
+func TestE2EServerOfAKilledChildIsStoppedAtTheNextStart(t *testing.T) {
 	t.Parallel()
 	config := fast(openDir(t))
 	db := start(t, config)
@@ -70,7 +70,7 @@ func TestServerOfAKilledChildIsStoppedAtTheNextStart(t *testing.T) {
 	require.Equal(t, 42, query[int](t, connect(t, again.URL.Reveal()), `SELECT answer FROM kept`))
 }
 
-func TestDoneTellsThatPostgresDied(t *testing.T) {
+func TestE2EDoneTellsThatPostgresDied(t *testing.T) {
 	t.Parallel()
 	config := fast(openDir(t))
 	db := start(t, config)
@@ -84,7 +84,7 @@ func TestDoneTellsThatPostgresDied(t *testing.T) {
 	start(t, config)
 }
 
-func TestStaleFileThatNamesAnotherProcessDoesNoHarm(t *testing.T) {
+func TestE2EStaleFileThatNamesAnotherProcessDoesNoHarm(t *testing.T) {
 	t.Parallel()
 	config := fast(openDir(t))
 	db := start(t, config)
@@ -101,7 +101,7 @@ func TestStaleFileThatNamesAnotherProcessDoesNoHarm(t *testing.T) {
 	start(t, config)
 }
 
-func TestServerWhoseDataWasDeletedStillEnds(t *testing.T) {
+func TestE2EServerWhoseDataWasDeletedStillEnds(t *testing.T) {
 	t.Parallel()
 	db := start(t, fast(openDir(t)))
 	require.NoError(t, os.RemoveAll(filepath.Join(instance(db), "data")))

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestChildAndServerSeeNoneOfOurSecrets(t *testing.T) {
+func TestE2EChildAndServerSeeNoneOfOurSecrets(t *testing.T) {
 	t.Parallel()
 	require.Greater(t, len(os.Environ()), 2)
 	db := start(t, fast(openDir(t)))

@@ -23,7 +23,7 @@ import (
 	"countersign/db/embedded"
 )
 
-func TestDownloadedPostgresRunsAndIsKept(t *testing.T) {
+func TestE2EDownloadedPostgresRunsAndIsKept(t *testing.T) {
 	t.Parallel()
 	bin, _, major, err := fast("").Resolve(t.Context(), t.TempDir())
 	require.NoError(t, err)

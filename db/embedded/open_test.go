@@ -21,7 +21,7 @@ func (w warnings) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func TestCommandsAndTheServiceShareADirectory(t *testing.T) {
+func TestE2ECommandsAndTheServiceShareADirectory(t *testing.T) {
 	t.Parallel()
 	config := fast(filepath.Join(openDir(t), "data"))
 	_, err := embedded.Open(t.Context(), config)

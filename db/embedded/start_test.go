@@ -17,7 +17,7 @@ import (
 	"countersign/db/embedded"
 )
 
-func TestDataAndPasswordSurviveARestart(t *testing.T) {
+func TestE2EDataAndPasswordSurviveARestart(t *testing.T) {
 	t.Parallel()
 	config := fast(openDir(t))
 	config.Fast = false
@@ -49,7 +49,7 @@ func TestDataAndPasswordSurviveARestart(t *testing.T) {
 	require.NoError(t, again.Stop(t.Context()))
 }
 
-func TestPasswordIsRandomPrivateAndDemanded(t *testing.T) {
+func TestE2EPasswordIsRandomPrivateAndDemanded(t *testing.T) {
 	t.Parallel()
 	config := fast(openDir(t))
 	config.TemplateDir = ""
@@ -67,7 +67,7 @@ func TestPasswordIsRandomPrivateAndDemanded(t *testing.T) {
 	require.Equal(t, int64(0), query[int64](t, conn, `SELECT count(*) FROM pg_hba_file_rules WHERE auth_method <> 'scram-sha-256'`))
 }
 
-func TestServerIsNotReachableFromTheNetwork(t *testing.T) {
+func TestE2EServerIsNotReachableFromTheNetwork(t *testing.T) {
 	t.Parallel()
 	db := start(t, fast(openDir(t)))
 	port := connect(t, db.URL.Reveal()).Config().Port
@@ -83,7 +83,7 @@ func TestServerIsNotReachableFromTheNetwork(t *testing.T) {
 	}
 }
 
-func TestSecondStartOnTheSameDirectoryIsRefused(t *testing.T) {
+func TestE2ESecondStartOnTheSameDirectoryIsRefused(t *testing.T) {
 	t.Parallel()
 	config := fast(openDir(t))
 	db := start(t, config)
@@ -97,7 +97,7 @@ func TestSecondStartOnTheSameDirectoryIsRefused(t *testing.T) {
 	start(t, config)
 }
 
-func TestConnectionLimitIsConfigured(t *testing.T) {
+func TestE2EConnectionLimitIsConfigured(t *testing.T) {
 	t.Parallel()
 	config := fast(openDir(t))
 	config.MaxConnections = 23
@@ -108,7 +108,7 @@ func TestConnectionLimitIsConfigured(t *testing.T) {
 	require.ErrorContains(t, err, "MaxConnections")
 }
 
-func TestFastTurnsDurabilityOff(t *testing.T) {
+func TestE2EFastTurnsDurabilityOff(t *testing.T) {
 	t.Parallel()
 	conn := connect(t, start(t, fast(openDir(t))).URL.Reveal())
 	for _, setting := range []string{"fsync", "synchronous_commit", "full_page_writes", "autovacuum"} {
@@ -116,7 +116,7 @@ func TestFastTurnsDurabilityOff(t *testing.T) {
 	}
 }
 
-func TestLongDirectoryStillHasASocket(t *testing.T) {
+func TestE2ELongDirectoryStillHasASocket(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(openDir(t), strings.Repeat("long-", 20))
 	db := start(t, fast(dir))
@@ -147,7 +147,7 @@ func TestDirectoryThatCannotBeEnteredIsExplained(t *testing.T) {
 	require.ErrorContains(t, err, filepath.Join(parent, "db"))
 }
 
-func TestStartCancelledDuringTheSearchDownloadsNothing(t *testing.T) {
+func TestE2EStartCancelledDuringTheSearchDownloadsNothing(t *testing.T) {
 	t.Parallel()
 	config := fast(openDir(t))
 	ctx, cancel := context.WithCancel(t.Context())
@@ -172,7 +172,7 @@ func TestDatabaseURLIsHandedBack(t *testing.T) {
 	require.NoError(t, db.Stop(t.Context()))
 }
 
-func TestStartCancelledHalfwayLeavesNothingRunning(t *testing.T) {
+func TestE2EStartCancelledHalfwayLeavesNothingRunning(t *testing.T) {
 	t.Parallel()
 	config := fast(openDir(t))
 	config.TemplateDir = "" // initdb leaves time to cancel in
@@ -195,7 +195,7 @@ func TestStartCancelledHalfwayLeavesNothingRunning(t *testing.T) {
 	start(t, config)
 }
 
-func TestFreshDropsTheDataAndOnlyThat(t *testing.T) {
+func TestE2EFreshDropsTheDataAndOnlyThat(t *testing.T) {
 	t.Parallel()
 	config := fast(openDir(t))
 	fresh := config

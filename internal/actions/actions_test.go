@@ -14,9 +14,9 @@ import (
 
 func TestMain(m *testing.M) { dbtest.Main(m) }
 
-// TestInterfacesAgree runs each case through the API, the console and Slack, as far as they offer the action. All must
+// TestE2EInterfacesAgree runs each case through the API, the console and Slack, as far as they offer the action. All must
 // write the same event.
-func TestInterfacesAgree(t *testing.T) {
+func TestE2EInterfacesAgree(t *testing.T) {
 	t.Parallel()
 	const hidden = `{"card":{"number":"1"},"card":{"number":"2"` // redaction cannot parse it
 	for _, c := range []struct {

@@ -12,7 +12,7 @@ import (
 	"countersign/internal/slack/render"
 )
 
-func TestABinaryBodyIsShownAsItsHashAndCanBeApproved(t *testing.T) {
+func TestE2EABinaryBodyIsShownAsItsHashAndCanBeApproved(t *testing.T) {
 	t.Parallel()
 	body := strings.Repeat("\x00\xff\x10x", 2<<20)
 	v := pendingView(t, withBody(body))

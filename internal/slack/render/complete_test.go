@@ -60,7 +60,7 @@ func TestABodyOf7kBCanBeApproved(t *testing.T) {
 	require.Contains(t, shownRequest(m), strings.Repeat("x", 7000))
 }
 
-func TestCutNeverSplitsCharacterOrEscape(t *testing.T) {
+func TestE2ECutNeverSplitsCharacterOrEscape(t *testing.T) {
 	t.Parallel()
 	for _, unit := range []string{"語", "👍", "👩‍👧", "\u202e", "\xff", "é", "a\u0301", "🇩🇪"} {
 		for lead := range 8 {

@@ -216,7 +216,7 @@ func TestTicketLinkRequiresValidURL(t *testing.T) {
 	}
 }
 
-func TestTheEmulatorShowsHostileTextLiterally(t *testing.T) {
+func TestE2ETheEmulatorShowsHostileTextLiterally(t *testing.T) {
 	t.Parallel()
 	emu, client := workspace(t)
 	for _, text := range hostile {

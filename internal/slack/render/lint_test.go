@@ -147,7 +147,7 @@ func anyTicket(r *rapid.T) approvals.Ticket {
 	return x
 }
 
-func TestAnyTicketRendersWithinTheLimitsAndSlackTakesIt(t *testing.T) {
+func TestE2EAnyTicketRendersWithinTheLimitsAndSlackTakesIt(t *testing.T) {
 	t.Parallel()
 	_, client := workspace(t)
 	rapid.Check(t, func(r *rapid.T) {

@@ -44,7 +44,7 @@ func withoutGaps(texts []string) (out []string) {
 	return out
 }
 
-func TestNoSpoofIsInterpretedAnywhere(t *testing.T) {
+func TestE2ENoSpoofIsInterpretedAnywhere(t *testing.T) {
 	t.Parallel()
 	harmless := mrkdwnOf(t, everywhere(t, "harmless"))
 	for _, text := range spoofs(t) {

@@ -108,7 +108,7 @@ func (w accessWorld) open(t *testing.T, path string, headers ...string) *http.Re
 }
 
 //nolint:paralleltest,tparallel,bodyclose // the subtests share one service, in order; open closes the bodies
-func TestAccessRecords(t *testing.T) {
+func TestE2EAccessRecords(t *testing.T) {
 	t.Parallel()
 	w := newAccessWorld(t)
 	dbtest.Eventually(t, "the signer has checked the log", func() bool { return w.get(t, "/proxy/billing/ready").status == 404 })

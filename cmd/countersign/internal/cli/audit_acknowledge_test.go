@@ -29,7 +29,7 @@ func forge(t *testing.T, database, ticket string) {
 	require.NoError(t, err)
 }
 
-func TestLogStoppedByAForgedEventContinuesAfterAcknowledgement(t *testing.T) {
+func TestE2ELogStoppedByAForgedEventContinuesAfterAcknowledgement(t *testing.T) {
 	t.Parallel()
 	file, database := filepath.Join(t.TempDir(), "checkpoints.txt"), dbtest.Database(t)
 	config := publishing(t, settings{more: askingRule}, file)

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestWhatHappenedIsSearchedAndFollowed(t *testing.T) {
+func TestE2EWhatHappenedIsSearchedAndFollowed(t *testing.T) {
 	t.Parallel()
 	o := openOffice(t)
 	r := o.run(t, "bot", "submit", "billing", "POST", "/a", "--json", "--why", "=1+1 \x1b[2J")

@@ -14,7 +14,7 @@ import (
 	"countersign/db/dbtest"
 )
 
-func TestReceiptIsVerifiedAndComparedWithTheLog(t *testing.T) {
+func TestE2EReceiptIsVerifiedAndComparedWithTheLog(t *testing.T) {
 	t.Parallel()
 	up, calls := recorder(t, http.StatusOK)
 	dir, url := t.TempDir(), dbtest.Database(t)

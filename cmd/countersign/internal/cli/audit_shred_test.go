@@ -12,7 +12,7 @@ import (
 )
 
 // After an operator shreds by age, older tickets have no data, newer ones do, and the log verifies for both.
-func TestShredCommandDestroysOldTicketData(t *testing.T) {
+func TestE2EShredCommandDestroysOldTicketData(t *testing.T) {
 	t.Parallel()
 	url := dbtest.Database(t)
 	upstream, _ := recorder(t, 200)

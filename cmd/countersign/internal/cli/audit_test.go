@@ -48,7 +48,7 @@ func checkpointKey(t *testing.T) string {
 	return s.Public()
 }
 
-func TestExportIsVerifiedAndAudited(t *testing.T) {
+func TestE2EExportIsVerifiedAndAudited(t *testing.T) {
 	t.Parallel()
 	url, env := exporting(t)
 	s := dbtest.Store(t, dbtest.PoolOf(t, url), &dbtest.Outbox{})
@@ -127,7 +127,7 @@ func signFirst(t *testing.T, url string) {
 	require.NoError(t, err)
 }
 
-func TestExportExplainsItsFailure(t *testing.T) {
+func TestE2EExportExplainsItsFailure(t *testing.T) {
 	t.Parallel()
 	url, env := exporting(t)
 	out := filepath.Join(t.TempDir(), "x.tar")
@@ -166,7 +166,7 @@ func TestProgressIsReportedStepByStep(t *testing.T) {
 	require.Equal(t, "10 tickets deleted\n20 tickets deleted\n10 entries of the log gone through\n", said.String())
 }
 
-func TestAuditorLoginExportsWithoutAConfiguration(t *testing.T) {
+func TestE2EAuditorLoginExportsWithoutAConfiguration(t *testing.T) {
 	t.Parallel()
 	serviceURL, env := exporting(t)
 	s := dbtest.Store(t, dbtest.PoolOf(t, serviceURL), &dbtest.Outbox{})

@@ -30,7 +30,7 @@ func receiver(t *testing.T) (url string, got <-chan client.CallbackEvent) {
 	return srv.URL, out
 }
 
-func TestCallbacksAreListedPausedAndRedelivered(t *testing.T) {
+func TestE2ECallbacksAreListedPausedAndRedelivered(t *testing.T) {
 	t.Parallel()
 	hook, got := receiver(t)
 	o := openOffice(t, fmt.Sprintf(`, callbacks: {verification: waived, origins: [%q], secret: env:CALLBACK_SECRET}`, hook))
@@ -104,7 +104,7 @@ func (o office) endpoint(t *testing.T) string {
 	return id
 }
 
-func TestClientEndpointIsVerifiedAndTested(t *testing.T) {
+func TestE2EClientEndpointIsVerifiedAndTested(t *testing.T) {
 	t.Parallel()
 	hook, got := receiver(t)
 	o := openOffice(t, fmt.Sprintf(`, callbacks: {origins: [{origin: %q, verify: /hook}], secret: env:CALLBACK_SECRET}`, hook))
@@ -121,7 +121,7 @@ func TestClientEndpointIsVerifiedAndTested(t *testing.T) {
 	require.Equal(t, "ticket.succeeded", arrival(t, got, "the callback").Type)
 }
 
-func TestUnverifiedEndpointGetsNoCallback(t *testing.T) {
+func TestE2EUnverifiedEndpointGetsNoCallback(t *testing.T) {
 	t.Parallel()
 	stranger := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	t.Cleanup(stranger.Close)
@@ -135,7 +135,7 @@ func TestUnverifiedEndpointGetsNoCallback(t *testing.T) {
 	o.run(t, "bot", "callbacks", "test", endpoint).requireRefused(t, exitFailed, "conflict")
 }
 
-func TestNewEndpointIsTestedAtAGivenURL(t *testing.T) {
+func TestE2ENewEndpointIsTestedAtAGivenURL(t *testing.T) {
 	t.Parallel()
 	hook, got := receiver(t)
 	o := openOffice(t, fmt.Sprintf(`, callbacks: {verification: waived, origins: [%q], secret: env:CALLBACK_SECRET}`, hook))

@@ -46,7 +46,7 @@ func TestLatin1DataIsAUsageErrorThatNamesTheEncoding(t *testing.T) {
 	}
 }
 
-func TestSubmitSendsDataAsTheCleanFormWould(t *testing.T) {
+func TestE2ESubmitSendsDataAsTheCleanFormWould(t *testing.T) {
 	t.Parallel()
 	o := openOffice(t)
 	sent := func(flags string) string {

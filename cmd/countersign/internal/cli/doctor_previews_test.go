@@ -9,7 +9,7 @@ import (
 	"countersign/slack/emulator"
 )
 
-func TestDoctorWarnsWhenARequesterCanReadPreviews(t *testing.T) {
+func TestE2EDoctorWarnsWhenARequesterCanReadPreviews(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
 		preview, member string

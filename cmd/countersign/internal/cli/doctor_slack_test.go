@@ -60,7 +60,7 @@ func TestDoctorChecksTheRotatedToken(t *testing.T) {
 	examine(exitFailed, doctor.LevelFail, "the stored bot token has expired")
 }
 
-func TestDoctorNamesEachSkippedMember(t *testing.T) {
+func TestE2EDoctorNamesEachSkippedMember(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
 		before, after string

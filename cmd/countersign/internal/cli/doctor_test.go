@@ -130,7 +130,7 @@ func levels(findings []doctor.Finding) map[doctor.Level]int {
 	return out
 }
 
-func TestTheDoctorFindsKeysThatDoNotFit(t *testing.T) {
+func TestE2ETheDoctorFindsKeysThatDoNotFit(t *testing.T) {
 	t.Parallel()
 	url := dbtest.Database(t)
 	store := dbtest.Store(t, dbtest.PoolOf(t, url), &dbtest.Outbox{})
@@ -147,7 +147,7 @@ func TestTheDoctorFindsKeysThatDoNotFit(t *testing.T) {
 	}
 }
 
-func TestDoctorPassesAHealthyInstallation(t *testing.T) {
+func TestE2EDoctorPassesAHealthyInstallation(t *testing.T) {
 	t.Parallel()
 	c := newClinic(t)
 	c.env["DATABASE_URL"] = dbtest.Database(t)
@@ -222,7 +222,7 @@ func TestDoctorReportsMissingSlackAndPublicURL(t *testing.T) {
 }
 
 // Each is produced in the emulated workspace, or in the configuration, and found.
-func TestTheDoctorFindsWhatIsWrongInSlack(t *testing.T) {
+func TestE2ETheDoctorFindsWhatIsWrongInSlack(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
 		harm  func(t *testing.T, c *clinic)
@@ -395,7 +395,7 @@ func TestTheDoctorWaitsAsLongAsSlackAsks(t *testing.T) {
 	require.Contains(t, r.stderr.String(), "Slack rate-limited users.info: waiting 1s")
 }
 
-func TestTheDoctorFindsWhatIsWrongInTheDatabase(t *testing.T) {
+func TestE2ETheDoctorFindsWhatIsWrongInTheDatabase(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
 		url, sql string // sql is executed by the owner
@@ -468,7 +468,7 @@ func TestDoctorReportsMissingLogRoles(t *testing.T) {
 	require.Equal(t, exitFailed, r.code)
 }
 
-func TestTheDoctorLooksAtTheStandby(t *testing.T) {
+func TestE2ETheDoctorLooksAtTheStandby(t *testing.T) {
 	t.Parallel()
 	url := dbtest.Database(t)
 	for where, why := range map[string]string{url: "it is not a standby", "postgres://nobody@127.0.0.1:1/nothing?connect_timeout=2": "connect"} {
@@ -479,7 +479,7 @@ func TestTheDoctorLooksAtTheStandby(t *testing.T) {
 	}
 }
 
-func TestDoctorReportsTheKillSwitch(t *testing.T) {
+func TestE2EDoctorReportsTheKillSwitch(t *testing.T) {
 	t.Parallel()
 	url := dbtest.Database(t)
 	store := dbtest.Store(t, dbtest.PoolOf(t, url), &dbtest.Outbox{})
@@ -529,7 +529,7 @@ func TestTheDoctorFindsProcessesWithAnotherConfiguration(t *testing.T) {
 	requireFound(t, findings, doctor.LevelWarn, "a different configuration is in effect on api-7 (process 42")
 }
 
-func TestDeepDoctorChecksEveryTicket(t *testing.T) {
+func TestE2EDeepDoctorChecksEveryTicket(t *testing.T) {
 	t.Parallel()
 	url := dbtest.Database(t)
 	c := newClinic(t)

@@ -13,7 +13,7 @@ import (
 	"countersign/cmd/countersign/internal/doctor"
 )
 
-func TestOperatorHaltsResumesAndLogsInWithoutFlags(t *testing.T) {
+func TestE2EOperatorHaltsResumesAndLogsInWithoutFlags(t *testing.T) {
 	t.Parallel()
 	upstream, calls := recorder(t, http.StatusOK)
 	f := serveFolder(t, upstream)

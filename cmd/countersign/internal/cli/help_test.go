@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestEveryCommandHasHelp(t *testing.T) {
+func TestE2EEveryCommandHasHelp(t *testing.T) {
 	t.Parallel()
 	for args, words := range map[string][]string{
 		"":                   {"Usage: countersign", "dev", "serve", "migrate", "keys", "Start with"},
@@ -48,7 +48,7 @@ func TestEveryCommandHasHelp(t *testing.T) {
 	}
 }
 
-func TestEveryFlagIsExplained(t *testing.T) {
+func TestE2EEveryFlagIsExplained(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{
 		"dev", "serve", "migrate", "keys new", "keys hash", "keys check", "keys signing", "keys encryption", "submit", "wait", "tickets",

@@ -24,7 +24,7 @@ func namesIn(t *testing.T, dir string) (names []string) {
 	return names
 }
 
-func TestInitCanBeRepeatedUntilItSucceeds(t *testing.T) {
+func TestE2EInitCanBeRepeatedUntilItSucceeds(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	env := map[string]string{"SLACK_API_URL": socketWorkspace(t).BaseURL() + "/api/", "SHOP_TOKEN": `a"$b-7f3k9q2m8x4w6z1v`}

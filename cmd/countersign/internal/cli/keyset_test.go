@@ -147,7 +147,7 @@ func TestFailingKeyProgramIsNamedWithoutItsOutput(t *testing.T) {
 	require.NotContains(t, err.Error(), "hunter2")
 }
 
-func TestKeysetIsReloadedIfItFitsTheDatabase(t *testing.T) {
+func TestE2EKeysetIsReloadedIfItFitsTheDatabase(t *testing.T) {
 	t.Parallel()
 	h := hotService(t)
 	id := h.refund(t, nil)

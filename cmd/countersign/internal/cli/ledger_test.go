@@ -44,7 +44,7 @@ func logKey(t *testing.T) audit.PublicKey {
 	return key
 }
 
-func TestReceiptReachesUpstreamCallbackAndAPI(t *testing.T) {
+func TestE2EReceiptReachesUpstreamCallbackAndAPI(t *testing.T) {
 	t.Parallel()
 	up, calls := recorder(t, http.StatusOK)
 	hook, callbacks := recorder(t, http.StatusNoContent)
@@ -91,7 +91,7 @@ func TestReceiptReachesUpstreamCallbackAndAPI(t *testing.T) {
 	require.GreaterOrEqual(t, shown.Size, proven.Proven.Size)
 }
 
-func TestDatabaseOlderThanACheckpointStopsCallsUntilAcknowledged(t *testing.T) {
+func TestE2EDatabaseOlderThanACheckpointStopsCallsUntilAcknowledged(t *testing.T) {
 	t.Parallel()
 	up, calls := recorder(t, http.StatusOK)
 	file := filepath.Join(t.TempDir(), "checkpoints.txt")
@@ -134,7 +134,7 @@ func TestDatabaseOlderThanACheckpointStopsCallsUntilAcknowledged(t *testing.T) {
 	require.Contains(t, r.stderr.String(), "there is nothing to continue")
 }
 
-func TestCheckpointsArePostedToAChannel(t *testing.T) {
+func TestE2ECheckpointsArePostedToAChannel(t *testing.T) {
 	t.Parallel()
 	slack := workspace(t)
 	path := publishing(t, settings{slack: slack.BaseURL()}, filepath.Join(t.TempDir(), "checkpoints.txt"))
@@ -176,7 +176,7 @@ func loginURL(t *testing.T, database, roles string) string {
 	return u.String()
 }
 
-func TestSeparateSignerWorksWithAMinimalLogin(t *testing.T) {
+func TestE2ESeparateSignerWorksWithAMinimalLogin(t *testing.T) {
 	t.Parallel()
 	file, database := filepath.Join(t.TempDir(), "checkpoints.txt"), dbtest.Database(t)
 	config := settings{}.file(t)
@@ -208,7 +208,7 @@ func TestSeparateSignerWorksWithAMinimalLogin(t *testing.T) {
 }
 
 // Changing the event key, or restoring an older backup, does not change a ticket. Approved calls must not be lost.
-func TestCallSignedWithARetiredEventKeyWaitsUntilItIsConfigured(t *testing.T) {
+func TestE2ECallSignedWithARetiredEventKeyWaitsUntilItIsConfigured(t *testing.T) {
 	t.Parallel()
 	up, calls := recorder(t, http.StatusOK)
 	config, database := settings{upstream: up}.file(t), dbtest.Database(t)
@@ -239,7 +239,7 @@ func TestCallSignedWithARetiredEventKeyWaitsUntilItIsConfigured(t *testing.T) {
 	require.Equal(t, id, arrival(t, calls, "the upstream call").header.Get("Idempotency-Key"))
 }
 
-func TestExitingProcessLeavesNoUnsignedEvent(t *testing.T) {
+func TestE2EExitingProcessLeavesNoUnsignedEvent(t *testing.T) {
 	t.Parallel()
 	for _, turn := range []string{"log", "log-signer"} {
 		t.Run(turn, func(t *testing.T) {

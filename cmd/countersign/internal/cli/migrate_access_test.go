@@ -70,7 +70,7 @@ const (
 	releasedSchema = 40
 )
 
-func TestMigratePrintsTheSQLForMissingPrivileges(t *testing.T) {
+func TestE2EMigratePrintsTheSQLForMissingPrivileges(t *testing.T) {
 	t.Parallel()
 	const adminOwnsPublic = `ALTER SCHEMA public OWNER TO admin; REVOKE CREATE ON SCHEMA public FROM PUBLIC;`
 	for name, c := range map[string]struct{ setup, prints string }{
@@ -99,7 +99,7 @@ func TestMigratePrintsTheSQLForMissingPrivileges(t *testing.T) {
 	}
 }
 
-func TestMigrateLeavesOtherObjectsAlone(t *testing.T) {
+func TestE2EMigrateLeavesOtherObjectsAlone(t *testing.T) {
 	t.Parallel()
 	s := newPrivateServer(t, `CREATE ROLE shop LOGIN PASSWORD 'secret'`, `CREATE DATABASE a`)
 	admin, shop := s.url(t, "", "a"), s.url(t, "shop", "a")
@@ -117,7 +117,7 @@ func TestMigrateLeavesOtherObjectsAlone(t *testing.T) {
 	requireText(t, shop, `SELECT count(*)::text FROM orders`, "0")
 }
 
-func TestMigrateKeepsOtherInstallationsOut(t *testing.T) {
+func TestE2EMigrateKeepsOtherInstallationsOut(t *testing.T) {
 	t.Parallel()
 	s := newPrivateServer(t, `CREATE ROLE migrator LOGIN CREATEROLE PASSWORD 'secret'`, `CREATE DATABASE a OWNER migrator`, `CREATE DATABASE b`)
 	_, _, err := db.MigrateTo(t.Context(), s.url(t, "migrator", "a"), releasedSchema)
@@ -151,7 +151,7 @@ func TestMigrateKeepsOtherInstallationsOut(t *testing.T) {
 }
 
 // With two existing installations, migrate cannot tell which login belongs to which.
-func TestMigrateLocksNoLoginOutOfTwoExistingInstallations(t *testing.T) {
+func TestE2EMigrateLocksNoLoginOutOfTwoExistingInstallations(t *testing.T) {
 	t.Parallel()
 	s := newPrivateServer(t, `CREATE DATABASE a`, `CREATE DATABASE b`)
 	for _, database := range []string{"a", "b"} {

@@ -10,7 +10,7 @@ import (
 	"countersign/migrations"
 )
 
-func TestMigrateFillsAnEmptyDatabaseAndIsSafeToRepeat(t *testing.T) {
+func TestE2EMigrateFillsAnEmptyDatabaseAndIsSafeToRepeat(t *testing.T) {
 	t.Parallel()
 	url := dbtest.Empty(t)
 	first := command(t, nil, "migrate", "--database-url", url)
@@ -21,7 +21,7 @@ func TestMigrateFillsAnEmptyDatabaseAndIsSafeToRepeat(t *testing.T) {
 	require.Equal(t, fmt.Sprintf("schema is at version %d, nothing to do\n", migrations.Latest), again.stdout.String())
 }
 
-func TestMigrationsAtTheSameTimeWaitForEachOther(t *testing.T) {
+func TestE2EMigrationsAtTheSameTimeWaitForEachOther(t *testing.T) {
 	t.Parallel()
 	url := dbtest.Empty(t)
 	var all [3]*running

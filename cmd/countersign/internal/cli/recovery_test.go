@@ -124,7 +124,7 @@ func TestE2EBackupAndRestoreNeedOnlyTheDatabasesSettings(t *testing.T) {
 	require.Contains(t, restore.stderr.String(), "keys/metrics.token")
 }
 
-func TestOperatorHaltsBeforeAStart(t *testing.T) {
+func TestE2EOperatorHaltsBeforeAStart(t *testing.T) {
 	t.Parallel()
 	up, calls := recorder(t, http.StatusOK)
 	config, database := settings{upstream: up}.file(t), dbtest.Database(t)

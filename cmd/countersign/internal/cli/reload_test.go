@@ -261,9 +261,9 @@ func (h *hot) executed(t *testing.T, id string) {
 	require.Empty(t, h.calls, "it is made once")
 }
 
-// TestNewGroupMemberCannotDecideAnOpenTicket: an owner of the approver
+// TestE2ENewGroupMemberCannotDecideAnOpenTicket: an owner of the approver
 // list adds mallory, here dev's account, to it, and approves with it what was waiting.
-func TestNewGroupMemberCannotDecideAnOpenTicket(t *testing.T) {
+func TestE2ENewGroupMemberCannotDecideAnOpenTicket(t *testing.T) {
 	t.Parallel()
 	h := hotService(t, func(p *written) { p.members = "bo, chen" })
 	waiting := h.refund(t, nil)
@@ -285,7 +285,7 @@ func TestNewGroupMemberCannotDecideAnOpenTicket(t *testing.T) {
 	h.executed(t, waiting)
 }
 
-func TestReloadThatLowersTheQuorumLeavesWhatIsInFlightAsItWas(t *testing.T) {
+func TestE2EReloadThatLowersTheQuorumLeavesWhatIsInFlightAsItWas(t *testing.T) {
 	t.Parallel()
 	h := hotService(t, func(p *written) { p.need = "{from: [security], approvals: 2}" })
 	id := h.refund(t, nil)
@@ -299,7 +299,7 @@ func TestReloadThatLowersTheQuorumLeavesWhatIsInFlightAsItWas(t *testing.T) {
 	h.executed(t, id)
 }
 
-func TestReloadThatRaisesTheQuorumAsksAgain(t *testing.T) {
+func TestE2EReloadThatRaisesTheQuorumAsksAgain(t *testing.T) {
 	t.Parallel()
 	h := hotService(t)
 	id := h.refund(t, nil)
@@ -316,7 +316,7 @@ func TestReloadThatRaisesTheQuorumAsksAgain(t *testing.T) {
 	h.executed(t, id)
 }
 
-func TestRemovedMemberLosesTheirApproval(t *testing.T) {
+func TestE2ERemovedMemberLosesTheirApproval(t *testing.T) {
 	t.Parallel()
 	h := hotService(t)
 	// Approved, and held back until its hour: only then do the approvals have to stand.
@@ -332,7 +332,7 @@ func TestRemovedMemberLosesTheirApproval(t *testing.T) {
 	h.executed(t, id)
 }
 
-func TestReloadThatPutsTheQuorumOutOfReachEscalatesAndTellsTheCaller(t *testing.T) {
+func TestE2EReloadThatPutsTheQuorumOutOfReachEscalatesAndTellsTheCaller(t *testing.T) {
 	t.Parallel()
 	h := hotService(t, func(p *written) {
 		p.members, p.need = "bo, chen", "{from: [security], approvals: 2}"
@@ -353,7 +353,7 @@ func TestReloadThatPutsTheQuorumOutOfReachEscalatesAndTellsTheCaller(t *testing.
 	h.state(t, id, "pending")
 }
 
-func TestChangedFileIsReloaded(t *testing.T) {
+func TestE2EChangedFileIsReloaded(t *testing.T) {
 	t.Parallel()
 	h := hotService(t)
 	first, _ := h.logged(t, "serving")["policy"].(string)
@@ -399,8 +399,8 @@ func TestChangedSecretFileIsReloaded(t *testing.T) {
 	h.requireSends(t, "second")
 }
 
-// TestConfigurationIsReloadedWhenItsSecretAppears: a cluster brings the two when it likes.
-func TestConfigurationIsReloadedWhenItsSecretAppears(t *testing.T) {
+// TestE2EConfigurationIsReloadedWhenItsSecretAppears: a cluster brings the two when it likes.
+func TestE2EConfigurationIsReloadedWhenItsSecretAppears(t *testing.T) {
 	t.Parallel()
 	h := hotService(t)
 	token := filepath.Join(t.TempDir(), "token")
@@ -412,7 +412,7 @@ func TestConfigurationIsReloadedWhenItsSecretAppears(t *testing.T) {
 }
 
 // The process also has the first token, as it does under systemd's EnvironmentFile.
-func TestEnvFileIsReloaded(t *testing.T) {
+func TestE2EEnvFileIsReloaded(t *testing.T) {
 	t.Parallel()
 	h := &hot{policy: written{origin: nowhere, slack: workspace(t).BaseURL()}}
 	h.policy.upstream, h.calls = recorder(t, http.StatusOK)
@@ -445,7 +445,7 @@ func TestEnvFileIsReloaded(t *testing.T) {
 	require.NotContains(t, h.stderr.String(), "third")
 }
 
-func TestDirectoryIsReloadedAtomically(t *testing.T) {
+func TestE2EDirectoryIsReloadedAtomically(t *testing.T) {
 	t.Parallel()
 	policy := written{upstream: nowhere, origin: nowhere, slack: workspace(t).BaseURL()}
 	dir := t.TempDir()
@@ -466,7 +466,7 @@ func TestDirectoryIsReloadedAtomically(t *testing.T) {
 	h.submitAndExpect(t, "PUT", "denied")
 }
 
-func TestInvalidConfigurationChangesNothing(t *testing.T) {
+func TestE2EInvalidConfigurationChangesNothing(t *testing.T) {
 	t.Parallel()
 	for name, broken := range map[string]struct {
 		change   func(*written)
@@ -503,7 +503,7 @@ func TestInvalidConfigurationChangesNothing(t *testing.T) {
 	}
 }
 
-func TestFileThatIsGoneChangesNothing(t *testing.T) {
+func TestE2EFileThatIsGoneChangesNothing(t *testing.T) {
 	t.Parallel()
 	h := hotService(t)
 	require.NoError(t, os.Remove(h.path))
@@ -514,7 +514,7 @@ func TestFileThatIsGoneChangesNothing(t *testing.T) {
 	h.submitAndExpect(t, "GET", "denied")
 }
 
-func TestReloadNamesSettingsThatNeedARestart(t *testing.T) {
+func TestE2EReloadNamesSettingsThatNeedARestart(t *testing.T) {
 	t.Parallel()
 	h := hotService(t)
 	h.reload(t, func(p *written) {

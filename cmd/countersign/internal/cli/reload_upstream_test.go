@@ -20,7 +20,7 @@ func (h *hot) doctorOn(t *testing.T, change func(*written)) string {
 	return command(t, servingEnv(h.database), "doctor", "--only", "database", "--config", write(t, "candidate.yaml", candidate.yaml())).stdout.String()
 }
 
-func TestUpstreamSettingsChangeKeepsWaitingTickets(t *testing.T) {
+func TestE2EUpstreamSettingsChangeKeepsWaitingTickets(t *testing.T) {
 	t.Parallel()
 	h := hotService(t, func(p *written) { p.settings = ", timeout: 5s, request_headers: [content-type, x-tenant]" })
 	id := h.refund(t, map[string]any{"headers": map[string]any{"X-Tenant": "7"}})
@@ -35,7 +35,7 @@ func TestUpstreamSettingsChangeKeepsWaitingTickets(t *testing.T) {
 	require.Equal(t, "7", arrival(t, h.calls, "the call").header.Get("X-Tenant"))
 }
 
-func TestUpstreamChangeEndsWaitingTickets(t *testing.T) {
+func TestE2EUpstreamChangeEndsWaitingTickets(t *testing.T) {
 	t.Parallel()
 	for name, change := range map[string]func(*written){
 		"base_url":       func(p *written) { p.upstream += "/elsewhere" },

@@ -130,7 +130,7 @@ func (o office) approve(t *testing.T, id string) {
 
 var ticketID = regexp.MustCompile(`tkt_[0-9a-z]{26}`)
 
-func TestSubmitApproveAndPrintTheResponse(t *testing.T) {
+func TestE2ESubmitApproveAndPrintTheResponse(t *testing.T) {
 	t.Parallel()
 	o := openOffice(t)
 	file := write(t, "body.json", `{"amount":1200}`+"\n")
@@ -157,7 +157,7 @@ func TestSubmitApproveAndPrintTheResponse(t *testing.T) {
 	require.Equal(t, waiting.stdout.String(), again.stdout.String(), "and can be read later")
 }
 
-func TestOrdinaryClientCallsThroughTheProxy(t *testing.T) {
+func TestE2EOrdinaryClientCallsThroughTheProxy(t *testing.T) {
 	t.Parallel()
 	o := openOffice(t)
 	c, err := client.New(client.Config{BaseURL: o.base, Key: apiKey})
@@ -203,7 +203,7 @@ func TestOrdinaryClientCallsThroughTheProxy(t *testing.T) {
 	require.Equal(t, `{"method": "DELETE", "got": ""}`, arrival(t, made, "the answer"))
 }
 
-func TestExitCodesSayWhatBecameOfTheCall(t *testing.T) {
+func TestE2EExitCodesSayWhatBecameOfTheCall(t *testing.T) {
 	t.Parallel()
 	o := openOffice(t)
 	for name, row := range map[string]struct {
@@ -249,7 +249,7 @@ func TestExitCodesSayWhatBecameOfTheCall(t *testing.T) {
 	require.Contains(t, r.stderr.String(), "nobody puts")
 }
 
-func TestOperatorResolvesAnUnknownOutcomeFromTheCommandLine(t *testing.T) {
+func TestE2EOperatorResolvesAnUnknownOutcomeFromTheCommandLine(t *testing.T) {
 	t.Parallel()
 	o := openOffice(t)
 	id := o.open(t, "/cut")
@@ -265,7 +265,7 @@ func TestOperatorResolvesAnUnknownOutcomeFromTheCommandLine(t *testing.T) {
 	require.Contains(t, r.stderr.String(), "no_result")
 }
 
-func TestAQuestionIsAskedAndAnsweredFromTheCommandLine(t *testing.T) {
+func TestE2EAQuestionIsAskedAndAnsweredFromTheCommandLine(t *testing.T) {
 	t.Parallel()
 	o := openOffice(t)
 	id := o.open(t, "/a")
@@ -275,7 +275,7 @@ func TestAQuestionIsAskedAndAnsweredFromTheCommandLine(t *testing.T) {
 	require.Equal(t, exitFailed, o.run(t, "bot", "answer", id, "again").code, "there is no question any more")
 }
 
-func TestAWaitThatEndsFirstSaysHowToGoOn(t *testing.T) {
+func TestE2EAWaitThatEndsFirstSaysHowToGoOn(t *testing.T) {
 	t.Parallel()
 	o := openOffice(t)
 	id := o.open(t, "/a")
@@ -293,7 +293,7 @@ func TestAWaitThatEndsFirstSaysHowToGoOn(t *testing.T) {
 	require.Contains(t, o.run(t, "bot", "tickets", id).stdout.String(), "pending", "the ticket goes on")
 }
 
-func TestTruncatedResponseIsPrintedWithAWarning(t *testing.T) {
+func TestE2ETruncatedResponseIsPrintedWithAWarning(t *testing.T) {
 	t.Parallel()
 	o := openOffice(t)
 	waited := o.run(t, "bot", "submit", "billing", "GET", "/long", "--wait")
@@ -305,7 +305,7 @@ func TestTruncatedResponseIsPrintedWithAWarning(t *testing.T) {
 	require.Contains(t, later.stderr.String(), "was truncated")
 }
 
-func TestWhatIsNotAllowedIsExitCode8(t *testing.T) {
+func TestE2EWhatIsNotAllowedIsExitCode8(t *testing.T) {
 	t.Parallel()
 	o := openOffice(t)
 	id := o.open(t, "/a")
@@ -323,7 +323,7 @@ func TestWhatIsNotAllowedIsExitCode8(t *testing.T) {
 	}
 }
 
-func TestDecisionIsBoundToTheReviewedDigest(t *testing.T) {
+func TestE2EDecisionIsBoundToTheReviewedDigest(t *testing.T) {
 	t.Parallel()
 	o := openOffice(t)
 	id := o.open(t, "/a")
@@ -340,7 +340,7 @@ type typed struct{ io.Reader }
 // Terminal says so.
 func (typed) Terminal() bool { return true }
 
-func TestTerminalShowsTheCallAndAsksForConfirmation(t *testing.T) {
+func TestE2ETerminalShowsTheCallAndAsksForConfirmation(t *testing.T) {
 	t.Parallel()
 	o := openOffice(t)
 	r := o.run(t, "bot", "submit", "billing", "POST", "/refunds", "--json", "-d", "{\"note\":\"a\u202eb\x1b[31m\"}\n",
@@ -364,8 +364,8 @@ func TestTerminalShowsTheCallAndAsksForConfirmation(t *testing.T) {
 	require.Equal(t, 0, o.run(t, "bot", "wait", id).code)
 }
 
-// TestTerminalApproverIsWarnedOfARestore, as cards and pages warn: the call may have been made already.
-func TestTerminalApproverIsWarnedOfARestore(t *testing.T) {
+// TestE2ETerminalApproverIsWarnedOfARestore, as cards and pages warn: the call may have been made already.
+func TestE2ETerminalApproverIsWarnedOfARestore(t *testing.T) {
 	t.Parallel()
 	o := openOffice(t)
 	id := o.open(t, "/refunds")
@@ -394,7 +394,7 @@ func TestTheNullDeviceIsNoTerminal(t *testing.T) {
 	r.requireRefused(t, exitUsage, "no terminal", "--yes")
 }
 
-func TestTicketsAreATableForPeopleAndLinesOfJSONForScripts(t *testing.T) {
+func TestE2ETicketsAreATableForPeopleAndLinesOfJSONForScripts(t *testing.T) {
 	t.Parallel()
 	o := openOffice(t)
 	first, second := o.open(t, "/a"), o.open(t, "/b")
@@ -461,7 +461,7 @@ func TestAKeyFromAPipeIsReadOnce(t *testing.T) {
 	require.Equal(t, "Bearer "+apiKey, <-shown)
 }
 
-func TestTheKeyIsNeverPartOfTheCommandLine(t *testing.T) {
+func TestE2ETheKeyIsNeverPartOfTheCommandLine(t *testing.T) {
 	t.Parallel()
 	o := openOffice(t)
 	id := o.open(t, "/a")
@@ -478,7 +478,7 @@ func TestTheKeyIsNeverPartOfTheCommandLine(t *testing.T) {
 	command(t, nil, "tickets", "--server", o.base, "--key-file", file+"-not").requireRefused(t, exitUsage, "--key-file")
 }
 
-func TestMistakesInACallAreUsageErrors(t *testing.T) {
+func TestE2EMistakesInACallAreUsageErrors(t *testing.T) {
 	t.Parallel()
 	env := map[string]string{"COUNTERSIGN_URL": nowhere, "COUNTERSIGN_KEY": apiKey}
 	for words, args := range map[string][]string{
@@ -534,7 +534,7 @@ func TestTerminalEscapesUntrustedText(t *testing.T) {
 	require.Equal(t, "abcd…", term.Truncate("abcdefgh", 5))
 }
 
-func TestUsageErrorComesBeforeAnyRequest(t *testing.T) {
+func TestE2EUsageErrorComesBeforeAnyRequest(t *testing.T) {
 	t.Parallel()
 	o := openOffice(t)
 	r := o.run(t, "bot", "submit", "billing", "POST", "/refunds", "-d", `{"amount": 42`)
@@ -586,7 +586,7 @@ func (o office) lossy(t *testing.T) map[string]string {
 	return env
 }
 
-func TestSubmitWithoutAResponseExplainsHowToRetry(t *testing.T) {
+func TestE2ESubmitWithoutAResponseExplainsHowToRetry(t *testing.T) {
 	t.Parallel()
 	o := openOffice(t)
 	call := []string{"submit", "billing", "POST", "/refunds", "-d", `{"amount":7}`}

@@ -104,7 +104,7 @@ func TestE2ERestoreStopsCallsWhenTheStopCannotBeRecorded(t *testing.T) {
 	b.requireReady(t, s, `"audit_log":"ok"`, `"calls":"made"`)
 }
 
-func TestDoctorComparesTheDatabaseWithPublishedCheckpoints(t *testing.T) {
+func TestE2EDoctorComparesTheDatabaseWithPublishedCheckpoints(t *testing.T) {
 	t.Parallel()
 	b := newStaleBackup(t, "")
 	doctor := func(database string, code int, says string) {
@@ -120,7 +120,7 @@ func TestDoctorComparesTheDatabaseWithPublishedCheckpoints(t *testing.T) {
 }
 
 // A signer that could never write its status leaves checkpoints and no row in audit_status.
-func TestCallsWaitWhenASignedLogHasNoStatus(t *testing.T) {
+func TestE2ECallsWaitWhenASignedLogHasNoStatus(t *testing.T) {
 	t.Parallel()
 	b := newStaleBackup(t, "")
 	runSQL(t, b.url, `DELETE FROM audit_status`)

@@ -153,7 +153,7 @@ func arrival[T any](t *testing.T, c <-chan T, what string) T {
 	}
 }
 
-func TestServeDrainsACallInFlightBeforeItEnds(t *testing.T) {
+func TestE2EServeDrainsACallInFlightBeforeItEnds(t *testing.T) {
 	t.Parallel()
 	database := dbtest.Database(t)
 	up, came, finish := held(t)
@@ -191,7 +191,7 @@ func TestServeThatIsStoppedWhileItsWorkersStartHasNotFailed(t *testing.T) {
 	require.Equal(t, 0, r.end(t, commandLimit), "stderr:\n%s", r.stderr)
 }
 
-func TestServeEndsLongPollsWhenItDrains(t *testing.T) {
+func TestE2EServeEndsLongPollsWhenItDrains(t *testing.T) {
 	t.Parallel()
 	up, came, finish := held(t)
 	s := serve(t, dbtest.Database(t), settings{upstream: up}.file(t))
@@ -214,7 +214,7 @@ func TestServeEndsLongPollsWhenItDrains(t *testing.T) {
 	require.Equal(t, 0, s.end(t, 10*time.Second), s.stderr)
 }
 
-func TestServeCutsOffACallThatOutlastsTheDrainAndSaysSo(t *testing.T) {
+func TestE2EServeCutsOffACallThatOutlastsTheDrainAndSaysSo(t *testing.T) {
 	t.Parallel()
 	database := dbtest.Database(t)
 	up, came, _ := held(t)
@@ -237,14 +237,14 @@ func requireState(t *testing.T, database, id string, want approvals.State) {
 	require.Equal(t, want, got.State)
 }
 
-func TestLinksLeadToTheServiceWhenNoPublicURLIsGiven(t *testing.T) {
+func TestE2ELinksLeadToTheServiceWhenNoPublicURLIsGiven(t *testing.T) {
 	t.Parallel()
 	s := serve(t, dbtest.Database(t), settings{local: true}.file(t))
 	id, self := s.submitted(t, map[string]any{"upstream": "billing", "method": "PUT", "path": "/x"})
 	require.Equal(t, s.base+"/v1/tickets/"+id, self, "the address that was chosen with --listen")
 }
 
-func TestOperationsListenerIsSeparateAndNeedsItsToken(t *testing.T) {
+func TestE2EOperationsListenerIsSeparateAndNeedsItsToken(t *testing.T) {
 	t.Parallel()
 	s := serve(t, dbtest.Database(t), settings{more: "operations: {listen: 127.0.0.1:0, token: env:OPERATIONS_TOKEN}\n"}.file(t))
 	address := s.operationsAddress(t)

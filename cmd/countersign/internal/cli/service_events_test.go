@@ -26,7 +26,7 @@ func requireNoted(t *testing.T, url, typ string, words ...string) {
 	})
 }
 
-func TestServiceEventsAreAudited(t *testing.T) {
+func TestE2EServiceEventsAreAudited(t *testing.T) {
 	t.Parallel()
 	url := dbtest.Database(t)
 	policy := written{upstream: nowhere, origin: nowhere, slack: workspace(t).BaseURL()}
@@ -54,7 +54,7 @@ func TestDoctorRunIsAudited(t *testing.T) {
 	requireNoted(t, url, "doctor.run", `"ok"`)
 }
 
-func TestRetainCommandDeletesOldTickets(t *testing.T) {
+func TestE2ERetainCommandDeletesOldTickets(t *testing.T) {
 	t.Parallel()
 	url, env := exporting(t)
 	for _, c := range []struct{ args, says string }{

@@ -15,7 +15,7 @@ import (
 )
 
 // If the signer is absent after a database restart, the caller, the monitoring and the doctor all say so.
-func TestWaitForTheSignerIsReportedEverywhere(t *testing.T) {
+func TestE2EWaitForTheSignerIsReportedEverywhere(t *testing.T) {
 	t.Parallel()
 	up, calls := recorder(t, http.StatusOK)
 	file, database := filepath.Join(t.TempDir(), "checkpoints.txt"), dbtest.Database(t)

@@ -54,12 +54,12 @@ func (h *hot) approveOne(t *testing.T, before func(card emulator.Message)) {
 	require.Eventually(t, func() bool { return len(h.calls) == 1 }, commandLimit, 10*time.Millisecond, "the call is sent")
 }
 
-func TestSlackOrgWideInstallPostsByNameAndAcceptsAClick(t *testing.T) {
+func TestE2ESlackOrgWideInstallPostsByNameAndAcceptsAClick(t *testing.T) {
 	t.Parallel()
 	serveWithSlack(t, orgWideWorkspace(t)).approveOne(t, nil)
 }
 
-func TestSlackUnknownChannelNameUsesTheFallback(t *testing.T) {
+func TestE2ESlackUnknownChannelNameUsesTheFallback(t *testing.T) {
 	t.Parallel()
 	serveWithSlack(t, orgWideWorkspace(t), `channel: "#billing-approvals"`, "channel: \"#nowhere\"\n  fallback_channel: \"#billing-approvals\"").approveOne(t, nil)
 }
@@ -106,7 +106,7 @@ func (p *tunnelProxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_, _ = io.Copy(out, in)
 }
 
-func TestSlackProxyCarriesAPICallsResponsesAndSockets(t *testing.T) {
+func TestE2ESlackProxyCarriesAPICallsResponsesAndSockets(t *testing.T) {
 	t.Parallel()
 	workspace := emulator.New(emulator.Config{BotToken: "xoxb-test", AppToken: "xapp-test", Workspace: emulator.Demo(), SocketMode: true})
 	tunnel := &tunnelProxy{}

@@ -22,7 +22,7 @@ func requireNoControls(t *testing.T, output, what string) {
 	require.False(t, strings.ContainsAny(strings.ReplaceAll(output, "\r\n", "\n"), "\x1b\u009b\r\u202e"), "%s: %q", what, output)
 }
 
-func TestCommandsEscapeWhatCallersWrote(t *testing.T) {
+func TestE2ECommandsEscapeWhatCallersWrote(t *testing.T) {
 	t.Parallel()
 	raw, err := os.ReadFile("testdata/submit-escapes.json")
 	require.NoError(t, err)

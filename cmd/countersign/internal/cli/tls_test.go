@@ -154,7 +154,7 @@ func (f *folder) run(t *testing.T, args ...string) string {
 	return r.stdout.String()
 }
 
-func TestCertificateIsReplacedOnlyByAWholePair(t *testing.T) {
+func TestE2ECertificateIsReplacedOnlyByAWholePair(t *testing.T) {
 	t.Parallel()
 	f := serveFolder(t, nowhere)
 	serial := func() int64 {
@@ -188,7 +188,7 @@ func TestCertificateIsReplacedOnlyByAWholePair(t *testing.T) {
 	require.NotContains(t, f.stderr.String(), "PRIVATE KEY")
 }
 
-func TestStreamsMetricsAndCommandsWorkOverTLS(t *testing.T) {
+func TestE2EStreamsMetricsAndCommandsWorkOverTLS(t *testing.T) {
 	t.Parallel()
 	read := make(chan struct{})
 	upstream := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -11,9 +11,9 @@ import (
 	"countersign/db/dbtest"
 )
 
-// TestServiceKeepsRunningDuringAMigration does what an upgrade may do under processes of the release before:
+// TestE2EServiceKeepsRunningDuringAMigration does what an upgrade may do under processes of the release before:
 // it adds, and takes nothing away. Statements that are prepared already must bear it.
-func TestServiceKeepsRunningDuringAMigration(t *testing.T) {
+func TestE2EServiceKeepsRunningDuringAMigration(t *testing.T) {
 	t.Parallel()
 	up, calls := recorder(t, http.StatusOK)
 	hook, callbacks := recorder(t, http.StatusNoContent)

@@ -134,7 +134,7 @@ func fixtureVerdict(t *testing.T, config string, c triedCall) string {
 	return verdictOf(got.Cases[0].Action, got.Cases[0].Rule)
 }
 
-func TestEveryEntryPointGivesTheSameVerdict(t *testing.T) {
+func TestE2EEveryEntryPointGivesTheSameVerdict(t *testing.T) {
 	t.Parallel()
 	up := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	t.Cleanup(up.Close)

@@ -18,7 +18,7 @@ func configWithWarning(t *testing.T) string {
 
 const prefixWarning = "the prefix is joined to the value without a space"
 
-func TestWarningsAreShownAndStrictMakesThemErrors(t *testing.T) {
+func TestE2EWarningsAreShownAndStrictMakesThemErrors(t *testing.T) {
 	t.Parallel()
 	config, env := configWithWarning(t), map[string]string{"BILLING_TOKEN": "tok-7f3k9q2m"}
 	fixture := write(t, "cases.yaml", "cases: [{name: a, call: {caller: bot, upstream: billing, method: GET, path: /a}, expect: {action: allow}}]")
