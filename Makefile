@@ -47,7 +47,7 @@ test-long: postgres ## Run the slow tests, and those with a browser or Node.js
 
 test-seeds: postgres ## Run the property tests with a new seed, or with SEED
 	@seed=$(or $(SEED),$$((RANDOM * 32768 + RANDOM + 1))); echo "SEED=$$seed"; \
-	SEED=$$seed RAPID_SEED=$$seed $(GO_TEST) -count 1 -timeout 20m -skip '$(LONG)' $(ARGS) \
+	SEED=$$seed RAPID_SEED=$$seed $(GO_TEST) -count 1 -timeout 40m $(ARGS) \
 		$$(grep -rlE --include='*_test.go' 'pgregory.net/rapid|Getenv\("SEED"\)' . | xargs -n 1 dirname | sort -u)
 
 test-servers: ## Run real clients against real servers; needs Linux and micromamba
@@ -88,7 +88,7 @@ races: postgres ## Have two approvers decide at once, N=10000 times
 	RACES=$(or $(N),10000) $(GO_TEST) -timeout 60m -count 1 -v -run TestTwoApproversAtOnce ./db
 
 faults: postgres ## Cut the database connection at every commit of the store
-	FAULTS=all $(GO_TEST) -timeout 20m -count 1 -v -run TestEveryWriteMay ./db
+	FAULTS=all $(GO_TEST) -timeout 20m -count 1 -v -run EveryWriteMayFail ./db
 
 histories: postgres ## Check that N=10000 concurrent histories are linearizable
 	HISTORIES=$(or $(N),10000) $(GO_TEST) -timeout 180m -count 1 -v -run TestE2EHistories ./db

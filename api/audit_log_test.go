@@ -135,8 +135,8 @@ func pageToken(t *testing.T, b *bundle) string {
 	return url.QueryEscape(next)
 }
 
-// TestExportEscapesFormulas is ASVS 1.2.10.
-func TestExportEscapesFormulas(t *testing.T) {
+// TestE2EExportEscapesFormulas is ASVS 1.2.10.
+func TestE2EExportEscapesFormulas(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
 		"":                   `""`,
@@ -236,7 +236,7 @@ func TestFailedExportAbortsTheResponse(t *testing.T) {
 }
 
 // After retention, the ticket's caller is no longer known.
-func TestTicketDeletedByRetentionIsGone(t *testing.T) {
+func TestE2ETicketDeletedByRetentionIsGone(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	conn := superuser(t, b.pool.Config().ConnString())

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestFailedLoginsAreAuditedWithinABound(t *testing.T) {
+func TestE2EFailedLoginsAreAuditedWithinABound(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	for _, key := range []string{"csk_abcdSECRETSECRETSECRET", "csk_abcdSECRETSECRETSECRET", b.people["expiredkey"], "a.b.c", "hunter2"} {

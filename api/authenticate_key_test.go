@@ -95,7 +95,7 @@ func TestSupersedingNeedsTheCancelScopeInAPIAndProxy(t *testing.T) {
 	require.Equal(t, 1, b.tickets(t), "tickets")
 }
 
-func TestRestrictedKeyIsLimitedToItsUpstreamsAndMethods(t *testing.T) {
+func TestE2ERestrictedKeyIsLimitedToItsUpstreamsAndMethods(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	id, key := b.submit(t, deletion).id(t), b.people["narrowkey"]

@@ -115,7 +115,7 @@ func tokenWorld(t *testing.T) (*bundle, *idp) {
 	return b, p
 }
 
-func TestTokenIdentifiesTheCallerWithItsClaims(t *testing.T) {
+func TestE2ETokenIdentifiesTheCallerWithItsClaims(t *testing.T) {
 	t.Parallel()
 	b, p := tokenWorld(t)
 	for doing, c := range map[string]struct {

@@ -23,7 +23,7 @@ func (l lookedAt) Validators(ctx context.Context, f db.Filter) ([]db.Seen, error
 	return l.Store.Validators(ctx, f)
 }
 
-func TestListLongPollReturnsOnChange(t *testing.T) {
+func TestE2EListLongPollReturnsOnChange(t *testing.T) {
 	t.Parallel()
 	var looks atomic.Int64
 	b := setup(t, func(c *api.Config) { c.Store = lookedAt{c.Store, &looks} })

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestToolCallRespondsToAClientThatHalfCloses(t *testing.T) {
+func TestE2EToolCallRespondsToAClientThatHalfCloses(t *testing.T) {
 	t.Parallel()
 	w := setupHold(t)
 	// halfClose calls a tool, closes the connection's sending side once started returns, and reads the response.

@@ -39,7 +39,7 @@ func ledgerServer(restarted *atomic.Bool) http.HandlerFunc {
 	}
 }
 
-func TestMeaningCrossesTheGate(t *testing.T) {
+func TestE2EMeaningCrossesTheGate(t *testing.T) {
 	t.Parallel()
 	w := setupHold(t)
 	var restarted atomic.Bool
@@ -135,7 +135,7 @@ func TestMeaningCrossesTheGate(t *testing.T) {
 	})
 }
 
-func TestTicketWithTheReleasedToolDigestIsJoinedAndSent(t *testing.T) {
+func TestE2ETicketWithTheReleasedToolDigestIsJoinedAndSent(t *testing.T) {
 	t.Parallel()
 	w := setupHold(t)
 	w.handle("/files", ledgerServer(new(atomic.Bool)))

@@ -164,7 +164,7 @@ func TestPeopleDecideOverTheAPI(t *testing.T) {
 	require.Equal(t, "denied", r.field(t, "state"), "one no is enough: %s", r.raw)
 }
 
-func TestRefusedDecisionsSayWhyAndAreRecorded(t *testing.T) {
+func TestE2ERefusedDecisionsSayWhyAndAreRecorded(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	type refusal struct {
@@ -406,7 +406,7 @@ func TestOperatorsResolveUnknownOutcomes(t *testing.T) {
 		[]any{r.field(t, "state"), r.field(t, "error", "code"), r.field(t, "error", "detail")}, "failed")
 }
 
-func TestUnrelatedTicketsAreNotFound(t *testing.T) {
+func TestE2EUnrelatedTicketsAreNotFound(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	plain, glass, stages := b.submit(t, deletion).id(t), b.submit(t, urgent).id(t), b.submit(t, staged).id(t)

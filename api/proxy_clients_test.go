@@ -48,7 +48,7 @@ func TestKeyCannotLeaveThroughARedirect(t *testing.T) {
 	require.Equal(t, "/proxy/gitlab/moved", w.sendLines(t, "GET", "/proxy/gitlab/a", keyLine("gitlab", w.key)).header.Get("Location"))
 }
 
-func TestSignedHeaderIsForwardedIgnoredOrRefused(t *testing.T) {
+func TestE2ESignedHeaderIsForwardedIgnoredOrRefused(t *testing.T) {
 	t.Parallel()
 	w := setupPresets(t)
 	signing := func(names string) string { return strings.Replace(keyLine("aws", w.key), "=host", "=host;"+names, 1) }
@@ -63,7 +63,7 @@ func TestSignedHeaderIsForwardedIgnoredOrRefused(t *testing.T) {
 	w.requireNoCall(t)
 }
 
-func TestKeyInAnyHeaderAndErrorsAsAList(t *testing.T) {
+func TestE2EKeyInAnyHeaderAndErrorsAsAList(t *testing.T) {
 	t.Parallel()
 	w := setupPresets(t)
 	requireTheirs(t, w.sendLines(t, "GET", "/proxy/vault/a", "X-Vault-Token: "+w.key))
@@ -71,7 +71,7 @@ func TestKeyInAnyHeaderAndErrorsAsAList(t *testing.T) {
 	require.Regexp(t, `^\{"errors":\["Countersign: .*not today.*"\]\}$`, string(w.sendLines(t, "GET", "/proxy/vault/closed", "X-Vault-Token: "+w.key).raw))
 }
 
-func TestGitIsAlwaysAskedForItsPassword(t *testing.T) {
+func TestE2EGitIsAlwaysAskedForItsPassword(t *testing.T) {
 	t.Parallel()
 	w := setupPresets(t)
 	for range 15 { // more than the limit on failed sign-ins
@@ -81,7 +81,7 @@ func TestGitIsAlwaysAskedForItsPassword(t *testing.T) {
 	}
 }
 
-func TestUpstreamMaxBodyReplacesTheServers(t *testing.T) {
+func TestE2EUpstreamMaxBodyReplacesTheServers(t *testing.T) {
 	t.Parallel()
 	w := setupPresets(t)
 	requireTheirs(t, w.send(t, "PUT", "/proxy/vault/a", strings.Repeat("x", 2<<20), "X-Vault-Token", w.key))

@@ -108,7 +108,7 @@ func TestProxyDoesNotReplayAKeyForAnotherAccount(t *testing.T) {
 	requireProblem(t, send("acct_2", "1"), 422, "idempotency_key_reused")
 }
 
-func TestProxyRewritesLinksAtAnyStatus(t *testing.T) {
+func TestE2EProxyRewritesLinksAtAnyStatus(t *testing.T) {
 	t.Parallel()
 	w := setupFront(t, true)
 	const public = "https://countersign.example.com/proxy/storage"

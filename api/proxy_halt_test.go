@@ -11,7 +11,7 @@ import (
 	"countersign/db"
 )
 
-func TestAllowedCallDuringAHaltWaitsOnlyAsAskedAndNamesTheHalt(t *testing.T) {
+func TestE2EAllowedCallDuringAHaltWaitsOnlyAsAskedAndNamesTheHalt(t *testing.T) {
 	t.Parallel()
 	w := setupHold(t)
 	// A request that waited for the timeout of this upstream would outlast the test.

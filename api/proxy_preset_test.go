@@ -104,7 +104,7 @@ var errorShapes = map[string]string{
 	"kubernetes": `^\{"apiVersion":"v1","code":\d+,"kind":"Status","message":"Countersign: .+","metadata":\{\},"reason":"\w+","status":"Failure"\}$`,
 }
 
-func TestPresets(t *testing.T) { //nolint:tparallel // the subtests share one upstream
+func TestE2EPresets(t *testing.T) { //nolint:tparallel // the subtests share one upstream
 	t.Parallel()
 	w := setupPresets(t)
 	bearer := "Authorization: Bearer " + w.key

@@ -188,7 +188,7 @@ func TestAPIAndProxyOpenTheSameTicket(t *testing.T) {
 	require.Equal(t, b.Digest, a.Binding(a.Plan.UpstreamDigest).Digest(), "the digest that people approve")
 }
 
-func TestPreferWaitHoldsTheRequestForAQuickApproval(t *testing.T) {
+func TestE2EPreferWaitHoldsTheRequestForAQuickApproval(t *testing.T) {
 	t.Parallel()
 	w := setupFront(t, true)
 	answer := make(chan reply, 1)

@@ -34,7 +34,7 @@ func (b *bundle) raw(t *testing.T, id string, pairs ...string) reply {
 	return reply{status: res.StatusCode, header: res.Header, raw: readAll(t, res.Body)}
 }
 
-func TestARawResultIsTheUpstreamsBodyByteForByte(t *testing.T) {
+func TestE2EARawResultIsTheUpstreamsBodyByteForByte(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	for name, c := range map[string]struct {

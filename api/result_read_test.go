@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestSensitiveResultReadIsAuditedFirst(t *testing.T) {
+func TestE2ESensitiveResultReadIsAuditedFirst(t *testing.T) {
 	t.Parallel()
 	w := setupFront(t, true)
 	open := w.send(t, http.MethodGet, "/proxy/billing/customers", "")

@@ -44,7 +44,7 @@ func setupLimited(t *testing.T, replacements ...string) *frontWorld {
 	return p
 }
 
-func TestRunIsNotStoppedByTheCallersRateLimits(t *testing.T) {
+func TestE2ERunIsNotStoppedByTheCallersRateLimits(t *testing.T) {
 	t.Parallel()
 	p := setupLimited(t)
 	id, key := p.startedRun(t, p.key, "deploy") // one submit and one read

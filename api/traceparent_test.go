@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestASubmitsTraceContextIsKeptIfItIsValid(t *testing.T) {
+func TestE2EASubmitsTraceContextIsKeptIfItIsValid(t *testing.T) {
 	t.Parallel()
 	const good = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 	b := setup(t)

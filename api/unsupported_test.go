@@ -12,7 +12,7 @@ import (
 	"countersign/approvals"
 )
 
-func TestRefusalsNameTheirCause(t *testing.T) {
+func TestE2ERefusalsNameTheirCause(t *testing.T) {
 	t.Parallel()
 	p := setupLimited(t, "2/h", "100/h")
 	const pod = "/proxy/cluster/api/v1/namespaces/prod/pods/web"
@@ -47,7 +47,7 @@ func TestRefusalsNameTheirCause(t *testing.T) {
 	}
 }
 
-func TestNullEntryOfAMapIsAbsent(t *testing.T) {
+func TestE2ENullEntryOfAMapIsAbsent(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	const body = `{"upstream":"billing","method":"DELETE","path":"/x","query":{"a":null,"b":1},"headers":{"Accept":null},"metadata":{"c":null},"body":{"d":null}}`

@@ -108,7 +108,7 @@ func TestGivenKeysAreUsedAndGeneratedOnesDiffer(t *testing.T) {
 	require.ErrorIs(t, err, client.ErrIdempotencyKeyReused)
 }
 
-func TestASubmitIsTriedAgainWhenTheServerSaysSo(t *testing.T) {
+func TestE2EASubmitIsTriedAgainWhenTheServerSaysSo(t *testing.T) {
 	t.Parallel()
 	for name, refusal := range map[string]struct {
 		status int

@@ -128,7 +128,7 @@ func TestAnApprovedHeadSaysHowLongTheBodyWouldBe(t *testing.T) {
 	require.EqualValues(t, 4711, got.value)
 }
 
-func TestCallWithoutAResponseIsATypedError(t *testing.T) {
+func TestE2ECallWithoutAResponseIsATypedError(t *testing.T) {
 	t.Parallel()
 	for name, row := range map[string]struct {
 		end  func(t *testing.T, w *world, id string)

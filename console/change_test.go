@@ -119,7 +119,7 @@ func TestInvalidChangeKeepsTheTicket(t *testing.T) {
 }
 
 // A browser percent-encodes most bytes, which triples their size.
-func TestChangeReportsOversizedInput(t *testing.T) {
+func TestE2EChangeReportsOversizedInput(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	id := h.submit(t, "/refunds", `{"amount":4200}`).ID

@@ -148,7 +148,7 @@ func TestOnlyRequesterCanCancel(t *testing.T) {
 	require.Equal(t, approvals.Cancelled, h.ticket(t, id).State)
 }
 
-func TestAuditorSeesStoredRendering(t *testing.T) {
+func TestE2EAuditorSeesStoredRendering(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	id := h.submit(t, "/refunds", `{"amount": 4200}`).ID

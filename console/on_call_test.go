@@ -15,7 +15,7 @@ import (
 	"countersign/policy"
 )
 
-func TestDecisionChecksWhoIsOnCall(t *testing.T) {
+func TestE2EDecisionChecksWhoIsOnCall(t *testing.T) {
 	t.Parallel()
 	var fresh atomic.Pointer[policy.Config] // nil: PagerDuty fails
 	h := setup(t, func(_ *fixture, c *console.Config) {

@@ -86,7 +86,7 @@ func TestApproverIsWarnedAfterRestore(t *testing.T) {
 	require.NotContains(t, bo.get("/console/t/"+after).body, warning)
 }
 
-func TestInboxPagesReachEveryTicket(t *testing.T) {
+func TestE2EInboxPagesReachEveryTicket(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	var ids []string

@@ -44,7 +44,7 @@ func TestE2EEveryPageForEveryClaimedRole(t *testing.T) {
 	})
 }
 
-func TestClaimedRoleFollowsProvider(t *testing.T) {
+func TestE2EClaimedRoleFollowsProvider(t *testing.T) {
 	t.Parallel()
 	h, p, text := setupRoles(t)
 	sam := h.logInWithGroups(t, p, "sam", []string{"audit"})

@@ -78,7 +78,7 @@ func TestUnverifiedSlackLinkNeedsOperator(t *testing.T) {
 	require.Equal(t, map[string]bool{"bo is U-bo": true, "olga is U-olga": false}, h.links(t))
 }
 
-func TestRelinkingNeedsOperator(t *testing.T) {
+func TestE2ERelinkingNeedsOperator(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	bo, chen, olga := h.as(t, "bo"), h.as(t, "chen"), h.as(t, "olga")
@@ -100,7 +100,7 @@ func TestRelinkingNeedsOperator(t *testing.T) {
 	require.Equal(t, map[string]bool{"bo is U2": true}, h.links(t))
 }
 
-func TestConfiguredAccountCannotBeRelinked(t *testing.T) {
+func TestE2EConfiguredAccountCannotBeRelinked(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	h.reload(t, strings.Replace(configuration, "{name: bo, email", "{name: bo, slack: U0BO, email", 1))

@@ -88,7 +88,7 @@ func (h *hole) close() {
 
 // Without a bound on giving back the lock, the turn lasts until TCP gives up, a quarter of
 // an hour later, and no timer fires meanwhile.
-func TestLockIsReleasedOnABlackHoleNetwork(t *testing.T) {
+func TestE2ELockIsReleasedOnABlackHoleNetwork(t *testing.T) {
 	t.Parallel()
 	h, through := dig(t, dbtest.Database(t))
 	store := dbtest.Store(t, dbtest.PoolOf(t, through), &dbtest.Outbox{})

@@ -83,7 +83,7 @@ func TestE2EExportOfOneTicketDoesNotGrowWithTheLog(t *testing.T) {
 	require.Equal(t, map[audit.Class]int64{audit.ClassTruncated: 1}, r.Counts, "a receipt shows that the ticket's last events are missing")
 }
 
-func TestEveryChangeToTheProofsOfOneTicketIsDetected(t *testing.T) {
+func TestE2EEveryChangeToTheProofsOfOneTicketIsDetected(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	grown(t, f, 6)

@@ -126,7 +126,7 @@ func TestFullDiskIsNotReportedAsUnavailable(t *testing.T) {
 	require.NotErrorIs(t, err, db.ErrUnavailable)
 }
 
-func TestExportOfATimeRangeIsComplete(t *testing.T) {
+func TestE2EExportOfATimeRangeIsComplete(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	conn := superuser(t, f.url)

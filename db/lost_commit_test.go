@@ -235,7 +235,7 @@ type write func(t *testing.T, s *stand) func(ctx context.Context, lossy *db.Stor
 // This test cuts the connection at each commit of the store's writing methods, both before and after the commit takes
 // effect, and then retries. The tables must equal those after one undisturbed call. It runs a tenth of the cases unless
 // FAULTS is set.
-func TestEveryWriteMayFailDoneOrNotDone(t *testing.T) { //nolint:tparallel // all tables are looked at before and after each
+func TestE2EEveryWriteMayFailDoneOrNotDone(t *testing.T) { //nolint:tparallel // all tables are looked at before and after each
 	t.Parallel()
 	f := setup(t)
 	super := superuser(t, f.url)

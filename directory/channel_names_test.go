@@ -31,7 +31,7 @@ func requireChannel(t *testing.T, s *directory.Source, name, id string) {
 	require.Equal(t, id, got.ID)
 }
 
-func TestChannelNameResolvesInALargeWorkspace(t *testing.T) {
+func TestE2EChannelNameResolvesInALargeWorkspace(t *testing.T) {
 	t.Parallel()
 	w := setup(t, manyChannels(25_000), func(c *emulator.Config) { c.Limits.On = true })
 	s := w.source()

@@ -127,7 +127,7 @@ func TestE2ENothingIsFreshWhenSlackCannotBeAsked(t *testing.T) {
 	})
 }
 
-func TestInactiveUsersDoNotCount(t *testing.T) {
+func TestE2EInactiveUsersDoNotCount(t *testing.T) {
 	t.Parallel()
 	for name, edit := range map[string]func(*emulator.User){
 		"deactivated": func(u *emulator.User) { u.Deleted = true }, "a guest": func(u *emulator.User) { u.IsRestricted = true },

@@ -216,7 +216,7 @@ func TestNewConfigurationTriggersARefresh(t *testing.T) {
 	})
 }
 
-func TestPeopleAreFoundByTheirAddressWhereThatCounts(t *testing.T) {
+func TestE2EPeopleAreFoundByTheirAddressWhereThatCounts(t *testing.T) {
 	t.Parallel()
 	const people = "  - {name: fay, email: fay@example.com}\n  - {name: gil, email: gil@example.com}\n  - {name: hal, email: hal@elsewhere.example}"
 	w := setup(t)
@@ -242,7 +242,7 @@ func TestPeopleAreFoundByTheirAddressWhereThatCounts(t *testing.T) {
 	require.Empty(t, s.Policy().Directory().People["fay"].Slack)
 }
 
-func TestChannelLookupsAreCached(t *testing.T) {
+func TestE2EChannelLookupsAreCached(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	s, other := w.source(), w.source()

@@ -107,7 +107,7 @@ func TestE2EListDecidesOnlyWhatWasShownAndSelected(t *testing.T) {
 	require.Equal(t, []approvals.State{approvals.Denied, approvals.Denied, approvals.Denied}, o.states(t, ids[1], ids[3], ids[4]))
 }
 
-func TestListCountsUntouchedCheckboxesThatSlackOmits(t *testing.T) {
+func TestE2EListCountsUntouchedCheckboxesThatSlackOmits(t *testing.T) {
 	t.Parallel()
 	o := setupBatchIn(t, emulator.Config{OmitUntouched: true})
 	ids := o.join(t, oneApproval, oneApproval, oneApproval)

@@ -22,7 +22,7 @@ func TestButtonIsBoundToItsTicket(t *testing.T) {
 	require.Contains(t, o.logs.String(), "a button that was shown with another request")
 }
 
-func TestFullViewIsBoundToItsTicket(t *testing.T) {
+func TestE2EFullViewIsBoundToItsTicket(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	shown, other := o.ask(t, long(oneApproval)), o.ask(t, long(oneApproval))

@@ -29,7 +29,7 @@ func (o *fixture) releaseUntil(t *testing.T, what string, done func() bool) {
 	}, 20*time.Second, 10*time.Millisecond, what)
 }
 
-func TestDialogOpensAfterTheClickIsAcknowledged(t *testing.T) {
+func TestE2EDialogOpensAfterTheClickIsAcknowledged(t *testing.T) {
 	t.Parallel()
 	o := setupSlow(t)
 	c := o.ask(t, oneApproval)

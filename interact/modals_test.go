@@ -229,7 +229,7 @@ func TestBreakGlassRequiresRuleSetting(t *testing.T) {
 }
 
 // Even in an emergency, no one may approve what they were not shown.
-func TestBreakGlassOnLongCallRequiresFullView(t *testing.T) {
+func TestE2EBreakGlassOnLongCallRequiresFullView(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, long(withGlass))

@@ -98,7 +98,7 @@ func TestOnlyRequesterCanAnswer(t *testing.T) {
 	require.Equal(t, []string{"answer", string(approvals.CodeNotRequester)}, []string{refusal.Tried, string(refusal.Code)})
 }
 
-func TestAnswerIsCheckedAgainOnSubmit(t *testing.T) {
+func TestE2EAnswerIsCheckedAgainOnSubmit(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c, question := o.asked(t)
@@ -134,7 +134,7 @@ func (o *fixture) onHome(t *testing.T, user, action, handle string) string {
 	})
 }
 
-func TestAReviewFromAHomeTabApproves(t *testing.T) {
+func TestE2EAReviewFromAHomeTabApproves(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	o.ofRule("confirm: modal")
@@ -146,7 +146,7 @@ func TestAReviewFromAHomeTabApproves(t *testing.T) {
 	o.trail(t, c.ticket, approvals.EventViewed, approvals.EventDecided, approvals.EventApproved)
 }
 
-func TestPersonalHandleWorksOnlyForItsUser(t *testing.T) {
+func TestE2EPersonalHandleWorksOnlyForItsUser(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, oneApproval)

@@ -11,7 +11,7 @@ import (
 	"countersign/invariants"
 )
 
-func TestBatchesAreChecked(t *testing.T) {
+func TestE2EBatchesAreChecked(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	first, second := w.submitWithGrants(), w.submitWithGrants()

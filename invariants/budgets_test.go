@@ -29,7 +29,7 @@ func (w *world) spend(caller, amount string) string {
 	return id
 }
 
-func TestBudgetViolationsAreFound(t *testing.T) {
+func TestE2EBudgetViolationsAreFound(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.spend("honest", "60.50")

@@ -29,7 +29,7 @@ func (w *world) submitWithGrants() string {
 	return id
 }
 
-func TestUsesAreCheckedAgainstTheirGrant(t *testing.T) {
+func TestE2EUsesAreCheckedAgainstTheirGrant(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	ana, revoked := approvals.Actor{Kind: approvals.ActorPerson, Name: "ana"}, approvals.GrantEnd{State: approvals.GrantRevoked, By: "ana"}

@@ -113,7 +113,7 @@ func column[T any](tb testing.TB, dsn, query string, args ...any) (out []T) {
 	return out
 }
 
-func TestCanaryIsFoundInEverySpellingAndPlace(t *testing.T) {
+func TestE2ECanaryIsFoundInEverySpellingAndPlace(t *testing.T) {
 	t.Parallel()
 	birds := canaries{"the bird": `cAnary/<1>+&"x`, "another": "not-here-at-all"}
 	for spelling, needles := range spellings(birds["the bird"]) {

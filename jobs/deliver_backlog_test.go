@@ -52,7 +52,7 @@ func TestE2EBacklogDoesNotBlockOtherEndpoints(t *testing.T) {
 }
 
 // The endpoint could never be enabled again.
-func TestRemovedDisabledEndpointLosesItsCallbacks(t *testing.T) {
+func TestE2ERemovedDisabledEndpointLosesItsCallbacks(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.run(sweeping)
@@ -68,7 +68,7 @@ func TestRemovedDisabledEndpointLosesItsCallbacks(t *testing.T) {
 }
 
 // The callback was encrypted with a key that is gone.
-func TestUnreadableCallbackDoesNotBlockOthers(t *testing.T) {
+func TestE2EUnreadableCallbackDoesNotBlockOthers(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.origins(fmt.Sprintf(`{origin: %q, concurrency: 1}`, w.receiver.url()))
@@ -86,7 +86,7 @@ func TestUnreadableCallbackDoesNotBlockOthers(t *testing.T) {
 }
 
 // Processes get a new configuration one after the other.
-func TestACallbackToAnOriginThatOnlyANewerConfigurationHasWaitsForIt(t *testing.T) {
+func TestE2EACallbackToAnOriginThatOnlyANewerConfigurationHasWaitsForIt(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	patient := func(c *jobs.Config) { c.UnlistedGrace = time.Hour }

@@ -47,7 +47,7 @@ func (w *world) named() {
 }
 
 // The failure does not count against the receiver.
-func TestAProcessThatCannotReachAReceiverLeavesItsCallbacksToOthers(t *testing.T) {
+func TestE2EAProcessThatCannotReachAReceiverLeavesItsCallbacksToOthers(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.named()
@@ -69,7 +69,7 @@ func TestAProcessThatCannotReachAReceiverLeavesItsCallbacksToOthers(t *testing.T
 }
 
 // This holds for any number of processes.
-func TestReceiverThatNoProcessReachesIsPaused(t *testing.T) {
+func TestE2EReceiverThatNoProcessReachesIsPaused(t *testing.T) {
 	t.Parallel()
 	for _, processes := range []int{1, 2} {
 		t.Run(fmt.Sprint(processes), func(t *testing.T) {

@@ -102,7 +102,7 @@ func TestE2EExhaustedCallbackLeavesTheOutcomeUnchanged(t *testing.T) {
 	require.True(t, w.attempts(id)[3].NextAt.IsZero())
 }
 
-func TestGoneReceiverGetsNothingMore(t *testing.T) {
+func TestE2EGoneReceiverGetsNothingMore(t *testing.T) {
 	t.Parallel()
 	for name, answer := range map[string]http.HandlerFunc{
 		"410": func(rw http.ResponseWriter, _ *http.Request) { rw.WriteHeader(http.StatusGone) },
@@ -157,7 +157,7 @@ func TestE2ERedirectOfAReceiverIsNotFollowed(t *testing.T) {
 	}
 }
 
-func TestDuplicatesOfADeliveryThatIsDoneSendNothing(t *testing.T) {
+func TestE2EDuplicatesOfADeliveryThatIsDoneSendNothing(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.run()

@@ -239,7 +239,7 @@ func TestE2ERetryAfterPausesTheEndpointAcrossARestart(t *testing.T) {
 	}
 }
 
-func TestDisabledEndpointKeepsItsCallbacksUntilEnabled(t *testing.T) {
+func TestE2EDisabledEndpointKeepsItsCallbacksUntilEnabled(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.receiver.status(http.StatusGone)
@@ -281,7 +281,7 @@ func TestDisabledEndpointKeepsItsCallbacksUntilEnabled(t *testing.T) {
 	require.Equal(t, "2", requests[2].header.Get("Countersign-Attempt"))
 }
 
-func TestRedeliveryTakesThePlaceOfTheNextAttempt(t *testing.T) {
+func TestE2ERedeliveryTakesThePlaceOfTheNextAttempt(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.receiver.status(http.StatusInternalServerError)
@@ -365,7 +365,7 @@ func TestE2ERedeliveryAskedForDuringAnAttemptFollowsItAtOnce(t *testing.T) {
 	require.Equal(t, 1, count(w.requireWhole(id), approvals.EventRedeliveryRequested), "asking five times is asking once")
 }
 
-func TestFailingEndpointIsPausedAndRetried(t *testing.T) {
+func TestE2EFailingEndpointIsPausedAndRetried(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.receiver.status(http.StatusInternalServerError)

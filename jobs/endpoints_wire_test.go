@@ -160,7 +160,7 @@ func TestBlockedDestinationFailsAtOnceWithoutAffectingHealth(t *testing.T) {
 	require.Contains(t, log.text(), w.delivery(id).MessageID)
 }
 
-func TestProxyFailureDoesNotCountAndIsRetriedLater(t *testing.T) {
+func TestE2EProxyFailureDoesNotCountAndIsRetriedLater(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	down := &url.URL{Scheme: "http", Host: egresstest.Refusing(t)}
@@ -199,7 +199,7 @@ func TestProxyFailureDoesNotCountAndIsRetriedLater(t *testing.T) {
 	require.EqualValues(t, 1, connected.Load())
 }
 
-func TestPendingCallbacksAreSentWhenTheEndpointIsEnabled(t *testing.T) {
+func TestE2EPendingCallbacksAreSentWhenTheEndpointIsEnabled(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	w.run(func(c *jobs.Config) { c.SweepEvery = time.Hour }) // nobody else finds it

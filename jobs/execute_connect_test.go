@@ -75,7 +75,7 @@ func TestE2EApprovedCallWaitsForItsUpstreamAndIsMadeOnce(t *testing.T) {
 }
 
 // This holds for approved and for allowed calls.
-func TestAProcessThatCannotReachAnUpstreamLeavesItsCallsToOthers(t *testing.T) {
+func TestE2EAProcessThatCannotReachAnUpstreamLeavesItsCallsToOthers(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	resolver, _ := countingResolver(t)

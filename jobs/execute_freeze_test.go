@@ -12,7 +12,7 @@ import (
 )
 
 // Every ticket is submitted before the freeze begins, so only the time of sending can stop it.
-func TestFreezeHoldsWhenACallIsSent(t *testing.T) {
+func TestE2EFreezeHoldsWhenACallIsSent(t *testing.T) {
 	t.Parallel()
 	begins := wallClock().Add(10 * time.Minute)
 	w := setupWithClock(t, func(s *shape) {

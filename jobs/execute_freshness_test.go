@@ -115,7 +115,7 @@ func TestMemberRemovedBetweenDecisionAndQuorumDoesNotCount(t *testing.T) {
 	c.requireWhole(id)
 }
 
-func TestApproverRemovedBeforeTheClaimIsDetected(t *testing.T) {
+func TestE2EApproverRemovedBeforeTheClaimIsDetected(t *testing.T) {
 	t.Parallel()
 	for name, leaves := range map[string]func(*company){
 		"out of the group": func(c *company) { c.members("U0BO", "U0CHEN") },

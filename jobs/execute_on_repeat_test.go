@@ -34,7 +34,7 @@ func (w *world) repeat(r *jobs.Runner, id string) *sink {
 	return s
 }
 
-func TestOnRepeatStreamsALargeResponseAfterARestart(t *testing.T) {
+func TestE2EOnRepeatStreamsALargeResponseAfterARestart(t *testing.T) {
 	t.Parallel()
 	w, download := setup(t), strings.Repeat("0123456789", 300_000)
 	w.upstream.answers(func(rw http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(rw, download) })
@@ -72,7 +72,7 @@ func TestE2EOnRepeatExpiresWithNothingSent(t *testing.T) {
 	require.Empty(t, w.upstream.requests())
 }
 
-func TestOnRepeatIsNotSentIfTheClientLeavesBeforeTheIntent(t *testing.T) {
+func TestE2EOnRepeatIsNotSentIfTheClientLeavesBeforeTheIntent(t *testing.T) {
 	t.Parallel()
 	w := setup(t, inTwoSteps)
 	request, leave := context.WithCancel(t.Context())
@@ -105,7 +105,7 @@ func TestOnRepeatIsSentByAWorkerForARequestInAnotherProcess(t *testing.T) {
 	require.Equal(t, 1, w.upstream.callsOf(id))
 }
 
-func TestOnRepeatIsNotSentFromTheQueueOfALimit(t *testing.T) {
+func TestE2EOnRepeatIsNotSentFromTheQueueOfALimit(t *testing.T) {
 	t.Parallel()
 	w := setup(t, func(s *shape) { s.swap = []string{"idempotent: false", "concurrency: 1"} })
 	release, r := w.upstream.hangs(), w.started(sweeping)

@@ -157,7 +157,7 @@ func TestE2ESlowCallsDoNotBlockAnotherUpstream(t *testing.T) {
 	require.Equal(t, 4, most, "at a time, over both processes")
 }
 
-func TestFreedSlotGoesToTheCallerWithFewestCalls(t *testing.T) {
+func TestE2EFreedSlotGoesToTheCallerWithFewestCalls(t *testing.T) {
 	t.Parallel()
 	w := setup(t, bounded("concurrency: 2"), withCaller("other-bot"))
 	slow := gather(w.upstream)
@@ -186,7 +186,7 @@ func TestFreedSlotGoesToTheCallerWithFewestCalls(t *testing.T) {
 	require.Equal(t, 2, most)
 }
 
-func TestCallerConcurrencyLimitHolds(t *testing.T) {
+func TestE2ECallerConcurrencyLimitHolds(t *testing.T) {
 	t.Parallel()
 	fast := serve(t)
 	w := setup(t, beside("fast", fast.url()), func(s *shape) {

@@ -27,7 +27,7 @@ func TestACallThatMayHaveBeenMadeBeforeARestoreIsNotMadeAgain(t *testing.T) {
 }
 
 // This happens after a failover to a lagging standby.
-func TestResponseIsRecordedAfterItsIntentWasLost(t *testing.T) {
+func TestE2EResponseIsRecordedAfterItsIntentWasLost(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	answer := w.upstream.hangs()

@@ -67,7 +67,7 @@ func TestSubmitDirectLeavesOtherCallsToDirect(t *testing.T) {
 	}
 }
 
-func TestSubmitDirectCommitsNoIntentThatItMayNotSend(t *testing.T) {
+func TestE2ESubmitDirectCommitsNoIntentThatItMayNotSend(t *testing.T) {
 	t.Parallel()
 	for name, prepare := range map[string]func(*world) *jobs.Runner{
 		"no workers": func(w *world) *jobs.Runner { return w.runner() },
@@ -112,7 +112,7 @@ func (o slowOutbox) Enqueue(ctx context.Context, tx pgx.Tx, effects []approvals.
 	return o.Outbox.Enqueue(ctx, tx, effects)
 }
 
-func TestCommitAfterTheRequestHasEndedStartsTheCall(t *testing.T) {
+func TestE2ECommitAfterTheRequestHasEndedStartsTheCall(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	outbox := slowOutbox{w.outbox, make(chan struct{}, 1), make(chan struct{})}
@@ -132,7 +132,7 @@ func TestCommitAfterTheRequestHasEndedStartsTheCall(t *testing.T) {
 	w.requireSentOnce(request.Submission.ID)
 }
 
-func TestSubmitDirectSendsOnlyIfItsLostCommitSucceeded(t *testing.T) {
+func TestE2ESubmitDirectSendsOnlyIfItsLostCommitSucceeded(t *testing.T) {
 	t.Parallel()
 	for name, persist := range map[string]bool{"rolled back": false, "committed": true} {
 		t.Run(name, func(t *testing.T) {

@@ -84,7 +84,7 @@ func TestE2EDeactivatedApproverStallsTheTicketAndNotifies(t *testing.T) {
 	w.requireWhole(id)
 }
 
-func TestTheNextTierFiresAtOnceWhenAnApproverIsDeactivatedInSlack(t *testing.T) {
+func TestE2ETheNextTierFiresAtOnceWhenAnApproverIsDeactivatedInSlack(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t, func(s *shape) {
 		s.need = "{from: [ana, bo], approvals: 2}"

@@ -27,7 +27,7 @@ func TestE2EAJobThatCloselyFollowsAnotherWaitsForNoPoll(t *testing.T) {
 	}
 }
 
-func TestAProcessWhoseWorkersHaveStoppedTellsTheOthersOfItsJobs(t *testing.T) {
+func TestE2EAProcessWhoseWorkersHaveStoppedTellsTheOthersOfItsJobs(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	own := w.runner()

@@ -150,7 +150,7 @@ func TestAChannelSharedWithOthersIsNotPostedTo(t *testing.T) {
 	require.Equal(t, 1, w.number(`SELECT count(*) FROM slack_outbox WHERE ticket_id = $1 AND state = 'dead' AND reason = 'externally_shared'`, id))
 }
 
-func TestCardIsHiddenWhenItsChannelBecomesShared(t *testing.T) {
+func TestE2ECardIsHiddenWhenItsChannelBecomesShared(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t), newWorkspace(t)
 	var shared atomic.Bool
@@ -246,7 +246,7 @@ func TestCardsFollowAChannelThatGetsAnotherID(t *testing.T) {
 	require.Equal(t, "C0MOVED", cards[0].PostedTo)
 }
 
-func TestFailedBreakGlassAnnouncementFallsBackAndIsLogged(t *testing.T) {
+func TestE2EFailedBreakGlassAnnouncementFallsBackAndIsLogged(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t, withGlass, func(s *shape) { s.slack = `, fallback_channel: "#last"` }), newWorkspace(t) // no channel "loud"
 	space.open("C0LAST")

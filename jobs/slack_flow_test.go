@@ -121,7 +121,7 @@ func firstWords(all []emulator.Message) []string {
 
 func directly(p *approvals.Plan) { p.Stages[0].Channel, p.Stages[0].Direct = "", true }
 
-func TestApproversGetDirectMessagesWithoutAChannel(t *testing.T) {
+func TestE2EApproversGetDirectMessagesWithoutAChannel(t *testing.T) {
 	t.Parallel()
 	w, space := setupWithClock(t), newWorkspace(t)
 	w.run(w.withSlack(space.client()))

@@ -198,7 +198,7 @@ func TestE2ENewerOfTwoRacingUpdatesWins(t *testing.T) {
 	require.Contains(t, messages(space.Snapshot())[0].Text, "Denied", "the older update came last and must not stay")
 }
 
-func TestUneditableCardGetsItsOutcomeInTheThread(t *testing.T) {
+func TestE2EUneditableCardGetsItsOutcomeInTheThread(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t), newWorkspace(t)
 	w.run(w.withSlack(space.client()))

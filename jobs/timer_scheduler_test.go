@@ -34,7 +34,7 @@ func TestE2ETimersFireSoonAfterTheyAreDue(t *testing.T) {
 }
 
 // The test locks the ticket, so its timer stays due while the scheduler polls.
-func TestADueTimerIsOneJobHoweverOftenItIsFound(t *testing.T) {
+func TestE2EADueTimerIsOneJobHoweverOftenItIsFound(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	id := w.submit(call{plan: func(p *approvals.Plan) { p.ExpiresIn = 50 * time.Millisecond }}).ID

@@ -28,7 +28,7 @@ func (w *world) unreadable(ids ...string) {
 	w.behind(`UPDATE ticket_keys SET key = overlay(key placing '\x0000000000000000' from 20) WHERE ticket_id = ANY ($1)`, ids)
 }
 
-func TestUnreadableTicketDoesNotBlockReassessment(t *testing.T) {
+func TestE2EUnreadableTicketDoesNotBlockReassessment(t *testing.T) {
 	t.Parallel()
 	w := setup(t, quorumOfTwo)
 	first, altered, other := w.submit(call{}).ID, w.submit(call{}).ID, w.submit(call{}).ID

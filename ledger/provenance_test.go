@@ -50,7 +50,7 @@ func TestE2EALoadedDumpStopsCallsButAnUpgradeOrFailoverDoesNot(t *testing.T) {
 	}
 }
 
-func TestANewReplicaCannotVouchForARestartedDatabase(t *testing.T) {
+func TestE2EANewReplicaCannotVouchForARestartedDatabase(t *testing.T) {
 	t.Parallel()
 	w := signedTwice(t)
 	w.exec(`UPDATE audit_status SET timeline = regexp_replace(timeline, '[^/]*$', '0')`)

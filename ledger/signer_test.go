@@ -148,7 +148,7 @@ func (w *world) requireStopped(why string) {
 	require.Equal(w.t, before, after, "nothing was signed")
 }
 
-func TestE2ETheLogIsSignedAsItGrowsAndPublished(t *testing.T) {
+func TestTheLogIsSignedAsItGrowsAndPublished(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	require.NoError(t, w.signer.Round(t.Context()), "there is nothing to sign yet")
@@ -355,7 +355,7 @@ func TestE2ETornCheckpointInTheFileIsIgnored(t *testing.T) {
 	}
 }
 
-func TestLostCheckpointFileStopsSigning(t *testing.T) {
+func TestE2ELostCheckpointFileStopsSigning(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.addEvents(3)
@@ -383,7 +383,7 @@ func TestLostCheckpointFileStopsSigning(t *testing.T) {
 }
 
 // A process writes the file, and dies before it records that in the database.
-func TestNextProcessRecordsAnUnrecordedPublication(t *testing.T) {
+func TestE2ENextProcessRecordsAnUnrecordedPublication(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.addEvents(3)
@@ -425,7 +425,7 @@ func TestE2ECheckpointIsPostedUntilAccepted(t *testing.T) {
 }
 
 // A database clock that was a year ahead for a minute must not stop signing for a year.
-func TestTheLogIsSignedAfterTheClockOfTheDatabaseWasSetBack(t *testing.T) {
+func TestE2ETheLogIsSignedAfterTheClockOfTheDatabaseWasSetBack(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.addEvents(1)

@@ -108,7 +108,7 @@ func TestE2EBatchSharesOneMessage(t *testing.T) {
 	require.Len(t, s.cardsIn("approvals"), 2, "a finished batch takes no more calls")
 }
 
-func TestBatchSharesEscalations(t *testing.T) {
+func TestE2EBatchSharesEscalations(t *testing.T) {
 	t.Parallel()
 	s := newBatchStation(t)
 	s.send()

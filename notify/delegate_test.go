@@ -12,7 +12,7 @@ import (
 	"countersign/policy"
 )
 
-func TestNewDelegateIsToldOfAWaitingTicket(t *testing.T) {
+func TestE2ENewDelegateIsToldOfAWaitingTicket(t *testing.T) {
 	t.Parallel()
 	s := newStation(t)
 	start := func(config string) (stop func()) {

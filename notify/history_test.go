@@ -22,7 +22,7 @@ func TestE2ECardOfDeniedCallSaysSoAndStaysOutOfBatches(t *testing.T) {
 	require.Contains(t, string(card), "The same call is still waiting on 2 other tickets")
 }
 
-func TestOpenCardLearnsThatTheSameCallWaitsAndWasDenied(t *testing.T) {
+func TestE2EOpenCardLearnsThatTheSameCallWaitsAndWasDenied(t *testing.T) {
 	t.Parallel()
 	s := newStation(t)
 	s.send()

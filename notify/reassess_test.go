@@ -137,7 +137,7 @@ func TestE2ECardDropsAnApproverWhoLeft(t *testing.T) {
 	}
 }
 
-func TestNewDelegateGetsOneNote(t *testing.T) {
+func TestE2ENewDelegateGetsOneNote(t *testing.T) {
 	t.Parallel()
 	s := newChangingStation(t, everyone, "[ana, bo]")
 	_, stop := s.send()

@@ -126,7 +126,7 @@ func TestCardWithALostResponseIsFoundByAClick(t *testing.T) {
 	require.Equal(t, 1, s.notified(x.ID))
 }
 
-func TestAnArchivedChannelHasItsFallback(t *testing.T) {
+func TestE2EAnArchivedChannelHasItsFallback(t *testing.T) {
 	t.Parallel()
 	s := newStation(t, func(c *emulator.Config) { c.Workspace.Channels[0].Archived = true })
 	s.send()
@@ -250,7 +250,7 @@ func TestE2EDeletedCardIsDetectedWithoutATicketChange(t *testing.T) {
 	require.Empty(t, s.channel("fallback"), "nobody is to decide on it")
 }
 
-func TestBlocksThatSlackDoesNotTakeAreReplacedByPlainText(t *testing.T) {
+func TestE2EBlocksThatSlackDoesNotTakeAreReplacedByPlainText(t *testing.T) {
 	t.Parallel()
 	s := newStation(t)
 	s.space.AddFault(emulator.Fault{Method: "chat.postMessage", Kind: emulator.ErrorReply, Error: "invalid_blocks"})

@@ -143,7 +143,7 @@ func TestARuleHiddenBySeveralTogetherIsNamedWithThem(t *testing.T) {
 
 // A rule that is refused is the first match of no call, and without paths and conditions
 // one that is the first match of no call is refused.
-func TestRuleIsUnreachableIfNoCallIsLeftToIt(t *testing.T) {
+func TestE2ERuleIsUnreachableIfNoCallIsLeftToIt(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		paths := rapid.Bool().Draw(t, "paths")

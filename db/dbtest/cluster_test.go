@@ -34,7 +34,7 @@ func TestClusterURLIsSharedAndHasASuperuser(t *testing.T) {
 	require.Equal(t, "on", show(t, dsn, "is_superuser"))
 }
 
-func TestStartClusterAppliesSettingsAndStopDeletesIt(t *testing.T) {
+func TestE2EStartClusterAppliesSettingsAndStopDeletesIt(t *testing.T) {
 	t.Parallel()
 	cluster, err := dbtest.StartCluster(t.Context(), slog.New(slog.DiscardHandler))
 	require.NoError(t, err)

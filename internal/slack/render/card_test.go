@@ -103,7 +103,7 @@ func TestCardsMatchGoldenFiles(t *testing.T) {
 	}
 }
 
-func TestCardOfEveryStateIsAcceptedBySlackAndCanReplaceEveryOther(t *testing.T) {
+func TestE2ECardOfEveryStateIsAcceptedBySlackAndCanReplaceEveryOther(t *testing.T) {
 	t.Parallel()
 	_, client := workspace(t)
 	ref, err := client.Post(t.Context(), channel, render.Card(viewOf(submitted(t, submission(), plan()), 0)), slack.PostOptions{})

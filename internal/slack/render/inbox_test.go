@@ -81,7 +81,7 @@ func TestAHomeTabNeverGrowsBeyondWhatSlackTakes(t *testing.T) {
 	}
 }
 
-func TestListsNeverInterpretWhatCallersWrote(t *testing.T) {
+func TestE2EListsNeverInterpretWhatCallersWrote(t *testing.T) {
 	t.Parallel()
 	lists := func(text string) string {
 		v := everywhere(t, text)[0]

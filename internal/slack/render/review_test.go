@@ -124,7 +124,7 @@ func TestWhatIsWrittenFromRightToLeftTurnsNothingElseRound(t *testing.T) {
 	require.NotContains(t, shownRequest(render.Card(pendingView(t, withBody("a"+leftToRight+"b")))), leftToRight, "what somebody else writes of it")
 }
 
-func TestThePagesOfAReviewAreTheWholeRequestByteForByte(t *testing.T) {
+func TestE2EThePagesOfAReviewAreTheWholeRequestByteForByte(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(r *rapid.T) {
 		text := func(label string) string { return strings.ReplaceAll(anyText(r, label), `\`, "/") }

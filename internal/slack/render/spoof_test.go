@@ -52,7 +52,7 @@ func TestE2ENoSpoofIsInterpretedAnywhere(t *testing.T) {
 	}
 }
 
-func TestNoSpoofIsInterpretedInAFullView(t *testing.T) {
+func TestE2ENoSpoofIsInterpretedInAFullView(t *testing.T) {
 	t.Parallel()
 	counts := regexp.MustCompile(`^(Page |body |no body)`)
 	ours := func(text string) (out []string) {

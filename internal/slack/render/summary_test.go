@@ -117,7 +117,7 @@ func TestFieldsThatTheSummaryLeavesOutAreShownOrNeedTheFullView(t *testing.T) {
 	}
 }
 
-func TestSummaryValuesStayText(t *testing.T) {
+func TestE2ESummaryValuesStayText(t *testing.T) {
 	t.Parallel()
 	with := func(text string) render.View {
 		return refundView(t, "{"+refundFields+"}", func(s *approvals.Submission, _ *approvals.Plan) {

@@ -138,7 +138,7 @@ func TestInsertWritesTheRowsThatRiverWrites(t *testing.T) {
 	}))
 }
 
-func TestInsertWakesAClientThatDoesNotPoll(t *testing.T) {
+func TestE2EInsertWakesAClientThatDoesNotPoll(t *testing.T) {
 	t.Parallel()
 	r := start(t, 0, succeed)
 	for range 3 { // River's fetch at startup can find only the first

@@ -194,7 +194,7 @@ func TestE2EAccessRecords(t *testing.T) {
 	})
 }
 
-func TestAccessRulesAreCheckedAndExplained(t *testing.T) {
+func TestE2EAccessRulesAreCheckedAndExplained(t *testing.T) {
 	t.Parallel()
 	text := fmt.Sprintf(accessPolicy, hashOf("bot"), "https://billing.internal")
 	explain := func(text string) string {

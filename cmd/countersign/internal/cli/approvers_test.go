@@ -188,7 +188,7 @@ func TestE2EOnCallWithoutSlack(t *testing.T) {
 	require.Empty(t, h.calls)
 }
 
-func TestDoctorChecksEnrolledAndOnCallGroups(t *testing.T) {
+func TestE2EDoctorChecksEnrolledAndOnCallGroups(t *testing.T) {
 	t.Parallel()
 	pd, c := pagerdutytest.New(t), newClinic(t)
 	pd.SetOnCall("P123ABC", "bo@example.com", "nobody@example.com")

@@ -14,7 +14,7 @@ import (
 	"countersign/db/dbtest"
 )
 
-func TestE2EReceiptIsVerifiedAndComparedWithTheLog(t *testing.T) {
+func TestReceiptIsVerifiedAndComparedWithTheLog(t *testing.T) {
 	t.Parallel()
 	up, calls := recorder(t, http.StatusOK)
 	dir, url := t.TempDir(), dbtest.Database(t)

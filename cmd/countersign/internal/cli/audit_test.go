@@ -48,7 +48,7 @@ func checkpointKey(t *testing.T) string {
 	return s.Public()
 }
 
-func TestE2EExportIsVerifiedAndAudited(t *testing.T) {
+func TestExportIsVerifiedAndAudited(t *testing.T) {
 	t.Parallel()
 	url, env := exporting(t)
 	s := dbtest.Store(t, dbtest.PoolOf(t, url), &dbtest.Outbox{})

@@ -19,9 +19,9 @@ var (
 	notFinished  = regexp.MustCompile(`^(?:missing flags|expected|missing positional)`)
 )
 
-// TestDocumentedCommandsExist: with flags that there are. What it needs besides may be
+// TestE2EDocumentedCommandsExist: with flags that there are. What it needs besides may be
 // left out in a sentence.
-func TestDocumentedCommandsExist(t *testing.T) {
+func TestE2EDocumentedCommandsExist(t *testing.T) {
 	t.Parallel()
 	pages, err := filepath.Glob("../../../../docs/*.md")
 	require.NoError(t, err)

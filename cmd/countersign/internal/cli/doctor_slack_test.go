@@ -26,7 +26,7 @@ func (c *clinic) useSlack(t *testing.T, config emulator.Config) {
 	c.replace(t, "  signing_secrets: [env:SLACK_SIGNING_SECRET]\n", "  mode: socket\n  app_token: env:SLACK_APP_TOKEN\n")
 }
 
-func TestDoctorChecksTheRotatedToken(t *testing.T) {
+func TestE2EDoctorChecksTheRotatedToken(t *testing.T) {
 	t.Parallel()
 	c := newClinic(t)
 	c.useSlack(t, emulator.Config{Workspace: emulator.Demo(), RefreshToken: "xoxe-1-first"})

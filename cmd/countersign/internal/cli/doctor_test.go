@@ -517,7 +517,7 @@ func TestE2EDoctorReportsTheKillSwitch(t *testing.T) {
 	}
 }
 
-func TestTheDoctorFindsProcessesWithAnotherConfiguration(t *testing.T) {
+func TestE2ETheDoctorFindsProcessesWithAnotherConfiguration(t *testing.T) {
 	t.Parallel()
 	url := dbtest.Database(t)
 	store := dbtest.Store(t, dbtest.PoolOf(t, url), &dbtest.Outbox{})

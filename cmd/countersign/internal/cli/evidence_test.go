@@ -14,7 +14,7 @@ import (
 
 // What the page on evidence says can be typed in, and ends well: after a service has kept a log for a
 // while, published it, and stopped.
-func TestTheLogIsVerifiedAsThePageSays(t *testing.T) {
+func TestE2ETheLogIsVerifiedAsThePageSays(t *testing.T) {
 	t.Parallel()
 	dir, url := t.TempDir(), dbtest.Database(t)
 	published := filepath.Join(dir, "checkpoints.txt")

@@ -13,7 +13,7 @@ import (
 	"countersign/cmd/countersign/internal/doctor"
 )
 
-func TestE2EOperatorHaltsResumesAndLogsInWithoutFlags(t *testing.T) {
+func TestOperatorHaltsResumesAndLogsInWithoutFlags(t *testing.T) {
 	t.Parallel()
 	upstream, calls := recorder(t, http.StatusOK)
 	f := serveFolder(t, upstream)
@@ -47,7 +47,7 @@ func TestE2EOperatorHaltsResumesAndLogsInWithoutFlags(t *testing.T) {
 	require.NotContains(t, f.stderr.String(), token.Get("token"))
 }
 
-func TestDoctorFailsIfNoOperatorCanSignIn(t *testing.T) {
+func TestE2EDoctorFailsIfNoOperatorCanSignIn(t *testing.T) {
 	t.Parallel()
 	const login = "logins: [{issuer: \"http://127.0.0.1:1\", audience: countersign, email: true}]\n"
 	for operators, level := range map[string]doctor.Level{

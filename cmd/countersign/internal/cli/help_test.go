@@ -64,7 +64,7 @@ func TestE2EEveryFlagIsExplained(t *testing.T) {
 	}
 }
 
-func TestAMistypedCommandLineIsOneLineAndExitCode2(t *testing.T) {
+func TestE2EAMistypedCommandLineIsOneLineAndExitCode2(t *testing.T) {
 	t.Parallel()
 	for args, words := range map[string]string{
 		"frobnicate":             "frobnicate",
@@ -116,7 +116,7 @@ func lineOf(t *testing.T, args string) string {
 	return command(t, nil, strings.Fields(args)...).stderr.String()
 }
 
-func TestAReasonMayBeGivenAsWhyAndAsReason(t *testing.T) {
+func TestE2EAReasonMayBeGivenAsWhyAndAsReason(t *testing.T) {
 	t.Parallel()
 	for _, args := range []string{"callbacks disable end_1", "cancel tkt_1", "resolve tkt_1 failed", "deny tkt_1 --yes", "approve tkt_1 --yes", "submit billing GET /x"} {
 		for _, flag := range []string{"--why", "--reason"} {
@@ -126,7 +126,7 @@ func TestAReasonMayBeGivenAsWhyAndAsReason(t *testing.T) {
 }
 
 // One flag says where the database is, whatever the command. --database is what some of them called it.
-func TestEveryCommandTakesTheDatabaseByOneName(t *testing.T) {
+func TestE2EEveryCommandTakesTheDatabaseByOneName(t *testing.T) {
 	t.Parallel()
 	for _, args := range []string{
 		"migrate", "doctor", "policy backtest x", "keys reencrypt", "audit export --out x", "audit sign --file x", "audit continue --reason x", "audit acknowledge --reason x ticket/x 1",

@@ -57,8 +57,8 @@ func TestOtherKeysThanBeforeAreRefusedAtTheStart(t *testing.T) {
 	require.Contains(t, r.stderr.String(), "not the one that this database was written with")
 }
 
-// TestReencryptionWaitsUntilEveryProcessHasTheKey: one that has the keyset of before.
-func TestReencryptionWaitsUntilEveryProcessHasTheKey(t *testing.T) {
+// TestE2EReencryptionWaitsUntilEveryProcessHasTheKey: one that has the keyset of before.
+func TestE2EReencryptionWaitsUntilEveryProcessHasTheKey(t *testing.T) {
 	t.Parallel()
 	url := dbtest.Database(t)
 	pool, env := dbtest.PoolOf(t, url), servingEnv(url)

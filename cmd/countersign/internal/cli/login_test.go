@@ -69,7 +69,7 @@ func (p *provider) token(t *testing.T, subject string, groups ...string) string 
 	return text + "." + part(signature)
 }
 
-func TestConfiguredLoginsAreAccepted(t *testing.T) {
+func TestE2EConfiguredLoginsAreAccepted(t *testing.T) {
 	t.Parallel()
 	p := newProvider(t)
 	policy := written{upstream: nowhere, origin: nowhere, slack: workspace(t).BaseURL()}

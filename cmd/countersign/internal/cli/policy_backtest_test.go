@@ -129,7 +129,7 @@ func TestPolicyBacktestShowsWhatACandidateChanges(t *testing.T) {
 	requireGolden(t, "backtest.golden", anonymous(r.stdout.String()))
 }
 
-func TestPolicyBacktestOfThePolicyInForceChangesNothing(t *testing.T) {
+func TestE2EPolicyBacktestOfThePolicyInForceChangesNothing(t *testing.T) {
 	t.Parallel()
 	w := recordedCalls(t)
 	for name, more := range map[string][]string{"as recorded": nil, "as configured": {"--config", policyConfig}} {

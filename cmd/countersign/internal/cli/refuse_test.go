@@ -76,7 +76,7 @@ func holdPort(t *testing.T) (address, port string) {
 	return l.Addr().String(), port
 }
 
-func TestServeSaysInOneLineWhyItCannotStart(t *testing.T) {
+func TestE2EServeSaysInOneLineWhyItCannotStart(t *testing.T) {
 	t.Parallel()
 	taken, _ := holdPort(t)
 	config := settings{}.file(t)

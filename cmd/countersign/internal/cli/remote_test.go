@@ -130,7 +130,7 @@ func (o office) approve(t *testing.T, id string) {
 
 var ticketID = regexp.MustCompile(`tkt_[0-9a-z]{26}`)
 
-func TestE2ESubmitApproveAndPrintTheResponse(t *testing.T) {
+func TestSubmitApproveAndPrintTheResponse(t *testing.T) {
 	t.Parallel()
 	o := openOffice(t)
 	file := write(t, "body.json", `{"amount":1200}`+"\n")

@@ -127,7 +127,7 @@ func TestE2ECallsWaitWhenASignedLogHasNoStatus(t *testing.T) {
 	b.requireReady(t, serve(t, b.url, b.config, "--no-workers"), `"calls":"log_unseen"`)
 }
 
-func TestDoctorSaysThatAuroraHidesTheStandbysLag(t *testing.T) {
+func TestE2EDoctorSaysThatAuroraHidesTheStandbysLag(t *testing.T) {
 	t.Parallel()
 	database := dbtest.Empty(t)
 	runSQL(t, database, likeAurora)

@@ -177,7 +177,7 @@ func TestE2EServeDrainsACallInFlightBeforeItEnds(t *testing.T) {
 	requireState(t, database, id, approvals.Succeeded)
 }
 
-func TestServeThatIsStoppedWhileItsWorkersStartHasNotFailed(t *testing.T) {
+func TestE2EServeThatIsStoppedWhileItsWorkersStartHasNotFailed(t *testing.T) {
 	t.Parallel()
 	database := dbtest.Database(t)
 	conn, err := pgx.Connect(t.Context(), database)

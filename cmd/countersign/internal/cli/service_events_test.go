@@ -47,7 +47,7 @@ func TestE2EServiceEventsAreAudited(t *testing.T) {
 	requireNoted(t, url, "config.refused", `"problems": 1`)
 }
 
-func TestDoctorRunIsAudited(t *testing.T) {
+func TestE2EDoctorRunIsAudited(t *testing.T) {
 	t.Parallel()
 	url, env := exporting(t)
 	command(t, env, "doctor", "--only", "database")

@@ -142,7 +142,7 @@ func TestTokenIsCreatedOnceAndPrivate(t *testing.T) {
 	require.ErrorContains(t, err, "16 to 1000")
 }
 
-func TestServeReportsAProgramThatKeepsExiting(t *testing.T) {
+func TestE2EServeReportsAProgramThatKeepsExiting(t *testing.T) {
 	t.Parallel()
 	log := filepath.Join(t.TempDir(), "calls")
 	endpoint, err := serve(t, os.Args[0], "program", log)
