@@ -39,7 +39,7 @@ var theContract = []section{
 		{says: "execution_started_at tells whether there can have been side effects"},
 		{says: "a final state leads nowhere but out of doubt", proof: "approvals: TestOnlyAnUnknownOutcomeLeavesAFinalState db: TestFinalStaysFinal"},
 		{says: "the ten states are those of the document", proof: "TestEnumsMatchTheDomain"},
-		{says: "a call without an answer is not sent again unless the upstream is idempotent", proof: "approvals: TestSendIntentIsCommittedOnceUnlessIdempotent jobs: TestSilentUpstreamLeavesTheOutcomeUnknown TestE2EIdempotentCallIsRetriedWithTheSameKey"},
+		{says: "a call without an answer is not sent again unless the upstream is idempotent", proof: "approvals: TestSendIntentIsCommittedOnceUnlessIdempotent jobs: TestE2ESilentUpstreamLeavesTheOutcomeUnknown TestE2EIdempotentCallIsRetriedWithTheSameKey"},
 		{says: "a result is there whenever there was an answer, in failed too", proof: "TestE2EResultIsTheUpstreamResponse TestContractResult"},
 	}},
 	{"2.1 POST /v1/tickets", "", []row{

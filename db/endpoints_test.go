@@ -331,7 +331,7 @@ func TestEnablingAnEndpointMakesPendingCallbacksDue(t *testing.T) {
 	n, err := f.store.EnableEndpoint(t.Context(), id, caller())
 	require.NoError(t, err)
 	require.Equal(t, 2, n)
-	require.Equal(t, []approvals.Effect{
+	require.ElementsMatch(t, []approvals.Effect{ // their order depends on how long the test took
 		approvals.Deliver{TicketID: w.TicketID, Seq: w.Seq}, approvals.Deliver{TicketID: later.TicketID, Seq: later.Seq},
 	}, f.outbox.Take())
 	_, err = f.store.EnableEndpoint(t.Context(), id, caller())

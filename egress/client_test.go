@@ -89,7 +89,10 @@ func TestClientBoundsTimeAndSize(t *testing.T) {
 		client := egress.SlackClient(egress.SlackConfig{AllowLoopback: true, Timeout: 50 * time.Millisecond})
 		_, err := send(t, client, server.url("/slow").String()) //nolint:bodyclose // there is none
 		require.Error(t, err)
-		_, err = send(t, client, server.url("/switch").String()) //nolint:bodyclose // there is none
+	})
+	within(t, 20*time.Second, func() {
+		client := egress.SlackClient(egress.SlackConfig{AllowLoopback: true})
+		_, err := send(t, client, server.url("/switch").String()) //nolint:bodyclose // there is none
 		require.ErrorContains(t, err, "switched protocols")
 	})
 }

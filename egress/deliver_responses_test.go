@@ -63,7 +63,7 @@ func TestReceiverResponsesFollowTheContract(t *testing.T) {
 			if strings.HasPrefix(c.row, "blocked") {
 				policy.Resolver = fakeDNS(t, always("169.254.169.254"))
 			}
-			deliverer := newDeliverer(t, egress.DelivererConfig{Policy: policy, Timeout: 500 * time.Millisecond})
+			deliverer := newDeliverer(t, egress.DelivererConfig{Policy: policy, Timeout: patience(strings.HasPrefix(c.row, "timeout"))})
 			result := deliverer.Do(t.Context(), attempt(t, c.url))
 			require.Equal(t, c.want, result.Verdict, "%v", result.Cause)
 			require.Equal(t, result.Class == egress.Delivered, result.Err == "")

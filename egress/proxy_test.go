@@ -14,7 +14,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -193,7 +192,8 @@ func TestProxyFailureIsOursAndSendsNothing(t *testing.T) {
 				Proxy: mustURL("http://" + c.proxy), ProxyAuthorization: egress.NewSecret(proxyPassword),
 				Resolver: fakeDNS(t, always("93.184.216.34")), AllowHTTP: true,
 			}
-			deliverer := newDeliverer(t, egress.DelivererConfig{Policy: policy, Timeout: 500 * time.Millisecond})
+			timeout := patience(name == "silent")
+			deliverer := newDeliverer(t, egress.DelivererConfig{Policy: policy, Timeout: timeout})
 			for _, scheme := range []string{"http", "https"} {
 				result := deliverer.Do(t.Context(), attempt(t, scheme+"://hooks.example/"))
 				require.Equal(t, c.class, result.ErrorClass, "%v", result.Cause)
@@ -204,7 +204,7 @@ func TestProxyFailureIsOursAndSendsNothing(t *testing.T) {
 
 				upstream := egress.Upstream{
 					Name: "billing", BaseURL: mustURL(scheme + "://billing.internal"), Proxy: policy.Proxy, ProxyAuthorization: policy.ProxyAuthorization,
-					Timeout: 500 * time.Millisecond, Credentials: canaryCredentials(),
+					Timeout: timeout, Credentials: canaryCredentials(),
 				}
 				outcome := newExecutor(t, egress.Policy{}).Do(t.Context(), upstream, egress.Request{Method: "POST", Path: "/x", Body: []byte("b")}, nil)
 				require.Equal(t, egress.NotSent, outcome.Kind, "%v", outcome.Err)

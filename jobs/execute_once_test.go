@@ -67,9 +67,9 @@ func TestE2ETwoProcessesSendEachOfAHundredCallsOnce(t *testing.T) {
 	require.Len(t, w.receiver.requests(), 100)
 }
 
-func TestSilentUpstreamLeavesTheOutcomeUnknown(t *testing.T) {
+func TestE2ESilentUpstreamLeavesTheOutcomeUnknown(t *testing.T) {
 	t.Parallel()
-	w := setup(t, func(s *shape) { s.timeout = 300 * time.Millisecond })
+	w := setup(t, func(s *shape) { s.timeout = dbtest.Stretch(300 * time.Millisecond) })
 	w.upstream.hangs()
 	w.run(sweeping)
 	id := w.approved(call{}).ID

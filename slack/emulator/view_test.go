@@ -170,9 +170,11 @@ func TestBadSubmissionResponseShowsTroubleConnecting(t *testing.T) {
 func TestSlowResponseKeepsTheModalOpen(t *testing.T) {
 	t.Parallel()
 	b := setup(t, impatient)
-	v := b.openModal(fixture(t, "deny_modal"))
 	b.app.hang(t)
-	seen := b.submit(v.ID, reason("because"))
+	b.click(b.post("text", "t", "blocks", fixture(t, "pending")), "cs.ask") // its trigger works without an acknowledgement
+	require.Eventually(t, func() bool { return b.app.count() == 1 }, soonest, tick)
+	b.call("views.open", "trigger_id", b.app.last(t).payload["trigger_id"].(string), "view", fixture(t, "deny_modal"))
+	seen := b.submit(b.slack.OpenViews(bo)[0].ID, reason("because"))
 	require.NotEmpty(t, seen.Warning)
 	require.False(t, seen.Closed)
 	require.Len(t, b.slack.OpenViews(bo), 1)
