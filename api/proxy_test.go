@@ -657,21 +657,20 @@ func TestCallsWaitingForTheirUpstreamDoNotBlockSubmits(t *testing.T) {
 	t.Parallel()
 	const calls = 100
 	w := setupFront(t, true)
-	release := make(chan struct{})
+	held, release := context.WithCancel(t.Context())
+	defer release()
 	for range calls {
 		w.answers <- func(rw http.ResponseWriter, _ *http.Request) {
-			<-release
+			<-held.Done()
 			rw.WriteHeader(http.StatusNoContent)
 		}
 	}
 	statuses := make(chan int, calls)
 	for range calls {
 		go func() { statuses <- w.send(t, "GET", "/proxy/billing/x", "").status }()
+		w.arrival(t) // one at a time, because a request that waits a second for a slot is refused
 	}
-	for range calls {
-		w.arrival(t)
-	}
-	close(release)
+	release()
 	for range calls {
 		require.Equal(t, http.StatusNoContent, <-statuses)
 	}
