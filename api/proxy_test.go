@@ -17,6 +17,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/policy"
 )
 
 // headersOf returns a response's headers without the framing and the date.
@@ -655,8 +656,9 @@ func TestE2EProxyResponsesForbidSharedCaching(t *testing.T) {
 // TestCallsWaitingForTheirUpstreamDoNotBlockSubmits runs more calls at once than the caller has slots.
 func TestCallsWaitingForTheirUpstreamDoNotBlockSubmits(t *testing.T) {
 	t.Parallel()
-	const calls = 100
+	const calls = 5
 	w := setupFront(t, true)
+	w.limit(policy.Limits{Submitting: 2})
 	held, release := context.WithCancel(t.Context())
 	defer release()
 	for range calls {
