@@ -46,6 +46,12 @@ func (c *child) start(ctx context.Context) (*server, error) {
 	if err != nil {
 		return nil, err
 	}
+	// A parent that has given up kills this process after abandonLimit. Postgres would outlive it.
+	select {
+	case <-c.parentGone:
+		return nil, errParentGone
+	default:
+	}
 	srv := &server{owner: c, first: first}
 	if err := srv.launch(ctx, password); err != nil {
 		return nil, err

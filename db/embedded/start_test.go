@@ -192,6 +192,9 @@ func TestE2EStartCancelledHalfwayLeavesNothingRunning(t *testing.T) {
 	running, err := filepath.Glob(filepath.Join(config.Dir, "pg*", "data", "postmaster.pid"))
 	require.NoError(t, err)
 	require.Empty(t, running)
+	launched, err := filepath.Glob(filepath.Join(config.Dir, "pg*", "data", "postmaster.opts")) // each start writes it
+	require.NoError(t, err)
+	require.Empty(t, launched, "Postgres was never started")
 	start(t, config)
 }
 
