@@ -95,7 +95,9 @@ func toolApproved(t *testing.T, g *gate, server *referenceServer, s *mcp.ClientS
 	g.awaitTicket(t, "get-sum", "succeeded")
 	result, text := callText(t, s, "get-sum", `{"b":3, "a":2}`)
 	require.False(t, result.IsError, text)
-	require.Contains(t, text, "5")
+	require.Contains(t, text, "this result was stored")
+	require.Len(t, result.Content, 2)
+	require.Equal(t, &mcp.TextContent{Text: "The sum of 2 and 3 is 5."}, result.Content[1])
 	require.Equal(t, 1, server.received("get-sum"))
 }
 
