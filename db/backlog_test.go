@@ -330,8 +330,8 @@ func TestHistoryOfABusyPathKeepsItsDenialAndReadsFewRows(t *testing.T) {
 	later.Wait()
 	owner := superuser(t, f.url)
 	exec(t, owner, `SET session_replication_role = replica`)
-	exec(t, owner, `INSERT INTO calls SELECT (jsonb_populate_record(c, jsonb_build_object('ticket_id', 'tkt_' || lpad(n::text, 26, '0')))).*
-		FROM calls c, generate_series(1, 5000) n WHERE c.ticket_id = $1`, denied.ID)
+	exec(t, owner, `INSERT INTO calls SELECT clone.* FROM calls c, generate_series(1, 5000) n,
+		jsonb_populate_record(c, jsonb_build_object('ticket_id', 'tkt_' || lpad(n::text, 26, '0'))) clone WHERE c.ticket_id = $1`, denied.ID)
 
 	var list []pgx.QueuedQuery
 	h, err := f.store.CallHistory(context.WithValue(t.Context(), made{}, &list), f.submit(t, plan(stage(1))), "")

@@ -290,8 +290,8 @@ func TestE2EEventsAreIntegratedBesideManyServiceEvents(t *testing.T) {
 	f.store = dbtest.Store(t, dbtest.PoolOf(t, f.url), f.outbox)
 	require.NoError(t, f.store.NoteServiceEvent(t.Context(), "calls", "calls.halted", approvals.Actor{Kind: approvals.ActorPerson, Name: "ana"}, nil))
 	back := past(t, f)
-	back(`INSERT INTO service_events OVERRIDING SYSTEM VALUE SELECT (jsonb_populate_record(e, jsonb_build_object('id', 1000 + n, 'stream', 'endpoint/' || n % 100, 'seq', 1 + n / 100))).*
-		FROM service_events e, generate_series(1, 150000) n`)
+	back(`INSERT INTO service_events OVERRIDING SYSTEM VALUE SELECT clone.* FROM service_events e, generate_series(1, 150000) n,
+		jsonb_populate_record(e, jsonb_build_object('id', 1000 + n, 'stream', 'endpoint/' || n % 100, 'seq', 1 + n / 100)) clone`)
 	back(`ANALYZE service_events`)
 	for range 150 {
 		prepare(t, f.store, verb{after: []string{"Decide", "Claim"}})

@@ -386,8 +386,8 @@ func TestE2ERetentionEventsStayBoundedForScatteredTickets(t *testing.T) {
 	entered(t, super)
 	const scattered = 25_000
 	exec(t, super, `SET session_replication_role = replica`)
-	exec(t, super, `INSERT INTO audit_events SELECT (jsonb_populate_record(e, jsonb_build_object('seq', 100 + n, 'canon', '', 'data', '{}'))).*
-		FROM audit_events e, generate_series(1, $1) n WHERE e.seq = 1`, scattered)
+	exec(t, super, `INSERT INTO audit_events SELECT clone.* FROM audit_events e, generate_series(1, $1) n,
+		jsonb_populate_record(e, jsonb_build_object('seq', 100 + n, 'canon', '', 'data', '{}')) clone WHERE e.seq = 1`, scattered)
 	exec(t, super, `INSERT INTO audit_leaves SELECT 1000 + 2 * (seq - 100), ticket_id, seq, hash FROM audit_events WHERE seq > 100`)
 	exec(t, super, `INSERT INTO audit_checkpoints SELECT 1000000, max(size), '\x00'::bytea || substring(max(root::text)::bytea FOR 31), '' FROM audit_checkpoints`)
 

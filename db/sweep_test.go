@@ -141,8 +141,8 @@ func TestE2ELostJobIsFoundAmongManyWaitingCalls(t *testing.T) {
 	back := past(t, f)
 	back(`UPDATE tickets SET updated_at = updated_at - interval '2 minutes'`)
 	const others = `generate_series(1, 20000) AS n, lateral (SELECT 'tkt_' || lpad(n::text, 26, '0') AS id) AS other`
-	back(`INSERT INTO tickets SELECT (jsonb_populate_record(t, jsonb_build_object('id', other.id))).* FROM tickets t, ` + others)
-	back(`INSERT INTO calls SELECT (jsonb_populate_record(c, jsonb_build_object('ticket_id', other.id))).* FROM calls c, ` + others)
+	back(`INSERT INTO tickets SELECT clone.* FROM tickets t, ` + others + `, jsonb_populate_record(t, jsonb_build_object('id', other.id)) clone`)
+	back(`INSERT INTO calls SELECT clone.* FROM calls c, ` + others + `, jsonb_populate_record(c, jsonb_build_object('ticket_id', other.id)) clone`)
 	back(`INSERT INTO river_job (kind, queue, args, max_attempts) SELECT 'execute', 'execute', jsonb_build_object('ticket_id', other.id), 5 FROM ` + others)
 	ctx, cancel := context.WithTimeout(t.Context(), dbtest.Stretch(5*time.Second))
 	defer cancel()

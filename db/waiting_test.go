@@ -79,14 +79,20 @@ func TestE2EBacklogOfOneReceiverDelaysNoOther(t *testing.T) {
 	t.Parallel()
 	f := fixture{url: dbtest.Fresh(t), outbox: &dbtest.Outbox{}}
 	f.store = dbtest.Store(t, dbtest.PoolOf(t, f.url), f.outbox)
-	well := f.claimDelivery(t, f.owed(t), "w1", terms(8, health.Rate{})) // which makes the endpoint known
+	outlastsTheTest := func(d db.Delivery) db.Terms {
+		long := terms(8, health.Rate{})(d)
+		long.Lease = 24 * time.Hour
+		return long
+	}
+	well := f.claimDelivery(t, f.owed(t), "w1", outlastsTheTest) // which makes the endpoint known
 	require.Equal(t, db.Admitted, well.Admission)
 	back := past(t, f)
 	away := db.EndpointID("payroll-bot", "https://away.example.com:443")
 	back(`INSERT INTO callback_endpoints SELECT (jsonb_populate_record(e, jsonb_build_object('id', $1::text, 'disabled_at', now(), 'disabled_why', 'away', 'origin', 'away'))).* FROM callback_endpoints e`, away)
-	back(`INSERT INTO deliveries SELECT (jsonb_populate_record(d, jsonb_build_object('ticket_id', 'tkt_' || lpad(n::text, 26, '0'), 'message_id',
-		'msg_' || lpad(n::text, 26, '0'), 'endpoint_id', $1::text, 'next_attempt_at', now() - interval '1 day', 'claimed_by', NULL, 'claimed_until', NULL))).*
-		FROM deliveries d, generate_series(1, 60000) n`, away)
+	// In the select list, Postgres would call jsonb_populate_record once for each column.
+	back(`INSERT INTO deliveries SELECT clone.* FROM deliveries d, generate_series(1, 60000) n,
+		jsonb_populate_record(d, jsonb_build_object('ticket_id', 'tkt_' || lpad(n::text, 26, '0'), 'message_id', 'msg_' || lpad(n::text, 26, '0'),
+		'endpoint_id', $1::text, 'next_attempt_at', now() - interval '1 day', 'claimed_by', NULL, 'claimed_until', NULL)) clone`, away)
 	back(`ANALYZE deliveries`)
 
 	ctx, cancel := context.WithTimeout(t.Context(), dbtest.Stretch(4*time.Second))
