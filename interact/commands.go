@@ -17,9 +17,6 @@ import (
 	"countersign/policy"
 )
 
-// commandLinkTimeout bounds fetching permalinks for a command's reply while the user waits.
-const commandLinkTimeout = 500 * time.Millisecond
-
 // Outcomes of a request. They are stored and logged.
 const (
 	outcomeListed  = "listed"
@@ -111,13 +108,16 @@ func (d *Desk) list(ctx context.Context, v viewer, title string, note func(appro
 	if err != nil {
 		return render.Message{}, "", err
 	}
-	items, err := d.items(ctx, v, tickets[:min(len(tickets), render.MaxListing)], commandLinkTimeout, note)
+	items, err := d.items(ctx, v, tickets[:min(len(tickets), render.MaxListing)], d.commandLinkTimeout(), note)
 	if err != nil {
 		return render.Message{}, "", err
 	}
 	items = append(items, make([]render.HomeItem, len(tickets)-len(items))...) // counted, not shown
 	return render.Listing(title, items, v.now), outcomeListed, nil
 }
+
+// commandLinkTimeout bounds fetching permalinks for a command's reply while the user waits.
+func (d *Desk) commandLinkTimeout() time.Duration { return d.c.Budget / 5 }
 
 // showTicket shows a ticket to a person who is involved in it. Other users are told that it does not exist.
 func (d *Desk) showTicket(ctx context.Context, v viewer, id string) (render.Message, string, error) {
@@ -134,7 +134,7 @@ func (d *Desk) showTicket(ctx context.Context, v viewer, id string) (render.Mess
 	case !involves(v.config, v.dir, t, v.person.Name):
 		return render.Saying(noSuchTicket), outcomeRefused, nil
 	}
-	items, err := d.items(ctx, v, []approvals.Ticket{t}, commandLinkTimeout, noteForViewer(v.person.Name))
+	items, err := d.items(ctx, v, []approvals.Ticket{t}, d.commandLinkTimeout(), noteForViewer(v.person.Name))
 	if err != nil {
 		return render.Message{}, "", err
 	}
