@@ -75,7 +75,7 @@ func (c *Connection) renew(ctx context.Context, up Upstream) Outcome {
 	}
 	c.conn = watchIdle(conn, c.executor.now)
 	if over, ok := conn.(*tls.Conn); ok && len(up.ClientCertificates) > 0 && over.ConnectionState().Version >= tls.VersionTLS13 {
-		if err := c.conn.awaitClose(ctx, certificateWait, accepted.known); isCertificateRefused(err) {
+		if err := c.conn.awaitClose(ctx, c.executor.certificateWait, accepted.known); isCertificateRefused(err) {
 			c.Close()
 			return failed(x, up, scrubberOf(up), err)
 		}

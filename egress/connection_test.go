@@ -65,6 +65,7 @@ func TestConnectDetectsARejectedClientCertificate(t *testing.T) {
 	})
 	up := egress.Upstream{BaseURL: mustURL(address), RootCAs: ours.pool(), ClientCertificates: []tls.Certificate{others.issue(t, "stranger", nil)}}
 	executor := newExecutor(t, egress.Policy{})
+	executor.SetCertificateWait(time.Hour) // the server's alert or session ticket ends the wait
 	over, got := executor.Connect(t.Context(), up)
 	require.Nil(t, over)
 	require.Equal(t, []any{egress.NotSent, egress.ErrorTLS}, []any{got.Kind, got.ErrorClass}, "%v", got.Err)

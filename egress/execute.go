@@ -119,6 +119,8 @@ type Executor struct {
 	pools     *connectionPools
 	userAgent string
 	now       func() time.Time
+
+	certificateWait time.Duration
 }
 
 // NewExecutor returns an Executor, or an error that names the missing field.
@@ -131,6 +133,8 @@ func NewExecutor(config ExecutorConfig) (*Executor, error) {
 		pools:     newConnectionPools(),
 		userAgent: productName + cmp.Or(config.Version, defaultVersion),
 		now:       config.Now,
+
+		certificateWait: certificateWait,
 	}, nil
 }
 

@@ -1,5 +1,10 @@
 package egress
 
+import "time"
+
+// SetCertificateWait sets how long a server gets to reject the client certificate.
+func (e *Executor) SetCertificateWait(d time.Duration) { e.certificateWait = d }
+
 // SignatureBase returns the signed text of an HTTP message signature. fields alternates names and values.
 func SignatureBase(parameters string, fields ...string) string {
 	var covered []component
