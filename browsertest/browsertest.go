@@ -7,6 +7,7 @@ package browsertest
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -161,7 +162,9 @@ func (t *Tab) Press(within, label string) {
 		if t.arrived() {
 			return
 		}
-		require.Less(t.tb, try, 20, "the press of %s does not arrive", label)
+		if try == 20 {
+			t.require("press "+label, errors.New("the click does not reach the button"))
+		}
 	}
 }
 

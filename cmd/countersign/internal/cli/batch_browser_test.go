@@ -49,7 +49,7 @@ func batchInSlack(d demo) {
 	tab.Await(shared, "31 calls")
 	tab.Click(`#modal [data-block="row:0"] input`)
 	tab.Screenshot("batch-list")
-	tab.Press(modal, "Approve selected")
+	submitModal(tab, "Approve selected")
 	tab.Await(shared, "Approval needed: 2 calls", "Executed: 29")
 	require.Equal(d.t, "succeeded", d.ticket(ids[0], "")["state"])
 	require.Equal(d.t, "pending", d.ticket(ids[29], "")["state"], "it was not selected")
@@ -57,7 +57,7 @@ func batchInSlack(d demo) {
 
 	tab.Press(shared, "Deny…")
 	tab.Type("#modal textarea", "too large")
-	tab.Press(modal, "Deny selected")
+	submitModal(tab, "Deny selected")
 	tab.Await(shared, "No longer waiting: 31 calls", "Denied: 2")
 	tab.Screenshot("batch-closed")
 }

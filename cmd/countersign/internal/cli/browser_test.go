@@ -115,6 +115,17 @@ func TestE2EBrowserSlack(t *testing.T) { //nolint:tparallel // one person has on
 	}
 }
 
+// submitModal submits the open modal. If the gate needs longer than Slack waits, a notice replaces the modal and covers
+// the page, so submitModal closes it.
+func submitModal(tab *browsertest.Tab, label string) {
+	tab.Press(modal, label)
+	tab.AwaitNone(`#modal button[type="submit"]`)
+	if tab.Attribute("#modal[open]", "id") != "" {
+		tab.Press(modal, "Close")
+	}
+	tab.AwaitNone("#modal")
+}
+
 func browserDenies(d demo) {
 	id := d.ask("/refunds", "refund 4711 of the angry customer", map[string]any{"charge": "ch_1", "amount": 4200})
 	tab := d.look("U02BO", "C01BILLING", browsertest.Size{})
@@ -126,8 +137,7 @@ func browserDenies(d demo) {
 	tab.Await(modal, "Deny request", "/refunds")
 	tab.Type("#modal textarea", "not without a second receipt")
 	tab.Screenshot("modal-deny")
-	tab.Press(modal, "Deny")
-	tab.AwaitNone("#modal")
+	submitModal(tab, "Deny")
 	tab.Await(card, "Denied", "Nothing was sent.", "not without a second receipt")
 	tab.Screenshot("card-denied")
 	got := d.ticket(id, "")
@@ -168,7 +178,7 @@ func browserReviews(d demo) {
 		require.Less(d.t, page, 20, "pages")
 	}
 	tab.Screenshot("review-last-page")
-	tab.Press(modal, "Approve")
+	submitModal(tab, "Approve")
 	tab.Await(card, "Executed")
 	require.Equal(d.t, "succeeded", d.ticket(id, "?wait=20s")["state"])
 	require.Contains(d.t, fmt.Sprint(d.events(id)), "ticket.viewed")
@@ -189,8 +199,7 @@ func browserCode(d demo) {
 	tab.Await("#modal .error", "four")
 	tab.Clear(`#modal input[type="text"]`)
 	tab.Type(`#modal input[type="text"]`, fingerprint[len(fingerprint)-4:])
-	tab.Press(modal, "Approve")
-	tab.AwaitNone("#modal")
+	submitModal(tab, "Approve")
 	tab.Await(card, "Executed")
 	require.Equal(d.t, "succeeded", d.ticket(id, "?wait=20s")["state"])
 }
@@ -205,7 +214,7 @@ func browserAsks(d demo) {
 	tab.Press(card, "Ask for details…")
 	tab.Await(modal, "Ask for details")
 	tab.Type("#modal textarea", "which case is this about?")
-	tab.Press(modal, "Send question")
+	submitModal(tab, "Send question")
 	tab.Await(card, "Question open", "which case is this about?")
 	owner := d.look("U02ANA", "home", browsertest.Size{})
 	owner.Reach(messagesTab, messagesTab+".here")
@@ -214,7 +223,7 @@ func browserAsks(d demo) {
 	owner.Screenshot("dm-question")
 	owner.Press(note, "Answer…")
 	owner.Type("#modal textarea", "case 991, see the mail of Monday")
-	owner.Press(modal, "Send answer")
+	submitModal(owner, "Send answer")
 	tab.Await(card, "Approval needed", "case 991, see the mail of Monday")
 	tab.Screenshot("card-answered")
 }

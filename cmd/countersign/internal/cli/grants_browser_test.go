@@ -83,7 +83,7 @@ func grantInSlack(d demo) {
 		require.NotContains(d.t, shown, "Only this call")
 		tab.Click(`#modal input[value="1800/20"]`)
 		tab.Screenshot(shot)
-		tab.Press(modal, "Approve")
+		submitModal(tab, "Approve")
 	}
 	bo := d.look("U02BO", "C01BILLING", desktopSize)
 	bo.Press(card, "•••")

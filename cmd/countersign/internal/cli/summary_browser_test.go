@@ -113,7 +113,7 @@ func summaryLeavesOut(d demo) {
 	tab.Press(card, "Review…")
 	tab.Await(modal, `"line_11": 11`)
 	tab.Screenshot("summary-review")
-	tab.Press(modal, "Approve")
+	submitModal(tab, "Approve")
 	tab.Await(card, "Executed")
 }
 
