@@ -173,10 +173,19 @@ func TestE2EHostileUpstreamsCostNeitherTimeNorMemory(t *testing.T) {
 			defer func() { <-twelve }()
 			for n := range 4 {
 				request := egress.Request{Method: "POST", Path: "/x", Body: []byte("b"), IdempotencyKey: "tkt_1"}
-				if n%2 == 1 {
+				streamed := n%2 == 1
+				if streamed {
 					request.Answer = func(int, []egress.Header, int64) io.Writer { return io.Discard }
 				}
-				upstream := egress.Upstream{BaseURL: addresses[name].url(""), Timeout: hostileTimeout, Credentials: canaryCredentials()}
+				upstream := egress.Upstream{BaseURL: addresses[name].url(""), Timeout: patience(false), Credentials: canaryCredentials()}
+				// Only a call that nothing else ends gets the short deadline.
+				slow := h.class == egress.ErrorTimeout || strings.Contains(name, "drip")
+				if slow {
+					upstream.Timeout = hostileTimeout
+				}
+				if streamed && strings.Contains(name, "endless") {
+					upstream.Timeout, upstream.MaxResponseBytes = hostileTimeout, 1024
+				}
 				outcome := executor.Do(context.Background(), upstream, request, nil)
 				if outcome.Stream != nil {
 					_ = outcome.Stream.Wait()

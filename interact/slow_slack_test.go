@@ -133,9 +133,10 @@ func TestE2ESlowLookupLosesNoRequest(t *testing.T) {
 	t.Parallel()
 	o := setup(t, shortBudget)
 	c := o.ask(t, oneApproval)
-	o.emu.AddFault(emulator.Fault{Method: "users.info", Kind: emulator.Hang})
+	o.emu.AddFault(emulator.Fault{Method: "users.info", Kind: emulator.Hang, Times: 10}) // the click may start a lookup of its own
 	require.Contains(t, o.slash(t, bo, "").Text, "still checking")
 	o.mustClick(t, bo, c, slack.ActionApprove)
+	o.emu.ClearFaults()
 	o.emu.ReleaseHangs()
 	require.Equal(t, 2, o.finishAll(t))
 	require.Contains(t, strings.Join(o.ephemerals(bo), "\n"), "Waiting for you")

@@ -22,10 +22,8 @@ const crashSymbol = "countersign/jobs/crashpoint.Hit"
 // binary builds the program, as a release is built but for the tags.
 func binary(t *testing.T, tags string) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
-	defer cancel()
 	path := filepath.Join(openDir(t), "countersign")
-	out, err := exec.CommandContext(ctx, "go", "build", "-tags", tags, "-o", path, "countersign/cmd/countersign").CombinedOutput() //nolint:gosec // our own package
+	out, err := exec.CommandContext(t.Context(), "go", "build", "-tags", tags, "-o", path, "countersign/cmd/countersign").CombinedOutput() //nolint:gosec // our own package
 	require.NoError(t, err, "%s", out)
 	return path
 }
