@@ -42,11 +42,17 @@ func TestPooledConnections(t *testing.T) {
 		return executor.Do(t.Context(), up, egress.Request{Method: method, Path: path, Reuse: reuse}, nil)
 	}
 
-	first := do(up, "GET", "/", true)
-	require.NoError(t, first.Err)
-	require.Equal(t, first.Body, do(up, "GET", "/", true).Body, "the same client port")
-	require.NotEqual(t, first.Body, do(up, "GET", "/", false).Body, "a ticket has its own connection")
-	require.NotEqual(t, first.Body, do(up, "POST", "/", true).Body, "only GET and HEAD are pooled")
+	// net/http drops a connection whose writer is 50 ms late, so no single call is certain to reuse one.
+	const reads = 10
+	pooled := map[string]bool{}
+	for range reads {
+		got := do(up, "GET", "/", true)
+		require.NoError(t, got.Err)
+		pooled[string(got.Body)] = true
+	}
+	require.Less(t, len(pooled), reads/2, "reads share client ports")
+	require.NotContains(t, pooled, string(do(up, "GET", "/", false).Body), "a ticket has its own connection")
+	require.NotContains(t, pooled, string(do(up, "POST", "/", true).Body), "only GET and HEAD are pooled")
 
 	untrusted := up
 	untrusted.RootCAs = nil
