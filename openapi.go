@@ -1,7 +1,7 @@
 // Package countersign holds the API contract, so that the server can serve the very
 // document it is tested against.
 //
-// This package is not meant for reuse. Its released names stay, and it gets no new ones.
+// This package is not meant for reuse. Its released names stay.
 package countersign
 
 import _ "embed"

@@ -6,5 +6,5 @@
 // renders the result. Handlers make no approval decisions. errors.go maps every error to a problem document and its
 // HTTP status.
 //
-// This package is not meant for reuse. Its released names stay, and it gets no new ones.
+// This package is not meant for reuse. Its released names stay.
 package api

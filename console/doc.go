@@ -24,5 +24,5 @@
 // against the whole product (TestE2EBrowserConsole in cmd/countersign). If SCREENSHOTS names a directory,
 // that test saves its screenshots there.
 //
-// This package is not meant for reuse. Its released names stay, and it gets no new ones.
+// This package is not meant for reuse. Its released names stay.
 package console

@@ -1,7 +1,7 @@
 // Package credential runs the programs that exec: references in the configuration name, which
 // print credentials and keys.
 //
-// This package is not meant for reuse. Its released names stay, and it gets no new ones.
+// This package is not meant for reuse. Its released names stay.
 package credential
 
 import (

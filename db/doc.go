@@ -19,5 +19,5 @@
 //   - [encryption]: the encryption of a ticket's data.
 //   - [pg]: pools, the watchdog, the standby and migrations.
 //
-// This package is not meant for reuse. Its released names stay, and it gets no new ones.
+// This package is not meant for reuse. Its released names stay.
 package db

@@ -13,5 +13,5 @@
 // redirects, uses a proxy from the environment, or lets the transport decompress a response. With a configured
 // proxy the check is the same, and the proxy is asked for the address that was checked.
 //
-// This package is not meant for reuse. Its released names stay, and it gets no new ones.
+// This package is not meant for reuse. Its released names stay.
 package egress

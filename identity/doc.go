@@ -8,5 +8,5 @@
 //
 // This package does not map an [Identity] to a person in the configuration.
 //
-// This package is not meant for reuse. Its released names stay, and it gets no new ones.
+// This package is not meant for reuse. Its released names stay.
 package identity

@@ -10,5 +10,5 @@
 // down, it tries again for about five minutes. Then it refuses the request, tells the user and records the refusal.
 // Only a denial or a stop does not wait: it counts on the last known data.
 //
-// This package is not meant for reuse. Its released names stay, and it gets no new ones.
+// This package is not meant for reuse. Its released names stay.
 package interact

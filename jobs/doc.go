@@ -9,5 +9,5 @@
 //
 // Start reading at runner.go. workers.go lists the jobs, and loops.go the background loops.
 //
-// This package is not meant for reuse. Its released names stay, and it gets no new ones.
+// This package is not meant for reuse. Its released names stay.
 package jobs

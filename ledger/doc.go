@@ -6,5 +6,5 @@
 // contradicts either, the signer records a restore stop: nothing is signed and no upstream is called until an operator
 // continues the log. Released names call that state "held".
 //
-// This package is not meant for reuse. Its released names stay, and it gets no new ones.
+// This package is not meant for reuse. Its released names stay.
 package ledger

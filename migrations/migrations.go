@@ -1,7 +1,7 @@
 // Package migrations holds the database schema as numbered steps for golang-migrate. 001 to 008 are River's own, so
 // that one command and one version number cover the whole database. A released step is never edited.
 //
-// This package is not meant for reuse. Its released names stay, and it gets no new ones.
+// This package is not meant for reuse. Its released names stay.
 package migrations
 
 import "embed"

@@ -20,5 +20,5 @@
 //
 // [Mutants] lists injected bugs, which show that the checker can find violations.
 //
-// This package is not meant for reuse. Its released names stay, and it gets no new ones.
+// This package is not meant for reuse. Its released names stay.
 package model

@@ -8,5 +8,5 @@
 //
 // A message either belongs to a card and is updated, or says only what stays true.
 //
-// This package is not meant for reuse. Its released names stay, and it gets no new ones.
+// This package is not meant for reuse. Its released names stay.
 package notify

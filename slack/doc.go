@@ -10,5 +10,5 @@
 // To send, pass a [View] of a ticket to a renderer such as [Card], and the result to a [Client]. The renderers are
 // pure, and they escape all text from callers and approvers.
 //
-// This package is not meant for reuse. Its released names stay, and it gets no new ones.
+// This package is not meant for reuse. Its released names stay.
 package slack

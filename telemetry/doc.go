@@ -4,5 +4,5 @@
 // It only observes. Other packages call plain functions from their configuration and import neither
 // Prometheus nor OpenTelemetry. They never pass it a body, a header or a secret.
 //
-// This package is not meant for reuse. Its released names stay, and it gets no new ones.
+// This package is not meant for reuse. Its released names stay.
 package telemetry

@@ -1,6 +1,6 @@
 // Package egresstest has helpers for tests of outbound calls.
 //
-// This package is not meant for reuse. Its released names stay, and it gets no new ones.
+// This package is not meant for reuse. Its released names stay.
 package egresstest
 
 import (

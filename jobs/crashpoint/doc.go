@@ -1,4 +1,4 @@
 // Package crashpoint marks the places where crash tests kill the process.
 //
-// This package is not meant for reuse. Its released names stay, and it gets no new ones.
+// This package is not meant for reuse. Its released names stay.
 package crashpoint

@@ -34,8 +34,12 @@ var exportedViews = []exportedView{
 // never left in both, and would report tampering without it. Every other row is what the view shows.
 var releasedRows = map[string]string{
 	"tickets":   `(SELECT v.*, coalesce(v.sent_at, ` + unsentAttempt + `) AS sent_at FROM audit.tickets v)`, // the later column wins
-	"approvals": `(SELECT * FROM audit.approvals UNION ALL SELECT * FROM audit.attempted_approvals v WHERE ` + unsentAttempt + ` IS NOT NULL)`,
+	"approvals": `(SELECT * FROM audit.approvals UNION ALL SELECT * FROM audit.attempted_approvals v WHERE ` + notInApprovals + `)`,
 }
+
+// notInApprovals holds if audit.approvals leaves v.ticket out, for any reason. Every row of audit.attempted_approvals is
+// thus exported and verified.
+const notInApprovals = `NOT EXISTS (SELECT FROM audit.outcomes o WHERE o.ticket = v.ticket AND o.send_state <> 'not_sent')`
 
 // unsentAttempt is the time of the attempt of v.ticket that never left, or null.
 const unsentAttempt = `CASE v.state WHEN 'failed' THEN (SELECT max(x.sent_at) FROM audit.executions x, audit.outcomes o

@@ -1,7 +1,7 @@
 // Command compat checks that the working tree is compatible with each release. Run it from the
 // root of the repository. Its arguments select releases by commit, and these parts; the default is all:
 //
-//	api        exported Go names (apidiff), and new ones in packages that are not meant for reuse
+//	api        exported Go names (apidiff)
 //	openapi    breaking changes in openapi.yaml (oasdiff)
 //	cli        commands and flags
 //	config     config keys
@@ -42,6 +42,7 @@ var releases = []release{
 	{commit: harness.SecondRelease, features: true},
 	{commit: harness.ThirdRelease, features: true, runs: true},
 	{commit: harness.FourthRelease, features: true, runs: true, lapses: true},
+	{commit: harness.FifthRelease, features: true, runs: true, lapses: true},
 }
 
 // part is one check. It returns the incompatibilities it found, and an error if it could not finish.

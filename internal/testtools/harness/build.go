@@ -13,6 +13,7 @@ const (
 	SecondRelease = "5142a22"  // schema 50
 	ThirdRelease  = "5a8088d"  // schema 56
 	FourthRelease = "66badc5c" // schema 57
+	FifthRelease  = "4862f758" // schema 58
 )
 
 // Checkout returns a directory with the source of a git revision. The directory is kept in the

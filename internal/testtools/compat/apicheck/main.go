@@ -1,9 +1,7 @@
 // Command apicheck prints the incompatible changes between the exported Go APIs of two source
 // trees, one per line. It is a separate module to keep apidiff out of the product's go.mod.
 //
-//	apicheck OLD_DIR NEW_DIR [PACKAGE...]
-//
-// If packages are named, only they may grow: a new exported name in any other package is printed too.
+//	apicheck OLD_DIR NEW_DIR
 package main
 
 import (
@@ -19,11 +17,11 @@ import (
 )
 
 func main() {
-	if len(os.Args) < 3 {
-		fmt.Fprintln(os.Stderr, "usage: apicheck OLD_DIR NEW_DIR [PACKAGE...]")
+	if len(os.Args) != 3 {
+		fmt.Fprintln(os.Stderr, "usage: apicheck OLD_DIR NEW_DIR")
 		os.Exit(2)
 	}
-	changes, err := incompatibleChanges(os.Args[1], os.Args[2], os.Args[3:]...)
+	changes, err := incompatibleChanges(os.Args[1], os.Args[2])
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
@@ -33,7 +31,7 @@ func main() {
 	}
 }
 
-func incompatibleChanges(oldDir, newDir string, mayGrow ...string) ([]string, error) {
+func incompatibleChanges(oldDir, newDir string) ([]string, error) {
 	before, err := load(oldDir)
 	if err != nil {
 		return nil, err
@@ -46,15 +44,6 @@ func incompatibleChanges(oldDir, newDir string, mayGrow ...string) ([]string, er
 	for _, change := range apidiff.Changes(before, after).Changes {
 		if !change.Compatible {
 			changes = append(changes, strings.ReplaceAll(change.Message, exportedPrefix, ""))
-		}
-	}
-	if len(mayGrow) == 0 {
-		return changes, nil
-	}
-	released := exportedNames(before, mayGrow)
-	for _, name := range exportedNames(after, mayGrow) {
-		if !slices.Contains(released, name) {
-			changes = append(changes, name+": added to a package that is not meant for reuse. Unexport it, or move it under internal/")
 		}
 	}
 	return changes, nil

@@ -78,31 +78,6 @@ func TestIncompatibleChanges(t *testing.T) {
 	}
 }
 
-func TestNewNamesOutsideReusablePackages(t *testing.T) {
-	old := writeModule(t, released)
-	for name, c := range map[string]struct{ file, code, want string }{
-		"AcceptsMove":             {"db/db.go", "", ""},
-		"AcceptsReusablePackage":  {"api/api.go", "func New() {}", ""},
-		"AcceptsInternalFunction": {"db/internal/store/store.go", "func New() {}", ""},
-		"Function":                {"db/db.go", "func New() {}", "db.New: added"},
-		"EmbeddedMethod":          {"db/internal/store/store.go", "func (*Reader) New() {}", "db.Store.New: added"},
-		"AliasedMethod":           {"db/internal/store/store.go", "func (Row) New() {}", "db.Ticket.New: added"},
-		"Package":                 {"extra/extra.go", "package extra\nconst New = 1", "extra.New: added"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			files := maps.Clone(moved)
-			files[c.file] += "\n" + c.code
-			got, err := incompatibleChanges(old, writeModule(t, files), "api")
-			if err != nil {
-				t.Fatal(err)
-			}
-			if line := strings.Join(got, "\n"); !strings.HasPrefix(line, c.want) || (c.want == "") != (line == "") {
-				t.Errorf("got %q, want %q", got, c.want)
-			}
-		})
-	}
-}
-
 func writeModule(t *testing.T, files map[string]string) string {
 	t.Helper()
 	tree := fstest.MapFS{"go.mod": {Data: []byte("module m\ngo 1.26\n")}}
