@@ -862,6 +862,9 @@ paths:
         If nothing has been sent, the ticket is cancelled (200, also when repeated). If the call is being sent, the request
         is only recorded (202), and the ticket ends with the real outcome. A ticket that ended in another way gives 409
         `already_final`. Cancelling never undoes a call. Send `If-Match` to cancel only the version that you have seen.
+
+        A call that waits for another attempt ends at once, with the error `cancelled` (200). Its state is `failed`, or
+        `outcome_unknown` if an attempt got no response.
       parameters:
         - {$ref: "#/components/parameters/IfMatch"}
       requestBody:
@@ -3688,7 +3691,9 @@ components:
             may_have_been_made:
               type: boolean
               description: |
-                True if `send_state` is `unknown`, except while the call is being sent for the first time. Prefer `send_state`.
+                True if you must check the upstream before you submit the call again. Either `send_state` is `unknown`, other than
+                because of attempts that are still going on, or the call has failed and may have taken effect, as after a 502.
+            waiting: {$ref: "#/components/schemas/CallWait"}
             on_hold:
               type: string
               enum: ["", halted, log_held, log_unseen]
@@ -3697,6 +3702,20 @@ components:
                 calls. `log_held`: the audit log contradicts a published checkpoint, and an operator must investigate.
                 `log_unseen`: the database restarted, and the process that signs the log has not checked it yet, which takes
                 seconds. Otherwise empty.
+    CallWait:
+      type: object
+      description: Why an approved call waits for its first or its next attempt. It can change without a new `version`.
+      required: [reason, detail, next_attempt_at, until]
+      properties:
+        reason:
+          type: string
+          description: |
+            `queued`, `scheduled`, `on_repeat`, `retry`, `rate_limited`, `order`, `rate`, `concurrency`, `caller_limit`, `breaker`,
+            `upstream_unreachable`, `credential_unavailable`, `tools_unlisted`, `approvers_unconfirmed`, `configuration`, or
+            the value of `on_hold`. New reasons can appear.
+        detail: {type: string, description: "The reason in words, with what any earlier attempts have brought."}
+        next_attempt_at: {$ref: "#/components/schemas/NullableTime"}
+        until: {$ref: "#/components/schemas/Time"}
     Evidence:
       type: object
       x-go-type: approvals.Evidence
@@ -4279,7 +4298,7 @@ components:
               description: The ticket that replaced this cancelled one.
             may_have_been_made:
               type: boolean
-              description: Present and true in a final event whose `send_state` is `unknown`.
+              description: Present and true in a final event whose `send_state` is `unknown`, or whose failed call may have taken effect.
             result:
               oneOf:
                 - {$ref: "#/components/schemas/Result"}

@@ -235,6 +235,27 @@ type CallSummary struct {
 	Title string `json:"title"`
 }
 
+// CallWait Why an approved call waits for its first or its next attempt. It can change without a new `version`.
+type CallWait struct {
+	// Detail The reason in words, with what any earlier attempts have brought.
+	Detail string `json:"detail"`
+
+	// NextAttemptAt RFC 3339 in UTC with milliseconds, or null if it has not happened.
+	//
+	// Examples: 2026-03-02T09:00:00.000Z
+	NextAttemptAt NullableTime `json:"next_attempt_at"`
+
+	// Reason `queued`, `scheduled`, `on_repeat`, `retry`, `rate_limited`, `order`, `rate`, `concurrency`, `caller_limit`, `breaker`,
+	// `upstream_unreachable`, `credential_unavailable`, `tools_unlisted`, `approvers_unconfirmed`, `configuration`, or
+	// the value of `on_hold`. New reasons can appear.
+	Reason string `json:"reason"`
+
+	// Until RFC 3339 in UTC with milliseconds.
+	//
+	// Examples: 2026-03-02T09:00:00.000Z
+	Until Time `json:"until"`
+}
+
 // Callback defines model for Callback.
 type Callback struct {
 	Events []CallbackEventType `json:"events"`

@@ -90,7 +90,7 @@ var problemTexts = map[string]problemHelp{
 	"run_incomplete":         {"The command of a run exited with 0, but the gate had accepted calls from it that were never sent.", "Check which of its calls were sent. Have the command wait for each call, and ask for a new run."},
 	"run_ended":              {"The run was stopped, reached a limit or became invalid before its command exited.", "Check which of its calls were sent, and ask for a new run."},
 	"run_lost":               {"The process that started a run reported no exit status. The command may have done some or all of its work.", "Check what it did before you ask for a new run."},
-	"upstream_error":         {"The upstream responded with a status that does not count as success.", "Read its response at the ticket's result."},
+	"upstream_error":         {"The upstream gave a response that does not count as success.", "Read it at the ticket's result. If may_have_been_made is true, check the upstream before you repeat the call."},
 	"request_invalid":        {"The request breaks a rule of the upstream or of HTTP. Nothing was sent.", "Correct the call and submit it again."},
 	"no_answer":              {"The request was sent, and no response arrived. The call may have taken effect.", "Check the upstream before you repeat it."},
 	"worker_lost":            {"The process that sent the call died before it recorded a response. The call may have taken effect.", "Check the upstream before you repeat it."},

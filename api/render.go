@@ -1,6 +1,7 @@
 package api
 
 import (
+	"context"
 	"maps"
 	"time"
 
@@ -33,10 +34,12 @@ type liveFields struct {
 	// Evidence lets a caller detect later changes to the audit log.
 	Evidence Evidence   `json:"evidence"`
 	Call     *ShownCall `json:"call,omitempty"`
-	// MayHaveBeenMade is the released form of the send state "unknown".
+	// MayHaveBeenMade is [approvals.Ticket.InDoubt].
 	MayHaveBeenMade bool `json:"may_have_been_made"`
 	// OnHold is why an approved call is not being sent.
 	OnHold approvals.Hold `json:"on_hold"`
+	// Waiting says why an approved call waits.
+	Waiting *CallWait `json:"waiting,omitempty"`
 	// Grant is the standing approval that was approved on the ticket or that covers it. Only people get GrantOffer.
 	Grant      *Grant      `json:"grant,omitempty"`
 	GrantOffer *GrantOffer `json:"grant_offer,omitempty"`
@@ -56,11 +59,18 @@ func shownCall(t approvals.Ticket) *ShownCall {
 }
 
 func (s *Server) renderLive(t approvals.Ticket, n Notification) liveFields {
-	setBack := s.store.SetBack()
-	endedUnknown := t.Done() && t.SendState(setBack) == approvals.SendStateUnknown
 	return liveFields{
-		Notification: n, Evidence: s.store.Evidence(t), MayHaveBeenMade: endedUnknown || t.MayHaveBeenMade(setBack), OnHold: t.OnHold(s.store.Hold()),
+		Notification: n, Evidence: s.store.Evidence(t), MayHaveBeenMade: t.InDoubt(s.store.SetBack()), OnHold: t.OnHold(s.store.Hold()),
 	}
+}
+
+// renderWaiting says why an approved call waits, or returns nil.
+func (s *Server) renderWaiting(ctx context.Context, t approvals.Ticket) *CallWait {
+	w := s.gate.WaitOf(ctx, t)
+	if w == nil {
+		return nil
+	}
+	return &CallWait{Reason: string(w.Reason), Detail: w.Why, NextAttemptAt: Timestamp{w.Next}, Until: Timestamp{w.Until}}
 }
 
 func (s *Server) renderCacheable(t approvals.Ticket, dir approvals.Directory) cacheableFields {

@@ -112,6 +112,7 @@ func (s *Server) ticketResponse(ctx context.Context, x *exchange.Exchange, statu
 	}
 	details := &TicketDetails{s.renderCacheable(t, x.Config.Directory().At(s.now())), s.renderLive(t, told)}
 	s.addGrant(x, t, details)
+	details.Waiting = s.renderWaiting(ctx, t)
 	if t.Question == nil && t.Questions > 0 {
 		last, err := s.lastAnsweredQuestion(ctx, t.ID)
 		if err != nil {

@@ -93,6 +93,7 @@ var _ store = (*db.Store)(nil)
 type laterStore interface {
 	gate.JoinStore
 	ticketlist.Store
+	Delay(ctx context.Context, t approvals.Ticket) (approvals.Delay, error)
 	NoteKeyUse(hash [32]byte, at time.Time)
 	BudgetsUsed(ctx context.Context, caller string, plans []approvals.Plan) (map[string]string, error)
 	Grants(ctx context.Context, caller string) ([]approvals.Ticket, error)
@@ -120,6 +121,11 @@ var errReleasedStore = errors.New("api.Config.Store lacks a method that this req
 
 // Collect does nothing, so that results can still be read. Such a store cannot deliver to a request that joined.
 func (releasedStore) Collect(context.Context, string, time.Time) error { return nil }
+
+// Delay knows only of halts and restore stops.
+func (s releasedStore) Delay(_ context.Context, t approvals.Ticket) (approvals.Delay, error) {
+	return approvals.Delay(t.OnHold(s.Hold())), nil
+}
 
 // NoteKeyUse does nothing, so that keys still work.
 func (releasedStore) NoteKeyUse([32]byte, time.Time) {}

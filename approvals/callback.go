@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/base64"
 	"encoding/json"
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -57,7 +58,7 @@ type callbackData struct {
 	Question     *numberedQuestion `json:"question,omitempty"`
 	Reason       string            `json:"reason,omitempty"`
 	SupersededBy string            `json:"superseded_by,omitempty"`
-	// MayHaveBeenMade is set in a final event whose SendState is unknown.
+	// MayHaveBeenMade is set in a final event; see [Ticket.InDoubt].
 	MayHaveBeenMade bool        `json:"may_have_been_made,omitempty"`
 	ExitStatus      *int        `json:"exit_status,omitempty"`
 	Result          *ResultBody `json:"result"`
@@ -96,7 +97,7 @@ func (r Result) Render() ResultBody {
 	}
 	switch {
 	case len(r.Body) == 0:
-	case utf8.Valid(r.Body) && json.Valid(r.Body) && !tooDeep(r.Body): // json.Valid accepts invalid UTF-8
+	case utf8.Valid(r.Body) && json.Valid(r.Body) && !tooDeep(r.Body) && !r.isPlainText(): // json.Valid accepts invalid UTF-8
 		out.Body = r.Body
 	case utf8.Valid(r.Body):
 		out.Body, _ = plainJSON(string(r.Body)) // a valid string always marshals
@@ -104,6 +105,17 @@ func (r Result) Render() ResultBody {
 		out.BodyBase64 = base64.StdEncoding.EncodeToString(r.Body)
 	}
 	return out
+}
+
+// isPlainText reports whether a body that is valid JSON is meant as text, such as the version 1.10. Objects and arrays
+// are JSON whatever their Content-Type says.
+func (r Result) isPlainText() bool {
+	if first := bytes.TrimSpace(r.Body)[0]; first == '{' || first == '[' {
+		return false
+	}
+	return slices.ContainsFunc(r.Headers, func(h Header) bool {
+		return strings.EqualFold(h.Name, "Content-Type") && !strings.Contains(strings.ToLower(h.Value), "json")
+	})
 }
 
 // maxNesting is the deepest response that is embedded as JSON. Parsers reject a whole document beyond a depth (64 in
@@ -154,7 +166,7 @@ func (t Ticket) CallbackPayload(e Event, r *Result, base string, evidence Eviden
 		Reason: reasonOf(e), SupersededBy: e.Data.SupersededBy, ExitStatus: e.Data.ExitStatus, Evidence: evidence,
 		SendState: t.SendState(setBack),
 	}
-	data.MayHaveBeenMade = data.Done && data.SendState == SendStateUnknown
+	data.MayHaveBeenMade = data.Done && t.InDoubt(setBack)
 	if q := e.Data.Question; q != nil {
 		data.Question = &numberedQuestion{Question: *q, Number: t.Questions}
 	}

@@ -184,9 +184,21 @@ func (c *change) settle(dir Directory) {
 		case stage+1 < len(c.ticket.Plan.Stages):
 			c.record(EventStageCompleted, Pending, Data{Stage: &stage, Tally: &tally})
 		default:
-			c.approveWith("quorum of the last stage", c.ticket.newGrant(dir, c.now))
+			if earlier, unmet := c.ticket.firstUnmetStage(dir); unmet && c.ticket.mayReopen(c.now) {
+				c.returnTo(earlier, dir)
+			} else {
+				c.approveWith("quorum of the last stage", c.ticket.newGrant(dir, c.now))
+			}
 		}
 	}
+}
+
+// returnTo makes an open ticket wait for an earlier stage that has lost an approval. Released verifiers accept
+// ticket.reopened only after ticket.approved, which would mislead the caller. So the event is a ticket.stage_completed with
+// a reason. It names the last stage that is still complete, or -1.
+func (c *change) returnTo(stage int, dir Directory) {
+	c.record(EventStageCompleted, Pending, Data{Stage: new(stage - 1), Reason: c.ticket.whyUnmet(stage, dir)})
+	c.updateCard()
 }
 
 // deny ends the ticket, and names every person whose denial counts.

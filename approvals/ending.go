@@ -46,6 +46,8 @@ func (t Ticket) ShownProblem() *Problem {
 		detail = t.expiryDetail()
 	case t.Ending != nil && t.Ending.By.Kind == ActorPerson && strings.HasPrefix(detail, callerWithdrew):
 		detail = t.cancelDetail(t.Ending.By, t.Ending.Reason)
+	case t.MayHaveTakenEffect() && !strings.HasPrefix(detail, mayHaveActed):
+		detail = mayHaveActed + detail
 	default:
 		return t.Problem
 	}

@@ -124,6 +124,14 @@ type Event struct {
 	Data  Data  `json:"data"`
 }
 
+// Shown returns the event as people are told of it: a return to an earlier stage is a reopening; see [change.returnTo].
+func (e Event) Shown() Event {
+	if e.Type == EventStageCompleted && e.Data.Reason != "" && e.Data.Stage != nil {
+		e.Type, e.Data.Stage = EventReopened, new(*e.Data.Stage+1)
+	}
+	return e
+}
+
 // Data holds the details of an event. The event's type determines which fields are set. A ticket's events contain the
 // whole ticket, except that headers and bodies appear only as digests.
 type Data struct {
@@ -143,7 +151,8 @@ type Data struct {
 	// ticket.tightened, ticket.stalled, ticket.unstalled, ticket.delegated, ticket.approval_*
 	Stage *int `json:"stage,omitempty"`
 	// ticket.reminded: the reminder's number; ticket.escalated: the tier, from 1;
-	// ticket.approval_*: the approval's position among the ticket's decisions, from 1
+	// ticket.approval_*: the approval's position among the ticket's decisions, from 1;
+	// ticket.claim_released: the seconds that the upstream asked to wait
 	Number int `json:"number,omitempty"`
 	// ticket.escalated: the tier, the people it asks, and the plan's roster and delegates
 	// with them; ticket.delegated: the new delegates, in Asked and Delegates
@@ -162,7 +171,7 @@ type Data struct {
 	Worker string `json:"worker,omitempty"`
 	// ticket.executing: what is about to be sent, recomputed
 	Digest string `json:"digest,omitempty"`
-	// ticket.succeeded, ticket.failed, ticket.resolved
+	// ticket.succeeded, ticket.failed, ticket.resolved, ticket.claim_released
 	Result *ResultSummary `json:"result,omitempty"`
 	// ticket.failed, ticket.outcome_unknown, ticket.denied, ticket.expired
 	Problem *Problem `json:"problem,omitempty"`

@@ -2,9 +2,6 @@ package approvals
 
 import "time"
 
-// MaxEpochs is the maximum number of times a call is sent to an idempotent upstream.
-const MaxEpochs = 5
-
 // OutcomeKind says how an attempt to make the call ended.
 type OutcomeKind string
 
@@ -26,6 +23,11 @@ type Outcome struct {
 	Result *Result
 	// Problem explains NotSent, Unknown, or an unsuccessful response.
 	Problem *Problem
+	// Inconclusive means that an unsuccessful response leaves open whether the call took effect, whatever its status is.
+	Inconclusive bool
+	// RateLimited means that the response counts as a 429. RetryAfter is the wait that it asks for, or zero.
+	RateLimited bool
+	RetryAfter  time.Duration
 }
 
 // ResultSummary is what the audit trail keeps of a response. In the trail, Digest is the HMAC-SHA256, under the
@@ -48,12 +50,12 @@ type Result struct {
 
 // Claim reserves an unsent ticket for a worker. It checks that the approvals are still valid with current group
 // membership. It also checks that they satisfy today, the current policy's plan for the same call. If not, the ticket
-// reopens or ends, as its rule says. A call with an unknown outcome is claimed again under the same conditions, and
-// becomes outcome_unknown if they fail.
+// reopens or ends, as its rule says. A call that waits for another attempt is claimed under the same conditions, and
+// ends if they fail.
 //
 // Errors: CodeConflict if the approvals are no longer valid, another worker holds the ticket or it has moved on;
 // CodeStalePolicy if the current policy requires more; CodeExpired if the approval has expired, which also expires the
-// ticket; CodeNotDue before the scheduled time; CodeInvalid without a worker name.
+// ticket; CodeNotDue before [Ticket.DueAt]; CodeInvalid without a worker name.
 func (t Ticket) Claim(worker string, dir Directory, today Plan, now time.Time) (Transition, error) {
 	if worker == "" {
 		return Transition{}, refuse(CodeInvalid, "a claim needs the name of its worker")
@@ -61,10 +63,13 @@ func (t Ticket) Claim(worker string, dir Directory, today Plan, now time.Time) (
 	if !t.claimable() {
 		return Transition{}, refuse(CodeConflict, "nothing to execute: the ticket is %s", t.State)
 	}
-	if now.Before(t.NotBefore) {
-		return Transition{}, notDue(t.NotBefore)
-	}
 	c := t.change(Actor{Kind: ActorWorker, Name: worker, Via: "job"}, now)
+	if due := t.DueAt(); now.Before(due) {
+		if t.retryUnlisted(today) {
+			return t.stopUnlisted(c.actor, now)
+		}
+		return Transition{}, notDue(due)
+	}
 	if tr, err := c.recheck(dir.At(now), today, now); err != nil {
 		return tr, err
 	}
@@ -72,13 +77,15 @@ func (t Ticket) Claim(worker string, dir Directory, today Plan, now time.Time) (
 	return c.done(), nil
 }
 
-// claimable reports whether the ticket is unclaimed, and is either approved or may be sent again to an idempotent
-// upstream.
-func (t Ticket) claimable() bool {
-	if t.Worker != "" || t.Plan.Run != nil {
-		return false
+// claimable reports whether the ticket is unclaimed, and may have an attempt.
+func (t Ticket) claimable() bool { return t.Worker == "" && t.Plan.Run == nil && t.mayAttempt() }
+
+// mayAttempt reports whether a send intent would be the first, or would be safe.
+func (t Ticket) mayAttempt() bool {
+	if t.State != Executing {
+		return t.State == Approved
 	}
-	return t.State == Approved || (t.State == Executing && t.Plan.Idempotent)
+	return t.Plan.Idempotent || t.Attempts.worthRetrying(t.retries())
 }
 
 // BeginExecution records the intent to send. Once its event is committed, the call may have been sent, and every later
@@ -104,7 +111,7 @@ func (t Ticket) BeginExecution(epoch int64, worker, digest string, dir Directory
 		return c.failBinding(digest), refuse(CodeDigestMismatch, "what would be sent is not what was approved")
 	}
 	c.record(EventExecuting, Executing, Data{Epoch: epoch, Worker: worker, Digest: digest})
-	// The card is not updated: it already says "approved", and the outcome follows soon.
+	// The card is not updated, because the outcome follows soon.
 	return c.done(), nil
 }
 
@@ -112,7 +119,7 @@ func (t Ticket) mayBegin(epoch int64, worker string) bool {
 	if worker == "" || t.Worker != worker || t.Epoch != epoch {
 		return false
 	}
-	return t.State == Approved || (t.State == Executing && t.Plan.Idempotent)
+	return t.mayAttempt()
 }
 
 func (t Ticket) bound(digest string) bool {
@@ -127,51 +134,85 @@ func (t Ticket) bound(digest string) bool {
 	return true
 }
 
-// failBinding ends the ticket because the call differs from the approved one. An executing ticket becomes
-// outcome_unknown, because an earlier attempt may have been sent.
+// failBinding ends the ticket because the call differs from the approved one.
 func (c *change) failBinding(digest string) Transition {
-	p := &Problem{Code: "binding_violation", Detail: "the request, its upstream or the policy changed after approval; nothing was sent"}
-	typ, state := EventFailed, Failed
+	const code = "binding_violation"
 	if c.ticket.State == Executing {
-		typ, state = EventOutcomeUnknown, OutcomeUnknown
-		p.Detail = "an attempt got no response, and the request, its upstream or the policy has changed since; it was not sent again"
+		stop := c.ticket.stopRetries(c.actor, code, "the request, its upstream or the policy has changed since; it was not sent again", c.now)
+		stop.Events[0].Data.Digest = digest
+		return c.done().Then(stop)
 	}
-	c.record(typ, state, Data{Epoch: c.ticket.Epoch, Digest: digest, Problem: p})
+	p := &Problem{Code: code, Detail: "the request, its upstream or the policy changed after approval; nothing was sent"}
+	c.record(EventFailed, Failed, Data{Epoch: c.ticket.Epoch, Digest: digest, Problem: p})
 	c.updateCard()
 	return c.done()
 }
 
-// FinishExecution records how the call ended. A late response from the same claim still counts: it resolves an
-// outcome_unknown ticket, or ends a ticket that is waiting to send again. It returns CodeConflict if the claim was lost
-// or nothing is in flight.
+// FinishExecution records how an attempt ended, and does what [Attempts.Next] says. A late response from the same claim
+// still counts: it can resolve an outcome_unknown ticket, or end a ticket that is waiting to send again. FinishExecution
+// returns CodeConflict if the claim was lost or nothing is in flight.
 func (t Ticket) FinishExecution(epoch int64, worker string, o Outcome, now time.Time) (Transition, error) {
-	actor := Actor{Kind: ActorWorker, Name: worker, Via: "job"}
 	o = o.clean()
-	late := t.State == Executing && t.Worker == "" && o.Kind == Answered
+	inFlight := t.State == Executing && t.Worker == worker
+	late := (t.State == Executing || t.State == OutcomeUnknown) && t.Worker == "" && o.Kind == Answered
 	switch {
 	case t.Epoch != epoch:
 		return Transition{}, refuse(CodeConflict, "another worker holds the claim")
 	case worker == "":
 		return Transition{}, refuse(CodeConflict, "an outcome needs the name of its worker")
-	case t.State == OutcomeUnknown && o.Kind == Answered:
-		return t.resolve(actor, o, "the response arrived after the outcome was marked unknown", now), nil
-	case t.State != Executing || (t.Worker != worker && !late):
+	case !inFlight && !late, !t.attempts().awaitResponse(epoch):
 		return Transition{}, refuse(CodeConflict, "nothing is in flight: the ticket is %s", t.State)
 	}
-	c := t.change(actor, now)
-	again := c.now.Add(retryPause(t.Epoch))
-	if o.uncertain(epoch) && t.mayTryAgain(again) {
-		c.record(EventClaimReleased, Executing, Data{
-			Epoch: epoch, Worker: worker, Problem: o.Problem,
-			Reason: "upstream is idempotent: it will be asked again",
-		})
-		c.enqueue(Execute{TicketID: t.ID, At: again})
-		return c.done(), nil
+	c := t.change(Actor{Kind: ActorWorker, Name: worker, Via: "job"}, now)
+	as := t.attempts().withEnd(Attempt{
+		EndedAt: c.now, Kind: o.Kind, Success: o.Success, RateLimited: o.RateLimited, RetryAfter: o.RetryAfter, Result: t.resultSummary(o.Result),
+	})
+	state, data := t.ending(as, as.problem(o), o.Inconclusive)
+	retryAt := as.Next(t.retries()).RetryAt
+	switch {
+	case t.State == OutcomeUnknown && state == OutcomeUnknown:
+		return Transition{}, refuse(CodeConflict, "the response does not settle an earlier attempt")
+	case t.State == OutcomeUnknown:
+		data.Reason = "the response arrived after the outcome was marked unknown"
+		c.record(EventResolved, state, data)
+	case retryAt.IsZero() || o.Inconclusive || !t.CancelRequestedAt.IsZero():
+		c.record(outcomeEvents[state], state, data)
+	default:
+		c.awaitRetry(as.last(), o.Problem, retryAt)
 	}
-	c.finish(epoch, o)
+	if t.shownInSlack() || t.State == OutcomeUnknown {
+		c.updateCard()
+	}
 	tr := c.done()
-	tr.Result = o.Result
+	if state != OutcomeUnknown {
+		tr.Result = o.Result
+	}
 	return tr, nil
+}
+
+// problem says why the attempts have no success. o is the outcome of the last one, which may not be the whole story.
+func (as Attempts) problem(o Outcome) *Problem {
+	switch {
+	case o.Success, o.Kind == Unknown, len(as) == 1:
+		return o.Problem
+	case as.Unanswered():
+		return &Problem{Code: "no_answer", Detail: as.Summary() + ", and no attempt succeeded; the call may have happened"}
+	case o.Kind == NotSent:
+		return &Problem{Code: "upstream_error", Detail: as.Summary() + ", and the call could not be sent again"}
+	}
+	return o.Problem
+}
+
+// awaitRetry releases the claim after an attempt, and enqueues the next one.
+func (c *change) awaitRetry(a Attempt, p *Problem, at time.Time) {
+	data := a.releaseData()
+	data.Worker, data.Problem = c.actor.Name, p
+	c.record(EventClaimReleased, Executing, data)
+	job := Execute{TicketID: c.ticket.ID}
+	if c.ticket.DueAt().Before(at) { // otherwise the claim makes the job wait, which is more punctual than a schedule
+		job.At = at
+	}
+	c.enqueue(job)
 }
 
 // clean drops the fields that do not belong to the outcome's kind, and truncates the texts. An unrecognised kind
@@ -181,37 +222,14 @@ func (o Outcome) clean() Outcome {
 		o.Kind = Unknown
 	}
 	if o.Kind != Answered {
-		o.Success, o.Result = false, nil
+		o = Outcome{Kind: o.Kind, Problem: o.Problem}
 	}
+	wait := min(max(o.RetryAfter, 0), maxRetryAfter)
+	o.RetryAfter = (wait + time.Second - 1).Truncate(time.Second) // events have whole seconds
 	if o.Problem != nil {
 		o.Problem = &Problem{Code: cleanDetail(o.Problem.Code), Detail: cleanDetail(o.Problem.Detail)}
 	}
 	return o
-}
-
-// uncertain reports whether the call may have been sent without a response, in this attempt or an earlier one.
-func (o Outcome) uncertain(epoch int64) bool {
-	return o.Kind == Unknown || (o.Kind == NotSent && epoch > 1)
-}
-
-// mayTryAgain reports whether a call without a response may be sent again at a time.
-func (t Ticket) mayTryAgain(at time.Time) bool {
-	return t.Plan.Idempotent && t.Epoch < MaxEpochs && at.Before(t.ExecuteBy) && t.CancelRequestedAt.IsZero()
-}
-
-func (c *change) finish(epoch int64, o Outcome) {
-	typ, state := EventOutcomeUnknown, OutcomeUnknown
-	switch {
-	case o.Kind == Answered && o.Success:
-		typ, state = EventSucceeded, Succeeded
-	case o.Kind == Answered, o.Kind == NotSent && c.ticket.Epoch == 1, o.Kind == NotSent && !c.ticket.Plan.Idempotent:
-		typ, state = EventFailed, Failed
-	}
-	data := Data{Epoch: epoch, Problem: o.Problem, Result: c.ticket.resultSummary(o.Result)}
-	c.record(typ, state, data)
-	if c.ticket.shownInSlack() {
-		c.updateCard()
-	}
 }
 
 // shownInSlack reports whether the ticket can have a card, or be listed on a Home tab. An allowed call has no card, and
@@ -232,20 +250,6 @@ func (t Ticket) resultSummary(r *Result) *ResultSummary {
 	return &out
 }
 
-func (t Ticket) resolve(actor Actor, o Outcome, reason string, now time.Time) Transition {
-	state := Failed
-	if o.Success {
-		state = Succeeded
-	}
-	c := t.change(actor, now)
-	data := Data{Epoch: t.Epoch, Problem: o.Problem, Reason: reason, Result: t.resultSummary(o.Result)}
-	c.record(EventResolved, state, data)
-	c.updateCard()
-	tr := c.done()
-	tr.Result = o.Result
-	return tr
-}
-
 // Resolve records the outcome that an operator found for an outcome_unknown ticket. reason says how they know and must
 // not be empty. It returns CodeConflict in any other state.
 func (t Ticket) Resolve(actor Actor, succeeded bool, reason string, now time.Time) (Transition, error) {
@@ -258,15 +262,19 @@ func (t Ticket) Resolve(actor Actor, succeeded bool, reason string, now time.Tim
 	if t.State != OutcomeUnknown {
 		return Transition{}, refuse(CodeConflict, "the outcome is not unknown: the ticket is %s", t.State)
 	}
-	o := Outcome{Success: succeeded}
+	state, data := Succeeded, Data{Epoch: t.Epoch, Reason: reason}
 	if !succeeded {
-		o.Problem = &Problem{Code: resolvedAsFailed, Detail: cleanDetail("resolved as failed by " + actor.Name + ": " + reason)}
+		state = Failed
+		data.Problem = &Problem{Code: resolvedAsFailed, Detail: cleanDetail("resolved as failed by " + actor.Name + ": " + reason)}
 	}
-	return t.resolve(actor, o, reason, now), nil
+	c := t.change(actor, now)
+	c.record(EventResolved, state, data)
+	c.updateCard()
+	return c.done(), nil
 }
 
-// Abandon releases the claim of a dead worker. An unsent ticket can be claimed again. A sent one becomes
-// outcome_unknown, unless the upstream is idempotent. It returns CodeConflict if that claim is no longer current.
+// Abandon releases the claim of a dead worker. If the claim has no send intent, the ticket can be claimed again.
+// Otherwise its attempt has no response. Abandon returns CodeConflict if that claim is no longer current.
 func (t Ticket) Abandon(epoch int64, now time.Time) (Transition, error) {
 	if t.Epoch != epoch || t.Worker == "" {
 		return Transition{}, refuse(CodeConflict, "that claim is no longer current")
@@ -275,7 +283,9 @@ func (t Ticket) Abandon(epoch int64, now time.Time) (Transition, error) {
 	if t.started() {
 		return c.loseRun(), nil
 	}
-	if t.State == Approved || t.mayTryAgain(c.now) {
+	next := t.attempts().withEnd(Attempt{EndedAt: c.now, Kind: Unknown}).Next(t.retries())
+	mayRetry := !next.RetryAt.IsZero() && t.CancelRequestedAt.IsZero()
+	if t.AwaitsSend() || mayRetry {
 		c.record(EventClaimReleased, t.State, Data{Epoch: epoch, Worker: t.Worker, Reason: "its worker is gone"})
 		c.enqueue(Execute{TicketID: t.ID})
 		c.resetTimer()
@@ -286,8 +296,4 @@ func (t Ticket) Abandon(epoch int64, now time.Time) (Transition, error) {
 	}})
 	c.updateCard()
 	return c.done(), nil
-}
-
-func retryPause(epoch int64) time.Duration {
-	return time.Second << min(epoch-1, 5)
 }

@@ -258,7 +258,7 @@ func TestIdempotentCallIsRetriedUnderALaterEpoch(t *testing.T) {
 		require.Equal(t, []approvals.EventType{approvals.EventClaimReleased}, types(tr.Events))
 		require.Equal(t, approvals.Executing, tr.Ticket.State)
 		at := now.Add(time.Second << (epoch - 1))
-		require.Equal(t, []approvals.Effect{approvals.Execute{TicketID: ticketID, At: at}}, tr.Effects)
+		require.Equal(t, []approvals.Effect{approvals.Execute{TicketID: ticketID, At: at}, approvals.UpdateCard{TicketID: ticketID}}, tr.Effects)
 		now = at
 		tk = must(t)(tr.Ticket.Claim(worker, office(), tr.Ticket.Plan, now))
 		require.Equal(t, epoch+1, tk.Epoch)
@@ -285,9 +285,13 @@ func TestRetryNeedsValidApprovals(t *testing.T) {
 	gone.Groups["team"] = nil
 	inFlight := executing(t, idempotent)
 	released := must(t)(inFlight.Abandon(1, after(3*time.Minute)))
-	cancelled := must(t)(released.Cancel(client(), "", after(3*time.Minute)))
+	// Release 0.5.0 left a cancelled ticket to its next claim.
+	cancelled := released
+	cancelled.CancelRequestedAt = after(3 * time.Minute)
+	inFlightCancelled := must(t)(inFlight.Cancel(client(), "", after(3*time.Minute)))
 	claimed := must(t)(released.Claim(worker, office(), released.Plan, after(4*time.Minute)))
-	claimedCancelled := must(t)(claimed.Cancel(client(), "", after(4*time.Minute)))
+	claimedCancelled := claimed
+	claimedCancelled.CancelRequestedAt = after(4 * time.Minute)
 	late, soon := inFlight.ExecuteBy, after(5*time.Minute)
 	begin := func(tk approvals.Ticket, dir approvals.Directory, now time.Time) func() (approvals.Transition, error) {
 		return func() (approvals.Transition, error) {
@@ -309,9 +313,9 @@ func TestRetryNeedsValidApprovals(t *testing.T) {
 			return inFlight.FinishExecution(1, worker, outcome(approvals.Unknown), late.Add(-time.Second))
 		}},
 		"worker dead, no time left":  {"worker_lost", "", func() (approvals.Transition, error) { return inFlight.Abandon(1, late) }},
-		"worker dead after a cancel": {"worker_lost", "", func() (approvals.Transition, error) { return claimedCancelled.Abandon(2, soon) }},
+		"worker dead after a cancel": {"worker_lost", "", func() (approvals.Transition, error) { return inFlightCancelled.Abandon(1, soon) }},
 		"no answer, cancel requested": {"unknown", "", func() (approvals.Transition, error) {
-			return claimedCancelled.FinishExecution(2, worker, outcome(approvals.Unknown), soon)
+			return inFlightCancelled.FinishExecution(1, worker, outcome(approvals.Unknown), soon)
 		}},
 	} {
 		tr, err := c.do()

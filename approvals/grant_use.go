@@ -79,6 +79,8 @@ func (t Ticket) EndGrant(actor Actor, end GrantEnd, dir Directory, now time.Time
 		c.updateCard()
 	} else if t.State == Approved {
 		return c.done().Then(c.ticket.reopen(actor, 0, t.grantGone(end), dir, now)), nil
+	} else if t.AwaitsRetry() {
+		return c.done().Then(c.ticket.stopRetries(actor, "approval_withdrawn", t.grantGone(end), now)), nil
 	}
 	return c.done(), nil
 }
@@ -103,7 +105,7 @@ func (t Ticket) recheckGrant(actor Actor, dir Directory, today Plan, now time.Ti
 	case end == nil:
 		return Transition{}, nil
 	case t.State != Approved:
-		return t.giveUp(actor, "approval_withdrawn", "an attempt got no response, and "+t.grantGone(*end), now), refuse(CodeConflict, "%s", t.grantGone(*end))
+		return t.stopRetries(actor, "approval_withdrawn", t.grantGone(*end), now), refuse(CodeConflict, "%s", t.grantGone(*end))
 	case today.OnStale == StaleEnd && t.Plan.OnStale != StaleEnd:
 		return t.failUnsent(actor, string(CodeStalePolicy), t.grantGone(*end)+"; nothing was sent", now), refuse(CodeStalePolicy, "%s", t.grantGone(*end))
 	}

@@ -37,7 +37,7 @@ func (h Hold) Why() string {
 // OnHold returns the hold that delays this ticket's approved call. It returns HoldNone if there is no hold or no call
 // to send.
 func (t Ticket) OnHold(h Hold) Hold {
-	if t.State != Approved {
+	if !t.AwaitsSend() {
 		return HoldNone
 	}
 	return h

@@ -3,6 +3,7 @@ package approvals_test
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -142,7 +143,7 @@ func TestTimersNeverApprove(t *testing.T) {
 			require.True(t, tr.Empty(), "%s on a ticket that is %s", name, s.name)
 		}
 		tr, _ := s.ticket.Wake(dir, after(1000*time.Hour))
-		require.True(t, tr.Empty() || tr.Ticket.State == approvals.Expired, s.name)
+		require.True(t, tr.Empty() || tr.Ticket.State == approvals.Expired || s.ticket.AwaitsRetry() && tr.Ticket.State == approvals.OutcomeUnknown, s.name)
 	}
 }
 
@@ -156,8 +157,8 @@ func TestEveryLimitFailsClosed(t *testing.T) {
 	tk.Reminders = approvals.MaxReminders
 	require.Equal(t, approvals.Expired, must(t)(tk.Wake(dir, tk.ExpiresAt)).State, "nobody is reminded any more, nothing is approved")
 	call := executing(t, idempotent)
-	call.Epoch = approvals.MaxEpochs
-	require.Equal(t, approvals.OutcomeUnknown, must(t)(call.Abandon(approvals.MaxEpochs, after(3*time.Minute))).State)
+	call.Attempts = slices.Repeat(call.Attempts, approvals.MaxEpochs)
+	require.Equal(t, approvals.OutcomeUnknown, must(t)(call.Abandon(1, after(3*time.Minute))).State)
 	requireCode(t, approvals.CodeUnsatisfiable, planOf(stage("x", set(approvals.MaxApprovals+1, "team"))).Check(dir))
 }
 

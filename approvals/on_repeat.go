@@ -3,8 +3,12 @@ package approvals
 // SentOnRepeat reports whether the call is sent only while a request waits for it; see [Plan.OnRepeat].
 func (t Ticket) SentOnRepeat() bool { return t.Plan.OnRepeat }
 
-// AwaitsRequest reports whether the call is approved, and will not be sent unless a request waits for it.
-func (t Ticket) AwaitsRequest() bool { return t.State == Approved && t.SentOnRepeat() }
+// AwaitsRequest reports whether the call is approved, and will not be sent unless a request waits for it. Under
+// retry_on, that holds for each attempt.
+func (t Ticket) AwaitsRequest() bool {
+	retries := t.AwaitsRetry() && len(t.Plan.RetryOn) > 0
+	return t.SentOnRepeat() && (t.State == Approved || retries)
+}
 
 // unusedApproval is the problem of an approved ticket that was not sent before its deadline.
 func (t Ticket) unusedApproval() Problem {

@@ -41,6 +41,8 @@ type Plan struct {
 	ExecuteWithin time.Duration `json:"execute_within"`
 	// Idempotent means that the call may be sent again, with the same Idempotency-Key, if its outcome is unknown.
 	Idempotent bool `json:"idempotent,omitempty"`
+	// RetryOn lists the statuses after which the call waits and is sent again.
+	RetryOn []StatusRange `json:"retry_on,omitempty"`
 	// Excluded are the people who may not decide: owners of the caller, and the person
 	// on whose behalf it acts.
 	Excluded []string `json:"excluded,omitempty"`
@@ -71,6 +73,8 @@ type Plan struct {
 	// Success lists the response statuses that count as success. If it is nil, the upstream's configuration at send
 	// time applies.
 	Success []StatusRange `json:"success,omitempty"`
+	// SuccessWhen is a condition that a successful response must also meet. If it is "", the upstream's applies.
+	SuccessWhen string `json:"success_when,omitempty"`
 	// Sensitive keeps the result out of callbacks, so that every read of it is recorded.
 	Sensitive bool `json:"sensitive,omitempty"`
 	// Preview is the GET that shows approvers the object of the call. It is nil if the rule has none.
@@ -113,6 +117,13 @@ func (p Plan) Succeeded(status int, other []StatusRange) bool {
 	if ranges == nil {
 		ranges = other
 	}
+	return inRanges(status, ranges)
+}
+
+// RetriesOn reports whether RetryOn lists a status.
+func (p Plan) RetriesOn(status int) bool { return inRanges(status, p.RetryOn) }
+
+func inRanges(status int, ranges []StatusRange) bool {
 	return slices.ContainsFunc(ranges, func(r StatusRange) bool { return r.From <= status && status <= r.To })
 }
 

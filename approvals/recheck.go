@@ -46,22 +46,21 @@ func (t Ticket) recheck(actor Actor, dir Directory, today Plan, now time.Time) (
 	case late && t.State == Approved:
 		return t.expireUnused(now), refuse(CodeExpired, "this request has expired")
 	case late:
-		return t.giveUp(actor, "approval_stale", "an attempt got no response, and the time for a retry has passed", now),
-			refuse(CodeExpired, "the time to retry the call has passed")
+		return t.stopLate(actor, now), refuse(CodeExpired, "the time to retry the call has passed")
 	case unmet && t.State == Approved:
 		return t.reopenUnmet(actor, stage, dir, now), refuse(CodeConflict, "stage %d is no longer met", stage+1)
 	case unmet:
-		return t.giveUp(actor, "approval_withdrawn", "an attempt got no response, and the approvals are no longer valid for a retry", now),
+		return t.stopRetries(actor, "approval_withdrawn", "the approvals are no longer valid for a retry", now),
 			refuse(CodeConflict, "stage %d is no longer met", stage+1)
 	case more != "" && t.State == Approved:
 		return t.tighten(actor, today, more, dir, now), refuse(CodeStalePolicy, "%s", more)
 	case more != "":
-		return t.giveUp(actor, string(CodeStalePolicy), "an attempt got no response, and the current policy does not allow a retry: "+more, now),
+		return t.stopRetries(actor, string(CodeStalePolicy), "the current policy does not allow a retry: "+more, now),
 			refuse(CodeStalePolicy, "%s", more)
 	case !t.CancelRequestedAt.IsZero():
-		cancel := t.lateCancel()
-		return t.giveUp(actor, "cancelled", "an attempt got no response, and the call is not retried because it was "+t.cancelDetail(cancel.By, cancel.Reason), now),
-			refuse(CodeConflict, "the call was cancelled while its outcome was unknown")
+		return t.stopCancelled(actor, now), refuse(CodeConflict, "the call was cancelled between its attempts")
+	case t.retryUnlisted(today):
+		return t.stopUnlisted(actor, now)
 	}
 	return Transition{}, nil
 }
@@ -310,14 +309,6 @@ func (t Ticket) amendment(today Plan, dir Directory) (Amendment, bool) {
 func (t Ticket) failUnsent(actor Actor, code, detail string, now time.Time) Transition {
 	c := t.change(actor, now)
 	c.record(EventFailed, Failed, Data{Epoch: t.Epoch, Problem: &Problem{Code: code, Detail: cleanDetail(detail)}})
-	c.updateCard()
-	return c.done()
-}
-
-// giveUp ends a ticket as outcome_unknown, because its call may have been sent and may not be sent again.
-func (t Ticket) giveUp(actor Actor, code, detail string, now time.Time) Transition {
-	c := t.change(actor, now)
-	c.record(EventOutcomeUnknown, OutcomeUnknown, Data{Epoch: t.Epoch, Problem: &Problem{Code: code, Detail: cleanDetail(detail)}})
 	c.updateCard()
 	return c.done()
 }

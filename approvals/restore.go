@@ -10,7 +10,7 @@ import (
 const (
 	// traceLost is the problem code of a call that [Ticket.Doubt] has ended.
 	traceLost = "trace_lost"
-	// restoreWarning starts the problem detail of a ticket that ended without a response, although its call may have been
+	// restoreWarning starts the problem detail of a ticket that ended without success, although its call may have been
 	// sent after the backup. Released verifiers reject new event fields, so this stored text is the only record of that.
 	// It must not change. A caller's text never starts a detail, so a caller cannot imitate it.
 	restoreWarning = "the call may already have been sent, because the database was restored to an earlier state; "
@@ -27,7 +27,7 @@ var dropUnsentClaims = strings.NewReplacer(
 // A call that could have been sent before since becomes outcome_unknown. One that could not, because it is scheduled for
 // later or was submitted later under an old grant, fails. In both cases Doubt returns CodeConflict.
 func (t Ticket) Doubt(since, now time.Time) (Transition, error) {
-	mayBeSentAgain := t.State == Executing && t.Plan.Idempotent && t.Plan.Run == nil
+	mayBeSentAgain := t.State == Executing && t.mayAttempt() && t.Plan.Run == nil
 	if (t.State != Approved && !mayBeSentAgain) || !t.approvalPredates(since) {
 		return Transition{}, nil
 	}
@@ -37,13 +37,13 @@ func (t Ticket) Doubt(since, now time.Time) (Transition, error) {
 		maybeUndone = restored + ", so the approval may have been withdrawn; nothing was sent; submit the call again"
 	)
 	actor := Actor{Kind: ActorTimer, Name: "restore", Via: "job"}
-	if mayBeSentAgain {
-		return t.giveUp(actor, traceLost, maybeSent, now), refuse(CodeConflict, "the call may have been made already")
+	c := t.change(actor, now)
+	if !mayBeSentAgain {
+		if !later(t.CreatedAt, t.NotBefore).Before(since) {
+			return t.failUnsent(actor, traceLost, maybeUndone, now), refuse(CodeConflict, "the approval is from before a restore")
+		}
+		c = t.restoreSendIntent(actor, cmp.Or(t.Worker, "restore"), now) // that worker may still report a response
 	}
-	if !later(t.CreatedAt, t.NotBefore).Before(since) {
-		return t.failUnsent(actor, traceLost, maybeUndone, now), refuse(CodeConflict, "the approval is from before a restore")
-	}
-	c := t.restoreSendIntent(actor, cmp.Or(t.Worker, "restore"), now) // that worker may still report a response
 	c.record(EventOutcomeUnknown, OutcomeUnknown, Data{Epoch: c.ticket.Epoch, Problem: &Problem{Code: traceLost, Detail: maybeSent}})
 	c.updateCard()
 	return c.done(), refuse(CodeConflict, "the call may have been made already")
@@ -71,8 +71,8 @@ func (t Ticket) MayHaveBeenMade(setBack time.Time) bool {
 		return t.CreatedAt.Before(setBack)
 	case Approved:
 		return dueBefore
-	case Executing: // approved again after the restore, so this attempt may be the second
-		return dueBefore && t.Plan.Run == nil && !t.ExecutionStartedAt.Before(setBack)
+	case Executing: // the restore may have lost a later attempt, or an earlier one if the call was approved again
+		return dueBefore && t.Plan.Run == nil && (t.AwaitsRetry() || !t.ExecutionStartedAt.Before(setBack))
 	case OutcomeUnknown:
 		return t.Problem != nil && t.Problem.Code == traceLost
 	case Denied, Expired, Cancelled, Failed:
@@ -82,13 +82,13 @@ func (t Ticket) MayHaveBeenMade(setBack time.Time) bool {
 	return false
 }
 
-// AfterRestore corrects the result of any verb on t, so that it does not report a call as unsent that may have been sent
+// AfterRestore corrects the result of any verb on t, so that it does not deny the effect of a call that may have been sent
 // before the restore at setBack. A call that was approved in the backup becomes outcome_unknown instead, as in
 // [Ticket.Doubt]. Any other ticket ends as the verb says, with a warning in its problem.
 func (t Ticket) AfterRestore(tr Transition, refusal error, setBack, now time.Time) (Transition, error) {
 	ended := tr.Ticket
-	endsUnsent := slices.Contains([]State{Denied, Expired, Cancelled, Failed}, ended.State) && ended.Result == nil
-	if t.Done() || !endsUnsent || !t.MayHaveBeenMade(setBack) {
+	deniesEffect := slices.Contains([]State{Denied, Expired, Cancelled, Failed}, ended.State)
+	if t.Done() || !deniesEffect || !t.MayHaveBeenMade(setBack) {
 		return tr, refusal
 	}
 	if doubted, err := t.Doubt(setBack, now); doubted.Ticket.State == OutcomeUnknown {
@@ -115,10 +115,10 @@ func (t Ticket) AfterRestore(tr Transition, refusal error, setBack, now time.Tim
 func (t Ticket) restoreSendIntent(actor Actor, worker string, now time.Time) *change {
 	c := t.change(actor, now)
 	if t.Worker != "" && t.Worker != worker { // the restore also lost the release of that claim
-		c.record(EventClaimReleased, Approved, Data{Epoch: t.Epoch, Worker: t.Worker, Reason: "another worker has made the call"})
+		c.record(EventClaimReleased, t.State, Data{Epoch: t.Epoch, Worker: t.Worker, Reason: "another worker has made the call"})
 	}
 	if t.Worker != worker {
-		c.record(EventClaimed, Approved, Data{Epoch: t.Epoch + 1, Worker: worker})
+		c.record(EventClaimed, t.State, Data{Epoch: t.Epoch + 1, Worker: worker})
 	}
 	c.record(EventExecuting, Executing, Data{
 		Epoch: c.ticket.Epoch, Worker: worker, Digest: t.Digest, Reason: "the database was restored to a state before this call",
@@ -126,10 +126,15 @@ func (t Ticket) restoreSendIntent(actor Actor, worker string, now time.Time) *ch
 	return c
 }
 
+// LacksIntent reports whether the ticket waits for an attempt, and has no record of the one that a claim has made.
+func (t Ticket) LacksIntent(epoch int64) bool {
+	return t.AwaitsSend() && t.Attempts.last().Epoch < epoch
+}
+
 // FinishUntraced is FinishExecution for a call that worker has sent, but that the database shows as unsent because it
 // was restored since. It returns CodeConflict if the database does not show that, or if nothing was sent.
 func (t Ticket) FinishUntraced(worker string, o Outcome, now time.Time) (Transition, error) {
-	if worker == "" || t.State != Approved || o.clean().Kind == NotSent {
+	if worker == "" || !t.AwaitsSend() || o.clean().Kind == NotSent {
 		return Transition{}, refuse(CodeConflict, "no record of a call was lost: the ticket is %s", t.State)
 	}
 	begun := t.restoreSendIntent(Actor{Kind: ActorWorker, Name: worker, Via: "job"}, worker, now).done()

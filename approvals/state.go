@@ -13,7 +13,7 @@ const (
 	// it.
 	Approved State = "approved"
 	// Executing means that the intent to send is committed. From here on the call may have been sent, and it is sent
-	// again only if the upstream is idempotent.
+	// again only as [Attempts.Next] says. The ticket keeps this state between attempts.
 	Executing State = "executing"
 	// Succeeded is final: the upstream responded with a success status.
 	Succeeded State = "succeeded"

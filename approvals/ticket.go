@@ -70,6 +70,8 @@ type Ticket struct {
 	ExecutionStartedAt time.Time
 	FinishedAt         time.Time
 	CancelRequestedAt  time.Time
+	// Attempts are the call's attempts while the ticket is executing or outcome_unknown. Otherwise only its events have them.
+	Attempts Attempts
 	// ShreddedAt is when the data of the ticket was destroyed.
 	ShreddedAt time.Time
 	Result     *ResultSummary
@@ -97,7 +99,8 @@ type Transition struct {
 	Ticket  Ticket
 	Events  []Event
 	Effects []Effect
-	// Result is the upstream's response, to store with the ticket.
+	// Result is the upstream's response, to store with the ticket. It is nil if the ticket ends with the stored response of
+	// an earlier attempt.
 	Result *Result
 }
 
@@ -251,7 +254,7 @@ func (t Ticket) apply(e Event) Ticket {
 	case EventNotified:
 	}
 	t.WakeAt = t.wakeAt()
-	return t
+	return t.applyAttempt(e)
 }
 
 func (t Ticket) applyCreated(e Event) Ticket {

@@ -1,6 +1,10 @@
 package approvals
 
-import "time"
+import (
+	"fmt"
+	"slices"
+	"time"
+)
 
 // MaxReminders bounds the reminders of one stage.
 const MaxReminders = 20
@@ -173,7 +177,11 @@ func (t Ticket) Escalate(stage, tier int, dir Directory, now time.Time) (Transit
 	c := t.change(timer, now)
 	fired := t.Plan.Stages[stage].Escalate[tier-1]
 	dir = dir.At(c.now)
-	c.escalate(dir, "no decision after "+fired.After.String())
+	reached := "no decision"
+	if tally := t.Tally(stage, dir); slices.ContainsFunc(t.Decisions, func(d Decision) bool { return d.Stage == stage }) {
+		reached = fmt.Sprintf("%d of %d approvals", tally.Have, tally.Needed)
+	}
+	c.escalate(dir, reached+" after "+fired.After.String())
 	c.settle(dir) // votes that did not count before may count now
 	c.reassess(dir)
 	c.resetTimer()
@@ -222,6 +230,9 @@ func (t Ticket) Wake(dir Directory, now time.Time) (Transition, error) {
 	if (t.State.Open() && !now.Before(t.ExpiresAt)) || (t.State == Approved && !t.scheduled()) {
 		return t.Expire(now)
 	}
+	if t.AwaitsRetry() && !now.Before(t.ExecuteBy) {
+		return t.stopLate(timer, now), nil
+	}
 	switch e := t.nextTimer().(type) {
 	case RemindAt:
 		return t.Remind(e.Stage, e.Number, now)
@@ -238,9 +249,9 @@ func (t Ticket) Wake(dir Directory, now time.Time) (Transition, error) {
 	return Transition{}, refuse(CodeConflict, "no timer is running")
 }
 
-// Cancel withdraws the call. If nothing was sent, it ends the ticket, even if a worker has claimed it. While the call
-// is executing, the request is only recorded, and the ticket ends with the real outcome. A second cancel changes
-// nothing. Otherwise it returns CodeAlreadyFinal.
+// Cancel withdraws the call. If nothing was sent, it ends the ticket, even if a worker has claimed it. Between attempts,
+// it ends the ticket as they say. During an attempt, the request is only recorded, and the ticket ends with the real
+// outcome. A second cancel changes nothing. Otherwise it returns CodeAlreadyFinal.
 func (t Ticket) Cancel(actor Actor, reason string, now time.Time) (Transition, error) {
 	if err := checkChars("the reason", reason, MaxComment); err != nil {
 		return Transition{}, err
@@ -257,6 +268,9 @@ func (t Ticket) Cancel(actor Actor, reason string, now time.Time) (Transition, e
 	case Executing:
 		if t.CancelRequestedAt.IsZero() {
 			c.record(EventCancelRequested, Executing, Data{Reason: reason})
+		}
+		if t.AwaitsRetry() {
+			return c.done().Then(c.ticket.stopCancelled(actor, now)), nil
 		}
 	case Cancelled:
 	case Succeeded, Failed, OutcomeUnknown, Denied, Expired:

@@ -255,6 +255,10 @@ func TestCancelTable(t *testing.T) {
 			require.Empty(t, tr.Ticket.Worker, "no claim outlives the ticket")
 		case approvals.Executing:
 			require.NoError(t, err, s.name)
+			if s.ticket.AwaitsRetry() {
+				require.Equal(t, approvals.OutcomeUnknown, tr.Ticket.State, s.name)
+				continue
+			}
 			require.Equal(t, approvals.Executing, tr.Ticket.State, s.name)
 			require.False(t, tr.Ticket.CancelRequestedAt.IsZero())
 			again, err := tr.Ticket.Cancel(client(), "", s.now.Add(time.Minute))

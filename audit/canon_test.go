@@ -72,6 +72,8 @@ func events() map[string]approvals.Event {
 	wired := *created
 	wired.Callback = &approvals.Callback{URL: "https://hooks.example.com/x", Payload: approvals.PayloadThin}
 	wired.Plan.Success, wired.Plan.Sensitive = []approvals.StatusRange{{From: 200, To: 299}, {From: 404, To: 404}}, true
+	retried := *created
+	retried.Plan.RetryOn, retried.Plan.SuccessWhen = []approvals.StatusRange{{From: 429, To: 429}}, "response.body.ok == true"
 	keyed := *created
 	keyed.BodyDigest, keyed.BodyCommitment = "", strings.Repeat("ef", 32)
 	live := later
@@ -188,9 +190,10 @@ func events() map[string]approvals.Event {
 				Live: map[string]string{"oncall": "S0ONCALL"}, Confirm: approvals.ConfirmCode,
 			},
 		}),
-		"created_wired": event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &wired}),
-		"created_keyed": event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &keyed}),
-		"shredded":      event(9, approvals.EventShredded, approvals.Cancelled, approvals.Data{Reason: "asked for erasure"}),
+		"created_retried": event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &retried}),
+		"created_wired":   event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &wired}),
+		"created_keyed":   event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &keyed}),
+		"shredded":        event(9, approvals.EventShredded, approvals.Cancelled, approvals.Data{Reason: "asked for erasure"}),
 		"redelivery_requested": event(9, approvals.EventRedeliveryRequested, approvals.Succeeded, approvals.Data{
 			Delivery: &approvals.DeliveryAttempt{Seq: 7, Number: 11},
 		}),

@@ -3,6 +3,7 @@ package audit
 import (
 	"fmt"
 	"maps"
+	"net/http"
 	"slices"
 
 	"countersign/approvals"
@@ -15,7 +16,8 @@ type Promise string
 const (
 	// Unapproved: a call is sent only after the approvers that its rule names have approved it.
 	Unapproved Promise = "unapproved"
-	// Doubled: no call is made twice, unless its upstream is idempotent.
+	// Doubled: no call is made twice, unless its upstream is idempotent. An attempt that got a 429 under retry_on was
+	// not made.
 	Doubled Promise = "doubled"
 	// Altered: what is sent is what was approved.
 	Altered Promise = "altered"
@@ -184,10 +186,10 @@ func checkApproval(t approvals.Ticket, e approvals.Event) string {
 }
 
 // checkSend checks that the approved call was sent in time, by the claiming worker, and only once unless the upstream
-// is idempotent.
+// is idempotent or has refused every earlier attempt with a listed 429.
 func checkSend(t approvals.Ticket, e approvals.Event, sends int) Breach {
 	switch {
-	case sends > 1 && !t.Plan.Idempotent:
+	case sends > 1 && !t.Plan.Idempotent && !onlyRateLimited(t):
 		return Breach{Promise: Doubled, Detail: "the call was made twice"}
 	case t.ApprovedAt.IsZero():
 		return Breach{Promise: Unapproved, Detail: "the call was made without an approval"}
@@ -203,6 +205,18 @@ func checkSend(t approvals.Ticket, e approvals.Event, sends int) Breach {
 		return Breach{Promise: Doubled, Detail: "the call was made by a process that did not hold the ticket"}
 	}
 	return Breach{}
+}
+
+// onlyRateLimited reports whether the plan retries after a 429, and every attempt that left has got one.
+func onlyRateLimited(t approvals.Ticket) bool {
+	for _, a := range t.Attempts {
+		refused := a.Result != nil && (a.Result.Status == http.StatusTooManyRequests || a.Result.Status == http.StatusForbidden)
+		limited := refused && a.Status() == http.StatusTooManyRequests
+		if !limited && a.Kind != approvals.NotSent {
+			return false
+		}
+	}
+	return len(t.Attempts) > 0 && t.Plan.RetriesOn(http.StatusTooManyRequests)
 }
 
 // needsLapsedApproval reports whether an approved ticket falls short without its lapsed approvals.

@@ -115,6 +115,8 @@ type Report struct {
 	Events  int64 `json:"events"`
 	Tickets int64 `json:"tickets"`
 	Streams int64 `json:"streams"`
+	// Retried counts the tickets with more than one attempt.
+	Retried int64 `json:"retried,omitempty"`
 	// Signed is the size of the last valid checkpoint, and SignedAt is its time.
 	Signed   int64  `json:"signed"`
 	SignedAt string `json:"signed_at,omitempty"`

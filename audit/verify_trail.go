@@ -247,6 +247,9 @@ func (v *verification) endTrail() {
 		return
 	}
 	v.noteTrail()
+	if v.trail.sends > 1 {
+		v.report.Retried++
+	}
 	defer v.allowances.ticket(&v.trail)
 	defer v.views.ticket(&v.trail) // these findings come after those about the ticket's row
 	row := v.rows.peek()

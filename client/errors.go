@@ -41,7 +41,7 @@ type (
 	// unless Ticket.MayHaveBeenMade is set.
 	CancelledError struct{ TicketError }
 	// FailedError means that the upstream responded with an unsuccessful status, or was provably never reached.
-	// Ticket.SendState tells which.
+	// Ticket.SendState tells which. If Ticket.MayHaveBeenMade is set, the call may still have taken effect.
 	FailedError struct{ TicketError }
 	// OutcomeUnknownError means that the call may have been sent, and no response was seen. Do not simply repeat the
 	// call: an operator will resolve the ticket.

@@ -43,7 +43,7 @@ type CallbackData struct {
 	Question     *Question         `json:"question"`
 	Reason       string            `json:"reason"`
 	SupersededBy string            `json:"superseded_by"`
-	// MayHaveBeenMade is set in a final event whose SendState is unknown.
+	// MayHaveBeenMade is as in [Ticket]. Only a final event has it.
 	MayHaveBeenMade bool `json:"may_have_been_made"`
 	// Result is the upstream's response. If ResultOmitted is set, fetch it with Client.Result.
 	Result        *ResultDocument `json:"result"`

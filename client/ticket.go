@@ -87,11 +87,14 @@ type Ticket struct {
 	Evidence *Evidence `json:"evidence"`
 	// Call is the rest of the call, as approvers see it.
 	Call *ShownCall `json:"call"`
-	// MayHaveBeenMade is set if SendState is unknown, except while the call is being sent for the first time.
+	// MayHaveBeenMade is set if you must check the upstream before you submit the call again: its outcome is unknown, or
+	// it has failed and may have taken effect.
 	MayHaveBeenMade bool `json:"may_have_been_made"`
 	// OnHold says why an approved call is waiting while all upstream calls are paused: "halted" by an operator,
 	// "log_held" or "log_unseen". Otherwise it is "".
 	OnHold string `json:"on_hold"`
+	// Waiting is set while an approved call waits for its first or its next attempt.
+	Waiting *Waiting `json:"waiting"`
 
 	// Grant is the standing approval that was approved on this ticket or that covers it. GrantOffer is set for people
 	// if an approval may cover similar calls.
@@ -233,4 +236,14 @@ func parseTicket(raw []byte) (Ticket, error) {
 	err := json.Unmarshal(raw, &t)
 	t.Raw = json.RawMessage(raw)
 	return t, err
+}
+
+// Waiting says why an approved call waits.
+type Waiting struct {
+	// Reason is a code, such as "retry" or "upstream_unreachable". Detail has it in words.
+	Reason string `json:"reason"`
+	Detail string `json:"detail"`
+	// NextAttemptAt is nil unless it is known. The ticket ends at Until if its call is still waiting.
+	NextAttemptAt *time.Time `json:"next_attempt_at"`
+	Until         time.Time  `json:"until"`
 }

@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"sync"
 
 	"countersign/approvals"
 	"countersign/db"
@@ -154,50 +153,59 @@ func (v *visit) decideBatch() error {
 	case len(selected) == 0:
 		return v.showInbox(http.StatusBadRequest, batchResult{Trouble: "Select at least one call.", Comment: v.typed("comment")})
 	}
-	ids := slices.Sorted(maps.Keys(selected))
-	errs := make([]error, len(ids))
-	var all sync.WaitGroup
-	for i, id := range ids {
-		d := approvals.Decision{Verdict: verdict, Comment: v.typed("comment"), Stage: selected[id].stage, Digest: selected[id].digest}
-		all.Go(func() { errs[i] = v.decideRow(id, d, selected[id].proof) })
-	}
-	all.Wait()
-	return v.showDecided(verdict, ids, errs)
-}
-
-// decideRow applies the visitor's verdict to one selected ticket.
-func (v *visit) decideRow(id string, d approvals.Decision, proof string) error {
-	t, err := v.c.Store.Ticket(v.ctx(), db.Ref{ID: id})
-	switch {
-	case errors.Is(err, &approvals.Error{Code: approvals.CodeNotFound}), err == nil && !v.sees(t):
-		return &approvals.Error{Code: approvals.CodeNotFound, Message: "there is no such ticket"}
-	case err != nil:
+	tickets, missing, err := v.selectedTickets(selected)
+	if err != nil {
 		return err
 	}
-	return v.approver(t).DecideRow(v.ctx(), v.c.Store, t, d, proof, v.view)
+	refusals, err := actions.InSubmitOrder(tickets, func(t approvals.Ticket) error {
+		row := selected[t.ID]
+		d := approvals.Decision{Verdict: verdict, Comment: v.typed("comment"), Stage: row.stage, Digest: row.digest}
+		return v.approver(t).DecideRow(v.ctx(), v.c.Store, t, d, row.proof, v.view)
+	})
+	if err != nil {
+		return err
+	}
+	for _, id := range missing {
+		refusals[id] = &approvals.Error{Code: approvals.CodeNotFound, Message: "there is no such ticket"}
+	}
+	return v.showDecided(verdict, len(selected), refusals)
 }
 
-// showDecided shows the inbox with the results of the decisions on the tickets ids.
-func (v *visit) showDecided(verdict approvals.Verdict, ids []string, errs []error) error {
+// selectedTickets reads the selected tickets. missing has the ids of those that the visitor cannot see.
+func (v *visit) selectedTickets(selected map[string]selection) (tickets []approvals.Ticket, missing []string, _ error) {
+	for id := range selected {
+		switch t, err := v.c.Store.Ticket(v.ctx(), db.Ref{ID: id}); {
+		case approvals.ErrorCode(err) == approvals.CodeNotFound, err == nil && !v.sees(t):
+			missing = append(missing, id)
+		case err != nil:
+			return nil, nil, err
+		default:
+			tickets = append(tickets, t)
+		}
+	}
+	return tickets, missing, nil
+}
+
+// showDecided shows the inbox with the results of the decisions on the selected tickets.
+func (v *visit) showDecided(verdict approvals.Verdict, selected int, refusals map[string]error) error {
 	result, status := batchResult{Refused: make(map[string]string)}, http.StatusOK
-	for i, err := range errs {
+	for _, id := range slices.Sorted(maps.Keys(refusals)) {
+		err := refusals[id]
 		refusal, ok := errors.AsType[*approvals.Error](err)
 		switch {
 		case ok && actions.Correctable(err):
 			result.Trouble, status = "Not counted: "+refusal.Message+".", http.StatusBadRequest
 			result.Comment, result.Selected = v.typed("comment"), v.r.PostForm["row"] //nolint:forbidigo // a field of the request, not a call
 		case ok:
-			result.Refused[ids[i]], status = refusal.Message, http.StatusConflict
-		case err != nil:
-			return err
+			result.Refused[id], status = refusal.Message, http.StatusConflict
 		}
 	}
 	if len(result.Refused) > 0 {
 		result.Trouble = strings.TrimSpace(result.Trouble + " Your decision was not counted for these calls:")
 	}
-	if counted := len(slices.DeleteFunc(errs, func(err error) bool { return err != nil })); counted > 0 {
+	if counted := selected - len(refusals); counted > 0 {
 		word := map[approvals.Verdict]string{approvals.Approve: "approval", approvals.Deny: "denial"}[verdict]
-		result.Notice = fmt.Sprintf("Your %s is counted for %d of %d selected.", word, counted, len(ids))
+		result.Notice = fmt.Sprintf("Your %s is counted for %d of %d selected.", word, counted, selected)
 	}
 	return v.showInbox(status, result)
 }

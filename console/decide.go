@@ -95,7 +95,7 @@ func (v *visit) cancel() error {
 // offersCancel reports whether an unfinished ticket's page has the form that cancels it. Only a requester gets it for a run,
 // which has its own Stop, and for a call that is being sent.
 func (v *visit) offersCancel(t approvals.Ticket) bool {
-	if t.Plan.Run != nil || t.State == approvals.Executing {
+	if t.Plan.Run != nil || t.State == approvals.Executing && !t.AwaitsRetry() {
 		return v.mayManage(t)
 	}
 	return v.user().MayCancel(t) && (!v.session.FromSlack() || !t.State.Open())

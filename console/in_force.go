@@ -132,7 +132,7 @@ func (v *visit) upstreamRows() (rows []upstreamRow, _ error) {
 	if err != nil {
 		return nil, err
 	}
-	lanes, err := v.c.Store.HeldUp(v.ctx())
+	lanes, err := v.heldUp()
 	for _, u := range v.config.Upstreams {
 		row := upstreamRow{Name: u.Name, Host: u.BaseURL.Host}
 		if i := slices.IndexFunc(recent, func(h db.UpstreamHealth) bool { return h.Upstream == u.Name }); i >= 0 {
@@ -140,6 +140,9 @@ func (v *visit) upstreamRows() (rows []upstreamRow, _ error) {
 		}
 		if i := slices.IndexFunc(lanes, func(l db.HeldUp) bool { return l.Name == db.Lane{Upstream: u.Name}.Name() }); i >= 0 {
 			row.Lane = lanes[i]
+		}
+		if i := slices.IndexFunc(lanes, func(l db.HeldUp) bool { return l.Name == db.Lane{Upstream: u.Name, Pausable: true}.Name() }); i >= 0 {
+			row.Lane.Waiting += lanes[i].Waiting
 		}
 		rows = append(rows, row)
 	}

@@ -11,6 +11,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/postgres/sharedapp"
+	"countersign/policy"
 )
 
 // operationsPage shows the service's health, and what needs an operator.
@@ -70,7 +71,7 @@ func (v *visit) operations() error {
 	if page.DeadLetters, err = v.c.Store.Deliveries(v.ctx(), db.DeliveryFilter{State: approvals.CallbackExhausted, Limit: maxListed}); err != nil {
 		return err
 	}
-	if page.Lanes, err = v.c.Store.HeldUp(v.ctx()); err != nil {
+	if page.Lanes, err = v.heldUp(); err != nil {
 		return err
 	}
 	if page.Socket = v.config.Slack.Mode == "socket"; v.config.Slack.Configured() {
@@ -168,4 +169,21 @@ func (v *visit) switchEndpoint() error {
 		return err
 	}
 	return v.redirect("/console/operations?done=" + to)
+}
+
+// heldUp lists the lanes that delay calls. The stored state of a breaker means nothing once the breaker is removed.
+func (v *visit) heldUp() (out []db.HeldUp, _ error) {
+	lanes, err := v.c.Store.HeldUp(v.ctx())
+	for _, l := range lanes {
+		hasBreaker := func(u policy.Upstream) bool {
+			return u.Breaker.Failures > 0 && l.Name == db.Lane{Upstream: u.Name}.Name()
+		}
+		if !slices.ContainsFunc(v.config.Upstreams, hasBreaker) {
+			l.Health.OpenUntil = time.Time{}
+		}
+		if l.Waiting > 0 || !l.Health.OpenUntil.IsZero() {
+			out = append(out, l)
+		}
+	}
+	return out, err
 }

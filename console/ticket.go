@@ -186,12 +186,16 @@ func (v *visit) showTicket(status int, t approvals.Ticket, typed form, notice, t
 }
 
 func (v *visit) ticketPage(t approvals.Ticket) (page ticketPage, body []byte, err error) {
+	delay, err := v.c.Store.Delay(v.ctx(), t)
+	if err != nil {
+		return page, nil, err
+	}
 	sheet, story := render.NewSheet(v.view(t)), v.story(t)
 	page = ticketPage{
 		ID: t.ID, Fingerprint: approvals.Fingerprint(v.c.FingerprintKey, t.Digest), Digest: t.Digest, Rule: t.Plan.Rule, Caller: t.Caller, OnBehalf: t.OnBehalfOf, Upstream: t.Call.Upstream,
 		State: t.State, OnHold: t.OnHold(v.c.Store.Hold()), Version: t.Version, Method: sheet.Method, Path: t.Call.Path, Stalled: t.Stalled,
 		CreatedAt: t.CreatedAt, ExpiresAt: t.ExpiresAt, ExecuteBy: t.ExecuteBy, NotBefore: t.NotBefore, Supersedes: t.Supersedes, SupersededBy: t.SupersededBy,
-		AddedRules: addedRules(t.Plan), Story: story, Send: v.sendText(t, story), Questions: t.Questions,
+		AddedRules: addedRules(t.Plan), Story: story, Send: v.sendText(t, story, delay), Questions: t.Questions,
 		OverBudget: t.Plan.OverBudget, Metadata: t.Metadata, Question: t.Question, Result: t.Result, Callback: t.CallbackState, Title: v.withPreview(t).ShownSummary().Title,
 		Agent: toolcall.ByAgent(t), MayRead: t.Result != nil && (v.mayManage(t) || v.roles.Operator),
 		Stages: stages(t, story), People: v.people(t), Form: v.form(t, story, sheet),

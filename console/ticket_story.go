@@ -11,7 +11,7 @@ func (v *visit) story(t approvals.Ticket) account.Account {
 }
 
 // sendText says whether a call was sent, or when it will be. It returns "" where the rest of the page says so.
-func (v *visit) sendText(t approvals.Ticket, story account.Account) string {
+func (v *visit) sendText(t approvals.Ticket, story account.Account, delay approvals.Delay) string {
 	upstream := t.Call.Upstream
 	switch {
 	case t.Plan.Run != nil:
@@ -26,6 +26,8 @@ func (v *visit) sendText(t approvals.Ticket, story account.Account) string {
 		return "Nothing was sent."
 	case story.Stoppable && v.now.Before(t.NotBefore):
 		return "The call is approved, and scheduled for " + clock(t.NotBefore) + ". The policy is checked again before it is sent."
+	case story.Stoppable:
+		return account.WaitOf(t, delay, v.now).Text(clock)
 	}
 	return ""
 }

@@ -2,6 +2,7 @@ package console
 
 import (
 	"fmt"
+	"net/http"
 	"slices"
 	"time"
 
@@ -40,7 +41,7 @@ func (v *visit) timeline(t approvals.Ticket, story account.Account) ([]timelineE
 		if i > 0 && e.Type == approvals.EventNotified && events[i-1].Type == e.Type {
 			continue // another copy of the same card
 		}
-		m := entryOf(e).inRun(t, e)
+		m := entryOf(e.Shown()).inRun(t, e)
 		if e.Type == approvals.EventExpired && story.End != nil {
 			m.Quote = render.Spelled(story.End.Problem.Detail)
 		}
@@ -138,11 +139,11 @@ func entryOf(e approvals.Event) timelineEntry {
 			m.Text = "Cancelled"
 		}
 	case approvals.EventCancelRequested:
-		m.Text, m.Quote = "tried to cancel the call while it was being sent", d.Reason
+		m.Text, m.Quote = "asked to stop the call after an attempt had started", d.Reason
 	case approvals.EventClaimed:
 		m.Text = "A worker claimed the call"
 	case approvals.EventClaimReleased:
-		m.Text, m.Quote = "The worker released the call", d.Reason
+		m.released(d)
 	case approvals.EventReleased:
 		m.Text = "The scheduled time was reached"
 	case approvals.EventReopened:
@@ -176,6 +177,18 @@ func entryOf(e approvals.Event) timelineEntry {
 	}
 	m.Quote = render.Spelled(m.Quote)
 	return m
+}
+
+// released describes the end of a claim that did not end the ticket.
+func (m *timelineEntry) released(d approvals.Data) {
+	switch {
+	case d.Result != nil:
+		m.Text, m.Tone = fmt.Sprintf("The upstream responded with %d; the call waits for another attempt", d.Result.Status), "wait"
+	case d.Problem != nil:
+		m.Text, m.Quote, m.Tone = "The attempt got no response; the call waits for another one", d.Problem.Detail, "doubt"
+	default:
+		m.Text, m.Quote = "The call waits for a worker again", d.Reason
+	}
 }
 
 func (m *timelineEntry) decided(d approvals.Data) {
@@ -223,6 +236,9 @@ func (m *timelineEntry) outcome(e approvals.Event) {
 	switch e.Type { //nolint:exhaustive // only events that end a call get here
 	case approvals.EventSucceeded:
 		m.Text, m.Tone = "The call succeeded", "good"
+		if r != nil && r.Status == http.StatusAccepted {
+			m.Text = "The call was accepted"
+		}
 	case approvals.EventFailed:
 		m.Who, m.Text, m.Tone = "", "The call failed", "bad"
 	case approvals.EventOutcomeUnknown:

@@ -5,6 +5,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"countersign/approvals"
 	"countersign/audit"
 	"countersign/db/internal/execution"
 	"countersign/internal/postgres/notready"
@@ -60,6 +61,9 @@ var (
 	ErrNoReceipt = execution.ErrNoReceipt
 	JobQueues    = execution.JobQueues
 )
+
+// OrderLane calls [execution.OrderLane].
+func OrderLane(t approvals.Ticket) (Lane, bool) { return execution.OrderLane(t) }
 
 // Doubted calls [execution.Doubted].
 func Doubted(ctx context.Context, pool *pgxpool.Pool) (n int, err error) {

@@ -172,7 +172,7 @@ func compose(c Config, standby *pg.Standby, trusted audit.Keyring) *Store {
 	s.sessionStore = sessions.New(c.Pool, c.Box, s.auditStore, c.Logger)
 	s.keyStore = keys.New(c.Pool, c.Box, s.auditStore)
 	s.reportStore = reports.New(c.Pool, standby, c.Box)
-	tickets.AddHooks(s.ticketStore, callbacks.Hook(s.callbackStore), tickets.Hook{Write: retention.ShredHook})
+	tickets.AddHooks(s.ticketStore, callbacks.Hook(s.callbackStore), tickets.Hook{Write: retention.ShredHook}, tickets.Hook{Write: execution.OrderHook})
 	tickets.AddPlanChoosers(s.ticketStore, budgets.Choose, tickets.GrantChooser(s.ticketStore, execution.Prover(s.executionStore)))
 	return s
 }

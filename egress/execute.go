@@ -259,7 +259,7 @@ func (e *Executor) do(ctx context.Context, up Upstream, r Request, beforeDial fu
 		return failure
 	}
 	deadline.watch(resp)
-	return readResponse(ctx, up, r.Answer, scrub, resp, func() {
+	return readResponse(ctx, up, r.Answer, scrub, resp, e.now(), func() {
 		_ = resp.Body.Close()
 		deadline.stop()
 	})

@@ -31,6 +31,8 @@ type Outcome struct {
 	Status  int
 	Success bool
 	Headers []Header
+	// RateLimit comes from all headers, also those that are not kept.
+	RateLimit RateLimit
 	// Body is at most Upstream.MaxResponseBytes, with credentials removed. If the upstream has credentials, the body is
 	// decompressed first and Headers has no Content-Encoding. Otherwise it is exactly as received.
 	Body []byte
@@ -67,7 +69,7 @@ func describe(up Upstream, scrub scrubber, err error) error {
 
 // readResponse reads a response. Its status is known, so no later error makes the outcome Unknown. release is called
 // when the response is no longer needed, by the stream if there is one.
-func readResponse(ctx context.Context, up Upstream, answer answerFunc, scrub scrubber, resp *http.Response, release func()) Outcome {
+func readResponse(ctx context.Context, up Upstream, answer answerFunc, scrub scrubber, resp *http.Response, now time.Time, release func()) Outcome {
 	if resp.StatusCode < http.StatusOK {
 		// No upgrade was requested. The server has switched protocols, and it is unknown what it did with the call.
 		defer release()
@@ -77,7 +79,7 @@ func readResponse(ctx context.Context, up Upstream, answer answerFunc, scrub scr
 	if success == nil {
 		success = func(status int) bool { return status >= 200 && status <= 299 }
 	}
-	outcome := Outcome{Kind: Answered, Status: resp.StatusCode, Success: success(resp.StatusCode)}
+	outcome := Outcome{Kind: Answered, Status: resp.StatusCode, Success: success(resp.StatusCode), RateLimit: rateLimitOf(resp, now)}
 	if up.Auth != nil {
 		up.Auth.Responded(resp.StatusCode)
 	}

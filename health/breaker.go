@@ -58,6 +58,9 @@ func (s State) breakerWait(now time.Time, b Breaker) time.Duration {
 	return max(0, later(s.OpenUntil, s.TrialUntil).Sub(now))
 }
 
+// Blocks reports whether the breaker admits no call now, because it is open or a trial call is running.
+func (s State) Blocks(now time.Time, b Breaker) bool { return s.breakerWait(now, b) > 0 }
+
 // Open reports whether the breaker is open and admits no trial call yet.
 func (s State) Open(now time.Time) bool { return now.Before(s.OpenUntil) }
 

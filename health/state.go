@@ -44,6 +44,8 @@ type State struct {
 	Trips int `json:"trips,omitempty"`
 	// Used is when the token bucket will be full again. Zero means that it is full.
 	Used time.Time `json:"used,omitzero"`
+	// PausedUntil is until when the destination has asked to be left alone.
+	PausedUntil time.Time `json:"paused_until,omitzero"`
 	// MissedBy is the first worker that could not reach the destination, and MissedAt is when. A success clears both.
 	MissedBy string    `json:"missed_by,omitempty"`
 	MissedAt time.Time `json:"missed_at,omitzero"`
@@ -62,7 +64,7 @@ type Slot struct {
 func (s State) Admit(now time.Time, l Limits) (_ State, wait time.Duration) {
 	old := s
 	s = s.dropStale(now, l)
-	if wait = max(s.breakerWait(now, l.Breaker), s.tokenWait(now, l.Rate)); wait > 0 {
+	if wait = max(s.breakerWait(now, l.Breaker), s.tokenWait(now, l.Rate), s.PausedUntil.Sub(now)); wait > 0 {
 		return old, wait
 	}
 	if l.Breaker.enabled() && !s.OpenUntil.IsZero() {

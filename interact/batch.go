@@ -7,11 +7,11 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/actions"
 	"countersign/internal/call/repeat"
 	"countersign/internal/slack/inbound"
 	"countersign/internal/slack/render"
@@ -112,14 +112,14 @@ func (d *Desk) decideSelected(ctx context.Context, p *interaction, cards map[str
 		_, err := d.advance(ctx, p, nil)
 		return err
 	}
-	errs := make([]error, len(tickets))
-	var all sync.WaitGroup
-	for i, t := range tickets {
+	refusals, err := actions.InSubmitOrder(tickets, func(t approvals.Ticket) error {
 		card := cards[t.ID]
-		all.Go(func() { errs[i] = d.decideRow(ctx, p.forCard(card, d.c.Now()), t, proofs[card.Handle]) })
+		return d.decideRow(ctx, p.forCard(card, d.c.Now()), t, proofs[card.Handle])
+	})
+	if err != nil || len(refusals) == 0 {
+		return err
 	}
-	all.Wait()
-	return p.reportRefusals(errs)
+	return p.reportRefusals(refusals, len(tickets))
 }
 
 // listable reports whether the user's list has a ticket. An approver whose approval is not needed may still deny.
@@ -152,22 +152,15 @@ func (d *Desk) decideRow(ctx context.Context, p *interaction, t approvals.Ticket
 	return d.user(p).DecideRow(ctx, d.store, t, decision, proof, func(t approvals.Ticket) render.View { return d.view(p, t) })
 }
 
-// reportRefusals returns nil if every decision counted, an error to retry, or a refusal whose text says what counted.
-func (p *interaction) reportRefusals(errs []error) error {
+// reportRefusals returns a refusal whose text says which of the selected calls counted.
+func (p *interaction) reportRefusals(refusals map[string]error, selected int) error {
 	reasons := make(map[string]int)
-	refused := 0
-	for _, err := range errs {
+	for _, err := range refusals {
 		if refusal, ok := errors.AsType[*approvals.Error](err); ok {
-			refused++
 			reasons[refusal.Message]++
-		} else if err != nil {
-			return err
 		}
 	}
-	if refused == 0 {
-		return nil
-	}
-	p.userText = fmt.Sprintf("Your decision was counted for %d of the %d selected calls. It was not counted for the others:", len(errs)-refused, len(errs))
+	p.userText = fmt.Sprintf("Your decision was counted for %d of the %d selected calls. It was not counted for the others:", selected-len(refusals), selected)
 	for _, reason := range slices.Sorted(maps.Keys(reasons)) {
 		p.userText += fmt.Sprintf("\n• %d × %s", reasons[reason], reason)
 	}

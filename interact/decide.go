@@ -184,7 +184,7 @@ func (d *Desk) answer(p *interaction, t approvals.Ticket, text string) (approval
 // stop cancels an approved call. If that comes too late, the user is told so.
 func (d *Desk) stop(p *interaction, t approvals.Ticket, reason string) (approvals.Transition, error) {
 	tr, err := d.user(p).Cancel(orPlaceholder(reason))(t, p.now)
-	sending := t.State == approvals.Executing && t.Plan.Run == nil
+	sending := t.State == approvals.Executing && t.Plan.Run == nil && !t.AwaitsRetry()
 	switch {
 	case approvals.ErrorCode(err) == approvals.CodeNotRequester && t.State.Open():
 		p.userText = "This call needs approval again, so nothing was stopped. An approver can deny it on its card."

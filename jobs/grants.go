@@ -92,7 +92,7 @@ func (w *grantWatch) restoredSince(t approvals.Ticket) bool {
 func (w *grantWatch) endRestoredUses(ctx context.Context, id string) error {
 	uses, err := w.r.cfg.Store.GrantUses(ctx, id)
 	for _, use := range uses {
-		if use.State == approvals.Approved && use.CreatedAt.Before(w.setBack) {
+		if use.AwaitsSend() && use.CreatedAt.Before(w.setBack) {
 			err = errors.Join(err, w.r.endRestored(ctx, use.ID, w.setBack))
 		}
 	}

@@ -58,13 +58,13 @@ func (w *restoreWatch) run(ctx context.Context) error {
 		return err
 	}
 	if !w.unsureSince.IsZero() { // cards that were drawn meanwhile have a warning that may be needless
-		if err := w.eachPage(ctx, store.Now(), w.unsureSince.Add(-drawnWithin), func(ids []string) error { return w.redraw(ctx, ids) }); err != nil {
+		if err := w.eachPage(ctx, store.Now(), w.unsureSince.Add(-drawnWithin), func(ids []string) error { return w.r.redraw(ctx, ids) }); err != nil {
 			return err
 		}
 		w.unsureSince = time.Time{}
 	}
 	if !setBack.Equal(w.redrawn) && store.Now().Sub(setBack) >= restoreKnownAfter {
-		if err := w.eachPage(ctx, setBack, time.Time{}, func(ids []string) error { return w.redraw(ctx, ids) }); err != nil {
+		if err := w.eachPage(ctx, setBack, time.Time{}, func(ids []string) error { return w.r.redraw(ctx, ids) }); err != nil {
 			return err
 		}
 		w.redrawn = setBack
@@ -105,15 +105,16 @@ func (w *restoreWatch) eachPage(ctx context.Context, before, changedSince time.T
 	}
 }
 
-func (w *restoreWatch) redraw(ctx context.Context, ids []string) error {
-	if err := w.r.cfg.Store.RefreshCards(ctx, ids); err != nil {
+// redraw renders the cards of tickets again, although the tickets have not changed.
+func (r *Runner) redraw(ctx context.Context, ids []string) error {
+	if err := r.cfg.Store.RefreshCards(ctx, ids); err != nil {
 		return err
 	}
 	updates := make([]approvals.Effect, 0, len(ids)) // for batches and Home tabs
 	for _, id := range ids {
 		updates = append(updates, approvals.UpdateCard{TicketID: id})
 	}
-	return w.r.enqueue(ctx, updates...)
+	return r.enqueue(ctx, updates...)
 }
 
 // endRestored ends a ticket if it was approved before a restore. Only an unavailable database is an error, so one bad

@@ -53,6 +53,8 @@ func (r *Runner) sweep(ctx context.Context) error {
 		r.fireOverdueTimers(ctx),
 		r.replaceLostJobs(ctx),
 		r.executor.SweepQueues(ctx),
+		r.executor.SweepOrder(ctx),
+		r.announceDelays(ctx),
 		r.sweepDeliveries(ctx),
 		r.cfg.Store.Promote(ctx, kindExecute, promoteAfter, promotePerSweep),
 		r.dismissSilent(ctx),
@@ -104,14 +106,24 @@ func (r *Runner) abandon(ctx context.Context, claims []db.Claim) error {
 
 func (r *Runner) fireOverdueTimers(ctx context.Context) error {
 	ids, err := r.cfg.Store.Overdue(ctx, r.cfg.OverdueGrace, sweepBatch)
-	errs := []error{err}
-	for _, id := range ids {
+	retries, retriesErr := r.cfg.Store.OverdueRetries(ctx, sweepBatch)
+	errs := []error{err, retriesErr}
+	for _, id := range append(ids, retries...) {
 		_, err := advance(ctx, r.cfg.Store, id, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 			return t.Wake(r.cfg.Policy().Directory(), now)
 		})
 		errs = append(errs, ignoreRefusal(err))
 	}
 	return errors.Join(errs...)
+}
+
+// announceDelays redraws the cards of calls that wait for a new reason.
+func (r *Runner) announceDelays(ctx context.Context) error {
+	ids, err := r.cfg.Store.TakeNewDelays(ctx, sweepBatch)
+	if err != nil || len(ids) == 0 {
+		return err
+	}
+	return r.redraw(ctx, ids)
 }
 
 // replaceLostJobs inserts execute jobs for executable tickets that have none.

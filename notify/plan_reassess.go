@@ -177,6 +177,7 @@ func (p *Planner) newcomerPost(ctx context.Context, s snapshot, post db.Post) (O
 
 // noteAsks reports whether an event that changed the approvers has a note below a card that asks this one.
 func (s snapshot) noteAsks(card db.Card, e approvals.Event, slackUser string) bool {
+	e = e.Shown()
 	switch e.Type { //nolint:exhaustive // the others do not change who is asked
 	case approvals.EventDelegated, approvals.EventEscalated:
 		asked := slices.ContainsFunc(e.Data.Asked, func(name string) bool { return s.dir.People[name].Slack == slackUser })

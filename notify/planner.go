@@ -82,7 +82,7 @@ func (p *Planner) Notify(ctx context.Context, events ...approvals.Notify) error 
 		var updates []outboxUpdate
 		for _, e := range loaded {
 			s := snapshots[e.TicketID]
-			o := outboxUpdate{snapshot: s, posts: s.planEvent(e)}
+			o := outboxUpdate{snapshot: s, posts: s.planEvent(e.Shown())}
 			if e.Type == approvals.EventReminded && len(o.posts) > 0 && !s.usesDMs() {
 				o.version = s.ticket.Version // update the only card too, which detects whether it was deleted
 			}

@@ -113,6 +113,9 @@ func (p *Planner) stageCard(ctx context.Context, s snapshot, card db.Card) (Outg
 	if v.History, err = p.history(ctx, s.ticket); err != nil {
 		return Outgoing{}, err
 	}
+	if v.Delay, err = p.store.Delay(ctx, s.ticket); err != nil {
+		return Outgoing{}, err
+	}
 	if s.ticket.Supersedes != "" && s.decidable(card) {
 		replaced, err := p.store.TicketsByID(ctx, []string{s.ticket.Supersedes})
 		if err != nil {
@@ -201,7 +204,7 @@ func (p *Planner) event(ctx context.Context, ticketID string, seq int64) (approv
 	if len(events) == 0 || events[0].Seq != seq {
 		return approvals.Event{}, fmt.Errorf("ticket %s has no event %d", ticketID, seq)
 	}
-	return events[0], nil
+	return events[0].Shown(), nil
 }
 
 // view collects what the renderers of package slack need.

@@ -44,6 +44,11 @@ func (p *Planner) batchMessage(ctx context.Context, s snapshot, first db.Card) (
 	if err != nil {
 		return Outgoing{}, err
 	}
+	for i := range stoppable {
+		if stoppable[i].Delay, err = p.store.Delay(ctx, stoppable[i].Ticket); err != nil {
+			return Outgoing{}, err
+		}
+	}
 	b = render.WithStoppable(b, stoppable)
 	content := &batchContent{versions: make(map[string]int64)}
 	for _, t := range b.Waiting() {

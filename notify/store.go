@@ -35,6 +35,7 @@ type plannerStore interface {
 	Rendering(ctx context.Context, ticketID, hash string) ([]byte, error)
 	ReopenConversation(ctx context.Context, conversation string, reasons []string) (int64, error)
 	SetBack() time.Time
+	Delay(ctx context.Context, t approvals.Ticket) (approvals.Delay, error)
 	TicketsByID(ctx context.Context, ids []string) ([]approvals.Ticket, error)
 	WaitingCalls(ctx context.Context, caller string, call approvals.Call, preset string) (map[[32]byte][]string, error)
 }

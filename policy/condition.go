@@ -38,20 +38,8 @@ type whenDraft struct {
 // condition decodes and compiles the when of a match.
 func (d *decoder) condition(r *ruleDraft) yamlfile.Field {
 	return func(n ast.Node) {
-		text, ok := d.TextOf(n)
-		if block, isBlock := n.(*ast.LiteralNode); isBlock && block.Start.Type == token.FoldedType {
-			text = strings.TrimSpace(text) // the same digest as on one line
-		}
-		switch {
-		case !ok:
-			return
-		case strings.TrimSpace(text) == "":
-			d.Problem(d.At(n), "", "%s is empty", d.Label)
-			return
-		case len(text) > cel.MaxCondition || !utf8.ValidString(text):
-			d.Problem(d.At(n), "", "%s is longer than %s", d.Label, yamlfile.FormatSize(cel.MaxCondition))
-			return
-		case d.disguised(n, text):
+		text, ok := d.conditionText(n)
+		if !ok {
 			return
 		}
 		r.Match.When, r.when.at = text, d.Locate(n, text)
@@ -59,13 +47,7 @@ func (d *decoder) condition(r *ruleDraft) yamlfile.Field {
 		if !known {
 			var faults []cel.Fault
 			c, faults = cel.Compile(text)
-			if len(faults) > 0 && d.cutAtHash(n, text) {
-				d.Problem(d.At(n), "put the whole condition in single quotes", "YAML reads the # in the condition as the start of a comment")
-				return
-			}
-			for _, f := range faults {
-				d.Problem(r.when.at.Pos(f.Line, f.Col), f.Hint, "%s", f.Message)
-			}
+			d.reportFaults(n, text, faults)
 			if d.draft.compiled == nil {
 				d.draft.compiled = make(map[string]*cel.Condition)
 			}
@@ -74,6 +56,35 @@ func (d *decoder) condition(r *ruleDraft) yamlfile.Field {
 			}
 		}
 		r.when.Condition = c
+	}
+}
+
+// conditionText returns the text of a condition, or reports why it cannot be compiled.
+func (d *decoder) conditionText(n ast.Node) (string, bool) {
+	text, ok := d.TextOf(n)
+	if block, isBlock := n.(*ast.LiteralNode); isBlock && block.Start.Type == token.FoldedType {
+		text = strings.TrimSpace(text) // the same digest as on one line
+	}
+	switch {
+	case !ok:
+	case strings.TrimSpace(text) == "":
+		d.Problem(d.At(n), "", "%s is empty", d.Label)
+	case len(text) > cel.MaxCondition || !utf8.ValidString(text):
+		d.Problem(d.At(n), "", "%s is longer than %s", d.Label, yamlfile.FormatSize(cel.MaxCondition))
+	default:
+		return text, !d.disguised(n, text)
+	}
+	return "", false
+}
+
+// reportFaults reports the compiler's faults at their places in a condition.
+func (d *decoder) reportFaults(n ast.Node, text string, faults []cel.Fault) {
+	if len(faults) > 0 && d.cutAtHash(n, text) {
+		d.Problem(d.At(n), "put the whole condition in single quotes", "YAML reads the # in the condition as the start of a comment")
+		return
+	}
+	for _, f := range faults {
+		d.Problem(d.Locate(n, text).Pos(f.Line, f.Col), f.Hint, "%s", f.Message)
 	}
 }
 

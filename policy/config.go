@@ -103,6 +103,8 @@ type Upstream struct {
 	MCP *MCP
 	// Idempotent says that a call may be sent again when its outcome is unknown.
 	Idempotent bool
+	// RetryOn lists the statuses after which a call that people approved waits and is sent again. It is not part of the digest.
+	RetryOn []StatusRange
 	// Receipt sends the upstream a record of who approved each call.
 	Receipt bool
 	// MaxBody bounds the body of a call, in bytes. Zero means [Server.MaxBody]. It is not part of the digest.
@@ -111,6 +113,8 @@ type Upstream struct {
 	MaxResponseBytes int64
 	// Success are the statuses that count as success. Default 200 to 299.
 	Success []StatusRange
+	// SuccessWhen is a condition that a successful response must also meet, or "". It is not part of the digest.
+	SuccessWhen string
 	// Concurrency limits concurrent calls, and Rate limits how many start. Zero means no limit.
 	Concurrency int
 	Rate        Rate
@@ -202,6 +206,8 @@ type Rule struct {
 	Budget *Budget `json:",omitempty"`
 	// Success are the statuses that count as success. Nil means the upstream's.
 	Success []StatusRange `json:",omitempty"`
+	// SuccessWhen replaces [Upstream.SuccessWhen], unless it is "".
+	SuccessWhen string `json:",omitempty"`
 	// KeyRequired requires an Idempotency-Key, through both the API and the proxy.
 	KeyRequired bool `json:",omitempty"`
 	// Justification is what the caller must say about a call. Nil means that it may say nothing.

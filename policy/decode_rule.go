@@ -53,6 +53,7 @@ func (d *decoder) rule(n ast.Node) {
 		"budget":          d.WithPos(&budgetAt, d.budget(&r)),
 		"assurance":       d.Choice(&assurance, "none", "passkey"),
 		"success":         d.WithPos(&r.successAt, d.List("success", d.status(&r.Success))),
+		"success_when":    d.successWhen(&r.SuccessWhen),
 		"idempotency_key": d.WithPos(&r.keyAt, d.Choice(&idempotency, "optional", "required")),
 		"justification":   d.justification(&r),
 		"grants":          d.grants(&r.Grants, &grants),

@@ -66,6 +66,7 @@ func (d *decoder) upstream(n ast.Node) {
 	var methods []yamlfile.Word
 	var tools mcpDraft
 	var protocol, late yamlfile.Word
+	var retryAt yamlfile.Pos
 	d.Object(n, "an upstream", yamlfile.Fields{
 		"name":                d.name(&u.name),
 		"base_url":            d.Word(&u.base),
@@ -80,10 +81,12 @@ func (d *decoder) upstream(n ast.Node) {
 		"late_approval":       d.Choice(&late, lateSend, lateOnRepeat),
 		"mcp":                 d.mcp(&tools),
 		"idempotent":          d.Boolean(&u.Idempotent),
+		"retry_on":            d.WithPos(&retryAt, d.List("retry_on", d.status(&u.RetryOn))),
 		"receipt":             d.Boolean(&u.Receipt),
 		"max_body":            d.Size(&u.MaxBody, 1<<10, 16<<20),
 		"max_response":        d.Size(&u.MaxResponseBytes, 1, maxResponse),
 		"success":             d.List("success", d.status(&u.Success)),
+		"success_when":        d.successWhen(&u.SuccessWhen),
 		"request_headers":     d.headerNames("request_headers", &u.RequestHeaders, callersHeader),
 		"response_headers":    d.headerNames("response_headers", &u.ResponseHeaders, nil),
 		"preset":              d.OneOf(&u.preset.name, preset.Names()),
@@ -107,6 +110,7 @@ func (d *decoder) upstream(n ast.Node) {
 	d.applyPreset(n, &u)
 	query := d.cutQuery(&u, protocol)
 	d.finishUpstream(&u)
+	d.checkRetryOn(u.Upstream, retryAt)
 	d.applyProtocol(n, &u, protocol, query)
 	d.finishSetHeaders(&u)
 	d.finishAuth(&u)

@@ -89,6 +89,8 @@ type canonicalConfig struct {
 
 	PagerDuty []string `json:",omitempty"`
 	Runs      []Run    `json:",omitempty"`
+	// Outcomes has retry_on and success_when by upstream. In an upstream's digest, a change would end grants and runs.
+	Outcomes map[string][]any `json:",omitempty"`
 }
 
 // canonicalPerson omits API keys, as canonicalCaller does.
@@ -208,7 +210,7 @@ func (c *Config) digest() string {
 	out := canonicalConfig{
 		People: c.canonicalPeople(), Rules: c.Rules, Egress: c.Egress, Logins: slices.Clone(c.logins), Operators: sorted(c.Operators),
 		Slack: canonicalSlackOf(c.Slack), Auditors: sorted(c.Auditors), Signing: refs(c.Signing.Keys), PagerDuty: canonicalPagerDuty(c.PagerDuty),
-		Runs: c.Runs,
+		Runs: c.Runs, Outcomes: make(map[string][]any),
 	}
 	slices.SortFunc(out.Logins, func(a, b Login) int { return cmp.Compare(a.Issuer, b.Issuer) })
 	for _, g := range c.Groups {
@@ -222,6 +224,9 @@ func (c *Config) digest() string {
 	slices.SortFunc(out.Callers, func(a, b canonicalCaller) int { return cmp.Compare(a.Name, b.Name) })
 	for _, u := range c.Upstreams {
 		out.Upstreams = append(out.Upstreams, u.Digest)
+		if len(u.RetryOn) > 0 || u.SuccessWhen != "" {
+			out.Outcomes[u.Name] = []any{u.RetryOn, u.SuccessWhen}
+		}
 	}
 	slices.Sort(out.Upstreams)
 	return digest(policyDomain, out)

@@ -65,6 +65,7 @@ func (c *Config) plan(caller Caller, q *cel.Input) approvals.Plan {
 	}
 	c.redact(&plan, c.rulesIn(m), &q.Operation, call.Upstream)
 	if plan.Action == approvals.ActionApprove {
+		plan.RetryOn = planRanges(upstream.RetryOn)
 		plan.Grants, _ = c.grantOffer(plan, m, q) // a call whose values cannot be pinned is approved by itself
 	}
 	return plan
@@ -110,13 +111,14 @@ func (c *Config) Today(t approvals.Ticket) approvals.Plan {
 // submitted now, as during a freeze, it returns that denial. The approvals that the call needs do not change with time.
 func (c *Config) AtSend(t approvals.Ticket, now time.Time) approvals.Plan {
 	today := c.Today(t)
-	if !c.rules.timed || today.Action == approvals.ActionDeny {
-		return today
+	if c.rules.timed && today.Action != approvals.ActionDeny {
+		t.CreatedAt, t.NotBefore = now, time.Time{}
+		if then := c.today(t); then.Action == approvals.ActionDeny {
+			today = then
+		}
 	}
-	t.CreatedAt, t.NotBefore = now, time.Time{}
-	if then := c.today(t); then.Action == approvals.ActionDeny {
-		return then
-	}
+	upstream, _ := c.Upstream(t.Call.Upstream)
+	today.RetryOn = planRanges(upstream.RetryOn) // also if the rules no longer ask people
 	return today
 }
 
@@ -146,9 +148,7 @@ func (c *Config) fillFrom(plan *approvals.Plan, r Rule, now time.Time) {
 	plan.Redact, plan.Stages = slices.Clone(r.Redact), slices.Clone(r.Stages)
 	plan.Distinct, plan.OnStale, plan.BreakGlass, plan.Confirm = r.Distinct, r.OnStale, r.BreakGlass, r.Confirm
 	plan.Sensitive = r.Sensitive
-	for _, s := range r.Success {
-		plan.Success = append(plan.Success, approvals.StatusRange(s))
-	}
+	plan.Success, plan.SuccessWhen = planRanges(r.Success), r.SuccessWhen
 	for i := range plan.Stages {
 		s := &plan.Stages[i]
 		s.Hours = c.hoursOf(*s, now, now.Add(r.ExpiresIn))

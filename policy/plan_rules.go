@@ -68,7 +68,7 @@ func (c *Config) ask(plan *approvals.Plan, m ruleMatch, asking []match, q *cel.I
 		rules = append(rules, c.Rules[x.rule])
 	}
 	combined := c.combine(rules, plan.Excluded)
-	combined.Success = c.Rules[m.exact.rule].Success
+	combined.Success, combined.SuccessWhen = c.Rules[m.exact.rule].Success, c.Rules[m.exact.rule].SuccessWhen
 	c.fillFrom(plan, combined, q.Now)
 	if len(plan.Stages) > maxStages {
 		plan.Action, plan.Stages, plan.BreakGlass = approvals.ActionDeny, nil, nil

@@ -5,6 +5,7 @@
 package account
 
 import (
+	"net/http"
 	"slices"
 	"time"
 
@@ -28,7 +29,11 @@ type Account struct {
 	Send approvals.SendState
 	// Restored means that a restore of the database may have lost the record of a send.
 	Restored bool
-	// Stoppable means that the call is approved, and that a cancel still prevents it.
+	// MayHaveTakenEffect means that the call failed with a response that does not prove that nothing happened.
+	MayHaveTakenEffect bool
+	// Accepted means that the call succeeded with 202, so the upstream may not have finished its work.
+	Accepted bool
+	// Stoppable means that the call is approved, and that a cancel still prevents its first or its next attempt.
 	Stoppable bool
 	// End is nil until the ticket is final.
 	End *End
@@ -71,7 +76,8 @@ type End struct {
 func Of(t approvals.Ticket, dir approvals.Directory, setBack time.Time) Account {
 	a := Account{
 		Stages: stages(t, dir), WaitingFor: t.WaitingFor(dir), End: end(t), current: t.Stage,
-		Send: t.SendState(setBack), Restored: t.MayHaveBeenMade(setBack), Stoppable: t.State == approvals.Approved,
+		Send: t.SendState(setBack), Restored: t.MayHaveBeenMade(setBack), Stoppable: t.AwaitsSend(),
+		MayHaveTakenEffect: t.MayHaveTakenEffect(), Accepted: t.State == approvals.Succeeded && t.Result != nil && t.Result.Status == http.StatusAccepted,
 	}
 	for _, d := range t.Decisions {
 		vote := Vote{Decision: d, Counts: a.counts(t, d)}

@@ -1,10 +1,12 @@
 package actions
 
 import (
+	"cmp"
 	"context"
 	"crypto/subtle"
 	"errors"
 	"log/slog"
+	"slices"
 	"strings"
 	"time"
 
@@ -120,6 +122,24 @@ func (u User) RefreshOnCall(ctx context.Context, check refusal.OnCallCheck, t ap
 type RowStore interface {
 	Advance(ctx context.Context, ref db.Ref, decide db.Decide) (approvals.Ticket, error)
 	KeepRendering(ctx context.Context, ticketID string, body []byte) (hash string, err error)
+}
+
+// InSubmitOrder decides on the tickets of a batch one after another, so that their calls are approved in the order of their
+// submits. It returns the refusals by ticket. Any other error ends it, so no ticket overtakes the one that failed.
+func InSubmitOrder(tickets []approvals.Ticket, decide func(approvals.Ticket) error) (map[string]error, error) {
+	refusals := make(map[string]error)
+	bySubmit := func(a, b approvals.Ticket) int {
+		return cmp.Or(a.CreatedAt.Compare(b.CreatedAt), cmp.Compare(a.ID, b.ID))
+	}
+	for _, t := range slices.SortedFunc(slices.Values(tickets), bySubmit) {
+		err := decide(t)
+		if approvals.ErrorCode(err) != "" {
+			refusals[t.ID] = err
+		} else if err != nil {
+			return nil, err
+		}
+	}
+	return refusals, nil
 }
 
 // DecideRow decides on one ticket of a batch's list, and stores the row as evidence of what the approver saw. proof is

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/internal/call/accesscall"
 )
 
@@ -33,9 +32,9 @@ type Sink = accesscall.Sink
 // the same claim and send intent as a job, and has the same timeout. Cancelling ctx does not cancel the call: a caller
 // that disconnects finds the result in the ticket. It only limits a stream to the upstream's timeout.
 //
-// Direct returns nil once the outcome is recorded. If there was no response, sink was not called. ErrIncomplete means
-// that the outcome is recorded but the body was cut short. ErrNotDirect means that the call was not made here and sink
-// was not called.
+// Direct returns nil once the attempt is recorded. sink was not called if there was no response, or one that may not be the
+// ticket's outcome. ErrIncomplete means that the outcome is recorded but the body was cut short. ErrNotDirect means
+// that the call was not made here and sink was not called.
 //
 // No job takes over a call that awaits a request, so its request must call Direct again after ErrNotDirect. If people
 // approved that call, it is not started after ctx has ended.
@@ -60,11 +59,15 @@ func (e *Executor) Direct(ctx context.Context, ticketID string, sink Sink) error
 	}
 	defer leave()
 	defer context.AfterFunc(e.directCalls.accepting(), endStream)() //nolint:contextcheck // it ends with the process
-	freed, err := e.executeLocked(ctx, ticketID, client{sink: directSink{sink, timeout}, gone: streaming.Done()})
-	if len(freed) > 0 {
-		e.runQueued(ctx, freed, time.Time{}) // as jobs, because the caller is waiting
+	r := e.executeLocked(ctx, ticketID, client{sink: directSink{sink, timeout}, gone: streaming.Done()})
+	e.runQueued(ctx, r.freed, time.Time{}) // as jobs, because the caller is waiting
+	if r.attempted {
+		return r.err
 	}
-	return e.directError(ctx, ticketID, err)
+	if r.need.needsJob() {
+		e.enqueueExecute(ctx, []string{ticketID})
+	}
+	return errors.Join(ErrNotDirect, r.err)
 }
 
 // directContext returns the context of a direct call, which outlives its request, and the timer that cancels it.
@@ -88,14 +91,6 @@ func (e *Executor) enterDirect(ctx context.Context, cancel context.CancelFunc, s
 	return func() { release(); unregister() }, true
 }
 
-// unlockDirect unlocks the ticket of a direct call. If a job arrived meanwhile, it leaves further work to a new job.
-func (e *Executor) unlockDirect(ctx context.Context, id string) {
-	if e.executing.mustRepeat(id) {
-		e.executing.unlock(id)
-		e.enqueueExecute(ctx, []string{id})
-	}
-}
-
 // directSink is the sink of a direct call.
 type directSink struct {
 	Sink
@@ -106,20 +101,6 @@ type directSink struct {
 func (s directSink) Head(status int, headers []approvals.Header, length int64) io.Writer {
 	s.timeout.Stop()
 	return s.Sink.Head(status, headers, length)
-}
-
-// directError maps an execution error to Direct's errors, and inserts a job if the ticket still needs one.
-func (e *Executor) directError(ctx context.Context, id string, err error) error {
-	if err == nil || errors.Is(err, ErrIncomplete) {
-		return err
-	}
-	var refusal *approvals.Error
-	var full *db.NoRoomError
-	// These need no job: the refusal is recorded, the call is queued, it has a job, or another goroutine has it.
-	if !errors.As(err, &refusal) && !errors.As(err, &full) && !errors.Is(err, errNotBegun) && !errors.Is(err, errAlreadyExecuting) {
-		e.enqueueExecute(ctx, []string{id})
-	}
-	return fmt.Errorf("%w: %w", ErrNotDirect, err)
 }
 
 // directCalls tracks the running direct calls. It accepts calls between Start and Stop.

@@ -1,9 +1,8 @@
-// Package execute sends the call of an approved ticket at most once.
+// Package execute sends the calls of approved tickets.
 //
-// A job ([Executor.RunJob]) or a waiting request ([Executor.Direct]) starts an execution. It connects (prepare.go), commits
-// its claim and the send intent (send_intent.go), sends the call and records the outcome (execution.go). The intent is
-// committed before the first byte is sent. Any response ends the call. Even a 429 or 503 is not retried, because only the
-// caller or an approver can decide that.
+// A job (job.go) or a waiting request (direct.go) starts an execution, which makes at most one attempt. [execution.run] is
+// the loop over its steps. The send intent is committed before the first byte is sent. After the attempt,
+// [approvals.Attempts.Next] says whether the ticket ends or gets another execution.
 //
 // If the upstream or the caller has limits, the call also needs room in their lanes, which all processes share. A call
 // without room is queued in the database. The worker that frees a slot starts the next call, and the sweep starts any

@@ -15,13 +15,10 @@ var tooLate = approvals.Outcome{Kind: approvals.NotSent, Problem: &approvals.Pro
 	Code: "approval_stale", Detail: "the database was unavailable when the call was to start, and the call could not start later; nothing was sent; submit the call again",
 }}
 
-// resume handles a commit that failed with cause, and may still have stored the send intent. Only this process knows
-// that nothing was sent, so it waits for the database. If the intent is there, resume sends the call or records that it
-// was not sent. Otherwise it returns cause, and x.stage does not change.
-func (x *execution) resume(ctx context.Context, cause error) error {
-	if !x.lastDecision.intent || !mayHaveCommitted(cause) {
-		return cause
-	}
+// confirm follows a commit that failed, and may still have stored the send intent. Only this process knows that nothing
+// was sent, so it waits for the database. If the intent is there, the call is sent, or is recorded as not sent. confirm
+// returns the context for the remaining steps, because the outage has used up the time of ctx.
+func (x *execution) confirm(ctx context.Context) (context.Context, step) {
 	own := x.lastDecision.claim
 	var found, allowed bool
 	var t approvals.Ticket
@@ -35,24 +32,23 @@ func (x *execution) resume(ctx context.Context, cause error) error {
 		return err
 	})
 	if err != nil || !found {
-		return cause
+		return ctx, stepRelease
 	}
 	x.adopt(decision{claim: own, intent: true}, t)
 	x.call.Conn.Close() // it has been idle for too long
-	x.call.BeforeSend = nil
+	x.err = nil
 
-	// The outage has used up the time of ctx.
 	ctx, _, cancel := x.e.directContext(ctx)
-	defer cancel()
+	x.cleanups = append(x.cleanups, cancel)
 	leave, running := x.e.directCalls.enter(cancel)
 	if running {
-		defer leave()
+		x.cleanups = append(x.cleanups, leave)
 	}
 	if !running || !allowed || x.e.callsHalted(ctx) {
 		x.finish(ctx, tooLate, db.Nothing)
-		return nil
+		return ctx, stepDone
 	}
-	return x.sendAndRecord(ctx)
+	return ctx, stepSend
 }
 
 // couldStart reports whether the call would get its send intent now, if it had none yet.

@@ -32,7 +32,7 @@ func (c client) mayStart(t approvals.Ticket, now time.Time) bool {
 	if !t.AwaitsRequest() {
 		return true
 	}
-	allowedDirect := c.sink != nil && len(t.Decisions) == 0
+	allowedDirect := c.sink != nil && len(t.Decisions) == 0 && !t.AwaitsRetry()
 	return allowedDirect || c.waits(now)
 }
 

@@ -3,11 +3,9 @@ package execute
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"time"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/internal/mcp/toolcall"
 	"countersign/internal/upstream"
 	"countersign/policy"
@@ -16,9 +14,6 @@ import (
 // An approved call outlasts a failing credential, and an MCP server that cannot list its tools. The first attempt does
 // that work after its claim, as always, so the audit trail shows why a program ran. If it fails, the claim is released.
 // Later attempts check before they claim, so a long outage adds no events.
-
-// errOutage means that a claimed call is to be tried again later.
-var errOutage = errors.New("the call waits for the end of an outage")
 
 // outageOf says what kept a call from being sent, if waiting may help. Otherwise it returns "".
 func outageOf(got upstream.Result) string {
@@ -34,7 +29,7 @@ func outageOf(got upstream.Result) string {
 // mayAwaitOutage reports whether a ticket's call can wait for the end of an outage. A call that needed no approval fails
 // at once, because its caller is waiting and can repeat it.
 func mayAwaitOutage(t approvals.Ticket, now time.Time) bool {
-	return t.State == approvals.Approved && t.Plan.Action != approvals.ActionAllow && untilFinalAttempt(t, now) > 0
+	return t.AwaitsSend() && t.Plan.Action != approvals.ActionAllow && untilFinalAttempt(t, now) > 0
 }
 
 // checkOutage postpones a call that was claimed before, while its outage lasts.
@@ -50,38 +45,22 @@ func (x *execution) checkOutage(ctx context.Context, t approvals.Ticket) error {
 	if stopped := x.e.Sender.Stopped(ctx); stopped != nil {
 		return nil //nolint:nilerr // the claim reports the stop, and no program may run during one
 	}
-	postpone := func(reason string, cause error) error {
+	postpone := func(reason approvals.Delay, cause error) error {
 		return &postponement{reason: reason, cause: cause, limit: max(untilFinalAttempt(t, x.e.Store.Now()), time.Millisecond), offer: true}
 	}
 	if err := x.e.Sender.CheckCredentials(ctx, u); err != nil {
-		return postpone("its credential cannot be read", err)
+		return postpone(approvals.DelayCredential, err)
 	}
 	if u.Protocol != policy.ProtocolMCP {
 		return nil
 	}
 	if _, err := x.e.Sender.Tools(ctx, u, t.Caller, ""); err != nil && !errors.Is(err, toolcall.ErrPermanent) {
-		return postpone("its MCP server does not list its tools", err)
+		return postpone(approvals.DelayTools, err)
 	}
 	return nil
 }
 
 // metOutage reports whether a claimed call has met an outage, and is to be tried again later.
-func (x *execution) metOutage(got upstream.Result) bool {
-	return x.stage == claimed && outageOf(got) != "" && mayAwaitOutage(x.ticket, x.e.Store.Now())
-}
-
-// releaseForOutage releases the claim of a call that has met an outage. That inserts a new job.
-func (x *execution) releaseForOutage(ctx context.Context, got upstream.Result) error {
-	x.e.LogFailure(ctx, slog.String("ticket_id", x.id), x.call.Upstream.Name, got)
-	err := x.endCall(ctx, db.Nothing, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-		tr, err := t.Abandon(x.epoch, now)
-		if err == nil && tr.Events[0].Type == approvals.EventClaimReleased {
-			tr.Events[0].Data.Reason = outageOf(got)
-		}
-		return tr, err
-	})
-	if err != nil {
-		return errors.Join(errNotBegun, err)
-	}
-	return errors.Join(errNotBegun, errOutage)
+func (x *execution) metOutage() bool {
+	return outageOf(x.got) != "" && mayAwaitOutage(x.ticket, x.e.Store.Now())
 }

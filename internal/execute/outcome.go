@@ -31,7 +31,7 @@ func unsendable(got upstream.Result) *approvals.Problem {
 	return nil
 }
 
-// outcomeOf converts the result of a call to the ticket's outcome.
+// outcomeOf converts the result of a call to the outcome of its attempt.
 func (x *execution) outcomeOf(got upstream.Result) approvals.Outcome {
 	failed := func(kind approvals.OutcomeKind, code, detail string) approvals.Outcome {
 		return approvals.Outcome{Kind: kind, Problem: &approvals.Problem{Code: code, Detail: detail}}
@@ -46,8 +46,6 @@ func (x *execution) outcomeOf(got upstream.Result) approvals.Outcome {
 		return failed(approvals.NotSent, "upstream_unreachable", "the upstream could not be reached; nothing was sent ("+got.ErrorClass+")")
 	case got.Kind != egress.Answered:
 		return failed(approvals.Unknown, "no_answer", "the request was sent but no response arrived; the call may have happened ("+got.ErrorClass+")")
-	case changed && !x.earlierIntent.IsZero(): // the earlier attempt may be what changed the object
-		return failed(approvals.Unknown, "no_answer", "an attempt got no response, and the object changed before the next one (412); the call may have happened")
 	}
 	out := approvals.Outcome{Kind: approvals.Answered, Success: got.Success, Result: &approvals.Result{
 		ResultSummary: approvals.ResultSummary{
@@ -56,8 +54,15 @@ func (x *execution) outcomeOf(got upstream.Result) approvals.Outcome {
 		},
 		Headers: upstream.Headers(got.Headers), Body: got.Body,
 	}}
-	if !got.Success {
-		out.Problem = &approvals.Problem{Code: "upstream_error", Detail: cmp.Or(got.ToolFailure, fmt.Sprintf("the upstream answered %d", got.Status))}
+	out.RateLimited, out.RetryAfter = rateLimit(got, x.call.Upstream)
+	detail := cmp.Or(got.ToolFailure, fmt.Sprintf("the upstream answered %d", got.Status))
+	if got.Success {
+		failure, inconclusive := x.call.Upstream.CheckResponse(x.ticket, *out.Result)
+		out.Success, out.Inconclusive = failure == "", inconclusive
+		detail += ", but " + failure
+	}
+	if !out.Success {
+		out.Problem = &approvals.Problem{Code: "upstream_error", Detail: detail}
 	}
 	if changed {
 		out.Problem.Detail = "the object changed after the approvers saw it, so the upstream refused the call (412); submit it again"

@@ -20,6 +20,8 @@ const (
 	freshTimeout = 15 * time.Second
 	// maxCachedAge is how long after its last change a cached ticket is assumed to be current.
 	maxCachedAge = time.Second
+	// dueSoon is how long before its time a retry is prepared, because it may be due when it is claimed.
+	dueSoon = 100 * time.Millisecond
 	// finalAttemptMargin is how long before the execution deadline a call is attempted in any case. The ticket then fails
 	// with the real reason instead of just timing out.
 	finalAttemptMargin = 15 * time.Second
@@ -32,12 +34,6 @@ const (
 	maxPostpone = 30 * time.Second
 	// maxPostponed bounds the postponed tickets that are remembered. A forgotten one starts again with a short snooze.
 	maxPostponed = 10_000
-)
-
-var (
-	errTicketChanged = errors.New("the ticket changed during the check")
-	errShareFull     = errors.New("this process has too many calls in flight to the upstream")
-	errStaleConfig   = errors.New("other processes have a newer configuration")
 )
 
 // prepare does the slow work that may fail, before anything is locked or committed. It returns errNoRequest, a
@@ -60,6 +56,9 @@ func (x *execution) prepare(ctx context.Context) error {
 	if !x.client.mayStart(t, x.e.Store.Now()) {
 		return errNoRequest // without a connection to the upstream
 	}
+	if t.AwaitsRetry() && x.e.Store.Now().Add(dueSoon).Before(t.DueAt()) {
+		return nil // the claim says how long to wait, or ends the ticket if retry_on was removed
+	}
 	if !direct && t.AwaitsRequest() { // the job started in time, so the work below must not use up the permission
 		x.client.requestedUntil = x.e.Store.Now().Add(freshTimeout)
 	}
@@ -70,7 +69,8 @@ func (x *execution) prepare(ctx context.Context) error {
 	if err := x.checkOutage(ctx, t); err != nil {
 		return err
 	}
-	if t.State == approvals.Approved && (!direct || t.Plan.Action != approvals.ActionAllow) {
+	firstByJob := t.State == approvals.Approved && !direct
+	if firstByJob || t.Plan.Action != approvals.ActionAllow {
 		x.connect(ctx, t)
 	}
 	x.checkFreshness(ctx, t)
@@ -89,9 +89,10 @@ func (x *execution) takeShare(ctx context.Context, t approvals.Ticket) error {
 	}
 	release, ok := from.take(ctx, t.Call.Upstream, x.e.Now())
 	if !ok {
-		return &postponement{reason: "its upstream is slow", cause: errShareFull, limit: t.ExecuteBy.Sub(now)}
+		cause := errors.New("this process has too many calls in flight to the upstream")
+		return &postponement{reason: approvals.DelayConcurrency, cause: cause, limit: t.ExecuteBy.Sub(now)}
 	}
-	x.releaseShare = release
+	x.cleanups = append(x.cleanups, release)
 	return nil
 }
 
@@ -138,7 +139,7 @@ func (x *execution) waitForUpstream(t approvals.Ticket, now time.Time) error {
 	if left <= 0 {
 		return nil
 	}
-	return &postponement{reason: "its upstream cannot be reached", cause: x.unreachable, limit: left, offer: true}
+	return &postponement{reason: approvals.DelayUnreachable, cause: x.unreachable, limit: left, offer: true}
 }
 
 func untilFinalAttempt(t approvals.Ticket, now time.Time) time.Duration {
@@ -171,8 +172,8 @@ func (f freshness) covers(t approvals.Ticket) bool {
 }
 
 func (f freshness) postponement() error {
-	cause := fmt.Errorf("cannot check whether the approvals are still valid: %w", cmp.Or(f.cause, errTicketChanged))
-	return &postponement{reason: "its approvers cannot be confirmed", cause: cause, limit: maxPostpone}
+	cause := fmt.Errorf("cannot check whether the approvals are still valid: %w", cmp.Or(f.cause, errors.New("the ticket changed during the check")))
+	return &postponement{reason: approvals.DelayApprovers, cause: cause, limit: maxPostpone}
 }
 
 // approvalRevision changes whenever a ticket's decisions or stages change.
@@ -187,30 +188,33 @@ func claimable(t approvals.Ticket) bool {
 // due reports whether a claim would lead to a call, given valid approvals. Otherwise the claim fails the ticket or
 // leaves it unchanged, which needs no freshness check.
 func due(t approvals.Ticket, now time.Time) bool {
-	return claimable(t) && !now.Before(t.NotBefore) && now.Before(t.ExecuteBy)
+	return claimable(t) && !now.Before(t.DueAt()) && now.Before(t.ExecuteBy)
 }
 
 // postponement is the error of a call that is left unclaimed, because this process cannot make it now.
 type postponement struct {
-	reason string
+	reason approvals.Delay
 	cause  error
 	limit  time.Duration // the longest snooze
 	offer  bool          // another process may be able to make the call
 }
 
-func (p *postponement) Error() string { return p.reason + ": " + p.cause.Error() }
+func (p *postponement) Error() string { return p.reason.Why() + ": " + p.cause.Error() }
 
 // postpone offers a call to other processes at first, and snoozes its job after offerFor. It logs only the first time.
-func (e *Executor) postpone(ctx context.Context, id string, p *postponement) error {
+func (e *Executor) postpone(ctx context.Context, id string, p *postponement) result {
 	known, _ := e.postponed.since.ContainsOrAdd(id, e.Now())
 	if !known {
-		e.Log.WarnContext(ctx, "an approved call is postponed", slog.String("ticket_id", id), slog.String("reason", p.reason), slog.Any("error", p.cause))
+		e.Log.WarnContext(ctx, "an approved call is postponed", slog.String("ticket_id", id), slog.String("reason", p.reason.Why()), slog.Any("error", p.cause))
+	}
+	if err := e.Store.NoteDelay(ctx, id, p.reason); err != nil {
+		e.Log.WarnContext(ctx, "cannot record why a call waits", slog.String("ticket_id", id), slog.Any("error", err))
 	}
 	elapsed := e.postponed.elapsed(id, e.Now())
 	if p.offer && elapsed < offerFor {
-		return errLeftToOthers
+		return result{need: needOtherProcess, err: p}
 	}
-	return &SnoozeError{For: min(max(elapsed, minPostpone), e.MaxPostpone, p.limit)} // so the pause doubles each time
+	return result{need: needSnooze, err: p, snooze: min(max(elapsed, minPostpone), e.MaxPostpone, p.limit)} // so the pause doubles each time
 }
 
 // postponedTickets records since when this process has been postponing each ticket.

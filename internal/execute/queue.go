@@ -45,31 +45,19 @@ func (e *Executor) runQueued(ctx context.Context, freed []db.Lane, until time.Ti
 			return
 		}
 		e.enqueueExecute(ctx, next[1:])
-		got, err := e.executeLocked(ctx, next[0], client{})
-		if len(got) > 0 {
-			freed, try = got, -1
+		r := e.executeLocked(ctx, next[0], client{})
+		if r.need.needsJob() {
+			e.enqueueExecute(ctx, next[:1])
 		}
-		if !e.slotMayBeFree(ctx, next[0], freed, err) {
+		switch {
+		case len(r.freed) > 0:
+			freed, try = r.freed, -1
+		case r.need == needRequest: // its request tries again within a second; if not, the sweep hands the slot on
+			return
+		case slices.ContainsFunc(freed, func(l db.Lane) bool { return l.Name() == r.full }):
 			return
 		}
 	}
-}
-
-// slotMayBeFree reports whether to dequeue another call, given the result of executing a dequeued ticket. After an
-// unexpected error, it inserts a job for that ticket.
-func (e *Executor) slotMayBeFree(ctx context.Context, id string, freed []db.Lane, err error) bool {
-	var full *db.NoRoomError
-	var refusal *approvals.Error
-	switch {
-	case err == nil, errors.Is(err, errNotBegun), errors.As(err, &refusal), errors.Is(err, errAlreadyExecuting):
-		return true
-	case errors.Is(err, errNoRequest): // its request tries again within a second; if not, the sweep hands the slot on
-		return false
-	case errors.As(err, &full):
-		return !slices.ContainsFunc(freed, func(l db.Lane) bool { return l.Name() == full.Lane })
-	}
-	e.enqueueExecute(ctx, []string{id})
-	return true
 }
 
 // dequeue takes one ticket from the queue of each lane.
@@ -77,6 +65,9 @@ func (e *Executor) dequeue(ctx context.Context, lanes []db.Lane) (out []string, 
 	bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), beginTimeout)
 	defer cancel()
 	for _, l := range lanes {
+		if l.Pausable {
+			continue // only time makes room in it
+		}
 		ids, err := e.Store.TakeWaiting(bounded, l.Name(), 1)
 		if err != nil {
 			return out, err
@@ -106,7 +97,7 @@ func (e *Executor) enqueueExecute(ctx context.Context, ids []string) {
 // noteQueued logs that a lane is full, and sets the timer for when its rate limit or circuit breaker admits a call.
 func (e *Executor) noteQueued(ctx context.Context, full *db.NoRoomError) {
 	e.queueTimer.fireWithin(full.Wait, e.Now())
-	if e.queueLog.Take(full.Lane, 1, queueLogEvery, e.Now()).Allowed {
+	if full.Reason != approvals.DelayOrder && e.queueLog.Take(full.Lane, 1, queueLogEvery, e.Now()).Allowed {
 		e.Log.WarnContext(ctx, "calls are queued behind a limit", slog.String("lane", full.Lane), slog.Bool("breaker_open", full.Open),
 			slog.Int64("wait_ms", full.Wait.Milliseconds()))
 	}
@@ -131,6 +122,13 @@ func (e *Executor) SweepQueues(ctx context.Context) error {
 		e.enqueueExecute(ctx, ids)
 	}
 	return errors.Join(errs...)
+}
+
+// SweepOrder inserts jobs for the calls that waited for an earlier one, if that has ended without a worker.
+func (e *Executor) SweepOrder(ctx context.Context) error {
+	ids, err := e.Store.TakeUnblocked(ctx, sweepBatch)
+	e.enqueueExecute(ctx, ids)
+	return err
 }
 
 // QueuesDue receives a value when [Executor.SweepQueues] should run at once.

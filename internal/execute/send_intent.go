@@ -28,11 +28,10 @@ const (
 
 // claim is what claiming a ticket fixes about its call.
 type claim struct {
-	call          upstream.Call
-	config        *policy.Config // the configuration at the time of the claim
-	epoch         int64
-	lanes         []db.Lane // the limits that the call counts against
-	earlierIntent time.Time // time of an earlier attempt's send intent, or zero
+	call   upstream.Call
+	config *policy.Config // the configuration at the time of the claim
+	epoch  int64
+	lanes  []db.Lane // the limits that the call counts against
 }
 
 // decision is what one transaction is to commit. It takes effect only through [execution.adopt].
@@ -154,11 +153,11 @@ func (x *execution) decideClaim(t approvals.Ticket, now time.Time) (decision, er
 	call.Upstream, _ = config.Upstream(t.Call.Upstream) // it exists if the claim succeeds
 	call.Request = withIfMatch(t)
 	call.Caller = t.Caller
+	call.Sink = outcomeSink(x.client.sink, t, call.Upstream)
 	call.Success = t.Plan.Success
 	call.CachedTools = t.Plan.Action == approvals.ActionAllow
 	return decision{transition: tr, claim: claim{
-		call: call, config: config, epoch: tr.Ticket.Epoch, earlierIntent: t.ExecutionStartedAt,
-		lanes: upstream.Lanes(config, t.Call.Upstream, t.Caller),
+		call: call, config: config, epoch: tr.Ticket.Epoch, lanes: upstream.TicketLanes(config, t),
 	}}, err
 }
 
@@ -187,7 +186,7 @@ func (x *execution) authorize(c claim, t approvals.Ticket, unproven error, now t
 func (x *execution) refuse(t approvals.Ticket, d decision, refusal error, now time.Time) (decision, error) {
 	if left := untilFinalAttempt(t, now); x.staleConfig && due(t, now) && left > 0 {
 		return decision{}, &postponement{
-			reason: "it was submitted under a newer configuration than this process has", cause: errStaleConfig, limit: left, offer: true,
+			reason: approvals.DelayConfig, cause: errors.New("other processes have a newer configuration"), limit: left, offer: true,
 		}
 	}
 	return d, refusal
@@ -205,10 +204,9 @@ func (x *execution) digest(c claim, t approvals.Ticket, config *policy.Config) s
 	return t.Binding(t.Plan.UpstreamDigest).Digest()
 }
 
-// hasOwnIntent reports whether the ticket has a send intent from the claim c. A repeated idempotent call is already
-// executing, so the intent's time must differ too.
+// hasOwnIntent reports whether the ticket has a send intent from the claim c.
 func (x *execution) hasOwnIntent(c claim, t approvals.Ticket) bool {
-	return t.State == approvals.Executing && t.Epoch == c.epoch && t.Worker == x.e.Worker && !t.ExecutionStartedAt.Equal(c.earlierIntent)
+	return t.State == approvals.Executing && t.Epoch == c.epoch && t.Worker == x.e.Worker && !t.AwaitsRetry()
 }
 
 // withIfMatch returns a ticket's call with the If-Match that its preview adds, if any.

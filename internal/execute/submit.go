@@ -21,20 +21,19 @@ const attachTimeout = 10 * time.Second
 // at once, one transaction commits the ticket, its claim and its send intent, and the returned ticket is executing.
 // Direct then only receives the response.
 //
-// The commit starts the call, and not the request. The call is therefore sent and recorded even if ctx ends, if the
-// commit's response is late or lost, or if Direct is never called. Only on_repeat releases a call whose commit was lost.
+// The commit starts the call, and not the request. So the call is sent even if SubmitDirect returns an error, or if Direct
+// is never called. But under on_repeat, an error means that the call is never sent, so its client may retry.
 func (e *Executor) SubmitDirect(ctx context.Context, req db.SubmitRequest) (db.SubmitResult, error) {
 	if s := req.Submission; !req.Direct || s.Supersedes != "" || len(upstream.Lanes(e.Policy(), s.Call.Upstream, s.Caller)) > 0 {
 		return e.Store.Submit(ctx, req)
 	}
-	c := &submittedCall{req: req, submitted: make(chan struct{}), attached: make(chan struct{}), done: make(chan struct{})}
+	c := &submittedCall{req: req, submitted: make(chan submitted), attached: make(chan struct{}), done: make(chan struct{})}
 	c.streaming, c.endStream = context.WithCancel(context.WithoutCancel(ctx))
 	go c.run(ctx, e)
 	select {
-	case <-c.submitted:
-		return c.result, c.submitErr
+	case s := <-c.submitted:
+		return s.result, s.err
 	case <-ctx.Done():
-		c.attach(nil)
 		return db.SubmitResult{}, fmt.Errorf("submit: %w", ctx.Err())
 	}
 }
@@ -44,9 +43,8 @@ func (e *Executor) SubmitDirect(ctx context.Context, req db.SubmitRequest) (db.S
 type submittedCall struct {
 	req db.SubmitRequest
 
-	submitted chan struct{} // closed when result and submitErr are set
-	result    db.SubmitResult
-	submitErr error
+	// submitted has no buffer, so its sender knows whether the request has got the value.
+	submitted chan submitted
 
 	attachOnce sync.Once
 	attached   chan struct{}   // closed when sink is set
@@ -57,6 +55,22 @@ type submittedCall struct {
 
 	done chan struct{} // closed when err is set
 	err  error
+}
+
+// submitted is the result of the submit.
+type submitted struct {
+	result db.SubmitResult
+	err    error
+}
+
+// tell passes the result to the request, and reports whether that now waits for the ticket.
+func (c *submittedCall) tell(ctx context.Context, s submitted) (waits bool) {
+	select {
+	case c.submitted <- s:
+		return s.err == nil
+	case <-ctx.Done():
+		return false
+	}
 }
 
 // run submits the ticket, and makes its call if the send intent was committed with it.
@@ -73,7 +87,7 @@ func (c *submittedCall) run(submitCtx context.Context, e *Executor) {
 	var leave func()
 	release := func() {
 		if leave != nil {
-			e.unlockDirect(ctx, id)
+			e.unlock(ctx, id)
 			leave()
 		}
 	}
@@ -86,7 +100,8 @@ func (c *submittedCall) run(submitCtx context.Context, e *Executor) {
 		return leave != nil
 	}
 	var last decision
-	c.result, c.submitErr = e.Store.SubmitAndBegin(submitCtx, c.req, func(t approvals.Ticket, now time.Time) approvals.Transition {
+	var s submitted
+	s.result, s.err = e.Store.SubmitAndBegin(submitCtx, c.req, func(t approvals.Ticket, now time.Time) approvals.Transition {
 		last = x.decideAtOpen(ctx, t, now)
 		if last.intent && !enter() {
 			last = decision{}
@@ -95,22 +110,23 @@ func (c *submittedCall) run(submitCtx context.Context, e *Executor) {
 	})
 	x.lastDecision = last
 
-	switch t := c.result.Ticket; {
-	case c.submitErr == nil && t.ID == id && last.intent && x.hasOwnIntent(last.claim, t):
+	switch t := s.result.Ticket; {
+	case s.err == nil && t.ID == id && last.intent && x.hasOwnIntent(last.claim, t):
 		x.adopt(last, t)
 		c.abandon = time.AfterFunc(attachTimeout, func() { e.submittedCalls.Delete(id); c.attach(nil) })
 		e.submittedCalls.Store(id, c)
-	case c.submitErr != nil && last.intent: // the commit may have succeeded
-		c.attach(nil) // the request gets the error, and reads the stored response if it finds the ticket
-	default:
+	case s.err == nil || !last.intent: // otherwise the commit may have succeeded
 		release() // first, because Direct needs the lock
-		close(c.submitted)
+		c.tell(submitCtx, s)
 		return
 	}
-	close(c.submitted)
 	defer release()
 	defer context.AfterFunc(e.directCalls.accepting(), c.endStream)() //nolint:contextcheck // it ends with the process
-	c.err = c.send(ctx, x)
+	waits := c.tell(submitCtx, s)
+	if !waits {
+		c.attach(nil) // the request reads the stored response if it finds the ticket
+	}
+	c.err = c.send(ctx, x, waits)
 	if c.err != nil && !errors.Is(c.err, ErrIncomplete) && approvals.ErrorCode(c.err) == "" {
 		e.Log.WarnContext(ctx, "cannot make an allowed call; the sweep will check its ticket", slog.String("ticket_id", id), slog.Any("error", c.err))
 	}
@@ -130,27 +146,28 @@ func (x *execution) decideAtOpen(ctx context.Context, t approvals.Ticket, now ti
 }
 
 // send makes the call. If the commit's response was lost, it first finds out whether the ticket exists.
-func (c *submittedCall) send(ctx context.Context, x *execution) (err error) {
+func (c *submittedCall) send(ctx context.Context, x *execution, requestWaits bool) (err error) {
 	defer func() { // no job's worker recovers this goroutine
 		if p := recover(); p != nil {
 			err = fmt.Errorf("the stored ticket is inconsistent: %v", p)
 		}
 	}()
+	first := stepSend
 	if x.stage != begun {
 		began := x.e.Now()
 		err := x.e.untilAvailable(ctx, func(ctx context.Context) error { return x.e.Store.AwaitSubmit(ctx, c.req) })
 		if err != nil {
 			return err
 		}
-		// Under on_repeat, resume releases the call, because its request has got an error.
-		if x.e.Now().Sub(began) > x.e.BeginTimeout || x.lastDecision.transition.Ticket.SentOnRepeat() {
-			return x.resume(ctx, db.ErrUnavailable)
-		}
-		if err := x.commit(ctx); err != nil {
-			return x.resume(ctx, err)
+		first = stepClaim // it finds the intent
+		if x.e.Now().Sub(began) > x.e.BeginTimeout {
+			first = stepConfirm
 		}
 	}
-	return x.sendAndRecord(ctx)
+	if !requestWaits && x.lastDecision.transition.Ticket.SentOnRepeat() {
+		first = stepConfirm // it records the call as not sent, because no request waits
+	}
+	return x.run(ctx, first).err
 }
 
 // attach sets the sink, unless one is set. nil means that no request wants the response.

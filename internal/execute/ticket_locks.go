@@ -4,7 +4,7 @@ import "sync"
 
 // ticketLocks holds the tickets that this process is executing. A second job for a locked ticket does not wait, but it
 // must not be lost: it may have been inserted because the current claim was released. The lock's holder therefore
-// checks the ticket once more.
+// checks the ticket once more, or inserts the job again.
 type ticketLocks struct {
 	mu    sync.Mutex
 	again map[string]bool // by ticket id: whether another job arrived meanwhile
@@ -25,22 +25,22 @@ func (l *ticketLocks) tryLock(id string) bool {
 	return true
 }
 
-// mustRepeat reports whether another job arrived since the last call. If none did, it unlocks the ticket.
-func (l *ticketLocks) mustRepeat(id string) bool {
+// takeRepeat reports whether another job has arrived since the last call.
+func (l *ticketLocks) takeRepeat(id string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.again[id] {
-		l.again[id] = false
-		return true
-	}
-	delete(l.again, id)
-	return false
+	again := l.again[id]
+	l.again[id] = false
+	return again
 }
 
-func (l *ticketLocks) unlock(id string) {
+// unlock reports whether another job has arrived that takeRepeat has not reported.
+func (l *ticketLocks) unlock(id string) (again bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	again = l.again[id]
 	delete(l.again, id)
+	return again
 }
 
 func (l *ticketLocks) holds(id string) bool {

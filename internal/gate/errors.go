@@ -18,6 +18,8 @@ func (h *Call) StillWaiting(ctx context.Context) error {
 	t := h.Ticket
 	var status string
 	switch {
+	case t.AwaitsRetry():
+		status = "the call is approved, and waits for another attempt"
 	case t.SentOnRepeat() && t.State != approvals.Executing:
 		status = onRepeatStatus(t)
 	case t.State == approvals.NeedsInfo && t.Question != nil:
@@ -35,8 +37,8 @@ func (h *Call) StillWaiting(ctx context.Context) error {
 	}
 	if stop := t.OnHold(h.gate.Store.Hold()); stop != approvals.HoldNone {
 		status += ". No call is sent now, because " + stop.Why()
-	} else if h.heldBack && t.AwaitsRequest() {
-		status += ". The call could not start while this request waited, because it met a limit or its upstream cannot be reached"
+	} else if w := h.gate.WaitOf(ctx, t); w != nil && w.Unusual {
+		status += ". " + strings.TrimSuffix(w.Text(UTC), ".")
 	}
 	advice := h.repeatAdvice(ctx)
 	if past, found := h.Uncollected(ctx); found {
@@ -46,11 +48,8 @@ func (h *Call) StillWaiting(ctx context.Context) error {
 	return AboutTicket(problem.New(problem.NoResult, "%s.%s %s Ticket: %s", status, h.waitLimit(), advice, h.gate.TicketLink(t.ID)), t)
 }
 
-// unconfirmedError returns the error for a write whose ticket may have been stored. Clients do not retry it.
-func (g *Gate) unconfirmedError(id string, cause error) error {
-	return problem.New(problem.NoResult, "the database did not confirm this request, so its call may still be sent. Read the ticket before "+
-		"you repeat the request. If the database is back and has no such ticket, nothing was sent. Ticket: %s", g.TicketLink(id)).Because(cause)
-}
+// UTC writes a time for a client.
+func UTC(at time.Time) string { return at.UTC().Format(time.RFC3339) }
 
 // repeatAdvice tells the client how to get the result. It promises only that an identical request joins: some programs
 // put the time into the body, so running them again makes another call.
@@ -80,7 +79,7 @@ func (h *Call) JoinTerms() string {
 		return ""
 	case join.Mode == db.JoinByKey:
 		return "if it has the same idempotency key"
-	case t.SentOnRepeat() && t.State != approvals.Executing:
+	case t.SentOnRepeat() && t.State != approvals.Executing, t.AwaitsRequest():
 		return "until the call is sent"
 	case join.Waiting.OnRepeat:
 		return "only while a write is still running"

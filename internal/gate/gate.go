@@ -30,6 +30,7 @@ type Store interface {
 	ReadResult(ctx context.Context, ref db.Ref, by approvals.Actor) (approvals.Result, error)
 	Subscribe(t db.Topic) *db.Subscription
 	Hold() approvals.Hold
+	Delay(ctx context.Context, t approvals.Ticket) (approvals.Delay, error)
 	SetBack() time.Time
 	Endpoint(ctx context.Context, caller, origin string) (db.Endpoint, error)
 	WantVerification(ctx context.Context, caller, origin, probeURL string) (wait time.Duration, err error)

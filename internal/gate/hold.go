@@ -41,7 +41,7 @@ type Call struct {
 	canStream bool
 	// resumed means that the client named the ticket. arrivedLate means that the ticket had ended before this request.
 	resumed, arrivedLate bool
-	// heldBack means that a halt or a limit has delayed a call that awaits a request.
+	// heldBack means that a halt or a limit has delayed a call that awaits a request, or that has retry_on.
 	heldBack bool
 	// waiter is the request's place at its ticket, unless its delivery is untracked.
 	waiter repeat.Waiter
@@ -107,14 +107,40 @@ func (h *Call) Wait(ctx context.Context, w Wait) (responded bool) {
 		if h.Ticket.State.Open() || h.TakenOver() {
 			return false
 		}
-		if h.awaitStart(ctx, w, deadline.Sub(h.gate.Now())) {
+		if h.awaitOutcome(ctx, w, deadline) {
 			return true
 		}
-		h.awaitWhile(ctx, h.Upstream.Timeout+RecordingGrace, approvals.Executing)
 		if !h.Ticket.State.Open() { // an approval can lapse, which reopens the ticket
 			return false
 		}
 	}
+}
+
+// awaitOutcome waits for each attempt of an approved call to start and to end. It waits for a start until the deadline,
+// and for an attempt in flight as long as that may take. It returns true as soon as w.Receive does.
+func (h *Call) awaitOutcome(ctx context.Context, w Wait, deadline time.Time) (responded bool) {
+	inFlight, graceEnd := h.Upstream.Timeout+RecordingGrace, h.gate.Now().Add(startGrace)
+	for {
+		version := h.Ticket.Version
+		if h.awaitStart(ctx, w, deadline, graceEnd) {
+			return true
+		}
+		if len(h.Ticket.Plan.RetryOn) == 0 {
+			h.awaitWhile(ctx, inFlight, approvals.Executing)
+			return false
+		}
+		if h.Ticket.State == approvals.Executing && !h.Ticket.AwaitsRetry() {
+			h.Ticket, h.waitErr = h.gate.AwaitTicket(ctx, h.client, h.Ticket, inFlight, changedSince(h.Ticket))
+		}
+		h.heldBack = h.heldBack || h.Ticket.AwaitsSend() // a repeat must join a call that is still to be sent
+		if h.Ticket.State != approvals.Executing || h.Ticket.Version == version {
+			return false
+		}
+	}
+}
+
+func changedSince(t approvals.Ticket) WaitCondition {
+	return func(version int64, _ approvals.State) bool { return version != t.Version }
 }
 
 // waitUnheld waits only as long as the client asked, unless the call needs no approval and so ends soon.

@@ -45,15 +45,23 @@ func withLateApproval(c *Client, r Request) db.SubmitRequest {
 	return submit
 }
 
-// awaitStart waits up to length or startGrace for an approved call to start. No worker starts a call that awaits a
-// request, so this request keeps trying: a halt or a limit may refuse it at first. It returns true as soon as w.Receive does.
-func (h *Call) awaitStart(ctx context.Context, w Wait, length time.Duration) (responded bool) {
-	started := func(_ int64, state approvals.State) bool { return state != approvals.Approved }
+// started returns the condition that the ticket's next attempt may have started.
+func (h *Call) started() WaitCondition {
+	if h.Ticket.AwaitsRetry() && len(h.Ticket.Plan.RetryOn) > 0 {
+		return changedSince(h.Ticket)
+	}
+	return func(_ int64, state approvals.State) bool { return state != approvals.Approved }
+}
+
+// awaitStart waits for an attempt to start, until the time that the client asked for, or until graceEnd. No worker starts
+// a call that awaits a request, so this request keeps trying: a halt or a limit may refuse it at first. It returns true as
+// soon as w.Receive does.
+func (h *Call) awaitStart(ctx context.Context, w Wait, asked, graceEnd time.Time) (responded bool) {
 	if !h.Ticket.AwaitsRequest() {
-		h.awaitWithGrace(ctx, length, startGrace, started)
+		h.awaitWithGrace(ctx, asked.Sub(h.gate.Now()), graceEnd.Sub(h.gate.Now()), h.started())
 		return false
 	}
-	asked, deadline := h.gate.Now().Add(length), h.gate.Now().Add(max(length, startGrace))
+	deadline := slices.MaxFunc([]time.Time{asked, graceEnd}, time.Time.Compare)
 	var permitted time.Time // until when a worker may start the call
 	for pause := minSendRetry; h.Ticket.AwaitsRequest() && ctx.Err() == nil && !h.gate.Drained(); pause = min(2*pause, maxSendRetry) {
 		var err error
@@ -61,6 +69,7 @@ func (h *Call) awaitStart(ctx context.Context, w Wait, length time.Duration) (re
 		switch remaining := deadline.Sub(h.gate.Now()); {
 		case remaining <= 0, !h.renew(ctx): // a newer request may have taken over
 			return false
+		case h.Ticket.RetryAt().After(h.gate.Now()):
 		case sendsItself:
 			if h.sendHere(ctx, w) {
 				return true
@@ -69,7 +78,7 @@ func (h *Call) awaitStart(ctx context.Context, w Wait, length time.Duration) (re
 			h.RequestSend(ctx)
 			permitted = h.gate.Now().Add(requestedFor)
 		}
-		h.Ticket, err = h.gate.AwaitTicket(ctx, h.client, h.Ticket, jitter(pause), started)
+		h.Ticket, err = h.gate.AwaitTicket(ctx, h.client, h.Ticket, jitter(pause), h.started())
 		hadItsTurn := sendsItself || pause == maxSendRetry || h.stopped() // a worker needs a moment even if nothing is in the way
 		if ctx.Err() == nil && h.Ticket.AwaitsRequest() && hadItsTurn {
 			h.heldBack = true

@@ -13,7 +13,6 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/call/repeat"
-	"countersign/internal/postgres/durable"
 	"countersign/internal/web/problem"
 	"countersign/policy"
 )
@@ -242,7 +241,7 @@ func (g *Gate) submit(ctx context.Context, c *Client, r Request) (*Call, error) 
 	case errors.Is(err, repeat.ErrMayNotJoin):
 		return nil, problem.New(problem.ScopeMissing, "this request repeats an earlier one, and joining its ticket needs the scope %q, "+
 			"which this key lacks; nothing was sent for this request. To make a second call, send an Idempotency-Key of your own", policy.ScopeRead)
-	case retryMaySendTwice(call.request, err):
+	case retryIsNewWrite(call.request) && mayLeaveCall(call.request, err):
 		return nil, g.unconfirmedError(call.request.Submission.ID, err)
 	case err != nil:
 		return nil, fmt.Errorf("submit a ticket: %w", RefusedSubmit(err, false))
@@ -287,14 +286,6 @@ func (g *Gate) submitOrFind(ctx context.Context, c *Client, request db.SubmitReq
 		return db.SubmitResult{}, err
 	}
 	return db.SubmitResult{Ticket: before, Replayed: true}, nil
-}
-
-// retryMaySendTwice reports whether a failed submit may have opened a ticket whose write is sent without its request,
-// and which a retry would not find.
-func retryMaySendTwice(r db.SubmitRequest, err error) bool {
-	mayBeStored := errors.Is(err, durable.ErrCommitUnknown) || errors.Is(err, context.DeadlineExceeded)
-	sentLater := AnyPlan(r, func(p approvals.Plan) bool { return p.Action != approvals.ActionDeny && !p.OnRepeat })
-	return mayBeStored && sentLater && r.Key.Route == unkeyedRoute && repeat.EffectOf(r.Submission.Call) != repeat.Reads
 }
 
 // Resume returns the call of one of the caller's tickets, in order to wait for it or to collect its outcome.

@@ -11,6 +11,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/account"
 	"countersign/internal/web/problem"
 )
 
@@ -41,6 +42,21 @@ func (g *Gate) FindTicket(ctx context.Context, c *Client, id string) (db.Ref, er
 		return db.Ref{ID: id}, nil
 	}
 	return db.Ref{ID: id}, g.CheckRetention(ctx, c, db.Ref{ID: id})
+}
+
+// firstTryWithin is how long after a change of a ticket no worker is assumed to have found a delay yet. The response to a
+// submit or an approval thus needs no further query.
+const firstTryWithin = 250 * time.Millisecond
+
+// WaitOf returns why an approved call waits, or nil. If the store fails, it returns what the ticket shows by itself.
+func (g *Gate) WaitOf(ctx context.Context, t approvals.Ticket) *account.Wait {
+	now, delay := g.Now(), approvals.Delay(t.OnHold(g.Store.Hold()))
+	if t.AwaitsSend() && now.Sub(t.UpdatedAt).Abs() > firstTryWithin {
+		ctx, cancel := context.WithTimeout(ctx, g.Timeout/3)
+		defer cancel()
+		delay, _ = g.Store.Delay(ctx, t)
+	}
+	return account.WaitOf(t, delay, now)
 }
 
 // RetentionCutoff returns the earliest finish time of a readable ticket, or the zero time if tickets are kept forever.

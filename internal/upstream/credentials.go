@@ -47,6 +47,9 @@ func target(u policy.Upstream, keys TLS) egress.Upstream {
 		RequestHeaders: u.RequestHeaders, ResponseHeaders: u.ResponseHeaders, Paths: u.Paths, SetHeaders: u.SetHeaders,
 		RootCAs: keys.Authorities, ClientCertificates: keys.Certificates, Proxy: u.Proxy, ObjectStore: upstreamauth.ObjectStore(u.Auth),
 	}
+	if slices.Contains(u.ResponseHeaders, "location") { // some APIs use these instead; in the list, they would change its digest
+		out.ResponseHeaders = append(slices.Clip(u.ResponseHeaders), "azure-asyncoperation", "operation-location")
+	}
 	if u.BaseURL != nil && u.BaseURL.RawQuery != "" { // package mcpclient sends it with each request
 		out.BaseURL = new(*u.BaseURL)
 		out.BaseURL.RawQuery = ""

@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"countersign/approvals"
 	"countersign/db"
 	"countersign/egress"
 	"countersign/health"
@@ -40,6 +41,19 @@ func Lanes(config *policy.Config, upstream, caller string) (out []db.Lane) {
 	return out
 }
 
+// TicketLanes is [Lanes] with those that apply only to a call that people approved: its order, and its upstream's pause.
+func TicketLanes(config *policy.Config, t approvals.Ticket) (out []db.Lane) {
+	if lane, ordered := db.OrderLane(t); ordered {
+		out = append(out, lane)
+	}
+	if u, _ := config.Upstream(t.Call.Upstream); u.Pauses() && len(t.Plan.Stages) > 0 {
+		out = append(out, pausableLane(u))
+	}
+	return append(out, Lanes(config, t.Call.Upstream, t.Caller)...)
+}
+
+func pausableLane(u policy.Upstream) db.Lane { return db.Lane{Upstream: u.Name, Pausable: true} }
+
 func upstreamLane(u policy.Upstream) db.Lane {
 	return db.Lane{Upstream: u.Name, Slots: u.Concurrency, Limits: health.Limits{
 		Rate:    health.Rate{N: u.Rate.N, Per: u.Rate.Per},
@@ -51,6 +65,9 @@ func upstreamLane(u policy.Upstream) db.Lane {
 func LaneNamed(config *policy.Config, name string) db.Lane {
 	for _, u := range config.Upstreams {
 		if lane := upstreamLane(u); lane.Name() == name {
+			return lane
+		}
+		if lane := pausableLane(u); u.Pauses() && lane.Name() == name {
 			return lane
 		}
 	}

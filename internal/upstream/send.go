@@ -2,7 +2,7 @@
 // previews all go through [Sender.Send].
 //
 // The package owns the credentials, the retries, the limits and the circuit breaker's verdict. Package egress below it
-// makes one guarded HTTP exchange. Package jobs above it decides whether a call may be sent, and records the outcome.
+// makes one guarded HTTP exchange. Package execute above it decides whether a call may be sent, and records the outcome.
 package upstream
 
 import (

@@ -202,10 +202,12 @@ upstreams:
     hold: 45s                                 # how long a request waits for its approval
     late_approval: on_repeat                  # send an approved call only while a request waits
     idempotent: false
+    retry_on: [429]                           # an approved call waits, and is sent again
     receipt: true                             # send a signed receipt with each call
     max_body: 8MiB                            # replaces server.max_body at the proxy
     max_response: 1MiB
     success: [2xx, 404]
+    success_when: 'response.body.ok == true'
     request_headers: [accept, content-type]
     response_headers: [content-type, etag]
     preset: generic                           # for an SDK at the proxy; the next four override parts of it
@@ -331,6 +333,7 @@ rules:
     late_approval: send                       # overrides the upstream's
     on_stale: end                             # a stale approval ends the ticket
     success: [2xx, 404, 410]                  # already deleted counts as success
+    success_when: 'response.status != 200 || response.body.deleted == true'
     idempotency_key: required
     justification: {pattern: 'CHG-[0-9]+', link: "https://tickets.example.com/{match}"}
     sensitive: true                           # callbacks never carry the result

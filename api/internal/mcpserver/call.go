@@ -54,7 +54,7 @@ func (m *Server) callTool(ctx context.Context, r *post, request *mcp.CallToolReq
 		return takenOverResult(h.Ticket), nil
 	case asTask && direct == nil && !h.Ticket.Done():
 		h.AwaitRepeat(ctx)
-		return &taskResult{ResultType: "task", taskFields: workingTask(h.Ticket, uncollectedText(ctx, h)+m.statusText(r.x, h.Ticket)+joinedText(h))}, nil
+		return &taskResult{ResultType: "task", taskFields: workingTask(h.Ticket, uncollectedText(ctx, h)+m.statusText(ctx, r.x, h.Ticket)+joinedText(h))}, nil
 	}
 	return m.outcome(ctx, r.x, h, direct, 0), nil
 }
@@ -170,7 +170,7 @@ func (m *Server) reportProgress(ctx context.Context, x *exchange.Exchange, t app
 	notify := func() {
 		sent++
 		// A notification that cannot be sent is not needed: the client has left.
-		_ = request.Session.NotifyProgress(ctx, &mcp.ProgressNotificationParams{ProgressToken: token, Progress: sent, Message: m.statusText(x, t)})
+		_ = request.Session.NotifyProgress(ctx, &mcp.ProgressNotificationParams{ProgressToken: token, Progress: sent, Message: m.statusText(ctx, x, t)})
 	}
 	if t.State.Open() {
 		notify()
@@ -224,14 +224,14 @@ func (m *Server) collectOutcome(ctx context.Context, h *gate.Call, response *app
 		}
 		return withTicket(result, t), h.Deliver(ctx, how)
 	}
-	result := m.sourceOf(h.Upstream).result(h.Upstream, t, *response, offset)
-	fitResult(result, postOf(ctx).revision)
-	if !t.Done() { // the ticket was read before the direct send
-		t.State = approvals.Succeeded
-		if result.IsError {
-			t.State = approvals.Failed
+	if !t.Done() { // it was read before the direct send, and the response alone does not say how it ended
+		var err error
+		if t, err = m.Gate.Store.Ticket(ctx, db.Ref{ID: t.ID, Caller: t.Caller}); err != nil {
+			return nil, err
 		}
 	}
+	result := withFailure(m.sourceOf(h.Upstream).result(h.Upstream, t, *response, offset), t)
+	fitResult(result, postOf(ctx).revision)
 	how.Incomplete = response.Truncated && result.IsError
 	addNotice(withTicket(result, t), h, how, withAge)
 	return result, h.Deliver(ctx, how)

@@ -15,6 +15,7 @@ import (
 
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
+	"countersign/internal/account"
 	"countersign/internal/call/callcheck"
 	"countersign/internal/gate"
 	"countersign/internal/openapi/openapitool"
@@ -233,16 +234,15 @@ func jsonString(value []byte) (text string, ok bool) {
 
 // result returns two texts: what happened, and the response body.
 func (httpTools) result(upstream policy.Upstream, t approvals.Ticket, r approvals.Result, offset int) *mcp.CallToolResult {
-	success := make([]approvals.StatusRange, len(upstream.Success))
-	for i, statuses := range upstream.Success {
-		success[i] = approvals.StatusRange(statuses)
-	}
-	failed := t.State != approvals.Succeeded && (t.Done() || !t.Plan.Succeeded(r.Status, success))
+	failed := t.State != approvals.Succeeded
 	var head strings.Builder
 	if failed {
 		fmt.Fprintf(&head, "The call was made, but it FAILED: the upstream responded with status %d. Read the response before you retry; a retry is a new call.", r.Status)
 	} else {
 		fmt.Fprintf(&head, "The call was made. The upstream responded with status %d.", r.Status)
+	}
+	if account.OfFinal(t).Accepted {
+		head.WriteString(" It has accepted the call, and may not have finished it.")
 	}
 	if r.Truncated {
 		fmt.Fprintf(&head, " The response is incomplete: only its first %d bytes were kept.%s", len(r.Body), maxResponseText(upstream, r))

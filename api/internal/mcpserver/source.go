@@ -21,8 +21,7 @@ type toolSource interface {
 	// call turns a tool's arguments, a JSON object, into a checked call. A *jsonrpc.Error is sent as it is. Any other
 	// error becomes a result which says that the call was not made.
 	call(ctx context.Context, x *exchange.Exchange, name string, arguments json.RawMessage) (toolCall, error)
-	// result turns the upstream's response into a tool result, starting at a byte offset. After a direct send, only
-	// the ticket's ID, call and plan are current.
+	// result turns the upstream's response into a tool result, starting at a byte offset.
 	result(upstream policy.Upstream, t approvals.Ticket, r approvals.Result, offset int) *mcp.CallToolResult
 }
 

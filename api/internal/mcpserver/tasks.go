@@ -128,7 +128,7 @@ func (m *Server) getTask(ctx context.Context, x *exchange.Exchange, p *taskParam
 		return m.finishedTask(ctx, h)
 	}
 	h.RequestSend(ctx) // a poll counts as a waiting request
-	task := workingTask(t, m.statusText(x, t))
+	task := workingTask(t, m.statusText(ctx, x, t))
 	if t.State == approvals.NeedsInfo && t.Question != nil && declaresForms(p.Meta) {
 		task.Status, task.InputRequests = "input_required", map[string]any{questionKey(t): questionForm(*t.Question)}
 	}

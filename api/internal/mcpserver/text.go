@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -106,16 +107,21 @@ func notYetText(a account.Account) string {
 }
 
 // statusText says where an unfinished ticket stands.
-func (m *Server) statusText(x *exchange.Exchange, t approvals.Ticket) string {
+func (m *Server) statusText(ctx context.Context, x *exchange.Exchange, t approvals.Ticket) string {
 	a := m.account(x, t)
 	notYet := notYetText(a)
+	wait := m.Gate.WaitOf(ctx, t)
 	switch stop := t.OnHold(m.Gate.Store.Hold()); {
 	case t.State == approvals.NeedsInfo && t.Question != nil:
 		return notYet + fmt.Sprintf("The approver %s asks: %q Reply to question %d with answer_question. Ticket: %s", t.Question.Person, t.Question.Text, t.Questions, t.ID)
 	case t.State.Open():
 		return notYet + neededText(t, a) + " Ticket: " + t.ID
+	case t.AwaitsRetry():
+		return "The call has NOT finished yet. " + wait.Text(gate.UTC) + " Ticket: " + t.ID
 	case stop != approvals.HoldNone:
 		return notYet + "It is approved, but no call is sent now, because " + stop.Why() + ". Ticket: " + t.ID
+	case wait != nil && wait.Unusual:
+		return notYet + "It is approved. " + wait.Text(gate.UTC) + " Ticket: " + t.ID
 	case t.State == approvals.Approved:
 		return notYet + "It is approved and waits to be sent. Ticket: " + t.ID
 	}
@@ -142,7 +148,7 @@ func neededText(t approvals.Ticket, a account.Account) string {
 func (m *Server) unfinishedText(ctx context.Context, x *exchange.Exchange, h *gate.Call) string {
 	t := h.Ticket
 	joins := h.AwaitRepeat(ctx) && x.APIKey.May(policy.ScopeRead)
-	text := uncollectedText(ctx, h) + m.statusText(x, t) + joinedText(h) + "\nDo not report it as done. "
+	text := uncollectedText(ctx, h) + m.statusText(ctx, x, t) + joinedText(h) + "\nDo not report it as done. "
 	if t.State == approvals.NeedsInfo {
 		text += fmt.Sprintf(`Call answer_question with {"ticket": %q, "question": %d, "answer": "..."} first. `, t.ID, t.Questions)
 	}
@@ -166,6 +172,19 @@ func uncollectedText(ctx context.Context, h *gate.Call) string {
 	}
 	return fmt.Sprintf(`An earlier identical call WAS sent at %s. To get its outcome, call wait_for_ticket with {"ticket": %q}. `+
 		"What follows is about a second call, which cancel_ticket withdraws.\n", past.At.UTC().Format(time.RFC3339), past.ID)
+}
+
+// withFailure makes the result of a failed ticket an error, and says first what the response does not say by itself.
+func withFailure(r *mcp.CallToolResult, t approvals.Ticket) *mcp.CallToolResult {
+	if t.State != approvals.Failed || t.Problem == nil {
+		return r
+	}
+	stopped := t.Problem.Code != "upstream_error"
+	if !r.IsError || stopped || t.InDoubt(time.Time{}) {
+		r.Content = slices.Insert(r.Content, 0, mcp.Content(&mcp.TextContent{Text: "The call FAILED: " + gate.WhyEnded(t) + "."}))
+	}
+	r.IsError = true
+	return r
 }
 
 // noResponseText describes a ticket that ended without a response: whether the call was made, why, and whether to retry.

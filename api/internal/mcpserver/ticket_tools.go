@@ -10,6 +10,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/account"
+	"countersign/internal/gate"
 	"countersign/policy"
 )
 
@@ -116,6 +117,8 @@ func (m *Server) cancelTicket(ctx context.Context, x *exchange.Exchange, _ *mcp.
 		return withTicket(textResult(noResponseText(t), err != nil), t), nil
 	case err != nil:
 		return nil, err
+	case t.Done() && t.State != approvals.Cancelled:
+		return withTicket(textResult(fmt.Sprintf("The call will NOT be sent again. Ticket %s is %s: %s.", t.ID, t.State, gate.WhyEnded(t)), false), t), nil
 	case t.State != approvals.Cancelled:
 		return withTicket(textResult(fmt.Sprintf("The call was NOT cancelled: it is already being sent. "+
 			`To get the outcome, call wait_for_ticket with {"ticket": %q}.`, t.ID), true), t), nil

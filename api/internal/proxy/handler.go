@@ -80,9 +80,9 @@ func (p *Handler) Serve(c echo.Context) error {
 	case h.TakenOver():
 		return h.TakenOverError()
 	case h.Ticket.Done():
-		return p.respondStored(c, x, h)
+		return h.Failure(p.respondStored(c, x, h))
 	case held:
 		return withHelmAdvice(c.Request(), h.StillWaiting(ctx))
 	}
-	return p.Accepted(c, h.Ticket, f.wait)
+	return h.Failure(p.Accepted(c, h.Ticket, f.wait))
 }

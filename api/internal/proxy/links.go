@@ -34,7 +34,7 @@ type Origins struct {
 // RewriteLinks points the URLs in the response's headers at the proxy. A client sends its Countersign key to the URLs
 // it follows, so they must lead neither straight to the upstream nor to another route of Countersign.
 func RewriteLinks(h http.Header, status int, call approvals.Call, at Origins) {
-	for _, name := range []string{"Content-Location", "Link", "Location"} {
+	for _, name := range []string{"Azure-Asyncoperation", "Content-Location", "Link", "Location", "Operation-Location"} {
 		lines := h.Values(name)
 		if len(lines) == 0 {
 			continue

@@ -11,7 +11,6 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"countersign/approvals"
-	"countersign/db/internal/pg"
 	"countersign/db/internal/tickets"
 	"countersign/health"
 )
@@ -24,11 +23,22 @@ type Lane struct {
 	Slots int
 	// Limits are its rate limit and circuit breaker. The zero value has neither.
 	Limits health.Limits
+	// Pausable selects the upstream's second lane, which a 429 pauses. It has no other limit, and allowed calls skip it.
+	Pausable bool
+	// PauseFor makes [Store.EndCall] pause the lane.
+	PauseFor time.Duration
+	// order is the name of an [OrderLane].
+	order string
 }
 
 // Name identifies the lane, such as upstream/billing or caller/payroll-bot.
 func (l Lane) Name() string {
-	if l.Upstream != "" {
+	switch {
+	case l.order != "":
+		return l.order
+	case l.Pausable:
+		return "paused/" + l.Upstream
+	case l.Upstream != "":
 		return "upstream/" + l.Upstream
 	}
 	return "caller/" + l.Caller
@@ -43,6 +53,8 @@ type NoRoomError struct {
 	Wait time.Duration
 	// Open reports whether the circuit breaker is open.
 	Open bool
+	// Reason says which limit it is.
+	Reason approvals.Delay
 }
 
 // Error implements error.
@@ -69,9 +81,17 @@ func (s *Store) Claim(ctx context.Context, id string, lanes func(approvals.Ticke
 		}
 		return claim(t, unproven, now)
 	})
+	var place placeInOrder
+	readProof := c.Hook.Read
+	c.Hook.Read = func(tx *tickets.Tx) {
+		readProof(tx)
+		if t, cached := s.tickets.CachedTicket(id); !cached || t.Target() != "" {
+			place.queueRead(tx, id)
+		}
+	}
 	c.Hook.Write = func(ctx context.Context, tx *tickets.Tx, c *tickets.Change) error {
 		if c.Refusal == nil && !c.Transition.Empty() {
-			return enterLanes(ctx, tx, c, lanes(c.Transition.Ticket))
+			return enterLanes(ctx, tx, c, lanes(c.Transition.Ticket), place)
 		}
 		return nil
 	}
@@ -80,27 +100,44 @@ func (s *Store) Claim(ctx context.Context, id string, lanes func(approvals.Ticke
 
 // enterLanes admits a claimed call to its lanes. If one is full, it discards the claim and queues
 // the ticket for that lane.
-func enterLanes(ctx context.Context, tx *tickets.Tx, c *tickets.Change, lanes []Lane) error {
-	if len(lanes) == 0 {
-		return nil
-	}
-	if !tx.Exclusive {
+func enterLanes(ctx context.Context, tx *tickets.Tx, c *tickets.Change, lanes []Lane, place placeInOrder) error {
+	t := c.Before
+	limits := slices.DeleteFunc(slices.Clone(lanes), func(l Lane) bool { return l.order != "" })
+	ordered := len(limits) < len(lanes)
+	switch {
+	case !tx.Exclusive && (len(limits) > 0 || ordered && !place.certain(t)):
 		c.Block()
 		return nil
+	case ordered && place.behind:
+		queue(tx, c, &NoRoomError{Lane: orderLaneName(t), Reason: approvals.DelayOrder})
+		return nil
+	case len(limits) == 0:
+		return nil
 	}
-	full, err := admit(ctx, tx, lanes)
-	if err != nil || full == nil {
+	older, err := yieldsOnlySlot(ctx, tx, t, limits)
+	if err != nil {
 		return err
 	}
-	t := c.Transition.Ticket
-	tx.Queue(`INSERT INTO lane_waiting (ticket_id, lane, caller, since, until) VALUES ($1, $2, $3, $4, $5)
-		ON CONFLICT (ticket_id) DO UPDATE SET lane = excluded.lane`, t.ID, full.Lane, t.Caller, t.ApprovedAt, t.ExecuteBy)
-	c.Discard(full)
-	return nil
+	full, err := admit(ctx, tx, limits, older)
+	if full != nil {
+		queue(tx, c, full)
+	}
+	return err
 }
 
-// admit locks the lanes and counts a call in each, or returns the first that is full.
-func admit(ctx context.Context, tx pgx.Tx, lanes []Lane) (*NoRoomError, error) {
+// queue discards a claim, and queues its ticket for the lane that is full.
+func queue(tx *tickets.Tx, c *tickets.Change, full *NoRoomError) {
+	t := c.Before
+	tx.Queue(`INSERT INTO lane_waiting (ticket_id, lane, caller, since, until) VALUES ($1, $2, $3, $4, $5)
+		ON CONFLICT (ticket_id) DO UPDATE SET lane = excluded.lane, since = excluded.since, until = excluded.until`,
+		t.ID, full.Lane, t.Caller, t.ReadyAt(), t.ExecuteBy)
+	tx.Queue(noteDelay, t.ID, full.Reason)
+	c.Discard(full)
+}
+
+// admit locks the lanes and counts a call in each, or returns the first that is full. yields means that the upstream's
+// slots are for an older call.
+func admit(ctx context.Context, tx pgx.Tx, lanes []Lane, yields bool) (*NoRoomError, error) {
 	snapshot, err := lockLanes(ctx, tx, lanes)
 	if err != nil {
 		return nil, err
@@ -108,12 +145,13 @@ func admit(ctx context.Context, tx pgx.Tx, lanes []Lane) (*NoRoomError, error) {
 	b := &pgx.Batch{}
 	for _, l := range lanes {
 		state := snapshot.health[l.Name()]
-		if l.Slots > 0 && snapshot.claimed(l) >= l.Slots {
-			return &NoRoomError{Lane: l.Name()}, nil
-		}
 		after, wait := state.Admit(snapshot.now, l.Limits)
+		reason := l.delay(state, wait, snapshot.now)
+		if l.Slots > 0 && (snapshot.claimed(l) >= l.Slots || yields && l.Upstream != "") {
+			return &NoRoomError{Lane: l.Name(), Reason: reason}, nil
+		}
 		if wait > 0 {
-			return &NoRoomError{Lane: l.Name(), Wait: wait, Open: state.Open(snapshot.now)}, nil
+			return &NoRoomError{Lane: l.Name(), Wait: wait, Open: state.Open(snapshot.now), Reason: reason}, nil
 		}
 		if err := queueHealth(b, l, state, after); err != nil {
 			return nil, err
@@ -123,6 +161,21 @@ func admit(ctx context.Context, tx pgx.Tx, lanes []Lane) (*NoRoomError, error) {
 		return nil, nil
 	}
 	return nil, tx.SendBatch(ctx, b).Close()
+}
+
+// delay names the limit that keeps a call out of the lane. wait comes from [health.State.Admit].
+func (l Lane) delay(state health.State, wait time.Duration, now time.Time) approvals.Delay {
+	switch {
+	case l.Pausable:
+		return approvals.DelayPaused
+	case l.Upstream == "":
+		return approvals.DelayCaller
+	case state.Blocks(now, l.Limits.Breaker):
+		return approvals.DelayBreaker
+	case wait > 0:
+		return approvals.DelayRate
+	}
+	return approvals.DelayConcurrency
 }
 
 // laneSnapshot is the state of some lanes at one time.
@@ -244,20 +297,35 @@ func (v Verdict) apply(state health.State, now time.Time, l health.Limits) healt
 }
 
 // EndCall is Advance for the transition that ends a claimed call. It also records the verdict in the
-// lanes that have a circuit breaker.
+// lanes that have a circuit breaker, and pauses those that have PauseFor.
 func (s *Store) EndCall(ctx context.Context, id string, lanes []Lane, v Verdict, decide tickets.Decide) (approvals.Ticket, error) {
 	watched := withBreaker(lanes)
-	if len(watched) == 0 {
-		return s.tickets.Advance(ctx, tickets.Ref{ID: id}, decide)
-	}
-	return tickets.Commit(ctx, s.tickets, &tickets.Change{Ref: tickets.Ref{ID: id}, Decide: decide, Exclusive: true, Hook: tickets.Hook{
+	return tickets.Commit(ctx, s.tickets, &tickets.Change{Ref: tickets.Ref{ID: id}, Decide: decide, Exclusive: len(watched) > 0, Hook: tickets.Hook{
 		Write: func(ctx context.Context, tx *tickets.Tx, c *tickets.Change) error {
-			if c.Refusal == nil {
-				return recordVerdict(ctx, tx, watched, v)
+			if c.Refusal != nil {
+				return nil //nolint:nilerr // the change reports its refusal
 			}
-			return nil
+			if err := pause(ctx, tx, lanes); err != nil || len(watched) == 0 {
+				return err
+			}
+			return recordVerdict(ctx, tx, watched, v)
 		},
 	}})
+}
+
+// pause pauses the lanes that have PauseFor. It never shortens a pause.
+func pause(ctx context.Context, tx pgx.Tx, lanes []Lane) error {
+	for _, l := range lanes {
+		if l.PauseFor <= 0 {
+			continue
+		}
+		_, err := tx.Exec(ctx, `UPDATE upstream_lanes SET updated_at = clock_timestamp(), health = jsonb_build_object('paused_until',
+			greatest((health->>'paused_until')::timestamptz, clock_timestamp() + $2::interval)) WHERE name = $1`, l.Name(), l.PauseFor)
+		if err != nil {
+			return fmt.Errorf("pause %s: %w", l.Name(), err)
+		}
+	}
+	return nil
 }
 
 // withBreaker returns a copy of the lanes that have a circuit breaker.
@@ -284,102 +352,4 @@ func recordVerdict(ctx context.Context, tx pgx.Tx, lanes []Lane, v Verdict) erro
 		return nil
 	}
 	return tx.SendBatch(ctx, b).Close()
-}
-
-// TakeWaiting removes up to n tickets from the queue of a lane. Tickets of callers with the fewest claimed calls go
-// first, then the earliest approvals. Enqueue or claim each returned ticket; otherwise it waits for the sweeper.
-func (s *Store) TakeWaiting(ctx context.Context, lane string, n int) ([]string, error) {
-	var out []string
-	b := &pgx.Batch{} // one transaction: after the lock, every refused claim is in the queue
-	b.Queue(`SELECT 1 FROM upstream_lanes WHERE name = $1 FOR UPDATE`, lane)
-	b.Queue(takeWaiting, lane, n).Query(func(rows pgx.Rows) (err error) {
-		out, err = pgx.CollectRows(rows, pgx.RowTo[string])
-		return err
-	})
-	return out, pg.Classify(s.pool.SendBatch(ctx, b).Close())
-}
-
-// TakeOverdue removes up to n queued tickets whose execution deadline has passed. Enqueue a job for each: its claim
-// ends the ticket.
-func (s *Store) TakeOverdue(ctx context.Context, n int) ([]string, error) {
-	return pg.QueryIDs(ctx, s.pool, `DELETE FROM lane_waiting WHERE ticket_id IN (
-		SELECT ticket_id FROM lane_waiting WHERE until < statement_timestamp() ORDER BY until LIMIT $1) RETURNING ticket_id`, n)
-}
-
-// takeWaiting reads only the first tickets of each caller, however long the queue is.
-const takeWaiting = `
-	WITH RECURSIVE callers (name) AS (
-		(SELECT caller FROM lane_waiting WHERE lane = $1 ORDER BY caller LIMIT 1)
-		UNION ALL
-		SELECT (SELECT caller FROM lane_waiting WHERE lane = $1 AND caller > name ORDER BY caller LIMIT 1) FROM callers WHERE name IS NOT NULL
-	), busy AS (
-		SELECT t.caller, count(*) AS n FROM tickets t JOIN calls c ON c.ticket_id = t.id
-		WHERE t.claimed_by IS NOT NULL AND NOT ` + isRun + ` AND $1 IN ('upstream/' || c.upstream, 'caller/' || t.caller) GROUP BY 1
-	), first AS (
-		SELECT w.ticket_id, w.since, coalesce(b.n, 0) + row_number() OVER (PARTITION BY w.caller ORDER BY w.since, w.ticket_id) AS turn
-		FROM callers CROSS JOIN LATERAL (
-			SELECT * FROM lane_waiting WHERE lane = $1 AND caller = callers.name ORDER BY since, ticket_id LIMIT $2) w
-		LEFT JOIN busy b ON b.caller = w.caller
-	), taken AS (
-		DELETE FROM lane_waiting WHERE ticket_id IN (SELECT ticket_id FROM first ORDER BY turn, since, ticket_id LIMIT $2) RETURNING ticket_id
-	)
-	SELECT ticket_id FROM taken JOIN first USING (ticket_id) ORDER BY turn, since, ticket_id`
-
-// Line is the queue of a lane.
-type Line struct {
-	// Lane is its name. Waiting counts its tickets, up to 1,000, and Claimed the calls in progress.
-	Lane             string
-	Waiting, Claimed int
-	// Health is the state of the lane's rate limit and circuit breaker.
-	Health health.State
-}
-
-// Room returns how many queued calls could start now, up to limit, and how long the next one must wait. The wait is
-// zero if it is not known.
-func (l Line) Room(lane Lane, now time.Time, limit int) (n int, wait time.Duration) {
-	limit = min(limit, l.Waiting)
-	for state := l.Health; n < limit; n++ {
-		if lane.Slots > 0 && l.Claimed+n >= lane.Slots {
-			return n, 0
-		}
-		if state, wait = state.Admit(now, lane.Limits); wait > 0 {
-			return n, wait
-		}
-	}
-	return n, 0
-}
-
-// Lines lists the lanes that have queued tickets, and returns the database's time.
-func (s *Store) Lines(ctx context.Context) (out []Line, now time.Time, err error) {
-	snapshot := laneSnapshot{}
-	b := &pgx.Batch{}
-	b.Queue(`WITH RECURSIVE lanes (name) AS (
-			(SELECT lane FROM lane_waiting ORDER BY lane LIMIT 1)
-			UNION ALL SELECT (SELECT lane FROM lane_waiting WHERE lane > name ORDER BY lane LIMIT 1) FROM lanes WHERE name IS NOT NULL
-		)
-		SELECT w.name, (SELECT count(*) FROM (SELECT FROM lane_waiting WHERE lane = w.name LIMIT 1000) first), 0, coalesce(l.health, '{}')
-		FROM lanes w LEFT JOIN upstream_lanes l ON l.name = w.name WHERE w.name IS NOT NULL ORDER BY w.name`).Query(func(rows pgx.Rows) (err error) {
-		out, err = pgx.CollectRows(rows, pgx.RowToStructByPos[Line])
-		return err
-	})
-	b.Queue(claimedByLane + ` WHERE EXISTS (SELECT FROM lane_waiting) GROUP BY 1, 2`).Query(snapshot.readCalls)
-	b.Queue(`SELECT clock_timestamp()`).QueryRow(func(row pgx.Row) error { return row.Scan(&now) })
-	if err := s.pool.SendBatch(ctx, b).Close(); err != nil {
-		return nil, time.Time{}, pg.Classify(fmt.Errorf("list lane queues: %w", err))
-	}
-	for i, l := range out {
-		for _, c := range snapshot.calls {
-			if l.Lane == (Lane{Upstream: c.Upstream}).Name() || l.Lane == (Lane{Caller: c.Caller}).Name() {
-				out[i].Claimed += c.N
-			}
-		}
-	}
-	return out, now, nil
-}
-
-// ForgetWaiting removes tickets that no longer wait for a call from the queues.
-func (s *Store) ForgetWaiting(ctx context.Context) error {
-	_, err := s.pool.Exec(ctx, `DELETE FROM lane_waiting w USING tickets t
-		WHERE t.id = w.ticket_id AND (t.state NOT IN ('approved', 'executing') OR t.claimed_by IS NOT NULL)`)
-	return pg.Classify(err)
 }

@@ -11,6 +11,7 @@ import (
 	"countersign/approvals"
 	"countersign/db/internal/auditlog"
 	"countersign/db/internal/pg"
+	"countersign/db/internal/tickets"
 	"countersign/internal/postgres/notready"
 )
 
@@ -79,7 +80,7 @@ func (h stopState) check() error {
 // Doubted counts the calls that will end because they were approved before the restore stop.
 func Doubted(ctx context.Context, pool *pgxpool.Pool) (n int, err error) {
 	err = pool.QueryRow(ctx, `SELECT count(*) FROM tickets t JOIN calls c ON c.ticket_id = t.id JOIN audit_status s ON s.part = 'signer'
-		WHERE (t.state = 'approved' OR t.state = 'executing' AND (c.plan ->> 'idempotent')::boolean) AND t.created_at < s.held_since
+		WHERE (t.state = 'approved' OR `+tickets.AwaitsRetrySQL+` OR t.state = 'executing' AND (c.plan ->> 'idempotent')::boolean) AND t.created_at < s.held_since
 		AND NOT EXISTS (SELECT FROM decisions d WHERE d.ticket_id = t.id AND d.verdict <> 'deny' AND d.at >= s.held_since)`).Scan(&n)
 	return n, pg.Classify(err)
 }

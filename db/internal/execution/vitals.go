@@ -71,11 +71,11 @@ const (
 	openVitals     = `SELECT state, count(*) FROM (SELECT state FROM tickets WHERE finished_at IS NULL LIMIT 50000) t GROUP BY state`
 	approvedVitals = `SELECT coalesce(clock_timestamp() - min(due), '0') FROM (
 		SELECT greatest(t.approved_at, c.not_before) AS due FROM tickets t JOIN calls c ON c.ticket_id = t.id
-		WHERE t.state = 'approved' AND NOT ` + tickets.AwaitsRequestSQL + ` LIMIT 50000) a WHERE due <= clock_timestamp()`
+		WHERE (t.state = 'approved' OR ` + tickets.AwaitsRetrySQL + `) AND NOT ` + tickets.AwaitsRequestSQL + ` LIMIT 50000) a WHERE due <= clock_timestamp()`
 	// stuckCalls allows three minutes, plus what an upstream's timeout has above 50 s. A live worker's allowed GET may be a
 	// watch, which has no total timeout.
 	stuckCalls = `SELECT count(*) FROM tickets t JOIN calls c ON c.ticket_id = t.id
-		WHERE t.state = 'executing' AND t.updated_at < clock_timestamp() - interval '3 minutes' - make_interval(secs => greatest(0, (
+		WHERE t.state = 'executing' AND t.claimed_by IS NOT NULL AND t.updated_at < clock_timestamp() - interval '3 minutes' - make_interval(secs => greatest(0, (
 			SELECT substring(s.settings FROM '"Timeout":([0-9]{1,15})')::bigint / 1e9 - 50 FROM upstream_settings s WHERE s.digest = c.plan->>'upstream_digest')))
 		AND NOT ` + isRun + ` AND NOT (c.method = 'GET' AND c.plan->>'action' = 'allow' AND EXISTS (SELECT FROM workers w WHERE w.id = t.claimed_by))`
 	otherVitals = `SELECT

@@ -200,7 +200,8 @@ var errUncompared = fmt.Errorf("%w: %w", notready.ErrLogUnchecked, &durable.Outa
 // claimsUnsent reports whether a change ends a ticket as unsent, which would be false if the database was just restored.
 func claimsUnsent(before, after approvals.Ticket, now time.Time) bool {
 	ends := !before.Done() && after.Done()
-	return ends && before.MayHaveBeenMade(now) && after.SendState(now) == approvals.SendStateNotSent
+	notSentAgain := before.AwaitsRetry() && after.State == approvals.Failed
+	return ends && before.MayHaveBeenMade(now) && (notSentAgain || after.SendState(now) == approvals.SendStateNotSent)
 }
 
 // lockTimes are read after the tickets are locked.
@@ -293,6 +294,9 @@ func (s *Store) record(ctx context.Context, tx *Tx, c *Change) error {
 			queueResult(tx, entry.Event, sealed)
 		}
 	}
+	if err := s.loadEarlierResponse(ctx, tx, c); err != nil {
+		return err
+	}
 	for _, h := range s.hooks {
 		if err := h.Write(ctx, tx, c); err != nil {
 			return err
@@ -300,4 +304,15 @@ func (s *Store) record(ctx context.Context, tx *Tx, c *Change) error {
 	}
 	tx.recorded = append(tx.recorded, c)
 	return nil
+}
+
+// loadEarlierResponse completes a transition that ends a ticket with the response of an earlier attempt, for its callback.
+func (s *Store) loadEarlierResponse(ctx context.Context, tx *Tx, c *Change) error {
+	t := c.Transition.Ticket
+	if c.Before.Result != nil || t.Result == nil || c.Transition.Result != nil || t.Callback == nil {
+		return nil
+	}
+	result, err := s.latestResponse(ctx, tx, Ref{ID: t.ID}, `true`)
+	c.Transition.Result = &result
+	return err
 }

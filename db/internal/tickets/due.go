@@ -19,7 +19,9 @@ import (
 const (
 	OverdueSQL = `SELECT id FROM tickets WHERE wake_at < statement_timestamp() - $1::interval ORDER BY wake_at LIMIT $2`
 	// AwaitsRequestSQL is [approvals.Ticket.AwaitsRequest] for tickets t and calls c, or a run that awaits its start.
-	AwaitsRequestSQL = `(t.state = 'approved' AND c.plan ?| '{on_repeat,run}')`
+	AwaitsRequestSQL = `(t.state = 'approved' AND c.plan ?| '{on_repeat,run}' OR ` + AwaitsRetrySQL + ` AND c.plan ?& '{on_repeat,retry_on}')`
+	// AwaitsRetrySQL holds for a ticket t that is between two attempts, and unclaimed.
+	AwaitsRetrySQL = `(t.state = 'executing' AND t.claimed_by IS NULL)`
 	// UnstartedSQL uses EXCEPT, because a job lookup per ticket would take quadratic time while calls are halted.
 	UnstartedSQL = `SELECT t.id FROM tickets t JOIN calls c ON c.ticket_id = t.id
 		WHERE t.id = ANY (ARRAY(
@@ -81,6 +83,11 @@ func (s *Store) Open(ctx context.Context, after string, limit int) (page []appro
 // Overdue lists tickets whose timer is more than grace late.
 func (s *Store) Overdue(ctx context.Context, grace time.Duration, limit int) ([]string, error) {
 	return pg.QueryIDs(ctx, s.pool, OverdueSQL, grace, limit)
+}
+
+// OverdueRetries lists tickets that still wait for another attempt after their deadline. They have no timer.
+func (s *Store) OverdueRetries(ctx context.Context, limit int) ([]string, error) {
+	return pg.QueryIDs(ctx, s.pool, `SELECT id FROM tickets t WHERE `+AwaitsRetrySQL+` AND execute_by <= statement_timestamp() LIMIT $1`, limit)
 }
 
 // Unstarted lists tickets that have been ready and unclaimed for longer than grace, and have no execute job. It omits

@@ -148,8 +148,8 @@ func (s *Store) FinishRun(ctx context.Context, ref Ref, actor approvals.Actor, s
 		return t.FinishRun(actor, status, unsent, now)
 	}}
 	owner.Hook.Read = func(tx *Tx) { // the unfinished uses are locked by now, so no worker sends one after the count
-		tx.Queue(`SELECT count(*) FROM tickets WHERE id = ANY(ARRAY(`+grantUses+`))
-			AND (state = 'approved' OR state IN ('failed', 'expired') AND execution_started_at IS NULL)`, ref.ID).QueryRow(func(row pgx.Row) error {
+		tx.Queue(`SELECT count(*) FROM tickets t WHERE id = ANY(ARRAY(`+grantUses+`))
+			AND (state = 'approved' OR `+AwaitsRetrySQL+` OR state IN ('failed', 'expired') AND execution_started_at IS NULL)`, ref.ID).QueryRow(func(row pgx.Row) error {
 			return row.Scan(&unsent)
 		})
 	}
@@ -158,7 +158,8 @@ func (s *Store) FinishRun(ctx context.Context, ref Ref, actor approvals.Actor, s
 
 // UnsentUses reports whether a call that a grant covers is approved and waits to be sent.
 func (s *Store) UnsentUses(ctx context.Context, id string) (unsent bool, err error) {
-	err = s.pool.QueryRow(ctx, `SELECT EXISTS (SELECT FROM tickets WHERE id = ANY(ARRAY(`+grantUses+`)) AND state = 'approved')`, id).Scan(&unsent)
+	err = s.pool.QueryRow(ctx, `SELECT EXISTS (SELECT FROM tickets t WHERE id = ANY(ARRAY(`+grantUses+`))
+		AND (state = 'approved' OR `+AwaitsRetrySQL+`))`, id).Scan(&unsent)
 	return unsent, pg.Classify(err)
 }
 

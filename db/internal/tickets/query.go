@@ -156,15 +156,20 @@ func ScanEntry(r pgx.CollectableRow) (audit.Entry, error) {
 	return x, nil
 }
 
-// Result reads the upstream's latest response. The error has CodeNotFound if there is none.
+// Result reads the response with which a ticket ended. The error has CodeNotFound if there is none.
 func (s *Store) Result(ctx context.Context, ref Ref) (approvals.Result, error) {
+	return s.latestResponse(ctx, s.pool, ref, `t.result IS NOT NULL`)
+}
+
+// latestResponse reads the latest response of a ticket t that meets a condition.
+func (s *Store) latestResponse(ctx context.Context, from rowQuerier, ref Ref, condition string) (approvals.Result, error) {
 	var r approvals.Result
 	var sealed []byte
 	var wrappedKey encryption.KeptKey
 	var seq int64
-	err := s.pool.QueryRow(ctx, `SELECT r.status, r.headers, r.body, r.sealed, `+encryption.KeyOf+`, r.seq, r.size, r.digest, r.truncated, r.duration_ms, r.executed_at
+	err := from.QueryRow(ctx, `SELECT r.status, r.headers, r.body, r.sealed, `+encryption.KeyOf+`, r.seq, r.size, r.digest, r.truncated, r.duration_ms, r.executed_at
 		FROM results r JOIN tickets t ON t.id = r.ticket_id
-		WHERE t.id = $1 AND ($2 = '' OR t.caller = $2) ORDER BY r.seq DESC LIMIT 1`, ref.ID, ref.Caller).
+		WHERE t.id = $1 AND ($2 = '' OR t.caller = $2) AND `+condition+` ORDER BY r.seq DESC LIMIT 1`, ref.ID, ref.Caller).
 		Scan(&r.Status, &r.Headers, &r.Body, &sealed, &wrappedKey, &seq, &r.Size, &r.Digest, &r.Truncated, &r.DurationMS, &r.ExecutedAt)
 	r.ExecutedAt = r.ExecutedAt.UTC()
 	if err == nil && sealed != nil {

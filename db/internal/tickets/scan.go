@@ -21,7 +21,8 @@ const Columns = `
 	c.callback_events, c.callback_payload, c.not_before, c.supersedes, coalesce(t.amended_plan, c.plan), t.summary_hmac, t.summary,
 	t.preview_hmac, t.preview, t.lapses,
 	CASE WHEN t.state = 'cancelled' OR t.cancel_requested_at IS NOT NULL OR t.state IN ('succeeded', 'failed') AND t.result IS NULL
-		THEN ticket_ending(t.id) END`
+		THEN ticket_ending(t.id) END,
+	CASE WHEN t.state IN ('executing', 'outcome_unknown') AND NOT c.plan ? 'run' THEN attempt_events(t.id) END`
 
 // listColumns add the key of a ticket that has a summary or a preview to Columns. scanListed reads them.
 const listColumns = Columns + `, CASE WHEN t.summary IS NOT NULL OR t.preview IS NOT NULL THEN ` + encryption.KeyOf + ` END`
@@ -50,6 +51,7 @@ type Row struct {
 	texts               [5]*string
 	summary, preview    []byte // encrypted
 	lapses              lapses
+	attemptEvents       []approvals.Event
 }
 
 // Targets returns the scan targets for Columns.
@@ -62,7 +64,7 @@ func (r *Row) Targets() []any {
 		&t.Result, &t.Problem, &t.CallbackState, &t.CallbackSeq, &t.Refusals, &t.Viewers, &t.Grant, &r.head,
 		&t.Call.Upstream, &t.Call.Method, &t.Call.Path, &t.Call.Query, &t.Digest, &t.OnBehalfOf, &t.Justification,
 		&t.Metadata, &r.callbackURL, &r.events, &r.callbackPayload, &r.times[7], &r.texts[2], &t.Plan,
-		&r.texts[3], &r.summary, &r.texts[4], &r.preview, &r.lapses, &t.Ending,
+		&r.texts[3], &r.summary, &r.texts[4], &r.preview, &r.lapses, &t.Ending, &r.attemptEvents,
 	}
 }
 
@@ -88,6 +90,10 @@ func (r *Row) Ticket() approvals.Ticket {
 	t.ExpiresAt, t.StageSince = t.ExpiresAt.UTC(), t.StageSince.UTC()
 	if t.Ending != nil {
 		t.Ending.At = t.Ending.At.UTC()
+	}
+	for _, e := range r.attemptEvents {
+		e.At = e.At.UTC()
+		t.Attempts = t.Attempts.After(e)
 	}
 	if len(t.Metadata) == 0 {
 		t.Metadata = nil

@@ -103,6 +103,8 @@ type Earlier struct {
 	State approvals.State
 	// Status is that of the upstream's response, or zero.
 	Status int
+	// Retries means that the ticket has retry_on.
+	Retries bool
 	// SameKey means that the request's key opened or joined the ticket.
 	SameKey bool
 	// Delayed means that the call needed people's approval, or that a client was told that it was still waiting.
@@ -197,8 +199,12 @@ func decideDenied(r Request, e Earlier, now time.Time) Verdict {
 }
 
 // SendsAgain reports whether a retry with the key of an earlier ticket is a new call, because the upstream refused that
-// one with an error that SDKs retry. An approval is for one call, so a delayed call is never sent again.
+// one with an error that SDKs retry. An approval is for one call, so a delayed call is never sent again. But under
+// retry_on, a 429 is not the key's outcome, so the retry asks for a new approval.
 func SendsAgain(r Request, e Earlier) bool {
+	if e.Retries && e.State == approvals.Failed && e.Status == http.StatusTooManyRequests {
+		return true
+	}
 	return r.ForwardsKey && !e.Delayed && e.State == approvals.Failed && Retryable(e.Status)
 }
 

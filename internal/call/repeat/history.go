@@ -38,6 +38,8 @@ type Past struct {
 	DeniedBy []string
 	// Failed means that the call was sent and did not succeed. Unknown means that it has no outcome yet.
 	Failed, Unknown bool
+	// MayHaveTakenEffect is set for a failed call; see [approvals.Ticket.MayHaveTakenEffect].
+	MayHaveTakenEffect bool
 	// Uncollected means that a held request left without the outcome, and that no client has got it since.
 	Uncollected bool
 }
@@ -55,7 +57,7 @@ func Shown(t approvals.Ticket, read func() (History, error)) (History, error) {
 	switch {
 	case t.State.Open():
 		return read()
-	case t.State == approvals.Approved && SetsState(t.Call):
+	case t.AwaitsSend() && SetsState(t.Call):
 		h, err := read()
 		return History{Newer: h.Newer}, err
 	}

@@ -9,7 +9,8 @@ import (
 // decideOnRepeat is the rule for a delayed call under on_repeat. A request joins a call that has not ended. It never gets
 // a stored success, so it does not matter what has happened at the upstream since.
 func decideOnRepeat(r Request, e Earlier, now time.Time) Verdict {
-	switch sent := !e.Sent.IsZero(); {
+	mayBeSentAgain := e.Retries && !e.State.Final()
+	switch sent := !e.Sent.IsZero() && !mayBeSentAgain; {
 	case e.Delivered:
 		return NewCall
 	case sent && r.Effect == Reads && !e.Incomplete:

@@ -90,7 +90,7 @@ func wording(e approvals.Event, route Route, what string) (prefix, request strin
 	if e.Type == approvals.EventEscalated {
 		prefix, request = "Escalated", what+" has been escalated. It needs your decision."
 	}
-	if slices.Contains([]approvals.EventType{approvals.EventApprovalLapsed, approvals.EventReopened, approvals.EventTightened}, e.Type) {
+	if slices.Contains([]approvals.EventType{approvals.EventApprovalLapsed, approvals.EventReopened, approvals.EventTightened}, e.Shown().Type) {
 		prefix, request = "Approval needed again", what+" needs your decision, because the earlier approvals are no longer enough."
 	}
 	if route.Fallback {

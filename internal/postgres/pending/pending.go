@@ -51,6 +51,7 @@ type Heartbeat struct {
 const inProgress = `EXISTS (SELECT FROM tickets WHERE claimed_by IS NOT NULL)
 	OR ` + riversql.JobsInProgress + `
 	OR EXISTS (SELECT FROM lane_waiting)
+	OR EXISTS (SELECT FROM call_delays WHERE announce_at IS NOT NULL)
 	OR EXISTS (SELECT FROM deliveries WHERE claimed_by IS NOT NULL)
 	OR EXISTS (SELECT FROM deliveries WHERE state = 'pending' AND next_attempt_at <= statement_timestamp())
 	OR EXISTS (SELECT FROM tickets t JOIN calls c ON c.ticket_id = t.id WHERE t.state IN ('approved', 'executing')

@@ -217,7 +217,7 @@ func (b Batch) Note(e approvals.Event) Message {
 	calls := plural.Count(len(b.Tickets), "call", "calls") + " from " + mrkdwn(b.First.Ticket.Caller, roomName)
 	if len(waiting) > 0 {
 		calls = plural.Count(len(waiting), "call", "calls") + " from " + mrkdwn(b.First.Ticket.Caller, roomName)
-		text += " " + calls + " had no decision yet."
+		text += " " + calls + " still needed approval."
 		if who := b.noteMentions(e, waiting); len(who) > 0 {
 			text += " Asked: " + list(who, " and ") + "."
 		}

@@ -217,6 +217,14 @@ func (v View) title() string {
 	if v.Ticket.State == approvals.Cancelled && v.Ticket.SupersededBy != "" {
 		return "Superseded"
 	}
+	switch a := v.account(); {
+	case v.Ticket.AwaitsRetry():
+		title = "Waiting to retry"
+	case a.Accepted:
+		title = "Accepted"
+	case a.MayHaveTakenEffect:
+		title = "Failed, may have taken effect"
+	}
 	if v.account().BreakGlass != nil {
 		return title + " (glass broken)"
 	}

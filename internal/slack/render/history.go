@@ -42,6 +42,8 @@ func HistoryLines(h repeat.History) (lines []HistoryLine) {
 		case slices.ContainsFunc(h.Sent, func(p repeat.Past) bool { return !p.Failed && !p.Unknown }):
 		case slices.ContainsFunc(h.Sent, func(p repeat.Past) bool { return p.Unknown }):
 			text += ", with no known outcome,"
+		case slices.ContainsFunc(h.Sent, func(p repeat.Past) bool { return p.MayHaveTakenEffect }):
+			text += " and failed, but may have taken effect,"
 		default:
 			text += " and failed"
 		}

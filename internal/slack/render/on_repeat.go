@@ -19,6 +19,8 @@ func RepeatNotice(v View) Message {
 	unsent := "Nothing has been sent."
 	if v.account().Restored {
 		unsent = restoreWarning
+	} else if t.AwaitsRetry() {
+		unsent = capital(t.Attempts.Summary()) + ". If the command is still waiting, you need not do anything."
 	}
 	blocks := append([]slackgo.Block{header(v.headlineOf(title)), section(blockOutcome, v.approved()+" "+advice+" "+unsent)}, v.closedRequest()...)
 	return Message{Text: v.sentenceOf(title), Blocks: append(blocks, contextLine(blockHash, v.footer()))}

@@ -7,6 +7,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/account"
+	"countersign/internal/text/extid"
 	"countersign/internal/text/plural"
 )
 
@@ -37,6 +38,9 @@ func (v View) resolution() string {
 func (v View) happened() string {
 	if v.isRun() && v.Ticket.Grant != nil {
 		return v.runOutcome()
+	}
+	if w := account.WaitOf(v.Ticket, v.Delay, v.Now); w != nil && w.Unusual {
+		return ":hourglass_flowing_sand: " + v.approved() + " " + w.Text(date)
 	}
 	switch t := v.Ticket; t.State {
 	case approvals.Pending, approvals.NeedsInfo:
@@ -181,10 +185,17 @@ func (v View) answer() string {
 		return " There is no response from the upstream" + v.problemCode() + "."
 	}
 	text := fmt.Sprintf(" The upstream responded with *%d* in %s ms", r.Status, plural.Number(int(r.DurationMS)))
-	if v.Ticket.State == approvals.Failed {
-		text += ", which counts as a failure"
+	switch {
+	case a.Accepted:
+		return text + ". It has accepted the call, and may not have finished it."
+	case v.Ticket.State != approvals.Failed:
+		return text + "."
 	}
-	return text + "."
+	text += ", which counts as a failure."
+	if p := a.End.Problem; p != nil && p.Detail != fmt.Sprintf("the upstream answered %d", r.Status) {
+		text += " " + capital(extid.ReplacePeople(prose(p.Detail, 2*roomReason), v.person)) + "."
+	}
+	return text
 }
 
 func (v View) problemCode() string {

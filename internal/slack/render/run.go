@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -256,7 +257,13 @@ func succeeded(t approvals.Ticket) int {
 }
 
 func callResult(t approvals.Ticket) string {
-	if t.Result != nil && t.Result.Status > 0 {
+	switch {
+	case t.Result == nil || t.Result.Status == 0:
+	case t.MayHaveTakenEffect():
+		return fmt.Sprintf("%d, may have taken effect", t.Result.Status)
+	case t.State == approvals.Failed && t.Result.Status < http.StatusMultipleChoices:
+		return fmt.Sprintf("%d, failed", t.Result.Status)
+	default:
 		return strconv.Itoa(t.Result.Status)
 	}
 	return strings.ReplaceAll(string(t.State), "_", " ")

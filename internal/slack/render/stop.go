@@ -7,6 +7,7 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
+	"countersign/internal/account"
 	"countersign/internal/text/plural"
 )
 
@@ -32,7 +33,11 @@ func (v View) stopButton() *slackgo.ButtonBlockElement {
 }
 
 func (v View) stopModal() ModalView {
-	return v.modal(ActionStop, "Stop this call", "Stop", section(blockOutcome, "The call is cancelled and will not be sent. A new request needs approval again."),
+	effect := "The call is cancelled and will not be sent."
+	if v.Ticket.AwaitsRetry() {
+		effect = "The call will not be sent again."
+	}
+	return v.modal(ActionStop, "Stop this call", "Stop", section(blockOutcome, effect+" A new request needs approval again."),
 		typing(ReasonBlock, "Reason (sent to the requester and kept in the audit log)", MaxReason, true))
 }
 
@@ -73,7 +78,11 @@ func (b Batch) stoppableTickets() []approvals.Ticket {
 // stopBlocks lists the approved calls of a batch that are not sent yet, each with a Stop button.
 func (b Batch) stopBlocks() (out []slackgo.Block) {
 	for i, v := range b.stoppable {
-		row := newSection(fmt.Sprintf("%s:%d", blockStop, i), plainText("Approved: "+v.shortTitle()+" ("+v.Ticket.ID+")"))
+		text := "Approved: " + v.shortTitle() + " (" + v.Ticket.ID + ")"
+		if w := account.WaitOf(v.Ticket, v.Delay, v.Now); w != nil && w.Unusual {
+			text += ". It waits because " + w.Why + "."
+		}
+		row := newSection(fmt.Sprintf("%s:%d", blockStop, i), plainText(text))
 		row.Accessory = slackgo.NewAccessory(v.stopButton())
 		out = append(out, row)
 	}

@@ -55,8 +55,8 @@ func why(e approvals.Data) string {
 	switch {
 	case e.Reason == "":
 		return "No decision"
-	case e.Tier != nil && strings.HasPrefix(e.Reason, "no decision after "):
-		return "No decision after " + spoken(e.Tier.After)
+	case e.Tier != nil && strings.HasSuffix(e.Reason, " after "+e.Tier.After.String()):
+		return capital(mrkdwn(strings.TrimSuffix(e.Reason, " "+e.Tier.After.String()), roomReason)) + " " + spoken(e.Tier.After)
 	}
 	return capital(mrkdwn(e.Reason, roomReason))
 }

@@ -35,6 +35,8 @@ type View struct {
 	History repeat.History
 	// SetBack is when the database was last restored to an earlier point in time. Zero: never.
 	SetBack time.Time
+	// Delay is what keeps the workers from starting an approved call. Zero: nothing is known.
+	Delay approvals.Delay
 	// Moved is true if the upstream's configuration changed after the call was submitted. The call would be refused, so
 	// approval is not offered.
 	Moved bool

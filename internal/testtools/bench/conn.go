@@ -54,11 +54,12 @@ func (s *side) request(method, path, key, headers, body string) string {
 	return fmt.Sprintf("%s %s HTTP/1.1\r\nHost: %s\r\nAuthorization: Bearer %s\r\n%s\r\n%s", method, path, s.service.Addr, key, headers, body)
 }
 
-// submitRequest returns a submit of about 1 kB that needs two approvals.
+// submitRequest returns a submit of about 1 kB that needs two approvals. Each has its own path, because calls to one path
+// are sent one after another.
 func (s *side) submitRequest(idempotencyKey string) string {
-	body := fmt.Sprintf(`{"upstream":"billing","method":"DELETE","path":"/customers/42","headers":{"Accept":"application/json"},`+
+	body := fmt.Sprintf(`{"upstream":"billing","method":"DELETE","path":"/customers/%s","headers":{"Accept":"application/json"},`+
 		`"body":{"reason":"%s"},"justification":"customer asked for erasure, case 991","callback":{"url":"%s/hook"},"metadata":{"case":"991"}}`,
-		strings.Repeat("x", 600), s.peers.receiver.URL)
+		idempotencyKey, strings.Repeat("x", 600), s.peers.receiver.URL)
 	return s.request(http.MethodPost, "/v1/tickets", s.key, "Idempotency-Key: "+idempotencyKey+"\r\n", body)
 }
 

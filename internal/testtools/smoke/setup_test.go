@@ -30,32 +30,32 @@ func TestMain(m *testing.M) { dbtest.Main(m) }
 var building sync.Mutex
 
 // build compiles countersign into a new directory, which Postgres can enter.
-func build(t *testing.T) (dir, binary string) {
-	t.Helper()
+func build(tb testing.TB) (dir, binary string) {
+	tb.Helper()
 	dir, err := harness.TempDir("smoke")
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	require.NoError(tb, err)
+	tb.Cleanup(func() { _ = os.RemoveAll(dir) })
 	binary = filepath.Join(dir, "countersign")
 	building.Lock()
 	defer building.Unlock()
-	require.NoError(t, harness.Build(t.Context(), "", binary))
+	require.NoError(tb, harness.Build(tb.Context(), "", binary))
 	return dir, binary
 }
 
 // start runs a server until the test ends, and shows its log if the test fails.
-func start(t *testing.T, s *harness.Server) {
-	t.Helper()
+func start(tb testing.TB, s *harness.Server) {
+	tb.Helper()
 	var err error
-	s.Log, err = os.Create(filepath.Join(t.TempDir(), "log"))
-	require.NoError(t, err)
-	t.Cleanup(func() {
+	s.Log, err = os.Create(filepath.Join(tb.TempDir(), "log"))
+	require.NoError(tb, err)
+	tb.Cleanup(func() {
 		s.Kill()
-		if t.Failed() {
-			t.Logf("the log of %s:\n%s", s.Name, readFile(t, s.Log.Name()))
+		if tb.Failed() {
+			tb.Logf("the log of %s:\n%s", s.Name, readFile(tb, s.Log.Name()))
 		}
 		_ = s.Log.Close()
 	})
-	require.NoError(t, s.Start(t.Context()))
+	require.NoError(tb, s.Start(tb.Context()))
 }
 
 var loggedError = regexp.MustCompile(`(?m)^.*"level":"ERROR".*|^panic:.*`)
@@ -65,10 +65,10 @@ func requireNoLoggedError(t *testing.T, s *harness.Server) {
 	require.Empty(t, loggedError.FindAllString(readFile(t, s.Log.Name()), -1))
 }
 
-func readFile(t *testing.T, path string) string {
-	t.Helper()
+func readFile(tb testing.TB, path string) string {
+	tb.Helper()
 	text, err := os.ReadFile(path) //nolint:gosec // the test's own file
-	require.NoError(t, err)
+	require.NoError(tb, err)
 	return string(text)
 }
 

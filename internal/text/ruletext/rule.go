@@ -158,6 +158,7 @@ func (r *Rule) addSending(p policy.Rule) {
 		statuses = append(statuses, strconv.Itoa(s.From)+words(s.To != s.From, " to "+strconv.Itoa(s.To)))
 	}
 	r.add("Success", words(statuses != nil, "Status "+either(statuses)+"."))
+	r.add("Success when", p.SuccessWhen)
 	r.add("Sensitive", words(p.Sensitive, "Callbacks leave out the result, and each read of it is recorded."))
 	r.add("Record", words(p.Record == policy.RecordAccess, "Calls through the proxy get an access record instead of a ticket."))
 }

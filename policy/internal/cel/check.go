@@ -134,11 +134,11 @@ func (k *checker) lookup(in celast.Expr, name string, named bool) {
 		}
 	case "query", "form":
 		k.looked[in.ID()] = true
-	case "headers":
+	case "headers", "response.headers":
 		k.looked[in.ID()] = true
 		k.readsHeader(name, named)
 		if named && name != strings.ToLower(name) {
-			k.fault(in, "write headers["+quoted(strings.ToLower(name))+"]", "header names must be in lower case in a condition")
+			k.fault(in, "write "+in.AsIdent()+"["+quoted(strings.ToLower(name))+"]", "header names must be in lower case in a condition")
 		}
 	}
 }

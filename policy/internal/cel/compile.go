@@ -81,9 +81,8 @@ var shadowable = map[string]bool{"args": true, "tool": true, "form": true, "form
 
 // conditions returns the shared CEL environment.
 var conditions = sync.OnceValues(func() (*cel.Env, error) {
-	settle()
 	text := cel.MapType(cel.StringType, cel.StringType)
-	return cel.NewEnv(
+	return newEnv(
 		cel.Variable("method", cel.StringType),
 		cel.Variable("path", cel.StringType),
 		cel.Variable("vars", text),
@@ -101,6 +100,13 @@ var conditions = sync.OnceValues(func() (*cel.Env, error) {
 		cel.Variable("caller.owners", cel.ListType(cel.StringType)),
 		cel.Variable("on_behalf_of", cel.StringType),
 		cel.Variable("now", cel.TimestampType),
+	)
+})
+
+// newEnv returns an environment with some variables, and with the functions that all conditions have.
+func newEnv(variables ...cel.EnvOption) (*cel.Env, error) {
+	settleOnce()
+	return cel.NewEnv(append(variables,
 		ext.Strings(),
 		mixedArithmetic(),
 		cel.EnableErrorOnBadPresenceTest(true),
@@ -109,8 +115,10 @@ var conditions = sync.OnceValues(func() (*cel.Env, error) {
 		cel.EnableMacroCallTracking(),
 		cel.EagerlyValidateDeclarations(true),
 		cel.ASTValidators(cel.ValidateRegexLiterals(), cel.ValidateTimestampLiterals(), cel.ValidateDurationLiterals()),
-	)
-})
+	)...)
+}
+
+var settleOnce = sync.OnceFunc(settle)
 
 // settle gives the library's shared error values a dummy node ID. Otherwise the first failing
 // evaluation would write its ID into them, racing with other evaluations.

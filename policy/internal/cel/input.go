@@ -53,6 +53,8 @@ type Input struct {
 	query, queryAll, form, formAll, headers, behalf any
 	// preview is set by [Input.SetPreview].
 	preview any
+	// response is set by [Condition.EvalResponse].
+	response *response
 }
 
 // Reading returns the reading of the call that conditions use.
@@ -152,6 +154,9 @@ func (q *Input) Parent() cel.Activation { return nil }
 
 // ResolveName implements [cel.Activation].
 func (q *Input) ResolveName(name string) (any, bool) {
+	if q.response != nil {
+		return q.resolveResponse(name)
+	}
 	if q.ToolOnly && !knownWithTool[name] {
 		return types.WrapErr(errNotKnown), true
 	}

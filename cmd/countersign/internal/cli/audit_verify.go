@@ -151,7 +151,12 @@ func (v verifyReport) text() string {
 	line(ok, "the log matches its %s, the last signed at %s", plural.Count(int(r.Checkpoints), "checkpoint", "checkpoints"), term.Line(r.SignedAt))
 	if !r.Quick {
 		line(ok, "%s: each signed by a certified key, in order, with no gaps", plural.Count(int(r.Events), "event", "events"))
-		line(ok, "%s: every transition valid, every call approved as its rule required and sent at most once", plural.Count(int(r.Tickets), "ticket", "tickets"))
+		once := " and sent at most once"
+		if r.Retried > 0 {
+			once = fmt.Sprintf("; %s more than one attempt, each after a 429 under retry_on or to an idempotent upstream",
+				plural.Count(int(r.Retried), "call had", "calls had"))
+		}
+		line(ok, "%s: every transition valid, every call approved as its rule required%s", plural.Count(int(r.Tickets), "ticket", "tickets"), once)
 	} else {
 		line(ok, "%s: in order, with no gaps", plural.Count(int(r.Events), "event", "events"))
 		line(open, "signatures, columns and ticket histories were not checked (--quick)")

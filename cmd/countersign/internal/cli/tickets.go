@@ -195,6 +195,13 @@ func formatTicket(p term.Style, t client.Ticket) string {
 		add("Warning", "the database was restored to an earlier state, so this call may already have been sent. Check the upstream first.")
 	}
 	add("On hold", approvals.Hold(t.OnHold).Why())
+	if w := t.Waiting; w != nil {
+		add("Waiting", w.Detail)
+		if w.NextAttemptAt != nil {
+			add("Next attempt", formatLocal(*w.NextAttemptAt))
+		}
+		add("Waits until", formatLocal(w.Until))
+	}
 	by := t.Caller
 	if t.OnBehalfOf != "" {
 		by += ", for " + t.OnBehalfOf
@@ -231,7 +238,7 @@ func formatTicket(p term.Style, t client.Ticket) string {
 		add("Error", withReason(t.Error.Code, t.Error.Detail))
 	}
 	add("Submitted", formatLocal(t.CreatedAt))
-	if !t.Done {
+	if !t.Done && t.Waiting == nil {
 		add("Expires", formatLocal(t.ExpiresAt))
 	}
 	for _, at := range []struct {
@@ -270,6 +277,10 @@ func sendLine(t client.Ticket) string {
 	switch {
 	case t.Run != nil:
 		return ""
+	case t.State == client.Executing && t.Waiting != nil:
+		return "attempted; it waits for another attempt"
+	case t.SendState == client.SendStateSent && t.MayHaveBeenMade:
+		return "yes; it may have taken effect"
 	case t.SendState == client.SendStateSent:
 		return "yes"
 	case t.SendState == client.SendStateUnknown:

@@ -78,6 +78,7 @@ func (f waitFlags) follow(env environment, remote *client.Client, to follower) e
 	case keyRejected(err):
 		return to.endWithoutKey(env, client.Ticket{ID: to.id, State: last.State, Done: last.Done})
 	case err != nil && ctx.Err() != nil && !errors.As(err, &refused):
+		to.printWaiting(env, remote)
 		_, _ = fmt.Fprintf(env.stderr, "Stopped waiting; the ticket is still open. Continue with:  countersign wait %s\n", term.Line(to.id))
 		return codedError{reportedError{err}, exitNotDone}
 	case err != nil:
@@ -161,9 +162,27 @@ func timeline(ctx context.Context, env environment, remote *client.Client, to fo
 				return last, err
 			}
 		}
-		if e.Done {
+		if e.Done && !resolvedSince(ctx, remote, e) {
 			break
 		}
 	}
 	return last, nil
+}
+
+// resolvedSince reports whether the unknown outcome of an event is known by now. A later event then says so.
+func resolvedSince(ctx context.Context, remote *client.Client, e client.Event) bool {
+	if e.State != client.OutcomeUnknown {
+		return false
+	}
+	t, err := remote.Ticket(ctx, e.TicketID)
+	return err == nil && t.State != e.State
+}
+
+// printWaiting says why an approved call still waits, if the server tells at once.
+func (to follower) printWaiting(env environment, remote *client.Client) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(env.ctx), time.Second)
+	defer cancel()
+	if t, err := remote.Ticket(ctx, to.id); err == nil && t.Waiting != nil {
+		_, _ = fmt.Fprintf(env.stderr, "The call waits because %s. It can wait until %s.\n", term.Line(t.Waiting.Detail), formatLocal(t.Waiting.Until))
+	}
 }

@@ -3,6 +3,7 @@ package cli
 import (
 	"fmt"
 	"io"
+	"net/http"
 	"os"
 	"strings"
 	"time"
@@ -55,8 +56,13 @@ func describeEvent(e client.Event) string {
 	switch e.Type {
 	case client.EventReset:
 		return "(earlier events are no longer kept)"
-	case "ticket.claimed", "ticket.claim_released", "ticket.viewed", "ticket.notified":
+	case "ticket.claimed", "ticket.viewed", "ticket.notified":
 		return ""
+	case "ticket.claim_released":
+		if d.Error == nil {
+			return ""
+		}
+		return withReason("waits for another attempt", d.Error.Detail)
 	case "ticket.created":
 		return "submitted the call"
 	case "ticket.decided", "ticket.glass_broken":
@@ -68,6 +74,9 @@ func describeEvent(e client.Event) string {
 	case "ticket.reminded":
 		return fmt.Sprintf("sent reminder %d to the approvers", d.Number)
 	case "ticket.stage_completed":
+		if d.Reason != "" {
+			return withReason(fmt.Sprintf("stage %d needs approval again", d.Stage+1), d.Reason)
+		}
 		return fmt.Sprintf("stage %d is complete", d.Stage)
 	case "ticket.approved":
 		return withReason("approved", d.Reason)
@@ -122,6 +131,9 @@ func describeQuestion(e client.Event) string {
 func describeOutcome(e client.Event) string {
 	out := strings.ReplaceAll(string(e.State), "_", " ")
 	if r := e.Data.Result; r != nil {
+		if e.State == client.Succeeded && r.Status == http.StatusAccepted {
+			out = "accepted"
+		}
 		out += fmt.Sprintf(": the upstream returned %d after %d ms", r.Status, r.DurationMS)
 	}
 	if e.Data.SupersededBy != "" {

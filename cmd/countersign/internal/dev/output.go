@@ -196,6 +196,7 @@ func shortID(id string) string {
 
 // describe returns a short description of an event.
 func describe(e approvals.Event) string {
+	e = e.Shown()
 	d := e.Data
 	switch e.Type { //nolint:exhaustive // the event type is enough for the others
 	case approvals.EventCreated:

@@ -1,0 +1,190 @@
+package approvals
+
+import (
+	"net/http"
+	"slices"
+	"time"
+)
+
+// MaxEpochs is the maximum number of attempts at an idempotent upstream that has no retry_on.
+const MaxEpochs = 5
+
+const (
+	minRetryPause = time.Second
+	// Under retry_on, a pause lasts at least 1/pauseShare of the time since the first attempt. A day then has at most about
+	// 200 attempts, whatever Retry-After says.
+	pauseShare = 20
+	// lastRetryMargin is how long before the deadline the last attempt is due, if the backoff would pass the deadline.
+	lastRetryMargin = 2 * time.Second
+	// maxRetryAfter is longer than any execute_within.
+	maxRetryAfter = 25 * time.Hour
+)
+
+// Attempt is one send intent, and what came of it.
+type Attempt struct {
+	// Epoch identifies the claim that made the attempt. Not every claim makes one.
+	Epoch int64
+	// EndedAt is zero while the attempt is in flight.
+	StartedAt, EndedAt time.Time
+	// Kind is Unknown until more is known. It and the remaining fields are as in [Outcome].
+	Kind        OutcomeKind
+	Success     bool
+	RateLimited bool
+	RetryAfter  time.Duration
+	Result      *ResultSummary
+}
+
+// Status returns the status that the response counts as, or zero if there was no response.
+func (a Attempt) Status() int {
+	switch {
+	case a.RateLimited:
+		return http.StatusTooManyRequests
+	case a.Result == nil:
+		return 0
+	}
+	return a.Result.Status
+}
+
+// Attempts are the attempts of one call, oldest first.
+type Attempts []Attempt
+
+// Retries says when a call may be sent again.
+type Retries struct {
+	// Idempotent and On are [Plan.Idempotent] and [Plan.RetryOn].
+	Idempotent bool
+	On         []StatusRange
+	// Before is the deadline for the start of an attempt.
+	Before time.Time
+}
+
+// Next is what follows a call's attempts.
+type Next struct {
+	// RetryAt is when the call is sent again. It is zero if the ticket ends now.
+	RetryAt time.Time
+	// End is the state in which the ticket ends if it has no further attempt.
+	End State
+}
+
+// Next says what follows the attempts so far. No other function decides how a sent call ends, or when it is sent again.
+func (as Attempts) Next(r Retries) Next {
+	// 1. A success settles the outcome. After an attempt without a response, nothing else does.
+	if as.last().Success {
+		return Next{End: Succeeded}
+	}
+	next := Next{End: Failed}
+	if as.Unanswered() {
+		next.End = OutcomeUnknown
+	}
+
+	// 2. Another attempt must be safe, and must have a chance.
+	if !as.worthRetrying(r) {
+		return next
+	}
+
+	// 3. It must start before the deadline.
+	last := as.last()
+	pause := as.Pause()
+	if len(r.On) > 0 {
+		pause = max(pause, last.EndedAt.Sub(as[0].StartedAt)/pauseShare)
+		pause = min(pause, r.Before.Sub(last.EndedAt)-lastRetryMargin)
+	}
+	at := last.EndedAt.Add(max(pause, last.RetryAfter, minRetryPause))
+	if at.Before(r.Before) {
+		next.RetryAt = dbTime(at)
+	}
+	return next
+}
+
+func (as Attempts) worthRetrying(r Retries) bool {
+	left := as.lastSent()
+	status := left.Status()
+	if !as.Unanswered() {
+		return inRanges(status, r.On) && (status == http.StatusTooManyRequests || r.Idempotent)
+	}
+	exhausted := len(r.On) == 0 && len(as) >= MaxEpochs
+	temporary := status == http.StatusConflict || status == http.StatusTooManyRequests || isServerError(status)
+	return r.Idempotent && !exhausted && (left.Kind == Unknown || temporary)
+}
+
+// Pause returns how long the upstream is left alone after the last attempt: its Retry-After, or else a time that doubles.
+func (as Attempts) Pause() time.Duration {
+	if wait := as.last().RetryAfter; wait > 0 {
+		return wait
+	}
+	return minRetryPause << min(max(len(as)-1, 0), 5)
+}
+
+// Unanswered reports whether an attempt may have left and has no response.
+func (as Attempts) Unanswered() bool {
+	return slices.ContainsFunc(as, func(a Attempt) bool { return a.Kind == Unknown })
+}
+
+func (as Attempts) last() Attempt {
+	if len(as) == 0 {
+		return Attempt{}
+	}
+	return as[len(as)-1]
+}
+
+// lastSent returns the last attempt that may have left, or the zero Attempt.
+func (as Attempts) lastSent() Attempt {
+	for _, a := range slices.Backward(as) {
+		if a.Kind != NotSent {
+			return a
+		}
+	}
+	return Attempt{}
+}
+
+// awaitResponse reports whether the last attempt belongs to a claim, and has no response yet.
+func (as Attempts) awaitResponse(epoch int64) bool {
+	return as.last().Epoch == epoch && as.last().Kind == Unknown
+}
+
+// withEnd returns a copy in which the last attempt has ended as a says.
+func (as Attempts) withEnd(a Attempt) Attempts {
+	a.Epoch, a.StartedAt = as.last().Epoch, as.last().StartedAt
+	return append(slices.Clone(as[:len(as)-1]), a)
+}
+
+// These reasons of ticket.claim_released say how an attempt ended. Released verifiers reject new event fields, so the
+// texts must not change.
+const (
+	reasonNotSent     = "this attempt did not leave: the upstream will be asked again"
+	reasonRateLimited = "the upstream limits its rate: it will be asked again"
+	reasonIdempotent  = "upstream is idempotent: it will be asked again"
+)
+
+// releaseData returns the data of the event that ends an attempt which is followed by another.
+func (a Attempt) releaseData() Data {
+	data := Data{Epoch: a.Epoch, Result: a.Result, Number: int(a.RetryAfter / time.Second), Reason: reasonIdempotent}
+	if a.Kind == NotSent {
+		data.Reason = reasonNotSent
+	} else if a.Status() == http.StatusTooManyRequests {
+		data.Reason = reasonRateLimited
+	}
+	return data
+}
+
+// After returns the attempts after an event. Only ticket.executing and ticket.claim_released change them.
+func (as Attempts) After(e Event) Attempts {
+	d := e.Data
+	if e.Type == EventExecuting {
+		return append(slices.Clip(as), Attempt{Epoch: d.Epoch, StartedAt: e.At, Kind: Unknown})
+	}
+	if e.Type != EventClaimReleased || !as.awaitResponse(d.Epoch) {
+		return as
+	}
+	a := Attempt{
+		EndedAt: e.At, Kind: Unknown, Result: d.Result,
+		RateLimited: d.Reason == reasonRateLimited, RetryAfter: time.Duration(d.Number) * time.Second,
+	}
+	if d.Result != nil {
+		a.Kind = Answered
+	} else if d.Reason == reasonNotSent {
+		a.Kind = NotSent
+	}
+	return as.withEnd(a)
+}
+
+func isServerError(status int) bool { return status >= http.StatusInternalServerError }

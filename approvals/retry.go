@@ -1,0 +1,144 @@
+package approvals
+
+import (
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+)
+
+// A ticket stays executing between its attempts, but holds no claim. Whatever would stop or reopen an approved call ends
+// such a ticket, in the state that its attempts give.
+
+// mayHaveActed starts the problem detail of a failed call that may have taken effect. Like restoreWarning, it is the only
+// record of that, and must not change.
+const mayHaveActed = "the call may have taken effect, so check the upstream before you repeat it; "
+
+// AwaitsRetry reports whether the call is between two attempts.
+func (t Ticket) AwaitsRetry() bool {
+	return t.State == Executing && !t.Attempts.last().EndedAt.IsZero()
+}
+
+// AwaitsSend reports whether the call is approved, and waits for its first or its next attempt.
+func (t Ticket) AwaitsSend() bool { return t.State == Approved || t.AwaitsRetry() }
+
+// RetryAt returns when the next attempt is due. It is zero unless the call is between two attempts.
+func (t Ticket) RetryAt() time.Time {
+	if !t.AwaitsRetry() {
+		return time.Time{}
+	}
+	return t.Attempts.Next(t.retries()).RetryAt
+}
+
+// DueAt returns the time before which the call cannot be claimed, or zero. Only a response holds a retry back in this way,
+// so the call of a dead worker goes on at once.
+func (t Ticket) DueAt() time.Time {
+	if t.AwaitsRetry() && t.Attempts.lastSent().Kind == Answered {
+		return t.RetryAt()
+	}
+	return t.NotBefore
+}
+
+// MayHaveTakenEffect reports whether a call has failed with a response that does not prove that nothing happened.
+func (t Ticket) MayHaveTakenEffect() bool {
+	if t.State != Failed || t.Result == nil {
+		return false
+	}
+	recorded := t.Problem != nil && strings.HasPrefix(strings.TrimPrefix(t.Problem.Detail, restoreWarning), mayHaveActed)
+	return recorded || t.failedWrite(t.Result.Status) // releases up to 0.5.0 did not record it
+}
+
+// InDoubt reports whether the upstream must be checked before the call is submitted again. setBack is as for
+// [Ticket.MayHaveBeenMade].
+func (t Ticket) InDoubt(setBack time.Time) bool {
+	endedUnknown := t.Done() && t.SendState(setBack) == SendStateUnknown
+	return endedUnknown || t.MayHaveTakenEffect() || t.MayHaveBeenMade(setBack)
+}
+
+// failedWrite reports whether the call is a write, and the status leaves open whether the upstream acted on it.
+func (t Ticket) failedWrite(status int) bool {
+	return isServerError(status) && !slices.Contains([]string{http.MethodGet, http.MethodHead, http.MethodOptions}, t.Call.Method)
+}
+
+func (t Ticket) retries() Retries {
+	return Retries{Idempotent: t.Plan.Idempotent, On: t.Plan.RetryOn, Before: t.ExecuteBy}
+}
+
+// attempts returns the attempts of a ticket that has a send intent. A ticket that was built without its events counts as
+// having one without a response, which fails closed.
+func (t Ticket) attempts() Attempts {
+	if len(t.Attempts) == 0 {
+		return Attempts{{Epoch: t.Epoch, StartedAt: t.ExecutionStartedAt, Kind: Unknown}}
+	}
+	return t.Attempts
+}
+
+// applyAttempt keeps the attempts while the outcome is open.
+func (t Ticket) applyAttempt(e Event) Ticket {
+	t.Attempts = t.Attempts.After(e)
+	if open := t.State == Executing || t.State == OutcomeUnknown; !open || t.Plan.Run != nil {
+		t.Attempts = nil
+	}
+	return t
+}
+
+// Summary says in words what the attempts have brought.
+func (as Attempts) Summary() string {
+	response := as.lastSent().Result
+	switch {
+	case response == nil:
+		return "an attempt got no response"
+	case as.Unanswered():
+		return fmt.Sprintf("an attempt got no response, the upstream answered a later one with %d", response.Status)
+	}
+	return fmt.Sprintf("the upstream answered %d", response.Status)
+}
+
+// ending returns the state and the event data with which attempts end the ticket. p says why there is no success.
+// inconclusive is that of the last [Outcome].
+func (t Ticket) ending(as Attempts, p *Problem, inconclusive bool) (State, Data) {
+	state, data := as.Next(t.retries()).End, Data{Epoch: t.Epoch, Problem: p}
+	if state == OutcomeUnknown { // a failed response would read as the outcome
+		return state, data
+	}
+	data.Result = as.lastSent().Result
+	inconclusive = inconclusive || slices.ContainsFunc(as, func(a Attempt) bool { return t.failedWrite(a.Status()) })
+	if state == Failed && inconclusive && p != nil {
+		data.Problem = &Problem{Code: p.Code, Detail: cleanDetail(mayHaveActed + p.Detail)}
+	}
+	return state, data
+}
+
+// outcomeEvents has the event for each state in which attempts can end a ticket.
+var outcomeEvents = map[State]EventType{Succeeded: EventSucceeded, Failed: EventFailed, OutcomeUnknown: EventOutcomeUnknown}
+
+// stopRetries ends a ticket whose call may not be sent again.
+func (t Ticket) stopRetries(actor Actor, code, why string, now time.Time) Transition {
+	as := t.attempts()
+	state, data := t.ending(as, &Problem{Code: code, Detail: cleanDetail(as.Summary() + ", and " + why)}, false)
+	c := t.change(actor, now)
+	c.record(outcomeEvents[state], state, data)
+	c.updateCard()
+	return c.done()
+}
+
+func (t Ticket) stopLate(actor Actor, now time.Time) Transition {
+	return t.stopRetries(actor, "approval_stale", "the time for a retry has passed", now)
+}
+
+func (t Ticket) stopCancelled(actor Actor, now time.Time) Transition {
+	cancel := t.lateCancel()
+	return t.stopRetries(actor, "cancelled", "the call is not retried because it was "+t.cancelDetail(cancel.By, cancel.Reason), now)
+}
+
+// retryUnlisted reports whether the call waits for a retry that the upstream's retry_on no longer allows.
+func (t Ticket) retryUnlisted(today Plan) bool {
+	current := Retries{Idempotent: t.Plan.Idempotent, On: today.RetryOn}
+	return t.AwaitsRetry() && len(t.Plan.RetryOn) > 0 && !t.Attempts.worthRetrying(current)
+}
+
+func (t Ticket) stopUnlisted(actor Actor, now time.Time) (Transition, error) {
+	const why = "its retry_on no longer allows another attempt"
+	return t.stopRetries(actor, "upstream_error", why, now), refuse(CodeStalePolicy, why)
+}

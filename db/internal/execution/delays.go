@@ -1,0 +1,44 @@
+package execution
+
+import (
+	"context"
+	"fmt"
+
+	"countersign/approvals"
+	"countersign/db/internal/pg"
+)
+
+// noteDelay records that ticket $1 waits for the reason $2. It is no event, so a long outage does not grow the audit log.
+const noteDelay = `INSERT INTO call_delays AS d (ticket_id, approved_at, epoch, reason, announce_at)
+	SELECT id, approved_at, epoch, $2, clock_timestamp() + interval '1 second' FROM tickets WHERE id = $1 AND approved_at IS NOT NULL
+	ON CONFLICT (ticket_id) DO UPDATE SET approved_at = excluded.approved_at, epoch = excluded.epoch, reason = excluded.reason,
+		announce_at = coalesce(d.announce_at, excluded.announce_at)
+	WHERE (d.approved_at, d.epoch, d.reason) <> (excluded.approved_at, excluded.epoch, excluded.reason)`
+
+// currentDelays selects the delays d that still hold.
+const currentDelays = ` FROM call_delays d WHERE (SELECT t.approved_at = d.approved_at AND t.epoch = d.epoch AND t.finished_at IS NULL
+	FROM tickets t WHERE t.id = d.ticket_id)`
+
+// NoteDelay records why a worker could not start a call.
+func (s *Store) NoteDelay(ctx context.Context, id string, reason approvals.Delay) error {
+	_, err := s.pool.Exec(ctx, noteDelay, id, reason)
+	return pg.Classify(err)
+}
+
+// Delay returns what keeps the workers from starting a ticket's call, or "" if nothing is known.
+func (s *Store) Delay(ctx context.Context, t approvals.Ticket) (reason approvals.Delay, err error) {
+	if hold := t.OnHold(s.Hold()); hold != approvals.HoldNone || !t.AwaitsSend() {
+		return approvals.Delay(hold), nil
+	}
+	if err := s.pool.QueryRow(ctx, `SELECT coalesce(min(reason), '')`+currentDelays+` AND d.ticket_id = $1`, t.ID).Scan(&reason); err != nil {
+		return "", pg.Classify(fmt.Errorf("read why ticket %s waits: %w", t.ID, err))
+	}
+	return reason, nil
+}
+
+// TakeNewDelays returns up to n tickets that wait for a reason which their cards may not show yet. It returns each once.
+func (s *Store) TakeNewDelays(ctx context.Context, n int) ([]string, error) {
+	return pg.QueryIDs(ctx, s.pool, `WITH due AS (UPDATE call_delays SET announce_at = NULL WHERE ticket_id IN (
+			SELECT ticket_id FROM call_delays WHERE announce_at <= statement_timestamp() LIMIT $1 FOR UPDATE SKIP LOCKED) RETURNING ticket_id)
+		SELECT ticket_id`+currentDelays+` AND ticket_id = ANY (ARRAY(TABLE due))`, n)
+}

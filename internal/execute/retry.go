@@ -1,0 +1,62 @@
+package execute
+
+import (
+	"cmp"
+	"io"
+	"net/http"
+	"slices"
+	"time"
+
+	"countersign/approvals"
+	"countersign/db"
+	"countersign/internal/call/preset"
+	"countersign/internal/upstream"
+	"countersign/policy"
+)
+
+// rateLimit reports whether a response counts as a 429, and how long it asks to wait.
+func rateLimit(got upstream.Result, u policy.Upstream) (limited bool, wait time.Duration) {
+	if got.Success {
+		return false, 0
+	}
+	limit := got.RateLimit
+	if got.Status == http.StatusTooManyRequests || limit.Announced && preset.LimitsRateWith(u.Preset, got.Status) {
+		return true, cmp.Or(limit.RetryAfter, limit.Reset)
+	}
+	return false, limit.RetryAfter
+}
+
+// pauseAfter makes the end of the attempt pause the upstream, if the outcome is a 429. The pause ends with this call's
+// deadline at the latest, so one wrong header cannot stop an upstream for a day.
+func (x *execution) pauseAfter(o approvals.Outcome) {
+	i := slices.IndexFunc(x.lanes, func(l db.Lane) bool { return l.Pausable })
+	if i >= 0 && o.RateLimited {
+		x.lanes[i].PauseFor = min(cmp.Or(o.RetryAfter, x.ticket.Attempts.Pause()), x.ticket.ExecuteBy.Sub(x.e.Store.Now()))
+	}
+}
+
+// outcomeSink returns a sink that passes on only a response that is sure to be the ticket's outcome. Any other client reads
+// the outcome from the ticket. t is the ticket before the attempt.
+func outcomeSink(sink Sink, t approvals.Ticket, u policy.Upstream) Sink {
+	switch {
+	case sink == nil, t.Attempts.Unanswered():
+		return nil
+	case len(t.Plan.RetryOn) == 0:
+		return sink
+	}
+	return retrySink{Sink: sink, plan: t.Plan, preset: u.Preset}
+}
+
+// retrySink discards a response after which the call may be sent again.
+type retrySink struct {
+	Sink
+	plan   approvals.Plan
+	preset string
+}
+
+func (s retrySink) Head(status int, headers []approvals.Header, length int64) io.Writer {
+	if s.plan.RetriesOn(status) || preset.LimitsRateWith(s.preset, status) {
+		return io.Discard
+	}
+	return s.Sink.Head(status, headers, length)
+}

@@ -1,0 +1,48 @@
+package gate
+
+import (
+	"context"
+	"errors"
+	"net/http"
+
+	"countersign/approvals"
+	"countersign/db"
+	"countersign/internal/call/repeat"
+	"countersign/internal/postgres/durable"
+	"countersign/internal/web/problem"
+)
+
+// A write without a key is told to retry only if it has left no call behind, because its retry would be a second call.
+// If its call was sent or may still be, it gets no_result, which clients do not retry.
+
+// retryIsNewWrite reports whether a retry of the request may not find its ticket, and would then write again.
+func retryIsNewWrite(r db.SubmitRequest) bool {
+	return r.Key.Route == unkeyedRoute && repeat.EffectOf(r.Submission.Call) != repeat.Reads
+}
+
+// mayLeaveCall reports whether a call may be sent although its submit has returned err. Under on_repeat it is not; see
+// Executor.SubmitDirect. The exception is an idempotent call, which another worker sends if this process dies.
+func mayLeaveCall(r db.SubmitRequest, err error) bool {
+	mayBeStored := errors.Is(err, durable.ErrCommitUnknown) || errors.Is(err, context.DeadlineExceeded)
+	return mayBeStored && AnyPlan(r, func(p approvals.Plan) bool {
+		return p.Action != approvals.ActionDeny && (!p.OnRepeat || p.Idempotent)
+	})
+}
+
+// unconfirmedError returns the error for a write whose ticket may have been stored.
+func (g *Gate) unconfirmedError(id string, cause error) error {
+	return problem.New(problem.NoResult, "the database did not confirm this request, so its call may still be sent. Read the ticket before "+
+		"you repeat the request. If the database is back and has no such ticket, nothing was sent. Ticket: %s", g.TicketLink(id)).Because(cause)
+}
+
+// Failure returns what the client gets for an error that came after its ticket was opened. It may be nil.
+func (h *Call) Failure(err error) error {
+	if err == nil || !retryIsNewWrite(h.request) {
+		return err
+	}
+	if f := problem.Of(err); f.State != "" || f.Status() < http.StatusInternalServerError {
+		return err // it is the ticket's outcome, or no client retries it
+	}
+	return AboutTicket(problem.New(problem.NoResult, "the outcome of this request cannot be read now, and its call may have been sent. "+
+		"Read the ticket before you repeat the request. Ticket: %s", h.gate.TicketLink(h.Ticket.ID)).Because(err), h.Ticket)
+}

@@ -1,0 +1,2 @@
+DROP TABLE IF EXISTS call_order, call_delays;
+DROP FUNCTION IF EXISTS attempt_events(text);
