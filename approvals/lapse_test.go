@@ -136,3 +136,17 @@ func TestLastApprovalReopensAnEarlierStageThatHasLapsed(t *testing.T) {
 	require.Equal(t, []any{approvals.Pending, 0}, []any{tk.State, tk.Stage})
 	require.Equal(t, approvals.Approved, must(t)(vote(tk, "chen", approvals.Approve, gone, start)).State)
 }
+
+func TestLastStageReturnsToALapsedOneWithoutApproving(t *testing.T) {
+	t.Parallel()
+	dir := office()
+	tk := submit(t, planOf(stage("peer", set(1, "team")), stage("security", set(1, "security"))), dir)
+	tk = must(t)(vote(tk, "ana", approvals.Approve, dir, after(time.Minute)))
+	dir.Groups["team"] = []string{"bo"}
+	tr, err := vote(tk, "eve", approvals.Approve, dir, after(2*time.Minute))
+	require.NoError(t, err)
+	require.NotContains(t, types(tr.Events), approvals.EventApproved)
+	shown := tr.Events[len(tr.Events)-1].Shown()
+	require.Equal(t, []any{approvals.EventReopened, 0, 0}, []any{shown.Type, *shown.Data.Stage, tr.Ticket.Stage})
+	require.Equal(t, approvals.Approved, must(t)(vote(tr.Ticket, "bo", approvals.Approve, dir, after(3*time.Minute))).State)
+}

@@ -317,3 +317,13 @@ func TestEveryTextHasALimit(t *testing.T) {
 		})
 	}
 }
+
+func TestEscalationCountsTheApprovals(t *testing.T) {
+	t.Parallel()
+	s := stage("peer", set(2, "team"))
+	s.Escalate = []approvals.Tier{{After: time.Hour, To: []string{"oncall"}, Mode: approvals.ModeAdd}}
+	tk := must(t)(vote(submit(t, planOf(s), office()), "ana", approvals.Approve, office(), after(time.Minute)))
+	tr, err := tk.Escalate(0, 1, office(), after(time.Hour))
+	require.NoError(t, err)
+	require.Equal(t, "1 of 2 approvals after 1h0m0s", tr.Events[0].Data.Reason)
+}

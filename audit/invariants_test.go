@@ -202,3 +202,19 @@ func TestEachSendAfterTheFirstIsABreach(t *testing.T) {
 	twice := audit.Breach{Seq: sent.Seq, Promise: audit.Doubled, Detail: "the call was made twice"}
 	require.Equal(t, []audit.Breach{twice, twice}, audit.Judge(append(s.events(), sent, sent)))
 }
+
+func TestSecondAttemptNeedsAListed429(t *testing.T) {
+	t.Parallel()
+	const twice = "doubled: the call was made twice"
+	breaches{
+		"listed":             {asItIs, ""},
+		"GitHub's 403":       {func(s *step) { s.Attempts[0].Result.Status = 403 }, ""},
+		"not listed":         {func(s *step) { s.Plan.RetryOn = nil }, twice},
+		"a 502 called a 429": {func(s *step) { s.Attempts[0].Result.Status = 502 }, twice},
+		"no response":        {func(s *step) { s.Attempts[0] = approvals.Attempt{Kind: approvals.Unknown} }, twice},
+	}.try(t, approvals.EventExecuting, func(s *step) {
+		s.sends, s.ApprovedAt, s.ExecuteBy, s.Worker, s.Epoch = 2, at, at.Add(1), "w1", 1
+		s.Plan.RetryOn = []approvals.StatusRange{{From: 429, To: 429}}
+		s.Attempts = approvals.Attempts{{Kind: approvals.Answered, RateLimited: true, Result: &approvals.ResultSummary{Status: 429}}}
+	})
+}

@@ -2,6 +2,7 @@ package screens
 
 import (
 	"encoding/json"
+	"fmt"
 	"io"
 	"mime/quotedprintable"
 	"net/http"
@@ -64,7 +65,12 @@ func (o *outside) serveCall(w http.ResponseWriter, r *http.Request) {
 	o.lock.Lock()
 	o.calls[name] = append(o.calls[name], string(body))
 	o.lock.Unlock()
+	var status int
+	_, _ = fmt.Sscanf(string(body), `{"respond":"status-%d`, &status)
 	switch {
+	case status != 0:
+		w.Header().Set("Retry-After", "600")
+		w.WriteHeader(status)
 	case strings.Contains(string(body), respondNever):
 		panic(http.ErrAbortHandler)
 	case strings.Contains(string(body), respondError):

@@ -169,6 +169,8 @@ var secrets = map[string]string{
 	"CALLBACK_SECRET": "whsec_MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=",
 }
 
+const breaker = ", breaker: {failures: 1, within: 1m, for: 10m}"
+
 // fixedConfiguration returns the sections that no history changes. refusing is an address that refuses connections.
 func (w *world) fixedConfiguration(refusing string) string {
 	text := fmt.Sprintf(`server: {public_url: %q}
@@ -180,6 +182,10 @@ operators: [%s]
 upstreams:
   - {name: billing, base_url: %q, mcp: true}
   - {name: offline, base_url: "http://%s", mcp: true}
+  - {name: limited, base_url: %[5]q, retry_on: [429]}
+  - {name: paced, base_url: %[5]q, rate: 1/h}
+  - {name: fragile, base_url: %[5]q`+breaker+`}
+  - {name: sealed, base_url: %[5]q, credentials: {header: Authorization, value: "exec:/usr/bin/false"}}
 people:
 `, w.url, w.slack.APIURL(), w.smtp, operator, w.upstream, refusing)
 	for _, name := range w.people() {
@@ -187,7 +193,7 @@ people:
 	}
 	text += "callers:\n"
 	for _, x := range w.teams {
-		text += fmt.Sprintf("  - {name: %s, key_sha256: \"%x\", owners: [%s], upstreams: [billing, offline], ", x.caller(), sha256.Sum256([]byte(keyOf(x.caller()))), x.owner())
+		text += fmt.Sprintf("  - {name: %s, key_sha256: \"%x\", owners: [%s], upstreams: [billing, offline, limited, paced, fragile, sealed], ", x.caller(), sha256.Sum256([]byte(keyOf(x.caller()))), x.owner())
 		text += fmt.Sprintf("callbacks: {verification: waived, origins: [%q], secret: env:CALLBACK_SECRET}}\n", w.receiver)
 	}
 	return text
