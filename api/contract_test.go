@@ -304,6 +304,7 @@ func TestTicketHasExactlyTheDocumentedFields(t *testing.T) {
 		require.Contains(t, want, name)
 		delete(want, name)
 	}
+	delete(want, "waiting") // only while an approved call waits
 	id := b.submit(t, deletion).id(t)
 	fields := func(r reply) map[string]bool {
 		got := make(map[string]bool)

@@ -35,7 +35,7 @@ func TestE2EHeldRequestGetsOnlyTheOutcome(t *testing.T) {
 	for _, late := range []string{"send", "on_repeat"} {
 		t.Run(late, func(t *testing.T) {
 			t.Parallel()
-			w := setupHold(t, "hold: 1m,", "hold: 1m, retry_on: [429], idempotent: true, late_approval: "+late+",")
+			w := setupHold(t, "hold: 1m,", "hold: 1m, retry_on: [429, 503], idempotent: true, late_approval: "+late+",")
 			send := func(path string) reply {
 				response := postAsync(t, w.a, "/proxy/api"+path, "Idempotency-Key", "order"+path)
 				w.b.approve(t, w.awaitHeld(t, path, 1), "bo")
@@ -47,12 +47,29 @@ func TestE2EHeldRequestGetsOnlyTheOutcome(t *testing.T) {
 			w.respondWith("/lost", "1", 0, 400)
 			requireOurs(t, send("/lost"), approvals.OutcomeUnknown)
 
+			w.respondWith("/doubtful", "1", 503, 404)
+			require.Contains(t, string(send("/doubtful").raw), "may have taken effect, so check the upstream before you repeat it; an earlier attempt got 503")
+
 			w.respondWith("/exhausted", "3600", 429)
 			got := send("/exhausted")
 			require.Equal(t, http.StatusTooManyRequests, got.status)
 			require.NotEqual(t, requireTheirs(t, got), askOnce(t, w.a, "/proxy/api/exhausted", "Idempotency-Key", "order/exhausted"))
 		})
 	}
+}
+
+// The client would retry the 429, and a run or a standing approval would cover that new call.
+func TestE2EStoppedCallGivesNoResponseThatIsRetried(t *testing.T) {
+	t.Parallel()
+	w := setupHold(t, "hold: 1m,", "hold: 1m, retry_on: [429], late_approval: on_repeat,")
+	w.respondWith("/refund", "600", 429)
+	response := postAsync(t, w.a, "/proxy/api/refund")
+	id := w.awaitHeld(t, "/refund", 1)
+	w.a.approve(t, id, "bo")
+	eventually(t, "the first attempt", func() bool { return w.sent("/refund") == 1 })
+	w.a.send(t, "POST", "/v1/tickets/"+id+"/cancel", "{}", "Content-Type", "application/json")
+	got := receive(t, response)
+	require.Equal(t, []any{http.StatusFailedDependency, "cancelled"}, []any{got.status, got.header.Get("Countersign-Error")})
 }
 
 func TestE2ERetryUnderOnRepeatNeedsARequest(t *testing.T) {

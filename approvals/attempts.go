@@ -1,7 +1,7 @@
 package approvals
 
 import (
-	"net/http"
+	"cmp"
 	"slices"
 	"time"
 )
@@ -11,13 +11,19 @@ const MaxEpochs = 5
 
 const (
 	minRetryPause = time.Second
-	// Under retry_on, a pause lasts at least 1/pauseShare of the time since the first attempt. A day then has at most about
-	// 200 attempts, whatever Retry-After says.
+	// Under retry_on, a pause grows to 1/pauseShare of the time since the first attempt. A day then has only a few
+	// hundred attempts, whatever Retry-After says.
 	pauseShare = 20
 	// lastRetryMargin is how long before the deadline the last attempt is due, if the backoff would pass the deadline.
 	lastRetryMargin = 2 * time.Second
 	// maxRetryAfter is longer than any execute_within.
 	maxRetryAfter = 25 * time.Hour
+)
+
+const (
+	statusConflict            = 409
+	statusTooManyRequests     = 429
+	statusInternalServerError = 500
 )
 
 // Attempt is one send intent, and what came of it.
@@ -38,7 +44,7 @@ type Attempt struct {
 func (a Attempt) Status() int {
 	switch {
 	case a.RateLimited:
-		return http.StatusTooManyRequests
+		return statusTooManyRequests
 	case a.Result == nil:
 		return 0
 	}
@@ -82,13 +88,7 @@ func (as Attempts) Next(r Retries) Next {
 	}
 
 	// 3. It must start before the deadline.
-	last := as.last()
-	pause := as.Pause()
-	if len(r.On) > 0 {
-		pause = max(pause, last.EndedAt.Sub(as[0].StartedAt)/pauseShare)
-		pause = min(pause, r.Before.Sub(last.EndedAt)-lastRetryMargin)
-	}
-	at := last.EndedAt.Add(max(pause, last.RetryAfter, minRetryPause))
+	at := as.last().EndedAt.Add(as.pause(r))
 	if at.Before(r.Before) {
 		next.RetryAt = dbTime(at)
 	}
@@ -99,19 +99,24 @@ func (as Attempts) worthRetrying(r Retries) bool {
 	left := as.lastSent()
 	status := left.Status()
 	if !as.Unanswered() {
-		return inRanges(status, r.On) && (status == http.StatusTooManyRequests || r.Idempotent)
+		return inRanges(status, r.On) && (status == statusTooManyRequests || r.Idempotent)
 	}
 	exhausted := len(r.On) == 0 && len(as) >= MaxEpochs
-	temporary := status == http.StatusConflict || status == http.StatusTooManyRequests || isServerError(status)
+	temporary := status == statusConflict || status == statusTooManyRequests || isServerError(status)
 	return r.Idempotent && !exhausted && (left.Kind == Unknown || temporary)
 }
 
-// Pause returns how long the upstream is left alone after the last attempt: its Retry-After, or else a time that doubles.
-func (as Attempts) Pause() time.Duration {
-	if wait := as.last().RetryAfter; wait > 0 {
-		return wait
+// pause returns the time between the last attempt and the next: its Retry-After, or else a time that doubles.
+func (as Attempts) pause(r Retries) time.Duration {
+	last := as.last()
+	pause := cmp.Or(last.RetryAfter, minRetryPause<<min(len(as)-1, 5))
+	if len(r.On) > 0 {
+		pause = max(pause, last.EndedAt.Sub(as[0].StartedAt)/pauseShare)
+		// Calls that were refused together must not return together. The microseconds of the start serve as jitter.
+		pause -= pause / 2 * time.Duration(last.StartedAt.UnixMicro()%1000) / 1000
+		pause = min(pause, r.Before.Sub(last.EndedAt)-lastRetryMargin)
 	}
-	return minRetryPause << min(max(len(as)-1, 0), 5)
+	return max(pause, last.RetryAfter, minRetryPause)
 }
 
 // Unanswered reports whether an attempt may have left and has no response.
@@ -160,7 +165,7 @@ func (a Attempt) releaseData() Data {
 	data := Data{Epoch: a.Epoch, Result: a.Result, Number: int(a.RetryAfter / time.Second), Reason: reasonIdempotent}
 	if a.Kind == NotSent {
 		data.Reason = reasonNotSent
-	} else if a.Status() == http.StatusTooManyRequests {
+	} else if a.Status() == statusTooManyRequests {
 		data.Reason = reasonRateLimited
 	}
 	return data
@@ -187,4 +192,4 @@ func (as Attempts) After(e Event) Attempts {
 	return as.withEnd(a)
 }
 
-func isServerError(status int) bool { return status >= http.StatusInternalServerError }
+func isServerError(status int) bool { return status >= statusInternalServerError }

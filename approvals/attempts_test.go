@@ -155,3 +155,18 @@ func TestDeadWorkerWithoutAnIntentCastsNoDoubt(t *testing.T) {
 	requireCode(t, approvals.CodeConflict, err)
 	require.Equal(t, approvals.OutcomeUnknown, must(t)(tk.Abandon(tk.Epoch, at)).State)
 }
+
+func TestCancelDuringAnAttemptStopsTheRetry(t *testing.T) {
+	t.Parallel()
+	tk := must(t)(executing(t, retryOn429).Cancel(client(), "", after(3*time.Minute)))
+	tk = must(t)(tk.FinishExecution(1, worker, answer(429), after(3*time.Minute)))
+	require.Equal(t, []any{approvals.Failed, "cancelled", 429}, []any{tk.State, tk.Problem.Code, tk.Result.Status})
+}
+
+func TestCallsThatWereRefusedTogetherReturnApart(t *testing.T) {
+	t.Parallel()
+	tk := attempted(t, retryOn429, 429, 429, 429, 429, 429)
+	one := tk.RetryAt()
+	tk.Attempts[4].StartedAt = tk.Attempts[4].StartedAt.Add(500 * time.Microsecond)
+	require.Equal(t, 4*time.Second, one.Sub(tk.RetryAt()))
+}

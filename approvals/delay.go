@@ -14,7 +14,7 @@ const (
 // The delays that a worker finds.
 const (
 	DelayUnreachable Delay = "upstream_unreachable"
-	DelayCredential  Delay = "credential_unavailable"
+	DelayCredential  Delay = "credential_unavailable" //nolint:gosec // no secret
 	DelayTools       Delay = "tools_unlisted"
 	DelayApprovers   Delay = "approvers_unconfirmed"
 	DelayConfig      Delay = "configuration"
@@ -26,7 +26,7 @@ const (
 	DelayPaused      Delay = "rate_limited"
 )
 
-var delayTexts = map[Delay]string{
+var delayTexts = map[Delay]string{ //nolint:gosec // no secret
 	DelayQueued:      "no worker has started it yet",
 	DelayScheduled:   "it is scheduled for later",
 	DelayRequest:     "it is sent only while an identical request waits for it",

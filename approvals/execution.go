@@ -167,7 +167,7 @@ func (t Ticket) FinishExecution(epoch int64, worker string, o Outcome, now time.
 	as := t.attempts().withEnd(Attempt{
 		EndedAt: c.now, Kind: o.Kind, Success: o.Success, RateLimited: o.RateLimited, RetryAfter: o.RetryAfter, Result: t.resultSummary(o.Result),
 	})
-	state, data := t.ending(as, as.problem(o), o.Inconclusive)
+	state, data := t.ending(as, as.problem(o, t.retries()), o.Inconclusive)
 	retryAt := as.Next(t.retries()).RetryAt
 	switch {
 	case t.State == OutcomeUnknown && state == OutcomeUnknown:
@@ -175,7 +175,12 @@ func (t Ticket) FinishExecution(epoch int64, worker string, o Outcome, now time.
 	case t.State == OutcomeUnknown:
 		data.Reason = "the response arrived after the outcome was marked unknown"
 		c.record(EventResolved, state, data)
-	case retryAt.IsZero() || o.Inconclusive || !t.CancelRequestedAt.IsZero():
+	case retryAt.IsZero() || o.Inconclusive:
+		c.record(outcomeEvents[state], state, data)
+	case !t.CancelRequestedAt.IsZero():
+		if state == Failed { // otherwise the missing response matters more
+			_, data = t.ending(as, as.stopped("cancelled", t.whyCancelled()), false)
+		}
 		c.record(outcomeEvents[state], state, data)
 	default:
 		c.awaitRetry(as.last(), o.Problem, retryAt)
@@ -191,14 +196,16 @@ func (t Ticket) FinishExecution(epoch int64, worker string, o Outcome, now time.
 }
 
 // problem says why the attempts have no success. o is the outcome of the last one, which may not be the whole story.
-func (as Attempts) problem(o Outcome) *Problem {
+func (as Attempts) problem(o Outcome, r Retries) *Problem {
 	switch {
-	case o.Success, o.Kind == Unknown, len(as) == 1:
+	case o.Success, o.Kind == Unknown, as.lastSent().Result == nil && !as.Unanswered():
 		return o.Problem
 	case as.Unanswered():
 		return &Problem{Code: "no_answer", Detail: as.Summary() + ", and no attempt succeeded; the call may have happened"}
 	case o.Kind == NotSent:
 		return &Problem{Code: "upstream_error", Detail: as.Summary() + ", and the call could not be sent again"}
+	case as.worthRetrying(r) && as.Next(r).RetryAt.IsZero():
+		return &Problem{Code: "upstream_error", Detail: as.Summary() + ", and the next attempt would come after the deadline"}
 	}
 	return o.Problem
 }

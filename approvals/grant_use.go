@@ -72,14 +72,15 @@ func (t Ticket) EndGrant(actor Actor, end GrantEnd, dir Directory, now time.Time
 	}
 	c := t.change(actor, now)
 	c.record(EventGrantEnded, t.State, Data{GrantEnd: &end})
-	if t.OwnsGrant() {
+	switch {
+	case t.OwnsGrant():
 		if t.Grant.Run == nil { // a run is announced when its ticket ends
 			c.notify()
 		}
 		c.updateCard()
-	} else if t.State == Approved {
+	case t.State == Approved:
 		return c.done().Then(c.ticket.reopen(actor, 0, t.grantGone(end), dir, now)), nil
-	} else if t.AwaitsRetry() {
+	case t.AwaitsRetry():
 		return c.done().Then(c.ticket.stopRetries(actor, "approval_withdrawn", t.grantGone(end), now)), nil
 	}
 	return c.done(), nil

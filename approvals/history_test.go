@@ -827,6 +827,7 @@ func (l *history) judgeAfterEnd(before approvals.Ticket, e approvals.Event) {
 // checkEvent checks a new event against the model, and applies it there.
 func (l *history) checkEvent(before approvals.Ticket, e approvals.Event) {
 	inTime := l.now.Before(l.end)
+	e = e.Shown()
 	switch e.Type { //nolint:exhaustive // the others are checked through the resulting ticket
 	case approvals.EventDelegated:
 		l.delegated = e.Data.Delegates

@@ -1,7 +1,6 @@
 package approvals
 
 import (
-	"net/http"
 	"time"
 )
 
@@ -19,7 +18,7 @@ func (t Ticket) ReadyAt() time.Time { return later(t.ApprovedAt, t.NotBefore) }
 // nothing. It has no redacted value.
 func (t Ticket) Target() string {
 	switch call := t.Folded().Call; call.Method {
-	case http.MethodPut, http.MethodPatch, http.MethodDelete:
+	case "PUT", "PATCH", "DELETE":
 		return call.Upstream + " " + call.Path + "?" + call.Query
 	}
 	return ""

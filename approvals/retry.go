@@ -2,7 +2,6 @@ package approvals
 
 import (
 	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -58,7 +57,7 @@ func (t Ticket) InDoubt(setBack time.Time) bool {
 
 // failedWrite reports whether the call is a write, and the status leaves open whether the upstream acted on it.
 func (t Ticket) failedWrite(status int) bool {
-	return isServerError(status) && !slices.Contains([]string{http.MethodGet, http.MethodHead, http.MethodOptions}, t.Call.Method)
+	return isServerError(status) && !slices.Contains([]string{"GET", "HEAD", "OPTIONS"}, t.Call.Method)
 }
 
 func (t Ticket) retries() Retries {
@@ -103,20 +102,30 @@ func (t Ticket) ending(as Attempts, p *Problem, inconclusive bool) (State, Data)
 		return state, data
 	}
 	data.Result = as.lastSent().Result
-	inconclusive = inconclusive || slices.ContainsFunc(as, func(a Attempt) bool { return t.failedWrite(a.Status()) })
-	if state == Failed && inconclusive && p != nil {
-		data.Problem = &Problem{Code: p.Code, Detail: cleanDetail(mayHaveActed + p.Detail)}
+	first := slices.IndexFunc(as, func(a Attempt) bool { return t.failedWrite(a.Status()) })
+	if state != Failed || p == nil || first < 0 && !inconclusive {
+		return state, data
 	}
+	detail := p.Detail
+	if first >= 0 && !isServerError(as.lastSent().Status()) {
+		detail = fmt.Sprintf("an earlier attempt got %d; %s", as[first].Status(), detail)
+	}
+	data.Problem = &Problem{Code: p.Code, Detail: cleanDetail(mayHaveActed + detail)}
 	return state, data
 }
 
 // outcomeEvents has the event for each state in which attempts can end a ticket.
 var outcomeEvents = map[State]EventType{Succeeded: EventSucceeded, Failed: EventFailed, OutcomeUnknown: EventOutcomeUnknown}
 
+// stopped returns the problem of a call that gets no further attempt.
+func (as Attempts) stopped(code, why string) *Problem {
+	return &Problem{Code: code, Detail: cleanDetail(as.Summary() + ", and " + why)}
+}
+
 // stopRetries ends a ticket whose call may not be sent again.
 func (t Ticket) stopRetries(actor Actor, code, why string, now time.Time) Transition {
 	as := t.attempts()
-	state, data := t.ending(as, &Problem{Code: code, Detail: cleanDetail(as.Summary() + ", and " + why)}, false)
+	state, data := t.ending(as, as.stopped(code, why), false)
 	c := t.change(actor, now)
 	c.record(outcomeEvents[state], state, data)
 	c.updateCard()
@@ -128,8 +137,12 @@ func (t Ticket) stopLate(actor Actor, now time.Time) Transition {
 }
 
 func (t Ticket) stopCancelled(actor Actor, now time.Time) Transition {
+	return t.stopRetries(actor, "cancelled", t.whyCancelled(), now)
+}
+
+func (t Ticket) whyCancelled() string {
 	cancel := t.lateCancel()
-	return t.stopRetries(actor, "cancelled", "the call is not retried because it was "+t.cancelDetail(cancel.By, cancel.Reason), now)
+	return "the call is not retried because it was " + t.cancelDetail(cancel.By, cancel.Reason)
 }
 
 // retryUnlisted reports whether the call waits for a retry that the upstream's retry_on no longer allows.

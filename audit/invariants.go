@@ -3,7 +3,6 @@ package audit
 import (
 	"fmt"
 	"maps"
-	"net/http"
 	"slices"
 
 	"countersign/approvals"
@@ -209,14 +208,15 @@ func checkSend(t approvals.Ticket, e approvals.Event, sends int) Breach {
 
 // onlyRateLimited reports whether the plan retries after a 429, and every attempt that left has got one.
 func onlyRateLimited(t approvals.Ticket) bool {
+	const statusForbidden, statusTooManyRequests = 403, 429
 	for _, a := range t.Attempts {
-		refused := a.Result != nil && (a.Result.Status == http.StatusTooManyRequests || a.Result.Status == http.StatusForbidden)
-		limited := refused && a.Status() == http.StatusTooManyRequests
+		refused := a.Result != nil && (a.Result.Status == statusTooManyRequests || a.Result.Status == statusForbidden)
+		limited := refused && a.Status() == statusTooManyRequests
 		if !limited && a.Kind != approvals.NotSent {
 			return false
 		}
 	}
-	return len(t.Attempts) > 0 && t.Plan.RetriesOn(http.StatusTooManyRequests)
+	return len(t.Attempts) > 0 && t.Plan.RetriesOn(statusTooManyRequests)
 }
 
 // needsLapsedApproval reports whether an approved ticket falls short without its lapsed approvals.

@@ -157,3 +157,15 @@ func TestE2EWaitingCallHoldsUpOnlyItsOwnPath(t *testing.T) {
 	require.Equal(t, []string{first, other, second}, w.upstream.order())
 	require.Zero(t, w.number(`SELECT count(*) FROM call_order`))
 }
+
+func TestE2EGitHubsSecondaryLimitNeedsNoHeader(t *testing.T) {
+	t.Parallel()
+	w := setup(t, upstreamWith("retry_on: [429], preset: github"))
+	w.upstream.answers(func(rw http.ResponseWriter, _ *http.Request) {
+		rw.WriteHeader(http.StatusForbidden)
+		_, _ = io.WriteString(rw, `{"message":"You have exceeded a secondary rate limit."}`)
+	})
+	w.run()
+	x := w.awaitRetry(w.approved(call{}).ID)
+	require.Equal(t, time.Minute, x.RetryAt().Sub(x.UpdatedAt))
+}

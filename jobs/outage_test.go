@@ -181,13 +181,13 @@ func TestE2EOutageDuringTheSendIntentLeavesNoUnknownOutcome(t *testing.T) {
 			t.Run(steps+", "+name, func(t *testing.T) {
 				t.Parallel()
 				w := setup(t, change)
-				id := w.approved(call{}).ID
 				wire := newWire(t, w.url, string(approvals.EventExecuting), true, 1)
 				wire.lasting.Store(true)
 				pool := dbtest.PoolOf(t, wire.url)
 				r := w.runner(sweeping, func(c *jobs.Config) { c.Pool, c.Store = pool, dbtest.Store(t, pool, w.outbox) })
 				r.RetryIntentBriefly()
 				w.startRunner(r)
+				id := w.approved(call{}).ID // only now, because the outage would fail the start
 				w.awaitState(id, approvals.Executing)
 				<-time.NewTimer(2 * time.Second).C // the outage outlasts the quick retries
 				require.Zero(t, w.upstream.callsOf(id))

@@ -117,15 +117,6 @@ func (r *Runner) fireOverdueTimers(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// announceDelays redraws the cards of calls that wait for a new reason.
-func (r *Runner) announceDelays(ctx context.Context) error {
-	ids, err := r.cfg.Store.TakeNewDelays(ctx, sweepBatch)
-	if err != nil || len(ids) == 0 {
-		return err
-	}
-	return r.redraw(ctx, ids)
-}
-
 // replaceLostJobs inserts execute jobs for executable tickets that have none.
 func (r *Runner) replaceLostJobs(ctx context.Context) error {
 	ids, err := r.cfg.Store.Unstarted(ctx, r.cfg.UnstartedGrace, sweepBatch)

@@ -220,7 +220,7 @@ func TestE2EWorkerWithHeartbeatsKeepsItsClaim(t *testing.T) {
 			dead := w.claimedByTheDead(true)
 			release := w.upstream.hangs()
 			w.run(shortLease, func(c *jobs.Config) { c.SweepEvery = time.Hour })
-			id := w.approved(call{}).ID
+			id := w.approved(call{method: http.MethodPost}).ID // a DELETE would wait for the dead worker's
 			receive(t, "the call", w.upstream.got)
 			_, err := superuser(t, w.url).Exec(t.Context(), `
 				CREATE FUNCTION jump() RETURNS trigger LANGUAGE plpgsql AS $$

@@ -93,6 +93,9 @@ func stateKey(t approvals.Ticket) string {
 		}
 	}
 	fmt.Fprintf(&b, " %d %d %d %d", t.Plan.Round, t.Plan.Reopened, len(t.Plan.Stages), len(t.Viewers))
+	for _, a := range t.Attempts {
+		fmt.Fprintf(&b, " %d:%s:%d:%t", a.Epoch, a.Kind, a.Status(), a.EndedAt.IsZero())
+	}
 	if t.Grant != nil && t.Grant.Ended != nil {
 		b.WriteString(" revoked")
 	}

@@ -56,6 +56,8 @@ func TestCheckResponse(t *testing.T) {
 		{"preset: github", "", mutation, withErrors, "inconclusive"},
 		{"preset: gitlab", "", "[" + mutation + "]", "[" + withErrors + "]", "inconclusive"},
 		{"preset: github", "", mutation, `{"data":{"errors":[1]},"errors":[]}`, "success"},
+		{"preset: gitlab", "", mutation, `{"data":{"a":{"errors":["hidden"]}}}`, "inconclusive"},
+		{"preset: gitlab", "", mutation, `{"data":{"a":{"errors":[]},"b":null}}`, "success"},
 		{"preset: github", "", query, withErrors, "success"},
 		{"preset: generic", "", mutation, withErrors, "success"},
 	} {

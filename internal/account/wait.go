@@ -51,7 +51,7 @@ func WaitOf(t approvals.Ticket, found approvals.Delay, now time.Time) *Wait {
 func (w Wait) Text(format func(time.Time) string) string {
 	text := "The call waits because " + w.Why + "."
 	if !w.Next.IsZero() {
-		text += " Its next attempt is due " + format(w.Next) + "."
+		text += " No attempt starts before " + format(w.Next) + "."
 	}
 	return text + " It can wait until " + format(w.Until) + "."
 }

@@ -86,7 +86,7 @@ const (
 	stepDone
 )
 
-// run takes an execution from a step to its end. Each step returns the next one.
+// run takes an execution from a step to its end.
 func (x *execution) run(ctx context.Context, next step) result {
 	defer x.close()
 	for next != stepDone {
@@ -106,9 +106,11 @@ func (x *execution) run(ctx context.Context, next step) result {
 		case stepConfirm:
 			ctx, next = x.confirm(ctx) //nolint:fatcontext // it runs once
 		case stepRecord:
-			next = x.record(ctx)
+			x.record(ctx)
+			next = stepDone
 		case stepRelease:
-			next = x.release(ctx)
+			x.release(ctx)
+			next = stepDone
 		case stepDone:
 		}
 	}
@@ -160,13 +162,12 @@ func (x *execution) send(ctx context.Context) step {
 }
 
 // record records the attempt, and waits until the client has the response.
-func (x *execution) record(ctx context.Context) step {
+func (x *execution) record(ctx context.Context) {
 	x.e.LogFailure(ctx, slog.String("ticket_id", x.id), x.call.Upstream.Name, x.got)
 	crashpoint.Hit("execute.answered")
 	x.finish(ctx, x.outcomeOf(x.got), x.got.Verdict)
 	crashpoint.Hit("execute.recorded")
 	x.err = awaitStream(x.got)
-	return stepDone
 }
 
 // receipt returns the approval receipt for the upstream. If there is none, the call is sent without it.
@@ -180,14 +181,14 @@ func (x *execution) receipt() string {
 
 // release cleans up after an execution without a send intent. A refusal by the domain is already recorded, so only its
 // slots are freed. After any other error the claim is released, which inserts a new job.
-func (x *execution) release(ctx context.Context) step {
+func (x *execution) release(ctx context.Context) {
 	refusal := approvals.ErrorCode(x.err)
 	if refusal != "" && (x.stage != unclaimed || refusal == approvals.CodeDigestMismatch) { // others only mean "not now"
 		x.e.Log.WarnContext(ctx, "execution refused", slog.String("ticket_id", x.id),
 			slog.String("upstream", x.lastDecision.claim.call.Request.Upstream), slog.String("code", string(refusal)))
 	}
 	if x.stage == unclaimed {
-		return stepDone
+		return
 	}
 	reason := outageOf(x.got)
 	if reason != "" {
@@ -208,7 +209,6 @@ func (x *execution) release(ctx context.Context) step {
 	if err != nil || refusal == "" && reason == "" { // the sweep releases a claim that is left
 		x.e.Log.WarnContext(ctx, "a claimed call was not sent", slog.String("ticket_id", x.id), slog.Any("error", errors.Join(x.err, err)))
 	}
-	return stepDone
 }
 
 // finish records the outcome, and retries until it succeeds or the process ends. An unrecorded response would leave the

@@ -14,6 +14,10 @@ import (
 	"countersign/policy"
 )
 
+// defaultPause is how long a 429 without Retry-After pauses an upstream. It does not grow like the backoff of one call:
+// a limiter without a burst takes only one call after each pause, however long that was.
+const defaultPause = time.Second
+
 // rateLimit reports whether a response counts as a 429, and how long it asks to wait.
 func rateLimit(got upstream.Result, u policy.Upstream) (limited bool, wait time.Duration) {
 	if got.Success {
@@ -23,6 +27,9 @@ func rateLimit(got upstream.Result, u policy.Upstream) (limited bool, wait time.
 	if got.Status == http.StatusTooManyRequests || limit.Announced && preset.LimitsRateWith(u.Preset, got.Status) {
 		return true, cmp.Or(limit.RetryAfter, limit.Reset)
 	}
+	if wait := preset.RateLimitInBody(u.Preset, got.Status, got.Body); wait > 0 {
+		return true, wait
+	}
 	return false, limit.RetryAfter
 }
 
@@ -31,20 +38,21 @@ func rateLimit(got upstream.Result, u policy.Upstream) (limited bool, wait time.
 func (x *execution) pauseAfter(o approvals.Outcome) {
 	i := slices.IndexFunc(x.lanes, func(l db.Lane) bool { return l.Pausable })
 	if i >= 0 && o.RateLimited {
-		x.lanes[i].PauseFor = min(cmp.Or(o.RetryAfter, x.ticket.Attempts.Pause()), x.ticket.ExecuteBy.Sub(x.e.Store.Now()))
+		x.lanes[i].PauseFor = min(cmp.Or(o.RetryAfter, defaultPause), x.ticket.ExecuteBy.Sub(x.e.Store.Now()))
 	}
 }
 
 // outcomeSink returns a sink that passes on only a response that is sure to be the ticket's outcome. Any other client reads
 // the outcome from the ticket. t is the ticket before the attempt.
 func outcomeSink(sink Sink, t approvals.Ticket, u policy.Upstream) Sink {
+	failedBefore := slices.ContainsFunc(t.Attempts, func(a approvals.Attempt) bool { return a.Status() >= http.StatusInternalServerError })
 	switch {
 	case sink == nil, t.Attempts.Unanswered():
 		return nil
 	case len(t.Plan.RetryOn) == 0:
 		return sink
 	}
-	return retrySink{Sink: sink, plan: t.Plan, preset: u.Preset}
+	return retrySink{Sink: sink, plan: t.Plan, preset: u.Preset, failedBefore: failedBefore}
 }
 
 // retrySink discards a response after which the call may be sent again.
@@ -52,10 +60,12 @@ type retrySink struct {
 	Sink
 	plan   approvals.Plan
 	preset string
+	// failedBefore means that an earlier attempt may have taken effect, which an error in this one would hide.
+	failedBefore bool
 }
 
 func (s retrySink) Head(status int, headers []approvals.Header, length int64) io.Writer {
-	if s.plan.RetriesOn(status) || preset.LimitsRateWith(s.preset, status) {
+	if s.plan.RetriesOn(status) || preset.LimitsRateWith(s.preset, status) || s.failedBefore && status >= http.StatusBadRequest {
 		return io.Discard
 	}
 	return s.Sink.Head(status, headers, length)

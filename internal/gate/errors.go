@@ -3,6 +3,7 @@ package gate
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"strings"
 	"time"
 
@@ -18,6 +19,8 @@ func (h *Call) StillWaiting(ctx context.Context) error {
 	t := h.Ticket
 	var status string
 	switch {
+	case t.AwaitsRetry() && t.AwaitsRequest():
+		status = "the call is approved, and needs another attempt. Run the same command again; that also repeats any calls that it made before this one"
 	case t.AwaitsRetry():
 		status = "the call is approved, and waits for another attempt"
 	case t.SentOnRepeat() && t.State != approvals.Executing:
@@ -174,6 +177,25 @@ func (h *Call) NoResponse() error {
 		code = problem.OutcomeUnknown
 	}
 	return h.endedError(code, detail)
+}
+
+// Misleading returns the error that replaces a stored response which would make the client retry, or nil. The call may have
+// been stopped after that response, or an earlier attempt may have taken effect.
+func (h *Call) Misleading() error {
+	t := h.Ticket
+	if t.State != approvals.Failed || t.Result == nil || t.Problem == nil || len(t.Plan.RetryOn) == 0 {
+		return nil
+	}
+	inDoubt := t.InDoubt(time.Time{})
+	stopped := t.Problem.Code != "upstream_error" && t.Problem.Code != "approval_stale"
+	refusal := t.Result.Status >= http.StatusBadRequest && t.Result.Status < http.StatusInternalServerError
+	switch {
+	case t.Problem.Code == "cancelled" && !inDoubt:
+		return h.endedError(problem.Cancelled, WhyEnded(t))
+	case stopped, inDoubt && refusal:
+		return h.endedError(problem.NoResult, WhyEnded(t)+". The last response is at "+TicketPath(t.ID)+"/result")
+	}
+	return nil
 }
 
 // endedError returns the error for a ticket that has ended. Under on_repeat, a repeat gets a status that ends automatic

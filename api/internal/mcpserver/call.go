@@ -225,8 +225,10 @@ func (m *Server) collectOutcome(ctx context.Context, h *gate.Call, response *app
 		return withTicket(result, t), h.Deliver(ctx, how)
 	}
 	if !t.Done() { // it was read before the direct send, and the response alone does not say how it ended
+		bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), m.Gate.Timeout) // a client may have half-closed
+		defer cancel()
 		var err error
-		if t, err = m.Gate.Store.Ticket(ctx, db.Ref{ID: t.ID, Caller: t.Caller}); err != nil {
+		if t, err = m.Gate.Store.Ticket(bounded, db.Ref{ID: t.ID, Caller: t.Caller}); err != nil {
 			return nil, err
 		}
 	}

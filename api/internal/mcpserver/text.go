@@ -180,7 +180,8 @@ func withFailure(r *mcp.CallToolResult, t approvals.Ticket) *mcp.CallToolResult 
 		return r
 	}
 	stopped := t.Problem.Code != "upstream_error"
-	if !r.IsError || stopped || t.InDoubt(time.Time{}) {
+	unexplained := !r.IsError || strings.Contains(t.Problem.Detail, "success_when")
+	if unexplained || stopped || t.InDoubt(time.Time{}) {
 		r.Content = slices.Insert(r.Content, 0, mcp.Content(&mcp.TextContent{Text: "The call FAILED: " + gate.WhyEnded(t) + "."}))
 	}
 	r.IsError = true

@@ -33,6 +33,8 @@ func (p *Handler) respondStored(c echo.Context, x *exchange.Exchange, call *gate
 		return err
 	case result == nil:
 		return call.NoResponse()
+	case call.Misleading() != nil:
+		return call.Misleading()
 	case caveat != "":
 		return call.CaveatError(caveat)
 	case result.Truncated:

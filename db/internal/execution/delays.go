@@ -9,8 +9,10 @@ import (
 )
 
 // noteDelay records that ticket $1 waits for the reason $2. It is no event, so a long outage does not grow the audit log.
+// A call without stages has no card to redraw.
 const noteDelay = `INSERT INTO call_delays AS d (ticket_id, approved_at, epoch, reason, announce_at)
-	SELECT id, approved_at, epoch, $2, clock_timestamp() + interval '1 second' FROM tickets WHERE id = $1 AND approved_at IS NOT NULL
+	SELECT id, approved_at, epoch, $2, CASE WHEN cardinality(tiers) > 0 THEN clock_timestamp() + interval '1 second' END
+	FROM tickets WHERE id = $1 AND approved_at IS NOT NULL
 	ON CONFLICT (ticket_id) DO UPDATE SET approved_at = excluded.approved_at, epoch = excluded.epoch, reason = excluded.reason,
 		announce_at = coalesce(d.announce_at, excluded.announce_at)
 	WHERE (d.approved_at, d.epoch, d.reason) <> (excluded.approved_at, excluded.epoch, excluded.reason)`
@@ -41,4 +43,9 @@ func (s *Store) TakeNewDelays(ctx context.Context, n int) ([]string, error) {
 	return pg.QueryIDs(ctx, s.pool, `WITH due AS (UPDATE call_delays SET announce_at = NULL WHERE ticket_id IN (
 			SELECT ticket_id FROM call_delays WHERE announce_at <= statement_timestamp() LIMIT $1 FOR UPDATE SKIP LOCKED) RETURNING ticket_id)
 		SELECT ticket_id`+currentDelays+` AND ticket_id = ANY (ARRAY(TABLE due))`, n)
+}
+
+// WaitingWithCards lists the n oldest unfinished calls that people approved singly or in a batch.
+func (s *Store) WaitingWithCards(ctx context.Context, n int) ([]string, error) {
+	return pg.QueryIDs(ctx, s.pool, `SELECT ticket_id FROM call_order ORDER BY ready_at LIMIT $1`, n)
 }

@@ -13,10 +13,10 @@ import (
 
 // writesSQL lists the latest calls of any caller that set the state of path $3 on upstream $2, newest first. It leaves
 // out those that have ended without an effect.
-const writesSQL = `SELECT t.id, t.state, t.created_at, coalesce(t.execution_started_at, t.created_at)
+const writesSQL = `SELECT t.id, t.state, t.created_at, coalesce(t.execution_started_at, t.created_at), ` + AwaitsRetrySQL + `
 	FROM unnest($4::text[]) AS m (verb), LATERAL (SELECT hashtextextended($2::text || ' ' || m.verb || ' ' || $3::text, 0) AS target) x,
 		LATERAL (SELECT ticket_id, upstream, method, path ` + latestCalls + ` LIMIT $5) c,
-		LATERAL (SELECT id, state, created_at, execution_started_at FROM tickets t WHERE t.id = c.ticket_id LIMIT 1) t
+		LATERAL (SELECT id, state, created_at, execution_started_at, claimed_by FROM tickets t WHERE t.id = c.ticket_id LIMIT 1) t
 	WHERE t.id <> $1 AND (c.upstream, c.method, c.path) = ($2, m.verb, $3) AND t.state NOT IN ('denied', 'expired', 'cancelled', 'failed')
 	ORDER BY t.created_at DESC`
 
@@ -31,12 +31,13 @@ func (s *Store) addWrites(ctx context.Context, t approvals.Ticket, h *repeat.His
 	b.Queue(`SELECT set_config('enable_bitmapscan', 'off', true)`) // such a scan would read and sort every call to the path
 	b.Queue(writesSQL, t.ID, t.Call.Upstream, t.Call.Path, methods, historyTickets).Query(func(rows pgx.Rows) error {
 		var other approvals.Ticket
-		_, err := pgx.ForEachRow(rows, []any{&other.ID, &other.State, &other.CreatedAt, &other.ExecutionStartedAt}, func() error {
+		var retries bool
+		_, err := pgx.ForEachRow(rows, []any{&other.ID, &other.State, &other.CreatedAt, &other.ExecutionStartedAt, &retries}, func() error {
 			waits := other.State.Open() || other.State == approvals.Approved
 			newer := other.CreatedAt.After(t.CreatedAt)
 			sameCall := slices.ContainsFunc(h.Sent, func(p repeat.Past) bool { return p.ID == other.ID })
 			switch {
-			case waits && !newer:
+			case (waits || retries) && !newer:
 				h.Older = append(h.Older, other.ID)
 			case !waits && newer && !sameCall:
 				h.Newer = append(h.Newer, repeat.Past{ID: other.ID, At: other.ExecutionStartedAt, Unknown: other.State != approvals.Succeeded})

@@ -150,7 +150,8 @@ type candidate struct {
 	now         time.Time
 
 	state       approvals.State
-	status      int
+	result      *approvals.ResultSummary
+	problem     *approvals.Problem
 	sent, ended *time.Time
 	delayed     bool
 	retries     bool
@@ -167,11 +168,12 @@ func (c *candidate) earlier(p *submission) repeat.Earlier {
 	retriesDenial := delivery == provisional && c.state == approvals.Denied
 	calledBack := c.calledBack && !retriesDenial && !p.repeat.OnRepeat
 	e := repeat.Earlier{
-		State: c.state, Status: c.status, SameKey: c.found != foundByRequest, Delayed: c.delayed, Sent: orZero(c.sent), Ended: orZero(c.ended),
+		State: c.state, Status: orZero(c.result).Status, SameKey: c.found != foundByRequest, Delayed: c.delayed, Sent: orZero(c.sent), Ended: orZero(c.ended),
 		Connected: c.join.connected(c.now), Keyed: c.join.keyed(),
 		Delivered: delivery == delivered || calledBack, Incomplete: delivery == provisional,
 		Overwritten: c.later.undo, Buried: c.later.bury, Retries: c.retries,
 	}
+	e.InDoubt = approvals.Ticket{State: c.state, Call: p.req.Submission.Call, Result: c.result, Problem: c.problem}.InDoubt(time.Time{})
 	isWaiter := orZero(c.join.waiter) == p.waiterName(c.key)
 	e.OtherWaiter = c.join.waiter != nil && !isWaiter
 	awaitsOutcome := e.Connected || (p.repeat.OnRepeat && !e.Delivered)
@@ -202,7 +204,7 @@ const calledBack = `(t.finished_at IS NOT NULL AND t.callback_state = 'delivered
 // A call needed approval if its ticket is open or has decisions. An older release did not record that it told a client
 // to repeat; it did so when a call had not started after ten seconds.
 const candidatesSQL = `SELECT f.found, t.id, f.fingerprint, ` + encryption.KeyOf + `, f.told_waiting IS NULL, clock_timestamp(),
-		t.state, coalesce((t.result->>'status')::int, 0), d.sent, t.finished_at, d.delayed,
+		t.state, t.result, t.problem, d.sent, t.finished_at, d.delayed,
 		(SELECT plan ? 'retry_on' FROM calls WHERE ticket_id = t.id), ` + calledBack + `, f.waiter, f.waiting_until, f.expires_at
 	FROM (SELECT 0 AS found, ticket_id, fingerprint, false AS told_waiting, NULL AS waiter, NULL::timestamptz AS waiting_until, NULL::timestamptz AS expires_at
 			FROM idempotency_keys WHERE caller = $1 AND route = $2 AND key = $3
@@ -276,7 +278,7 @@ func (p *submission) buckets() [][]byte {
 
 func scanCandidate(row pgx.CollectableRow) (*candidate, error) {
 	c := &candidate{}
-	ticket := []any{&c.found, &c.id, &c.fingerprint, &c.storedKey, &c.former, &c.now, &c.state, &c.status, &c.sent, &c.ended, &c.delayed, &c.retries, &c.calledBack}
+	ticket := []any{&c.found, &c.id, &c.fingerprint, &c.storedKey, &c.former, &c.now, &c.state, &c.result, &c.problem, &c.sent, &c.ended, &c.delayed, &c.retries, &c.calledBack}
 	return c, row.Scan(append(ticket, c.join.targets()...)...)
 }
 

@@ -4,15 +4,25 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"countersign/approvals"
 	"countersign/internal/call/request"
 )
 
-// LimitsRateWith reports whether a preset's API uses a status other than 429 for its rate limit. The response's headers
-// say whether it means that.
+// LimitsRateWith reports whether a preset's API uses a status other than 429 for its rate limit. The rest of the response
+// says whether it means that.
 func LimitsRateWith(preset string, status int) bool {
 	return preset == "github" && status == http.StatusForbidden
+}
+
+// RateLimitInBody returns how long to wait after a rate limit that only the body announces, or zero. GitHub's secondary
+// limit can come without headers.
+func RateLimitInBody(preset string, status int, body []byte) time.Duration {
+	if LimitsRateWith(preset, status) && strings.HasPrefix(text(request.ParseJSON(body).At("message")), "You have exceeded a secondary rate limit") {
+		return time.Minute
+	}
+	return 0
 }
 
 // MutationFailure says why the response to a GraphQL mutation is no success, or returns "". A mutation with errors may
@@ -25,9 +35,9 @@ func (a API) MutationFailure(call approvals.Call, path []string, r approvals.Res
 	if r.Truncated || body.Err() != nil {
 		return "the response to the GraphQL mutation is incomplete or not JSON"
 	}
-	failed := hasErrors(body)
+	failed := a.mutationFailed(body)
 	for i := 0; body.Kind() == request.List && i < body.Len(); i++ { // a batch
-		failed = failed || hasErrors(body.Index(i))
+		failed = failed || a.mutationFailed(body.Index(i))
 	}
 	if failed {
 		return "the GraphQL mutation has errors"
@@ -46,6 +56,17 @@ func (a API) mayMutate(call approvals.Call, path []string) bool {
 		endpoint = a.basePath()
 	}
 	return strings.EqualFold(strings.Join(endpoint, "/"), "graphql") && text(r.GraphQL().Operation) != "query"
+}
+
+// mutationFailed reports whether one GraphQL response has errors. GitLab puts a refusal in the errors of the mutation's
+// own payload.
+func (a API) mutationFailed(response request.Value) bool {
+	data := response.At("data")
+	if a.Preset != "gitlab" || data.Kind() != request.Object {
+		return hasErrors(response)
+	}
+	names, err := data.Names()
+	return err != nil || hasErrors(response) || slices.ContainsFunc(names, func(name string) bool { return hasErrors(data.Get(name)) })
 }
 
 func hasErrors(response request.Value) bool {

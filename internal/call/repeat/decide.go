@@ -103,8 +103,8 @@ type Earlier struct {
 	State approvals.State
 	// Status is that of the upstream's response, or zero.
 	Status int
-	// Retries means that the ticket has retry_on.
-	Retries bool
+	// Retries means that the ticket has retry_on. InDoubt is [approvals.Ticket.InDoubt].
+	Retries, InDoubt bool
 	// SameKey means that the request's key opened or joined the ticket.
 	SameKey bool
 	// Delayed means that the call needed people's approval, or that a client was told that it was still waiting.
@@ -165,6 +165,8 @@ func decide(r Request, e Earlier, now time.Time) Verdict {
 		return NewCall // its ticket records the denial
 	case ended && e.Sent.IsZero() && e.State != approvals.Denied:
 		return NewCall // nothing was sent, so there is no outcome to protect
+	case e.Retries && e.State == approvals.Failed && e.Status == http.StatusTooManyRequests && !e.InDoubt:
+		return NewCall // the upstream has refused every attempt
 	case e.SameKey && SendsAgain(r, e):
 		return NewCall
 	case e.SameKey:
@@ -199,12 +201,8 @@ func decideDenied(r Request, e Earlier, now time.Time) Verdict {
 }
 
 // SendsAgain reports whether a retry with the key of an earlier ticket is a new call, because the upstream refused that
-// one with an error that SDKs retry. An approval is for one call, so a delayed call is never sent again. But under
-// retry_on, a 429 is not the key's outcome, so the retry asks for a new approval.
+// one with an error that SDKs retry. An approval is for one call, so a delayed call is never sent again.
 func SendsAgain(r Request, e Earlier) bool {
-	if e.Retries && e.State == approvals.Failed && e.Status == http.StatusTooManyRequests {
-		return true
-	}
 	return r.ForwardsKey && !e.Delayed && e.State == approvals.Failed && Retryable(e.Status)
 }
 

@@ -173,7 +173,7 @@ func TestCardStatesTheEffect(t *testing.T) {
 		"denied":            ":no_entry: Denied by <@U02CHEN>. Nothing was sent. Callback not delivered yet.",
 		"expired":           ":hourglass: The request expired without a decision. No decision came from <@U02BO>, <@U02CHEN> or *eve*. Nothing was sent. Callback not delivered yet.",
 		"succeeded":         ":white_check_mark: Approved by <@U02BO> and <@U02CHEN>. The upstream responded with *200* in 312 ms. Callback not delivered yet.",
-		"failed":            ":x: Approved by <@U02BO> and <@U02CHEN>. The upstream responded with *503* in 312 ms, which counts as a failure. Callback not delivered yet.",
+		"failed":            ":x: Approved by <@U02BO> and <@U02CHEN>. The upstream responded with *503* in 312 ms, which counts as a failure. *The call may have taken effect.* Callback not delivered yet.",
 		"allowed_by_policy": ":hourglass_flowing_sand: Allowed by rule `read-only`. No approval was needed. The call is queued to be sent.",
 		"held":              ":hourglass_flowing_sand: Approved by <@U02BO> and <@U02CHEN>. The call is scheduled for " + inThreeHours + ".",
 		"released":          ":hourglass_flowing_sand: Approved by <@U02BO> and <@U02CHEN>. The call is queued to be sent.",

@@ -7,7 +7,6 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/account"
-	"countersign/internal/text/extid"
 	"countersign/internal/text/plural"
 )
 
@@ -192,8 +191,8 @@ func (v View) answer() string {
 		return text + "."
 	}
 	text += ", which counts as a failure."
-	if p := a.End.Problem; p != nil && p.Detail != fmt.Sprintf("the upstream answered %d", r.Status) {
-		text += " " + capital(extid.ReplacePeople(prose(p.Detail, 2*roomReason), v.person)) + "."
+	if a.MayHaveTakenEffect {
+		text += " *The call may have taken effect.*"
 	}
 	return text
 }

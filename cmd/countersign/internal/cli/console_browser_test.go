@@ -177,8 +177,8 @@ func consoleSigns(d demo) {
 	post := func(path, form string) {
 		bo.Run(fmt.Sprintf(`(() => { const r = new XMLHttpRequest(), f = new URLSearchParams(%q); f.set("csrf", document.querySelector("[name=csrf]").value); r.open("POST", %q, false); r.send(f); })()`, form, path))
 	}
+	bo.Type("#comment", "as every month") // first, because a page without input reloads when its session ends
 	post("/console/you/end", "session=all")
-	bo.Type("#comment", "as every month")
 	bo.Press(`//*[@id="act"]`, "Approve")
 	bo.Await("#act", "You are logged out.")
 	post("/console/login", "person=bo")

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"countersign/client"
 	"countersign/cmd/countersign/internal/cli"
 )
 
@@ -81,7 +82,8 @@ func TestE2EScreensExplainAFailingUpstream(t *testing.T) {
 	accepted := w.approvedCall(t, 4, "paced", "status-202")
 	accepted.awaitPhrase("Accepted", "card", "console")
 	require.Contains(t, accepted.command("wait"), "accepted: the upstream returned 202")
-	w.approvedCall(t, 5, "paced", respondOK).awaitPhrase("configured rate limit", allScreens...)
+	paced := w.approvedCall(t, 5, "paced", respondOK)
+	paced.awaitPhrase("configured rate limit", allScreens...)
 
 	failed := w.approvedCall(t, 6, "billing", "status-502")
 	failed.awaitPhrase("may have taken effect", allScreens...)
@@ -95,6 +97,11 @@ func TestE2EScreensExplainAFailingUpstream(t *testing.T) {
 	lost.awaitPhrase("outcome_unknown", "API")
 	lost.resolve()
 	require.Regexp(t, `resolved as succeeded.*\n$`, lost.command("wait"))
+
+	gate, err := client.New(client.Config{BaseURL: w.url, Key: client.Secret(keyOf(operator))})
+	require.NoError(t, err)
+	require.NoError(t, gate.Halt(t.Context(), "a test"))
+	paced.awaitPhrase("an operator has halted all calls", allScreens...)
 }
 
 func TestE2ERemovedBreakerIsNotOpen(t *testing.T) {
