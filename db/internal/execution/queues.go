@@ -10,23 +10,24 @@ import (
 
 	"countersign/db/internal/pg"
 	"countersign/health"
+	"countersign/internal/postgres/durable"
 )
 
 // TakeWaiting removes up to n tickets from the queue of a lane. Tickets of callers with the fewest claimed calls go
 // first, then the earliest approvals. Enqueue or claim each returned ticket; otherwise it waits for the sweeper.
 func (s *Store) TakeWaiting(ctx context.Context, lane string, n int) ([]string, error) {
+	lock, take := `SELECT 1 FROM upstream_lanes WHERE name = $1 FOR UPDATE`, takeWaiting
+	if strings.HasPrefix(lane, orderPrefix) {
+		lock, take = `SELECT pg_advisory_xact_lock(hashtextextended($1, 0))`, takeInOrder
+	}
 	var out []string
 	b := &pgx.Batch{} // one transaction: after the lock, every refused claim is in the queue
-	if strings.HasPrefix(lane, orderPrefix) {
-		b.Queue(`SELECT pg_advisory_xact_lock(hashtextextended($1, 0))`, lane)
-	} else {
-		b.Queue(`SELECT 1 FROM upstream_lanes WHERE name = $1 FOR UPDATE`, lane)
-	}
-	b.Queue(takeWaiting, lane, n).Query(func(rows pgx.Rows) (err error) {
+	b.Queue(lock, lane)
+	b.Queue(take, lane, n).Query(func(rows pgx.Rows) (err error) {
 		out, err = pgx.CollectRows(rows, pgx.RowTo[string])
 		return err
 	})
-	return out, pg.Classify(s.pool.SendBatch(ctx, b).Close())
+	return out, pg.Classify(s.pool.SendBatch(durable.Unconfirmed(ctx), b).Close()) // a claim checks each ticket again
 }
 
 // TakeOverdue removes up to n queued tickets whose execution deadline has passed. Enqueue a job for each: its claim
@@ -35,6 +36,10 @@ func (s *Store) TakeOverdue(ctx context.Context, n int) ([]string, error) {
 	return pg.QueryIDs(ctx, s.pool, `DELETE FROM lane_waiting WHERE ticket_id IN (
 		SELECT ticket_id FROM lane_waiting WHERE until < statement_timestamp() ORDER BY until LIMIT $1) RETURNING ticket_id`, n)
 }
+
+// takeInOrder takes the earliest calls of an [OrderLane], from any caller.
+const takeInOrder = `DELETE FROM lane_waiting WHERE ticket_id = ANY (ARRAY(
+	SELECT ticket_id FROM lane_waiting WHERE lane = $1 ORDER BY since, ticket_id LIMIT $2)) RETURNING ticket_id`
 
 // takeWaiting reads only the first tickets of each caller, however long the queue is.
 const takeWaiting = `

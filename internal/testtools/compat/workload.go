@@ -57,6 +57,10 @@ func (in *installation) finish(ctx context.Context, c finishedCall) (string, err
 		}
 	}
 	if c.state == "cancelled" {
+		// Otherwise, the card's event could follow the ticket's end at any time.
+		if err := in.waitForEvent(ctx, id, "ticket.notified"); err != nil {
+			return "", err
+		}
 		if _, err := in.request(ctx, http.MethodPost, "/v1/tickets/"+id+"/cancel", "", `{"reason": "a duplicate"}`, http.StatusOK); err != nil {
 			return "", err
 		}
