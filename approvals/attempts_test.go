@@ -99,7 +99,7 @@ func TestRetriesLastUntilTheDeadlineAndAreBounded(t *testing.T) {
 	for !tk.Done() {
 		tk = attempt(t, tk, o)
 	}
-	require.Less(t, tk.Epoch, int64(200))
+	require.Less(t, tk.Epoch, int64(350)) // what a day has if the jitter halves every pause
 	require.WithinDuration(t, tk.ExecuteBy, tk.FinishedAt, 2*time.Second)
 	require.Equal(t, 429, tk.Result.Status)
 }
