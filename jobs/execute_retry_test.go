@@ -169,3 +169,16 @@ func TestE2EGitHubsSecondaryLimitNeedsNoHeader(t *testing.T) {
 	x := w.awaitRetry(w.approved(call{}).ID)
 	require.Equal(t, time.Minute, x.RetryAt().Sub(x.UpdatedAt))
 }
+
+func TestLongRetryAfterPausesOtherCallsForAMinute(t *testing.T) {
+	t.Parallel()
+	w := setup(t, upstreamWith("retry_on: [429]"))
+	w.upstream.limits(http.StatusTooManyRequests, "Retry-After", "86400")
+	w.run()
+	first := w.approved(call{}).ID
+	w.awaitState(first, approvals.Failed)
+	w.awaitDelay(w.approved(call{method: http.MethodPost}).ID, approvals.DelayPaused)
+	queues, _, err := w.store.Lines(t.Context())
+	require.NoError(t, err)
+	require.WithinDuration(t, w.ticket(first).FinishedAt.Add(time.Minute), queues[0].Health.PausedUntil, 30*time.Second)
+}

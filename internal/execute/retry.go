@@ -18,6 +18,10 @@ import (
 // a limiter without a burst takes only one call after each pause, however long that was.
 const defaultPause = time.Second
 
+// maxPause bounds the pause, because a Retry-After may be wrong, or may concern only one resource. The next call then finds
+// out whether the limit still holds.
+const maxPause = time.Minute
+
 // rateLimit reports whether a response counts as a 429, and how long it asks to wait.
 func rateLimit(got upstream.Result, u policy.Upstream) (limited bool, wait time.Duration) {
 	if got.Success {
@@ -33,12 +37,11 @@ func rateLimit(got upstream.Result, u policy.Upstream) (limited bool, wait time.
 	return false, limit.RetryAfter
 }
 
-// pauseAfter makes the end of the attempt pause the upstream, if the outcome is a 429. The pause ends with this call's
-// deadline at the latest, so one wrong header cannot stop an upstream for a day.
+// pauseAfter makes the end of the attempt pause the upstream, if the outcome is a 429.
 func (x *execution) pauseAfter(o approvals.Outcome) {
 	i := slices.IndexFunc(x.lanes, func(l db.Lane) bool { return l.Pausable })
 	if i >= 0 && o.RateLimited {
-		x.lanes[i].PauseFor = min(cmp.Or(o.RetryAfter, defaultPause), x.ticket.ExecuteBy.Sub(x.e.Store.Now()))
+		x.lanes[i].PauseFor = min(cmp.Or(o.RetryAfter, defaultPause), maxPause)
 	}
 }
 
