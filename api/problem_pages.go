@@ -87,7 +87,7 @@ var problemTexts = map[string]problemHelp{
 	"superseded":             {"The caller replaced this ticket with another. The call was not sent" + unlessRestored, "The ticket's superseded_by field names the new one."},
 	"resolved_as_failed":     {"The outcome was unknown, and an operator found that the call failed.", "The ticket's events have the operator's reason."},
 	"run_failed":             {"The command of a run exited with a status other than 0, as its caller reported.", "Read the command's output. To try again, ask for a new run."},
-	"run_incomplete":         {"The command of a run exited with 0, but the gate had accepted calls from it that were never sent.", "Check which of its calls were sent. Have the command wait for each call, and ask for a new run."},
+	"run_incomplete":         {"The command of a run exited with 0, but the gate had accepted calls from it that were never sent, or that waited for another attempt.", "Check which of its calls were sent. Have the command wait for each call, and ask for a new run."},
 	"run_ended":              {"The run was stopped, reached a limit or became invalid before its command exited.", "Check which of its calls were sent, and ask for a new run."},
 	"run_lost":               {"The process that started a run reported no exit status. The command may have done some or all of its work.", "Check what it did before you ask for a new run."},
 	"upstream_error":         {"The upstream gave a response that does not count as success.", "Read it at the ticket's result. If may_have_been_made is true, check the upstream before you repeat the call."},

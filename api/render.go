@@ -170,7 +170,7 @@ var errorTitles = map[string]string{
 	"policy_tightened":   "The current policy does not allow the call as it was approved",
 	"binding_violation":  "The call or its upstream changed after it was submitted",
 	"run_failed":         "The command failed",
-	"run_incomplete":     "Calls of the run were not sent",
+	"run_incomplete":     "Calls of the run did not finish",
 	"run_ended":          "The run ended before its command",
 	"run_lost":           "The command's outcome was not reported",
 	"resolved_as_failed": "An operator found that the call failed",

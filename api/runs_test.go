@@ -75,6 +75,11 @@ func newStartedRun(t *testing.T, b *bundle, caller string) string {
 // sendUnderPolicy takes a ticket to succeeded under the current policy.
 func (b *bundle) sendUnderPolicy(t *testing.T, id string) {
 	t.Helper()
+	b.attemptUnderPolicy(t, id, http.StatusOK)
+}
+
+func (b *bundle) attemptUnderPolicy(t *testing.T, id string, status int) {
+	t.Helper()
 	b.advance(t, id, func(tk approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		claim, err := tk.Claim("worker-7", b.config.Directory(), b.config.Today(tk), now)
 		if err != nil {
@@ -83,7 +88,7 @@ func (b *bundle) sendUnderPolicy(t *testing.T, id string) {
 		intent, err := claim.Ticket.BeginExecution(1, "worker-7", tk.Digest, b.config.Directory(), b.config.Today(tk), now)
 		return claim.Then(intent), err
 	})
-	b.finish(t, id, http.StatusOK, `{}`)
+	b.finish(t, id, status, `{}`)
 }
 
 func (b *bundle) requireInvariants(t *testing.T) {
@@ -351,6 +356,17 @@ func TestE2ERunFailsIfACallStillWaitsAtItsExit(t *testing.T) {
 	b.keyed(t, key, "/v1/tickets", deletion)
 	require.Contains(t, b.keyed(t, key, "/v1/runs/"+id+"/finish", `{"exit_status":0}`).field(t, "error", "detail"), "never sent 1 of the calls")
 	b.requireInvariants(t)
+}
+
+func TestRunDoesNotCallAnAttemptedCallUnsent(t *testing.T) {
+	t.Parallel()
+	b := setupRuns(t)
+	b.config = parseConfig(t, strings.Replace(b.text(t, "", ""), "{name: billing, ", "{name: billing, idempotent: true, retry_on: [5xx], ", 1)+runsSection)
+	id, key := b.startedRun(t, b.key, "deploy")
+	b.attemptUnderPolicy(t, b.keyed(t, key, "/v1/tickets", deletion).id(t), http.StatusServiceUnavailable)
+	detail := b.keyed(t, key, "/v1/runs/"+id+"/finish", `{"exit_status":0}`).field(t, "error", "detail")
+	require.Contains(t, detail, "stopped 1 of its calls after an attempt that may have taken effect")
+	require.NotContains(t, detail, "never sent")
 }
 
 func TestStopCancelsARunThatWasNotStarted(t *testing.T) {

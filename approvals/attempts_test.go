@@ -170,3 +170,13 @@ func TestCallsThatWereRefusedTogetherReturnApart(t *testing.T) {
 	tk.Attempts[4].StartedAt = tk.Attempts[4].StartedAt.Add(500 * time.Microsecond)
 	require.Equal(t, 4*time.Second, one.Sub(tk.RetryAt()))
 }
+
+func TestCallBetweenAttempts(t *testing.T) {
+	t.Parallel()
+	for status, inDoubt := range map[int]bool{429: false, 503: true, lost: true} {
+		tk := attempted(t, retryOnAll, status, 429)
+		require.Equal(t, inDoubt, tk.AttemptInDoubt(), status)
+		_, err := tk.Supersede(client(), tk.ID, tk.UpdatedAt)
+		require.ErrorContains(t, err, "cancel it")
+	}
+}

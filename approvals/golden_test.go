@@ -271,6 +271,9 @@ func actions() []action {
 		{"FinishRun", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 			return t.FinishRun(person("ana"), 0, 0, now)
 		}},
+		{"FinishRunWith", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+			return t.FinishRunWith(person("ana"), 0, approvals.UnfinishedCalls{Attempted: 1}, now)
+		}},
 		{"EndGrant", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 			return t.EndGrant(person("ana"), approvals.GrantEnd{State: approvals.GrantRevoked, By: "ana"}, dir, now)
 		}},

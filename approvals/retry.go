@@ -48,6 +48,11 @@ func (t Ticket) MayHaveTakenEffect() bool {
 	return recorded || t.failedWrite(t.Result.Status) // releases up to 0.5.0 did not record it
 }
 
+// AttemptInDoubt reports whether the call is between two attempts, and an earlier one may have taken effect.
+func (t Ticket) AttemptInDoubt() bool {
+	return t.AwaitsRetry() && slices.ContainsFunc(t.Attempts, func(a Attempt) bool { return a.Kind == Unknown || t.failedWrite(a.Status()) })
+}
+
 // InDoubt reports whether the upstream must be checked before the call is submitted again. setBack is as for
 // [Ticket.MayHaveBeenMade].
 func (t Ticket) InDoubt(setBack time.Time) bool {

@@ -372,6 +372,29 @@ func (a Accepted) denied(reason string) Accepted {
 //
 // Errors: CodeInvalid for a status outside 0 to 255; CodeConflict if the run was not started; CodeAlreadyFinal.
 func (t Ticket) FinishRun(actor Actor, status, unsent int, now time.Time) (Transition, error) {
+	return t.FinishRunWith(actor, status, UnfinishedCalls{Unsent: unsent}, now)
+}
+
+// UnfinishedCalls counts the calls that a run accepted, and that its end stops.
+type UnfinishedCalls struct {
+	// Unsent calls had no attempt. Attempted ones were waiting for another.
+	Unsent, Attempted int
+}
+
+// problem says what became of the calls.
+func (u UnfinishedCalls) problem(exit string) *Problem {
+	var parts []string
+	if u.Unsent > 0 {
+		parts = append(parts, fmt.Sprintf("never sent %d of the calls that it had accepted", u.Unsent))
+	}
+	if u.Attempted > 0 {
+		parts = append(parts, fmt.Sprintf("stopped %d of its calls after an attempt that may have taken effect; read their tickets before you run it again", u.Attempted))
+	}
+	return &Problem{Code: "run_incomplete", Detail: exit + ", but the gate " + strings.Join(parts, ", and ")}
+}
+
+// FinishRunWith is [Ticket.FinishRun] for a run whose calls may be between two attempts.
+func (t Ticket) FinishRunWith(actor Actor, status int, left UnfinishedCalls, now time.Time) (Transition, error) {
 	switch {
 	case status < 0 || status > 255:
 		return Transition{}, refuse(CodeInvalid, "an exit status is from 0 to 255")
@@ -389,8 +412,8 @@ func (t Ticket) FinishRun(actor Actor, status, unsent int, now time.Time) (Trans
 		data.Problem = &Problem{Code: "run_ended", Detail: cleanDetail(exit + ", after the run had ended (" + end.ofRun() + ")")}
 	case status != 0:
 		data.Problem = &Problem{Code: "run_failed", Detail: exit}
-	case unsent > 0:
-		data.Problem = &Problem{Code: "run_incomplete", Detail: fmt.Sprintf("%s, but the gate never sent %d of the calls that it had accepted", exit, unsent)}
+	case left != UnfinishedCalls{}:
+		data.Problem = left.problem(exit)
 	default:
 		typ, state = EventSucceeded, Succeeded
 	}

@@ -35,6 +35,8 @@ func (t Ticket) Supersede(actor Actor, by string, now time.Time) (Transition, er
 	switch {
 	case t.State.Final():
 		return Transition{}, refuse(CodeAlreadyFinal, "the ticket to be superseded is already %s", t.State)
+	case t.AwaitsRetry():
+		return Transition{}, refuse(CodeConflict, "the ticket to be superseded has had an attempt, and waits for another; cancel it, read its outcome, and submit the new call without supersedes")
 	case t.State == Executing:
 		return Transition{}, refuse(CodeConflict, "the ticket to be superseded is being executed")
 	}

@@ -212,6 +212,9 @@ var verbs = map[string]verb{
 	"FinishRun": {with: asRun, after: []string{"Decide", "StartRun"}, do: func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.FinishRun(runCaller, 0, 0, now)
 	}},
+	"FinishRunWith": {with: asRun, after: []string{"Decide", "StartRun"}, do: func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		return x.FinishRunWith(runCaller, 0, approvals.UnfinishedCalls{Attempted: 1}, now)
+	}},
 	"EndStranded": {do: approvals.Ticket.EndStranded},
 	"EndGrant": {with: granted, do: func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.EndGrant(person("ana"), approvals.GrantEnd{State: approvals.GrantRevoked, By: "ana"}, directory, now)

@@ -44,6 +44,9 @@ func WaitOf(t approvals.Ticket, found approvals.Delay, now time.Time) *Wait {
 	if t.AwaitsRequest() && w.Reason != approvals.DelayRequest {
 		w.Why += "; " + approvals.DelayRequest.Why()
 	}
+	if t.AttemptInDoubt() {
+		w.Why += "; it may already have taken effect"
+	}
 	return w
 }
 

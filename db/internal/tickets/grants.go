@@ -143,14 +143,14 @@ func (s *Store) EndGrant(ctx context.Context, ref Ref, actor approvals.Actor, en
 // FinishRun records the exit status of a run, and fails its calls that were not sent. Errors are as for
 // [approvals.Ticket.FinishRun] and [Store.Advance].
 func (s *Store) FinishRun(ctx context.Context, ref Ref, actor approvals.Actor, status int, dir approvals.Directory) (approvals.Ticket, error) {
-	var unsent int
+	var left approvals.UnfinishedCalls
 	owner := &Change{Ref: ref, Decide: func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-		return t.FinishRun(actor, status, unsent, now)
+		return t.FinishRunWith(actor, status, left, now)
 	}}
 	owner.Hook.Read = func(tx *Tx) { // the unfinished uses are locked by now, so no worker sends one after the count
-		tx.Queue(`SELECT count(*) FROM tickets t WHERE id = ANY(ARRAY(`+grantUses+`))
-			AND (state = 'approved' OR `+AwaitsRetrySQL+` OR state IN ('failed', 'expired') AND execution_started_at IS NULL)`, ref.ID).QueryRow(func(row pgx.Row) error {
-			return row.Scan(&unsent)
+		tx.Queue(`SELECT count(*) FILTER (WHERE state IN ('approved', 'failed', 'expired') AND execution_started_at IS NULL),
+			count(*) FILTER (WHERE `+AwaitsRetrySQL+`) FROM tickets t WHERE id = ANY(ARRAY(`+grantUses+`))`, ref.ID).QueryRow(func(row pgx.Row) error {
+			return row.Scan(&left.Unsent, &left.Attempted)
 		})
 	}
 	return s.endUses(ctx, owner, actor, approvals.GrantEnd{State: approvals.GrantExpired, Run: approvals.RunExited}, dir)

@@ -139,6 +139,8 @@ func (f remoteFlags) printState(env environment, t client.Ticket) error {
 	}
 	if why := cutShort(t); why != "" {
 		line += "; " + term.Line(why)
+	} else if t.Error != nil && (t.State == client.Failed || t.State == client.OutcomeUnknown) {
+		line += "; " + term.Line(t.Error.Detail)
 	}
 	if t.Grant != nil {
 		line += "\nstanding approval: " + formatGrant(*t.Grant)
