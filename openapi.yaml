@@ -3062,7 +3062,7 @@ components:
           maxLength: 320
           description: |
             The configured name or e-mail address of the person the caller acts for. That person cannot approve this call.
-            An unknown person is refused.
+            Under `requesters: slack`, it can be the address or member ID of any colleague in Slack. An unknown person is refused.
         callback:
           x-go-type-skip-optional-pointer: false
           $ref: "#/components/schemas/CallbackRequest"
@@ -3177,6 +3177,7 @@ components:
         upstream: {type: string}
         same: {type: array, items: {$ref: "#/components/schemas/PinnedValue"}}
         approvers: {type: array, items: {type: string}}
+        names: {type: object, additionalProperties: {type: string}, description: "As on a ticket."}
         max_calls: {type: integer}
         expires_at: {$ref: "#/components/schemas/Time"}
         use: {type: integer, minimum: 1, description: "This ticket's number among the calls that it covered."}
@@ -3603,6 +3604,11 @@ components:
         version: {type: integer, format: int64, minimum: 1, description: "Increases with every event."}
         caller: {type: string, description: "The caller that submitted it."}
         on_behalf_of: {type: string, description: "The person the caller acts for; empty when none was named."}
+        requester_proved: {type: boolean, description: "Whether the caller's token named that person. Absent if the caller only stated it."}
+        names:
+          type: object
+          additionalProperties: {type: string}
+          description: Names to show for the people on this ticket who are stored under a Slack account, such as `slack:U0123ABCD`.
         upstream: {type: string}
         method: {type: string}
         path: {type: string}

@@ -23,6 +23,7 @@ func (o operations) ListAuditEvents(ctx context.Context, r ListAuditEventsReques
 		return nil, problem.New(problem.NotOperator, "only auditors and operators can read the audit log")
 	}
 	f, err := auditFilter(r.Params, x.Export != "")
+	f.PersonAliases = x.Config.SearchNames(f.Person)
 	if err != nil {
 		return nil, err
 	}

@@ -137,6 +137,9 @@ func (s *Server) resolveToken(ctx context.Context, x *exchange.Exchange, token s
 	}
 	person, isPerson := x.Config.PersonByLogin(who.Issuer, who.Subject, who.Email)
 	caller, isCaller := x.Config.CallerByToken(who.Issuer, who.Subject, who.Claims)
+	if x.Requester = x.Config.RequesterByToken(caller, who.Issuer, who.Subject, who.Claims); x.Requester != nil {
+		isPerson = false // a job's token may have the address of the person who started it
+	}
 	if isPerson && isCaller {
 		s.log.WarnContext(ctx, "refused a token that matches both a person and a caller",
 			slog.String("person", person.Name), slog.String("caller", caller.Name))

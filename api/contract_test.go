@@ -305,6 +305,8 @@ func TestTicketHasExactlyTheDocumentedFields(t *testing.T) {
 		delete(want, name)
 	}
 	delete(want, "waiting") // only while an approved call waits
+	delete(want, "names")   // only with people who are not listed
+	delete(want, "requester_proved")
 	id := b.submit(t, deletion).id(t)
 	fields := func(r reply) map[string]bool {
 		got := make(map[string]bool)

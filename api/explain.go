@@ -31,7 +31,7 @@ func (o operations) ExplainCall(ctx context.Context, r ExplainCallRequestObject)
 	if err := x.MayCall(call); err != nil {
 		return nil, err
 	}
-	person, notBefore, err := o.gate.CheckOptions(x.Client, caller, submit.options())
+	person, notBefore, err := o.gate.CheckOptions(ctx, x.Client, caller, submit.options())
 	if err != nil {
 		return nil, err
 	}

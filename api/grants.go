@@ -94,7 +94,7 @@ func (s *Server) renderGrant(x *exchange.Exchange, t approvals.Ticket) *Grant {
 	g := t.Grant
 	out := &Grant{
 		ID: g.ID, Caller: t.Caller, Rule: t.Plan.Rule, Upstream: t.Call.Upstream, Same: pinnedValues(t.Pinned(x.Config.Today(t))),
-		Approvers: g.Approvers(), MaxCalls: g.Terms.Calls, ExpiresAt: Timestamp{g.ExpiresAt},
+		Approvers: g.Approvers(), Names: namesOn(t, x.Config.Directory()), MaxCalls: g.Terms.Calls, ExpiresAt: Timestamp{g.ExpiresAt},
 	}
 	if t.UsesGrant() {
 		out.Use = g.Used

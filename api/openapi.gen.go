@@ -886,6 +886,9 @@ type Grant struct {
 	ID       string `json:"id"`
 	MaxCalls int    `json:"max_calls"`
 
+	// Names As on a ticket.
+	Names map[string]string `json:"names,omitempty"`
+
 	// Reason Why it was revoked, or why it is invalid.
 	Reason    string        `json:"reason,omitempty"`
 	RevokedBy string        `json:"revoked_by,omitempty"`
@@ -1523,7 +1526,7 @@ type SubmitRequest struct {
 	NotBefore string `json:"not_before,omitempty"`
 
 	// OnBehalfOf The configured name or e-mail address of the person the caller acts for. That person cannot approve this call.
-	// An unknown person is refused.
+	// Under `requesters: slack`, it can be the address or member ID of any colleague in Slack. An unknown person is refused.
 	OnBehalfOf string `json:"on_behalf_of,omitempty"`
 
 	// Path The escaped path below the upstream's base URL, starting with `/`. It is never normalized. A path with dot
@@ -1651,6 +1654,9 @@ type TicketSummary struct {
 	Metadata map[string]string `json:"metadata"`
 	Method   string            `json:"method"`
 
+	// Names Names to show for the people on this ticket who are stored under a Slack account, such as `slack:U0123ABCD`.
+	Names map[string]string `json:"names,omitempty"`
+
 	// NotBefore RFC 3339 in UTC with milliseconds, or null if it has not happened.
 	//
 	// Examples: 2026-03-02T09:00:00.000Z
@@ -1662,6 +1668,9 @@ type TicketSummary struct {
 
 	// RawQuery The query exactly as it is sent, without `?`.
 	RawQuery string `json:"raw_query"`
+
+	// RequesterProved Whether the caller's token named that person. Absent if the caller only stated it.
+	RequesterProved bool `json:"requester_proved,omitempty"`
 
 	// Rule The matching rule, or empty if none matched.
 	Rule string `json:"rule"`

@@ -20,6 +20,11 @@ func (s *Server) handleError(err error, c echo.Context) {
 		f.Detail = s.bodyTooLarge(c)
 	}
 	x := exchange.Of(c.Request().Context())
+	if x.Config != nil {
+		named := *f // some errors are shared
+		named.Detail = x.Config.Directory().WithNames(f.Detail)
+		f = &named
+	}
 	x.Code, x.Cause = f.Code, f.Cause
 	if c.Response().Committed {
 		return // part of a response was already sent

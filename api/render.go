@@ -3,12 +3,14 @@ package api
 import (
 	"context"
 	"maps"
+	"slices"
 	"time"
 
 	"countersign/approvals"
 	"countersign/internal/account"
 	"countersign/internal/slack/render"
 	"countersign/internal/web/problem"
+	"countersign/internal/web/ticketlist"
 )
 
 // TicketDetails is a ticket as its caller sees it.
@@ -79,6 +81,7 @@ func (s *Server) renderCacheable(t approvals.Ticket, dir approvals.Directory) ca
 		TicketSummary: s.summary(t), WaitingFor: orEmpty(story.WaitingFor), Question: question(t.Question, t.Questions),
 		Decisions: make([]Decision, 0, len(story.Votes)),
 	}
+	out.Names = namesOn(t, dir, story.WaitingFor...)
 	if stage, staged := story.Current(); staged { // the API counts stages from 1
 		out.Stage = &StageProgress{
 			Name: stage.Name, Index: t.Stage + 1, Of: len(story.Stages), Needed: stage.Needed, Have: stage.Have, Round: stage.Round,
@@ -97,30 +100,54 @@ func (s *Server) renderCacheable(t approvals.Ticket, dir approvals.Directory) ca
 
 func (s *Server) summary(t approvals.Ticket) TicketSummary {
 	links := approvals.Links(t.ID, s.publicURL)
+	var dir approvals.Directory
+	if config := s.policy(); config != nil {
+		dir = config.Directory()
+	}
 	return TicketSummary{
 		ID: t.ID, State: t.State, Done: t.Done(), SendState: t.SendState(s.store.SetBack()), Version: t.Version,
-		Caller: t.Caller, OnBehalfOf: t.OnBehalfOf,
+		Caller: t.Caller, OnBehalfOf: t.OnBehalfOf, RequesterProved: t.Plan.RequesterProof != nil, Names: namesOn(t, dir),
 		Upstream: t.Call.Upstream, Method: t.Call.Method, Path: t.Call.Path, RawQuery: t.Call.Query,
 		Justification: t.Justification, Metadata: orEmptyMap(t.Metadata), Callback: callback(t),
 		Summary: callSummary(t.ShownSummary()),
 		Rule:    t.Plan.Rule, Digest: t.Digest, Fingerprint: approvals.Fingerprint(s.fingerprint, t.Digest),
 		Run: renderRun(t, s.now()), InRun: renderInRun(t),
-		Error:     ticketError(t.ShownProblem()),
+		Error:     ticketError(t.ShownProblem().Named(dir)),
 		CreatedAt: Timestamp{t.CreatedAt}, UpdatedAt: Timestamp{t.UpdatedAt}, ExpiresAt: Timestamp{t.ExpiresAt},
 		ApprovedAt: Timestamp{t.ApprovedAt}, ExecuteBy: Timestamp{t.ExecuteBy},
 		ExecutionStartedAt: Timestamp{t.ExecutionStartedAt}, FinishedAt: Timestamp{t.FinishedAt},
 		CancelRequestedAt: Timestamp{t.CancelRequestedAt},
-		NotBefore:         Timestamp{t.NotBefore}, Stalled: stalled(t.Stalled),
+		NotBefore:         Timestamp{t.NotBefore}, Stalled: stalled(t.Stalled, dir),
 		Supersedes: orNull(t.Supersedes), SupersededBy: orNull(t.SupersededBy),
 		Links: Links{Self: links["self"], Result: links["result"], Events: links["events"], Cancel: links["cancel"]},
 	}
 }
 
-func stalled(s *approvals.Stall) *Stall {
+// namesOn returns the names to show for the people on a ticket and some more, where they differ from the stored ones.
+func namesOn(t approvals.Ticket, dir approvals.Directory, more ...string) (names map[string]string) {
+	people := append([]string{t.OnBehalfOf}, more...)
+	for _, d := range slices.Concat(t.Decisions, ticketlist.Decisions(t)) {
+		people = append(people, d.Person, d.For)
+	}
+	if t.Question != nil {
+		people = append(people, t.Question.Person)
+	}
+	for _, stored := range people {
+		if shown := dir.DisplayName(stored); shown != stored {
+			if names == nil {
+				names = make(map[string]string)
+			}
+			names[stored] = shown
+		}
+	}
+	return names
+}
+
+func stalled(s *approvals.Stall, dir approvals.Directory) *Stall {
 	if s == nil {
 		return nil
 	}
-	return &Stall{Reason: s.Reason, Since: Timestamp{s.Since}}
+	return &Stall{Reason: dir.WithNames(s.Reason), Since: Timestamp{s.Since}}
 }
 
 func orNull(s string) *string {

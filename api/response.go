@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"maps"
 	"net/http"
+	"slices"
 	"strconv"
 	"sync"
 
@@ -118,7 +119,9 @@ func (s *Server) ticketResponse(ctx context.Context, x *exchange.Exchange, statu
 		if err != nil {
 			return response{}, err
 		}
-		details.Question = last
+		if details.Question = last; last != nil {
+			details.Names = namesOn(t, x.Config.Directory(), append(slices.Clone(details.WaitingFor), last.Person)...)
+		}
 	}
 	if x.Person.Name != "" {
 		redact(&details.TicketSummary, t)

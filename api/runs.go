@@ -84,6 +84,7 @@ func (o laterOperations) RequestRun(c echo.Context, _ routes.RequestRunParams) e
 		return err
 	}
 	key.Route = runRoute
+	key = x.BindKey(key)
 	result, err := o.openRun(ctx, x, body, key)
 	if err != nil { // as in replayOrRefuse
 		earlier, missing := o.store.Keyed(ctx, x.Caller.Name, key)
@@ -170,6 +171,9 @@ func (o laterOperations) StartRun(c echo.Context, id string, _ routes.StartRunPa
 	t, err := o.findRun(ctx, x, id)
 	if err != nil {
 		return err
+	}
+	if r := x.Requester; r != nil && (r.Refusal != "" || !x.Config.Directory().Same(r.Person, t.OnBehalfOf)) {
+		return problem.New(problem.Conflict, "this token does not name the person for whom the run was approved; ask for a new run")
 	}
 	if err := o.prepareStart(ctx, t); err != nil {
 		return err

@@ -44,6 +44,8 @@ type Config struct {
 	OnCall func(ctx context.Context, t approvals.Ticket, person string) (*policy.Config, error)
 	// Fresh refreshes the people and groups that a ticket's approvals depend on, before a run is started. It may be nil.
 	Fresh func(ctx context.Context, t approvals.Ticket) error
+	// WithRequester returns config with Slack's data about the account that an on_behalf_of names. Nil: Slack is not asked.
+	WithRequester func(ctx context.Context, config *policy.Config, who string) (*policy.Config, error)
 	// CheckCall returns an error if a call cannot be sent. The path is escaped and the query has no "?". The error is
 	// shown to the caller. Required.
 	CheckCall func(path, rawQuery string, headers []approvals.Header) error
@@ -182,7 +184,8 @@ func New(c Config) (*Server, error) {
 		feeds: stream.NewFeeds(c.Store, func(e approvals.Event) any { return renderEvent(e) }),
 	}
 	s.gate = gate.New(gate.Config{
-		Store: s.store, CheckCall: c.CheckCall, CheckCallbackURL: c.CheckCallbackURL, Executor: executor{&c}, HasWorkers: c.Direct != nil,
+		WithRequester: c.WithRequester,
+		Store:         s.store, CheckCall: c.CheckCall, CheckCallbackURL: c.CheckCallbackURL, Executor: executor{&c}, HasWorkers: c.Direct != nil,
 		PublicURL: s.publicURL, MaxWaiters: c.MaxWaitersPerCaller, Timeout: c.RequestTimeout, Now: c.Now, Log: c.Logger,
 	})
 	s.failedLogins = authFailureLog{every: authFailureWindow, note: s.recordAuthFailures, by: make(map[authFailureSource]int)}

@@ -64,7 +64,7 @@ func (o operations) submittedBefore(ctx context.Context, x *exchange.Exchange) (
 		if err != nil {
 			break
 		}
-		t, err := o.store.Keyed(ctx, x.Caller.Name, key)
+		t, err := o.store.Keyed(ctx, x.Caller.Name, x.BindKey(key))
 		if err == nil {
 			return t, true
 		}

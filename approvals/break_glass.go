@@ -46,15 +46,15 @@ func (t Ticket) refuseBypass(person string, dir Directory) *Error {
 		return refuse(CodeSelfApproval, "you count as the requester of this call and so cannot decide on it")
 	case !t.mayBypass(person, t.Plan, dir):
 		return refuse(CodeNotApprover, "you may not break the glass for this request")
-	case t.denied(person):
+	case t.denied(person, dir):
 		return refuse(CodeAlreadyDecided, "you have already denied this request")
 	}
 	return nil
 }
 
-func (t Ticket) denied(person string) bool {
+func (t Ticket) denied(person string, dir Directory) bool {
 	for _, d := range t.Decisions {
-		if d.Person == person && d.Verdict == Deny {
+		if d.Verdict == Deny && dir.Same(d.Person, person) {
 			return true
 		}
 	}
@@ -66,7 +66,7 @@ func (t Ticket) mayBypass(person string, plan Plan, dir Directory) bool {
 	if plan.BreakGlass == nil {
 		return false
 	}
-	dir = t.restrict(dir)
+	dir, person = t.restrict(dir), dir.CurrentName(person)
 	return dir.Members(plan.BreakGlass.From)[person] && !t.requesters(dir)[person] && !plan.excluded()[person]
 }
 

@@ -243,7 +243,7 @@ func (t Ticket) mayDecide(d Decision, dir Directory) (seat, *Error) {
 		return seat{}, inactive(d.Person, dir)
 	case d.Verdict == GlassBroken:
 		return seat{}, t.refuseBypass(d.Person, dir)
-	case t.spent(d.Person):
+	case t.spent(d.Person, dir):
 		return seat{}, refuse(CodeAlreadyDecided, "you have already decided on this request; one person counts once")
 	case d.Stage != t.Stage:
 		return seat{}, refuse(CodeStale, "the request is in stage %d of %d; you can only decide on that stage", t.Stage+1, len(t.Plan.Stages))
@@ -264,7 +264,7 @@ func (t Ticket) refuseNoSeat(person string, dir Directory) *Error {
 	switch {
 	case len(t.setsWith(person, restricted)) > 0:
 		return refuse(CodeAway, "you are marked as away until %s and cannot decide before then", restricted.Away[person].Until.UTC().Format(time.RFC3339))
-	case len(t.setsWith(person, dir)) > 0:
+	case len(t.setsWith(person, dir.For(t.OnBehalfOf))) > 0:
 		return refuse(CodeNotApprover, "you became an approver after this request was submitted; you can decide only on newer requests")
 	}
 	return refuse(CodeNotApprover, "you are not an approver of this stage")

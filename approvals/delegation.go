@@ -20,7 +20,7 @@ func (c *change) recordDelegates(dir Directory) {
 	for _, absent := range slices.Sorted(maps.Keys(dir.Away)) {
 		to := dir.delegate(absent)
 		isNew := to != "" && t.Plan.Delegates[absent] != to
-		if !isNew || self[absent] || self[to] || t.spent(absent) || len(t.setsWith(absent, restricted)) == 0 {
+		if !isNew || self[absent] || self[to] || t.spent(absent, dir) || len(t.setsWith(absent, restricted)) == 0 {
 			continue
 		}
 		added[absent] = to

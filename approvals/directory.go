@@ -14,6 +14,10 @@ type Person struct {
 	Email string
 	// Accounts are the person's other Slack user IDs, e-mail addresses and login subjects.
 	Accounts []string `json:",omitempty"`
+	// Manager is the manager in the person's own entry, or "". [Directory.Managers] also has those of groups.
+	Manager string `json:",omitempty"`
+	// Actors are the ids by which a job's token names the person, each after its issuer and a space. They never log in.
+	Actors []string `json:",omitempty"`
 }
 
 // is reports whether a text names the person, by any of their identities.
@@ -35,6 +39,8 @@ func Address(text string) string {
 
 // Absence says that a person is away.
 type Absence struct {
+	// From is when they leave. Zero means that they have left.
+	From time.Time `json:",omitzero"`
 	// Until is when they are back.
 	Until time.Time
 	// Delegate decides in their place. It may be empty.
@@ -61,7 +67,16 @@ type Directory struct {
 	// RevokedPasskeys holds the credential IDs of revoked passkeys. An approval that one of them signed does not count.
 	// It may be nil.
 	RevokedPasskeys map[string]bool
+	// Managers maps a requester to their manager. If their groups name several, it has all of them, and none counts. It may
+	// be nil.
+	Managers map[string][]string
+	// SlackRequesters holds the callers that may act for any colleague in Slack. It may be nil.
+	SlackRequesters map[string]bool
+	// SlackNames maps the Slack accounts of people who are not listed to their names. It may be nil.
+	SlackNames map[string]string
 
+	// requester is set by [Directory.For].
+	requester string
 	// now is the time at which absences are evaluated; zero means that no one is away. People who return before backBy
 	// count as present.
 	now, backBy time.Time
@@ -97,15 +112,17 @@ func (d Directory) returningWithin(within time.Duration) Directory {
 // away reports whether a person is absent now.
 func (d Directory) away(person string) bool {
 	absent, ok := d.Away[person]
-	return ok && !d.now.IsZero() && d.now.Before(absent.Until)
+	return ok && !d.now.IsZero() && !d.now.Before(absent.From) && d.now.Before(absent.Until)
 }
 
-// NextReturn returns when the next absent person is back, or zero if no one is away. Until then [Directory.At] gives
-// the same result.
+// NextReturn returns when the next absence begins or ends, or zero if none does. Until then [Directory.At] gives the same
+// result.
 func (d Directory) NextReturn(after time.Time) (next time.Time) {
 	for _, absent := range d.Away {
-		if absent.Until.After(after) && (next.IsZero() || absent.Until.Before(next)) {
-			next = absent.Until
+		for _, at := range []time.Time{absent.From, absent.Until} {
+			if at.After(after) && (next.IsZero() || at.Before(next)) {
+				next = at
+			}
 		}
 	}
 	return next
@@ -133,6 +150,7 @@ func (d Directory) delegate(person string) string {
 // delegationHolds reports whether a delegate's vote still counts: the absent person has returned, or still has that
 // delegate.
 func (d Directory) delegationHolds(person, absent string) bool {
+	absent = d.CurrentName(absent)
 	to := absent
 	for range maxDelegates {
 		if to == person || !d.away(to) {
@@ -202,13 +220,17 @@ func (d Directory) among(from []string, person string) bool {
 
 // has reports whether a person is among the Members of one name, without resolving the others.
 func (d Directory) has(name, person string) bool {
+	person = d.CurrentName(person)
 	return slices.Contains(d.expand(name), person) && d.belongs(name, person)
 }
 
 // belongs reports whether a person is active, and is in the name's roster if it has one.
 func (d Directory) belongs(name, person string) bool {
 	frozen, bounded := d.roster[name]
-	return d.active(person) && (!bounded || inRoster(frozen, person))
+	if !d.active(person) {
+		return false
+	}
+	return !bounded || inRoster(frozen, person) || slices.ContainsFunc(d.StoredNames(person)[1:], func(former string) bool { return inRoster(frozen, former) })
 }
 
 // inRoster is slices.Contains with a fast path for sorted rosters. It does not rely on their order.
@@ -228,14 +250,18 @@ func (d Directory) expand(name string) []string {
 		return nil
 	}
 	members, isGroup := d.Groups[name]
-	if !isGroup && !live {
-		return []string{name}
+	switch {
+	case isGroup || live:
+		return members
+	case name == RequestersManager:
+		return d.manager()
 	}
-	return members
+	return []string{d.CurrentName(name)}
 }
 
 // active reports whether a person exists and is not inactive.
 func (d Directory) active(person string) bool {
+	person = d.CurrentName(person)
 	_, known := d.People[person]
 	return known && d.Inactive[person] == ""
 }
@@ -267,8 +293,9 @@ func (d Directory) resolve(who string) []string {
 		return people
 	}
 	var out []string
+	current := d.CurrentName(who)
 	for name, p := range d.People {
-		if name == who || p.is(who) {
+		if name == current || p.is(who) {
 			out = append(out, name)
 		}
 	}

@@ -33,7 +33,7 @@ func (t Ticket) WaitingFor(dir Directory) []string {
 		from = append(from, set.From...)
 	}
 	dir = dir.cacheResolved(t.OnBehalfOf)
-	self, spent := t.requesters(dir), t.Plan.spent(t.Decisions, t.Stage)
+	self, spent := t.requesters(dir), t.Plan.spent(t.Decisions, t.Stage, dir)
 	people := sortedUnion(make([]string, 0, dir.maxMembers(from)), t.restrict(dir).voters(from, self, spent))
 	if len(sets) == 1 && !t.mayBlockLaterStages(dir) { // every vote helps, so a large group costs no more
 		return people
@@ -95,7 +95,7 @@ func (t Ticket) classes(dir Directory) map[string]string {
 		}
 	}
 	for _, name := range sortedUnion(nil, slices.Values(t.Plan.Asks())) {
-		mark(dir.expand(name))
+		mark(dir.For(t.OnBehalfOf).expand(name))
 	}
 	for _, roster := range t.Plan.Roster {
 		mark(roster)
@@ -110,7 +110,7 @@ func (t Ticket) classes(dir Directory) map[string]string {
 func (t Ticket) individuals(dir Directory) []string {
 	out := slices.AppendSeq(Names(t.requesters(dir)), maps.Keys(dir.Inactive))
 	for _, d := range t.Decisions {
-		out = append(out, d.Person, d.For)
+		out = append(out, dir.CurrentName(d.Person), dir.CurrentName(d.For))
 	}
 	for person, absence := range dir.Away {
 		if dir.away(person) {

@@ -142,7 +142,7 @@ func (r feasibility) candidates(set ApproverSet, stage, places int, dir Director
 		votes = slices.DeleteFunc(slices.Clone(votes), func(d Decision) bool { return d.Verdict == Deny })
 	}
 	out := make(map[string]bool)
-	for person := range dir.voters(set.From, r.self, r.plan.spent(votes, stage)) {
+	for person := range dir.voters(set.From, r.self, r.plan.spent(votes, stage, dir)) {
 		if out[person] = true; len(out) >= places {
 			break
 		}
@@ -150,7 +150,7 @@ func (r feasibility) candidates(set ApproverSet, stage, places int, dir Director
 	for _, d := range r.votes {
 		known := dir.active(d.Person) && !dir.revoked(d) && (d.For == "" || dir.delegationHolds(d.Person, d.For))
 		if d.Verdict == Approve && d.Stage == stage && known && dir.among(set.From, d.principal()) && !r.self[d.Person] && !r.self[d.For] {
-			out[d.Person] = true
+			out[dir.CurrentName(d.Person)] = true
 		}
 	}
 	return out

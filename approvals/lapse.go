@@ -90,9 +90,9 @@ func (d Decision) describe() string {
 func (t Ticket) whyLapsed(d Decision, dir Directory) string {
 	self := t.requesters(dir)
 	for _, person := range []string{d.Person, d.principal()} {
-		switch {
-		case dir.Inactive[person] != "":
-			return person + " is inactive (" + dir.Inactive[person] + ")"
+		switch why := dir.Inactive[dir.CurrentName(person)]; {
+		case why != "":
+			return person + " is inactive (" + why + ")"
 		case !dir.active(person):
 			return person + " is no longer known to Countersign"
 		case self[person]:
@@ -113,6 +113,10 @@ func (t Ticket) whyLapsed(d Decision, dir Directory) string {
 		return "the request needs approval again"
 	case d.For != "" && !dir.delegationHolds(d.Person, d.For):
 		return d.Person + " is no longer the delegate of " + d.For
+	case t.secondVote(d, dir):
+		return d.Person + " had already decided with another Slack account"
+	case slices.Equal(d.Groups, []string{RequestersManager}) && !t.restrict(dir).has(RequestersManager, d.principal()):
+		return d.principal() + " is no longer the requester's manager"
 	case len(inStage.setsWith(d.principal(), t.restrict(dir))) == 0:
 		return d.principal() + " is no longer an approver of this stage"
 	}

@@ -46,6 +46,8 @@ type Plan struct {
 	// Excluded are the people who may not decide: owners of the caller, and the person
 	// on whose behalf it acts.
 	Excluded []string `json:"excluded,omitempty"`
+	// RequesterProof is set if a token named the person on whose behalf the call is made. Otherwise the caller only stated it.
+	RequesterProof *RequesterProof `json:"requester_proof,omitempty"`
 	// Redact lists what people are not shown, such as "headers.x-token" or "body.ssn".
 	Redact []string `json:"redact,omitempty"`
 	// Distinct says how often one person may decide. The default is once per ticket.
@@ -329,7 +331,7 @@ func (p Plan) checkStages(dir Directory) error {
 	if missing := (feasibility{plan: p, self: p.excluded(), dir: dir.returningWithin(p.ExpiresIn)}).shortfall(maxScenarios); missing != nil {
 		return refuse(CodeUnsatisfiable, "rule %q cannot be satisfied: it needs %d distinct approvals and the eligible approvers "+
 			"can give %d (people who count as the requester are excluded)%s",
-			p.Rule, missing.needed, missing.have, p.emptyGroups(dir))
+			p.Rule, missing.needed, missing.have, p.whyNoManager(dir)+p.emptyGroups(dir))
 	}
 	return nil
 }

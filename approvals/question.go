@@ -79,5 +79,9 @@ func (t Ticket) Answer(actor Actor, text string, now time.Time) (Transition, err
 
 // Answering returns the sorted names of the people for whom [Ticket.MayAnswer] is true.
 func (t Ticket) Answering(dir Directory) []string {
-	return slices.DeleteFunc(Names(t.requesters(dir)), func(person string) bool { return !dir.active(person) })
+	people := slices.DeleteFunc(Names(t.requesters(dir)), func(person string) bool { return !dir.active(person) || dir.CurrentName(person) != person })
+	if unlisted := t.UnlistedRequester(dir); unlisted != "" {
+		return sortedUnion(people, slices.Values([]string{unlisted}))
+	}
+	return people
 }

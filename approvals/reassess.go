@@ -52,7 +52,7 @@ func (c *change) reassess(dir Directory) {
 			c.updateStall(dir)
 			return
 		}
-		c.escalate(dir, "out of reach: "+missing.String()+" by the current approvers")
+		c.escalate(dir, "out of reach: "+missing.String()+" by the current approvers"+c.ticket.whyNoManager(dir))
 		c.settle(dir)
 		c.resetTimer()
 	}
@@ -64,7 +64,7 @@ func (c *change) updateStall(dir Directory) {
 	missing := t.remaining(dir.returningWithin(t.ExpiresAt.Sub(c.now)), false).shortfall(maxScenarios)
 	switch {
 	case missing != nil && t.Stalled == nil:
-		c.record(EventStalled, t.State, Data{Stage: &t.Stage, Reason: missing.String() + " by the remaining approvers"})
+		c.record(EventStalled, t.State, Data{Stage: &t.Stage, Reason: missing.String() + " by the remaining approvers" + t.whyNoManager(dir)})
 		c.notify()
 		c.updateCard()
 	case missing == nil && t.Stalled != nil:

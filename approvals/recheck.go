@@ -170,10 +170,14 @@ func (t Ticket) placeAll(a *assignment, today Plan, self map[string]bool, dir Di
 	signed := slices.ContainsFunc(today.Stages, func(s Stage) bool { return s.Assurance != AssuranceNone })
 	seated := make(map[string]bool)
 	for _, d := range t.Decisions {
-		if d.Verdict != Approve || dir.revoked(d) || self[d.Person] || self[d.For] || seated[d.Person] || seated[d.principal()] || (comment && strings.TrimSpace(d.Comment) == "") || (signed && d.Assertion == nil) {
+		person, principal := dir.CurrentName(d.Person), dir.CurrentName(d.principal())
+		mayCount := d.Verdict == Approve && !dir.revoked(d) && !self[d.Person] && !self[d.For]
+		lacksComment := comment && strings.TrimSpace(d.Comment) == ""
+		lacksSignature := signed && d.Assertion == nil
+		if !mayCount || seated[person] || seated[principal] || lacksComment || lacksSignature {
 			continue
 		}
-		seated[d.Person], seated[d.principal()] = true, true
+		seated[person], seated[principal] = true, true
 		a.applyDelegation(d, dir)
 		a.place(d.Person)
 	}
@@ -278,7 +282,7 @@ func (t Ticket) amendment(today Plan, dir Directory) (Amendment, bool) {
 	merged := t.Plan
 	merged.Excluded = Names(today.excluded(Names(t.requesters(dir))))
 	merged.Live = t.Plan.liveGroups(dir, today.Asks())
-	merged.Roster, merged.Delegates = t.Plan.extendRoster(dir, today.asked(), merged.Live)
+	merged.Roster, merged.Delegates = t.Plan.extendRoster(dir.For(t.OnBehalfOf), today.asked(), merged.Live)
 	stages := slices.Clone(today.Stages)
 	for i := range stages {
 		stages[i].Round = t.Plan.Round + 1
@@ -288,7 +292,7 @@ func (t Ticket) amendment(today Plan, dir Directory) (Amendment, bool) {
 		distinct = DistinctTicket
 	}
 	asked := Plan{Rule: today.Rule, Action: ActionApprove, Stages: stages, Excluded: merged.Excluded, ExpiresIn: t.ExpiresAt.Sub(dir.now), Distinct: distinct}
-	if asked.Check((Ticket{Plan: merged}).restrict(dir)) != nil {
+	if asked.Check((Ticket{Plan: merged, OnBehalfOf: t.OnBehalfOf}).restrict(dir)) != nil {
 		return Amendment{}, false
 	}
 	redact := slices.Clone(t.Plan.Redact)

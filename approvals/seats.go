@@ -8,6 +8,7 @@ import (
 // restrict limits a directory to the people that were frozen into the ticket's plan, so an open ticket gains no places
 // for approvers. A delegate only takes the place of one of those people.
 func (t Ticket) restrict(dir Directory) Directory {
+	dir = dir.For(t.OnBehalfOf)
 	if !t.Plan.frozen() {
 		return dir
 	}
@@ -36,7 +37,7 @@ func (t Ticket) seats(person string, dir Directory) []seat {
 	}
 	self := t.requesters(dir)
 	for _, absent := range slices.Sorted(maps.Keys(dir.Away)) {
-		if dir.delegate(absent) != person || self[absent] || t.spent(absent) {
+		if dir.delegate(absent) != person || self[absent] || t.spent(absent, dir) {
 			continue
 		}
 		if sets := t.setsWith(absent, dir); len(sets) > 0 {
@@ -84,14 +85,16 @@ func (t Ticket) setsWith(person string, dir Directory) []string {
 }
 
 // spent reports whether a person has no vote left in the current stage.
-func (t Ticket) spent(person string) bool { return t.Plan.spent(t.Decisions, t.Stage)[person] }
+func (t Ticket) spent(person string, dir Directory) bool {
+	return t.Plan.spent(t.Decisions, t.Stage, dir)[person]
+}
 
 // spent returns the people who have no vote left in a stage, because they or their delegate have already voted.
-func (p Plan) spent(votes []Decision, stage int) map[string]bool {
+func (p Plan) spent(votes []Decision, stage int, dir Directory) map[string]bool {
 	out := make(map[string]bool)
 	for _, d := range votes {
 		if d.Verdict != GlassBroken && p.sameVote(d.Stage, stage) {
-			out[d.Person], out[d.For] = true, true
+			out[dir.CurrentName(d.Person)], out[dir.CurrentName(d.For)] = true, true
 		}
 	}
 	return out

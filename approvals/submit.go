@@ -76,12 +76,14 @@ type Submission struct {
 	ID     string
 	Caller string
 	// Ref identifies the caller's key or token for the audit trail. It is "" if the caller has only one key.
-	Ref           string
-	OnBehalfOf    string
-	Call          Call
-	Justification string
-	Metadata      map[string]string
-	Callback      *Callback
+	Ref        string
+	OnBehalfOf string
+	// RequesterProof is set if the caller's token named OnBehalfOf.
+	RequesterProof *RequesterProof
+	Call           Call
+	Justification  string
+	Metadata       map[string]string
+	Callback       *Callback
 	// Summary is the evaluated summary of the call's rule, or nil.
 	Summary *Summary
 	// NotBefore is the earliest time to send the call. Zero means as soon as it is approved.
@@ -141,6 +143,11 @@ func Accept(s Submission, plan Plan, dir Directory) (Accepted, error) {
 		return Accepted{}, err
 	}
 	s.NotBefore = dbTime(s.NotBefore)
+	if s.OnBehalfOf == "" && plan.AsksManager() {
+		return Accepted{}, refuse(CodeInvalid, "rule %q asks the requester's manager, but the call has no requester; name one in on_behalf_of, "+
+			"with --on-behalf-of, or in the proxy's header Countersign-On-Behalf-Of", plan.Rule)
+	}
+	dir, plan.RequesterProof = dir.For(s.OnBehalfOf), s.RequesterProof
 	plan = plan.freeze(dir, dir.Owners[s.Caller], dir.resolve(s.OnBehalfOf))
 	if err := plan.Check(dir); err != nil {
 		return Accepted{}, err

@@ -150,7 +150,7 @@ func (t Ticket) tally(stage int, dir Directory, self map[string]bool) Tally {
 	a.add(t.setsOf(stage), t.Decisions, t.restrict(dir))
 	out := Tally{DenialsNeeded: max(s.Denials, 1), Needed: a.needed()}
 	for _, d := range lapsedLast(t.Decisions) {
-		if d.Stage != stage || self[d.Person] || self[d.For] {
+		if d.Stage != stage || self[d.Person] || self[d.For] || t.secondVote(d, dir) {
 			continue
 		}
 		switch d.Verdict {
@@ -242,7 +242,16 @@ func (t Ticket) setsOf(stage int) []ApproverSet {
 }
 
 // requesters returns everyone who counts as the requester: those excluded at submit, the caller's current owners, and
-// the person it acts for.
+// the person it acts for. It has each under their current name, and under the name of any decision that they made.
 func (t Ticket) requesters(dir Directory) map[string]bool {
-	return t.Plan.excluded(dir.Owners[t.Caller], dir.resolve(t.OnBehalfOf))
+	out := t.Plan.excluded(dir.Owners[t.Caller], dir.resolve(t.OnBehalfOf))
+	for _, name := range t.Plan.Excluded {
+		out[dir.CurrentName(name)] = true
+	}
+	for _, d := range t.Decisions {
+		if out[dir.CurrentName(d.Person)] {
+			out[d.Person] = true
+		}
+	}
+	return out
 }

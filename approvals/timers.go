@@ -196,7 +196,7 @@ func (c *change) escalate(dir Directory, reason string) {
 	data := Data{Stage: &stage, Number: tier, Tier: &fired, Reason: reason}
 	asks := c.ticket
 	if asks.Plan.frozen() {
-		data.Roster, data.Delegates = asks.Plan.extendRoster(dir, fired.names(), asks.Plan.Live)
+		data.Roster, data.Delegates = asks.Plan.extendRoster(dir.For(asks.OnBehalfOf), fired.names(), asks.Plan.Live)
 		asks.Plan.Roster, asks.Plan.Delegates = data.Roster, data.Delegates
 	}
 	data.Asked = sortedUnion([]string{}, asks.restrict(dir).voters(fired.names(), asks.requesters(dir), nil))

@@ -2,6 +2,7 @@ package approvals
 
 import (
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -54,7 +55,7 @@ func (t Ticket) mayView(v Viewing, dir Directory) *Error {
 		return inactive(v.Person, dir)
 	case !dir.active(v.Person):
 		return refuse(CodeNotApprover, "you are not known to Countersign")
-	case t.MayAnswer(v.Person, dir), t.mayBypass(v.Person, t.Plan, dir), t.voted(v.Person):
+	case t.MayAnswer(v.Person, dir), t.mayBypass(v.Person, t.Plan, dir), t.DecidedBy(v.Person, dir):
 		return nil
 	case t.Stage >= len(t.Plan.Stages):
 		return refuse(CodeNotApprover, "this request has no approvers")
@@ -64,12 +65,20 @@ func (t Ticket) mayView(v Viewing, dir Directory) *Error {
 	return nil
 }
 
-// voted reports whether a person has decided on the ticket in any stage.
-func (t Ticket) voted(person string) bool {
-	return slices.ContainsFunc(t.Decisions, func(d Decision) bool { return d.Person == person })
+// MayAnswer reports whether a person may answer questions about the call: they count as its requester and are active,
+// or they are its [Ticket.UnlistedRequester].
+func (t Ticket) MayAnswer(person string, dir Directory) bool {
+	if dir.active(person) {
+		return t.requesters(dir)[person]
+	}
+	return person != "" && person == t.UnlistedRequester(dir)
 }
 
-// MayAnswer reports whether a person may answer questions about the call: they count as its requester and are active.
-func (t Ticket) MayAnswer(person string, dir Directory) bool {
-	return dir.active(person) && t.requesters(dir)[person]
+// UnlistedRequester returns the colleague on whose behalf the call is made, if they are known only as a Slack account.
+// Otherwise it returns "". Such a person may answer questions and withdraw the call, and nothing else.
+func (t Ticket) UnlistedRequester(dir Directory) string {
+	if !dir.SlackRequesters[t.Caller] || !strings.HasPrefix(t.OnBehalfOf, accountPrefix) || len(dir.resolve(t.OnBehalfOf)) > 0 {
+		return ""
+	}
+	return t.OnBehalfOf
 }

@@ -79,6 +79,8 @@ type Manifest struct {
 	ApprovalsView bool `json:"approvals_view,omitempty"`
 	// OutcomesView is set if they include audit.outcomes.
 	OutcomesView bool `json:"outcomes_view,omitempty"`
+	// PeopleView is set if they include audit.people. A selection leaves its rows out.
+	PeopleView bool `json:"people_view,omitempty"`
 	// Allowances is set if the bundle holds the stored state of grants and budgets.
 	Allowances bool `json:"allowances,omitempty"`
 }

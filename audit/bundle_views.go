@@ -22,9 +22,10 @@ const (
 	timelineView   = "timeline"
 	loadView       = "approver_load"
 	accessView     = "access"
+	peopleView     = "people"
 )
 
-var viewNames = []string{ticketsView, outcomesView, decisionsView, approvalsView, executionsView, deliveriesView, timelineView, loadView, accessView}
+var viewNames = []string{ticketsView, outcomesView, decisionsView, approvalsView, executionsView, deliveriesView, timelineView, loadView, accessView, peopleView}
 
 // viewPart is the directory of a bundle that holds the rows of a view.
 func viewPart(view string) string { return "views/" + view }
@@ -38,7 +39,7 @@ func viewParts() (out []string) {
 
 // BundleViewRow is a row of an audit.* view, as the exporting login saw it.
 type BundleViewRow struct {
-	// Key is the row's ticket; in audit.timeline and audit.access its stream, and in audit.approver_load its person.
+	// Key is the row's ticket; in audit.timeline and audit.access its stream, and in audit.approver_load and audit.people its person.
 	Key string `json:"key"`
 	// Seq is the event number in audit.timeline and audit.access, and 0 elsewhere.
 	Seq int64 `json:"seq,omitempty"`
@@ -50,7 +51,8 @@ type BundleViewRow struct {
 
 // BeginViews marks the bundle as one that holds the views. A view without rows is then an empty view.
 func (w *BundleWriter) BeginViews() {
-	w.written.Views, w.written.ApprovalsView, w.written.OutcomesView = viewsVersion, true, true
+	w.written.Views = viewsVersion
+	w.written.ApprovalsView, w.written.OutcomesView, w.written.PeopleView = true, true, true
 }
 
 // ViewRow adds a row of a view, which is named without its schema. Rows must be sorted like events:

@@ -155,7 +155,7 @@ func (w *BundleWriter) Close(m Manifest) (Manifest, error) {
 		}
 	}
 	m.Format, m.Leaves, m.Views, m.Allowances = bundleFormat, w.leaves, w.written.Views, w.written.Allowances
-	m.ApprovalsView, m.OutcomesView = w.written.ApprovalsView, w.written.OutcomesView
+	m.ApprovalsView, m.OutcomesView, m.PeopleView = w.written.ApprovalsView, w.written.OutcomesView, w.written.PeopleView
 	if w.pruned {
 		m.Format = prunedFormat
 	}

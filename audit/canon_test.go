@@ -74,6 +74,8 @@ func events() map[string]approvals.Event {
 	wired.Plan.Success, wired.Plan.Sensitive = []approvals.StatusRange{{From: 200, To: 299}, {From: 404, To: 404}}, true
 	retried := *created
 	retried.Plan.RetryOn, retried.Plan.SuccessWhen = []approvals.StatusRange{{From: 429, To: 429}}, "response.body.ok == true"
+	proved := *created
+	proved.Plan.RequesterProof = &approvals.RequesterProof{Issuer: "https://token.ci.example", Claim: "actor_id", ID: "77"}
 	keyed := *created
 	keyed.BodyDigest, keyed.BodyCommitment = "", strings.Repeat("ef", 32)
 	live := later
@@ -112,6 +114,7 @@ func events() map[string]approvals.Event {
 		"created_with_offers": event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &offered}),
 		"created_capped":      event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &capped}),
 		"created_linked":      event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &linked}),
+		"created_proved":      event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &proved}),
 		"created_mailed":      event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &mailed}),
 		"previewed":           event(2, approvals.EventPreviewed, approvals.Pending, approvals.Data{PreviewDigest: "p"}),
 		"granted": event(3, approvals.EventApproved, approvals.Approved, approvals.Data{Grant: &approvals.Grant{

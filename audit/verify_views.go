@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/hex"
 	"fmt"
+	"maps"
 	"slices"
 
 	"countersign/approvals"
@@ -18,6 +19,7 @@ type viewCheck struct {
 	events  []approvals.Event // of the current ticket
 	access  accessTrail       // of the current access stream
 	loads   approverLoads
+	people  peopleRows
 	// incomplete means that a ticket could not be replayed, so totals over all tickets are unknown.
 	incomplete bool
 }
@@ -30,7 +32,7 @@ func newViewCheck(v *verification) *viewCheck {
 	if v.c.Quick || v.b.Manifest.Views != viewsVersion {
 		return nil
 	}
-	c := &viewCheck{v: v, readers: make(map[string]*viewReader), loads: make(approverLoads)}
+	c := &viewCheck{v: v, readers: make(map[string]*viewReader), loads: make(approverLoads), people: make(peopleRows)}
 	for _, name := range viewNames {
 		c.readers[name] = &viewReader{v: v, view: name, rows: newParsedLines[BundleViewRow](v, viewPart(name))}
 	}
@@ -48,6 +50,7 @@ func (c *viewCheck) event(x *parsedEvent, t *trail, faulty bool) {
 		c.access.add(x, faulty || t.unreplayable)
 		return
 	}
+	c.people.add(x, faulty)
 	key, timeline := rowKey{x.row.Stream, x.row.Seq}, c.readers[timelineView]
 	ofTicket := isTicket(x.row.Stream)
 	if ofTicket && !t.unreplayable {
@@ -113,12 +116,25 @@ func (c *viewCheck) finish() {
 			c.readers[loadView].expect(rowKey{name: person}, c.loads[person].viewRow(person))
 		}
 	}
+	if m := c.v.b.Manifest; m.PeopleView && m.Selection == "" {
+		c.checkPeople()
+	}
 	for _, name := range viewNames {
 		r := c.readers[name]
 		for row := r.peek(); row != nil; row = r.next() {
 			if name != loadView || checkLoad {
 				r.unexpected(row)
 			}
+		}
+	}
+}
+
+func (c *viewCheck) checkPeople() {
+	for _, person := range slices.Sorted(maps.Keys(c.people)) {
+		if want := c.people[person]; want != nil {
+			c.readers[peopleView].expect(rowKey{name: person}, want)
+		} else {
+			c.readers[peopleView].skip(rowKey{name: person})
 		}
 	}
 }
@@ -204,7 +220,7 @@ func (r *viewReader) unexpected(row *BundleViewRow) {
 
 func (r *viewReader) report(key rowKey, detail string) {
 	f := Finding{Class: ClassView, Stream: key.name, Seq: key.seq, Detail: fmt.Sprintf("audit.%s: %s", r.view, detail)}
-	if r.view == loadView && key.name != "" {
+	if (r.view == loadView || r.view == peopleView) && key.name != "" {
 		f.Stream, f.Detail = "", fmt.Sprintf("audit.%s, person %.100q: %s", r.view, key.name, detail)
 	}
 	r.v.found(f)

@@ -18,8 +18,10 @@ type Grant struct {
 	Upstream  string        `json:"upstream"`
 	Same      []PinnedValue `json:"same"`
 	Approvers []string      `json:"approvers"`
-	MaxCalls  int           `json:"max_calls"`
-	ExpiresAt time.Time     `json:"expires_at"`
+	// Names is as in [Ticket].
+	Names     map[string]string `json:"names,omitempty"`
+	MaxCalls  int               `json:"max_calls"`
+	ExpiresAt time.Time         `json:"expires_at"`
 	// Use is the number of a ticket that the grant covers. The fields below are then empty.
 	Use int `json:"use"`
 	// State is "active", "exhausted", "expired", "revoked" or "invalid".

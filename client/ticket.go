@@ -51,6 +51,10 @@ type Ticket struct {
 	Justification string            `json:"justification"`
 	Metadata      map[string]string `json:"metadata"`
 	Callback      Callback          `json:"callback"`
+	// RequesterProved is set if the caller's token named OnBehalfOf.
+	RequesterProved bool `json:"requester_proved,omitempty"`
+	// Names has the names to show for people who are stored under a Slack account; see [Ticket.Name].
+	Names map[string]string `json:"names,omitempty"`
 	// Rule is the one that decided what is needed; empty when none matched.
 	Rule string `json:"rule"`
 	// Summary says what the call does. It is nil if the rule has no summary.
@@ -246,4 +250,12 @@ type Waiting struct {
 	// NextAttemptAt is nil unless it is known. The ticket ends at Until if its call is still waiting.
 	NextAttemptAt *time.Time `json:"next_attempt_at"`
 	Until         time.Time  `json:"until"`
+}
+
+// Name returns the name to show for a person on the ticket.
+func (t Ticket) Name(person string) string {
+	if name := t.Names[person]; name != "" {
+		return name
+	}
+	return person
 }

@@ -60,7 +60,7 @@ func (v *visit) searchAudit() error {
 	for _, c := range v.config.Callers {
 		page.Callers = append(page.Callers, c.Name)
 	}
-	filter, mistake := auditFilter(kept, q)
+	filter, mistake := v.auditFilter(kept, q)
 	if page.Mistake = mistake; mistake != "" {
 		return v.render(http.StatusBadRequest, "audit", page)
 	}
@@ -77,7 +77,7 @@ func (v *visit) searchAudit() error {
 		return err
 	}
 	for i, e := range found {
-		page.Events = append(page.Events, auditRow{AuditEvent: e, Text: eventText(e), Hash: hex.EncodeToString(e.Hash), Place: places[i], Title: summaries[e.Stream].Title})
+		page.Events = append(page.Events, auditRow{AuditEvent: e, Text: v.dir().WithNames(eventText(e)), Hash: hex.EncodeToString(e.Hash), Place: places[i], Title: summaries[e.Stream].Title})
 	}
 	if next != nil {
 		older := maps.Clone(kept)
@@ -106,7 +106,7 @@ func (v *visit) exportAudit() error {
 		return errNoPage
 	}
 	kept := searchValues(v.r.URL.Query())
-	filter, mistake := auditFilter(kept, url.Values{})
+	filter, mistake := v.auditFilter(kept, url.Values{})
 	if mistake != "" {
 		return errForm
 	}
@@ -124,11 +124,12 @@ func (v *visit) exportAudit() error {
 const eventsPerPage = 50
 
 // auditFilter parses the search fields and the page cursor.
-func auditFilter(kept, q url.Values) (f db.AuditFilter, mistake string) {
+func (v *visit) auditFilter(kept, q url.Values) (f db.AuditFilter, mistake string) {
 	f = db.AuditFilter{
 		Caller: kept.Get("caller"), Person: kept.Get("person"), Upstream: kept.Get("upstream"), Text: kept.Get("text"),
 		Type: kept.Get("type"), State: approvals.State(kept.Get("state")), Limit: eventsPerPage,
 	}
+	f.PersonAliases = v.config.SearchNames(f.Person)
 	if id := kept.Get("ticket"); id != "" {
 		f.Streams = []string{id}
 	}

@@ -197,7 +197,7 @@ func (v *visit) showDecided(verdict approvals.Verdict, selected int, refusals ma
 			result.Trouble, status = "Not counted: "+refusal.Message+".", http.StatusBadRequest
 			result.Comment, result.Selected = v.typed("comment"), v.r.PostForm["row"] //nolint:forbidigo // a field of the request, not a call
 		case ok:
-			result.Refused[id], status = refusal.Message, http.StatusConflict
+			result.Refused[id], status = v.dir().WithNames(refusal.Message), http.StatusConflict
 		}
 	}
 	if len(result.Refused) > 0 {

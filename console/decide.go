@@ -82,13 +82,6 @@ func (v *visit) answer() error {
 
 // cancel withdraws or stops a call. A session from Slack can only stop an approved one, as in Slack itself.
 func (v *visit) cancel() error {
-	t, err := v.ticketOf()
-	if err != nil {
-		return err
-	}
-	if v.session.FromSlack() && t.State.Open() {
-		return v.forbidden(providerLogin)
-	}
 	return v.advance("cancel", form{Text: v.typed("text")}, v.user().Cancel(v.typed("text")))
 }
 
@@ -98,7 +91,7 @@ func (v *visit) offersCancel(t approvals.Ticket) bool {
 	if t.Plan.Run != nil || t.State == approvals.Executing && !t.AwaitsRetry() {
 		return v.mayManage(t)
 	}
-	return v.user().MayCancel(t) && (!v.session.FromSlack() || !t.State.Open())
+	return v.user().MayCancel(t)
 }
 
 // resolve records the real outcome of an outcome_unknown ticket. Its route admits every person, so that an attempt

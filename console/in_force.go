@@ -58,9 +58,11 @@ type personRow struct {
 	Shown        string
 	Roles        policy.Roles
 	Groups, Owns []string
-	// Inactive is why the person cannot decide, or "". AwayUntil is zero unless they are away.
-	Inactive  string
-	AwayUntil time.Time
+	// Inactive is why the person cannot decide, or "". AwayUntil is zero unless they are away, or will be. In that case, AwayFrom is set.
+	Inactive            string
+	AwayFrom, AwayUntil time.Time
+	// Manager is their manager, or "".
+	Manager string
 }
 
 // inForce shows the open grants and runs, the budgets, the upstreams, the callers and the people.
@@ -158,8 +160,13 @@ func (v *visit) personRows() (rows []personRow) {
 			Person: p, Shown: v.config.DisplayName(name), Roles: policy.Roles{Operator: operators[name], Auditor: auditors[name]},
 			Groups: groups[name], Owns: owns[name], Inactive: dir.Inactive[name],
 		}
-		if until := dir.Away[name].Until; until.After(v.now) {
-			row.AwayUntil = until
+		if away := dir.Away[name]; away.From.After(v.now) {
+			row.AwayFrom, row.AwayUntil = away.From, away.Until
+		} else if away.Until.After(v.now) {
+			row.AwayUntil = away.Until
+		}
+		if named := dir.Managers[name]; len(named) == 1 {
+			row.Manager = named[0]
 		}
 		rows = append(rows, row)
 	}

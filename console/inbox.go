@@ -42,6 +42,8 @@ type item struct {
 	ID, Method, Path, Upstream, Caller, Why string
 	State                                   approvals.State
 	Stage, Stages, Have, Needed             int
+	// Requester names the person on whose behalf the call is made, or is "".
+	Requester string
 	// Agent is true if the call came over MCP.
 	Agent bool
 	// Title is that of the ticket's summary, or "".
@@ -69,9 +71,15 @@ func (v *visit) showInbox(status int, result batchResult) error {
 	err := concurrently(
 		func() (err error) { grants, err = v.activeGrants(v.ctx()); return err },
 		func() (err error) { waiting, err = v.waiting(v.ctx()); return err },
-		func() (err error) { asked, err = v.c.Store.OpenAskedBy(v.ctx(), v.name, maxListed); return err },
+		func() (err error) {
+			asked, err = v.c.Store.OpenAskedUnder(v.ctx(), v.storedNames(), maxListed)
+			return err
+		},
 		func() (err error) { requests, err = v.requests(v.ctx(), behind); return err },
-		func() (err error) { decided, err = v.c.Store.DecidedBy(v.ctx(), v.name, behind); return err },
+		func() (err error) {
+			decided, err = v.c.Store.DecidedUnder(v.ctx(), v.storedNames(), behind)
+			return err
+		},
 	)
 	if err != nil {
 		return err
@@ -131,6 +139,8 @@ func (v *visit) waiting(ctx context.Context) ([]approvals.Ticket, error) {
 	return slices.DeleteFunc(all, func(t approvals.Ticket) bool { return !slices.Contains(t.WaitingFor(v.dir()), v.name) }), err
 }
 
+func (v *visit) storedNames() []string { return v.config.Directory().StoredNames(v.name) }
+
 // requests lists the newest tickets of which the visitor is a requester.
 func (v *visit) requests(ctx context.Context, limit int) ([]approvals.Ticket, error) {
 	dir, p := v.dir(), v.dir().People[v.name]
@@ -140,7 +150,7 @@ func (v *visit) requests(ctx context.Context, limit int) ([]approvals.Ticket, er
 			callers = append(callers, caller)
 		}
 	}
-	names := slices.Concat([]string{p.Name, p.Slack, p.Email}, p.Accounts, callers)
+	names := slices.Concat(v.storedNames(), []string{p.Slack, p.Email}, p.Accounts, callers)
 	all, err := v.c.Store.RequestedBy(ctx, names, callers, limit)
 	return slices.DeleteFunc(all, func(t approvals.Ticket) bool { return !t.MayAnswer(v.name, dir) }), err
 }
@@ -158,12 +168,13 @@ func (v *visit) item(t approvals.Ticket) item {
 		ID: t.ID, Method: t.Call.Method, Path: t.Call.Path, Upstream: t.Call.Upstream, Caller: t.Caller, Why: t.Justification,
 		Agent: toolcall.ByAgent(t), State: t.State, At: t.CreatedAt, Title: v.withPreview(t).ShownSummary().Title,
 	}
+	i.Requester = v.config.DisplayName(t.OnBehalfOf)
 	story := v.story(t)
 	if stage, staged := story.Current(); staged && t.State.Open() {
 		i.Stage, i.Stages, i.Have, i.Needed, i.Due = t.Stage+1, len(story.Stages), stage.Have, stage.Needed, t.ExpiresAt
 	}
 	for _, vote := range story.Votes {
-		if vote.Person == v.name {
+		if v.dir().Same(vote.Person, v.name) {
 			i.At, i.Verdict = vote.At, verdictNote(vote)
 		}
 	}

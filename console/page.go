@@ -13,6 +13,7 @@ import (
 	"path"
 	"strings"
 
+	"countersign/approvals"
 	"countersign/internal/text/extid"
 	"countersign/policy"
 )
@@ -66,6 +67,7 @@ type frame struct {
 
 // Who replaces the ids of enrolled people in a name or a sentence with their names in Slack.
 func (f frame) Who(text string) string {
+	text = strings.ReplaceAll(text, approvals.RequestersManager, "the requester's manager")
 	return extid.ReplacePeople(text, func(name string) string { return short(60, f.config.DisplayName(name)) })
 }
 

@@ -92,7 +92,7 @@ func (v *visit) try(a trialCall) (*policy.Explanation, string) {
 	if body := strings.TrimSpace(a.Body); strings.HasPrefix(body, "{") && !json.Valid([]byte(body)) {
 		return nil, "The body looks like JSON but is not valid. Check for a missing bracket, comma or quote."
 	}
-	person, known := policy.PersonOf(v.config.Directory(), a.OnBehalfOf)
+	person, known := v.config.AssumeRequester(caller, a.OnBehalfOf)
 	if !known {
 		return nil, fmt.Sprintf("There is no person %q.", a.OnBehalfOf)
 	}

@@ -19,7 +19,6 @@ import (
 	"countersign/internal/text/termtext"
 	"countersign/internal/web/httpstream"
 	"countersign/internal/web/ticketlist"
-	"countersign/policy"
 )
 
 const (
@@ -59,6 +58,8 @@ func (p ticketListPage) InputType(name string) string {
 type ticketRow struct {
 	approvals.Ticket
 	Title string
+	// Requester names the person on whose behalf the call is made.
+	Requester string
 	// Approved and Denied name those who decided so. Through is "standing approval" or "run" if one approved the call.
 	Approved, Denied, Through string
 	// BrokeGlass is true if someone approved in place of the rule's approvers.
@@ -70,6 +71,7 @@ type ticketRow struct {
 
 func (v *visit) ticketRow(t approvals.Ticket) ticketRow {
 	row := ticketRow{Ticket: t, Title: t.ShownSummary().Title, Asked: len(t.Plan.Stages) > 0 && !t.UsesGrant()}
+	row.Requester = v.config.DisplayName(t.OnBehalfOf)
 	if t.Plan.Run != nil {
 		row.Title = "Run " + t.Plan.Run.Name
 	}
@@ -170,7 +172,7 @@ func (v *visit) doubts(q ticketlist.Query, names map[string][]string) (out []str
 			out = append(out, "The current configuration has no "+filter+` "`+name+`".`)
 		}
 	}
-	if _, known := policy.PersonOf(v.config.Directory(), q.Person); !known {
+	if q.Person != "" && v.config.SearchNames(q.Person) == nil {
 		out = append(out, `The current configuration has no person "`+q.Person+`".`)
 	}
 	return out
@@ -226,7 +228,7 @@ func (r ticketRow) csv() string {
 	value := termtext.CSVField
 	text := func(s string) string { return termtext.CSVText(termtext.Escape(render.Spelled(s))) }
 	return strings.Join([]string{
-		text(r.ID), value(iso(r.CreatedAt)), text(r.Title), text(r.Caller), text(r.OnBehalfOf), text(r.Call.Upstream), text(r.Call.Method),
+		text(r.ID), value(iso(r.CreatedAt)), text(r.Title), text(r.Caller), text(r.Requester), text(r.Call.Upstream), text(r.Call.Method),
 		text(r.Call.Path), text(r.Plan.Rule), text(r.Justification), text(r.Approved), text(r.Denied), text(through), text(string(r.State)),
 		value(status), text(code), value(waited), value(finished),
 	}, ",") + "\r\n"

@@ -41,9 +41,9 @@ func (v *visit) timeline(t approvals.Ticket, story account.Account) ([]timelineE
 		if i > 0 && e.Type == approvals.EventNotified && events[i-1].Type == e.Type {
 			continue // another copy of the same card
 		}
-		m := entryOf(e.Shown()).inRun(t, e)
+		m := entryOf(e.Shown().Named(v.dir())).inRun(t, e)
 		if e.Type == approvals.EventExpired && story.End != nil {
-			m.Quote = render.Spelled(story.End.Problem.Detail)
+			m.Quote = render.Spelled(v.dir().WithNames(story.End.Problem.Detail))
 		}
 		if !v.may(auditor) {
 			m.Shown = ""

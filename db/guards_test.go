@@ -515,6 +515,7 @@ var privileges = []string{
 	"countersign_app: SELECT on audit.tickets",
 	"countersign_app: SELECT on audit.attempted_approvals",
 	"countersign_app: SELECT on audit.outcomes",
+	"countersign_app: SELECT on audit.people",
 	"countersign_app: EXECUTE on first_ticket",
 	"countersign_app: EXECUTE on send_state",
 	"countersign_app: EXECUTE on ticket_ending",

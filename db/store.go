@@ -58,6 +58,8 @@ type Config struct {
 	LogKey audit.PublicKey
 	// PublicURL is the prefix of links in callbacks, without a trailing slash.
 	PublicURL string
+	// Directory returns the people by whose names callbacks' texts call them. It must not block. Nil: by their stored names.
+	Directory func() approvals.Directory
 	// Committed is called for every transition after its commit. It must not block. It may be nil.
 	Committed func(approvals.Transition)
 	// Now is the clock of this process. Nil: the system clock.
@@ -165,7 +167,7 @@ func compose(c Config, standby *pg.Standby, trusted audit.Keyring) *Store {
 	})
 	s.callbackStore = callbacks.New(callbacks.Config{
 		Pool: c.Pool, Shared: shared, Outbox: c.Outbox, Box: c.Box, Tickets: s.ticketStore, Execution: s.executionStore,
-		AuditLog: s.auditStore, PublicURL: c.PublicURL, Logger: c.Logger,
+		AuditLog: s.auditStore, PublicURL: c.PublicURL, Directory: c.Directory, Logger: c.Logger,
 	})
 	s.slackStore = slackstate.New(c.Pool, shared, c.Box, s.ticketStore, c.Logger)
 	s.retentionStore = retention.New(c.Pool)

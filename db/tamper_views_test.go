@@ -60,6 +60,7 @@ func newTamperWorld(t *testing.T) tamperWorld {
 	}
 	w.open, w.failing = prepare(t, w.store, verb{after: []string{"Ask"}}), failCallback(t, w.fixture)
 	require.NoError(t, w.store.NoteServiceEvent(t.Context(), "config", "config.refused", person("ana"), map[string]any{"error": "no rules"}))
+	require.NoError(t, w.store.NamePerson(t.Context(), "slack:U0SAM", audit.PersonName{Name: "Sam Smith", ListedAs: "sam"}))
 	recordAccesses(t, w.fixture)
 	w.conn, w.pool = superuser(t, w.url), dbtest.PoolOf(t, w.url)
 	entered(t, w.conn)

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
+	"countersign/audit"
 	"countersign/db"
 )
 
@@ -41,7 +42,18 @@ func eventfulWorld(t *testing.T, f fixture) {
 	f.advance(t, f.submit(t, glass).ID, votes("bo", approvals.GlassBroken, directory))
 	f.open(t, eventful(), func(r *db.SubmitRequest) { r.Submission.Caller = "ci" })
 	require.NoError(t, f.store.NoteServiceEvent(t.Context(), "config", "config.loaded", approvals.Actor{Kind: approvals.ActorWorker, Name: "w1"}, nil))
+	for _, name := range []audit.PersonName{{Name: "Sam"}, {Name: "Sam Smith", ListedAs: "sam"}} {
+		require.NoError(t, f.store.NamePerson(t.Context(), "slack:U0SAM", name))
+	}
 	recordAccesses(t, f)
+}
+
+func TestPeopleViewHasTheLatestName(t *testing.T) {
+	t.Parallel()
+	f := setup(t)
+	eventfulWorld(t, f)
+	got := rowsOf(t, asRole(t, f.url, "countersign_auditor"), `SELECT person, name, listed_as FROM audit.people`)
+	require.Equal(t, []map[string]any{{"person": "slack:U0SAM", "name": "Sam Smith", "listed_as": "sam"}}, got)
 }
 
 func rowsOf(t *testing.T, conn *pgx.Conn, sql string, args ...any) []map[string]any {
@@ -77,7 +89,7 @@ func auditViews(t *testing.T, conn *pgx.Conn) (out []string) {
 	for _, row := range rowsOf(t, conn, `SELECT 'audit.' || viewname AS name FROM pg_views WHERE schemaname = 'audit' ORDER BY 1`) {
 		out = append(out, row["name"].(string)) //nolint:forcetypeassert // text
 	}
-	require.Len(t, out, 10)
+	require.Len(t, out, 11)
 	return out
 }
 
@@ -148,6 +160,10 @@ func TestE2EALimitedAuditorSeesOneCallersTicketsOnly(t *testing.T) {
 		columns := rowsOf(t, super, `SELECT 1 FROM information_schema.columns WHERE table_schema || '.' || table_name = $1 AND column_name = 'caller'`, view)
 		if view == "audit.outcomes" {
 			require.Equal(t, rowsOf(t, conn, `SELECT ticket FROM audit.tickets`), rowsOf(t, conn, `SELECT ticket FROM audit.outcomes`))
+			continue
+		}
+		if view == "audit.people" {
+			require.Empty(t, rowsOf(t, conn, `SELECT * FROM audit.people`), "its rows are service events")
 			continue
 		}
 		if len(columns) == 0 {

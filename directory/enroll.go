@@ -23,14 +23,14 @@ type memberScan struct {
 	cursor string   // within teams[0]
 }
 
-// Warm fetches the enrolled people and the PagerDuty schedules, so that the first submit finds its approvers. Call it
+// Warm fetches the enrolled people, the teams and the PagerDuty schedules, so that the first submit finds its approvers. Call it
 // before [Source.Run]. It takes at most Config.ClaimBudget. A failure is logged, and Run tries again.
 func (s *Source) Warm(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, s.c.ClaimBudget)
 	defer cancel()
 	schedules := make(chan error, 1)
 	go func() { schedules <- s.refreshSchedules(ctx) }()
-	err := s.ensureFresh(ctx, needs(nil, enrollingGroups(s.c.Policy())))
+	err := s.ensureFresh(ctx, needs(nil, append(enrollingGroups(s.c.Policy()), s.c.Policy().Teams()...)))
 	for more := err == nil; more; more = err == nil && len(s.state.scan.teams) > 0 {
 		err = s.fetchNewMembers(ctx)
 	}
@@ -53,7 +53,7 @@ func enrollingGroups(config *policy.Config) (ids []string) {
 // of listed people, whose addresses no member may share.
 func (s *Source) enrollmentUsers() (ids []string) {
 	config := s.c.Policy()
-	if !config.Enrolls() {
+	if !config.HasUnlistedPeople() {
 		return nil
 	}
 	for _, group := range enrollingGroups(config) {
@@ -78,7 +78,7 @@ func enrolledApprovers(dir approvals.Directory, t approvals.Ticket) (ids []strin
 		return nil
 	}
 	for _, name := range t.Plan.Excluded {
-		if id := dir.People[name].Slack; id != "" && len(ids) < maxNeed/2 {
+		if id := dir.SlackID(name); id != "" && len(ids) < maxNeed/2 {
 			ids = append(ids, id)
 		}
 	}

@@ -127,6 +127,16 @@ func (m *factCache) setLinks(links, everLinked map[string]string) (changed bool)
 	return true
 }
 
+// setNames replaces the recorded names.
+func (m *factCache) setNames(names map[string]string) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if next := *m.current.Load(); !maps.Equal(next.Names, names) {
+		next.Names = names
+		m.current.Store(&next)
+	}
+}
+
 // addRevoked adds revoked passkeys and reports whether any is new. It never removes one, because an older read may end
 // after a newer one. It takes ownership of the map.
 func (m *factCache) addRevoked(revoked map[string]bool) (changed bool) {

@@ -15,8 +15,7 @@ import (
 	"countersign/policy"
 )
 
-// maxNeed bounds the users and groups that one decision may fetch. fetchConcurrency bounds the concurrent Slack calls
-// for them.
+// maxNeed bounds the users that one decision may fetch. fetchConcurrency bounds the concurrent Slack calls for them.
 const (
 	maxNeed          = 100
 	fetchConcurrency = 8
@@ -36,8 +35,9 @@ func (s *Source) Fresh(ctx context.Context, users, groups []string) (*policy.Con
 
 // FreshFor is [Source.Fresh] for everything that a ticket's approval depends on. That is the users who decided in Slack,
 // and the revoked passkeys if an approval is signed. It is also the schedules ([Source.FreshOnCall]) and user groups of
-// the ticket's plan and of the current policy's plan, unless the approvals hold whoever is in them. It uses the longer
-// Config.ClaimBudget, because no user is waiting. If there are no such groups or users, it makes no call.
+// the ticket's plan and of the current policy's plan, unless the approvals hold whoever is in them, and the user groups that
+// name the requester's manager. It uses the longer Config.ClaimBudget, because no user is waiting. If there are no such
+// groups or users, it makes no call.
 func (s *Source) FreshFor(ctx context.Context, t approvals.Ticket) (*policy.Config, error) {
 	if err := s.freshPasskeys(ctx, t); err != nil {
 		return nil, err
@@ -46,6 +46,9 @@ func (s *Source) FreshFor(ctx context.Context, t approvals.Ticket) (*policy.Conf
 		if _, err := s.freshWithin(ctx, s.c.ClaimBudget, usersOf(s.Policy().Directory(), t), nil); err != nil {
 			return nil, err
 		}
+	}
+	if _, err := s.freshWithin(ctx, s.c.ClaimBudget, nil, s.Policy().TeamsOf(t)); err != nil {
+		return nil, err
 	}
 	if s.holdsWithout(t, func(string) bool { return true }) {
 		return s.Known(), nil
@@ -144,8 +147,8 @@ func (s *Source) ensureFresh(ctx context.Context, need []key) error {
 	if need = s.stale(need); len(need) == 0 {
 		return nil
 	}
-	if len(need) > maxNeed {
-		return fmt.Errorf("too many users and user groups to look up: %d", len(need))
+	if users := slices.DeleteFunc(slices.Clone(need), func(k key) bool { return k.kind == ofGroup }); len(users) > maxNeed {
+		return fmt.Errorf("too many users to look up: %d", len(users))
 	}
 	if err := s.loadKeys(ctx, need); err != nil {
 		return err
@@ -179,7 +182,12 @@ func (s *Source) stale(need []key) []key {
 func (s *Source) fetchAll(ctx context.Context, need []key) error {
 	var calls errgroup.Group
 	calls.SetLimit(fetchConcurrency)
+	groups := false
 	for _, k := range need {
+		if k.kind == ofGroup && groups {
+			continue // one call covers all groups
+		}
+		groups = groups || k.kind == ofGroup
 		calls.Go(func() error { return s.fetchOne(ctx, k) })
 	}
 	return calls.Wait()
@@ -190,7 +198,7 @@ func (s *Source) fetchOne(ctx context.Context, k key) error {
 		return fmt.Errorf("query slack: %w", err)
 	}
 	if k.kind == ofGroup {
-		return s.fetchGroups(ctx) // one call covers all groups
+		return s.fetchGroups(ctx)
 	}
 	return s.fetchUser(ctx, k.id)
 }

@@ -75,6 +75,7 @@ type refreshState struct {
 	cleanupAt time.Time                     // when old facts are next deleted
 	tried     *lru.Cache[string, time.Time] // when each user id or email address was last looked up
 	scan      memberScan
+	named     *joined // what recordNames has recorded in full
 }
 
 // tick loads recently stored facts. The lease holder also refreshes from Slack and deletes old facts.
@@ -86,7 +87,7 @@ func (s *Source) tick(ctx context.Context) {
 		err = s.loadStored(ctx, overlap+s.c.Every)
 	}
 	if err == nil && mine {
-		err = errors.Join(s.refresh(ctx), s.refreshSchedules(ctx), s.deleteOld(ctx))
+		err = errors.Join(s.refresh(ctx), s.refreshSchedules(ctx), s.recordNames(ctx), s.deleteOld(ctx))
 	}
 	if err != nil && ctx.Err() == nil {
 		s.c.Logger.WarnContext(ctx, "cannot refresh Slack user and group data", slog.Any("error", err))

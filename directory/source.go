@@ -143,10 +143,10 @@ func (s *Source) join() *joined {
 	return j
 }
 
-// sameApprovers reports whether two directories of one configuration agree on who may decide.
+// sameApprovers reports whether two directories of one configuration agree on who may decide, and on the names of people.
 func sameApprovers(a, b approvals.Directory) bool {
 	return reflect.DeepEqual(a.People, b.People) && reflect.DeepEqual(a.Groups, b.Groups) && maps.Equal(a.Inactive, b.Inactive) &&
-		maps.Equal(a.RevokedPasskeys, b.RevokedPasskeys)
+		maps.Equal(a.RevokedPasskeys, b.RevokedPasskeys) && reflect.DeepEqual(a.Managers, b.Managers) && maps.Equal(a.SlackNames, b.SlackNames)
 }
 
 func (s *Source) current() *joined {
@@ -164,7 +164,12 @@ func (s *Source) User(id string) (policy.SlackUser, bool) {
 }
 
 // Load fills the cache from the database.
-func (s *Source) Load(ctx context.Context) error { return s.loadStored(ctx, 0) }
+func (s *Source) Load(ctx context.Context) error {
+	if err := s.loadNames(ctx); err != nil {
+		return err
+	}
+	return s.loadStored(ctx, 0)
+}
 
 // Wait blocks until no Slack lookup is in flight, which is at most 10 s after the last one began. All results are
 // stored by then, including those whose callers gave up, so the store can be closed.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"countersign/audit"
 	"countersign/db"
 	"countersign/internal/postgres/identities"
 )
@@ -14,6 +15,8 @@ type factStore interface {
 	ForgetSlackFacts(ctx context.Context, age time.Duration) error
 	HoldLease(ctx context.Context, task, holder string, lease time.Duration) (mine bool, err error)
 	LeaveLease(ctx context.Context, task, holder string) error
+	NamePerson(ctx context.Context, person string, name audit.PersonName) error
+	PersonNames(ctx context.Context) (map[string]audit.PersonName, error)
 	OutdateSlackFact(ctx context.Context, kind db.SlackFacts, id string) error
 	PutSlackFacts(ctx context.Context, kind db.SlackFacts, clock func() time.Time, facts []db.SlackFact) error
 	RecentSlackFacts(ctx context.Context, kind db.SlackFacts, within time.Duration) ([]db.SlackFact, error)

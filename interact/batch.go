@@ -15,6 +15,7 @@ import (
 	"countersign/internal/call/repeat"
 	"countersign/internal/slack/inbound"
 	"countersign/internal/slack/render"
+	"countersign/policy"
 )
 
 // batchVerdicts maps the buttons of a batch's message, and their lists, to verdicts.
@@ -105,7 +106,7 @@ func (d *Desk) decideSelected(ctx context.Context, p *interaction, cards map[str
 	if err := p.checkReason(tickets); err != nil {
 		return err
 	}
-	if err := d.resolveUser(ctx, p, factsNeededForAll(tickets, p.dir)); err != nil {
+	if err := d.resolveUser(ctx, p, factsNeededForAll(tickets, p.config)); err != nil {
 		return err
 	}
 	if p.refusal != nil {
@@ -168,9 +169,9 @@ func (p *interaction) reportRefusals(refusals map[string]error, selected int) er
 }
 
 // factsNeededForAll is factsNeeded for several tickets.
-func factsNeededForAll(tickets []approvals.Ticket, dir approvals.Directory) (need FreshNeed) {
+func factsNeededForAll(tickets []approvals.Ticket, config *policy.Config) (need FreshNeed) {
 	for _, t := range tickets {
-		one := factsNeeded(t, dir)
+		one := factsNeeded(t, config)
 		need.Users, need.Groups = append(need.Users, one.Users...), append(need.Groups, one.Groups...)
 	}
 	slices.Sort(need.Users)

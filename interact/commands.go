@@ -64,7 +64,11 @@ func (d *Desk) command(ctx context.Context, c inbound.Command) (m render.Message
 	case verb == "link" && v.unlinked && d.linkable():
 		return d.offerLink(ctx, v, c)
 	case verb == "link" && refusal == "":
-		return render.Saying(fmt.Sprintf("Your Slack account %s (workspace %s) is linked to %s.", c.User.ID, c.TeamID, v.person.Name)), outcomeTold, nil
+		return render.Saying(fmt.Sprintf("Your Slack account %s (workspace %s) is linked to %s.", c.User.ID, c.TeamID, config.DisplayName(v.person.Name))), outcomeTold, nil
+	case v.requesterOnly && (verb == "mine" || verb == "" && d.hasRequests(ctx, v)):
+		return d.listRequests(ctx, v)
+	case v.requesterOnly && verb == "show" && len(words) == 2:
+		return d.showTicket(ctx, v, words[1])
 	case refusal != "":
 		return render.Saying(refusal), outcomeRefused, nil
 	case verb == "login":
@@ -72,9 +76,7 @@ func (d *Desk) command(ctx context.Context, c inbound.Command) (m render.Message
 	case len(words) == 0:
 		return d.list(ctx, v, "Waiting for you", noteForApprover, func() ([]approvals.Ticket, error) { return d.waiting(ctx, v) })
 	case verb == "mine" && len(words) == 1:
-		return d.list(ctx, v, "Your requests", noteForRequester, func() ([]approvals.Ticket, error) {
-			return d.requests(ctx, v, render.MaxListing+1) // one extra shows whether there are more
-		})
+		return d.listRequests(ctx, v)
 	case verb == "show" && len(words) == 2:
 		return d.showTicket(ctx, v, words[1])
 	}
@@ -117,6 +119,17 @@ func (d *Desk) list(ctx context.Context, v viewer, title string, note func(appro
 	return render.Listing(title, items, v.now), outcomeListed, nil
 }
 
+func (d *Desk) listRequests(ctx context.Context, v viewer) (render.Message, string, error) {
+	return d.list(ctx, v, "Your requests", noteForRequester, func() ([]approvals.Ticket, error) {
+		return d.requests(ctx, v, render.MaxListing+1) // one extra shows whether there are more
+	})
+}
+
+func (d *Desk) hasRequests(ctx context.Context, v viewer) bool {
+	found, err := d.requests(ctx, v, 1)
+	return err == nil && len(found) > 0
+}
+
 // commandLinkTimeout bounds fetching permalinks for a command's reply while the user waits.
 func (d *Desk) commandLinkTimeout() time.Duration { return d.c.Budget / 5 }
 
@@ -132,7 +145,7 @@ func (d *Desk) showTicket(ctx context.Context, v viewer, id string) (render.Mess
 		return render.Saying(noSuchTicket), outcomeTold, nil
 	case err != nil:
 		return render.Message{}, "", err
-	case !involves(v.config, v.dir, t, v.person.Name):
+	case v.requesterOnly && t.UnlistedRequester(v.dir) != v.person.Name, !v.requesterOnly && !involves(v.config, v.dir, t, v.person.Name):
 		return render.Saying(noSuchTicket), outcomeRefused, nil
 	}
 	items, err := d.items(ctx, v, []approvals.Ticket{t}, d.commandLinkTimeout(), noteForViewer(v.person.Name))
@@ -157,10 +170,10 @@ func involves(config *policy.Config, dir approvals.Directory, t approvals.Ticket
 	if config.Operator(person) || config.Own(person, t) || waitsFor(t, dir, person) {
 		return true
 	}
-	if t.Question != nil && t.Question.Person == person {
+	if t.Question != nil && dir.Same(t.Question.Person, person) {
 		return true
 	}
-	if slices.ContainsFunc(t.Decisions, func(d approvals.Decision) bool { return d.Person == person || d.For == person }) {
+	if slices.ContainsFunc(t.Decisions, func(d approvals.Decision) bool { return dir.Same(d.Person, person) || d.For == person }) {
 		return true
 	}
 	return t.Directory(dir).Members(approverNames(t))[person]

@@ -105,7 +105,7 @@ func isClosed(err error) bool {
 
 // decidedIn reports whether the user has already decided on the ticket.
 func (p *interaction) decidedIn(t approvals.Ticket) bool {
-	return slices.ContainsFunc(t.Decisions, func(d approvals.Decision) bool { return d.Person == p.actor.Name })
+	return t.DecidedBy(p.actor.Name, p.dir)
 }
 
 // checkSeenAll returns a refusal unless the user has viewed the whole call, or the card shows all of it. A card of any
@@ -181,11 +181,14 @@ func (d *Desk) answer(p *interaction, t approvals.Ticket, text string) (approval
 	return tr, err
 }
 
-// stop cancels an approved call. If that comes too late, the user is told so.
+// stop cancels a call. If that comes too late, the user is told so.
 func (d *Desk) stop(p *interaction, t approvals.Ticket, reason string) (approvals.Transition, error) {
 	tr, err := d.user(p).Cancel(orPlaceholder(reason))(t, p.now)
 	sending := t.State == approvals.Executing && t.Plan.Run == nil && !t.AwaitsRetry()
 	switch {
+	case approvals.ErrorCode(err) == approvals.CodeNotRequester && t.State.Open() && t.Plan.Reopened+t.Plan.Round == 0:
+		p.userText = "Only a requester or an operator can withdraw this request, so nothing was done. An approver can deny it."
+		return tr, err
 	case approvals.ErrorCode(err) == approvals.CodeNotRequester && t.State.Open():
 		p.userText = "This call needs approval again, so nothing was stopped. An approver can deny it on its card."
 		return tr, err

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 
 	"countersign/internal/slack/inbound"
+	"countersign/internal/text/extid"
 )
 
 // outcomeIgnored is the outcome of an event that needs no action.
@@ -59,6 +60,9 @@ func (d *Desk) homeOpened(ctx context.Context, e inbound.Event) (string, error) 
 		return outcomeIgnored, nil
 	}
 	person, _ := d.c.Policy().Directory().BySlack(e.User)
+	if person.Name == "" && len(d.c.Policy().Directory().SlackRequesters) > 0 {
+		person.Name = extid.Person(e.User)
+	}
 	if err := d.store.OpenedHome(ctx, cmp.Or(e.TeamID, e.EnterpriseID), e.User, person.Name); err != nil {
 		return "", err
 	}

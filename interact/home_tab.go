@@ -13,6 +13,7 @@ import (
 	refusals "countersign/internal/slack/refusal"
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
+	"countersign/internal/text/extid"
 	"countersign/internal/text/shorten"
 	"countersign/policy"
 )
@@ -35,12 +36,18 @@ type viewer struct {
 	// user is the Slack user id. unlinked is true if the account is acceptable but belongs to no person.
 	user     string
 	unlinked bool
+	// requesterOnly is true if the account belongs to no person, but callers can act for it. It sees only those requests.
+	requesterOnly bool
 }
 
 // loadViewer maps a Slack account to a person. If the account may not see any tickets, refusal is the text to show.
 func (d *Desk) loadViewer(config *policy.Config, team, user string) (v viewer, refusal string) {
 	now := d.c.Now()
 	v = viewer{config: config, dir: config.Directory().At(now), now: now, user: user}
+	person, known := v.dir.BySlack(user)
+	if !known && mayRequest(config, team, user) {
+		v.person, v.requesterOnly = approvals.Person{Name: extid.Person(user), Slack: user}, true
+	}
 	facts, _ := config.SlackUser(user) // an unknown user gets the zero value, which is refused
 	why := config.SlackRefusal(facts)
 	if why == "" && !workspaceMatches(config.Slack, team, facts) {
@@ -49,7 +56,6 @@ func (d *Desk) loadViewer(config *policy.Config, team, user string) (v viewer, r
 	if why != "" {
 		return v, "Countersign cannot show you any requests, because " + why + "."
 	}
-	person, known := v.dir.BySlack(user)
 	switch {
 	case !known:
 		v.unlinked = true
@@ -90,20 +96,26 @@ func (d *Desk) Home(ctx context.Context, h db.Home) (render.HomeView, error) {
 	}
 	v, refusal := d.loadViewer(config, h.SlackTeam, h.SlackUser)
 	tab := render.HomeTab{Notice: refusal, Now: v.now}
-	if refusal != "" {
+	if refusal != "" && !v.requesterOnly {
 		return render.Home(tab), nil
 	}
 	waiting, err := d.waiting(ctx, v)
 	if err != nil {
 		return render.HomeView{}, err
 	}
-	asked, err := d.store.OpenAskedBy(ctx, v.person.Name, maxCandidates)
+	asked, err := d.store.OpenAskedUnder(ctx, v.dir.StoredNames(v.person.Name), maxCandidates)
 	if err != nil {
 		return render.HomeView{}, err
 	}
 	requests, err := d.requests(ctx, v, render.MaxHomeRequests)
 	if err != nil {
 		return render.HomeView{}, err
+	}
+	if v.requesterOnly {
+		asked = nil // they may have left a group since
+		if len(requests) > 0 {
+			tab.Notice = ""
+		}
 	}
 	for _, part := range []struct {
 		tickets []approvals.Ticket
@@ -145,7 +157,7 @@ func (d *Desk) requests(ctx context.Context, v viewer, limit int) ([]approvals.T
 		}
 	}
 	// A call on behalf of a caller counts as made for that caller's owners.
-	names := slices.Concat([]string{v.person.Name, v.person.Slack, v.person.Email}, v.person.Accounts, callers)
+	names := slices.Concat(v.dir.StoredNames(v.person.Name), []string{v.person.Slack, v.person.Email}, v.person.Accounts, callers)
 	all, err := d.store.RequestedBy(ctx, names, callers, limit)
 	if err != nil {
 		return nil, err
@@ -168,10 +180,13 @@ func noteForAsker(t approvals.Ticket) string {
 }
 
 func noteForRequester(t approvals.Ticket) string {
-	if t.Question == nil {
-		return ""
+	switch {
+	case t.Question != nil:
+		return "needs an answer: " + quotedQuestion(t)
+	case t.Stalled != nil && t.State.Open():
+		return "too few approvers remain"
 	}
-	return "needs an answer: " + quotedQuestion(t)
+	return ""
 }
 
 // quotedQuestion returns the start of a ticket's question, on one line.
@@ -197,7 +212,10 @@ func (d *Desk) items(ctx context.Context, v viewer, tickets []approvals.Ticket, 
 		if err != nil {
 			return nil, err
 		}
-		out[i] = render.HomeItem{View: d.listView(v, t, handle), Handle: handle, Note: note(t)}
+		out[i] = render.HomeItem{View: d.listView(v, t, handle), Handle: handle, Note: note(t), Own: v.requesterOnly || v.config.Own(v.person.Name, t)}
+		if v.requesterOnly {
+			out[i].Handle = "" // no full view
+		}
 	}
 	for i, link := range d.permalinks(ctx, refs, timeout) {
 		out[i].Permalink = link

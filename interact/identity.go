@@ -13,7 +13,9 @@ import (
 	"countersign/approvals"
 	"countersign/internal/slack/inbound"
 	"countersign/internal/slack/refusal"
+	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
+	"countersign/internal/text/extid"
 	"countersign/policy"
 )
 
@@ -55,6 +57,7 @@ func (d *Desk) resolveUser(ctx context.Context, p *interaction, need FreshNeed) 
 	}
 	p.identity = identity{config: config, dir: config.Directory()}
 	p.identify(user)
+	p.admitRequester()
 	// A denial counts on the last known data, because an approval could overtake it while it waits. Its user was checked
 	// when the dialog opened, and a denial sends nothing.
 	if err == nil || (p.denies() && p.refusal == nil) {
@@ -99,6 +102,24 @@ func (w *identity) identify(user inbound.User) {
 	w.actor.Kind, w.actor.Name = approvals.ActorPerson, person.Name
 }
 
+// admitRequester lets a requester who is known only as a Slack account answer a question, or withdraw their request.
+func (p *interaction) admitRequester() {
+	name, action := extid.Person(p.User.ID), p.action()
+	if p.refusal == nil || action != render.ActionAnswer && action != render.ActionStop {
+		return
+	}
+	if p.ticket.UnlistedRequester(p.dir) == name && mayRequest(p.config, p.User.TeamID, p.User.ID) {
+		p.actor.Kind, p.actor.Name = approvals.ActorPerson, name
+		p.refusal, p.userText, p.advice = nil, "", ""
+	}
+}
+
+// mayRequest reports whether a caller with requesters: slack can act for an account.
+func mayRequest(c *policy.Config, team, user string) bool {
+	facts, _ := c.SlackUser(user) // an unknown user gets the zero value, which is refused
+	return len(c.Directory().SlackRequesters) > 0 && c.RequesterRefusal(facts) == "" && workspaceMatches(c.Slack, team, facts)
+}
+
 func (w *identity) refuse(message, say string) {
 	w.refusal, w.userText = &approvals.Error{Code: approvals.CodeNotApprover, Message: message}, say
 }
@@ -117,11 +138,15 @@ var accountID = regexp.MustCompile(`^[UW][A-Z0-9]{1,30}$`)
 
 // factsNeeded lists the Slack data that a decision on the ticket depends on: the user groups of its plan, and the users
 // who already decided, whose approvals count only while they stay eligible.
-func factsNeeded(t approvals.Ticket, dir approvals.Directory) FreshNeed {
-	var need FreshNeed
+func factsNeeded(t approvals.Ticket, config *policy.Config) FreshNeed {
+	dir := config.Directory()
+	need := FreshNeed{Groups: config.TeamsOf(t)}
+	if id, unlisted := extid.Account(t.OnBehalfOf); unlisted { // it may share its mailbox with an approver's account
+		need.Users = append(need.Users, id)
+	}
 	for _, d := range t.Decisions {
 		for _, name := range []string{d.Person, d.For} {
-			need.Users = append(need.Users, dir.People[name].Slack)
+			need.Users = append(need.Users, dir.SlackID(name))
 		}
 		if _, user, ok := strings.Cut(d.Ref, "/"); ok && d.Via == "slack" {
 			need.Users = append(need.Users, user)

@@ -68,7 +68,7 @@ func (d *Desk) handleInteraction(ctx context.Context, p *interaction) error {
 		return err
 	}
 	p.ticket = ticket
-	if err := d.resolveUser(ctx, p, factsNeeded(ticket, p.config.Directory())); err != nil {
+	if err := d.resolveUser(ctx, p, factsNeeded(ticket, p.config)); err != nil {
 		return err
 	}
 	refusal, err := d.checkOrigin(ctx, p)

@@ -26,7 +26,7 @@ type store interface {
 	KeepRendering(ctx context.Context, ticketID string, body []byte) (hash string, err error)
 	Moved(t approvals.Ticket, upstream string) bool
 	OfferSlackLink(ctx context.Context, a db.SlackAccount, hash []byte, life time.Duration) error
-	OpenAskedBy(ctx context.Context, person string, limit int) ([]approvals.Ticket, error)
+	OpenAskedUnder(ctx context.Context, names []string, limit int) ([]approvals.Ticket, error)
 	OpenNaming(ctx context.Context, person string, limit int) ([]approvals.Ticket, error)
 	OpenReview(ctx context.Context, r db.Review) (db.Review, error)
 	OpenedHome(ctx context.Context, team, user, person string) error

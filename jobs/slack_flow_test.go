@@ -85,6 +85,8 @@ func TestE2ESlackMessagesOfATwoStageRequest(t *testing.T) {
 		require.Equal(t, card.TS, m.ThreadTS)
 	}
 
+	require.NotEmpty(t, space.awaitDirect("U0GIL", "Approval needed")[0].Buttons, "the escalation reaches gil in person")
+
 	w.decide(id, "ana", approvals.Approve)
 	for _, user := range []string{"U0CHEN", "U0HAL"} {
 		second := space.awaitDirect(user, "Approval needed")[0]
@@ -93,7 +95,7 @@ func TestE2ESlackMessagesOfATwoStageRequest(t *testing.T) {
 	}
 	w.decide(id, "hal", approvals.Approve)
 	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
-	for _, user := range []string{"U0CHEN", "U0HAL"} {
+	for _, user := range []string{"U0CHEN", "U0HAL", "U0GIL"} {
 		require.Empty(t, space.awaitDirect(user, "Executed")[0].Buttons)
 	}
 	told := space.awaitDirect("U0FAY", "Question answered", "Your request. Executed")[1]
@@ -103,7 +105,7 @@ func TestE2ESlackMessagesOfATwoStageRequest(t *testing.T) {
 
 	require.ElementsMatch(t, []string{"Executed", "Question", "Answer", "Reminder 1", "Escalation 1 of 1"}, firstWords(messages(space.Snapshot())))
 	require.Equal(t, []string{"Question answered"}, summaries(space.direct("U0DORA")), "who owns the caller learns of success from it")
-	for _, user := range []string{"U0ANA", "U0BO", "U0GIL"} {
+	for _, user := range []string{"U0ANA", "U0BO"} {
 		require.Empty(t, space.direct(user), "%s has the channel", user)
 	}
 	require.Empty(t, space.Snapshot().Warnings)

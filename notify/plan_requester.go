@@ -23,6 +23,9 @@ const maxRequesters = 20
 // onBehalfOf returns the known people on whose behalf the call is made.
 func (s snapshot) onBehalfOf() []string {
 	t := s.ticket
+	if unlisted := t.UnlistedRequester(s.dir); unlisted != "" {
+		return []string{unlisted}
+	}
 	t.Caller, t.Plan.Excluded = "", nil // leave out the caller's owners
 	return t.Answering(s.dir)
 }
@@ -31,7 +34,7 @@ func (s snapshot) onBehalfOf() []string {
 func (s snapshot) slackIDs(names []string) []string {
 	var out []string
 	for _, name := range names {
-		if id := s.dir.People[name].Slack; id != "" && !slices.Contains(out, id) && len(out) < maxRequesters {
+		if id := s.dir.SlackID(name); id != "" && !slices.Contains(out, id) && len(out) < maxRequesters {
 			out = append(out, id)
 		}
 	}
@@ -140,6 +143,22 @@ func (s snapshot) planOutcome() []plannedPost {
 	return out
 }
 
+const stallPrefix = "stalled/"
+
+// planStallNotice plans a direct message to the person whose manager can no longer decide. Only a new request helps then.
+func (s snapshot) planStallNotice(e approvals.Event) (out []plannedPost) {
+	if s.ticket.Stalled == nil || s.ticket.WhyNoManager(s.dir) == "" || s.slack.TellRequesters == tellNothing {
+		return nil
+	}
+	for _, id := range s.slackIDs(s.onBehalfOf()) {
+		out = append(out, plannedPost{
+			name: fmt.Sprintf("%s%s/%d/%s", stallPrefix, s.ticket.ID, e.Seq, id), kind: db.PostOutcome, destination: id,
+			seq: e.Seq, priority: priorityNew, card: s.requesterCard(id, fmt.Sprint(stallPrefix, e.Seq)),
+		})
+	}
+	return out
+}
+
 // toldUnknown returns the Slack users for whom a message about an unknown outcome was queued.
 func (s snapshot) toldUnknown() (ids []string) {
 	prefix := fmt.Sprintf("outcome/%s/%s/", s.ticket.ID, approvals.OutcomeUnknown)
@@ -172,6 +191,8 @@ func (p *Planner) outcomePost(ctx context.Context, s snapshot, post db.Post) (Ou
 		return p.batchOutcomePost(ctx, s, post)
 	case post.Name == s.outcomeName(post.Destination), s.needsRepeatNotice(post), replacesCopy(post):
 		return p.requesterMessage(s), nil
+	case strings.HasPrefix(post.Name, stallPrefix) && s.ticket.State.Open() && s.ticket.Stalled != nil:
+		return p.requesterMessage(s), nil
 	}
 	return Outgoing{}, ErrOver // the ticket has moved on, and its outcome has its own post
 }
@@ -195,7 +216,7 @@ func (s snapshot) homeTabPeople() []string {
 		people = append(people, members...)
 	}
 	for _, d := range t.Decisions {
-		people = append(people, d.Person)
+		people = append(people, s.dir.CurrentName(d.Person))
 	}
 	for name := range t.Plan.Live {
 		people = append(people, s.dir.Groups[name]...)

@@ -40,9 +40,10 @@ func (s snapshot) planEvent(e approvals.Event) []plannedPost {
 		return s.planStage()
 	case approvals.EventReopened, approvals.EventTightened:
 		return append(s.planReopenedStage(e), s.planReapproval(e)...)
-	case approvals.EventReminded, approvals.EventEscalated, approvals.EventStalled, approvals.EventAnswered,
-		approvals.EventDelegated, approvals.EventApprovalLapsed:
+	case approvals.EventReminded, approvals.EventEscalated, approvals.EventAnswered, approvals.EventDelegated, approvals.EventApprovalLapsed:
 		return s.planNotes(e)
+	case approvals.EventStalled:
+		return append(s.planNotes(e), s.planStallNotice(e)...)
 	case approvals.EventQuestionAsked:
 		return append(s.planNotes(e), s.planQuestion(e)...)
 	default:
@@ -65,6 +66,17 @@ func (s snapshot) planStage() []plannedPost {
 		}
 		if fallback := s.fallbackChannel(); rest > 0 && fallback != "" && stage.Channel == "" {
 			out = append(out, s.cardIn(fallback))
+		}
+		return out
+	}
+	return append(out, s.planInPerson()...)
+}
+
+// planInPerson plans a card for each approver who may not be in the stage's channel, up to [maxDirect].
+func (s snapshot) planInPerson() (out []plannedPost) {
+	for _, name := range s.ticket.AskedInPerson(s.dir) {
+		if id := s.dir.SlackID(name); id != "" && len(out) < maxDirect {
+			out = append(out, s.cardFor(id))
 		}
 	}
 	return out
@@ -163,8 +175,11 @@ func (s snapshot) planNotes(e approvals.Event) []plannedPost {
 	if len(out) == 0 {
 		return s.planRetry(e.Seq)
 	}
-	if isNudge(e) && s.usesDMs() {
-		out = append(out, s.planStage()...) // approvers added since the stage began have no card yet
+	switch { // approvers added since the stage began have no card yet
+	case isNudge(e) && s.usesDMs():
+		out = append(out, s.planStage()...)
+	case isNudge(e):
+		out = append(out, s.planInPerson()...)
 	}
 	return out
 }

@@ -18,10 +18,16 @@ const maxDelegates = 10
 func (d *decoder) away(p *personDraft) yamlfile.Field {
 	return func(n ast.Node) {
 		var a awayDraft
-		var until yamlfile.Word
-		d.Object(n, "away", yamlfile.Fields{"until": d.Word(&until), "delegate": d.Word(&a.delegate)}, "until")
+		var from, until yamlfile.Word
+		d.Object(n, "away", yamlfile.Fields{"from": d.Word(&from), "until": d.Word(&until), "delegate": d.Word(&a.delegate)}, "until")
 		if until.Text != "" {
 			a.until = d.instant(until)
+		}
+		if from.Text != "" {
+			a.from = d.instant(from)
+		}
+		if !a.until.IsZero() && !a.from.Before(a.until) {
+			d.Problem(from.At, "until is the day on which they are back", "from must be before until")
 		}
 		p.away = &a
 	}
@@ -60,10 +66,13 @@ func (d *decoder) checkAway() {
 
 // checkChains reports each cycle of delegates once, and chains that are too long.
 func (d *decoder) checkChains(next map[string]yamlfile.Word) {
-	circular := make(map[string]bool)
+	circular, absences := make(map[string]bool), d.absences()
 	for _, p := range d.draft.people {
-		at, seen := p.name.Text, map[string]bool{p.name.Text: true}
+		at, seen, all := p.name.Text, map[string]bool{p.name.Text: true}, absences[p.name.Text]
 		for hops := 1; next[at].Text != "" && !circular[at]; hops++ {
+			if all = overlap(all, absences[at]); !all.Until.IsZero() && !all.From.Before(all.Until) {
+				break // they are never all away, so two people can stand in for each other
+			}
 			to := next[at]
 			if seen[to.Text] {
 				d.Problem(to.At, "", "the delegates form a cycle: %q ends up as their own delegate", to.Text)
@@ -89,7 +98,18 @@ func (d *decoder) absences() map[string]approvals.Absence {
 		if out == nil {
 			out = make(map[string]approvals.Absence)
 		}
-		out[p.name.Text] = approvals.Absence{Until: p.away.until, Delegate: p.away.delegate.Text}
+		out[p.name.Text] = approvals.Absence{From: p.away.from, Until: p.away.until, Delegate: p.away.delegate.Text}
 	}
 	return out
+}
+
+// overlap returns the time in which two people are both away.
+func overlap(a, b approvals.Absence) approvals.Absence {
+	if b.From.After(a.From) {
+		a.From = b.From
+	}
+	if b.Until.Before(a.Until) {
+		a.Until = b.Until
+	}
+	return a
 }

@@ -16,6 +16,8 @@ type Caller struct {
 	Limits Limits
 	// Owners are the people responsible for the caller. They cannot approve its calls.
 	Owners []string
+	// Requesters is [RequestersSlack] if on_behalf_of may name any colleague in Slack. Otherwise it is "".
+	Requesters string `json:",omitempty"`
 	// Upstreams are the upstreams it may call.
 	Upstreams []string
 	// Origins are where its callbacks may go, as scheme://host:port with an explicit port. They are in the same order
@@ -96,6 +98,8 @@ type CallerLogin struct {
 	Subject string
 	// Claims are compared exactly. A claim that is a list must contain the value.
 	Claims map[string]string
+	// Requester is the claim that names the requester of the token's calls, or "".
+	Requester string `json:",omitempty"`
 }
 
 // Limits bound what one caller may do.

@@ -29,12 +29,14 @@ type callerLoginDraft struct {
 func (d *decoder) callerLogin(c *callerDraft) yamlfile.Field {
 	return func(n ast.Node) {
 		l := callerLoginDraft{at: d.At(n)}
+		var requester yamlfile.Word
 		d.Object(n, "login", yamlfile.Fields{
-			"issuer":  d.Word(&l.issuer),
-			"subject": d.Word(&l.subject),
-			"claims":  d.claims(&l),
+			"requester": d.Word(&requester),
+			"issuer":    d.Word(&l.issuer),
+			"subject":   d.Word(&l.subject),
+			"claims":    d.claims(&l),
 		}, "issuer")
-		l.Issuer, l.Subject = l.issuer.Text, l.subject.Text
+		l.Issuer, l.Subject, l.Requester = l.issuer.Text, l.subject.Text, requester.Text
 		if m, ok := n.(*ast.MappingNode); ok && !yamlfile.HasField(m, "subject") && !yamlfile.HasField(m, "claims") {
 			d.Problem(l.at, "", "login needs subject or claims: otherwise any token from the issuer would authenticate as this caller")
 		}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"countersign/approvals"
 	"countersign/policy/internal/config"
 	"countersign/policy/internal/phrase"
 	"countersign/policy/internal/yamlfile"
@@ -19,12 +20,14 @@ func (d *decoder) check() {
 	d.checkAway()
 	d.checkGroups()
 	d.checkEnroll()
+	d.checkRequesters()
 	d.checkMailboxes()
 	d.checkOperators()
 	d.checkUpstreams()
 	d.checkHosts()
 	d.checkCallers()
 	d.checkRules()
+	d.checkManagers()
 	d.checkRuns()
 	d.checkLateApproval()
 	d.checkMail()
@@ -271,6 +274,10 @@ func (d *decoder) checkRules() {
 			d.checkDirect(s, approvers, told)
 		}
 		for _, w := range r.glass {
+			if w.Text == approvals.RequestersManager {
+				d.Problem(w.At, "name people or groups", "the requester's manager can be asked only in a stage")
+				continue
+			}
 			d.known("person or group", w, approvers)
 		}
 		r.broken = r.broken || len(d.Problems) > before
@@ -302,12 +309,12 @@ func (d *decoder) checkAccess(r ruleDraft, w yamlfile.Word) {
 func (d *decoder) checkStage(s stageDraft, approvers *phrase.NameSet, hours map[string]*Hours) {
 	for _, set := range s.need {
 		for _, w := range set.from {
-			d.known("person or group", w, approvers)
+			d.checkApprover(w, approvers)
 		}
 	}
 	for _, t := range s.tiers {
 		for _, w := range t.asked() {
-			d.known("person or group", w, approvers)
+			d.checkApprover(w, approvers)
 		}
 	}
 	d.checkHours(s, hours)

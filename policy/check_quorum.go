@@ -38,19 +38,30 @@ func (d *decoder) directory() approvals.Directory {
 	}
 	for _, c := range d.draft.callers {
 		dir.Owners[c.name.Text] = yamlfile.Texts(c.owners)
+		if c.requesters.Text != "" {
+			if dir.SlackRequesters == nil {
+				dir.SlackRequesters = make(map[string]bool)
+			}
+			dir.SlackRequesters[c.name.Text] = true
+		}
 	}
 	return dir
 }
 
 // withPlaceholderMembers fills each live group that a rule asks with as many placeholders as the rule needs.
-// The real members are known only once Slack has been asked.
+// The real members are known only once Slack has been asked. The requester's manager gets one placeholder.
 func (r ruleDraft) withPlaceholderMembers(dir approvals.Directory) approvals.Directory {
 	names, most := r.demands()
+	asksManager := slices.Contains(names, approvals.RequestersManager)
 	live := slices.DeleteFunc(names, func(name string) bool { return dir.Live[name] == "" })
-	if len(live) == 0 {
+	if len(live) == 0 && !asksManager {
 		return dir
 	}
 	dir.People, dir.Groups = maps.Clone(dir.People), maps.Clone(dir.Groups)
+	if asksManager {
+		const who = "the requester's manager"
+		dir.People[who], dir.Groups[approvals.RequestersManager] = approvals.Person{Name: who}, []string{who}
+	}
 	for _, name := range live {
 		for i := range most {
 			who := fmt.Sprintf("a member of %s (%d)", name, i+1)
@@ -63,7 +74,10 @@ func (r ruleDraft) withPlaceholderMembers(dir approvals.Directory) approvals.Dir
 
 // person builds a Person. Further Slack IDs, addresses and logins become its accounts.
 func (p personDraft) person() approvals.Person {
-	out := approvals.Person{Name: p.name.Text}
+	out := approvals.Person{Name: p.name.Text, Manager: p.manager.Text}
+	for _, a := range p.actors {
+		out.Actors = append(out.Actors, a.issuer.Text+" "+a.subject.Text)
+	}
 	var more []string
 	if len(p.slack) > 0 {
 		out.Slack, more = p.slack[0].Text, append(more, yamlfile.Texts(p.slack[1:])...)
@@ -240,7 +254,7 @@ func (d *decoder) hasUnknownName(p phase, set setDraft) bool {
 	for _, t := range p.tiers {
 		asked = append(asked, t.to...)
 	}
-	known := d.approverNames()
+	known := append(d.approverNames(), approvals.RequestersManager)
 	return slices.ContainsFunc(asked, func(w yamlfile.Word) bool { return !slices.Contains(known, w.Text) })
 }
 

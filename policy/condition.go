@@ -9,7 +9,9 @@ import (
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/token"
 
+	"countersign/internal/text/extid"
 	"countersign/policy/internal/cel"
+	"countersign/policy/internal/config"
 	"countersign/policy/internal/phrase"
 	"countersign/policy/internal/urlpath"
 	"countersign/policy/internal/yamlfile"
@@ -118,6 +120,8 @@ type knownNames struct {
 	callers, people *phrase.NameSet
 	// accounts maps the lower-case e-mail addresses, Slack IDs and logins to their person.
 	accounts map[string]string
+	// unlisted means that a Slack account can be a requester without being listed.
+	unlisted bool
 }
 
 func (d *decoder) knownNames() knownNames {
@@ -126,9 +130,13 @@ func (d *decoder) knownNames() knownNames {
 		p := draft.person()
 		for _, account := range append(p.Accounts, p.Email, p.Slack) {
 			out.accounts[strings.ToLower(account)] = p.Name
+			if config.UserPattern.MatchString(account) {
+				out.accounts[strings.ToLower(extid.Person(account))] = p.Name
+			}
 		}
 	}
 	delete(out.accounts, "")
+	out.unlisted = d.unlistedSetting() != ""
 	return out
 }
 
@@ -143,7 +151,10 @@ func (d *decoder) warnUnknownNames(when whenDraft, known knownNames) {
 			kind, names = "caller", known.callers
 		}
 		at, text := when.at.Pos(use.Line, use.Col), phrase.Shorten(use.Text)
+		id, isAccount := MemberID(use.Text)
+		unlisted := known.unlisted && use.Variable == "on_behalf_of"
 		switch owner := known.accounts[strings.ToLower(use.Text)]; {
+		case use.Function != "" && unlisted && strings.HasPrefix(use.Text, "slack"):
 		case use.Function != "":
 			if !slices.ContainsFunc(names.List, cel.NameTests[use.Function](use.Text)) {
 				d.Warn(at, "", "%s(%q) matches the name of no configured %s", use.Function, text, kind)
@@ -151,6 +162,9 @@ func (d *decoder) warnUnknownNames(when whenDraft, known knownNames) {
 		case names.Has[use.Text]:
 		case kind == "person" && owner != "":
 			d.Warn(at, fmt.Sprintf("did you mean %q?", owner), "%s holds a person's name, so it never equals the account %q", use.Variable, text)
+		case unlisted && isAccount && use.Text == extid.Person(id):
+		case unlisted && (isAccount || strings.Contains(use.Text, "@")):
+			d.Warn(at, "write slack: and their member ID, or list them under people", "on_behalf_of never equals %q: a person who is not listed has a name like slack:U0123ABCD", text)
 		default:
 			d.Warn(at, names.Suggest(use.Text), "no %s is named %q, so %s never matches it", kind, text, use.Variable)
 		}

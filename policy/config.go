@@ -56,6 +56,7 @@ type Config struct {
 	rules       ruleIndex
 	budgetsUsed map[string]string // by rule; what explanations assume
 	notEnrolled map[string]string // by Slack ID; see EnrollRefusal
+	holders     map[string]int    // by mailbox: the index of its person; nil without HasUnlistedPeople
 
 	oldPolicyDigest string // see oldDigest
 }
@@ -68,6 +69,8 @@ type Group struct {
 	SlackUsergroup string `json:",omitempty"`
 	// Enroll makes the members of the user group people, even if they are not listed.
 	Enroll bool `json:",omitempty"`
+	// Manager is the manager of the members, or "".
+	Manager string `json:",omitempty"`
 	// PagerDutySchedule is the ID of the schedule whose on-call users are the members, or "".
 	PagerDutySchedule string `json:",omitempty"`
 	// Hours are the group's working hours. Nil means always.

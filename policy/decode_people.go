@@ -31,10 +31,12 @@ func (d *decoder) person(n ast.Node) {
 		"key_sha256": d.oneKey(&p.keys),
 		"keys":       d.apiKeys(&p.keys, false),
 		"login":      d.OneOrMore("login", maxLogins, d.account(&p)),
+		"actors":     d.OneOrMore("actors", maxAccounts, d.actor(&p)),
 		"away":       d.away(&p),
+		"manager":    d.Word(&p.manager),
 	}, "name")
 	if m, ok := n.(*ast.MappingNode); ok && !slices.ContainsFunc(identifying, func(f string) bool { return yamlfile.HasField(m, f) }) {
-		d.Problem(p.at, "", "a person needs slack, email, key_sha256, keys or login: without one they cannot be identified")
+		d.Problem(p.at, "", "a person needs slack, email, key_sha256, keys, login or actors: without one they cannot be identified")
 	}
 	d.checkOneWay(n)
 	d.checkKeyNames(p.keys)
@@ -42,7 +44,7 @@ func (d *decoder) person(n ast.Node) {
 }
 
 // identifying are the fields that identify a person. At least one is required.
-var identifying = []string{"slack", "email", "key_sha256", "keys", "login"}
+var identifying = []string{"slack", "email", "key_sha256", "keys", "login", "actors"}
 
 // accounts decodes one account or a list of distinct accounts, in order.
 func (d *decoder) accounts(what string, dst *[]yamlfile.Word, form func(*yamlfile.Word) yamlfile.Field) yamlfile.Field {
@@ -90,6 +92,7 @@ func (d *decoder) group(n ast.Node) {
 		"members":         d.Words("members", &g.members),
 		"slack_usergroup": d.Matching(&g.live, config.GroupPattern, "slack_usergroup must be the id of a Slack user group, such as S0123ABCD, not its handle"),
 		"enroll":          d.Boolean(&g.enroll),
+		"manager":         d.Word(&g.manager),
 		"pagerduty":       d.groupSchedule(&g),
 		"hours":           d.hours(&g),
 	}, "name")
@@ -118,6 +121,7 @@ func (d *decoder) caller(n ast.Node) {
 		"login":      d.OneOrMore("login", maxCallerLogins, d.callerLogin(&c)),
 		"limits":     d.limits(&c.limits),
 		"owners":     d.Words("owners", &c.owners),
+		"requesters": d.Matching(&c.requesters, requestersPattern, "requesters must be slack; leave it out to accept only configured people"),
 		"upstreams":  d.Words("upstreams", &c.upstreams),
 		"callbacks":  d.callbacks(&c),
 	}, "name", "upstreams")

@@ -221,7 +221,7 @@ func unfilled(given, needed []approvals.ApproverSet, dir approvals.Directory) (a
 		members := dir.Members(set.From)
 		for _, g := range given {
 			fits[n] = append(fits[n], !slices.ContainsFunc(g.From, func(name string) bool {
-				outside := dir.Live[name] != "" // its members are not known yet
+				outside := dir.Live[name] != "" || name == approvals.RequestersManager // its members are not known yet
 				for person := range dir.Members([]string{name}) {
 					outside = outside || !members[person]
 				}

@@ -99,6 +99,8 @@ type canonicalPerson struct {
 	Accounts           []string
 	Logins             [][2]string // issuer, subject
 	Away               *approvals.Absence
+	Manager            string   `json:",omitempty"`
+	Actors             []string `json:",omitempty"`
 }
 
 // canonicalCaller omits API keys, limits and the expiry of secrets. Changing them does not change the policy.
@@ -110,6 +112,7 @@ type canonicalCaller struct {
 	Logins       []CallerLogin       `json:",omitempty"`
 	Endpoints    []canonicalEndpoint `json:",omitempty"` // only those with non-default settings
 	AlertChannel string              `json:",omitempty"`
+	Requesters   string              `json:",omitempty"`
 }
 
 // canonicalEndpoint omits an endpoint's concurrency and rate.
@@ -143,7 +146,7 @@ func (e Endpoint) canonical() canonicalEndpoint {
 func (c Caller) canonical() canonicalCaller {
 	out := canonicalCaller{
 		Name: c.Name, Owners: sorted(c.Owners), Upstreams: sorted(c.Upstreams), Origins: sorted(c.Origins), AlertChannel: c.AlertChannel,
-		Logins: slices.Clone(c.Logins),
+		Logins: slices.Clone(c.Logins), Requesters: c.Requesters,
 	}
 	for _, s := range c.CallbackSecrets {
 		out.CallbackSecrets = append(out.CallbackSecrets, s.Ref())
@@ -239,7 +242,7 @@ func (c *Config) canonicalPeople() []canonicalPerson {
 	}
 	var out []canonicalPerson
 	for i, p := range c.People {
-		one := canonicalPerson{Name: p.Name, Slack: p.Slack, Email: p.Email, Accounts: sorted(p.Accounts), Logins: logins[i]}
+		one := canonicalPerson{Name: p.Name, Slack: p.Slack, Email: p.Email, Accounts: sorted(p.Accounts), Logins: logins[i], Manager: p.Manager, Actors: sorted(p.Actors)}
 		if absent, ok := c.directory.Away[p.Name]; ok {
 			one.Away = &absent
 		}

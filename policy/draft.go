@@ -29,27 +29,30 @@ type draft struct {
 }
 
 type callerDraft struct {
-	at        yamlfile.Pos
-	name      yamlfile.Word
-	keys      []keyDraft
-	logins    []callerLoginDraft
-	limits    Limits
-	owners    []yamlfile.Word
-	upstreams []yamlfile.Word
-	endpoints []endpointDraft
-	secrets   []CallbackSecret
-	alert     yamlfile.Word
+	at         yamlfile.Pos
+	name       yamlfile.Word
+	keys       []keyDraft
+	logins     []callerLoginDraft
+	limits     Limits
+	owners     []yamlfile.Word
+	upstreams  []yamlfile.Word
+	endpoints  []endpointDraft
+	secrets    []CallbackSecret
+	alert      yamlfile.Word
+	requesters yamlfile.Word
 }
 
 type personDraft struct {
 	at   yamlfile.Pos
 	name yamlfile.Word
 	// The first of slack and of email is the primary account.
-	slack  []yamlfile.Word
-	email  []yamlfile.Word
-	keys   []keyDraft
-	logins []accountDraft
-	away   *awayDraft
+	slack   []yamlfile.Word
+	email   []yamlfile.Word
+	keys    []keyDraft
+	logins  []accountDraft
+	actors  []accountDraft
+	away    *awayDraft
+	manager yamlfile.Word
 }
 
 // accountDraft is a person's account at an identity provider.
@@ -59,8 +62,8 @@ type accountDraft struct {
 }
 
 type awayDraft struct {
-	until    time.Time
-	delegate yamlfile.Word
+	from, until time.Time
+	delegate    yamlfile.Word
 }
 
 type loginDraft struct {
@@ -76,6 +79,7 @@ type groupDraft struct {
 	hours   *Hours
 
 	enroll   bool
+	manager  yamlfile.Word
 	schedule yamlfile.Word // the id of a PagerDuty schedule
 }
 

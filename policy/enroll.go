@@ -21,13 +21,34 @@ func (c *Config) Enrolls() bool {
 // returns "" for any other account.
 func (c *Config) EnrollRefusal(account string) string { return c.notEnrolled[account] }
 
-// DisplayName returns a person's name for people to read. For an enrolled person, that is their name in Slack. They can
-// choose that name, so it is marked and cannot pass for a listed person's. Any other name is returned unchanged.
-func (c *Config) DisplayName(person string) string {
-	if id, enrolled := extid.Account(person); enrolled && c.facts.Users[id].Name != "" {
-		return c.facts.Users[id].Name + " (Slack)"
+// DisplayName is [approvals.Directory.DisplayName].
+func (c *Config) DisplayName(person string) string { return c.directory.DisplayName(person) }
+
+// slackNames returns [approvals.Directory.SlackNames].
+func (c *Config) slackNames(f Facts) map[string]string {
+	if !c.HasUnlistedPeople() {
+		return f.Names
 	}
-	return person
+	out, listed := make(map[string]string), c.base.accounts()
+	maps.Copy(out, f.Names)
+	for id, u := range f.Users {
+		if listed[id] == "" && u.Name != "" {
+			out[id] = u.ShownName()
+		}
+	}
+	return out
+}
+
+// secondAccounts returns the stored names of the accounts that only share a person's mailbox, or were once linked to them.
+// Such an account can become a person of its own again, by a change of its address.
+func (c *Config) secondAccounts(person string) (names []string) {
+	own := c.directory.StoredNames(person)
+	for _, account := range c.directory.People[person].Accounts {
+		if _, ok := extid.Account(account); ok && !slices.Contains(own, account) {
+			names = append(names, account)
+		}
+	}
+	return names
 }
 
 // enroll adds a person for each unlisted member of an enrolling user group.
@@ -36,7 +57,7 @@ func (c *Config) DisplayName(person string) string {
 // merged into that person, because a changed address would then give it that person's name and rights. An account
 // that was linked to a person is refused in the same way.
 func (c *Config) enroll(f Facts) {
-	if !c.Enrolls() {
+	if !c.HasUnlistedPeople() {
 		return
 	}
 	c.People, c.byEmail, c.notEnrolled = slices.Clone(c.People), maps.Clone(c.byEmail), make(map[string]string)
@@ -64,6 +85,7 @@ func (c *Config) enroll(f Facts) {
 		}
 	}
 	c.addAliases(f, holders, formerOwners)
+	c.holders = holders
 }
 
 // formerOwners maps each account whose link no longer applies to the index of its person, unless the account now
@@ -174,7 +196,7 @@ func (c *Config) addAliases(f Facts, holders, formerOwners map[string]int) {
 // knowsRequester reports whether a ticket's on_behalf_of still excludes the right person. An enrolled name always does,
 // even after its account has left the group.
 func (c *Config) knowsRequester(name string) bool {
-	if _, enrolled := extid.Account(name); enrolled && c.Enrolls() {
+	if _, enrolled := extid.Account(name); enrolled && c.HasUnlistedPeople() {
 		return true
 	}
 	_, known := PersonOf(c.directory, name)
@@ -184,7 +206,8 @@ func (c *Config) knowsRequester(name string) bool {
 // checkEnroll reports the listed people who could be enrolled a second time, because nothing ties them to a Slack
 // account. That is an error for a person who approves or owns a caller. An operator who does neither has no vote.
 func (d *decoder) checkEnroll() {
-	if !slices.ContainsFunc(d.draft.groups, func(g groupDraft) bool { return g.enroll }) {
+	setting := d.unlistedSetting()
+	if setting == "" {
 		return
 	}
 	involved := d.approversAndOwners()
@@ -192,20 +215,36 @@ func (d *decoder) checkEnroll() {
 		if len(p.slack) > 0 || len(p.email) > 0 {
 			continue
 		}
-		report := d.Warn
-		if slices.Contains(involved, p.name.Text) {
+		report, hint := d.Warn, "add their slack or email"
+		switch {
+		case slices.Contains(involved, p.name.Text):
 			report = d.Problem
-		} else if slices.Contains(yamlfile.Texts(d.draft.operators), p.name.Text) {
+		case slices.Contains(yamlfile.Texts(d.draft.operators), p.name.Text), len(p.actors) > 0 && setting != enrollSetting:
 			continue
+		case len(p.actors) > 0:
+			hint += ", or else they can approve their own jobs; give a bot an address that no person has"
 		}
-		report(p.at, "add their slack or email", "with enroll: true, the Slack account of %q would count as a second person", p.name.Text)
+		report(p.at, hint, "with %s, the Slack account of %q would count as a second person", setting, p.name.Text)
 	}
+}
+
+const enrollSetting = "enroll: true"
+
+// unlistedSetting names a setting that makes [Config.HasUnlistedPeople] true, or returns "".
+func (d *decoder) unlistedSetting() string {
+	switch {
+	case slices.ContainsFunc(d.draft.groups, func(g groupDraft) bool { return g.enroll }):
+		return enrollSetting
+	case slices.ContainsFunc(d.draft.callers, func(c callerDraft) bool { return c.requesters.Text != "" }):
+		return "requesters: slack"
+	}
+	return ""
 }
 
 // approversAndOwners lists the names that own a caller or can be asked to approve.
 func (d *decoder) approversAndOwners() (names []string) {
 	for _, g := range d.draft.groups {
-		names = append(names, yamlfile.Texts(g.members)...)
+		names = append(append(names, g.manager.Text), yamlfile.Texts(g.members)...)
 	}
 	for _, c := range d.draft.callers {
 		names = append(names, yamlfile.Texts(c.owners)...)
@@ -215,6 +254,7 @@ func (d *decoder) approversAndOwners() (names []string) {
 		names = append(names, asked...)
 	}
 	for _, p := range d.draft.people {
+		names = append(names, p.manager.Text)
 		if p.away != nil {
 			names = append(names, p.away.delegate.Text)
 		}

@@ -65,7 +65,7 @@ func TestEnrollAddsOnePersonPerHuman(t *testing.T) {
 	bot, _ := c.Caller("bot")
 	for _, who := range []string{"bo@example.com", "U0BO", "slack:U0BO", "slack:U1BO"} {
 		plan := c.Plan(bot, who, approvals.Call{Upstream: "billing", Method: "POST", Path: "/x"}, noon)
-		require.Equal(t, []string{"ana", "slack:U0BO"}, plan.Excluded, who)
+		require.Equal(t, []string{"ana", "slack:U0BO", "slack:U1BO"}, plan.Excluded, who)
 	}
 }
 

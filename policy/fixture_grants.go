@@ -12,7 +12,7 @@ func (c *Config) submitSimilar(o *fixtures.Outcome, one Case) {
 		if !known {
 			o.ReportUnknown("similar.call.caller", call.Caller, phrase.SortedKeys(c.callers), call.Line)
 		}
-		person, known := PersonOf(c.directory, call.OnBehalfOf)
+		person, known := c.AssumeRequester(caller, call.OnBehalfOf)
 		if !known {
 			o.ReportUnknown("similar.call.on_behalf_of", call.OnBehalfOf, phrase.SortedKeys(o.People), call.Line)
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/internal/text/extid"
 	"countersign/policy/internal/fixtures"
 	"countersign/policy/internal/phrase"
 )
@@ -17,7 +18,7 @@ func (c *Config) outcomeOf(one Case) *fixtures.Outcome {
 		o.ReportUnknown("call.caller", one.Caller, phrase.SortedKeys(c.callers), one.Line)
 		return o
 	}
-	c.checkCasePeople(o, one)
+	c.checkCasePeople(o, caller, one)
 	c.checkCaseUpstream(o, one)
 	if why := c.refusal(one.Call); why != "" {
 		o.Plan = c.refusedPlan(why)
@@ -33,27 +34,29 @@ func (c *Config) outcomeOf(one Case) *fixtures.Outcome {
 		t := approvals.Ticket{Caller: one.Caller, OnBehalfOf: o.OnBehalfOf, Call: one.Call, Plan: o.Plan, CreatedAt: one.At}
 		o.Summary = cmp.Or(c.ReadPreview(t, one.Preview).Summary, o.Summary)
 	}
-	o.CheckGroups(one, c.unknownGroups(o.Plan))
+	o.CheckGroups(one, c.unknownGroups(o.Plan, o.OnBehalfOf))
 	o.Simulate(one, c.directory)
 	c.submitSimilar(o, one)
 	return o
 }
 
 // checkCasePeople reports the people and user groups of a case that are not configured.
-func (c *Config) checkCasePeople(o *fixtures.Outcome, one Case) {
+func (c *Config) checkCasePeople(o *fixtures.Outcome, caller Caller, one Case) {
 	for _, id := range phrase.SortedKeys(one.UserGroups) {
 		if len(c.userGroup(id)) == 0 {
 			o.ReportUnknown("usergroups", id, append(c.UserGroups(), c.Schedules()...), one.Line)
 		}
 		for _, person := range one.UserGroups[id] {
-			if _, ok := o.People[person]; !ok {
+			_, listed := o.People[c.directory.CurrentName(person)]
+			if _, account := extid.Account(person); !listed && (!account || !c.HasUnlistedPeople()) {
 				o.ReportUnknown("usergroups."+id, person, phrase.SortedKeys(o.People), one.Line)
 			}
 		}
 	}
 	if one.OnBehalfOf != "" {
-		o.OnBehalfOf = c.peopleNamed(one.OnBehalfOf)[0]
-		if _, ok := o.People[o.OnBehalfOf]; !ok {
+		var known bool
+		if o.OnBehalfOf, known = c.AssumeRequester(caller, one.OnBehalfOf); !known {
+			o.OnBehalfOf = one.OnBehalfOf
 			o.ReportUnknown("call.on_behalf_of", one.OnBehalfOf, phrase.SortedKeys(o.People), one.Line)
 		}
 	}

@@ -9,23 +9,24 @@ import (
 // MayRevoke reports whether a person may revoke the grant of a ticket, or stop its run. Its approvers, the people
 // whom its plan names, its requester and operators may. Being an auditor is not enough.
 func (c *Config) MayRevoke(person string, t approvals.Ticket) bool {
-	approvedIt := t.Grant != nil && slices.Contains(t.Grant.Approvers(), person)
 	return person != "" && (t.OwnsGrant() || t.Plan.Run != nil) &&
-		(approvedIt || c.enrolled(person, t) || c.Own(person, t) || c.Operator(person))
+		(c.gaveGrant(person, t) || c.enrolled(person, t) || c.Own(person, t) || c.Operator(person))
 }
 
 // MayCancel reports whether a person may cancel a ticket. Its requester and operators may. Its approvers may once it is
 // approved; before that, they can deny it. Being an auditor is not enough.
 func (c *Config) MayCancel(person string, t approvals.Ticket) bool {
-	if c.Own(person, t) || c.Operator(person) {
+	if c.Own(person, t) || c.Operator(person) || person != "" && person == t.UnlistedRequester(c.directory) {
 		return true
 	}
 	if t.State.Open() || c.directory.Inactive[person] != "" {
 		return false
 	}
-	decided := slices.ContainsFunc(t.Decisions, func(d approvals.Decision) bool { return d.Person == person })
-	gaveGrant := t.Grant != nil && slices.Contains(t.Grant.Approvers(), person)
-	return decided || gaveGrant || c.enrolled(person, t) || c.Requester(person, t)
+	return t.DecidedBy(person, c.directory) || c.gaveGrant(person, t) || c.enrolled(person, t) || c.Requester(person, t)
+}
+
+func (c *Config) gaveGrant(person string, t approvals.Ticket) bool {
+	return t.Grant != nil && slices.ContainsFunc(t.Grant.Approvers(), func(name string) bool { return c.directory.Same(name, person) })
 }
 
 // GrantScope returns a ticket's pinned values, and what its next approver may choose or nil. Both are nil if its rule

@@ -205,7 +205,8 @@ func (d *decoder) build() *Config {
 	c.identities(draft.people)
 	for _, g := range draft.groups {
 		c.Groups = append(c.Groups, Group{
-			Name: g.name.Text, Members: yamlfile.Texts(g.members), SlackUsergroup: g.live.Text, Enroll: g.enroll, PagerDutySchedule: g.schedule.Text, Hours: g.hours,
+			Name: g.name.Text, Members: yamlfile.Texts(g.members), SlackUsergroup: g.live.Text, Enroll: g.enroll, Manager: g.manager.Text,
+			PagerDutySchedule: g.schedule.Text, Hours: g.hours,
 		})
 	}
 	for i, caller := range draft.callers {
@@ -226,6 +227,7 @@ func (d *decoder) build() *Config {
 	for _, r := range draft.runs {
 		c.Runs = append(c.Runs, r.run())
 	}
+	c.directory.Managers = c.managers()
 	c.Digest, c.oldPolicyDigest = c.digest(), c.oldDigest()
 	return c
 }
@@ -233,7 +235,7 @@ func (d *decoder) build() *Config {
 func (d *decoder) buildCaller(c callerDraft) Caller {
 	out := Caller{
 		Name: c.name.Text, Owners: yamlfile.Texts(c.owners), Upstreams: yamlfile.Texts(c.upstreams), Limits: c.limits,
-		CallbackSecrets: c.secrets, AlertChannel: c.alert.Text,
+		CallbackSecrets: c.secrets, AlertChannel: c.alert.Text, Requesters: c.requesters.Text,
 	}
 	for _, k := range c.keys {
 		out.Keys = append(out.Keys, k.CallerKey)

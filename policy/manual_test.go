@@ -189,7 +189,7 @@ func missingSections(excerpt map[string]any) map[string]any {
 	}
 	people := append(definedNames(excerpt["people"]), yamlStrings(excerpt, "members", "owners", "delegate")...)
 	for _, name := range missing("groups", append(yamlStrings(policies, "from", "to"), "reviewers")...) {
-		if slices.Contains(people, name) {
+		if slices.Contains(people, name) || name == "requester:manager" {
 			continue
 		}
 		members := []string{name + "-1", name + "-2", name + "-3"}

@@ -119,7 +119,7 @@ func mistakesOfPeople() []mistake {
 		{promise: "e-mail address twice", section: "people", text: two("{name: dee, email: dee@example.com}", "{name: eli, email: ➤dee@example.com}"), message: `the e-mail address "dee@example.com" is already defined (line 7)`},
 		{promise: "Slack name for an id", section: "people", text: two("{name: dee, slack: U0DEE}", "{name: eli, slack: ➤\"@eli\"}"), message: `slack must be a member id, such as U0123ABCD, not a name`},
 		{promise: "no e-mail address", section: "people", text: two("{name: dee, slack: U0DEE}", "{name: eli, email: ➤Eli <eli@example.com>}"), message: `email is not an e-mail address`},
-		{promise: "person without identity", section: "people", text: two("{name: dee, slack: U0DEE}", "➤{name: eli}"), message: `a person needs slack, email, key_sha256, keys or login: without one they cannot be identified`},
+		{promise: "person without identity", section: "people", text: two("{name: dee, slack: U0DEE}", "➤{name: eli}"), message: `a person needs slack, email, key_sha256, keys, login or actors: without one they cannot be identified`},
 		{promise: "person without name", section: "people", text: two("{name: dee, slack: U0DEE}", "➤{slack: U0ELI}"), message: `a person needs the field "name"`},
 		{promise: "name with a colon", section: "people", text: two("{name: dee, slack: U0DEE}", "{name: ➤\"a:b\", slack: U0ELI}"), message: `a name is 1 to 64 letters, digits and . _ @ -, and begins with a letter or digit; only the letters A to Z count, without accents`},
 		{promise: "group twice", section: "groups", text: group("{name: ➤security, members: [ana]}"), message: `the group "security" is already defined (line 8)`},

@@ -98,6 +98,7 @@ var harmless = map[string][]string{
 	"the caller was authenticated at submit": {
 		"Caller.Keys[]", "Caller.Keys.Name", "Caller.Keys.Hash", "Caller.Keys.Expires", "Caller.Keys.Scopes", "Caller.Keys.Upstreams", "Caller.Keys.Methods",
 		"Caller.Keys.Networks", "Caller.Logins[]", "Caller.Logins.Issuer", "Caller.Logins.Subject", "Caller.Logins.Claims",
+		"Caller.Logins.Requester", "Caller.Requesters",
 	},
 	"callbacks come after the call, and use the configuration at that time": {
 		"Caller.AlertChannel", "Caller.Origins", "Caller.CallbackSecrets[]", "Caller.CallbackSecrets.Secret", "Caller.CallbackSecrets.Until",

@@ -162,7 +162,9 @@ func (c *Config) fillFrom(plan *approvals.Plan, r Rule, now time.Time) {
 func (c *Config) excluded(caller Caller, onBehalfOf string) []string {
 	out := slices.Clone(caller.Owners)
 	if onBehalfOf != "" {
-		out = append(out, c.peopleNamed(onBehalfOf)...)
+		for _, person := range c.peopleNamed(onBehalfOf) {
+			out = append(append(out, person), c.secondAccounts(person)...)
+		}
 	}
 	slices.Sort(out)
 	return slices.Compact(out)
@@ -172,6 +174,7 @@ func (c *Config) excluded(caller Caller, onBehalfOf string) []string {
 // ignoring case. It returns the text itself when there are none.
 func (c *Config) peopleNamed(text string) []string {
 	var out []string
+	text = c.directory.CurrentName(text)
 	for _, p := range c.People {
 		names := append([]string{p.Name, p.Email, p.Slack}, p.Accounts...)
 		if slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, text) }) {

@@ -9,7 +9,7 @@ import (
 
 // combine returns the first of some rules that ask, changed so that its approval satisfies each of them. excluded are the
 // people who may not decide.
-func (c *Config) combine(rules []Rule, excluded []string) Rule {
+func (c *Config) combine(rules []Rule, excluded []string, requester string) Rule {
 	out, dir := rules[0], c.Directory()
 	if len(rules) == 1 {
 		return out
@@ -40,7 +40,7 @@ func (c *Config) combine(rules []Rule, excluded []string) Rule {
 
 	// Two rules may both need the same person. That person then approves once for each.
 	plan := approvals.Plan{Action: approvals.ActionApprove, Stages: out.Stages, Distinct: out.Distinct, Excluded: excluded, ExpiresIn: out.ExpiresIn}
-	if len(kept) > 1 && plan.Check(dir) != nil {
+	if len(kept) > 1 && plan.Check(dir.For(c.peopleNamed(requester)[0])) != nil {
 		out.Distinct = separateVotes(out.Stages, kept)
 	}
 	return out

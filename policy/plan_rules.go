@@ -67,7 +67,7 @@ func (c *Config) ask(plan *approvals.Plan, m ruleMatch, asking []match, q *cel.I
 	for _, x := range asking {
 		rules = append(rules, c.Rules[x.rule])
 	}
-	combined := c.combine(rules, plan.Excluded)
+	combined := c.combine(rules, plan.Excluded, q.OnBehalfOf)
 	combined.Success, combined.SuccessWhen = c.Rules[m.exact.rule].Success, c.Rules[m.exact.rule].SuccessWhen
 	c.fillFrom(plan, combined, q.Now)
 	if len(plan.Stages) > maxStages {

@@ -5,9 +5,11 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode"
 
 	"countersign/approvals"
 	"countersign/internal/text/extid"
+	"countersign/internal/text/shorten"
 )
 
 // Facts are the data fetched from Slack about users and user groups. Anything absent is unknown.
@@ -20,6 +22,8 @@ type Facts struct {
 	Links map[string]string `json:"links,omitempty"`
 	// EverLinked maps each Slack account that is or was linked to the person of its latest link.
 	EverLinked map[string]string `json:"ever_linked,omitempty"`
+	// Names maps accounts to their recorded names, which outlast their entries in Users.
+	Names map[string]string `json:"-"`
 	// RevokedPasskeys becomes [approvals.Directory.RevokedPasskeys].
 	RevokedPasskeys map[string]bool `json:"-"`
 }
@@ -44,6 +48,20 @@ type SlackUser struct {
 	Stranger bool      `json:"stranger,omitempty"`
 	Invited  bool      `json:"invited,omitempty"`
 	ReadAt   time.Time `json:"read_at"`
+}
+
+// maxShownName bounds the characters of a name that its owner has chosen.
+const maxShownName = 50
+
+// ShownName returns the account's name as one short line, without characters that would change the text around it.
+func (u SlackUser) ShownName() string {
+	name := strings.Map(func(r rune) rune {
+		if unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r) {
+			return ' '
+		}
+		return r
+	}, u.Name)
+	return shorten.Runes(strings.Join(strings.Fields(name), " "), maxShownName)
 }
 
 // SlackGroup is Slack's data about one user group.
@@ -136,7 +154,9 @@ func (c *Config) With(f Facts) *Config {
 		}
 		out.knownGroups[id] = f.Groups[id].ID == id
 	}
+	dir.SlackNames = out.slackNames(f)
 	out.directory = dir
+	out.directory.Managers = out.managers()
 	return &out
 }
 

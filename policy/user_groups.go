@@ -21,10 +21,16 @@ func (c *Config) userGroup(id string) []string {
 }
 
 // unknownGroups lists the user groups that a plan asks and whose members are unknown, in the form "oncall (Slack user
-// group S0ONCALL)".
-func (c *Config) unknownGroups(p approvals.Plan) []string {
+// group S0ONCALL)". If the requester has no known manager, that includes the groups that may name one.
+func (c *Config) unknownGroups(p approvals.Plan, requester string) []string {
 	var out []string
-	for _, name := range p.Asks() {
+	names := p.Asks()
+	for _, g := range c.Groups {
+		if g.Manager != "" && p.AsksManager() && len(c.directory.Managers[c.directory.CurrentName(requester)]) == 0 {
+			names = append(names, g.Name)
+		}
+	}
+	for _, name := range names {
 		id := c.directory.Live[name]
 		text := fmt.Sprintf("%s (Slack user group %s)", name, id)
 		if schedule, ok := extid.Schedule(id); ok {
@@ -47,11 +53,16 @@ func (c *Config) withGroupMembers(groups map[string][]string) *Config {
 	out.directory.Groups, out.knownGroups = maps.Clone(c.directory.Groups), make(map[string]bool)
 	maps.Copy(out.knownGroups, c.knownGroups)
 	for id, people := range groups {
+		people = slices.Clone(people)
+		for i, name := range people {
+			people[i] = c.directory.CurrentName(name)
+		}
 		for _, name := range out.userGroup(id) {
 			out.directory.Groups[name], out.knownGroups[out.directory.Live[name]] = people, true
 		}
 		out.assumeEnrolled(id, people)
 	}
+	out.directory.Managers = out.managers()
 	return &out
 }
 
@@ -62,7 +73,7 @@ func (c *Config) assumeEnrolled(id string, people []string) {
 	}
 	c.People, c.directory.People = slices.Clone(c.People), maps.Clone(c.directory.People)
 	for _, name := range people {
-		if account, ok := extid.Account(name); ok && !c.directory.Members([]string{name})[name] {
+		if account, ok := extid.Account(name); ok && len(c.directory.Members([]string{name})) == 0 {
 			p := approvals.Person{Name: name, Slack: account}
 			c.People, c.directory.People[name] = append(c.People, p), p
 		}

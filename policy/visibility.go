@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"countersign/approvals"
+	"countersign/internal/text/extid"
+	"countersign/internal/text/fold"
 )
 
 // Sees reports whether a person may see a ticket. They may if its plan names them, if they have decided on it, if
@@ -14,8 +16,7 @@ func (c *Config) Sees(person string, t approvals.Ticket) bool {
 	if person == "" {
 		return false
 	}
-	decided := slices.ContainsFunc(t.Decisions, func(d approvals.Decision) bool { return d.Person == person })
-	return c.Oversees(person) || c.Own(person, t) || decided || c.enrolled(person, t)
+	return c.Oversees(person) || c.Own(person, t) || t.DecidedBy(person, c.directory) || c.enrolled(person, t)
 }
 
 // Oversees reports whether a person may see every ticket, as operators and auditors may.
@@ -24,7 +25,8 @@ func (c *Config) Oversees(person string) bool { return c.Operator(person) || c.A
 // Requester reports whether a person counts as a ticket's requester: they were excluded at submit, own the caller now,
 // or are the person it acts for.
 func (c *Config) Requester(person string, t approvals.Ticket) bool {
-	return person != "" && (slices.Contains(t.Plan.Excluded, person) || c.Own(person, t))
+	excluded := slices.ContainsFunc(t.Plan.Excluded, func(name string) bool { return c.directory.Same(name, person) })
+	return person != "" && (excluded || c.Own(person, t))
 }
 
 // Own reports whether a person currently owns a ticket's caller or is the person it acts for. Such a person may see,
@@ -60,6 +62,7 @@ func PersonOf(dir approvals.Directory, who string) (name string, known bool) {
 	if who == "" {
 		return "", true
 	}
+	who = dir.CurrentName(who)
 	for _, name := range slices.Sorted(maps.Keys(dir.People)) {
 		p := dir.People[name]
 		is := func(identity string) bool { return strings.EqualFold(identity, who) }
@@ -68,4 +71,26 @@ func PersonOf(dir approvals.Directory, who string) (name string, known bool) {
 		}
 	}
 	return "", false
+}
+
+// SearchNames returns the stored names that a search for a person must find. who is a name, an address, a member ID or a
+// name in Slack. It returns nil if who is no one that the configuration or Slack's data knows.
+func (c *Config) SearchNames(who string) (names []string) {
+	if who == "" {
+		return nil
+	}
+	if person, known := PersonOf(c.directory, who); known {
+		return c.directory.StoredNames(person)
+	}
+	if u, known := c.SlackUserNamed(who); known {
+		return []string{extid.Person(u.ID)}
+	}
+	id, _ := MemberID(who)
+	for account, name := range c.directory.SlackNames {
+		if account == id || fold.Text(name) == fold.Text(strings.TrimSuffix(who, " (Slack)")) {
+			names = append(names, c.directory.StoredNames(c.directory.CurrentName(extid.Person(account)))...)
+		}
+	}
+	slices.Sort(names)
+	return names
 }

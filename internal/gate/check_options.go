@@ -1,6 +1,7 @@
 package gate
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -32,7 +33,7 @@ type Callback struct {
 
 // CheckOptions makes those checks of a submit's other fields that need no database. It returns
 // the person the call is for, and not_before.
-func (g *Gate) CheckOptions(c *Client, caller policy.Caller, body Options) (person string, notBefore time.Time, err error) {
+func (g *Gate) CheckOptions(ctx context.Context, c *Client, caller policy.Caller, body Options) (person string, notBefore time.Time, err error) {
 	if err := c.MaySupersede(body.Supersedes); err != nil {
 		return "", time.Time{}, err
 	}
@@ -46,8 +47,8 @@ func (g *Gate) CheckOptions(c *Client, caller policy.Caller, body Options) (pers
 	case !notBefore.IsZero() && !notBefore.After(g.Now()):
 		return "", time.Time{}, tooLate()
 	}
-	person, err = checkAnnotations(c.Config.Directory(), withRunsPerson(c, body))
-	return person, notBefore, err
+	who, err := g.checkAnnotations(ctx, c, caller, body)
+	return who.name, notBefore, err
 }
 
 // schedule validates not_before and supersedes, and returns not_before. It does not check that the time is in the
@@ -80,7 +81,7 @@ func tooLate() *problem.Error {
 
 // checkAnnotations validates the justification and metadata, and resolves on_behalf_of. The domain enforces the same
 // limits; checking here adds the JSON pointers.
-func checkAnnotations(dir approvals.Directory, body Options) (person string, err error) {
+func (g *Gate) checkAnnotations(ctx context.Context, c *Client, caller policy.Caller, body Options) (requester, error) {
 	var items []problem.Item
 	note := func(pointer, why string) {
 		if why != "" && len(items) < problem.MaxItems {
@@ -98,18 +99,15 @@ func checkAnnotations(dir approvals.Directory, body Options) (person string, err
 		note(pointer, checkText(k, approvals.MaxMetadataKey))
 		note(pointer, checkText(body.Metadata[k], approvals.MaxMetadataValue))
 	}
-	person, known := policy.PersonOf(dir, body.OnBehalfOf)
-	if !known {
-		items = append(items, unknownPerson())
+	person, err := g.findRequester(ctx, c, caller, body.OnBehalfOf)
+	if err != nil {
+		return requester{}, err
 	}
+	note("#/on_behalf_of", person.refusal)
 	if len(items) > 0 {
-		return "", problem.List(problem.ValidationFailed, items[:min(len(items), problem.MaxItems)])
+		return requester{}, problem.List(problem.ValidationFailed, items[:min(len(items), problem.MaxItems)])
 	}
 	return person, nil
-}
-
-func unknownPerson() problem.Item {
-	return problem.Item{Pointer: "#/on_behalf_of", Detail: "must be the name or e-mail address of a configured person"}
 }
 
 // CheckRunes says why a text cannot be stored or is over a limit in characters. It returns "" for a good one.

@@ -20,6 +20,8 @@ type Client struct {
 	Person approvals.Person
 	// APIKey is the caller's key. For a token it is the zero value, which allows everything.
 	APIKey policy.CallerKey
+	// Requester is set if the caller's token names the requester of its calls.
+	Requester *policy.TokenRequester
 	// Run is the ticket of the run whose key the client used, as it was when the request arrived. Otherwise it is nil.
 	Run *approvals.Ticket
 	// Ref names the key or account in the audit log. Via is the channel, if it is not the API.

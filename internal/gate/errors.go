@@ -146,6 +146,9 @@ var problemCodes = map[string]string{
 	"resolved_as_failed": problem.NoResult,
 }
 
+// Directory returns the people as the call's request knows them.
+func (h *Call) Directory() approvals.Directory { return h.client.Config.Directory() }
+
 // NoResponse returns the problem for a ticket that ended without an upstream response.
 func (h *Call) NoResponse() error {
 	t := h.Ticket
@@ -153,7 +156,7 @@ func (h *Call) NoResponse() error {
 	var code string
 	if t.Problem != nil {
 		code = problemCodes[t.Problem.Code]
-		detail = WhyEnded(t)
+		detail = WhyEnded(t, h.Directory())
 	}
 	if notice := h.DenialNotice(); notice != "" {
 		detail = strings.TrimSuffix(detail, ".") + ". " + notice
@@ -191,9 +194,9 @@ func (h *Call) Misleading() error {
 	refusal := t.Result.Status >= http.StatusBadRequest && t.Result.Status < http.StatusInternalServerError
 	switch {
 	case t.Problem.Code == "cancelled" && !inDoubt:
-		return h.endedError(problem.Cancelled, WhyEnded(t))
+		return h.endedError(problem.Cancelled, WhyEnded(t, h.Directory()))
 	case stopped, inDoubt && refusal:
-		return h.endedError(problem.NoResult, WhyEnded(t)+". The last response is at "+TicketPath(t.ID)+"/result")
+		return h.endedError(problem.NoResult, WhyEnded(t, h.Directory())+". The last response is at "+TicketPath(t.ID)+"/result")
 	}
 	return nil
 }

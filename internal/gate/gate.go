@@ -17,6 +17,7 @@ import (
 	"countersign/db"
 	"countersign/internal/call/accesscall"
 	"countersign/internal/call/repeat"
+	"countersign/policy"
 )
 
 // Store is the part of [db.Store] that the gate uses. The methods are documented there.
@@ -65,6 +66,7 @@ type Config struct {
 	Store            Store
 	CheckCall        func(path, rawQuery string, headers []approvals.Header) error
 	CheckCallbackURL func(raw string) (origin string, err error)
+	WithRequester    func(ctx context.Context, config *policy.Config, who string) (*policy.Config, error)
 	Executor         Executor
 	// HasWorkers means that this process sends calls. Otherwise Executor.Direct is never called.
 	HasWorkers bool

@@ -26,6 +26,22 @@ func CallKey(key string, s approvals.Submission) db.IdempotencyKey {
 	return out
 }
 
+// BindKey binds a key to the person whom the client's token proves to be its requester, if there is one. The job of another
+// person then cannot resume the ticket. A token of an actor who is not listed matches no ticket.
+func (c *Client) BindKey(key db.IdempotencyKey) db.IdempotencyKey {
+	var person string
+	switch {
+	case c.Requester != nil:
+		person = c.Requester.Person
+	case c.Run != nil && c.Run.Plan.RequesterProof != nil:
+		person = c.Run.OnBehalfOf
+	default:
+		return key
+	}
+	key.Fingerprint = sha256.Sum256(append(key.Fingerprint[:], "\x00"+person...))
+	return key
+}
+
 // An Idempotency-Key is scoped to a caller and a route. The proxy's route is prefixed with the method. Proxied calls
 // without a key use unkeyedRoute, and each gets its own ticket.
 const (

@@ -9,15 +9,15 @@ import (
 )
 
 // WhyEnded tells a waiting client why a ticket ended without success, or returns "".
-func WhyEnded(t approvals.Ticket) string {
+func WhyEnded(t approvals.Ticket, dir approvals.Directory) string {
 	end := account.OfFinal(t).End
 	switch {
 	case end == nil || end.Problem == nil:
 		return ""
 	case t.State == approvals.Denied && end.Reason != "":
-		return end.Problem.Detail + ": " + end.Reason
+		return dir.WithNames(end.Problem.Detail) + ": " + end.Reason
 	}
-	return withSetting(*end.Problem)
+	return withSetting(*end.Problem.Named(dir))
 }
 
 // withSetting returns the detail of a problem. If a time limit ended the ticket, it adds the name of the setting.

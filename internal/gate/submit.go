@@ -32,7 +32,7 @@ func (g *Gate) Prepare(ctx context.Context, c *Client, call approvals.Call, body
 	if err != nil {
 		return approvals.Submission{}, err
 	}
-	person, err := checkAnnotations(c.Config.Directory(), withRunsPerson(c, body))
+	person, err := g.checkAnnotations(ctx, c, c.Caller, body)
 	if err != nil {
 		return approvals.Submission{}, err
 	}
@@ -45,18 +45,10 @@ func (g *Gate) Prepare(ctx context.Context, c *Client, call approvals.Call, body
 		return approvals.Submission{}, fmt.Errorf("make a ticket id: %w", err)
 	}
 	return approvals.Submission{
-		ID: approvals.TicketID(id), Caller: c.Caller.Name, Ref: c.Ref, OnBehalfOf: person, Call: call,
+		ID: approvals.TicketID(id), Caller: c.Caller.Name, Ref: c.Ref, OnBehalfOf: person.name, RequesterProof: person.proof, Call: call,
 		Justification: body.Justification, Metadata: body.Metadata, Callback: back,
 		NotBefore: earliest, Supersedes: body.Supersedes,
 	}, nil
-}
-
-// withRunsPerson makes a call with a run's key on behalf of the run's person, unless the call names a person itself.
-func withRunsPerson(c *Client, body Options) Options {
-	if c.Run != nil && body.OnBehalfOf == "" {
-		body.OnBehalfOf = c.Run.OnBehalfOf
-	}
-	return body
 }
 
 // Plan evaluates the policy for a submission.
@@ -70,7 +62,7 @@ func (g *Gate) Plan(c *Client, submission approvals.Submission, key db.Idempoten
 	plan = c.Config.WithRedactions(plan, c.Caller, submission.Call)
 	submission.Summary = c.Config.Summarize(plan, submission, now)
 	request := db.SubmitRequest{
-		Submission: submission, Key: key, Directory: c.Config.Directory().At(now),
+		Submission: submission, Key: c.BindKey(key), Directory: c.Config.Directory().At(now),
 		Plan: plan, Quota: c.Caller.Limits.Open, Traceparent: c.Trace,
 	}
 	addBudgetPlans(c, &request, now)
@@ -178,7 +170,7 @@ func (h *Call) whyRunReplaces(t approvals.Ticket) string {
 	run, r := h.client.Run, h.request
 	if person := run.OnBehalfOf; person != "" && !slices.Contains(t.Plan.Excluded, person) {
 		mayDecide := t.State.Open() && t.Directory(r.Directory).Members(t.Plan.Asks())[person]
-		approved := t.State == approvals.Approved && slices.ContainsFunc(t.Decisions, func(d approvals.Decision) bool { return d.Person == person })
+		approved := t.State == approvals.Approved && t.DecidedBy(person, r.Directory)
 		if mayDecide || approved {
 			return fmt.Sprintf("the run %s (%s) makes the same call on behalf of %s, who therefore cannot approve it", run.Plan.Run.Name, run.ID, person)
 		}

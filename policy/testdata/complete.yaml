@@ -105,7 +105,10 @@ people:
   - name: fay
     slack: U02FAY
     keys: [{name: laptop, sha256: env:FAY_KEY_SHA256, expires: 2027-06-30}]
-  - {name: gus, slack: U02GUS}
+  - name: gus
+    slack: U02GUS
+    manager: fay
+    actors: [{issuer: "https://login.example.com", id: "77"}]    # his id in the tokens of the CI
 
 pagerduty:
   token: env:UPSTREAM_SECRET
@@ -183,6 +186,8 @@ callers:
     login:                                    # tokens of the CI, no key
       issuer: "https://login.example.com"
       claims: {repository: acme/pay, ref: refs/heads/main}
+      requester: actor_id                     # the claim that says who started the job
+    requesters: slack
     upstreams: [billing, issues]
 
 upstreams:

@@ -218,7 +218,7 @@ func (m *Server) collectOutcome(ctx context.Context, h *gate.Call, response *app
 	}
 	how := gate.Handover{Unconfirmed: postOf(ctx).mayHaveGivenUp(m.Gate.Now()), WithResult: response != nil}
 	if response == nil {
-		result := textResult(noResponseText(t), t.State != approvals.Succeeded)
+		result := textResult(noResponseText(t, h.Directory()), t.State != approvals.Succeeded)
 		if notice := h.DenialNotice(); notice != "" {
 			result.Content = append(result.Content, &mcp.TextContent{Text: notice + "."})
 		}
@@ -232,7 +232,7 @@ func (m *Server) collectOutcome(ctx context.Context, h *gate.Call, response *app
 			return nil, err
 		}
 	}
-	result := withFailure(m.sourceOf(h.Upstream).result(h.Upstream, t, *response, offset), t)
+	result := withFailure(m.sourceOf(h.Upstream).result(h.Upstream, t, *response, offset), t, h.Directory())
 	fitResult(result, postOf(ctx).revision)
 	how.Incomplete = response.Truncated && result.IsError
 	addNotice(withTicket(result, t), h, how, withAge)

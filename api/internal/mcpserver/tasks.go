@@ -130,7 +130,7 @@ func (m *Server) getTask(ctx context.Context, x *exchange.Exchange, p *taskParam
 	h.RequestSend(ctx) // a poll counts as a waiting request
 	task := workingTask(t, m.statusText(ctx, x, t))
 	if t.State == approvals.NeedsInfo && t.Question != nil && declaresForms(p.Meta) {
-		task.Status, task.InputRequests = "input_required", map[string]any{questionKey(t): questionForm(*t.Question)}
+		task.Status, task.InputRequests = "input_required", map[string]any{questionKey(t): questionForm(*t.Question, x.Config.Directory())}
 	}
 	return task, nil
 }
@@ -139,7 +139,7 @@ func (m *Server) getTask(ctx context.Context, x *exchange.Exchange, p *taskParam
 func (m *Server) finishedTask(ctx context.Context, h *gate.Call) (*taskFields, error) {
 	t := h.Ticket
 	if t.State == approvals.Cancelled {
-		task := workingTask(t, noResponseText(t))
+		task := workingTask(t, noResponseText(t, h.Directory()))
 		task.Status = "cancelled"
 		return task, nil
 	}
@@ -167,9 +167,9 @@ func (m *Server) finishedTask(ctx context.Context, h *gate.Call) (*taskFields, e
 // questionKey names the open question, so that a late answer is not taken for the answer to the next one.
 func questionKey(t approvals.Ticket) string { return "question-" + strconv.Itoa(t.Questions) }
 
-func questionForm(q approvals.Question) map[string]any {
+func questionForm(q approvals.Question, dir approvals.Directory) map[string]any {
 	return map[string]any{"method": "elicitation/create", "params": map[string]any{
-		"mode": "form", "message": "The approver " + q.Person + " asks: " + q.Text,
+		"mode": "form", "message": "The approver " + dir.DisplayName(q.Person) + " asks: " + q.Text,
 		"requestedSchema": map[string]any{
 			"type": "object", "required": []string{"answer"},
 			"properties": map[string]any{"answer": property("string", "Your answer. The approvers read it.")},

@@ -109,13 +109,13 @@ func notYetText(a account.Account) string {
 // statusText says where an unfinished ticket stands.
 func (m *Server) statusText(ctx context.Context, x *exchange.Exchange, t approvals.Ticket) string {
 	a := m.account(x, t)
-	notYet := notYetText(a)
+	notYet, dir := notYetText(a), x.Config.Directory()
 	wait := m.Gate.WaitOf(ctx, t)
 	switch stop := t.OnHold(m.Gate.Store.Hold()); {
 	case t.State == approvals.NeedsInfo && t.Question != nil:
-		return notYet + fmt.Sprintf("The approver %s asks: %q Reply to question %d with answer_question. Ticket: %s", t.Question.Person, t.Question.Text, t.Questions, t.ID)
+		return notYet + fmt.Sprintf("The approver %s asks: %q Reply to question %d with answer_question. Ticket: %s", dir.DisplayName(t.Question.Person), t.Question.Text, t.Questions, t.ID)
 	case t.State.Open():
-		return notYet + neededText(t, a) + " Ticket: " + t.ID
+		return notYet + dir.WithNames(neededText(t, a)) + " Ticket: " + t.ID
 	case t.AwaitsRetry():
 		return "The call has NOT finished yet. " + wait.Text(gate.UTC) + " Ticket: " + t.ID
 	case stop != approvals.HoldNone:
@@ -175,21 +175,21 @@ func uncollectedText(ctx context.Context, h *gate.Call) string {
 }
 
 // withFailure makes the result of a failed ticket an error, and says first what the response does not say by itself.
-func withFailure(r *mcp.CallToolResult, t approvals.Ticket) *mcp.CallToolResult {
+func withFailure(r *mcp.CallToolResult, t approvals.Ticket, dir approvals.Directory) *mcp.CallToolResult {
 	if t.State != approvals.Failed || t.Problem == nil {
 		return r
 	}
 	stopped := t.Problem.Code != "upstream_error"
 	unexplained := !r.IsError || strings.Contains(t.Problem.Detail, "success_when")
 	if unexplained || stopped || t.InDoubt(time.Time{}) {
-		r.Content = slices.Insert(r.Content, 0, mcp.Content(&mcp.TextContent{Text: "The call FAILED: " + gate.WhyEnded(t) + "."}))
+		r.Content = slices.Insert(r.Content, 0, mcp.Content(&mcp.TextContent{Text: "The call FAILED: " + gate.WhyEnded(t, dir) + "."}))
 	}
 	r.IsError = true
 	return r
 }
 
 // noResponseText describes a ticket that ended without a response: whether the call was made, why, and whether to retry.
-func noResponseText(t approvals.Ticket) string {
+func noResponseText(t approvals.Ticket, dir approvals.Directory) string {
 	a := account.OfFinal(t)
 	what, advice := "The call was NOT made. It could not be sent.", "You can retry it; a retry is a new call and may need a new approval."
 	switch {
@@ -212,7 +212,7 @@ func noResponseText(t approvals.Ticket) string {
 	case t.State == approvals.Cancelled:
 		what, advice = "The call was NOT made. Its ticket was cancelled.", "Retry it only if it is still wanted; a retry needs a new approval."
 	}
-	if reason := gate.WhyEnded(t); reason != "" {
+	if reason := gate.WhyEnded(t, dir); reason != "" {
 		what += " Reason: " + strings.TrimSuffix(reason, ".") + "."
 	}
 	return what + " " + advice + " Ticket: " + t.ID

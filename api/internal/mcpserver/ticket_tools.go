@@ -114,11 +114,11 @@ func (m *Server) cancelTicket(ctx context.Context, x *exchange.Exchange, _ *mcp.
 	t, err := m.changeTicket(ctx, x, a.Ticket, x.User().Cancel(a.Reason))
 	switch {
 	case t.Done() && account.OfFinal(t).Restored:
-		return withTicket(textResult(noResponseText(t), err != nil), t), nil
+		return withTicket(textResult(noResponseText(t, x.Config.Directory()), err != nil), t), nil
 	case err != nil:
 		return nil, err
 	case t.Done() && t.State != approvals.Cancelled:
-		return withTicket(textResult(fmt.Sprintf("The call will NOT be sent again. Ticket %s is %s: %s.", t.ID, t.State, gate.WhyEnded(t)), false), t), nil
+		return withTicket(textResult(fmt.Sprintf("The call will NOT be sent again. Ticket %s is %s: %s.", t.ID, t.State, gate.WhyEnded(t, x.Config.Directory())), false), t), nil
 	case t.State != approvals.Cancelled:
 		return withTicket(textResult(fmt.Sprintf("The call was NOT cancelled: it is already being sent. "+
 			`To get the outcome, call wait_for_ticket with {"ticket": %q}.`, t.ID), true), t), nil

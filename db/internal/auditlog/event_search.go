@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -21,6 +22,8 @@ type AuditFilter struct {
 	Since, Until time.Time
 	// Caller owns the ticket or callback endpoint. Person is the actor, in upper or lower case.
 	Caller, Person string
+	// PersonAliases are further stored names of Person.
+	PersonAliases []string
 	// Upstream, Text and State match only ticket events. Text is a case-insensitive substring of the justification, and
 	// State is the ticket's state after the event.
 	Upstream, Text string
@@ -128,7 +131,7 @@ const scanSQL = `WITH looked AS MATERIALIZED (
 ), numbered AS (
 	SELECT *, row_number() OVER (ORDER BY at %[2]s, stream %[2]s, seq %[2]s) AS n, count(*) OVER () AS total,
 		($11 = '' OR type = $11) AND ($12 = '' OR state = $12)
-		AND ($13 = '' OR (actor_kind = 'person' AND (lower(actor_name COLLATE "C") = $13 OR actor_name ~ '[^\x01-\x7f]'))) AS likely
+		AND (cardinality($13::text[]) = 0 OR (actor_kind = 'person' AND (lower(actor_name COLLATE "C") = ANY($13) OR actor_name ~ '[^\x01-\x7f]'))) AS likely
 	FROM looked
 )
 SELECT l.at, l.stream, l.seq, l.total, m.found IS NOT NULL, l.type, l.actor_kind, l.actor_name, l.actor_via, l.state, l.data, l.hash,
@@ -155,7 +158,13 @@ func scanEvents(ctx context.Context, pool *pgxpool.Pool, f AuditFilter, limit, s
 	if text != "" || person != "" { // not every row will match
 		candidates = size
 	}
-	args := []any{from, to, f.After.At, f.After.Stream, f.After.Seq, f.Until, size, f.Caller, f.Upstream, text, f.Type, f.State, person, candidates}
+	people := []string{}
+	for _, name := range append([]string{f.Person}, f.PersonAliases...) {
+		if name != "" {
+			people = append(people, fold.Text(name))
+		}
+	}
+	args := []any{from, to, f.After.At, f.After.Stream, f.After.Seq, f.Until, size, f.Caller, f.Upstream, text, f.Type, f.State, people, candidates}
 	var ofTickets, ofService string
 	if streams != nil {
 		const named = ` IN (SELECT * FROM unnest($15::text[], $16::bigint[]))`
@@ -183,7 +192,7 @@ func scanEvents(ctx context.Context, pool *pgxpool.Pool, f AuditFilter, limit, s
 		e.At = e.At.UTC()
 		last = e.AuditPlace
 		hasText := text == "" || strings.Contains(fold.Text(e.Justification), text)
-		byPerson := person == "" || fold.Text(e.Actor.Name) == person
+		byPerson := person == "" || slices.Contains(people, fold.Text(e.Actor.Name))
 		if matches && hasText && byPerson {
 			out = append(out, e)
 		}

@@ -79,6 +79,9 @@ func (s *Store) queueDelivery(tx *tickets.Tx, tr approvals.Transition, e approva
 	if err != nil {
 		return err
 	}
+	if s.directory != nil {
+		e = e.Named(s.directory())
+	}
 	payload, err := t.CallbackPayload(e, tr.Result, s.publicURL, evidence, s.execution.SetBack())
 	if err != nil {
 		return fmt.Errorf("render callback for event %d: %w", e.Seq, err)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"countersign/approvals"
 	"countersign/db/internal/auditlog"
 	"countersign/db/internal/execution"
 	"countersign/db/internal/pg"
@@ -13,7 +14,7 @@ import (
 	"countersign/internal/concurrency/batch"
 )
 
-// Config configures a Store. All fields but PublicURL are required.
+// Config configures a Store. All fields but PublicURL and Directory are required.
 type Config struct {
 	Pool      *pgxpool.Pool
 	Shared    *pgxpool.Pool // for batches
@@ -23,6 +24,7 @@ type Config struct {
 	Execution *execution.Store
 	AuditLog  *auditlog.Store
 	PublicURL string // the prefix of links in callbacks
+	Directory func() approvals.Directory
 	Logger    *slog.Logger
 }
 
@@ -36,6 +38,7 @@ type Store struct {
 	execution *execution.Store
 	auditlog  *auditlog.Store
 	publicURL string
+	directory func() approvals.Directory
 	log       *slog.Logger
 	successes successCounts
 
@@ -47,7 +50,7 @@ type Store struct {
 func New(c Config) *Store {
 	s := &Store{
 		pool: c.Pool, shared: c.Shared, outbox: c.Outbox, box: c.Box, tickets: c.Tickets, execution: c.Execution,
-		auditlog: c.AuditLog, publicURL: c.PublicURL, log: c.Logger,
+		auditlog: c.AuditLog, publicURL: c.PublicURL, directory: c.Directory, log: c.Logger,
 	}
 	s.claims = s.newClaimBatcher()
 	s.deliveries = pg.NewLoader(pg.MaxReads, pg.BatchLog(s.log, "delivery reads"), s.readDeliveries)

@@ -28,6 +28,7 @@ var exportedViews = []exportedView{
 	{"timeline", "v.stream", "v.sequence"},
 	{"approver_load", "v.person", "NULL"},
 	{"access", "v.stream", "v.sequence"},
+	{"people", "v.person", "NULL"},
 }
 
 // releasedRows are the rows of two views as bundles hold them. Released verifiers expect the send intent of a call that
@@ -84,7 +85,7 @@ func (x *export) viewQueries(view exportedView, s Selection) []statement {
 	}
 	ticketEvents := byTicket(`v.stream = t.id AND v.state IS NOT NULL`)
 	switch {
-	case view.name == "approver_load", view.name == "access" && s.Pruned: // totals cannot be checked against a selection
+	case view.name == "approver_load", view.name == "people", view.name == "access" && s.Pruned: // totals cannot be checked against a selection
 		return nil
 	case view.name == "timeline" && s.Pruned:
 		return []statement{ticketEvents}

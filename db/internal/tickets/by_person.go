@@ -15,10 +15,16 @@ import (
 // DecidedBy lists the tickets on which a person has decided, latest decision first. It loads the same fields as
 // [Store.OpenNaming].
 func (s *Store) DecidedBy(ctx context.Context, person string, limit int) ([]approvals.Ticket, error) {
+	return s.DecidedUnder(ctx, []string{person}, limit)
+}
+
+// DecidedUnder is [Store.DecidedBy] for all the stored names of a person.
+func (s *Store) DecidedUnder(ctx context.Context, names []string, limit int) ([]approvals.Ticket, error) {
 	return s.queryOutlines(ctx, "list tickets decided by a person", From+`
-		JOIN (SELECT ticket_id, max(at) AS decided_at FROM (SELECT ticket_id, at FROM decisions WHERE person = $1 ORDER BY at DESC LIMIT $2 * 4) latest
+		JOIN (SELECT ticket_id, max(at) AS decided_at FROM unnest($1::text[]) AS who (name),
+			LATERAL (SELECT ticket_id, at FROM decisions WHERE person = who.name ORDER BY at DESC LIMIT $2 * 4) latest
 			GROUP BY ticket_id ORDER BY decided_at DESC LIMIT $2) mine ON mine.ticket_id = t.id
-		ORDER BY mine.decided_at DESC, t.id DESC`, person, limit)
+		ORDER BY mine.decided_at DESC, t.id DESC`, names, limit)
 }
 
 // outlineColumns select a ticket with its decisions. They omit the call's headers and body, and the comments.
@@ -56,8 +62,13 @@ func (s *Store) OpenNaming(ctx context.Context, person string, limit int) ([]app
 // OpenAskedBy lists open tickets with an unanswered question from a person, oldest first. It loads the same fields as
 // [Store.OpenNaming].
 func (s *Store) OpenAskedBy(ctx context.Context, person string, limit int) ([]approvals.Ticket, error) {
+	return s.OpenAskedUnder(ctx, []string{person}, limit)
+}
+
+// OpenAskedUnder is [Store.OpenAskedBy] for all the stored names of a person.
+func (s *Store) OpenAskedUnder(ctx context.Context, names []string, limit int) ([]approvals.Ticket, error) {
 	return s.queryOutlines(ctx, "list tickets with a question from a person", fromOpenTickets+`
-		AND t.state = 'needs_info' AND t.question ->> 'person' = $1 ORDER BY t.id LIMIT $2`, person, limit)
+		AND t.state = 'needs_info' AND t.question ->> 'person' = ANY($1) ORDER BY t.id LIMIT $2`, names, limit)
 }
 
 // RequestedBy lists the newest tickets that one of callers submitted, or that were submitted on behalf of one of names,

@@ -157,6 +157,8 @@ type Narrowing struct {
 	// Viewer keeps the tickets that this person may be allowed to see. Owned are the callers that they own.
 	Viewer string
 	Owned  []string
+	// PersonAliases and ViewerAliases are further stored names of Person and of Viewer.
+	PersonAliases, ViewerAliases []string
 	// Keep gets a ticket with only its id, path, query, justification, metadata, summary and preview, and what says who
 	// may see those: its caller, OnBehalfOf, and its plan's Redact and Excluded.
 	Keep func(approvals.Ticket) bool
@@ -166,12 +168,12 @@ func (n Narrowing) sql() string {
 	const plan = `coalesce(t.amended_plan, c.plan)`
 	return when(n.Rule != "", ` AND `+plan+`->>'rule' = @rule`) + when(n.Upstream != "", ` AND c.upstream = @upstream`) +
 		when(n.Person != "", ` AND (c.on_behalf_of <> '' OR t.grant_state IS NOT NULL
-			OR (SELECT bool_or(@person IN (d.person, d.in_place_of)) FROM decisions d WHERE d.ticket_id = t.id))`) +
+			OR (SELECT bool_or(d.person = ANY(@person) OR d.in_place_of = ANY(@person)) FROM decisions d WHERE d.ticket_id = t.id))`) +
 		when(n.Viewer != "", ` AND (t.caller = ANY(@owned) OR c.on_behalf_of <> ''
 			OR `+plan+` ? 'live' OR `+plan+` ? 'stages' AND NOT `+plan+` ? 'roster'
 			OR jsonb_path_exists(`+plan+`, '$.roster.*[*] ? (@ == $p)', jsonb_build_object('p', @viewer::text))
 			OR jsonb_path_exists(`+plan+`, '$.delegates.* ? (@ == $p)', jsonb_build_object('p', @viewer::text))
-			OR (SELECT bool_or(d.person = @viewer) FROM decisions d WHERE d.ticket_id = t.id))`)
+			OR (SELECT bool_or(d.person = ANY(@viewers)) FROM decisions d WHERE d.ticket_id = t.id))`)
 }
 
 // Scanned is the result of [Store.ScanTickets].
@@ -187,7 +189,8 @@ type Scanned struct {
 // decrypted in this process, so a search needs no index that would expose them or outlive a shredding.
 func (s *Store) ScanTickets(ctx context.Context, f Filter, n Narrowing) (out Scanned, err error) {
 	page, order, args := pageSQL(f)
-	args["rule"], args["upstream"], args["person"], args["viewer"], args["owned"] = n.Rule, n.Upstream, n.Person, n.Viewer, n.Owned
+	args["rule"], args["upstream"], args["viewer"], args["owned"] = n.Rule, n.Upstream, n.Viewer, n.Owned
+	args["person"], args["viewers"] = append([]string{n.Person}, n.PersonAliases...), append([]string{n.Viewer}, n.ViewerAliases...)
 	kept := From + `JOIN unnest(@ids::text[]) WITH ORDINALITY AS p (id, n) ON t.id = p.id WHERE true` + n.sql()
 	err = s.readList(ctx, f, func(pool *pgxpool.Pool) (err error) {
 		out = Scanned{}

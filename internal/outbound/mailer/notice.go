@@ -46,7 +46,7 @@ func Render(c *policy.Config, t approvals.Ticket, e approvals.Event, to approval
 		details, call = runText(*run), ""
 	}
 	body := oneLine(title(t), maxValue) + "\n" + details + "\n" + request + link(c, "t/"+t.ID) +
-		field("Ticket", t.ID) + call + field("Caller", t.Caller) + field("On behalf of", t.OnBehalfOf) +
+		field("Ticket", t.ID) + call + field("Caller", t.Caller) + field("On behalf of", c.DisplayName(t.OnBehalfOf)) +
 		field("Rule", t.Plan.Rule) + field("Stage", t.Plan.Stages[t.Stage].Name) + field("Expires", t.ExpiresAt.UTC().Format(timeFormat)) +
 		field("Caller's reason", t.Justification) + footer
 	return Notice{ID: fmt.Sprintf("%s.%d.%x", t.ID, e.Seq, to.Name), To: to.Email, Subject: subject(prefix, title(t)), Body: body}

@@ -50,7 +50,7 @@ func Advice(c *policy.Config, t approvals.Ticket, person string, breakGlass bool
 			Operator(c) + " to configure another one."
 	case t.Directory(dir).Members(asked)[person]:
 		return ""
-	case dir.Members(asked)[person]:
+	case dir.For(t.OnBehalfOf).Members(asked)[person]:
 		return "You became an approver after this request was submitted. The requester can submit it again."
 	}
 	if later, ok := laterStage(t, t.Directory(dir), person); ok && !breakGlass {
@@ -92,6 +92,9 @@ func askedNames(c *policy.Config, t approvals.Ticket, breakGlass bool) (names []
 // notIn says why a person is not among those whom a name stands for.
 func notIn(c *policy.Config, name, person string) string {
 	i := slices.IndexFunc(c.Groups, func(g policy.Group) bool { return g.Name == name })
+	if name == approvals.RequestersManager {
+		return "You are not the requester's manager."
+	}
 	if i < 0 {
 		return "The rule names other people; " + Operator(c) + " can change it."
 	}

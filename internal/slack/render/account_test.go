@@ -90,7 +90,7 @@ func TestOpenCardNamesApproversInNormalType(t *testing.T) {
 func TestOnlyAnApprovedUnsentCallHasAStopButton(t *testing.T) {
 	t.Parallel()
 	for name, v := range states(t) {
-		require.Equal(t, v.Ticket.State == approvals.Approved, render.Offers(v, render.ActionStop), name)
+		require.Equal(t, v.Ticket.State == approvals.Approved, block(render.Card(v), "stop") != nil, name)
 	}
 }
 

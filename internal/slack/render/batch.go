@@ -210,9 +210,9 @@ func (b Batch) Note(e approvals.Event) Message {
 	case approvals.EventDelegated, approvals.EventApprovalLapsed:
 		heading, text = approverChange(e)
 	case approvals.EventStalled:
-		heading, text = "Stalled", ":warning: *Too few eligible approvers remained:* "+mrkdwn(orDash(e.Data.Reason), roomReason)+"."
+		heading, text = "Stalled", ":warning: *Too few eligible approvers remained:* "+mentioning(mrkdwn(orDash(e.Data.Reason), roomReason))+"."
 	case approvals.EventReopened, approvals.EventTightened:
-		heading, text = "Reopened", ":leftwards_arrow_with_hook: Approval was needed again: "+prose(orDash(e.Data.Reason), roomReason)+"."
+		heading, text = "Reopened", ":leftwards_arrow_with_hook: Approval was needed again: "+mentioning(prose(orDash(e.Data.Reason), roomReason))+"."
 	}
 	calls := plural.Count(len(b.Tickets), "call", "calls") + " from " + mrkdwn(b.First.Ticket.Caller, roomName)
 	if len(waiting) > 0 {

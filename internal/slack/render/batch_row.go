@@ -89,7 +89,10 @@ func (r *Row) addContext() {
 		r.facts = append(r.facts, "not sent before "+t.NotBefore.UTC().Format("2006-01-02 15:04 UTC"))
 	}
 	if t.OnBehalfOf != "" {
-		r.facts = append(r.facts, "on behalf of “"+shortenInOrder(t.OnBehalfOf, roomOnBehalf)+"”")
+		r.facts = append(r.facts, "on behalf of “"+shortenInOrder(r.view.Directory.DisplayName(t.OnBehalfOf), roomOnBehalf)+"”")
+	}
+	if t.Plan.RequesterProof != nil {
+		r.facts = append(r.facts, "proved by the caller's token")
 	}
 	switch why := shortenInOrder(t.Justification, roomItem); {
 	case why == "":

@@ -19,7 +19,7 @@ func GlassBroken(v View, d approvals.Decision) Message {
 		request = append(request, label("Reason: "), quote(shorten(d.Comment, roomThread, lines)))
 	}
 	m := Message{
-		Text: v.sentenceOf("Glass broken by "+mrkdwn(d.Person, roomName)) + "; " + bypassed(n),
+		Text: v.sentenceOf("Glass broken by "+mrkdwn(v.Directory.DisplayName(d.Person), roomName)) + "; " + bypassed(n),
 		Blocks: []slackgo.Block{
 			header(v.headlineOf("Glass broken")),
 			section("glass", ":rotating_light: "+v.glass(d)),

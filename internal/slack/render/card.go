@@ -26,7 +26,7 @@ func Card(v View) Message {
 		return m
 	}
 	m.Blocks = append([]slackgo.Block{header(v.headline()), section(blockOutcome, v.outcome()+v.callback())}, v.closedRequest()...)
-	m.Blocks = slices.Concat(m.Blocks, v.grantBlocks(), []slackgo.Block{contextLine(blockHash, v.footer())}, v.stopBlocks())
+	m.Blocks = slices.Concat(m.Blocks, v.grantBlocks(), []slackgo.Block{contextLine(blockHash, v.requestedBy()+" · "+v.footer())}, v.stopBlocks())
 	m.Blocks = v.withBackground(v.withHistory(m.Blocks, blockRequest))
 	return m
 }
@@ -255,11 +255,18 @@ func (v View) sentenceOf(title string) string {
 		entities.Replace(objectOf(c, 200)), mrkdwn(c.Upstream, roomName), mrkdwn(v.Ticket.Caller, roomName))
 }
 
-// requestedBy names the caller, and says if it is an agent.
+// requestedBy names the caller and the person whom it acts for, and says if it is an agent.
 func (v View) requestedBy() string {
 	text := "Requested by *" + mrkdwn(v.Ticket.Caller, roomName) + "*"
 	if toolcall.ByAgent(v.Ticket) {
 		text += " (an AI agent)"
+	}
+	if !v.knowsRequester() {
+		return text
+	}
+	text += " for " + v.person(v.Ticket.OnBehalfOf)
+	if v.Ticket.Plan.RequesterProof != nil {
+		text += " (proved by its token)"
 	}
 	return text
 }
@@ -267,9 +274,6 @@ func (v View) requestedBy() string {
 func (v View) who() string {
 	t := v.Ticket
 	text := v.requestedBy()
-	if id := v.behalf(); id != "" {
-		text += " for <@" + id + ">"
-	}
 	stage, _ := v.stage()
 	text += " · " + v.ticketLink() + " · rule " + code(t.Plan.Rule, roomName) + v.references()
 	if len(t.Plan.Stages) > 1 || v.tally().Needed > 1 {
@@ -288,14 +292,15 @@ func (v View) place() string {
 	return fmt.Sprintf("stage %d of %d", v.Stage+1, len(v.Ticket.Plan.Stages))
 }
 
-// behalf returns the Slack id of the on_behalf_of person, if the directory knows them. Any other value is shown as the
-// caller's own text.
-func (v View) behalf() string {
-	id := v.Directory.People[v.Ticket.OnBehalfOf].Slack
-	if !personPattern.MatchString(id) {
-		return ""
-	}
-	return id
+// knowsRequester reports whether on_behalf_of is a person. Any other value is shown as the caller's own text.
+func (v View) knowsRequester() bool {
+	_, known := v.Directory.People[v.Ticket.OnBehalfOf]
+	return known || personPattern.MatchString(v.Directory.SlackID(v.Ticket.OnBehalfOf))
+}
+
+// inSmallPrint reports whether [View.requestedBy] already says what a writing says.
+func (v View) inSmallPrint(w writing) bool {
+	return (w.heading == onBehalf || w.heading == onBehalfProved) && v.knowsRequester()
 }
 
 // quorum says how many approvals are needed from how many people. It counts those who may still decide and those who
@@ -308,7 +313,7 @@ func (v View) quorum() string {
 	}
 	for _, vote := range a.Votes {
 		if vote.Stage == v.Stage && vote.Counts && !v.requester(vote.Person) {
-			people[vote.Person] = true
+			people[v.Directory.CurrentName(vote.Person)] = true
 		}
 	}
 	if left := len(people); left < needed {
@@ -329,16 +334,21 @@ type writing struct {
 }
 
 const (
-	whyHeading = "Why (from the requester): "
-	onBehalf   = "On behalf of (from the requester): "
-	resultTo   = "The result is sent to: "
+	whyHeading     = "Why (from the requester): "
+	onBehalf       = "On behalf of (from the requester): "
+	onBehalfProved = "On behalf of (proved by the caller's token): "
+	resultTo       = "The result is sent to: "
 )
 
 // writings returns the requester's non-empty texts.
 func (v View) writings() []writing {
 	t := v.Ticket
 	all := append(v.runWritings(), writing{whyHeading, t.Justification, roomJustification, lines, true, false})
-	all = append(all, writing{onBehalf, t.OnBehalfOf, roomOnBehalf, oneLine, true, false})
+	behalf := writing{onBehalf, v.Directory.DisplayName(t.OnBehalfOf), roomOnBehalf, oneLine, true, false}
+	if t.Plan.RequesterProof != nil {
+		behalf.heading = onBehalfProved
+	}
+	all = append(all, behalf)
 	if t.Callback != nil {
 		all = append(all, writing{resultTo, t.Callback.URL, 0, asciiLine, false, false})
 	}
@@ -349,7 +359,7 @@ func (v View) writings() []writing {
 func (v View) words() (out []slackgo.RichTextElement, whole bool) {
 	whole = true
 	for _, w := range v.writings() {
-		if w.heading == resultTo || w.heading == onBehalf && v.behalf() != "" { // a known person is mentioned in the small print
+		if w.heading == resultTo || v.inSmallPrint(w) {
 			continue
 		}
 		s := screen{room: w.room}
@@ -423,12 +433,14 @@ func (v View) progress() string {
 	}
 	if n := len(tally.Sets); n > 1 && n <= 3 {
 		for _, set := range tally.Sets {
-			lines = append(lines, fmt.Sprintf("%d of %d from %s", len(set.By), set.Approvals, mrkdwn(strings.Join(set.From, " or "), 40)))
+			lines = append(lines, fmt.Sprintf("%d of %d from %s", len(set.By), set.Approvals, mrkdwn(strings.ReplaceAll(strings.Join(set.From, " or "), approvals.RequestersManager, "the requester's manager"), 40)))
 		}
 	}
 	waiting := "no eligible approver"
 	if who := v.deciders(); len(who) > 0 {
 		waiting = awaitedLabel + list(who, "")
+	} else if why := v.Ticket.WhyNoManager(v.Directory.At(v.Now)); why != "" && v.Ticket.Stalled == nil {
+		waiting += ": " + mentioning(mrkdwn(why, roomReason))
 	}
 	return strings.Join(append(lines, waiting, "expires "+date(v.Ticket.ExpiresAt)), " · ")
 }
@@ -557,7 +569,7 @@ func (v View) readerDecision() string {
 		return ""
 	}
 	for _, d := range v.account().Votes {
-		if d.Person != v.Reader || d.Stage != v.Stage {
+		if !v.Directory.Same(d.Person, v.Reader) || d.Stage != v.Stage {
 			continue
 		}
 		switch d.Verdict {
@@ -582,7 +594,7 @@ func (v View) stalled() string {
 	if v.Ticket.Stalled == nil {
 		return ""
 	}
-	return ":warning: *Too few eligible approvers remain:* " + mrkdwn(v.Ticket.Stalled.Reason, roomReason) + ". "
+	return ":warning: *Too few eligible approvers remain:* " + mentioning(mrkdwn(v.Ticket.Stalled.Reason, roomReason)) + ". "
 }
 
 // wanted says which decisions need a comment.

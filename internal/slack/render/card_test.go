@@ -126,6 +126,9 @@ func TestOnlyAnOpenCardOfTheCurrentStageHasButtons(t *testing.T) {
 			if v.Ticket.Plan.BreakGlass != nil {
 				want = append(want, render.ActionBreakGlass)
 			}
+			if v.Reader == "" { // the requester may see it
+				want = append(want, render.ActionStop)
+			}
 			require.Equal(t, want, buttons(render.Card(v)), name)
 			continue
 		}

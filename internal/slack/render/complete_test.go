@@ -56,7 +56,7 @@ func TestABodyOf7kBCanBeApproved(t *testing.T) {
 	t.Parallel()
 	m := render.Card(pendingView(t, withBody(strings.Repeat("x", 7000))))
 	require.NoError(t, render.Lint(m))
-	require.Equal(t, []string{render.ActionApprove, render.ActionDeny, render.ActionAsk, render.ActionView}, buttons(m))
+	require.Equal(t, []string{render.ActionApprove, render.ActionDeny, render.ActionAsk, render.ActionView, render.ActionStop}, buttons(m))
 	require.Contains(t, shownRequest(m), strings.Repeat("x", 7000))
 }
 
@@ -128,7 +128,7 @@ func TestDigestMismatchCannotBeApproved(t *testing.T) {
 		v := pendingView(t, nil)
 		tamper(&v.Ticket)
 		m := render.Card(v)
-		require.Equal(t, []string{render.ActionDeny, render.ActionAsk, render.ActionView}, buttons(m), name)
+		require.Equal(t, []string{render.ActionDeny, render.ActionAsk, render.ActionView, render.ActionStop}, buttons(m), name)
 		require.Contains(t, textsOf(t, m.Blocks).all(), "does not match the fingerprint of the submitted one", name)
 		require.NoError(t, render.Lint(m), name)
 	}

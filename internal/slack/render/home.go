@@ -47,6 +47,8 @@ type HomeItem struct {
 	Permalink string
 	// Note is a short remark in plain text. Zero: none.
 	Note string
+	// Own means that the reader is its requester, who can withdraw it.
+	Own bool
 }
 
 // Home renders a Home tab, within the limits of Block Kit for any input.
@@ -102,7 +104,9 @@ func (i HomeItem) blocks(id string, now time.Time) []slackgo.Block {
 		facts.Accessory = slackgo.NewAccessory(review)
 	}
 	blocks := []slackgo.Block{rich(id+":req", append(v.titled(preformatted(v.line(roomItem))), v.gist()...)...), facts}
-	if v.Ticket.UsesGrant() && v.account().Stoppable && ValidHandle(v.Handle) { // such a call has no card to stop it on
+	hasNoCard := v.Ticket.UsesGrant() && v.account().Stoppable
+	mayWithdraw := i.Own && (v.Ticket.State.Open() || v.account().Stoppable)
+	if (hasNoCard || mayWithdraw) && ValidHandle(v.Handle) {
 		blocks = append(blocks, slackgo.NewActionBlock(id+":"+blockStop, v.stopButton()))
 	}
 	return blocks

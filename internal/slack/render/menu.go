@@ -19,6 +19,9 @@ func (v View) menu(shown exhibit) slackgo.BlockElement {
 	if shown.obstacle == "" && v.Ticket.Plan.BreakGlass != nil {
 		options = append(options, v.option(ActionBreakGlass, "Break glass…"))
 	}
+	if v.Reader == "" && len(v.requesters()) > 0 {
+		options = append(options, v.option(ActionStop, "Withdraw my request…"))
+	}
 	return slackgo.NewOverflowBlockElement(ActionMenu, options...)
 }
 

@@ -6,7 +6,6 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
-	"countersign/internal/text/extid"
 	"countersign/internal/text/plural"
 )
 
@@ -85,7 +84,7 @@ func (v View) noteEnding(n *noting) {
 		n.add(v.byline("Reason from ", end.People[0], "", ": "), end.Reason)
 	case end.Problem == nil, t.State == approvals.Expired, v.upstreamChanged():
 	case !byPerson, t.State == approvals.Failed, t.State == approvals.OutcomeUnknown:
-		n.add(label("Why: "), end.Problem.Detail)
+		n.add(label("Why: "), v.Directory.WithNames(end.Problem.Detail))
 	}
 }
 
@@ -131,11 +130,7 @@ func (v View) byline(before, person, place, after string) slackgo.RichTextElemen
 
 // named mentions a person in rich text, or shows their name if they have no Slack id.
 func (v View) named(name string) slackgo.RichTextSectionElement {
-	id, enrolled := extid.Account(name)
-	if !enrolled {
-		id = v.Directory.People[name].Slack
-	}
-	if personPattern.MatchString(id) {
+	if id := v.Directory.SlackID(name); personPattern.MatchString(id) {
 		return slackgo.NewRichTextSectionUserElement(id, nil)
 	}
 	if name == "" {

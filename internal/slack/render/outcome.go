@@ -88,6 +88,12 @@ func (v View) elsewhere() string {
 		name = " (" + mrkdwn(v.Ticket.Plan.Stages[now].Name, roomName) + ")"
 	}
 	if now == v.Stage { // only a message to a requester, because this stage's card is open
+		switch t := v.Ticket; {
+		case t.Stalled != nil:
+			return v.stalled() + "To ask again, withdraw it with `/approvals mine`, and make a new request."
+		case t.Plan.Reopened+t.Plan.Round == 0 && !slices.ContainsFunc(t.Decisions, approvals.Decision.Lapsed):
+			return ":hourglass_flowing_sand: The request waits for approval."
+		}
 		return ":leftwards_arrow_with_hook: The earlier approval no longer counts, so the request needs approval again. " + v.unsent()
 	}
 	if now < v.Stage {

@@ -56,7 +56,7 @@ func TestABodyThatCannotBeRedactedIsHiddenAndCannotBeApproved(t *testing.T) {
 	} {
 		m := render.Card(pendingView(t, redacting(body, "body.ssn")))
 		require.NotContains(t, pretty(t, m), "canary", body)
-		require.Equal(t, []string{render.ActionDeny, render.ActionAsk, render.ActionView}, buttons(m), body)
+		require.Equal(t, []string{render.ActionDeny, render.ActionAsk, render.ActionView, render.ActionStop}, buttons(m), body)
 	}
 }
 
@@ -68,7 +68,7 @@ func TestARuleThatIsNotUnderstoodHidesEverythingItMightMean(t *testing.T) {
 			s.Call.Query, s.Call.Headers[0].Value = "ssn=canary", "canary"
 		}))
 		require.NotContains(t, pretty(t, m), "canary", rule)
-		require.Equal(t, []string{render.ActionDeny, render.ActionAsk, render.ActionView}, buttons(m), rule)
+		require.Equal(t, []string{render.ActionDeny, render.ActionAsk, render.ActionView, render.ActionStop}, buttons(m), rule)
 	}
 }
 

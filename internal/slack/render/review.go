@@ -56,7 +56,7 @@ func NewReview(v View) Review {
 	if laidOut != nil {
 		exact.heading = "Exactly as it is sent: "
 	}
-	passages := slices.Concat(v.previewPassages(), laidOut, []passage{exact}, v.passages())
+	passages := slices.Concat(v.previewPassages(), laidOut, []passage{exact}, v.withoutDirectory().passages())
 	cut := e.full
 	for _, p := range passages {
 		r.total += len(p.text)
@@ -131,7 +131,7 @@ func (r Review) content(at int) []slackgo.Block {
 		plural.Number(p.from+1), plural.Number(p.to), plural.Number(r.total), r.view.fingerprint())
 	blocks := []slackgo.Block{contextLine("page", where)}
 	if at == 0 {
-		blocks = append(blocks, section(blockWho, r.view.requestedBy()+" · rule "+
+		blocks = append(blocks, section(blockWho, r.view.withoutDirectory().requestedBy()+" · rule "+
 			code(r.view.Ticket.Plan.Rule, roomName)+" · "+r.view.ticketLink()))
 		if summary := r.view.titled(r.view.summaryFields()...); summary != nil {
 			blocks = append(blocks, rich(blockSummary, summary...))
@@ -217,9 +217,18 @@ func ShowsAll(v View) bool {
 	return shown.complete
 }
 
+// withoutDirectory keeps the hash of a review from changing with the configuration.
+func (v View) withoutDirectory() View {
+	v.Directory = approvals.Directory{}
+	return v
+}
+
 // passages returns the requester's texts in full.
 func (v View) passages() (out []passage) {
 	for _, w := range v.writings() {
+		if v.inSmallPrint(w) {
+			continue
+		}
 		s := screen{room: MaxReviewPages * pageBytes}
 		s.write(w.text, w.keep)
 		out = append(out, passage{heading: w.heading, text: s.out.String(), quoted: w.quoted})

@@ -158,7 +158,7 @@ func (v View) runProgress() string {
 		grant.Ended = &end
 		t.Grant = &grant
 	}
-	return strings.TrimSpace(mrkdwn(RunEnding(t, v.Now), 2*roomReason) + " " + RunCount(t))
+	return strings.TrimSpace(mentioning(mrkdwn(RunEnding(t, v.Now), 2*roomReason)) + " " + RunCount(t))
 }
 
 // runReason quotes why a run was stopped or became invalid. A person may have written it, so it is never mrkdwn.

@@ -11,7 +11,7 @@ import (
 	"countersign/internal/text/plural"
 )
 
-// ActionStop opens the dialog that stops an approved call. It is also that dialog's callback id.
+// ActionStop opens the dialog that stops an approved call, or withdraws an open one. It is also that dialog's callback id.
 const ActionStop = "cs.stop"
 
 const (
@@ -29,11 +29,19 @@ func (v View) stopBlocks() []slackgo.Block {
 }
 
 func (v View) stopButton() *slackgo.ButtonBlockElement {
-	return slackgo.NewButtonBlockElement(ActionStop, v.carried(v.Handle), plainText("Stop…")).WithStyle(slackgo.StyleDanger)
+	text := "Stop…"
+	if v.Ticket.State.Open() {
+		text = "Withdraw…"
+	}
+	return slackgo.NewButtonBlockElement(ActionStop, v.carried(v.Handle), plainText(text)).WithStyle(slackgo.StyleDanger)
 }
 
 func (v View) stopModal() ModalView {
 	effect := "The call is cancelled and will not be sent."
+	if v.Ticket.State.Open() {
+		return v.modal(ActionStop, "Withdraw this request", "Withdraw", section(blockOutcome, effect),
+			typing(ReasonBlock, "Reason (shown to the approvers and kept in the audit log)", MaxReason, true))
+	}
 	if v.Ticket.AwaitsRetry() {
 		effect = "The call will not be sent again."
 	}

@@ -58,7 +58,7 @@ func why(e approvals.Data) string {
 	case e.Tier != nil && strings.HasSuffix(e.Reason, " after "+e.Tier.After.String()):
 		return capital(mrkdwn(strings.TrimSuffix(e.Reason, " "+e.Tier.After.String()), roomReason)) + " " + spoken(e.Tier.After)
 	}
-	return capital(mrkdwn(e.Reason, roomReason))
+	return capital(mentioning(mrkdwn(e.Reason, roomReason)))
 }
 
 // mentionAsked mentions the eligible approvers among asked, or all eligible approvers if there are none.
@@ -98,7 +98,7 @@ func Answered(v View, q approvals.Question, by approvals.Actor) Message {
 
 // Stalled renders the thread note that too few approvers remain to complete the ticket.
 func Stalled(v View, reason string) Message {
-	text := ":warning: *Too few eligible approvers remained:* " + mrkdwn(orDash(reason), roomReason) +
+	text := ":warning: *Too few eligible approvers remained:* " + mentioning(mrkdwn(orDash(reason), roomReason)) +
 		". A stalled request expires unless more approvers become eligible. Its deadline is " + date(v.Ticket.ExpiresAt) + "."
 	if who := v.requesters(); len(who) > 0 {
 		text += " Requested by " + list(who, " and ") + "."
@@ -118,7 +118,7 @@ func ApproversChanged(v View, e approvals.Event) Message {
 
 // approverChange puts the event of [ApproversChanged] into words.
 func approverChange(e approvals.Event) (heading, text string) {
-	reason := mrkdwn(orDash(e.Data.Reason), roomReason)
+	reason := mentioning(mrkdwn(orDash(e.Data.Reason), roomReason))
 	if e.Type == approvals.EventDelegated {
 		return "Delegated", ":bell: An approver was away: " + reason + "."
 	}
@@ -128,7 +128,7 @@ func approverChange(e approvals.Event) (heading, text string) {
 // AskedAgain renders the thread note that explains why and where an approved ticket needs approval again.
 func AskedAgain(v View, reason string) Message {
 	now := v.Ticket.Stage
-	text := ":leftwards_arrow_with_hook: This request needed approval again: " + prose(orDash(reason), roomReason) + "."
+	text := ":leftwards_arrow_with_hook: This request needed approval again: " + mentioning(prose(orDash(reason), roomReason)) + "."
 	if now >= 0 && now < len(v.Ticket.Plan.Stages) {
 		text += fmt.Sprintf(" Stage %d of %d was opened", now+1, len(v.Ticket.Plan.Stages))
 		if channel := v.Ticket.Plan.Stages[now].Channel; now != v.Stage && channel != "" {
@@ -141,9 +141,9 @@ func AskedAgain(v View, reason string) Message {
 
 // requesters mentions the caller's owners and the person that it acts for, if they have Slack ids.
 func (v View) requesters() []string {
-	names := slices.Clone(v.Directory.Owners[v.Ticket.Caller])
+	names := append(slices.Clone(v.Directory.Owners[v.Ticket.Caller]), v.Ticket.UnlistedRequester(v.Directory))
 	for name, p := range v.Directory.People {
-		if who := v.Ticket.OnBehalfOf; who != "" && slices.ContainsFunc(append([]string{p.Name, p.Slack, p.Email}, p.Accounts...),
+		if who := v.Directory.CurrentName(v.Ticket.OnBehalfOf); who != "" && slices.ContainsFunc(append([]string{p.Name, p.Slack, p.Email}, p.Accounts...),
 			func(known string) bool { return strings.EqualFold(known, who) }) {
 			names = append(names, name)
 		}
@@ -151,7 +151,7 @@ func (v View) requesters() []string {
 	slices.Sort(names)
 	var out []string
 	for _, name := range slices.Compact(names) {
-		if personPattern.MatchString(v.Directory.People[name].Slack) {
+		if personPattern.MatchString(v.Directory.SlackID(name)) {
 			out = append(out, v.person(name))
 		}
 	}

@@ -126,14 +126,14 @@ func mention(id string) string {
 
 // person mentions a person, or shows their name if they have no Slack id.
 func (v View) person(name string) string {
-	if m := mention(v.Directory.People[name].Slack); m != "" && !strings.HasPrefix(m, "<!") {
-		return m
-	}
-	if id, enrolled := extid.Account(name); enrolled && personPattern.MatchString(id) { // they have left the group
+	if id := v.Directory.SlackID(name); personPattern.MatchString(id) {
 		return mention(id)
 	}
 	return "*" + mrkdwn(name, roomName) + "*"
 }
+
+// mentioning replaces each name like slack:U0123ABCD with a mention. The text is escaped, and Countersign wrote it.
+func mentioning(text string) string { return extid.ReplacePeople(text, View{}.person) }
 
 // list joins names or mentions, with last before the last one, and counts those beyond
 // maxPeople or what there is room for.

@@ -1,7 +1,6 @@
 package ticketlist
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -61,8 +60,7 @@ type Page struct {
 
 // Read reads one page. Where the page ends never depends on whether a hidden ticket matches an unindexed filter.
 func Read(ctx context.Context, store Store, r Request) (page Page, _ error) {
-	name, _ := policy.PersonOf(r.Config.Directory(), r.Query.Person)
-	r.Query.Person = cmp.Or(name, r.Query.Person) // a person who was removed still has tickets
+	r.Query.aliases = r.Config.SearchNames(r.Query.Person)
 	f, narrowing := r.Filter(), r.narrowing()
 	f.Limit++ // the extra ticket shows whether there is a next page
 	for left := MaxScan; left > 0; f.Limit = min(4*f.Limit, maxChunk, left) {
@@ -115,7 +113,8 @@ func (r Request) lists(t approvals.Ticket) (bool, error) {
 // narrowing lets the store skip tickets that cannot match. It only saves time: [Read] checks every filter itself.
 func (r Request) narrowing() db.Narrowing {
 	q := r.Query
-	n := db.Narrowing{Rule: q.Rule, Upstream: q.Upstream, Person: q.Person, Viewer: r.Viewer}
+	n := db.Narrowing{Rule: q.Rule, Upstream: q.Upstream, Person: q.Person, PersonAliases: q.aliases, Viewer: r.Viewer}
+	n.ViewerAliases = r.Config.Directory().StoredNames(r.Viewer)
 	for caller, owners := range r.Config.Directory().Owners {
 		if slices.Contains(owners, r.Viewer) {
 			n.Owned = append(n.Owned, caller)

@@ -34,6 +34,9 @@ type Query struct {
 	Caller        string
 	After, Before time.Time
 	Unindexed
+
+	// aliases are the stored names that Person stands for. A person who was removed has none, but still has tickets.
+	aliases []string
 }
 
 // Unindexed are the filters that no index serves.
@@ -104,7 +107,7 @@ func parseTime(name, text string) (time.Time, error) {
 func (q Query) matches(t approvals.Ticket, dir approvals.Directory) bool {
 	return (len(q.States) == 0 || slices.Contains(q.States, t.State)) && // it may have changed during the scan
 		(q.Rule == "" || q.Rule == t.Plan.Rule) && (q.Upstream == "" || q.Upstream == t.Call.Upstream) &&
-		(q.Person == "" || involves(t, q.Person, dir)) && q.matchesTexts(t)
+		(q.Person == "" || q.involves(t, dir)) && q.matchesTexts(t)
 }
 
 // Decisions returns the decisions that count for a ticket: its own, or those of the grant or run that approved it.
@@ -115,9 +118,9 @@ func Decisions(t approvals.Ticket) []approvals.Decision {
 	return t.Decisions
 }
 
-func involves(t approvals.Ticket, person string, dir approvals.Directory) bool {
-	person = fold.Text(person)
-	is := func(name string) bool { return fold.Text(name) == person }
+func (q Query) involves(t approvals.Ticket, dir approvals.Directory) bool {
+	person := fold.Text(q.Person)
+	is := func(name string) bool { return fold.Text(name) == person || slices.Contains(q.aliases, name) }
 	if is(t.OnBehalfOf) || slices.ContainsFunc(Decisions(t), func(d approvals.Decision) bool { return is(d.Person) || is(d.For) }) {
 		return true
 	}

@@ -30,7 +30,7 @@ type Policy struct {
 	// BudgetPlans returns the plans that come before that one if their budget covers the call.
 	BudgetPlans func(Recorded) []approvals.Plan
 	// UnknownGroups lists the Slack user groups that a plan asks and whose members are not known.
-	UnknownGroups func(approvals.Plan) []string
+	UnknownGroups func(p approvals.Plan, requester string) []string
 	Directory     approvals.Directory
 	Rules         []string
 }
@@ -178,7 +178,7 @@ func (b *Comparison) addPlans(r Recorded, before, after approvals.Plan) {
 	for _, rule := range after.Rules {
 		b.reached[rule] = true
 	}
-	if unknown := b.candidate.UnknownGroups(after); len(unknown) > 0 {
+	if unknown := b.candidate.UnknownGroups(after, r.OnBehalfOf); len(unknown) > 0 {
 		b.report.Unjudged++
 		b.report.Unknown = slices.Compact(slices.Sorted(slices.Values(append(b.report.Unknown, unknown...))))
 		b.compare(r, before, after, demand{})
@@ -205,7 +205,7 @@ func (b *Comparison) compare(r Recorded, before, after approvals.Plan, d demand)
 	if d.problem != "" {
 		b.refused(r, after, d)
 	}
-	direction, differs := b.direction(before, after)
+	direction, differs := b.direction(before, after, r.OnBehalfOf)
 	if !differs {
 		b.report.Same++
 		return
@@ -240,7 +240,7 @@ func demandIn(p approvals.Plan) Demand {
 var rank = map[approvals.Action]int{approvals.ActionAllow: 0, approvals.ActionApprove: 1, approvals.ActionDeny: 2}
 
 // direction compares two plans for one call. It returns false if they require the same.
-func (b *Comparison) direction(before, after approvals.Plan) (Direction, bool) {
+func (b *Comparison) direction(before, after approvals.Plan, requester string) (Direction, bool) {
 	more := cmp.Or(cmp.Compare(rank[after.Action], rank[before.Action]), cmp.Compare(demandIn(after).Approvals, demandIn(before).Approvals))
 	switch {
 	case more == 0 && widens(after.Grants, before.Grants):
@@ -249,7 +249,7 @@ func (b *Comparison) direction(before, after approvals.Plan) (Direction, bool) {
 		return Stricter, true
 	case more < 0:
 		return Looser, true
-	case asks(before) != asks(after), !b.samePeople(before, after):
+	case asks(before) != asks(after), !b.samePeople(before, after, requester):
 		return Different, true
 	case widens(before.Grants, after.Grants):
 		return Stricter, true
@@ -296,15 +296,18 @@ func sortedSets(sets []approvals.ApproverSet) []approvals.ApproverSet {
 
 // samePeople reports whether the names in two plans resolve to the same people. A recorded plan has them in its roster.
 // A plan without a roster counts as the same.
-func (b *Comparison) samePeople(before, after approvals.Plan) bool {
+func (b *Comparison) samePeople(before, after approvals.Plan, requester string) bool {
 	was, live := before.Roster, before.Live
 	if b.current != nil {
-		was, live = b.current.rosterOf(before), b.current.Directory.Live
+		was, live = b.current.rosterOf(before, requester), b.current.Directory.Live
 	}
 	if was == nil && live == nil {
 		return true
 	}
-	for name, members := range b.candidate.rosterOf(after) {
+	for name, members := range b.candidate.rosterOf(after, requester) {
+		if name == approvals.RequestersManager && len(members) == 0 && len(b.candidate.UnknownGroups(after, requester)) > 0 {
+			continue // only Slack knows the requester's team
+		}
 		then, listed := was[name]
 		group, is := live[name]
 		if now := b.candidate.Directory.Live[name]; (listed || is) && group != now || group == "" && listed && !slices.Equal(then, members) {
@@ -315,12 +318,12 @@ func (b *Comparison) samePeople(before, after approvals.Plan) bool {
 }
 
 // rosterOf returns the members of each name that a plan asks before any escalation.
-func (c *Policy) rosterOf(p approvals.Plan) map[string][]string {
+func (c *Policy) rosterOf(p approvals.Plan, requester string) map[string][]string {
 	out := make(map[string][]string)
 	for _, s := range p.Stages {
 		for _, set := range s.Need {
 			for _, name := range set.From {
-				out[name] = approvals.Names(c.Directory.Members([]string{name}))
+				out[name] = approvals.Names(c.Directory.For(requester).Members([]string{name}))
 			}
 		}
 	}
@@ -346,7 +349,7 @@ func (b *Comparison) votes(r Recorded, before, after approvals.Plan, d demand) {
 	}
 	b.report.Votes.Approved++
 	// Votes that met a plan meet an equal one, although a replay may lack an escalation or a passkey's signature.
-	_, differs := b.direction(before, after)
+	_, differs := b.direction(before, after, r.OnBehalfOf)
 	if !differs || (d.problem == "" && b.enough(r, after)) {
 		b.report.Votes.Enough++
 		return

@@ -59,7 +59,7 @@ func (b *Comparison) demand(r Recorded, plan approvals.Plan) demand {
 func (c *Policy) awayAt(now time.Time) string {
 	var out []string
 	for person, absence := range c.Directory.Away {
-		if now.Before(absence.Until) {
+		if !now.Before(absence.From) && now.Before(absence.Until) {
 			out = append(out, person)
 		}
 	}

@@ -43,7 +43,7 @@ func (c grantsListCmd) Run(env environment) error {
 		}
 		rows = append(rows, []string{
 			term.Line(g.ID), term.Line(g.State), fmt.Sprintf("%d of %d", g.Used, g.MaxCalls), formatUTC(g.ExpiresAt),
-			term.Line(g.Caller), term.Line(g.Rule), term.Line(strings.Join(g.Approvers, ", ")), formatPinned(g.Same),
+			term.Line(g.Caller), term.Line(g.Rule), term.Line(listPeople(g.Approvers, g.Names)), formatPinned(g.Same),
 		})
 	}
 	if c.JSON {
@@ -123,7 +123,7 @@ func formatPinned(pinned []client.PinnedValue) string {
 
 // formatGrant describes a standing approval in one line.
 func formatGrant(g client.Grant) string {
-	by := term.Line(strings.Join(g.Approvers, ", "))
+	by := term.Line(listPeople(g.Approvers, g.Names))
 	if g.Use > 0 {
 		return fmt.Sprintf("call %d of %d under %s, approved by %s", g.Use, g.MaxCalls, term.Line(g.ID), by)
 	}

@@ -86,8 +86,8 @@ func (c policyExplainCmd) question(env environment, config *policy.Config) (ques
 	if q.caller, known = config.Caller(c.Caller); !known {
 		errs = append(errs, fmt.Errorf("--caller: there is no caller %q; configured callers: %s", c.Caller, callerNames(config)))
 	}
-	if q.person, known = policy.PersonOf(config.Directory(), c.OnBehalfOf); !known {
-		errs = append(errs, fmt.Errorf("--on-behalf-of: there is no person %q", c.OnBehalfOf))
+	if q.person, known = config.AssumeRequester(q.caller, c.OnBehalfOf); !known {
+		errs = append(errs, fmt.Errorf("--on-behalf-of: there is no person %q; name someone who is not listed by their member ID", c.OnBehalfOf))
 	}
 	if c.At != "" {
 		at, valid := lenient.Time(c.At)

@@ -261,14 +261,14 @@ func (g *gatedCommand) sayProgress(line string) {
 // stillNeeded says what an open ticket waits for.
 func stillNeeded(t client.Ticket) string {
 	if q := t.Question; q != nil && t.State == client.NeedsInfo {
-		return fmt.Sprintf("%s asks: %q; reply with: countersign answer --question %d %s TEXT", q.Person, q.Text, q.Number, t.ID)
+		return fmt.Sprintf("%s asks: %q; reply with: countersign answer --question %d %s TEXT", t.Name(q.Person), q.Text, q.Number, t.ID)
 	}
 	text := "waiting for approval"
 	if s := t.Stage; s != nil {
 		text = fmt.Sprintf("stage %d of %d (%s) has %d of %d approvals", s.Index, s.Of, s.Name, s.Have, s.Needed)
 	}
 	if len(t.WaitingFor) > 0 {
-		text += "; waiting for " + strings.Join(t.WaitingFor, ", ")
+		text += "; waiting for " + listPeople(t.WaitingFor, t.Names)
 	}
 	if t.Stalled != nil {
 		text += "; too few approvers remain: " + t.Stalled.Reason
@@ -281,7 +281,7 @@ func withDenials(t client.Ticket) error {
 	err := cmp.Or(t.Err(), errors.New("the ticket has ended"))
 	for _, d := range t.Decisions {
 		if d.Verdict == string(client.Deny) && !strings.Contains(err.Error(), d.Comment) {
-			err = fmt.Errorf("%w; %s: %s", err, d.Person, d.Comment)
+			err = fmt.Errorf("%w; %s: %s", err, t.Name(d.Person), d.Comment)
 		}
 	}
 	return err

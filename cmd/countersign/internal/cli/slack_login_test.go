@@ -154,12 +154,13 @@ func TestE2ESlackLogin(t *testing.T) { //nolint:tparallel // the subtests share 
 		}
 	})
 
-	t.Run("RequesterCannotChangeCancelOrReadTheResult", func(t *testing.T) { //nolint:paralleltest // the subtests share state
+	t.Run("RequesterCannotChangeOrReadTheResult", func(t *testing.T) { //nolint:paralleltest // the subtests share state
 		c := h.loggedInFromSlack(t, "U02ANA")
 		status, page := c.open(ticket, nil)
 		require.Equal(t, http.StatusOK, status)
 		require.NotContains(t, page, ticket+"/change")
-		for path, form := range map[string]url.Values{"/change": c.fields(ticket), "/cancel": c.fields(ticket), "/result": nil} {
+		require.Contains(t, page, ticket+"/cancel")
+		for path, form := range map[string]url.Values{"/change": c.fields(ticket), "/result": nil} {
 			_, page = c.open(ticket+path, form)
 			require.Contains(t, page, "A login from Slack does not allow this", path)
 		}

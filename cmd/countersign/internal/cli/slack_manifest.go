@@ -93,7 +93,7 @@ func (c slackManifestCmd) options(config *policy.Config) (slackapp.Options, erro
 		s := config.Slack
 		w.URL = cmp.Or(c.URL, config.Server.PublicURL)
 		w.Socket = c.Socket || s.Mode == "socket"
-		w.Email = c.Email || s.MatchEmail || config.Enrolls()
+		w.Email = c.Email || s.MatchEmail || config.HasUnlistedPeople()
 		w.Groups = len(config.UserGroups()) > 0
 		w.Rotation, w.Org = !s.RefreshToken.IsZero(), c.Org || len(s.EnterpriseIDs) > 0
 	}

@@ -99,7 +99,7 @@ func printSubmitted(env environment, t client.Ticket) error {
 	p := stdoutStyle(env)
 	lines := p.Bold(t.ID) + "  " + styledState(p, t.State) + "\n" + term.Line(t.Target()) + "\n"
 	if len(t.WaitingFor) > 0 {
-		lines += "waits for " + term.Line(strings.Join(t.WaitingFor, ", ")) + "\n"
+		lines += "waits for " + term.Line(listPeople(t.WaitingFor, t.Names)) + "\n"
 	}
 	if !t.Done {
 		lines += "\nFollow it with:  countersign wait " + t.ID + "\n"

@@ -157,8 +157,25 @@ func ticketRow(t client.Ticket, now time.Time) []string {
 		call = cmp.Or(t.Summary.Title, call)
 	}
 	return []string{
-		term.Line(t.ID), term.Line(string(t.State)), age(now.Sub(t.CreatedAt)), term.Truncate(t.Caller, 24), term.Truncate(call, 60), term.Truncate(t.Justification, 50),
+		term.Line(t.ID), term.Line(string(t.State)), age(now.Sub(t.CreatedAt)), term.Truncate(askedBy(t), 48), term.Truncate(call, 60), term.Truncate(t.Justification, 50),
 	}
+}
+
+// askedBy names the caller, and the person whom it acts for.
+func askedBy(t client.Ticket) string {
+	if t.OnBehalfOf == "" {
+		return t.Caller
+	}
+	return t.Caller + ", for " + t.Name(t.OnBehalfOf)
+}
+
+// listPeople lists people by the names that the server gave for them.
+func listPeople(people []string, names map[string]string) string {
+	var shown []string
+	for _, person := range people {
+		shown = append(shown, cmp.Or(names[person], person))
+	}
+	return strings.Join(shown, ", ")
 }
 
 // age formats a duration in its largest unit.
@@ -202,9 +219,9 @@ func formatTicket(p term.Style, t client.Ticket) string {
 		}
 		add("Waits until", formatLocal(w.Until))
 	}
-	by := t.Caller
-	if t.OnBehalfOf != "" {
-		by += ", for " + t.OnBehalfOf
+	by := askedBy(t)
+	if t.RequesterProved {
+		by += " (proved by the caller's token)"
 	}
 	add("By", by)
 	add("Why", t.Justification)
@@ -212,15 +229,15 @@ func formatTicket(p term.Style, t client.Ticket) string {
 	if s := t.Stage; s != nil {
 		add("Stage", fmt.Sprintf("%s (%d of %d): %d of %d approvals", s.Name, s.Index, s.Of, s.Have, s.Needed))
 	}
-	add("Waits for", strings.Join(t.WaitingFor, ", "))
+	add("Waits for", listPeople(t.WaitingFor, t.Names))
 	for _, d := range t.Decisions {
 		counts := d.LapsedAt.IsZero()
 		if d.Counts != nil {
 			counts = *d.Counts
 		}
-		who := d.Person
+		who := t.Name(d.Person)
 		if d.For != "" {
-			who += " for " + d.For
+			who += " for " + t.Name(d.For)
 		}
 		add("Decision", fmt.Sprintf("%s: %s at stage %d, %s", who, withReason(d.Verdict, d.Comment), d.Stage, formatLocal(d.At))+lapseMark(counts))
 	}
@@ -228,7 +245,7 @@ func formatTicket(p term.Style, t client.Ticket) string {
 		add("Grant", formatGrant(*t.Grant))
 	}
 	if q := t.Question; q != nil {
-		add(questionLabel(*q), q.Person+": "+q.Text)
+		add(questionLabel(*q), t.Name(q.Person)+": "+q.Text)
 		add("Answer", q.Answer)
 	}
 	if t.Stalled != nil {

@@ -3,8 +3,11 @@ package doctor
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 
+	"countersign/approvals"
 	"countersign/internal/slack/webapi"
 	"countersign/internal/text/extid"
 	"countersign/internal/text/plural"
@@ -14,8 +17,8 @@ import (
 // lookUpMembers looks up the members of the user groups. Only a known account is enrolled, matched by its address or
 // refused.
 func (x *slackChecker) lookUpMembers(ctx context.Context) {
-	if x.config.Enrolls() && !slices.Contains(x.id.Scopes, "users:read.email") {
-		x.warn("the scope users:read.email is missing; enrolled people have no e-mail address, so on_behalf_of, logins and PagerDuty cannot find them by it",
+	if x.config.HasUnlistedPeople() && !slices.Contains(x.id.Scopes, "users:read.email") {
+		x.warn("the scope users:read.email is missing; people who are not listed have no e-mail address, so on_behalf_of, logins and PagerDuty cannot find them by it",
 			remedies["missing_scope"])
 	}
 	for _, g := range x.config.Groups {
@@ -42,6 +45,34 @@ func (x *slackChecker) reportEnrolled(with *policy.Config, g policy.Group, appro
 	facts := x.facts.Groups[g.SlackUsergroup]
 	x.ok(fmt.Sprintf("group %s (@%s): %s in Slack, %d can approve", g.Name, facts.Handle, plural.Count(len(facts.Members), "account", "accounts"), approvers))
 	x.reportSkipped(with, g)
+}
+
+// reportTeam reports a user group whose members have no right through it. It may name their manager.
+func (x *slackChecker) reportTeam(g policy.Group) {
+	facts := x.facts.Groups[g.SlackUsergroup]
+	text := fmt.Sprintf("group %s (@%s): %s in Slack; no rule asks them", g.Name, facts.Handle, plural.Count(len(facts.Members), "account", "accounts"))
+	if g.Manager != "" {
+		text += ", and their manager is " + g.Manager
+	}
+	x.ok(text)
+}
+
+// checkManagers reports the members of user groups who have no manager because their groups name several.
+func (x *slackChecker) checkManagers(dir approvals.Directory) {
+	for _, person := range slices.Sorted(maps.Keys(dir.Managers)) {
+		if named := dir.Managers[person]; len(named) > 1 {
+			x.warn(fmt.Sprintf("%s has no manager, because their groups name different ones: %s", dir.DisplayName(person), strings.Join(named, ", ")),
+				"list them under people, with slack: "+dir.SlackID(person)+" and manager")
+		}
+	}
+}
+
+// hasRights reports whether a rule asks a group, or its members are operators or auditors.
+func hasRights(c *policy.Config, group string) bool {
+	asks := func(r policy.Rule) bool {
+		return slices.Contains(approvals.Plan{Stages: r.Stages, BreakGlass: r.BreakGlass}.Asks(), group)
+	}
+	return slices.ContainsFunc(rulesAndRuns(c), asks) || slices.Contains(c.Operators, group) || slices.Contains(c.Auditors, group)
 }
 
 // reportSkipped names each member of a user group whose account or address does not count, and says why.

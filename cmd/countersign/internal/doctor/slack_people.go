@@ -138,6 +138,10 @@ func (x *slackChecker) checkQuorums() {
 		if g.SlackUsergroup == "" || !known || facts.Disabled || len(facts.Members) == 0 {
 			continue
 		}
+		if !hasRights(with, g.Name) {
+			x.reportTeam(g)
+			continue
+		}
 		members := approvals.Names(dir.Members([]string{g.Name}))
 		if g.Enroll {
 			x.reportEnrolled(with, g, len(members))
@@ -151,6 +155,7 @@ func (x *slackChecker) checkQuorums() {
 		}
 		x.reportSkipped(with, g)
 	}
+	x.checkManagers(dir)
 	for _, r := range rulesAndRuns(with) {
 		for _, s := range r.Stages {
 			x.checkStage(dir, r.Name, s)
@@ -169,6 +174,9 @@ func (x *slackChecker) checkStage(dir approvals.Directory, rule string, s approv
 		}
 	}
 	for _, set := range sets {
+		if slices.Contains(set.From, approvals.RequestersManager) {
+			continue // it depends on the call
+		}
 		if !slices.ContainsFunc(set.From, func(name string) bool { return dir.Live[name] != "" }) {
 			continue // static lists are checked when the configuration is loaded
 		}

@@ -49,6 +49,12 @@ func (h *history) do(step string, a action) bool {
 			interfaces = append(interfaces, "Slack")
 		}
 	}
+	switch {
+	case h.unlisted(a.person) && a.person == h.team.colleague():
+		interfaces = []string{"Slack"}
+	case h.unlisted(a.person):
+		interfaces = interfaces[1:] // they have no key
+	}
 	via := pick(h, interfaces...)
 	h.note(step+" through "+via, a.person, a.fields)
 	status, body := http.StatusOK, ""
@@ -113,7 +119,7 @@ func (h *history) openPage(person string) (browser *http.Client, page string) {
 	jar, err := cookiejar.New(nil)
 	require.NoError(h.t, err)
 	browser = &http.Client{Jar: jar, Transport: apiClient.Transport}
-	status, page := h.postForm(browser, "/console/login", url.Values{"person": {person}, "to": {"/console/t/" + h.id}})
+	status, page := h.postForm(browser, "/console/login", url.Values{"person": {h.stored(person)}, "to": {"/console/t/" + h.id}})
 	require.Equal(h.t, http.StatusOK, status, pageText(page))
 	return browser, page
 }
@@ -146,6 +152,10 @@ func pageText(page string) string {
 
 // click presses a button in Slack, and fills in its dialog.
 func (h *history) click(a action) {
+	if a.person == operator { // all teams share her, and a person has one dialog at a time
+		h.w.operatorsDialog.Lock()
+		defer h.w.operatorsDialog.Unlock()
+	}
 	user := slackID(a.person)
 	var dialog *emulator.View
 	h.eventually(func(c *assert.CollectT) {
@@ -156,7 +166,8 @@ func (h *history) click(a action) {
 		messages := h.messagesIn(channel)
 		at := slices.IndexFunc(messages, func(m emulator.Message) bool {
 			_, offered := m.Button(a.button)
-			return offered && strings.Contains(m.Text, about)
+			withdraws := a.button == "cs.stop" && h.open() && strings.Contains(m.Text, "expires") // it is in the menu
+			return (offered || withdraws) && strings.Contains(m.Text, about)
 		})
 		require.GreaterOrEqual(c, at, 0, "no message has the button %s", a.button)
 		seen, err := h.w.slack.Click(h.t.Context(), user, channel, messages[at].TS, a.button, true)
@@ -166,13 +177,17 @@ func (h *history) click(a action) {
 			require.NotNil(c, dialog, "no dialog opens: %v", h.w.slack.Ephemerals(user))
 		}
 	})
-	if a.text == "" {
-		return
+	if a.text != "" {
+		h.fillIn(user, dialog, a.block, a.text)
 	}
+}
+
+// fillIn submits a dialog with a text in one block.
+func (h *history) fillIn(user string, dialog *emulator.View, block, text string) {
 	var seen emulator.Seen
 	h.eventually(func(c *assert.CollectT) { // a slow check of the user shows a placeholder first
 		var err error
-		seen, err = h.w.slack.SubmitView(h.t.Context(), user, dialog.ID, map[string]map[string]string{a.block: {"v": a.text}})
+		seen, err = h.w.slack.SubmitView(h.t.Context(), user, dialog.ID, map[string]map[string]string{block: {"v": text}})
 		require.NoError(c, err)
 	})
 	require.Empty(h.t, seen.Errors)

@@ -48,7 +48,8 @@ func (h *history) catchUp() {
 		got := h.ticket()
 		var votes []vote
 		for _, d := range got.Decisions {
-			votes = append(votes, vote{person: d.Person, verdict: d.Verdict, comment: d.Comment, stage: d.Stage - 1, lapsed: d.LapsedAt != ""})
+			person := strings.ToLower(strings.TrimPrefix(d.Person, "slack:U0"))
+			votes = append(votes, vote{person: person, stored: d.Person, verdict: d.Verdict, comment: d.Comment, stage: d.Stage - 1, lapsed: d.LapsedAt != ""})
 		}
 		assert.Equal(c, h.votes, votes)
 		if got.State == "expired" && h.overdue() {
@@ -58,8 +59,8 @@ func (h *history) catchUp() {
 		if h.open() {
 			h.checkProgress(c, got)
 			deputy := h.team.deputy(h.stage) // the stage can escalate at any time
-			assert.Subset(c, got.WaitingFor, h.undecided())
-			assert.Subset(c, append(h.undecided(), deputy), got.WaitingFor)
+			assert.Subset(c, got.WaitingFor, h.allStored(h.undecided()))
+			assert.Subset(c, append(h.allStored(h.undecided()), deputy), got.WaitingFor)
 		}
 	})
 }
@@ -98,6 +99,7 @@ func (h *history) checkScreens() {
 	h.checkCommandLine()
 	h.checkMCP()
 	h.checkViews()
+	h.checkSearch()
 	h.eventually(h.checkCallback)
 	h.eventually(h.checkSlack)
 	h.checkMails()
@@ -124,6 +126,7 @@ func (s screen) says(phrases ...string) {
 
 // checkEnding checks a text that says why a ticket did not succeed.
 func (h *history) checkEnding(s screen) {
+	s.saysIf(false, "slack:U")
 	byCaller := h.endedBy == h.team.caller()
 	s.saysIf(byCaller, "by the caller")
 	if h.endedBy != "" && !byCaller {
@@ -135,7 +138,11 @@ func (h *history) checkEnding(s screen) {
 	}
 	if len(h.votes) > 0 {
 		s.says(h.progress(h.stage) + " approval")
-		s.says(h.undecided()...)
+		if h.current().enrolled {
+			s.says("the rest of")
+		} else {
+			s.says(h.undecided()...)
+		}
 		s.saysIf(false, "nobody decided")
 		s.saysIf(false, "without a decision")
 	}
@@ -186,6 +193,10 @@ func (h *history) checkConsole() {
 		return screen{h.t, "the console, " + from, pageText("<" + text)}
 	}
 	part(`id="head"`, `id="said"`).says(strings.ReplaceAll(h.state, "_", " "))
+	screen{h.t, "the console", pageText(page)}.saysIf(false, "slack:U")
+	if h.managed() {
+		part(`id="head"`, `id="said"`).says("for " + h.shown(h.team.colleague()))
+	}
 	said := part(`id="said"`, `<div class="columns"`)
 	h.checkEnding(said)
 	said.saysIf(h.sendState() == "not_sent", "nothing was sent")
@@ -197,8 +208,8 @@ func (h *history) checkConsole() {
 		}
 	}
 	for _, v := range h.votes {
-		stages.saysIf(v.lapsed, "the approval of "+v.person+" does not count")
-		stages.saysIf(v.verdict == "deny", "denied by "+v.person)
+		stages.saysIf(v.lapsed, "the approval of "+h.shown(v.person)+" does not count")
+		stages.saysIf(v.verdict == "deny", "denied by "+h.shown(v.person))
 		timeline.says(v.person, v.comment)
 	}
 	for _, q := range h.questions {
@@ -212,12 +223,13 @@ func (h *history) checkCommandLine() {
 	code := cli.Run(h.t.Context(), "test", []string{"tickets", h.id}, func(name string) string { return env[name] }, strings.NewReader(""), &out, &out)
 	require.Zero(h.t, code, out.String())
 	s := screen{h.t, "the command line", strings.Join(strings.Fields(out.String()), " ")}
+	s.saysIf(h.managed(), ", for "+h.shown(h.team.colleague()))
 	s.says("State "+h.state, "Sent "+map[string]string{"sent": "yes", "not_sent": "no ", "unknown": "unknown"}[h.sendState()], h.progress(h.stage)+" approvals")
 	if h.state != "succeeded" {
 		h.checkEnding(s)
 	}
 	for _, v := range h.votes {
-		_, line, _ := strings.Cut(out.String(), v.person+": "+v.verdict)
+		_, line, _ := strings.Cut(out.String(), h.shown(v.person)+": "+v.verdict)
 		line, _, _ = strings.Cut(line, "\n")
 		decision := screen{h.t, "the command line, the decision of " + v.person, line}
 		decision.says(fmt.Sprint("at stage ", v.stage+1), v.comment)
@@ -270,9 +282,9 @@ func (h *history) checkViews() {
 		if v.lapsed {
 			v.verdict = "lapsed"
 		} else if left {
-			sentWith = append(sentWith, v.person)
+			sentWith = append(sentWith, v.stored)
 		}
-		decisions = append(decisions, v.person+" "+v.verdict)
+		decisions = append(decisions, v.stored+" "+v.verdict)
 	}
 	for query, want := range map[string][]string{
 		`SELECT state || ' ' || (sent_at IS NOT NULL) FROM audit.tickets WHERE ticket = $1`: {fmt.Sprint(h.state, " ", left)},
@@ -283,8 +295,24 @@ func (h *history) checkViews() {
 		assert.ElementsMatch(h.t, want, h.column(query), query)
 	}
 	if h.endedBy != "" {
-		assert.Equal(h.t, []string{h.endedBy + " " + h.reason}, h.column(`SELECT ended_by || ' ' || reason FROM audit.outcomes WHERE ticket = $1`))
+		assert.Equal(h.t, []string{h.stored(h.endedBy) + " " + h.reason}, h.column(`SELECT ended_by || ' ' || reason FROM audit.outcomes WHERE ticket = $1`))
 	}
+}
+
+// checkSearch checks that a search for a person finds the ticket, and that SQL has their name, however they were stored.
+func (h *history) checkSearch() {
+	var people []string
+	for _, v := range h.votes {
+		people = append(people, v.person)
+	}
+	for _, person := range append(people, h.requesters()[1:]...) {
+		_, body := h.request(operator, http.MethodGet, "/v1/tickets?caller="+h.team.caller()+"&person="+pick(h, person, person+"@example.com"), nil, nil)
+		assert.Contains(h.t, body, h.id, "the search for %s", person)
+	}
+	h.eventually(func(c *assert.CollectT) {
+		const named = `SELECT coalesce(listed_as, name, person) FROM audit.decisions LEFT JOIN audit.people USING (person) WHERE ticket = $1`
+		assert.ElementsMatch(c, people, h.column(named))
+	})
 }
 
 // checkMails checks that each mail asked an approver of a stage that the ticket reached.
@@ -295,8 +323,9 @@ func (h *history) checkMails() {
 		s := screen{h.t, "the mail to " + m.to, m.subject + "\n" + m.body}
 		stage := slices.IndexFunc(h.stages[:h.reached+1], func(x *stage) bool { return strings.Contains(m.body, "Stage: "+x.name) })
 		require.GreaterOrEqual(h.t, stage, 0, "the ticket never reached the stage of this mail:\n%s", s.text)
-		assert.Contains(h.t, append(h.team.approvers(stage), h.team.deputy(stage)), m.to, s.text)
+		assert.Contains(h.t, slices.Concat(h.team.approvers(stage), h.team.crew(), []string{h.team.deputy(stage)}), m.to, s.text)
 		s.says(h.id, "Caller: "+h.team.caller())
+		s.saysIf(h.managed(), "On behalf of: "+h.team.colleague())
 		if !h.escalates {
 			s.saysIf(false, "escalated")
 		}

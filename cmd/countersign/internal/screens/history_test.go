@@ -63,6 +63,8 @@ type history struct {
 	id, digest string
 	departures int
 	texts      int
+	// listed are those of the team's staff whom the history has listed.
+	listed []string
 }
 
 func newHistory(t *testing.T, w *world, x *team, n int, random *rand.Rand) *history {
@@ -78,6 +80,7 @@ func newHistory(t *testing.T, w *world, x *team, n int, random *rand.Rand) *hist
 	if h.ending == expires {
 		h.lifetime, h.escalates = dbtest.Stretch(2*time.Second), false
 	}
+	h.chooseStaff()
 	return h
 }
 
@@ -98,7 +101,10 @@ func (h *history) note(step string, details ...any) {
 }
 
 func (h *history) play() {
+	defer h.logSlackState()
+	h.w.list(h.team, nil)
 	h.configure()
+	h.resetStaff()
 	if h.chance(3) {
 		h.disturbSlack()
 	}
@@ -111,6 +117,8 @@ func (h *history) play() {
 	h.catchUp()
 
 	// The account of a finished ticket must not depend on today's groups.
+	h.w.setMembers(h.team.crewID())
+	h.w.setMembers(h.team.department(0))
 	h.w.reconfigure(h.t, h.team, h.groups(func(*stage) []string { return successors }), h.rule())
 	h.checkScreens()
 	if h.ending == resolvedAsSuccess || h.ending == resolvedAsFailure {
@@ -125,7 +133,9 @@ func (h *history) configure() {
 
 func (h *history) groups(members func(*stage) []string) (text string) {
 	for _, s := range h.stages {
-		text += fmt.Sprintf("  - {name: %s%s, members: [%s]}\n", s.name, h.team.suffix, strings.Join(members(s), ", "))
+		if !s.managed && !s.enrolled {
+			text += fmt.Sprintf("  - {name: %s%s, members: [%s]}\n", s.name, h.team.suffix, strings.Join(members(s), ", "))
+		}
 	}
 	return text
 }
@@ -141,7 +151,13 @@ func (h *history) rule() string {
 	}
 	text += "    stages:\n"
 	for i, s := range h.stages {
-		text += fmt.Sprintf("      - name: %s\n        need: [{from: [%[1]s%s], approvals: %d}]\n", s.name, h.team.suffix, s.need)
+		from := s.name + h.team.suffix
+		if s.managed {
+			from = "requester:manager"
+		} else if s.enrolled {
+			from = "crew" + h.team.suffix
+		}
+		text += fmt.Sprintf("      - name: %s\n        need: [{from: [%q], approvals: %d}]\n", s.name, from, s.need)
 		text += fmt.Sprintf("        notify: {channel: %s, direct: %t, email: %t}\n", h.team.channel(i), h.direct, h.mailed)
 		if h.escalates {
 			text += fmt.Sprintf("        escalate: [{after: 1s, to: [%s], mode: add}]\n", h.team.deputy(i))
@@ -177,6 +193,9 @@ func (h *history) submit() {
 	if h.onBehalf {
 		request["on_behalf_of"] = h.team.owner()
 	}
+	if h.managed() {
+		request["on_behalf_of"] = pick(h, h.team.colleague()+"@example.com", slackID(h.team.colleague()))
+	}
 	if h.scheduled() {
 		request["not_before"] = now().Add(time.Hour).UTC().Format(time.RFC3339)
 	}
@@ -208,6 +227,9 @@ func (h *history) possibleSteps() []func() {
 	if h.departures < maxDepartures-1 && !racesDeadline { // the ending may need the last departure
 		steps = append(steps, h.leave, h.leave)
 	}
+	if !racesDeadline {
+		steps = append(steps, h.listStaff)
+	}
 	if h.escalates && h.state == "pending" && h.current().deputy == "" {
 		steps = append(steps, h.awaitEscalation)
 	}
@@ -229,7 +251,7 @@ func (h *history) finish() {
 	case expires:
 		h.state = "expired"
 	case withdrawn:
-		h.cancel(pick(h, h.team.caller(), h.team.owner(), operator))
+		h.cancel(pick(h, h.team.caller(), pick(h, h.requesters()...), pick(h, h.requesters()...), operator))
 	case stopped:
 		h.approveFully()
 		h.stop()
@@ -271,7 +293,7 @@ func (h *history) awaitOutcome() {
 }
 
 func (h *history) vote(person, verdict string) bool {
-	v := vote{person: person, verdict: verdict, stage: h.stage}
+	v := vote{person: person, stored: h.stored(person), verdict: verdict, stage: h.stage}
 	a := action{person: person, path: "decisions", form: "decide", fields: fields{"verdict": verdict, "digest": h.digest}}
 	if verdict != "approve" {
 		v.comment = h.text("comment")
@@ -299,10 +321,12 @@ func (h *history) deny() {
 	h.state, h.endedBy, h.reason = "denied", last.person, last.comment
 }
 
-// approveAsOwner tries an approval that must change nothing.
-func (h *history) approveAsOwner() {
-	h.note("refused approval")
-	status, body := h.request(h.team.owner(), http.MethodPost, h.ticketPath("decisions"), fields{"verdict": "approve", "digest": h.digest}, nil)
+func (h *history) approveAsOwner() { h.approveInVain(h.team.owner()) }
+
+// approveInVain tries an approval that must change nothing.
+func (h *history) approveInVain(person string) {
+	h.note("refused approval", person)
+	status, body := h.request(person, http.MethodPost, h.ticketPath("decisions"), fields{"verdict": "approve", "digest": h.digest}, nil)
 	require.GreaterOrEqual(h.t, status, http.StatusBadRequest, body)
 }
 
@@ -318,7 +342,7 @@ func (h *history) ask() {
 func (h *history) answer() {
 	text := h.text("answer")
 	if h.do("answer", action{
-		person: pick(h, h.team.caller(), h.team.owner(), h.team.owner()), text: text,
+		person: pick(h, h.team.caller(), pick(h, h.requesters()...), pick(h, h.requesters()...)), text: text,
 		path: "answers", fields: fields{"question": len(h.questions), "answer": text}, form: "answer", button: "cs.answer", block: "answer",
 	}) {
 		h.state, h.questions[len(h.questions)-1].answer = "pending", text
@@ -332,7 +356,7 @@ func (h *history) answerLate() {
 	require.Equal(h.t, http.StatusConflict, status, body)
 }
 
-// leave takes a person out of their group by a reload. It prefers one who has approved.
+// leave takes a person out of their group by a reload or in Slack. It prefers one who has approved.
 func (h *history) leave() {
 	stage := h.random.IntN(h.reached + 1)
 	people := slices.DeleteFunc(h.approvers(stage), func(name string) bool { return name == h.team.deputy(stage) })
@@ -340,11 +364,21 @@ func (h *history) leave() {
 	if len(people) == 0 {
 		people, step = h.stages[stage].members, "an undecided approver leaves"
 	}
+	if len(people) == 0 { // the manager has changed already
+		return
+	}
 	person := pick(h, people...)
 	h.note(step, person)
 	h.departures++
 	h.record.leave(stage, person)
-	h.configure()
+	switch s := h.stages[stage]; {
+	case s.managed:
+		h.changeDepartment()
+	case s.enrolled:
+		h.w.setMembers(h.team.crewID(), s.members...)
+	default:
+		h.configure()
+	}
 }
 
 func (h *history) awaitEscalation() {
@@ -356,15 +390,12 @@ func (h *history) awaitEscalation() {
 
 func (h *history) stop() {
 	h.catchUp()
-	h.cancel(pick(h, h.team.caller(), h.team.owner(), operator, pick(h, h.approvers(h.stage)...)))
+	h.cancel(pick(h, h.team.caller(), pick(h, h.requesters()...), operator, pick(h, h.approvers(h.stage)...)))
 }
 
 func (h *history) cancel(by string) {
 	reason := h.text("reason")
-	a := action{person: by, text: reason, path: "cancel", fields: fields{"reason": reason}, form: "cancel"}
-	if h.approved {
-		a.button, a.block = "cs.stop", "reason"
-	}
+	a := action{person: by, text: reason, path: "cancel", fields: fields{"reason": reason}, form: "cancel", button: "cs.stop", block: "reason"}
 	h.do("cancel", a)
 	h.state, h.endedBy, h.reason = "cancelled", by, reason
 }

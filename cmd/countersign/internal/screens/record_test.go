@@ -21,12 +21,15 @@ type stage struct {
 	// members are in its group now. deputy is set once the stage has escalated.
 	members []string
 	deputy  string
+	// managed means that it asks the requester's manager, and enrolled that it asks the team's crew.
+	managed, enrolled bool
 }
 
 type vote struct {
-	person, verdict, comment string
-	stage                    int
-	lapsed                   bool
+	// stored is the name that the person had when they voted.
+	person, stored, verdict, comment string
+	stage                            int
+	lapsed                           bool
 }
 
 type question struct{ person, text, answer string }

@@ -20,19 +20,20 @@ func (h *history) checkSlack(c *assert.CollectT) {
 		cards := h.checkConversation(c, h.team.channel(stage))
 		assert.Equal(c, stage <= h.reached, cards == 1, "stage %d has %d cards", stage+1, cards)
 	}
-	for _, person := range h.team.people() {
+	for _, person := range append(h.team.people(), h.team.staff()...) {
 		cards := h.checkConversation(c, h.w.slack.DM(slackID(person)))
-		if person != h.team.owner() {
+		told := h.requesters()[len(h.requesters())-1]
+		if person != told {
 			continue
 		}
 		want := 0
-		if h.onBehalf || h.state != "succeeded" || h.resolved {
+		if h.onBehalf || h.managed() || h.state != "succeeded" || h.resolved {
 			want++
 		}
 		if h.resolved { // an edit notifies no one
 			want++
 		}
-		assert.Equal(c, want, cards, "the owner's messages about the outcome")
+		assert.Equal(c, want, cards, "the requester's messages about the outcome")
 	}
 }
 
@@ -41,6 +42,7 @@ func (h *history) checkConversation(c *assert.CollectT, channel string) (cards i
 	for _, m := range h.messagesIn(channel) {
 		s := screen{c, "a Slack message in " + channel, m.Text}
 		assert.Empty(c, m.Buttons, m.Text)
+		s.saysIf(false, "slack:U")
 		for _, outdated := range []string{"Approval needed", "waiting for", "has been sent", "is being sent", "is scheduled", "can now decide"} {
 			s.saysIf(false, outdated)
 		}
@@ -54,6 +56,7 @@ func (h *history) checkConversation(c *assert.CollectT, channel string) (cards i
 			if !strings.HasPrefix(m.Summary, "Your request") {
 				unanswered := slices.ContainsFunc(h.questions, func(q question) bool { return q.answer == "" })
 				s.saysIf(unanswered, "not answered")
+				s.saysIf(h.managed(), "Requested by "+h.team.caller()+" for @"+h.team.colleague())
 			}
 			cards++
 		}
@@ -104,4 +107,15 @@ func (h *history) checkCard(s screen) {
 func sentences(text string, wanted func(string) bool) string {
 	all := strings.FieldsFunc(text, func(r rune) bool { return r == '.' || r == '\n' })
 	return strings.Join(slices.DeleteFunc(all, func(sentence string) bool { return !wanted(sentence) }), ". ")
+}
+
+// logSlackState logs the ticket's posts and cards after a failure. They say why a message is missing or outdated.
+func (h *history) logSlackState() {
+	if !h.t.Failed() {
+		return
+	}
+	var rows string
+	assert.NoError(h.t, h.w.pool.QueryRow(h.t.Context(), `SELECT coalesce(string_agg(line, E'\n'), '') FROM (
+		SELECT to_json(o)::text FROM slack_outbox o WHERE ticket_id = $1 UNION ALL SELECT to_json(c)::text FROM cards c WHERE ticket_id = $1) r(line)`, h.id).Scan(&rows))
+	h.t.Log(rows)
 }

@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -44,6 +45,8 @@ type world struct {
 	pool  *pgxpool.Pool
 	teams []*team
 
+	operatorsDialog sync.Mutex
+
 	// mu guards the configuration file, the teams' rules and steps.
 	mu      sync.Mutex
 	path    string
@@ -58,6 +61,8 @@ type team struct {
 	suffix string
 	// groups and rule are its part of the configuration.
 	groups, rule string
+	// listed are those of its staff whom the configuration lists for now.
+	listed []string
 }
 
 func (x *team) caller() string { return "bot" + x.suffix }
@@ -70,6 +75,21 @@ func (x *team) approvers(stage int) (out []string) {
 	}
 	return out
 }
+
+// crew returns the members of its enrolling user group. They are not listed at first.
+func (x *team) crew() []string {
+	return []string{"una" + x.suffix, "vic" + x.suffix, "wes" + x.suffix, "yan" + x.suffix}
+}
+
+// colleague is a requester who is not listed at first.
+func (x *team) colleague() string { return "sam" + x.suffix }
+
+// manager returns the manager of one of the two departments that the colleague can be in.
+func (x *team) manager(department int) string { return x.approvers(0)[department] }
+
+func (x *team) department(n int) string { return fmt.Sprintf("S0DEPT%d%s", n, x.suffix) }
+func (x *team) crewID() string          { return "S0CREW" + x.suffix }
+func (x *team) staff() []string         { return append(x.crew(), x.colleague()) }
 
 // deputy returns the person whom a stage's escalation adds.
 func (x *team) deputy(stage int) string { return []string{"jo", "kim"}[stage] + x.suffix }
@@ -92,24 +112,35 @@ func keyOf(name string) string {
 
 func newWorld(t *testing.T) *world {
 	t.Helper()
-	w := &world{path: filepath.Join(t.TempDir(), "countersign.yaml"), steps: map[string]int{}}
+	w := &world{steps: map[string]int{}}
 	for i := range teamCount {
 		w.teams = append(w.teams, &team{suffix: fmt.Sprintf("%02d", i)})
 	}
+	w.run(t, w.workspace(), func() {
+		w.base = w.fixedConfiguration(egresstest.Refusing(t))
+		w.write(t)
+	})
+	return w
+}
+
+// run starts the service and everything that it talks to. configure writes the configuration.
+func (w *world) run(t *testing.T, workspace emulator.Workspace, configure func()) {
+	t.Helper()
+	w.path = filepath.Join(t.TempDir(), "countersign.yaml")
 	listener, err := service.Listen(t.Context(), "127.0.0.1:0", "")
 	require.NoError(t, err)
 	w.url = "http://" + listener.Addr().String()
 	w.start(t)
 	w.slack = emulator.New(emulator.Config{
-		Workspace: w.workspace(), Scopes: append(emulator.DefaultScopes(), webapi.HistoryScopes()...),
+		Workspace: workspace, Scopes: slices.Concat(emulator.DefaultScopes(), webapi.HistoryScopes(), []string{"usergroups:read", "users:read.email"}),
+		EventsURL: w.url + "/slack/events", CommandsURL: w.url + "/slack/commands",
 		InteractionsURL: w.url + "/slack/interactions", AckTimeout: patience, Client: apiClient,
 	})
 	slack := httptest.NewServer(w.slack)
 	t.Cleanup(slack.Close)
 	t.Cleanup(w.slack.Close)
 	w.slack.SetBaseURL(slack.URL)
-	w.base = w.fixedConfiguration(egresstest.Refusing(t))
-	w.write(t)
+	configure()
 
 	database := dbtest.Database(t)
 	w.pool = dbtest.PoolOf(t, database)
@@ -131,7 +162,6 @@ func newWorld(t *testing.T) *world {
 	t.Cleanup(running.Wait)
 	t.Cleanup(stop)
 	t.Cleanup(apiClient.CloseIdleConnections) // a server that drains waits for connections that were never used
-	return w
 }
 
 func now() time.Time { return time.Now() } //nolint:forbidigo // deadlines follow the database's clock
@@ -152,8 +182,15 @@ func (w *world) people() []string {
 
 func (w *world) workspace() (out emulator.Workspace) {
 	members := []string{"U0BOT"}
-	for _, name := range w.people() {
-		out.Users = append(out.Users, emulator.User{ID: slackID(name), Name: name, RealName: name})
+	people := w.people()
+	for _, x := range w.teams {
+		people = append(people, x.staff()...)
+		for _, id := range []string{x.crewID(), x.department(0), x.department(1)} {
+			out.UserGroups = append(out.UserGroups, emulator.UserGroup{ID: id, Handle: strings.ToLower(id)})
+		}
+	}
+	for _, name := range people {
+		out.Users = append(out.Users, account(name))
 		members = append(members, slackID(name))
 	}
 	for _, x := range w.teams {
@@ -162,6 +199,15 @@ func (w *world) workspace() (out emulator.Workspace) {
 		}
 	}
 	return out
+}
+
+func account(name string) emulator.User {
+	return emulator.User{ID: slackID(name), Name: name, RealName: name, Email: name + "@example.com"}
+}
+
+// entry returns a person's line under people.
+func entry(name string) string {
+	return fmt.Sprintf("  - {name: %s, slack: %s, email: %[1]s@example.com, key_sha256: \"%[3]x\"}\n", name, slackID(name), sha256.Sum256([]byte(keyOf(name))))
 }
 
 var secrets = map[string]string{
@@ -189,11 +235,11 @@ upstreams:
 people:
 `, w.url, w.slack.APIURL(), w.smtp, operator, w.upstream, refusing)
 	for _, name := range w.people() {
-		text += fmt.Sprintf("  - {name: %s, slack: %s, email: %[1]s@example.com, key_sha256: \"%[3]x\"}\n", name, slackID(name), sha256.Sum256([]byte(keyOf(name))))
+		text += entry(name)
 	}
 	text += "callers:\n"
 	for _, x := range w.teams {
-		text += fmt.Sprintf("  - {name: %s, key_sha256: \"%x\", owners: [%s], upstreams: [billing, offline, limited, paced, fragile, sealed], ", x.caller(), sha256.Sum256([]byte(keyOf(x.caller()))), x.owner())
+		text += fmt.Sprintf("  - {name: %s, key_sha256: \"%x\", owners: [%s], requesters: slack, upstreams: [billing, offline, limited, paced, fragile, sealed], ", x.caller(), sha256.Sum256([]byte(keyOf(x.caller()))), x.owner())
 		text += fmt.Sprintf("callbacks: {verification: waived, origins: [%q], secret: env:CALLBACK_SECRET}}\n", w.receiver)
 	}
 	return text
@@ -204,7 +250,16 @@ func (w *world) write(t *testing.T) {
 	t.Helper()
 	groups, rules := "groups:\n  - {name: oncall, members: ["+operator+"]}\n", "rules:\n  - {name: reads, match: {methods: [GET]}, action: allow}\n"
 	for _, x := range w.teams {
+		groups += fmt.Sprintf("  - {name: crew%s, slack_usergroup: %s, enroll: true}\n", x.suffix, x.crewID())
+		for n := range 2 {
+			groups += fmt.Sprintf("  - {name: department%d%s, slack_usergroup: %s, manager: %s}\n", n, x.suffix, x.department(n), x.manager(n))
+		}
 		groups, rules = groups+x.groups, rules+x.rule
+	}
+	for _, x := range w.teams {
+		for _, name := range x.listed {
+			rules += "---\npeople:\n" + entry(name)
+		}
 	}
 	require.NoError(t, os.WriteFile(w.path+".new", []byte(w.base+groups+rules), 0o600))
 	require.NoError(t, os.Rename(w.path+".new", w.path))
@@ -228,6 +283,23 @@ func (w *world) reconfigure(t *testing.T, x *team, groups, rule string) {
 			require.NoError(t, self.Signal(syscall.SIGHUP))
 		}
 		return done
+	})
+}
+
+// list sets the staff whom the configuration lists from its next reload on.
+func (w *world) list(x *team, people []string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	x.listed = people
+}
+
+// setMembers changes a user group in Slack.
+func (w *world) setMembers(group string, people ...string) {
+	w.slack.UpdateUserGroup(group, func(g *emulator.UserGroup) {
+		g.Members = nil
+		for _, name := range people {
+			g.Members = append(g.Members, slackID(name))
+		}
 	})
 }
 

@@ -114,7 +114,8 @@ func New(ctx context.Context, c Config) (_ *Service, err error) {
 	s.Store, err = db.New(db.Config{ //nolint:contextcheck // the store's goroutines outlive ctx
 		Pool: pool, Shared: shared, Standby: standby, Outbox: outbox, Box: c.Box,
 		Signer: c.AuditKeys.Event, EventKeys: c.AuditKeys.EventKeys, LogKey: c.AuditKeys.LogKey,
-		PublicURL: c.Policy.Server.PublicURL, Committed: s.telemetry.Committed, Now: c.Now, Logger: c.Log,
+		PublicURL: c.Policy.Server.PublicURL, Directory: func() approvals.Directory { return s.people.Policy().Directory() },
+		Committed: s.telemetry.Committed, Now: c.Now, Logger: c.Log,
 	})
 	if err != nil {
 		return nil, err
@@ -238,7 +239,8 @@ func (s *Service) buildHandlers(ctx context.Context, current func() *policy.Conf
 		},
 		MaxBody: c.Policy.Server.MaxBody, Now: c.Now, Logger: c.Log, Version: c.Version,
 		ListTools: s.runner.ListTools, ToolInstructions: s.runner.ToolInstructions, SubmitDirect: s.runner.SubmitDirect,
-		RequestSend: s.runner.RequestSend, OnCall: s.onCallCheck(), Fresh: s.freshFor, Slack: clicks, Console: s.console, FingerprintKey: key, Identify: providers.verifier.Verify,
+		RequestSend: s.runner.RequestSend, OnCall: s.onCallCheck(), Fresh: s.freshFor, WithRequester: s.people.WithRequester,
+		Slack: clicks, Console: s.console, FingerprintKey: key, Identify: providers.verifier.Verify,
 		Halt: s.runner.Halt, Resume: s.runner.Resume, LoginLink: s.loginLink,
 		Observe: s.telemetry.Request, Direct: s.direct(), BeginAccess: s.beginAccess(), VerifyEndpoint: s.verifyEndpoint(), TestEndpoint: s.testEndpoint(), KeySet: s.keySet(current),
 	})

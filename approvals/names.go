@@ -1,0 +1,108 @@
+package approvals
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// A person who is not listed in the configuration is stored under their Slack account, as slack:U0123ABCD. Stored names
+// never change, so one person has two if they are listed later.
+const accountPrefix = "slack:"
+
+var accountName = regexp.MustCompile(`\b` + accountPrefix + `[UW][A-Z0-9]+\b`)
+
+// CurrentName returns the name that the person with a stored name has now.
+func (d Directory) CurrentName(stored string) string {
+	account, ok := strings.CutPrefix(stored, accountPrefix)
+	if !ok {
+		return stored
+	}
+	if _, enrolled := d.People[stored]; enrolled {
+		return stored
+	}
+	if p, listed := d.BySlack(account); listed {
+		return p.Name
+	}
+	return stored
+}
+
+// Same reports whether two stored names belong to one person.
+func (d Directory) Same(a, b string) bool { return a == b || d.CurrentName(a) == d.CurrentName(b) }
+
+// StoredNames lists the names under which tickets can have a person, the given one first.
+func (d Directory) StoredNames(person string) []string {
+	p, out := d.People[person], []string{person}
+	for _, account := range append([]string{p.Slack}, p.Accounts...) {
+		if name := accountPrefix + account; accountName.FindString(name) == name && name != person {
+			out = append(out, name)
+		}
+	}
+	return out
+}
+
+// SlackID returns the member ID at which a person gets messages, or "".
+func (d Directory) SlackID(person string) string {
+	name := d.CurrentName(person)
+	if account, unlisted := strings.CutPrefix(name, accountPrefix); unlisted {
+		return account
+	}
+	return d.People[name].Slack
+}
+
+// DisplayName returns a stored name for people to read. A person who is not listed chooses their own name in Slack, so
+// it is marked and cannot pass for a listed person's.
+func (d Directory) DisplayName(stored string) string {
+	name := d.CurrentName(stored)
+	if account, unlisted := strings.CutPrefix(name, accountPrefix); unlisted && d.SlackNames[account] != "" {
+		return d.SlackNames[account] + " (Slack)"
+	}
+	return name
+}
+
+// WithNames applies [Directory.DisplayName] to the names in a sentence.
+func (d Directory) WithNames(text string) string {
+	if !strings.Contains(text, accountPrefix) {
+		return text
+	}
+	return accountName.ReplaceAllStringFunc(text, d.DisplayName)
+}
+
+// Named returns a copy of a problem whose detail is for people to read; see [Directory.WithNames]. p may be nil.
+func (p *Problem) Named(dir Directory) *Problem {
+	if p == nil {
+		return nil
+	}
+	return &Problem{Code: p.Code, Detail: dir.WithNames(p.Detail)}
+}
+
+// DecidedBy reports whether a person has decided on the ticket, under any of their names.
+func (t Ticket) DecidedBy(person string, dir Directory) bool {
+	return slices.ContainsFunc(t.Decisions, func(d Decision) bool { return dir.Same(d.Person, person) })
+}
+
+// secondVote reports whether the person of a decision had used that vote before, under another name. That happens if two
+// Slack accounts turn out to be one person's.
+func (t Ticket) secondVote(d Decision, dir Directory) bool {
+	return slices.ContainsFunc(t.Decisions, func(earlier Decision) bool {
+		if !earlier.At.Before(d.At) || earlier.Verdict == GlassBroken || !t.Plan.sameVote(earlier.Stage, d.Stage) {
+			return false
+		}
+		return earlier.Person != d.Person && dir.Same(earlier.Person, d.Person)
+	})
+}
+
+// Named returns the event for people to read: with [Directory.WithNames] in the texts that Countersign wrote.
+func (e Event) Named(dir Directory) Event {
+	e.Data.Problem = e.Data.Problem.Named(dir)
+	if e.Data.Refusal != nil {
+		refusal := *e.Data.Refusal
+		refusal.Message = dir.WithNames(refusal.Message)
+		e.Data.Refusal = &refusal
+	}
+	typed := []EventType{EventDenied, EventCancelled, EventCancelRequested, EventResolved, EventShredded}
+	if !slices.Contains(typed, e.Type) {
+		e.Data.Reason = dir.WithNames(e.Data.Reason)
+	}
+	return e
+}

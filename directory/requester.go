@@ -1,0 +1,46 @@
+package directory
+
+import (
+	"context"
+	"net/mail"
+	"time"
+
+	"countersign/policy"
+)
+
+// requesterTimeout bounds the lookup of a requester while their submit waits.
+const requesterTimeout = 3 * time.Second
+
+// WithRequester returns config with the facts of the Slack account that a member ID or an address names, for
+// [policy.Config.RequesterOf]. If Slack fails, the last known facts do. It returns an error only if there are none.
+func (s *Source) WithRequester(ctx context.Context, config *policy.Config, who string) (*policy.Config, error) {
+	ctx, cancel := context.WithTimeout(ctx, requesterTimeout)
+	defer cancel()
+	err := s.fetchRequester(ctx, who)
+	j := s.join()
+	if _, known := j.exact.SlackUserNamed(who); err != nil && !known {
+		return nil, err
+	}
+	if config == j.stable {
+		return j.exact, nil
+	}
+	return config.With(*j.facts), nil
+}
+
+func (s *Source) fetchRequester(ctx context.Context, who string) error {
+	if id, ok := policy.MemberID(who); ok {
+		return s.ensureFresh(ctx, needs([]string{id}, nil))
+	}
+	if a, err := mail.ParseAddress(who); err != nil || a.Address != who || s.c.Client == nil {
+		return nil //nolint:nilerr // it names no account
+	}
+	if u, known := s.Known().SlackUserNamed(who); known {
+		if err := s.ensureFresh(ctx, needs([]string{u.ID}, nil)); err != nil {
+			return err
+		}
+		if u, known = s.Known().SlackUserNamed(who); known && !u.Deleted { // otherwise the address may have a new account
+			return nil
+		}
+	}
+	return s.shared(ctx, "address "+who, func(ctx context.Context) error { return s.fetchByEmail(ctx, who) })
+}

@@ -1,0 +1,2 @@
+DROP VIEW audit.people;
+DROP INDEX service_events_names;
