@@ -184,9 +184,13 @@ func (s snapshot) planNotes(e approvals.Event) []plannedPost {
 	return out
 }
 
-// planRetry plans the stage's cards again, under new names derived from the event seq.
+// planRetry plans the stage's cards again, under new names derived from the event seq. Cards that were never planned get
+// their first names, because the event that began the stage may be planning them at the same time.
 func (s snapshot) planRetry(seq int64) []plannedPost {
 	out := s.planStage()
+	if !s.stagePlanned() {
+		return out
+	}
 	for i := range out {
 		out[i].name += fmt.Sprintf("/%d", seq)
 	}

@@ -293,6 +293,12 @@ func TestCardIsPostedOnceWhenBatchedWithALaterEvent(t *testing.T) {
 	})
 	require.NoError(t, err)
 	require.NoError(t, b.planner.Notify(t.Context(), approvals.Notify{TicketID: id, Seq: 1}, approvals.Notify{TicketID: id, Seq: 2}))
+	cards := slices.DeleteFunc(b.posts(id), func(p db.Post) bool { return p.Kind != db.PostCard })
+	require.Len(t, cards, 1, "a second post would be sent while the outcome of the first is unknown")
+
+	// An earlier release queued such a second post.
+	second := db.Post{Name: cards[0].Name + "/2", TicketID: id, Kind: db.PostCard, Handle: cards[0].Handle, Destination: cards[0].Destination, Priority: cards[0].Priority}
+	require.NoError(t, b.store.QueuePosts(t.Context(), []db.Post{second}))
 	sent := 0
 	for _, post := range slices.DeleteFunc(b.posts(id), func(p db.Post) bool { return p.Kind != db.PostCard }) {
 		out, err := b.planner.Post(t.Context(), post)
