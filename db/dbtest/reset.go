@@ -48,6 +48,9 @@ func (l *reusable) reset(fingerprint string) error {
 	if string(results[len(results)-2].Rows[0][0]) != fingerprint {
 		return errors.New("its schema was changed")
 	}
+	if int(l.pool.Stat().TotalConns()) != len(conns) { // deleteRows may have ended the others, and the pool would not know
+		return errors.New("a test that has ended still has a connection")
+	}
 	return nil
 }
 

@@ -68,6 +68,33 @@ func TestDatabaseWithEndedConnectionsIsNotReused(t *testing.T) { //nolint:tparal
 	})
 }
 
+// A goroutine of an ended test may hold a connection during the reset, which ends that connection.
+func TestDatabaseWithAConnectionInUseIsNotReused(t *testing.T) { //nolint:paralleltest // another test could take the database
+	var (
+		before string
+		pool   *pgxpool.Pool
+	)
+	t.Run("a test opens two connections", func(t *testing.T) { //nolint:paralleltest // as above
+		before = dbtest.Database(t)
+		pool = dbtest.PoolOf(t, before)
+		for range 2 {
+			conn, err := pool.Acquire(t.Context())
+			require.NoError(t, err)
+			defer conn.Release()
+		}
+	})
+	conns := pool.AcquireAllIdle(t.Context())
+	for _, conn := range conns[1:] {
+		conn.Release()
+	}
+	dbtest.Eventually(t, "the others are idle", func() bool { return pool.Stat().AcquiredConns() == 1 })
+	go func() {
+		defer conns[0].Release()
+		_, _ = conns[0].Conn().PgConn().Conn().Read(make([]byte, 1)) // returns when the reset has ended it
+	}()
+	require.NotEqual(t, before, dbtest.Database(t))
+}
+
 func requireAsNew(t *testing.T, pool *pgxpool.Pool) {
 	t.Helper()
 	var timeout, role string
