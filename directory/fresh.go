@@ -35,9 +35,9 @@ func (s *Source) Fresh(ctx context.Context, users, groups []string) (*policy.Con
 
 // FreshFor is [Source.Fresh] for everything that a ticket's approval depends on. That is the users who decided in Slack,
 // and the revoked passkeys if an approval is signed. It is also the schedules ([Source.FreshOnCall]) and user groups of
-// the ticket's plan and of the current policy's plan, unless the approvals hold whoever is in them, and the user groups that
-// name the requester's manager. It uses the longer Config.ClaimBudget, because no user is waiting. If there are no such
-// groups or users, it makes no call.
+// the ticket's plan and of the current policy's plan, unless their members cannot affect the approvals, and the user
+// groups that name the requester's manager. It uses the longer Config.ClaimBudget, because no user is waiting. If there
+// are no such groups or users, it makes no call.
 func (s *Source) FreshFor(ctx context.Context, t approvals.Ticket) (*policy.Config, error) {
 	if err := s.freshPasskeys(ctx, t); err != nil {
 		return nil, err
