@@ -74,7 +74,7 @@ func TestDatabaseWithAConnectionInUseIsNotReused(t *testing.T) { //nolint:parall
 		before string
 		pool   *pgxpool.Pool
 	)
-	t.Run("a test opens two connections", func(t *testing.T) { //nolint:paralleltest // as above
+	t.Run("a test opens two connections", func(t *testing.T) {
 		before = dbtest.Database(t)
 		pool = dbtest.PoolOf(t, before)
 		for range 2 {
