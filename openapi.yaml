@@ -455,7 +455,9 @@ paths:
         - {$ref: "#/components/parameters/IfNoneMatch"}
       responses:
         "200":
-          description: One page.
+          description: |
+            One page. A person who accepts `text/csv` and not JSON gets the console's spreadsheet of all matching tickets
+            instead, which the event `tickets.exported` records. If the connection is aborted, it is incomplete.
           headers:
             ETag: {$ref: "#/components/headers/ListETag"}
             RateLimit: {$ref: "#/components/headers/RateLimit"}
@@ -466,6 +468,8 @@ paths:
           content:
             application/json:
               schema: {$ref: "#/components/schemas/TicketList"}
+            text/csv:
+              schema: {type: string}
         "304":
           description: The page still matches `If-None-Match`.
           headers:

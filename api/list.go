@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -32,6 +31,9 @@ func (o operations) ListTickets(ctx context.Context, r ListTicketsRequestObject)
 	}
 	if !x.SeesAll() {
 		l.EndedSince = o.gate.RetentionCutoff(x.Client)
+	}
+	if x.Export != "" {
+		return o.exportTickets(ctx, x, l, r.Params)
 	}
 	if r.Params.PageToken != "" {
 		if l.From, err = o.tokens.open(ctx, l, r.Params.PageToken); err != nil {
@@ -102,10 +104,7 @@ type listing struct {
 }
 
 func listingOf(x *exchange.Exchange, p ListTicketsParams) (listing, error) {
-	q, err := ticketlist.Parse(url.Values{
-		"q": {p.Q}, "state": p.State, "rule": {p.Rule}, "upstream": {p.Upstream}, "caller": {p.Caller}, "person": {p.Person}, "path": {p.Path},
-		"created_after": {p.CreatedAfter}, "created_before": {p.CreatedBefore},
-	})
+	q, err := ticketlist.Parse(listFilters(p))
 	var invalid *ticketlist.Error
 	if errors.As(err, &invalid) {
 		return listing{}, problem.BadParameter(invalid.Parameter, "%s", invalid.Message)

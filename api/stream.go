@@ -151,6 +151,8 @@ func (s *Server) negotiate(operation string) echo.MiddlewareFunc {
 		return s.acceptEvents(operation)
 	case operation == "listAuditEvents":
 		return s.acceptExport(operation)
+	case operation == "listTickets":
+		return s.acceptTicketList(operation)
 	}
 	return acceptJSON
 }

@@ -161,9 +161,9 @@ func (d Directory) delegationHolds(person, absent string) bool {
 	return to == person || !d.away(absent)
 }
 
-// actingFor returns who fills a person's place in an approver set: the person, if present or back in time, or else
+// ActingFor returns who fills a person's place in an approver set: the person, if present or back in time, or else
 // their delegate, who may also have a place of their own. It returns "" if no one does.
-func (d Directory) actingFor(person string) string {
+func (d Directory) ActingFor(person string) string {
 	if !d.away(person) || d.Away[person].Until.Before(d.backBy) {
 		return person
 	}
@@ -175,7 +175,7 @@ func (d Directory) actingFor(person string) string {
 func (d Directory) voters(from []string, self, spent map[string]bool) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for person := range d.members(from) {
-			to := d.actingFor(person)
+			to := d.ActingFor(person)
 			if to != "" && !self[person] && !self[to] && !spent[person] && !spent[to] && !yield(to) {
 				return
 			}

@@ -99,16 +99,22 @@ func (t Ticket) recheckGrant(actor Actor, dir Directory, today Plan, now time.Ti
 	if end == nil && !now.Before(t.Grant.ExpiresAt) {
 		end = &GrantEnd{State: GrantExpired}
 	}
-	if why := t.grantFails(dir, today); end == nil && why != "" && today.Action != ActionAllow {
-		end = &GrantEnd{State: GrantInvalid, Reason: cleanDetail(why)}
+	var gone string
+	switch why := t.grantFails(dir, today); {
+	case end != nil:
+		gone = t.grantGone(*end)
+	case why == "" || today.Action == ActionAllow:
+		return Transition{}, nil
+	case today.Addition != nil: // the grant or run goes on
+		gone = today.Addition.demand()
+	default:
+		gone = t.grantGone(GrantEnd{State: GrantInvalid, Reason: cleanDetail(why)})
 	}
 	switch {
-	case end == nil:
-		return Transition{}, nil
 	case t.State != Approved:
-		return t.stopRetries(actor, "approval_withdrawn", t.grantGone(*end), now), refuse(CodeConflict, "%s", t.grantGone(*end))
+		return t.stopRetries(actor, "approval_withdrawn", gone, now), refuse(CodeConflict, "%s", gone)
 	case today.OnStale == StaleEnd && t.Plan.OnStale != StaleEnd:
-		return t.failUnsent(actor, string(CodeStalePolicy), t.grantGone(*end)+"; nothing was sent", now), refuse(CodeStalePolicy, "%s", t.grantGone(*end))
+		return t.failUnsent(actor, string(CodeStalePolicy), gone+"; nothing was sent", now), refuse(CodeStalePolicy, "%s", gone)
 	}
-	return t.reopen(actor, 0, t.grantGone(*end), dir, now), refuse(CodeConflict, "%s", t.grantGone(*end))
+	return t.reopen(actor, 0, gone, dir, now), refuse(CodeConflict, "%s", gone)
 }

@@ -95,10 +95,25 @@ type Plan struct {
 	InRun *RunRef `json:"in_run,omitempty"`
 	// Rules names the rules of a call that has several, its exact rule first. It is nil otherwise, and on a ticket.
 	Rules []string `json:"-"`
+	// Addition is set if a rule with continue asks about the call. It is nil on a ticket.
+	Addition *Addition `json:"-"`
 	// References are the parts of the justification that the rules link to. No one has checked them.
 	References []Reference `json:"references,omitempty"`
 	// Refusal is why no ticket may be opened under this plan, or "". It is never stored.
 	Refusal string `json:"-"`
+}
+
+// Addition describes the rules with continue that add stages to a plan.
+type Addition struct {
+	// Why names the rules and gives their reasons.
+	Why string
+	// Stated is set if one of the rules has a reason of its own.
+	Stated bool
+}
+
+// demand says why the approvals that a call has are no longer enough.
+func (a Addition) demand() string {
+	return cleanDetail("the call now needs more approvals. " + strings.TrimSuffix(a.Why, "."))
 }
 
 // Reference is a part of a justification, such as the number of a change, with the address of its page.
@@ -440,7 +455,7 @@ func (p Plan) freeze(dir Directory, excluded ...[]string) Plan {
 	}
 	live := p.liveGroups(dir, p.Asks())
 	p.Roster, p.Delegates = p.extendRoster(dir, p.asked(), live)
-	p.Live, p.Rules = live, nil
+	p.Live, p.Rules, p.Addition = live, nil, nil
 	return p
 }
 

@@ -235,7 +235,7 @@ func TestGoldenPlanHasEveryField(t *testing.T) {
 	plan.Budget, plan.OverBudget = &approvals.Budget{}, &approvals.Budget{} // see TestStoredBudgetHidesTheAmount
 	plan.Preview, plan.Rules = &approvals.PreviewRequest{}, []string{"not stored"}
 	plan.References, plan.Refusal = []approvals.Reference{{}}, "not stored"
-	plan.Stages[0].Email, plan.OnRepeat = true, true
+	plan.Stages[0].Email, plan.OnRepeat, plan.Addition = true, true, &approvals.Addition{}
 	plan.RetryOn, plan.SuccessWhen, plan.RequesterProof = plan.Success, "true", &approvals.RequesterProof{}
 	plan.Run, plan.InRun = &approvals.RunScope{}, &approvals.RunRef{} // see the samples of package audit
 	for _, v := range []reflect.Value{reflect.ValueOf(plan), reflect.ValueOf(plan.Stages[0]), reflect.ValueOf(*plan.BreakGlass)} {

@@ -101,6 +101,9 @@ func (t Ticket) demandsMore(today Plan, dir Directory) string {
 	if t.meetsSameStages(today, dir) || t.meetsPooled(today, dir) {
 		return ""
 	}
+	if today.Addition != nil && !strings.Contains(t.Plan.Reason, today.Addition.Why) { // else another rule has changed
+		return today.Addition.demand()
+	}
 	return fmt.Sprintf("the policy has changed: rule %q now requires more than was approved", today.Rule)
 }
 
@@ -116,22 +119,41 @@ func (p Plan) denial() string {
 	return cleanDetail(text)
 }
 
-// meetsSameStages reports whether the ticket's latest round has today's stages, and is still met without the people
-// whom today's plan excludes.
-func (t Ticket) meetsSameStages(today Plan, dir Directory) bool {
-	first := 0
-	for first < len(t.Plan.Stages) && t.Plan.Stages[first].Round != t.Plan.Round {
-		first++
+// latestRound returns the index of the first stage of the plan's latest round.
+func (p Plan) latestRound() (first int) {
+	for i, s := range p.Stages {
+		if s.Round > p.Stages[first].Round {
+			first = i
+		}
 	}
-	asked := t.Plan.Stages[first:]
-	if len(asked) == 0 || !slices.EqualFunc(asked, today.Stages, Stage.requiresSame) ||
-		(today.Distinct == DistinctTicket && t.Plan.Distinct != DistinctTicket) {
+	return first
+}
+
+// beginsWith reports whether the plan's latest round begins with the stages of another plan, and gives no one more votes.
+func (p Plan) beginsWith(other Plan) bool {
+	first := p.latestRound()
+	asked := p.Stages[first:min(first+len(other.Stages), len(p.Stages))]
+	if len(asked) == 0 || !slices.EqualFunc(asked, other.Stages, Stage.requiresSame) ||
+		(other.Distinct == DistinctTicket && p.Distinct != DistinctTicket) {
 		return false
 	}
-	self := today.excluded(Names(t.requesters(dir)))
 	for i := range asked {
-		votesTwice := today.sameVote(i-1, i) && !t.Plan.sameVote(first+i-1, first+i)
-		if votesTwice || !t.tally(first+i, dir, self).passes() {
+		if other.sameVote(i-1, i) && !p.sameVote(first+i-1, first+i) {
+			return false
+		}
+	}
+	return true
+}
+
+// meetsSameStages reports whether the ticket's latest round has today's stages, and still meets them without the people
+// whom today's plan excludes. The round may have further stages from a freeze that has ended.
+func (t Ticket) meetsSameStages(today Plan, dir Directory) bool {
+	if !t.Plan.beginsWith(today) {
+		return false
+	}
+	first, self := t.Plan.latestRound(), today.excluded(Names(t.requesters(dir)))
+	for i := range today.Stages {
+		if !t.tally(first+i, dir, self).passes() {
 			return false
 		}
 	}
@@ -256,6 +278,9 @@ func (t Ticket) tighten(actor Actor, today Plan, why string, dir Directory, now 
 	if !ok || t.Plan.OnStale == StaleEnd || today.OnStale == StaleEnd || !now.Before(t.ExpiresAt) {
 		return t.failUnsent(actor, string(CodeStalePolicy), why+"; nothing was sent", now)
 	}
+	if today.Addition != nil {
+		amendment = t.withoutRepeatedStages(amendment, today, dir)
+	}
 	c := t.change(actor, now)
 	next := t.amended(amendment)
 	next.ApprovedAt = time.Time{} // an insufficient bypass must not count
@@ -266,6 +291,31 @@ func (t Ticket) tighten(actor Actor, today Plan, why string, dir Directory, now 
 	c.reassess(dir)
 	c.resetTimer()
 	return c.done()
+}
+
+// withoutRepeatedStages leaves the stages of the ticket's latest round out of an amendment that begins with them. The other
+// stages join that round, so a person still has one vote. It returns the amendment as it is if too few people are left.
+func (t Ticket) withoutRepeatedStages(a Amendment, today Plan, dir Directory) Amendment {
+	round := t.Plan.Stages[t.Plan.latestRound():]
+	if len(round) == 0 || len(round) >= len(today.Stages) {
+		return a
+	}
+	today.Stages = today.Stages[:len(round)]
+	if !t.Plan.beginsWith(today) {
+		return a
+	}
+	rest := a
+	rest.Stages = slices.Clone(a.Stages[len(round):])
+	for i := range rest.Stages {
+		rest.Stages[i].Round = round[0].Round
+	}
+	next := t.amended(rest)
+	next.ApprovedAt = time.Time{} // as in tighten
+	next.Stage, _ = next.firstUnmetStage(dir)
+	if next.remaining(dir, false).shortfall(maxScenarios) != nil {
+		return a
+	}
+	return rest
 }
 
 // deniedBy reports whether this many denials would end a ticket in any stage of the plan.
@@ -301,11 +351,15 @@ func (t Ticket) amendment(today Plan, dir Directory) (Amendment, bool) {
 			redact = append(redact, r)
 		}
 	}
+	var reason string
+	if today.Addition != nil && today.Addition.Stated {
+		reason = today.Reason
+	}
 	return Amendment{
 		Round: t.Plan.Round + 1, Rule: today.Rule, PolicyDigest: today.PolicyDigest, Stages: stages,
 		Roster: merged.Roster, Delegates: merged.Delegates, Excluded: merged.Excluded, Redact: redact,
 		Distinct: distinct, BreakGlass: intersectBreakGlass(t.Plan.BreakGlass, today.BreakGlass),
-		Live: merged.Live, Confirm: t.Plan.Confirm.Stricter(today.Confirm),
+		Live: merged.Live, Confirm: t.Plan.Confirm.Stricter(today.Confirm), Reason: reason,
 	}, true
 }
 

@@ -1,6 +1,7 @@
 package approvals
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -299,7 +300,7 @@ func (t Ticket) amended(a Amendment) Ticket {
 	t.Plan.Excluded, t.Plan.Redact = a.Excluded, a.Redact
 	t.Plan.Distinct, t.Plan.BreakGlass = a.Distinct, a.BreakGlass
 	t.Plan.Live, t.Plan.Confirm = a.Live, a.Confirm
-	t.Plan.PolicyDigest = a.PolicyDigest
+	t.Plan.PolicyDigest, t.Plan.Reason = a.PolicyDigest, cmp.Or(a.Reason, t.Plan.Reason)
 	t.Tiers = append(slices.Clone(t.Tiers), make([]int, len(a.Stages))...)
 	return t
 }

@@ -81,6 +81,9 @@ type Manifest struct {
 	OutcomesView bool `json:"outcomes_view,omitempty"`
 	// PeopleView is set if they include audit.people. A selection leaves its rows out.
 	PeopleView bool `json:"people_view,omitempty"`
+	// HistoryViews is set if they include audit.config_history, audit.config_versions and audit.group_history. A selection
+	// leaves their rows out.
+	HistoryViews bool `json:"history_views,omitempty"`
 	// Allowances is set if the bundle holds the stored state of grants and budgets.
 	Allowances bool `json:"allowances,omitempty"`
 }

@@ -23,9 +23,16 @@ const (
 	loadView       = "approver_load"
 	accessView     = "access"
 	peopleView     = "people"
+
+	configHistoryView  = "config_history"
+	configVersionsView = "config_versions"
+	groupHistoryView   = "group_history"
 )
 
-var viewNames = []string{ticketsView, outcomesView, decisionsView, approvalsView, executionsView, deliveriesView, timelineView, loadView, accessView, peopleView}
+var viewNames = []string{
+	ticketsView, outcomesView, decisionsView, approvalsView, executionsView, deliveriesView, timelineView, loadView, accessView, peopleView,
+	configHistoryView, configVersionsView, groupHistoryView,
+}
 
 // viewPart is the directory of a bundle that holds the rows of a view.
 func viewPart(view string) string { return "views/" + view }
@@ -39,9 +46,9 @@ func viewParts() (out []string) {
 
 // BundleViewRow is a row of an audit.* view, as the exporting login saw it.
 type BundleViewRow struct {
-	// Key is the row's ticket; in audit.timeline and audit.access its stream, and in audit.approver_load and audit.people its person.
+	// Key is the row's ticket, or else its stream, its person or its version of the configuration.
 	Key string `json:"key"`
-	// Seq is the event number in audit.timeline and audit.access, and 0 elsewhere.
+	// Seq is the event number in a view that has a row per event, and 0 elsewhere.
 	Seq int64 `json:"seq,omitempty"`
 	// Columns holds every column. Times are written by [BundleTime] and intervals are microseconds.
 	Columns map[string]json.RawMessage `json:"columns,omitempty"`
@@ -52,7 +59,7 @@ type BundleViewRow struct {
 // BeginViews marks the bundle as one that holds the views. A view without rows is then an empty view.
 func (w *BundleWriter) BeginViews() {
 	w.written.Views = viewsVersion
-	w.written.ApprovalsView, w.written.OutcomesView, w.written.PeopleView = true, true, true
+	w.written.ApprovalsView, w.written.OutcomesView, w.written.PeopleView, w.written.HistoryViews = true, true, true, true
 }
 
 // ViewRow adds a row of a view, which is named without its schema. Rows must be sorted like events:

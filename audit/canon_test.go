@@ -193,6 +193,9 @@ func events() map[string]approvals.Event {
 				Live: map[string]string{"oncall": "S0ONCALL"}, Confirm: approvals.ConfirmCode,
 			},
 		}),
+		"tightened_reason": event(8, approvals.EventTightened, approvals.Pending, approvals.Data{
+			Stage: ptr(1), Amendment: &approvals.Amendment{Round: 1, Rule: "r", PolicyDigest: "p2", Stages: later.Plan.Stages, Reason: "the books are closed"},
+		}),
 		"created_retried": event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &retried}),
 		"created_wired":   event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &wired}),
 		"created_keyed":   event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &keyed}),

@@ -20,6 +20,7 @@ type viewCheck struct {
 	access  accessTrail       // of the current access stream
 	loads   approverLoads
 	people  peopleRows
+	history *historyCheck
 	// incomplete means that a ticket could not be replayed, so totals over all tickets are unknown.
 	incomplete bool
 }
@@ -36,6 +37,9 @@ func newViewCheck(v *verification) *viewCheck {
 	for _, name := range viewNames {
 		c.readers[name] = &viewReader{v: v, view: name, rows: newParsedLines[BundleViewRow](v, viewPart(name))}
 	}
+	if m := v.b.Manifest; m.HistoryViews && m.Selection == "" {
+		c.history = &historyCheck{readers: c.readers, stored: make(map[string]bool)}
+	}
 	v.report.ViewsChecked = true
 	return c
 }
@@ -51,6 +55,7 @@ func (c *viewCheck) event(x *parsedEvent, t *trail, faulty bool) {
 		return
 	}
 	c.people.add(x, faulty)
+	c.history.event(x, faulty)
 	key, timeline := rowKey{x.row.Stream, x.row.Seq}, c.readers[timelineView]
 	ofTicket := isTicket(x.row.Stream)
 	if ofTicket && !t.unreplayable {
@@ -119,6 +124,7 @@ func (c *viewCheck) finish() {
 	if m := c.v.b.Manifest; m.PeopleView && m.Selection == "" {
 		c.checkPeople()
 	}
+	c.history.finish()
 	for _, name := range viewNames {
 		r := c.readers[name]
 		for row := r.peek(); row != nil; row = r.next() {
@@ -222,6 +228,9 @@ func (r *viewReader) report(key rowKey, detail string) {
 	f := Finding{Class: ClassView, Stream: key.name, Seq: key.seq, Detail: fmt.Sprintf("audit.%s: %s", r.view, detail)}
 	if (r.view == loadView || r.view == peopleView) && key.name != "" {
 		f.Stream, f.Detail = "", fmt.Sprintf("audit.%s, person %.100q: %s", r.view, key.name, detail)
+	}
+	if r.view == configVersionsView && key.name != "" {
+		f.Stream, f.Detail = ConfigStream, fmt.Sprintf("audit.%s, version %.12q: %s", r.view, key.name, detail)
 	}
 	r.v.found(f)
 }

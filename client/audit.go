@@ -87,12 +87,16 @@ const exportQuiet = 5 * time.Minute
 
 // ExportAudit streams all matching events to w as CSV. After an error the output is incomplete.
 func (c *Client) ExportAudit(ctx context.Context, f AuditFilter, w io.Writer) error {
+	f.PageSize = 0
+	return c.exportCSV(ctx, auditPath+"?"+f.query().Encode(), w)
+}
+
+func (c *Client) exportCSV(ctx context.Context, path string, w io.Writer) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	idle := time.AfterFunc(exportQuiet, cancel)
 	defer idle.Stop()
-	f.PageSize = 0
-	r := request{method: http.MethodGet, path: auditPath + "?" + f.query().Encode(), header: http.Header{"Accept": {"text/csv"}}}
+	r := request{method: http.MethodGet, path: path, header: http.Header{"Accept": {"text/csv"}}}
 	res, err := c.send(ctx, r)
 	if err != nil {
 		return r.explain(err)

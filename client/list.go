@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"iter"
 	"maps"
 	"net/http"
@@ -62,6 +63,13 @@ func (f Filter) query() url.Values {
 // decisions. The iteration stops after an error.
 func (c *Client) Tickets(ctx context.Context, f Filter) iter.Seq2[Ticket, error] {
 	return pages(ctx, c, "/v1/tickets", f.query(), parseTicket)
+}
+
+// ExportTickets streams all matching tickets to w as CSV. It needs a person's key, and Mine must not be set. After an error
+// the output is incomplete.
+func (c *Client) ExportTickets(ctx context.Context, f Filter, w io.Writer) error {
+	f.PageSize = 0
+	return c.exportCSV(ctx, "/v1/tickets?"+f.query().Encode(), w)
 }
 
 // pages goes through a list of pages.

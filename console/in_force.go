@@ -11,6 +11,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/call/display"
+	"countersign/internal/web/ticketlist"
 	"countersign/policy"
 )
 
@@ -32,7 +33,7 @@ type inForcePage struct {
 
 // grantRow is a standing approval or a run that can still be used.
 type grantRow struct {
-	ticketRow
+	ticketlist.Row
 	MayRevoke bool
 }
 
@@ -83,7 +84,7 @@ func (v *visit) inForce() error {
 func (v *visit) grantRows() (grants, runs []grantRow, _ error) {
 	all, err := v.c.Store.Grants(v.ctx(), "")
 	for _, t := range all {
-		row := grantRow{v.ticketRow(v.withPreview(t)), v.config.MayRevoke(v.name, t)}
+		row := grantRow{ticketlist.NewRow(v.withPreview(t), v.config, v.now), v.config.MayRevoke(v.name, t)}
 		switch {
 		case t.Running(v.now):
 			runs = append(runs, row)

@@ -59,6 +59,8 @@ type frame struct {
 	CSRF string
 	// FromSlack is set if the visitor logged in with a link from Slack.
 	FromSlack bool
+	// Auditor is set if the visitor may read the policy.
+	Auditor bool
 	// Page is the view model of the page.
 	Page any
 
@@ -76,7 +78,7 @@ func (v *visit) render(status int, name string, model any) error {
 	var b bytes.Buffer
 	f := frame{config: v.config, Name: v.name, Path: v.r.URL.Path, Demo: v.c.Choice, CSRF: v.csrf(), FromSlack: v.session.FromSlack(), Page: model}
 	if v.name != "" {
-		f.Name, f.Menu = f.Who(v.name), v.menuOf()
+		f.Name, f.Menu, f.Auditor = f.Who(v.name), v.menuOf(), v.may(auditor)
 	}
 	if err := v.pages[name].Execute(&b, f); err != nil {
 		return fmt.Errorf("render page %s: %w", name, err)

@@ -1,30 +1,23 @@
 package console
 
 import (
-	"cmp"
-	"context"
 	"errors"
 	"log/slog"
 	"maps"
 	"net/http"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"countersign/approvals"
-	"countersign/db"
-	"countersign/internal/slack/render"
-	"countersign/internal/text/termtext"
-	"countersign/internal/web/httpstream"
 	"countersign/internal/web/ticketlist"
+	"countersign/policy"
 )
 
 const (
-	ticketsPath = "/console/tickets"
-	// ticketsPerPage and ticketsPerWrite are the tickets on a page, and in one part of a download.
-	ticketsPerPage, ticketsPerWrite = 50, 500
+	ticketsPath    = "/console/tickets"
+	ticketsPerPage = 50
 )
 
 // ticketListPage is a page of the tickets that the visitor may see.
@@ -35,7 +28,7 @@ type ticketListPage struct {
 	// States are the options of the form, and Names its suggestions, by filter.
 	States []approvals.State
 	Names  map[string][]string
-	Rows   []ticketRow
+	Rows   []ticketlist.Row
 	// Older and Newest are the addresses of the next and the first page, or "". File is that of the CSV.
 	Older, Newest, File string
 	// SearchedBackTo is set if the search stopped before the end of the history.
@@ -52,50 +45,6 @@ func (p ticketListPage) InputType(name string) string {
 		return "text"
 	}
 	return "date"
-}
-
-// ticketRow is a ticket in the list and in its CSV.
-type ticketRow struct {
-	approvals.Ticket
-	Title string
-	// Requester names the person on whose behalf the call is made.
-	Requester string
-	// Approved and Denied name those who decided so. Through is "standing approval" or "run" if one approved the call.
-	Approved, Denied, Through string
-	// BrokeGlass is true if someone approved in place of the rule's approvers.
-	BrokeGlass bool
-	// Asked is true if people were asked. Waited is then the time from the submit to the decision, the end or now.
-	Asked  bool
-	Waited time.Duration
-}
-
-func (v *visit) ticketRow(t approvals.Ticket) ticketRow {
-	row := ticketRow{Ticket: t, Title: t.ShownSummary().Title, Asked: len(t.Plan.Stages) > 0 && !t.UsesGrant()}
-	row.Requester = v.config.DisplayName(t.OnBehalfOf)
-	if t.Plan.Run != nil {
-		row.Title = "Run " + t.Plan.Run.Name
-	}
-	var approved, denied []string
-	for _, d := range ticketlist.Decisions(t) {
-		to := &approved
-		if d.Verdict == approvals.Deny {
-			to = &denied
-		}
-		if !d.Lapsed() {
-			*to = append(*to, v.config.DisplayName(d.Person))
-		}
-		row.BrokeGlass = row.BrokeGlass || d.Verdict == approvals.GlassBroken
-	}
-	row.Approved, row.Denied = strings.Join(approved, ", "), strings.Join(denied, ", ")
-	switch {
-	case row.Asked:
-		row.Waited = max(cmp.Or(t.ApprovedAt, t.FinishedAt, v.now).Sub(t.CreatedAt), 0)
-	case t.UsesGrant() && t.Grant.Run != nil:
-		row.Through = "run"
-	case t.UsesGrant():
-		row.Through = "standing approval"
-	}
-	return row
 }
 
 // listRequest reads the filters of the URL. It also returns those that are not empty, as GET /v1/tickets takes them.
@@ -143,7 +92,7 @@ func (v *visit) ticketList() error {
 		return err
 	}
 	for _, t := range found.Tickets {
-		page.Rows = append(page.Rows, v.ticketRow(t))
+		page.Rows = append(page.Rows, ticketlist.NewRow(t, v.config, v.now))
 	}
 	page.Doubts = v.doubts(r.Query, page.Names)
 	page.File = ticketsPath + ".csv?" + filters.Encode()
@@ -203,41 +152,10 @@ func (v *visit) filterNames() map[string][]string {
 	return names
 }
 
-// ticketsHead names the values of [ticketRow.csv].
-const ticketsHead = "ticket,created_at,title,caller,on_behalf_of,upstream,method,path,rule,justification," +
-	"approved_by,denied_by,approved_through,state,status,error,waited_seconds,finished_at\r\n"
-
-func (r ticketRow) csv() string {
-	var status, code, waited, finished string
-	if r.Result != nil {
-		status = strconv.Itoa(r.Result.Status)
-	}
-	if r.Problem != nil {
-		code = r.Problem.Code
-	}
-	if r.Asked {
-		waited = strconv.FormatFloat(r.Waited.Seconds(), 'f', 1, 64)
-	}
-	if !r.FinishedAt.IsZero() {
-		finished = iso(r.FinishedAt)
-	}
-	through := r.Through
-	if r.BrokeGlass {
-		through = strings.TrimPrefix(through+", break glass", ", ")
-	}
-	value := termtext.CSVField
-	text := func(s string) string { return termtext.CSVText(termtext.Escape(render.Spelled(s))) }
-	return strings.Join([]string{
-		text(r.ID), value(iso(r.CreatedAt)), text(r.Title), text(r.Caller), text(r.Requester), text(r.Call.Upstream), text(r.Call.Method),
-		text(r.Call.Path), text(r.Plan.Rule), text(r.Justification), text(r.Approved), text(r.Denied), text(through), text(string(r.State)),
-		value(status), text(code), value(waited), value(finished),
-	}, ",") + "\r\n"
-}
-
 // exportTickets downloads every ticket that matches the filters, from the whole history. The export is recorded in the
-// audit log first. The search words are not, because they may name someone whose data is shredded later.
+// audit log first.
 func (v *visit) exportTickets() error {
-	r, filters, err := v.listRequest(ticketsPerWrite)
+	r, filters, err := v.listRequest(0)
 	if err != nil {
 		return errForm
 	}
@@ -245,46 +163,20 @@ func (v *visit) exportTickets() error {
 		return errTooManyStreams
 	}
 	defer v.streams.release(v.name)
-	searched := filters.Has("q")
-	filters.Del("q")
-	what := map[string]any{"format": "text/csv", "filters": filters, "searched": searched}
-	if err := v.c.Store.NoteServiceEvent(v.ctx(), "audit", "tickets.exported", v.actor(), what); err != nil {
+	if err := v.c.Store.NoteServiceEvent(v.ctx(), "audit", ticketlist.Exported, v.actor(), ticketlist.ExportEvent(filters)); err != nil {
 		return err
 	}
-	h := v.w.Header()
-	h.Set("Content-Type", "text/csv; charset=utf-8; header=present")
-	h.Set("Content-Disposition", `attachment; filename="countersign-tickets.csv"`)
-	h.Set("Connection", "close") // the write deadline must not carry over to another request
-	if err := v.writeTickets(httpstream.NewWriter(v.w, writeTimeout), r); err != nil {
+	export := ticketlist.Export{Store: v.c.Store, Request: r, Now: v.now, ReadTimeout: requestTimeout, WriteTimeout: writeTimeout}
+	err = export.WriteCSV(v.ctx(), v.w, func() (*policy.Config, error) {
+		again := v.refreshed()
+		if again == nil || r.Viewer == "" && !again.may(auditor) {
+			return nil, errLoggedOut
+		}
+		return again.config, nil
+	})
+	if err != nil {
 		v.c.Logger.WarnContext(v.ctx(), "a download of tickets broke off", slog.String("person", v.name), slog.Any("error", err))
 		panic(http.ErrAbortHandler) // a partial file must not look complete
 	}
 	return nil
-}
-
-// writeTickets writes all pages. It checks the visitor's access again for each.
-func (v *visit) writeTickets(out *httpstream.Writer, r ticketlist.Request) error {
-	out.Add("\ufeff" + ticketsHead) // without the byte order mark, Excel does not read UTF-8
-	for {
-		if err := out.Flush(); err != nil {
-			return err
-		}
-		again := v.refreshed()
-		if again == nil || r.Viewer == "" && !again.may(auditor) {
-			return errLoggedOut
-		}
-		r.Config = again.config
-		ctx, cancel := context.WithTimeout(v.ctx(), requestTimeout)
-		page, err := ticketlist.Read(ctx, v.c.Store, r)
-		cancel()
-		if err != nil {
-			return err
-		}
-		for _, t := range page.Tickets {
-			out.Add(v.ticketRow(t).csv())
-		}
-		if r.From = page.Next; r.From == (db.Cursor{}) {
-			return out.Flush()
-		}
-	}
 }

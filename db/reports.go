@@ -33,6 +33,10 @@ type (
 	ProblemFigure = reports.ProblemFigure
 	// HeldUp is [reports.HeldUp].
 	HeldUp = reports.HeldUp
+	// ConfigHistory is [reports.ConfigHistory].
+	ConfigHistory = reports.ConfigHistory
+	// ConfigLoad is [reports.ConfigLoad].
+	ConfigLoad = reports.ConfigLoad
 	// Trail is [reports.Trail].
 	Trail = reports.Trail
 )
@@ -47,6 +51,9 @@ var ErrNoKeyset = reports.ErrNoKeyset
 func RecordedCalls(ctx context.Context, pool *pgxpool.Pool, box *envelope.Box, since, until time.Time, each func(RecordedCall) error) error {
 	return reports.RecordedCalls(ctx, pool, box, since, until, each)
 }
+
+// NewConfigHistory calls [reports.NewConfigHistory].
+func NewConfigHistory(pool *pgxpool.Pool) ConfigHistory { return reports.NewConfigHistory(pool) }
 
 // Export calls [reports.Export].
 func Export(ctx context.Context, pool *pgxpool.Pool, box *envelope.Box, s Selection, to *audit.BundleWriter, progress func(events int64)) (audit.Manifest, error) {

@@ -61,6 +61,13 @@ func newTamperWorld(t *testing.T) tamperWorld {
 	w.open, w.failing = prepare(t, w.store, verb{after: []string{"Ask"}}), failCallback(t, w.fixture)
 	require.NoError(t, w.store.NoteServiceEvent(t.Context(), "config", "config.refused", person("ana"), map[string]any{"error": "no rules"}))
 	require.NoError(t, w.store.NamePerson(t.Context(), "slack:U0SAM", audit.PersonName{Name: "Sam Smith", ListedAs: "sam"}))
+	for _, revision := range []string{"one", "two", "one"} {
+		noteVersion(t, w.fixture, revision, "p")
+	}
+	members := audit.GroupMembers{UserGroup: "S0X", Accounts: []string{"U0SAM"}, People: []string{"sam"}}
+	require.NoError(t, w.store.NoteGroupMembers(t.Context(), "support", members))
+	members.SeenAt = retired
+	require.NoError(t, w.store.NoteGroupMembers(t.Context(), "support", members))
 	recordAccesses(t, w.fixture)
 	w.conn, w.pool = superuser(t, w.url), dbtest.PoolOf(t, w.url)
 	entered(t, w.conn)
@@ -166,7 +173,9 @@ func TestE2ETamperingWithViewTables(t *testing.T) {
 		{`DELETE FROM delivery_attempts`, `audit.deliveries: last_attempt_at is null`},
 		{copyRows("delivery_attempts", `true`, `'number', 2, 'status', 200`), `audit.deliveries: last_status is 200`},
 		{`UPDATE audit_events SET data = '{"stage": "x"}' WHERE ticket_id = $open AND seq = 2`, `audit.timeline: the export could not read the view`},
-		{copyRows("service_events", `stream = 'config'`, `'id', 9999, 'seq', 2`), `the bytes belong to event 1`},
+		{`UPDATE config_versions SET settings = jsonb_set(settings, '{rules,0,action}', '"allow"')`, `its settings were changed`},
+		{`DELETE FROM config_versions WHERE settings->>'revision' = 'two'`, `it is missing, and no config.retained event records its deletion`},
+		{copyRows("service_events", `stream = 'config' AND seq = 1`, `'id', 9999, 'seq', 5`), `the bytes belong to event 1`},
 		{`DELETE FROM service_events WHERE stream = 'config'`, `its event is missing`},
 	} {
 		exec(t, w.conn, ids.Replace(c.sql))
@@ -176,7 +185,7 @@ func TestE2ETamperingWithViewTables(t *testing.T) {
 	w.requireClean(t)
 
 	before := w.viewContents(t)
-	exec(t, w.conn, copyRows("service_events", `stream = 'config'`, `'id', 9999, 'seq', NULL`))
+	exec(t, w.conn, copyRows("service_events", `stream = 'config' AND seq = 1`, `'id', 9999, 'seq', NULL`))
 	require.Equal(t, before, w.viewContents(t), "an event outside the log is in no view")
 
 	exec(t, w.conn, `UPDATE decisions SET person = 'eve' WHERE person = 'ana'`)

@@ -3,6 +3,7 @@ package db_test
 import (
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -42,6 +43,8 @@ func eventfulWorld(t *testing.T, f fixture) {
 	f.advance(t, f.submit(t, glass).ID, votes("bo", approvals.GlassBroken, directory))
 	f.open(t, eventful(), func(r *db.SubmitRequest) { r.Submission.Caller = "ci" })
 	require.NoError(t, f.store.NoteServiceEvent(t.Context(), "config", "config.loaded", approvals.Actor{Kind: approvals.ActorWorker, Name: "w1"}, nil))
+	noteVersion(t, f, "one", "p")
+	require.NoError(t, f.store.NoteGroupMembers(t.Context(), "support", audit.GroupMembers{UserGroup: "S0X", Accounts: []string{"U0SAM"}, People: []string{"sam"}}))
 	for _, name := range []audit.PersonName{{Name: "Sam"}, {Name: "Sam Smith", ListedAs: "sam"}} {
 		require.NoError(t, f.store.NamePerson(t.Context(), "slack:U0SAM", name))
 	}
@@ -89,7 +92,7 @@ func auditViews(t *testing.T, conn *pgx.Conn) (out []string) {
 	for _, row := range rowsOf(t, conn, `SELECT 'audit.' || viewname AS name FROM pg_views WHERE schemaname = 'audit' ORDER BY 1`) {
 		out = append(out, row["name"].(string)) //nolint:forcetypeassert // text
 	}
-	require.Len(t, out, 11)
+	require.Len(t, out, 14)
 	return out
 }
 
@@ -162,8 +165,8 @@ func TestE2EALimitedAuditorSeesOneCallersTicketsOnly(t *testing.T) {
 			require.Equal(t, rowsOf(t, conn, `SELECT ticket FROM audit.tickets`), rowsOf(t, conn, `SELECT ticket FROM audit.outcomes`))
 			continue
 		}
-		if view == "audit.people" {
-			require.Empty(t, rowsOf(t, conn, `SELECT * FROM audit.people`), "its rows are service events")
+		if slices.Contains([]string{"audit.people", "audit.config_history", "audit.config_versions", "audit.group_history"}, view) {
+			require.Empty(t, rowsOf(t, conn, `SELECT * FROM `+view), "its rows are service events")
 			continue
 		}
 		if len(columns) == 0 {

@@ -59,7 +59,7 @@ func (s *Source) FreshFor(ctx context.Context, t approvals.Ticket) (*policy.Conf
 	if s.onlyPagerDuty() || s.holdsWithout(t, isUserGroup) {
 		return s.Known(), nil
 	}
-	return s.freshWithin(ctx, s.c.ClaimBudget, nil, groupsOf(s.Policy(), t))
+	return s.freshWithin(ctx, s.c.ClaimBudget, nil, groupsOf(s.Policy(), t, s.c.Now()))
 }
 
 // holdsWithout reports whether a ticket's approvals would hold if some user groups or schedules had no members. ignored
@@ -76,7 +76,7 @@ func (s *Source) holdsWithout(t approvals.Ticket, ignored func(id string) bool) 
 			delete(dir.Groups, name)
 		}
 	}
-	return t.ApprovalsHold(dir, config.Today(t), s.c.Now())
+	return t.ApprovalsHold(dir, config.AtSend(t, s.c.Now()), s.c.Now())
 }
 
 func isUserGroup(id string) bool {
@@ -85,8 +85,8 @@ func isUserGroup(id string) bool {
 }
 
 // groupsOf lists the user groups and schedules that a ticket's plan or the current policy's plan asks.
-func groupsOf(config *policy.Config, t approvals.Ticket) (groups []string) {
-	for _, name := range slices.Concat(t.Plan.Asks(), config.Today(t).Asks()) {
+func groupsOf(config *policy.Config, t approvals.Ticket, now time.Time) (groups []string) {
+	for _, name := range slices.Concat(t.Plan.Asks(), config.AtSend(t, now).Asks()) {
 		if id, ok := config.Directory().Live[name]; ok {
 			groups = append(groups, id)
 		}

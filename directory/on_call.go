@@ -29,7 +29,7 @@ func (s *Source) FreshOnCall(ctx context.Context, t approvals.Ticket, person str
 	}
 	ctx, cancel := context.WithTimeout(ctx, s.c.ClaimBudget)
 	defer cancel()
-	asked := slices.Concat(t.Plan.Asks(), config.Today(t).Asks())
+	asked := slices.Concat(t.Plan.Asks(), config.AtSend(t, s.c.Now()).Asks())
 	slices.Sort(asked)
 	asked = slices.Compact(asked)
 	errs := make([]error, len(asked))

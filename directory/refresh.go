@@ -51,6 +51,8 @@ func (s *Source) Run(ctx context.Context) {
 			return
 		case n := <-s.notices:
 			s.refreshChanged(ctx, n)
+		case <-s.reloads:
+			s.tick(ctx)
 		case <-tick.C:
 			if !warm {
 				warm = s.Load(ctx) == nil
@@ -75,7 +77,8 @@ type refreshState struct {
 	cleanupAt time.Time                     // when old facts are next deleted
 	tried     *lru.Cache[string, time.Time] // when each user id or email address was last looked up
 	scan      memberScan
-	named     *joined // what recordNames has recorded in full
+	// named and grouped are what recordNames and recordGroups have recorded in full.
+	named, grouped *joined
 }
 
 // tick loads recently stored facts. The lease holder also refreshes from Slack and deletes old facts.
@@ -87,7 +90,10 @@ func (s *Source) tick(ctx context.Context) {
 		err = s.loadStored(ctx, overlap+s.c.Every)
 	}
 	if err == nil && mine {
-		err = errors.Join(s.refresh(ctx), s.refreshSchedules(ctx), s.recordNames(ctx), s.deleteOld(ctx))
+		err = errors.Join(s.refresh(ctx), s.refreshSchedules(ctx), s.recordNames(ctx), s.recordGroups(ctx), s.deleteOld(ctx))
+	}
+	if !mine { // the lease holder may record other members meanwhile
+		s.state.grouped = nil
 	}
 	if err != nil && ctx.Err() == nil {
 		s.c.Logger.WarnContext(ctx, "cannot refresh Slack user and group data", slog.Any("error", err))

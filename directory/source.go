@@ -66,6 +66,7 @@ type Source struct {
 	running sync.WaitGroup // callers of lookups, for Wait
 	state   refreshState
 	notices chan notice
+	reloads chan struct{}
 
 	revoked    durable.Poller[map[string]bool]
 	links      durable.Poller[[]db.SlackLink]
@@ -109,7 +110,7 @@ func New(c Config) (*Source, error) {
 	tried, _ := lru.New[string, time.Time](maxUsers)
 	return &Source{
 		c: c, store: c.Store, holder: "directory_" + hex.EncodeToString(id[:]), state: refreshState{tried: tried},
-		channels: channels, cache: newFactCache(c.Now), notices: make(chan notice, 256),
+		channels: channels, cache: newFactCache(c.Now), notices: make(chan notice, 256), reloads: make(chan struct{}, 1),
 	}, nil
 }
 

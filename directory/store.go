@@ -12,10 +12,12 @@ import (
 // factStore is the part of [db.Store] that a Source uses.
 type factStore interface {
 	identities.Store
+	ConfigHistory() db.ConfigHistory
 	ForgetSlackFacts(ctx context.Context, age time.Duration) error
 	HoldLease(ctx context.Context, task, holder string, lease time.Duration) (mine bool, err error)
 	LeaveLease(ctx context.Context, task, holder string) error
 	NamePerson(ctx context.Context, person string, name audit.PersonName) error
+	NoteGroupMembers(ctx context.Context, group string, members audit.GroupMembers) error
 	PersonNames(ctx context.Context) (map[string]audit.PersonName, error)
 	OutdateSlackFact(ctx context.Context, kind db.SlackFacts, id string) error
 	PutSlackFacts(ctx context.Context, kind db.SlackFacts, clock func() time.Time, facts []db.SlackFact) error

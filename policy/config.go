@@ -38,6 +38,8 @@ type Config struct {
 	PagerDuty PagerDuty
 	// Runs are the commands that callers can have approved as a whole.
 	Runs []Run `json:",omitempty"`
+	// Revision says where the configuration came from, such as a commit, or is "". It is not part of the digest.
+	Revision string `json:",omitempty"`
 
 	warnings    Problems
 	base        *Config         // the configuration before With; nil if this is it
@@ -58,7 +60,8 @@ type Config struct {
 	notEnrolled map[string]string // by Slack ID; see EnrollRefusal
 	holders     map[string]int    // by mailbox: the index of its person; nil without HasUnlistedPeople
 
-	oldPolicyDigest string // see oldDigest
+	oldPolicyDigest string    // see oldDigest
+	due             time.Time // set in the copy that AtSend plans with
 }
 
 // Group is a named set of people: Members, the members of a Slack user group, or those on call in PagerDuty.
@@ -183,7 +186,7 @@ type Rule struct {
 	Match Match
 	// Action is "" for a rule with Continue that has no stages.
 	Action approvals.Action
-	// Reason is shown to the caller with [approvals.ActionDeny].
+	// Reason is shown to the caller with [approvals.ActionDeny], and to approvers with Continue.
 	Reason string
 	// Redact lists the parts of a call that are hidden from people; see [approvals.Plan].
 	Redact []string
@@ -227,6 +230,9 @@ type Rule struct {
 	LateApproval string `json:",omitempty"`
 	// Continue means that the rule never decides. It adds its restrictions to those of the later rule that does.
 	Continue bool `json:",omitempty"`
+
+	// yieldsExpiresIn and yieldsExecuteWithin are set if a rule with Continue leaves that time to the other rules.
+	yieldsExpiresIn, yieldsExecuteWithin bool
 }
 
 // Match selects the calls that a rule applies to. An empty field matches everything.

@@ -3,11 +3,13 @@ package policy
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/goccy/go-yaml/ast"
 
 	"countersign/approvals"
 	"countersign/internal/call/display"
+	"countersign/policy/internal/cel"
 	"countersign/policy/internal/yamlfile"
 )
 
@@ -42,6 +44,46 @@ func (d *decoder) checkContinue(r ruleDraft, n ast.Node) {
 	if r.action.Text == "" && len(r.Redact) == 0 && r.Justification == nil && !r.Sensitive && !r.KeyRequired {
 		d.Problem(r.continueAt, "add stages, redact, justification, sensitive or idempotency_key", "the rule adds nothing")
 	}
+}
+
+// OwnTimes returns the rule's ExpiresIn and ExecuteWithin. A time is zero if the rule has Continue and does not state it.
+func (r Rule) OwnTimes() (expiresIn, executeWithin time.Duration) {
+	if !r.yieldsExpiresIn {
+		expiresIn = r.ExpiresIn
+	}
+	if !r.yieldsExecuteWithin {
+		executeWithin = r.ExecuteWithin
+	}
+	return expiresIn, executeWithin
+}
+
+// withDueStages returns today's plan for a ticket, with the rules with continue that match now.
+func (c *Config) withDueStages(today approvals.Plan, t approvals.Ticket, now time.Time) approvals.Plan {
+	if len(c.rules.continuing) == 0 {
+		return today
+	}
+	at := *c
+	at.due = now
+	due := at.today(t)
+	// An added rule's times must not expire a ticket before that rule's approvers were asked.
+	due.ExpiresIn = today.ExpiresIn
+	if t.Plan.Round == 0 {
+		due.ExecuteWithin = today.ExecuteWithin
+	}
+	return due
+}
+
+// addedWhenDue returns the rules with continue and stages that match a call at c.due.
+func (c *Config) addedWhenDue(q *cel.Input, upstream Upstream, path []string) []addedMatch {
+	if c.due.IsZero() {
+		return nil
+	}
+	then := &cel.Input{
+		Caller: q.Caller, Owners: q.Owners, PeopleNamed: q.PeopleNamed, OnBehalfOf: q.OnBehalfOf, Call: q.Call, Tool: q.Tool, Operation: q.Operation, Now: c.due,
+	}
+	return slices.DeleteFunc(c.matchRules(then, upstream, path).added, func(x addedMatch) bool {
+		return x.rule < 0 || !c.Rules[x.rule].Continue || c.Rules[x.rule].Action != approvals.ActionApprove
+	})
 }
 
 // checkOrder warns about rules that do not guard where they stand.

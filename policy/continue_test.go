@@ -46,6 +46,23 @@ func TestAFreezeWithContinueOnlyAdds(t *testing.T) {
 	require.Equal(t, []string{"body.pin"}, c.WithRedactions(few.Plan, bot, wire("POST /few")).Redact)
 }
 
+func TestAFreezeShortensOnlyTheTimesThatItStates(t *testing.T) {
+	t.Parallel()
+	for stated, want := range map[string][4]time.Duration{
+		"":                     {120 * time.Hour, 4 * time.Hour, 24 * time.Hour, time.Hour},
+		"expires_in: 24h, ":    {24 * time.Hour, 4 * time.Hour, 24 * time.Hour, time.Hour},
+		"execute_within: 2h, ": {120 * time.Hour, 2 * time.Hour, 24 * time.Hour, 2 * time.Hour},
+	} {
+		c := doubtful(t, "generic", "keys",
+			"{name: emergency, continue: true, reason: the books are closed., "+stated+frozen+", "+needsDee+"}",
+			"{name: keys, match: {path: /keys}, expires_in: 5d, execute_within: 4h, "+needsTwo+"}",
+			"{name: rest, match: {}, action: allow, execute_within: 1h}")
+		asks, allows := explainWire(c, "POST /keys").Plan, explainWire(c, "POST /other").Plan
+		require.Equal(t, want, [4]time.Duration{asks.ExpiresIn, asks.ExecuteWithin, allows.ExpiresIn, allows.ExecuteWithin}, stated)
+		require.Equal(t, `Rule "emergency" was added: the books are closed.`, asks.Reason)
+	}
+}
+
 func TestARuleWithoutStagesAddsToAWholeUpstream(t *testing.T) {
 	t.Parallel()
 	c := doubtful(t, "generic", "users",

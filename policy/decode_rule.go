@@ -136,9 +136,12 @@ func (d *decoder) finishRule(r *ruleDraft, n ast.Node) {
 	if r.action.Text != "" && staged {
 		d.Problem(r.action.At, "remove one of them", "a rule has an action or stages, not both")
 	}
-	if r.Reason != "" && r.Action != approvals.ActionDeny {
-		d.Problem(r.at, "", "reason applies only to rules with action: deny")
+	addsStages := r.Continue && staged
+	if r.Reason != "" && r.Action != approvals.ActionDeny && !addsStages {
+		d.Problem(r.at, "", "reason applies only to rules with action: deny, or with continue and stages")
 	}
+	r.yieldsExpiresIn = r.Continue && !yamlfile.HasField(m, "expires_in")
+	r.yieldsExecuteWithin = r.Continue && !yamlfile.HasField(m, "execute_within")
 	if r.Reason == "" && r.Action == approvals.ActionDeny {
 		r.Reason = "denied by rule " + r.Name
 	}

@@ -91,6 +91,8 @@ type canonicalConfig struct {
 	Runs      []Run    `json:",omitempty"`
 	// Outcomes has retry_on and success_when by upstream. In an upstream's digest, a change would end grants and runs.
 	Outcomes map[string][]any `json:",omitempty"`
+	// Stated says which times each rule with continue states, unless it states none.
+	Stated map[string][2]bool `json:",omitempty"`
 }
 
 // canonicalPerson omits API keys, as canonicalCaller does.
@@ -213,7 +215,12 @@ func (c *Config) digest() string {
 	out := canonicalConfig{
 		People: c.canonicalPeople(), Rules: c.Rules, Egress: c.Egress, Logins: slices.Clone(c.logins), Operators: sorted(c.Operators),
 		Slack: canonicalSlackOf(c.Slack), Auditors: sorted(c.Auditors), Signing: refs(c.Signing.Keys), PagerDuty: canonicalPagerDuty(c.PagerDuty),
-		Runs: c.Runs, Outcomes: make(map[string][]any),
+		Runs: c.Runs, Outcomes: make(map[string][]any), Stated: make(map[string][2]bool),
+	}
+	for _, r := range c.Rules {
+		if stated := [2]bool{!r.yieldsExpiresIn, !r.yieldsExecuteWithin}; r.Continue && stated != [2]bool{} {
+			out.Stated[r.Name] = stated
+		}
 	}
 	slices.SortFunc(out.Logins, func(a, b Login) int { return cmp.Compare(a.Issuer, b.Issuer) })
 	for _, g := range c.Groups {

@@ -16,6 +16,7 @@ import (
 
 // draft is the configuration as written. It keeps positions for the checks that run after all files are read.
 type draft struct {
+	revision  string
 	callers   []callerDraft
 	people    []personDraft
 	groups    []groupDraft
@@ -177,6 +178,7 @@ func (d *decoder) top(n ast.Node) {
 		d.placeholders.substitute(n, "")
 	}
 	d.Object(n, "the configuration", yamlfile.Fields{
+		"revision":   d.once("revision", d.revision),
 		"server":     d.once("server", d.Server),
 		"database":   d.once("database", d.Database),
 		"encryption": d.once("encryption", d.Encryption),

@@ -192,7 +192,7 @@ func (d *decoder) build() *Config {
 	c := &Config{
 		Server: d.serverWithDrain(), Database: d.Service.Database, Slack: d.Service.Slack.Slack, SMTP: d.Service.SMTP, Egress: d.Service.Egress, PagerDuty: d.Service.PagerDuty,
 		directory: d.directory(), rules: newRuleIndex(draft.rules),
-		Operators: yamlfile.Texts(draft.operators), Auditors: yamlfile.Texts(draft.auditors),
+		Revision: draft.revision, Operators: yamlfile.Texts(draft.operators), Auditors: yamlfile.Texts(draft.auditors),
 		Encryption: d.Service.Encryption, Audit: d.Service.Audit, Operations: d.Service.Operations, Signing: d.Service.Signing, hours: d.groupHours(),
 		byKey: make(keyIndex), callers: make(map[string]int), upstreams: make(map[string]int),
 	}

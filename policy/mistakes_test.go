@@ -214,7 +214,7 @@ func mistakesOfRules() []mistake {
 		of("rule without consequence", "rules:\n  - ➤{name: r, match: {upstream: billing}}\n", `the rule has neither stages nor an action (add stages, or action: allow or deny)`),
 		of("unknown action", rule("action: ➤alow"), `action must be allow or deny (to ask people, leave action out and list stages)`),
 		of("action and stages", rule("action: ➤allow, stages: [{name: one, need: [{from: [bo], approvals: 1}]}]"), `a rule has an action or stages, not both (remove one of them)`),
-		of("reason without denial", "rules:\n  - ➤{name: r, match: {}, action: allow, reason: because}\n", `reason applies only to rules with action: deny`),
+		of("reason without denial", "rules:\n  - ➤{name: r, match: {}, action: allow, reason: because}\n", `reason applies only to rules with action: deny, or with continue and stages`),
 		of("redaction of nothing known", rule("action: allow, redact: [➤ssn]"), `redact takes headers.NAME, query.NAME, body or body.FIELD.FIELD`),
 		of("expiry too late", rule("action: allow, expires_in: ➤31d"), `expires_in must be between 1s and 30d`),
 		of("execution too late", rule("action: allow, execute_within: ➤25h"), `execute_within must be between 1s and 1d`),

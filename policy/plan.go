@@ -61,6 +61,7 @@ func (c *Config) plan(caller Caller, q *cel.Input) approvals.Plan {
 		plan.Reason = q.Operation.Refusal
 	default:
 		m = c.matchRules(q, upstream, path)
+		m.added = append(m.added, c.addedWhenDue(q, upstream, path)...)
 		c.applyRules(&plan, m, q)
 	}
 	c.redact(&plan, c.rulesIn(m), &q.Operation, call.Upstream)
@@ -108,10 +109,12 @@ func (c *Config) Today(t approvals.Ticket) approvals.Plan {
 }
 
 // AtSend is [Config.Today] for a call that is about to be sent. If the rules would deny the same call when it is
-// submitted now, as during a freeze, it returns that denial. The approvals that the call needs do not change with time.
+// submitted now, as during a freeze, it returns that denial. A rule with continue that matches now adds its stages.
+// Time never takes a stage away.
 func (c *Config) AtSend(t approvals.Ticket, now time.Time) approvals.Plan {
 	today := c.Today(t)
 	if c.rules.timed && today.Action != approvals.ActionDeny {
+		today = c.withDueStages(today, t, now)
 		t.CreatedAt, t.NotBefore = now, time.Time{}
 		if then := c.today(t); then.Action == approvals.ActionDeny {
 			today = then

@@ -3,19 +3,20 @@ package policy
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"countersign/approvals"
 )
 
 // combine returns the first of some rules that ask, changed so that its approval satisfies each of them. excluded are the
 // people who may not decide.
-func (c *Config) combine(rules []Rule, excluded []string, requester string) Rule {
+func (c *Config) combine(rules []Rule, exact Rule, excluded []string, requester string) Rule {
 	out, dir := rules[0], c.Directory()
+	out.ExpiresIn, out.ExecuteWithin = shortestTimes(rules, exact)
 	if len(rules) == 1 {
 		return out
 	}
 	for _, r := range rules[1:] {
-		out.ExpiresIn, out.ExecuteWithin = min(out.ExpiresIn, r.ExpiresIn), min(out.ExecuteWithin, r.ExecuteWithin)
 		out.Confirm, out.OnStale = out.Confirm.Stricter(r.Confirm), cmp.Or(out.OnStale, r.OnStale)
 		out.BreakGlass = commonBreakGlass(out.BreakGlass, r.BreakGlass, dir)
 	}
@@ -45,6 +46,19 @@ func (c *Config) combine(rules []Rule, excluded []string, requester string) Rule
 	}
 	return out
 }
+
+// shortestTimes returns the shortest expires_in and execute_within of some rules that ask. A time that each of them leaves
+// to other rules comes from the exact rule.
+func shortestTimes(rules []Rule, exact Rule) (expiresIn, executeWithin time.Duration) {
+	for _, r := range rules {
+		expires, execute := r.OwnTimes()
+		expiresIn, executeWithin = shorter(expiresIn, expires), shorter(executeWithin, execute)
+	}
+	return cmp.Or(expiresIn, exact.ExpiresIn), cmp.Or(executeWithin, exact.ExecuteWithin)
+}
+
+// shorter returns the shorter of two times. Zero means that a time is not set.
+func shorter(a, b time.Duration) time.Duration { return min(cmp.Or(a, b), cmp.Or(b, a)) }
 
 // separateVotes lets a person vote in the stages of each rule as that rule alone would. If a rule counts a person once in
 // several stages, it gives those a round of their own.

@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -67,7 +68,7 @@ func (c *Config) ask(plan *approvals.Plan, m ruleMatch, asking []match, q *cel.I
 	for _, x := range asking {
 		rules = append(rules, c.Rules[x.rule])
 	}
-	combined := c.combine(rules, plan.Excluded, q.OnBehalfOf)
+	combined := c.combine(rules, c.Rules[m.exact.rule], plan.Excluded, q.OnBehalfOf)
 	combined.Success, combined.SuccessWhen = c.Rules[m.exact.rule].Success, c.Rules[m.exact.rule].SuccessWhen
 	c.fillFrom(plan, combined, q.Now)
 	if len(plan.Stages) > maxStages {
@@ -76,7 +77,7 @@ func (c *Config) ask(plan *approvals.Plan, m ruleMatch, asking []match, q *cel.I
 			"write it so that fewer rules match it, or tell an operator", maxStages)
 		return
 	}
-	plan.Reason = c.explainAdded(m, asking)
+	plan.Reason, plan.Addition = c.explainAdded(m, asking), c.addition(m, asking)
 	plan.Preview = c.previewRequest(m.exact, q.Call)
 }
 
@@ -85,8 +86,7 @@ func (c *Config) explainAdded(m ruleMatch, asking []match) string {
 	var sentences []string
 	for _, x := range asking {
 		if x.rule != m.exact.rule {
-			at := slices.IndexFunc(m.added, func(a addedMatch) bool { return a.rule == x.rule })
-			sentences = append(sentences, wasAdded(c.Rules[x.rule].Name)+m.added[at].why+".")
+			sentences = append(sentences, c.whyRuleAdded(m, x.rule))
 		}
 	}
 	if more := len(sentences) - maxAddedShown; more > 0 {
@@ -96,6 +96,29 @@ func (c *Config) explainAdded(m ruleMatch, asking []match) string {
 		sentences = append(sentences, fmt.Sprintf("Rule %q alone would allow the call.", exact.Name))
 	}
 	return approvals.Mend(strings.Join(sentences, " "), maxReason)
+}
+
+// whyRuleAdded says in one sentence why a call has rule i besides its exact rule. The rule's own reason comes first.
+func (c *Config) whyRuleAdded(m ruleMatch, i int) string {
+	at := slices.IndexFunc(m.added, func(a addedMatch) bool { return a.rule == i })
+	why := cmp.Or(c.Rules[i].Reason, m.added[at].why)
+	return wasAdded(c.Rules[i].Name) + strings.TrimSuffix(why, ".") + "."
+}
+
+// addition describes the rules with continue among those that ask. It returns nil if there are none.
+func (c *Config) addition(m ruleMatch, asking []match) *approvals.Addition {
+	var sentences []string
+	stated := false
+	for _, x := range asking {
+		if r := c.Rules[x.rule]; r.Continue {
+			sentences = append(sentences, c.whyRuleAdded(m, x.rule))
+			stated = stated || r.Reason != ""
+		}
+	}
+	if sentences == nil {
+		return nil
+	}
+	return &approvals.Addition{Why: approvals.Mend(strings.Join(sentences, " "), maxReason), Stated: stated}
 }
 
 func wasAdded(rule string) string { return fmt.Sprintf("Rule %q was added: ", rule) }

@@ -1,5 +1,7 @@
 # A configuration that uses every field. Most fields are optional.
 # docs/configuration.md and docs/policy.md explain them.
+revision: 4f2a9c1                             # the commit that it came from; also env: or file:
+
 server:
   listen: 0.0.0.0:8443
   public_url: https://countersign.example.com

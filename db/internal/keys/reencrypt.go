@@ -103,6 +103,9 @@ func finishRotation(ctx context.Context, tx pgx.Tx, box *envelope.Box, settled t
 	if err := sessions.Reseal(ctx, tx, box); err != nil {
 		return fmt.Errorf("reseal passkeys and Slack links: %w", err)
 	}
+	if _, err := sealSettingsKey(ctx, tx, box); err != nil {
+		return fmt.Errorf("encrypt the key of the configuration's fingerprints again: %w", err)
+	}
 	if err := tx.QueryRow(ctx, `SELECT `+legacyCountSQL, box.Primary()).Scan(&out.Older); err != nil {
 		return fmt.Errorf("count the data encrypted with older keys: %w", err)
 	}

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -29,7 +30,13 @@ var exportedViews = []exportedView{
 	{"approver_load", "v.person", "NULL"},
 	{"access", "v.stream", "v.sequence"},
 	{"people", "v.person", "NULL"},
+	{"config_history", "'config'", "v.sequence"},
+	{"config_versions", "v.version", "NULL"},
+	{"group_history", "'group/' || v.group_name", "v.sequence"},
 }
+
+// wholeLogViews cannot be checked against a selection, so only a full export has their rows.
+var wholeLogViews = []string{"approver_load", "people", "config_history", "config_versions", "group_history"}
 
 // releasedRows are the rows of two views as bundles hold them. Released verifiers expect the send intent of a call that
 // never left in both, and would report tampering without it. Every other row is what the view shows.
@@ -85,7 +92,7 @@ func (x *export) viewQueries(view exportedView, s Selection) []statement {
 	}
 	ticketEvents := byTicket(`v.stream = t.id AND v.state IS NOT NULL`)
 	switch {
-	case view.name == "approver_load", view.name == "people", view.name == "access" && s.Pruned: // totals cannot be checked against a selection
+	case slices.Contains(wholeLogViews, view.name), view.name == "access" && s.Pruned:
 		return nil
 	case view.name == "timeline" && s.Pruned:
 		return []statement{ticketEvents}

@@ -36,7 +36,7 @@ func Retaining(ctx context.Context, pool *pgxpool.Pool, f func(context.Context) 
 }
 
 // Retain marks all tickets from before a month for deletion, and records that in the audit log. month is the start of
-// that month in UTC. [DeleteRetained] then deletes the tickets.
+// that month in UTC. [DeleteRetained] then deletes the tickets. Retain itself deletes old versions of the configuration.
 //
 // Retain refuses if one of them is open, has a pending callback, or has an event that no checkpoint covers. It returns
 // false if they were already marked.
@@ -77,6 +77,9 @@ func retain(ctx context.Context, pool *pgxpool.Pool, signer *audit.Signer, month
 			return nil
 		}
 		if err := checkKeysExpired(ctx, tx, what.FirstKept); err != nil {
+			return err
+		}
+		if err := deleteConfigVersions(ctx, recorder, tx, what, by); err != nil {
 			return err
 		}
 		what.Tickets = *tickets

@@ -62,7 +62,7 @@ func (v View) notes() []slackgo.RichTextElement {
 			n.add(v.byline("", d.Person, d.For, " approved: "), d.Comment)
 		}
 	}
-	if t.Plan.Action == approvals.ActionApprove {
+	if t.Plan.Action != approvals.ActionDeny {
 		n.add(label("More than one rule applies: "), t.Plan.Reason)
 	}
 	return n.out

@@ -113,7 +113,14 @@ var confirmations = map[approvals.Confirm]string{
 
 // addDeciding adds the settings that say how people decide.
 func (r *Rule) addDeciding(p policy.Rule) {
-	r.add("Time", "Open for "+render.Spoken(p.ExpiresIn)+", then must be sent within "+render.Spoken(p.ExecuteWithin)+".")
+	switch expiresIn, executeWithin := p.OwnTimes(); {
+	case expiresIn > 0 && executeWithin > 0:
+		r.add("Time", "Open for "+render.Spoken(expiresIn)+", then must be sent within "+render.Spoken(executeWithin)+".")
+	case expiresIn > 0:
+		r.add("Time", "Open for "+render.Spoken(expiresIn)+".")
+	case executeWithin > 0:
+		r.add("Time", "Must be sent within "+render.Spoken(executeWithin)+" of its approval.")
+	}
 	r.add("Confirmation", confirmations[p.Confirm])
 	r.add("Votes", words(p.Distinct == approvals.DistinctStage, "One person may approve several stages."))
 	if g := p.BreakGlass; g != nil {

@@ -14,9 +14,11 @@ import (
 )
 
 type policyCmd struct {
-	Test     policyTestCmd     `cmd:"" help:"Check a policy against fixture files of calls and expected results. For CI."`
-	Explain  policyExplainCmd  `cmd:"" help:"Show which rule matches a call and why, what it requires, and who could approve."`
-	Backtest policyBacktestCmd `cmd:"" help:"Replay the recorded calls of a database against a candidate policy."`
+	Test      policyTestCmd      `cmd:"" help:"Check a policy against fixture files of calls and expected results. For CI."`
+	Explain   policyExplainCmd   `cmd:"" help:"Show which rule matches a call and why, what it requires, and who could approve."`
+	Backtest  policyBacktestCmd  `cmd:"" help:"Replay the recorded calls of a database against a candidate policy."`
+	History   policyHistoryCmd   `cmd:"" help:"List the versions of the configuration that were in force, and what changed."`
+	Approvers policyApproversCmd `cmd:"" help:"List who could approve under each rule, now or at an earlier time."`
 }
 
 // policyFlags are shared by the commands that read a configuration.

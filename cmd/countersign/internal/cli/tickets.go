@@ -13,6 +13,7 @@ import (
 	"countersign/approvals"
 	"countersign/client"
 	"countersign/cmd/countersign/internal/term"
+	"countersign/internal/text/termtext"
 )
 
 type ticketsCmd struct {
@@ -29,6 +30,7 @@ type ticketsCmd struct {
 	Until    string   `help:"Only tickets submitted before: a time, a date (in UTC), or an age." placeholder:"TIME"`
 	Limit    int      `help:"Maximum number of rows (default 50)." placeholder:"N"`
 	Result   bool     `help:"Print only the ticket's upstream response body."`
+	CSV      bool     `help:"Print all matching tickets as the console's spreadsheet, with their approvers. Needs a person's key." name:"csv"`
 	ID       string   `arg:"" optional:"" help:"Ticket to show in full. Default: list tickets, newest first."`
 }
 
@@ -39,6 +41,7 @@ func (ticketsCmd) Help() string {
   countersign tickets --mine
   countersign tickets --search cus_42 --since 30d
   countersign tickets --state pending,needs_info --json
+  countersign tickets --csv --since 2026-03-01 --until 2026-04-01 > march.csv
   countersign tickets tkt_01jd8xk3r4f6v8w9y0z1a2b3c4
 
 ` + remoteHelp
@@ -56,6 +59,9 @@ func (c ticketsCmd) Run(env environment) error {
 	}
 	if c.Result && c.ID == "" {
 		return usageError{fmt.Errorf("--result needs a ticket id")}
+	}
+	if c.CSV && (c.JSON || c.Mine || c.Limit > 0 || c.ID != "") {
+		return usageError{errors.New("--csv cannot be combined with --json, --mine, --limit or a ticket id")}
 	}
 	remote, err := c.connect(env)
 	if err != nil {
@@ -86,25 +92,36 @@ func (c ticketsCmd) one(env environment, remote *client.Client) error {
 	return err
 }
 
-func (c ticketsCmd) list(env environment, remote *client.Client) error {
-	filter := client.Filter{Caller: c.Caller, Mine: c.Mine, Rule: c.Rule, Upstream: c.Upstream, Person: c.Person, Path: c.Path, Search: c.Search}
+// filter returns the filter that the flags describe.
+func (c ticketsCmd) filter(now time.Time) (filter client.Filter, err error) {
+	filter = client.Filter{Caller: c.Caller, Mine: c.Mine, Rule: c.Rule, Upstream: c.Upstream, Person: c.Person, Path: c.Path, Search: c.Search}
 	for _, s := range c.State {
 		filter.States = append(filter.States, client.State(s))
 	}
 	if c.Since != "" {
-		var err error
-		if filter.CreatedAfter, err = parseTime("--since", c.Since, env.now()); err != nil {
-			return usageError{err}
+		if filter.CreatedAfter, err = parseTime("--since", c.Since, now); err != nil {
+			return filter, err
 		}
 	}
 	if c.Until != "" {
-		var err error
-		if filter.CreatedBefore, err = parseTime("--until", c.Until, env.now()); err != nil {
-			return usageError{err}
+		if filter.CreatedBefore, err = parseTime("--until", c.Until, now); err != nil {
+			return filter, err
 		}
 	}
 	if c.Until != "" && !filter.CreatedAfter.Before(filter.CreatedBefore) {
-		return usageError{errors.New("--until must be later than --since. For one day, set --until to the next day")}
+		return filter, errors.New("--until must be later than --since. For one day, set --until to the next day")
+	}
+	return filter, nil
+}
+
+func (c ticketsCmd) list(env environment, remote *client.Client) error {
+	filter, err := c.filter(env.now())
+	if err != nil {
+		return usageError{err}
+	}
+	if c.CSV {
+		out := termtext.NewWriter(env.stdout)
+		return cmp.Or(withExitCode(remote.ExportTickets(env.ctx, filter, out)), out.Flush())
 	}
 	limit := cmp.Or(c.Limit, defaultLimit)
 	filter.PageSize = min(limit, 200)
@@ -134,7 +151,7 @@ func (c ticketsCmd) list(env environment, remote *client.Client) error {
 	if c.JSON {
 		return nil
 	}
-	_, err := io.WriteString(env.stdout, term.Columns("", rows, func(row, column int, text string) string {
+	_, err = io.WriteString(env.stdout, term.Columns("", rows, func(row, column int, text string) string {
 		switch {
 		case row == 0:
 			return p.Bold(text)

@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/cmd/countersign/internal/service"
 	"countersign/cmd/countersign/internal/term"
 	"countersign/db"
+	"countersign/internal/history"
 	"countersign/internal/text/termtext"
 )
 
@@ -178,7 +178,7 @@ func (p *printer) callback(c demoCallback, at time.Time) {
 }
 
 // policy reports a reload of the demo policy.
-func (p *printer) policy(c service.ConfigDiff) {
+func (p *printer) policy(c history.Summary) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.json {

@@ -76,6 +76,9 @@ func (p person) readTicket(t *testing.T, id string) {
 	for _, link := range renderingLink.FindAllString(p.request(t, inPages, "/console/t/"+id, ""), 1) {
 		p.request(t, inPages, link, "")
 	}
+	if p.name == "chen" && !p.readRules.Swap(true) { // all tickets have the same version
+		require.Contains(t, p.request(t, inPages, "/console/t/"+id+"/rules", ""), "from: env:HIDDEN")
+	}
 }
 
 // readLists reads the pages and the lists that have many tickets.
@@ -83,7 +86,7 @@ func (p person) readLists(t *testing.T) {
 	t.Helper()
 	pages := []string{"/console/", "/console/tickets", "/console/tickets.csv"}
 	if p.name == "chen" {
-		pages = append(pages, "/console/audit", "/console/in-force", "/console/operations", "/console/figures", "/console/policies")
+		pages = append(pages, "/console/audit", "/console/in-force", "/console/operations", "/console/figures", "/console/policies", "/console/policies/history")
 	}
 	for _, path := range pages {
 		p.request(t, inPages, path, "")

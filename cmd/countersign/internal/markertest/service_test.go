@@ -53,9 +53,10 @@ people:
   - {name: chen, slack: U02CHEN, email: chen@example.com, key_sha256: env:chen}
 operators: [chen]
 auditors: [chen]
-callers: [{name: bot, key_sha256: env:bot, owners: [ana], upstreams: [api, gitlab, stripe, kubernetes]}]
+callers: [{name: bot, key_sha256: env:bot, owners: [ana], upstreams: [api, gitlab, stripe, kubernetes, keyed]}]
 upstreams:
   - {name: api, base_url: "$UPSTREAM", request_headers: [content-type, content-encoding, x-pin]}
+  - {name: keyed, base_url: "$UPSTREAM", credentials: {header: Authorization, value: env:HIDDEN}, auth: {query: {name: key, value: env:HIDDEN}}}
   - {name: gitlab, base_url: "$UPSTREAM", preset: gitlab}
   - {name: stripe, base_url: "$UPSTREAM", preset: stripe}
   - {name: kubernetes, base_url: "$UPSTREAM", preset: kubernetes}
@@ -70,13 +71,14 @@ type gate struct {
 	pool        *pgxpool.Pool
 	slack       *emulator.Server
 	batchMailed atomic.Bool
+	readRules   atomic.Bool
 }
 
 func startGate(t *testing.T, scenarios []*scenario) *gate {
 	t.Helper()
 	g := &gate{search: search{works: map[string]bool{}, leaks: map[leak]string{}}, keys: map[string]string{}, env: map[string]string{
 		"DATABASE_URL": dbtest.Fresh(t), "KEYSET": dbtest.Keyset, "EVENT_KEY": dbtest.EventKey, "CHECKPOINT_KEY": dbtest.CheckpointKey,
-		"SLACK_BOT_TOKEN": "xoxb-emulator", "SLACK_SIGNING_SECRET": "emulator-signing-secret",
+		"SLACK_BOT_TOKEN": "xoxb-emulator", "SLACK_SIGNING_SECRET": "emulator-signing-secret", "HIDDEN": hidden + "-credential",
 	}}
 	for name, newKey := range map[string]func() (string, string, error){
 		"bot": policy.NewKey, "ana": policy.NewPersonKey, "bo": policy.NewPersonKey, "chen": policy.NewPersonKey,

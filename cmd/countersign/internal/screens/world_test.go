@@ -23,6 +23,7 @@ import (
 	"countersign/cmd/countersign/internal/service"
 	"countersign/db/dbtest"
 	"countersign/egress/egresstest"
+	versions "countersign/internal/history"
 	"countersign/internal/slack/webapi"
 	"countersign/notify"
 	"countersign/slack/emulator"
@@ -150,7 +151,7 @@ func (w *world) run(t *testing.T, workspace emulator.Workspace, configure func()
 	keys, err := service.LoadAuditKeys(t.Context(), config, t.TempDir())
 	require.NoError(t, err)
 	s, err := service.New(t.Context(), service.Config{
-		Policy: config, Loaded: config, Source: source, Reloaded: func(service.ConfigDiff) { w.reloads.Add(1) },
+		Policy: config, Loaded: config, Source: source, Reloaded: func(versions.Summary) { w.reloads.Add(1) },
 		DatabaseURL: database, Box: dbtest.Box(t), AuditKeys: keys, Listener: listener, Workers: true, DemoLogin: true,
 		SlackHTTP: service.SlackHTTPClient(config.Slack), TuneSender: hurry, Getenv: source.Getenv,
 		Now: now, Log: slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelError})),

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"countersign/cmd/countersign/internal/envfile"
+	"countersign/internal/history"
 	"countersign/policy"
 )
 
@@ -31,18 +32,18 @@ type reloader struct {
 	// prepare is called before a new configuration takes effect.
 	prepare func(ctx context.Context, next *policy.Config)
 	// changed is called after each change.
-	changed func(before, after *policy.Config)
-	// record writes the result of a reload to the audit log.
-	record func(ctx context.Context, stream, typ string, data map[string]any)
-	log    *slog.Logger
+	changed func(after *policy.Config, changes history.Summary)
+	// record writes a refused reload to the audit log, and versions a successful one.
+	record   func(ctx context.Context, stream, typ string, data map[string]any)
+	versions *versionRecorder
+	log      *slog.Logger
 }
 
 // newReloader starts with initial, which is start plus the command-line overrides. From here on SIGHUP no longer ends
 // the process.
 func newReloader(from ConfigSource, start, initial *policy.Config, log *slog.Logger) *reloader {
 	r := &reloader{
-		source: from, start: start, startEnv: from.env, hangup: make(chan os.Signal, 1), log: log, prepare: func(context.Context, *policy.Config) {},
-		changed: func(_, _ *policy.Config) {}, record: func(context.Context, string, string, map[string]any) {},
+		source: from, start: start, startEnv: from.env, hangup: make(chan os.Signal, 1), log: log,
 	}
 	r.current.Store(initial)
 	signal.Notify(r.hangup, syscall.SIGHUP)
@@ -61,11 +62,13 @@ func (r *reloader) watch(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
+			r.versions.flush(ctx)
 			return
 		case <-r.hangup:
 			r.reload(ctx, "SIGHUP")
 			tried, last = r.source.read, r.source.read
 		case <-tick.C:
+			r.versions.flush(ctx)
 			now := r.source.fingerprint()
 			if now == last && now != tried {
 				r.reload(ctx, "files")
@@ -92,16 +95,19 @@ func (r *reloader) reload(ctx context.Context, why string) {
 		r.log.WarnContext(ctx, "some changed settings need a restart and are not in effect", slog.Any("needs_a_restart", fixed))
 	}
 	keepFixed(r.start, before, next)
+	changes, err := r.versions.reloaded(next, map[string]any{"prompted_by": why, "before": before.Digest, "files": configFiles(r.source.Path)})
+	if err != nil {
+		r.reject(ctx, err, why)
+		return
+	}
 	r.prepare(ctx, next)
 	r.current.Store(next)
 	r.log.LogAttrs(ctx, slog.LevelInfo, "configuration reloaded", append([]slog.Attr{
 		slog.String("prompted_by", why),
 		slog.String("old_policy", before.Digest), slog.String("new_policy", next.Digest),
-	}, diffConfigs(before, next).attrs()...)...)
-	r.record(ctx, configStream, configReloaded, map[string]any{
-		"prompted_by": why, "before": before.Digest, "policy": next.Digest, "files": configFiles(r.source.Path), "changes": diffConfigs(before, next).String(),
-	})
-	r.changed(before, next)
+	}, summaryAttrs(changes)...)...)
+	r.versions.flush(ctx)
+	r.changed(next, changes)
 }
 
 // reject logs every problem. The old configuration stays in effect.

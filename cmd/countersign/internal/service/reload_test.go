@@ -1,19 +1,15 @@
 package service
 
 import (
-	"encoding/base64"
-	"fmt"
 	"net/netip"
 	"net/url"
 	"os"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/approvals"
 	"countersign/policy"
 )
 
@@ -22,42 +18,6 @@ callers: [{name: bot, key_sha256: 2bb80d537b1da3e38bd30361aa855686bde0eacd7162fe
 upstreams: [{name: billing, base_url: "https://billing.example.com"}]
 rules: [{name: read-only, match: {upstream: billing, methods: [GET]}, action: allow}]
 `
-
-func rulesNamed(names ...string) (out []policy.Rule) {
-	for _, n := range names {
-		out = append(out, policy.Rule{Name: n, Action: approvals.ActionAllow})
-	}
-	return out
-}
-
-func TestChangesAreSaidByName(t *testing.T) {
-	t.Parallel()
-	before := &policy.Config{
-		Rules:  rulesNamed("a", "b", "c"),
-		Groups: []policy.Group{{Name: "security", Members: []string{"ana"}}},
-		People: []approvals.Person{{Name: "ana"}},
-	}
-	after := &policy.Config{
-		Rules:  rulesNamed("c", "b", "d"),
-		Groups: []policy.Group{{Name: "security", Members: []string{"ana", "bo"}}},
-		People: []approvals.Person{{Name: "ana"}, {Name: "bo"}},
-	}
-	after.Rules[1].Action = approvals.ActionDeny
-	require.Equal(t, "rules added: d; rules removed: a; rules changed: b; people added: bo; groups changed: security; rules reordered",
-		diffConfigs(before, after).String())
-	require.Equal(t, "no policy changes", diffConfigs(before, before).String())
-}
-
-func TestChangesOfAHugePolicyAreBounded(t *testing.T) {
-	t.Parallel()
-	var names []string
-	for i := range 1000 {
-		names = append(names, fmt.Sprintf("rule-%d", i))
-	}
-	said := diffConfigs(&policy.Config{}, &policy.Config{Rules: rulesNamed(names...)}).String()
-	require.Contains(t, said, "rule-19, and 980 more")
-	require.NotContains(t, said, "rule-20,")
-}
 
 func TestEgressIsNarrowedAtOnceAndWidenedByARestartOnly(t *testing.T) {
 	t.Parallel()
@@ -110,21 +70,4 @@ func TestReceiversAreToldWhereToReadAboutWhoCallsThem(t *testing.T) {
 	} {
 		require.Equal(t, want, documentationURL(policy.Server{PublicURL: public}))
 	}
-}
-
-func TestChangesOfSigningKeysAreSaidByTheirPublicHalves(t *testing.T) {
-	t.Parallel()
-	key := func(c string) string {
-		return "whsk_" + base64.StdEncoding.EncodeToString([]byte(strings.Repeat(c, 32)))
-	}
-	env := map[string]string{"ONE": key("1"), "TWO": key("2")}
-	load := func(keys string) *policy.Config {
-		c, err := policy.Parse("c.yaml", []byte(minimalConfig+"signing: {keys: ["+keys+"]}\n"), func(name string) string { return env[name] })
-		require.NoError(t, err)
-		return c
-	}
-	said := diffConfigs(load("env:ONE"), load("env:TWO, env:ONE")).String()
-	require.Regexp(t, `signing keys added: whpk_[A-Za-z0-9+/]+=$`, said)
-	require.NotContains(t, said, "whsk_")
-	require.NotContains(t, said, "removed")
 }

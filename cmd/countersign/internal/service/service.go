@@ -22,6 +22,7 @@ import (
 	"countersign/directory"
 	"countersign/egress"
 	"countersign/envelope"
+	"countersign/internal/history"
 	"countersign/internal/postgres/dbconns"
 	"countersign/internal/slack/webapi"
 	"countersign/jobs"
@@ -37,7 +38,7 @@ type Config struct {
 	Policy, Loaded *policy.Config
 	Source         ConfigSource
 	// Reloaded, if set, is called after each successful reload.
-	Reloaded    func(ConfigDiff)
+	Reloaded    func(history.Summary)
 	DatabaseURL string
 	// DatabaseDone is closed when the embedded database exits. It is nil for an external database, which may come back.
 	DatabaseDone <-chan struct{}
@@ -153,16 +154,22 @@ func New(ctx context.Context, c Config) (_ *Service, err error) {
 			return nil, err
 		}
 	}
+	settingsKey, err := s.Store.SettingsKey(ctx)
+	if err != nil {
+		return nil, err
+	}
+	s.config.versions = &versionRecorder{store: s.Store, key: settingsKey, log: c.Log}
 	s.config.prepare, s.config.changed, s.config.record = s.recordUpstreams, s.reloaded, s.recordEvent
 	return s, s.buildHandlers(ctx, current)
 }
 
 // reloaded applies a new configuration to the running components.
-func (s *Service) reloaded(before, after *policy.Config) {
+func (s *Service) reloaded(after *policy.Config, changes history.Summary) {
 	if s.slack != nil {
 		s.slack.reloaded(context.Background(), after.Slack)
 	}
 	s.recheckTickets()
+	s.people.PolicyChanged()
 	s.recordKeys(context.Background(), after)
 	select {
 	case s.configChanged <- struct{}{}:
@@ -170,7 +177,7 @@ func (s *Service) reloaded(before, after *policy.Config) {
 	}
 	s.reloadKeyset(context.Background(), after)
 	if s.cfg.Reloaded != nil {
-		s.cfg.Reloaded(diffConfigs(before, after))
+		s.cfg.Reloaded(changes)
 	}
 }
 
@@ -290,6 +297,8 @@ func (s *Service) Run(ctx context.Context) error {
 	defer background.Wait()
 	defer stopListening()
 	background.Go(func() { s.Store.Listen(listening) })
+	s.config.versions.loaded(s.config.snapshot(), configFiles(s.cfg.Source.Path))
+	s.config.versions.flush(ctx) // before the first ticket
 	background.Go(func() { s.config.watch(listening) })
 	s.heartbeat(ctx)
 	background.Go(func() { s.runHeartbeat(listening) })

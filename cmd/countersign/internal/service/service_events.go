@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/audit"
 	"countersign/policy"
 )
 
@@ -17,9 +18,9 @@ const recordTimeout = 10 * time.Second
 
 // Audit streams and event types for the service itself.
 const (
-	configStream   = "config"
-	configLoaded   = "config.loaded"
-	configReloaded = "config.reloaded"
+	configStream   = audit.ConfigStream
+	configLoaded   = audit.TypeConfigLoaded
+	configReloaded = audit.TypeConfigReloaded
 	configRefused  = "config.refused"
 
 	processStream  = "process"
@@ -42,10 +43,9 @@ func (s *Service) recordEvent(ctx context.Context, stream, typ string, data map[
 	}
 }
 
-// recordStart records the process start, its configuration and its keys.
+// recordStart records the process start and its keys.
 func (s *Service) recordStart(ctx context.Context) {
 	s.recordEvent(ctx, processStream, processStarted, map[string]any{"version": s.cfg.Version, "workers": s.cfg.Workers, "pid": os.Getpid()})
-	s.recordEvent(ctx, configStream, configLoaded, map[string]any{"policy": s.config.snapshot().Digest, "files": configFiles(s.cfg.Source.Path)})
 	s.recordKeys(ctx, s.config.snapshot())
 }
 

@@ -1,0 +1,83 @@
+package api
+
+import (
+	"context"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+
+	"github.com/labstack/echo/v4"
+
+	"countersign/api/internal/exchange"
+	"countersign/api/internal/stream"
+	"countersign/internal/web/problem"
+	"countersign/internal/web/ticketlist"
+	"countersign/policy"
+)
+
+// acceptTicketList chooses CSV for a client that accepts it and does not accept JSON.
+func (s *Server) acceptTicketList(operation string) echo.MiddlewareFunc {
+	return func(next echo.HandlerFunc) echo.HandlerFunc {
+		return func(c echo.Context) error {
+			accept := c.Request().Header.Get("Accept")
+			if accepts(accept, "application", "json") || namedQuality(accept, "text", "csv") <= 0 {
+				return acceptJSON(next)(c)
+			}
+			x := exchange.Of(c.Request().Context())
+			x.Export, x.Stream = csv.media, true // an export has no overall deadline
+			x.Reauthenticate = s.reauthenticator(c, x, operation)
+			return next(c)
+		}
+	}
+}
+
+// VisitListTicketsResponse writes the export.
+func (f streamed) VisitListTicketsResponse(w http.ResponseWriter) error { return f(w) }
+
+// exportTickets streams the console's spreadsheet. The export is recorded in the audit log before the first byte.
+func (o operations) exportTickets(ctx context.Context, x *exchange.Exchange, l listing, p ListTicketsParams) (ListTicketsResponseObject, error) {
+	switch {
+	case l.person == "":
+		return nil, problem.New(problem.NotAcceptable, "text/csv needs a personal key or token; a caller gets application/json")
+	case p.PageSize != "" || p.PageToken != "" || p.Wait != "" || l.waitingForMe:
+		return nil, problem.BadParameter("page_size", "an export has no pages and does not wait; leave out page_size, page_token, wait and waiting_for")
+	}
+	l.PreviewsFor, l.MayLag = l.person, true
+	filters := listFilters(p)
+	maps.DeleteFunc(filters, func(_ string, values []string) bool { return slices.Equal(values, []string{""}) || len(values) == 0 })
+	return streamed(func(w http.ResponseWriter) error {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		leave, err := o.gate.BeginWait(x.Client, cancel)
+		if err != nil {
+			return err
+		}
+		defer leave()
+		if err := o.recordExport(ctx, x, ticketlist.Exported, ticketlist.ExportEvent(filters)); err != nil {
+			return err
+		}
+		w.Header().Set("Cache-Control", "no-store")
+		w.Header().Set("Vary", "Accept")
+		export := ticketlist.Export{Store: o.store, Request: l.Request, Now: o.now(), ReadTimeout: stream.ReadTimeout, WriteTimeout: o.streamWrite}
+		err = export.WriteCSV(ctx, w, func() (*policy.Config, error) {
+			again, err := x.Reauthenticate(ctx)
+			if err != nil || l.Viewer == "" && !again.SeesAll() {
+				return nil, errAccessRevoked
+			}
+			return again.Config, nil
+		})
+		if err != nil { // a partial export must not look complete
+			x.Abort, x.WriteErr = true, err
+		}
+		return nil
+	}), nil
+}
+
+// listFilters returns the filters of a list by their names.
+func listFilters(p ListTicketsParams) url.Values {
+	return url.Values{
+		"q": {p.Q}, "state": p.State, "rule": {p.Rule}, "upstream": {p.Upstream}, "caller": {p.Caller}, "person": {p.Person}, "path": {p.Path},
+		"created_after": {p.CreatedAfter}, "created_before": {p.CreatedBefore},
+	}
+}

@@ -1,0 +1,145 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	"countersign/approvals"
+	"countersign/cmd/countersign/internal/term"
+	"countersign/db"
+	"countersign/internal/history"
+	"countersign/internal/text/termtext"
+)
+
+type policyApproversCmd struct {
+	databaseFlags
+	At  string `help:"The time to ask about: a time, a date (its start, in UTC), or an age (12h, 7d). Default: now." placeholder:"TIME"`
+	CSV bool   `help:"Print CSV that is safe to open in a spreadsheet." name:"csv"`
+}
+
+// Help is shown below the flags.
+func (policyApproversCmd) Help() string {
+	return `Lists who could approve or break the glass under each rule and stage, and through which group, as
+far as the service knew at that time. For a schedule or a manager, it names that source.
+
+  countersign policy approvers --at 2026-03-03T12:00:00Z --csv > approvers.csv
+
+` + historyHelp
+}
+
+// Run prints the approvers.
+func (c policyApproversCmd) Run(env environment) error {
+	at, err := c.time(env.now())
+	if err != nil {
+		return usageError{err}
+	}
+	in, from, loads, err := c.openHistory(env)
+	if err != nil {
+		return err
+	}
+	defer in.close()
+	report, err := readApprovers(env, from, loads, at)
+	if err != nil {
+		return err
+	}
+	text := report.table(stdoutStyle(env))
+	if c.CSV {
+		text = report.csv()
+	}
+	_, err = io.WriteString(env.stdout, text)
+	return err
+}
+
+// time returns the time of --at, or zero for now.
+func (c policyApproversCmd) time(now time.Time) (time.Time, error) {
+	if c.At == "" {
+		return time.Time{}, nil
+	}
+	at, err := parseTime("--at", c.At, now)
+	if err == nil && at.After(now.Add(time.Minute)) { // clocks differ a little
+		err = errors.New("--at is in the future. To try a later time, use countersign policy explain --at")
+	}
+	return at, err
+}
+
+// approversReport lists who could approve at a time.
+type approversReport struct {
+	at       time.Time
+	load     db.ConfigLoad
+	revision string
+	rows     []history.Approver
+	// names shows the people who are not listed.
+	names approvals.Directory
+}
+
+func readApprovers(env environment, from db.ConfigHistory, loads []db.ConfigLoad, at time.Time) (r approversReport, err error) {
+	r.at = env.now()
+	if began := loads[0].Since; !at.IsZero() {
+		r.at, loads = at, slices.DeleteFunc(loads, func(l db.ConfigLoad) bool { return l.Since.After(at) })
+		if len(loads) == 0 {
+			return r, fmt.Errorf("%s is before the history began, at %s. Who could approve then is not known", formatInstant(at), formatInstant(began))
+		}
+	}
+	r.load = loads[len(loads)-1]
+	settings, err := from.Settings(env.ctx, r.load.Version)
+	if err != nil {
+		return r, err
+	}
+	if settings == nil {
+		return r, fmt.Errorf("version %.12s was in force at %s, but its settings were deleted", r.load.Version, formatInstant(r.at))
+	}
+	groups, err := from.GroupMembers(env.ctx, at)
+	if err != nil {
+		return r, err
+	}
+	if r.names.SlackNames, err = from.SlackNames(env.ctx); err != nil {
+		return r, err
+	}
+	r.revision = history.Revision(settings)
+	r.rows, err = history.Approvers(settings, groups, r.at)
+	return r, err
+}
+
+func (r approversReport) cells(a history.Approver) []string {
+	rule := a.Rule
+	if a.Run {
+		rule = "run " + rule
+	}
+	return []string{rule, a.Stage, a.Needs, r.names.DisplayName(a.Person), a.Group, r.names.WithNames(a.Note)}
+}
+
+func (r approversReport) table(p term.Style) string {
+	rows := [][]string{{"RULE", "STAGE", "NEEDS", "PERSON", "GROUP", "NOTE"}}
+	for _, a := range r.rows {
+		cells := r.cells(a)
+		for i := range cells {
+			cells[i] = term.Line(cells[i])
+		}
+		rows = append(rows, cells)
+	}
+	head := fmt.Sprintf("At %s, %s was in force, since %s.\n", formatInstant(r.at), versionName(r.load.Version, r.revision), formatInstant(r.load.Since))
+	return head + "No one can approve their own request, or that of a caller they own.\n\n" + term.Columns("", rows, func(row, _ int, text string) string {
+		if row == 0 {
+			return p.Bold(text)
+		}
+		return text
+	})
+}
+
+func (r approversReport) csv() string {
+	var b strings.Builder
+	b.WriteString("\ufeffrule,stage,needs,person,group,note,stored_name,at,version\r\n") // without the byte order mark, Excel does not read UTF-8
+	for _, a := range r.rows {
+		cells := append(r.cells(a), a.Person)
+		for i := range cells {
+			cells[i] = termtext.CSVText(termtext.Escape(cells[i]))
+		}
+		cells = append(cells, termtext.CSVField(formatInstant(r.at)), termtext.CSVField(r.load.Version))
+		b.WriteString(strings.Join(cells, ",") + "\r\n")
+	}
+	return b.String()
+}

@@ -1,0 +1,155 @@
+package console
+
+import (
+	"encoding/json"
+	"maps"
+	"net/http"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/goccy/go-yaml"
+
+	"countersign/db"
+	"countersign/internal/history"
+)
+
+const (
+	historyPath = "/console/policies/history"
+	// entriesPerPage is small, because each entry compares two whole versions.
+	entriesPerPage = 20
+)
+
+// historyPage lists the versions of the configuration, newest first.
+type historyPage struct {
+	Entries []history.Entry
+	// Older is the address of the next page, or "".
+	Older string
+}
+
+func (v *visit) policyHistory() error {
+	from := v.c.Store.ConfigHistory()
+	loads, err := from.Loads(v.ctx())
+	if err != nil {
+		return err
+	}
+	if text := v.r.URL.Query().Get("before"); text != "" {
+		before, err := strconv.ParseInt(text, 10, 64)
+		if err != nil {
+			return errForm
+		}
+		loads = slices.DeleteFunc(loads, func(l db.ConfigLoad) bool { return l.Sequence >= before })
+	}
+	var page historyPage
+	for entry, err := range history.Entries(v.ctx(), from, loads) {
+		if err != nil {
+			return err
+		}
+		page.Entries = append(page.Entries, entry)
+		if len(page.Entries) == entriesPerPage && len(loads) > entriesPerPage {
+			page.Older = historyPath + "?before=" + strconv.FormatInt(entry.Sequence, 10)
+			break
+		}
+	}
+	return v.render(http.StatusOK, "policy_history", page)
+}
+
+// versionPage shows the settings of one version.
+type versionPage struct {
+	Version, Revision string
+	// Ticket is the ticket that was submitted under it, or "".
+	Ticket string
+	// Sections is empty if the version is not stored.
+	Sections []versionSection
+}
+
+// versionSection is a section of the configuration, as lines of YAML.
+type versionSection struct {
+	Name  string
+	Lines []string
+}
+
+// sectionOrder lists the sections that an auditor wants first. The others follow by name.
+var sectionOrder = []string{"rules", "runs", "groups", "people"}
+
+func (v *visit) policyVersion() error {
+	return v.renderVersion(versionPage{Version: v.r.PathValue("version")})
+}
+
+// ticketRules shows the version under which a ticket was submitted.
+func (v *visit) ticketRules() error {
+	t, err := v.c.Store.Ticket(v.ctx(), db.Ref{ID: v.r.PathValue("id")})
+	if err != nil {
+		return err
+	}
+	version, err := v.c.Store.VersionOfTicket(v.ctx(), t.ID)
+	if err != nil {
+		return err
+	}
+	return v.renderVersion(versionPage{Version: version, Ticket: t.ID})
+}
+
+func (v *visit) renderVersion(page versionPage) error {
+	if !versionPattern.MatchString(page.Version) {
+		page.Version = ""
+	}
+	settings, err := v.c.Store.ConfigHistory().Settings(v.ctx(), page.Version)
+	switch {
+	case err != nil:
+		return err
+	case settings == nil && page.Ticket == "":
+		return v.render(http.StatusNotFound, "policy_version", page)
+	case settings == nil:
+		return v.render(http.StatusOK, "policy_version", page)
+	}
+	var sections map[string]json.RawMessage
+	if err := json.Unmarshal(settings, &sections); err != nil {
+		return err
+	}
+	page.Revision = history.Revision(settings)
+	for _, name := range slices.Concat(sectionOrder, slices.Sorted(maps.Keys(sections))) {
+		if sections[name] == nil || name == "revision" {
+			continue
+		}
+		text, err := sectionYAML(sections[name])
+		if err != nil {
+			return err
+		}
+		page.Sections = append(page.Sections, versionSection{name, strings.Split(strings.TrimSpace(text), "\n")})
+		delete(sections, name)
+	}
+	return v.render(http.StatusOK, "policy_version", page)
+}
+
+var versionPattern = regexp.MustCompile(`^[0-9a-f]{64}$`)
+
+func sectionYAML(section json.RawMessage) (string, error) {
+	var value any
+	if err := json.Unmarshal(section, &value); err != nil {
+		return "", err
+	}
+	text, err := yaml.MarshalWithOptions(namesFirst(value), yaml.AutoInt())
+	return string(text), err
+}
+
+// namesFirst orders the fields of each object by key, with the name first.
+func namesFirst(value any) any {
+	switch v := value.(type) {
+	case []any:
+		for i := range v {
+			v[i] = namesFirst(v[i])
+		}
+	case map[string]any:
+		var fields yaml.MapSlice
+		for _, key := range slices.Sorted(maps.Keys(v)) {
+			at := len(fields)
+			if key == "name" {
+				at = 0
+			}
+			fields = slices.Insert(fields, at, yaml.MapItem{Key: key, Value: namesFirst(v[key])})
+		}
+		return fields
+	}
+	return value
+}
