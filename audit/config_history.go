@@ -85,6 +85,7 @@ func (h *historyCheck) configEvent(x *parsedEvent, faulty bool) {
 	key := rowKey{x.row.Stream, x.row.Seq}
 	var data struct {
 		Version  string   `json:"version"`
+		Policy   string   `json:"policy"`
 		Versions []string `json:"versions"`
 	}
 	if faulty || json.Unmarshal(x.record.Data, &data) != nil {
@@ -103,6 +104,7 @@ func (h *historyCheck) configEvent(x *parsedEvent, faulty bool) {
 		}
 		h.readers[configHistoryView].expect(key, viewRow{
 			"sequence": key.seq, "since": BundleTime(x.record.At), "version": data.Version, "cause": cause, "host": orNull(x.record.Actor.Name),
+			"policy_digest": orNull(data.Policy),
 		})
 	}
 	if data.Version != "" {

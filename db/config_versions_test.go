@@ -47,6 +47,24 @@ func TestHistoryHasEachTimeThatAnotherVersionCameIntoForce(t *testing.T) {
 	require.ErrorContains(t, err, "was changed in the database")
 }
 
+func TestHistoryIsOutdatedOnceTheProcessOfItsLastVersionHasStopped(t *testing.T) {
+	t.Parallel()
+	f := setup(t)
+	outdated := func(version string, gone time.Duration) bool {
+		is, err := f.store.VersionOutdated(t.Context(), version, gone)
+		require.NoError(t, err)
+		return is
+	}
+	require.True(t, outdated("mine", time.Hour), "a restore has removed the load")
+	mine, other := noteVersion(t, f, "mine", "a"), noteVersion(t, f, "other", "b")
+	require.False(t, outdated(mine, time.Hour), "the other process may not have reported itself yet")
+	require.False(t, outdated(other, 0))
+	require.True(t, outdated(mine, 0))
+	require.NoError(t, f.store.ReportProcess(t.Context(), db.Process{ID: db.NewProcessID(), Host: "host-other", Config: "b"}))
+	exec(t, superuser(t, f.url), `UPDATE processes SET seen_at = now() + interval '1 hour'`)
+	require.False(t, outdated(mine, 0))
+}
+
 func TestE2ERetentionKeepsTheVersionsThatAreNeeded(t *testing.T) {
 	t.Parallel()
 	f := setup(t)

@@ -24,9 +24,11 @@ GRANT SELECT, INSERT, UPDATE (sealed) ON config_fingerprint_key TO countersign_a
 CREATE INDEX IF NOT EXISTS service_events_groups ON service_events (stream, seq DESC) WHERE type = 'group.changed';
 
 CREATE OR REPLACE VIEW audit.config_history WITH (security_barrier) AS
-SELECT l.seq AS sequence, l.at AS since, l.version, CASE l.type WHEN 'config.loaded' THEN 'start' ELSE 'reload' END AS cause, nullif(l.actor_name, '') AS host
+SELECT l.seq AS sequence, l.at AS since, l.version, CASE l.type WHEN 'config.loaded' THEN 'start' ELSE 'reload' END AS cause, nullif(l.actor_name, '') AS host,
+    l.policy_digest
 FROM (
-    SELECT s.seq, s.at, s.type, s.actor_name, s.data->>'version' AS version, lag(s.data->>'version') OVER (ORDER BY s.seq) AS previous
+    SELECT s.seq, s.at, s.type, s.actor_name, s.data->>'policy' AS policy_digest, s.data->>'version' AS version,
+        lag(s.data->>'version') OVER (ORDER BY s.seq) AS previous
     FROM public.service_events s
     WHERE s.stream = 'config' AND s.type IN ('config.loaded', 'config.reloaded') AND s.seq IS NOT NULL AND s.data->>'version' IS NOT NULL
 ) l WHERE l.version IS DISTINCT FROM l.previous;
@@ -36,6 +38,7 @@ COMMENT ON COLUMN audit.config_history.since IS 'When the first process began to
 COMMENT ON COLUMN audit.config_history.version IS 'The version, as in audit.config_versions.';
 COMMENT ON COLUMN audit.config_history.cause IS 'start or reload.';
 COMMENT ON COLUMN audit.config_history.host IS 'The host of that process.';
+COMMENT ON COLUMN audit.config_history.policy_digest IS 'As in audit.tickets. Versions that differ only in their revision, keys or limits share it.';
 
 -- The join with the events hides the versions from a login that is limited to some callers.
 CREATE OR REPLACE VIEW audit.config_versions WITH (security_barrier) AS

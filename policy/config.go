@@ -60,8 +60,8 @@ type Config struct {
 	notEnrolled map[string]string // by Slack ID; see EnrollRefusal
 	holders     map[string]int    // by mailbox: the index of its person; nil without HasUnlistedPeople
 
-	oldPolicyDigest string    // see oldDigest
-	due             time.Time // set in the copy that AtSend plans with
+	oldPolicyDigest string      // see oldDigest
+	otherTimes      []time.Time // see alsoAt
 }
 
 // Group is a named set of people: Members, the members of a Slack user group, or those on call in PagerDuty.

@@ -57,33 +57,45 @@ func (r Rule) OwnTimes() (expiresIn, executeWithin time.Duration) {
 	return expiresIn, executeWithin
 }
 
-// withDueStages returns today's plan for a ticket, with the rules with continue that match now.
-func (c *Config) withDueStages(today approvals.Plan, t approvals.Ticket, now time.Time) approvals.Plan {
+// alsoAt returns a configuration whose plans also have the rules with continue and stages that match a call at another time.
+func (c *Config) alsoAt(at time.Time) *Config {
 	if len(c.rules.continuing) == 0 {
-		return today
+		return c
 	}
-	at := *c
-	at.due = now
-	due := at.today(t)
-	// An added rule's times must not expire a ticket before that rule's approvers were asked.
-	due.ExpiresIn = today.ExpiresIn
-	if t.Plan.Round == 0 {
-		due.ExecuteWithin = today.ExecuteWithin
-	}
-	return due
+	out := *c
+	out.otherTimes = append(slices.Clone(c.otherTimes), at)
+	return &out
 }
 
-// addedWhenDue returns the rules with continue and stages that match a call at c.due.
-func (c *Config) addedWhenDue(q *cel.Input, upstream Upstream, path []string) []addedMatch {
-	if c.due.IsZero() {
+// addedAtOtherTimes returns the rules that [Config.alsoAt] adds to a call.
+func (c *Config) addedAtOtherTimes(q *cel.Input, upstream Upstream, path []string) (out []addedMatch) {
+	if !c.rules.timed {
 		return nil
 	}
-	then := &cel.Input{
-		Caller: q.Caller, Owners: q.Owners, PeopleNamed: q.PeopleNamed, OnBehalfOf: q.OnBehalfOf, Call: q.Call, Tool: q.Tool, Operation: q.Operation, Now: c.due,
+	for _, at := range c.otherTimes {
+		then := &cel.Input{
+			Caller: q.Caller, Owners: q.Owners, PeopleNamed: q.PeopleNamed, OnBehalfOf: q.OnBehalfOf, Call: q.Call, Tool: q.Tool, Operation: q.Operation, Now: at,
+		}
+		out = append(out, c.matchRules(then, upstream, path).added...)
 	}
-	return slices.DeleteFunc(c.matchRules(then, upstream, path).added, func(x addedMatch) bool {
+	return slices.DeleteFunc(out, func(x addedMatch) bool {
 		return x.rule < 0 || !c.Rules[x.rule].Continue || c.Rules[x.rule].Action != approvals.ActionApprove
 	})
+}
+
+// keepTicketTimes undoes how rules with continue have shortened the times of today's plan for a ticket. Those that the
+// ticket had at its submit are in its own deadlines. The others must not expire it before their approvers were asked.
+func (c *Config) keepTicketTimes(today *approvals.Plan, t approvals.Ticket) {
+	if today.Addition == nil {
+		return
+	}
+	exact := slices.IndexFunc(c.Rules, func(r Rule) bool { return r.Name == exactRuleOf(*today) })
+	deciding := slices.DeleteFunc(c.rulesOf(*today), func(r Rule) bool { return r.Continue || r.Action != approvals.ActionApprove })
+	expiresIn, executeWithin := shortestTimes(deciding, c.Rules[exact])
+	today.ExpiresIn = max(today.ExpiresIn, expiresIn)
+	if t.Plan.Round == 0 {
+		today.ExecuteWithin = max(today.ExecuteWithin, executeWithin)
+	}
 }
 
 // checkOrder warns about rules that do not guard where they stand.

@@ -1,6 +1,7 @@
 package policy_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -61,6 +62,31 @@ func TestAFreezeShortensOnlyTheTimesThatItStates(t *testing.T) {
 		require.Equal(t, want, [4]time.Duration{asks.ExpiresIn, asks.ExecuteWithin, allows.ExpiresIn, allows.ExecuteWithin}, stated)
 		require.Equal(t, `Rule "emergency" was added: the books are closed.`, asks.Reason)
 	}
+}
+
+func TestACallCanBeScheduledIntoAndOutOfAFreeze(t *testing.T) {
+	t.Parallel()
+	begins, ends := noon.Add(time.Hour), noon.Add(3*time.Hour)
+	when := fmt.Sprintf(`match: {when: 'now >= timestamp("%s") && now < timestamp("%s")'}`, begins.Format(time.RFC3339), ends.Format(time.RFC3339))
+	c := doubtful(t, "generic", "", "{name: emergency, continue: true, "+when+", "+needsDee+"}", "{name: keys, match: {}, "+needsTwo+"}")
+	bot, _ := c.Caller("bot")
+	for _, times := range [][2]time.Time{{noon, begins}, {begins, ends}} {
+		require.Equal(t, []string{"two", "emergency: duty"}, stageNames(c.PlanAt(bot, "", wire("POST /keys"), times[0], times[1])))
+		require.Equal(t, []string{"two", "emergency: duty"}, stageNames(c.ExplainSubmit(bot, "", wire("POST /keys"), times[0], times[1]).Plan))
+	}
+	require.Equal(t, []string{"two"}, stageNames(c.PlanAt(bot, "", wire("POST /keys"), noon, ends)))
+}
+
+func TestAFreezeFromAReloadDoesNotExpireATicketThatWaits(t *testing.T) {
+	t.Parallel()
+	c := doubtful(t, "generic", "", "{name: emergency, continue: true, expires_in: 1m, execute_within: 1m, match: {}, "+needsDee+"}",
+		"{name: keys, match: {}, expires_in: 5d, "+needsTwo+"}")
+	ticket := approvals.Ticket{Caller: "bot", Call: wire("POST /keys"), CreatedAt: noon}
+	due := c.AtSend(ticket, noon.Add(time.Hour))
+	require.Equal(t, []time.Duration{120 * time.Hour, 15 * time.Minute}, []time.Duration{due.ExpiresIn, due.ExecuteWithin})
+	ticket.Plan.Round = 1 // the freeze's approvers were asked
+	due = c.AtSend(ticket, noon.Add(time.Hour))
+	require.Equal(t, []time.Duration{120 * time.Hour, time.Minute}, []time.Duration{due.ExpiresIn, due.ExecuteWithin})
 }
 
 func TestARuleWithoutStagesAddsToAWholeUpstream(t *testing.T) {

@@ -95,6 +95,9 @@ func (c *Config) Explain(caller Caller, onBehalfOf string, call approvals.Call, 
 }
 
 func (c *Config) explain(caller Caller, onBehalfOf string, call approvals.Call, now, notBefore time.Time) Explanation {
+	if notBefore.After(now) {
+		c = c.alsoAt(notBefore)
+	}
 	q := c.input(caller, onBehalfOf, call, now)
 	q.CacheResults()
 	plan, budgeted := c.explainBudgets(caller, q, notBefore)

@@ -61,7 +61,7 @@ func (c *Config) plan(caller Caller, q *cel.Input) approvals.Plan {
 		plan.Reason = q.Operation.Refusal
 	default:
 		m = c.matchRules(q, upstream, path)
-		m.added = append(m.added, c.addedWhenDue(q, upstream, path)...)
+		m.added = append(m.added, c.addedAtOtherTimes(q, upstream, path)...)
 		c.applyRules(&plan, m, q)
 	}
 	c.redact(&plan, c.rulesIn(m), &q.Operation, call.Upstream)
@@ -112,9 +112,9 @@ func (c *Config) Today(t approvals.Ticket) approvals.Plan {
 // submitted now, as during a freeze, it returns that denial. A rule with continue that matches now adds its stages.
 // Time never takes a stage away.
 func (c *Config) AtSend(t approvals.Ticket, now time.Time) approvals.Plan {
-	today := c.Today(t)
+	today := c.alsoAt(now).Today(t)
+	c.keepTicketTimes(&today, t)
 	if c.rules.timed && today.Action != approvals.ActionDeny {
-		today = c.withDueStages(today, t, now)
 		t.CreatedAt, t.NotBefore = now, time.Time{}
 		if then := c.today(t); then.Action == approvals.ActionDeny {
 			today = then

@@ -10,8 +10,8 @@ import (
 
 // PlanAt is [Config.Plan] for a call that is sent no earlier than notBefore. When notBefore is later
 // than now, conditions are evaluated at both times. If they select different rules or actions the
-// call is denied, so that a daytime rule cannot approve a call that runs at night. Working hours
-// and everything else use now.
+// call is denied, so that a daytime rule cannot approve a call that runs at night. A rule with continue
+// adds its stages if it matches at either time. Working hours and everything else use now.
 func (c *Config) PlanAt(caller Caller, onBehalfOf string, call approvals.Call, now, notBefore time.Time) approvals.Plan {
 	return denyUnapprovable(c.planAt(caller, onBehalfOf, call, now, notBefore), call)
 }
@@ -19,12 +19,13 @@ func (c *Config) PlanAt(caller Caller, onBehalfOf string, call approvals.Call, n
 // planAt is [Config.PlanAt] for a call that may already have its approvals. A redaction that was added since does not
 // deny it.
 func (c *Config) planAt(caller Caller, onBehalfOf string, call approvals.Call, now, notBefore time.Time) approvals.Plan {
-	plan := c.plan(caller, c.input(caller, onBehalfOf, call, now))
 	if !notBefore.After(now) {
-		return plan
+		return c.plan(caller, c.input(caller, onBehalfOf, call, now))
 	}
-	then := c.plan(caller, c.input(caller, onBehalfOf, call, notBefore))
-	if then.Rule == plan.Rule && then.Action == plan.Action && slices.Equal(then.Rules, plan.Rules) {
+	plan := c.alsoAt(notBefore).plan(caller, c.input(caller, onBehalfOf, call, now))
+	then := c.alsoAt(now).plan(caller, c.input(caller, onBehalfOf, call, notBefore))
+	sameRules := exactRuleOf(then) == exactRuleOf(plan) && slices.Equal(sorted(then.Rules), sorted(plan.Rules))
+	if sameRules && then.Action == plan.Action && (then.Rule == plan.Rule || plan.Addition != nil) {
 		return plan
 	}
 	plan.Reason = fmt.Sprintf("the policy says something else at not_before: %s now, %s then; submit the call closer to that time",

@@ -15,6 +15,8 @@ type Approver struct {
 	// Rule is the name of a rule, or of a run if Run is set.
 	Rule string
 	Run  bool
+	// Adds is set if the rule has continue, so that its stages come besides those of the rule that decides.
+	Adds bool
 	// Stage is the name of a stage, or [BreakGlass]. It is "" for a rule that allows.
 	Stage string
 	// Needs says how many approvals the stage needs from this set of people, or after which escalation they are asked.
@@ -48,10 +50,11 @@ type group struct {
 }
 
 type rule struct {
-	Name   string
-	Action approvals.Action
-	Budget json.RawMessage
-	Stages []struct {
+	Name     string
+	Action   approvals.Action
+	Budget   json.RawMessage
+	Continue bool
+	Stages   []struct {
 		Name     string
 		Need     []approvals.ApproverSet
 		Escalate []struct {
@@ -73,7 +76,7 @@ func Approvers(settings []byte, recorded map[string]audit.GroupMembers, at time.
 	}
 	l := newListing(v, recorded, at)
 	for _, r := range v.Rules {
-		l.addRule(Approver{Rule: r.Name}, r)
+		l.addRule(Approver{Rule: r.Name, Adds: r.Continue}, r)
 	}
 	for _, r := range v.Runs {
 		l.addRule(Approver{Rule: r.Name, Run: true}, r)
@@ -110,6 +113,9 @@ func newListing(v version, recorded map[string]audit.GroupMembers, at time.Time)
 			sources[g.Name] = "the members of the Slack user group " + g.UserGroup + ", which were not known yet"
 		default:
 			dir.Groups[g.Name] = members.People
+			if len(members.People) == 0 && len(members.Accounts) > 0 {
+				sources[g.Name] = "no one: no member of the Slack user group " + g.UserGroup + " counted. countersign doctor says why one does not"
+			}
 			for _, person := range members.People {
 				if g.Enroll && strings.HasPrefix(person, "slack:") {
 					dir.People[person] = approvals.Person{Name: person}
@@ -169,7 +175,10 @@ func (l *listing) addNames(base Approver, names []string) {
 			l.addPerson(row, person)
 		}
 		if len(l.rows) == before {
-			row.Note = "no one: " + name + " is empty, inactive or away"
+			row.Note = "no one: " + name + " was inactive or away"
+			if row.Group != "" {
+				row.Note = "no one: the group had no active member who was present"
+			}
 			l.rows = append(l.rows, row)
 		}
 	}

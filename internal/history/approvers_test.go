@@ -43,6 +43,6 @@ func TestApprovers(t *testing.T) {
 	require.Contains(t, later, "refund|first|1 of finance|bo|finance|")
 	require.Equal(t, []string{
 		"refund|second|1 of support|ana|support|", "refund|second|1 of support|slack:U0SAM|support|",
-		"refund|(break glass)|1 alone|bo||", "deploy|s|1 of dee|||no one: dee is empty, inactive or away",
+		"refund|(break glass)|1 alone|bo||", "deploy|s|1 of dee|||no one: dee was inactive or away",
 	}, later[6:])
 }

@@ -92,6 +92,16 @@ func (s *Store) VersionOfTicket(ctx context.Context, id string) (version string,
 	return version, historyError("find the configuration of a ticket", err)
 }
 
+// VersionOutdated reports whether the history has another version in force than this one, although the process that loaded
+// it has not been running for the given time. That also happens if a restore has removed the last load.
+func (s *Store) VersionOutdated(ctx context.Context, version string, gone time.Duration) (outdated bool, err error) {
+	err = s.pool.QueryRow(ctx, `SELECT coalesce((
+		SELECT e.data->>'version' <> $1 AND e.at < now() - $2::interval AND NOT EXISTS (
+			SELECT FROM processes p WHERE p.host = e.actor_name AND p.config = e.data->>'policy' AND p.seen_at > now() - $2::interval)
+		FROM service_events e WHERE e.stream = 'config' AND e.data ? 'version' ORDER BY e.seq DESC LIMIT 1), true)`, version, gone).Scan(&outdated)
+	return outdated, historyError("compare the history with this process's configuration", err)
+}
+
 func historyError(doing string, err error) error {
 	switch {
 	case err == nil:

@@ -39,8 +39,8 @@ func NewRow(t approvals.Ticket, config *policy.Config, now time.Time) Row {
 		}
 		if !d.Lapsed() {
 			*to = append(*to, decider(d, config))
+			row.BrokeGlass = row.BrokeGlass || d.Verdict == approvals.GlassBroken
 		}
-		row.BrokeGlass = row.BrokeGlass || d.Verdict == approvals.GlassBroken
 	}
 	row.Approved, row.Denied = strings.Join(approved, ", "), strings.Join(denied, ", ")
 	switch {

@@ -109,6 +109,9 @@ func (r approversReport) cells(a history.Approver) []string {
 	if a.Run {
 		rule = "run " + rule
 	}
+	if a.Adds {
+		a.Needs += ", besides the rule that decides"
+	}
 	return []string{rule, a.Stage, a.Needs, r.names.DisplayName(a.Person), a.Group, r.names.WithNames(a.Note)}
 }
 

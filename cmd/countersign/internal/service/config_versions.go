@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 
+	"countersign/audit"
 	"countersign/db"
 	"countersign/internal/history"
 	"countersign/policy"
@@ -46,6 +47,16 @@ func (v *versionRecorder) reloaded(config *policy.Config, data map[string]any) (
 	data["policy"], data["changes"] = config.Digest, summary.String()
 	v.settings, v.pending = settings, append(v.pending, versionEvent{configReloaded, settings, data})
 	return summary, nil
+}
+
+// reclaim queues an event for the version in force, if the history still has that of a process which has stopped.
+func (v *versionRecorder) reclaim(ctx context.Context, config *policy.Config) {
+	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
+	defer cancel()
+	outdated, err := v.store.VersionOutdated(ctx, audit.VersionDigest(v.settings), db.ProcessSeen)
+	if err == nil && outdated && len(v.pending) == 0 { // after an error, the next call checks again
+		v.pending = append(v.pending, versionEvent{configReloaded, v.settings, map[string]any{"prompted_by": "an outdated history", "policy": config.Digest}})
+	}
 }
 
 // flush writes the queued events. After an error, the next call tries again.

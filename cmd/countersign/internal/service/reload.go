@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"countersign/cmd/countersign/internal/envfile"
+	"countersign/db"
 	"countersign/internal/history"
 	"countersign/policy"
 )
@@ -58,6 +59,8 @@ func (r *reloader) snapshot() *policy.Config { return r.current.Load() }
 func (r *reloader) watch(ctx context.Context) {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
+	compare := time.NewTicker(db.ProcessSeen)
+	defer compare.Stop()
 	tried, last := r.source.read, r.source.read
 	for {
 		select {
@@ -67,6 +70,8 @@ func (r *reloader) watch(ctx context.Context) {
 		case <-r.hangup:
 			r.reload(ctx, "SIGHUP")
 			tried, last = r.source.read, r.source.read
+		case <-compare.C:
+			r.versions.reclaim(ctx, r.snapshot())
 		case <-tick.C:
 			r.versions.flush(ctx)
 			now := r.source.fingerprint()

@@ -1,0 +1,23 @@
+package ticketlist_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"countersign/approvals"
+	"countersign/internal/web/ticketlist"
+	"countersign/policy"
+)
+
+func TestRowNamesOnlyTheDecisionsThatCount(t *testing.T) {
+	t.Parallel()
+	row := ticketlist.NewRow(approvals.Ticket{Decisions: []approvals.Decision{
+		{Person: "mo", Verdict: approvals.GlassBroken, LapsedAt: time.Unix(1, 0)},
+		{Person: "ana", Verdict: approvals.Approve},
+		{Person: "cy", For: "bo", Verdict: approvals.Approve},
+	}}, &policy.Config{}, time.Unix(2, 0))
+	require.Equal(t, "ana, cy for bo", row.Approved)
+	require.False(t, row.BrokeGlass)
+}
