@@ -21,7 +21,7 @@ import (
 
 // settingNames has the fields whose key in the configuration is not their Go name. "key=text" is for a true value that
 // is written as text. "-" leaves out a field that follows from others.
-var settingNames = map[string]string{
+var settingNames = map[string]string{ //nolint:gosec // names of settings, not credentials
 	"Rule.KeyRequired": "idempotency_key=required", "Match.Tools": "tool", "Match.Operations": "operation",
 	"Preview.NoIfMatch": "if_match=false", "Budget.Hidden": "-", "Stage.Assurance": "-", "BreakGlass.Assurance": "-", "Group.PagerDutySchedule": "pagerduty",
 	"Caller.Origins": "-", "Caller.Logins": "login", "Caller.Endpoints": "origins", "Caller.AlertChannel": "alert", "CallerKey.Hash": "sha256",
