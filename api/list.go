@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -101,6 +102,14 @@ type listing struct {
 	waitingForMe bool
 	// empty means that no ticket can match.
 	empty bool
+}
+
+// listFilters returns the filters of a list by their names.
+func listFilters(p ListTicketsParams) url.Values {
+	return url.Values{
+		"q": {p.Q}, "state": p.State, "rule": {p.Rule}, "upstream": {p.Upstream}, "caller": {p.Caller}, "person": {p.Person}, "path": {p.Path},
+		"created_after": {p.CreatedAfter}, "created_before": {p.CreatedBefore},
+	}
 }
 
 func listingOf(x *exchange.Exchange, p ListTicketsParams) (listing, error) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 	"net/http"
-	"net/url"
 	"slices"
 
 	"github.com/labstack/echo/v4"
@@ -72,12 +71,4 @@ func (o operations) exportTickets(ctx context.Context, x *exchange.Exchange, l l
 		}
 		return nil
 	}), nil
-}
-
-// listFilters returns the filters of a list by their names.
-func listFilters(p ListTicketsParams) url.Values {
-	return url.Values{
-		"q": {p.Q}, "state": p.State, "rule": {p.Rule}, "upstream": {p.Upstream}, "caller": {p.Caller}, "person": {p.Person}, "path": {p.Path},
-		"created_after": {p.CreatedAfter}, "created_before": {p.CreatedBefore},
-	}
 }
