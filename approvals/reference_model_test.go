@@ -483,10 +483,10 @@ func (b *reference) satisfies(today approvals.Plan, broken string) bool {
 	return broken == "" && other.standsAs(today) || other.pool(today)
 }
 
-// standsAs reports whether the last round has a plan's stages, and is met.
+// standsAs reports whether the last round begins with a plan's stages, and meets them.
 func (b *reference) standsAs(today approvals.Plan) bool {
 	last := slices.IndexFunc(b.steps, func(s step) bool { return s.round == b.round })
-	if last < 0 || len(b.steps)-last != len(today.Stages) {
+	if last < 0 || len(b.steps)-last < len(today.Stages) {
 		return false
 	}
 	for i, s := range today.Stages {
