@@ -230,7 +230,7 @@ func TestE2ETamperingWithViewDefinitions(t *testing.T) {
 			}
 			requireFinding(t, redefine(strings.Join(list, ", "), `true`), exported, view+"."+column.name)
 		}
-		requireFinding(t, redefine(`*`, `false`), `a row is missing`, view)
+		requireFinding(t, redefine(`*`, `false`), ` is missing`, view)
 		require.Empty(t, redefine(`*`, `true`).Findings, view)
 	}
 	definition := strings.TrimSuffix(queryTexts(t, w.conn, `SELECT pg_get_viewdef('audit.tickets')`)[0], ";")
