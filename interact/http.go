@@ -84,7 +84,7 @@ func (d *Desk) authenticBody(w http.ResponseWriter, r *http.Request) (raw []byte
 				return raw, http.StatusOK
 			}
 		}
-		d.warnOfForgery(r.Context(), err)
+		d.refuseSignature(r, err)
 		return nil, http.StatusUnauthorized
 	}
 	raw, err := d.receive(w, r)
@@ -96,7 +96,7 @@ func (d *Desk) authenticBody(w http.ResponseWriter, r *http.Request) (raw []byte
 		return nil, http.StatusBadRequest
 	}
 	if err := d.c.Verifier.Verify(r.Header, raw); err != nil {
-		d.warnOfForgery(r.Context(), err)
+		d.refuseSignature(r, err)
 		return nil, http.StatusUnauthorized
 	}
 	return raw, http.StatusOK
@@ -124,11 +124,23 @@ func (d *Desk) receive(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 	return raw, err
 }
 
-// warnOfForgery logs why a request failed authentication, subject to a rate limit.
-func (d *Desk) warnOfForgery(ctx context.Context, err error) {
-	if d.forgeryLog.AllowN(d.c.Now(), 1) {
-		d.c.Logger.WarnContext(ctx, "refused a request to the Slack endpoint", slog.Any("error", err))
+// warnOfForgery logs why a request failed authentication. It returns false if a rate limit kept it from that.
+func (d *Desk) warnOfForgery(ctx context.Context, err error) (logged bool) {
+	if !d.forgeryLog.AllowN(d.c.Now(), 1) {
+		return false
 	}
+	d.c.Logger.WarnContext(ctx, "refused a request to the Slack endpoint", slog.Any("error", err))
+	return true
+}
+
+// refuseSignature logs a refused request. If it has a signature, it may be a click, so doctor and slack check hear of it.
+func (d *Desk) refuseSignature(r *http.Request, why error) {
+	if !d.warnOfForgery(r.Context(), why) || r.Header.Get("X-Slack-Signature") == "" {
+		return
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), d.c.Budget)
+	defer cancel()
+	_ = d.store.ReportUnsigned(ctx, strings.TrimPrefix(why.Error(), inbound.ErrUnauthentic.Error()+": ")) // the log has it
 }
 
 // problems holds the problem document for each status. Slack shows the user only a generic warning.

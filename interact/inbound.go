@@ -108,6 +108,9 @@ func (d *Desk) Handle(ctx context.Context, e Envelope) Ack {
 		return Ack{Status: http.StatusOK, Body: challenge(r.event.Challenge)}
 	}
 	if r.interaction.ActionID == render.ActionSelect {
+		if r.interaction.Handle != "" { // only the dialog of slack check has one here
+			d.advanceCheck(ctx, r.interaction.Handle, db.SlackCheck{Toggled: true})
+		}
 		return Ack{Status: http.StatusOK} // a checkbox counts only when its list is submitted
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), d.c.Budget)
@@ -159,7 +162,7 @@ func (d *Desk) process(ctx, working context.Context, r request) Ack {
 		return Ack{Status: http.StatusOK}
 	case KindInteraction:
 	}
-	p := &interaction{Interaction: r.interaction, key: r.key}
+	p := &interaction{Interaction: r.interaction, key: r.key, transport: r.Transport}
 	err := d.handleInteraction(working, p)
 	if p.Type == inbound.ViewSubmission {
 		return d.ackModal(ctx, r, p, err)

@@ -20,6 +20,7 @@ type interaction struct {
 	// key identifies the stored request. late is true if Slack was already acknowledged, and lastAttempt if the request
 	// will not be tried again.
 	key         string
+	transport   Transport
 	late        bool
 	lastAttempt bool
 	// card is the card behind the handle. review is set if the handle belongs to a full view.
@@ -47,6 +48,9 @@ func (d *Desk) handleInteraction(ctx context.Context, p *interaction) error {
 	ours, err := d.isOurApp(ctx, p.AppID, p.TeamID, p.EnterpriseID)
 	if err != nil {
 		return err
+	}
+	if p.action() == render.ActionCheck {
+		return d.handleCheck(ctx, p, ours)
 	}
 	if !ours {
 		d.c.Logger.WarnContext(ctx, "refused a click from another workspace or app", slog.String("team", p.TeamID),

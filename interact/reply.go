@@ -23,7 +23,7 @@ var buttonNames = map[string]string{
 	render.ActionApprove: "Review", render.ActionDeny: "Deny", render.ActionAsk: "Ask for details", render.ActionBreakGlass: "Break glass",
 	render.ActionView: "View full request", render.ActionAnswer: "Answer", render.ActionNext: "Next page", render.ActionPrev: "Previous page",
 	render.ActionSimilar: "Approve similar calls", render.ActionApproveBatch: "Review and approve", render.ActionDenyBatch: "Deny",
-	render.ActionStop: "Stop",
+	render.ActionStop: "Stop", render.ActionCheck: "Open the test dialog",
 }
 
 // isFinal reports whether err is a final result of an interaction. Any other error is retried.
@@ -139,6 +139,14 @@ func (d *Desk) errorText(ctx context.Context, p *interaction, err error) string 
 		return p.withAdvice(render.Refusal(refusal.Code, refusal.Message), refusal)
 	}
 	d.c.Logger.ErrorContext(ctx, "cannot handle a Slack interaction", slog.Any("error", err))
+	if failure, ok := errors.AsType[*webapi.Error](err); ok && webapi.BlocksRejected(err) {
+		_ = d.store.ReportRejectedBlocks(ctx, "a dialog ("+failure.Code+")") // the log has it
+		text := "Slack rejected the dialog (" + failure.Code + "), so another click will not help."
+		if p.ticket.ID == "" {
+			return text
+		}
+		return text + " " + render.WhereToFind(d.c.PublicURL, p.ticket.ID)
+	}
 	if errors.Is(err, errDialogFailed) {
 		return "Slack did not open the dialog in time. Please click " + buttonNames[p.action()] + " again."
 	}

@@ -113,7 +113,7 @@ func (d *Desk) finishCommand(ctx context.Context, r request) error {
 }
 
 func (d *Desk) finishInteraction(ctx context.Context, r request, last bool) error {
-	p := &interaction{Interaction: r.interaction, key: r.key, late: true, lastAttempt: last}
+	p := &interaction{Interaction: r.interaction, key: r.key, transport: r.Transport, late: true, lastAttempt: last}
 	err := d.handleInteraction(ctx, p)
 	if errors.Is(err, db.ErrTaken) {
 		return nil

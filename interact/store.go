@@ -13,6 +13,7 @@ import (
 type store interface {
 	AdoptCopy(ctx context.Context, handle, channel, ts string) error
 	Advance(ctx context.Context, ref db.Ref, decide db.Decide) (approvals.Ticket, error)
+	AdvanceCheck(ctx context.Context, handle string, progress db.SlackCheck) (running bool, err error)
 	AdvanceInbound(ctx context.Context, key string, ref db.Ref, decide db.Decide) (approvals.Ticket, error)
 	BatchCards(ctx context.Context, batch string) ([]db.Card, error)
 	CallHistory(ctx context.Context, t approvals.Ticket, preset string) (repeat.History, error)
@@ -32,6 +33,8 @@ type store interface {
 	OpenedHome(ctx context.Context, team, user, person string) error
 	Outlines(ctx context.Context, ids []string) ([]approvals.Ticket, error)
 	PrepareCard(ctx context.Context, n db.NewCard) (db.Card, error)
+	ReportRejectedBlocks(ctx context.Context, what string) error
+	ReportUnsigned(ctx context.Context, why string) error
 	RequestedBy(ctx context.Context, names, callers []string, limit int) ([]approvals.Ticket, error)
 	ReviewByHandle(ctx context.Context, handle string) (db.Review, error)
 	SetBack() time.Time

@@ -49,7 +49,7 @@ type Outgoing struct {
 	Keep bool
 	// Priority has the meaning it has in [db.Post]. The sender orders calls by the post's priority.
 	Priority int
-	// Plain renders the message to send if Slack rejects the blocks. Nil: only the text is sent.
+	// Plain renders the message to send if Slack rejects the blocks. If it is nil or rejected too, only text is sent.
 	Plain func() render.Message
 
 	// batch is set if the message is shared by a batch. Version is then the batch's revision.
@@ -69,6 +69,8 @@ type SenderConfig struct {
 	// Channel looks up a "#name", so that posts go by id, which an org-wide install requires.
 	// [directory.Source.Channel] fits. Nil: posts go by name.
 	Channel func(ctx context.Context, name string) (webapi.ConversationFacts, error)
+	// PublicURL is the base URL for the link in a message whose blocks Slack rejects. Empty: it names the ticket.
+	PublicURL string
 	// Limits sets the rate of calls. The zero value stays within Slack's limits.
 	Limits Limits
 	// Now is the clock for rate limits and leases. Required.

@@ -60,9 +60,12 @@ func (s *Sender) post(ctx context.Context, due db.Post) (called bool) {
 		s.requeue(ctx, due, p, 0, "rendering took too long")
 		return false
 	}
-	ref, err := s.send(ctx, p, channel, out, out.Message, due.Reason == reasonDuplicate)
-	if blocksRejected(err) {
-		ref, err = s.sendPlain(ctx, p, channel, &out, err)
+	var ref webapi.Ref
+	plain, err := s.withFallbacks(ctx, out, p.TicketID, func(m render.Message) (err error) {
+		ref, err = s.send(ctx, p, channel, out, m, due.Reason == reasonDuplicate)
+		return err
+	})
+	if plain {
 		hash = ""
 	}
 	if err != nil {
@@ -139,37 +142,6 @@ func (s *Sender) send(ctx context.Context, p db.Post, channel string, out Outgoi
 		s.conversations.ids.Add(p.Destination, ref.Channel)
 	}
 	return ref, err
-}
-
-// blocksRejected reports whether a message was refused because of its blocks or its size.
-func blocksRejected(err error) bool {
-	var e *webapi.Error
-	if !errors.As(err, &e) || e.Class != webapi.Permanent {
-		return false
-	}
-	return strings.HasPrefix(e.Code, "invalid_blocks") || e.Code == "msg_blocks_too_long" || e.Code == "msg_too_long" || e.Code == "refused_here"
-}
-
-// sendPlain sends the plain version of a rejected message, once. The stored rendering does not match that version.
-func (s *Sender) sendPlain(ctx context.Context, p db.Post, channel string, out *Outgoing, why error) (webapi.Ref, error) {
-	s.logInvalid(ctx, why, slog.String("name", p.Name), slog.String("ticket_id", p.TicketID))
-	return s.send(ctx, p, channel, *out, plainOf(*out), false)
-}
-
-// logInvalid logs an error, because every message is linted before it is sent and Slack should never reject one.
-func (s *Sender) logInvalid(ctx context.Context, why error, attrs ...slog.Attr) {
-	var e *webapi.Error
-	if errors.As(why, &e) {
-		attrs = append(attrs, slog.String("code", e.Code), slog.Any("details", e.Details))
-	}
-	s.log.LogAttrs(ctx, slog.LevelError, "Slack rejected a message as invalid; sending a plain version instead", attrs...)
-}
-
-func plainOf(out Outgoing) render.Message {
-	if out.Plain != nil {
-		return out.Plain()
-	}
-	return render.Message{Text: out.Message.Text}
 }
 
 // recordPost marks a post as sent. If the database is unavailable until the claim expires, the post becomes unknown and

@@ -55,10 +55,9 @@ func (s *Sender) update(ctx context.Context, due db.Place) (called bool) {
 		s.logCardError(ctx, "reschedule the update", p, s.store.PlaceLater(ctx, p, wait))
 		return false
 	}
-	err = s.edit(ctx, p, out.Message)
-	if blocksRejected(err) {
-		s.logInvalid(ctx, err, slog.String("ticket_id", p.Card.TicketID))
-		hash, err = "", s.edit(ctx, p, plainOf(out))
+	plain, err := s.withFallbacks(ctx, out, p.Card.TicketID, func(m render.Message) error { return s.edit(ctx, p, m) })
+	if plain {
+		hash = ""
 	}
 	s.recordUpdate(ctx, p, out, hash, err)
 	return true

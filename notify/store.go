@@ -63,6 +63,7 @@ type senderStore interface {
 	PutSenderStatus(ctx context.Context, holder string, status db.SenderStatus) error
 	QueuePosts(ctx context.Context, posts []db.Post) error
 	ReopenConversation(ctx context.Context, conversation string, reasons []string) (int64, error)
+	ReportRejectedBlocks(ctx context.Context, what string) error
 	RepostCard(ctx context.Context, p db.Place, again db.Post) error
 	ReturnPost(ctx context.Context, p db.Post, state db.PostState, wait time.Duration, reason string) error
 	SentPost(ctx context.Context, p db.Post, at db.Shown, record db.Decide) error

@@ -329,10 +329,10 @@ func TestInvalidCallIsNotSent(t *testing.T) {
 	client := clientFor(t, func(http.ResponseWriter, *http.Request) { t.Error("it was sent") })
 	good := slack.Card(pendingView(t))
 	_, tooMuch := client.Post(t.Context(), channel, good, slack.PostOptions{Metadata: &slack.Metadata{Payload: map[string]string{"x": strings.Repeat("x", 500)}}})
-	_, bad := client.Post(t.Context(), channel, slack.Message{Text: "x"}, slack.PostOptions{})
+	_, bad := client.Post(t.Context(), channel, slack.Message{}, slack.PostOptions{})
 	view := slack.DenyModal(pendingView(t))
 	for name, err := range map[string]error{
-		"metadata": tooMuch, "no blocks": bad, "no trigger": client.OpenView(t.Context(), "", view),
+		"metadata": tooMuch, "empty": bad, "no trigger": client.OpenView(t.Context(), "", view),
 		"update": client.Update(t.Context(), slack.Ref{Channel: channel, TS: "1.1"}, slack.Message{Blocks: good.Blocks}),
 	} {
 		var e *slack.Error

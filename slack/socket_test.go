@@ -2,7 +2,6 @@ package slack_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -271,7 +270,7 @@ func TestSocketDropsSilentConnection(t *testing.T) {
 func TestSocketStopsWhenOnlyAnOperatorCanHelp(t *testing.T) {
 	t.Parallel()
 	for _, code := range []string{
-		"invalid_auth", "account_inactive", "not_authed", "token_revoked", "missing_scope", "not_allowed_token_type", "socket_mode_not_enabled",
+		"invalid_auth", "account_inactive", "not_authed", "token_revoked", "missing_scope", "not_allowed_token_type",
 	} {
 		t.Run(code, func(t *testing.T) {
 			t.Parallel()
@@ -293,8 +292,9 @@ func TestSocketStopsWhenOnlyAnOperatorCanHelp(t *testing.T) {
 		until(t, "connections", func() bool { return emu.Sockets() == 2 })
 		emu.SetSocketMode(false)
 		err := soon(t, "the socket ends", done)
-		var said *slack.Error
-		require.True(t, errors.Is(err, slack.ErrSocketOff) || errors.As(err, &said) && said.Code == "socket_mode_not_enabled", "%v", err)
+		require.ErrorIs(t, err, slack.ErrSocketOff)
+		require.ErrorIs(t, soonErr(t, s), slack.ErrSocketOff, "Slack's warning")
+		require.ErrorIs(t, s.Problem(), slack.ErrSocketOff)
 	})
 }
 

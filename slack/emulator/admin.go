@@ -57,6 +57,12 @@ func (s *Server) platform(mux *http.ServeMux) {
 	) {
 		s.SetSigningSecret(in.Secret)
 	})))
+	mux.HandleFunc("POST /_emulator/interactivity", posted(done(func(in struct {
+		On bool `json:"on"`
+	},
+	) {
+		s.SetInteractivity(in.On)
+	})))
 	mux.HandleFunc("POST /_emulator/uninstall", posted(done(func(struct{}) { s.Uninstall() })))
 	mux.HandleFunc("POST /_emulator/revoke", posted(done(func(struct{}) { s.RevokeTokens() })))
 	mux.HandleFunc("POST /_emulator/channels/{id}/rename", s.serveRename)

@@ -148,7 +148,22 @@ func (p pressed) request() appRequest {
 }
 
 // send delivers an interaction. It is sent once: Slack does not retry interactions.
-func (s *Server) send(ctx context.Context, p pressed) ack { return s.deliver(ctx, p.request()) }
+func (s *Server) send(ctx context.Context, p pressed) ack {
+	s.mu.Lock()
+	off := s.notInteractive
+	s.mu.Unlock()
+	if off {
+		return ack{err: errors.New("interactivity is turned off in the app's settings")}
+	}
+	return s.deliver(ctx, p.request())
+}
+
+// SetInteractivity turns the app's interactivity on or off. While it is off, no click or dialog reaches the app.
+func (s *Server) SetInteractivity(on bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.notInteractive = !on
+}
 
 var errLost = errors.New("the request was lost on its way")
 

@@ -64,12 +64,13 @@ type Server struct {
 	inFlight       int           // events that are queued, delayed or being sent
 	delivered      chan struct{} // closed and replaced when something reached the app
 
-	socketMode bool
-	sockets    []*socket
-	opened     int // sockets opened so far
-	turn       int
-	tickets    map[string]time.Time // from apps.connections.open, with their expiry
-	envelopes  map[string]chan envelopeAck
+	socketMode     bool
+	notInteractive bool
+	sockets        []*socket
+	opened         int // sockets opened so far
+	turn           int
+	tickets        map[string]time.Time // from apps.connections.open, with their expiry
+	envelopes      map[string]chan envelopeAck
 
 	interactionsURL string
 	baseURL         string

@@ -50,11 +50,9 @@ const (
 	tooManySockets     = "too_many_websockets"
 )
 
-// openConnection is apps.connections.open. Its URL works once, for a short time.
+// openConnection is apps.connections.open. Its URL works once, for a short time. While Socket Mode is off, it adds a
+// warning, and the connection gets no requests.
 func openConnection(c *call) (object, error) {
-	if !c.socketMode {
-		return nil, fail("socket_mode_not_enabled")
-	}
 	for ticket, until := range c.tickets {
 		if c.now.After(until) {
 			delete(c.tickets, ticket)
@@ -62,7 +60,11 @@ func openConnection(c *call) (object, error) {
 	}
 	ticket := strings.ToLower(c.nextID("") + c.nextID(""))
 	c.tickets[ticket] = c.now.Add(ticketLife)
-	return object{"url": "ws" + strings.TrimPrefix(c.baseURL, "http") + "/link/?ticket=" + ticket + "&app_id=" + c.cfg.AppID}, nil
+	out := object{"url": "ws" + strings.TrimPrefix(c.baseURL, "http") + "/link/?ticket=" + ticket + "&app_id=" + c.cfg.AppID}
+	if !c.socketMode {
+		out["response_metadata"] = object{"messages": []string{"[WARN] Socket Mode is not turned on."}}
+	}
+	return out, nil
 }
 
 // takeTicket uses up a connection ticket.
@@ -71,7 +73,7 @@ func (s *Server) takeTicket(ticket string) bool {
 	defer s.mu.Unlock()
 	until, ok := s.tickets[ticket]
 	delete(s.tickets, ticket)
-	return ok && s.socketMode && !s.now().After(until)
+	return ok && !s.now().After(until)
 }
 
 // serveSocket serves a connection until it closes.

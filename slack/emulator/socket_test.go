@@ -148,7 +148,8 @@ func TestSocketURLsAreGoodOnceAndSoon(t *testing.T) {
 	refusedURL(strings.Replace(b.url(), "ticket=", "ticket=x", 1))
 	b.slack.SetSocketMode(false)
 	out, _ := b.callAs("xapp-emulator", "apps.connections.open")
-	require.Equal(t, "socket_mode_not_enabled", out["error"])
+	require.Equal(t, true, out["ok"])
+	require.Equal(t, map[string]any{"messages": []any{"[WARN] Socket Mode is not turned on."}}, out["response_metadata"])
 }
 
 func TestSocketModeTakesTenConnections(t *testing.T) {

@@ -83,6 +83,8 @@ type ModalState struct {
 	ID, CallbackID, Hash string
 	// State holds what was typed, by block_id and action_id.
 	State map[string]map[string]string
+	// Omitted lists the blocks of the preselected checkboxes that Slack did not report.
+	Omitted []string
 }
 
 // Typed returns the text of the modal's main input: a reason, comment, question or answer.

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
+	"maps"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -143,6 +145,9 @@ func (p payload) click() (Interaction, error) {
 	action, value := p.Actions[0].ActionID, p.Actions[0].Value
 	if action == render.ActionSelect {
 		out.ActionID = action
+		if p.View != nil && p.View.CallbackID == render.ActionCheck {
+			out.Handle, _ = render.ParseMetadata(p.View.PrivateMetadata)
+		}
 		return out, nil
 	}
 	if action == render.ActionMenu {
@@ -216,16 +221,24 @@ func (p payload) state() ModalState {
 			}
 		}
 	}
-	for block, value := range p.preselected() {
+	preselected, reportsUntouched := p.preselected(), false
+	for _, block := range slices.Sorted(maps.Keys(preselected)) {
 		if _, reported := p.View.State.Values[block][render.ActionSelect]; !reported {
-			out.State[block] = map[string]string{render.ActionSelect: value}
+			out.Omitted = append(out.Omitted, block)
 		}
+		reportsUntouched = reportsUntouched || out.State[block][render.ActionSelect] != ""
+	}
+	if reportsUntouched { // so the user has cleared the rows that are missing
+		return out
+	}
+	for _, block := range out.Omitted {
+		out.State[block] = map[string]string{render.ActionSelect: preselected[block]}
 	}
 	return out
 }
 
 // preselected returns the values of a list's checkboxes that started selected, by block id. Slack may leave a checkbox
-// that no one touched out of the state. It reports a cleared one with no selected options.
+// that no one touched out of the state. countersign slack check tests that it does report a cleared one.
 func (p payload) preselected() map[string]string {
 	var blocks []struct {
 		ID       string `json:"block_id"`
@@ -236,7 +249,8 @@ func (p payload) preselected() map[string]string {
 			} `json:"initial_options"`
 		} `json:"elements"`
 	}
-	if !render.IsList(p.View.CallbackID) || boundedjson.Unmarshal(p.View.Blocks, &blocks) != nil {
+	hasRows := render.IsList(p.View.CallbackID) || p.View.CallbackID == render.ActionCheck
+	if !hasRows || boundedjson.Unmarshal(p.View.Blocks, &blocks) != nil {
 		return nil
 	}
 	out := make(map[string]string)

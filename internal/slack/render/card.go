@@ -176,12 +176,12 @@ func (v View) peopleBlocks() []slackgo.Block {
 	return []slackgo.Block{section(blockVotes, v.earlierStages()+v.progress()), contextLine(blockFacts, v.who())}
 }
 
-// Plain renders a minimal card, for when Slack rejects the normal one with invalid_blocks. It shows only the request
-// line, so it has no Approve button.
+// Plain renders a minimal card, for when Slack rejects the normal one with invalid_blocks. It uses only Slack's oldest
+// blocks. It shows only the request line, so it has no Approve button.
 func Plain(v View) Message {
 	m := Message{Text: v.sentence(), Blocks: []slackgo.Block{
-		newSection(blockOutcome, plainText(v.headline())),
-		rich(blockRequest, preformatted(v.line(roomLine))),
+		slackgo.NewSectionBlock(plainText(v.headline()), nil, nil, slackgo.SectionBlockOptionBlockID(blockOutcome)),
+		slackgo.NewSectionBlock(plainText(v.line(roomLine)), nil, nil, slackgo.SectionBlockOptionBlockID(blockRequest)),
 		contextLine(blockHash, v.footer()),
 	}}
 	m.Blocks = append(m.Blocks, v.stopBlocks()...)

@@ -149,9 +149,7 @@ func TestACardWithoutAValidHandleHasNoButtons(t *testing.T) {
 func TestEveryCardKeepsARichTextBlock(t *testing.T) {
 	t.Parallel()
 	for name, v := range states(t) {
-		for _, m := range []render.Message{render.Card(v), render.Plain(v)} {
-			require.IsType(t, &slackgo.RichTextBlock{}, block(m, "req"), name)
-		}
+		require.IsType(t, &slackgo.RichTextBlock{}, block(render.Card(v), "req"), name)
 	}
 }
 

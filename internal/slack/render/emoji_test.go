@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	slackgo "github.com/slack-go/slack"
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
@@ -50,8 +51,24 @@ func TestProseKeepsEmojiAndSpellsOutWhatCanDeceive(t *testing.T) {
 func TestCardShowsAHeartAndALineBreakInTheJustification(t *testing.T) {
 	t.Parallel()
 	const text = "one \u2764\ufe0f\r\ntwo"
-	v := pendingView(t, func(s *approvals.Submission, _ *approvals.Plan) { s.Justification, s.Call.Body = text, []byte(text) })
+	v := pendingView(t, func(s *approvals.Submission, _ *approvals.Plan) {
+		s.Justification, s.Call.Body = text, []byte(text+"\n")
+	})
 	card := textsOf(t, render.Card(v).Blocks).all()
 	require.Contains(t, card, "one \u2764\ufe0f\ntwo")
-	require.Contains(t, card, "one \u2764\ufe0f"+`\u000d`+"\ntwo", "a carriage return in the body is spelled out")
+	require.Contains(t, card, "one \u2764\ufe0f"+`\u000d`+"\ntwo", "a body with both line ends has each CR spelled out")
+}
+
+func TestABodyWithWindowsLineEndsSaysSoOnce(t *testing.T) {
+	t.Parallel()
+	v := pendingView(t, func(s *approvals.Submission, _ *approvals.Plan) { s.Call.Body = []byte("one\r\ntwo\rthree\r\n") })
+	const want = "one\ntwo" + `\u000d` + "three\n"
+	sheet := render.NewSheet(v)
+	require.Equal(t, []render.Piece{{Text: want}}, sheet.Body)
+	require.Contains(t, sheet.Account, "lines end in CRLF")
+	for _, blocks := range [][]slackgo.Block{render.Card(v).Blocks, render.NewReview(v).Modal("", 1, render.ReviewOnly).Blocks.BlockSet} {
+		shown := textsOf(t, blocks).all()
+		require.Contains(t, shown, strings.TrimSpace(want))
+		require.Equal(t, 1, strings.Count(shown, "lines end in CRLF"))
+	}
 }

@@ -38,6 +38,8 @@ type screen struct {
 	full bool
 	// ordered prevents bidirectional reordering; see [screen.keepOrder].
 	ordered bool
+	// crlf shows CRLF as a line break in ordered text too. crlfShown is set once it has.
+	crlf, crlfShown bool
 	// leftward says that the last letter is written from right to left.
 	leftward bool
 	// last is the character that was written last, if it is not ASCII.
@@ -62,7 +64,7 @@ func (s *screen) write(text string, keep charset) (shown int) {
 }
 
 // writeProse shows what is invisible alone but ordinary in its place: a leading emoji sequence, a joiner inside a word,
-// and CRLF as a line break. In the call itself every byte matters, so CR stays spelled out there. ok is false if text
+// and CRLF as a line break. In the call itself every byte matters, so that needs screen.crlf there. ok is false if text
 // begins with none of them.
 func (s *screen) writeProse(text string, keep charset) (n int, ok bool) {
 	if keep == asciiLine {
@@ -73,8 +75,8 @@ func (s *screen) writeProse(text string, keep charset) (n int, ok bool) {
 	case piece != "":
 		n = len(piece)
 		s.keepOrder(piece)
-	case !s.ordered && keep == lines && strings.HasPrefix(text, "\r\n"):
-		piece, n = "\n", 2
+	case (!s.ordered || s.crlf) && keep == lines && strings.HasPrefix(text, "\r\n"):
+		piece, n, s.crlfShown = "\n", 2, s.crlf
 	default:
 		piece = joinerPrefix(s.last, text)
 		n = len(piece)

@@ -151,7 +151,7 @@ func invisible(r rune) bool {
 func TestInvisibleCharactersAreSpelledOutAndCounted(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
-		"a\u202eb": `a\u202eb`, "\u200b": `\u200b`, "\x1b": `\u001b`, "\u0085": `\u0085`, "\r\n": `\u000d` + "\n", "\xff": `\xff`,
+		"a\u202eb": `a\u202eb`, "\u200b": `\u200b`, "\x1b": `\u001b`, "\u0085": `\u0085`, "a\rb": `a\u000db`, "\xff": `\xff`,
 		"\U000e0041": `\U000e0041`, "e\u0301": "e\u0301", "\u0301\u0301\u0301\u0301": "\u0301\u0301\u0301" + `\u0301`, "日本\u3000語": "日本\u3000語",
 		"👍": "👍", "\ufffd": "\ufffd", "\u00a0": "\u00a0", "\u2009": `\u2009`,
 	} {

@@ -55,6 +55,13 @@ func Lint(m Message) error {
 	return errors.Join(l.problems...)
 }
 
+// LintText is [Lint] for a message without blocks.
+func LintText(text string) error {
+	l := &linter{}
+	l.items("message text, in bytes", len(text), 1, maxMessageText)
+	return errors.Join(l.problems...)
+}
+
 // LintModal is [Lint] for a modal.
 func LintModal(v slackgo.ModalViewRequest) error {
 	l := &linter{ids: map[string]bool{}, view: true}

@@ -222,6 +222,8 @@ func (e *callWriter) body() {
 		return
 	}
 	isJSON := e.call.IsJSON()
+	// If the body mixed both line ends, an approver could not tell which line has which.
+	e.crlf = !slices.ContainsFunc(parts, func(p display.Part) bool { return strings.Count(p.Text, "\n") != strings.Count(p.Text, "\r\n") })
 	for _, p := range parts {
 		switch {
 		case p.Hidden:
@@ -317,6 +319,9 @@ func (e *callWriter) changes() (out []string) {
 	}
 	if e.decoded {
 		out = append(out, "URL encoding decoded")
+	}
+	if e.crlfShown {
+		out = append(out, "lines end in CRLF")
 	}
 	if e.letters > 0 {
 		out = append(out, plural.Count(e.letters, "letter", "letters")+` sent as \u…`)

@@ -1,6 +1,9 @@
 package render
 
 import (
+	"slices"
+	"strings"
+
 	"countersign/approvals"
 	"countersign/internal/call/display"
 )
@@ -68,7 +71,10 @@ func NewSheet(v View) Sheet {
 		out.Headers = append(out.Headers, SheetHeader{Name: spelled(h.Name, asciiLine), Value: value})
 	}
 	if e.call.BodySize() > 0 {
-		out.body = e.parts
+		out.body = slices.Clone(e.parts)
+		for i := 0; e.crlf && i < len(out.body); i++ {
+			out.body[i].Text = strings.ReplaceAll(out.body[i].Text, "\r\n", "\n")
+		}
 		out.Body = pieces(out.body, lines)
 	}
 	for _, w := range v.writings() {

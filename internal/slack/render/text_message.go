@@ -19,6 +19,27 @@ func Saying(text string) Message {
 	}
 }
 
+// TextOnly returns a message without blocks, for when Slack rejects even a plain one. It leads to the ticket, unless that
+// is "". publicURL is as in [View].
+func TextOnly(m Message, publicURL, ticket string) Message {
+	var where string
+	if ticket != "" {
+		where = "\nSlack did not accept the full message. " + WhereToFind(publicURL, ticket)
+	}
+	if len(m.Text)+len(where) > maxMessageText {
+		return Message{Text: "A request has changed." + where}
+	}
+	return Message{Text: m.Text + where}
+}
+
+// WhereToFind says where to find a ticket outside Slack. It is the same as mrkdwn and as plain text.
+func WhereToFind(publicURL, ticket string) string {
+	if page := (View{PublicURL: publicURL}).pageOf(ticket); page != "" {
+		return "Open the request in the console: " + page
+	}
+	return "Open the request in the console, or run: countersign tickets " + ticket
+}
+
 // Elsewhere renders the text that replaces a card after its channel is shared with another organisation. It shows
 // nothing of the request. It uses a rich text block, because Slack refuses the update without one.
 func Elsewhere() Message {

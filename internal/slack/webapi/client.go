@@ -159,7 +159,11 @@ func (c *Client) postOptions(m render.Message, opts PostOptions) ([]slackgo.MsgO
 
 // content returns the options that Post and Update share. The text is already escaped.
 func content(m render.Message) ([]slackgo.MsgOption, error) {
-	if err := render.Lint(m); err != nil {
+	err := render.Lint(m)
+	if len(m.Blocks) == 0 {
+		err, m.Blocks = render.LintText(m.Text), []slackgo.Block{} // an update keeps the old blocks unless it has an empty list
+	}
+	if err != nil {
 		return nil, fmt.Errorf("message breaks block kit limits: %w", err)
 	}
 	return []slackgo.MsgOption{

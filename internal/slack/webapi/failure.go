@@ -57,7 +57,33 @@ func (e *Error) Error() string {
 	if e.cause != nil {
 		text += ": " + e.cause.Error()
 	}
+	if e.Code == "missing_scope" {
+		text += ": " + e.scopeAdvice()
+	}
 	return text
+}
+
+func (e *Error) scopeAdvice() string {
+	scope := "the scopes that countersign slack manifest lists"
+	for _, detail := range e.Details {
+		if needed, found := strings.CutPrefix(detail, "needed: "); found && scopePattern.MatchString(needed) {
+			scope = "the scope " + needed
+		}
+	}
+	return "add " + scope + " under OAuth & Permissions in the app's settings, and reinstall the app"
+}
+
+var scopePattern = regexp.MustCompile(`^[a-z_.:,]{1,200}$`)
+
+// BlocksRejected reports whether a message or a dialog was refused because of its blocks or its size.
+func BlocksRejected(err error) bool {
+	e, ok := errors.AsType[*Error](err)
+	if !ok || e.Class != Permanent {
+		return false
+	}
+	ofView := e.Code == "invalid_arguments" && strings.HasPrefix(e.Method, "views.")
+	return ofView || strings.HasPrefix(e.Code, "invalid_blocks") ||
+		slices.Contains([]string{"msg_blocks_too_long", "msg_too_long", "block_mismatch", "view_too_large", "refused_here"}, e.Code)
 }
 
 // Unwrap returns the cause, or nil.

@@ -64,7 +64,7 @@ const (
 )
 
 // ErrSocketOff means that Socket Mode was turned off in the app's settings.
-var ErrSocketOff = errors.New("socket mode is turned off for this app; turn it on in the app's Slack settings")
+var ErrSocketOff = errors.New("socket mode is turned off for this app; turn it on under Socket Mode in the app's Slack settings")
 
 // SocketConfig configures a [Socket].
 type SocketConfig struct {
@@ -110,6 +110,7 @@ type Socket struct {
 	// dialed and ended count this Socket's connections, including those that failed.
 	dialed, ended atomic.Int64
 	greeted       func(ctx context.Context, others int)
+	problem       atomic.Pointer[error]
 }
 
 // OnGreeting has f called for each new connection of s, which must not run yet. others is how many of the app's
@@ -146,9 +147,17 @@ func NewSocket(c SocketConfig) (*Socket, error) {
 // Open returns the number of open connections.
 func (s *Socket) Open() int { return int(s.open.Load()) }
 
+// Problem returns why the last connection failed or ended, or nil if one was opened since.
+func (s *Socket) Problem() error {
+	if err := s.problem.Load(); err != nil {
+		return *err
+	}
+	return nil
+}
+
 // Run receives until ctx ends, and returns nil once the requests in flight are acknowledged. It reconnects after a
 // failure. It returns an error only if an operator must act: the token is invalid (an [*Error] of class [App]), or
-// Socket Mode is off ([ErrSocketOff]).
+// Socket Mode is off ([ErrSocketOff]). It may then be called again.
 func (s *Socket) Run(ctx context.Context) error {
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
@@ -183,6 +192,9 @@ func (s *Socket) keepOne(ctx context.Context) error {
 			old.retire()
 			old = next
 			err = next.wait(ctx)
+		}
+		if err != nil && ctx.Err() == nil {
+			s.problem.Store(&err)
 		}
 		switch {
 		case ctx.Err() != nil:
@@ -245,6 +257,7 @@ func (s *Socket) connect(ctx context.Context) (*connection, error) {
 		return nil, err
 	}
 	go l.ping()
+	s.problem.Store(nil)
 	if s.greeted != nil {
 		ours := int(s.dialed.Load() - endedBefore) // all that Slack can have counted
 		s.greeted(ctx, max(l.appConnections-ours, 0))
@@ -257,17 +270,13 @@ func (s *Socket) countEnded() { time.AfterFunc(steadyAfter, func() { s.ended.Add
 
 // target fetches the URL for one connection (apps.connections.open).
 func (s *Socket) target(ctx context.Context) (string, error) {
-	const method = "apps.connections.open"
-	var got struct {
-		envelope
-		URL string `json:"url"`
-	}
-	if _, err := s.client.call(ctx, method, nil, &got); err != nil {
+	target, err := s.client.socketURL(ctx)
+	if err != nil {
 		return "", err
 	}
-	u, err := url.Parse(got.URL)
+	u, err := url.Parse(target)
 	if err != nil || u.Host == "" || (u.Scheme != "wss" && (u.Scheme != "ws" || s.c.Dial == nil)) {
-		return "", s.client.missingData(ctx, method)
+		return "", s.client.missingData(ctx, methodConnect)
 	}
-	return got.URL, nil
+	return target, nil
 }

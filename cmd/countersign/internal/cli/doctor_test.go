@@ -180,7 +180,7 @@ func TestDoctorPrintsReadableLines(t *testing.T) {
 	r := command(t, c.env, "doctor", "--config", file, "--only", "slack")
 	require.Equal(t, exitFailed, r.code)
 	require.Contains(t, r.stdout.String(), "fail  slack          C03SECURITY (rule refund) is archived; unarchive it, or use another channel\n")
-	require.Contains(t, r.stderr.String(), "some checks failed: 1 failure, 0 warnings")
+	require.Contains(t, r.stderr.String(), "some checks failed: 1 failure, 1 warning")
 	require.NotContains(t, r.stdout.String(), "upstreams")
 	require.NotContains(t, r.stdout.String()+r.stderr.String(), "xoxb-test", "no secret")
 }

@@ -3,6 +3,7 @@ package cli
 import (
 	"errors"
 
+	"countersign/cmd/countersign/internal/slackapp"
 	"countersign/slack/emulator"
 )
 
@@ -30,6 +31,6 @@ func (c slackEmulatorCmd) Run(env environment) error {
 	}
 	return emulator.RunStandalone(env.ctx, c.Listen, env.stdout, emulator.Config{
 		InteractionsURL: c.Interactions, EventsURL: c.Events, CommandsURL: c.Commands, SocketMode: c.Socket,
-		EnterpriseID: c.Enterprise, OrgInstall: c.OrgInstall,
+		EnterpriseID: c.Enterprise, OrgInstall: c.OrgInstall, Scopes: slackapp.Starter().ScopeNames(),
 	})
 }

@@ -16,6 +16,7 @@ import (
 
 type slackCmd struct {
 	Manifest slackManifestCmd `cmd:"" help:"Print the Slack app manifest for a configuration."`
+	Check    slackCheckCmd    `cmd:"" help:"Prove the connection to Slack with a test card, while the service runs."`
 	Emulator slackEmulatorCmd `cmd:"" help:"Run a local Slack emulator, for trying out and testing any Slack app."`
 }
 

@@ -121,7 +121,7 @@ func workUnderLoad(t *testing.T, database, moreConfig string) *hot {
 
 func (h *hot) doctorSays(t *testing.T, database string) string {
 	t.Helper()
-	return command(t, servingEnv(database), "doctor", "--config", h.path, "--only", "database").stdout.String()
+	return command(t, servingEnv(database), "doctor", "--config", h.path, "--only", "database", "--only", "slack").stdout.String()
 }
 
 func TestE2ESmallDatabase(t *testing.T) {

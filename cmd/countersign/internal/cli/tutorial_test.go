@@ -41,12 +41,13 @@ func TestE2ETutorial(t *testing.T) {
 	require.NoError(t, shell.Start())
 	t.Cleanup(func() { t.Log(out) })
 	require.Eventually(t, func() bool { return slack.Sockets() == 2 }, 2*startLimit, 10*time.Millisecond, "the service connects to Slack")
-	asking := card(t, slack, hasButtons)
+	passCheck(t, slack, "row:1")
+	asking := anyMessage(t, slack, hasButtons)
 	require.Empty(t, calls, "nothing is sent before the approval")
 	(&hot{slack: slack}).approve(t, "U02BO", asking)
 	require.NoError(t, shell.Wait())
 
-	for _, want := range append(questions, "204 No Content") {
+	for _, want := range append(questions, "The connection to Slack works", "204 No Content") {
 		require.Contains(t, out.String(), want)
 	}
 	require.NotContains(t, out.String(), "github_pat_test")

@@ -17,9 +17,9 @@ import (
 
 	"countersign/cmd/countersign/internal/service"
 	"countersign/cmd/countersign/internal/setup"
+	"countersign/cmd/countersign/internal/slackapp"
 	"countersign/db/embedded"
 	"countersign/egress"
-	"countersign/internal/slack/webapi"
 	"countersign/policy"
 	"countersign/slack/emulator"
 )
@@ -197,7 +197,7 @@ func (p *demo) open(ctx context.Context, o Options) error {
 	}
 	p.slack = emulator.New(emulator.Config{
 		BotToken: emulator.Secret(p.secrets.BotToken), SigningSecret: emulator.Secret(p.secrets.SigningSecret),
-		Workspace: people, BaseURL: p.addresses.Slack, Logger: o.Log, Scopes: append(emulator.DefaultScopes(), webapi.HistoryScopes()...),
+		Workspace: people, BaseURL: p.addresses.Slack, Logger: o.Log, Scopes: slackapp.Starter().ScopeNames(),
 		InteractionsURL: p.addresses.API + "/slack/interactions", EventsURL: p.addresses.API + "/slack/events", CommandsURL: p.addresses.API + "/slack/commands",
 	})
 	p.upstream = &demoUpstream{token: p.secrets.UpstreamToken}

@@ -63,7 +63,6 @@ func (d *doctor) checkDatabase(ctx context.Context) {
 	d.checkPublished(ctx, db.NewLog(pool, nil))
 	d.checkKillSwitch(ctx, pool)
 	d.checkProcesses(ctx, pool)
-	d.checkAppShared(ctx, pool)
 	d.checkWaitingTickets(ctx, pool)
 	d.checkFailover(ctx, pool)
 	d.checkStandby(ctx, pool)

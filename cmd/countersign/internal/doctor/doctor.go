@@ -44,21 +44,13 @@ type Options struct {
 func Run(ctx context.Context, o Options) error {
 	limited, cancel := context.WithTimeout(ctx, runTimeout)
 	defer cancel()
-	d := &doctor{opts: o, reporter: reporter{out: o.Stdout, json: o.JSON, style: o.Style}}
-	from := service.ConfigSource{Path: o.ConfigPath, Getenv: o.Getenv}
-	config, err := from.Load()
-	if err != nil {
-		d.reportLoadError(err)
+	d, warnings := newDoctor(o)
+	if d.config == nil {
 		return d.result()
 	}
-	d.config = config
-	defer func() {
-		if d.data.Stop != nil {
-			_ = d.data.Stop() // the next start recovers the embedded database
-		}
-	}()
+	defer d.close()
 	if o.Strict || len(o.Only) == 0 || slices.Contains(o.Only, "configuration") {
-		d.reportWarnings(from.Warnings(config), o.Strict)
+		d.reportWarnings(warnings, o.Strict)
 	}
 	for _, area := range []struct {
 		name  string
@@ -101,6 +93,25 @@ type doctor struct {
 	// slackFacts is what the Slack checks looked up. It is zero if they did not run.
 	slackFacts policy.Facts
 	reporter
+}
+
+// newDoctor loads the configuration, and returns its warnings. If that fails, it reports why and leaves config nil.
+func newDoctor(o Options) (*doctor, policy.Problems) {
+	d := &doctor{opts: o, reporter: reporter{out: o.Stdout, json: o.JSON, style: o.Style}}
+	from := service.ConfigSource{Path: o.ConfigPath, Getenv: o.Getenv}
+	config, err := from.Load()
+	if err != nil {
+		d.reportLoadError(err)
+		return d, nil
+	}
+	d.config = config
+	return d, from.Warnings(config)
+}
+
+func (d *doctor) close() {
+	if d.data.Stop != nil {
+		_ = d.data.Stop() // the next start recovers the embedded database
+	}
 }
 
 // progress prints the current step on stderr.

@@ -26,21 +26,9 @@ func (d *doctor) checkSlack(ctx context.Context) {
 		return
 	}
 	d.checkClicks(ctx)
-	token, ok := d.botToken(ctx)
-	if !ok {
-		return
-	}
-	s := d.config.Slack
-	client, err := webapi.New(webapi.Config{
-		Token: token, APIURL: s.APIURL, ResponseHosts: s.ResponseHosts,
-		HTTP: service.SlackHTTPClient(s), Logger: slog.New(slog.DiscardHandler),
-	})
-	if err != nil {
-		d.fail(err.Error(), "correct the slack section")
-		return
-	}
-	x := &slackChecker{doctor: d, client: client, users: map[string]webapi.UserFacts{}, facts: policy.Facts{Users: map[string]policy.SlackUser{}, Groups: map[string]policy.SlackGroup{}}}
-	if !x.checkToken(ctx) {
+	d.checkRunningService(ctx)
+	x := d.connectSlack(ctx)
+	if x == nil {
 		return
 	}
 	x.checkChannels(ctx)
@@ -51,6 +39,28 @@ func (d *doctor) checkSlack(ctx context.Context) {
 	x.checkQuorums()
 	x.checkPreviews(ctx)
 	d.slackFacts = x.facts
+}
+
+// connectSlack checks the bot token. It returns nil after reporting that Slack cannot be called.
+func (d *doctor) connectSlack(ctx context.Context) *slackChecker {
+	token, ok := d.botToken(ctx)
+	if !ok {
+		return nil
+	}
+	s := d.config.Slack
+	client, err := webapi.New(webapi.Config{
+		Token: token, APIURL: s.APIURL, ResponseHosts: s.ResponseHosts,
+		HTTP: service.SlackHTTPClient(s), Logger: slog.New(slog.DiscardHandler),
+	})
+	if err != nil {
+		d.fail(err.Error(), "correct the slack section")
+		return nil
+	}
+	x := &slackChecker{doctor: d, client: client, users: map[string]webapi.UserFacts{}, facts: policy.Facts{Users: map[string]policy.SlackUser{}, Groups: map[string]policy.SlackGroup{}}}
+	if !x.checkToken(ctx) {
+		return nil
+	}
+	return x
 }
 
 // slackChecker runs the checks that call Slack's API.
@@ -81,11 +91,14 @@ var remedies = map[string]string{ //nolint:gosec // advice, not credentials
 	"account_inactive": "the app was uninstalled or its workspace deleted: install it again and use the new token",
 	"token_revoked":    "the token was revoked: install the app again and use the new token",
 	"token_expired":    "the app uses token rotation: set slack.client_id, client_secret and refresh_token",
-	"missing_scope":    "add the scope in the app's settings (countersign slack manifest prints them all) and install it again",
+	"missing_scope":    "add it under OAuth & Permissions in the app's settings (countersign slack manifest prints all scopes), and install it again",
 	"network":          "Slack cannot be reached: check the network, slack.proxy and slack.api_url", "timeout": "Slack did not respond: check the network",
 }
 
 func remedy(err error, otherwise string) string {
+	if errorCode(err) == "missing_scope" {
+		return "" // the error says it
+	}
 	if text, ok := remedies[errorCode(err)]; ok {
 		return text
 	}

@@ -15,13 +15,10 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/jackc/pgx/v5/pgxpool"
-
 	"countersign/cmd/countersign/internal/service"
 	"countersign/cmd/countersign/internal/slackapp"
 	"countersign/egress"
 	"countersign/interact"
-	"countersign/internal/postgres/sharedapp"
 	"countersign/internal/slack/webapi"
 	"countersign/internal/slack/wire"
 	"countersign/policy"
@@ -29,7 +26,7 @@ import (
 
 func (d *doctor) socketMode() bool { return d.config.Slack.Mode == "socket" }
 
-// checkClicks checks that Slack's requests can arrive.
+// checkClicks checks what it can of the way by which Slack's requests arrive.
 func (d *doctor) checkClicks(ctx context.Context) {
 	s := d.config.Slack
 	if token := s.BotToken.Reveal(); !strings.HasPrefix(token, "xoxb-") && !strings.HasPrefix(token, "xoxe.") {
@@ -37,7 +34,7 @@ func (d *doctor) checkClicks(ctx context.Context) {
 	}
 	if d.socketMode() {
 		if err := CheckAppToken(ctx, s, s.AppToken.Reveal()); err != nil {
-			d.fail("no click can arrive: "+err.Error(), "correct slack.app_token, and restart the service")
+			d.fail("no click can arrive: "+err.Error(), appTokenAdvice(err))
 		} else {
 			d.ok("Socket Mode: Slack accepts the app-level token")
 		}
@@ -55,21 +52,17 @@ func (d *doctor) checkClicks(ctx context.Context) {
 	if d.opts.NotStarted {
 		d.warn("the request URL was not checked", "start the service, then run countersign doctor. "+slackapp.VerifyURL)
 	} else if err := d.callRequestURL(ctx); err != nil {
-		d.fail("no click can arrive: "+err.Error(), "start the service, and forward the paths below "+d.config.Server.PublicURL+"/slack/ to it; or set slack.mode to socket")
+		d.fail("no click can arrive: "+err.Error(), d.requestURLAdvice())
 	} else {
-		d.ok("the request URL responds to a signed request")
+		d.ok("the request URL responds to a request that doctor has signed")
 	}
 }
 
-// checkAppShared reports what the service found when it last connected to Slack. A connection of doctor's own would
-// receive some of the clicks.
-func (d *doctor) checkAppShared(ctx context.Context, pool *pgxpool.Pool) {
-	if !d.socketMode() {
-		return
+func appTokenAdvice(err error) string {
+	if errors.Is(err, webapi.ErrSocketOff) {
+		return "the service then connects by itself"
 	}
-	if shared, err := sharedapp.Noticed(ctx, sharedapp.New(pool)); err == nil && shared {
-		d.warn(service.SharedAppEffect, service.SharedAppAdvice+"; then restart this service to check again")
-	}
+	return "correct slack.app_token, and restart the service"
 }
 
 // appOfToken finds the app's ID in an app-level token.
@@ -94,12 +87,14 @@ func CheckAppToken(ctx context.Context, s policy.Slack, token string) error {
 		return err
 	case failure.Class == webapi.RateLimited: // Slack limits only tokens that it knows
 		return nil
-	case strings.HasPrefix(failure.Code, "socket_mode"):
-		return webapi.ErrSocketOff
 	case failure.Class == webapi.App || failure.Class == webapi.Permanent:
 		return fmt.Errorf("the app-level token was refused (%s). %s", failure.Code, where)
 	}
 	return err
+}
+
+func (d *doctor) requestURLAdvice() string {
+	return "start the service, and forward the paths below " + d.config.Server.PublicURL + "/slack/ to it; or set slack.mode to socket"
 }
 
 // callRequestURL sends the challenge with which Slack verifies a request URL. The service stores nothing for it.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"time"
 
@@ -71,22 +70,16 @@ func (d *doctor) botToken(ctx context.Context) (wire.Secret, bool) {
 
 // readTokenState returns the zero state if there is no database yet.
 func (d *doctor) readTokenState(ctx context.Context) (state tokenState, err error) {
-	if d.data.URL == "" { // the database checks may not have run
-		d.data, err = service.FindDatabase(ctx, d.opts.DatabaseURL, d.config, d.opts.Getenv)
-	}
+	pool, err := d.openDatabase(ctx)
 	if errors.Is(err, service.ErrNoDatabase) {
 		return state, nil
 	}
 	if err != nil {
 		return state, err
 	}
+	defer pool.Close()
 	ctx, cancel := context.WithTimeout(ctx, databaseTimeout)
 	defer cancel()
-	pool, err := db.Open(ctx, db.PoolConfig{URL: d.data.URL, MaxConns: 1, Logger: slog.New(slog.DiscardHandler)})
-	if err != nil {
-		return state, err
-	}
-	defer pool.Close()
 	err = pool.QueryRow(ctx, `SELECT sealed, expires_at - clock_timestamp() FROM slack_tokens WHERE app_id = $1`, d.config.Slack.AppID).
 		Scan(&state.Sealed, &state.Left)
 	if err != nil && !errors.Is(err, pgx.ErrNoRows) {

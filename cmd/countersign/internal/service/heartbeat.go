@@ -28,10 +28,30 @@ func (s *Service) runHeartbeat(ctx context.Context) {
 			}
 			return
 		case <-t.C:
-		case <-s.configChanged:
+		case <-s.heartbeatDue:
 		}
 		s.heartbeat(ctx)
 	}
+}
+
+// requestHeartbeat has a heartbeat written soon. It does not block.
+func (s *Service) requestHeartbeat() {
+	select {
+	case s.heartbeatDue <- struct{}{}:
+	default: // one is already due
+	}
+}
+
+// reportSocket records this worker's Socket Mode connections, for the console and for doctor.
+func (s *Service) reportSocket(ctx context.Context) error {
+	report := db.SocketReport{Open: s.slack.socket.Open()}
+	if err := s.slack.socket.Problem(); err != nil {
+		report.Problem = err.Error()
+	}
+	if err := s.Store.ReportSockets(ctx, s.id, report, db.ProcessSeen); err != nil || report.Open == 0 {
+		return err
+	}
+	return s.Store.ReportSocket(ctx, db.ProcessSeen)
 }
 
 // recordUpstreams tells the store which earlier upstream settings are compatible with config. A failure is retried with
@@ -51,8 +71,8 @@ func (s *Service) heartbeat(ctx context.Context) {
 	err := s.Store.ReportProcess(ctx, db.Process{
 		ID: s.id, Host: thisProcess().Name, PID: os.Getpid(), Version: s.cfg.Version, Works: s.cfg.Workers, Config: s.config.snapshot().Digest,
 	})
-	if err == nil && s.slack != nil && s.slack.socket != nil && s.slack.socket.Open() > 0 {
-		err = s.Store.ReportSocket(ctx, db.ProcessSeen)
+	if err == nil && s.slack != nil && s.slack.socket != nil && s.cfg.Workers {
+		err = s.reportSocket(ctx)
 	}
 	if err == nil {
 		err = s.Store.SaveKeyUses(ctx)

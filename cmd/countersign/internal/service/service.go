@@ -84,16 +84,16 @@ type Service struct {
 	http       *http.Server
 	telemetry  *telemetry.Telemetry
 	operations *http.Server // nil without operations.listen
-	// id identifies this process in its heartbeat. A send on configChanged triggers a heartbeat at once.
-	id            string
-	configChanged chan struct{}
-	cleanups      []func()
+	// id identifies this process in its heartbeat. A send on heartbeatDue triggers a heartbeat at once.
+	id           string
+	heartbeatDue chan struct{}
+	cleanups     []func()
 }
 
 // New connects to the database and builds the outbox, the store, the workers and the HTTP handlers, in that order. Run
 // starts them.
 func New(ctx context.Context, c Config) (_ *Service, err error) {
-	s := &Service{cfg: c, config: newReloader(c.Source, c.Loaded, c.Policy, c.Log), id: db.NewProcessID(), configChanged: make(chan struct{}, 1)}
+	s := &Service{cfg: c, config: newReloader(c.Source, c.Loaded, c.Policy, c.Log), id: db.NewProcessID(), heartbeatDue: make(chan struct{}, 1)}
 	s.cleanups = append(s.cleanups, s.config.close)
 	defer func() {
 		if err != nil {
@@ -171,10 +171,7 @@ func (s *Service) reloaded(after *policy.Config, changes history.Summary) {
 	s.recheckTickets()
 	s.people.PolicyChanged()
 	s.recordKeys(context.Background(), after)
-	select {
-	case s.configChanged <- struct{}{}:
-	default: // a heartbeat is already due
-	}
+	s.requestHeartbeat()
 	s.reloadKeyset(context.Background(), after)
 	if s.cfg.Reloaded != nil {
 		s.cfg.Reloaded(changes)

@@ -9,11 +9,13 @@ import (
 	"net/netip"
 	"net/url"
 	"sync"
+	"time"
 
 	"countersign/db"
 	"countersign/directory"
 	"countersign/egress"
 	"countersign/interact"
+	"countersign/internal/concurrency/sleep"
 	"countersign/internal/slack/inbound"
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
@@ -36,12 +38,14 @@ type slackApp struct {
 	sender   *notify.Sender
 	handler  *interact.Desk
 	socket   *webapi.Socket // nil in HTTP mode
-	log      *slog.Logger
+	// socketChanged has the state of the socket reported soon.
+	socketChanged func()
+	log           *slog.Logger
 }
 
 // newSlackApp builds the Slack components. It starts nothing.
 func (s *Service) newSlackApp(ctx context.Context) (_ *slackApp, err error) {
-	c := &slackApp{log: s.cfg.Log}
+	c := &slackApp{log: s.cfg.Log, socketChanged: s.requestHeartbeat}
 	if err := c.connect(s); err != nil {
 		return nil, fmt.Errorf("slack: %w", err)
 	}
@@ -62,7 +66,7 @@ func (s *Service) newSlackApp(ctx context.Context) (_ *slackApp, err error) {
 		return nil, err
 	}
 	sending := notify.SenderConfig{
-		Store: s.Store, Client: c.client, Content: c.planner, Channel: c.people.Channel, Now: s.cfg.Now, Logger: s.cfg.Log,
+		Store: s.Store, Client: c.client, Content: c.planner, Channel: c.people.Channel, PublicURL: s.cfg.pageURL(), Now: s.cfg.Now, Logger: s.cfg.Log,
 	}
 	if s.cfg.TuneSender != nil {
 		s.cfg.TuneSender(&sending)
@@ -117,7 +121,10 @@ func (c *slackApp) connect(s *Service) (err error) {
 	if err != nil {
 		return err
 	}
-	webapi.OnGreeting(c.socket, s.checkAppShared)
+	webapi.OnGreeting(c.socket, func(ctx context.Context, others int) {
+		s.checkAppShared(ctx, others)
+		c.socketChanged()
+	})
 	if s.cfg.Workers {
 		s.telemetry.WatchSlackSocket(c.socket.Open)
 	}
@@ -225,11 +232,17 @@ func (c *slackApp) run(ctx context.Context, workers bool) {
 	}
 }
 
-// listen runs Socket Mode, and raises an alarm if it fails permanently.
+// The pause before Socket Mode is tried again after an error that an operator must fix. It doubles each time.
+const firstSocketPause, longestSocketPause = 2 * time.Second, 30 * time.Second
+
+// listen runs Socket Mode until ctx ends. An operator fixes its errors in Slack's settings, so it keeps trying.
 func (c *slackApp) listen(ctx context.Context) {
-	if err := c.socket.Run(ctx); err != nil {
-		c.log.ErrorContext(ctx, "Socket Mode failed permanently and no clicks arrive; fix the error and restart", slog.Any("error", err))
-		c.sender.Trip("socket mode: " + err.Error())
+	for pause := firstSocketPause; ctx.Err() == nil; pause = min(2*pause, longestSocketPause) {
+		if err := c.socket.Run(ctx); err != nil {
+			c.log.ErrorContext(ctx, "Socket Mode failed, and no clicks arrive; trying again", slog.Any("error", err))
+			c.socketChanged()
+			sleep.For(ctx, pause)
+		}
 	}
 }
 

@@ -9,8 +9,9 @@ import (
 
 // SharedAppEffect and SharedAppAdvice describe a Slack app that two installations use.
 const (
-	SharedAppEffect = "another installation is connected to this Slack app, and Slack gives it some of the approvers' clicks"
-	SharedAppAdvice = "stop the other installation, or give it its own app"
+	SharedAppEffect = "Slack counts more connections than this service has, and gives them some of the approvers' clicks: " +
+		"another installation is connected to this Slack app, or Slack has not noticed yet that earlier connections are dead"
+	SharedAppAdvice = "stop the other installation or give it its own app; if there is none, wait a few minutes"
 )
 
 // maxSocketsPerWorker is what a worker process has open while it replaces both of its connections.

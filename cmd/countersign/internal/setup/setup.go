@@ -376,6 +376,9 @@ Then make a call that needs approval. Replace PATH with a path of the API:
 	if in.API.preset == "kubernetes" {
 		in.printKubernetesSteps()
 	}
+	if in.Slack != nil {
+		in.printf("\nBefore the first call, prove the connection to Slack while the service runs:\n\n  countersign slack check\n")
+	}
 }
 
 // printKubernetesSteps names the two settings that kubectl needs and that init cannot write.

@@ -44,6 +44,7 @@ func (in *installation) chooseSlack(ctx context.Context) error {
 			return err
 		}
 		in.printf("\nTo approve in Slack, open this link. It creates an app from %s.\n\n%s\n\n"+
+			"If Slack's editor opens empty, paste that file into it.\n"+
 			"Install the app, and /invite @countersign to a channel. Each installation needs its own app.\n\n", in.path(manifestFile), link)
 	}
 	w := &workspace{APIURL: in.Getenv("SLACK_API_URL"), progress: func(line string) { in.printf("%s.\n", line) }}
@@ -150,7 +151,8 @@ func (in *installation) chooseClickSecret(ctx context.Context, w *workspace) err
 
 // writeManifest keeps the manifest of an earlier run.
 func (in *installation) writeManifest() error {
-	app := slackapp.Options{Name: "Countersign", URL: in.PublicURL, Socket: in.Socket, Groups: true, Email: true, History: true}
+	app := slackapp.Starter()
+	app.URL, app.Socket = in.PublicURL, in.Socket
 	text, err := json.Marshal(slackapp.NewManifest(app))
 	if err == nil {
 		text, err = yaml.JSONToYAML(text)

@@ -85,7 +85,7 @@ func NewManifest(w Options) Manifest {
 		Command: "/approvals", URL: w.address("/slack/commands"), Description: "Your pending approvals",
 		UsageHint: "[mine | show TICKET | login | link | help]",
 	}}
-	m.OAuthConfig.Scopes.Bot = w.scopes()
+	m.OAuthConfig.Scopes.Bot = w.ScopeNames()
 	if w.Rotation {
 		m.OAuthConfig.RedirectURLs = []string{rotationRedirect}
 	}
@@ -136,7 +136,8 @@ func (w Options) Scopes() []Scope {
 	return out
 }
 
-func (w Options) scopes() (out []string) {
+// ScopeNames returns the names of the Scopes.
+func (w Options) ScopeNames() (out []string) {
 	for _, n := range w.Scopes() {
 		out = append(out, n.Name)
 	}
@@ -166,6 +167,9 @@ type Options struct {
 	Socket, Groups, Email, History, Rotation, Org bool
 }
 
+// Starter returns the options of the app that init sets up, apart from how Slack reaches it.
+func Starter() Options { return Options{Name: "Countersign", Groups: true, Email: true, History: true} }
+
 // VerifyURL is the last setup step in HTTP mode. Slack's own check fails when the app is created, because the service
 // cannot run before it has the app's secrets.
 const VerifyURL = "Then open Event Subscriptions in the app's settings, and click Retry to verify the request URL: Slack sends no events before that"
@@ -185,6 +189,7 @@ func (w Options) NextSteps() string {
 	if !w.Socket {
 		steps = append(steps, "start the service. "+VerifyURL)
 	}
+	steps = append(steps, "while the service runs, prove the connection with countersign slack check")
 	var b strings.Builder
 	for i, s := range steps {
 		fmt.Fprintf(&b, "%d. %s\n", i+1, s)

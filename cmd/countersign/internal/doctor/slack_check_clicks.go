@@ -1,0 +1,113 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+
+	"countersign/cmd/countersign/internal/service"
+	"countersign/db"
+	"countersign/interact"
+)
+
+// await polls the check's progress until done returns true. It returns false after a timeout or a reported error.
+func (c *slackCheck) await(ctx context.Context, done func(db.SlackCheck) bool) (progress db.SlackCheck, arrived bool) {
+	var err error
+	arrived = c.poll(ctx, c.timeout, func() bool {
+		progress, err = db.ReadSlackCheck(ctx, c.pool, c.handle)
+		return err == nil && done(progress)
+	})
+	if err != nil && ctx.Err() == nil {
+		c.fail("cannot read the service's database: "+oneLine(err), "run countersign doctor --only database")
+	}
+	return progress, arrived
+}
+
+func (c *slackCheck) awaitClick(ctx context.Context) {
+	c.progress(fmt.Sprintf("In %s, press the button on the test card. In the dialog, clear the second row, and submit.", c.channel))
+	var unsigned string
+	progress, _ := c.await(ctx, func(p db.SlackCheck) bool {
+		if reports, err := db.ReadSlackReports(ctx, c.pool); err == nil && reports.Unsigned.At.After(c.posted) {
+			unsigned = reports.Unsigned.What
+		}
+		return p.Click != "" || unsigned != ""
+	})
+	switch {
+	case c.result() != nil || ctx.Err() != nil:
+	case progress.Foreign != "":
+		c.fail("the service refused the click, which came from "+progress.Foreign, "set slack.app_id and slack.team_ids to those, and restart the service")
+	case progress.Click != "":
+		c.user = progress.User
+		c.ok(fmt.Sprintf("the service received the click of %s by %s", c.user, progress.Transport))
+	case unsigned != "":
+		c.fail("a request reached the service, which refused it: "+unsigned, unsignedAdvice)
+	default:
+		c.explainNoClick(ctx)
+	}
+}
+
+// explainNoClick names the most likely cause of a click that did not arrive.
+func (c *slackCheck) explainNoClick(ctx context.Context) {
+	const interactivity = "if you pressed the button, turn on Interactivity under Interactivity & Shortcuts in the app's settings"
+	what := "no click reached the service within " + c.timeout.String()
+	if c.socketMode() {
+		if state, err := readServiceState(ctx, c.pool); err == nil && state.appShared {
+			c.fail(what+". "+service.SharedAppEffect, service.SharedAppAdvice)
+		} else if err := CheckAppToken(ctx, c.config.Slack, c.config.Slack.AppToken.Reveal()); err != nil {
+			c.fail(what+": "+err.Error(), appTokenAdvice(err))
+		} else {
+			c.fail(what, interactivity+". If it is on, another installation may be connected to this app")
+		}
+		return
+	}
+	address := c.config.Server.PublicURL + interact.PathInteractions
+	if err := c.callRequestURL(ctx); err != nil {
+		c.fail(what+", and the Request URL is unreachable from here too: "+err.Error(),
+			"Slack must reach "+address+", the Request URL under Interactivity & Shortcuts in the app's settings: "+c.requestURLAdvice())
+		return
+	}
+	c.fail(what, interactivity+", with the Request URL "+address+". That URL must be reachable from the internet, and Socket Mode must be off")
+}
+
+func (c *slackCheck) awaitDialog(ctx context.Context) {
+	var repeated string // the click whose dialog must be submitted again
+	progress, arrived := c.await(ctx, func(p db.SlackCheck) bool {
+		if p.Rows != nil && !followed(p) && p.Click != repeated {
+			repeated = p.Click
+			c.progress("Clear the second row, and leave the first selected. Press the button again.")
+		}
+		return p.DialogError != "" || followed(p)
+	})
+	switch {
+	case c.result() != nil || ctx.Err() != nil:
+	case progress.DialogError != "":
+		c.fail("Slack did not open the dialog: "+progress.DialogError, dialogAdvice(progress.DialogError))
+	case !arrived && repeated != "":
+		c.fail("the dialog arrived, but not with only its second row cleared", "run this again, and clear that row")
+	case !arrived:
+		c.fail("the dialog was not submitted within "+c.timeout.String(), "if you submitted it, another installation may be connected to this app; run this again")
+	case progress.Rows[1] == interact.RowOmitted:
+		c.fail("Slack left the cleared row out of the submitted dialog, so a list could approve a call that was cleared",
+			"remove batch: true from your rules, and please report this as a bug")
+	default:
+		c.ok("the dialog opened, and arrived with the second row cleared")
+	}
+}
+
+// followed reports whether the operator has submitted the dialog with only the second row cleared. A row that Slack left out
+// was either cleared or not touched.
+func followed(p db.SlackCheck) bool {
+	if len(p.Rows) != 2 || p.Rows[0] == interact.RowCleared || p.Rows[1] == interact.RowSelected {
+		return false
+	}
+	return p.Rows[1] == interact.RowCleared || p.Toggled || p.Rows[0] == interact.RowSelected
+}
+
+func dialogAdvice(code string) string {
+	if advice, known := remedies[code]; known {
+		return "the running service has this problem, perhaps with other secrets than this command: " + advice
+	}
+	if code == "invalid_arguments" || code == "invalid_blocks" || code == "view_too_large" {
+		return rejectedAdvice
+	}
+	return "Slack allows 3 s from the click to the dialog: check the load of the service, and its latency to the database and to Slack"
+}
