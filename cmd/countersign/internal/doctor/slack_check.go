@@ -58,8 +58,14 @@ func CheckSlack(ctx context.Context, o Options, channel string, timeout time.Dur
 		name string
 		run  func(context.Context)
 	}{
-		{"token", c.checkTokens}, {"service", c.checkService}, {"card", c.postCard}, {"click", c.awaitClick}, {"dialog", c.awaitDialog},
-		{"update", c.updateCard}, {"thread", c.reply}, {"message", c.sendDirect},
+		{"token", c.checkTokens},
+		{"service", c.checkService},
+		{"card", c.postCard},
+		{"click", c.awaitClick},
+		{"dialog", c.awaitDialog},
+		{"update", c.updateCard},
+		{"thread", c.reply},
+		{"message", c.sendDirect},
 	} {
 		d.area = step.name
 		if step.run(ctx); ctx.Err() != nil {
