@@ -21,18 +21,19 @@ const (
 	RowOmitted  = "omitted"
 )
 
+// ForeignClick begins the report of a click that came from another app or workspace.
+const ForeignClick = "it came from the app"
+
 const checkOver = "This test has ended, or another installation started it. Run countersign slack check again."
 
 // handleCheck handles the button and the dialog of countersign slack check. It only records what arrived, and opens the
-// dialog. ours says whether the configuration accepts the app and the workspace.
-func (d *Desk) handleCheck(ctx context.Context, p *interaction, ours bool) error {
+// dialog.
+func (d *Desk) handleCheck(ctx context.Context, p *interaction) error {
 	p.outcome = "checked"
 	progress := db.SlackCheck{Click: p.key, User: p.User.ID, Transport: string(p.transport)}
 	switch {
-	case !ours:
-		progress.Foreign = fmt.Sprintf("the app %s in the workspace %s", p.AppID, p.TeamID)
 	case p.Type == inbound.ViewSubmission:
-		progress = db.SlackCheck{Rows: checkRows(p.View)}
+		progress = db.SlackCheck{User: p.User.ID, Rows: checkRows(p.View)}
 	case p.late:
 		progress.DialogError = "the service needed more than 3 s for the click"
 	}
@@ -40,8 +41,6 @@ func (d *Desk) handleCheck(ctx context.Context, p *interaction, ours bool) error
 	switch {
 	case err != nil:
 		return err
-	case !ours:
-		return errForeignButton
 	case !running:
 		p.userText = checkOver
 		return &approvals.Error{Code: approvals.CodeNotFound, Message: checkOver}

@@ -140,7 +140,7 @@ func (d *Desk) refuseSignature(r *http.Request, why error) {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), d.c.Budget)
 	defer cancel()
-	_ = d.store.ReportUnsigned(ctx, strings.TrimPrefix(why.Error(), inbound.ErrUnauthentic.Error()+": ")) // the log has it
+	_ = d.store.ReportRefusedClick(ctx, strings.TrimPrefix(why.Error(), inbound.ErrUnauthentic.Error()+": ")) // the log has it
 }
 
 // problems holds the problem document for each status. Slack shows the user only a generic warning.

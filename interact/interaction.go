@@ -3,6 +3,7 @@ package interact
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"slices"
 	"time"
@@ -49,13 +50,14 @@ func (d *Desk) handleInteraction(ctx context.Context, p *interaction) error {
 	if err != nil {
 		return err
 	}
-	if p.action() == render.ActionCheck {
-		return d.handleCheck(ctx, p, ours)
-	}
 	if !ours {
 		d.c.Logger.WarnContext(ctx, "refused a click from another workspace or app", slog.String("team", p.TeamID),
 			slog.String("app", p.AppID), slog.String("user", p.User.ID))
+		_ = d.store.ReportRefusedClick(ctx, fmt.Sprintf("%s %s in the workspace %s", ForeignClick, p.AppID, p.TeamID)) // the log has it
 		return errForeignButton
+	}
+	if p.action() == render.ActionCheck {
+		return d.handleCheck(ctx, p)
 	}
 	if p.auditAction() == "" {
 		return errForeignButton

@@ -140,8 +140,10 @@ func (d *Desk) errorText(ctx context.Context, p *interaction, err error) string 
 	}
 	d.c.Logger.ErrorContext(ctx, "cannot handle a Slack interaction", slog.Any("error", err))
 	if failure, ok := errors.AsType[*webapi.Error](err); ok && webapi.BlocksRejected(err) {
-		_ = d.store.ReportRejectedBlocks(ctx, "a dialog ("+failure.Code+")") // the log has it
 		text := "Slack rejected the dialog (" + failure.Code + "), so another click will not help."
+		if p.action() != render.ActionCheck { // which reports this itself
+			_ = d.store.ReportRejectedBlocks(ctx, "a dialog ("+failure.Code+")") // the log has it
+		}
 		if p.ticket.ID == "" {
 			return text
 		}

@@ -34,7 +34,7 @@ type store interface {
 	Outlines(ctx context.Context, ids []string) ([]approvals.Ticket, error)
 	PrepareCard(ctx context.Context, n db.NewCard) (db.Card, error)
 	ReportRejectedBlocks(ctx context.Context, what string) error
-	ReportUnsigned(ctx context.Context, why string) error
+	ReportRefusedClick(ctx context.Context, why string) error
 	RequestedBy(ctx context.Context, names, callers []string, limit int) ([]approvals.Ticket, error)
 	ReviewByHandle(ctx context.Context, handle string) (db.Review, error)
 	SetBack() time.Time

@@ -63,7 +63,7 @@ func (s *Sender) handOver(ctx context.Context) {
 	if !s.isLeader() {
 		return
 	}
-	s.log.WarnContext(ctx, "cannot reach Slack; releasing the sender lease so that another process can try", slog.String("name", s.c.Name))
+	s.log.WarnContext(ctx, "calls to Slack keep failing; releasing the sender lease so that another process can try", slog.String("name", s.c.Name))
 	s.mu.Lock()
 	s.leaseUntil = time.Time{}
 	s.mu.Unlock()

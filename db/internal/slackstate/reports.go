@@ -18,7 +18,7 @@ import (
 const (
 	reportPrefix    = "report/"
 	rejectedReport  = reportPrefix + "rejected"
-	unsignedReport  = reportPrefix + "unsigned"
+	refusedReport   = reportPrefix + "unsigned"
 	socketReports   = reportPrefix + "socket/"
 	checkReports    = reportPrefix + "check/"
 	incidentKeptFor = time.Hour
@@ -44,8 +44,8 @@ type Reports struct {
 	Now time.Time
 	// Sockets has the workers' connections, by the ID of their process.
 	Sockets map[string]SocketReport
-	// Rejected is a message or dialog whose blocks Slack rejected. Unsigned is a request with a wrong signature.
-	Rejected, Unsigned Incident
+	// Rejected is a message or dialog whose blocks Slack rejected. Refused is a click that the service refused.
+	Rejected, Refused Incident
 	// LastClick is when the latest stored click arrived, or zero. Clicks are stored for about a day.
 	LastClick time.Time
 }
@@ -73,9 +73,9 @@ func (s *Store) ReportRejectedBlocks(ctx context.Context, what string) error {
 	return putReport(ctx, s.pool, rejectedReport, Incident{What: what}, incidentKeptFor)
 }
 
-// ReportUnsigned records that a request claimed to be from Slack, and why its signature was refused.
-func (s *Store) ReportUnsigned(ctx context.Context, why string) error {
-	return putReport(ctx, s.pool, unsignedReport, Incident{What: why}, incidentKeptFor)
+// ReportRefusedClick records why the service refused a request that may have been a click.
+func (s *Store) ReportRefusedClick(ctx context.Context, why string) error {
+	return putReport(ctx, s.pool, refusedReport, Incident{What: why}, incidentKeptFor)
 }
 
 // ReadReports reads the reports that have not expired.
@@ -85,7 +85,7 @@ func ReadReports(ctx context.Context, pool *pgxpool.Pool) (r Reports, err error)
 		SELECT now(), coalesce((SELECT jsonb_object_agg(substr(name, length($1) + 1), value) FROM r WHERE starts_with(name, $1)), '{}'),
 			coalesce((SELECT value FROM r WHERE name = $2), '{}'), coalesce((SELECT value FROM r WHERE name = $3), '{}'),
 			(SELECT max(at) FROM slack_inbound WHERE kind = 'interaction')`,
-		socketReports, rejectedReport, unsignedReport).Scan(&r.Now, &r.Sockets, &r.Rejected, &r.Unsigned, &lastClick)
+		socketReports, rejectedReport, refusedReport).Scan(&r.Now, &r.Sockets, &r.Rejected, &r.Refused, &lastClick)
 	if err != nil {
 		return r, pg.Classify(fmt.Errorf("read what the service has seen of Slack: %w", err))
 	}
@@ -97,11 +97,9 @@ func ReadReports(ctx context.Context, pool *pgxpool.Pool) (r Reports, err error)
 
 // Check is how far the service has got with a run of slack check. A click starts it again.
 type Check struct {
-	// User has pressed the button, and the click arrived by Transport.
+	// User has pressed the button or submitted the dialog, and the click arrived by Transport.
 	User      string `json:"user,omitempty"`
 	Transport string `json:"transport,omitempty"`
-	// Foreign names the app and the workspace of a click that the configuration does not accept.
-	Foreign string `json:"foreign,omitempty"`
 	// Opened is set once the dialog is open. Otherwise DialogError may say why it is not.
 	Opened      bool   `json:"opened,omitempty"`
 	DialogError string `json:"dialog_error,omitempty"`

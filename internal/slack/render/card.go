@@ -179,10 +179,18 @@ func (v View) peopleBlocks() []slackgo.Block {
 // Plain renders a minimal card, for when Slack rejects the normal one with invalid_blocks. It uses only Slack's oldest
 // blocks. It shows only the request line, so it has no Approve button.
 func Plain(v View) Message {
+	oldSection := func(id string, text *slackgo.TextBlockObject) slackgo.Block {
+		return slackgo.NewSectionBlock(text, nil, nil, slackgo.SectionBlockOptionBlockID(id))
+	}
+	status := "Slack did not accept the full card. To approve, open the full request.\n" + v.progress()
+	if !v.asking() {
+		status = v.outcome()
+	}
 	m := Message{Text: v.sentence(), Blocks: []slackgo.Block{
-		slackgo.NewSectionBlock(plainText(v.headline()), nil, nil, slackgo.SectionBlockOptionBlockID(blockOutcome)),
-		slackgo.NewSectionBlock(plainText(v.line(roomLine)), nil, nil, slackgo.SectionBlockOptionBlockID(blockRequest)),
-		contextLine(blockHash, v.footer()),
+		oldSection(blockOutcome, plainText(v.headline())),
+		oldSection(blockRequest, plainText(v.line(roomLine))),
+		oldSection(blockVotes, ours(status)),
+		contextLine(blockHash, v.requestedBy()+" · "+v.footer()),
 	}}
 	m.Blocks = append(m.Blocks, v.stopBlocks()...)
 	if v.asking() && ValidHandle(v.Handle) {

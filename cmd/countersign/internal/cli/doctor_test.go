@@ -369,7 +369,7 @@ func TestDoctorFailsIfTheRequestURLDoesNotLeadToTheService(t *testing.T) {
 		other, _ := recorder(t, status)
 		c.replace(t, `public_url: "%URL%"`, "public_url: "+other)
 		findings, _ := c.examine(t, "--only", "slack")
-		requireFound(t, findings, doctor.LevelFail, "no click can arrive", want)
+		requireFound(t, findings, doctor.LevelFail, "fails from this machine", want)
 	}
 }
 

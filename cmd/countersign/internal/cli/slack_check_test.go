@@ -157,6 +157,12 @@ func TestE2ESlackCheckNamesWhatIsBroken(t *testing.T) {
 			require.Equal(t, exitFailed, r.end(t, commandLimit), r.stdout)
 			require.Regexp(t, `(?m)^fail +`+test.step+` .*`, r.stdout.String())
 			require.Contains(t, r.stdout.String(), test.advice)
+			if test.press && test.step == "click" {
+				doctor := c.launch(t, "doctor", "--only", "slack")
+				doctor.end(t, commandLimit)
+				require.Contains(t, doctor.stdout.String(), test.advice)
+				require.NotContains(t, doctor.stdout.String(), "the last click arrived")
+			}
 			for _, secret := range []string{"xoxb-test", "xapp-test", "signing-secret-of-the-test", "postgres://"} {
 				require.NotContains(t, r.stdout.String()+r.stderr.String(), secret)
 			}
@@ -184,6 +190,19 @@ func TestE2EServiceListensAgainOnceSocketModeIsBackOn(t *testing.T) {
 	require.Zero(t, r.end(t, commandLimit), r.stdout)
 }
 
+func TestE2EDoctorReportsAPausedSenderThatHasLeftItsLease(t *testing.T) {
+	t.Parallel()
+	h := hotService(t)
+	h.slack.AddFault(emulator.Fault{Method: "chat.postMessage", Kind: emulator.ErrorReply, Error: "invalid_auth", Times: 1000})
+	h.refund(t, nil)
+	pool := dbtest.PoolOf(t, h.database)
+	dbtest.Eventually(t, "the sender pauses", func() bool {
+		tag, err := pool.Exec(t.Context(), `UPDATE slack_state SET lease_until = NULL WHERE value::text LIKE '%invalid_auth%'`)
+		return err == nil && tag.RowsAffected() == 1
+	})
+	require.Contains(t, h.doctorSays(t, h.database), "the service has paused its calls to Slack")
+}
+
 func TestE2ERejectedBlocksStillLeadToTheTicket(t *testing.T) {
 	t.Parallel()
 	h := hotService(t)
@@ -201,6 +220,7 @@ func TestE2ERejectedBlocksStillLeadToTheTicket(t *testing.T) {
 	plain := anyMessage(t, h.slack, func(m emulator.Message) bool { return len(m.Buttons) > 0 })
 	require.Contains(t, plain.Text, "[Deny…] [View full request]")
 	require.NotContains(t, plain.Text, "[Approve")
+	require.Contains(t, plain.Text, "To approve, open the full request")
 	reject("views.open", "invalid_arguments", 1)
 	_, err := h.slack.Click(t.Context(), "U02BO", plain.Channel, plain.TS, render.ActionView, true)
 	require.NoError(t, err)

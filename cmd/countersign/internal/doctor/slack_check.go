@@ -20,9 +20,9 @@ import (
 )
 
 const (
-	// startingFor is how long a service that was just started may take to connect.
-	startingFor = 15 * time.Second
-	checkPoll   = 100 * time.Millisecond
+	// startingFor is how long a service may take to start. connectingFor outlasts its pause between attempts to connect.
+	startingFor, connectingFor = 15 * time.Second, 35 * time.Second
+	checkPoll                  = 100 * time.Millisecond
 )
 
 // slackCheck is one run of countersign slack check. Each step reports a line, and the first failure ends the run.
@@ -35,7 +35,9 @@ type slackCheck struct {
 	card            webapi.Ref
 	// posted is the database's time before the card was posted.
 	posted time.Time
-	// user has pressed the button.
+	// workers were running then.
+	workers []db.Process
+	// user has submitted the dialog.
 	user string
 }
 
@@ -104,7 +106,7 @@ func (c *slackCheck) checkTokens(ctx context.Context) {
 	}
 }
 
-// checkService waits until a worker runs and, in Socket Mode, until each worker has tried to connect.
+// checkService waits until a worker runs and, in Socket Mode, until each worker has connected.
 func (c *slackCheck) checkService(ctx context.Context) {
 	var state serviceState
 	var err error
@@ -115,16 +117,21 @@ func (c *slackCheck) checkService(ctx context.Context) {
 			}
 		}
 		state, err = readServiceState(ctx, c.pool)
-		unconnected := slices.ContainsFunc(state.workers, func(p db.Process) bool { return state.Sockets[p.ID].Open == 0 })
-		return err == nil && len(state.workers) > 0 && (!c.socketMode() || !unconnected)
+		return err == nil && len(state.workers) > 0
 	})
+	if err == nil && c.socketMode() {
+		c.poll(ctx, min(c.timeout, connectingFor), func() bool {
+			state, err = readServiceState(ctx, c.pool)
+			return err == nil && !slices.ContainsFunc(state.workers, func(p db.Process) bool { return state.Sockets[p.ID].Open == 0 })
+		})
+	}
 	switch {
 	case err != nil:
 		c.fail("cannot read the service's database: "+oneLine(err), "start the service, or run countersign doctor --only database")
 	case len(state.workers) == 0:
 		c.fail("no worker process is running on this database", "start the service with countersign serve, and run this again")
 	default:
-		c.posted = state.Now
+		c.posted, c.workers = state.Now, state.workers
 		c.checkProcesses(ctx, c.pool)
 		c.reportConnections(state)
 	}

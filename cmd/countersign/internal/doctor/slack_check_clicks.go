@@ -3,6 +3,7 @@ package doctor
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"countersign/cmd/countersign/internal/service"
 	"countersign/db"
@@ -24,22 +25,19 @@ func (c *slackCheck) await(ctx context.Context, done func(db.SlackCheck) bool) (
 
 func (c *slackCheck) awaitClick(ctx context.Context) {
 	c.progress(fmt.Sprintf("In %s, press the button on the test card. In the dialog, clear the second row, and submit.", c.channel))
-	var unsigned string
+	var refused string
 	progress, _ := c.await(ctx, func(p db.SlackCheck) bool {
-		if reports, err := db.ReadSlackReports(ctx, c.pool); err == nil && reports.Unsigned.At.After(c.posted) {
-			unsigned = reports.Unsigned.What
+		if reports, err := db.ReadSlackReports(ctx, c.pool); err == nil && reports.Refused.At.After(c.posted) {
+			refused = reports.Refused.What
 		}
-		return p.Click != "" || unsigned != ""
+		return p.Click != "" || refused != ""
 	})
 	switch {
 	case c.result() != nil || ctx.Err() != nil:
-	case progress.Foreign != "":
-		c.fail("the service refused the click, which came from "+progress.Foreign, "set slack.app_id and slack.team_ids to those, and restart the service")
 	case progress.Click != "":
-		c.user = progress.User
-		c.ok(fmt.Sprintf("the service received the click of %s by %s", c.user, progress.Transport))
-	case unsigned != "":
-		c.fail("a request reached the service, which refused it: "+unsigned, unsignedAdvice)
+		c.ok(fmt.Sprintf("the service received the click of %s by %s", progress.User, progress.Transport))
+	case refused != "":
+		c.fail("a request reached the service, which refused it: "+refused, refusedAdvice(refused))
 	default:
 		c.explainNoClick(ctx)
 	}
@@ -49,8 +47,18 @@ func (c *slackCheck) awaitClick(ctx context.Context) {
 func (c *slackCheck) explainNoClick(ctx context.Context) {
 	const interactivity = "if you pressed the button, turn on Interactivity under Interactivity & Shortcuts in the app's settings"
 	what := "no click reached the service within " + c.timeout.String()
+	state, err := readServiceState(ctx, c.pool)
+	for _, before := range c.workers {
+		reported := func(p db.Process) bool {
+			return p.ID == before.ID && state.Now.Sub(p.SeenAt) < service.HeartbeatInterval*3/2
+		}
+		if err == nil && !slices.ContainsFunc(state.workers, reported) {
+			c.fail(what+", and "+describeWorker(before)+" has stopped or hangs", "restart it, and run this again")
+			return
+		}
+	}
 	if c.socketMode() {
-		if state, err := readServiceState(ctx, c.pool); err == nil && state.appShared {
+		if state.appShared {
 			c.fail(what+". "+service.SharedAppEffect, service.SharedAppAdvice)
 		} else if err := CheckAppToken(ctx, c.config.Slack, c.config.Slack.AppToken.Reveal()); err != nil {
 			c.fail(what+": "+err.Error(), appTokenAdvice(err))
@@ -89,6 +97,7 @@ func (c *slackCheck) awaitDialog(ctx context.Context) {
 		c.fail("Slack left the cleared row out of the submitted dialog, so a list could approve a call that was cleared",
 			"remove batch: true from your rules, and please report this as a bug")
 	default:
+		c.user = progress.User
 		c.ok("the dialog opened, and arrived with the second row cleared")
 	}
 }

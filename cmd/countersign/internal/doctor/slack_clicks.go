@@ -52,7 +52,7 @@ func (d *doctor) checkClicks(ctx context.Context) {
 	if d.opts.NotStarted {
 		d.warn("the request URL was not checked", "start the service, then run countersign doctor. "+slackapp.VerifyURL)
 	} else if err := d.callRequestURL(ctx); err != nil {
-		d.fail("no click can arrive: "+err.Error(), d.requestURLAdvice())
+		d.fail("the request URL fails from this machine: "+err.Error(), d.requestURLAdvice()+". If only Slack can reach it, "+runSlackCheck)
 	} else {
 		d.ok("the request URL responds to a request that doctor has signed")
 	}

@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"countersign/cmd/countersign/internal/service"
 	"countersign/db"
+	"countersign/interact"
 	"countersign/internal/postgres/sharedapp"
 	"countersign/internal/text/plural"
 )
@@ -19,9 +21,18 @@ const (
 	runSlackCheck = "run countersign slack check while the service runs"
 	// rejectedAdvice is for blocks that Slack rejects. No setting causes that.
 	rejectedAdvice = "no setting in Slack causes that, so please report it as a bug"
-	// unsignedAdvice is for a request whose signature the service refused.
-	unsignedAdvice = "set slack.signing_secrets to the Signing Secret under Basic Information in the app's settings, and check the clock of the service's machine"
 )
+
+// refusedAdvice says what to do about a click that the service refused.
+func refusedAdvice(why string) string {
+	switch {
+	case strings.HasPrefix(why, interact.ForeignClick):
+		return "if those are yours, set slack.app_id and slack.team_ids to them, and restart the service"
+	case strings.HasPrefix(why, "its timestamp"):
+		return "set the clock of the service's machine (NTP)"
+	}
+	return "set slack.signing_secrets to the Signing Secret under Basic Information in the app's settings"
+}
 
 // openDatabase connects to the service's database. The caller must close the pool.
 func (d *doctor) openDatabase(ctx context.Context) (_ *pgxpool.Pool, err error) {
@@ -63,7 +74,7 @@ func readServiceState(ctx context.Context, pool *pgxpool.Pool) (s serviceState, 
 	if err != nil {
 		return s, err
 	}
-	if connection.Sending {
+	if len(s.workers) > 0 { // a paused sender gives up its lease
 		s.sender = connection.Sender
 	}
 	s.appShared, err = sharedapp.Noticed(ctx, sharedapp.New(pool))
@@ -86,11 +97,11 @@ func (d *doctor) checkRunningService(ctx context.Context) {
 	}
 	d.reportConnections(state)
 	if r := state.Rejected; r.What != "" {
-		d.fail(fmt.Sprintf("at %s, Slack rejected %s", formatTime(r.At), r.What), "the service's log has the details; "+rejectedAdvice)
+		d.fail(fmt.Sprintf("at %s, Slack rejected %s", formatTime(r.At), r.What), "the service's log names the ticket; "+rejectedAdvice+". This line stays for an hour")
 	}
-	switch u := state.Unsigned; {
+	switch u := state.Refused; {
 	case u.At.After(state.LastClick):
-		d.warn(fmt.Sprintf("at %s, the service refused a request that may have been a click: %s", formatTime(u.At), u.What), unsignedAdvice+"; then "+runSlackCheck)
+		d.warn(fmt.Sprintf("at %s, the service refused a request that may have been a click: %s", formatTime(u.At), u.What), refusedAdvice(u.What)+"; then "+runSlackCheck)
 	case state.LastClick.IsZero():
 		d.warn("no click has arrived in the last day, and only a click can prove that one does", runSlackCheck)
 	default:
@@ -107,10 +118,10 @@ func (d *doctor) reportConnections(state serviceState) {
 		return
 	}
 	for _, p := range state.workers {
-		worker := fmt.Sprintf("the worker on %s (process %d)", p.Host, p.PID)
+		worker := describeWorker(p)
 		switch report := state.Sockets[p.ID]; {
 		case report.Open > 0:
-			d.ok(worker + " has " + plural.Count(report.Open, "connection", "connections") + " to Slack")
+			d.ok(worker + " has " + plural.Count(report.Open, "connection", "connections") + " to Slack, as of " + state.Now.Sub(p.SeenAt).Round(time.Second).String() + " ago")
 		case report.Problem != "":
 			d.fail(worker+" is not connected to Slack: "+report.Problem, "it keeps trying; a new slack.app_token needs a restart")
 		default:
@@ -120,6 +131,10 @@ func (d *doctor) reportConnections(state serviceState) {
 	if state.appShared {
 		d.warn(service.SharedAppEffect, service.SharedAppAdvice+". Then restart this service to check again")
 	}
+}
+
+func describeWorker(p db.Process) string {
+	return fmt.Sprintf("the worker on %s (process %d)", p.Host, p.PID)
 }
 
 func formatTime(at time.Time) string { return at.UTC().Format(time.RFC3339) }

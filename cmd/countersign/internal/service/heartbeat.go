@@ -10,12 +10,12 @@ import (
 	"countersign/policy"
 )
 
-// heartbeatInterval fits three heartbeats into the time for which a process counts as running.
-const heartbeatInterval = db.ProcessSeen / 3
+// HeartbeatInterval fits three heartbeats into the time for which a process counts as running.
+const HeartbeatInterval = db.ProcessSeen / 3
 
 // runHeartbeat periodically records that this process is running, and with which configuration, until ctx ends.
 func (s *Service) runHeartbeat(ctx context.Context) {
-	t := time.NewTicker(heartbeatInterval)
+	t := time.NewTicker(HeartbeatInterval)
 	defer t.Stop()
 	for {
 		select {
