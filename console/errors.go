@@ -13,6 +13,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/envelope"
 )
 
 // failure is an error page: what went wrong, and what to do about it.
@@ -163,6 +164,8 @@ func (v *visit) fail(err error) {
 		f = &failure{statusOf(refusal.Code), "That was not possible", "Nothing was changed: " + refusal.Message + "."}
 	case errors.Is(err, db.ErrUnavailable):
 		f = &failure{http.StatusServiceUnavailable, "The database cannot be reached", "Nothing was changed. Try again in a minute; Slack and the API are affected as well."}
+	case errors.Is(err, envelope.ErrOtherKey):
+		f = &failure{http.StatusServiceUnavailable, "This server lacks a key", "Nothing was changed. The keyset is being replaced. Try again in a minute."}
 	case errors.Is(err, db.ErrOverloaded):
 		f = &failure{http.StatusServiceUnavailable, "The service is overloaded", "Nothing was changed. Try again in a minute."}
 	default:

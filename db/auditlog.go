@@ -23,6 +23,8 @@ type (
 	AuditEvent = auditlog.AuditEvent
 	// Log is [auditlog.Log].
 	Log = auditlog.Log
+	// LogPosition is [auditlog.Position].
+	LogPosition = auditlog.Position
 	// Part is [auditlog.Part].
 	Part = auditlog.Part
 	// Trouble is [auditlog.Trouble].

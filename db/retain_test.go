@@ -351,6 +351,16 @@ func TestRetentionDoesNotCauseASecondSend(t *testing.T) {
 	require.True(t, due)
 }
 
+func TestRetentionKeepsAnUnknownOutcome(t *testing.T) {
+	t.Parallel()
+	f := setup(t)
+	id := f.keyedOf(t, retired.AddDate(0, -1, 0), "Decide", "Claim", "BeginExecution", "Abandon", "DeliveryFailed", "Delivered")
+	past(t, f)(`UPDATE tickets SET finished_at = clock_timestamp() - interval '2 days'`)
+	entered(t, superuser(t, f.url))
+	_, _, err := db.Retain(t.Context(), dbtest.PoolOf(t, f.url), dbtest.Signer(t), retired, person("vera"))
+	require.ErrorContains(t, err, "unknown outcome: 1, the first is "+id)
+}
+
 func TestRetentionRunsOneAtATime(t *testing.T) {
 	t.Parallel()
 	pool := dbtest.PoolOf(t, setup(t).url)

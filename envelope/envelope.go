@@ -43,6 +43,8 @@ var (
 	ErrKeyset = errors.New("not a Tink keyset in JSON with an enabled primary AEAD key; make one with: countersign keys encryption")
 	// ErrSealed means that a ciphertext cannot be decrypted: it was changed or moved, or its key is not in the keyset.
 	ErrSealed = errors.New("encrypted data cannot be decrypted: it was changed or moved, or its key is missing from the keyset")
+	// ErrOtherKey is the ErrSealed of a ciphertext that names a key which the keyset lacks, as during a rotation.
+	ErrOtherKey = fmt.Errorf("%w", ErrSealed)
 )
 
 // Box encrypts and decrypts with a keyset. It is safe for concurrent use, and prints as *** with every verb.
@@ -135,11 +137,15 @@ func (b *Box) Seal(plain []byte, place ...string) ([]byte, error) {
 
 // Open decrypts what Seal returned for the same location. The error is ErrSealed.
 func (b *Box) Open(sealed []byte, place ...string) ([]byte, error) {
-	plain, err := b.keys.Load().aead.Decrypt(sealed, associated(place))
-	if err != nil {
-		return nil, ErrSealed
+	k := b.keys.Load()
+	plain, err := k.aead.Decrypt(sealed, associated(place))
+	switch {
+	case err == nil:
+		return plain, nil
+	case len(sealed) > len(k.primary) && sealed[0] == keysetFormat && !slices.Contains(k.ids, binary.BigEndian.Uint32(sealed[1:])):
+		return nil, ErrOtherKey
 	}
-	return plain, nil
+	return nil, ErrSealed
 }
 
 // String returns ***.

@@ -64,11 +64,6 @@ func (s *Signer) continueLocked(ctx context.Context, by, reason string, record f
 	if err := record(ctx, c); err != nil {
 		return c, err
 	}
-	if !published && s.c.File != nil && log.last.note != "" { // the operator accepts that the file was lost
-		if err := s.c.File.Publish(ctx, log.last.note); err != nil {
-			return c, err
-		}
-	}
 	return c, s.storeContinuation(ctx, c)
 }
 

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 
@@ -38,6 +39,9 @@ func (f *File) Publish(_ context.Context, note string) (err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	_, missing := os.Stat(f.path)
+	if missing != nil {
+		_ = os.MkdirAll(filepath.Dir(f.path), 0o755) //nolint:gosec // checkpoints are public; OpenFile reports a failure
+	}
 	file, err := os.OpenFile(f.path, os.O_APPEND|os.O_CREATE|os.O_RDWR, 0o644) //nolint:gosec // checkpoints are public
 	if err != nil {
 		return fmt.Errorf("publish a checkpoint: %w", err)
@@ -101,6 +105,25 @@ func (f *File) Last(key audit.PublicKey) (c audit.Checkpoint, ok bool, err error
 		}
 	}
 	return c, ok, nil
+}
+
+// Adopt appends the newest checkpoints of another file, such as an auditor's, unless this file has a newer one. It fails if
+// that file has none that the log's key signed.
+func (f *File) Adopt(ctx context.Context, path string, key audit.PublicKey) error {
+	text, err := readTail(path)
+	if err != nil {
+		return err
+	}
+	text = strings.TrimSpace(strings.ReplaceAll(strings.TrimPrefix(text, "\ufeff"), "\r\n", "\n")) + "\n" // as a mail may have left it
+	theirs, err := audit.ReadCheckpoints(text, key)
+	if err != nil {
+		return fmt.Errorf("%s has no checkpoint signed by %s, or has one signed by another key", path, key.ID)
+	}
+	ours, has, _ := f.Last(key) // a checkpoint of a replaced key is older
+	if has && !slices.ContainsFunc(theirs, func(c audit.Checkpoint) bool { return newer(c, ours) }) {
+		return nil
+	}
+	return f.Publish(ctx, text)
 }
 
 // newer reports whether a covers more of the log than b.

@@ -39,6 +39,7 @@ func (s *Signer) roundUnlessIdle(ctx context.Context) error {
 	now := s.inputsOf(state)
 	if last == nil || last.inputs != now {
 		if err := s.tryRound(ctx); err != nil {
+			s.Look(ctx) // another process may have had the lock
 			return ignoreLocked(err)
 		}
 		s.clean = &cleanRound{inputs: now, reportedAt: state.ReadAt}
@@ -70,5 +71,9 @@ func (i *Integrator) roundUnlessIdle(ctx context.Context) (int, error) {
 	if behind, err := checkpointfiles.EventsPending(bounded, i.c.Log); err == nil && !behind && i.reported == "" {
 		return 0, nil
 	}
-	return i.Round(ctx)
+	n, err := i.Round(ctx)
+	if i.c.Grew != nil && err == nil {
+		i.c.Grew(ctx)
+	}
+	return n, err
 }

@@ -36,6 +36,8 @@ type IntegratorConfig struct {
 	// Beat writes a heartbeat event if nothing has happened for ten minutes. It is called while the log is idle. Nil
 	// means no heartbeat.
 	Beat func(context.Context) error
+	// Grew is called by Run when the log may have grown. It may be nil; see [Signer.Look].
+	Grew func(context.Context)
 	// Now is the clock for Beat. Required.
 	Now func() time.Time
 	// Logger: nil means slog.Default().

@@ -20,7 +20,7 @@ func signedTwice(t *testing.T) *world {
 	return w
 }
 
-func TestE2EALoadedDumpStopsCallsButAnUpgradeOrFailoverDoesNot(t *testing.T) {
+func TestE2EALoadedDumpStopsCallsButAnUpgradeDoesNot(t *testing.T) {
 	t.Parallel()
 	const (
 		otherServer = `UPDATE audit_status SET timeline = '1/00000001/' || 'audit_status'::regclass::oid || '/1.5'`
@@ -30,7 +30,6 @@ func TestE2EALoadedDumpStopsCallsButAnUpgradeOrFailoverDoesNot(t *testing.T) {
 		sql   string
 		stops bool
 	}{
-		"failover":               {`UPDATE audit_status SET timeline = regexp_replace(timeline, '/\w+/(\d+)/[^/]*$', '/000000FF/\1/1.5')`, false},
 		"pg_upgrade":             {otherServer, false},
 		"load":                   {`UPDATE audit_status SET timeline = regexp_replace(timeline, '\d+(/[^/]*)$', '1\1')`, true},
 		"load with the same OID": {otherServer + reload, true},

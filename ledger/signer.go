@@ -51,6 +51,7 @@ type SignerConfig struct {
 type Signer struct {
 	comparer
 	c         SignerConfig
+	witness   *witness
 	latest    signedCheckpoint // the last checkpoint that callers may see
 	sinkSizes map[string]int64 // the last size sent to each sink
 	reported  string
@@ -71,7 +72,7 @@ func NewSigner(c SignerConfig) (*Signer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Signer{comparer: comparer{log: c.Log, file: c.File, public: public}, c: c, sinkSizes: make(map[string]int64)}, nil
+	return &Signer{comparer: comparer{log: c.Log, file: c.File, public: public}, c: c, witness: &witness{log: c.Log}, sinkSizes: make(map[string]int64)}, nil
 }
 
 // Certify stores a certificate for each of the configured event keys.
@@ -147,8 +148,13 @@ func (s *Signer) report(ctx context.Context, err error) error {
 	return err
 }
 
-// check compares the database with this machine's file. A *Doubt means that calls must stop.
+// check compares the database with this machine's file, and with what this process has seen. A *Doubt means that calls
+// must stop.
 func (s *Signer) check(ctx context.Context) (found comparison, err error) {
+	ranThrough, lost := s.witness.look(ctx)
+	if _, isDoubt := errors.AsType[*Doubt](lost); lost != nil && !isDoubt {
+		return found, lost
+	}
 	stop, err := s.restoreStop(ctx)
 	if err != nil || stop != nil {
 		return found, errors.Join(err, stop)
@@ -162,14 +168,17 @@ func (s *Signer) check(ctx context.Context) (found comparison, err error) {
 	}
 	// Read the file first: every checkpoint in it was stored in the database earlier.
 	outside, published, err := s.lastPublished(ctx)
-	if err == nil && !published && !past.NeedsFile {
-		err = s.checkFileNotLost(ctx)
-	}
 	if err != nil {
 		return found, err
 	}
 	if found, err = s.comparePublished(ctx, outside, published); err != nil {
 		return found, err
+	}
+	if lost != nil {
+		return found, lost
+	}
+	if past.NewTimeline && !ranThrough {
+		return found, errNoWitness
 	}
 	return found, s.vouch(ctx, found, past.NeedsFile)
 }
@@ -185,6 +194,7 @@ func (s *Signer) round(ctx context.Context) error {
 	if err := s.c.Log.Compared(ctx); err != nil {
 		return err
 	}
+	s.Look(ctx) // a process that has just started can now trust what it sees
 	if found.standing == unaccounted {
 		if found.now.Origin, err = s.accountFor(ctx, found); err != nil {
 			return err

@@ -350,31 +350,31 @@ func TestE2ETornCheckpointInTheFileIsIgnored(t *testing.T) {
 	}
 }
 
-func TestE2ELostCheckpointFileStopsSigning(t *testing.T) {
+func TestE2EAMachineWithoutItsFileIsANewMachine(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.addEvents(3)
 	require.NoError(t, w.signer.Round(t.Context()))
-	whole, err := os.ReadFile(w.path)
-	require.NoError(t, err)
-	w.addEvents(1)
 	for what, lose := range map[string]func() error{
-		"deleted": func() error { return os.Remove(w.path) },
-		"emptied": func() error { return os.Truncate(w.path, 0) },
+		"deleted":       func() error { return os.Remove(w.path) },
+		"emptied":       func() error { return os.Truncate(w.path, 0) },
+		"an empty disk": func() error { return os.RemoveAll(filepath.Dir(w.path)) },
 	} {
-		require.NoError(t, os.WriteFile(w.path, whole, 0o600)) //nolint:gosec // a file of this test
+		w.addEvents(1)
 		require.NoError(t, lose())
-		err := w.newSigner(w.log, w.path).Round(t.Context())
-		require.ErrorContains(t, err, "a checkpoint over 3 events was published in", what)
-		var doubt *ledger.Doubt
-		require.False(t, errors.As(err, &doubt), "the log itself contradicts nothing")
-		troubles, err := w.store.LogTroubles(t.Context())
+		require.NoError(t, w.newSigner(w.log, w.path).Round(t.Context()), what)
+		published, _, err := ledger.NewFile(w.path).Last(w.public)
 		require.NoError(t, err)
-		require.Len(t, troubles, 1, what)
+		require.Equal(t, w.last().Size, published.Size, what)
 	}
-	require.NoError(t, os.WriteFile(w.path, whole, 0o600)) //nolint:gosec // a file of this test
-	require.NoError(t, w.signer.Round(t.Context()))
-	require.Equal(t, int64(4), w.last().Size, "it goes on where it was")
+	require.Equal(t, int64(6), w.last().Size)
+
+	require.NoError(t, os.Remove(w.path))
+	w.exec(restarted)
+	err := w.newSigner(w.log, w.path).Round(t.Context())
+	require.ErrorContains(t, err, "Start the service on a machine that has the newest checkpoint file")
+	w.continueOn(machine(w.path))
+	w.requireRunning(machine(w.path), newMachine(t))
 }
 
 // A process writes the file, and dies before it records that in the database.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -17,6 +18,10 @@ const maxFileLag = 10 * time.Second
 
 // errCannotVouch means that this machine's file would not show whether the database was restored.
 var errCannotVouch = errors.New("the database must be compared with its published checkpoints")
+
+// errNoWitness means that Postgres is on a new timeline, and that this process started after the change.
+var errNoWitness = fmt.Errorf("%w, and on a new Postgres timeline also by a process that ran through the change. If there is none, "+
+	"a failover cannot be told from a point-in-time recovery: run countersign restore --in-place, and follow docs/recovery.md", errCannotVouch)
 
 // vouch fails if the database needs a comparison, and this signer has missed its recent checkpoints. A machine that was
 // off has also missed any that a restore has removed, so the absence of a contradiction proves nothing.
@@ -39,23 +44,10 @@ func (s *Signer) vouch(ctx context.Context, found comparison, needed bool) error
 
 func cannotVouch(file *File, others []string) error {
 	where := "a machine that has the newest checkpoint file"
+	others = slices.DeleteFunc(others, func(name string) bool { return name == file.Name() }) // an earlier machine had this name
 	if len(others) > 0 {
 		where = "the machine that has " + strings.Join(others, ", or ")
 	}
 	return fmt.Errorf("%w, but %s lacks the recent ones. Start the service on %s. If that file is lost, treat the database as "+
 		"restored: check the upstreams, and run countersign audit continue", errCannotVouch, file.Name(), where)
-}
-
-// checkFileNotLost fails if the database says that checkpoints were published to the file, which is now empty. A lost
-// file must not make the log look new. The error is not a [Doubt], because the log itself may be intact.
-func (s *Signer) checkFileNotLost(ctx context.Context) error {
-	if s.c.File == nil {
-		return nil
-	}
-	size, err := s.c.Log.PublishedTo(ctx, s.c.File.Name())
-	if err == nil && size > 0 {
-		err = fmt.Errorf("a checkpoint over %d events was published in %s, but it is missing now: restore the file, or create it "+
-			"with a checkpoint that was kept elsewhere", size, s.c.File.path)
-	}
-	return err
 }

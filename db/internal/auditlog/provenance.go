@@ -14,6 +14,8 @@ type Provenance struct {
 	// NeedsFile means that the server was started, promoted or restored, and that a checkpoint file exists somewhere to
 	// compare it with.
 	NeedsFile bool
+	// NewTimeline means that Postgres has begun a new timeline, as it does after a failover and after a point-in-time recovery.
+	NewTimeline bool
 }
 
 // loadedSQL detects a load by the table's OID. A new server can assign the same OID again, so there the newest two
@@ -23,9 +25,15 @@ const loadedSQL = `SELECT substring(timeline FROM '/(\d+)/[\d.]+$') <> 'public.a
 		AND (SELECT count(*) > count(DISTINCT tx) FROM (SELECT xmin::text AS tx FROM audit_checkpoints ORDER BY size DESC LIMIT 2) c)
 	FROM audit_status WHERE part = 'signer'`
 
+// newTimelineSQL compares the first two parts of server_timeline(): the server's identifier and its timeline. A server that
+// hides them has an empty first part.
+const newTimelineSQL = `SELECT timeline ~ '^\d+/' AND split_part(timeline, '/', 1) = split_part(server_timeline(), '/', 1)
+	AND split_part(timeline, '/', 2) <> split_part(server_timeline(), '/', 2) FROM audit_status WHERE part = 'signer'`
+
 // Provenance reads what has happened to the database since the signer last compared it.
 func (l *Log) Provenance(ctx context.Context) (p Provenance, err error) {
 	err = l.pool.QueryRow(ctx, `SELECT coalesce((`+loadedSQL+`), false),
-		`+NotCompared+` AND EXISTS (SELECT FROM audit_publications WHERE sink LIKE 'file %' AND size > 0)`).Scan(&p.Loaded, &p.NeedsFile)
+		`+NotCompared+` AND EXISTS (SELECT FROM audit_publications WHERE sink LIKE 'file %' AND size > 0),
+		coalesce((`+newTimelineSQL+`), false)`).Scan(&p.Loaded, &p.NeedsFile, &p.NewTimeline)
 	return p, pg.Classify(err)
 }

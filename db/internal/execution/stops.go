@@ -15,9 +15,9 @@ import (
 	"countersign/internal/postgres/notready"
 )
 
-// ErrLogHeld means that calls are stopped because the audit log contradicts its published checkpoints. An operator
+// ErrLogHeld means that calls are stopped because the database was restored, or has lost events. An operator
 // must end this restore stop.
-var ErrLogHeld = errors.New("the audit log contradicts its published checkpoints, so calls are stopped: investigate, then run countersign audit continue")
+var ErrLogHeld = errors.New("the database was restored or has lost events, so calls are stopped: investigate, then run countersign audit continue")
 
 // stopsSQL selects everything that stops all calls: whether there is a restore stop, whether the signer has yet to
 // check the log, when the last restore stop began, and the kill switch.

@@ -38,7 +38,7 @@ func Retaining(ctx context.Context, pool *pgxpool.Pool, f func(context.Context) 
 // Retain marks all tickets from before a month for deletion, and records that in the audit log. month is the start of
 // that month in UTC. [DeleteRetained] then deletes the tickets. Retain itself deletes old versions of the configuration.
 //
-// Retain refuses if one of them is open, has a pending callback, or has an event that no checkpoint covers. It returns
+// Retain refuses if one of them is open, has an unknown outcome or a pending callback, or has an event that no checkpoint covers. It returns
 // false if they were already marked.
 func Retain(ctx context.Context, pool *pgxpool.Pool, signer *audit.Signer, month time.Time, by approvals.Actor) (audit.Retained, bool, error) {
 	if what, due, err := WouldRetain(ctx, pool, signer, month); err != nil || !due { // check first, without blocking writers
@@ -77,6 +77,9 @@ func retain(ctx context.Context, pool *pgxpool.Pool, signer *audit.Signer, month
 			return nil
 		}
 		if err := checkKeysExpired(ctx, tx, what.FirstKept); err != nil {
+			return err
+		}
+		if err := checkOutcomesKnown(ctx, tx, what.FirstKept); err != nil {
 			return err
 		}
 		if err := deleteConfigVersions(ctx, recorder, tx, what, by); err != nil {
@@ -137,6 +140,17 @@ func checkKeysExpired(ctx context.Context, tx pgx.Tx, firstKept string) error {
 		return nil
 	}
 	return cmp.Or(err, fmt.Errorf("ticket %s ended less than a day ago, and its Idempotency-Key is still valid: run this again tomorrow", id))
+}
+
+// checkOutcomesKnown refuses if a ticket to be deleted is the only record of a call that may have taken effect.
+func checkOutcomesKnown(ctx context.Context, tx pgx.Tx, firstKept string) error {
+	var n int
+	var id string
+	err := tx.QueryRow(ctx, `SELECT count(*), coalesce(min(id), '') FROM tickets WHERE id < $1 AND state = 'outcome_unknown'`, firstKept).Scan(&n, &id)
+	if err != nil || n == 0 {
+		return err
+	}
+	return fmt.Errorf("tickets of that time with an unknown outcome: %d, the first is %s. Resolve each with countersign resolve, and run this again", n, id)
 }
 
 // retainedBatch is how many tickets one transaction deletes, and entriesBatch how many log entries.

@@ -35,6 +35,8 @@ type Replication struct {
 	StandbyNames, ClusterName string
 	Fsync                     bool
 	Receivers                 []Receiver
+	// Hosted is set on a service whose standby has replicated storage, and so is not among the receivers.
+	Hosted bool
 }
 
 // Receiver is a client that streams WAL from the server.
@@ -53,8 +55,9 @@ const receiversSQL = `SELECT r.application_name, a.datid IS NULL AND (r.state IS
 func ReadFailover(ctx context.Context, pool *pgxpool.Pool) (Failover, error) {
 	var r Replication
 	b := &pgx.Batch{}
-	b.Queue(`SELECT current_setting('synchronous_standby_names'), current_setting('cluster_name'), current_setting('fsync')::bool`).
-		QueryRow(func(row pgx.Row) error { return row.Scan(&r.StandbyNames, &r.ClusterName, &r.Fsync) })
+	b.Queue(`SELECT current_setting('synchronous_standby_names'), current_setting('cluster_name'), current_setting('fsync')::bool,
+		EXISTS (SELECT FROM pg_roles WHERE rolname IN ('rds_superuser', 'cloudsqlsuperuser'))`).
+		QueryRow(func(row pgx.Row) error { return row.Scan(&r.StandbyNames, &r.ClusterName, &r.Fsync, &r.Hosted) })
 	b.Queue(receiversSQL).Query(func(rows pgx.Rows) (err error) {
 		r.Receivers, err = pgx.CollectRows(rows, pgx.RowToStructByPos[Receiver])
 		return err
@@ -67,6 +70,7 @@ func ReadFailover(ctx context.Context, pool *pgxpool.Pool) (Failover, error) {
 
 const (
 	adviceSynchronous = "name the standbys in synchronous_standby_names; with Patroni, set synchronous_mode and synchronous_mode_strict (docs/recovery.md)"
+	adviceProvider    = "if you rely on a failover, check that the provider replicates synchronously (docs/recovery.md)"
 	canLose           = "a failover can lose commits: "
 )
 
@@ -88,6 +92,8 @@ func (r Replication) Assess() Failover {
 	switch {
 	case slices.Contains(names, "*"):
 		return Failover{Unsafe, canLose + "synchronous_standby_names has *, so a logical subscription or pg_receivewal can confirm commits in place of the standby", adviceSynchronous}
+	case len(names) == 0 && r.Hosted && r.Fsync:
+		return Failover{Unknown, "cannot tell whether a failover can lose commits: the provider's standby is not visible from here, and a read replica is asynchronous", adviceProvider}
 	case len(names) == 0 && len(others) > 0:
 		return Failover{Unsafe, fmt.Sprintf("%sno standby is synchronous (connected: %s)", canLose, strings.Join(others, ", ")), adviceSynchronous + "; ignore this if failover relies on replicated storage"}
 	case len(names) == 0 && r.managed():
@@ -95,7 +101,7 @@ func (r Replication) Assess() Failover {
 	case !r.Fsync:
 		return Failover{Unsafe, "a crash or a failover can lose commits: fsync is off", "turn fsync on, unless the provider's storage makes commits durable without it"}
 	case len(names) == 0:
-		return Failover{Unknown, "cannot tell whether a failover can lose commits: Postgres has no standby, and replicated storage is not visible from here", "if you rely on a failover, check that the provider replicates synchronously (docs/recovery.md)"}
+		return Failover{Unknown, "cannot tell whether a failover can lose commits: Postgres has no standby, and replicated storage is not visible from here", adviceProvider}
 	}
 	return r.safe(names, synchronous)
 }

@@ -33,4 +33,6 @@ func TestAssessFailover(t *testing.T) {
 		require.Contains(t, got.What, c.says)
 	}
 	require.Equal(t, durable.Unsafe, durable.Replication{StandbyNames: "two"}.Assess().Safety, "fsync is off")
+	withReadReplica := durable.Replication{Hosted: true, Fsync: true, Receivers: []durable.Receiver{two}}
+	require.Equal(t, durable.Unknown, withReadReplica.Assess().Safety)
 }

@@ -37,7 +37,7 @@ var (
 	}
 	errCannotConfirm = &Outage{
 		What:   "the database does not let Countersign wait for its synchronous standby",
-		Advice: "GRANT EXECUTE ON FUNCTION pg_logical_emit_message to the countersign roles",
+		Advice: "run GRANT EXECUTE ON FUNCTION pg_logical_emit_message(boolean, text, text) TO PUBLIC; from Postgres 17, the arguments are (boolean, text, text, boolean)",
 	}
 	errInterrupted = &Outage{
 		What:   "the database interrupted a session",

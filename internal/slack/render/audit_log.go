@@ -17,7 +17,7 @@ func LogCheckpoint(note string) Message {
 func LogTrouble(reason string, held, unseen bool) Message {
 	title, text := "The audit log has stopped", "An operator must investigate: "+mrkdwn(reason, roomReason)+"."
 	if held {
-		title = "The audit log contradicts its published checkpoint"
+		title = "The database was restored, or has lost events"
 		text = fmt.Sprintf("No upstream calls are sent: %s. An operator must find the cause, then run %s.",
 			mrkdwn(reason, roomReason), code("countersign audit continue", roomLine))
 	}

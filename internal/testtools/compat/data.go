@@ -67,6 +67,7 @@ func checkData(ctx context.Context, b *builds) ([]string, error) {
 			{"the release's verifier", u.checkReleasedVerifier},
 			{"invariants", u.checkInvariants},
 			{"the release's backup", u.checkBackup},
+			{"going back", u.checkGoingBack},
 		}) {
 			if err := c.run(ctx); err != nil {
 				u.problems = append(u.problems, c.name+": "+err.Error())

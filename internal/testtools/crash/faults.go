@@ -68,7 +68,7 @@ func faults() []fault {
 			return nil
 		}},
 	}
-	all = slices.Concat(all, networkFaults(), failoverFaults(), outageFaults(), []fault{recoveryFault()})
+	all = slices.Concat(all, networkFaults(), failoverFaults(), outageFaults(), recoveryFaults())
 	for _, point := range points {
 		all = append(all, killAtPoint(point))
 	}

@@ -122,6 +122,10 @@ rules:%s
   - name: two
     match: {methods: [POST]}
     stages: [{name: two, need: [{from: [security], approvals: 2}]}]
+  - name: recovered
+    match: {methods: [DELETE], path: "`+recoveredPath+`{id}"}
+    expires_in: `+recoveredExpiry.String()+`
+    stages: [{name: one, need: [{from: [security], approvals: 1}]}]
   - name: one
     match: {methods: [DELETE]}
     stages: [{name: one, need: [{from: [security], approvals: 1}]}]

@@ -21,19 +21,28 @@ import (
 // checks them itself, and the other checks leave them out.
 const recoveredPath = "/ok/recovered/"
 
-func recoveryFault() fault {
-	return fault{name: "recovery: to a point in time", unloaded: true, during: recoverToPoint}
+// recoveredExpiry is how long the open ticket of a recovery waits for its approval.
+const recoveredExpiry = 12 * time.Second
+
+func recoveryFaults() []fault {
+	recovering := func(told bool) func(context.Context, *campaign) error {
+		return func(ctx context.Context, c *campaign) error { return recoverToPoint(ctx, c, told) }
+	}
+	return []fault{
+		{name: "recovery: to a point in time, by the manual", unloaded: true, during: recovering(true)},
+		{name: "recovery: to a point in time, without restore --in-place", unloaded: true, during: recovering(false)},
+	}
 }
 
-// recoverToPoint follows the manual's steps for a point-in-time recovery. Calls are sent after the target, and the
-// replica that starts first has the older checkpoint file. In half of the cycles, it was off before the target.
-func recoverToPoint(ctx context.Context, c *campaign) error {
+// recoverToPoint recovers the database to a point in time. Calls are sent after the target. In half of the cycles, one
+// replica stops at the target, so that its checkpoint file shows nothing wrong. told says that the operator tells the gate.
+func recoverToPoint(ctx context.Context, c *campaign, told bool) error {
 	backup, err := c.postgres.baseBackup(ctx)
 	if err != nil {
 		return err
 	}
 	first := c.random.IntN(2)
-	r := &recovery{campaign: c, older: c.replicas[first], newer: c.replicas[1-first], spare: c.random.IntN(2) == 0}
+	r := &recovery{campaign: c, older: c.replicas[first], newer: c.replicas[1-first], spare: c.random.IntN(2) == 0, told: told}
 	if err := r.sendAfterTarget(ctx); err != nil {
 		return err
 	}
@@ -56,7 +65,9 @@ func recoverToPoint(ctx context.Context, c *campaign) error {
 type recovery struct {
 	*campaign
 	older, newer *replica
-	spare        bool // older stops before the target
+	spare        bool      // older stops at the target
+	told         bool      // the operator runs restore --in-place
+	expiresAt    time.Time // of open
 	// open and scheduled wait at the target, and are sent after it.
 	open, scheduled *caller
 }
@@ -77,9 +88,9 @@ func (r *recovery) sendAfterTarget(ctx context.Context) error {
 		return r.older.Drain(ctx)
 	}
 	steps := []func() error{
-		func() error { return r.open.submit(ctx) },
 		func() error {
-			return r.postgres.await(ctx, `SELECT NOT EXISTS (SELECT FROM audit_pending) AND `+allPublished)
+			r.expiresAt = time.Now().Add(recoveredExpiry)
+			return r.open.submit(ctx)
 		},
 		func() error {
 			r.scheduled.notBefore = time.Now().Add(5 * time.Second)
@@ -93,7 +104,7 @@ func (r *recovery) sendAfterTarget(ctx context.Context) error {
 		func() error { return r.newer.Drain(ctx) },
 	}
 	if r.spare {
-		steps = slices.Insert(steps, 0, stopOlder)
+		steps = slices.Insert(steps, 2, stopOlder)
 	}
 	for _, step := range steps {
 		if err := step(); err != nil {
@@ -103,29 +114,40 @@ func (r *recovery) sendAfterTarget(ctx context.Context) error {
 	return nil
 }
 
-const allPublished = `(SELECT max(leaf_index) + 1 FROM audit_leaves) = (SELECT size FROM audit_publications WHERE sink = 'acknowledged')`
-
-// restart starts the replicas, and ends the restore stop with one command, where the older file is. In half of the cycles,
-// the other replica starts only after that.
+// restart starts the replicas in either order, and ends the restore stop with one command, where the older file is. In half
+// of the cycles, the second replica starts only after that.
 func (r *recovery) restart(ctx context.Context) error {
-	stop := "log_held"
-	if r.spare {
-		stop = "log_unseen"
-	}
-	if err := errors.Join(r.older.Start(ctx), awaitCalls(ctx, r.older, stop)); err != nil {
+	config := r.older.Args[slices.Index(r.older.Args, "--config")+1]
+	operator := func(args ...string) error {
+		_, err := harness.Output(ctx, "", r.older.Env, slices.Concat([]string{r.binary}, args, []string{"--config", config, "--reason", "recovered"})...)
 		return err
 	}
+	first, second, stop := r.older, r.newer, "log_held"
 	if r.random.IntN(2) == 0 {
-		if err := errors.Join(r.newer.Start(ctx), awaitCalls(ctx, r.newer, "log_held")); err != nil {
+		first, second = second, first
+	}
+	if r.told {
+		if err := operator("restore", "--in-place"); err != nil {
+			return err
+		}
+	} else if r.spare && first == r.older {
+		stop = "log_unseen"
+	}
+	time.Sleep(time.Until(r.expiresAt)) // the first replica finds a timer that is due
+	if err := errors.Join(first.Start(ctx), awaitCalls(ctx, first, stop)); err != nil {
+		return err
+	}
+	time.Sleep(2 * time.Second) // for that timer, and for a call that looks approved
+	if r.random.IntN(2) == 0 {
+		if err := errors.Join(second.Start(ctx), awaitCalls(ctx, second, "log_held")); err != nil {
 			return err
 		}
 	}
-	config := r.older.Args[slices.Index(r.older.Args, "--config")+1]
-	if _, err := harness.Output(ctx, "", r.older.Env, r.binary, "audit", "continue", "--config", config, "--reason", "recovered"); err != nil {
+	if err := operator("audit", "continue"); err != nil {
 		return err
 	}
-	if !r.newer.Running() {
-		if err := r.newer.Start(ctx); err != nil {
+	if !second.Running() {
+		if err := second.Start(ctx); err != nil {
 			return err
 		}
 	}
@@ -143,7 +165,7 @@ func (r *recovery) checkTickets(ctx context.Context) error {
 			return err
 		}
 		sentBeforeTarget := got.State == "succeeded" // possible on a slow machine
-		if !sentBeforeTarget && !bytes.Contains(text, []byte(`"may_have_been_made":true`)) {
+		if bytes.Contains(text, []byte(`"not_sent"`)) || !sentBeforeTarget && !bytes.Contains(text, []byte(`"may_have_been_made":true`)) {
 			return fmt.Errorf("%s was sent after the target, and does not say so: %s", call.ticket.ID, text)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/envelope"
 	"countersign/internal/postgres/durable"
 )
 
@@ -152,6 +153,8 @@ func storeFailure(err error) *Error {
 		return New(Unavailable, "%s", durable.Cause(err).What).RetryAfter(5 * time.Second).Because(err)
 	case errors.Is(err, durable.ErrCommitUnknown):
 		return New(Unavailable, "the database or its standby did not confirm the change, so it may or may not be in effect").RetryAfter(5 * time.Second).Because(err)
+	case errors.Is(err, envelope.ErrOtherKey):
+		return New(Unavailable, "this server does not have the ticket's encryption key yet; try again").RetryAfter(5 * time.Second).Because(err)
 	case errors.Is(err, db.ErrUnavailable):
 		return New(Unavailable, "the database cannot be reached").RetryAfter(5 * time.Second).Because(err)
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):

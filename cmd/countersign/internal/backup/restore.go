@@ -222,8 +222,6 @@ func (d Database) grant(ctx context.Context, conn *pgx.Conn) error {
 }
 
 // finish checks the rows, records the restore stop, and makes the database usable.
-//
-// It also drops unfinished clicks from Slack. The lost database may have counted one and sent its call.
 func finish(ctx context.Context, conn *pgx.Conn, r *Restored) error {
 	return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
 		var tickets, events int64
@@ -242,9 +240,8 @@ func finish(ctx context.Context, conn *pgx.Conn, r *Restored) error {
 			if r.Unfinished, err = listStopped(ctx, tx); err != nil {
 				return err
 			}
-			b.Queue(`INSERT INTO audit_status (part, red_since, reason, held, held_since, timeline) VALUES ('signer', now(), $1, true, now(), server_timeline())
-				ON CONFLICT (part) DO UPDATE SET red_since = now(), reason = $1, held = true, held_since = now(), timeline = excluded.timeline`, stopReason)
-			b.Queue(`UPDATE slack_inbound SET state = 'done', body = NULL, lease_until = NULL, done_at = now(), outcome = 'restored' WHERE state = 'received'`)
+			b.Queue(dropClicksSQL)
+			b.Queue(recordStopSQL, stopReason)
 		} else { // The signer then sees a restart instead of a load, and accepts that the checkpoint file stayed behind.
 			b.Queue(`UPDATE audit_status SET timeline = regexp_replace(server_timeline(), '[^/]*$', '0') WHERE part = 'signer'`)
 			b.Queue(`DELETE FROM audit_publications WHERE sink LIKE 'file %'`)

@@ -5,7 +5,38 @@ import (
 	"fmt"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"countersign/approvals"
+	"countersign/db"
 )
+
+const (
+	// recordStopSQL records a restore stop with a reason. It works on the schema of every release.
+	recordStopSQL = `INSERT INTO audit_status (part, red_since, reason, held, held_since, timeline)
+		VALUES ('signer', clock_timestamp(), $1, true, clock_timestamp(), server_timeline())
+		ON CONFLICT (part) DO UPDATE SET red_since = excluded.red_since, reason = $1, held = true, held_since = excluded.held_since, timeline = excluded.timeline`
+	// dropClicksSQL drops unfinished clicks from Slack. The lost database may have counted one and sent its call.
+	dropClicksSQL = `UPDATE slack_inbound SET state = 'done', body = NULL, lease_until = NULL, done_at = now(), outcome = 'restored' WHERE state = 'received'`
+)
+
+// StopInPlace records a restore stop in a database that was recovered with other tools. pool acts as the service, which
+// may be running.
+func StopInPlace(ctx context.Context, pool *pgxpool.Pool, reason string) (r Restored, err error) {
+	r.Stopped = true
+	err = pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error {
+		if r.Unfinished, err = listStopped(ctx, tx); err != nil {
+			return err
+		}
+		b := &pgx.Batch{}
+		b.Queue(`SELECT version FROM schema_migrations`).QueryRow(func(row pgx.Row) error { return row.Scan(&r.Schema) })
+		b.Queue(dropClicksSQL)
+		b.Queue(`SET LOCAL ROLE ` + db.IntegratorRole) // with a separate signer, the service's login lacks the signer's role
+		b.Queue(recordStopSQL, "the database was recovered, so it lacks the calls that were sent since: "+approvals.Mend(reason, 1000))
+		return tx.SendBatch(ctx, b).Close()
+	})
+	return r, err
+}
 
 // MaxListed bounds the list of what a restore has stopped.
 const MaxListed = 1000

@@ -31,8 +31,9 @@ entries. Export first what you want to keep:
   countersign audit retain --before 2025-01-01 --dry-run
   countersign audit retain --before 2025-01-01
 
-The command refuses if one of these tickets is open, has a pending callback, ended less than a day
-ago, or has events that no signed checkpoint covers. Run it again to continue an interrupted run.
+The command refuses if one of these tickets is open, has an unknown outcome or a pending callback,
+ended less than a day ago, or has events that no signed checkpoint covers. Run it again to continue
+an interrupted run.
 
 A callback stays pending while its endpoint is disabled. Enable the endpoint (countersign callbacks
 enable), or drop the callback together with its ticket's data (countersign audit shred).

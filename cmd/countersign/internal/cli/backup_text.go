@@ -15,15 +15,25 @@ func describeBackup(c backup.Contents) string {
 	return fmt.Sprintf("%s, %s, schema %d", plural.Count(int(c.Tickets), "ticket", "tickets"), plural.Count(int(c.Events), "audit event", "audit events"), c.Schema)
 }
 
-// describeKept says what a restore on an empty machine needs besides the backup.
-func describeKept(c backup.Contents, kept []service.Kept) string {
-	var rows [][]string
+// describeKept says what a restore on an empty machine needs besides the backup. archive has the files, or is "".
+func describeKept(c backup.Contents, kept []service.Kept, archive string) string {
+	var rows, others [][]string
 	for _, k := range kept {
-		rows = append(rows, []string{k.What, term.Line(k.Where)})
+		if row := []string{k.What, term.Line(k.Where)}; archive == "" || k.IsFile() {
+			rows = append(rows, row)
+		} else {
+			others = append(others, row)
+		}
 	}
-	return fmt.Sprintf("The backup has no keys and no configuration. Keep a copy of these, apart from the backup:\n\n%s\n"+
-		"Without the keyset, the calls and results in the backup cannot be read. Copy the checkpoint file after each backup.\n"+
-		"A restore needs pg_restore %d or newer.\n", term.Columns("  ", rows, nil), c.NeedsTools)
+	text := "The backup has no keys and no configuration. Keep a copy of these, apart from the backup:\n\n" + term.Columns("  ", rows, nil) +
+		"\nWithout the keyset, the calls and results in the backup cannot be read. Copy the checkpoint file after each backup.\n"
+	if archive != "" {
+		text = "Wrote " + term.Line(archive) + " with these files. Keep it apart from the backup, which its keys decrypt:\n\n" + term.Columns("  ", rows, nil) + "\n"
+	}
+	if others != nil {
+		text += "The archive lacks these, so keep them yourself:\n\n" + term.Columns("  ", others, nil) + "\n"
+	}
+	return text + fmt.Sprintf("A restore needs pg_restore %d or newer.\n", c.NeedsTools)
 }
 
 // stoppedFates says what becomes of each kind of ticket after a restore.
@@ -38,7 +48,7 @@ var stoppedFates = map[string]string{
 
 func describeStopped(all []backup.Stopped) string {
 	if len(all) == 0 {
-		return "The backup has no unfinished ticket, grant or run.\n"
+		return "The database has no unfinished ticket, grant or run.\n"
 	}
 	var rows [][]string
 	for _, s := range all {
@@ -80,10 +90,11 @@ func nextAfterRestore(in *installation, r backup.Restored, start string) (text s
 	if !r.Stopped {
 		return text + start + " Do not start the old database's service again: both would send the same calls.\n"
 	}
-	return text + "Calls are stopped, because the backup lacks what happened after it.\n" + describeStopped(r.Unfinished) + `
+	return text + "Calls are stopped, because the database lacks what happened after its backup.\n" + describeStopped(r.Unfinished) + `
   1. ` + start + `
   2. Deny or cancel each open ticket whose call an upstream has already received.
-  3. Run: countersign audit continue --reason "what happened"
+  3. Tell callers not to submit a sent call again. The database may have forgotten its Idempotency-Key.
+  4. Run: countersign audit continue --reason "what happened"
 
 docs/recovery.md has the details.
 `

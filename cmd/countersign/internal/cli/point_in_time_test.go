@@ -7,12 +7,14 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"countersign/db"
 	"countersign/db/dbtest"
 	"countersign/db/embedded"
 	"countersign/internal/testtools/harness"
@@ -52,9 +54,10 @@ func TestE2ERecoveryPageRecoversToAPointInTime(t *testing.T) {
 	stopping, starting := pageCode(t, "recovery.md", "stopping"), pageCode(t, "recovery.md", "starting")
 	code := twoMachines + "on one\n" + stopping + "on two\n" + stopping + `curl -fsS "$PLATFORM/recover"
 on two
-` + pageCode(t, "recovery.md", "halting") + starting + `await /readyz '"calls":"log_unseen"'
+` + starting + `await /readyz '"calls":"log_unseen"'
 await "/v1/tickets/$ticket" '"may_have_been_made":true'
-until grep 'Start the service on the machine that has file .*/one/' serve.log; do sleep 0.2; done
+until grep 'run countersign restore --in-place' serve.log; do sleep 0.2; done
+` + pageCode(t, "recovery.md", "telling") + `await /readyz '"calls":"log_held"'
 on one
 ` + starting + `await /readyz '"calls":"log_held"'
 tail -n 5 data/checkpoints.txt > "$home/auditor.txt"
@@ -71,6 +74,37 @@ countersign audit verify evidence.tar --key keys/checkpoint.pub --checkpoint "$h
 	shell.Env = append(shell.Env, "UPSTREAM="+up, "PLATFORM="+platform, "MIGRATE_DATABASE_URL="+admin, "one="+unusedAddress(t), "two="+unusedAddress(t))
 	require.NoError(t, shell.Run(), "%s", out)
 	require.Len(t, calls, 4, "no call was sent twice: %s", out)
+}
+
+// TestE2ERunningServiceNoticesARecovery stops nothing. The signer cannot store checkpoints, so the database returns to a
+// time after the last one.
+func TestE2ERunningServiceNoticesARecovery(t *testing.T) {
+	t.Parallel()
+	up, calls := recorder(t, http.StatusOK)
+	database, platform := recoverablePostgres(t)
+	_, _, err := db.Migrate(t.Context(), database)
+	require.NoError(t, err)
+	ask := func(step string) {
+		resp, err := http.Get(platform + step) //nolint:noctx // a server of the test
+		require.NoError(t, err)
+		require.NoError(t, resp.Body.Close())
+	}
+	s := serve(t, database, publishing(t, settings{upstream: up}, filepath.Join(t.TempDir(), "checkpoints.txt")))
+	s.state(t, s.submit(t, allowedRead), "succeeded")
+	runSQL(t, database, `REVOKE INSERT ON audit_checkpoints FROM countersign_signer`)
+	ask("/target")
+	s.state(t, s.submit(t, allowedRead), "succeeded")
+	pool := dbtest.PoolOf(t, database)
+	for range 2 { // the service has looked at the log before it adds the second event
+		s.state(t, s.submit(t, allowedRead), "succeeded")
+		dbtest.Eventually(t, "the events are in the log", func() (done bool) {
+			return pool.QueryRow(t.Context(), `SELECT NOT EXISTS (SELECT FROM audit_pending)`).Scan(&done) == nil && done
+		})
+	}
+	ask("/recover")
+	dbtest.Eventually(t, "calls stop", func() bool { return strings.Contains(string(s.get(t, "/readyz").body), `"calls":"log_held"`) })
+	require.Contains(t, s.stderr.String(), "the database no longer has them all")
+	require.Len(t, calls, 4)
 }
 
 // recoverablePostgres starts a server behind a fixed address. A request to the platform's /target marks a point in time,

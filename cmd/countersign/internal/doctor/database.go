@@ -172,6 +172,8 @@ func (d *doctor) checkLog(ctx context.Context, pool *pgxpool.Pool) {
 			advice = "find out who wrote that event and how, then run countersign audit acknowledge to resume the log"
 		case t.Held:
 			advice = "all calls are held; find out what happened, then run countersign audit continue"
+		case strings.Contains(t.Reason, "run countersign "): // the reason has its own advice
+			advice = ""
 		case t.Unseen:
 			advice = "all calls are held until the signer has checked the log, which takes seconds; start the process that has the checkpoint key (countersign audit sign), or read its log"
 		}

@@ -90,6 +90,8 @@ type doctor struct {
 	data service.Database
 	// usable is set once the database is reachable and its schema is recent enough.
 	usable bool
+	// grace is how long work may be overdue, or 0 for the default.
+	grace time.Duration
 	// slackFacts is what the Slack checks looked up. It is zero if they did not run.
 	slackFacts policy.Facts
 	reporter

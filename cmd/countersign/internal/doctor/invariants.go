@@ -14,6 +14,7 @@ import (
 	"countersign/db"
 	"countersign/internal/text/plural"
 	"countersign/invariants"
+	"countersign/policy"
 )
 
 // maxCheckConns leaves connections to the service on a machine with many processors.
@@ -37,7 +38,7 @@ func (d *doctor) checkInvariants(ctx context.Context, where string, since time.T
 		return
 	}
 	progress := &term.Progress{Out: d.opts.Stderr, Label: "tickets checked"}
-	c.Progress, c.Since = progress.Update, since
+	c.Progress, c.Since, c.Grace = progress.Update, since, d.grace
 	report, err := invariants.Check(ctx, pool, c)
 	progress.End()
 	if err == nil {
@@ -47,6 +48,14 @@ func (d *doctor) checkInvariants(ctx context.Context, where string, since time.T
 	if err != nil {
 		d.fail(fmt.Sprintf("the check stopped after %s: %v", plural.Count(int(report.Tickets), "ticket", "tickets"), err), "use --since 7d to check recent tickets only")
 	}
+}
+
+// CheckRestored checks the invariants of a database that no service has run on since its backup.
+func CheckRestored(ctx context.Context, o Options, config *policy.Config, data service.Database) error {
+	const forEver = 100 * 365 * 24 * time.Hour
+	d := &doctor{opts: o, config: config, data: data, usable: true, grace: forEver, reporter: reporter{out: o.Stdout, style: o.Style, area: "promises"}}
+	d.checkInvariants(ctx, data.URL, time.Time{})
+	return d.result()
 }
 
 // invariantsConfig loads the keys and secrets that the invariant checks need.

@@ -43,6 +43,11 @@ func (s *Service) newLogWorkers(ctx context.Context) (*logWorkers, error) {
 	k := &logWorkers{store: s.Store, log: c.Log}
 	k.integrator, err = ledger.NewIntegrator(ledger.IntegratorConfig{
 		Log: entries, Known: c.AuditKeys.EventKeys, LogKey: c.AuditKeys.LogKey, Beat: s.Store.BeatLog, Now: c.Now, Logger: c.Log,
+		Grew: func(ctx context.Context) {
+			if k.signer != nil {
+				k.signer.Look(ctx)
+			}
+		},
 	})
 	if err != nil || c.AuditKeys.Checkpoint == nil {
 		return k, err

@@ -21,6 +21,9 @@ type Kept struct {
 	Where string
 }
 
+// IsFile reports whether Where is a path.
+func (k Kept) IsFile() bool { return filepath.IsAbs(k.Where) }
+
 // storedKey is one of the keys that the data depends on.
 type storedKey struct {
 	setting, ref string
@@ -83,6 +86,9 @@ func (st Storage) ToKeep(dir string) []Kept {
 		}
 	}
 	if IsInitFolder(st.source.Path) {
+		for _, name := range []string{".gitignore", "policy-test.yaml", "slack-manifest.yaml"} {
+			list.addFile("file", filepath.Join(ConfigDir(st.source.Path), name))
+		}
 		keys := filepath.Join(ConfigDir(st.source.Path), "keys")
 		entries, _ := os.ReadDir(keys) // IsInitFolder has found a file there
 		for _, e := range entries {
