@@ -159,7 +159,7 @@ func TestE2EDoctorPassesAHealthyInstallation(t *testing.T) {
 	findings, r := c.examine(t)
 	require.Equal(t, 0, r.code, r.stderr)
 	require.Zero(t, levels(findings)[doctor.LevelFail])
-	require.Equal(t, 3, levels(findings)[doctor.LevelWarn], "the address is local, there is no standby, and the login of a test owns everything: %+v", findings)
+	require.Equal(t, 5, levels(findings)[doctor.LevelWarn], "a local address, no standby, a login that owns everything, no worker and no click: %+v", findings)
 	for _, words := range []string{
 		"valid: rules 1", "the request URL responds", "reachable, Postgres", "encrypted, and the keyset matches", "has the privileges it needs", "the database's clock", "HTTP, with one signing secret",
 		"workspace Acme (T0EMULATOR)", "all scopes", "without channels:history", "Slack's clock", "#billing-approvals (slack.channel) exists",

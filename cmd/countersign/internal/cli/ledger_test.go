@@ -203,8 +203,8 @@ func TestE2ESeparateSignerWorksWithAMinimalLogin(t *testing.T) {
 	require.Equal(t, 0, once.code, once.stderr)
 	require.NoError(t, os.Remove(file))
 	once = command(t, env, append(sign, "--once")...)
-	require.NotEqual(t, 0, once.code, "the file is gone")
-	require.Contains(t, once.stderr.String(), "restore the file")
+	require.Equal(t, 0, once.code, once.stderr)
+	require.FileExists(t, file)
 }
 
 // Changing the event key, or restoring an older backup, does not change a ticket. Approved calls must not be lost.

@@ -97,7 +97,7 @@ var remedies = map[string]string{ //nolint:gosec // advice, not credentials
 
 func remedy(err error, otherwise string) string {
 	if errorCode(err) == "missing_scope" {
-		return "" // the error says it
+		return "then run this again" // the error names the scope
 	}
 	if text, ok := remedies[errorCode(err)]; ok {
 		return text
