@@ -110,6 +110,8 @@ func TestE2ECardOfEveryStateIsAcceptedBySlackAndCanReplaceEveryOther(t *testing.
 	require.NoError(t, err)
 	for name, v := range states(t) {
 		require.NoError(t, client.Update(t.Context(), ref, render.Card(v)), name)
+		textOnly := render.TextOnly(render.Plain(v), v.PublicURL, v.Ticket.ID) // no other blocks can replace rich text
+		require.NoError(t, client.Update(t.Context(), ref, textOnly), name)
 		require.NoError(t, client.Update(t.Context(), ref, render.Plain(v)), name)
 	}
 }
