@@ -385,8 +385,9 @@ func TestE2ENextProcessRecordsAnUnrecordedPublication(t *testing.T) {
 	require.NoError(t, w.signer.Round(t.Context()))
 	w.exec(`DELETE FROM audit_publications`)
 	require.NoError(t, w.newSigner(w.log, w.path).Round(t.Context()))
-	require.NoError(t, os.Remove(w.path))
-	require.ErrorContains(t, w.newSigner(w.log, w.path).Round(t.Context()), "restore the file")
+	size, err := w.log.PublishedTo(t.Context(), ledger.NewFile(w.path).Name())
+	require.NoError(t, err)
+	require.EqualValues(t, 3, size)
 }
 
 func TestE2ECheckpointIsPostedUntilAccepted(t *testing.T) {

@@ -168,7 +168,11 @@ func TestE2EACardThatCannotBeUpdatedHasItsOutcomeBelowOnce(t *testing.T) {
 			cards, err := s.store.Cards(t.Context(), x.ID)
 			require.NoError(t, err)
 			require.Equal(t, code, cards[0].Frozen)
-			require.Equal(t, 1, s.calls.count("chat.update"), "it is not tried again")
+			versions := 1
+			if code == "block_mismatch" { // also the plain card and the text
+				versions = 3
+			}
+			require.Equal(t, versions, s.calls.count("chat.update"), "it is not tried again")
 		})
 	}
 }

@@ -110,7 +110,7 @@ func (c *Config) addition(m ruleMatch, asking []match) *approvals.Addition {
 	var sentences []string
 	stated := false
 	for _, x := range asking {
-		if r := c.Rules[x.rule]; r.Continue {
+		if r := c.Rules[x.rule]; r.Continue && x.rule != m.exact.rule {
 			sentences = append(sentences, c.whyRuleAdded(m, x.rule))
 			stated = stated || r.Reason != ""
 		}
