@@ -15,13 +15,15 @@ const (
 	lockRetryPause = 20 * time.Millisecond
 	// lockTimeout bounds the wait for the lock. It outlasts the round of a stalled process.
 	lockTimeout = roundTimeout + 10*time.Second
+	// maxReconnects is more than the connections of a log's pool, which may all be dead after a failover.
+	maxReconnects = 8
 )
 
 // Settle adds every event that was written before the call to the log. Unlike [Integrator.Round], it waits for the
 // lock, and fails if it cannot get it.
 func (i *Integrator) Settle(ctx context.Context) (err error) {
 	for n := batchSize; n >= batchSize && err == nil; { // stop at a partial batch: other processes may never stop writing
-		err = retryWhileLocked(ctx, func() error {
+		err = retryRound(ctx, func() error {
 			n, err = i.tryRound(ctx)
 			return err
 		})
@@ -31,13 +33,23 @@ func (i *Integrator) Settle(ctx context.Context) (err error) {
 
 // Settle signs the log like [Signer.Round], but waits for the lock, and fails if it cannot get it.
 func (s *Signer) Settle(ctx context.Context) error {
-	return retryWhileLocked(ctx, func() error {
+	return retryRound(ctx, func() error {
 		err := s.tryRound(ctx)
 		if errors.Is(err, db.ErrNotNext) { // an interrupted round committed its checkpoint after all
 			return s.tryRound(ctx)
 		}
 		return err
 	})
+}
+
+// retryRound is retryWhileLocked for a round, which is safe to repeat after a dead connection. A process that stops just
+// after a failover may be the only one that ran through it.
+func retryRound(ctx context.Context, round func() error) error {
+	err := retryWhileLocked(ctx, round)
+	for n := 0; n < maxReconnects && errors.Is(err, db.ErrUnavailable) && ctx.Err() == nil; n++ {
+		err = retryWhileLocked(ctx, round)
+	}
+	return err
 }
 
 // retryWhileLocked calls try until it gets the lock. The lock's holder may not do the work: it may have read the log

@@ -57,3 +57,12 @@ func within(t *testing.T, d time.Duration) context.Context {
 	t.Cleanup(cancel)
 	return ctx
 }
+
+func TestSettleGetsPastDeadConnections(t *testing.T) {
+	t.Parallel()
+	w := signedTwice(t)
+	w.exec(promoted)
+	w.exec(`SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_activity WHERE datname = current_database() AND pid <> pg_backend_pid()`)
+	require.NoError(t, w.signer.Settle(t.Context()))
+	require.NoError(t, w.newSigner(w.log, w.path).Round(t.Context()), "a later process needs no witness")
+}

@@ -76,8 +76,8 @@ countersign audit verify evidence.tar --key keys/checkpoint.pub --checkpoint "$h
 	require.Len(t, calls, 4, "no call was sent twice: %s", out)
 }
 
-// TestE2ERunningServiceNoticesARecovery stops nothing. The signer cannot store checkpoints, so the database returns to a
-// time after the last one.
+// TestE2ERunningServiceNoticesARecovery stops nothing. The test holds the signer's lock, so the database returns to a
+// time after the last checkpoint that was signed.
 func TestE2ERunningServiceNoticesARecovery(t *testing.T) {
 	t.Parallel()
 	up, calls := recorder(t, http.StatusOK)
@@ -91,7 +91,11 @@ func TestE2ERunningServiceNoticesARecovery(t *testing.T) {
 	}
 	s := serve(t, database, publishing(t, settings{upstream: up}, filepath.Join(t.TempDir(), "checkpoints.txt")))
 	s.state(t, s.submit(t, allowedRead), "succeeded")
-	runSQL(t, database, `REVOKE INSERT ON audit_checkpoints FROM countersign_signer`)
+	signer, err := pgx.Connect(t.Context(), database)
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = signer.Close(context.WithoutCancel(t.Context())) })
+	_, err = signer.Exec(t.Context(), `SELECT pg_advisory_lock(hashtextextended('countersign/log-signer', 0))`)
+	require.NoError(t, err)
 	ask("/target")
 	s.state(t, s.submit(t, allowedRead), "succeeded")
 	pool := dbtest.PoolOf(t, database)
