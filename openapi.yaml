@@ -2780,6 +2780,7 @@ components:
       headers:
         Countersign-Ticket: {schema: {type: string}, description: "The ticket of the call."}
         Countersign-Dropped-Headers: {schema: {type: string}, description: "Names of the request headers that were not sent to the upstream, separated by commas."}
+        Countersign-Dropped-Response-Headers: {schema: {type: string}, description: "With a preset: names of the upstream's headers that `response_headers` did not pass."}
         Countersign-Dropped-Links: {schema: {type: string}, description: "Names of the response headers from which a URL was removed because it cannot be reached through the proxy. The ticket's result has the original."}
         Countersign-State: {schema: {$ref: "#/components/schemas/State"}, description: "The ticket's state. Only on Countersign's own responses."}
         Location: {schema: {type: string}}
@@ -2798,6 +2799,7 @@ components:
       headers:
         Countersign-Ticket: {schema: {type: string}, description: "The ticket of the call."}
         Countersign-Dropped-Headers: {schema: {type: string}, description: "Names of the request headers that were not sent to the upstream, separated by commas."}
+        Countersign-Dropped-Response-Headers: {schema: {type: string}, description: "With a preset: names of the upstream's headers that `response_headers` did not pass."}
         Countersign-Dropped-Links: {schema: {type: string}, description: "Names of the response headers from which a URL was removed because it cannot be reached through the proxy. The ticket's result has the original."}
         Countersign-State: {schema: {$ref: "#/components/schemas/State"}, description: "The ticket's state. Only on Countersign's own responses about a ticket."}
         Idempotent-Replayed: {schema: {type: string, const: "true"}}

@@ -42,7 +42,7 @@ func writeProblem(c echo.Context, f *problem.Error) error {
 		return proxy.WriteError(c, f, upstream)
 	}
 	exchange.SetErrorHeaders(c.Response().Header(), f)
-	return exchange.WriteProblem(c, f, f.Status())
+	return exchange.WriteProblem(c, f, f.Status(), "")
 }
 
 // classify converts the errors of echo and of this package, and leaves the others to [problem.Of].

@@ -59,6 +59,8 @@ type Upstream struct {
 	// ResponseHeaders are the headers to keep. Nil means the default list. Headers that say how to read the body are
 	// always kept.
 	ResponseHeaders []string
+	// NameDropped adds Countersign-Dropped-Response-Headers to the kept headers.
+	NameDropped bool
 	// RootCAs replaces the policy's certificate authorities. Nil: the policy's.
 	RootCAs *x509.CertPool
 	// ClientCertificates are offered instead of the policy's. Nil: the policy's.
@@ -97,6 +99,8 @@ type Request struct {
 	// scrubbing may change it. A separate goroutine calls Answer and the writer, until Outcome.Stream.Wait returns. A
 	// body in an unsupported encoding (ErrorEncoded) is not streamed. Answer may be nil.
 	Answer func(status int, headers []Header, length int64) io.Writer
+	// Sized is called with the most bytes that Outcome.Body will have, if the response announces its length. It may be nil.
+	Sized func(bytes int64)
 	// StreamEnd is closed when a stream must no longer outlast Upstream.Timeout; see Upstream.IdleTimeout. It may be nil.
 	StreamEnd <-chan struct{}
 }
@@ -259,7 +263,7 @@ func (e *Executor) do(ctx context.Context, up Upstream, r Request, beforeDial fu
 		return failure
 	}
 	deadline.watch(resp)
-	return readResponse(ctx, up, r.Answer, scrub, resp, e.now(), func() {
+	return readResponse(ctx, up, r, scrub, resp, e.now(), func() {
 		_ = resp.Body.Close()
 		deadline.stop()
 	})

@@ -124,12 +124,30 @@ func keptNames(resp *http.Response, allowed []string) []string {
 	}
 	slices.Sort(names)
 	names = slices.Compact(names)
+	patterns := slices.DeleteFunc(slices.Clone(allowed), func(entry string) bool { return entry == callcheck.AllHeaders })
+	all := len(patterns) < len(allowed)
 	for _, name := range slices.Sorted(maps.Keys(resp.Header)) {
-		if callcheck.MatchesWildcard(allowed, name) && !withheld(name) && !slices.Contains(names, name) {
+		passes := all && callcheck.SafeToPass(name) && !httpguts.HeaderValuesContainsToken(resp.Header["Connection"], name)
+		if (passes || callcheck.MatchesWildcard(patterns, name)) && !withheld(name) && !slices.Contains(names, name) {
 			names = append(names, name)
 		}
 	}
 	return names
+}
+
+// routineHeaders are in most responses, and no client misses them.
+var routineHeaders = []string{"Connection", "Content-Length", "Date", "Keep-Alive", "Server", "Transfer-Encoding"}
+
+// withDroppedNames adds a header that names those of a response which were not kept, if there are any.
+func withDroppedNames(kept []Header, resp *http.Response, scrub scrubber) []Header {
+	dropped := slices.DeleteFunc(slices.Sorted(maps.Keys(resp.Header)), func(name string) bool {
+		return slices.Contains(routineHeaders, name) || slices.ContainsFunc(kept, func(h Header) bool { return h.Name == name })
+	})
+	if len(dropped) == 0 {
+		return kept
+	}
+	names, _ := scrub.text(callcheck.JoinNames(dropped))
+	return append(kept, Header{Name: callcheck.DroppedResponseHeaders, Value: names})
 }
 
 // callbackHeaders cannot be set by an endpoint's configuration. They frame the message or are covered by its signature.

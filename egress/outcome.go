@@ -69,7 +69,7 @@ func describe(up Upstream, scrub scrubber, err error) error {
 
 // readResponse reads a response. Its status is known, so no later error makes the outcome Unknown. release is called
 // when the response is no longer needed, by the stream if there is one.
-func readResponse(ctx context.Context, up Upstream, answer answerFunc, scrub scrubber, resp *http.Response, now time.Time, release func()) Outcome {
+func readResponse(ctx context.Context, up Upstream, r Request, scrub scrubber, resp *http.Response, now time.Time, release func()) Outcome {
 	if resp.StatusCode < http.StatusOK {
 		// No upgrade was requested. The server has switched protocols, and it is unknown what it did with the call.
 		defer release()
@@ -85,18 +85,25 @@ func readResponse(ctx context.Context, up Upstream, answer answerFunc, scrub scr
 	}
 	object := storedObject(up, resp)
 	withheld := len(scrub.needles) > 0 && !object && !decodeBody(ctx, resp)
+	length := resp.ContentLength
+	if length >= 0 && r.Sized != nil {
+		r.Sized(min(length, cmp.Or(up.MaxResponseBytes, defaultMaxResponse)))
+	}
 	if len(scrub.needles) > 0 && !object {
 		resp.ContentLength = -1 // scrubbing may change it
 	}
 	outcome.Headers, outcome.Scrubbed = keptHeaders(resp, up.ResponseHeaders, scrub)
-	if answer == nil || withheld {
+	if up.NameDropped {
+		outcome.Headers = withDroppedNames(outcome.Headers, resp, scrub)
+	}
+	if r.Answer == nil || withheld {
 		defer release()
 	} else {
 		recorded := make(chan struct{}) // a stream may end earlier, if its writer fails
 		defer close(recorded)
-		outcome.startStream(ctx, answer, scrub, resp, func() { <-recorded; release() })
+		outcome.startStream(ctx, r.Answer, scrub, resp, func() { <-recorded; release() })
 	}
-	outcome.readBody(up, scrub, resp, withheld)
+	outcome.readBody(up, scrub, resp, length, withheld)
 	return outcome
 }
 
@@ -107,24 +114,47 @@ func (o *Outcome) startStream(ctx context.Context, answer answerFunc, scrub scru
 	o.Stream = startStream(ctx, scrub, func() io.Writer { return answer(status, headers, length) }, release)
 }
 
+// firstRead is the first size of the buffer for a body of unknown length.
+const firstRead int64 = 4 << 10
+
 // read returns up to most bytes: the part that is stored, and enough more to detect truncation and a credential that
-// spans the cut. Only the stream gets the rest.
-func (o *Outcome) read(body io.Reader, most int64) ([]byte, error) {
-	if o.Stream == nil {
-		return io.ReadAll(io.LimitReader(body, most))
+// spans the cut. Only the stream gets the rest. length is the body's, or -1. The stream shares the returned bytes.
+func (o *Outcome) read(body io.Reader, length, most int64) (received []byte, err error) {
+	size := firstRead
+	if length >= 0 {
+		size = length + 1 // with room for the read that finds the end
 	}
-	received, err := io.ReadAll(io.TeeReader(io.LimitReader(body, most), o.Stream))
-	if err == nil && int64(len(received)) == most {
-		o.Stream.end(nil, body)
-	} else {
-		o.Stream.end(err, nil)
+	received = make([]byte, 0, min(size, most))
+	for err == nil && int64(len(received)) < most {
+		if len(received) == cap(received) {
+			received = append(make([]byte, 0, min(4*int64(len(received)), most)), received...)
+		}
+		var n int
+		n, err = body.Read(received[len(received):cap(received)])
+		received = received[:len(received)+n]
+		if o.Stream != nil {
+			o.Stream.grow(received)
+		}
+	}
+	rest := body
+	if err != nil {
+		rest = nil
+	}
+	if err == io.EOF { //nolint:errorlint // a wrapped EOF is a failure
+		err = nil
+	}
+	if o.Stream != nil {
+		o.Stream.end(err, rest)
 	}
 	return received, err
 }
 
-func (o *Outcome) readBody(up Upstream, scrub scrubber, resp *http.Response, withheld bool) {
+func (o *Outcome) readBody(up Upstream, scrub scrubber, resp *http.Response, length int64, withheld bool) {
 	limit := cmp.Or(up.MaxResponseBytes, defaultMaxResponse)
-	received, err := o.read(resp.Body, limit+1+scrub.overlap())
+	if resp.Body == http.NoBody { // as after HEAD, whatever the length
+		length = 0
+	}
+	received, err := o.read(resp.Body, length, limit+1+scrub.overlap())
 	kept := min(int64(len(received)), limit)
 	o.Size, o.Digest = kept, ContentDigest(received[:kept])
 	switch {

@@ -1,11 +1,12 @@
 package egress
 
 import (
-	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 )
 
@@ -22,14 +23,19 @@ type Stream struct {
 	done   chan struct{}
 	wake   chan struct{}
 	result error // set before done is closed
-
-	mu     sync.Mutex
-	queue  [][]byte // bounded by Upstream.MaxResponseBytes
-	ended  bool
-	broken error     // set if the response broke off
-	rest   io.Reader // the body after the recorded part
-	dead   bool      // the writer is no longer used
 	scrub  streamScrubber
+
+	mu       sync.Mutex
+	recorded []byte // the body so far, unscrubbed; it only grows
+	ended    bool
+	broken   error     // set if the response broke off
+	rest     io.Reader // the body after the recorded part
+}
+
+// Completer is an optional interface of the writer of Request.Answer.
+type Completer interface {
+	// Complete is called once the writer has the whole body.
+	Complete()
 }
 
 // ErrWriterHangs is wrapped by Wait's error if a Write is still blocked at the deadline.
@@ -57,69 +63,68 @@ func startStream(ctx context.Context, scrub scrubber, open func() io.Writer, rel
 		defer release()
 		defer close(s.done)
 		s.result = s.run(open())
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.dead, s.queue = true, nil
 	}()
 	return s
 }
 
 // Write queues a part of the body. It never fails, because that would also stop the recording.
 func (s *Stream) Write(b []byte) (int, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !s.dead {
-		s.push(bytes.Clone(s.scrub.next(b)))
-	}
+	s.update(func() { s.recorded = append(s.recorded, b...) })
 	return len(b), nil
 }
 
-func (s *Stream) push(b []byte) {
-	if len(b) > 0 {
-		s.queue = append(s.queue, b)
-	}
+// grow is Write without a copy. recorded is the whole body so far, and must not be modified.
+func (s *Stream) grow(recorded []byte) { s.update(func() { s.recorded = recorded }) }
+
+// end reports that the recording has ended. err is its read error. rest is the remaining body, or nil if there is none.
+func (s *Stream) end(err error, rest io.Reader) {
+	s.update(func() {
+		s.ended, s.rest = true, rest
+		if err != nil {
+			s.broken = errCutShort // net/http's error may quote the upstream
+		}
+	})
+}
+
+// update makes a change, and wakes the writing goroutine.
+func (s *Stream) update(change func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	change()
 	select {
 	case s.wake <- struct{}{}:
 	default:
 	}
 }
 
-// end reports that the recording has ended. err is its read error. rest is the remaining body, or nil if there is none.
-func (s *Stream) end(err error, rest io.Reader) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.ended, s.rest = true, rest
-	if err != nil {
-		s.broken = errCutShort // net/http's error may quote the upstream
-	}
-	if rest == nil {
-		s.push(s.scrub.last(err != nil))
-		return
-	}
-	s.push(nil)
-}
-
 func (s *Stream) run(w io.Writer) error {
 	if w == nil {
 		return errors.New("the response has no reader")
 	}
-	for {
-		piece, ended, err := s.take()
-		if err != nil {
+	for written, ended := 0, false; !ended; {
+		var more []byte
+		var err error
+		if more, ended, err = s.await(written); err != nil {
 			return err
 		}
-		for _, b := range piece {
-			if err := s.write(w, b); err != nil {
+		for piece := range slices.Chunk(more, streamPiece) {
+			if err := s.write(w, s.scrub.next(piece)); err != nil {
 				return err
 			}
 		}
-		if ended {
-			return s.finish(w)
-		}
+		written += len(more)
 	}
+	err := s.finish(w)
+	if c, ok := w.(Completer); ok && err == nil {
+		c.Complete()
+	}
+	return err
 }
 
 func (s *Stream) write(w io.Writer, b []byte) error {
+	if len(b) == 0 {
+		return nil
+	}
 	if err := s.ctx.Err(); err != nil {
 		return err
 	}
@@ -127,14 +132,14 @@ func (s *Stream) write(w io.Writer, b []byte) error {
 	return err
 }
 
-func (s *Stream) take() (pieces [][]byte, ended bool, err error) {
+// await returns the recorded bytes after the first written, once there are any or the recording has ended.
+func (s *Stream) await(written int) (more []byte, ended bool, err error) {
 	for {
 		s.mu.Lock()
-		pieces, ended = s.queue, s.ended
-		s.queue = nil
+		more, ended = s.recorded[written:], s.ended
 		s.mu.Unlock()
-		if len(pieces) > 0 || ended {
-			return pieces, ended, nil
+		if len(more) > 0 || ended {
+			return more, ended, nil
 		}
 		select {
 		case <-s.wake:
@@ -146,31 +151,22 @@ func (s *Stream) take() (pieces [][]byte, ended bool, err error) {
 
 // finish copies the body after the recorded part, as fast as the writer accepts it.
 func (s *Stream) finish(w io.Writer) error {
-	if s.broken != nil || s.rest == nil {
-		return s.broken
-	}
-	buffer := make([]byte, streamPiece)
-	for {
-		n, err := s.rest.Read(buffer)
-		if clean := s.scrub.next(buffer[:n]); len(clean) > 0 {
-			if err := s.write(w, clean); err != nil {
+	broken := s.broken
+	if s.rest != nil {
+		buffer := make([]byte, streamPiece)
+		var readErr error
+		for readErr == nil {
+			var n int
+			n, readErr = s.rest.Read(buffer)
+			if err := s.write(w, s.scrub.next(buffer[:n])); err != nil {
 				return err
 			}
 		}
-		if err == nil {
-			continue
+		if !errors.Is(readErr, io.EOF) {
+			broken = errCutShort
 		}
-		broke := !errors.Is(err, io.EOF)
-		if last := s.scrub.last(broke); len(last) > 0 {
-			if err := s.write(w, last); err != nil {
-				return err
-			}
-		}
-		if broke {
-			return errCutShort
-		}
-		return nil
 	}
+	return cmp.Or(s.write(w, s.scrub.last(broken != nil)), broken)
 }
 
 // streamScrubber removes secrets from a body that arrives in parts. It holds back only what could be the start of a

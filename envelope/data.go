@@ -1,17 +1,17 @@
 package envelope
 
 import (
+	"crypto/aes"
+	"crypto/cipher"
 	"crypto/hmac"
 	"crypto/sha256"
 	"fmt"
-
-	"github.com/tink-crypto/tink-go/v2/aead/subtle"
 
 	"countersign/approvals"
 )
 
 // Data encrypts and decrypts one ticket's data with AES-256-GCM.
-type Data struct{ aead *subtle.AESGCM }
+type Data struct{ aead cipher.AEAD }
 
 // Under returns the Data for a ticket's key. It encrypts with a derived key, because the ticket's key is also used for
 // the digests of the audit trail.
@@ -22,7 +22,11 @@ func Under(key approvals.Key) (Data, error) {
 	secret := key.Secret()
 	h := hmac.New(sha256.New, secret[:])
 	_, _ = h.Write([]byte("countersign-data/v1")) // a hash never fails
-	a, err := subtle.NewAESGCM(h.Sum(nil))
+	block, err := aes.NewCipher(h.Sum(nil))
+	if err != nil {
+		return Data{}, fmt.Errorf("make the key of a ticket's data: %w", err)
+	}
+	a, err := cipher.NewGCMWithRandomNonce(block)
 	if err != nil {
 		return Data{}, fmt.Errorf("make the key of a ticket's data: %w", err)
 	}
@@ -31,11 +35,7 @@ func Under(key approvals.Key) (Data, error) {
 
 // Seal encrypts plain for a location, as [Box.Seal] does.
 func (d Data) Seal(plain []byte, place ...string) ([]byte, error) {
-	sealed, err := d.aead.Encrypt(plain, associated(place))
-	if err != nil {
-		return nil, fmt.Errorf("encrypt: %w", err)
-	}
-	return append([]byte{dataFormat}, sealed...), nil
+	return d.aead.Seal([]byte{dataFormat}, nil, plain, associated(place)), nil
 }
 
 // Open decrypts what Seal returned for the same location. The error is ErrSealed.
@@ -43,7 +43,7 @@ func (d Data) Open(sealed []byte, place ...string) ([]byte, error) {
 	if !OfData(sealed) {
 		return nil, ErrSealed
 	}
-	plain, err := d.aead.Decrypt(sealed[1:], associated(place))
+	plain, err := d.aead.Open(nil, nil, sealed[1:], associated(place))
 	if err != nil {
 		return nil, ErrSealed
 	}

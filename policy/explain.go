@@ -119,7 +119,7 @@ func (c *Config) explain(caller Caller, onBehalfOf string, call approvals.Call, 
 	if c.RecordsAccess(out.Plan, call) {
 		out.Record = RecordAccess
 	}
-	out.Unknown, out.Runs = c.unknownGroups(out.Plan, onBehalfOf), c.runsCovering(caller.Name, out.Plan)
+	out.Unknown, out.Runs = c.unknownGroups(out.Plan, onBehalfOf), c.RunsCovering(caller.Name, out.Plan)
 	if out.Plan.Action != approvals.ActionDeny {
 		c.explainStages(&out, s, now)
 	}

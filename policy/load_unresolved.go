@@ -147,6 +147,7 @@ func (u *unresolved) restore() {
 	all := []*Secret{
 		&u.Service.Database.URL, &u.Service.Database.ReadURL, &u.Service.Slack.BotToken, &u.Service.Slack.AppToken, &u.Service.Slack.ClientSecret, &u.Service.Slack.RefreshToken,
 		&u.Service.Encryption.Keyset, &u.Service.Audit.EventKey, &u.Service.Audit.CheckpointKey, &u.Service.Operations.Token, &u.Service.Slack.ProxyAuthorization,
+		&u.Service.Egress.Callbacks.ProxyAuthorization,
 	}
 	if t := u.Service.Server.TLS; t != nil {
 		all = append(all, &t.Cert, &t.Key)

@@ -105,8 +105,8 @@ func (m Match) upstreamsOf(caller string, upstreams []string) []string {
 	return slices.DeleteFunc(sorted(upstreams), func(name string) bool { return m.Upstream != "" && m.Upstream != name })
 }
 
-// runsCovering names the runs of a caller that cover a plan.
-func (c *Config) runsCovering(caller string, plan approvals.Plan) (names []string) {
+// RunsCovering names the runs of a caller that cover a plan.
+func (c *Config) RunsCovering(caller string, plan approvals.Plan) (names []string) {
 	for _, r := range c.RunsOf(caller) {
 		if c.covers(r, plan) {
 			names = append(names, r.Name)

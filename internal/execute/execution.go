@@ -35,6 +35,7 @@ type execution struct {
 	cleanups []func()
 
 	// Set by prepare.
+	memory      *reservation
 	freshness   freshness
 	unreachable error // why the connection to the upstream failed
 	staleConfig bool  // the ticket comes from a newer configuration than this process has
@@ -119,6 +120,7 @@ func (x *execution) run(ctx context.Context, next step) result {
 
 func (x *execution) close() {
 	x.call.Conn.Close()
+	x.memory.shrink(0)
 	for _, cleanup := range x.cleanups {
 		cleanup()
 	}
@@ -149,7 +151,9 @@ func (x *execution) send(ctx context.Context) step {
 			return x.err
 		}
 	}
+	x.call.Sized = x.memory.shrink
 	x.got = x.e.Sender.Send(ctx, &x.call)
+	x.memory.shrink(int64(cap(x.got.Body)))
 	if x.stage != begun && unsendable(x.got) != nil && !x.metOutage() {
 		// Only an executing ticket can fail. The commit reports the better reason if the configuration has changed.
 		x.err = x.commit(ctx)

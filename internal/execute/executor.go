@@ -70,6 +70,8 @@ type Executor struct {
 	// Jobs, waiting requests and calls without a ticket have separate shares, because a stream may last for hours.
 	jobShares, directShares, accessShares *shares
 
+	memory responseMemory
+
 	executing   ticketLocks
 	directCalls directCalls
 	// submittedCalls has the calls that SubmitDirect has started and Direct has yet to receive, by ticket id.
@@ -86,7 +88,7 @@ func New(c Config) *Executor {
 	return &Executor{
 		Config: c, MaxPostpone: maxPostpone, BeginTimeout: beginTimeout, postponed: postponedTickets{since},
 		jobShares: newShares(maxShare, shareWait), directShares: newShares(min(maxShare, c.Executions), 0), accessShares: newShares(maxAccessCalls, 0),
-		queueTimer: newQueueTimer(), queueLog: ratelimit.New[string](maxLoggedLanes),
+		memory: newResponseMemory(), queueTimer: newQueueTimer(), queueLog: ratelimit.New[string](maxLoggedLanes),
 	}
 }
 

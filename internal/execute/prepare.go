@@ -77,7 +77,8 @@ func (x *execution) prepare(ctx context.Context) error {
 	return nil
 }
 
-// takeShare takes a place among this process's calls to the ticket's upstream, or postpones the call.
+// takeShare takes a place among this process's calls to the ticket's upstream, and the memory for its response. Or it
+// postpones the call.
 func (x *execution) takeShare(ctx context.Context, t approvals.Ticket) error {
 	now := x.e.Store.Now()
 	if !due(t, now) {
@@ -93,6 +94,10 @@ func (x *execution) takeShare(ctx context.Context, t approvals.Ticket) error {
 		return &postponement{reason: approvals.DelayConcurrency, cause: cause, limit: t.ExecuteBy.Sub(now)}
 	}
 	x.cleanups = append(x.cleanups, release)
+	if !x.reserveMemory(ctx, t.Call.Upstream, min(memoryWait, t.ExecuteBy.Sub(now))) {
+		cause := errors.New("this process has no memory left for a response of the upstream's max_response")
+		return &postponement{reason: approvals.DelayConcurrency, cause: cause, limit: minPostpone}
+	}
 	return nil
 }
 

@@ -86,14 +86,15 @@ func (c *submittedCall) run(submitCtx context.Context, e *Executor) {
 	// The slot and the lock are taken only for an intent, so that queued submits use up neither.
 	var leave func()
 	release := func() {
+		x.memory.shrink(0)
 		if leave != nil {
 			e.unlock(ctx, id)
 			leave()
 		}
 	}
 	enter := func() (admitted bool) {
-		if leave == nil {
-			if leave, admitted = e.enterDirect(ctx, cancel, e.directShares, c.req.Submission.Call.Upstream); admitted {
+		if name := c.req.Submission.Call.Upstream; leave == nil && x.reserveMemory(ctx, name, 0) {
+			if leave, admitted = e.enterDirect(ctx, cancel, e.directShares, name); admitted {
 				e.executing.tryLock(id) // the id is new, so the lock is free
 			}
 		}

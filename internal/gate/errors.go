@@ -43,12 +43,30 @@ func (h *Call) StillWaiting(ctx context.Context) error {
 	} else if w := h.gate.WaitOf(ctx, t); w != nil && w.Unusual {
 		status += ". " + strings.TrimSuffix(w.Text(UTC), ".")
 	}
-	advice := h.repeatAdvice(ctx)
+	advice := h.runAdvice() + h.repeatAdvice(ctx)
 	if past, found := h.Uncollected(ctx); found {
 		advice = fmt.Sprintf("An identical call was already sent at %s, and this ticket is a second call; read the result of the first at %s/result. %s",
 			past.At.UTC().Format(time.RFC3339), TicketPath(past.ID), advice)
 	}
 	return AboutTicket(problem.New(problem.NoResult, "%s.%s %s Ticket: %s", status, h.waitLimit(), advice, h.gate.TicketLink(t.ID)), t)
+}
+
+// runAdvice says how a command with several calls gets past a slow approver. Running it again would repeat its earlier
+// calls each time. The text ends with a space, and is "" unless a late approval has stopped the command.
+func (h *Call) runAdvice() string {
+	t, c := h.Ticket, h.client
+	if t.Plan.Action != approvals.ActionApprove || !t.State.Open() && !t.AwaitsRequest() {
+		return ""
+	}
+	const needsRun = "A command with several writes needs a run"
+	runs := c.Config.RunsCovering(c.Caller.Name, t.Plan)
+	switch {
+	case c.Run != nil && len(runs) == 0:
+		return fmt.Sprintf("This run does not cover the rule %s; ask an operator to add it. ", t.Plan.Rule)
+	case len(runs) == 0:
+		return fmt.Sprintf("%s; ask an operator for one that covers the rule %s. ", needsRun, t.Plan.Rule)
+	}
+	return fmt.Sprintf("%s, so start it as: countersign run %s -- COMMAND. ", needsRun, runs[0])
 }
 
 // UTC writes a time for a client.
@@ -131,7 +149,7 @@ func (h *Call) Incomplete(r *approvals.Result) error {
 	switch overLimit := r.Size >= h.Upstream.MaxResponseBytes; {
 	case overLimit && h.effect() == repeat.Reads && !h.Ticket.Plan.Sensitive:
 		detail += fmt.Sprintf(". Only %d bytes (max_response) are stored, so the whole response can only be streamed to a waiting request. "+
-			"Repeat the request after a minute and have it approved while it waits, or ask an operator to set late_approval: on_repeat", h.Upstream.MaxResponseBytes)
+			"Repeat the request after 2 minutes and have it approved while it waits, or ask an operator to set late_approval: on_repeat", h.Upstream.MaxResponseBytes)
 	case overLimit:
 		detail += fmt.Sprintf(". Only %d bytes (max_response) are stored; an operator can raise that", h.Upstream.MaxResponseBytes)
 	}

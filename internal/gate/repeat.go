@@ -196,9 +196,9 @@ func (h *Call) joinsFor(how Handover, now time.Time) time.Duration {
 	case h.waiter.Caveat == repeat.EndedEarlier && !how.WithResult:
 		return repeat.RetryPause
 	case how.Incomplete && h.effect() != repeat.Reads && !t.SentOnRepeat():
-		return max(repeat.RetryWindow, t.FinishedAt.Add(repeat.UnknownWindow).Sub(now))
+		return max(repeat.RetryPause, t.FinishedAt.Add(repeat.UnknownWindow).Sub(now))
 	case how.Incomplete, t.State == approvals.OutcomeUnknown:
-		return repeat.RetryWindow
+		return repeat.RetryPause
 	case t.State == approvals.Denied && h.delayed():
 		return max(min(repeat.RetryPause, t.FinishedAt.Add(repeat.RetrySpan).Sub(now)), 0)
 	case how.Unconfirmed && h.delayed():

@@ -73,11 +73,12 @@ type Call struct {
 	CachedTools bool
 	// Success replaces the upstream's successful statuses.
 	Success []approvals.StatusRange
-	// IdempotencyKey, Receipt, Conn, Reuse and StreamEnd are as in [egress.Request].
+	// IdempotencyKey, Receipt, Conn, Reuse, Sized and StreamEnd are as in [egress.Request].
 	IdempotencyKey string
 	Receipt        func() string
 	Conn           *egress.Connection
 	Reuse          bool
+	Sized          func(bytes int64)
 	StreamEnd      <-chan struct{}
 	// Retries is how often a call that provably was not sent is tried again.
 	Retries int
@@ -125,7 +126,9 @@ func (s *Sender) attempt(ctx context.Context, c *Call) Result {
 	if c.Upstream.Protocol == policy.ProtocolMCP {
 		return s.attemptTool(ctx, c, up)
 	}
-	got := s.cfg.Executor.Do(ctx, up, c.request(), c.beforeSend)
+	request := c.request()
+	request.Sized = c.Sized // not for a tool, whose call may take several exchanges
+	got := s.cfg.Executor.Do(ctx, up, request, c.beforeSend)
 	return Result{Outcome: got, Verdict: verdictOf(got)}
 }
 

@@ -24,8 +24,10 @@ type problemDocument struct {
 	Allowed          []string        `json:"allowed,omitempty"`
 	Code             string          `json:"code"`
 	Detail           string          `json:"detail"`
+	Error            string          `json:"error,omitempty"`
 	Errors           []problem.Item  `json:"errors,omitempty"`
 	Instance         string          `json:"instance"`
+	Message          string          `json:"message,omitempty"`
 	RequestID        string          `json:"request_id"`
 	State            approvals.State `json:"state,omitempty"`
 	Status           int             `json:"status"`
@@ -34,15 +36,16 @@ type problemDocument struct {
 	ViolatedPolicies []string        `json:"violated-policies,omitempty"`
 }
 
-// WriteProblem writes an error as a problem document.
-func WriteProblem(c echo.Context, f *problem.Error, status int) error {
+// WriteProblem writes an error as a problem document. A message goes into the fields that the clients of other APIs show,
+// such as npm and Twilio's SDK.
+func WriteProblem(c echo.Context, f *problem.Error, status int, message string) error {
 	instance := f.Instance
 	if instance == "" {
 		instance = shorten.Bytes(c.Request().URL.EscapedPath(), problem.MaxEcho)
 	}
 	body, err := json.Marshal(problemDocument{
 		Type: problem.TypeURI(f.Code), Title: f.Title(), Status: status, Code: f.Code, Detail: f.Detail,
-		Instance: instance, RequestID: RequestID(c),
+		Instance: instance, RequestID: RequestID(c), Message: message, Error: message,
 		Errors: f.Items, Allowed: f.Allowed, State: f.State, ViolatedPolicies: f.Violated,
 	})
 	if err != nil {

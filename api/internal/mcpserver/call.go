@@ -147,7 +147,8 @@ type bufferSink struct {
 	limit  int
 }
 
-func (s *bufferSink) Head(status int, headers []approvals.Header, _ int64) io.Writer {
+func (s *bufferSink) Head(status int, headers []approvals.Header, length int64) io.Writer {
+	s.body.Grow(int(min(max(length, 0), int64(s.limit))))
 	s.result.Status, s.result.Headers = status, headers
 	return s
 }

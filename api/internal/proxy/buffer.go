@@ -22,6 +22,7 @@ type Head struct {
 // blocks while maxBuffered bytes are pending.
 type Buffer struct {
 	ready chan struct{} // holds a token when there is something to take
+	whole chan struct{} // closed by Complete
 
 	mu      sync.Mutex
 	room    sync.Cond // signalled by Take and Close
@@ -33,7 +34,7 @@ type Buffer struct {
 
 // NewBuffer returns an empty Buffer.
 func NewBuffer() *Buffer {
-	b := &Buffer{ready: make(chan struct{}, 1)}
+	b := &Buffer{ready: make(chan struct{}, 1), whole: make(chan struct{})}
 	b.room.L = &b.mu
 	return b
 }
@@ -65,6 +66,9 @@ func (b *Buffer) Write(p []byte) (int, error) {
 	b.signal()
 	return len(p), nil
 }
+
+// Complete implements [egress.Completer].
+func (b *Buffer) Complete() { close(b.whole) }
 
 func (b *Buffer) signal() {
 	select {

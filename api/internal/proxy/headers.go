@@ -14,12 +14,8 @@ import (
 	"countersign/internal/call/preset"
 )
 
-const (
-	// DroppedHeaders names the request headers that were not sent to the upstream.
-	DroppedHeaders = "Countersign-Dropped-Headers"
-	// maxDroppedBytes bounds its value. Reverse proxies often allow only 4 KiB for all response headers.
-	maxDroppedBytes = 1024
-)
+// DroppedHeaders names the request headers that were not sent to the upstream.
+const DroppedHeaders = "Countersign-Dropped-Headers"
 
 // Why an unlisted header is refused rather than dropped.
 const (
@@ -205,18 +201,13 @@ func DecidingHeader(call approvals.Call, dropped []approvals.Header, plan func(a
 	return []Refusal{{name, unlistedHeader(name, readByRule)}}
 }
 
-// DroppedNames is the value of DroppedHeaders. A list that is too long ends with "...".
+// DroppedNames is the value of DroppedHeaders.
 func DroppedNames(dropped []approvals.Header) string {
 	var names []string
-	size := 0
 	for _, h := range dropped {
-		if size += len(h.Name) + len(", "); size > maxDroppedBytes {
-			names = append(names, "...")
-			break
-		}
 		names = append(names, h.Name)
 	}
-	return strings.Join(names, ", ")
+	return callcheck.JoinNames(names)
 }
 
 // connectionNames returns the headers that Connection names, in lower case.

@@ -9,7 +9,7 @@ import (
 )
 
 const helmAdvice = ". If Helm has already recorded this release, it is now pending or failed, and running Helm again may fail: " +
-	"first use helm rollback, or helm uninstall after a first install. To approve all of Helm's calls at once, use countersign run"
+	"first use helm rollback, or helm uninstall after a first install"
 
 // withHelmAdvice adds to the error for a call that still waits, if its client is Helm. Helm gives up in the middle of a
 // release, and its reads look like any other program's.

@@ -37,8 +37,8 @@ func WriteError(c echo.Context, f *problem.Error, upstream policy.Upstream) erro
 	h := c.Response().Header()
 	exchange.SetErrorHeaders(h, f)
 	h.Set(errorHeader, f.Code)
-	if f.Code == problem.Unauthenticated && slices.Contains(upstream.KeyFrom, preset.Basic) {
-		h.Add("WWW-Authenticate", `Basic realm="countersign"`)
+	if f.Code == problem.Unauthenticated {
+		h["Www-Authenticate"] = preset.Challenges(upstream.KeyFrom, h.Get("WWW-Authenticate"))
 	}
 	if presetRouteOf(c.Request()).byHost {
 		h.Del("Link") // on this host, a link to Countersign's API would be a call to the upstream
@@ -53,7 +53,7 @@ func WriteError(c echo.Context, f *problem.Error, upstream policy.Upstream) erro
 		return exchange.WriteError(c, status, body)
 	}
 	if format == preset.ProblemFormat {
-		return exchange.WriteProblem(c, f, e.Status)
+		return exchange.WriteProblem(c, f, e.Status, e.Message)
 	}
 	return exchange.WriteError(c, e.Status, preset.Render(format, h, e, c.Request()))
 }
@@ -97,5 +97,7 @@ func presetError(f *problem.Error, format, requestID string) preset.Error {
 
 // WaitsForChallenge reports whether a request's client may send its key only after a 401, as git does.
 func WaitsForChallenge(r *http.Request) bool {
-	return slices.Contains(presetRouteOf(r).upstream.KeyFrom, preset.Basic) && r.Header.Get("Authorization") == ""
+	sources := presetRouteOf(r).upstream.KeyFrom
+	takesBasic := slices.Contains(sources, preset.Basic) || slices.Contains(sources, preset.AnyScheme)
+	return takesBasic && r.Header.Get("Authorization") == ""
 }

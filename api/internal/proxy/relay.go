@@ -15,12 +15,16 @@ import (
 	"countersign/policy"
 )
 
+// recordWait is how long a complete response waits for its call to be recorded. If the database stalls for longer, the
+// response ends all the same: it is true, and a client that saw it break off might send the write again.
+const recordWait = 5 * time.Second
+
 // relay sends a call and streams the upstream's response to the client. It reports whether a response was started. If
 // not, the ticket says what happened.
 //
 // The call runs in its own goroutine, so a client that leaves or reads slowly cannot keep it from being recorded. The
-// response ends only after the call is recorded. An incomplete response aborts the connection, so that the client
-// cannot mistake it for a complete one.
+// response ends after the call is recorded, or after recordWait. An incomplete response aborts the connection, so that the
+// client cannot mistake it for a complete one.
 func (p *Handler) relay(c echo.Context, x *exchange.Exchange, t approvals.Ticket, upstream policy.Upstream, send gate.Send) (responded bool) {
 	ctx, cancel := context.WithCancel(c.Request().Context())
 	defer cancel()
@@ -36,30 +40,37 @@ func (p *Handler) relay(c echo.Context, x *exchange.Exchange, t approvals.Ticket
 	made := make(chan error, 1)
 	redirects := p.guardRedirects(c, x, t, sink)
 	go func() { made <- p.sendDirect(ctx, t.ID, send, redirects) }()
-	for {
+	finish := func(whole bool) bool {
+		if !p.forward(c, x, t, s) {
+			return true
+		}
+		if whole {
+			x.LastByte, whole = sized.Finish()
+		}
+		x.Abort = s.Started() && !whole
+		if s.Started() {
+			exchange.ExtendWriteDeadline(c.Response()) // the last write may be long ago
+		}
+		return s.Started()
+	}
+	var unrecorded <-chan time.Time
+	for arrived := s.whole; ; {
 		select {
 		case <-s.Ready():
 			silence.Reset(patience)
 			if !p.forward(c, x, t, s) {
 				return true
 			}
+		case <-arrived:
+			arrived, unrecorded = nil, time.After(recordWait) //nolint:forbidigo // connections use the real clock
+		case <-unrecorded:
+			return finish(true)
 		case err := <-made:
 			if redirects.refused != nil {
 				c.Error(redirects.refused)
 				return true
 			}
-			if !p.forward(c, x, t, s) {
-				return true
-			}
-			whole := err == nil
-			if whole {
-				x.LastByte, whole = sized.Finish()
-			}
-			x.Abort = s.Started() && !whole
-			if s.Started() {
-				exchange.ExtendWriteDeadline(c.Response()) // the last write may be long ago
-			}
-			return s.Started()
+			return finish(err == nil)
 		case <-ctx.Done():
 			x.Abort = s.Started()
 			return x.Abort

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"countersign/approvals"
+	"countersign/internal/call/callcheck"
 )
 
 // SetResponseHeaders replaces the headers in h with the upstream's, except DroppedHeaders, and forbids shared caching.
@@ -13,7 +14,7 @@ func SetResponseHeaders(h http.Header, method string, upstream []approvals.Heade
 	maps.DeleteFunc(h, func(name string, _ []string) bool { return name != DroppedHeaders })
 	for _, f := range upstream {
 		lengthOfHead := method == http.MethodHead && strings.EqualFold(f.Name, "Content-Length")
-		if Forwardable(f.Name) || lengthOfHead {
+		if Forwardable(f.Name) || lengthOfHead || f.Name == callcheck.DroppedResponseHeaders { // egress wrote that one
 			h.Add(f.Name, f.Value)
 		}
 	}

@@ -44,6 +44,9 @@ func (s *SizedSink) Write(p []byte) (int, error) {
 	return n, nil
 }
 
+// Complete implements [egress.Completer].
+func (s *SizedSink) Complete() { s.Buffer.Complete() }
+
 // Finish returns the last byte, or nil if none was kept back. ok is false if the body did not have its announced length,
 // because a secret was scrubbed from it.
 func (s *SizedSink) Finish() (last []byte, ok bool) { return s.last, s.left == 0 }

@@ -24,6 +24,8 @@ const (
 	// ChangeWorkers is the number of batches of changes that run at once. maxChanges is the batch size.
 	ChangeWorkers = 3
 	maxChanges    = 32
+	// largeResult is the size above which a response is sent to Postgres by itself. pgx makes copies of all that one flush has.
+	largeResult = 256 << 10
 )
 
 // Ref names a ticket. If Caller is set, a ticket of any other caller looks like a missing one.
@@ -303,6 +305,9 @@ func (s *Store) record(ctx context.Context, tx *Tx, c *Change) error {
 		}
 	}
 	tx.recorded = append(tx.recorded, c)
+	if r := c.Transition.Result; r != nil && len(r.Body) > largeResult {
+		return tx.Flush(ctx)
+	}
 	return nil
 }
 

@@ -273,6 +273,9 @@ func (p *submission) buckets() [][]byte {
 	if p.repeat.Token != "" && !p.req.Join.Keyed {
 		out = append(out, p.tokenBucket(p.repeat.Token))
 	}
+	for _, bucket := range repeat.BoundaryBuckets(p.req.Submission) {
+		out = append(out, bucket[:])
+	}
 	return append(out, p.repeat.Bucket[:])
 }
 

@@ -16,6 +16,7 @@ const (
 	APIKey       = "x-api-key"
 	PrivateToken = "private-token"
 	SigV4        = "sigv4"
+	AnyScheme    = "authorization"
 )
 
 const authorization = "Authorization"
@@ -36,6 +37,7 @@ var keySources = map[string]keySource{
 	APIKey:       {"X-Api-Key", "X-Api-Key", strings.TrimSpace},
 	PrivateToken: {"Private-Token", "PRIVATE-TOKEN", strings.TrimSpace},
 	SigV4:        {authorization, "the access key id of a SigV4 Authorization header", func(v string) string { return sigV4Credential(v)[0] }},
+	AnyScheme:    {authorization, "Authorization, with any scheme or none", anySchemeKey},
 }
 
 // sourceNamed returns one of [KeySources]. Any other name is a header whose whole value is the key.
@@ -48,7 +50,9 @@ func sourceNamed(name string) keySource {
 }
 
 // KeySources lists the places for a key that have a name. A source may also be the name of any other header.
-func KeySources() []string { return []string{Bearer, Token, Basic, APIKey, PrivateToken, SigV4} }
+func KeySources() []string {
+	return []string{Bearer, Token, Basic, APIKey, PrivateToken, SigV4, AnyScheme}
+}
 
 // Key returns the key of a request. It returns "" if the sources hold no key, or two different ones.
 func Key(h http.Header, sources []string) string {
@@ -92,6 +96,36 @@ func afterScheme(value, scheme string) string {
 		return ""
 	}
 	return strings.TrimSpace(rest)
+}
+
+// anySchemeKey reads "KEY", "Scheme KEY" and PagerDuty's "Token token=KEY".
+func anySchemeKey(value string) string {
+	scheme, rest, found := strings.Cut(strings.TrimSpace(value), " ")
+	switch {
+	case !found:
+		return scheme
+	case strings.EqualFold(scheme, "Basic"):
+		return basicKey(value)
+	}
+	return strings.Trim(strings.TrimPrefix(strings.TrimSpace(rest), "token="), `"`)
+}
+
+// Challenges returns the values of WWW-Authenticate, given Countersign's challenge for a bearer token. They have the order
+// of the sources, because clients such as crane use only the first.
+func Challenges(sources []string, bearer string) (out []string) {
+	const basic = `Basic realm="countersign"`
+	for _, name := range sources {
+		if (name == Basic || name == AnyScheme) && !slices.Contains(out, basic) {
+			out = append(out, basic)
+		}
+		if (name == Bearer || name == AnyScheme) && !slices.Contains(out, bearer) {
+			out = append(out, bearer)
+		}
+	}
+	if len(out) == 0 {
+		return []string{bearer} // a 401 needs one
+	}
+	return out
 }
 
 // basicKey returns the password. Without one it returns the user name, as in `curl -u KEY:`.

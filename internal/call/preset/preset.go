@@ -46,7 +46,7 @@ var encodedNames = []string{"encoded_slash", "exact_routing", "pipe", "semicolon
 
 var presets = map[string]Preset{
 	"generic": {
-		KeyFrom: []string{Bearer, Token, Basic, APIKey, PrivateToken}, ErrorFormat: "problem",
+		KeyFrom: []string{Basic, Bearer, Token, APIKey, PrivateToken}, ErrorFormat: "problem",
 		Paths: []string{"empty_segment", "encoded_slash", "pipe", "semicolon"},
 		RequestHeaders: []string{
 			"api-version", "cache-control", "content-digest", "content-disposition", "content-language",

@@ -13,11 +13,9 @@ import (
 )
 
 const (
-	// RetryWindow is how long SDKs keep retrying an error by themselves.
-	RetryWindow = time.Minute
 	// WriteWindow is how long the outcome of a write waits for its client.
 	WriteWindow = 24 * time.Hour
-	// RetryPause is the longest pause between the retries of a client that retries every error. restic pauses for up to 90 s.
+	// RetryPause is the longest pause between a client's automatic retries. npm pauses for 60 s, and restic for up to 90 s.
 	RetryPause = 2 * time.Minute
 	// RetrySpan is how long those retries go on. restic gives up after 15 minutes.
 	RetrySpan = 20 * time.Minute
@@ -176,7 +174,7 @@ func decide(r Request, e Earlier, now time.Time) Verdict {
 	case e.State == approvals.Denied && e.Ended.Before(r.CoveredSince):
 		return NewCall // nothing was sent, and the run started after the denial
 	case !e.Delayed:
-		return joinIf(r.Effect != Reads && (unknown || e.Incomplete) && now.Before(e.Ended.Add(RetryWindow)))
+		return joinIf(r.Effect != Reads && (unknown || e.Incomplete) && now.Before(e.Ended.Add(RetryPause)))
 	case e.Connected && e.Keyed && r.Key != NoKey:
 		return NewCall // an SDK keeps its key for its own retries, so the program made two calls
 	case e.State == approvals.Denied:

@@ -41,7 +41,7 @@ func Identify(s approvals.Submission, preset string) Identity {
 		}
 	}
 	call := s.Call
-	id.Bucket = Hash("request", s.Caller, call.Upstream, call.Method, call.Path, call.Query, strconv.Itoa(len(call.Body)))
+	id.Bucket = bucket(s, len(call.Body))
 	body := [][]byte{call.Body}
 	var headers []string
 	for _, header := range call.Headers {
@@ -63,6 +63,29 @@ func Identify(s approvals.Submission, preset string) Identity {
 	}
 	id.Digest = Hash(parts...)
 	return id
+}
+
+func bucket(s approvals.Submission, bodySize int) [32]byte {
+	return Hash("request", s.Caller, s.Call.Upstream, s.Call.Method, s.Call.Path, s.Call.Query, strconv.Itoa(bodySize))
+}
+
+// maxBoundary is the longest boundary of a multipart body (RFC 2046).
+const maxBoundary = 70
+
+// BoundaryBuckets returns the buckets of the same multipart request with a boundary of each length. It returns nil for
+// any other request. Searching them all keeps the stored buckets valid for every release.
+func BoundaryBuckets(s approvals.Submission) (buckets [][32]byte) {
+	for _, header := range s.Call.Headers {
+		boundary := boundaryOf(header)
+		if boundary == "" {
+			continue
+		}
+		count := bytes.Count(s.Call.Body, []byte("--"+boundary))
+		for length := 1; length <= maxBoundary; length++ {
+			buckets = append(buckets, bucket(s, len(s.Call.Body)+count*(length-len(boundary))))
+		}
+	}
+	return buckets
 }
 
 // IdentifyTicket returns the identity of the request that opened a ticket.

@@ -13,7 +13,7 @@ import (
 
 // measures are the scenarios of -measure. Each prints lines of figures that end in ok or short.
 var measures = map[string]func(*campaign, context.Context) error{
-	"overload": (*campaign).overload, "exhaustion": (*campaign).exhaustion,
+	"overload": (*campaign).overload, "responses": (*campaign).largeResponses, "exhaustion": (*campaign).exhaustion,
 	"replicas": (*campaign).compareReplicas, "upgrade": (*campaign).upgrade, "soak": (*campaign).soak,
 }
 
@@ -57,7 +57,10 @@ func (c *campaign) overload(ctx context.Context) error {
 			return err
 		}
 	}
-	return c.checker.checkAll(ctx, c.dir)
+	if err := c.checker.checkAll(ctx, c.dir); err != nil {
+		return err
+	}
+	return c.largeResponses(ctx) // last, because the checker does not know its calls
 }
 
 // besideOther sends the calls of both callers at once, and returns the peak memory in MiB.

@@ -24,6 +24,7 @@ type peers struct {
 
 	observed
 	upstream, receiver string
+	large              string // the upstream with large responses
 	slack              *emulator.Server
 	config             string
 	env                []string
@@ -63,6 +64,7 @@ func newPeers(ctx context.Context, dir string, upgrading bool) (*peers, error) {
 	}
 	// The servers run until this process exits.
 	w.upstream = httptest.NewServer(http.HandlerFunc(w.serveUpstream)).URL
+	w.large = httptest.NewServer(http.HandlerFunc(serveLarge)).URL
 	w.receiver = httptest.NewServer(http.HandlerFunc(w.serveReceiver)).URL
 	for _, id := range []string{"U02BO", "U02CHEN", "U02DEV", "U02ANA"} {
 		key, hash, err := policy.NewPersonKey()
@@ -102,7 +104,7 @@ callers:
     key_sha256: env:CALLER_KEY
     owners: [ana]
     limits: %s
-    upstreams: [billing, repeatable]
+    upstreams: [billing, repeatable, large]
     callbacks:
       verification: waived
       secret: env:CALLBACK
@@ -110,10 +112,12 @@ callers:
   - {name: other, key_sha256: env:OTHER_KEY, owners: [ana], upstreams: [billing]}
 upstreams:
   - {name: billing, base_url: "%s/billing", timeout: 10s, credentials: {header: Authorization, value: env:TOKEN}}
+  - {name: large, base_url: "%s/large", max_response: 8MiB, credentials: {header: Authorization, value: env:TOKEN}}
   - {name: repeatable, base_url: "%s/repeatable", timeout: 10s, idempotent: true, credentials: {header: X-Printed, value: "exec:/bin/echo printed"}}
 egress: {callbacks: {allow_loopback: true, allow_http: true}}
 rules:%s
   - {name: allowed, match: {methods: [GET]}, action: allow}
+  - {name: large, match: {upstream: large}, action: allow}
   - {name: refused, match: {methods: [PATCH]}, action: deny, reason: never}
   - name: short
     match: {methods: [PUT]}
@@ -129,7 +133,7 @@ rules:%s
   - name: one
     match: {methods: [DELETE]}
     stages: [{name: one, need: [{from: [security], approvals: 1}]}]
-%s`, w.slack.APIURL(), approvalsChannel, strings.Join(people, ", "), limits, w.receiver, w.upstream, w.upstream, w.budgetRules()+w.grantRules()+w.batchRules(), w.runsSection()), 0o600)
+%s`, w.slack.APIURL(), approvalsChannel, strings.Join(people, ", "), limits, w.receiver, w.upstream, w.large, w.upstream, w.budgetRules()+w.grantRules()+w.batchRules(), w.runsSection()), 0o600)
 }
 
 // connect gives the callers, the approvers and Slack the addresses of the replicas.

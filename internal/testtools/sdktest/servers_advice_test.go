@@ -50,7 +50,7 @@ func TestAdviceToUseARunAtHelmServer(t *testing.T) { //nolint:paralleltest // on
 	setUp := c.serveRun(t, install{recipe: "kubernetes", server: c.upstream.URL, hold: "1s"}, "secrets, write") + runsExample(t, "kubectl and Helm", "sh")
 	c.chart(t)
 	c.run(t, c.direct+"helm install shop ./chart --set version=v1")
-	require.Contains(t, c.finishInRun(t, setUp, "helm upgrade shop ./chart --set version=v2", 1), "use countersign run")
+	require.Contains(t, c.finishInRun(t, setUp, "helm upgrade shop ./chart --set version=v2", 1), "countersign run deploy --")
 	require.Equal(t, "v2", c.version(t, "shop"))
 }
 

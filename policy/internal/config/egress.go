@@ -26,6 +26,8 @@ type EgressPolicy struct {
 	AllowPorts []uint16
 	// Proxy is the HTTP proxy for callbacks, as http://host:port, or nil. The destination checks still apply.
 	Proxy *url.URL `json:",omitempty"`
+	// ProxyAuthorization is the value of the proxy's Proxy-Authorization header.
+	ProxyAuthorization Secret `json:",omitzero"`
 }
 
 // Egress decodes the egress section.
@@ -36,13 +38,19 @@ func (d *Decoder) Egress(n ast.Node) {
 func (d *Decoder) egressPolicy(dst *EgressPolicy) yamlfile.Field {
 	return func(n ast.Node) {
 		var prefixes []yamlfile.Word
+		var authorizationAt yamlfile.Pos
 		d.Object(n, "callbacks", yamlfile.Fields{
 			"allow_loopback": d.Boolean(&dst.AllowLoopback),
 			"allow_http":     d.Boolean(&dst.AllowHTTP),
 			"allow_prefixes": d.Words("allow_prefixes", &prefixes),
 			"allow_ports":    d.ports(&dst.AllowPorts),
 			"proxy":          d.Proxy(&dst.Proxy),
+
+			"proxy_authorization": d.WithPos(&authorizationAt, d.Secret(&dst.ProxyAuthorization, HeaderSafe)),
 		})
+		if m, ok := n.(*ast.MappingNode); ok && authorizationAt.Src != nil && !yamlfile.HasField(m, "proxy") {
+			d.Problem(authorizationAt, "set proxy", "proxy_authorization is set, but there is no proxy")
+		}
 		for _, w := range prefixes {
 			if prefix, ok := d.prefix(w); ok {
 				dst.AllowPrefixes = append(dst.AllowPrefixes, prefix)

@@ -47,14 +47,17 @@ func softLimit(cgroup fs.FS) int64 {
 func followHeap(ctx context.Context) {
 	tick := time.NewTicker(250 * time.Millisecond)
 	defer tick.Stop()
-	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/stack:bytes"}, {Name: "/gc/heap/allocs:bytes"}}
+	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/stack:bytes"}, {Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/scan/total:bytes"}}
 	metrics.Read(live)
 	var recent uint64 // roughly the last four seconds of allocation; an idle process needs no headroom
 	for set := 0; ; {
 		before := live[2].Value.Uint64()
 		metrics.Read(live)
 		recent = recent*15/16 + live[2].Value.Uint64() - before
-		if want := gcPercent(live[0].Value.Uint64()+live[1].Value.Uint64(), min(recent, gcHeadroom)); want != set {
+		size := live[0].Value.Uint64() + live[1].Value.Uint64()
+		// A collection costs as much as it has to scan. Large bodies need no scan, so they earn no headroom.
+		room := max(min(max(recent, size), gcHeadroom), min(live[3].Value.Uint64(), size))
+		if want := gcPercent(size, room); want != set {
 			set = want
 			debug.SetGCPercent(want)
 		}
@@ -66,8 +69,8 @@ func followHeap(ctx context.Context) {
 	}
 }
 
-// gcPercent returns the GOGC value, from 100 to 400, that leaves the given headroom. It moves in steps of 25 because
+// gcPercent returns the GOGC value, from 25 to 400, that leaves the given headroom. It moves in steps of 25 because
 // setting it stops the world.
 func gcPercent(live, room uint64) int {
-	return int(min(max(100*room/max(live, 1), 100), 400)) / 25 * 25
+	return int(min(max(100*room/max(live, 1), 25), 400)) / 25 * 25
 }

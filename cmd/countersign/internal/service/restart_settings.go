@@ -114,7 +114,8 @@ func keepFixed(start, initial, next *policy.Config) {
 // so a reload can narrow the policy but not widen it.
 func intersectEgress(start, next policy.EgressPolicy) policy.EgressPolicy {
 	out := policy.EgressPolicy{
-		AllowLoopback: start.AllowLoopback && next.AllowLoopback, AllowHTTP: start.AllowHTTP && next.AllowHTTP, Proxy: start.Proxy,
+		AllowLoopback: start.AllowLoopback && next.AllowLoopback, AllowHTTP: start.AllowHTTP && next.AllowHTTP,
+		Proxy: start.Proxy, ProxyAuthorization: start.ProxyAuthorization,
 	}
 	for _, prefix := range next.AllowPrefixes {
 		if slices.Contains(start.AllowPrefixes, prefix) {

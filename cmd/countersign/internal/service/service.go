@@ -199,7 +199,7 @@ func callbackPolicy(c *policy.Config) egress.Policy {
 	e := c.Egress.Callbacks
 	return egress.Policy{
 		AllowLoopback: e.AllowLoopback, AllowHTTP: e.AllowHTTP, AllowPrefixes: e.AllowPrefixes, AllowPorts: e.AllowPorts,
-		Proxy: e.Proxy, MaxConnsPerHost: callbackConns,
+		Proxy: e.Proxy, ProxyAuthorization: egress.NewSecret(e.ProxyAuthorization.Reveal()), MaxConnsPerHost: callbackConns,
 	}
 }
 

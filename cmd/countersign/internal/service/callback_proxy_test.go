@@ -1,0 +1,26 @@
+package service
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"countersign/policy"
+)
+
+func TestCallbackProxyHasAnAuthorization(t *testing.T) {
+	t.Parallel()
+	parse := func(settings, secret string) (*policy.Config, error) {
+		return policy.Parse("c.yaml", []byte("egress: {callbacks: {"+settings+"proxy_authorization: env:LOGIN}}"), func(string) (string, error) { return secret, nil })
+	}
+	_, err := parse("", "Basic b25l")
+	require.ErrorContains(t, err, "there is no proxy")
+	start, err := parse(`proxy: "http://127.0.0.1:3128", `, "Basic b25l")
+	require.NoError(t, err)
+	require.False(t, callbackPolicy(start).ProxyAuthorization.Empty())
+	require.Contains(t, start.Secrets(), "Basic b25l")
+
+	next, err := parse(`proxy: "http://127.0.0.1:3128", `, "Basic dHdv")
+	require.NoError(t, err)
+	require.Equal(t, start.Egress.Callbacks, intersectEgress(start.Egress.Callbacks, next.Egress.Callbacks), "a new value needs a restart")
+}
