@@ -3723,7 +3723,7 @@ components:
           type: string
           description: |
             `queued`, `scheduled`, `on_repeat`, `retry`, `rate_limited`, `order`, `rate`, `concurrency`, `caller_limit`, `breaker`,
-            `upstream_unreachable`, `credential_unavailable`, `tools_unlisted`, `approvers_unconfirmed`, `configuration`, or
+            `upstream_unreachable`, `credential_unavailable`, `tools_unlisted`, `approvers_unconfirmed`, `configuration`, `memory`, or
             the value of `on_hold`. New reasons can appear.
         detail: {type: string, description: "The reason in words, with what any earlier attempts have brought."}
         next_attempt_at: {$ref: "#/components/schemas/NullableTime"}

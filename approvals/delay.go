@@ -19,6 +19,7 @@ const (
 	DelayApprovers   Delay = "approvers_unconfirmed"
 	DelayConfig      Delay = "configuration"
 	DelayOrder       Delay = "order"
+	DelayMemory      Delay = "memory"
 	DelayConcurrency Delay = "concurrency"
 	DelayCaller      Delay = "caller_limit"
 	DelayRate        Delay = "rate"
@@ -36,6 +37,7 @@ var delayTexts = map[Delay]string{ //nolint:gosec // no secret
 	DelayTools:       "its MCP server does not list its tools",
 	DelayApprovers:   "its approvers cannot be confirmed",
 	DelayConfig:      "it was submitted under a newer configuration than the worker has",
+	DelayMemory:      "other large responses take the worker's memory",
 	DelayOrder:       "an earlier call to the same path has not ended",
 	DelayConcurrency: "its upstream is at its concurrency limit",
 	DelayCaller:      "its caller is at its limit of concurrent calls",

@@ -185,9 +185,9 @@ func TestStreamWritesNothingAfterItsDeadline(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	for _, queue := range [][][]byte{nil, {[]byte("late")}} {
+	for _, recorded := range [][]byte{nil, []byte("late")} {
 		var got strings.Builder
-		require.ErrorIs(t, (&Stream{ctx: ctx, queue: queue}).run(&got), context.Canceled)
+		require.ErrorIs(t, (&Stream{ctx: ctx, recorded: recorded}).run(&got), context.Canceled)
 		require.Zero(t, got.Len())
 	}
 }
@@ -233,4 +233,22 @@ func TestAttemptTimeoutIsCappedAndOwnTransportHasNoKeepAlive(t *testing.T) {
 	require.True(t, own.DisableKeepAlives)
 	require.Same(t, roots, own.TLSClientConfig.RootCAs, "what it does not bring is the policy's")
 	require.Len(t, own.TLSClientConfig.Certificates, 1)
+}
+
+func TestSizedGetsTheLengthBeforeTheBody(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		length      int64
+		contentType string
+		want        []int64
+	}{{4, "text/plain", []int64{4}}, {9 << 20, "text/plain", []int64{8 << 20}}, {-1, "text/plain", nil}, {-1, "text/event-stream", []int64{0}}} {
+		var got []int64
+		body := strings.NewReader("text")
+		r := Request{Sized: func(n int64) { got = append(got, n); require.Equal(t, 4, body.Len()) }}
+		resp := &http.Response{
+			StatusCode: http.StatusOK, ContentLength: c.length, Header: http.Header{"Content-Type": {c.contentType}}, Body: io.NopCloser(body), Request: &http.Request{},
+		}
+		require.Equal(t, "text", string(readResponse(t.Context(), Upstream{MaxResponseBytes: 8 << 20}, r, scrubber{}, resp, time.Time{}, func() {}).Body))
+		require.Equal(t, c.want, got)
+	}
 }

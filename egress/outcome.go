@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -86,8 +87,8 @@ func readResponse(ctx context.Context, up Upstream, r Request, scrub scrubber, r
 	object := storedObject(up, resp)
 	withheld := len(scrub.needles) > 0 && !object && !decodeBody(ctx, resp)
 	length := resp.ContentLength
-	if length >= 0 && r.Sized != nil {
-		r.Sized(min(length, cmp.Or(up.MaxResponseBytes, defaultMaxResponse)))
+	if events := strings.HasPrefix(resp.Header.Get("Content-Type"), "text/event-stream"); r.Sized != nil && (length >= 0 || events) {
+		r.Sized(min(max(length, 0), cmp.Or(up.MaxResponseBytes, defaultMaxResponse)))
 	}
 	if len(scrub.needles) > 0 && !object {
 		resp.ContentLength = -1 // scrubbing may change it
@@ -140,7 +141,7 @@ func (o *Outcome) read(body io.Reader, length, most int64) (received []byte, err
 	if err != nil {
 		rest = nil
 	}
-	if err == io.EOF { //nolint:errorlint // a wrapped EOF is a failure
+	if err == io.EOF { // a wrapped EOF is a failure
 		err = nil
 	}
 	if o.Stream != nil {

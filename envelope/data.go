@@ -35,7 +35,7 @@ func Under(key approvals.Key) (Data, error) {
 
 // Seal encrypts plain for a location, as [Box.Seal] does.
 func (d Data) Seal(plain []byte, place ...string) ([]byte, error) {
-	return d.aead.Seal([]byte{dataFormat}, nil, plain, associated(place)), nil
+	return d.aead.Seal([]byte{dataFormat}, nil, plain, associated(place)), nil //nolint:gosec // this AEAD draws its own nonce
 }
 
 // Open decrypts what Seal returned for the same location. The error is ErrSealed.

@@ -197,7 +197,7 @@ func TestMistakesInAPresetAreNamed(t *testing.T) {
 		"preset: strip":                                       `did you mean "stripe"`,
 		"hosts: [a.example.com]":                              "hosts is set, but the upstream has no preset",
 		"preset: aws, key_from: [baerer]":                     `did you mean "bearer"?`,
-		"preset: aws, key_from: [authorization]":              "name a header of its own",
+		"preset: aws, key_from: [cookie]":                     "name a header of its own",
 		"preset: aws, key_from: [content-type]":               "name a header of its own",
 		"preset: aws, key_from: []":                           "key_from is empty",
 		"preset: aws, paths: [slashes]":                       `cannot be "slashes"`,

@@ -96,7 +96,7 @@ func (x *execution) takeShare(ctx context.Context, t approvals.Ticket) error {
 	x.cleanups = append(x.cleanups, release)
 	if !x.reserveMemory(ctx, t.Call.Upstream, min(memoryWait, t.ExecuteBy.Sub(now))) {
 		cause := errors.New("this process has no memory left for a response of the upstream's max_response")
-		return &postponement{reason: approvals.DelayConcurrency, cause: cause, limit: minPostpone}
+		return &postponement{reason: approvals.DelayMemory, cause: cause, limit: minPostpone}
 	}
 	return nil
 }

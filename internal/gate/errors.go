@@ -122,7 +122,7 @@ func (h *Call) TakenOverError() error {
 			"such as order-42. Ticket: %s", h.gate.TicketLink(h.Ticket.ID)), h.Ticket)
 	}
 	return AboutTicket(problem.New(problem.NoResult, "a newer identical request took over this ticket and gets its outcome; the call is sent at most once. "+
-		"To make two calls, give each its own Idempotency-Key. Ticket: %s", h.gate.TicketLink(h.Ticket.ID)), h.Ticket)
+		"To make two calls, give each its own Idempotency-Key. %sTicket: %s", h.runAdvice(), h.gate.TicketLink(h.Ticket.ID)), h.Ticket)
 }
 
 // CaveatError returns the error for a request whose stored response has a [Call.Caveat].

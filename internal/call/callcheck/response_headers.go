@@ -26,7 +26,7 @@ var originHeaders = []string{
 }
 
 // pagingWords mark a token that leads to the next page, and is no credential.
-var pagingWords = []string{"continuation", "cursor", "next", "page"}
+var pagingWords = []string{"continuation", "cursor", "next", "page", "scroll", "sync"}
 
 // SafeToPass reports whether a response header is neither a credential nor meant for the upstream's own origin.
 func SafeToPass(name string) bool {

@@ -109,6 +109,8 @@ type Earlier struct {
 	Delayed bool
 	// Connected means that a request still waits for the outcome. Keyed means that it has a key.
 	Connected, Keyed bool
+	// Opened is when the ticket was submitted.
+	Opened time.Time
 	// Sent is when the call was sent. It is zero if the call has certainly not reached the upstream.
 	Sent time.Time
 	// Ended is when the ticket ended, or zero.
@@ -173,6 +175,8 @@ func decide(r Request, e Earlier, now time.Time) Verdict {
 		return NewCall
 	case e.State == approvals.Denied && e.Ended.Before(r.CoveredSince):
 		return NewCall // nothing was sent, and the run started after the denial
+	case e.Connected && !e.State.Open() && e.Opened.Before(r.CoveredSince):
+		return NewCall // another request has the call from before the run, and the run covers this one
 	case !e.Delayed:
 		return joinIf(r.Effect != Reads && (unknown || e.Incomplete) && now.Before(e.Ended.Add(RetryPause)))
 	case e.Connected && e.Keyed && r.Key != NoKey:

@@ -70,7 +70,7 @@ func (c *campaign) fetchLarge(ctx context.Context, path string) error {
 	if err != nil {
 		return err
 	}
-	defer resp.Body.Close() //nolint:errcheck // only read
+	defer resp.Body.Close()
 	sum := crc32.NewIEEE()
 	size, err := io.Copy(sum, resp.Body)
 	if err == nil && (resp.StatusCode != http.StatusOK || sum.Sum32() != crc32.ChecksumIEEE(largeBody())) {

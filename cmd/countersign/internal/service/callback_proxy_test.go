@@ -11,7 +11,7 @@ import (
 func TestCallbackProxyHasAnAuthorization(t *testing.T) {
 	t.Parallel()
 	parse := func(settings, secret string) (*policy.Config, error) {
-		return policy.Parse("c.yaml", []byte("egress: {callbacks: {"+settings+"proxy_authorization: env:LOGIN}}"), func(string) (string, error) { return secret, nil })
+		return policy.Parse("c.yaml", []byte("egress: {callbacks: {"+settings+"proxy_authorization: env:LOGIN}}"), func(string) string { return secret })
 	}
 	_, err := parse("", "Basic b25l")
 	require.ErrorContains(t, err, "there is no proxy")
