@@ -149,7 +149,7 @@ func explainsLateDownload(t *testing.T, w *holdWorld) {
 		require.Equal(t, id, requireOurs(t, r, approvals.Succeeded))
 		require.Contains(t, string(r.raw), "can only be streamed to a waiting request")
 	}
-	_, err := w.pool.Exec(t.Context(), `UPDATE ticket_joins SET expires_at = expires_at - interval '1 minute' WHERE ticket_id = $1`, id)
+	_, err := w.pool.Exec(t.Context(), `UPDATE ticket_joins SET expires_at = expires_at - interval '2 minutes' WHERE ticket_id = $1`, id)
 	require.NoError(t, err)
 	response := make(chan reply, 1)
 	go func() { response <- w.a.send(t, "GET", path, "") }()
