@@ -1,6 +1,7 @@
 package service
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -11,7 +12,11 @@ import (
 func TestCallbackProxyHasAnAuthorization(t *testing.T) {
 	t.Parallel()
 	parse := func(settings, secret string) (*policy.Config, error) {
-		return policy.Parse("c.yaml", []byte("egress: {callbacks: {"+settings+"proxy_authorization: env:LOGIN}}"), func(string) string { return secret })
+		text := `callers: [{name: ci, key_sha256: ` + strings.Repeat("ab", 32) + `, upstreams: [api]}]
+upstreams: [{name: api, base_url: "https://api.example.com"}]
+rules: [{name: all, match: {}, action: allow}]
+egress: {callbacks: {` + settings + `proxy_authorization: env:LOGIN}}`
+		return policy.Parse("c.yaml", []byte(text), func(string) string { return secret })
 	}
 	_, err := parse("", "Basic b25l")
 	require.ErrorContains(t, err, "there is no proxy")
