@@ -35,6 +35,9 @@ func serveLarge(w http.ResponseWriter, r *http.Request) {
 // largeResponses sends allowed writes with large responses through a new process, all at once. It fails unless each client gets
 // its whole response, and the process stays within its memory.
 func (c *campaign) largeResponses(ctx context.Context) error {
+	if err := c.peers.configure("{open: 500}"); err != nil {
+		return err
+	}
 	for _, framing := range []string{"sized", "chunked"} {
 		if err := c.startReplicas(ctx, 1, c.postgres.direct); err != nil {
 			return err
