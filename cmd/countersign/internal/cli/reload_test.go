@@ -194,10 +194,17 @@ func (h *hot) refund(t *testing.T, more map[string]any) string {
 	return h.submit(t, call)
 }
 
-// asked waits for the nth card with buttons to press, and for it to be on record.
+// asked waits for the nth card with buttons to press, and for it to be on record. No update may be on its way: a card
+// that lags behind its ticket has such buttons too.
 func (h *hot) asked(t *testing.T, id string, nth int) (card emulator.Message) {
 	t.Helper()
+	pool := dbtest.PoolOf(t, h.database)
 	require.Eventually(t, func() bool {
+		var lags bool
+		err := pool.QueryRow(t.Context(), `SELECT EXISTS (SELECT FROM cards WHERE ticket_id = $1 AND desired > shown AND ts <> '')`, id).Scan(&lags)
+		if err != nil || lags {
+			return false
+		}
 		cards := 0
 		for _, m := range h.slack.Messages("C01BILLING") {
 			if m.ThreadTS == "" && strings.Contains(m.Text, id[:8]+"…"+id[len(id)-4:]+" · ") { // other cards may name the ticket too

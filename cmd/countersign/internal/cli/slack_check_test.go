@@ -209,6 +209,7 @@ func TestE2ERejectedBlocksStillLeadToTheTicket(t *testing.T) {
 	reject := func(method, code string, times int) {
 		h.slack.AddFault(emulator.Fault{Method: method, Kind: emulator.ErrorReply, Error: code, Times: times})
 	}
+	reject("chat.update", "invalid_blocks", 1000) // an update that Slack accepts would bring the whole card back
 	reject("chat.postMessage", "invalid_blocks", 2)
 	id := h.refund(t, nil)
 	text := anyMessage(t, h.slack, func(m emulator.Message) bool { return strings.Contains(m.Summary, publicURL+"/console/t/"+id) })
