@@ -19,7 +19,6 @@ import (
 	"countersign/browsertest"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/internal/postgres/sharedapp"
 )
 
 // listsConfiguration adds Slack, a budget, a grant and summaries.
@@ -287,7 +286,7 @@ func TestOperationsShowSlackAsAllProcessesSeeIt(t *testing.T) {
 	require.NoError(t, other.PutSenderStatus(ctx, "other", db.SenderStatus{Open: true, Reason: "invalid_auth"}))
 	require.NoError(t, other.ReportSocket(ctx, -time.Second))
 	shows("failing invalid_auth", "not connected")
-	require.NoError(t, sharedapp.Report(ctx, other, true))
+	require.NoError(t, other.ReportSharedApp(ctx, true))
 	shows("Another installation is connected")
 }
 

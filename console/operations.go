@@ -10,7 +10,6 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/postgres/sharedapp"
 	"countersign/policy"
 )
 
@@ -75,13 +74,11 @@ func (v *visit) operations() error {
 		return err
 	}
 	if page.Socket = v.config.Slack.Mode == "socket"; v.config.Slack.Configured() {
-		if page.AppShared, err = sharedapp.Noticed(v.ctx(), v.c.Store); err != nil {
-			return err
-		}
 		slack, err := v.c.Store.SlackConnection(v.ctx())
 		if err != nil {
 			return err
 		}
+		page.AppShared = slack.AppShared
 		page.Slack = &slack
 	}
 	if page.Switch = v.c.Calls != nil; page.Switch {

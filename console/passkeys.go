@@ -27,7 +27,6 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/postgres/identities"
 	"countersign/internal/slack/render"
 )
 
@@ -122,7 +121,7 @@ func (v *visit) takeCeremony() (c ceremony, err error) {
 // passkeysPage lists the visitor's passkeys. For an operator, it also lists other people's.
 type passkeysPage struct {
 	Keys, Waiting []db.Passkey
-	Others        []identities.Passkey
+	Others        []db.PasskeyEntry
 	Possible      bool
 	Operator      bool
 	// FromKey is set if the visitor logged in with a personal key, and so can change nothing here.
@@ -140,10 +139,10 @@ func (v *visit) passkeys() error {
 			return err
 		}
 		page.Waiting = slices.DeleteFunc(page.Waiting, func(k db.Passkey) bool { return k.Person == v.name })
-		if page.Others, err = identities.ConfirmedPasskeys(v.ctx(), v.c.Store); err != nil {
+		if page.Others, err = v.c.Store.ConfirmedPasskeys(v.ctx()); err != nil {
 			return err
 		}
-		page.Others = slices.DeleteFunc(page.Others, func(k identities.Passkey) bool { return k.Person == v.name })
+		page.Others = slices.DeleteFunc(page.Others, func(k db.PasskeyEntry) bool { return k.Person == v.name })
 	}
 	return v.render(http.StatusOK, "passkeys", page)
 }

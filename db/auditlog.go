@@ -25,6 +25,10 @@ type (
 	Log = auditlog.Log
 	// LogPosition is [auditlog.Position].
 	LogPosition = auditlog.Position
+	// SignerState is [auditlog.SignerState].
+	SignerState = auditlog.SignerState
+	// FileCheckpoint is [auditlog.FileCheckpoint].
+	FileCheckpoint = auditlog.FileCheckpoint
 	// Part is [auditlog.Part].
 	Part = auditlog.Part
 	// Trouble is [auditlog.Trouble].

@@ -15,6 +15,8 @@ import (
 type (
 	// Beat is [execution.Beat].
 	Beat = execution.Beat
+	// PendingWork is [execution.PendingWork].
+	PendingWork = execution.PendingWork
 	// Switch is [execution.Switch].
 	Switch = execution.Switch
 	// Lane is [execution.Lane].

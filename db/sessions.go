@@ -5,6 +5,8 @@ import "countersign/db/internal/sessions"
 type (
 	// Passkey is [sessions.Passkey].
 	Passkey = sessions.Passkey
+	// PasskeyEntry is [sessions.PasskeyEntry].
+	PasskeyEntry = sessions.PasskeyEntry
 	// Session is [sessions.Session].
 	Session = sessions.Session
 	// SlackAccount is [sessions.SlackAccount].

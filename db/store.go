@@ -28,8 +28,6 @@ import (
 	"countersign/db/internal/tickets"
 	"countersign/envelope"
 	"countersign/internal/postgres/durable"
-	"countersign/internal/postgres/pending"
-	"countersign/internal/postgres/sharedapp"
 	"countersign/migrations"
 )
 
@@ -91,8 +89,6 @@ type Store struct {
 	*sessionStore
 	*keyStore
 	*reportStore
-	*pendingReader
-	sharedAppRow
 
 	pool    *pgxpool.Pool
 	shared  *pgxpool.Pool
@@ -115,8 +111,6 @@ type (
 	sessionStore   = sessions.Store
 	keyStore       = keys.Store
 	reportStore    = reports.Store
-	pendingReader  = pending.Reader
-	sharedAppRow   = sharedapp.Row
 )
 
 // New starts a store. Its background loops run until Close.
@@ -152,8 +146,6 @@ func New(c Config) (*Store, error) {
 func compose(c Config, standby *pg.Standby, trusted audit.Keyring) *Store {
 	shared := cmp.Or(c.Shared, c.Pool)
 	s := &Store{pool: c.Pool, shared: shared, own: auditlog.NewOwn(auditlog.OwnEvents)}
-	s.pendingReader = pending.New(shared, execution.ProcessSeen)
-	s.sharedAppRow = sharedapp.New(c.Pool)
 	s.auditStore = auditlog.New(c.Pool, standby, c.Signer, s.own)
 	s.feedStore = feed.New(c.Pool, shared, c.Logger)
 	s.ticketStore = tickets.New(tickets.Config{

@@ -13,7 +13,6 @@ import (
 
 	"countersign/db"
 	"countersign/internal/postgres/durable"
-	"countersign/internal/postgres/identities"
 	"countersign/internal/slack/webapi"
 	"countersign/policy"
 )
@@ -165,7 +164,7 @@ func (s *Source) loadLinks(ctx context.Context) error {
 		}
 	}
 	// Read this second, so that it has every link that has just ended.
-	everLinked, err := s.everLinked.Read(ctx, func(ctx context.Context) (map[string]string, error) { return identities.EverLinked(ctx, s.store) })
+	everLinked, err := s.everLinked.Read(ctx, s.store.EverLinked)
 	if err != nil {
 		return err
 	}

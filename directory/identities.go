@@ -7,12 +7,11 @@ import (
 	"slices"
 
 	"countersign/approvals"
-	"countersign/internal/postgres/identities"
 )
 
 // loadRevokedPasskeys loads the passkeys whose signatures no longer count.
 func (s *Source) loadRevokedPasskeys(ctx context.Context) error {
-	revoked, err := s.revoked.Read(ctx, func(ctx context.Context) (map[string]bool, error) { return identities.RevokedPasskeys(ctx, s.store) })
+	revoked, err := s.revoked.Read(ctx, s.store.RevokedPasskeys)
 	if err != nil {
 		return err
 	}

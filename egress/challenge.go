@@ -18,8 +18,6 @@ import (
 	"time"
 
 	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
-
-	"countersign/internal/outbound/receiver"
 )
 
 const (
@@ -67,6 +65,8 @@ type ChallengeRequest struct {
 	Origin string
 	// Rate is how many messages per minute the handshake requests. Zero omits the header.
 	Rate int
+	// EndpointID is as in Attempt.
+	EndpointID string
 }
 
 // ChallengeResult is an endpoint's response. Its AttemptResult is that of the handshake if the handshake succeeded, and
@@ -100,7 +100,7 @@ func (d *Deliverer) Challenge(ctx context.Context, c ChallengeRequest) Challenge
 func (d *Deliverer) challenge(ctx context.Context, c ChallengeRequest, at time.Time) ChallengeResult {
 	a := Attempt{
 		URL: c.URL, ID: c.ID, Number: 1, Secrets: c.Secrets, SigningKeys: c.SigningKeys, MessageKeys: c.MessageKeys, Headers: c.Headers,
-		Timeout: c.Timeout, RootCAs: c.RootCAs, ClientCertificates: c.ClientCertificates,
+		Timeout: c.Timeout, RootCAs: c.RootCAs, ClientCertificates: c.ClientCertificates, EndpointID: c.EndpointID,
 	}
 	var err error
 	a.Body, err = challengeBody(c, at)
@@ -116,7 +116,7 @@ func (d *Deliverer) challenge(ctx context.Context, c ChallengeRequest, at time.T
 	})
 	if posted.Class == Delivered {
 		responses := header.Values(standardwebhooks.HeaderWebhookChallengeResponse)
-		signed := len(responses) == 1 && provesKey(a, receiver.ID(ctx), challenge, responses[0])
+		signed := len(responses) == 1 && provesKey(a, challenge, responses[0])
 		if signed || hasNonce(posted.ResponseSnippet, c.Nonce) {
 			return ChallengeResult{AttemptResult: posted, Verified: true, Method: ByChallenge}
 		}
@@ -144,7 +144,7 @@ func newChallenge() string {
 }
 
 // provesKey reports whether a challenge response was computed with one of the endpoint's secrets or public keys.
-func provesKey(a Attempt, endpointID, challenge, response string) bool {
+func provesKey(a Attempt, challenge, response string) bool {
 	matches := func(version, key string) bool {
 		webhook, err := standardwebhooks.NewWebhookRaw([]byte(key))
 		if err != nil {
@@ -160,7 +160,7 @@ func provesKey(a Attempt, endpointID, challenge, response string) bool {
 		}
 	}
 	for _, key := range a.SigningKeys {
-		if public := key.PublicKey().key; public != "" && matches(endpointPrefix, public+"."+endpointID) {
+		if public := key.PublicKey().key; public != "" && matches(endpointPrefix, public+"."+a.EndpointID) {
 			return true
 		}
 	}

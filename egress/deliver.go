@@ -16,8 +16,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"countersign/internal/outbound/receiver"
 )
 
 const (
@@ -68,6 +66,8 @@ type Attempt struct {
 	ClientCertificates []tls.Certificate
 	// Traceparent is the optional W3C trace context.
 	Traceparent string
+	// EndpointID names the endpoint. The v2a signatures are valid only for it.
+	EndpointID string
 }
 
 // AttemptResult is how an attempt ended.
@@ -176,7 +176,7 @@ func (d *Deliverer) post(ctx context.Context, a Attempt, at time.Time, addHeader
 	}
 	// Standard Webhooks has replaced v1a with v2a. Receivers that were written for earlier releases still verify v1a.
 	signatures := []string{Sign(a.Secrets, a.ID, at, a.Body), SignEd25519(a.SigningKeys, a.ID, at, a.Body)}
-	signature := strings.TrimSpace(strings.Join(append(signatures, signForEndpoint(a, receiver.ID(ctx), at)...), " "))
+	signature := strings.TrimSpace(strings.Join(append(signatures, signForEndpoint(a, at)...), " "))
 	return d.send(ctx, a, at, func() *http.Request {
 		req := d.request(target, a, at, signature)
 		addHeaders(req.Header)

@@ -156,11 +156,11 @@ func SignEd25519(keys []SigningKey, id string, at time.Time, body []byte) string
 
 // signForEndpoint returns a v2a signature for each signing key. It covers the endpoint's id, so one receiver cannot
 // replay a callback to another.
-func signForEndpoint(a Attempt, endpointID string, at time.Time) (signatures []string) {
-	if endpointID == "" || len(a.SigningKeys) == 0 {
+func signForEndpoint(a Attempt, at time.Time) (signatures []string) {
+	if a.EndpointID == "" || len(a.SigningKeys) == 0 {
 		return nil
 	}
-	digest := sha256.Sum256(signedContent(endpointID+"."+a.ID, at, a.Body))
+	digest := sha256.Sum256(signedContent(a.EndpointID+"."+a.ID, at, a.Body))
 	for _, key := range a.SigningKeys {
 		if private := key.private(); private != nil {
 			signatures = append(signatures, endpointPrefix+base64.StdEncoding.EncodeToString(ed25519.Sign(private, digest[:])))

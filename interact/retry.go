@@ -9,7 +9,6 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/actions"
-	"countersign/internal/postgres/pending"
 	"countersign/internal/slack/inbound"
 	"countersign/internal/slack/render"
 )
@@ -30,7 +29,7 @@ func (d *Desk) Work(ctx context.Context) {
 	tick := time.NewTicker(workEvery)
 	defer tick.Stop()
 	for {
-		if work, err := pending.Read(ctx, d.c.Store, workEvery); err != nil || work.SlackRequests {
+		if work, err := d.c.Store.PendingWork(ctx, workEvery); err != nil || work.SlackRequests {
 			d.processDue(ctx)
 		}
 		select {

@@ -12,7 +12,6 @@ import (
 	"countersign/egress"
 	"countersign/health"
 	"countersign/internal/concurrency/sleep"
-	"countersign/internal/outbound/receiver"
 	"countersign/jobs/crashpoint"
 	"countersign/policy"
 )
@@ -189,8 +188,8 @@ func (r *Runner) attempt(ctx context.Context, config *policy.Config, caller poli
 		return egress.AttemptResult{Verdict: egress.Verdict{Class: egress.Failed, Retry: true}, Ours: true, Cause: err}
 	}
 	a.URL, a.ID, a.Body, a.Number, a.Trigger = d.URL, d.MessageID, d.Payload, d.Attempts+1, egress.Trigger(d.Trigger)
-	a.Traceparent = d.Traceparent
-	got := r.cfg.Deliverer.Do(receiver.WithID(ctx, db.EndpointID(caller.Name, e.Origin)), a)
+	a.Traceparent, a.EndpointID = d.Traceparent, db.EndpointID(caller.Name, e.Origin)
+	got := r.cfg.Deliverer.Do(ctx, a)
 	if got.Cause != nil {
 		r.log.InfoContext(ctx, "callback attempt failed", slog.String("ticket_id", d.TicketID),
 			slog.String("message_id", d.MessageID), slog.Int("attempt", a.Number), slog.Int("status", got.Status),

@@ -17,8 +17,6 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/egress"
-	"countersign/internal/outbound/receiver"
-	"countersign/internal/postgres/pending"
 	"countersign/policy"
 )
 
@@ -71,7 +69,7 @@ func (r *Runner) maintainEndpoints(ctx context.Context, stored *[]db.EndpointSpe
 	}
 	unchanged := slices.Equal(*stored, specs)
 	*stored = specs
-	if work, err := pending.Read(ctx, r.cfg.Store, verifyEvery); unchanged && err == nil && !work.Endpoints {
+	if work, err := r.cfg.Store.PendingWork(ctx, verifyEvery); unchanged && err == nil && !work.Endpoints {
 		return nil
 	}
 	return r.cfg.Store.Exclusively(ctx, "endpoints", func(ctx context.Context) error {
@@ -161,9 +159,9 @@ func (r *Runner) challenge(ctx context.Context, e db.Endpoint) (egress.Challenge
 	if err != nil {
 		return egress.ChallengeResult{}, fmt.Errorf("generate message id: %w", err)
 	}
-	return r.cfg.Deliverer.Challenge(receiver.WithID(ctx, e.ID), egress.ChallengeRequest{
+	return r.cfg.Deliverer.Challenge(ctx, egress.ChallengeRequest{
 		URL: e.ProbeURL, ID: approvals.MessageID(id), Secrets: a.Secrets, SigningKeys: a.SigningKeys, MessageKeys: a.MessageKeys,
-		Headers: a.Headers,
+		Headers: a.Headers, EndpointID: e.ID,
 		Timeout: a.Timeout, RootCAs: a.RootCAs, ClientCertificates: a.ClientCertificates, Nonce: rand.Text(), Caller: e.Caller, Origin: hostOf(config.Server.PublicURL),
 	}), nil
 }

@@ -28,7 +28,7 @@ func (w *grantWatch) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if w.setBack, _, err = w.r.lastRestoreStop(ctx); err != nil {
+	if w.setBack, _, err = w.r.cfg.Store.LastRestoreStop(ctx); err != nil {
 		return err
 	}
 	valid, now := make(map[string]*policy.Config, len(owners)), w.r.cfg.Store.Now()

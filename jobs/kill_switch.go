@@ -3,7 +3,6 @@ package jobs
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/riverqueue/river"
@@ -29,7 +28,7 @@ func (r *Runner) Halt(ctx context.Context, by approvals.Actor, why string) error
 	if err := r.cfg.Store.NoteServiceEvent(ctx, db.CallsStream, db.CallsHalted, by, map[string]string{"reason": why}); err != nil {
 		return err
 	}
-	if err := r.awaitEarlierReaders(ctx); err != nil {
+	if err := r.cfg.Store.AwaitSwitchReaders(ctx); err != nil {
 		return fmt.Errorf("calls are halted, but a transaction from before may still start one: %w", err)
 	}
 	return nil
@@ -55,28 +54,4 @@ func (r *Runner) switchQueue(ctx context.Context, change func(context.Context, p
 		}
 		return change(ctx, tx, kindExecute, nil)
 	})
-}
-
-// switchReadersSQL lists the open transactions that have read the kill switch, optionally only those among $1. Such a
-// transaction keeps a lock on river_queue until it ends. A backup has that lock too, and sends nothing.
-const switchReadersSQL = `SELECT coalesce(array_agg(l.virtualtransaction), '{}') FROM pg_locks l JOIN pg_stat_activity a USING (pid)
-	WHERE l.relation = '` + riversql.QueueTable + `'::regclass AND l.mode = 'AccessShareLock' AND a.datname = current_database()
-	AND a.application_name <> 'pg_dump' AND ($1::text[] IS NULL OR l.virtualtransaction = ANY ($1))`
-
-// awaitEarlierReaders waits for the transactions that may have seen the switch off, because each can still commit a send
-// intent or an access record. This costs the calls nothing, unlike a lock that all of them would take.
-func (r *Runner) awaitEarlierReaders(ctx context.Context) error {
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	var open []string
-	for {
-		if err := r.cfg.Pool.QueryRow(ctx, switchReadersSQL, open).Scan(&open); err != nil || len(open) == 0 {
-			return err
-		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-tick.C:
-		}
-	}
 }

@@ -8,7 +8,6 @@ import (
 
 	"countersign/db"
 	"countersign/internal/postgres/durable"
-	"countersign/internal/postgres/pending"
 )
 
 const (
@@ -27,7 +26,7 @@ type loop struct {
 	atStart bool            // run once before the first wait
 	timeout time.Duration   // bounds one run
 	// needed reports whether a run may find work. If it is nil, or the pending work cannot be read, each run takes place.
-	needed func(pending.Work) bool
+	needed func(db.PendingWork) bool
 	run    func(context.Context) error
 }
 
@@ -35,19 +34,19 @@ type loop struct {
 func (r *Runner) loops(endpoints []db.EndpointSpec) []loop {
 	scheduleTimers, sweeps := r.timerScheduler(), &sweepLock{last: r.cfg.Now()}
 	reassessment, stranded := &reassessPass{done: true}, &strandedCheck{}
-	sweepNeeded := func(work pending.Work) bool {
+	sweepNeeded := func(work db.PendingWork) bool {
 		needed := r.sweepNeeded(work)
 		if !needed {
 			sweeps.last = r.cfg.Now() // no process has kept this one from sweeping
 		}
 		return needed
 	}
-	hasGrants := func(work pending.Work) bool { return work.Grants }
-	hasRedeliveries := func(work pending.Work) bool { return work.Redeliveries }
+	hasGrants := func(work db.PendingWork) bool { return work.Grants }
+	hasRedeliveries := func(work db.PendingWork) bool { return work.Redeliveries }
 	return []loop{
 		{name: "heartbeat", every: r.cfg.Lease / heartbeatsPerLease, timeout: max(r.cfg.Lease/2, time.Second), run: r.heartbeat},
 		{name: "poll", every: r.cfg.PollEvery, timeout: timerTimeout, run: r.pollQueues},
-		{name: "timers", every: r.cfg.AlarmEvery, timeout: timerTimeout, needed: pending.Work.TimerDue, run: scheduleTimers},
+		{name: "timers", every: r.cfg.AlarmEvery, timeout: timerTimeout, needed: db.PendingWork.TimerDue, run: scheduleTimers},
 		{name: "sweep", every: r.cfg.SweepEvery, timeout: sweepTimeout, needed: sweepNeeded, run: func(ctx context.Context) error {
 			ctx = durable.Unconfirmed(ctx) // each repair checks its row again
 			return errors.Join(r.sweepExclusively(ctx, sweeps), r.releaseOwnClaims(ctx), r.requeueStrayJobs(ctx))
@@ -106,7 +105,7 @@ func (r *Runner) hasWork(ctx context.Context, l loop) bool {
 	if l.needed == nil {
 		return true
 	}
-	work, err := pending.Read(ctx, r.cfg.Store, 3*l.every) // a frequent loop would otherwise cause queries of its own
+	work, err := r.cfg.Store.PendingWork(ctx, 3*l.every) // a frequent loop would otherwise cause queries of its own
 	return err != nil || l.needed(work)
 }
 

@@ -4,12 +4,11 @@ import (
 	"context"
 
 	"countersign/db"
-	"countersign/internal/postgres/pending"
 )
 
 // pollQueues wakes the queues whose jobs came without a notification, or have become due.
 func (r *Runner) pollQueues(ctx context.Context) error {
-	work, err := pending.Read(ctx, r.cfg.Store, 0)
+	work, err := r.cfg.Store.PendingWork(ctx, 0)
 	if err != nil {
 		work.Queues = kinds // each kind has its own queue
 	}
@@ -19,7 +18,7 @@ func (r *Runner) pollQueues(ctx context.Context) error {
 
 // sweepNeeded reports whether a sweep may find anything. It also notes the heartbeats, because a worker's silence counts
 // from when this process first saw its last one.
-func (r *Runner) sweepNeeded(work pending.Work) bool {
+func (r *Runner) sweepNeeded(work db.PendingWork) bool {
 	beats := make([]db.Beat, len(work.Heartbeats))
 	for i, h := range work.Heartbeats {
 		beats[i] = db.Beat{Worker: h.Worker, At: h.At, Age: h.Age + work.Age()}

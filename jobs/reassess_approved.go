@@ -3,11 +3,8 @@ package jobs
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"time"
-
-	"github.com/jackc/pgx/v5"
 
 	"countersign/db"
 )
@@ -16,14 +13,9 @@ import (
 // time, so that approvers are asked again as soon as an approval lapses. start is when this run of the pass began.
 func (r *Runner) reassessApproved(ctx context.Context, p *reassessPass, start time.Time) error {
 	for {
-		rows, err := r.cfg.Pool.Query(ctx, `SELECT id FROM tickets WHERE state = 'approved' AND claimed_by IS NULL AND cardinality(tiers) > 0
-			AND id || '' > $1 ORDER BY id || '' LIMIT $2`, p.waiting, strandedPage) // || keeps the plan off the index of all tickets
+		ids, err := r.cfg.Store.ApprovedWaiting(ctx, p.waiting, strandedPage)
 		if err != nil {
-			return fmt.Errorf("list approved tickets: %w", err)
-		}
-		ids, err := pgx.CollectRows(rows, pgx.RowTo[string])
-		if err != nil {
-			return fmt.Errorf("list approved tickets: %w", err)
+			return err
 		}
 		if len(ids) == 0 {
 			r.finishPass(ctx, p)

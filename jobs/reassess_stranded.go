@@ -8,7 +8,6 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/postgres/pending"
 	"countersign/policy"
 )
 
@@ -27,7 +26,7 @@ type strandedCheck struct {
 func (r *Runner) endStranded(ctx context.Context, p *reassessPass, last *strandedCheck) error {
 	ctx, cancel := context.WithTimeout(ctx, sweepTimeout)
 	defer cancel()
-	work, err := pending.Read(ctx, r.cfg.Store, r.cfg.SweepEvery)
+	work, err := r.cfg.Store.PendingWork(ctx, r.cfg.SweepEvery)
 	now := strandedCheck{passBegan: p.began, running: work.Configs}
 	if err != nil || now == *last {
 		return err

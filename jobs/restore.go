@@ -3,11 +3,8 @@ package jobs
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"time"
-
-	"github.com/jackc/pgx/v5"
 
 	"countersign/approvals"
 	"countersign/db"
@@ -30,27 +27,10 @@ type restoreWatch struct {
 	unsureSince time.Time
 }
 
-// lastRestoreStop returns when the last restore stop began, or zero, and whether it still lasts. Unlike
-// [db.Store.SetBack], it ignores a database that merely has not been compared yet, so a ticket may be ended because of it.
-func (r *Runner) lastRestoreStop(ctx context.Context) (began time.Time, lasts bool, err error) {
-	if r.cfg.Store.SetBack().IsZero() {
-		return time.Time{}, false, nil
-	}
-	var at *time.Time
-	err = r.cfg.Pool.QueryRow(ctx, `SELECT max(held_since) FILTER (WHERE part = 'signer'), coalesce(bool_or(held), false) FROM audit_status`).Scan(&at, &lasts)
-	if err != nil {
-		return time.Time{}, false, fmt.Errorf("read the last restore stop: %w", err)
-	}
-	if at != nil {
-		began = *at
-	}
-	return began, lasts, nil
-}
-
 func (w *restoreWatch) run(ctx context.Context) error {
 	store := w.r.cfg.Store
 	shown := store.SetBack()
-	setBack, stopped, err := w.r.lastRestoreStop(ctx)
+	setBack, stopped, err := store.LastRestoreStop(ctx)
 	if shown.After(setBack) && w.unsureSince.IsZero() {
 		w.unsureSince = shown
 	}
@@ -89,12 +69,7 @@ func (w *restoreWatch) run(ctx context.Context) error {
 // eachPage passes the ids of the unfinished tickets that were created before one time, and changed since another, to visit.
 func (w *restoreWatch) eachPage(ctx context.Context, before, changedSince time.Time, visit func(ids []string) error) error {
 	for after := ""; ; {
-		rows, err := w.r.cfg.Pool.Query(ctx, `SELECT id FROM tickets WHERE finished_at IS NULL AND created_at < $1 AND updated_at >= $4
-			AND id || '' > $2 ORDER BY id || '' LIMIT $3`, before, after, sweepBatch, changedSince) // || keeps the plan off the index of all tickets
-		if err != nil {
-			return fmt.Errorf("list the tickets from before a restore: %w", err)
-		}
-		ids, err := pgx.CollectRows(rows, pgx.RowTo[string])
+		ids, err := w.r.cfg.Store.UnfinishedBefore(ctx, before, changedSince, after, sweepBatch)
 		if err != nil || len(ids) == 0 {
 			return err
 		}

@@ -8,7 +8,6 @@ import (
 
 	"countersign/audit"
 	"countersign/db"
-	"countersign/internal/postgres/checkpointfiles"
 )
 
 // ErrNotHeld means that there is no restore stop, so there is nothing to continue.
@@ -104,7 +103,7 @@ func (s *Signer) shareLastPublished(ctx context.Context) {
 	}
 	note, err := s.note(outside)
 	if err == nil {
-		err = checkpointfiles.Share(ctx, s.c.Log, note, outside.Size)
+		err = s.c.Log.ShareCheckpoint(ctx, note, outside.Size)
 	}
 	if err != nil {
 		s.c.Logger.WarnContext(ctx, "cannot store this machine's last checkpoint for audit continue", slog.Any("error", err))
@@ -113,7 +112,7 @@ func (s *Signer) shareLastPublished(ctx context.Context) {
 
 // sharedCheckpoints returns what the signers have shared. It skips notes that the log's key did not sign.
 func (s *Signer) sharedCheckpoints(ctx context.Context) (all []audit.Checkpoint, err error) {
-	notes, err := checkpointfiles.Shared(ctx, s.c.Log)
+	notes, err := s.c.Log.SharedCheckpoints(ctx)
 	for _, note := range notes {
 		if c, err := audit.OpenAnyCheckpoint(note, s.public); err == nil {
 			all = append(all, c)

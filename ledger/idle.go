@@ -5,7 +5,7 @@ import (
 	"os"
 	"time"
 
-	"countersign/internal/postgres/checkpointfiles"
+	"countersign/db"
 )
 
 // reportEvery is how often an idle signer records that the log is in order. After a promotion, the time that it gets
@@ -32,7 +32,7 @@ func (s *Signer) roundUnlessIdle(ctx context.Context) error {
 	defer cancel()
 	last := s.clean
 	s.clean = nil
-	state, err := checkpointfiles.ReadState(bounded, s.c.Log)
+	state, err := s.c.Log.SignerState(bounded)
 	if err != nil {
 		return s.Round(ctx) // which reports what is wrong
 	}
@@ -50,10 +50,10 @@ func (s *Signer) roundUnlessIdle(ctx context.Context) error {
 		return nil
 	}
 	last.reportedAt = state.ReadAt
-	return checkpointfiles.RenewCheck(bounded, s.c.Log)
+	return s.c.Log.RenewCheck(bounded)
 }
 
-func (s *Signer) inputsOf(state checkpointfiles.State) inputs {
+func (s *Signer) inputsOf(state db.SignerState) inputs {
 	in := inputs{database: state.Summary}
 	if s.c.File == nil {
 		return in
@@ -68,7 +68,7 @@ func (s *Signer) inputsOf(state checkpointfiles.State) inputs {
 func (i *Integrator) roundUnlessIdle(ctx context.Context) (int, error) {
 	bounded, cancel := context.WithTimeout(ctx, roundTimeout)
 	defer cancel()
-	if behind, err := checkpointfiles.EventsPending(bounded, i.c.Log); err == nil && !behind && i.reported == "" {
+	if behind, err := i.c.Log.EventsPending(bounded); err == nil && !behind && i.reported == "" {
 		return 0, nil
 	}
 	n, err := i.Round(ctx)

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"countersign/db"
-	"countersign/internal/postgres/checkpointfiles"
 )
 
 // maxFileLag is how far a running signer's file may be behind the file of another. Signers take turns, so one of them
@@ -29,7 +28,7 @@ func (s *Signer) vouch(ctx context.Context, found comparison, needed bool) error
 	if s.c.File == nil {
 		return nil
 	}
-	latest, err := checkpointfiles.ReadLatest(ctx, s.c.Log)
+	latest, err := s.c.Log.LastInFile(ctx)
 	if err != nil {
 		return fmt.Errorf("%w: %w", db.ErrUnavailable, err)
 	}

@@ -13,7 +13,6 @@ import (
 
 	"countersign/db"
 	"countersign/internal/postgres/durable"
-	"countersign/internal/postgres/pending"
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
 	"countersign/jobs/crashpoint"
@@ -213,7 +212,7 @@ func (s *Sender) isIdle(ctx context.Context) bool {
 	if _, open := s.breaker.wait(now); open || !s.isLeader() || len(s.pending) > 0 || s.cardCheckDue(now) {
 		return false
 	}
-	work, err := pending.Read(ctx, s.c.Store, s.c.Poll*6/10)
+	work, err := s.c.Store.PendingWork(ctx, s.c.Poll*6/10)
 	return err == nil && !work.SlackMessages
 }
 

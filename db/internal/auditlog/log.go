@@ -12,21 +12,15 @@ import (
 	"countersign/approvals"
 	"countersign/audit"
 	"countersign/db/internal/pg"
-	"countersign/internal/postgres/checkpointfiles"
 )
 
 // Log is the audit log: the order of all events, the Merkle tree over them, and its signed
 // checkpoints. It is safe for concurrent use.
 type Log struct {
-	publicationTable
-
 	pool       *pgxpool.Pool
 	signatures *Own
 	block      callBlock
 }
-
-// publicationTable gives the embedded field of Log an unexported name.
-type publicationTable = checkpointfiles.Table
 
 // NewLog reads and writes the log with the privileges of the pool's role: [pg.IntegratorRole] appends
 // events, [pg.SignerRole] adds checkpoints. own caches the signatures that this process made, which
@@ -35,7 +29,7 @@ func NewLog(pool *pgxpool.Pool, own *Own) *Log {
 	if own == nil {
 		own = NewOwn(0)
 	}
-	return &Log{publicationTable: checkpointfiles.New(pool), pool: pool, signatures: own}
+	return &Log{pool: pool, signatures: own}
 }
 
 // Part is a component that maintains the log.

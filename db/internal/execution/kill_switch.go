@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
@@ -146,4 +147,28 @@ func readSwitch(ctx context.Context, pool *pgxpool.Pool, known *killSwitch) (Swi
 		return Switch{}, pg.Classify(fmt.Errorf("read the kill switch: %w", err))
 	}
 	return known.evaluate(r), nil
+}
+
+// switchReadersSQL lists the open transactions that have read the kill switch, optionally only those among $1. Such a
+// transaction keeps a lock on river_queue until it ends. A backup has that lock too, and sends nothing.
+const switchReadersSQL = `SELECT coalesce(array_agg(l.virtualtransaction), '{}') FROM pg_locks l JOIN pg_stat_activity a USING (pid)
+	WHERE l.relation = '` + riversql.QueueTable + `'::regclass AND l.mode = 'AccessShareLock' AND a.datname = current_database()
+	AND a.application_name <> 'pg_dump' AND ($1::text[] IS NULL OR l.virtualtransaction = ANY ($1))`
+
+// AwaitSwitchReaders waits for the transactions that may have seen the switch off, because each can still commit a send
+// intent or an access record. This costs the calls nothing, unlike a lock that all of them would take.
+func (s *Store) AwaitSwitchReaders(ctx context.Context) error {
+	tick := time.NewTicker(20 * time.Millisecond)
+	defer tick.Stop()
+	var open []string
+	for {
+		if err := s.pool.QueryRow(ctx, switchReadersSQL, open).Scan(&open); err != nil || len(open) == 0 {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-tick.C:
+		}
+	}
 }

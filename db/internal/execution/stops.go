@@ -3,6 +3,7 @@ package execution
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -83,4 +84,21 @@ func Doubted(ctx context.Context, pool *pgxpool.Pool) (n int, err error) {
 		WHERE (t.state = 'approved' OR `+tickets.AwaitsRetrySQL+` OR t.state = 'executing' AND (c.plan ->> 'idempotent')::boolean) AND t.created_at < s.held_since
 		AND NOT EXISTS (SELECT FROM decisions d WHERE d.ticket_id = t.id AND d.verdict <> 'deny' AND d.at >= s.held_since)`).Scan(&n)
 	return n, pg.Classify(err)
+}
+
+// LastRestoreStop returns when the last restore stop began, or zero, and whether it still lasts. Unlike [Store.SetBack], it
+// ignores a database that merely has not been compared yet, so a ticket may be ended because of it.
+func (s *Store) LastRestoreStop(ctx context.Context) (began time.Time, lasts bool, err error) {
+	if s.SetBack().IsZero() {
+		return time.Time{}, false, nil
+	}
+	var at *time.Time
+	err = s.pool.QueryRow(ctx, `SELECT max(held_since) FILTER (WHERE part = 'signer'), coalesce(bool_or(held), false) FROM audit_status`).Scan(&at, &lasts)
+	if err != nil {
+		return time.Time{}, false, fmt.Errorf("read the last restore stop: %w", err)
+	}
+	if at != nil {
+		began = *at
+	}
+	return began, lasts, nil
 }

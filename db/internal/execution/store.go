@@ -43,6 +43,7 @@ type Store struct {
 	config       atomic.Pointer[string] // the configuration digest that this process last reported, or nil
 	upstreams    upstreamHistory
 	access       *accessLog
+	pending      pendingCache
 }
 
 // New returns a Store.

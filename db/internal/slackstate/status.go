@@ -3,7 +3,6 @@ package slackstate
 import (
 	"context"
 	"fmt"
-	"strconv"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -30,23 +29,33 @@ type Notified struct {
 
 // Notified returns the delivery status of the Slack messages for one stage of a ticket.
 func (s *Store) Notified(ctx context.Context, ticketID string, stage int) (Notified, error) {
-	return s.notified.Get(ctx, ticketID+"/"+strconv.Itoa(stage))
+	return s.notified.Get(ctx, ticketStage{ticketID, stage})
 }
 
-// readNotified counts the messages of stages, each given as ticket/stage. It counts in Go: a stage
+// ticketStage names one stage of a ticket.
+type ticketStage struct {
+	ticketID string
+	stage    int
+}
+
+// readNotified counts the messages of stages. It counts in Go: a stage
 // usually has one message, and an aggregate costs Postgres more than finding it.
-func (s *Store) readNotified(ctx context.Context, places []string) (map[string]Notified, error) {
+func (s *Store) readNotified(ctx context.Context, places []ticketStage) (map[ticketStage]Notified, error) {
+	ids, stages := make([]string, len(places)), make([]int, len(places))
+	for i, p := range places {
+		ids[i], stages[i] = p.ticketID, p.stage
+	}
 	rows, err := s.shared.Query(ctx, `SELECT w.n, t.head_hash, coalesce(m.state, ''), coalesce(m.done_at, m.created_at, 'epoch'), coalesce(m.reason, ''),
 			coalesce((SELECT value -> 'open' = 'true' FROM slack_state WHERE name = $2), false), statement_timestamp()
-		FROM unnest($1::text[]) WITH ORDINALITY AS w (place, n) LEFT JOIN tickets t ON t.id = split_part(w.place, '/', 1)
+		FROM unnest($1::text[], $3::int[]) WITH ORDINALITY AS w (ticket_id, stage, n) LEFT JOIN tickets t ON t.id = w.ticket_id
 		LEFT JOIN LATERAL (SELECT o.state, o.done_at, o.created_at, o.reason FROM slack_outbox o WHERE o.ticket_id = t.id AND o.kind = 'card'
-			AND (SELECT c.stage FROM cards c WHERE c.handle = o.handle) = split_part(w.place, '/', 2)::int
+			AND (SELECT c.stage FROM cards c WHERE c.handle = o.handle) = w.stage
 			UNION ALL SELECT CASE WHEN c.ts <> '' THEN 'sent' WHEN c.frozen <> '' THEN 'dead' ELSE 'queued' END, NULL, c.created_at, c.frozen
-			FROM cards c WHERE c.ticket_id = t.id AND c.stage = split_part(w.place, '/', 2)::int AND c.batch NOT IN ('', c.handle) OFFSET 0) m ON true`, places, senderTask)
+			FROM cards c WHERE c.ticket_id = t.id AND c.stage = w.stage AND c.batch NOT IN ('', c.handle) OFFSET 0) m ON true`, ids, senderTask, stages)
 	if err != nil {
 		return nil, fmt.Errorf("count the messages about %d tickets: %w", len(places), err)
 	}
-	out := make(map[string]Notified, len(places))
+	out := make(map[ticketStage]Notified, len(places))
 	var (
 		place         int
 		head          []byte

@@ -17,7 +17,7 @@ type Store struct {
 	box      *envelope.Box
 	tickets  *tickets.Store
 	log      *slog.Logger
-	notified pg.Loader[string, Notified]
+	notified pg.Loader[ticketStage, Notified]
 }
 
 // New returns a Store. Batched reads use the shared pool.

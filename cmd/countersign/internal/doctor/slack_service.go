@@ -13,7 +13,6 @@ import (
 	"countersign/cmd/countersign/internal/service"
 	"countersign/db"
 	"countersign/interact"
-	"countersign/internal/postgres/sharedapp"
 	"countersign/internal/text/plural"
 )
 
@@ -77,8 +76,8 @@ func readServiceState(ctx context.Context, pool *pgxpool.Pool) (s serviceState, 
 	if len(s.workers) > 0 { // a paused sender gives up its lease
 		s.sender = connection.Sender
 	}
-	s.appShared, err = sharedapp.Noticed(ctx, sharedapp.New(pool))
-	return s, err
+	s.appShared = connection.AppShared
+	return s, nil
 }
 
 // checkRunningService reports what the service has seen of Slack. A connection of doctor's own would receive some of the clicks.

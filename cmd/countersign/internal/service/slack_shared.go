@@ -3,8 +3,6 @@ package service
 import (
 	"context"
 	"log/slog"
-
-	"countersign/internal/postgres/sharedapp"
 )
 
 // SharedAppEffect and SharedAppAdvice describe a Slack app that two installations use.
@@ -32,7 +30,7 @@ func (s *Service) checkAppShared(ctx context.Context, others int) {
 		if others > 0 {
 			s.cfg.Log.ErrorContext(ctx, SharedAppEffect+"; "+SharedAppAdvice, slog.Int("foreign_connections", others))
 		}
-		err = sharedapp.Report(ctx, s.Store, others > 0)
+		err = s.Store.ReportSharedApp(ctx, others > 0)
 	}
 	if err != nil && ctx.Err() == nil {
 		s.cfg.Log.WarnContext(ctx, "cannot check whether another installation uses the Slack app", slog.Any("error", err))

@@ -1,4 +1,4 @@
-package checkpointfiles
+package auditlog
 
 import (
 	"context"
@@ -7,8 +7,8 @@ import (
 	"countersign/internal/postgres/durable"
 )
 
-// State stands for everything in the database that a signer compares with its file.
-type State struct {
+// SignerState stands for everything in the database that a signer compares with its file.
+type SignerState struct {
 	// Summary changes when any of that changes, and when the server is restarted, promoted or restored.
 	Summary string
 	// ReadAt comes from the database's clock.
@@ -25,22 +25,22 @@ const stateSQL = `SELECT ROW(server_timeline(),
 		ARRAY(SELECT note FROM audit_continuations ORDER BY origin),
 		(SELECT count(*) FROM audit_keys))::text, clock_timestamp()`
 
-// ReadState reads the state. It does not wait for a standby, so use it only to find out whether anything has changed.
-func ReadState(ctx context.Context, log Log) (s State, err error) {
-	err = log.publications().QueryRow(durable.Unconfirmed(ctx), stateSQL).Scan(&s.Summary, &s.ReadAt)
+// SignerState reads the state. It does not wait for a standby, so use it only to find out whether anything has changed.
+func (l *Log) SignerState(ctx context.Context) (s SignerState, err error) {
+	err = l.pool.QueryRow(durable.Unconfirmed(ctx), stateSQL).Scan(&s.Summary, &s.ReadAt)
 	return s, err
 }
 
 // RenewCheck records that the signer's last check still holds. It does nothing if that check failed, or was made before
 // the server was restarted, promoted or restored.
-func RenewCheck(ctx context.Context, log Log) error {
-	_, err := log.publications().Exec(ctx, `UPDATE audit_status SET passed_at = clock_timestamp()
+func (l *Log) RenewCheck(ctx context.Context) error {
+	_, err := l.pool.Exec(ctx, `UPDATE audit_status SET passed_at = clock_timestamp()
 		WHERE part = 'signer' AND reason = '' AND NOT held AND timeline = server_timeline()`)
 	return err
 }
 
 // EventsPending reports whether an event is not in the log yet. It does not wait for a standby.
-func EventsPending(ctx context.Context, log Log) (pending bool, err error) {
-	err = log.publications().QueryRow(durable.Unconfirmed(ctx), `SELECT min(id) IS NOT NULL FROM audit_pending`).Scan(&pending)
+func (l *Log) EventsPending(ctx context.Context) (pending bool, err error) {
+	err = l.pool.QueryRow(durable.Unconfirmed(ctx), `SELECT min(id) IS NOT NULL FROM audit_pending`).Scan(&pending)
 	return pending, err
 }

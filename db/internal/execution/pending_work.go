@@ -1,20 +1,26 @@
-// Package pending finds out with one statement which of a worker's loops have anything to do. An idle worker then
-// needs no other query.
-//
-// Each condition may be wider than the queries of its loop, but never narrower.
-package pending
+package execution
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"countersign/internal/postgres/durable"
 	"countersign/internal/postgres/riversql"
 )
 
-// Work is what the database holds for the workers. It only says where to look, so it may be lost in a failover.
-type Work struct {
+const (
+	// pendingTimeout bounds the statement that reads the pending work.
+	pendingTimeout = 5 * time.Second
+	// pendingSharedFor is how long its result is shared at most. That covers the time between two polls for jobs.
+	pendingSharedFor = 600 * time.Millisecond
+)
+
+// PendingWork says which of a worker's loops have anything to do, so that an idle worker needs no other query. It only says
+// where to look, so it may be lost in a failover. Each condition may be wider than the queries of its loop, but never narrower.
+type PendingWork struct {
 	// Queues are the queues that have a due job.
 	Queues []string
 	// NextTimer is how long it takes until the next timer of a ticket is due, up to a day. It is negative for a late one.
@@ -34,16 +40,41 @@ type Work struct {
 	// Configs has the configuration digests of the running processes.
 	Configs string
 	// Heartbeats has the latest heartbeat of each worker.
-	Heartbeats []Heartbeat
+	Heartbeats []Beat
 
 	readAt time.Time
 }
 
-// Heartbeat is the latest heartbeat of a worker. Its Age is measured by the database's clock.
-type Heartbeat struct {
-	Worker string        `json:"worker"`
-	At     time.Time     `json:"at"`
-	Age    time.Duration `json:"age"`
+// Age is how long ago the work was read.
+func (w PendingWork) Age() time.Duration { return time.Since(w.readAt) } //nolint:forbidigo // compared with tickers
+
+// TimerDue reports whether a ticket's timer has become due.
+func (w PendingWork) TimerDue() bool { return w.NextTimer <= w.Age() }
+
+// pendingCache lets the loops of a process share one statement.
+type pendingCache struct {
+	mu   sync.Mutex
+	work PendingWork
+	err  error
+}
+
+// PendingWork returns the pending work. It asks the database unless the last result is younger than maxAge.
+// After an error, a loop must assume that it has work.
+func (s *Store) PendingWork(ctx context.Context, maxAge time.Duration) (PendingWork, error) {
+	last := &s.pending
+	last.mu.Lock()
+	defer last.mu.Unlock()
+	if last.work.Age() < min(maxAge, pendingSharedFor) {
+		return last.work, last.err
+	}
+	ctx, cancel := context.WithTimeout(ctx, pendingTimeout)
+	defer cancel()
+	work, err := s.readPendingWork(ctx)
+	work.readAt = time.Now() //nolint:forbidigo // an age that is compared with tickers
+	if !errors.Is(err, context.Canceled) {
+		last.work, last.err = work, err
+	}
+	return work, err
 }
 
 // inProgress leaves out the approved tickets that wait for their not_before time, for a request or for their run's
@@ -76,11 +107,11 @@ const workSQL = `SELECT ARRAY(` + riversql.QueuesWithDueJobs + `),
 	(SELECT json_agg(json_build_object('worker', id, 'at', heartbeat_at,
 		'age', (1e9 * least(greatest(extract(epoch FROM clock_timestamp() - heartbeat_at), 0), 86400))::bigint)) FROM workers)`
 
-func (r *Reader) query(ctx context.Context) (w Work, err error) {
-	err = r.pool.QueryRow(durable.Unconfirmed(ctx), workSQL, r.seenWithin).Scan(&w.Queues, &w.NextTimer, &w.InProgress,
+func (s *Store) readPendingWork(ctx context.Context) (w PendingWork, err error) {
+	err = s.shared.QueryRow(durable.Unconfirmed(ctx), workSQL, ProcessSeen).Scan(&w.Queues, &w.NextTimer, &w.InProgress,
 		&w.SlackMessages, &w.SlackRequests, &w.Endpoints, &w.Redeliveries, &w.Grants, &w.Configs, &w.Heartbeats)
 	if err != nil {
-		return Work{}, fmt.Errorf("look for pending work: %w", err)
+		return PendingWork{}, fmt.Errorf("look for pending work: %w", err)
 	}
 	return w, nil
 }

@@ -1,0 +1,31 @@
+package execution
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+)
+
+// UnfinishedBefore returns a page of the ids of the unfinished tickets that were created before one time, and changed since
+// another. The page starts after the id after.
+func (s *Store) UnfinishedBefore(ctx context.Context, before, changedSince time.Time, after string, limit int) ([]string, error) {
+	return s.ticketIDs(ctx, "the tickets from before a restore", `finished_at IS NULL AND created_at < $3 AND updated_at >= $4`, after, limit, before, changedSince)
+}
+
+// ApprovedWaiting returns a page of the ids of the tickets that people have approved, and that no worker has claimed.
+func (s *Store) ApprovedWaiting(ctx context.Context, after string, limit int) ([]string, error) {
+	return s.ticketIDs(ctx, "approved tickets", `state = 'approved' AND claimed_by IS NULL AND cardinality(tiers) > 0`, after, limit)
+}
+
+// ticketIDs returns a page of the tickets that meet a condition. args start with the id before the page, and its size.
+// The || keeps the plan off the index of all tickets.
+func (s *Store) ticketIDs(ctx context.Context, what, condition string, args ...any) ([]string, error) {
+	rows, _ := s.pool.Query(ctx, `SELECT id FROM tickets WHERE `+condition+` AND id || '' > $1 ORDER BY id || '' LIMIT $2`, args...) // CollectRows returns the error
+	ids, err := pgx.CollectRows(rows, pgx.RowTo[string])
+	if err != nil {
+		return nil, fmt.Errorf("list %s: %w", what, err)
+	}
+	return ids, nil
+}

@@ -1,0 +1,63 @@
+package sessions
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"countersign/db/internal/pg"
+)
+
+// This file reads passkeys and Slack links across all people.
+
+// each scans every row of a query into targets, and calls visit.
+func (s *Store) each(ctx context.Context, what, sql string, targets []any, visit func()) error {
+	rows, _ := s.pool.Query(ctx, sql) // ForEachRow returns the error
+	_, err := pgx.ForEachRow(rows, targets, func() error {
+		visit()
+		return nil
+	})
+	if err != nil {
+		return pg.Classify(fmt.Errorf("list %s: %w", what, err))
+	}
+	return nil
+}
+
+// RevokedPasskeys returns the credential IDs of the revoked passkeys that could once sign.
+func (s *Store) RevokedPasskeys(ctx context.Context) (map[string]bool, error) {
+	const sql = `SELECT credential_id FROM passkeys WHERE revoked_at IS NOT NULL AND confirmed_at IS NOT NULL`
+	var id []byte
+	revoked := make(map[string]bool)
+	err := s.each(ctx, "revoked passkeys", sql, []any{&id}, func() { revoked[string(id)] = true })
+	return revoked, err
+}
+
+// EverLinked maps each Slack account that has had a confirmed link to the person of its latest one. The links have no
+// seal once they end, so the result may only restrict an account.
+func (s *Store) EverLinked(ctx context.Context) (map[string]string, error) {
+	const sql = `SELECT slack_user, person FROM slack_links WHERE confirmed_at IS NOT NULL ORDER BY confirmed_at, id`
+	var account, person string
+	people := make(map[string]string)
+	err := s.each(ctx, "former Slack links", sql, []any{&account, &person}, func() { people[account] = person })
+	return people, err
+}
+
+// PasskeyEntry describes a passkey to an operator.
+type PasskeyEntry struct {
+	ID, Person, Label string
+	CreatedAt         time.Time
+}
+
+// ConfirmedPasskeys lists everyone's confirmed passkeys that are not revoked, by person.
+func (s *Store) ConfirmedPasskeys(ctx context.Context) ([]PasskeyEntry, error) {
+	const sql = `SELECT id, person, label, created_at FROM passkeys WHERE revoked_at IS NULL AND confirmed_at IS NOT NULL ORDER BY person, created_at`
+	var k PasskeyEntry
+	var keys []PasskeyEntry
+	err := s.each(ctx, "confirmed passkeys", sql, []any{&k.ID, &k.Person, &k.Label, &k.CreatedAt}, func() {
+		k.CreatedAt = k.CreatedAt.UTC()
+		keys = append(keys, k)
+	})
+	return keys, err
+}
