@@ -1,4 +1,4 @@
-# `make` lists the targets. CONTRIBUTING.md has their options, and the commands for rarer checks.
+# `make` lists the targets. internal/testtools/README.md has their options, and the commands for rarer checks.
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
@@ -15,7 +15,7 @@ LONG := ^TestE2E
 KEEP_BINARIES := -o bin/tests/ -ldflags '-s -w'
 TESTED = $$(go list -e -f '{{if or .TestGoFiles .XTestGoFiles .Error}}{{.ImportPath}}{{end}}' $(PKGS))
 
-.PHONY: help dev test test-long test-seeds test-servers test-examples test-conformance test-openapi smoke recording lint lint-examples generate reference compat races faults histories crashpoints crash \
+.PHONY: help dev test test-long test-race test-seeds test-servers test-examples test-conformance test-openapi smoke recording lint lint-examples generate reference schema compat races faults histories crashpoints crash \
 	tamper upgrade bench overload install release publish postgres
 
 help:
@@ -44,6 +44,12 @@ test-long: postgres ## Run the slow tests, and those with a browser or Node.js
 	@scripts/ensure-sdks
 	@RAPID_SEED=1 $(GO_TEST) $(KEEP_BINARIES) -count 1 -parallel 4 -timeout 40m -run '$(LONG)' $(ARGS) $(TESTED)
 	@$(MAKE) --no-print-directory crashpoints
+
+# The packages that send, store and serve calls.
+RACE_PKGS := ./api/... ./db ./egress ./jobs/... ./internal/execute ./internal/gate ./internal/concurrency/... ./internal/upstream/...
+
+test-race: postgres ## Run the race detector; needs a C compiler
+	@CGO_ENABLED=1 RAPID_SEED=1 $(GO_TEST) -race -parallel 4 -timeout 20m -skip '$(LONG)' $(ARGS) $(RACE_PKGS)
 
 test-seeds: postgres ## Run the property tests with a new seed, or with SEED
 	@seed=$(or $(SEED),$$((RANDOM * 32768 + RANDOM + 1))); echo "SEED=$$seed"; \
@@ -83,6 +89,10 @@ generate: ## Generate the API code from openapi.yaml
 
 reference: postgres ## Generate the reference pages on commands, error codes and presets
 	UPDATE_REFERENCE=1 $(GO_TEST) -count 1 -run TestReferencePage ./api ./cmd/countersign/internal/cli ./internal/call/preset
+
+schema: postgres ## Generate db/schema.sql from the migrations
+	@scripts/ensure-postgres-versions
+	UPDATE_REFERENCE=1 $(GO_TEST) -count 1 -run TestE2ESchemaFileIsCurrent ./db
 
 compat: postgres ## Check compatibility with the releases
 	go run ./internal/testtools/compat $(ONLY)

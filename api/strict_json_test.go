@@ -5,9 +5,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"runtime"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -78,27 +78,19 @@ func TestFingerprintIsOfTheMeaningNotTheSpelling(t *testing.T) {
 	}
 }
 
-// A quadratic reader takes half a minute for this one.
-func TestManyMembersBelowALongNameDecodeCheaply(t *testing.T) {
-	t.Parallel()
+// A reader that copies the path of each member would allocate 24 GB for this body.
+func TestManyMembersBelowALongNameDecodeCheaply(t *testing.T) { //nolint:paralleltest // allocations of other tests would count
 	members := make([]string, 60_000)
 	for i := range members {
 		members[i] = fmt.Sprintf(`"%x":1`, i)
 	}
 	raw := []byte(withBody(`{"` + strings.Repeat("k", 400_000) + `":{` + strings.Join(members, ",") + `}}`))
-	read := make(chan error, 1)
-	go func() {
-		_, _, err := api.DecodeSubmit(raw)
-		read <- err
-	}()
-	deadline := time.NewTimer(10 * time.Second)
-	defer deadline.Stop()
-	select {
-	case err := <-read:
-		require.NoError(t, err)
-	case <-deadline.C:
-		t.Fatal("a body of a megabyte is still being read after 10 s")
-	}
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	_, _, err := api.DecodeSubmit(raw)
+	runtime.ReadMemStats(&after)
+	require.NoError(t, err)
+	require.Less(t, after.TotalAlloc-before.TotalAlloc, uint64(500*len(raw)))
 }
 
 // Names that are not known are compared with those that are, to say what was meant. That is done for as many as are listed, or a
