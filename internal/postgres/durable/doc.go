@@ -9,7 +9,7 @@
 // response on. The standby receives WAL in order. Once it has confirmed that record, it has everything that the
 // transaction wrote or read. A transaction that changed a row and committed without a warning needs no such record,
 // because its own commit has waited. So the service must not keep data in unlogged tables, whose commits do not wait.
-// It must also turn synchronous_commit off with SET while there is a standby, because a call of set_config does not show.
+// Code that changes synchronous_commit must use SET. This package sees that command, but not a call of set_config.
 //
 // This happens below pgx, on the bytes that Postgres sends, so no query can forget it. Responses inside a transaction are
 // not confirmed: act on them only after COMMIT or ROLLBACK has succeeded.

@@ -99,7 +99,7 @@ func Answered(v View, q approvals.Question, by approvals.Actor) Message {
 // Stalled renders the thread note that too few approvers remain to complete the ticket.
 func Stalled(v View, reason string) Message {
 	text := ":warning: *Too few eligible approvers remained:* " + mentioning(mrkdwn(orDash(reason), roomReason)) +
-		". A stalled request expires unless more approvers become eligible. Its deadline is " + date(v.Ticket.ExpiresAt) + "."
+		". It expires unless enough of its approvers return. A person who is added to a listed group now can decide only a new request. The deadline is " + date(v.Ticket.ExpiresAt) + "."
 	if who := v.requesters(); len(who) > 0 {
 		text += " Requested by " + list(who, " and ") + "."
 	}
