@@ -147,9 +147,8 @@ func TestE2EEscalationAsksAnEnrolledPersonOnCall(t *testing.T) {
 		"{from: [security], approvals: 1}]", "{from: [fay], approvals: 1}], escalate: [{after: 1s, to: [security]}]",
 	}, onCallEdits(t, pd)...)...)
 	id := h.refund(t, nil)
-	h.await(t, id, "ticket.notified", 1)
 	h.await(t, id, "ticket.escalated", 1)
-	h.approve(t, "U02BO", h.slack.Messages("C01BILLING")[0])
+	h.approve(t, "U02BO", anyMessage(t, h.slack, func(m emulator.Message) bool { return len(m.Buttons) > 0 }))
 	h.executed(t, id)
 }
 

@@ -198,13 +198,7 @@ func (h *hot) refund(t *testing.T, more map[string]any) string {
 // that lags behind its ticket has such buttons too.
 func (h *hot) asked(t *testing.T, id string, nth int) (card emulator.Message) {
 	t.Helper()
-	pool := dbtest.PoolOf(t, h.database)
-	require.Eventually(t, func() bool {
-		var lags bool
-		err := pool.QueryRow(t.Context(), `SELECT EXISTS (SELECT FROM cards WHERE ticket_id = $1 AND desired > shown AND ts <> '')`, id).Scan(&lags)
-		if err != nil || lags {
-			return false
-		}
+	asks := func() bool {
 		cards := 0
 		for _, m := range h.slack.Messages("C01BILLING") {
 			if m.ThreadTS == "" && strings.Contains(m.Text, id[:8]+"…"+id[len(id)-4:]+" · ") { // other cards may name the ticket too
@@ -214,7 +208,12 @@ func (h *hot) asked(t *testing.T, id string, nth int) (card emulator.Message) {
 		}
 		_, approved := card.Button("cs.stop")
 		return cards == nth && len(card.Buttons) > 0 && !approved && len(h.events(t, id, "ticket.notified")) == nth
-	}, commandLimit, 10*time.Millisecond, "card %d of %s", nth, id)
+	}
+	current := func() bool {
+		lagging, err := queryText(t, h.database, `SELECT count(*)::text FROM cards WHERE desired > shown AND ts <> ''`)
+		return err == nil && lagging == "0"
+	}
+	require.Eventually(t, func() bool { return asks() && current() && asks() }, commandLimit, 10*time.Millisecond, "card %d of %s", nth, id)
 	return card
 }
 

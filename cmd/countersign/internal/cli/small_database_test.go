@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"net"
 	"net/http"
 	"net/url"
 	"os"
@@ -19,6 +18,7 @@ import (
 
 	"countersign/db/dbtest"
 	"countersign/db/embedded"
+	"countersign/internal/testtools/ports"
 )
 
 // readableDir returns a directory that a server's own account can enter.
@@ -53,10 +53,7 @@ func pgBouncer(t *testing.T, server privateServer, settings string) string {
 	t.Helper()
 	behind, err := pgx.ParseConfig(string(server))
 	require.NoError(t, err)
-	free, err := (&net.ListenConfig{}).Listen(t.Context(), "tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	require.NoError(t, free.Close())
-	through := url.URL{Scheme: "postgres", User: url.UserPassword("gate", "secret"), Host: free.Addr().String(), Path: "/gate", RawQuery: "sslmode=disable"}
+	through := url.URL{Scheme: "postgres", User: url.UserPassword("gate", "secret"), Host: ports.Reserve(t), Path: "/gate", RawQuery: "sslmode=disable"}
 	ini := filepath.Join(readableDir(t), "pgbouncer.ini")
 	require.NoError(t, os.WriteFile(ini, fmt.Appendf(nil, "[databases]\ngate = host=%s port=%d user=gate password=secret\n"+ //nolint:gosec // another account reads it
 		"[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = %s\nunix_socket_dir =\nauth_type = any\n%s\n",
@@ -80,9 +77,10 @@ func pgBouncer(t *testing.T, server privateServer, settings string) string {
 }
 
 // workUnderLoad serves from database, and takes one ticket from card to callback while others flood the service.
-func workUnderLoad(t *testing.T, database, moreConfig string) *hot {
+// The test reads as the superuser, so that it takes none of the service's connections.
+func workUnderLoad(t *testing.T, server privateServer, database, moreConfig string) *hot {
 	t.Helper()
-	h := &hot{slack: workspace(t), database: database}
+	h := &hot{slack: workspace(t), database: server.url(t, "", "gate")}
 	h.policy.slack = h.slack.BaseURL()
 	h.policy.upstream, h.calls = recorder(t, http.StatusOK)
 	h.policy.origin, h.callbacks = recorder(t, http.StatusNoContent)
@@ -113,7 +111,7 @@ func workUnderLoad(t *testing.T, database, moreConfig string) *hot {
 	arrival(t, h.callbacks, "the callback")
 	load.Wait()
 	dbtest.Eventually(t, "the audit log is integrated and signed", func() bool {
-		done, err := queryText(t, database, `SELECT (NOT EXISTS (SELECT FROM audit_pending) AND EXISTS (SELECT FROM audit_checkpoints))::text`)
+		done, err := queryText(t, h.database, `SELECT (NOT EXISTS (SELECT FROM audit_pending) AND EXISTS (SELECT FROM audit_checkpoints))::text`)
 		return err == nil && done == "true"
 	})
 	return h
@@ -130,13 +128,14 @@ func TestE2ESmallDatabase(t *testing.T) {
 		t.Parallel()
 		server := smallServer(t, 30)
 		runSQL(t, string(server), `ALTER ROLE gate CONNECTION LIMIT 10`)
-		h := workUnderLoad(t, server.url(t, "gate", "gate"), "database: {max_connections: 10}\n")
+		h := workUnderLoad(t, server, server.url(t, "gate", "gate"), "database: {max_connections: 10}\n")
 		require.NotContains(t, h.stderr.String(), "too many connections")
 	})
 	t.Run("DefaultFitsMaxConnectionsOf25", func(t *testing.T) {
 		t.Parallel()
-		database := smallServer(t, 25).url(t, "gate", "gate")
-		h := workUnderLoad(t, database, "")
+		server := smallServer(t, 25)
+		database := server.url(t, "gate", "gate")
+		h := workUnderLoad(t, server, database, "")
 		// 22 are not reserved. The doctor subtracts connections of this test that are still closing.
 		require.Regexp(t, `the service may open 16 connections, and max_connections allows (1[6-9]|2[0-2])\b`, h.doctorSays(t, database))
 		h.path = write(t, "large.yaml", h.policy.yaml()+"database: {max_connections: 40}\n")
@@ -144,8 +143,9 @@ func TestE2ESmallDatabase(t *testing.T) {
 	})
 	t.Run("DefaultFitsPgBouncer", func(t *testing.T) {
 		t.Parallel()
-		database := pgBouncer(t, smallServer(t, 100), "")
-		h := workUnderLoad(t, database, "")
+		server := smallServer(t, 100)
+		database := pgBouncer(t, server, "")
+		h := workUnderLoad(t, server, database, "")
 		require.Contains(t, h.doctorSays(t, database), "the pooler serves that many")
 		h.path = write(t, "large.yaml", h.policy.yaml()+"database: {max_connections: 40}\n")
 		require.Regexp(t, `the pooler's pool size allows only [12]\d`, h.doctorSays(t, database), "the service connects while the doctor counts")

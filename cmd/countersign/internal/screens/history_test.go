@@ -117,8 +117,7 @@ func (h *history) play() {
 	h.catchUp()
 
 	// The account of a finished ticket must not depend on today's groups.
-	h.w.setMembers(h.team.crewID())
-	h.w.setMembers(h.team.department(0))
+	h.emptyGroups(h.team.crewID(), h.team.department(0))
 	h.w.reconfigure(h.t, h.team, h.groups(func(*stage) []string { return successors }), h.rule())
 	h.checkScreens()
 	if h.ending == resolvedAsSuccess || h.ending == resolvedAsFailure {

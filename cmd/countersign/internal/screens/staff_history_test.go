@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/stretchr/testify/assert"
+
+	"countersign/policy"
 )
 
 // chooseStaff makes some stages ask the requester's manager, or people who are not listed.
@@ -79,6 +81,20 @@ func (h *history) resetStaff() {
 				people = append(people, p.Person)
 			}
 			assert.ElementsMatch(c, h.allStored(h.stages[i].members), people)
+		}
+	})
+}
+
+// emptyGroups empties user groups, and waits until the gate knows. A lookup that ended later would undo resetStaff.
+func (h *history) emptyGroups(ids ...string) {
+	for _, id := range ids {
+		h.w.setMembers(id)
+	}
+	h.eventually(func(c *assert.CollectT) {
+		for _, id := range ids {
+			var known policy.SlackGroup
+			assert.NoError(c, h.w.pool.QueryRow(h.t.Context(), `SELECT facts FROM slack_groups WHERE id = $1`, id).Scan(&known))
+			assert.Empty(c, known.Members, id)
 		}
 	})
 }
