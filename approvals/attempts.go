@@ -71,7 +71,8 @@ type Next struct {
 	End State
 }
 
-// Next says what follows the attempts so far. No other function decides how a sent call ends, or when it is sent again.
+// Next says what follows the attempts so far. No other function proposes another attempt. A cancel, an inconclusive
+// response or the recheck can still stop one.
 func (as Attempts) Next(r Retries) Next {
 	// 1. A success settles the outcome. After an attempt without a response, nothing else does.
 	if as.last().Success {

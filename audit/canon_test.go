@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"encoding/json"
+	"flag"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -17,6 +18,8 @@ import (
 	"countersign/approvals"
 	"countersign/audit"
 )
+
+var update = flag.Bool("update", false, "write the samples that testdata lacks; existing ones never change")
 
 const ticketID = "tkt_01jd3f8k2m4n6p8q0r2s4t6v8w"
 
@@ -255,6 +258,10 @@ func TestCanonicalBytesAreStable(t *testing.T) {
 	for name, e := range events() {
 		canon, err := audit.Canon(e, audit.Genesis(ticketID))
 		require.NoError(t, err)
+		file := filepath.Join("testdata", name+".hex")
+		if _, err := os.Stat(file); *update && os.IsNotExist(err) {
+			require.NoError(t, os.WriteFile(file, []byte(lines(canon)), 0o600))
+		}
 		require.Equal(t, lines(golden(t, name)), lines(canon), name)
 	}
 }
@@ -305,7 +312,7 @@ func TestTheSamplesSetEveryField(t *testing.T) {
 		fields(reflect.ValueOf(e.Data), set)
 	}
 	for name, isSet := range set {
-		require.True(t, isSet, name)
+		require.True(t, isSet, "set %s in a new sample in events, and run go test ./audit -update", name)
 	}
 	require.Greater(t, len(set), 80)
 }

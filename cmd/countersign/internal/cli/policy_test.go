@@ -3,7 +3,6 @@ package cli
 import (
 	"bytes"
 	"encoding/json"
-	"flag"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -18,8 +17,6 @@ import (
 	"countersign/policy"
 )
 
-var policyUpdate = flag.Bool("update-golden", false, "write the golden files of the policy commands")
-
 // The policy that the commands are tried on, with its fixtures.
 const (
 	policyFixtures = "../../../../policy/testdata/fixtures/"
@@ -30,7 +27,7 @@ const (
 func requireGolden(t *testing.T, name, got string) {
 	t.Helper()
 	path := filepath.Join("testdata", "policy", name)
-	if *policyUpdate {
+	if *rewrite {
 		require.NoError(t, os.WriteFile(path, []byte(got), 0o600))
 	}
 	want, err := os.ReadFile(path) //nolint:gosec // our own testdata
