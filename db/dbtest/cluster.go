@@ -26,7 +26,7 @@ import (
 )
 
 const (
-	clusterConnections = 300
+	clusterConnections = 500
 	clusterStopLimit   = 30 * time.Second
 )
 
