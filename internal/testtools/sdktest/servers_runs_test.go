@@ -114,8 +114,8 @@ func TestActionsWorkflowAndTokenServer(t *testing.T) {
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "countersign"), []byte(waitsForRenewal), 0o700)) //nolint:gosec // a program
 	script := strings.Replace(workflow.Jobs["deploy"].Steps[1].Run, "sleep 60", "sleep 0.1", 1)
 	step := exec.CommandContext(t.Context(), "/bin/bash", "-eo", "pipefail", "-c", "PATH="+dir+":$PATH\n"+script) //nolint:gosec // our own page
-	step.Env = append(offline(t), "RUNNER_TEMP="+dir, "GITHUB_ACTOR=ana", "ACTIONS_ID_TOKEN_REQUEST_TOKEN=request", "ACTIONS_ID_TOKEN_REQUEST_URL="+tokens.URL+"/?api-version=2")
+	step.Env = append(offline(t), "RUNNER_TEMP="+dir, "GITHUB_SHA=5a8088d", "ACTIONS_ID_TOKEN_REQUEST_TOKEN=request", "ACTIONS_ID_TOKEN_REQUEST_URL="+tokens.URL+"/?api-version=2")
 	output, err = step.CombinedOutput()
 	require.NoError(t, err, "%s", output)
-	require.Regexp(t, `^127\S+ 127\S+ --on-behalf-of ana\n$`, string(output))
+	require.Regexp(t, `^127\S+ 127\S+ --justification Deploy 5a8088d\n$`, string(output))
 }
