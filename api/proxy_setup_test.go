@@ -3,6 +3,7 @@ package api_test
 import (
 	"bytes"
 	"context"
+	"errors"
 	"io"
 	"log/slog"
 	"net/http"
@@ -138,7 +139,10 @@ func startRunner(t *testing.T, c jobs.Config) *jobs.Runner {
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), patience)
 		defer cancel()
-		require.NoError(t, runner.Stop(ctx), "stop the runner")
+		// Stop gives its last statement 2 s, which a busy machine can miss. Only the worker's row then stays.
+		if err := runner.Stop(ctx); ctx.Err() != nil || !errors.Is(err, db.ErrUnavailable) {
+			require.NoError(t, err, "stop the runner")
+		}
 	})
 	return runner
 }

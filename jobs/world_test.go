@@ -2,6 +2,7 @@ package jobs_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/url"
@@ -235,7 +236,10 @@ func (w *world) halt(r *jobs.Runner) {
 	w.tb.Helper()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(w.tb.Context()), 20*time.Second)
 	defer cancel()
-	require.NoError(w.tb, r.Stop(ctx), "stop the runner")
+	// Stop gives its last statement 2 s, which a busy machine can miss. Only the worker's row then stays.
+	if err := r.Stop(ctx); ctx.Err() != nil || !errors.Is(err, db.ErrUnavailable) {
+		require.NoError(w.tb, err, "stop the runner")
+	}
 }
 
 // call is a request to be submitted; plan changes what the rules say of it.

@@ -40,7 +40,7 @@ func TestE2EStartClusterAppliesSettingsAndStopDeletesIt(t *testing.T) {
 	require.NoError(t, err)
 	dsn := cluster.URL().Reveal()
 	require.Equal(t, "off", show(t, dsn, "fsync"))
-	require.Equal(t, "300", show(t, dsn, "max_connections"))
+	require.Equal(t, "500", show(t, dsn, "max_connections"))
 	data := show(t, dsn, "data_directory")
 	require.DirExists(t, data)
 
