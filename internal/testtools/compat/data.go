@@ -173,7 +173,7 @@ func (u *upgrade) checkFinished(ctx context.Context) error {
 	if ticket, ok := u.documents["unknown"].(map[string]any); ok {
 		ticket["may_have_been_made"] = true // a correction: up to 0.4.0, it was false for an unknown outcome
 	}
-	if ticket, ok := u.documents["failed"].(map[string]any); ok { // a correction: up to 0.5.0, a write's 5xx was a plain failure
+	if ticket, ok := u.documents["failed"].(map[string]any); ok && ticket["may_have_been_made"] != true { // a correction: up to 0.5.0, a write's 5xx was a plain failure
 		ticket["may_have_been_made"] = true
 		if problem, ok := ticket["error"].(map[string]any); ok {
 			problem["detail"] = fmt.Sprint("the call may have taken effect, so check the upstream before you repeat it; ", problem["detail"])

@@ -14,6 +14,7 @@ const (
 	ThirdRelease  = "5a8088d"  // schema 56
 	FourthRelease = "66badc5c" // schema 57
 	FifthRelease  = "4862f758" // schema 58
+	SixthRelease  = "684adecc" // schema 62
 )
 
 // Checkout returns a directory with the source of a git revision. The directory is kept in the
