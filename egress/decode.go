@@ -3,6 +3,7 @@ package egress
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"compress/flate"
 	"compress/gzip"
 	"compress/zlib"
@@ -13,6 +14,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/andybalholm/brotli"
@@ -24,6 +26,8 @@ const (
 	maxZstdWindow = 8 << 20 // RFC 9659
 	// sniffLength is how many bytes of text show that a body is not compressed.
 	sniffLength = 64
+	// decodeTimeout bounds DecodedBody, because nested encodings can keep a decoder busy without any output.
+	decodeTimeout = 10 * time.Second
 )
 
 var errUndecodable = errors.New("the body does not match its Content-Encoding")
@@ -55,7 +59,7 @@ func decodeBody(ctx context.Context, resp *http.Response) bool {
 	if resp.Request.Method == http.MethodHead || resp.StatusCode == http.StatusNoContent || resp.StatusCode == http.StatusNotModified {
 		return true
 	}
-	stack, supported := decodersOf(resp.Header)
+	stack, supported := decodersOf(contentEncoding(resp.Header))
 	compressedRange := len(stack) > 0 && resp.StatusCode == http.StatusPartialContent
 	if !supported || compressedRange {
 		return false
@@ -67,21 +71,50 @@ func decodeBody(ctx context.Context, resp *http.Response) bool {
 	for _, name := range encodedBodyHeaders {
 		resp.Header.Del(name)
 	}
-	var body io.Reader = resp.Body
-	for _, open := range slices.Backward(stack) {
-		body = &decodingReader{source: &sourceReader{ctx: ctx, r: body}, open: open}
-	}
 	resp.ContentLength = -1
 	resp.Body = struct {
 		io.Reader
 		io.Closer
-	}{body, resp.Body}
+	}{decoding(ctx, resp.Body, stack), resp.Body}
 	return true
 }
 
+// DecodedBody returns Body without its Content-Encoding. complete is false if the body is truncated, cannot be decoded,
+// or decodes to more than limit bytes. A limit of zero means 1 MiB. Use the result to check the response, and never store
+// it or pass it on: it was not searched for credentials.
+func (o Outcome) DecodedBody(ctx context.Context, limit int64) (body []byte, complete bool) {
+	stack, supported := decodersOf(o.encoding)
+	switch {
+	case !supported:
+		return nil, false
+	case len(stack) == 0:
+		return o.Body, !o.Truncated
+	}
+	ctx, cancel := context.WithTimeout(ctx, decodeTimeout)
+	defer cancel()
+	limit = cmp.Or(limit, defaultMaxResponse)
+	body, err := io.ReadAll(io.LimitReader(decoding(ctx, bytes.NewReader(o.Body), stack), limit+1))
+	if err != nil || int64(len(body)) > limit {
+		return nil, false
+	}
+	return body, !o.Truncated
+}
+
+// decoding returns a reader that undoes a stack of encodings.
+func decoding(ctx context.Context, body io.Reader, stack []decoder) io.Reader {
+	for _, open := range slices.Backward(stack) {
+		body = &decodingReader{source: &sourceReader{ctx: ctx, r: body}, open: open}
+	}
+	return body
+}
+
+func contentEncoding(header http.Header) string {
+	return strings.Join(header.Values("Content-Encoding"), ",")
+}
+
 // decodersOf returns the decoders for Content-Encoding, in the order in which the encodings were applied.
-func decodersOf(header http.Header) (stack []decoder, supported bool) {
-	for coding := range strings.SplitSeq(strings.Join(header.Values("Content-Encoding"), ","), ",") {
+func decodersOf(encoding string) (stack []decoder, supported bool) {
+	for coding := range strings.SplitSeq(encoding, ",") {
 		coding, _, _ = strings.Cut(coding, ";")
 		coding = strings.ToLower(strings.Trim(coding, " \t\""))
 		if slices.Contains(unsupportedCodings, coding) {

@@ -99,6 +99,8 @@ type Request struct {
 	// scrubbing may change it. A separate goroutine calls Answer and the writer, until Outcome.Stream.Wait returns. A
 	// body in an unsupported encoding (ErrorEncoded) is not streamed. Answer may be nil.
 	Answer func(status int, headers []Header, length int64) io.Writer
+	// Decode decompresses the body of a successful response, even if the upstream has no credentials.
+	Decode bool
 	// Sized is called with the most bytes that Outcome.Body will have, if the response announces its length. An event
 	// stream counts as empty, because it grows slowly and may last for hours. Sized may be nil.
 	Sized func(bytes int64)

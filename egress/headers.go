@@ -107,6 +107,18 @@ func keptHeaders(resp *http.Response, allowed []string, scrub scrubber) (kept []
 	return kept, scrubbed
 }
 
+// allHeaders returns every header of a response, sorted by name. The transport has bounded their size.
+func allHeaders(resp *http.Response, scrub scrubber) (all []Header) {
+	for _, name := range slices.Sorted(maps.Keys(resp.Header)) {
+		cleanName, _ := scrub.text(name)
+		for _, value := range resp.Header[name] {
+			clean, _ := scrub.text(value)
+			all = append(all, Header{Name: cleanName, Value: clean})
+		}
+	}
+	return all
+}
+
 // keptNames lists the headers to keep. Those matched only by a wildcard come last, so they are the first to be left out.
 // Headers that say how to read the body are always kept, and so is the length in a response to HEAD.
 func keptNames(resp *http.Response, allowed []string) []string {

@@ -32,10 +32,13 @@ type Outcome struct {
 	Status  int
 	Success bool
 	Headers []Header
+	// AllHeaders also has the headers that are not kept, such as Set-Cookie. Use it to check the response, and never
+	// store it or pass it on.
+	AllHeaders []Header
 	// RateLimit comes from all headers, also those that are not kept.
 	RateLimit RateLimit
 	// Body is at most Upstream.MaxResponseBytes, with credentials removed. If the upstream has credentials, the body is
-	// decompressed first and Headers has no Content-Encoding. Otherwise it is exactly as received.
+	// decompressed first and Headers has no Content-Encoding. Otherwise it is exactly as received; see DecodedBody.
 	Body []byte
 	// Truncated means that the body is incomplete. ErrorClass says why.
 	Truncated bool
@@ -52,6 +55,9 @@ type Outcome struct {
 	Err error
 	// ErrorClass is one of the Error constants, or empty if the response is complete.
 	ErrorClass string
+
+	// encoding is the Content-Encoding that Body still has.
+	encoding string
 }
 
 func notSent(class string, err error) Outcome {
@@ -84,13 +90,20 @@ func readResponse(ctx context.Context, up Upstream, r Request, scrub scrubber, r
 	if up.Auth != nil {
 		up.Auth.Responded(resp.StatusCode)
 	}
-	object := storedObject(up, resp)
-	withheld := len(scrub.needles) > 0 && !object && !decodeBody(ctx, resp)
+	outcome.AllHeaders = allHeaders(resp, scrub)
+	scrubsBody := len(scrub.needles) > 0 && !storedObject(up, resp)
+	withheld := false
+	if scrubsBody {
+		withheld = !decodeBody(ctx, resp)
+	} else if r.Decode && outcome.Success {
+		decodeBody(ctx, resp)
+	}
+	outcome.encoding = contentEncoding(resp.Header)
 	length := resp.ContentLength
 	if events := strings.HasPrefix(resp.Header.Get("Content-Type"), "text/event-stream"); r.Sized != nil && (length >= 0 || events) {
 		r.Sized(min(max(length, 0), cmp.Or(up.MaxResponseBytes, defaultMaxResponse)))
 	}
-	if len(scrub.needles) > 0 && !object {
+	if scrubsBody {
 		resp.ContentLength = -1 // scrubbing may change it
 	}
 	outcome.Headers, outcome.Scrubbed = keptHeaders(resp, up.ResponseHeaders, scrub)

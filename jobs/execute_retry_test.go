@@ -1,6 +1,7 @@
 package jobs_test
 
 import (
+	"compress/gzip"
 	"io"
 	"net/http"
 	"strconv"
@@ -168,6 +169,22 @@ func TestE2EGitHubsSecondaryLimitNeedsNoHeader(t *testing.T) {
 	w.run()
 	x := w.awaitRetry(w.approved(call{}).ID)
 	require.Equal(t, time.Minute, x.RetryAt().Sub(x.UpdatedAt))
+}
+
+func TestE2EGitHubsSecondaryLimitMayBeCompressed(t *testing.T) {
+	t.Parallel()
+	w := setup(t, upstreamWith("retry_on: [429], preset: github"), func(s *shape) {
+		s.swap = append(s.swap, `, credentials: {header: Authorization, value: "env:BILLING_TOKEN"}`, "") // with credentials, every body is decoded
+	})
+	w.upstream.answers(func(rw http.ResponseWriter, _ *http.Request) {
+		rw.Header().Set("Content-Encoding", "gzip")
+		rw.WriteHeader(http.StatusForbidden)
+		body := gzip.NewWriter(rw)
+		_, _ = io.WriteString(body, `{"message":"You have exceeded a secondary rate limit."}`)
+		_ = body.Close()
+	})
+	w.run()
+	w.awaitRetry(w.approved(call{}).ID)
 }
 
 func TestLongRetryAfterPausesOtherCallsForAMinute(t *testing.T) {

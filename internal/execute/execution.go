@@ -169,7 +169,7 @@ func (x *execution) send(ctx context.Context) step {
 func (x *execution) record(ctx context.Context) {
 	x.e.LogFailure(ctx, slog.String("ticket_id", x.id), x.call.Upstream.Name, x.got)
 	crashpoint.Hit("execute.answered")
-	x.finish(ctx, x.outcomeOf(x.got), x.got.Verdict)
+	x.finish(ctx, x.outcomeOf(ctx, x.got), x.got.Verdict)
 	crashpoint.Hit("execute.recorded")
 	x.err = awaitStream(x.got)
 }

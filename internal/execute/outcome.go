@@ -32,7 +32,7 @@ func unsendable(got upstream.Result) *approvals.Problem {
 }
 
 // outcomeOf converts the result of a call to the outcome of its attempt.
-func (x *execution) outcomeOf(got upstream.Result) approvals.Outcome {
+func (x *execution) outcomeOf(ctx context.Context, got upstream.Result) approvals.Outcome {
 	failed := func(kind approvals.OutcomeKind, code, detail string) approvals.Outcome {
 		return approvals.Outcome{Kind: kind, Problem: &approvals.Problem{Code: code, Detail: detail}}
 	}
@@ -54,10 +54,11 @@ func (x *execution) outcomeOf(got upstream.Result) approvals.Outcome {
 		},
 		Headers: upstream.Headers(got.Headers), Body: got.Body,
 	}}
-	out.RateLimited, out.RetryAfter = rateLimit(got, x.call.Upstream)
+	response := x.fullResponse(ctx, got)
+	out.RateLimited, out.RetryAfter = rateLimit(got, response.Body, x.call.Upstream)
 	detail := cmp.Or(got.ToolFailure, fmt.Sprintf("the upstream answered %d", got.Status))
 	if got.Success {
-		failure, inconclusive := x.call.Upstream.CheckResponse(x.ticket, *out.Result)
+		failure, inconclusive := x.call.Upstream.CheckResponse(x.ticket, response)
 		out.Success, out.Inconclusive = failure == "", inconclusive
 		detail += ", but " + failure
 	}
@@ -68,6 +69,16 @@ func (x *execution) outcomeOf(got upstream.Result) approvals.Outcome {
 		out.Problem.Detail = "the object changed after the approvers saw it, so the upstream refused the call (412); submit it again"
 	}
 	return out
+}
+
+// fullResponse returns a response as conditions and presets read it, with every header and a decoded body. It is never
+// stored. A shutdown does not stop the decoding, because that would put a known outcome in doubt.
+func (x *execution) fullResponse(ctx context.Context, got upstream.Result) approvals.Result {
+	body, complete := got.DecodedBody(context.WithoutCancel(ctx), x.call.Upstream.MaxResponseBytes)
+	return approvals.Result{
+		ResultSummary: approvals.ResultSummary{Status: got.Status, Truncated: !complete},
+		Headers:       upstream.Headers(got.AllHeaders), Body: body,
+	}
 }
 
 // hexDigest converts an RFC 9530 content digest to hex, the form of all stored digests.

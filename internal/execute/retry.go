@@ -22,8 +22,8 @@ const defaultPause = time.Second
 // out whether the limit still holds.
 const maxPause = time.Minute
 
-// rateLimit reports whether a response counts as a 429, and how long it asks to wait.
-func rateLimit(got upstream.Result, u policy.Upstream) (limited bool, wait time.Duration) {
+// rateLimit reports whether a response counts as a 429, and how long it asks to wait. body is its decoded body.
+func rateLimit(got upstream.Result, body []byte, u policy.Upstream) (limited bool, wait time.Duration) {
 	if got.Success {
 		return false, 0
 	}
@@ -31,7 +31,7 @@ func rateLimit(got upstream.Result, u policy.Upstream) (limited bool, wait time.
 	if got.Status == http.StatusTooManyRequests || limit.Announced && preset.LimitsRateWith(u.Preset, got.Status) {
 		return true, cmp.Or(limit.RetryAfter, limit.Reset)
 	}
-	if wait := preset.RateLimitInBody(u.Preset, got.Status, got.Body); wait > 0 {
+	if wait := preset.RateLimitInBody(u.Preset, got.Status, body); wait > 0 {
 		return true, wait
 	}
 	return false, limit.RetryAfter

@@ -73,7 +73,7 @@ func resultOf(got egress.Outcome, reply message, limit int64) Result {
 	}
 	out := egress.Outcome{
 		Kind: egress.Answered, Status: got.Status, Success: failure == "", Scrubbed: got.Scrubbed, Duration: got.Duration,
-		Headers: []egress.Header{{Name: "Content-Type", Value: "application/json"}},
+		Headers: []egress.Header{{Name: "Content-Type", Value: "application/json"}}, AllHeaders: got.AllHeaders,
 	}
 	if int64(len(body)) > limit {
 		body, out.Truncated = body[:limit], true

@@ -47,7 +47,7 @@ func (s *session) request(ctx context.Context, up egress.Upstream, method string
 func (s *session) read(ctx context.Context, up egress.Upstream, r egress.Request, reader *responseReader, beforeSend func(*http.Request) error) egress.Outcome {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	r.Answer = reader.open(cancel)
+	r.Answer, r.Decode = reader.open(cancel), true
 	got := s.do(ctx, up, r, beforeSend)
 	if got.Stream != nil {
 		_ = got.Stream.Wait() // a body that broke off may still have the whole response

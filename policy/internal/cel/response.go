@@ -2,6 +2,7 @@ package cel
 
 import (
 	"bytes"
+	"slices"
 	"strings"
 	"sync"
 
@@ -14,7 +15,7 @@ import (
 )
 
 const (
-	errResponseCut  = inputError("the response is incomplete, or larger than max_response")
+	errResponseCut  = inputError("the response is incomplete, cannot be decoded, or is larger than max_response")
 	errResponseJSON = inputError("the response is not JSON")
 )
 
@@ -63,7 +64,9 @@ func (q *Input) resolveResponse(name string) (any, bool) {
 	case "response.status":
 		return q.response.Status, true
 	case "response.headers":
-		return q.texts(request.Read(approvals.Call{Headers: q.response.Headers}).Headers()), true
+		// Different values of one header are ambiguous. Joined, they would pass a test such as != "failed".
+		distinct := slices.Compact(slices.Clone(q.response.Headers))
+		return q.texts(request.Read(approvals.Call{Headers: distinct}).Headers()), true
 	case "response.body":
 		return once(&q.response.parsed, q.responseBody), true
 	}
