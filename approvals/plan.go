@@ -76,6 +76,7 @@ type Plan struct {
 	// time applies.
 	Success []StatusRange `json:"success,omitempty"`
 	// SuccessWhen is a condition that a successful response must also meet. If it is "", the upstream's applies.
+	// With several rules, it joins their conditions.
 	SuccessWhen string `json:"success_when,omitempty"`
 	// Sensitive keeps the result out of callbacks, so that every read of it is recorded.
 	Sensitive bool `json:"sensitive,omitempty"`

@@ -247,7 +247,8 @@ func newRuleIndex(rules []ruleDraft) ruleIndex {
 			}
 			entry.callers[name] = true
 		}
-		if r.Budget != nil && (r.Sensitive || r.KeyRequired || r.Justification != nil) {
+		restricts := r.Sensitive || r.KeyRequired || r.Justification != nil || r.Success != nil || r.SuccessWhen != ""
+		if r.Budget != nil && restricts {
 			unlimited := entry
 			unlimited.budget = nil
 			x.strictBudgets = append(x.strictBudgets, unlimited)

@@ -1,6 +1,8 @@
 package policy_test
 
 import (
+	"encoding/json"
+	"strings"
 	"testing"
 	"time"
 
@@ -73,5 +75,92 @@ func TestCheckResponse(t *testing.T) {
 		})
 		require.Equal(t, []bool{c.want != "success", c.want == "inconclusive"}, []bool{failure != "", inconclusive}, "%+v: %s", c, failure)
 		require.NotContains(t, failure, "hidden")
+	}
+}
+
+// planOfRefund plans a call to a path under some rules. The plan is returned as a ticket stores it.
+func planOfRefund(t *testing.T, upstream, path string, rules ...string) (policy.Upstream, approvals.Plan) {
+	t.Helper()
+	config := doubtful(t, "generic", "", rules...)
+	config.Upstreams[0].SuccessWhen = upstream
+	call := approvals.Call{Upstream: config.Upstreams[0].Name, Method: "POST", Path: path}
+	stored, err := json.Marshal(config.Plan(config.Callers[0], "", call, time.Time{}))
+	require.NoError(t, err)
+	var plan approvals.Plan
+	require.NoError(t, json.Unmarshal(stored, &plan))
+	require.NotEqual(t, approvals.ActionDeny, plan.Action, plan.Reason)
+	return config.Upstreams[0], plan
+}
+
+// neededFields lists the fields a, e, u and v of a response that must be true for a success.
+func neededFields(u policy.Upstream, plan approvals.Plan) (out string) {
+	for _, name := range []string{"a", "e", "u", "v"} {
+		body := strings.Replace(`{"a":true,"e":true,"u":true,"v":true}`, name+`":true`, name+`":false`, 1)
+		if failure, _ := u.CheckResponse(approvals.Ticket{Plan: plan}, approvals.Result{Body: []byte(body)}); failure != "" {
+			out += name
+		}
+	}
+	return out
+}
+
+func TestConditionsOfSeveralRules(t *testing.T) {
+	t.Parallel()
+	const (
+		added = "success_when: 'false || response.body.a == true', "
+		exact = "success_when: 'response.body.e == true', "
+		allow = "action: allow"
+	)
+	for _, c := range []struct{ path, first, second, want string }{
+		{"/refunds/", added + needsOne, exact + needsOne, "ae"},
+		{"/refunds/", added + needsOne, allow, "au"},
+		{"/refunds/", needsOne, exact + allow, "e"},
+		{"/refunds/", needsOne, allow, "u"},
+		{"/refunds", added + needsOne, exact + allow, "a"},
+		{"/refunds", "continue: true, " + needsOne, exact + allow, "e"},
+		{"/refunds;v=1", added + allow, exact + allow, "ae"},
+		{"/refunds", added + "budget: {calls: 1, per: 1h}, " + allow, needsOne, "au"},
+	} {
+		u, plan := planOfRefund(t, "response.body.u == true", c.path,
+			"{name: first, match: {path: /refunds}, "+c.first+"}", "{name: second, match: {}, "+c.second+"}")
+		require.Equal(t, c.want, neededFields(u, plan), "%+v", c)
+		u.SuccessWhen = "response.body.v == true"
+		require.Equal(t, strings.ReplaceAll(c.want, "u", "v"), neededFields(u, plan), "after a change of the upstream's: %+v", c)
+		u.SuccessWhen = ""
+		require.Equal(t, strings.ReplaceAll(c.want, "u", ""), neededFields(u, plan), "after its removal: %+v", c)
+	}
+}
+
+// An older process evaluates a plan's condition as it is written.
+func TestJoinedConditionStandsAlone(t *testing.T) {
+	t.Parallel()
+	for upstream, want := range map[string]string{"": "a", "response.body.u == true": "au"} {
+		u, plan := planOfRefund(t, upstream, "/refunds/",
+			"{name: first, match: {path: /refunds}, success_when: 'response.body.a == true', "+needsOne+"}", lastRule)
+		u.SuccessWhen = plan.SuccessWhen
+		require.Equal(t, want, neededFields(u, approvals.Plan{}))
+	}
+}
+
+func TestStatusesOfSeveralRules(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		added, exact string
+		want         []int
+	}{
+		{"", "", []int{200, 202}},
+		{"", "success: [404], ", []int{404}},
+		{"success: [200, 404], ", "", []int{200}},
+		{"success: [202, 4xx], ", "success: [2xx, 404], ", []int{202, 404}},
+		{"success: [404], ", "success: [200], ", nil},
+	} {
+		_, plan := planOfRefund(t, "", "/refunds/",
+			"{name: first, match: {path: /refunds}, "+c.added+needsOne+"}", "{name: second, match: {}, "+c.exact+needsOne+"}")
+		var got []int
+		for _, status := range []int{200, 202, 404, 409} {
+			if plan.Succeeded(status, []approvals.StatusRange{{From: 200, To: 299}}) {
+				got = append(got, status)
+			}
+		}
+		require.Equal(t, c.want, got, "%+v", c)
 	}
 }
