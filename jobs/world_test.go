@@ -245,6 +245,7 @@ func (w *world) halt(r *jobs.Runner) {
 // call is a request to be submitted; plan changes what the rules say of it.
 type call struct {
 	method string
+	path   string // "" for /customers/42
 	body   string
 	quiet  bool // no callback
 	events []approvals.EventType
@@ -267,7 +268,7 @@ func (w *world) request(c call) db.SubmitRequest {
 	require.True(w.tb, ok)
 	s := approvals.Submission{
 		ID: approvals.TicketID(id), Caller: caller.Name, OnBehalfOf: c.behalf, Justification: "for the test",
-		Call: approvals.Call{Upstream: or(c.to, or(w.shape.name, "billing")), Method: or(c.method, "DELETE"), Path: "/customers/42", Body: []byte(c.body)},
+		Call: approvals.Call{Upstream: or(c.to, or(w.shape.name, "billing")), Method: or(c.method, "DELETE"), Path: or(c.path, "/customers/42"), Body: []byte(c.body)},
 	}
 	if c.header.Name != "" {
 		s.Call.Headers = []approvals.Header{c.header}

@@ -27,7 +27,21 @@ func orderLaneName(t approvals.Ticket) string {
 	if !t.Ordered() || t.Target() == "" {
 		return ""
 	}
-	return fmt.Sprintf("%s%x", orderPrefix, sha256.Sum256([]byte(t.Target())))
+	return laneOfTarget(t.Target())
+}
+
+func laneOfTarget(target string) string {
+	return fmt.Sprintf("%s%x", orderPrefix, sha256.Sum256([]byte(target)))
+}
+
+// adoptOlderLane moves the calls that release 0.6.0 has queued for a ticket's URL into the ticket's lane, so that they
+// stay ahead of it. That release names a lane after the URL as it is written.
+func adoptOlderLane(tx *tickets.Tx, t approvals.Ticket) {
+	call := t.Folded().Call
+	older, lane := laneOfTarget(call.Upstream+" "+call.Path+"?"+call.Query), orderLaneName(t)
+	if lane != "" && lane != older {
+		tx.Queue(`UPDATE call_order SET lane = $2 WHERE lane = $1`, older, lane)
+	}
 }
 
 var (
@@ -41,6 +55,7 @@ var (
 func OrderHook(_ context.Context, tx *tickets.Tx, c *tickets.Change) error {
 	switch t := c.Transition.Ticket; {
 	case t.Ordered() && (!t.ApprovedAt.Equal(c.Before.ApprovedAt) || t.AwaitsRetry()):
+		adoptOlderLane(tx, t)
 		tx.AddRow(enterOrder, t.ID, t.Call.Upstream, pg.NullText(orderLaneName(t)), t.ReadyAt(), pg.Null(t.RetryAt()))
 	case !t.Ordered() && c.Before.Ordered():
 		tx.AddRow(leaveOrder, t.ID)
@@ -106,9 +121,10 @@ func yieldsOnlySlot(ctx context.Context, tx pgx.Tx, t approvals.Ticket, lanes []
 }
 
 // TakeUnblocked removes up to n tickets from the queues of their [OrderLane], because no call is ahead of them any more.
-// Enqueue a job for each.
+// Enqueue a job for each. After an upgrade, the two tables can have different names for a ticket's lane.
 func (s *Store) TakeUnblocked(ctx context.Context, n int) ([]string, error) {
 	return pg.QueryIDs(ctx, s.pool, `DELETE FROM lane_waiting WHERE ticket_id IN (
-		SELECT ticket_id FROM (SELECT o.* FROM lane_waiting JOIN call_order o USING (ticket_id, lane) OFFSET 0) me
+		SELECT ticket_id FROM (SELECT o.* FROM lane_waiting w JOIN call_order o USING (ticket_id)
+			WHERE starts_with(w.lane, '`+orderPrefix+`') OFFSET 0) me
 		WHERE NOT `+isBehind("me")+` LIMIT $1) RETURNING ticket_id`, n)
 }
