@@ -17,6 +17,9 @@ const (
 	// TypeConfigLoaded and TypeConfigReloaded name the version that a process began to use, in the field "version".
 	TypeConfigLoaded   = "config.loaded"
 	TypeConfigReloaded = "config.reloaded"
+	// TypeConfigUnloaded says that the process in the field "process" has stopped. If it went silent, another process
+	// writes the event, and "last_seen" has its last heartbeat.
+	TypeConfigUnloaded = "config.unloaded"
 	// TypeConfigRetained lists the versions that retention deleted, in the field "versions".
 	TypeConfigRetained = "config.retained"
 )

@@ -52,6 +52,7 @@ func (s *Source) Run(ctx context.Context) {
 		case n := <-s.notices:
 			s.refreshChanged(ctx, n)
 		case <-s.reloads:
+			s.state.grouped = nil
 			s.tick(ctx)
 		case <-tick.C:
 			if !warm {

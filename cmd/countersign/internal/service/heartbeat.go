@@ -6,6 +6,7 @@ import (
 	"os"
 	"time"
 
+	"countersign/approvals"
 	"countersign/db"
 	"countersign/policy"
 )
@@ -17,20 +18,32 @@ const HeartbeatInterval = db.ProcessSeen / 3
 func (s *Service) runHeartbeat(ctx context.Context) {
 	t := time.NewTicker(HeartbeatInterval)
 	defer t.Stop()
+	poll := time.NewTicker(time.Second)
+	defer poll.Stop()
+	hold := s.Store.Hold()
 	for {
 		select {
 		case <-ctx.Done():
 			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordTimeout)
 			defer cancel()
 			_ = s.Store.SaveKeyUses(ctx) // after an error, the uses of the last seconds are lost
+			if !s.config.versions.written() {
+				return // another process records the stop when the entry has expired
+			}
 			if err := s.Store.ForgetProcess(ctx, s.id); err != nil {
 				s.cfg.Log.DebugContext(ctx, "cannot unregister this process; its entry will expire", slog.Any("error", err))
 			}
 			return
 		case <-t.C:
 		case <-s.heartbeatDue:
+		case <-poll.C: // a new restore stop ends the lost time of the history without waiting for the next heartbeat
+			before := hold
+			hold = s.Store.Hold()
+			if hold == before || hold != approvals.HoldLog {
+				continue
+			}
 		}
-		s.heartbeat(ctx)
+		s.heartbeat(ctx, false)
 	}
 }
 
@@ -64,13 +77,29 @@ func (s *Service) recordUpstreams(ctx context.Context, config *policy.Config) {
 	}
 }
 
-func (s *Service) heartbeat(ctx context.Context) {
+// reportProcess writes this process's heartbeat, and then its queued events. So each version in the history has a
+// heartbeat that tells when its process was last seen.
+func (s *Service) reportProcess(ctx context.Context, starting bool) error {
+	defer s.config.versions.flush(ctx)
+	if !starting {
+		changed, err := s.config.versions.confirm(ctx)
+		if err != nil {
+			return err
+		}
+		if changed {
+			s.people.PolicyChanged() // the database may also have lost the members of groups
+		}
+	}
+	return s.Store.ReportProcess(ctx, db.Process{
+		ID: s.id, Host: thisProcess().Name, PID: os.Getpid(), Version: s.cfg.Version, Works: s.cfg.Workers, Config: s.config.snapshot().Digest,
+	})
+}
+
+func (s *Service) heartbeat(ctx context.Context, starting bool) {
 	s.recordUpstreams(ctx, s.config.snapshot())
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
-	err := s.Store.ReportProcess(ctx, db.Process{
-		ID: s.id, Host: thisProcess().Name, PID: os.Getpid(), Version: s.cfg.Version, Works: s.cfg.Workers, Config: s.config.snapshot().Digest,
-	})
+	err := s.reportProcess(ctx, starting)
 	if err == nil && s.slack != nil && s.slack.socket != nil && s.cfg.Workers {
 		err = s.reportSocket(ctx)
 	}

@@ -65,13 +65,12 @@ func (r *reloader) watch(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
-			r.versions.flush(ctx)
 			return
 		case <-r.hangup:
 			r.reload(ctx, "SIGHUP")
 			tried, last = r.source.read, r.source.read
 		case <-compare.C:
-			r.versions.reclaim(ctx, r.snapshot())
+			r.versions.reclaim(ctx)
 		case <-tick.C:
 			r.versions.flush(ctx)
 			now := r.source.fingerprint()

@@ -158,7 +158,7 @@ func New(ctx context.Context, c Config) (_ *Service, err error) {
 	if err != nil {
 		return nil, err
 	}
-	s.config.versions = &versionRecorder{store: s.Store, key: settingsKey, log: c.Log}
+	s.config.versions = &versionRecorder{store: s.Store, process: s.id, key: settingsKey, log: c.Log}
 	s.config.prepare, s.config.changed, s.config.record = s.recordUpstreams, s.reloaded, s.recordEvent
 	return s, s.buildHandlers(ctx, current)
 }
@@ -294,10 +294,10 @@ func (s *Service) Run(ctx context.Context) error {
 	defer background.Wait()
 	defer stopListening()
 	background.Go(func() { s.Store.Listen(listening) })
-	s.config.versions.loaded(s.config.snapshot(), configFiles(s.cfg.Source.Path))
-	s.config.versions.flush(ctx) // before the first ticket
+	s.config.versions.loaded(ctx, s.config.snapshot(), configFiles(s.cfg.Source.Path))
+	defer s.config.versions.unloaded(ctx) // before the last checkpoint
+	s.heartbeat(ctx, true)                // it records the version before the first ticket
 	background.Go(func() { s.config.watch(listening) })
-	s.heartbeat(ctx)
 	background.Go(func() { s.runHeartbeat(listening) })
 	background.Go(func() { s.watchKeys(listening) })
 	if s.slack != nil {
