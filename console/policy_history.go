@@ -30,25 +30,26 @@ type historyPage struct {
 
 func (v *visit) policyHistory() error {
 	from := v.c.Store.ConfigHistory()
-	loads, err := from.Loads(v.ctx())
+	timeline, err := history.Read(v.ctx(), from)
 	if err != nil {
 		return err
 	}
+	periods := timeline.Changes()
 	if text := v.r.URL.Query().Get("before"); text != "" {
-		before, err := strconv.ParseInt(text, 10, 64)
+		before, err := strconv.Atoi(text) // the number of an entry, from 1
 		if err != nil {
 			return errForm
 		}
-		loads = slices.DeleteFunc(loads, func(l db.ConfigLoad) bool { return l.Sequence >= before })
+		periods = periods[:min(max(before, 1)-1, len(periods))]
 	}
 	var page historyPage
-	for entry, err := range history.Entries(v.ctx(), from, loads) {
+	for entry, err := range history.Entries(v.ctx(), from, periods) {
 		if err != nil {
 			return err
 		}
 		page.Entries = append(page.Entries, entry)
-		if len(page.Entries) == entriesPerPage && len(loads) > entriesPerPage {
-			page.Older = historyPath + "?before=" + strconv.FormatInt(entry.Sequence, 10)
+		if len(page.Entries) == entriesPerPage && len(periods) > entriesPerPage {
+			page.Older = historyPath + "?before=" + strconv.Itoa(len(periods)-entriesPerPage+1)
 			break
 		}
 	}
@@ -60,6 +61,8 @@ type versionPage struct {
 	Version, Revision string
 	// Ticket is the ticket that was submitted under it, or "".
 	Ticket string
+	// Lost is set if a restore lost the time at which the ticket was submitted.
+	Lost bool
 	// Sections is empty if the version is not stored.
 	Sections []versionSection
 }
@@ -83,11 +86,21 @@ func (v *visit) ticketRules() error {
 	if err != nil {
 		return err
 	}
-	version, err := v.c.Store.VersionOfTicket(v.ctx(), t.ID)
+	timeline, err := history.Read(v.ctx(), v.c.Store.ConfigHistory())
 	if err != nil {
 		return err
 	}
-	return v.renderVersion(versionPage{Version: version, Ticket: t.ID})
+	page := versionPage{Ticket: t.ID}
+	if period, found := timeline.At(t.CreatedAt); found && period.Lost() {
+		page.Lost = true
+		return v.renderVersion(page)
+	}
+	recorded, err := v.c.Store.VersionOfTicket(v.ctx(), t.ID)
+	if err != nil {
+		return err
+	}
+	page.Version = timeline.Submitted(recorded, t.CreatedAt)
+	return v.renderVersion(page)
 }
 
 func (v *visit) renderVersion(page versionPage) error {

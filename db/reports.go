@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"countersign/audit"
+	"countersign/db/internal/auditlog"
 	"countersign/db/internal/reports"
 	"countersign/envelope"
 )
@@ -37,6 +38,12 @@ type (
 	ConfigHistory = reports.ConfigHistory
 	// ConfigLoad is [reports.ConfigLoad].
 	ConfigLoad = reports.ConfigLoad
+	// ConfigEvent is [reports.ConfigEvent].
+	ConfigEvent = reports.ConfigEvent
+	// ConfigEventData is [reports.ConfigEventData].
+	ConfigEventData = reports.ConfigEventData
+	// DatabaseState is [auditlog.DatabaseState].
+	DatabaseState = auditlog.DatabaseState
 	// Trail is [reports.Trail].
 	Trail = reports.Trail
 )

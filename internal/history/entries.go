@@ -4,13 +4,14 @@ import (
 	"context"
 	"encoding/json"
 	"iter"
+	"slices"
 
 	"countersign/db"
 )
 
-// Entry is a version that came into force, compared with the one before it.
+// Entry is a version that came into force, compared with the last known one before it, or a time that a restore lost.
 type Entry struct {
-	db.ConfigLoad
+	Period
 	Revision string
 	Changes  []Change
 	// Deleted is set if the version's settings are not stored.
@@ -19,37 +20,46 @@ type Entry struct {
 	Note string
 }
 
-// Entries yields an entry for each load, newest first. loads is the start of [db.ConfigHistory.Loads]. It holds two
-// versions in memory at a time.
-func Entries(ctx context.Context, from db.ConfigHistory, loads []db.ConfigLoad) iter.Seq2[Entry, error] {
+// Entries yields an entry for each period, newest first. periods is the start of [Timeline.Changes].
+func Entries(ctx context.Context, from db.ConfigHistory, periods []Period) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
-		if len(loads) == 0 {
-			return
-		}
-		settings, err := from.Settings(ctx, loads[len(loads)-1].Version)
-		for i := len(loads) - 1; i >= 0; i-- {
-			var previous []byte
-			if err == nil && i > 0 {
-				previous, err = from.Settings(ctx, loads[i-1].Version)
-			}
-			entry := Entry{ConfigLoad: loads[i], Revision: Revision(settings), Deleted: settings == nil}
-			switch {
-			case err != nil:
-			case settings == nil:
-				entry.Note = "The settings of this version were deleted."
-			case i == 0:
-				entry.Note = "The history begins here."
-			case previous == nil:
-				entry.Note = "The version before it was deleted, so the changes are not known."
-			default:
-				entry.Changes, err = Compare(previous, settings)
-			}
+		for i, p := range slices.Backward(periods) {
+			entry, err := readEntry(ctx, from, p, periods[:i])
 			if !yield(entry, err) || err != nil {
 				return
 			}
-			settings = previous
 		}
 	}
+}
+
+func readEntry(ctx context.Context, from db.ConfigHistory, p Period, earlier []Period) (Entry, error) {
+	entry := Entry{Period: p}
+	if p.Lost() {
+		return entry, nil
+	}
+	settings, err := from.Settings(ctx, p.Version)
+	if err != nil {
+		return entry, err
+	}
+	entry.Revision, entry.Deleted = Revision(settings), settings == nil
+	for len(earlier) > 0 && earlier[len(earlier)-1].Lost() {
+		earlier, entry.Note = earlier[:len(earlier)-1], "It is compared with the last version before the lost time."
+	}
+	switch {
+	case settings == nil:
+		entry.Note = "The settings of this version were deleted."
+		return entry, nil
+	case len(earlier) == 0:
+		entry.Note = "The history begins here."
+		return entry, nil
+	}
+	previous, err := from.Settings(ctx, earlier[len(earlier)-1].Version)
+	if previous == nil {
+		entry.Note = "The version before it was deleted, so the changes are not known."
+		return entry, err
+	}
+	entry.Changes, err = Compare(previous, settings)
+	return entry, err
 }
 
 // Revision returns the revision that a version states, or "".

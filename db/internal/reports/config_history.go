@@ -14,8 +14,7 @@ import (
 	"countersign/db/internal/pg"
 )
 
-// ConfigHistory reads the history of the configuration and of Slack user groups. It uses only the audit views, so it also
-// works for [AuditorRole].
+// ConfigHistory reads the history of the configuration and of Slack user groups. It also works for [AuditorRole].
 type ConfigHistory struct{ pool *pgxpool.Pool }
 
 // NewConfigHistory returns a ConfigHistory.
@@ -34,7 +33,7 @@ type ConfigLoad struct {
 	Cause, Host string
 }
 
-// Loads lists when each version came into force, oldest first.
+// Loads lists the rows of audit.config_history, oldest first. They ignore stopped processes and restores; see [ConfigHistory.Events].
 func (h ConfigHistory) Loads(ctx context.Context) ([]ConfigLoad, error) {
 	rows, _ := h.pool.Query(ctx, `SELECT sequence, since, version, cause, coalesce(host, '') FROM audit.config_history ORDER BY sequence`) // CollectRows returns the error
 	loads, err := pgx.CollectRows(rows, pgx.RowToStructByPos[ConfigLoad])

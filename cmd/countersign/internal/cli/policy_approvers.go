@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"time"
 
@@ -37,12 +36,12 @@ func (c policyApproversCmd) Run(env environment) error {
 	if err != nil {
 		return usageError{err}
 	}
-	in, from, loads, err := c.openHistory(env)
+	in, from, timeline, err := c.openHistory(env)
 	if err != nil {
 		return err
 	}
 	defer in.close()
-	report, err := readApprovers(env, from, loads, at)
+	report, err := readApprovers(env, from, timeline, at)
 	if err != nil {
 		return err
 	}
@@ -69,28 +68,48 @@ func (c policyApproversCmd) time(now time.Time) (time.Time, error) {
 // approversReport lists who could approve at a time.
 type approversReport struct {
 	at       time.Time
-	load     db.ConfigLoad
+	period   history.Period
 	revision string
 	rows     []history.Approver
+	// stopped is set if no process is running, so that at is the last time that one did.
+	stopped bool
 	// names shows the people who are not listed.
 	names approvals.Directory
 }
 
-func readApprovers(env environment, from db.ConfigHistory, loads []db.ConfigLoad, at time.Time) (r approversReport, err error) {
-	r.at = env.now()
-	if began := loads[0].Since; !at.IsZero() {
-		r.at, loads = at, slices.DeleteFunc(loads, func(l db.ConfigLoad) bool { return l.Since.After(at) })
-		if len(loads) == 0 {
-			return r, fmt.Errorf("%s is before the history began, at %s. Who could approve then is not known", formatInstant(at), formatInstant(began))
-		}
+// findPeriod sets the period and the time of the report. If at is zero, that is now, or the last time that a process ran.
+func (r *approversReport) findPeriod(timeline history.Timeline, at, now time.Time) error {
+	found := true
+	if at.IsZero() {
+		r.at, r.period = now, timeline.Periods[len(timeline.Periods)-1]
+	} else {
+		r.at = at
+		r.period, found = timeline.At(at)
 	}
-	r.load = loads[len(loads)-1]
-	settings, err := from.Settings(env.ctx, r.load.Version)
+	switch began := timeline.Periods[0].Since; {
+	case !found && at.Before(began):
+		return fmt.Errorf("%s is before the history began, at %s. Who could approve then is not known", formatInstant(at), formatInstant(began))
+	case !found:
+		return fmt.Errorf("no process is known to have run at %s. Ask about a time at which the service ran", formatInstant(at))
+	case r.period.Lost():
+		return fmt.Errorf("who could approve at %s is not known: a restore lost the history from %s %s",
+			formatInstant(r.at), formatInstant(r.period.Since), lostUntil(r.period))
+	case at.IsZero() && !r.period.Until.IsZero():
+		r.at, r.stopped = r.period.Until.Add(-time.Millisecond), true
+	}
+	return nil
+}
+
+func readApprovers(env environment, from db.ConfigHistory, timeline history.Timeline, at time.Time) (r approversReport, err error) {
+	if err := r.findPeriod(timeline, at, env.now()); err != nil {
+		return r, err
+	}
+	settings, err := from.Settings(env.ctx, r.period.Version)
 	if err != nil {
 		return r, err
 	}
 	if settings == nil {
-		return r, fmt.Errorf("version %.12s was in force at %s, but its settings were deleted", r.load.Version, formatInstant(r.at))
+		return r, fmt.Errorf("version %.12s was in force at %s, but its settings were deleted", r.period.Version, formatInstant(r.at))
 	}
 	groups, err := from.GroupMembers(env.ctx, at)
 	if err != nil {
@@ -124,7 +143,10 @@ func (r approversReport) table(p term.Style) string {
 		}
 		rows = append(rows, cells)
 	}
-	head := fmt.Sprintf("At %s, %s was in force, since %s.\n", formatInstant(r.at), versionName(r.load.Version, r.revision), formatInstant(r.load.Since))
+	head := fmt.Sprintf("At %s, %s was in force, since %s.\n", formatInstant(r.at), versionName(r.period.Version, r.revision), formatInstant(r.period.Since))
+	if r.stopped {
+		head = "No process is known to be running. " + head
+	}
 	return head + "No one can approve their own request, or that of a caller they own.\n\n" + term.Columns("", rows, func(row, _ int, text string) string {
 		if row == 0 {
 			return p.Bold(text)
@@ -141,7 +163,7 @@ func (r approversReport) csv() string {
 		for i := range cells {
 			cells[i] = termtext.CSVText(termtext.Escape(cells[i]))
 		}
-		cells = append(cells, termtext.CSVField(formatInstant(r.at)), termtext.CSVField(r.load.Version))
+		cells = append(cells, termtext.CSVField(formatInstant(r.at)), termtext.CSVField(r.period.Version))
 		b.WriteString(strings.Join(cells, ",") + "\r\n")
 	}
 	return b.String()

@@ -17,28 +17,28 @@ import (
 const historyHelp = `The command reads the database, and writes nothing. With --database-url it needs no configuration,
 and an auditor's login is enough.`
 
-// openHistory connects to the database, and returns its history with at least one load. The caller must close in.
-func (f databaseFlags) openHistory(env environment) (in *installation, from db.ConfigHistory, loads []db.ConfigLoad, err error) {
+// openHistory connects to the database, and returns its history with at least one period. The caller must close in.
+func (f databaseFlags) openHistory(env environment) (in *installation, from db.ConfigHistory, timeline history.Timeline, err error) {
 	in, err = f.openOptional(env)
 	if url := cmp.Or(f.Database, env.getenv("DATABASE_URL")); err != nil && url != "" { // an auditor cannot read the secrets
 		in, err = &installation{url: url}, nil
 	}
 	if err != nil {
-		return nil, from, nil, err
+		return nil, from, timeline, err
 	}
 	pool, _, err := openForExport(env, in.url)
 	if err == nil {
 		in.cleanups = append(in.cleanups, pool.Close)
 		from = db.NewConfigHistory(pool)
-		loads, err = from.Loads(env.ctx)
+		timeline, err = history.Read(env.ctx, from)
 	}
-	if err == nil && len(loads) == 0 {
+	if err == nil && len(timeline.Periods) == 0 {
 		err = errors.New("there is no history: it begins when the service first starts with this release. A login in auditor_limits cannot read it")
 	}
 	if err != nil {
 		in.close()
 	}
-	return in, from, loads, err
+	return in, from, timeline, err
 }
 
 type policyHistoryCmd struct {
@@ -55,12 +55,12 @@ change from the version before. A changed secret or key shows only as changed.
 
 // Run prints the history.
 func (c policyHistoryCmd) Run(env environment) error {
-	in, from, loads, err := c.openHistory(env)
+	in, from, timeline, err := c.openHistory(env)
 	if err != nil {
 		return err
 	}
 	defer in.close()
-	for entry, err := range history.Entries(env.ctx, from, loads) {
+	for entry, err := range history.Entries(env.ctx, from, timeline.Changes()) {
 		if err != nil {
 			return err
 		}
@@ -72,6 +72,9 @@ func (c policyHistoryCmd) Run(env environment) error {
 }
 
 func formatEntry(p term.Style, e history.Entry) string {
+	if e.Lost() {
+		return fmt.Sprintf("%s  not known: a restore lost the history %s\n\n", p.Bold(formatInstant(e.Since)), lostUntil(e.Period))
+	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s  %s, by a %s on %s\n", p.Bold(formatInstant(e.Since)), versionName(e.Version, e.Revision), term.Line(e.Cause), term.Line(e.Host))
 	if e.Note != "" {
@@ -81,6 +84,14 @@ func formatEntry(p term.Style, e history.Entry) string {
 		fmt.Fprintf(&b, "  %s: %s\n", term.Line(change.Setting()), term.Line(change.Describe()))
 	}
 	return b.String() + "\n"
+}
+
+// lostUntil says when a lost period ends.
+func lostUntil(p history.Period) string {
+	if p.Until.IsZero() {
+		return "until the service starts again"
+	}
+	return "until " + formatInstant(p.Until)
 }
 
 func versionName(version, revision string) string {
