@@ -14,7 +14,7 @@ linters:
             {pkg: database/sql, desc: the domain knows nothing of storage}]}
         audit-is-pure:
           {list-mode: strict, files: ["**/audit/*.go", "!$test"],
-            allow: [$gostd, countersign/approvals, countersign/internal/concurrency/parallel, golang.org/x/mod, github.com/transparency-dev/formats], deny: [
+            allow: [$gostd, countersign/approvals, countersign/internal/account, countersign/internal/concurrency/parallel, golang.org/x/mod, github.com/transparency-dev/formats], deny: [
             {pkg: net/http, desc: verifying needs no network}, {pkg: database/sql, desc: verifying needs no database}]}
         client-is-light: {list-mode: strict, files: ["**/client/*.go", "!$test"], allow: [$gostd, countersign/audit]}
         health-is-pure:

@@ -305,6 +305,10 @@ paths:
                 method: DELETE
                 path: /customers/42
                 raw_query: force=true
+                query: force=true
+                reason: ""
+                requesters: [ana]
+                approvers: []
                 justification: customer asked for erasure, case 991
                 metadata: {case: "991"}
                 callback: {url: "https://hooks.example.com/countersign", events: [ticket.approved], state: pending}
@@ -363,8 +367,8 @@ paths:
                 it. An endpoint with `message_signature: rfc9421` also gets `Signature-Input` and `Signature`. The submit's
                 W3C `traceparent` is repeated.
 
-                Delivery is at least once and unordered. Use `webhook-id` to drop duplicates, and `version` to drop outdated
-                events.
+                Delivery is at least once and unordered. Use `webhook-id` to drop duplicates. To drop outdated events, compare
+                `version` with that of earlier callbacks, and never with that of a polled ticket, which can be higher.
               parameters:
                 - {$ref: "#/components/parameters/WebhookID"}
                 - {$ref: "#/components/parameters/WebhookTimestamp"}
@@ -1055,10 +1059,11 @@ paths:
       operationId: resolveTicket
       x-access: {people: [operator]}
       tags: [people]
-      summary: Resolve an unknown outcome
+      summary: Record the real outcome of a call
       description: |
-        Changes `outcome_unknown` to `succeeded` or `failed` after an operator has checked the upstream. Only operators may
-        do this (403 `not_operator`), and not if they count as the requester (403 `self_approval`).
+        Changes `outcome_unknown` to `succeeded` or `failed` after an operator has checked the upstream. A ticket that has ended
+        in another state with `may_have_been_made` gets a `finding` instead. Its state and result stay, and no callback is sent.
+        Only operators may do this (403 `not_operator`), and not if they count as the requester (403 `self_approval`).
       security:
         - person: []
       requestBody:
@@ -3567,6 +3572,11 @@ components:
         - state
         - done
         - send_state
+        - may_have_been_made
+        - reason
+        - query
+        - requesters
+        - approvers
         - version
         - caller
         - on_behalf_of
@@ -3607,6 +3617,27 @@ components:
             Whether the call reached the upstream. `not_sent` on a ticket that is `done` is a promise: the call was not sent
             and never will be, so it is safe to submit it again. `sent`: the upstream responded, or an operator found that
             the call succeeded. `unknown`: the call may have been sent. For a run, it says whether the command was started.
+        may_have_been_made:
+          type: boolean
+          description: |
+            True if you must check the upstream before you submit the call again. Either `send_state` is `unknown`, other than
+            because of attempts that are still going on, or the call has failed and may have taken effect, as after a 502.
+        finding:
+          x-go-type: "*Finding"
+          description: What an operator found about a call that ended in doubt. It appears without a new `version`.
+          allOf: [{$ref: "#/components/schemas/Finding"}]
+        reason:
+          type: string
+          description: Why the ticket ended, in the words of the person or caller who ended it, or else as in `error`. Empty if there is no reason.
+        query: {type: string, description: "The query without `?`, with `[redacted]` for each hidden value."}
+        requesters:
+          type: array
+          description: The people who counted as requesters at the submit. These are the caller's owners, and the person it acts for.
+          items: {type: string}
+        approvers:
+          type: array
+          description: The people whose approval counts, also under a standing approval or a run.
+          items: {type: string}
         version: {type: integer, format: int64, minimum: 1, description: "Increases with every event."}
         caller: {type: string, description: "The caller that submitted it."}
         on_behalf_of: {type: string, description: "The person the caller acts for; empty when none was named."}
@@ -3668,7 +3699,7 @@ components:
       allOf:
         - {$ref: "#/components/schemas/TicketSummary"}
         - type: object
-          required: [stage, waiting_for, question, decisions, break_glass, notification, evidence, may_have_been_made, on_hold]
+          required: [stage, waiting_for, question, decisions, break_glass, notification, evidence, on_hold]
           properties:
             stage:
               x-go-type: "*StageProgress"
@@ -3700,11 +3731,6 @@ components:
             call: {$ref: "#/components/schemas/ShownCall"}
             grant: {$ref: "#/components/schemas/Grant"}
             grant_offer: {$ref: "#/components/schemas/GrantOffer"}
-            may_have_been_made:
-              type: boolean
-              description: |
-                True if you must check the upstream before you submit the call again. Either `send_state` is `unknown`, other than
-                because of attempts that are still going on, or the call has failed and may have taken effect, as after a 502.
             waiting: {$ref: "#/components/schemas/CallWait"}
             on_hold:
               type: string
@@ -3714,6 +3740,19 @@ components:
                 calls. `log_held`: the audit log contradicts a published checkpoint, and an operator must investigate.
                 `log_unseen`: the database restarted, and the process that signs the log has not checked it yet, which takes
                 seconds. Otherwise empty.
+    Finding:
+      type: object
+      required: [outcome, reason, person, at]
+      properties:
+        outcome:
+          type: string
+          enum: [succeeded, failed]
+          description: "`succeeded` if the call took effect, and `failed` if it did not."
+          x-go-type: approvals.State
+          x-go-type-import: {path: countersign/approvals}
+        reason: {type: string, description: "How the operator knows."}
+        person: {type: string}
+        at: {$ref: "#/components/schemas/Time"}
     CallWait:
       type: object
       description: Why an approved call waits for its first or its next attempt. It can change without a new `version`.
@@ -4160,6 +4199,7 @@ components:
         upstream: {type: string, description: "The upstream of the ticket's call."}
         method: {type: string}
         path: {type: string}
+        query: {type: string, description: "The call's query, with `[redacted]` for each hidden value."}
         justification: {type: string}
         data:
           type: object
@@ -4304,7 +4344,10 @@ components:
             question: {$ref: "#/components/schemas/Question"}
             reason:
               type: string
-              description: Why a ticket was denied, resolved, escalated, stalled, reopened or tightened.
+              description: In a final event, as in the ticket. Otherwise, why the ticket was escalated, stalled, reopened or tightened.
+            query: {type: string, description: "As in the ticket. Only a final event of a call with a query has it."}
+            requesters: {type: array, items: {type: string}, description: "As in the ticket. Only a final event has it."}
+            approvers: {type: array, items: {type: string}, description: "As in the ticket. Only a final event has it."}
             superseded_by:
               type: string
               description: The ticket that replaced this cancelled one.

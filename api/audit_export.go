@@ -225,6 +225,7 @@ var columns = []struct {
 	{"justification", func(e AuditEvent) string { return e.Justification }},
 	{"data", func(e AuditEvent) string { return string(e.Data) }},
 	{"hash", func(e AuditEvent) string { return e.Hash }},
+	{"query", func(e AuditEvent) string { return e.Query }},
 }
 
 func csvHead() string {

@@ -121,7 +121,7 @@ func auditFilter(p ListAuditEventsParams, export bool) (db.AuditFilter, error) {
 func renderAuditEvent(e db.AuditEvent) (AuditEvent, error) {
 	out := AuditEvent{
 		At: Timestamp{e.At}, Stream: e.Stream, Sequence: e.Seq, Type: e.Type, Actor: actorOf(e.Actor), State: string(e.State),
-		Caller: e.Caller, Upstream: e.Upstream, Method: e.Method, Path: e.Path, Justification: e.Justification,
+		Caller: e.Caller, Upstream: e.Upstream, Method: e.Method, Path: e.Path, Query: e.Query, Justification: e.Justification,
 		Data: e.Data, Hash: hex.EncodeToString(e.Hash),
 	}
 	if !e.OfTicket() {

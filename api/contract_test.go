@@ -307,6 +307,7 @@ func TestTicketHasExactlyTheDocumentedFields(t *testing.T) {
 	delete(want, "waiting") // only while an approved call waits
 	delete(want, "names")   // only with people who are not listed
 	delete(want, "requester_proved")
+	delete(want, "finding")
 	id := b.submit(t, deletion).id(t)
 	fields := func(r reply) map[string]bool {
 		got := make(map[string]bool)

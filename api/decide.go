@@ -93,7 +93,7 @@ func keepIfMatch(next echo.HandlerFunc) echo.HandlerFunc {
 	}
 }
 
-// ResolveTicket records the real outcome of an outcome_unknown ticket, as an operator found it.
+// ResolveTicket records the real outcome of a call that is in doubt, as an operator found it.
 func (o operations) ResolveTicket(ctx context.Context, r ResolveTicketRequestObject) (ResolveTicketResponseObject, error) {
 	x := exchange.Of(ctx)
 	outcome := approvals.State(r.Body.Outcome)

@@ -179,6 +179,9 @@ type AuditEvent struct {
 	Method        string `json:"method,omitempty"`
 	Path          string `json:"path,omitempty"`
 
+	// Query The call's query, with `[redacted]` for each hidden value.
+	Query string `json:"query,omitempty"`
+
 	// Sequence The event's number in its stream, from 1 and without gaps. 0 for events that predate numbering.
 	Sequence int64 `json:"sequence"`
 
@@ -860,6 +863,21 @@ type ExplanationStep struct {
 	Matched bool   `json:"matched"`
 	Rule    string `json:"rule"`
 	Why     string `json:"why"`
+}
+
+// Finding defines model for Finding.
+type Finding struct {
+	// At RFC 3339 in UTC with milliseconds.
+	//
+	// Examples: 2026-03-02T09:00:00.000Z
+	At Time `json:"at"`
+
+	// Outcome `succeeded` if the call took effect, and `failed` if it did not.
+	Outcome approvals.State `json:"outcome"`
+	Person  string          `json:"person"`
+
+	// Reason How the operator knows.
+	Reason string `json:"reason"`
 }
 
 // GlassBroken The approval that bypassed the stages.
@@ -1595,7 +1613,10 @@ type TicketSummary struct {
 	//
 	// Examples: 2026-03-02T09:00:00.000Z
 	ApprovedAt NullableTime `json:"approved_at"`
-	Callback   Callback     `json:"callback"`
+
+	// Approvers The people whose approval counts, also under a standing approval or a run.
+	Approvers []string `json:"approvers"`
+	Callback  Callback `json:"callback"`
 
 	// Caller The caller that submitted it.
 	Caller string `json:"caller"`
@@ -1634,6 +1655,9 @@ type TicketSummary struct {
 	// Examples: 2026-03-02T09:00:00.000Z
 	ExpiresAt Time `json:"expires_at"`
 
+	// Finding What an operator found about a call that ended in doubt. It appears without a new `version`.
+	Finding *Finding `json:"finding,omitempty"`
+
 	// Fingerprint The short form of the digest that approvers see.
 	Fingerprint string `json:"fingerprint"`
 
@@ -1650,9 +1674,13 @@ type TicketSummary struct {
 	Justification string `json:"justification"`
 
 	// Links Absolute URLs.
-	Links    Links             `json:"links"`
-	Metadata map[string]string `json:"metadata"`
-	Method   string            `json:"method"`
+	Links Links `json:"links"`
+
+	// MayHaveBeenMade True if you must check the upstream before you submit the call again. Either `send_state` is `unknown`, other than
+	// because of attempts that are still going on, or the call has failed and may have taken effect, as after a 502.
+	MayHaveBeenMade bool              `json:"may_have_been_made"`
+	Metadata        map[string]string `json:"metadata"`
+	Method          string            `json:"method"`
 
 	// Names Names to show for the people on this ticket who are stored under a Slack account, such as `slack:U0123ABCD`.
 	Names map[string]string `json:"names,omitempty"`
@@ -1666,11 +1694,20 @@ type TicketSummary struct {
 	OnBehalfOf string `json:"on_behalf_of"`
 	Path       string `json:"path"`
 
+	// Query The query without `?`, with `[redacted]` for each hidden value.
+	Query string `json:"query"`
+
 	// RawQuery The query exactly as it is sent, without `?`.
 	RawQuery string `json:"raw_query"`
 
+	// Reason Why the ticket ended, in the words of the person or caller who ended it, or else as in `error`. Empty if there is no reason.
+	Reason string `json:"reason"`
+
 	// RequesterProved Whether the caller's token named that person. Absent if the caller only stated it.
 	RequesterProved bool `json:"requester_proved,omitempty"`
+
+	// Requesters The people who counted as requesters at the submit. These are the caller's owners, and the person it acts for.
+	Requesters []string `json:"requesters"`
 
 	// Rule The matching rule, or empty if none matched.
 	Rule string `json:"rule"`
@@ -2108,7 +2145,7 @@ type ServerInterface interface {
 	// GetTicketReceipt Read the receipt of a call that was sent
 	// (GET /v1/tickets/{id}/receipt)
 	GetTicketReceipt(ctx echo.Context, id TicketID) error
-	// ResolveTicket Resolve an unknown outcome
+	// ResolveTicket Record the real outcome of a call
 	// (POST /v1/tickets/{id}/resolve)
 	ResolveTicket(ctx echo.Context, id TicketID) error
 	// GetTicketResult Read the upstream's response
@@ -4676,7 +4713,7 @@ type StrictServerInterface interface {
 	// GetTicketReceipt Read the receipt of a call that was sent
 	// (GET /v1/tickets/{id}/receipt)
 	GetTicketReceipt(ctx context.Context, request GetTicketReceiptRequestObject) (GetTicketReceiptResponseObject, error)
-	// ResolveTicket Resolve an unknown outcome
+	// ResolveTicket Record the real outcome of a call
 	// (POST /v1/tickets/{id}/resolve)
 	ResolveTicket(ctx context.Context, request ResolveTicketRequestObject) (ResolveTicketResponseObject, error)
 	// GetTicketResult Read the upstream's response

@@ -8,6 +8,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/account"
+	"countersign/internal/facts"
 	"countersign/internal/slack/render"
 	"countersign/internal/web/problem"
 	"countersign/internal/web/ticketlist"
@@ -36,8 +37,6 @@ type liveFields struct {
 	// Evidence lets a caller detect later changes to the audit log.
 	Evidence Evidence   `json:"evidence"`
 	Call     *ShownCall `json:"call,omitempty"`
-	// MayHaveBeenMade is [approvals.Ticket.InDoubt].
-	MayHaveBeenMade bool `json:"may_have_been_made"`
 	// OnHold is why an approved call is not being sent.
 	OnHold approvals.Hold `json:"on_hold"`
 	// Waiting says why an approved call waits.
@@ -61,9 +60,7 @@ func shownCall(t approvals.Ticket) *ShownCall {
 }
 
 func (s *Server) renderLive(t approvals.Ticket, n Notification) liveFields {
-	return liveFields{
-		Notification: n, Evidence: s.store.Evidence(t), MayHaveBeenMade: t.InDoubt(s.store.SetBack()), OnHold: t.OnHold(s.store.Hold()),
-	}
+	return liveFields{Notification: n, Evidence: s.store.Evidence(t), OnHold: t.OnHold(s.store.Hold())}
 }
 
 // renderWaiting says why an approved call waits, or returns nil.
@@ -104,8 +101,10 @@ func (s *Server) summary(t approvals.Ticket) TicketSummary {
 	if config := s.policy(); config != nil {
 		dir = config.Directory()
 	}
+	f := facts.Of(t, dir, s.store.SetBack())
 	return TicketSummary{
-		ID: t.ID, State: t.State, Done: t.Done(), SendState: t.SendState(s.store.SetBack()), Version: t.Version,
+		ID: t.ID, State: f.State, Done: t.Done(), SendState: f.SendState, MayHaveBeenMade: f.MayHaveBeenMade, Version: t.Version,
+		Reason: f.Reason, Query: f.Query, Requesters: f.Requesters, Approvers: f.Approvers, Finding: finding(t.Finding),
 		Caller: t.Caller, OnBehalfOf: t.OnBehalfOf, RequesterProved: t.Plan.RequesterProof != nil, Names: namesOn(t, dir),
 		Upstream: t.Call.Upstream, Method: t.Call.Method, Path: t.Call.Path, RawQuery: t.Call.Query,
 		Justification: t.Justification, Metadata: orEmptyMap(t.Metadata), Callback: callback(t),
@@ -125,7 +124,10 @@ func (s *Server) summary(t approvals.Ticket) TicketSummary {
 
 // namesOn returns the names to show for the people on a ticket and some more, where they differ from the stored ones.
 func namesOn(t approvals.Ticket, dir approvals.Directory, more ...string) (names map[string]string) {
-	people := append([]string{t.OnBehalfOf}, more...)
+	people := slices.Concat([]string{t.OnBehalfOf}, t.Requesters(), more)
+	if t.Finding != nil {
+		people = append(people, t.Finding.By.Name)
+	}
 	for _, d := range slices.Concat(t.Decisions, ticketlist.Decisions(t)) {
 		people = append(people, d.Person, d.For)
 	}
@@ -141,6 +143,13 @@ func namesOn(t approvals.Ticket, dir approvals.Directory, more ...string) (names
 		}
 	}
 	return names
+}
+
+func finding(f *approvals.Finding) *Finding {
+	if f == nil {
+		return nil
+	}
+	return &Finding{Outcome: f.Outcome, Reason: f.Reason, Person: f.By.Name, At: Timestamp{f.At}}
 }
 
 func stalled(s *approvals.Stall, dir approvals.Directory) *Stall {

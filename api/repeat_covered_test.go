@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
@@ -127,4 +128,30 @@ func TestE2ERunReplacesAWaitingCardOnlyIfItSendsTheCall(t *testing.T) {
 		require.True(t, w.a.stored(t, card.ID).Done())
 		require.Equal(t, 1, w.sent(path))
 	}
+}
+
+func TestE2ENoTicketTakesOverACallThatARestoreHasPutInDoubt(t *testing.T) {
+	t.Parallel()
+	w := setupOnRepeat(t, "rules:\n", "runs: [{name: deploy, callers: [payroll], covers: [change], max_calls: 20, stages: "+
+		`[{name: peer, need: [{from: [bo], approvals: 1}], notify: {channel: "#c"}}]}]`+"\nrules:\n")
+	doubted := askOnce(t, w.a, "/proxy/api/doubted", "Idempotency-Key", "order-1")
+	super, err := pgx.Connect(t.Context(), w.pool.Config().ConnString())
+	require.NoError(t, err)
+	defer func() { _ = super.Close(t.Context()) }()
+	_, err = super.Exec(t.Context(), `INSERT INTO audit_status (part, held_since) VALUES ('signer', clock_timestamp())
+		ON CONFLICT (part) DO UPDATE SET held_since = excluded.held_since`)
+	require.NoError(t, err)
+	eventually(t, "the processes to know of the restore", func() bool { return !w.a.store.SetBack().IsZero() && !w.b.store.SetBack().IsZero() })
+	_, key := w.a.startedRun(t, w.a.key, "deploy")
+
+	inRun := []string{"Idempotency-Key", "order-1", "Authorization", "Bearer " + key, "Prefer", "wait=0"}
+	for _, headers := range [][]string{inRun, {"Countersign-Supersedes", doubted, "Prefer", "wait=0"}} {
+		r := w.b.send(t, "POST", "/proxy/api/doubted", "amount=5", headers...)
+		require.Contains(t, string(r.raw), "no other ticket can replace it")
+		require.Equal(t, approvals.Pending, w.a.stored(t, doubted).State)
+	}
+
+	w.cancel(t, doubted)
+	require.Equal(t, doubted, requireOurs(t, w.b.send(t, "POST", "/proxy/api/doubted", "amount=5", inRun...), approvals.Cancelled), "it keeps its key")
+	require.Zero(t, w.sent("/doubted"))
 }

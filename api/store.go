@@ -12,6 +12,7 @@ import (
 	"countersign/internal/call/repeat"
 	"countersign/internal/gate"
 	"countersign/internal/web/ticketlist"
+	"countersign/policy"
 )
 
 // Store is the part of [db.Store] that the first release of the API used. The methods are documented there. With a
@@ -93,6 +94,7 @@ var _ store = (*db.Store)(nil)
 type laterStore interface {
 	gate.JoinStore
 	ticketlist.Store
+	Destination(t approvals.Ticket, current policy.Upstream) policy.Destination
 	Delay(ctx context.Context, t approvals.Ticket) (approvals.Delay, error)
 	NoteKeyUse(hash [32]byte, at time.Time)
 	BudgetsUsed(ctx context.Context, caller string, plans []approvals.Plan) (map[string]string, error)
@@ -125,6 +127,11 @@ func (releasedStore) Collect(context.Context, string, time.Time) error { return 
 // Delay knows only of halts and restore stops.
 func (s releasedStore) Delay(_ context.Context, t approvals.Ticket) (approvals.Delay, error) {
 	return approvals.Delay(t.OnHold(s.Hold())), nil
+}
+
+// Destination has no address, which the API does not show.
+func (s releasedStore) Destination(t approvals.Ticket, current policy.Upstream) policy.Destination {
+	return policy.Destination{Unconfirmed: s.Moved(t, current.Digest)}
 }
 
 // NoteKeyUse does nothing, so that keys still work.

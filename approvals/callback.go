@@ -2,6 +2,7 @@ package approvals
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/base64"
 	"encoding/json"
 	"slices"
@@ -59,11 +60,15 @@ type callbackData struct {
 	Reason       string            `json:"reason,omitempty"`
 	SupersededBy string            `json:"superseded_by,omitempty"`
 	// MayHaveBeenMade is set in a final event; see [Ticket.InDoubt].
-	MayHaveBeenMade bool        `json:"may_have_been_made,omitempty"`
-	ExitStatus      *int        `json:"exit_status,omitempty"`
-	Result          *ResultBody `json:"result"`
-	ResultOmitted   *string     `json:"result_omitted"`
-	Evidence        Evidence    `json:"evidence"`
+	MayHaveBeenMade bool `json:"may_have_been_made,omitempty"`
+	// Only a final event has Query, Requesters and Approvers; see [Facts].
+	Query         string      `json:"query,omitempty"`
+	Requesters    []string    `json:"requesters,omitzero"`
+	Approvers     []string    `json:"approvers,omitzero"`
+	ExitStatus    *int        `json:"exit_status,omitempty"`
+	Result        *ResultBody `json:"result"`
+	ResultOmitted *string     `json:"result_omitted"`
+	Evidence      Evidence    `json:"evidence"`
 }
 
 // numberedQuestion is a question with the number by which an answer names it.
@@ -160,13 +165,22 @@ func CallbackPayload(t Ticket, e Event, r *Result, base string, evidence Evidenc
 
 // CallbackPayload is [CallbackPayload] for a database that may have been restored; see [Ticket.MayHaveBeenMade].
 func (t Ticket) CallbackPayload(e Event, r *Result, base string, evidence Evidence, setBack time.Time) ([]byte, error) {
+	return t.CallbackWithFacts(e, r, base, evidence, Facts{SendState: t.SendState(setBack), MayHaveBeenMade: t.InDoubt(setBack)})
+}
+
+// CallbackWithFacts is [CallbackPayload] with the facts of t, which a final event carries.
+func (t Ticket) CallbackWithFacts(e Event, r *Result, base string, evidence Evidence, facts Facts) ([]byte, error) {
 	data := callbackData{
 		TicketID: t.ID, Caller: t.Caller, State: e.State, Done: e.State.Final(), Sequence: e.Seq, Version: e.Seq,
 		Metadata: t.Metadata, Links: Links(t.ID, base), Error: e.Data.Problem,
 		Reason: reasonOf(e), SupersededBy: e.Data.SupersededBy, ExitStatus: e.Data.ExitStatus, Evidence: evidence,
-		SendState: t.SendState(setBack),
+		SendState: facts.SendState,
 	}
-	data.MayHaveBeenMade = data.Done && t.InDoubt(setBack)
+	if data.Done {
+		data.MayHaveBeenMade, data.Reason = facts.MayHaveBeenMade, cmp.Or(facts.Reason, data.Reason)
+		data.Requesters, data.Approvers = facts.Requesters, facts.Approvers
+		data.Query = facts.Query
+	}
 	if q := e.Data.Question; q != nil {
 		data.Question = &numberedQuestion{Question: *q, Number: t.Questions}
 	}

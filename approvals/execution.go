@@ -260,10 +260,7 @@ func (t Ticket) resultSummary(r *Result) *ResultSummary {
 // Resolve records the outcome that an operator found for an outcome_unknown ticket. reason says how they know and must
 // not be empty. It returns CodeConflict in any other state.
 func (t Ticket) Resolve(actor Actor, succeeded bool, reason string, now time.Time) (Transition, error) {
-	if reason == "" {
-		return Transition{}, refuse(CodeInvalid, "the reason is empty")
-	}
-	if err := checkChars("the reason", reason, MaxComment); err != nil {
+	if err := checkResolution(reason); err != nil {
 		return Transition{}, err
 	}
 	if t.State != OutcomeUnknown {

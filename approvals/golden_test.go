@@ -449,7 +449,7 @@ func TestVerbsUseEveryEventTypeAndEffect(t *testing.T) {
 	require.Len(t, effects, 9, "Notify, UpdateCard, RemindAt, EscalateAt, ExpireAt, ReleaseAt, FetchPreview, Execute, Deliver")
 }
 
-// A new verb must be added to the table.
+// A new verb must be added to the table. A finding is the exception, because it does not change the ticket.
 func TestTableHasEveryVerb(t *testing.T) {
 	t.Parallel()
 	in := map[string]bool{}
@@ -464,7 +464,7 @@ func TestTableHasEveryVerb(t *testing.T) {
 		m := typ.Method(i)
 		if m.Type.NumOut() == 2 && m.Type.Out(0) == reflect.TypeFor[approvals.Transition]() {
 			verbs++
-			require.True(t, in[m.Name], "%s is not in the table", m.Name)
+			require.True(t, in[m.Name] || m.Name == "RecordFinding", "%s is not in the table", m.Name)
 		}
 	}
 	require.Greater(t, verbs, 15)

@@ -100,6 +100,8 @@ type Plan struct {
 	Addition *Addition `json:"-"`
 	// References are the parts of the justification that the rules link to. No one has checked them.
 	References []Reference `json:"references,omitempty"`
+	// Report has the values that the rule copies from the call into the record, by name. Each is a string, a bool or nil.
+	Report map[string]any `json:"report,omitempty"`
 	// Refusal is why no ticket may be opened under this plan, or "". It is never stored.
 	Refusal string `json:"-"`
 }

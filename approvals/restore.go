@@ -84,12 +84,16 @@ func (t Ticket) MayHaveBeenMade(setBack time.Time) bool {
 
 // AfterRestore corrects the result of any verb on t, so that it does not deny the effect of a call that may have been sent
 // before the restore at setBack. A call that was approved in the backup becomes outcome_unknown instead, as in
-// [Ticket.Doubt]. Any other ticket ends as the verb says, with a warning in its problem.
+// [Ticket.Doubt]. Any other ticket ends as the verb says, with a warning in its problem. But no other ticket may
+// supersede it, because that one would have no warning.
 func (t Ticket) AfterRestore(tr Transition, refusal error, setBack, now time.Time) (Transition, error) {
 	ended := tr.Ticket
 	deniesEffect := slices.Contains([]State{Denied, Expired, Cancelled, Failed}, ended.State)
 	if t.Done() || !deniesEffect || !t.MayHaveBeenMade(setBack) {
 		return tr, refusal
+	}
+	if ended.SupersededBy != "" {
+		return Transition{}, t.NotReplaceable()
 	}
 	if doubted, err := t.Doubt(setBack, now); doubted.Ticket.State == OutcomeUnknown {
 		return doubted, err
@@ -109,6 +113,12 @@ func (t Ticket) AfterRestore(tr Transition, refusal error, setBack, now time.Tim
 		tr.Ticket = tr.Ticket.applyEnding(*e)
 	}
 	return tr, refusal
+}
+
+// NotReplaceable returns the refusal to let another ticket take the place of one that [Ticket.MayHaveBeenMade].
+func (t Ticket) NotReplaceable() error {
+	return refuse(CodeConflict, "the call of ticket %s may already have been sent, because the database was restored to an earlier state, "+
+		"so no other ticket can replace it. Check the upstream, cancel that ticket, and submit a new call if one is still needed", t.ID)
 }
 
 // restoreSendIntent records a send intent again, after a restore has lost the original.

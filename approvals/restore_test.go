@@ -90,10 +90,9 @@ func TestTicketFromBeforeARestoreNeverEndsAsUnsent(t *testing.T) {
 	t.Parallel()
 	since, now := after(2*time.Minute), after(3*time.Minute)
 	for name, verb := range map[string]func(approvals.Ticket) (approvals.Transition, error){
-		"cancel":    func(tk approvals.Ticket) (approvals.Transition, error) { return tk.Cancel(client(), "", now) },
-		"supersede": func(tk approvals.Ticket) (approvals.Transition, error) { return tk.Supersede(client(), "another", now) },
-		"expire":    func(tk approvals.Ticket) (approvals.Transition, error) { return tk.Expire(after(1000 * time.Hour)) },
-		"strand":    func(tk approvals.Ticket) (approvals.Transition, error) { return tk.EndStranded(now) },
+		"cancel": func(tk approvals.Ticket) (approvals.Transition, error) { return tk.Cancel(client(), "", now) },
+		"expire": func(tk approvals.Ticket) (approvals.Transition, error) { return tk.Expire(after(1000 * time.Hour)) },
+		"strand": func(tk approvals.Ticket) (approvals.Transition, error) { return tk.EndStranded(now) },
 	} {
 		open := submit(t, twoStages(), office())
 		plain, err := verb(open)
@@ -122,4 +121,16 @@ func TestTicketFromBeforeARestoreNeverEndsAsUnsent(t *testing.T) {
 		tr, _ = due.AfterRestore(plain, nil, since, now)
 		require.Equal(t, plain, tr, "%s: a call that was not due cannot have been sent", name)
 	}
+}
+
+func TestTicketFromBeforeARestoreCannotBeSuperseded(t *testing.T) {
+	t.Parallel()
+	open, now := submit(t, twoStages(), office()), after(3*time.Minute)
+	plain, err := open.Supersede(client(), "another", now)
+	require.NoError(t, err)
+	_, err = open.AfterRestore(plain, nil, after(2*time.Minute), now)
+	require.Equal(t, approvals.CodeConflict, approvals.ErrorCode(err))
+	require.ErrorContains(t, err, "no other ticket can replace it")
+	_, err = open.AfterRestore(plain, nil, start.Add(-time.Minute), now)
+	require.NoError(t, err, "the ticket was submitted after the restore")
 }

@@ -33,9 +33,9 @@ func (t Ticket) Shred(actor Actor, reason string, now time.Time) (Transition, er
 }
 
 func (t Ticket) applyShredded(e Event) Ticket {
-	uncounted := t.Uncounted
+	uncounted, finding := t.Uncounted, t.Finding
 	t = t.Folded()
-	t.ShreddedAt, t.Uncounted = e.At, uncounted
+	t.ShreddedAt, t.Uncounted, t.Finding = e.At, uncounted, finding
 	if t.CallbackState == CallbackPending {
 		t.CallbackState = CallbackExhausted
 	}

@@ -27,9 +27,11 @@ type Ticket struct {
 	Preview       *Preview
 	PreviewDigest string
 	// Plan is the plan frozen at submit, plus what escalation tiers, absences and stricter policies have added since.
-	Plan      Plan
-	CreatedAt time.Time
-	ExpiresAt time.Time
+	Plan Plan
+	// ExcludedLater are those of Plan.Excluded whom a stricter policy added after the submit.
+	ExcludedLater []string
+	CreatedAt     time.Time
+	ExpiresAt     time.Time
 	// NotBefore is the earliest time to send the call. Zero means at once.
 	NotBefore time.Time
 	// Supersedes is the ticket that this one replaced. SupersededBy is the ticket that replaced this one.
@@ -80,6 +82,8 @@ type Ticket struct {
 	Problem *Problem
 	// Ending is set if the ticket was cancelled, also too late, or resolved by an operator.
 	Ending *Ending
+	// Finding is set if an operator has checked a call that ended in doubt. The store sets it from a service event.
+	Finding *Finding
 	// Uncounted holds the positions in Decisions, from 1, of approvals that stopped counting without a recorded lapse.
 	// The store sets it for final tickets of releases before 0.4.0, from the tallies in their events.
 	Uncounted []int
@@ -103,9 +107,11 @@ type Transition struct {
 	// Result is the upstream's response, to store with the ticket. It is nil if the ticket ends with the stored response of
 	// an earlier attempt.
 	Result *Result
+	// Finding is the result of [Ticket.RecordFinding], to store as a service event. Such a transition has no events.
+	Finding *Finding
 }
 
-// Empty reports whether there is nothing to commit.
+// Empty reports whether the transition has no events, and so leaves the ticket as it is.
 func (tr Transition) Empty() bool { return len(tr.Events) == 0 }
 
 // Then combines two transitions. next must start from the ticket that this transition produces.
@@ -297,6 +303,9 @@ func (t Ticket) applyTightened(e Event) Ticket {
 func (t Ticket) amended(a Amendment) Ticket {
 	t.Plan.Stages = append(slices.Clone(t.Plan.Stages), a.Stages...)
 	t.Plan.Round, t.Plan.Roster, t.Plan.Delegates = a.Round, a.Roster, a.Delegates
+	if later := without(a.Excluded, t.Requesters()); len(later) > 0 {
+		t.ExcludedLater = later
+	}
 	t.Plan.Excluded, t.Plan.Redact = a.Excluded, a.Redact
 	t.Plan.Distinct, t.Plan.BreakGlass = a.Distinct, a.BreakGlass
 	t.Plan.Live, t.Plan.Confirm = a.Live, a.Confirm
@@ -334,10 +343,10 @@ func (t Ticket) refused(actor Actor, tried string, why *Error, now time.Time) (T
 }
 
 // Folded returns the ticket without the fields that its events do not contain: header and body bytes, the summary, the
-// preview, the key, the head hash and Uncounted. The result equals the [Replay] of its events.
+// preview, the key, the head hash, Uncounted and Finding. The result equals the [Replay] of its events.
 func (t Ticket) Folded() Ticket {
 	t.Call.Headers, t.Call.Body, t.Call.Key, t.Head = nil, nil, Key{}, [32]byte{}
-	t.Summary, t.Preview, t.Uncounted = nil, nil, nil
+	t.Summary, t.Preview, t.Uncounted, t.Finding = nil, nil, nil, nil
 	if t.Call.RecordedQuery != "" {
 		t.Call.Query, t.Call.RecordedQuery = t.Call.RecordedQuery, ""
 	}

@@ -84,6 +84,8 @@ type Manifest struct {
 	// HistoryViews is set if they include audit.config_history, audit.config_versions and audit.group_history. A selection
 	// leaves their rows out.
 	HistoryViews bool `json:"history_views,omitempty"`
+	// CallsView is set if they include audit.calls.
+	CallsView bool `json:"calls_view,omitempty"`
 	// Allowances is set if the bundle holds the stored state of grants and budgets.
 	Allowances bool `json:"allowances,omitempty"`
 }

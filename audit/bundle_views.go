@@ -14,6 +14,7 @@ const viewsVersion = 1
 // The views in schema audit.
 const (
 	ticketsView    = "tickets"
+	callsView      = "calls"
 	outcomesView   = "outcomes"
 	decisionsView  = "decisions"
 	approvalsView  = "approvals"
@@ -31,7 +32,7 @@ const (
 
 var viewNames = []string{
 	ticketsView, outcomesView, decisionsView, approvalsView, executionsView, deliveriesView, timelineView, loadView, accessView, peopleView,
-	configHistoryView, configVersionsView, groupHistoryView,
+	configHistoryView, configVersionsView, groupHistoryView, callsView,
 }
 
 // viewPart is the directory of a bundle that holds the rows of a view.
@@ -60,6 +61,7 @@ type BundleViewRow struct {
 func (w *BundleWriter) BeginViews() {
 	w.written.Views = viewsVersion
 	w.written.ApprovalsView, w.written.OutcomesView, w.written.PeopleView, w.written.HistoryViews = true, true, true, true
+	w.written.CallsView = true
 }
 
 // ViewRow adds a row of a view, which is named without its schema. Rows must be sorted like events:

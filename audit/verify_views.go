@@ -14,13 +14,14 @@ import (
 // imply. Rows and events are in the same order, so it holds one ticket in memory at a time.
 // A nil *viewCheck checks nothing.
 type viewCheck struct {
-	v       *verification
-	readers map[string]*viewReader
-	events  []approvals.Event // of the current ticket
-	access  accessTrail       // of the current access stream
-	loads   approverLoads
-	people  peopleRows
-	history *historyCheck
+	v        *verification
+	readers  map[string]*viewReader
+	events   []approvals.Event // of the current ticket
+	access   accessTrail       // of the current access stream
+	loads    approverLoads
+	people   peopleRows
+	findings findings
+	history  *historyCheck
 	// incomplete means that a ticket could not be replayed, so totals over all tickets are unknown.
 	incomplete bool
 }
@@ -33,7 +34,7 @@ func newViewCheck(v *verification) *viewCheck {
 	if v.c.Quick || v.b.Manifest.Views != viewsVersion {
 		return nil
 	}
-	c := &viewCheck{v: v, readers: make(map[string]*viewReader), loads: make(approverLoads), people: make(peopleRows)}
+	c := &viewCheck{v: v, readers: make(map[string]*viewReader), loads: make(approverLoads), people: make(peopleRows), findings: make(findings)}
 	for _, name := range viewNames {
 		c.readers[name] = &viewReader{v: v, view: name, rows: newParsedLines[BundleViewRow](v, viewPart(name))}
 	}
@@ -55,6 +56,7 @@ func (c *viewCheck) event(x *parsedEvent, t *trail, faulty bool) {
 		return
 	}
 	c.people.add(x, faulty)
+	c.findings.add(x, faulty)
 	c.history.event(x, faulty)
 	key, timeline := rowKey{x.row.Stream, x.row.Seq}, c.readers[timelineView]
 	ofTicket := isTicket(x.row.Stream)
@@ -84,7 +86,7 @@ func (c *viewCheck) ticket(t *trail) {
 	c.events = nil
 	if t.unreplayable || t.badHead {
 		c.incomplete = true
-		for _, name := range []string{ticketsView, outcomesView, decisionsView, approvalsView, executionsView, deliveriesView} {
+		for _, name := range []string{ticketsView, callsView, outcomesView, decisionsView, approvalsView, executionsView, deliveriesView} {
 			c.readers[name].skip(key)
 		}
 		return
@@ -98,6 +100,14 @@ func (c *viewCheck) ticket(t *trail) {
 	}
 	if c.v.b.Manifest.OutcomesView {
 		c.readers[outcomesView].expect(key, outcomeViewRow(t.ticket, events))
+	}
+	if c.v.b.Manifest.CallsView {
+		row := callViewRow(t.ticket, events)
+		if t.ticket.EndedInDoubt() {
+			c.findings[t.stream] = &finding{}
+			row["finding"] = c.findings[t.stream]
+		}
+		c.readers[callsView].expect(key, row)
 	}
 	c.readers[executionsView].expect(key, executionViewRows(t.ticket, events)...)
 	var rows []viewRow
@@ -124,6 +134,7 @@ func (c *viewCheck) finish() {
 	if m := c.v.b.Manifest; m.PeopleView && m.Selection == "" {
 		c.checkPeople()
 	}
+	c.findings.check(c.readers[callsView], c.v.b.Manifest.Selection != "")
 	c.history.finish()
 	for _, name := range viewNames {
 		r := c.readers[name]

@@ -23,11 +23,12 @@ type AuditEvent struct {
 	Actor    Actor  `json:"actor"`
 	// State is the ticket's state after the event. It is empty for service events.
 	State State `json:"state"`
-	// Caller and Upstream are the ticket's, as are Method, Path and Justification.
+	// Caller and Upstream are the ticket's, as are Method, Path, Query and Justification. Query has no hidden values.
 	Caller        string `json:"caller"`
 	Upstream      string `json:"upstream"`
 	Method        string `json:"method"`
 	Path          string `json:"path"`
+	Query         string `json:"query"`
 	Justification string `json:"justification"`
 	// Data holds the event's details. For a ticket's event it decodes as EventData.
 	Data json.RawMessage `json:"data"`

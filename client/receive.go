@@ -28,7 +28,7 @@ type CallbackEvent struct {
 }
 
 // CallbackData describes the event's ticket. Events can arrive out of order, so ignore one whose Version is lower than
-// the latest you have seen.
+// that of an earlier callback. Never compare it with the Version of a [Ticket], which each failed delivery raises.
 type CallbackData struct {
 	TicketID     string            `json:"ticket_id"`
 	Caller       string            `json:"caller"` // the caller that the event is for
@@ -43,8 +43,11 @@ type CallbackData struct {
 	Question     *Question         `json:"question"`
 	Reason       string            `json:"reason"`
 	SupersededBy string            `json:"superseded_by"`
-	// MayHaveBeenMade is as in [Ticket]. Only a final event has it.
-	MayHaveBeenMade bool `json:"may_have_been_made"`
+	// MayHaveBeenMade, Query, Requesters and Approvers are as in [Ticket]. Only a final event has them.
+	MayHaveBeenMade bool     `json:"may_have_been_made"`
+	Query           string   `json:"query"`
+	Requesters      []string `json:"requesters"`
+	Approvers       []string `json:"approvers"`
 	// Result is the upstream's response. If ResultOmitted is set, fetch it with Client.Result.
 	Result        *ResultDocument `json:"result"`
 	ResultOmitted string          `json:"result_omitted"`

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"encoding/json"
 	"time"
 )
@@ -40,7 +41,19 @@ type Ticket struct {
 	Done bool `json:"done"`
 	// SendState says whether the call reached the upstream. A server before 0.5.0 leaves it empty.
 	SendState SendState `json:"send_state"`
-	// Version grows with every event.
+	// MayHaveBeenMade is set if you must check the upstream before you submit the call again: its outcome is unknown, or
+	// it has failed and may have taken effect.
+	MayHaveBeenMade bool `json:"may_have_been_made"`
+	// Finding is what an operator found about a call that ended in doubt, or nil.
+	Finding *Finding `json:"finding"`
+	// Reason says why the ticket ended. Query is RawQuery without its hidden values. A server before 0.7.0 leaves them empty.
+	Reason string `json:"reason"`
+	Query  string `json:"query"`
+	// Requesters counted as the requesters at the submit: the caller's owners, and OnBehalfOf. Approvers are the people
+	// whose approval counts. See [Ticket.Name].
+	Requesters []string `json:"requesters"`
+	Approvers  []string `json:"approvers"`
+	// Version grows with every event. Never compare it with the version of a callback, which can be lower.
 	Version       int64             `json:"version"`
 	Caller        string            `json:"caller"`
 	OnBehalfOf    string            `json:"on_behalf_of"`
@@ -91,9 +104,6 @@ type Ticket struct {
 	Evidence *Evidence `json:"evidence"`
 	// Call is the rest of the call, as approvers see it.
 	Call *ShownCall `json:"call"`
-	// MayHaveBeenMade is set if you must check the upstream before you submit the call again: its outcome is unknown, or
-	// it has failed and may have taken effect.
-	MayHaveBeenMade bool `json:"may_have_been_made"`
 	// OnHold says why an approved call is waiting while all upstream calls are paused: "halted" by an operator,
 	// "log_held" or "log_unseen". Otherwise it is "".
 	OnHold string `json:"on_hold"`
@@ -110,6 +120,14 @@ type Ticket struct {
 
 	// Raw is the JSON as received.
 	Raw json.RawMessage `json:"-"`
+}
+
+// Finding is what an operator found at the upstream. Outcome is Succeeded if the call took effect, and Failed if it did not.
+type Finding struct {
+	Outcome State     `json:"outcome"`
+	Reason  string    `json:"reason"`
+	Person  string    `json:"person"`
+	At      time.Time `json:"at"`
 }
 
 // Summary is a rule's description of a call. Its texts quote the call and are not escaped.
@@ -223,14 +241,14 @@ type Header struct {
 	Value string `json:"value"`
 }
 
-// Target is the call in one line: method, upstream and path.
+// Target is the call in one line: method, upstream, path and query.
 func (t Ticket) Target() string {
 	if t.Run != nil {
 		return "run " + t.Run.Name
 	}
 	out := t.Method + " " + t.Upstream + " " + t.Path
-	if t.RawQuery != "" {
-		out += "?" + t.RawQuery
+	if query := cmp.Or(t.Query, t.RawQuery); query != "" {
+		out += "?" + query
 	}
 	return out
 }

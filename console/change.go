@@ -80,7 +80,8 @@ func (v *visit) change() error {
 // changeable reports whether the visitor can still supersede a ticket. A tool call cannot be superseded, because the
 // waiting agent would never learn of its replacement.
 func (v *visit) changeable(t approvals.Ticket) bool {
-	return toolcall.Name(t.Call) == "" && t.Plan.Run == nil && v.mayManage(t) && (t.State.Open() || t.State == approvals.Approved)
+	unsent := (t.State.Open() || t.State == approvals.Approved) && !v.story(t).Restored
+	return toolcall.Name(t.Call) == "" && t.Plan.Run == nil && v.mayManage(t) && unsent
 }
 
 func (v *visit) showChange(status int, t approvals.Ticket, typed draft, trouble string) error {

@@ -76,6 +76,7 @@ func (v *visit) changeRequest(t approvals.Ticket, typed draft) (db.SubmitRequest
 		}
 	}
 	s.Summary = v.config.Summarize(plan, s, v.now)
+	plan, _ = v.config.WithReports(plan, nil, s, v.now)
 	return db.SubmitRequest{Submission: s, Plan: plan, Directory: v.dir(), Key: changeKey(t, typed)}, nil
 }
 

@@ -94,7 +94,7 @@ func (v *visit) offersCancel(t approvals.Ticket) bool {
 	return v.user().MayCancel(t)
 }
 
-// resolve records the real outcome of an outcome_unknown ticket. Its route admits every person, so that an attempt
+// resolve records the real outcome of a call that is in doubt. Its route admits every person, so that an attempt
 // without the operator role is audited.
 func (v *visit) resolve() error {
 	t, err := v.ticketOf()

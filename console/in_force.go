@@ -84,7 +84,7 @@ func (v *visit) inForce() error {
 func (v *visit) grantRows() (grants, runs []grantRow, _ error) {
 	all, err := v.c.Store.Grants(v.ctx(), "")
 	for _, t := range all {
-		row := grantRow{ticketlist.NewRow(v.withPreview(t), v.config, v.now), v.config.MayRevoke(v.name, t)}
+		row := grantRow{ticketlist.NewRow(v.withPreview(t), v.config, v.now, v.c.Store.SetBack()), v.config.MayRevoke(v.name, t)}
 		switch {
 		case t.Running(v.now):
 			runs = append(runs, row)

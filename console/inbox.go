@@ -37,6 +37,9 @@ type inboxPage struct {
 // More reports whether Requests or Decided may have been cut off.
 func (p inboxPage) More(list []item) bool { return !p.Older && len(list) == maxListed }
 
+// Cut reports whether Requests or Decided may have been cut off even after "Show older".
+func (inboxPage) Cut(list []item) bool { return len(list) == maxOlder }
+
 // item is a ticket in a list.
 type item struct {
 	ID, Method, Path, Upstream, Caller, Why string
@@ -165,7 +168,7 @@ func (v *visit) items(tickets []approvals.Ticket) []item {
 
 func (v *visit) item(t approvals.Ticket) item {
 	i := item{
-		ID: t.ID, Method: t.Call.Method, Path: t.Call.Path, Upstream: t.Call.Upstream, Caller: t.Caller, Why: t.Justification,
+		ID: t.ID, Method: t.Call.Method, Path: pathAndQuery(t), Upstream: t.Call.Upstream, Caller: t.Caller, Why: t.Justification,
 		Agent: toolcall.ByAgent(t), State: t.State, At: t.CreatedAt, Title: v.withPreview(t).ShownSummary().Title,
 	}
 	i.Requester = v.config.DisplayName(t.OnBehalfOf)

@@ -374,3 +374,15 @@ func TestE2ESearchSaysThatItSawPartOfTheHistory(t *testing.T) {
 	tab.AwaitNone("#partial")
 	require.Contains(t, h.as(t, "vera").get("/console/tickets.csv?q=cus_42").body, old, "the file covers the whole history")
 }
+
+func TestOperationsSayThatAListIsCut(t *testing.T) {
+	t.Parallel()
+	h := setup(t)
+	h.unknownOutcome(t)
+	vera := h.as(t, "vera")
+	require.NotContains(t, plain(vera.get("/console/operations")), "Only the newest")
+	for range 25 {
+		h.unknownOutcome(t)
+	}
+	require.Contains(t, plain(vera.get("/console/operations")), "Only the newest 25 are listed.")
+}

@@ -36,6 +36,9 @@ type operationsPage struct {
 	Now      time.Time
 }
 
+// Full reports whether a list of this length may have been cut off.
+func (operationsPage) Full(length int) bool { return length == maxListed }
+
 // operationNotices maps the "done" query parameter to the notice after an action.
 var operationNotices = map[string]string{
 	"halt": "All upstream calls are halted.", "resume": "Upstream calls are resumed.", "redelivered": "The callback will be sent again.",

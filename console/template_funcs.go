@@ -9,6 +9,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/account"
 	"countersign/internal/slack/render"
 	"countersign/internal/text/plural"
 	"countersign/internal/text/shorten"
@@ -19,7 +20,7 @@ var funcs = template.FuncMap{
 	"asset": assetURL, "clock": clock, "exact": exact, "iso": iso, "grouped": plural.Number, "bytes": inBytes, "bytes64": func(n int) string { return inBytes(int64(n)) }, "state": stateWord, "tone": toneOf,
 	"plural": plural.Count, "spelled": render.Spelled, "short": short, "dict": dict, "initial": initial,
 	"grouped64": func(n int64) string { return plural.Number(int(n)) }, "plural64": func(n int64, one, many string) string { return plural.Count(int(n), one, many) },
-	"noun": noun, "path": shortPath, "line": inline,
+	"noun": noun, "path": shortPath, "pathAndQuery": pathAndQuery, "found": account.Found, "line": inline,
 	"list": func(items ...any) []any { return items }, "budget": render.BudgetLimit, "budgetUnit": func() string { return render.BudgetUnit }, "span": span, "share": share, "slowest": slowest, "tones": toneWord, "differ": db.Differ, "browser": browserName, "within": within, "tier": tierWords, "spaced": func(code string) string { return strings.ReplaceAll(code, "_", " ") }, "sentence": sentence,
 }
 

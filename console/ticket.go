@@ -31,6 +31,10 @@ type ticketPage struct {
 	// Story is what happened to the ticket. Send is its sentence about whether the call was or will be sent, or "".
 	Story account.Account
 	Send  string
+	// Finding is what an operator found about a call that ended in doubt, or nil.
+	Finding *approvals.Finding
+	// Requesters are the people who counted as the requesters at the submit.
+	Requesters []string
 	// OnHold is why an approved call is not being sent.
 	OnHold                                     approvals.Hold
 	Version                                    int64
@@ -193,9 +197,10 @@ func (v *visit) ticketPage(t approvals.Ticket) (page ticketPage, body []byte, er
 	sheet, story := render.NewSheet(v.view(t)), v.story(t)
 	page = ticketPage{
 		ID: t.ID, Fingerprint: approvals.Fingerprint(v.c.FingerprintKey, t.Digest), Digest: t.Digest, Rule: t.Plan.Rule, Caller: t.Caller, OnBehalf: t.OnBehalfOf, Upstream: t.Call.Upstream,
-		State: t.State, OnHold: t.OnHold(v.c.Store.Hold()), Version: t.Version, Method: sheet.Method, Path: t.Call.Path, Stalled: t.Stalled,
+		State: t.State, OnHold: t.OnHold(v.c.Store.Hold()), Version: t.Version, Method: sheet.Method, Path: pathAndQuery(t), Stalled: t.Stalled,
 		CreatedAt: t.CreatedAt, ExpiresAt: t.ExpiresAt, ExecuteBy: t.ExecuteBy, NotBefore: t.NotBefore, Supersedes: t.Supersedes, SupersededBy: t.SupersededBy,
 		AddedRules: addedRules(t.Plan), Story: story, Send: v.sendText(t, story, delay), Questions: t.Questions,
+		Finding: t.Finding, Requesters: t.Requesters(),
 		OverBudget: t.Plan.OverBudget, Metadata: t.Metadata, Question: t.Question, Result: t.Result, Callback: t.CallbackState, Title: v.withPreview(t).ShownSummary().Title,
 		Agent: toolcall.ByAgent(t), MayRead: t.Result != nil && (v.mayManage(t) || v.roles.Operator),
 		Stages: stages(t, story), People: v.people(t), Form: v.form(t, story, sheet),
@@ -372,11 +377,12 @@ func (v *visit) form(t approvals.Ticket, story account.Account, s render.Sheet) 
 	f := form{
 		Stage: t.Stage + 1, Obstacle: s.Obstacle, Code: v.config.Confirm(t) == approvals.ConfirmCode,
 		NeedApprove: render.CommentRequired(t, t.Stage, approvals.Approve), NeedDeny: render.CommentRequired(t, t.Stage, approvals.Deny),
-		Answer:  t.State == approvals.NeedsInfo && t.MayAnswer(v.name, v.dir()),
-		Cancel:  !t.Done() && v.offersCancel(t),
-		Change:  v.changeable(t),
-		Resolve: t.State == approvals.OutcomeUnknown && v.may(operator) && !v.config.Requester(v.name, t),
+		Answer: t.State == approvals.NeedsInfo && t.MayAnswer(v.name, v.dir()),
+		Cancel: !t.Done() && v.offersCancel(t),
+		Change: v.changeable(t),
 	}
+	inDoubt := t.State == approvals.OutcomeUnknown || t.EndedInDoubt() && t.Finding == nil
+	f.Resolve = inDoubt && v.may(operator) && !v.config.Requester(v.name, t)
 	if !t.State.Open() {
 		return f
 	}

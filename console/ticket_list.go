@@ -92,7 +92,7 @@ func (v *visit) ticketList() error {
 		return err
 	}
 	for _, t := range found.Tickets {
-		page.Rows = append(page.Rows, ticketlist.NewRow(t, v.config, v.now))
+		page.Rows = append(page.Rows, ticketlist.NewRow(t, v.config, v.now, v.c.Store.SetBack()))
 	}
 	page.Doubts = v.doubts(r.Query, page.Names)
 	page.File = ticketsPath + ".csv?" + filters.Encode()

@@ -1,8 +1,11 @@
 package console
 
 import (
+	"strings"
+
 	"countersign/approvals"
 	"countersign/internal/account"
+	"countersign/internal/facts"
 )
 
 // story returns the account of a ticket as of this request.
@@ -10,11 +13,16 @@ func (v *visit) story(t approvals.Ticket) account.Account {
 	return account.Of(t, v.dir(), v.c.Store.SetBack())
 }
 
+// pathAndQuery returns what names a call in a heading or a list.
+func pathAndQuery(t approvals.Ticket) string {
+	return strings.TrimSuffix(t.Call.Path+"?"+facts.Query(t), "?")
+}
+
 // sendText says whether a call was sent, or when it will be. It returns "" where the rest of the page says so.
 func (v *visit) sendText(t approvals.Ticket, story account.Account, delay approvals.Delay) string {
 	upstream := t.Call.Upstream
 	switch {
-	case t.Plan.Run != nil:
+	case t.Plan.Run != nil, t.Finding != nil:
 		return ""
 	case t.State == approvals.OutcomeUnknown:
 		return "It is not retried automatically. An operator must check the records of " + upstream + " and record the outcome here."

@@ -50,6 +50,10 @@ func (v *visit) timeline(t approvals.Ticket, story account.Account) ([]timelineE
 		}
 		out = append(out, m)
 	}
+	if f := t.Finding; f != nil {
+		out = append(out, timelineEntry{At: f.At, Who: render.Spelled(f.By.Name), Via: f.By.Via, Text: account.Found(*f), Quote: render.Spelled(f.Reason)})
+		slices.SortStableFunc(out, func(a, b timelineEntry) int { return a.At.Compare(b.At) })
+	}
 	slices.Reverse(out)
 	return out, nil
 }

@@ -334,7 +334,8 @@ func TestEveryTransitionIsTested(t *testing.T) {
 			want = append(want, typ.Method(i).Name)
 		}
 	}
-	require.ElementsMatch(t, want, slices.Collect(maps.Keys(verbs)))
+	const withoutTicketEvent = "RecordFinding" // see TestFindingIsRecordedOnce
+	require.ElementsMatch(t, want, append(slices.Collect(maps.Keys(verbs)), withoutTicketEvent))
 }
 
 // TestE2EEveryTransitionIsAtomic fails each statement of each verb in turn, the audit

@@ -31,6 +31,16 @@ $$;
 
 COMMENT ON FUNCTION audit.first_ticket(since timestamp with time zone) IS 'The lowest id of a ticket created at that time. ticket >= audit.first_ticket(now() - interval ''7 days'') reads only the last week.';
 
+CREATE FUNCTION audit.person(stored text) RETURNS text
+    LANGUAGE sql STABLE STRICT SECURITY DEFINER PARALLEL SAFE
+    SET search_path TO 'pg_catalog', 'pg_temp'
+    AS $$
+    SELECT coalesce((SELECT coalesce(s.data->>'listed_as', (s.data->>'name') || ' (' || stored || ')') FROM public.service_events s
+        WHERE s.stream = ('name/' || stored) COLLATE "default" AND s.type = 'person.named' AND s.seq IS NOT NULL ORDER BY s.seq DESC LIMIT 1), stored)
+$$;
+
+COMMENT ON FUNCTION audit.person(stored text) IS 'The one name of the person with a stored name: their name under people, or else their name in Slack with the stored name after it.';
+
 CREATE FUNCTION public.advance_sequences() RETURNS trigger
     LANGUAGE plpgsql SECURITY DEFINER
     SET search_path TO 'pg_catalog', 'pg_temp'
@@ -156,6 +166,17 @@ END $$;
 
 COMMENT ON FUNCTION public.drop_retained_month() IS 'Drops the events of the oldest month that retention covers, once its tickets are deleted. Returns the partition''s name, or null if there is none.';
 
+CREATE FUNCTION public.ended_in_doubt(state text, send_state text, method text, result jsonb, problem jsonb) RETURNS boolean
+    LANGUAGE sql IMMUTABLE PARALLEL SAFE
+    AS $$
+    SELECT coalesce(send_state = 'unknown' OR state = 'failed' AND (
+        (result->>'status')::integer >= 500 AND method NOT IN ('GET', 'HEAD', 'OPTIONS')
+        OR starts_with(problem->>'detail', 'the call may have taken effect, so check the upstream before you repeat it; ')
+        OR starts_with(problem->>'detail', 'the call may already have been sent, because the database was restored to an earlier state; ')), false)
+$$;
+
+COMMENT ON FUNCTION public.ended_in_doubt(state text, send_state text, method text, result jsonb, problem jsonb) IS 'Whether the call of a finished ticket may have taken effect although it did not succeed.';
+
 CREATE FUNCTION public.guard_delivery() RETURNS trigger
     LANGUAGE plpgsql
     AS $$
@@ -280,6 +301,21 @@ BEGIN
     RAISE EXCEPTION '% on % is refused: its rows are facts and never change', TG_OP, TG_TABLE_NAME
         USING ERRCODE = 'restrict_violation';
 END $$;
+
+CREATE FUNCTION public.may_reveal_hidden(query text, redact jsonb) RETURNS boolean
+    LANGUAGE sql IMMUTABLE PARALLEL SAFE
+    AS $_$
+    SELECT EXISTS (
+        SELECT FROM jsonb_array_elements_text(redact) rule, unnest(string_to_array(query, '&')) pair,
+            substring(regexp_replace(rule, '^[a-z]*', '') FROM '([^].[]*[a-zA-Z][^].[]*)[^a-zA-Z]*$') field,
+            regexp_replace(CASE WHEN pair ~ '[;{]|%7[bB]' THEN pair ELSE split_part(pair, '=', 1) END,
+                '%(2[0-9a-fA-F]|3[a-fA-F]|40|5[bd-fBD-F]|7[b-eB-E])', '', 'g') names
+        WHERE rule !~ '^(headers?|preview)\.|^body[.*]*$' AND pair ~ '=' AND pair !~ '^[^=;]*=\[redacted\]$' AND (names ~ '[%\\]|[^ -~]'
+            OR strpos(lower(regexp_replace(names, '[^a-zA-Z0-9]', '', 'g') COLLATE "C"),
+                lower(regexp_replace(coalesce(field, ''), '[^a-zA-Z0-9]', '', 'g') COLLATE "C")) > 0))
+$_$;
+
+COMMENT ON FUNCTION public.may_reveal_hidden(query text, redact jsonb) IS 'Whether a recorded query may have a value that these redactions hide. Releases before 0.5.0 recorded such values.';
 
 CREATE FUNCTION public.prepare_months(ahead integer) RETURNS integer
     LANGUAGE plpgsql SECURITY DEFINER
@@ -445,6 +481,18 @@ BEGIN
 END $$;
 
 COMMENT ON FUNCTION public.ticket_ending(ticket text) IS 'The actor, reason and time of a ticket''s cancel or of an operator''s resolution; null if there is none.';
+
+CREATE FUNCTION public.ticket_finding(ticket text) RETURNS jsonb
+    LANGUAGE plpgsql STABLE PARALLEL SAFE
+    AS $$
+BEGIN
+    RETURN (SELECT jsonb_build_object('outcome', s.data->>'outcome', 'reason', s.data->>'reason', 'at', s.at,
+            'by', jsonb_build_object('kind', s.actor_kind, 'name', s.actor_name, 'via', s.actor_via, 'ref', s.actor_ref))
+        FROM public.service_events s
+        WHERE s.stream = ('ticket/' || ticket) COLLATE "default" AND s.type = 'call.checked' AND s.seq IS NOT NULL ORDER BY s.seq LIMIT 1);
+END $$;
+
+COMMENT ON FUNCTION public.ticket_finding(ticket text) IS 'What an operator found out about a call that had ended in doubt; null if there is nothing.';
 
 CREATE FUNCTION public.uncounted_approvals(ticket text) RETURNS integer[]
     LANGUAGE plpgsql STABLE PARALLEL SAFE
@@ -930,7 +978,7 @@ CREATE VIEW audit.approvals WITH (security_barrier='true') AS
      JOIN public.tickets t ON ((t.id = a.ticket)))
   WHERE (public.send_state(t.state, t.result, t.problem, t.grant_state, t.id) <> 'not_sent'::text);
 
-COMMENT ON VIEW audit.approvals IS 'One row per approval of a call that was sent or may have been, also under a grant or a run. A call that a rule allowed has one row without a person.';
+COMMENT ON VIEW audit.approvals IS 'One row per approval of a call that has a recorded attempt which may have left, also under a grant or a run. A call that a rule allowed has one row without a person. audit.calls also has the calls whose attempt a restore may have lost.';
 
 COMMENT ON COLUMN audit.approvals.ticket IS 'The ticket of the call.';
 
@@ -1106,7 +1154,7 @@ COMMENT ON VIEW audit.approver_load IS 'One row per person: the tickets that may
 
 COMMENT ON COLUMN audit.approver_load.person IS 'The person''s name.';
 
-COMMENT ON COLUMN audit.approver_load.open IS 'Open tickets that name them in any stage, and that they have not decided.';
+COMMENT ON COLUMN audit.approver_load.open IS 'The open tickets whose plan lists them, and on which they have not decided. It leaves out those that ask them through a Slack user group or a schedule, because events lack the members.';
 
 COMMENT ON COLUMN audit.approver_load.decisions IS 'Decisions in the last 30 days.';
 
@@ -1150,6 +1198,133 @@ COMMENT ON COLUMN public.service_events.seq IS 'Its number in its stream, from 1
 
 COMMENT ON COLUMN public.service_events.canon IS 'The exact bytes that were hashed and signed; the other columns are projections of it.';
 
+CREATE VIEW audit.calls WITH (security_barrier='true') AS
+ SELECT t.id AS ticket,
+    t.caller,
+    c.upstream,
+    c.method,
+    c.path,
+        CASE
+            WHEN ((c.query = ''::text) OR (NOT public.may_reveal_hidden(c.query, (p.plan -> 'redact'::text)))) THEN c.query
+            ELSE NULL::text
+        END AS query,
+    (p.plan ->> 'rule'::text) AS rule,
+    t.state,
+        CASE
+            WHEN ((t.finished_at IS NOT NULL) OR (p.send_state <> 'not_sent'::text)) THEN p.send_state
+            ELSE NULL::text
+        END AS send_state,
+        CASE
+            WHEN (t.finished_at IS NOT NULL) THEN public.ended_in_doubt(t.state, p.send_state, c.method, t.result, t.problem)
+            ELSE NULL::boolean
+        END AS may_have_been_made,
+    ( SELECT (s.data ->> 'outcome'::text)
+           FROM public.service_events s
+          WHERE ((s.stream = (('ticket/'::text || t.id) COLLATE "default")) AND (s.type = 'call.checked'::text) AND (s.seq IS NOT NULL))
+          ORDER BY s.seq
+         LIMIT 1) AS finding,
+        CASE
+            WHEN (t.finished_at IS NOT NULL) THEN COALESCE(NULLIF(
+            CASE
+                WHEN (t.state = 'denied'::text) THEN ( SELECT d.comment
+                   FROM public.decisions d
+                  WHERE ((d.ticket_id = t.id) AND (d.verdict = 'deny'::text) AND (d.stage = t.stage) AND (d.comment <> ''::text))
+                  ORDER BY d.seq DESC
+                 LIMIT 1)
+                ELSE COALESCE(( SELECT COALESCE((e.data ->> 'reason'::text), ''::text) AS "coalesce"
+                   FROM public.audit_events e
+                  WHERE ((e.ticket_id = t.id) AND (e.actor_kind = ANY (ARRAY['person'::text, 'caller'::text])) AND ((e.type = ANY (ARRAY['ticket.cancelled'::text, 'ticket.resolved'::text])) OR ((e.type = 'ticket.cancel_requested'::text) AND ((t.problem ->> 'code'::text) = 'cancelled'::text))))
+                  ORDER BY e.seq DESC
+                 LIMIT 1),
+                CASE
+                    WHEN ((p.plan ? 'run'::text) AND ((t.grant_state -> 'ended'::text) ? 'by'::text)) THEN ((t.grant_state -> 'ended'::text) ->> 'reason'::text)
+                    ELSE NULL::text
+                END)
+            END, ''::text), (t.problem ->> 'detail'::text))
+            ELSE NULL::text
+        END AS reason,
+    ARRAY( SELECT jsonb_array_elements_text((c.plan -> 'excluded'::text)) AS jsonb_array_elements_text) AS requesters,
+    ARRAY( SELECT a.person
+           FROM ( SELECT (g.approval ->> 'person'::text) AS "?column?",
+                    g."position"
+                   FROM jsonb_array_elements((t.grant_state -> 'approvals'::text)) WITH ORDINALITY g(approval, "position")
+                  WHERE p.covered
+                UNION ALL
+                 SELECT d.person,
+                    d."position"
+                   FROM ( SELECT x.person,
+                            x.verdict,
+                            row_number() OVER (ORDER BY x.seq) AS "position"
+                           FROM public.decisions x
+                          WHERE (x.ticket_id = t.id)) d
+                  WHERE ((NOT p.covered) AND (d.verdict <> 'deny'::text) AND ((t.lapses ->> (d."position")::text) IS NULL))) a(person, "position")
+          GROUP BY a.person
+          ORDER BY (min(a."position"))) AS approvers,
+    (c.plan -> 'report'::text) AS report,
+    t.created_at,
+    t.approved_at,
+        CASE
+            WHEN (p.send_state <> 'not_sent'::text) THEN t.execution_started_at
+            ELSE NULL::timestamp with time zone
+        END AS sent_at,
+    t.finished_at,
+    NULLIF(((card.data -> 'card'::text) ->> 'channel'::text), ''::text) AS slack_channel,
+    NULLIF(((card.data -> 'card'::text) ->> 'ts'::text), ''::text) AS slack_message
+   FROM (((public.tickets t
+     JOIN public.calls c ON ((c.ticket_id = t.id)))
+     CROSS JOIN LATERAL ( SELECT COALESCE(t.amended_plan, c.plan) AS plan,
+            public.send_state(t.state, t.result, t.problem, t.grant_state, t.id) AS send_state,
+            COALESCE((((t.grant_state ->> 'id'::text) <> t.id) AND (NOT (COALESCE(t.amended_plan, c.plan) ? 'reopened'::text))), false) AS covered) p)
+     LEFT JOIN LATERAL ( SELECT e.data
+           FROM public.audit_events e
+          WHERE ((e.ticket_id = t.id) AND (e.type = 'ticket.notified'::text))
+          ORDER BY e.seq
+         LIMIT 1) card ON (true));
+
+COMMENT ON VIEW audit.calls IS 'One row per ticket: its call, who asked, who approved, and what became of it.';
+
+COMMENT ON COLUMN audit.calls.ticket IS 'The ticket''s id. Ids sort by time: see audit.first_ticket.';
+
+COMMENT ON COLUMN audit.calls.caller IS 'The program that submitted the call.';
+
+COMMENT ON COLUMN audit.calls.upstream IS 'The API that the call is for.';
+
+COMMENT ON COLUMN audit.calls.method IS 'The HTTP method, or RUN for the command of a run.';
+
+COMMENT ON COLUMN audit.calls.path IS 'The path, without the query.';
+
+COMMENT ON COLUMN audit.calls.query IS 'The query, with [redacted] for each hidden value; empty if there is none. Null if a parameter resembles a redacted field, because an old release may have recorded its value.';
+
+COMMENT ON COLUMN audit.calls.rule IS 'The rule that matched the call.';
+
+COMMENT ON COLUMN audit.calls.state IS 'The ticket''s state now.';
+
+COMMENT ON COLUMN audit.calls.send_state IS 'not_sent, sent or unknown, as in the API; null while the call waits for its first attempt.';
+
+COMMENT ON COLUMN audit.calls.may_have_been_made IS 'Whether the call may have taken effect although it did not succeed; null until the ticket has ended.';
+
+COMMENT ON COLUMN audit.calls.finding IS 'succeeded or failed, as an operator found it for a call that ended in doubt and kept its state; otherwise null.';
+
+COMMENT ON COLUMN audit.calls.reason IS 'Why the ticket ended, in the words of the person or caller who ended it, or else in Countersign''s; null if there is no reason.';
+
+COMMENT ON COLUMN audit.calls.requesters IS 'The stored names of the people who counted as its requesters at the submit: the caller''s owners, and the person it acted for. See audit.person.';
+
+COMMENT ON COLUMN audit.calls.approvers IS 'The stored names of the people whose approval has not lapsed, also under a standing approval or a run. See audit.person.';
+
+COMMENT ON COLUMN audit.calls.report IS 'The values of the rule''s report, with numbers as decimal strings; null if the rule has none.';
+
+COMMENT ON COLUMN audit.calls.created_at IS 'When the call was submitted.';
+
+COMMENT ON COLUMN audit.calls.approved_at IS 'When the last required approval was given; null if the call is not approved.';
+
+COMMENT ON COLUMN audit.calls.sent_at IS 'When the last attempt began; null if the call never left, or if a restore lost that record. send_state says which.';
+
+COMMENT ON COLUMN audit.calls.finished_at IS 'When the ticket ended; null if it has not.';
+
+COMMENT ON COLUMN audit.calls.slack_channel IS 'The ID of the Slack conversation with its first card; null if it had none.';
+
+COMMENT ON COLUMN audit.calls.slack_message IS 'The ts of that card.';
+
 CREATE VIEW audit.config_history WITH (security_barrier='true') AS
  SELECT l.seq AS sequence,
     l.at AS since,
@@ -1171,7 +1346,7 @@ CREATE VIEW audit.config_history WITH (security_barrier='true') AS
           WHERE ((s.stream = 'config'::text) AND (s.type = ANY (ARRAY['config.loaded'::text, 'config.reloaded'::text])) AND (s.seq IS NOT NULL) AND ((s.data ->> 'version'::text) IS NOT NULL))) l
   WHERE (l.version IS DISTINCT FROM l.previous);
 
-COMMENT ON VIEW audit.config_history IS 'One row for each time that another version of the configuration came into force.';
+COMMENT ON VIEW audit.config_history IS 'One row for each time that a process loaded another version than the last one. It does not show stopped processes or restores; countersign policy history does.';
 
 COMMENT ON COLUMN audit.config_history.sequence IS 'The number of its event in the stream config.';
 
@@ -1525,9 +1700,9 @@ CREATE VIEW audit.people WITH (security_barrier='true') AS
   WHERE ((s.type = 'person.named'::text) AND (s.seq IS NOT NULL))
   ORDER BY s.stream, s.seq DESC;
 
-COMMENT ON VIEW audit.people IS 'One row per Slack account that other views can name as slack:U0123ABCD.';
+COMMENT ON VIEW audit.people IS 'One row per Slack account that other views can name as slack:U0123ABCD. They name a listed person differently, so use audit.person and no join.';
 
-COMMENT ON COLUMN audit.people.person IS 'The stored name, as in audit.decisions.person and audit.tickets.on_behalf_of.';
+COMMENT ON COLUMN audit.people.person IS 'The stored name that the account has while its person is not listed.';
 
 COMMENT ON COLUMN audit.people.name IS 'Their latest known name in Slack, which they can choose.';
 
@@ -1610,7 +1785,7 @@ COMMENT ON COLUMN audit.tickets.expires_at IS 'The deadline for its approval.';
 
 COMMENT ON COLUMN audit.tickets.approved_at IS 'When the last required approval was given; null if it is not approved.';
 
-COMMENT ON COLUMN audit.tickets.sent_at IS 'When the call was last sent, or may have been; null if it never left. audit.outcomes says which.';
+COMMENT ON COLUMN audit.tickets.sent_at IS 'When the last attempt began; null if the call never left, or if a restore lost that record. audit.calls.send_state says which.';
 
 COMMENT ON COLUMN audit.tickets.finished_at IS 'When it ended; null if it has not.';
 
@@ -2097,7 +2272,7 @@ CREATE TABLE public.call_order (
 
 COMMENT ON TABLE public.call_order IS 'An index of the unfinished calls that people approved singly or in a batch. A row whose ticket has moved on has no effect.';
 
-COMMENT ON COLUMN public.call_order.lane IS 'The queue of the calls with the same upstream, path and query; null unless the method is PUT, PATCH or DELETE.';
+COMMENT ON COLUMN public.call_order.lane IS 'The queue of the calls with the same upstream, path and query, in any spelling; null unless the method is PUT, PATCH or DELETE.';
 
 COMMENT ON COLUMN public.call_order.ready_at IS 'The call''s place in the order: when it was approved, or its scheduled time.';
 
@@ -2807,6 +2982,20 @@ CREATE TABLE public.traces (
 
 COMMENT ON TABLE public.traces IS 'The W3C trace context of a submit with a callback. Callbacks repeat it, and nothing else trusts it. Rows are deleted after a while.';
 
+CREATE TABLE public.upstream_addresses (
+    digest text NOT NULL,
+    base_url text NOT NULL,
+    set_headers jsonb NOT NULL,
+    recorded_at timestamp with time zone DEFAULT clock_timestamp() NOT NULL,
+    CONSTRAINT upstream_addresses_digest_check CHECK ((digest ~ '^[0-9a-f]{64}$'::text))
+);
+
+COMMENT ON TABLE public.upstream_addresses IS 'The address of each upstream configuration that was in use. Only screens read it, for tickets that can no longer be approved.';
+
+COMMENT ON COLUMN public.upstream_addresses.digest IS 'The upstream_digest in a ticket''s plan.';
+
+COMMENT ON COLUMN public.upstream_addresses.base_url IS 'The base URL, without its query.';
+
 CREATE TABLE public.upstream_lanes (
     name text NOT NULL,
     health jsonb DEFAULT '{}'::jsonb NOT NULL,
@@ -3070,6 +3259,9 @@ ALTER TABLE ONLY public.tickets
 ALTER TABLE ONLY public.traces
     ADD CONSTRAINT traces_pkey PRIMARY KEY (ticket_id);
 
+ALTER TABLE ONLY public.upstream_addresses
+    ADD CONSTRAINT upstream_addresses_pkey PRIMARY KEY (digest);
+
 ALTER TABLE ONLY public.upstream_lanes
     ADD CONSTRAINT upstream_lanes_pkey PRIMARY KEY (name);
 
@@ -3156,6 +3348,8 @@ CREATE INDEX river_notification_created_at_idx ON public.river_notification USIN
 CREATE INDEX river_notification_topic_id_idx ON public.river_notification USING btree (topic, id);
 
 CREATE INDEX service_events_at ON public.service_events USING btree (at);
+
+CREATE INDEX service_events_findings ON public.service_events USING btree (stream) WHERE (type = 'call.checked'::text);
 
 CREATE INDEX service_events_groups ON public.service_events USING btree (stream, seq DESC) WHERE (type = 'group.changed'::text);
 

@@ -1,6 +1,7 @@
 package db_test
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -84,6 +85,7 @@ func TestE2ETamperingWithGrantsAndBudgets(t *testing.T) {
 			reports = append(reports, withoutKeys(db.Selection{}))
 		}
 		for _, r := range reports {
+			r.Findings = slices.DeleteFunc(r.Findings, func(f audit.Finding) bool { return f.Class == audit.ClassView }) // audit.calls shows some edits
 			require.NotEmpty(t, r.Findings, edit.sql)
 			require.Equal(t, []any{audit.ClassTicket, edit.ticket}, []any{r.Findings[0].Class, r.Findings[0].Stream}, "%s: %+v", edit.sql, r.Findings)
 		}

@@ -59,6 +59,7 @@ func newTamperWorld(t *testing.T) tamperWorld {
 		w.advance(t, w.approved, do)
 	}
 	w.open, w.failing = prepare(t, w.store, verb{after: []string{"Ask"}}), failCallback(t, w.fixture)
+	w.advance(t, w.refund(t, "chen", "12.5", 502), finds(true))
 	require.NoError(t, w.store.NoteServiceEvent(t.Context(), "config", "config.refused", person("ana"), map[string]any{"error": "no rules"}))
 	require.NoError(t, w.store.NamePerson(t.Context(), "slack:U0SAM", audit.PersonName{Name: "Sam Smith", ListedAs: "sam"}))
 	for _, revision := range []string{"one", "two", "one"} {
@@ -159,6 +160,10 @@ func TestE2ETamperingWithViewTables(t *testing.T) {
 		{`DELETE FROM decisions WHERE person = 'bo'`, `audit.decisions: a row is missing`},
 		{copyRows("decisions", `person = 'bo'`, `'person', 'chen', 'seq', 99`), `audit.decisions: it has a row that no signed event records`},
 		{`UPDATE calls SET path = '/harmless' WHERE ticket_id = $approved`, `audit.tickets: path is "/harmless"`},
+		{`UPDATE calls SET query = 'hard=false' WHERE ticket_id = $approved`, `audit.calls: query is "hard=false"`},
+		{`UPDATE calls SET plan = jsonb_set(plan, '{report,amount}', '"1"') WHERE plan ? 'report'`, `audit.calls: report is`},
+		{`UPDATE tickets SET result = jsonb_set(result, '{status}', '402'), problem = problem || '{"detail": "x"}' WHERE result->>'status' = '502'`, `may_have_been_made is false`},
+		{`UPDATE service_events SET data = data || '{"outcome": "failed"}' WHERE type = 'call.checked'`, `the column data does not match`},
 		{`DELETE FROM calls WHERE ticket_id = $approved`, `audit.tickets: a row is missing`},
 		{`UPDATE tickets SET caller = 'ci' WHERE id = $open`, `audit.tickets: caller is "ci"`},
 		{`UPDATE tickets SET execution_started_at = NULL WHERE id = $approved`, `audit.executions: a row is missing`},
@@ -191,7 +196,7 @@ func TestE2ETamperingWithViewTables(t *testing.T) {
 	exec(t, w.conn, `UPDATE decisions SET person = 'eve' WHERE person = 'ana'`)
 	for _, s := range []db.Selection{{Ticket: w.approved}, {From: retired}} {
 		r := w.verify(t, s)
-		require.Equal(t, map[audit.Class]int64{audit.ClassView: 2}, r.Counts, "in audit.decisions and audit.approvals: %v", s)
+		require.Equal(t, map[audit.Class]int64{audit.ClassView: 3}, r.Counts, "in audit.decisions, audit.approvals and audit.calls: %v", s)
 		require.Equal(t, w.approved, r.Findings[0].Stream)
 	}
 }
@@ -306,7 +311,7 @@ func (c catalogColumn) edited(t *testing.T) string {
 		"text[]":                   `%s || 'x'::text`,
 		"integer":                  `coalesce(%s, 0) + 1000`,
 		"bigint":                   `coalesce(%s, 0) + 1000`,
-		"boolean":                  `NOT %s`,
+		"boolean":                  `NOT coalesce(%s, false)`,
 		"bytea":                    `sha256(%s)`,
 		"interval":                 `coalesce(%s, '0') + interval '1 microsecond'`,
 		"timestamp with time zone": `coalesce(%s, now()) + interval '1 microsecond'`,

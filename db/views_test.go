@@ -77,6 +77,8 @@ func TestEveryQueryOfTheDocumentationFindsSomething(t *testing.T) {
 	require.NoError(t, err)
 	f := setup(t)
 	eventfulWorld(t, f)
+	f.refund(t, "ana", "1", 200)
+	f.backdateRefunds(t)
 	conn := asRole(t, f.url, "countersign_auditor")
 	parts := strings.Split(string(guide)+string(reference), "<!-- query -->\n```sql\n")[1:]
 	require.Greater(t, len(parts), 5)
@@ -92,7 +94,7 @@ func auditViews(t *testing.T, conn *pgx.Conn) (out []string) {
 	for _, row := range rowsOf(t, conn, `SELECT 'audit.' || viewname AS name FROM pg_views WHERE schemaname = 'audit' ORDER BY 1`) {
 		out = append(out, row["name"].(string)) //nolint:forcetypeassert // text
 	}
-	require.Len(t, out, 14)
+	require.Len(t, out, 15)
 	return out
 }
 
@@ -135,6 +137,7 @@ func TestAuditViewsHoldNoSecrets(t *testing.T) {
 	f := setup(t)
 	const canary = "c4n4ry"
 	f.open(t, eventful(), func(r *db.SubmitRequest) {
+		r.Plan.Redact = []string{"query.token"}
 		c := &r.Submission.Call
 		c.Query, c.Body, c.Headers = "token="+canary, []byte(canary), []approvals.Header{{Name: "X-Api-Key", Value: canary}}
 		r.Submission.Callback.URL = "https://user:" + canary + "@hooks.example.com/" + canary + "?key=" + canary

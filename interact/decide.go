@@ -219,7 +219,8 @@ func (d *Desk) handleApprove(ctx context.Context, p *interaction) error {
 	t, err := d.advance(ctx, p, func(t approvals.Ticket, _ time.Time) (approvals.Transition, error) {
 		tr, err := d.evaluate(p, t, "")
 		v := d.view(p, t)
-		if reading = actions.Permitted(err) && (p.ActionID == render.ActionSimilar || render.NeedsReview(v)); !reading {
+		reading = actions.Permitted(err) && (p.ActionID == render.ActionSimilar || p.Unconfirmed || render.NeedsReview(v))
+		if !reading {
 			return tr, err
 		}
 		if obstacle := render.NewReview(v).Obstacle(); obstacle != "" {

@@ -107,10 +107,11 @@ func (d *Desk) Home(ctx context.Context, h db.Home) (render.HomeView, error) {
 	if err != nil {
 		return render.HomeView{}, err
 	}
-	requests, err := d.requests(ctx, v, render.MaxHomeRequests)
+	requests, err := d.requests(ctx, v, render.MaxHomeRequests+1) // one extra shows whether there are more
 	if err != nil {
 		return render.HomeView{}, err
 	}
+	tab.OlderRequests = len(requests) > render.MaxHomeRequests
 	if v.requesterOnly {
 		asked = nil // they may have left a group since
 		if len(requests) > 0 {
@@ -253,12 +254,8 @@ func (d *Desk) personalHandle(ctx context.Context, v viewer, t approvals.Ticket,
 // listView returns the input for rendering a ticket in a list.
 func (d *Desk) listView(v viewer, t approvals.Ticket, handle string) render.View {
 	stage := max(0, min(t.Stage, len(t.Plan.Stages)-1))
-	out := render.View{
+	return actions.WithDestination(render.View{
 		Ticket: actions.WithPreview(v.config, v.person.Name, t), Directory: v.dir, Now: v.now, Stage: stage, Handle: handle, PublicURL: d.c.PublicURL,
 		Fingerprint: approvals.Fingerprint(d.c.FingerprintKey, t.Digest), SetBack: d.store.SetBack(),
-	}
-	if up, ok := v.config.Upstream(t.Call.Upstream); ok {
-		out.BaseURL, out.SetHeaders = up.BaseURL.String(), up.SetHeaders
-	}
-	return out
+	}, d.store, v.config)
 }

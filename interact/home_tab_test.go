@@ -115,3 +115,14 @@ func TestHomeTabWaitsForUserData(t *testing.T) {
 	require.NoError(t, err)
 	require.NotContains(t, fmt.Sprint(view), "Waiting for you")
 }
+
+func TestHomeTabSaysThatOlderRequestsAreLeftOut(t *testing.T) {
+	t.Parallel()
+	o := setup(t)
+	for range slack.MaxHomeRequests {
+		o.ask(t, oneApproval)
+	}
+	require.NotContains(t, o.home(t, ana).Text, "Older requests")
+	o.ask(t, oneApproval)
+	require.Contains(t, o.home(t, ana).Text, "Older requests are not listed.")
+}

@@ -192,7 +192,7 @@ func TestOutdatedFullViewIsRefused(t *testing.T) {
 	o.rewrite("  - name: one-person\n", "  - name: one-person\n    confirm: modal\n", "https://billing.internal/v1", "https://elsewhere.internal/v1")
 	seen := o.approveFrom(t, bo, view.ID, nil)
 	require.False(t, seen.Closed)
-	require.Contains(t, o.shownTo(t, bo), "has changed since you opened it")
+	require.Contains(t, o.shownTo(t, bo), "try again")
 	o.trail(t, c.ticket, approvals.EventViewed, approvals.EventRefused)
 
 	page := o.openModal(t, chen, c, slack.ActionApprove)

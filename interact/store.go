@@ -7,6 +7,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/call/repeat"
+	"countersign/policy"
 )
 
 // store is the part of [db.Store] that a Desk uses.
@@ -25,7 +26,7 @@ type store interface {
 	Events(ctx context.Context, ref db.Ref, after int64, limit int) ([]approvals.Event, error)
 	FinishInbound(ctx context.Context, key, outcome string) error
 	KeepRendering(ctx context.Context, ticketID string, body []byte) (hash string, err error)
-	Moved(t approvals.Ticket, upstream string) bool
+	Destination(t approvals.Ticket, current policy.Upstream) policy.Destination
 	OfferSlackLink(ctx context.Context, a db.SlackAccount, hash []byte, life time.Duration) error
 	OpenAskedUnder(ctx context.Context, names []string, limit int) ([]approvals.Ticket, error)
 	OpenNaming(ctx context.Context, person string, limit int) ([]approvals.Ticket, error)

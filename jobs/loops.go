@@ -33,7 +33,7 @@ type loop struct {
 // loops lists the Runner's background tasks. endpoints are the callback endpoints that Start has stored.
 func (r *Runner) loops(endpoints []db.EndpointSpec) []loop {
 	scheduleTimers, sweeps := r.timerScheduler(), &sweepLock{last: r.cfg.Now()}
-	reassessment, stranded := &reassessPass{done: true}, &strandedCheck{}
+	reassessment := &reassessPass{done: true}
 	sweepNeeded := func(work db.PendingWork) bool {
 		needed := r.sweepNeeded(work)
 		if !needed {
@@ -53,8 +53,12 @@ func (r *Runner) loops(endpoints []db.EndpointSpec) []loop {
 		}},
 		{name: "call_queues", wake: r.executor.QueuesDue(), timeout: sweepTimeout, run: r.executor.SweepQueues},
 		{name: "reassess", every: r.cfg.SweepEvery, wake: r.policyChanged, atStart: true, timeout: 2 * sweepTimeout, run: func(ctx context.Context) error {
-			reassessment.restartIfDue(r.cfg.Policy(), r.cfg.Store.Now())
-			return errors.Join(r.endStranded(ctx, reassessment, stranded), r.reassessExclusively(ctx, reassessment))
+			work, err := r.cfg.Store.PendingWork(ctx, r.cfg.SweepEvery)
+			if err != nil {
+				return err
+			}
+			reassessment.restartIfDue(r.cfg.Policy(), work.Configs, r.cfg.Store.Now())
+			return errors.Join(r.endStranded(ctx, reassessment), r.reassessExclusively(ctx, reassessment))
 		}},
 		{name: "grants", every: r.cfg.SweepEvery, atStart: true, timeout: sweepTimeout, needed: hasGrants, run: (&grantWatch{r: r}).run},
 		{name: "restore", every: r.cfg.SweepEvery, timeout: sweepTimeout, run: (&restoreWatch{r: r}).run},

@@ -35,10 +35,14 @@ func (r *Runner) PolicyChanged() {
 }
 
 // reassessPass checks every open or approved ticket against the current directory. A pass starts when the people who may decide can
-// have changed: at startup, with a new configuration, and when an absence ends. Each process makes its own passes, and
-// writes only the tickets that change. A pass can span several runs of the loop.
+// have changed: at startup, with a new configuration, and when an absence ends. It also starts when the configurations of
+// the running processes change, because a process may leave tickets and cards of its old one behind. Each process makes
+// its own passes, and writes only the tickets that change. A pass can span several runs of the loop.
 type reassessPass struct {
 	config  *policy.Config
+	running string // the configuration digests of all running processes
+	// swept is set once the pass has ended the stranded tickets.
+	swept   bool
 	done    bool
 	after   string    // id of the last open ticket checked
 	waiting string    // id of the last approved ticket checked
@@ -61,9 +65,9 @@ func (r *Runner) reassessExclusively(ctx context.Context, p *reassessPass) error
 	return r.cfg.Store.Exclusively(bounded, "reassess", func(ctx context.Context) error { return r.reassess(ctx, p) })
 }
 
-// restartIfDue starts a new pass if the configuration has changed or a pass is due.
-func (p *reassessPass) restartIfDue(config *policy.Config, now time.Time) {
-	changed := p.config != config // compare pointers, because the digest omits Slack's data on people
+// restartIfDue starts a new pass if a configuration has changed or a pass is due.
+func (p *reassessPass) restartIfDue(config *policy.Config, running string, now time.Time) {
+	changed := p.config != config || p.running != running // compare pointers, because the digest omits Slack's data on people
 	due := p.done && (reached(p.next, now.Add(-clockTolerance)) || reached(p.settle, now))
 	p.config = config
 	if !changed && !due {
@@ -75,7 +79,7 @@ func (p *reassessPass) restartIfDue(config *policy.Config, now time.Time) {
 	} else if !reached(p.settle, now) {
 		settle = p.settle
 	}
-	*p = reassessPass{config: config, began: now, settle: settle}
+	*p = reassessPass{config: config, running: running, began: now, settle: settle}
 }
 
 func reached(at, now time.Time) bool { return !at.IsZero() && !now.Before(at) }

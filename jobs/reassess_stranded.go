@@ -14,23 +14,14 @@ import (
 // strandedPage is how many stranded tickets are listed at once.
 const strandedPage = 500
 
-// strandedCheck is the situation in which a process last looked for stranded tickets. It looks again when that changes.
-type strandedCheck struct {
-	passBegan time.Time
-	running   string // the configuration digests of all running processes
-}
-
-// endStranded ends the waiting tickets whose upstream has changed. It looks for them when a reassessment pass begins,
-// and when any process changes its configuration, since that process may leave tickets of the old one behind.
-// A process whose own configuration is outdated ends nothing.
-func (r *Runner) endStranded(ctx context.Context, p *reassessPass, last *strandedCheck) error {
+// endStranded ends the waiting tickets whose upstream has changed, once in each pass. A process whose own configuration
+// is outdated ends nothing.
+func (r *Runner) endStranded(ctx context.Context, p *reassessPass) error {
+	if p.swept {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, sweepTimeout)
 	defer cancel()
-	work, err := r.cfg.Store.PendingWork(ctx, r.cfg.SweepEvery)
-	now := strandedCheck{passBegan: p.began, running: work.Configs}
-	if err != nil || now == *last {
-		return err
-	}
 	if err := r.cfg.Store.RecordUpstreams(ctx, p.config.Upstreams); err != nil {
 		return err
 	}
@@ -40,7 +31,7 @@ func (r *Runner) endStranded(ctx context.Context, p *reassessPass, last *strande
 			return err
 		}
 		if len(ids) == 0 {
-			*last = now
+			p.swept = true
 			return nil
 		}
 		for _, after = range ids {

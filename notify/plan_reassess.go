@@ -24,7 +24,7 @@ const (
 
 // PlanMissingCards brings Slack up to date with changes that no event of the open tickets records. It queues the cards
 // that are missing, as when Slack was added after the submit, or an approver has returned. It redraws the cards that
-// name other approvers than the current ones, and tells the new ones. It leaves alone a card that Slack rejected.
+// lack their address or name other approvers than the current ones, and tells the new ones. It leaves alone a card that Slack rejected.
 func (p *Planner) PlanMissingCards(ctx context.Context, open []approvals.Ticket) error {
 	ids := make([]string, 0, len(open))
 	for _, t := range open {
@@ -104,8 +104,8 @@ func (s snapshot) planMissing(now time.Time) []plannedPost {
 	return slices.DeleteFunc(wanted, func(w plannedPost) bool { return s.tried(w.destination) })
 }
 
-// compareCards reports whether a posted card of the current stage is wrong about its approvers. It plans notes for the
-// approvers whom that card does not mention, because an edit notifies no one.
+// compareCards reports whether a posted card of the current stage is wrong about its approvers or its address. It plans
+// notes for the approvers whom that card does not mention, because an edit notifies no one.
 func (p *Planner) compareCards(ctx context.Context, s snapshot) (stale bool, notes []plannedPost, err error) {
 	for _, card := range s.postedCards(s.ticket.Stage) {
 		if card.Batch != "" || card.Rendered == "" || card.Frozen != "" {
@@ -115,8 +115,9 @@ func (p *Planner) compareCards(ctx context.Context, s snapshot) (stale bool, not
 		if err != nil {
 			return false, nil, fmt.Errorf("read what the card of ticket %s shows: %w", s.ticket.ID, err)
 		}
-		changed, newcomers := render.ApproversSince(p.view(s, card), kept)
-		stale = stale || changed
+		v := p.view(s, card)
+		changed, newcomers := render.ApproversSince(v, kept)
+		stale = stale || changed || render.LacksAddress(v, kept)
 		notes = append(notes, s.planNewcomerNotes(card, newcomers, p.c.Now())...)
 	}
 	return stale, notes, nil

@@ -135,8 +135,8 @@ func (s snapshot) planOutcome() []plannedPost {
 			continue
 		}
 		w := plannedPost{name: s.outcomeName(id), kind: db.PostOutcome, destination: id, seq: s.ticket.Version, priority: priorityFinal}
-		if s.ticket.State == approvals.OutcomeUnknown {
-			w.card = s.requesterCard(id, "unknown")
+		if s.ticket.State == approvals.OutcomeUnknown || s.ticket.EndedInDoubt() { // an operator may settle it
+			w.card = s.requesterCard(id, string(s.ticket.State))
 		}
 		out = append(out, w)
 	}

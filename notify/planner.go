@@ -123,12 +123,19 @@ func (p *Planner) Changed(ctx context.Context, ticketIDs ...string) error {
 		}
 		defer p.c.Wake()
 		var decided []approvals.Ticket
+		var checked []string
 		for _, s := range snapshots {
+			if s.ticket.Finding != nil { // it changes no version
+				checked = append(checked, s.ticket.ID)
+			}
 			if s.ticket.Done() && len(s.ticket.Decisions) > 0 {
 				decided = append(decided, s.ticket)
 			}
 		}
-		return errors.Join(p.refreshSameCalls(ctx, decided, maxRefreshed), p.refreshOlderWrites(ctx, snapshots))
+		if len(checked) > 0 {
+			err = p.store.RefreshCards(ctx, checked)
+		}
+		return errors.Join(err, p.refreshSameCalls(ctx, decided, maxRefreshed), p.refreshOlderWrites(ctx, snapshots))
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/directory"
+	"countersign/internal/actions"
 	"countersign/internal/slack/render"
 	"countersign/internal/text/ruletext"
 )
@@ -215,11 +216,8 @@ func (p *Planner) view(s snapshot, card db.Card) render.View {
 		Stage: card.Stage, Handle: card.Handle, PublicURL: p.c.PublicURL,
 		Fingerprint: approvals.Fingerprint(p.c.FingerprintKey, s.ticket.Digest), Confirm: config.Confirm(s.ticket), SetBack: p.store.SetBack(),
 	}
-	up, ok := config.Upstream(s.ticket.Call.Upstream)
-	if ok {
-		v.BaseURL, v.SetHeaders = up.BaseURL.String(), up.SetHeaders
-	}
-	v.Moved, v.Matches = p.store.Moved(s.ticket, up.Digest), ruletext.Matches(config, s.ticket)
+	v = actions.WithDestination(v, p.store, config)
+	v.Matches = ruletext.Matches(config, s.ticket)
 	v.Pinned, v.GrantOffer = config.GrantScope(s.ticket)
 	reader, _ := v.Directory.BySlack(card.SlackUser)
 	v.Reader = reader.Name

@@ -7,6 +7,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/call/repeat"
+	"countersign/policy"
 )
 
 // plannerStore is the part of [db.Store] that a Planner uses. It cannot change a ticket.
@@ -25,7 +26,7 @@ type plannerStore interface {
 	LogTroubles(ctx context.Context) ([]db.Trouble, error)
 	Messages(ctx context.Context, ticketIDs []string) (cards map[string][]db.Card, posts map[string][]db.Post, err error)
 	MoveConversation(ctx context.Context, before, after string) error
-	Moved(t approvals.Ticket, upstream string) bool
+	Destination(t approvals.Ticket, current policy.Upstream) policy.Destination
 	OpenCardsIn(ctx context.Context, conversation string, limit int) ([]db.Card, error)
 	Outlines(ctx context.Context, ids []string) ([]approvals.Ticket, error)
 	Owe(ctx context.Context, all ...db.Owed) error

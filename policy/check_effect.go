@@ -69,6 +69,7 @@ func (d *decoder) checkEffects() {
 		d.warnOfTypedTools(r)
 		d.warnOfRedactions(r, t)
 		d.warnOfPins(r, t)
+		d.warnOfReport(r, t)
 		d.warnOfSettings(r, t)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/policy/internal/cel"
 )
 
 // Config is a complete, validated configuration. It is safe for concurrent use. Callers must not modify it or anything
@@ -192,6 +193,8 @@ type Rule struct {
 	Redact []string
 	// Summary tells people what a call does. Nil means that they see only the call.
 	Summary *Summary `json:",omitempty"`
+	// Report copies values of a call into its record. It maps their names to CEL expressions.
+	Report map[string]string `json:",omitempty"`
 	// Preview reads the object of a call before people are asked. Nil means that nothing is read.
 	Preview *Preview `json:",omitempty"`
 	// ExpiresIn bounds the time for all decisions. Default 24 h; 1 s to 30 d.
@@ -233,6 +236,8 @@ type Rule struct {
 
 	// yieldsExpiresIn and yieldsExecuteWithin are set if a rule with Continue leaves that time to the other rules.
 	yieldsExpiresIn, yieldsExecuteWithin bool
+	// report has the compiled expressions of Report.
+	report map[string]*cel.Expression
 }
 
 // Match selects the calls that a rule applies to. An empty field matches everything.

@@ -18,7 +18,7 @@ const whyContinues = "it matches, and adds to the rule that decides"
 
 // Fields that a rule with continue cannot have, and those that it can have only with stages. Other checks cover the rest.
 var (
-	decidingFields = []string{"action", "budget", "record", "summary", "preview", "batch", "success", "success_when"}
+	decidingFields = []string{"action", "budget", "record", "summary", "report", "preview", "batch", "success", "success_when"}
 	stagedFields   = []string{"expires_in", "execute_within", "distinct", "on_stale", "confirm", "break_glass", "grants"}
 )
 

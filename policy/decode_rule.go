@@ -40,6 +40,7 @@ func (d *decoder) rule(n ast.Node) {
 		"action":         d.Word(&r.action),
 		"reason":         d.reason(&r.Reason),
 		"summary":        summary.decode,
+		"report":         summary.report(&r),
 		"preview":        preview.decode,
 		"redact":         d.redact(&r),
 		"expires_in":     d.Duration(&r.ExpiresIn, time.Second, maxExpires),

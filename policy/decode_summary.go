@@ -23,7 +23,7 @@ const (
 // placeholder matches what other template languages expand, and a field of the call outside {{ }}.
 var placeholder = regexp.MustCompile(`[$#%]?\{[^{}]*[\w)][^{}]*\}|\}\}|\$\([\w.]+\)|\$?\b(body|args|vars|form|query|headers|preview)\.[a-zA-Z_][\w.]*`)
 
-// summaryDecoder decodes the summary of one rule.
+// summaryDecoder decodes the summary and the report of one rule.
 type summaryDecoder struct {
 	*decoder
 	out *Summary
@@ -126,11 +126,16 @@ func (d *summaryDecoder) fields(n ast.Node) {
 
 // expression compiles the text that follows before in a YAML string. It returns nil if it reports a problem.
 func (d *summaryDecoder) expression(place yamlfile.StringPos, before, text string) *cel.Expression {
+	return d.compiled(cel.CompileExpression, place, before, text)
+}
+
+// compiled is [summaryDecoder.expression] with another compiler.
+func (d *summaryDecoder) compiled(compile func(string) (*cel.Expression, []cel.Fault), place yamlfile.StringPos, before, text string) *cel.Expression {
 	if strings.TrimSpace(text) == "" {
 		d.Problem(positionIn(place, before, 1, 0), "", "there is no expression between {{ and }}")
 		return nil
 	}
-	e, faults := cel.CompileExpression(text)
+	e, faults := compile(text)
 	for _, f := range faults {
 		d.Problem(positionIn(place, before, f.Line, f.Col), f.Hint, "%s", f.Message)
 	}

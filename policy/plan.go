@@ -209,6 +209,7 @@ type ruleIndex struct {
 	readHeaders  []int          // the rules whose conditions read headers
 	encodedSlash []int          // the rules whose paths have %2F
 	summaries    map[string]int // the rules that have a summary, by name
+	reports      map[string]int // likewise for a report
 }
 
 type ruleKey struct{ upstream, method string }
@@ -225,7 +226,7 @@ type route struct {
 }
 
 func newRuleIndex(rules []ruleDraft) ruleIndex {
-	x := ruleIndex{named: make(map[ruleKey][]route), any: make(map[string][]route), summaries: make(map[string]int)}
+	x := ruleIndex{named: make(map[ruleKey][]route), any: make(map[string][]route), summaries: make(map[string]int), reports: make(map[string]int)}
 	for i, r := range rules {
 		entry := route{rule: i, path: r.route, match: &rules[i].Match, when: r.when.Condition, allows: r.Action == approvals.ActionAllow}
 		x.paths, x.when = append(x.paths, entry.path), append(x.when, entry.when)
@@ -239,6 +240,9 @@ func newRuleIndex(rules []ruleDraft) ruleIndex {
 		x.timed = x.timed || strings.Contains(r.Match.When, "now")
 		if r.Summary != nil {
 			x.summaries[r.Name] = i
+		}
+		if len(r.Report) > 0 {
+			x.reports[r.Name] = i
 		}
 		x.loose = x.loose || entry.path.NeedsLooseMatch() || entry.when != nil && entry.when.TestsPath()
 		for _, name := range r.Match.Callers {

@@ -33,6 +33,8 @@ func (d *decoder) setRecord(r *ruleDraft, record yamlfile.Word) {
 		d.Problem(record.At, "remove record", "record: access applies only to rules with action: allow")
 	case r.SuccessWhen != "":
 		d.Problem(record.At, "remove one of them", "success_when decides how a ticket ends, and a rule with record: access opens none")
+	case len(r.Report) > 0:
+		d.Problem(record.At, "remove one of them", "a report is a part of a ticket, and a rule with record: access opens none")
 	case r.Budget != nil:
 		d.Problem(record.At, "remove one of them", "a budget counts tickets, and a rule with record: access opens none")
 	case len(r.Match.Methods) == 0 || slices.ContainsFunc(r.Match.Methods, writes):

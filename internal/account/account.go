@@ -5,12 +5,14 @@
 package account
 
 import (
-	"net/http"
 	"slices"
 	"time"
 
 	"countersign/approvals"
 )
+
+// statusAccepted is HTTP's 202. The verifier imports this package, and must not link net/http.
+const statusAccepted = 202
 
 // Account is the story of one ticket.
 type Account struct {
@@ -75,9 +77,9 @@ type End struct {
 // database was last restored, or zero.
 func Of(t approvals.Ticket, dir approvals.Directory, setBack time.Time) Account {
 	a := Account{
-		Stages: stages(t, dir), WaitingFor: t.WaitingFor(dir), End: end(t), current: t.Stage,
+		Stages: stages(t, dir), WaitingFor: t.WaitingFor(dir), End: EndOf(t), current: t.Stage,
 		Send: t.SendState(setBack), Restored: t.MayHaveBeenMade(setBack), Stoppable: t.AwaitsSend(),
-		MayHaveTakenEffect: t.MayHaveTakenEffect(), Accepted: t.State == approvals.Succeeded && t.Result != nil && t.Result.Status == http.StatusAccepted,
+		MayHaveTakenEffect: t.MayHaveTakenEffect(), Accepted: t.State == approvals.Succeeded && t.Result != nil && t.Result.Status == statusAccepted,
 	}
 	for _, d := range t.Decisions {
 		vote := Vote{Decision: d, Counts: a.counts(t, d)}
@@ -142,7 +144,8 @@ func (a Account) counts(t approvals.Ticket, d approvals.Decision) bool {
 	return true
 }
 
-func end(t approvals.Ticket) *End {
+// EndOf returns how a ticket ended, or nil if it has not.
+func EndOf(t approvals.Ticket) *End {
 	if !t.Done() {
 		return nil
 	}

@@ -34,7 +34,7 @@ type User struct {
 
 // Status is the part of [db.Store] that knows what happened around a ticket. Its methods read only memory.
 type Status interface {
-	Moved(t approvals.Ticket, upstream string) bool
+	Destination(t approvals.Ticket, current policy.Upstream) policy.Destination
 	SetBack() time.Time
 }
 
@@ -91,9 +91,13 @@ func (u User) MayCancel(t approvals.Ticket) bool {
 	return u.Operator || u.Config.MayCancel(u.Actor.Name, t)
 }
 
-// Resolve records the real outcome of an outcome_unknown ticket, as an operator found it.
+// Resolve records the real outcome of a call, as an operator found it. That ends an outcome_unknown ticket. A ticket that has
+// ended in doubt keeps its state, and gets a finding.
 func (u User) Resolve(succeeded bool, reason string) db.Decide {
 	return u.asOperator("resolve", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		if t.EndedInDoubt() {
+			return t.RecordFinding(u.Actor, succeeded, reason, now)
+		}
 		return t.Resolve(u.Actor, succeeded, reason, now)
 	})
 }

@@ -41,7 +41,7 @@ func (u User) Decide(v Vote) db.Decide {
 		if !Permitted(err) || v.Verdict == approvals.Deny {
 			return tr, refusal.Explain(err, u.Config, t, v.Decision)
 		}
-		if obstacle := render.Obstacle(render.View{Ticket: t, Moved: u.moved(t)}); obstacle != "" {
+		if obstacle := render.Obstacle(WithDestination(render.View{Ticket: t}, u.Status, u.Config)); obstacle != "" {
 			return t.Refuse(u.Actor, tried, CannotApprove(obstacle), now)
 		}
 		if v.Unseen != nil {
@@ -169,15 +169,11 @@ func (u User) DecideRow(ctx context.Context, store RowStore, t approvals.Ticket,
 // View returns what a ticket is rendered from for this user, at one of its stages.
 func (u User) View(t approvals.Ticket, stage int, now time.Time) render.View {
 	c := u.Config
-	v := render.View{
+	return WithDestination(render.View{
 		Ticket: WithPreview(c, u.Actor.Name, t), Directory: c.Directory(), Now: now, Stage: stage,
-		Fingerprint: approvals.Fingerprint(u.FingerprintKey, t.Digest), Confirm: c.Confirm(t), Moved: u.moved(t), SetBack: u.Status.SetBack(),
+		Fingerprint: approvals.Fingerprint(u.FingerprintKey, t.Digest), Confirm: c.Confirm(t), SetBack: u.Status.SetBack(),
 		Matches: ruletext.Matches(c, t),
-	}
-	if up, ok := c.Upstream(t.Call.Upstream); ok {
-		v.BaseURL, v.SetHeaders = up.BaseURL.String(), up.SetHeaders
-	}
-	return v
+	}, u.Status, c)
 }
 
 // WithPreview returns a ticket with its preview visible, if the person may see the ticket and is not its requester.
@@ -186,10 +182,4 @@ func WithPreview(c *policy.Config, person string, t approvals.Ticket) approvals.
 		return t
 	}
 	return c.ForApprovers(person, t)
-}
-
-// moved reports whether the ticket's upstream was reconfigured or removed after the call was submitted.
-func (u User) moved(t approvals.Ticket) bool {
-	up, _ := u.Config.Upstream(t.Call.Upstream)
-	return u.Status.Moved(t, up.Digest)
 }

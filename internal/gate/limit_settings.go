@@ -14,6 +14,8 @@ func WhyEnded(t approvals.Ticket, dir approvals.Directory) string {
 	switch {
 	case end == nil || end.Problem == nil:
 		return ""
+	case t.Finding != nil:
+		return dir.WithNames(end.Problem.Detail) + "; an operator has since " + account.Found(*t.Finding)
 	case t.State == approvals.Denied && end.Reason != "":
 		return dir.WithNames(end.Problem.Detail) + ": " + end.Reason
 	}

@@ -66,6 +66,7 @@ func (g *Gate) Plan(c *Client, submission approvals.Submission, key db.Idempoten
 		Plan: plan, Quota: c.Caller.Limits.Open, Traceparent: c.Trace,
 	}
 	addBudgetPlans(c, &request, now)
+	plan, request.Candidates = c.Config.WithReports(plan, request.Candidates, submission, now)
 
 	text := justificationOf(c, submission.Justification, append([]approvals.Plan{plan}, request.Candidates...))
 	request.Submission.Justification = text
@@ -158,6 +159,11 @@ func (g *Gate) Submit(ctx context.Context, c *Client, r Request) (*Call, error) 
 		if err != nil {
 			return nil, err
 		}
+		if call.runWouldReplace() && call.Ticket.MayHaveBeenMade(g.Store.SetBack()) {
+			call.endHold(ctx)
+			call.Close(ctx, true)
+			return nil, call.Ticket.NotReplaceable()
+		}
 		if !call.closeForRun(ctx) {
 			c.Release()
 			return call, nil
@@ -188,12 +194,17 @@ func (h *Call) whyRunReplaces(t approvals.Ticket) string {
 	return fmt.Sprintf("the approved run %s (%s) covers the same call, and sends it instead", run.Plan.Run.Name, run.ID)
 }
 
+// runWouldReplace reports whether a request with a run's key has joined a ticket that it cannot stay with.
+func (h *Call) runWouldReplace() bool {
+	return h.held && h.Joined && h.client.Run != nil && h.whyRunReplaces(h.Ticket) != ""
+}
+
 // closeForRun cancels a joined ticket that is not sent yet, if the client's run covers the call or the run's person is
 // an approver of the ticket. The request must then be submitted again. The ticket ends before the run's call is opened,
 // so the two are never both sent.
 func (h *Call) closeForRun(ctx context.Context) (closed bool) {
 	c := h.client
-	if !h.held || !h.Joined || c.Run == nil || h.whyRunReplaces(h.Ticket) == "" {
+	if !h.runWouldReplace() {
 		return false
 	}
 	bounded, cancel := context.WithTimeout(ctx, h.gate.Timeout)

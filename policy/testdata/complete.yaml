@@ -341,6 +341,7 @@ rules:
     on_stale: end                             # a stale approval ends the ticket
     success: [2xx, 404, 410]                  # already deleted counts as success
     success_when: 'response.status != 200 || response.body.deleted == true'
+    report: {customer: vars.id}               # copied into the audit record
     idempotency_key: required
     justification: {pattern: 'CHG-[0-9]+', link: "https://tickets.example.com/{match}"}
     sensitive: true                           # callbacks never carry the result

@@ -13,6 +13,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/internal/pg"
+	"countersign/internal/call/display"
 	"countersign/internal/text/fold"
 )
 
@@ -58,6 +59,8 @@ type AuditEvent struct {
 	Hash []byte
 	// These fields come from the ticket. An endpoint event has only Caller. They are empty if they do not apply.
 	Caller, Upstream, Method, Path, Justification string
+	// Query is the query of the ticket's call, without its hidden values.
+	Query string
 }
 
 // OfTicket reports whether e is a ticket event. Its Data is then an [approvals.Data].
@@ -135,13 +138,15 @@ const scanSQL = `WITH looked AS MATERIALIZED (
 	FROM looked
 )
 SELECT l.at, l.stream, l.seq, l.total, m.found IS NOT NULL, l.type, l.actor_kind, l.actor_name, l.actor_via, l.state, l.data, l.hash,
-	coalesce(m.caller, ''), coalesce(m.upstream, ''), coalesce(m.method, ''), coalesce(m.path, ''), coalesce(m.justification, '')
+	coalesce(m.caller, ''), coalesce(m.upstream, ''), coalesce(m.method, ''), coalesce(m.path, ''), coalesce(m.justification, ''),
+	coalesce(m.query, ''), m.redact
 FROM numbered l LEFT JOIN LATERAL (
-	SELECT true AS found, t.caller, c.upstream, c.method, c.path, c.justification FROM tickets t JOIN calls c ON c.ticket_id = t.id
+	SELECT true AS found, t.caller, c.upstream, c.method, c.path, c.justification, c.query, coalesce(t.amended_plan, c.plan)->'redact' AS redact
+	FROM tickets t JOIN calls c ON c.ticket_id = t.id
 	WHERE l.likely AND l.state <> '' AND t.id = l.stream AND ($8 = '' OR t.caller = $8) AND ($9 = '' OR c.upstream = $9)
 		AND ($10 = '' OR strpos(lower(c.justification COLLATE "C"), $10) > 0 OR c.justification ~ '[^\x01-\x7f]')
 	UNION ALL
-	SELECT true, coalesce(e.caller, CASE l.actor_kind WHEN 'caller' THEN l.actor_name END), NULL, NULL, NULL, NULL
+	SELECT true, coalesce(e.caller, CASE l.actor_kind WHEN 'caller' THEN l.actor_name END), NULL, NULL, NULL, NULL, NULL, NULL
 	FROM (SELECT) one LEFT JOIN callback_endpoints e ON e.id = substr(l.stream, 10) AND l.stream LIKE 'endpoint/%%'
 	WHERE l.likely AND l.state = '' AND $9 = '' AND $10 = '' AND ($8 = '' OR coalesce(e.caller, CASE l.actor_kind WHEN 'caller' THEN l.actor_name END) = $8)
 ) m ON true
@@ -182,9 +187,10 @@ func scanEvents(ctx context.Context, pool *pgxpool.Pool, f AuditFilter, limit, s
 	var e AuditEvent
 	var total int
 	var matches bool
+	var redact []string
 	_, err = pgx.ForEachRow(rows, []any{
 		&e.At, &e.Stream, &e.Seq, &total, &matches, &e.Type, &e.Actor.Kind, &e.Actor.Name, &e.Actor.Via, &e.State, &e.Data, &e.Hash,
-		&e.Caller, &e.Upstream, &e.Method, &e.Path, &e.Justification,
+		&e.Caller, &e.Upstream, &e.Method, &e.Path, &e.Justification, &e.Query, &redact,
 	}, func() error {
 		if len(out) == limit {
 			return nil
@@ -194,6 +200,7 @@ func scanEvents(ctx context.Context, pool *pgxpool.Pool, f AuditFilter, limit, s
 		hasText := text == "" || strings.Contains(fold.Text(e.Justification), text)
 		byPerson := person == "" || slices.Contains(people, fold.Text(e.Actor.Name))
 		if matches && hasText && byPerson {
+			e.Query = display.NewRedaction(redact).Query(e.Query) // old releases recorded some hidden values
 			out = append(out, e)
 		}
 		e.Data, e.Hash = nil, nil // so that the next scan does not reuse the buffers

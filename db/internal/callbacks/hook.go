@@ -12,6 +12,7 @@ import (
 	"countersign/db/internal/execution"
 	"countersign/db/internal/pg"
 	"countersign/db/internal/tickets"
+	"countersign/internal/facts"
 )
 
 var (
@@ -79,10 +80,11 @@ func (s *Store) queueDelivery(tx *tickets.Tx, tr approvals.Transition, e approva
 	if err != nil {
 		return err
 	}
+	var dir approvals.Directory
 	if s.directory != nil {
-		e = e.Named(s.directory())
+		dir = s.directory()
 	}
-	payload, err := t.CallbackPayload(e, tr.Result, s.publicURL, evidence, s.execution.SetBack())
+	payload, err := t.CallbackWithFacts(e.Named(dir), tr.Result, s.publicURL, evidence, facts.Of(t, dir, s.execution.SetBack()))
 	if err != nil {
 		return fmt.Errorf("render callback for event %d: %w", e.Seq, err)
 	}

@@ -72,7 +72,7 @@ func Processes(ctx context.Context, pool *pgxpool.Pool) ([]Process, error) {
 }
 
 const newerConfigs = `WITH c AS (SELECT config, min(config_at) AS since FROM processes WHERE seen_at > clock_timestamp() - $2::interval GROUP BY config)
-	SELECT n.config FROM c JOIN c n ON n.since > c.since WHERE c.config = $1`
+	SELECT n.config FROM c JOIN c n ON n.since > c.since WHERE c.config = $1 ORDER BY 1`
 
 // NewerConfigs lists the digests of the configurations that running processes first loaded after config. If there are
 // any, a process that still has config is out of date.

@@ -3,6 +3,7 @@ package execution
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -73,6 +74,9 @@ func (s *Store) LookAtLog(ctx context.Context) error {
 		p.unsureSince = before.unsureSince // a ticket that was created since cannot have been sent
 	}
 	s.status.Store(&p)
+	if !slices.Equal(p.newerConfigs, before.newerConfigs) { // their tickets may be shown here before the next heartbeat
+		err = s.loadUpstreams(ctx)
+	}
 	return pg.Classify(err)
 }
 

@@ -3,6 +3,7 @@ package execution
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 
@@ -21,43 +22,75 @@ const maxUpstreamSettings = 10000
 // The zero value is ready to use.
 type upstreamHistory struct {
 	mu         sync.RWMutex
-	settings   map[string][]string // by upstream name, as last read from the database
-	compatible map[string][]string // by the digest of an upstream that this process has loaded
+	loaded     []policy.Upstream             // those that this process recorded last
+	settings   map[string][]string           // by upstream name, as last read from the database
+	addresses  map[string]policy.Destination // by digest, likewise
+	compatible map[string][]string           // by the digest of an upstream that this process has loaded
 }
 
-// update recomputes the compatible digests. Nil settings keep those that were read before.
-func (h *upstreamHistory) update(upstreams []policy.Upstream, settings map[string][]string) {
+// update recomputes the compatible digests. A nil argument keeps what was there before.
+func (h *upstreamHistory) update(upstreams []policy.Upstream, settings map[string][]string, addresses map[string]policy.Destination) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	if upstreams != nil {
+		h.loaded = upstreams
+	}
 	if settings != nil {
 		h.settings = settings
 	}
 	if h.compatible == nil {
-		h.compatible = make(map[string][]string)
+		h.compatible, h.addresses = make(map[string][]string), make(map[string]policy.Destination)
 	}
-	for _, u := range upstreams {
+	maps.Copy(h.addresses, addresses)
+	for _, u := range h.loaded {
+		h.addresses[u.Digest] = u.Destination()
 		h.compatible[u.Digest] = u.CompatibleDigests(h.settings[u.Name])
 	}
 }
 
-// RecordUpstreams stores the settings of upstreams and loads their earlier ones for [Store.CompatibleUpstream].
-// Call it before a configuration takes effect. After an error, the settings loaded before are used.
+// RecordUpstreams stores the settings and addresses of upstreams, and loads the earlier ones for
+// [Store.CompatibleUpstream] and [Store.Destination]. Call it before a configuration takes effect. After an error, those
+// loaded before are used.
 func (s *Store) RecordUpstreams(ctx context.Context, upstreams []policy.Upstream) error {
-	var digests, names, texts []string
+	s.upstreams.update(upstreams, nil, nil)
+	var digests, names, settings, urls, headers []string
 	for _, u := range upstreams {
-		digests, names, texts = append(digests, u.Digest), append(names, u.Name), append(texts, u.Settings())
+		to := u.Destination()
+		digests, names, settings = append(digests, u.Digest), append(names, u.Name), append(settings, u.Settings())
+		urls, headers = append(urls, to.BaseURL), append(headers, pg.MustJSON(to.SetHeaders))
 	}
-	var settings map[string][]string
-	_, err := s.pool.Exec(ctx, `INSERT INTO upstream_settings (digest, upstream, settings)
-		SELECT * FROM unnest($1::text[], $2::text[], $3::text[]) ORDER BY 1 ON CONFLICT DO NOTHING`, digests, names, texts)
+	b := &pgx.Batch{}
+	b.Queue(`INSERT INTO upstream_settings (digest, upstream, settings)
+		SELECT * FROM unnest($1::text[], $2::text[], $3::text[]) ORDER BY 1 ON CONFLICT DO NOTHING`, digests, names, settings)
+	b.Queue(`INSERT INTO upstream_addresses (digest, base_url, set_headers)
+		SELECT * FROM unnest($1::text[], $2::text[], $3::jsonb[]) ORDER BY 1 ON CONFLICT DO NOTHING`, digests, urls, headers)
+	err := s.pool.SendBatch(ctx, b).Close()
 	if err == nil {
-		settings, err = readUpstreamSettings(ctx, s.pool)
+		err = s.loadUpstreams(ctx)
 	}
-	s.upstreams.update(upstreams, settings)
 	if err != nil {
 		return pg.Classify(fmt.Errorf("record upstream settings: %w", err))
 	}
 	return nil
+}
+
+// loadUpstreams reads what all processes have recorded of their upstreams.
+func (s *Store) loadUpstreams(ctx context.Context) error {
+	settings, err := readUpstreamSettings(ctx, s.pool)
+	if err != nil {
+		return err
+	}
+	rows, _ := s.pool.Query(ctx, `SELECT digest, base_url, set_headers FROM upstream_addresses ORDER BY recorded_at DESC LIMIT $1`,
+		maxUpstreamSettings) // ForEachRow returns the error
+	addresses := make(map[string]policy.Destination)
+	var digest string
+	var to policy.Destination
+	_, err = pgx.ForEachRow(rows, []any{&digest, &to.BaseURL, &to.SetHeaders}, func() error {
+		addresses[digest], to = to, policy.Destination{}
+		return nil
+	})
+	s.upstreams.update(nil, settings, addresses)
+	return err
 }
 
 func readUpstreamSettings(ctx context.Context, pool *pgxpool.Pool) (map[string][]string, error) {
@@ -84,9 +117,26 @@ func (s *Store) CompatibleUpstream(bound, current string) bool {
 	return bound == current || slices.Contains(s.upstreams.compatible[current], bound)
 }
 
+// Destination returns where a ticket's call goes or went, for showing it. current is the ticket's upstream as this process
+// has it. An open ticket gets an address only if its digest binds that of current, because an approval must not rest on a
+// stored row. Destination does not query the database.
+func (s *Store) Destination(t approvals.Ticket, current policy.Upstream) policy.Destination {
+	switch {
+	case s.CompatibleUpstream(t.Plan.UpstreamDigest, current.Digest):
+		return current.Destination()
+	case t.State.Open():
+		return policy.Destination{Unconfirmed: true}
+	}
+	s.upstreams.mu.RLock()
+	defer s.upstreams.mu.RUnlock()
+	return s.upstreams.addresses[t.Plan.UpstreamDigest]
+}
+
 // Moved reports whether an open ticket cannot be sent because its upstream has changed. upstream is the digest that the
 // upstream has in this process. It is false for a ticket of a configuration that only other processes have loaded yet,
 // and before the first [Store.ReportProcess]. It does not query the database and is at most a second old.
+//
+// Deprecated: A false result does not mean that this process knows the ticket's address. Use [Store.Destination].
 func (s *Store) Moved(t approvals.Ticket, upstream string) bool {
 	return s.config.Load() != nil && t.State.Open() && !s.CompatibleUpstream(t.Plan.UpstreamDigest, upstream) &&
 		!slices.Contains(s.currentStatus().newerConfigs, t.Plan.PolicyDigest)

@@ -21,6 +21,7 @@ type exportedView struct{ name, key, seq string }
 
 var exportedViews = []exportedView{
 	{"tickets", "v.ticket", "NULL"},
+	{"calls", "v.ticket", "NULL"},
 	{"outcomes", "v.ticket", "NULL"},
 	{"decisions", "v.ticket", "NULL"},
 	{"approvals", "v.ticket", "NULL"},

@@ -183,6 +183,9 @@ func (s *Store) applyOne(ctx context.Context, tx *Tx, c *Change, t approvals.Tic
 			return err
 		}
 	}
+	if c.Transition.Finding != nil {
+		return s.recordFinding(ctx, tx, c)
+	}
 	if c.Transition.Empty() {
 		return nil
 	}

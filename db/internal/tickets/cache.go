@@ -43,13 +43,14 @@ func (c ticketCache) Purge() {
 	c.digests.Purge()
 }
 
-// add caches a committed ticket, unless it is large or shredded.
+// add caches a committed ticket, unless it is large or shredded. Nor does it cache one that can get a finding, because that
+// changes no version.
 func (c ticketCache) add(t approvals.Ticket) {
 	names := 0
 	for _, members := range t.Plan.Roster {
 		names += len(members)
 	}
-	if t.ShreddedAt.IsZero() && len(t.Call.Body) <= maxCachedBody && names <= maxCachedNames {
+	if t.ShreddedAt.IsZero() && !t.EndedInDoubt() && len(t.Call.Body) <= maxCachedBody && names <= maxCachedNames {
 		c.Add(t.ID, t)
 	} else {
 		c.Remove(t.ID)

@@ -28,6 +28,7 @@ const (
 // The caller is compared outside the lookup of a ticket, or Postgres may read all of the caller's tickets for each call.
 func historyRows(from, order string) string {
 	return `SELECT t.id, t.state, t.created_at, t.finished_at, d.sent, c.query, t.result, t.problem,
+		(SELECT held_since FROM audit_status WHERE part = 'signer'),
 		CASE WHEN t.state = 'denied' THEN ARRAY(SELECT x.person FROM decisions x WHERE x.ticket_id = t.id AND x.verdict = 'deny' ORDER BY x.seq) END,
 		d.sent IS NOT NULL AND NOT ` + calledBack + ` AND EXISTS (SELECT FROM ticket_joins j WHERE j.ticket_id = t.id AND NOT j.by_key
 			AND ` + isNotDelivered + ` AND ` + isDisconnected + ` OFFSET 0),
@@ -95,6 +96,7 @@ func (s *Store) readHistory(ctx context.Context, sql string, t approvals.Ticket,
 		past        repeat.Past
 		state       approvals.State
 		ended, sent *time.Time
+		setBack     *time.Time
 		result      *approvals.ResultSummary
 		problem     *approvals.Problem
 		sealed      []byte
@@ -104,7 +106,11 @@ func (s *Store) readHistory(ctx context.Context, sql string, t approvals.Ticket,
 	add := func() {
 		digest, ok := s.callDigest(past.ID, call, sealed, key, preset)
 		same, p := ok && digest == own.Digest, past
+		other := approvals.Ticket{State: state, CreatedAt: p.At, Call: call, Result: result, Problem: problem}
+		noAttempt := state != approvals.Executing && state != approvals.OutcomeUnknown && result == nil
 		switch waiting := ended == nil && sent == nil; {
+		case same && noAttempt && other.MayHaveBeenMade(orZero(setBack)):
+			h.Restored = append(h.Restored, p)
 		case waiting && same:
 			h.Waiting = append(h.Waiting, p)
 		case waiting:
@@ -114,14 +120,14 @@ func (s *Store) readHistory(ctx context.Context, sql string, t approvals.Ticket,
 			h.Denied = append(h.Denied, p)
 		case same:
 			p.At, p.Failed, p.Unknown = *sent, state == approvals.Failed, state == approvals.Executing || state == approvals.OutcomeUnknown
-			p.MayHaveTakenEffect = approvals.Ticket{State: state, Call: call, Result: result, Problem: problem}.MayHaveTakenEffect()
+			p.MayHaveTakenEffect = other.MayHaveTakenEffect()
 			h.Sent = append(h.Sent, p)
 		}
 	}
 	b := &pgx.Batch{}
 	b.Queue(`SELECT set_config('enable_bitmapscan', 'off', true)`) // such a scan would read and sort every call to the path
 	b.Queue(sql, t.ID, t.Caller, t.Call.Upstream, t.Call.Method, t.Call.Path, historyScan, query, sizeSlack, repeat.HistoryWindow, limit).Query(func(rows pgx.Rows) error {
-		columns := []any{&past.ID, &state, &past.At, &ended, &sent, &call.Query, &result, &problem, &past.DeniedBy, &past.Uncollected, &sealed, &key}
+		columns := []any{&past.ID, &state, &past.At, &ended, &sent, &call.Query, &result, &problem, &setBack, &past.DeniedBy, &past.Uncollected, &sealed, &key}
 		tag, err := pgx.ForEachRow(rows, columns, func() error { add(); return nil })
 		full = tag.RowsAffected() == int64(limit)
 		return err

@@ -192,10 +192,10 @@ func orZero[T any](p *T) (value T) {
 	return value
 }
 
-// sentAt is when the call of ticket t was sent, or null if it has certainly not reached the upstream. A failed ticket was
-// sent if it has a response, or if an operator resolved it after its outcome was unknown.
-const sentAt = `CASE WHEN t.state IN ('executing', 'succeeded', 'outcome_unknown') OR t.result IS NOT NULL
-	OR t.problem->>'code' = 'resolved_as_failed' THEN coalesce(t.execution_started_at, t.finished_at) END`
+// sentAt is when the call of ticket t was sent, or null if it has certainly not reached the upstream. If a restore may have
+// lost the attempt, it is the ticket's end.
+const sentAt = `CASE WHEN send_state(t.state, t.result, t.problem, t.grant_state, t.id) <> 'not_sent'
+	THEN coalesce(t.execution_started_at, t.finished_at) END`
 
 // calledBack is true if a callback has delivered the outcome of ticket t. That of an earlier event does not count.
 const calledBack = `(t.finished_at IS NOT NULL AND t.callback_state = 'delivered')`

@@ -152,7 +152,7 @@ func (s *Store) Validators(ctx context.Context, f Filter) ([]Seen, error) {
 // it gets. An empty field drops nothing.
 type Narrowing struct {
 	Rule, Upstream string
-	// Person keeps the tickets that this person may have decided, or that may have been submitted on their behalf.
+	// Person keeps the tickets that this person may have decided, or may have requested.
 	Person string
 	// Viewer keeps the tickets that this person may be allowed to see. Owned are the callers that they own.
 	Viewer string
@@ -167,7 +167,7 @@ type Narrowing struct {
 func (n Narrowing) sql() string {
 	const plan = `coalesce(t.amended_plan, c.plan)`
 	return when(n.Rule != "", ` AND `+plan+`->>'rule' = @rule`) + when(n.Upstream != "", ` AND c.upstream = @upstream`) +
-		when(n.Person != "", ` AND (c.on_behalf_of <> '' OR t.grant_state IS NOT NULL
+		when(n.Person != "", ` AND (c.on_behalf_of <> '' OR t.grant_state IS NOT NULL OR c.plan->'excluded' ?| @person
 			OR (SELECT bool_or(d.person = ANY(@person) OR d.in_place_of = ANY(@person)) FROM decisions d WHERE d.ticket_id = t.id))`) +
 		when(n.Viewer != "", ` AND (t.caller = ANY(@owned) OR c.on_behalf_of <> ''
 			OR `+plan+` ? 'live' OR `+plan+` ? 'stages' AND NOT `+plan+` ? 'roster'

@@ -22,7 +22,10 @@ const Columns = `
 	t.preview_hmac, t.preview, t.lapses,
 	CASE WHEN t.state = 'cancelled' OR t.cancel_requested_at IS NOT NULL OR t.state IN ('succeeded', 'failed') AND t.result IS NULL
 		THEN ticket_ending(t.id) END,
-	CASE WHEN t.state IN ('executing', 'outcome_unknown') AND NOT c.plan ? 'run' THEN attempt_events(t.id) END`
+	CASE WHEN t.state IN ('executing', 'outcome_unknown') AND NOT c.plan ? 'run' THEN attempt_events(t.id) END,
+	CASE WHEN t.state IN ('failed', 'denied', 'expired', 'cancelled') THEN ticket_finding(t.id) END,
+	CASE WHEN t.amended_plan IS NOT NULL THEN
+		(SELECT jsonb_agg(name) FROM jsonb_array_elements(t.amended_plan->'excluded') name WHERE (c.plan->'excluded' @> name) IS NOT true) END`
 
 // listColumns add the key of a ticket that has a summary or a preview to Columns. scanListed reads them.
 const listColumns = Columns + `, CASE WHEN t.summary IS NOT NULL OR t.preview IS NOT NULL THEN ` + encryption.KeyOf + ` END`
@@ -34,7 +37,10 @@ const FullColumns = Columns + `, c.headers, c.body, c.sealed, ` + encryption.Key
 		'at', d.at, 'groups', d.groups, 'via', d.via, 'ref', d.ref, 'message_ts', d.message_ts,
 		'channel', d.channel, 'rendered', d.rendered, 'assertion', d.assertion, 'grant', d.grant_terms) ORDER BY d.seq)
 		FROM decisions d WHERE d.ticket_id = t.id), '[]'),
-	CASE WHEN t.finished_at IS NOT NULL AND t.lapses IS NULL AND cardinality(t.tiers) > 0 THEN uncounted_approvals(t.id) END`
+	` + uncounted
+
+// uncounted selects [approvals.Ticket.Uncounted].
+const uncounted = `CASE WHEN t.finished_at IS NOT NULL AND t.lapses IS NULL AND cardinality(t.tiers) > 0 THEN uncounted_approvals(t.id) END`
 
 // From joins a ticket t with its call c.
 const From = ` FROM tickets t JOIN calls c ON c.ticket_id = t.id `
@@ -64,7 +70,7 @@ func (r *Row) Targets() []any {
 		&t.Result, &t.Problem, &t.CallbackState, &t.CallbackSeq, &t.Refusals, &t.Viewers, &t.Grant, &r.head,
 		&t.Call.Upstream, &t.Call.Method, &t.Call.Path, &t.Call.Query, &t.Digest, &t.OnBehalfOf, &t.Justification,
 		&t.Metadata, &r.callbackURL, &r.events, &r.callbackPayload, &r.times[7], &r.texts[2], &t.Plan,
-		&r.texts[3], &r.summary, &r.texts[4], &r.preview, &r.lapses, &t.Ending, &r.attemptEvents,
+		&r.texts[3], &r.summary, &r.texts[4], &r.preview, &r.lapses, &t.Ending, &r.attemptEvents, &t.Finding, &t.ExcludedLater,
 	}
 }
 
@@ -90,6 +96,9 @@ func (r *Row) Ticket() approvals.Ticket {
 	t.ExpiresAt, t.StageSince = t.ExpiresAt.UTC(), t.StageSince.UTC()
 	if t.Ending != nil {
 		t.Ending.At = t.Ending.At.UTC()
+	}
+	if t.Finding != nil {
+		t.Finding.At = t.Finding.At.UTC()
 	}
 	for _, e := range r.attemptEvents {
 		e.At = e.At.UTC()
@@ -157,7 +166,7 @@ func (r *Row) Decrypt(box *envelope.Box, sealedCall []byte, wrappedKey encryptio
 func (s *Store) scanListed(r pgx.CollectableRow) (approvals.Ticket, error) {
 	var x Row
 	var wrappedKey encryption.KeptKey
-	targets := append(x.Targets(), &wrappedKey, &x.T.Decisions)
+	targets := append(x.Targets(), &wrappedKey, &x.T.Decisions, &x.T.Uncounted)
 	if err := r.Scan(targets[:len(r.FieldDescriptions())]...); err != nil {
 		return approvals.Ticket{}, err
 	}

@@ -14,6 +14,8 @@ const HistoryWindow = 24 * time.Hour
 type History struct {
 	// Denied, Sent and Waiting are tickets for the same call.
 	Denied, Sent, Waiting []Past
+	// Restored are tickets for the same call whose attempt a restore may have lost.
+	Restored []Past
 	// Nearby are waiting tickets for the same method and path, with another query, body or header.
 	Nearby []Past
 	// SetsState is [SetsState] of the ticket's call. Only then do the other calls to its path matter.
@@ -46,10 +48,10 @@ type Past struct {
 
 // Settled reports whether the same call was denied or sent, or a newer one was sent. Such a ticket is not approved from a
 // list.
-func (h History) Settled() bool { return len(h.Denied)+len(h.Sent)+len(h.Newer) > 0 }
+func (h History) Settled() bool { return len(h.Denied)+len(h.Sent)+len(h.Restored)+len(h.Newer) > 0 }
 
 // SameCall reports whether the history has a ticket for the same call.
-func (h History) SameCall() bool { return len(h.Denied)+len(h.Sent)+len(h.Waiting) > 0 }
+func (h History) SameCall() bool { return len(h.Denied)+len(h.Sent)+len(h.Restored)+len(h.Waiting) > 0 }
 
 // Shown returns the part of a ticket's history that people can still act on. That is all of it while they may decide, and
 // the newer calls while they may stop the call. It calls read only if there is such a part.

@@ -43,14 +43,15 @@ const ourRelations = `SELECT c.*, n.nspname FROM pg_class c JOIN pg_namespace n 
 	WHERE c.relkind IN ('r', 'p', 'v', 'S') AND (n.nspname = ANY($2::text[]) AND c.relkind = 'v'
 		OR n.nspname || '.' || (SELECT relname FROM pg_class WHERE oid = coalesce(pg_partition_root(c.oid), c.oid)) = ANY($1::text[]))`
 
-// misowned names our objects that have another owner. The views in schema audit stay with
-// countersign_views, which can read only the columns meant for auditors. Indexes and the
+// misowned names our objects that have another owner. The views in schema audit, and its functions that run as
+// their owner, stay with countersign_views, which can read only what is meant for auditors. Indexes and the
 // sequences of serial columns follow their tables.
 const misowned = `SELECT format('SCHEMA %I', nspname) FROM pg_namespace WHERE nspname = ANY($2::text[]) AND nspowner <> 'countersign_owner'::regrole
 	UNION ALL SELECT format('%s %s', CASE relkind WHEN 'S' THEN 'SEQUENCE' WHEN 'v' THEN 'VIEW' ELSE 'TABLE' END, c.oid::regclass)
 		FROM (` + ourRelations + `) c WHERE nspname <> 'audit' AND relowner <> 'countersign_owner'::regrole
 	UNION ALL SELECT format('FUNCTION %s', oid::regprocedure) FROM pg_proc
 		WHERE pronamespace::regnamespace || '.' || proname = ANY($1::text[]) AND proowner <> 'countersign_owner'::regrole
+			AND NOT (prosecdef AND pronamespace::regnamespace::text = 'audit')
 	UNION ALL SELECT format('TYPE %s', oid::regtype) FROM pg_type
 		WHERE typnamespace::regnamespace || '.' || typname = ANY($1::text[]) AND typtype = 'e' AND typowner <> 'countersign_owner'::regrole`
 

@@ -51,6 +51,8 @@ type Interaction struct {
 	// Ephemeral says that the message is one that only this person sees.
 	Ephemeral bool
 	ActionID  string
+	// Unconfirmed says that the card lacked the call's address; see [render.BlockUnconfirmed].
+	Unconfirmed bool
 	// Handle is the opaque id from the button's value or the modal's private_metadata. It belongs to a card
 	// ([ValidHandle]) or to an open full view ([ValidReview]).
 	Handle string

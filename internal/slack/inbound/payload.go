@@ -42,6 +42,7 @@ type payload struct {
 	ResponseURL string `json:"response_url"`
 	Actions     []struct {
 		ActionID string `json:"action_id"`
+		BlockID  string `json:"block_id"`
 		Value    string `json:"value"`
 		Option   struct {
 			Value string `json:"value"`
@@ -153,7 +154,8 @@ func (p payload) click() (Interaction, error) {
 	if action == render.ActionMenu {
 		action, value = render.ParseOption(p.Actions[0].Option.Value)
 	}
-	if out.ActionID = action; !out.setHandle(value) {
+	out.ActionID, out.Unconfirmed = action, p.Actions[0].BlockID == render.BlockUnconfirmed
+	if !out.setHandle(value) {
 		return Interaction{}, malformed("no handle in the button")
 	}
 	if p.Container.Type == "view" {

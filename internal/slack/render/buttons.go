@@ -7,6 +7,7 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
+	"countersign/internal/call/display"
 )
 
 // CommentRequired reports whether a verdict on a stage needs a comment. It is false if the stage does not exist.
@@ -40,6 +41,10 @@ func Offers(v View, action string) bool {
 	return false
 }
 
+// BlockUnconfirmed is the block id of the buttons of a card that was drawn with [View.Unconfirmed]. Such a card lacks the
+// address, so its Approve button only opens the full view, also in a process that could have drawn the whole card.
+const BlockUnconfirmed = "unconfirmed"
+
 // buttons returns the buttons and the menu of an open card. Approve and Break glass are omitted if even the full view cannot show
 // the request.
 func (v View) buttons(shown exhibit) slackgo.Block {
@@ -47,14 +52,18 @@ func (v View) buttons(shown exhibit) slackgo.Block {
 		return nil
 	}
 	var out []slackgo.BlockElement
-	if shown.obstacle == "" {
+	id := blockActions
+	switch shown.obstacle {
+	case "":
 		out = append(append(out, v.approveButton(shown)), v.similarButton()...)
+	case unconfirmed:
+		out, id = append(out, v.approveButton(shown)), BlockUnconfirmed
 	}
 	out = append(out, v.denyButton())
 	if v.Ticket.State == approvals.Pending && v.Ticket.Questions < approvals.MaxQuestions {
 		out = append(out, slackgo.NewButtonBlockElement(ActionAsk, v.carried(v.Handle), plainText("Ask for details…")))
 	}
-	return slackgo.NewActionBlock(blockActions, append(out, v.menu(shown))...)
+	return slackgo.NewActionBlock(id, append(out, v.menu(shown))...)
 }
 
 // approveButton has a confirmation dialog, unless the rule turns that off or the button opens the full view.
@@ -99,7 +108,7 @@ func (v View) confirmation() string {
 	if text != "" {
 		text += "\n"
 	}
-	text += shorten(verbOf(v.Ticket.Call), 10, asciiLine) + " " + shortPath(v.target(), roomConfirm-units(text)) +
+	text += shorten(verbOf(v.Ticket.Call), 10, asciiLine) + " " + v.shortTarget(roomConfirm-units(text)) +
 		"\nfingerprint " + shorten(v.shownFingerprint(), 64, asciiLine)
 	if v.Now.Before(v.Ticket.NotBefore) {
 		return text + "\nThe call is sent after the last approval, but not before " + v.Ticket.NotBefore.UTC().Format("2006-01-02 15:04 UTC") + "."
@@ -108,6 +117,15 @@ func (v View) confirmation() string {
 		return text + "\nThe call is sent when it is approved and a request is waiting."
 	}
 	return text + "\nThe call is sent right after the last approval."
+}
+
+// shortTarget returns the address and the query in at most room units. A long address leaves the query half of the room.
+func (v View) shortTarget(room int) string {
+	address, query := v.target(), display.Mask(v.Ticket).QueryText()
+	if query != "" {
+		query = shortPath("?"+query, max(room/2, room-units(shortPath(address, room))))
+	}
+	return shortPath(address, room-units(query)) + query
 }
 
 func (v View) denyButton() slackgo.BlockElement {

@@ -33,7 +33,7 @@ func Card(v View) Message {
 
 // closedRequest shows the call of a ticket that is past this card's stage, and the notes on it. A long body is cut.
 func (v View) closedRequest() []slackgo.Block {
-	v.Moved = false // that only prevents an approval
+	v.Moved, v.Unconfirmed = false, false // they only prevent an approval
 	v = v.checked()
 	request := v.line(roomLine)
 	shown, compact := v.compact()
@@ -230,6 +230,10 @@ func (v View) title() string {
 		title = "Waiting to retry"
 	case a.Accepted:
 		title = "Accepted"
+	case v.Ticket.Finding != nil && v.Ticket.Finding.TookEffect():
+		title += ", but took effect"
+	case v.Ticket.Finding != nil:
+		title += ", and had no effect"
 	case a.MayHaveTakenEffect:
 		title = "Failed, may have taken effect"
 	}
@@ -481,6 +485,10 @@ func (v View) notices(shown exhibit) string {
 	text := v.stalled() + v.onRepeat() + v.overBudget() + v.grantNotice() + v.readerDecision() + v.previewFailure() + v.summaryFailure() + v.warnOfGap()
 	if v.account().Restored {
 		text += v.unsent() + " "
+	}
+	if shown.obstacle == unconfirmed {
+		return text + "*The upstream's configuration is changing*, so this card cannot show where the call goes. " +
+			"It is updated in a moment. To try again now, click Review…"
 	}
 	if shown.obstacle != "" {
 		return text + "*This request cannot be approved from here:* " + shown.obstacle + ". You can deny it" + v.orPage() + "."

@@ -82,3 +82,15 @@ func NowAwaited(v View, ids []string) Message {
 	text := ":bell: The approvers changed." + v.wereAsked(who)
 	return v.threadMessage("awaited", text, "Approvers changed")
 }
+
+// LacksAddress reports whether the stored rendering of a card does not show the address that v has. A process with another
+// configuration drew such a card.
+func LacksAddress(v View, kept []byte) bool {
+	if _, known := v.base(); !known {
+		return false
+	}
+	address := callWriter{screen: screen{room: roomItem, ordered: true}, lines: maxCardLines}
+	address.writeURL(v.address())
+	paragraphs, err := Transcript(kept)
+	return err != nil || !strings.Contains(strings.Join(paragraphs, "\n"), address.out.String())
+}

@@ -33,6 +33,10 @@ func HistoryLines(h repeat.History) (lines []HistoryLine) {
 	if len(h.Newer) > 0 {
 		lines = append(lines, newerLine(h.Newer[0]))
 	}
+	if len(h.Restored) > 0 {
+		const text = "The same call may already have been sent, because the database was restored to an earlier state. Check the upstream before you approve"
+		lines = append(lines, HistoryLine{Text: text, Ticket: h.Restored[0].ID})
+	}
 	if len(h.Denied) > 0 {
 		lines = append(lines, HistoryLine{"The same call was denied by " + deniers(h.Denied) + howOften(h.Denied), h.Denied[0].At, h.Denied[0].ID})
 	}

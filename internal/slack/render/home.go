@@ -28,6 +28,8 @@ type HomeTab struct {
 	Waiting, Asked, Requests []HomeItem
 	// More counts further requests that are not in the lists.
 	More HomeMore
+	// OlderRequests means that Requests leaves out older ones, which were not counted.
+	OlderRequests bool
 	// Notice is plain text shown at the top, such as why an unknown user sees nothing. If it is set and the lists are
 	// empty, the sections are omitted.
 	Notice string
@@ -61,6 +63,9 @@ func Home(h HomeTab) slackgo.HomeTabViewRequest {
 		blocks = append(blocks, h.part("w", "Waiting for you", "No requests are waiting for you. Requests that you can approve or deny appear here.", h.Waiting, h.More.Waiting, MaxHomeWaiting)...)
 		blocks = append(blocks, h.part("a", "You asked", "You have no open questions. When you click Ask for details on a card, the request appears here until your question is answered.", h.Asked, h.More.Asked, MaxHomeAsked)...)
 		blocks = append(blocks, h.part("r", "Your requests", "You have no requests. Calls made on your behalf, or by a caller you own, appear here.", h.Requests, h.More.Requests, MaxHomeRequests)...)
+		if h.OlderRequests {
+			blocks = append(blocks, contextLine("r:older", "Older requests are not listed."))
+		}
 	}
 	blocks = append(blocks, contextLine("foot", "Updated "+stamp(h.Now, "{date_short_pretty} {time_secs}", "2006-01-02 15:04:05 UTC")+
 		" · Type `/approvals help` for commands."))

@@ -74,6 +74,9 @@ func (v View) noteEnding(n *noting) {
 	if end == nil {
 		return
 	}
+	if f := t.Finding; f != nil {
+		n.add(v.byline("Finding of ", f.By.Name, "", ": "), f.Reason)
+	}
 	cancelled := t.State == approvals.Cancelled
 	byPerson := end.ByCaller || len(end.People) > 0
 	switch {
@@ -82,7 +85,7 @@ func (v View) noteEnding(n *noting) {
 		n.add(label("The caller's reason: "), end.Reason)
 	case end.Resolved, cancelled && byPerson:
 		n.add(v.byline("Reason from ", end.People[0], "", ": "), end.Reason)
-	case end.Problem == nil, t.State == approvals.Expired, v.upstreamChanged():
+	case end.Problem == nil, t.Finding != nil, t.State == approvals.Expired, v.upstreamChanged():
 	case !byPerson, t.State == approvals.Failed, t.State == approvals.OutcomeUnknown:
 		n.add(label("Why: "), v.Directory.WithNames(end.Problem.Detail))
 	}

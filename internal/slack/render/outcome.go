@@ -20,10 +20,12 @@ func (v View) outcome() string {
 	return text
 }
 
-// resolution says who can resolve an unknown outcome, or who did.
+// resolution says who can resolve an unknown outcome, or who has settled a doubt.
 func (v View) resolution() string {
 	end := v.account().End
-	switch {
+	switch f := v.Ticket.Finding; {
+	case f != nil:
+		return fmt.Sprintf(" %s checked the upstream %s, and *%s*.", v.person(f.By.Name), date(f.At), account.Found(*f))
 	case end != nil && end.Resolved:
 		return fmt.Sprintf(" %s resolved the outcome as *%s* %s.", list(v.people(end.People), " and "), v.Ticket.State, date(end.At))
 	case v.Ticket.State != approvals.OutcomeUnknown:
@@ -197,7 +199,7 @@ func (v View) answer() string {
 		return text + "."
 	}
 	text += ", which counts as a failure."
-	if a.MayHaveTakenEffect {
+	if a.MayHaveTakenEffect && v.Ticket.Finding == nil {
 		text += " *The call may have taken effect.*"
 	}
 	return text
@@ -221,6 +223,8 @@ func (v View) nothingSent() string {
 		return "The command was not started."
 	case notSent:
 		return "Nothing was sent."
+	case v.Ticket.Finding != nil:
+		return "The database was restored to an earlier point in time."
 	case v.isRun():
 		return "*The command may already have run:* the database was restored to an earlier point in time."
 	}

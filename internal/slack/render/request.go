@@ -107,6 +107,10 @@ func (v View) checked() View {
 // upstreamChanged completes "it cannot be approved, because …" for a call whose upstream was reconfigured.
 const upstreamChanged = "the upstream's configuration changed after the call was submitted, so the caller must submit it again"
 
+// unconfirmed does the same for [View.Unconfirmed].
+const unconfirmed = "the upstream's configuration changed, and Countersign cannot show where the call goes until its processes agree; " +
+	"try again in a moment. If the request is cancelled instead, the caller must submit it again"
+
 // Moved is a former wording of why a call cannot be approved after its upstream was reconfigured.
 //
 // Deprecated: Set [View.Moved] and read [Review.Obstacle] or [Sheet.Obstacle].
@@ -123,6 +127,8 @@ func (v View) defect(e *callWriter) string {
 		return upstreamChanged
 	case !e.clear:
 		return "the parts that its rule redacts could not be located, so all of it is hidden"
+	case v.Unconfirmed:
+		return unconfirmed
 	}
 	return ""
 }

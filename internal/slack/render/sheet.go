@@ -50,7 +50,7 @@ type SheetWords struct {
 // maxSheet is more than any call takes when every byte of it is spelled out.
 const maxSheet = 12 * (approvals.MaxBody + 1<<20)
 
-// NewSheet lays out the call of v.Ticket. It also uses v.BaseURL, v.SetHeaders and v.Moved.
+// NewSheet lays out the call of v.Ticket. It also uses v.BaseURL, v.SetHeaders, v.Moved and v.Unconfirmed.
 func NewSheet(v View) Sheet {
 	e, call := v.begin(maxSheet, exactly), v.Ticket.Call
 	e.literal = true // a page has room for both

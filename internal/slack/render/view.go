@@ -40,6 +40,9 @@ type View struct {
 	// Moved is true if the upstream's configuration changed after the call was submitted. The call would be refused, so
 	// approval is not offered.
 	Moved bool
+	// Unconfirmed is true if this process has another configuration of the upstream than the open ticket is bound to.
+	// BaseURL and SetHeaders must then be empty. Another process may be able to show the call, and to take an approval.
+	Unconfirmed bool
 	// Stage is the index of the stage that this copy of the card was posted for.
 	Stage int
 	// Handle is the value of the buttons; see [ValidHandle]. Zero: no buttons.

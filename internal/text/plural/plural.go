@@ -33,3 +33,15 @@ func Names(names []string, most int) string {
 	}
 	return strings.Join(names, ", ")
 }
+
+// People joins the names of people with commas, and leaves out the commas within a name. People choose their names in
+// Slack, and one name must not read as two.
+func People(names []string) string {
+	var out []string
+	for _, name := range names {
+		out = append(out, withoutCommas.Replace(name))
+	}
+	return strings.Join(out, ", ")
+}
+
+var withoutCommas = strings.NewReplacer(", ", " ", ",", " ")

@@ -4,6 +4,7 @@ package ruletext
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -166,6 +167,9 @@ func (r *Rule) addSending(p policy.Rule) {
 	}
 	r.add("Success", words(statuses != nil, "Status "+either(statuses)+"."))
 	r.add("Success when", p.SuccessWhen)
+	for _, name := range slices.Sorted(maps.Keys(p.Report)) {
+		r.Facts = append(r.Facts, Fact{Label: "Report", Text: name + ":", Code: p.Report[name]})
+	}
 	r.add("Sensitive", words(p.Sensitive, "Callbacks leave out the result, and each read of it is recorded."))
 	r.add("Record", words(p.Record == policy.RecordAccess, "Calls through the proxy get an access record instead of a ticket."))
 }

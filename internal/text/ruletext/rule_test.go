@@ -42,6 +42,8 @@ func fill(v reflect.Value, name, path string, visit func(path string, leaf refle
 		if v.SetString("x"); choices[name] != "" {
 			v.SetString(choices[name])
 		}
+	case reflect.Map:
+		v.Set(reflect.ValueOf(map[string]string{"x": "x"}))
 	case reflect.Bool:
 		v.SetBool(true)
 	case reflect.Int64:

@@ -2,6 +2,7 @@ package ticketlist
 
 import (
 	"context"
+	"encoding/json"
 	"maps"
 	"net/http"
 	"net/url"
@@ -64,7 +65,7 @@ func (e Export) WriteCSV(ctx context.Context, w http.ResponseWriter, authorize f
 			return err
 		}
 		for _, t := range page.Tickets {
-			out.Add(NewRow(t, r.Config, e.Now).csv())
+			out.Add(NewRow(t, r.Config, e.Now, e.Store.SetBack()).csv())
 		}
 		if r.From = page.Next; r.From == (db.Cursor{}) {
 			return out.Flush()
@@ -74,10 +75,11 @@ func (e Export) WriteCSV(ctx context.Context, w http.ResponseWriter, authorize f
 
 // ticketsHead names the values of [Row.csv].
 const ticketsHead = "ticket,created_at,title,caller,on_behalf_of,upstream,method,path,rule,justification," +
-	"approved_by,denied_by,approved_through,state,status,error,waited_seconds,finished_at\r\n"
+	"approved_by,denied_by,approved_through,state,status,error,waited_seconds,finished_at," +
+	"send_state,may_have_been_made,finding,reason,query,requesters,report\r\n"
 
 func (r Row) csv() string {
-	var status, code, waited, finished string
+	var status, code, waited, finished, finding, report string
 	if r.Result != nil {
 		status = strconv.Itoa(r.Result.Status)
 	}
@@ -90,6 +92,13 @@ func (r Row) csv() string {
 	if !r.FinishedAt.IsZero() {
 		finished = iso(r.FinishedAt)
 	}
+	if r.Finding != nil {
+		finding = string(r.Finding.Outcome)
+	}
+	if r.Plan.Report != nil {
+		raw, _ := json.Marshal(r.Plan.Report) // texts, booleans and nulls always encode
+		report = string(raw)
+	}
 	through := r.Through
 	if r.BrokeGlass {
 		through = strings.TrimPrefix(through+", break glass", ", ")
@@ -100,6 +109,8 @@ func (r Row) csv() string {
 		text(r.ID), value(iso(r.CreatedAt)), text(r.Title), text(r.Caller), text(r.Requester), text(r.Call.Upstream), text(r.Call.Method),
 		text(r.Call.Path), text(r.Plan.Rule), text(r.Justification), text(r.Approved), text(r.Denied), text(through), text(string(r.State)),
 		value(status), text(code), value(waited), value(finished),
+		text(string(r.Facts.SendState)), value(strconv.FormatBool(r.Facts.MayHaveBeenMade)), text(finding), text(r.Facts.Reason),
+		text(r.Facts.Query), text(r.Requesters), text(report),
 	}, ",") + "\r\n"
 }
 

@@ -20,6 +20,7 @@ const (
 // Store is the part of [db.Store] that a list reads.
 type Store interface {
 	ScanTickets(ctx context.Context, f db.Filter, n db.Narrowing) (db.Scanned, error)
+	SetBack() time.Time
 }
 
 // Request asks for one page.

@@ -239,3 +239,5 @@ func TestParseNamesTheInvalidFilter(t *testing.T) {
 		require.Equal(t, name, invalid.Parameter)
 	}
 }
+
+func (history) SetBack() time.Time { return time.Time{} }

@@ -42,7 +42,7 @@ type Query struct {
 // Unindexed are the filters that no index serves.
 type Unindexed struct {
 	Rule, Upstream string
-	// Person has decided on the ticket, or it was submitted on their behalf.
+	// Person has decided on the ticket, or is one of its requesters.
 	Person string
 	// Path is a part of the path. Each word of Text is a part of one of the ticket's texts. Both are folded.
 	Path, Text string
@@ -121,7 +121,8 @@ func Decisions(t approvals.Ticket) []approvals.Decision {
 func (q Query) involves(t approvals.Ticket, dir approvals.Directory) bool {
 	person := fold.Text(q.Person)
 	is := func(name string) bool { return fold.Text(name) == person || slices.Contains(q.aliases, name) }
-	if is(t.OnBehalfOf) || slices.ContainsFunc(Decisions(t), func(d approvals.Decision) bool { return is(d.Person) || is(d.For) }) {
+	decided := slices.ContainsFunc(Decisions(t), func(d approvals.Decision) bool { return is(d.Person) || is(d.For) })
+	if decided || is(t.OnBehalfOf) || slices.ContainsFunc(t.Requesters(), is) {
 		return true
 	}
 	behalf, _ := policy.PersonOf(dir, t.OnBehalfOf)

@@ -2,19 +2,23 @@ package ticketlist
 
 import (
 	"cmp"
-	"strings"
 	"time"
 
 	"countersign/approvals"
+	"countersign/internal/facts"
+	"countersign/internal/text/plural"
 	"countersign/policy"
 )
 
 // Row is a ticket in the list and in its CSV.
 type Row struct {
 	approvals.Ticket
+	Facts approvals.Facts
 	Title string
 	// Requester names the person on whose behalf the call is made.
 	Requester string
+	// Requesters names those of Facts.
+	Requesters string
 	// Approved and Denied name those who decided so. Through is "standing approval" or "run" if one approved the call.
 	Approved, Denied, Through string
 	// BrokeGlass is true if someone approved in place of the rule's approvers.
@@ -24,25 +28,29 @@ type Row struct {
 	Waited time.Duration
 }
 
-// NewRow returns the row of a ticket. config names its people.
-func NewRow(t approvals.Ticket, config *policy.Config, now time.Time) Row {
-	row := Row{Ticket: t, Title: t.ShownSummary().Title, Asked: len(t.Plan.Stages) > 0 && !t.UsesGrant()}
-	row.Requester = config.DisplayName(t.OnBehalfOf)
+// NewRow returns the row of a ticket. config names its people. setBack is when the database was last restored, or zero.
+func NewRow(t approvals.Ticket, config *policy.Config, now, setBack time.Time) Row {
+	row := Row{
+		Ticket: t, Facts: facts.Of(t, config.Directory(), setBack), Title: t.ShownSummary().Title,
+		Requester: config.DisplayName(t.OnBehalfOf), Asked: len(t.Plan.Stages) > 0 && !t.UsesGrant(),
+	}
 	if t.Plan.Run != nil {
 		row.Title = "Run " + t.Plan.Run.Name
 	}
-	var approved, denied []string
-	for _, d := range Decisions(t) {
-		to := &approved
+	var requesters, approved, denied []string
+	for _, person := range row.Facts.Requesters {
+		requesters = append(requesters, config.DisplayName(person))
+	}
+	for _, d := range t.Approvals() {
+		approved = append(approved, decider(d, config))
+		row.BrokeGlass = row.BrokeGlass || d.Verdict == approvals.GlassBroken
+	}
+	for _, d := range t.Decisions {
 		if d.Verdict == approvals.Deny {
-			to = &denied
-		}
-		if !d.Lapsed() {
-			*to = append(*to, decider(d, config))
-			row.BrokeGlass = row.BrokeGlass || d.Verdict == approvals.GlassBroken
+			denied = append(denied, decider(d, config))
 		}
 	}
-	row.Approved, row.Denied = strings.Join(approved, ", "), strings.Join(denied, ", ")
+	row.Requesters, row.Approved, row.Denied = plural.People(requesters), plural.People(approved), plural.People(denied)
 	switch {
 	case row.Asked:
 		row.Waited = max(cmp.Or(t.ApprovedAt, t.FinishedAt, now).Sub(t.CreatedAt), 0)

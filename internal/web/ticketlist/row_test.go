@@ -17,7 +17,14 @@ func TestRowNamesOnlyTheDecisionsThatCount(t *testing.T) {
 		{Person: "mo", Verdict: approvals.GlassBroken, LapsedAt: time.Unix(1, 0)},
 		{Person: "ana", Verdict: approvals.Approve},
 		{Person: "cy", For: "bo", Verdict: approvals.Approve},
-	}}, &policy.Config{}, time.Unix(2, 0))
+	}}, &policy.Config{}, time.Unix(2, 0), time.Time{})
 	require.Equal(t, "ana, cy for bo", row.Approved)
 	require.False(t, row.BrokeGlass)
+}
+
+func TestCommaInANameIsNoSecondApprover(t *testing.T) {
+	t.Parallel()
+	decisions := []approvals.Decision{{Person: "Smith, Sam", Verdict: approvals.Approve}, {Person: "ana", Verdict: approvals.Approve}}
+	row := ticketlist.NewRow(approvals.Ticket{Decisions: decisions}, &policy.Config{}, time.Unix(2, 0), time.Time{})
+	require.Equal(t, "Smith Sam, ana", row.Approved)
 }

@@ -34,6 +34,8 @@ type Input struct {
 	WithinBudget func(rule int, amount string) bool
 	// ExactNumbers makes it an error to read a JSON number whose digits do not fit a double.
 	ExactNumbers bool
+	// numberTexts makes a decimal JSON number read as its text, so that it keeps all its digits.
+	numberTexts bool
 	// route is the template of the rule whose condition is being evaluated, and segments the
 	// path that it matched.
 	route    *urlpath.Template

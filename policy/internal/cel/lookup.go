@@ -23,6 +23,9 @@ func (q *Input) convert(v request.Value) ref.Val {
 	case request.Int:
 		return types.Int(v.Int())
 	case request.Float:
+		if q.numberTexts && plainNumber.MatchString(v.Text()) {
+			return types.String(v.Text())
+		}
 		if q.ExactNumbers && !v.Exact() {
 			return types.WrapErr(errNumberRange)
 		}

@@ -11,6 +11,8 @@ import (
 	celast "cel.dev/cel-go/common/ast"
 	"cel.dev/cel-go/common/operators"
 	"cel.dev/cel-go/common/types"
+	"cel.dev/cel-go/common/types/ref"
+	"cel.dev/cel-go/interpreter"
 
 	"countersign/policy/internal/urlpath"
 )
@@ -56,7 +58,11 @@ var asExpression = strings.NewReplacer("a condition", "an expression", "conditio
 
 // CompileExpression compiles an expression of a summary, or returns its faults.
 func CompileExpression(text string) (*Expression, []Fault) {
-	c, faults := compile(summaries, text, false, exactConversions)
+	return compileExpression(text, exactConversions)
+}
+
+func compileExpression(text string, checks ...interpreter.InterpretableDecoratorV2) (*Expression, []Fault) {
+	c, faults := compile(summaries, text, false, checks...)
 	if c != nil {
 		faults = c.checkCurrencies()
 	}
@@ -73,7 +79,7 @@ func CompileExpression(text string) (*Expression, []Fault) {
 	}
 	root := c.tree.Expr()
 	stripe := sync.OnceValue(func() *Condition {
-		again, _ := compile(stripeSummaries, text, false, exactConversions) // the declarations are the same, so it has no faults
+		again, _ := compile(stripeSummaries, text, false, checks...) // the declarations are the same, so it has no faults
 		return again
 	})
 	return &Expression{Condition: c, Doubts: c.wholeDivisions(), field: fieldPath(root) != nil, money: isMoney(root), stripe: stripe}, nil
@@ -82,12 +88,7 @@ func CompileExpression(text string) (*Expression, []Fault) {
 // Format evaluates the expression, and returns its result as text of at most limit characters. Show the error only
 // through [Expression.Explain].
 func (e *Expression) Format(q *Input, route *urlpath.Template, path []string, limit int) (Value, error) {
-	defer q.exactly()()
-	c := e.Condition
-	if q.Operation.StripeUnits {
-		c = e.stripe()
-	}
-	out, err := c.run(q, route, path)
+	out, err := e.result(q, route, path)
 	if err != nil {
 		return Value{}, err
 	}
@@ -99,6 +100,14 @@ func (e *Expression) Format(q *Input, route *urlpath.Template, path []string, li
 		v.Shows = shownFields(e.tree.Expr(), strings.Contains(v.Number, "."))
 	}
 	return v, err
+}
+
+func (e *Expression) result(q *Input, route *urlpath.Template, path []string) (ref.Val, error) {
+	defer q.exactly()()
+	if q.Operation.StripeUnits {
+		return e.stripe().run(q, route, path)
+	}
+	return e.run(q, route, path)
 }
 
 // Absent reports whether an error only means that the call lacks the field which the expression names.

@@ -75,6 +75,9 @@ type resolveCmd struct {
 func (resolveCmd) Help() string {
 	return `Records the real result of a call whose outcome is unknown. It needs an operator's key.
 
+It also takes a call that failed but may have taken effect. That ticket keeps its state, and shows
+your finding.
+
 ` + remoteHelp
 }
 

@@ -68,9 +68,9 @@ func (c auditQueryCmd) Run(env environment) error {
 		return cmp.Or(withExitCode(err), out.Flush())
 	}
 	limit := cmp.Or(c.Limit, defaultLimit)
-	filter.PageSize = min(limit, 200)
+	filter.PageSize = pageSizeFor(limit)
 	rows := [][]string{{"TIME", "WHO", "WHAT", "OF"}}
-	for e, err := range remote.AuditEvents(env.ctx, filter) {
+	for e, err := range upTo(env, limit, remote.AuditEvents(env.ctx, filter)) {
 		switch {
 		case err != nil:
 			return withExitCode(err)
@@ -80,9 +80,6 @@ func (c auditQueryCmd) Run(env environment) error {
 			}
 		default:
 			rows = append(rows, auditRow(e))
-		}
-		if limit--; limit == 0 {
-			break
 		}
 	}
 	if c.JSON {
@@ -127,7 +124,10 @@ func auditRow(e client.AuditEvent) []string {
 	if e.Upstream != "" {
 		about += fmt.Sprintf("  %s %s %s", e.Method, e.Upstream, e.Path)
 	}
-	return []string{e.At.UTC().Format("2006-01-02 15:04:05"), term.Truncate(cmp.Or(e.Actor.Name, e.Actor.Kind), 20), term.Truncate(what, 80), term.Truncate(about, 80)}
+	if e.Query != "" {
+		about += "?" + e.Query
+	}
+	return []string{e.At.UTC().Format("2006-01-02 15:04:05"), term.Truncate(cmp.Or(e.Actor.Name, e.Actor.Kind), 20), term.Truncate(what, 80), term.Truncate(about, 160)}
 }
 
 type auditTailCmd struct {

@@ -289,9 +289,9 @@ func (c callbacksDeliveriesCmd) Run(env environment) error {
 	if err != nil {
 		return err
 	}
-	filter.PageSize = min(limit, 200)
+	filter.PageSize = pageSizeFor(limit)
 	rows := [][]string{{"ID", "STATE", "ATTEMPTS", "AGE", "TYPE", "TICKET", "TO"}}
-	for d, err := range remote.Deliveries(env.ctx, filter) {
+	for d, err := range upTo(env, limit, remote.Deliveries(env.ctx, filter)) {
 		if err != nil {
 			return withExitCode(err)
 		}
@@ -303,9 +303,6 @@ func (c callbacksDeliveriesCmd) Run(env environment) error {
 		rows = append(rows, []string{
 			term.Line(d.ID), term.Line(d.State), fmt.Sprint(d.Attempts), age(env.now().Sub(d.CreatedAt)), term.Line(d.Type), term.Line(d.TicketID), term.Truncate(d.URL, 60),
 		})
-		if limit--; limit == 0 {
-			break
-		}
 	}
 	if c.JSON {
 		return nil

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -137,7 +138,7 @@ func (f remoteFlags) printState(env environment, t client.Ticket) error {
 	if s := t.Stage; s != nil && !t.Done && t.ApprovedAt == nil {
 		line += fmt.Sprintf(", stage %d of %d: %d of %d approvals", s.Index, s.Of, s.Have, s.Needed)
 	}
-	if why := cutShort(t); why != "" {
+	if why := cmp.Or(findingLine(t), cutShort(t)); why != "" {
 		line += "; " + term.Line(why)
 	} else if t.Error != nil && (t.State == client.Failed || t.State == client.OutcomeUnknown) {
 		line += "; " + term.Line(t.Error.Detail)

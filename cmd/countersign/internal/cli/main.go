@@ -55,7 +55,7 @@ type commands struct {
 	Ask     askCmd     `cmd:"" help:"Ask the requester for details." group:"People"`
 	Grants  grantsCmd  `cmd:"" help:"List and revoke standing approvals." group:"People"`
 	Stop    stopCmd    `cmd:"" help:"Stop a run." group:"People"`
-	Resolve resolveCmd `cmd:"" help:"Record the result of a call whose outcome is unknown." group:"People"`
+	Resolve resolveCmd `cmd:"" help:"Record what became of a call that is in doubt." group:"People"`
 	Login   loginCmd   `cmd:"" help:"Print a single-use link that logs you in to the console." group:"People"`
 	Halt    haltCmd    `cmd:"" help:"Halt all upstream calls." group:"People"`
 	Resume  resumeCmd  `cmd:"" help:"Resume upstream calls after a halt." group:"People"`

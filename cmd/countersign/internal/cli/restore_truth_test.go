@@ -80,8 +80,9 @@ func TestE2ERestoreKeepsTheEncodingAndTheWarning(t *testing.T) {
 	request(caller, "POST", "/"+cancelled.ID+"/cancel", "{}")
 	request(caller, "POST", "/"+approved.ID+"/cancel", "{}")
 	decide(denied, "deny")
-	fresh := submit(`,"supersedes":"` + superseded.ID + `"`)
-	for id, state := range map[string]string{cancelled.ID: "cancelled", denied.ID: "denied", superseded.ID: "cancelled", approved.ID: "outcome_unknown"} {
+	require.Empty(t, submit(`,"supersedes":"`+superseded.ID+`"`).ID, "its card would have no warning")
+	fresh := submit("")
+	for id, state := range map[string]string{cancelled.ID: "cancelled", denied.ID: "denied", superseded.ID: "pending", approved.ID: "outcome_unknown"} {
 		got := request(caller, "GET", "/"+id, "")
 		require.Equal(t, state, got.State)
 		require.True(t, got.Warned, state)

@@ -13,6 +13,8 @@ import (
 	"countersign/approvals"
 	"countersign/client"
 	"countersign/cmd/countersign/internal/term"
+	"countersign/internal/account"
+	"countersign/internal/text/plural"
 	"countersign/internal/text/termtext"
 )
 
@@ -23,7 +25,7 @@ type ticketsCmd struct {
 	Caller   string   `help:"Only tickets of this caller." placeholder:"NAME"`
 	Rule     string   `help:"Only tickets under this rule." placeholder:"NAME"`
 	Upstream string   `help:"Only calls to this upstream." placeholder:"NAME"`
-	Person   string   `help:"Only tickets that this person decided, or that were submitted on their behalf." placeholder:"NAME"`
+	Person   string   `help:"Only tickets that this person decided, or requested as the caller's owner or in on_behalf_of." placeholder:"NAME"`
 	Path     string   `help:"Only calls whose path contains this text." placeholder:"TEXT"`
 	Search   string   `help:"Only tickets with all these words in their summary, justification, path, query or metadata." placeholder:"WORDS"`
 	Since    string   `help:"Only tickets submitted since: a time, a date (in UTC), or an age (12h, 7d)." placeholder:"TIME"`
@@ -46,11 +48,6 @@ func (ticketsCmd) Help() string {
 
 ` + remoteHelp
 }
-
-const (
-	defaultLimit = 50
-	maxLimit     = 100_000
-)
 
 // Run lists tickets, or shows one.
 func (c ticketsCmd) Run(env environment) error {
@@ -124,12 +121,12 @@ func (c ticketsCmd) list(env environment, remote *client.Client) error {
 		return cmp.Or(withExitCode(remote.ExportTickets(env.ctx, filter, out)), out.Flush())
 	}
 	limit := cmp.Or(c.Limit, defaultLimit)
-	filter.PageSize = min(limit, 200)
+	filter.PageSize = pageSizeFor(limit)
 	p := stdoutStyle(env)
-	rows := [][]string{{"ID", "STATE", "AGE", "CALLER", "CALL", "WHY"}}
+	rows := [][]string{{"ID", "STATE", "AGE", "CALLER", "CALL", "WHY", "SENT", "REQUESTERS", "APPROVERS", "REASON"}}
 	var states []client.State
 	found := false
-	for t, err := range remote.Tickets(env.ctx, filter) {
+	for t, err := range upTo(env, limit, remote.Tickets(env.ctx, filter)) {
 		if err != nil {
 			return withExitCode(err)
 		}
@@ -140,9 +137,6 @@ func (c ticketsCmd) list(env environment, remote *client.Client) error {
 		} else {
 			rows = append(rows, ticketRow(t, env.now()))
 			states = append(states, t.State)
-		}
-		if limit--; limit == 0 {
-			break
 		}
 	}
 	if !found && cmp.Or(c.Caller, c.Rule, c.Upstream, c.Person) != "" {
@@ -175,6 +169,7 @@ func ticketRow(t client.Ticket, now time.Time) []string {
 	}
 	return []string{
 		term.Line(t.ID), term.Line(string(t.State)), age(now.Sub(t.CreatedAt)), term.Truncate(askedBy(t), 48), term.Truncate(call, 60), term.Truncate(t.Justification, 50),
+		sendWord(t), term.Truncate(listPeople(t.Requesters, t.Names), 40), term.Truncate(listPeople(t.Approvers, t.Names), 40), term.Truncate(t.Reason, 60),
 	}
 }
 
@@ -192,7 +187,7 @@ func listPeople(people []string, names map[string]string) string {
 	for _, person := range people {
 		shown = append(shown, cmp.Or(names[person], person))
 	}
-	return strings.Join(shown, ", ")
+	return plural.People(shown)
 }
 
 // age formats a duration in its largest unit.
@@ -225,6 +220,7 @@ func formatTicket(p term.Style, t client.Ticket) string {
 		add("No summary", s.Error)
 	}
 	add("Sent", sendLine(t))
+	add("Finding", findingLine(t))
 	if t.MayHaveBeenMade && !t.Done { // a final ticket's error has the cause
 		add("Warning", "the database was restored to an earlier state, so this call may already have been sent. Check the upstream first.")
 	}
@@ -241,12 +237,14 @@ func formatTicket(p term.Style, t client.Ticket) string {
 		by += " (proved by the caller's token)"
 	}
 	add("By", by)
+	add("Requesters", listPeople(t.Requesters, t.Names))
 	add("Why", t.Justification)
 	add("Rule", t.Rule)
 	if s := t.Stage; s != nil {
 		add("Stage", fmt.Sprintf("%s (%d of %d): %d of %d approvals", s.Name, s.Index, s.Of, s.Have, s.Needed))
 	}
 	add("Waits for", listPeople(t.WaitingFor, t.Names))
+	add("Approvers", listPeople(t.Approvers, t.Names))
 	for _, d := range t.Decisions {
 		counts := d.LapsedAt.IsZero()
 		if d.Counts != nil {
@@ -270,6 +268,9 @@ func formatTicket(p term.Style, t client.Ticket) string {
 	}
 	if t.Error != nil {
 		add("Error", withReason(t.Error.Code, t.Error.Detail))
+	}
+	if t.Error == nil || !strings.Contains(t.Error.Detail, t.Reason) {
+		add("Reason", t.Reason)
 	}
 	add("Submitted", formatLocal(t.CreatedAt))
 	if !t.Done && t.Waiting == nil {
@@ -313,18 +314,42 @@ func sendLine(t client.Ticket) string {
 		return ""
 	case t.State == client.Executing && t.Waiting != nil:
 		return "attempted; it waits for another attempt"
+	case t.SendState == client.SendStateUnknown && t.Finding == nil:
+		return "unknown; check the upstream before you submit the call again"
+	}
+	return sendWord(t)
+}
+
+// sendWord is the short form of [sendLine].
+func sendWord(t client.Ticket) string {
+	switch {
+	case t.Finding != nil && t.Finding.Outcome == client.Succeeded:
+		return "yes; it took effect"
+	case t.Finding != nil && t.SendState == client.SendStateSent:
+		return "yes; it had no effect"
+	case t.Finding != nil:
+		return "unknown; it had no effect"
 	case t.SendState == client.SendStateSent && t.MayHaveBeenMade:
 		return "yes; it may have taken effect"
 	case t.SendState == client.SendStateSent:
 		return "yes"
 	case t.SendState == client.SendStateUnknown:
-		return "unknown; check the upstream before you submit the call again"
+		return "unknown"
 	case t.SendState == client.SendStateNotSent && t.Done:
 		return "no"
 	case t.SendState == client.SendStateNotSent:
 		return "not yet"
 	}
 	return ""
+}
+
+// findingLine says what an operator found at the upstream, or returns "".
+func findingLine(t client.Ticket) string {
+	f := t.Finding
+	if f == nil {
+		return ""
+	}
+	return withReason(t.Name(f.Person)+" "+account.Found(approvals.Finding{Outcome: approvals.State(f.Outcome)}), f.Reason)
 }
 
 func questionLabel(q client.Question) string {

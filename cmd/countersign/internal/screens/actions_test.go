@@ -2,6 +2,7 @@ package screens
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"html"
@@ -99,7 +100,7 @@ func (h *history) request(as, method, path string, in fields, out any) (status i
 var apiClient = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 2 * teamCount}}
 
 func (h *history) send(client *http.Client, method, path string, header http.Header, in []byte) (status int, body string) {
-	req, err := http.NewRequestWithContext(h.t.Context(), method, h.w.url+path, bytes.NewReader(in))
+	req, err := http.NewRequestWithContext(h.t.Context(), method, cmp.Or(h.url, h.w.url)+path, bytes.NewReader(in))
 	require.NoError(h.t, err)
 	req.Header = header
 	resp, err := client.Do(req)

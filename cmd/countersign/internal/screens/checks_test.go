@@ -90,7 +90,7 @@ func (h *history) sendState() string {
 func (h *history) checkScreens() {
 	calls, _, _ := h.w.received(h.name)
 	if h.approved && !h.scheduled() && h.ending != unreachable {
-		require.Equal(h.t, []string{h.body()}, calls, "the upstream gets an approved call once")
+		require.Equal(h.t, []string{h.address() + "?" + h.query(secret) + " " + h.body()}, calls, "the upstream gets an approved call once")
 	} else {
 		require.Empty(h.t, calls)
 	}
@@ -98,7 +98,9 @@ func (h *history) checkScreens() {
 	h.checkConsole()
 	h.checkCommandLine()
 	h.checkMCP()
+	h.checkLists()
 	h.checkViews()
+	h.checkCallsView()
 	h.checkSearch()
 	h.eventually(h.checkCallback)
 	h.eventually(h.checkSlack)
@@ -150,7 +152,7 @@ func (h *history) checkEnding(s screen) {
 
 func (h *history) checkAPI() {
 	got := h.ticket()
-	h.checkOutcome(h.t, "the API", got.callback)
+	h.checkFacts(h.t, "the API", got.facts)
 	h.checkProgress(h.t, got)
 	assert.Empty(h.t, got.WaitingFor)
 	require.Len(h.t, got.Decisions, len(h.votes))
@@ -165,18 +167,15 @@ func (h *history) checkAPI() {
 	}
 }
 
-func (h *history) checkOutcome(t assert.TestingT, name string, got callback) {
-	assert.Equal(t, h.state, got.State, name)
-	assert.Equal(t, h.sendState(), got.SendState, name)
-	assert.Equal(t, h.sendState() == "unknown", got.MayHaveBeenMade, "%s: may_have_been_made", name)
-}
-
 func (h *history) checkCallback(c *assert.CollectT) {
 	_, callbacks, _ := h.w.received(h.name)
 	at := slices.IndexFunc(callbacks, func(x callback) bool { return x.State == h.state })
 	require.GreaterOrEqual(c, at, 0, "no callback says %s: %v", h.state, callbacks)
 	got := callbacks[at]
-	h.checkOutcome(c, "the callback", got)
+	h.checkFacts(c, "the callback", got.facts)
+	if h.finding != "" {
+		assert.Len(c, callbacks, 1, "a finding sends no callback")
+	}
 	s := screen{c, "the callback", got.Error.Detail + " " + got.Reason}
 	if h.state == "succeeded" {
 		s.says(h.reason)
@@ -194,6 +193,10 @@ func (h *history) checkConsole() {
 	}
 	part(`id="head"`, `id="said"`).says(strings.ReplaceAll(h.state, "_", " "))
 	screen{h.t, "the console", pageText(page)}.saysIf(false, "slack:U")
+	screen{h.t, "the console", pageText(page)}.says(h.evidence)
+	if h.ending != unreachable {
+		h.checkAddress(screen{h.t, "the console", pageText(page)})
+	}
 	if h.managed() {
 		part(`id="head"`, `id="said"`).says("for " + h.shown(h.team.colleague()))
 	}
@@ -217,19 +220,26 @@ func (h *history) checkConsole() {
 	}
 }
 
-func (h *history) checkCommandLine() {
-	env := map[string]string{"COUNTERSIGN_URL": h.w.url, "COUNTERSIGN_KEY": keyOf(h.team.caller())}
+// run runs a command with the key of a person or caller, and returns its output.
+func (h *history) run(as string, args ...string) string {
+	env := map[string]string{"COUNTERSIGN_URL": h.w.url, "COUNTERSIGN_KEY": keyOf(as)}
 	var out strings.Builder
-	code := cli.Run(h.t.Context(), "test", []string{"tickets", h.id}, func(name string) string { return env[name] }, strings.NewReader(""), &out, &out)
+	code := cli.Run(h.t.Context(), "test", args, func(name string) string { return env[name] }, strings.NewReader(""), &out, &out)
 	require.Zero(h.t, code, out.String())
-	s := screen{h.t, "the command line", strings.Join(strings.Fields(out.String()), " ")}
+	return out.String()
+}
+
+func (h *history) checkCommandLine() {
+	out := h.run(h.team.caller(), "tickets", h.id)
+	s := screen{h.t, "the command line", strings.Join(strings.Fields(out), " ")}
+	s.says(h.query("[redacted]"), "Requesters "+h.team.owner(), h.evidence)
 	s.saysIf(h.managed(), ", for "+h.shown(h.team.colleague()))
 	s.says("State "+h.state, "Sent "+map[string]string{"sent": "yes", "not_sent": "no ", "unknown": "unknown"}[h.sendState()], h.progress(h.stage)+" approvals")
 	if h.state != "succeeded" {
 		h.checkEnding(s)
 	}
 	for _, v := range h.votes {
-		_, line, _ := strings.Cut(out.String(), h.shown(v.person)+": "+v.verdict)
+		_, line, _ := strings.Cut(out, h.shown(v.person)+": "+v.verdict)
 		line, _, _ = strings.Cut(line, "\n")
 		decision := screen{h.t, "the command line, the decision of " + v.person, line}
 		decision.says(fmt.Sprint("at stage ", v.stage+1), v.comment)
@@ -305,13 +315,20 @@ func (h *history) checkSearch() {
 	for _, v := range h.votes {
 		people = append(people, v.person)
 	}
-	for _, person := range append(people, h.requesters()[1:]...) {
+	for _, person := range append(people, h.requesters()...) {
 		_, body := h.request(operator, http.MethodGet, "/v1/tickets?caller="+h.team.caller()+"&person="+pick(h, person, person+"@example.com"), nil, nil)
 		assert.Contains(h.t, body, h.id, "the search for %s", person)
 	}
 	h.eventually(func(c *assert.CollectT) {
-		const named = `SELECT coalesce(listed_as, name, person) FROM audit.decisions LEFT JOIN audit.people USING (person) WHERE ticket = $1`
-		assert.ElementsMatch(c, people, h.column(named))
+		const named = `SELECT audit.person(person) FROM audit.decisions WHERE ticket = $1`
+		var want []string
+		for _, person := range people {
+			if h.unlisted(person) {
+				person += " (" + h.stored(person) + ")"
+			}
+			want = append(want, person)
+		}
+		assert.ElementsMatch(c, want, h.column(named))
 	})
 }
 

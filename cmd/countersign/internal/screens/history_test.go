@@ -22,6 +22,8 @@ type ending string
 const (
 	succeeds          ending = "the upstream accepts the call"
 	fails             ending = "the upstream rejects the call"
+	staysInDoubt      ending = "the upstream carries out the call, and answers 502"
+	foundToTakeEffect ending = "an operator finds that a call with a 502 took effect"
 	staysUnknown      ending = "the response is lost"
 	resolvedAsSuccess ending = "a lost response is resolved as succeeded"
 	resolvedAsFailure ending = "a lost response is resolved as failed"
@@ -34,10 +36,13 @@ const (
 	reopened          ending = "an approver of a scheduled call leaves"
 )
 
-var endings = []ending{succeeds, fails, staysUnknown, resolvedAsSuccess, resolvedAsFailure, unreachable, bypassed, denied, expires, withdrawn, stopped, reopened}
+var endings = []ending{
+	succeeds, fails, staysUnknown, resolvedAsSuccess, resolvedAsFailure, unreachable, bypassed, denied, expires, withdrawn, stopped, reopened,
+	staysInDoubt, foundToTakeEffect,
+}
 
 // A call's body tells the upstream how to respond.
-const respondOK, respondError, respondNever = "accept", "reject", "hang-up"
+const respondOK, respondError, respondBadGateway, respondNever = "accept", "reject", "bad-gateway", "hang-up"
 
 const (
 	maxSteps = 8
@@ -65,6 +70,11 @@ type history struct {
 	texts      int
 	// listed are those of the team's staff whom the history has listed.
 	listed []string
+	// site is the number of the upstream's address that the call is bound to. rollsOut means that it is new at the submit.
+	site     int
+	rollsOut bool
+	// url is the process that gets the history's requests, if that is not the main one.
+	url string
 }
 
 func newHistory(t *testing.T, w *world, x *team, n int, random *rand.Rand) *history {
@@ -80,6 +90,7 @@ func newHistory(t *testing.T, w *world, x *team, n int, random *rand.Rand) *hist
 	if h.ending == expires {
 		h.lifetime, h.escalates = dbtest.Stretch(2*time.Second), false
 	}
+	h.site, h.rollsOut = x.moves, n%9 == 0 && h.ending != expires && h.ending != unreachable
 	h.chooseStaff()
 	return h
 }
@@ -108,7 +119,11 @@ func (h *history) play() {
 	if h.chance(3) {
 		h.disturbSlack()
 	}
-	h.submit()
+	if h.rollsOut {
+		h.submitDuringRollout()
+	} else {
+		h.submit()
+	}
 	for range h.random.IntN(maxSteps + 1) {
 		pick(h, h.possibleSteps()...)()
 		h.catchUp()
@@ -116,11 +131,12 @@ func (h *history) play() {
 	h.finish()
 	h.catchUp()
 
-	// The account of a finished ticket must not depend on today's groups.
+	// The account of a finished ticket must not depend on today's groups and address.
+	h.w.move(h.team)
 	h.emptyGroups(h.team.crewID(), h.team.department(0))
 	h.w.reconfigure(h.t, h.team, h.groups(func(*stage) []string { return successors }), h.rule())
 	h.checkScreens()
-	if h.ending == resolvedAsSuccess || h.ending == resolvedAsFailure {
+	if h.ending == resolvedAsSuccess || h.ending == resolvedAsFailure || h.ending == foundToTakeEffect {
 		h.resolve()
 		h.checkScreens()
 	}
@@ -142,6 +158,7 @@ func (h *history) groups(members func(*stage) []string) (text string) {
 func (h *history) rule() string {
 	text := fmt.Sprintf("  - name: refund%s\n    match: {caller: %s, path: \"/refunds/{name}\"}\n", h.team.suffix, h.team.caller())
 	text += fmt.Sprintf("    expires_in: %ds\n    break_glass: {from: [oncall]}\n", h.lifetime/time.Second)
+	text += "    redact: [query.token]\n    report: {amount: body.amount, token: query.token}\n"
 	if h.ending == unreachable {
 		text += "    execute_within: 1s\n"
 	}
@@ -171,11 +188,18 @@ func (h *history) losesResponse() bool {
 	return h.ending == staysUnknown || h.ending == resolvedAsSuccess || h.ending == resolvedAsFailure
 }
 
+func (h *history) answersBadGateway() bool {
+	return h.ending == staysInDoubt || h.ending == foundToTakeEffect
+}
+
 func (h *history) body() string {
 	respond := respondOK
-	if h.ending == fails {
+	switch {
+	case h.ending == fails:
 		respond = respondError
-	} else if h.losesResponse() {
+	case h.answersBadGateway():
+		respond = respondBadGateway
+	case h.losesResponse():
 		respond = respondNever
 	}
 	return fmt.Sprintf(`{"amount":%s,"respond":%q}`, h.amount, respond)
@@ -183,7 +207,7 @@ func (h *history) body() string {
 
 func (h *history) submit() {
 	request := fields{
-		"upstream": "billing", "method": "POST", "path": "/refunds/" + h.name, "body": rawJSON(h.body()),
+		"upstream": h.team.upstream(), "method": "POST", "path": "/refunds/" + h.name, "query": fields{"customer": h.name, "token": secret}, "body": rawJSON(h.body()),
 		"callback": fields{"url": h.w.receiver + "/" + h.name},
 	}
 	if h.ending == unreachable {
@@ -238,7 +262,7 @@ func (h *history) possibleSteps() []func() {
 func (h *history) finish() {
 	h.note(string(h.ending))
 	switch h.ending {
-	case succeeds, fails, staysUnknown, resolvedAsSuccess, resolvedAsFailure, unreachable:
+	case succeeds, fails, staysInDoubt, foundToTakeEffect, staysUnknown, resolvedAsSuccess, resolvedAsFailure, unreachable:
 		h.approveFully()
 		h.awaitOutcome()
 	case bypassed:
@@ -282,7 +306,7 @@ func (h *history) awaitOutcome() {
 			h.state = h.ticket().State
 			assert.Contains(c, []string{"failed", "expired"}, h.state)
 		})
-	case h.ending == fails:
+	case h.ending == fails, h.answersBadGateway():
 		h.state = "failed"
 	case h.losesResponse():
 		h.state = "outcome_unknown"
@@ -405,6 +429,10 @@ func (h *history) resolve() {
 		outcome = "failed"
 	}
 	h.do("resolve", action{person: operator, path: "resolve", fields: fields{"outcome": outcome, "reason": reason}, form: "resolve"})
+	if h.ending == foundToTakeEffect {
+		h.finding, h.evidence = outcome, reason
+		return
+	}
 	h.state, h.endedBy, h.reason, h.resolved = outcome, operator, reason, true
 }
 

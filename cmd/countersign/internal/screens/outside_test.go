@@ -25,17 +25,14 @@ type outside struct {
 	upstream, receiver, smtp string
 
 	lock      sync.Mutex
-	calls     map[string][]string // the bodies
+	calls     map[string][]string // the targets and bodies
 	callbacks map[string][]callback
 	mails     []receivedMail
 }
 
 type callback struct {
-	State           string  `json:"state"`
-	SendState       string  `json:"send_state"`
-	MayHaveBeenMade bool    `json:"may_have_been_made"`
-	Reason          string  `json:"reason"`
-	Error           problem `json:"error"`
+	facts
+	Error problem `json:"error"`
 }
 
 type problem struct {
@@ -63,7 +60,7 @@ func (o *outside) serveCall(w http.ResponseWriter, r *http.Request) {
 	body, _ := io.ReadAll(r.Body)
 	name := path.Base(r.URL.Path)
 	o.lock.Lock()
-	o.calls[name] = append(o.calls[name], string(body))
+	o.calls[name] = append(o.calls[name], r.Host+r.RequestURI+" "+string(body))
 	o.lock.Unlock()
 	var status int
 	_, _ = fmt.Sscanf(string(body), `{"respond":"status-%d`, &status)
@@ -73,6 +70,8 @@ func (o *outside) serveCall(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(status)
 	case strings.Contains(string(body), respondNever):
 		panic(http.ErrAbortHandler)
+	case strings.Contains(string(body), respondBadGateway):
+		w.WriteHeader(http.StatusBadGateway)
 	case strings.Contains(string(body), respondError):
 		w.WriteHeader(http.StatusUnprocessableEntity)
 	}

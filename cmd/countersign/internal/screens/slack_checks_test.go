@@ -84,6 +84,11 @@ func (h *history) checkCard(s screen) {
 	if !h.summary {
 		s.says(h.amount)
 	}
+	if !h.summary && h.ending != unreachable {
+		h.checkAddress(s)
+	}
+	s.saysIf(h.finding != "", "but took effect")
+	s.says(h.evidence)
 	h.checkEnding(s)
 	s.saysIf(h.sendState() == "not_sent", "nothing was sent")
 	s.saysIf(h.glassBroken(), "approved this call alone")

@@ -123,7 +123,7 @@ func TestStaffExampleOfTheGuide(t *testing.T) {
 	h.awaitState("succeeded")
 	h.awaitMessage(sam, "Executed")
 	calls, _, _ := h.w.received("refunds")
-	require.Equal(t, []string{`{"for":"` + sam + `@example.com"}`}, calls)
+	require.Equal(t, []string{strings.TrimPrefix(h.w.upstream, "http://") + `/refunds {"for":"` + sam + `@example.com"}`}, calls)
 
 	// Sam withdraws a request, which no colleague can see.
 	h.refundFor(slackID(sam))

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/http/httptest"
 	"os"
 	"path/filepath"
@@ -30,7 +31,7 @@ import (
 )
 
 // teamCount is how many histories are played at once. It shares no factor with the number of endings.
-const teamCount = 13
+const teamCount = 15
 
 // operator resolves outcomes, may break the glass, and reads every ticket in the console.
 const operator = "olga"
@@ -45,8 +46,13 @@ type world struct {
 	slack *emulator.Server
 	pool  *pgxpool.Pool
 	teams []*team
+	// database and keys are shared by its processes.
+	database string
+	keys     service.AuditKeys
 
 	operatorsDialog sync.Mutex
+	// rollout is held while two processes have different configurations.
+	rollout sync.RWMutex
 
 	// mu guards the configuration file, the teams' rules and steps.
 	mu      sync.Mutex
@@ -64,10 +70,13 @@ type team struct {
 	groups, rule string
 	// listed are those of its staff whom the configuration lists for now.
 	listed []string
+	// moves counts the changes of its upstream's address.
+	moves int
 }
 
-func (x *team) caller() string { return "bot" + x.suffix }
-func (x *team) owner() string  { return "ana" + x.suffix }
+func (x *team) upstream() string { return "ledger" + x.suffix }
+func (x *team) caller() string   { return "bot" + x.suffix }
+func (x *team) owner() string    { return "ana" + x.suffix }
 
 // approvers returns the people whom a stage asks from the start.
 func (x *team) approvers(stage int) (out []string) {
@@ -119,7 +128,7 @@ func newWorld(t *testing.T) *world {
 	}
 	w.run(t, w.workspace(), func() {
 		w.base = w.fixedConfiguration(egresstest.Refusing(t))
-		w.write(t)
+		w.write(t, w.path)
 	})
 	return w
 }
@@ -143,26 +152,45 @@ func (w *world) run(t *testing.T, workspace emulator.Workspace, configure func()
 	w.slack.SetBaseURL(slack.URL)
 	configure()
 
-	database := dbtest.Database(t)
-	w.pool = dbtest.PoolOf(t, database)
-	source := service.ConfigSource{Path: w.path, Getenv: func(name string) string { return secrets[name] }}
+	w.database = dbtest.Database(t)
+	w.pool = dbtest.PoolOf(t, w.database)
+	source := sourceOf(w.path)
 	config, err := source.Load()
 	require.NoError(t, err)
-	keys, err := service.LoadAuditKeys(t.Context(), config, t.TempDir())
+	w.keys, err = service.LoadAuditKeys(t.Context(), config, t.TempDir())
 	require.NoError(t, err)
-	s, err := service.New(t.Context(), service.Config{
-		Policy: config, Loaded: config, Source: source, Reloaded: func(versions.Summary) { w.reloads.Add(1) },
-		DatabaseURL: database, Box: dbtest.Box(t), AuditKeys: keys, Listener: listener, Workers: true, DemoLogin: true,
+	t.Cleanup(w.serve(t, w.path, listener, true))
+}
+
+func sourceOf(path string) service.ConfigSource {
+	return service.ConfigSource{Path: path, Getenv: func(name string) string { return secrets[name] }}
+}
+
+// serve starts a process. The main one has the workers, and its reloads are counted.
+func (w *world) serve(t *testing.T, path string, listener net.Listener, main bool) (stop func()) {
+	t.Helper()
+	source := sourceOf(path)
+	config, err := source.Load()
+	require.NoError(t, err)
+	settings := service.Config{
+		Policy: config, Loaded: config, Source: source,
+		DatabaseURL: w.database, Box: dbtest.Box(t), AuditKeys: w.keys, Listener: listener, Workers: main, DemoLogin: true,
 		SlackHTTP: service.SlackHTTPClient(config.Slack), TuneSender: hurry, Getenv: source.Getenv,
 		Now: now, Log: slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelError})),
-	})
+	}
+	if main {
+		settings.Reloaded = func(versions.Summary) { w.reloads.Add(1) }
+	}
+	s, err := service.New(t.Context(), settings)
 	require.NoError(t, err)
-	ctx, stop := context.WithCancel(context.WithoutCancel(t.Context()))
+	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
 	var running sync.WaitGroup
 	running.Go(func() { assert.NoError(t, s.Run(ctx)) })
-	t.Cleanup(running.Wait)
-	t.Cleanup(stop)
-	t.Cleanup(apiClient.CloseIdleConnections) // a server that drains waits for connections that were never used
+	return func() {
+		apiClient.CloseIdleConnections() // a server that drains waits for connections that were never used
+		cancel()
+		running.Wait()
+	}
 }
 
 func now() time.Time { return time.Now() } //nolint:forbidigo // deadlines follow the database's clock
@@ -240,15 +268,18 @@ people:
 	}
 	text += "callers:\n"
 	for _, x := range w.teams {
-		text += fmt.Sprintf("  - {name: %s, key_sha256: \"%x\", owners: [%s], requesters: slack, upstreams: [billing, offline, limited, paced, fragile, sealed], ", x.caller(), sha256.Sum256([]byte(keyOf(x.caller()))), x.owner())
+		text += fmt.Sprintf("  - {name: %s, key_sha256: \"%x\", owners: [%s], requesters: slack, upstreams: [%s, billing, offline, limited, paced, fragile, sealed], ",
+			x.caller(), sha256.Sum256([]byte(keyOf(x.caller()))), x.owner(), x.upstream())
 		text += fmt.Sprintf("callbacks: {verification: waived, origins: [%q], secret: env:CALLBACK_SECRET}}\n", w.receiver)
 	}
 	return text
 }
 
-// write replaces the configuration file in one step.
-func (w *world) write(t *testing.T) {
+// write replaces a configuration file in one step.
+func (w *world) write(t *testing.T, path string) {
 	t.Helper()
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	groups, rules := "groups:\n  - {name: oncall, members: ["+operator+"]}\n", "rules:\n  - {name: reads, match: {methods: [GET]}, action: allow}\n"
 	for _, x := range w.teams {
 		groups += fmt.Sprintf("  - {name: crew%s, slack_usergroup: %s, enroll: true}\n", x.suffix, x.crewID())
@@ -258,23 +289,30 @@ func (w *world) write(t *testing.T) {
 		groups, rules = groups+x.groups, rules+x.rule
 	}
 	for _, x := range w.teams {
+		rules += fmt.Sprintf("---\nupstreams: [{name: %s, base_url: %q, mcp: true}]\n", x.upstream(), w.upstream+basePath(x.moves))
 		for _, name := range x.listed {
 			rules += "---\npeople:\n" + entry(name)
 		}
 	}
-	require.NoError(t, os.WriteFile(w.path+".new", []byte(w.base+groups+rules), 0o600))
-	require.NoError(t, os.Rename(w.path+".new", w.path))
+	require.NoError(t, os.WriteFile(path+".new", []byte(w.base+groups+rules), 0o600))
+	require.NoError(t, os.Rename(path+".new", path))
 }
 
 // reconfigure changes a team's groups and rule, and waits until the service uses them.
 func (w *world) reconfigure(t *testing.T, x *team, groups, rule string) {
 	t.Helper()
-	func() {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		x.groups, x.rule = groups, rule
-		w.write(t)
-	}()
+	w.rollout.RLock()
+	defer w.rollout.RUnlock()
+	w.mu.Lock()
+	x.groups, x.rule = groups, rule
+	w.mu.Unlock()
+	w.write(t, w.path)
+	w.reload(t)
+}
+
+// reload waits until the main process has read its file.
+func (w *world) reload(t *testing.T) {
+	t.Helper()
 	self, err := os.FindProcess(os.Getpid())
 	require.NoError(t, err)
 	seen := w.reloads.Load()
@@ -292,6 +330,13 @@ func (w *world) list(x *team, people []string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	x.listed = people
+}
+
+// move gives a team's upstream another address from the next reload on.
+func (w *world) move(x *team) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	x.moves++
 }
 
 // setMembers changes a user group in Slack.

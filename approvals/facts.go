@@ -1,0 +1,51 @@
+package approvals
+
+import "slices"
+
+// Facts are what a person or a program needs to decide safely what to do about a call. Every output has them. People have
+// their stored names.
+type Facts struct {
+	State     State
+	SendState SendState
+	// MayHaveBeenMade is [Ticket.InDoubt].
+	MayHaveBeenMade bool
+	// Reason says why the ticket ended: in the words of the person or caller who ended it, or else in Countersign's.
+	Reason string
+	// Query is the call's query, without its hidden values.
+	Query string
+	// Requesters is [Ticket.Requesters], and Approvers is [Ticket.Approvers].
+	Requesters, Approvers []string
+}
+
+// Requesters lists the people who counted as the call's requesters at the submit: the caller's owners, and the person it
+// acted for. It is never nil.
+func (t Ticket) Requesters() []string { return without(t.Plan.Excluded, t.ExcludedLater) }
+
+// without returns the names that are not among others. It never returns nil.
+func without(names, others []string) []string {
+	return slices.DeleteFunc(append([]string{}, names...), func(name string) bool { return slices.Contains(others, name) })
+}
+
+// Approvals returns the approvals that count by the ticket's record: its own, or those of the grant or run that covers it.
+func (t Ticket) Approvals() (out []Decision) {
+	if t.UsesGrant() {
+		return t.Grant.Approvals
+	}
+	for i, d := range t.Decisions {
+		if d.Verdict != Deny && !d.Lapsed() && !slices.Contains(t.Uncounted, i+1) {
+			out = append(out, d)
+		}
+	}
+	return out
+}
+
+// Approvers lists the people of [Ticket.Approvals], once each. It is never nil.
+func (t Ticket) Approvers() []string {
+	people := []string{}
+	for _, d := range t.Approvals() {
+		if !slices.Contains(people, d.Person) {
+			people = append(people, d.Person)
+		}
+	}
+	return people
+}

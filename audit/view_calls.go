@@ -1,0 +1,136 @@
+package audit
+
+import (
+	"cmp"
+	"encoding/json"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"countersign/approvals"
+	"countersign/internal/account"
+)
+
+// TypeChecked is the type of the service event that records an operator's finding about a call that ended in doubt. Its
+// stream is "ticket/" and the ticket's id.
+const TypeChecked = "call.checked"
+
+// Checked is the data of a [TypeChecked] event; see [approvals.Finding].
+type Checked struct {
+	TicketID string          `json:"ticket_id"`
+	Outcome  approvals.State `json:"outcome"`
+	Reason   string          `json:"reason"`
+}
+
+// callViewRow returns the ticket's row in audit.calls, without a finding.
+func callViewRow(t approvals.Ticket, events []approvals.Event) viewRow {
+	send := t.SendState(time.Time{})
+	r := viewRow{
+		"query": t.Call.Query, "state": t.State, "send_state": send, "may_have_been_made": nil, "finding": nil, "reason": nil,
+		"requesters": t.Requesters(), "approvers": t.Approvers(), "report": t.Plan.Report,
+		"created_at": BundleTime(t.CreatedAt), "approved_at": timeOrNull(t.ApprovedAt), "sent_at": nil, "finished_at": timeOrNull(t.FinishedAt),
+		"slack_channel": nil, "slack_message": nil,
+	}
+	r.setCall(t)
+	if mayRevealHidden(t.Call.Query, t.Plan.Redact) {
+		r["query"] = nil
+	}
+	if send != approvals.SendStateNotSent {
+		r["sent_at"] = timeOrNull(t.ExecutionStartedAt)
+	} else if !t.Done() { // a restore casts doubt on it without an event
+		r["send_state"] = nil
+	}
+	if end := account.EndOf(t); end != nil {
+		stored := cmp.Or(t.Problem, &approvals.Problem{})
+		r["may_have_been_made"], r["reason"] = t.InDoubt(time.Time{}), orNull(cmp.Or(end.Reason, stored.Detail))
+	}
+	if card := firstOf(events, approvals.EventNotified).Data.Card; card != nil {
+		r["slack_channel"], r["slack_message"] = orNull(card.Channel), orNull(card.TS)
+	}
+	return r
+}
+
+var (
+	notForQuery   = regexp.MustCompile(`^(headers?|preview)\.|^body[.*]*$`)
+	lastName      = regexp.MustCompile(`([^\].[]*[a-zA-Z][^\].[]*)[^a-zA-Z]*$`)
+	redactedPair  = regexp.MustCompile(`^[^=;]*=\[redacted\]$`)
+	namesInValue  = regexp.MustCompile(`[;{]|%7[bB]`)
+	escapedMark   = regexp.MustCompile(`%(2[0-9a-fA-F]|3[a-fA-F]|40|5[bd-fBD-F]|7[b-eB-E])`)
+	obscuredNames = regexp.MustCompile(`[%\\]|[^ -~]`)
+	nonAlphanum   = regexp.MustCompile(`[^a-zA-Z0-9]`)
+)
+
+// mayRevealHidden reports whether a recorded query may have a value that a plan redacts. Releases before 0.5.0 recorded
+// such values, and an event does not say which release wrote it.
+//
+// The test must be simple enough for SQL, so it errs towards true. It holds if a parameter has its value, and its name
+// contains the last name of a redacted field, or could do so in another spelling.
+func mayRevealHidden(query string, redact []string) bool {
+	plain := func(text string) string { return strings.ToLower(nonAlphanum.ReplaceAllString(text, "")) }
+	for _, rule := range redact {
+		if notForQuery.MatchString(rule) {
+			continue
+		}
+		var field string
+		if m := lastName.FindStringSubmatch(strings.TrimLeft(rule, "abcdefghijklmnopqrstuvwxyz")); m != nil {
+			field = plain(m[1])
+		}
+		for pair := range strings.SplitSeq(query, "&") {
+			names, _, hasValue := strings.Cut(pair, "=")
+			if !hasValue || redactedPair.MatchString(pair) {
+				continue
+			}
+			if namesInValue.MatchString(pair) {
+				names = pair
+			}
+			names = escapedMark.ReplaceAllString(names, "")
+			if obscuredNames.MatchString(names) || strings.Contains(plain(names), field) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// findings checks the column finding of audit.calls, for the tickets that can have one. A bundle has the service events
+// after all tickets, so the rows are compared at the end.
+type findings map[string]*finding
+
+// finding has a ticket's column, and what the first event says. It is a [matcher] that keeps the column.
+type finding struct {
+	shown  json.RawMessage
+	signed any
+}
+
+func (f *finding) matches(got json.RawMessage) bool {
+	f.shown = got
+	return true
+}
+
+// add applies a service event.
+func (all findings) add(x *parsedEvent, faulty bool) {
+	id, ofTicket := strings.CutPrefix(x.row.Stream, "ticket/")
+	f := all[id]
+	if !ofTicket || f == nil || f.signed != nil || x.row.Type != TypeChecked {
+		return
+	}
+	var data Checked
+	if faulty || json.Unmarshal(x.record.Data, &data) != nil {
+		delete(all, id) // the event has been reported
+		return
+	}
+	f.signed = data.Outcome
+}
+
+// check reports the rows that differ from the events. A selection may lack the event of a finding.
+func (all findings) check(r *viewReader, selection bool) {
+	for _, id := range slices.Sorted(maps.Keys(all)) {
+		f := all[id]
+		unchecked := f.shown == nil || selection && f.signed == nil
+		if !unchecked && !equalJSON(f.signed, f.shown) {
+			r.report(rowKey{name: id}, viewRow{"finding": f.signed}.describe(map[string]json.RawMessage{"finding": f.shown}, []string{"finding"}))
+		}
+	}
+}

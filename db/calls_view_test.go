@@ -1,0 +1,186 @@
+package db_test
+
+import (
+	"math/rand/v2"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"countersign/approvals"
+	"countersign/audit"
+	"countersign/db"
+	"countersign/db/dbtest"
+	"countersign/internal/call/display"
+)
+
+// refund sends a refund that a person has approved. The upstream responds with status.
+func (f fixture) refund(t *testing.T, approver string, amount any, status int) string {
+	t.Helper()
+	p := plan(stage(1))
+	p.Report = map[string]any{"amount": amount, "currency": "eur"}
+	x := f.open(t, p, func(r *db.SubmitRequest) { r.Submission.Call.Method, r.Submission.Call.Path = "POST", "/refunds" })
+	f.advance(t, x.ID, verbs["Notified"].do, approveInSlack(approver), verbs["Claim"].do, verbs["BeginExecution"].do,
+		func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+			result := &approvals.Result{ResultSummary: approvals.ResultSummary{Status: status, Size: 2, Digest: "d", ExecutedAt: now}, Body: []byte("{}")}
+			return x.FinishExecution(x.Epoch, "w1", approvals.Outcome{Kind: approvals.Answered, Success: status == 200, Result: result}, now)
+		})
+	return x.ID
+}
+
+func finds(tookEffect bool) db.Decide {
+	return func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		return x.RecordFinding(person("chen"), tookEffect, "seen in the ledger", now)
+	}
+}
+
+// backdateRefunds moves the refunds into last month. The log no longer verifies afterwards.
+func (f fixture) backdateRefunds(t *testing.T) {
+	t.Helper()
+	past(t, f)(`UPDATE tickets SET execution_started_at = date_trunc('month', now()) - interval '1 day'
+		WHERE id IN (SELECT ticket_id FROM calls WHERE path = '/refunds')`)
+}
+
+func TestGuideAddsUpLastMonthsRefunds(t *testing.T) {
+	t.Parallel()
+	f := setup(t)
+	for _, amount := range []any{"0.1", "0.2", "9007199254740993", nil, "a lot"} {
+		f.refund(t, "ana", amount, 200)
+	}
+	f.refund(t, "bo", "1", 402)
+	f.refund(t, "bo", "20", 502)
+	f.advance(t, f.refund(t, "bo", "300", 502), finds(true))
+	f.advance(t, f.refund(t, "bo", "4000", 502), finds(false))
+	entered(t, superuser(t, f.url))
+	require.Empty(t, verify(t, exported(t, f, db.Selection{})).Findings)
+	f.backdateRefunds(t)
+	f.refund(t, "bo", "50000", 200)
+
+	guide, err := os.ReadFile("../docs/audit.md")
+	require.NoError(t, err)
+	_, query, _ := strings.Cut(string(guide), "```sql\nSELECT audit.person(approver)")
+	query, _, _ = strings.Cut("SELECT audit.person(approver)"+query, ";")
+	got := queryTexts(t, asRole(t, f.url, "countersign_auditor"), `SELECT q::text FROM (`+query+`) q`)
+	require.Equal(t, []string{"(ana,eur,f,9007199254740993.3,2)", "(bo,eur,f,300,0)", "(bo,eur,t,20,0)"}, got)
+}
+
+func TestCallsViewHasTheFactsOfEachTicket(t *testing.T) {
+	t.Parallel()
+	f := setup(t)
+	conn := asRole(t, f.url, "countersign_auditor")
+	for id, want := range map[string]string{
+		prepare(t, f.store, verb{}):                                                     `(pending,,,hard=true,{},f,,)`,
+		prepare(t, f.store, verb{after: []string{"Notified", "Cancel"}}):                `(cancelled,not_sent,f,hard=true,{},f,C0X,1.2)`,
+		prepare(t, f.store, verb{after: []string{"Decide", "Claim", "BeginExecution"}}): `(executing,unknown,,hard=true,{ana},t,,)`,
+		prepare(t, f.store, verb{after: []string{"AfterRestore"}}):                      `(cancelled,unknown,t,hard=true,{},f,,)`,
+		f.refund(t, "bo", "1", 402):                                                     `(failed,sent,f,hard=true,{bo},t,C0X,1.2)`,
+		f.refund(t, "bo", "1", 502):                                                     `(failed,sent,t,hard=true,{bo},t,C0X,1.2)`,
+	} {
+		require.Equal(t, []string{want}, queryTexts(t, conn, `SELECT (state, send_state, may_have_been_made, query, approvers, sent_at IS NOT NULL,
+			slack_channel, slack_message)::text FROM audit.calls WHERE ticket = $1`, id))
+	}
+	entered(t, superuser(t, f.url))
+	require.Empty(t, verify(t, exported(t, f, db.Selection{})).Findings)
+}
+
+func TestFindingIsRecordedOnce(t *testing.T) {
+	t.Parallel()
+	f := setup(t)
+	elsewhere := dbtest.Store(t, dbtest.PoolOf(t, f.url), &dbtest.Outbox{})
+	id := f.refund(t, "ana", "1", 502)
+	before, err := elsewhere.Ticket(t.Context(), db.Ref{ID: id})
+	require.NoError(t, err)
+
+	f.outbox.Fail = os.ErrClosed
+	_, err = f.store.Advance(t.Context(), db.Ref{ID: id}, finds(false))
+	require.ErrorIs(t, err, os.ErrClosed, "the event and the card's job commit together")
+	f.outbox.Fail = nil
+
+	errs := make(chan error)
+	for _, s := range []*db.Store{f.store, elsewhere, f.store, elsewhere} {
+		go func() {
+			_, err := s.Advance(t.Context(), db.Ref{ID: id}, finds(true))
+			errs <- err
+		}()
+	}
+	var codes []approvals.Code
+	for range 4 {
+		codes = append(codes, approvals.ErrorCode(<-errs))
+	}
+	require.ElementsMatch(t, []approvals.Code{"", approvals.CodeConflict, approvals.CodeConflict, approvals.CodeConflict}, codes)
+	require.Equal(t, []string{"chen succeeded"}, queryTexts(t, superuser(t, f.url),
+		`SELECT actor_name || ' ' || (data->>'outcome') FROM service_events WHERE type = 'call.checked'`))
+
+	after, err := elsewhere.Ticket(t.Context(), db.Ref{ID: id})
+	require.NoError(t, err)
+	require.True(t, after.Finding.TookEffect())
+	after.Finding = nil
+	require.Equal(t, before, after, "nothing else changes")
+
+	for _, clear := range []string{f.refund(t, "ana", "1", 402), f.refund(t, "ana", "1", 200), prepare(t, f.store, verb{})} {
+		f.turned(t, clear, approvals.CodeConflict, finds(true))
+	}
+}
+
+func TestEachPersonHasOneName(t *testing.T) {
+	t.Parallel()
+	f := setup(t)
+	eventfulWorld(t, f)
+	for stored, name := range map[string]string{"slack:U0ONE": "sam", "slack:U0TWO": "sam"} {
+		require.NoError(t, f.store.NamePerson(t.Context(), stored, audit.PersonName{Name: name}))
+	}
+	const names = `SELECT audit.person(stored) FROM unnest('{sam,slack:U0SAM,slack:U0ONE,slack:U0TWO,slack:U0NEW}'::text[]) stored`
+	conn := asRole(t, f.url, "countersign_auditor")
+	require.Equal(t, []string{"sam", "sam", "sam (slack:U0ONE)", "sam (slack:U0TWO)", "slack:U0NEW"}, queryTexts(t, conn, names))
+
+	exec(t, superuser(t, f.url), `INSERT INTO auditor_limits VALUES ('countersign_auditor', 'ci')`)
+	require.Equal(t, []string{"sam", "slack:U0SAM", "slack:U0ONE", "slack:U0TWO", "slack:U0NEW"}, queryTexts(t, conn, names),
+		"a limited login reads no service events")
+}
+
+// Releases before 0.5.0 recorded queries with some of their hidden values.
+func TestCallsViewShowsNoQueryThatTodaysRedactionWouldChange(t *testing.T) {
+	t.Parallel()
+	conn := superuser(t, dbtest.Database(t))
+	random := rand.New(rand.NewPCG(1, 1)) //nolint:gosec // it must be repeatable
+	pick := func(choices ...string) string { return choices[random.IntN(len(choices))] }
+	var hidden, shown int
+	for range 1500 {
+		redact := []string{pick("query.token", "body.api_key", "body.card.number", "body.items[*].pin", "body", "headers.token", "body.params.arguments.token", "query.*", "body.*.pin")}
+		var pairs []string
+		for range 1 + random.IntN(2) {
+			name := pick("id", "id", "token", "TOKEN", "%74oken", "api_key", "apiKey", "api+key", "api%2Dkey", "card[number]", "card%5Bcvc%5D", "card", "card.number",
+				"items[0][pin]", "items", "to\u212Aen", "token[]", "token%00x", "a.pin")
+			pairs = append(pairs, name+pick("=1", "=1", "=1", "", "=1;token=2", `={"api_key":1}`, "=%7B%22token%22%3A1%7D", "=[redacted]"))
+		}
+		query := strings.Join(pairs, "&")
+		var reveals bool
+		require.NoError(t, conn.QueryRow(t.Context(), `SELECT may_reveal_hidden($1, $2)`, query, redact).Scan(&reveals))
+		if reveals {
+			hidden++
+			continue
+		}
+		shown++
+		require.Equal(t, query, display.NewRedaction(redact).Query(query), redact)
+	}
+	require.Greater(t, min(hidden, shown), 300)
+}
+
+// The verifier must reach the same result as the view, or it reports tampering.
+func TestVerifierAgreesOnWhichQueriesAreShown(t *testing.T) {
+	t.Parallel()
+	f := setup(t)
+	for _, redact := range []string{"query.token", "body.card.number", "body.items[*].pin", "body", "query.*", "body.größe"} {
+		for _, query := range []string{"id=1", "page_token=1", "token=1&id", "%C3%A4=1", "f=%7B%22a%22%3A1%7D", "number%5B0%5D=1", "card=1", "a%5Cb=1", "=", "gre=1"} {
+			p := plan(stage(1))
+			p.Redact = []string{redact}
+			f.open(t, p, func(r *db.SubmitRequest) { r.Submission.Call.Query = query })
+		}
+	}
+	conn := superuser(t, f.url)
+	entered(t, conn)
+	require.Empty(t, verify(t, exported(t, f, db.Selection{})).Findings)
+	require.ElementsMatch(t, []string{"true", "false"}, queryTexts(t, conn, `SELECT DISTINCT (query IS NULL)::text FROM audit.calls`))
+}

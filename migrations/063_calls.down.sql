@@ -1,0 +1,15 @@
+BEGIN;
+DROP FUNCTION audit.person(text);
+DROP VIEW audit.calls;
+REVOKE SELECT (query) ON calls FROM countersign_views;
+DROP FUNCTION ticket_finding(text), ended_in_doubt(text, text, text, jsonb, jsonb), may_reveal_hidden(text, jsonb);
+DROP INDEX service_events_findings;
+DROP TABLE upstream_addresses;
+COMMENT ON VIEW audit.approvals IS 'One row per approval of a call that was sent or may have been, also under a grant or a run. A call that a rule allowed has one row without a person.';
+COMMENT ON COLUMN audit.approver_load.open IS 'Open tickets that name them in any stage, and that they have not decided.';
+COMMENT ON COLUMN call_order.lane IS 'The queue of the calls with the same upstream, path and query; null unless the method is PUT, PATCH or DELETE.';
+COMMENT ON VIEW audit.config_history IS 'One row for each time that another version of the configuration came into force.';
+COMMENT ON VIEW audit.people IS 'One row per Slack account that other views can name as slack:U0123ABCD.';
+COMMENT ON COLUMN audit.people.person IS 'The stored name, as in audit.decisions.person and audit.tickets.on_behalf_of.';
+COMMENT ON COLUMN audit.tickets.sent_at IS 'When the call was last sent, or may have been; null if it never left. audit.outcomes says which.';
+COMMIT;

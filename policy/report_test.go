@@ -1,0 +1,98 @@
+package policy_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"countersign/approvals"
+	"countersign/policy"
+)
+
+// reports returns the reports of a call's own plan, and of its budget plans.
+func reports(c *policy.Config, call approvals.Call) (own map[string]any, budgeted []map[string]any) {
+	bot, _ := c.Caller("bot")
+	plan, plans := c.WithReports(c.Plan(bot, "", call, noon), budgetPlans(c, call), approvals.Submission{Caller: "bot", Call: call}, noon)
+	for _, p := range plans {
+		budgeted = append(budgeted, p.Report)
+	}
+	return plan.Report, budgeted
+}
+
+func TestReportValues(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		expression, body string
+		want             any
+	}{
+		{`body.a`, `{"a":4900}`, "4900"},
+		{`body.a`, `{"a":0.1}`, "0.1"},
+		{`body.a`, `{"a":9007199254740993}`, "9007199254740993"},
+		{`body.a`, `{"a":123456789012345678901234567890.123}`, "123456789012345678901234567890.123"},
+		{`body.a`, `{"a":-1.5e3}`, "-1500"},
+		{`body.a`, `{"a":"Zoë"}`, "Zoë"},
+		{`body.a`, `{"a":false}`, false},
+		{`body.a + body.b`, `{"a":0.1,"b":0.2}`, "0.3"},
+		{`form.a`, `a=12.50`, "12.50"},
+		{`vars.id`, `{}`, "1"},
+		{`body.a`, `{"a":null}`, nil},
+		{`body.a`, `{}`, nil},
+		{`query.a`, `{}`, nil},
+		{`body.a`, `{"a":[1]}`, nil},
+		{`body.a`, `{"a":"x\u0000"}`, nil},
+		{`body.a`, `{"a":"` + strings.Repeat("x", 201) + `"}`, nil},
+		{`body.card.number`, `{"card":{"number":"4242"}}`, nil},
+		{`size(body.card.number)`, `{"card":{"number":"4242"}}`, nil},
+		{`body.card.number.startsWith('42')`, `{"card":{"number":"4242"}}`, nil},
+		{`body[body.a].number`, `{"a":"card","card":{"number":"4242"}}`, nil},
+		{`body.card.brand`, `{"card":{"number":"4242","brand":"visa"}}`, "visa"},
+	} {
+		rule := fmt.Sprintf(`{name: a, match: {path: "/customers/{id}"}, action: allow, redact: [body.card.number], report: {v: %q}}`, tt.expression)
+		contentType := "application/json"
+		if tt.body[0] != '{' {
+			contentType = "application/x-www-form-urlencoded"
+		}
+		got, _ := reports(parse(t, ruledSections([]string{rule})), postCall(contentType, "", tt.body))
+		require.Equal(t, map[string]any{"v": tt.want}, got, "%s of %s", tt.expression, tt.body)
+	}
+}
+
+func TestReportOfTheExactRuleAppliesUnderABudget(t *testing.T) {
+	t.Parallel()
+	with := func(rule, more string) string { return strings.TrimSuffix(rule, "}") + ", " + more + "}" }
+	c := parse(t, ruledSections([]string{
+		`{name: hide, match: {}, continue: true, redact: [body.note]}`,
+		with(budgetRule("own", dailySum), "report: {small: body.amount}"),
+		budgetRule("plain", dailySum),
+		with(askRule, "report: {amount: body.amount, note: body.note}"),
+	}))
+	own, budgeted := reports(c, postCall("application/json", "", `{"amount":5,"note":"private"}`))
+	require.Equal(t, map[string]any{"amount": "5", "note": nil}, own)
+	require.Equal(t, []map[string]any{{"small": "5"}, own}, budgeted)
+
+	own, _ = reports(parse(t, ruledSections([]string{askRule})), amountCall("5"))
+	require.Nil(t, own, "released verifiers reject a plan with the field")
+}
+
+func TestInvalidReportsAreRefused(t *testing.T) {
+	t.Parallel()
+	var eleven []string
+	for i := range 11 {
+		eleven = append(eleven, fmt.Sprintf("v%d: body.a", i))
+	}
+	for settings, want := range map[string]string{
+		"action: allow, report: {" + strings.Join(eleven, ", ") + "}": "at most 10",
+		`action: allow, preview: {path: /a}, report: {v: preview.a}`:  "cannot read the preview",
+		`action: allow, report: {v: "[1]"}`:                           "must give a text",
+		`action: allow, report: {v: "{{ body.a }}"}`:                  "not a template",
+		`action: allow, record: access, report: {v: query.a}`:         "report",
+		`continue: true, redact: [body.a], report: {v: query.b}`:      "report",
+	} {
+		_, err := policy.Parse("config.yaml", []byte(sections(ruledSections([]string{"{name: a, match: {methods: [GET]}, " + settings + "}"}))), getenv)
+		require.ErrorContains(t, err, want, settings)
+	}
+	c := parse(t, ruledSections([]string{"{name: a, match: {}, action: allow, redact: [body.a], report: {v: body.a}}"}))
+	require.Contains(t, fmt.Sprint(c.Warnings()), "v in the report is null, because body.a is hidden")
+}
