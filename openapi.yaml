@@ -3624,7 +3624,7 @@ components:
             because of attempts that are still going on, or the call has failed and may have taken effect, as after a 502.
         finding:
           x-go-type: "*Finding"
-          description: What an operator found about a call that ended in doubt. It appears without a new `version`.
+          description: What an operator recorded with `resolve`. If that did not change the state, it appears without a new `version`.
           allOf: [{$ref: "#/components/schemas/Finding"}]
         reason:
           type: string

@@ -1655,7 +1655,7 @@ type TicketSummary struct {
 	// Examples: 2026-03-02T09:00:00.000Z
 	ExpiresAt Time `json:"expires_at"`
 
-	// Finding What an operator found about a call that ended in doubt. It appears without a new `version`.
+	// Finding What an operator recorded with `resolve`. If that did not change the state, it appears without a new `version`.
 	Finding *Finding `json:"finding,omitempty"`
 
 	// Fingerprint The short form of the digest that approvers see.

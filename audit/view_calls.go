@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -24,7 +23,7 @@ type Checked struct {
 	Reason   string          `json:"reason"`
 }
 
-// callViewRow returns the ticket's row in audit.calls, without a finding.
+// callViewRow returns the ticket's row in audit.calls, without the finding of a service event.
 func callViewRow(t approvals.Ticket, events []approvals.Event) viewRow {
 	send := t.SendState(time.Time{})
 	r := viewRow{
@@ -46,52 +45,13 @@ func callViewRow(t approvals.Ticket, events []approvals.Event) viewRow {
 		stored := cmp.Or(t.Problem, &approvals.Problem{})
 		r["may_have_been_made"], r["reason"] = t.InDoubt(time.Time{}), orNull(cmp.Or(end.Reason, stored.Detail))
 	}
+	if firstOf(events, approvals.EventResolved).Type != "" {
+		r["finding"] = t.State
+	}
 	if card := firstOf(events, approvals.EventNotified).Data.Card; card != nil {
 		r["slack_channel"], r["slack_message"] = orNull(card.Channel), orNull(card.TS)
 	}
 	return r
-}
-
-var (
-	notForQuery   = regexp.MustCompile(`^(headers?|preview)\.|^body[.*]*$`)
-	lastName      = regexp.MustCompile(`([^\].[]*[a-zA-Z][^\].[]*)[^a-zA-Z]*$`)
-	redactedPair  = regexp.MustCompile(`^[^=;]*=\[redacted\]$`)
-	namesInValue  = regexp.MustCompile(`[;{]|%7[bB]`)
-	escapedMark   = regexp.MustCompile(`%(2[0-9a-fA-F]|3[a-fA-F]|40|5[bd-fBD-F]|7[b-eB-E])`)
-	obscuredNames = regexp.MustCompile(`[%\\]|[^ -~]`)
-	nonAlphanum   = regexp.MustCompile(`[^a-zA-Z0-9]`)
-)
-
-// mayRevealHidden reports whether a recorded query may have a value that a plan redacts. Releases before 0.5.0 recorded
-// such values, and an event does not say which release wrote it.
-//
-// The test must be simple enough for SQL, so it errs towards true. It holds if a parameter has its value, and its name
-// contains the last name of a redacted field, or could do so in another spelling.
-func mayRevealHidden(query string, redact []string) bool {
-	plain := func(text string) string { return strings.ToLower(nonAlphanum.ReplaceAllString(text, "")) }
-	for _, rule := range redact {
-		if notForQuery.MatchString(rule) {
-			continue
-		}
-		var field string
-		if m := lastName.FindStringSubmatch(strings.TrimLeft(rule, "abcdefghijklmnopqrstuvwxyz")); m != nil {
-			field = plain(m[1])
-		}
-		for pair := range strings.SplitSeq(query, "&") {
-			names, _, hasValue := strings.Cut(pair, "=")
-			if !hasValue || redactedPair.MatchString(pair) {
-				continue
-			}
-			if namesInValue.MatchString(pair) {
-				names = pair
-			}
-			names = escapedMark.ReplaceAllString(names, "")
-			if obscuredNames.MatchString(names) || strings.Contains(plain(names), field) {
-				return true
-			}
-		}
-	}
-	return false
 }
 
 // findings checks the column finding of audit.calls, for the tickets that can have one. A bundle has the service events

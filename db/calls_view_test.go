@@ -53,6 +53,11 @@ func TestGuideAddsUpLastMonthsRefunds(t *testing.T) {
 	f.refund(t, "bo", "20", 502)
 	f.advance(t, f.refund(t, "bo", "300", 502), finds(true))
 	f.advance(t, f.refund(t, "bo", "4000", 502), finds(false))
+	lost := f.open(t, plan(stage(1)), func(r *db.SubmitRequest) { r.Submission.Call.Method, r.Submission.Call.Path = "POST", "/refunds" })
+	f.advance(t, lost.ID, approveInSlack("bo"), verbs["Claim"].do, verbs["BeginExecution"].do, verbs["Abandon"].do,
+		func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+			return x.Resolve(person("chen"), false, "not in the ledger", now)
+		})
 	entered(t, superuser(t, f.url))
 	require.Empty(t, verify(t, exported(t, f, db.Selection{})).Findings)
 	f.backdateRefunds(t)
@@ -147,12 +152,14 @@ func TestCallsViewShowsNoQueryThatTodaysRedactionWouldChange(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 1)) //nolint:gosec // it must be repeatable
 	pick := func(choices ...string) string { return choices[random.IntN(len(choices))] }
 	var hidden, shown int
-	for range 1500 {
-		redact := []string{pick("query.token", "body.api_key", "body.card.number", "body.items[*].pin", "body", "headers.token", "body.params.arguments.token", "query.*", "body.*.pin")}
+	for range 4000 {
+		redact := []string{pick("query.token", "body.api_key", "body.card.number", "body.items[*].pin", "body", "headers.token", "body.params.arguments.token", "query.*", "body.*.pin",
+			"body.größe", "body.名前", "body.İd", "query.card.number", "body.items.0", "body.$.token")}
 		var pairs []string
 		for range 1 + random.IntN(2) {
 			name := pick("id", "id", "token", "TOKEN", "%74oken", "api_key", "apiKey", "api+key", "api%2Dkey", "card[number]", "card%5Bcvc%5D", "card", "card.number",
-				"items[0][pin]", "items", "to\u212Aen", "token[]", "token%00x", "a.pin")
+				"items[0][pin]", "items", "to\u212Aen", "token[]", "token%00x", "a.pin", "card_number", "cardNumber[0]", "api.key", "+token", "token+x", "[token]", "0.token",
+				"member.token", "gr%C3%B6%C3%9Fe", "%E5%90%8D%E5%89%8D", "to%E2%84%AAen", "%C2%A0token", "items%2E0", "token]x", "page_token", "%C4%B1d")
 			pairs = append(pairs, name+pick("=1", "=1", "=1", "", "=1;token=2", `={"api_key":1}`, "=%7B%22token%22%3A1%7D", "=[redacted]"))
 		}
 		query := strings.Join(pairs, "&")
@@ -166,6 +173,9 @@ func TestCallsViewShowsNoQueryThatTodaysRedactionWouldChange(t *testing.T) {
 		require.Equal(t, query, display.NewRedaction(redact).Query(query), redact)
 	}
 	require.Greater(t, min(hidden, shown), 300)
+
+	const ordinary = "page_token=1&token_type=2&password_reset=3&gr%C3%B6%C3%9Fe=4&%E5%90%8D%E5%89%8D=5&token=[redacted]"
+	require.Equal(t, []string{"false"}, queryTexts(t, conn, `SELECT may_reveal_hidden($1, '["query.token", "body.password"]')::text`, ordinary))
 }
 
 // The verifier must reach the same result as the view, or it reports tampering.
@@ -173,7 +183,10 @@ func TestVerifierAgreesOnWhichQueriesAreShown(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	for _, redact := range []string{"query.token", "body.card.number", "body.items[*].pin", "body", "query.*", "body.größe"} {
-		for _, query := range []string{"id=1", "page_token=1", "token=1&id", "%C3%A4=1", "f=%7B%22a%22%3A1%7D", "number%5B0%5D=1", "card=1", "a%5Cb=1", "=", "gre=1"} {
+		for _, query := range []string{
+			"id=1", "page_token=1", "token=1&id", "%C3%A4=1", "f=%7B%22a%22%3A1%7D", "number%5B0%5D=1", "card=1", "a%5Cb=1", "=", "gre=1",
+			"card_number=1", "a%5Btoken%5D=1", "to%E2%84%AAen=1", "card%2Enumber=1", "ä=1",
+		} {
 			p := plan(stage(1))
 			p.Redact = []string{redact}
 			f.open(t, p, func(r *db.SubmitRequest) { r.Submission.Call.Query = query })

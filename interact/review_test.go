@@ -195,8 +195,9 @@ func TestOutdatedFullViewIsRefused(t *testing.T) {
 	require.Contains(t, o.shownTo(t, bo), "try again")
 	o.trail(t, c.ticket, approvals.EventViewed, approvals.EventRefused)
 
-	page := o.openModal(t, chen, c, slack.ActionApprove)
 	o.ofRule("confirm: modal")
+	page := o.openModal(t, chen, c, slack.ActionApprove)
+	o.rewrite("  - name: one-person\n", "  - name: one-person\n    confirm: modal\n", "https://billing.internal/v1", "https://elsewhere.internal/v1")
 	require.Contains(t, o.turn(t, chen, page, slack.ActionNext).Text, "has changed since you opened it")
 	require.Empty(t, o.ticket(t, c.ticket).Decisions)
 }

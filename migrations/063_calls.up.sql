@@ -38,12 +38,17 @@ COMMENT ON FUNCTION ended_in_doubt(text, text, text, jsonb, jsonb) IS 'Whether t
 CREATE OR REPLACE FUNCTION may_reveal_hidden(query text, redact jsonb) RETURNS boolean LANGUAGE sql IMMUTABLE PARALLEL SAFE AS $$
     SELECT EXISTS (
         SELECT FROM jsonb_array_elements_text(redact) rule, unnest(string_to_array(query, '&')) pair,
-            substring(regexp_replace(rule, '^[a-z]*', '') FROM '([^].[]*[a-zA-Z][^].[]*)[^a-zA-Z]*$') field,
-            regexp_replace(CASE WHEN pair ~ '[;{]|%7[bB]' THEN pair ELSE split_part(pair, '=', 1) END,
-                '%(2[0-9a-fA-F]|3[a-fA-F]|40|5[bd-fBD-F]|7[b-eB-E])', '', 'g') names
-        WHERE rule !~ '^(headers?|preview)\.|^body[.*]*$' AND pair ~ '=' AND pair !~ '^[^=;]*=\[redacted\]$' AND (names ~ '[%\\]|[^ -~]'
-            OR strpos(lower(regexp_replace(names, '[^a-zA-Z0-9]', '', 'g') COLLATE "C"),
-                lower(regexp_replace(coalesce(field, ''), '[^a-zA-Z0-9]', '', 'g') COLLATE "C")) > 0))
+            regexp_replace(rule, '^[a-z]*', '') path,
+            lower(regexp_replace(path, '[^a-zA-Z0-9]', '', 'g') COLLATE "C") whole,
+            lower(regexp_replace(coalesce(substring(path FROM '([^].[]*[a-zA-Z][^].[]*)[^a-zA-Z]*$'), ''), '[^a-zA-Z0-9]', '', 'g') COLLATE "C") field,
+            LATERAL (SELECT pair ~ '[;{]|%7[bB]' AS nested) n,
+            lower((CASE WHEN nested THEN pair ELSE split_part(pair, '=', 1) END) COLLATE "C") written,
+            regexp_replace(regexp_replace(replace(written, '%2e', '.'), '%5[bd]|]', '[', 'g'), '%([289a-f][0-9a-f]|3[a-f]|40|5[ef]|7[b-e])', '', 'g') decoded,
+            regexp_replace(decoded, '[^a-z0-9.[]', '', 'g') names
+        WHERE rule !~ '^(headers?|preview)\.|^body[.*]*$' AND pair ~ '=' AND pair !~ '^[^=;]*=\[redacted\]$' AND (
+            decoded ~ '[%\\]|[^ -~]' OR written ~ '%e2%84%aa|%c5%bf|%c4%b[01]'
+            OR (nested OR field = '' OR rule ~ '[^ -~]') AND strpos(translate(names, '.[', ''), field) > 0
+            OR ARRAY[field, whole] && (regexp_split_to_array(names, '[.[]') || string_to_array(replace(names, '.', ''), '['))))
 $$;
 COMMENT ON FUNCTION may_reveal_hidden(text, jsonb) IS 'Whether a recorded query may have a value that these redactions hide. Releases before 0.5.0 recorded such values.';
 
@@ -58,8 +63,9 @@ SELECT t.id AS ticket, t.caller, c.upstream, c.method, c.path,
     p.plan->>'rule' AS rule, t.state,
     CASE WHEN t.finished_at IS NOT NULL OR p.send_state <> 'not_sent' THEN p.send_state END AS send_state,
     CASE WHEN t.finished_at IS NOT NULL THEN public.ended_in_doubt(t.state, p.send_state, c.method, t.result, t.problem) END AS may_have_been_made,
-    (SELECT s.data->>'outcome' FROM public.service_events s WHERE s.stream = ('ticket/' || t.id) COLLATE "default" AND s.type = 'call.checked'
-        AND s.seq IS NOT NULL ORDER BY s.seq LIMIT 1) AS finding,
+    coalesce((SELECT t.state FROM public.audit_events e WHERE e.ticket_id = t.id AND e.type = 'ticket.resolved' LIMIT 1),
+        (SELECT s.data->>'outcome' FROM public.service_events s WHERE s.stream = ('ticket/' || t.id) COLLATE "default" AND s.type = 'call.checked'
+            AND s.seq IS NOT NULL ORDER BY s.seq LIMIT 1)) AS finding,
     CASE WHEN t.finished_at IS NOT NULL THEN coalesce(nullif(CASE
         WHEN t.state = 'denied' THEN (SELECT d.comment FROM public.decisions d
             WHERE d.ticket_id = t.id AND d.verdict = 'deny' AND d.stage = t.stage AND d.comment <> '' ORDER BY d.seq DESC LIMIT 1)
@@ -91,12 +97,12 @@ COMMENT ON COLUMN audit.calls.caller IS 'The program that submitted the call.';
 COMMENT ON COLUMN audit.calls.upstream IS 'The API that the call is for.';
 COMMENT ON COLUMN audit.calls.method IS 'The HTTP method, or RUN for the command of a run.';
 COMMENT ON COLUMN audit.calls.path IS 'The path, without the query.';
-COMMENT ON COLUMN audit.calls.query IS 'The query, with [redacted] for each hidden value; empty if there is none. Null if a parameter resembles a redacted field, because an old release may have recorded its value.';
+COMMENT ON COLUMN audit.calls.query IS 'The query, with [redacted] for each hidden value; empty if there is none. Null if a parameter has the name of a redacted field, or may have in another spelling, because an old release may have recorded its value.';
 COMMENT ON COLUMN audit.calls.rule IS 'The rule that matched the call.';
 COMMENT ON COLUMN audit.calls.state IS 'The ticket''s state now.';
 COMMENT ON COLUMN audit.calls.send_state IS 'not_sent, sent or unknown, as in the API; null while the call waits for its first attempt.';
 COMMENT ON COLUMN audit.calls.may_have_been_made IS 'Whether the call may have taken effect although it did not succeed; null until the ticket has ended.';
-COMMENT ON COLUMN audit.calls.finding IS 'succeeded or failed, as an operator found it for a call that ended in doubt and kept its state; otherwise null.';
+COMMENT ON COLUMN audit.calls.finding IS 'succeeded or failed, as an operator recorded it with resolve; otherwise null.';
 COMMENT ON COLUMN audit.calls.reason IS 'Why the ticket ended, in the words of the person or caller who ended it, or else in Countersign''s; null if there is no reason.';
 COMMENT ON COLUMN audit.calls.requesters IS 'The stored names of the people who counted as its requesters at the submit: the caller''s owners, and the person it acted for. See audit.person.';
 COMMENT ON COLUMN audit.calls.approvers IS 'The stored names of the people whose approval has not lapsed, also under a standing approval or a run. See audit.person.';

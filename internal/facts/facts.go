@@ -30,3 +30,12 @@ func Of(t approvals.Ticket, dir approvals.Directory, setBack time.Time) approval
 // Query returns the query of a ticket's call without its hidden values. It starts from the recorded query, so it is the
 // same with and without the ticket's key. It masks that again, because old releases recorded some hidden values.
 func Query(t approvals.Ticket) string { return display.Mask(t.Folded()).QueryText() }
+
+// Finding returns what an operator has recorded with resolve, or nil. That is also the resolution of an unknown outcome,
+// which became the ticket's state.
+func Finding(t approvals.Ticket) *approvals.Finding {
+	if end := account.EndOf(t); end != nil && end.Resolved {
+		return &approvals.Finding{Outcome: t.State, Reason: end.Reason, By: t.Ending.By, At: end.At}
+	}
+	return t.Finding
+}

@@ -270,3 +270,19 @@ func TestCardSectionsAreExpanded(t *testing.T) {
 	require.Contains(t, card, `"expand":true`)
 	require.Equal(t, strings.Count(card, `"type":"section"`), strings.Count(card, `"expand":true`))
 }
+
+func TestCardAsksForNoNewSubmitOfACallInDoubt(t *testing.T) {
+	t.Parallel()
+	v := pendingView(t, nil)
+	open, now := v.Ticket, v.Ticket.CreatedAt.Add(time.Minute)
+	tr, err := open.EndStranded(now)
+	require.NoError(t, err)
+	v.Ticket = tr.Ticket
+	require.Contains(t, string(render.Card(v).JSON()), "submit it again")
+
+	tr, err = open.AfterRestore(tr, nil, now, now)
+	require.NoError(t, err)
+	v.Ticket = tr.Ticket
+	require.Contains(t, string(render.Card(v).JSON()), "may already have been sent")
+	require.NotContains(t, string(render.Card(v).JSON()), "submit it again")
+}

@@ -294,8 +294,11 @@ func (v View) cancelled() string {
 	case t.SupersededBy != "":
 		text = "Superseded by " + v.otherLink(t.SupersededBy) + "."
 	case v.upstreamChanged():
-		return icon + "Cancelled: the upstream's configuration changed after this call was submitted. " +
-			v.approvedEarlier() + v.nothingSent() + " The caller must submit it again."
+		text = icon + "Cancelled: the upstream's configuration changed after this call was submitted. " + v.approvedEarlier() + v.nothingSent()
+		if v.account().Send == approvals.SendStateNotSent {
+			text += " The caller must submit it again."
+		}
+		return text
 	case end.ByCaller:
 		text = "Cancelled by the caller."
 	case who != "" && t.ApprovedAt.IsZero():

@@ -14,7 +14,9 @@ import (
 type Row struct {
 	approvals.Ticket
 	Facts approvals.Facts
-	Title string
+	// Finding is that of [facts.Finding].
+	Finding *approvals.Finding
+	Title   string
 	// Requester names the person on whose behalf the call is made.
 	Requester string
 	// Requesters names those of Facts.
@@ -31,7 +33,7 @@ type Row struct {
 // NewRow returns the row of a ticket. config names its people. setBack is when the database was last restored, or zero.
 func NewRow(t approvals.Ticket, config *policy.Config, now, setBack time.Time) Row {
 	row := Row{
-		Ticket: t, Facts: facts.Of(t, config.Directory(), setBack), Title: t.ShownSummary().Title,
+		Ticket: t, Facts: facts.Of(t, config.Directory(), setBack), Finding: facts.Finding(t), Title: t.ShownSummary().Title,
 		Requester: config.DisplayName(t.OnBehalfOf), Asked: len(t.Plan.Stages) > 0 && !t.UsesGrant(),
 	}
 	if t.Plan.Run != nil {

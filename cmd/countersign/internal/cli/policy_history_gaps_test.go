@@ -169,7 +169,7 @@ func TestE2EHistoryDoesNotKnowWhatARecoveryLostIfItIsToldLate(t *testing.T) {
 
 	h.database = recovered
 	stopService(t, serve(t, h.database, config).running)
-	s = serve(t, h.database, config)
+	serve(t, h.database, config)
 	after := h.now()
 	succeeds(t, servingEnv(h.database), "restore", "--config", config, "--in-place", "--reason", "recovered")
 	requireNoted(t, h.database, "config.reloaded", "restore_stop")

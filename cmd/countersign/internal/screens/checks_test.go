@@ -173,7 +173,7 @@ func (h *history) checkCallback(c *assert.CollectT) {
 	require.GreaterOrEqual(c, at, 0, "no callback says %s: %v", h.state, callbacks)
 	got := callbacks[at]
 	h.checkFacts(c, "the callback", got.facts)
-	if h.finding != "" {
+	if h.finding != "" && !h.resolved {
 		assert.Len(c, callbacks, 1, "a finding sends no callback")
 	}
 	s := screen{c, "the callback", got.Error.Detail + " " + got.Reason}
@@ -232,6 +232,7 @@ func (h *history) run(as string, args ...string) string {
 func (h *history) checkCommandLine() {
 	out := h.run(h.team.caller(), "tickets", h.id)
 	s := screen{h.t, "the command line", strings.Join(strings.Fields(out), " ")}
+	s.saysIf(h.sendState() == "unknown" && h.finding == "", "Sent unknown; check the upstream")
 	s.says(h.query("[redacted]"), "Requesters "+h.team.owner(), h.evidence)
 	s.saysIf(h.managed(), ", for "+h.shown(h.team.colleague()))
 	s.says("State "+h.state, "Sent "+map[string]string{"sent": "yes", "not_sent": "no ", "unknown": "unknown"}[h.sendState()], h.progress(h.stage)+" approvals")

@@ -429,11 +429,10 @@ func (h *history) resolve() {
 		outcome = "failed"
 	}
 	h.do("resolve", action{person: operator, path: "resolve", fields: fields{"outcome": outcome, "reason": reason}, form: "resolve"})
-	if h.ending == foundToTakeEffect {
-		h.finding, h.evidence = outcome, reason
-		return
+	h.finding, h.evidence = outcome, reason
+	if h.ending != foundToTakeEffect {
+		h.state, h.endedBy, h.reason, h.resolved = outcome, operator, reason, true
 	}
-	h.state, h.endedBy, h.reason, h.resolved = outcome, operator, reason, true
 }
 
 // disturbSlack makes the next posts or updates fail, before or after Slack has carried them out.

@@ -13,7 +13,7 @@ type record struct {
 	// endedBy denied, cancelled or resolved the call, with reason.
 	endedBy, reason    string
 	approved, resolved bool
-	// finding is the outcome that an operator found for a failed call, and evidence their reason.
+	// finding is the outcome that an operator recorded, and evidence their reason.
 	finding, evidence string
 }
 

@@ -87,7 +87,7 @@ func (h *history) checkCard(s screen) {
 	if !h.summary && h.ending != unreachable {
 		h.checkAddress(s)
 	}
-	s.saysIf(h.finding != "", "but took effect")
+	s.saysIf(h.finding != "" && !h.resolved, "but took effect")
 	s.says(h.evidence)
 	h.checkEnding(s)
 	s.saysIf(h.sendState() == "not_sent", "nothing was sent")
