@@ -3699,7 +3699,7 @@ components:
       allOf:
         - {$ref: "#/components/schemas/TicketSummary"}
         - type: object
-          required: [stage, waiting_for, question, decisions, break_glass, notification, evidence, on_hold]
+          required: [stage, waiting_for, question, decisions, break_glass, notification, evidence, may_have_been_made, on_hold]
           properties:
             stage:
               x-go-type: "*StageProgress"
@@ -3731,6 +3731,7 @@ components:
             call: {$ref: "#/components/schemas/ShownCall"}
             grant: {$ref: "#/components/schemas/Grant"}
             grant_offer: {$ref: "#/components/schemas/GrantOffer"}
+            may_have_been_made: {type: boolean, description: "As in the summary."}
             waiting: {$ref: "#/components/schemas/CallWait"}
             on_hold:
               type: string
