@@ -86,7 +86,8 @@ var harmless = map[string][]string{
 	"only an allow rule has a budget; TestBudgetIsRecheckedBeforeTheSend covers that": {
 		"Rule.Budget", "Rule.Budget.Sum", "Rule.Budget.Max", "Rule.Budget.Per",
 	},
-	"a ticket keeps the preview that people were shown": {"Rule.Preview", "Rule.Preview.Path", "Rule.Preview.NoIfMatch", "Rule.Preview.FullViewOnly"},
+	"a ticket keeps the preview that people were shown":   {"Rule.Preview", "Rule.Preview.Path", "Rule.Preview.NoIfMatch", "Rule.Preview.FullViewOnly"},
+	"a report is made at the submit, and decides nothing": {"Rule.Report"},
 	"a ticket keeps the summary that people were shown": {
 		"Rule.Summary", "Rule.Summary.Title", "Rule.Summary.Fields[]", "Rule.Summary.Fields.Label", "Rule.Summary.Fields.Value",
 	},

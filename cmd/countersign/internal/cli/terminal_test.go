@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -59,7 +60,7 @@ func TestE2ECommandsEscapeWhatCallersWrote(t *testing.T) {
 	rows, err = csv.NewReader(strings.NewReader(r.stdout.String())).ReadAll()
 	require.NoError(t, err)
 	var data any
-	require.NoError(t, json.Unmarshal([]byte(rows[1][len(rows[1])-2]), &data))
+	require.NoError(t, json.Unmarshal([]byte(rows[1][slices.Index(rows[0], "data")]), &data))
 	require.Contains(t, fmt.Sprint(data), hostileText, "the data column keeps the exact text")
 }
 
