@@ -108,24 +108,23 @@ type PostOptions struct {
 // Post posts a message to a channel, by id or "#name", or to a user id. After an error of class [Ambiguous] or
 // [RateLimited], the message may have been posted.
 func (c *Client) Post(ctx context.Context, channel string, m render.Message, opts PostOptions) (Ref, error) {
-	const method = "chat.postMessage"
 	options, err := c.postOptions(m, opts)
 	if err != nil {
-		return Ref{}, c.failed(ctx, invalidCall(method, err))
+		return Ref{}, c.failed(ctx, invalidCall(methodPost, err))
 	}
-	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
-	defer cancel()
 	if ctx.Err() != nil {
-		return Ref{}, c.failed(ctx, classify(method, false, ctx.Err()))
+		return Ref{}, c.failed(ctx, classify(methodPost, false, ctx.Err()))
 	}
-	got, ts, _, err := c.api.SendMessageContext(ctx, channel, options...)
-	if err == nil && (ts == "" || got == "") {
-		return Ref{}, c.failed(ctx, &Error{Class: Ambiguous, Method: method, Code: "empty_answer"})
-	}
-	if err != nil {
-		return Ref{}, c.failed(ctx, classify(method, true, err))
-	}
-	return Ref{Channel: got, TS: ts}, nil
+	var ref Ref
+	err = c.do(ctx, methodPost, func(ctx context.Context) error {
+		got, ts, _, err := c.api.SendMessageContext(ctx, channel, options...)
+		if err == nil && (ts == "" || got == "") {
+			return errEmpty
+		}
+		ref = Ref{Channel: got, TS: ts}
+		return err
+	})
+	return ref, err
 }
 
 func (c *Client) postOptions(m render.Message, opts PostOptions) ([]slackgo.MsgOption, error) {
@@ -140,7 +139,7 @@ func (c *Client) postOptions(m render.Message, opts PostOptions) ([]slackgo.MsgO
 		options = append(options, slackgo.MsgOptionBroadcast())
 	}
 	if opts.ClientMsgID != "" {
-		options = append(options, slackgo.UnsafeMsgOptionEndpoint(c.cfg.APIURL+"chat.postMessage", func(v url.Values) {
+		options = append(options, slackgo.UnsafeMsgOptionEndpoint(c.cfg.APIURL+methodPost, func(v url.Values) {
 			v.Set("client_msg_id", opts.ClientMsgID)
 		}))
 	}
@@ -179,38 +178,13 @@ func (c *Client) Update(ctx context.Context, ref Ref, m render.Message) error {
 	if err != nil {
 		return c.failed(ctx, invalidCall(method, err))
 	}
-	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
-	defer cancel()
-	_, ts, _, err := c.api.UpdateMessageContext(ctx, ref.Channel, ref.TS, options...)
-	if err == nil && ts == "" {
-		return c.failed(ctx, &Error{Class: Retryable, Method: method, Code: "empty_answer"})
-	}
-	if err != nil {
-		return c.failed(ctx, classify(method, false, err))
-	}
-	return nil
-}
-
-// OpenView opens a modal, such as [DenyModal], for the user whose click produced triggerID. A trigger works once,
-// within 3 s. After that the error is [Permanent], and the user must click again.
-func (c *Client) OpenView(ctx context.Context, triggerID string, view slackgo.ModalViewRequest) error {
-	const method = "views.open"
-	if triggerID == "" {
-		return c.failed(ctx, invalidCall(method, errors.New("no trigger")))
-	}
-	if err := render.LintModal(view); err != nil {
-		return c.failed(ctx, invalidCall(method, fmt.Errorf("modal breaks block kit limits: %w", err)))
-	}
-	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
-	defer cancel()
-	resp, err := c.api.OpenViewContext(ctx, triggerID, view)
-	if err == nil && !resp.Ok {
-		return c.failed(ctx, &Error{Class: Retryable, Method: method, Code: "empty_answer"})
-	}
-	if err != nil {
-		return c.failed(ctx, classify(method, false, err))
-	}
-	return nil
+	return c.do(ctx, method, func(ctx context.Context) error {
+		_, ts, _, err := c.api.UpdateMessageContext(ctx, ref.Channel, ref.TS, options...)
+		if err == nil && ts == "" {
+			return errEmpty
+		}
+		return err
+	})
 }
 
 // Identity is who the token belongs to.

@@ -9,9 +9,12 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"path"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
+	"time"
 
 	slackgo "github.com/slack-go/slack"
 
@@ -20,9 +23,8 @@ import (
 	"countersign/internal/text/boundedjson"
 )
 
-// exchange is the HTTP layer below slack-go. It sends the token as a header, where slack-go would put it in the form,
-// and it bounds the response size. It also strips unused parts of responses, because one block that slack-go cannot
-// decode would make a successful post look like a failure.
+// exchange is the HTTP layer of every Web API call, also below slack-go. It sends the token as a header, bounds the
+// response, and turns a failed response into an error.
 type exchange struct {
 	http   Doer
 	tokens func(ctx context.Context, refused wire.Secret) (wire.Secret, error)
@@ -34,11 +36,26 @@ type exchange struct {
 const (
 	// maxResponse bounds a response, in bytes.
 	maxResponse = 1 << 20
+	// maxList bounds the response of a list method, in bytes. One response holds the members of all user groups, and a
+	// page of users takes more than 2 kB for each.
+	maxList = 8 << 20
 	// maxRecent is how many tokens are remembered.
 	maxRecent = 8
 )
 
-var errTooLong = errors.New("the response is too long")
+func limitOf(method string) int64 {
+	switch method {
+	case "users.list", "usergroups.list", "conversations.list", "users.conversations", "conversations.history", "conversations.replies":
+		return maxList
+	}
+	return maxResponse
+}
+
+var (
+	errTooLong = errors.New("the response is too long")
+	// errEmpty means that a response has neither ok nor an error code, or lacks the requested data.
+	errEmpty = errors.New("the response is empty")
+)
 
 func newExchange(cfg Config) *exchange {
 	x := &exchange{http: cfg.HTTP, tokens: cfg.Tokens}
@@ -48,40 +65,42 @@ func newExchange(cfg Config) *exchange {
 	return x
 }
 
-// Do makes one exchange for slack-go.
+// Do makes one exchange for slack-go, which gets only successful responses. It would take a response with neither ok
+// nor an error code for a success, and it drops the details of some errors.
 func (x *exchange) Do(req *http.Request) (*http.Response, error) {
 	if err := withoutToken(req); err != nil {
 		return nil, err
 	}
-	resp, raw, err := x.send(req, maxResponse)
+	if req.Header.Get("Content-Type") == "application/json" {
+		req.Header.Set("Content-Type", "application/json; charset=utf-8") // Slack warns about a missing charset
+	}
+	header, raw, err := x.send(req)
 	if err != nil {
 		return nil, err
 	}
-	raw = withoutEcho(raw)
-	if err := boundedjson.Check(raw, new(any)); err != nil { // slack-go decodes it
+	if raw, err = trim(raw); err != nil {
 		return nil, err
 	}
-	resp.Body = io.NopCloser(bytes.NewReader(raw))
-	return resp, nil
+	return &http.Response{StatusCode: http.StatusOK, Header: header, Body: io.NopCloser(bytes.NewReader(raw))}, nil
 }
 
 // send makes one request. If Slack rejects the token as expired, it has done nothing, and send repeats the request
-// once. It reads at most limit bytes of the response.
-func (x *exchange) send(req *http.Request, limit int64) (*http.Response, []byte, error) {
+// once.
+func (x *exchange) send(req *http.Request) (http.Header, []byte, error) {
 	token, err := x.token(req.Context(), "")
 	if err != nil {
 		return nil, nil, err
 	}
-	resp, raw, err := x.sendAs(req, token, limit)
-	if err != nil || !expired(raw) {
-		return resp, raw, err
+	header, raw, failure := x.sendAs(req, token)
+	if !expired(raw) {
+		return header, raw, failure
 	}
 	next, err := x.token(req.Context(), token)
 	if err != nil {
 		return nil, nil, err
 	}
 	if next == token {
-		return resp, raw, nil
+		return nil, nil, failure
 	}
 	again := req.Clone(req.Context())
 	if req.GetBody != nil {
@@ -89,23 +108,41 @@ func (x *exchange) send(req *http.Request, limit int64) (*http.Response, []byte,
 			return nil, nil, fmt.Errorf("read the request again: %w", err)
 		}
 	}
-	return x.sendAs(again, next, limit)
+	return x.sendAs(again, next)
 }
 
-func (x *exchange) sendAs(req *http.Request, token wire.Secret, limit int64) (*http.Response, []byte, error) {
+// sendAs makes one request with a token. It also returns the body of a failed response.
+func (x *exchange) sendAs(req *http.Request, token wire.Secret) (http.Header, []byte, error) {
 	req.Header.Set("Authorization", "Bearer "+string(token))
 	resp, err := x.http.Do(req)
 	if err != nil {
 		return nil, nil, err
 	}
-	// Close the original body, not its replacement.
-	wire := resp.Body
-	defer func() { _ = wire.Close() }()
-	raw, err := readResponse(resp, limit)
+	defer func() { _ = resp.Body.Close() }()
+	raw, err := readResponse(resp, limitOf(path.Base(req.URL.Path)))
 	if err != nil {
 		return nil, nil, err
 	}
-	return resp, raw, nil
+	return resp.Header, raw, responseError(resp, raw)
+}
+
+// responseError returns nil only for a response with ok:true.
+func responseError(resp *http.Response, raw []byte) error {
+	if header := resp.Header.Get("Retry-After"); resp.StatusCode == http.StatusTooManyRequests && header != "" {
+		after, _ := strconv.Atoi(header) // 0 if it is invalid
+		return &slackgo.RateLimitedError{RetryAfter: time.Duration(min(max(after, 0), 1<<20)) * time.Second}
+	}
+	if resp.StatusCode != http.StatusOK {
+		return slackgo.StatusCodeError{Code: resp.StatusCode, Status: http.StatusText(resp.StatusCode)}
+	}
+	var got envelope
+	if err := boundedjson.Unmarshal(raw, &got); err != nil || got.OK {
+		return err
+	}
+	if got.Code == "" {
+		return errEmpty
+	}
+	return slackgo.SlackErrorResponse{Err: got.Code, Needed: got.Needed, Provided: got.Provided, ResponseMetadata: got.Metadata}
 }
 
 func (x *exchange) token(ctx context.Context, refused wire.Secret) (wire.Secret, error) {
@@ -184,15 +221,17 @@ func readResponse(resp *http.Response, limit int64) ([]byte, error) {
 	return raw, nil
 }
 
-// withoutEcho drops the message or view that Slack repeats in its response.
-func withoutEcho(raw []byte) []byte {
-	var answer map[string]json.RawMessage
-	if boundedjson.Unmarshal(raw, &answer) != nil || answer == nil {
-		return raw
+// trim removes the content of a response that we do not read. slack-go decodes all of it, and one unknown element in a
+// block would fail the call.
+func trim(raw []byte) ([]byte, error) {
+	var fields map[string]json.RawMessage
+	if err := boundedjson.Unmarshal(raw, &fields); err != nil {
+		return nil, err
 	}
-	delete(answer, "message")
-	delete(answer, "view")
-	return marshal(answer)
+	delete(fields, "message")
+	delete(fields, "view")
+	raw = marshal(fields)
+	return raw, boundedjson.Check(raw, new(any))
 }
 
 // Respond shows plain text to the user of an interaction, and to no one else, through its response_url. The text cannot

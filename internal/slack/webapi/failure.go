@@ -123,6 +123,8 @@ func classify(method string, once bool, err error) *Error {
 	switch {
 	case errors.As(err, &unmade):
 		e.classifyUnsent(unmade)
+	case errors.Is(err, errEmpty):
+		e.Class, e.Code, e.cause = classIfUnsure(once), "empty_answer", nil
 	case errors.As(err, &limited):
 		e.classifyRateLimit("ratelimited", limited.RetryAfter)
 	case errors.As(err, &said):
@@ -198,14 +200,11 @@ func (e *Error) classifyTransport(err error, once bool) {
 	var (
 		syntax *json.SyntaxError
 		kind   *json.UnmarshalTypeError
-		number *strconv.NumError
 		dial   *net.OpError
 		name   *net.DNSError
 	)
 	e.Class = classIfUnsure(once)
 	switch {
-	case errors.As(err, &number): // the only number read is that of Retry-After
-		e.classifyRateLimit("ratelimited", 0)
 	case errors.As(err, &syntax), errors.As(err, &kind), errors.Is(err, errTooLong), errors.Is(err, errNoResponse):
 		e.Code = "bad_answer"
 	case errors.Is(err, context.DeadlineExceeded):

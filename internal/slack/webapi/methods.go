@@ -7,8 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"strconv"
-	"time"
+	"strings"
 
 	slackgo "github.com/slack-go/slack"
 
@@ -16,28 +15,13 @@ import (
 	"countersign/internal/text/boundedjson"
 )
 
-// maxList bounds the response of a list method, in bytes. One response holds the members of all user groups, and a
-// page of users takes more than 2 kB for each.
-const maxList = 8 << 20
-
-func limitOf(method string) int64 {
-	switch method {
-	case "users.list", "usergroups.list", "conversations.list", "users.conversations", "conversations.history", "conversations.replies":
-		return maxList
-	}
-	return maxResponse
-}
-
 // envelope holds the fields that all Web API responses have. Response types embed it.
 type envelope struct {
-	OK       bool   `json:"ok"`
-	Code     string `json:"error"`
-	Needed   string `json:"needed"`
-	Provided string `json:"provided"`
-	Metadata struct {
-		Cursor   string   `json:"next_cursor"`
-		Messages []string `json:"messages"`
-	} `json:"response_metadata"`
+	OK       bool                     `json:"ok"`
+	Code     string                   `json:"error"`
+	Needed   string                   `json:"needed"`
+	Provided string                   `json:"provided"`
+	Metadata slackgo.ResponseMetadata `json:"response_metadata"`
 }
 
 func (e *envelope) common() *envelope { return e }
@@ -45,68 +29,36 @@ func (e *envelope) common() *envelope { return e }
 // response is what [Client.call] decodes into: a struct that embeds envelope.
 type response interface{ common() *envelope }
 
-// call makes one idempotent call. It decodes only the fields of into, so unknown data in the response cannot break it. A
-// response with neither ok nor an error code is an error.
-func (c *Client) call(ctx context.Context, method string, args url.Values, into response) (http.Header, error) {
-	return c.exchange(ctx, method, "application/x-www-form-urlencoded", []byte(args.Encode()), into)
-}
+// methodPost is the only method that is not idempotent.
+const methodPost = "chat.postMessage"
 
-// callJSON is call with a JSON body, for the methods that take a view.
-func (c *Client) callJSON(ctx context.Context, method string, args any, into response) error {
-	_, err := c.exchange(ctx, method, "application/json; charset=utf-8", marshal(args), into)
-	return err
-}
-
-func (c *Client) exchange(ctx context.Context, method, kind string, body []byte, into response) (http.Header, error) {
+// do runs one call with the client's timeout. It classifies and logs a failure.
+func (c *Client) do(ctx context.Context, method string, call func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
 	defer cancel()
-	header, err := c.send(ctx, method, kind, body, into)
-	if err != nil {
-		return nil, c.failed(ctx, classify(method, false, err))
+	if err := call(ctx); err != nil {
+		return c.failed(ctx, classify(method, method == methodPost, err))
 	}
-	if !into.common().OK {
-		return nil, c.failed(ctx, &Error{Class: Retryable, Method: method, Code: "empty_answer"})
-	}
-	return header, nil
+	return nil
 }
 
-// send sends the request. It returns slack-go's error types, so that classify handles all calls.
-func (c *Client) send(ctx context.Context, method, kind string, body []byte, into response) (http.Header, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, c.cfg.APIURL+method, nil)
-	if err != nil {
-		return nil, fmt.Errorf("make the request: %w", err)
-	}
-	setBody(req, body)
-	req.Header.Set("Content-Type", kind)
-	resp, raw, err := c.wire.send(req, limitOf(method))
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = resp.Body.Close() }() // send has buffered the body
-	if err := statusError(resp); err != nil {
-		return nil, err
-	}
-	if err := boundedjson.Unmarshal(raw, into); err != nil {
-		return nil, err
-	}
-	e := into.common()
-	if !e.OK && e.Code != "" {
-		said := slackgo.SlackErrorResponse{Err: e.Code, Needed: e.Needed, Provided: e.Provided}
-		said.ResponseMetadata.Messages = e.Metadata.Messages
-		return nil, said
-	}
-	return resp.Header, nil
-}
-
-func statusError(resp *http.Response) error {
-	if resp.StatusCode == http.StatusOK {
-		return nil
-	}
-	if header := resp.Header.Get("Retry-After"); resp.StatusCode == http.StatusTooManyRequests && header != "" {
-		after, _ := strconv.Atoi(header) // 0 if it is missing or invalid
-		return &slackgo.RateLimitedError{RetryAfter: time.Duration(min(max(after, 0), 1<<20)) * time.Second}
-	}
-	return slackgo.StatusCodeError{Code: resp.StatusCode, Status: http.StatusText(resp.StatusCode)}
+// call makes one call without slack-go, and decodes only the fields of into. It is for the methods that decide who may
+// approve, or where a card may go. slack-go drops is_enterprise_install and pending_connected_team_ids, and takes a
+// response without usergroups for an empty list.
+func (c *Client) call(ctx context.Context, method string, args url.Values, into any) (header http.Header, err error) {
+	err = c.do(ctx, method, func(ctx context.Context) error {
+		req, err := http.NewRequestWithContext(ctx, http.MethodPost, c.cfg.APIURL+method, strings.NewReader(args.Encode()))
+		if err != nil {
+			return fmt.Errorf("make the request: %w", err)
+		}
+		req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+		var raw []byte
+		if header, raw, err = c.wire.send(req); err != nil {
+			return err
+		}
+		return boundedjson.Unmarshal(raw, into)
+	})
+	return header, err
 }
 
 // pages reads the pages of a list until next has enough or the list ends. More than limit pages are an error, because
@@ -128,7 +80,7 @@ func (c *Client) pages(ctx context.Context, method string, args url.Values, limi
 
 // missingData returns the error for an ok response that lacks the requested data.
 func (c *Client) missingData(ctx context.Context, method string) error {
-	return c.failed(ctx, &Error{Class: Retryable, Method: method, Code: "empty_answer"})
+	return c.failed(ctx, classify(method, false, errEmpty))
 }
 
 // checkID refuses malformed ids before anything is sent.
