@@ -98,9 +98,9 @@ type SocketConfig struct {
 
 // Socket receives Slack requests over outbound WebSocket connections (Socket Mode).
 //
-// It uses gorilla/websocket directly. slack-go's socketmode package does not report whether an acknowledgement was
-// sent, decodes whole payloads, blocks its reader behind a slow consumer, and keeps retrying errors that only an
-// operator can fix.
+// It uses gorilla/websocket directly, because slack-go's socketmode package can lose requests. That package drops a
+// click that follows a disconnect warning, and sends a pending acknowledgement on the next connection. It also
+// reconnects without a pause after Socket Mode is turned off.
 type Socket struct {
 	c      SocketConfig
 	client *Client
