@@ -284,20 +284,21 @@ func TestTheTokenTravelsInAHeaderAndNowhereElse(t *testing.T) {
 
 // everything is a response with the fields that any method needs.
 func everything(r *http.Request, posted string) string {
-	where := `{"id":"C1","name":"x"}`
+	where := `{"id":"C1","name":"x","latest":{"blocks":[{"type":7}]}}`
 	if strings.Contains(r.URL.Path, "/chat.") {
 		where = posted
 	}
 	return `{"ok":true,"channel":` + where + `,"ts":"1.1","team_id":"T1","user_id":"U1","permalink":"https://acme.slack.com/archives/C1/p11",
 		"user":{"id":"U0ANA","profile":{"email":"ana@example.com"}},"usergroups":[],"channels":[],
-		"message":{"blocks":[{"type":7}]},"view":{"blocks":"?"}}`
+		"bot":{"app_id":"A1"},"access_token":"xoxe.xoxb-1-a","refresh_token":"xoxe-1-b","expires_in":43200,
+		"message":{"blocks":[{"type":7}]},"view":{"blocks":"?"},"errors":[{"of":"an unknown form"}]}`
 }
 
 func TestEchoedContentCannotFailACall(t *testing.T) {
 	t.Parallel()
-	client := clientFor(t, func(w http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(w, everything(r, `"D1"`)) })
-	for method, err := range calls(t, client) {
-		require.NoError(t, err, method)
+	respond := func(w http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(w, everything(r, `"D1"`)) }
+	for method, call := range everyMethod(t, respond) {
+		require.NoError(t, call(), method)
 	}
 }
 

@@ -204,7 +204,6 @@ type Identity struct {
 func (c *Client) Auth(ctx context.Context) (Identity, error) {
 	const method = "auth.test"
 	var got struct {
-		envelope
 		URL          string `json:"url"`
 		Team         string `json:"team"`
 		TeamID       string `json:"team_id"`

@@ -2,6 +2,7 @@ package webapi
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -39,6 +40,8 @@ const (
 	// maxList bounds the response of a list method, in bytes. One response holds the members of all user groups, and a
 	// page of users takes more than 2 kB for each.
 	maxList = 8 << 20
+	// maxItems bounds the messages or channels of one page, because slack-go needs up to a kilobyte for each.
+	maxItems = 10_000
 	// maxRecent is how many tokens are remembered.
 	maxRecent = 8
 )
@@ -225,11 +228,27 @@ func readResponse(resp *http.Response, limit int64) ([]byte, error) {
 // block would fail the call.
 func trim(raw []byte) ([]byte, error) {
 	var fields map[string]json.RawMessage
-	if err := boundedjson.Unmarshal(raw, &fields); err != nil {
+	var lists struct {
+		Messages []wireMessage
+		Channels []wireConversation
+	}
+	if err := cmp.Or(boundedjson.Unmarshal(raw, &fields), boundedjson.Unmarshal(raw, &lists)); err != nil {
 		return nil, err
+	}
+	if len(lists.Messages)+len(lists.Channels) > maxItems {
+		return nil, errTooLong
 	}
 	delete(fields, "message")
 	delete(fields, "view")
+	delete(fields, "errors")
+	for i, w := range lists.Channels {
+		lists.Channels[i].ExtShared = w.facts().ExternallyShared // slack-go drops pending_connected_team_ids
+	}
+	fields["messages"], fields["channels"] = marshal(lists.Messages), marshal(lists.Channels)
+	var channel wireConversation
+	if boundedjson.Unmarshal(fields["channel"], &channel) == nil { // most methods return only an id here
+		fields["channel"] = marshal(channel)
+	}
 	raw = marshal(fields)
 	return raw, boundedjson.Check(raw, new(any))
 }

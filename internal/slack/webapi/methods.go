@@ -15,7 +15,7 @@ import (
 	"countersign/internal/text/boundedjson"
 )
 
-// envelope holds the fields that all Web API responses have. Response types embed it.
+// envelope holds the fields that all Web API responses have.
 type envelope struct {
 	OK       bool                     `json:"ok"`
 	Code     string                   `json:"error"`
@@ -23,11 +23,6 @@ type envelope struct {
 	Provided string                   `json:"provided"`
 	Metadata slackgo.ResponseMetadata `json:"response_metadata"`
 }
-
-func (e *envelope) common() *envelope { return e }
-
-// response is what [Client.call] decodes into: a struct that embeds envelope.
-type response interface{ common() *envelope }
 
 // methodPost is the only method that is not idempotent.
 const methodPost = "chat.postMessage"
@@ -61,19 +56,18 @@ func (c *Client) call(ctx context.Context, method string, args url.Values, into 
 	return header, err
 }
 
-// pages reads the pages of a list until next has enough or the list ends. More than limit pages are an error, because
-// the missing item may be on a later one.
-func (c *Client) pages(ctx context.Context, method string, args url.Values, limit int, next func() (response, func() bool)) error {
+// pages reads the pages of a list until page returns no cursor. More than limit pages are an error, because the missing
+// item may be on a later one.
+func (c *Client) pages(ctx context.Context, method string, limit int, page func(ctx context.Context, cursor string) (next string, err error)) error {
+	cursor := ""
 	for range limit {
-		into, enough := next()
-		if _, err := c.call(ctx, method, args, into); err != nil {
+		err := c.do(ctx, method, func(ctx context.Context) (err error) {
+			cursor, err = page(ctx, cursor)
+			return err
+		})
+		if err != nil || cursor == "" {
 			return err
 		}
-		cursor := into.common().Metadata.Cursor
-		if enough() || cursor == "" {
-			return nil
-		}
-		args.Set("cursor", cursor)
 	}
 	return c.failed(ctx, &Error{Class: Retryable, Method: method, Code: "too_many_pages"})
 }

@@ -16,7 +16,7 @@ func (c *Client) CheckSocketMode(ctx context.Context) error {
 const methodConnect = "apps.connections.open"
 
 // socketURL returns the URL for one connection. If Socket Mode is off, Slack returns one all the same, with a warning.
-// socketURL then returns [ErrSocketOff].
+// socketURL then returns [ErrSocketOff]. slack-go would drop that warning.
 func (c *Client) socketURL(ctx context.Context) (string, error) {
 	var got struct {
 		envelope

@@ -2,7 +2,8 @@ package webapi
 
 import (
 	"context"
-	"net/url"
+
+	slackgo "github.com/slack-go/slack"
 
 	"countersign/internal/slack/wire"
 )
@@ -10,17 +11,16 @@ import (
 // AppID returns the id of the app that a bot belongs to (bots.info; scope users:read).
 func (c *Client) AppID(ctx context.Context, botID string) (string, error) {
 	const method = "bots.info"
-	var got struct {
-		envelope
-		Bot struct {
-			AppID string `json:"app_id"`
-		} `json:"bot"`
-	}
-	if _, err := c.call(ctx, method, url.Values{"bot": {botID}}, &got); err != nil {
+	var bot *slackgo.Bot
+	err := c.do(ctx, method, func(ctx context.Context) (err error) {
+		bot, err = c.api.GetBotInfoContext(ctx, slackgo.GetBotInfoParameters{Bot: botID})
+		return err
+	})
+	if err != nil {
 		return "", err
 	}
-	if !wire.ValidID(got.Bot.AppID) {
+	if !wire.ValidID(bot.AppID) {
 		return "", c.missingData(ctx, method)
 	}
-	return got.Bot.AppID, nil
+	return bot.AppID, nil
 }

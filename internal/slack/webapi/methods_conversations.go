@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"net/url"
+
+	slackgo "github.com/slack-go/slack"
 )
 
 // ConversationFacts describes a channel or a direct message conversation.
@@ -50,7 +52,6 @@ func (c *Client) Conversation(ctx context.Context, id string) (ConversationFacts
 		return ConversationFacts{}, err
 	}
 	var got struct {
-		envelope
 		Channel wireConversation `json:"channel"`
 	}
 	if _, err := c.call(ctx, method, url.Values{"channel": {id}}, &got); err != nil {
@@ -122,20 +123,20 @@ func (c *Client) ConversationNamed(ctx context.Context, name string) (Conversati
 }
 
 func (c *Client) conversations(ctx context.Context, each func(ConversationFacts) (enough bool)) error {
-	args := url.Values{"types": {"public_channel,private_channel"}, "exclude_archived": {"false"}, "limit": {"999"}}
-	return c.pages(ctx, "conversations.list", args, maxChannelPages, func() (response, func() bool) {
-		var got struct {
-			envelope
-			Channels []wireConversation `json:"channels"`
-		}
-		return &got, func() bool {
-			for _, w := range got.Channels {
-				if each(w.facts()) {
-					return true
-				}
+	return c.pages(ctx, "conversations.list", maxChannelPages, func(ctx context.Context, cursor string) (string, error) {
+		channels, next, err := c.api.GetConversationsContext(ctx, &slackgo.GetConversationsParameters{
+			Types: []string{"public_channel", "private_channel"}, Cursor: cursor, Limit: 999,
+		})
+		for _, ch := range channels {
+			w := wireConversation{
+				ID: ch.ID, Name: ch.Name, Archived: ch.IsArchived, Member: ch.IsMember, Private: ch.IsPrivate, IM: ch.IsIM,
+				OrgShared: ch.IsOrgShared, ExtShared: ch.IsExtShared, // trim also sets it for a pending invitation
 			}
-			return false
+			if each(w.facts()) {
+				return "", nil
+			}
 		}
+		return next, err
 	})
 }
 
@@ -146,19 +147,18 @@ func (c *Client) OpenDirect(ctx context.Context, user string) (channel string, e
 	if err := c.checkID(ctx, method, user); err != nil {
 		return "", err
 	}
-	var got struct {
-		envelope
-		Channel struct {
-			ID string `json:"id"`
-		} `json:"channel"`
-	}
-	if _, err := c.call(ctx, method, url.Values{"users": {user}}, &got); err != nil {
+	var opened *slackgo.Channel
+	err = c.do(ctx, method, func(ctx context.Context) (err error) {
+		opened, _, _, err = c.api.OpenConversationContext(ctx, &slackgo.OpenConversationParameters{Users: []string{user}})
+		return err
+	})
+	if err != nil {
 		return "", err
 	}
-	if got.Channel.ID == "" {
+	if opened == nil || opened.ID == "" {
 		return "", c.missingData(ctx, method)
 	}
-	return got.Channel.ID, nil
+	return opened.ID, nil
 }
 
 // Permalink returns a message's URL (chat.getPermalink; no scope).
@@ -167,15 +167,16 @@ func (c *Client) Permalink(ctx context.Context, ref Ref) (string, error) {
 	if err := c.checkID(ctx, method, ref.Channel); err != nil {
 		return "", err
 	}
-	var got struct {
-		envelope
-		Permalink string `json:"permalink"`
-	}
-	if _, err := c.call(ctx, method, url.Values{"channel": {ref.Channel}, "message_ts": {ref.TS}}, &got); err != nil {
+	var link string
+	err := c.do(ctx, method, func(ctx context.Context) (err error) {
+		link, err = c.api.GetPermalinkContext(ctx, &slackgo.PermalinkParameters{Channel: ref.Channel, Ts: ref.TS})
+		return err
+	})
+	if err != nil {
 		return "", err
 	}
-	if u, err := url.Parse(got.Permalink); err != nil || u.Host == "" || (u.Scheme != "https" && u.Scheme != c.base.Scheme) {
+	if u, err := url.Parse(link); err != nil || u.Host == "" || (u.Scheme != "https" && u.Scheme != c.base.Scheme) {
 		return "", c.missingData(ctx, method)
 	}
-	return got.Permalink, nil
+	return link, nil
 }

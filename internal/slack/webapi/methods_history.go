@@ -3,9 +3,9 @@ package webapi
 import (
 	"context"
 	"fmt"
-	"net/url"
-	"strconv"
 	"time"
+
+	slackgo "github.com/slack-go/slack"
 )
 
 const (
@@ -18,18 +18,16 @@ const (
 // conversation: public channels, private ones, direct messages.
 func HistoryScopes() []string { return []string{"channels:history", "groups:history", "im:history"} }
 
+// wireMessage holds the fields of a message that [trim] keeps.
 type wireMessage struct {
-	TS       string `json:"ts"`
-	User     string `json:"user"`
-	BotID    string `json:"bot_id"`
-	Metadata struct {
-		EventType string         `json:"event_type"`
-		Payload   map[string]any `json:"event_payload"`
-	} `json:"metadata"`
+	TS       string                `json:"ts"`
+	User     string                `json:"user"`
+	BotID    string                `json:"bot_id"`
+	Metadata slackgo.SlackMetadata `json:"metadata"`
 }
 
-// by reports whether the bot posted the message. Metadata is public, so another user could copy it.
-func (m wireMessage) by(bot Identity) bool {
+// postedBy reports whether the bot posted the message. Metadata is public, so another user could copy it.
+func postedBy(m slackgo.Message, bot Identity) bool {
 	return (m.BotID != "" && m.BotID == bot.BotID) || (m.User != "" && m.User == bot.UserID)
 }
 
@@ -39,13 +37,8 @@ func (m wireMessage) by(bot Identity) bool {
 // the code too_many_pages.
 func (c *Client) FindByMetadata(ctx context.Context, channel, threadTS string, oldest time.Time, eventType, key, value string) (Ref, bool, error) {
 	method := "conversations.history"
-	args := url.Values{
-		"channel": {channel}, "include_all_metadata": {"true"}, "inclusive": {"true"}, "limit": {strconv.Itoa(historyPage)},
-		"oldest": {fmt.Sprintf("%d.%06d", oldest.Unix(), oldest.Nanosecond()/1000)},
-	}
 	if threadTS != "" {
 		method = "conversations.replies"
-		args.Set("ts", threadTS)
 	}
 	if err := c.checkID(ctx, method, channel); err != nil {
 		return Ref{}, false, err
@@ -55,24 +48,37 @@ func (c *Client) FindByMetadata(ctx context.Context, channel, threadTS string, o
 		return Ref{}, false, err
 	}
 	found := Ref{Channel: channel}
-	err = c.pages(ctx, method, args, maxHistoryPages, func() (response, func() bool) {
-		var got struct {
-			envelope
-			Messages []wireMessage `json:"messages"`
-		}
-		return &got, func() bool {
-			for _, m := range got.Messages {
-				if said, _ := m.Metadata.Payload[key].(string); said == value && m.Metadata.EventType == eventType && m.by(bot) {
-					found.TS = m.TS
-				}
+	from := fmt.Sprintf("%d.%06d", oldest.Unix(), oldest.Nanosecond()/1000)
+	err = c.pages(ctx, method, maxHistoryPages, func(ctx context.Context, cursor string) (string, error) {
+		messages, next, err := c.messages(ctx, channel, threadTS, from, cursor)
+		for _, m := range messages {
+			if said, _ := m.Metadata.EventPayload[key].(string); said == value && m.Metadata.EventType == eventType && postedBy(m, bot) {
+				found.TS, next = m.Timestamp, ""
 			}
-			return found.TS != ""
 		}
+		return next, err
 	})
 	if err != nil || found.TS == "" {
 		return Ref{}, false, err
 	}
 	return found, true, nil
+}
+
+// messages reads one page of a conversation, or of the replies to threadTS.
+func (c *Client) messages(ctx context.Context, channel, threadTS, oldest, cursor string) (messages []slackgo.Message, next string, err error) {
+	if threadTS != "" {
+		messages, _, next, err = c.api.GetConversationRepliesContext(ctx, &slackgo.GetConversationRepliesParameters{
+			ChannelID: channel, Timestamp: threadTS, Oldest: oldest, Cursor: cursor, Limit: historyPage, Inclusive: true, IncludeAllMetadata: true,
+		})
+		return messages, next, err
+	}
+	page, err := c.api.GetConversationHistoryContext(ctx, &slackgo.GetConversationHistoryParameters{
+		ChannelID: channel, Oldest: oldest, Cursor: cursor, Limit: historyPage, Inclusive: true, IncludeAllMetadata: true,
+	})
+	if err != nil {
+		return nil, "", err
+	}
+	return page.Messages, page.ResponseMetaData.NextCursor, nil
 }
 
 // Self is [Client.Auth] with a cached result. Changing to another bot's token requires a restart.

@@ -79,7 +79,6 @@ func (c *Client) UserInfo(ctx context.Context, id string) (UserFacts, error) {
 		return UserFacts{}, err
 	}
 	var got struct {
-		envelope
 		User wireUser `json:"user"`
 	}
 	if _, err := c.call(ctx, method, url.Values{"user": {id}}, &got); err != nil {
@@ -96,7 +95,6 @@ func (c *Client) UserInfo(ctx context.Context, id string) (UserFacts, error) {
 func (c *Client) UserByEmail(ctx context.Context, email string) (UserFacts, error) {
 	const method = "users.lookupByEmail"
 	var got struct {
-		envelope
 		User wireUser `json:"user"`
 	}
 	if _, err := c.call(ctx, method, url.Values{"email": {email}}, &got); err != nil {
@@ -137,7 +135,6 @@ func (c *Client) UserGroups(ctx context.Context, teams ...string) ([]GroupFacts,
 
 func (c *Client) userGroups(ctx context.Context, team string) ([]GroupFacts, error) {
 	var got struct {
-		envelope
 		Groups *[]struct {
 			ID         string   `json:"id"`
 			TeamID     string   `json:"team_id"`

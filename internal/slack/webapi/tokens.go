@@ -8,9 +8,10 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net/url"
 	"sync"
 	"time"
+
+	slackgo "github.com/slack-go/slack"
 
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/slack/wire"
@@ -273,18 +274,13 @@ func (t *Tokens) adopt(p pair, sealed []byte, left time.Duration) {
 // refresh trades the refresh token for a new pair (oauth.v2.access, grant_type refresh_token).
 func (t *Tokens) refresh(ctx context.Context, refresh wire.Secret) (pair, time.Duration, error) {
 	const method = "oauth.v2.access"
-	var got struct {
-		envelope
-		AccessToken  wire.Secret `json:"access_token"`
-		RefreshToken wire.Secret `json:"refresh_token"`
-		ExpiresIn    int64       `json:"expires_in"`
-		AppID        string      `json:"app_id"`
-	}
 	t.client.wire.remember(refresh)
-	_, err := t.client.call(ctx, method, url.Values{
-		"client_id": {t.c.ClientID}, "client_secret": {string(t.c.ClientSecret)},
-		"grant_type": {"refresh_token"}, "refresh_token": {string(refresh)},
-	}, &got)
+	var got *slackgo.OAuthV2Response
+	err := t.client.do(ctx, method, func(ctx context.Context) (err error) {
+		got, err = slackgo.RefreshOAuthV2TokenContext(ctx, t.client.wire, t.c.ClientID, string(t.c.ClientSecret), string(refresh),
+			slackgo.OAuthOptionAPIURL(t.client.cfg.APIURL))
+		return err
+	})
 	if err != nil {
 		return pair{}, 0, err
 	}
@@ -292,5 +288,5 @@ func (t *Tokens) refresh(ctx context.Context, refresh wire.Secret) (pair, time.D
 	if got.AccessToken == "" || got.RefreshToken == "" || life < minLife || (got.AppID != "" && got.AppID != t.c.AppID) {
 		return pair{}, 0, t.client.missingData(ctx, method)
 	}
-	return pair{Access: got.AccessToken, Refresh: got.RefreshToken, Seed: seedOf(t.c.RefreshToken)}, life, nil
+	return pair{Access: wire.Secret(got.AccessToken), Refresh: wire.Secret(got.RefreshToken), Seed: seedOf(t.c.RefreshToken)}, life, nil
 }
