@@ -19,11 +19,8 @@ func Routes() (out []Route) {
 // TimelineText returns the timeline's text for an event.
 func TimelineText(e approvals.Event) string { return entryOf(e).Text }
 
-// Span and Sentence are template functions.
-var (
-	Span     = span
-	Sentence = sentence
-)
+// Sentence is a template function.
+var Sentence = sentence
 
 // TreeText returns the lines of a body's tree. ok is false if it has no tree.
 func TreeText(body []render.Piece, size int) (text string, ok bool) {

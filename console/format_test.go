@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -52,17 +51,6 @@ func TestTimelineDescribesReplacingTier(t *testing.T) {
 	} {
 		e := approvals.Event{Type: approvals.EventEscalated, Data: approvals.Data{Number: 1, Asked: []string{"eli"}, Tier: &approvals.Tier{Mode: mode}}}
 		require.Equal(t, want, console.TimelineText(e))
-	}
-}
-
-func TestSpanFormatsDurations(t *testing.T) {
-	t.Parallel()
-	for span, want := range map[time.Duration]string{
-		0: "0 ms", 20 * time.Millisecond: "20 ms", 1234 * time.Millisecond: "1.2 s", 30 * time.Second: "30 s", 15 * time.Minute: "15 min",
-		90 * time.Second: "1 min 30 s", 4*time.Hour + 30*time.Minute: "4 h 30 min", 24 * time.Hour: "24 h", 72 * time.Hour: "3 days",
-		60 * time.Hour: "2 days 12 h", // a tier's delay must not be rounded to 3 days
-	} {
-		require.Equal(t, want, console.Span(span))
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/slack/render"
+	"countersign/internal/text/duration"
 	"countersign/internal/text/plural"
 )
 
@@ -53,7 +54,7 @@ func (v *visit) grantView(t approvals.Ticket) (out grantView, err error) {
 	if _, offer := v.config.GrantScope(t); offer != nil {
 		out.Begun = len(t.Decisions) > 0
 		for _, terms := range offer.Choices() {
-			out.Choices = append(out.Choices, grantChoice{Code: terms.Code(), Duration: span(terms.Duration), Calls: terms.Calls})
+			out.Choices = append(out.Choices, grantChoice{Code: terms.Code(), Duration: duration.TwoUnits(terms.Duration), Calls: terms.Calls})
 		}
 	}
 	if out.Covered = t.UsesGrant(); out.Covered || t.OwnsGrant() {

@@ -11,6 +11,7 @@ import (
 	"countersign/db"
 	"countersign/internal/account"
 	"countersign/internal/slack/render"
+	"countersign/internal/text/duration"
 	"countersign/internal/text/plural"
 	"countersign/internal/text/shorten"
 )
@@ -21,7 +22,7 @@ var funcs = template.FuncMap{
 	"plural": plural.Count, "spelled": render.Spelled, "short": short, "dict": dict, "initial": initial,
 	"grouped64": func(n int64) string { return plural.Number(int(n)) }, "plural64": func(n int64, one, many string) string { return plural.Count(int(n), one, many) },
 	"noun": noun, "path": shortPath, "pathAndQuery": pathAndQuery, "found": account.Found, "line": inline,
-	"list": func(items ...any) []any { return items }, "budget": render.BudgetLimit, "budgetUnit": func() string { return render.BudgetUnit }, "span": span, "share": share, "slowest": slowest, "tones": toneWord, "differ": db.Differ, "browser": browserName, "within": within, "tier": tierWords, "spaced": func(code string) string { return strings.ReplaceAll(code, "_", " ") }, "sentence": sentence,
+	"list": func(items ...any) []any { return items }, "budget": render.BudgetLimit, "budgetUnit": func() string { return render.BudgetUnit }, "span": duration.TwoUnits, "share": share, "slowest": slowest, "tones": toneWord, "differ": db.Differ, "browser": browserName, "within": within, "tier": tierWords, "spaced": func(code string) string { return strings.ReplaceAll(code, "_", " ") }, "sentence": sentence,
 }
 
 // clock formats a time to the minute. The page's script replaces it with a relative time.

@@ -6,6 +6,7 @@ import (
 	"countersign/approvals"
 	"countersign/internal/account"
 	"countersign/internal/facts"
+	"countersign/internal/text/duration"
 )
 
 // story returns the account of a ticket as of this request.
@@ -68,7 +69,7 @@ func stages(t approvals.Ticket, story account.Account) (out []stageView) {
 			}
 		}
 		for n, tier := range t.Plan.Stages[i].Escalate {
-			when := "after " + span(tier.After)
+			when := "after " + duration.TwoUnits(tier.After)
 			if i < len(t.Tiers) && n < t.Tiers[i] {
 				when = "escalated"
 			}

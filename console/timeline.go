@@ -10,6 +10,7 @@ import (
 	"countersign/db"
 	"countersign/internal/account"
 	"countersign/internal/slack/render"
+	"countersign/internal/text/duration"
 	"countersign/internal/text/plural"
 )
 
@@ -208,7 +209,7 @@ func (m *timelineEntry) decided(d approvals.Data) {
 		m.Text += " in place of " + d.Decision.For
 	}
 	if g := d.Decision.Grant; g != nil {
-		m.Text += fmt.Sprintf(", and similar calls for %s (at most %d)", span(g.Duration), g.Calls)
+		m.Text += fmt.Sprintf(", and similar calls for %s (at most %d)", duration.TwoUnits(g.Duration), g.Calls)
 	}
 	m.comment(d)
 }

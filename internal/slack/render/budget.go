@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/internal/text/duration"
 )
 
 // overBudget says why a call that a rule would have allowed needs approval. It is "" unless the call exceeds a budget.
@@ -35,7 +36,7 @@ var (
 func BudgetLimit(b approvals.Budget) string {
 	per, named := periods[b.Per]
 	if !named {
-		per = spoken(b.Per)
+		per = duration.AllUnits(b.Per)
 	}
 	most := b.Max
 	whole, _, _ := strings.Cut(most, ".")

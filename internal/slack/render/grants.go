@@ -8,6 +8,7 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
+	"countersign/internal/text/duration"
 	"countersign/internal/text/plural"
 )
 
@@ -51,7 +52,7 @@ func (v View) grantNotice() string {
 	case v.grantBegun():
 		return fmt.Sprintf("%s also approved up to %s for %s. That applies only if every approver does. ",
 			list(v.approvers(), " and "),
-			plural.Count(v.GrantOffer.MaxCalls, "similar call", "similar calls"), spoken(v.GrantOffer.MaxDuration))
+			plural.Count(v.GrantOffer.MaxCalls, "similar call", "similar calls"), duration.AllUnits(v.GrantOffer.MaxDuration))
 	case t.Grant != nil && !t.OwnsGrant():
 		return "The standing approval " + v.otherLink(t.Grant.ID) + " ended before this call was sent. "
 	}
@@ -76,7 +77,7 @@ func (v View) grantInput(once bool) []slackgo.Block {
 		options = append(options, slackgo.NewOptionBlockObject(onlyThisCall, plainText("Only this call"), nil))
 	}
 	for _, terms := range v.GrantOffer.Choices() {
-		text := fmt.Sprintf("This call and up to %s for %s", plural.Count(terms.Calls, "similar call", "similar calls"), spoken(terms.Duration))
+		text := fmt.Sprintf("This call and up to %s for %s", plural.Count(terms.Calls, "similar call", "similar calls"), duration.AllUnits(terms.Duration))
 		options = append(options, slackgo.NewOptionBlockObject(terms.Code(), plainText(text), nil))
 	}
 	choice := slackgo.NewRadioButtonsBlockElement(InputAction, options...)

@@ -14,6 +14,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/call/display"
+	"countersign/internal/text/duration"
 	"countersign/internal/text/plural"
 )
 
@@ -33,10 +34,10 @@ func (v View) isRun() bool { return v.Ticket.Plan.Run != nil }
 func RunTerms(s approvals.RunScope) (heading, text string) {
 	if len(s.Covers) == 0 {
 		return "Not enforced", "Countersign cannot enforce this run. The command has its own credentials, and the caller reports the outcome. " +
-			"It is approved to start once, for up to " + spoken(s.MaxDuration) + "."
+			"It is approved to start once, for up to " + duration.AllUnits(s.MaxDuration) + "."
 	}
 	return "Enforced", fmt.Sprintf("Up to %s within %s, sent without further approval, if they match:",
-		plural.Count(s.MaxCalls, "call", "calls"), spoken(s.MaxDuration))
+		plural.Count(s.MaxCalls, "call", "calls"), duration.AllUnits(s.MaxDuration))
 }
 
 // runTitle replaces a card title that speaks of a call.

@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
+	"countersign/internal/text/duration"
 	"countersign/internal/text/plural"
 )
 
@@ -56,7 +56,7 @@ func why(e approvals.Data) string {
 	case e.Reason == "":
 		return "No decision"
 	case e.Tier != nil && strings.HasSuffix(e.Reason, " after "+e.Tier.After.String()):
-		return capital(mrkdwn(strings.TrimSuffix(e.Reason, " "+e.Tier.After.String()), roomReason)) + " " + spoken(e.Tier.After)
+		return capital(mrkdwn(strings.TrimSuffix(e.Reason, " "+e.Tier.After.String()), roomReason)) + " " + duration.AllUnits(e.Tier.After)
 	}
 	return capital(mentioning(mrkdwn(e.Reason, roomReason)))
 }
@@ -170,24 +170,3 @@ func (v View) threadMessage(id, text, heading string, said ...slackgo.RichTextEl
 
 // reference identifies the ticket of a message that is never updated.
 func (v View) reference() string { return v.ticketLink() + " · fingerprint " + v.fingerprint() }
-
-// spoken formats a duration: 15 min, 2 h 30 min, 3 d.
-func spoken(d time.Duration) string {
-	if d < time.Minute {
-		return fmt.Sprintf("%d s", int(d/time.Second))
-	}
-	var parts []string
-	for _, u := range []struct {
-		size time.Duration
-		name string
-	}{{24 * time.Hour, "d"}, {time.Hour, "h"}, {time.Minute, "min"}} {
-		if n := d / u.size; n > 0 {
-			parts = append(parts, fmt.Sprintf("%d %s", n, u.name))
-			d -= n * u.size
-		}
-	}
-	return strings.Join(parts, " ")
-}
-
-// Spoken formats a duration for people, such as "1 h 30 min".
-func Spoken(d time.Duration) string { return spoken(d) }

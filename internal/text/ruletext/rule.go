@@ -11,6 +11,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/slack/render"
+	"countersign/internal/text/duration"
 	"countersign/internal/text/plural"
 	"countersign/policy"
 )
@@ -62,7 +63,7 @@ func DescribeRun(r policy.Run) Rule {
 	if len(r.Covers) > 0 {
 		covers.Text = "Up to " + plural.Count(r.MaxCalls, "call", "calls") + " under the rule " + either(r.Covers) + ", sent without further approval."
 	}
-	out.Facts = append([]Fact{covers, {Label: "Lasts", Text: "Up to " + render.Spoken(r.MaxDuration) + " from its start."}}, out.Facts...)
+	out.Facts = append([]Fact{covers, {Label: "Lasts", Text: "Up to " + duration.AllUnits(r.MaxDuration) + " from its start."}}, out.Facts...)
 	return out
 }
 
@@ -116,11 +117,11 @@ var confirmations = map[approvals.Confirm]string{
 func (r *Rule) addDeciding(p policy.Rule) {
 	switch expiresIn, executeWithin := p.OwnTimes(); {
 	case expiresIn > 0 && executeWithin > 0:
-		r.add("Time", "Open for "+render.Spoken(expiresIn)+", then must be sent within "+render.Spoken(executeWithin)+".")
+		r.add("Time", "Open for "+duration.AllUnits(expiresIn)+", then must be sent within "+duration.AllUnits(executeWithin)+".")
 	case expiresIn > 0:
-		r.add("Time", "Open for "+render.Spoken(expiresIn)+".")
+		r.add("Time", "Open for "+duration.AllUnits(expiresIn)+".")
 	case executeWithin > 0:
-		r.add("Time", "Must be sent within "+render.Spoken(executeWithin)+" of its approval.")
+		r.add("Time", "Must be sent within "+duration.AllUnits(executeWithin)+" of its approval.")
 	}
 	r.add("Confirmation", confirmations[p.Confirm])
 	r.add("Votes", words(p.Distinct == approvals.DistinctStage, "One person may approve several stages."))
@@ -130,7 +131,7 @@ func (r *Rule) addDeciding(p policy.Rule) {
 	}
 	if g := p.Grants; g != nil {
 		r.add("Standing approvals", "Approvers may also approve up to "+plural.Count(g.MaxCalls, "similar call", "similar calls")+
-			" for "+render.Spoken(g.MaxDuration)+"."+words(g.Same != nil, " The same: "+strings.Join(g.Same, ", ")+".")+
+			" for "+duration.AllUnits(g.MaxDuration)+"."+words(g.Same != nil, " The same: "+strings.Join(g.Same, ", ")+".")+
 			words(g.AtMost != nil, " No higher: "+strings.Join(g.AtMost, ", ")+".")+
 			" May differ: "+words(g.MayDiffer != nil, strings.Join(g.MayDiffer, ", ")+" and ")+"any other value.")
 	}
@@ -184,11 +185,11 @@ func stage(s approvals.Stage) string {
 		words(s.Channel != "", " Posted in "+s.Channel+".") + words(s.Fallback != "", " Falls back to "+s.Fallback+".") +
 		words(s.Direct, " Sent by direct message.") + words(s.Email, " Sent by e-mail.")
 	if s.RemindEvery > 0 {
-		text += " Reminds every " + render.Spoken(s.RemindEvery) + words(s.RemindBackoff > 1, fmt.Sprintf(", %d times as long each time", s.RemindBackoff)) +
-			words(s.RemindMax > 0, ", up to "+render.Spoken(s.RemindMax)) + "."
+		text += " Reminds every " + duration.AllUnits(s.RemindEvery) + words(s.RemindBackoff > 1, fmt.Sprintf(", %d times as long each time", s.RemindBackoff)) +
+			words(s.RemindMax > 0, ", up to "+duration.AllUnits(s.RemindMax)) + "."
 	}
 	for _, t := range s.Escalate {
-		text += " After " + render.Spoken(t.After) + words(t.OffHours, ", also outside working hours") + ": " + either(t.To) + need(t.Need) +
+		text += " After " + duration.AllUnits(t.After) + words(t.OffHours, ", also outside working hours") + ": " + either(t.To) + need(t.Need) +
 			cmp.Or(words(t.Mode == approvals.ModeReplace, " instead."), " as well.")
 	}
 	return text

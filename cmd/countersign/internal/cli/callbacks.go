@@ -8,6 +8,7 @@ import (
 
 	"countersign/client"
 	"countersign/cmd/countersign/internal/term"
+	"countersign/internal/text/duration"
 	"countersign/internal/text/plural"
 )
 
@@ -301,7 +302,7 @@ func (c callbacksDeliveriesCmd) Run(env environment) error {
 			}
 		}
 		rows = append(rows, []string{
-			term.Line(d.ID), term.Line(d.State), fmt.Sprint(d.Attempts), age(env.now().Sub(d.CreatedAt)), term.Line(d.Type), term.Line(d.TicketID), term.Truncate(d.URL, 60),
+			term.Line(d.ID), term.Line(d.State), fmt.Sprint(d.Attempts), duration.OneUnit(env.now().Sub(d.CreatedAt)), term.Line(d.Type), term.Line(d.TicketID), term.Truncate(d.URL, 60),
 		})
 	}
 	if c.JSON {

@@ -12,6 +12,7 @@ import (
 	"countersign/audit"
 	"countersign/client"
 	"countersign/cmd/countersign/internal/term"
+	"countersign/internal/text/duration"
 	"countersign/internal/text/plural"
 )
 
@@ -107,10 +108,10 @@ func (f similarFlags) scope(t client.Ticket) (calls int, text string, err error)
 	}
 	longest := time.Duration(offer.MaxDurationSeconds) * time.Second
 	if calls = cmp.Or(f.SimilarCalls, offer.MaxCalls); f.Similar > longest || calls > offer.MaxCalls {
-		return 0, "", fmt.Errorf("this ticket offers a standing approval for at most %s and %s", formatDuration(longest), plural.Count(offer.MaxCalls, "call", "calls"))
+		return 0, "", fmt.Errorf("this ticket offers a standing approval for at most %s and %s", duration.AsConfigured(longest), plural.Count(offer.MaxCalls, "call", "calls"))
 	}
 	return calls, fmt.Sprintf("up to %s from %s to %s under rule %s, with %s, for %s", plural.Count(calls, "more call", "more calls"),
-		term.Line(t.Caller), term.Line(t.Upstream), term.Line(t.Rule), formatPinned(offer.Same), formatDuration(f.Similar)), nil
+		term.Line(t.Caller), term.Line(t.Upstream), term.Line(t.Rule), formatPinned(offer.Same), duration.AsConfigured(f.Similar)), nil
 }
 
 func formatPinned(pinned []client.PinnedValue) string {

@@ -2,9 +2,7 @@ package cli
 
 import (
 	"cmp"
-	"fmt"
 	"strings"
-	"time"
 
 	"countersign/approvals"
 	"countersign/cmd/countersign/internal/service"
@@ -66,21 +64,6 @@ func loadPolicy(env environment, path string, strict strictFlag) (*policy.Config
 // stdoutStyle turns colours on if stdout is a terminal.
 func stdoutStyle(env environment) term.Style {
 	return styleFor(env, env.stdout)
-}
-
-// formatDuration formats a duration as it is written in the configuration.
-func formatDuration(d time.Duration) string {
-	const day = 24 * time.Hour
-	if d >= day && d%day == 0 {
-		return fmt.Sprintf("%dd", d/day)
-	}
-	text := d.String()
-	for _, zero := range []string{"m0s", "h0m"} {
-		if strings.HasSuffix(text, zero) {
-			text = text[:len(text)-2]
-		}
-	}
-	return text
 }
 
 // ruleName returns name, or "no rule" if it is empty.

@@ -9,6 +9,7 @@ import (
 	"countersign/approvals"
 	"countersign/cmd/countersign/internal/term"
 	"countersign/internal/mcp/toolcall"
+	"countersign/internal/text/duration"
 	"countersign/internal/text/plural"
 	"countersign/policy"
 )
@@ -160,7 +161,7 @@ func (x explanation) terms() []string {
 	if p.Action != approvals.ActionApprove {
 		return nil
 	}
-	out := []string{"Approvers have " + formatDuration(p.ExpiresIn) + " to decide; once approved, the call is sent within " + formatDuration(p.ExecuteWithin) + "."}
+	out := []string{"Approvers have " + duration.AsConfigured(p.ExpiresIn) + " to decide; once approved, the call is sent within " + duration.AsConfigured(p.ExecuteWithin) + "."}
 	if p.Stages[len(p.Stages)-1].Round < 0 {
 		out = append(out, "One person can count in the stages of each rule, as that rule says.")
 	} else if len(p.Stages) > 1 || len(p.Stages[0].Need) > 1 {
@@ -237,7 +238,7 @@ func stageTerms(s approvals.Stage, e policy.StageExplanation) []string {
 		out = append(out, "asked by direct message")
 	}
 	if s.RemindEvery > 0 {
-		out = append(out, "reminded every "+formatDuration(s.RemindEvery)+backoff(s))
+		out = append(out, "reminded every "+duration.AsConfigured(s.RemindEvery)+backoff(s))
 	}
 	if len(s.Hours) > 0 {
 		out = append(out, "reminders and escalations wait for working hours")
@@ -251,13 +252,13 @@ func backoff(s approvals.Stage) string {
 	}
 	out := fmt.Sprintf(", each wait %d times the one before", s.RemindBackoff)
 	if s.RemindMax > 0 {
-		out += ", up to " + formatDuration(s.RemindMax)
+		out += ", up to " + duration.AsConfigured(s.RemindMax)
 	}
 	return out
 }
 
 func describeTier(t approvals.Tier) string {
-	after := "after " + formatDuration(t.After)
+	after := "after " + duration.AsConfigured(t.After)
 	if t.OffHours {
 		after += ", even outside working hours"
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"countersign/cmd/countersign/internal/term"
+	"countersign/internal/text/duration"
 	"countersign/internal/text/plural"
 )
 
@@ -32,7 +33,7 @@ func (x explanation) grantOffer() []string {
 		pinned = append(pinned, term.Line(p.String()))
 	}
 	return []string{fmt.Sprintf("Approvers may also approve up to %s for %s, with %s. An active standing approval with that scope covers this call.",
-		plural.Count(offer.MaxCalls, "similar call", "similar calls"), formatDuration(offer.MaxDuration), cmp.Or(strings.Join(pinned, " and "), "any values"))}
+		plural.Count(offer.MaxCalls, "similar call", "similar calls"), duration.AsConfigured(offer.MaxDuration), cmp.Or(strings.Join(pinned, " and "), "any values"))}
 }
 
 // grants estimates what standing approvals would save.

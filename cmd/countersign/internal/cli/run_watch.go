@@ -10,6 +10,7 @@ import (
 	"countersign/approvals"
 	"countersign/client"
 	"countersign/internal/concurrency/sleep"
+	"countersign/internal/text/duration"
 	"countersign/internal/text/plural"
 )
 
@@ -62,7 +63,7 @@ func (g *gatedCommand) watchTimeLimit(ctx context.Context, started *client.Start
 	cleanUp := min(limit/cleanUpDivisor, maxCleanUp)
 	sleep.For(ctx, timeLeft(limit, now.Sub(g.askedAt), run.EndsAt.Sub(now))-cleanUp)
 	if ctx.Err() == nil {
-		g.terminate(fmt.Sprintf("the run reaches its limit of %s (max_duration) in %s", formatDuration(limit), cleanUp.Round(time.Second/10)), true)
+		g.terminate(fmt.Sprintf("the run reaches its limit of %s (max_duration) in %s", duration.AsConfigured(limit), cleanUp.Round(time.Second/10)), true)
 	}
 }
 
@@ -84,7 +85,7 @@ func cutShort(t client.Ticket) string {
 	case approvals.RunStopped:
 		return withReason("the run was stopped by "+cmp.Or(r.StoppedBy, "its caller"), r.Reason)
 	case approvals.RunTimeLimit:
-		return "the run reached its limit of " + formatDuration(time.Duration(r.MaxDurationSeconds)*time.Second) + " (max_duration)"
+		return "the run reached its limit of " + duration.AsConfigured(time.Duration(r.MaxDurationSeconds)*time.Second) + " (max_duration)"
 	case approvals.RunCallLimit:
 		return "the run reached its limit of " + plural.Count(r.MaxCalls, "call", "calls") + " (max_calls)"
 	case approvals.RunInvalid:

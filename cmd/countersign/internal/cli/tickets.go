@@ -14,6 +14,7 @@ import (
 	"countersign/client"
 	"countersign/cmd/countersign/internal/term"
 	"countersign/internal/account"
+	"countersign/internal/text/duration"
 	"countersign/internal/text/plural"
 	"countersign/internal/text/termtext"
 )
@@ -168,7 +169,7 @@ func ticketRow(t client.Ticket, now time.Time) []string {
 		call = cmp.Or(t.Summary.Title, call)
 	}
 	return []string{
-		term.Line(t.ID), term.Line(string(t.State)), age(now.Sub(t.CreatedAt)), term.Truncate(askedBy(t), 48), term.Truncate(call, 60), term.Truncate(t.Justification, 50),
+		term.Line(t.ID), term.Line(string(t.State)), duration.OneUnit(now.Sub(t.CreatedAt)), term.Truncate(askedBy(t), 48), term.Truncate(call, 60), term.Truncate(t.Justification, 50),
 		sendWord(t), term.Truncate(listPeople(t.Requesters, t.Names), 40), term.Truncate(listPeople(t.Approvers, t.Names), 40), term.Truncate(t.Reason, 60),
 	}
 }
@@ -188,19 +189,6 @@ func listPeople(people []string, names map[string]string) string {
 		shown = append(shown, cmp.Or(names[person], person))
 	}
 	return plural.People(shown)
-}
-
-// age formats a duration in its largest unit.
-func age(d time.Duration) string {
-	switch {
-	case d < time.Minute:
-		return fmt.Sprintf("%ds", max(int(d/time.Second), 0))
-	case d < time.Hour:
-		return fmt.Sprintf("%dm", int(d/time.Minute))
-	case d < 48*time.Hour:
-		return fmt.Sprintf("%dh", int(d/time.Hour))
-	}
-	return fmt.Sprintf("%dd", int(d/(24*time.Hour)))
 }
 
 // formatTicket formats all fields of a ticket.
