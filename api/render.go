@@ -8,8 +8,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/account"
+	"countersign/internal/call/describe"
 	"countersign/internal/facts"
-	"countersign/internal/slack/render"
 	"countersign/internal/web/problem"
 	"countersign/internal/web/ticketlist"
 )
@@ -48,7 +48,7 @@ type liveFields struct {
 
 // shownCall renders the call as an approver sees it.
 func shownCall(t approvals.Ticket) *ShownCall {
-	shown := render.Show(t)
+	shown := describe.Show(t)
 	out := &ShownCall{
 		Query: shown.Query, Headers: make([]Header, 0, len(shown.Headers)),
 		Body: shown.Body, BodyBase64: shown.BodyBase64, BodyBytes: len(t.Call.Body), Complete: shown.Complete,

@@ -12,7 +12,9 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/actions"
+	"countersign/internal/actions/checks"
 	"countersign/internal/call/amounts"
+	"countersign/internal/call/describe"
 	"countersign/internal/slack/render"
 )
 
@@ -84,6 +86,10 @@ func (v *visit) splitBatches(ctx context.Context, waiting []approvals.Ticket) (l
 	return lists, rest, nil
 }
 
+// newRow lays out a ticket as Slack's list does. A row is approvable only if the card has room for the whole call, and its
+// proof and its stored evidence are made from Slack's blocks.
+func newRow(s describe.Subject) render.Row { return render.NewRow(render.NewView(s)) }
+
 func (v *visit) batchList(ctx context.Context, outlines []approvals.Ticket) (batchList, error) {
 	amounts.Sort(outlines)
 	list := batchList{Caller: outlines[0].Caller, Rule: outlines[0].Plan.Rule, Count: len(outlines)}
@@ -96,7 +102,7 @@ func (v *visit) batchList(ctx context.Context, outlines []approvals.Ticket) (bat
 	amounts.Sort(tickets)
 	rows := make([]render.Row, len(tickets))
 	for i, t := range tickets {
-		rows[i] = render.NewRow(v.view(t))
+		rows[i] = newRow(v.subject(t))
 	}
 	shared := render.SharedFacts(rows)
 	list.Shared = strings.Join(shared, " · ")
@@ -111,7 +117,7 @@ func (v *visit) batchList(ctx context.Context, outlines []approvals.Ticket) (bat
 		case err != nil:
 			return list, err
 		case h.Settled():
-			notice, row.Approvable = render.HistoryLines(h)[0].Text+". "+notice, false
+			notice, row.Approvable = describe.HistoryLines(h)[0].Text+". "+notice, false
 		}
 		list.Rows = append(list.Rows, batchRow{
 			ID: t.ID, Title: row.Title, Facts: facts, Lines: lines, Notice: notice, Approvable: row.Approvable, Preselected: row.Preselected(),
@@ -160,7 +166,9 @@ func (v *visit) decideBatch() error {
 	refusals, err := actions.InSubmitOrder(tickets, func(t approvals.Ticket) error {
 		row := selected[t.ID]
 		d := approvals.Decision{Verdict: verdict, Comment: v.typed("comment"), Stage: row.stage, Digest: row.digest}
-		return v.approver(t).DecideRow(v.ctx(), v.c.Store, t, d, row.proof, v.view)
+		return v.approver(t).DecideRow(v.ctx(), v.c.Store, t, d, row.proof, v.subject, func(s describe.Subject) checks.Row {
+			return render.ShownRow(newRow(s))
+		})
 	})
 	if err != nil {
 		return err

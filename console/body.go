@@ -3,7 +3,7 @@ package console
 import (
 	"strings"
 
-	"countersign/internal/slack/render"
+	"countersign/internal/call/describe"
 )
 
 // maxTree is the longest body, in bytes, that is laid out as a tree. A tree's HTML is many times the size of the
@@ -13,7 +13,7 @@ const maxTree = 24 << 10
 // node is one line of a JSON body, or a foldable object or array.
 type node struct {
 	// Text is the line, or the opening line of an object or array, such as `"a": {`.
-	Text []render.Piece
+	Text []describe.Piece
 	// Children are the members, and Close is the closing line, such as `},`. Nil: there is nothing to fold.
 	Children []node
 	Close    string
@@ -21,7 +21,7 @@ type node struct {
 
 // treeOf lays out a JSON body for reading. It changes only the white space between values and decodes nothing, so the
 // tree cannot differ from what is sent. It returns nil if the body is too long, or is not an object or array.
-func treeOf(body []render.Piece, size int) []node {
+func treeOf(body []describe.Piece, size int) []node {
 	if size > maxTree {
 		return nil
 	}
@@ -29,7 +29,7 @@ func treeOf(body []render.Piece, size int) []node {
 }
 
 // nodesOf is treeOf for a body of any length.
-func nodesOf(body []render.Piece) []node {
+func nodesOf(body []describe.Piece) []node {
 	l := layout{pieces: body}
 	out, ok := l.lines(0)
 	if !ok || l.more() || len(out) != 1 || out[0].Children == nil {
@@ -40,9 +40,9 @@ func nodesOf(body []render.Piece) []node {
 
 // layout scans a body. A redacted piece counts as one character.
 type layout struct {
-	pieces []render.Piece
+	pieces []describe.Piece
 	at     int // in the first piece
-	text   []render.Piece
+	text   []describe.Piece
 	run    strings.Builder
 }
 
@@ -82,7 +82,7 @@ func (l *layout) next() byte {
 func (l *layout) keep(c byte) {
 	if c == hiddenChar {
 		l.flush()
-		l.text = append(l.text, render.Piece{Hidden: true})
+		l.text = append(l.text, describe.Piece{Hidden: true})
 		return
 	}
 	l.run.WriteByte(c)
@@ -90,12 +90,12 @@ func (l *layout) keep(c byte) {
 
 func (l *layout) flush() {
 	if l.run.Len() > 0 {
-		l.text = append(l.text, render.Piece{Text: l.run.String()})
+		l.text = append(l.text, describe.Piece{Text: l.run.String()})
 		l.run.Reset()
 	}
 }
 
-func (l *layout) line() []render.Piece {
+func (l *layout) line() []describe.Piece {
 	l.flush()
 	out := l.text
 	l.text = nil
@@ -161,7 +161,7 @@ func (l *layout) nest(depth int) (n node, ok bool) {
 		n.Close += string(l.next())
 	}
 	if len(n.Children) == 0 { // nothing to fold
-		n.Text, n.Close = append(n.Text, render.Piece{Text: n.Close}), ""
+		n.Text, n.Close = append(n.Text, describe.Piece{Text: n.Close}), ""
 	}
 	return n, true
 }

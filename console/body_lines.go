@@ -3,7 +3,7 @@ package console
 import (
 	"strings"
 
-	"countersign/internal/slack/render"
+	"countersign/internal/call/describe"
 )
 
 const (
@@ -16,7 +16,7 @@ const (
 // linesOf lays out a JSON body that is too long for a tree. A small object or array takes one line, and a larger one
 // takes a line per member. Only the white space between values changes. It returns nil if the body is not an object or
 // array, exceeds maxLined, or is nested so deeply that indenting would double its size.
-func linesOf(body []render.Piece, size int) []render.Piece {
+func linesOf(body []describe.Piece, size int) []describe.Piece {
 	if size > maxLined {
 		return nil
 	}
@@ -30,7 +30,7 @@ func linesOf(body []render.Piece, size int) []render.Piece {
 
 // lines is the output, and the number of bytes that it may still take.
 type lines struct {
-	out  []render.Piece
+	out  []describe.Piece
 	left int
 }
 
@@ -47,21 +47,21 @@ func (l *lines) all(nodes []node, depth int) {
 		l.add(indent, n.Text)
 		if n.Children != nil {
 			l.all(n.Children, depth+1)
-			l.add(indent, []render.Piece{{Text: n.Close}})
+			l.add(indent, []describe.Piece{{Text: n.Close}})
 		}
 	}
 }
 
 // add writes a line.
-func (l *lines) add(indent string, text []render.Piece) {
-	for _, p := range append(append([]render.Piece{{Text: indent}}, text...), render.Piece{Text: "\n"}) {
+func (l *lines) add(indent string, text []describe.Piece) {
+	for _, p := range append(append([]describe.Piece{{Text: indent}}, text...), describe.Piece{Text: "\n"}) {
 		l.left -= len(p.Text)
 		l.out = append(l.out, p)
 	}
 }
 
 // inOneLine joins a node and its children, if they are short and none of them can be folded.
-func (n node) inOneLine() (out []render.Piece, fits bool) {
+func (n node) inOneLine() (out []describe.Piece, fits bool) {
 	if n.Children == nil {
 		return nil, false
 	}
@@ -71,14 +71,14 @@ func (n node) inOneLine() (out []render.Piece, fits bool) {
 			return nil, false
 		}
 		if i > 0 {
-			out = append(out, render.Piece{Text: " "})
+			out = append(out, describe.Piece{Text: " "})
 		}
 		out = append(out, child.Text...)
 		if len(out) > oneLine {
 			return nil, false
 		}
 	}
-	out = append(out, render.Piece{Text: n.Close})
+	out = append(out, describe.Piece{Text: n.Close})
 	size := 0
 	for _, p := range out {
 		size += len(p.Text)

@@ -8,8 +8,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/call/describe"
 	"countersign/internal/mcp/toolcall"
-	"countersign/internal/slack/render"
 )
 
 // changePage is the form in which a requester edits a call.
@@ -85,9 +85,9 @@ func (v *visit) changeable(t approvals.Ticket) bool {
 }
 
 func (v *visit) showChange(status int, t approvals.Ticket, typed draft, trouble string) error {
-	sheet := render.NewSheet(v.view(t))
+	sheet := v.newSheet(t)
 	page := changePage{
-		ID: t.ID, Method: sheet.Method, Address: strings.TrimSuffix(sheet.Address, render.Spelled(t.Call.Path)),
+		ID: t.ID, Method: sheet.Method, Address: strings.TrimSuffix(sheet.Address, describe.Spelled(t.Call.Path)),
 		draft: typed, HasBody: sheet.BodyBytes > 0, Trouble: trouble,
 	}
 	page.KeepQuery, page.KeepBody = uneditable(t, sheet)

@@ -16,14 +16,14 @@ import (
 	"countersign/audit"
 	"countersign/db"
 	"countersign/internal/call/callcheck"
-	"countersign/internal/slack/render"
+	"countersign/internal/call/describe"
 	"countersign/policy"
 )
 
 // uneditable says why the query and the body cannot be edited: they are partly redacted, or a form would not return them
 // unchanged.
-func uneditable(t approvals.Ticket, s render.Sheet) (query, body string) {
-	hidden := func(p render.Piece) bool { return p.Hidden }
+func uneditable(t approvals.Ticket, s describe.Sheet) (query, body string) {
+	hidden := func(p describe.Piece) bool { return p.Hidden }
 	const unseen = "the rule hides parts of it"
 	if slices.ContainsFunc(s.Query, hidden) {
 		query = unseen
@@ -67,7 +67,7 @@ func (v *visit) changeRequest(t approvals.Ticket, typed draft) (db.SubmitRequest
 	}
 	plan := v.config.PlanAt(caller, v.name, call, v.now, s.NotBefore)
 	plan = v.config.Justify(v.config.WithRedactions(plan, caller, call), s.Justification)
-	if err := checkRedactions(t, plan, render.NewSheet(v.view(t))); err != nil {
+	if err := checkRedactions(t, plan, v.newSheet(t)); err != nil {
 		return db.SubmitRequest{}, err
 	}
 	for _, name := range t.Plan.Excluded {
@@ -96,7 +96,7 @@ func (v *visit) editedCall(t approvals.Ticket, typed draft) (policy.Caller, appr
 			return refuse(approvals.CodeConflict, "the upstream no longer accepts the header "+h.Name)
 		}
 	}
-	keepQuery, keepBody := uneditable(t, render.NewSheet(v.view(t)))
+	keepQuery, keepBody := uneditable(t, v.newSheet(t))
 	if keepQuery == "" {
 		call.Query = strings.TrimPrefix(typed.Query, "?")
 	}
@@ -147,9 +147,9 @@ func notJSON(raw []byte) string {
 }
 
 // checkRedactions refuses an edit whose new rule would reveal what the old rule redacts.
-func checkRedactions(t approvals.Ticket, plan approvals.Plan, s render.Sheet) error {
-	hidden := func(p render.Piece) bool { return p.Hidden }
-	if !slices.ContainsFunc(s.Query, hidden) && !slices.ContainsFunc(s.Body, hidden) && !slices.ContainsFunc(s.Headers, func(h render.SheetHeader) bool { return h.Value.Hidden }) {
+func checkRedactions(t approvals.Ticket, plan approvals.Plan, s describe.Sheet) error {
+	hidden := func(p describe.Piece) bool { return p.Hidden }
+	if !slices.ContainsFunc(s.Query, hidden) && !slices.ContainsFunc(s.Body, hidden) && !slices.ContainsFunc(s.Headers, func(h describe.SheetHeader) bool { return h.Value.Hidden }) {
 		return nil
 	}
 	for _, rule := range t.Plan.Redact {

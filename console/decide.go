@@ -9,7 +9,6 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/actions"
-	"countersign/internal/slack/render"
 )
 
 // user returns the visitor as package actions knows them.
@@ -46,7 +45,7 @@ func (v *visit) decide() error {
 // keepShown stores what the visitor's page showed of the call, and returns its hash. It returns "" if the page would
 // now show something else.
 func (v *visit) keepShown(t approvals.Ticket) (kept string, err error) {
-	_, body, hash, err := v.sheet(t, render.NewSheet(v.view(t)))
+	_, body, hash, err := v.sheet(t, v.newSheet(t))
 	if err != nil || hash != v.r.PostFormValue("rendered") {
 		return "", err
 	}
@@ -55,7 +54,7 @@ func (v *visit) keepShown(t approvals.Ticket) (kept string, err error) {
 
 // unseen returns a refusal if the visitor's page showed the call differently than it would now.
 func (v *visit) unseen(t approvals.Ticket) *approvals.Error {
-	if _, _, hash, err := v.sheet(t, render.NewSheet(v.view(t))); err != nil || hash != v.r.PostFormValue("rendered") {
+	if _, _, hash, err := v.sheet(t, v.newSheet(t)); err != nil || hash != v.r.PostFormValue("rendered") {
 		return &approvals.Error{Code: approvals.CodeDigestMismatch, Message: "the call is displayed differently than when your page " +
 			"loaded; review it again"}
 	}

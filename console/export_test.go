@@ -2,7 +2,7 @@ package console
 
 import (
 	"countersign/approvals"
-	"countersign/internal/slack/render"
+	"countersign/internal/call/describe"
 )
 
 // Route is a row of the table of routes.
@@ -23,7 +23,7 @@ func TimelineText(e approvals.Event) string { return entryOf(e).Text }
 var Sentence = sentence
 
 // TreeText returns the lines of a body's tree. ok is false if it has no tree.
-func TreeText(body []render.Piece, size int) (text string, ok bool) {
+func TreeText(body []describe.Piece, size int) (text string, ok bool) {
 	tree := treeOf(body, size)
 	return flat(tree), tree != nil
 }

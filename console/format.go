@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 
 	"countersign/approvals"
-	"countersign/internal/slack/render"
+	"countersign/internal/call/describe"
 )
 
 // tierWords describes whom an escalation asks.
@@ -24,7 +24,7 @@ func tierWords(t approvals.Tier) string {
 
 // sentence escapes a text, capitalises it and ends it with a full stop.
 func sentence(text string) string {
-	text = render.Spelled(strings.TrimSpace(text))
+	text = describe.Spelled(strings.TrimSpace(text))
 	first, size := utf8.DecodeRuneInString(text)
 	if size == 0 {
 		return ""

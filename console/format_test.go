@@ -10,7 +10,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/console"
-	"countersign/internal/slack/render"
+	"countersign/internal/call/describe"
 )
 
 func TestEveryEventHasTimelineText(t *testing.T) {
@@ -36,7 +36,7 @@ func FuzzLayoutPreservesBody(f *testing.F) {
 		if !json.Valid([]byte(body)) || strings.ContainsAny(body, "\x00\x01") {
 			return
 		}
-		text, ok := console.TreeText([]render.Piece{{Text: body}}, len(body))
+		text, ok := console.TreeText([]describe.Piece{{Text: body}}, len(body))
 		if !ok {
 			return // it is shown unchanged
 		}
@@ -72,7 +72,7 @@ func compact(t *testing.T, s string) string {
 
 func TestLayoutKeepsRedactedPieces(t *testing.T) {
 	t.Parallel()
-	text, ok := console.TreeText([]render.Piece{{Text: `{"a":`}, {Hidden: true}, {Text: `,"b":[`}, {Hidden: true}, {Text: `]}`}}, 40)
+	text, ok := console.TreeText([]describe.Piece{{Text: `{"a":`}, {Hidden: true}, {Text: `,"b":[`}, {Hidden: true}, {Text: `]}`}}, 40)
 	require.True(t, ok)
 	require.Equal(t, "{\n\"a\": █,\n\"b\": [\n█\n]\n}\n", strings.ReplaceAll(text, "\n\n", "\n"))
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"countersign/approvals"
-	"countersign/internal/slack/render"
+	"countersign/internal/call/describe"
 	"countersign/internal/text/duration"
 	"countersign/internal/text/plural"
 )
@@ -18,7 +18,7 @@ type grantChoice struct {
 
 // grantView is a ticket's standing approval as its page shows it.
 type grantView struct {
-	Scope render.GrantScope
+	Scope describe.GrantScope
 	// Choices are what the visitor may approve in advance. Begun means that the earlier approvers all did.
 	Choices []grantChoice
 	Begun   bool
@@ -34,13 +34,13 @@ type grantView struct {
 }
 
 // scopeOf returns what counts as a call similar to a ticket's, or nil if its rule offers no standing approvals.
-func (v *visit) scopeOf(t approvals.Ticket) *render.GrantScope {
+func (v *visit) scopeOf(t approvals.Ticket) *describe.GrantScope {
 	if t.Plan.Grants == nil {
 		return nil
 	}
-	view := v.view(t)
-	view.Pinned, _ = v.config.GrantScope(t)
-	return new(render.NewGrantScope(view))
+	subject := v.subject(t)
+	subject.Pinned, _ = v.config.GrantScope(t)
+	return new(describe.NewGrantScope(subject))
 }
 
 func (v *visit) grantView(t approvals.Ticket) (out grantView, err error) {

@@ -27,7 +27,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/slack/render"
+	"countersign/internal/call/describe"
 )
 
 // newRelyingParty returns the WebAuthn relying party for the public URL's domain. It returns nil if there is no domain, as
@@ -191,7 +191,7 @@ func (v *visit) addPasskey() error {
 	if err != nil {
 		return err
 	}
-	label := cut(strings.TrimSpace(render.Spelled(v.r.PostFormValue("label"))), 100)
+	label := cut(strings.TrimSpace(describe.Spelled(v.r.PostFormValue("label"))), 100)
 	if label == "" {
 		label = "passkey"
 	}

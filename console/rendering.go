@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"countersign/approvals"
-	"countersign/internal/slack/render"
+	"countersign/internal/call/describe"
 )
 
 // renderingPage is a stored rendering of a call: the console's sheet, or the text of a Slack message.
@@ -47,10 +47,10 @@ func (v *visit) showRendering() error {
 		page.Sheet = template.HTML(kept.HTML) //nolint:gosec // the sheet template rendered it, and the store has authenticated it
 		return v.render(http.StatusOK, "rendering", page)
 	}
-	words, err := render.Transcript(raw)
+	words, err := describe.Transcript(raw)
 	if err != nil {
 		return err
 	}
-	page.Words = render.Spelled(strings.Join(words, "\n\n"))
+	page.Words = describe.Spelled(strings.Join(words, "\n\n"))
 	return v.render(http.StatusOK, "rendering", page)
 }

@@ -7,7 +7,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/slack/render"
+	"countersign/internal/call/describe"
+	"countersign/internal/call/display"
 )
 
 // resultPage shows the upstream's response.
@@ -43,12 +44,12 @@ func (v *visit) result() error {
 	}
 	page := resultPage{ID: t.ID, Result: r.ResultSummary, Cut: len(r.Body) > maxShownResult, Binary: !utf8.Valid(r.Body)}
 	for _, h := range r.Headers {
-		page.Headers = append(page.Headers, approvals.Header{Name: render.Spelled(h.Name), Value: render.Data(h.Value)})
+		page.Headers = append(page.Headers, approvals.Header{Name: describe.Spelled(h.Name), Value: describe.Data(h.Value)})
 	}
 	if !page.Binary {
-		page.Body = render.Data(cut(string(r.Body), maxShownResult))
+		page.Body = describe.Data(cut(string(r.Body), maxShownResult))
 		if !page.Cut && json.Valid(r.Body) {
-			page.Tree = treeOf([]render.Piece{{Text: render.Data(render.Letters(string(r.Body)))}}, len(r.Body))
+			page.Tree = treeOf([]describe.Piece{{Text: describe.Data(display.Letters(string(r.Body)))}}, len(r.Body))
 		}
 	}
 	return v.render(http.StatusOK, "result", page)

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/internal/slack/render"
+	"countersign/internal/call/describe"
 )
 
 // runSheet is what approving a run allows. It takes the place of the call on a sheet.
@@ -19,7 +19,7 @@ func runSheetOf(t approvals.Ticket) *runSheet {
 	if t.Plan.Run == nil {
 		return nil
 	}
-	heading, text := render.RunTerms(*t.Plan.Run)
+	heading, text := describe.RunTerms(*t.Plan.Run)
 	return &runSheet{Heading: heading, Text: text, Covers: t.Plan.Run.Covers}
 }
 
@@ -46,9 +46,9 @@ func (v *visit) runView(t approvals.Ticket) (*runView, error) {
 		out.Use = t.Grant.Used
 		return out, nil
 	}
-	out.Count, out.MayStop = render.RunCount(t), t.Running(v.now) && v.config.MayRevoke(v.name, t)
+	out.Count, out.MayStop = describe.RunCount(t), t.Running(v.now) && v.config.MayRevoke(v.name, t)
 	if !t.Running(v.now) {
-		out.Ending = render.RunEnding(t, v.now)
+		out.Ending = describe.RunEnding(t, v.now)
 	}
 	calls, err := v.c.Store.GrantUses(v.ctx(), t.ID)
 	calls = slices.DeleteFunc(calls, func(call approvals.Ticket) bool { return !v.config.Sees(v.name, call) })
@@ -70,7 +70,7 @@ var runEvents = map[approvals.EventType]string{
 // inRun rewords an event of a run, or of a call that a run covers.
 func (m timelineEntry) inRun(t approvals.Ticket, e approvals.Event) timelineEntry {
 	if g := e.Data.Grant; e.Type == approvals.EventApproved && g != nil && g.Run != nil {
-		m.Text = "Covered by the run " + render.Spelled(g.Run.Name)
+		m.Text = "Covered by the run " + describe.Spelled(g.Run.Name)
 	}
 	if covered := t.UsesGrant() && t.Grant.Run != nil; covered && e.Type == approvals.EventGrantEnded {
 		m.Text = "Its run has ended"
@@ -81,7 +81,7 @@ func (m timelineEntry) inRun(t approvals.Ticket, e approvals.Event) timelineEntr
 	}
 	m.Text = text
 	if end := e.Data.GrantEnd; end != nil && end.By == "" {
-		m.Quote = render.Spelled(end.Reason)
+		m.Quote = describe.Spelled(end.Reason)
 	}
 	return m
 }

@@ -16,7 +16,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/slack/render"
+	"countersign/internal/call/describe"
 )
 
 const (
@@ -193,7 +193,7 @@ func (v *visit) address() string {
 // browserOf escapes and shortens a User-Agent.
 func browserOf(agent string) string {
 	const most = 200
-	agent = render.Spelled(strings.Join(strings.Fields(agent), " "))
+	agent = describe.Spelled(strings.Join(strings.Fields(agent), " "))
 	return agent[:min(len(agent), most)]
 }
 
@@ -253,7 +253,7 @@ func (v *visit) csrf() string {
 // refuseForged refuses and audits a forged request.
 func (v *visit) refuseForged(why string) error {
 	if v.name != "" {
-		facts := map[string]string{"session": v.session.ID, "path": v.r.URL.Path, "why": why, "origin": render.Spelled(cut(v.r.Header.Get("Origin"), 200))}
+		facts := map[string]string{"session": v.session.ID, "path": v.r.URL.Path, "why": why, "origin": describe.Spelled(cut(v.r.Header.Get("Origin"), 200))}
 		if err := v.c.Store.NoteServiceEvent(v.ctx(), "person/"+v.name, "request.forged", v.actor(), facts); err != nil {
 			return err
 		}

@@ -5,8 +5,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/call/describe"
 	"countersign/internal/call/display"
-	"countersign/internal/slack/render"
 )
 
 // shortPath is [short] for a path, with its percent escapes decoded.
@@ -28,7 +28,7 @@ func (s *sheetView) describe(t approvals.Ticket) {
 }
 
 // inline escapes a value that stands among other text. It keeps right-to-left words from reordering that text.
-func inline(text string) string { return render.Data(lineBreaks.Replace(text)) }
+func inline(text string) string { return describe.Data(lineBreaks.Replace(text)) }
 
 var lineBreaks = strings.NewReplacer("\n", `\u000a`, "\t", `\u0009`)
 

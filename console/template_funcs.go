@@ -10,7 +10,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/account"
-	"countersign/internal/slack/render"
+	"countersign/internal/call/describe"
 	"countersign/internal/text/duration"
 	"countersign/internal/text/plural"
 	"countersign/internal/text/shorten"
@@ -19,10 +19,10 @@ import (
 // funcs are the functions that templates can call.
 var funcs = template.FuncMap{
 	"asset": assetURL, "clock": clock, "exact": exact, "iso": iso, "grouped": plural.Number, "bytes": inBytes, "bytes64": func(n int) string { return inBytes(int64(n)) }, "state": stateWord, "tone": toneOf,
-	"plural": plural.Count, "spelled": render.Spelled, "short": short, "dict": dict, "initial": initial,
+	"plural": plural.Count, "spelled": describe.Spelled, "short": short, "dict": dict, "initial": initial,
 	"grouped64": func(n int64) string { return plural.Number(int(n)) }, "plural64": func(n int64, one, many string) string { return plural.Count(int(n), one, many) },
 	"noun": noun, "path": shortPath, "pathAndQuery": pathAndQuery, "found": account.Found, "line": inline,
-	"list": func(items ...any) []any { return items }, "budget": render.BudgetLimit, "budgetUnit": func() string { return render.BudgetUnit }, "span": duration.TwoUnits, "share": share, "slowest": slowest, "tones": toneWord, "differ": db.Differ, "browser": browserName, "within": within, "tier": tierWords, "spaced": func(code string) string { return strings.ReplaceAll(code, "_", " ") }, "sentence": sentence,
+	"list": func(items ...any) []any { return items }, "budget": describe.BudgetLimit, "budgetUnit": func() string { return describe.BudgetUnit }, "span": duration.TwoUnits, "share": share, "slowest": slowest, "tones": toneWord, "differ": db.Differ, "browser": browserName, "within": within, "tier": tierWords, "spaced": func(code string) string { return strings.ReplaceAll(code, "_", " ") }, "sentence": sentence,
 }
 
 // clock formats a time to the minute. The page's script replaces it with a relative time.
@@ -50,7 +50,7 @@ func noun(n int64, one, many string) string {
 
 // short escapes a text, joins its lines and cuts it to a number of characters.
 func short(most int, text string) string {
-	return shorten.Runes(strings.Join(strings.Fields(render.Spelled(text)), " "), most)
+	return shorten.Runes(strings.Join(strings.Fields(describe.Spelled(text)), " "), most)
 }
 
 func initial(name string) string { return strings.ToUpper(string([]rune(cmp.Or(name, "?"))[:1])) }

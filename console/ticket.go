@@ -18,9 +18,10 @@ import (
 	"countersign/db"
 	"countersign/internal/account"
 	"countersign/internal/actions"
+	"countersign/internal/actions/checks"
+	"countersign/internal/call/describe"
 	"countersign/internal/call/display"
 	"countersign/internal/mcp/toolcall"
-	"countersign/internal/slack/render"
 	"countersign/internal/text/plural"
 )
 
@@ -70,7 +71,7 @@ type ticketPage struct {
 	Form       form
 	Grant      grantView
 	Run        *runView
-	History    []render.HistoryLine
+	History    []describe.HistoryLine
 	// Notice and Trouble say that the form just submitted succeeded or failed.
 	Notice, Trouble string
 	// Decided is true if the notice is about a decision. Left then counts the other tickets that wait for the visitor,
@@ -170,7 +171,7 @@ func (v *visit) showTicket(status int, t approvals.Ticket, typed form, notice, t
 	if err != nil {
 		return err
 	}
-	page.History = render.HistoryLines(history)
+	page.History = describe.HistoryLines(history)
 	if err := v.addNext(&page); err != nil {
 		return err
 	}
@@ -194,7 +195,7 @@ func (v *visit) ticketPage(t approvals.Ticket) (page ticketPage, body []byte, er
 	if err != nil {
 		return page, nil, err
 	}
-	sheet, story := render.NewSheet(v.view(t)), v.story(t)
+	sheet, story := v.newSheet(t), v.story(t)
 	page = ticketPage{
 		ID: t.ID, Fingerprint: approvals.Fingerprint(v.c.FingerprintKey, t.Digest), Digest: t.Digest, Rule: t.Plan.Rule, Caller: t.Caller, OnBehalf: t.OnBehalfOf, Upstream: t.Call.Upstream,
 		State: t.State, OnHold: t.OnHold(v.c.Store.Hold()), Version: t.Version, Method: sheet.Method, Path: pathAndQuery(t), Stalled: t.Stalled,
@@ -228,13 +229,21 @@ func (v *visit) ticketPage(t approvals.Ticket) (page ticketPage, body []byte, er
 	return page, body, err
 }
 
-// view returns what the call is laid out from, as for a card in Slack.
-func (v *visit) view(t approvals.Ticket) render.View { return v.user().View(t, t.Stage, v.now) }
+// subject returns what the call is laid out from, as for a card in Slack.
+func (v *visit) subject(t approvals.Ticket) describe.Subject {
+	return v.user().Subject(t, t.Stage, v.now)
+}
+
+// newSheet lays out a ticket's call for the visitor.
+func (v *visit) newSheet(t approvals.Ticket) describe.Sheet {
+	subject := v.subject(t)
+	return describe.NewSheet(subject, checks.Obstacle(subject))
+}
 
 // sheetView is the view model of a call's sheet. It must not depend on the approver or the time, because its hash
 // identifies what was shown.
 type sheetView struct {
-	render.Sheet
+	describe.Sheet
 	Tree        []node
 	Fingerprint string
 	// Summary, Decoded (the path and query) and Form are not escaped yet; see [sheetView.describe].
@@ -246,7 +255,7 @@ type sheetView struct {
 	// Preview is nil if the ticket has none or the visitor may not see it.
 	Preview *previewView
 	// Similar is the scope of the standing approvals that the rule offers, or nil.
-	Similar *render.GrantScope
+	Similar *describe.GrantScope
 	// Run is nil unless the ticket is a run.
 	Run *runSheet
 	// Folded is true if only the beginning of the body is shown, and Lined if the body is laid out in lines.
@@ -274,7 +283,7 @@ func (s *sheetView) layOutBody(t approvals.Ticket) {
 
 // sheet renders the part of the page that shows the call. It also returns the bytes that are stored as evidence, and
 // their hash.
-func (v *visit) sheet(t approvals.Ticket, s render.Sheet) (part template.HTML, body []byte, hash string, err error) {
+func (v *visit) sheet(t approvals.Ticket, s describe.Sheet) (part template.HTML, body []byte, hash string, err error) {
 	model := sheetView{Sheet: s, Fingerprint: approvals.Fingerprint(v.c.FingerprintKey, t.Digest), Similar: v.scopeOf(t)}
 	model.Done, model.Shredded = t.Done(), !t.ShreddedAt.IsZero()
 	model.References = t.Plan.References
@@ -298,7 +307,7 @@ const (
 	firstShown  = 4 << 10
 )
 
-func isLong(s render.Sheet) bool {
+func isLong(s describe.Sheet) bool {
 	n := 0
 	for _, p := range s.Body {
 		n += len(p.Text)
@@ -307,12 +316,12 @@ func isLong(s render.Sheet) bool {
 }
 
 // foldedSheet renders a sheet with only the beginning of the body.
-func (v *visit) foldedSheet(t approvals.Ticket, s render.Sheet) (template.HTML, error) {
+func (v *visit) foldedSheet(t approvals.Ticket, s describe.Sheet) (template.HTML, error) {
 	model := sheetView{Sheet: s, Folded: true, Done: t.Done(), References: t.Plan.References}
 	model.layOutBody(t)
 	model.describe(v.withPreview(t))
 	s = model.Sheet
-	var short []render.Piece
+	var short []describe.Piece
 	for left := firstShown; left > 0 && len(s.Body) > 0; s.Body = s.Body[1:] {
 		p := s.Body[0]
 		p.Text = cut(p.Text, left)
@@ -369,14 +378,14 @@ func (v *visit) people(t approvals.Ticket) (out []eligible) {
 }
 
 // form finds the actions that the visitor may take. It tries each verdict without committing it.
-func (v *visit) form(t approvals.Ticket, story account.Account, s render.Sheet) form {
+func (v *visit) form(t approvals.Ticket, story account.Account, s describe.Sheet) form {
 	try := func(verdict approvals.Verdict) error {
 		_, err := v.user().Decide(actions.Vote{Decision: approvals.Decision{Verdict: verdict, Stage: t.Stage, Digest: t.Digest, Comment: "-"}})(t, v.now)
 		return err
 	}
 	f := form{
 		Stage: t.Stage + 1, Obstacle: s.Obstacle, Code: v.config.Confirm(t) == approvals.ConfirmCode,
-		NeedApprove: render.CommentRequired(t, t.Stage, approvals.Approve), NeedDeny: render.CommentRequired(t, t.Stage, approvals.Deny),
+		NeedApprove: checks.CommentRequired(t, t.Stage, approvals.Approve), NeedDeny: checks.CommentRequired(t, t.Stage, approvals.Deny),
 		Answer: t.State == approvals.NeedsInfo && t.MayAnswer(v.name, v.dir()),
 		Cancel: !t.Done() && v.offersCancel(t),
 		Change: v.changeable(t),
@@ -424,13 +433,13 @@ func (v *visit) consequence(t approvals.Ticket, stage account.Stage) string {
 	case left > 0:
 		return plural.Count(left, "more approval is", "more approvals are") + " needed after yours."
 	case t.Stage+1 < len(t.Plan.Stages):
-		return "Your approval completes this stage. The next stage is “" + render.Spelled(t.Plan.Stages[t.Stage+1].Name) + "”."
+		return "Your approval completes this stage. The next stage is “" + describe.Spelled(t.Plan.Stages[t.Stage+1].Name) + "”."
 	case t.Plan.Run != nil:
 		return "The command starts as soon as you approve."
 	case v.now.Before(t.NotBefore):
 		return "Yours is the last approval. The call is sent on " + clock(t.NotBefore) + "."
 	case t.SentOnRepeat():
-		return "Yours is the last approval. " + render.OnRepeat(t.Call)
+		return "Yours is the last approval. " + describe.OnRepeat(t.Call)
 	}
 	return "The call is sent as soon as you approve."
 }

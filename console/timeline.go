@@ -9,7 +9,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/account"
-	"countersign/internal/slack/render"
+	"countersign/internal/call/describe"
 	"countersign/internal/text/duration"
 	"countersign/internal/text/plural"
 )
@@ -44,7 +44,7 @@ func (v *visit) timeline(t approvals.Ticket, story account.Account) ([]timelineE
 		}
 		m := entryOf(e.Shown().Named(v.dir())).inRun(t, e)
 		if e.Type == approvals.EventExpired && story.End != nil {
-			m.Quote = render.Spelled(v.dir().WithNames(story.End.Problem.Detail))
+			m.Quote = describe.Spelled(v.dir().WithNames(story.End.Problem.Detail))
 		}
 		if !v.may(auditor) {
 			m.Shown = ""
@@ -52,7 +52,7 @@ func (v *visit) timeline(t approvals.Ticket, story account.Account) ([]timelineE
 		out = append(out, m)
 	}
 	if f := t.Finding; f != nil {
-		out = append(out, timelineEntry{At: f.At, Who: render.Spelled(f.By.Name), Via: f.By.Via, Text: account.Found(*f), Quote: render.Spelled(f.Reason)})
+		out = append(out, timelineEntry{At: f.At, Who: describe.Spelled(f.By.Name), Via: f.By.Via, Text: account.Found(*f), Quote: describe.Spelled(f.Reason)})
 		slices.SortStableFunc(out, func(a, b timelineEntry) int { return a.At.Compare(b.At) })
 	}
 	slices.Reverse(out)
@@ -63,14 +63,14 @@ func (v *visit) timeline(t approvals.Ticket, story account.Account) ([]timelineE
 func entryOf(e approvals.Event) timelineEntry {
 	m := timelineEntry{Seq: e.Seq, At: e.At, Via: e.Actor.Via}
 	if e.Actor.Kind == approvals.ActorPerson || e.Actor.Kind == approvals.ActorCaller || e.Actor.Kind == approvals.ActorStranger {
-		m.Who = render.Spelled(e.Actor.Name)
+		m.Who = describe.Spelled(e.Actor.Name)
 	}
 	d := e.Data
 	switch e.Type {
 	case approvals.EventCreated:
 		m.Text = "submitted the call"
 		if d.Created != nil {
-			m.Text += ", rule " + render.Spelled(d.Created.Plan.Rule)
+			m.Text += ", rule " + describe.Spelled(d.Created.Plan.Rule)
 		}
 	case approvals.EventNotified:
 		m.Text = "Approvers were notified in Slack"
@@ -180,7 +180,7 @@ func entryOf(e approvals.Event) timelineEntry {
 	case approvals.EventRedeliveryRequested:
 		m.Text = "requested the callback again"
 	}
-	m.Quote = render.Spelled(m.Quote)
+	m.Quote = describe.Spelled(m.Quote)
 	return m
 }
 
@@ -267,4 +267,4 @@ func stageNumber(d approvals.Data) int {
 }
 
 // spelledNames joins and escapes up to 12 names.
-func spelledNames(names []string) string { return render.Spelled(plural.Names(names, 12)) }
+func spelledNames(names []string) string { return describe.Spelled(plural.Names(names, 12)) }

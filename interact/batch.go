@@ -12,6 +12,8 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/actions"
+	"countersign/internal/actions/checks"
+	"countersign/internal/call/describe"
 	"countersign/internal/call/repeat"
 	"countersign/internal/slack/inbound"
 	"countersign/internal/slack/render"
@@ -137,7 +139,7 @@ func (p *interaction) listable(t approvals.Ticket) bool {
 
 // checkReason requires a reason for a denial if any of the tickets needs one.
 func (p *interaction) checkReason(tickets []approvals.Ticket) error {
-	required := slices.ContainsFunc(tickets, func(t approvals.Ticket) bool { return render.CommentRequired(t, p.card.Stage, approvals.Deny) })
+	required := slices.ContainsFunc(tickets, func(t approvals.Ticket) bool { return checks.CommentRequired(t, p.card.Stage, approvals.Deny) })
 	if p.action() != render.ActionDenyBatch || !required || strings.TrimSpace(p.Typed()) != "" {
 		return nil
 	}
@@ -150,7 +152,9 @@ func (d *Desk) decideRow(ctx context.Context, p *interaction, t approvals.Ticket
 		return err
 	}
 	decision := p.decision(batchVerdicts[p.action()], strings.TrimSpace(p.Typed()))
-	return d.user(p).DecideRow(ctx, d.store, t, decision, proof, func(t approvals.Ticket) render.View { return d.view(p, t) })
+	subject := func(t approvals.Ticket) describe.Subject { return d.subject(p, t) }
+	layOut := func(s describe.Subject) checks.Row { return render.ShownRow(render.NewRow(d.viewOf(p, s))) }
+	return d.user(p).DecideRow(ctx, d.store, t, decision, proof, subject, layOut)
 }
 
 // reportRefusals returns a refusal whose text says which of the selected calls counted.

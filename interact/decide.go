@@ -8,6 +8,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/actions"
+	"countersign/internal/actions/checks"
+	"countersign/internal/call/describe"
 	"countersign/internal/slack/inbound"
 	"countersign/internal/slack/render"
 )
@@ -132,9 +134,9 @@ func (p *interaction) checkLength(t approvals.Ticket, text string) error {
 	case render.ActionStop:
 		what = "reason"
 	case render.ActionDeny:
-		what, required = "reason", render.CommentRequired(t, p.card.Stage, approvals.Deny)
+		what, required = "reason", checks.CommentRequired(t, p.card.Stage, approvals.Deny)
 	case render.ActionApprove:
-		required = render.CommentRequired(t, p.card.Stage, approvals.Approve)
+		required = checks.CommentRequired(t, p.card.Stage, approvals.Approve)
 	}
 	if !required || text != "" {
 		return nil
@@ -273,9 +275,19 @@ func (d *Desk) handleRevoke(ctx context.Context, p *interaction) error {
 
 // view returns the input for rendering the card. It omits answered questions, which do not affect the buttons.
 func (d *Desk) view(p *interaction, t approvals.Ticket) render.View {
-	v := d.user(p).View(t, p.card.Stage, p.now)
+	return d.viewOf(p, d.subject(p, t))
+}
+
+// subject returns what the ticket is described from, for the user and the card's stage.
+func (d *Desk) subject(p *interaction, t approvals.Ticket) describe.Subject {
+	return d.user(p).Subject(t, p.card.Stage, p.now)
+}
+
+// viewOf adds the card's own facts to a subject.
+func (d *Desk) viewOf(p *interaction, s describe.Subject) render.View {
+	v := render.NewView(s)
 	reader, _ := p.dir.BySlack(p.card.SlackUser)
 	v.Handle, v.PublicURL, v.Reader = p.card.Handle, d.c.PublicURL, reader.Name
-	v.Pinned, v.GrantOffer = p.config.GrantScope(t)
+	v.Pinned, v.GrantOffer = p.config.GrantScope(s.Ticket)
 	return v
 }

@@ -10,6 +10,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/actions"
+	"countersign/internal/call/describe"
 	refusals "countersign/internal/slack/refusal"
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
@@ -254,8 +255,10 @@ func (d *Desk) personalHandle(ctx context.Context, v viewer, t approvals.Ticket,
 // listView returns the input for rendering a ticket in a list.
 func (d *Desk) listView(v viewer, t approvals.Ticket, handle string) render.View {
 	stage := max(0, min(t.Stage, len(t.Plan.Stages)-1))
-	return actions.WithDestination(render.View{
-		Ticket: actions.WithPreview(v.config, v.person.Name, t), Directory: v.dir, Now: v.now, Stage: stage, Handle: handle, PublicURL: d.c.PublicURL,
+	view := render.NewView(actions.WithDestination(describe.Subject{
+		Ticket: actions.WithPreview(v.config, v.person.Name, t), Directory: v.dir, Now: v.now, Stage: stage,
 		Fingerprint: approvals.Fingerprint(d.c.FingerprintKey, t.Digest), SetBack: d.store.SetBack(),
-	}, d.store, v.config)
+	}, d.store, v.config))
+	view.Handle, view.PublicURL = handle, d.c.PublicURL
+	return view
 }

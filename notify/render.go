@@ -11,6 +11,7 @@ import (
 	"countersign/db"
 	"countersign/directory"
 	"countersign/internal/actions"
+	"countersign/internal/call/describe"
 	"countersign/internal/slack/render"
 	"countersign/internal/text/ruletext"
 )
@@ -211,12 +212,12 @@ func (p *Planner) event(ctx context.Context, ticketID string, seq int64) (approv
 // view collects what the renderers of package slack need.
 func (p *Planner) view(s snapshot, card db.Card) render.View {
 	config := p.c.Policy()
-	v := render.View{
-		Ticket: s.ticket, Directory: config.Directory(), Now: p.c.Now(),
-		Stage: card.Stage, Handle: card.Handle, PublicURL: p.c.PublicURL,
+	subject := describe.Subject{
+		Ticket: s.ticket, Directory: config.Directory(), Now: p.c.Now(), Stage: card.Stage,
 		Fingerprint: approvals.Fingerprint(p.c.FingerprintKey, s.ticket.Digest), Confirm: config.Confirm(s.ticket), SetBack: p.store.SetBack(),
 	}
-	v = actions.WithDestination(v, p.store, config)
+	v := render.NewView(actions.WithDestination(subject, p.store, config))
+	v.Handle, v.PublicURL = card.Handle, p.c.PublicURL
 	v.Matches = ruletext.Matches(config, s.ticket)
 	v.Pinned, v.GrantOffer = config.GrantScope(s.ticket)
 	reader, _ := v.Directory.BySlack(card.SlackUser)

@@ -6,6 +6,9 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
+	"countersign/internal/actions/checks"
+	"countersign/internal/call/describe"
+	"countersign/internal/call/display"
 	"countersign/internal/slack/render"
 )
 
@@ -37,22 +40,9 @@ const (
 	MaxRows = render.MaxRows
 )
 
-// List renders the dialog that a button of a batch's message opens. first is the view of the batch's first card. rows are
-// the first of the approver's waiting tickets, and it lists as many as fit. Every row that can be decided starts selected.
-func List(first View, action string, rows []Row, waiting int) ModalView {
-	return render.List(first, action, rows, waiting)
-}
-
-// Row is one ticket in a list from which several are decided at once. It shows what the ticket's card would show.
-type Row = render.Row
-
-// NewRow lays out v.Ticket for a list. The result does not depend on the progress of the ticket, so it can be compared
-// with the row that an approver saw.
-func NewRow(v View) Row { return render.NewRow(v) }
-
 // CommentRequired reports whether a verdict on a stage needs a comment. It is false if the stage does not exist.
 func CommentRequired(t approvals.Ticket, stage int, verdict approvals.Verdict) bool {
-	return render.CommentRequired(t, stage, verdict)
+	return checks.CommentRequired(t, stage, verdict)
 }
 
 // Offers reports whether the card has a button or a menu item for action and shows enough for that action. It is false for Approve and
@@ -263,7 +253,7 @@ func RefusalToBypass(code approvals.Code, message string) string {
 // Moved is a former wording of why a call cannot be approved after its upstream was reconfigured.
 //
 // Deprecated: Set [View.Moved] and read [Review.Obstacle] or [Sheet.Obstacle].
-const Moved = render.Moved
+const Moved = "its upstream is configured otherwise than when it was submitted, and the call would be refused: it has to be submitted again"
 
 // OutcomeNotice renders a request's outcome and comments as a direct message to a requester. Redacted values stay
 // hidden.
@@ -308,37 +298,40 @@ func Elsewhere() Message { return render.Elsewhere() }
 
 // Sheet is a whole call and the requester's texts, in parts for a web page to lay out. It is redacted and escaped by
 // the same code as the card.
-type Sheet = render.Sheet
+type Sheet = describe.Sheet
 
 // Piece is a run of text, or a redacted value if Hidden is true.
-type Piece = render.Piece
+type Piece = describe.Piece
 
 // SheetHeader is a header of the call.
-type SheetHeader = render.SheetHeader
+type SheetHeader = describe.SheetHeader
 
 // SheetWords is one of the requester's texts, with a heading.
-type SheetWords = render.SheetWords
+type SheetWords = describe.SheetWords
 
 // NewSheet lays out the call of v.Ticket. It also uses v.BaseURL and v.Moved.
-func NewSheet(v View) Sheet { return render.NewSheet(v) }
+func NewSheet(v View) Sheet {
+	subject := render.SubjectOf(v)
+	return describe.NewSheet(subject, checks.Obstacle(subject))
+}
 
 // Letters decodes the non-ASCII \u escapes in JSON text, such as \u00fc to ü. Python escapes all such characters by
 // default, which makes names unreadable.
-func Letters(text string) string { return render.Letters(text) }
+func Letters(text string) string { return display.Letters(text) }
 
 // Spelled escapes the invisible characters in untrusted text. It keeps line breaks and tabs.
-func Spelled(text string) string { return render.Spelled(text) }
+func Spelled(text string) string { return describe.Spelled(text) }
 
 // Data is [Spelled] for structured text such as JSON. It also prevents bidirectional reordering.
-func Data(text string) string { return render.Data(text) }
+func Data(text string) string { return describe.Data(text) }
 
 // Shown is a whole call with the same redactions as its card, but neither truncated nor escaped. It is for programs
 // that display the call themselves.
-type Shown = render.Shown
+type Shown = describe.Shown
 
 // Show returns a ticket's redacted call. If a redacted value cannot be located, the whole part that may contain it is
 // hidden.
-func Show(t approvals.Ticket) Shown { return render.Show(t) }
+func Show(t approvals.Ticket) Shown { return describe.Show(t) }
 
 // Reminder renders a reminder for a card's thread. number counts from 1. It mentions the pending approvers, because
 // editing a card notifies no one.
@@ -363,7 +356,7 @@ func Stalled(v View, reason string) Message { return render.Stalled(v, reason) }
 func AskedAgain(v View, reason string) Message { return render.AskedAgain(v, reason) }
 
 // Transcript converts the output of [Message.JSON] or [Review.JSON] to plain paragraphs. It omits buttons and inputs.
-func Transcript(raw []byte) ([]string, error) { return render.Transcript(raw) }
+func Transcript(raw []byte) ([]string, error) { return describe.Transcript(raw) }
 
 // View is the input for rendering a message about a ticket.
 type View = render.View

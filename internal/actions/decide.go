@@ -12,8 +12,9 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/actions/checks"
+	"countersign/internal/call/describe"
 	"countersign/internal/slack/refusal"
-	"countersign/internal/slack/render"
 	"countersign/internal/text/ruletext"
 	"countersign/policy"
 )
@@ -41,7 +42,7 @@ func (u User) Decide(v Vote) db.Decide {
 		if !Permitted(err) || v.Verdict == approvals.Deny {
 			return tr, refusal.Explain(err, u.Config, t, v.Decision)
 		}
-		if obstacle := render.Obstacle(WithDestination(render.View{Ticket: t}, u.Status, u.Config)); obstacle != "" {
+		if obstacle := checks.Obstacle(WithDestination(describe.Subject{Ticket: t}, u.Status, u.Config)); obstacle != "" {
 			return t.Refuse(u.Actor, tried, CannotApprove(obstacle), now)
 		}
 		if v.Unseen != nil {
@@ -70,7 +71,7 @@ func Correctable(err error) bool {
 	return code == approvals.CodeInvalid || code == approvals.CodeCommentRequired
 }
 
-// CannotApprove returns the refusal for an obstacle, such as that of [render.Obstacle].
+// CannotApprove returns the refusal for an obstacle, such as that of [checks.Obstacle].
 func CannotApprove(obstacle string) *approvals.Error {
 	return &approvals.Error{Code: approvals.CodeConflict, Message: "this call cannot be approved, because " + obstacle}
 }
@@ -143,19 +144,21 @@ func InSubmitOrder(tickets []approvals.Ticket, decide func(approvals.Ticket) err
 }
 
 // DecideRow decides on one ticket of a batch's list, and stores the row as evidence of what the approver saw. proof is
-// the value of the row's checkbox. view returns what the row is laid out from. Repeating a decision changes nothing.
-func (u User) DecideRow(ctx context.Context, store RowStore, t approvals.Ticket, d approvals.Decision, proof string, view func(approvals.Ticket) render.View) (err error) {
+// the value of the row's checkbox. subject and layOut must be those that made the list. Repeating a decision changes nothing.
+func (u User) DecideRow(ctx context.Context, store RowStore, t approvals.Ticket, d approvals.Decision, proof string,
+	subject func(approvals.Ticket) describe.Subject, layOut func(describe.Subject) checks.Row,
+) (err error) {
 	d.Person, d.Rendered = u.Actor.Name, ""
-	if row := render.NewRow(view(t)); row.Proof() == proof && t.State.Open() {
-		d.Rendered, err = store.KeepRendering(ctx, t.ID, row.Message().JSON())
+	if row := layOut(subject(t)); row.Proof == proof && t.State.Open() {
+		d.Rendered, err = store.KeepRendering(ctx, t.ID, row.Rendering)
 		if err != nil {
 			return err
 		}
 	}
 	_, err = store.Advance(ctx, db.Ref{ID: t.ID}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-		locked := view(t)
+		locked := subject(t)
 		locked.Now, locked.Directory = now, u.Config.Directory()
-		tr, err := render.NewRow(locked).Decide(u.Actor, d, proof)
+		tr, err := checks.DecideRow(locked, layOut(locked), u.Actor, d, proof)
 		repeated := err == nil && tr.Empty()
 		refusedForCertain := err != nil && !u.OnCallUnknown
 		if repeated || refusedForCertain {
@@ -166,10 +169,10 @@ func (u User) DecideRow(ctx context.Context, store RowStore, t approvals.Ticket,
 	return err
 }
 
-// View returns what a ticket is rendered from for this user, at one of its stages.
-func (u User) View(t approvals.Ticket, stage int, now time.Time) render.View {
+// Subject returns what a ticket is described from for this user, at one of its stages.
+func (u User) Subject(t approvals.Ticket, stage int, now time.Time) describe.Subject {
 	c := u.Config
-	return WithDestination(render.View{
+	return WithDestination(describe.Subject{
 		Ticket: WithPreview(c, u.Actor.Name, t), Directory: c.Directory(), Now: now, Stage: stage,
 		Fingerprint: approvals.Fingerprint(u.FingerprintKey, t.Digest), Confirm: c.Confirm(t), SetBack: u.Status.SetBack(),
 		Matches: ruletext.Matches(c, t),

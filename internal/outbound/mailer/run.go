@@ -2,12 +2,12 @@ package mailer
 
 import (
 	"countersign/approvals"
-	"countersign/internal/slack/render"
+	"countersign/internal/call/describe"
 )
 
 // runText leads the notice of a run with what the gate enforces. It leaves out the command, as notices leave out bodies.
 func runText(s approvals.RunScope) string {
-	text := field("Run", s.Name) + field(render.RunTerms(s))
+	text := field("Run", s.Name) + field(describe.RunTerms(s))
 	for _, cover := range s.Covers {
 		text += "  " + oneLine(cover.String(), maxValue) + "\n"
 	}

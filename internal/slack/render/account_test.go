@@ -9,7 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/internal/call/repeat"
 	"countersign/internal/slack/render"
 )
 
@@ -112,14 +111,6 @@ func TestCardSaysHowItDiffersFromTheOneThatItReplaces(t *testing.T) {
 	require.NotContains(t, text, "4200")
 	require.NotContains(t, text, "name")
 	require.Contains(t, cardText(t, render.WithReplaced(current, current.Ticket)), "No visible value differs")
-}
-
-func TestOtherCallsToAPathMatterOnlyIfTheCallSetsState(t *testing.T) {
-	t.Parallel()
-	h := repeat.History{Nearby: []repeat.Past{{ID: ticketID}}}
-	require.Empty(t, render.HistoryLines(h))
-	h.SetsState = true
-	require.Len(t, render.HistoryLines(h), 1)
 }
 
 func TestBrokenGlassIsSaidOnce(t *testing.T) {

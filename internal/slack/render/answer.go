@@ -4,6 +4,7 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
+	"countersign/internal/call/describe"
 )
 
 // MaxAnswer bounds an answer typed into a modal, in characters. Slack's limit is lower than [approvals.MaxAnswer].
@@ -14,7 +15,7 @@ func AnswerModal(v View) slackgo.ModalViewRequest {
 	m := v.modal(CallbackAnswer, "Answer a question", "Send answer", nil,
 		typing(AnswerBlock, "Answer (shown to the approvers and kept in the audit log)", MaxAnswer, true))
 	if q := v.Ticket.Question; q != nil {
-		asked := rich(blockNotes, v.byline("", q.Person, "", " asks: "), quote(shorten(orDash(q.Text), roomThread, lines)))
+		asked := rich(blockNotes, v.byline("", q.Person, "", " asks: "), quote(describe.ShortText(orDash(q.Text), roomThread)))
 		m.Blocks.BlockSet = append(m.Blocks.BlockSet[:1:1], append([]slackgo.Block{asked}, m.Blocks.BlockSet[1:]...)...)
 	}
 	return m
@@ -24,14 +25,14 @@ func AnswerModal(v View) slackgo.ModalViewRequest {
 // open, and shows the answer afterwards.
 func AnswerRequest(v View, q approvals.Question) Message {
 	title := "Question about your request"
-	said := []slackgo.RichTextElement{v.byline("", q.Person, "", " asks: "), quote(shorten(orDash(q.Text), roomThread, lines))}
+	said := []slackgo.RichTextElement{v.byline("", q.Person, "", " asks: "), quote(describe.ShortText(orDash(q.Text), roomThread))}
 	if q.Answer != "" {
 		title = "Question answered"
-		said = append(said, label("Answer: "), quote(shorten(q.Answer, roomThread/2, lines)))
+		said = append(said, label("Answer: "), quote(describe.ShortText(q.Answer, roomThread/2)))
 	}
 	m := Message{Text: v.sentenceOf(title), Blocks: []slackgo.Block{
 		header(v.headlineOf(title)),
-		rich(blockRequest, preformatted(v.line(roomLine))),
+		rich(blockRequest, preformatted(SubjectOf(v).Line(roomLine))),
 		rich(blockNotes, said...),
 		section(blockOutcome, v.answering(q)),
 		contextLine(blockHash, v.footer()),

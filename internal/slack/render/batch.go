@@ -11,6 +11,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/call/amounts"
+	"countersign/internal/call/describe"
 	"countersign/internal/mcp/toolcall"
 	"countersign/internal/text/plural"
 )
@@ -73,7 +74,7 @@ func (b Batch) Message() Message {
 
 // heading begins a message with the count and the totals of sorted tickets, and names the first of them.
 func (b Batch) heading(title string, tickets []approvals.Ticket) Message {
-	title += ": " + plural.Count(len(tickets), "call", "calls") + " from " + shorten(b.First.Ticket.Caller, roomName, oneLine)
+	title += ": " + plural.Count(len(tickets), "call", "calls") + " from " + describe.ShortLine(b.First.Ticket.Caller, roomName)
 	m := Message{Text: entities.Replace(title), Blocks: []slackgo.Block{header(title)}}
 	if sums := totals(tickets); sums != "" {
 		m.Blocks = append(m.Blocks, section(blockSummary, sums))
@@ -97,7 +98,7 @@ func (b Batch) heading(title string, tickets []approvals.Ticket) Message {
 // shortTitle returns the summary's title, or else the method and the path. It is escaped, and is not markup.
 func (v View) shortTitle() string {
 	c := v.Ticket.Call
-	return cmp.Or(v.summaryTitle(roomTitle), shorten(c.Method, 10, asciiLine)+" "+shortPath(c.Path, roomTitlePath))
+	return cmp.Or(v.summaryTitle(roomTitle), describe.ShortASCII(c.Method, 10)+" "+describe.ShortPath(c.Path, roomTitlePath))
 }
 
 // totals returns the totals of the tickets' amounts as mrkdwn, or "" if they name none.

@@ -8,6 +8,8 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
+	"countersign/internal/actions/checks"
+	"countersign/internal/call/describe"
 	"countersign/internal/text/plural"
 )
 
@@ -79,7 +81,7 @@ func newList(first View, action string, rows []Row, waiting int, cleared string)
 	if n < waiting {
 		blocks = append(blocks, section(blockNotes, "Not listed: "+plural.Count(waiting-n, "more call", "more calls")+". Decide these, then open the list again."))
 	}
-	required := verdict == approvals.Deny && slices.ContainsFunc(rows[:n], func(r Row) bool { return CommentRequired(r.view.Ticket, r.view.Stage, verdict) })
+	required := verdict == approvals.Deny && slices.ContainsFunc(rows[:n], func(r Row) bool { return checks.CommentRequired(r.view.Ticket, r.view.Stage, verdict) })
 	return ModalView{
 		Type: slackgo.VTModal, CallbackID: action, PrivateMetadata: pointer{first.carried(first.Handle)}.encode(),
 		Title: plainText(word + " calls"), Submit: plainText(word + " selected"), Close: plainText("Cancel"),
@@ -130,16 +132,16 @@ func (l listLayout) blocks(rows []Row) (out []slackgo.Block, n int) {
 func (l listLayout) row(r Row, i int) []slackgo.Block {
 	v, title := r.view, r.Title
 	line, _ := OwnFacts(r, l.facts)
-	if line != "" && units(title+factSeparator+line) <= maxButtonText {
+	if line != "" && describe.Units(title+factSeparator+line) <= maxButtonText {
 		title, line = title+factSeparator+line, ""
 	}
 	detail, selectable := r.below(line), r.Approvable || l.verdict == approvals.Deny
-	if !selectable || units(title) > maxButtonText {
+	if !selectable || describe.Units(title) > maxButtonText {
 		detail = append([]slackgo.RichTextElement{label(title)}, detail...)
 	}
 	var control slackgo.BlockElement = slackgo.NewButtonBlockElement(ActionView, v.carried(v.Handle), plainText("Open…"))
 	if selectable {
-		if units(title) > maxButtonText {
+		if describe.Units(title) > maxButtonText {
 			title = title[:cutAt(title, len(title), maxButtonText-1)] + "…"
 		}
 		box := slackgo.NewCheckboxGroupsBlockElement(ActionSelect, slackgo.NewOptionBlockObject(v.Handle+"."+r.Proof(), plainText(title), nil))
@@ -154,8 +156,8 @@ func (l listLayout) row(r Row, i int) []slackgo.Block {
 	if r.notice != "" && l.notice == "" {
 		out = append(out, contextLine(fmt.Sprintf("note:%d", i), r.notice))
 	}
-	if newer := v.History.Newer; len(newer) > 0 { // not part of the row's proof, because it changes while the list is open
-		out = append(out, section(fmt.Sprintf("newer:%d", i), v.historyText([]HistoryLine{newerLine(newer[0])})))
+	if len(v.History.Newer) > 0 { // not part of the row's proof, because it changes while the list is open
+		out = append(out, section(fmt.Sprintf("newer:%d", i), v.historyText(describe.HistoryLines(v.History)[:1])))
 	}
 	return out
 }

@@ -8,6 +8,8 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
+	"countersign/internal/actions/checks"
+	"countersign/internal/call/describe"
 	"countersign/internal/mcp/toolcall"
 )
 
@@ -32,22 +34,20 @@ type Row struct {
 // with the row that an approver saw.
 func NewRow(v View) Row {
 	v.Reader = ""
-	v = v.accounted()
+	v = v.withObstacle().accounted()
 	shown, notes := v.face()
-	if short, ok := v.inFields(); shown.complete && ok && short.complete {
+	if short, ok := v.inFields(); shown.Complete && ok && short.Complete {
 		shown = short
 	}
-	stage, _ := v.stage()
 	r := Row{view: v, shown: shown, Title: v.shortTitle()}
-	r.Approvable = v.asking() && shown.complete && !v.wantsReview() && stage.Assurance == approvals.AssuranceNone &&
-		v.warnOfGap() == "" && !v.account().Restored
+	r.Approvable = shown.Complete && v.warnOfGap() == "" && checks.ApprovableInList(SubjectOf(v))
 	r.notice = strings.ReplaceAll(v.notices(shown), "Click Review…", "Open it")
 	for _, f := range v.Ticket.ShownSummary().Fields {
-		r.facts = append(r.facts, shorten(f.Label, roomFieldLabel, oneLine)+": "+orDash(shortenInOrder(f.Value, roomField)))
+		r.facts = append(r.facts, describe.ShortLine(f.Label, roomFieldLabel)+": "+orDash(describe.ShortInOrder(f.Value, roomField)))
 	}
 	r.addCall()
 	r.addContext()
-	if shown.complete { // otherwise the full view is needed anyway, so the row stays short
+	if shown.Complete { // otherwise the full view is needed anyway, so the row stays short
 		preview, _ := v.cardPreview()
 		r.detail = slices.Concat(r.detail, preview, notes)
 	}
@@ -56,26 +56,26 @@ func NewRow(v View) Row {
 
 // addCall adds the fields, the request line and the headers. The upstream's name stands for its base URL.
 func (r *Row) addCall() {
-	v, call := r.view, r.shown.call
+	v, call := r.view, r.shown.Call
 	switch {
-	case !r.shown.complete:
-		call = []string{v.line(roomItem)}
+	case !r.shown.Complete:
+		call = []string{SubjectOf(v).Line(roomItem)}
 	case call == nil:
-		r.detail, r.facts = append(r.detail, preformatted(r.shown.text)), append(r.facts, r.shown.account...)
+		r.detail, r.facts = append(r.detail, preformatted(r.shown.Text)), append(r.facts, r.shown.Account...)
 		return
-	case r.shown.text != "":
-		r.facts = append(r.facts, strings.Split(r.shown.text, "\n")...)
+	case r.shown.Text != "":
+		r.facts = append(r.facts, strings.Split(r.shown.Text, "\n")...)
 	}
 	line := call[0]
-	if base, ok := v.base(); ok && toolcall.Name(v.Ticket.Call) == "" {
+	if base, ok := SubjectOf(v).Base(); ok && toolcall.Name(v.Ticket.Call) == "" {
 		line = strings.Replace(line, " "+base, " ", 1)
 	}
 	if line != r.Title {
 		r.facts = append(r.facts, line)
 	}
-	r.facts = append(append(r.facts, "on "+shorten(v.Ticket.Call.Upstream, roomName, oneLine)), call[1:]...)
-	if r.shown.complete {
-		r.facts = append(r.facts, r.shown.account...)
+	r.facts = append(append(r.facts, "on "+describe.ShortLine(v.Ticket.Call.Upstream, roomName)), call[1:]...)
+	if r.shown.Complete {
+		r.facts = append(r.facts, r.shown.Account...)
 	}
 }
 
@@ -89,17 +89,17 @@ func (r *Row) addContext() {
 		r.facts = append(r.facts, "not sent before "+t.NotBefore.UTC().Format("2006-01-02 15:04 UTC"))
 	}
 	if t.OnBehalfOf != "" {
-		r.facts = append(r.facts, "on behalf of “"+shortenInOrder(r.view.Directory.DisplayName(t.OnBehalfOf), roomOnBehalf)+"”")
+		r.facts = append(r.facts, "on behalf of “"+describe.ShortInOrder(r.view.Directory.DisplayName(t.OnBehalfOf), roomOnBehalf)+"”")
 	}
 	if t.Plan.RequesterProof != nil {
 		r.facts = append(r.facts, "proved by the caller's token")
 	}
-	switch why := shortenInOrder(t.Justification, roomItem); {
+	switch why := describe.ShortInOrder(t.Justification, roomItem); {
 	case why == "":
-	case !r.shown.complete, !strings.Contains(t.Justification, "\n") && units(inOrder(t.Justification, oneLine)) <= roomItem:
+	case !r.shown.Complete, !strings.Contains(t.Justification, "\n") && describe.Units(describe.DataLine(t.Justification)) <= roomItem:
 		r.facts = append(r.facts, "why: “"+why+"”")
 	default:
-		r.detail = append(r.detail, label(whyHeading), quote(shorten(t.Justification, roomJustification, lines)))
+		r.detail = append(r.detail, label(describe.HeadingWhy), quote(describe.ShortText(t.Justification, roomJustification)))
 	}
 }
 
@@ -125,7 +125,7 @@ func SharedFacts(rows []Row) []string {
 // OwnFacts returns the other facts of a row as one line, and the paragraphs that do not fit on a line.
 func OwnFacts(r Row, shared []string) (line string, paragraphs []string) {
 	own := slices.DeleteFunc(slices.Clone(r.facts), func(fact string) bool { return slices.Contains(shared, fact) })
-	paragraphs, _ = Transcript(Message{Blocks: []slackgo.Block{rich(blockRequest, r.detail...)}}.JSON()) // our own JSON always parses
+	paragraphs, _ = describe.Transcript(Message{Blocks: []slackgo.Block{rich(blockRequest, r.detail...)}}.JSON()) // our own JSON always parses
 	return strings.Join(own, factSeparator), paragraphs
 }
 
@@ -154,7 +154,7 @@ func (r Row) Lines() (lines []string, notice string) {
 	if line != "" {
 		lines = append([]string{line}, lines...)
 	}
-	return lines, noticeMarkup.Replace(withoutMarkup(slackgo.MarkdownType, r.notice))
+	return lines, noticeMarkup.Replace(describe.WithoutMarkup(r.notice))
 }
 
 var noticeMarkup = strings.NewReplacer(":warning: ", "", "*", "", "`", "")
@@ -167,25 +167,7 @@ func (r Row) Proof() string {
 	return t.Call.Key.Commit(approvals.CommitButton, []byte(subject))[:32]
 }
 
-// Decide returns the transition for one ticket of a list. r must be laid out from the locked ticket, and proof is the
-// value of the checkbox that the approver selected. Repeating a decision changes nothing, so a list can be retried.
-func (r Row) Decide(actor approvals.Actor, d approvals.Decision, proof string) (approvals.Transition, error) {
-	v := r.view
-	tr, err := v.Ticket.Decide(actor, d, v.Directory, v.Now)
-	why := &approvals.Error{Code: approvals.CodeDigestMismatch}
-	switch {
-	case err != nil && slices.ContainsFunc(v.Ticket.Decisions, func(made approvals.Decision) bool {
-		return made.Person == d.Person && made.Stage == d.Stage && made.Verdict == d.Verdict
-	}):
-		return approvals.Transition{}, nil
-	case err != nil:
-		return tr, err
-	case proof != r.Proof():
-		why.Message = "the request or its display changed after the list was opened"
-	case d.Verdict != approvals.Deny && (d.Verdict != approvals.Approve || !r.Approvable):
-		why.Message = "this request cannot be approved from a list"
-	default:
-		return tr, nil
-	}
-	return v.Ticket.Refuse(actor, string(d.Verdict), why, v.Now)
+// ShownRow returns what a row shows, for the decision on its ticket.
+func ShownRow(r Row) checks.Row {
+	return checks.Row{Proof: r.Proof(), Approvable: r.Approvable, Rendering: r.Message().JSON()}
 }

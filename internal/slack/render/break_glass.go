@@ -7,6 +7,7 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
+	"countersign/internal/call/describe"
 	"countersign/internal/text/plural"
 )
 
@@ -14,9 +15,9 @@ import (
 // broke the glass, the call, the reason and the number of bypassed approvals, and mentions the bypassed approvers.
 func GlassBroken(v View, d approvals.Decision) Message {
 	n := v.missing(d)
-	request := []slackgo.RichTextElement{preformatted(v.line(roomLine))}
+	request := []slackgo.RichTextElement{preformatted(SubjectOf(v).Line(roomLine))}
 	if d.Comment != "" {
-		request = append(request, label("Reason: "), quote(shorten(d.Comment, roomThread, lines)))
+		request = append(request, label("Reason: "), quote(describe.ShortText(d.Comment, roomThread)))
 	}
 	m := Message{
 		Text: v.sentenceOf("Glass broken by "+mrkdwn(v.Directory.DisplayName(d.Person), roomName)) + "; " + bypassed(n),

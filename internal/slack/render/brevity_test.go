@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
+	"countersign/internal/call/describe"
 	"countersign/internal/mcp/toolcall"
 	"countersign/internal/slack/render"
 )
@@ -17,7 +18,7 @@ import (
 // inOrder returns the text of blocks as it is read.
 func inOrder(t *testing.T, blocks []slackgo.Block) string {
 	t.Helper()
-	paragraphs, err := render.Transcript(render.Message{Blocks: blocks}.JSON())
+	paragraphs, err := describe.Transcript(render.Message{Blocks: blocks}.JSON())
 	require.NoError(t, err)
 	return strings.Join(paragraphs, "\n")
 }
@@ -138,10 +139,10 @@ func TestLettersThatImitateLatinAreSpelledOut(t *testing.T) {
 		"cus_\u0430cme": `cus_\u0430cme`, "cus_\u0430\u0441": `cus_\u0430\u0441`, "\u0430\u0440.com": `\u0430\u0440.com`,
 		"g\u03bfod": `g\u03bfod`, "g\u0585od": `g\u0585od`, "\uff41cme": `\uff41cme`, "я\u0430b": `я\u0430b`,
 	} {
-		require.Equal(t, want, render.Spelled(text))
+		require.Equal(t, want, describe.Spelled(text))
 	}
 	for _, text := range []string{"Вера", "МОСКВА", "SMS-сервер", "id_иван", "с Anna и Олей", "5 μm", "Αθήνα", "Müller", `one\nВера`, "ＡＢＣ商事"} {
-		require.Equal(t, text, render.Spelled(text))
+		require.Equal(t, text, describe.Spelled(text))
 	}
 	for _, body := range []string{"{\"to\":\"cus_\u0430cme\"}", `{"to":"cus_\u0430cme"}`} {
 		require.Contains(t, shownRequest(render.Card(pendingView(t, withBody(body)))), `cus_\u0430cme`)

@@ -7,13 +7,10 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
+	"countersign/internal/actions/checks"
+	"countersign/internal/call/describe"
 	"countersign/internal/call/display"
 )
-
-// CommentRequired reports whether a verdict on a stage needs a comment. It is false if the stage does not exist.
-func CommentRequired(t approvals.Ticket, stage int, verdict approvals.Verdict) bool {
-	return stage >= 0 && stage < len(t.Plan.Stages) && t.Plan.Stages[stage].Comment.Demands(verdict)
-}
 
 // Offers reports whether the card has a button or a menu item for action and shows enough for that action. It is false for Approve and
 // Break glass if the card does not show the whole request. Approve then only opens the full view.
@@ -56,7 +53,7 @@ func (v View) buttons(shown exhibit) slackgo.Block {
 	switch shown.obstacle {
 	case "":
 		out = append(append(out, v.approveButton(shown)), v.similarButton()...)
-	case unconfirmed:
+	case checks.Unconfirmed:
 		out, id = append(out, v.approveButton(shown)), BlockUnconfirmed
 	}
 	out = append(out, v.denyButton())
@@ -71,7 +68,7 @@ func (v View) approveButton(shown exhibit) slackgo.BlockElement {
 	if stage, ok := v.stage(); ok && stage.Assurance != approvals.AssuranceNone {
 		return v.signButton()
 	}
-	c, word, review := v.Ticket.Call, "Approve", v.wantsReview() || !shown.complete
+	c, word, review := v.Ticket.Call, "Approve", checks.NeedsFullView(SubjectOf(v)) || !shown.Complete
 	if review {
 		word = "Review"
 	}
@@ -80,8 +77,8 @@ func (v View) approveButton(shown exhibit) slackgo.BlockElement {
 		text += "…"
 	}
 	b := slackgo.NewButtonBlockElement(ActionApprove, v.carried(v.Handle), plainText(text)).WithStyle(slackgo.StylePrimary)
-	b.AccessibilityLabel = shorten(word+" "+cmp.Or(v.Ticket.ShownSummary().Title, verbOf(c)+" "+c.Path+" on "+c.Upstream), 75, oneLine)
-	if review || v.confirm() == approvals.ConfirmNone {
+	b.AccessibilityLabel = describe.ShortLine(word+" "+cmp.Or(v.Ticket.ShownSummary().Title, describe.Verb(c)+" "+c.Path+" on "+c.Upstream), 75)
+	if review || checks.ConfirmMode(v.Confirm) == approvals.ConfirmNone {
 		return b
 	}
 	return b.WithConfirm(slackgo.NewConfirmationBlockObject(plainText("Approve this request?"), plainText(v.confirmation()),
@@ -102,14 +99,14 @@ func (v View) viewButton() slackgo.BlockElement {
 // confirmation is the text of the confirmation dialog. A long target may be cut, because the card shows all of it.
 func (v View) confirmation() string {
 	if v.isRun() {
-		return v.summaryTitle(roomConfirm) + "\nfingerprint " + shorten(v.shownFingerprint(), 64, asciiLine) + "\n" + runConsequence
+		return v.summaryTitle(roomConfirm) + "\nfingerprint " + describe.ShortASCII(v.shownFingerprint(), 64) + "\n" + runConsequence
 	}
 	text := v.summaryTitle(roomConfirm * 2 / 3)
 	if text != "" {
 		text += "\n"
 	}
-	text += shorten(verbOf(v.Ticket.Call), 10, asciiLine) + " " + v.shortTarget(roomConfirm-units(text)) +
-		"\nfingerprint " + shorten(v.shownFingerprint(), 64, asciiLine)
+	text += describe.ShortASCII(describe.Verb(v.Ticket.Call), 10) + " " + v.shortTarget(roomConfirm-describe.Units(text)) +
+		"\nfingerprint " + describe.ShortASCII(v.shownFingerprint(), 64)
 	if v.Now.Before(v.Ticket.NotBefore) {
 		return text + "\nThe call is sent after the last approval, but not before " + v.Ticket.NotBefore.UTC().Format("2006-01-02 15:04 UTC") + "."
 	}
@@ -121,11 +118,11 @@ func (v View) confirmation() string {
 
 // shortTarget returns the address and the query in at most room units. A long address leaves the query half of the room.
 func (v View) shortTarget(room int) string {
-	address, query := v.target(), display.Mask(v.Ticket).QueryText()
+	address, query := SubjectOf(v).Target(), display.Mask(v.Ticket).QueryText()
 	if query != "" {
-		query = shortPath("?"+query, max(room/2, room-units(shortPath(address, room))))
+		query = describe.ShortPath("?"+query, max(room/2, room-describe.Units(describe.ShortPath(address, room))))
 	}
-	return shortPath(address, room-units(query)) + query
+	return describe.ShortPath(address, room-describe.Units(query)) + query
 }
 
 func (v View) denyButton() slackgo.BlockElement {

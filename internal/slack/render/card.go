@@ -10,6 +10,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/account"
+	"countersign/internal/actions/checks"
+	"countersign/internal/call/describe"
 	"countersign/internal/mcp/toolcall"
 	"countersign/internal/text/plural"
 )
@@ -33,9 +35,9 @@ func Card(v View) Message {
 
 // closedRequest shows the call of a ticket that is past this card's stage, and the notes on it. A long body is cut.
 func (v View) closedRequest() []slackgo.Block {
-	v.Moved, v.Unconfirmed = false, false // they only prevent an approval
-	v = v.checked()
-	request := v.line(roomLine)
+	v.Moved, v.Unconfirmed, v.cachedObstacle = false, false, nil // they only prevent an approval
+	v = v.withObstacle()
+	request := SubjectOf(v).Line(roomLine)
 	shown, compact := v.compact()
 	if !compact {
 		shown = v.exhibit(roomLine, maxCardLines)
@@ -44,13 +46,13 @@ func (v View) closedRequest() []slackgo.Block {
 	case shown.obstacle != "" || v.isRun():
 		shown = exhibit{}
 	case !compact:
-		request = shown.text
-	case shown.text != "":
-		request += "\n" + shown.text
+		request = shown.Text
+	case shown.Text != "":
+		request += "\n" + shown.Text
 	}
 	blocks := []slackgo.Block{rich(blockRequest, append(v.summaryFields(), preformatted(request))...)}
-	if !shown.complete && len(shown.account) > 0 {
-		blocks = append(blocks, contextLine(blockCall, strings.Join(shown.account, " · ")))
+	if !shown.Complete && len(shown.Account) > 0 {
+		blocks = append(blocks, contextLine(blockCall, strings.Join(shown.Account, " · ")))
 	}
 	if notes := v.notes(); len(notes) > 0 {
 		blocks = append(blocks, rich(blockNotes, notes...))
@@ -65,7 +67,7 @@ func (v View) withBackground(blocks []slackgo.Block) []slackgo.Block {
 		elements, _ = v.cardPreview()
 	}
 	if why := v.Ticket.Justification; why != "" {
-		elements = append(elements, writing{heading: whyHeading, quoted: true}.elements(shorten(why, roomItem, lines))...)
+		elements = append(elements, textStyle{quoted: true}.elements(describe.HeadingWhy, describe.ShortText(why, roomItem))...)
 	}
 	return addIfFits(blocks, blockPreview, elements)
 }
@@ -93,7 +95,7 @@ func (v View) askingBlocks() []slackgo.Block {
 // face returns the request as the card shows it, and the notes. Room for answers is reserved from the first question on,
 // so the visible part of the request does not depend on whether the answers were loaded.
 func (v View) face() (exhibit, []slackgo.RichTextElement) {
-	v = v.checked().accounted()
+	v = v.withObstacle().accounted()
 	notes, kept := v.notes(), 0
 	if v.Ticket.Questions > 0 {
 		kept = roomAnswers
@@ -106,12 +108,12 @@ func (v View) face() (exhibit, []slackgo.RichTextElement) {
 		shown = v.plainCall(notes, max(kept, 0))
 	}
 	if _, whole := v.words(); !whole {
-		shown.complete = false
+		shown.Complete = false
 	}
 	if _, whole := v.cardPreview(); !whole {
-		shown.complete = false
+		shown.Complete = false
 	}
-	if !shown.complete && shown.obstacle == "" {
+	if !shown.Complete && shown.obstacle == "" {
 		shown.obstacle = NewReview(v).Obstacle()
 	}
 	return shown, notes
@@ -122,7 +124,7 @@ func (v View) face() (exhibit, []slackgo.RichTextElement) {
 func (v View) plainCall(notes []slackgo.RichTextElement, reserved int) exhibit {
 	room := max(roomCard-v.size(v.exhibit(1, 1), notes)-reserved, 1)
 	shown := v.exhibit(room, maxCardLines)
-	if !shown.complete && shown.obstacle == "" {
+	if !shown.Complete && shown.obstacle == "" {
 		shown = v.exhibit(min(room, roomPreview), maxPreviewLines)
 	}
 	return shown
@@ -137,13 +139,13 @@ func (v View) size(shown exhibit, notes []slackgo.RichTextElement) int {
 
 // layOut arranges an open card. What needs attention is in normal type, and what is routine is in small print.
 func (v View) layOut(shown exhibit, notes []slackgo.RichTextElement) []slackgo.Block {
-	request, call := v.summaryFields(), shown.call
+	request, call := v.summaryFields(), shown.Call
 	switch {
-	case shown.text == "":
-	case call != nil && units(shown.text) <= roomInline/2 && !strings.Contains(shown.text, "\n"):
-		request = joinShort(append(request, slackgo.NewRichTextSection(monospace(shown.text))))
+	case shown.Text == "":
+	case call != nil && describe.Units(shown.Text) <= roomInline/2 && !strings.Contains(shown.Text, "\n"):
+		request = joinShort(append(request, slackgo.NewRichTextSection(monospace(shown.Text))))
 	default:
-		request = append(request, preformatted(shown.text))
+		request = append(request, preformatted(shown.Text))
 	}
 	words, _ := v.words()
 	request = joinShort(append(request, words...))
@@ -188,7 +190,7 @@ func Plain(v View) Message {
 	}
 	m := Message{Text: v.sentence(), Blocks: []slackgo.Block{
 		oldSection(blockOutcome, plainText(v.headline())),
-		oldSection(blockRequest, plainText(v.line(roomLine))),
+		oldSection(blockRequest, plainText(SubjectOf(v).Line(roomLine))),
 		oldSection(blockVotes, ours(status)),
 		contextLine(blockHash, v.requestedBy()+" · "+v.footer()),
 	}}
@@ -247,12 +249,12 @@ func (v View) headline() string { return v.headlineOf(v.title()) }
 
 // headlineOf returns the plain-text header: title, and the summary's title or else method, upstream and path.
 func (v View) headlineOf(title string) string {
-	if summary := v.summaryTitle(min(roomTitle, maxHeaderText-units(title+": "))); summary != "" {
+	if summary := v.summaryTitle(min(roomTitle, maxHeaderText-describe.Units(title+": "))); summary != "" {
 		return title + ": " + summary
 	}
 	c := v.Ticket.Call
-	text := title + ": " + shorten(verbOf(c), 10, asciiLine) + " · " + shorten(c.Upstream, 30, oneLine) + " "
-	return text + objectOf(c, min(roomTitlePath, maxHeaderText-units(text)))
+	text := title + ": " + describe.ShortASCII(describe.Verb(c), 10) + " · " + describe.ShortLine(c.Upstream, 30) + " "
+	return text + describe.Object(c, min(roomTitlePath, maxHeaderText-describe.Units(text)))
 }
 
 // sentence is the fallback text for notifications and screen readers.
@@ -263,8 +265,8 @@ func (v View) sentenceOf(title string) string {
 		return fmt.Sprintf("%s: %s, requested by %s", title, entities.Replace(summary), mrkdwn(v.Ticket.Caller, roomName))
 	}
 	c := v.Ticket.Call
-	return fmt.Sprintf("%s: %s %s on %s, requested by %s", title, entities.Replace(shorten(verbOf(c), 10, asciiLine)),
-		entities.Replace(objectOf(c, 200)), mrkdwn(c.Upstream, roomName), mrkdwn(v.Ticket.Caller, roomName))
+	return fmt.Sprintf("%s: %s %s on %s, requested by %s", title, entities.Replace(describe.ShortASCII(describe.Verb(c), 10)),
+		entities.Replace(describe.Object(c, 200)), mrkdwn(c.Upstream, roomName), mrkdwn(v.Ticket.Caller, roomName))
 }
 
 // requestedBy names the caller and the person whom it acts for, and says if it is an agent.
@@ -311,8 +313,8 @@ func (v View) knowsRequester() bool {
 }
 
 // inSmallPrint reports whether [View.requestedBy] already says what a writing says.
-func (v View) inSmallPrint(w writing) bool {
-	return (w.heading == onBehalf || w.heading == onBehalfProved) && v.knowsRequester()
+func (v View) inSmallPrint(w describe.Writing) bool {
+	return (w.Heading == describe.HeadingOnBehalf || w.Heading == describe.HeadingOnBehalfProved) && v.knowsRequester()
 }
 
 // quorum says how many approvals are needed from how many people. It counts those who may still decide and those who
@@ -334,69 +336,57 @@ func (v View) quorum() string {
 	return fmt.Sprintf("needs %d of %s", needed, plural.Count(len(people), "person", "people"))
 }
 
-// writing is a text that the requester sent along with the call.
-type writing struct {
-	heading, text string
+// textStyle is how Slack shows one of the requester's texts.
+type textStyle struct {
 	// room is its size limit on a card, or 0 if only the full view has it.
 	room   int
-	keep   charset
 	quoted bool
 	// code keeps even a short text in a block of its own.
 	code bool
 }
 
-const (
-	whyHeading     = "Why (from the requester): "
-	onBehalf       = "On behalf of (from the requester): "
-	onBehalfProved = "On behalf of (proved by the caller's token): "
-	resultTo       = "The result is sent to: "
-)
-
-// writings returns the requester's non-empty texts.
-func (v View) writings() []writing {
-	t := v.Ticket
-	all := append(v.runWritings(), writing{whyHeading, t.Justification, roomJustification, lines, true, false})
-	behalf := writing{onBehalf, v.Directory.DisplayName(t.OnBehalfOf), roomOnBehalf, oneLine, true, false}
-	if t.Plan.RequesterProof != nil {
-		behalf.heading = onBehalfProved
-	}
-	all = append(all, behalf)
-	if t.Callback != nil {
-		all = append(all, writing{resultTo, t.Callback.URL, 0, asciiLine, false, false})
-	}
-	return slices.DeleteFunc(all, func(w writing) bool { return w.text == "" })
+// textStyles holds the style of each of the requester's texts, by its heading.
+var textStyles = map[string]textStyle{
+	describe.HeadingWhy:            {room: roomJustification, quoted: true},
+	describe.HeadingOnBehalf:       {room: roomOnBehalf, quoted: true},
+	describe.HeadingOnBehalfProved: {room: roomOnBehalf, quoted: true},
+	describe.HeadingResultTo:       {},
+	describe.HeadingCommand:        {room: roomCommand, code: true},
+	describe.HeadingFiles:          {room: roomFiles, code: true},
+	describe.HeadingAttached:       {code: true},
 }
 
 // words renders the requester's texts for a card. whole is false if any was cut.
 func (v View) words() (out []slackgo.RichTextElement, whole bool) {
 	whole = true
-	for _, w := range v.writings() {
-		if w.heading == resultTo || v.inSmallPrint(w) {
+	for _, w := range SubjectOf(v).Writings() {
+		if w.Heading == describe.HeadingResultTo || v.inSmallPrint(w) {
 			continue
 		}
-		s := screen{room: w.room}
-		if s.write(w.text, w.keep); s.full {
+		style := textStyles[w.Heading]
+		text, fits := w.Within(style.room)
+		if !fits {
 			whole = false
-			s.out.WriteString("… (cut)")
+			text += "… (cut)"
 		}
-		if w.room == 0 {
-			out = append(out, slackgo.NewRichTextSection(bold(w.heading), literal("in the full view")))
+		if style.room == 0 {
+			out = append(out, slackgo.NewRichTextSection(bold(w.Heading), literal("in the full view")))
 			continue
 		}
-		out = append(out, w.elements(s.out.String())...)
+		out = append(out, style.elements(w.Heading, text)...)
 	}
 	return out, whole
 }
 
 // elements puts an escaped text beside its heading if it is short, and otherwise below it.
-func (w writing) elements(text string) []slackgo.RichTextElement {
+func (s textStyle) elements(heading, text string) []slackgo.RichTextElement {
 	switch {
-	case !w.code && units(text) <= roomInline && !strings.Contains(text, "\n"):
-		return []slackgo.RichTextElement{slackgo.NewRichTextSection(bold(w.heading), literal(text))}
-	case w.quoted:
-		return []slackgo.RichTextElement{label(w.heading), quote(text)}
+	case !s.code && describe.Units(text) <= roomInline && !strings.Contains(text, "\n"):
+		return []slackgo.RichTextElement{slackgo.NewRichTextSection(bold(heading), literal(text))}
+	case s.quoted:
+		return []slackgo.RichTextElement{label(heading), quote(text)}
 	}
-	return []slackgo.RichTextElement{label(w.heading), preformatted(text)}
+	return []slackgo.RichTextElement{label(heading), preformatted(text)}
 }
 
 // earlierStages returns a line that says who approved the stages before this one, or "".
@@ -411,7 +401,7 @@ func (v View) earlierStages() string {
 	}
 	text := strings.Join(stages, " ")
 	switch {
-	case units(text) <= roomList:
+	case describe.Units(text) <= roomList:
 	case v.earlierStageUnmet():
 		text = "An earlier stage has lost an approval, and needs approval again after the last stage."
 	default:
@@ -486,7 +476,7 @@ func (v View) notices(shown exhibit) string {
 	if v.account().Restored {
 		text += v.unsent() + " "
 	}
-	if shown.obstacle == unconfirmed {
+	if shown.obstacle == checks.Unconfirmed {
 		return text + "*The upstream's configuration is changing*, so this card cannot show where the call goes. " +
 			"It is updated in a moment. To try again now, click Review…"
 	}
@@ -494,7 +484,7 @@ func (v View) notices(shown exhibit) string {
 		return text + "*This request cannot be approved from here:* " + shown.obstacle + ". You can deny it" + v.orPage() + "."
 	}
 	advice := v.reviewing(shown)
-	if CommentRequired(v.Ticket, v.Stage, approvals.Approve) { // that a denial needs a reason is left to its dialog
+	if checks.CommentRequired(v.Ticket, v.Stage, approvals.Approve) { // that a denial needs a reason is left to its dialog
 		advice += v.wanted()
 	}
 	return strings.TrimSpace(text + strings.TrimSpace(advice))
@@ -561,19 +551,19 @@ func (v View) consequence() (text string) {
 // reviewing explains why the request must be approved from the full view, if it must.
 func (v View) reviewing(shown exhibit) (text string) {
 	switch {
-	case !shown.complete:
+	case !shown.Complete:
 		text = " *This request is too long to show here.*"
-		if shown.omitted > 0 {
-			text = " *The summary leaves out " + plural.Count(shown.omitted, "field", "fields") + ".*"
+		if shown.Omitted > 0 {
+			text = " *The summary leaves out " + plural.Count(shown.Omitted, "field", "fields") + ".*"
 		}
 		text += " Click Review… to read all of it and approve."
 		if v.Ticket.Plan.BreakGlass != nil {
 			text += " You must also read it there before you can break the glass."
 		}
-	case v.wantsReview():
+	case checks.NeedsFullView(SubjectOf(v)):
 		text = " Click Review… to read the whole request and approve."
 	}
-	if v.confirm() == approvals.ConfirmCode {
+	if checks.ConfirmMode(v.Confirm) == approvals.ConfirmCode {
 		text += " You will need to type the last four digits of the fingerprint below."
 	}
 	return text
@@ -615,7 +605,7 @@ func (v View) stalled() string {
 
 // wanted says which decisions need a comment.
 func (v View) wanted() string {
-	yes, no := CommentRequired(v.Ticket, v.Stage, approvals.Approve), CommentRequired(v.Ticket, v.Stage, approvals.Deny)
+	yes, no := checks.CommentRequired(v.Ticket, v.Stage, approvals.Approve), checks.CommentRequired(v.Ticket, v.Stage, approvals.Deny)
 	switch {
 	case yes && no:
 		return " Either decision needs a comment."
@@ -630,8 +620,8 @@ func (v View) wanted() string {
 // remarks returns the small print that most cards do not need: what is hidden or spelled out, and the time of a
 // scheduled call. It has the fingerprint if that must be typed, or if the card cannot tell this call from another.
 func (v View) remarks(shown exhibit) (out []string) {
-	parts := shown.account
-	if v.confirm() == approvals.ConfirmCode || !shown.complete {
+	parts := shown.Account
+	if checks.ConfirmMode(v.Confirm) == approvals.ConfirmCode || !shown.Complete {
 		parts = append([]string{"fingerprint " + v.fingerprint()}, parts...)
 	}
 	if len(parts) > 0 {

@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"countersign/internal/call/describe"
 )
 
 // ApproversSince compares an open card with kept, its earlier [Message.JSON]. stale is true if the card would now say
@@ -86,11 +88,10 @@ func NowAwaited(v View, ids []string) Message {
 // LacksAddress reports whether the stored rendering of a card does not show the address that v has. A process with another
 // configuration drew such a card.
 func LacksAddress(v View, kept []byte) bool {
-	if _, known := v.base(); !known {
+	subject := SubjectOf(v)
+	if _, known := subject.Base(); !known {
 		return false
 	}
-	address := callWriter{screen: screen{room: roomItem, ordered: true}, lines: maxCardLines}
-	address.writeURL(v.address())
-	paragraphs, err := Transcript(kept)
-	return err != nil || !strings.Contains(strings.Join(paragraphs, "\n"), address.out.String())
+	paragraphs, err := describe.Transcript(kept)
+	return err != nil || !strings.Contains(strings.Join(paragraphs, "\n"), subject.ReadableAddress(roomItem))
 }

@@ -1,5 +1,6 @@
-// Package render lays out tickets for people: as Block Kit for Slack, and as a [Sheet] or a [Row] for the console. The
-// renderers are pure functions of a [View]. Package slack exports the released names.
+// Package render lays out tickets as Block Kit for Slack. The renderers are pure functions of a [View]. Package describe
+// has the words that all screens share, and package checks says what may be approved. Package slack exports the released
+// names.
 //
 // For approvers there are [Card], [Review] (the paged full view), [Modal], and the thread notes [Reminder],
 // [Escalation], [Asked], [Answered], [Stalled], [AskedAgain] and [GlassBroken]. For requesters there are

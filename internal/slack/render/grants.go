@@ -8,6 +8,7 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
+	"countersign/internal/call/describe"
 	"countersign/internal/text/duration"
 	"countersign/internal/text/plural"
 )
@@ -23,8 +24,6 @@ const (
 	blockGrant      = "grant"
 	blockGrantScope = "grant_scope"
 	onlyThisCall    = "once"
-	// roomPinned is enough for a field's name and its longest value with every character spelled out.
-	roomPinned = 2600
 	// A batch's message lists maxBatchGrants grants, each with roomBatchScope units for its pinned values.
 	maxBatchGrants, roomBatchScope = 10, 150
 )
@@ -132,7 +131,7 @@ func (b Batch) grantBlocks() (out []slackgo.Block) {
 		text := "*Standing approval* " + v.otherLink(g.ID) + " until " + date(g.ExpiresAt) + ": " + grantUsage(g) + "."
 		var scope []string
 		for _, p := range v.Pinned {
-			scope = append(scope, pinInWords(p))
+			scope = append(scope, describe.PinInWords(p))
 		}
 		if scope != nil {
 			text += "\n" + code(strings.Join(scope, " and "), roomBatchScope)
@@ -197,7 +196,7 @@ func GrantUsed(v View, use approvals.Ticket, number int) Message {
 	}
 	return Message{Text: covered.sentenceOf(heading), Blocks: []slackgo.Block{
 		section(blockGrant, text),
-		rich(blockRequest, covered.titled(preformatted(covered.line(roomItem)))...),
+		rich(blockRequest, covered.titled(preformatted(SubjectOf(covered).Line(roomItem)))...),
 	}}
 }
 
@@ -206,4 +205,17 @@ func GrantEnded(v View) Message {
 	text := fmt.Sprintf(":lock: The standing approval covered %s. %s It covers no further calls.",
 		plural.Count(v.Ticket.Grant.Used, "call", "calls"), v.grantEnd())
 	return v.threadMessage(blockGrant, text, "Standing approval ended")
+}
+
+// grantScope renders what counts as a similar call.
+func (v View) grantScope() slackgo.Block {
+	scope := describe.NewGrantScope(SubjectOf(v))
+	line := func(heading, text string) slackgo.RichTextElement {
+		return slackgo.NewRichTextSection(bold(heading), literal(text))
+	}
+	elements := []slackgo.RichTextElement{line("Similar calls: ", scope.Calls)}
+	for i, pin := range scope.Pinned {
+		elements = append(elements, line([]string{"Only if: ", "and: "}[min(i, 1)], pin))
+	}
+	return rich(blockGrantScope, append(elements, line("May differ: ", scope.Free))...)
 }

@@ -8,6 +8,7 @@ import (
 
 	slackgo "github.com/slack-go/slack"
 
+	"countersign/internal/call/describe"
 	"countersign/internal/text/plural"
 )
 
@@ -57,7 +58,7 @@ type HomeItem struct {
 func Home(h HomeTab) slackgo.HomeTabViewRequest {
 	var blocks []slackgo.Block
 	if h.Notice != "" {
-		blocks = append(blocks, newSection("notice", plainText(shorten(h.Notice, 2900, lines))))
+		blocks = append(blocks, newSection("notice", plainText(describe.ShortText(h.Notice, 2900))))
 	}
 	if h.Notice == "" || len(h.Waiting)+len(h.Asked)+len(h.Requests) > 0 {
 		blocks = append(blocks, h.part("w", "Waiting for you", "No requests are waiting for you. Requests that you can approve or deny appear here.", h.Waiting, h.More.Waiting, MaxHomeWaiting)...)
@@ -105,10 +106,10 @@ func (i HomeItem) blocks(id string, now time.Time) []slackgo.Block {
 	facts := newSection(id, ours(v.summary(i.Note)))
 	if ValidHandle(i.Handle) {
 		review := slackgo.NewButtonBlockElement(ActionView, i.Handle, plainText("Review"))
-		review.AccessibilityLabel = shorten("Review "+v.Ticket.Call.Method+" "+v.Ticket.Call.Path, 75, asciiLine)
+		review.AccessibilityLabel = describe.ShortASCII("Review "+v.Ticket.Call.Method+" "+v.Ticket.Call.Path, 75)
 		facts.Accessory = slackgo.NewAccessory(review)
 	}
-	blocks := []slackgo.Block{rich(id+":req", append(v.titled(preformatted(v.line(roomItem))), v.gist()...)...), facts}
+	blocks := []slackgo.Block{rich(id+":req", append(v.titled(preformatted(SubjectOf(v).Line(roomItem))), v.gist()...)...), facts}
 	hasNoCard := v.Ticket.UsesGrant() && v.account().Stoppable
 	mayWithdraw := i.Own && (v.Ticket.State.Open() || v.account().Stoppable)
 	if (hasNoCard || mayWithdraw) && ValidHandle(v.Handle) {
@@ -120,7 +121,7 @@ func (i HomeItem) blocks(id string, now time.Time) []slackgo.Block {
 // gist quotes the start of the justification, because many requests have the same URL.
 func (v View) gist() []slackgo.RichTextElement {
 	first, _, more := strings.Cut(strings.TrimSpace(v.Ticket.Justification), "\n")
-	if first = shorten(strings.TrimSpace(first), roomGist, oneLine); first == "" {
+	if first = describe.ShortLine(strings.TrimSpace(first), roomGist); first == "" {
 		return nil
 	}
 	if more && !strings.HasSuffix(first, "…") {

@@ -5,6 +5,8 @@ import (
 	"fmt"
 
 	slackgo "github.com/slack-go/slack"
+
+	"countersign/internal/call/describe"
 )
 
 // Limits of Block Kit, in characters or items.
@@ -183,7 +185,7 @@ func (l *linter) richText(e slackgo.RichTextElement) {
 		switch in := in.(type) {
 		case *slackgo.RichTextSectionTextElement:
 			l.length("rich text", in.Text, 1, maxAllText)
-			l.text += units(in.Text)
+			l.text += describe.Units(in.Text)
 		case *slackgo.RichTextSectionUserElement:
 			if !personPattern.MatchString(in.UserID) {
 				l.fail("rich text mentions %q, which is no user id", in.UserID)
@@ -271,11 +273,11 @@ func (l *linter) object(what string, t *slackgo.TextBlockObject, limit int) {
 		return
 	}
 	l.length(what, t.Text, 1, limit)
-	l.text += units(t.Text)
+	l.text += describe.Units(t.Text)
 }
 
 func (l *linter) length(what, text string, low, high int) {
-	if n := units(text); n < low || n > high {
+	if n := describe.Units(text); n < low || n > high {
 		l.fail("%s has %d characters, want %d to %d", what, n, low, high)
 	}
 }

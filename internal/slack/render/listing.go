@@ -6,6 +6,7 @@ import (
 
 	slackgo "github.com/slack-go/slack"
 
+	"countersign/internal/call/describe"
 	"countersign/internal/text/plural"
 )
 
@@ -28,7 +29,7 @@ func Single(item HomeItem, now time.Time) Message {
 
 func listing(text string, items []HomeItem, now time.Time) Message {
 	m := Message{Text: mrkdwn(text, 300), Blocks: []slackgo.Block{
-		header(shorten(text, maxHeaderText, oneLine)),
+		header(describe.ShortLine(text, maxHeaderText)),
 	}}
 	if len(items) == 0 {
 		m.Blocks = append(m.Blocks, contextLine("none", "No requests found. Type `/approvals help` for other commands."))

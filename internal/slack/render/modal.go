@@ -6,6 +6,8 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
+	"countersign/internal/actions/checks"
+	"countersign/internal/call/describe"
 	"countersign/internal/text/plural"
 )
 
@@ -37,7 +39,7 @@ func Modal(v View, action string) (slackgo.ModalViewRequest, bool) {
 // DenyModal asks for the reason of a denial. The reason is optional unless the rule requires it.
 func DenyModal(v View) slackgo.ModalViewRequest {
 	return v.modal(CallbackDeny, "Deny request", "Deny", nil, typing(ReasonBlock, "Reason (sent to the requester and kept in the audit log)",
-		MaxReason, CommentRequired(v.Ticket, v.Stage, approvals.Deny)))
+		MaxReason, checks.CommentRequired(v.Ticket, v.Stage, approvals.Deny)))
 }
 
 // AskModal asks an approver for their question to the requester.
@@ -68,7 +70,7 @@ func BreakGlassModal(v View) slackgo.ModalViewRequest {
 // modal renders the request line, the effect of submitting, and one input.
 func (v View) modal(callback, title, submit string, effect, input slackgo.Block) slackgo.ModalViewRequest {
 	blocks := []slackgo.Block{
-		rich(blockRequest, v.titled(preformatted(v.line(roomLine)))...),
+		rich(blockRequest, v.titled(preformatted(SubjectOf(v).Line(roomLine)))...),
 		contextLine(blockHash, "Request fingerprint "+v.fingerprint()),
 	}
 	if effect != nil {
@@ -97,7 +99,7 @@ func written(id, label string, longest int, required bool) *slackgo.InputBlock {
 // AckError returns the response to a view_submission that keeps the modal open and shows text below the input block,
 // such as [ReasonBlock]. Send it as application/json with status 200, or Slack shows its own error.
 func AckError(block, text string) []byte {
-	return encode(map[string]any{"response_action": "errors", "errors": map[string]string{block: shorten(text, 500, lines)}})
+	return encode(map[string]any{"response_action": "errors", "errors": map[string]string{block: describe.ShortText(text, 500)}})
 }
 
 // AckNotice returns the response to a view_submission that replaces the modal with a text. Use it when the user cannot
@@ -111,13 +113,13 @@ func Notice(text string) slackgo.ModalViewRequest {
 	return slackgo.ModalViewRequest{
 		Type: slackgo.VTModal, Title: plainText("Countersign"), Close: plainText("Close"),
 		Blocks: slackgo.Blocks{BlockSet: []slackgo.Block{
-			newSection(blockOutcome, plainText(shorten(orDash(text), 2900, lines))),
+			newSection(blockOutcome, plainText(describe.ShortText(orDash(text), 2900))),
 		}},
 	}
 }
 
 // ReplyText escapes and shortens plain text for a message without blocks.
-func ReplyText(text string) string { return entities.Replace(shorten(orDash(text), 2500, lines)) }
+func ReplyText(text string) string { return entities.Replace(describe.ShortText(orDash(text), 2500)) }
 
 func orDash(text string) string {
 	if text == "" {

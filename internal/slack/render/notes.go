@@ -6,6 +6,7 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
+	"countersign/internal/call/describe"
 	"countersign/internal/text/plural"
 )
 
@@ -24,8 +25,8 @@ func (n *noting) add(heading slackgo.RichTextElement, text string) {
 	if text == "" || n.room < used+leastNote {
 		return
 	}
-	shown := shorten(text, min(n.room-used, roomNotes/2), lines)
-	n.room -= used + units(shown)
+	shown := describe.ShortText(text, min(n.room-used, roomNotes/2))
+	n.room -= used + describe.Units(shown)
 	n.out = append(n.out, heading, quote(shown))
 }
 
@@ -139,5 +140,5 @@ func (v View) named(name string) slackgo.RichTextSectionElement {
 	if name == "" {
 		name = "unknown"
 	}
-	return bold(shorten(name, roomName, oneLine))
+	return bold(describe.ShortLine(name, roomName))
 }

@@ -3,7 +3,7 @@ package render
 import (
 	slackgo "github.com/slack-go/slack"
 
-	"countersign/approvals"
+	"countersign/internal/call/describe"
 	"countersign/internal/call/repeat"
 )
 
@@ -20,26 +20,18 @@ func RepeatNotice(v View) Message {
 	if v.account().Restored {
 		unsent = restoreWarning
 	} else if t.AwaitsRetry() {
-		unsent = capital(t.Attempts.Summary()) + ". If the command is still waiting, you need not do anything."
+		unsent = describe.Capital(t.Attempts.Summary()) + ". If the command is still waiting, you need not do anything."
 	}
 	blocks := append([]slackgo.Block{header(v.headlineOf(title)), section(blockOutcome, v.approved()+" "+advice+" "+unsent)}, v.closedRequest()...)
 	return Message{Text: v.sentenceOf(title), Blocks: append(blocks, contextLine(blockHash, v.footer()))}
 }
 
-// OnRepeat tells approvers that their approval alone may not send a call that is sent only while a request waits.
-func OnRepeat(call approvals.Call) string {
-	if repeat.Unrepeatable(call) != "" {
-		return "The call must be approved while the command waits, because another run makes a different call."
-	}
-	return "If the requester has stopped waiting, the call is sent only when they repeat it."
-}
-
-// onRepeat is [OnRepeat] and a space, or "" for other tickets.
+// onRepeat is [describe.OnRepeat] and a space, or "" for other tickets.
 func (v View) onRepeat() string {
 	if !v.Ticket.SentOnRepeat() {
 		return ""
 	}
-	return OnRepeat(v.Ticket.Call) + " "
+	return describe.OnRepeat(v.Ticket.Call) + " "
 }
 
 // awaitedRequest says when an approved call that awaits a request is sent.

@@ -8,6 +8,7 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
+	"countersign/internal/call/describe"
 	"countersign/internal/text/plural"
 )
 
@@ -29,19 +30,19 @@ func changeLines(changes []approvals.FieldChange) (out []previewLine) {
 	for _, c := range changes {
 		before, after := "(not set)", "(left out)"
 		if c.Old != "" {
-			before = shortenInOrder(c.Old, roomObjectValue)
+			before = describe.ShortInOrder(c.Old, roomObjectValue)
 		}
 		if c.New != "" {
-			after = shortenInOrder(c.New, roomObjectValue)
+			after = describe.ShortInOrder(c.New, roomObjectValue)
 		}
-		out = append(out, previewLine{shortenInOrder(c.Name, roomObjectName), before + " → " + after})
+		out = append(out, previewLine{describe.ShortInOrder(c.Name, roomObjectName), before + " → " + after})
 	}
 	return out
 }
 
 func fieldLines(fields []approvals.SummaryField) (out []previewLine) {
 	for _, f := range fields {
-		out = append(out, previewLine{shortenInOrder(f.Label, roomObjectName), shortenInOrder(f.Value, roomObjectValue)})
+		out = append(out, previewLine{describe.ShortInOrder(f.Label, roomObjectName), describe.ShortInOrder(f.Value, roomObjectValue)})
 	}
 	return out
 }
@@ -52,7 +53,7 @@ func previewList(heading string, lines []previewLine, more, limit, room int) (ou
 	var list []slackgo.RichTextSectionElement
 	shown := 0
 	for _, l := range lines[:min(len(lines), limit)] {
-		if room -= units(l.name+l.value) + 3; room < 0 {
+		if room -= describe.Units(l.name+l.value) + 3; room < 0 {
 			break
 		}
 		name := l.name + ": "
@@ -103,7 +104,7 @@ func (v View) cardChanges() []approvals.FieldChange {
 func isChange(changes []approvals.FieldChange, name, value string) bool {
 	return slices.ContainsFunc(changes, func(c approvals.FieldChange) bool {
 		return c.Name == name && (c.New == value || sameString(c.New, value)) &&
-			units(inOrder(name, oneLine)) <= roomObjectName && units(inOrder(c.New, oneLine)) <= roomObjectValue
+			describe.Units(describe.DataLine(name)) <= roomObjectName && describe.Units(describe.DataLine(c.New)) <= roomObjectValue
 	})
 }
 

@@ -2,10 +2,9 @@ package render
 
 import (
 	"cmp"
-	"unicode"
-	"unicode/utf8"
 
 	"countersign/approvals"
+	"countersign/internal/call/describe"
 )
 
 // refusals holds the user-facing text for codes whose domain message would not help the user.
@@ -40,7 +39,7 @@ func Refusal(code approvals.Code, message string) string {
 		return text
 	}
 	if domain[code] && message != "" {
-		return "Your click was not counted. " + capital(shorten(message, 300, oneLine)) + "."
+		return "Your click was not counted. " + describe.Capital(describe.ShortLine(message, 300)) + "."
 	}
 	return "Something went wrong on our side and your click was not counted. Please try again in a moment."
 }
@@ -51,11 +50,6 @@ func RefusalToBypass(code approvals.Code, message string) string {
 		return "You may not break the glass for this request, so nothing was done. The card lists the approvers."
 	}
 	return Refusal(code, message)
-}
-
-func capital(s string) string {
-	r, size := utf8.DecodeRuneInString(s)
-	return string(unicode.ToUpper(r)) + s[size:]
 }
 
 // doneTexts says what each action has done.
@@ -69,7 +63,7 @@ var doneTexts = map[string]string{
 func Done(v View, action string) string {
 	request := v.shortTitle() + " (" + v.Ticket.ID + ")"
 	if IsList(action) {
-		request = "the selected calls from " + shorten(v.Ticket.Caller, roomName, oneLine)
+		request = "the selected calls from " + describe.ShortLine(v.Ticket.Caller, roomName)
 	}
 	return "Done: " + cmp.Or(doneTexts[action], "it was counted") + ". Request: " + request + "."
 }

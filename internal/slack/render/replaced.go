@@ -10,6 +10,7 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
+	"countersign/internal/call/describe"
 	"countersign/internal/call/display"
 	"countersign/internal/text/plural"
 )
@@ -53,7 +54,7 @@ type fieldKey struct {
 // shownFields returns the values of a request that people may see.
 func shownFields(t approvals.Ticket) map[fieldKey]string {
 	const lineAndHeaders, body, context = 0, 1, 2
-	shown := Show(t)
+	shown := describe.Show(t)
 	out := map[fieldKey]string{
 		{lineAndHeaders, "upstream"}: t.Call.Upstream, {lineAndHeaders, "method"}: t.Call.Method, {lineAndHeaders, "path"}: t.Call.Path,
 		{lineAndHeaders, "query"}: shown.Query, {context, "justification"}: t.Justification,

@@ -9,6 +9,8 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
+	"countersign/internal/actions/checks"
+	"countersign/internal/call/describe"
 	"countersign/internal/text/plural"
 )
 
@@ -49,15 +51,16 @@ type reviewPage struct {
 
 // NewReview lays out the whole request of a view.
 func NewReview(v View) Review {
-	e := v.reveal(MaxReviewPages*pageBytes, exactly)
-	r := Review{view: v, account: e.account(true)}
-	exact := passage{text: e.out.String()}
-	laidOut := v.laidOut(exact.text)
-	if laidOut != nil {
+	subject := SubjectOf(v)
+	call := subject.Exact(MaxReviewPages * pageBytes)
+	r := Review{view: v, account: call.Account, obstacle: v.obstacle()}
+	passages, exact := v.previewPassages(), passage{text: call.Text}
+	if text, ok := subject.LaidOut(call.Text, 2*pageBytes); ok {
+		passages = append(passages, passage{heading: "Laid out for reading: ", text: text})
 		exact.heading = "Exactly as it is sent: "
 	}
-	passages := slices.Concat(v.previewPassages(), laidOut, []passage{exact}, v.withoutDirectory().passages())
-	cut := e.full
+	passages = slices.Concat(passages, []passage{exact}, v.withoutDirectory().passages())
+	cut := !call.Complete
 	for _, p := range passages {
 		r.total += len(p.text)
 	}
@@ -66,11 +69,10 @@ func NewReview(v View) Review {
 		r.pages, cut = r.pages[:MaxReviewPages], true
 	}
 	switch {
-	case v.defect(e) != "":
-		r.obstacle = v.defect(e)
+	case r.obstacle != "":
 	case cut:
 		r.obstacle = "it is longer than the " + plural.Number(MaxReviewPages) + " pages that can be shown here"
-	case v.confirm() == approvals.ConfirmCode && v.Fingerprint == "":
+	case checks.ConfirmMode(v.Confirm) == approvals.ConfirmCode && v.Fingerprint == "":
 		r.obstacle = "its rule requires a fingerprint check, and no fingerprint is available"
 	}
 	return r
@@ -180,32 +182,18 @@ func (r Review) turning(handle string, at int) slackgo.Block {
 func (r Review) inputs() []slackgo.Block {
 	v := r.view
 	out := append(v.grantInput(true), written(CommentBlock, "Comment (kept in the audit log)", MaxReason,
-		CommentRequired(v.Ticket, v.Stage, approvals.Approve)))
-	if v.confirm() != approvals.ConfirmCode {
+		checks.CommentRequired(v.Ticket, v.Stage, approvals.Approve)))
+	if checks.ConfirmMode(v.Confirm) != approvals.ConfirmCode {
 		return out
 	}
 	digits := slackgo.NewPlainTextInputBlockElement(plainText("0000"), InputAction).WithMinLength(4).WithMaxLength(4)
-	return append(out, slackgo.NewInputBlock(CodeBlock, plainText("Last four digits of the fingerprint "+shorten(v.shownFingerprint(), 64, oneLine)), nil, digits))
-}
-
-// confirm returns the confirmation mode. An unknown mode counts as the strictest.
-func (v View) confirm() approvals.Confirm {
-	if !slices.Contains(approvals.Confirms(), v.Confirm) {
-		return approvals.ConfirmCode
-	}
-	return v.Confirm
+	return append(out, slackgo.NewInputBlock(CodeBlock, plainText("Last four digits of the fingerprint "+describe.ShortLine(v.shownFingerprint(), 64)), nil, digits))
 }
 
 // NeedsReview reports whether the request must be approved from the full view. That is so if the confirmation mode
 // demands it, a comment is required, or the card cannot show the whole request.
 func NeedsReview(v View) bool {
-	return v.wantsReview() || !ShowsAll(v)
-}
-
-// wantsReview is [NeedsReview] as far as rules go.
-func (v View) wantsReview() bool {
-	c := v.confirm()
-	return c == approvals.ConfirmModal || c == approvals.ConfirmCode || CommentRequired(v.Ticket, v.Stage, approvals.Approve) || v.Ticket.PreviewInFullViewOnly()
+	return checks.NeedsFullView(SubjectOf(v)) || !ShowsAll(v)
 }
 
 // ShowsAll reports whether the card is open for decisions and shows the whole request, apart from redacted values.
@@ -214,7 +202,7 @@ func ShowsAll(v View) bool {
 		return false
 	}
 	shown, _ := v.face()
-	return shown.complete
+	return shown.Complete
 }
 
 // withoutDirectory keeps the hash of a review from changing with the configuration.
@@ -225,13 +213,12 @@ func (v View) withoutDirectory() View {
 
 // passages returns the requester's texts in full.
 func (v View) passages() (out []passage) {
-	for _, w := range v.writings() {
+	for _, w := range SubjectOf(v).Writings() {
 		if v.inSmallPrint(w) {
 			continue
 		}
-		s := screen{room: MaxReviewPages * pageBytes}
-		s.write(w.text, w.keep)
-		out = append(out, passage{heading: w.heading, text: s.out.String(), quoted: w.quoted})
+		text, _ := w.Within(MaxReviewPages * pageBytes)
+		out = append(out, passage{heading: w.Heading, text: text, quoted: textStyles[w.Heading].quoted})
 	}
 	return out
 }

@@ -15,6 +15,7 @@ import (
 	"pgregory.net/rapid"
 
 	"countersign/approvals"
+	"countersign/internal/call/describe"
 	"countersign/internal/call/display"
 	"countersign/internal/slack/render"
 	"countersign/slack"
@@ -120,7 +121,7 @@ func TestWhatIsWrittenFromRightToLeftTurnsNothingElseRound(t *testing.T) {
 	require.Contains(t, shownRequest(render.Card(v)), `"`+apart(alon)+"\",\n  1,\n  9000,\n  \""+apart(dana))
 	read, _ := readOf(render.NewReview(v))
 	require.Contains(t, read, want)
-	require.Equal(t, []render.Piece{{Text: want}}, render.NewSheet(v).Body)
+	require.Equal(t, []describe.Piece{{Text: want}}, slack.NewSheet(v).Body)
 	require.NotContains(t, shownRequest(render.Card(pendingView(t, withBody("a"+leftToRight+"b")))), leftToRight, "what somebody else writes of it")
 }
 

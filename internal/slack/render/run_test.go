@@ -10,7 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
+	"countersign/internal/call/describe"
 	"countersign/internal/slack/render"
+	"countersign/slack"
 )
 
 var (
@@ -107,7 +109,7 @@ func TestRunThatDoesNotFitNeedsTheFullView(t *testing.T) {
 func TestRunRedactsWhatItsConfigurationNames(t *testing.T) {
 	t.Parallel()
 	v := runView(runTicket(t, approvals.RunRequest{Command: []string{"login", "s3cr3t"}, Show: "s3cr3t"}, nil, "body.command", "body.show"))
-	for _, shown := range []string{runText(t, render.Card(v)), string(render.NewReview(v).JSON()), fmt.Sprint(render.NewSheet(v))} {
+	for _, shown := range []string{runText(t, render.Card(v)), string(render.NewReview(v).JSON()), fmt.Sprint(slack.NewSheet(v))} {
 		require.Contains(t, shown, "[redacted]")
 		require.NotContains(t, shown, "s3cr3t")
 	}
@@ -163,15 +165,15 @@ func TestRunShowsItsCommandAsAShellWouldReadIt(t *testing.T) {
 		"a\r\nb":              `$'a\r\nb'`,
 		"true\n\n \n\nrm 'x'": `$'true\n\n \n\nrm \'x\''`,
 	} {
-		shown, _ := render.ShownRun(runTicket(t, approvals.RunRequest{Command: []string{"sh", "-c", word}}, nil))
+		shown, _ := describe.ShownRun(runTicket(t, approvals.RunRequest{Command: []string{"sh", "-c", word}}, nil))
 		require.Equal(t, "sh -c "+want, shown.Command)
 	}
 	card := render.Card(runView(runTicket(t, approvals.RunRequest{Command: []string{"sh", "-c", script}}, nil)))
-	paragraphs, err := render.Transcript(card.JSON())
+	paragraphs, err := describe.Transcript(card.JSON())
 	require.NoError(t, err)
 	require.Contains(t, paragraphs, "sh -c '"+script+"'")
 
-	shown, _ := render.ShownRun(runTicket(t, approvals.RunRequest{Command: []string{"ls"}, Files: []approvals.RunFile{{Name: "a\nb", SHA256: "00"}}}, nil))
+	shown, _ := describe.ShownRun(runTicket(t, approvals.RunRequest{Command: []string{"ls"}, Files: []approvals.RunFile{{Name: "a\nb", SHA256: "00"}}}, nil))
 	require.Equal(t, `SHA-256 00  $'a\nb'`, shown.Files)
 }
 
@@ -179,7 +181,7 @@ func TestRunWithVeryManyWordsGetsItsCard(t *testing.T) {
 	t.Parallel()
 	const words = 50_000
 	ticket := runTicket(t, approvals.RunRequest{Command: slices.Repeat([]string{"a"}, words)}, deployCovers)
-	shown, _ := render.ShownRun(ticket)
+	shown, _ := describe.ShownRun(ticket)
 	require.Len(t, shown.Command, 2*words-1)
 	require.Contains(t, runText(t, render.Card(runView(ticket))), "too long to show here")
 }

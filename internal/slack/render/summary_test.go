@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
+	"countersign/internal/call/describe"
 	"countersign/internal/slack/render"
 )
 
@@ -176,10 +177,10 @@ func TestCallsAreLaidOutForReading(t *testing.T) {
 func TestOrdinaryTextIsNotSpelledOut(t *testing.T) {
 	t.Parallel()
 	for _, text := range []string{family, "\u2764\ufe0f", "می\u200cخواهم", "क्\u200dष", "10\u00a0€", "oui\u202f!"} {
-		require.Equal(t, text, render.Spelled(text))
+		require.Equal(t, text, describe.Spelled(text))
 		require.Contains(t, shownRequest(render.Card(pendingView(t, withBody(`{"a":"`+text+`"}`)))), text)
 	}
 	for _, text := range []string{"pay\u200cpal", "1\u200c0", "می\u200c\u200cخ", "می\u200c", "\u200cمی", "a\u200bb"} {
-		require.Contains(t, render.Spelled(text), `\u200`, "%+q", text)
+		require.Contains(t, describe.Spelled(text), `\u200`, "%+q", text)
 	}
 }

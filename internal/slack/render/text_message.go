@@ -4,11 +4,13 @@ import (
 	"slices"
 
 	slackgo "github.com/slack-go/slack"
+
+	"countersign/internal/call/describe"
 )
 
 // Saying returns a plain-text message without mentions or links. It has a block, so it can be the reply to a command.
 func Saying(text string) Message {
-	text = shorten(orDash(text), 2500, lines)
+	text = describe.ShortText(orDash(text), 2500)
 	notification := mrkdwn(text, 2500)
 	if len(notification) > maxMessageText {
 		notification = mrkdwn(text, maxMessageText/3) // a UTF-16 unit takes at most 3 bytes

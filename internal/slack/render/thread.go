@@ -8,6 +8,7 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
+	"countersign/internal/call/describe"
 	"countersign/internal/text/duration"
 	"countersign/internal/text/plural"
 )
@@ -56,9 +57,9 @@ func why(e approvals.Data) string {
 	case e.Reason == "":
 		return "No decision"
 	case e.Tier != nil && strings.HasSuffix(e.Reason, " after "+e.Tier.After.String()):
-		return capital(mrkdwn(strings.TrimSuffix(e.Reason, " "+e.Tier.After.String()), roomReason)) + " " + duration.AllUnits(e.Tier.After)
+		return describe.Capital(mrkdwn(strings.TrimSuffix(e.Reason, " "+e.Tier.After.String()), roomReason)) + " " + duration.AllUnits(e.Tier.After)
 	}
-	return capital(mentioning(mrkdwn(e.Reason, roomReason)))
+	return describe.Capital(mentioning(mrkdwn(e.Reason, roomReason)))
 }
 
 // mentionAsked mentions the eligible approvers among asked, or all eligible approvers if there are none.
@@ -82,7 +83,7 @@ func Asked(v View, q approvals.Question) Message {
 		text += "*" + mrkdwn(v.Ticket.Caller, roomName) + "* for details. While the question is open, answer with "
 	}
 	text += code("POST /v1/tickets/"+v.Ticket.ID+"/answers", 80) + "."
-	return v.threadMessage("ask", text, "Question", quote(shorten(orDash(q.Text), roomThread, lines)))
+	return v.threadMessage("ask", text, "Question", quote(describe.ShortText(orDash(q.Text), roomThread)))
 }
 
 // Answered renders an answer for a card's thread. It mentions the approver who asked.
@@ -92,8 +93,8 @@ func Answered(v View, q approvals.Question, by approvals.Actor) Message {
 		name = v.person(by.Name)
 	}
 	return v.threadMessage("ans", ":speech_balloon: "+v.person(q.Person)+", your question has an answer from "+name+".", "Answer",
-		label("Question: "), quote(shorten(orDash(q.Text), roomThread/2, lines)),
-		label("Answer: "), quote(shorten(orDash(q.Answer), roomThread, lines)))
+		label("Question: "), quote(describe.ShortText(orDash(q.Text), roomThread/2)),
+		label("Answer: "), quote(describe.ShortText(orDash(q.Answer), roomThread)))
 }
 
 // Stalled renders the thread note that too few approvers remain to complete the ticket.
@@ -122,7 +123,7 @@ func approverChange(e approvals.Event) (heading, text string) {
 	if e.Type == approvals.EventDelegated {
 		return "Delegated", ":bell: An approver was away: " + reason + "."
 	}
-	return "Approval lapsed", ":leftwards_arrow_with_hook: " + capital(reason) + ". The card shows which approvals count now."
+	return "Approval lapsed", ":leftwards_arrow_with_hook: " + describe.Capital(reason) + ". The card shows which approvals count now."
 }
 
 // AskedAgain renders the thread note that explains why and where an approved ticket needs approval again.

@@ -8,6 +8,7 @@ import (
 	"countersign/approvals"
 	"countersign/internal/mcp/toolcall"
 	"countersign/internal/slack/render"
+	"countersign/slack"
 )
 
 func TestCardShowsToolAndArguments(t *testing.T) {
@@ -26,5 +27,5 @@ func TestCardShowsToolAndArguments(t *testing.T) {
 		require.NotContains(t, pretty(t, card), noise)
 	}
 	require.Contains(t, buttons(card), render.ActionApprove)
-	require.Empty(t, render.NewSheet(v).Headers)
+	require.Empty(t, slack.NewSheet(v).Headers)
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/internal/slack/render"
+	"countersign/internal/call/describe"
 )
 
 func TestATranscriptHasAllThatACardShowed(t *testing.T) {
@@ -18,13 +18,13 @@ func TestATranscriptHasAllThatACardShowed(t *testing.T) {
 	} {
 		raw, err := os.ReadFile("testdata/" + file) //nolint:gosec // one of our own files
 		require.NoError(t, err)
-		got, err := render.Transcript(raw)
+		got, err := describe.Transcript(raw)
 		require.NoError(t, err)
 		for _, text := range want {
 			require.Contains(t, strings.Join(got, "\n"), text, file)
 		}
 		require.NotContains(t, strings.Join(got, "\n"), "Approve", "no buttons")
 	}
-	_, err := render.Transcript([]byte(`<p>`))
+	_, err := describe.Transcript([]byte(`<p>`))
 	require.Error(t, err)
 }

@@ -11,6 +11,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/account"
+	"countersign/internal/call/describe"
 	"countersign/internal/call/repeat"
 	"countersign/internal/text/extid"
 	"countersign/internal/text/plural"
@@ -75,13 +76,31 @@ type View struct {
 	// Zero: the scope of a standing approval names only the rule.
 	Matches string
 
-	// binding caches the digest check; see [View.checked].
-	binding verdictOnBinding
+	// cachedObstacle is set by [View.withObstacle].
+	cachedObstacle *string
 	// cached is the ticket's account; see [View.accounted].
 	cached *account.Account
 	// resolvers and replaced are set by [WithResolvers] and [WithReplaced].
 	resolvers []string
 	replaced  *approvals.Ticket
+}
+
+// NewView returns the view of a subject, with no fields set that only Slack needs.
+func NewView(s describe.Subject) View {
+	return View{
+		Ticket: s.Ticket, Stage: s.Stage, Directory: s.Directory, Now: s.Now, SetBack: s.SetBack,
+		BaseURL: s.BaseURL, SetHeaders: s.SetHeaders, Moved: s.Moved, Unconfirmed: s.Unconfirmed,
+		Fingerprint: s.Fingerprint, Confirm: s.Confirm, Matches: s.Matches, Pinned: s.Pinned,
+	}
+}
+
+// SubjectOf is the inverse of [NewView]. View cannot embed a subject, because released programs set its fields by name.
+func SubjectOf(v View) describe.Subject {
+	return describe.Subject{
+		Ticket: v.Ticket, Stage: v.Stage, Directory: v.Directory, Now: v.Now, SetBack: v.SetBack,
+		BaseURL: v.BaseURL, SetHeaders: v.SetHeaders, Moved: v.Moved, Unconfirmed: v.Unconfirmed,
+		Fingerprint: v.Fingerprint, Confirm: v.Confirm, Matches: v.Matches, Pinned: v.Pinned,
+	}
 }
 
 // Size limits for untrusted text, in UTF-16 units. The request gets what the other blocks leave of roomCard, which is
@@ -142,8 +161,8 @@ func mentioning(text string) string { return extid.ReplacePeople(text, View{}.pe
 // maxPeople or what there is room for.
 func list(items []string, last string) string {
 	n, room := 0, roomList
-	for n < min(len(items), maxPeople) && units(items[n]) < room {
-		room -= units(items[n]) + 2
+	for n < min(len(items), maxPeople) && describe.Units(items[n]) < room {
+		room -= describe.Units(items[n]) + 2
 		n++
 	}
 	if n < len(items) {

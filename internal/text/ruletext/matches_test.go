@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/internal/slack/render"
+	"countersign/internal/call/describe"
 	"countersign/internal/text/ruletext"
 	"countersign/policy"
 )
@@ -36,8 +36,8 @@ func TestChangedRuleDoesNotDescribeAnEarlierGrant(t *testing.T) {
 	caller, _ := c.Caller("bot")
 	tr, err := approvals.Submit(approvals.Submission{ID: "tkt_01jnbm3q00000000000000000a", Caller: "bot", Call: call}, c.Plan(caller, "", call, now), c.Directory(), now)
 	require.NoError(t, err)
-	scope := func(c *policy.Config) render.GrantScope {
-		return render.NewGrantScope(render.View{Ticket: tr.Ticket, Matches: ruletext.Matches(c, tr.Ticket)})
+	scope := func(c *policy.Config) describe.GrantScope {
+		return describe.NewGrantScope(describe.Subject{Ticket: tr.Ticket, Matches: ruletext.Matches(c, tr.Ticket)})
 	}
 	require.Contains(t, scope(c).Calls, "POST /refunds/{id}")
 	require.Equal(t, scope(c), scope(load("U02BO", "U02OTHER")))

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"countersign/approvals"
-	"countersign/internal/slack/render"
+	"countersign/internal/call/describe"
 	"countersign/internal/text/duration"
 	"countersign/internal/text/plural"
 	"countersign/policy"
@@ -39,7 +39,7 @@ func Describe(r policy.Rule) Rule {
 	}
 	if b := r.Budget; b != nil {
 		out.Effect += " within a budget"
-		out.addCode("Budget", "For each caller, "+render.BudgetLimit(approvals.Budget{Sum: b.Sum, Max: b.Max, Per: b.Per})+
+		out.addCode("Budget", "For each caller, "+describe.BudgetLimit(approvals.Budget{Sum: b.Sum, Max: b.Max, Per: b.Per})+
 			". A call beyond that goes on to the next rules."+words(b.Sum != "", " It adds up"), b.Sum)
 		out.add("Amounts", words(b.Hidden, "They are redacted, so pages do not show how much is used."))
 	}
@@ -76,12 +76,12 @@ func Matches(c *policy.Config, t approvals.Ticket) string {
 		return ""
 	}
 	if t.Plan.PolicyDigest != c.Digest && !t.ScopeUnchanged(c.Today(t)) {
-		return render.FormerMatch
+		return describe.FormerMatch
 	}
 	if i := slices.IndexFunc(c.Rules, func(r policy.Rule) bool { return r.Name == t.Plan.Rule }); i >= 0 {
 		return target(c.Rules[i].Match)
 	}
-	return render.FormerMatch
+	return describe.FormerMatch
 }
 
 // target returns text such as "PUT or PATCH /customers/{id}" or "the tool create_issue".

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"countersign/db"
-	"countersign/internal/slack/render"
+	"countersign/internal/call/describe"
 	"countersign/internal/text/termtext"
 	"countersign/internal/web/httpstream"
 	"countersign/policy"
@@ -104,7 +104,7 @@ func (r Row) csv() string {
 		through = strings.TrimPrefix(through+", break glass", ", ")
 	}
 	value := termtext.CSVField
-	text := func(s string) string { return termtext.CSVText(termtext.Escape(render.Spelled(s))) }
+	text := func(s string) string { return termtext.CSVText(termtext.Escape(describe.Spelled(s))) }
 	return strings.Join([]string{
 		text(r.ID), value(iso(r.CreatedAt)), text(r.Title), text(r.Caller), text(r.Requester), text(r.Call.Upstream), text(r.Call.Method),
 		text(r.Call.Path), text(r.Plan.Rule), text(r.Justification), text(r.Approved), text(r.Denied), text(through), text(string(r.State)),

@@ -13,8 +13,8 @@ import (
 	"unicode/utf8"
 
 	"countersign/approvals"
+	"countersign/internal/call/describe"
 	"countersign/internal/call/display"
-	"countersign/internal/slack/render"
 	"countersign/internal/text/fold"
 	"countersign/internal/text/lenient"
 	"countersign/internal/web/problem"
@@ -166,7 +166,7 @@ func namesID(word, id string) bool {
 // searchable folds a text. It adds the form that cards show, in which invisible and imitating characters are spelled out.
 func searchable(text string) string {
 	if !fold.IsASCII(text) {
-		text += "\n" + render.Spelled(text)
+		text += "\n" + describe.Spelled(text)
 	}
 	return fold.Text(text)
 }

@@ -8,7 +8,7 @@ import (
 	"countersign/approvals"
 	"countersign/client"
 	"countersign/cmd/countersign/internal/term"
-	"countersign/internal/slack/render"
+	"countersign/internal/call/describe"
 )
 
 // runRows returns the rows of formatTicket about a run, or about the run that covers a call.
@@ -20,7 +20,7 @@ func runRows(t client.Ticket) (rows [][]string) {
 	if r == nil {
 		return nil
 	}
-	heading, text := render.RunTerms(approvals.RunScope{
+	heading, text := describe.RunTerms(approvals.RunScope{
 		Covers: make([]approvals.RunCover, len(r.Covers)), MaxCalls: r.MaxCalls, MaxDuration: time.Duration(r.MaxDurationSeconds) * time.Second,
 	})
 	rows = append(rows, []string{heading, text})
@@ -48,15 +48,15 @@ func runRows(t client.Ticket) (rows [][]string) {
 }
 
 // runStatement returns what the requester says about a run. It is zero unless the response has the run's body.
-func runStatement(t client.Ticket) (s render.RunStatement) {
+func runStatement(t client.Ticket) (s describe.RunStatement) {
 	if t.Run != nil && t.Call != nil {
-		s, _ = render.ShownRun(approvals.Ticket{Call: approvals.Call{Body: []byte(t.Call.Body)}}) // the server has redacted it
+		s, _ = describe.ShownRun(approvals.Ticket{Call: approvals.Call{Body: []byte(t.Call.Body)}}) // the server has redacted it
 	}
 	return s
 }
 
 // formatStatement formats the files and the text of a run. [runRows] has its command.
-func formatStatement(p term.Style, s render.RunStatement) (text string) {
+func formatStatement(p term.Style, s describe.RunStatement) (text string) {
 	if s.Files != "" {
 		text += p.Dim("Files (stated by the requester)") + "\n" + term.Lines("  ", s.Files)
 	}

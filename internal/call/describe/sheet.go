@@ -1,4 +1,4 @@
-package render
+package describe
 
 import (
 	"slices"
@@ -50,24 +50,24 @@ type SheetWords struct {
 // maxSheet is more than any call takes when every byte of it is spelled out.
 const maxSheet = 12 * (approvals.MaxBody + 1<<20)
 
-// NewSheet lays out the call of v.Ticket. It also uses v.BaseURL, v.SetHeaders, v.Moved and v.Unconfirmed.
-func NewSheet(v View) Sheet {
-	e, call := v.begin(maxSheet, exactly), v.Ticket.Call
+// NewSheet lays out the call of s.Ticket. obstacle becomes [Sheet.Obstacle].
+func NewSheet(s Subject, obstacle string) Sheet {
+	e, call := s.begin(maxSheet, exactly), s.Ticket.Call
 	e.literal = true // a page has room for both
 	e.headers()
 	e.body()
 	out := Sheet{
-		Method: spelled(verbOf(call), asciiLine), Address: spelled(v.address(), asciiLine),
-		BodyBytes: e.call.BodySize(), Account: e.account(true), Obstacle: v.defect(e),
+		Method: spelled(Verb(call), asciiLine), Address: spelled(s.Address(), asciiLine),
+		BodyBytes: e.call.BodySize(), Account: e.account(true), Obstacle: obstacle,
 	}
-	if v.isRun() { // its call is not shown
-		out.BodyBytes = display.Mask(v.Ticket).BodySize()
+	if s.isRun() { // its call is not shown
+		out.BodyBytes = display.Mask(s.Ticket).BodySize()
 	}
 	if query := e.call.Query(); query != nil {
 		out.Query = pieces(query, asciiLine)
 	}
 	for _, h := range e.listed {
-		value := Piece{Text: inOrder(h.Value.Text, oneLine), Hidden: h.Value.Hidden}
+		value := Piece{Text: DataLine(h.Value.Text), Hidden: h.Value.Hidden}
 		out.Headers = append(out.Headers, SheetHeader{Name: spelled(h.Name, asciiLine), Value: value})
 	}
 	if e.call.BodySize() > 0 {
@@ -77,23 +77,20 @@ func NewSheet(v View) Sheet {
 		}
 		out.Body = pieces(out.body, lines)
 	}
-	for _, w := range v.writings() {
-		out.Words = append(out.Words, SheetWords{Heading: w.heading, Text: spelled(w.text, w.keep), Minor: w.heading == resultTo || v.isRun()})
+	for _, w := range s.Writings() {
+		out.Words = append(out.Words, SheetWords{Heading: w.Heading, Text: spelled(w.text, w.keep), Minor: w.Heading == HeadingResultTo || s.isRun()})
 	}
 	return out
 }
 
-// Readable returns a JSON body with its \u escapes decoded; see [Letters].
+// Readable returns a JSON body with its \u escapes decoded; see [display.Letters].
 func (s Sheet) Readable() []Piece {
 	read := make([]display.Part, 0, len(s.body))
 	for _, p := range s.body {
-		read = append(read, display.Part{Text: Letters(p.Text), Hidden: p.Hidden})
+		read = append(read, display.Part{Text: display.Letters(p.Text), Hidden: p.Hidden})
 	}
 	return pieces(read, lines)
 }
-
-// Letters is [display.Letters].
-func Letters(text string) string { return display.Letters(text) }
 
 func pieces(parts []display.Part, keep charset) []Piece {
 	out := make([]Piece, 0, len(parts))
@@ -106,23 +103,4 @@ func pieces(parts []display.Part, keep charset) []Piece {
 		}
 	}
 	return out
-}
-
-// Spelled escapes the invisible characters in untrusted text. It keeps line breaks and tabs.
-func Spelled(text string) string { return spelled(text, lines) }
-
-// Data is [Spelled] for structured text such as JSON. It also prevents bidirectional reordering.
-func Data(text string) string { return inOrder(text, lines) }
-
-func spelled(text string, keep charset) string {
-	s := screen{room: maxSheet}
-	s.write(text, keep)
-	return s.out.String()
-}
-
-// inOrder is spelled for structured text; see [screen.keepOrder].
-func inOrder(text string, keep charset) string {
-	s := screen{room: maxSheet, ordered: true}
-	s.write(text, keep)
-	return s.out.String()
 }

@@ -1,4 +1,4 @@
-package render
+package describe
 
 import (
 	"encoding/base64"
@@ -32,10 +32,4 @@ func Show(t approvals.Ticket) Shown {
 		out.BodyBase64 = base64.StdEncoding.EncodeToString(body)
 	}
 	return out
-}
-
-// maskedBody returns the call's body with a marker in place of each hidden value.
-func (v View) maskedBody() string {
-	body, _ := display.Mask(v.Ticket).BodyText()
-	return string(body)
 }

@@ -1,4 +1,4 @@
-package render_test
+package describe_test
 
 import (
 	"testing"
@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/internal/slack/render"
+	"countersign/internal/call/describe"
 )
 
 func TestShowHidesWhatTheCardHidesAndNothingElse(t *testing.T) {
@@ -19,12 +19,12 @@ func TestShowHidesWhatTheCardHidesAndNothingElse(t *testing.T) {
 		},
 		Plan: approvals.Plan{Redact: []string{"query.token", "body.ssn"}},
 	}
-	require.Equal(t, render.Shown{
+	require.Equal(t, describe.Shown{
 		Query:    "force=true&token=[redacted]",
 		Headers:  []approvals.Header{{Name: "Accept", Value: "text/plain"}, {Name: "X-Api-Key", Value: "[redacted]"}},
 		Body:     `{"amount": 42, "ssn": "[redacted]"}`,
 		Complete: true,
-	}, render.Show(tk))
+	}, describe.Show(tk))
 }
 
 func TestShowReportsIncompleteRedaction(t *testing.T) {
@@ -33,7 +33,7 @@ func TestShowReportsIncompleteRedaction(t *testing.T) {
 		"a body that cannot be taken apart": {Call: approvals.Call{Body: []byte(`{"ssn": s3cret`)}, Plan: approvals.Plan{Redact: []string{"body.ssn"}}},
 		"a rule that is not understood":     {Call: approvals.Call{Body: []byte(`{"a":"s3cret"}`)}, Plan: approvals.Plan{Redact: []string{"everything.s3cret"}}},
 	} {
-		got := render.Show(tk)
+		got := describe.Show(tk)
 		require.False(t, got.Complete, name)
 		require.NotContains(t, got.Body, "s3cret", name)
 	}
@@ -41,6 +41,6 @@ func TestShowReportsIncompleteRedaction(t *testing.T) {
 
 func TestShowGivesABodyThatIsNoTextAsBase64(t *testing.T) {
 	t.Parallel()
-	got := render.Show(approvals.Ticket{Call: approvals.Call{Body: []byte{0xff, 0x00, 0x01}}})
-	require.Equal(t, render.Shown{BodyBase64: "/wAB", Complete: true}, got)
+	got := describe.Show(approvals.Ticket{Call: approvals.Call{Body: []byte{0xff, 0x00, 0x01}}})
+	require.Equal(t, describe.Shown{BodyBase64: "/wAB", Complete: true}, got)
 }

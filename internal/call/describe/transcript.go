@@ -1,4 +1,4 @@
-package render
+package describe
 
 import (
 	"encoding/json"
@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// Transcript converts the output of [Message.JSON] or [Review.JSON] to plain paragraphs. It omits buttons and inputs.
+// Transcript converts the stored JSON of a card, a row or a full view to plain paragraphs. It omits buttons and inputs.
 func Transcript(raw []byte) ([]string, error) {
 	var kept struct {
 		Blocks []any   `json:"blocks"`
@@ -34,7 +34,10 @@ func paragraphs(part any) (out []string) {
 	case map[string]any:
 		typ, _ := x["type"].(string)
 		if text, ok := x["text"].(string); ok {
-			return []string{withoutMarkup(typ, text)}
+			if typ == "mrkdwn" {
+				text = WithoutMarkup(text)
+			}
+			return []string{text}
 		}
 		if typ == "actions" || typ == "input" {
 			return nil
@@ -58,9 +61,7 @@ func paragraphs(part any) (out []string) {
 // labelled matches a link or a date, of which only the label is shown.
 var labelled = regexp.MustCompile(`<[^<>|]*\|([^<>]*)>`)
 
-func withoutMarkup(typ, text string) string {
-	if typ != "mrkdwn" {
-		return text
-	}
+// WithoutMarkup replaces the links and dates of a stored text by their labels, and decodes its entities.
+func WithoutMarkup(text string) string {
 	return strings.NewReplacer("&lt;", "<", "&gt;", ">", "&amp;", "&").Replace(labelled.ReplaceAllString(text, "$1"))
 }

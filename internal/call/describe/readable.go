@@ -1,16 +1,9 @@
-package render
+package describe
 
 import (
 	"strings"
 
 	"countersign/internal/call/display"
-)
-
-// Limits on the lines of a body that is laid out on a card. A longer one gets a preview and must be read in the full
-// view.
-const (
-	maxCardLines    = 40
-	maxPreviewLines = 12
 )
 
 // writeURL writes a part of a URL. It decodes percent escapes if the call is being laid out for reading.
@@ -25,12 +18,19 @@ func (e *callWriter) writeURL(text string) {
 	e.write(text, asciiLine)
 }
 
-// shortPath returns a path for a title, in at most room units.
-func shortPath(path string, room int) string {
+// ReadableAddress returns [Subject.Address] as an [Excerpt] shows it, in at most room units.
+func (s Subject) ReadableAddress(room int) string {
+	e := callWriter{screen: screen{room: room, ordered: true}, lines: 1}
+	e.writeURL(s.Address())
+	return e.out.String()
+}
+
+// ShortPath returns a path for a title, in at most room units.
+func ShortPath(path string, room int) string {
 	if decoded := display.URL(path); decoded != path {
-		return shortenInOrder(decoded, room)
+		return ShortInOrder(decoded, room)
 	}
-	return shorten(path, room, asciiLine)
+	return ShortASCII(path, room)
 }
 
 // layOutBody writes a JSON body indented, or a form decoded. It returns false for any other body.
@@ -121,23 +121,27 @@ func (e *callWriter) decodeForm(parts []display.Part) bool {
 	return true
 }
 
-// maxLaidOut is the largest body, in bytes, that the full view shows laid out as well as exactly.
-const maxLaidOut = 8 << 10
+const (
+	// maxLaidOut is the largest body, in bytes, that is shown laid out as well as exactly.
+	maxLaidOut = 8 << 10
+	// maxShortBody is the largest body, in bytes, that is easy to read on one line.
+	maxShortBody = 80
+)
 
-// laidOut returns the call as a card lays it out, but whole, for the top of the full view. It returns nothing if the
-// body is large, or if the exact bytes are as easy to read.
-func (v View) laidOut(exact string) []passage {
-	size := display.Mask(v.Ticket).BodySize()
+// LaidOut returns the whole call laid out for reading, to show beside exact, the text of [Subject.Exact]. It returns
+// false if the body is large, if the result exceeds room units, or if the exact bytes are as easy to read.
+func (s Subject) LaidOut(exact string, room int) (string, bool) {
+	size := display.Mask(s.Ticket).BodySize()
 	if size > maxLaidOut {
-		return nil
+		return "", false
 	}
-	e := v.reveal(2*pageBytes, maxLaidOut)
+	e := s.reveal(room, maxLaidOut)
 	text := e.out.String()
-	if e.full || text == exact || size <= lineWidth && !e.decoded && !e.call.IsForm() {
-		return nil
+	if e.full || text == exact || size <= maxShortBody && !e.decoded && !e.call.IsForm() {
+		return "", false
 	}
 	if head, body, _ := strings.Cut(text, "\n\n"); strings.HasPrefix(exact, head+"\n\n") { // only the body differs
 		text = body
 	}
-	return []passage{{heading: "Laid out for reading: ", text: text}}
+	return text, true
 }

@@ -1,4 +1,4 @@
-package render
+package describe
 
 import (
 	"cmp"
@@ -6,16 +6,20 @@ import (
 	"slices"
 	"strings"
 
-	slackgo "github.com/slack-go/slack"
-
 	"countersign/approvals"
 	"countersign/internal/call/display"
 )
 
-// maxFreeFields is how many of the fields that may differ are named.
-const maxFreeFields = 6
+const (
+	// maxFreeFields is how many of the fields that may differ are named.
+	maxFreeFields = 6
+	// roomMatches bounds what a rule matches, roomName a configured name, and roomFieldName the name of a field.
+	roomMatches, roomName, roomFieldName = 300, 60, 40
+	// roomPinned is enough for a field's name and its longest value with every character spelled out.
+	roomPinned = 2600
+)
 
-// FormerMatch is [View.Matches] for a ticket whose rule has changed. A ticket keeps only a digest of what its rule matched.
+// FormerMatch is [Subject.Matches] for a ticket whose rule has changed. A ticket keeps only a digest of what its rule matched.
 const FormerMatch = "the calls that the rule matched at the time"
 
 // GrantScope says in words what counts as a call similar to a ticket's. Its texts are escaped, and are not markup.
@@ -28,19 +32,19 @@ type GrantScope struct {
 	Free string
 }
 
-// NewGrantScope describes the scope of v.Ticket. It also uses v.Pinned and v.Matches.
-func NewGrantScope(v View) GrantScope {
-	t := v.Ticket
-	out := GrantScope{Calls: shorten(cmp.Or(v.Matches, "any call"), roomItem, oneLine) + " on " + shorten(t.Call.Upstream, roomName, oneLine) +
-		", from " + shorten(t.Caller, roomName, oneLine) + ", under rule " + shorten(t.Plan.Rule, roomName, oneLine)}
-	for _, p := range v.Pinned {
-		out.Pinned = append(out.Pinned, shortenInOrder(pinInWords(p), roomPinned))
+// NewGrantScope describes the scope of s.Ticket. It also uses s.Pinned and s.Matches.
+func NewGrantScope(s Subject) GrantScope {
+	t := s.Ticket
+	out := GrantScope{Calls: ShortLine(cmp.Or(s.Matches, "any call"), roomMatches) + " on " + ShortLine(t.Call.Upstream, roomName) +
+		", from " + ShortLine(t.Caller, roomName) + ", under rule " + ShortLine(t.Plan.Rule, roomName)}
+	for _, p := range s.Pinned {
+		out.Pinned = append(out.Pinned, ShortInOrder(PinInWords(p), roomPinned))
 	}
-	for _, name := range v.freeFields() {
-		out.Free += "any " + shortenInOrder(name, roomFieldLabel) + ", "
+	for _, name := range s.freeFields() {
+		out.Free += "any " + ShortInOrder(name, roomFieldName) + ", "
 	}
 	switch {
-	case v.Matches == FormerMatch:
+	case s.Matches == FormerMatch:
 		out.Free = "not known, because the configuration has changed since"
 	case out.Free != "":
 		out.Free += "and any other value"
@@ -57,8 +61,8 @@ var fieldWords = map[string][2]string{
 	"body": {}, "args": {}, "form": {}, "vars": {"", " in the path"}, "query": {"", " in the query"}, "headers": {"the header ", ""},
 }
 
-// pinInWords returns text such as `customer is "cus_42"` or `amount is at most 500`.
-func pinInWords(p approvals.PinnedValue) string {
+// PinInWords returns text such as `customer is "cus_42"` or `amount is at most 500`.
+func PinInWords(p approvals.PinnedValue) string {
 	name := p.Field
 	if part, rest, ok := strings.Cut(name, "."); ok {
 		name = fieldWords[part][0] + rest + fieldWords[part][1]
@@ -72,17 +76,17 @@ func pinInWords(p approvals.PinnedValue) string {
 var pathVariable = regexp.MustCompile(`\{(\w+)`)
 
 // freeFields names the first variables of the rule's path and fields of the call's body that are not pinned.
-func (v View) freeFields() (out []string) {
+func (s Subject) freeFields() (out []string) {
 	add := func(name string, pinnedAs ...string) {
 		if len(out) < maxFreeFields && !slices.Contains(out, name) &&
-			!slices.ContainsFunc(v.Pinned, func(p approvals.PinnedValue) bool { return slices.Contains(pinnedAs, p.Field) }) {
+			!slices.ContainsFunc(s.Pinned, func(p approvals.PinnedValue) bool { return slices.Contains(pinnedAs, p.Field) }) {
 			out = append(out, name)
 		}
 	}
-	for _, m := range pathVariable.FindAllStringSubmatch(v.Matches, -1) {
+	for _, m := range pathVariable.FindAllStringSubmatch(s.Matches, -1) {
 		add(m[1]+" in the path", "vars."+m[1], "path")
 	}
-	call := display.Mask(v.Ticket)
+	call := display.Mask(s.Ticket)
 	body, _ := call.BodyText()
 	if call.IsForm() {
 		fields, _ := display.FormFields(body)
@@ -95,17 +99,4 @@ func (v View) freeFields() (out []string) {
 		add(leaf.Name(), "body."+path, "args."+path)
 	})
 	return out
-}
-
-// grantScope renders what counts as a similar call.
-func (v View) grantScope() slackgo.Block {
-	scope := NewGrantScope(v)
-	line := func(heading, text string) slackgo.RichTextElement {
-		return slackgo.NewRichTextSection(bold(heading), literal(text))
-	}
-	elements := []slackgo.RichTextElement{line("Similar calls: ", scope.Calls)}
-	for i, pin := range scope.Pinned {
-		elements = append(elements, line([]string{"Only if: ", "and: "}[min(i, 1)], pin))
-	}
-	return rich(blockGrantScope, append(elements, line("May differ: ", scope.Free))...)
 }

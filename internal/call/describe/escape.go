@@ -1,4 +1,4 @@
-package render
+package describe
 
 import (
 	"fmt"
@@ -163,7 +163,7 @@ func leftward(r rune) bool {
 
 // put writes trusted text unescaped.
 func (s *screen) put(piece string) bool {
-	n := units(piece)
+	n := Units(piece)
 	if s.full || n > s.room {
 		s.full = true
 		return false
@@ -214,8 +214,8 @@ func plain(r rune, keep charset) bool {
 	}
 }
 
-// units returns the length of s in UTF-16 code units, the strictest reading of Slack's limits in "characters".
-func units(s string) (n int) {
+// Units returns the length of s in UTF-16 code units, the strictest reading of Slack's limits in "characters".
+func Units(s string) (n int) {
 	for _, r := range s {
 		n++
 		if r > 0xffff {
@@ -225,13 +225,17 @@ func units(s string) (n int) {
 	return n
 }
 
-// shorten shows a text in at most room units, with an ellipsis when that is not all of it.
-func shorten(text string, room int, keep charset) string { return fit(text, room, keep, false) }
+// ShortText escapes a text in at most room [Units]. It keeps line breaks and tabs, and marks a cut with an ellipsis.
+func ShortText(text string, room int) string { return fit(text, room, lines, false) }
 
-// shortenInOrder is shorten for one line that mixes values with other text; see [screen.keepOrder].
-func shortenInOrder(text string, room int) string {
-	return fit(text, room, oneLine, true)
-}
+// ShortLine is [ShortText] for one line. It also escapes line breaks and tabs.
+func ShortLine(text string, room int) string { return fit(text, room, oneLine, false) }
+
+// ShortASCII is [ShortLine] for a method, a URL or a header name. It keeps only printable ASCII.
+func ShortASCII(text string, room int) string { return fit(text, room, asciiLine, false) }
+
+// ShortInOrder is [ShortLine] for a line that mixes values with other text. It also prevents bidirectional reordering.
+func ShortInOrder(text string, room int) string { return fit(text, room, oneLine, true) }
 
 func fit(text string, room int, keep charset, ordered bool) string {
 	s := screen{room: room, ordered: ordered}
@@ -243,27 +247,30 @@ func fit(text string, room int, keep charset, ordered bool) string {
 	return s.out.String() + "…"
 }
 
-var entities = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
+// Spelled escapes the invisible characters in untrusted text. It keeps line breaks and tabs.
+func Spelled(text string) string { return spelled(text, lines) }
 
-// mrkdwn shows a text inside mrkdwn, in at most room units once it is escaped; the cut never
-// goes through an entity.
-func mrkdwn(text string, room int) string {
-	text = shorten(text, room, oneLine)
-	if whole := entities.Replace(text); units(whole) <= room {
-		return whole
-	}
-	var out strings.Builder
-	for _, r := range text {
-		piece := entities.Replace(string(r))
-		if room -= units(piece); room < 1 {
-			break
-		}
-		out.WriteString(piece)
-	}
-	return out.String() + "…"
+// Data is [Spelled] for structured text such as JSON. It also prevents bidirectional reordering.
+func Data(text string) string { return inOrder(text, lines) }
+
+// DataLine is [Data] for one line. It also escapes line breaks and tabs.
+func DataLine(text string) string { return inOrder(text, oneLine) }
+
+func spelled(text string, keep charset) string {
+	s := screen{room: maxSheet}
+	s.write(text, keep)
+	return s.out.String()
 }
 
-// code is mrkdwn between backticks, which the text cannot close.
-func code(text string, room int) string {
-	return "`" + strings.ReplaceAll(mrkdwn(text, room), "`", "'") + "`"
+// inOrder is spelled for structured text; see [screen.keepOrder].
+func inOrder(text string, keep charset) string {
+	s := screen{room: maxSheet, ordered: true}
+	s.write(text, keep)
+	return s.out.String()
+}
+
+// Capital returns s with its first letter in upper case.
+func Capital(s string) string {
+	r, size := utf8.DecodeRuneInString(s)
+	return string(unicode.ToUpper(r)) + s[size:]
 }

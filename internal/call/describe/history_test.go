@@ -1,0 +1,28 @@
+package describe_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"countersign/internal/call/describe"
+	"countersign/internal/call/repeat"
+)
+
+func TestOtherCallsToAPathMatterOnlyIfTheCallSetsState(t *testing.T) {
+	t.Parallel()
+	h := repeat.History{Nearby: []repeat.Past{{ID: "tkt_1"}}}
+	require.Empty(t, describe.HistoryLines(h))
+	h.SetsState = true
+	require.Len(t, describe.HistoryLines(h), 1)
+}
+
+func TestHistoryNamesAtMostThreeDeniers(t *testing.T) {
+	t.Parallel()
+	for want, names := range map[string][]string{
+		"a rule": nil, "ana": {"ana", "ana"}, "ana and bo": {"ana", "bo"}, "ana, bo and others": {"ana", "bo", "chen", "dan"},
+	} {
+		lines := describe.HistoryLines(repeat.History{Denied: []repeat.Past{{DeniedBy: names}}})
+		require.Equal(t, "The same call was denied by "+want, lines[0].Text)
+	}
+}
