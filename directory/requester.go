@@ -2,9 +2,12 @@ package directory
 
 import (
 	"context"
+	"errors"
 	"net/mail"
 	"time"
 
+	"countersign/internal/slack/webapi"
+	"countersign/internal/slack/wire"
 	"countersign/policy"
 )
 
@@ -19,6 +22,9 @@ func (s *Source) WithRequester(ctx context.Context, config *policy.Config, who s
 	err := s.fetchRequester(ctx, who)
 	j := s.join()
 	if _, known := j.exact.SlackUserNamed(who); err != nil && !known {
+		if failure, ok := errors.AsType[*webapi.Error](err); ok {
+			err = &wire.Failure{Code: failure.Code, Err: err}
+		}
 		return nil, err
 	}
 	if config == j.stable {

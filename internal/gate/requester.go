@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/internal/slack/webapi"
+	"countersign/internal/slack/wire"
 	"countersign/internal/web/problem"
 	"countersign/policy"
 )
@@ -56,7 +56,7 @@ func (g *Gate) lookUpRequester(ctx context.Context, c *Client, caller policy.Cal
 		return nil
 	}
 	config, err := g.WithRequester(ctx, c.Config, who)
-	if failure, ok := errors.AsType[*webapi.Error](err); ok && failure.Code == "missing_scope" {
+	if failure, ok := errors.AsType[*wire.Failure](err); ok && failure.Code == "missing_scope" {
 		return problem.List(problem.ValidationFailed, []problem.Item{{
 			Pointer: "#/on_behalf_of", Detail: "cannot be looked up; an operator must give the Slack app the scope users:read.email",
 		}})
