@@ -6,6 +6,7 @@ import (
 	"github.com/goccy/go-yaml/ast"
 
 	"countersign/approvals"
+	"countersign/internal/text/duration"
 	"countersign/policy/internal/yamlfile"
 )
 
@@ -79,7 +80,7 @@ func (d *decoder) remind(r *remindDraft) yamlfile.Field {
 		case r.backoff == 1 && backoffAt.Src == nil:
 			d.Problem(r.mostAt, "set backoff", "at_most has no effect without backoff")
 		case r.most < r.every:
-			d.Problem(r.mostAt, "", "at_most must not be less than every: %s", yamlfile.FormatDuration(r.every))
+			d.Problem(r.mostAt, "", "at_most must not be less than every: %s", duration.AsConfigured(r.every))
 		}
 	}
 }
@@ -140,7 +141,7 @@ func (d *decoder) finishStages(r *ruleDraft) {
 		}
 		seen[s.name.Text] = true
 		if s.remind.every >= r.ExpiresIn {
-			d.Problem(s.remind.at, "", "the first reminder would come after the ticket has expired (expires_in: %s)", yamlfile.FormatDuration(r.ExpiresIn))
+			d.Problem(s.remind.at, "", "the first reminder would come after the ticket has expired (expires_in: %s)", duration.AsConfigured(r.ExpiresIn))
 		}
 		d.checkTiers(s, r.ExpiresIn)
 		r.Stages = append(r.Stages, s.stage())
@@ -153,9 +154,9 @@ func (d *decoder) checkTiers(s stageDraft, expires time.Duration) {
 		switch {
 		case t.after == 0: // reported
 		case t.after <= last:
-			d.Problem(t.afterAt, "", "escalations must be in order: %s is not later than %s before it", yamlfile.FormatDuration(t.after), yamlfile.FormatDuration(last))
+			d.Problem(t.afterAt, "", "escalations must be in order: %s is not later than %s before it", duration.AsConfigured(t.after), duration.AsConfigured(last))
 		case t.after >= expires:
-			d.Problem(t.afterAt, "", "the escalation would come after the ticket has expired (expires_in: %s)", yamlfile.FormatDuration(expires))
+			d.Problem(t.afterAt, "", "the escalation would come after the ticket has expired (expires_in: %s)", duration.AsConfigured(expires))
 		}
 		last = max(last, t.after)
 	}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/internal/text/duration"
 	"countersign/policy/internal/config"
 	"countersign/policy/internal/yamlfile"
 )
@@ -159,11 +160,11 @@ func (e settingsEncoder) special(value any) (out any, special bool) {
 	case AWSAuth:
 		return e.aws(v), true
 	case time.Duration:
-		return yamlfile.FormatDuration(v), true
+		return duration.AsConfigured(v), true
 	case time.Time:
 		return v.UTC().Format(time.RFC3339Nano), true
 	case Rate:
-		return strconv.Itoa(v.N) + "/" + strings.TrimPrefix(yamlfile.FormatDuration(v.Per), "1"), true
+		return strconv.Itoa(v.N) + "/" + strings.TrimPrefix(duration.AsConfigured(v.Per), "1"), true
 	case StatusRange:
 		return strings.TrimSuffix(fmt.Sprintf("%d-%d", v.From, v.To), "-"+strconv.Itoa(v.From)), true
 	case netip.Prefix, time.Weekday:

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/policy/internal/yamlfile"
+	"countersign/internal/text/duration"
 )
 
 // GrantEstimate says how many calls standing approvals could cover under one rule of the candidate.
@@ -99,7 +99,7 @@ func describeGrants(o *approvals.GrantOffer) string {
 	if o == nil {
 		return ""
 	}
-	text := fmt.Sprintf("%d in %s", o.MaxCalls, yamlfile.FormatDuration(o.MaxDuration))
+	text := fmt.Sprintf("%d in %s", o.MaxCalls, duration.AsConfigured(o.MaxDuration))
 	list := func(key string, fields []string) string {
 		if len(fields) == 0 {
 			return ""

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/goccy/go-yaml/ast"
+
+	"countersign/internal/text/duration"
 )
 
 const day = 24 * time.Hour
@@ -29,7 +31,7 @@ func (d *Decoder) Duration(dst *time.Duration, low, high time.Duration) Field {
 		case !ok:
 			d.Problem(d.At(n), hint, "%s is not a duration", d.Label)
 		case v < low || v > high:
-			d.Problem(d.At(n), "", "%s must be between %s and %s", d.Label, FormatDuration(low), FormatDuration(high))
+			d.Problem(d.At(n), "", "%s must be between %s and %s", d.Label, duration.AsConfigured(low), duration.AsConfigured(high))
 		default:
 			*dst = v
 		}
@@ -83,20 +85,6 @@ func parseDuration(text string) (time.Duration, bool) {
 
 var goUnits = map[time.Duration]string{
 	time.Nanosecond: "ns", time.Microsecond: "us", time.Millisecond: "ms", time.Second: "s", time.Minute: "m", time.Hour: "h",
-}
-
-// FormatDuration formats a duration as a configuration writes it.
-func FormatDuration(v time.Duration) string {
-	if v >= day && v%day == 0 {
-		return fmt.Sprintf("%dd", v/day)
-	}
-	text := v.String()
-	for _, zero := range []string{"m0s", "h0m"} {
-		if strings.HasSuffix(text, zero) {
-			text = text[:len(text)-2]
-		}
-	}
-	return text
 }
 
 // Size decodes a number of bytes between two limits: 65536, 512KiB, 1MiB.
