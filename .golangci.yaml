@@ -31,14 +31,24 @@ linters:
         db-looks-down:
           {files: ["**/db/*.go", "**/db/internal/**/*.go", "!$test"], deny: [
             {pkg: countersign/api, desc: below api}, {pkg: countersign/jobs, desc: below jobs; use Outbox},
-            {pkg: countersign/slack, desc: no call out near a transaction}, {pkg: countersign/egress, desc: likewise}]}
+            {pkg: countersign/slack, desc: no call out near a transaction}, {pkg: countersign/internal/slack, desc: likewise}, {pkg: countersign/egress, desc: likewise},
+            {pkg: countersign/internal/upstream, desc: likewise}, {pkg: countersign/internal/outbound, desc: likewise}, {pkg: countersign/internal/mcp/mcpclient, desc: likewise}]}
         execute-below-jobs: {files: ["**/internal/execute/*.go"], deny: [{pkg: countersign/api, desc: below api}, {pkg: countersign/jobs$, desc: below jobs}]}
         jobs-beside-api: {files: ["**/jobs/*.go", "!$test"], deny: [{pkg: countersign/api, desc: siblings}]}
         api-beside-jobs: {files: ["**/api/*.go", "**/api/internal/**/*.go", "**/internal/gate/*.go", "!$test"], deny: [
-            {pkg: countersign/jobs, desc: siblings}, {pkg: countersign/egress, desc: handlers never call out}]}
+            {pkg: countersign/jobs, desc: siblings}, {pkg: countersign/egress, desc: handlers never call out},
+            {pkg: countersign/internal/execute, desc: likewise}, {pkg: countersign/internal/upstream, desc: likewise}, {pkg: countersign/internal/mcp/mcpclient, desc: likewise}]}
         slack-is-one-interface:
-          {files: ["**/api/*.go", "**/api/internal/**/*.go", "**/console/*.go", "**/internal/actions/*.go", "**/internal/gate/*.go", "!$test"], deny: [
-            {pkg: countersign/slack, desc: use internal/actions and internal/slack/render}]}
+          {files: ["**/api/*.go", "**/api/internal/**/*.go", "**/console/*.go", "**/internal/actions/*.go", "**/internal/actions/**/*.go", "**/internal/gate/*.go",
+            "**/internal/call/**/*.go", "**/internal/text/**/*.go", "**/internal/web/**/*.go", "**/internal/outbound/mailer/*.go", "**/jobs/mail_worker.go", "!$test"], deny: [
+            {pkg: countersign/slack, desc: use internal/actions and internal/call/describe}, {pkg: countersign/internal/slack/webapi, desc: likewise},
+            {pkg: countersign/internal/slack/inbound, desc: likewise}, {pkg: countersign/internal/slack/render, desc: likewise}]}
+        renderer-decides-nothing:
+          {files: ["**/internal/slack/render/*.go", "**/internal/call/describe/*.go", "**/internal/actions/checks/*.go", "!$test"], deny: [
+            {pkg: countersign/db, desc: screens get their facts passed in}, {pkg: countersign/internal/actions$, desc: below actions}]}
+        racing-tests-never-settle:
+          {files: ["**/*crash*_test.go", "**/*race*_test.go", "**/*halt*_test.go", "**/*kill_switch*_test.go", "**/*hold*_test.go", "**/*repeat*_test.go"], deny: [
+            {pkg: countersign/internal/testtools/settle, desc: this test must race; wait for the one effect that it needs}]}
         beside-each-other:
           {files: ["**/interact/*.go", "**/notify/*.go", "**/directory/*.go", "!$test"], deny: [
             {pkg: countersign/api, desc: siblings}, {pkg: countersign/jobs$, desc: siblings}, {pkg: countersign/egress, desc: cmd hands in the ways out}]}
@@ -69,7 +79,7 @@ linters:
       - {path: ^(egress|client)/|_test\.go$, linters: [forbidigo], text: calls go through egress}
       - {path: ^(approvals|audit|model|internal/account)/|_test\.go$, linters: [forbidigo], text: counts no votes}
       # Only the code that shows calls to people is kept from their plain values. The form that changes a call needs them.
-      - {path-except: ^(console|notify|interact|internal/(actions|slack|outbound/mailer|web/ticketlist|call/amounts|text/ruletext))/, linters: [forbidigo], text: hidden value}
+      - {path-except: ^(console|notify|interact|internal/(actions|slack|outbound/mailer|web/ticketlist|call/(amounts|describe)|text/ruletext))/, linters: [forbidigo], text: hidden value}
       - {path: ^console/change_submit\.go$|_test\.go$, linters: [forbidigo], text: hidden value}
       # gosec's taint analysis (G70x) reports an unchanged line in some runs and not in others. Tests have no untrusted input.
       - {path: _test\.go$, linters: [gosec], text: "^G70\\d"}

@@ -19,6 +19,7 @@ import (
 	"countersign/api"
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/db/dbtest"
 	"countersign/internal/text/termtext"
 )
 
@@ -216,7 +217,7 @@ func TestE2EExportStopsWhenItsReaderLosesAccess(t *testing.T) {
 			_, err := io.CopyN(io.Discard, res.Body, 1<<20)
 			require.NoError(t, err, "a first part")
 			leave(b, res)
-			eventually(t, "the end of the request", func() bool { return strings.Contains(b.logs.String(), `"route":"/v1/audit/events"`) })
+			dbtest.Eventually(t, "the end of the request", func() bool { return strings.Contains(b.logs.String(), `"route":"/v1/audit/events"`) })
 			reads := store.reads.Load()
 			require.Never(t, func() bool { return store.reads.Load() > reads }, 50*time.Millisecond, 10*time.Millisecond, "nothing is read any more")
 		})

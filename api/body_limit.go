@@ -12,6 +12,7 @@ import (
 
 	"countersign/api/internal/exchange"
 	"countersign/api/internal/proxy"
+	"countersign/internal/deadline"
 )
 
 // lingerTimeout and maxLinger bound how long and how much of a refused request's body is still read.
@@ -74,8 +75,8 @@ func refuseAndLinger(c echo.Context, err error, body io.Reader) {
 	c.Response().Header().Set("Connection", "close") // the rest may not arrive in time
 	c.Error(err)
 	exchange.Of(c.Request().Context()).Release()
-	deadline := time.Now().Add(lingerTimeout) //nolint:forbidigo // connections use the real clock
-	if duplex && control.SetReadDeadline(deadline) == nil && control.Flush() == nil {
+	until := time.Now().Add(deadline.Of(lingerTimeout)) //nolint:forbidigo // connections use the real clock
+	if duplex && control.SetReadDeadline(until) == nil && control.Flush() == nil {
 		_, _ = io.CopyN(io.Discard, body, maxLinger) // the client has its response either way
 	}
 }

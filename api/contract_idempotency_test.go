@@ -93,7 +93,7 @@ func TestContractIdempotency(t *testing.T) {
 		tx := dbtest.Hold(t, b.pool, `LOCK TABLE idempotency_keys IN SHARE MODE`)
 		c := post(deletion)
 		first := b.inBackground(t, c)
-		eventually(t, "the first to be held up", func() bool {
+		dbtest.Eventually(t, "the first to be held up", func() bool {
 			var waiting int
 			err := b.pool.QueryRow(t.Context(), `SELECT count(*) FROM pg_locks WHERE NOT granted AND relation = 'idempotency_keys'::regclass
 				AND database = (SELECT oid FROM pg_database WHERE datname = current_database())`).Scan(&waiting)

@@ -288,7 +288,7 @@ func TestContractQuotas(t *testing.T) {
 		b := limited(t, policy.Limits{Waiting: 1})
 		path := "/v1/tickets/" + b.submit(t, deletion).id(t)
 		first := b.inBackground(t, call{method: "GET", path: path + "?wait=50s"})
-		eventually(t, "the first to wait", func() bool { return api.Waiting(b.server) == 1 })
+		dbtest.Eventually(t, "the first to wait", func() bool { return api.Waiting(b.server) == 1 })
 		refused(t, b, call{method: "GET", path: path + "?wait=50s"}, "waiting")
 		b.server.Drain()
 		require.Equal(t, http.StatusOK, receive(t, first).status, "the first is answered")

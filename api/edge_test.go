@@ -141,7 +141,7 @@ func TestOneLineIsLoggedPerRequest(t *testing.T) {
 	})
 	b.get(t, "/v1/tickets?page_token=canary")
 	var lines []map[string]any
-	eventually(t, "both lines", func() bool { // a line is written after its answer
+	dbtest.Eventually(t, "both lines", func() bool { // a line is written after its answer
 		lines = lines[:0]
 		for line := range strings.Lines(b.logs.String()) {
 			var m map[string]any

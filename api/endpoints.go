@@ -144,13 +144,13 @@ func configured(config *policy.Config, e db.Endpoint) (policy.Endpoint, error) {
 }
 
 // endpointResponse reads an endpoint again after a change and renders it.
-func (o operations) endpointResponse(ctx context.Context, x *exchange.Exchange, id string, held *int) (response, error) {
+func (o operations) endpointResponse(ctx context.Context, x *exchange.Exchange, id string, waiting *int) (response, error) {
 	e, err := o.store.EndpointByID(ctx, id)
 	if err != nil {
 		return response{}, fmt.Errorf("read endpoint %s: %w", id, err)
 	}
 	shown := o.showEndpoint(x, e)
-	shown.Held = held
+	shown.Held = waiting
 	return privateResponse(shown), nil
 }
 
@@ -161,11 +161,11 @@ func (o operations) EnableCallbackEndpoint(ctx context.Context, r EnableCallback
 	if err != nil {
 		return nil, err
 	}
-	held, err := o.store.EnableEndpoint(ctx, e.ID, x.Actor())
+	waiting, err := o.store.EnableEndpoint(ctx, e.ID, x.Actor())
 	if err != nil {
 		return nil, fmt.Errorf("enable endpoint %s: %w", e.ID, err)
 	}
-	return o.endpointResponse(ctx, x, e.ID, &held)
+	return o.endpointResponse(ctx, x, e.ID, &waiting)
 }
 
 // DisableCallbackEndpoint stops deliveries to an endpoint.

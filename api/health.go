@@ -9,6 +9,7 @@ import (
 	"countersign"
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/deadline"
 	"countersign/internal/postgres/durable"
 	"countersign/internal/web/problem"
 )
@@ -26,7 +27,7 @@ func (o operations) Readyz(ctx context.Context, _ ReadyzRequestObject) (ReadyzRe
 	if o.gate.Drained() {
 		return nil, problem.New(problem.NotReady, "the server is shutting down").RetryAfter(5 * time.Second)
 	}
-	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
+	ctx, cancel := context.WithTimeout(ctx, deadline.Of(readyTimeout))
 	defer cancel()
 	if err := o.store.Ready(ctx); err != nil {
 		return nil, databaseNotReady(err)

@@ -10,6 +10,7 @@ import (
 
 	"countersign/api"
 	"countersign/db"
+	"countersign/db/dbtest"
 )
 
 // lookedAt counts how often the service has looked whether a list is still the same.
@@ -49,9 +50,9 @@ func TestE2EListLongPollReturnsOnChange(t *testing.T) {
 		}
 		before, looked := api.Waiting(b.server), looks.Load()
 		answer := b.inBackground(t, c.wait)
-		eventually(t, name+" to wait", func() bool { return api.Waiting(b.server) == before+1 })
+		dbtest.Eventually(t, name+" to wait", func() bool { return api.Waiting(b.server) == before+1 })
 		if c.tag == "" { // it waits for another list than the one it finds
-			eventually(t, name+" to have found a list", func() bool { return looks.Load() > looked })
+			dbtest.Eventually(t, name+" to have found a list", func() bool { return looks.Load() > looked })
 		}
 		b.submit(t, deletion)
 		r := receive(t, answer)
@@ -112,7 +113,7 @@ func TestDrainEndsListLongPolls(t *testing.T) {
 	b.submit(t, deletion)
 	tag := b.get(t, "/v1/tickets").header.Get("ETag")
 	answer := b.inBackground(t, call{method: "GET", path: "/v1/tickets?wait=50s", header: headers("If-None-Match", tag)})
-	eventually(t, "it to wait", func() bool { return api.Waiting(b.server) == 1 })
+	dbtest.Eventually(t, "it to wait", func() bool { return api.Waiting(b.server) == 1 })
 	b.server.Drain()
 	require.Equal(t, http.StatusNotModified, receive(t, answer).status, "as it is")
 }

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"countersign/db/dbtest"
 )
 
 func TestE2EToolCallRespondsToAClientThatHalfCloses(t *testing.T) {
@@ -38,12 +40,12 @@ func TestE2EToolCallRespondsToAClientThatHalfCloses(t *testing.T) {
 		_, _ = rw.Write([]byte("the upstream's result"))
 	})
 	body := halfClose("/allowed/slow", func() {
-		eventually(t, "the call to arrive", func() bool { return w.sent("/allowed/slow") == 1 })
+		dbtest.Eventually(t, "the call to arrive", func() bool { return w.sent("/allowed/slow") == 1 })
 	}, closed.fire)
 	require.Contains(t, body, "the upstream's result")
 
 	body = halfClose("/waiting", func() {
-		eventually(t, "the ticket to open", func() bool { return len(w.tickets(t, "/waiting")) == 1 })
+		dbtest.Eventually(t, "the ticket to open", func() bool { return len(w.tickets(t, "/waiting")) == 1 })
 	}, func() {})
 	require.Contains(t, body, "NOT been made yet")
 	require.Contains(t, body, w.tickets(t, "/waiting")[0])

@@ -21,6 +21,7 @@ import (
 	"countersign/api"
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/db/dbtest"
 	"countersign/identity"
 )
 
@@ -599,10 +600,10 @@ func TestPeopleWaitForTicketsToo(t *testing.T) {
 	b := setup(t, func(c *api.Config) { c.MaxWaitersPerCaller = 1 })
 	id := b.submit(t, deletion).id(t)
 	waiting := b.inBackground(t, call{method: "GET", path: "/v1/tickets/" + id + "?wait=20s", key: b.people["bo"]})
-	eventually(t, "a waiter", func() bool { return api.Waiting(b.server) == 1 })
+	dbtest.Eventually(t, "a waiter", func() bool { return api.Waiting(b.server) == 1 })
 	requireProblem(t, b.as(t, "bo", "GET", "/v1/tickets/"+id+"?wait=20s", ""), http.StatusTooManyRequests, "quota_exceeded")
 	other := b.inBackground(t, call{method: "GET", path: "/v1/tickets/" + id + "?wait=20s", key: b.people["chen"]})
-	eventually(t, "another's waiter", func() bool { return api.Waiting(b.server) == 2 })
+	dbtest.Eventually(t, "another's waiter", func() bool { return api.Waiting(b.server) == 2 })
 	b.decide(t, id, "bo", approvals.Deny)
 	require.Equal(t, "denied", receive(t, waiting).field(t, "state"), "what bo sees")
 	require.Equal(t, "denied", receive(t, other).field(t, "state"), "what chen sees")

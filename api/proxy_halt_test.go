@@ -9,6 +9,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/db/dbtest"
 )
 
 func TestE2EAllowedCallDuringAHaltWaitsOnlyAsAskedAndNamesTheHalt(t *testing.T) {
@@ -20,7 +21,7 @@ func TestE2EAllowedCallDuringAHaltWaitsOnlyAsAskedAndNamesTheHalt(t *testing.T) 
 	p.key = w.a.key
 	operator := approvals.Actor{Kind: approvals.ActorPerson, Name: "ana"}
 	require.NoError(t, p.store.NoteServiceEvent(t.Context(), db.CallsStream, db.CallsHalted, operator, map[string]string{}))
-	eventually(t, "the process to see the halt", func() bool { return p.store.Hold() == approvals.HoldHalted })
+	dbtest.Eventually(t, "the process to see the halt", func() bool { return p.store.Hold() == approvals.HoldHalted })
 
 	r := p.send(t, "POST", "/proxy/api/allowed/halted", "amount=5")
 	requireOurs(t, r, approvals.Approved)

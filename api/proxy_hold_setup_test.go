@@ -148,7 +148,7 @@ func (w *holdWorld) tickets(t *testing.T, path string) (ids []string) {
 // awaitHeld waits until n requests for a path are held, and returns their ticket.
 func (w *holdWorld) awaitHeld(t *testing.T, path string, n int) (id string) {
 	t.Helper()
-	eventually(t, "requests to be held", func() bool {
+	dbtest.Eventually(t, "requests to be held", func() bool {
 		var held int
 		err := w.pool.QueryRow(t.Context(), `SELECT count(*), coalesce(min(ticket_id), '') FROM held_requests JOIN calls USING (ticket_id) WHERE path = $1`,
 			path).Scan(&held, &id)

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
+	"countersign/db/dbtest"
 )
 
 var longBody = strings.Repeat("0123456789", 300_000)
@@ -83,7 +84,7 @@ func joinsConcurrentRepeats(t *testing.T, w *holdWorld) {
 	for range 6 {
 		responses = append(responses, postAsync(t, w.a, "/proxy/api/many"), postAsync(t, w.b, "/proxy/api/many"))
 	}
-	eventually(t, "all but one request to be taken over", func() bool {
+	dbtest.Eventually(t, "all but one request to be taken over", func() bool {
 		ended := 0
 		for _, response := range responses {
 			ended += len(response)

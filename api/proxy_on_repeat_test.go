@@ -68,7 +68,7 @@ func TestLateApprovalOnRepeat(t *testing.T) {
 	approveLate := func(t *testing.T, id, path string) {
 		t.Helper()
 		a.approve(t, id, "bo")
-		eventually(t, "the execute job has run", func() bool {
+		dbtest.Eventually(t, "the execute job has run", func() bool {
 			var done bool
 			err := w.pool.QueryRow(t.Context(), `SELECT bool_and(state = 'completed') FROM river_job WHERE kind = 'execute' AND args->>'ticket_id' = $1`, id).Scan(&done)
 			return err == nil && done

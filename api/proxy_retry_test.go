@@ -66,7 +66,7 @@ func TestE2EStoppedCallGivesNoResponseThatIsRetried(t *testing.T) {
 	response := postAsync(t, w.a, "/proxy/api/refund")
 	id := w.awaitHeld(t, "/refund", 1)
 	w.a.approve(t, id, "bo")
-	eventually(t, "the first attempt", func() bool { return w.sent("/refund") == 1 })
+	dbtest.Eventually(t, "the first attempt", func() bool { return w.sent("/refund") == 1 })
 	w.a.send(t, "POST", "/v1/tickets/"+id+"/cancel", "{}", "Content-Type", "application/json")
 	got := receive(t, response)
 	require.Equal(t, []any{http.StatusFailedDependency, "cancelled"}, []any{got.status, got.header.Get("Countersign-Error")})
@@ -81,7 +81,7 @@ func TestE2ERetryUnderOnRepeatNeedsARequest(t *testing.T) {
 	got := w.a.send(t, "POST", "/proxy/api/refund", "amount=5")
 	require.Equal(t, id, requireOurs(t, got, approvals.Executing))
 	require.Contains(t, string(got.raw), "the upstream answered 429")
-	eventually(t, "the attempt is overdue", func() bool {
+	dbtest.Eventually(t, "the attempt is overdue", func() bool {
 		x, err := w.a.store.Ticket(t.Context(), db.Ref{ID: id})
 		return err == nil && wallClock().Sub(x.RetryAt()) > 2*time.Second
 	})
@@ -104,7 +104,7 @@ func TestE2ERequestThatIsToldToRetryLeavesNoCall(t *testing.T) {
 		require.Equal(t, http.StatusServiceUnavailable, receive(t, response).status)
 	}
 	require.NoError(t, stall.Rollback(t.Context()))
-	eventually(t, "the late commits are settled", func() (settled bool) {
+	dbtest.Eventually(t, "the late commits are settled", func() (settled bool) {
 		return w.pool.QueryRow(t.Context(), `SELECT bool_and(finished_at IS NOT NULL) FROM tickets`).Scan(&settled) == nil && settled
 	})
 	for n := range responses {

@@ -3,7 +3,6 @@ package api_test
 import (
 	"bytes"
 	"context"
-	"errors"
 	"io"
 	"log/slog"
 	"net/http"
@@ -139,10 +138,7 @@ func startRunner(t *testing.T, c jobs.Config) *jobs.Runner {
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), patience)
 		defer cancel()
-		// Stop gives its last statement 2 s, which a busy machine can miss. Only the worker's row then stays.
-		if err := runner.Stop(ctx); ctx.Err() != nil || !errors.Is(err, db.ErrUnavailable) {
-			require.NoError(t, err, "stop the runner")
-		}
+		require.NoError(t, runner.Stop(ctx), "stop the runner")
 	})
 	return runner
 }
@@ -231,7 +227,7 @@ func requireTheirs(t *testing.T, r reply) string {
 // until waits for a state of a ticket.
 func (w *frontWorld) until(t *testing.T, id string, state approvals.State) {
 	t.Helper()
-	eventually(t, "ticket "+id+" is "+string(state), func() bool {
+	dbtest.Eventually(t, "ticket "+id+" is "+string(state), func() bool {
 		_, now, err := w.store.Version(t.Context(), db.Ref{ID: id})
 		return err == nil && now == state
 	})

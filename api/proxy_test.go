@@ -198,7 +198,7 @@ func TestE2EPreferWaitHoldsTheRequestForAQuickApproval(t *testing.T) {
 		answer <- w.send(t, "DELETE", "/proxy/billing/customers/42", "", "Prefer", "wait=600, return=minimal")
 	}()
 	var id string
-	eventually(t, "there is a ticket", func() bool {
+	dbtest.Eventually(t, "there is a ticket", func() bool {
 		return w.pool.QueryRow(t.Context(), `SELECT id FROM tickets`).Scan(&id) == nil
 	})
 	w.approve(t, id, "bo")
@@ -526,7 +526,7 @@ func TestACallGoesOnWhenItsClientLeaves(t *testing.T) {
 	_, err = io.ReadAll(res.Body)
 	require.Error(t, err, "the client has left")
 	_ = res.Body.Close()
-	eventually(t, "the server has noticed", func() bool { return strings.Contains(w.logs.String(), `"client_gone":true`) })
+	dbtest.Eventually(t, "the server has noticed", func() bool { return strings.Contains(w.logs.String(), `"client_gone":true`) })
 	gone.fire()
 	w.until(t, id, approvals.Succeeded)
 	result, err := w.store.Result(t.Context(), db.Ref{ID: id})
@@ -582,7 +582,7 @@ func TestProxyLogUsesOurRequestID(t *testing.T) {
 	id := requireTheirs(t, r)
 	require.Equal(t, "forged-by-the-upstream", r.header.Get("X-Request-Id"), "the response is the upstream's")
 	var line string
-	eventually(t, "the line of the request", func() bool {
+	dbtest.Eventually(t, "the line of the request", func() bool {
 		for _, one := range strings.Split(w.logs.String(), "\n") {
 			if strings.Contains(one, `"request"`) && strings.Contains(one, id) {
 				line = one
@@ -594,7 +594,7 @@ func TestProxyLogUsesOurRequestID(t *testing.T) {
 	require.NotContains(t, line, "forged", "the line")
 
 	id = requireTheirs(t, w.send(t, "GET", "/proxy/billing/x", ""))
-	eventually(t, "the line of a request without an id of its own", func() bool {
+	dbtest.Eventually(t, "the line of a request without an id of its own", func() bool {
 		for _, one := range strings.Split(w.logs.String(), "\n") {
 			if strings.Contains(one, `"request"`) && strings.Contains(one, id) {
 				line = one

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"countersign/db/dbtest"
 	"countersign/policy"
 )
 
@@ -160,7 +161,7 @@ func TestTooManyOpenTicketsAreRefused(t *testing.T) {
 	require.Equal(t, []string{`"open-tickets";q=2`, `"open-tickets";r=0`}, []string{policy, left}, "RateLimit fields")
 	require.Equal(t, 2, b.tickets(t), "tickets")
 	require.Equal(t, 200, b.do(t, call{method: "POST", path: "/v1/tickets/" + first + "/cancel"}).status, "cancel one")
-	eventually(t, "there is room, and the key is free", func() bool { return submit(deletion).status == http.StatusAccepted })
+	dbtest.Eventually(t, "there is room, and the key is free", func() bool { return submit(deletion).status == http.StatusAccepted })
 }
 
 func TestConcurrencyLimitRefusesOnlyThatCaller(t *testing.T) {
@@ -185,7 +186,7 @@ func TestConcurrencyLimitRefusesOnlyThatCaller(t *testing.T) {
 	require.NotEmpty(t, refused.header.Get("Retry-After"))
 	require.Equal(t, http.StatusAccepted, submit(b.other, "other").status)
 	require.NoError(t, conn.Close())
-	eventually(t, "the slot is free again", func() bool { return submit(b.key, "second").status == http.StatusAccepted })
+	dbtest.Eventually(t, "the slot is free again", func() bool { return submit(b.key, "second").status == http.StatusAccepted })
 }
 
 func TestOnlyTenRefusalsASecondAreLogged(t *testing.T) {

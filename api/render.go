@@ -16,22 +16,12 @@ import (
 
 // TicketDetails is a ticket as its caller sees it.
 type TicketDetails struct {
-	cacheableFields
-	liveFields
-}
-
-// cacheableFields change only with the ticket, the configuration and people's absences.
-type cacheableFields struct {
 	TicketSummary
 	Stage      *StageProgress `json:"stage"`
 	WaitingFor []string       `json:"waiting_for"`
 	Question   *Question      `json:"question"`
 	Decisions  []Decision     `json:"decisions"`
 	BreakGlass *GlassBroken   `json:"break_glass"`
-}
-
-// liveFields can differ in every response.
-type liveFields struct {
 	// Notification says whether the approvers have been notified.
 	Notification Notification `json:"notification"`
 	// Evidence lets a caller detect later changes to the audit log.
@@ -59,10 +49,6 @@ func shownCall(t approvals.Ticket) *ShownCall {
 	return out
 }
 
-func (s *Server) renderLive(t approvals.Ticket, n Notification) liveFields {
-	return liveFields{Notification: n, Evidence: s.store.Evidence(t), OnHold: t.OnHold(s.store.Hold())}
-}
-
 // renderWaiting says why an approved call waits, or returns nil.
 func (s *Server) renderWaiting(ctx context.Context, t approvals.Ticket) *CallWait {
 	w := s.gate.WaitOf(ctx, t)
@@ -72,11 +58,11 @@ func (s *Server) renderWaiting(ctx context.Context, t approvals.Ticket) *CallWai
 	return &CallWait{Reason: string(w.Reason), Detail: w.Why, NextAttemptAt: Timestamp{w.Next}, Until: Timestamp{w.Until}}
 }
 
-func (s *Server) renderCacheable(t approvals.Ticket, dir approvals.Directory) cacheableFields {
+func (s *Server) details(t approvals.Ticket, dir approvals.Directory, told Notification) *TicketDetails {
 	story := account.Of(t, dir, s.store.SetBack())
-	out := cacheableFields{
+	out := &TicketDetails{
 		TicketSummary: s.summary(t), WaitingFor: orEmpty(story.WaitingFor), Question: question(t.Question, t.Questions),
-		Decisions: make([]Decision, 0, len(story.Votes)),
+		Decisions: make([]Decision, 0, len(story.Votes)), Notification: told, Evidence: s.store.Evidence(t), OnHold: t.OnHold(s.store.Hold()),
 	}
 	out.Names = namesOn(t, dir, story.WaitingFor...)
 	if stage, staged := story.Current(); staged { // the API counts stages from 1

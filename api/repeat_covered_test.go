@@ -141,7 +141,7 @@ func TestE2ENoTicketTakesOverACallThatARestoreHasPutInDoubt(t *testing.T) {
 	_, err = super.Exec(t.Context(), `INSERT INTO audit_status (part, held_since) VALUES ('signer', clock_timestamp())
 		ON CONFLICT (part) DO UPDATE SET held_since = excluded.held_since`)
 	require.NoError(t, err)
-	eventually(t, "the processes to know of the restore", func() bool { return !w.a.store.SetBack().IsZero() && !w.b.store.SetBack().IsZero() })
+	dbtest.Eventually(t, "the processes to know of the restore", func() bool { return !w.a.store.SetBack().IsZero() && !w.b.store.SetBack().IsZero() })
 	_, key := w.a.startedRun(t, w.a.key, "deploy")
 
 	inRun := []string{"Idempotency-Key", "order-1", "Authorization", "Bearer " + key, "Prefer", "wait=0"}

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
+	"countersign/db/dbtest"
 )
 
 // history is a scenario under on_repeat.
@@ -178,7 +179,7 @@ func (h *history) wait(op operation) (out []string) {
 		request := h.request(op)
 		go func() { results <- h.send(request.Context(), request) }()
 	}
-	eventually(h.t, "the requests to end", func() bool {
+	dbtest.Eventually(h.t, "the requests to end", func() bool {
 		h.approvePending(op.path)
 		return len(results) == copies
 	})
@@ -202,7 +203,7 @@ func (h *history) interrupt(op operation) []string {
 	defer leave()
 	results, request := make(chan string, 1), h.request(op)
 	go func() { results <- h.send(ctx, request) }()
-	eventually(h.t, "the call to arrive", func() bool {
+	dbtest.Eventually(h.t, "the call to arrive", func() bool {
 		h.approvePending(op.path)
 		return h.serverCalls() > before || len(results) > 0
 	})
@@ -219,7 +220,7 @@ func (h *history) interrupt(op operation) []string {
 }
 
 func (h *history) awaitIdle(path string) {
-	eventually(h.t, "the calls to end", func() bool { return len(h.ticketIDs(path, `state = 'executing'`)) == 0 })
+	dbtest.Eventually(h.t, "the calls to end", func() bool { return len(h.ticketIDs(path, `state = 'executing'`)) == 0 })
 	h.w.awaitDeparture(h.t, path)
 }
 

@@ -18,6 +18,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/db/dbtest"
 )
 
 // statefulServer is an upstream with values, counters and sets. A DELETE also removes everything below its path.
@@ -251,7 +252,7 @@ func (s *scenario) start(ctx context.Context, op operation, copies int) (results
 		request := s.request(op) //nolint:contextcheck // it uses the test's context
 		go func() { results <- s.send(ctx, request) }()
 	}
-	eventually(s.t, "the requests to arrive", func() (arrived bool) { //nolint:contextcheck // it uses the test's context
+	dbtest.Eventually(s.t, "the requests to arrive", func() (arrived bool) { //nolint:contextcheck // it uses the test's context
 		held := s.count(`held_requests JOIN calls USING (ticket_id) WHERE path = $1`, op.path)
 		s.server.locked(func() { arrived = s.server.calls > before || held+len(results) >= copies })
 		return arrived
@@ -265,7 +266,7 @@ func (s *scenario) timeOut(op operation) []string {
 	results, resume := s.start(ctx, op, 1)
 	giveUp()
 	result := <-results
-	eventually(s.t, "the hold to end", func() bool {
+	dbtest.Eventually(s.t, "the hold to end", func() bool {
 		return s.count(`held_requests JOIN calls USING (ticket_id) WHERE path = $1`, op.path) == 0
 	})
 	resume()
@@ -276,7 +277,7 @@ func (s *scenario) timeOut(op operation) []string {
 func (s *scenario) sendAtOnce(op operation, copies int, verdict approvals.Verdict) (out []string) {
 	results, resume := s.start(s.t.Context(), op, copies)
 	resume()
-	eventually(s.t, "the requests to end", func() bool {
+	dbtest.Eventually(s.t, "the requests to end", func() bool {
 		for _, id := range s.ticketIDs(op.path, `state = 'pending' AND id IN (SELECT ticket_id FROM held_requests)`) {
 			s.w.a.decide(s.t, id, "bo", verdict)
 		}
@@ -292,7 +293,7 @@ func (s *scenario) sendAtOnce(op operation, copies int, verdict approvals.Verdic
 func (s *scenario) decideOpen(path string, verdict approvals.Verdict) {
 	for _, id := range s.ticketIDs(path, `state = 'pending'`) {
 		s.w.b.decide(s.t, id, "bo", verdict)
-		eventually(s.t, "the ticket to end", func() bool {
+		dbtest.Eventually(s.t, "the ticket to end", func() bool {
 			_, state, err := s.w.a.store.Version(s.t.Context(), db.Ref{ID: id})
 			return err == nil && state.Final()
 		})
@@ -300,7 +301,7 @@ func (s *scenario) decideOpen(path string, verdict approvals.Verdict) {
 }
 
 func (s *scenario) settle(path string) {
-	eventually(s.t, "the calls to end", func() bool { return len(s.ticketIDs(path, `state IN ('approved', 'executing')`)) == 0 })
+	dbtest.Eventually(s.t, "the calls to end", func() bool { return len(s.ticketIDs(path, `state IN ('approved', 'executing')`)) == 0 })
 }
 
 func (s *scenario) ticketIDs(path, where string) (ids []string) {

@@ -12,6 +12,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/db/dbtest"
 )
 
 // setupOnRepeat is setupHold with on_repeat on the upstreams api, aws and stripe. Paths below /secret are sensitive.
@@ -34,13 +35,13 @@ func (w *holdWorld) halt(t *testing.T, on bool) {
 		turn, want = w.runner.Halt, approvals.HoldHalted
 	}
 	require.NoError(t, turn(t.Context(), approvals.Actor{Kind: approvals.ActorPerson, Name: "ana"}, "a test"))
-	eventually(t, "the processes to see the switch", func() bool { return w.a.store.Hold() == want && w.b.store.Hold() == want })
+	dbtest.Eventually(t, "the processes to see the switch", func() bool { return w.a.store.Hold() == want && w.b.store.Hold() == want })
 }
 
 // awaitDeparture waits until no request counts as connected to a ticket for a path.
 func (w *holdWorld) awaitDeparture(t *testing.T, path string) {
 	t.Helper()
-	eventually(t, "the request to depart", func() (gone bool) {
+	dbtest.Eventually(t, "the request to depart", func() (gone bool) {
 		return w.pool.QueryRow(t.Context(), `SELECT NOT EXISTS (SELECT FROM ticket_joins JOIN calls USING (ticket_id)
 			WHERE path = $1 AND waiting_until IS NOT NULL)`, path).Scan(&gone) == nil && gone
 	})
@@ -159,7 +160,7 @@ func reportsHalfReceivedWrite(t *testing.T, w *holdWorld) {
 	require.NoError(t, err)
 	require.Equal(t, id, response.Header.Get("Countersign-Ticket"))
 	require.NoError(t, response.Body.Close())
-	eventually(t, "the delivery to be taken back", func() (back bool) {
+	dbtest.Eventually(t, "the delivery to be taken back", func() (back bool) {
 		return w.pool.QueryRow(t.Context(), `SELECT expires_at IS NULL FROM ticket_joins WHERE ticket_id = $1`, id).Scan(&back) == nil && back
 	})
 	respond.fire()
@@ -171,7 +172,7 @@ func reportsWriteDespiteCallback(t *testing.T, w *holdWorld) {
 	t.Helper()
 	id, finish := w.interrupt(t, "POST", "api", "/called-back", "amount=5", "Countersign-Callback-Url", w.upstream.URL+"/hook")
 	finish()
-	eventually(t, "the callback", func() bool {
+	dbtest.Eventually(t, "the callback", func() bool {
 		ticket, err := w.a.store.Ticket(t.Context(), db.Ref{ID: id})
 		return err == nil && ticket.CallbackState == approvals.CallbackDelivered
 	})
@@ -209,7 +210,7 @@ func joinsRunningWrite(t *testing.T, w *holdWorld) {
 	t.Helper()
 	id, finish := w.interrupt(t, "POST", "api", "/running", "amount=5")
 	response := postAsync(t, w.b, "/proxy/api/running")
-	eventually(t, "the repeat to join", func() (joined bool) {
+	dbtest.Eventually(t, "the repeat to join", func() (joined bool) {
 		return w.pool.QueryRow(t.Context(), `SELECT waiting_until IS NOT NULL FROM ticket_joins WHERE ticket_id = $1`, id).Scan(&joined) == nil && joined
 	})
 	finish()
@@ -276,7 +277,7 @@ func givesAgentTheResult(t *testing.T, w *holdWorld) {
 			_ = response.Body.Close()
 		}
 	}()
-	eventually(t, "a ticket", func() bool { return len(w.tickets(t, "/agent")) == 1 })
+	dbtest.Eventually(t, "a ticket", func() bool { return len(w.tickets(t, "/agent")) == 1 })
 	id := w.tickets(t, "/agent")[0]
 	w.b.approve(t, id, "bo")
 	<-ctx.Done()
@@ -313,7 +314,7 @@ func TestE2EOnRepeatSendsAHaltedCallOnlyForItsRepeat(t *testing.T) {
 		require.Contains(t, string(r.raw), "Run the same command again")
 	}
 	w.halt(t, false)
-	eventually(t, "the execute jobs to run", func() (done bool) {
+	dbtest.Eventually(t, "the execute jobs to run", func() (done bool) {
 		return w.pool.QueryRow(t.Context(), `SELECT bool_and(state = 'completed') FROM river_job WHERE kind = 'execute'`).Scan(&done) == nil && done
 	})
 	for path, id := range ids {
@@ -330,7 +331,7 @@ func TestE2EOnRepeatSendsACallBehindALimitOnlyWhileItsClientWaits(t *testing.T) 
 	defer release.fire()
 	w.handle("/allowed/slow", func(http.ResponseWriter, *http.Request) { <-release.c })
 	responses := []<-chan reply{postAsync(t, w.a, "/proxy/api/allowed/slow")}
-	eventually(t, "the slot to be taken", func() bool { return w.sent("/allowed/slow") == 1 })
+	dbtest.Eventually(t, "the slot to be taken", func() bool { return w.sent("/allowed/slow") == 1 })
 	for range 5 {
 		responses = append(responses, postAsync(t, w.b, "/proxy/api/allowed/equal"))
 	}

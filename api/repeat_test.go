@@ -13,6 +13,7 @@ import (
 	"countersign/api"
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/db/dbtest"
 )
 
 // These are quick copies of the cases that internal/testtools/sdktest runs with real programs.
@@ -211,7 +212,7 @@ func deliversByAnyRoute(t *testing.T, w *holdWorld) {
 	w.requireNewTicket(t, id, "POST", "/proxy/api/routes", "result")
 
 	id = w.approveLate(t, "POST", "/proxy/api/routes", "callback", "Countersign-Callback-Url", w.upstream.URL+"/hook")
-	eventually(t, "the callback", func() bool {
+	dbtest.Eventually(t, "the callback", func() bool {
 		ticket, err := w.a.store.Ticket(t.Context(), db.Ref{ID: id})
 		return err == nil && ticket.CallbackState == approvals.CallbackDelivered
 	})

@@ -227,7 +227,7 @@ func servesHostThatGaveUp(t *testing.T, w *holdWorld) {
 		}
 		// approve waits for the nth ticket, lets the time pass, and approves.
 		approve := func(n int, after time.Duration) string {
-			eventually(t, "a ticket", func() bool { return len(w.tickets(t, path)) == n })
+			dbtest.Eventually(t, "a ticket", func() bool { return len(w.tickets(t, path)) == n })
 			waited.Add(int64(after))
 			id := w.tickets(t, path)[n-1]
 			w.b.approve(t, id, "bo")

@@ -44,7 +44,7 @@ func (a response) write(w http.ResponseWriter) error {
 		}
 	}()
 	if a.body != nil {
-		if err := a.render(body); err != nil {
+		if err := json.NewEncoder(body).Encode(a.body); err != nil {
 			return err
 		}
 		w.Header().Set("Content-Type", "application/json")
@@ -54,13 +54,6 @@ func (a response) write(w http.ResponseWriter) error {
 	w.WriteHeader(a.status)
 	_, err := w.Write(body.Bytes())
 	return err
-}
-
-func (a response) render(to *bytes.Buffer) error {
-	if r, ok := a.body.(*cachedDetails); ok {
-		return r.render(to)
-	}
-	return json.NewEncoder(to).Encode(a.body)
 }
 
 // VisitSubmitTicketResponse writes the response.
@@ -111,7 +104,7 @@ func (s *Server) ticketResponse(ctx context.Context, x *exchange.Exchange, statu
 	if err != nil {
 		return response{}, err
 	}
-	details := &TicketDetails{s.renderCacheable(t, x.Config.Directory().At(s.now())), s.renderLive(t, told)}
+	details := s.details(t, x.Config.Directory().At(s.now()), told)
 	s.addGrant(x, t, details)
 	details.Waiting = s.renderWaiting(ctx, t)
 	if t.Question == nil && t.Questions > 0 {

@@ -45,7 +45,7 @@ func (o operations) GetTicketResult(ctx context.Context, r GetTicketResultReques
 	}
 	result, err := o.store.ReadResult(ctx, ref, x.Actor())
 	if err == nil || approvals.ErrorCode(err) == approvals.CodeNotFound {
-		if err := o.gate.Collect(ctx, x.Client, ref.ID); err != nil {
+		if err := o.gate.HandOverByID(ctx, x.Client, ref.ID); err != nil {
 			return nil, err
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/api"
+	"countersign/db/dbtest"
 )
 
 func TestStreamAndLongPollEndWithTheirRun(t *testing.T) {
@@ -17,7 +18,7 @@ func TestStreamAndLongPollEndWithTheirRun(t *testing.T) {
 	id, key := b.startedRun(t, b.key, "deploy")
 	stream, polled := b.follow(t, "/v1/events", key), make(chan reply, 1)
 	go func() { polled <- b.do(t, call{method: "GET", path: "/v1/tickets?state=pending&wait=50s", key: key}) }()
-	eventually(t, "both to wait", func() bool { return api.Waiting(b.server) == 2 })
+	dbtest.Eventually(t, "both to wait", func() bool { return api.Waiting(b.server) == 2 })
 
 	b.as(t, "chen", "POST", "/v1/runs/"+id+"/stop", `{}`)
 	stream.ends(t)

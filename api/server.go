@@ -161,7 +161,6 @@ type Server struct {
 	streamWrite    time.Duration
 	tokens         pageTokens
 	feeds          *stream.Feeds
-	responses      *responseCache
 	echo           *echo.Echo
 }
 
@@ -179,7 +178,7 @@ func New(c Config) (*Server, error) {
 		keySet: c.KeySet, verifyEndpoint: c.VerifyEndpoint, testEndpoint: c.TestEndpoint,
 		halt: c.Halt, resume: c.Resume, loginLink: c.LoginLink,
 		authFailures: ratelimit.New[netip.Prefix](maxFailingNetworks), limiter: ratelimit.New[bucket](maxBuckets),
-		bodies: exchange.NewBodies(c.RequestTimeout), responses: newResponseCache(),
+		bodies:    exchange.NewBodies(c.RequestTimeout),
 		heartbeat: c.Heartbeat, streamWrite: c.StreamWriteTimeout,
 		feeds: stream.NewFeeds(c.Store, func(e approvals.Event) any { return renderEvent(e) }),
 	}

@@ -465,11 +465,6 @@ func receive(t *testing.T, from <-chan reply) reply {
 	}
 }
 
-func eventually(t *testing.T, what string, check func() bool) {
-	t.Helper()
-	dbtest.Eventually(t, what, check)
-}
-
 func contextOf(t *testing.T) (context.Context, context.CancelFunc) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())

@@ -20,6 +20,7 @@ import (
 	"countersign/api"
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/db/dbtest"
 	"countersign/policy"
 )
 
@@ -209,7 +210,7 @@ func TestStreamSendsHeartbeats(t *testing.T) {
 	id := b.submit(t, deletion).id(t)
 	for _, path := range []string{"/v1/tickets/" + id + "/events", "/v1/events"} {
 		f := b.follow(t, path, "")
-		eventually(t, "heartbeats at "+path, func() bool { return f.comments.Load() > 3 })
+		dbtest.Eventually(t, "heartbeats at "+path, func() bool { return f.comments.Load() > 3 })
 	}
 }
 
@@ -225,7 +226,7 @@ func TestAStreamEndsWhenItsKeyIsTakenAway(t *testing.T) {
 		"the caller's": b.follow(t, "/v1/tickets/"+id+"/events", ""), "an approver's": b.follow(t, "/v1/tickets/"+id+"/events", b.people["bo"]),
 		"the caller's of all": b.follow(t, "/v1/events", ""), "an operator's of all": b.follow(t, "/v1/events", b.people["dora"]),
 	}
-	eventually(t, "all to be open", func() bool { return api.Waiting(b.server) == len(open) })
+	dbtest.Eventually(t, "all to be open", func() bool { return api.Waiting(b.server) == len(open) })
 	other, _ := testConfig(t) // everybody has another key in it
 	now.Store(other)
 	for whose, f := range open {
@@ -255,7 +256,7 @@ func TestStreamsAndLongPollsShareOneCap(t *testing.T) {
 	id := b.submit(t, deletion).id(t)
 	b.follow(t, "/v1/events", "")
 	poll := b.inBackground(t, call{method: "GET", path: "/v1/tickets/" + id + "?wait=50s"})
-	eventually(t, "both to wait", func() bool { return api.Waiting(b.server) == 2 })
+	dbtest.Eventually(t, "both to wait", func() bool { return api.Waiting(b.server) == 2 })
 	for _, path := range []string{"/v1/events", "/v1/tickets/" + id + "/events"} {
 		r := b.get(t, path, "Accept", "text/event-stream")
 		requireProblem(t, r, http.StatusTooManyRequests, "quota_exceeded")
@@ -322,7 +323,7 @@ func TestEventListContinuesFromItsCursor(t *testing.T) {
 	b.approve(t, first, "bo")
 	second := b.submit(t, deletion).id(t)
 	var got []string
-	eventually(t, "all to be complete", func() bool {
+	dbtest.Eventually(t, "all to be complete", func() bool {
 		r := b.get(t, "/v1/events?page_size=1&after="+place)
 		place, _ = r.field(t, "next_after").(string)
 		for _, e := range r.field(t, "items").([]any) { //nolint:forcetypeassert // fails the test
@@ -356,7 +357,7 @@ func TestStreamDisconnectsAClientThatDoesNotRead(t *testing.T) {
 	require.NoError(t, conn.(*net.TCPConn).SetReadBuffer(4096), "read little") //nolint:forcetypeassert // it is one
 	_, err = conn.Write([]byte("GET /v1/tickets/" + id + "/events HTTP/1.1\r\nHost: x\r\nAccept: text/event-stream\r\nAuthorization: Bearer " + b.key + "\r\n\r\n"))
 	require.NoError(t, err, "ask for a stream")
-	eventually(t, "the stream to be open", func() bool { return api.Waiting(b.server) == 1 })
+	dbtest.Eventually(t, "the stream to be open", func() bool { return api.Waiting(b.server) == 1 })
 	long := strings.Repeat("x", 1000) // more in all than what lies between the two can hold
 	for range approvals.MaxQuestions {
 		for _, verb := range []db.Decide{
@@ -371,7 +372,7 @@ func TestStreamDisconnectsAClientThatDoesNotRead(t *testing.T) {
 			require.NoError(t, err, "fill the stream")
 		}
 	}
-	eventually(t, "the stream to be let go", func() bool {
+	dbtest.Eventually(t, "the stream to be let go", func() bool {
 		for range 20 {
 			_, err := b.store.Advance(t.Context(), db.Ref{ID: id}, func(tk approvals.Ticket, now time.Time) (approvals.Transition, error) {
 				return tk.Decide(approvals.Actor{Kind: approvals.ActorPerson, Name: "ana", Via: "slack"}, approvals.Decision{

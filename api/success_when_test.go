@@ -17,6 +17,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/db/dbtest"
 )
 
 const withCredentials = "credentials: {header: X-Api-Key, value: env:API_TOKEN},"
@@ -47,7 +48,7 @@ func (w *holdWorld) ending(t *testing.T, path string) string {
 	ids := w.tickets(t, path)
 	require.NotEmpty(t, ids, path)
 	var x approvals.Ticket
-	eventually(t, "the ticket has ended", func() bool {
+	dbtest.Eventually(t, "the ticket has ended", func() bool {
 		var err error
 		x, err = w.a.store.Ticket(t.Context(), db.Ref{ID: ids[len(ids)-1]})
 		return err == nil && !x.FinishedAt.IsZero()

@@ -43,7 +43,11 @@ func (o operations) GetTicket(ctx context.Context, r GetTicketRequestObject) (Ge
 			return a, nil
 		}
 	}
-	a, err := o.poll(ctx, x, ref)
+	t, err := o.store.Ticket(ctx, ref)
+	if err != nil {
+		return nil, fmt.Errorf("read ticket %s: %w", ref.ID, err)
+	}
+	a, err := o.ticketResponse(ctx, x, http.StatusOK, t)
 	if err != nil {
 		return nil, err
 	}

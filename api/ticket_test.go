@@ -257,7 +257,7 @@ func TestSubmitMayWait(t *testing.T) {
 	c := call{method: "POST", path: "/v1/tickets", body: deletion, header: headers("Idempotency-Key", "w", "Prefer", "wait=50")}
 	answer := b.inBackground(t, c)
 	var id string
-	eventually(t, "the ticket to be opened", func() bool {
+	dbtest.Eventually(t, "the ticket to be opened", func() bool {
 		err := b.pool.QueryRow(t.Context(), `SELECT id FROM tickets`).Scan(&id)
 		return err == nil
 	})
@@ -277,7 +277,7 @@ func TestDrainEndsEveryLongPoll(t *testing.T) {
 	for range 5 {
 		waiting = append(waiting, b.inBackground(t, call{method: "GET", path: path}))
 	}
-	eventually(t, "all to wait", func() bool { return api.Waiting(b.server) == 5 })
+	dbtest.Eventually(t, "all to wait", func() bool { return api.Waiting(b.server) == 5 })
 	b.server.Drain()
 	for _, answer := range waiting {
 		r := receive(t, answer)
@@ -294,7 +294,7 @@ func TestWaitersOfOneCallerAreCapped(t *testing.T) {
 	id := b.submit(t, deletion).id(t)
 	path := "/v1/tickets/" + id + "?wait=50s"
 	first := b.inBackground(t, call{method: "GET", path: path})
-	eventually(t, "the first to wait", func() bool { return api.Waiting(b.server) == 1 })
+	dbtest.Eventually(t, "the first to wait", func() bool { return api.Waiting(b.server) == 1 })
 
 	r := b.get(t, path)
 	requireProblem(t, r, http.StatusTooManyRequests, "quota_exceeded")
@@ -312,7 +312,7 @@ func TestWaitersOfOneCallerAreCapped(t *testing.T) {
 
 	b.decide(t, id, "bo", approvals.Deny)
 	require.Equal(t, "denied", receive(t, first).field(t, "state"), "the first is answered")
-	eventually(t, "the place to be free", func() bool { return api.Waiting(b.server) == 0 })
+	dbtest.Eventually(t, "the place to be free", func() bool { return api.Waiting(b.server) == 0 })
 	require.Equal(t, http.StatusOK, b.get(t, path).status, "the next may wait")
 }
 
@@ -337,11 +337,11 @@ func TestWaiterThatLeavesFreesItsPlace(t *testing.T) {
 		}
 		gone <- err
 	}()
-	eventually(t, "it to wait", func() bool { return api.Waiting(b.server) == 1 })
+	dbtest.Eventually(t, "it to wait", func() bool { return api.Waiting(b.server) == 1 })
 	leave()
 	require.Error(t, <-gone, "the client has left")
-	eventually(t, "its place to be free", func() bool { return api.Waiting(b.server) == 0 })
-	eventually(t, "its line in the log", func() bool { return strings.Contains(b.logs.String(), `"client_gone":true`) })
+	dbtest.Eventually(t, "its place to be free", func() bool { return api.Waiting(b.server) == 0 })
+	dbtest.Eventually(t, "its line in the log", func() bool { return strings.Contains(b.logs.String(), `"client_gone":true`) })
 	require.NotContains(t, b.logs.String(), `"level":"ERROR"`, "a client that leaves is no fault")
 	require.Equal(t, 499, <-counted, "nor is it counted as one")
 }

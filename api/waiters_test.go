@@ -66,7 +66,7 @@ func TestE2EAThousandLongPollsCostOneReadEach(t *testing.T) {
 			go func() { answered <- status(transport, req) }()
 		}
 	}
-	eventually(t, "all to wait", func() bool { return api.Waiting(b.server) == tickets*each })
+	dbtest.Eventually(t, "all to wait", func() bool { return api.Waiting(b.server) == tickets*each })
 	require.Less(t, asked.Load()-before, int64(tickets*each+100), "statements until all wait: one read each, and looks at all of them together")
 
 	before = asked.Load()

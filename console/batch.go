@@ -15,7 +15,7 @@ import (
 	"countersign/internal/actions/checks"
 	"countersign/internal/call/amounts"
 	"countersign/internal/call/describe"
-	"countersign/internal/slack/render"
+	"countersign/internal/slack/render" //nolint:depguard // see newRow
 )
 
 // maxBatchRows bounds the rows of one batch in the inbox, and maxBatches the batches that are listed with checkboxes.

@@ -25,8 +25,12 @@ type (
 	NoRoomError = execution.NoRoomError
 	// DecideClaim is [execution.DecideClaim].
 	DecideClaim = execution.DecideClaim
-	// Verdict is [execution.Verdict].
-	Verdict = execution.Verdict
+	// CallHealth is [execution.CallHealth].
+	CallHealth = execution.CallHealth
+	// Verdict is an older name.
+	//
+	// Deprecated: Use [CallHealth].
+	Verdict = execution.CallHealth
 	// Line is [execution.Line].
 	Line = execution.Line
 	// Process is [execution.Process].

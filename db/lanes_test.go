@@ -52,7 +52,7 @@ func claim(ctx context.Context, s *db.Store, id string, lanes ...db.Lane) error 
 }
 
 // ends ends a claimed call without an answer or a byte sent.
-func (f fixture) ends(t *testing.T, id string, v db.Verdict, lanes ...db.Lane) {
+func (f fixture) ends(t *testing.T, id string, v db.CallHealth, lanes ...db.Lane) {
 	t.Helper()
 	_, err := f.store.EndCall(t.Context(), id, lanes, v, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.Abandon(x.Epoch, now)

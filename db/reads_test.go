@@ -23,21 +23,19 @@ func TestReadsAtTheSameTimeShareQueries(t *testing.T) {
 		require.NoError(t, err, "a lone read")
 	}
 	var wg sync.WaitGroup
-	got, errs := make([]approvals.Ticket, len(ids)), make([]error, 2*len(ids))
-	versions := make([]int64, len(ids))
+	got, errs := make([]approvals.Ticket, len(ids)), make([]error, len(ids))
 	for i, id := range ids {
 		wg.Go(func() { got[i], errs[i] = other.Ticket(t.Context(), db.Ref{ID: id, Caller: "payroll-bot"}) })
-		wg.Go(func() { versions[i], _, errs[len(ids)+i] = other.Version(t.Context(), db.Ref{ID: id}) })
 	}
 	wg.Wait()
 	for _, err := range errs {
 		require.NoError(t, err, "a shared read")
 	}
 	for i := range ids {
-		require.Equal(t, []any{ids[i], int64(1), int64(1)}, []any{got[i].ID, got[i].Version, versions[i]}, "everybody gets what they asked for")
+		require.Equal(t, []any{ids[i], int64(1)}, []any{got[i].ID, got[i].Version}, "everybody gets what they asked for")
 	}
 	require.Equal(t, want[:3], got[:3], "the same as alone")
-	require.Less(t, asked.statements.Load(), int64(len(ids)), "statements for twice as many reads")
+	require.Less(t, asked.statements.Load(), int64(len(ids)), "fewer statements than reads")
 }
 
 func TestBatchedReadEqualsASingleRead(t *testing.T) {

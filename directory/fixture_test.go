@@ -159,11 +159,6 @@ func (w *world) run(s *directory.Source) (stop func()) {
 	return stop
 }
 
-func (w *world) until(what string, check func() bool) {
-	w.t.Helper()
-	require.Eventually(w.t, check, 2*time.Minute, 5*time.Millisecond, what)
-}
-
 // age makes everything that is known too old for a decision, here and in the database.
 func (w *world) age() {
 	w.t.Helper()

@@ -10,6 +10,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/db/dbtest"
 	"countersign/directory"
 	"countersign/policy"
 )
@@ -68,5 +69,5 @@ func TestRevokedPasskeyIsKnownBeforeACallIsSent(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, map[string]bool{"1": true}, sending.Policy().Directory().RevokedPasskeys)
 	require.NotSame(t, before, sending.Policy(), "open tickets and grants are checked again")
-	w.until("an idle process learns it too", func() bool { return idle.Policy().Directory().RevokedPasskeys["1"] })
+	dbtest.Eventually(w.t, "an idle process learns it too", func() bool { return idle.Policy().Directory().RevokedPasskeys["1"] })
 }

@@ -12,6 +12,7 @@ import (
 	lru "github.com/hashicorp/golang-lru/v2"
 
 	"countersign/db"
+	"countersign/internal/deadline"
 	"countersign/internal/slack/webapi"
 	"countersign/policy"
 )
@@ -65,7 +66,7 @@ func (s *Source) Run(ctx context.Context) {
 
 // releaseLease lets another process take over at once.
 func (s *Source) releaseLease(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, deadline.Of(2*time.Second))
 	defer cancel()
 	if err := s.store.LeaveLease(ctx, leaseName, s.holder); err != nil {
 		s.c.Logger.DebugContext(ctx, "cannot release the directory lease; other processes must wait until it expires", slog.Any("error", err))

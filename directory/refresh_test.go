@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/db"
+	"countersign/db/dbtest"
 	"countersign/directory"
 	"countersign/slack"
 	"countersign/slack/emulator"
@@ -32,7 +33,7 @@ func TestOneProcessReadsForAll(t *testing.T) {
 		w.run(s)
 	}
 	for _, s := range sources {
-		w.until("everybody knows", func() bool {
+		dbtest.Eventually(w.t, "everybody knows", func() bool {
 			_, ana := s.User("U0ANA")
 			_, dora := s.User("U0DORA")
 			return ana && dora && slices.Equal(oncall(s.Policy()), []string{"ana"})
@@ -47,11 +48,11 @@ func TestTheNextProcessGoesOnWhereOneStops(t *testing.T) {
 	w := setup(t)
 	first, second := w.source(eager), w.source(eager)
 	stop := w.run(first)
-	w.until("it is read", func() bool { return len(oncall(first.Policy())) == 1 })
+	dbtest.Eventually(w.t, "it is read", func() bool { return len(oncall(first.Policy())) == 1 })
 	w.run(second)
 	stop()
 	w.emu.UpdateUserGroup("S0ONCALL", func(g *emulator.UserGroup) { g.Members = []string{"U0BO", "U0CHEN"} })
-	w.until("the other reads", func() bool { return slices.Equal(oncall(second.Policy()), []string{"bo", "chen"}) })
+	dbtest.Eventually(w.t, "the other reads", func() bool { return slices.Equal(oncall(second.Policy()), []string{"bo", "chen"}) })
 }
 
 func TestE2EChangesAreNoticedAndSaidOnce(t *testing.T) {
@@ -60,24 +61,24 @@ func TestE2EChangesAreNoticedAndSaidOnce(t *testing.T) {
 	var changes atomic.Int64
 	s := w.source(eager, func(c *directory.Config) { c.Changed = func() { changes.Add(1) } })
 	w.run(s)
-	w.until("all is known", func() bool {
+	dbtest.Eventually(w.t, "all is known", func() bool {
 		_, dora := s.User("U0DORA")
 		return dora && len(oncall(s.Policy())) == 1
 	})
 	before, same := changes.Load(), s.Policy()
 	n := w.called("users.info")
-	w.until("everybody is read again", func() bool { return w.called("users.info") >= n+8 })
+	dbtest.Eventually(w.t, "everybody is read again", func() bool { return w.called("users.info") >= n+8 })
 	require.Equal(t, before, changes.Load(), "nothing says anything else")
 	require.Same(t, same, s.Policy(), "so it is the same configuration")
 
 	w.emu.UpdateUser("U0BO", func(u *emulator.User) { u.Deleted = true })
-	w.until("bo is gone", func() bool { return s.Policy().Directory().Inactive["bo"] != "" })
+	dbtest.Eventually(w.t, "bo is gone", func() bool { return s.Policy().Directory().Inactive["bo"] != "" })
 	require.Equal(t, before+1, changes.Load())
 
 	gone := s.Policy()
 	fresh(t, s, []string{"U0GIL", "U0FAY"}, nobody)
 	w.emu.UpdateUser("U0CHEN", func(u *emulator.User) { u.RealName = "Chen W." })
-	w.until("the new name is read", func() bool {
+	dbtest.Eventually(w.t, "the new name is read", func() bool {
 		u, _ := s.User("U0CHEN")
 		return u.Name == "Chen W."
 	})
@@ -91,13 +92,13 @@ func TestSlackIsNotAskedFasterThanItsLimitsAllow(t *testing.T) {
 	s := w.source(eager)
 	w.emu.AddFault(emulator.Fault{Method: "usergroups.list", Kind: emulator.RateLimited, RetryAfter: 3600})
 	w.run(s)
-	w.until("it is refused", func() bool { return w.called("usergroups.list") == 1 })
+	dbtest.Eventually(w.t, "it is refused", func() bool { return w.called("usergroups.list") == 1 })
 	n := w.called("users.info")
 	pass(t, 300*time.Millisecond)
 	require.Equal(t, 1, w.called("usergroups.list"))
 	require.LessOrEqual(t, w.called("users.info"), n+1)
 	w.clock.ahead.Add(int64(time.Hour))
-	w.until("it is asked again", func() bool { return len(oncall(s.Policy())) == 1 })
+	dbtest.Eventually(w.t, "it is asked again", func() bool { return len(oncall(s.Policy())) == 1 })
 }
 
 // pass lets some time go by, in which something is not to happen.
@@ -136,7 +137,7 @@ func TestEventsTriggerARefresh(t *testing.T) {
 	s, other := w.source(), w.source()
 	w.run(s)
 	w.run(other)
-	w.until("all is known", func() bool {
+	dbtest.Eventually(w.t, "all is known", func() bool {
 		_, ana := s.User("U0ANA")
 		_, dora := s.User("U0DORA")
 		return ana && dora && len(oncall(s.Policy())) == 1 && len(oncall(other.Policy())) == 1
@@ -146,7 +147,7 @@ func TestEventsTriggerARefresh(t *testing.T) {
 	s.GroupChanged(t.Context(), "S0ONCALL")
 	s.UserChanged(t.Context(), "U0DORA")
 	for _, each := range []*directory.Source{s, other} {
-		w.until("it is known everywhere", func() bool {
+		dbtest.Eventually(w.t, "it is known everywhere", func() bool {
 			return slices.Equal(oncall(each.Policy()), []string{"bo"}) && each.Policy().Directory().Inactive["dora"] != ""
 		})
 	}
@@ -162,7 +163,7 @@ func TestResponseFromBeforeAChangeIsNotFresh(t *testing.T) {
 		_, err := s.Fresh(t.Context(), nobody, live)
 		early <- err
 	}()
-	w.until("it is asked", func() bool { return w.called("usergroups.list") == 1 })
+	dbtest.Eventually(w.t, "it is asked", func() bool { return w.called("usergroups.list") == 1 })
 	s.GroupChanged(t.Context(), "S0ONCALL")
 	w.emu.UpdateUserGroup("S0ONCALL", func(g *emulator.UserGroup) { g.Members = []string{"U0BO"} })
 	require.Equal(t, []string{"bo"}, oncall(fresh(t, s, nobody, live)), "another question was asked")
@@ -199,7 +200,7 @@ func TestChangeDuringAFirstLookupIsNotMissed(t *testing.T) {
 	w.emu.UpdateUser("U0ANA", func(u *emulator.User) { u.Deleted = true })
 	s.UserChanged(t.Context(), "U0ANA")
 	close(goOn)
-	w.until("it is known", func() bool { return s.Policy().Directory().Inactive["ana"] != "" })
+	dbtest.Eventually(w.t, "it is known", func() bool { return s.Policy().Directory().Inactive["ana"] != "" })
 }
 
 func TestNewConfigurationTriggersARefresh(t *testing.T) {
@@ -207,10 +208,10 @@ func TestNewConfigurationTriggersARefresh(t *testing.T) {
 	w := setup(t)
 	s := w.source()
 	w.run(s)
-	w.until("all is known", func() bool { return len(oncall(s.Policy())) == 1 })
+	dbtest.Eventually(w.t, "all is known", func() bool { return len(oncall(s.Policy())) == 1 })
 	w.config.Store(parse(t, text("", "  - {name: fay, slack: U0FAY}")))
-	w.until("fay is of them", func() bool { return slices.Equal(oncall(s.Policy()), []string{"ana", "fay"}) })
-	w.until("fay is read", func() bool {
+	dbtest.Eventually(w.t, "fay is of them", func() bool { return slices.Equal(oncall(s.Policy()), []string{"ana", "fay"}) })
+	dbtest.Eventually(w.t, "fay is read", func() bool {
 		_, ok := s.User("U0FAY")
 		return ok
 	})
@@ -223,7 +224,7 @@ func TestE2EPeopleAreFoundByTheirAddressWhereThatCounts(t *testing.T) {
 	w.config.Store(parse(t, text(", match_email: true, email_domains: [example.com]", people)))
 	s := w.source()
 	w.run(s)
-	w.until("both are known", func() bool {
+	dbtest.Eventually(w.t, "both are known", func() bool {
 		dir := s.Policy().Directory()
 		return dir.People["fay"].Slack == "U0FAY" && dir.People["gil"].Slack == "U0GIL"
 	})
@@ -234,7 +235,7 @@ func TestE2EPeopleAreFoundByTheirAddressWhereThatCounts(t *testing.T) {
 	w.config.Store(parse(t, text("", people)))
 	s = w.source()
 	w.run(s)
-	w.until("all is known", func() bool {
+	dbtest.Eventually(w.t, "all is known", func() bool {
 		_, dora := s.User("U0DORA")
 		return dora && len(oncall(s.Policy())) == 1
 	})
@@ -291,7 +292,7 @@ func TestUnusedCacheEntriesAreDroppedAfterAMonth(t *testing.T) {
 	_, err := w.pool.Exec(t.Context(), `UPDATE slack_users SET read_at = read_at - interval '31 days'`)
 	require.NoError(t, err)
 	w.run(w.source())
-	w.until("it is dropped", func() bool {
+	dbtest.Eventually(w.t, "it is dropped", func() bool {
 		rows, err := w.store.SlackFacts(t.Context(), db.SlackUsers, []string{"U0GIL"})
 		require.NoError(t, err)
 		return len(rows) == 0

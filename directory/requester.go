@@ -2,12 +2,10 @@ package directory
 
 import (
 	"context"
-	"errors"
 	"net/mail"
 	"time"
 
-	"countersign/internal/slack/webapi"
-	"countersign/internal/slack/wire"
+	"countersign/internal/deadline"
 	"countersign/policy"
 )
 
@@ -17,14 +15,11 @@ const requesterTimeout = 3 * time.Second
 // WithRequester returns config with the facts of the Slack account that a member ID or an address names, for
 // [policy.Config.RequesterOf]. If Slack fails, the last known facts do. It returns an error only if there are none.
 func (s *Source) WithRequester(ctx context.Context, config *policy.Config, who string) (*policy.Config, error) {
-	ctx, cancel := context.WithTimeout(ctx, requesterTimeout)
+	ctx, cancel := context.WithTimeout(ctx, deadline.Of(requesterTimeout))
 	defer cancel()
 	err := s.fetchRequester(ctx, who)
 	j := s.join()
 	if _, known := j.exact.SlackUserNamed(who); err != nil && !known {
-		if failure, ok := errors.AsType[*webapi.Error](err); ok {
-			err = &wire.Failure{Code: failure.Code, Err: err}
-		}
 		return nil, err
 	}
 	if config == j.stable {

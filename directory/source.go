@@ -18,6 +18,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/deadline"
 	"countersign/internal/postgres/durable"
 	"countersign/internal/slack/webapi"
 	"countersign/policy"
@@ -100,7 +101,7 @@ func New(c Config) (*Source, error) {
 		c.Changed = func() {}
 	}
 	c.ClickBudget = cmp.Or(c.ClickBudget, lookupTimeout)
-	c.ClaimBudget = cmp.Or(c.ClaimBudget, 5*time.Second)
+	c.ClaimBudget = cmp.Or(c.ClaimBudget, deadline.Of(5*time.Second))
 	c.Every = cmp.Or(c.Every, 3*time.Second)
 	c.GroupsEvery = cmp.Or(c.GroupsEvery, 20*time.Second)
 	c.UsersEvery = cmp.Or(c.UsersEvery, 5*time.Minute)

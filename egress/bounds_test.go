@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/egress"
+	"countersign/internal/deadline"
 )
 
 func TestInputsAreAcceptedUpToTheirLimits(t *testing.T) {
@@ -78,7 +79,7 @@ func TestInputsAreAcceptedUpToTheirLimits(t *testing.T) {
 func TestTransportHasTimeoutsAndConnectionLimits(t *testing.T) {
 	t.Parallel()
 	got := egress.NewTransport(egress.Policy{})
-	require.Equal(t, 5*time.Second, got.TLSHandshakeTimeout)
+	require.Equal(t, deadline.Of(5*time.Second), got.TLSHandshakeTimeout)
 	require.Equal(t, 15*time.Second, got.ResponseHeaderTimeout)
 	require.Equal(t, 30*time.Second, got.IdleConnTimeout)
 	require.Equal(t, &http.HTTP2Config{SendPingTimeout: 5 * time.Second, PingTimeout: 5 * time.Second}, got.HTTP2)

@@ -2,7 +2,9 @@ package egress_test
 
 import (
 	"bufio"
+	"context"
 	"crypto/tls"
+	"errors"
 	"net"
 	"net/http"
 	"testing"
@@ -78,7 +80,7 @@ func TestConnectDetectsARejectedClientCertificate(t *testing.T) {
 
 // Up to TLS 1.2, the handshake ends after the server has checked our certificate. In TLS 1.3, a session ticket shows
 // that it has.
-func TestE2EConnectDoesNotWaitOnceTheCertificateIsAccepted(t *testing.T) {
+func TestConnectDoesNotWaitOnceTheCertificateIsAccepted(t *testing.T) {
 	t.Parallel()
 	ours := newAuthority(t, "ours")
 	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
@@ -87,16 +89,14 @@ func TestE2EConnectDoesNotWaitOnceTheCertificateIsAccepted(t *testing.T) {
 			MinVersion: version, MaxVersion: version,
 		})
 		up := egress.Upstream{BaseURL: mustURL(address), RootCAs: ours.pool(), ClientCertificates: []tls.Certificate{ours.issue(t, "countersign", nil)}}
-		executor, quickest := newExecutor(t, egress.Policy{}), time.Hour
-		for range 20 { // a busy machine may delay most of them
-			began := time.Now() //nolint:forbidigo // how long it takes
-			over, got := executor.Connect(t.Context(), up)
-			quickest = min(quickest, time.Since(began)) //nolint:forbidigo // likewise
-			require.NoError(t, got.Err)
-			outcome := executor.Do(t.Context(), up, egress.Request{Method: "POST", Path: "/", Over: over}, nil)
-			require.Equal(t, "countersign", string(outcome.Body), "%v", outcome.Err)
-		}
-		require.Less(t, quickest, 100*time.Millisecond, "%s", tls.VersionName(version))
+		executor := newExecutor(t, egress.Policy{})
+		executor.SetCertificateWait(time.Hour) // any wait outlasts ctx
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+		over, got := executor.Connect(ctx, up)
+		require.NoError(t, errors.Join(got.Err, ctx.Err()), tls.VersionName(version))
+		cancel()
+		outcome := executor.Do(t.Context(), up, egress.Request{Method: "POST", Path: "/", Over: over}, nil)
+		require.Equal(t, "countersign", string(outcome.Body), "%v", outcome.Err)
 	}
 }
 

@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// deadline ends an exchange at the upstream's timeout. A stream may go on until Request.StreamEnd, as long as data
+// callDeadline ends an exchange at the upstream's timeout. A stream may go on until Request.StreamEnd, as long as data
 // keeps arriving. A stream is a response of unknown length that is passed to a client, such as a watch.
-type deadline struct {
+type callDeadline struct {
 	cancel    context.CancelCauseFunc
 	total     *time.Timer
 	idle      time.Duration
@@ -20,8 +20,8 @@ type deadline struct {
 
 // startDeadline returns the context of an exchange. Its cause is context.DeadlineExceeded if time ran out. The caller
 // must call stop.
-func startDeadline(ctx context.Context, up Upstream, r Request) (context.Context, *deadline) {
-	timeout, d := cmp.Or(up.Timeout, defaultUpstreamTimeout), &deadline{}
+func startDeadline(ctx context.Context, up Upstream, r Request) (context.Context, *callDeadline) {
+	timeout, d := cmp.Or(up.Timeout, defaultUpstreamTimeout), &callDeadline{}
 	if r.Answer == nil || up.IdleTimeout <= 0 {
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		d.cancel = func(error) { cancel() }
@@ -41,9 +41,9 @@ func startDeadline(ctx context.Context, up Upstream, r Request) (context.Context
 	return ctx, d
 }
 
-func (d *deadline) expire() { d.cancel(context.DeadlineExceeded) }
+func (d *callDeadline) expire() { d.cancel(context.DeadlineExceeded) }
 
-func (d *deadline) stop() {
+func (d *callDeadline) stop() {
 	if d.total != nil {
 		d.total.Stop()
 	}
@@ -51,7 +51,7 @@ func (d *deadline) stop() {
 }
 
 // watch switches to the idle timeout if the response is a stream.
-func (d *deadline) watch(resp *http.Response) {
+func (d *callDeadline) watch(resp *http.Response) {
 	if d.idle > 0 && resp.ContentLength < 0 {
 		d.streaming.Store(true)
 		resp.Body = &idleBody{ReadCloser: resp.Body, idle: d.idle, timer: time.AfterFunc(d.idle, d.expire)}

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"countersign/internal/deadline"
 )
 
 // errSecondDial would mean that net/http tried to send a request again.
@@ -72,9 +74,9 @@ func (x *exchange) dial(ctx context.Context, network, addr string, secure bool) 
 	if err != nil {
 		return nil, err
 	}
-	if deadline, ok := ctx.Deadline(); ok {
+	if until, ok := ctx.Deadline(); ok {
 		// A backstop for the context's deadline. It is later, so that the error is the context's and not a failed read.
-		_ = conn.SetDeadline(deadline.Add(time.Second))
+		_ = conn.SetDeadline(until.Add(time.Second))
 	}
 	return x.watch(conn), nil
 }
@@ -104,7 +106,7 @@ func dialUpstream(ctx context.Context, g *guard, config *tls.Config, network, ad
 	config = config.Clone()
 	config.ServerName, config.NextProtos = host, []string{"http/1.1"}
 	over := tls.Client(conn, config)
-	ctx, cancel := context.WithTimeout(ctx, tlsTimeout)
+	ctx, cancel := context.WithTimeout(ctx, deadline.Of(tlsTimeout))
 	defer cancel()
 	if err := over.HandshakeContext(ctx); err != nil {
 		_ = conn.Close()

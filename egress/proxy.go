@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"golang.org/x/net/http/httpguts"
+
+	"countersign/internal/deadline"
 )
 
 const (
@@ -95,7 +97,7 @@ func (g *guard) targets(ctx context.Context, addr string) ([]string, error) {
 	if _, err := netip.ParseAddr(host); err != nil && g.operator {
 		return []string{addr}, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
+	ctx, cancel := context.WithTimeout(ctx, deadline.Of(connectTimeout))
 	defer cancel()
 	found, err := g.resolver().LookupNetIP(ctx, "ip", host)
 	if err != nil {

@@ -9,6 +9,8 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+
+	"countersign/internal/deadline"
 )
 
 // SlackSocketConfig configures SlackSocket.
@@ -73,7 +75,7 @@ func (d *socketDialer) secure(ctx context.Context, network, addr string) (net.Co
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, tlsTimeout)
+	ctx, cancel := context.WithTimeout(ctx, deadline.Of(tlsTimeout))
 	defer cancel()
 	// A WebSocket handshake needs HTTP/1.1, so no other protocol is offered.
 	conn := tls.Client(raw, &tls.Config{

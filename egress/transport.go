@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"countersign/internal/deadline"
 	"countersign/internal/outbound/dial"
 )
 
@@ -35,7 +36,7 @@ func NewTransport(policy Policy) *http.Transport {
 		Proxy:               nil, // with the environment's proxy, the guard would see only the proxy's address
 		DialContext:         newGuard(policy).dial,
 		TLSClientConfig:     policy.tlsConfig(),
-		TLSHandshakeTimeout: tlsTimeout,
+		TLSHandshakeTimeout: deadline.Of(tlsTimeout),
 		ForceAttemptHTTP2:   true, // a custom dialer disables it otherwise
 		// Without pings, a connection whose peer has vanished stays in use for as long as there are requests.
 		HTTP2:                  &http.HTTP2Config{SendPingTimeout: pingAfter, PingTimeout: pingAfter},
@@ -92,6 +93,6 @@ func (g *guard) direct(ctx context.Context, network, addr string) (net.Conn, err
 // dialer returns a dialer that uses the policy's resolver. check may be nil.
 func (g *guard) dialer(check func(network, address string) error) *net.Dialer {
 	d := dial.New(check)
-	d.Timeout, d.Resolver = connectTimeout, g.policy.Resolver
+	d.Timeout, d.Resolver = deadline.Of(connectTimeout), g.policy.Resolver
 	return d
 }

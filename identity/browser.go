@@ -14,6 +14,7 @@ import (
 	"net/url"
 	"strings"
 
+	"countersign/internal/deadline"
 	"countersign/internal/text/boundedjson"
 )
 
@@ -100,7 +101,7 @@ func (v *Verifier) Finish(ctx context.Context, c Client, a Attempt, code string)
 // verifiedEmail asks the userinfo endpoint for the subject's verified address. Okta leaves
 // email_verified out of the ID tokens of this flow.
 func (p *provider) verifiedEmail(ctx context.Context, endpoint, accessToken, subject string) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
+	ctx, cancel := context.WithTimeout(ctx, deadline.Of(fetchTimeout))
 	defer cancel()
 	raw, err := p.get(ctx, endpoint, accessToken)
 	if err != nil {
@@ -144,7 +145,7 @@ type tokens struct {
 
 // exchange redeems an authorization code.
 func (v *Verifier) exchange(ctx context.Context, endpoint string, c Client, a Attempt, code string) (got tokens, err error) {
-	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
+	ctx, cancel := context.WithTimeout(ctx, deadline.Of(fetchTimeout))
 	defer cancel()
 	form := url.Values{"grant_type": {"authorization_code"}, "code": {code}, "redirect_uri": {c.Redirect}, "code_verifier": {a.Verifier}}
 	if c.Secret == "" { // Okta refuses client_id together with an Authorization header

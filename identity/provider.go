@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"countersign/internal/deadline"
 	"countersign/internal/text/boundedjson"
 )
 
@@ -136,7 +137,7 @@ func (p *provider) renew(ctx context.Context) {
 // load fetches and stores the keys. The caller holds p.fetching.
 func (p *provider) load(ctx context.Context) error {
 	// Other requests wait for this fetch, so a client that disconnects must not cancel it.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), fetchTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), deadline.Of(fetchTimeout))
 	defer cancel()
 	keys, at, err := p.fetch(ctx)
 	p.mu.Lock()

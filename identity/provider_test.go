@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/identity"
+	"countersign/internal/deadline"
 )
 
 // doer lets a test see what is asked of providers.
@@ -91,7 +92,7 @@ func TestAProviderThatHangsIsGivenUpAfterFiveSeconds(t *testing.T) {
 		require.NoError(t, err)
 		begun := now()
 		require.ErrorIs(t, v.Reach(t.Context(), "https://idp.example"), identity.ErrUnavailable)
-		require.Equal(t, 5*time.Second, now().Sub(begun))
+		require.Equal(t, deadline.Of(5*time.Second), now().Sub(begun))
 	})
 }
 

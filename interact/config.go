@@ -14,6 +14,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/deadline"
 	"countersign/internal/slack/inbound"
 	"countersign/internal/slack/webapi"
 	"countersign/policy"
@@ -109,7 +110,7 @@ func New(c Config) (*Desk, error) {
 	if c.Logger == nil {
 		c.Logger = slog.Default()
 	}
-	c.Budget = cmp.Or(c.Budget, ackBudget)
+	c.Budget = cmp.Or(c.Budget, deadline.Of(ackBudget))
 	c.PublicURL = strings.TrimSuffix(c.PublicURL, "/")
 	links, _ := lru.New[webapi.Ref, string](maxPermalinks) // fails only for a size below 1
 	return &Desk{c: c, store: c.Store, links: links, forgeryLog: rate.NewLimiter(rate.Every(forgeryEvery), forgeryBurst)}, nil

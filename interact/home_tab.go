@@ -11,6 +11,7 @@ import (
 	"countersign/db"
 	"countersign/internal/actions"
 	"countersign/internal/call/describe"
+	"countersign/internal/deadline"
 	refusals "countersign/internal/slack/refusal"
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
@@ -134,7 +135,7 @@ func (d *Desk) Home(ctx context.Context, h db.Home) (render.HomeView, error) {
 		if part.more != nil {
 			*part.more = len(part.tickets) - len(shown)
 		}
-		if *part.items, err = d.items(ctx, v, shown, homeLinkTimeout, part.note); err != nil {
+		if *part.items, err = d.items(ctx, v, shown, deadline.Of(homeLinkTimeout), part.note); err != nil {
 			return render.HomeView{}, err
 		}
 	}

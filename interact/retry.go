@@ -9,6 +9,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/actions"
+	"countersign/internal/deadline"
 	"countersign/internal/slack/inbound"
 	"countersign/internal/slack/render"
 )
@@ -43,7 +44,7 @@ func (d *Desk) Work(ctx context.Context) {
 // processDue finishes the due requests one at a time, which keeps each user's actions in order.
 func (d *Desk) processDue(ctx context.Context) {
 	for ctx.Err() == nil {
-		due, err := d.store.DueInbound(ctx, workAfter, 1)
+		due, err := d.store.DueInbound(ctx, deadline.Of(workAfter), 1)
 		if err != nil && ctx.Err() == nil {
 			d.c.Logger.WarnContext(ctx, "cannot list unfinished Slack requests", slog.Any("error", err))
 		}

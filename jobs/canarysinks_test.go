@@ -24,6 +24,7 @@ import (
 	"countersign/db"
 	"countersign/db/dbtest"
 	"countersign/egress"
+	"countersign/internal/testtools/settle"
 	"countersign/jobs"
 	"countersign/policy"
 )
@@ -246,7 +247,7 @@ func TestE2ESecretsAppearInNoOutput(t *testing.T) {
 	}
 	c.asks(http.MethodGet, "/v1/tickets", "", "Authorization", "Bearer "+c.key+"x")
 	c.asks(http.MethodPost, "/v1/tickets", `{"upstream": "`+c.key, "Content-Type", "application/json", "Idempotency-Key", "k")
-	c.settled()
+	settle.Wait(c.tb, c.url)
 	for _, form := range []string{"application/json", "text/csv", "application/x-ndjson"} {
 		status, answer := c.asks(http.MethodGet, "/v1/audit/events", "", "Authorization", "Bearer "+c.auditor, "Accept", form)
 		require.Equal(t, http.StatusOK, status, answer)

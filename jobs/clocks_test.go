@@ -74,7 +74,7 @@ func TestE2EFailedJobIsRetriedOnTimeDespiteClockSkew(t *testing.T) {
 			attempts := make(mute, 100)
 			w.runOff(off, func(c *jobs.Config) { c.Notifier, c.Lease = attempts, time.Second })
 			w.submit(call{})
-			eventually(t, "its notice has failed twice", func() bool { return len(attempts) >= 2 })
+			dbtest.Eventually(t, "its notice has failed twice", func() bool { return len(attempts) >= 2 })
 			first, second := <-attempts, <-attempts
 			require.WithinRange(t, second, first.Add(time.Second), first.Add(time.Minute))
 		})
@@ -91,7 +91,7 @@ func TestSnoozedJobReturnsOnTimeDespiteClockSkew(t *testing.T) {
 			w.enqueue(approvals.ExpireAt{TicketID: x.ID})
 			w.runOff(off)
 			var due time.Time
-			eventually(t, "it is put off", func() bool {
+			dbtest.Eventually(t, "it is put off", func() bool {
 				return w.pool.QueryRow(t.Context(), `SELECT scheduled_at FROM river_job WHERE kind = 'expire' AND metadata ? 'snoozes' AND state <> 'running'`).Scan(&due) == nil
 			})
 			require.WithinDuration(t, x.ExpiresAt, due, time.Minute)

@@ -12,6 +12,7 @@ import (
 	"countersign/credential"
 	"countersign/db"
 	"countersign/egress"
+	"countersign/internal/deadline"
 	"countersign/jobs/crashpoint"
 	"countersign/policy"
 )
@@ -81,7 +82,7 @@ func (c Config) withDefaults() Config {
 	if c.Schedule == nil {
 		c.Schedule = egress.DefaultSchedule()
 	}
-	c.Lease = cmp.Or(c.Lease, crashpoint.Lease(10*time.Second))
+	c.Lease = cmp.Or(c.Lease, crashpoint.Lease(deadline.Of(10*time.Second)))
 	c.SweepEvery = cmp.Or(c.SweepEvery, time.Second)
 	c.PollEvery = cmp.Or(c.PollEvery, fetchPoll)
 	c.AlarmEvery = cmp.Or(c.AlarmEvery, 250*time.Millisecond)

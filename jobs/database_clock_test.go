@@ -10,6 +10,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/dbtest"
+	"countersign/internal/testtools/settle"
 )
 
 // setupWithClock is setup for a test that moves the database's clock with skipTo, instead of waiting.
@@ -47,7 +48,7 @@ func (w *world) skipTo(at time.Time) {
 func (w *world) skipTimers(id string, n int) {
 	w.tb.Helper()
 	for range n {
-		w.settled()
+		settle.Wait(w.tb, w.url)
 		due := w.ticket(id).WakeAt
 		w.skipTo(due)
 		w.await(id, "woken", func(x approvals.Ticket) bool { return x.WakeAt.After(due) })

@@ -11,6 +11,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/db/dbtest"
+	"countersign/internal/testtools/settle"
 	"countersign/jobs"
 	"countersign/policy"
 )
@@ -59,7 +61,7 @@ func TestE2ERemovedDisabledEndpointLosesItsCallbacks(t *testing.T) {
 	e := w.endpoint(w.receiver.url())
 	require.NoError(t, w.store.DisableEndpoint(t.Context(), e.ID, dora(), "for the test"))
 	id := w.submit(call{method: http.MethodPatch}).ID
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	require.Equal(t, approvals.CallbackPending, w.ticket(id).CallbackState)
 	w.reload(func(s *shape) { s.otherOrigin = true })
 	w.awaitTold(id, approvals.Denied, approvals.CallbackExhausted)
@@ -95,7 +97,7 @@ func TestE2EACallbackToAnOriginThatOnlyANewerConfigurationHasWaitsForIt(t *testi
 	require.NoError(t, late.Start(t.Context()))
 	w.origins(fmt.Sprintf("%q, %q", w.receiver.url(), added.url()))
 	id := w.submit(call{method: http.MethodPatch, tell: added.url()}).ID
-	eventually(t, "its job has come and gone", func() bool {
+	dbtest.Eventually(t, "its job has come and gone", func() bool {
 		return w.number(`SELECT count(*) FROM river_job WHERE kind = 'deliver' AND state NOT IN ('available', 'running')`) > 0
 	})
 	require.Equal(t, approvals.CallbackPending, w.ticket(id).CallbackState)

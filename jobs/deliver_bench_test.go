@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
+	"countersign/db/dbtest"
 	"countersign/egress"
 	"countersign/jobs"
 )
@@ -64,7 +65,7 @@ func newReceivers(tb testing.TB, healthy, hung int) *receivers {
 // cut waits for a number of delays, returns them sorted, and resets the record.
 func (c *receivers) cut(tb testing.TB, n int) []time.Duration {
 	tb.Helper()
-	eventually(tb, fmt.Sprintf("%d callbacks to healthy receivers", n), func() bool {
+	dbtest.Eventually(tb, fmt.Sprintf("%d callbacks to healthy receivers", n), func() bool {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		return len(c.took) >= n

@@ -11,6 +11,7 @@ import (
 	"countersign/db"
 	"countersign/egress"
 	"countersign/internal/concurrency/sleep"
+	"countersign/internal/deadline"
 	"countersign/policy"
 )
 
@@ -45,7 +46,7 @@ type semaphore chan struct{}
 
 // acquire waits for a slot. After maxFailureWait it returns without one.
 func (s semaphore) acquire(ctx context.Context) (release func()) {
-	short, cancel := context.WithTimeout(ctx, maxFailureWait)
+	short, cancel := context.WithTimeout(ctx, deadline.Of(maxFailureWait))
 	defer cancel()
 	select {
 	case s <- struct{}{}:

@@ -9,6 +9,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/deadline"
 )
 
 // unreachableFor is how long this process leaves an endpoint that it cannot reach to other processes.
@@ -46,7 +47,7 @@ func (r *Runner) passToOthers(ctx context.Context, c db.DeliveryClaim) bool {
 // offer inserts a new job for a delivery, which any process may fetch. A snoozed job would keep going to the same
 // process.
 func (r *Runner) offer(ctx context.Context, d db.Delivery) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), handOverTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), deadline.Of(requeueTimeout))
 	defer cancel()
 	return r.enqueue(ctx, approvals.Deliver{TicketID: d.TicketID, Seq: d.Seq})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
+	"countersign/db/dbtest"
 	"countersign/egress"
 	"countersign/jobs"
 )
@@ -82,7 +83,7 @@ func TestE2EReceiverThatNoProcessReachesIsPaused(t *testing.T) {
 			for range 12 {
 				w.submit(call{method: http.MethodPatch})
 			}
-			eventually(t, "its breaker is open", func() bool { return w.endpoint(w.shape.receiver).Health.Trips > 0 })
+			dbtest.Eventually(t, "its breaker is open", func() bool { return w.endpoint(w.shape.receiver).Health.Trips > 0 })
 		})
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"countersign/egress"
 	"countersign/health"
 	"countersign/internal/concurrency/sleep"
+	"countersign/internal/deadline"
 	"countersign/jobs/crashpoint"
 	"countersign/policy"
 )
@@ -26,10 +27,10 @@ const (
 	claimMargin = 10 * time.Second
 	// deliverMoreFor is how long a job goes on to post other callbacks that are due at its endpoint.
 	deliverMoreFor = 30 * time.Second
-	// handOverTimeout bounds inserting jobs for the remaining callbacks. handOverJobs is how many are inserted: the
+	// requeueTimeout bounds inserting jobs for the remaining callbacks. requeueJobs is how many are inserted: the
 	// usual concurrency of an endpoint, because several jobs may end together.
-	handOverTimeout = 5 * time.Second
-	handOverJobs    = 4
+	requeueTimeout = 5 * time.Second
+	requeueJobs    = 4
 	// maxTokenWait is how long a job waits for its endpoint's rate limit.
 	maxTokenWait = time.Second
 	// maxEarly is how early a job may run because of clock differences. An earlier job is a duplicate and is dropped,
@@ -60,7 +61,7 @@ func (r *Runner) deliver(ctx context.Context, args DeliverArgs) error {
 			return ignoreRefusal(err)
 		}
 		if !r.cfg.Now().Before(until) || ctx.Err() != nil || r.executor.Stopping() {
-			return r.handOver(ctx, c.EndpointID)
+			return r.requeueDue(ctx, c.EndpointID)
 		}
 		if c, err = r.claimNext(ctx, c.EndpointID); err != nil {
 			return err
@@ -79,12 +80,12 @@ func (r *Runner) deliver(ctx context.Context, args DeliverArgs) error {
 	return nil
 }
 
-// handOver inserts jobs for the callbacks that are due at an endpoint, so that they need not wait for the sweep.
-func (r *Runner) handOver(ctx context.Context, endpointID string) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), handOverTimeout)
+// requeueDue inserts jobs for the callbacks that are due at an endpoint, so that they need not wait for the sweep.
+func (r *Runner) requeueDue(ctx context.Context, endpointID string) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), deadline.Of(requeueTimeout))
 	defer cancel()
 	return r.enqueueDeliveries(ctx, func(ctx context.Context) ([]db.Waiting, error) {
-		return r.cfg.Store.DueAt(ctx, endpointID, handOverJobs)
+		return r.cfg.Store.DueAt(ctx, endpointID, requeueJobs)
 	})
 }
 

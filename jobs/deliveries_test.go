@@ -11,7 +11,9 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/db/dbtest"
 	"countersign/egress/egresstest"
+	"countersign/internal/testtools/settle"
 	"countersign/jobs"
 )
 
@@ -92,7 +94,7 @@ func TestE2EExhaustedCallbackLeavesTheOutcomeUnchanged(t *testing.T) {
 	w.run() // four attempts
 	id := w.submit(call{method: http.MethodGet}).ID
 	w.awaitTold(id, approvals.Succeeded, approvals.CallbackExhausted)
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	requests := w.receiver.requests()
 	require.Len(t, requests, 4)
 	requireSameMessage(t, requests)
@@ -118,7 +120,7 @@ func TestE2EGoneReceiverGetsNothingMore(t *testing.T) {
 			w.run()
 			id := w.submit(call{method: http.MethodGet}).ID
 			w.awaitTold(id, approvals.Succeeded, approvals.CallbackExhausted)
-			w.settled()
+			settle.Wait(w.tb, w.url)
 			require.Len(t, w.receiver.requests(), 1)
 			w.requireWhole(id)
 		})
@@ -167,7 +169,7 @@ func TestE2EDuplicatesOfADeliveryThatIsDoneSendNothing(t *testing.T) {
 		w.enqueue(approvals.Deliver{TicketID: id, Seq: x.CallbackSeq})
 	}
 	w.enqueue(approvals.Deliver{TicketID: id, Seq: 1}, approvals.Deliver{TicketID: id, Seq: 999})
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	require.Len(t, w.receiver.requests(), 1)
 	require.Equal(t, x.Version, w.ticket(id).Version, "nothing was recorded either")
 }
@@ -182,12 +184,12 @@ func TestRunningAttemptIsNotDuplicated(t *testing.T) {
 	receive(t, "the first try", w.receiver.got)
 	seq := w.ticket(id).CallbackSeq
 	w.enqueue(approvals.Deliver{TicketID: id, Seq: seq}, approvals.Deliver{TicketID: id, Seq: seq})
-	eventually(t, "the other jobs have come and gone", func() bool {
+	dbtest.Eventually(t, "the other jobs have come and gone", func() bool {
 		return w.number(`SELECT count(*) FROM river_job WHERE kind = 'deliver' AND state IN ('available', 'running')`) == 1
 	})
 	release()
 	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	require.Len(t, w.receiver.requests(), 1)
 	require.Len(t, w.attempts(id), 1)
 }
@@ -206,7 +208,7 @@ func TestDeliveryJobHandsOnTheRemainingCallbacks(t *testing.T) {
 	receive(t, "the first", w.receiver.got)
 	second := w.submit(call{method: http.MethodGet}).ID
 	w.awaitState(second, approvals.Succeeded)
-	eventually(t, "the job of the second has found no room", func() bool {
+	dbtest.Eventually(t, "the job of the second has found no room", func() bool {
 		return w.number(`SELECT count(*) FROM river_job WHERE kind = 'deliver' AND state = 'completed'`) == 1
 	})
 	later.Store(int64(time.Minute))
@@ -241,7 +243,7 @@ func TestSecondJobDoesNotHurryTheSchedule(t *testing.T) {
 	for range 10 { // as after the death of a worker, or by hand
 		w.enqueue(approvals.Deliver{TicketID: id, Seq: x.CallbackSeq})
 	}
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	require.Len(t, w.receiver.requests(), 1)
 	require.Equal(t, 1, w.number(`SELECT count(*) FROM river_job WHERE kind = 'deliver' AND state = 'scheduled'`),
 		"one series of attempts, not two")

@@ -15,7 +15,9 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/db/dbtest"
 	"countersign/egress/egresstest"
+	"countersign/internal/testtools/settle"
 	"countersign/jobs"
 )
 
@@ -124,7 +126,7 @@ func TestE2EEachReceiverResponseHasItsEffect(t *testing.T) {
 		ids[name] = w.submit(call{method: http.MethodGet, tell: origins[name]}).ID
 	}
 	for name, row := range rows {
-		eventually(t, name, func() bool {
+		dbtest.Eventually(t, name, func() bool {
 			return w.number(`SELECT count(*) FROM delivery_attempts WHERE ticket_id = $1`, ids[name]) == 1
 		})
 		d := w.delivery(ids[name])
@@ -204,7 +206,7 @@ func TestE2ETwoProcessesMakeEveryAttemptOnce(t *testing.T) {
 	for _, id := range ids {
 		w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
 	}
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	seen := map[string]int{}
 	for _, r := range w.receiver.requests() {
 		seen[r.header.Get("Webhook-Id")]++
@@ -251,7 +253,7 @@ func TestE2EDisabledEndpointKeepsItsCallbacksUntilEnabled(t *testing.T) {
 	require.Equal(t, "the receiver answered 410 Gone", e.DisabledWhy)
 	held := w.submit(call{method: http.MethodGet}).ID
 	w.awaitState(held, approvals.Succeeded)
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	require.Len(t, w.receiver.requests(), 1)
 	require.Equal(t, approvals.CallbackPending, w.ticket(held).CallbackState)
 	for _, id := range []string{gone, held} {
@@ -360,7 +362,7 @@ func TestE2ERedeliveryAskedForDuringAnAttemptFollowsItAtOnce(t *testing.T) {
 	asking.Wait()
 	close(proceed)
 	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	require.Len(t, w.receiver.requests(), 2)
 	require.Equal(t, 1, count(w.requireWhole(id), approvals.EventRedeliveryRequested), "asking five times is asking once")
 }
@@ -382,7 +384,7 @@ func TestE2EFailingEndpointIsPausedAndRetried(t *testing.T) {
 	require.Equal(t, 10, e.Failures)
 	next := w.submit(call{method: http.MethodGet}).ID
 	w.awaitState(next, approvals.Succeeded)
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	require.Len(t, w.receiver.requests(), 10, "the breaker is open")
 	require.Empty(t, w.attempts(next), "and that is not charged")
 
@@ -432,7 +434,7 @@ func TestE2EDisabledEndpointAlertsOnce(t *testing.T) {
 	all := space.awaitTitles("Callbacks are no longer sent")
 	require.Contains(t, all[0].Text, callerName)
 	e := w.endpoint(w.receiver.url())
-	eventually(t, "it is noted that people were told", func() bool { return !w.endpoint(w.receiver.url()).AlertedAt.Before(e.DisabledAt) })
+	dbtest.Eventually(t, "it is noted that people were told", func() bool { return !w.endpoint(w.receiver.url()).AlertedAt.Before(e.DisabledAt) })
 	require.Equal(t, 1, w.number(`SELECT count(*) FROM slack_outbox`))
 }
 
@@ -448,10 +450,10 @@ func TestE2EUnverifiedEndpointGetsNoCallbacks(t *testing.T) {
 	id := w.submit(call{method: http.MethodGet}).ID
 	w.awaitState(id, approvals.Succeeded)
 	e := w.endpoint(w.receiver.url())
-	eventually(t, "asked in vain", func() bool { e = w.endpoint(w.receiver.url()); return e.VerifyTries > 0 })
+	dbtest.Eventually(t, "asked in vain", func() bool { e = w.endpoint(w.receiver.url()); return e.VerifyTries > 0 })
 	require.Equal(t, db.Unverified, e.Verification)
 	require.NotEmpty(t, e.VerifyError)
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	for _, x := range w.receiver.requests() {
 		require.Equal(t, "/verify", x.path, "nothing but the question")
 	}

@@ -23,8 +23,10 @@ import (
 	"countersign/approvals"
 	"countersign/client"
 	"countersign/db"
+	"countersign/db/dbtest"
 	"countersign/egress"
 	"countersign/egress/egresstest"
+	"countersign/internal/testtools/settle"
 	"countersign/jobs"
 )
 
@@ -153,7 +155,7 @@ func TestBlockedDestinationFailsAtOnceWithoutAffectingHealth(t *testing.T) {
 	require.Empty(t, a.Address, "no address is said")
 	require.Zero(t, w.endpoint(w.receiver.url()).Failures, "nothing was sent there")
 	require.Empty(t, w.receiver.requests())
-	eventually(t, "the dead letter is in the log", func() bool {
+	dbtest.Eventually(t, "the dead letter is in the log", func() bool {
 		return strings.Contains(log.text(), `"msg":"callback failed permanently; redeliver it once the endpoint works"`)
 	})
 	require.Equal(t, 1, strings.Count(log.text(), "callback failed permanently; redeliver it once the endpoint works"))
@@ -168,7 +170,7 @@ func TestE2EProxyFailureDoesNotCountAndIsRetriedLater(t *testing.T) {
 	require.NoError(t, r.Start(t.Context()))
 	id := w.submit(call{method: http.MethodGet}).ID
 	w.awaitState(id, approvals.Succeeded)
-	eventually(t, "put off", func() bool {
+	dbtest.Eventually(t, "put off", func() bool {
 		d := w.delivery(id)
 		return d.ClaimedBy == "" && d.NextAttemptAt.Sub(d.CreatedAt) > 29*time.Second
 	})
@@ -177,12 +179,12 @@ func TestE2EProxyFailureDoesNotCountAndIsRetriedLater(t *testing.T) {
 	require.NoError(t, err)
 	_, err = conn.Exec(t.Context(), `UPDATE deliveries SET created_at = now() - interval '1 hour', next_attempt_at = now()`)
 	require.NoError(t, err)
-	eventually(t, "put off for longer", func() bool {
+	dbtest.Eventually(t, "put off for longer", func() bool {
 		d := w.delivery(id)
 		return d.ClaimedBy == "" && d.NextAttemptAt.Sub(wallClock()) > 4*time.Minute
 	})
 	require.Equal(t, approvals.CallbackPending, w.ticket(id).CallbackState)
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	require.Empty(t, w.attempts(id), "it is our fault")
 	e := w.endpoint(w.receiver.url())
 	require.Zero(t, e.Failures)
@@ -212,7 +214,7 @@ func TestE2EPendingCallbacksAreSentWhenTheEndpointIsEnabled(t *testing.T) {
 	for _, id := range ids {
 		w.awaitState(id, approvals.Succeeded)
 	}
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	require.Empty(t, w.receiver.requests())
 	_, err := w.store.EnableEndpoint(t.Context(), e.ID, dora())
 	require.NoError(t, err)
@@ -247,7 +249,7 @@ func TestE2EDeadLetterAlertsAreRateLimitedAcrossProcesses(t *testing.T) {
 	w.run(w.withSlack(space.client()))
 	all := space.awaitTitles("A callback could not be delivered")
 	require.Contains(t, all[0].Text, callerName)
-	eventually(t, "it is noted that people were told", func() bool { return w.endpoint(w.receiver.url()).DeadLetterAt.IsZero() })
+	dbtest.Eventually(t, "it is noted that people were told", func() bool { return w.endpoint(w.receiver.url()).DeadLetterAt.IsZero() })
 	giveUp()
 	require.False(t, w.endpoint(w.receiver.url()).DeadLetterAt.IsZero())
 	untold, err := w.store.UntoldEndpoints(t.Context(), time.Hour, 10)
@@ -267,7 +269,7 @@ func TestE2EFailedVerificationLogsItsReason(t *testing.T) {
 	w.receiver.answers(header(http.StatusFound, "Location", "/elsewhere"))
 	w.origins(fmt.Sprintf(`{origin: %q, verify: /verify}`, w.receiver.url()))
 	w.run(func(c *jobs.Config) { c.Logger = log.logger() })
-	eventually(t, "asked in vain", func() bool { return w.endpoint(w.receiver.url()).VerifyTries > 0 })
+	dbtest.Eventually(t, "asked in vain", func() bool { return w.endpoint(w.receiver.url()).VerifyTries > 0 })
 	require.Contains(t, log.text(), `"verified":false,"class":"http_status","reason":"the receiver answered with a redirect, which is not followed","status":302`)
 }
 

@@ -14,7 +14,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
+	"countersign/db/dbtest"
 	"countersign/egress"
+	"countersign/internal/testtools/settle"
 	"countersign/jobs"
 )
 
@@ -47,7 +49,7 @@ func (w *world) runPostponingBriefly(change ...func(*jobs.Config)) {
 // waitsForUpstream waits until a call has been postponed for longer than the retries of a begun call take.
 func (w *world) waitsForUpstream(id string) {
 	w.tb.Helper()
-	eventually(w.tb, "the call has been put off more than once", func() bool {
+	dbtest.Eventually(w.tb, "the call has been put off more than once", func() bool {
 		return w.number(`SELECT count(*) FROM river_job WHERE kind = 'execute' AND args->>'ticket_id' = $1
 			AND (metadata->>'snoozes')::int >= 3`, id) == 1
 	})
@@ -91,7 +93,7 @@ func TestE2EAProcessThatCannotReachAnUpstreamLeavesItsCallsToOthers(t *testing.T
 	}
 	w.run(through(&net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) { return nil, syscall.ENETUNREACH }}))
 	putOff := func(id string) {
-		eventually(t, "the call has been put off", func() bool {
+		dbtest.Eventually(t, "the call has been put off", func() bool {
 			return w.number(`SELECT count(*) FROM river_job WHERE kind = 'execute' AND args->>'ticket_id' = $1`, id) > 1
 		})
 	}
@@ -128,7 +130,7 @@ func TestE2ECallThatWaitsForItsUpstreamCanBeStopped(t *testing.T) {
 			c.stop(w, id)
 			w.awaitState(id, c.want) // while the upstream is still down
 			back()
-			w.settled()
+			settle.Wait(w.tb, w.url)
 			require.Empty(t, w.upstream.requests())
 			require.Zero(t, count(w.requireWhole(id), approvals.EventExecuting))
 		})

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
+	"countersign/db/dbtest"
 )
 
 func TestE2EApprovedCallOutlastsAFailingCredential(t *testing.T) {
@@ -18,7 +19,7 @@ func TestE2EApprovedCallOutlastsAFailingCredential(t *testing.T) {
 	w := setup(t, func(s *shape) { s.credential = "exec:/bin/sh " + keep(t, "printf . >>"+runs+"; cat "+token) })
 	w.run()
 	id := w.approved(call{quiet: true}).ID
-	eventually(t, "the program has failed in several attempts", func() bool {
+	dbtest.Eventually(t, "the program has failed in several attempts", func() bool {
 		text, _ := os.ReadFile(runs) //nolint:gosec // a file of this test
 		return len(text) > 5
 	})

@@ -169,12 +169,12 @@ func TestCallThatCannotBeMadeDirectlyIsLeftToOthers(t *testing.T) {
 
 	release := w.upstream.hangs()
 	busy := w.submit(call{method: http.MethodGet})
-	eventually(t, "a job is at the call", func() bool { return w.upstream.callsOf(busy.ID) == 1 })
+	dbtest.Eventually(t, "a job is at the call", func() bool { return w.upstream.callsOf(busy.ID) == 1 })
 	require.ErrorIs(t, r.Direct(t.Context(), busy.ID, newSink()), jobs.ErrNotDirect, "this process has it")
 	release()
 	w.awaitTold(busy.ID, approvals.Succeeded, approvals.CallbackDelivered)
 	w.awaitTold(early.ID, approvals.Succeeded, approvals.CallbackDelivered)
-	w.settled()
+	w.awaitNoExecuteJobs()
 	require.Equal(t, 1, w.upstream.callsOf(busy.ID))
 	require.Equal(t, 1, w.upstream.callsOf(early.ID))
 }
@@ -202,7 +202,7 @@ func TestConcurrentDirectCallsSendOnce(t *testing.T) {
 		require.ErrorIs(t, err, jobs.ErrNotDirect)
 	}
 	require.Equal(t, 1, made)
-	w.settled()
+	w.awaitNoExecuteJobs()
 	require.Equal(t, 1, w.upstream.callsOf(id))
 	require.Equal(t, 1, count(w.requireWhole(id), approvals.EventExecuting))
 }
@@ -222,7 +222,7 @@ func TestStopDrainsDirectCallsAndRefusesNewOnes(t *testing.T) {
 		defer close(stopped)
 		w.halt(r)
 	}()
-	eventually(t, "no other is taken", func() bool {
+	dbtest.Eventually(t, "no other is taken", func() bool {
 		return errors.Is(r.Direct(t.Context(), missing, newSink()), jobs.ErrNotDirect)
 	})
 	require.Equal(t, approvals.Executing, w.ticket(id).State)

@@ -9,6 +9,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/db/dbtest"
 )
 
 // Every ticket is submitted before the freeze begins, so only the time of sending can stop it.
@@ -105,7 +106,7 @@ rules:
 	require.NoError(t, w.store.RunHeartbeat(t.Context(), run.ID))
 	w.run()
 	awaitStage := func(id, name string) (x approvals.Ticket) {
-		eventually(t, id+" waits for "+name, func() bool {
+		dbtest.Eventually(t, id+" waits for "+name, func() bool {
 			x = w.ticket(id)
 			require.False(t, x.State.Final(), "%+v", x.Problem)
 			return x.State == approvals.Pending && x.Plan.Stages[x.Stage].Name == name

@@ -12,7 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
+	"countersign/db/dbtest"
 	"countersign/directory"
+	"countersign/internal/testtools/settle"
 	"countersign/jobs"
 	"countersign/policy"
 	"countersign/slack"
@@ -131,7 +133,7 @@ func TestE2EApproverRemovedBeforeTheClaimIsDetected(t *testing.T) {
 			c.later()
 			c.run(c.asking)
 			c.awaitState(id, approvals.Pending)
-			c.settled()
+			settle.Wait(c.tb, c.url)
 			require.Empty(t, c.upstream.requests())
 			events := c.requireWhole(id)
 			require.Zero(t, count(events, approvals.EventClaimed))
@@ -159,13 +161,13 @@ func TestE2EApprovedCallWaitsForSlackAndThenGoesOn(t *testing.T) {
 			c.SetOutage(true)
 			before := c.asked.Load()
 			c.run(c.asking)
-			eventually(t, "Slack is asked, and again", func() bool { return c.asked.Load() >= before+4 })
+			dbtest.Eventually(t, "Slack is asked, and again", func() bool { return c.asked.Load() >= before+4 })
 			require.Equal(t, approvals.Approved, c.ticket(id).State)
 			require.Empty(t, c.upstream.requests())
 			test.meanwhile(c)
 			c.SetOutage(false)
 			c.awaitState(id, test.state)
-			c.settled()
+			settle.Wait(c.tb, c.url)
 			require.Equal(t, test.calls, c.upstream.callsOf(id))
 			c.requireWhole(id)
 		})

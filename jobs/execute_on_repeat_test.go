@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
+	"countersign/db/dbtest"
 	"countersign/jobs"
 )
 
@@ -20,7 +21,7 @@ var onRepeat = call{quiet: true, plan: func(p *approvals.Plan) { p.OnRepeat = tr
 // awaitNoExecuteJobs waits until the workers have finished every execute job.
 func (w *world) awaitNoExecuteJobs() {
 	w.tb.Helper()
-	eventually(w.tb, "the execute jobs have run", func() bool {
+	dbtest.Eventually(w.tb, "the execute jobs have run", func() bool {
 		return w.number(`SELECT count(*) FROM river_job WHERE kind = 'execute' AND state <> 'completed'`) == 0
 	})
 }
@@ -30,7 +31,7 @@ func (w *world) repeat(r *jobs.Runner, id string) *sink {
 	w.tb.Helper()
 	s := newSink()
 	s.came = make(chan string, 1<<16)
-	eventually(w.tb, "the repeated request sends the call", func() bool { return r.Direct(w.tb.Context(), id, s) == nil })
+	dbtest.Eventually(w.tb, "the repeated request sends the call", func() bool { return r.Direct(w.tb.Context(), id, s) == nil })
 	return s
 }
 
@@ -98,7 +99,7 @@ func TestOnRepeatIsSentByAWorkerForARequestInAnotherProcess(t *testing.T) {
 	w.awaitNoExecuteJobs()
 	require.Empty(t, w.upstream.requests(), "that request has stopped waiting")
 
-	eventually(t, "a worker sends the call", func() bool {
+	dbtest.Eventually(t, "a worker sends the call", func() bool {
 		require.NoError(t, apiOnly.RequestSend(t.Context(), id))
 		return w.ticket(id).State == approvals.Succeeded
 	})
@@ -112,7 +113,7 @@ func TestE2EOnRepeatIsNotSentFromTheQueueOfALimit(t *testing.T) {
 	running := w.approved(call{quiet: true}).ID
 	receive(t, "the first call", w.upstream.got)
 	id := w.approved(onRepeat).ID
-	eventually(t, "the call is queued", func() bool {
+	dbtest.Eventually(t, "the call is queued", func() bool {
 		require.ErrorIs(t, r.Direct(t.Context(), id, newSink()), jobs.ErrNotDirect)
 		return w.number(`SELECT count(*) FROM lane_waiting`) == 1
 	})
@@ -137,7 +138,7 @@ func TestE2EOnRepeatTellsOnlyARequesterWhoHasStoppedWaiting(t *testing.T) {
 	w.approved(late)
 	w.approved(onRepeat)
 	for _, user := range []string{"U0FAY", "U0DORA"} { // dora owns the caller, and is told if the call names no person
-		eventually(t, "the notice for "+user, func() bool { return len(space.direct(user)) > 0 })
+		dbtest.Eventually(t, "the notice for "+user, func() bool { return len(space.direct(user)) > 0 })
 		require.Len(t, space.direct(user), 1)
 		require.Contains(t, space.direct(user)[0].Text, "Run the same command again before")
 	}

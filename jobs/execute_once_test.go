@@ -16,6 +16,7 @@ import (
 	"countersign/approvals"
 	"countersign/db/dbtest"
 	"countersign/egress"
+	"countersign/internal/testtools/settle"
 	"countersign/jobs"
 )
 
@@ -29,9 +30,7 @@ func TestFiftyJobsForOneTicketMakeOneCall(t *testing.T) {
 	w.run()
 	w.run() // and a second worker to race for it
 	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
-	eventually(t, "every job is done", func() bool {
-		return w.number(`SELECT count(*) FROM river_job WHERE kind = 'execute' AND state = 'completed'`) == 51
-	})
+	w.awaitNoExecuteJobs()
 	require.Equal(t, 1, w.upstream.callsOf(id))
 	w.requireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved, approvals.EventClaimed,
 		approvals.EventExecuting, approvals.EventSucceeded, approvals.EventCallbackDelivered)
@@ -76,21 +75,10 @@ func TestE2ESilentUpstreamLeavesTheOutcomeUnknown(t *testing.T) {
 	x := w.awaitTold(id, approvals.OutcomeUnknown, approvals.CallbackDelivered)
 	require.Equal(t, "no_answer", x.Problem.Code)
 	w.enqueue(approvals.Execute{TicketID: id})
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	require.Equal(t, 1, w.upstream.callsOf(id), "a call in doubt is never made again")
 	w.requireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved, approvals.EventClaimed,
 		approvals.EventExecuting, approvals.EventOutcomeUnknown, approvals.EventCallbackDelivered)
-}
-
-// settled waits until no job can run now, and no Slack work is pending.
-func (w *world) settled() {
-	w.tb.Helper()
-	eventually(w.tb, "no job is left to run, and nothing to send", func() bool {
-		return w.number(`SELECT (SELECT count(*) FROM river_job WHERE state IN ('available', 'running', 'retryable')
-			OR (state = 'scheduled' AND scheduled_at < clock_timestamp() + interval '5 s'))
-			+ (SELECT count(*) FROM slack_state, slack_outbox o WHERE slack_state.name = 'sender' AND o.state IN ('queued', 'sending', 'unknown'))
-			+ (SELECT count(*) FROM slack_state, cards WHERE slack_state.name = 'sender' AND desired > shown AND ts <> '')`) == 0
-	})
 }
 
 // The call needs no approval.
@@ -203,7 +191,7 @@ func TestStatusOutsideTheSuccessSetFails(t *testing.T) {
 	require.Equal(t, "upstream_error", x.Problem.Code)
 	require.Equal(t, 503, x.Result.Status)
 	require.Equal(t, 503, w.callbacks(id)[0].Data.Result.Status)
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	require.Equal(t, 1, w.upstream.callsOf(id), "an answer is an answer: never asked again")
 	w.requireWhole(id)
 }
@@ -271,7 +259,7 @@ func TestCallThatIsCancelledBeforeItsClaimIsNeverSent(t *testing.T) {
 	w.cancel(id)
 	w.run()
 	w.awaitTold(id, approvals.Cancelled, approvals.CallbackDelivered)
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	require.Empty(t, w.upstream.requests())
 	w.requireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved,
 		approvals.EventCancelled, approvals.EventCallbackDelivered)

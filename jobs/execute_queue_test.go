@@ -111,7 +111,7 @@ func (c *crowd) seen() (most int, order []string) {
 // arrived waits until the server has received n requests in all.
 func (c *crowd) arrived(tb testing.TB, n int) []string {
 	tb.Helper()
-	eventually(tb, fmt.Sprintf("%d calls have come", n), func() bool { _, order := c.seen(); return len(order) >= n })
+	dbtest.Eventually(tb, fmt.Sprintf("%d calls have come", n), func() bool { _, order := c.seen(); return len(order) >= n })
 	_, order := c.seen()
 	return order
 }
@@ -140,7 +140,7 @@ func TestE2ESlowCallsDoNotBlockAnotherUpstream(t *testing.T) {
 	for _, id := range quickly {
 		w.awaitState(id, approvals.Succeeded)
 	}
-	eventually(t, "all others wait for the slow one", func() bool { return w.waiting("upstream/billing") == 16 })
+	dbtest.Eventually(t, "all others wait for the slow one", func() bool { return w.waiting("upstream/billing") == 16 })
 	for _, id := range slowly {
 		x := w.ticket(id)
 		require.Contains(t, []approvals.State{approvals.Approved, approvals.Executing}, x.State)
@@ -196,7 +196,7 @@ func TestE2EFreedSlotGoesToTheCallerWithFewestCalls(t *testing.T) {
 	for range 2 {
 		modest = append(modest, w.submit(call{method: http.MethodGet, quiet: true, caller: "other-bot"}).ID)
 	}
-	eventually(t, "five wait", func() bool { return w.waiting("upstream/billing") == 5 })
+	dbtest.Eventually(t, "five wait", func() bool { return w.waiting("upstream/billing") == 5 })
 	slow.let(first[0])
 	require.Equal(t, modest[0], slow.arrived(t, 3)[2], "who has no call under way goes first")
 	slow.let(first[1])
@@ -225,7 +225,7 @@ func TestE2ECallerConcurrencyLimitHolds(t *testing.T) {
 	}
 	slow.arrived(t, 2)
 	id := w.submit(call{method: http.MethodGet, to: "fast", quiet: true}).ID
-	eventually(t, "it waits for the caller's own calls", func() bool { return w.waiting("caller/payroll-bot") == 1 })
+	dbtest.Eventually(t, "it waits for the caller's own calls", func() bool { return w.waiting("caller/payroll-bot") == 1 })
 	require.Zero(t, fast.callsOf(id))
 	slow.let("")
 	w.awaitState(id, approvals.Succeeded)
@@ -300,7 +300,7 @@ func TestE2ECallQueuedBehindABreakerExpires(t *testing.T) {
 	w.run()
 	w.awaitState(w.submit(call{method: http.MethodGet, quiet: true}).ID, approvals.Failed)
 	id := w.submit(call{method: http.MethodGet, quiet: true, plan: func(p *approvals.Plan) { p.ExecuteWithin = 2 * time.Minute }}).ID
-	eventually(t, "the call is queued", func() bool { return w.number(`SELECT count(*) FROM lane_waiting`) == 1 })
+	dbtest.Eventually(t, "the call is queued", func() bool { return w.number(`SELECT count(*) FROM lane_waiting`) == 1 })
 	w.skipTo(w.ticket(id).ExecuteBy)
 	w.awaitState(id, approvals.Expired)
 	require.Zero(t, w.upstream.callsOf(id))
@@ -313,7 +313,7 @@ func TestE2ERetryQueuedBehindABreakerEndsAsUnknown(t *testing.T) {
 	w.upstream.hangs()
 	w.run()
 	id := w.submit(call{method: http.MethodGet, quiet: true, plan: func(p *approvals.Plan) { p.ExecuteWithin = 5 * time.Minute }}).ID
-	eventually(t, "the call is queued", func() bool { return w.number(`SELECT count(*) FROM lane_waiting`) == 1 })
+	dbtest.Eventually(t, "the call is queued", func() bool { return w.number(`SELECT count(*) FROM lane_waiting`) == 1 })
 	w.skipTo(w.ticket(id).ExecuteBy)
 	w.awaitState(id, approvals.OutcomeUnknown)
 	require.Equal(t, 1, w.upstream.callsOf(id), "the breaker let it try no more")
@@ -408,10 +408,10 @@ func TestE2EQueuedCallsDoNotPoll(t *testing.T) {
 	for range 30 {
 		ids = append(ids, w.submit(call{method: http.MethodGet, quiet: true}).ID)
 	}
-	eventually(t, "all but one wait", func() bool { return w.waiting("upstream/billing") == 29 })
+	dbtest.Eventually(t, "all but one wait", func() bool { return w.waiting("upstream/billing") == 29 })
 	w.idleBut(1)
 	asked.forget()
-	eventually(t, "twenty sweeps", func() bool { return asked.with("WITH RECURSIVE lanes") >= 20 })
+	dbtest.Eventually(t, "twenty sweeps", func() bool { return asked.with("WITH RECURSIVE lanes") >= 20 })
 	require.Zero(t, asked.with("FROM tickets WHERE id = $1 AND ($2 = ''", "WITH RECURSIVE callers", "INSERT INTO river_job"),
 		"nobody is woken, claimed or looked at for nothing")
 	slow.let("")
@@ -423,7 +423,7 @@ func TestE2EQueuedCallsDoNotPoll(t *testing.T) {
 // idleBut waits until at most n jobs are running and none is about to start.
 func (w *world) idleBut(n int) {
 	w.tb.Helper()
-	eventually(w.tb, "the other jobs are done", func() bool {
+	dbtest.Eventually(w.tb, "the other jobs are done", func() bool {
 		return w.number(`SELECT count(*) FROM river_job WHERE state IN ('available', 'running', 'retryable')`) <= n
 	})
 }

@@ -10,6 +10,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/db/dbtest"
+	"countersign/internal/testtools/settle"
 	"countersign/jobs"
 	"countersign/policy"
 )
@@ -178,7 +180,7 @@ func TestE2EShorterExecuteWithinApplies(t *testing.T) {
 	w := setup(t)
 	id := w.approved(call{}).ID
 	w.reload(func(s *shape) { s.more = "execute_within: 1s" })
-	eventually(t, "today's time to execute is over", func() bool {
+	dbtest.Eventually(t, "today's time to execute is over", func() bool {
 		return w.number(`SELECT count(*) FROM tickets WHERE id = $1 AND approved_at < clock_timestamp() - interval '1100 ms'`, id) == 1
 	})
 	w.run()
@@ -234,7 +236,7 @@ func TestE2EPolicyChangeBetweenClaimAndIntentApplies(t *testing.T) {
 			id := w.approved(call{}).ID
 			w.run(w.swapping(id, test.change))
 			x := w.await(id, string(test.state), func(x approvals.Ticket) bool { return x.Epoch == 1 && x.State == test.state })
-			w.settled()
+			settle.Wait(w.tb, w.url)
 			events := w.requireWhole(id)
 			require.Equal(t, 1, count(events, approvals.EventClaimed))
 			if test.state == approvals.Succeeded {
@@ -294,7 +296,7 @@ func TestE2EUnknownCallIsNotRetriedUnderAStricterPolicy(t *testing.T) {
 			w.reload(test.change)
 			x := w.awaitTold(id, approvals.OutcomeUnknown, approvals.CallbackDelivered)
 			require.Equal(t, test.code, x.Problem.Code)
-			w.settled()
+			settle.Wait(w.tb, w.url)
 			require.Equal(t, 1, w.upstream.callsOf(id))
 			w.requireWhole(id)
 		})
@@ -327,7 +329,7 @@ func TestE2EBreakGlassIsValidWhileThePolicyAllowsIt(t *testing.T) {
 			w.reload(test.change)
 			w.run()
 			w.awaitState(id, test.state)
-			w.settled()
+			settle.Wait(w.tb, w.url)
 			calls := 0
 			if test.state == approvals.Succeeded {
 				calls = 1

@@ -6,6 +6,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
+	"countersign/db/dbtest"
+	"countersign/internal/testtools/settle"
 )
 
 // Calls that were approved after the restore, and idempotent calls, are still sent.
@@ -21,7 +23,7 @@ func TestACallThatMayHaveBeenMadeBeforeARestoreIsNotMadeAgain(t *testing.T) {
 	x := w.awaitTold(before.ID, approvals.OutcomeUnknown, approvals.CallbackDelivered)
 	require.Equal(t, "trace_lost", x.Problem.Code)
 	require.Equal(t, "trace_lost", w.callbacks(before.ID)[0].Data.Error.Code)
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	require.Zero(t, w.upstream.callsOf(before.ID))
 	w.requireWhole(before.ID)
 }
@@ -38,7 +40,7 @@ func TestE2EResponseIsRecordedAfterItsIntentWasLost(t *testing.T) {
 		require.NoError(t, err)
 	}
 	w.run()
-	eventually(t, "the call is made", func() bool { return w.upstream.callsOf(id) == 1 })
+	dbtest.Eventually(t, "the call is made", func() bool { return w.upstream.callsOf(id) == 1 })
 	for _, statement := range []string{
 		`DELETE FROM tickets`, `INSERT INTO tickets SELECT * FROM earlier`,
 		`DELETE FROM audit_events e USING tickets t WHERE t.id = e.ticket_id AND e.seq > t.version`,
@@ -49,7 +51,7 @@ func TestE2EResponseIsRecordedAfterItsIntentWasLost(t *testing.T) {
 	require.Equal(t, approvals.Approved, w.ticket(id).State)
 	answer()
 	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	require.Equal(t, 1, w.upstream.callsOf(id))
 	w.requireWhole(id)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
+	"countersign/db/dbtest"
 )
 
 // upstreamWith replaces the upstream's further settings.
@@ -43,7 +44,7 @@ func (w *world) awaitRetry(id string) approvals.Ticket {
 
 func (w *world) awaitDelay(id string, want approvals.Delay) {
 	w.tb.Helper()
-	eventually(w.tb, "the call waits because "+want.Why(), func() bool {
+	dbtest.Eventually(w.tb, "the call waits because "+want.Why(), func() bool {
 		got, err := w.store.Delay(w.tb.Context(), w.ticket(id))
 		require.NoError(w.tb, err)
 		return got == want

@@ -8,6 +8,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/db/dbtest"
 	"countersign/jobs"
 	"countersign/policy"
 )
@@ -58,7 +59,7 @@ func TestE2EACallApprovedUnderANewConfigurationWaitsForAProcessThatHasIt(t *test
 			if c.method == "" {
 				w.decide(id, "ana", approvals.Approve)
 			}
-			eventually(t, "the call has been put off", func() bool {
+			dbtest.Eventually(t, "the call has been put off", func() bool {
 				return w.number(`SELECT count(*) FROM river_job WHERE kind = 'execute' AND args->>'ticket_id' = $1`, id) > 1
 			})
 			require.Equal(t, approvals.Approved, w.ticket(id).State)

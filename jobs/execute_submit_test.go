@@ -34,7 +34,6 @@ func TestSubmitDirectCommitsTheIntentWithTheTicket(t *testing.T) {
 	require.NoError(t, err)
 	id := res.Ticket.ID
 	require.Equal(t, approvals.Executing, res.Ticket.State)
-	receive(t, "the call, which does not wait for Direct", w.upstream.got)
 
 	request.Submission.ID = w.request(allowedCall).Submission.ID
 	again, err := r.SubmitDirect(t.Context(), request)
@@ -47,6 +46,14 @@ func TestSubmitDirectCommitsTheIntentWithTheTicket(t *testing.T) {
 	w.requireSentOnce(id)
 	require.Len(t, w.upstream.requests(), 1)
 	require.Equal(t, 2, w.number(`SELECT count(DISTINCT xmin::text) FROM audit_events WHERE ticket_id = $1`, id), "transactions")
+}
+
+func TestE2ESubmittedCallIsSentEvenIfDirectIsNeverCalled(t *testing.T) {
+	t.Parallel()
+	w := setup(t)
+	res, err := w.started(sweeping).SubmitDirect(t.Context(), w.request(allowedCall))
+	require.NoError(t, err)
+	w.requireSentOnce(res.Ticket.ID)
 }
 
 func TestSubmitDirectLeavesOtherCallsToDirect(t *testing.T) {
@@ -78,7 +85,7 @@ func TestE2ESubmitDirectCommitsNoIntentThatItMayNotSend(t *testing.T) {
 		},
 		"a halt": func(w *world) *jobs.Runner {
 			r := w.started()
-			eventually(w.tb, "the halt", func() bool {
+			dbtest.Eventually(w.tb, "the halt", func() bool {
 				return r.Halt(w.tb.Context(), approvals.Actor{Kind: approvals.ActorPerson, Name: "olga", Via: "console"}, "a test") == nil
 			})
 			return r

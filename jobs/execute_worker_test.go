@@ -22,7 +22,9 @@ import (
 
 	"countersign/approvals"
 	"countersign/credential"
+	"countersign/db/dbtest"
 	"countersign/internal/outbound/dial"
+	"countersign/internal/testtools/settle"
 	"countersign/jobs"
 )
 
@@ -87,10 +89,10 @@ func TestE2EProgramIsNotRunUntilThereIsACallToMake(t *testing.T) {
 	id := w.submit(call{quiet: true}).ID
 	w.decide(id, "ana", approvals.Deny)
 	w.awaitState(id, approvals.Denied)
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	require.NoFileExists(t, mark)
 	w.approved(call{quiet: true})
-	eventually(t, "the program has run", func() bool {
+	dbtest.Eventually(t, "the program has run", func() bool {
 		_, err := os.Stat(mark)
 		return err == nil
 	})

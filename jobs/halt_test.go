@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
+	"countersign/db/dbtest"
 )
 
 var haltingOperator = approvals.Actor{Kind: approvals.ActorPerson, Name: "olga", Via: "api"}
@@ -29,7 +30,7 @@ func TestHaltWaitsForTransactionsThatSawTheSwitchOff(t *testing.T) {
 	ctx, giveUp := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- r.Halt(ctx, haltingOperator, "a leak") }()
-	eventually(t, "the event", func() bool {
+	dbtest.Eventually(t, "the event", func() bool {
 		noted, err := w.store.ServiceEvents(t.Context(), "calls", 0, 10)
 		return err == nil && len(noted) == 1
 	})

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
+	"countersign/db/dbtest"
 	"countersign/directory"
 	"countersign/jobs"
 	"countersign/notify"
@@ -68,7 +69,7 @@ func TestE2EDeactivatedApproverStallsTheTicketAndNotifies(t *testing.T) {
 	all := space.await("the stall, said aloud", func(all []emulator.Message) bool { return len(all) == 2 })
 	require.Contains(t, all[1].Text, "Too few eligible approvers remain")
 	require.Equal(t, []any{card.TS, true}, []any{all[1].ThreadTS, all[1].Broadcast})
-	eventually(t, "the caller hears of it", func() bool {
+	dbtest.Eventually(t, "the caller hears of it", func() bool {
 		for _, c := range w.callbacks(id) {
 			if c.Type == string(approvals.EventStalled) {
 				return true

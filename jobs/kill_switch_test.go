@@ -11,6 +11,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/credential"
+	"countersign/db/dbtest"
 	"countersign/jobs"
 )
 
@@ -31,7 +32,7 @@ func TestAPausedQueueStopsDirectCallsToo(t *testing.T) {
 	require.Zero(t, w.upstream.callsOf(halted))
 	require.Equal(t, approvals.Approved, w.ticket(halted).State, "it waits, like what has a job")
 	pause("null")
-	eventually(t, "direct calls to be made again", func() bool {
+	dbtest.Eventually(t, "direct calls to be made again", func() bool {
 		return r.Direct(t.Context(), w.submit(outright).ID, newSink()) == nil
 	})
 }
@@ -41,17 +42,17 @@ func TestKillSwitchStopsEveryProcessAndIsAudited(t *testing.T) {
 	w := setup(t)
 	r, other := w.started(), w.started()
 	olga := approvals.Actor{Kind: approvals.ActorPerson, Name: "olga", Via: "console"}
-	eventually(t, "the queue to be there", func() bool { return other.Halt(t.Context(), olga, "the upstream is on fire") == nil })
+	dbtest.Eventually(t, "the queue to be there", func() bool { return other.Halt(t.Context(), olga, "the upstream is on fire") == nil })
 	halted, err := r.Halted(t.Context())
 	require.NoError(t, err)
 	require.True(t, halted)
 	id := w.submit(outright).ID
-	eventually(t, "direct calls to be refused", func() bool {
+	dbtest.Eventually(t, "direct calls to be refused", func() bool {
 		return errors.Is(r.Direct(t.Context(), id, newSink()), jobs.ErrNotDirect)
 	})
 	require.Zero(t, w.upstream.callsOf(id))
 	require.NoError(t, r.Resume(t.Context(), olga, "it is out"))
-	eventually(t, "the call to be made", func() bool { return w.upstream.callsOf(id) == 1 })
+	dbtest.Eventually(t, "the call to be made", func() bool { return w.upstream.callsOf(id) == 1 })
 	noted, err := w.store.ServiceEvents(t.Context(), "calls", 0, 10)
 	require.NoError(t, err)
 	require.Len(t, noted, 2)
@@ -88,7 +89,7 @@ func TestE2EUnsignedResumeDoesNotEndAHalt(t *testing.T) {
 	w := setup(t)
 	r, other := w.started(), w.started()
 	olga := approvals.Actor{Kind: approvals.ActorPerson, Name: "olga", Via: "console"}
-	eventually(t, "the queue to be there", func() bool { return r.Halt(t.Context(), olga, "the upstream is on fire") == nil })
+	dbtest.Eventually(t, "the queue to be there", func() bool { return r.Halt(t.Context(), olga, "the upstream is on fire") == nil })
 	_, err := w.pool.Exec(t.Context(), `UPDATE river_queue SET paused_at = NULL WHERE name = 'execute'`)
 	require.NoError(t, err)
 	_, err = w.pool.Exec(t.Context(), `SELECT pg_notify(current_schema || '.river_control', '{"action":"resume","queue":"execute"}')`)
@@ -98,7 +99,7 @@ func TestE2EUnsignedResumeDoesNotEndAHalt(t *testing.T) {
 	require.True(t, halted, "the console goes on to offer to make calls again")
 	job, direct := w.approved(call{}).ID, w.submit(outright).ID
 	require.ErrorIs(t, other.Direct(t.Context(), direct, newSink()), jobs.ErrNotDirect)
-	eventually(t, "a job to be put off", func() (put bool) {
+	dbtest.Eventually(t, "a job to be put off", func() (put bool) {
 		require.NoError(t, w.pool.QueryRow(t.Context(), `SELECT EXISTS (SELECT FROM river_job WHERE kind = 'execute' AND state = 'scheduled' AND args->>'ticket_id' = $1)`, job).Scan(&put))
 		return put
 	})

@@ -10,6 +10,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/db/dbtest"
 )
 
 // payload is the part of a callback that the tests look at.
@@ -81,7 +82,7 @@ func TestApprovedCallIsMadeWithTheBytesThatWereApproved(t *testing.T) {
 	require.Len(t, calls, 1)
 	require.Equal(t, `{"reason":"gdpr"}`, calls[0].body)
 	require.Equal(t, "application/json", calls[0].header.Get("Content-Type"))
-	eventually(t, "both callbacks arrive", func() bool { return len(w.callbacks(id)) == 2 })
+	dbtest.Eventually(t, "both callbacks arrive", func() bool { return len(w.callbacks(id)) == 2 })
 	w.requireWhole(id)
 }
 
@@ -161,13 +162,13 @@ func TestE2EEarlyTimerIsSnoozedAndDuplicateTimerIsIgnored(t *testing.T) {
 	w.sql(`DELETE FROM river_job`)
 	w.enqueue(approvals.ExpireAt{TicketID: id}, approvals.ExpireAt{TicketID: id}, approvals.RemindAt{TicketID: id, Number: 1})
 	w.run()
-	eventually(t, "the early jobs are put off", func() bool {
+	dbtest.Eventually(t, "the early jobs are put off", func() bool {
 		return w.number(`SELECT count(*) FROM river_job WHERE kind = 'expire' AND (metadata->>'snoozes')::int > 0`) == 2
 	})
 	require.Equal(t, approvals.Pending, w.ticket(id).State)
 	w.skipTo(w.ticket(id).ExpiresAt.Add(time.Minute))
 	w.awaitState(id, approvals.Expired)
-	eventually(t, "the others end, too", func() bool { // one more if the timer scheduler ran first
+	dbtest.Eventually(t, "the others end, too", func() bool { // one more if the timer scheduler ran first
 		return w.number(`SELECT count(*) FROM river_job WHERE kind IN ('expire', 'remind') AND state <> 'completed'`) == 0
 	})
 	require.Equal(t, 1, count(w.requireWhole(id), approvals.EventExpired))
@@ -178,7 +179,7 @@ func TestE2EApprovalThatIsNotUsedInTimeExpires(t *testing.T) {
 	w := setup(t)
 	id := w.submit(call{plan: func(p *approvals.Plan) { p.ExecuteWithin = 200 * time.Millisecond }}).ID
 	approved := w.decide(id, "ana", approvals.Approve)
-	eventually(t, "the time to execute is over", func() bool {
+	dbtest.Eventually(t, "the time to execute is over", func() bool {
 		return w.number(`SELECT count(*) FROM tickets WHERE id = $1 AND execute_by < clock_timestamp()`, approved.ID) == 1
 	})
 	w.run() // only now is there a worker

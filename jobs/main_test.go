@@ -2,7 +2,6 @@ package jobs_test
 
 import (
 	"errors"
-	"flag"
 	"fmt"
 	"log/slog"
 	"os"
@@ -27,18 +26,10 @@ func TestMain(m *testing.M) {
 
 const workerMark = "JOBS_TEST_WORKER"
 
-// parallel is how many tests run at once: they wait most of the time.
-const parallel = "4"
-
 // leakChecked fails the run when a test leaves a goroutine behind.
 type leakChecked struct{ m *testing.M }
 
 func (l leakChecked) Run() int {
-	flag.Parse()
-	if err := flag.Set("test.parallel", parallel); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
 	code := l.m.Run()
 	if code == 0 {
 		if err := errors.Join(dbtest.Tidy(), goleak.Find()); err != nil {

@@ -9,14 +9,11 @@ import (
 
 	"github.com/riverqueue/river"
 	"github.com/riverqueue/river/rivertype"
-
-	"countersign/internal/concurrency/stack"
 )
 
 // middleware tracks and logs each job, and passes it through Config.Around.
 func (r *Runner) middleware() []rivertype.Middleware {
 	return []rivertype.Middleware{river.WorkerMiddlewareFunc(func(ctx context.Context, job *rivertype.JobRow, run func(context.Context) error) error {
-		stack.Grow()
 		var args struct {
 			TicketID string `json:"ticket_id"`
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
+	"countersign/db/dbtest"
 	"countersign/jobs"
 )
 
@@ -49,7 +50,7 @@ func TestOneLineIsLoggedPerJob(t *testing.T) {
 	w.run(func(c *jobs.Config) { c.Logger = slog.New(slog.NewJSONHandler(log, nil)) })
 	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
 	var got map[string]any
-	eventually(t, "the line of its call", func() bool {
+	dbtest.Eventually(t, "the line of its call", func() bool {
 		n := 0
 		for _, line := range log.of(t, "job") {
 			if line["kind"] == "execute" {

@@ -220,7 +220,7 @@ func TestE2EOneCallPerTicketWhileSessionsAreTerminated(t *testing.T) {
 	conn := superuser(t, w.url)
 	for seen := -1; seen < len(ids); {
 		before := seen
-		eventually(t, "a few more tickets are done", func() bool { // new connections are expensive
+		dbtest.Eventually(t, "a few more tickets are done", func() bool { // new connections are expensive
 			seen = max(seen, w.surely(`SELECT count(*) FROM tickets WHERE finished_at IS NOT NULL`))
 			return seen > before+3 || seen == len(ids)
 		})
@@ -229,7 +229,7 @@ func TestE2EOneCallPerTicketWhileSessionsAreTerminated(t *testing.T) {
 		require.NoError(t, err)
 	}
 	for _, id := range ids {
-		eventually(t, id+" is delivered", func() bool {
+		dbtest.Eventually(t, id+" is delivered", func() bool {
 			x, err := w.store.Ticket(t.Context(), db.Ref{ID: id})
 			return err == nil && x.State == approvals.Succeeded && x.CallbackState == approvals.CallbackDelivered
 		})
@@ -241,7 +241,7 @@ func TestE2EOneCallPerTicketWhileSessionsAreTerminated(t *testing.T) {
 // surely reads a number, and retries while the database is unavailable.
 func (w *world) surely(query string) (n int) {
 	w.tb.Helper()
-	eventually(w.tb, query, func() bool { return w.pool.QueryRow(w.tb.Context(), query).Scan(&n) == nil })
+	dbtest.Eventually(w.tb, query, func() bool { return w.pool.QueryRow(w.tb.Context(), query).Scan(&n) == nil })
 	return n
 }
 

@@ -13,7 +13,6 @@ import (
 	"github.com/riverqueue/river/rivertype"
 
 	"countersign/approvals"
-	"countersign/internal/concurrency/ratelimit"
 	"countersign/internal/postgres/aftercommit"
 	"countersign/jobs/internal/riverx"
 )
@@ -24,23 +23,36 @@ const remoteNotifyEvery = 250 * time.Millisecond
 
 // Outbox turns effects into River jobs, in the transaction that caused them.
 type Outbox struct {
-	client     *river.Client[pgx.Tx]      // inserts unique jobs
-	announced  *ratelimit.Limiter[string] // the NOTIFYs of each queue
-	local      riverx.LocalNotifier
-	hasWorkers atomic.Bool // a started Runner listens to local
+	// Both clients only insert jobs. quietClient announces them at most every remoteNotifyEvery.
+	client, quietClient *river.Client[pgx.Tx]
+	local               riverx.LocalNotifier
+	hasWorkers          atomic.Bool // a started Runner listens to local
 	// notifies reports whether Slack or mail is set up. New sets it; without a Runner, the Outbox assumes so.
 	notifies atomic.Pointer[func() bool]
 }
 
 // NewOutbox returns an Outbox. It needs no connection of its own.
 func NewOutbox() (*Outbox, error) {
+	client, err := newInsertClient(fetchCooldown)
+	if err != nil {
+		return nil, err
+	}
+	quietClient, err := newInsertClient(remoteNotifyEvery)
+	if err != nil {
+		return nil, err
+	}
+	return &Outbox{client: client, quietClient: quietClient}, nil
+}
+
+// newInsertClient returns a client that sends at most one NOTIFY for each queue in a period.
+func newInsertClient(period time.Duration) (*river.Client[pgx.Tx], error) {
 	client, err := river.NewClient(riverpgxv5.New(nil), &river.Config{
-		FetchCooldown: fetchCooldown, Middleware: []rivertype.Middleware{riverx.DatabaseTime()},
+		FetchCooldown: period, Middleware: []rivertype.Middleware{riverx.DatabaseTime()},
 	})
 	if err != nil {
 		return nil, fmt.Errorf("create insert-only River client: %w", err)
 	}
-	return &Outbox{client: client, announced: ratelimit.New[string](len(kinds))}, nil
+	return client, nil
 }
 
 // Enqueue inserts the jobs for effects. All notifications share one job, and so do all card updates. A timer with a due
@@ -73,29 +85,21 @@ func (o *Outbox) Enqueue(ctx context.Context, tx pgx.Tx, effects []approvals.Eff
 	return nil
 }
 
-// queuingTx is a ticket's transaction. It sends a queued statement together with its own writes.
-type queuingTx interface {
-	Queue(sql string, args ...any) *pgx.QueuedQuery
-}
-
 // insert inserts jobs, and wakes the workers of their queues.
 func (o *Outbox) insert(ctx context.Context, tx pgx.Tx, params []river.InsertManyParams) (err error) {
-	var insert riverx.Insert
-	every := fetchCooldown
-	if o.hasWorkers.Load() && aftercommit.Register(ctx, func() { o.local.Notify(insert.Available...) }) {
-		every = remoteNotifyEvery
+	var inserted []*rivertype.JobInsertResult
+	wakeOwnWorkers := func() {
+		for _, row := range inserted {
+			if row.Job.State == rivertype.JobStateAvailable {
+				o.local.Notify(row.Job.Queue)
+			}
+		}
 	}
-	insert, err = riverx.NewInsert(params, func(queue string) bool {
-		return o.announced.Take(queue, 1, every, time.Now()).Allowed //nolint:forbidigo // a rate, never stored
-	})
-	if err != nil {
-		return err
+	client := o.client
+	if o.hasWorkers.Load() && aftercommit.Register(ctx, wakeOwnWorkers) {
+		client = o.quietClient
 	}
-	if queuing, ok := tx.(queuingTx); ok {
-		queuing.Queue(insert.SQL, insert.Args...)
-		return nil
-	}
-	_, err = tx.Exec(ctx, insert.SQL, insert.Args...)
+	inserted, err = client.InsertManyTx(ctx, tx, params)
 	return err
 }
 

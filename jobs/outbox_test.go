@@ -15,6 +15,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/db/dbtest"
 	"countersign/jobs"
 )
 
@@ -85,7 +86,7 @@ func TestEveryEffectBecomesAJobThatHasAWorkerAndAQueueOfItsOwn(t *testing.T) {
 	require.Len(t, queues, len(named))
 
 	w.run()
-	eventually(t, "a worker takes every kind", func() bool {
+	dbtest.Eventually(t, "a worker takes every kind", func() bool {
 		return w.number(`SELECT count(*) FROM river_job WHERE state = 'completed'`) == len(named)
 	})
 	require.Zero(t, w.number(`SELECT count(*) FROM river_job WHERE errors IS NOT NULL`), "a job for a missing ticket is a quiet no-op")

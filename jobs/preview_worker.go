@@ -72,8 +72,8 @@ func (r *Runner) readPreview(ctx context.Context, t approvals.Ticket) (approvals
 		return approvals.Preview{Error: why}, nil
 	}
 	place, err := r.executor.Admit(ctx, config, t.Call.Upstream, t.Caller)
-	verdict := db.Nothing
-	defer func() { place.Release(verdict) }()
+	health := db.Nothing
+	defer func() { place.Release(health) }()
 	switch full, isFull := errors.AsType[*db.NoRoomError](err); {
 	case errors.Is(err, accesscall.ErrBusy):
 		return approvals.Preview{}, river.JobSnooze(previewSnooze)
@@ -94,7 +94,7 @@ func (r *Runner) readPreview(ctx context.Context, t approvals.Ticket) (approvals
 		return approvals.Preview{Error: "the upstream's credential could not be read"}, ctx.Err()
 	}
 	if got.Kind == egress.Answered { // the preview's short timeout must not open the circuit breaker
-		verdict = got.Verdict
+		health = got.Health
 	}
 	return previewOf(config, t, got.Outcome), ctx.Err()
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
+	"countersign/db/dbtest"
 	"countersign/jobs"
 )
 
@@ -47,7 +48,7 @@ func TestE2EUnreachableQuorumEscalatesAndThenStalls(t *testing.T) {
 	r.PolicyChanged()
 	x = w.await(id, "stalled", stalled)
 	require.Equal(t, "of 2 needed approvals only 1 can be given by the remaining approvers", x.Stalled.Reason)
-	eventually(t, "the caller is told", func() bool { return len(w.callbacks(id)) == 1 })
+	dbtest.Eventually(t, "the caller is told", func() bool { return len(w.callbacks(id)) == 1 })
 	require.Equal(t, string(approvals.EventStalled), w.callbacks(id)[0].Type)
 	require.Equal(t, approvals.Pending, w.callbacks(id)[0].Data.State)
 
@@ -157,7 +158,7 @@ func TestE2EEndOfAnAbsenceTriggersAReassessment(t *testing.T) {
 			w.runOff(off, func(c *jobs.Config) {
 				c.SweepEvery, c.Logger = 100*time.Millisecond, slog.New(slog.NewJSONHandler(log, nil))
 			})
-			eventually(t, "it has looked", func() bool { return len(log.of(t, "reassessed open tickets")) > 0 })
+			dbtest.Eventually(t, "it has looked", func() bool { return len(log.of(t, "reassessed open tickets")) > 0 })
 			x := w.submit(call{})
 			require.Equal(t, []string{"chen"}, x.WaitingFor(w.config.Load().Directory().At(x.CreatedAt)))
 			x = w.await(x.ID, "delegated to bo", func(x approvals.Ticket) bool { return x.Plan.Delegates["ana"] == "bo" })

@@ -58,7 +58,7 @@ func TestE2EARecoveryGoesOnWhereAnotherProcessStopped(t *testing.T) {
 		_, err := w.store.RecoverOn(ctx)
 		stopped <- err
 	}()
-	eventually(t, "two are due again", func() bool {
+	dbtest.Eventually(t, "two are due again", func() bool {
 		return w.number(`SELECT redelivered FROM recoveries WHERE id = $1`, r.ID) == 2
 	})
 	die()
@@ -70,7 +70,7 @@ func TestE2EARecoveryGoesOnWhereAnotherProcessStopped(t *testing.T) {
 		w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
 		require.Equal(t, 1, count(w.events(id), approvals.EventRedeliveryRequested), "each is asked for once")
 	}
-	eventually(t, "it is finished", func() bool {
+	dbtest.Eventually(t, "it is finished", func() bool {
 		now, err := w.store.Recovery(t.Context(), r.ID)
 		if err == nil {
 			r = now

@@ -39,7 +39,7 @@ func TestE2ERotationReencryptsAllTicketKeys(t *testing.T) {
 	soon := func(c *jobs.Config) { c.KeysEvery, c.KeysSettled = 20*time.Millisecond, time.Millisecond }
 	w.run(soon)
 	w.second(soon, func(c *jobs.Config) { _, err := c.Store.TakeKeys(t.Context(), next); require.NoError(t, err) })
-	eventually(t, "nothing needs the old key", func() bool {
+	dbtest.Eventually(t, "nothing needs the old key", func() bool {
 		return w.number(`SELECT count(*) FROM encryption_keys`) == 1 && w.number(`SELECT count(*) FROM service_events WHERE type = 'encryption.finished'`) > 0
 	})
 	keys, older, err := db.StillUnder(t.Context(), w.pool, next)

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
+	"countersign/internal/testtools/settle"
 	"countersign/slack/emulator"
 )
 
@@ -52,7 +53,7 @@ func TestE2EOpenCardIsRedrawnAfterARestore(t *testing.T) {
 	w.run(w.withSlack(space.client()))
 	w.submit(call{})
 	space.awaitTitles("Approval needed")
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	w.stopForRestore(t)
 	space.await("the warning", func(all []emulator.Message) bool { return strings.Contains(all[0].Text, "may already have been sent") })
 }

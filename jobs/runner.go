@@ -15,6 +15,7 @@ import (
 
 	"countersign/credential"
 	"countersign/db"
+	"countersign/internal/deadline"
 	"countersign/internal/execute"
 	"countersign/internal/outbound/mailer"
 	"countersign/internal/upstream"
@@ -135,14 +136,14 @@ func (r *Runner) Stop(ctx context.Context) error {
 	r.cfg.Outbox.hasWorkers.Store(false)
 	err := r.river.Stop(ctx)
 	if err != nil {
-		cut, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
+		cut, cancel := context.WithTimeout(context.WithoutCancel(ctx), deadline.Of(5*time.Second))
 		defer cancel()
 		err = errors.Join(err, r.river.StopAndCancel(cut))
 	}
 	err = errors.Join(err, r.executor.Drain(ctx))
 	r.stop()
 	r.running.Wait()
-	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
+	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), deadline.Of(2*time.Second))
 	defer cancel()
 	return errors.Join(err, r.cfg.Store.Retire(last, r.id))
 }

@@ -8,6 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
+	"countersign/db/dbtest"
+	"countersign/internal/testtools/settle"
 	"countersign/jobs"
 )
 
@@ -41,7 +43,7 @@ func TestE2EScheduledCallApprovedLateIsSentAtOnce(t *testing.T) {
 	w := setup(t)
 	w.run()
 	x := w.submit(call{after: 100 * time.Millisecond})
-	eventually(t, "its hour is over", func() bool {
+	dbtest.Eventually(t, "its hour is over", func() bool {
 		return w.number(`SELECT count(*) WHERE clock_timestamp() > $1::timestamptz`, x.NotBefore) == 1
 	})
 	w.decide(x.ID, "ana", approvals.Approve)
@@ -57,10 +59,10 @@ func TestE2EScheduledCallCanBeCancelledUntilItsTime(t *testing.T) {
 	w.cancel(x.ID)
 	w.awaitTold(x.ID, approvals.Cancelled, approvals.CallbackDelivered)
 	w.enqueue(approvals.ReleaseAt{TicketID: x.ID}, approvals.Execute{TicketID: x.ID}) // late jobs do nothing
-	eventually(t, "its hour is over", func() bool {
+	dbtest.Eventually(t, "its hour is over", func() bool {
 		return w.number(`SELECT count(*) WHERE clock_timestamp() > $1::timestamptz + interval '500 ms'`, x.NotBefore) == 1
 	})
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	require.Empty(t, w.upstream.requests())
 	w.requireEvents(x.ID, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved,
 		approvals.EventCancelled, approvals.EventCallbackDelivered)
@@ -103,7 +105,7 @@ func TestE2EScheduledCallIsCheckedAgainstThePolicyAtItsTime(t *testing.T) {
 	w.run()
 	id := w.approved(call{after: time.Hour}).ID
 	w.reload(quorumOfTwo)
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	w.skipTo(w.ticket(id).NotBefore)
 	w.awaitTightened(id)
 	require.Empty(t, w.upstream.requests())

@@ -12,6 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
+	"countersign/db/dbtest"
+	"countersign/internal/testtools/settle"
 	"countersign/jobs"
 	"countersign/notify"
 	"countersign/slack/emulator"
@@ -31,7 +33,7 @@ func (s workspace) archive(id string) {
 // awaitIn waits until a channel has one message with each of these texts.
 func (s workspace) awaitIn(channel string, want ...string) []emulator.Message {
 	s.tb.Helper()
-	eventually(s.tb, channel+" reads "+strings.Join(want, ", "), func() bool {
+	dbtest.Eventually(s.tb, channel+" reads "+strings.Join(want, ", "), func() bool {
 		got := s.Messages(channel)
 		if len(got) != len(want) {
 			return false
@@ -85,7 +87,7 @@ func TestE2ERejectedCardGoesToTheFallbackChannel(t *testing.T) {
 	id := w.submit(call{plan: func(p *approvals.Plan) { p.Stages[0].Fallback = "#second" }}).ID
 	card := space.awaitIn("C0SECOND", "Approval needed")[0]
 	require.NotEmpty(t, card.Buttons)
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	require.Empty(t, space.Messages("C0LAST"), "one place is enough")
 	w.ask(id, "bo", "Which customer?")
 	space.awaitIn("C0SECOND", "Question open", "asked @dora") // the stage lives there now
@@ -109,7 +111,7 @@ func TestE2ECardWithoutAChannelGoesToTheApprovers(t *testing.T) {
 	for _, user := range []string{"U0ANA", "U0BO", "U0CHEN"} {
 		space.awaitDirect(user, "Approval needed")
 	}
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	require.Empty(t, alarms.alarms(), "somebody is asked")
 	w.decide(id, "chen", approvals.Approve)
 	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
@@ -124,8 +126,8 @@ func TestE2EUndeliverableCardIsLoggedOnce(t *testing.T) {
 	alarms := newOperatorLog()
 	w.run(w.withSlack(space.client(), logging(alarms)))
 	id := w.submit(call{}).ID
-	eventually(t, "the alarm", func() bool { return len(alarms.alarms()) > 0 })
-	w.settled()
+	dbtest.Eventually(t, "the alarm", func() bool { return len(alarms.alarms()) > 0 })
+	settle.Wait(w.tb, w.url)
 	require.Equal(t, []string{"no approver can be reached in Slack; check the stage's channel and the approvers' Slack ids"}, alarms.alarms())
 	notified, err := w.store.Notified(t.Context(), id, 0)
 	require.NoError(t, err)
@@ -145,7 +147,7 @@ func TestAChannelSharedWithOthersIsNotPostedTo(t *testing.T) {
 	}))
 	id := w.submit(call{}).ID
 	space.awaitIn("C0LAST", "Approval needed")
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	require.Empty(t, messages(space.Snapshot()))
 	require.Equal(t, 1, w.number(`SELECT count(*) FROM slack_outbox WHERE ticket_id = $1 AND state = 'dead' AND reason = 'externally_shared'`, id))
 }
@@ -159,11 +161,11 @@ func TestE2ECardIsHiddenWhenItsChannelBecomesShared(t *testing.T) {
 	}))
 	id := w.submit(call{}).ID
 	space.awaitTitles("Approval needed")
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	shared.Store(true)
 	w.decide(id, "bo", approvals.Deny)
 	space.awaitIn("C0APPROVALS", "This request is hidden here")
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	require.NotContains(t, space.Messages("C0APPROVALS")[0].Text, "/customers")
 	require.Empty(t, space.Messages("C0APPROVALS")[0].Buttons)
 }
@@ -179,10 +181,10 @@ func TestOneFailedDirectMessageCausesNoFallback(t *testing.T) {
 	space.UpdateUser("U0CHEN", func(u *emulator.User) { u.Deleted = true })
 	w.run(w.withSlack(space.client()))
 	id := w.submit(call{}).ID
-	eventually(t, "one message has died", func() bool {
+	dbtest.Eventually(t, "one message has died", func() bool {
 		return w.number(`SELECT count(*) FROM slack_outbox WHERE ticket_id = $1 AND state = 'dead'`, id) == 1
 	})
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	require.Empty(t, space.Messages("C0LAST"))
 }
 
@@ -219,7 +221,7 @@ func TestE2EOpenTicketsAreShownElsewhereWhenTheirChannelIsGone(t *testing.T) {
 	open, over := w.submit(call{}).ID, w.submit(call{quiet: true}).ID
 	space.awaitTitles("Approval needed", "Approval needed")
 	w.decide(over, "bo", approvals.Deny)
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	space.archive("C0APPROVALS")
 	for range 2 { // Slack says everything at least once
 		require.NoError(t, planner.ChannelGone(t.Context(), "C0APPROVALS", "is_archived"))
@@ -228,7 +230,7 @@ func TestE2EOpenTicketsAreShownElsewhereWhenTheirChannelIsGone(t *testing.T) {
 	w.decide(open, "ana", approvals.Approve)
 	w.awaitTold(open, approvals.Succeeded, approvals.CallbackDelivered)
 	space.awaitIn("C0LAST", "Executed")
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	require.Len(t, space.Messages("C0LAST"), 1)
 }
 

@@ -8,6 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
+	"countersign/db/dbtest"
+	"countersign/internal/testtools/settle"
 	"countersign/slack/emulator"
 )
 
@@ -28,7 +30,7 @@ func (s workspace) direct(user string) []emulator.Message { return s.Messages(s.
 // awaitDirect waits until a user has exactly these direct messages.
 func (s workspace) awaitDirect(user string, want ...string) []emulator.Message {
 	s.tb.Helper()
-	eventually(s.tb, user+" reads "+strings.Join(want, ", "), func() bool {
+	dbtest.Eventually(s.tb, user+" reads "+strings.Join(want, ", "), func() bool {
 		got := summaries(s.direct(user))
 		if len(got) != len(want) {
 			return false
@@ -101,7 +103,7 @@ func TestE2ESlackMessagesOfATwoStageRequest(t *testing.T) {
 	told := space.awaitDirect("U0FAY", "Question answered", "Your request. Executed")[1]
 	require.Contains(t, told.Text, "Your request, made by payroll-bot under rule ask.")
 	space.await("the end on the first card", func(all []emulator.Message) bool { return strings.HasPrefix(all[0].Text, "Executed") })
-	w.settled()
+	settle.Wait(w.tb, w.url)
 
 	require.ElementsMatch(t, []string{"Executed", "Question", "Answer", "Reminder 1", "Escalation 1 of 1"}, firstWords(messages(space.Snapshot())))
 	require.Equal(t, []string{"Question answered"}, summaries(space.direct("U0DORA")), "who owns the caller learns of success from it")
@@ -140,19 +142,19 @@ func TestE2EApproversGetDirectMessagesWithoutAChannel(t *testing.T) {
 	}
 	require.Len(t, handles, 3, "each has a handle of their own")
 	w.decide(id, "ana", approvals.Approve)
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	w.skipTo(w.ticket(id).WakeAt)
 	for _, user := range []string{"U0BO", "U0CHEN"} {
 		said := space.awaitDirect(user, "Approval needed", "Reminder 1")
-		eventually(t, "every copy to follow", func() bool { return strings.Contains(space.direct(user)[0].Text, "1 of 2: @ana") })
+		dbtest.Eventually(t, "every copy to follow", func() bool { return strings.Contains(space.direct(user)[0].Text, "1 of 2: @ana") })
 		require.Equal(t, said[0].TS, said[1].ThreadTS)
 	}
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	require.Len(t, space.direct("U0ANA"), 1, "who has decided is not reminded")
 	w.decide(id, "bo", approvals.Approve)
 	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
 	for user, n := range map[string]int{"U0ANA": 1, "U0BO": 2, "U0CHEN": 2} {
-		eventually(t, user+" sees the end", func() bool { return strings.HasPrefix(space.direct(user)[0].Text, "Executed") })
+		dbtest.Eventually(t, user+" sees the end", func() bool { return strings.HasPrefix(space.direct(user)[0].Text, "Executed") })
 		require.Len(t, space.direct(user), n)
 	}
 	require.Empty(t, messages(space.Snapshot()), "and nothing in any channel")
@@ -170,11 +172,11 @@ func TestE2EEscalationSendsDirectMessagesIfTheStageDid(t *testing.T) {
 	}}).ID
 	space.awaitDirect("U0ANA", "Approval needed")
 	require.Empty(t, space.direct("U0GIL"))
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	w.skipTo(w.ticket(id).WakeAt)
 	card := space.awaitDirect("U0GIL", "Approval needed")[0]
 	require.NotEmpty(t, card.Buttons)
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	require.Len(t, space.direct("U0ANA"), 1, "who is not asked any more is not called")
 	w.decide(id, "gil", approvals.Deny)
 	w.awaitTold(id, approvals.Denied, approvals.CallbackDelivered)
@@ -193,12 +195,12 @@ func TestE2ERemindersMissedInASlackOutageAreSkipped(t *testing.T) {
 	gone := w.submit(call{}).ID
 	w.decide(gone, "bo", approvals.Deny)
 	w.await(open, "escalated", func(approvals.Ticket) bool { return count(w.events(open), approvals.EventEscalated) == 1 })
-	eventually(t, "the notes are written down", func() bool { return w.number(`SELECT count(*) FROM slack_outbox WHERE kind = 'note'`) == 2 })
+	dbtest.Eventually(t, "the notes are written down", func() bool { return w.number(`SELECT count(*) FROM slack_outbox WHERE kind = 'note'`) == 2 })
 	space.SetOutage(false)
 	space.await("a card that calls whoever the escalation asked", func(all []emulator.Message) bool {
 		return len(all) == 2 && strings.Contains(all[0].Text+all[1].Text, "@gil")
 	})
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	require.Len(t, messages(space.Snapshot()), 2, "one card for each ticket, and no stale reminders")
 	w.requireWhole(open)
 }

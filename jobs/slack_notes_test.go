@@ -8,6 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
+	"countersign/db/dbtest"
+	"countersign/internal/testtools/settle"
 	"countersign/slack/emulator"
 )
 
@@ -102,7 +104,7 @@ func TestAnsweredQuestionIsPostedOnce(t *testing.T) {
 	space.await("the answer", func(all []emulator.Message) bool {
 		return len(all) > 0 && strings.Contains(all[len(all)-1].Text, "has an answer") || len(all) == 1 && strings.Contains(all[0].Text, "Number 42")
 	})
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	for _, m := range messages(space.Snapshot()) {
 		require.NotContains(t, m.Text, "asked @dora", "nobody is asked for what has been answered")
 	}
@@ -120,7 +122,7 @@ func TestE2EBreakGlassIsBroadcastAfterTheDecision(t *testing.T) {
 	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
 	all := space.awaitTitles("Executed (glass broken)", "@chen approved this call alone: 2 approvals were bypassed")
 	require.Equal(t, []any{card.TS, true}, []any{all[1].ThreadTS, all[1].Broadcast}, "in the thread, and in the channel")
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	require.Len(t, space.loud(), 1)
 	for _, m := range []emulator.Message{all[1], space.loud()[0]} {
 		for _, words := range []string{
@@ -148,7 +150,7 @@ func TestE2EBrokenGlassIsAnnouncedWhereThereIsNoCardYet(t *testing.T) {
 	w.breakGlass(id, "Production is down")
 	w.run(w.withSlack(space.client()))
 	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	all := space.awaitTitles("@chen approved this call alone", "@chen approved this call alone")
 	require.Empty(t, saying(t, all, "Bypassed approvers").ThreadTS)
 	require.Empty(t, saying(t, all, "Executed (glass broken)").Buttons)
@@ -165,7 +167,7 @@ func TestE2EBrokenGlassIsAnnouncedInOneChannelWhereTheOtherIsMissing(t *testing.
 	w.breakGlass(id, "Production is down")
 	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
 	space.awaitTitles("Executed (glass broken)", "@chen approved this call alone")
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	space.awaitTitles("Executed (glass broken)", "@chen approved this call alone")
 }
 
@@ -182,8 +184,8 @@ func TestE2EBrokenGlassIsAnnouncedWhenSlackIsBack(t *testing.T) {
 	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
 	space.SetOutage(false)
 	space.awaitTitles("Executed (glass broken)", "@chen approved this call alone")
-	eventually(t, "the other channel hears of it", func() bool { return len(space.loud()) == 1 })
-	w.settled()
+	dbtest.Eventually(t, "the other channel hears of it", func() bool { return len(space.loud()) == 1 })
+	settle.Wait(w.tb, w.url)
 	require.Len(t, space.loud(), 1)
 }
 
@@ -238,7 +240,7 @@ func TestE2EAStricterPolicyAsksAgainOnACardOfItsOwnAndSaysWhy(t *testing.T) {
 		return strings.Contains(all[0].Text, "The call is scheduled for")
 	})
 	w.reload(asksMore)
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	w.skipTo(w.ticket(id).NotBefore)
 	all := space.await("both", func(all []emulator.Message) bool {
 		return len(all) == 3 && strings.Contains(all[0].Text, "approval needed again")
@@ -267,7 +269,7 @@ func TestE2EInvalidApprovalIsNotedInTheThread(t *testing.T) {
 	w.decide(id, "ana", approvals.Approve)
 	space.await("when it will be sent", func(all []emulator.Message) bool { return strings.Contains(all[0].Text, "not before") })
 	w.reload(func(s *shape) { s.members = "bo, chen" })
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	w.skipTo(w.ticket(id).NotBefore)
 	all := space.awaitTitles("Approval needed", "an approval is no longer valid (from ana)")
 	require.Equal(t, []any{first.TS, true}, []any{all[1].ThreadTS, all[1].Broadcast})

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
+	"countersign/internal/testtools/settle"
 )
 
 // ends brings a ticket to an end.
@@ -21,7 +22,7 @@ func (w *world) ends(id string, state approvals.State) {
 		w.cancel(id)
 	}
 	w.awaitTold(id, state, approvals.CallbackDelivered)
-	w.settled()
+	settle.Wait(w.tb, w.url)
 }
 
 func TestE2EOutcomeRecipients(t *testing.T) {
@@ -83,7 +84,7 @@ func TestE2EResolvedOutcomeIsSentAgain(t *testing.T) {
 		return x.Resolve(approvals.Actor{Kind: approvals.ActorPerson, Name: "hal", Via: "api"}, true, "seen upstream", now)
 	})
 	space.awaitDirect("U0FAY", "Your request. Executed", "Your request. Executed") // the first is updated
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	require.Len(t, space.direct("U0FAY"), 2)
 }
 
@@ -112,7 +113,7 @@ func TestQuestionsFollowTellRequesters(t *testing.T) {
 	space.awaitTitles("Approval needed")
 	w.ask(id, "bo", "Which customer?")
 	space.awaitTitles("Question open", "@bo asked @dora and @fay for details")
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	require.Empty(t, space.direct("U0FAY"))
 	require.Empty(t, space.direct("U0DORA"))
 }

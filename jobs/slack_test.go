@@ -11,7 +11,9 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/db/dbtest"
 	"countersign/egress"
+	"countersign/internal/testtools/settle"
 	"countersign/slack"
 	"countersign/slack/emulator"
 )
@@ -149,7 +151,7 @@ func TestSecondNotificationPostsNoSecondCard(t *testing.T) {
 	space.awaitTitles("Approval needed")
 	w.await(id, "notified", func(x approvals.Ticket) bool { return x.Version == 2 })
 	w.enqueue(approvals.Notify{TicketID: id, Seq: 1}, approvals.Notify{TicketID: id, Seq: 1}, approvals.Notify{TicketID: id, Seq: 77})
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	require.Len(t, messages(space.Snapshot()), 1)
 	w.requireEvents(id, approvals.EventCreated, approvals.EventNotified)
 }
@@ -161,7 +163,7 @@ func TestE2EDecidedTicketGetsItsCardClosed(t *testing.T) {
 	w.decide(id, "bo", approvals.Deny)
 	w.run(w.withSlack(space.client()))
 	w.awaitTold(id, approvals.Denied, approvals.CallbackDelivered)
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	require.Empty(t, space.awaitTitles("Denied")[0].Buttons)
 }
 
@@ -171,7 +173,7 @@ func TestCardFromACrashedPostIsUpdated(t *testing.T) {
 	w.run(w.withSlack(space.client()))
 	id := w.submit(call{}).ID
 	space.awaitTitles("Approval needed")
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	before := messages(space.Snapshot())[0].Revision
 	w.sql(`UPDATE cards SET shown = 0 WHERE ticket_id = $1`, id) // as if it had died before it could look again
 	w.enqueue(approvals.UpdateCard{TicketID: id})
@@ -185,7 +187,7 @@ func TestE2ENewerOfTwoRacingUpdatesWins(t *testing.T) {
 	w.run(w.withSlack(space.client()))
 	id := w.submit(call{plan: twoStages, quiet: true}).ID
 	space.awaitTitles("stage 1 of 2")
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	// The update after the first decision is held up until the one after the last is done.
 	space.AddFault(emulator.Fault{Method: "chat.update", Kind: emulator.Slow, DelayMS: 1500})
 	w.decide(id, "ana", approvals.Approve)
@@ -194,7 +196,7 @@ func TestE2ENewerOfTwoRacingUpdatesWins(t *testing.T) {
 	require.NoError(t, space.Wait(ctx, func(s emulator.Snapshot) bool { return len(s.Faults) == 0 }), "the old update is on its way")
 	w.decide(id, "bo", approvals.Deny)
 	space.await("the newer update", func(all []emulator.Message) bool { return strings.Contains(all[0].Text, "Denied") })
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	require.Contains(t, messages(space.Snapshot())[0].Text, "Denied", "the older update came last and must not stay")
 }
 
@@ -206,7 +208,7 @@ func TestE2EUneditableCardGetsItsOutcomeInTheThread(t *testing.T) {
 	space.awaitTitles("stage 1 of 2")
 	w.decide(id, "ana", approvals.Approve)
 	space.awaitTitles("Stage 1 complete", "stage 2 of 2")
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	space.AddFault(emulator.Fault{Method: "chat.update", Kind: emulator.ErrorReply, Error: "message_not_found"})
 	w.decide(id, "bo", approvals.Deny)
 	all := space.await("the end on one card, and below the other", func(all []emulator.Message) bool {
@@ -219,7 +221,7 @@ func TestE2EUneditableCardGetsItsOutcomeInTheThread(t *testing.T) {
 	}
 	require.Equal(t, stuck.TS, all[2].ThreadTS)
 	require.Empty(t, all[2].Buttons)
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	require.Len(t, messages(space.Snapshot()), 3, "and once")
 }
 
@@ -229,7 +231,7 @@ func TestE2ECardIsPostedWhenSlackIsBack(t *testing.T) {
 	space.SetOutage(true)
 	w.run(w.withSlack(space.client()))
 	id := w.submit(call{}).ID
-	eventually(t, "the first try fails", func() bool {
+	dbtest.Eventually(t, "the first try fails", func() bool {
 		return w.number(`SELECT count(*) FROM slack_outbox WHERE attempts > 0 AND state IN ('queued', 'unknown')`) == 1
 	})
 	space.SetOutage(false)

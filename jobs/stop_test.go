@@ -28,7 +28,7 @@ func TestE2EStopWaitsForARunningCall(t *testing.T) {
 		w.halt(r)
 	}()
 	// It starts no new call while it waits for the running one.
-	eventually(t, "no queue is worked any more", func() bool {
+	dbtest.Eventually(t, "no queue is worked any more", func() bool {
 		probe := w.number(`SELECT count(*) FROM river_job WHERE kind = 'expire' AND state = 'available'`)
 		w.enqueue(approvals.ExpireAt{TicketID: missing})
 		return probe > 20
@@ -66,7 +66,7 @@ func TestForcedStopRecordsUnknownAndDoesNotResend(t *testing.T) {
 	w.run(sweeping, shortLease)
 	w.enqueue(approvals.Execute{TicketID: id})
 	w.awaitTold(id, approvals.OutcomeUnknown, approvals.CallbackDelivered)
-	w.settled()
+	w.awaitNoExecuteJobs()
 	require.Equal(t, 1, w.upstream.callsOf(id))
 	w.requireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved, approvals.EventClaimed,
 		approvals.EventExecuting, approvals.EventOutcomeUnknown, approvals.EventCallbackDelivered)

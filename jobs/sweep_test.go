@@ -12,6 +12,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/internal/testtools/settle"
 	"countersign/jobs"
 )
 
@@ -122,7 +123,7 @@ func TestE2ESentClaimOfADeadWorkerLeavesTheOutcomeUnknown(t *testing.T) {
 	w.run(sweeping, shortLease)
 	x := w.awaitTold(id, approvals.OutcomeUnknown, approvals.CallbackDelivered)
 	require.Equal(t, "worker_lost", x.Problem.Code)
-	w.settled()
+	settle.Wait(w.tb, w.url)
 	require.Zero(t, w.upstream.callsOf(id), "what may have been sent is never sent again")
 	require.Equal(t, "worker_lost", w.callbacks(id)[0].Data.Error.Code)
 	w.requireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved, approvals.EventClaimed,
@@ -148,7 +149,7 @@ func TestE2EClaimOfALivingWorkerIsNotTaken(t *testing.T) {
 	id := w.approved(call{}).ID
 	receive(t, "the call", w.upstream.got)
 	w.second(shortLease, sweeping)
-	eventually(t, "three leases pass", func() bool {
+	dbtest.Eventually(t, "three leases pass", func() bool {
 		return w.number(`SELECT count(*) FROM tickets WHERE id = $1 AND execution_started_at < clock_timestamp() - interval '4500 ms'`, id) == 1
 	})
 	require.Equal(t, approvals.Executing, w.ticket(id).State)
@@ -176,7 +177,7 @@ func TestE2EDatabaseStallMarksNoWorkerDead(t *testing.T) {
 		_, err = tx.Exec(t.Context(), `SELECT pg_sleep(2.5)`) // more than a lease without any heartbeat
 		require.NoError(t, err)
 		require.NoError(t, tx.Rollback(t.Context()))
-		eventually(t, "everybody is heard again", func() bool {
+		dbtest.Eventually(t, "everybody is heard again", func() bool {
 			return w.number(`SELECT count(*) FROM workers WHERE heartbeat_at > clock_timestamp() - interval '1 s'`) == 2
 		})
 	}
@@ -200,7 +201,7 @@ func TestE2EDatabaseClockJumpKeepsLiveClaims(t *testing.T) {
 	for range 5 { // an hour ahead, every heartbeat is an hour old
 		_, err := conn.Exec(t.Context(), `UPDATE workers SET heartbeat_at = heartbeat_at - interval '1 hour'`)
 		require.NoError(t, err)
-		eventually(t, "everybody is heard again", func() bool {
+		dbtest.Eventually(t, "everybody is heard again", func() bool {
 			return w.number(`SELECT count(*) FROM workers WHERE heartbeat_at > clock_timestamp() - interval '1 s'`) == 2
 		})
 	}

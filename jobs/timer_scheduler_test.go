@@ -11,26 +11,20 @@ import (
 	"countersign/jobs"
 )
 
-// TestE2ETimersFireSoonAfterTheyAreDue, by the database's clock: sooner than River's scheduler
-// would even look, on a machine that is busy with other tests.
-func TestE2ETimersFireSoonAfterTheyAreDue(t *testing.T) {
+// The sweep is off, and a job that is inserted as due needs no scheduler of River's. So only the timer scheduler fires them.
+func TestE2ETimersFireWithoutRiversSchedulerOrTheSweep(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	w.run()
+	w.run(func(c *jobs.Config) { c.SweepEvery = time.Hour })
 	const tickets = 20
 	ids := make([]string, 0, tickets)
 	for range tickets {
 		ids = append(ids, w.submit(call{plan: func(p *approvals.Plan) { p.ExpiresIn = 700 * time.Millisecond }}).ID)
 	}
 	for _, id := range ids {
-		w.await(id, "expired", func(x approvals.Ticket) bool {
-			if x.State != approvals.Expired {
-				return false
-			}
-			require.Less(t, x.FinishedAt.Sub(x.ExpiresAt), dbtest.Stretch(4*time.Second), "how late it fired")
-			return true
-		})
+		w.awaitState(id, approvals.Expired)
 	}
+	require.Equal(t, tickets, w.number(`SELECT count(DISTINCT args) FROM river_job WHERE kind = 'expire' AND scheduled_at = created_at`))
 }
 
 // The test locks the ticket, so its timer stays due while the scheduler polls.
@@ -46,7 +40,7 @@ func TestE2EADueTimerIsOneJobHoweverOftenItIsFound(t *testing.T) {
 	tx := dbtest.Hold(t, w.pool, `SELECT 1 FROM tickets WHERE id = $1 FOR UPDATE`, id)
 
 	w.run(func(c *jobs.Config) { c.AlarmEvery = 5 * time.Millisecond })
-	eventually(t, "the timer has become a job", func() bool { return timers() > 0 })
+	dbtest.Eventually(t, "the timer has become a job", func() bool { return timers() > 0 })
 	for range 40 { // each query waits for two polls
 		_, err := own.Exec(t.Context(), `SELECT pg_sleep(0.01)`)
 		require.NoError(t, err)

@@ -2,7 +2,6 @@ package jobs_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net/url"
@@ -236,10 +235,7 @@ func (w *world) halt(r *jobs.Runner) {
 	w.tb.Helper()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(w.tb.Context()), 20*time.Second)
 	defer cancel()
-	// Stop gives its last statement 2 s, which a busy machine can miss. Only the worker's row then stays.
-	if err := r.Stop(ctx); ctx.Err() != nil || !errors.Is(err, db.ErrUnavailable) {
-		require.NoError(w.tb, err, "stop the runner")
-	}
+	require.NoError(w.tb, r.Stop(ctx), "stop the runner")
 }
 
 // call is a request to be submitted; plan changes what the rules say of it.
@@ -402,7 +398,7 @@ func (w *world) requireWhole(id string) []approvals.Event {
 	w.tb.Helper()
 	var entries []audit.Entry
 	var t approvals.Ticket
-	eventually(w.tb, "the row and the trail are read at one moment", func() bool { // a card may be noted in between
+	dbtest.Eventually(w.tb, "the row and the trail are read at one moment", func() bool { // a card may be noted in between
 		var err error
 		entries, err = w.store.Entries(w.tb.Context(), db.Ref{ID: id})
 		require.NoError(w.tb, err, "read the trail of %s", id)
@@ -458,12 +454,6 @@ func (w *world) number(query string, args ...any) (n int) {
 	w.tb.Helper()
 	require.NoError(w.tb, w.pool.QueryRow(w.tb.Context(), query, args...).Scan(&n), query)
 	return n
-}
-
-// eventually polls for a condition that has no signal.
-func eventually(tb testing.TB, what string, check func() bool) {
-	tb.Helper()
-	dbtest.Eventually(tb, what, check)
 }
 
 // receive waits for a signal.

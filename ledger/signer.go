@@ -10,6 +10,7 @@ import (
 	"countersign/audit"
 	"countersign/db"
 	"countersign/internal/concurrency/sleep"
+	"countersign/internal/deadline"
 )
 
 const (
@@ -285,7 +286,7 @@ func (s *Signer) publishToSinks(ctx context.Context) {
 		if s.latest.note == "" || s.sinkSizes[sink.Name()] == s.latest.Size {
 			continue
 		}
-		bounded, cancel := context.WithTimeout(ctx, sinkTimeout)
+		bounded, cancel := context.WithTimeout(ctx, deadline.Of(sinkTimeout))
 		taken, err := sink.Publish(bounded, s.latest.note)
 		if err != nil {
 			s.c.Logger.WarnContext(ctx, "a checkpoint could not be published", slog.String("sink", sink.Name()), slog.Any("error", err))

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"countersign/db"
+	"countersign/internal/deadline"
 )
 
 // witness remembers the newest position of the log that this process has seen, whichever process wrote it. A failover
@@ -42,7 +43,7 @@ func (w *witness) look(ctx context.Context) (found bool, err error) {
 // Look remembers how far the log has got. Call it when the log has grown. It is safe for concurrent use. A round reports
 // what it would find wrong.
 func (s *Signer) Look(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, sinkTimeout)
+	ctx, cancel := context.WithTimeout(ctx, deadline.Of(sinkTimeout))
 	defer cancel()
 	_, _ = s.witness.look(ctx)
 }

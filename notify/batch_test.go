@@ -13,6 +13,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/internal/testtools/settle"
 	"countersign/notify"
 	"countersign/policy"
 	"countersign/slack/emulator"
@@ -47,7 +48,7 @@ func (s *station) submitMany(channel string, n int) []string {
 // onlyMessage returns the text of a channel's one top-level message.
 func (s *station) onlyMessage(channel string) string {
 	s.tb.Helper()
-	s.settled()
+	settle.Wait(s.tb, s.url)
 	var texts []string
 	for _, m := range s.cardsIn(channel) {
 		texts = append(texts, m.Text)
@@ -67,7 +68,7 @@ func TestE2EBatchSharesOneMessage(t *testing.T) {
 	require.Contains(t, s.onlyMessage("approvals"), "30 calls from payroll-bot")
 	require.NoError(t, s.planner.Notify(t.Context(), approvals.Notify{TicketID: ids[0], Seq: 1}), "a job may run twice")
 	for _, id := range ids {
-		s.eventually("the ticket records its message once", func() bool { return s.notified(id) == 1 })
+		dbtest.Eventually(s.tb, "the ticket records its message once", func() bool { return s.notified(id) == 1 })
 		status, err := s.store.Notified(t.Context(), id, 0)
 		require.NoError(t, err)
 		require.Equal(t, []int{1, 0}, []int{status.Sent, status.Owed})
@@ -78,7 +79,7 @@ func TestE2EBatchSharesOneMessage(t *testing.T) {
 			return x.Remind(0, 1, x.CreatedAt.Add(time.Minute))
 		})
 	}
-	s.settled()
+	settle.Wait(s.tb, s.url)
 	notes := slices.DeleteFunc(slices.Clone(s.channel("approvals")), func(m emulator.Message) bool { return m.ThreadTS == "" })
 	require.NotEmpty(t, notes)
 	require.LessOrEqual(t, len(notes), 2, "the reminders fall in at most two periods")
@@ -86,7 +87,7 @@ func TestE2EBatchSharesOneMessage(t *testing.T) {
 
 	s.deny(lone)
 	posted := s.calls.count("chat.postMessage")
-	s.eventually("the message outlives its first ticket", func() bool { return strings.Contains(s.cardsIn("approvals")[0].Text, "29 calls") })
+	dbtest.Eventually(s.tb, "the message outlives its first ticket", func() bool { return strings.Contains(s.cardsIn("approvals")[0].Text, "29 calls") })
 	for _, id := range ids[:29] {
 		s.deny(id)
 	}
@@ -104,7 +105,7 @@ func TestE2EBatchSharesOneMessage(t *testing.T) {
 	}))
 
 	s.submit("#approvals")
-	s.settled()
+	settle.Wait(s.tb, s.url)
 	require.Len(t, s.cardsIn("approvals"), 2, "a finished batch takes no more calls")
 }
 
@@ -130,14 +131,14 @@ func TestE2EBatchSharesEscalations(t *testing.T) {
 		require.NoError(t, s.planner.Notify(t.Context(), approvals.Notify{TicketID: id, Seq: 1}))
 		ids = append(ids, id)
 	}
-	s.settled()
+	settle.Wait(s.tb, s.url)
 	at := wallClock().Add(2 * time.Minute)
 	for _, id := range ids {
 		s.advance(id, func(x approvals.Ticket, _ time.Time) (approvals.Transition, error) {
 			return x.Escalate(0, 1, s.config.Directory(), at)
 		})
 	}
-	s.settled()
+	settle.Wait(s.tb, s.url)
 	messages := s.channel("approvals")
 	require.Len(t, messages, 2)
 	require.Regexp(t, `No decision after 1 min. 5 calls.*@chen`, messages[1].Text)
@@ -163,7 +164,7 @@ func TestE2EBatchSurvivesSlackFailures(t *testing.T) {
 		s.send()
 		require.Contains(t, s.onlyMessage("approvals"), "3 calls")
 		for _, id := range ids {
-			s.eventually("the ticket records its message once", func() bool { return s.notified(id) == 1 })
+			dbtest.Eventually(s.tb, "the ticket records its message once", func() bool { return s.notified(id) == 1 })
 		}
 	})
 	t.Run("its first ticket ends before the post", func(t *testing.T) {
@@ -173,7 +174,7 @@ func TestE2EBatchSurvivesSlackFailures(t *testing.T) {
 		s.submitMany("#approvals", 2)
 		s.deny(first)
 		s.send()
-		s.eventually("it is posted", func() bool { return len(s.cardsIn("approvals")) == 1 })
+		dbtest.Eventually(s.tb, "it is posted", func() bool { return len(s.cardsIn("approvals")) == 1 })
 		require.Contains(t, s.cardsIn("approvals")[0].Text, "2 calls")
 	})
 	t.Run("its channel does not exist", func(t *testing.T) {
@@ -188,13 +189,13 @@ func TestE2EBatchSurvivesSlackFailures(t *testing.T) {
 		s := newBatchStation(t)
 		s.send()
 		s.submit("#approvals")
-		s.settled()
+		settle.Wait(s.tb, s.url)
 		s.space.AddFault(emulator.Fault{Method: "chat.update", Kind: emulator.ErrorReply, Error: "edit_window_closed"})
 		id := s.submit("#approvals").ID
-		s.settled()
+		settle.Wait(s.tb, s.url)
 		cards := s.cardsIn("approvals")
 		require.Len(t, cards, 2)
 		require.Contains(t, cards[1].Text, "2 calls")
-		s.eventually("the ticket records the new message", func() bool { return s.notified(id) == 1 })
+		dbtest.Eventually(s.tb, "the ticket records the new message", func() bool { return s.notified(id) == 1 })
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"countersign/db"
+	"countersign/internal/testtools/settle"
 	"countersign/notify"
 )
 
@@ -32,7 +33,7 @@ func BenchmarkSend(b *testing.B) {
 			done := make(chan struct{})
 			b.ResetTimer()
 			go func() { defer close(done); _ = sender.Run(ctx) }()
-			s.settled()
+			settle.Wait(s.tb, s.url)
 			b.StopTimer()
 			cancel()
 			<-done

@@ -154,6 +154,16 @@ func (p *process) ends() {
 	require.NoError(p.tb, p.Wait(), "the sender ends in good order")
 }
 
+// awaitCurrentCard waits until a sender has recorded that a ticket's card is posted, and shows its latest version.
+func (s *station) awaitCurrentCard(id string) {
+	s.tb.Helper()
+	dbtest.Eventually(s.tb, "the card is current", func() bool {
+		cards, err := s.store.Cards(s.tb.Context(), id)
+		require.NoError(s.tb, err)
+		return len(cards) > 0 && cards[0].TS != "" && cards[0].Shown >= cards[0].Desired && s.notified(id) > 0
+	})
+}
+
 // requireOneCard asserts that a ticket that was denied has one card, which says so.
 func (s *station) requireOneCard(point, id string) {
 	s.tb.Helper()
@@ -174,15 +184,15 @@ func TestCrashOfASenderLeavesOneCardThatIsRight(t *testing.T) {
 			first := s.start("CRASH=" + point)
 			x := s.submit("#approvals")
 			if point == "card.updated" {
-				s.settled()
+				s.awaitCurrentCard(x.ID)
 				s.deny(x.ID)
 			}
 			first.dies()
 			second := s.start()
-			s.settled()
+			s.awaitCurrentCard(x.ID)
 			if point != "card.updated" {
 				s.deny(x.ID)
-				s.settled()
+				s.awaitCurrentCard(x.ID)
 			}
 			second.ends()
 			s.requireOneCard(point, x.ID)
@@ -194,14 +204,13 @@ func TestCrashOfASenderIsTakenOverWithinTenSeconds(t *testing.T) {
 	t.Parallel()
 	s := newStation(t)
 	first := s.start()
-	s.submit("#one")
-	s.settled()
+	s.awaitCurrentCard(s.submit("#one").ID)
 	second := s.start()
 	require.NoError(t, first.Process.Kill())
 	killed := wallClock()
-	s.submit("#two")
+	next := s.submit("#two")
 	first.dies()
-	s.settled()
+	s.awaitCurrentCard(next.ID)
 	t.Logf("taken over %s after the kill, with a lease of 3 s", wallClock().Sub(killed).Round(time.Millisecond))
 	second.ends()
 	require.Len(t, s.channel("two"), 1)
@@ -218,7 +227,7 @@ func TestCrashZombie(t *testing.T) {
 			zombie := s.start("CRASH="+point, "CRASH_SIGNAL=STOP")
 			x := s.submit("#approvals")
 			if point == "card.updated" {
-				s.settled()
+				s.awaitCurrentCard(x.ID)
 				s.progress(x.ID)
 			}
 			zombie.stops()
@@ -226,14 +235,14 @@ func TestCrashZombie(t *testing.T) {
 			if point == "card.updated" {
 				s.deny(x.ID)
 			}
-			s.settled()
+			s.awaitCurrentCard(x.ID)
 			require.NoError(t, zombie.Process.Signal(syscall.SIGCONT))
 			if point != "card.updated" {
 				s.deny(x.ID)
 			}
-			s.settled()
+			s.awaitCurrentCard(x.ID)
 			zombie.ends()
-			s.settled()
+			s.awaitCurrentCard(x.ID)
 			other.ends()
 			s.requireOneCard("zombie "+point, x.ID)
 		})

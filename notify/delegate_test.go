@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
+	"countersign/internal/testtools/settle"
 	"countersign/policy"
 )
 
@@ -26,7 +27,7 @@ func TestE2ENewDelegateIsToldOfAWaitingTicket(t *testing.T) {
 	config := strings.Replace(stationConfig, "[ana, bo, chen]", "[ana, bo]", 1)
 	stop := start(config)
 	inChannel, direct := s.submit("#approvals").ID, s.submit("").ID
-	s.settled()
+	settle.Wait(s.tb, s.url)
 	stop()
 
 	start(strings.Replace(config, "slack: U0ANA}", `slack: U0ANA, away: {until: "2999-01-01T00:00:00Z", delegate: chen}}`, 1))
@@ -35,7 +36,7 @@ func TestE2ENewDelegateIsToldOfAWaitingTicket(t *testing.T) {
 			return x.Reassess(s.config.Directory(), now)
 		})
 	}
-	s.settled()
+	settle.Wait(s.tb, s.url)
 
 	messages, err := json.Marshal(s.channel("approvals"))
 	require.NoError(t, err)

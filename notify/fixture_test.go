@@ -265,31 +265,6 @@ func (s *station) cardsIn(name string) []emulator.Message {
 	return slices.DeleteFunc(slices.Clone(s.channel(name)), func(m emulator.Message) bool { return m.ThreadTS != "" })
 }
 
-// eventually waits until check holds.
-func (s *station) eventually(what string, check func() bool) {
-	s.tb.Helper()
-	eventually(s.tb, what, check)
-}
-
-func eventually(tb testing.TB, what string, check func() bool) {
-	tb.Helper()
-	dbtest.Eventually(tb, what, check)
-}
-
-// settled waits until nothing is pending.
-func (s *station) settled() {
-	s.tb.Helper()
-	conn := dbtest.PoolOf(s.tb, s.url)
-	s.eventually("nothing is owed to slack any more", func() bool {
-		var owed int
-		err := conn.QueryRow(s.tb.Context(), `SELECT (SELECT count(*) FROM slack_outbox WHERE state IN ('queued', 'sending', 'unknown'))
-			+ (SELECT count(*) FROM cards WHERE desired > shown AND ts <> '') + (SELECT count(*) FROM card_copies WHERE desired > shown)`).Scan(&owed)
-		require.NoError(s.tb, err)
-		return owed == 0
-	})
-	conn.Close()
-}
-
 // posts lists what became of the posts of a ticket, as "kind destination state".
 func (s *station) posts(id string) (out []string) {
 	s.tb.Helper()

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"countersign/internal/testtools/settle"
 )
 
 func TestE2ECardOfDeniedCallSaysSoAndStaysOutOfBatches(t *testing.T) {
@@ -12,10 +14,10 @@ func TestE2ECardOfDeniedCallSaysSoAndStaysOutOfBatches(t *testing.T) {
 	s := newBatchStation(t)
 	s.send()
 	ids := s.submitMany("#approvals", 3)
-	s.settled()
+	settle.Wait(s.tb, s.url)
 	s.deny(ids[0])
 	again := s.submit("#approvals").ID
-	s.settled()
+	settle.Wait(s.tb, s.url)
 	card, err := json.Marshal(s.cardOf(again))
 	require.NoError(t, err)
 	require.Contains(t, string(card), "The same call was denied by ")
@@ -27,14 +29,14 @@ func TestE2EOpenCardLearnsThatTheSameCallWaitsAndWasDenied(t *testing.T) {
 	s := newStation(t)
 	s.send()
 	older := s.submit("#approvals").ID
-	s.settled()
+	settle.Wait(s.tb, s.url)
 	newer := s.submit("#approvals").ID
-	s.settled()
+	settle.Wait(s.tb, s.url)
 	card, err := json.Marshal(s.cardOf(older))
 	require.NoError(t, err)
 	require.Contains(t, string(card), "The same call is still waiting on 1 other ticket")
 	s.deny(newer)
-	s.settled()
+	settle.Wait(s.tb, s.url)
 	card, err = json.Marshal(s.cardOf(older))
 	require.NoError(t, err)
 	require.Contains(t, string(card), "The same call was denied by ana")

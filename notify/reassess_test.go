@@ -11,6 +11,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/internal/testtools/settle"
 	"countersign/notify"
 	"countersign/policy"
 )
@@ -65,7 +66,7 @@ func (s *changingStation) flush() {
 	defer pool.Close()
 	_, err := pool.Exec(s.tb.Context(), `UPDATE slack_outbox SET due_at = clock_timestamp() WHERE state = 'queued'`)
 	require.NoError(s.tb, err)
-	s.settled()
+	settle.Wait(s.tb, s.url)
 }
 
 func (s *changingStation) notes() (texts []string) {
@@ -99,7 +100,7 @@ func TestE2ECardFollowsItsApproversWithoutAnEvent(t *testing.T) {
 			s := newChangingStation(t, everyone, "[ana, bo]", anaIsHere, anaIsAway())
 			s.send()
 			id, direct := s.submit("#approvals").ID, s.submit("").ID
-			s.settled()
+			settle.Wait(s.tb, s.url)
 			require.Contains(t, s.cardOf(id).Text, "waiting for @bo, @chen ·")
 
 			end(s)
@@ -125,7 +126,7 @@ func TestE2ECardDropsAnApproverWhoLeft(t *testing.T) {
 			s := newChangingStation(t, "{name: ask,", rule)
 			s.submitMany("#approvals", 2)
 			s.send()
-			s.settled()
+			settle.Wait(s.tb, s.url)
 			require.Contains(t, s.cardsIn("approvals")[0].Text, "@chen")
 			s.reload("{name: ask,", rule, everyone, "[ana, bo]")
 			s.pass()
@@ -142,7 +143,7 @@ func TestE2ENewDelegateGetsOneNote(t *testing.T) {
 	s := newChangingStation(t, everyone, "[ana, bo]")
 	_, stop := s.send()
 	id := s.submit("#approvals").ID
-	s.settled()
+	settle.Wait(s.tb, s.url)
 	stop()
 	s.reload(everyone, "[ana, bo]", anaIsHere, anaIsAway())
 	s.plan()
@@ -182,9 +183,9 @@ func TestE2EReopenedTicketHasOneCard(t *testing.T) {
 			s.approve(id, "bo")
 			s.reopen(id, c.rule, "[chen]")
 			s.send()
-			s.settled()
+			settle.Wait(s.tb, s.url)
 			// A batch's other cards are marked as sent after its post is.
-			s.eventually("the card is on record", func() bool {
+			dbtest.Eventually(s.tb, "the card is on record", func() bool {
 				n, err := s.store.Notified(t.Context(), id, 0)
 				require.NoError(t, err)
 				return n.Sent == 1
@@ -208,7 +209,7 @@ func (s *changingStation) approve(id, person string) {
 func (s *changingStation) reopen(id, rule, members string) {
 	s.tb.Helper()
 	_, stop := s.send()
-	s.settled()
+	settle.Wait(s.tb, s.url)
 	stop()
 	s.reload("{name: ask,", rule, everyone, members)
 	var seq int64

@@ -12,6 +12,7 @@ import (
 	"github.com/google/uuid"
 
 	"countersign/db"
+	"countersign/internal/deadline"
 	"countersign/internal/postgres/durable"
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
@@ -131,7 +132,7 @@ func NewSender(c SenderConfig) (*Sender, error) {
 		c.Logger = slog.Default()
 	}
 	c.Name = cmp.Or(c.Name, "sender-"+uuid.NewString()[:8])
-	c.Lease = cmp.Or(c.Lease, crashpoint.Lease(6*time.Second))
+	c.Lease = cmp.Or(c.Lease, crashpoint.Lease(deadline.Of(6*time.Second)))
 	c.CallLease = cmp.Or(c.CallLease, 30*time.Second)
 	c.Settle = cmp.Or(c.Settle, 30*time.Second)
 	c.Poll = cmp.Or(c.Poll, time.Second)

@@ -4,6 +4,8 @@ import (
 	"context"
 	"log/slog"
 	"time"
+
+	"countersign/internal/deadline"
 )
 
 // keepLease acquires and renews the sender lease until ctx ends.
@@ -25,7 +27,7 @@ func (s *Sender) keepLease(ctx context.Context) {
 func (s *Sender) renewLease(ctx context.Context) {
 	now := s.c.Now()
 	if wait, open := s.breaker.wait(now); open && wait > s.c.Lease {
-		s.handOver(ctx)
+		s.yieldLease(ctx)
 		return
 	}
 	bounded, cancel := context.WithTimeout(ctx, s.c.Lease/2)
@@ -57,9 +59,9 @@ func (s *Sender) renewLease(ctx context.Context) {
 	s.log.WarnContext(ctx, "another process is now the Slack sender", slog.String("name", s.c.Name))
 }
 
-// handOver releases the lease while the circuit stays open for longer than one lease. The fault may be local, so
+// yieldLease releases the lease while the circuit stays open for longer than one lease. The fault may be local, so
 // another process should try. renewLease asks for the lease again in time for the next probe.
-func (s *Sender) handOver(ctx context.Context) {
+func (s *Sender) yieldLease(ctx context.Context) {
 	if !s.isLeader() {
 		return
 	}
@@ -81,7 +83,7 @@ func (s *Sender) isLeader() bool {
 const leaveTimeout = 2 * time.Second
 
 func (s *Sender) releaseLease(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), deadline.Of(leaveTimeout))
 	defer cancel()
 	if err := s.store.LeaveSender(ctx, s.c.Name); err != nil {
 		s.log.WarnContext(ctx, "cannot release the Slack sender lease", slog.Any("error", err))

@@ -8,6 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
+	"countersign/db/dbtest"
+	"countersign/internal/testtools/settle"
 	"countersign/notify"
 	"countersign/slack/emulator"
 )
@@ -41,10 +43,10 @@ func TestE2ELostResponseAtAnyStepLeavesOneCorrectCard(t *testing.T) {
 				s.space.AddFault(fault)
 				s.send()
 				x := s.submit("#approvals")
-				s.settled()
+				settle.Wait(s.tb, s.url)
 				s.requireShown(x.ID)
 				s.deny(x.ID)
-				s.settled()
+				settle.Wait(s.tb, s.url)
 				cards := s.cardsIn("approvals")
 				require.Len(t, cards, 1)
 				require.Contains(t, cards[0].Text, "Denied")
@@ -67,13 +69,13 @@ func TestE2EWithoutHistoryADuplicateIsAcceptedAndFollowsOnceItIsPressed(t *testi
 			s.space.AddFault(emulator.Fault{Method: "chat.postMessage", Kind: emulator.CommitThenDrop})
 			s.send()
 			x := s.submit("#approvals")
-			s.settled()
+			settle.Wait(s.tb, s.url)
 			cards := s.cardsIn("approvals")
 			require.Len(t, cards, 2, "the one whose place is not known, and another")
 			require.Equal(t, cards[0].Buttons[0].Value, cards[1].Buttons[0].Value, "both carry one handle")
 			require.NoError(t, s.store.AdoptCopy(t.Context(), handleOf(cards[0]), cards[0].Channel, cards[0].TS), "somebody presses the first")
 			s.deny(x.ID)
-			s.settled()
+			settle.Wait(s.tb, s.url)
 			for _, m := range s.cardsIn("approvals") {
 				require.Contains(t, m.Text, "Denied")
 			}
@@ -87,10 +89,10 @@ func TestE2EWithoutHistoryANoteIsNotPostedTwice(t *testing.T) {
 	s := newStation(t, mute)
 	s.send()
 	x := s.submit("#approvals")
-	s.settled()
+	settle.Wait(s.tb, s.url)
 	s.space.AddFault(emulator.Fault{Method: "chat.postMessage", Kind: emulator.CommitThenDrop})
 	s.remind(x.ID)
-	s.settled()
+	settle.Wait(s.tb, s.url)
 	require.Len(t, s.channel("approvals"), 2)
 	require.Equal(t, []string{"card #approvals sent", "note C0APPROVALS dropped"}, s.posts(x.ID))
 }
@@ -116,10 +118,10 @@ func TestCardWithALostResponseIsFoundByAClick(t *testing.T) {
 	s.space.AddFault(emulator.Fault{Method: "conversations.history", Kind: emulator.ErrorReply, Error: "internal_error", Times: 1000})
 	s.send()
 	x := s.submit("#approvals")
-	s.eventually("it is there", func() bool { return len(s.channel("approvals")) == 1 })
+	dbtest.Eventually(s.tb, "it is there", func() bool { return len(s.channel("approvals")) == 1 })
 	card := s.channel("approvals")[0]
 	require.NoError(t, s.store.AdoptCopy(t.Context(), handleOf(card), card.Channel, card.TS))
-	s.settled()
+	settle.Wait(s.tb, s.url)
 	s.requireShown(x.ID)
 	require.Equal(t, []string{"card #approvals sent"}, s.posts(x.ID))
 	require.Len(t, s.channel("approvals"), 1)
@@ -131,7 +133,7 @@ func TestE2EAnArchivedChannelHasItsFallback(t *testing.T) {
 	s := newStation(t, func(c *emulator.Config) { c.Workspace.Channels[0].Archived = true })
 	s.send()
 	x := s.submit("#approvals")
-	s.settled()
+	settle.Wait(s.tb, s.url)
 	require.Empty(t, s.channel("approvals"))
 	require.Len(t, s.channel("fallback"), 1)
 	require.Equal(t, []string{"card #approvals dead", "card #fallback sent"}, s.posts(x.ID))
@@ -148,21 +150,21 @@ func TestE2EACardThatCannotBeUpdatedHasItsOutcomeBelowOnce(t *testing.T) {
 			s := newStation(t)
 			s.send()
 			x := s.submit("#approvals")
-			s.settled()
+			settle.Wait(s.tb, s.url)
 			s.space.AddFault(emulator.Fault{Method: "chat.update", Kind: emulator.ErrorReply, Error: code, Times: 1000})
 			s.progress(x.ID)
-			s.settled()
+			settle.Wait(s.tb, s.url)
 			require.Len(t, s.channel("approvals"), 1, "nothing is said before the end")
 			s.deny(x.ID)
-			s.settled()
+			settle.Wait(s.tb, s.url)
 			require.NoError(t, s.planner.Changed(t.Context(), x.ID))
-			s.settled()
+			settle.Wait(s.tb, s.url)
 			all := s.channel("approvals")
 			require.Len(t, all, 2)
 			require.Equal(t, all[0].TS, all[1].ThreadTS)
 			require.Contains(t, all[1].Text, "Denied")
 			if code == "is_inactive" { // a channel that takes the outcome is taken to be open again, once
-				s.eventually("it is tried once more", func() bool { return s.calls.count("chat.update") == 2 })
+				dbtest.Eventually(s.tb, "it is tried once more", func() bool { return s.calls.count("chat.update") == 2 })
 				return
 			}
 			cards, err := s.store.Cards(t.Context(), x.ID)
@@ -191,16 +193,16 @@ func TestE2ECardsOfAnArchivedChannelAreBroughtUpToDateWhenItIsOpenAgain(t *testi
 			s := newStation(t)
 			s.send()
 			open, over := s.submit("#approvals"), s.submit("#approvals")
-			s.settled()
+			settle.Wait(s.tb, s.url)
 			archive(s, true)
 			s.progress(open.ID)
 			s.deny(over.ID)
-			s.settled()
+			settle.Wait(s.tb, s.url)
 			require.NotEmpty(t, s.cardOf(over.ID).Buttons, "nobody can change what is there")
 			archive(s, false)
 			found(s)
-			s.eventually("the card says how its ticket ended", func() bool { return strings.Contains(s.cardOf(over.ID).Text, "Denied") })
-			s.settled()
+			dbtest.Eventually(s.tb, "the card says how its ticket ended", func() bool { return strings.Contains(s.cardOf(over.ID).Text, "Denied") })
+			settle.Wait(s.tb, s.url)
 			require.Empty(t, s.cardOf(over.ID).Buttons)
 			for _, id := range []string{open.ID, over.ID} {
 				cards, err := s.store.Cards(t.Context(), id)
@@ -219,17 +221,17 @@ func TestE2EDeletedCardIsRepostedWhileTheStageIsOpen(t *testing.T) {
 			s := newStation(t)
 			s.send()
 			x := s.submit("#approvals")
-			s.settled()
+			settle.Wait(s.tb, s.url)
 			old := s.channel("approvals")[0]
 			require.True(t, s.space.Delete(old.Channel, old.TS))
 			next(s, x.ID)
-			s.settled()
+			settle.Wait(s.tb, s.url)
 			all := s.channel("approvals")
 			require.Len(t, all, 1, "a card, and no note that refers to none")
 			require.Equal(t, old.Buttons[0].Value, all[0].Buttons[0].Value)
 			s.requireShown(x.ID)
 			s.deny(x.ID)
-			s.settled()
+			settle.Wait(s.tb, s.url)
 			require.Len(t, s.channel("approvals"), 1)
 			require.Contains(t, s.channel("approvals")[0].Text, "Denied")
 		})
@@ -241,15 +243,15 @@ func TestE2EDeletedCardIsDetectedWithoutATicketChange(t *testing.T) {
 	s := newStation(t)
 	s.send(func(c *notify.SenderConfig) { c.Look = 100 * time.Millisecond })
 	x, over := s.submit("#approvals"), s.submit("#fallback")
-	s.settled()
+	settle.Wait(s.tb, s.url)
 	s.deny(over.ID)
-	s.settled()
+	settle.Wait(s.tb, s.url)
 	for _, room := range []string{"approvals", "fallback"} {
 		card := s.channel(room)[0]
 		require.True(t, s.space.Delete(card.Channel, card.TS))
 	}
-	s.eventually("the card is there again", func() bool { return len(s.channel("approvals")) == 1 })
-	s.settled()
+	dbtest.Eventually(s.tb, "the card is there again", func() bool { return len(s.channel("approvals")) == 1 })
+	settle.Wait(s.tb, s.url)
 	s.requireShown(x.ID)
 	require.Empty(t, s.channel("fallback"), "nobody is to decide on it")
 }
@@ -260,7 +262,7 @@ func TestE2EBlocksThatSlackDoesNotTakeAreReplacedByPlainText(t *testing.T) {
 	s.space.AddFault(emulator.Fault{Method: "chat.postMessage", Kind: emulator.ErrorReply, Error: "invalid_blocks"})
 	s.send()
 	x := s.submit("#approvals")
-	s.settled()
+	settle.Wait(s.tb, s.url)
 	all := s.channel("approvals")
 	require.Len(t, all, 1)
 	require.Contains(t, all[0].Summary, "Approval needed")
@@ -275,18 +277,18 @@ func TestE2EUpdatesAreCoalescedToTheLast(t *testing.T) {
 	s := newStation(t)
 	sender, _ := s.send()
 	x := s.submit("#approvals")
-	s.settled()
+	settle.Wait(s.tb, s.url)
 	before := s.calls.count("chat.update")
 	s.space.AddFault(emulator.Fault{Method: "chat.update", Kind: emulator.Hang})
 	s.progress(x.ID)
-	s.eventually("an update is under way", func() bool { return s.calls.count("chat.update") == before+1 })
+	dbtest.Eventually(s.tb, "an update is under way", func() bool { return s.calls.count("chat.update") == before+1 })
 	for range 20 {
 		s.progress(x.ID)
 		sender.Wake()
 	}
 	s.deny(x.ID)
 	s.space.ReleaseHangs()
-	s.settled()
+	settle.Wait(s.tb, s.url)
 	require.Contains(t, s.channel("approvals")[0].Text, "Denied")
 	require.Equal(t, before+2, s.calls.count("chat.update"), "one while it changed, and one for all that came meanwhile")
 }
@@ -296,7 +298,7 @@ func TestE2EOutcomesAreSentFirst(t *testing.T) {
 	s := newStation(t)
 	_, stop := s.send()
 	shown, denied := s.submit("#one"), s.submit("#three")
-	s.settled()
+	settle.Wait(s.tb, s.url)
 	stop()
 	s.calls.forget()
 	s.remind(shown.ID)
@@ -305,8 +307,8 @@ func TestE2EOutcomesAreSentFirst(t *testing.T) {
 	require.NoError(t, s.store.OpenedHome(t.Context(), "T0EMULATOR", "U0ANA", "ana"))
 
 	s.send(func(c *notify.SenderConfig) { c.InFlight = 1 })
-	s.settled()
-	s.eventually("the home tab is published", func() bool { return s.calls.count("views.publish") == 1 })
+	settle.Wait(s.tb, s.url)
+	dbtest.Eventually(s.tb, "the home tab is published", func() bool { return s.calls.count("views.publish") == 1 })
 	var outcome string
 	for _, c := range s.space.Snapshot().Channels {
 		if c.User == "U0DORA" {
@@ -325,21 +327,21 @@ func TestE2ETheBreakerStopsEverythingAndClosesByItself(t *testing.T) {
 	s := newStation(t)
 	sender, _ := s.send()
 	s.submit("#one")
-	s.settled()
+	settle.Wait(s.tb, s.url)
 	s.space.SetOutage(true)
 	for range 10 {
 		s.submit("#approvals")
 	}
-	s.eventually("it opens", func() bool { return sender.Status().Open })
+	dbtest.Eventually(s.tb, "it opens", func() bool { return sender.Status().Open })
 	require.NotEmpty(t, sender.Status().Reason)
-	s.eventually("every process can see it", func() bool {
+	dbtest.Eventually(s.tb, "every process can see it", func() bool {
 		status, alive, err := s.store.SenderStatus(t.Context())
 		return err == nil && alive && status.Open
 	})
-	s.eventually("it is probed", func() bool { return s.calls.count("auth.test") > 3 })
+	dbtest.Eventually(s.tb, "it is probed", func() bool { return s.calls.count("auth.test") > 3 })
 	require.Less(t, s.calls.count("chat.postMessage"), 30, "not everything is tried again and again")
 	s.space.SetOutage(false)
-	s.settled()
+	settle.Wait(s.tb, s.url)
 	require.False(t, sender.Status().Open)
 	require.Len(t, s.channel("approvals"), 10)
 }
@@ -350,15 +352,15 @@ func TestE2EARevokedTokenStopsEverythingUntilItIsReplaced(t *testing.T) {
 	sender, _ := s.send()
 	s.space.SetAuthError("token_revoked")
 	x := s.submit("#approvals")
-	s.eventually("it opens", func() bool { return sender.Status().Open })
+	dbtest.Eventually(s.tb, "it opens", func() bool { return sender.Status().Open })
 	require.Contains(t, sender.Status().Reason, "token_revoked")
-	s.eventually("it was certainly not posted", func() bool { return s.posts(x.ID)[0] == "card #approvals queued" })
+	dbtest.Eventually(s.tb, "it was certainly not posted", func() bool { return s.posts(x.ID)[0] == "card #approvals queued" })
 	posts := s.calls.count("chat.postMessage")
 	probes := s.calls.count("auth.test")
-	s.eventually("it is probed", func() bool { return s.calls.count("auth.test") > probes+2 })
+	dbtest.Eventually(s.tb, "it is probed", func() bool { return s.calls.count("auth.test") > probes+2 })
 	require.Equal(t, posts, s.calls.count("chat.postMessage"))
 	s.space.SetAuthError("")
-	s.settled()
+	settle.Wait(s.tb, s.url)
 	require.Len(t, s.channel("approvals"), 1)
 }
 
@@ -368,16 +370,16 @@ func TestE2EOfTwoSendersOneSendsAndTheOtherTakesOver(t *testing.T) {
 	short := func(c *notify.SenderConfig) { c.Lease = 2 * time.Second }
 	_, stop := s.send(short)
 	s.submit("#one")
-	s.settled()
+	settle.Wait(s.tb, s.url)
 	s.send(short)
 	for range 30 {
 		s.submit("#approvals")
 	}
-	s.settled()
+	settle.Wait(s.tb, s.url)
 	require.Len(t, s.channel("approvals"), 30)
 	stop()
 	s.submit("#two")
-	s.settled()
+	settle.Wait(s.tb, s.url)
 	require.Len(t, s.channel("two"), 1)
 	require.Equal(t, 32, s.calls.count("chat.postMessage"))
 }
@@ -392,9 +394,9 @@ func TestE2EASenderThatCannotReachSlackLeavesItToOthers(t *testing.T) {
 	for range 6 {
 		s.submit("#approvals")
 	}
-	s.eventually("it has given up for now", func() bool { return cutOff.Status().Open })
+	dbtest.Eventually(s.tb, "it has given up for now", func() bool { return cutOff.Status().Open })
 	s.send()
-	s.settled()
+	settle.Wait(s.tb, s.url)
 	require.Len(t, s.channel("approvals"), 6)
 }
 
@@ -404,11 +406,11 @@ func TestHomeTabsArePublishedAndThoseThatCannotBeAreForgotten(t *testing.T) {
 	s.send()
 	require.NoError(t, s.store.OpenedHome(t.Context(), "T0EMULATOR", "U0ANA", "ana"))
 	require.NoError(t, s.store.OpenedHome(t.Context(), "T0EMULATOR", "U0NOBODY", ""))
-	s.eventually("it is published", func() bool {
+	dbtest.Eventually(s.tb, "it is published", func() bool {
 		_, there := s.space.PublishedHome("U0ANA")
 		return there
 	})
-	s.eventually("both were seen to", func() bool { return s.calls.count("views.publish") == 2 })
+	dbtest.Eventually(s.tb, "both were seen to", func() bool { return s.calls.count("views.publish") == 2 })
 }
 
 func TestMessageMetadataHasOnlyItsID(t *testing.T) {
@@ -416,7 +418,7 @@ func TestMessageMetadataHasOnlyItsID(t *testing.T) {
 	s := newStation(t)
 	s.send()
 	x := s.submit("#approvals")
-	s.settled()
+	settle.Wait(s.tb, s.url)
 	posts, err := s.store.PostsOf(t.Context(), x.ID)
 	require.NoError(t, err)
 	m := s.channel("approvals")[0]

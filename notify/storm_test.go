@@ -9,6 +9,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/db/dbtest"
+	"countersign/internal/testtools/settle"
 	"countersign/notify"
 	"countersign/slack/emulator"
 )
@@ -56,7 +58,7 @@ func TestE2ERateLimitsLoseAndDuplicateNoMessage(t *testing.T) {
 	}
 	s.send()
 	all := s.crowd(tickets)
-	s.settled()
+	settle.Wait(s.tb, s.url)
 	cards, _ := s.messages()
 	t.Logf("%d tickets, %d posts, %d searches, %d cards", tickets, s.calls.count("chat.postMessage"), s.calls.count("conversations.history"), cards)
 	require.Equal(t, tickets, cards)
@@ -72,7 +74,7 @@ func TestE2EOutdatedMessagesAreDroppedAfterAnOutage(t *testing.T) {
 	s := newStation(t)
 	sender, _ := s.send(func(c *notify.SenderConfig) { c.Limits = notify.Limits{Scale: scale} })
 	shown := s.crowd(before)
-	s.settled()
+	settle.Wait(s.tb, s.url)
 
 	s.space.SetOutage(true)
 	missed := s.crowd(during)
@@ -89,11 +91,11 @@ func TestE2EOutdatedMessagesAreDroppedAfterAnOutage(t *testing.T) {
 			s.deny(x.ID)
 		}
 	}
-	s.eventually("the breaker is open", func() bool { return sender.Status().Open })
+	dbtest.Eventually(s.tb, "the breaker is open", func() bool { return sender.Status().Open })
 	tried := s.calls.count("chat.postMessage") + s.calls.count("chat.update")
 	s.calls.forget()
 	s.space.SetOutage(false)
-	s.settled()
+	settle.Wait(s.tb, s.url)
 
 	cards, replies := s.messages()
 	t.Logf("calls while slack was away: %d; after it: %d posts (at most %d in a second), %d updates (at most %d), %d searches", tried-before,

@@ -9,6 +9,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/db/dbtest"
+	"countersign/internal/testtools/settle"
 	"countersign/notify"
 	"countersign/slack/emulator"
 )
@@ -88,7 +90,7 @@ func TestTicketThatEndsBeforeItsCardIsPostedStillGetsOne(t *testing.T) {
 	s.announce(unplanned)
 	s.announce(s.open("POST", "open"))
 	s.send(func(c *notify.SenderConfig) { c.InFlight = 1 })
-	s.settled()
+	settle.Wait(s.tb, s.url)
 	cards := s.cardsIn("approvals")
 	require.Len(t, cards, 3)
 	require.Contains(t, cards[0].Text, "Approval needed", "it goes first")
@@ -103,7 +105,7 @@ func TestE2EClosedCardGoesToTheFallbackChannel(t *testing.T) {
 	s := newStation(t, func(c *emulator.Config) { c.Workspace.Channels[0].Archived = true })
 	s.deny(s.submit("#approvals").ID)
 	s.send()
-	s.settled()
+	settle.Wait(s.tb, s.url)
 	require.Len(t, s.channel("fallback"), 1)
 	require.Contains(t, s.channel("fallback")[0].Text, "Denied")
 }
@@ -119,13 +121,13 @@ func TestE2ECopyThatCannotBeFoundIsReplaced(t *testing.T) {
 			s.space.AddFault(emulator.Fault{Method: "chat.postMessage", Kind: emulator.CommitThenDrop})
 			id := s.submit(channel).ID
 			_, stop := s.send(func(c *notify.SenderConfig) { c.Settle = time.Second })
-			s.eventually("Slack has the first copy", func() bool { return len(messages()) > 0 })
+			dbtest.Eventually(s.tb, "Slack has the first copy", func() bool { return len(messages()) > 0 })
 			stop()
 			s.deny(id)
 			s.send()
-			s.settled()
+			settle.Wait(s.tb, s.url)
 			s.progress(id) // the line outlasts an update
-			s.settled()
+			settle.Wait(s.tb, s.url)
 			all := messages()
 			require.Len(t, all, 2)
 			require.Contains(t, all[1].Text, "Denied")
@@ -141,11 +143,11 @@ func TestEveryoneWhoWasToldUnknownHearsTheResolution(t *testing.T) {
 	id := s.announce(s.open("POST", "{}"))
 	s.approve(id, "ana")
 	s.finish(id, approvals.Outcome{Kind: approvals.Unknown})
-	s.settled()
+	settle.Wait(s.tb, s.url)
 	require.Contains(t, s.direct("U0DORA")[0].Text, "resolve the ticket: ask @chen.", "dora is a requester")
 
 	s.resolve(id)
-	s.settled()
+	settle.Wait(s.tb, s.url)
 	require.Len(t, s.direct("U0DORA"), 2, "an edit alone notifies no one")
 	for _, m := range append(s.channel("approvals"), s.direct("U0DORA")...) {
 		require.Contains(t, m.Text, "@chen resolved the outcome as succeeded")
@@ -159,13 +161,13 @@ func TestE2ECardThatCannotBeEditedGetsItsResolutionBelow(t *testing.T) {
 	s := newChangingStation(t)
 	s.send()
 	id := s.announce(s.open("POST", "{}"))
-	s.settled()
+	settle.Wait(s.tb, s.url)
 	s.space.AddFault(emulator.Fault{Method: "chat.update", Kind: emulator.ErrorReply, Error: "edit_window_closed", Times: 1000})
 	s.approve(id, "ana")
 	s.finish(id, approvals.Outcome{Kind: approvals.Unknown})
-	s.settled()
+	settle.Wait(s.tb, s.url)
 	s.resolve(id)
-	s.settled()
+	settle.Wait(s.tb, s.url)
 	require.Len(t, s.notes(), 2)
 	require.Contains(t, s.notes()[1], "resolved the outcome as succeeded")
 }
@@ -179,7 +181,7 @@ func TestE2ENoticeToRepeatARequestFollowsItsTicket(t *testing.T) {
 	s.flush()
 	require.Contains(t, s.direct("U0DORA")[0].Text, "Run the same command again")
 	s.finish(id, success())
-	s.settled()
+	settle.Wait(s.tb, s.url)
 	require.Len(t, s.direct("U0DORA"), 1)
 	require.Contains(t, s.direct("U0DORA")[0].Text, "Executed")
 	require.NotContains(t, s.direct("U0DORA")[0].Text, "again")
@@ -192,10 +194,10 @@ func TestE2EOlderWriteSaysThatANewerOneWasSent(t *testing.T) {
 	older, patch, post := s.announce(s.open("PUT", "1")), s.announce(s.open("PATCH", "2")), s.announce(s.open("POST", "3"))
 	newer, newest, otherPost := s.announce(s.open("PUT", "4")), s.announce(s.open("PUT", "5")), s.announce(s.open("POST", "6"))
 	s.approve(patch, "ana")
-	s.settled()
+	settle.Wait(s.tb, s.url)
 	s.approve(newer, "ana")
 	s.finish(newer, success())
-	s.settled()
+	settle.Wait(s.tb, s.url)
 	for _, id := range []string{older, patch} {
 		require.Contains(t, s.cardOf(id).Text, "A newer call to this path was sent")
 	}
@@ -212,7 +214,7 @@ func TestE2EDelegateWhoWasAskedAnywayGetsNoNote(t *testing.T) {
 	s.send()
 	waiting, voted := s.announce(s.open("POST", "1")), s.announce(s.open("POST", "2"))
 	s.approve(voted, "chen")
-	s.settled()
+	settle.Wait(s.tb, s.url)
 	s.reload("approvals: 1", "approvals: 2", anaIsHere, anaIsAway())
 	s.plan()
 	for _, id := range []string{waiting, voted} {
@@ -229,7 +231,7 @@ func TestE2EDelegateGetsOneNoteIfTheEventComesLate(t *testing.T) {
 	s := newChangingStation(t, everyone, "[ana, bo]")
 	s.send()
 	id := s.submit("#approvals").ID
-	s.settled()
+	settle.Wait(s.tb, s.url)
 	s.reload(everyone, "[ana, bo]", anaIsHere, anaIsAway())
 	s.pass()
 	s.advance(id, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {

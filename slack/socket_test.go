@@ -77,7 +77,7 @@ func until(t *testing.T, what string, check func() bool) {
 // socketMode is a workspace that delivers through sockets.
 func socketMode(t *testing.T) (*emulator.Server, string) {
 	t.Helper()
-	emu := emulator.New(emulator.Config{Workspace: emulator.Demo(), SocketMode: true, AckTimeout: 30 * time.Second})
+	emu := emulator.New(emulator.Config{Workspace: emulator.Demo(), SocketMode: true})
 	srv := httptest.NewServer(emu)
 	t.Cleanup(srv.Close)
 	t.Cleanup(emu.Close)

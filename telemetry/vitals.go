@@ -9,6 +9,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/deadline"
 )
 
 // vitalsTimeout bounds the queries of one scrape.
@@ -58,7 +59,7 @@ func (v *vitals) Describe(out chan<- *prometheus.Desc) {
 
 // Collect implements [prometheus.Collector]. If the query fails, it reports only database_up.
 func (v *vitals) Collect(out chan<- prometheus.Metric) {
-	ctx, cancel := context.WithTimeout(context.Background(), vitalsTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), deadline.Of(vitalsTimeout))
 	defer cancel()
 	gauge := func(d *prometheus.Desc, value float64, labels ...string) {
 		out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, value, labels...)

@@ -25,10 +25,7 @@ import (
 	"countersign/db/embedded"
 )
 
-const (
-	clusterConnections = 500
-	clusterStopLimit   = 30 * time.Second
-)
+const clusterStopLimit = 30 * time.Second
 
 // givenCluster is read before the tests start. Go's test cache ignores such a read, so a new port does not make the
 // cached results stale.
@@ -47,6 +44,10 @@ var (
 func Main(m interface{ Run() int }) {
 	embedded.RunChildIfAsked()
 	mainRuns.Store(true)
+	if err := limitParallel(); err != nil {
+		fmt.Fprintln(os.Stderr, "dbtest:", err)
+		os.Exit(1)
+	}
 	code := m.Run()
 	if err := errors.Join(Tidy(), stopShared()); err != nil {
 		fmt.Fprintln(os.Stderr, "dbtest:", err)

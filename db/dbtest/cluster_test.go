@@ -6,8 +6,10 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
@@ -40,7 +42,7 @@ func TestE2EStartClusterAppliesSettingsAndStopDeletesIt(t *testing.T) {
 	require.NoError(t, err)
 	dsn := cluster.URL().Reveal()
 	require.Equal(t, "off", show(t, dsn, "fsync"))
-	require.Equal(t, "500", show(t, dsn, "max_connections"))
+	require.Equal(t, strconv.Itoa(dbtest.ClusterConnections), show(t, dsn, "max_connections"))
 	data := show(t, dsn, "data_directory")
 	require.DirExists(t, data)
 
@@ -91,4 +93,27 @@ func TestMissingPostgresNamesTheAlternatives(t *testing.T) {
 	for _, want := range []string{"--- FAIL", "four ways out", "TEST_DATABASE_URL", "EMBEDDED_PG_BIN"} {
 		require.Contains(t, string(out), want)
 	}
+}
+
+func TestE2EAPackageWaitsUntilTheClusterHasRoomForIt(t *testing.T) {
+	t.Parallel()
+	cluster, err := dbtest.StartCluster(t.Context(), slog.New(slog.DiscardHandler))
+	require.NoError(t, err)
+	defer func() { require.NoError(t, cluster.Stop(t.Context())) }()
+	dsn := cluster.URL().Reveal()
+	var last *pgx.Conn
+	for range dbtest.ClusterConnections / dbtest.PackageConnections {
+		last, err = dbtest.ReserveConnections(t.Context(), dsn)
+		require.NoError(t, err)
+		defer last.Close(t.Context()) //nolint:errcheck // the test is over
+	}
+	brief, cancel := context.WithTimeout(t.Context(), 500*time.Millisecond)
+	defer cancel()
+	_, err = dbtest.ReserveConnections(brief, dsn)
+	require.Error(t, err, "the budget is used up")
+
+	require.NoError(t, last.Close(t.Context()))
+	next, err := dbtest.ReserveConnections(t.Context(), dsn)
+	require.NoError(t, err)
+	require.NoError(t, next.Close(t.Context()))
 }

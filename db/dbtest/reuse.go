@@ -167,5 +167,5 @@ func Tidy() error {
 		errs = append(errs, l.drop(global.factory))
 	}
 	global.factory.pool.Close()
-	return errors.Join(errs...)
+	return errors.Join(append(errs, global.factory.reservation.Close(context.Background()))...)
 }

@@ -31,6 +31,7 @@ const verifier = "SCRAM-SHA-256$1:Y291bnRlcnNpZ24tdGVzdA==$wRGPaQPOc5Hu/VR4e6OWD
 type factory struct {
 	cluster     *url.URL
 	pool        *pgxpool.Pool
+	reservation *pgx.Conn // see reserveConnections
 	template    string
 	strategy    string // the STRATEGY clause of CREATE DATABASE
 	fingerprint string // the result of fingerprintQuery for a new database
@@ -62,12 +63,15 @@ func newFactory(ctx context.Context, dsn string) (*factory, error) {
 	}
 	config.MaxConns = 2
 	m := &factory{cluster: cluster}
+	if m.reservation, err = reserveConnections(ctx, dsn); err != nil {
+		return nil, err
+	}
 	if m.pool, err = pgxpool.NewWithConfig(ctx, config); err != nil {
 		return nil, fmt.Errorf("connect to the cluster: %w", err)
 	}
 	if err := m.prepare(ctx); err != nil {
 		m.pool.Close()
-		return nil, err
+		return nil, errors.Join(err, m.reservation.Close(ctx))
 	}
 	return m, nil
 }

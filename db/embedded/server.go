@@ -11,6 +11,8 @@ import (
 	"time"
 
 	embeddedpostgres "github.com/fergusstrange/embedded-postgres"
+
+	"countersign/internal/deadline"
 )
 
 const (
@@ -140,7 +142,7 @@ func (s *server) stop(ctx context.Context) error {
 // awaitEnd waits for the process to exit, and reports whether it did. pg_ctl returns earlier, when postmaster.pid is
 // gone.
 func (s *server) awaitEnd(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, endLimit)
+	ctx, cancel := context.WithTimeout(ctx, deadline.Of(endLimit))
 	defer cancel()
 	look := time.NewTicker(5 * time.Millisecond)
 	defer look.Stop()

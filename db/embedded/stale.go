@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"countersign/internal/deadline"
 )
 
 const psTimeout = 5 * time.Second
@@ -69,7 +71,7 @@ func commandLine(ctx context.Context, pid int) string {
 		text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)) // gone or a zombie: empty, which is no server
 		return string(text)
 	}
-	ctx, cancel := context.WithTimeout(ctx, psTimeout)
+	ctx, cancel := context.WithTimeout(ctx, deadline.Of(psTimeout))
 	defer cancel()
 	out, _ := exec.CommandContext(ctx, "ps", "-ww", "-o", "command=", "-p", strconv.Itoa(pid)).Output() //nolint:gosec // a number
 	return string(out)

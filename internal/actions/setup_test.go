@@ -81,7 +81,7 @@ func install(t *testing.T) *installation {
 	workspace := emulator.Demo()
 	workspace.Users = append(workspace.Users, emulator.User{ID: "U02OLGA", Name: "olga"}, emulator.User{ID: "U02FAY", Name: "fay"})
 	workspace.Channels[0].Members = append(workspace.Channels[0].Members, "U02OLGA", "U02FAY")
-	in := &installation{t: t, process: db.NewProcessID(), store: dbtest.Store(t, dbtest.Pool(t), &dbtest.Outbox{}), slack: emulator.New(emulator.Config{Workspace: workspace, AckTimeout: time.Minute})}
+	in := &installation{t: t, process: db.NewProcessID(), store: dbtest.Store(t, dbtest.Pool(t), &dbtest.Outbox{}), slack: emulator.New(emulator.Config{Workspace: workspace})}
 	in.configure("https://billing.internal/v1")
 
 	slackServer := httptest.NewServer(in.slack)

@@ -28,7 +28,7 @@ const (
 type Admission struct {
 	stopped context.Context //nolint:containedctx // ends when Stop cancels the running calls
 	// Release frees the place and gives it to a queued ticket. It works even if the client has left.
-	Release func(db.Verdict)
+	Release func(db.CallHealth)
 }
 
 // Admit applies the limits to a call without a ticket. Call Release even after an error.
@@ -37,13 +37,13 @@ func (e *Executor) Admit(ctx context.Context, config *policy.Config, upstream, c
 	leave, ok := e.enterDirect(ctx, stop, e.accessShares, upstream)
 	if !ok {
 		stop()
-		return Admission{Release: func(db.Verdict) {}}, accesscall.ErrBusy
+		return Admission{Release: func(db.CallHealth) {}}, accesscall.ErrBusy
 	}
 	slot, err := e.Sender.Admit(ctx, config, upstream, caller)
-	return Admission{stopped: stopped, Release: func(verdict db.Verdict) {
+	return Admission{stopped: stopped, Release: func(health db.CallHealth) {
 		defer stop()
 		defer leave()
-		if e.Sender.Release(stopped, slot, verdict) {
+		if e.Sender.Release(stopped, slot, health) {
 			e.runQueued(stopped, slot.Lanes, time.Time{})
 		}
 	}}, err
@@ -79,8 +79,8 @@ func (e *Executor) BeginAccess(ctx context.Context, request accesscall.Request) 
 
 // send implements [accesscall.Call].Send.
 func (a *accessCall) send(ctx context.Context, sink accesscall.Sink) error {
-	got := upstream.Result{Verdict: db.Nothing}
-	defer func() { a.Release(got.Verdict) }()
+	got := upstream.Result{Health: db.Nothing}
+	defer func() { a.Release(got.Health) }()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(a.stopped, cancel)() //nolint:contextcheck // the call also ends when the Executor stops

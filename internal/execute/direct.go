@@ -3,9 +3,7 @@ package execute
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
-	"sync"
 	"time"
 
 	"countersign/approvals"
@@ -22,9 +20,6 @@ var (
 	ErrIncomplete = errors.New("the response was not streamed completely")
 )
 
-// cancelGrace is how long Stop waits for cancelled direct calls to record their outcome.
-const cancelGrace = 5 * time.Second
-
 // Sink receives an upstream's response as it arrives. A Write error ends the streaming, but the result is still recorded.
 type Sink = accesscall.Sink
 
@@ -39,27 +34,23 @@ type Sink = accesscall.Sink
 // No job takes over a call that awaits a request, so its request must call Direct again after ErrNotDirect. If people
 // approved that call, it is not started after ctx has ended.
 //
-// If [Executor.SubmitDirect] has started the call, Direct only receives its response.
+// If [Executor.SubmitDirect] has committed the send intent, Direct continues from there.
 func (e *Executor) Direct(ctx context.Context, ticketID string, sink Sink) error {
-	if started, ok := e.submittedCalls.LoadAndDelete(ticketID); ok {
-		return started.(*submittedCall).receive(ctx, sink)
+	d, submitted := e.takeSubmitted(ticketID)
+	if !submitted {
+		d = e.newDirectCall(ctx, ticketID)
+		if !d.register() || e.callsHalted(d.ctx) { //nolint:contextcheck // the call outlives ctx
+			d.close(ctx)
+			e.enqueueExecute(ctx, []string{ticketID})
+			return ErrNotDirect
+		}
 	}
 	streaming, endStream := context.WithCancel(ctx)
 	defer endStream()
-	ctx, timeout, cancel := e.directContext(ctx)
-	defer cancel()
-	leave, ok := e.directCalls.enter(cancel)
-	if ok && e.callsHalted(ctx) {
-		leave()
-		ok = false
-	}
-	if !ok {
-		e.enqueueExecute(ctx, []string{ticketID})
-		return ErrNotDirect
-	}
-	defer leave()
 	defer context.AfterFunc(e.directCalls.accepting(), endStream)() //nolint:contextcheck // it ends with the process
-	r := e.executeLocked(ctx, ticketID, client{sink: directSink{sink, timeout}, gone: streaming.Done()})
+	d.client.sink, d.client.gone = directSink{sink, d.timeout}, streaming.Done()
+
+	r := d.run(d.ctx)                      //nolint:contextcheck // the call outlives ctx
 	e.runQueued(ctx, r.freed, time.Time{}) // as jobs, because the caller is waiting
 	if r.attempted {
 		return r.err
@@ -68,6 +59,30 @@ func (e *Executor) Direct(ctx context.Context, ticketID string, sink Sink) error
 		e.enqueueExecute(ctx, []string{ticketID})
 	}
 	return errors.Join(ErrNotDirect, r.err)
+}
+
+// directCall is an execution without a job.
+type directCall struct {
+	*execution
+	ctx     context.Context //nolint:containedctx // it outlives the request
+	timeout *time.Timer     // cancels ctx
+	cancel  context.CancelFunc
+}
+
+func (e *Executor) newDirectCall(ctx context.Context, id string) *directCall {
+	d := &directCall{execution: e.newExecution(id, client{direct: true})}
+	d.ctx, d.timeout, d.cancel = e.directContext(ctx)
+	d.cleanups = append(d.cleanups, d.cancel)
+	return d
+}
+
+// register makes a shutdown wait for the call. It returns false if the process is stopping.
+func (d *directCall) register() bool {
+	leave, ok := d.e.directCalls.enter(d.cancel)
+	if ok {
+		d.cleanups = append(d.cleanups, leave)
+	}
+	return ok
 }
 
 // directContext returns the context of a direct call, which outlives its request, and the timer that cancels it.
@@ -101,95 +116,4 @@ type directSink struct {
 func (s directSink) Head(status int, headers []approvals.Header, length int64) io.Writer {
 	s.timeout.Stop()
 	return s.Sink.Head(status, headers, length)
-}
-
-// directCalls tracks the running direct calls. It accepts calls between Start and Stop.
-type directCalls struct {
-	mu      sync.Mutex
-	open    bool
-	life    context.Context //nolint:containedctx // ends when new calls are refused
-	end     context.CancelFunc
-	next    int
-	cancels map[int]context.CancelFunc
-	running sync.WaitGroup
-}
-
-func (d *directCalls) accept() {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.open, d.cancels = true, make(map[int]context.CancelFunc)
-	d.life, d.end = context.WithCancel(context.Background())
-}
-
-// accepting returns a context that ends when new calls are refused. Only a call that has entered may use it.
-func (d *directCalls) accepting() context.Context {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.life
-}
-
-// enter reports whether new calls are accepted. The caller must call leave when it ends.
-func (d *directCalls) enter(cancel context.CancelFunc) (leave func(), ok bool) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if !d.open {
-		return nil, false
-	}
-	n := d.next
-	d.next++
-	d.cancels[n] = cancel
-	d.running.Add(1)
-	return func() {
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		delete(d.cancels, n)
-		d.running.Done()
-	}, true
-}
-
-// stopping reports whether new calls are refused.
-func (d *directCalls) stopping() bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return !d.open
-}
-
-func (d *directCalls) refuse() {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.open {
-		d.end()
-	}
-	d.open = false
-}
-
-// drain waits for the running calls. If ctx ends first, it cancels them, waits briefly for their outcomes to be
-// recorded, and returns ctx's error.
-func (d *directCalls) drain(ctx context.Context) error {
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		d.running.Wait()
-	}()
-	select {
-	case <-done:
-		return nil
-	case <-ctx.Done():
-	}
-	d.cancelAll()
-	grace := time.NewTimer(cancelGrace)
-	defer grace.Stop()
-	select {
-	case <-done:
-	case <-grace.C:
-	}
-	return fmt.Errorf("direct calls were cancelled: %w", ctx.Err())
-}
-
-func (d *directCalls) cancelAll() {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	for _, cancel := range d.cancels {
-		cancel()
-	}
 }

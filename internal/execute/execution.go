@@ -31,8 +31,12 @@ type execution struct {
 	id     string
 	client client
 
+	// locked means that the execution has this process's lock on the ticket.
+	locked bool
 	// cleanups run when the execution ends.
 	cleanups []func()
+	// submit is set if the ticket's submit carried the claim and the send intent; see [Executor.SubmitDirect].
+	submit *db.SubmitRequest
 
 	// Set by prepare.
 	memory      *reservation
@@ -45,97 +49,98 @@ type execution struct {
 	// lastDecision is that of the latest transaction, which may not have been committed.
 	lastDecision decision
 
-	// Set by adopt, so they describe what is committed. Before the claim, call has only its client and its connection.
+	// Set by adopt, so they describe what is committed. Before the claim, call has only its key and its connection.
 	claim
 	stage  stage
 	ticket approvals.Ticket
 
-	// got is the result of the step send. err is why a step could not go on.
+	// got is the result of send. err is why a step could not go on.
 	got upstream.Result
 	err error
 }
 
 // client is the request that waits for a call. It is the zero value if none does.
 type client struct {
-	sink Sink
-	gone <-chan struct{} // closed when the client has left or this process is stopping
+	// direct means that the request runs the execution. sink then gets the response.
+	direct bool
+	sink   Sink
+	gone   <-chan struct{} // closed when the client has left or this process is stopping
 	// requestedUntil is set instead if the request waits in another process, or reads the stored result.
 	requestedUntil time.Time
 }
 
 func (e *Executor) newExecution(id string, c client) *execution {
 	// Unless the caller set an Idempotency-Key, the ticket's id is used, so every attempt has the same key.
-	call := upstream.Call{IdempotencyKey: id, Sink: c.sink, StreamEnd: c.gone}
-	return &execution{e: e, id: id, client: c, claim: claim{call: call}}
+	return &execution{e: e, id: id, client: c, claim: claim{call: upstream.Call{IdempotencyKey: id}}}
 }
 
-// step is what an execution does next.
-type step int
+// run makes at most one attempt at a ticket's call. It is the only function that sends one.
+func (x *execution) run(ctx context.Context) result {
+	defer x.close(ctx)
 
-const (
-	// stepPrepare does the slow work that needs no claim.
-	stepPrepare step = iota
-	// stepClaim commits the claim. If the call is ready, that commit also has the send intent.
-	stepClaim
-	// stepSend reads the credentials, commits the send intent if it is missing, and sends the request.
-	stepSend
-	// stepConfirm finds out whether a commit that failed has stored the send intent.
-	stepConfirm
-	// stepRecord records the attempt, and stepRelease releases a claim that made none.
-	stepRecord
-	stepRelease
-	stepDone
-)
+	// 1. Lock the ticket in this process, so that its sweep never takes the claim for abandoned.
+	if !x.lock() {
+		return result{err: errors.New("this process is already executing the ticket")}
+	}
 
-// run takes an execution from a step to its end.
-func (x *execution) run(ctx context.Context, next step) result {
-	defer x.close()
-	for next != stepDone {
-		switch next {
-		case stepPrepare:
-			next = stepClaim
-			if x.err = x.prepare(ctx); x.err != nil {
-				next = stepDone
-			}
-		case stepClaim:
-			next = stepSend
-			if x.err = x.commit(ctx); x.err != nil {
-				next = x.afterFailedCommit()
-			}
-		case stepSend:
-			next = x.send(ctx)
-		case stepConfirm:
-			ctx, next = x.confirm(ctx) //nolint:fatcontext // it runs once
-		case stepRecord:
-			x.record(ctx)
-			next = stepDone
-		case stepRelease:
-			x.release(ctx)
-			next = stepDone
-		case stepDone:
+	// 2. Commit the claim. If the call is ready to be sent, the same commit has the send intent.
+	switch {
+	case x.stage == begun: // the submit has committed both
+	case x.submit != nil: // the submit may have committed both
+		x.err = x.findSubmittedIntent(ctx)
+	default:
+		if x.err = x.prepare(ctx); x.err == nil {
+			x.err = x.commit(ctx)
 		}
+	}
+
+	// 3. Send the call. If the send intent is still missing, send commits it before the first byte.
+	if x.err == nil {
+		x.send(ctx)
+	}
+
+	// 4. A commit that failed may still have stored the send intent. Wait for the database to find out.
+	if x.intentInDoubt() {
+		var inTime bool
+		if ctx, inTime = x.confirm(ctx); inTime {
+			x.send(ctx)
+		} else if x.stage == begun {
+			x.finish(ctx, tooLate, db.Nothing)
+			return x.result(ctx)
+		}
+	}
+
+	// 5. Commit the outcome. Without a send intent nothing was sent, so only the claim is released.
+	if x.stage == begun {
+		x.record(ctx)
+	} else {
+		x.release(ctx)
 	}
 	return x.result(ctx)
 }
 
-func (x *execution) close() {
+// lock reports whether the execution has this process's lock on the ticket.
+func (x *execution) lock() bool {
+	x.locked = x.locked || x.e.executing.tryLock(x.id)
+	return x.locked
+}
+
+// close frees what the execution has taken. If a job for the ticket arrived meanwhile, it inserts that job again.
+func (x *execution) close(ctx context.Context) {
 	x.call.Conn.Close()
 	x.memory.shrink(0)
+	if x.locked && x.e.executing.unlock(x.id) {
+		x.e.enqueueExecute(ctx, []string{x.id})
+	}
 	for _, cleanup := range x.cleanups {
 		cleanup()
 	}
 }
 
-// afterFailedCommit returns the step that follows if x.err has kept a commit from being adopted.
-func (x *execution) afterFailedCommit() step {
-	if x.lastDecision.intent && mayHaveCommitted(x.err) {
-		return stepConfirm
-	}
-	return stepRelease
-}
-
 // send sends the call of a claimed ticket. Without a committed send intent, nothing is sent.
-func (x *execution) send(ctx context.Context) step {
+func (x *execution) send(ctx context.Context) {
+	x.call.Sink = outcomeSink(x.client.sink, x.earlier, x.ticket.Plan, x.call.Upstream)
+	x.call.StreamEnd = x.client.gone
 	if x.unreachable == nil {
 		x.call.Retries = sendRetries
 	}
@@ -158,18 +163,16 @@ func (x *execution) send(ctx context.Context) step {
 		// Only an executing ticket can fail. The commit reports the better reason if the configuration has changed.
 		x.err = x.commit(ctx)
 	}
-	if x.stage == begun {
-		return stepRecord
+	if x.stage != begun {
+		x.err = cmp.Or(x.err, x.got.Err)
 	}
-	x.err = cmp.Or(x.err, x.got.Err)
-	return x.afterFailedCommit()
 }
 
 // record records the attempt, and waits until the client has the response.
 func (x *execution) record(ctx context.Context) {
 	x.e.LogFailure(ctx, slog.String("ticket_id", x.id), x.call.Upstream.Name, x.got)
 	crashpoint.Hit("execute.answered")
-	x.finish(ctx, x.outcomeOf(ctx, x.got), x.got.Verdict)
+	x.finish(ctx, x.outcomeOf(ctx, x.got), x.got.Health)
 	crashpoint.Hit("execute.recorded")
 	x.err = awaitStream(x.got)
 }
@@ -217,10 +220,10 @@ func (x *execution) release(ctx context.Context) {
 
 // finish records the outcome, and retries until it succeeds or the process ends. An unrecorded response would leave the
 // ticket's outcome unknown.
-func (x *execution) finish(ctx context.Context, outcome approvals.Outcome, verdict db.Verdict) {
+func (x *execution) finish(ctx context.Context, outcome approvals.Outcome, health db.CallHealth) {
 	x.pauseAfter(outcome)
 	for {
-		err := x.endCall(ctx, verdict, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		err := x.endCall(ctx, health, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 			if t.LacksIntent(x.epoch) { // the send intent was lost in a failover to a lagging standby
 				return t.FinishUntraced(x.e.Worker, outcome, now)
 			}
@@ -235,9 +238,9 @@ func (x *execution) finish(ctx context.Context, outcome approvals.Outcome, verdi
 }
 
 // endCall changes the ticket and frees its slots, even if ctx has ended.
-func (x *execution) endCall(ctx context.Context, verdict db.Verdict, decide db.Decide) error {
+func (x *execution) endCall(ctx context.Context, health db.CallHealth, decide db.Decide) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishTimeout)
 	defer cancel()
-	_, err := x.e.Store.EndCall(ctx, x.id, x.lanes, verdict, decide)
+	_, err := x.e.Store.EndCall(ctx, x.id, x.lanes, health, decide)
 	return err
 }

@@ -1,7 +1,7 @@
 // Package execute sends the calls of approved tickets.
 //
-// A job (job.go) or a waiting request (direct.go) starts an execution, which makes at most one attempt. [execution.run] is
-// the loop over its steps. The send intent is committed before the first byte is sent. After the attempt,
+// A job (job.go) or a waiting request (direct.go) calls [execution.run], which makes at most one attempt. Read that
+// function first. The send intent is committed before the first byte is sent. After the attempt,
 // [approvals.Attempts.Next] says whether the ticket ends or gets another execution.
 //
 // If the upstream or the caller has limits, the call also needs room in their lanes, which all processes share. A call
@@ -74,7 +74,7 @@ type Executor struct {
 
 	executing   ticketLocks
 	directCalls directCalls
-	// submittedCalls has the calls that SubmitDirect has started and Direct has yet to receive, by ticket id.
+	// submittedCalls has a submittedCall for each ticket between SubmitDirect and Direct.
 	submittedCalls sync.Map
 	postponed      postponedTickets
 	killSwitch     atomic.Pointer[killSwitchState]

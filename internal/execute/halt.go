@@ -3,6 +3,8 @@ package execute
 import (
 	"context"
 	"time"
+
+	"countersign/internal/deadline"
 )
 
 const (
@@ -18,13 +20,14 @@ type killSwitchState struct {
 }
 
 // callsHalted reports whether the kill switch is on, or cannot be read. River stops fetching execute jobs by itself, so
-// only code that makes a call without a job of its own needs to ask. The result may be stale: the send intent decides.
+// only code that makes a call without a job of its own needs to ask. The result may be killSwitchTTL old.
+// The transaction of a send intent reads the switch itself.
 func (e *Executor) callsHalted(ctx context.Context) bool {
 	now := e.Now()
 	if last := e.killSwitch.Load(); last != nil && now.Sub(last.readAt) < killSwitchTTL {
 		return last.halted
 	}
-	ctx, cancel := context.WithTimeout(ctx, killSwitchTimeout)
+	ctx, cancel := context.WithTimeout(ctx, deadline.Of(killSwitchTimeout))
 	defer cancel()
 	found, err := e.Store.Switch(ctx)
 	if err != nil {

@@ -91,7 +91,7 @@ func (e *Executor) RunJob(ctx context.Context, job Job) error {
 		return &SnoozeError{For: heldSnooze}
 	}
 	until := e.Now().Add(runQueuedFor)
-	r := e.executeLocked(ctx, job.TicketID, client{requestedUntil: job.RequestedUntil})
+	r := e.newExecution(job.TicketID, client{requestedUntil: job.RequestedUntil}).run(ctx)
 	e.runQueued(ctx, r.freed, until)
 	switch r.need {
 	case needOtherProcess:
@@ -105,27 +105,4 @@ func (e *Executor) RunJob(ctx context.Context, job Job) error {
 	case needNothing, needRoom, needRequest:
 	}
 	return nil
-}
-
-// executeLocked makes a ticket's call unless this process is already making it. It locks the ticket before the claim, so
-// this process's sweep never takes the claim for abandoned.
-func (e *Executor) executeLocked(ctx context.Context, id string, c client) result {
-	if !e.executing.tryLock(id) {
-		return result{err: errors.New("this process is already executing the ticket")}
-	}
-	defer e.unlock(ctx, id)
-	r := e.newExecution(id, c).run(ctx, stepPrepare)
-	for c.sink == nil && e.executing.takeRepeat(id) {
-		freed := r.freed
-		r = e.newExecution(id, c).run(ctx, stepPrepare)
-		r.freed = append(r.freed, freed...)
-	}
-	return r
-}
-
-// unlock unlocks a ticket. If a job arrived meanwhile, it leaves further work to a new job.
-func (e *Executor) unlock(ctx context.Context, id string) {
-	if e.executing.unlock(id) {
-		e.enqueueExecute(ctx, []string{id})
-	}
 }

@@ -15,10 +15,15 @@ var tooLate = approvals.Outcome{Kind: approvals.NotSent, Problem: &approvals.Pro
 	Code: "approval_stale", Detail: "the database was unavailable when the call was to start, and the call could not start later; nothing was sent; submit the call again",
 }}
 
-// confirm follows a commit that failed, and may still have stored the send intent. Only this process knows that nothing
-// was sent, so it waits for the database. If the intent is there, the call is sent, or is recorded as not sent. confirm
-// returns the context for the remaining steps, because the outage has used up the time of ctx.
-func (x *execution) confirm(ctx context.Context) (context.Context, step) {
+// intentInDoubt reports whether a commit has failed that may still have stored the send intent.
+func (x *execution) intentInDoubt() bool {
+	return x.stage != begun && x.lastDecision.intent && mayHaveCommitted(x.err)
+}
+
+// confirm waits for the database, because only this process knows that nothing was sent. If the send intent is there,
+// confirm adopts it, and reports whether the call may still start. It returns the context for the remaining steps, because
+// the outage has used up the time of ctx.
+func (x *execution) confirm(ctx context.Context) (_ context.Context, inTime bool) {
 	own := x.lastDecision.claim
 	var found, allowed bool
 	var t approvals.Ticket
@@ -32,7 +37,7 @@ func (x *execution) confirm(ctx context.Context) (context.Context, step) {
 		return err
 	})
 	if err != nil || !found {
-		return ctx, stepRelease
+		return ctx, false
 	}
 	x.adopt(decision{claim: own, intent: true}, t)
 	x.call.Conn.Close() // it has been idle for too long
@@ -44,11 +49,7 @@ func (x *execution) confirm(ctx context.Context) (context.Context, step) {
 	if running {
 		x.cleanups = append(x.cleanups, leave)
 	}
-	if !running || !allowed || x.e.callsHalted(ctx) {
-		x.finish(ctx, tooLate, db.Nothing)
-		return ctx, stepDone
-	}
-	return ctx, stepSend
+	return ctx, running && allowed && !x.e.callsHalted(ctx)
 }
 
 // couldStart reports whether the call would get its send intent now, if it had none yet.

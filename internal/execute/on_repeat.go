@@ -32,7 +32,7 @@ func (c client) mayStart(t approvals.Ticket, now time.Time) bool {
 	if !t.AwaitsRequest() {
 		return true
 	}
-	allowedDirect := c.sink != nil && len(t.Decisions) == 0 && !t.AwaitsRetry()
+	allowedDirect := c.direct && len(t.Decisions) == 0 && !t.AwaitsRetry()
 	return allowedDirect || c.waits(now)
 }
 
@@ -42,6 +42,6 @@ func (c client) waits(now time.Time) bool {
 	case <-c.gone:
 		return false
 	default:
-		return c.sink != nil || now.Before(c.requestedUntil)
+		return c.direct || now.Before(c.requestedUntil)
 	}
 }

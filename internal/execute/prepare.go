@@ -39,13 +39,8 @@ const (
 // prepare does the slow work that may fail, before anything is locked or committed. It returns errNoRequest, a
 // *postponement or nil.
 func (x *execution) prepare(ctx context.Context) error {
-	direct := x.call.Sink != nil
+	direct := x.client.direct
 	x.freshness.notNeeded = x.e.Fresh == nil
-	if direct && x.freshness.notNeeded {
-		if t, ok := x.e.Store.CachedTicket(x.id); ok && t.Plan.Action == approvals.ActionAllow {
-			return x.takeShare(ctx, t)
-		}
-	}
 	bounded, cancel := context.WithTimeout(ctx, freshTimeout)
 	defer cancel()
 	t, err := x.readTicket(bounded)
@@ -85,7 +80,7 @@ func (x *execution) takeShare(ctx context.Context, t approvals.Ticket) error {
 		return nil
 	}
 	from := x.e.jobShares
-	if x.call.Sink != nil {
+	if x.client.direct {
 		from = x.e.directShares
 	}
 	release, ok := from.take(ctx, t.Call.Upstream, x.e.Now())

@@ -45,7 +45,7 @@ func (e *Executor) runQueued(ctx context.Context, freed []db.Lane, until time.Ti
 			return
 		}
 		e.enqueueExecute(ctx, next[1:])
-		r := e.executeLocked(ctx, next[0], client{})
+		r := e.newExecution(next[0], client{}).run(ctx)
 		if r.need.needsJob() {
 			e.enqueueExecute(ctx, next[:1])
 		}

@@ -46,16 +46,16 @@ func (x *execution) pauseAfter(o approvals.Outcome) {
 }
 
 // outcomeSink returns a sink that passes on only a response that is sure to be the ticket's outcome. Any other client reads
-// the outcome from the ticket. t is the ticket before the attempt.
-func outcomeSink(sink Sink, t approvals.Ticket, u policy.Upstream) Sink {
-	failedBefore := slices.ContainsFunc(t.Attempts, func(a approvals.Attempt) bool { return a.Status() >= http.StatusInternalServerError })
+// the outcome from the ticket. earlier are the attempts before this one.
+func outcomeSink(sink Sink, earlier approvals.Attempts, plan approvals.Plan, u policy.Upstream) Sink {
+	failedBefore := slices.ContainsFunc(earlier, func(a approvals.Attempt) bool { return a.Status() >= http.StatusInternalServerError })
 	switch {
-	case sink == nil, t.Attempts.Unanswered():
+	case sink == nil, earlier.Unanswered():
 		return nil
-	case len(t.Plan.RetryOn) == 0:
+	case len(plan.RetryOn) == 0:
 		return sink
 	}
-	return retrySink{Sink: sink, plan: t.Plan, preset: u.Preset, failedBefore: failedBefore}
+	return retrySink{Sink: sink, plan: plan, preset: u.Preset, failedBefore: failedBefore}
 }
 
 // retrySink discards a response after which the call may be sent again.

@@ -28,10 +28,11 @@ const (
 
 // claim is what claiming a ticket fixes about its call.
 type claim struct {
-	call   upstream.Call
-	config *policy.Config // the configuration at the time of the claim
-	epoch  int64
-	lanes  []db.Lane // the limits that the call counts against
+	call    upstream.Call
+	config  *policy.Config // the configuration at the time of the claim
+	epoch   int64
+	lanes   []db.Lane          // the limits that the call counts against
+	earlier approvals.Attempts // the attempts before this one
 }
 
 // decision is what one transaction is to commit. It takes effect only through [execution.adopt].
@@ -42,8 +43,7 @@ type decision struct {
 	intent bool
 }
 
-// commit commits the claim and the send intent that decide returns. Only SubmitDirect also does that, for an allowed
-// call.
+// commit commits the claim and the send intent that decide returns.
 //
 // The first commit of an execution claims the ticket. If the call is ready to be sent, the same transaction has the
 // intent. Otherwise the slow work follows the claim, so the audit trail shows why a credential program ran, and a second
@@ -153,11 +153,10 @@ func (x *execution) decideClaim(t approvals.Ticket, now time.Time) (decision, er
 	call.Upstream, _ = config.Upstream(t.Call.Upstream) // it exists if the claim succeeds
 	call.Request = withIfMatch(t)
 	call.Caller = t.Caller
-	call.Sink = outcomeSink(x.client.sink, t, call.Upstream)
 	call.Success = t.Plan.Success
 	call.CachedTools = t.Plan.Action == approvals.ActionAllow
 	return decision{transition: tr, claim: claim{
-		call: call, config: config, epoch: tr.Ticket.Epoch, lanes: upstream.TicketLanes(config, t),
+		call: call, config: config, epoch: tr.Ticket.Epoch, lanes: upstream.TicketLanes(config, t), earlier: t.Attempts,
 	}}, err
 }
 

@@ -4,13 +4,13 @@ import "sync"
 
 // ticketLocks holds the tickets that this process is executing. A second job for a locked ticket does not wait, but it
 // must not be lost: it may have been inserted because the current claim was released. The lock's holder therefore
-// checks the ticket once more, or inserts the job again.
+// inserts the job again.
 type ticketLocks struct {
 	mu    sync.Mutex
 	again map[string]bool // by ticket id: whether another job arrived meanwhile
 }
 
-// tryLock reports whether the ticket was free. If it was not, the holder is asked to check it again.
+// tryLock reports whether the ticket was free. If it was not, the holder is asked to insert a job.
 func (l *ticketLocks) tryLock(id string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -25,16 +25,7 @@ func (l *ticketLocks) tryLock(id string) bool {
 	return true
 }
 
-// takeRepeat reports whether another job has arrived since the last call.
-func (l *ticketLocks) takeRepeat(id string) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	again := l.again[id]
-	l.again[id] = false
-	return again
-}
-
-// unlock reports whether another job has arrived that takeRepeat has not reported.
+// unlock reports whether another job has arrived meanwhile.
 func (l *ticketLocks) unlock(id string) (again bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

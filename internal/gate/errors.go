@@ -15,7 +15,7 @@ import (
 )
 
 // StillWaiting returns the error for a ticket that has not finished while its request was held.
-func (h *Call) StillWaiting(ctx context.Context) error {
+func (h *Request) StillWaiting(ctx context.Context) error {
 	t := h.Ticket
 	var status string
 	switch {
@@ -53,7 +53,7 @@ func (h *Call) StillWaiting(ctx context.Context) error {
 
 // runAdvice says how a command with several calls gets past a slow approver. Running it again would repeat its earlier
 // calls each time. The text ends with a space, and is "" unless a late approval has stopped the command.
-func (h *Call) runAdvice() string {
+func (h *Request) runAdvice() string {
 	t, c := h.Ticket, h.client
 	if t.Plan.Action != approvals.ActionApprove || !t.State.Open() && !t.AwaitsRequest() {
 		return ""
@@ -74,9 +74,9 @@ func UTC(at time.Time) string { return at.UTC().Format(time.RFC3339) }
 
 // repeatAdvice tells the client how to get the result. It promises only that an identical request joins: some programs
 // put the time into the body, so running them again makes another call.
-func (h *Call) repeatAdvice(ctx context.Context) string {
+func (h *Request) repeatAdvice(ctx context.Context) string {
 	t := h.Ticket
-	joins := h.AwaitRepeat(ctx)
+	joins := h.TellToRepeat(ctx)
 	switch why := repeat.Unrepeatable(t.Call); {
 	case !joins:
 		return "Repeating the request makes a new call."
@@ -94,8 +94,8 @@ func (h *Call) repeatAdvice(ctx context.Context) string {
 
 // JoinTerms says for how long an identical request joins the unfinished ticket. It completes "joins this ticket". It
 // returns "" for a client that named the ticket, because the request that opened it is not known.
-func (h *Call) JoinTerms() string {
-	switch t, join := h.Ticket, h.request.Join; {
+func (h *Request) JoinTerms() string {
+	switch t, join := h.Ticket, h.submit.Join; {
 	case join == nil:
 		return ""
 	case join.Mode == db.JoinByKey:
@@ -115,7 +115,7 @@ func (h *Call) JoinTerms() string {
 }
 
 // TakenOverError returns the error for a request whose ticket a newer request has taken over.
-func (h *Call) TakenOverError() error {
+func (h *Request) TakenOverError() error {
 	if h.waiter.Caveat == repeat.OtherKey {
 		return AboutTicket(problem.New(problem.NoResult, "an identical request without this idempotency key joined this ticket and got its outcome. "+
 			"The call was sent once. If this request is meant as a second call, send it with a new key that no SDK would generate, "+
@@ -125,8 +125,8 @@ func (h *Call) TakenOverError() error {
 		"To make two calls, give each its own Idempotency-Key. %sTicket: %s", h.runAdvice(), h.gate.TicketLink(h.Ticket.ID)), h.Ticket)
 }
 
-// CaveatError returns the error for a request whose stored response has a [Call.Caveat].
-func (h *Call) CaveatError(caveat string) error {
+// CaveatError returns the error for a request whose stored response has a [Request.Caveat].
+func (h *Request) CaveatError(caveat string) error {
 	if h.waiter.Caveat == repeat.EndedEarlier {
 		return AboutTicket(problem.New(problem.NoResult, "%s", h.withPauseAdvice(caveat)), h.Ticket)
 	}
@@ -134,8 +134,8 @@ func (h *Call) CaveatError(caveat string) error {
 }
 
 // DenialNotice tells a client that repeats a denied call how to ask again. It returns "" for any other request.
-func (h *Call) DenialNotice() string {
-	join := h.request.Join
+func (h *Request) DenialNotice() string {
+	join := h.submit.Join
 	if !h.Repeats() || h.Ticket.State != approvals.Denied || join == nil || join.Mode == db.JoinByKey || !h.arrivedLate {
 		return ""
 	}
@@ -144,7 +144,7 @@ func (h *Call) DenialNotice() string {
 }
 
 // Incomplete returns the error for a stored response that is cut.
-func (h *Call) Incomplete(r *approvals.Result) error {
+func (h *Request) Incomplete(r *approvals.Result) error {
 	detail := fmt.Sprintf("the upstream responded with %d, but its response is incomplete; read the stored part at %s/result", r.Status, TicketPath(h.Ticket.ID))
 	switch overLimit := r.Size >= h.Upstream.MaxResponseBytes; {
 	case overLimit && h.effect() == repeat.Reads && !h.Ticket.Plan.Sensitive:
@@ -165,10 +165,10 @@ var problemCodes = map[string]string{
 }
 
 // Directory returns the people as the call's request knows them.
-func (h *Call) Directory() approvals.Directory { return h.client.Config.Directory() }
+func (h *Request) Directory() approvals.Directory { return h.client.Config.Directory() }
 
 // NoResponse returns the problem for a ticket that ended without an upstream response.
-func (h *Call) NoResponse() error {
+func (h *Request) NoResponse() error {
 	t := h.Ticket
 	detail := "the ticket is " + string(t.State)
 	var code string
@@ -202,7 +202,7 @@ func (h *Call) NoResponse() error {
 
 // Misleading returns the error that replaces a stored response which would make the client retry, or nil. The call may have
 // been stopped after that response, or an earlier attempt may have taken effect.
-func (h *Call) Misleading() error {
+func (h *Request) Misleading() error {
 	t := h.Ticket
 	if t.State != approvals.Failed || t.Result == nil || t.Problem == nil || len(t.Plan.RetryOn) == 0 {
 		return nil
@@ -221,8 +221,8 @@ func (h *Call) Misleading() error {
 
 // endedError returns the error for a ticket that has ended. Under on_repeat, a repeat gets a status that ends automatic
 // retries. Their pauses grow, so one of them would otherwise be a new call.
-func (h *Call) endedError(code, detail string) error {
-	f, join := problem.New(code, "%s", h.withPauseAdvice(detail)), h.request.Join
+func (h *Request) endedError(code, detail string) error {
+	f, join := problem.New(code, "%s", h.withPauseAdvice(detail)), h.submit.Join
 	mayBeSent := code == problem.OutcomeUnknown || code == problem.AnswerTruncated
 	if mayBeSent && h.arrivedLate && join != nil && join.Waiting.OnRepeat {
 		f.Final = !join.Keyed || h.waiter.Caveat == repeat.EndedEarlier // the ticket's own key never makes a new call
@@ -232,7 +232,7 @@ func (h *Call) endedError(code, detail string) error {
 
 // withPauseAdvice says how to send a call again whose ticket had ended before the request arrived, under on_repeat. It
 // leaves the text for any other request as it is.
-func (h *Call) withPauseAdvice(text string) string {
+func (h *Request) withPauseAdvice(text string) string {
 	if h.waiter.Caveat != repeat.EndedEarlier {
 		return text
 	}

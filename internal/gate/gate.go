@@ -3,7 +3,7 @@
 // proxy and MCP are adapters over it.
 //
 // submit.go and hold.go have that flow, in order. state.go says who sends the call, and when its outcome counts as
-// delivered. repeat.go has what repeats add.
+// handed over. Repeats add join.go, lease.go and handover.go.
 package gate
 
 import (

@@ -23,17 +23,17 @@ const (
 	RecordingGrace = 30 * time.Second
 )
 
-// Call is a submitted call whose client waits for the outcome. Close it before the response ends.
-type Call struct {
+// Request is a client's request that waits for the outcome of a ticket. Close it before the response ends.
+type Request struct {
 	// Ticket is the ticket as it was last read. It is not read again after this request has sent the call.
 	Ticket   approvals.Ticket
 	Upstream policy.Upstream
 	// Joined means that an earlier request opened the ticket.
 	Joined bool
 
-	gate    *Gate
-	client  *Client
-	request db.SubmitRequest
+	gate   *Gate
+	client *Client
+	submit db.SubmitRequest
 	// waitErr is why the last wait ended early, or nil.
 	waitErr error
 	held    bool
@@ -41,9 +41,9 @@ type Call struct {
 	canStream bool
 	// resumed means that the client named the ticket. arrivedLate means that the ticket had ended before this request.
 	resumed, arrivedLate bool
-	// heldBack means that a halt or a limit has delayed a call that awaits a request, or that has retry_on.
-	heldBack bool
-	// waiter is the request's place at its ticket, unless its delivery is untracked.
+	// postponed means that a halt or a limit has delayed a call that awaits a request, or that has retry_on.
+	postponed bool
+	// waiter is the request's place at its ticket, unless its handover is untracked.
 	waiter repeat.Waiter
 
 	// mu guards state, which the goroutines that send the call and renew the lease use too. It is held while the store
@@ -53,22 +53,22 @@ type Call struct {
 }
 
 // observe applies an event that the store need not record, and returns the new state.
-func (h *Call) observe(e event) state {
+func (h *Request) observe(e event) state {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.state = h.state.next(e)
 	return h.state
 }
 
-// sender returns who sends the call of h.Ticket.
-func (h *Call) sender() sender {
+// updateSender decides from h.Ticket who sends its call, and returns that.
+func (h *Request) updateSender() sender {
 	return h.observe(ticketRead{onRepeat: h.Ticket.SentOnRepeat(), sensitive: h.Ticket.Plan.Sensitive, hasWorkers: h.gate.HasWorkers}).sender
 }
 
-func (h *Call) delivery() delivery {
+func (h *Request) handover() handover {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return h.state.delivery
+	return h.state.handover
 }
 
 // Send sends a call from this process and streams its response to sink. The end of ctx does not cancel the call. It
@@ -83,14 +83,14 @@ type Wait struct {
 	UntilQuestion bool
 	// Receive is called if this request sends the call. It calls send, and reports whether the client got a response.
 	Receive func(send Send) (responded bool)
-	// Buffers means that Receive only keeps the response. The client gets it after [Call.Deliver].
+	// Buffers means that Receive only keeps the response. The client gets it after [Request.HandOver].
 	Buffers bool
 }
 
 // Wait waits for the approval, and then for the call to end. It returns true as soon as w.Receive does. Otherwise
 // h.Ticket says what happened. It is still unfinished if the time ran out, the client left, a newer request took
 // over or the server is draining. The ticket is never cancelled.
-func (h *Call) Wait(ctx context.Context, w Wait) (responded bool) {
+func (h *Request) Wait(ctx context.Context, w Wait) (responded bool) {
 	if !h.held {
 		return h.waitUnheld(ctx, w)
 	}
@@ -118,7 +118,7 @@ func (h *Call) Wait(ctx context.Context, w Wait) (responded bool) {
 
 // awaitOutcome waits for each attempt of an approved call to start and to end. It waits for a start until the deadline,
 // and for an attempt in flight as long as that may take. It returns true as soon as w.Receive does.
-func (h *Call) awaitOutcome(ctx context.Context, w Wait, deadline time.Time) (responded bool) {
+func (h *Request) awaitOutcome(ctx context.Context, w Wait, deadline time.Time) (responded bool) {
 	inFlight, graceEnd := h.Upstream.Timeout+RecordingGrace, h.gate.Now().Add(startGrace)
 	for {
 		version := h.Ticket.Version
@@ -132,7 +132,7 @@ func (h *Call) awaitOutcome(ctx context.Context, w Wait, deadline time.Time) (re
 		if h.Ticket.State == approvals.Executing && !h.Ticket.AwaitsRetry() {
 			h.Ticket, h.waitErr = h.gate.AwaitTicket(ctx, h.client, h.Ticket, inFlight, changedSince(h.Ticket))
 		}
-		h.heldBack = h.heldBack || h.Ticket.AwaitsSend() // a repeat must join a call that is still to be sent
+		h.postponed = h.postponed || h.Ticket.AwaitsSend() // a repeat must join a call that is still to be sent
 		if h.Ticket.State != approvals.Executing || h.Ticket.Version == version {
 			return false
 		}
@@ -144,7 +144,7 @@ func changedSince(t approvals.Ticket) WaitCondition {
 }
 
 // waitUnheld waits only as long as the client asked, unless the call needs no approval and so ends soon.
-func (h *Call) waitUnheld(ctx context.Context, w Wait) (responded bool) {
+func (h *Request) waitUnheld(ctx context.Context, w Wait) (responded bool) {
 	if h.send(ctx, w) {
 		return true
 	}
@@ -159,7 +159,7 @@ func (h *Call) waitUnheld(ctx context.Context, w Wait) (responded bool) {
 }
 
 // awaitWithGrace waits up to length until ok is true. It extends the wait to grace, except while calls are stopped.
-func (h *Call) awaitWithGrace(ctx context.Context, length, grace time.Duration, ok WaitCondition) {
+func (h *Request) awaitWithGrace(ctx context.Context, length, grace time.Duration, ok WaitCondition) {
 	for length = max(length, 0); ; length = min(grace, stopCheckEvery) {
 		var err error
 		h.Ticket, err = h.gate.AwaitTicket(ctx, h.client, h.Ticket, length, ok)
@@ -171,13 +171,13 @@ func (h *Call) awaitWithGrace(ctx context.Context, length, grace time.Duration, 
 }
 
 // stopped reports whether the approved call waits for an operator to end a halt or a restore stop.
-func (h *Call) stopped() bool {
+func (h *Request) stopped() bool {
 	stop := h.Ticket.OnHold(h.gate.Store.Hold())
 	return stop == approvals.HoldHalted || stop == approvals.HoldLog
 }
 
 // awaitApproval waits while the ticket is open, and sends the call if that is this request's job.
-func (h *Call) awaitApproval(ctx context.Context, w Wait, length time.Duration) (responded bool) {
+func (h *Request) awaitApproval(ctx context.Context, w Wait, length time.Duration) (responded bool) {
 	if h.Ticket.Done() {
 		return false
 	}
@@ -191,9 +191,9 @@ func (h *Call) awaitApproval(ctx context.Context, w Wait, length time.Duration) 
 }
 
 // send sends the call if it is due and this request is its sender.
-func (h *Call) send(ctx context.Context, w Wait) (responded bool) {
+func (h *Request) send(ctx context.Context, w Wait) (responded bool) {
 	approved := h.Ticket.State == approvals.Approved
-	switch h.sender() {
+	switch h.updateSender() {
 	case byOpener:
 		startedBySubmit := h.Ticket.State == approvals.Executing
 		return (approved || startedBySubmit) && h.stream(w)
@@ -213,19 +213,14 @@ func (h *Call) send(ctx context.Context, w Wait) (responded bool) {
 }
 
 // stillWaits returns false if the client has left, or if a newer request has replaced it.
-func (h *Call) stillWaits(ctx context.Context) bool {
+func (h *Request) stillWaits(ctx context.Context) bool {
 	return ctx.Err() == nil && (!h.delayed() || h.renew(ctx))
 }
 
 // stream sends the call from this process, and passes its response to w.Receive.
-func (h *Call) stream(w Wait) (responded bool) {
-	id, delayed := h.Ticket.ID, h.delayed()
-	responded = w.Receive(func(ctx context.Context, sink Sink) error {
-		if delayed && !w.Buffers {
-			sink = h.guardSink(ctx, sink)
-		}
-		return h.gate.Executor.Direct(ctx, id, sink)
-	})
+func (h *Request) stream(w Wait) (responded bool) {
+	id, guard := h.Ticket.ID, h.sinkGuard(w)
+	responded = w.Receive(func(ctx context.Context, sink Sink) error { return h.gate.Executor.Direct(ctx, id, guard(ctx, sink)) })
 	if responded {
 		h.observe(responseRelayed{})
 	}
@@ -233,25 +228,25 @@ func (h *Call) stream(w Wait) (responded bool) {
 }
 
 // awaitWhile waits up to length while the ticket is in one of the states. If the wait fails, h.Ticket stays as it is.
-func (h *Call) awaitWhile(ctx context.Context, length time.Duration, states ...approvals.State) {
+func (h *Request) awaitWhile(ctx context.Context, length time.Duration, states ...approvals.State) {
 	moved := func(_ int64, state approvals.State) bool { return !slices.Contains(states, state) }
 	h.Ticket, h.waitErr = h.gate.AwaitTicket(ctx, h.client, h.Ticket, length, moved)
 }
 
 // endHold lets the workers send the call without delay. If that fails, they send it a few seconds later.
-func (h *Call) endHold(ctx context.Context) {
-	if join := h.request.Join; join == nil || join.Hold == 0 {
+func (h *Request) endHold(ctx context.Context) {
+	if join := h.submit.Join; join == nil || join.Hold == 0 {
 		return
 	}
 	bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), h.gate.Timeout/3)
 	defer cancel()
-	if err := h.gate.Store.EndHold(bounded, h.Ticket.ID, h.request.Submission.ID); err != nil {
+	if err := h.gate.Store.EndHold(bounded, h.Ticket.ID, h.submit.Submission.ID); err != nil {
 		h.gate.Log.WarnContext(ctx, "cannot record that a request has stopped waiting", slog.String("ticket_id", h.Ticket.ID), slog.Any("error", err))
 	}
 }
 
 // Result returns the stored response of the finished ticket, or nil if it ended without one.
-func (h *Call) Result(ctx context.Context) (*approvals.Result, error) {
+func (h *Request) Result(ctx context.Context) (*approvals.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, h.gate.Timeout)
 	defer cancel()
 	result, err := h.gate.Store.ReadResult(ctx, db.Ref{ID: h.Ticket.ID, Caller: h.client.Caller.Name}, h.client.Actor())

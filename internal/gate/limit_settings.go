@@ -36,7 +36,7 @@ func withSetting(p approvals.Problem) string {
 }
 
 // waitLimit returns a sentence about the setting that ended a request's wait for approval, after a space, or "".
-func (h *Call) waitLimit() string {
+func (h *Request) waitLimit() string {
 	switch {
 	case h.waitErr != nil && problem.Of(h.waitErr).Code == problem.QuotaExceeded:
 		return " This request was not held, because too many others are waiting (the caller's limits.waiting)."

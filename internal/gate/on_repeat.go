@@ -24,7 +24,7 @@ const (
 
 // onRepeat reports whether late_approval is on_repeat for a request that gets a plan. A rule with stages may override the
 // upstream's setting. A scheduled call is meant to be sent later.
-func onRepeat(c *Client, r Request, plan approvals.Plan) bool {
+func onRepeat(c *Client, r SubmitParams, plan approvals.Plan) bool {
 	switch {
 	case !r.Held || !r.Submit.Submission.NotBefore.IsZero():
 		return false
@@ -35,7 +35,7 @@ func onRepeat(c *Client, r Request, plan approvals.Plan) bool {
 }
 
 // withLateApproval returns a request's submit, with OnRepeat set in each plan that it may get.
-func withLateApproval(c *Client, r Request) db.SubmitRequest {
+func withLateApproval(c *Client, r SubmitParams) db.SubmitRequest {
 	submit := r.Submit
 	submit.Plan.OnRepeat = submit.Plan.Action != approvals.ActionDeny && onRepeat(c, r, submit.Plan)
 	submit.Candidates = slices.Clone(submit.Candidates)
@@ -46,7 +46,7 @@ func withLateApproval(c *Client, r Request) db.SubmitRequest {
 }
 
 // started returns the condition that the ticket's next attempt may have started.
-func (h *Call) started() WaitCondition {
+func (h *Request) started() WaitCondition {
 	if h.Ticket.AwaitsRetry() && len(h.Ticket.Plan.RetryOn) > 0 {
 		return changedSince(h.Ticket)
 	}
@@ -56,7 +56,7 @@ func (h *Call) started() WaitCondition {
 // awaitStart waits for an attempt to start, until the time that the client asked for, or until graceEnd. No worker starts
 // a call that awaits a request, so this request keeps trying: a halt or a limit may refuse it at first. It returns true as
 // soon as w.Receive does.
-func (h *Call) awaitStart(ctx context.Context, w Wait, asked, graceEnd time.Time) (responded bool) {
+func (h *Request) awaitStart(ctx context.Context, w Wait, asked, graceEnd time.Time) (responded bool) {
 	if !h.Ticket.AwaitsRequest() {
 		h.awaitWithGrace(ctx, asked.Sub(h.gate.Now()), graceEnd.Sub(h.gate.Now()), h.started())
 		return false
@@ -65,7 +65,7 @@ func (h *Call) awaitStart(ctx context.Context, w Wait, asked, graceEnd time.Time
 	var permitted time.Time // until when a worker may start the call
 	for pause := minSendRetry; h.Ticket.AwaitsRequest() && ctx.Err() == nil && !h.gate.Drained(); pause = min(2*pause, maxSendRetry) {
 		var err error
-		sendsItself := h.sender() == byWaiterOnly
+		sendsItself := h.updateSender() == byWaiterOnly
 		switch remaining := deadline.Sub(h.gate.Now()); {
 		case remaining <= 0, !h.renew(ctx): // a newer request may have taken over
 			return false
@@ -81,7 +81,7 @@ func (h *Call) awaitStart(ctx context.Context, w Wait, asked, graceEnd time.Time
 		h.Ticket, err = h.gate.AwaitTicket(ctx, h.client, h.Ticket, jitter(pause), h.started())
 		hadItsTurn := sendsItself || pause == maxSendRetry || h.stopped() // a worker needs a moment even if nothing is in the way
 		if ctx.Err() == nil && h.Ticket.AwaitsRequest() && hadItsTurn {
-			h.heldBack = true
+			h.postponed = true
 		}
 		now := h.gate.Now()
 		if haltOutlastsHold := h.stopped() && now.After(asked) && now.After(permitted); err != nil || haltOutlastsHold {
@@ -98,7 +98,7 @@ func jitter(pause time.Duration) time.Duration {
 
 // sendHere sends the call from this process. It streams the response if it can. Otherwise the request reads the stored
 // response next, which also records the read of a sensitive result.
-func (h *Call) sendHere(ctx context.Context, w Wait) (responded bool) {
+func (h *Request) sendHere(ctx context.Context, w Wait) (responded bool) {
 	if h.canStream && !h.Ticket.Plan.Sensitive {
 		return h.stream(w)
 	}
@@ -127,7 +127,7 @@ type noSink struct{}
 func (noSink) Head(int, []approvals.Header, int64) io.Writer { return failingWriter{io.ErrClosedPipe} }
 
 // RequestSend lets a worker send the call in the next few seconds, if it awaits a request.
-func (h *Call) RequestSend(ctx context.Context) {
+func (h *Request) RequestSend(ctx context.Context) {
 	if !h.Ticket.AwaitsRequest() {
 		return
 	}

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/internal/slack/wire"
 	"countersign/internal/web/problem"
 	"countersign/policy"
 )
@@ -47,6 +46,12 @@ func (g *Gate) findRequester(ctx context.Context, c *Client, caller policy.Calle
 	return requester{name: name, proof: given.proof}, nil
 }
 
+// slackError is an error of Slack's client, which this package does not import.
+type slackError interface {
+	error
+	SlackCode() string
+}
+
 // lookUpRequester asks Slack about a requester whom the configuration does not know.
 func (g *Gate) lookUpRequester(ctx context.Context, c *Client, caller policy.Caller, who string) error {
 	if caller.Requesters != policy.RequestersSlack || g.WithRequester == nil || len(who) > approvals.MaxName {
@@ -56,7 +61,7 @@ func (g *Gate) lookUpRequester(ctx context.Context, c *Client, caller policy.Cal
 		return nil
 	}
 	config, err := g.WithRequester(ctx, c.Config, who)
-	if failure, ok := errors.AsType[*wire.Failure](err); ok && failure.Code == "missing_scope" {
+	if failure, ok := errors.AsType[slackError](err); ok && failure.SlackCode() == "missing_scope" {
 		return problem.List(problem.ValidationFailed, []problem.Item{{
 			Pointer: "#/on_behalf_of", Detail: "cannot be looked up; an operator must give the Slack app the scope users:read.email",
 		}})

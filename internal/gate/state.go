@@ -10,7 +10,7 @@ import (
 // state is where a request stands.
 type state struct {
 	sender   sender
-	delivery delivery
+	handover handover
 }
 
 // sender says who sends a call once it is approved.
@@ -20,6 +20,7 @@ const (
 	// byWorker: a job sends the call, and the request reads the stored response.
 	byWorker sender = iota
 	// byOpener: the ticket has no job. The request that opened it sends the call, even if its client has left.
+	// Under on_repeat, it becomes byWaiterOnly when the ticket is read.
 	byOpener
 	// byWaiter: the job leaves the call to the request for as long as that waits. After that, the job sends it.
 	byWaiter
@@ -29,19 +30,19 @@ const (
 	byRequestedWorker
 )
 
-// delivery says whether the outcome has reached the request's client.
-type delivery int
+// handover says whether the outcome has reached the request's client.
+type handover int
 
 const (
 	// untracked: the request is not its ticket's waiter, so it has nothing to record.
-	untracked delivery = iota
+	untracked handover = iota
 	// waiting: the request is the waiter, and its client has nothing yet.
 	waiting
 	// relayed: the client got the response of a call that this request sent, and the store has no record of that.
 	relayed
-	// delivered: the store has recorded that the client gets the outcome.
-	delivered
-	// streaming is delivered for a response of unknown length. Its client may leave once it has what it wants.
+	// handedOver: the store has recorded that the client gets the outcome.
+	handedOver
+	// streaming is handedOver for a response of unknown length. Its client may leave once it has what it wants.
 	streaming
 
 	// takenOver: a newer request is the waiter.
@@ -73,8 +74,8 @@ type (
 	}
 	// replaced: the store names a newer request as the waiter.
 	replaced struct{}
-	// deliveryRecorded: the store has recorded the delivery.
-	deliveryRecorded struct{ stream bool }
+	// handoverRecorded: the store has recorded the handover.
+	handoverRecorded struct{ stream bool }
 	// responseRelayed: the client got the response of a call that this request sent.
 	responseRelayed struct{}
 	// holdExpired: the client is about to be told that the call is still waiting.
@@ -84,7 +85,7 @@ type (
 		broken     bool // the client did not get the whole response
 		clientLeft bool
 		delayed    bool // a repeat can join the ticket although its call has a response
-		heldBack   bool // a halt or a limit has delayed the call
+		postponed  bool // a halt or a limit has delayed the call
 		settled    bool // the ticket has ended with a known outcome
 	}
 )
@@ -92,14 +93,14 @@ type (
 func (submitted) event()        {}
 func (ticketRead) event()       {}
 func (replaced) event()         {}
-func (deliveryRecorded) event() {}
+func (handoverRecorded) event() {}
 func (responseRelayed) event()  {}
 func (holdExpired) event()      {}
 func (closed) event()           {}
 
 // firstState returns the state of a request before it is submitted. canStream is false in a process without workers.
 // joinable means that the store will track the request, which is how a job learns that it waits.
-func firstState(r Request, canStream, joinable bool) state {
+func firstState(r SubmitParams, canStream, joinable bool) state {
 	plan := r.Submit.Plan
 	// Budgets decide in the store whether they cover the call. A held request sends it in either case, as byWaiter.
 	budgeted := len(r.Submit.Candidates) > 0 && !r.Held
@@ -117,7 +118,7 @@ func firstState(r Request, canStream, joinable bool) state {
 
 // next is the transition table.
 func (s state) next(e event) state {
-	return state{sender: s.sender.next(e), delivery: s.delivery.next(e)}
+	return state{sender: s.sender.next(e), handover: s.handover.next(e)}
 }
 
 func (s sender) next(e event) sender {
@@ -139,7 +140,7 @@ func (s sender) next(e event) sender {
 	return s
 }
 
-func (d delivery) next(e event) delivery {
+func (d handover) next(e event) handover {
 	if e, ok := e.(submitted); ok && e.isWaiter {
 		return waiting
 	}
@@ -149,11 +150,11 @@ func (d delivery) next(e event) delivery {
 	switch e := e.(type) {
 	case replaced:
 		return takenOver
-	case deliveryRecorded:
+	case handoverRecorded:
 		if e.stream {
 			return streaming
 		}
-		return delivered
+		return handedOver
 	case responseRelayed:
 		if d == waiting {
 			return relayed
@@ -166,15 +167,15 @@ func (d delivery) next(e event) delivery {
 	return d
 }
 
-// afterClose decides whether the outcome counts as delivered, and so whether a repeat is sent again.
-func (d delivery) afterClose(e closed) delivery {
+// afterClose decides whether the outcome counts as handed over, and so whether a repeat is sent again.
+func (d handover) afterClose(e closed) handover {
 	switch d {
 	case streaming:
 		// A client that leaves a stream has read what it wanted. Only a stream that breaks off by itself is taken back.
 		if e.broken && !e.clientLeft {
 			return e.unserved()
 		}
-	case delivered:
+	case handedOver:
 		if e.broken {
 			return e.unserved()
 		}
@@ -190,8 +191,8 @@ func (d delivery) afterClose(e closed) delivery {
 }
 
 // unserved is the state of a request whose client did not get the whole outcome.
-func (e closed) unserved() delivery {
-	if e.heldBack {
+func (e closed) unserved() handover {
+	if e.postponed {
 		return abandoned
 	}
 	return left

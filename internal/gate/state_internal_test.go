@@ -12,13 +12,13 @@ import (
 
 func TestWhoSends(t *testing.T) {
 	t.Parallel()
-	request := func(plan approvals.Plan, held bool, streamsAfter time.Duration, budgets ...approvals.Plan) Request {
-		return Request{Submit: db.SubmitRequest{Plan: plan, Candidates: budgets}, Held: held, StreamsAfter: streamsAfter}
+	request := func(plan approvals.Plan, held bool, streamsAfter time.Duration, budgets ...approvals.Plan) SubmitParams {
+		return SubmitParams{Submit: db.SubmitRequest{Plan: plan, Candidates: budgets}, Held: held, StreamsAfter: streamsAfter}
 	}
 	allow, approve := approvals.Plan{Action: approvals.ActionAllow}, approvals.Plan{Action: approvals.ActionApprove}
 	secret := approvals.Plan{Action: approvals.ActionAllow, Sensitive: true}
 	for name, c := range map[string]struct {
-		request Request
+		request SubmitParams
 		events  []event
 		want    sender
 	}{
@@ -47,23 +47,23 @@ func TestWhoSends(t *testing.T) {
 	}
 }
 
-func TestWhenAnOutcomeIsDelivered(t *testing.T) {
+func TestWhenAnOutcomeIsHandedOver(t *testing.T) {
 	t.Parallel()
-	stream := deliveryRecorded{stream: true}
+	stream := handoverRecorded{stream: true}
 	for name, c := range map[string]struct {
 		events []event
-		want   delivery
+		want   handover
 	}{
 		"ClientLeftWhileWaiting": {[]event{closed{clientLeft: true}}, left},
-		"ClientLeftDuringAHalt":  {[]event{closed{clientLeft: true, delayed: true, heldBack: true}}, abandoned},
+		"ClientLeftDuringAHalt":  {[]event{closed{clientLeft: true, delayed: true, postponed: true}}, abandoned},
 		"HoldExpired":            {[]event{holdExpired{}, closed{}}, toldToRepeat},
 		"TakenOver":              {[]event{replaced{}, closed{broken: true}}, takenOver},
 		"Allowed/Relayed":        {[]event{responseRelayed{}, closed{}}, served},
 		"Allowed/Stored":         {[]event{closed{settled: true}}, served},
 		"Allowed/BrokeOff":       {[]event{responseRelayed{}, closed{broken: true}}, left},
 		"Delayed/NotRecorded":    {[]event{closed{delayed: true, settled: true}}, left},
-		"Delayed/Whole":          {[]event{deliveryRecorded{}, responseRelayed{}, closed{delayed: true}}, delivered},
-		"Delayed/ClientLeft":     {[]event{deliveryRecorded{}, closed{delayed: true, broken: true, clientLeft: true}}, left},
+		"Delayed/Whole":          {[]event{handoverRecorded{}, responseRelayed{}, closed{delayed: true}}, handedOver},
+		"Delayed/ClientLeft":     {[]event{handoverRecorded{}, closed{delayed: true, broken: true, clientLeft: true}}, left},
 		"Stream/ClientLeft":      {[]event{stream, closed{delayed: true, broken: true, clientLeft: true}}, streaming},
 		"Stream/BrokeOff":        {[]event{stream, closed{delayed: true, broken: true}}, left},
 	} {
@@ -73,8 +73,8 @@ func TestWhenAnOutcomeIsDelivered(t *testing.T) {
 			for _, e := range c.events {
 				waiter, other = waiter.next(e), other.next(e)
 			}
-			require.Equal(t, c.want, waiter.delivery)
-			require.Equal(t, untracked, other.delivery)
+			require.Equal(t, c.want, waiter.handover)
+			require.Equal(t, untracked, other.handover)
 		})
 	}
 }

@@ -129,8 +129,8 @@ func NeedsKey(c *Client, r db.SubmitRequest) bool {
 	})
 }
 
-// Request is a call whose client wants the upstream's response in return: a request to the proxy, or a tool call.
-type Request struct {
+// SubmitParams describe a request whose client wants the upstream's response in return: one to the proxy, or a tool call.
+type SubmitParams struct {
 	Submit   db.SubmitRequest
 	Upstream policy.Upstream
 	// Held means that the request waits for the approval, and that its repeats join its ticket. The client of any other
@@ -153,27 +153,27 @@ type Request struct {
 
 // Submit opens a ticket for a request, or joins the caller's earlier ticket for the same request. It frees the
 // request's concurrency slots.
-func (g *Gate) Submit(ctx context.Context, c *Client, r Request) (*Call, error) {
+func (g *Gate) Submit(ctx context.Context, c *Client, r SubmitParams) (*Request, error) {
 	for {
-		call, err := g.submit(ctx, c, r)
+		h, err := g.submit(ctx, c, r)
 		if err != nil {
 			return nil, err
 		}
-		if call.runWouldReplace() && call.Ticket.MayHaveBeenMade(g.Store.SetBack()) {
-			call.endHold(ctx)
-			call.Close(ctx, true)
-			return nil, call.Ticket.NotReplaceable()
+		if h.runWouldReplace() && h.Ticket.MayHaveBeenMade(g.Store.SetBack()) {
+			h.endHold(ctx)
+			h.Close(ctx, true)
+			return nil, h.Ticket.NotReplaceable()
 		}
-		if !call.closeForRun(ctx) {
+		if !h.closeForRun(ctx) {
 			c.Release()
-			return call, nil
+			return h, nil
 		}
 	}
 }
 
 // whyRunReplaces says why a request with a run's key cannot stay with the ticket that it has joined, or returns "".
-func (h *Call) whyRunReplaces(t approvals.Ticket) string {
-	run, r := h.client.Run, h.request
+func (h *Request) whyRunReplaces(t approvals.Ticket) string {
+	run, r := h.client.Run, h.submit
 	if person := run.OnBehalfOf; person != "" && !slices.Contains(t.Plan.Excluded, person) {
 		mayDecide := t.State.Open() && t.Directory(r.Directory).Members(t.Plan.Asks())[person]
 		approved := t.State == approvals.Approved && t.DecidedBy(person, r.Directory)
@@ -195,14 +195,14 @@ func (h *Call) whyRunReplaces(t approvals.Ticket) string {
 }
 
 // runWouldReplace reports whether a request with a run's key has joined a ticket that it cannot stay with.
-func (h *Call) runWouldReplace() bool {
+func (h *Request) runWouldReplace() bool {
 	return h.held && h.Joined && h.client.Run != nil && h.whyRunReplaces(h.Ticket) != ""
 }
 
 // closeForRun cancels a joined ticket that is not sent yet, if the client's run covers the call or the run's person is
 // an approver of the ticket. The request must then be submitted again. The ticket ends before the run's call is opened,
 // so the two are never both sent.
-func (h *Call) closeForRun(ctx context.Context) (closed bool) {
+func (h *Request) closeForRun(ctx context.Context) (closed bool) {
 	c := h.client
 	if !h.runWouldReplace() {
 		return false
@@ -229,39 +229,39 @@ func (h *Call) closeForRun(ctx context.Context) (closed bool) {
 	return true
 }
 
-func (g *Gate) submit(ctx context.Context, c *Client, r Request) (*Call, error) {
-	call := &Call{Upstream: r.Upstream, gate: g, client: c, request: withLateApproval(c, r), held: r.Held, canStream: r.Streams && g.HasWorkers}
+func (g *Gate) submit(ctx context.Context, c *Client, r SubmitParams) (*Request, error) {
+	h := &Request{Upstream: r.Upstream, gate: g, client: c, submit: withLateApproval(c, r), held: r.Held, canStream: r.Streams && g.HasWorkers}
 	if r.Held {
-		call.request.Join = joinOf(c, r)
+		h.submit.Join = joinOf(c, r)
 	}
-	call.state = firstState(r, call.canStream, r.Held && call.request.Join != nil)
-	call.request.Direct = call.state.sender == byOpener
-	if call.state.sender == byWaiter {
-		call.request.Join.Hold = r.StreamsAfter
+	h.state = firstState(r, h.canStream, r.Held && h.submit.Join != nil)
+	h.submit.Direct = h.state.sender == byOpener
+	if h.state.sender == byWaiter {
+		h.submit.Join.Hold = r.StreamsAfter
 	}
-	result, err := g.submitOrFind(ctx, c, call.request)
+	result, err := g.submitOrFind(ctx, c, h.submit)
 	switch {
 	case errors.Is(err, repeat.ErrMayNotJoin):
 		return nil, problem.New(problem.ScopeMissing, "this request repeats an earlier one, and joining its ticket needs the scope %q, "+
 			"which this key lacks; nothing was sent for this request. To make a second call, send an Idempotency-Key of your own", policy.ScopeRead)
-	case retryIsNewWrite(call.request) && mayLeaveCall(call.request, err):
-		return nil, g.unconfirmedError(call.request.Submission.ID, err)
+	case retryIsNewWrite(h.submit) && mayLeaveCall(h.submit, err):
+		return nil, g.unconfirmedError(h.submit.Submission.ID, err)
 	case err != nil:
 		return nil, fmt.Errorf("submit a ticket: %w", RefusedSubmit(err, false))
 	}
 	t := result.Ticket
-	call.Ticket, call.Joined, call.arrivedLate = t, result.Replayed, result.Replayed && t.Done()
+	h.Ticket, h.Joined, h.arrivedLate = t, result.Replayed, result.Replayed && t.Done()
 	if result.Waiter != nil {
-		call.waiter = *result.Waiter
+		h.waiter = *result.Waiter
 	}
-	call.observe(submitted{joined: result.Replayed, isWaiter: call.waiter.Waits()})
+	h.observe(submitted{joined: result.Replayed, isWaiter: h.waiter.Waits()})
 	if result.Replayed && t.ShreddedAt.IsZero() && !sameSelectors(t.Call, r.Submit.Submission.Call) {
-		call.endHold(ctx)
-		call.Close(ctx, true)
+		h.endHold(ctx)
+		h.Close(ctx, true)
 		return nil, &db.KeyReusedError{Ticket: t.ID} // the key's fingerprint does not cover headers
 	}
 	c.Ticket, c.Replayed = t.ID, result.Replayed
-	return call, nil
+	return h, nil
 }
 
 // submitOrFind opens a ticket. If that fails, it looks for a ticket under the same key, with a timeout of its own: the
@@ -288,11 +288,11 @@ func (g *Gate) submitOrFind(ctx context.Context, c *Client, request db.SubmitReq
 	if missing != nil || (before.ID != request.Submission.ID && mayNotJoin) {
 		return db.SubmitResult{}, err
 	}
-	return db.SubmitResult{Ticket: before, Replayed: true}, nil
+	return db.SubmitResult{Ticket: before, Replayed: true}, nil // also for the request's own ticket, whose call it no longer sends
 }
 
-// Resume returns the call of one of the caller's tickets, in order to wait for it or to collect its outcome.
-func (g *Gate) Resume(ctx context.Context, c *Client, id string) (*Call, error) {
+// Resume returns a request for one of the caller's tickets, in order to wait for it or to collect its outcome.
+func (g *Gate) Resume(ctx context.Context, c *Client, id string) (*Request, error) {
 	ctx, cancel := context.WithTimeout(ctx, g.Timeout)
 	defer cancel()
 	ref, err := g.FindTicket(ctx, c, id)
@@ -304,5 +304,5 @@ func (g *Gate) Resume(ctx context.Context, c *Client, id string) (*Call, error) 
 		return nil, fmt.Errorf("read ticket %s: %w", id, err)
 	}
 	upstream, _ := c.Config.Upstream(t.Call.Upstream) // a ticket outlives its upstream
-	return &Call{Ticket: t, Upstream: upstream, Joined: true, gate: g, client: c, held: true, resumed: true, arrivedLate: t.Done()}, nil
+	return &Request{Ticket: t, Upstream: upstream, Joined: true, gate: g, client: c, held: true, resumed: true, arrivedLate: t.Done()}, nil
 }

@@ -36,8 +36,8 @@ func (g *Gate) unconfirmedError(id string, cause error) error {
 }
 
 // Failure returns what the client gets for an error that came after its ticket was opened. It may be nil.
-func (h *Call) Failure(err error) error {
-	if err == nil || !retryIsNewWrite(h.request) {
+func (h *Request) Failure(err error) error {
+	if err == nil || !retryIsNewWrite(h.submit) {
 		return err
 	}
 	if f := problem.Of(err); f.State != "" || f.Status() < http.StatusInternalServerError {

@@ -105,12 +105,12 @@ func (s *Sender) Admit(ctx context.Context, config *policy.Config, upstream, cal
 	}
 }
 
-// Release frees a slot and records the verdict. It retries until ctx ends, because a slot of a live worker never
+// Release frees a slot and records the health. It retries until ctx ends, because a slot of a live worker never
 // expires. It reports whether a slot became free.
-func (s *Sender) Release(ctx context.Context, slot db.AccessSlot, verdict db.Verdict) bool {
+func (s *Sender) Release(ctx context.Context, slot db.AccessSlot, health db.CallHealth) bool {
 	for len(slot.Lanes) > 0 && ctx.Err() == nil {
 		bounded, cancel := context.WithTimeout(ctx, releaseTimeout)
-		err := s.cfg.Store.ReleaseAccess(bounded, slot, verdict)
+		err := s.cfg.Store.ReleaseAccess(bounded, slot, health)
 		if cancel(); err == nil {
 			return true
 		}
@@ -120,9 +120,9 @@ func (s *Sender) Release(ctx context.Context, slot db.AccessSlot, verdict db.Ver
 	return false
 }
 
-// verdictOf classifies a call for the upstream's circuit breaker. Any response is healthy, except the gateway errors
+// healthOf classifies a call for the upstream's circuit breaker. Any response is healthy, except the gateway errors
 // 502, 503 and 504.
-func verdictOf(got egress.Outcome) db.Verdict {
+func healthOf(got egress.Outcome) db.CallHealth {
 	if got.Kind == egress.Answered {
 		switch got.Status {
 		case http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:

@@ -1,7 +1,7 @@
 // Package upstream sends calls to the APIs behind the gate. Tickets, tool calls, tool listings, access records and
 // previews all go through [Sender.Send].
 //
-// The package owns the credentials, the retries, the limits and the circuit breaker's verdict. Package egress below it
+// The package owns the credentials, the retries, the limits and the circuit breaker's health. Package egress below it
 // makes one guarded HTTP exchange. Package execute above it decides whether a call may be sent, and records the outcome.
 package upstream
 
@@ -95,8 +95,8 @@ type Call struct {
 // Result is how a call ended.
 type Result struct {
 	egress.Outcome
-	// Verdict is what the call says about the upstream's health, for its circuit breaker.
-	Verdict db.Verdict
+	// Health is what the call says about the upstream's health, for its circuit breaker.
+	Health db.CallHealth
 	// ToolFailure says why a tool's response with a 2xx status is not a success.
 	ToolFailure string
 
@@ -129,7 +129,7 @@ func (s *Sender) attempt(ctx context.Context, c *Call) Result {
 	request := c.request()
 	request.Sized = c.Sized // not for a tool, whose call may take several exchanges
 	got := s.cfg.Executor.Do(ctx, up, request, c.beforeSend)
-	return Result{Outcome: got, Verdict: verdictOf(got)}
+	return Result{Outcome: got, Health: healthOf(got)}
 }
 
 // mayRetry reports whether nothing was sent and another attempt may help. A connection that fails before BeforeSend is
@@ -224,5 +224,5 @@ func Headers(kept []egress.Header) (out []approvals.Header) {
 }
 
 func unsent(class string, err error) Result {
-	return Result{Outcome: egress.Outcome{Kind: egress.NotSent, ErrorClass: class, Err: err}, Verdict: db.Nothing}
+	return Result{Outcome: egress.Outcome{Kind: egress.NotSent, ErrorClass: class, Err: err}, Health: db.Nothing}
 }

@@ -105,7 +105,7 @@ func (s *Sender) attemptTool(ctx context.Context, c *Call, up egress.Upstream) R
 		return unsent(ToolChanged, err)
 	}
 	got := c.catalog.Call(ctx, up, tool, c.request(), c.beforeSend)
-	return Result{Outcome: got.Outcome, Verdict: verdictOf(got.Outcome), ToolFailure: got.Failure, toolSink: c.Sink}
+	return Result{Outcome: got.Outcome, Health: healthOf(got.Outcome), ToolFailure: got.Failure, toolSink: c.Sink}
 }
 
 // listTools does the handshake if it is needed, and sets c.catalog. The Status of a failure is that of the listing.
@@ -124,7 +124,7 @@ func (s *Sender) listTools(ctx context.Context, c *Call, up egress.Upstream) Res
 	if failed, ok := errors.AsType[*mcpclient.Error](err); ok {
 		s.cfg.Logger.WarnContext(ctx, "cannot list the tools of an MCP server; check its base_url and credentials",
 			slog.String("upstream", up.Name), slog.Any("error", errors.Join(err, failed.Outcome.Err)))
-		got.Status, got.Verdict = failed.Outcome.Status, verdictOf(failed.Outcome)
+		got.Status, got.Health = failed.Outcome.Status, healthOf(failed.Outcome)
 	}
 	return got
 }

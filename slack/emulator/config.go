@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"countersign/internal/deadline"
 	"countersign/internal/outbound/dial"
 )
 
@@ -114,7 +115,7 @@ func (c Config) withDefaults() Config {
 	c.ClientID = cmp.Or(c.ClientID, "emulator-client")
 	c.ClientSecret = cmp.Or(c.ClientSecret, "emulator-client-secret")
 	c.SigningSecret = cmp.Or(c.SigningSecret, "emulator-signing-secret")
-	c.AckTimeout = cmp.Or(c.AckTimeout, ackTimeout)
+	c.AckTimeout = cmp.Or(c.AckTimeout, deadline.Of(ackTimeout))
 	c = c.withNames()
 	c.Scopes = ownCopy(c.Scopes, DefaultScopes)
 	c.AppScopes = ownCopy(c.AppScopes, func() []string { return []string{"connections:write"} })

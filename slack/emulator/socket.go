@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/gorilla/websocket"
+
+	"countersign/internal/deadline"
 )
 
 const (
@@ -145,15 +147,15 @@ func (s *Server) goodbye(reason string) object {
 func (k *socket) speak(frame object) error {
 	k.writing.Lock()
 	defer k.writing.Unlock()
-	_ = k.conn.SetWriteDeadline(wallClock().Add(pingEvery)) // it never fails
+	_ = k.conn.SetWriteDeadline(wallClock().Add(deadline.Of(pingEvery))) // it never fails
 	return k.conn.WriteMessage(websocket.TextMessage, []byte(encode(frame)))
 }
 
 // hangUp starts the closing handshake. The connection ends with the app's reply, or when that is overdue.
 func (k *socket) hangUp() {
-	deadline := wallClock().Add(pingEvery)
-	_ = k.conn.WriteControl(websocket.CloseMessage, websocket.FormatCloseMessage(websocket.CloseNormalClosure, ""), deadline)
-	_ = k.conn.NetConn().SetReadDeadline(deadline)
+	until := wallClock().Add(deadline.Of(pingEvery))
+	_ = k.conn.WriteControl(websocket.CloseMessage, websocket.FormatCloseMessage(websocket.CloseNormalClosure, ""), until)
+	_ = k.conn.NetConn().SetReadDeadline(until)
 }
 
 // ping sends pings, because apps close a silent connection. It closes the connection when the server stops.
@@ -169,7 +171,7 @@ func (k *socket) ping(stopped <-chan struct{}) {
 		case <-stopped:
 			return
 		}
-		if k.conn.WriteControl(websocket.PingMessage, nil, wallClock().Add(pingEvery)) != nil {
+		if k.conn.WriteControl(websocket.PingMessage, nil, wallClock().Add(deadline.Of(pingEvery))) != nil {
 			return
 		}
 	}

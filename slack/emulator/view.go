@@ -3,6 +3,8 @@ package emulator
 import (
 	"fmt"
 	"time"
+
+	"countersign/internal/deadline"
 )
 
 const (
@@ -41,7 +43,7 @@ func (s *Server) newTrigger(user, viewID string) string {
 		}
 	}
 	id := s.nextTrigger()
-	s.triggers[id] = &trigger{user: user, view: viewID, expires: now.Add(triggerLife)}
+	s.triggers[id] = &trigger{user: user, view: viewID, expires: now.Add(deadline.Of(triggerLife))}
 	return id
 }
 

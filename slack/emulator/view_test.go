@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"countersign/internal/deadline"
 	"countersign/slack/emulator"
 )
 
@@ -90,10 +91,10 @@ func TestTriggersAreGoodOnceForThreeSeconds(t *testing.T) {
 	b.ok("views.open", "trigger_id", used, "view", modal)
 	b.refused("exchanged_trigger_id", "views.open", "trigger_id", used, "view", modal)
 	late := b.trigger()
-	b.clock.Advance(3*time.Second + time.Millisecond)
+	b.clock.Advance(deadline.Of(3*time.Second) + time.Millisecond)
 	b.refused("expired_trigger_id", "views.open", "trigger_id", late, "view", modal)
 	intime := b.trigger()
-	b.clock.Advance(3 * time.Second)
+	b.clock.Advance(deadline.Of(3 * time.Second))
 	b.refused("invalid_arguments", "views.open", "trigger_id", intime, "view", `{"type":"modal"}`)
 	b.ok("views.open", "trigger_id", intime, "view", modal)
 }

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"countersign/internal/deadline"
 )
 
 const (
@@ -52,7 +54,7 @@ func (l *Limiter) Acquire(ctx context.Context, caller string, limit int) bool {
 		return true
 	default:
 	}
-	ctx, cancel := context.WithTimeout(ctx, MaxWait)
+	ctx, cancel := context.WithTimeout(ctx, deadline.Of(MaxWait))
 	defer cancel()
 	select {
 	case <-granted:

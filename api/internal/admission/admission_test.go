@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/api/internal/admission"
+	"countersign/internal/deadline"
 )
 
 // enqueue starts n requests and returns once they all wait or have returned.
@@ -95,7 +96,7 @@ func TestFloodingCallerGetsFewerSlotsOnlyBesideAnother(t *testing.T) {
 				synctest.Wait()
 				require.Len(t, results, refused+c.slots)
 
-				time.Sleep(admission.MaxWait) //nolint:forbidigo // the bubble's clock
+				time.Sleep(deadline.Of(admission.MaxWait)) //nolint:forbidigo // the bubble's clock
 				synctest.Wait()
 				require.Len(t, enqueue(t.Context(), &l, limit-c.slots, limit), limit-c.slots, "an empty queue ends the flood")
 			})

@@ -53,7 +53,7 @@ func (m *Server) callTool(ctx context.Context, r *post, request *mcp.CallToolReq
 	case h.TakenOver():
 		return takenOverResult(h.Ticket), nil
 	case asTask && direct == nil && !h.Ticket.Done():
-		h.AwaitRepeat(ctx)
+		h.TellToRepeat(ctx)
 		return &taskResult{ResultType: "task", taskFields: workingTask(h.Ticket, uncollectedText(ctx, h)+m.statusText(ctx, r.x, h.Ticket)+joinedText(h))}, nil
 	}
 	return m.outcome(ctx, r.x, h, direct, 0), nil
@@ -67,7 +67,7 @@ func (m *Server) refusal(ctx context.Context, x *exchange.Exchange, err error, t
 }
 
 // submitTool opens the ticket of a tool call, or joins the ticket of the same call.
-func (m *Server) submitTool(ctx context.Context, r *post, params *mcp.CallToolParamsRaw, arguments []byte) (*gate.Call, error) {
+func (m *Server) submitTool(ctx context.Context, r *post, params *mcp.CallToolParamsRaw, arguments []byte) (*gate.Request, error) {
 	x := r.x
 	if err := x.NeedScope(policy.ScopeSubmit); err != nil {
 		return nil, err
@@ -109,14 +109,14 @@ func (m *Server) submitTool(ctx context.Context, r *post, params *mcp.CallToolPa
 			return nil, problem.New(problem.InvalidBody, "the arguments do not fit the tool's schema: %s", shorten.Bytes(err.Error(), 4*problem.MaxEcho))
 		}
 	}
-	return m.Gate.Submit(ctx, x.Client, gate.Request{
+	return m.Gate.Submit(ctx, x.Client, gate.SubmitParams{
 		Submit: request, Upstream: c.upstream, Held: true, Streams: true, Effect: c.effect, ToolReads: c.toolReads, FormerHeaders: c.formerHeaders,
 	})
 }
 
 // holdTool waits up to hold for a decision or a question, and then for an approved call to end. It returns the
 // upstream's response if this process sent the call and has all of it.
-func (m *Server) holdTool(ctx context.Context, x *exchange.Exchange, h *gate.Call, hold time.Duration, request *mcp.CallToolRequest) (direct *approvals.Result) {
+func (m *Server) holdTool(ctx context.Context, x *exchange.Exchange, h *gate.Request, hold time.Duration, request *mcp.CallToolRequest) (direct *approvals.Result) {
 	if h.Ticket.Done() {
 		return nil
 	}
@@ -192,7 +192,7 @@ func (m *Server) reportProgress(ctx context.Context, x *exchange.Exchange, t app
 }
 
 // outcome returns the tool result for a ticket in any state. direct is the response if this process has it already.
-func (m *Server) outcome(ctx context.Context, x *exchange.Exchange, h *gate.Call, direct *approvals.Result, offset int) *mcp.CallToolResult {
+func (m *Server) outcome(ctx context.Context, x *exchange.Exchange, h *gate.Request, direct *approvals.Result, offset int) *mcp.CallToolResult {
 	if direct == nil && !h.Ticket.Done() {
 		return withTicket(textResult(m.unfinishedText(ctx, x, h), true), h.Ticket)
 	}
@@ -209,7 +209,7 @@ func (m *Server) outcome(ctx context.Context, x *exchange.Exchange, h *gate.Call
 
 // collectOutcome returns the tool result of a finished call, and records that the client has it. withAge adds the
 // age of the upstream's response.
-func (m *Server) collectOutcome(ctx context.Context, h *gate.Call, response *approvals.Result, offset int, withAge bool) (*mcp.CallToolResult, error) {
+func (m *Server) collectOutcome(ctx context.Context, h *gate.Request, response *approvals.Result, offset int, withAge bool) (*mcp.CallToolResult, error) {
 	t := h.Ticket
 	if response == nil {
 		var err error
@@ -223,7 +223,7 @@ func (m *Server) collectOutcome(ctx context.Context, h *gate.Call, response *app
 		if notice := h.DenialNotice(); notice != "" {
 			result.Content = append(result.Content, &mcp.TextContent{Text: notice + "."})
 		}
-		return withTicket(result, t), h.Deliver(ctx, how)
+		return withTicket(result, t), h.HandOver(ctx, how)
 	}
 	if !t.Done() { // it was read before the direct send, and the response alone does not say how it ended
 		bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), m.Gate.Timeout) // a client may have half-closed
@@ -237,5 +237,5 @@ func (m *Server) collectOutcome(ctx context.Context, h *gate.Call, response *app
 	fitResult(result, postOf(ctx).revision)
 	how.Incomplete = response.Truncated && result.IsError
 	addNotice(withTicket(result, t), h, how, withAge)
-	return result, h.Deliver(ctx, how)
+	return result, h.HandOver(ctx, how)
 }

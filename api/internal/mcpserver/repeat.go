@@ -69,7 +69,7 @@ func takenOverResult(t approvals.Ticket) *mcp.CallToolResult {
 }
 
 // joinedText tells an agent that its call shares a ticket. Both calls can read that ticket's outcome.
-func joinedText(h *gate.Call) string {
+func joinedText(h *gate.Request) string {
 	if !h.Repeats() {
 		return ""
 	}
@@ -78,7 +78,7 @@ func joinedText(h *gate.Call) string {
 
 // addNotice says in the first text of a result that the call was made for an earlier request. With a caveat, the result
 // is an error, because one call must not be two successes.
-func addNotice(result *mcp.CallToolResult, h *gate.Call, how gate.Handover, withAge bool) {
+func addNotice(result *mcp.CallToolResult, h *gate.Request, how gate.Handover, withAge bool) {
 	var notice string
 	switch caveat := h.Caveat(how); {
 	case caveat != "":

@@ -38,7 +38,7 @@ type toolCall struct {
 	toolReads func(path string) bool
 	// definition is that of an MCP server's tool, or nil.
 	definition json.RawMessage
-	// formerHeaders is as in [gate.Request].
+	// formerHeaders is as in [gate.SubmitParams].
 	formerHeaders []approvals.Header
 }
 

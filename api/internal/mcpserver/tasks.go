@@ -136,7 +136,7 @@ func (m *Server) getTask(ctx context.Context, x *exchange.Exchange, p *taskParam
 }
 
 // finishedTask describes a ticket that has ended. A denial is "completed" with isError; "failed" is only for JSON-RPC errors.
-func (m *Server) finishedTask(ctx context.Context, h *gate.Call) (*taskFields, error) {
+func (m *Server) finishedTask(ctx context.Context, h *gate.Request) (*taskFields, error) {
 	t := h.Ticket
 	if t.State == approvals.Cancelled {
 		task := workingTask(t, noResponseText(t, h.Directory()))

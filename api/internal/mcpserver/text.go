@@ -145,9 +145,9 @@ func neededText(t approvals.Ticket, a account.Account) string {
 }
 
 // unfinishedText is the result of a call whose hold has ended.
-func (m *Server) unfinishedText(ctx context.Context, x *exchange.Exchange, h *gate.Call) string {
+func (m *Server) unfinishedText(ctx context.Context, x *exchange.Exchange, h *gate.Request) string {
 	t := h.Ticket
-	joins := h.AwaitRepeat(ctx) && x.APIKey.May(policy.ScopeRead)
+	joins := h.TellToRepeat(ctx) && x.APIKey.May(policy.ScopeRead)
 	text := uncollectedText(ctx, h) + m.statusText(ctx, x, t) + joinedText(h) + "\nDo not report it as done. "
 	if t.State == approvals.NeedsInfo {
 		text += fmt.Sprintf(`Call answer_question with {"ticket": %q, "question": %d, "answer": "..."} first. `, t.ID, t.Questions)
@@ -165,7 +165,7 @@ func (m *Server) unfinishedText(ctx context.Context, x *exchange.Exchange, h *ga
 }
 
 // uncollectedText names an earlier identical call that was sent, and whose outcome the caller has not got.
-func uncollectedText(ctx context.Context, h *gate.Call) string {
+func uncollectedText(ctx context.Context, h *gate.Request) string {
 	past, found := h.Uncollected(ctx)
 	if !found {
 		return ""

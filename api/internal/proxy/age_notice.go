@@ -14,8 +14,8 @@ import (
 
 // withAgeNotice puts the age of a stored response where the upstream's usual client prints it. It returns the status and
 // the body to send, and leaves them as they are if it knows no such place.
-func withAgeNotice(call *gate.Call, h http.Header, status int, body []byte) (int, []byte) {
-	upstream, notice := call.Upstream, call.AgeNotice()
+func withAgeNotice(request *gate.Request, h http.Header, status int, body []byte) (int, []byte) {
+	upstream, notice := request.Upstream, request.AgeNotice()
 	switch {
 	case strings.HasPrefix(h.Get("Content-Type"), "application/x-git-"):
 		return status, withGitMessage(body, notice)
@@ -23,9 +23,9 @@ func withAgeNotice(call *gate.Call, h http.Header, status int, body []byte) (int
 		h.Add("Warning", "299 - "+strconv.Quote(notice))
 	case upstream.ErrorFormat == "vault" && status == http.StatusNoContent: // Vault does the same when it has a warning
 		h.Set("Content-Type", "application/json")
-		return http.StatusOK, withVaultWarning([]byte(`{"data":{}}`), notice, call.Ticket.Call.Method)
+		return http.StatusOK, withVaultWarning([]byte(`{"data":{}}`), notice, request.Ticket.Call.Method)
 	case upstream.ErrorFormat == "vault":
-		return status, withVaultWarning(body, notice, call.Ticket.Call.Method)
+		return status, withVaultWarning(body, notice, request.Ticket.Call.Method)
 	}
 	return status, body
 }

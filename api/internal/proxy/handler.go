@@ -63,7 +63,7 @@ func (p *Handler) Serve(c echo.Context) error {
 	if held && !f.wait.Preferred {
 		length = f.upstream.Hold
 	}
-	h, err := p.Gate.Submit(ctx, x.Client, gate.Request{
+	h, err := p.Gate.Submit(ctx, x.Client, gate.SubmitParams{
 		Submit: f.request, Upstream: f.upstream, Held: held, StreamsAfter: length, UserAgent: c.Request().UserAgent(),
 		Streams: c.Request().ProtoAtLeast(1, 1), // an HTTP/1.0 client cannot detect a stream that breaks off
 	})

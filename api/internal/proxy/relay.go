@@ -11,6 +11,7 @@ import (
 
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
+	"countersign/internal/deadline"
 	"countersign/internal/gate"
 	"countersign/policy"
 )
@@ -62,7 +63,7 @@ func (p *Handler) relay(c echo.Context, x *exchange.Exchange, t approvals.Ticket
 				return true
 			}
 		case <-arrived:
-			arrived, unrecorded = nil, time.After(recordWait) //nolint:forbidigo // connections use the real clock
+			arrived, unrecorded = nil, time.After(deadline.Of(recordWait)) //nolint:forbidigo // connections use the real clock
 		case <-unrecorded:
 			return finish(true)
 		case err := <-made:

@@ -21,24 +21,24 @@ const ageHeader = "Countersign-Result-Age"
 
 // respondStored responds with the stored response of a finished ticket, or the reason why there is none. It records
 // the delivery first.
-func (p *Handler) respondStored(c echo.Context, x *exchange.Exchange, call *gate.Call) error {
-	ctx, t := c.Request().Context(), call.Ticket
-	result, err := call.Result(ctx)
+func (p *Handler) respondStored(c echo.Context, x *exchange.Exchange, request *gate.Request) error {
+	ctx, t := c.Request().Context(), request.Ticket
+	result, err := request.Result(ctx)
 	how := gate.Handover{Incomplete: result != nil && result.Truncated}
 	if err == nil {
-		err = call.Deliver(ctx, how)
+		err = request.HandOver(ctx, how)
 	}
-	switch caveat := call.Caveat(how); {
+	switch caveat := request.Caveat(how); {
 	case err != nil:
 		return err
 	case result == nil:
-		return call.NoResponse()
-	case call.Misleading() != nil:
-		return call.Misleading()
+		return request.NoResponse()
+	case request.Misleading() != nil:
+		return request.Misleading()
 	case caveat != "":
-		return call.CaveatError(caveat)
+		return request.CaveatError(caveat)
 	case result.Truncated:
-		return call.Incomplete(result)
+		return request.Incomplete(result)
 	}
 	if err := p.guardRedirects(c, x, t, nil).check(result.Status, result.Headers); err != nil {
 		return err
@@ -47,15 +47,15 @@ func (p *Handler) respondStored(c echo.Context, x *exchange.Exchange, call *gate
 	if x.Replayed {
 		h.Set("Idempotent-Replayed", "true")
 	}
-	if call.ReplaysFailure() {
+	if request.ReplaysFailure() {
 		discourageRetry(h, result.Status)
 	}
 	status, body := result.Status, result.Body
-	if age, stored := call.Age(); stored {
+	if age, stored := request.Age(); stored {
 		seconds := strconv.Itoa(int(age.Seconds()))
 		h.Set("Age", seconds)
 		h.Set(ageHeader, seconds)
-		status, body = withAgeNotice(call, h, status, body)
+		status, body = withAgeNotice(request, h, status, body)
 	}
 	if Bodiless(c.Request().Method, status) {
 		body = nil

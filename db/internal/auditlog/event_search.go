@@ -14,6 +14,7 @@ import (
 	"countersign/approvals"
 	"countersign/db/internal/pg"
 	"countersign/internal/call/display"
+	"countersign/internal/deadline"
 	"countersign/internal/text/fold"
 )
 
@@ -86,7 +87,7 @@ func (s *Store) AuditEvents(ctx context.Context, f AuditFilter) (out []AuditEven
 }
 
 func auditEvents(ctx context.Context, pool *pgxpool.Pool, f AuditFilter) (out []AuditEvent, next *AuditPlace, err error) {
-	deadline, cancel := context.WithTimeout(ctx, searchTimeLimit)
+	deadline, cancel := context.WithTimeout(ctx, deadline.Of(searchTimeLimit))
 	defer cancel()
 	for size := max(minScan, f.Limit+1); ; size = min(2*size, maxScan) {
 		found, last, more, err := scanEvents(ctx, pool, f, f.Limit-len(out), size, nil, nil)

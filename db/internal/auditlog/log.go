@@ -59,22 +59,22 @@ const compareGrace = `interval '15 seconds'`
 // Report records the status of a part of the log. An empty reason means healthy. A hold stays
 // whatever is reported later; a hold that is found again after another restore gets a new start
 // time. If a hold cannot be recorded, calls stay blocked until it is, or until the log is healthy.
-func (l *Log) Report(ctx context.Context, part Part, reason string, held bool) error {
+func (l *Log) Report(ctx context.Context, part Part, reason string, restoreStop bool) error {
 	var blockErr error
-	if held {
+	if restoreStop {
 		blockErr = l.block.acquire(ctx, l.pool)
 	}
-	if err := l.writeStatus(ctx, part, reason, held); err != nil {
+	if err := l.writeStatus(ctx, part, reason, restoreStop); err != nil {
 		return pg.Classify(errors.Join(fmt.Errorf("record the status of the audit log: %w", err), blockErr))
 	}
 	signerRecovered := part == Signer && reason == ""
-	if held || signerRecovered {
+	if restoreStop || signerRecovered {
 		l.block.release(ctx)
 	}
 	return nil
 }
 
-func (l *Log) writeStatus(ctx context.Context, part Part, reason string, held bool) error {
+func (l *Log) writeStatus(ctx context.Context, part Part, reason string, restoreStop bool) error {
 	reason = approvals.Mend(reason, 2000)
 	_, err := l.pool.Exec(ctx, `INSERT INTO audit_status AS s (part, red_since, reason, held, held_since, passed_at, timeline)
 		VALUES ($1, CASE WHEN $2 <> '' THEN clock_timestamp() END, $2, $3, CASE WHEN $3 THEN clock_timestamp() END, clock_timestamp(),
@@ -84,7 +84,7 @@ func (l *Log) writeStatus(ctx context.Context, part Part, reason string, held bo
 			passed_at = CASE WHEN $2 = '' THEN clock_timestamp() ELSE s.passed_at END,
 			timeline = CASE WHEN $2 = '' OR $3 THEN excluded.timeline ELSE s.timeline END
 		WHERE CASE WHEN s.held THEN $3 AND s.timeline <> excluded.timeline
-			ELSE s.reason <> $2 OR $3 OR $2 = '' AND s.timeline <> excluded.timeline OR s.passed_at < clock_timestamp() - interval '10 seconds' END`, part, reason, held)
+			ELSE s.reason <> $2 OR $3 OR $2 = '' AND s.timeline <> excluded.timeline OR s.passed_at < clock_timestamp() - interval '10 seconds' END`, part, reason, restoreStop)
 	return err
 }
 

@@ -11,6 +11,7 @@ import (
 	"countersign/db/internal/execution"
 	"countersign/db/internal/pg"
 	"countersign/health"
+	"countersign/internal/deadline"
 )
 
 // Admission says whether a delivery may be sent now, and if not, why.
@@ -108,7 +109,7 @@ func (s *Store) ClaimDelivery(ctx context.Context, w Wanted, worker string, term
 	if t, ok := s.tickets.CachedTicket(w.TicketID); ok && t.Version == w.Seq && t.Callback != nil {
 		r.endpointID = endpointOf(t.Caller, t.Callback.URL) // no attempt is known, so it is probably due
 	} else if w.EndpointID == "" { // find the endpoint, and skip its lock if the delivery is not due
-		found, err := s.deliveries.Get(ctx, w)
+		found, err := s.readDelivery(ctx, w)
 		switch {
 		case approvals.ErrorCode(err) == approvals.CodeNotFound:
 			return DeliveryClaim{Admission: NothingDue}, nil
@@ -124,22 +125,15 @@ func (s *Store) ClaimDelivery(ctx context.Context, w Wanted, worker string, term
 	return r.claim, nil
 }
 
-// readDeliveries reads deliveries without a lock or a payload, and checks whether each is due.
-func (s *Store) readDeliveries(ctx context.Context, wanted []Wanted) (map[Wanted]DeliveryClaim, error) {
-	var keys pg.Columns
-	for _, w := range wanted {
-		keys.Add(w.TicketID, w.Seq)
-	}
-	rows, err := s.shared.Query(ctx, byKeys(`SELECT `+deliveryColumns+`, clock_timestamp()`+fromDeliveries), keys.Args()...)
+// readDelivery reads a delivery without a lock or a payload, and checks whether it is due.
+func (s *Store) readDelivery(ctx context.Context, w Wanted) (DeliveryClaim, error) {
+	var now time.Time
+	row := s.shared.QueryRow(ctx, `SELECT `+deliveryColumns+`, clock_timestamp()`+fromDeliveries+`WHERE d.ticket_id = $1 AND d.seq = $2`, w.TicketID, w.Seq)
+	d, err := scanDeliveryAnd(row, &now)
 	if err != nil {
-		return nil, err
+		return DeliveryClaim{}, pg.Classify(err)
 	}
-	out := make(map[Wanted]DeliveryClaim, len(wanted))
-	return out, pg.EachRow(func(row pgx.CollectableRow) (DeliveryClaim, error) {
-		var now time.Time
-		d, err := scanDeliveryAnd(row, &now)
-		return DeliveryClaim{Delivery: d}.at(now), err
-	}, func(c DeliveryClaim) { out[Wanted{TicketID: c.TicketID, Seq: c.Seq}] = c })(rows)
+	return DeliveryClaim{Delivery: d}.at(now), nil
 }
 
 // byKeys restricts a query of deliveries d to the ticket ids $1 and sequence numbers $2. It forces
@@ -161,7 +155,7 @@ const claimCheckTimeout = 5 * time.Second
 // claimCommitted reports whether a claim was committed although its response was lost. Without this check
 // no worker could send the delivery until the lease ends.
 func (s *Store) claimCommitted(ctx context.Context, c DeliveryClaim) (committed bool) {
-	ctx, cancel := context.WithTimeout(ctx, claimCheckTimeout)
+	ctx, cancel := context.WithTimeout(ctx, deadline.Of(claimCheckTimeout))
 	defer cancel()
 	for ctx.Err() == nil {
 		b := &pgx.Batch{}

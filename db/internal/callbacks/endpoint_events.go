@@ -80,9 +80,9 @@ func (s *Store) disable(ctx context.Context, tx pgx.Tx, id string, by approvals.
 // EnableEndpoint resumes callbacks to an endpoint, within its limits. It resets the endpoint's health, makes all
 // pending deliveries due and enqueues jobs for the first of them. It returns the number of pending deliveries, or
 // CodeNotFound if there is no such endpoint.
-func (s *Store) EnableEndpoint(ctx context.Context, id string, by approvals.Actor) (held int, err error) {
+func (s *Store) EnableEndpoint(ctx context.Context, id string, by approvals.Actor) (waiting int, err error) {
 	err = s.changeEndpoint(ctx, id, func(tx pgx.Tx, e Endpoint) error {
-		if err := tx.QueryRow(ctx, `SELECT count(*) FROM deliveries WHERE endpoint_id = $1 AND state = 'pending'`, id).Scan(&held); err != nil {
+		if err := tx.QueryRow(ctx, `SELECT count(*) FROM deliveries WHERE endpoint_id = $1 AND state = 'pending'`, id).Scan(&waiting); err != nil {
 			return err
 		}
 		if !e.Disabled() {
@@ -97,12 +97,12 @@ func (s *Store) EnableEndpoint(ctx context.Context, id string, by approvals.Acto
 			WHERE endpoint_id = $1 AND state = 'pending' AND next_attempt_at > clock_timestamp()`, id); err != nil {
 			return err
 		}
-		if err := auditlog.AppendEvent(ctx, s.auditlog, tx, EndpointStream(id), EndpointEnabled, by, map[string]int{"held": held}); err != nil {
+		if err := auditlog.AppendEvent(ctx, s.auditlog, tx, EndpointStream(id), EndpointEnabled, by, map[string]int{"held": waiting}); err != nil {
 			return err
 		}
 		return s.resumeDeliveries(ctx, tx, id)
 	})
-	return held, err
+	return waiting, err
 }
 
 // maxResumeJobs is how many deliveries get a job when an endpoint is enabled. It covers the usual concurrency limits. A

@@ -8,7 +8,6 @@ import (
 	"countersign/approvals"
 	"countersign/db/internal/auditlog"
 	"countersign/db/internal/execution"
-	"countersign/db/internal/pg"
 	"countersign/db/internal/tickets"
 	"countersign/envelope"
 	"countersign/internal/concurrency/batch"
@@ -42,8 +41,7 @@ type Store struct {
 	log       *slog.Logger
 	successes successCounts
 
-	claims     *batch.Batcher[*claimRequest]
-	deliveries pg.Loader[Wanted, DeliveryClaim]
+	claims *batch.Batcher[*claimRequest]
 }
 
 // New returns a Store.
@@ -53,7 +51,6 @@ func New(c Config) *Store {
 		auditlog: c.AuditLog, publicURL: c.PublicURL, directory: c.Directory, log: c.Logger,
 	}
 	s.claims = s.newClaimBatcher()
-	s.deliveries = pg.NewLoader(pg.MaxReads, pg.BatchLog(s.log, "delivery reads"), s.readDeliveries)
 	return s
 }
 

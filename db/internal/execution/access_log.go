@@ -14,6 +14,7 @@ import (
 	"countersign/audit"
 	"countersign/db/internal/pg"
 	"countersign/internal/concurrency/batch"
+	"countersign/internal/deadline"
 )
 
 const (
@@ -26,8 +27,8 @@ const (
 
 // The errors in results that this package records itself.
 const (
-	errorHeld       = "held"
-	errorUnrecorded = "database"
+	errorRestoreStop = "held"
+	errorUnrecorded  = "database"
 )
 
 // accessLog writes access records. It runs one batch at a time, because each event is chained to the one before it.
@@ -69,7 +70,7 @@ func (a Access) Finish(result audit.AccessResult) {
 func newAccessLog(s *Store) *accessLog {
 	l := &accessLog{store: s}
 	l.batcher = batch.New(batch.Config[*accessItem]{
-		Run: l.writeCalls, MaxSize: accessBatchSize, MaxQueued: accessQueueSize, MaxWait: 2 * time.Second, Timeout: accessTimeout,
+		Run: l.writeCalls, MaxSize: accessBatchSize, MaxQueued: accessQueueSize, MaxWait: deadline.Of(2 * time.Second), Timeout: deadline.Of(accessTimeout),
 		Fatal: func(error) bool { return true }, // the calls share one row
 	})
 	return l
@@ -135,7 +136,7 @@ func (l *accessLog) appendCalls(ctx context.Context, items []*accessItem) error 
 		return err
 	}
 	if err := stops.check(); err != nil {
-		l.failCalls(stream, len(calls), errorHeld)
+		l.failCalls(stream, len(calls), errorRestoreStop)
 		return err
 	}
 	for i, item := range items {
@@ -205,7 +206,7 @@ func (l *accessLog) flushLoop(ctx context.Context) {
 func (l *accessLog) flush(ctx context.Context, minAge time.Duration) {
 	l.writing.Lock()
 	defer l.writing.Unlock()
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), accessTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), deadline.Of(accessTimeout))
 	defer cancel()
 	for _, stream := range l.streams {
 		if err := l.flushStream(ctx, stream, minAge); err != nil {

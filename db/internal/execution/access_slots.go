@@ -61,8 +61,8 @@ func laneWithQueue(ctx context.Context, tx pgx.Tx, lanes []Lane) (full *NoRoomEr
 	return full, nil
 }
 
-// ReleaseAccess frees the slot, and records the verdict in the lanes that have a circuit breaker.
-func (s *Store) ReleaseAccess(ctx context.Context, slot AccessSlot, v Verdict) error {
+// ReleaseAccess frees the slot, and records the call's health in the lanes that have a circuit breaker.
+func (s *Store) ReleaseAccess(ctx context.Context, slot AccessSlot, v CallHealth) error {
 	if slot.counted() {
 		if _, err := s.pool.Exec(ctx, `DELETE FROM access_slots WHERE id = $1`, slot.ID); err != nil {
 			return pg.Classify(fmt.Errorf("free the slot of a call: %w", err))
@@ -72,5 +72,5 @@ func (s *Store) ReleaseAccess(ctx context.Context, slot AccessSlot, v Verdict) e
 	if len(watched) == 0 {
 		return nil
 	}
-	return pg.Classify(pgx.BeginFunc(ctx, s.pool, func(tx pgx.Tx) error { return recordVerdict(ctx, tx, watched, v) }))
+	return pg.Classify(pgx.BeginFunc(ctx, s.pool, func(tx pgx.Tx) error { return recordHealth(ctx, tx, watched, v) }))
 }

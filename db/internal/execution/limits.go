@@ -62,42 +62,6 @@ func (e *NoRoomError) Error() string {
 	return e.Lane + " is at its limit and cannot start another call"
 }
 
-// DecideClaim computes the transition that claims a ticket; see [Store.Claim].
-type DecideClaim func(t approvals.Ticket, unproven func() error, now time.Time) (approvals.Transition, error)
-
-// Claim is Advance for the transition that claims a ticket for a call. The call must be admitted by every lane that
-// lanes returns. lanes is called after claim, and the lanes are locked after the ticket, so only one of two claims for
-// the last slot succeeds.
-//
-// claim may also begin the call: unproven returns what AdvanceProven would pass to it.
-//
-// A ticket that was approved before the database was restored is ended instead.
-//
-// Errors as for Advance, a *NoRoomError, ErrHalted, ErrLogHeld and notready.ErrLogUnchecked.
-func (s *Store) Claim(ctx context.Context, id string, lanes func(approvals.Ticket) []Lane, claim DecideClaim) (approvals.Ticket, error) {
-	c := s.provenChange(tickets.Ref{ID: id}, func(t approvals.Ticket, unproven func() error, stops *stopState, now time.Time) (approvals.Transition, error) {
-		if tr, err := stops.endIfRestored(t, now); err != nil {
-			return tr, err
-		}
-		return claim(t, unproven, now)
-	})
-	var place placeInOrder
-	readProof := c.Hook.Read
-	c.Hook.Read = func(tx *tickets.Tx) {
-		readProof(tx)
-		if t, cached := s.tickets.CachedTicket(id); !cached || t.Target() != "" {
-			place.queueRead(tx, id)
-		}
-	}
-	c.Hook.Write = func(ctx context.Context, tx *tickets.Tx, c *tickets.Change) error {
-		if c.Refusal == nil && !c.Transition.Empty() {
-			return enterLanes(ctx, tx, c, lanes(c.Transition.Ticket), place)
-		}
-		return nil
-	}
-	return tickets.Commit(ctx, s.tickets, c)
-}
-
 // enterLanes admits a claimed call to its lanes. If one is full, it discards the claim and queues
 // the ticket for that lane.
 func enterLanes(ctx context.Context, tx *tickets.Tx, c *tickets.Change, lanes []Lane, place placeInOrder) error {
@@ -277,40 +241,23 @@ func queueHealth(b *pgx.Batch, l Lane, before, after health.State) error {
 	return nil
 }
 
-// Verdict is how a finished call counts for the circuit breakers of its lanes.
-type Verdict string
+// CallHealth is how a finished call counts for the circuit breakers of its lanes.
+type CallHealth string
 
 const (
 	// Well counts as a success: the upstream worked, whatever its response was.
-	Well Verdict = "well"
+	Well CallHealth = "well"
 	// Unwell counts as a failure of the upstream.
-	Unwell Verdict = "unwell"
+	Unwell CallHealth = "unwell"
 	// Nothing does not count: the call was not made, or failed on this side.
-	Nothing Verdict = "nothing"
+	Nothing CallHealth = "nothing"
 )
 
-func (v Verdict) apply(state health.State, now time.Time, l health.Limits) health.State {
+func (v CallHealth) apply(state health.State, now time.Time, l health.Limits) health.State {
 	if v == Nothing {
 		return state.Forgo()
 	}
 	return state.Done(v == Well, now, l)
-}
-
-// EndCall is Advance for the transition that ends a claimed call. It also records the verdict in the
-// lanes that have a circuit breaker, and pauses those that have PauseFor.
-func (s *Store) EndCall(ctx context.Context, id string, lanes []Lane, v Verdict, decide tickets.Decide) (approvals.Ticket, error) {
-	watched := withBreaker(lanes)
-	return tickets.Commit(ctx, s.tickets, &tickets.Change{Ref: tickets.Ref{ID: id}, Decide: decide, Exclusive: len(watched) > 0, Hook: tickets.Hook{
-		Write: func(ctx context.Context, tx *tickets.Tx, c *tickets.Change) error {
-			if c.Refusal != nil {
-				return nil //nolint:nilerr // the change reports its refusal
-			}
-			if err := pause(ctx, tx, lanes); err != nil || len(watched) == 0 {
-				return err
-			}
-			return recordVerdict(ctx, tx, watched, v)
-		},
-	}})
 }
 
 // pause pauses the lanes that have PauseFor. It never shortens a pause.
@@ -333,7 +280,7 @@ func withBreaker(lanes []Lane) []Lane {
 	return slices.DeleteFunc(slices.Clone(lanes), func(l Lane) bool { return l.Limits.Breaker.Failures == 0 && l.Limits.Breaker.Percent == 0 })
 }
 
-func recordVerdict(ctx context.Context, tx pgx.Tx, lanes []Lane, v Verdict) error {
+func recordHealth(ctx context.Context, tx pgx.Tx, lanes []Lane, v CallHealth) error {
 	for i := range lanes {
 		lanes[i].Slots = 0 // skips counting the claimed calls
 	}

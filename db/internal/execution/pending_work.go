@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"countersign/internal/deadline"
 	"countersign/internal/postgres/durable"
 	"countersign/internal/postgres/riversql"
 )
@@ -67,7 +68,7 @@ func (s *Store) PendingWork(ctx context.Context, maxAge time.Duration) (PendingW
 	if last.work.Age() < min(maxAge, pendingSharedFor) {
 		return last.work, last.err
 	}
-	ctx, cancel := context.WithTimeout(ctx, pendingTimeout)
+	ctx, cancel := context.WithTimeout(ctx, deadline.Of(pendingTimeout))
 	defer cancel()
 	work, err := s.readPendingWork(ctx)
 	work.readAt = time.Now() //nolint:forbidigo // an age that is compared with tickers

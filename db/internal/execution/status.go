@@ -119,7 +119,7 @@ func (s *Store) Checkpoint() string { return s.currentStatus().checkpoint }
 // to describe a ticket, and not to change one.
 func (s *Store) SetBack() time.Time {
 	status := s.currentStatus()
-	if at := status.stops.heldSince; at != nil && at.After(status.unsureSince) {
+	if at := status.stops.restoredAt; at != nil && at.After(status.unsureSince) {
 		return *at
 	}
 	return status.unsureSince

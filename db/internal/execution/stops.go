@@ -28,14 +28,14 @@ const stopsSQL = `SELECT EXISTS (SELECT FROM audit_status WHERE held), ` + audit
 // stopState is the result of stopsSQL. It is read with each claim, and again in the transaction that commits the send
 // intent.
 type stopState struct {
-	logHeld, logUnchecked bool
-	heldSince             *time.Time
-	killSwitch            Switch
+	restoreStop, logUnchecked bool
+	restoredAt                *time.Time
+	killSwitch                Switch
 }
 
 func (s *Store) readStops(row pgx.Row) (h stopState, err error) {
 	var r switchRow
-	if err := row.Scan(append([]any{&h.logHeld, &h.logUnchecked, &h.heldSince}, r.targets()...)...); err != nil {
+	if err := row.Scan(append([]any{&h.restoreStop, &h.logUnchecked, &h.restoredAt}, r.targets()...)...); err != nil {
 		return h, err
 	}
 	h.killSwitch = s.killSwitch.evaluate(r)
@@ -45,10 +45,10 @@ func (s *Store) readStops(row pgx.Row) (h stopState, err error) {
 // endIfRestored ends a call that was approved before the last restore stop; see [approvals.Ticket.Doubt]. While calls are
 // stopped, it returns that error instead, so that the claim cannot record the call as expired and unsent.
 func (h *stopState) endIfRestored(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-	if h.heldSince == nil {
+	if h.restoredAt == nil {
 		return approvals.Transition{}, nil
 	}
-	tr, err := t.Doubt(*h.heldSince, now)
+	tr, err := t.Doubt(*h.restoredAt, now)
 	if stopped := h.check(); err != nil && stopped != nil {
 		return approvals.Transition{}, stopped
 	}
@@ -70,7 +70,7 @@ func (h stopState) reason() approvals.Hold {
 
 func (h stopState) check() error {
 	switch {
-	case h.logHeld:
+	case h.restoreStop:
 		return ErrLogHeld
 	case h.logUnchecked:
 		return notready.ErrLogUnchecked

@@ -5,8 +5,6 @@ import (
 	"log/slog"
 
 	"github.com/jackc/pgx/v5/pgxpool"
-
-	"countersign/db/internal/pg"
 )
 
 // Store is the change feed of one process.
@@ -15,14 +13,11 @@ type Store struct {
 	shared   *pgxpool.Pool
 	log      *slog.Logger
 	notifier *notifier
-	versions pg.Loader[string, Change]
 }
 
-// New returns a Store. Batched reads use the shared pool.
+// New returns a Store. Frequent reads use the shared pool.
 func New(pool, shared *pgxpool.Pool, log *slog.Logger) *Store {
-	s := &Store{pool: pool, shared: shared, log: log, notifier: newNotifier()}
-	s.versions = pg.NewLoader(pg.MaxReads, pg.BatchLog(log, "version reads"), s.readVersions)
-	return s
+	return &Store{pool: pool, shared: shared, log: log, notifier: newNotifier()}
 }
 
 // Loops returns the background loops of s. Each runs until its context ends.

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"golang.org/x/sync/semaphore"
 
+	"countersign/internal/deadline"
 	"countersign/internal/postgres/durable"
 )
 
@@ -36,7 +37,7 @@ func Exclusively(ctx context.Context, pool *pgxpool.Pool, name string, f func(co
 	// Unlock even if ctx has ended. If that fails, closing the connection releases the lock. Without the timeout, a
 	// dead connection would keep this process from ever taking the lock again.
 	defer func() {
-		unlockCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), unlockTimeout)
+		unlockCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), deadline.Of(unlockTimeout))
 		defer cancel()
 		if _, err := conn.Exec(unlockCtx, `SELECT pg_advisory_unlock(hashtextextended($1, 0)), set_config('idle_session_timeout', NULL, false)`, key); err != nil {
 			_ = conn.Conn().Close(unlockCtx)

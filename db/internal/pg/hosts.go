@@ -12,6 +12,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"countersign/internal/deadline"
 )
 
 // cancelTimeout bounds a request to cancel a statement.
@@ -85,7 +87,7 @@ func limitCancelRequests(c *pgx.ConnConfig) {
 		if !connected.Load() {
 			return dial(ctx, network, addr)
 		}
-		ctx, cancel := context.WithTimeout(ctx, cancelTimeout)
+		ctx, cancel := context.WithTimeout(ctx, deadline.Of(cancelTimeout))
 		defer cancel()
 		conn, err := dial(ctx, network, addr)
 		if err == nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"countersign/internal/deadline"
 	"countersign/internal/postgres/dbconns"
 	"countersign/internal/postgres/durable"
 	"countersign/internal/postgres/pgurl"
@@ -77,7 +78,7 @@ func Open(ctx context.Context, c PoolConfig) (*pgxpool.Pool, error) {
 	cfg.MinConns, cfg.MaxConnLifetimeJitter = c.MinConns, cfg.MaxConnLifetime/4 // do not reconnect all at once
 	cfg.MaxConnIdleTime = 5 * time.Minute
 	cfg.ConnConfig.Tracer = c.Tracer
-	cfg.ConnConfig.ConnectTimeout = 5 * time.Second
+	cfg.ConnConfig.ConnectTimeout = deadline.Of(5 * time.Second)
 	cfg.ConnConfig.RuntimeParams["application_name"] = "countersign"
 	cfg.ConnConfig.RuntimeParams["timezone"] = "UTC"
 	settings := map[string]string{

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"countersign/internal/deadline"
 )
 
 const (
@@ -63,7 +65,7 @@ func (p replanner) discardIfDue(conn *pgx.Conn) bool {
 		return true
 	}
 	state.replanAt = p.nextReplan(state.used)
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), deadline.Of(5*time.Second))
 	defer cancel()
 	_, err := conn.Exec(ctx, "DISCARD PLANS")
 	return err == nil

@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"countersign/internal/deadline"
 	"countersign/internal/postgres/durable"
 )
 
@@ -89,7 +90,7 @@ func (b *Standby) Follow(ctx context.Context) {
 
 // checkLag returns nil if the standby has replayed a position that the primary had within maxLag.
 func (b *Standby) checkLag(ctx context.Context, primary *pgxpool.Pool) error {
-	ctx, cancel := context.WithTimeout(ctx, lagCheckTimeout)
+	ctx, cancel := context.WithTimeout(ctx, deadline.Of(lagCheckTimeout))
 	defer cancel()
 	replayed, err := replayPosition(ctx, b.pool)
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"countersign/internal/deadline"
 	"countersign/internal/postgres/dbconns"
 )
 
@@ -63,7 +64,7 @@ func installWatchdog(c *pgx.ConnConfig, log *slog.Logger) {
 // register queries the session of a new connection and starts watching it. The pid from the startup message is not
 // enough, because a pooler makes it up.
 func (d *watchdog) register(ctx context.Context, c *pgconn.PgConn) error {
-	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	ctx, cancel := context.WithTimeout(ctx, deadline.Of(checkTimeout))
 	defer cancel()
 	r := c.ExecParams(ctx, `SELECT `+sessionName+` FROM pg_stat_get_activity(pg_backend_pid())`, nil, nil, nil, nil).Read()
 	if r.Err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
@@ -122,7 +123,7 @@ func (d *watchdog) closeDeadConns(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	ctx, cancel := context.WithTimeout(ctx, deadline.Of(checkTimeout))
 	defer cancel()
 	defer conn.Close(ctx) //nolint:errcheck // the work is done
 	var busy []session

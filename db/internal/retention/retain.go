@@ -107,14 +107,14 @@ func retain(ctx context.Context, pool *pgxpool.Pool, signer *audit.Signer, month
 // that the log lacks.
 func lockOldTickets(ctx context.Context, tx pgx.Tx, month time.Time, dry bool) error {
 	var begun, ahead bool
-	var held string
+	var stopReason string
 	err := tx.QueryRow(ctx, `SELECT EXISTS (SELECT FROM audit_events WHERE ticket_id < (SELECT max(before) FROM retentions)), $1 > now(),
-		coalesce((SELECT max(reason) FROM audit_status WHERE held), '')`, month).Scan(&begun, &ahead, &held)
+		coalesce((SELECT max(reason) FROM audit_status WHERE held), '')`, month).Scan(&begun, &ahead, &stopReason)
 	switch {
 	case err != nil:
 		return err
-	case held != "": // the investigation needs the data
-		return fmt.Errorf("the audit log is held, so no tickets can be deleted until you run countersign audit continue: %s", held)
+	case stopReason != "": // the investigation needs the data
+		return fmt.Errorf("the audit log is held, so no tickets can be deleted until you run countersign audit continue: %s", stopReason)
 	case ahead:
 		return fmt.Errorf("the month before %s is not over yet", month.UTC().Format(time.DateOnly))
 	case begun:

@@ -61,11 +61,11 @@ func (s *Store) readNotified(ctx context.Context, places []ticketStage) (map[tic
 		head          []byte
 		state, reason string
 		at, now       time.Time
-		held          bool
+		breakerOpen   bool
 	)
-	_, err = pgx.ForEachRow(rows, []any{&place, &head, &state, &at, &reason, &held, &now}, func() error {
+	_, err = pgx.ForEachRow(rows, []any{&place, &head, &state, &at, &reason, &breakerOpen, &now}, func() error {
 		n := out[places[place-1]]
-		n.Held, n.Now = held, now
+		n.Held, n.Now = breakerOpen, now
 		copy(n.Head[:], head)
 		n.count(PostState(state), at.UTC(), reason)
 		out[places[place-1]] = n

@@ -242,11 +242,11 @@ func (s *Store) lockTickets(ctx context.Context, tx *Tx, changes []*Change) (map
 	read.queue(&tx.queued, lock, ids, callers)
 	var now time.Time
 	var firstKept string
-	var heldSince *time.Time
+	var restoredAt *time.Time
 	var uncompared bool
 	tx.Queue(`SELECT clock_timestamp(), coalesce(max(before), ''), (SELECT held_since FROM audit_status WHERE part = 'signer'),
 		` + auditlog.NotCompared + ` OR ` + auditlog.CallsBlocked + ` FROM retentions`).QueryRow(func(row pgx.Row) error {
-		return row.Scan(&now, &firstKept, &heldSince, &uncompared)
+		return row.Scan(&now, &firstKept, &restoredAt, &uncompared)
 	})
 	for _, c := range changes {
 		if c.Hook.Read != nil {
@@ -263,8 +263,8 @@ func (s *Store) lockTickets(ctx context.Context, tx *Tx, changes []*Change) (map
 	// A ticket past retention gets no new event: no range of the log would cover it.
 	maps.DeleteFunc(locked, func(id string, _ approvals.Ticket) bool { return id < firstKept })
 	at := lockTimes{now: now.UTC(), uncompared: uncompared}
-	if heldSince != nil {
-		at.setBack = *heldSince
+	if restoredAt != nil {
+		at.setBack = *restoredAt
 	}
 	return locked, at, nil
 }

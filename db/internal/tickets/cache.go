@@ -12,7 +12,6 @@ import (
 
 const (
 	cachedTickets = 1024
-	cachedDigests = 4096
 	// purgeCacheEvery bounds how long a call stays in memory after another process has shredded it.
 	purgeCacheEvery = time.Minute
 	// A ticket is not cached if its body has more bytes, or its roster more names, than this.
@@ -26,21 +25,11 @@ const (
 // Readers share the cached values, so they must not modify what a ticket points to.
 type ticketCache struct {
 	*lru.Cache[string, approvals.Ticket]
-
-	// digests has the results of callDigest, by ticket id and preset. A ticket's call never changes.
-	digests *lru.Cache[[2]string, [32]byte]
 }
 
 func newTicketCache() ticketCache {
 	c, _ := lru.New[string, approvals.Ticket](cachedTickets) // fails only for a size below 1
-	digests, _ := lru.New[[2]string, [32]byte](cachedDigests)
-	return ticketCache{c, digests}
-}
-
-// Purge empties the cache.
-func (c ticketCache) Purge() {
-	c.Cache.Purge()
-	c.digests.Purge()
+	return ticketCache{c}
 }
 
 // add caches a committed ticket, unless it is large or shredded. Nor does it cache one that can get a finding, because that

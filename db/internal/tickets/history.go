@@ -139,18 +139,10 @@ func (s *Store) readHistory(ctx context.Context, sql string, t approvals.Ticket,
 // callDigest returns the digest of the [repeat.Identity] of a stored call. A call that was shredded or cannot be
 // decrypted has none. call needs no headers or body.
 func (s *Store) callDigest(id string, call approvals.Call, sealed []byte, key encryption.KeptKey, preset string) (digest [32]byte, ok bool) {
-	if key == nil {
+	if key == nil || encryption.OpenCall(s.box, sealed, key, id, &call) != nil {
 		return digest, false
 	}
-	if digest, ok = s.cache.digests.Get([2]string{id, preset}); ok {
-		return digest, true
-	}
-	if encryption.OpenCall(s.box, sealed, key, id, &call) != nil {
-		return digest, false
-	}
-	digest = repeat.Identify(approvals.Submission{Call: call}, preset).Digest
-	s.cache.digests.Add([2]string{id, preset}, digest)
-	return digest, true
+	return repeat.Identify(approvals.Submission{Call: call}, preset).Digest, true
 }
 
 // waitingSQL lists the latest waiting tickets of caller $1 for a method and path. It starts from the caller's unfinished

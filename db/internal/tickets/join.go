@@ -293,12 +293,12 @@ func (s *Store) joinOne(ctx context.Context, tx *Tx, p *submission, found []*can
 	if err != nil || p.err != nil {
 		return err
 	}
-	verdict, c, err := s.decideLocked(ctx, tx, p, candidates)
+	match, c, err := s.decideLocked(ctx, tx, p, candidates)
 	switch {
 	case err != nil:
 		return err
-	case verdict != repeat.NewCall:
-		return s.joinTicket(ctx, tx, p, c, verdict)
+	case match != repeat.NewCall:
+		return s.joinTicket(ctx, tx, p, c, match)
 	case len(found) == 0 || found[0].found != foundByOwnKey:
 	case p.repeat.Denied: // the key stays with its ticket, in case the rules change back
 		p.req.Key = IdempotencyKey{Route: unkeyedRoute, Key: p.req.Submission.ID, Fingerprint: p.req.Key.Fingerprint}
@@ -348,7 +348,7 @@ func (s *Store) sameRequests(ctx context.Context, tx *Tx, p *submission, found [
 
 // decideLocked decides a submit. Before it joins a ticket, it locks the ticket's row in ticket_joins and decides
 // again: the waiter may have been given the outcome in the meantime.
-func (s *Store) decideLocked(ctx context.Context, tx *Tx, p *submission, candidates []*candidate) (repeat.Verdict, *candidate, error) {
+func (s *Store) decideLocked(ctx context.Context, tx *Tx, p *submission, candidates []*candidate) (repeat.Match, *candidate, error) {
 	for len(candidates) > 0 {
 		earlier, now := make([]repeat.Earlier, len(candidates)), time.Time{}
 		for i, c := range candidates {
@@ -357,13 +357,13 @@ func (s *Store) decideLocked(ctx context.Context, tx *Tx, p *submission, candida
 				now = c.now
 			}
 		}
-		verdict, i := repeat.Decide(p.repeat, earlier, now)
-		if verdict == repeat.NewCall {
+		match, i := repeat.Decide(p.repeat, earlier, now)
+		if match == repeat.NewCall {
 			break
 		}
 		c := candidates[i]
 		if c.locked || (c.found != foundByRequest && p.req.Join.Waiting == nil) {
-			return verdict, c, nil
+			return match, c, nil
 		}
 		later, err := s.laterWrites(ctx, tx, p, c)
 		if err != nil {
@@ -374,7 +374,7 @@ func (s *Store) decideLocked(ctx context.Context, tx *Tx, p *submission, candida
 			WHERE ticket_id = $1 AND NOT by_key FOR NO KEY UPDATE) j`, c.id).Scan(append(c.join.targets(), &c.now)...)
 		switch {
 		case errors.Is(err, pgx.ErrNoRows) && c.found != foundByRequest: // no other request can have joined the ticket
-			return verdict, c, nil
+			return match, c, nil
 		case errors.Is(err, pgx.ErrNoRows):
 			candidates = slices.Delete(candidates, i, i+1)
 		case err != nil:
@@ -393,8 +393,8 @@ func (s *Store) ticketIn(ctx context.Context, tx *Tx, id string) (approvals.Tick
 }
 
 // joinTicket gives a submit an earlier ticket, and makes its request the ticket's waiter.
-func (s *Store) joinTicket(ctx context.Context, tx *Tx, p *submission, c *candidate, verdict repeat.Verdict) error {
-	switch may, err := mayJoin(ctx, tx, p, c, verdict); {
+func (s *Store) joinTicket(ctx context.Context, tx *Tx, p *submission, c *candidate, match repeat.Match) error {
+	switch may, err := mayJoin(ctx, tx, p, c, match); {
 	case err != nil:
 		return err
 	case !may:
@@ -405,9 +405,9 @@ func (s *Store) joinTicket(ctx context.Context, tx *Tx, p *submission, c *candid
 	if err != nil {
 		return err
 	}
-	p.res, p.verdict = SubmitResult{Ticket: t, Replayed: true}, verdict
+	p.res, p.match = SubmitResult{Ticket: t, Replayed: true}, match
 	earlier := c.earlier(p)
-	caveat := repeat.CaveatOf(p.repeat, verdict, earlier)
+	caveat := repeat.CaveatOf(p.repeat, match, earlier)
 	if p.req.Join.Keyed && c.found == foundByRequest && caveat == repeat.NoCaveat { // a replay by the key would have no caveat
 		tx.AddRow(insertJoins, t.ID, p.req.keyBucket(), true, p.req.Key.keyedFingerprint(t.Call.Key), nil)
 	}
@@ -420,8 +420,8 @@ func (s *Store) joinTicket(ctx context.Context, tx *Tx, p *submission, c *candid
 		return nil
 	}
 	w.Caveat = caveat
-	restartsPause := repeat.RestartsPause(p.repeat, verdict, earlier, c.now)
-	if verdict == repeat.Warn || caveat == repeat.OtherKey { // the outcome stays with the ticket's waiter
+	restartsPause := repeat.RestartsPause(p.repeat, match, earlier, c.now)
+	if match == repeat.Warn || caveat == repeat.OtherKey { // the outcome stays with the ticket's waiter
 		w.Name, p.res.Waiter = "", w
 		if restartsPause {
 			tx.Queue(`UPDATE ticket_joins SET expires_at = NULL WHERE ticket_id = $1 AND NOT by_key AND `+isNotDelivered, t.ID)
@@ -444,9 +444,9 @@ func (s *Store) joinTicket(ctx context.Context, tx *Tx, p *submission, c *candid
 
 // mayJoin reports whether a request may be given a ticket's result. A credential that cannot read results may only retry
 // its own request: under the same key, or under on_repeat while the call is unsent.
-func mayJoin(ctx context.Context, tx *Tx, p *submission, c *candidate, verdict repeat.Verdict) (may bool, err error) {
+func mayJoin(ctx context.Context, tx *Tx, p *submission, c *candidate, match repeat.Match) (may bool, err error) {
 	startsCall := p.repeat.OnRepeat && c.sent == nil && !c.state.Final()
-	if p.repeat.MayRead || (verdict != repeat.Replay && !startsCall) {
+	if p.repeat.MayRead || (match != repeat.Replay && !startsCall) {
 		return p.repeat.MayRead, nil
 	}
 	err = tx.QueryRow(ctx, `SELECT EXISTS (SELECT FROM audit_events WHERE ticket_id = $1 AND seq = 1 AND actor_ref = $2)`, c.id, p.req.Submission.Ref).Scan(&may)
@@ -499,7 +499,7 @@ func (s *Store) recordJoins(ctx context.Context, tx *Tx, submits []*submission) 
 			return err
 		}
 		t, by := p.res.Ticket, p.req.Submission
-		data := joinedData{TicketID: t.ID, State: t.State, Justification: by.Justification, TookOver: p.verdict == repeat.TakeOver}
+		data := joinedData{TicketID: t.ID, State: t.State, Justification: by.Justification, TookOver: p.match == repeat.TakeOver}
 		if p.req.Join.Keyed {
 			data.IdempotencyKey = p.req.Key.Key
 		}

@@ -12,7 +12,6 @@ import (
 	"countersign/db/internal/feed"
 	"countersign/db/internal/pg"
 	"countersign/envelope"
-	"countersign/internal/call/repeat"
 	"countersign/internal/concurrency/batch"
 )
 
@@ -54,7 +53,6 @@ type Store struct {
 	submits *submitQueue
 	changes *batch.Batcher[*Change]
 	loader  pg.Loader[string, approvals.Ticket]
-	waiters pg.Loader[repeat.Waiter, bool]
 }
 
 // New returns a Store.
@@ -66,7 +64,6 @@ func New(c Config) *Store {
 	s.submits = newSubmitQueue(c.Committers, c.Queue, pg.BatchLog(s.log, "submits"), s.commitSubmits)
 	s.changes = s.newChangeBatcher()
 	s.loader = pg.NewLoader(pg.MaxTicketReads, pg.BatchLog(s.log, "ticket reads"), s.readTickets)
-	s.waiters = pg.NewLoader(pg.MaxReads, pg.BatchLog(s.log, "waiter renewals"), s.renewWaiters)
 	return s
 }
 

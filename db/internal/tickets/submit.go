@@ -82,9 +82,9 @@ type submission struct {
 	opening    Opening
 	// lowPriority puts its execute job behind those of other callers.
 	lowPriority bool
-	// repeat describes a submit that has a Join, and verdict says how it got an earlier ticket.
-	repeat  repeat.Request
-	verdict repeat.Verdict
+	// repeat describes a submit that has a Join, and match says how it got an earlier ticket.
+	repeat repeat.Request
+	match  repeat.Match
 
 	res SubmitResult
 	err error

@@ -9,6 +9,7 @@ import (
 
 	"countersign/db/internal/pg"
 	"countersign/internal/concurrency/batch"
+	"countersign/internal/deadline"
 )
 
 const (
@@ -42,7 +43,7 @@ func newSubmitQueue(workers, size int, log *slog.Logger, commit func(context.Con
 		commit: commit, superseding: make(chan struct{}, size), keys: make(map[[3]string]bool),
 		batches: batch.New(batch.Config[*submission]{
 			Run: commit, Workers: workers, MaxSize: maxSubmits, Timeout: pg.BatchTimeout, Fatal: pg.Unavailable,
-			MaxQueued: size, MaxWait: maxQueueWait, Delay: parallelDelay, Logger: log,
+			MaxQueued: size, MaxWait: deadline.Of(maxQueueWait), Delay: parallelDelay, Logger: log,
 		}),
 	}
 }

@@ -57,13 +57,10 @@ func (s *Store) inTicketTx(ctx context.Context, pool *pgxpool.Pool, exclusive bo
 			if err := write(ctx, tx); err != nil {
 				return err
 			}
-			if err := s.enqueueJobs(ctx, tx); err != nil {
-				return err
-			}
 			if err := tx.Flush(ctx); err != nil {
-				return fmt.Errorf("write tickets and jobs: %w", err)
+				return fmt.Errorf("write tickets: %w", err)
 			}
-			return nil
+			return s.enqueueJobs(ctx, tx)
 		})
 		if err != nil {
 			return err
@@ -87,7 +84,7 @@ func (s *Store) enqueueJobs(ctx context.Context, tx *Tx) error {
 	for _, c := range tx.recorded {
 		effects = append(effects, c.Transition.Effects...)
 	}
-	if err := s.outbox.Enqueue(ctx, outboxTx{tx}, effects); err != nil {
+	if err := s.outbox.Enqueue(ctx, tx.Tx, effects); err != nil {
 		return fmt.Errorf("enqueue jobs: %w", err)
 	}
 	return nil

@@ -5,44 +5,23 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-
 	"countersign/db/internal/pg"
 	"countersign/internal/call/repeat"
 )
 
 // RenewWaiter records that a request is still connected. It returns false if another request has taken over its ticket.
+//
+// It renews the lease when a third of it has passed. It does not wait for a locked row; the next renewal is in time.
 func (s *Store) RenewWaiter(ctx context.Context, w repeat.Waiter) (current bool, err error) {
-	return s.waiters.Get(ctx, w)
-}
-
-// renewWaiters renews a lease when a third of it has passed. It skips a locked row, so that it cannot deadlock with a
-// batch of submits; the next renewal is in time.
-func (s *Store) renewWaiters(ctx context.Context, waiters []repeat.Waiter) (map[repeat.Waiter]bool, error) {
-	var columns pg.Columns
-	for _, w := range waiters {
-		columns.Add(w.TicketID, w.Name)
-	}
-	rows, err := s.shared.Query(ctx, `WITH w AS (SELECT * FROM unnest($1::text[], $2::text[]) WITH ORDINALITY AS u(ticket_id, name, n)),
-		due AS (SELECT j.ticket_id FROM ticket_joins j JOIN w ON j.ticket_id = w.ticket_id AND j.waiter = w.name
-			WHERE j.ticket_id = ANY($1) AND j.waiting_until < clock_timestamp() + $3::interval * 2 / 3
-			FOR NO KEY UPDATE OF j SKIP LOCKED),
+	err = s.shared.QueryRow(ctx, `WITH due AS (SELECT ticket_id FROM ticket_joins WHERE ticket_id = $1 AND waiter = $2
+			AND waiting_until < clock_timestamp() + $3::interval * 2 / 3 FOR NO KEY UPDATE SKIP LOCKED),
 		renewed AS (UPDATE ticket_joins SET waiting_until = clock_timestamp() + $3::interval
-			WHERE ticket_id = ANY(ARRAY(SELECT ticket_id FROM due)) AND NOT by_key)
-		SELECT NOT EXISTS (SELECT FROM ticket_joins j WHERE j.ticket_id = w.ticket_id AND j.waiter <> w.name) FROM w ORDER BY n`,
-		columns.Args(repeat.Lease)...)
-	var current []bool
-	if err == nil {
-		current, err = pgx.CollectRows(rows, pgx.RowTo[bool])
-	}
+			WHERE ticket_id = $1 AND NOT by_key AND EXISTS (SELECT FROM due))
+		SELECT NOT EXISTS (SELECT FROM ticket_joins WHERE ticket_id = $1 AND waiter <> $2)`, w.TicketID, w.Name, repeat.Lease).Scan(&current)
 	if err != nil {
-		return nil, fmt.Errorf("renew waiting requests: %w", err)
+		return false, pg.Classify(fmt.Errorf("renew the request that waits for ticket %s: %w", w.TicketID, err))
 	}
-	out := make(map[repeat.Waiter]bool, len(waiters))
-	for i, w := range waiters {
-		out[w] = current[i]
-	}
-	return out, nil
+	return current, nil
 }
 
 // Deliver records that a waiter is about to be given the outcome of its ticket, so that the same request is a new call.
@@ -64,8 +43,8 @@ func (s *Store) Deliver(ctx context.Context, w repeat.Waiter, errorFor time.Dura
 	return current, nil
 }
 
-// Depart records that a waiter's request has ended without a delivery. It takes back the waiter's own [Store.Deliver],
-// whose response broke off.
+// Depart records that a waiter's request has ended. With [repeat.Served], its client got the outcome of a call that was not
+// delayed. Otherwise it got none, and Depart takes back the waiter's own [Store.Deliver], whose response broke off.
 func (s *Store) Depart(ctx context.Context, w repeat.Waiter, how repeat.Departure) (err error) {
 	if how == repeat.Served { // no request can join the ticket any more
 		_, err = s.pool.Exec(ctx, `DELETE FROM ticket_joins WHERE ticket_id = $1 AND NOT by_key`, w.TicketID)

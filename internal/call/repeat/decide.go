@@ -128,12 +128,12 @@ type Earlier struct {
 	Buried bool
 }
 
-// Verdict is what a request gets. If several tickets qualify, the highest verdict counts.
-type Verdict int
+// Match is what a request gets. If several tickets qualify, the highest match counts.
+type Match int
 
 const (
 	// NewCall opens a new ticket.
-	NewCall Verdict = iota
+	NewCall Match = iota
 	// Warn gives the request an earlier ticket only to tell its client that the call was made. The request does not
 	// become the ticket's waiter.
 	Warn
@@ -146,19 +146,19 @@ const (
 )
 
 // Decide returns what a request gets, and the index of its ticket in earlier. The index is -1 for [NewCall]. Of two
-// tickets with the same verdict, the first counts.
-func Decide(r Request, earlier []Earlier, now time.Time) (verdict Verdict, index int) {
+// tickets with the same match, the first counts.
+func Decide(r Request, earlier []Earlier, now time.Time) (match Match, index int) {
 	index = -1
 	for i, e := range earlier {
-		if v := decide(r, e, now); v > verdict {
-			verdict, index = v, i
+		if v := decide(r, e, now); v > match {
+			match, index = v, i
 		}
 	}
-	return verdict, index
+	return match, index
 }
 
 // decide is the table in docs/reference/repeats.md. The first case that fits decides.
-func decide(r Request, e Earlier, now time.Time) Verdict {
+func decide(r Request, e Earlier, now time.Time) Match {
 	ended, unknown := e.State.Final(), e.State == approvals.OutcomeUnknown
 	switch {
 	case r.Denied && (!e.SameKey || e.State != approvals.Denied):
@@ -190,7 +190,7 @@ func decide(r Request, e Earlier, now time.Time) Verdict {
 }
 
 // decideDenied gives a denial to the client that has not seen it, and to that client's automatic retries.
-func decideDenied(r Request, e Earlier, now time.Time) Verdict {
+func decideDenied(r Request, e Earlier, now time.Time) Match {
 	switch {
 	case e.Connected:
 		return TakeOver
@@ -214,7 +214,7 @@ func Retryable(status int) bool {
 		status >= http.StatusInternalServerError
 }
 
-func joinIf(joins bool) Verdict {
+func joinIf(joins bool) Match {
 	if joins {
 		return Join
 	}

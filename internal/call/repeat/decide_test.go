@@ -60,7 +60,7 @@ func TestDecide(t *testing.T) {
 	for name, c := range map[string]struct {
 		request repeat.Request
 		earlier repeat.Earlier
-		want    repeat.Verdict
+		want    repeat.Match
 	}{
 		"DeniedToday/StoredResult": {forbidden, ended(succeeded, second), repeat.NewCall},
 		"DeniedToday/SameKey":      {forbidden, ended(succeeded, second, sameKey), repeat.NewCall},
@@ -167,7 +167,7 @@ func TestDecidePicksTheBestTicket(t *testing.T) {
 	for _, c := range []struct {
 		key     repeat.Key
 		earlier []repeat.Earlier
-		verdict repeat.Verdict
+		match   repeat.Match
 		index   int
 	}{
 		{repeat.NoKey, nil, repeat.NewCall, -1},
@@ -176,7 +176,7 @@ func TestDecidePicksTheBestTicket(t *testing.T) {
 		{repeat.GeneratedKey, []repeat.Earlier{pending(connected, keyed), pending(keyed)}, repeat.Join, 1},
 		{repeat.GeneratedKey, []repeat.Earlier{pending(), pending(sameKey)}, repeat.Replay, 1},
 	} {
-		verdict, index := repeat.Decide(repeat.Request{Key: c.key}, c.earlier, now)
-		require.Equal(t, []any{c.verdict, c.index}, []any{verdict, index}, "%+v", c.earlier)
+		match, index := repeat.Decide(repeat.Request{Key: c.key}, c.earlier, now)
+		require.Equal(t, []any{c.match, c.index}, []any{match, index}, "%+v", c.earlier)
 	}
 }

@@ -17,7 +17,7 @@ const (
 )
 
 // guess decides the repeat of a delayed call under send.
-func guess(r Request, e Earlier, now time.Time) Verdict {
+func guess(r Request, e Earlier, now time.Time) Match {
 	switch {
 	case e.State == approvals.OutcomeUnknown:
 		return joinIf(now.Before(e.Ended.Add(UnknownWindow)) || (!e.Delivered && now.Before(e.Ended.Add(WriteWindow))))

@@ -8,7 +8,7 @@ import (
 
 // decideOnRepeat is the rule for a delayed call under on_repeat. A request joins a call that has not ended. It never gets
 // a stored success, so it does not matter what has happened at the upstream since.
-func decideOnRepeat(r Request, e Earlier, now time.Time) Verdict {
+func decideOnRepeat(r Request, e Earlier, now time.Time) Match {
 	mayBeSentAgain := e.Retries && !e.State.Final()
 	switch sent := !e.Sent.IsZero() && !mayBeSentAgain; {
 	case e.Delivered:
@@ -27,7 +27,7 @@ func decideOnRepeat(r Request, e Earlier, now time.Time) Verdict {
 
 // RestartsPause reports whether a request that gets an earlier ticket may be an automatic retry of the ticket's error. If
 // so, [RetryPause] starts again before the same request is a new call.
-func RestartsPause(r Request, v Verdict, e Earlier, now time.Time) bool {
+func RestartsPause(r Request, v Match, e Earlier, now time.Time) bool {
 	if v == Warn && r.OnRepeat {
 		return now.Before(e.Ended.Add(RetrySpan - RetryPause))
 	}

@@ -50,7 +50,7 @@ const (
 func (w Waiter) Waits() bool { return w.Name != "" }
 
 // CaveatOf returns the caveat for a request that got an earlier ticket.
-func CaveatOf(r Request, v Verdict, e Earlier) Caveat {
+func CaveatOf(r Request, v Match, e Earlier) Caveat {
 	maySucceed := e.State == approvals.Succeeded || e.State == approvals.Executing
 	switch {
 	case v == Warn && r.OnRepeat:

@@ -13,8 +13,6 @@ import (
 	"slices"
 	"sync"
 	"time"
-
-	"countersign/internal/concurrency/stack"
 )
 
 // ErrFull means that the queue refused an item. See Config.MaxQueued and Config.MaxWait.
@@ -148,7 +146,6 @@ func (b *Batcher[T]) withdraw(c *Call[T]) bool {
 
 // work runs batches until none is left to take.
 func (b *Batcher[T]) work() {
-	stack.Grow()
 	for {
 		// Go schedules a new goroutine ahead of the others. Yield, so that callers that are
 		// ready to add their items get into this batch.

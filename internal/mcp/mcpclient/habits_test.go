@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/egress"
+	"countersign/internal/deadline"
 	"countersign/internal/mcp/mcpclient"
 	"countersign/internal/mcp/toolcall"
 )
@@ -71,8 +72,8 @@ func on(method string, status int, contentType, body string) habit {
 	}
 }
 
-func TestHabitsOfServers(t *testing.T) {
-	t.Parallel()
+func TestHabitsOfServers(t *testing.T) { //nolint:paralleltest,tparallel // it needs the real deadlines
+	deadline.Exact(t) // one server lets the probe time out
 	const result, events = `{"jsonrpc":"2.0","id":ID,"result":{"content":[]}}`, "text/event-stream"
 	var probes atomic.Int32
 	for name, h := range map[string]habit{

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"countersign/egress"
+	"countersign/internal/deadline"
 	"countersign/internal/mcp/mcptool"
 	"countersign/internal/mcp/toolcall"
 	"countersign/internal/text/boundedjson"
@@ -61,7 +62,8 @@ type greeting struct {
 func openSession(ctx context.Context, executor *egress.Executor, up egress.Upstream) (*session, error) {
 	s := &session{executor: executor, endpoint: *up.BaseURL}
 	hurried := up
-	hurried.Timeout = min(cmp.Or(up.Timeout, probeTimeout), probeTimeout)
+	limit := deadline.Of(probeTimeout)
+	hurried.Timeout = min(cmp.Or(up.Timeout, limit), limit)
 	probed := s.discover(ctx, hurried)
 	if probed == nil || ctx.Err() != nil {
 		return s, probed

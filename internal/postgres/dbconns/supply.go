@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"countersign/internal/deadline"
 	"countersign/internal/postgres/pgurl"
 )
 
@@ -45,7 +46,7 @@ func ParseURL(url string) (*pgx.ConnConfig, error) {
 	if err != nil {
 		return nil, fmt.Errorf("parse the database URL: %w", err)
 	}
-	config.ConnectTimeout = responseTimeout
+	config.ConnectTimeout = deadline.Of(responseTimeout)
 	return config, nil
 }
 
@@ -151,7 +152,7 @@ func checkSessionMode(ctx context.Context, conn *pgx.Conn, pid uint32) error {
 
 // query reads one row without preparing a statement.
 func query(ctx context.Context, conn *pgx.Conn, sql string, into ...any) error {
-	bounded, cancel := context.WithTimeout(ctx, responseTimeout)
+	bounded, cancel := context.WithTimeout(ctx, deadline.Of(responseTimeout))
 	defer cancel()
 	err := conn.QueryRow(bounded, sql, pgx.QueryExecModeExec).Scan(into...)
 	if err != nil && bounded.Err() != nil && ctx.Err() == nil {

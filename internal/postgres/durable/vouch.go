@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5/pgproto3"
+
+	"countersign/internal/deadline"
 )
 
 const (
@@ -79,7 +81,7 @@ func (g *guard) checkServer() error {
 // connection and cancels the wait.
 func (g *guard) confirm() error {
 	g.pool.unconfirmedSince.setIfUnset()
-	timeout := time.AfterFunc(confirmTimeout, func() { _ = g.conn.SetReadDeadline(now()) })
+	timeout := time.AfterFunc(deadline.Of(confirmTimeout), func() { _ = g.conn.SetReadDeadline(now()) })
 	reply, err := g.query(confirmSQL)
 	switch inTime := timeout.Stop(); {
 	case !inTime, reply.warned:

@@ -10,16 +10,6 @@ const JobTable = "river_job"
 // InsertTopic is the topic on which River announces new jobs.
 const InsertTopic = "river_insert"
 
-// InsertJobs inserts jobs with the database's clock, and announces the queues in $7 as River's client does. River's own
-// insert takes two round trips. This statement can share one with other writes.
-const InsertJobs = `WITH inserted AS (
-	INSERT INTO river_job (kind, queue, args, max_attempts, priority, state, scheduled_at)
-	SELECT kind, queue, args::jsonb, max_attempts, priority,
-		CASE WHEN due IS NULL THEN 'available'::river_job_state ELSE 'scheduled' END, coalesce(due, now())
-	FROM unnest($1::text[], $2::text[], $3::text[], $4::smallint[], $5::smallint[], $6::timestamptz[])
-		AS job(kind, queue, args, max_attempts, priority, due))
-	SELECT pg_notify(current_schema() || '.` + InsertTopic + `', '{"queue":' || to_json(queue) || '}') FROM unnest($7::text[]) AS queue`
-
 // These statements return running jobs to the queue. JobRetry ignores running jobs, and River's own rescuer waits for
 // longer than the job timeout.
 const (

@@ -89,19 +89,6 @@ func column[T any](t *testing.T, r rig, sql string, arguments ...any) []T {
 
 func succeed(context.Context, *river.Job[args]) error { return nil }
 
-func TestRiverRunsAnInsertedJob(t *testing.T) {
-	t.Parallel()
-	worked := make(chan args, 1)
-	r := newRig(t, func(_ context.Context, job *river.Job[args]) error {
-		worked <- job.Args
-		return nil
-	})
-	r.start(t)
-	queues := []string{queue}
-	r.exec(t, riversql.InsertJobs, queues, queues, []string{`{"ticket_id": "tkt_2"}`}, []int16{3}, []int16{1}, []*time.Time{nil}, queues)
-	require.Equal(t, args{"tkt_2"}, <-worked)
-}
-
 func TestRiverRunsARequeuedJobAgain(t *testing.T) {
 	t.Parallel()
 	for name, requeue := range map[string]func(r rig, id int64) (string, []any){

@@ -14,9 +14,9 @@ func LogCheckpoint(note string) Message {
 
 // LogTrouble renders why the audit log has stopped. held means that upstream calls are blocked until an operator
 // resumes them. unseen means that they are blocked until the signer has checked the log.
-func LogTrouble(reason string, held, unseen bool) Message {
+func LogTrouble(reason string, restoreStop, unseen bool) Message {
 	title, text := "The audit log has stopped", "An operator must investigate: "+mrkdwn(reason, roomReason)+"."
-	if held {
+	if restoreStop {
 		title = "The database was restored, or has lost events"
 		text = fmt.Sprintf("No upstream calls are sent: %s. An operator must find the cause, then run %s.",
 			mrkdwn(reason, roomReason), code("countersign audit continue", roomLine))

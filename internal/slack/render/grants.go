@@ -191,7 +191,7 @@ func GrantUsed(v View, use approvals.Ticket, number int) Message {
 	covered.Ticket = use
 	heading := fmt.Sprintf("Similar call %s of %s", plural.Number(number), plural.Number(v.Ticket.Grant.Terms.Calls))
 	text := ":repeat: " + heading + " was approved without asking: " + v.otherLink(use.ID)
-	if covered.held() {
+	if covered.scheduled() {
 		text += ". It was scheduled for " + date(use.NotBefore) + ". To stop it before it is sent, type " + code("/approvals show "+use.ID, 80) + "."
 	}
 	return Message{Text: covered.sentenceOf(heading), Blocks: []slackgo.Block{

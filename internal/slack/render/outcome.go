@@ -50,7 +50,7 @@ func (v View) happened() string {
 		if v.isRun() {
 			return ":hourglass_flowing_sand: " + v.approved() + " The caller can start the command until " + date(t.ExecuteBy) + "."
 		}
-		if v.held() {
+		if v.scheduled() {
 			return ":hourglass_flowing_sand: " + v.approved() + " The call is scheduled for " + date(t.NotBefore) + "."
 		}
 		if t.AwaitsRequest() {
@@ -76,8 +76,8 @@ func (v View) happened() string {
 	return "You cannot approve or deny this request here."
 }
 
-// held reports whether an approved ticket is waiting for its not_before time.
-func (v View) held() bool {
+// scheduled reports whether an approved ticket is waiting for its not_before time.
+func (v View) scheduled() bool {
 	t := v.Ticket
 	return t.State == approvals.Approved && t.NotBefore.After(t.ApprovedAt) && t.ReleasedAt.IsZero()
 }

@@ -51,6 +51,9 @@ type Error struct {
 	cause error
 }
 
+// SlackCode returns Code, for a package that does not import this one.
+func (e *Error) SlackCode() string { return e.Code }
+
 // Error names the method, the class and the code.
 func (e *Error) Error() string {
 	text := "slack " + e.Method + ": " + e.Code + " (" + string(e.Class) + ")"

@@ -13,6 +13,7 @@ import (
 
 	"github.com/gorilla/websocket"
 
+	"countersign/internal/deadline"
 	"countersign/internal/text/boundedjson"
 )
 
@@ -192,7 +193,7 @@ func (l *connection) ping() {
 			return
 		case <-tick.C:
 		}
-		switch err := l.conn.WriteControl(websocket.PingMessage, nil, l.s.c.Now().Add(writeFor)); {
+		switch err := l.conn.WriteControl(websocket.PingMessage, nil, l.s.c.Now().Add(deadline.Of(writeFor))); {
 		case errors.Is(err, websocket.ErrCloseSent): // retire is still reading
 			return
 		case err != nil:
@@ -247,7 +248,7 @@ func (l *connection) acknowledge(ctx context.Context, e Envelope, ack Ack) error
 	}
 	l.writing.Lock()
 	defer l.writing.Unlock()
-	if err := l.conn.SetWriteDeadline(l.s.c.Now().Add(writeFor)); err != nil {
+	if err := l.conn.SetWriteDeadline(l.s.c.Now().Add(deadline.Of(writeFor))); err != nil {
 		return err
 	}
 	return l.conn.WriteMessage(websocket.TextMessage, raw)

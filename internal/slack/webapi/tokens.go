@@ -14,6 +14,7 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/internal/concurrency/sleep"
+	"countersign/internal/deadline"
 	"countersign/internal/slack/wire"
 )
 
@@ -233,7 +234,7 @@ func (t *Tokens) storePair(ctx context.Context, p pair, left time.Duration, befo
 }
 
 func (t *Tokens) releaseLease(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), deadline.Of(2*time.Second))
 	defer cancel()
 	if err := t.c.Store.LeaveLease(ctx, t.task(), t.holder); err != nil {
 		t.c.Logger.WarnContext(ctx, "cannot release the token renewal lease; other processes must wait until it expires", slog.Any("error", err))

@@ -1,2 +1,2 @@
-// Package wire holds the values that Slack's client shares with code that does not import it: secrets, ids and error codes.
+// Package wire holds the two types of value that both the client and the parser handle: secrets and ids.
 package wire

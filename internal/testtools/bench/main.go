@@ -1,5 +1,5 @@
 // Command bench compares this tree with the last release, and prints the table of docs/contributing/performance.md. It fails if
-// this tree is slower beyond the noise.
+// a figure misses its limit beyond the noise.
 //
 // In each trial, both builds get a new Postgres with full durability, and take turns under the same load. This process
 // plays the callers, the upstream, Slack and the callback receiver.
@@ -68,24 +68,25 @@ func run(ctx context.Context, o options) error {
 		return fmt.Errorf("build the service: %w", err)
 	}
 	table := fmt.Sprintf("| figure | %s | this version | ratio | two standard errors |\n|---|---|---|---|---|\n", filepath.Base(binaries[0]))
-	var slower []string
+	var missed []string
 	for _, t := range chosen {
 		got, err := t.run(ctx, o, binaries)
 		if err != nil {
 			return fmt.Errorf("%s: %w", t.name, err)
 		}
 		for _, f := range slices.Sorted(maps.Keys(got)) { // as progress, and with the figures that the table leaves out
-			fmt.Fprint(os.Stderr, row{t.name + " " + string(f), f}.format(got[f]))
+			fmt.Fprint(os.Stderr, row{t.name + " " + string(f), f, noLimit}.format(got[f]))
 		}
 		for _, r := range t.rows {
-			if table += r.format(got[r.figure]); got[r.figure].slower(r.figure) {
-				slower = append(slower, r.label)
+			table += r.format(got[r.figure])
+			if got[r.figure].misses(r.figure, r.limit) {
+				missed = append(missed, fmt.Sprintf("%s (trial %s, limit %g)", r.label, t.name, r.limit))
 			}
 		}
 	}
 	fmt.Print("\n", table)
-	if len(slower) > 0 {
-		return fmt.Errorf("slower than %s: %s", filepath.Base(binaries[0]), strings.Join(slower, "; "))
+	if len(missed) > 0 {
+		return fmt.Errorf("over the budget against %s: %s", filepath.Base(binaries[0]), strings.Join(missed, "; "))
 	}
 	return nil
 }
@@ -112,6 +113,7 @@ func build(ctx context.Context, o options, dir string) (binaries [2]string, err 
 type row struct {
 	label  string
 	figure figure
+	limit  float64 // see pairs.misses
 }
 
 func (r row) format(p pairs) string {

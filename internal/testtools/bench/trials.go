@@ -44,46 +44,46 @@ const allowGET = "  - {name: read, match: {upstream: billing, methods: [GET]}, a
 
 var trials = []trial{
 	{name: "allowed", workers: true, rule: allowGET + "}", prepare: proxying(proxyConns), rows: []row{
-		{"allowed calls with a ticket, a second", perSecond},
-		{"… peak memory, MiB", memoryMiB},
-		{"… stored for each, KB", storedKB},
+		{"allowed calls with a ticket, a second", perSecond, leastRate},
+		{"… peak memory, MiB", memoryMiB, mostUsage},
+		{"… stored for each, KB", storedKB, noLimit},
 	}},
-	{name: "lone", workers: true, rule: allowGET + "}", prepare: proxying(1), rows: []row{{"one allowed call with a ticket, ms", medianMS}}},
+	{name: "lone", workers: true, rule: allowGET + "}", prepare: proxying(1), rows: []row{{"one allowed call with a ticket, ms", medianMS, mostDelay}}},
 	{name: "access", workers: true, rule: allowGET + ", record: access}", prepare: proxying(proxyConns), rows: []row{
-		{"allowed calls with an access record, a second", perSecond},
-		{"… stored for each, KB", storedKB},
+		{"allowed calls with an access record, a second", perSecond, leastRate},
+		{"… stored for each, KB", storedKB, noLimit},
 	}},
 	{name: "whole", workers: true, prepare: approving((*side).completeAtTopRate), rows: []row{
-		{"whole tickets a second", perSecond},
-		{"… peak memory, MiB", memoryMiB},
+		{"whole tickets a second", perSecond, leastRate},
+		{"… peak memory, MiB", memoryMiB, mostUsage},
 	}},
 	{name: "paced", workers: true, prepare: pacing(15), rows: []row{
-		{"decision to upstream, ms", decisionMS},
-		{"response to callback, ms", callbackMS},
+		{"decision to upstream, ms", decisionMS, mostDelay},
+		{"response to callback, ms", callbackMS, mostDelay},
 	}},
-	{name: "submits", prepare: submitting, rows: []row{{"submits a second", perSecond}, {"… peak memory, MiB", memoryMiB}}},
-	{name: "polls", prepare: polling, rows: []row{{"polls a second", perSecond}}},
+	{name: "submits", prepare: submitting, rows: []row{{"submits a second", perSecond, leastRate}, {"… peak memory, MiB", memoryMiB, mostUsage}}},
+	{name: "polls", prepare: polling, rows: []row{{"polls a second", perSecond, leastPollRate}}},
 	{name: "idle", workers: true, idle: true, people: 2, prepare: idling, rows: []row{
-		{"idle: processor time, ms a second", totalCPU},
-		{"… transactions a second", transactions},
-		{"… commits that write, a second", writes},
+		{"idle: processor time, ms a second", totalCPU, mostUsage},
+		{"… transactions a second", transactions, noLimit},
+		{"… commits that write, a second", writes, noLimit},
 	}},
 	{name: "idle-standby", workers: true, standby: true, idle: true, people: 2, prepare: idling, rows: []row{
-		{"idle with a standby: processor time, ms a second", totalCPU},
-		{"… transactions a second", transactions},
-		{"… commits that write, a second", writes},
+		{"idle with a standby: processor time, ms a second", totalCPU, mostUsage},
+		{"… transactions a second", transactions, noLimit},
+		{"… commits that write, a second", writes, noLimit},
 	}},
 	{name: "paused-standby", workers: true, standby: true, prepare: approving((*side).completeAfterPause), rows: []row{
-		{"with a standby, after a pause: decision to upstream, ms", decisionMS},
+		{"with a standby, after a pause: decision to upstream, ms", decisionMS, mostDelay},
 	}},
 	{name: "whole-standby", workers: true, standby: true, prepare: approving((*side).completeAtTopRate), rows: []row{
-		{"with a standby: whole tickets a second", perSecond},
+		{"with a standby: whole tickets a second", perSecond, leastRate},
 	}},
 	{name: "paced-standby", workers: true, standby: true, counted: true, prepare: pacing(5), rows: []row{
-		{"with a standby: decision to upstream, ms", decisionMS},
-		{"… response to callback, ms", callbackMS},
-		{"… commits that write, for each ticket", writes},
-		{"… processor time for each ticket, ms", totalCPU},
+		{"with a standby: decision to upstream, ms", decisionMS, mostDelay},
+		{"… response to callback, ms", callbackMS, mostDelay},
+		{"… commits that write, for each ticket", writes, noLimit},
+		{"… processor time for each ticket, ms", totalCPU, noLimit},
 	}},
 }
 

@@ -14,9 +14,15 @@ const turnFor = time.Second
 // warmTurns are not counted. A new process must first open its connections and plan its statements.
 const warmTurns = 2
 
-// tolerance is the ratio by which two processes of the same build can differ throughout a trial, as when Postgres
-// chose other plans for one. The standard error cannot show that.
-const tolerance = 1.1
+// The budget: the limits on the ratio to the last release. They are wide, because this version gave up speed for simpler
+// code. After the next release, narrow them to 1.1 and its inverse. Two processes of one build can differ by that much.
+const (
+	leastRate     = 0.85
+	leastPollRate = 0.3
+	mostDelay     = 2
+	mostUsage     = 1.25 // of idle processor time, and of peak memory
+	noLimit       = 0
+)
 
 // figure names a result. More is better only for perSecond.
 type figure string
@@ -89,12 +95,16 @@ func (p pairs) ratio() (ratio, low, high float64) {
 	return ratio, ratio / spread, ratio * spread
 }
 
-// slower reports whether the second side is slower beyond the noise: the whole range of its ratio is worse than the
-// tolerance. A figure that was measured once has no range, and is never slower.
-func (p pairs) slower(f figure) bool {
-	_, low, high := p.ratio()
-	if f == perSecond {
-		low = 1 / high
+// misses reports whether the second side is beyond a limit on its ratio. The limit is the least ratio for a rate, and the
+// greatest for any other figure. Noise is no miss, so the whole range must be beyond the limit. A figure that was measured
+// once has only its ratio. The limit 0 is never missed.
+func (p pairs) misses(f figure, limit float64) bool {
+	ratio, low, high := p.ratio()
+	if len(p) == 1 {
+		low, high = ratio, ratio
 	}
-	return len(p) > 1 && low > tolerance
+	if f == perSecond {
+		return high < limit
+	}
+	return limit > 0 && low > limit
 }

@@ -26,14 +26,16 @@ func TestByTurnsCancelsADriftInSpeed(t *testing.T) {
 	require.InDelta(t, 0.8/math.Pow(0.95, 2.0/3), high, 1e-9)
 }
 
-func TestSlowerIgnoresNoise(t *testing.T) {
+func TestALimitIsMissedOnlyBeyondTheNoise(t *testing.T) {
 	t.Parallel()
-	half, double := pairs{{10, 5}, {10, 5.1}, {20, 10}}, pairs{{5, 10}, {5.1, 10}, {10, 20}}
-	require.True(t, half.slower(perSecond))
-	require.False(t, half.slower(medianMS))
-	require.True(t, double.slower(medianMS))
-	require.False(t, double.slower(perSecond))
-	require.False(t, pairs{{10, 3}, {10, 15}, {10, 6}}.slower(perSecond), "the turns disagree")
-	require.False(t, pairs{{10, 9.5}, {10, 9.5}}.slower(perSecond), "within the tolerance")
-	require.False(t, pairs{{10, 20}}.slower(memoryMiB), "measured once")
+	half, triple := pairs{{10, 5}, {10, 5.1}, {20, 10}}, pairs{{5, 15}, {5.1, 15}, {10, 30}}
+	require.True(t, half.misses(perSecond, leastRate))
+	require.False(t, half.misses(perSecond, leastPollRate))
+	require.False(t, half.misses(medianMS, mostDelay))
+	require.True(t, triple.misses(medianMS, mostDelay))
+	require.False(t, triple.misses(perSecond, leastRate))
+	require.False(t, triple.misses(storedKB, noLimit))
+	require.False(t, pairs{{10, 3}, {10, 15}, {10, 6}}.misses(perSecond, leastRate), "the turns disagree")
+	require.True(t, pairs{{10, 13}}.misses(memoryMiB, mostUsage), "measured once")
+	require.False(t, pairs{{10, 12}}.misses(totalCPU, mostUsage))
 }

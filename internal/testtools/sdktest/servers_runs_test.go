@@ -110,12 +110,12 @@ func TestActionsWorkflowAndTokenServer(t *testing.T) {
 	}))
 	t.Cleanup(tokens.Close)
 	dir := t.TempDir()
-	const waitsForRenewal = "#!/bin/sh\nfirst=$(cat \"$4\")\nwhile [ \"$first\" = \"$(cat \"$4\")\" ]; do sleep 0.1; done\necho \"$first $(cat \"$4\") $7 $8\"\n"
+	const waitsForRenewal = "#!/bin/sh\nfirst=$(cat \"$4\")\nwhile [ \"$first\" = \"$(cat \"$4\")\" ]; do sleep 0.1; done\necho \"$first $(cat \"$4\")\"\n"
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "countersign"), []byte(waitsForRenewal), 0o700)) //nolint:gosec // a program
 	script := strings.Replace(workflow.Jobs["deploy"].Steps[1].Run, "sleep 60", "sleep 0.1", 1)
 	step := exec.CommandContext(t.Context(), "/bin/bash", "-eo", "pipefail", "-c", "PATH="+dir+":$PATH\n"+script) //nolint:gosec // our own page
 	step.Env = append(offline(t), "RUNNER_TEMP="+dir, "GITHUB_SHA=5a8088d", "ACTIONS_ID_TOKEN_REQUEST_TOKEN=request", "ACTIONS_ID_TOKEN_REQUEST_URL="+tokens.URL+"/?api-version=2")
 	output, err = step.CombinedOutput()
 	require.NoError(t, err, "%s", output)
-	require.Regexp(t, `^127\S+ 127\S+ --justification Deploy 5a8088d\n$`, string(output))
+	require.Regexp(t, `^127\S+ 127\S+\n$`, string(output), "the token was renewed")
 }

@@ -102,56 +102,6 @@ func TestDatabaseTimeStampsJobsWithTheTransactionTime(t *testing.T) {
 	}))
 }
 
-// argsWithOptions has its own options.
-type argsWithOptions struct {
-	Text string `json:"text"`
-}
-
-func (argsWithOptions) Kind() string { return "contract" }
-
-func (argsWithOptions) InsertOpts() river.InsertOpts {
-	return river.InsertOpts{Queue: "other", MaxAttempts: 3, Priority: 2}
-}
-
-func TestInsertWritesTheRowsThatRiverWrites(t *testing.T) {
-	t.Parallel()
-	r := start(t, 0, succeed)
-	params := []river.InsertManyParams{
-		{Args: args{}},
-		{Args: argsWithOptions{`a "quoted", {braced} \ text`}},
-		{Args: argsWithOptions{}, InsertOpts: &river.InsertOpts{Priority: 3, MaxAttempts: 7}},
-		{Args: args{}, InsertOpts: &river.InsertOpts{Queue: "later", ScheduledAt: skewedClock(time.Hour).Now().Truncate(time.Microsecond)}},
-	}
-	insert, err := riverx.NewInsert(params, func(string) bool { return false })
-	require.NoError(t, err)
-	require.Equal(t, []string{river.QueueDefault, "other"}, insert.Available)
-	require.NoError(t, pgx.BeginFunc(t.Context(), r.pool, func(tx pgx.Tx) error {
-		_, err := r.InsertManyTx(t.Context(), tx, params)
-		require.NoError(t, err)
-		_, err = tx.Exec(t.Context(), insert.SQL, insert.Args...)
-		require.NoError(t, err)
-		rows, _ := tx.Query(t.Context(), `SELECT (to_jsonb(j) - 'id')::text FROM river_job j ORDER BY id`)
-		got, err := pgx.CollectRows(rows, pgx.RowTo[string])
-		require.NoError(t, err)
-		require.Equal(t, got[:len(params)], got[len(params):])
-		return nil
-	}))
-}
-
-func TestE2EInsertWakesAClientThatDoesNotPoll(t *testing.T) {
-	t.Parallel()
-	r := start(t, 0, succeed)
-	for range 3 { // River's fetch at startup can find only the first
-		insert, err := riverx.NewInsert([]river.InsertManyParams{{Args: args{}}}, func(string) bool { return true })
-		require.NoError(t, err)
-		_, err = r.pool.Exec(t.Context(), insert.SQL, insert.Args...)
-		require.NoError(t, err)
-		var id int64
-		require.NoError(t, r.pool.QueryRow(t.Context(), `SELECT max(id) FROM river_job`).Scan(&id))
-		r.await(t, id, completed)
-	}
-}
-
 func TestSnoozeUntilIgnoresTheProcessClock(t *testing.T) {
 	t.Parallel()
 	for _, clock := range []skewedClock{skewedClock(-24 * time.Hour), skewedClock(24 * time.Hour)} {

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -20,6 +21,7 @@ import (
 
 	"countersign/cmd/countersign/internal/envfile"
 	"countersign/db/dbtest"
+	"countersign/internal/testtools/settle"
 	"countersign/slack/emulator"
 )
 
@@ -194,27 +196,22 @@ func (h *hot) refund(t *testing.T, more map[string]any) string {
 	return h.submit(t, call)
 }
 
-// asked waits for the nth card with buttons to press, and for it to be on record. No update may be on its way: a card
-// that lags behind its ticket has such buttons too.
-func (h *hot) asked(t *testing.T, id string, nth int) (card emulator.Message) {
+// asked waits for the nth card of a ticket, and returns it once the service has settled.
+func (h *hot) asked(t *testing.T, id string, nth int) emulator.Message {
 	t.Helper()
-	asks := func() bool {
-		cards := 0
-		for _, m := range h.slack.Messages("C01BILLING") {
-			if m.ThreadTS == "" && strings.Contains(m.Text, id[:8]+"…"+id[len(id)-4:]+" · ") { // other cards may name the ticket too
-				card = m
-				cards++
-			}
+	var cards []emulator.Message
+	dbtest.Eventually(t, "the card asks for a decision", func() bool { // a reload reaches tickets without a job
+		settle.Wait(t, h.database)
+		cards = slices.DeleteFunc(h.slack.Messages("C01BILLING"), func(m emulator.Message) bool {
+			return m.ThreadTS != "" || !strings.Contains(m.Text, id[:8]+"…"+id[len(id)-4:]+" · ") // other cards may name the ticket too
+		})
+		if len(cards) != nth {
+			return false
 		}
-		_, approved := card.Button("cs.stop")
-		return cards == nth && len(card.Buttons) > 0 && !approved && len(h.events(t, id, "ticket.notified")) == nth
-	}
-	current := func() bool {
-		lagging, err := queryText(t, h.database, `SELECT count(*)::text FROM cards WHERE desired > shown AND ts <> ''`)
-		return err == nil && lagging == "0"
-	}
-	require.Eventually(t, func() bool { return asks() && current() && asks() }, commandLimit, 10*time.Millisecond, "card %d of %s", nth, id)
-	return card
+		_, approved := cards[nth-1].Button("cs.stop")
+		return len(cards[nth-1].Buttons) > 0 && !approved && len(h.events(t, id, "ticket.notified")) == nth
+	})
+	return cards[nth-1]
 }
 
 // approve presses the button as a user.

@@ -71,7 +71,7 @@ func (c serveCmd) Run(env environment) (err error) {
 		return err
 	}
 	setDefaultLogger(log)
-	defer service.TuneGC(env.ctx, env.getenv)()
+	service.LimitMemory(env.getenv)
 	stopProfile, err := profile(c.CPUProfile)
 	if err != nil {
 		return err

@@ -23,7 +23,6 @@ type checked struct {
 func serveForCheck(t *testing.T, config emulator.Config, edits ...string) checked {
 	t.Helper()
 	config.BotToken, config.AppToken, config.SigningSecret, config.Workspace = "xoxb-test", "xapp-test", "signing-secret-of-the-test", emulator.Demo()
-	config.AckTimeout = commandLimit
 	c := checked{slack: emulator.New(config), database: dbtest.Database(t)}
 	_, err := c.slack.Start(context.WithoutCancel(t.Context()), "127.0.0.1:0")
 	require.NoError(t, err)

@@ -10,6 +10,7 @@ import (
 
 	"countersign/client"
 	"countersign/cmd/countersign/internal/term"
+	"countersign/internal/deadline"
 )
 
 type waitCmd struct {
@@ -180,7 +181,7 @@ func resolvedSince(ctx context.Context, remote *client.Client, e client.Event) b
 
 // printWaiting says why an approved call still waits, if the server tells at once.
 func (to follower) printWaiting(env environment, remote *client.Client) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(env.ctx), time.Second)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(env.ctx), deadline.Of(time.Second))
 	defer cancel()
 	if t, err := remote.Ticket(ctx, to.id); err == nil && t.Waiting != nil {
 		_, _ = fmt.Fprintf(env.stderr, "The call waits because %s. It can wait until %s.\n", term.Line(t.Waiting.Detail), formatLocal(t.Waiting.Until))

@@ -15,6 +15,7 @@ import (
 
 	"countersign/db"
 	"countersign/internal/concurrency/sleep"
+	"countersign/internal/deadline"
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
 )
@@ -87,7 +88,7 @@ func (c *slackCheck) cleanUp(ctx context.Context) {
 	}
 	defer c.pool.Close()
 	interrupted := ctx.Err() != nil
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), deadline.Of(5*time.Second))
 	defer cancel()
 	_ = db.BeginSlackCheck(ctx, c.pool, c.handle, 0) // otherwise it expires
 	if c.card.TS != "" && (interrupted || c.result() != nil) {

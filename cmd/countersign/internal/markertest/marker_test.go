@@ -16,6 +16,7 @@ import (
 
 	"countersign/client"
 	"countersign/db/dbtest"
+	"countersign/internal/testtools/settle"
 	"countersign/slack/emulator"
 )
 
@@ -55,7 +56,7 @@ func trySeeds(t *testing.T, first, count int, slow bool) {
 	for _, s := range scenarios {
 		g.submitAll(t, s)
 	}
-	g.settle(t)
+	settle.Wait(t, g.pool.Config().ConnString())
 	dbtest.Eventually(t, "a dialog", func() bool { // on a busy machine, a dialog can miss Slack's deadline
 		g.readDialogs(t)
 		return g.worksIn(inDialogs)
@@ -78,7 +79,7 @@ func trySeeds(t *testing.T, first, count int, slow bool) {
 			}
 		}
 	}
-	g.settle(t)
+	settle.Wait(t, g.pool.Config().ConnString())
 
 	// 3. Read what stays.
 	for _, s := range scenarios {

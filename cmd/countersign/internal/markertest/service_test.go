@@ -20,7 +20,6 @@ import (
 
 	"github.com/emersion/go-smtp"
 	"github.com/jackc/pgx/v5/pgxpool"
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"countersign/client"
@@ -152,7 +151,7 @@ func listen(t *testing.T) net.Listener {
 func (g *gate) startSlack(t *testing.T) (url string) {
 	t.Helper()
 	g.slack = emulator.New(emulator.Config{
-		Workspace: emulator.Demo(), AckTimeout: time.Minute, InteractionsURL: g.url + "/slack/interactions", CommandsURL: g.url + "/slack/commands",
+		Workspace: emulator.Demo(), InteractionsURL: g.url + "/slack/interactions", CommandsURL: g.url + "/slack/commands",
 	})
 	t.Cleanup(g.slack.Close)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -229,19 +228,4 @@ func (g *gate) client(t *testing.T, key string) *client.Client {
 	c, err := client.New(client.Config{BaseURL: g.url, Key: client.Secret(key)})
 	require.NoError(t, err)
 	return c
-}
-
-// settle waits until every job that is due has run, and Slack has every message and update.
-func (g *gate) settle(t *testing.T) {
-	t.Helper()
-	require.EventuallyWithT(t, func(c *assert.CollectT) {
-		var busy []string
-		require.NoError(c, g.pool.QueryRow(t.Context(), `SELECT array(
-			SELECT kind FROM river_job WHERE state IN ('available', 'running')
-			UNION SELECT kind FROM slack_outbox WHERE done_at IS NULL AND kind = 'card')`).Scan(&busy))
-		require.Empty(c, busy)
-		stale, err := g.store.DuePlaces(t.Context(), 1)
-		require.NoError(c, err)
-		require.Empty(c, stale)
-	}, 5*time.Minute, 50*time.Millisecond)
 }

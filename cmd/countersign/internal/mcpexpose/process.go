@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"countersign/internal/deadline"
 	"countersign/internal/mcp/mcptool"
 )
 
@@ -213,7 +214,7 @@ func (p *process) read(ctx context.Context, output io.Reader, log func(string)) 
 
 // respond answers a ping, and refuses any other request of the program.
 func (p *process) respond(ctx context.Context, request message) {
-	ctx, cancel := context.WithTimeout(ctx, stopTimeout)
+	ctx, cancel := context.WithTimeout(ctx, deadline.Of(stopTimeout))
 	defer cancel()
 	response := message{ID: request.ID, Error: noSuchMethod}
 	if request.Method == "ping" {

@@ -114,13 +114,20 @@ func sentences(text string, wanted func(string) bool) string {
 	return strings.Join(slices.DeleteFunc(all, func(sentence string) bool { return !wanted(sentence) }), ". ")
 }
 
-// logSlackState logs the ticket's posts and cards after a failure. They say why a message is missing or outdated.
+// logSlackState logs the ticket's posts, cards and events after a failure, and the clicks that were late. They say why a
+// message or a decision is missing.
 func (h *history) logSlackState() {
 	if !h.t.Failed() {
 		return
 	}
 	var rows string
 	assert.NoError(h.t, h.w.pool.QueryRow(h.t.Context(), `SELECT coalesce(string_agg(line, E'\n'), '') FROM (
-		SELECT to_json(o)::text FROM slack_outbox o WHERE ticket_id = $1 UNION ALL SELECT to_json(c)::text FROM cards c WHERE ticket_id = $1) r(line)`, h.id).Scan(&rows))
+		SELECT to_json(o)::text FROM slack_outbox o WHERE ticket_id = $1 UNION ALL SELECT to_json(c)::text FROM cards c WHERE ticket_id = $1
+		UNION ALL SELECT concat_ws(' ', 'click', at, state, attempts, outcome) FROM slack_inbound
+			WHERE at > (SELECT created_at FROM tickets WHERE id = $1) AND (attempts > 0 OR state <> 'done')
+		UNION ALL SELECT concat_ws(' ', 'event', at, type, actor_name, data->'refusal') FROM audit_events WHERE ticket_id = $1) r(line)`, h.id).Scan(&rows))
 	h.t.Log(rows)
+	for _, v := range h.votes {
+		h.t.Log(v.person, "was told:", h.w.slack.Ephemerals(slackID(v.person)))
+	}
 }

@@ -144,7 +144,7 @@ func (w *world) run(t *testing.T, workspace emulator.Workspace, configure func()
 	w.slack = emulator.New(emulator.Config{
 		Workspace: workspace, Scopes: slices.Concat(emulator.DefaultScopes(), webapi.HistoryScopes(), []string{"usergroups:read", "users:read.email"}),
 		EventsURL: w.url + "/slack/events", CommandsURL: w.url + "/slack/commands",
-		InteractionsURL: w.url + "/slack/interactions", AckTimeout: patience, Client: apiClient,
+		InteractionsURL: w.url + "/slack/interactions", Client: apiClient,
 	})
 	slack := httptest.NewServer(w.slack)
 	t.Cleanup(slack.Close)

@@ -9,6 +9,7 @@ import (
 	"countersign/cmd/countersign/internal/logkey"
 	"countersign/db"
 	"countersign/egress"
+	"countersign/internal/deadline"
 	"countersign/ledger"
 	"countersign/policy"
 )
@@ -84,7 +85,7 @@ func NewSigner(log *db.Log, keys AuditKeys, config policy.Audit, logger *slog.Lo
 		c.File = ledger.NewFile(keys.File)
 	}
 	if url := config.Publish.URL; url != "" {
-		c.Sinks = append(c.Sinks, ledger.NewPost(url, egress.PublishClient(url, publishTimeout)))
+		c.Sinks = append(c.Sinks, ledger.NewPost(url, egress.PublishClient(url, deadline.Of(publishTimeout))))
 	}
 	return ledger.NewSigner(c)
 }
@@ -135,9 +136,9 @@ func (k *logWorkers) run(ctx context.Context) {
 
 // flush integrates and signs this process's last events, so that a checkpoint covers them while the service is down.
 func (k *logWorkers) flush(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, flushTimeout)
+	ctx, cancel := context.WithTimeout(ctx, deadline.Of(flushTimeout))
 	defer cancel()
-	integrating, stop := context.WithTimeout(ctx, integrateTimeout)
+	integrating, stop := context.WithTimeout(ctx, deadline.Of(integrateTimeout))
 	defer stop()
 	if err := k.integrator.Settle(integrating); err != nil {
 		k.log.WarnContext(ctx, "cannot add the last events to the audit log at shutdown", slog.Any("error", err))

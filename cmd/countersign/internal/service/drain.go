@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"countersign/internal/deadline"
 )
 
 // requestHeadStart is how long requests may start calls in a process that is stopping. A request can last as long as
@@ -16,7 +18,7 @@ const requestHeadStart = 5 * time.Second
 func (s *Service) finishWork(ctx context.Context) error {
 	var requests, jobs error
 	var serving sync.WaitGroup
-	headStart, served := context.WithTimeout(ctx, requestHeadStart)
+	headStart, served := context.WithTimeout(ctx, deadline.Of(requestHeadStart))
 	serving.Go(func() {
 		defer served()
 		if err := s.http.Shutdown(ctx); err != nil {

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"countersign/internal/deadline"
 	"countersign/policy"
 )
 
@@ -30,7 +31,7 @@ func (s *Service) operationsServer() *http.Server {
 	mux.HandleFunc("GET /debug/pprof/trace", pprof.Trace)
 	mux.HandleFunc("GET /debug/pprof/symbol", pprof.Symbol)
 	return &http.Server{
-		Addr: c.Listen, Handler: requireToken(c.Token.Reveal(), mux), ReadHeaderTimeout: 5 * time.Second,
+		Addr: c.Listen, Handler: requireToken(c.Token.Reveal(), mux), ReadHeaderTimeout: deadline.Of(5 * time.Second),
 		WriteTimeout: 2 * time.Minute, // a profile runs for as long as the request asks
 		IdleTimeout:  2 * time.Minute, MaxHeaderBytes: 16 << 10,
 		ErrorLog: slog.NewLogLogger(s.cfg.Log.Handler(), slog.LevelDebug),
@@ -95,7 +96,7 @@ func (s *Service) serveOperations(ctx context.Context, failed chan<- error) erro
 }
 
 func (s *Service) closeTelemetry() {
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), deadline.Of(5*time.Second))
 	defer cancel()
 	if err := s.telemetry.Close(ctx); err != nil {
 		s.cfg.Log.Warn("cannot export the last traces", slog.Any("error", fmt.Errorf("close: %w", err)))

@@ -1,35 +1,18 @@
 package api_test
 
 import (
-	"context"
 	"net/http"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/api"
-	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
 )
 
-// reading counts how often a ticket is read whole.
-type reading struct {
-	api.Store
-	whole atomic.Int32
-}
-
-func (r *reading) Ticket(ctx context.Context, ref db.Ref) (approvals.Ticket, error) {
-	r.whole.Add(1)
-	return r.Store.Ticket(ctx, ref)
-}
-
-func TestRepeatedPollIsServedFromTheCache(t *testing.T) {
+func TestRepeatedPollsGiveTheSameResponse(t *testing.T) {
 	t.Parallel()
-	store := &reading{}
-	b := setup(t, func(c *api.Config) { store.Store, c.Store = c.Store, store })
+	b := setup(t)
 	b.slackToo(t)
 	submitted := b.submit(t, deletion)
 	for range 3 {
@@ -39,7 +22,6 @@ func TestRepeatedPollIsServedFromTheCache(t *testing.T) {
 			require.Equal(t, submitted.header.Get(name), r.header.Get(name), name)
 		}
 	}
-	require.EqualValues(t, 1, store.whole.Load())
 }
 
 func TestAPollSeesAtOnceWhatAnotherProcessHasChanged(t *testing.T) {
@@ -52,7 +34,7 @@ func TestAPollSeesAtOnceWhatAnotherProcessHasChanged(t *testing.T) {
 	require.Len(t, b.get(t, "/v1/tickets/"+id).field(t, "decisions"), 1)
 }
 
-func TestResponseCacheIsPerClient(t *testing.T) {
+func TestPollShowsEachClientItsOwnView(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	path := "/v1/tickets/" + b.submit(t, deletion).id(t)
@@ -63,7 +45,7 @@ func TestResponseCacheIsPerClient(t *testing.T) {
 	}
 }
 
-func TestCachedPollFollowsAbsences(t *testing.T) {
+func TestPollFollowsAbsences(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.config = parseConfig(t, b.text(t, `

@@ -1,0 +1,63 @@
+package execution
+
+import (
+	"context"
+	"time"
+
+	"countersign/approvals"
+	"countersign/db/internal/tickets"
+)
+
+// DecideClaim computes the transition that claims a ticket; see [Store.Claim].
+type DecideClaim func(t approvals.Ticket, unproven func() error, now time.Time) (approvals.Transition, error)
+
+// Claim is Advance for the transition that claims a ticket for a call. The call must be admitted by every lane that
+// lanes returns. lanes is called after claim, and the lanes are locked after the ticket, so only one of two claims for
+// the last slot succeeds.
+//
+// claim may also return the send intent, alone or with the claim: unproven returns what AdvanceProven would pass to it.
+// If claim returns an empty transition, Claim only reads the ticket under its lock.
+//
+// A ticket that was approved before the database was restored is ended instead.
+//
+// Errors as for Advance, a *NoRoomError, ErrHalted, ErrLogHeld and notready.ErrLogUnchecked.
+func (s *Store) Claim(ctx context.Context, id string, lanes func(approvals.Ticket) []Lane, claim DecideClaim) (approvals.Ticket, error) {
+	c := s.provenChange(tickets.Ref{ID: id}, func(t approvals.Ticket, unproven func() error, stops *stopState, now time.Time) (approvals.Transition, error) {
+		if tr, err := stops.endIfRestored(t, now); err != nil {
+			return tr, err
+		}
+		return claim(t, unproven, now)
+	})
+	var place placeInOrder
+	readProof := c.Hook.Read
+	c.Hook.Read = func(tx *tickets.Tx) {
+		readProof(tx)
+		if t, cached := s.tickets.CachedTicket(id); !cached || t.Target() != "" {
+			place.queueRead(tx, id)
+		}
+	}
+	c.Hook.Write = func(ctx context.Context, tx *tickets.Tx, c *tickets.Change) error {
+		if c.Refusal == nil && !c.Transition.Empty() {
+			return enterLanes(ctx, tx, c, lanes(c.Transition.Ticket), place)
+		}
+		return nil
+	}
+	return tickets.Commit(ctx, s.tickets, c)
+}
+
+// EndCall is Advance for the transition that ends a claimed call. It also records the call's health in the
+// lanes that have a circuit breaker, and pauses those that have PauseFor.
+func (s *Store) EndCall(ctx context.Context, id string, lanes []Lane, v CallHealth, decide tickets.Decide) (approvals.Ticket, error) {
+	watched := withBreaker(lanes)
+	return tickets.Commit(ctx, s.tickets, &tickets.Change{Ref: tickets.Ref{ID: id}, Decide: decide, Exclusive: len(watched) > 0, Hook: tickets.Hook{
+		Write: func(ctx context.Context, tx *tickets.Tx, c *tickets.Change) error {
+			if c.Refusal != nil {
+				return nil //nolint:nilerr // the change reports its refusal
+			}
+			if err := pause(ctx, tx, lanes); err != nil || len(watched) == 0 {
+				return err
+			}
+			return recordHealth(ctx, tx, watched, v)
+		},
+	}})
+}
