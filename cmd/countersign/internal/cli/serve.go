@@ -71,7 +71,7 @@ func (c serveCmd) Run(env environment) (err error) {
 		return err
 	}
 	setDefaultLogger(log)
-	service.LimitMemory(env.getenv)
+	defer service.TuneGC(env.ctx, env.getenv)()
 	stopProfile, err := profile(c.CPUProfile)
 	if err != nil {
 		return err
