@@ -3763,8 +3763,8 @@ components:
           type: string
           description: |
             `queued`, `scheduled`, `on_repeat`, `retry`, `rate_limited`, `order`, `rate`, `concurrency`, `caller_limit`, `breaker`,
-            `upstream_unreachable`, `credential_unavailable`, `tools_unlisted`, `approvers_unconfirmed`, `configuration`, `memory`, or
-            the value of `on_hold`. New reasons can appear.
+            `upstream_unreachable`, `credential_unavailable`, `credential_rejected`, `tools_unlisted`, `approvers_unconfirmed`,
+            `configuration`, `memory`, or the value of `on_hold`. New reasons can appear.
         detail: {type: string, description: "The reason in words, with what any earlier attempts have brought."}
         next_attempt_at: {$ref: "#/components/schemas/NullableTime"}
         until: {$ref: "#/components/schemas/Time"}

@@ -249,8 +249,8 @@ type CallWait struct {
 	NextAttemptAt NullableTime `json:"next_attempt_at"`
 
 	// Reason `queued`, `scheduled`, `on_repeat`, `retry`, `rate_limited`, `order`, `rate`, `concurrency`, `caller_limit`, `breaker`,
-	// `upstream_unreachable`, `credential_unavailable`, `tools_unlisted`, `approvers_unconfirmed`, `configuration`, `memory`, or
-	// the value of `on_hold`. New reasons can appear.
+	// `upstream_unreachable`, `credential_unavailable`, `credential_rejected`, `tools_unlisted`, `approvers_unconfirmed`,
+	// `configuration`, `memory`, or the value of `on_hold`. New reasons can appear.
 	Reason string `json:"reason"`
 
 	// Until RFC 3339 in UTC with milliseconds.

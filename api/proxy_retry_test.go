@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
@@ -150,4 +151,34 @@ func TestFailedConditionLeavesTheResponseUnchanged(t *testing.T) {
 	result := string(w.a.send(t, "POST", "/mcp", call, "Content-Type", "application/json", "Accept", rpcAccept).raw)
 	require.Contains(t, result, `"isError":true`)
 	require.Contains(t, result, "The call was made, but it FAILED")
+}
+
+// The attempt is due within the time that a request would otherwise wait for a call to start.
+func TestE2ERetryDoesNotOutlastTheHold(t *testing.T) {
+	t.Parallel()
+	for _, late := range []string{"send", "on_repeat"} {
+		t.Run(late, func(t *testing.T) {
+			t.Parallel()
+			w := setupHold(t, "hold: 1m,", "hold: 3s, retry_on: [429], late_approval: "+late+",")
+			w.respondWith("/refund", "8", 429)
+			response := postAsync(t, w.a, "/proxy/api/refund")
+			w.a.approve(t, w.awaitHeld(t, "/refund", 1), "bo")
+			require.NotEqual(t, http.StatusOK, receive(t, response).status)
+		})
+	}
+}
+
+func TestE2EHeldGraphQLRequestOutlastsARateLimit(t *testing.T) {
+	t.Parallel()
+	w := setupHold(t, "preset: generic, max_response: 1KiB, hold: 1m,", "preset: github, max_response: 1KiB, hold: 1m, retry_on: [throttled], late_approval: on_repeat,")
+	responses := []string{`{"errors":[{"type":"RATE_LIMITED"}]}`, `{"data":{"a":1}}`, `{"data":{"a":"` + strings.Repeat("x", 2<<20) + `"}}`}
+	w.handle("/graphql", func(rw http.ResponseWriter, _ *http.Request) {
+		rw.Header().Set("X-Ratelimit-Remaining", "0")
+		_, _ = io.WriteString(rw, responses[w.sent("/graphql")-1])
+	})
+	for n, want := range responses[1:] {
+		response := postAsync(t, w.a, "/proxy/api/graphql", "Idempotency-Key", fmt.Sprint("order-", n))
+		w.b.approve(t, w.awaitHeld(t, "/graphql", 1), "bo")
+		require.True(t, want == string(receive(t, response).raw), "response %d", n) //nolint:testifylint // a diff would have megabytes
+	}
 }

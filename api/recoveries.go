@@ -8,6 +8,7 @@ import (
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/actions"
 	"countersign/internal/web/problem"
 )
 
@@ -25,6 +26,9 @@ func (o operations) RecoverCallbackEndpoint(ctx context.Context, r RecoverCallba
 	}
 	e, err := o.managedEndpoint(ctx, x, r.ID)
 	if err != nil {
+		return nil, err
+	}
+	if err := actions.CheckRedelivery(x.Config, e); err != nil {
 		return nil, err
 	}
 	if err := o.limitEndpoint(e); err != nil {

@@ -10,6 +10,7 @@ import (
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/actions"
 	"countersign/internal/text/shorten"
 	"countersign/internal/web/problem"
 )
@@ -37,6 +38,13 @@ func (o operations) redeliver(ctx context.Context, x *exchange.Exchange, id stri
 		return d, err
 	}
 	if err := mayManage(x, d.Caller); err != nil {
+		return d, err
+	}
+	e, err := o.store.EndpointByID(ctx, d.EndpointID)
+	if err != nil {
+		return d, fmt.Errorf("read endpoint %s: %w", d.EndpointID, err)
+	}
+	if err := actions.CheckRedelivery(x.Config, e); err != nil {
 		return d, err
 	}
 	if d, err = o.store.Redeliver(ctx, d.MessageID, x.Actor()); err != nil {
@@ -92,6 +100,9 @@ func (o operations) recoverEndpoint(ctx context.Context, x *exchange.Exchange, i
 		return 0, false, err
 	case e.Disabled():
 		return 0, false, db.ErrEndpointDisabled
+	}
+	if err := actions.CheckRedelivery(x.Config, e); err != nil {
+		return 0, false, err
 	}
 	short, cancel := reserveTime(ctx, responseReserve)
 	defer cancel()

@@ -21,6 +21,7 @@ const (
 )
 
 const (
+	statusUnauthorized        = 401
 	statusConflict            = 409
 	statusTooManyRequests     = 429
 	statusInternalServerError = 500
@@ -36,6 +37,7 @@ type Attempt struct {
 	Kind        OutcomeKind
 	Success     bool
 	RateLimited bool
+	Throttled   bool
 	RetryAfter  time.Duration
 	Result      *ResultSummary
 }
@@ -43,7 +45,7 @@ type Attempt struct {
 // Status returns the status that the response counts as, or zero if there was no response.
 func (a Attempt) Status() int {
 	switch {
-	case a.RateLimited:
+	case a.RateLimited, a.Throttled:
 		return statusTooManyRequests
 	case a.Result == nil:
 		return 0
@@ -56,11 +58,23 @@ type Attempts []Attempt
 
 // Retries says when a call may be sent again.
 type Retries struct {
-	// Idempotent and On are [Plan.Idempotent] and [Plan.RetryOn].
+	// Idempotent, On and Throttled are [Plan.Idempotent], [Plan.RetryOn] and [Plan.RetryThrottled].
 	Idempotent bool
 	On         []StatusRange
+	Throttled  bool
 	// Before is the deadline for the start of an attempt.
 	Before time.Time
+}
+
+// configured reports whether retry_on has any entry.
+func (r Retries) configured() bool { return len(r.On) > 0 || r.Throttled }
+
+// didNothing reports whether retry_on states that the response to an attempt had no effect.
+func (r Retries) didNothing(a Attempt) bool {
+	if a.Throttled {
+		return r.Throttled
+	}
+	return inRanges(a.Status(), r.On) && !isServerError(a.Status())
 }
 
 // Next is what follows a call's attempts.
@@ -100,18 +114,21 @@ func (as Attempts) worthRetrying(r Retries) bool {
 	left := as.lastSent()
 	status := left.Status()
 	if !as.Unanswered() {
-		return inRanges(status, r.On) && (status == statusTooManyRequests || r.Idempotent)
+		return r.didNothing(left) || r.Idempotent && inRanges(status, r.On)
 	}
-	exhausted := len(r.On) == 0 && len(as) >= MaxEpochs
+	exhausted := !r.configured() && len(as) >= MaxEpochs
 	temporary := status == statusConflict || status == statusTooManyRequests || isServerError(status)
-	return r.Idempotent && !exhausted && (left.Kind == Unknown || temporary)
+	return r.Idempotent && !exhausted && (left.Kind == Unknown || temporary || r.didNothing(left))
 }
 
 // pause returns the time between the last attempt and the next: its Retry-After, or else a time that doubles.
 func (as Attempts) pause(r Retries) time.Duration {
 	last := as.last()
+	if last.Status() == statusUnauthorized { // the call queues at once, and the upstream's pause spaces the probes
+		return max(last.RetryAfter, minRetryPause)
+	}
 	pause := cmp.Or(last.RetryAfter, minRetryPause<<min(len(as)-1, 5))
-	if len(r.On) > 0 {
+	if r.configured() {
 		pause = max(pause, last.EndedAt.Sub(as[0].StartedAt)/pauseShare)
 		// Calls that were refused together must not return together. The microseconds of the start serve as jitter.
 		pause -= pause / 2 * time.Duration(last.StartedAt.UnixMicro()%1000) / 1000
@@ -158,16 +175,23 @@ func (as Attempts) withEnd(a Attempt) Attempts {
 const (
 	reasonNotSent     = "this attempt did not leave: the upstream will be asked again"
 	reasonRateLimited = "the upstream limits its rate: it will be asked again"
+	reasonThrottled   = "the upstream throttled the call: it will be asked again"
+	reasonRejected    = "the upstream rejected the credential: it will be asked again"
 	reasonIdempotent  = "upstream is idempotent: it will be asked again"
 )
 
 // releaseData returns the data of the event that ends an attempt which is followed by another.
 func (a Attempt) releaseData() Data {
 	data := Data{Epoch: a.Epoch, Result: a.Result, Number: int(a.RetryAfter / time.Second), Reason: reasonIdempotent}
-	if a.Kind == NotSent {
+	switch {
+	case a.Kind == NotSent:
 		data.Reason = reasonNotSent
-	} else if a.Status() == statusTooManyRequests {
+	case a.Throttled:
+		data.Reason = reasonThrottled
+	case a.Status() == statusTooManyRequests:
 		data.Reason = reasonRateLimited
+	case a.Status() == statusUnauthorized:
+		data.Reason = reasonRejected
 	}
 	return data
 }
@@ -183,7 +207,7 @@ func (as Attempts) After(e Event) Attempts {
 	}
 	a := Attempt{
 		EndedAt: e.At, Kind: Unknown, Result: d.Result,
-		RateLimited: d.Reason == reasonRateLimited, RetryAfter: time.Duration(d.Number) * time.Second,
+		RateLimited: d.Reason == reasonRateLimited, Throttled: d.Reason == reasonThrottled, RetryAfter: time.Duration(d.Number) * time.Second,
 	}
 	if d.Result != nil {
 		a.Kind = Answered

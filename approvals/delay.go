@@ -25,6 +25,7 @@ const (
 	DelayRate        Delay = "rate"
 	DelayBreaker     Delay = "breaker"
 	DelayPaused      Delay = "rate_limited"
+	DelayRejected    Delay = "credential_rejected"
 )
 
 var delayTexts = map[Delay]string{ //nolint:gosec // no secret
@@ -43,7 +44,8 @@ var delayTexts = map[Delay]string{ //nolint:gosec // no secret
 	DelayCaller:      "its caller is at its limit of concurrent calls",
 	DelayRate:        "its upstream is at its configured rate limit",
 	DelayBreaker:     "its upstream's circuit breaker is open",
-	DelayPaused:      "its upstream is paused after a 429",
+	DelayPaused:      "its upstream is paused after a rate limit",
+	DelayRejected:    "its upstream rejects its credential",
 }
 
 // Why completes "the call waits because", without a final period.

@@ -28,6 +28,10 @@ type Outcome struct {
 	// RateLimited means that the response counts as a 429. RetryAfter is the wait that it asks for, or zero.
 	RateLimited bool
 	RetryAfter  time.Duration
+	// Throttled means that the response has a preset's sign of a rate limit. It is set only under [Plan.RetryThrottled].
+	Throttled bool
+	// Final means that the upstream says that another attempt would get the same response.
+	Final bool
 }
 
 // ResultSummary is what the audit trail keeps of a response. In the trail, Digest is the HMAC-SHA256, under the
@@ -165,7 +169,8 @@ func (t Ticket) FinishExecution(epoch int64, worker string, o Outcome, now time.
 	}
 	c := t.change(Actor{Kind: ActorWorker, Name: worker, Via: "job"}, now)
 	as := t.attempts().withEnd(Attempt{
-		EndedAt: c.now, Kind: o.Kind, Success: o.Success, RateLimited: o.RateLimited, RetryAfter: o.RetryAfter, Result: t.resultSummary(o.Result),
+		EndedAt: c.now, Kind: o.Kind, Success: o.Success, RateLimited: o.RateLimited, Throttled: o.Throttled,
+		RetryAfter: o.RetryAfter, Result: t.resultSummary(o.Result),
 	})
 	state, data := t.ending(as, as.problem(o, t.retries()), o.Inconclusive)
 	retryAt := as.Next(t.retries()).RetryAt
@@ -175,7 +180,7 @@ func (t Ticket) FinishExecution(epoch int64, worker string, o Outcome, now time.
 	case t.State == OutcomeUnknown:
 		data.Reason = "the response arrived after the outcome was marked unknown"
 		c.record(EventResolved, state, data)
-	case retryAt.IsZero() || o.Inconclusive:
+	case retryAt.IsZero() || o.Inconclusive || o.Final:
 		c.record(outcomeEvents[state], state, data)
 	case !t.CancelRequestedAt.IsZero():
 		if state == Failed { // otherwise the missing response matters more
@@ -240,9 +245,9 @@ func (o Outcome) clean() Outcome {
 }
 
 // shownInSlack reports whether the ticket can have a card, or be listed on a Home tab. An allowed call has no card, and
-// is listed only for its caller's owners and the person it was made for.
+// is listed only for its caller's owners and the person it was made for. The failure of a scheduled call is always reported.
 func (t Ticket) shownInSlack() bool {
-	return t.Plan.Action != ActionAllow || len(t.Plan.Stages) > 0 || len(t.Plan.Excluded) > 0 || t.OnBehalfOf != ""
+	return t.OutlastsOutage() || len(t.Plan.Stages) > 0 || len(t.Plan.Excluded) > 0 || t.OnBehalfOf != ""
 }
 
 // resultSummary returns what the audit trail keeps of a response, or nil if there is none.

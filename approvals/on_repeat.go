@@ -6,7 +6,7 @@ func (t Ticket) SentOnRepeat() bool { return t.Plan.OnRepeat }
 // AwaitsRequest reports whether the call is approved, and will not be sent unless a request waits for it. Under
 // retry_on, that holds for each attempt.
 func (t Ticket) AwaitsRequest() bool {
-	retries := t.AwaitsRetry() && len(t.Plan.RetryOn) > 0
+	retries := t.AwaitsRetry() && t.Plan.HasRetryOn()
 	return t.SentOnRepeat() && (t.State == Approved || retries)
 }
 

@@ -43,6 +43,8 @@ type Plan struct {
 	Idempotent bool `json:"idempotent,omitempty"`
 	// RetryOn lists the statuses after which the call waits and is sent again.
 	RetryOn []StatusRange `json:"retry_on,omitempty"`
+	// RetryThrottled means that retry_on also lists throttled, the preset's own signs of a rate limit.
+	RetryThrottled bool `json:"retry_throttled,omitempty"`
 	// Excluded are the people who may not decide: owners of the caller, and the person
 	// on whose behalf it acts.
 	Excluded []string `json:"excluded,omitempty"`
@@ -139,6 +141,9 @@ func (p Plan) Succeeded(status int, other []StatusRange) bool {
 	}
 	return inRanges(status, ranges)
 }
+
+// HasRetryOn reports whether the upstream's retry_on applies to the call, and has any entry.
+func (p Plan) HasRetryOn() bool { return len(p.RetryOn) > 0 || p.RetryThrottled }
 
 // RetriesOn reports whether RetryOn lists a status.
 func (p Plan) RetriesOn(status int) bool { return inRanges(status, p.RetryOn) }

@@ -22,6 +22,10 @@ func (t Ticket) AwaitsRetry() bool {
 // AwaitsSend reports whether the call is approved, and waits for its first or its next attempt.
 func (t Ticket) AwaitsSend() bool { return t.State == Approved || t.AwaitsRetry() }
 
+// OutlastsOutage reports whether the call waits for an upstream that fails. An allowed call fails at once, because its
+// caller is waiting and can repeat it. No one waits for a scheduled call.
+func (t Ticket) OutlastsOutage() bool { return t.Plan.Action != ActionAllow || !t.NotBefore.IsZero() }
+
 // RetryAt returns when the next attempt is due. It is zero unless the call is between two attempts.
 func (t Ticket) RetryAt() time.Time {
 	if !t.AwaitsRetry() {
@@ -66,7 +70,7 @@ func (t Ticket) failedWrite(status int) bool {
 }
 
 func (t Ticket) retries() Retries {
-	return Retries{Idempotent: t.Plan.Idempotent, On: t.Plan.RetryOn, Before: t.ExecuteBy}
+	return Retries{Idempotent: t.Plan.Idempotent, On: t.Plan.RetryOn, Throttled: t.Plan.RetryThrottled, Before: t.ExecuteBy}
 }
 
 // attempts returns the attempts of a ticket that has a send intent. A ticket that was built without its events counts as
@@ -95,6 +99,8 @@ func (as Attempts) Summary() string {
 		return "an attempt got no response"
 	case as.Unanswered():
 		return fmt.Sprintf("an attempt got no response, the upstream answered a later one with %d", response.Status)
+	case as.lastSent().Throttled:
+		return fmt.Sprintf("the upstream reported a rate limit, with status %d", response.Status)
 	}
 	return fmt.Sprintf("the upstream answered %d", response.Status)
 }
@@ -152,8 +158,8 @@ func (t Ticket) whyCancelled() string {
 
 // retryUnlisted reports whether the call waits for a retry that the upstream's retry_on no longer allows.
 func (t Ticket) retryUnlisted(today Plan) bool {
-	current := Retries{Idempotent: t.Plan.Idempotent, On: today.RetryOn}
-	return t.AwaitsRetry() && len(t.Plan.RetryOn) > 0 && !t.Attempts.worthRetrying(current)
+	current := Retries{Idempotent: t.Plan.Idempotent, On: today.RetryOn, Throttled: today.RetryThrottled}
+	return t.AwaitsRetry() && t.Plan.HasRetryOn() && !t.Attempts.worthRetrying(current)
 }
 
 func (t Ticket) stopUnlisted(actor Actor, now time.Time) (Transition, error) {

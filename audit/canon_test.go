@@ -79,6 +79,8 @@ func events() map[string]approvals.Event {
 	retried.Plan.RetryOn, retried.Plan.SuccessWhen = []approvals.StatusRange{{From: 429, To: 429}}, "response.body.ok == true"
 	reported := *created
 	reported.Plan.Report = map[string]any{"amount": "12.50", "live": true, "reason": nil}
+	throttled := *created
+	throttled.Plan.RetryThrottled = true
 	proved := *created
 	proved.Plan.RequesterProof = &approvals.RequesterProof{Issuer: "https://token.ci.example", Claim: "actor_id", ID: "77"}
 	keyed := *created
@@ -119,6 +121,7 @@ func events() map[string]approvals.Event {
 		"created_with_offers": event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &offered}),
 		"created_capped":      event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &capped}),
 		"created_linked":      event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &linked}),
+		"created_throttled":   event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &throttled}),
 		"created_reported":    event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &reported}),
 		"created_proved":      event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &proved}),
 		"created_mailed":      event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &mailed}),

@@ -15,8 +15,8 @@ type Promise string
 const (
 	// Unapproved: a call is sent only after the approvers that its rule names have approved it.
 	Unapproved Promise = "unapproved"
-	// Doubled: no call is made twice, unless its upstream is idempotent. An attempt that got a 429 under retry_on was
-	// not made.
+	// Doubled: no call is made twice, unless its upstream is idempotent. An attempt that got a 401, a 429 or
+	// throttled was not made if retry_on lists that.
 	Doubled Promise = "doubled"
 	// Altered: what is sent is what was approved.
 	Altered Promise = "altered"
@@ -185,10 +185,10 @@ func checkApproval(t approvals.Ticket, e approvals.Event) string {
 }
 
 // checkSend checks that the approved call was sent in time, by the claiming worker, and only once unless the upstream
-// is idempotent or has refused every earlier attempt with a listed 429.
+// is idempotent or has refused every earlier attempt in a way that the plan lists.
 func checkSend(t approvals.Ticket, e approvals.Event, sends int) Breach {
 	switch {
-	case sends > 1 && !t.Plan.Idempotent && !onlyRateLimited(t):
+	case sends > 1 && !t.Plan.Idempotent && !onlyRefused(t):
 		return Breach{Promise: Doubled, Detail: "the call was made twice"}
 	case t.ApprovedAt.IsZero():
 		return Breach{Promise: Unapproved, Detail: "the call was made without an approval"}
@@ -206,17 +206,24 @@ func checkSend(t approvals.Ticket, e approvals.Event, sends int) Breach {
 	return Breach{}
 }
 
-// onlyRateLimited reports whether the plan retries after a 429, and every attempt that left has got one.
-func onlyRateLimited(t approvals.Ticket) bool {
-	const statusForbidden, statusTooManyRequests = 403, 429
-	for _, a := range t.Attempts {
-		refused := a.Result != nil && (a.Result.Status == statusTooManyRequests || a.Result.Status == statusForbidden)
-		limited := refused && a.Status() == statusTooManyRequests
-		if !limited && a.Kind != approvals.NotSent {
-			return false
-		}
+// onlyRefused reports whether every attempt that left has got a refusal that the plan lists.
+func onlyRefused(t approvals.Ticket) bool {
+	mayHaveActed := func(a approvals.Attempt) bool { return a.Kind != approvals.NotSent && !listedRefusal(t.Plan, a) }
+	return len(t.Attempts) > 0 && t.Plan.HasRetryOn() && !slices.ContainsFunc(t.Attempts, mayHaveActed)
+}
+
+// listedRefusal reports whether a plan lists the reason that an attempt's event gives, and the response can have that reason.
+func listedRefusal(p approvals.Plan, a approvals.Attempt) bool {
+	const statusUnauthorized, statusForbidden, statusTooManyRequests = 401, 403, 429
+	switch {
+	case a.Result == nil:
+		return false
+	case a.Throttled: // only the body can show that, and the events do not have it
+		return p.RetryThrottled
+	case a.Status() == statusTooManyRequests:
+		return p.RetriesOn(statusTooManyRequests) && (a.Result.Status == statusTooManyRequests || a.Result.Status == statusForbidden)
 	}
-	return len(t.Attempts) > 0 && t.Plan.RetriesOn(statusTooManyRequests)
+	return a.Result.Status == statusUnauthorized && p.RetriesOn(statusUnauthorized)
 }
 
 // needsLapsedApproval reports whether an approved ticket falls short without its lapsed approvals.

@@ -227,6 +227,14 @@ func TestRedeliverExhaustedCallback(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, owed, 1)
 	require.Contains(t, olga.post("/console/operations/deliveries/"+owed[0].MessageID, url.Values{}).body, "None. A callback appears here")
+
+	h.callback = &approvals.Callback{URL: "https://removed.example.com/outcomes"}
+	require.NoError(t, h.store.SyncEndpoints(t.Context(), []db.EndpointSpec{{Caller: "payroll", Origin: "https://removed.example.com:443", Waived: true}}))
+	id = h.submit(t, "/refunds/2", "").ID
+	h.vote(t, id, "bo", approvals.Deny)
+	owed, err = h.store.Deliveries(t.Context(), db.DeliveryFilter{TicketID: id, Limit: 10})
+	require.NoError(t, err)
+	require.Contains(t, olga.post("/console/operations/deliveries/"+owed[0].MessageID, url.Values{}).body, "removed from the configuration")
 }
 
 func TestFiguresShowApprovalsThatWereTooFast(t *testing.T) {

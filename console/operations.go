@@ -10,11 +10,14 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/actions"
+	"countersign/internal/incident"
 	"countersign/policy"
 )
 
 // operationsPage shows the service's health, and what needs an operator.
 type operationsPage struct {
+	Incidents []incident.Incident
 	Vitals    db.Vitals
 	Processes []db.Process
 	// Unknown lists the outcome_unknown tickets. Stuck lists those that have been executing for too long.
@@ -45,10 +48,13 @@ var operationNotices = map[string]string{
 	"on": "The receiver gets callbacks again.", "off": "The receiver is switched off. Its callbacks are kept until you switch it on again.",
 }
 
-// operations shows the connection to Slack, queues, unknown outcomes, callback endpoints and undelivered callbacks.
+// operations shows the incidents, the connection to Slack, queues, unknown outcomes, callback endpoints and undelivered callbacks.
 func (v *visit) operations() error {
 	page := operationsPage{Operates: v.may(operator), Now: v.now, Notice: operationNotices[v.r.URL.Query().Get("done")]}
 	var err error
+	if page.Incidents, err = v.c.Store.Incidents(v.ctx()); err != nil {
+		return err
+	}
 	if page.Vitals, err = v.c.Store.Vitals(v.ctx()); err != nil {
 		return err
 	}
@@ -144,7 +150,18 @@ func severity(e db.Endpoint) int {
 
 // redeliver sends an undelivered callback again.
 func (v *visit) redeliver() error {
-	if _, err := v.c.Store.Redeliver(v.ctx(), v.r.PathValue("id"), v.actor()); err != nil {
+	d, err := v.c.Store.DeliveryByID(v.ctx(), v.r.PathValue("id"))
+	if err != nil {
+		return err
+	}
+	e, err := v.c.Store.EndpointByID(v.ctx(), d.EndpointID)
+	if err != nil {
+		return err
+	}
+	if err := actions.CheckRedelivery(v.config, e); err != nil {
+		return err
+	}
+	if _, err := v.c.Store.Redeliver(v.ctx(), d.MessageID, v.actor()); err != nil {
 		return err
 	}
 	return v.redirect("/console/operations?done=redelivered")

@@ -30,8 +30,10 @@ type runView struct {
 	Use int
 	// Ending is "" while the command is running.
 	Count, Ending string
-	Until         time.Time
-	MayStop       bool
+	// Failures counts the calls that did not succeed, or is "".
+	Failures string
+	Until    time.Time
+	MayStop  bool
 	// Calls are the latest calls, the newest first.
 	Calls []item
 }
@@ -50,6 +52,11 @@ func (v *visit) runView(t approvals.Ticket) (*runView, error) {
 	if !t.Running(v.now) {
 		out.Ending = describe.RunEnding(t, v.now)
 	}
+	failures, err := v.c.Store.RunFailures(v.ctx(), t)
+	if err != nil {
+		return nil, err
+	}
+	out.Failures = describe.RunFailures(failures)
 	calls, err := v.c.Store.GrantUses(v.ctx(), t.ID)
 	calls = slices.DeleteFunc(calls, func(call approvals.Ticket) bool { return !v.config.Sees(v.name, call) })
 	slices.Reverse(calls)

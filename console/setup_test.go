@@ -32,7 +32,8 @@ func TestMain(m *testing.M) { dbtest.Main(m) }
 
 const configuration = `
 callers:
-  - {name: payroll, key_sha256: 60303ae22b998861bce3b28f33eec1be758a213c86c93c076dbe9f558c11c752, owners: [ana], upstreams: [billing]}
+  - {name: payroll, key_sha256: 60303ae22b998861bce3b28f33eec1be758a213c86c93c076dbe9f558c11c752, owners: [ana], upstreams: [billing],
+     callbacks: {verification: waived, origins: ["https://payroll.example.com"], secret: env:CALLBACK_SECRET}}
 logins:
   - {issuer: "http://127.0.0.1:1", audience: countersign, client_id: console, client_secret: env:CLIENT_SECRET, email: true}
 operators: [olga]
@@ -101,7 +102,12 @@ func (h *fixture) policy() *policy.Config {
 // reload replaces the configuration.
 func (h *fixture) reload(t *testing.T, text string) {
 	t.Helper()
-	c, err := policy.Parse("test.yaml", []byte(text), func(string) string { return clientSecret })
+	c, err := policy.Parse("test.yaml", []byte(text), func(name string) string {
+		if name == "CALLBACK_SECRET" {
+			return "whsec_MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE="
+		}
+		return clientSecret
+	})
 	require.NoError(t, err, "load the configuration")
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -46,6 +46,8 @@ type ticketPage struct {
 	Supersedes, SupersededBy                   string
 	Metadata                                   map[string]string
 
+	// Rejection warns that the upstream rejects its credential, or is "".
+	Rejection string
 	// AddedRules says which rules apply besides the exact one, and why.
 	AddedRules string
 	// Agent is true if the call came over MCP.
@@ -201,7 +203,7 @@ func (v *visit) ticketPage(t approvals.Ticket) (page ticketPage, body []byte, er
 		State: t.State, OnHold: t.OnHold(v.c.Store.Hold()), Version: t.Version, Method: sheet.Method, Path: pathAndQuery(t), Stalled: t.Stalled,
 		CreatedAt: t.CreatedAt, ExpiresAt: t.ExpiresAt, ExecuteBy: t.ExecuteBy, NotBefore: t.NotBefore, Supersedes: t.Supersedes, SupersededBy: t.SupersededBy,
 		AddedRules: addedRules(t.Plan), Story: story, Send: v.sendText(t, story, delay), Questions: t.Questions,
-		Finding: t.Finding, Requesters: t.Requesters(),
+		Finding: t.Finding, Requesters: t.Requesters(), Rejection: describe.Rejection(t, v.c.Store.Rejecting()),
 		OverBudget: t.Plan.OverBudget, Metadata: t.Metadata, Question: t.Question, Result: t.Result, Callback: t.CallbackState, Title: v.withPreview(t).ShownSummary().Title,
 		Agent: toolcall.ByAgent(t), MayRead: t.Result != nil && (v.mayManage(t) || v.roles.Operator),
 		Stages: stages(t, story), People: v.people(t), Form: v.form(t, story, sheet),

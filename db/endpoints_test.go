@@ -336,7 +336,7 @@ func TestEnablingAnEndpointMakesPendingCallbacksDue(t *testing.T) {
 	}, f.outbox.Take())
 	_, err = f.store.EnableEndpoint(t.Context(), id, caller())
 	require.NoError(t, err)
-	require.Empty(t, f.outbox.Take(), "it was enabled already")
+	require.Len(t, f.outbox.Take(), 2, "an endpoint that is enabled already also catches up")
 }
 
 func TestDeliveryClaimSurvivesALostCommitResponse(t *testing.T) {

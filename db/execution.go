@@ -31,6 +31,8 @@ type (
 	//
 	// Deprecated: Use [CallHealth].
 	Verdict = execution.CallHealth
+	// Rejection is [execution.Rejection].
+	Rejection = execution.Rejection
 	// Line is [execution.Line].
 	Line = execution.Line
 	// Process is [execution.Process].

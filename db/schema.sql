@@ -2270,6 +2270,15 @@ COMMENT ON TABLE public.call_delays IS 'Why a worker last could not start a call
 
 COMMENT ON COLUMN public.call_delays.announce_at IS 'When to redraw the ticket''s cards; null once that is done. A short wait causes no redraw.';
 
+CREATE TABLE public.call_failures (
+    ticket_id text NOT NULL COLLATE pg_catalog."C",
+    approved_at timestamp with time zone NOT NULL,
+    first_at timestamp with time zone DEFAULT clock_timestamp() NOT NULL,
+    last_at timestamp with time zone DEFAULT clock_timestamp() NOT NULL
+);
+
+COMMENT ON TABLE public.call_failures IS 'When the upstream of a waiting call failed for it. A row holds while its ticket is unfinished and has the same approved_at.';
+
 CREATE TABLE public.call_order (
     ticket_id text NOT NULL COLLATE pg_catalog."C",
     upstream text NOT NULL,
@@ -2489,6 +2498,24 @@ CREATE TABLE public.idempotency_keys (
 
 COMMENT ON TABLE public.idempotency_keys IS 'The ticket that a caller''s Idempotency-Key opened.';
 
+CREATE TABLE public.incidents (
+    id uuid NOT NULL,
+    kind text NOT NULL,
+    subject text NOT NULL,
+    since timestamp with time zone NOT NULL,
+    count integer NOT NULL,
+    detail text NOT NULL,
+    channels text[] DEFAULT '{}'::text[] NOT NULL,
+    missing_since timestamp with time zone,
+    ended_at timestamp with time zone
+);
+
+COMMENT ON TABLE public.incidents IS 'The incidents that were announced, as they were then. Only the announcements depend on it; the list itself is computed.';
+
+COMMENT ON COLUMN public.incidents.channels IS 'The Slack channels that hear of it.';
+
+COMMENT ON COLUMN public.incidents.missing_since IS 'Since when the list has not had it. It ends if that lasts.';
+
 CREATE TABLE public.instance_secrets (
     name text NOT NULL,
     value bytea NOT NULL,
@@ -2570,12 +2597,15 @@ CREATE TABLE public.processes (
     config_at timestamp with time zone DEFAULT clock_timestamp() NOT NULL,
     started_at timestamp with time zone DEFAULT clock_timestamp() NOT NULL,
     seen_at timestamp with time zone DEFAULT clock_timestamp() NOT NULL,
+    incidents jsonb DEFAULT '[]'::jsonb NOT NULL,
     CONSTRAINT processes_id_check CHECK ((id ~ '^prc_[0-9a-f]{32}$'::text))
 );
 
 COMMENT ON TABLE public.processes IS 'Each process''s report, written every few seconds. Operators read it, and a process uses it to see that its configuration is older than others.';
 
 COMMENT ON COLUMN public.processes.config IS 'The digest of the configuration in force there, since config_at.';
+
+COMMENT ON COLUMN public.processes.incidents IS 'The incidents that only this process knows of, such as a configuration that it has rejected.';
 
 CREATE TABLE public.recoveries (
     id text NOT NULL COLLATE pg_catalog."C",
@@ -2707,6 +2737,16 @@ CREATE TABLE public.river_queue (
     paused_at timestamp with time zone,
     updated_at timestamp with time zone DEFAULT CURRENT_TIMESTAMP NOT NULL
 );
+
+CREATE TABLE public.run_calls (
+    run_id text NOT NULL COLLATE pg_catalog."C",
+    ticket_id text NOT NULL COLLATE pg_catalog."C",
+    shown boolean DEFAULT false NOT NULL
+);
+
+COMMENT ON TABLE public.run_calls IS 'The calls that were made with a run''s key, except allowed reads. A row is deleted when its call has succeeded. Only screens read it.';
+
+COMMENT ON COLUMN public.run_calls.shown IS 'The call has ended, and the run''s card was redrawn.';
 
 CREATE TABLE public.run_heartbeats (
     ticket_id text NOT NULL COLLATE pg_catalog."C",
@@ -3014,6 +3054,17 @@ COMMENT ON TABLE public.upstream_lanes IS 'The shared circuit breaker and token 
 
 COMMENT ON COLUMN public.upstream_lanes.name IS 'upstream/ or caller/ and its name.';
 
+CREATE TABLE public.upstream_rejections (
+    upstream text NOT NULL,
+    source text NOT NULL,
+    first_at timestamp with time zone NOT NULL,
+    last_at timestamp with time zone NOT NULL
+);
+
+COMMENT ON TABLE public.upstream_rejections IS 'The 401s of each upstream since its last other response.';
+
+COMMENT ON COLUMN public.upstream_rejections.source IS 'The SHA-256 of the path of an allowed call. It is empty for a call that people approved, or a listing of tools.';
+
 CREATE TABLE public.upstream_settings (
     digest text NOT NULL,
     upstream text NOT NULL,
@@ -3090,6 +3141,9 @@ ALTER TABLE ONLY public.budget_uses
 ALTER TABLE ONLY public.call_delays
     ADD CONSTRAINT call_delays_pkey PRIMARY KEY (ticket_id);
 
+ALTER TABLE ONLY public.call_failures
+    ADD CONSTRAINT call_failures_pkey PRIMARY KEY (ticket_id, approved_at);
+
 ALTER TABLE public.calls
     ADD CONSTRAINT call_is_sealed CHECK (((sealed IS NOT NULL) AND (headers = '[]'::jsonb) AND (body = '\x'::bytea))) NOT VALID;
 
@@ -3147,6 +3201,9 @@ ALTER TABLE ONLY public.held_requests
 ALTER TABLE ONLY public.idempotency_keys
     ADD CONSTRAINT idempotency_keys_pkey PRIMARY KEY (caller, route, key);
 
+ALTER TABLE ONLY public.incidents
+    ADD CONSTRAINT incidents_pkey PRIMARY KEY (id);
+
 ALTER TABLE ONLY public.instance_secrets
     ADD CONSTRAINT instance_secrets_pkey PRIMARY KEY (name);
 
@@ -3200,6 +3257,9 @@ ALTER TABLE ONLY public.river_notification
 
 ALTER TABLE ONLY public.river_queue
     ADD CONSTRAINT river_queue_pkey PRIMARY KEY (name);
+
+ALTER TABLE ONLY public.run_calls
+    ADD CONSTRAINT run_calls_pkey PRIMARY KEY (run_id, ticket_id);
 
 ALTER TABLE ONLY public.run_heartbeats
     ADD CONSTRAINT run_heartbeats_pkey PRIMARY KEY (ticket_id);
@@ -3273,6 +3333,9 @@ ALTER TABLE ONLY public.upstream_addresses
 ALTER TABLE ONLY public.upstream_lanes
     ADD CONSTRAINT upstream_lanes_pkey PRIMARY KEY (name);
 
+ALTER TABLE ONLY public.upstream_rejections
+    ADD CONSTRAINT upstream_rejections_pkey PRIMARY KEY (upstream, source);
+
 ALTER TABLE ONLY public.upstream_settings
     ADD CONSTRAINT upstream_settings_pkey PRIMARY KEY (digest);
 
@@ -3331,9 +3394,13 @@ CREATE INDEX deliveries_owed ON public.deliveries USING btree (endpoint_id, next
 
 CREATE INDEX deliveries_since ON public.deliveries USING btree (endpoint_id, created_at DESC) WHERE (created_at IS NOT NULL);
 
+CREATE INDEX delivery_attempts_given_up ON public.delivery_attempts USING btree (at) WHERE ((next_at IS NULL) AND ((status < 200) OR (status > 299)));
+
 CREATE INDEX idempotency_keys_created_idx ON public.idempotency_keys USING brin (created_at);
 
 CREATE INDEX idempotency_keys_ticket ON public.idempotency_keys USING brin (ticket_id) WITH (pages_per_range='32', autosummarize='on');
+
+CREATE UNIQUE INDEX incidents_open ON public.incidents USING btree (kind, subject) WHERE (ended_at IS NULL);
 
 CREATE INDEX lane_waiting_order ON public.lane_waiting USING btree (lane, caller, since);
 
@@ -3354,6 +3421,8 @@ CREATE UNIQUE INDEX river_job_unique_idx ON public.river_job USING btree (unique
 CREATE INDEX river_notification_created_at_idx ON public.river_notification USING btree (created_at);
 
 CREATE INDEX river_notification_topic_id_idx ON public.river_notification USING btree (topic, id);
+
+CREATE INDEX run_calls_unshown ON public.run_calls USING btree (ticket_id) WHERE (NOT shown);
 
 CREATE INDEX service_events_at ON public.service_events USING btree (at);
 
@@ -3396,6 +3465,8 @@ CREATE INDEX tickets_asked ON public.tickets USING btree (id) WHERE (state = 'ne
 CREATE INDEX tickets_caller_idx ON public.tickets USING btree (caller, created_at DESC, id DESC);
 
 CREATE INDEX tickets_claimed ON public.tickets USING btree (claimed_by) WHERE (claimed_by IS NOT NULL);
+
+CREATE INDEX tickets_failed_approved ON public.tickets USING btree (finished_at) WHERE ((state = 'failed'::text) AND (cardinality(tiers) > 0));
 
 CREATE INDEX tickets_finished ON public.tickets USING btree (state COLLATE "C", caller COLLATE "C", created_at, id) WHERE (finished_at IS NOT NULL);
 

@@ -19,6 +19,7 @@ import (
 	"countersign/db/internal/callbacks"
 	"countersign/db/internal/execution"
 	"countersign/db/internal/feed"
+	"countersign/db/internal/incidents"
 	"countersign/db/internal/keys"
 	"countersign/db/internal/pg"
 	"countersign/db/internal/reports"
@@ -89,6 +90,7 @@ type Store struct {
 	*sessionStore
 	*keyStore
 	*reportStore
+	*incidentStore
 
 	pool    *pgxpool.Pool
 	shared  *pgxpool.Pool
@@ -111,6 +113,7 @@ type (
 	sessionStore   = sessions.Store
 	keyStore       = keys.Store
 	reportStore    = reports.Store
+	incidentStore  = incidents.Store
 )
 
 // New starts a store. Its background loops run until Close.
@@ -166,6 +169,7 @@ func compose(c Config, standby *pg.Standby, trusted audit.Keyring) *Store {
 	s.sessionStore = sessions.New(c.Pool, c.Box, s.auditStore, c.Logger)
 	s.keyStore = keys.New(c.Pool, c.Box, s.auditStore)
 	s.reportStore = reports.New(c.Pool, standby, c.Box)
+	s.incidentStore = incidents.New(c.Pool)
 	tickets.AddHooks(s.ticketStore, callbacks.Hook(s.callbackStore), tickets.Hook{Write: retention.ShredHook}, tickets.Hook{Write: execution.OrderHook})
 	tickets.AddPlanChoosers(s.ticketStore, budgets.Choose, tickets.GrantChooser(s.ticketStore, execution.Prover(s.executionStore)))
 	return s

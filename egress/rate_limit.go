@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// RateLimit is what the headers of an error response say about a rate limit.
+// RateLimit is what the headers of a response say about a rate limit.
 type RateLimit struct {
 	// Announced means that the response has Retry-After, or X-RateLimit-Remaining: 0.
 	Announced bool
@@ -16,14 +16,14 @@ type RateLimit struct {
 }
 
 func rateLimitOf(resp *http.Response, now time.Time) RateLimit {
-	if resp.StatusCode < http.StatusBadRequest {
+	after, exhausted := resp.Header.Get("Retry-After"), resp.Header.Get("X-Ratelimit-Remaining") == "0"
+	if !exhausted && (after == "" || resp.StatusCode < http.StatusBadRequest) { // GraphQL reports an exhausted limit with 200
 		return RateLimit{}
 	}
 	if theirs, err := http.ParseTime(resp.Header.Get("Date")); err == nil {
 		now = theirs // the upstream's clock may differ from ours
 	}
-	after, exhausted := resp.Header.Get("Retry-After"), resp.Header.Get("X-Ratelimit-Remaining") == "0"
-	limit := RateLimit{Announced: after != "" || exhausted, RetryAfter: retryAfter(after, now)}
+	limit := RateLimit{Announced: true, RetryAfter: retryAfter(after, now)}
 	if fraction, err := time.ParseDuration(after + "s"); err == nil && limit.RetryAfter == 0 { // such as 2.0
 		limit.RetryAfter = min(max(fraction, 0), maxRetryAfter)
 	}

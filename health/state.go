@@ -46,6 +46,8 @@ type State struct {
 	Used time.Time `json:"used,omitzero"`
 	// PausedUntil is until when the destination has asked to be left alone.
 	PausedUntil time.Time `json:"paused_until,omitzero"`
+	// ProbeEvery, if set, makes each admitted call start a pause of this length. So only one call at a time probes.
+	ProbeEvery time.Duration `json:"probe_every,omitempty"`
 	// MissedBy is the first worker that could not reach the destination, and MissedAt is when. A success clears both.
 	MissedBy string    `json:"missed_by,omitempty"`
 	MissedAt time.Time `json:"missed_at,omitzero"`
@@ -69,6 +71,9 @@ func (s State) Admit(now time.Time, l Limits) (_ State, wait time.Duration) {
 	}
 	if l.Breaker.enabled() && !s.OpenUntil.IsZero() {
 		s.TrialUntil = now.Add(l.Breaker.trial())
+	}
+	if s.ProbeEvery > 0 {
+		s.PausedUntil = now.Add(s.ProbeEvery)
 	}
 	if l.Rate.Limited() {
 		s.Used = later(s.Used, now).Add(l.Rate.every())

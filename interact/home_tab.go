@@ -215,7 +215,11 @@ func (d *Desk) items(ctx context.Context, v viewer, tickets []approvals.Ticket, 
 		if err != nil {
 			return nil, err
 		}
-		out[i] = render.HomeItem{View: d.listView(v, t, handle), Handle: handle, Note: note(t), Own: v.requesterOnly || v.config.Own(v.person.Name, t)}
+		failures, err := d.store.RunFailures(ctx, t)
+		if err != nil {
+			return nil, err
+		}
+		out[i] = render.HomeItem{View: render.WithRunFailures(d.listView(v, t, handle), failures), Handle: handle, Note: note(t), Own: v.requesterOnly || v.config.Own(v.person.Name, t)}
 		if v.requesterOnly {
 			out[i].Handle = "" // no full view
 		}

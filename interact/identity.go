@@ -68,6 +68,10 @@ func (d *Desk) resolveUser(ctx context.Context, p *interaction, need FreshNeed) 
 	}
 	p.refusal = &approvals.Error{Code: approvals.CodeUnchecked, Message: "the user could not be looked up in Slack"}
 	p.userText = "Countersign could not look up your Slack account, so your click was not counted. Please try again."
+	if webapi.RefusesToken(err) {
+		p.userText = "Slack refuses Countersign's token, so your click was not counted. An operator must replace the token. " +
+			"Until then, decide in the console or from a shell."
+	}
 	return nil
 }
 

@@ -69,7 +69,7 @@ func TestClickIsRefusedAtOnceIfOnlyAnOperatorCanHelp(t *testing.T) {
 	c := o.ask(t, oneApproval)
 	o.emu.SetAuthError("token_revoked")
 	o.mustClick(t, bo, c, slack.ActionApprove)
-	o.requireEphemeral(t, bo, "could not look up your Slack account, so your click was not counted")
+	o.requireEphemeral(t, bo, "Slack refuses Countersign's token, so your click was not counted")
 	o.requireRefused(t, c.ticket, approvals.ActorStranger, bo, approvals.CodeUnchecked)
 }
 

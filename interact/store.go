@@ -38,6 +38,7 @@ type store interface {
 	ReportRefusedClick(ctx context.Context, why string) error
 	RequestedBy(ctx context.Context, names, callers []string, limit int) ([]approvals.Ticket, error)
 	ReviewByHandle(ctx context.Context, handle string) (db.Review, error)
+	RunFailures(ctx context.Context, t approvals.Ticket) (map[approvals.State]int, error)
 	SetBack() time.Time
 	TakeInbound(ctx context.Context, in db.Inbound) (fresh bool, err error)
 	Ticket(ctx context.Context, ref db.Ref) (approvals.Ticket, error)

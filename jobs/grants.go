@@ -106,3 +106,12 @@ func (w *grantWatch) end(ctx context.Context, id string, end approvals.GrantEnd,
 	w.r.log.InfoContext(ctx, "a standing approval ended", slog.String("ticket_id", id), slog.String("cause", end.String()))
 	return nil
 }
+
+// announceRunCalls redraws the cards of the runs that have a new call which did not succeed.
+func (r *Runner) announceRunCalls(ctx context.Context) error {
+	runs, err := r.cfg.Store.TakeRunsWithNewFailures(ctx)
+	if err != nil || len(runs) == 0 {
+		return err
+	}
+	return r.redraw(ctx, runs)
+}

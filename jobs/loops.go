@@ -63,6 +63,9 @@ func (r *Runner) loops(endpoints []db.EndpointSpec) []loop {
 		{name: "grants", every: r.cfg.SweepEvery, atStart: true, timeout: sweepTimeout, needed: hasGrants, run: (&grantWatch{r: r}).run},
 		{name: "restore", every: r.cfg.SweepEvery, timeout: sweepTimeout, run: (&restoreWatch{r: r}).run},
 		{name: "holds", every: r.cfg.SweepEvery, timeout: sweepTimeout, run: r.holdAnnouncer()},
+		{name: "rejections", every: r.cfg.SweepEvery, timeout: sweepTimeout, run: r.rejectionAnnouncer()},
+		{name: "incidents", every: incidentsEvery, timeout: sweepTimeout, run: r.announceIncidents},
+		{name: "run_calls", every: r.cfg.SweepEvery, timeout: sweepTimeout, needed: hasGrants, run: r.announceRunCalls},
 		{name: "endpoints", every: verifyEvery, timeout: verifyTimeout, run: func(ctx context.Context) error {
 			return r.maintainEndpoints(ctx, &endpoints)
 		}},

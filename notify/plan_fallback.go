@@ -44,6 +44,10 @@ func (p *Planner) Dead(ctx context.Context, post db.Post, reason string) error {
 		p.log.WarnContext(ctx, "cannot post an alert about a callback endpoint", slog.String("name", post.Name), slog.String("reason", reason))
 		return nil
 	}
+	if post.TicketID == "" {
+		p.log.WarnContext(ctx, "cannot post an alert; check that the app is in its channel", slog.String("name", post.Name), slog.String("reason", reason))
+		return nil
+	}
 	s, err := p.loadSnapshot(ctx, post.TicketID)
 	if err != nil {
 		return err
@@ -76,6 +80,7 @@ func (p *Planner) Dead(ctx context.Context, post db.Post, reason string) error {
 		return p.announceInFallback(ctx, s, post, attrs)
 	case db.PostQuestion, db.PostOutcome:
 		p.log.WarnContext(ctx, "cannot notify a requester in Slack", attrs...)
+		return p.enqueue(ctx, s, s.planScheduledAlert())
 	case db.PostNotice:
 		p.log.WarnContext(ctx, "cannot post the outcome below a card that cannot be edited", attrs...)
 	}

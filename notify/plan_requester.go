@@ -106,11 +106,13 @@ func (p *Planner) answerCard(ctx context.Context, s snapshot, card db.Card) (Out
 	}, nil
 }
 
-// outcomeRecipients returns the Slack users who are told the outcome of a ticket that needed approval. The people on whose
-// behalf the call was made get every outcome. If there are none, the caller's owners get every outcome except success.
+// outcomeRecipients returns the Slack users who are told the outcome of a ticket that needed approval, or that a scheduled
+// call failed. The people on whose behalf the call was made get every outcome. If there are none, the caller's owners get
+// every outcome except success.
 func (s snapshot) outcomeRecipients() []string {
 	t := s.ticket
-	if !t.State.Final() || t.Plan.Action != approvals.ActionApprove {
+	neededApproval := t.State.Final() && t.Plan.Action == approvals.ActionApprove
+	if !neededApproval && !s.scheduledFailed() {
 		return nil
 	}
 	if s.slack.TellRequesters != "" && s.slack.TellRequesters != tellOutcomes {
@@ -189,6 +191,8 @@ func (p *Planner) outcomePost(ctx context.Context, s snapshot, post db.Post) (Ou
 	switch {
 	case strings.HasPrefix(post.Name, batchPrefix):
 		return p.batchOutcomePost(ctx, s, post)
+	case strings.HasPrefix(post.Name, scheduledPrefix):
+		return Outgoing{Message: render.ScheduledFailure(p.view(s, db.Card{})), Version: s.ticket.Version, Priority: post.Priority}, nil
 	case post.Name == s.outcomeName(post.Destination), s.needsRepeatNotice(post), replacesCopy(post):
 		return p.requesterMessage(s), nil
 	case strings.HasPrefix(post.Name, stallPrefix) && s.ticket.State.Open() && s.ticket.Stalled != nil:

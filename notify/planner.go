@@ -115,7 +115,7 @@ func (p *Planner) Changed(ctx context.Context, ticketIDs ...string) error {
 		var updates []outboxUpdate
 		for _, s := range snapshots {
 			closed, obsolete := s.planClosedCards()
-			posts := slices.Concat(closed, s.planOutcome(), s.planRepeatNotice(), s.planResolutionNotices())
+			posts := slices.Concat(closed, s.planOutcome(), s.planScheduledAlert(), s.planRepeatNotice(), s.planResolutionNotices())
 			updates = append(updates, outboxUpdate{snapshot: s, posts: posts, version: s.ticket.Version, obsolete: obsolete})
 		}
 		if err := p.enqueueAll(ctx, updates); err != nil {
@@ -162,6 +162,8 @@ type snapshot struct {
 	slack  policy.Slack
 	// dir is the current directory.
 	dir approvals.Directory
+	// runFailures counts the calls of a run that did not succeed.
+	runFailures map[approvals.State]int
 	// dead marks posts that have failed for good, even if posts does not show that yet.
 	dead map[uuid.UUID]bool
 }
@@ -171,7 +173,11 @@ func (s snapshot) account() account.Account { return account.Of(s.ticket, s.dir,
 
 func (p *Planner) loadSnapshot(ctx context.Context, ticketID string) (snapshot, error) {
 	all, err := p.loadSnapshots(ctx, []string{ticketID})
-	return all[ticketID], err
+	s := all[ticketID]
+	if err == nil { // only rendering needs them
+		s.runFailures, err = p.store.RunFailures(ctx, s.ticket)
+	}
+	return s, err
 }
 
 func (p *Planner) loadSnapshots(ctx context.Context, ticketIDs []string) (map[string]snapshot, error) {

@@ -12,6 +12,7 @@ import (
 	"countersign/directory"
 	"countersign/internal/actions"
 	"countersign/internal/call/describe"
+	"countersign/internal/incident"
 	"countersign/internal/slack/render"
 	"countersign/internal/text/ruletext"
 )
@@ -27,6 +28,9 @@ func (p *Planner) Post(ctx context.Context, post db.Post) (Outgoing, error) {
 	}
 	if strings.HasPrefix(post.Name, logPrefix) {
 		return p.logPost(ctx, post)
+	}
+	if id, ended := incident.OfPost(post.Name); id != "" {
+		return p.incidentPost(ctx, id, ended)
 	}
 	s, err := p.loadSnapshot(ctx, post.TicketID)
 	if err != nil {
@@ -217,6 +221,7 @@ func (p *Planner) view(s snapshot, card db.Card) render.View {
 		Fingerprint: approvals.Fingerprint(p.c.FingerprintKey, s.ticket.Digest), Confirm: config.Confirm(s.ticket), SetBack: p.store.SetBack(),
 	}
 	v := render.NewView(actions.WithDestination(subject, p.store, config))
+	v = render.WithRunFailures(render.WithRejecting(v, p.store.Rejecting()), s.runFailures)
 	v.Handle, v.PublicURL = card.Handle, p.c.PublicURL
 	v.Matches = ruletext.Matches(config, s.ticket)
 	v.Pinned, v.GrantOffer = config.GrantScope(s.ticket)

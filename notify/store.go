@@ -7,6 +7,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/call/repeat"
+	"countersign/internal/incident"
 	"countersign/policy"
 )
 
@@ -33,11 +34,14 @@ type plannerStore interface {
 	PrepareCards(ctx context.Context, all []db.NewCard) ([]db.Card, error)
 	QueuePosts(ctx context.Context, posts []db.Post) error
 	RefreshCards(ctx context.Context, ticketIDs []string) error
+	Rejecting() []string
 	Rendering(ctx context.Context, ticketID, hash string) ([]byte, error)
 	ReopenConversation(ctx context.Context, conversation string, reasons []string) (int64, error)
+	RunFailures(ctx context.Context, t approvals.Ticket) (map[approvals.State]int, error)
 	SetBack() time.Time
 	Delay(ctx context.Context, t approvals.Ticket) (approvals.Delay, error)
 	TicketsByID(ctx context.Context, ids []string) ([]approvals.Ticket, error)
+	TrackedIncident(ctx context.Context, id string) (incident.Tracked, error)
 	WaitingCalls(ctx context.Context, caller string, call approvals.Call, preset string) (map[[32]byte][]string, error)
 }
 

@@ -112,6 +112,8 @@ type Upstream struct {
 	Idempotent bool
 	// RetryOn lists the statuses after which a call that people approved waits and is sent again. It is not part of the digest.
 	RetryOn []StatusRange
+	// RetryThrottled means that retry_on also lists throttled, the preset's own signs of a rate limit.
+	RetryThrottled bool
 	// Receipt sends the upstream a record of who approved each call.
 	Receipt bool
 	// MaxBody bounds the body of a call, in bytes. Zero means [Server.MaxBody]. It is not part of the digest.

@@ -81,7 +81,7 @@ func (d *decoder) upstream(n ast.Node) {
 		"late_approval":       d.Choice(&late, lateSend, lateOnRepeat),
 		"mcp":                 d.mcp(&tools),
 		"idempotent":          d.Boolean(&u.Idempotent),
-		"retry_on":            d.WithPos(&retryAt, d.List("retry_on", d.status(&u.RetryOn))),
+		"retry_on":            d.WithPos(&retryAt, d.List("retry_on", d.retryEntry(&u.Upstream))),
 		"receipt":             d.Boolean(&u.Receipt),
 		"max_body":            d.Size(&u.MaxBody, 1<<10, 16<<20),
 		"max_response":        d.Size(&u.MaxResponseBytes, 1, maxResponse),

@@ -191,6 +191,7 @@ type canonicalSlack struct {
 	ResponseHosts         []string `json:",omitempty"`
 	Proxy                 string   `json:",omitempty"`
 	ProxyAuthorization    string   `json:",omitempty"`
+	AlertChannel          string   `json:",omitempty"`
 }
 
 // canonical omits the mode, which follows from the presence of an app token.
@@ -201,6 +202,7 @@ func canonicalSlackOf(s Slack) canonicalSlack {
 		FallbackChannel: s.FallbackChannel, AppToken: s.AppToken.Ref(), ClientID: s.ClientID, ClientSecret: s.ClientSecret.Ref(),
 		Refresh: s.RefreshToken.Ref(), EmailDomains: sorted(s.EmailDomains), AllowExternal: s.AllowExternal,
 		TellRequesters: s.TellRequesters, ResponseHosts: sorted(s.ResponseHosts), ProxyAuthorization: s.ProxyAuthorization.Ref(),
+		AlertChannel: s.AlertChannel,
 	}
 	if s.Proxy != nil {
 		out.Proxy = s.Proxy.String()
@@ -236,6 +238,9 @@ func (c *Config) digest() string {
 		out.Upstreams = append(out.Upstreams, u.Digest)
 		if len(u.RetryOn) > 0 || u.SuccessWhen != "" {
 			out.Outcomes[u.Name] = []any{u.RetryOn, u.SuccessWhen}
+		}
+		if u.RetryThrottled {
+			out.Outcomes[u.Name] = append(out.Outcomes[u.Name], throttled)
 		}
 	}
 	slices.Sort(out.Upstreams)

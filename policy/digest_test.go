@@ -159,6 +159,7 @@ func TestTheDigestChangesWithEverythingThatMattersToADecision(t *testing.T) {
 		{"slack": slack("app_id: A0")},
 		{"slack": slack("app_id: A0, channel: C0X, enterprise_ids: [E0]")},
 		{"slack": slack("app_id: A0, channel: C0X, fallback_channel: C0Y")},
+		{"slack": slack("app_id: A0, channel: C0X, alert_channel: C0Y")},
 		{"slack": slack("app_id: A0, channel: C0X, allow_external: true")},
 		{"slack": slack("app_id: A0, channel: C0X, mode: socket, app_token: env:SLACK_APP_TOKEN")},
 		{"slack": slack("app_id: A0, channel: C0X, client_id: \"1\", client_secret: env:SLACK_CLIENT_SECRET, refresh_token: env:SLACK_REFRESH_TOKEN")},

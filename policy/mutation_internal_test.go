@@ -75,7 +75,7 @@ var harmless = map[string][]string{
 	"it is made of all the others":                                              {"Upstream.Digest"},
 	"it is checked at submit":                                                   {"Rule.Justification", "Rule.Justification.Pattern", "Rule.Justification.Link", "Rule.KeyRequired", "Rule.Record"},
 	"a ticket keeps what its plan says of its result":                           {"Rule.Sensitive", "Rule.Success[]", "Rule.Success.From", "Rule.Success.To", "Rule.SuccessWhen"},
-	"it says what follows a response, not what is sent":                         {"Upstream.SuccessWhen", "Upstream.RetryOn[]", "Upstream.RetryOn.From", "Upstream.RetryOn.To"},
+	"it says what follows a response, not what is sent":                         {"Upstream.SuccessWhen", "Upstream.RetryOn[]", "Upstream.RetryOn.From", "Upstream.RetryOn.To", "Upstream.RetryThrottled"},
 	"a ticket keeps its plan's handling of stale approvals":                     {"Rule.OnStale"},
 	"people were shown what the plan said, and their decisions are bound to it": {"Rule.Redact"},
 	"it is only displayed":                                                      {"Rule.Name", "Rule.Budget.Hidden", "Rule.Reason", "Rule.Stages.Name"},

@@ -66,7 +66,7 @@ func (c *Config) plan(caller Caller, q *cel.Input) approvals.Plan {
 	}
 	c.redact(&plan, c.rulesIn(m), &q.Operation, call.Upstream)
 	if plan.Action == approvals.ActionApprove {
-		plan.RetryOn = planRanges(upstream.RetryOn)
+		plan = upstream.withRetryOn(plan)
 		plan.Grants, _ = c.grantOffer(plan, m, q) // a call whose values cannot be pinned is approved by itself
 	}
 	return plan
@@ -121,8 +121,7 @@ func (c *Config) AtSend(t approvals.Ticket, now time.Time) approvals.Plan {
 		}
 	}
 	upstream, _ := c.Upstream(t.Call.Upstream)
-	today.RetryOn = planRanges(upstream.RetryOn) // also if the rules no longer ask people
-	return today
+	return upstream.withRetryOn(today) // also if the rules no longer ask people
 }
 
 // today is [Config.Today] without the check that the person still exists.

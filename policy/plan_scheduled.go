@@ -26,6 +26,9 @@ func (c *Config) planAt(caller Caller, onBehalfOf string, call approvals.Call, n
 	then := c.alsoAt(now).plan(caller, c.input(caller, onBehalfOf, call, notBefore))
 	sameRules := exactRuleOf(then) == exactRuleOf(plan) && slices.Equal(sorted(then.Rules), sorted(plan.Rules))
 	if sameRules && then.Action == plan.Action && (then.Rule == plan.Rule || plan.Addition != nil) {
+		if upstream, _ := c.Upstream(call.Upstream); plan.Action == approvals.ActionAllow {
+			return upstream.withRetryOn(plan) // no one waits for the call who could repeat it
+		}
 		return plan
 	}
 	plan.Reason = fmt.Sprintf("the policy says something else at not_before: %s now, %s then; submit the call closer to that time",

@@ -27,7 +27,7 @@ var settingNames = map[string]string{ //nolint:gosec // names of settings, not c
 	"Preview.NoIfMatch": "if_match=false", "Budget.Hidden": "-", "Stage.Assurance": "-", "BreakGlass.Assurance": "-", "Group.PagerDutySchedule": "pagerduty",
 	"Caller.Origins": "-", "Caller.Logins": "login", "Caller.Endpoints": "origins", "Caller.AlertChannel": "alert", "CallerKey.Hash": "sha256",
 	"Endpoint.Waived": "verification=waived", "Endpoint.Ed25519": "signature=ed25519", "Endpoint.MessageSignature": "message_signature=rfc9421",
-	"Upstream.Digest": "-", "Upstream.MaxResponseBytes": "max_response", "OAuth2Auth.SecretInBody": "client_auth=body",
+	"Upstream.Digest": "-", "Upstream.RetryThrottled": "-", "Upstream.MaxResponseBytes": "max_response", "OAuth2Auth.SecretInBody": "client_auth=body",
 	"Auth.GitHubApp": "github_app", "settings.PagerDuty": "pagerduty",
 }
 
@@ -190,6 +190,10 @@ func (e settingsEncoder) upstream(u Upstream) any {
 	out := e.object(reflect.ValueOf(u))
 	if u.IdleTimeout == u.Timeout {
 		out["idle_timeout"] = "as timeout"
+	}
+	if u.RetryThrottled {
+		statuses, _ := out["retry_on"].([]any)
+		out["retry_on"] = append(statuses, throttled)
 	}
 	return out
 }

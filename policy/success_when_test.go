@@ -30,7 +30,9 @@ func TestOutcomeSettingsAreChecked(t *testing.T) {
 	require.Empty(t, set.Plan(set.Callers[0], "", approvals.Call{Upstream: "api", Method: "POST", Path: "/"}, time.Time{}).RetryOn, "an allowed call")
 	for setting, want := range map[string]string{
 		"retry_on: [503]":                             "only on an idempotent upstream",
-		"retry_on: [4xx], idempotent: true":           "takes only 429",
+		"retry_on: [4xx], idempotent: true":           "takes only 401, 429",
+		"retry_on: [403]":                             "takes only 401, 429",
+		"retry_on: [throttle]":                        "or throttled",
 		"success_when: 'body.ok == true'":             "can read response.status",
 		"success_when: response.status":               "true or false",
 		`success_when: 'response.headers.ETag == ""'`: "lower case",

@@ -16,6 +16,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/incident"
 	"countersign/internal/postgres/durable"
 )
 
@@ -29,6 +30,22 @@ type replicated struct{ store }
 
 func (replicated) Failover(context.Context) (durable.Failover, error) {
 	return durable.Failover{Safety: durable.Safe}, nil
+}
+
+func (replicated) Incidents(context.Context) ([]incident.Incident, error) { return nil, nil }
+
+func TestEachKindOfIncidentHasAnAlertAndASection(t *testing.T) {
+	t.Parallel()
+	alerts, err := os.ReadFile("../deploy/prometheus/alerts.yaml")
+	require.NoError(t, err)
+	runbook, err := os.ReadFile("../docs/runbook.md")
+	require.NoError(t, err)
+	for _, kind := range incident.Kinds() {
+		link := incident.Incident{Kind: kind}.Words().Runbook
+		require.Regexp(t, `expr: max\(countersign_incidents\{kind="`+string(kind)+`"\}\) > 0\n(.*\n){1,2}.*runbook: "`+link+`"`, string(alerts))
+		_, section, _ := strings.Cut(link, "#")
+		require.Contains(t, strings.ToLower(string(runbook)), "\n## "+strings.ReplaceAll(section, "-", " ")+"\n")
+	}
 }
 
 // TestAlertsAndDashboardsUseExistingMetrics: one that names another never fires.

@@ -21,7 +21,7 @@ type vitals struct {
 	store Vital
 	log   *slog.Logger
 
-	up, waiting, oldest, tickets, unknown, stuck, approved, failingEndpoints, unlogged, logLag, checkpoint, workers, led, abandoned, configs, hold, failover *prometheus.Desc
+	up, waiting, oldest, tickets, unknown, stuck, approved, failingEndpoints, unlogged, logLag, checkpoint, workers, led, abandoned, configs, hold, failover, incidents *prometheus.Desc
 }
 
 func newVitals(store Vital, log *slog.Logger) *vitals {
@@ -46,13 +46,14 @@ func newVitals(store Vital, log *slog.Logger) *vitals {
 		abandoned:        desc("jobs_abandoned", "Jobs that River discarded after too many failures in the last week."),
 		configs:          desc("configurations", "Number of different configurations among the running processes."),
 		hold:             desc("calls_on_hold", "Whether all upstream calls are on hold, by reason: halted (by an operator), log_held, log_unseen.", "reason"),
+		incidents:        desc("incidents", "Faults that need an operator now, by kind. countersign doctor lists them.", "kind"),
 		failover:         desc("database_failover", "Whether a failover of Postgres can lose commits, by state: safe, unsafe, unknown (Postgres shows no standby).", "state"),
 	}
 }
 
 // Describe implements [prometheus.Collector].
 func (v *vitals) Describe(out chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{v.up, v.waiting, v.oldest, v.tickets, v.unknown, v.stuck, v.approved, v.failingEndpoints, v.unlogged, v.logLag, v.checkpoint, v.workers, v.led, v.abandoned, v.configs, v.hold, v.failover} {
+	for _, d := range []*prometheus.Desc{v.up, v.waiting, v.oldest, v.tickets, v.unknown, v.stuck, v.approved, v.failingEndpoints, v.unlogged, v.logLag, v.checkpoint, v.workers, v.led, v.abandoned, v.configs, v.hold, v.failover, v.incidents} {
 		out <- d
 	}
 }
@@ -95,6 +96,7 @@ func (v *vitals) Collect(out chan<- prometheus.Metric) {
 		gauge(v.hold, map[bool]float64{true: 1}[reason == now.Hold], string(reason))
 	}
 	gauge(v.led, map[bool]float64{true: 1}[now.Led])
+	v.collectIncidents(ctx, out)
 	v.collectFailover(ctx, out)
 }
 

@@ -8,18 +8,44 @@ groups:
         for: 2m
         labels: {severity: page}
         annotations: {summary: "No process reports metrics, so no other alert can fire", runbook: "docs/runbook.md#watching"}
-      - alert: CountersignOutcomeUnknown
-        expr: max(countersign_outcomes_unknown) > 0
-        for: 5m
+      # One alert for each kind of incident. countersign doctor names the upstream or the receiver.
+      - alert: CountersignConfigurationRejected
+        expr: max(countersign_incidents{kind="config_rejected"}) > 0
         labels: {severity: page}
-        annotations: {summary: "{{ $value }} calls have an unknown outcome", runbook: "docs/runbook.md#outcome-unknown"}
+        annotations: {summary: "A process has rejected a new configuration, so the old rules still apply", runbook: "docs/runbook.md#configuration-rejected"}
+      - alert: CountersignSlackTokenRefused
+        expr: max(countersign_incidents{kind="slack_token"}) > 0
+        labels: {severity: page}
+        annotations: {summary: "Slack refuses the app's token", runbook: "docs/runbook.md#slack-refuses-the-token"}
+      - alert: CountersignCredentialRejected
+        expr: max(countersign_incidents{kind="credential_rejected"}) > 0
+        labels: {severity: page}
+        annotations: {summary: "An upstream rejects its credential with 401", runbook: "docs/runbook.md#the-api-responds-with-401"}
+      - alert: CountersignUpstreamFailing
+        expr: max(countersign_incidents{kind="upstream_failing"}) > 0
+        labels: {severity: page}
+        annotations: {summary: "Approved calls have waited five minutes for an upstream that fails", runbook: "docs/runbook.md#an-upstream-fails"}
+      - alert: CountersignReceiverFailing
+        expr: max(countersign_incidents{kind="receiver_failing"}) > 0
+        labels: {severity: ticket}
+        annotations: {summary: "A callback receiver has failed for ten minutes", runbook: "docs/runbook.md#callbacks"}
+      - alert: CountersignCallbacksGivenUp
+        expr: max(countersign_incidents{kind="callbacks_given_up"}) > 0
+        labels: {severity: ticket}
+        annotations: {summary: "Callbacks were given up in the last day", runbook: "docs/runbook.md#callbacks-given-up"}
+      - alert: CountersignOutcomeUnknown
+        expr: max(countersign_incidents{kind="calls_in_doubt"}) > 0
+        for: 1m
+        labels: {severity: page}
+        annotations: {summary: "Calls may or may not have taken effect, and are not resolved", runbook: "docs/runbook.md#outcome-unknown"}
+      # An alert below stays silent if an incident gives its cause.
       - alert: CountersignExecutionsStuck
         expr: max(countersign_executions_stuck) > 0
         for: 2m
         labels: {severity: page}
         annotations: {summary: "{{ $value }} calls have been executing for too long", runbook: "docs/runbook.md#stuck-executions"}
       - alert: CountersignApprovedNotMade
-        expr: max(countersign_approved_oldest_seconds) > 300
+        expr: max(countersign_approved_oldest_seconds) > 300 unless on () max(countersign_incidents{kind=~"credential_rejected|upstream_failing"}) > 0
         for: 1m
         labels: {severity: page}
         annotations: {summary: "A call was approved {{ $value | humanizeDuration }} ago and has not been sent. It will expire.", runbook: "docs/runbook.md#approved-and-not-made"}
@@ -42,7 +68,7 @@ groups:
         labels: {severity: page}
         annotations: {summary: "No worker is running. Approved calls are not sent.", runbook: "docs/runbook.md#queues"}
       - alert: CountersignNoSlackConnection
-        expr: max(countersign_slack_socket_connections) < 1
+        expr: max(countersign_slack_socket_connections) < 1 unless on () max(countersign_incidents{kind="slack_token"}) > 0
         for: 2m
         labels: {severity: page}
         annotations: {summary: "No worker is connected to Slack. Clicks do not arrive.", runbook: "docs/runbook.md#a-click-does-nothing"}
@@ -52,12 +78,14 @@ groups:
         labels: {severity: ticket}
         annotations: {summary: "River has no leader. Failed jobs are not retried.", runbook: "docs/runbook.md#queues"}
       - alert: CountersignConfigurationsDiffer
-        expr: max(countersign_configurations) > 1
+        expr: max(countersign_configurations) > 1 unless on () max(countersign_incidents{kind="config_rejected"}) > 0
         for: 10m
         labels: {severity: ticket}
         annotations: {summary: "Processes have {{ $value }} different configurations, so the same call can match different rules", runbook: "docs/runbook.md#different-configurations"}
       - alert: CountersignQueueOld
-        expr: max by (queue) (countersign_queue_oldest_seconds) > 120
+        expr: >-
+          max by (queue) (countersign_queue_oldest_seconds) > 120
+          unless on (queue) label_replace(max(countersign_incidents{kind="slack_token"}) > 0, "queue", "slack", "", "")
         for: 5m
         labels: {severity: ticket}
         annotations: {summary: "Queue {{ $labels.queue }} is {{ $value | humanizeDuration }} behind", runbook: "docs/runbook.md#queues"}
@@ -71,8 +99,8 @@ groups:
         for: 5m
         labels: {severity: page}
         annotations: {summary: "Audit checkpoints are late. The log has stopped or cannot keep up.", runbook: "docs/runbook.md#audit-log"}
-      - alert: CountersignReceiverFailing
-        expr: max(countersign_endpoints_failing{state="disabled"}) > 0
+      - alert: CountersignReceiverDisabled
+        expr: max(countersign_endpoints_failing{state="disabled"}) > 0 unless on () max(countersign_incidents{kind="receiver_failing"}) > 0
         for: 5m
         labels: {severity: ticket}
         annotations: {summary: "{{ $value }} callback receivers are disabled. Their callbacks stay pending.", runbook: "docs/runbook.md#callbacks"}

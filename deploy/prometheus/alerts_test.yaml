@@ -6,7 +6,7 @@ tests:
     interval: 1m
     input_series:
       - {series: 'countersign_build_info{instance="a"}', values: 1x120}
-      - {series: 'countersign_outcomes_unknown{instance="a"}', values: 0x60 1x3 0x60}
+      - {series: 'countersign_incidents{kind="calls_in_doubt"}', values: 0x60 1 0x60} # a late response settles it
       - {series: 'countersign_executions_stuck{instance="a"}', values: 0x120}
       - {series: 'countersign_approved_oldest_seconds{instance="a"}', values: 20x120}
       - {series: 'countersign_database_up{instance="a"}', values: 1x120}
@@ -44,8 +44,8 @@ tests:
     interval: 1m
     input_series:
       - {series: 'countersign_build_info{instance="a"}', values: 1x90}
-      - {series: 'countersign_outcomes_unknown{instance="a"}', values: 2x90}
-      - {series: 'countersign_outcomes_unknown{instance="b"}', values: 2x90}
+      - {series: 'countersign_incidents{kind="calls_in_doubt",instance="a"}', values: 2x90}
+      - {series: 'countersign_incidents{kind="calls_in_doubt",instance="b"}', values: 2x90}
       - {series: 'countersign_executions_stuck{instance="a"}', values: 1x90}
       - {series: 'countersign_approved_oldest_seconds{instance="a"}', values: 400x90}
       - {series: 'countersign_workers{instance="a"}', values: 1x90}
@@ -79,7 +79,35 @@ tests:
           - {labels: '{alertname="CountersignNobodyLeads"}', value: 1}
           - {labels: '{alertname="CountersignOutcomeUnknown"}', value: 1}
           - {labels: '{alertname="CountersignQueueOld"}', value: 1}
+          - {labels: '{alertname="CountersignReceiverDisabled"}', value: 1}
+
+  - name: an incident has one alert, and not those of its symptoms
+    interval: 1m
+    input_series:
+      - {series: 'countersign_build_info{instance="a"}', values: 1x30}
+      - {series: 'countersign_incidents{kind="credential_rejected"}', values: 1x30}
+      - {series: 'countersign_approved_oldest_seconds{instance="a"}', values: 400x30}
+      - {series: 'countersign_incidents{kind="upstream_failing"}', values: 1x30}
+      - {series: 'countersign_incidents{kind="callbacks_given_up"}', values: 1x30}
+      - {series: 'countersign_incidents{kind="config_rejected"}', values: 1x30}
+      - {series: 'countersign_configurations{instance="a"}', values: 2x30}
+      - {series: 'countersign_incidents{kind="receiver_failing"}', values: 1x30}
+      - {series: 'countersign_endpoints_failing{state="disabled"}', values: 1x30}
+      - {series: 'countersign_incidents{kind="slack_token"}', values: 1x30}
+      - {series: 'countersign_slack_socket_connections{instance="a"}', values: 0x30}
+      - {series: 'countersign_queue_oldest_seconds{queue="slack"}', values: 300x30}
+      - {series: 'countersign_queue_oldest_seconds{queue="mail"}', values: 300x30} # that has another cause
+    promql_expr_test:
+      - expr: count by (alertname, queue) (ALERTS{alertstate="firing"})
+        eval_time: 25m
+        exp_samples:
+          - {labels: '{alertname="CountersignCallbacksGivenUp"}', value: 1}
+          - {labels: '{alertname="CountersignUpstreamFailing"}', value: 1}
+          - {labels: '{alertname="CountersignConfigurationRejected"}', value: 1}
+          - {labels: '{alertname="CountersignCredentialRejected"}', value: 1}
+          - {labels: '{alertname="CountersignQueueOld",queue="mail"}', value: 1}
           - {labels: '{alertname="CountersignReceiverFailing"}', value: 1}
+          - {labels: '{alertname="CountersignSlackTokenRefused"}', value: 1}
 
   - name: the database is away, and then all workers are
     interval: 1m

@@ -139,7 +139,7 @@ func (x *execution) close(ctx context.Context) {
 
 // send sends the call of a claimed ticket. Without a committed send intent, nothing is sent.
 func (x *execution) send(ctx context.Context) {
-	x.call.Sink = outcomeSink(x.client.sink, x.earlier, x.ticket.Plan, x.call.Upstream)
+	x.call.Sink = outcomeSink(x.client.sink, x.earlier, x.ticket, x.call.Upstream)
 	x.call.StreamEnd = x.client.gone
 	if x.unreachable == nil {
 		x.call.Retries = sendRetries
@@ -172,7 +172,9 @@ func (x *execution) send(ctx context.Context) {
 func (x *execution) record(ctx context.Context) {
 	x.e.LogFailure(ctx, slog.String("ticket_id", x.id), x.call.Upstream.Name, x.got)
 	crashpoint.Hit("execute.answered")
-	x.finish(ctx, x.outcomeOf(ctx, x.got), x.got.Health)
+	outcome := x.outcomeOf(ctx, x.got)
+	x.logErrorResponse(ctx, outcome)
+	x.finish(ctx, outcome, x.got.Health)
 	crashpoint.Hit("execute.recorded")
 	x.err = awaitStream(x.got)
 }
@@ -197,7 +199,7 @@ func (x *execution) release(ctx context.Context) {
 	if x.stage == unclaimed {
 		return
 	}
-	reason := outageOf(x.got)
+	reason := outageOf(x.ticket, x.got)
 	if reason != "" {
 		x.e.LogFailure(ctx, slog.String("ticket_id", x.id), x.call.Upstream.Name, x.got)
 	} else if refusal == "" && !errors.Is(x.err, errNoRequest) {

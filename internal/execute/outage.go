@@ -3,9 +3,11 @@ package execute
 import (
 	"context"
 	"errors"
+	"net/http"
 	"time"
 
 	"countersign/approvals"
+	"countersign/internal/mcp/mcpclient"
 	"countersign/internal/mcp/toolcall"
 	"countersign/internal/upstream"
 	"countersign/policy"
@@ -16,20 +18,27 @@ import (
 // Later attempts check before they claim, so a long outage adds no events.
 
 // outageOf says what kept a call from being sent, if waiting may help. Otherwise it returns "".
-func outageOf(got upstream.Result) string {
+func outageOf(t approvals.Ticket, got upstream.Result) string {
 	switch {
 	case got.ErrorClass == upstream.NoCredential:
 		return "the upstream's credential could not be read"
-	case got.ErrorClass == upstream.ToolsUnlisted && !errors.Is(got.Err, toolcall.ErrPermanent):
+	case got.ErrorClass == upstream.ToolsUnlisted && listingMayRecover(t, got.Err):
 		return "the MCP server's tools could not be listed"
 	}
 	return ""
 }
 
-// mayAwaitOutage reports whether a ticket's call can wait for the end of an outage. A call that needed no approval fails
-// at once, because its caller is waiting and can repeat it.
+// listingMayRecover reports whether a call waits for an MCP server that has failed to list its tools.
+func listingMayRecover(t approvals.Ticket, err error) bool {
+	if failed, ok := errors.AsType[*mcpclient.Error](err); ok && failed.Outcome.Status == http.StatusUnauthorized {
+		return t.Plan.RetriesOn(http.StatusUnauthorized)
+	}
+	return !errors.Is(err, toolcall.ErrPermanent)
+}
+
+// mayAwaitOutage reports whether a ticket's call can still wait for the end of an outage.
 func mayAwaitOutage(t approvals.Ticket, now time.Time) bool {
-	return t.AwaitsSend() && t.Plan.Action != approvals.ActionAllow && untilFinalAttempt(t, now) > 0
+	return t.AwaitsSend() && t.OutlastsOutage() && untilFinalAttempt(t, now) > 0
 }
 
 // checkOutage postpones a call that was claimed before, while its outage lasts.
@@ -54,7 +63,7 @@ func (x *execution) checkOutage(ctx context.Context, t approvals.Ticket) error {
 	if u.Protocol != policy.ProtocolMCP {
 		return nil
 	}
-	if _, err := x.e.Sender.Tools(ctx, u, t.Caller, ""); err != nil && !errors.Is(err, toolcall.ErrPermanent) {
+	if _, err := x.e.Sender.Tools(ctx, u, t.Caller, ""); err != nil && listingMayRecover(t, err) {
 		return postpone(approvals.DelayTools, err)
 	}
 	return nil
@@ -62,5 +71,5 @@ func (x *execution) checkOutage(ctx context.Context, t approvals.Ticket) error {
 
 // metOutage reports whether a claimed call has met an outage, and is to be tried again later.
 func (x *execution) metOutage() bool {
-	return outageOf(x.got) != "" && mayAwaitOutage(x.ticket, x.e.Store.Now())
+	return outageOf(x.ticket, x.got) != "" && mayAwaitOutage(x.ticket, x.e.Store.Now())
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"strconv"
 	"strings"
 	"time"
 
@@ -40,7 +41,7 @@ func (x *execution) outcomeOf(ctx context.Context, got upstream.Result) approval
 	switch p := unsendable(got); {
 	case p != nil:
 		return failed(approvals.NotSent, p.Code, p.Detail)
-	case got.Kind == egress.NotSent && x.unreachable != nil && x.ticket.Plan.Action != approvals.ActionAllow:
+	case got.Kind == egress.NotSent && x.unreachable != nil && x.ticket.OutlastsOutage():
 		return failed(approvals.NotSent, "upstream_unreachable", "the upstream could not be reached before the execution deadline; nothing was sent ("+got.ErrorClass+")")
 	case got.Kind == egress.NotSent:
 		return failed(approvals.NotSent, "upstream_unreachable", "the upstream could not be reached; nothing was sent ("+got.ErrorClass+")")
@@ -55,9 +56,12 @@ func (x *execution) outcomeOf(ctx context.Context, got upstream.Result) approval
 		Headers: upstream.Headers(got.Headers), Body: got.Body,
 	}}
 	response := x.fullResponse(ctx, got)
-	out.RateLimited, out.RetryAfter = rateLimit(got, response.Body, x.call.Upstream)
+	out = x.withRetryAdvice(out, got, response)
 	detail := cmp.Or(got.ToolFailure, fmt.Sprintf("the upstream answered %d", got.Status))
-	if got.Success {
+	if out.Throttled {
+		out.Success = false
+		detail += ", and reported a rate limit"
+	} else if got.Success {
 		failure, inconclusive := x.call.Upstream.CheckResponse(x.ticket, response)
 		out.Success, out.Inconclusive = failure == "", inconclusive
 		detail += ", but " + failure
@@ -98,5 +102,13 @@ func (e *Executor) LogFailure(ctx context.Context, id slog.Attr, name string, go
 		e.Log.LogAttrs(ctx, slog.LevelError, "cannot read the upstream's credential; check its credentials and auth settings", attrs...)
 	case got.Err != nil:
 		e.Log.LogAttrs(ctx, slog.LevelWarn, "upstream call failed", attrs...)
+	}
+}
+
+// logErrorResponse logs a response that is no success, if people approved the call or it was scheduled.
+func (x *execution) logErrorResponse(ctx context.Context, o approvals.Outcome) {
+	if o.Result != nil && !o.Success && x.ticket.OutlastsOutage() {
+		x.e.Log.WarnContext(ctx, "an attempt of an approved call failed", slog.String("ticket_id", x.id), slog.String("upstream", x.call.Upstream.Name),
+			slog.String("code", strconv.Itoa(o.Result.Status)))
 	}
 }

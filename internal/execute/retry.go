@@ -22,54 +22,99 @@ const defaultPause = time.Second
 // out whether the limit still holds.
 const maxPause = time.Minute
 
-// rateLimit reports whether a response counts as a 429, and how long it asks to wait. body is its decoded body.
-func rateLimit(got upstream.Result, body []byte, u policy.Upstream) (limited bool, wait time.Duration) {
-	if got.Success {
-		return false, 0
+// withRetryAdvice adds what a response says about another attempt to its outcome.
+func (x *execution) withRetryAdvice(o approvals.Outcome, got upstream.Result, response approvals.Result) approvals.Outcome {
+	u, plan, limit := x.call.Upstream, x.ticket.Plan, got.RateLimit
+	o.Final = preset.RefusesRetry(u.Preset, response)
+	if !got.Success {
+		announced := limit.Announced && preset.LimitsRateWith(u.Preset, got.Status)
+		o.RateLimited = got.Status == http.StatusTooManyRequests || announced || preset.RateLimitInBody(u.Preset, got.Status, response.Body)
+		o.RetryAfter = limit.RetryAfter
 	}
-	limit := got.RateLimit
-	if got.Status == http.StatusTooManyRequests || limit.Announced && preset.LimitsRateWith(u.Preset, got.Status) {
-		return true, cmp.Or(limit.RetryAfter, limit.Reset)
+	retriedAs429 := o.RateLimited && plan.RetriesOn(http.StatusTooManyRequests)
+	if plan.RetryThrottled && preset.KnowsThrottling(u.Preset) && !retriedAs429 {
+		o.Throttled = o.RateLimited || got.Size <= preset.MaxThrottledBody && u.Throttled(x.ticket.Call, response)
 	}
-	if wait := preset.RateLimitInBody(u.Preset, got.Status, body); wait > 0 {
-		return true, wait
+	if o.RateLimited || o.Throttled {
+		o.RetryAfter = cmp.Or(limit.RetryAfter, limit.Reset)
+		if !limit.Announced {
+			o.RetryAfter = preset.UnannouncedWait(u.Preset)
+		}
 	}
-	return false, limit.RetryAfter
+	return o
 }
 
-// pauseAfter makes the end of the attempt pause the upstream, if the outcome is a 429.
+// pauseAfter says what the end of the attempt does to the pause of the upstream's other calls.
 func (x *execution) pauseAfter(o approvals.Outcome) {
 	i := slices.IndexFunc(x.lanes, func(l db.Lane) bool { return l.Pausable })
-	if i >= 0 && o.RateLimited {
-		x.lanes[i].PauseFor = min(cmp.Or(o.RetryAfter, defaultPause), maxPause)
+	if i < 0 || o.Result == nil {
+		return
+	}
+	switch lane, u := &x.lanes[i], x.call.Upstream; {
+	case o.Throttled, o.RateLimited && u.RetriesOn(http.StatusTooManyRequests):
+		lane.PauseFor = min(cmp.Or(o.RetryAfter, defaultPause), maxPause)
+	case o.Result.Status == http.StatusUnauthorized && u.RetriesOn(http.StatusUnauthorized):
+		lane.PauseFor, lane.Probe = x.e.MaxPostpone, true
+	default:
+		lane.EndProbes = true
 	}
 }
 
 // outcomeSink returns a sink that passes on only a response that is sure to be the ticket's outcome. Any other client reads
 // the outcome from the ticket. earlier are the attempts before this one.
-func outcomeSink(sink Sink, earlier approvals.Attempts, plan approvals.Plan, u policy.Upstream) Sink {
+func outcomeSink(sink Sink, earlier approvals.Attempts, t approvals.Ticket, u policy.Upstream) Sink {
 	failedBefore := slices.ContainsFunc(earlier, func(a approvals.Attempt) bool { return a.Status() >= http.StatusInternalServerError })
 	switch {
 	case sink == nil, earlier.Unanswered():
 		return nil
-	case len(plan.RetryOn) == 0:
+	case !t.Plan.HasRetryOn():
 		return sink
 	}
-	return retrySink{Sink: sink, plan: plan, preset: u.Preset, failedBefore: failedBefore}
+	return retrySink{Sink: sink, ticket: t, upstream: u, failedBefore: failedBefore}
 }
 
 // retrySink discards a response after which the call may be sent again.
 type retrySink struct {
 	Sink
-	plan   approvals.Plan
-	preset string
+	ticket   approvals.Ticket
+	upstream policy.Upstream
 	// failedBefore means that an earlier attempt may have taken effect, which an error in this one would hide.
 	failedBefore bool
 }
 
 func (s retrySink) Head(status int, headers []approvals.Header, length int64) io.Writer {
-	if s.plan.RetriesOn(status) || preset.LimitsRateWith(s.preset, status) || s.failedBefore && status >= http.StatusBadRequest {
+	plan := s.ticket.Plan
+	mayCountAs429 := status == http.StatusTooManyRequests && plan.RetryThrottled || preset.LimitsRateWith(s.upstream.Preset, status)
+	switch {
+	case plan.RetriesOn(status), mayCountAs429, s.failedBefore && status >= http.StatusBadRequest:
 		return io.Discard
+	case plan.RetryThrottled && s.upstream.MayThrottle(s.ticket.Call, status):
+		return &largeOnly{
+			limit: min(preset.MaxThrottledBody, s.upstream.MaxResponseBytes),
+			open:  func() io.Writer { return s.Sink.Head(status, headers, length) },
+		}
 	}
 	return s.Sink.Head(status, headers, length)
+}
+
+// largeOnly passes a body on only once it is over a limit. A smaller one may be a rate limit, and is stored in full if not.
+type largeOnly struct {
+	limit int64
+	open  func() io.Writer
+	start []byte
+	to    io.Writer
+}
+
+func (w *largeOnly) Write(p []byte) (int, error) {
+	if w.to == nil {
+		if int64(len(w.start)+len(p)) <= w.limit {
+			w.start = append(w.start, p...)
+			return len(p), nil
+		}
+		w.to = w.open()
+		if _, err := w.to.Write(w.start); err != nil {
+			return 0, err
+		}
+	}
+	return w.to.Write(p)
 }

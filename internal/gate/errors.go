@@ -204,7 +204,7 @@ func (h *Request) NoResponse() error {
 // been stopped after that response, or an earlier attempt may have taken effect.
 func (h *Request) Misleading() error {
 	t := h.Ticket
-	if t.State != approvals.Failed || t.Result == nil || t.Problem == nil || len(t.Plan.RetryOn) == 0 {
+	if t.State != approvals.Failed || t.Result == nil || t.Problem == nil || !t.Plan.HasRetryOn() {
 		return nil
 	}
 	inDoubt := t.InDoubt(time.Time{})

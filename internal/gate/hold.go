@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// startGrace is the least time for which a request waits for its approved call to start, unless calls are stopped.
+	// startGrace is the least time for which a request waits for its approved call to start, unless it cannot start soon.
 	// The request checks that every stopCheckEvery.
 	startGrace     = 10 * time.Second
 	stopCheckEvery = time.Second
@@ -125,7 +125,7 @@ func (h *Request) awaitOutcome(ctx context.Context, w Wait, deadline time.Time) 
 		if h.awaitStart(ctx, w, deadline, graceEnd) {
 			return true
 		}
-		if len(h.Ticket.Plan.RetryOn) == 0 {
+		if !h.Ticket.Plan.HasRetryOn() {
 			h.awaitWhile(ctx, inFlight, approvals.Executing)
 			return false
 		}
@@ -158,16 +158,26 @@ func (h *Request) waitUnheld(ctx context.Context, w Wait) (responded bool) {
 	return false
 }
 
-// awaitWithGrace waits up to length until ok is true. It extends the wait to grace, except while calls are stopped.
+// awaitWithGrace waits up to length until ok is true. It extends the wait to grace, if the call can start soon.
 func (h *Request) awaitWithGrace(ctx context.Context, length, grace time.Duration, ok WaitCondition) {
 	for length = max(length, 0); ; length = min(grace, stopCheckEvery) {
 		var err error
 		h.Ticket, err = h.gate.AwaitTicket(ctx, h.client, h.Ticket, length, ok)
 		grace -= length
-		if err != nil || grace <= 0 || ok(h.Ticket.Version, h.Ticket.State) || ctx.Err() != nil || h.gate.Drained() || h.stopped() {
+		if err != nil || grace <= 0 || ok(h.Ticket.Version, h.Ticket.State) || ctx.Err() != nil || h.gate.Drained() || h.blocked(ctx) {
 			return
 		}
 	}
+}
+
+// blocked reports whether the approved call cannot start now, because of a stop, its backoff or its upstream's pause.
+func (h *Request) blocked(ctx context.Context) bool {
+	if !h.Ticket.Plan.HasRetryOn() {
+		return h.stopped()
+	}
+	w := h.gate.WaitOf(ctx, h.Ticket)
+	paused := w != nil && (w.Reason == approvals.DelayPaused || w.Reason == approvals.DelayRejected)
+	return h.stopped() || paused || h.Ticket.RetryAt().After(h.gate.Now())
 }
 
 // stopped reports whether the approved call waits for an operator to end a halt or a restore stop.

@@ -47,7 +47,7 @@ func withLateApproval(c *Client, r SubmitParams) db.SubmitRequest {
 
 // started returns the condition that the ticket's next attempt may have started.
 func (h *Request) started() WaitCondition {
-	if h.Ticket.AwaitsRetry() && len(h.Ticket.Plan.RetryOn) > 0 {
+	if h.Ticket.AwaitsRetry() && h.Ticket.Plan.HasRetryOn() {
 		return changedSince(h.Ticket)
 	}
 	return func(_ int64, state approvals.State) bool { return state != approvals.Approved }
@@ -74,6 +74,7 @@ func (h *Request) awaitStart(ctx context.Context, w Wait, asked, graceEnd time.T
 			if h.sendHere(ctx, w) {
 				return true
 			}
+		case !permitted.IsZero() && h.gate.Now().After(asked) && h.blocked(ctx): // the request ends with its permission
 		case remaining > requestedFor && !h.stopped(): // the permission must not outlast this request
 			h.RequestSend(ctx)
 			permitted = h.gate.Now().Add(requestedFor)
@@ -84,7 +85,7 @@ func (h *Request) awaitStart(ctx context.Context, w Wait, asked, graceEnd time.T
 			h.postponed = true
 		}
 		now := h.gate.Now()
-		if haltOutlastsHold := h.stopped() && now.After(asked) && now.After(permitted); err != nil || haltOutlastsHold {
+		if overdue := now.After(asked) && now.After(permitted); err != nil || overdue && h.blocked(ctx) {
 			return false
 		}
 	}

@@ -65,6 +65,9 @@ func (g *Gate) Plan(c *Client, submission approvals.Submission, key db.Idempoten
 		Submission: submission, Key: c.BindKey(key), Directory: c.Config.Directory().At(now),
 		Plan: plan, Quota: c.Caller.Limits.Open, Traceparent: c.Trace,
 	}
+	if c.Run != nil && !allowedRead(c, plan, submission.Call) { // a script may expect a read to get 404
+		request.Run = c.Run.ID
+	}
 	addBudgetPlans(c, &request, now)
 	plan, request.Candidates = c.Config.WithReports(plan, request.Candidates, submission, now)
 
@@ -75,6 +78,10 @@ func (g *Gate) Plan(c *Client, submission approvals.Submission, key db.Idempoten
 		request.Candidates[i] = Justify(c.Config, excludeRunRequesters(c, candidate), text, via)
 	}
 	return request
+}
+
+func allowedRead(c *Client, plan approvals.Plan, call approvals.Call) bool {
+	return plan.Action == approvals.ActionAllow && (IsRead(call.Method) || c.Config.Reads(call))
 }
 
 // excludeRunRequesters makes the requesters of a run count as requesters of each call with its key, whomever the call names.

@@ -56,6 +56,7 @@ slack:
   enterprise_ids: [E0123ABCD]
   app_id: A0123ABCD
   channel: "#approvals"                       # for stages that name none
+  alert_channel: "#gate-alerts"               # hears of incidents
   fallback_channel: "#security-alerts"        # when a card cannot be posted where it belongs
   mode: socket                                # needs no inbound connection
   app_token: env:SLACK_APP_TOKEN

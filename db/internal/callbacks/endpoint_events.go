@@ -77,32 +77,58 @@ func (s *Store) disable(ctx context.Context, tx pgx.Tx, id string, by approvals.
 	return auditlog.AppendEvent(ctx, s.auditlog, tx, EndpointStream(id), EndpointDisabled, by, map[string]string{"reason": why})
 }
 
-// EnableEndpoint resumes callbacks to an endpoint, within its limits. It resets the endpoint's health, makes all
-// pending deliveries due and enqueues jobs for the first of them. It returns the number of pending deliveries, or
-// CodeNotFound if there is no such endpoint.
+// EnableEndpoint resumes callbacks to an endpoint, within its limits. It ends any pause, makes all pending deliveries due
+// and enqueues jobs for the first of them. It returns the number of pending deliveries, or CodeNotFound if there is no
+// such endpoint.
 func (s *Store) EnableEndpoint(ctx context.Context, id string, by approvals.Actor) (waiting int, err error) {
 	err = s.changeEndpoint(ctx, id, func(tx pgx.Tx, e Endpoint) error {
 		if err := tx.QueryRow(ctx, `SELECT count(*) FROM deliveries WHERE endpoint_id = $1 AND state = 'pending'`, id).Scan(&waiting); err != nil {
 			return err
 		}
-		if !e.Disabled() {
-			return nil
-		}
-		_, err := tx.Exec(ctx, `UPDATE callback_endpoints SET disabled_at = NULL, disabled_by = '', disabled_why = '', held_until = NULL,
-			health = '{}', failures = 0, failing_since = NULL, alerted_at = NULL WHERE id = $1`, id)
+		_, err := tx.Exec(ctx, `UPDATE callback_endpoints SET disabled_at = NULL, disabled_by = '', disabled_why = '',
+			health = '{}', failures = 0, failing_since = NULL, alerted_at = NULL WHERE id = $1 AND disabled_at IS NOT NULL`, id)
 		if err != nil {
 			return err
 		}
-		if _, err := tx.Exec(ctx, `UPDATE deliveries SET next_attempt_at = clock_timestamp()
-			WHERE endpoint_id = $1 AND state = 'pending' AND next_attempt_at > clock_timestamp()`, id); err != nil {
+		paused, err := s.catchUp(ctx, tx, id)
+		if err != nil || !paused && !e.Disabled() {
 			return err
 		}
-		if err := auditlog.AppendEvent(ctx, s.auditlog, tx, EndpointStream(id), EndpointEnabled, by, map[string]int{"held": waiting}); err != nil {
+		return auditlog.AppendEvent(ctx, s.auditlog, tx, EndpointStream(id), EndpointEnabled, by, map[string]int{"held": waiting})
+	})
+	return waiting, err
+}
+
+// endPauseSQL closes the circuit breaker of the endpoint $1, and ends the pause that it has asked for. Its rate limit stays.
+const endPauseSQL = `UPDATE callback_endpoints SET held_until = NULL, health = jsonb_strip_nulls(jsonb_build_object('used', health->'used'))
+	WHERE id = $1 AND (held_until > clock_timestamp() OR health ? 'open_until')`
+
+// catchUp ends the pause of a locked endpoint, and has its pending deliveries sent now. It reports whether any had to wait.
+func (s *Store) catchUp(ctx context.Context, tx pgx.Tx, id string) (paused bool, err error) {
+	endpoint, err := tx.Exec(ctx, endPauseSQL, id)
+	if err != nil {
+		return false, err
+	}
+	deliveries, err := tx.Exec(ctx, `UPDATE deliveries SET next_attempt_at = clock_timestamp()
+		WHERE endpoint_id = $1 AND state = 'pending' AND next_attempt_at > clock_timestamp()`, id)
+	if err != nil {
+		return false, err
+	}
+	return endpoint.RowsAffected()+deliveries.RowsAffected() > 0, s.resumeDeliveries(ctx, tx, id)
+}
+
+// endPause lets a redelivery go out now. The endpoint's other due deliveries go with it. A bulk redelivery calls it only
+// once, so that the circuit breaker can open again.
+func (s *Store) endPause(ctx context.Context, id string) error {
+	return s.changeEndpoint(ctx, id, func(tx pgx.Tx, e Endpoint) error {
+		if e.Disabled() {
+			return ErrEndpointDisabled
+		}
+		if ended, err := tx.Exec(ctx, endPauseSQL, id); err != nil || ended.RowsAffected() == 0 {
 			return err
 		}
 		return s.resumeDeliveries(ctx, tx, id)
 	})
-	return waiting, err
 }
 
 // maxResumeJobs is how many deliveries get a job when an endpoint is enabled. It covers the usual concurrency limits. A

@@ -54,11 +54,7 @@ func scanRecovery(r pgx.CollectableRow) (Recovery, error) {
 //
 // Errors: CodeNotFound; ErrEndpointDisabled.
 func (s *Store) BeginRecovery(ctx context.Context, r Recovery) (Recovery, error) {
-	e, err := s.EndpointByID(ctx, r.EndpointID)
-	if err == nil && e.Disabled() {
-		err = ErrEndpointDisabled
-	}
-	if err != nil {
+	if err := s.endPause(ctx, r.EndpointID); err != nil {
 		return Recovery{}, err
 	}
 	id, err := uuid.NewV7()
@@ -162,7 +158,7 @@ func (s *Store) recoverNextBatch(ctx context.Context, r Recovery) (more bool, er
 // skips a message.
 func (s *Store) recoverOne(ctx context.Context, r Recovery, messageID string) error {
 	const count = `UPDATE recoveries SET place = $2, redelivered = redelivered + $3, refused = refused + $4 WHERE id = $1`
-	_, err := s.redeliver(ctx, messageID, r.Actor, func(_ context.Context, tx *tickets.Tx, c *tickets.Change) error {
+	err := s.redeliver(ctx, messageID, r.Actor, func(_ context.Context, tx *tickets.Tx, c *tickets.Change) error {
 		if c.Refusal == nil {
 			tx.Queue(count, r.ID, messageID, 1, 0)
 		}

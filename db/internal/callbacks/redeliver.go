@@ -13,11 +13,17 @@ import (
 
 // Redeliver makes a delivery due now, whatever its state, and returns it. The message keeps its id, and the attempt
 // replaces the next scheduled one. A request during an attempt causes another attempt, unless the current one succeeds.
-// Two requests before anything is sent count as one.
+// Two requests before anything is sent count as one. It ends any pause of the endpoint.
 //
 // Errors: CodeNotFound; ErrEndpointDisabled; CodeConflict after [approvals.MaxAttempts].
 func (s *Store) Redeliver(ctx context.Context, messageID string, actor approvals.Actor) (Delivery, error) {
-	d, err := s.redeliver(ctx, messageID, actor, nil)
+	d, err := s.DeliveryByID(ctx, messageID)
+	if err == nil {
+		err = s.endPause(ctx, d.EndpointID)
+	}
+	if err == nil {
+		err = s.redeliver(ctx, messageID, actor, nil)
+	}
 	if err != nil {
 		return d, err
 	}
@@ -25,10 +31,10 @@ func (s *Store) Redeliver(ctx context.Context, messageID string, actor approvals
 }
 
 // redeliver requests another attempt. write is the write function of the change's hook, or nil.
-func (s *Store) redeliver(ctx context.Context, messageID string, actor approvals.Actor, write func(context.Context, *tickets.Tx, *tickets.Change) error) (Delivery, error) {
+func (s *Store) redeliver(ctx context.Context, messageID string, actor approvals.Actor, write func(context.Context, *tickets.Tx, *tickets.Change) error) error {
 	d, err := s.DeliveryByID(ctx, messageID)
 	if err != nil {
-		return d, err
+		return err
 	}
 	var current deliveryState
 	_, err = tickets.Commit(ctx, s.tickets, &tickets.Change{
@@ -44,7 +50,7 @@ func (s *Store) redeliver(ctx context.Context, messageID string, actor approvals
 			return t.RequestRedelivery(actor, d.Seq, current.delivery.Attempts+1, now)
 		},
 	})
-	return d, err
+	return err
 }
 
 const (
@@ -59,7 +65,7 @@ const (
 //
 // Errors: CodeNotFound; ErrEndpointDisabled.
 func (s *Store) Recover(ctx context.Context, endpointID string, since, until time.Time, states []approvals.CallbackState, actor approvals.Actor) (count int, err error) {
-	if _, err := s.EndpointByID(ctx, endpointID); err != nil {
+	if err := s.endPause(ctx, endpointID); err != nil {
 		return 0, err
 	}
 	if len(states) == 0 {
@@ -74,7 +80,7 @@ func (s *Store) Recover(ctx context.Context, endpointID string, since, until tim
 		f.After = page[len(page)-1].MessageID
 		page = slices.DeleteFunc(page, func(d Delivery) bool { return !slices.Contains(states, d.State) })
 		for _, d := range page {
-			if _, err = s.Redeliver(ctx, d.MessageID, actor); approvals.ErrorCode(err) != "" {
+			if err = s.redeliver(ctx, d.MessageID, actor, nil); approvals.ErrorCode(err) != "" {
 				err = nil
 				continue // it reached the attempt limit or no longer exists
 			}

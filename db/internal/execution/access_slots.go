@@ -28,7 +28,7 @@ func (a AccessSlot) counted() bool {
 // a stream of reads cannot keep an approved call waiting. Call ReleaseAccess afterwards, even after ErrUnavailable.
 func (s *Store) AdmitAccess(ctx context.Context, slot AccessSlot) error {
 	return pg.Classify(pgx.BeginFunc(ctx, s.pool, func(tx pgx.Tx) error {
-		full, err := admit(ctx, tx, slot.Lanes, false)
+		full, err := admit(ctx, tx, slot.Lanes, nil)
 		if err == nil && full == nil {
 			full, err = laneWithQueue(ctx, tx, slot.Lanes)
 		}

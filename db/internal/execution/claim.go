@@ -54,6 +54,9 @@ func (s *Store) EndCall(ctx context.Context, id string, lanes []Lane, v CallHeal
 			if c.Refusal != nil {
 				return nil //nolint:nilerr // the change reports its refusal
 			}
+			if !c.Transition.Empty() && c.Transition.Ticket.AwaitsRetry() {
+				tx.Queue(noteFailure, id)
+			}
 			if err := pause(ctx, tx, lanes); err != nil || len(watched) == 0 {
 				return err
 			}

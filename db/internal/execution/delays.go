@@ -3,6 +3,9 @@ package execution
 import (
 	"context"
 	"fmt"
+	"slices"
+
+	"github.com/jackc/pgx/v5"
 
 	"countersign/approvals"
 	"countersign/db/internal/pg"
@@ -21,10 +24,26 @@ const noteDelay = `INSERT INTO call_delays AS d (ticket_id, approved_at, epoch, 
 const currentDelays = ` FROM call_delays d WHERE (SELECT t.approved_at = d.approved_at AND t.epoch = d.epoch AND t.finished_at IS NULL
 	FROM tickets t WHERE t.id = d.ticket_id)`
 
+// noteFailure records that the upstream has failed for the waiting ticket $1. Unlike a delay, that outlasts an attempt.
+const noteFailure = `INSERT INTO call_failures (ticket_id, approved_at) SELECT id, approved_at FROM tickets WHERE id = $1 AND approved_at IS NOT NULL
+	ON CONFLICT (ticket_id, approved_at) DO UPDATE SET last_at = clock_timestamp()`
+
+// upstreamFailures are the delays for which the upstream or its credential is at fault.
+var upstreamFailures = []approvals.Delay{approvals.DelayUnreachable, approvals.DelayCredential, approvals.DelayTools, approvals.DelayBreaker}
+
+// queueDelay queues the statements that record why a ticket waits.
+func queueDelay(queue func(sql string, args ...any) *pgx.QueuedQuery, id string, reason approvals.Delay) {
+	queue(noteDelay, id, reason)
+	if slices.Contains(upstreamFailures, reason) {
+		queue(noteFailure, id)
+	}
+}
+
 // NoteDelay records why a worker could not start a call.
 func (s *Store) NoteDelay(ctx context.Context, id string, reason approvals.Delay) error {
-	_, err := s.pool.Exec(ctx, noteDelay, id, reason)
-	return pg.Classify(err)
+	b := &pgx.Batch{}
+	queueDelay(b.Queue, id, reason)
+	return pg.Classify(s.pool.SendBatch(ctx, b).Close())
 }
 
 // Delay returns what keeps the workers from starting a ticket's call, or "" if nothing is known.

@@ -23,10 +23,12 @@ type Lane struct {
 	Slots int
 	// Limits are its rate limit and circuit breaker. The zero value has neither.
 	Limits health.Limits
-	// Pausable selects the upstream's second lane, which a 429 pauses. It has no other limit, and allowed calls skip it.
+	// Pausable selects the upstream's second lane, which a 401 or a rate limit pauses. It has no other limit, and allowed calls skip it.
 	Pausable bool
-	// PauseFor makes [Store.EndCall] pause the lane.
-	PauseFor time.Duration
+	// PauseFor makes [Store.EndCall] pause the lane. With Probe, the lane then admits one call per pause, until a call ends
+	// with EndProbes.
+	PauseFor         time.Duration
+	Probe, EndProbes bool
 	// order is the name of an [OrderLane].
 	order string
 }
@@ -82,7 +84,12 @@ func enterLanes(ctx context.Context, tx *tickets.Tx, c *tickets.Change, lanes []
 	if err != nil {
 		return err
 	}
-	full, err := admit(ctx, tx, limits, older)
+	full, err := admit(ctx, tx, limits, func(l Lane, state health.State, now time.Time) (bool, error) {
+		if l.Pausable {
+			return yieldsAfterPause(ctx, tx, t, state, now)
+		}
+		return older && l.Slots > 0 && l.Upstream != "", nil
+	})
 	if full != nil {
 		queue(tx, c, full)
 	}
@@ -92,16 +99,22 @@ func enterLanes(ctx context.Context, tx *tickets.Tx, c *tickets.Change, lanes []
 // queue discards a claim, and queues its ticket for the lane that is full.
 func queue(tx *tickets.Tx, c *tickets.Change, full *NoRoomError) {
 	t := c.Before
+	since := turnOf(t)
+	if full.Reason == approvals.DelayOrder {
+		since = t.ReadyAt()
+	}
 	tx.Queue(`INSERT INTO lane_waiting (ticket_id, lane, caller, since, until) VALUES ($1, $2, $3, $4, $5)
 		ON CONFLICT (ticket_id) DO UPDATE SET lane = excluded.lane, since = excluded.since, until = excluded.until`,
-		t.ID, full.Lane, t.Caller, t.ReadyAt(), t.ExecuteBy)
-	tx.Queue(noteDelay, t.ID, full.Reason)
+		t.ID, full.Lane, t.Caller, since, t.ExecuteBy)
+	queueDelay(tx.Queue, t.ID, full.Reason)
 	c.Discard(full)
 }
 
-// admit locks the lanes and counts a call in each, or returns the first that is full. yields means that the upstream's
-// slots are for an older call.
-func admit(ctx context.Context, tx pgx.Tx, lanes []Lane, yields bool) (*NoRoomError, error) {
+// yieldCheck reports whether a call must leave the room in a lane to another call.
+type yieldCheck func(l Lane, state health.State, now time.Time) (bool, error)
+
+// admit locks the lanes and counts a call in each, or returns the first that is full. yields may be nil.
+func admit(ctx context.Context, tx pgx.Tx, lanes []Lane, yields yieldCheck) (*NoRoomError, error) {
 	snapshot, err := lockLanes(ctx, tx, lanes)
 	if err != nil {
 		return nil, err
@@ -111,11 +124,16 @@ func admit(ctx context.Context, tx pgx.Tx, lanes []Lane, yields bool) (*NoRoomEr
 		state := snapshot.health[l.Name()]
 		after, wait := state.Admit(snapshot.now, l.Limits)
 		reason := l.delay(state, wait, snapshot.now)
-		if l.Slots > 0 && (snapshot.claimed(l) >= l.Slots || yields && l.Upstream != "") {
+		if l.Slots > 0 && snapshot.claimed(l) >= l.Slots {
 			return &NoRoomError{Lane: l.Name(), Reason: reason}, nil
 		}
 		if wait > 0 {
 			return &NoRoomError{Lane: l.Name(), Wait: wait, Open: state.Open(snapshot.now), Reason: reason}, nil
+		}
+		if yields != nil {
+			if yes, err := yields(l, state, snapshot.now); yes || err != nil {
+				return &NoRoomError{Lane: l.Name(), Reason: reason}, err
+			}
 		}
 		if err := queueHealth(b, l, state, after); err != nil {
 			return nil, err
@@ -130,6 +148,8 @@ func admit(ctx context.Context, tx pgx.Tx, lanes []Lane, yields bool) (*NoRoomEr
 // delay names the limit that keeps a call out of the lane. wait comes from [health.State.Admit].
 func (l Lane) delay(state health.State, wait time.Duration, now time.Time) approvals.Delay {
 	switch {
+	case l.Pausable && state.ProbeEvery > 0:
+		return approvals.DelayRejected
 	case l.Pausable:
 		return approvals.DelayPaused
 	case l.Upstream == "":
@@ -258,21 +278,6 @@ func (v CallHealth) apply(state health.State, now time.Time, l health.Limits) he
 		return state.Forgo()
 	}
 	return state.Done(v == Well, now, l)
-}
-
-// pause pauses the lanes that have PauseFor. It never shortens a pause.
-func pause(ctx context.Context, tx pgx.Tx, lanes []Lane) error {
-	for _, l := range lanes {
-		if l.PauseFor <= 0 {
-			continue
-		}
-		_, err := tx.Exec(ctx, `UPDATE upstream_lanes SET updated_at = clock_timestamp(), health = jsonb_build_object('paused_until',
-			greatest((health->>'paused_until')::timestamptz, clock_timestamp() + $2::interval)) WHERE name = $1`, l.Name(), l.PauseFor)
-		if err != nil {
-			return fmt.Errorf("pause %s: %w", l.Name(), err)
-		}
-	}
-	return nil
 }
 
 // withBreaker returns a copy of the lanes that have a circuit breaker.

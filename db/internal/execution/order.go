@@ -81,11 +81,13 @@ func isBehind(row string) string {
 
 var (
 	behindSQL = `SELECT EXISTS (SELECT FROM call_order me WHERE me.ticket_id = $1 AND ` + isBehind("me") + `)`
-	// olderReadySQL looks for an older call to the same upstream that waits for nothing but that upstream. $2 lists the
-	// delays that affect only some of its calls.
+	// olderReadySQL looks for a call to the same upstream whose turn is before $3, and that waits for nothing but that
+	// upstream. $2 lists the delays that affect only some of its calls.
 	olderReadySQL = `SELECT EXISTS (SELECT FROM call_order me JOIN call_order o
-			ON o.upstream = me.upstream AND (o.ready_at, o.ticket_id) < (me.ready_at, me.ticket_id)
-		WHERE me.ticket_id = $1 AND (o.due_at > statement_timestamp()) IS NOT true AND ` + holdsPlace("o") + ` AND NOT ` + isBehind("o") + `
+			ON o.upstream = me.upstream AND (o.ready_at, o.ticket_id) < ($3, me.ticket_id)
+		WHERE me.ticket_id = $1 AND o.ticket_id <> $1 AND (o.due_at IS NULL
+			OR o.due_at <= statement_timestamp() AND (SELECT execution_started_at FROM tickets WHERE id = o.ticket_id) < $3)
+		AND ` + holdsPlace("o") + ` AND NOT ` + isBehind("o") + `
 		AND NOT EXISTS (SELECT` + currentDelays + ` AND d.ticket_id = o.ticket_id AND d.reason = ANY($2) OFFSET 0))`
 	ownDelays = []approvals.Delay{approvals.DelayApprovers, approvals.DelayConfig, approvals.DelayCaller}
 )
@@ -112,10 +114,10 @@ func (p *placeInOrder) queueRead(tx *tickets.Tx, id string) {
 // place, so the same transaction could claim a later call too.
 func (p *placeInOrder) certain(t approvals.Ticket) bool { return p.locked && !t.AwaitsRequest() }
 
-// yieldsOnlySlot reports whether the call's upstream has one slot, and an older call is ready for it.
+// yieldsOnlySlot reports whether the call's upstream has one slot, and a call with an earlier turn is ready for it.
 func yieldsOnlySlot(ctx context.Context, tx pgx.Tx, t approvals.Ticket, lanes []Lane) (yields bool, err error) {
 	if t.Ordered() && slices.ContainsFunc(lanes, func(l Lane) bool { return l.Upstream != "" && l.Slots == 1 }) {
-		err = tx.QueryRow(ctx, olderReadySQL, t.ID, ownDelays).Scan(&yields)
+		err = tx.QueryRow(ctx, olderReadySQL, t.ID, ownDelays, turnOf(t)).Scan(&yields)
 	}
 	return yields, err
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // TakeWaiting removes up to n tickets from the queue of a lane. Tickets of callers with the fewest claimed calls go
-// first, then the earliest approvals. Enqueue or claim each returned ticket; otherwise it waits for the sweeper.
+// first, then those that have waited longest. Enqueue or claim each returned ticket; otherwise it waits for the sweeper.
 func (s *Store) TakeWaiting(ctx context.Context, lane string, n int) ([]string, error) {
 	lock, take := `SELECT 1 FROM upstream_lanes WHERE name = $1 FOR UPDATE`, takeWaiting
 	if strings.HasPrefix(lane, orderPrefix) {
@@ -74,7 +74,7 @@ type Line struct {
 func (l Line) Room(lane Lane, now time.Time, limit int) (n int, wait time.Duration) {
 	limit = min(limit, l.Waiting)
 	if !lane.Pausable { // retry_on may have been removed
-		l.Health.PausedUntil = time.Time{}
+		l.Health.PausedUntil, l.Health.ProbeEvery = time.Time{}, 0
 	}
 	for state := l.Health; n < limit; n++ {
 		if lane.Slots > 0 && l.Claimed+n >= lane.Slots {
@@ -118,7 +118,8 @@ func (s *Store) Lines(ctx context.Context) (out []Line, now time.Time, err error
 // ForgetWaiting removes tickets that no longer wait for a call from the queues.
 func (s *Store) ForgetWaiting(ctx context.Context) error {
 	const movedOn = `NOT EXISTS (SELECT FROM tickets t WHERE t.id = ticket_id AND t.state IN ('approved', 'executing'))`
-	_, err := s.pool.Exec(ctx, `WITH places AS (DELETE FROM call_order WHERE `+movedOn+`), delays AS (DELETE FROM call_delays WHERE `+movedOn+`)
+	_, err := s.pool.Exec(ctx, `WITH places AS (DELETE FROM call_order WHERE `+movedOn+`), delays AS (DELETE FROM call_delays WHERE `+movedOn+`),
+		failures AS (DELETE FROM call_failures WHERE `+movedOn+`)
 		DELETE FROM lane_waiting w USING tickets t
 		WHERE t.id = w.ticket_id AND (t.state NOT IN ('approved', 'executing') OR t.claimed_by IS NOT NULL)`)
 	return pg.Classify(err)

@@ -44,6 +44,7 @@ type Store struct {
 	upstreams    upstreamHistory
 	access       *accessLog
 	pending      pendingCache
+	responses    lastResponses
 }
 
 // New returns a Store.
@@ -51,6 +52,7 @@ func New(c Config) *Store {
 	s := &Store{
 		pool: c.Pool, shared: c.Shared, tickets: c.Tickets, signer: c.Signer, signatures: c.Signatures, trusted: c.Trusted, log: c.Logger,
 		clock: newClock(c.Now), killSwitch: &killSwitch{trusted: c.Trusted, log: c.LogKey},
+		responses: lastResponses{at: make(map[string]time.Time)},
 	}
 	s.access = newAccessLog(s)
 	return s

@@ -26,6 +26,8 @@ func (s *Store) Forget(ctx context.Context, replay, key time.Duration) error {
 		s.deleteExpired(ctx, "held_requests", `WHERE x.expires_at < clock_timestamp() - $2::interval`, time.Minute),
 		s.deleteExpired(ctx, "budget_uses", `WHERE x.expires_at < statement_timestamp() - $2::interval`, 24*time.Hour),
 		s.deleteExpired(ctx, "recoveries", `WHERE x.finished_at < clock_timestamp() - $2::interval`, 30*24*time.Hour),
+		s.deleteExpired(ctx, "incidents", `WHERE x.ended_at < clock_timestamp() - $2::interval`, 30*24*time.Hour),
+		s.deleteExpired(ctx, "run_calls", `WHERE x.shown = $2 AND NOT EXISTS (SELECT FROM tickets WHERE id = x.run_id)`, true),
 		s.deleteExpired(ctx, "traces", `WHERE x.ticket_id < $2`, tickets.FirstTicketID(time.Now().Add(-tickets.TraceRetention))), //nolint:forbidigo // a day more or less does not matter
 	)
 }

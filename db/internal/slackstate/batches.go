@@ -125,7 +125,7 @@ func queueBatchStart(b *pgx.Batch, handle string, c BatchCard) error {
 	b.Queue(`INSERT INTO cards (handle, ticket_id, stage, channel, slack_user, digest, batch_key) VALUES ($1, $2, $3, $4, $5, $6, $7)`,
 		handle, c.Card.TicketID, c.Card.Stage, c.Card.Channel, c.Card.SlackUser, c.Card.Digest, c.Key)
 	c.Post.Handle = handle
-	return queuePosts(b, []Post{c.Post})
+	return QueuePostsIn(b, []Post{c.Post})
 }
 
 // queueBatchUpdates marks the messages of batches, and their copies, for an update.

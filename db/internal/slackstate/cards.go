@@ -358,7 +358,7 @@ func (s *Store) RepostCard(ctx context.Context, p Place, replacement Post) error
 	b := &pgx.Batch{}
 	b.Queue(`UPDATE cards SET posted_to = '', ts = '', rendered = '', attempts = 0, lease_until = NULL WHERE `+p.where()+` AND lease_until = $4`,
 		p.Card.Handle, p.Channel, p.TS, p.Lease)
-	if err := queuePosts(b, []Post{replacement}); err != nil {
+	if err := QueuePostsIn(b, []Post{replacement}); err != nil {
 		return err
 	}
 	return pg.Classify(s.pool.SendBatch(ctx, b).Close())

@@ -141,7 +141,7 @@ func (s *Store) Owe(ctx context.Context, all ...Owed) error {
 			posts = append(posts, o.Posts...)
 			people = append(people, o.Homes...)
 		}
-		if err := queuePosts(b, posts); err != nil {
+		if err := QueuePostsIn(b, posts); err != nil {
 			return err
 		}
 		queueCardUpdates(b, all)
@@ -163,7 +163,8 @@ func (s *Store) Owe(ctx context.Context, all ...Owed) error {
 	return nil
 }
 
-func queuePosts(b *pgx.Batch, posts []Post) error {
+// QueuePostsIn is [Store.QueuePosts] for the transaction of another store.
+func QueuePostsIn(b *pgx.Batch, posts []Post) error {
 	if len(posts) == 0 {
 		return nil
 	}

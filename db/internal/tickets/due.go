@@ -19,7 +19,7 @@ import (
 const (
 	OverdueSQL = `SELECT id FROM tickets WHERE wake_at < statement_timestamp() - $1::interval ORDER BY wake_at LIMIT $2`
 	// AwaitsRequestSQL is [approvals.Ticket.AwaitsRequest] for tickets t and calls c, or a run that awaits its start.
-	AwaitsRequestSQL = `(t.state = 'approved' AND c.plan ?| '{on_repeat,run}' OR ` + AwaitsRetrySQL + ` AND c.plan ?& '{on_repeat,retry_on}')`
+	AwaitsRequestSQL = `(t.state = 'approved' AND c.plan ?| '{on_repeat,run}' OR ` + AwaitsRetrySQL + ` AND c.plan ? 'on_repeat' AND c.plan ?| '{retry_on,retry_throttled}')`
 	// AwaitsRetrySQL holds for a ticket t that is between two attempts, and unclaimed.
 	AwaitsRetrySQL = `(t.state = 'executing' AND t.claimed_by IS NULL)`
 	// UnstartedSQL uses EXCEPT, because a job lookup per ticket would take quadratic time while calls are halted.

@@ -207,7 +207,7 @@ const calledBack = `(t.finished_at IS NOT NULL AND t.callback_state = 'delivered
 // to repeat; it did so when a call had not started after ten seconds.
 const candidatesSQL = `SELECT f.found, t.id, f.fingerprint, ` + encryption.KeyOf + `, f.told_waiting IS NULL, clock_timestamp(),
 		t.state, t.result, t.problem, t.created_at, d.sent, t.finished_at, d.delayed,
-		(SELECT plan ? 'retry_on' FROM calls WHERE ticket_id = t.id), ` + calledBack + `, f.waiter, f.waiting_until, f.expires_at
+		(SELECT plan ?| '{retry_on,retry_throttled}' FROM calls WHERE ticket_id = t.id), ` + calledBack + `, f.waiter, f.waiting_until, f.expires_at
 	FROM (SELECT 0 AS found, ticket_id, fingerprint, false AS told_waiting, NULL AS waiter, NULL::timestamptz AS waiting_until, NULL::timestamptz AS expires_at
 			FROM idempotency_keys WHERE caller = $1 AND route = $2 AND key = $3
 		UNION ALL SELECT CASE WHEN by_key THEN 1 ELSE 2 END, ticket_id, fingerprint, told_waiting, waiter, waiting_until, expires_at

@@ -60,6 +60,8 @@ type SubmitRequest struct {
 	Quota int
 	// Join, if set, makes a repeat of the request join its ticket, with or without the same Key.
 	Join *Join
+	// Run is the run whose card counts the call if it does not succeed, or "".
+	Run string
 
 	sequel *Sequel // set by SubmitWith
 }
@@ -168,6 +170,7 @@ func (s *Store) writeSubmits(ctx context.Context, tx *Tx, submits []*submission)
 	if err := s.openTickets(ctx, tx, opening); err != nil {
 		return err
 	}
+	queueRunCalls(tx, submits)
 	return s.recordJoins(ctx, tx, submits)
 }
 

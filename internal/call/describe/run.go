@@ -84,6 +84,25 @@ func RunCount(t approvals.Ticket) string {
 	return plural.Number(t.Grant.Used) + " of " + plural.Count(t.Plan.Run.MaxCalls, "call", "calls") + " used."
 }
 
+// RunFailures says how many calls of a run did not succeed, given their counts by state. It is "" if there are none.
+func RunFailures(counts map[approvals.State]int) string {
+	var parts []string
+	for _, f := range []struct {
+		state      approvals.State
+		one, other string
+	}{
+		{approvals.Denied, "call was denied", "calls were denied"},
+		{approvals.Failed, "call failed", "calls failed"},
+		{approvals.Expired, "call expired", "calls expired"},
+		{approvals.OutcomeUnknown, "call has an unknown outcome", "calls have an unknown outcome"},
+	} {
+		if n := counts[f.state]; n > 0 {
+			parts = append(parts, plural.Count(n, f.one, f.other)+".")
+		}
+	}
+	return strings.Join(parts, " ")
+}
+
 // RunEnding gives the exit status of a run that has ended, and what ended it if that was not the exit. It is not escaped.
 func RunEnding(t approvals.Ticket, now time.Time) string {
 	if t.RunEnd(now) == approvals.RunExited {

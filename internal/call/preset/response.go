@@ -4,26 +4,10 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"time"
 
 	"countersign/approvals"
 	"countersign/internal/call/request"
 )
-
-// LimitsRateWith reports whether a preset's API uses a status other than 429 for its rate limit. The rest of the response
-// says whether it means that.
-func LimitsRateWith(preset string, status int) bool {
-	return preset == "github" && status == http.StatusForbidden
-}
-
-// RateLimitInBody returns how long to wait after a rate limit that only the body announces, or zero. GitHub's secondary
-// limit can come without headers.
-func RateLimitInBody(preset string, status int, body []byte) time.Duration {
-	if LimitsRateWith(preset, status) && strings.HasPrefix(text(request.ParseJSON(body).At("message")), "You have exceeded a secondary rate limit") {
-		return time.Minute
-	}
-	return 0
-}
 
 // MutationFailure says why the response to a GraphQL mutation is no success, or returns "". A mutation with errors may
 // have been applied in part.
@@ -47,15 +31,19 @@ func (a API) MutationFailure(call approvals.Call, path []string, r approvals.Res
 
 // mayMutate reports whether a call goes to the API's GraphQL endpoint, and is not known to be a query.
 func (a API) mayMutate(call approvals.Call, path []string) bool {
+	return a.isGraphQL(call, path) && text(request.Read(call).GraphQL().Operation) != "query"
+}
+
+// isGraphQL reports whether a call goes to the API's GraphQL endpoint.
+func (a API) isGraphQL(call approvals.Call, path []string) bool {
 	if !slices.Contains([]string{"github", "gitlab"}, a.Preset) || call.Method != http.MethodPost {
 		return false
 	}
-	r := reading{Reading: request.Read(call), path: path}
-	endpoint := a.restPath(r)
+	endpoint := a.restPath(reading{Reading: request.Read(call), path: path})
 	if len(endpoint) == 0 { // base_url may be the endpoint
 		endpoint = a.basePath()
 	}
-	return strings.EqualFold(strings.Join(endpoint, "/"), "graphql") && text(r.GraphQL().Operation) != "query"
+	return strings.EqualFold(strings.Join(endpoint, "/"), "graphql")
 }
 
 // mutationFailed reports whether one GraphQL response has errors. GitLab puts a refusal in the errors of the mutation's

@@ -49,6 +49,7 @@ func (s Starter) render(part string) string {
 		"name":      func(name string) string { return strconv.Quote(s.Prefix + name) },
 		"json":      func() bool { return protocols&awsJSON != 0 },
 		"query":     func() bool { return protocols&awsQuery != 0 },
+		"throttles": func() bool { return KnowsThrottling(s.Preset) },
 		"unchecked": func() bool { return s.Preset == "aws" && !slices.Contains(awsChecked, s.Service) },
 	}).Parse(starterText))
 	if err := t.ExecuteTemplate(&out, part, s); err != nil {

@@ -63,6 +63,7 @@ func (b Batch) Message() Message {
 	}
 	m.Blocks = append(slices.Concat(m.Blocks, b.stopBlocks(), b.grantBlocks()), contextLine(blockFacts, b.facts(waiting)))
 	if len(waiting) > 0 {
+		m.Blocks = addIfFits(m.Blocks, blockRejection, b.rejection(waiting))
 		m.Text += b.First.notifying(b.deciders(waiting))
 		value := b.First.carried(b.First.Handle)
 		m.Blocks = append(m.Blocks, slackgo.NewActionBlock(blockActions,
@@ -70,6 +71,16 @@ func (b Batch) Message() Message {
 			slackgo.NewButtonBlockElement(ActionDenyBatch, value, plainText("Deny…")).WithStyle(slackgo.StyleDanger)))
 	}
 	return m
+}
+
+// rejection is [View.rejection] for the first of the tickets that has one.
+func (b Batch) rejection(waiting []approvals.Ticket) []slackgo.RichTextElement {
+	for _, t := range waiting {
+		if warning := b.viewOf(t).rejection(); warning != nil {
+			return warning
+		}
+	}
+	return nil
 }
 
 // heading begins a message with the count and the totals of sorted tickets, and names the first of them.

@@ -89,7 +89,19 @@ func addIfFits(blocks []slackgo.Block, id string, elements []slackgo.RichTextEle
 // askingBlocks returns the blocks of a card that is open for decisions.
 func (v View) askingBlocks() []slackgo.Block {
 	shown, notes := v.face()
-	return addIfFits(v.withHistory(v.layOut(shown, notes), blockVotes), blockReplaced, v.sinceReplaced())
+	blocks := addIfFits(v.layOut(shown, notes), blockRejection, v.rejection()) // it must not change how much of the call is shown
+	return addIfFits(v.withHistory(blocks, blockVotes), blockReplaced, v.sinceReplaced())
+}
+
+const blockRejection = "rejection"
+
+// rejection warns that the upstream rejects its credential, or returns nil.
+func (v View) rejection() []slackgo.RichTextElement {
+	text := describe.Rejection(v.Ticket, v.rejecting)
+	if text == "" {
+		return nil
+	}
+	return []slackgo.RichTextElement{slackgo.NewRichTextSection(bold("Warning: "), literal(text))}
 }
 
 // face returns the request as the card shows it, and the notes. Room for answers is reserved from the first question on,

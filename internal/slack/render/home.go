@@ -142,6 +142,9 @@ func (v View) summary(note string) string {
 	} else if t.State.Final() {
 		text += " · closed " + date(t.FinishedAt)
 	}
+	if !t.NotBefore.IsZero() {
+		text += " · scheduled for " + date(t.NotBefore)
+	}
 	text += "\n" + v.requestedBy() + " · " + v.ticketLink() + " · fingerprint " + v.fingerprint()
 	if link := v.permalink("Open in its channel"); link != "" {
 		text += " · " + link

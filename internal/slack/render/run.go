@@ -27,6 +27,12 @@ const (
 // of the request line, and the command among the requester's texts.
 func (v View) isRun() bool { return v.Ticket.Plan.Run != nil }
 
+// WithRunFailures returns the view of a run with the counts of its calls that did not succeed, by state.
+func WithRunFailures(v View, counts map[approvals.State]int) View {
+	v.runFailures = describe.RunFailures(counts)
+	return v
+}
+
 // runTitle replaces a card title that speaks of a call.
 func (v View) runTitle(title string) string {
 	switch t := v.Ticket; {
@@ -34,6 +40,8 @@ func (v View) runTitle(title string) string {
 		return "Running"
 	case t.State == approvals.Executing:
 		return "Stopping"
+	case t.State == approvals.Succeeded && v.runFailures != "":
+		return "Finished, but not all calls succeeded"
 	case t.State == approvals.Succeeded:
 		return "Finished"
 	}
@@ -58,6 +66,9 @@ func (v View) runOutcome() string {
 		icon = ":hourglass_flowing_sand: "
 	case approvals.Succeeded:
 		icon = ":white_check_mark: "
+		if v.runFailures != "" {
+			icon = ":warning: "
+		}
 	case approvals.OutcomeUnknown:
 		icon = ":warning: "
 	case approvals.Pending, approvals.NeedsInfo, approvals.Approved, approvals.Failed, approvals.Denied, approvals.Expired, approvals.Cancelled:
@@ -70,7 +81,7 @@ func (v View) runOutcome() string {
 func (v View) runProgress() string {
 	t := v.Ticket
 	if t.Running(v.Now) {
-		return strings.TrimSpace("The command is running, until " + date(t.Grant.ExpiresAt) + " at the latest. " + describe.RunCount(t))
+		return strings.TrimSpace("The command is running, until " + date(t.Grant.ExpiresAt) + " at the latest. " + v.runCount())
 	}
 	if t.Grant.Ended != nil {
 		grant, end := *t.Grant, *t.Grant.Ended
@@ -78,7 +89,15 @@ func (v View) runProgress() string {
 		grant.Ended = &end
 		t.Grant = &grant
 	}
-	return strings.TrimSpace(mentioning(mrkdwn(describe.RunEnding(t, v.Now), 2*roomReason)) + " " + describe.RunCount(t))
+	return strings.TrimSpace(mentioning(mrkdwn(describe.RunEnding(t, v.Now), 2*roomReason)) + " " + v.runCount())
+}
+
+// runCount says how many calls the run has used, and how many did not succeed.
+func (v View) runCount() string {
+	if v.runFailures == "" {
+		return describe.RunCount(v.Ticket)
+	}
+	return strings.TrimSpace("*" + v.runFailures + "* " + describe.RunCount(v.Ticket))
 }
 
 // runReason quotes why a run was stopped or became invalid. A person may have written it, so it is never mrkdwn.
@@ -112,7 +131,11 @@ func RunEnded(v View, calls []approvals.Ticket) Message {
 	if len(calls) > 0 {
 		list = append(list, preformatted(runCallLines(calls)))
 	}
-	return v.threadMessage(blockRun, ":checkered_flag: "+v.runProgress(), "Run ended", list...)
+	icon, heading := ":checkered_flag: ", "Run ended"
+	if v.runFailures != "" {
+		icon, heading = ":warning: ", "Run ended, but not all calls succeeded"
+	}
+	return v.threadMessage(blockRun, icon+v.runProgress(), heading, list...)
 }
 
 // runCallLines lists calls, first those that did not succeed. Equal lines are counted.

@@ -83,6 +83,15 @@ type View struct {
 	// resolvers and replaced are set by [WithResolvers] and [WithReplaced].
 	resolvers []string
 	replaced  *approvals.Ticket
+	// runFailures and rejecting are set by [WithRunFailures] and [WithRejecting].
+	runFailures string
+	rejecting   []string
+}
+
+// WithRejecting returns a view whose open card warns if its upstream is one of those that reject their credential.
+func WithRejecting(v View, upstreams []string) View {
+	v.rejecting = upstreams
+	return v
 }
 
 // NewView returns the view of a subject, with no fields set that only Slack needs.

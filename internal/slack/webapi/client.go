@@ -54,7 +54,12 @@ type Client struct {
 	wire     *exchange
 	base     *url.URL
 	identity *atomic.Pointer[Identity]
+	// refused is set when Slack refuses the token, until a call succeeds.
+	refused *atomic.Bool
 }
+
+// TokenRefused reports whether Slack has refused the client's token since its last successful call.
+func TokenRefused(c *Client) bool { return c.refused.Load() }
 
 // New validates cfg and returns a client. It makes no calls.
 func New(cfg Config) (*Client, error) {
@@ -76,7 +81,7 @@ func New(cfg Config) (*Client, error) {
 	wire := newExchange(cfg)
 	// exchange sets the token, because it may change between calls.
 	api := slackgo.New("", slackgo.OptionAPIURL(cfg.APIURL), slackgo.OptionHTTPClient(wire))
-	return &Client{cfg: cfg, api: api, wire: wire, base: base, identity: &atomic.Pointer[Identity]{}}, nil
+	return &Client{cfg: cfg, api: api, wire: wire, base: base, identity: &atomic.Pointer[Identity]{}, refused: &atomic.Bool{}}, nil
 }
 
 // Ref locates a message. Channel is the id that Slack returned, which updates require. For a direct message it differs

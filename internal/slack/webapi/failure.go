@@ -97,12 +97,22 @@ const (
 	maxRetryAfter     = time.Hour
 )
 
-// appCodes are the errors after which no call works until an operator acts.
-var appCodes = []string{
-	"invalid_auth", "not_authed", "account_inactive", "token_revoked", "token_expired", "missing_scope",
-	"not_allowed_token_type", "team_access_not_granted", "org_login_required", "accesslimited", "enterprise_is_restricted",
+// tokenCodes are the errors with which Slack refuses a token for every method.
+var tokenCodes = []string{
+	"invalid_auth", "not_authed", "account_inactive", "token_revoked", "token_expired", "accesslimited",
 	// Token refresh errors: the stored refresh token no longer works.
 	"invalid_refresh_token", "invalid_client_id", "bad_client_secret", "token_rotation_not_enabled", "invalid_grant",
+}
+
+// appCodes are the errors after which no call works until an operator acts.
+var appCodes = append([]string{
+	"missing_scope", "not_allowed_token_type", "team_access_not_granted", "org_login_required", "enterprise_is_restricted",
+}, tokenCodes...)
+
+// RefusesToken reports whether Slack has refused a call's token, or the renewal of that token.
+func RefusesToken(err error) bool {
+	e, ok := errors.AsType[*Error](err)
+	return ok && e.Class == App && (e.Code == "no_token" || slices.Contains(tokenCodes, e.Code))
 }
 
 // ambiguousCodes lists the errors after which a message may still have been posted.

@@ -32,8 +32,13 @@ func (c *Client) do(ctx context.Context, method string, call func(context.Contex
 	ctx, cancel := context.WithTimeout(ctx, c.cfg.Timeout)
 	defer cancel()
 	if err := call(ctx); err != nil {
-		return c.failed(ctx, classify(method, method == methodPost, err))
+		failure := classify(method, method == methodPost, err)
+		if RefusesToken(failure) {
+			c.refused.Store(true)
+		}
+		return c.failed(ctx, failure)
 	}
+	c.refused.Store(false)
 	return nil
 }
 

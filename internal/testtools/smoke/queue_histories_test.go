@@ -34,16 +34,40 @@ type reaction struct {
 }
 
 var reactions = []reaction{
-	{true, 0}, {false, 0}, {true, -1}, {true, 502}, {false, 503}, {false, 409}, {false, 400}, {false, 429}, {false, 429}, {false, 429},
+	{true, 0},
+	{false, 0},
+	{true, -1},
+	{true, 502},
+	{false, 503},
+	{false, 409},
+	{false, 400},
+	{false, 429},
+	{false, 429},
+	{false, 401},
+	{false, throttled},
+	{false, throttled},
 }
+
+// throttled stands for a 400 with the error code of a rate limit at AWS.
+const throttled = -2
 
 // variant is the configuration of one upstream.
 type variant struct {
 	idempotent, retries bool
 	credential          string // none, flaky or broken
+	// also is the further entry of retry_on: none, 401 or throttled.
+	also string
 }
 
-func (v variant) name() string { return fmt.Sprintf("%t-%t-%s", v.idempotent, v.retries, v.credential) }
+// didNothing reports whether retry_on states that a response had no effect.
+func (v variant) didNothing(status int) bool {
+	further := map[string]int{"401": http.StatusUnauthorized, "throttled": throttled}[v.also]
+	return v.retries && (status == http.StatusTooManyRequests || status != 0 && status == further)
+}
+
+func (v variant) name() string {
+	return fmt.Sprintf("%t-%t-%s-%s", v.idempotent, v.retries, v.credential, v.also)
+}
 
 // callHistory is one ticket, and what the upstream knows about it.
 type callHistory struct {
@@ -74,6 +98,9 @@ func (l *ledger) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		<-r.Context().Done()
 	case -1:
 		panic(http.ErrAbortHandler)
+	case throttled:
+		w.WriteHeader(http.StatusBadRequest)
+		_, _ = io.WriteString(w, `{"__type":"ThrottlingException"}`)
 	default:
 		if n%2 == 0 {
 			w.Header().Set("Retry-After", "1")
@@ -127,7 +154,7 @@ func playRound(t *testing.T, binary string, released, restores bool, random *ran
 	t.Cleanup(upstream.Close)
 	secret := filepath.Join(t.TempDir(), "secret")
 	names, upstreams := upstreamsOf(l.histories, upstream.URL, secret)
-	q := startQueue(t, binary, "35s", names, upstreams)
+	q := startQueue(t, binary, "50s", names, upstreams)
 	for n, h := range l.histories {
 		h.id = q.approved(client.Call{Upstream: h.name(), Method: h.method, Path: h.path, Body: []byte(strconv.Itoa(n))})
 	}
@@ -144,6 +171,10 @@ func playRound(t *testing.T, binary string, released, restores bool, random *ran
 		q.restore("backup.dump")
 	}
 	l.check(t, q, restores)
+	for _, entry := range []string{"401", "throttled"} {
+		resent := func(h *callHistory) bool { return h.also == entry && h.resentAfterFurtherEntry() }
+		t.Logf("a call was sent again after %s: %t", entry, slices.ContainsFunc(l.histories, resent))
+	}
 	if report := q.verify(); !restores { // a backup may have no second attempt yet
 		assert.Contains(t, report, "more than one attempt")
 	}
@@ -155,6 +186,9 @@ func randomHistories(random *rand.Rand, released bool) (out []*callHistory) {
 			idempotent: random.IntN(2) == 0, retries: random.IntN(3) > 0 && !released,
 			credential: []string{"none", "none", "none", "none", "flaky", "broken"}[random.IntN(6)],
 		}}
+		if h.also = "none"; h.retries {
+			h.also = []string{"none", "401", "throttled"}[random.IntN(3)]
+		}
 		h.path = fmt.Sprintf("/%s/%d", h.name(), random.IntN(3))
 		for range random.IntN(6) {
 			h.script = append(h.script, reactions[random.IntN(len(reactions))])
@@ -174,7 +208,8 @@ func upstreamsOf(histories []*callHistory, url, secret string) (list, text strin
 		names = append(names, h.name())
 		text += fmt.Sprintf("  - name: %s\n    base_url: %s\n    timeout: 3s\n    idempotent: %t\n", h.name(), url, h.idempotent)
 		if h.retries {
-			text += map[bool]string{false: "    retry_on: [429]\n", true: "    retry_on: [429, 5xx]\n"}[h.idempotent]
+			further := map[bool]string{true: ", 5xx"}[h.idempotent] + map[string]string{"401": ", 401", "throttled": ", throttled"}[h.also]
+			text += "    preset: aws\n    retry_on: [429" + further + "]\n"
 		}
 		if file := map[string]string{"flaky": secret, "broken": secret + ".missing"}[h.credential]; file != "" {
 			text += fmt.Sprintf("    credentials: {header: Authorization, value: 'exec:/bin/cat %s'}\n", file)
@@ -230,6 +265,11 @@ func (l *ledger) check(t *testing.T, q *queue, restored bool) {
 	t.Logf("restored: %t; tickets by state and requests: %v", restored, endings)
 }
 
+func (h *callHistory) resentAfterFurtherEntry() bool {
+	followed := h.script[:max(0, min(len(h.script), len(h.keys)-1))]
+	return slices.ContainsFunc(followed, func(r reaction) bool { return r.status != http.StatusTooManyRequests && h.didNothing(r.status) })
+}
+
 func (h *callHistory) check(t *testing.T, ticket client.Ticket, restored bool) {
 	t.Helper()
 	never := func(broken bool, what string) {
@@ -248,6 +288,6 @@ func (h *callHistory) check(t *testing.T, ticket client.Ticket, restored bool) {
 	never(slices.ContainsFunc(h.keys, func(key string) bool { return key != h.id }), "the key changed")
 	never(arrived > 5 && !h.retries, "more than five attempts left")
 	for i := 1; i < arrived && !h.idempotent; i++ {
-		never(!h.retries || i > len(h.script) || h.script[i-1].status != http.StatusTooManyRequests, "a call was sent again without a listed 429")
+		never(i > len(h.script) || !h.didNothing(h.script[i-1].status), "a call was sent again after a response that retry_on does not list")
 	}
 }

@@ -26,6 +26,8 @@ type Slack struct {
 	// FallbackChannel, if set, receives cards that cannot be posted.
 	Channel         string
 	FallbackChannel string
+	// AlertChannel, if set, hears when an incident begins and when it ends.
+	AlertChannel string `json:",omitempty"`
 	// Mode is how Slack reaches Countersign: "http" (the default) or "socket". AppToken opens the sockets, and is set
 	// only in socket mode.
 	Mode     string
@@ -67,7 +69,7 @@ type SlackDraft struct {
 	teams   []yamlfile.Word
 
 	enterprises, domains, hosts []yamlfile.Word
-	fallback, client            yamlfile.Word
+	fallback, alert, client     yamlfile.Word
 	mode, tell                  yamlfile.Word
 	matchAt                     yamlfile.Pos
 	appTokenAt, signedAt        yamlfile.Pos // zero when there is none
@@ -117,6 +119,7 @@ func (d *Decoder) Slack(n ast.Node) {
 		"app_id":           d.Matching(&s.app, appPattern, "app_id must be the id of a Slack app, such as A0123ABCD"),
 		"channel":          d.Channel(&s.channel),
 		"fallback_channel": d.Channel(&s.fallback),
+		"alert_channel":    d.Channel(&s.alert),
 		"mode":             d.Choice(&s.mode, modeHTTP, modeSocket),
 		"app_token":        d.WithPos(&s.appTokenAt, d.Secret(&s.AppToken, HeaderSafe)),
 		"client_id":        d.rotating(d.Word(&s.client)),
@@ -188,7 +191,7 @@ func (d *Decoder) FinishSlack() {
 		}
 	}
 	s.TeamIDs, s.EnterpriseIDs, s.AppID = yamlfile.Texts(s.teams), yamlfile.Texts(s.enterprises), s.app.Text
-	s.Channel, s.FallbackChannel, s.ClientID = s.channel.Text, s.fallback.Text, s.client.Text
+	s.Channel, s.FallbackChannel, s.AlertChannel, s.ClientID = s.channel.Text, s.fallback.Text, s.alert.Text, s.client.Text
 	s.EmailDomains, s.ResponseHosts = yamlfile.Texts(s.domains), yamlfile.Texts(s.hosts)
 	s.Mode, s.TellRequesters = modeHTTP, TellOutcomes
 	if s.mode.Text != "" {

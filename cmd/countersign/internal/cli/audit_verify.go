@@ -153,7 +153,7 @@ func (v verifyReport) text() string {
 		line(ok, "%s: each signed by a certified key, in order, with no gaps", plural.Count(int(r.Events), "event", "events"))
 		once := " and sent at most once"
 		if r.Retried > 0 {
-			once = fmt.Sprintf("; %s more than one attempt, each after a 429 under retry_on or to an idempotent upstream",
+			once = fmt.Sprintf("; %s more than one attempt, each after a response that retry_on lists or to an idempotent upstream",
 				plural.Count(int(r.Retried), "call had", "calls had"))
 		}
 		line(ok, "%s: every transition valid, every call approved as its rule required%s", plural.Count(int(r.Tickets), "ticket", "tickets"), once)

@@ -16,7 +16,7 @@ type callbacksCmd struct {
 	List       callbacksListCmd       `cmd:"" help:"List the callback endpoints."`
 	Show       callbacksShowCmd       `cmd:"" help:"Show one endpoint."`
 	Verify     callbacksVerifyCmd     `cmd:"" help:"Send the verification challenge to an endpoint."`
-	Enable     callbacksEnableCmd     `cmd:"" help:"Resume callbacks to an endpoint."`
+	Enable     callbacksEnableCmd     `cmd:"" help:"Resume callbacks to an endpoint, and send the pending ones now."`
 	Disable    callbacksDisableCmd    `cmd:"" help:"Stop callbacks to an endpoint. Pending ones are kept."`
 	Test       callbacksTestCmd       `cmd:"" help:"Post a test event to an endpoint."`
 	Deliveries callbacksDeliveriesCmd `cmd:"" help:"List deliveries, or show one with its attempts."`
@@ -127,9 +127,19 @@ func formatEndpoint(p term.Style, e client.Endpoint) string {
 		}
 	}
 	if e.Held != nil {
-		add("Requeued", plural.Count(*e.Held, "delivery", "deliveries"))
+		label := "Requeued"
+		if getsNoCallbacks[e.State] != "" {
+			label = "Still pending"
+		}
+		add(label, plural.Count(*e.Held, "delivery", "deliveries"))
 	}
 	return labelled(p, rows)
+}
+
+// getsNoCallbacks says why an enabled endpoint gets no callbacks, by its state.
+var getsNoCallbacks = map[string]string{
+	"unverified":   "it is not verified; run countersign callbacks verify",
+	"unconfigured": "it is not in the configuration",
 }
 
 // labelled aligns rows of a label and a value.
@@ -176,14 +186,17 @@ type callbacksEnableCmd struct{ endpointArg }
 // Help is shown below the flags.
 func (callbacksEnableCmd) Help() string { return remoteHelp }
 
-// Run enables an endpoint.
+// Run enables an endpoint. It exits with code 1 if its pending callbacks still cannot be sent.
 func (c callbacksEnableCmd) Run(env environment) error {
-	none := false
+	none, obstacle := false, ""
 	err := c.act(env, func(r *client.Client) (client.Endpoint, error) {
 		e, err := r.EnableEndpoint(env.ctx, c.ID)
-		none = e.Held != nil && *e.Held == 0
+		none, obstacle = e.Held != nil && *e.Held == 0, getsNoCallbacks[e.State]
 		return e, err
 	})
+	if obstacle != "" && !none {
+		return fmt.Errorf("endpoint %s is enabled, but gets no callbacks: %s", term.Line(c.ID), obstacle)
+	}
 	if err != nil || c.JSON || !none {
 		return err
 	}

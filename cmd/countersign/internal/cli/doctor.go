@@ -11,7 +11,7 @@ type doctorCmd struct {
 	policyFlags
 	strictFlag
 	DatabaseURL string   `help:"Postgres to check, with the service's login (or $DATABASE_URL, or database.url in the configuration)." placeholder:"URL"`
-	Only        []string `help:"Check only this area: configuration, database, slack, smtp, pagerduty, logins or upstreams. May be repeated." placeholder:"AREA" enum:"configuration,database,slack,smtp,pagerduty,logins,upstreams"`
+	Only        []string `help:"Check only this area: configuration, database, incidents, slack, smtp, pagerduty, logins or upstreams. May be repeated." placeholder:"AREA" enum:"configuration,database,incidents,slack,smtp,pagerduty,logins,upstreams"`
 	Deep        bool     `help:"Also check every invariant on every ticket."`
 	Since       string   `help:"With --deep, check only tickets created since: a time, a date, or an age (12h, 7d)." placeholder:"TIME"`
 	JSON        bool     `help:"Print one JSON object per line."`
@@ -20,9 +20,9 @@ type doctorCmd struct {
 // Help is shown below the flags.
 func (doctorCmd) Help() string {
 	return `Loads the configuration and its secrets, as serve does, and checks the database, Slack and the
-identity providers. It resolves the upstreams' host names and lists the tools of MCP servers, but
-makes no call. It posts nothing and changes nothing, except that the run is recorded in the audit
-log. Each line has the form
+identity providers. It lists the incidents that need an operator. It resolves the upstreams' host
+names and lists the tools of MCP servers, but makes no call. It posts nothing and changes nothing,
+except that the run is recorded in the audit log. Each line has the form
 
   ok | warn | fail   area   what was found; what to do about it
 

@@ -16,6 +16,7 @@ import (
 	"github.com/alecthomas/kong"
 	"github.com/lmittmann/tint"
 
+	"countersign/cmd/countersign/internal/lograte"
 	"countersign/cmd/countersign/internal/service"
 	"countersign/cmd/countersign/internal/term"
 	"countersign/internal/postgres/pgurl"
@@ -179,12 +180,17 @@ func (f logFlags) logger(env environment) (*slog.Logger, error) {
 	}
 	file, ok := env.stderr.(*os.File)
 	terminal := ok && term.IsTerminal(file)
+	var handler slog.Handler
 	switch format := cmp.Or(f.LogFormat, env.getenv("LOG_FORMAT")); {
 	case format == "json" || (format == "" && !terminal):
-		return slog.New(telemetry.Traced(slog.NewJSONHandler(env.stderr, &slog.HandlerOptions{Level: level}))), nil
+		handler = slog.NewJSONHandler(env.stderr, &slog.HandlerOptions{Level: level})
 	case format == "text" || format == "":
-		return slog.New(telemetry.Traced(tint.NewTextHandler(env.stderr, textLogOptions(level, terminal)))), nil
+		handler = tint.NewTextHandler(env.stderr, textLogOptions(level, terminal))
 	default:
 		return nil, usageError{fmt.Errorf("--log-format: %q is neither text nor json", format)}
 	}
+	if level > slog.LevelDebug {
+		handler = lograte.Limit(handler)
+	}
+	return slog.New(telemetry.Traced(handler)), nil
 }

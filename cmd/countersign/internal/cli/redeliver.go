@@ -90,7 +90,7 @@ func (c redeliverCmd) recover(env environment, remote *client.Client, filter cli
 }
 
 // noneExhausted explains why nothing was redelivered.
-const noneExhausted = "No delivery is exhausted. To send delivered ones again, add --state delivered.\n"
+const noneExhausted = "No delivery is exhausted. To send pending ones now, add --state pending. To send delivered ones again, add --state delivered.\n"
 
 func (c redeliverCmd) check() error {
 	several := c.Endpoint != "" || c.Ticket != "" || len(c.State) > 0 || c.Since != ""

@@ -158,6 +158,7 @@ func (d *doctor) namedChannels() (names []string, where map[string][]string) {
 	}
 	add(d.config.Slack.Channel, "slack.channel")
 	add(d.config.Slack.FallbackChannel, "slack.fallback_channel")
+	add(d.config.Slack.AlertChannel, "slack.alert_channel")
 	for _, r := range rulesAndRuns(d.config) {
 		for _, s := range r.Stages {
 			add(s.Channel, r.Name)

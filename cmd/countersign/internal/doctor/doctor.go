@@ -13,6 +13,7 @@ import (
 	"countersign/approvals"
 	"countersign/cmd/countersign/internal/service"
 	"countersign/cmd/countersign/internal/term"
+	"countersign/internal/incident"
 	"countersign/internal/text/plural"
 	"countersign/internal/text/termtext"
 	"countersign/invariants"
@@ -45,11 +46,12 @@ func Run(ctx context.Context, o Options) error {
 	limited, cancel := context.WithTimeout(ctx, runTimeout)
 	defer cancel()
 	d, warnings := newDoctor(o)
+	defer d.close()
 	if d.config == nil {
+		d.checkIncidentsWithoutConfig(limited)
 		return d.result()
 	}
-	defer d.close()
-	if o.Strict || len(o.Only) == 0 || slices.Contains(o.Only, "configuration") {
+	if o.Strict || d.checked("configuration") {
 		d.reportWarnings(warnings, o.Strict)
 	}
 	for _, area := range []struct {
@@ -58,13 +60,14 @@ func Run(ctx context.Context, o Options) error {
 	}{
 		{"configuration", d.checkConfig},
 		{"database", d.checkDatabase},
+		{"incidents", d.checkIncidents},
 		{"slack", d.checkSlack},
 		{"pagerduty", d.checkPagerDuty},
 		{"smtp", d.checkSMTP},
 		{"logins", d.checkLogins},
 		{"upstreams", d.checkUpstreams},
 	} {
-		if len(o.Only) == 0 || slices.Contains(o.Only, area.name) {
+		if d.checked(area.name) {
 			d.area = area.name
 			d.progress("checking: " + area.name)
 			area.check(limited)
@@ -94,6 +97,8 @@ type doctor struct {
 	grace time.Duration
 	// slackFacts is what the Slack checks looked up. It is zero if they did not run.
 	slackFacts policy.Facts
+	// incidents is what checkIncidents has reported.
+	incidents []incident.Incident
 	reporter
 }
 
@@ -108,6 +113,11 @@ func newDoctor(o Options) (*doctor, policy.Problems) {
 	}
 	d.config = config
 	return d, from.Warnings(config)
+}
+
+// checked reports whether this run checks an area.
+func (d *doctor) checked(area string) bool {
+	return len(d.opts.Only) == 0 || slices.Contains(d.opts.Only, area)
 }
 
 func (d *doctor) close() {
@@ -159,7 +169,10 @@ type Finding struct {
 	Area  string `json:"area"`
 	What  string `json:"what"`
 	Do    string `json:"do,omitempty"`
-	// Promise is the broken invariant and Ticket the ticket that breaks it. Only --deep sets them.
+	// Incident is the kind of an incident, and Since its beginning.
+	Incident incident.Kind `json:"incident,omitempty"`
+	Since    time.Time     `json:"since,omitzero"`
+	// Promise is the invariant that --deep has found broken. Ticket breaks it, or is the oldest of an incident.
 	Promise invariants.Promise `json:"promise,omitempty"`
 	Ticket  string             `json:"ticket,omitempty"`
 }

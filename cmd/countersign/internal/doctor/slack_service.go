@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"countersign/cmd/countersign/internal/service"
 	"countersign/db"
 	"countersign/interact"
+	"countersign/internal/incident"
 	"countersign/internal/text/plural"
 )
 
@@ -110,7 +112,7 @@ func (d *doctor) checkRunningService(ctx context.Context) {
 
 // reportConnections reports a paused sender, and the Socket Mode connections of each worker.
 func (d *doctor) reportConnections(state serviceState) {
-	if state.sender.Open {
+	if state.sender.Open && !slices.ContainsFunc(d.incidents, incident.Incident.SilencesSlack) {
 		d.fail("the service has paused its calls to Slack: "+state.sender.Reason, "check its bot token and the app's scopes; it tries again every minute")
 	}
 	if !d.socketMode() {

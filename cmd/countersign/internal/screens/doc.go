@@ -1,4 +1,4 @@
-// Package screens has only a test. It plays random histories through a running service, and compares everything that
+// Package screens has only tests. The main one plays random histories through a running service, and compares everything that
 // people and programs are told with its own record and the upstream's. In some histories, two processes have
 // different configurations for a while.
 //

@@ -75,7 +75,7 @@ func TestE2EScreensExplainAFailingUpstream(t *testing.T) {
 	limited.awaitPhrase("the upstream answered 429", allScreens...)
 	limited.awaitPhrase("until", allScreens...)
 	limited.awaitPhrase("responded with 429; the call waits for another attempt", "console")
-	w.approvedCall(t, 3, "limited", respondOK).awaitPhrase("paused after a 429", allScreens...)
+	w.approvedCall(t, 3, "limited", respondOK).awaitPhrase("paused after a rate limit", allScreens...)
 	limited.click(action{person: limited.team.approvers(0)[0], text: "enough", button: "cs.stop", block: "reason"})
 	limited.awaitPhrase("it was stopped by", allScreens...)
 

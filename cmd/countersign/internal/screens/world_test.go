@@ -49,6 +49,8 @@ type world struct {
 	// database and keys are shared by its processes.
 	database string
 	keys     service.AuditKeys
+	// log, if set, gets the lines of all processes.
+	log slog.Handler
 
 	operatorsDialog sync.Mutex
 	// rollout is held while two processes have different configurations.
@@ -177,6 +179,9 @@ func (w *world) serve(t *testing.T, path string, listener net.Listener, main boo
 		DatabaseURL: w.database, Box: dbtest.Box(t), AuditKeys: w.keys, Listener: listener, Workers: main, DemoLogin: true,
 		SlackHTTP: service.SlackHTTPClient(config.Slack), TuneSender: hurry, Getenv: source.Getenv,
 		Now: now, Log: slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelError})),
+	}
+	if w.log != nil {
+		settings.Log = slog.New(w.log)
 	}
 	if main {
 		settings.Reloaded = func(versions.Summary) { w.reloads.Add(1) }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"os"
+	"slices"
 	"time"
 
 	"countersign/approvals"
@@ -36,10 +37,11 @@ func (s *Service) runHeartbeat(ctx context.Context) {
 			return
 		case <-t.C:
 		case <-s.heartbeatDue:
-		case <-poll.C: // a new restore stop ends the lost time of the history without waiting for the next heartbeat
+		case <-poll.C:
 			before := hold
 			hold = s.Store.Hold()
-			if hold == before || hold != approvals.HoldLog {
+			restored := hold != before && hold == approvals.HoldLog // that ends the lost time of the history
+			if !restored && slices.Equal(s.ownIncidents(), s.reported) {
 				continue
 			}
 		}
@@ -99,7 +101,11 @@ func (s *Service) heartbeat(ctx context.Context, starting bool) {
 	s.recordUpstreams(ctx, s.config.snapshot())
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
+	s.reported = s.ownIncidents()
 	err := s.reportProcess(ctx, starting)
+	if err == nil {
+		err = s.Store.ReportIncidents(ctx, s.id, s.reported)
+	}
 	if err == nil && s.slack != nil && s.slack.socket != nil && s.cfg.Workers {
 		err = s.reportSocket(ctx)
 	}

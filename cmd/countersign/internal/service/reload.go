@@ -29,6 +29,8 @@ type reloader struct {
 	start    *policy.Config
 	startEnv *envfile.Env
 	current  atomic.Pointer[policy.Config]
+	// rejected means that the last reload has failed.
+	rejected atomic.Bool
 	hangup   chan os.Signal
 	// prepare is called before a new configuration takes effect.
 	prepare func(ctx context.Context, next *policy.Config)
@@ -106,6 +108,7 @@ func (r *reloader) reload(ctx context.Context, why string) {
 	}
 	r.prepare(ctx, next)
 	r.current.Store(next)
+	r.rejected.Store(false)
 	r.log.LogAttrs(ctx, slog.LevelInfo, "configuration reloaded", append([]slog.Attr{
 		slog.String("prompted_by", why),
 		slog.String("old_policy", before.Digest), slog.String("new_policy", next.Digest),
@@ -116,6 +119,7 @@ func (r *reloader) reload(ctx context.Context, why string) {
 
 // reject logs every problem. The old configuration stays in effect.
 func (r *reloader) reject(ctx context.Context, err error, why string) {
+	r.rejected.Store(true)
 	var problems policy.Problems
 	if errors.As(err, &problems) {
 		for _, p := range problems {

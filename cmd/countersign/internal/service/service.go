@@ -23,6 +23,7 @@ import (
 	"countersign/egress"
 	"countersign/envelope"
 	"countersign/internal/history"
+	"countersign/internal/incident"
 	"countersign/internal/postgres/dbconns"
 	"countersign/internal/slack/webapi"
 	"countersign/jobs"
@@ -87,7 +88,9 @@ type Service struct {
 	// id identifies this process in its heartbeat. A send on heartbeatDue triggers a heartbeat at once.
 	id           string
 	heartbeatDue chan struct{}
-	cleanups     []func()
+	// reported are the incidents in the last heartbeat.
+	reported []incident.Incident
+	cleanups []func()
 }
 
 // New connects to the database and builds the outbox, the store, the workers and the HTTP handlers, in that order. Run

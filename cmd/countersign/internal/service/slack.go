@@ -219,6 +219,7 @@ func (c *slackApp) run(ctx context.Context, workers bool) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	running.Go(func() { c.people.Run(ctx) })
+	running.Go(func() { c.checkToken(ctx) })
 	if c.tokens != nil {
 		running.Go(func() { c.tokens.Run(ctx) })
 	}

@@ -1,0 +1,52 @@
+package tickets
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/jackc/pgx/v5"
+
+	"countersign/approvals"
+	"countersign/db/internal/pg"
+)
+
+// No event links a run with a call that it does not cover, such as a denied one. The table run_calls does, for the screens.
+
+var insertRunCalls = pg.NewBulk(`INSERT INTO run_calls ($names) SELECT * FROM $rows ON CONFLICT DO NOTHING`, `run_id text, ticket_id text`)
+
+// queueRunCalls links the tickets that submits have opened or joined with their runs.
+func queueRunCalls(tx *Tx, submits []*submission) {
+	for _, p := range submits {
+		if p.req.Run != "" && p.res.Ticket.ID != "" {
+			tx.AddRow(insertRunCalls, p.req.Run, p.res.Ticket.ID)
+		}
+	}
+}
+
+// RunFailures counts the calls of a started run that have ended without success, by state. It leaves out cancelled calls,
+// because the run may have replaced them. It returns nil for any other ticket, without a query.
+func (s *Store) RunFailures(ctx context.Context, t approvals.Ticket) (map[approvals.State]int, error) {
+	if t.Plan.Run == nil || !t.OwnsGrant() {
+		return nil, nil
+	}
+	rows, _ := s.pool.Query(ctx, `SELECT state, count(*) FROM tickets t
+		WHERE id = ANY (ARRAY(`+grantUses+` UNION SELECT ticket_id COLLATE "default" FROM run_calls WHERE run_id = $1))
+		AND `+pg.UnindexedState+` IN ('denied', 'failed', 'expired', 'outcome_unknown') GROUP BY state`, t.ID) // ForEachRow returns the error
+	counts := make(map[approvals.State]int)
+	var state approvals.State
+	var n int
+	if _, err := pgx.ForEachRow(rows, []any{&state, &n}, func() error { counts[state] = n; return nil }); err != nil {
+		return nil, pg.Classify(fmt.Errorf("count the failed calls of run %s: %w", t.ID, err))
+	}
+	return counts, nil
+}
+
+// TakeRunsWithNewFailures returns the runs with a call that has ended without success since the last time.
+func (s *Store) TakeRunsWithNewFailures(ctx context.Context) ([]string, error) {
+	return pg.QueryIDs(ctx, s.pool, `WITH ended AS (
+			SELECT r.run_id, r.ticket_id, (SELECT state FROM tickets WHERE id = r.ticket_id) = 'succeeded' AS succeeded FROM run_calls r
+			WHERE NOT r.shown AND (SELECT finished_at IS NULL FROM tickets WHERE id = r.ticket_id) IS NOT true FOR UPDATE OF r SKIP LOCKED
+		), deleted AS (DELETE FROM run_calls WHERE (run_id, ticket_id) IN (SELECT run_id, ticket_id FROM ended WHERE succeeded IS NOT false)
+		), marked AS (UPDATE run_calls SET shown = true WHERE (run_id, ticket_id) IN (SELECT run_id, ticket_id FROM ended WHERE NOT succeeded) RETURNING run_id)
+		SELECT DISTINCT run_id FROM marked`)
+}

@@ -1,0 +1,120 @@
+package preset
+
+import (
+	"encoding/xml"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws/retry"
+
+	"countersign/approvals"
+	"countersign/internal/call/request"
+)
+
+// MaxThrottledBody is the size of the largest response that [API.Throttled] reads. A larger one is no mere refusal.
+const MaxThrottledBody = 16 << 10
+
+// KnowsThrottling reports whether a preset has its own signs of a rate limit.
+func KnowsThrottling(preset string) bool { return preset == "aws" || preset == "github" }
+
+// LimitsRateWith reports whether a status other than 429 can count as a 429. The rest of the response says whether it does.
+func LimitsRateWith(preset string, status int) bool {
+	return preset == "github" && status == http.StatusForbidden
+}
+
+// RateLimitInBody reports whether only the body says that a response counts as a 429. GitHub's secondary limit can come
+// without headers.
+func RateLimitInBody(preset string, status int, body []byte) bool {
+	return LimitsRateWith(preset, status) && isSecondaryLimit(request.ParseJSON(body))
+}
+
+func isSecondaryLimit(githubError request.Value) bool {
+	return strings.HasPrefix(text(githubError.At("message")), "You have exceeded a secondary rate limit")
+}
+
+// UnannouncedWait returns how long to wait after a rate limit that no header describes, or zero for the usual backoff.
+// GitHub may ban an integration that returns within a minute.
+func UnannouncedWait(preset string) time.Duration {
+	if preset == "github" {
+		return time.Minute
+	}
+	return 0
+}
+
+// RefusesRetry reports whether a response says that another attempt would get it too. Stripe replays a stored server error
+// for the same key.
+func RefusesRetry(preset string, r approvals.Result) bool {
+	return preset == "stripe" && r.Status >= http.StatusInternalServerError && responseHeader(r, "Stripe-Should-Retry") == "false"
+}
+
+// MayThrottle reports whether [API.Throttled] can hold for a response with this status.
+func (a API) MayThrottle(call approvals.Call, path []string, status int) bool {
+	switch a.Preset {
+	case "aws":
+		return status >= http.StatusBadRequest
+	case "github":
+		return a.isGraphQL(call, path)
+	}
+	return false
+}
+
+// Throttled reports whether a response has the API's own sign of a rate limit, and no sign that the call did anything.
+func (a API) Throttled(call approvals.Call, path []string, r approvals.Result) bool {
+	switch {
+	case r.Truncated || len(r.Body) > MaxThrottledBody || !a.MayThrottle(call, path, r.Status):
+		return false
+	case a.Preset == "aws":
+		return awsThrottled(r)
+	}
+	return graphQLThrottled(request.ParseJSON(r.Body))
+}
+
+// awsThrottled looks for a throttling code in each place where one of AWS's protocols puts it.
+func awsThrottled(r approvals.Result) bool {
+	var document struct {
+		S3    string `xml:"Code"`
+		Query string `xml:"Error>Code"`
+		EC2   string `xml:"Errors>Error>Code"`
+	}
+	_ = xml.Unmarshal(r.Body, &document) // it may be JSON
+	body := request.ParseJSON(r.Body)
+	for _, code := range []string{
+		responseHeader(r, "X-Amzn-ErrorType"), responseHeader(r, "X-Amzn-Query-Error"),
+		text(body.At("__type")), text(body.At("code")), document.S3, document.Query, document.EC2,
+	} {
+		code, _, _ = strings.Cut(code, ":")          // a URL can follow
+		code, _, _ = strings.Cut(code, ";")          // or who is at fault
+		code = code[strings.LastIndex(code, "#")+1:] // and a namespace can lead
+		if _, throttles := retry.DefaultThrottleErrorCodes[code]; throttles {
+			return true
+		}
+	}
+	return false
+}
+
+// graphQLThrottled reports whether GitHub's response has only errors about a rate limit. A mutation that has data may have
+// been applied in part.
+func graphQLThrottled(response request.Value) bool {
+	data, errs := response.At("data").Kind(), response.At("errors")
+	hasData := data != request.Absent && data != request.Null
+	if response.Err() != nil || hasData || errs.Kind() != request.List || errs.Len() == 0 {
+		return false
+	}
+	for i := range errs.Len() {
+		e := errs.Index(i)
+		if !strings.HasPrefix(text(e.At("type")), "RATE_LIMIT") && !isSecondaryLimit(e) {
+			return false
+		}
+	}
+	return true
+}
+
+func responseHeader(r approvals.Result, name string) string {
+	for _, h := range r.Headers {
+		if strings.EqualFold(h.Name, name) {
+			return h.Value
+		}
+	}
+	return ""
+}

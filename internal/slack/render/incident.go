@@ -1,0 +1,42 @@
+package render
+
+import (
+	"strings"
+
+	slackgo "github.com/slack-go/slack"
+
+	"countersign/internal/call/describe"
+	"countersign/internal/incident"
+)
+
+// The messages for the alert channel hold no part of a call, because its members need not be approvers.
+
+// IncidentBegan renders the beginning of an incident.
+func IncidentBegan(i incident.Incident) Message {
+	words := i.Words()
+	return alert("Incident", words.What, "Since "+date(i.Since)+". "+words.Runbook+" has more.", "To do: "+words.Do+".")
+}
+
+// IncidentEnded renders the end of an incident. It stands alone, because Slack may not have heard of the beginning.
+func IncidentEnded(i incident.Tracked) Message {
+	return alert("Incident ended", "this no longer holds: "+i.Words().What, "It lasted from "+date(i.Since)+" to "+date(i.MissingSince)+".")
+}
+
+// ScheduledFailure renders the end of a scheduled call that did not succeed, and whose requesters cannot be told.
+func ScheduledFailure(v View) Message {
+	t := v.Ticket
+	what := "a scheduled call of " + t.Caller + " to " + t.Call.Upstream + " ended as " + strings.ReplaceAll(string(t.State), "_", " ")
+	if t.Problem != nil {
+		what += " (" + t.Problem.Code + ")"
+	}
+	return alert("A scheduled call did not succeed", what, "It was due "+date(t.NotBefore)+". "+v.ticketLink(),
+		"No requester was told. For the details, run countersign tickets "+t.ID+".")
+}
+
+// alert lays out plain sentences, and a line of small print in mrkdwn.
+func alert(title, what, small string, more ...string) Message {
+	text := strings.Join(append([]string{describe.Capital(what) + "."}, more...), "\n")
+	return Message{Text: title + ": " + mrkdwn(what, roomReason), Blocks: []slackgo.Block{
+		header(title), newSection(blockOutcome, plainText(describe.ShortText(text, roomLine))), contextLine(blockFacts, small),
+	}}
+}

@@ -1,0 +1,48 @@
+package jobs
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"time"
+
+	"countersign/internal/incident"
+)
+
+// incidentsEvery is how often a worker compares the list of incidents with those that were announced.
+const incidentsEvery = 5 * time.Second
+
+// announceIncidents logs the beginning and the end of each incident. The store queues the Slack messages.
+func (r *Runner) announceIncidents(ctx context.Context) error {
+	began, ended, err := r.cfg.Store.TrackIncidents(ctx, r.cfg.Policy().Slack.AlertChannel)
+	attrs := func(i incident.Incident) []slog.Attr {
+		return []slog.Attr{slog.String("kind", string(i.Kind)), slog.String("what", i.Words().What), slog.Time("since", i.Since)}
+	}
+	for _, i := range began {
+		r.log.LogAttrs(ctx, slog.LevelWarn, "an incident began", append(attrs(i), slog.String("do", i.Words().Do))...)
+	}
+	for _, i := range ended {
+		r.log.LogAttrs(ctx, slog.LevelWarn, "an incident ended", attrs(i)...)
+	}
+	return err
+}
+
+// rejectionAnnouncer returns a task that redraws an upstream's open cards when it begins or ceases to reject its credential.
+// Every worker does that, because each draws cards from its own cached status.
+func (r *Runner) rejectionAnnouncer() func(context.Context) error {
+	var shown []string
+	return func(ctx context.Context) error {
+		rejecting := r.cfg.Store.Rejecting()
+		if slices.Equal(rejecting, shown) {
+			return nil
+		}
+		ids, err := r.cfg.Store.OpenAt(ctx, slices.Concat(shown, rejecting), maxHaltedCards)
+		if err == nil && len(ids) > 0 {
+			err = r.redraw(ctx, ids)
+		}
+		if err == nil {
+			shown = rejecting
+		}
+		return err
+	}
+}
