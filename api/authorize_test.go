@@ -180,7 +180,7 @@ var matrix = map[string]cell{
 	"enableCallbackEndpoint":         {about: anEndpoint, make: freshEndpoint, want: 200},
 	"disableCallbackEndpoint":        {about: anEndpoint, make: freshEndpoint, body: `{"reason":"it is moved"}`, want: 200},
 	"testCallbackEndpoint":           {about: anEndpoint, make: knownEndpoint, body: `{"url":"https://CALLERHOST.example.com/hook"}`, want: 200},
-	"recoverCallbackEndpoint":        {about: anEndpoint, make: freshEndpoint, body: `{"since":"2026-01-01T00:00:00Z"}`, want: 202},
+	"recoverCallbackEndpoint":        {about: anEndpoint, make: knownEndpoint, body: `{"since":"2026-01-01T00:00:00Z"}`, want: 202},
 	"getRecovery":                    {about: anEndpoint, make: newRecovery, want: 200},
 	"getCallbackEndpointStats":       {about: anEndpoint, make: freshEndpoint, want: 200},
 	"listCallbackEndpointDeliveries": {about: anEndpoint, make: freshEndpoint, want: 200},

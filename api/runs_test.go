@@ -369,6 +369,17 @@ func TestRunDoesNotCallAnAttemptedCallUnsent(t *testing.T) {
 	require.NotContains(t, detail, "never sent")
 }
 
+func TestRunDoesNotDoubtACallThatWasRefused(t *testing.T) {
+	t.Parallel()
+	b := setupRuns(t)
+	b.config = parseConfig(t, strings.Replace(b.text(t, "", ""), "{name: billing, ", "{name: billing, retry_on: [401], ", 1)+runsSection)
+	id, key := b.startedRun(t, b.key, "deploy")
+	b.attemptUnderPolicy(t, b.keyed(t, key, "/v1/tickets", deletion).id(t), http.StatusUnauthorized)
+	detail := b.keyed(t, key, "/v1/runs/"+id+"/finish", `{"exit_status":0}`).field(t, "error", "detail")
+	require.Contains(t, detail, "stopped 1 of its calls that the upstream had refused so far")
+	require.NotContains(t, detail, "may have taken effect")
+}
+
 func TestStopCancelsARunThatWasNotStarted(t *testing.T) {
 	t.Parallel()
 	b := setupRuns(t)

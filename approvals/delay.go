@@ -45,7 +45,7 @@ var delayTexts = map[Delay]string{ //nolint:gosec // no secret
 	DelayRate:        "its upstream is at its configured rate limit",
 	DelayBreaker:     "its upstream's circuit breaker is open",
 	DelayPaused:      "its upstream is paused after a rate limit",
-	DelayRejected:    "its upstream rejects its credential",
+	DelayRejected:    "its upstream is paused after a 401",
 }
 
 // Why completes "the call waits because", without a final period.

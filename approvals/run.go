@@ -377,8 +377,8 @@ func (t Ticket) FinishRun(actor Actor, status, unsent int, now time.Time) (Trans
 
 // UnfinishedCalls counts the calls that a run accepted, and that its end stops.
 type UnfinishedCalls struct {
-	// Unsent calls had no attempt. Attempted ones were waiting for another.
-	Unsent, Attempted int
+	// Unsent calls had no attempt. The others were waiting for another. The attempts of Refused ones did nothing.
+	Unsent, Attempted, Refused int
 }
 
 // problem says what became of the calls.
@@ -386,6 +386,9 @@ func (u UnfinishedCalls) problem(exit string) *Problem {
 	var parts []string
 	if u.Unsent > 0 {
 		parts = append(parts, fmt.Sprintf("never sent %d of the calls that it had accepted", u.Unsent))
+	}
+	if u.Refused > 0 {
+		parts = append(parts, fmt.Sprintf("stopped %d of its calls that the upstream had refused so far", u.Refused))
 	}
 	if u.Attempted > 0 {
 		parts = append(parts, fmt.Sprintf("stopped %d of its calls after an attempt that may have taken effect; read their tickets before you run it again", u.Attempted))

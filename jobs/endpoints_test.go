@@ -270,7 +270,7 @@ func TestE2EDisabledEndpointKeepsItsCallbacksUntilEnabled(t *testing.T) {
 	require.Equal(t, 1, n, "what is owed")
 	w.awaitTold(held, approvals.Succeeded, approvals.CallbackDelivered)
 	require.Len(t, w.attempts(held), 1)
-	require.Equal(t, []string{db.EndpointDisabled, db.EndpointDeadLetter, db.EndpointRedelivered, db.EndpointEnabled}, w.endpointEvents(e.ID))
+	require.Equal(t, []string{db.EndpointDisabled, db.EndpointDeadLetter, db.EndpointEnabled}, w.endpointEvents(e.ID), "a refused recovery leaves no event")
 
 	n, err = w.store.Recover(t.Context(), e.ID, time.Time{}, time.Time{}, nil, dora())
 	require.NoError(t, err)

@@ -3,6 +3,7 @@ package jobs_test
 import (
 	"io"
 	"net/http"
+	"path"
 	"slices"
 	"strings"
 	"testing"
@@ -86,6 +87,25 @@ func TestE2ENewEntriesOfRetryOnAreNeededAndVerified(t *testing.T) {
 			require.Equal(t, audit.Doubled, audit.Judge(events)[0].Promise)
 		})
 	}
+}
+
+func TestE2EAnExpiredAWSTokenIsAnIncident(t *testing.T) {
+	t.Parallel()
+	w := setup(t, upstreamWith("preset: aws"))
+	w.upstream.answers(func(rw http.ResponseWriter, r *http.Request) {
+		rw.WriteHeader(http.StatusForbidden)
+		if code := path.Base(r.URL.Path); code != "none" {
+			_, _ = io.WriteString(rw, "<Error><Code>"+code+"</Code></Error>")
+		}
+	})
+	w.run()
+	rejectsAfter := func(code string, want int) {
+		w.awaitState(w.approved(call{method: http.MethodPost, path: "/" + code}).ID, approvals.Failed)
+		dbtest.Eventually(t, code, func() bool { return len(w.store.Rejecting()) == want })
+	}
+	rejectsAfter("ExpiredToken", 1)
+	rejectsAfter("none", 1)
+	rejectsAfter("AccessDenied", 0)
 }
 
 func TestE2EGitHubs429WithoutAHeaderWaitsAMinute(t *testing.T) {

@@ -107,9 +107,9 @@ func (w *grantWatch) end(ctx context.Context, id string, end approvals.GrantEnd,
 	return nil
 }
 
-// announceRunCalls redraws the cards of the runs that have a new call which did not succeed.
+// announceRunCalls redraws the cards of the runs whose counts of calls have changed.
 func (r *Runner) announceRunCalls(ctx context.Context) error {
-	runs, err := r.cfg.Store.TakeRunsWithNewFailures(ctx)
+	runs, err := r.cfg.Store.TakeRunsWithNewCounts(ctx)
 	if err != nil || len(runs) == 0 {
 		return err
 	}

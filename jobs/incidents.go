@@ -15,14 +15,14 @@ const incidentsEvery = 5 * time.Second
 // announceIncidents logs the beginning and the end of each incident. The store queues the Slack messages.
 func (r *Runner) announceIncidents(ctx context.Context) error {
 	began, ended, err := r.cfg.Store.TrackIncidents(ctx, r.cfg.Policy().Slack.AlertChannel)
-	attrs := func(i incident.Incident) []slog.Attr {
-		return []slog.Attr{slog.String("kind", string(i.Kind)), slog.String("what", i.Words().What), slog.Time("since", i.Since)}
+	attrs := func(i incident.Incident, what string) []slog.Attr {
+		return []slog.Attr{slog.String("kind", string(i.Kind)), slog.String("what", what), slog.Time("since", i.Since)}
 	}
 	for _, i := range began {
-		r.log.LogAttrs(ctx, slog.LevelWarn, "an incident began", append(attrs(i), slog.String("do", i.Words().Do))...)
+		r.log.LogAttrs(ctx, slog.LevelWarn, "an incident began", append(attrs(i, i.Words().What), slog.String("do", i.Words().Do))...)
 	}
 	for _, i := range ended {
-		r.log.LogAttrs(ctx, slog.LevelWarn, "an incident ended", attrs(i)...)
+		r.log.LogAttrs(ctx, slog.LevelWarn, "an incident ended", attrs(i, i.Words().Ended)...)
 	}
 	return err
 }

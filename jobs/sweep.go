@@ -39,7 +39,8 @@ func (r *Runner) sweepExclusively(ctx context.Context, t *sweepLock) error {
 		t.last, t.ignored = now, false
 	case err == nil && now.Sub(t.last) > r.cfg.Lease:
 		if !t.ignored {
-			r.log.WarnContext(ctx, "another process has held the sweep lock for longer than a lease; sweeping without it")
+			// Healthy processes whose timers are in step get here too.
+			r.log.InfoContext(ctx, "another process had the sweep lock at every try for a lease; sweeping without it")
 		}
 		t.ignored = true
 		err = r.sweep(ctx)

@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/egress/egresstest"
+	"countersign/internal/slack/webapi"
 	"countersign/slack"
 	"countersign/slack/emulator"
 )
@@ -457,6 +458,14 @@ func TestAgainstTheEmulatorsFaults(t *testing.T) {
 	var e *slack.Error
 	require.ErrorAs(t, err, &e)
 	require.Equal(t, slack.App, e.Class)
+
+	emu.SetAuthError("")
+	for _, scope := range []string{"commands", "chat:write"} {
+		emu.SetScopes([]string{scope})
+		_, err = client.Auth(t.Context())
+		require.NoError(t, err)
+		require.Equal(t, scope != "chat:write", webapi.TokenRefused(client), "a token that cannot post is still refused")
+	}
 }
 
 func TestAuthReportsIdentityAndScopes(t *testing.T) {

@@ -20,7 +20,7 @@ groups:
       - alert: CountersignCredentialRejected
         expr: max(countersign_incidents{kind="credential_rejected"}) > 0
         labels: {severity: page}
-        annotations: {summary: "An upstream rejects its credential with 401", runbook: "docs/runbook.md#the-api-responds-with-401"}
+        annotations: {summary: "An upstream rejects its credential", runbook: "docs/runbook.md#the-api-responds-with-401"}
       - alert: CountersignUpstreamFailing
         expr: max(countersign_incidents{kind="upstream_failing"}) > 0
         labels: {severity: page}

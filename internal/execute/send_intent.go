@@ -155,7 +155,7 @@ func (x *execution) decideClaim(t approvals.Ticket, now time.Time) (decision, er
 	call.Caller = t.Caller
 	call.Success = t.Plan.Success
 	call.CachedTools = t.Plan.Action == approvals.ActionAllow
-	call.Approved = t.Plan.Action != approvals.ActionAllow
+	call.Approved = t.OutlastsOutage()
 	return decision{transition: tr, claim: claim{
 		call: call, config: config, epoch: tr.Ticket.Epoch, lanes: upstream.TicketLanes(config, t), earlier: t.Attempts,
 	}}, err

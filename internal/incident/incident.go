@@ -62,49 +62,56 @@ func (i Incident) Ticket() string {
 
 // Words describe an incident in plain text, without final periods.
 type Words struct {
-	// What is wrong, and Do is the remedy.
-	What, Do string
+	// What is wrong, and Do is the remedy. Ended says what is true afterwards.
+	What, Do, Ended string
 	// Runbook is the section of the manual.
 	Runbook string
 }
 
 // Words describes the incident.
 func (i Incident) Words() Words {
-	words := func(section, what, do string) Words {
-		return Words{What: what, Do: do, Runbook: "docs/runbook.md#" + section}
+	words := func(section, what, do, ended string) Words {
+		return Words{What: what, Do: do, Ended: ended, Runbook: "docs/runbook.md#" + section}
 	}
 	receiver := fmt.Sprintf("receiver %s of caller %s", i.Subject, i.Detail)
 	switch i.Kind {
 	case ConfigRejected:
 		return words("configuration-rejected",
 			fmt.Sprintf("%s, the first on %s, rejected a new configuration, so the old rules still apply", plural.Count(i.Count, "process", "processes"), i.Detail),
-			"run countersign serve --check there, and correct the file; until then, a restart fails")
+			"run countersign serve --check there, and correct the file; until then, a restart fails",
+			"no running process rejects its configuration")
 	case SlackToken:
-		do := "install the app again and set the new token; until then, decide in the console or from a shell"
+		do := "install the app again with all its scopes, and set the new token; until then, decide in the console or from a shell"
 		if i.Subject == AppToken {
-			do = "generate a new app-level token, set it and restart; until then, no click arrives"
+			do = "generate an app-level token with connections:write, set it and restart; until then, no click arrives"
 		}
-		return words("slack-refuses-the-token", "Slack refuses slack."+i.Subject, do)
+		return words("slack-refuses-the-token", "Slack refuses slack."+i.Subject, do, "Slack no longer refuses slack."+i.Subject)
 	case CredentialRejected:
-		return words("the-api-responds-with-401", "upstream "+i.Subject+" rejects its credential with 401",
-			"replace the credential; the upstream's next other response ends the incident")
+		return words("the-api-responds-with-401", "upstream "+i.Subject+" rejects its credential",
+			"replace the credential; the upstream's next other response ends the incident",
+			"upstream "+i.Subject+" no longer rejects its credential")
 	case UpstreamFailing:
 		return words("an-upstream-fails",
 			fmt.Sprintf("upstream %s fails, and keeps %s waiting", i.Subject, plural.Count(i.Count, "approved call", "approved calls")),
-			"run countersign tickets "+i.Detail+" for the reason, and repair it before the approvals expire")
+			"run countersign tickets "+i.Detail+" for the reason, and repair it before the approvals expire",
+			"no approved call waits for upstream "+i.Subject+" any longer; each was sent, or has ended without success")
 	case ReceiverFailing:
 		return words("callbacks", fmt.Sprintf("%s fails, and has %s", receiver, plural.Count(i.Count, "pending callback", "pending callbacks")),
-			"repair the receiver, then run countersign callbacks enable "+i.Subject)
+			"repair the receiver, then run countersign callbacks enable "+i.Subject,
+			receiver+" works again, was disabled, or has no pending callback left")
 	case CallbacksGivenUp:
 		return words("callbacks-given-up", fmt.Sprintf("Countersign gave up %s to %s", plural.Count(i.Count, "callback", "callbacks"), receiver),
-			"repair the receiver, then run countersign redeliver --endpoint "+i.Subject+" --since 7d")
+			"repair the receiver, then run countersign redeliver --endpoint "+i.Subject+" --since 7d; otherwise the incident ends after a day",
+			"the callbacks to "+receiver+" that were given up are queued again, or more than a day old")
 	case CallsInDoubt:
-		what := plural.Count(i.Count, "call", "calls") + " to upstream " + i.Subject
+		what, all := plural.Count(i.Count, "call", "calls")+" to upstream "+i.Subject, "the calls to upstream "+i.Subject
 		if i.Subject == "" {
-			what = plural.Count(i.Count, "run", "runs")
+			what, all = plural.Count(i.Count, "run", "runs"), "the runs"
 		}
 		return words("outcome-unknown", what+" may or may not have taken effect",
-			"find out what happened, and record it with countersign resolve, starting with "+i.Detail)
+			"find out what happened, and record it with countersign resolve, starting with "+i.Detail,
+			all+" that were in doubt are resolved, or failed more than a week ago")
 	}
-	return Words{What: "there is an incident of kind " + string(i.Kind), Do: "run countersign doctor of the newest release", Runbook: "docs/runbook.md"}
+	other := "incident of kind " + string(i.Kind)
+	return Words{What: "there is an " + other, Do: "run countersign doctor of the newest release", Ended: "the " + other + " has ended", Runbook: "docs/runbook.md"}
 }

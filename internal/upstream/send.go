@@ -20,7 +20,6 @@ import (
 	"countersign/egress"
 	"countersign/internal/call/accesscall"
 	"countersign/internal/concurrency/sleep"
-	"countersign/internal/deadline"
 	"countersign/internal/mcp/mcpclient"
 	"countersign/internal/upstream/credexec"
 	"countersign/internal/upstream/upstreamauth"
@@ -36,9 +35,6 @@ const (
 	// ToolChanged means that an MCP server changed or removed the tool after the call was submitted.
 	ToolChanged = "tool_changed"
 )
-
-// noteTimeout bounds the record of a 401.
-const noteTimeout = 2 * time.Second
 
 // Config configures a Sender. All fields are required.
 type Config struct {
@@ -75,7 +71,7 @@ type Call struct {
 	// Caller selects the session of an MCP server. CachedTools lets a tool call rely on a recent list of tools.
 	Caller      string
 	CachedTools bool
-	// Approved means that people approved the call. One 401 is then an incident.
+	// Approved means that people approved the call, or that it is scheduled. One 401 is then an incident.
 	Approved bool
 	// Success replaces the upstream's successful statuses.
 	Success []approvals.StatusRange
@@ -122,24 +118,6 @@ func (s *Sender) Send(ctx context.Context, c *Call) Result {
 			return got
 		}
 		sleep.For(ctx, time.Second<<try)
-	}
-}
-
-// noteResponse tells the store whether the upstream has rejected its credential. began is when the call began, because a
-// response says nothing about a later time.
-func (s *Sender) noteResponse(ctx context.Context, c *Call, got Result, began time.Time) {
-	listing := got.ErrorClass == ToolsUnlisted
-	if got.Status != http.StatusUnauthorized {
-		if got.Status != 0 || listing && got.Err == nil {
-			s.cfg.Store.NoteResponse(c.Upstream.Name, began)
-		}
-		return
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), deadline.Of(noteTimeout))
-	defer cancel()
-	rejection := db.Rejection{Upstream: c.Upstream.Name, Path: c.Request.Path, Conclusive: c.Approved || listing, At: began}
-	if err := s.cfg.Store.NoteRejection(ctx, rejection); err != nil {
-		s.cfg.Logger.WarnContext(ctx, "cannot record that an upstream rejected its credential", slog.String("upstream", c.Upstream.Name), slog.Any("error", err))
 	}
 }
 

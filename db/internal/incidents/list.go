@@ -48,7 +48,8 @@ const (
 		FROM (SELECT * FROM delivery_attempts WHERE next_at IS NULL AND status NOT BETWEEN 200 AND 299
 			AND at > statement_timestamp() - interval '1 day' ORDER BY at DESC LIMIT 10000) a, LATERAL (
 			SELECT e.id, e.caller FROM deliveries d JOIN callback_endpoints e ON e.id = d.endpoint_id
-			WHERE d.ticket_id = a.ticket_id AND d.seq = a.seq AND d.attempts = a.number AND d.state || '' = 'exhausted' OFFSET 0) d
+			WHERE d.ticket_id = a.ticket_id AND d.seq = a.seq AND d.attempts = a.number AND d.state || '' = 'exhausted'
+			AND (SELECT shredded_at IS NULL FROM tickets WHERE id = a.ticket_id) OFFSET 0) d
 		GROUP BY 2`
 
 	callsInDoubt = `SELECT '` + string(incident.CallsInDoubt) + `', c.upstream, min(t.finished_at), count(*), min(t.id) COLLATE "default" FROM (

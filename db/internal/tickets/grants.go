@@ -143,14 +143,17 @@ func (s *Store) EndGrant(ctx context.Context, ref Ref, actor approvals.Actor, en
 // FinishRun records the exit status of a run, and fails its calls that were not sent. Errors are as for
 // [approvals.Ticket.FinishRun] and [Store.Advance].
 func (s *Store) FinishRun(ctx context.Context, ref Ref, actor approvals.Actor, status int, dir approvals.Directory) (approvals.Ticket, error) {
+	// Any other call is sent again only after a response that did nothing.
+	const idempotent = `EXISTS (SELECT FROM calls c WHERE c.ticket_id = t.id AND c.plan @> '{"idempotent": true}')`
 	var left approvals.UnfinishedCalls
 	owner := &Change{Ref: ref, Decide: func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return t.FinishRunWith(actor, status, left, now)
 	}}
 	owner.Hook.Read = func(tx *Tx) { // the unfinished uses are locked by now, so no worker sends one after the count
 		tx.Queue(`SELECT count(*) FILTER (WHERE state IN ('approved', 'failed', 'expired') AND execution_started_at IS NULL),
-			count(*) FILTER (WHERE `+AwaitsRetrySQL+`) FROM tickets t WHERE id = ANY(ARRAY(`+grantUses+`))`, ref.ID).QueryRow(func(row pgx.Row) error {
-			return row.Scan(&left.Unsent, &left.Attempted)
+			count(*) FILTER (WHERE `+AwaitsRetrySQL+` AND `+idempotent+`), count(*) FILTER (WHERE `+AwaitsRetrySQL+` AND NOT `+idempotent+`)
+			FROM tickets t WHERE id = ANY(ARRAY(`+grantUses+`))`, ref.ID).QueryRow(func(row pgx.Row) error {
+			return row.Scan(&left.Unsent, &left.Attempted, &left.Refused)
 		})
 	}
 	return s.endUses(ctx, owner, actor, approvals.GrantEnd{State: approvals.GrantExpired, Run: approvals.RunExited}, dir)

@@ -24,14 +24,16 @@ func queueRunCalls(tx *Tx, submits []*submission) {
 }
 
 // RunFailures counts the calls of a started run that have ended without success, by state. It leaves out cancelled calls,
-// because the run may have replaced them. It returns nil for any other ticket, without a query.
+// because the run may have replaced them. Once the run has ended, it also counts those that still wait, as pending. It
+// returns nil for any other ticket, without a query.
 func (s *Store) RunFailures(ctx context.Context, t approvals.Ticket) (map[approvals.State]int, error) {
 	if t.Plan.Run == nil || !t.OwnsGrant() {
 		return nil, nil
 	}
-	rows, _ := s.pool.Query(ctx, `SELECT state, count(*) FROM tickets t
+	rows, _ := s.pool.Query(ctx, `SELECT CASE WHEN finished_at IS NULL THEN 'pending' ELSE state END, count(*) FROM tickets t
 		WHERE id = ANY (ARRAY(`+grantUses+` UNION SELECT ticket_id COLLATE "default" FROM run_calls WHERE run_id = $1))
-		AND `+pg.UnindexedState+` IN ('denied', 'failed', 'expired', 'outcome_unknown') GROUP BY state`, t.ID) // ForEachRow returns the error
+		AND (`+pg.UnindexedState+` IN ('denied', 'failed', 'expired', 'outcome_unknown')
+			OR $2 AND `+pg.UnindexedState+` IN ('pending', 'needs_info', 'approved')) GROUP BY 1`, t.ID, t.Done()) // ForEachRow returns the error
 	counts := make(map[approvals.State]int)
 	var state approvals.State
 	var n int
@@ -41,12 +43,12 @@ func (s *Store) RunFailures(ctx context.Context, t approvals.Ticket) (map[approv
 	return counts, nil
 }
 
-// TakeRunsWithNewFailures returns the runs with a call that has ended without success since the last time.
-func (s *Store) TakeRunsWithNewFailures(ctx context.Context) ([]string, error) {
+// TakeRunsWithNewCounts returns the runs whose [Store.RunFailures] may have changed since the last time.
+func (s *Store) TakeRunsWithNewCounts(ctx context.Context) ([]string, error) {
 	return pg.QueryIDs(ctx, s.pool, `WITH ended AS (
 			SELECT r.run_id, r.ticket_id, (SELECT state FROM tickets WHERE id = r.ticket_id) = 'succeeded' AS succeeded FROM run_calls r
 			WHERE NOT r.shown AND (SELECT finished_at IS NULL FROM tickets WHERE id = r.ticket_id) IS NOT true FOR UPDATE OF r SKIP LOCKED
-		), deleted AS (DELETE FROM run_calls WHERE (run_id, ticket_id) IN (SELECT run_id, ticket_id FROM ended WHERE succeeded IS NOT false)
+		), deleted AS (DELETE FROM run_calls WHERE (run_id, ticket_id) IN (SELECT run_id, ticket_id FROM ended WHERE succeeded IS NOT false) RETURNING run_id
 		), marked AS (UPDATE run_calls SET shown = true WHERE (run_id, ticket_id) IN (SELECT run_id, ticket_id FROM ended WHERE NOT succeeded) RETURNING run_id)
-		SELECT DISTINCT run_id FROM marked`)
+		SELECT run_id FROM marked UNION SELECT run_id FROM deleted WHERE (SELECT finished_at IS NOT NULL FROM tickets WHERE id = run_id)`)
 }

@@ -19,13 +19,9 @@ func Rejection(t approvals.Ticket, rejecting []string) string {
 	if i < 0 || !t.State.Open() {
 		return ""
 	}
-	const statusUnauthorized = 401
-	text := ShortLine(upstreams[i], 60) + " rejects Countersign's credential (401). Until an operator replaces it, "
-	switch {
-	case t.Plan.Run != nil:
+	text := ShortLine(upstreams[i], 60) + " rejects Countersign's credential. Until an operator replaces it, "
+	if t.Plan.Run != nil {
 		return text + "the run's calls to it cannot succeed."
-	case t.Plan.RetriesOn(statusUnauthorized):
-		return text + "an approved call waits, and can expire."
 	}
-	return text + "an approved call fails, and must be submitted again."
+	return text + "this call cannot succeed, even if it is approved."
 }

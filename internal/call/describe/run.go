@@ -95,6 +95,7 @@ func RunFailures(counts map[approvals.State]int) string {
 		{approvals.Failed, "call failed", "calls failed"},
 		{approvals.Expired, "call expired", "calls expired"},
 		{approvals.OutcomeUnknown, "call has an unknown outcome", "calls have an unknown outcome"},
+		{approvals.Pending, "call still waits", "calls still wait"},
 	} {
 		if n := counts[f.state]; n > 0 {
 			parts = append(parts, plural.Count(n, f.one, f.other)+".")

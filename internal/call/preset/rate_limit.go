@@ -1,8 +1,8 @@
 package preset
 
 import (
-	"encoding/xml"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -65,32 +65,12 @@ func (a API) Throttled(call approvals.Call, path []string, r approvals.Result) b
 	case r.Truncated || len(r.Body) > MaxThrottledBody || !a.MayThrottle(call, path, r.Status):
 		return false
 	case a.Preset == "aws":
-		return awsThrottled(r)
+		return slices.ContainsFunc(awsErrorCodes(r), func(code string) bool {
+			_, throttles := retry.DefaultThrottleErrorCodes[code]
+			return throttles
+		})
 	}
 	return graphQLThrottled(request.ParseJSON(r.Body))
-}
-
-// awsThrottled looks for a throttling code in each place where one of AWS's protocols puts it.
-func awsThrottled(r approvals.Result) bool {
-	var document struct {
-		S3    string `xml:"Code"`
-		Query string `xml:"Error>Code"`
-		EC2   string `xml:"Errors>Error>Code"`
-	}
-	_ = xml.Unmarshal(r.Body, &document) // it may be JSON
-	body := request.ParseJSON(r.Body)
-	for _, code := range []string{
-		responseHeader(r, "X-Amzn-ErrorType"), responseHeader(r, "X-Amzn-Query-Error"),
-		text(body.At("__type")), text(body.At("code")), document.S3, document.Query, document.EC2,
-	} {
-		code, _, _ = strings.Cut(code, ":")          // a URL can follow
-		code, _, _ = strings.Cut(code, ";")          // or who is at fault
-		code = code[strings.LastIndex(code, "#")+1:] // and a namespace can lead
-		if _, throttles := retry.DefaultThrottleErrorCodes[code]; throttles {
-			return true
-		}
-	}
-	return false
 }
 
 // graphQLThrottled reports whether GitHub's response has only errors about a rate limit. A mutation that has data may have

@@ -19,14 +19,14 @@ func IncidentBegan(i incident.Incident) Message {
 
 // IncidentEnded renders the end of an incident. It stands alone, because Slack may not have heard of the beginning.
 func IncidentEnded(i incident.Tracked) Message {
-	return alert("Incident ended", "this no longer holds: "+i.Words().What, "It lasted from "+date(i.Since)+" to "+date(i.MissingSince)+".")
+	return alert("Incident ended", i.Words().Ended, "It lasted from "+date(i.Since)+" to "+date(i.MissingSince)+".")
 }
 
 // ScheduledFailure renders the end of a scheduled call that did not succeed, and whose requesters cannot be told.
 func ScheduledFailure(v View) Message {
 	t := v.Ticket
 	what := "a scheduled call of " + t.Caller + " to " + t.Call.Upstream + " ended as " + strings.ReplaceAll(string(t.State), "_", " ")
-	if t.Problem != nil {
+	if t.Problem != nil && t.Problem.Code != string(t.State) {
 		what += " (" + t.Problem.Code + ")"
 	}
 	return alert("A scheduled call did not succeed", what, "It was due "+date(t.NotBefore)+". "+v.ticketLink(),

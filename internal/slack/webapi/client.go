@@ -54,11 +54,12 @@ type Client struct {
 	wire     *exchange
 	base     *url.URL
 	identity *atomic.Pointer[Identity]
-	// refused is set when Slack refuses the token, until a call succeeds.
+	// refused is set when Slack refuses the token. Only Auth clears it, because a new token may lack its scopes.
 	refused *atomic.Bool
 }
 
-// TokenRefused reports whether Slack has refused the client's token since its last successful call.
+// TokenRefused reports whether Slack refuses the client's token, or would refuse to post with it. Call [Client.Auth] to
+// learn of a repair.
 func TokenRefused(c *Client) bool { return c.refused.Load() }
 
 // New validates cfg and returns a client. It makes no calls.
@@ -229,6 +230,7 @@ func (c *Client) Auth(ctx context.Context) (Identity, error) {
 		TeamID: got.TeamID, Team: got.Team, EnterpriseID: got.EnterpriseID, EnterpriseInstall: got.Enterprise,
 		URL: got.URL, BotID: got.BotID, UserID: got.UserID, Scopes: scopes(header.Get("X-OAuth-Scopes")), Date: at,
 	}
+	c.refused.Store(len(out.Scopes) > 0 && !slices.Contains(out.Scopes, "chat:write"))
 	c.identity.Store(&out)
 	return out, nil
 }

@@ -38,7 +38,6 @@ func (c *Client) do(ctx context.Context, method string, call func(context.Contex
 		}
 		return c.failed(ctx, failure)
 	}
-	c.refused.Store(false)
 	return nil
 }
 

@@ -77,7 +77,7 @@ func (c redeliverCmd) recover(env environment, remote *client.Client, filter cli
 	}
 	lines := plural.Count(r.Redelivered, "delivery", "deliveries") + " will be sent again\n"
 	if r.Refused > 0 {
-		lines += plural.Count(r.Refused, "delivery", "deliveries") + " skipped: the attempt limit is reached\n"
+		lines += plural.Count(r.Refused, "delivery", "deliveries") + " skipped: the attempt limit is reached, or the ticket was shredded\n"
 	}
 	if r.Reason != "" {
 		lines += "It was stopped: " + term.Line(r.Reason) + "\n"

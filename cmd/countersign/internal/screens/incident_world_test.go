@@ -179,6 +179,7 @@ rules:
   - {name: cleanup, match: {methods: [DELETE]}, action: allow, execute_within: 25s}
   - {name: reads, match: {methods: [GET]}, action: allow}
   - {name: write, match: {methods: [POST]}, stages: *approval}
+  - {name: replace, match: {methods: [PUT]}, stages: *approval}
 people:
 `, w.url, w.slack.APIURL(), x.channel(0), alertChannel, operator, w.upstream, api, refusing) + entry(operator) + entry("bo00") + entry(x.owner()) + "callers:\n" +
 		caller(x.caller(), fmt.Sprintf("owners: [%s], callbacks: {verification: waived, origins: [%q], secret: env:CALLBACK_SECRET}", x.owner(), i.hooks)) +

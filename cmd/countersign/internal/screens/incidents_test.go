@@ -90,7 +90,7 @@ func TestE2EEachIncidentIsAnnouncedOnceAndEnds(t *testing.T) {
 	i.requireAlerts("SlackTokenRefused")
 	i.awaitRows(`UPDATE incidents SET count = count WHERE kind = 'slack_token'`)
 	i.w.slack.SetAuthError("")
-	i.awaitMessage(alertChannel, "Incident ended.*Slack refuses slack.bot_token", 1)
+	i.awaitMessage(alertChannel, "Incident ended.*Slack no longer refuses slack.bot_token", 1)
 	i.awaitIncidents()
 
 	require.Len(t, i.said(alertChannel), 13)
@@ -177,8 +177,12 @@ func TestE2ERunCountsItsDeniedAndFailedCalls(t *testing.T) {
 	i.api.rotate("another")
 	i.awaitTicket(i.submit(key, http.MethodGet, "vault", "read", nil)["id"].(string), `"state":"failed"`)
 
+	outside := i.submit(key, http.MethodPut, "billing", "uncovered", nil)
 	i.post(key, "/v1/runs/"+i.id+"/finish", fields{"exit_status": 0})
 	i.awaitTicket(i.id, `"state":"succeeded"`)
+	i.awaitMessage(cards, "Finished, but not all calls succeeded.*1 call still waits", 1)
+	i.post(caller, "/v1/tickets/"+outside["id"].(string)+"/cancel", fields{})
+	i.awaitMessage(cards, "Finished, but not all calls succeeded.*1 call still waits", 0)
 	const counts = "3 calls were denied. 1 call failed."
 	i.awaitMessage(cards, "Finished, but not all calls succeeded.*"+counts, 1)
 	i.awaitMessage(cards, "⚠.*exit status 0.*"+counts, 2)

@@ -2,6 +2,7 @@ package service
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -30,9 +31,15 @@ func (s *Service) ownIncidents() (own []incident.Incident) {
 	add(s.config.rejected.Load(), incident.ConfigRejected, "")
 	if s.slack != nil {
 		add(webapi.TokenRefused(s.slack.client), incident.SlackToken, incident.BotToken)
-		add(s.slack.socket != nil && s.slack.socket.Open() == 0 && webapi.RefusesToken(s.slack.socket.Problem()), incident.SlackToken, incident.AppToken)
+		add(s.slack.socket != nil && s.slack.socket.Open() == 0 && needsOperator(s.slack.socket.Problem()), incident.SlackToken, incident.AppToken)
 	}
 	return own
+}
+
+// needsOperator reports whether Slack has refused a token, also for its scopes or its type.
+func needsOperator(err error) bool {
+	failure, ok := errors.AsType[*webapi.Error](err)
+	return ok && failure.Class == webapi.App
 }
 
 // checkToken calls auth.test now and then, until ctx ends. The client remembers the result.
