@@ -3512,6 +3512,7 @@ components:
         person: {type: string}
         comment: {type: string}
         at: {$ref: "#/components/schemas/Time"}
+        own_call: {type: boolean, description: "True if the person is a requester of the call. Otherwise it is absent."}
     Question:
       type: object
       description: An approver's question.

@@ -58,9 +58,21 @@ func (s *Server) clientAddress(r *http.Request) string {
 	return server.ClientAddress(r.RemoteAddr, r.Header.Values("X-Forwarded-For"))
 }
 
-// resolveIdentity sets the caller or person that a key or token belongs to. It sets neither for an unknown one. A key
-// with the personal prefix is never tried as anything else.
+// resolveIdentity sets the caller or person that a key or token belongs to. It sets neither for an unknown one, and refuses
+// the caller of an inactive person.
 func (s *Server) resolveIdentity(ctx context.Context, x *exchange.Exchange, key, ip string) error {
+	if err := s.resolveHolder(ctx, x, key, ip); err != nil {
+		return err
+	}
+	if why := x.Config.Directory().Inactive[x.Caller.Person]; why != "" {
+		return problem.New(problem.Unauthenticated, "this key belongs to %s, who is inactive, because %s", x.Caller.Person, why).
+			With("WWW-Authenticate", `Bearer realm="countersign", error="invalid_token"`)
+	}
+	return nil
+}
+
+// resolveHolder finds the holder of a key or token. A key with the personal prefix is never tried as anything else.
+func (s *Server) resolveHolder(ctx context.Context, x *exchange.Exchange, key, ip string) error {
 	switch {
 	case key == "":
 		return nil

@@ -887,6 +887,9 @@ type GlassBroken struct {
 	// Examples: 2026-03-02T09:00:00.000Z
 	At      Time   `json:"at"`
 	Comment string `json:"comment"`
+
+	// OwnCall True if the person is a requester of the call. Otherwise it is absent.
+	OwnCall bool   `json:"own_call,omitempty"`
 	Person  string `json:"person"`
 }
 

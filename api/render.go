@@ -76,7 +76,7 @@ func (s *Server) details(t approvals.Ticket, dir approvals.Directory, told Notif
 		out.Decisions = append(out.Decisions, shown)
 	}
 	if d := story.BreakGlass; d != nil {
-		out.BreakGlass = &GlassBroken{Person: d.Person, Comment: d.Comment, At: Timestamp{d.At}}
+		out.BreakGlass = &GlassBroken{Person: d.Person, Comment: d.Comment, At: Timestamp{d.At}, OwnCall: t.OwnBypass(*d)}
 	}
 	return out
 }

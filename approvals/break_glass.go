@@ -32,17 +32,38 @@ func (c *change) breakGlass(d Decision, dir Directory) {
 			d.Groups = append(d.Groups, name)
 		}
 	}
-	c.record(EventGlassBroken, c.ticket.State, Data{Decision: &d})
+	data, reason := Data{Decision: &d}, "glass broken by "+d.Person
+	if c.ticket.OwnBypass(d) {
+		reason += " on their own call"
+		data.Reason = reason
+	}
+	c.record(EventGlassBroken, c.ticket.State, data)
 	c.notify()
 	c.updateCard()
-	c.approve("glass broken by " + d.Person)
+	c.approve(reason)
 }
 
-// refuseBypass returns why a person may not bypass the stages, or nil. Neither a requester nor a person who denied the
-// call may.
+// OwnBypass reports whether a decision is that of a requester who broke the glass on their own call.
+func (t Ticket) OwnBypass(d Decision) bool {
+	return d.Verdict == GlassBroken && slices.Contains(t.Requesters(), d.Person)
+}
+
+// AllowsOwnBypass reports whether a permission lets the ticket's requesters use it. b may be nil. A form's call needs a
+// passkey, or else one stolen Slack account could both ask and approve.
+func (t Ticket) AllowsOwnBypass(b *BreakGlass) bool {
+	return b != nil && b.OwnCalls && (t.Plan.Form() == "" || b.Assurance == AssurancePasskey)
+}
+
+// ownCall reports whether a person was a requester at the submit, and may break the glass all the same if they are in From.
+// Only these can, so that the record shows it.
+func (t Ticket) ownCall(person string, b *BreakGlass) bool {
+	return t.AllowsOwnBypass(b) && slices.Contains(t.Requesters(), person)
+}
+
+// refuseBypass returns why a person may not bypass the stages, or nil. A person who denied the call may not.
 func (t Ticket) refuseBypass(person string, dir Directory) *Error {
 	switch {
-	case t.requesters(dir)[person]:
+	case t.requesters(dir)[person] && !t.ownCall(person, t.Plan.BreakGlass):
 		return refuse(CodeSelfApproval, "you count as the requester of this call and so cannot decide on it")
 	case !t.mayBypass(person, t.Plan, dir):
 		return refuse(CodeNotApprover, "you may not break the glass for this request")
@@ -66,8 +87,10 @@ func (t Ticket) mayBypass(person string, plan Plan, dir Directory) bool {
 	if plan.BreakGlass == nil {
 		return false
 	}
+	own := t.ownCall(person, plan.BreakGlass)
 	dir, person = t.restrict(dir), dir.CurrentName(person)
-	return dir.Members(plan.BreakGlass.From)[person] && !t.requesters(dir)[person] && !plan.excluded()[person]
+	excluded := t.requesters(dir)[person] || plan.excluded()[person]
+	return dir.Members(plan.BreakGlass.From)[person] && (own || !excluded)
 }
 
 // bypass returns the break-glass decision that approved the ticket. It is always the last decision, and no longer
@@ -94,7 +117,7 @@ func intersectBreakGlass(a, b *BreakGlass) *BreakGlass {
 	if both == nil {
 		return nil
 	}
-	out := &BreakGlass{From: both, Announce: b.Announce, Assurance: b.Assurance}
+	out := &BreakGlass{From: both, Announce: b.Announce, Assurance: b.Assurance, OwnCalls: a.OwnCalls && b.OwnCalls}
 	out.AlsoAnnounce(a)
 	if out.Assurance == AssuranceNone {
 		out.Assurance = a.Assurance

@@ -29,6 +29,9 @@ type Call struct {
 	// RecordedQuery is Query without its redacted values, or "" if it has none. Events and tables then hold only this
 	// text, and Query is encrypted with the body. A call that was read without its body has this text as its Query.
 	RecordedQuery string `json:"-"`
+	// FormValues has what a person entered in the form that built the call, by field. It is encrypted with the body, and
+	// is not sent.
+	FormValues map[string]string `json:"-"`
 	// Key is the ticket's key.
 	Key Key `json:"-"`
 }

@@ -305,6 +305,12 @@ func (d Directory) resolve(who string) []string {
 	return slices.Compact(out)
 }
 
+// Ownerless reports whether a caller has owners, and all of them are inactive.
+func (d Directory) Ownerless(caller string) bool {
+	owners := d.Owners[caller]
+	return len(owners) > 0 && !slices.ContainsFunc(owners, func(owner string) bool { return d.Inactive[owner] == "" })
+}
+
 // Names returns the sorted names of a set of people.
 func Names(set map[string]bool) []string {
 	out := make([]string, 0, len(set))

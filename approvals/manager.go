@@ -8,14 +8,6 @@ import (
 // RequestersManager is the approver name that stands for the manager of the person on whose behalf a call is made.
 const RequestersManager = "requester:manager"
 
-// RequesterProof says that an identity provider's token named the person on whose behalf a call is made.
-type RequesterProof struct {
-	Issuer string `json:"issuer"`
-	// Claim is the name of the token's claim, and ID its value.
-	Claim string `json:"claim"`
-	ID    string `json:"id"`
-}
-
 // For returns the directory for a call on behalf of a person. That person decides who [RequestersManager] is.
 func (d Directory) For(requester string) Directory {
 	d.requester = requester

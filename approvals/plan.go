@@ -48,7 +48,7 @@ type Plan struct {
 	// Excluded are the people who may not decide: owners of the caller, and the person
 	// on whose behalf it acts.
 	Excluded []string `json:"excluded,omitempty"`
-	// RequesterProof is set if a token named the person on whose behalf the call is made. Otherwise the caller only stated it.
+	// RequesterProof is set if the person on whose behalf the call is made is proved. Otherwise the caller only stated it.
 	RequesterProof *RequesterProof `json:"requester_proof,omitempty"`
 	// Redact lists what people are not shown, such as "headers.x-token" or "body.ssn".
 	Redact []string `json:"redact,omitempty"`
@@ -173,7 +173,7 @@ const (
 )
 
 // BreakGlass lets one person approve alone. The bypass needs a comment, and is recorded and announced. People who count
-// as the requester cannot use it.
+// as the requester can use it only with OwnCalls.
 type BreakGlass struct {
 	// From are people and groups.
 	From []string `json:"from"`
@@ -182,6 +182,8 @@ type BreakGlass struct {
 	Announce string `json:"announce,omitempty"`
 	// Assurance is the proof that a bypass requires.
 	Assurance Assurance `json:"assurance,omitempty"`
+	// OwnCalls lets a requester in From bypass the stages of their own call.
+	OwnCalls bool `json:"own_calls,omitempty"`
 }
 
 // CommentRule says which verdicts need a comment.

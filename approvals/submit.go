@@ -78,7 +78,7 @@ type Submission struct {
 	// Ref identifies the caller's key or token for the audit trail. It is "" if the caller has only one key.
 	Ref        string
 	OnBehalfOf string
-	// RequesterProof is set if the caller's token named OnBehalfOf.
+	// RequesterProof is set if OnBehalfOf is proved.
 	RequesterProof *RequesterProof
 	Call           Call
 	Justification  string
@@ -91,7 +91,7 @@ type Submission struct {
 	// Supersedes is the same caller's ticket that this one replaces. The transaction that stores this ticket must close
 	// that one with [Ticket.Supersede].
 	Supersedes string
-	// Author is the person who changed the superseded call. It is zero if the caller itself submits.
+	// Author is the person who submitted a form, or changed the superseded call. It is zero if the caller itself submits.
 	Author Actor
 }
 
@@ -188,13 +188,16 @@ func (a Accepted) Open(now time.Time) Transition {
 	return c.done()
 }
 
-// checkAuthor keeps a person from using a caller's allow rules. A person may only replace an existing call, on their
-// own behalf. They then count as the requester, and another person must approve.
+// checkAuthor keeps a person from using a caller's allow rules. A person may only submit a form or replace an existing
+// call, on their own behalf. They then count as the requester, and another person must approve.
 func (s Submission) checkAuthor(plan Plan) error {
+	byForm := s.RequesterProof != nil && s.RequesterProof.Form != ""
 	switch {
+	case byForm && (plan.Action != ActionApprove || plan.Grants != nil):
+		return refuse(CodeConflict, "people must approve each call of a form")
 	case s.Author == (Actor{}):
 		return nil
-	case s.Author.Kind != ActorPerson || s.Author.Name == "" || s.OnBehalfOf != s.Author.Name || s.Supersedes == "":
+	case s.Author.Kind != ActorPerson || s.Author.Name == "" || s.OnBehalfOf != s.Author.Name, s.Supersedes == "" && !byForm:
 		return refuse(CodeInvalid, "a person can only change an existing call, and only on their own behalf")
 	case plan.Action == ActionAllow:
 		return refuse(CodeConflict, "the changed call would need no approval, so only the caller itself may submit it")

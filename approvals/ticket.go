@@ -345,7 +345,7 @@ func (t Ticket) refused(actor Actor, tried string, why *Error, now time.Time) (T
 // Folded returns the ticket without the fields that its events do not contain: header and body bytes, the summary, the
 // preview, the key, the head hash, Uncounted and Finding. The result equals the [Replay] of its events.
 func (t Ticket) Folded() Ticket {
-	t.Call.Headers, t.Call.Body, t.Call.Key, t.Head = nil, nil, Key{}, [32]byte{}
+	t.Call.Headers, t.Call.Body, t.Call.FormValues, t.Call.Key, t.Head = nil, nil, nil, Key{}, [32]byte{}
 	t.Summary, t.Preview, t.Uncounted, t.Finding = nil, nil, nil, nil
 	if t.Call.RecordedQuery != "" {
 		t.Call.Query, t.Call.RecordedQuery = t.Call.RecordedQuery, ""

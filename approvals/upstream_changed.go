@@ -6,10 +6,12 @@ import "time"
 // ticket is cancelled and an approved one fails, both with the problem binding_violation. It returns CodeConflict if
 // the ticket is not waiting, or if a worker has claimed it and will make the same check.
 func (t Ticket) EndStranded(now time.Time) (Transition, error) {
-	const (
-		code   = "binding_violation"
-		reason = "the upstream's configuration changed after this call was submitted; nothing was sent; submit the call again"
-	)
+	const reason = "the upstream's configuration changed after this call was submitted; nothing was sent; submit the call again"
+	return t.endWaiting("binding_violation", reason, now)
+}
+
+// endWaiting cancels an open ticket, or fails an approved one that no worker has claimed.
+func (t Ticket) endWaiting(code, reason string, now time.Time) (Transition, error) {
 	switch {
 	case t.State == Approved && t.Worker == "":
 		return t.failUnsent(timer, code, reason, now), nil

@@ -77,7 +77,8 @@ func (t Ticket) MayAnswer(person string, dir Directory) bool {
 // UnlistedRequester returns the colleague on whose behalf the call is made, if they are known only as a Slack account.
 // Otherwise it returns "". Such a person may answer questions and withdraw the call, and nothing else.
 func (t Ticket) UnlistedRequester(dir Directory) string {
-	if !dir.SlackRequesters[t.Caller] || !strings.HasPrefix(t.OnBehalfOf, accountPrefix) || len(dir.resolve(t.OnBehalfOf)) > 0 {
+	admitted := dir.SlackRequesters[t.Caller] || t.Plan.Form() != "" // a form's person may have left their group since
+	if !admitted || !strings.HasPrefix(t.OnBehalfOf, accountPrefix) || len(dir.resolve(t.OnBehalfOf)) > 0 {
 		return ""
 	}
 	return t.OnBehalfOf

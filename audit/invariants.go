@@ -146,7 +146,7 @@ func checkDecision(t approvals.Ticket, e approvals.Event) Breach {
 		return broken(Unapproved, "%s approved before the preview was recorded", d.Person)
 	case t.Unassured(*d) != nil:
 		return broken(Unapproved, "%s decided without the assurance that the rule requires: %s", d.Person, t.Unassured(*d).Message)
-	case slices.Contains(t.Plan.Excluded, d.Person) || (d.For != "" && slices.Contains(t.Plan.Excluded, d.For)):
+	case slices.Contains(t.Plan.Excluded, d.Person) && !permittedOwnBypass(t, *d), d.For != "" && slices.Contains(t.Plan.Excluded, d.For):
 		return broken(Unapproved, "%s counts as the requester, and decided", d.Person)
 	case d.Verdict == approvals.GlassBroken != (e.Type == approvals.EventGlassBroken):
 		return broken(Unapproved, "the decision does not match its event")
@@ -158,6 +158,10 @@ func checkDecision(t approvals.Ticket, e approvals.Event) Breach {
 		return broken(Redecided, "%s decided twice", d.Person)
 	}
 	return Breach{}
+}
+
+func permittedOwnBypass(t approvals.Ticket, d approvals.Decision) bool {
+	return t.OwnBypass(d) && t.AllowsOwnBypass(t.Plan.BreakGlass)
 }
 
 // checkApproval checks that an approval comes from an allow rule, from break glass, or from the quorum of every stage.

@@ -217,6 +217,8 @@ type GlassBroken struct {
 	Person  string    `json:"person"`
 	Comment string    `json:"comment"`
 	At      time.Time `json:"at"`
+	// OwnCall is true if the person is a requester of the call.
+	OwnCall bool `json:"own_call,omitempty"`
 }
 
 // Notification is the status of notifying the approvers.

@@ -3,6 +3,7 @@ package console
 import (
 	"errors"
 	"net/http"
+	"net/url"
 	"strings"
 	"time"
 
@@ -37,6 +38,8 @@ func (v *visit) editCall() error {
 		return err
 	case !v.config.Own(v.name, t):
 		return errNotRequester
+	case t.Plan.Form() != "":
+		return errFormTicket
 	case !v.changeable(t):
 		return v.redirect("/console/t/" + t.ID)
 	}
@@ -56,6 +59,9 @@ func (v *visit) change() error {
 				Code: approvals.CodeNotRequester, Message: "only the caller and the requester can change a call",
 			}, now)
 		})
+	}
+	if t.Plan.Form() != "" {
+		return errFormTicket
 	}
 	value := v.r.PostFormValue
 	typed := draft{Path: value("path"), Query: value("query"), Body: value("body"), Justification: strings.TrimSpace(restoreLineEnds(t.Justification, value("justification")))}
@@ -82,6 +88,20 @@ func (v *visit) change() error {
 func (v *visit) changeable(t approvals.Ticket) bool {
 	unsent := (t.State.Open() || t.State == approvals.Approved) && !v.story(t).Restored
 	return toolcall.Name(t.Call) == "" && t.Plan.Run == nil && v.mayManage(t) && unsent
+}
+
+// changeLink returns the page on which the visitor can change a ticket's call, or "".
+func (v *visit) changeLink(t approvals.Ticket) string {
+	if t.Plan.Form() != "" {
+		if _, err := v.asking.Change(v.config, v.name, t, ""); err != nil {
+			return ""
+		}
+		return formsPath + "/" + url.PathEscape(t.Plan.Form()) + "?replaces=" + t.ID
+	}
+	if v.changeable(t) {
+		return "/console/t/" + t.ID + "/change"
+	}
+	return ""
 }
 
 func (v *visit) showChange(status int, t approvals.Ticket, typed draft, trouble string) error {

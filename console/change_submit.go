@@ -62,6 +62,9 @@ func (v *visit) changeRequest(t approvals.Ticket, typed draft) (db.SubmitRequest
 		ID: approvals.TicketID(id), Caller: t.Caller, OnBehalfOf: v.name, Author: v.actor(), Supersedes: t.ID, Call: call,
 		Justification: typed.Justification, Metadata: t.Metadata, Callback: t.Callback,
 	}
+	if caller.Person != "" {
+		s.RequesterProof = approvals.OwnRequest(caller.Person, "")
+	}
 	if t.NotBefore.After(v.now) {
 		s.NotBefore = t.NotBefore
 	}
@@ -90,6 +93,9 @@ func (v *visit) editedCall(t approvals.Ticket, typed draft) (policy.Caller, appr
 	caller, known := v.config.Caller(t.Caller)
 	if !exists || !known || !v.config.MayUse(caller, call.Upstream) || !slices.Contains(upstream.Methods, call.Method) {
 		return refuse(approvals.CodeConflict, t.Caller+" is no longer allowed to submit this call")
+	}
+	if caller.Person != "" && caller.Person != v.name {
+		return refuse(approvals.CodeNotRequester, "only "+caller.Person+" can change the calls of their own caller")
 	}
 	for _, h := range call.Headers {
 		if !upstream.Allowlist().Accepts(h.Name) && h != callcheck.JSONContentType() {

@@ -14,6 +14,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/identity"
+	"countersign/internal/actions/ask"
 	"countersign/policy"
 )
 
@@ -75,6 +76,7 @@ type Console struct {
 	origin       *http.CrossOriginProtection
 	relyingParty *webauthn.WebAuthn // nil: passkeys are not available
 	streams      streams
+	asking       *ask.Service
 	// refusedLogins limits how many refused logins are audited.
 	refusedLogins *rate.Limiter
 	// anonymousForms is a semaphore for reading the forms of visitors who are not logged in.
@@ -91,6 +93,7 @@ func New(c Config) (*Console, error) {
 	}
 	c.PublicURL = strings.TrimSuffix(c.PublicURL, "/")
 	s := &Console{c: c, secure: strings.HasPrefix(c.PublicURL, "https://"), mux: http.NewServeMux(), origin: http.NewCrossOriginProtection()}
+	s.asking = ask.New(c.Store, c.Now)
 	s.streams.closing = make(chan struct{})
 	s.refusedLogins = rate.NewLimiter(rate.Every(time.Second), 60)
 	s.anonymousForms = make(chan struct{}, maxAnonymousForms)

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"net/http"
 	"net/url"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/go-webauthn/webauthn/protocol"
@@ -54,7 +56,13 @@ func (v *visit) failurePage(f *failure) failurePage {
 	if errors.Is(f, errRolesExpired) {
 		out.To, out.LinkText = v.reloginURL(url.QueryEscape(out.To)), "Log in again"
 	}
-	for _, name := range []string{"comment", "text", "reason", "path", "query", "body", "justification"} {
+	names := []string{"comment", "text", "reason", "path", "query", "body", "justification"}
+	for _, name := range slices.Sorted(maps.Keys(v.r.PostForm)) { //nolint:forbidigo // fields, not a call
+		if strings.HasPrefix(name, inputPrefix) {
+			names = append(names, name)
+		}
+	}
+	for _, name := range names {
 		if text := v.r.PostForm.Get(name); strings.TrimSpace(text) != "" { //nolint:forbidigo // a field, not a call
 			out.Typed = append(out.Typed, text)
 		}
@@ -75,6 +83,9 @@ var (
 	errNoResult     = &failure{http.StatusForbidden, "You do not have access to this response", "Only the requester and operators can read the upstream's response."}
 	errNotRequester = &failure{http.StatusForbidden, "You cannot change this call", "Only the requester can change it. If you are an " +
 		"approver, ask a question on the ticket's page, or deny the call."}
+	errFormTicket = &failure{http.StatusConflict, "This call comes from a form", "Nothing was changed. Only the person who " +
+		"submitted the form can change the call, with Change this call on the ticket's page."}
+	errNoForm         = &failure{http.StatusNotFound, "Form not found", "There is no such form, or it is not for you."}
 	errUnknownAccount = &failure{http.StatusForbidden, "Your account is not recognized", "Ask your administrator to add your account to " +
 		"your entry under people in the configuration."}
 	errInactive = &failure{http.StatusForbidden, "Your account is not active", "Countersign knows you, but you are marked as inactive. " +

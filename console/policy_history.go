@@ -74,7 +74,7 @@ type versionSection struct {
 }
 
 // sectionOrder lists the sections that an auditor wants first. The others follow by name.
-var sectionOrder = []string{"rules", "runs", "groups", "people"}
+var sectionOrder = []string{"rules", "runs", "forms", "groups", "people"}
 
 func (v *visit) policyVersion() error {
 	return v.renderVersion(versionPage{Version: v.r.PathValue("version")})

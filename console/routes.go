@@ -36,6 +36,9 @@ var routes = []route{
 	{http.MethodGet, "/console", public, (*visit).redirectHome, false},
 	{http.MethodGet, "/console/{$}", loggedIn, (*visit).inbox, false},
 	{http.MethodPost, "/console/{$}", loggedIn, (*visit).decideBatch, false},
+	{http.MethodGet, formsPath, loggedIn, (*visit).listForms, false},
+	{http.MethodGet, formsPath + "/{name}", loggedIn, (*visit).openForm, false},
+	{http.MethodPost, formsPath + "/{name}", loggedIn, (*visit).submitForm, false},
 	{http.MethodGet, ticketsPath, loggedIn, (*visit).ticketList, false},
 	{http.MethodGet, ticketsPath + ".csv", loggedIn, (*visit).exportTickets, true},
 	{http.MethodGet, "/console/t/{id}", loggedIn, (*visit).ticket, false},
@@ -101,6 +104,7 @@ type menuItem struct {
 // menu lists the links. A visitor sees only those that they may open.
 var menu = []menuItem{
 	{"/console/", "Inbox", loggedIn},
+	{formsPath, "New request", loggedIn},
 	{ticketsPath, "Tickets", loggedIn},
 	{"/console/audit", "Audit", auditor},
 	{"/console/policies", "Policies", auditor},
@@ -112,6 +116,9 @@ var menu = []menuItem{
 // menuOf returns the visitor's menu. It includes the pages that a new login would unlock.
 func (v *visit) menuOf() []menuItem {
 	return slices.DeleteFunc(slices.Clone(menu), func(m menuItem) bool {
+		if m.Path == formsPath {
+			return len(v.config.FormsFor(v.name)) == 0
+		}
 		return !v.may(m.audience) && (m.audience != auditor || !v.claimedRoles.Oversee())
 	})
 }

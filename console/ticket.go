@@ -46,8 +46,8 @@ type ticketPage struct {
 	Supersedes, SupersededBy                   string
 	Metadata                                   map[string]string
 
-	// Rejection warns that the upstream rejects its credential, or is "".
-	Rejection string
+	// Warnings is [describe.Warnings]. Proof says how the requester is known, or is "".
+	Warnings, Proof string
 	// AddedRules says which rules apply besides the exact one, and why.
 	AddedRules string
 	// Agent is true if the call came over MCP.
@@ -85,7 +85,9 @@ type ticketPage struct {
 
 // form is the actions that the visitor may take, and what they have typed.
 type form struct {
-	Decide, Ask, Answer, Cancel, Change, Glass, Resolve bool
+	Decide, Ask, Answer, Cancel, Glass, Resolve bool
+	// Change is the page on which the visitor can change the call, or "".
+	Change string
 	// Later is a later stage that asks the visitor, or "".
 	Later string
 	// Why says why an approver may deny but not approve.
@@ -125,7 +127,9 @@ var notices = map[string]string{
 	"approve": "Your approval is counted.", "deny": "Denied.", "break_glass": "You broke the glass. The call is approved without " +
 		"the other approvals, and the bypass is announced.",
 	"ask": "Your question was sent.", "answer": "Your answer was sent to the approvers.", "cancel": "The call is cancelled.",
-	"change": "This is the changed call. It replaces the earlier one and needs new approvals.",
+	"change":     "This is the changed call. It replaces the earlier one and needs new approvals.",
+	"form":       "Your request is submitted, and its approvers are asked.",
+	"form_again": "You had already submitted that form, with other values. This is its ticket. The second submit changed nothing.",
 }
 
 // noticeOf returns the notice for the "done" parameter. Only the person who made a decision gets its notice, because
@@ -203,7 +207,7 @@ func (v *visit) ticketPage(t approvals.Ticket) (page ticketPage, body []byte, er
 		State: t.State, OnHold: t.OnHold(v.c.Store.Hold()), Version: t.Version, Method: sheet.Method, Path: pathAndQuery(t), Stalled: t.Stalled,
 		CreatedAt: t.CreatedAt, ExpiresAt: t.ExpiresAt, ExecuteBy: t.ExecuteBy, NotBefore: t.NotBefore, Supersedes: t.Supersedes, SupersededBy: t.SupersededBy,
 		AddedRules: addedRules(t.Plan), Story: story, Send: v.sendText(t, story, delay), Questions: t.Questions,
-		Finding: t.Finding, Requesters: t.Requesters(), Rejection: describe.Rejection(t, v.c.Store.Rejecting()),
+		Finding: t.Finding, Requesters: t.Requesters(), Warnings: describe.Warnings(t, v.dir(), v.c.Store.Rejecting()), Proof: describe.Proof(t.Plan),
 		OverBudget: t.Plan.OverBudget, Metadata: t.Metadata, Question: t.Question, Result: t.Result, Callback: t.CallbackState, Title: v.withPreview(t).ShownSummary().Title,
 		Agent: toolcall.ByAgent(t), MayRead: t.Result != nil && (v.mayManage(t) || v.roles.Operator),
 		Stages: stages(t, story), People: v.people(t), Form: v.form(t, story, sheet),
@@ -390,7 +394,7 @@ func (v *visit) form(t approvals.Ticket, story account.Account, s describe.Sheet
 		NeedApprove: checks.CommentRequired(t, t.Stage, approvals.Approve), NeedDeny: checks.CommentRequired(t, t.Stage, approvals.Deny),
 		Answer: t.State == approvals.NeedsInfo && t.MayAnswer(v.name, v.dir()),
 		Cancel: !t.Done() && v.offersCancel(t),
-		Change: v.changeable(t),
+		Change: v.changeLink(t),
 	}
 	inDoubt := t.State == approvals.OutcomeUnknown || t.EndedInDoubt() && t.Finding == nil
 	f.Resolve = inDoubt && v.may(operator) && !v.config.Requester(v.name, t)

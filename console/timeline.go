@@ -85,6 +85,9 @@ func entryOf(e approvals.Event) timelineEntry {
 		m.decided(d)
 	case approvals.EventGlassBroken:
 		m.Text, m.Tone = "broke the glass: approved alone, bypassing the other approvers", "bad"
+		if d.Reason != "" { // only a requester's bypass has one
+			m.Text = "broke the glass on their own call: approved alone, bypassing the approvers"
+		}
 		m.comment(d)
 	case approvals.EventStageCompleted:
 		m.Text = fmt.Sprintf("Stage %d is complete", stageNumber(d))

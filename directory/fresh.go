@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"countersign/approvals"
+	"countersign/internal/deadline"
 	"countersign/internal/text/extid"
 	"countersign/policy"
 )
@@ -41,6 +42,10 @@ func (s *Source) Fresh(ctx context.Context, users, groups []string) (*policy.Con
 func (s *Source) FreshFor(ctx context.Context, t approvals.Ticket) (*policy.Config, error) {
 	if err := s.freshPasskeys(ctx, t); err != nil {
 		return nil, err
+	}
+	if id := s.Policy().Directory().SlackID(t.OnBehalfOf); id != "" && t.Plan.Personal() && !s.onlyPagerDuty() {
+		// If Slack is down, the last known facts do, so that the person on call can still act.
+		_, _ = s.freshWithin(ctx, min(s.c.ClaimBudget, deadline.Of(requesterTimeout)), []string{id}, nil)
 	}
 	if !s.onlyPagerDuty() { // users come first, because an approver who has become inactive can make a group matter
 		if _, err := s.freshWithin(ctx, s.c.ClaimBudget, usersOf(s.Policy().Directory(), t), nil); err != nil {

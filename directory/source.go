@@ -78,6 +78,8 @@ type Source struct {
 
 	channels *lru.Cache[string, cachedChannel] // by the id or name that was looked up
 	scan     channelScan
+
+	requesters requesterLimits
 }
 
 // joined is a configuration combined with a snapshot of facts.
@@ -111,7 +113,7 @@ func New(c Config) (*Source, error) {
 	tried, _ := lru.New[string, time.Time](maxUsers)
 	return &Source{
 		c: c, store: c.Store, holder: "directory_" + hex.EncodeToString(id[:]), state: refreshState{tried: tried},
-		channels: channels, cache: newFactCache(c.Now), notices: make(chan notice, 256), reloads: make(chan struct{}, 1),
+		channels: channels, requesters: newRequesterLimits(), cache: newFactCache(c.Now), notices: make(chan notice, 256), reloads: make(chan struct{}, 1),
 	}, nil
 }
 

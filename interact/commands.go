@@ -13,7 +13,6 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/account"
-	"countersign/internal/slack/inbound"
 	"countersign/internal/slack/render"
 	"countersign/policy"
 )
@@ -23,6 +22,7 @@ const (
 	outcomeListed  = "listed"
 	outcomeTold    = "told"
 	outcomeRefused = "refused"
+	outcomeOpened  = "opened"
 )
 
 const (
@@ -31,8 +31,10 @@ const (
 	otherWorkspace = "Countersign is not set up for this workspace."
 )
 
-// command handles /approvals and returns a reply for that user only. An error means that the command should be retried.
-func (d *Desk) command(ctx context.Context, c inbound.Command) (m render.Message, outcome string, err error) {
+// command handles /approvals and returns a reply for that user only. There is none if it has opened a dialog. An error
+// means that the command should be retried.
+func (d *Desk) command(ctx context.Context, r request) (m render.Message, outcome string, err error) {
+	c := r.command
 	ours, err := d.isOurApp(ctx, c.AppID, c.TeamID, c.EnterpriseID)
 	if err != nil {
 		return render.Message{}, "", err
@@ -69,8 +71,12 @@ func (d *Desk) command(ctx context.Context, c inbound.Command) (m render.Message
 		return d.listRequests(ctx, v)
 	case v.requesterOnly && verb == "show" && len(words) == 2:
 		return d.showTicket(ctx, v, words[1])
+	case verb == "new" && v.unlinked && config.Enrolls() && config.EnrollRefusal(c.User.ID) == "":
+		return render.Saying(noForms), outcomeRefused, nil
 	case refusal != "":
 		return render.Saying(refusal), outcomeRefused, nil
+	case verb == "new":
+		return d.newRequest(ctx, v, c, r.key, strings.Join(words[1:], " "))
 	case verb == "login":
 		return d.offerLogin(ctx, v, c)
 	case len(words) == 0:

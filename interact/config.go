@@ -14,6 +14,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/actions/ask"
 	"countersign/internal/deadline"
 	"countersign/internal/slack/inbound"
 	"countersign/internal/slack/webapi"
@@ -90,6 +91,7 @@ type ChannelKeeper interface {
 type Desk struct {
 	c          Config
 	store      store
+	asking     *ask.Service
 	forgeryLog *rate.Limiter
 	links      *lru.Cache[webapi.Ref, string]
 }
@@ -113,5 +115,5 @@ func New(c Config) (*Desk, error) {
 	c.Budget = cmp.Or(c.Budget, deadline.Of(ackBudget))
 	c.PublicURL = strings.TrimSuffix(c.PublicURL, "/")
 	links, _ := lru.New[webapi.Ref, string](maxPermalinks) // fails only for a size below 1
-	return &Desk{c: c, store: c.Store, links: links, forgeryLog: rate.NewLimiter(rate.Every(forgeryEvery), forgeryBurst)}, nil
+	return &Desk{c: c, store: c.Store, asking: ask.New(c.Store, c.Now), links: links, forgeryLog: rate.NewLimiter(rate.Every(forgeryEvery), forgeryBurst)}, nil
 }

@@ -36,7 +36,7 @@ func (d *Desk) replacePlaceholder(ctx context.Context, p *interaction, modal ren
 
 // openModal opens a modal for the user who clicked. opened, if not nil, runs once the modal is open.
 func (d *Desk) openModal(ctx context.Context, p *interaction, modal render.ModalView, opened func(context.Context, *interaction)) error {
-	p.outcome = "opened"
+	p.outcome = outcomeOpened
 	return d.outlastAck(ctx, p, func(ctx context.Context, p *interaction) error {
 		if err := d.showModal(ctx, p, modal); err != nil {
 			return fmt.Errorf("%w: %w", errDialogFailed, err)
@@ -52,7 +52,7 @@ func (d *Desk) showModal(ctx context.Context, p *interaction, modal render.Modal
 	switch {
 	case p.late: // the trigger has expired
 		return d.replacePlaceholder(ctx, p, modal)
-	case p.InList():
+	case p.InList(), p.View.CallbackID == render.CallbackForms:
 		return d.c.Client.PushView(ctx, p.TriggerID, modal)
 	}
 	return d.c.Client.OpenView(ctx, p.TriggerID, modal)

@@ -101,6 +101,7 @@ func (d *Desk) Home(ctx context.Context, h db.Home) (render.HomeView, error) {
 	if refusal != "" && !v.requesterOnly {
 		return render.Home(tab), nil
 	}
+	tab.Forms = formLinks(config, v.person.Name)
 	waiting, err := d.waiting(ctx, v)
 	if err != nil {
 		return render.HomeView{}, err
@@ -264,6 +265,6 @@ func (d *Desk) listView(v viewer, t approvals.Ticket, handle string) render.View
 		Ticket: actions.WithPreview(v.config, v.person.Name, t), Directory: v.dir, Now: v.now, Stage: stage,
 		Fingerprint: approvals.Fingerprint(d.c.FingerprintKey, t.Digest), SetBack: d.store.SetBack(),
 	}, d.store, v.config))
-	view.Handle, view.PublicURL = handle, d.c.PublicURL
+	view.Handle, view.PublicURL, view.Reader = handle, d.c.PublicURL, v.person.Name
 	return view
 }

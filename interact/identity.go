@@ -118,10 +118,12 @@ func (p *interaction) admitRequester() {
 	}
 }
 
-// mayRequest reports whether a caller with requesters: slack can act for an account.
+// mayRequest reports whether an account that belongs to no person can have requests: through a caller with requesters:
+// slack, or through a form whose group it has left since.
 func mayRequest(c *policy.Config, team, user string) bool {
 	facts, _ := c.SlackUser(user) // an unknown user gets the zero value, which is refused
-	return len(c.Directory().SlackRequesters) > 0 && c.RequesterRefusal(facts) == "" && workspaceMatches(c.Slack, team, facts)
+	admitted := len(c.Directory().SlackRequesters) > 0 || len(c.Forms) > 0
+	return admitted && c.RequesterRefusal(facts) == "" && workspaceMatches(c.Slack, team, facts)
 }
 
 func (w *identity) refuse(message, say string) {

@@ -145,12 +145,15 @@ func (d *Desk) handleDuplicate(ctx context.Context, r request) Ack {
 func (d *Desk) process(ctx, working context.Context, r request) Ack {
 	switch r.Kind {
 	case KindCommand:
-		message, outcome, err := d.command(working, r.command)
+		message, outcome, err := d.command(working, r)
 		if err != nil {
 			d.logUnfinished(ctx, r, err)
 			return Ack{Status: http.StatusOK, Body: ephemeral(stillChecking)}
 		}
 		d.markDone(ctx, r, outcome)
+		if outcome == outcomeOpened {
+			return Ack{Status: http.StatusOK}
+		}
 		return Ack{Status: http.StatusOK, Body: ephemeralMessage(message)}
 	case KindEvent:
 		outcome, err := d.event(working, r.event)

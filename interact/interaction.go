@@ -10,6 +10,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/actions/ask"
 	"countersign/internal/slack/inbound"
 	"countersign/internal/slack/render"
 )
@@ -33,6 +34,8 @@ type interaction struct {
 	now      time.Time // the database's time, set once the ticket is locked
 	// onCallUnknown is true if the interaction decides and PagerDuty failed.
 	onCallUnknown bool
+	// filled is the result of a submitted form, or nil.
+	filled *ask.Result
 	// markedDone is true if the ticket's transaction also marked the request as done.
 	markedDone bool
 	outcome    string
@@ -58,6 +61,9 @@ func (d *Desk) handleInteraction(ctx context.Context, p *interaction) error {
 	}
 	if p.action() == render.ActionCheck {
 		return d.handleCheck(ctx, p)
+	}
+	if p.action() == render.ActionOpenForm || p.action() == render.CallbackForm {
+		return d.handleForm(ctx, p)
 	}
 	if p.auditAction() == "" {
 		return errForeignButton
@@ -108,6 +114,7 @@ var auditActions = map[string]string{
 	render.ActionAnswer: "answer", render.ActionView: "view", render.ActionNext: "view", render.ActionPrev: "view",
 	render.ActionSimilar: "approve", render.ActionRevoke: "revoke", render.ActionStop: "cancel",
 	render.ActionApproveBatch: "approve", render.ActionDenyBatch: "deny",
+	render.ActionChange: "supersede", render.ActionOpenForm: "form", render.CallbackForm: "form",
 }
 
 // clearsList reports whether the user clicked Select none in a list.
@@ -159,6 +166,8 @@ func (d *Desk) dispatch(ctx context.Context, p *interaction) error {
 		return d.handleView(ctx, p)
 	case render.ActionSimilar:
 		return d.handleApprove(ctx, p)
+	case render.ActionChange:
+		return d.handleChange(ctx, p)
 	case render.ActionRevoke:
 		return d.handleRevoke(ctx, p)
 	case render.ActionNext, render.ActionPrev:
@@ -196,6 +205,8 @@ func (p *interaction) actionValid() bool {
 		return false // these have no modal
 	case p.Surface == inbound.SurfaceModal && p.Type == inbound.BlockActions && !p.clearsList():
 		return p.InList() && p.card.Batch != "" && slices.Contains(rowActions, action)
+	case action == render.ActionChange:
+		return p.Type == inbound.BlockActions && p.card.Kind != db.CardStage
 	case batchVerdicts[action] != "":
 		return p.card.Batch == p.card.Handle
 	}

@@ -23,7 +23,7 @@ var buttonNames = map[string]string{
 	render.ActionApprove: "Review", render.ActionDeny: "Deny", render.ActionAsk: "Ask for details", render.ActionBreakGlass: "Break glass",
 	render.ActionView: "View full request", render.ActionAnswer: "Answer", render.ActionNext: "Next page", render.ActionPrev: "Previous page",
 	render.ActionSimilar: "Approve similar calls", render.ActionApproveBatch: "Review and approve", render.ActionDenyBatch: "Deny",
-	render.ActionStop: "Stop", render.ActionCheck: "Open the test dialog",
+	render.ActionStop: "Stop", render.ActionCheck: "Open the test dialog", render.ActionOpenForm: "the form's button", render.ActionChange: "Change",
 }
 
 // isFinal reports whether err is a final result of an interaction. Any other error is retried.
@@ -89,6 +89,9 @@ func (d *Desk) ackModal(ctx context.Context, r request, p *interaction, err erro
 		return Ack{Status: http.StatusOK, Body: render.AckNotice(stillChecking)}
 	}
 	d.completeInteraction(ctx, r, p, err)
+	if p.filled != nil {
+		return Ack{Status: http.StatusOK, Body: ackForm(*p.filled)}
+	}
 	if err == nil || errors.Is(err, db.ErrTaken) {
 		return Ack{Status: http.StatusOK}
 	}

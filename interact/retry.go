@@ -101,11 +101,14 @@ func (d *Desk) Finish(ctx context.Context, in db.Inbound) error {
 }
 
 func (d *Desk) finishCommand(ctx context.Context, r request) error {
-	message, outcome, err := d.command(ctx, r.command)
+	message, outcome, err := d.command(ctx, r)
 	if err != nil {
 		return err
 	}
-	if err := d.c.Client.RespondMessage(ctx, r.command.ResponseURL, message, true); err != nil {
+	if outcome != outcomeOpened {
+		err = d.c.Client.RespondMessage(ctx, r.command.ResponseURL, message, true)
+	}
+	if err != nil {
 		d.c.Logger.WarnContext(ctx, "cannot reply to the user in Slack", slog.Any("error", err))
 	}
 	d.markDone(ctx, r, outcome)
@@ -131,9 +134,12 @@ func (d *Desk) finishInteraction(ctx context.Context, r request, last bool) erro
 		return nil
 	}
 	d.completeInteraction(ctx, r, p, err)
-	if err != nil {
+	switch {
+	case err != nil:
 		d.reportFailure(ctx, p, d.lateErrorText(ctx, p, err)+p.ticketReference())
-	} else if !p.showsResult() {
+	case p.filled != nil:
+		d.replyToForm(ctx, p)
+	case !p.showsResult():
 		d.reply(ctx, p, render.Done(d.view(p, p.ticket), p.action()))
 	}
 	return nil
@@ -150,7 +156,7 @@ func (p *interaction) ticketReference() string {
 
 // showsResult reports whether the user can see the result of a successful interaction without a reply.
 func (p *interaction) showsResult() bool {
-	return p.outcome == "opened" || p.updatesModal() || p.Type == inbound.ViewClosed
+	return p.outcome == outcomeOpened || p.updatesModal() || p.Type == inbound.ViewClosed
 }
 
 // reportFailure tells a user who has waited why nothing was done. The text replaces their placeholder, if they have one.

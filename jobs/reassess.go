@@ -172,15 +172,23 @@ func (r *Runner) databaseTime(ctx context.Context, id string) (now time.Time, er
 	return now, err
 }
 
+// reassessed returns what the current people mean for a waiting ticket.
+func reassessed(config *policy.Config, t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	if why := config.Leaver(t); why != "" {
+		return t.EndForLeaver(why, now)
+	}
+	return t.Reassess(config.Directory(), now)
+}
+
 // reassessOne tries the transition on the ticket as it was read, and locks the ticket only if that would change it.
 func (r *Runner) reassessOne(ctx context.Context, config *policy.Config, t approvals.Ticket, now time.Time) (changed bool, err error) {
 	defer recoverAsError(&err)
-	tried, err := t.Reassess(config.Directory(), now)
+	tried, err := reassessed(config, t, now)
 	if err != nil || tried.Empty() {
 		return false, ignoreRefusal(err)
 	}
 	_, err = advance(ctx, r.cfg.Store, t.ID, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-		tried, err = t.Reassess(r.cfg.Policy().Directory(), now)
+		tried, err = reassessed(r.cfg.Policy(), t, now)
 		return tried, err
 	})
 	if err != nil || tried.Empty() {

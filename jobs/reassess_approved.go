@@ -46,7 +46,7 @@ func (r *Runner) reopenIfLapsed(ctx context.Context, p *reassessPass, id string)
 		return err
 	}
 	now := r.cfg.Store.Now()
-	if tried, _ := t.Reassess(p.config.Directory(), now); tried.Empty() {
+	if tried, _ := reassessed(p.config, t, now); tried.Empty() {
 		return nil
 	}
 	if r.cfg.Fresh != nil {

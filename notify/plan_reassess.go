@@ -117,7 +117,7 @@ func (p *Planner) compareCards(ctx context.Context, s snapshot) (stale bool, not
 		}
 		v := p.view(s, card)
 		changed, newcomers := render.ApproversSince(v, kept)
-		stale = stale || changed || render.LacksAddress(v, kept)
+		stale = stale || changed || render.LacksAddress(v, kept) || render.OwnersChanged(v, kept)
 		notes = append(notes, s.planNewcomerNotes(card, newcomers, p.c.Now())...)
 	}
 	return stale, notes, nil

@@ -115,7 +115,7 @@ func (s snapshot) outcomeRecipients() []string {
 	if !neededApproval && !s.scheduledFailed() {
 		return nil
 	}
-	if s.slack.TellRequesters != "" && s.slack.TellRequesters != tellOutcomes {
+	if !s.tellsOutcomes() || s.endedOwnRequest() {
 		return nil
 	}
 	who := s.onBehalfOf()
@@ -188,7 +188,9 @@ func (s snapshot) outcomeName(slackUser string) string {
 
 // outcomePost renders the direct message about a ticket's outcome, or the one that asks to repeat its request.
 func (p *Planner) outcomePost(ctx context.Context, s snapshot, post db.Post) (Outgoing, error) {
-	switch {
+	switch card, _ := s.card(post.Handle); {
+	case followsRequest(card):
+		return p.requestMessage(ctx, s, card)
 	case strings.HasPrefix(post.Name, batchPrefix):
 		return p.batchOutcomePost(ctx, s, post)
 	case strings.HasPrefix(post.Name, scheduledPrefix):

@@ -36,7 +36,9 @@ func (s snapshot) planEvent(e approvals.Event) []plannedPost {
 		return nil // ticket.previewed asks the approvers
 	}
 	switch e.Type { //nolint:exhaustive // the others notify nobody
-	case approvals.EventCreated, approvals.EventPreviewed, approvals.EventStageCompleted:
+	case approvals.EventCreated, approvals.EventPreviewed:
+		return append(s.planStage(), s.planRequestNotice()...)
+	case approvals.EventStageCompleted:
 		return s.planStage()
 	case approvals.EventReopened, approvals.EventTightened:
 		return append(s.planReopenedStage(e), s.planReapproval(e)...)

@@ -81,6 +81,9 @@ func (p *Planner) currentCard(ctx context.Context, s snapshot, card db.Card) (Ou
 	if card.Kind == db.CardAnswer {
 		return p.answerCard(ctx, s, card)
 	}
+	if followsRequest(card) {
+		return p.requestMessage(ctx, s, card)
+	}
 	if card.Kind == db.CardPersonal {
 		return p.requesterMessage(s), nil
 	}

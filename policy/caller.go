@@ -16,6 +16,8 @@ type Caller struct {
 	Limits Limits
 	// Owners are the people responsible for the caller. They cannot approve its calls.
 	Owners []string
+	// Person is the person whose own calls these all are, or "".
+	Person string `json:",omitempty"`
 	// Requesters is [RequestersSlack] if on_behalf_of may name any colleague in Slack. Otherwise it is "".
 	Requesters string `json:",omitempty"`
 	// Upstreams are the upstreams it may call.

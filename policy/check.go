@@ -29,6 +29,7 @@ func (d *decoder) check() {
 	d.checkRules()
 	d.checkManagers()
 	d.checkRuns()
+	d.checkForms()
 	d.checkLateApproval()
 	d.checkMail()
 	d.checkQuorums()
@@ -221,6 +222,10 @@ func (d *decoder) checkCallers() {
 			d.checkKeyUpstreams(k, c)
 		}
 		d.checkEndpoints(c)
+		d.checkCallerPerson(*c, people)
+		if c.keyless && !slices.ContainsFunc(d.draft.forms, func(f formDraft) bool { return f.Caller == c.name.Text }) {
+			d.Problem(c.at, "", "a caller needs key_sha256, keys or login: without one it cannot authenticate")
+		}
 	}
 	d.needSection("callers", "add at least one caller")
 }

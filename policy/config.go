@@ -39,6 +39,8 @@ type Config struct {
 	PagerDuty PagerDuty
 	// Runs are the commands that callers can have approved as a whole.
 	Runs []Run `json:",omitempty"`
+	// Forms let people ask for calls.
+	Forms []Form `json:",omitempty"`
 	// Revision says where the configuration came from, such as a commit, or is "". It is not part of the digest.
 	Revision string `json:",omitempty"`
 

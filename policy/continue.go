@@ -149,6 +149,24 @@ func lostGuard(r, later Rule) string {
 	return ""
 }
 
+// GlassBlockers names each rule with continue that asks without a break_glass, with the first later rule whose
+// break_glass it may take away.
+func (c *Config) GlassBlockers() (pairs [][2]string) {
+	for i, r := range c.Rules {
+		if !r.Continue || r.Action != approvals.ActionApprove || r.BreakGlass != nil {
+			continue
+		}
+		added := ruleDraft{Rule: r, route: c.rules.paths[i]}
+		for j := i + 1; j < len(c.Rules); j++ {
+			if later := c.Rules[j]; later.BreakGlass != nil && added.mayOverlap(&ruleDraft{Rule: later, route: c.rules.paths[j]}) {
+				pairs = append(pairs, [2]string{r.Name, later.Name})
+				break
+			}
+		}
+	}
+	return pairs
+}
+
 // mayOverlap reports whether one call could match two rules. It ignores their conditions.
 func (r *ruleDraft) mayOverlap(other *ruleDraft) bool {
 	a, b := r.Match, other.Match

@@ -121,12 +121,13 @@ func (d *decoder) caller(n ast.Node) {
 		"login":      d.OneOrMore("login", maxCallerLogins, d.callerLogin(&c)),
 		"limits":     d.limits(&c.limits),
 		"owners":     d.Words("owners", &c.owners),
+		"person":     d.Word(&c.person),
 		"requesters": d.Matching(&c.requesters, requestersPattern, "requesters must be slack; leave it out to accept only configured people"),
 		"upstreams":  d.Words("upstreams", &c.upstreams),
 		"callbacks":  d.callbacks(&c),
 	}, "name", "upstreams")
 	if m, ok := n.(*ast.MappingNode); ok && !yamlfile.HasField(m, "key_sha256") && !yamlfile.HasField(m, "keys") && !yamlfile.HasField(m, "login") {
-		d.Problem(c.at, "", "a caller needs key_sha256, keys or login: without one it cannot authenticate")
+		c.keyless = true
 	}
 	d.checkOneWay(n)
 	d.checkKeyNames(c.keys)

@@ -180,12 +180,14 @@ func (d *decoder) checkApplies(r ruleDraft, distinct, stale, confirm yamlfile.Wo
 func (d *decoder) breakGlass(r *ruleDraft) yamlfile.Field {
 	return func(n ast.Node) {
 		var announce yamlfile.Word
+		var own bool
 		r.glassAt = d.At(n)
 		d.Object(n, "break_glass", yamlfile.Fields{
-			"from":     d.from("from", &r.glass),
-			"announce": d.Channel(&announce),
+			"from":      d.from("from", &r.glass),
+			"announce":  d.Channel(&announce),
+			"own_calls": d.Boolean(&own),
 		}, "from")
-		r.BreakGlass = &approvals.BreakGlass{From: yamlfile.Texts(r.glass), Announce: announce.Text}
+		r.BreakGlass = &approvals.BreakGlass{From: yamlfile.Texts(r.glass), Announce: announce.Text, OwnCalls: own}
 	}
 }
 

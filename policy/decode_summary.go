@@ -76,28 +76,44 @@ func (d *summaryDecoder) title(n ast.Node) {
 		return
 	}
 	d.out.Title = text
+	t := d.template(n, text, "the title", cel.CompileExpression, func(literal string, start func(offset int) yamlfile.Pos) {
+		if m := placeholder.FindStringIndex(literal); m != nil {
+			d.Warn(start(m[0]), "put an expression between {{ and }}, as in {{ body.amount }}",
+				"the title has %q in it, which is shown as it is", phrase.Shorten(literal[m[0]:m[1]]))
+		}
+	})
+	d.out.title = t.expressions
+	for _, literal := range t.literals {
+		d.out.texts = append(d.out.texts, strings.ReplaceAll(literal, "\n", " "))
+	}
+	if utf8.RuneCountInString(strings.Join(d.out.texts, "")) > maxTitle {
+		d.Problem(d.At(n), "move details to fields", "the title has more than %d characters besides its expressions", maxTitle)
+	}
+}
+
+// template splits a text into its literals and its compiled expressions. what names the text in a problem. check, if not
+// nil, gets each literal and a way to locate its bytes.
+func (d *summaryDecoder) template(n ast.Node, text, what string, compile func(string) (*cel.Expression, []cel.Fault),
+	check func(literal string, start func(offset int) yamlfile.Pos),
+) (t textTemplate) {
 	place := d.Locate(n, text)
 	for at := 0; ; {
 		literal, rest, found := strings.Cut(text[at:], "{{")
-		d.out.texts = append(d.out.texts, strings.ReplaceAll(literal, "\n", " "))
-		if m := placeholder.FindStringIndex(literal); m != nil {
-			d.Warn(positionIn(place, text[:at+m[0]], 1, 0), "put an expression between {{ and }}, as in {{ body.amount }}",
-				"the title has %q in it, which is shown as it is", phrase.Shorten(literal[m[0]:m[1]]))
+		t.literals = append(t.literals, literal)
+		if check != nil {
+			check(literal, func(offset int) yamlfile.Pos { return positionIn(place, text[:at+offset], 1, 0) })
 		}
 		if !found {
-			break
+			return t
 		}
 		at = len(text) - len(rest)
 		end := indexOutsideLiterals(rest, func(s string) bool { return strings.HasPrefix(s, "}}") })
 		if end < 0 {
-			d.Problem(positionIn(place, text[:at-2], 1, 0), "close it with }}", "the title has an unclosed {{")
-			return
+			d.Problem(positionIn(place, text[:at-2], 1, 0), "close it with }}", "%s has an unclosed {{", what)
+			return t
 		}
-		d.out.title = append(d.out.title, d.expression(place, text[:at], rest[:end]))
+		t.expressions = append(t.expressions, d.compiled(compile, place, text[:at], rest[:end]))
 		at += end + 2
-	}
-	if utf8.RuneCountInString(strings.Join(d.out.texts, "")) > maxTitle {
-		d.Problem(d.At(n), "move details to fields", "the title has more than %d characters besides its expressions", maxTitle)
 	}
 }
 

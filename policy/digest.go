@@ -89,6 +89,7 @@ type canonicalConfig struct {
 
 	PagerDuty []string `json:",omitempty"`
 	Runs      []Run    `json:",omitempty"`
+	Forms     []Form   `json:",omitempty"`
 	// Outcomes has retry_on and success_when by upstream. In an upstream's digest, a change would end grants and runs.
 	Outcomes map[string][]any `json:",omitempty"`
 	// Stated says which times each rule with continue states, unless it states none.
@@ -115,6 +116,7 @@ type canonicalCaller struct {
 	Endpoints    []canonicalEndpoint `json:",omitempty"` // only those with non-default settings
 	AlertChannel string              `json:",omitempty"`
 	Requesters   string              `json:",omitempty"`
+	Person       string              `json:",omitempty"`
 }
 
 // canonicalEndpoint omits an endpoint's concurrency and rate.
@@ -148,7 +150,7 @@ func (e Endpoint) canonical() canonicalEndpoint {
 func (c Caller) canonical() canonicalCaller {
 	out := canonicalCaller{
 		Name: c.Name, Owners: sorted(c.Owners), Upstreams: sorted(c.Upstreams), Origins: sorted(c.Origins), AlertChannel: c.AlertChannel,
-		Logins: slices.Clone(c.Logins), Requesters: c.Requesters,
+		Logins: slices.Clone(c.Logins), Requesters: c.Requesters, Person: c.Person,
 	}
 	for _, s := range c.CallbackSecrets {
 		out.CallbackSecrets = append(out.CallbackSecrets, s.Ref())
@@ -217,7 +219,7 @@ func (c *Config) digest() string {
 	out := canonicalConfig{
 		People: c.canonicalPeople(), Rules: c.Rules, Egress: c.Egress, Logins: slices.Clone(c.logins), Operators: sorted(c.Operators),
 		Slack: canonicalSlackOf(c.Slack), Auditors: sorted(c.Auditors), Signing: refs(c.Signing.Keys), PagerDuty: canonicalPagerDuty(c.PagerDuty),
-		Runs: c.Runs, Outcomes: make(map[string][]any), Stated: make(map[string][2]bool),
+		Runs: c.Runs, Forms: c.Forms, Outcomes: make(map[string][]any), Stated: make(map[string][2]bool),
 	}
 	for _, r := range c.Rules {
 		if stated := [2]bool{!r.yieldsExpiresIn, !r.yieldsExecuteWithin}; r.Continue && stated != [2]bool{} {

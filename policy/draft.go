@@ -23,6 +23,7 @@ type draft struct {
 	upstreams []upstreamDraft
 	rules     []ruleDraft
 	runs      []runDraft
+	forms     []formDraft
 	logins    []loginDraft
 	operators []yamlfile.Word           // people and groups
 	auditors  []yamlfile.Word           // people and groups
@@ -41,6 +42,9 @@ type callerDraft struct {
 	secrets    []CallbackSecret
 	alert      yamlfile.Word
 	requesters yamlfile.Word
+	person     yamlfile.Word
+	// keyless is set if the caller has neither a key nor a login.
+	keyless bool
 }
 
 type personDraft struct {
@@ -195,6 +199,7 @@ func (d *decoder) top(n ast.Node) {
 		"upstreams":  d.List("upstreams", d.upstream),
 		"rules":      d.List("rules", d.rule),
 		"runs":       d.List("runs", d.run),
+		"forms":      d.List("forms", d.form),
 		"logins":     d.List("logins", d.login),
 		"operators":  d.Words("operators", &d.draft.operators),
 		"auditors":   d.Words("auditors", &d.draft.auditors),

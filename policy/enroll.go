@@ -247,7 +247,7 @@ func (d *decoder) approversAndOwners() (names []string) {
 		names = append(append(names, g.manager.Text), yamlfile.Texts(g.members)...)
 	}
 	for _, c := range d.draft.callers {
-		names = append(names, yamlfile.Texts(c.owners)...)
+		names = append(append(names, c.person.Text), yamlfile.Texts(c.owners)...)
 	}
 	for _, r := range d.draft.rulesAndRuns() {
 		asked, _ := r.demands()

@@ -32,6 +32,7 @@ type Fixture struct {
 // so it belongs to no configuration. Its fields are:
 //   - Name, Line: its name and its first line in the file.
 //   - Caller, OnBehalfOf, Call: the submission.
+//   - Form, Fields: the form that builds the call instead, and what is entered in it.
 //   - At: the submission time, [FixtureTime] by default.
 //   - Decisions: the [CaseDecision] values to apply to the ticket, in order.
 //   - UserGroups: members of Slack user groups. They replace the fixture's for the same group.
@@ -130,10 +131,10 @@ func (f Fixture) run(c *Config, one Case) CaseResult {
 		return CaseResult{File: f.Name, Line: one.Line, Name: one.Name, Differences: []Difference{wrong}}
 	}
 	c = withUse
-	o := c.outcomeOf(one)
+	o := c.outcomeOf(&one)
 	out := CaseResult{File: f.Name, Line: one.Line, Name: one.Name, Rule: o.Plan.Rule, Action: o.Plan.Action, rules: o.Plan.Rules}
 	out.Differences = o.Compare(one)
-	if out.OK = len(out.Differences) == 0; !out.OK && o.CallerKnown {
+	if out.OK = len(out.Differences) == 0; !out.OK && o.CallerKnown && one.Caller != "" {
 		caller, _ := c.Caller(one.Caller)
 		out.Walk = c.ExplainSubmit(caller, o.OnBehalfOf, one.Call, one.At, time.Time{}).Steps
 	}

@@ -2,6 +2,7 @@ package policy
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 	"time"
 
@@ -11,8 +12,13 @@ import (
 	"countersign/policy/internal/phrase"
 )
 
-func (c *Config) outcomeOf(one Case) *fixtures.Outcome {
+// outcomeOf runs a case. It first gives the case of a form its caller and its call.
+func (c *Config) outcomeOf(filled *Case) *fixtures.Outcome {
 	o := &fixtures.Outcome{People: c.directory.People}
+	if filled.Form != "" && !c.fillCase(o, filled) {
+		return o
+	}
+	one := *filled
 	var caller Caller
 	if caller, o.CallerKnown = c.Caller(one.Caller); !o.CallerKnown {
 		o.ReportUnknown("call.caller", one.Caller, phrase.SortedKeys(c.callers), one.Line)
@@ -28,6 +34,14 @@ func (c *Config) outcomeOf(one Case) *fixtures.Outcome {
 	q := c.input(caller, o.OnBehalfOf, one.Call, one.At)
 	o.Plan, _ = c.explainBudgets(caller, q, time.Time{})
 	o.Plan = denyUnapprovable(o.Plan, one.Call)
+	if one.Form != "" {
+		o.Plan = c.Plan(caller, o.OnBehalfOf, one.Call, one.At) // no budget covers it
+		o.Plan.Grants = nil
+		if why := FormRefusal(o.Plan); why != "" {
+			o.Refuse(why)
+			return o
+		}
+	}
 	o.Operation, o.Reads = q.Operation.Name, q.Operation.Reads
 	o.Summary = c.Summarize(o.Plan, approvals.Submission{Caller: one.Caller, OnBehalfOf: o.OnBehalfOf, Call: one.Call}, one.At)
 	if o.Plan.Preview != nil && one.Preview != nil {
@@ -38,6 +52,49 @@ func (c *Config) outcomeOf(one Case) *fixtures.Outcome {
 	o.Simulate(one, c.directory)
 	c.submitSimilar(o, one)
 	return o
+}
+
+// fillCase builds the call of a case's form. It returns false, with the outcome complete, if there is no call.
+func (c *Config) fillCase(o *fixtures.Outcome, one *Case) bool {
+	f, known := c.Form(one.Form)
+	if !known {
+		var names []string
+		for _, f := range c.Forms {
+			names = append(names, f.Name)
+		}
+		o.ReportUnknown("form", one.Form, names, one.Line)
+		return false
+	}
+	var fields []string
+	for _, field := range f.Fields {
+		fields = append(fields, field.Name)
+	}
+	for _, name := range phrase.SortedKeys(one.Fields) {
+		if !slices.Contains(fields, name) {
+			o.ReportUnknown("fields", name, fields, one.Line)
+		}
+	}
+	caller, _ := c.Caller(f.Caller)
+	person, known := c.AssumeRequester(caller, one.OnBehalfOf)
+	if !known {
+		o.ReportUnknown("requester", one.OnBehalfOf, phrase.SortedKeys(o.People), one.Line)
+		return false
+	}
+	call, mistakes := c.Fill(f, person, one.Fields)
+	if person != "" && !c.MayUseForm(person, f) {
+		mistakes = FormMistakes{"": "The form is not for " + person + "."}
+	}
+	if mistakes == nil {
+		one.Caller, one.Call = f.Caller, call
+		return true
+	}
+	var sentences []string
+	for _, name := range phrase.SortedKeys(mistakes) {
+		sentences = append(sentences, strings.TrimPrefix(name+": ", ": ")+mistakes[name])
+	}
+	o.CallerKnown, o.Plan = true, c.refusedPlan(strings.Join(sentences, " "))
+	o.Refuse(o.Plan.Reason)
+	return false
 }
 
 // checkCasePeople reports the people and user groups of a case that are not configured.
@@ -53,6 +110,7 @@ func (c *Config) checkCasePeople(o *fixtures.Outcome, caller Caller, one Case) {
 			}
 		}
 	}
+	o.OnBehalfOf = caller.Person
 	if one.OnBehalfOf != "" {
 		var known bool
 		if o.OnBehalfOf, known = c.AssumeRequester(caller, one.OnBehalfOf); !known {

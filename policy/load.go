@@ -227,6 +227,9 @@ func (d *decoder) build() *Config {
 	for _, r := range draft.runs {
 		c.Runs = append(c.Runs, r.run())
 	}
+	for _, f := range draft.forms {
+		c.Forms = append(c.Forms, f.Form)
+	}
 	c.directory.Managers = c.managers()
 	c.Digest, c.oldPolicyDigest = c.digest(), c.oldDigest()
 	return c
@@ -235,7 +238,7 @@ func (d *decoder) build() *Config {
 func (d *decoder) buildCaller(c callerDraft) Caller {
 	out := Caller{
 		Name: c.name.Text, Owners: yamlfile.Texts(c.owners), Upstreams: yamlfile.Texts(c.upstreams), Limits: c.limits,
-		CallbackSecrets: c.secrets, AlertChannel: c.alert.Text, Requesters: c.requesters.Text,
+		CallbackSecrets: c.secrets, AlertChannel: c.alert.Text, Requesters: c.requesters.Text, Person: c.person.Text,
 	}
 	for _, k := range c.keys {
 		out.Keys = append(out.Keys, k.CallerKey)

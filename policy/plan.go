@@ -74,6 +74,7 @@ func (c *Config) plan(caller Caller, q *cel.Input) approvals.Plan {
 
 // input wraps a call as the input of conditions.
 func (c *Config) input(caller Caller, onBehalfOf string, call approvals.Call, now time.Time) *cel.Input {
+	onBehalfOf = cmp.Or(onBehalfOf, caller.Person)
 	q := &cel.Input{Caller: caller.Name, Owners: caller.Owners, PeopleNamed: c.peopleNamed, OnBehalfOf: onBehalfOf, Call: c.asSent(call), Tool: toolcall.Name(call), Now: now}
 	q.Operation = c.describe(q.Call, q.Reading())
 	return q
@@ -104,6 +105,9 @@ func (u Upstream) asSent(call approvals.Call) approvals.Call {
 func (c *Config) Today(t approvals.Ticket) approvals.Plan {
 	if !c.knowsRequester(t.OnBehalfOf) {
 		return approvals.Plan{Action: approvals.ActionDeny, Reason: noPerson, PolicyDigest: c.Digest}
+	}
+	if why := c.Leaver(t); why != "" {
+		return approvals.Plan{Action: approvals.ActionDeny, Reason: why, PolicyDigest: c.Digest}
 	}
 	return c.today(t)
 }
@@ -163,6 +167,7 @@ func (c *Config) fillFrom(plan *approvals.Plan, r Rule, now time.Time) {
 // excluded returns the people who count as the requester: the caller's owners and the person it acts for.
 func (c *Config) excluded(caller Caller, onBehalfOf string) []string {
 	out := slices.Clone(caller.Owners)
+	onBehalfOf = cmp.Or(onBehalfOf, caller.Person)
 	if onBehalfOf != "" {
 		for _, person := range c.peopleNamed(onBehalfOf) {
 			out = append(append(out, person), c.secondAccounts(person)...)

@@ -192,7 +192,7 @@ func commonBreakGlass(a, b *approvals.BreakGlass, dir approvals.Directory) *appr
 	if len(from) == 0 {
 		return nil
 	}
-	out := &approvals.BreakGlass{From: from, Announce: a.Announce, Assurance: cmp.Or(a.Assurance, b.Assurance)}
+	out := &approvals.BreakGlass{From: from, Announce: a.Announce, Assurance: cmp.Or(a.Assurance, b.Assurance), OwnCalls: a.OwnCalls && b.OwnCalls}
 	out.AlsoAnnounce(b)
 	return out
 }

@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -45,7 +46,10 @@ var ErrNoRequester = errors.New("must be the name or e-mail address of a configu
 // RequesterOf resolves the on_behalf_of of a caller's call to a stored name. Under requesters: slack, it needs the facts of
 // the account that who names. Its errors follow the name of the field.
 func (c *Config) RequesterOf(caller Caller, who string) (string, error) {
-	if person, known := PersonOf(c.directory, who); known {
+	switch person, known := PersonOf(c.directory, cmp.Or(who, caller.Person)); {
+	case caller.Person != "" && person != caller.Person:
+		return "", fmt.Errorf("is not %s, whose own caller this is; leave it out", caller.Person)
+	case known:
 		return person, nil
 	}
 	if caller.Requesters != RequestersSlack {
@@ -74,7 +78,7 @@ func (c *Config) RequesterOf(caller Caller, who string) (string, error) {
 // workspace.
 func (c *Config) AssumeRequester(caller Caller, who string) (string, bool) {
 	person, err := c.RequesterOf(caller, who)
-	if id, ok := MemberID(who); ok && err != nil && c.HasUnlistedPeople() {
+	if id, ok := MemberID(who); ok && err != nil && c.HasUnlistedPeople() && caller.Person == "" {
 		_, known := c.SlackUser(id)
 		return extid.Person(id), !known
 	}

@@ -21,7 +21,7 @@ const FingerprintField = "fingerprint"
 func (c *Config) Settings(key []byte) []byte {
 	e := settingsEncoder{key: key, fields: make(map[reflect.Type][]settingField)}
 	text, err := json.Marshal(e.value(reflect.ValueOf(settings{
-		Revision: c.Revision, Rules: c.Rules, Runs: c.Runs,
+		Revision: c.Revision, Rules: c.Rules, Runs: c.Runs, Forms: c.Forms,
 		People:    sortedBy(c.personSettings(), func(p personSettings) string { return p.Name }),
 		Groups:    sortedBy(c.Groups, func(g Group) string { return g.Name }),
 		Callers:   sortedBy(c.Callers, func(c Caller) string { return c.Name }),
@@ -40,6 +40,7 @@ type settings struct {
 	Revision            string
 	Rules               []Rule
 	Runs                []Run
+	Forms               []Form
 	People              []personSettings
 	Groups              []Group
 	Callers             []Caller

@@ -247,6 +247,15 @@ func (c *Config) inactive(f Facts) map[string]string {
 			}
 		}
 	}
+	if len(c.Forms) == 0 {
+		return out
+	}
+	listed := c.accounts()
+	for id, u := range f.Users { // such an account is no longer enrolled, but may have submitted a form
+		if why := c.SlackRefusal(u); why != "" && listed[id] == "" {
+			out[extid.Person(id)] = why
+		}
+	}
 	return out
 }
 

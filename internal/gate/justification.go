@@ -16,6 +16,7 @@ const (
 	ViaREST  Via = `set the field "justification", or pass --why to countersign submit`
 	ViaProxy Via = "send it in the header Countersign-Justification. If your program cannot add a header, start it with countersign run --justification"
 	ViaRun   Via = `pass --justification to countersign run, or set the field "justification"`
+	ViaForm  Via = "say why you need this"
 	ViaTool  Via = `call the tool again with the argument "justification"`
 	// ViaServerTool is a tool of an MCP server, whose own arguments may include one named justification.
 	ViaServerTool Via = `call the tool again with the argument "` + JustificationArgument + `"`

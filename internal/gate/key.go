@@ -33,7 +33,7 @@ func (c *Client) BindKey(key db.IdempotencyKey) db.IdempotencyKey {
 	switch {
 	case c.Requester != nil:
 		person = c.Requester.Person
-	case c.Run != nil && c.Run.Plan.RequesterProof != nil:
+	case c.Run != nil && c.Run.Plan.RequesterProof != nil && !c.Run.Plan.Personal():
 		person = c.Run.OnBehalfOf
 	default:
 		return key

@@ -25,6 +25,8 @@ type requester struct {
 func (g *Gate) findRequester(ctx context.Context, c *Client, caller policy.Caller, stated string) (requester, error) {
 	var given requester
 	switch {
+	case caller.Person != "":
+		given = requester{name: caller.Person, proof: approvals.OwnRequest(caller.Person, "")}
 	case c.Requester != nil && c.Requester.Refusal != "":
 		return requester{}, problem.New(problem.ValidationFailed, "%s", c.Requester.Refusal)
 	case c.Requester != nil:
@@ -38,7 +40,7 @@ func (g *Gate) findRequester(ctx context.Context, c *Client, caller policy.Calle
 	}
 	name, err := c.Config.RequesterOf(caller, who)
 	switch {
-	case given.proof != nil && stated != "" && name != given.name:
+	case given.proof != nil && caller.Person == "" && stated != "" && name != given.name:
 		return requester{refusal: fmt.Sprintf("is not a known name of the token's person; its %s names %s as the requester, so leave this out", given.proof.Claim, given.name)}, nil
 	case err != nil:
 		return requester{refusal: err.Error()}, nil //nolint:nilerr // it is reported with the other fields
@@ -50,6 +52,7 @@ func (g *Gate) findRequester(ctx context.Context, c *Client, caller policy.Calle
 type slackError interface {
 	error
 	SlackCode() string
+	SlackRetryAfter() time.Duration
 }
 
 // lookUpRequester asks Slack about a requester whom the configuration does not know.
@@ -61,14 +64,19 @@ func (g *Gate) lookUpRequester(ctx context.Context, c *Client, caller policy.Cal
 		return nil
 	}
 	config, err := g.WithRequester(ctx, c.Config, who)
-	if failure, ok := errors.AsType[slackError](err); ok && failure.SlackCode() == "missing_scope" {
+	failure, fromSlack := errors.AsType[slackError](err)
+	if fromSlack && failure.SlackCode() == "missing_scope" {
 		return problem.List(problem.ValidationFailed, []problem.Item{{
 			Pointer: "#/on_behalf_of", Detail: "cannot be looked up; an operator must give the Slack app the scope users:read.email",
 		}})
 	}
 	if err != nil {
+		wait := 5 * time.Second
+		if fromSlack {
+			wait = max(wait, failure.SlackRetryAfter())
+		}
 		return problem.New(problem.Unavailable, "the person in on_behalf_of cannot be looked up in Slack now, so nothing was submitted; try again").
-			RetryAfter(5 * time.Second).Because(err)
+			RetryAfter(wait).Because(err)
 	}
 	c.Config = config
 	return nil

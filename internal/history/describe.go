@@ -88,7 +88,7 @@ func text(value any) string {
 }
 
 // namedSections are the sections that list named items, in the order of a summary.
-var namedSections = []string{"rules", "runs", "people", "groups", "callers", "upstreams", "logins"}
+var namedSections = []string{"rules", "runs", "forms", "people", "groups", "callers", "upstreams", "logins"}
 
 // Summary names what changed, without any value. It is safe for the log and for signed events.
 type Summary []Names

@@ -156,7 +156,7 @@ func openWithKey(key approvals.Key, sealed []byte, binding ...string) ([]byte, e
 
 // SealCall encrypts the headers and the body of a call, and its query if that has a redacted value.
 func SealCall(box *envelope.Box, ticketID string, c approvals.Call) ([]byte, error) {
-	head := bodyMeta{Headers: c.Headers}
+	head := bodyMeta{Headers: c.Headers, FormValues: c.FormValues}
 	if c.RecordedQuery != "" {
 		head.Query = c.Query
 	}
@@ -180,7 +180,7 @@ func OpenCall(box *envelope.Box, sealed []byte, stored KeptKey, ticketID string,
 		return err
 	}
 	head, body, err := unpack(plain)
-	c.Headers, c.Body = head.Headers, body
+	c.Headers, c.Body, c.FormValues = head.Headers, body, head.FormValues
 	if head.Query != "" {
 		c.Query, c.RecordedQuery = head.Query, c.Query
 	}
@@ -215,6 +215,8 @@ type bodyMeta struct {
 	Digest string `json:"digest,omitempty"`
 	// Query is the query of a call, if its row lacks the redacted values.
 	Query string `json:"query,omitempty"`
+	// FormValues are those of a form's call.
+	FormValues map[string]string `json:"form_values,omitempty"`
 }
 
 // pack returns the length of head's JSON, that JSON, and the unmodified body.

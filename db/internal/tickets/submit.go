@@ -233,7 +233,7 @@ func (s *Store) supersede(ctx context.Context, tx *Tx, p *submission) error {
 		Ref: Ref{ID: p.req.Submission.Supersedes, Caller: p.req.Submission.Caller},
 		Decide: func(old approvals.Ticket, now time.Time) (approvals.Transition, error) {
 			opened = p.open(now)
-			return old.Supersede(opened.Events[0].Actor, opened.Ticket.ID, now)
+			return old.SupersedeWith(opened, now)
 		},
 		Hook: Hook{Write: func(ctx context.Context, tx *Tx, c *Change) error {
 			if c.Refusal != nil {
@@ -293,6 +293,13 @@ func (s *Store) replayed(ctx context.Context, tx pgx.Tx, req SubmitRequest) (Sub
 		return SubmitResult{}, &KeyReusedError{t.ID}
 	}
 	return SubmitResult{Ticket: t, Replayed: true}, nil
+}
+
+// KeyedAny returns the ticket that a caller's key has opened, and whether it was for the same request. It returns
+// CodeNotFound if the key is unused.
+func (s *Store) KeyedAny(ctx context.Context, caller string, key IdempotencyKey) (t approvals.Ticket, same bool, err error) {
+	t, same, err = s.ticketByKey(ctx, s.pool, caller, key)
+	return t, same, pg.Classify(err)
 }
 
 // rowQuerier is a pool or a transaction.

@@ -7,6 +7,7 @@ const (
 	HeadingWhy            = "Why (from the requester): "
 	HeadingOnBehalf       = "On behalf of (from the requester): "
 	HeadingOnBehalfProved = "On behalf of (proved by the caller's token): "
+	HeadingOnBehalfOwn    = "On behalf of (their own request): "
 	HeadingResultTo       = "The result is sent to: "
 	HeadingCommand        = "Command (stated by the requester): "
 	HeadingFiles          = "Files (stated by the requester): "
@@ -36,7 +37,9 @@ func (s Subject) Writings() (all []Writing) {
 		all = []Writing{{HeadingCommand, run.Command, lines}, {HeadingFiles, run.Files, lines}, {HeadingAttached, run.Show, lines}}
 	}
 	behalf := Writing{HeadingOnBehalf, s.Directory.DisplayName(t.OnBehalfOf), oneLine}
-	if t.Plan.RequesterProof != nil {
+	if t.Plan.Personal() {
+		behalf.Heading = HeadingOnBehalfOwn
+	} else if t.Plan.RequesterProof != nil {
 		behalf.Heading = HeadingOnBehalfProved
 	}
 	all = append(all, Writing{HeadingWhy, t.Justification, lines}, behalf)

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"countersign/approvals"
+	"countersign/internal/form"
 	"countersign/internal/slack/render"
 	"countersign/internal/text/boundedjson"
 )
@@ -63,6 +64,8 @@ type Interaction struct {
 	ResponseURL string
 	// View is set for modals and Home tabs.
 	View ModalState
+	// Form is set for a submitted form. For a button that opens one, it has only the form's name.
+	Form form.Opening
 }
 
 // Surface is where in Slack a person did something.
@@ -85,7 +88,7 @@ type ModalState struct {
 	ID, CallbackID, Hash string
 	// State holds what was typed, by block_id and action_id.
 	State map[string]map[string]string
-	// Omitted lists the blocks of the preselected checkboxes that Slack did not report.
+	// Omitted lists the blocks of the preselected checkboxes, or of a form's prefilled inputs, that Slack did not report.
 	Omitted []string
 }
 
@@ -141,14 +144,14 @@ func ParseInteraction(raw []byte) (Interaction, error) {
 	if len(raw) > MaxInteraction {
 		return Interaction{}, malformed("more than %d bytes", MaxInteraction)
 	}
-	form, err := url.ParseQuery(string(raw))
+	fields, err := url.ParseQuery(string(raw))
 	if err != nil {
 		return Interaction{}, malformed("not a form")
 	}
-	if n := len(form["payload"]); n != 1 {
+	if n := len(fields["payload"]); n != 1 {
 		return Interaction{}, malformed("%d payloads", n)
 	}
-	return parsePayload([]byte(form["payload"][0]))
+	return parsePayload([]byte(fields["payload"][0]))
 }
 
 // ParseInteractionJSON is [ParseInteraction] for the payload of an envelope of Socket Mode,

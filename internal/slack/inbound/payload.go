@@ -59,6 +59,7 @@ type payload struct {
 		State           struct {
 			Values map[string]map[string]struct {
 				Value  *string `json:"value"`
+				Date   string  `json:"selected_date"`
 				Chosen struct {
 					Value string `json:"value"`
 				} `json:"selected_option"`
@@ -155,7 +156,9 @@ func (p payload) click() (Interaction, error) {
 		action, value = render.ParseOption(p.Actions[0].Option.Value)
 	}
 	out.ActionID, out.Unconfirmed = action, p.Actions[0].BlockID == render.BlockUnconfirmed
-	if !out.setHandle(value) {
+	if strings.HasPrefix(action, render.ActionOpenForm+":") {
+		out.ActionID, out.Form.Form = render.ActionOpenForm, value
+	} else if !out.setHandle(value) {
 		return Interaction{}, malformed("no handle in the button")
 	}
 	if p.Container.Type == "view" {
@@ -181,7 +184,7 @@ func (p payload) clickInView(out Interaction) (Interaction, error) {
 	if out.Surface = Surface(p.View.Type); out.Surface != SurfaceModal && out.Surface != SurfaceHome {
 		return Interaction{}, malformed("an unknown view type")
 	}
-	if out.Surface == SurfaceModal {
+	if out.Surface == SurfaceModal && out.ActionID != render.ActionOpenForm {
 		carried, ok := render.ParseMetadata(p.View.PrivateMetadata)
 		if !ok {
 			return Interaction{}, malformed("no handle in the modal")
@@ -201,6 +204,9 @@ func (p payload) modal() (Interaction, error) {
 	carried, _ := render.ParseMetadata(p.View.PrivateMetadata)
 	out := p.common()
 	out.Surface, out.View = SurfaceModal, p.state()
+	if p.View.CallbackID == render.CallbackForm {
+		return p.filledForm(out)
+	}
 	if !out.setHandle(carried) {
 		return Interaction{}, malformed("no handle in the modal")
 	}
@@ -218,6 +224,8 @@ func (p payload) state() ModalState {
 				out.State[block][action] = *typed.Value
 			case typed.Chosen.Value != "":
 				out.State[block][action] = typed.Chosen.Value
+			case typed.Date != "":
+				out.State[block][action] = typed.Date
 			case len(typed.Checked) == 1:
 				out.State[block][action] = typed.Checked[0].Value
 			}

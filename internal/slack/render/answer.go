@@ -12,7 +12,7 @@ const MaxAnswer = min(3000, approvals.MaxAnswer)
 
 // AnswerModal shows the open question and asks the requester for an answer.
 func AnswerModal(v View) slackgo.ModalViewRequest {
-	m := v.modal(CallbackAnswer, "Answer a question", "Send answer", nil,
+	m := v.modal(CallbackAnswer, "Answer a question", "Send answer", section(blockOutcome, describe.AnswerChangesNothing+" "+v.howToChange()),
 		typing(AnswerBlock, "Answer (shown to the approvers and kept in the audit log)", MaxAnswer, true))
 	if q := v.Ticket.Question; q != nil {
 		asked := rich(blockNotes, v.byline("", q.Person, "", " asks: "), quote(describe.ShortText(orDash(q.Text), roomThread)))
@@ -39,9 +39,17 @@ func AnswerRequest(v View, q approvals.Question) Message {
 	}}
 	if v.answerable(q) && ValidHandle(v.Handle) {
 		answer := slackgo.NewButtonBlockElement(ActionAnswer, v.carried(v.Handle), plainText("Answer…")).WithStyle(slackgo.StylePrimary)
-		m.Blocks = append(m.Blocks, slackgo.NewActionBlock(blockActions, answer))
+		m.Blocks = append(m.Blocks, slackgo.NewActionBlock(blockActions, append([]slackgo.BlockElement{answer}, v.changeButton()...)...))
 	}
 	return m
+}
+
+// howToChange tells a requester how to ask for other values.
+func (v View) howToChange() string {
+	if v.Ticket.Plan.Form() != "" {
+		return "To use another value, close this and click *Change…*."
+	}
+	return "To use another value, submit a new request with " + code("supersedes", 20) + "."
 }
 
 // answerable reports whether q is the ticket's open question.
@@ -59,8 +67,11 @@ func (v View) answering(q approvals.Question) string {
 	case q.Answer != "":
 		return "The question was answered."
 	case v.answerable(q):
-		return v.unsent() + " Reminders and escalation pause until the question is answered. The request still expires " +
-			date(v.Ticket.ExpiresAt) + ". A program can answer with " + code("POST /v1/tickets/"+v.Ticket.ID+"/answers", 80) + "."
+		text := v.unsent() + " Reminders and escalation pause until the question is answered. The request still expires " + date(v.Ticket.ExpiresAt) + "."
+		if v.Ticket.Plan.Form() != "" {
+			return text
+		}
+		return text + " A program can answer with " + code("POST /v1/tickets/"+v.Ticket.ID+"/answers", 80) + "."
 	default:
 		return "The question is closed. No answer is needed."
 	}

@@ -63,7 +63,7 @@ func (b Batch) Message() Message {
 	}
 	m.Blocks = append(slices.Concat(m.Blocks, b.stopBlocks(), b.grantBlocks()), contextLine(blockFacts, b.facts(waiting)))
 	if len(waiting) > 0 {
-		m.Blocks = addIfFits(m.Blocks, blockRejection, b.rejection(waiting))
+		m.Blocks = addIfFits(m.Blocks, blockWarnings, b.warnings(waiting))
 		m.Text += b.First.notifying(b.deciders(waiting))
 		value := b.First.carried(b.First.Handle)
 		m.Blocks = append(m.Blocks, slackgo.NewActionBlock(blockActions,
@@ -73,10 +73,10 @@ func (b Batch) Message() Message {
 	return m
 }
 
-// rejection is [View.rejection] for the first of the tickets that has one.
-func (b Batch) rejection(waiting []approvals.Ticket) []slackgo.RichTextElement {
+// warnings is [View.warnings] for the first of the tickets that has any.
+func (b Batch) warnings(waiting []approvals.Ticket) []slackgo.RichTextElement {
 	for _, t := range waiting {
-		if warning := b.viewOf(t).rejection(); warning != nil {
+		if warning := b.viewOf(t).warnings(); warning != nil {
 			return warning
 		}
 	}

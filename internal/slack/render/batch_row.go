@@ -91,8 +91,8 @@ func (r *Row) addContext() {
 	if t.OnBehalfOf != "" {
 		r.facts = append(r.facts, "on behalf of “"+describe.ShortInOrder(r.view.Directory.DisplayName(t.OnBehalfOf), roomOnBehalf)+"”")
 	}
-	if t.Plan.RequesterProof != nil {
-		r.facts = append(r.facts, "proved by the caller's token")
+	if proof := describe.Proof(t.Plan); proof != "" {
+		r.facts = append(r.facts, proof)
 	}
 	switch why := describe.ShortInOrder(t.Justification, roomItem); {
 	case why == "":

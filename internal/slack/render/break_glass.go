@@ -19,8 +19,12 @@ func GlassBroken(v View, d approvals.Decision) Message {
 	if d.Comment != "" {
 		request = append(request, label("Reason: "), quote(describe.ShortText(d.Comment, roomThread)))
 	}
+	title := "Glass broken by " + mrkdwn(v.Directory.DisplayName(d.Person), roomName)
+	if v.Ticket.OwnBypass(d) {
+		title += " on their own call"
+	}
 	m := Message{
-		Text: v.sentenceOf("Glass broken by "+mrkdwn(v.Directory.DisplayName(d.Person), roomName)) + "; " + bypassed(n),
+		Text: v.sentenceOf(title) + "; " + bypassed(n),
 		Blocks: []slackgo.Block{
 			header(v.headlineOf("Glass broken")),
 			section("glass", ":rotating_light: "+v.glass(d)),
@@ -36,7 +40,11 @@ func GlassBroken(v View, d approvals.Decision) Message {
 
 // glass says who broke the glass and how many approvals that bypassed.
 func (v View) glass(d approvals.Decision) string {
-	return v.person(d.Person) + " approved this call alone: " + bypassed(v.missing(d)) + "."
+	whose := "this"
+	if v.Ticket.OwnBypass(d) {
+		whose = "their own"
+	}
+	return v.person(d.Person) + " approved " + whose + " call alone: " + bypassed(v.missing(d)) + "."
 }
 
 func bypassed(n int) string {

@@ -1,6 +1,7 @@
 package render
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"strings"
@@ -89,15 +90,21 @@ func addIfFits(blocks []slackgo.Block, id string, elements []slackgo.RichTextEle
 // askingBlocks returns the blocks of a card that is open for decisions.
 func (v View) askingBlocks() []slackgo.Block {
 	shown, notes := v.face()
-	blocks := addIfFits(v.layOut(shown, notes), blockRejection, v.rejection()) // it must not change how much of the call is shown
+	blocks := addIfFits(v.layOut(shown, notes), blockWarnings, v.warnings()) // it must not change how much of the call is shown
 	return addIfFits(v.withHistory(blocks, blockVotes), blockReplaced, v.sinceReplaced())
 }
 
-const blockRejection = "rejection"
+const blockWarnings = "warnings"
 
-// rejection warns that the upstream rejects its credential, or returns nil.
-func (v View) rejection() []slackgo.RichTextElement {
-	text := describe.Rejection(v.Ticket, v.rejecting)
+// OwnersChanged reports whether a card that was kept is wrong about whether its caller has an active owner.
+func OwnersChanged(v View, kept []byte) bool {
+	warns := strings.Contains(describe.Warnings(v.Ticket, v.Directory, nil), describe.Ownerless)
+	return warns != bytes.Contains(kept, []byte(describe.Ownerless))
+}
+
+// warnings returns [describe.Warnings], or nil if there are none.
+func (v View) warnings() []slackgo.RichTextElement {
+	text := describe.Warnings(v.Ticket, v.Directory, v.rejecting)
 	if text == "" {
 		return nil
 	}
@@ -291,7 +298,9 @@ func (v View) requestedBy() string {
 		return text
 	}
 	text += " for " + v.person(v.Ticket.OnBehalfOf)
-	if v.Ticket.Plan.RequesterProof != nil {
+	if v.Ticket.Plan.Personal() {
+		text += " (" + mrkdwn(describe.Proof(v.Ticket.Plan), roomReason) + ")"
+	} else if v.Ticket.Plan.RequesterProof != nil {
 		text += " (proved by its token)"
 	}
 	return text
@@ -326,7 +335,8 @@ func (v View) knowsRequester() bool {
 
 // inSmallPrint reports whether [View.requestedBy] already says what a writing says.
 func (v View) inSmallPrint(w describe.Writing) bool {
-	return (w.Heading == describe.HeadingOnBehalf || w.Heading == describe.HeadingOnBehalfProved) && v.knowsRequester()
+	onBehalf := []string{describe.HeadingOnBehalf, describe.HeadingOnBehalfProved, describe.HeadingOnBehalfOwn}
+	return slices.Contains(onBehalf, w.Heading) && v.knowsRequester()
 }
 
 // quorum says how many approvals are needed from how many people. It counts those who may still decide and those who
@@ -362,6 +372,7 @@ var textStyles = map[string]textStyle{
 	describe.HeadingWhy:            {room: roomJustification, quoted: true},
 	describe.HeadingOnBehalf:       {room: roomOnBehalf, quoted: true},
 	describe.HeadingOnBehalfProved: {room: roomOnBehalf, quoted: true},
+	describe.HeadingOnBehalfOwn:    {room: roomOnBehalf, quoted: true},
 	describe.HeadingResultTo:       {},
 	describe.HeadingCommand:        {room: roomCommand, code: true},
 	describe.HeadingFiles:          {room: roomFiles, code: true},

@@ -34,6 +34,8 @@ type HomeTab struct {
 	// Notice is plain text shown at the top, such as why an unknown user sees nothing. If it is set and the lists are
 	// empty, the sections are omitted.
 	Notice string
+	// Forms are the forms that the person may use.
+	Forms []FormLink
 	// Now is when it is rendered.
 	Now time.Time
 }
@@ -59,6 +61,9 @@ func Home(h HomeTab) slackgo.HomeTabViewRequest {
 	var blocks []slackgo.Block
 	if h.Notice != "" {
 		blocks = append(blocks, newSection("notice", plainText(describe.ShortText(h.Notice, 2900))))
+	}
+	if len(h.Forms) > 0 {
+		blocks = append(append(blocks, header("New request")), formButtons(h.Forms, maxListedForms)...)
 	}
 	if h.Notice == "" || len(h.Waiting)+len(h.Asked)+len(h.Requests) > 0 {
 		blocks = append(blocks, h.part("w", "Waiting for you", "No requests are waiting for you. Requests that you can approve or deny appear here.", h.Waiting, h.More.Waiting, MaxHomeWaiting)...)
@@ -113,7 +118,7 @@ func (i HomeItem) blocks(id string, now time.Time) []slackgo.Block {
 	hasNoCard := v.Ticket.UsesGrant() && v.account().Stoppable
 	mayWithdraw := i.Own && (v.Ticket.State.Open() || v.account().Stoppable)
 	if (hasNoCard || mayWithdraw) && ValidHandle(v.Handle) {
-		blocks = append(blocks, slackgo.NewActionBlock(id+":"+blockStop, v.stopButton()))
+		blocks = append(blocks, slackgo.NewActionBlock(id+":"+blockStop, append(v.changeButton(), v.stopButton())...))
 	}
 	return blocks
 }

@@ -249,21 +249,26 @@ func (l *linter) input(b *slackgo.InputBlock, submit bool) {
 	if !submit {
 		l.fail("a modal with an input needs a submit button")
 	}
-	if choice, ok := b.Element.(*slackgo.RadioButtonsBlockElement); ok {
-		l.items("radio buttons", len(choice.Options), 1, 10)
-		for _, o := range choice.Options {
-			l.object("option text", o.Text, 75)
+	switch in := b.Element.(type) {
+	case *slackgo.RadioButtonsBlockElement:
+		l.options("radio buttons", in.Options, 10)
+	case *slackgo.SelectBlockElement:
+		l.options("menu", in.Options, 100)
+	case *slackgo.DatePickerBlockElement:
+	case *slackgo.PlainTextInputBlockElement:
+		l.length("action_id", in.ActionID, 1, maxID)
+		if in.MinLength > 3000 || in.MaxLength > 3000 || (in.MaxLength > 0 && in.MinLength > in.MaxLength) {
+			l.fail("input %q takes %d to %d characters", b.BlockID, in.MinLength, in.MaxLength)
 		}
-		return
-	}
-	in, ok := b.Element.(*slackgo.PlainTextInputBlockElement)
-	if !ok {
+	default:
 		l.fail("input %q is not a plain text input", b.BlockID)
-		return
 	}
-	l.length("action_id", in.ActionID, 1, maxID)
-	if in.MinLength > 3000 || in.MaxLength > 3000 || (in.MaxLength > 0 && in.MinLength > in.MaxLength) {
-		l.fail("input %q takes %d to %d characters", b.BlockID, in.MinLength, in.MaxLength)
+}
+
+func (l *linter) options(what string, options []*slackgo.OptionBlockObject, most int) {
+	l.items(what, len(options), 1, most)
+	for _, o := range options {
+		l.object("option text", o.Text, 75)
 	}
 }
 

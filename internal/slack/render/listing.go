@@ -56,6 +56,7 @@ func Help() Message {
 	return Message{Text: "What /approvals can do", Blocks: []slackgo.Block{
 		header("What /approvals can do"),
 		section("help", "`/approvals` lists the requests waiting for your decision.\n"+
+			"`/approvals new` lists the forms with which you can ask for a call, and `/approvals new NAME` opens one.\n"+
 			"`/approvals mine` lists your requests and their status.\n"+
 			"`/approvals show tkt_…` shows one request.\n"+
 			"`/approvals login` gives you a link that logs you in to the console.\n"+

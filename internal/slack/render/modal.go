@@ -105,7 +105,7 @@ func AckError(block, text string) []byte {
 // AckNotice returns the response to a view_submission that replaces the modal with a text. Use it when the user cannot
 // correct the problem. Send it like [AckError].
 func AckNotice(text string) []byte {
-	return encode(map[string]any{"response_action": "update", "view": Notice(text)})
+	return AckView(Notice(text))
 }
 
 // Notice renders a modal that shows only plain text.

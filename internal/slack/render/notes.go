@@ -111,7 +111,7 @@ func (v View) noteAnswers(n *noting) {
 			asked = " asked, and got no answer: "
 		}
 		n.add(v.byline("", q.Person, "", asked), q.Text)
-		n.add(label("Answer: "), q.Answer)
+		n.add(label("Answer (the call is unchanged): "), q.Answer)
 	}
 }
 

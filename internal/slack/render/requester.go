@@ -22,3 +22,24 @@ func OutcomeNotice(v View) Message {
 	m.Blocks = append(m.Blocks, contextLine(blockHash, foot))
 	return m
 }
+
+// RequestNotice renders a person's own request as a direct message, which follows it to its outcome. The buttons have the
+// handle of v, whose card must be of stage 0.
+func RequestNotice(v View) Message {
+	buttons := v
+	buttons.Stage = 0
+	v = v.accounted()
+	m := OutcomeNotice(v)
+	if t := v.Ticket; t.State.Open() {
+		text := "Your request waits for its approvers, and expires " + date(t.ExpiresAt) + ". " + v.unsent()
+		if t.Question != nil {
+			text += " An approver has a question, which you can answer in its own message."
+		}
+		m.Text = v.sentenceOf("Your request waits for approval")
+		m.Blocks[0], m.Blocks[1] = header(v.headlineOf("Your request")), section(blockOutcome, text)
+	}
+	if (v.Ticket.State.Open() || v.account().Stoppable) && ValidHandle(v.Handle) {
+		m.Blocks = append(m.Blocks, slackgo.NewActionBlock(blockStop, append(buttons.changeButton(), buttons.stopButton())...))
+	}
+	return m
+}

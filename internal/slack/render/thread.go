@@ -77,12 +77,15 @@ func (v View) mentionAsked(asked []string) []string {
 // Asked renders a question for a card's thread. It mentions the known requesters.
 func Asked(v View, q approvals.Question) Message {
 	text := ":question: " + v.person(q.Person) + " asked "
-	if who := v.requesters(); len(who) > 0 {
-		text += list(who, " and ") + " for details. While the question is open, answer in the direct message from Countersign, or with "
-	} else {
-		text += "*" + mrkdwn(v.Ticket.Caller, roomName) + "* for details. While the question is open, answer with "
+	otherwise := "with " + code("POST /v1/tickets/"+v.Ticket.ID+"/answers", 80) + "."
+	if v.Ticket.Plan.Form() != "" {
+		otherwise = "in the console."
 	}
-	text += code("POST /v1/tickets/"+v.Ticket.ID+"/answers", 80) + "."
+	if who := v.requesters(); len(who) > 0 {
+		text += list(who, " and ") + " for details. While the question is open, answer in the direct message from Countersign, or " + otherwise
+	} else {
+		text += "*" + mrkdwn(v.Ticket.Caller, roomName) + "* for details. While the question is open, answer " + otherwise
+	}
 	return v.threadMessage("ask", text, "Question", quote(describe.ShortText(orDash(q.Text), roomThread)))
 }
 
@@ -92,7 +95,7 @@ func Answered(v View, q approvals.Question, by approvals.Actor) Message {
 	if by.Kind == approvals.ActorPerson {
 		name = v.person(by.Name)
 	}
-	return v.threadMessage("ans", ":speech_balloon: "+v.person(q.Person)+", your question has an answer from "+name+".", "Answer",
+	return v.threadMessage("ans", ":speech_balloon: "+v.person(q.Person)+", your question has an answer from "+name+". "+describe.AnswerChangesNothing, "Answer",
 		label("Question: "), quote(describe.ShortText(orDash(q.Text), roomThread/2)),
 		label("Answer: "), quote(describe.ShortText(orDash(q.Answer), roomThread)))
 }

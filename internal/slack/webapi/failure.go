@@ -54,6 +54,9 @@ type Error struct {
 // SlackCode returns Code, for a package that does not import this one.
 func (e *Error) SlackCode() string { return e.Code }
 
+// SlackRetryAfter returns e.RetryAfter, likewise.
+func (e *Error) SlackRetryAfter() time.Duration { return e.RetryAfter }
+
 // Error names the method, the class and the code.
 func (e *Error) Error() string {
 	text := "slack " + e.Method + ": " + e.Code + " (" + string(e.Class) + ")"

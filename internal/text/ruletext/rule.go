@@ -126,7 +126,7 @@ func (r *Rule) addDeciding(p policy.Rule) {
 	r.add("Confirmation", confirmations[p.Confirm])
 	r.add("Votes", words(p.Distinct == approvals.DistinctStage, "One person may approve several stages."))
 	if g := p.BreakGlass; g != nil {
-		r.add("Break glass", "Allowed for "+either(g.From)+words(g.Assurance != approvals.AssuranceNone, ", with a passkey")+
+		r.add("Break glass", "Allowed for "+either(g.From)+words(g.OwnCalls, ", also on their own calls")+words(g.Assurance != approvals.AssuranceNone, ", with a passkey")+
 			words(g.Announce != "", ", and announced in "+g.Announce)+".")
 	}
 	if g := p.Grants; g != nil {

@@ -103,6 +103,9 @@ func (r Row) csv() string {
 	if r.BrokeGlass {
 		through = strings.TrimPrefix(through+", break glass", ", ")
 	}
+	if r.OwnCall {
+		through += " on their own call"
+	}
 	value := termtext.CSVField
 	text := func(s string) string { return termtext.CSVText(termtext.Escape(describe.Spelled(s))) }
 	return strings.Join([]string{

@@ -25,6 +25,8 @@ type Row struct {
 	Approved, Denied, Through string
 	// BrokeGlass is true if someone approved in place of the rule's approvers.
 	BrokeGlass bool
+	// OwnCall is true if that was a requester.
+	OwnCall bool
 	// Asked is true if people were asked. Waited is then the time from the submit to the decision, the end or now.
 	Asked  bool
 	Waited time.Duration
@@ -46,6 +48,7 @@ func NewRow(t approvals.Ticket, config *policy.Config, now, setBack time.Time) R
 	for _, d := range t.Approvals() {
 		approved = append(approved, decider(d, config))
 		row.BrokeGlass = row.BrokeGlass || d.Verdict == approvals.GlassBroken
+		row.OwnCall = row.OwnCall || t.OwnBypass(d)
 	}
 	for _, d := range t.Decisions {
 		if d.Verdict == approvals.Deny {

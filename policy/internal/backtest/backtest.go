@@ -278,6 +278,9 @@ func asks(p approvals.Plan) string {
 	var bypass []string
 	if p.BreakGlass != nil {
 		bypass = slices.Sorted(slices.Values(p.BreakGlass.From))
+		if p.BreakGlass.OwnCalls {
+			bypass = append(bypass, "(own calls)")
+		}
 	}
 	text, err := json.Marshal([]any{stages, p.Distinct, bypass})
 	if err != nil {

@@ -175,6 +175,9 @@ func (x explanation) terms() []string {
 	}
 	if p.BreakGlass != nil {
 		line := "May break the glass, with a comment: " + strings.Join(p.BreakGlass.From, " or ")
+		if p.BreakGlass.OwnCalls {
+			line += ", also on their own calls"
+		}
 		if p.BreakGlass.Announce != "" {
 			line += ", announced in " + p.BreakGlass.Announce
 		}

@@ -186,9 +186,15 @@ func (p *demo) open(ctx context.Context, o Options) error {
 	people := emulator.Demo()
 	people.Users = append(people.Users, emulator.User{
 		ID: "U02EVA", Name: "eva", RealName: "Eva Novak", Email: "eva@example.com", Title: "On call", Color: "#0369a1",
+	}, emulator.User{
+		ID: "U02SAM", Name: "sam", RealName: "Sam Okafor", Email: "sam@example.com", Title: "Support", Color: "#a21caf",
 	})
+	people.UserGroups = append(people.UserGroups, emulator.UserGroup{ID: "S0SUPPORT", Handle: "support", Name: "Support", Members: []string{"U02SAM"}})
 	for i := range people.Channels {
 		people.Channels[i].Members = append(people.Channels[i].Members, "U02EVA")
+		if people.Channels[i].Name == "general" {
+			people.Channels[i].Members = append(people.Channels[i].Members, "U02SAM")
+		}
 	}
 	for i, g := range people.UserGroups {
 		if g.Handle == "oncall" {

@@ -24,6 +24,7 @@ groups:
   - {name: billing-team, members: [ana, dev]}
   - {name: security, members: [bo, chen]}
   - {name: oncall, slack_usergroup: S0ONCALL}              # the members of @oncall in Slack: eva
+  - {name: support, slack_usergroup: S0SUPPORT, enroll: true}    # sam, who is not listed above
 
 callers:
   - name: demo-bot
@@ -31,6 +32,21 @@ callers:
     owners: [ana]
     upstreams: [billing]
     callbacks: {verification: waived, origins: ["{{.Callback}}"], secret: env:DEMO_CALLBACK_SECRET}
+  - {name: backoffice, upstreams: [billing]}    # it only serves the form, so it has no key
+
+forms:
+  - name: refund                          # as sam, type /approvals new refund
+    title: Refund a charge
+    for: [support, ana]
+    caller: backoffice
+    fields:
+      - {name: charge, label: Charge, type: text, pattern: 'ch_\w+'}
+      - {name: amount, label: Amount, type: money, currency: EUR, max: 500}
+    call:
+      upstream: billing
+      method: POST
+      path: /refunds
+      body: {charge: "{{`{{ fields.charge }}`}}", amount: "{{`{{ fields.amount }}`}}"}
 
 upstreams:
   - name: billing

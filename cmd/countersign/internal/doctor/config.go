@@ -24,6 +24,7 @@ func (d *doctor) checkConfig(context.Context) {
 	d.checkPublicURL()
 	d.checkDrain()
 	d.checkLateApproval()
+	d.checkRequesters()
 	d.checkCertificates()
 }
 

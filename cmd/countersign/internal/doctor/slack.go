@@ -17,6 +17,7 @@ import (
 
 // checkSlack checks the token, channels, user groups and people that the configuration names.
 func (d *doctor) checkSlack(ctx context.Context) {
+	defer d.checkLeavers()
 	if !d.config.Slack.Configured() {
 		if d.config.SMTP.Configured() {
 			d.ok("there is no slack section; approvers are notified by e-mail")

@@ -138,8 +138,12 @@ func (x *slackChecker) checkQuorums() {
 		if g.SlackUsergroup == "" || !known || facts.Disabled || len(facts.Members) == 0 {
 			continue
 		}
-		if !hasRights(with, g.Name) {
+		if usesForms(with, g.Name) {
+			x.reportFormGroup(dir, g)
+		} else if !hasRights(with, g.Name) {
 			x.reportTeam(g)
+		}
+		if !hasRights(with, g.Name) {
 			continue
 		}
 		members := approvals.Names(dir.Members([]string{g.Name}))

@@ -1,0 +1,44 @@
+package approvals
+
+import "time"
+
+// RequesterProof says how the person on whose behalf a call is made was identified.
+type RequesterProof struct {
+	// Issuer is that of the token which named the person. Claim is the name of the token's claim, and ID its value.
+	// Without an issuer, the person made the request themselves; see [OwnRequest].
+	Issuer string `json:"issuer"`
+	Claim  string `json:"claim"`
+	ID     string `json:"id"`
+	// Form is the name of the form that built the call, or "".
+	Form string `json:"form,omitempty"`
+}
+
+// OwnRequest returns the proof for a person who has submitted a form, or whose own caller submits. form is "" then.
+func OwnRequest(person, form string) *RequesterProof {
+	return &RequesterProof{Claim: "person", ID: person, Form: form}
+}
+
+// Personal reports whether a person made the request themselves: with a form, or with a caller that is that person.
+func (p Plan) Personal() bool { return p.RequesterProof != nil && p.RequesterProof.Issuer == "" }
+
+// Form returns the name of the form that built the call, or "".
+func (p Plan) Form() string {
+	if p.RequesterProof == nil {
+		return ""
+	}
+	return p.RequesterProof.Form
+}
+
+// SupersedeWith is [Ticket.Supersede] for the ticket that a transition opens. Only its form can replace a form's call.
+func (t Ticket) SupersedeWith(opened Transition, now time.Time) (Transition, error) {
+	if form := t.Plan.Form(); form != "" && opened.Ticket.Plan.Form() != form {
+		return Transition{}, refuse(CodeConflict, "the ticket to be superseded comes from the form %s, and only that form can change it", form)
+	}
+	return t.Supersede(opened.Events[0].Actor, opened.Ticket.ID, now)
+}
+
+// EndForLeaver ends a waiting ticket whose requester is inactive, as the recheck before the send would. why says so. It
+// returns CodeConflict if the ticket is not waiting.
+func (t Ticket) EndForLeaver(why string, now time.Time) (Transition, error) {
+	return t.endWaiting(string(CodeStalePolicy), cleanDetail(why+"; nothing was sent"), now)
+}

@@ -1,0 +1,129 @@
+package interact
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+
+	"countersign/approvals"
+	"countersign/internal/actions/ask"
+	"countersign/internal/call/describe"
+	"countersign/internal/slack/inbound"
+	"countersign/internal/slack/render"
+	"countersign/internal/text/extid"
+	"countersign/policy"
+)
+
+const noForms = "There is no form for you. An operator can tell you which groups have one."
+
+func formLinks(config *policy.Config, person string) (links []render.FormLink) {
+	for _, f := range config.FormsFor(person) {
+		links = append(links, render.FormLink{Name: f.Name, Title: f.Title})
+	}
+	return links
+}
+
+// formGroups lists the Slack user groups that decide who may use a form.
+func formGroups(config *policy.Config, name string) (ids []string) {
+	f, _ := config.Form(name)
+	for _, group := range f.For {
+		id := config.Directory().Live[group]
+		if _, schedule := extid.Schedule(id); id != "" && !schedule && !slices.Contains(ids, id) {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// newRequest handles /approvals new. It opens the named form, or else replies with buttons. key identifies the command.
+func (d *Desk) newRequest(ctx context.Context, v viewer, c inbound.Command, key, name string) (render.Message, string, error) {
+	links := formLinks(v.config, v.person.Name)
+	sheet, err := ask.Open(v.config, v.person.Name, name, key)
+	switch {
+	case len(links) == 0:
+		return render.Saying(noForms), outcomeRefused, nil
+	case name == "":
+		return render.FormList("Choose a form.", links), outcomeListed, nil
+	case err != nil:
+		return render.FormList("You have no form of that name. Choose one of these.", links), outcomeListed, nil //nolint:nilerr // the list is the reply
+	}
+	if err := d.c.Client.OpenView(ctx, c.TriggerID, render.FormModal(sheet)); err != nil { // the trigger lasts only 3 s
+		d.c.Logger.WarnContext(ctx, "cannot open a form for a command", slog.Any("error", err))
+		return render.FormList("Click to open the form.", []render.FormLink{{Name: sheet.Form, Title: sheet.Title}}), outcomeListed, nil
+	}
+	return render.Message{}, outcomeOpened, nil
+}
+
+// handleForm opens or submits a form. Neither has a card.
+func (d *Desk) handleForm(ctx context.Context, p *interaction) error {
+	if err := d.resolveUser(ctx, p, FreshNeed{Groups: formGroups(p.config, p.Form.Form)}); err != nil {
+		return err
+	}
+	switch {
+	case p.refusal != nil && p.userText != "":
+		return p.refusal
+	case p.refusal != nil:
+		return p.formRefusal(ask.ErrNoForm)
+	case p.Type == inbound.ViewSubmission:
+		return d.submitForm(ctx, p)
+	case p.Form.Form == render.AllForms:
+		return d.openModal(ctx, p, render.FormsModal(formLinks(p.config, p.actor.Name)), nil)
+	}
+	sheet, err := ask.Open(p.config, p.actor.Name, p.Form.Form, p.key)
+	if err != nil {
+		return p.formRefusal(err)
+	}
+	return d.openModal(ctx, p, render.FormModal(sheet), nil)
+}
+
+// handleChange opens the form of a ticket with its values.
+func (d *Desk) handleChange(ctx context.Context, p *interaction) error {
+	sheet, err := d.asking.Change(p.config, p.actor.Name, p.ticket, p.key)
+	if err != nil {
+		return p.formRefusal(err)
+	}
+	return d.openModal(ctx, p, render.FormModal(sheet), nil)
+}
+
+// formRefusal returns err, and words it for the user if it is a refusal.
+func (p *interaction) formRefusal(err error) error {
+	if refusal, ok := errors.AsType[*approvals.Error](err); ok {
+		p.userText = "Nothing was submitted. " + describe.Capital(refusal.Message) + "."
+	}
+	return err
+}
+
+// submitForm submits a form, and keeps the result for the reply. A retry is safe, because an opened form has one ticket.
+func (d *Desk) submitForm(ctx context.Context, p *interaction) error {
+	entered, lost := p.Entered()
+	result, err := d.asking.Submit(ctx, p.config, p.actor, p.Form, entered, lost)
+	if err != nil {
+		return p.formRefusal(err)
+	}
+	p.filled, p.card.TicketID, p.outcome = &result, result.Ticket.ID, "submitted"
+	if result.Ticket.ID == "" {
+		p.outcome = "not submitted"
+	}
+	return nil
+}
+
+// ackForm returns the response to a submitted form.
+func ackForm(r ask.Result) []byte {
+	if r.Ticket.ID == "" {
+		return render.AckMistakes(r.Sheet)
+	}
+	return render.AckNotice(render.Submitted(r.Sheet, r.Ticket, r.Other))
+}
+
+// replyToForm is ackForm after Slack was acknowledged. The form has become a notice, so it is drawn again for a correction.
+func (d *Desk) replyToForm(ctx context.Context, p *interaction) {
+	r := p.filled
+	if r.Ticket.ID != "" {
+		d.reply(ctx, p, render.Submitted(r.Sheet, r.Ticket, r.Other))
+		return
+	}
+	if d.c.Client.UpdateView(ctx, p.View.ID, "", render.FormModal(r.Sheet)) != nil {
+		d.reply(ctx, p, "Your form “"+r.Sheet.Title+"” was not submitted. "+r.Sheet.MistakeList())
+	}
+}

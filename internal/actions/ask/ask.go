@@ -1,0 +1,203 @@
+// Package ask turns a submitted form into a ticket. Slack and the console both call it, so they refuse the same things.
+package ask
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+
+	"countersign/approvals"
+	"countersign/db"
+	"countersign/internal/call/describe"
+	"countersign/internal/concurrency/ratelimit"
+	"countersign/internal/form"
+	"countersign/internal/gate"
+	"countersign/internal/text/duration"
+	"countersign/policy"
+)
+
+// Store is the part of [db.Store] that a [Service] uses.
+type Store interface {
+	KeyedAny(ctx context.Context, caller string, key db.IdempotencyKey) (t approvals.Ticket, same bool, err error)
+	Submit(ctx context.Context, r db.SubmitRequest) (db.SubmitResult, error)
+	Ticket(ctx context.Context, ref db.Ref) (approvals.Ticket, error)
+	SetBack() time.Time
+}
+
+// Service submits forms. It is safe for concurrent use.
+type Service struct {
+	store   Store
+	gate    *gate.Gate
+	submits *ratelimit.Limiter[string] // by caller
+}
+
+// New returns a Service.
+func New(store Store, now func() time.Time) *Service {
+	const maxCallers = 1000
+	return &Service{store: store, gate: gate.New(gate.Config{Now: now}), submits: ratelimit.New[string](maxCallers)}
+}
+
+// ErrNoForm is the refusal for a form that does not exist, and for one that is not for the person.
+var ErrNoForm = &approvals.Error{Code: approvals.CodeNotFound, Message: "there is no such form, or it is not for you"}
+
+// Open returns a new sheet of a form, with the id that makes its submits one.
+func Open(config *policy.Config, person, name, id string) (form.Sheet, error) {
+	f, known := config.Form(name)
+	if !known || !config.MayUseForm(person, f) {
+		return form.Sheet{}, ErrNoForm
+	}
+	return form.Sheet{Opening: form.Opening{Form: f.Name, Version: f.Version(), ID: id}, Title: f.Title, Fields: f.Fields}, nil
+}
+
+// Change returns a sheet that has the values of a form's ticket, and replaces it.
+func (s *Service) Change(config *policy.Config, person string, t approvals.Ticket, id string) (form.Sheet, error) {
+	if err := s.mayChange(config, person, t); err != nil {
+		return form.Sheet{}, err
+	}
+	sheet, err := Open(config, person, t.Plan.Form(), id)
+	sheet.Replaces, sheet.Entered = t.ID, map[string]string{form.Why: t.Justification}
+	maps.Copy(sheet.Entered, t.Call.FormValues)
+	return sheet, err
+}
+
+func (s *Service) mayChange(config *policy.Config, person string, t approvals.Ticket) error {
+	refuse := func(code approvals.Code, why string) error { return &approvals.Error{Code: code, Message: why} }
+	switch {
+	case t.Plan.Form() == "" || !config.Directory().Same(t.OnBehalfOf, person):
+		return refuse(approvals.CodeNotRequester, "only the person who submitted a form can change its request")
+	case t.SupersededBy != "":
+		return refuse(approvals.CodeConflict, "this request was already replaced by "+t.SupersededBy)
+	case t.Done():
+		return refuse(approvals.CodeConflict, "this request has already ended as "+strings.ReplaceAll(string(t.State), "_", " "))
+	case !form.Changeable(t) || t.MayHaveBeenMade(s.store.SetBack()):
+		return refuse(approvals.CodeConflict, "this call may have been sent already")
+	}
+	return nil
+}
+
+// Result is what came of a submit.
+type Result struct {
+	// Sheet has the form as it is now, what was entered, and any mistakes.
+	Sheet form.Sheet
+	// Ticket is the ticket of this opened form. It is zero if there are mistakes.
+	Ticket approvals.Ticket
+	// Other means that an earlier submit with other values opened the ticket. This one changed nothing.
+	Other bool
+}
+
+// Submit opens the ticket of a form, at most once for each opening. entered has the inputs by field. An input that is
+// missing counts as empty, unless it is in lost. An *approvals.Error means that the person cannot correct the submit.
+func (s *Service) Submit(ctx context.Context, config *policy.Config, by approvals.Actor, opened form.Opening, entered map[string]string, lost []string) (Result, error) {
+	f, _ := config.Form(opened.Form)
+	key := keyOf(by.Name, opened, entered)
+	sheet, err := Open(config, by.Name, opened.Form, opened.ID)
+	sheet.Replaces, sheet.Entered = opened.Replaces, entered
+	// An earlier submit comes first, because a refusal would suggest that there is no ticket.
+	switch t, same, missing := s.store.KeyedAny(ctx, f.Caller, key); {
+	case missing == nil:
+		return Result{Sheet: sheet, Ticket: t, Other: !same}, nil
+	case approvals.ErrorCode(missing) != approvals.CodeNotFound:
+		return Result{}, missing
+	case err != nil:
+		return Result{}, err
+	case sheet.Version != opened.Version:
+		sheet.Stale, sheet.Mistakes = true, map[string]string{"": "The form has changed since you opened it. Check your values, and submit it again."}
+		return Result{Sheet: sheet}, nil
+	}
+	request, mistakes, err := s.plan(ctx, config, by, f, sheet, key)
+	for _, name := range lost {
+		mistakes[name] = "Slack did not send this value. Enter it again, or clear it."
+	}
+	if sheet.Mistakes = mistakes; err != nil || len(mistakes) > 0 {
+		return Result{Sheet: sheet}, err
+	}
+	return s.open(ctx, config, request, sheet)
+}
+
+// keyOf binds an opened form to what was entered in it.
+func keyOf(person string, opened form.Opening, entered map[string]string) db.IdempotencyKey {
+	given := maps.Clone(entered)
+	maps.DeleteFunc(given, func(_, text string) bool { return text == "" })
+	text, _ := json.Marshal(given) // strings always marshal
+	return db.IdempotencyKey{Route: "form " + opened.Form, Key: person + " " + opened.ID, Fingerprint: sha256.Sum256(text)}
+}
+
+// plan builds the call, and has the gate plan it as it would the caller's own. The mistakes are never nil.
+func (s *Service) plan(ctx context.Context, config *policy.Config, by approvals.Actor, f policy.Form, sheet form.Sheet, key db.IdempotencyKey) (r db.SubmitRequest, mistakes map[string]string, err error) {
+	call, found := config.Fill(f, by.Name, sheet.Entered)
+	mistakes = maps.Collect(maps.All(found))
+	_, why, wrong := form.WhyField().Read(strings.ReplaceAll(sheet.Entered[form.Why], "\r\n", "\n"))
+	if wrong != nil {
+		mistakes[form.Why] = wrong.Error()
+	}
+	if sheet.Replaces != "" {
+		if err := s.checkChange(ctx, config, by.Name, sheet, call, why, mistakes); err != nil {
+			return r, mistakes, err
+		}
+	}
+	id, err := uuid.NewV7()
+	if err != nil || len(mistakes) > 0 {
+		return r, mistakes, err
+	}
+	caller, _ := config.Caller(f.Caller)
+	r = s.gate.Plan(&gate.Client{Config: config, Caller: caller}, approvals.Submission{
+		ID: approvals.TicketID(id), Caller: f.Caller, OnBehalfOf: by.Name, RequesterProof: approvals.OwnRequest(by.Name, f.Name), Author: by,
+		Call: call, Justification: why, Supersedes: sheet.Replaces,
+	}, key, gate.ViaForm)
+	r.Candidates, r.Plan.Grants = nil, nil // neither a budget nor a standing approval covers it
+	if refusal := policy.FormRefusal(r.Plan); refusal != "" {
+		mistakes[""] = refusal
+	} else if r.Plan.Refusal != "" {
+		mistakes[form.Why] = describe.Capital(r.Plan.Refusal) + "."
+	}
+	return r, mistakes, nil
+}
+
+// checkChange refuses a change of a ticket that cannot be changed. One that changes nothing would only discard approvals.
+func (s *Service) checkChange(ctx context.Context, config *policy.Config, person string, sheet form.Sheet, call approvals.Call, why string, mistakes map[string]string) error {
+	old, err := s.store.Ticket(ctx, db.Ref{ID: sheet.Replaces})
+	if err != nil {
+		return err
+	}
+	if old.Plan.Form() != sheet.Form {
+		return ErrNoForm
+	}
+	sameCall := call.Path == old.Call.Path && call.Query == old.Call.Query && string(call.Body) == string(old.Call.Body)
+	if len(mistakes) == 0 && sameCall && why == old.Justification {
+		mistakes[""] = "You did not change anything."
+	}
+	return s.mayChange(config, person, old)
+}
+
+// open stores the ticket, within the caller's limits.
+func (s *Service) open(ctx context.Context, config *policy.Config, r db.SubmitRequest, sheet form.Sheet) (Result, error) {
+	refused := func(why string) (Result, error) {
+		sheet.Mistakes = map[string]string{"": why}
+		return Result{Sheet: sheet}, nil
+	}
+	caller, _ := config.Caller(r.Submission.Caller)
+	if limit := caller.Limits.Submit; !limit.IsZero() {
+		if taken := s.submits.Take(caller.Name, limit.N, limit.Per, s.gate.Now()); !taken.Allowed {
+			return refused("Too many requests were submitted just now. Try again in " + duration.AllUnits(taken.Reset.Truncate(time.Second)+time.Second) + ".")
+		}
+	}
+	done, err := s.store.Submit(ctx, r)
+	if errors.Is(err, db.ErrKeyReused) { // a submit with other values came first
+		t, _, err := s.store.KeyedAny(ctx, caller.Name, r.Key)
+		return Result{Sheet: sheet, Ticket: t, Other: true}, err
+	}
+	if quota, full := errors.AsType[*db.QuotaError](err); full {
+		return refused(fmt.Sprintf("%s already has its limit of %d open requests. Try again later.", caller.Name, quota.Open))
+	}
+	if refusal, ok := errors.AsType[*approvals.Error](err); ok {
+		return refused(describe.Capital(config.Directory().WithNames(refusal.Message)) + ".")
+	}
+	return Result{Sheet: sheet, Ticket: done.Ticket}, err
+}

@@ -1,0 +1,46 @@
+package inbound
+
+import (
+	"strings"
+
+	"countersign/internal/slack/render"
+	"countersign/internal/text/boundedjson"
+)
+
+// filledForm completes the interaction of a submitted form.
+func (p payload) filledForm(out Interaction) (Interaction, error) {
+	var blocks []struct {
+		ID      string `json:"block_id"`
+		Element struct {
+			Text   string    `json:"initial_value"`
+			Date   string    `json:"initial_date"`
+			Option *struct{} `json:"initial_option"`
+		} `json:"element"`
+	}
+	var ok bool
+	if out.Form, ok = render.ParseOpening(p.View.PrivateMetadata); !ok || boundedjson.Unmarshal(p.View.Blocks, &blocks) != nil {
+		return Interaction{}, malformed("no form in the modal")
+	}
+	for _, b := range blocks {
+		prefilled := b.Element.Text != "" || b.Element.Date != "" || b.Element.Option != nil
+		if _, reported := p.View.State.Values[b.ID][render.InputAction]; prefilled && !reported {
+			out.View.Omitted = append(out.View.Omitted, b.ID)
+		}
+	}
+	return out, nil
+}
+
+// Entered returns what was entered in a form, by the name of the input. lost names the prefilled inputs that Slack left
+// out, as it can after an update of the modal. Their values are unknown.
+func (i Interaction) Entered() (values map[string]string, lost []string) {
+	values = make(map[string]string)
+	for block, actions := range i.View.State {
+		if name, ok := strings.CutPrefix(block, render.FormInput); ok {
+			values[name] = actions[render.InputAction]
+		}
+	}
+	for _, block := range i.View.Omitted {
+		lost = append(lost, strings.TrimPrefix(block, render.FormInput))
+	}
+	return values, lost
+}

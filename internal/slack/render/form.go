@@ -1,0 +1,167 @@
+package render
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	slackgo "github.com/slack-go/slack"
+
+	"countersign/approvals"
+	"countersign/internal/call/describe"
+	"countersign/internal/form"
+	"countersign/internal/text/plural"
+)
+
+const (
+	// ActionOpenForm opens the form that its value names, or the list of all forms if that is AllForms. A suffix tells the
+	// buttons of one block apart.
+	ActionOpenForm = "cs.open_form"
+	AllForms       = "*"
+	// ActionChange opens the form of a ticket with its values.
+	ActionChange = "cs.change"
+	// CallbackForm is the callback id of a form, and CallbackForms that of the list of all forms.
+	CallbackForm  = "cs.form"
+	CallbackForms = "cs.forms"
+)
+
+// FormInput begins the block id of a form's input. The input's name follows.
+const FormInput = "field:"
+
+// maxListedForms is how many forms a message or the Home tab has buttons for.
+const maxListedForms = 12
+
+// FormLink is a form in a list.
+type FormLink struct{ Name, Title string }
+
+// formButtons lays out a button for each form. With more than most, the last one opens the list of all.
+func formButtons(forms []FormLink, most int) (blocks []slackgo.Block) {
+	if len(forms) > most {
+		forms = append(slices.Clip(forms[:most-1]), FormLink{AllForms, "All " + plural.Number(len(forms)) + " forms…"})
+	}
+	for chunk := range slices.Chunk(forms, maxActions) {
+		var buttons []slackgo.BlockElement
+		for i, f := range chunk {
+			buttons = append(buttons, slackgo.NewButtonBlockElement(fmt.Sprintf("%s:%d", ActionOpenForm, i), f.Name, plainText(f.Title)))
+		}
+		blocks = append(blocks, slackgo.NewActionBlock(fmt.Sprintf("forms:%d", len(blocks)), buttons...))
+	}
+	return blocks
+}
+
+// FormList renders forms as the reply to a command, below a plain text.
+func FormList(text string, forms []FormLink) Message {
+	m := Saying(text)
+	m.Blocks = append(m.Blocks, formButtons(forms, maxListedForms)...)
+	return m
+}
+
+// FormsModal renders the list of all forms.
+func FormsModal(forms []FormLink) ModalView {
+	m := Notice("Choose a form.")
+	m.CallbackID, m.Title = CallbackForms, plainText("New request")
+	m.Blocks.BlockSet = append(m.Blocks.BlockSet, formButtons(forms, len(forms))...)
+	return m
+}
+
+// FormModal renders a form with what was entered. Slack marks inputs only in the response to a submit, so any mistakes are
+// listed at the top.
+func FormModal(s form.Sheet) ModalView {
+	text := "The call is sent only after it is approved."
+	if s.Replaces != "" {
+		text = "The changed request replaces " + s.Replaces + ", and its approvers are asked again."
+	}
+	if len(s.Mistakes) > 0 {
+		text = "Not submitted. " + s.MistakeList()
+	}
+	var inputs []slackgo.Block
+	for _, f := range s.Inputs() {
+		inputs = append(inputs, formInput(f, s.Entered[f.Name]))
+	}
+	m := Notice(text)
+	m.CallbackID, m.PrivateMetadata = CallbackForm, string(encode(s.Opening))
+	m.Title, m.Submit, m.Close = plainText(s.Title), plainText("Submit"), plainText("Cancel")
+	m.Blocks.BlockSet = append(m.Blocks.BlockSet, inputs...)
+	return m
+}
+
+// formInput renders a field. A number is typed as text, because Slack's number input would not say how it read a comma.
+func formInput(f form.Field, entered string) slackgo.Block {
+	var options []*slackgo.OptionBlockObject
+	var chosen *slackgo.OptionBlockObject
+	for _, o := range f.Choices() {
+		options = append(options, slackgo.NewOptionBlockObject(o.Value, plainText(o.Label), nil))
+		if o.Value == entered {
+			chosen = options[len(options)-1]
+		}
+	}
+	var element slackgo.BlockElement
+	switch {
+	case len(options) > 0:
+		element = slackgo.NewOptionsSelectBlockElement(slackgo.OptTypeStatic, nil, InputAction, options...).WithInitialOption(chosen)
+	case f.Type == form.Date:
+		picker := slackgo.NewDatePickerBlockElement(InputAction)
+		_, picker.InitialDate, _ = f.Read(entered)
+		element = picker
+	default:
+		element = slackgo.NewPlainTextInputBlockElement(nil, InputAction).WithMultiline(f.Multiline()).WithInitialValue(entered)
+	}
+	var hint *slackgo.TextBlockObject
+	if f.Hint() != "" {
+		hint = plainText(f.Hint())
+	}
+	return slackgo.NewInputBlock(FormInput+f.Name, plainText(f.Caption()), hint, element).WithOptional(f.Optional)
+}
+
+// ParseOpening returns the opening in a form's private_metadata.
+func ParseOpening(metadata string) (o form.Opening, ok bool) {
+	ok = len(metadata) <= maxMetadata && json.Unmarshal([]byte(metadata), &o) == nil && o.Valid()
+	return o, ok
+}
+
+// AckMistakes returns the response to a submit that keeps a form open, and shows each mistake at its input. That of the
+// form as a whole is shown below the last input, next to the button. Send it like [AckError].
+func AckMistakes(s form.Sheet) []byte {
+	if s.Stale {
+		return AckView(FormModal(s))
+	}
+	errors := make(map[string]string)
+	for _, f := range s.Inputs() {
+		text := s.Mistakes[f.Name]
+		if whole := s.Mistakes[""]; f.Name == form.Why && whole != "" {
+			text = strings.TrimSpace(text + " Not submitted. " + whole)
+		}
+		if text != "" {
+			errors[FormInput+f.Name] = describe.ShortText(text, 500)
+		}
+	}
+	return encode(map[string]any{"response_action": "errors", "errors": errors})
+}
+
+// AckView returns the response to a submit that replaces the modal.
+func AckView(view ModalView) []byte {
+	return encode(map[string]any{"response_action": "update", "view": view})
+}
+
+// Submitted tells a person, in plain text, which ticket their form has and how its values were read. other means that an
+// earlier submit with other values opened it.
+func Submitted(s form.Sheet, t approvals.Ticket, other bool) string {
+	text := "Your request is submitted as " + t.ID + "."
+	if other {
+		text = "You had already submitted this form with other values, as " + t.ID + ". This submit changed nothing."
+	}
+	text += " Type /approvals mine to follow, change or withdraw it.\n"
+	for _, f := range s.Fields {
+		text += "\n" + f.Caption() + ": " + describe.ShortLine(f.Shown(t.Call.FormValues[f.Name]), 100)
+	}
+	return text
+}
+
+// changeButton returns the button that opens the form of a ticket, or nil unless the reader can change it that way.
+func (v View) changeButton() []slackgo.BlockElement {
+	if !form.Changeable(v.Ticket) || !v.Directory.Same(v.Reader, v.Ticket.OnBehalfOf) {
+		return nil
+	}
+	return []slackgo.BlockElement{slackgo.NewButtonBlockElement(ActionChange, v.carried(v.Handle), plainText("Change…"))}
+}

@@ -1,0 +1,132 @@
+package policy
+
+import (
+	"encoding/json"
+	"strconv"
+	"strings"
+
+	"github.com/goccy/go-yaml/ast"
+
+	"countersign/policy/internal/cel"
+	"countersign/policy/internal/yamlfile"
+)
+
+// maxTemplateDepth bounds how deep a form's body nests.
+const maxTemplateDepth = 32
+
+// expressionUse is an expression in a form's call.
+type expressionUse struct {
+	*cel.Expression
+	at yamlfile.Pos
+	// place is what it fills, such as path or body.amount. whole is set if it is all of that value.
+	place string
+	whole bool
+}
+
+func (d *decoder) formCall(f *formDraft) yamlfile.Field {
+	c := &f.Call
+	part := func(place string, dst **valueTemplate, source *string) yamlfile.Field {
+		return func(n ast.Node) {
+			t, written := d.valueTemplate(f, n, place, 0)
+			if !t.object && (!t.list || place != "body") {
+				d.Problem(d.At(n), `write {name: "{{ fields.name }}"}`, "%s must be a mapping, so that no value can change its shape", place)
+			}
+			*dst, *source = &t, string(plainJSON(written))
+		}
+	}
+	return func(n ast.Node) {
+		d.Object(n, "a call", yamlfile.Fields{
+			"upstream": d.Word(&f.upstream),
+			"method":   d.OneOf(&f.method, Methods()),
+			"path": func(n ast.Node) {
+				d.Word(&f.path)(n)
+				c.path = d.textTemplate(f, n, f.path.Text, "path")
+			},
+			"query": part("query", &c.query, &c.Query),
+			"body":  part("body", &c.body, &c.Body),
+			"form":  part("form", &c.form, &c.Form),
+		}, "upstream", "method", "path")
+		c.Upstream, c.Method, c.Path = f.upstream.Text, f.method.Text, f.path.Text
+		if c.body != nil && c.form != nil {
+			d.Problem(d.At(n), "keep one of them", "the call has both form and body")
+		}
+	}
+}
+
+// valueTemplate decodes a value of a form's call. It also returns it as it is written.
+func (d *decoder) valueTemplate(f *formDraft, n ast.Node, place string, depth int) (t valueTemplate, written any) {
+	inner := members{values: []any{}}
+	add := func(n ast.Node, step string) {
+		item, source := d.valueTemplate(f, n, place+"."+step, depth+1)
+		t.items, inner.values = append(t.items, item), append(inner.values, source)
+	}
+	switch node := n.(type) {
+	case *ast.MappingNode:
+		if !d.mayNest(node, place, depth) {
+			return t, nil
+		}
+		d.Mapping(n, func(name string, at yamlfile.Pos, value ast.Node) {
+			if strings.Contains(name, "{{") {
+				d.Problem(at, "", "a name in a form's call cannot have an expression")
+			}
+			t.names = append(t.names, name)
+			add(value, name)
+		})
+		t.object, inner.names = true, t.names
+		return t, inner
+	case *ast.SequenceNode:
+		if depth >= maxTemplateDepth {
+			d.Problem(d.At(n), "", "the call nests deeper than %d", maxTemplateDepth)
+			return t, nil
+		}
+		for i, item := range node.Values {
+			add(item, strconv.Itoa(i))
+		}
+		t.list = true
+		return t, inner.values
+	case *ast.StringNode, *ast.LiteralNode:
+		text, _ := d.TextOf(n)
+		if yamlfile.PlainScalar(n.GetToken()) && json.Valid([]byte(text)) { // a number too large for the YAML decoder
+			t.constant = json.Number(text)
+			break
+		}
+		t.text = new(d.textTemplate(f, n, text, place))
+		return t, text
+	case *ast.BoolNode:
+		t.constant = node.Value
+	case *ast.NullNode, nil:
+	default:
+		if !json.Valid([]byte(n.GetToken().Value)) {
+			d.Problem(d.At(n), "write it as JSON does, or put it in quotes", "this value is not valid JSON")
+			break
+		}
+		t.constant = json.Number(n.GetToken().Value)
+	}
+	return t, t.constant
+}
+
+// mayNest reports whether a mapping may stand at its place in a form's call, and reports a problem if not.
+func (d *decoder) mayNest(m *ast.MappingNode, place string, depth int) bool {
+	switch {
+	case len(m.Values) == 1 && m.Values[0].Key.Type() == ast.MappingType:
+		d.Problem(d.At(m), "put the value in quotes", "YAML reads a value that begins with {{ as a mapping")
+	case depth > 0 && !strings.HasPrefix(place, "body"):
+		d.Problem(d.At(m), `write the whole name, such as "metadata[order]"`, "the values of query and form cannot be mappings")
+	case depth >= maxTemplateDepth:
+		d.Problem(d.At(m), "", "the call nests deeper than %d", maxTemplateDepth)
+	default:
+		return true
+	}
+	return false
+}
+
+// textTemplate decodes a text of a form's call.
+func (d *decoder) textTemplate(f *formDraft, n ast.Node, text, place string) textTemplate {
+	t := (&summaryDecoder{decoder: d}).template(n, text, "the text", cel.CompileForm, nil)
+	for _, e := range t.expressions {
+		if e != nil {
+			f.uses = append(f.uses, expressionUse{Expression: e, at: d.At(n), place: place, whole: t.sole() != nil && place != "path"})
+		}
+	}
+	return t
+}

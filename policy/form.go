@@ -1,0 +1,117 @@
+package policy
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"countersign/approvals"
+	"countersign/internal/form"
+)
+
+// Form lets people ask for a call. It only builds the call, which the rules then treat like any other.
+type Form struct {
+	Name, Title string
+	// For names the people and groups who may use it. Its calls are tickets of Caller.
+	For    []string
+	Caller string
+	Fields []form.Field
+	Call   FormCall
+}
+
+// FormCall is the template of a form's call, as it is written. Query, Body and Form are JSON, or "".
+type FormCall struct {
+	Upstream, Method, Path string
+	Query, Body, Form      string `json:",omitempty"`
+
+	path              textTemplate
+	query, body, form *valueTemplate
+}
+
+// FormsFor lists the forms that a person may use.
+func (c *Config) FormsFor(person string) []Form {
+	return slices.DeleteFunc(slices.Clone(c.Forms), func(f Form) bool { return !c.MayUseForm(person, f) })
+}
+
+// MayUseForm reports whether a person is active, and among those whom a form is for.
+func (c *Config) MayUseForm(person string, f Form) bool { return c.directory.Members(f.For)[person] }
+
+// Form finds a form by its name, in any case.
+func (c *Config) Form(name string) (Form, bool) {
+	i := slices.IndexFunc(c.Forms, func(f Form) bool { return strings.EqualFold(f.Name, name) })
+	if i < 0 {
+		return Form{}, false
+	}
+	return c.Forms[i], true
+}
+
+// Version identifies what a form's inputs mean. Values that were entered under another version must not be used unseen.
+func (f Form) Version() string {
+	var inputs []string
+	for _, field := range f.Fields {
+		inputs = append(inputs, field.Name+" "+string(field.Type)+" "+field.Currency)
+	}
+	return digest("countersign-form/v1\n", inputs)[:16]
+}
+
+// FormMistakes say why a form opens no ticket, in sentences for its person. The key is a field's name, or "" for the form
+// as a whole.
+type FormMistakes map[string]string
+
+// Fill builds a form's call from what a person has entered, by field. It does not check who may use the form.
+func (c *Config) Fill(f Form, person string, entered map[string]string) (approvals.Call, FormMistakes) {
+	upstream, _ := c.Upstream(f.Call.Upstream)
+	b := callBuilder{fields: make(map[string]any), requester: c.requesterFacts(person), paths: upstream.Allowlist().Paths, mistakes: FormMistakes{}}
+	texts := make(map[string]string)
+	for _, field := range f.Fields {
+		switch value, text, err := field.Read(entered[field.Name]); {
+		case err != nil:
+			b.mistakes[field.Name] = err.Error()
+		case value != nil:
+			b.fields[field.Name], texts[field.Name] = value, text
+		}
+	}
+	if len(b.mistakes) > 0 {
+		return approvals.Call{}, b.mistakes
+	}
+	call := b.build(f.Call)
+	if len(b.mistakes) > 0 {
+		return approvals.Call{}, b.mistakes
+	}
+	if why := c.refusal(call); why != "" {
+		return approvals.Call{}, FormMistakes{"": "This call cannot be sent: " + why + "."}
+	}
+	if len(texts) > 0 {
+		call.FormValues = texts
+	}
+	return call, nil
+}
+
+// requesterFacts returns the variable requester of a form's expressions. The name is the stored one, because a person
+// who is not listed chooses their own name in Slack.
+func (c *Config) requesterFacts(person string) map[string]string {
+	p := c.directory.People[person]
+	out := map[string]string{"name": person}
+	if u, _ := c.SlackUser(p.Slack); p.Email == "" && u.EmailConfirmed {
+		p.Email = u.Email
+	}
+	if p.Email != "" {
+		out["email"] = p.Email
+	}
+	return out
+}
+
+// FormRefusal says why a plan opens no ticket for a form's call, or returns "". A Slack sign-in is all that a form takes,
+// so a rule must ask people.
+func FormRefusal(plan approvals.Plan) string {
+	reason := strings.TrimSuffix(plan.Reason, ".")
+	switch {
+	case plan.Action == approvals.ActionAllow:
+		return fmt.Sprintf("Rule %q would send this call without approval, which a form may not do. Tell an operator.", plan.Rule)
+	case plan.Action == approvals.ActionApprove:
+		return ""
+	case plan.Rule == "" || reason == "denied by rule "+plan.Rule:
+		return "This call is refused: " + reason + "."
+	}
+	return fmt.Sprintf("Rule %q denies this call: %s.", plan.Rule, reason)
+}
