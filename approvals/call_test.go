@@ -72,7 +72,7 @@ func TestDigestChangesWithEverySingleField(t *testing.T) {
 	want, seen := binding().Digest(), map[string]string{}
 	b := binding()
 	leaves(t, "Binding", reflect.ValueOf(&b).Elem(), func(path string, v reflect.Value) {
-		if path == "Binding.Call.RecordedQuery" { // it is derived from Query, and is never sent
+		if path == "Binding.Call.RecordedQuery" || path == "Binding.Call.FormValues" { // they are never sent
 			return
 		}
 		old := reflect.New(v.Type()).Elem()

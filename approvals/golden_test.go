@@ -257,6 +257,9 @@ func actions() []action {
 			return t.RecordPreview(client(), approvals.Preview{}, now)
 		}},
 		{"EndStranded", approvals.Ticket.EndStranded},
+		{"EndForLeaver", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+			return t.EndForLeaver("its requester is inactive", now)
+		}},
 		{"UseGrant", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 			tr, _, err := t.UseGrant(similarCall(nil), now)
 			return tr, err

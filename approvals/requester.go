@@ -29,12 +29,13 @@ func (p Plan) Form() string {
 	return p.RequesterProof.Form
 }
 
-// SupersedeWith is [Ticket.Supersede] for the ticket that a transition opens. Only its form can replace a form's call.
-func (t Ticket) SupersedeWith(opened Transition, now time.Time) (Transition, error) {
-	if form := t.Plan.Form(); form != "" && opened.Ticket.Plan.Form() != form {
-		return Transition{}, refuse(CodeConflict, "the ticket to be superseded comes from the form %s, and only that form can change it", form)
+// MayBeReplacedBy returns a refusal unless a ticket under another plan may supersede this one. Only its form can replace
+// a form's call.
+func (t Ticket) MayBeReplacedBy(other Plan) error {
+	if form := t.Plan.Form(); form != "" && other.Form() != form {
+		return refuse(CodeConflict, "the ticket to be superseded comes from the form %s, and only that form can change it", form)
 	}
-	return t.Supersede(opened.Events[0].Actor, opened.Ticket.ID, now)
+	return nil
 }
 
 // EndForLeaver ends a waiting ticket whose requester is inactive, as the recheck before the send would. why says so. It

@@ -73,7 +73,7 @@ func TestTheReferenceExplainsEveryField(t *testing.T) {
 	require.NoError(t, err)
 	require.Contains(t, string(settings), "(../../policy/testdata/complete.yaml)", "the page links to the complete example")
 	reference := string(settings)
-	for _, name := range []string{"rules", "runs", "cards"} {
+	for _, name := range []string{"rules", "runs", "cards", "forms"} {
 		page, err := os.ReadFile("../docs/reference/" + name + ".md") //nolint:gosec // a page of the manual
 		require.NoError(t, err)
 		reference += string(page)

@@ -55,6 +55,10 @@ func (d *decoder) formCall(f *formDraft) yamlfile.Field {
 
 // valueTemplate decodes a value of a form's call. It also returns it as it is written.
 func (d *decoder) valueTemplate(f *formDraft, n ast.Node, place string, depth int) (t valueTemplate, written any) {
+	if depth > maxTemplateDepth {
+		d.Problem(d.At(n), "", "the call nests deeper than %d", maxTemplateDepth)
+		return t, nil
+	}
 	inner := members{values: []any{}}
 	add := func(n ast.Node, step string) {
 		item, source := d.valueTemplate(f, n, place+"."+step, depth+1)
@@ -62,8 +66,8 @@ func (d *decoder) valueTemplate(f *formDraft, n ast.Node, place string, depth in
 	}
 	switch node := n.(type) {
 	case *ast.MappingNode:
-		if !d.mayNest(node, place, depth) {
-			return t, nil
+		if depth > 0 && !strings.HasPrefix(place, "body") {
+			d.Problem(d.At(n), `write the whole name, such as "metadata[order]"`, "the values of query and form cannot be mappings")
 		}
 		d.Mapping(n, func(name string, at yamlfile.Pos, value ast.Node) {
 			if strings.Contains(name, "{{") {
@@ -75,10 +79,6 @@ func (d *decoder) valueTemplate(f *formDraft, n ast.Node, place string, depth in
 		t.object, inner.names = true, t.names
 		return t, inner
 	case *ast.SequenceNode:
-		if depth >= maxTemplateDepth {
-			d.Problem(d.At(n), "", "the call nests deeper than %d", maxTemplateDepth)
-			return t, nil
-		}
 		for i, item := range node.Values {
 			add(item, strconv.Itoa(i))
 		}
@@ -103,21 +103,6 @@ func (d *decoder) valueTemplate(f *formDraft, n ast.Node, place string, depth in
 		t.constant = json.Number(n.GetToken().Value)
 	}
 	return t, t.constant
-}
-
-// mayNest reports whether a mapping may stand at its place in a form's call, and reports a problem if not.
-func (d *decoder) mayNest(m *ast.MappingNode, place string, depth int) bool {
-	switch {
-	case len(m.Values) == 1 && m.Values[0].Key.Type() == ast.MappingType:
-		d.Problem(d.At(m), "put the value in quotes", "YAML reads a value that begins with {{ as a mapping")
-	case depth > 0 && !strings.HasPrefix(place, "body"):
-		d.Problem(d.At(m), `write the whole name, such as "metadata[order]"`, "the values of query and form cannot be mappings")
-	case depth >= maxTemplateDepth:
-		d.Problem(d.At(m), "", "the call nests deeper than %d", maxTemplateDepth)
-	default:
-		return true
-	}
-	return false
 }
 
 // textTemplate decodes a text of a form's call.

@@ -44,6 +44,7 @@ rules:
 var compiled = map[string][2]string{
 	"Upstream.Name":       {"billing", "invoices"},
 	"Caller.Name":         {"batch", "another"},
+	"Caller.Person":       {"owners: [ana],", "owners: [ana], person: chen,"},
 	"Rule.Match.Upstream": {"match: {upstream: billing, methods: [DELETE], path: \"/customers/{id}\", callers: [batch],", "match: {upstream: second, methods: [DELETE], path: \"/customers/{id}\", callers: [other],"},
 	"Rule.Match.Methods":  {"methods: [DELETE]", "methods: [PUT]"},
 	"Rule.Match.Path":     {"/customers/{id}", "/clients/{id}"},
@@ -91,11 +92,12 @@ var harmless = map[string][]string{
 	"a ticket keeps the summary that people were shown": {
 		"Rule.Summary", "Rule.Summary.Title", "Rule.Summary.Fields[]", "Rule.Summary.Fields.Label", "Rule.Summary.Fields.Value",
 	},
-	"it matters only to calls that use a standing approval":     {"Rule.Grants", "Rule.Grants.MaxDuration", "Rule.Grants.MaxCalls", "Rule.Grants.Same", "Rule.Grants.AtMost", "Rule.Grants.MayDiffer"},
-	"it says when an approved call is sent, not what":           {"Upstream.LateApproval", "Rule.LateApproval"},
-	"it changes only how approvers are asked":                   {"Rule.Batch"},
-	"it selects the rules of a call, whose demands are checked": {"Rule.Continue"},
-	"only a ticket has rounds":                                  {"Rule.Stages.Round"},
+	"it matters only to calls that use a standing approval":                                                    {"Rule.Grants", "Rule.Grants.MaxDuration", "Rule.Grants.MaxCalls", "Rule.Grants.Same", "Rule.Grants.AtMost", "Rule.Grants.MayDiffer"},
+	"it says when an approved call is sent, not what":                                                          {"Upstream.LateApproval", "Rule.LateApproval"},
+	"it changes only how approvers are asked":                                                                  {"Rule.Batch"},
+	"it selects the rules of a call, whose demands are checked":                                                {"Rule.Continue"},
+	"it matters only to a requester's own bypass; TestE2EPersonOnCallBreaksTheGlassOnTheirOwnCall covers that": {"Rule.BreakGlass.OwnCalls"},
+	"only a ticket has rounds":                                                                                 {"Rule.Stages.Round"},
 	"the caller was authenticated at submit": {
 		"Caller.Keys[]", "Caller.Keys.Name", "Caller.Keys.Hash", "Caller.Keys.Expires", "Caller.Keys.Scopes", "Caller.Keys.Upstreams", "Caller.Keys.Methods",
 		"Caller.Keys.Networks", "Caller.Logins[]", "Caller.Logins.Issuer", "Caller.Logins.Subject", "Caller.Logins.Claims",

@@ -167,9 +167,11 @@ func (c *Config) fillFrom(plan *approvals.Plan, r Rule, now time.Time) {
 // excluded returns the people who count as the requester: the caller's owners and the person it acts for.
 func (c *Config) excluded(caller Caller, onBehalfOf string) []string {
 	out := slices.Clone(caller.Owners)
-	onBehalfOf = cmp.Or(onBehalfOf, caller.Person)
-	if onBehalfOf != "" {
-		for _, person := range c.peopleNamed(onBehalfOf) {
+	for _, who := range []string{onBehalfOf, caller.Person} {
+		if who == "" {
+			continue
+		}
+		for _, person := range c.peopleNamed(who) {
 			out = append(append(out, person), c.secondAccounts(person)...)
 		}
 	}

@@ -192,6 +192,39 @@ callers:
       requester: actor_id                     # the claim that says who started the job
     requesters: slack
     upstreams: [billing, issues]
+  - name: ana-laptop
+    person: ana                               # its calls are her own, and stop when she is inactive
+    key_sha256: 7f3c9a1e5b2d48f6a0c4e8b1d7395f2a6c0e4b8d1f5a9c3e7b2d6f0a4c8e1b53
+    upstreams: [billing]
+  - {name: backoffice, upstreams: [billing]}  # it only serves forms, so it needs no key
+
+forms:
+  - name: credit
+    title: Credit a customer
+    for: [ana, oncall]
+    caller: backoffice
+    fields:
+      - {name: customer, label: Customer, type: text, pattern: '\d+'}
+      - {name: amount, label: Amount, type: money, currency: EUR, min: 1, max: 500}
+      - {name: reason, label: Reason, type: choice, options: [outage, goodwill]}
+      - {name: months, label: Months, type: integer, optional: true}
+      - {name: start, label: First day, type: date, optional: true}
+      - {name: notify, label: Tell the customer, type: boolean}
+    call:
+      upstream: billing
+      method: POST
+      path: "/customers/{{ fields.customer }}/credits"
+      query: {notify: "{{ fields.notify }}"}
+      body:
+        amount: "{{ fields.amount }}"
+        months: "{{ fields.months }}"
+        start: "{{ fields.start }}"
+        note: "{{ fields.reason }}, asked for by {{ requester.name }}"
+  - name: reindex
+    title: Rebuild the invoices
+    for: [oncall]
+    caller: backoffice
+    call: {upstream: billing, method: POST, path: /invoices/rebuild, form: {by: "{{ requester.name }}"}}
 
 upstreams:
   - name: billing
@@ -349,7 +382,7 @@ rules:
     grants: {max_duration: 1h, max_calls: 50, same: [vars.id, body.reason], at_most: [body.refund], may_differ: [method]}
     confirm: code                             # compare the fingerprint, and type its last four digits
     assurance: passkey                        # and sign with a passkey, on the ticket's page
-    break_glass: {from: [oncall], announce: "#security-alerts"}
+    break_glass: {from: [oncall], announce: "#security-alerts", own_calls: true}
     stages:
       - name: peer
         need:

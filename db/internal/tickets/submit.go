@@ -233,7 +233,10 @@ func (s *Store) supersede(ctx context.Context, tx *Tx, p *submission) error {
 		Ref: Ref{ID: p.req.Submission.Supersedes, Caller: p.req.Submission.Caller},
 		Decide: func(old approvals.Ticket, now time.Time) (approvals.Transition, error) {
 			opened = p.open(now)
-			return old.SupersedeWith(opened, now)
+			if err := old.MayBeReplacedBy(opened.Ticket.Plan); err != nil {
+				return approvals.Transition{}, err
+			}
+			return old.Supersede(opened.Events[0].Actor, opened.Ticket.ID, now)
 		},
 		Hook: Hook{Write: func(ctx context.Context, tx *Tx, c *Change) error {
 			if c.Refusal != nil {
