@@ -83,6 +83,9 @@ func events() map[string]approvals.Event {
 	throttled.Plan.RetryThrottled = true
 	proved := *created
 	proved.Plan.RequesterProof = &approvals.RequesterProof{Issuer: "https://token.ci.example", Claim: "actor_id", ID: "77"}
+	asked := *created
+	asked.Plan.RequesterProof = approvals.OwnRequest("chen", "refund")
+	asked.Plan.BreakGlass = &approvals.BreakGlass{From: []string{"chen"}, OwnCalls: true}
 	keyed := *created
 	keyed.BodyDigest, keyed.BodyCommitment = "", strings.Repeat("ef", 32)
 	live := later
@@ -124,6 +127,7 @@ func events() map[string]approvals.Event {
 		"created_throttled":   event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &throttled}),
 		"created_reported":    event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &reported}),
 		"created_proved":      event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &proved}),
+		"created_by_form":     event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &asked}),
 		"created_mailed":      event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &mailed}),
 		"previewed":           event(2, approvals.EventPreviewed, approvals.Pending, approvals.Data{PreviewDigest: "p"}),
 		"granted": event(3, approvals.EventApproved, approvals.Approved, approvals.Data{Grant: &approvals.Grant{

@@ -92,6 +92,8 @@ type ReceiptDecision struct {
 	Rendered string `json:"rendered,omitempty"`
 	// LapsedAt is when this approval stopped counting. It is zero if the approval counted when the call was sent.
 	LapsedAt time.Time `json:"lapsed_at,omitzero"`
+	// OwnCall is true if the person broke the glass on their own call.
+	OwnCall bool `json:"own_call,omitempty"`
 }
 
 // ReceiptResult is the outcome of the call.
@@ -119,6 +121,9 @@ func NewReceipt(t approvals.Ticket, e approvals.Event, leaf Hash) Receipt {
 		},
 		RequestDigest: t.Digest, PolicyDigest: t.Plan.PolicyDigest, Rule: t.Plan.Rule, Action: t.Plan.Action,
 		Decisions: receiptDecisions(t.Decisions), Grant: receiptGrant(t),
+	}
+	for i, d := range t.Decisions {
+		r.Decisions[i].OwnCall = t.OwnBypass(d)
 	}
 	if !t.ShreddedAt.IsZero() {
 		r.Call.BodySHA256 = ""

@@ -216,6 +216,9 @@ var verbs = map[string]verb{
 		return x.FinishRunWith(runCaller, 0, approvals.UnfinishedCalls{Attempted: 1}, now)
 	}},
 	"EndStranded": {do: approvals.Ticket.EndStranded},
+	"EndForLeaver": {do: func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		return x.EndForLeaver("its requester is inactive", now)
+	}},
 	"EndGrant": {with: granted, do: func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.EndGrant(person("ana"), approvals.GrantEnd{State: approvals.GrantRevoked, By: "ana"}, directory, now)
 	}},

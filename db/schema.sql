@@ -1277,7 +1277,10 @@ CREATE VIEW audit.calls WITH (security_barrier='true') AS
         END AS sent_at,
     t.finished_at,
     NULLIF(((card.data -> 'card'::text) ->> 'channel'::text), ''::text) AS slack_channel,
-    NULLIF(((card.data -> 'card'::text) ->> 'ts'::text), ''::text) AS slack_message
+    NULLIF(((card.data -> 'card'::text) ->> 'ts'::text), ''::text) AS slack_message,
+    (EXISTS ( SELECT
+           FROM public.decisions d
+          WHERE ((d.ticket_id = t.id) AND (d.verdict = 'break_glass'::text) AND ((c.plan -> 'excluded'::text) ? d.person)))) AS own_break_glass
    FROM (((public.tickets t
      JOIN public.calls c ON ((c.ticket_id = t.id)))
      CROSS JOIN LATERAL ( SELECT COALESCE(t.amended_plan, c.plan) AS plan,
@@ -1332,6 +1335,8 @@ COMMENT ON COLUMN audit.calls.finished_at IS 'When the ticket ended; null if it 
 COMMENT ON COLUMN audit.calls.slack_channel IS 'The ID of the Slack conversation with its first card; null if it had none.';
 
 COMMENT ON COLUMN audit.calls.slack_message IS 'The ts of that card.';
+
+COMMENT ON COLUMN audit.calls.own_break_glass IS 'Whether one of its requesters broke the glass on it.';
 
 CREATE VIEW audit.config_history WITH (security_barrier='true') AS
  SELECT l.seq AS sequence,

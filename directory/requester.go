@@ -19,8 +19,8 @@ import (
 const requesterTimeout = 3 * time.Second
 
 const (
-	// requesterLookups is how many requesters a process looks up in a minute. Slack allows that many by address, and twice
-	// as many by member ID, which leaves the rest to the clicks.
+	// requesterLookups is how many member IDs of requesters a process looks up in a minute. Slack allows about twice as
+	// many, and clicks need the rest.
 	requesterLookups = 50
 	// unknownFor is how long an address without an account is not looked up again. maxUnknown bounds those addresses.
 	unknownFor = time.Minute
@@ -29,7 +29,7 @@ const (
 
 // requesterLimits keeps the lookups of requesters within Slack's rate limits.
 type requesterLimits struct {
-	rate *ratelimit.Limiter[string] // by Slack's method
+	byID *ratelimit.Limiter[struct{}]
 	// pausedUntil has the end of each method's Retry-After. unknownUntil is by address.
 	pausedUntil, unknownUntil *lru.Cache[string, time.Time]
 }
@@ -38,20 +38,17 @@ func newRequesterLimits() requesterLimits {
 	const methods = 2
 	paused, _ := lru.New[string, time.Time](methods) // fails only for a size below 1
 	unknown, _ := lru.New[string, time.Time](maxUnknown)
-	return requesterLimits{rate: ratelimit.New[string](methods), pausedUntil: paused, unknownUntil: unknown}
+	return requesterLimits{byID: ratelimit.New[struct{}](1), pausedUntil: paused, unknownUntil: unknown}
 }
 
-// withinLimits runs a lookup, unless its method is paused or has used up its share.
-func (s *Source) withinLimits(method string, lookup func() error) error {
-	now := s.c.Now()
-	until, _ := s.requesters.pausedUntil.Get(method)
-	if !until.After(now) {
-		if share := s.requesters.rate.Take(method, requesterLookups, time.Minute, now); !share.Allowed {
-			until = now.Add(share.Reset)
-		}
-	}
-	if until.After(now) {
-		return &webapi.Error{Class: webapi.RateLimited, Method: method, Code: "ratelimited", RetryAfter: until.Sub(now)}
+func rateLimited(method string, wait time.Duration) error {
+	return &webapi.Error{Class: webapi.RateLimited, Method: method, Code: "ratelimited", RetryAfter: wait}
+}
+
+// unlessPaused runs a lookup, unless the last Retry-After of its method still lasts.
+func (s *Source) unlessPaused(method string, lookup func() error) error {
+	if until, _ := s.requesters.pausedUntil.Get(method); until.After(s.c.Now()) {
+		return rateLimited(method, until.Sub(s.c.Now()))
 	}
 	err := lookup()
 	if failure, ok := errors.AsType[*webapi.Error](err); ok && failure.Class == webapi.RateLimited {
@@ -65,7 +62,11 @@ func (s *Source) fetchRequesterByID(ctx context.Context, id string) error {
 	if len(s.stale(need)) == 0 {
 		return nil
 	}
-	return s.withinLimits("users.info", func() error { return s.ensureFresh(ctx, need) })
+	const method = "users.info"
+	if share := s.requesters.byID.Take(struct{}{}, requesterLookups, time.Minute, s.c.Now()); !share.Allowed {
+		return rateLimited(method, share.Reset)
+	}
+	return s.unlessPaused(method, func() error { return s.ensureFresh(ctx, need) })
 }
 
 func (s *Source) fetchRequesterByAddress(ctx context.Context, address string) error {
@@ -73,7 +74,7 @@ func (s *Source) fetchRequesterByAddress(ctx context.Context, address string) er
 	if until, _ := s.requesters.unknownUntil.Get(key); until.After(s.c.Now()) {
 		return nil
 	}
-	err := s.withinLimits("users.lookupByEmail", func() error { return s.fetchByEmail(ctx, address) })
+	err := s.unlessPaused("users.lookupByEmail", func() error { return s.fetchByEmail(ctx, address) })
 	if u, known := s.Known().SlackUserNamed(address); err == nil && (!known || u.Deleted) {
 		s.requesters.unknownUntil.Add(key, s.c.Now().Add(unknownFor))
 	}

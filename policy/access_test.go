@@ -76,7 +76,7 @@ func TestKeysAreListedByHolderAndTheBeginningOfTheirHash(t *testing.T) {
 	t.Parallel()
 	c, _ := complete(t)
 	require.Equal(t, []string{
-		"caller cleanup-job/ci-2026 60303ae2", "caller cleanup-job/dashboard 486ea462", "caller cleanup-job/probe 2c26b46b",
+		"caller ana-laptop 7f3c9a1e", "caller cleanup-job/ci-2026 60303ae2", "caller cleanup-job/dashboard 486ea462", "caller cleanup-job/probe 2c26b46b",
 		"caller payroll-bot 9f86d081", "person bo fcde2b2e", "person fay/laptop baa5a096",
 	}, c.KeyNames())
 	require.Equal(t, []string{"submit", "read", "cancel", "answer", "callbacks"}, policy.Scopes())

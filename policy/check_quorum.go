@@ -387,7 +387,7 @@ func (d *decoder) checkForCallers(r ruleDraft, dir approvals.Directory) {
 		for _, name := range owners {
 			delete(left, name)
 		}
-		if len(bypass) > 0 && len(left) == 0 {
+		if len(bypass) > 0 && len(left) == 0 && !r.BreakGlass.OwnCalls {
 			d.Problem(r.glassAt, "", "no one can break the glass%s: only these may: %s", as, listPeople(bypass))
 		}
 	}

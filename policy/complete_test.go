@@ -38,7 +38,7 @@ func TestTheCompleteExampleLoads(t *testing.T) {
 	require.Equal(t, "hard-delete", got.Rule)
 	require.Equal(t, approvals.DistinctStage, got.Distinct)
 	require.Equal(t, approvals.StaleEnd, got.OnStale)
-	require.Equal(t, &approvals.BreakGlass{From: []string{"oncall"}, Announce: "#security-alerts", Assurance: approvals.AssurancePasskey}, got.BreakGlass)
+	require.Equal(t, &approvals.BreakGlass{From: []string{"oncall"}, Announce: "#security-alerts", Assurance: approvals.AssurancePasskey, OwnCalls: true}, got.BreakGlass)
 	require.Len(t, got.Stages, 2)
 	peer, security := got.Stages[0], got.Stages[1]
 	require.Equal(t, approvals.CommentBoth, peer.Comment)

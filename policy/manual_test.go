@@ -173,7 +173,7 @@ var excerptUpstreams = map[string]map[string]any{
 func missingSections(excerpt map[string]any) map[string]any {
 	type object = map[string]any
 	lists := map[string][]object{}
-	policies := []any{excerpt["rules"], excerpt["runs"]}
+	policies := []any{excerpt["rules"], excerpt["runs"], excerpt["forms"]}
 	missing := func(section string, names ...string) []string {
 		defined := definedNames(excerpt[section])
 		slices.Sort(names)
@@ -188,7 +188,7 @@ func missingSections(excerpt map[string]any) map[string]any {
 		addPerson(name)
 	}
 	people := append(definedNames(excerpt["people"]), yamlStrings(excerpt, "members", "owners", "delegate")...)
-	for _, name := range missing("groups", append(yamlStrings(policies, "from", "to"), "reviewers")...) {
+	for _, name := range missing("groups", append(yamlStrings(policies, "from", "to", "for"), "reviewers")...) {
 		if slices.Contains(people, name) || name == "requester:manager" {
 			continue
 		}

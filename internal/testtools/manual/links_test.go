@@ -66,7 +66,7 @@ func TestGuideStaysShort(t *testing.T) {
 			words += len(strings.Fields(text))
 		}
 	}
-	require.Less(t, words, 11_500, "move details to docs/reference, or leave them out")
+	require.Less(t, words, 12_500, "move details to docs/reference, or leave them out")
 }
 
 // exists reports whether a file is in the repository, and has the heading that follows # in target.

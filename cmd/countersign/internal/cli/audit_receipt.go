@@ -93,6 +93,9 @@ func formatReceipt(p term.Style, r audit.Receipt) string {
 
 // receiptApprover names who decided, and for whom if they were a delegate.
 func receiptApprover(d audit.ReceiptDecision) string {
+	if d.OwnCall {
+		return d.Person + ", on their own call"
+	}
 	if d.For == "" {
 		return d.Person
 	}

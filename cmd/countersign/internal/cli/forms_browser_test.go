@@ -30,8 +30,8 @@ func typeCommand(tab *browsertest.Tab, text string) { tab.Type("#composer textar
 // askInSlack has bo ask whether another amount would do.
 func askInSlack(d demo, id string) *browsertest.Tab {
 	bo := d.look("U02BO", "C01BILLING", desktopSize)
-	bo.Await(cardOf(id), "Refund 30.00 EUR", "Sam Okafor", "with the form refund")
-	bo.Press(cardOf(id), "Ask")
+	bo.Await(cardOf(id), "Refund 30.00 EUR", "@sam", "with the form refund")
+	bo.Press(cardOf(id), "Ask for details…")
 	bo.Type(`#modal [data-block="question"]`, "Would 300 do?")
 	bo.Press(modal, "Send question")
 	return bo
@@ -95,6 +95,7 @@ func formInSlack(d demo) {
 func formInConsole(d demo) {
 	slack := d.look(sam, "C02GENERAL", desktopSize)
 	typeCommand(slack, "/approvals login")
+	slack.Await("#log", "Open the console")
 	tab := browsertest.Open(d.t, slack.Attribute(`#log a[href*="/login/slack"]`, "href"), phoneSize)
 	tab.Press("//main", "Log in")
 	tab.Click(`nav a[href="/console/forms"]`)

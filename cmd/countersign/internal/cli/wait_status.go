@@ -105,6 +105,9 @@ func describeDecision(e client.Event) string {
 	if out == "" {
 		out = "decided: " + d.Verdict
 	}
+	if d.Verdict == "break_glass" && e.Data.Reason != "" { // only a requester's bypass has one
+		out += " on their own call"
+	}
 	if d.For != "" {
 		out += " for " + d.For
 	}

@@ -97,6 +97,8 @@ COUNTERSIGN_URL=%s COUNTERSIGN_KEY=%s %q run refunds --justification 'the outage
     -H "Content-Type: application/json" -d "{\"charge\":\"ch_$n\",\"amount\":500}"; sleep 3; done'
 `, a.API, p.secrets.APIKey, program())
 	_, _ = fmt.Fprintf(w, `
+# (l) without a terminal: in Slack, switch to sam and type /approvals new refund
+
 # then get a ticket by its id
 curl -s %[1]s/v1/tickets/<id> -H 'Authorization: Bearer %[2]s'
 

@@ -150,6 +150,12 @@ func (f *formWorld) askFor(user, charge, amount string) string {
 	return f.confirmed(user)
 }
 
+// dm waits until the app has written to a user, and returns that conversation.
+func (f *formWorld) dm(user string) string {
+	dbtest.Eventually(f.t, "a direct message", func() bool { return f.w.slack.DM(user) != "" })
+	return f.w.slack.DM(user)
+}
+
 // press clicks a button of the newest direct message that has it.
 func (f *formWorld) press(user, action string) {
 	f.t.Helper()
@@ -236,7 +242,7 @@ func TestE2EFormShowsEachMistakeAndNeedsAnApproval(t *testing.T) {
 	f.approve(ticket)
 	f.awaitTicket(id, `"state":"succeeded"`)
 	require.Equal(t, `{"amount":100001,"charge":"ch_1"}`+"\n"+`{"charge":"ch_1","amount":1250,"reason":"fraud","notify":false,"due":"2027-03-31"}`+"\n", f.bodies.String())
-	f.awaitMessage(f.w.slack.DM(sam), "Your request.*Approved by", 2)
+	f.awaitMessage(f.dm(sam), "Your request.*Approved by", 2)
 	f.requireTrue(id)
 
 	f.slash(sam, "new refund")
@@ -322,17 +328,17 @@ func TestE2EFormsTicketChangesOnlyThroughItsForm(t *testing.T) {
 	f.fill(eve, "amount", "300")
 	id := f.confirmed(eve)
 	f.awaitTicket(old, `"superseded_by":"`+id)
-	f.awaitMessage(f.w.slack.DM(eve), "Superseded", 1)
+	f.awaitMessage(f.dm(eve), "Superseded", 1)
 	f.awaitMessage(f.team.channel(0), "3000 → 30000", 1)
 
 	status, body = f.try(keyOf("eve"), "/v1/tickets/"+id+"/decisions", fields{"verdict": "break_glass", "digest": f.ticket(id)["digest"], "comment": "now"})
 	require.Equal(t, http.StatusForbidden, status, "without a passkey, one account could ask and approve: %s", body)
 
-	f.awaitMessage(f.w.slack.DM(eve), "waits for its approvers", 1)
+	f.awaitMessage(f.dm(eve), "waits for its approvers", 1)
 	f.press(eve, "cs.stop")
 	_, err := f.w.slack.SubmitView(t.Context(), eve, f.top(eve, "Reason").ID, map[string]map[string]string{"reason": {"v": "not needed"}})
 	require.NoError(t, err)
-	f.awaitMessage(f.w.slack.DM(eve), "not needed", 1)
+	f.awaitMessage(f.dm(eve), "not needed", 1)
 	require.Len(t, f.said(f.w.slack.DM(eve)), 2, "no message tells a person what they did themselves")
 	require.Empty(t, f.bodies.String())
 
@@ -381,7 +387,7 @@ func TestE2ELeaversCallsAreNotSent(t *testing.T) {
 	require.Equal(t, []any{"eve", true}, []any{own["on_behalf_of"], own["requester_proved"]})
 	status, body := f.try(keyOf("bot-eve"), "/v1/tickets", refundOf(500, "on_behalf_of", "bo00"))
 	require.Equal(t, http.StatusUnprocessableEntity, status, body)
-	f.awaitMessage(f.w.slack.DM(eve), "waits for its approvers", 1)
+	f.awaitMessage(f.dm(eve), "waits for its approvers", 1)
 	f.awaitMessage(f.team.channel(0), "for @eve .with their own key", 1)
 	waiting := []string{
 		own["id"].(string), f.approve(f.post(keyOf("bot-eve"), "/v1/tickets", refundOf(600, "not_before", later))),
@@ -429,10 +435,11 @@ func TestE2EPersonOnCallBreaksTheGlassOnTheirOwnCall(t *testing.T) {
 	require.Contains(t, sheet, "break glass on their own call")
 	_, events := f.request(operator, http.MethodGet, "/v1/tickets/"+f.id+"/events", nil, nil)
 	require.Contains(t, events, "glass broken by eve on their own call")
+	require.Equal(t, []string{"true"}, f.column(`SELECT own_break_glass::text FROM audit.calls WHERE ticket = $1`))
 
 	// A rule that is added later has no such setting.
 	ticket = f.post(keyOf("bot-eve"), "/v1/tickets", refundOf(600))
-	f.reconfigure("rules:\n", "rules:\n  - {name: freeze, continue: true, match: {path: /refunds}, stages: *approval, break_glass: {from: [eve]}}\n")
+	f.reconfigure("rules:\n", "rules:\n  - {name: freeze, continue: true, match: {path: /refunds}, stages: *approval, break_glass: {from: [eve, bo00]}}\n")
 	glass(ticket)
 	f.awaitTicket(ticket["id"].(string), `"state":"pending"`)
 	for _, ticket := range []fields{ticket, f.post(keyOf("bot-eve"), "/v1/tickets", refundOf(700))} {
