@@ -14,9 +14,11 @@ func (s *Store) UnfinishedBefore(ctx context.Context, before, changedSince time.
 	return s.ticketIDs(ctx, "the tickets from before a restore", `finished_at IS NULL AND created_at < $3 AND updated_at >= $4`, after, limit, before, changedSince)
 }
 
-// ApprovedWaiting returns a page of the ids of the tickets that people have approved, and that no worker has claimed.
+// ApprovedWaiting returns a page of the ids of the approved tickets that no worker has claimed, and that depend on a
+// person: an approver, or the requester whose own request it is.
 func (s *Store) ApprovedWaiting(ctx context.Context, after string, limit int) ([]string, error) {
-	return s.ticketIDs(ctx, "approved tickets", `state = 'approved' AND claimed_by IS NULL AND cardinality(tiers) > 0`, after, limit)
+	const personal = `(SELECT c.plan->'requester_proof'->>'issuer' = '' FROM calls c WHERE c.ticket_id = tickets.id)`
+	return s.ticketIDs(ctx, "approved tickets", `state = 'approved' AND claimed_by IS NULL AND (cardinality(tiers) > 0 OR `+personal+`)`, after, limit)
 }
 
 // ticketIDs returns a page of the tickets that meet a condition. args start with the id before the page, and its size.

@@ -42,7 +42,7 @@ func approveOnce(d demo, bo *browsertest.Tab, id, charge string) {
 	bo.Await(cardOf(id), "Refund 300.00 EUR", "3000 → 30000")
 	bo.Press(cardOf(id), "Approve")
 	bo.Press(dialog, "Approve")
-	bo.Await(cardOf(id), "Succeeded")
+	bo.Await(cardOf(id), "Executed")
 	req, err := http.NewRequestWithContext(d.t.Context(), http.MethodGet, d.at["upstream"]+"/calls", nil)
 	require.NoError(d.t, err)
 	resp, err := http.DefaultClient.Do(req)
@@ -89,7 +89,7 @@ func formInSlack(d demo) {
 	id := wholeTicketID.FindString(tab.Await(modal, "is submitted as", "300.00"))
 	tab.Press(modal, "Close")
 	approveOnce(d, bo, id, "ch_slack")
-	tab.Await(message("Succeeded"), "Refund 300.00 EUR")
+	tab.Await(message("Executed"), "Refund 300.00 EUR")
 }
 
 func formInConsole(d demo) {
