@@ -169,7 +169,7 @@ func (s *Service) checkChange(ctx context.Context, config *policy.Config, person
 	if old.Plan.Form() != sheet.Form {
 		return ErrNoForm
 	}
-	sameCall := call.Path == old.Call.Path && call.Query == old.Call.Query && string(call.Body) == string(old.Call.Body)
+	sameCall := call.Path == old.Call.Path && call.Query == old.Call.Query && string(call.Body) == string(old.Call.Body) //nolint:forbidigo // compared, not shown
 	if len(mistakes) == 0 && sameCall && why == old.Justification {
 		mistakes[""] = "You did not change anything."
 	}

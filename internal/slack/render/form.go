@@ -15,10 +15,10 @@ import (
 )
 
 const (
-	// ActionOpenForm opens the form that its value names, or the list of all forms if that is AllForms. A suffix tells the
-	// buttons of one block apart.
+	// ActionOpenForm opens the form that its value names. A suffix tells the buttons of one block apart.
 	ActionOpenForm = "cs.open_form"
-	AllForms       = "*"
+	// AllForms is the value that opens the list of all forms.
+	AllForms = "*"
 	// ActionChange opens the form of a ticket with its values.
 	ActionChange = "cs.change"
 	// CallbackForm is the callback id of a form, and CallbackForms that of the list of all forms.

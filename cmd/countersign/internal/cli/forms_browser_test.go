@@ -15,7 +15,7 @@ import (
 // sam is in the demo's user group for support, and is not listed.
 const sam = "U02SAM"
 
-func TestE2EBrowserForms(t *testing.T) { //nolint:tparallel // the subtests share one Slack
+func TestE2EBrowserForms(t *testing.T) { //nolint:tparallel,paralleltest // the subtests share one Slack
 	t.Parallel()
 	dev := launch(t, nil, "dev", "--json", "--port", "0", "--dir", openDir(t))
 	at := announced(t, dev)
